@@ -12,7 +12,6 @@ BIN     ?= bin
 CHAOS   ?= 1h
 DATABASES ?= all
 LAB     ?= /tmp/supd-lab
-BENCHTIME ?= 1s
 LONG    := SUPD_TEST_LONG=1 go test -vet=off -count=1 -v -timeout 3h
 
 # Tests, lint and releases compile alike, so that each package is compiled once. go vet is part of lint.
@@ -126,8 +125,8 @@ tidy:
 e2e: build ## the end-to-end tests alone: real binaries on loopback
 	go test -count=1 -v -timeout $(TIMEOUT) ./cmd/supctl -run 'TestEndToEnd'
 
-bench: ## benchmarks, BENCHTIME (1s; 1x: each once) long; those of cmd/supd take a quarter of an hour
-	go test -run '^$$' -bench . -benchmem -benchtime $(BENCHTIME) -timeout 2h $(PKGS)
+bench: ## supd beside its peers and at three SIZES (300,900,3000), in a quarter of an hour; prints configs/docs/size.md (root)
+	@SUPD_BENCH_MEMBERS=$(SIZES) sh configs/bench.sh
 
 demo: build ## the main job before your eyes, in two minutes (KEEP=1 leaves the cluster running)
 	@sh configs/demo.sh $(if $(KEEP),--keep)

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"encoding/json"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -9,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"supd/supervisor/benchtest"
 	"supd/supervisor/client"
 	"supd/supervisor/spec"
 	"supd/supervisor/waittest"
@@ -83,32 +83,6 @@ func (c *cluster) wellAgain(b *testing.B) {
 	})
 }
 
-// apply puts a set of members that are ready as soon as they run, and waits until all are.
-func (c *cluster) apply(b *testing.B, replicas int, policy string) time.Duration {
-	b.Helper()
-	s := set(replicas)
-	s.Spec.PodManagementPolicy, s.Spec.Volumes = policy, nil
-	w, err := c.apis[0].Watch(b.Context(), client.StatefulSets, "", 0, client.ReadOptions{Namespace: spec.DefaultNS})
-	if err != nil {
-		b.Fatal(err)
-	}
-	defer w.Close()
-	began := time.Now()
-	if _, _, err := c.apis[0].PutStatefulSet(b.Context(), s, client.WriteOptions{}); err != nil {
-		b.Fatal(err)
-	}
-	for {
-		ev, err := w.Next()
-		if err != nil {
-			b.Fatal(err)
-		}
-		var now spec.StatefulSet
-		if err := json.Unmarshal(ev.Object, &now); err == nil && now.Status.ReadyReplicas == replicas {
-			return time.Since(began)
-		}
-	}
-}
-
 // program is a small object: a write.
 func program(name, text string) *spec.Program {
 	return &spec.Program{
@@ -118,84 +92,68 @@ func program(name, text string) *spec.Program {
 	}
 }
 
-// BenchmarkOrderedStart applies a set of 50 ordered members, each ready at once, and waits until all are ready.
-func BenchmarkOrderedStart(b *testing.B) {
-	const members = 50
+// BenchmarkOrdered starts and deletes a set of ordered members, each ready at once.
+func BenchmarkOrdered(b *testing.B) {
+	const members, rounds = 100, 3
 	for _, nodes := range []int{1, 3} {
 		b.Run(fmt.Sprintf("nodes=%d", nodes), func(b *testing.B) {
-			c := startCluster(b, nodes)
-			took := c.apply(b, members, spec.OrderedReady)
-			b.ReportMetric(0, "ns/op")
-			b.ReportMetric(took.Seconds(), "s")
-			b.ReportMetric(took.Seconds()/members*1000, "ms/member")
-			b.Logf("%d ordered members on %d nodes, from apply to all ready: %.2f s, %.1f ms each",
-				members, nodes, took.Seconds(), took.Seconds()/members*1000)
+			f := fleet{b: b, cluster: startCluster(b, nodes), sets: 1, program: benchtest.Waiter(b), policy: spec.OrderedReady}
+			var up, down []float64
+			for range rounds {
+				began := time.Now()
+				f.change(1, members, "first", 0)
+				up, began = append(up, ms(time.Since(began))/members), time.Now()
+				f.delete()
+				down = append(down, ms(time.Since(began))/members)
+			}
+			benchtest.Compare(b, fmt.Sprintf("%d members started in order, in a cluster of %d", members, nodes), "ms each", up)
+			benchtest.Compare(b, "the same stopped in order", "ms each", down)
 		})
 	}
 }
 
-// BenchmarkMemory reports what supd and its keeper hold with no members, 100 and 1000 on one node, at rest; and what an etcd of
-// three holds, idle.
-func BenchmarkMemory(b *testing.B) {
-	if e := startEtcd(b); e != nil {
-		m := memoryOf(b, e.cmds[e.leader()].Process.Pid)
-		b.ReportMetric(m.rss, "etcd-RSS-MiB")
-		b.Logf("the leading etcd of three, idle: RSS %.1f MiB, PSS %.1f", m.rss, m.pss)
-	}
-	c := startCluster(b, 1)
-	supd, keeper := c.pid(b, 1, "supd.pid"), c.pid(b, 1, "keeper.pid")
-	before := memoryOf(b, keeper)
-	b.ReportMetric(0, "ns/op")
-	for _, members := range []int{0, 100, 1000} {
-		var took time.Duration
-		if members > 0 {
-			took = c.apply(b, members, spec.Parallel)
-			<-time.After(8 * time.Second) // both give back what the starts have needed
+// BenchmarkIdle reports the processor time of idle nodes: of three beside three etcd, and of larger clusters.
+func BenchmarkIdle(b *testing.B) {
+	b.Run("nodes=3", func(b *testing.B) {
+		stores := startStores(b)
+		used := seriesOf(stores)
+		for range 3 {
+			for i, s := range stores {
+				used[i].Values = append(used[i].Values, idleCPU(b, s.pids)/3)
+			}
 		}
-		s, k := memoryOf(b, supd), memoryOf(b, keeper)
-		b.ReportMetric(s.pss, fmt.Sprintf("supd-PSS-MiB-with-%d", members))
-		b.ReportMetric(k.pss, fmt.Sprintf("keeper-PSS-MiB-with-%d", members))
-		line := fmt.Sprintf("%d members on one node (all ready %.2f s after apply): supd RSS %.1f MiB, PSS %.1f (private %.1f); keeper RSS %.1f MiB, PSS %.1f (private %.1f)",
-			members, took.Seconds(), s.rss, s.pss, s.private, k.rss, k.pss, k.private)
-		if members > 0 {
-			each := (k.private - before.private) * 1024 / float64(members)
-			b.ReportMetric(each, fmt.Sprintf("keeper-KiB/member-with-%d", members))
-			line += fmt.Sprintf(", %.1f KiB for each member", each)
-		}
-		b.Log(line)
+		benchtest.Compare(b, "an idle node of 3", "ms of processor a second", used[0].Values, used[1:]...)
+	})
+	for _, nodes := range []int{5, 15, 50} {
+		b.Run(fmt.Sprintf("nodes=%d", nodes), func(b *testing.B) {
+			c := startCluster(b, nodes)
+			var pids []int
+			for k := range nodes {
+				pids = append(pids, c.pid(b, k+1, "supd.pid"))
+			}
+			<-time.After(settleTime)
+			var used []float64
+			for range 3 {
+				used = append(used, idleCPU(b, pids)/float64(nodes))
+			}
+			benchtest.Compare(b, fmt.Sprintf("an idle node of %d", nodes), "ms of processor a second", used)
+		})
 	}
 }
 
-// BenchmarkIdle reports the CPU time that three idle nodes use, beside those of SUPD_BENCH_BESIDE and three etcd, at the same time.
-func BenchmarkIdle(b *testing.B) {
-	const round = 20 * time.Second
-	stores := []store{startSupdStore(b, "supd", "")}
-	if dir := beside(); dir != "" {
-		stores = append(stores, startSupdStore(b, "beside", dir))
-	}
-	if e := startEtcd(b); e != nil {
-		stores = append(stores, e.store())
-	}
-	used := make([]time.Duration, len(stores))
-	for i, s := range stores {
-		used[i] = -cpuOf(b, s.pids)
-	}
-	<-time.After(round)
-	for i, s := range stores {
-		used[i] += cpuOf(b, s.pids)
-	}
-	b.ReportMetric(0, "ns/op")
-	line := fmt.Sprintf("CPU of 3 idle nodes together in %s:", round)
-	for i, s := range stores {
-		perSecond := float64(used[i].Milliseconds()) / round.Seconds()
-		b.ReportMetric(perSecond, s.name+"-ms/s")
-		line += fmt.Sprintf(" %s %.1f ms/s;", s.name, perSecond)
-	}
-	b.Log(line)
+// settleTime is enough for what follows a change: members turn steady, the state is compared, memory is given back.
+const settleTime = 15 * time.Second
+
+// idleCPU is the processor time that processes use from now on, in ms a second.
+func idleCPU(b *testing.B, pids []int) float64 {
+	const span = 2 * time.Second
+	before := cpuOf(b, pids)
+	<-time.After(span)
+	return ms(cpuOf(b, pids)-before) / span.Seconds()
 }
 
 // memory is in MiB.
-type memory struct{ rss, pss, private float64 }
+type memory struct{ pss, anonymous float64 }
 
 func memoryOf(b *testing.B, pid int) (m memory) {
 	b.Helper()
@@ -210,12 +168,10 @@ func memoryOf(b *testing.B, pid int) (m memory) {
 			continue // the head
 		}
 		switch word {
-		case "Rss:":
-			m.rss = kib / 1024
 		case "Pss:":
 			m.pss = kib / 1024
-		case "Private_Clean:", "Private_Dirty:":
-			m.private += kib / 1024
+		case "Pss_Anon:":
+			m.anonymous = kib / 1024
 		}
 	}
 	return m

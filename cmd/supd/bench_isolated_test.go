@@ -5,11 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
-	"slices"
 	"strconv"
 	"testing"
 	"time"
 
+	"supd/supervisor/benchtest"
 	"supd/supervisor/client"
 	"supd/supervisor/spec"
 	"supd/supervisor/waittest"
@@ -73,17 +73,8 @@ func BenchmarkNodeLost(b *testing.B) {
 		}
 		l.wellAgain(b)
 	}
-	b.ReportMetric(0, "ns/op")
-	for _, x := range []struct {
-		name string
-		took []time.Duration
-	}{{"suspect", suspect}, {"lost", lost}} {
-		slices.Sort(x.took)
-		median, most := x.took[times/2].Seconds(), x.took[times-1].Seconds()
-		b.ReportMetric(median, x.name+"-median-s")
-		b.ReportMetric(most, x.name+"-max-s")
-		b.Logf("a host's power cut to %s, lease %s: median %.2f s, max %.2f s", x.name, chaosLease, median, most)
-	}
+	benchtest.Compare(b, "a host's power cut, to Suspect", "s", seconds(suspect))
+	benchtest.Compare(b, fmt.Sprintf("the same, to Lost with a lease of %s", chaosLease), "s", seconds(lost))
 }
 
 // startRoom gives three hosts power and waits for their cluster.

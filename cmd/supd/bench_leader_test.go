@@ -6,21 +6,21 @@ import (
 	"os/exec"
 	"path/filepath"
 	"runtime"
-	"slices"
 	"strconv"
 	"sync"
 	"syscall"
 	"testing"
 	"time"
 
+	"supd/supervisor/benchtest"
 	"supd/supervisor/client"
 	"supd/supervisor/waittest"
 )
 
-// BenchmarkLeaderEnds ends the leading supd 20 times, and measures the time to the next accepted write through another node;
+// BenchmarkLeaderEnds ends the leading supd 9 times, and measures the time to the next accepted write through another node;
 // by turns with it the same with three etcd. It is killed (kill -9), or told to end (SIGTERM), as a restart does.
 func BenchmarkLeaderEnds(b *testing.B) {
-	const times = 20
+	const times = 9
 	c, e := startCluster(b, 3), startEtcd(b)
 	for how, sig := range map[string]syscall.Signal{"killed": syscall.SIGKILL, "restarted": syscall.SIGTERM} {
 		b.Run(how, func(b *testing.B) {
@@ -32,30 +32,21 @@ func BenchmarkLeaderEnds(b *testing.B) {
 				}
 				logRound(b, ours, theirs)
 			}
-			reportGaps(b, fmt.Sprintf("leader %s to the next accepted write through another node", how), ours, theirs)
+			reportGaps(b, fmt.Sprintf("leader %s, to the next write", how), ours, theirs)
 		})
 	}
 }
 
-// reportGaps reports the median and the longest time without writes.
+// reportGaps reports the times without writes.
 func reportGaps(b *testing.B, what string, ours, theirs []time.Duration) {
-	b.ReportMetric(0, "ns/op")
-	line := fmt.Sprintf("%s, %d times:", what, len(ours))
-	gaps := func(name string, took []time.Duration) float64 {
-		slices.Sort(took)
-		median, most := took[len(took)/2].Seconds(), took[len(took)-1].Seconds()
-		b.ReportMetric(median, name+"-median-s")
-		b.ReportMetric(most, name+"-max-s")
-		line += fmt.Sprintf(" %s median %.3f s, max %.3f s;", name, median, most)
-		return median
+	benchtest.Compare(b, what, "s", seconds(ours), benchtest.Series{Name: "etcd", Values: seconds(theirs)})
+}
+
+func seconds(took []time.Duration) (out []float64) {
+	for _, d := range took {
+		out = append(out, d.Seconds())
 	}
-	m := gaps("supd", ours)
-	if theirs != nil {
-		ratio := m / gaps("etcd", theirs)
-		b.ReportMetric(ratio, "supd/etcd")
-		line += fmt.Sprintf(" supd/etcd %.2f", ratio)
-	}
-	b.Log(line)
+	return out
 }
 
 // logRound tells the last gaps: the benchmark takes minutes.

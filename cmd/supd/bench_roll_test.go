@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"supd/supervisor/benchtest"
 	"supd/supervisor/client"
 	"supd/supervisor/spec"
 )
@@ -43,31 +44,18 @@ func BenchmarkRoll(b *testing.B) {
 		b.Run(fmt.Sprintf("maxUnavailable=%d", at), func(b *testing.B) {
 			s.Spec.PodManagementPolicy = spec.OrderedReady
 			s.Spec.UpdateStrategy.RollingUpdate = &spec.RollingUpdateOptions{MaxUnavailable: spec.IntOrString(strconv.Itoa(at))}
-			took := make([]time.Duration, len(clusters))
-			var own time.Duration
-			for _, c := range clusters {
+			own, each := benchtest.Series{Name: "the program alone"}, make([]benchtest.Series, len(clusters))
+			for i, c := range clusters {
+				each[i].Name = names[i]
 				c.rolls(b, s, nil)
 			}
 			for range rounds {
-				own += alone(b, exe, at, members)
+				own.Values = append(own.Values, ms(alone(b, exe, at, members))/members)
 				for i, c := range clusters {
-					took[i] += c.rolls(b, s, c.restart(b, s))
+					each[i].Values = append(each[i].Values, ms(c.rolls(b, s, c.restart(b, s)))/members)
 				}
 			}
-			each := func(d time.Duration) float64 { return d.Seconds() * 1000 / members / rounds }
-			b.ReportMetric(0, "ns/op")
-			b.ReportMetric(each(own), "own-ms/member")
-			line := fmt.Sprintf("%d members, %d at once, the program alone %.1f ms each;", members, at, each(own))
-			for i, name := range names {
-				b.ReportMetric(each(took[i]-own), name+"-ms/member-above")
-				line += fmt.Sprintf(" %s %.1f ms each, %.1f above it;", name, each(took[i]), each(took[i]-own))
-				if i > 0 {
-					ratio := float64(took[0]) / float64(took[i])
-					b.ReportMetric(ratio, names[0]+"/"+name)
-					line += fmt.Sprintf(" %s/%s %.2f", names[0], name, ratio)
-				}
-			}
-			b.Log(line)
+			benchtest.Compare(b, fmt.Sprintf("%d members rolled on 3 nodes, %d at once", members, at), "ms each", each[0].Values, append(each[1:], own)...)
 		})
 	}
 }

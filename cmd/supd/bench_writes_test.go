@@ -4,14 +4,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"testing"
 	"time"
 
+	"golang.org/x/sys/unix"
+
+	"supd/supervisor/benchtest"
 	"supd/supervisor/client"
 )
 
@@ -20,6 +21,31 @@ import (
 // By turns with it, the same through the supd of SUPD_BENCH_BESIDE, if set, and through three etcd on this machine.
 func BenchmarkWrites(b *testing.B) {
 	const rounds, round = 3, 1500 * time.Millisecond
+	stores := startStores(b)
+	for _, to := range []string{"leader", "others"} {
+		for _, clients := range []int{1, 16, 64} {
+			b.Run(fmt.Sprintf("to=%s/clients=%d", to, clients), func(b *testing.B) {
+				rates, slowest, cpu := seriesOf(stores), seriesOf(stores), seriesOf(stores)
+				for range rounds {
+					for i, s := range stores {
+						took, used := writeFor(b, s, clients, to == "leader", round)
+						rates[i].Values = append(rates[i].Values, float64(len(took))/round.Seconds())
+						slowest[i].Values = append(slowest[i].Values, quantile(took, 99))
+						cpu[i].Values = append(cpu[i].Values, 1000*ms(used)/float64(len(took)))
+					}
+				}
+				benchtest.Compare(b, fmt.Sprintf("writes to the %s, %d at once", to, clients), "per second (more is better)", rates[0].Values, rates[1:]...)
+				for i, s := range stores {
+					b.ReportMetric(benchtest.Median(slowest[i].Values), s.name+"-p99-ms")
+					b.ReportMetric(benchtest.Median(cpu[i].Values), s.name+"-cpu-µs/write")
+				}
+			})
+		}
+	}
+}
+
+// startStores starts three nodes of supd, of the build beside it if there is one, and of etcd if that is installed.
+func startStores(b *testing.B) []store {
 	stores := []store{startSupdStore(b, "supd", "")}
 	if dir := beside(); dir != "" {
 		stores = append(stores, startSupdStore(b, "beside", dir))
@@ -27,41 +53,17 @@ func BenchmarkWrites(b *testing.B) {
 	if e := startEtcd(b); e != nil {
 		stores = append(stores, e.store())
 	}
-	for _, to := range []string{"leader", "others"} {
-		for _, clients := range []int{1, 16, 64} {
-			b.Run(fmt.Sprintf("to=%s/clients=%d", to, clients), func(b *testing.B) {
-				took, cpu := make([][]time.Duration, len(stores)), make([]time.Duration, len(stores))
-				for range rounds {
-					for i, s := range stores {
-						before := cpuOf(b, s.pids)
-						took[i] = append(took[i], writeFor(b, s, clients, to == "leader", round)...)
-						cpu[i] += cpuOf(b, s.pids) - before
-					}
-				}
-				b.ReportMetric(0, "ns/op")
-				line := fmt.Sprintf("writes with %d clients to the %s of 3 nodes", clients, to)
-				var first float64
-				for i, s := range stores {
-					rate := float64(len(took[i])) / (rounds * round).Seconds()
-					p50, p99 := quantile(took[i], 50), quantile(took[i], 99)
-					each := (cpu[i] / time.Duration(len(took[i]))).Microseconds()
-					b.ReportMetric(rate, s.name+"-writes/s")
-					b.ReportMetric(p50, s.name+"-p50-ms")
-					b.ReportMetric(p99, s.name+"-p99-ms")
-					b.ReportMetric(float64(each), s.name+"-cpu-µs/write")
-					line += fmt.Sprintf("; %s %.0f/s, p50 %.1f ms, p99 %.1f ms, %d µs of CPU each", s.name, rate, p50, p99, each)
-					if i == 0 {
-						first = rate
-					} else {
-						b.ReportMetric(first/rate, "supd/"+s.name)
-						line += fmt.Sprintf(" (supd/%s %.2f)", s.name, first/rate)
-					}
-				}
-				b.Log(line)
-			})
-		}
-	}
+	return stores
 }
+
+func seriesOf(stores []store) (all []benchtest.Series) {
+	for _, s := range stores {
+		all = append(all, benchtest.Series{Name: s.name})
+	}
+	return all
+}
+
+func ms(d time.Duration) float64 { return d.Seconds() * 1000 }
 
 // quantile is in ms.
 func quantile(took []time.Duration, percent int) float64 {
@@ -77,8 +79,8 @@ type store struct {
 	connect func(n int) (write func(ctx context.Context, text string) error, done func())
 }
 
-// writeFor writes with so many clients for d and tells how long each write took.
-func writeFor(b *testing.B, s store, clients int, leader bool, d time.Duration) []time.Duration {
+// writeFor writes with so many clients for d and tells how long each write took, and the servers' processor time.
+func writeFor(b *testing.B, s store, clients int, leader bool, d time.Duration) ([]time.Duration, time.Duration) {
 	b.Helper()
 	var mu sync.Mutex // guards all
 	var all []time.Duration
@@ -115,10 +117,11 @@ func writeFor(b *testing.B, s store, clients int, leader bool, d time.Duration) 
 			mu.Unlock()
 		})
 	}
+	before := cpuOf(b, s.pids)
 	until = time.Now().Add(d)
 	close(begin)
 	wg.Wait()
-	return all
+	return all, cpuOf(b, s.pids) - before
 }
 
 // startSupdStore starts three nodes with the binaries in bin; "" are this tree's.
@@ -145,23 +148,15 @@ func startSupdStore(b *testing.B, name, bin string) store {
 	}}
 }
 
-// cpuOf is the processor time that processes have used, to 10 ms.
+// cpuOf is the processor time that processes have used.
 func cpuOf(b *testing.B, pids []int) (sum time.Duration) {
 	b.Helper()
 	for _, pid := range pids {
-		text, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
-		if err != nil {
-			b.Fatal(err)
+		var used unix.Timespec
+		if err := unix.ClockGettime(int32(^pid<<3|2), &used); err != nil { // as clock_getcpuclockid(3) names its clock
+			b.Fatalf("process %d: %v", pid, err)
 		}
-		_, rest, _ := strings.Cut(string(text), ") ")
-		fields := strings.Fields(rest) // from the third on: utime is the 14th, stime the 15th
-		for _, f := range fields[11:13] {
-			ticks, err := strconv.Atoi(f)
-			if err != nil {
-				b.Fatal(err)
-			}
-			sum += time.Duration(ticks) * 10 * time.Millisecond
-		}
+		sum += time.Duration(used.Nano())
 	}
 	return sum
 }

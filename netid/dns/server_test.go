@@ -8,7 +8,9 @@ import (
 	"log/slog"
 	"math/rand/v2"
 	"net"
+	"runtime"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -18,6 +20,7 @@ import (
 
 	"supd/netid/dns"
 	"supd/raftstore/state"
+	"supd/supervisor/benchtest"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -490,33 +493,34 @@ func BenchmarkServer(b *testing.B) {
 		names[i] = fmt.Sprintf("%s-%d.%s.default.svc.cluster.local.", set, i%10, set)
 		records[names[i]] = &miekg.A{Hdr: miekg.RR_Header{Name: names[i], Rrtype: miekg.TypeA, Class: miekg.ClassINET, Ttl: 5}, A: net.ParseIP(planIP(0)(i)).To4()}
 	}
-	b.Run("map", func(b *testing.B) {
-		udp, err := net.ListenPacket("udp", "127.0.0.1:0")
-		if err != nil {
-			b.Fatal(err)
+	udp, err := net.ListenPacket("udp", "127.0.0.1:0")
+	if err != nil {
+		b.Fatal(err)
+	}
+	srv := &miekg.Server{PacketConn: udp, Handler: miekg.HandlerFunc(func(w miekg.ResponseWriter, m *miekg.Msg) {
+		r := new(miekg.Msg)
+		r.SetReply(m)
+		r.Authoritative = true
+		if rr, ok := records[strings.ToLower(m.Question[0].Name)]; ok {
+			r.Answer = []miekg.RR{rr}
 		}
-		srv := &miekg.Server{PacketConn: udp, Handler: miekg.HandlerFunc(func(w miekg.ResponseWriter, m *miekg.Msg) {
-			r := new(miekg.Msg)
-			r.SetReply(m)
-			r.Authoritative = true
-			if rr, ok := records[strings.ToLower(m.Question[0].Name)]; ok {
-				r.Answer = []miekg.RR{rr}
-			}
-			_ = w.WriteMsg(r)
-		})}
-		started := make(chan struct{})
-		srv.NotifyStartedFunc = func() { close(started) }
-		go func() { _ = srv.ActivateAndServe() }()
-		<-started
-		defer func() { _ = srv.Shutdown() }()
-		load(b, udp.LocalAddr().String(), names)
-	})
-	b.Run("view", func(b *testing.B) {
-		load(b, start(b, dns.Options{Views: serving(v)}).Addr(), names)
-	})
+		_ = w.WriteMsg(r)
+	})}
+	started := make(chan struct{})
+	srv.NotifyStartedFunc = func() { close(started) }
+	go func() { _ = srv.ActivateAndServe() }()
+	<-started
+	defer func() { _ = srv.Shutdown() }()
+	addr, bare := start(b, dns.Options{Views: serving(v)}).Addr(), benchtest.Series{Name: "miekg/dns from a map"}
+	var ours []float64
+	for range 5 {
+		bare.Values, ours = append(bare.Values, load(b, udp.LocalAddr().String(), names)), append(ours, load(b, addr, names))
+	}
+	benchtest.Compare(b, "DNS answers, 10 000 names", "per second (more is better)", ours, bare)
 }
 
-func load(b *testing.B, addr string, names []string) {
+// load has each asker ask for all names, and returns the answers per second.
+func load(b *testing.B, addr string, names []string) float64 {
 	packed := make([][]byte, len(names))
 	for i, n := range names {
 		p, err := question(n, miekg.TypeA).Pack()
@@ -525,8 +529,7 @@ func load(b *testing.B, addr string, names []string) {
 		}
 		packed[i] = p
 	}
-	b.ResetTimer()
-	b.RunParallel(func(pb *testing.PB) {
+	ask := func() {
 		c, err := net.Dial("udp", addr)
 		if err != nil {
 			b.Error(err)
@@ -534,8 +537,8 @@ func load(b *testing.B, addr string, names []string) {
 		}
 		defer c.Close()
 		buf := make([]byte, 1500)
-		for i := rand.IntN(len(names)); pb.Next(); i++ {
-			if _, err := c.Write(packed[i%len(names)]); err != nil {
+		for _, i := range rand.Perm(len(names)) {
+			if _, err := c.Write(packed[i]); err != nil {
 				b.Error(err)
 				return
 			}
@@ -544,7 +547,14 @@ func load(b *testing.B, addr string, names []string) {
 				return
 			}
 		}
-	})
+	}
+	var askers sync.WaitGroup
+	n, began := runtime.GOMAXPROCS(0), time.Now()
+	for range n {
+		askers.Go(ask)
+	}
+	askers.Wait()
+	return float64(n*len(names)) / time.Since(began).Seconds()
 }
 
 func TestStartLogsUpstreams(t *testing.T) {

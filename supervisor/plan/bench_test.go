@@ -2,11 +2,13 @@ package plan_test
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"supd/raftstore/state"
+	"supd/supervisor/benchtest"
 	"supd/supervisor/plan"
 	"supd/supervisor/spec"
 )
@@ -34,7 +36,38 @@ func BenchmarkMake(b *testing.B) {
 				b.Fatalf("the plan is %+v", p)
 			}
 		}
+		report(b, "one change planned among 100 nodes, 1000 sets and 10 000 members")
 	})
+	b.Run("node-lost", func(b *testing.B) {
+		for b.Loop() {
+			loseNode(b, v, now, f)
+		}
+		report(b, "a lost node's 100 members placed and started there, in the planner and Apply")
+	})
+}
+
+func report(b *testing.B, what string) {
+	benchtest.Compare(b, what, "ms", []float64{b.Elapsed().Seconds() * 1000 / float64(b.N)})
+}
+
+// loseNode declares a node lost, and applies plans until its members have new epochs elsewhere.
+func loseNode(b *testing.B, v *state.View, now time.Time, f plan.Facts) {
+	const node = "n50"
+	var memory plan.Memory
+	want := v.Cluster.Epoch + uint64(len(slices.Collect(v.NodeMembers(node))))
+	v, _ = v.Apply(v.Index+1, state.Entry{At: now, Cmd: &state.SetNode{Name: node, State: spec.NodeSuspect, IfGeneration: v.Node(node).Generation}})
+	todo := []state.Command{&state.SetNode{Name: node, State: spec.NodeLost, IfGeneration: v.Node(node).Generation}}
+	for ; len(todo) > 0; todo = memory.Make(v, now, f).Commands {
+		for _, c := range todo {
+			var res state.Result
+			if v, res = v.Apply(v.Index+1, state.Entry{At: now, Cmd: c}); res.Err != nil {
+				b.Fatal(res.Err)
+			}
+		}
+	}
+	if v.Cluster.Epoch != want {
+		b.Fatalf("%d members were not started", want-v.Cluster.Epoch)
+	}
 }
 
 // The places of the largest set do not fit into one entry of the log. All are given before any member starts.
@@ -71,7 +104,7 @@ func contented(tb testing.TB, sets, replicas int) *state.View {
 	node := func(i int) string { return fmt.Sprintf("n%d", i%nodes) }
 	do(&state.InitCluster{ID: "c", Plan: "none", Zone: "cluster.local"})
 	for i := range nodes {
-		do(&state.RegisterNode{Node: state.Node{Name: node(i), ID: node(i) + ".1", HostIP: "127.0.0.1", Machine: "m", Run: "r"}})
+		do(&state.RegisterNode{Node: state.Node{Name: node(i), ID: node(i) + ".1", HostIP: "127.0.0.1", Machine: "m", Run: "r", Fences: true}})
 	}
 	tpl := spec.Template{Processes: []spec.Process{{Name: "main", Exec: spec.Exec{Command: []string{"/bin/true"}}}}}
 	reports := map[string]*state.Report{}
@@ -87,7 +120,7 @@ func contented(tb testing.TB, sets, replicas int) *state.View {
 		do(&state.Reserve{Namespace: "default", Set: name, IfGeneration: 1, Slots: slots})
 		for o := range replicas {
 			m := v.Member("default", name, o)
-			do(&state.StartMember{Namespace: "default", Set: name, Ordinal: o, Revision: tpl.Hash(), IfGeneration: m.Generation})
+			do(&state.StartMember{Namespace: "default", Set: name, Ordinal: o, Revision: tpl.Hash(), IfGeneration: m.Generation, Fence: true})
 			r := reports[m.Node]
 			if r == nil {
 				r = &state.Report{Node: m.Node, Run: "r", Seq: 1}
@@ -95,7 +128,7 @@ func contented(tb testing.TB, sets, replicas int) *state.View {
 			}
 			r.Members = append(r.Members, state.MemberReport{Namespace: "default", Set: name, Ordinal: o, Seen: state.Observation{
 				Epoch: v.Member("default", name, o).Epoch, Phase: spec.MemberRunning, Started: true, Ready: true, Steady: true,
-				StartedAt: start, StartedOK: start,
+				StartedAt: start, StartedOK: start, Fenced: true,
 			}})
 		}
 	}

@@ -1,12 +1,10 @@
 package engine_test
 
 import (
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
-	"runtime"
 	"slices"
 	"syscall"
 	"testing"
@@ -14,51 +12,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"supd/supervisor/benchtest"
 	"supd/supervisor/keeper"
 )
-
-// tinyProgram is an ELF file whose first instructions write one byte to standard output; then it waits for ever. So
-// what is measured is the supervisor, not a program's start.
-func tinyProgram(tb testing.TB) string {
-	tb.Helper()
-	if runtime.GOARCH != "amd64" {
-		tb.Skip("the tiny program is in amd64's instructions")
-	}
-	code := []byte{
-		0xb8, 1, 0, 0, 0, // mov eax, SYS_write
-		0xbf, 1, 0, 0, 0, // mov edi, 1
-		0x48, 0x8d, 0x35, 16, 0, 0, 0, // lea rsi, [rip+16]
-		0xba, 1, 0, 0, 0, // mov edx, 1
-		0x0f, 0x05, // syscall
-		0xb8, 34, 0, 0, 0, // mov eax, SYS_pause
-		0x0f, 0x05, // syscall
-		0xeb, 0xf7, // jmp to pause
-		'x',
-	}
-	const base, head = 0x400000, 64 + 56
-	le := binary.LittleEndian
-	b := append([]byte{0x7f, 'E', 'L', 'F', 2, 1, 1}, make([]byte, 9)...)
-	b = le.AppendUint16(b, 2)         // executable
-	b = le.AppendUint16(b, 62)        // amd64
-	b = le.AppendUint32(b, 1)         // version
-	b = le.AppendUint64(b, base+head) // entry
-	b = le.AppendUint64(b, 64)        // program headers
-	b = le.AppendUint64(b, 0)         // no sections
-	b = le.AppendUint32(b, 0)         // flags
-	for _, v := range []uint16{64, 56, 1, 0, 0, 0} {
-		b = le.AppendUint16(b, v)
-	}
-	b = le.AppendUint32(b, 1) // load
-	b = le.AppendUint32(b, 5) // read, execute
-	for _, v := range []uint64{0, base, base, uint64(head + len(code)), uint64(head + len(code)), 0x1000} {
-		b = le.AppendUint64(b, v)
-	}
-	path := filepath.Join(tb.TempDir(), "tiny")
-	if err := os.WriteFile(path, append(b, code...), 0o755); err != nil {
-		tb.Fatal(err)
-	}
-	return path
-}
 
 // BenchmarkCrashToRestart measures from kill -9 to the first instruction of the process that follows. The median is the
 // figure; compare it with bare, a loop of fork, exec and wait in Go, of the same run.
@@ -115,7 +71,7 @@ func fifo(b *testing.B, path string) *os.File {
 }
 
 func benchBare(b *testing.B) {
-	tiny := tinyProgram(b)
+	tiny := benchtest.Writer(b)
 	out := fifo(b, filepath.Join(b.TempDir(), "out"))
 	pids := make(chan int, 1)
 	ended := make(chan error)
@@ -162,7 +118,7 @@ func benchKeeper(b *testing.B, cgroup bool, change func(*keeper.Start)) {
 	r := newFixture(b, name)
 	out := fifo(b, keeper.LogPath(r.logs, "main"))
 	s := r.shell("a", "")
-	s.Argv = []string{tinyProgram(b)}
+	s.Argv = []string{benchtest.Writer(b)}
 	s.BackoffFirst, s.BackoffMax = 1, 1 // so that it needs no second of life before each death
 	change(&s)
 	if err := r.Start(b.Context(), s); err != nil {
