@@ -13,19 +13,30 @@ import (
 // WriteFile replaces path with a file that has this content and mode, whatever the umask. Several callers may write one path at
 // once: the last one wins. A crash can leave a temporary file beside path.
 func WriteFile(path string, content []byte, mode fs.FileMode) error {
-	dir := filepath.Dir(path)
-	f, err := os.CreateTemp(dir, ".*.tmp") // without path's name, which may be as long as a name can be
+	if err := replace(path, content, mode, (*os.File).Sync); err != nil {
+		return err
+	}
+	return SyncDir(filepath.Dir(path))
+}
+
+// ReplaceUnsynced is WriteFile for a caller that has the content in a journal: a power cut may leave anything at path.
+func ReplaceUnsynced(path string, content []byte, mode fs.FileMode) error {
+	return replace(path, content, mode, func(*os.File) error { return nil })
+}
+
+func replace(path string, content []byte, mode fs.FileMode, sync func(*os.File) error) error {
+	f, err := os.CreateTemp(filepath.Dir(path), ".*.tmp") // without path's name, which may be as long as a name can be
 	if err != nil {
 		return fmt.Errorf("cannot write %s: %w", path, err)
 	}
 	_, err = f.Write(content)
-	if err = errors.Join(err, f.Chmod(mode), f.Sync(), f.Close()); err == nil {
+	if err = errors.Join(err, f.Chmod(mode), sync(f), f.Close()); err == nil {
 		err = os.Rename(f.Name(), path)
 	}
 	if err != nil {
 		return fmt.Errorf("cannot write %s: %w", path, errors.Join(err, os.Remove(f.Name())))
 	}
-	return SyncDir(dir)
+	return nil
 }
 
 // SyncDir puts the names in a directory on disk.

@@ -16,7 +16,7 @@ import (
 )
 
 // maxIdle bounds the connections a client keeps open between calls.
-const maxIdle = 8
+const maxIdle = 32
 
 // Client talks to one keeper. It connects on demand, so it may be made before the keeper runs and survives its
 // restarts. It is safe for concurrent use; each call has its own connection. A call that fails with ErrDown may or may

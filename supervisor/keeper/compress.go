@@ -11,8 +11,9 @@ import (
 // PackedEnv is an environment, deflated if it is large. It is unpacked at each exec and each write of the record, which
 // takes less than a tenth of the fork's time.
 type PackedEnv struct {
-	plain  []string
-	packed []byte // the variables, each ended by a zero byte, which none can hold
+	plain  []string // only if it cannot be joined
+	joined string   // the variables with zero bytes between them: one block of memory
+	packed []byte   // the variables, each ended by a zero byte, which none can hold
 }
 
 // packFrom is the size from which an environment is worth packing.
@@ -36,8 +37,11 @@ func PackEnv(env []string) PackedEnv {
 			return PackedEnv{plain: env}
 		}
 	}
-	if size < packFrom {
+	if size == 0 {
 		return PackedEnv{plain: env}
+	}
+	if size < packFrom {
+		return PackedEnv{joined: strings.Join(env, "\x00")}
 	}
 	var b bytes.Buffer
 	w := deflaters.Get().(*flate.Writer)
@@ -53,6 +57,9 @@ func PackEnv(env []string) PackedEnv {
 
 // Unpack returns the environment, in its order.
 func (p PackedEnv) Unpack() []string {
+	if p.joined != "" {
+		return strings.Split(p.joined, "\x00")
+	}
 	if p.packed == nil {
 		return p.plain
 	}

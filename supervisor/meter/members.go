@@ -122,7 +122,7 @@ func treeUsage(pids []int) (u usage) {
 	for i := 0; i < len(pids); i++ {
 		u.cpu += cpuTime(pids[i])
 		u.addProcess(pids[i])
-		children, _ := proc.Children(pids[i], nil) // a process that has ended has none
+		children, _ := proc.Children(pids[i]) // a process that has ended has none
 		for _, c := range children {
 			pids = append(pids, c.PID)
 		}

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"supd/supervisor/benchtest"
 	"supd/supervisor/keeper"
 )
 
@@ -73,7 +74,7 @@ func BenchmarkQuietLogs(b *testing.B) {
 	const members = 1000
 	for _, output := range []string{keeper.OutputFile, keeper.OutputPipe} {
 		b.Run(output, func(b *testing.B) {
-			tiny := tinyProgram(b)
+			tiny := benchtest.Writer(b)
 			r := newFixture(b, "")
 			var wg sync.WaitGroup
 			for c := range 8 {

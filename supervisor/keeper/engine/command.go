@@ -11,7 +11,6 @@ import (
 	"os/signal"
 	"path/filepath"
 	"runtime"
-	"runtime/debug"
 	"syscall"
 	"unsafe"
 
@@ -187,7 +186,6 @@ func (o *Options) prepare(log io.Writer) (err error) {
 	}
 	o.Version = build.Version()
 	o.Logger = slog.New(slog.NewTextHandler(log, nil))
-	debug.SetMemoryLimit(64 << 20) // collects more often rather than grow
 	return nil
 }
 

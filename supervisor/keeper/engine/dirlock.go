@@ -91,6 +91,14 @@ func (h *dirLock) ensureOwned(remake func() error) (changed bool, err error) {
 	return true, nil
 }
 
+// superseded reports whether the lock file is another than the one that this keeper holds.
+func (h *dirLock) superseded() bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	at, err := proc.FileIDAt(filepath.Join(h.path, "keeper.lock"))
+	return err == nil && at != h.lockID
+}
+
 // open listens on the socket: the one handed over, if l is not nil.
 func (h *dirLock) open(l *net.UnixListener) (err error) {
 	h.mu.Lock()

@@ -30,6 +30,7 @@
 //	mounts      the host's mountinfo                   its descriptor                last
 //	network     a timer, while members have addresses  the host's forwarding setup   last
 //	systemd     a ticker                               READY and WATCHDOG            last
+//	journal     changes of records and epochs          checkpoints                   last
 //	memory      starts                                 freeing memory after them     last
 //	thread      a start that needs a view, host name,  a thread, then discarded      with the fork, unless a mount hangs
 //	            umask, nice, capabilities or
@@ -53,9 +54,10 @@
 // # Files
 //
 //	DIR/keeper.sock, keeper.lock      recreated by the running keeper if removed, as are the next three
-//	DIR/records/MEMBER@PROCESS.json   what was asked for; synced before it counts
+//	DIR/records/MEMBER@PROCESS.json   what was asked for; durable before it counts
 //	DIR/records/MEMBER@PROCESS.life   pid, start time, last exit; not synced, meaningless after a reboot
-//	DIR/epochs/MEMBER.json            the highest epoch given up; synced, never removed
+//	DIR/epochs/MEMBER.json            the highest epoch given up; durable, never removed
+//	DIR/journal                       changes of records and epochs whose files are not synced yet
 //	DIR/lease.json                    the node's lease, while anything is fenced; meaningless after a reboot
 //	DIR/locks/MEMBER@PROCESS.lock     the lock, if Start names no lock file
 //	DIR/notify/MEMBER@PROCESS         the socket of a Start with Notify; a hash if that name is too long

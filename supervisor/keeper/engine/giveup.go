@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"supd/supervisor/keeper"
@@ -58,10 +59,7 @@ func (k *Keeper) giveUp(name string, epoch uint64, locks []string) error {
 		}
 	}
 	if !later {
-		own, err := k.locksOf(name)
-		if err != nil {
-			return err
-		}
+		own := slices.DeleteFunc(slices.Clone(k.foundLocks[keeper.FileName(name)]), missing)
 		for _, path := range append(own, locks...) {
 			if err := mustBeFree(name, path); err != nil {
 				return err
@@ -82,21 +80,14 @@ func (k *Keeper) giveUp(name string, epoch uint64, locks []string) error {
 	return nil
 }
 
-// locksOf lists the lock files of a member that are in the keeper's own directory, those without a record too.
-func (k *Keeper) locksOf(member string) (paths []string, err error) {
-	names, err := k.lockNames.Do(func() ([]string, error) {
-		dir, err := os.Open(k.files.locks())
-		if err != nil {
-			return nil, err
-		}
-		defer dir.Close()
-		return dir.Readdirnames(-1)
-	})
-	prefix := keeper.FileName(member) + "@"
-	for _, name := range names {
-		if strings.HasPrefix(name, prefix) {
-			paths = append(paths, filepath.Join(k.files.locks(), name))
-		}
+// locksByMember lists the lock files in the keeper's own directory, by the file name of their member. An earlier
+// keeper's process may hold one without having a record.
+func (f files) locksByMember() (map[string][]string, error) {
+	entries, err := os.ReadDir(f.locks())
+	paths := map[string][]string{}
+	for _, e := range entries {
+		member, _, _ := strings.Cut(e.Name(), "@")
+		paths[member] = append(paths[member], filepath.Join(f.locks(), e.Name()))
 	}
 	return paths, err
 }
@@ -146,10 +137,8 @@ func (k *Keeper) forget(member, process string) error {
 	}
 	p.cancelTimers()
 	p.unfence()
-	for _, path := range []string{k.files.record(p.key), k.files.life(p.key)} {
-		if err := removeSynced(path); err != nil {
-			return err
-		}
+	if err := k.journal.remove(k.files.record(p.key), k.files.life(p.key)); err != nil {
+		return err
 	}
 	if err := os.Remove(k.files.defaultLock(p.key)); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return err
@@ -161,7 +150,7 @@ func (k *Keeper) forget(member, process string) error {
 }
 
 func (m *member) saveGivenUp(k *Keeper, epoch uint64) error {
-	if err := writeSynced(k.files.epoch(m.name), &giveUp{Version: firstVersion, Member: m.name, Epoch: epoch}); err != nil {
+	if err := k.journal.put(k.files.epoch(m.name), &giveUp{Version: firstVersion, Member: m.name, Epoch: epoch}); err != nil {
 		return fmt.Errorf("cannot write down epoch %d of %s as given up: %w", epoch, m.name, err)
 	}
 	return nil

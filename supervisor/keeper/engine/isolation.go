@@ -176,7 +176,7 @@ func (p *process) isolatedOrphans() ([]proc.Stat, error) {
 	if err != nil || s.PID == 0 {
 		return nil, err
 	}
-	return proc.Children(s.PID, nil)
+	return proc.Children(s.PID)
 }
 
 // holdPID1 keeps the member's pid 1 alive until releasePID1.

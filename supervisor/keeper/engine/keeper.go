@@ -52,20 +52,21 @@ func (o Options) socket() string { return files{o.Dir}.socket() }
 // Keeper is the server: the parent of a host's member processes. It must be alone in its process, because it reaps
 // every child there is.
 type Keeper struct {
-	opts      Options
-	log       *slog.Logger
-	files     files
-	lockNames proc.Scan[[]string]
-	boot      string
-	cg        *cgroups
-	noCgroups error // why cg is nil
-	launch    *launch.Launcher
-	watch     *watcher
-	logs      *logWatch
-	views     *viewWatch
-	table     *table
-	ready     chan struct{}
-	busy      chan struct{} // signals a start to freeMemoryWhenIdle
+	opts       Options
+	log        *slog.Logger
+	files      files
+	journal    *journal
+	foundLocks map[string][]string // see locksByMember; as at this keeper's start
+	boot       string
+	cg         *cgroups
+	noCgroups  error // why cg is nil
+	launch     *launch.Launcher
+	watch      *watcher
+	logs       *logWatch
+	views      *viewWatch
+	table      *table
+	ready      chan struct{}
+	busy       chan struct{} // signals work to freeMemoryWhenIdle
 	// sessions are the open exec sessions. Each holds a child, a connection and a cgroup for an unbounded time.
 	sessions sessions
 	pid1s    pid1s
@@ -136,6 +137,7 @@ func (k *Keeper) Run(ctx context.Context) error {
 	}
 	loops.Go(func() { k.reportToSystemd(base, k.opts.systemd) })
 	loops.Go(func() { k.freeMemoryWhenIdle(base) })
+	loops.Go(func() { k.journal.run(base, k.checkpointed) })
 	loops.Go(func() { k.watchHostMounts(base) })
 	loops.Go(func() { k.network.Run(base) })
 	loops.Go(func() { k.lease.loop(base, k.leaseDue) }) // keeps running during an upgrade
@@ -203,6 +205,12 @@ func (k *Keeper) open() (closeAll func(), err error) {
 
 func (k *Keeper) prepare(null int) (err error) {
 	if k.boot, err = proc.BootID(); err != nil {
+		return err
+	}
+	if k.journal, err = openJournal(k.files, k.boot, k.dirLock.superseded); err != nil {
+		return err
+	}
+	if k.foundLocks, err = k.files.locksByMember(); err != nil {
 		return err
 	}
 	if k.lease, err = openLease(k.files.lease(), k.boot, k.opts.clock, k.log); err != nil {

@@ -10,8 +10,8 @@ import (
 // idleAfter is how long after the last start memory is given back.
 const idleAfter = time.Second
 
-// started tells freeMemoryWhenIdle that a process was started.
-func (k *Keeper) started() {
+// madeGarbage tells freeMemoryWhenIdle of a start or a checkpoint.
+func (k *Keeper) madeGarbage() {
 	select {
 	case k.busy <- struct{}{}:
 	default: // noted already

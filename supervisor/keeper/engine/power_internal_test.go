@@ -7,8 +7,10 @@ import (
 	"math/rand/v2"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 
+	"supd/supervisor/boottime"
 	"supd/supervisor/keeper"
 	"supd/supervisor/powertest"
 )
@@ -20,15 +22,26 @@ func TestPowerChild(t *testing.T) {
 	if err := errors.Join(k.files.make(), k.files.syncDirs()); err != nil {
 		t.Fatal(err)
 	}
+	var err error
+	if k.journal, err = openJournal(k.files, fmt.Sprint(rand.Uint64()), neverSuperseded); err != nil {
+		t.Fatal(err)
+	}
 	if _, err := k.files.recorded(); err != nil {
 		t.Fatal(err)
 	}
-	for range 60 {
-		m := &member{name: fmt.Sprintf("default/web-%d", rand.IntN(3))}
+	var members sync.WaitGroup
+	for i := range 3 {
+		members.Go(func() { writeAtRandom(t, k, &member{name: fmt.Sprintf("default/web-%d", i)}, say) })
+	}
+	members.Wait()
+}
+
+func writeAtRandom(t *testing.T, k *Keeper, m *member, say func(string, ...any)) {
+	for range 20 {
 		p := key{m.name, "main"}
-		epoch := rand.Uint64N(1 << 40)
+		epoch := uint64(boottime.Now()) // epochs grow, over lives too
 		var err error
-		switch rand.IntN(4) {
+		switch rand.IntN(5) {
 		case 0:
 			was, rerr := k.files.readEpoch(m.name)
 			if epoch = max(epoch, was); rerr == nil {
@@ -37,17 +50,20 @@ func TestPowerChild(t *testing.T) {
 			say("floor %s %d", m.name, epoch)
 		case 1:
 			say("begin %s 0", m.name)
-			err = writeSynced(k.files.record(p), &record{Version: recordVersion, Start: keeper.Start{Member: p.member, Process: p.process, Epoch: epoch}})
+			err = k.journal.put(k.files.record(p), &record{Version: recordVersion, Start: keeper.Start{Member: p.member, Process: p.process, Epoch: epoch}})
 			say("record %s %d", m.name, epoch)
 		case 2:
 			err = writeInPlace(k.files.life(p), &life{Version: firstVersion, Message: strings.Repeat("x", rand.IntN(5000))})
 		case 3:
 			say("begin %s 0", m.name)
-			err = removeSynced(k.files.record(p))
+			err = k.journal.remove(k.files.record(p))
 			say("record %s 0", m.name)
+		case 4:
+			err = k.journal.checkpoint()
 		}
 		if err != nil {
-			t.Fatal(err)
+			t.Error(err)
+			return
 		}
 	}
 }
@@ -77,6 +93,9 @@ func TestPowerCut(t *testing.T) {
 				}
 			}
 			if err := f.make(); err != nil {
+				return err
+			}
+			if _, err := openJournal(f, "the next boot", neverSuperseded); err != nil {
 				return err
 			}
 			if _, err := f.recorded(); err != nil {

@@ -173,10 +173,10 @@ func (p *process) saveLife() {
 	}
 }
 
-// saveRecord writes and syncs the record.
+// saveRecord writes the record durably.
 func (p *process) saveRecord() error {
 	r := record{Version: recordVersionOf(&p.start.Exec), Boot: p.k.boot, Want: p.want, Fenced: p.status.Fenced, Start: p.start.unpack()}
-	if err := writeSynced(p.k.files.record(p.key), &r); err != nil {
+	if err := p.k.journal.put(p.k.files.record(p.key), &r); err != nil {
 		return fmt.Errorf("cannot write the record of %s: %w", p.key, err)
 	}
 	return nil
@@ -280,7 +280,7 @@ func (p *process) spawn(lock int) *keeper.ErrExec {
 	if p.output != nil {
 		p.output.begin()
 	}
-	p.k.started()
+	p.k.madeGarbage()
 	if p.k.lease.setMain(p) {
 		p.k.leaseDue() // not as a task, which an upgrade would defer
 	}

@@ -42,7 +42,7 @@ const (
 	wantFail want = "failed" // the process exited with a code of NeverOn
 )
 
-// record is what a keeper must know of a process to start it again: RECORDS/KEY.json, fsync'ed before it counts.
+// record is what a keeper must know of a process to start it again: RECORDS/KEY.json, durable before it counts.
 type record struct {
 	Version int          `json:"version"`
 	Boot    string       `json:"boot"` // boot id of the host when it was written
@@ -97,6 +97,7 @@ func (f files) epochs() string           { return filepath.Join(f.dir, "epochs")
 func (f files) locks() string            { return filepath.Join(f.dir, "locks") }
 func (f files) notifies() string         { return filepath.Join(f.dir, "notify") }
 func (f files) lease() string            { return filepath.Join(f.dir, "lease.json") }
+func (f files) journal() string          { return filepath.Join(f.dir, "journal") }
 func (f files) socket() string           { return filepath.Join(f.dir, "keeper.sock") }
 func (f files) record(k key) string      { return filepath.Join(f.records(), k.file()+".json") }
 func (f files) life(k key) string        { return filepath.Join(f.records(), k.file()+".life") }
@@ -125,23 +126,6 @@ func (f files) make() error {
 // syncDirs makes the directories durable: losing one would lose all files in it, synced or not.
 func (f files) syncDirs() error {
 	return errors.Join(durable.SyncDir(f.dir), durable.SyncDir(filepath.Dir(f.dir)))
-}
-
-// writeSynced replaces a file with v, atomically and durably.
-func writeSynced(path string, v any) error {
-	b, err := json.Marshal(v)
-	if err != nil {
-		return err
-	}
-	return durable.WriteFile(path, sealed(b), modePrivate)
-}
-
-// removeSynced durably removes a file, if it exists.
-func removeSynced(path string) error {
-	if err := os.Remove(path); err != nil && !errors.Is(err, os.ErrNotExist) {
-		return err
-	}
-	return durable.SyncDir(filepath.Dir(path))
 }
 
 // sealed appends a checksum line to a line of JSON, so that damage is noticed.
@@ -193,7 +177,7 @@ func writeInPlace(path string, v any) error {
 	return nil
 }
 
-// readFirstLine reads a file of writeSynced or writeInPlace.
+// readFirstLine reads a sealed file.
 func readFirstLine(path string, v any) error {
 	b, err := os.ReadFile(path)
 	if err != nil {

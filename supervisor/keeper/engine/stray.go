@@ -22,6 +22,9 @@ var startVariables = []string{"SUP_NAMESPACE=", "SUP_MEMBER=", "SUP_EPOCH="}
 // strays finds orphans outside the keeper's cgroups whose environment names this process's start. A child that is just
 // being forked is not among them: it gets that environment only inside its cgroup.
 func (p *process) strays() (found []proc.Stat, err error) {
+	if p.start.Epoch <= p.m.givenUp { // giveUp has found none
+		return nil, nil
+	}
 	// A dying process loses its environment before its children become orphans, so a stray counts until it is dead.
 	for _, s := range p.knownStrays {
 		if now, err := proc.Read(s.PID); err == nil && now.Ticks == s.Ticks && !now.Dead() {

@@ -79,6 +79,9 @@ func (k *Keeper) replace(ctx context.Context, path string, asking *conn) error {
 	if err := k.checkState(ctx, path, h); err != nil {
 		return fmt.Errorf("%s check-state: %w", path, err)
 	}
+	if err := k.journal.checkpoint(); err != nil { // now, so that little is left for the time in which all waits
+		return err
+	}
 	k.launch.Reaper.Hold(true)
 	defer k.launch.Reaper.Hold(false)
 	if err := k.quiescer.quiesce(w); err != nil {
@@ -90,6 +93,9 @@ func (k *Keeper) replace(ctx context.Context, path string, asking *conn) error {
 	}
 	if now, err := binaryID(path); err != nil || now != id {
 		return errors.Join(fmt.Errorf("%s has changed while it looked at the state: try again", path), err)
+	}
+	if err := k.journal.checkpoint(); err != nil {
+		return err
 	}
 	return k.execSuccessor(path, asking)
 }

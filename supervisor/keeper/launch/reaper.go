@@ -203,7 +203,7 @@ func (r *Reaper) Orphans() ([]proc.Stat, error) {
 	all, err := r.orphans.Do(func() ([]proc.Stat, error) {
 		r.mu.Lock() // the kernel's list skips children if one is reaped while it is read
 		defer r.mu.Unlock()
-		return proc.Children(os.Getpid(), func(pid int) bool { return r.children[pid] != nil })
+		return proc.Orphans(os.Getpid(), func(pid int) bool { return r.children[pid] != nil })
 	})
 	return slices.Clone(all), err
 }

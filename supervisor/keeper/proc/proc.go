@@ -139,13 +139,22 @@ func Group(pgid int) ([]Stat, error) {
 	return found, nil
 }
 
-// Children returns the live children of a process, except those that skip names; skip may be nil. On a kernel without
-// CONFIG_PROC_CHILDREN it finds none.
-func Children(parent int, skip func(pid int) bool) (all []Stat, err error) {
+// Children returns the live children of a process. On a kernel without CONFIG_PROC_CHILDREN it finds none.
+func Children(parent int) ([]Stat, error) {
 	files, err := filepath.Glob("/proc/" + strconv.Itoa(parent) + "/task/*/children")
 	if err != nil {
 		return nil, err
 	}
+	return childrenIn(files, nil)
+}
+
+// Orphans lists the live children that a process has inherited, which Linux gives to its first thread. own tells which
+// it has forked itself.
+func Orphans(parent int, own func(pid int) bool) ([]Stat, error) {
+	return childrenIn([]string{fmt.Sprintf("/proc/%d/task/%[1]d/children", parent)}, own)
+}
+
+func childrenIn(files []string, skip func(pid int) bool) (all []Stat, err error) {
 	for _, f := range files {
 		b, err := os.ReadFile(f)
 		if err != nil { // the thread has ended

@@ -1,0 +1,65 @@
+package engine
+
+import (
+	"errors"
+	"os"
+	"testing"
+
+	"golang.org/x/sys/unix"
+)
+
+func TestJournal(t *testing.T) {
+	t.Parallel()
+	const member = "default/web-0"
+	epoch := func(n uint64) *giveUp { return &giveUp{Version: firstVersion, Member: member, Epoch: n} }
+	lose := func(j *journal) error { return os.WriteFile(j.files.epoch(member), nil, modePrivate) }
+	for name, c := range map[string]struct {
+		then func(j *journal) error // after epoch 7 was given up
+		want uint64                 // after the next boot
+	}{
+		"the file loses its content": {lose, 7},
+		"the journal ends in half a line": {func(j *journal) error {
+			c, err := changeOf(j.boot, j.files.epoch(member), epoch(8))
+			return errors.Join(err, writeAndSync(j.files.journal(), os.O_APPEND, c.appendTo(nil)[:70]), lose(j))
+		}, 7},
+		"a keeper without a journal gives up more": {func(j *journal) error { return writeInPlace(j.files.epoch(member), epoch(9)) }, 9},
+		"the journal is removed, and made again": {func(j *journal) error {
+			return errors.Join(os.Remove(j.files.journal()), j.put(j.files.epoch(member), epoch(8)), j.put(j.files.epoch(member), epoch(9)), lose(j))
+		}, 9},
+		"a failed sync loses the content": {func(j *journal) error {
+			j.syncFailed = true
+			return errors.Join(lose(j), j.checkpoint())
+		}, 7},
+		"a superseded keeper ends": {func(j *journal) error {
+			j.superseded = func() bool { return true }
+			if err := j.checkpoint(); !errors.Is(err, errSuperseded) {
+				return errors.Join(errors.New("its checkpoint is not refused"), err)
+			}
+			return lose(j)
+		}, 7},
+		"a removal on a full disk is not undone": {func(j *journal) error {
+			j.broken = unix.ENOSPC
+			return j.remove(j.files.epoch(member))
+		}, 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			f := files{t.TempDir()}
+			j, err := openJournal(f, "first", neverSuperseded)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if err := errors.Join(f.make(), j.checkpoint(), j.put(f.epoch(member), epoch(7)), c.then(j)); err != nil {
+				t.Fatal(err)
+			}
+			if _, err := openJournal(f, "second", neverSuperseded); err != nil {
+				t.Fatal(err)
+			}
+			if got, err := f.readEpoch(member); got != c.want || err != nil {
+				t.Errorf("epoch %d is given up, want %d: %v", got, c.want, err)
+			}
+		})
+	}
+}
+
+func neverSuperseded() bool { return false }
