@@ -126,20 +126,22 @@ type Agent struct {
 	watches *watches
 
 	// Only the loop touches what follows.
-	members      map[Key]*runtime
-	lastIndex    uint64
-	mark         state.Mark // of the View with lastIndex
-	alarms       alarms
-	unexplained  map[Key]bool // members that run with a higher epoch than the log knows
-	lastFresh    Fresh
-	tableCurrent bool          // a table has arrived since the keeper was last lost
-	settled      bool          // the log knows of every member that ended while supd was away
-	decided      time.Duration // on Options.Clock: when this pass began
-	sets         map[setKey]setView
-	cluster      *state.Cluster
-	stale        map[Key]time.Time // what is to end before anything starts, since when
-	steps        sync.WaitGroup
-	tools        *tools
+	members       map[Key]*runtime
+	lastIndex     uint64
+	mark          state.Mark // of the View with lastIndex
+	alarms        alarms
+	unexplained   map[Key]bool // members that run with a higher epoch than the log knows
+	lastFresh     Fresh
+	tableCurrent  bool          // a table has arrived since the keeper was last lost
+	settled       bool          // the log knows of every member that ended while supd was away
+	decided       time.Duration // on Options.Clock: when this pass began
+	sets          map[setKey]setView
+	deferred      map[setKey]bool // sets whose hash is kept old: see mayDefer
+	deferredUntil time.Time
+	cluster       *state.Cluster
+	stale         map[Key]time.Time // what is to end before anything starts, since when
+	steps         sync.WaitGroup
+	tools         *tools
 }
 
 // New makes an Agent. It starts nothing and touches nothing.

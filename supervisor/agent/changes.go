@@ -3,9 +3,11 @@ package agent
 import (
 	"maps"
 	"slices"
+	"time"
 
 	"supd/raftstore/state"
 	"supd/supervisor/keeper"
+	"supd/supervisor/spec"
 )
 
 // takeTable gives each member its records and marks those that differ.
@@ -46,7 +48,7 @@ func (a *Agent) takeTable(t keeper.Table, dirty map[Key]bool) {
 }
 
 // takeView marks the members whose part of the View has changed.
-func (a *Agent) takeView(v *state.View, dirty map[Key]bool) {
+func (a *Agent) takeView(v *state.View, at time.Time, dirty map[Key]bool) {
 	c := v.Cluster // a copy, so that keeping it does not keep the whole View
 	a.cluster = &c
 	maps.Copy(dirty, a.unexplained) // the log may have counted as far as their epochs by now
@@ -61,12 +63,24 @@ func (a *Agent) takeView(v *state.View, dirty map[Key]bool) {
 		sk := setKey{c.Namespace, c.Set}
 		redefined[sk] = redefined[sk] || c.Ordinal < 0
 	}
+	if a.deferredDue(at) {
+		for sk := range a.deferred {
+			redefined[sk] = true
+		}
+		a.deferred = nil
+	}
 	for sk, anew := range redefined {
 		old, here := a.sets[sk]
 		if !here {
 			continue
 		}
 		now := a.setViewOf(v, sk, old, anew)
+		if !anew && now.hash != old.hash && (a.deferred[sk] || mayDefer(v, old, now)) {
+			if now.hash = old.hash; a.deferred == nil {
+				a.deferred, a.deferredUntil = map[setKey]bool{}, at.Add(deferFor)
+			}
+			a.deferred[sk] = true
+		}
 		if a.sets[sk] = now; now.set == nil {
 			delete(a.sets, sk)
 		}
@@ -83,9 +97,25 @@ func (a *Agent) takeView(v *state.View, dirty map[Key]bool) {
 	}
 }
 
+// While a set of deferFrom members or more shrinks, its hosts files are written once in deferFor. Writing all of them at
+// each removal would cost more than the stops.
+const (
+	deferFrom = 10
+	deferFor  = 500 * time.Millisecond
+)
+
+// mayDefer reports whether a set has lost members that only the hosts files of the others name.
+func mayDefer(v *state.View, old, now setView) bool {
+	return len(now.members) >= deferFrom && len(now.members) < len(old.members) && !v.Mentions(now.set, aboutOthers...) && !v.Mentions(now.set, spec.PeersVariable)
+}
+
+func (a *Agent) deferredDue(now time.Time) bool {
+	return a.deferred != nil && !now.Before(a.deferredUntil)
+}
+
 // takeWholeView is takeView where it is not known what changed.
 func (a *Agent) takeWholeView(v *state.View, dirty map[Key]bool) {
-	a.sets = map[setKey]setView{}
+	a.sets, a.deferred = map[setKey]setView{}, nil
 	for m := range v.NodeMembers(a.o.Node) {
 		a.runtime(keyOfMember(m))
 	}

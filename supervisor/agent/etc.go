@@ -1,11 +1,15 @@
 package agent
 
 import (
+	"bytes"
 	"errors"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
+
+	"golang.org/x/sys/unix"
 
 	"supd/netid"
 	"supd/supervisor/keeper"
@@ -50,11 +54,46 @@ func (rd renderer) renderEtc(r *rendering) error {
 	return nil
 }
 
+// writeEtc writes what renderEtc has rendered.
+func (j job) writeEtc(r *rendering) error {
+	if r.hosts == nil {
+		return nil
+	}
+	for name, content := range map[string][]byte{"hosts": r.hosts, "resolv.conf": r.resolv, "nsswitch.conf": r.nss} {
+		if content == nil {
+			continue
+		}
+		if err := overwrite(filepath.Join(j.dir(), name), content, 0o644); err != nil {
+			return writeFailure("/etc/"+name, err)
+		}
+	}
+	return makeDir(j.emptyNSCD(), 0o755)
+}
+
+// overwrite gives a file its content in place, so that mounts of it see that. The file is never empty meanwhile. Its
+// directory must be one that members cannot write to.
+func overwrite(path string, content []byte, mode fs.FileMode) error {
+	fd, err := unix.Open(path, unix.O_RDWR|unix.O_CREAT|unix.O_NOFOLLOW|unix.O_CLOEXEC, uint32(mode))
+	if err != nil {
+		return &fs.PathError{Op: "open", Path: path, Err: err}
+	}
+	f := os.NewFile(uintptr(fd), path)
+	old := make([]byte, len(content)+1)
+	n, err := f.Read(old)
+	if errors.Is(err, io.EOF) || err == nil && !bytes.Equal(old[:n], content) {
+		_, err = f.WriteAt(content, 0)
+	}
+	if err == nil && n > len(content) {
+		err = f.Truncate(int64(len(content)))
+	}
+	return errors.Join(err, f.Chmod(mode), f.Close())
+}
+
 // nscdDir is where the C library finds the host's name cache. It asks that first, and the cache knows no members.
 const nscdDir = "/var/run/nscd"
 
 // emptyNSCD is an empty directory, shown in place of the host's cache.
-func (rd renderer) emptyNSCD() string { return filepath.Join(rd.dir(), "nscd") }
+func (rd renderer) emptyNSCD() string { return filepath.Join(runDir(rd.dataDir), ".nscd") }
 
 // etcMounts returns the mounts for the files of renderEtc, except for targets that others mount already.
 func (rd renderer) etcMounts(r *rendering, others []keeper.Mount) []keeper.Mount {

@@ -54,6 +54,11 @@ func (j job) writeAll(r *rendering, start bool) error {
 		}
 		mem.Files = map[string]string{}
 	}
+	if len(r.files) > 0 {
+		if err := makeDir(filepath.Join(j.dir(), "files"), 0o711); err != nil {
+			return err
+		}
+	}
 	wrote := map[string]bool{} // by place
 	for _, f := range r.files {
 		key := f.Base + "//" + f.Rel
@@ -69,19 +74,8 @@ func (j job) writeAll(r *rendering, start bool) error {
 	if err := j.pruneFiles(r.files, wrote); err != nil {
 		return err
 	}
-	if start && r.hosts != nil {
-		if err := os.MkdirAll(j.emptyNSCD(), 0o755); err != nil {
-			return fmt.Errorf("cannot make a directory: %w", err)
-		}
-	}
-	for name, content := range map[string][]byte{"hosts": r.hosts, "resolv.conf": r.resolv, "nsswitch.conf": r.nss} {
-		if content == nil {
-			continue
-		}
-		f := renderedFile{Name: "/etc/" + name, Base: j.dir(), Rel: name, Content: content, Mode: 0o644, UID: -1, GID: -1, InPlace: true}
-		if err := f.write(); err != nil {
-			return writeFailure(f.Name, err)
-		}
+	if err := j.writeEtc(r); err != nil {
+		return err
 	}
 	if !changed {
 		return nil

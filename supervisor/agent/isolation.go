@@ -1,8 +1,8 @@
 package agent
 
 import (
+	"cmp"
 	"errors"
-	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -95,11 +95,5 @@ func (j job) makeCovers() error {
 	if !j.isolated() {
 		return nil
 	}
-	for _, name := range []string{dataCover, otherCover} {
-		dir := filepath.Join(j.dir(), name)
-		if err := errors.Join(os.MkdirAll(dir, 0o755), os.Chmod(dir, 0o755)); err != nil { // whatever the daemon's umask
-			return fmt.Errorf("cannot make a directory: %w", err)
-		}
-	}
-	return nil
+	return cmp.Or(makeDir(filepath.Join(j.dir(), dataCover), 0o755), makeDir(filepath.Join(j.dir(), otherCover), 0o755))
 }

@@ -22,7 +22,7 @@ const (
 )
 
 // atOnce is how many members are started at once, and how many stopped.
-const atOnce = 64
+const atOnce = 16
 
 // tools are what all jobs share. Each may be used by several goroutines at once.
 type tools struct {

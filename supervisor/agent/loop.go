@@ -108,12 +108,15 @@ func (a *Agent) pass(ctx context.Context, v *state.View, now time.Time, post mai
 		a.finish(o, now)
 		post.dirty[o.key] = true
 	}
-	if v.Index != a.lastIndex || a.sets == nil {
-		a.takeView(v, post.dirty)
+	if v.Index != a.lastIndex || a.sets == nil || a.deferredDue(now) {
+		a.takeView(v, now, post.dirty)
 		a.lastIndex = v.Index
 	}
 	const idle = 30 * time.Second
 	sleep := idle
+	if a.deferred != nil {
+		sleep = a.deferredUntil.Sub(now)
+	}
 	a.noteStale(v, now, post.dirty, fresh)
 	if left := a.staleHolds(now); left > 0 {
 		fresh.Start, sleep = false, min(sleep, left)
@@ -286,7 +289,9 @@ func (a *Agent) begin(ctx context.Context, r *runtime, s Step, c *setFacts) {
 	}
 	j := a.job(r, s, c)
 	a.log.Debug("step", "namespace", r.key.Namespace, "member", r.key.Name(), "step", s.String())
+	a.reporter.steps.Add(1)
 	a.steps.Go(func() {
+		defer a.reporter.steps.Add(-1)
 		defer cancel()
 		a.inbox.finished(j.do(sctx))
 	})

@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,25 +14,17 @@ import (
 // makeDirs makes the member's run directory and logs, and its scratch directories
 // anew: what an earlier start left there is moved away and removed.
 func (j job) makeDirs(owner account) error {
-	for _, d := range []struct {
-		path string
-		mode os.FileMode
-	}{
-		{filepath.Join(j.dataDir, "logs", j.key.Namespace), 0o711},
-		{j.logDir(), 0o750},
-		{filepath.Join(runDir(j.dataDir), j.key.Namespace), 0o711},
-		{j.dir(), 0o711},
-		{filepath.Join(j.dir(), "files"), 0o711},
-		{filepath.Join(j.dir(), "scratch"), 0o711},
-	} {
-		if err := os.MkdirAll(d.path, d.mode); err != nil {
-			return fmt.Errorf("cannot make a directory: %w", err)
-		}
-		if err := os.Chmod(d.path, d.mode); err != nil { // whatever the daemon's umask
-			return fmt.Errorf("cannot make a directory: %w", err)
+	_, err := os.Lstat(j.dir())
+	if err == nil {
+		if err := errors.Join(j.sweep(), j.discard(j.tmpDir())); err != nil {
+			return err
 		}
 	}
-	if err := j.sweep(); err != nil {
+	err = cmp.Or(makeDir(filepath.Dir(j.logDir()), 0o711), makeDir(j.logDir(), 0o750), makeDir(filepath.Dir(j.dir()), 0o711), makeDir(j.dir(), 0o711))
+	if err == nil && len(j.part.Template.Scratch) > 0 {
+		err = makeDir(j.scratch(""), 0o711)
+	}
+	if err != nil {
 		return err
 	}
 	if err := j.makeTmp(); err != nil {
@@ -53,6 +46,17 @@ func (j job) makeDirs(owner account) error {
 		if err := j.share(s.Name, path, "."); err != nil {
 			return err
 		}
+	}
+	return nil
+}
+
+// makeDir makes a directory if it is missing, and gives it its mode whatever the daemon's umask.
+func makeDir(path string, mode os.FileMode) error {
+	if st, err := os.Stat(path); err == nil && st.Mode() == os.ModeDir|mode {
+		return nil
+	}
+	if err := cmp.Or(os.MkdirAll(path, mode), os.Chmod(path, mode)); err != nil {
+		return fmt.Errorf("cannot make a directory: %w", err)
 	}
 	return nil
 }
@@ -104,11 +108,8 @@ func (j job) clean(ctx context.Context) error {
 	return nil
 }
 
-// makeTmp makes the member's private /tmp anew, if any of its programs asks for one.
+// makeTmp makes the member's private /tmp, if any of its programs asks for one.
 func (j job) makeTmp() error {
-	if err := j.discard(j.tmpDir()); err != nil {
-		return err
-	}
 	if !wantsTmp(j.part.Template) {
 		return nil
 	}

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 	"unicode"
 
@@ -18,7 +19,7 @@ import (
 
 // How long news that can wait is held back, so that more goes into one log entry.
 const (
-	holdStart   = 50 * time.Millisecond  // a start that may turn ready meanwhile
+	holdStart   = 50 * time.Millisecond  // a start that may turn ready meanwhile, a stop that may end
 	holdSteady  = 100 * time.Millisecond // the only news is that a member has become steady
 	reportAgain = 5 * time.Second        // an accepted report of which the View shows nothing
 	// between two changes of a role or mayStop answer: a bad probe must not fill the log
@@ -33,6 +34,7 @@ type reporter struct {
 	log   *slog.Logger
 	lease *lease
 	wake  chan struct{} // holds at most one poke
+	steps atomic.Int64  // under way or waiting, of all members
 
 	mu      sync.Mutex // guards what follows
 	members map[Key]*memberEntry
@@ -230,6 +232,9 @@ func (r *reporter) run(ctx context.Context) error {
 				continue
 			}
 			failures = 0
+			if rest := restAfter(rep, r.steps.Load()); rest > 0 {
+				pause(ctx, rest)
+			}
 			continue
 		}
 		timer := time.NewTimer(wait)
@@ -242,6 +247,15 @@ func (r *reporter) run(ctx context.Context) error {
 		timer.Stop()
 	}
 	return nil
+}
+
+// restAfter is the pause after a report. While many members wait for their steps, few large reports leave more of the
+// processor to them: each costs every node a sync, and the leader a plan.
+func restAfter(rep *state.Report, steps int64) time.Duration {
+	if steps <= atOnce || max(len(rep.Members), len(rep.Volumes)) == reportedAtOnce {
+		return 0
+	}
+	return min(time.Duration(steps)*200*time.Microsecond, 250*time.Millisecond)
 }
 
 // send sends a report and notes what was accepted.
@@ -483,7 +497,7 @@ func (s *memberEntry) hold(v *state.View, k Key) time.Duration {
 			return s.answeredAt.Add(pauseRole).Sub(s.since)
 		}
 	}
-	if urgency(s.obs) == 0 {
+	if asked := m != nil && m.Stopping() && s.obs.Phase == spec.MemberStopping; urgency(s.obs) == 0 && !asked {
 		return 0
 	}
 	return holdStart

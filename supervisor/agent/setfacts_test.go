@@ -47,7 +47,7 @@ func TestManyMembers(t *testing.T) {
 // withMembers is a fixture whose node has n members of one set to start.
 func withMembers(t *testing.T, dir string, n int, p spec.Process) *fixture {
 	w := newFixture(t, dir)
-	w.put(nil, p)
+	w.put(func(_ *spec.StatefulSetSpec, tpl *spec.Template) { tpl.Resolve = "" }, p)
 	w.apply(&state.ScaleSet{Namespace: "default", Name: "web", Replicas: n})
 	s := w.View().Set("default", "web")
 	c := &state.Reserve{Namespace: "default", Set: "web", IfGeneration: s.Meta.Generation}
@@ -146,9 +146,42 @@ func TestLargeSet(t *testing.T) {
 					etc = append(etc, text...)
 				}
 			}
-			if etc != nil && (bytes.Contains(etc, []byte("web-77")) != c.listed || bytes.Contains(etc, []byte(" web.default.svc.")) == c.listed) {
+			if os.Geteuid() == 0 && (bytes.Contains(etc, []byte("web-77")) != c.listed || bytes.Contains(etc, []byte(" web.default.svc.")) == c.listed) {
 				t.Errorf("%+v: its hosts and resolv.conf are\n%s", c, etc)
 			}
 		})
 	}
+}
+
+// Removals in quick succession cost one rendering, which comes although nothing else happens.
+func TestHostsFollowRemovals(t *testing.T) {
+	t.Parallel()
+	if os.Geteuid() != 0 {
+		t.Skip("NOT TESTED: only root gives members a hosts file")
+	}
+	dir := t.TempDir()
+	synctest.Test(t, func(t *testing.T) {
+		w := withMembers(t, dir, deferFrom+2, sleeper("main"))
+		defer w.running(func(o *Options) { o.Logger, o.Root = nil, true })()
+		settle(5 * time.Second)
+		w.apply(&state.DeleteSet{Namespace: "default", Name: "web"})
+		for _, i := range []int{deferFrom + 1, deferFrom} {
+			w.apply(&state.StopMember{Namespace: "default", Set: "web", Ordinal: i, Gone: true, IfEpoch: w.member(i).Epoch, IfGeneration: w.member(i).Generation})
+		}
+		settle(5 * time.Second)
+		want := func(members int) {
+			t.Helper()
+			hosts, err := os.ReadFile(w.keeper.startOf("default/web-0", "main").Mounts[0].Source)
+			if err != nil || bytes.Count(hosts, []byte(".svc.")) != members {
+				t.Errorf("want %d members in\n%s%v", members, hosts, err)
+			}
+		}
+		for _, i := range []int{deferFrom + 1, deferFrom} {
+			w.apply(&state.DropMember{Namespace: "default", Set: "web", Ordinal: i, IfEpoch: w.member(i).Epoch, IfGeneration: w.member(i).Generation})
+			settle(deferFor / 4)
+			want(deferFrom + 2)
+		}
+		settle(deferFor)
+		want(deferFrom)
+	})
 }

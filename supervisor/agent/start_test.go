@@ -207,7 +207,7 @@ func TestWhatAProcessIsGiven(t *testing.T) {
 			{Source: run + "/hosts", Target: "/etc/hosts", IfPossible: true},
 			{Source: run + "/resolv.conf", Target: "/etc/resolv.conf", IfPossible: true},
 			{Source: run + "/nsswitch.conf", Target: "/etc/nsswitch.conf", IfPossible: true},
-			{Source: run + "/nscd", Target: "/var/run/nscd", ReadOnly: true, IfPossible: true},
+			{Source: w.dir + "/run/.nscd", Target: "/var/run/nscd", ReadOnly: true, IfPossible: true},
 		} {
 			if !slices.Contains(s.Mounts, want) {
 				t.Errorf("mount %v is missing in %v", want, s.Mounts)
@@ -228,7 +228,7 @@ func TestWhatAProcessIsGiven(t *testing.T) {
 		if b, err := os.ReadFile(run + "/nsswitch.conf"); err != nil || string(b) != "passwd: files\nhosts: files dns\n" {
 			t.Errorf("nsswitch.conf: %q, %v", b, err)
 		}
-		if left, err := os.ReadDir(run + "/nscd"); err != nil || len(left) > 0 {
+		if left, err := os.ReadDir(w.dir + "/run/.nscd"); err != nil || len(left) > 0 {
 			t.Errorf("in place of the host's cache: %v, %v", left, err)
 		}
 		hosts, err := os.ReadFile(run + "/hosts")
