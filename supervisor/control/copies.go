@@ -56,7 +56,11 @@ func (c *Control) Admit(n state.Node) error {
 	if t == nil {
 		return nil
 	}
-	old := c.o.Store.View().Node(n.Name)
+	v := c.o.Store.View()
+	if err := v.RoomForNode(n.Name); err != nil {
+		return err
+	}
+	old := v.Node(n.Name)
 	t.mu.Lock()
 	wait, copied := t.claimants.judge(old, &n, t.leases.since(n.Name), time.Now())
 	t.mu.Unlock()

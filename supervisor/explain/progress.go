@@ -23,6 +23,10 @@ func setProgress(v *state.View, s *state.Set, k known.Facts, c memberCounts) *sp
 		return removalProgress(v, s, len(c.leaving))
 	}
 	p := &spec.Progress{Total: c.wanted}
+	pending := map[string]bool{}
+	for _, name := range slices.Concat(c.outdated, c.due) {
+		pending[name] = true
+	}
 	var starting, restarting, updating bool
 	for _, m := range members {
 		if m.Stopped != nil {
@@ -31,7 +35,7 @@ func setProgress(v *state.View, s *state.Set, k known.Facts, c memberCounts) *sp
 		}
 		ms := stateOf(v, m, k)
 		if ms.available(v, s, k) {
-			if !slices.Contains(c.outdated, m.Name()) && !slices.Contains(c.due, m.Name()) {
+			if len(pending) == 0 || !pending[m.Name()] {
 				p.Done++
 			}
 			continue

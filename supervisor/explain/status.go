@@ -71,13 +71,6 @@ type memberCounts struct {
 	leaver                                     string
 }
 
-func earliest(a, b time.Time) time.Time {
-	if a.IsZero() || !b.IsZero() && b.Before(a) {
-		return b
-	}
-	return a
-}
-
 // countMembers gathers what the set's conditions need to know about its members.
 func countMembers(v *state.View, s *state.Set, k known.Facts) memberCounts {
 	c := memberCounts{wanted: s.Replicas(), moved: v.Moved(s, k.Now)}
@@ -125,10 +118,10 @@ func (c *memberCounts) countUnwell(v *state.View, s *state.Set, k known.Facts) {
 			since = stateOf(v, u.Member, k).unwellSince(v)
 		} else {
 			c.missing = append(c.missing, u.Name)
-			c.unavailableSince = earliest(c.unavailableSince, since)
+			c.unavailableSince = spec.Earlier(c.unavailableSince, since)
 		}
 		c.unhealthy, c.unhealthyNames = append(c.unhealthy, u.String()), append(c.unhealthyNames, u.Name)
-		c.unhealthySince = earliest(c.unhealthySince, since)
+		c.unhealthySince = spec.Earlier(c.unhealthySince, since)
 	}
 }
 
@@ -161,7 +154,7 @@ func (c *memberCounts) count(v *state.View, s *state.Set, ms memberState, k know
 		c.availableSince = spec.Later(c.availableSince, m.ReadySince.Add(s.SettlesAfter(m)))
 	case s.Wants(m.Ordinal):
 		c.settles = max(c.settles, s.SettlesAfter(m))
-		c.unavailableSince = earliest(c.unavailableSince, ms.unwellSince(v))
+		c.unavailableSince = spec.Earlier(c.unavailableSince, ms.unwellSince(v))
 	}
 }
 

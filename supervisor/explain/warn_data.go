@@ -167,7 +167,7 @@ func (c dataChange) returning(is *state.Set, wanted func(int) bool, back int) []
 			}
 			aside := *v
 			aside.Aside = true
-			names, until = append(names, aside.Name()), earliest(until, v.ReleaseAt)
+			names, until = append(names, aside.Name()), spec.Earlier(until, v.ReleaseAt)
 			if !slices.Contains(members, v.Member()) {
 				members = append(members, v.Member())
 			}

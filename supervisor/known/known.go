@@ -103,12 +103,13 @@ func (f Facts) doubt(node string) (client.Doubt, bool) {
 // node's own members are returned as its agent sees them.
 func (f Facts) Member(v *state.View, m *state.Member) (*state.Member, *spec.Unconfirmed) {
 	old, n := f.View(), v.Node(m.Node)
-	switch seen, own := f.Own[m.Namespace+"/"+m.Name()]; {
-	case old != nil && own && m.Node == f.Self && seen.Epoch == m.Epoch && m.Epoch != 0:
-		now := *m
-		now.Seen = seen
-		return &now, nil
+	switch {
 	case old != nil:
+		if seen, own := f.Own[m.Namespace+"/"+m.Name()]; own && m.Node == f.Self && seen.Epoch == m.Epoch && m.Epoch != 0 {
+			now := *m
+			now.Seen = seen
+			return &now, nil
+		}
 		return m, old
 	case n == nil, m.Epoch == 0, m.Seen.Epoch == m.Epoch && m.Seen.Phase == spec.MemberStopped:
 		return m, nil // nothing of it runs, and only an entry of the log changes that

@@ -53,7 +53,7 @@ func (p *planner) waitOn(s *state.Set, subject, on, reason, format string, args 
 }
 
 // planAgainAt asks for another plan at t or earlier.
-func (p *planner) planAgainAt(t time.Time) { p.out.Next = earlier(p.out.Next, t) }
+func (p *planner) planAgainAt(t time.Time) { p.out.Next = spec.Earlier(p.out.Next, t) }
 
 func (p *planner) silent(m *state.Member) bool { return p.factsOf(m.Node).silent }
 

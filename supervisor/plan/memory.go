@@ -41,7 +41,7 @@ func (m *Memory) Make(v *state.View, now time.Time, f Facts) Plan {
 	var sets []setName
 	for name, at := range m.due {
 		if at.After(now) {
-			next = earlier(next, at)
+			next = spec.Earlier(next, at)
 		} else {
 			sets = append(sets, name)
 		}
@@ -63,11 +63,11 @@ func (m *Memory) Make(v *state.View, now time.Time, f Facts) Plan {
 	switch {
 	case v.Cluster.Frozen != nil || p.aside || m.trashDue.IsZero(): // after setting aside, the next plan is made at once
 	case m.trashDue.After(now):
-		next = earlier(next, m.trashDue)
+		next = spec.Earlier(next, m.trashDue)
 	default:
 		m.trashDue = p.dueAfter(p.emptyTrash)
 	}
-	p.out.Next = earlier(p.out.Next, next)
+	p.out.Next = spec.Earlier(p.out.Next, next)
 	return p.out
 }
 
@@ -102,7 +102,7 @@ func (p *planner) dueAfter(part func()) time.Time {
 	p.out.Next = time.Time{}
 	part()
 	own := p.out.Next
-	p.out.Next = earlier(before.Next, own)
+	p.out.Next = spec.Earlier(before.Next, own)
 	if len(p.out.Commands) > len(before.Commands) || len(p.out.Waits) > len(before.Waits) || len(p.out.Asks) > len(before.Asks) {
 		return p.now
 	}
@@ -127,12 +127,4 @@ func (p *planner) factsOf(node string) nodeFacts {
 	}
 	p.facts[node] = f
 	return f
-}
-
-// earlier returns the earlier of two times, where zero means never.
-func earlier(a, b time.Time) time.Time {
-	if a.IsZero() || !b.IsZero() && b.Before(a) {
-		return b
-	}
-	return a
 }

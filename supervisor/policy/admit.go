@@ -31,6 +31,11 @@ func Of(v *state.View, ns string, limited bool) *Rules {
 // Admit refuses an entry that the rules of its namespace do not allow. It sets the command's field Limited, in place.
 // Apply checks quotas, so that two concurrent requests cannot both take what is left of one.
 func Admit(v *state.View, e state.Entry, by Author) error {
+	if ns, name, ok := state.SetAskedFor(e.Cmd); ok {
+		if err := v.RoomForSet(ns, name); err != nil {
+			return err
+		}
+	}
 	switch c := e.Cmd.(type) {
 	case *state.PutProgram:
 		c.Limited = by == Limited && v.Cluster.Restricted

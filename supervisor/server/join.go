@@ -1,10 +1,12 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net/http"
 	"slices"
+	"strings"
 	"time"
 
 	"supd/raftstore/state"
@@ -162,9 +164,11 @@ func (s *Server) joinNode(w http.ResponseWriter, r *http.Request) error {
 func (s *Server) admitNode(r *http.Request, cmd *state.AdmitNode) error {
 	e := state.Entry{At: s.o.Now().UTC(), Who: "join-token:" + cmd.Token, Cmd: cmd}
 	v := s.o.Store.View()
-	if _, res := v.Apply(v.Index+1, e); res.Err != nil {
+	name, _, _ := strings.Cut(cmd.ID, ".")
+	_, tried := v.Apply(v.Index+1, e)
+	if err := cmp.Or(tried.Err, v.RoomForNode(name)); err != nil {
 		s.counts.refusals.Add(1)
-		return res.Err
+		return err
 	}
 	s.counts.proposals.Add(1)
 	res, err := s.o.Store.Propose(r.Context(), e)

@@ -27,7 +27,14 @@ func CheckProgramName(s string) error {
 	return nil
 }
 
-func (v *validator) noNUL(at, s string) {
+// maxArgument is Linux's MAX_ARG_STRLEN.
+const maxArgument = 128 << 10
+
+// passable refuses a text that Linux would not pass to a program. A template may render shorter, and is not measured.
+func (v *validator) passable(at, s string) {
+	if len(s) >= maxArgument && !strings.Contains(s, "${") && !strings.Contains(s, "%{") {
+		v.bad(at, "it has %d bytes, and Linux takes less than %d KiB for an argument or a variable: put it into a file", len(s), maxArgument>>10)
+	}
 	if strings.ContainsRune(s, 0) {
 		v.bad(at, "a NUL character cannot be given to a program")
 	}

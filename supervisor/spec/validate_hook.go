@@ -42,7 +42,7 @@ func (v *validator) hooks(at string, p *Process) {
 			v.bad(at+".command[0]", "the program's name is empty")
 		}
 		for i, a := range h.Command {
-			v.noNUL(fmt.Sprintf("%s.command[%d]", at, i), a)
+			v.passable(fmt.Sprintf("%s.command[%d]", at, i), a)
 		}
 		v.positive(at+".timeout", h.Timeout)
 		if h.Retries < 0 {

@@ -142,7 +142,7 @@ func (v *validator) exec(at string, e *Exec, open bool) {
 		args []string
 	}{{"command", e.Command}, {"args", e.Args}} {
 		for i, a := range list.args {
-			v.noNUL(fmt.Sprintf("%s.%s[%d]", at, list.name, i), a)
+			v.passable(fmt.Sprintf("%s.%s[%d]", at, list.name, i), a)
 		}
 	}
 	if e.Image != "" {
@@ -207,7 +207,7 @@ func (v *validator) env(at string, env Env) {
 			v.bad(p+".value", "this definition was read by a viewer, who sees no values: read it again as an operator")
 		}
 		seen[e.Name] = true
-		v.noNUL(p+".value", e.Value)
+		v.passable(p+".value", e.Value)
 		v.fromFile(p, e.FromFile, e.Value != "", "value")
 	}
 }
@@ -268,7 +268,7 @@ func (v *validator) files(at string, files []File) {
 			v.bad(p+".path", "%q is not an absolute path", f.Path)
 		}
 		seen[f.Path] = true
-		v.noNUL(p+".path", f.Path)
+		v.passable(p+".path", f.Path)
 		if f.Mode != "" {
 			v.octal(p+".mode", f.Mode, 0o7777)
 		}

@@ -74,6 +74,7 @@ func TestValidate(t *testing.T) {
 		{"root", "spec.processes[0].user", "root", func(s *StatefulSet) { main(s).User = "root" }, true},
 		{"unknown volume", "spec.processes[0].mounts[0].volume", `did you mean "data"?`, func(s *StatefulSet) { main(s).Mounts[0].Volume = "dat" }, false},
 		{"subPath", "spec.processes[0].mounts[0].subPath", "..", func(s *StatefulSet) { main(s).Mounts[0].SubPath = "a/../../b" }, false},
+		{"long variable", "spec.processes[0].env[0].value", "128 KiB", func(s *StatefulSet) { main(s).Env = Env{{Name: "A", Value: strings.Repeat("x", 128<<10)}} }, false},
 		{"reserved env", "spec.processes[0].env[0].name", "SUP_", func(s *StatefulSet) { main(s).Env = Env{{Name: "SUP_IP"}} }, false},
 		{"env twice", "spec.processes[0].env[1].name", "twice", func(s *StatefulSet) { main(s).Env = Env{{Name: "A"}, {Name: "A"}} }, false},
 		{"value and file", "spec.processes[0].env[0].fromFile", "exclude", func(s *StatefulSet) { main(s).Env = Env{{Name: "A", Value: "x", FromFile: "/x"}} }, false},

@@ -1,0 +1,25 @@
+package state
+
+import "supd/supervisor/spec"
+
+// Limits of a cluster. The leader checks them before it proposes, not Apply: an older node would apply differently.
+const (
+	MaxSets  = 10_000
+	MaxNodes = 500
+)
+
+// RoomForSet refuses a set that would be one more than MaxSets.
+func (v *View) RoomForSet(ns, name string) *spec.Error {
+	if v.sets.Len() < MaxSets || v.Set(ns, name) != nil {
+		return nil
+	}
+	return refuse("TooManySets", "cannot create statefulset %s: a cluster has at most %d sets; delete one that is not used (supctl get sts -A)", name, MaxSets)
+}
+
+// RoomForNode refuses a node that would be one more than MaxNodes.
+func (v *View) RoomForNode(name string) *spec.Error {
+	if v.nodes.Len() < MaxNodes || v.Node(name) != nil {
+		return nil
+	}
+	return refuse("TooManyNodes", "cannot let node %s in: a cluster has at most %d nodes; take one out (supctl cluster leave, supctl node forget)", name, MaxNodes)
+}
