@@ -86,6 +86,7 @@ func (s *Store) observe(ctx context.Context, seen <-chan raft.Observation) error
 		close(s.leaderChanged)
 		s.leaderChanged = make(chan struct{})
 		s.mu.Unlock()
+		s.nudgeSoon()
 	}
 }
 

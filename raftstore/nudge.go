@@ -8,10 +8,17 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// Followers learn of a commit with the next entry, or after raft's CommitTimeout (50 to 100 ms). An ordered start would
+// Followers learn of a commit with the next entry, or after raft's CommitTimeout. An ordered start would
 // wait that long at each step. So the leader at once sends an empty AppendEntries whose previous entry is the newest
 // applied one. A follower may not have that entry yet, since a majority is enough to commit and entries use another
 // connection. It refuses without harm, and the leader tries again a moment later.
+
+func (s *Store) nudgeSoon() {
+	select {
+	case s.nudges <- struct{}{}:
+	default:
+	}
+}
 
 // nudge tells every follower about commits while this node leads.
 func (s *Store) nudge(ctx context.Context) error {
@@ -27,8 +34,8 @@ func (s *Store) nudge(ctx context.Context) error {
 		at := s.applied
 		s.mu.Unlock()
 		term, leads := s.Leading()
-		if !leads || at.Term != term {
-			continue // an entry of an older term tells nothing of this one's leader
+		if !leads || at.Index == 0 {
+			continue
 		}
 		for _, srv := range s.raft.GetConfiguration().Configuration().Servers {
 			if string(srv.ID) == s.o.ID {
@@ -44,21 +51,22 @@ func (s *Store) nudge(ctx context.Context) error {
 			case <-ch:
 			default:
 			}
-			ch <- commit{at, srv}
+			ch <- commit{at, srv, term}
 		}
 	}
 }
 
 // commit is a notice for one follower.
 type commit struct {
-	at position
-	to raft.Server
+	at   position
+	to   raft.Server
+	term uint64 // the leader's, which may be later than the entry's
 }
 
 // The pause between retries doubles from nudgeFirst to nudgeLast. After that raft's own timeout takes over.
 const (
 	nudgeFirst = time.Millisecond
-	nudgeLast  = 32 * time.Millisecond
+	nudgeLast  = 128 * time.Millisecond
 )
 
 // sendCommits tells a follower each commit, the newest only, and again while it is behind.
@@ -86,7 +94,7 @@ func sendCommits(ctx context.Context, ch <-chan commit, tell func(commit) (behin
 func (s *Store) sendCommit(c commit) (behind bool) {
 	req := &raft.AppendEntriesRequest{
 		RPCHeader:         s.header(),
-		Term:              c.at.Term,
+		Term:              c.term,
 		PrevLogEntry:      c.at.Index,
 		PrevLogTerm:       c.at.Term,
 		LeaderCommitIndex: c.at.Index,
@@ -96,7 +104,7 @@ func (s *Store) sendCommit(c commit) (behind bool) {
 		s.log.Debug("follower not told of a commit", "node", string(c.to.ID), "err", err)
 		return false
 	}
-	return !resp.Success && resp.Term == c.at.Term && resp.LastLog < c.at.Index
+	return !resp.Success && resp.Term == c.term && resp.LastLog < c.at.Index
 }
 
 // persistApplied notes on disk how far the log was applied, at most five times a second.

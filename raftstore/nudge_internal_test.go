@@ -45,6 +45,8 @@ func TestFollowerBehindIsToldAgain(t *testing.T) {
 				{1, 15 * time.Millisecond},
 				{1, 31 * time.Millisecond},
 				{1, 63 * time.Millisecond},
+				{1, 127 * time.Millisecond},
+				{1, 255 * time.Millisecond},
 			},
 		},
 	} {

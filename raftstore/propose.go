@@ -80,13 +80,16 @@ func (s *Store) ProposeAll(ctx context.Context, entries []state.Entry) ([]state.
 	}
 	timeout := enqueueTimeout
 	if d, ok := ctx.Deadline(); ok {
-		timeout = max(time.Millisecond, min(timeout, time.Until(d)))
+		timeout = min(timeout, time.Until(d))
 	}
 	began := time.Now()
 	futures := make([]raft.ApplyFuture, len(encoded))
-	for i, b := range encoded {
-		futures[i] = s.raft.Apply(b, timeout)
-	}
+	defer s.batcher.join(func() {
+		timeout := max(time.Millisecond, timeout-time.Since(began))
+		for i, b := range encoded {
+			futures[i] = s.raft.Apply(b, timeout)
+		}
+	})()
 	results, err := s.collect(ctx, futures)
 	if len(results) > 0 {
 		s.o.Observer.Committed(time.Since(began))

@@ -103,7 +103,7 @@ const rpcTimeout = time.Second
 const snapshotScale = 8
 
 // Staleness bounds the age of the acknowledgements that Verify counts, unless this process is paused. An RPC that was
-// in flight when the round began may count, and in a pipeline it may wait for one more. Code that grants or awaits
+// in flight when the round began may count, and so does the time to connect for it. Code that grants or awaits
 // leases adds it to its margin.
 const Staleness = 2 * rpcTimeout
 
@@ -134,6 +134,7 @@ type Store struct {
 
 	overwritten atomic.Uint64 // see Overwritten
 	transfers   transfers
+	batcher     batcher
 
 	clock       clock
 	checkpoints *checkpoints
@@ -206,11 +207,12 @@ func (s *Store) Run(ctx context.Context) error {
 	conns := &tracked{StreamLayer: greeter{s.o.Stream, s, newHandshakeLimiter(s.log)}, open: map[net.Conn]bool{}, hungUp: s.hungUp}
 	s.trans = raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
 		Stream: conns, MaxPool: 3, Timeout: rpcTimeout, Logger: adaptLogger(s.log),
+		MaxRPCsInFlight: 1, // no pipeline: it sends a backlog only at each CommitTimeout, and can hang when the term ends
 	})
 	s.trans.TimeoutScale = snapshotScale
 	g, runCtx := errgroup.WithContext(ctx)
 	g.Go(func() error { return s.stopRetries(runCtx) })
-	r, err := raft.NewRaft(s.config(), &fsm{s}, cache, s.stable, s.snaps, transport{s.trans, 3 * rpcTimeout})
+	r, err := raft.NewRaft(s.config(), &fsm{s}, cache, s.stable, s.snaps, transport{s.trans, s})
 	if err != nil {
 		s.retrier.giveUp()
 		return errors.Join(fmt.Errorf("cannot start raft: %w", err), s.closeTransport(conns))
@@ -295,6 +297,7 @@ func (s *Store) config() *raft.Config {
 	c.LocalID = raft.ServerID(s.o.ID)
 	c.HeartbeatTimeout, c.ElectionTimeout = s.o.Heartbeat, s.o.Heartbeat
 	c.LeaderLeaseTimeout = s.o.Heartbeat
+	c.CommitTimeout = s.o.Heartbeat // nudge tells followers of commits
 	c.MaxAppendEntries = 512
 	c.BatchApplyCh = true
 	c.SnapshotThreshold, c.TrailingLogs = s.o.SnapshotThreshold, s.o.TrailingLogs
@@ -328,10 +331,7 @@ func (s *Store) publish(v *state.View, at position) {
 	close(s.changed)
 	s.changed = make(chan struct{})
 	s.mu.Unlock()
-	select {
-	case s.nudges <- struct{}{}:
-	default:
-	}
+	s.nudgeSoon()
 }
 
 // Trouble says why this node's View stays behind, or "": it met a log entry that it

@@ -2,6 +2,7 @@ package supervisor
 
 import (
 	"context"
+	"runtime"
 	"runtime/debug"
 	"runtime/metrics"
 	"time"
@@ -16,9 +17,14 @@ const (
 	minReclaimable = 16 << 20
 )
 
+// ballastSize is memory that is never touched, and so takes no RAM. The collector counts it as live; without it, it would
+// run every few dozen requests on the small heap of a usual cluster.
+const ballastSize = 8 << 20
+
 // freeMemoryWhenIdle returns the memory of a burst of work to the system, which the runtime of an idle daemon would do
 // only after minutes. It does so once each time the View stops changing, and only to gain minReclaimable or more.
 func freeMemoryWhenIdle(ctx context.Context, view func() *state.View) error {
+	defer runtime.KeepAlive(make([]byte, ballastSize))
 	tick := time.NewTicker(idleCheckEvery)
 	defer tick.Stop()
 	var last, freedAt uint64

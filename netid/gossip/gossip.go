@@ -234,7 +234,7 @@ func (g *Gossip) config(log *lines) *memberlist.Config {
 	c.ProbeInterval, c.ProbeTimeout = probeInterval, probeInterval/2
 	c.SuspicionMult, c.SuspicionMaxTimeoutMult = 3, 3
 	c.AwarenessMaxMultiplier = 4
-	c.GossipInterval = 100 * time.Millisecond
+	c.GossipInterval = probeInterval // one wakeup for both
 	c.PushPullInterval = 3 * time.Second
 	// A node that was restarted elsewhere has its name again as soon as the others
 	// have noticed that it went.

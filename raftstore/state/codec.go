@@ -15,12 +15,12 @@ var ErrUnknownCommand = errors.New("log entry of an unknown kind")
 // wire is an entry as it stands in the log: JSON, so that a log can be read by
 // eye and an old one by any later version.
 type wire struct {
-	V    int             `json:"v"`
-	Kind string          `json:"kind"`
-	At   time.Time       `json:"at"`
-	Who  string          `json:"who,omitempty"`
-	Why  string          `json:"why,omitempty"`
-	Cmd  json.RawMessage `json:"cmd"`
+	V    int       `json:"v"`
+	Kind string    `json:"kind"`
+	At   time.Time `json:"at"`
+	Who  string    `json:"who,omitempty"`
+	Why  string    `json:"why,omitempty"`
+	Cmd  any       `json:"cmd"`
 }
 
 const wireVersion = 1
@@ -35,33 +35,49 @@ var kinds = func() map[string]reflect.Type {
 
 // Encode writes an entry for the log.
 func Encode(e Entry) ([]byte, error) {
-	cmd, err := json.Marshal(e.Cmd)
+	b, err := json.Marshal(wire{V: wireVersion, Kind: e.Cmd.kind(), At: e.At.UTC(), Who: e.Who, Why: e.Why, Cmd: e.Cmd})
 	if err != nil {
 		return nil, fmt.Errorf("cannot encode %s: %w", e.Cmd.kind(), err)
 	}
-	return json.Marshal(wire{V: wireVersion, Kind: e.Cmd.kind(), At: e.At.UTC(), Who: e.Who, Why: e.Why, Cmd: cmd})
+	return b, nil
+}
+
+// kindOf returns an entry's kind. It need not parse an entry that begins as Encode writes it.
+func kindOf(b []byte) (string, error) {
+	if rest, ok := bytes.CutPrefix(b, []byte(`{"v":1,"kind":"`)); ok {
+		kind, _, _ := bytes.Cut(rest, []byte(`"`))
+		if kinds[string(kind)] != nil {
+			return string(kind), nil
+		}
+	}
+	var w wire
+	if err := strict(b, &w); err != nil {
+		return "", fmt.Errorf("cannot decode log entry: %w", err)
+	}
+	if w.V != wireVersion {
+		return "", fmt.Errorf("cannot decode log entry: version %d, this supd knows %d: %w", w.V, wireVersion, ErrUnknownCommand)
+	}
+	if kinds[w.Kind] == nil {
+		return "", fmt.Errorf("cannot decode log entry of kind %q: %w", w.Kind, ErrUnknownCommand)
+	}
+	return w.Kind, nil
 }
 
 // Decode reads an entry of the log. Unknown fields and kinds come from a newer
 // version: fields are refused so that no node silently applies less than others do.
 func Decode(b []byte) (Entry, error) {
-	var w wire
+	kind, err := kindOf(b)
+	if err != nil {
+		return Entry{}, err
+	}
+	into := reflect.New(reflect.PointerTo(kinds[kind])) // stays nil if the entry has no command
+	w := wire{Cmd: into.Interface()}
 	if err := strict(b, &w); err != nil {
-		return Entry{}, fmt.Errorf("cannot decode log entry: %w", err)
+		return Entry{}, fmt.Errorf("cannot decode %s: %w", kind, err)
 	}
-	if w.V != wireVersion {
-		return Entry{}, fmt.Errorf("cannot decode log entry: version %d, this supd knows %d: %w", w.V, wireVersion, ErrUnknownCommand)
-	}
-	t, ok := kinds[w.Kind]
-	if !ok {
-		return Entry{}, fmt.Errorf("cannot decode log entry of kind %q: %w", w.Kind, ErrUnknownCommand)
-	}
-	cmd, ok := reflect.New(t).Interface().(Command)
-	if !ok {
-		return Entry{}, fmt.Errorf("kind %q is no command", w.Kind)
-	}
-	if err := strict(w.Cmd, cmd); err != nil {
-		return Entry{}, fmt.Errorf("cannot decode %s: %w", w.Kind, err)
+	cmd, ok := into.Elem().Interface().(Command)
+	if !ok || into.Elem().IsNil() {
+		return Entry{}, fmt.Errorf("cannot decode %s: the entry has no command", kind)
 	}
 	if c, ok := cmd.(*RestoreCluster); ok {
 		// A newer version may have put unknown fields into the snapshot. That must fail here: Apply would refuse an

@@ -12,7 +12,7 @@ import (
 // acknowledgement can be left.
 
 const (
-	beatEvery = 100 * time.Millisecond
+	beatEvery = 200 * time.Millisecond
 	// beatMissed is the gap that counts as a pause.
 	beatMissed = 700 * time.Millisecond
 )

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"io"
@@ -74,9 +75,13 @@ func (s *Server) forward(w http.ResponseWriter, r *http.Request, rs explain.Node
 // send repeats r to the node at addr, marked as forwarded by this node.
 func (s *Server) send(ctx context.Context, r *http.Request, node, addr string) (*http.Response, error) {
 	u := url.URL{Scheme: s.o.Scheme, Host: addr, Path: r.URL.Path, RawPath: r.URL.RawPath, RawQuery: r.URL.RawQuery}
-	body := r.Body
-	if r.ContentLength == 0 {
-		body = http.NoBody
+	var body io.Reader = r.Body
+	if isShort(r.ContentLength) { // net/http then sends it in one packet with the header
+		b := make([]byte, r.ContentLength)
+		if _, err := io.ReadFull(r.Body, b); err != nil {
+			return nil, err
+		}
+		body = bytes.NewReader(b)
 	}
 	req, err := http.NewRequestWithContext(ctx, r.Method, u.String(), body)
 	if err != nil {
@@ -92,6 +97,9 @@ func (s *Server) send(ctx context.Context, r *http.Request, node, addr string) (
 	forwardCaller(req.Header, r)
 	return s.o.TransportTo(node).RoundTrip(req)
 }
+
+// isShort reports whether a body has a known length that fits into the buffers of net/http.
+func isShort(length int64) bool { return length >= 0 && length <= 2048 }
 
 func forwardError(what, node, method string, err error) error {
 	e := spec.Errorf(spec.CodeNoLeader, "%s: node %s, which leads, cannot be reached: %v", what, node, err)
@@ -136,6 +144,13 @@ func copyAnswer(ctx context.Context, w http.ResponseWriter, resp *http.Response)
 	}
 	for _, v := range resp.Header.Values(client.HeaderWarning) {
 		w.Header().Add(client.HeaderWarning, v)
+	}
+	if isShort(resp.ContentLength) {
+		b, _ := io.ReadAll(resp.Body) // the length shows the caller an answer that is cut off
+		w.Header().Set("Content-Length", strconv.FormatInt(resp.ContentLength, 10))
+		w.WriteHeader(resp.StatusCode)
+		_, _ = w.Write(b) // a reader that is gone needs no answer
+		return
 	}
 	w.WriteHeader(resp.StatusCode)
 	_ = copyStream(ctx, w, resp.Body) // a watcher resumes from its last index; any other answer is visibly cut off

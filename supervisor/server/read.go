@@ -126,9 +126,12 @@ func (k kind) explainObject(s *Server, w http.ResponseWriter, r *http.Request) e
 }
 
 func writeJSON(w http.ResponseWriter, status int, v any) error {
-	b, err := json.Marshal(v)
-	if err != nil {
-		return spec.Errorf(spec.CodeInternal, "cannot encode the answer: %v", err)
+	b, encoded := v.(json.RawMessage)
+	if !encoded {
+		var err error
+		if b, err = json.Marshal(v); err != nil {
+			return spec.Errorf(spec.CodeInternal, "cannot encode the answer: %v", err)
+		}
 	}
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(status)

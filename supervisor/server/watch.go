@@ -148,9 +148,11 @@ func (s *Server) begin(st *stream, rd explain.Reading, after uint64) error {
 	return st.sendChanges(rd)
 }
 
-// restPerMember spaces a stream's updates. Each looks at all that it watches, so without a rest a change of all members
+// restAfter spaces a stream's updates. Each looks at all that it watches, so without a rest a change of all members
 // would cost the square of their number.
-const restPerMember = 50 * time.Microsecond
+func restAfter(took time.Duration, members int) time.Duration {
+	return min(20*took, 200*time.Microsecond*time.Duration(members), time.Second)
+}
 
 func (s *Server) follow(r *http.Request, st *stream, ch <-chan struct{}) {
 	tick := time.NewTicker(watchTick)
@@ -171,11 +173,11 @@ func (s *Server) follow(r *http.Request, st *stream, ch <-chan struct{}) {
 			<-time.After(rest)
 		}
 		ch = s.o.Store.Changed()
-		rd := s.reading()
+		rd, began := s.reading(), time.Now()
 		if err := st.sendChanges(rd); err != nil {
 			return
 		}
-		next = time.Now().Add(min(time.Second, restPerMember*time.Duration(rd.View.MemberCount())))
+		next = time.Now().Add(restAfter(time.Since(began), rd.View.MemberCount()))
 		if quiet >= watchBookmark || (rd.Known.View() != nil) != st.old {
 			quiet = 0
 			if err := st.bookmark(rd); err != nil {

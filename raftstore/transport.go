@@ -1,0 +1,32 @@
+package raftstore
+
+import (
+	"slices"
+	"time"
+
+	"github.com/hashicorp/raft"
+)
+
+// transport is raft's, with fewer heartbeats to servers that have no vote. Raft sends one to every server for each
+// Verify, and every node's lease needs a Verify, so their number would grow with the square of the nodes.
+type transport struct {
+	*raft.NetworkTransport
+	store *Store
+}
+
+// AppendEntries holds a heartbeat back before it is sent, which does not make its answer older.
+func (t transport) AppendEntries(id raft.ServerID, to raft.ServerAddress, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+	if heartbeat := req.PrevLogEntry == 0 && len(req.Entries) == 0; heartbeat && t.store.lacksVote(id) {
+		select {
+		case <-time.After(t.store.o.Heartbeat / 3):
+		case <-t.store.stopped:
+		}
+	}
+	return t.NetworkTransport.AppendEntries(id, to, req, resp)
+}
+
+func (s *Store) lacksVote(id raft.ServerID) bool {
+	return s.running() && slices.ContainsFunc(s.raft.GetConfiguration().Configuration().Servers, func(srv raft.Server) bool {
+		return srv.ID == id && srv.Suffrage == raft.Nonvoter
+	})
+}
