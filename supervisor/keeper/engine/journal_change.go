@@ -37,7 +37,7 @@ func (c fileChange) appendTo(lines []byte) []byte {
 }
 
 // readJournal returns the last change of each file. It skips lines with a wrong checksum: a power cut leaves those in
-// the batch that was being written, of which no caller had an answer.
+// the last batch, of which no caller had an answer.
 func readJournal(path string) (map[string]fileChange, error) {
 	b, err := os.ReadFile(path)
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
