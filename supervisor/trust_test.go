@@ -24,10 +24,11 @@ import (
 // joinWorker starts a worker that joins by a token of n.
 func joinWorker(t *testing.T, n *node, name string) *node {
 	t.Helper()
-	token, err := n.api.CreateJoinToken(t.Context(), client.NewJoinToken{Uses: 1, Expires: spec.Duration(time.Hour), Worker: true}, client.WriteOptions{})
-	if err != nil {
-		t.Fatal(err)
-	}
+	var token client.JoinToken
+	eventually(t, "a join token is made", func(ctx context.Context) (err error) { // an election may follow a node's restart
+		token, err = n.api.CreateJoinToken(ctx, client.NewJoinToken{Uses: 1, Expires: spec.Duration(time.Hour), Worker: true}, client.WriteOptions{})
+		return err
+	})
 	c := conf(t, name, 0)
 	c.BootstrapSecret, c.Token, c.Join = "", configs.Secret(token.Token), token.Join
 	return start(t, c)
