@@ -202,7 +202,7 @@ func cleanProcess() error {
 	unix.Close(keeper.TetherFD)
 	// exec resets a handled signal to its default, but leaves an ignored one ignored, so handle those. SIGPIPE is
 	// handled so that a vanished log reader does not end the keeper, SIGHUP so that one that arrives before
-	// upgradeOnSIGHUP runs does not.
+	// listen runs does not.
 	discard := make(chan os.Signal, 1)
 	for s := unix.Signal(1); s < 65; s++ {
 		switch s {

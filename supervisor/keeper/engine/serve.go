@@ -7,8 +7,11 @@ import (
 	"fmt"
 	"net"
 	"os"
+	"os/signal"
 	"sync"
 	"time"
+
+	"golang.org/x/sys/unix"
 
 	"supd/supervisor/keeper"
 	"supd/supervisor/keeper/proc"
@@ -31,6 +34,7 @@ func (k *Keeper) listen(ctx context.Context) error {
 	var loops sync.WaitGroup
 	defer loops.Wait()
 	defer cancel()
+	signal.Notify(k.hup, unix.SIGHUP) // before the first answer, after which a client may send one
 	loops.Go(func() { k.upgradeOnSIGHUP(ctx) })
 	accepted := make(chan error, 1)
 	go func() { accepted <- k.accept(ctx) }() // ends with dirLock.end, and is waited for

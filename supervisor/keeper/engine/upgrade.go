@@ -22,7 +22,6 @@ const checkTimeout = 10 * time.Second
 
 // upgradeOnSIGHUP upgrades at each SIGHUP until ctx ends. A closing terminal also causes one, which is harmless.
 func (k *Keeper) upgradeOnSIGHUP(ctx context.Context) {
-	signal.Notify(k.hup, unix.SIGHUP)
 	for {
 		select {
 		case <-ctx.Done():
