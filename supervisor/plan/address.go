@@ -3,6 +3,7 @@ package plan
 import (
 	"cmp"
 	"net/netip"
+	"slices"
 
 	"supd/raftstore/state"
 	"supd/supervisor/spec"
@@ -117,12 +118,7 @@ func (p *planner) ownIP(mode string, id, was *state.Identity) (string, bool) {
 			return s, true
 		}
 	}
-	var oldest *state.Identity
-	for ; cidr.Contains(ip.Next()); ip = ip.Next() {
-		if s := ip.String(); !p.ips[s] && (oldest == nil || p.freed[s].Freed.Before(oldest.Freed)) {
-			oldest = p.freed[s]
-		}
-	}
+	oldest := p.longestFree(mode, cidr, ip)
 	if oldest == nil {
 		return "", false
 	}
@@ -131,4 +127,25 @@ func (p *planner) ownIP(mode string, id, was *state.Identity) (string, bool) {
 		return "", false
 	}
 	return oldest.IP, true
+}
+
+// longestFree returns the last holder of the address that has been free the longest, or nil. Every address of the range,
+// from first on, must have had a holder.
+func (p *planner) longestFree(mode string, cidr netip.Prefix, first netip.Addr) *state.Identity {
+	free, listed := p.reusable[mode]
+	if !listed {
+		for ip := first; cidr.Contains(ip.Next()); ip = ip.Next() {
+			if s := ip.String(); !p.ips[s] {
+				free = append(free, p.freed[s])
+			}
+		}
+		slices.SortStableFunc(free, func(a, b *state.Identity) int { return a.Freed.Compare(b.Freed) })
+	}
+	for len(free) > 0 && p.ips[free[0].IP] {
+		free = free[1:]
+	}
+	if p.reusable[mode] = free; len(free) == 0 {
+		return nil
+	}
+	return free[0]
 }

@@ -114,3 +114,14 @@ func TestAddressesRest(t *testing.T) {
 		t.Errorf("it is still noted whose addresses were long ago: %d", len(left))
 	}
 }
+
+// A member that finds no address does not search the whole range again. It counts allocations, and so runs alone.
+func TestFullRangeIsSearchedOnce(t *testing.T) {
+	const members = 1500
+	b := newFixtureIn(t, "127.64.0.0/22", "n1")
+	b.mustSet(members, "a", plain)
+	waits := 0
+	if n := testing.AllocsPerRun(1, func() { waits = len(b.plan().Waits) }); n > 100*members || waits == 0 {
+		t.Errorf("a plan with %d waits took %.0f allocations", waits, n)
+	}
+}

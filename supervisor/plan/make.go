@@ -35,6 +35,8 @@ type planner struct {
 	freed map[string]*state.Identity // the last holder of each free address or "address:port"
 	count map[string]int             // members put on a node by this plan
 	aside bool                       // released volumes get other names by this plan
+
+	reusable map[string][]*state.Identity // by network mode; see longestFree
 }
 
 func (p *planner) propose(c state.Command) { p.out.Commands = append(p.out.Commands, c) }

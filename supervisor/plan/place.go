@@ -177,6 +177,7 @@ func (p *planner) indexAddresses() {
 		p.ips[id.IP] = true
 	}
 	p.freed, p.drawn, p.fresh = map[string]*state.Identity{}, map[*state.Member]string{}, map[string]netip.Addr{}
+	p.reusable = map[string][]*state.Identity{}
 	for id := range p.v.FreedIdentities() {
 		note := func(at string) {
 			if last := p.freed[at]; last == nil || last.Freed.Before(id.Freed) {
