@@ -16,7 +16,7 @@ import (
 )
 
 // takeLock opens or creates a lock file and locks it, or fails with ErrLocked. The lock belongs to the open file, which
-// the member's processes inherit as LockFD. It is never unlocked: it ends when the last of them closes it.
+// the member's processes inherit as LockFD. Theirs is never unlocked: it ends when the last one closes it.
 func takeLock(path string) (int, error) {
 	fd, err := unix.Open(path, unix.O_RDONLY|unix.O_CREAT|unix.O_CLOEXEC|unix.O_NOFOLLOW|unix.O_NONBLOCK, uint32(modePrivate))
 	if err != nil {
@@ -103,7 +103,8 @@ func lockFree(path string) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	return true, unix.Close(fd)
+	// Closing is not enough: a child that is just being forked has a copy of fd, and the next look would find it.
+	return true, errors.Join(unix.Flock(fd, unix.LOCK_UN), unix.Close(fd))
 }
 
 // dirLockWait is how long to wait for the directory's lock. A child that a keeper forked just before it died holds the

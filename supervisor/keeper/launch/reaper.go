@@ -118,7 +118,7 @@ func (r *Reaper) Loop(ctx context.Context) error {
 	signal.Notify(ch, unix.SIGCHLD)
 	defer signal.Stop(ch)
 	for {
-		for r.reapOne() {
+		for r.reapSome() {
 		}
 		select {
 		case <-ctx.Done():
@@ -131,10 +131,24 @@ func (r *Reaper) Loop(ctx context.Context) error {
 	}
 }
 
-// reapOne reaps one dead child, and reports whether there was one.
-func (r *Reaper) reapOne() bool {
+// reapedAtOnce bounds how long forks wait for the reaper.
+const reapedAtOnce = 128
+
+// reapSome reaps dead children, and reports whether there may be more. It keeps the lock from one to the next: each
+// exit causes a call of Orphans, and taking turns with those would leave the last of thousands unreaped for minutes.
+func (r *Reaper) reapSome() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	for range reapedAtOnce {
+		if !r.reapOneLocked() {
+			return false
+		}
+	}
+	return true
+}
+
+// reapOneLocked reaps one dead child, and reports whether there was one.
+func (r *Reaper) reapOneLocked() bool {
 	if r.held {
 		return false
 	}
