@@ -1,6 +1,7 @@
 #!/bin/sh
 # bench.sh measures supd beside its peers and at three sizes, and prints the results into configs/docs/size.md.
 # It needs root, a quiet machine, and Debian's etcd-server, runit, s6 and debootstrap; a peer that is missing is left out.
+# With the argument peers or growth it prints only that table.
 set -eu
 cd "$(dirname "$0")/.."
 page=configs/docs/size.md
@@ -23,16 +24,19 @@ cat >"$tables/growth" <<EOF
 EOF
 
 measure() { go test -vet=off -v -timeout 3h -run '^$' -bench "^Benchmark($2)\$" -benchtime "${3:-1x}" "$1"; }
-measure ./cmd/supd 'Thousand|Crash'
-measure ./cmd/supd 'Ordered|Roll|Writes|LeaderEnds|NodeLost|Idle'
-measure ./netid/dns Server
-measure ./supervisor/plan Make 1s
-measure ./cmd/supd Growth
+only=${1:-}
+if [ "$only" != growth ]; then
+  measure ./cmd/supd 'Thousand|Crash'
+  measure ./cmd/supd 'Ordered|Roll|Writes|LeaderEnds|NodeLost|Idle'
+  measure ./netid/dns Server
+  measure ./supervisor/plan Make 1s
+fi
+[ "$only" = peers ] || measure ./cmd/supd Growth
 
-awk -v tables="$tables" '
+awk -v only="$only" -v tables="$tables" '
   /^<!-- end -->/ { old = 0 }
   !old
-  /^<!-- make bench: / { old = 1; print ""; while ((getline row <(tables "/" $4)) > 0) print row; print "" }
+  /^<!-- make bench: / && (only == "" || only == $4) { old = 1; print ""; while ((getline row <(tables "/" $4)) > 0) print row; print "" }
 ' $page >"$tables/page"
 cp "$tables/page" $page
 echo "printed $page"

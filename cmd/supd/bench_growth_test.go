@@ -122,6 +122,7 @@ func (f fleet) change(sets, replicas int, argument string, partition int) {
 	f.each(sets, func(name string) error {
 		s := set(replicas)
 		s.Metadata.Name, s.Spec.ServiceName, s.Spec.PodManagementPolicy, s.Spec.Volumes = name, name, f.policy, nil
+		s.Spec.Network.Mode = spec.NetworkNode // the loopback plan has too few addresses
 		s.Spec.Processes[0].Command = []string{f.program, argument}
 		s.Spec.UpdateStrategy.RollingUpdate = &spec.RollingUpdateOptions{Partition: partition, MaxUnavailable: "20%"}
 		_, _, err := f.apis[0].PutStatefulSet(f.b.Context(), s, client.WriteOptions{})
