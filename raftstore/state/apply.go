@@ -280,9 +280,11 @@ func (t *tx) note(warning bool, ns, object, reason, message string) {
 // putMember stores a member in its table and indexes.
 func (v *View) putMember(m *Member) {
 	k := ordinalKey(m.Namespace, m.Set, m.Ordinal)
-	if old := get(v.members, k); old != nil && (old.Node != m.Node || old.IP != m.IP) {
+	old := get(v.members, k)
+	if old != nil && (old.Node != m.Node || old.IP != m.IP) {
 		v.unindex(k, old)
 	}
+	v.replaceInRoster(old, m)
 	v.members, _, _ = v.members.Insert([]byte(k), m)
 	v.byNode, _, _ = v.byNode.Insert([]byte(m.Node+"/"+k), m)
 	v.byIP, _, _ = v.byIP.Insert([]byte(m.IP+"/"+k), m)
@@ -308,6 +310,7 @@ func (t *tx) removeMember(m *Member) {
 	t.vacate(m)
 	k := ordinalKey(m.Namespace, m.Set, m.Ordinal)
 	t.unindex(k, m)
+	t.replaceInRoster(get(t.members, k), nil)
 	del(t, &t.members, k)
 }
 

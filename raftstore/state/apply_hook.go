@@ -211,7 +211,7 @@ func (t *tx) noteGone(s *Set, m *Member) {
 	if _, ok := t.HookOf(m, spec.HookAfterLeave); ok {
 		next.Gone = append(slices.Clone(s.Gone), Leaver{Ordinal: m.Ordinal, IP: m.IP, Node: m.Node, Ports: m.Ports})
 	}
-	if len(t.SetMembers(m.Namespace, m.Set)) == 1 { // no member stays
+	if t.SetSize(m.Namespace, m.Set) == 1 { // no member stays
 		next.Gone = nil
 	}
 	if len(next.Gone) != len(s.Gone) {

@@ -166,8 +166,11 @@ func (t *tx) checkBudget(s *Set, m *Member, budget int) *spec.Error {
 	if budget == OnlyUnready {
 		return stale("member %s has turned ready", m.Name())
 	}
-	down := 1
-	for _, other := range t.SetMembers(m.Namespace, m.Set) {
+	down, ailing := 1, t.ailing(s)
+	if len(ailing) < budget {
+		return nil
+	}
+	for _, other := range ailing {
 		if other.Ordinal == m.Ordinal || other.Epoch == 0 {
 			continue
 		}
@@ -225,7 +228,7 @@ func (t *tx) checkRemoval(s *Set, m *Member, silent []string, unplaced bool, lea
 	if s.Wants(m.Ordinal) && !m.Left() {
 		return stale("member %s is wanted", m.Name())
 	}
-	for _, other := range t.SetMembers(m.Namespace, m.Set) {
+	for _, other := range t.aheadOf(s, m) {
 		if other.Wish == WishGone && !t.acceptedLost(s, other) {
 			return refuse("OneAtATime", "member %s is still being removed", other.Name())
 		}

@@ -225,7 +225,11 @@ func (t *tx) checkScaleDown(s *Set, replicas int, accept, silent []string, what 
 	if err := t.checkAccepted(s, accept); err != nil {
 		return err
 	}
-	unwell := t.Unwell(s, accept, func(m *Member) (bool, string, string) {
+	suspects := t.ailing(s)
+	if len(silent) > 0 {
+		suspects = t.SetMembers(ns, name)
+	}
+	unwell := t.UnwellAmong(suspects, s, accept, func(m *Member) (bool, string, string) {
 		ok, reason, message := t.Healthy(m)
 		if ok && slices.Contains(silent, m.Name()) {
 			return false, spec.ReasonNodeSilent, "its node " + m.Node + " has not answered within the last second"
@@ -286,7 +290,7 @@ func (t *tx) dropSet(c *DropSet) *spec.Error {
 	if s.Meta.Generation != c.IfGeneration || !s.Deleting {
 		return stale("statefulset %s has changed since", c.Name)
 	}
-	if left := len(t.SetMembers(c.Namespace, c.Name)); left > 0 {
+	if left := t.SetSize(c.Namespace, c.Name); left > 0 {
 		return refuse("MembersLeft", "statefulset %s still has %d members", c.Name, left)
 	}
 	if s.Deletion != nil {

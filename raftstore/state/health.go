@@ -103,12 +103,13 @@ func (u Unwell) String() string { return u.Name + ": " + u.Reason + ", " + u.Mes
 // without a place, each in order. It leaves out the names in accepted, and members that are being removed or have run
 // onLeave. healthy judges the others: it is View.Healthy, with whatever the caller knows beyond the View.
 func (v *View) Unwell(s *Set, accepted []string, healthy func(*Member) (ok bool, reason, message string)) []Unwell {
+	return v.UnwellAmong(v.SetMembers(s.Meta.Namespace, s.Meta.Name), s, accepted, healthy)
+}
+
+// UnwellAmong is Unwell for a caller that knows all members but the suspects to be healthy.
+func (v *View) UnwellAmong(suspects []*Member, s *Set, accepted []string, healthy func(*Member) (ok bool, reason, message string)) []Unwell {
 	var out []Unwell
-	placed := make([]bool, s.Replicas())
-	for _, m := range v.SetMembers(s.Meta.Namespace, s.Meta.Name) {
-		if s.Wants(m.Ordinal) {
-			placed[m.Ordinal-s.Start()] = true
-		}
+	for _, m := range suspects {
 		if m.Wish == WishGone || m.Left() || len(accepted) > 0 && slices.Contains(accepted, m.Name()) {
 			continue
 		}
@@ -116,11 +117,8 @@ func (v *View) Unwell(s *Set, accepted []string, healthy func(*Member) (ok bool,
 			out = append(out, Unwell{Name: m.Name(), Member: m, Reason: reason, Message: message})
 		}
 	}
-	for i, has := range placed {
-		if has {
-			continue
-		}
-		if name := spec.MemberName(s.Meta.Name, s.Start()+i); !slices.Contains(accepted, name) {
+	for _, ordinal := range v.unplaced(s) {
+		if name := spec.MemberName(s.Meta.Name, ordinal); !slices.Contains(accepted, name) {
 			out = append(out, Unwell{Name: name, Reason: spec.ReasonNotReserved, Message: "it has no place yet"})
 		}
 	}

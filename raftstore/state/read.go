@@ -19,7 +19,7 @@ func New() *View {
 		revisions: iradix.New[*Revision](), ids: iradix.New[*Identity](), events: iradix.New[*Event](),
 		deleted: iradix.New[*Deleted](), namespaces: iradix.New[*Namespace](),
 		accounts: iradix.New[*Account](), byToken: iradix.New[*Account](),
-		byNode: iradix.New[*Member](), byIP: iradix.New[*Member](), idsByIP: iradix.New[*Identity](),
+		byNode: iradix.New[*Member](), byIP: iradix.New[*Member](), idsByIP: iradix.New[*Identity](), rosters: iradix.New[*roster](),
 	}
 }
 
@@ -96,18 +96,6 @@ func (v *View) MemberNamed(ns, name string) *Member {
 	return v.Member(ns, set, ordinal)
 }
 
-// SetMembers returns a set's members by ordinal.
-func (v *View) SetMembers(ns, set string) []*Member {
-	var out []*Member
-	for m := range walk(v.members, ns+"/"+set+"/") {
-		out = append(out, m)
-	}
-	byOrdinal := func(a, b *Member) int { return a.Ordinal - b.Ordinal }
-	if !slices.IsSortedFunc(out, byOrdinal) { // keys of six digits come before some of five
-		slices.SortFunc(out, byOrdinal)
-	}
-	return out
-}
 
 // Members yields the members of a namespace, or of all when ns is "".
 func (v *View) Members(ns string) iter.Seq[*Member] { return walk(v.members, nsPrefix(ns)) }

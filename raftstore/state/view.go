@@ -31,6 +31,7 @@ type View struct {
 	deleted   table[Deleted]  // "ns/StatefulSet/web/UID"
 	byNode    table[Member]   // "node/ns/set/00007"
 	byIP      table[Member]   // "127.64.0.1/ns/set/00007"
+	rosters   table[roster]   // "ns/set"
 	byToken   table[Account]  // a token's public part
 
 	namespaces table[Namespace] // "shop"

@@ -59,7 +59,7 @@ func PreviewNodeAction(rd Reading, e state.Entry, node string) (*client.Preview,
 // may ask.
 func (p *preview) actionRounds() int {
 	const mostLooks = 300_000
-	return min(maxRounds, mostLooks/max(1, p.v.Set(p.ns, p.set).Replicas(), len(p.v.SetMembers(p.ns, p.set))))
+	return min(maxRounds, mostLooks/max(1, p.v.Set(p.ns, p.set).Replicas(), p.v.SetSize(p.ns, p.set)))
 }
 
 // concerns reports whether a change of a node bears on a set: it begins or ends a drain of the set's members, or

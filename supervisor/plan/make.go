@@ -65,15 +65,14 @@ func (p *planner) unsettled(m *state.Member) bool { return p.factsOf(m.Node).uns
 // only adds waits.
 func (p *planner) set(s *state.Set) {
 	commands, waits := len(p.out.Commands), len(p.out.Waits)
-	p.steps(s)
+	p.steps(newSetPlan(s, p.v.SetMembers(s.Meta.Namespace, s.Meta.Name), nil))
 	if p.v.Cluster.Frozen != nil && !p.v.Cluster.Stopping {
 		p.freeze(s, commands, waits)
 	}
 }
 
-func (p *planner) steps(s *state.Set) {
-	w := p.newSetPlan(s)
-	switch {
+func (p *planner) steps(w *setPlan) {
+	switch s := w.s; {
 	case p.v.Cluster.Stopping:
 		p.shutdown(w)
 	case s.Deleting:
@@ -103,9 +102,12 @@ func (p *planner) steps(s *state.Set) {
 // setPlan is the working state of the plan for one set.
 type setPlan struct {
 	s       *state.Set
-	members []*state.Member // all, by ordinal
-	wanted  []*state.Member // those the set wants, by ordinal
-	leaving []*state.Member // the others, by ordinal
+	members []*state.Member // all but those in gaps, by ordinal
+	wanted  []*state.Member // those of them that the set wants
+	leaving []*state.Member // the others
+	gaps    []gap           // see skim
+	hasAll  bool            // every wanted ordinal has a member that stays
+	trials  bool            // the plan has asked whether a member is proven
 	going   *state.Member   // the one of them whose removal is proposed now
 	placing bool            // ordinals get their places by this plan
 	begun   map[int]bool    // ordinals that this plan starts for the first time
@@ -132,8 +134,8 @@ func (w *setPlan) move(ordinal int) {
 	w.moving[ordinal] = true
 }
 
-func (p *planner) newSetPlan(s *state.Set) *setPlan {
-	w := &setPlan{s: s, members: p.v.SetMembers(s.Meta.Namespace, s.Meta.Name), begun: map[int]bool{}}
+func newSetPlan(s *state.Set, members []*state.Member, gaps []gap) *setPlan {
+	w := &setPlan{s: s, members: members, gaps: gaps, begun: map[int]bool{}}
 	w.wanted = make([]*state.Member, 0, min(len(w.members), s.Replicas()))
 	for _, m := range w.members {
 		if s.Wants(m.Ordinal) && !m.Left() { // a member that ran onLeave is removed, and returns as a new member
@@ -142,7 +144,24 @@ func (p *planner) newSetPlan(s *state.Set) *setPlan {
 			w.leaving = append(w.leaving, m)
 		}
 	}
+	have := len(w.wanted)
+	for _, g := range gaps {
+		if g.like.wanted {
+			have += g.end - g.first
+		}
+	}
+	w.hasAll = have == s.Replicas()
 	return w
+}
+
+// after returns the next ordinal that is in no gap.
+func (w *setPlan) after(ordinal int) int {
+	for _, g := range w.gaps {
+		if g.first == ordinal+1 {
+			return g.end
+		}
+	}
+	return ordinal + 1
 }
 
 func (p *planner) nodeReady(m *state.Member) bool {
@@ -163,7 +182,7 @@ func (p *planner) available(w *setPlan, m *state.Member) bool {
 
 // proven is like available, for a member that a rollout has restarted (see View.Proven).
 func (p *planner) proven(w *setPlan, m *state.Member) bool {
-	if p.v.Proven(w.s, m, p.now) {
+	if w.trials = true; p.v.Proven(w.s, m, p.now) {
 		return true
 	}
 	if at := m.ReadySince.Add(w.s.Trial(m)); m.Ready() && p.nodeReady(m) && p.now.Before(at) {
@@ -205,7 +224,7 @@ func (p *planner) whyUnavailable(w *setPlan, m *state.Member) string {
 // proven: a program that dies soon after each start looks ready for a while, and the set would lose the revision to go
 // back to.
 func (p *planner) noteProgress(w *setPlan) {
-	if len(w.wanted) != w.s.Replicas() || len(w.wanted) == 0 {
+	if !w.hasAll || len(w.wanted) == 0 {
 		return
 	}
 	current, formed := true, true

@@ -10,8 +10,8 @@ import (
 	"supd/supervisor/spec"
 )
 
-// Memory makes the same plans as Make, and skips the sets that had nothing to do and have not changed since. Its zero
-// value is ready for use, by one goroutine.
+// Memory makes the same plans as Make. It skips the sets that had nothing to do and have not changed since, and such
+// parts of large sets. Its zero value is ready for use, by one goroutine.
 type Memory struct {
 	mark       state.Mark
 	now, since time.Time
@@ -20,6 +20,7 @@ type Memory struct {
 	// wait for a port or an address of another set.
 	due      map[setName]time.Time
 	trashDue time.Time // the same for the trash; zero: never
+	skims    map[setName]*skim
 }
 
 type setName struct{ namespace, name string }
@@ -53,11 +54,18 @@ func (m *Memory) Make(v *state.View, now time.Time, f Facts) Plan {
 		return cmp.Compare(a.name, b.name)
 	})
 	for _, name := range sets {
-		delete(m.due, name)
-		if s := v.Set(name.namespace, name.name); s != nil {
-			if at := p.dueAfter(func() { p.set(s) }); !at.IsZero() {
-				m.due[name] = at
-			}
+		s := v.Set(name.namespace, name.name)
+		if s == nil {
+			delete(m.due, name)
+			continue
+		}
+		void := false
+		at := p.dueAfter(func() { void = !m.planSet(p, s) })
+		if void { // the sets before this one stay due if they had anything to do
+			return m.Make(v, now, f)
+		}
+		if m.due[name] = at; at.IsZero() {
+			delete(m.due, name)
 		}
 	}
 	switch {
@@ -71,6 +79,20 @@ func (m *Memory) Make(v *state.View, now time.Time, f Facts) Plan {
 	return p.out
 }
 
+// planSet reports false if the plan must be made again: see skimSet.
+func (m *Memory) planSet(p *planner, s *state.Set) bool {
+	name := setName{s.Meta.Namespace, s.Meta.Name}
+	if !p.maySkim(s) {
+		delete(m.skims, name)
+		p.set(s)
+		return true
+	}
+	if m.skims[name] == nil {
+		m.skims[name] = new(skim)
+	}
+	return p.skimSet(s, m.skims[name])
+}
+
 // takeChanges makes all that has changed since the last plan due.
 func (m *Memory) takeChanges(p *planner) {
 	nodes := map[string]nodeFacts{}
@@ -79,13 +101,18 @@ func (m *Memory) takeChanges(p *planner) {
 	}
 	changes, known := p.v.Since(m.mark)
 	if !known || !maps.Equal(nodes, m.nodes) || p.now.Before(m.now) || !p.f.Since.Equal(m.since) {
-		m.due, m.trashDue = map[setName]time.Time{}, p.now
+		m.due, m.trashDue, m.skims = map[setName]time.Time{}, p.now, map[setName]*skim{}
 		for s := range p.v.Sets("") {
 			m.due[setName{s.Meta.Namespace, s.Meta.Name}] = p.now
 		}
 	}
 	for _, c := range changes {
-		m.due[setName{c.Namespace, c.Set}] = p.now
+		name := setName{c.Namespace, c.Set}
+		if m.due[name] = p.now; c.Ordinal < 0 {
+			delete(m.skims, name)
+		} else if k := m.skims[name]; k != nil {
+			k.forget(c.Ordinal)
+		}
 		if c.Volume == "" {
 			continue
 		}

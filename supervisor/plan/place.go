@@ -2,6 +2,7 @@ package plan
 
 import (
 	"cmp"
+	"maps"
 	"net/netip"
 	"slices"
 	"strconv"
@@ -27,12 +28,12 @@ type placed map[string]int
 
 // reserve gives every wanted ordinal without a record its place, all before any of them starts.
 func (p *planner) reserve(w *setPlan) {
-	if len(w.wanted) == w.s.Replicas() {
+	if w.hasAll {
 		return
 	}
 	var slots []state.Slot
 	aside, sofar := false, placed{}
-	for o := w.s.Start(); o < w.s.Start()+w.s.Replicas(); o++ {
+	for o := w.s.Start(); w.s.Wants(o); o = w.after(o) {
 		if w.member(o) != nil || p.v.Member(w.s.Meta.Namespace, w.s.Meta.Name, o) != nil { // it ran onLeave, and is removed first
 			continue
 		}
@@ -257,7 +258,7 @@ func (p *planner) unfit(w *setPlan, ordinal int, n *state.Node, sofar placed) st
 	if why := p.againstAffinity(w, ordinal, n, sofar); why != "" {
 		return why
 	}
-	if pl.MaxPerNode > 0 && w.membersOn(n.Name, sofar) >= pl.MaxPerNode {
+	if pl.MaxPerNode > 0 && p.membersOn(w, n.Name, sofar) >= pl.MaxPerNode {
 		return "it has " + strconv.Itoa(pl.MaxPerNode) + " members of this set (maxPerNode)"
 	}
 	return p.portConflict(w, ordinal, n)
@@ -269,21 +270,18 @@ func (p *planner) best(w *setPlan, fit []*state.Node, sofar placed) *state.Node 
 	label, inDomain := w.s.Spec.Placement.Spread, map[string]int{}
 	if label != "" && label != "node" {
 		for n := range p.v.Nodes() {
-			inDomain[n.Labels[label]] += w.membersOn(n.Name, sofar)
+			inDomain[n.Labels[label]] += p.membersOn(w, n.Name, sofar)
 		}
 	}
 	return slices.MinFunc(fit, func(a, b *state.Node) int {
-		return cmp.Or(inDomain[a.Labels[label]]-inDomain[b.Labels[label]], w.membersOn(a.Name, sofar)-w.membersOn(b.Name, sofar), p.load(a)-p.load(b))
+		return cmp.Or(inDomain[a.Labels[label]]-inDomain[b.Labels[label]], p.membersOn(w, a.Name, sofar)-p.membersOn(w, b.Name, sofar), p.load(a)-p.load(b))
 	})
 }
 
 // membersOn counts the set's members on a node.
-func (w *setPlan) membersOn(node string, sofar placed) int {
+func (p *planner) membersOn(w *setPlan, node string, sofar placed) int {
 	if w.onNode == nil {
-		w.onNode = map[string]int{}
-		for _, m := range w.members {
-			w.onNode[m.Node]++
-		}
+		w.onNode = maps.Collect(p.v.SetNodes(w.s.Meta.Namespace, w.s.Meta.Name))
 	}
 	return w.onNode[node] + sofar[node]
 }
@@ -291,10 +289,7 @@ func (w *setPlan) membersOn(node string, sofar placed) int {
 // load counts the members of all sets on a node.
 func (p *planner) load(n *state.Node) int {
 	if p.loads == nil {
-		p.loads = map[string]int{}
-		for m := range p.v.Members("") {
-			p.loads[m.Node]++
-		}
+		p.loads = p.v.Loads()
 	}
 	return p.loads[n.Name] + p.count[n.Name]
 }
@@ -331,12 +326,9 @@ func (p *planner) address(w *setPlan, ordinal int, n *state.Node) (string, map[s
 // free. If another member has one of the ports, taken says so.
 func (p *planner) nextPorts(w *setPlan, m *state.Member) (ports map[string]int, taken string) {
 	wanted, ip := p.revisionPorts(w.s, w.s.NextRevision(m)), m.IP
-	same := len(wanted) == len(m.Ports)
+	same := hasPorts(m, wanted)
 	if moved := p.newAddress(w, m); moved != "" {
 		ip, same = moved, false
-	}
-	for _, port := range wanted {
-		same = same && m.Ports[port.Name] != 0 && (port.Port == 0 || port.Port == m.Ports[port.Name])
 	}
 	if same || len(wanted) == 0 {
 		return nil, ""
@@ -364,6 +356,13 @@ func (p *planner) nextPorts(w *setPlan, m *state.Member) (ports map[string]int, 
 		p.ports[at] = true
 	}
 	return ports, ""
+}
+
+// hasPorts reports whether m has just these ports.
+func hasPorts(m *state.Member, wanted []spec.Port) bool {
+	return len(wanted) == len(m.Ports) && !slices.ContainsFunc(wanted, func(port spec.Port) bool {
+		return m.Ports[port.Name] == 0 || port.Port != 0 && port.Port != m.Ports[port.Name]
+	})
 }
 
 // holder returns a member other than m that has this address and port, or nil.

@@ -125,7 +125,11 @@ func (p *planner) blockersOfRemoval(w *setPlan, m *state.Member) (blockers []str
 		}
 		return false, reason, p.whyUnavailable(w, other)
 	}
-	for _, u := range p.v.Unwell(w.s, w.s.AcceptLost, healthy) {
+	suspects := w.members
+	if slices.ContainsFunc(w.gaps, func(g gap) bool { return g.like.wish != state.WishRun }) {
+		suspects = p.v.SetMembers(m.Namespace, m.Set)
+	}
+	for _, u := range p.v.UnwellAmong(suspects, w.s, w.s.AcceptLost, healthy) {
 		blockers = append(blockers, u.Name+": "+u.Message)
 	}
 	return blockers

@@ -15,8 +15,11 @@ func (p *planner) rollBack(w *setPlan) bool {
 		return false
 	}
 	bad := p.broken(w)
+	if bad == nil {
+		return false
+	}
 	at, ever := p.v.Stalls(s, p.now)
-	if bad == nil || !ever {
+	if !ever {
 		return false
 	}
 	if first := p.f.Since.Add(s.ProgressDeadline()); !p.f.Since.IsZero() && at.Before(first) {

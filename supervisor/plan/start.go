@@ -133,7 +133,7 @@ func (p *planner) bootstraps(w *setPlan, m *state.Member) bool {
 // startNew starts ordinals that never ran, in the order that podManagementPolicy demands.
 func (p *planner) startNew(w *setPlan) {
 	ordered := w.s.Spec.PodManagementPolicy != spec.Parallel
-	for o := w.s.Start(); o < w.s.Start()+w.s.Replicas(); o++ {
+	for o := w.s.Start(); w.s.Wants(o); o = w.after(o) {
 		m := w.member(o)
 		if m == nil {
 			if ordered && p.volumesApart(w.s, o) == nil {

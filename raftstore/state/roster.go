@@ -1,0 +1,199 @@
+package state
+
+import (
+	"cmp"
+	"iter"
+	"math/bits"
+	"slices"
+
+	"supd/supervisor/spec"
+)
+
+// BlockSize is how many consecutive ordinals a Block covers.
+const BlockSize = 64
+
+// Block holds the members of a set with the ordinals from First on. Views share a Block until one of its members
+// changes, so a caller that has seen the same pointer before knows all of them.
+type Block struct {
+	First int
+
+	members []*Member // by ordinal
+	// Bit i is about ordinal First+i. An ailing member is not healthy, or may not be, whatever its node does.
+	present, ailing uint64
+}
+
+// Members returns the block's members by ordinal. There is at least one.
+func (b *Block) Members() []*Member { return b.members }
+
+// with returns a copy that has m at ordinal, or no member there if m is nil.
+func (b Block) with(ordinal int, m *Member) *Block {
+	bit := uint64(1) << (ordinal - b.First)
+	before, after := b.members[:bits.OnesCount64(b.present&(bit-1))], b.members[bits.OnesCount64(b.present&(bit|(bit-1))):]
+	b.present, b.ailing = b.present&^bit, b.ailing&^bit
+	if m == nil {
+		b.members = slices.Concat(before, after)
+		return &b
+	}
+	b.members, b.present = slices.Concat(before, []*Member{m}, after), b.present|bit
+	if !m.Ready() || !m.Seen.Steady || m.Trying {
+		b.ailing |= bit
+	}
+	return &b
+}
+
+// from returns the bits of all ordinals from this one on.
+func (b *Block) from(ordinal int) uint64 { return ^uint64(0) << max(0, ordinal-b.First) }
+
+// wanted returns the bits of the ordinals that s asks for.
+func (b *Block) wanted(s *Set) uint64 { return b.from(s.Start()) &^ b.from(s.Start()+s.Replicas()) }
+
+// roster indexes the members of one set, so that a step in a large set need not look at all of them. It is derived from
+// the members' table, and is in no snapshot or digest.
+type roster struct {
+	blocks []*Block    // by ordinal
+	nodes  []nodeCount // by name
+}
+
+type nodeCount struct {
+	node    string
+	members int
+}
+
+func (v *View) rosterOf(ns, set string) roster {
+	if r := get(v.rosters, key(ns, set)); r != nil {
+		return *r
+	}
+	return roster{}
+}
+
+// replaceInRoster puts m in the place of old. One of them may be nil.
+func (v *View) replaceInRoster(old, m *Member) {
+	either := cmp.Or(m, old)
+	r := v.rosterOf(either.Namespace, either.Set)
+	r.put(either.Ordinal, m)
+	if old != nil && (m == nil || m.Node != old.Node) {
+		r.count(old.Node, -1)
+	}
+	if m != nil && (old == nil || m.Node != old.Node) {
+		r.count(m.Node, 1)
+	}
+	if k := []byte(key(either.Namespace, either.Set)); len(r.blocks) == 0 {
+		v.rosters, _, _ = v.rosters.Delete(k)
+	} else {
+		v.rosters, _, _ = v.rosters.Insert(k, &r)
+	}
+}
+
+// FirstOfBlock returns the First of the Block that an ordinal belongs to.
+func FirstOfBlock(ordinal int) int { return ordinal &^ (BlockSize - 1) }
+
+func (r *roster) findBlock(first int) (i int, found bool) {
+	return slices.BinarySearchFunc(r.blocks, first, func(b *Block, first int) int { return cmp.Compare(b.First, first) })
+}
+
+func (r *roster) put(ordinal int, m *Member) {
+	i, found := r.findBlock(FirstOfBlock(ordinal))
+	if r.blocks = slices.Clone(r.blocks); !found {
+		r.blocks = slices.Insert(r.blocks, i, &Block{First: FirstOfBlock(ordinal)})
+	}
+	if r.blocks[i] = r.blocks[i].with(ordinal, m); r.blocks[i].present == 0 {
+		r.blocks = slices.Delete(r.blocks, i, i+1)
+	}
+}
+
+func (r *roster) findNode(node string) (i int, found bool) {
+	return slices.BinarySearchFunc(r.nodes, node, func(c nodeCount, node string) int { return cmp.Compare(c.node, node) })
+}
+
+func (r *roster) count(node string, more int) {
+	i, found := r.findNode(node)
+	if r.nodes = slices.Clone(r.nodes); !found {
+		r.nodes = slices.Insert(r.nodes, i, nodeCount{node: node})
+	}
+	if r.nodes[i].members += more; r.nodes[i].members == 0 {
+		r.nodes = slices.Delete(r.nodes, i, i+1)
+	}
+}
+
+// pick returns, by ordinal, the members whose bits are chosen.
+func (r roster) pick(chosen func(*Block) uint64) (out []*Member) {
+	for _, b := range r.blocks {
+		for left := chosen(b) & b.present; left != 0; left &= left - 1 {
+			out = append(out, b.members[bits.OnesCount64(b.present&(left&-left-1))])
+		}
+	}
+	return out
+}
+
+// Blocks returns a set's members in blocks, by ordinal.
+func (v *View) Blocks(ns, set string) []*Block { return v.rosterOf(ns, set).blocks }
+
+// SetMembers returns a set's members by ordinal, in a slice of the caller's own.
+func (v *View) SetMembers(ns, set string) []*Member {
+	out := slices.Grow([]*Member(nil), v.SetSize(ns, set))
+	for _, b := range v.Blocks(ns, set) {
+		out = append(out, b.members...)
+	}
+	return out
+}
+
+// SetSize returns how many members a set has.
+func (v *View) SetSize(ns, set string) (n int) {
+	for _, c := range v.rosterOf(ns, set).nodes {
+		n += c.members
+	}
+	return n
+}
+
+// SetNodes yields the nodes that have members of a set, by name, and how many each has.
+func (v *View) SetNodes(ns, set string) iter.Seq2[string, int] {
+	return func(yield func(string, int) bool) {
+		for _, c := range v.rosterOf(ns, set).nodes {
+			if !yield(c.node, c.members) {
+				return
+			}
+		}
+	}
+}
+
+// Loads returns how many members each node has.
+func (v *View) Loads() map[string]int {
+	loads := map[string]int{}
+	for r := range walk(v.rosters, "") {
+		for _, c := range r.nodes {
+			loads[c.node] += c.members
+		}
+	}
+	return loads
+}
+
+// ailing returns, by ordinal, all members of s that are not Healthy, and perhaps others.
+func (v *View) ailing(s *Set) []*Member {
+	r := v.rosterOf(s.Meta.Namespace, s.Meta.Name)
+	for _, c := range r.nodes {
+		if n := v.Node(c.node); n == nil || n.State != spec.NodeReady {
+			return v.SetMembers(s.Meta.Namespace, s.Meta.Name)
+		}
+	}
+	return r.pick(func(b *Block) uint64 { return b.ailing })
+}
+
+// aheadOf returns, by ordinal, all members that are being removed or have their turn before m, and perhaps others.
+func (v *View) aheadOf(s *Set, m *Member) []*Member {
+	return v.rosterOf(m.Namespace, m.Set).pick(func(b *Block) uint64 { return b.ailing | b.from(m.Ordinal+1)&^b.wanted(s) })
+}
+
+// unplaced returns the ordinals that s asks for and that have no member.
+func (v *View) unplaced(s *Set) (out []int) {
+	r := v.rosterOf(s.Meta.Namespace, s.Meta.Name)
+	for first := FirstOfBlock(s.Start()); first < s.Start()+s.Replicas(); first += BlockSize {
+		b := &Block{First: first}
+		if i, found := r.findBlock(first); found {
+			b = r.blocks[i]
+		}
+		for left := b.wanted(s) &^ b.present; left != 0; left &= left - 1 {
+			out = append(out, first+bits.TrailingZeros64(left))
+		}
+	}
+	return out
+}

@@ -1,0 +1,193 @@
+package plan
+
+import (
+	"slices"
+
+	"supd/raftstore/state"
+	"supd/supervisor/spec"
+)
+
+// A step in a large set concerns a few members, and all others are in long runs of their like. So a plan leaves out each
+// block that is quiet and lies between two quiet blocks of the same likeness. Whatever asks for the first, the last, any
+// or all members finds the same among the rest. If the plan then acts on a member next to a gap, it might have acted on
+// those in the gap too, and is made again with all.
+
+// skim remembers the quiet blocks of one set. It holds while the set, the nodes and the Facts stay as they are.
+type skim struct {
+	quiet map[int]quietBlock // by Block.First
+	// trials: the last plan asked whether members are proven, so those that are not yet cannot be left out.
+	trials bool
+}
+
+// quietBlock is a full block whose members are alike, and of which the last plan that saw it had nothing to say.
+type quietBlock struct {
+	block *state.Block
+	like  likeness
+}
+
+// likeness is all by which a plan tells quiet members apart. It is zero for a member that must be looked at.
+type likeness struct {
+	wish                         state.Wish
+	revision, next, role         string
+	wanted, due, follows, behind bool
+	hasData, unproven            bool
+}
+
+// gap is a run of ordinals that a plan leaves out, up to but without end.
+type gap struct {
+	first, end int
+	like       likeness
+}
+
+// maySkim reports whether a set is large enough for gaps, and is in no state in which every single member counts.
+func (p *planner) maySkim(s *state.Set) bool {
+	place := s.Spec.Placement
+	return len(p.v.Blocks(s.Meta.Namespace, s.Meta.Name)) >= 3 && p.v.Cluster.Frozen == nil && s.Paused == nil &&
+		(s.Stopped == nil || s.Stopped.Begun) && s.Spec.UpdateStrategy.Type != spec.Recreate && place.MaxPerNode == 0 && place.OnePer == ""
+}
+
+// abridge returns the members that a plan must see, and the gaps between them.
+func (k *skim) abridge(blocks []*state.Block) (members []*state.Member, gaps []gap) {
+	likes := make([]likeness, len(blocks))
+	for i, b := range blocks {
+		if q := k.quiet[b.First]; q.block == b {
+			likes[i] = q.like
+		}
+	}
+	for i, b := range blocks {
+		inner := likes[i] != likeness{} && i > 0 && i+1 < len(blocks) && likes[i-1] == likes[i] && likes[i+1] == likes[i] &&
+			blocks[i+1].First-blocks[i-1].First == 2*state.BlockSize
+		switch last := len(gaps) - 1; {
+		case !inner:
+			members = append(members, b.Members()...)
+		case last >= 0 && gaps[last].end == b.First:
+			gaps[last].end += state.BlockSize
+		default:
+			gaps = append(gaps, gap{b.First, b.First + state.BlockSize, likes[i]})
+		}
+	}
+	return members, gaps
+}
+
+// forget makes the next plan look at an ordinal's block.
+func (k *skim) forget(ordinal int) { delete(k.quiet, state.FirstOfBlock(ordinal)) }
+
+// skimSet is set for a Memory. It reports false if it has left out too much: the whole plan is void then, and k is empty.
+func (p *planner) skimSet(s *state.Set, k *skim) bool {
+	before, blocks := p.out, p.v.Blocks(s.Meta.Namespace, s.Meta.Name)
+	members, gaps := k.abridge(blocks)
+	w := newSetPlan(s, members, gaps)
+	p.steps(w)
+	touched := touchedOrdinals(s, p.out.Commands[len(before.Commands):], p.out.Waits[len(before.Waits):])
+	if slices.ContainsFunc(gaps, func(g gap) bool { return touched[g.first-1] || touched[g.end] || g.like.unproven && w.trials }) {
+		*k = skim{}
+		return false
+	}
+	if k.quiet == nil || w.trials && !k.trials {
+		k.quiet = map[int]quietBlock{}
+	}
+	k.trials = w.trials
+	for _, b := range blocks {
+		if k.quiet[b.First].block != b {
+			k.quiet[b.First] = p.lookAt(w, b)
+		}
+	}
+	for ordinal := range touched {
+		k.forget(ordinal)
+	}
+	return true
+}
+
+// touchedOrdinals returns the members that commands or waits of a set are about.
+func touchedOrdinals(s *state.Set, commands []state.Command, waits []Wait) map[int]bool {
+	touched := map[int]bool{}
+	for _, c := range commands {
+		if ordinal, ok := ordinalOf(c); ok {
+			touched[ordinal] = true
+		}
+	}
+	for _, w := range waits {
+		if set, ordinal, ok := spec.SplitMember(w.Subject); ok && set == s.Meta.Name {
+			touched[ordinal] = true
+		}
+	}
+	return touched
+}
+
+func ordinalOf(c state.Command) (ordinal int, ok bool) {
+	switch c := c.(type) {
+	case *state.StartMember:
+		return c.Ordinal, true
+	case *state.StartHeld:
+		return c.Ordinal, true
+	case *state.StopMember:
+		return c.Ordinal, true
+	case *state.FollowRevision:
+		return c.Ordinal, true
+	case *state.KeepMember:
+		return c.Ordinal, true
+	case *state.DropMember:
+		return c.Ordinal, true
+	case *state.AskHook:
+		return c.Ordinal, true
+	case *state.Place:
+		return c.Slot.Ordinal, true
+	case *state.TakeOver:
+		return c.Slot.Ordinal, true
+	}
+	return 0, false
+}
+
+// lookAt returns b with its likeness, or zero if its members differ or need attention.
+func (p *planner) lookAt(w *setPlan, b *state.Block) quietBlock {
+	members := b.Members()
+	like := p.likenessOf(w, members[0])
+	if len(members) < state.BlockSize || like == (likeness{}) || slices.ContainsFunc(members, func(m *state.Member) bool { return p.likenessOf(w, m) != like }) {
+		return quietBlock{}
+	}
+	return quietBlock{b, like}
+}
+
+func (p *planner) likenessOf(w *setPlan, m *state.Member) likeness {
+	if !p.isQuiet(w, m) {
+		return likeness{}
+	}
+	like := likeness{
+		wish: m.Wish, revision: m.Revision, next: w.s.NextRevision(m), role: m.Seen.Role, wanted: w.s.Wants(m.Ordinal),
+		follows: w.s.Follows(m), behind: w.s.Behind(m), hasData: p.v.HasPosition(w.s, m),
+	}
+	if m.Wish != state.WishRun {
+		return like
+	}
+	like.due = p.due(w, m)
+	like.unproven = !p.v.Proven(w.s, m, p.now)
+	if like.unproven && w.trials || like.due && !p.keepsPlace(w, m) {
+		return likeness{}
+	}
+	return like
+}
+
+// isQuiet reports whether m needs nothing until its turn comes, however much time passes: it serves, or it has its place
+// and was never started, or it is down as all are to be.
+func (p *planner) isQuiet(w *setPlan, m *state.Member) bool {
+	n := p.v.Node(m.Node)
+	if n == nil || n.State != spec.NodeReady || n.Draining || p.factsOf(m.Node) != (nodeFacts{}) ||
+		m.Stopped != nil || m.Held || m.Asked != nil || len(w.s.AcceptLost) > 0 && accepted(w.s, m) {
+		return false
+	}
+	switch m.Wish {
+	case state.WishRun:
+		return p.v.Available(w.s, m, p.now) && m.Seen.Started && m.Seen.Steady && !m.Trying
+	case state.WishReserved:
+		return m.Epoch == 0 && !n.Cordoned && p.v.Misplaced(w.s, m) == "" && p.v.AbandonedVolume(w.s, m) == ""
+	case state.WishStop:
+		return m.Down() && (w.s.Stopped != nil || p.v.Cluster.Stopping)
+	case state.WishGone:
+	}
+	return false
+}
+
+// keepsPlace reports whether m's next start has the address and ports of its present one, and so depends on no other set.
+func (p *planner) keepsPlace(w *setPlan, m *state.Member) bool {
+	return !p.entersPool(w, m) && p.newAddress(w, m) == "" && hasPorts(m, p.revisionPorts(w.s, w.s.NextRevision(m)))
+}
