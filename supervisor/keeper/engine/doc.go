@@ -32,8 +32,8 @@
 //	systemd     a ticker                               READY and WATCHDOG            last
 //	journal     changes of records and epochs          checkpoints                   last
 //	memory      starts                                 freeing memory after them     last
-//	thread      a start that needs a view, host name,  a thread, then discarded      with the fork, unless a mount hangs
-//	            umask, nice, capabilities or
+//	thread      a start that needs a view, host name,  a thread                      last; with the fork if its setup
+//	            umask, nice, capabilities or                                         cannot be undone
 //	            no_new_privs
 //	remount     one repair of a view                   a thread, then discarded      when done, unless a mount hangs
 //	sighup      SIGHUP                                 an upgrade                    with Run's context

@@ -35,14 +35,14 @@ var threadSteps = []struct {
 	{"capabilities", stageBounding},
 }
 
-// onThread enters the namespaces, runs threadSteps and calls fork, on a thread that is discarded afterwards. If the
-// steps hang, it fails after setupTimeout and fork is never called.
+// onThread enters the namespaces, runs threadSteps and calls fork, on a thread that nothing else uses meanwhile. If
+// the steps hang, it fails after setupTimeout and fork is never called.
 func (l *Launcher) onThread(e *Exec, join []namespace, fork func() *ErrExec) *ErrExec {
 	const hanging, forking = 1, 2
 	var state atomic.Int32
 	done := make(chan *ErrExec, 1)
 	l.threads.Add(1)
-	go onSpareThread(func() { // ends with the steps, which is waited for unless they hang
+	l.pool.run(e, join, func() {
 		ex := onThisThread(e, join, func() *ErrExec {
 			if state.CompareAndSwap(0, forking) {
 				return fork()
@@ -77,15 +77,17 @@ func onThisThread(e *Exec, join []namespace, fork func() *ErrExec) *ErrExec {
 	return fork()
 }
 
-func unshare(e *Exec) error {
-	flags := unix.CLONE_FS
+func unshare(e *Exec) error { return namespaceError(unix.Unshare(unix.CLONE_FS | namespaceFlags(e))) }
+
+// namespaceFlags returns the namespaces that are made for e.
+func namespaceFlags(e *Exec) (flags int) {
 	if NeedsView(e) {
 		flags |= unix.CLONE_NEWNS
 	}
 	if e.Hostname != "" {
 		flags |= unix.CLONE_NEWUTS
 	}
-	return namespaceError(unix.Unshare(flags))
+	return flags
 }
 
 // fork forks and execs, and registers the child.

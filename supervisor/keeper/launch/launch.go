@@ -38,6 +38,7 @@ type Launcher struct {
 	forking      sync.Mutex   // held over a fork: LockFD is this child's
 	NoCloneInto  atomic.Bool  // the kernel can't fork into a cgroup: the stage moves itself
 	threads      atomic.Int32 // setup threads that are running or hang
+	pool         *threadPool
 }
 
 // NewLauncher makes a launcher, and its reaper: see NewReaper. null is a descriptor of /dev/null.
@@ -46,7 +47,11 @@ func NewLauncher(null int, run func(func()), orphan func(), log *slog.Logger) (*
 	if err != nil {
 		return nil, err
 	}
-	return &Launcher{Null: null, Reaper: NewReaper(run, orphan), priorities: st, NoNamespaces: !mayMount()}, nil
+	pool, err := newThreadPool()
+	if err != nil {
+		return nil, errors.Join(err, st.self.Close())
+	}
+	return &Launcher{Null: null, pool: pool, Reaper: NewReaper(run, orphan), priorities: st, NoNamespaces: !mayMount()}, nil
 }
 
 // Hanging returns the number of setup threads that have not ended.
@@ -66,8 +71,9 @@ func (l *Launcher) ReserveFDs() error {
 	return nil
 }
 
-// Release closes the launcher's descriptors, including those of ReserveFDs.
+// Release ends the launcher's threads and closes its descriptors, including those of ReserveFDs.
 func (l *Launcher) Release() {
+	l.pool.close()
 	l.priorities.self.Close()
 	if l.reserved {
 		unix.Close(LockFD)
@@ -178,13 +184,7 @@ func (l *Launcher) staged(n Program, env []string, c *Child) *ErrExec {
 	}
 	r := os.NewFile(uintptr(p[0]), "stage")
 	defer r.Close()
-	var clone uintptr
-	if NeedsView(n.Exec) {
-		clone |= unix.CLONE_NEWNS
-	}
-	if n.Exec.Hostname != "" {
-		clone |= unix.CLONE_NEWUTS
-	}
+	clone := uintptr(namespaceFlags(n.Exec))
 	attr := &syscall.ProcAttr{Dir: "/", Files: l.files(n, append([]int{config, p[1]}, more...)...), Sys: &syscall.SysProcAttr{Cloneflags: clone}}
 	err = l.fork(n, SelfExe, []string{"supd-keeper", "stage"}, attr, c)
 	unix.Close(p[1])

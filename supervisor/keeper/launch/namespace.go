@@ -58,7 +58,9 @@ func namespaceError(err error) error {
 }
 
 // Namespaces opens the namespaces of a live process that differ from the keeper's.
-func Namespaces(pid, pidfd int) (found []namespace, err error) {
+func Namespaces(pid, pidfd int) ([]namespace, error) { return openNamespaces(pid, pidfd, joinable) }
+
+func openNamespaces(pid, pidfd int, kinds []namespace) (found []namespace, err error) {
 	if os.Geteuid() != 0 { // without root the keeper has created none
 		return nil, nil
 	}
@@ -68,7 +70,7 @@ func Namespaces(pid, pidfd int) (found []namespace, err error) {
 			found = nil
 		}
 	}()
-	for _, n := range joinable {
+	for _, n := range kinds {
 		path := "/proc/" + strconv.Itoa(pid) + "/ns/" + n.name
 		n.fd, err = unix.Open(path, unix.O_RDONLY|unix.O_CLOEXEC, 0)
 		if errors.Is(err, unix.EACCES) && !mayMount() {
@@ -126,7 +128,7 @@ func onSpareThread(f func()) {
 // working directory, because the /proc of an isolated member does not show the keeper.
 func ViewFDPath(fd int) string { return "self/fd/" + strconv.Itoa(fd) }
 
-// enter moves this thread, which must be thrown away afterwards, into namespaces. Its working directory becomes the
+// enter moves this thread, which nothing else may use as it is afterwards, into namespaces. Its working directory becomes the
 // keeper's /proc, for ViewFDPath.
 func enter(ns []namespace) error {
 	own, err := unix.Open("/proc", unix.O_PATH|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)

@@ -58,18 +58,16 @@ func MountPoints(e *Exec) []string {
 	return paths
 }
 
-// Enter opens the namespaces of the process, which was started with e.
+// Enter opens the mount namespace of the process, which was started with e.
 func (r *Remount) Enter(e *Exec, pid, pidfd int) (err error) {
 	r.steps = viewSteps(e)
-	r.in, err = Namespaces(pid, pidfd)
+	r.in, err = openNamespaces(pid, pidfd, []namespace{{name: "mnt", flag: unix.CLONE_NEWNS}})
 	return err
 }
 
 // Run sets the watches and restores lost mounts until none is missing.
 func (r *Remount) Run() error {
-	if !slices.ContainsFunc(r.in, func(n namespace) bool { return n.flag == unix.CLONE_NEWNS }) {
-		// it has no view of its own
-		CloseNamespaces(r.in)
+	if len(r.in) == 0 { // it has no view of its own
 		return nil
 	}
 	err := r.try()
