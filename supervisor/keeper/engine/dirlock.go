@@ -200,7 +200,7 @@ func (k *Keeper) awaitDirChange() {
 	_, err := k.watch.add(fd, unix.EPOLLIN, func() {
 		events, overflow := readInotify(fd)
 		k.task(func() {
-			if overflow || slices.ContainsFunc(events, func(e nameIn) bool { return !k.forgotten(e.name) }) {
+			if overflow || slices.ContainsFunc(events, func(e nameIn) bool { return k.mayMiss(e.name) }) {
 				k.repairDirLater(dirSettle)
 			}
 		})
@@ -211,18 +211,19 @@ func (k *Keeper) awaitDirChange() {
 	}
 }
 
-// forgotten reports whether a file is the record or life of a process that the keeper has no more. It has removed that
-// itself, and a repair would look at all members in vain.
-func (k *Keeper) forgotten(file string) bool {
+// mayMiss reports whether the removal of a file calls for a repair, which looks at all members. It does not for the record
+// or life of a process that the keeper has forgotten, or has started again since.
+func (k *Keeper) mayMiss(file string) bool {
 	key, err := keyOf(strings.TrimSuffix(file, filepath.Ext(file)))
 	if err != nil {
-		return false
+		return true
 	}
 	p, err := k.lockProcess(key.member, key.process)
-	if err == nil {
-		p.m.mu.Unlock()
+	if err != nil {
+		return !errors.Is(err, keeper.ErrNotFound)
 	}
-	return errors.Is(err, keeper.ErrNotFound)
+	defer p.m.mu.Unlock()
+	return missing(filepath.Join(k.files.records(), file))
 }
 
 // repairDirLater schedules one repair, in place of one that is pending.

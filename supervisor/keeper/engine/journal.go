@@ -3,6 +3,7 @@ package engine
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"maps"
 	"os"
 	"path/filepath"
@@ -26,6 +27,7 @@ const (
 type journal struct {
 	files      files
 	boot       string
+	log        *slog.Logger
 	wrote      chan struct{} // signal for run
 	superseded func() bool   // reports whether the directory, and so the journal, is another keeper's now
 
@@ -49,8 +51,8 @@ type journalBatch struct {
 }
 
 // openJournal repeats the changes that a reboot may have lost. The caller must hold the directory's lock.
-func openJournal(f files, boot string, superseded func() bool) (*journal, error) {
-	j := &journal{files: f, boot: boot, superseded: superseded, wrote: make(chan struct{}, 1), unsynced: map[string]bool{}, broken: errors.New("not emptied yet")}
+func openJournal(f files, boot string, superseded func() bool, log *slog.Logger) (*journal, error) {
+	j := &journal{files: f, boot: boot, log: log, superseded: superseded, wrote: make(chan struct{}, 1), unsynced: map[string]bool{}, broken: errors.New("not emptied yet")}
 	changes, err := readJournal(f.journal())
 	if err != nil {
 		return nil, err
@@ -106,7 +108,7 @@ func (j *journal) commit(changes ...fileChange) error {
 func (j *journal) commitToJournal(changes []fileChange) (taken bool, err error) {
 	j.changing.RLock()
 	defer j.changing.RUnlock()
-	if j.append(changes) != nil {
+	if j.append(changes) != nil { // write has said why
 		return false, nil
 	}
 	for _, c := range changes {
@@ -150,6 +152,9 @@ func (j *journal) write(b *journalBatch) {
 	j.mu.Unlock()
 	if b.err == nil {
 		b.err = writeAndSync(j.files.journal(), os.O_APPEND, b.lines) // opened each time, so that its removal is noticed
+		if b.err != nil {
+			j.log.Warn("the journal takes nothing; records and epochs are synced one by one until it does", "err", b.err)
+		}
 	}
 	j.mu.Lock()
 	j.broken, j.size = b.err, j.size+len(b.lines)

@@ -2,6 +2,7 @@ package engine
 
 import (
 	"errors"
+	"log/slog"
 	"os"
 	"testing"
 
@@ -45,14 +46,14 @@ func TestJournal(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			f := files{t.TempDir()}
-			j, err := openJournal(f, "first", neverSuperseded)
+			j, err := openJournal(f, "first", neverSuperseded, slog.New(slog.DiscardHandler))
 			if err != nil {
 				t.Fatal(err)
 			}
 			if err := errors.Join(f.make(), j.checkpoint(), j.put(f.epoch(member), epoch(7)), c.then(j)); err != nil {
 				t.Fatal(err)
 			}
-			if _, err := openJournal(f, "second", neverSuperseded); err != nil {
+			if _, err := openJournal(f, "second", neverSuperseded, slog.New(slog.DiscardHandler)); err != nil {
 				t.Fatal(err)
 			}
 			if got, err := f.readEpoch(member); got != c.want || err != nil {

@@ -207,7 +207,7 @@ func (k *Keeper) prepare(null int) (err error) {
 	if k.boot, err = proc.BootID(); err != nil {
 		return err
 	}
-	if k.journal, err = openJournal(k.files, k.boot, k.dirLock.superseded); err != nil {
+	if k.journal, err = openJournal(k.files, k.boot, k.dirLock.superseded, k.log); err != nil {
 		return err
 	}
 	if k.foundLocks, err = k.files.locksByMember(); err != nil {

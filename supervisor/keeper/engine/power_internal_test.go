@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"log/slog"
 	"math/rand/v2"
 	"path/filepath"
 	"strings"
@@ -23,7 +24,7 @@ func TestPowerChild(t *testing.T) {
 		t.Fatal(err)
 	}
 	var err error
-	if k.journal, err = openJournal(k.files, fmt.Sprint(rand.Uint64()), neverSuperseded); err != nil {
+	if k.journal, err = openJournal(k.files, fmt.Sprint(rand.Uint64()), neverSuperseded, slog.New(slog.DiscardHandler)); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := k.files.recorded(); err != nil {
@@ -95,7 +96,7 @@ func TestPowerCut(t *testing.T) {
 			if err := f.make(); err != nil {
 				return err
 			}
-			if _, err := openJournal(f, "the next boot", neverSuperseded); err != nil {
+			if _, err := openJournal(f, "the next boot", neverSuperseded, slog.New(slog.DiscardHandler)); err != nil {
 				return err
 			}
 			if _, err := f.recorded(); err != nil {

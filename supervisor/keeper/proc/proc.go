@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"time"
 	"unsafe"
 
@@ -18,12 +19,20 @@ import (
 
 // BootID is the id of the boot that the host is in.
 func BootID() (string, error) {
+	if id := bootID.Load(); id != nil {
+		return *id, nil
+	}
 	b, err := os.ReadFile("/proc/sys/kernel/random/boot_id")
 	if err != nil {
 		return "", err
 	}
-	return strings.TrimSpace(string(b)), nil
+	id := strings.TrimSpace(string(b))
+	bootID.Store(&id)
+	return id, nil
 }
+
+// bootID is what BootID has read: no process outlives its boot.
+var bootID atomic.Pointer[string]
 
 // Stat identifies a process by pid and start time, which together are never reused.
 type Stat struct {
