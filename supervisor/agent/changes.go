@@ -106,7 +106,7 @@ const (
 
 // mayDefer reports whether a set has lost members that only the hosts files of the others name.
 func mayDefer(v *state.View, old, now setView) bool {
-	return len(now.members) >= deferFrom && len(now.members) < len(old.members) && !v.Mentions(now.set, aboutOthers...) && !v.Mentions(now.set, spec.PeersVariable)
+	return len(now.members) >= deferFrom && len(now.members) < len(old.members) && !v.Mentions(now.set, append([]string{spec.PeersVariable}, aboutOthers...)...)
 }
 
 func (a *Agent) deferredDue(now time.Time) bool {

@@ -80,11 +80,11 @@ func overwrite(path string, content []byte, mode fs.FileMode) error {
 	f := os.NewFile(uintptr(fd), path)
 	old := make([]byte, len(content)+1)
 	n, err := f.Read(old)
-	if errors.Is(err, io.EOF) || err == nil && !bytes.Equal(old[:n], content) {
+	switch {
+	case errors.Is(err, io.EOF):
 		_, err = f.WriteAt(content, 0)
-	}
-	if err == nil && n > len(content) {
-		err = f.Truncate(int64(len(content)))
+	case err == nil && !bytes.Equal(old[:n], content):
+		err = overwriteOpen(f, content)
 	}
 	return errors.Join(err, f.Chmod(mode), f.Close())
 }

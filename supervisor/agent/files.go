@@ -141,16 +141,22 @@ func (f renderedFile) update(root *os.Root, st fs.FileInfo) (wrote bool, err err
 	case same:
 		err = f.setOwnerAndMode(file)
 	case f.InPlace:
-		if err = file.Truncate(0); err == nil {
-			_, err = file.WriteAt(f.Content, 0)
-		}
-		if err == nil {
+		if err = overwriteOpen(file, f.Content); err == nil {
 			err = f.setOwnerAndMode(file)
 		}
 	default:
 		return true, errors.Join(file.Close(), f.replace(root))
 	}
 	return !same, errors.Join(err, file.Close())
+}
+
+// overwriteOpen gives a file other content. A program that reads it meanwhile never finds it empty, and neither does one
+// after a write that failed on a full disk.
+func overwriteOpen(file *os.File, content []byte) error {
+	if _, err := file.WriteAt(content, 0); err != nil {
+		return err
+	}
+	return file.Truncate(int64(len(content)))
 }
 
 // hardLinked reports whether a file has a second name. A member may have linked another user's file there, to have supd

@@ -14,17 +14,21 @@ import (
 // makeDirs makes the member's run directory and logs, and its scratch directories
 // anew: what an earlier start left there is moved away and removed.
 func (j job) makeDirs(owner account) error {
-	_, err := os.Lstat(j.dir())
-	if err == nil {
+	if _, err := os.Lstat(j.dir()); err == nil {
 		if err := errors.Join(j.sweep(), j.discard(j.tmpDir())); err != nil {
 			return err
 		}
 	}
-	err = cmp.Or(makeDir(filepath.Dir(j.logDir()), 0o711), makeDir(j.logDir(), 0o750), makeDir(filepath.Dir(j.dir()), 0o711), makeDir(j.dir(), 0o711))
-	if err == nil && len(j.part.Template.Scratch) > 0 {
-		err = makeDir(j.scratch(""), 0o711)
+	passable := []string{filepath.Dir(j.logDir()), filepath.Dir(j.dir()), j.dir()}
+	if len(j.part.Template.Scratch) > 0 {
+		passable = append(passable, j.scratch(""))
 	}
-	if err != nil {
+	for _, dir := range passable {
+		if err := makeDir(dir, 0o711); err != nil {
+			return err
+		}
+	}
+	if err := makeDir(j.logDir(), 0o750); err != nil {
 		return err
 	}
 	if err := j.makeTmp(); err != nil {
