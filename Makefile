@@ -28,7 +28,7 @@ MAINTAINER ?= $(or $(call git,log -1 --format='%an <%ae>'),supd <root@localhost>
 LDFLAGS  = -s -w -X supd/supervisor/build.version=$(VERSION) -X supd/supervisor/build.commit=$(COMMIT)
 
 .DEFAULT_GOAL := help
-.PHONY: help build install packages test test-long test-vm test-databases test-walks test-sim test-ui test-monitoring test-chaos test-packages chaos databases lab race sim powercut fuzz lint check e2e bench demo golden kept cover tidy
+.PHONY: help build install packages test test-long test-vm test-databases test-kubernetes test-walks test-sim test-ui test-monitoring test-chaos test-packages chaos databases lab race sim powercut fuzz lint check e2e bench demo golden kept cover tidy
 
 help: ## print the targets
 	@awk -F ':.*## ' '/^[a-z0-9]+:.*## / { printf "  make %-8s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -48,20 +48,24 @@ packages: export SOURCE_DATE_EPOCH := $(EPOCH)
 packages: ## deb, rpm and an archive with install.sh for amd64 and arm64, into bin/packages (VERSION=1.2.0)
 	@NFPM='$(NFPM)' OUT=$(BIN)/packages sh configs/packages/build.sh
 
+# Tests wait more than they work, so more of them run at once than there are cores.
 test: ## the tests, in some minutes
-	SUPD_SIM_SEEDS=20 go test -vet=off -timeout $(TIMEOUT) $(PKGS)
+	SUPD_SIM_SEEDS=20 go test -vet=off -p 4 -parallel 4 -timeout $(TIMEOUT) $(PKGS)
 
 # Two jobs at a time, each one's words kept together. The emulated machine needs a core for itself. The schedules of walks and faults
 # are always the same ones: make chaos looks for others.
 test-long: ## what takes longer, in half an hour: databases, random walks, faults, an upgrade, an emulated machine (root)
-	@$(MAKE) --no-print-directory -j2 -k --output-sync=target test-databases test-walks test-packages test-sim test-ui test-monitoring
+	@$(MAKE) --no-print-directory -j2 -k --output-sync=target test-databases test-walks test-kubernetes test-packages test-sim test-ui test-monitoring
 	@$(MAKE) --no-print-directory -j2 -k --output-sync=target test-vm test-chaos
 
 test-databases: ## of all tests only real databases of configs/examples, from Debian's packages (root)
 	@$(LONG) -parallel 2 -run '^TestEndToEnd$$/^database$$' ./cmd/supctl
 
+test-kubernetes: ## the scenarios of Kubernetes' own tests for StatefulSets
+	@$(LONG) -run '^TestEndToEnd$$/^kubernetes$$' ./cmd/supctl
+
 test-walks:
-	@SUPD_WALK_SEED=1 $(LONG) -run '^Test(Walk|WalkChanges|CrashMatrix|RollingUpgrade|Databases|AddressPool|Manual)$$' ./cmd/supd
+	@SUPD_WALK_SEED=1 $(LONG) -run '^Test(Changes|Walk|WalkChanges|CrashMatrix|RollingUpgrade|Databases|AddressPool|Manual)$$' ./cmd/supd
 
 # The build tag spares make test the compilation of the browser's driver.
 test-ui: ## the pages of supctl ui in a browser (chromium)
@@ -123,7 +127,7 @@ tidy:
 	go mod tidy -diff
 
 e2e: build ## the end-to-end tests alone: real binaries on loopback
-	go test -count=1 -v -timeout $(TIMEOUT) ./cmd/supctl -run 'TestEndToEnd'
+	$(LONG) -run '^TestEndToEnd$$' -skip '/^database$$' ./cmd/supctl
 
 bench: ## supd beside its peers and at three SIZES (300,900,3000), in a quarter of an hour; prints configs/docs/size.md (root)
 	@SUPD_BENCH_MEMBERS=$(SIZES) sh configs/bench.sh

@@ -52,7 +52,7 @@ func TestEndToEnd(t *testing.T) {
 	}
 	for _, dir := range []string{"script", "kubernetes", "database"} {
 		t.Run(dir, func(t *testing.T) {
-			if dir == "database" {
+			if dir != "script" {
 				waittest.Long(t)
 			}
 			t.Parallel()

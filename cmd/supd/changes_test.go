@@ -19,9 +19,7 @@ import (
 // TestChanges changes every field of a definition on a set of three that runs, and sees by /proc alone whether that did what the
 // plan had said: which members were restarted, in which order, and that never more than one was away.
 func TestChanges(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes a minute")
-	}
+	waittest.Long(t)
 	if os.Geteuid() != 0 {
 		t.Skip("NOT TESTED: a change of every field: not root")
 	}
