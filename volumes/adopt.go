@@ -1,7 +1,5 @@
 package volumes
 
-import "strings"
-
 // fromOtherCluster reports whether the marker may name another cluster.
 func (v place) fromOtherCluster() bool {
 	return v.claim.From != "" && v.claim.From != v.marker.ClusterID
@@ -59,9 +57,9 @@ func (p *Pool) Others(c Claim) (others []Found, err error) {
 		return nil, ignoreMissing(err)
 	}
 	defer ns.close()
-	names, err := ns.all()
+	names, err := p.recent.withPrefix(ns, c.Name+".")
 	for _, n := range names {
-		if !strings.HasPrefix(n, c.Name+".") || n == c.Name+"."+uid8(c.UID) {
+		if n == c.Name+"."+uid8(c.UID) {
 			continue
 		}
 		f := Found{Path: ns.at(n), Namespace: c.Namespace, Place: PlaceLive}
