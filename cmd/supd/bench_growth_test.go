@@ -17,8 +17,8 @@ import (
 	"supd/supervisor/spec"
 )
 
-// BenchmarkGrowth takes members that only wait through their life on one node, as one set and as sets of ten, at each
-// size of SUPD_BENCH_MEMBERS.
+// BenchmarkGrowth takes members that only wait through their life on one node, at each size of
+// SUPD_BENCH_MEMBERS: as one set, and as sets of ten in which each member has a volume and a port.
 func BenchmarkGrowth(b *testing.B) {
 	for _, shape := range []string{"one set", "sets of ten"} {
 		b.Run(shape, func(b *testing.B) {
@@ -31,7 +31,7 @@ func BenchmarkGrowth(b *testing.B) {
 				b.Run(size, func(b *testing.B) {
 					f := fleet{b: b, cluster: startCluster(b, 1), sets: 1, replicas: members, program: benchtest.Waiter(b), policy: spec.Parallel}
 					if shape == "sets of ten" {
-						f.sets, f.replicas = members/10, 10
+						f.sets, f.replicas, f.stateful = members/10, 10, true
 					}
 					lives = append(lives, f.costs())
 				})
@@ -90,19 +90,20 @@ type fleet struct {
 	b               *testing.B
 	sets, replicas  int
 	program, policy string
+	stateful        bool // each member has a volume and a port
 }
 
 // live gives each step of the fleet's life to measure.
 func (f fleet) live(measure func(step string, do func())) {
 	api, ctx := f.apis[0], f.b.Context()
 	measure("up", func() { f.change(f.sets, f.replicas, "first", 0) })
+	<-time.After(settleTime)
+	measure("idle", func() { <-time.After(2 * time.Second) })
 	measure("listed", func() {
 		if all, _, err := client.List[spec.Member](ctx, api, client.Members, client.ReadOptions{}); err != nil || len(all) != f.sets*f.replicas {
 			f.b.Fatalf("%d members are listed: %v", len(all), err)
 		}
 	})
-	<-time.After(settleTime)
-	measure("idle", func() { <-time.After(2 * time.Second) })
 	measure("one changed", func() { f.change(1, f.replicas, "second", f.replicas-1) })
 	measure("rolled", func() { f.change(f.sets, f.replicas, "third", 0) })
 	<-time.After(3 * time.Second) // a scale-down is refused until all are steady
@@ -121,7 +122,12 @@ func (f fleet) delete() {
 func (f fleet) change(sets, replicas int, argument string, partition int) {
 	f.each(sets, func(name string) error {
 		s := set(replicas)
-		s.Metadata.Name, s.Spec.ServiceName, s.Spec.PodManagementPolicy, s.Spec.Volumes = name, name, f.policy, nil
+		s.Metadata.Name, s.Spec.ServiceName, s.Spec.PodManagementPolicy = name, name, f.policy
+		if f.stateful {
+			s.Spec.Processes[0].Ports = []spec.Port{{Name: "client"}}
+		} else {
+			s.Spec.Volumes = nil
+		}
 		s.Spec.Network.Mode = spec.NetworkNode // the loopback plan has too few addresses
 		s.Spec.Processes[0].Command = []string{f.program, argument}
 		s.Spec.UpdateStrategy.RollingUpdate = &spec.RollingUpdateOptions{Partition: partition, MaxUnavailable: "20%"}

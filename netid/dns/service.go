@@ -80,10 +80,10 @@ func (a query) role(namespace, service, role string) found {
 
 // distinct are the addresses of members, each once: Node-mode members share their host's.
 func (a query) distinct(members []*state.Member) (out []dns.RR) {
-	seen := make([]string, 0, len(members))
+	seen := map[string]bool{}
 	for _, m := range members {
-		if !slices.Contains(seen, m.IP) {
-			seen = append(seen, m.IP)
+		if !seen[m.IP] {
+			seen[m.IP] = true
 			out = a.addresses(out, a.name, m.IP)
 		}
 	}

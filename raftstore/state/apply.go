@@ -222,11 +222,9 @@ func put[T any](t *tx, tab *table[T], k string, x *T) {
 	next, old, replaced := (*tab).Insert([]byte(k), x)
 	*tab, t.changed = next, true
 	if replaced {
-		t.unindexIdentity(k, old)
+		t.unindex(k, old)
 	}
-	if id, ok := any(x).(*Identity); ok {
-		t.indexIdentity(k, id)
-	}
+	t.index(k, x)
 	t.noteChange(x)
 }
 
@@ -234,19 +232,8 @@ func del[T any](t *tx, tab *table[T], k string) {
 	next, old, found := (*tab).Delete([]byte(k))
 	*tab, t.changed = next, true
 	if found {
-		t.unindexIdentity(k, old)
+		t.unindex(k, old)
 		t.noteChange(old)
-	}
-}
-
-func (v *View) indexIdentity(k string, id *Identity) {
-	v.idsByIP, _, _ = v.idsByIP.Insert([]byte(id.IP+"/"+k), id)
-}
-
-// unindexIdentity does nothing for a record of another kind.
-func (v *View) unindexIdentity(k string, record any) {
-	if id, ok := record.(*Identity); ok {
-		v.idsByIP, _, _ = v.idsByIP.Delete([]byte(id.IP + "/" + k))
 	}
 }
 
@@ -277,25 +264,6 @@ func (t *tx) note(warning bool, ns, object, reason, message string) {
 	t.events, t.changed = events.CommitOnly(), true
 }
 
-// putMember stores a member in its table and indexes.
-func (v *View) putMember(m *Member) {
-	k := ordinalKey(m.Namespace, m.Set, m.Ordinal)
-	old := get(v.members, k)
-	if old != nil && (old.Node != m.Node || old.IP != m.IP) {
-		v.unindex(k, old)
-	}
-	v.replaceInRoster(old, m)
-	v.members, _, _ = v.members.Insert([]byte(k), m)
-	v.byNode, _, _ = v.byNode.Insert([]byte(m.Node+"/"+k), m)
-	v.byIP, _, _ = v.byIP.Insert([]byte(m.IP+"/"+k), m)
-	v.noteChange(m)
-}
-
-func (v *View) unindex(k string, m *Member) {
-	v.byNode, _, _ = v.byNode.Delete([]byte(m.Node + "/" + k))
-	v.byIP, _, _ = v.byIP.Delete([]byte(m.IP + "/" + k))
-}
-
 // saveMember stores a changed member.
 func (t *tx) saveMember(m *Member) {
 	if old := t.Member(m.Namespace, m.Set, m.Ordinal); old != nil && (old.IP != m.IP || !maps.Equal(old.Ports, m.Ports)) {
@@ -309,8 +277,9 @@ func (t *tx) saveMember(m *Member) {
 func (t *tx) removeMember(m *Member) {
 	t.vacate(m)
 	k := ordinalKey(m.Namespace, m.Set, m.Ordinal)
-	t.unindex(k, m)
-	t.replaceInRoster(get(t.members, k), nil)
+	stored := get(t.members, k)
+	t.unindexPlace(k, stored)
+	t.replaceInRoster(stored, nil)
 	del(t, &t.members, k)
 }
 

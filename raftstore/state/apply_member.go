@@ -373,20 +373,9 @@ func (t *tx) keepIdentity(m *Member) {
 
 // dropIdentity frees an ordinal's address when neither set, member nor volume is left.
 func (t *tx) dropIdentity(ns, set string, ordinal int) {
-	if t.Set(ns, set) == nil && t.Member(ns, set, ordinal) == nil && !t.ordinalsWithVolumes(ns, set)[ordinal] {
+	if t.Set(ns, set) == nil && t.Member(ns, set, ordinal) == nil && !t.keepsVolume(ns, set, ordinal) {
 		t.freeIdentity(ns, set, ordinal)
 	}
-}
-
-// ordinalsWithVolumes returns the ordinals of a set that have a volume that is not abandoned.
-func (v *View) ordinalsWithVolumes(ns, set string) map[int]bool {
-	out := map[int]bool{}
-	for vol := range v.Volumes(ns) {
-		if vol.Set == set && vol.AbandonedAt.IsZero() {
-			out[vol.Ordinal] = true
-		}
-	}
-	return out
 }
 
 func (t *tx) freeIdentity(ns, set string, ordinal int) {

@@ -160,20 +160,9 @@ func (t *tx) checkSlot(s *Set, slot Slot) *spec.Error {
 
 // checkPorts refuses ports that another member has at the address.
 func (t *tx) checkPorts(ns, set string, slot Slot) *spec.Error {
-	if len(slot.Ports) == 0 {
-		return nil
-	}
-	for other := range t.MemberAt(slot.IP) {
-		if other.Namespace == ns && other.Set == set && other.Ordinal == slot.Ordinal {
-			continue
-		}
-		for _, name := range slices.Sorted(maps.Keys(slot.Ports)) {
-			port := slot.Ports[name]
-			for _, taken := range other.Ports {
-				if taken == port {
-					return stale("port %d (%s) of %s is taken by %s", port, name, slot.IP, other.NameFrom(ns))
-				}
-			}
+	for _, name := range slices.Sorted(maps.Keys(slot.Ports)) {
+		if other := t.PortHolder(slot.IP, slot.Ports[name], ns, set, slot.Ordinal); other != nil {
+			return stale("port %d (%s) of %s is taken by %s", slot.Ports[name], name, slot.IP, other.NameFrom(ns))
 		}
 	}
 	return nil

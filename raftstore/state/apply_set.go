@@ -300,9 +300,8 @@ func (t *tx) dropSet(c *DropSet) *spec.Error {
 		del(t, &t.revisions, c.Namespace+"/"+c.Name+"/"+r.Hash)
 	}
 	del(t, &t.sets, s.Meta.Key())
-	kept := t.ordinalsWithVolumes(c.Namespace, c.Name)
 	for id := range walk(t.ids, c.Namespace+"/"+c.Name+"/") {
-		if !kept[id.Ordinal] {
+		if !t.keepsVolume(id.Namespace, id.Set, id.Ordinal) {
 			t.freeIdentity(id.Namespace, id.Set, id.Ordinal)
 		}
 	}

@@ -19,7 +19,8 @@ func New() *View {
 		revisions: iradix.New[*Revision](), ids: iradix.New[*Identity](), events: iradix.New[*Event](),
 		deleted: iradix.New[*Deleted](), namespaces: iradix.New[*Namespace](),
 		accounts: iradix.New[*Account](), byToken: iradix.New[*Account](),
-		byNode: iradix.New[*Member](), byIP: iradix.New[*Member](), idsByIP: iradix.New[*Identity](), rosters: iradix.New[*roster](),
+		byNode: iradix.New[*string](), byIP: iradix.New[*string](), byPort: iradix.New[*string](),
+		volumesBySet: iradix.New[*Volume](), idsByIP: iradix.New[*Identity](), rosters: iradix.New[*roster](),
 	}
 }
 
@@ -96,18 +97,11 @@ func (v *View) MemberNamed(ns, name string) *Member {
 	return v.Member(ns, set, ordinal)
 }
 
-
 // Members yields the members of a namespace, or of all when ns is "".
 func (v *View) Members(ns string) iter.Seq[*Member] { return walk(v.members, nsPrefix(ns)) }
 
 // MemberCount returns how many members the cluster has.
 func (v *View) MemberCount() int { return v.members.Len() }
-
-// NodeMembers yields the members assigned to a node.
-func (v *View) NodeMembers(node string) iter.Seq[*Member] { return walk(v.byNode, node+"/") }
-
-// MemberAt yields the members that have an address.
-func (v *View) MemberAt(ip string) iter.Seq[*Member] { return walk(v.byIP, ip+"/") }
 
 // Volume returns a volume by claim name ("data-web-0", or "data-web-0.UID8" once
 // abandoned), or nil.

@@ -126,9 +126,9 @@ func (v *View) load(l line) error {
 		v.Index, v.Cluster = h.Index, h.Cluster
 		return nil
 	case "node":
-		return read(l, &v.nodes)
+		return read(v, l, &v.nodes)
 	case "set":
-		return read(l, &v.sets)
+		return read(v, l, &v.sets)
 	case "member":
 		var m Member
 		if err := strict(l.Value, &m); err != nil {
@@ -137,25 +137,21 @@ func (v *View) load(l line) error {
 		v.putMember(&m)
 		return nil
 	case "volume":
-		return read(l, &v.volumes)
+		return read(v, l, &v.volumes)
 	case "service":
-		return read(l, &v.services)
+		return read(v, l, &v.services)
 	case "program":
-		return read(l, &v.programs)
+		return read(v, l, &v.programs)
 	case "revision":
-		return read(l, &v.revisions)
+		return read(v, l, &v.revisions)
 	case "identity":
-		if err := read(l, &v.ids); err != nil {
-			return err
-		}
-		v.indexIdentity(l.Key, get(v.ids, l.Key))
-		return nil
+		return read(v, l, &v.ids)
 	case "event":
-		return read(l, &v.events)
+		return read(v, l, &v.events)
 	case "deleted":
-		return read(l, &v.deleted)
+		return read(v, l, &v.deleted)
 	case "namespace":
-		return read(l, &v.namespaces)
+		return read(v, l, &v.namespaces)
 	case "account":
 		var a Account
 		if err := strict(l.Value, &a); err != nil {
@@ -167,12 +163,13 @@ func (v *View) load(l line) error {
 	return fmt.Errorf("unknown table %q", l.Table)
 }
 
-func read[T any](l line, t *table[T]) error {
+func read[T any](v *View, l line, t *table[T]) error {
 	x := new(T)
 	if err := strict(l.Value, x); err != nil {
 		return err
 	}
 	*t, _, _ = (*t).Insert([]byte(l.Key), x)
+	v.index(l.Key, x)
 	return nil
 }
 

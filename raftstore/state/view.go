@@ -29,13 +29,15 @@ type View struct {
 	events    table[Event]    // sequence, 16 hex digits
 	accounts  table[Account]  // "ci"
 	deleted   table[Deleted]  // "ns/StatefulSet/web/UID"
-	byNode    table[Member]   // "node/ns/set/00007"
-	byIP      table[Member]   // "127.64.0.1/ns/set/00007"
+	byNode    table[string]   // "node/ns/set/00007"; the values of these three are keys of members
+	byIP      table[string]   // "127.64.0.1/ns/set/00007"
+	byPort    table[string]   // "127.64.0.1/5432/ns/set/00007"
 	rosters   table[roster]   // "ns/set"
 	byToken   table[Account]  // a token's public part
 
-	namespaces table[Namespace] // "shop"
-	idsByIP    table[Identity]  // "127.64.0.1/ns/set/00007"
+	namespaces   table[Namespace] // "shop"
+	idsByIP      table[Identity]  // "127.64.0.1/ns/set/00007"
+	volumesBySet table[Volume]    // "ns/set/00007/ns/data-set-7"
 
 	history history
 }

@@ -287,9 +287,9 @@ func Deleted(v *state.View, d *state.Deleted) client.Deleted {
 	if d.Set == nil {
 		return out
 	}
-	for vol := range v.Volumes(m.Namespace) {
+	for vol := range v.SetVolumes(m.Namespace, m.Name) {
 		switch {
-		case vol.Set != m.Name || vol.Aside || !vol.AbandonedAt.IsZero():
+		case vol.Aside || !vol.AbandonedAt.IsZero():
 		case vol.InTrash() && !vol.Emptying:
 			out.InTrash = append(out.InTrash, vol.Name())
 			if out.TrashUntil == nil || vol.ReleaseAt.Before(*out.TrashUntil) {

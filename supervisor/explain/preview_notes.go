@@ -16,8 +16,8 @@ import (
 func ownerNotes(before *state.View, s *state.Set) (out []string) {
 	for _, vs := range s.Spec.Volumes {
 		var kept []string
-		for vol := range before.Volumes(s.Meta.Namespace) {
-			if vol.Set == s.Meta.Name && vol.Template == vs.Name && vol.Made && vol.AbandonedAt.IsZero() && (vol.Owner != vs.Owner || vol.Mode != vs.Mode) {
+		for vol := range before.SetVolumes(s.Meta.Namespace, s.Meta.Name) {
+			if vol.Template == vs.Name && vol.Made && vol.AbandonedAt.IsZero() && (vol.Owner != vs.Owner || vol.Mode != vs.Mode) {
 				kept = append(kept, vol.Name())
 			}
 		}

@@ -37,6 +37,7 @@ type planner struct {
 	aside bool                       // released volumes get other names by this plan
 
 	reusable map[string][]*state.Identity // by network mode; see longestFree
+	choices  map[string]*portChoice       // by address
 }
 
 func (p *planner) propose(c state.Command) { p.out.Commands = append(p.out.Commands, c) }

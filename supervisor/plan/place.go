@@ -178,7 +178,7 @@ func (p *planner) indexAddresses() {
 		p.ips[id.IP] = true
 	}
 	p.freed, p.drawn, p.fresh = map[string]*state.Identity{}, map[*state.Member]string{}, map[string]netip.Addr{}
-	p.reusable = map[string][]*state.Identity{}
+	p.reusable, p.choices = map[string][]*state.Identity{}, map[string]*portChoice{}
 	for id := range p.v.FreedIdentities() {
 		note := func(at string) {
 			if last := p.freed[at]; last == nil || last.Freed.Before(id.Freed) {
@@ -367,12 +367,7 @@ func hasPorts(m *state.Member, wanted []spec.Port) bool {
 
 // holder returns a member other than m that has this address and port, or nil.
 func (p *planner) holder(m *state.Member, ip string, port int) *state.Member {
-	for other := range p.v.MemberAt(ip) {
-		if holds(other, m, port) {
-			return other
-		}
-	}
-	return nil
+	return p.v.PortHolder(ip, port, m.Namespace, m.Set, m.Ordinal)
 }
 
 // holds reports whether other has a port, and is not m itself.
@@ -420,33 +415,55 @@ func (p *planner) formerPort(was *state.Identity, ip, name string) int {
 
 // freePort returns preferred if that is free and not 0, else the port that has been free the longest.
 func (p *planner) freePort(ip string, own map[string]int, preferred int) int {
-	used := map[int]bool{}
-	for _, port := range own {
-		used[port] = true
+	taken := func(port int) bool {
+		return p.ports[addrPort(ip, port)] || p.holder(new(state.Member), ip, port) != nil
 	}
-	for m := range p.v.MemberAt(ip) {
-		for _, port := range m.Ports {
-			used[port] = true
-		}
-	}
-	free := func(port int) bool { return !used[port] && !p.ports[addrPort(ip, port)] }
-	if preferred != 0 && free(preferred) {
+	mine := slices.Collect(maps.Values(own))
+	if preferred != 0 && !taken(preferred) && !slices.Contains(mine, preferred) {
 		return preferred
 	}
-	oldest, since := lastPort, time.Time{}
-	for port := firstPort; port < lastPort; port++ {
-		if !free(port) {
-			continue
-		}
-		last := p.freed[addrPort(ip, port)]
-		if last == nil {
+	c := p.choices[ip]
+	if c == nil {
+		c = &portChoice{next: firstPort}
+		p.choices[ip] = c
+	}
+	for c.next < lastPort && (taken(c.next) || p.freed[addrPort(ip, c.next)] != nil) {
+		c.next++
+	}
+	for port := c.next; port < lastPort; port++ {
+		if !slices.Contains(mine, port) && !taken(port) && p.freed[addrPort(ip, port)] == nil {
 			return port
 		}
-		if since.IsZero() || last.Freed.Before(since) {
-			oldest, since = port, last.Freed
+	}
+	if c.freed == nil {
+		c.freed = p.freedPorts(ip)
+	}
+	for len(c.freed) > 0 && taken(c.freed[0]) {
+		c.freed = c.freed[1:]
+	}
+	for _, port := range c.freed {
+		if !slices.Contains(mine, port) && !taken(port) {
+			return port
 		}
 	}
-	return oldest
+	return lastPort
+}
+
+// portChoice is how far a plan has searched the ports of one address.
+type portChoice struct {
+	next  int   // each port below it is taken, or has had a holder
+	freed []int // those that have had a holder, the longest free first; nil until needed
+}
+
+func (p *planner) freedPorts(ip string) []int {
+	ports, since := []int{}, map[int]time.Time{}
+	for port := firstPort; port < lastPort; port++ {
+		if last := p.freed[addrPort(ip, port)]; last != nil {
+			ports, since[port] = append(ports, port), last.Freed
+		}
+	}
+	slices.SortStableFunc(ports, func(a, b int) int { return since[a].Compare(since[b]) })
+	return ports
 }
 
 // portConflict tells which fixed (or kept) port of an ordinal is taken on a node's address.

@@ -1,0 +1,105 @@
+package state
+
+import (
+	"iter"
+	"maps"
+	"strconv"
+)
+
+// The indexes are derived from the tables, and are in no snapshot or digest.
+
+// index adds the record with the key k to the index of its kind, if there is one. Members have putMember.
+func (v *View) index(k string, record any) {
+	switch x := record.(type) {
+	case *Identity:
+		v.idsByIP, _, _ = v.idsByIP.Insert([]byte(x.IP+"/"+k), x)
+	case *Volume:
+		v.volumesBySet, _, _ = v.volumesBySet.Insert([]byte(ordinalKey(x.Namespace, x.Set, x.Ordinal)+"/"+k), x)
+	}
+}
+
+// unindex undoes index.
+func (v *View) unindex(k string, record any) {
+	switch x := record.(type) {
+	case *Identity:
+		v.idsByIP, _, _ = v.idsByIP.Delete([]byte(x.IP + "/" + k))
+	case *Volume:
+		v.volumesBySet, _, _ = v.volumesBySet.Delete([]byte(ordinalKey(x.Namespace, x.Set, x.Ordinal) + "/" + k))
+	}
+}
+
+// putMember stores a member in its table and indexes.
+func (v *View) putMember(m *Member) {
+	k := ordinalKey(m.Namespace, m.Set, m.Ordinal)
+	old := get(v.members, k)
+	if old == nil || old.Node != m.Node || old.IP != m.IP || !maps.Equal(old.Ports, m.Ports) {
+		if old != nil {
+			v.unindexPlace(k, old)
+		}
+		v.indexPlace(k, m)
+	}
+	v.members, _, _ = v.members.Insert([]byte(k), m)
+	v.replaceInRoster(old, m)
+	v.noteChange(m)
+}
+
+// indexPlace notes the node, address and ports of the member with the key k.
+func (v *View) indexPlace(k string, m *Member) {
+	v.byNode, _, _ = v.byNode.Insert([]byte(m.Node+"/"+k), &k)
+	v.byIP, _, _ = v.byIP.Insert([]byte(m.IP+"/"+k), &k)
+	for _, port := range m.Ports {
+		v.byPort, _, _ = v.byPort.Insert([]byte(portPrefix(m.IP, port)+k), &k)
+	}
+}
+
+func (v *View) unindexPlace(k string, m *Member) {
+	v.byNode, _, _ = v.byNode.Delete([]byte(m.Node + "/" + k))
+	v.byIP, _, _ = v.byIP.Delete([]byte(m.IP + "/" + k))
+	for _, port := range m.Ports {
+		v.byPort, _, _ = v.byPort.Delete([]byte(portPrefix(m.IP, port) + k))
+	}
+}
+
+func portPrefix(ip string, port int) string { return ip + "/" + strconv.Itoa(port) + "/" }
+
+// membersIn yields the members whose keys an index has below prefix.
+func (v *View) membersIn(index table[string], prefix string) iter.Seq[*Member] {
+	return func(yield func(*Member) bool) {
+		for k := range walk(index, prefix) {
+			if !yield(get(v.members, *k)) {
+				return
+			}
+		}
+	}
+}
+
+// NodeMembers yields the members assigned to a node.
+func (v *View) NodeMembers(node string) iter.Seq[*Member] { return v.membersIn(v.byNode, node+"/") }
+
+// MemberAt yields the members that have an address.
+func (v *View) MemberAt(ip string) iter.Seq[*Member] { return v.membersIn(v.byIP, ip+"/") }
+
+// PortHolder returns a member that has a port of an address, other than the named one, or nil.
+func (v *View) PortHolder(ip string, port int, ns, set string, ordinal int) *Member {
+	for m := range v.membersIn(v.byPort, portPrefix(ip, port)) {
+		if m.Namespace != ns || m.Set != set || m.Ordinal != ordinal {
+			return m
+		}
+	}
+	return nil
+}
+
+// SetVolumes yields all volumes that were made for a set of this name, by ordinal.
+func (v *View) SetVolumes(ns, set string) iter.Seq[*Volume] {
+	return walk(v.volumesBySet, key(ns, set)+"/")
+}
+
+// keepsVolume reports whether an ordinal has a volume that is not abandoned.
+func (v *View) keepsVolume(ns, set string, ordinal int) bool {
+	for vol := range walk(v.volumesBySet, ordinalKey(ns, set, ordinal)+"/") {
+		if vol.AbandonedAt.IsZero() {
+			return true
+		}
+	}
+	return false
+}
