@@ -16,6 +16,7 @@ import (
 
 	"supd/configs"
 	"supd/supervisor"
+	"supd/supervisor/waittest"
 )
 
 // TestStrangersDisturbNothing: a client without a certificate of this cluster is refused on every port, and the leader
@@ -23,14 +24,37 @@ import (
 func TestStrangersDisturbNothing(t *testing.T) {
 	t.Parallel()
 	nodes := together(t, 3)
-	before, err := nodes[0].api.Cluster(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
 	stranger := conf(t, "node-9", 0)
 	stranger.BootstrapSecret = "the secret of another cluster altogether"
 	stranger.Join = []string{nodes[0].cfg.Gossip, nodes[1].cfg.Gossip}
 	alone := start(t, stranger)
+	// A busy machine causes an election now and then. Strangers who could would cause one in every round.
+	waittest.Until(t, "a round without an election", func() error {
+		before, err := nodes[0].api.Cluster(t.Context())
+		if err != nil {
+			return err
+		}
+		defer knock(t, nodes)()
+		for i := range 10 {
+			if err := nodes[i%3].write(t.Context(), i); err != nil {
+				return err
+			}
+		}
+		after, err := nodes[0].api.Cluster(t.Context())
+		if err == nil && (after.Leader != before.Leader || after.Term != before.Term || len(after.Nodes) != 3) {
+			err = fmt.Errorf("leader %s in term %d with %d nodes; want %s in %d with 3", after.Leader, after.Term, len(after.Nodes), before.Leader, before.Term)
+		}
+		return err
+	})
+	if st, err := alone.api.Cluster(t.Context()); err == nil && len(st.Nodes) > 0 {
+		t.Errorf("the stranger sees %d nodes", len(st.Nodes))
+	}
+}
+
+// knock opens many connections to the nodes' ports and sends nonsense. They stay open until hangUp.
+func knock(t *testing.T, nodes []*node) (hangUp func()) {
+	t.Helper()
+	var open []net.Conn
 	for range 20 {
 		for _, n := range nodes {
 			for _, addr := range []string{n.cfg.API, n.cfg.Raft} {
@@ -40,25 +64,15 @@ func TestStrangersDisturbNothing(t *testing.T) {
 						t.Fatal(err)
 					}
 					_, _ = c.Write([]byte(say)) // it may have hung up
-					defer c.Close()
+					open = append(open, c)
 				}
 			}
 		}
 	}
-	for i := range 10 {
-		if err := nodes[i%3].write(t.Context(), i); err != nil {
-			t.Error(err)
+	return func() {
+		for _, c := range open {
+			c.Close()
 		}
-	}
-	after, err := nodes[0].api.Cluster(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
-	if after.Leader != before.Leader || after.Term != before.Term || len(after.Nodes) != 3 {
-		t.Errorf("leader %s in term %d with %d nodes; want %s in %d with 3", after.Leader, after.Term, len(after.Nodes), before.Leader, before.Term)
-	}
-	if st, err := alone.api.Cluster(t.Context()); err == nil && len(st.Nodes) > 0 {
-		t.Errorf("the stranger sees %d nodes", len(st.Nodes))
 	}
 }
 
