@@ -12,9 +12,11 @@ import (
 	"supd/supervisor/plan"
 )
 
-// silencePoll is how often the planner looks again when heartbeats alone have
-// changed what it may do.
-const silencePoll = 250 * time.Millisecond
+// How often the planner checks whether heartbeats alone have changed what it may do: while anything waits, and otherwise.
+const (
+	silencePoll     = 250 * time.Millisecond
+	idleSilencePoll = 2 * time.Second
+)
 
 // plan makes plans and proposes what is in them until ctx ends. Members that are to be
 // asked are asked by goroutines of g.
@@ -49,7 +51,11 @@ func (c *Control) plan(ctx context.Context, g *errgroup.Group, asked *consents) 
 		if d := asked.next(); d > 0 && (next.IsZero() || now.Add(d).Before(next)) {
 			next = now.Add(d)
 		}
-		if err := c.planAgain(ctx, changed, answered, next, silent); err != nil {
+		poll := idleSilencePoll
+		if len(p.Waits)+len(p.Commands) > 0 {
+			poll = silencePoll
+		}
+		if err := c.planAgain(ctx, changed, answered, next, silent, poll); err != nil {
 			return err
 		}
 	}
@@ -57,8 +63,8 @@ func (c *Control) plan(ctx context.Context, g *errgroup.Group, asked *consents) 
 
 // planAgain waits for a reason to plan again: a new View, an answer, the time next, or
 // another set of silent nodes than the plan was made with.
-func (c *Control) planAgain(ctx context.Context, changed, answered <-chan struct{}, next time.Time, silent string) error {
-	tick := time.NewTicker(silencePoll)
+func (c *Control) planAgain(ctx context.Context, changed, answered <-chan struct{}, next time.Time, silent string, poll time.Duration) error {
+	tick := time.NewTicker(poll)
 	defer tick.Stop()
 	var due <-chan time.Time
 	if !next.IsZero() {

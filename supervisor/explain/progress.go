@@ -77,8 +77,11 @@ func removalProgress(v *state.View, s *state.Set, left int) *spec.Progress {
 // shrunkAt is when the set was deleted, or else last scaled.
 func shrunkAt(v *state.View, s *state.Set) time.Time {
 	at := s.ScaledAt
+	if !s.Deleting {
+		return at
+	}
 	for e := range v.Events() {
-		if s.Deleting && e.Reason == spec.ReasonDeleting && e.Namespace == s.Meta.Namespace && setOfEvent(e) == s.Meta.Name {
+		if e.Reason == spec.ReasonDeleting && e.Namespace == s.Meta.Namespace && setOfEvent(e) == s.Meta.Name {
 			at = e.At
 		}
 	}
