@@ -212,8 +212,11 @@ func (k *Keeper) awaitDirChange() {
 }
 
 // mayMiss reports whether the removal of a file calls for a repair, which looks at all members. It does not for the record
-// or life of a process that the keeper has forgotten, or has started again since.
+// or life of a process that the keeper has forgotten, or has started again since, nor for the journal, which mends itself.
 func (k *Keeper) mayMiss(file string) bool {
+	if file == filepath.Base(k.files.journal()) {
+		return false
+	}
 	key, err := keyOf(strings.TrimSuffix(file, filepath.Ext(file)))
 	if err != nil {
 		return true

@@ -206,22 +206,27 @@ func (j *journal) rewriteFiles() error {
 	return err
 }
 
+// empty puts a new file in the journal's place. A power cut in a truncation could leave early lines without the later
+// ones, and the next keeper would bring back what was replaced or removed.
 func (j *journal) empty() error {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	if j.size == 0 && j.broken == nil {
 		return nil
 	}
+	var removed error
 	st, err := os.Lstat(j.files.journal())
-	wasEmpty, isNew := errors.Is(err, os.ErrNotExist) || err == nil && st.Size() == 0, j.broken != nil || err != nil
-	j.size, j.broken = 0, writeAndSync(j.files.journal(), os.O_CREATE|os.O_TRUNC, nil)
-	if j.broken == nil && isNew {
-		j.broken = durable.SyncDir(j.files.dir)
+	wasEmpty := errors.Is(err, os.ErrNotExist) || err == nil && st.Size() == 0
+	if !wasEmpty {
+		removed = os.Remove(j.files.journal())
 	}
+	made := writeAndSync(j.files.journal(), os.O_CREATE, nil)
+	gone := errors.Join(removed, durable.SyncDir(j.files.dir))
+	j.size, j.broken = 0, errors.Join(made, gone)
 	if wasEmpty { // a full or read-only disk may leave it broken, which does no harm
 		return nil
 	}
-	return j.broken
+	return gone
 }
 
 // syncFiles syncs the files that were changed so far, and their directories.

@@ -2,6 +2,7 @@ package engine
 
 import (
 	"errors"
+	"io"
 	"log/slog"
 	"os"
 	"testing"
@@ -31,6 +32,17 @@ func TestJournal(t *testing.T) {
 			j.syncFailed = true
 			return errors.Join(lose(j), j.checkpoint())
 		}, 7},
+		"a power cut tears the emptying": {func(j *journal) error {
+			old, err := os.OpenFile(j.files.journal(), os.O_RDWR, 0)
+			if err != nil {
+				return err
+			}
+			defer old.Close()
+			first, err := io.ReadAll(old)
+			err = errors.Join(err, j.remove(j.files.epoch(member)), j.checkpoint())
+			_, werr := old.WriteAt(first, 0) // what the disk still has of that file
+			return errors.Join(err, werr)
+		}, 0},
 		"a superseded keeper ends": {func(j *journal) error {
 			j.superseded = func() bool { return true }
 			if err := j.checkpoint(); !errors.Is(err, errSuperseded) {
