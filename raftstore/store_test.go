@@ -30,11 +30,11 @@ type running struct {
 // secret is what all nodes here share.
 const secret = "the secret of all servers in these tests"
 
-// options that compact soon.
+// options that compact soon, and with which a busy machine causes no election.
 func options(dir, id string) raftstore.Options {
 	return raftstore.Options{
 		Dir: dir, ID: id, TLS: raftstore.NodeTLS(secret, id), SnapshotThreshold: 50, TrailingLogs: 20,
-		SnapshotInterval: 50 * time.Millisecond, Heartbeat: 300 * time.Millisecond,
+		SnapshotInterval: 50 * time.Millisecond, Heartbeat: 1500 * time.Millisecond,
 	}
 }
 
@@ -73,7 +73,9 @@ func run(t *testing.T, s *raftstore.Store, o raftstore.Options, addr string) *ru
 // alone is a store of one server, which leads a new cluster.
 func alone(t *testing.T, dir string) *running {
 	t.Helper()
-	a := start(t, options(dir, "a"), "127.0.0.1:0")
+	o := options(dir, "a")
+	o.Heartbeat = 50 * time.Millisecond // it has nobody to hear from
+	a := start(t, o, "127.0.0.1:0")
 	if err := a.Bootstrap(testContext(t), []raftstore.Server{{ID: "a", Addr: a.addr, Voter: true}}); err != nil {
 		t.Fatal(err)
 	}

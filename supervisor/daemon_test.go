@@ -82,7 +82,7 @@ func startWith(t *testing.T, o supervisor.Options) *node {
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)
 	go func() { done <- d.Run(ctx) }()
-	api, err := client.New("unix://"+c.Socket, client.Options{RetryUnknown: true})
+	api, err := client.New("unix://"+c.Socket, client.Options{RetryUnknown: true, RequestTimeout: time.Minute})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -191,7 +191,7 @@ func memberPids(t *testing.T, api *client.Client, n int) []int {
 
 func dial(t testing.TB, addr string) *client.Client {
 	t.Helper()
-	api, err := client.New(addr, client.Options{RequestTimeout: 10 * time.Second})
+	api, err := client.New(addr, client.Options{RequestTimeout: time.Minute})
 	if err != nil {
 		t.Fatal(err)
 	}

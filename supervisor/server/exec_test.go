@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+	"time"
 
 	"supd/supervisor/client"
 	"supd/supervisor/server"
@@ -143,7 +144,7 @@ func TestExecEndsWithServer(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan error, 1)
 	go func() { done <- s.Run(ctx) }()
-	c, err := client.New(newHTTP(t, s), client.Options{})
+	c, err := client.New(newHTTP(t, s), client.Options{RequestTimeout: time.Minute})
 	if err != nil {
 		t.Fatal(err)
 	}

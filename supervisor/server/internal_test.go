@@ -3,6 +3,7 @@ package server_test
 import (
 	"net/http/httptest"
 	"testing"
+	"time"
 
 	"supd/supervisor/client"
 	"supd/supervisor/server"
@@ -16,7 +17,7 @@ func TestANewerNodeIsHeard(t *testing.T) {
 	n.Form(1)
 	hs := httptest.NewServer(servertest.As(server.Caller{Who: "node:node-2", Node: "node-2", NodeID: "node-2.1"}, server.New(n.Options()).Handler()))
 	t.Cleanup(hs.Close)
-	c, err := client.New(hs.URL, client.Options{})
+	c, err := client.New(hs.URL, client.Options{RequestTimeout: time.Minute})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -8,6 +8,7 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
+	"time"
 
 	"supd/raftstore/state"
 	"supd/supervisor/client"
@@ -107,7 +108,7 @@ func TestFollowedLogSaysThatSupdEnds(t *testing.T) {
 	hs.Config.BaseContext = func(net.Listener) context.Context { return ctx }
 	hs.Start()
 	t.Cleanup(hs.Close)
-	c, err := client.New(hs.URL, client.Options{})
+	c, err := client.New(hs.URL, client.Options{RequestTimeout: time.Minute})
 	if err != nil {
 		t.Fatal(err)
 	}

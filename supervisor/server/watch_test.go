@@ -133,7 +133,7 @@ func TestWatchEnds(t *testing.T) {
 	done := make(chan error, 1)
 	go func() { done <- s.Run(ctx) }()
 	hs := newHTTP(t, s)
-	c, err := client.New(hs, client.Options{})
+	c, err := client.New(hs, client.Options{RequestTimeout: time.Minute})
 	if err != nil {
 		t.Fatal(err)
 	}
