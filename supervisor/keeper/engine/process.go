@@ -308,6 +308,9 @@ func (p *process) leaderDied(pid int) {
 	_ = unix.Kill(-pid, sig)
 }
 
+// killGroup is a Child's BeforeReap that ends what is left of its process group.
+func killGroup(pid int) { _ = unix.Kill(-pid, unix.SIGKILL) } // ESRCH: the group is empty
+
 // childExited handles the exit of the keeper's own child. It takes the member's lock itself.
 func (p *process) childExited(c *launch.Child, ws unix.WaitStatus) {
 	p.m.mu.Lock()

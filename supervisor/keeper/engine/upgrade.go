@@ -190,7 +190,7 @@ func (k *Keeper) checkState(ctx context.Context, path string, h *handover) error
 	defer out.Close()
 	ended := make(chan unix.WaitStatus, 1)
 	c := &launch.Child{Exited: func(ws unix.WaitStatus) { ended <- ws }}
-	c.BeforeReap = func(pid int) { _ = unix.Kill(-pid, unix.SIGKILL) } // ESRCH: the group is empty
+	c.BeforeReap = killGroup
 	err = k.launch.ForkPlain(path, []string{k.opts.Args[0], "check-state", "/proc/self/fd/3"}, p[1], c, state)
 	unix.Close(p[1])
 	if err != nil {

@@ -19,7 +19,7 @@ type Child struct {
 	PID   int
 	PIDFD int
 	// BeforeReap runs while the dead process still holds its pid, so its group can be signalled safely. May be nil. It
-	// must not wait for anything.
+	// must not wait for anything, and is skipped if the child is reaped before its fork has returned.
 	BeforeReap func(pid int)
 	// Exited runs once, in a task of its own.
 	Exited func(unix.WaitStatus)

@@ -148,6 +148,28 @@ func Group(pgid int) ([]Stat, error) {
 	return found, nil
 }
 
+// KillGroupOfReaped kills the group and session of a leader that has been reaped, with all that they fork meanwhile.
+func KillGroupOfReaped(leader int) error {
+	killed := map[int]bool{}
+	for before := -1; before < len(killed) && !errors.Is(unix.Kill(-leader, 0), unix.ESRCH); {
+		before = len(killed)
+		procs, err := Group(leader)
+		if err != nil {
+			return err
+		}
+		if _, err := Read(leader); err == nil {
+			return nil // the pid was reused, so the whole group had gone
+		}
+		for _, s := range procs {
+			if err := Signal(s, unix.SIGKILL); err != nil {
+				return err
+			}
+			killed[s.PID] = true
+		}
+	}
+	return nil
+}
+
 // Children returns the live children of a process. On a kernel without CONFIG_PROC_CHILDREN it finds none.
 func Children(parent int) ([]Stat, error) {
 	files, err := filepath.Glob("/proc/" + strconv.Itoa(parent) + "/task/*/children")
