@@ -39,7 +39,7 @@ var plants = []plant{
 		edits: []edit{
 			{"supervisor/keeper/engine/adopt.go", "\tif found != nil {\n\t\tp.reopenNotify(l)", "\tif found = nil; found != nil {\n\t\tp.reopenNotify(l)"},
 			{"supervisor/keeper/cgroup/cgroup.go", "return !bytes.Contains(b, []byte(\"populated 0\")), nil", "return bytes.Contains(b, []byte(\"populated 2\")), nil"},
-			{"supervisor/keeper/cgroup/cgroup.go", "os.Remove(d); err != nil && !errors.Is(err, os.ErrNotExist) {", "os.Remove(d); err != nil && !errors.Is(err, os.ErrNotExist) && !errors.Is(err, unix.EBUSY) {"},
+			{"supervisor/keeper/cgroup/cgroup.go", "os.Remove(d); err != nil && !gone(err) {", "os.Remove(d); err != nil && !gone(err) && !errors.Is(err, unix.EBUSY) {"},
 			{"supervisor/keeper/engine/lock.go", "\tif errors.Is(err, unix.EWOULDBLOCK) {\n\t\treturn fmt.Errorf(\"%w: %s is held", "\tif errors.Is(err, unix.EWOULDBLOCK) {\n\t\terr = nil\n\t}\n\tif err != nil {\n\t\treturn fmt.Errorf(\"%w: %s is held"},
 		},
 		want: "found another alive",

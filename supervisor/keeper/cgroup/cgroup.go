@@ -123,10 +123,13 @@ func (c *Tree) Contains(dir string, pid int) bool {
 	return strings.HasSuffix(at, "/"+rel) || strings.Contains(at+"/", "/"+rel+"/")
 }
 
+// gone reports whether err says that a cgroup or its file is not there. One that is removed while open gives ENODEV.
+func gone(err error) bool { return errors.Is(err, os.ErrNotExist) || errors.Is(err, unix.ENODEV) }
+
 // Populated reports whether any process is in the cgroup or below. One that doesn't exist has none.
 func Populated(dir string) (bool, error) {
 	b, err := os.ReadFile(filepath.Join(dir, "cgroup.events"))
-	if errors.Is(err, os.ErrNotExist) || errors.Is(err, unix.ENODEV) {
+	if gone(err) {
 		return false, nil
 	}
 	if err != nil {
@@ -158,7 +161,7 @@ func MustNotBeFrozen(dir string) error {
 // Procs lists the processes in the cgroup itself, not those below.
 func Procs(dir string) ([]proc.Stat, error) {
 	b, err := os.ReadFile(filepath.Join(dir, "cgroup.procs"))
-	if errors.Is(err, os.ErrNotExist) || errors.Is(err, unix.ENODEV) {
+	if gone(err) {
 		return nil, nil
 	}
 	if err != nil {
@@ -180,7 +183,7 @@ func Procs(dir string) ([]proc.Stat, error) {
 // ProcsBelow lists the processes in the cgroup and below.
 func ProcsBelow(dir string) (all []proc.Stat, err error) {
 	err = filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
-		if errors.Is(err, os.ErrNotExist) { // removed meanwhile
+		if gone(err) { // removed meanwhile
 			return nil
 		}
 		if err != nil || !d.IsDir() {
@@ -197,7 +200,7 @@ func ProcsBelow(dir string) (all []proc.Stat, err error) {
 // is empty.
 func Kill(dir string) error {
 	err := writeControl(filepath.Join(dir, "cgroup.kill"), "1")
-	if errors.Is(err, os.ErrNotExist) {
+	if gone(err) {
 		return killFrozen(dir)
 	}
 	return err
@@ -210,13 +213,17 @@ const freezeWait = 200 * time.Millisecond
 func killFrozen(dir string) error {
 	freezer := filepath.Join(dir, "cgroup.freeze")
 	err := writeControl(freezer, "1")
-	if errors.Is(err, os.ErrNotExist) {
+	if gone(err) {
 		return killEach(dir) // the cgroup is gone, or Linux is older than 5.2
 	}
 	if err == nil {
 		_, err = waitEvent(dir, "frozen 1", freezeWait) // on a timeout (a process stuck in the kernel) kill anyway
 	}
-	return errors.Join(err, killEach(dir), writeControl(freezer, "0"))
+	err = errors.Join(err, killEach(dir))
+	if thawed := writeControl(freezer, "0"); !gone(thawed) { // its last process may have ended, and the cgroup with it
+		err = errors.Join(err, thawed)
+	}
+	return err
 }
 
 func killEach(dir string) error {
@@ -232,7 +239,7 @@ func killEach(dir string) error {
 // Remove removes an empty cgroup with all below it.
 func Remove(dir string) error {
 	return eachCgroup(dir, func(d string) error {
-		if err := os.Remove(d); err != nil && !errors.Is(err, os.ErrNotExist) {
+		if err := os.Remove(d); err != nil && !gone(err) {
 			return err
 		}
 		return nil
@@ -242,7 +249,7 @@ func Remove(dir string) error {
 // eachCgroup calls f for a cgroup and all below it, the deepest first.
 func eachCgroup(dir string, f func(string) error) error {
 	entries, err := os.ReadDir(dir)
-	if errors.Is(err, os.ErrNotExist) || errors.Is(err, unix.ENODEV) {
+	if gone(err) {
 		return nil
 	}
 	if err != nil {
@@ -285,7 +292,7 @@ func WaitEmpty(dir string) error {
 // waitEvent waits until cgroup.events contains want, and reports whether it did. A removed cgroup counts as success.
 func waitEvent(dir, want string, most time.Duration) (bool, error) {
 	f, err := os.Open(filepath.Join(dir, "cgroup.events"))
-	if errors.Is(err, os.ErrNotExist) {
+	if gone(err) {
 		return true, nil
 	}
 	if err != nil {

@@ -280,3 +280,23 @@ func TestCgroup2Mount(t *testing.T) {
 		}
 	}
 }
+
+// A session's cgroup is removed by the end of its process, perhaps just while the session kills what is in it.
+func TestKillWhileRemoved(t *testing.T) {
+	t.Parallel()
+	dir := filepath.Join(ownCgroup(t), "aux")
+	for range 1000 {
+		if err := Make(dir); err != nil {
+			t.Fatal(err)
+		}
+		removed := make(chan error)
+		go func() { removed <- Remove(dir) }()
+		var err error
+		for there := true; there && err == nil; there = unix.Access(dir, unix.F_OK) == nil {
+			err = errors.Join(Kill(dir), WaitEmpty(dir))
+		}
+		if err := errors.Join(err, <-removed); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
