@@ -35,6 +35,7 @@ type Daemon struct {
 	APIConnections    int           `mapstructure:"api_connections"`
 	API               string        `mapstructure:"api"`
 	Raft              string        `mapstructure:"raft"`
+	RaftLog           string        `mapstructure:"raft_log"`
 	Gossip            string        `mapstructure:"gossip"`
 	DNS               string        `mapstructure:"dns"`
 	Advertise         string        `mapstructure:"advertise"` // see AdvertiseFor
@@ -82,7 +83,7 @@ func DefaultDaemon() Daemon {
 		Socket: "/run/supd/supd.sock", SocketGroup: DefaultSocketGroup,
 		APIHosts: []string{}, APIRate: 500, APIStreams: 100, APIConnections: 1000,
 		API: "127.0.0.1:7950", Raft: "127.0.0.1:7951", Gossip: "127.0.0.1:7952", DNS: "127.0.0.1:7953",
-		AddressPlan: spec.PlanNone, Zone: spec.ClusterZone,
+		RaftLog: "bolt", AddressPlan: spec.PlanNone, Zone: spec.ClusterZone,
 		Lease: spec.Duration(10 * time.Second), Heartbeat: spec.Duration(500 * time.Millisecond),
 		VoterSpread: "rack", VoterReplaceAfter: spec.Duration(time.Minute),
 		KeeperManaged: KeeperBySupd, TrashKeep: spec.Duration(24 * time.Hour),
@@ -330,6 +331,7 @@ func (d Daemon) Check() error {
 			bad(key, "must be one of %s, not %q", strings.Join(allowed, ", "), value)
 		}
 	}
+	oneOf("raft_log", d.RaftLog, "bolt", "wal")
 	oneOf("address_plan", d.AddressPlan, spec.PlanNone, spec.PlanLoopback)
 	oneOf("keeper_managed", d.KeeperManaged, KeeperBySupd, KeeperBySystemd)
 	oneOf("log_level", d.LogLevel, "debug", "info", "warn", "error")

@@ -51,6 +51,11 @@ raft: 127.0.0.1:7951
 gossip: 127.0.0.1:7952
 dns: 127.0.0.1:7953
 
+# The format of this node's Raft log: bolt (raft-boltdb), or wal (raft-wal), which syncs
+# once for each write where bolt syncs twice. After a change stop supd and run
+# supd migrate-raft-log. See cluster.md.
+raft_log: bolt
+
 # The IP address by which other nodes reach this one, where it is not the one above
 # (behind address translation, say). Default: the address above, or host_ip where that
 # is 0.0.0.0. It may change: nodes are known by their certificates.

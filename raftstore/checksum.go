@@ -14,11 +14,14 @@ import (
 // bbolt has checksums only for its first two pages, so a flipped bit in an entry, a term or a vote would go unnoticed.
 // Each of them therefore gets a checksum of its own.
 
-// checksummed is the log, and what Raft keeps beside it, with a sum in each value.
-type checksummed struct{ *raftboltdb.BoltStore }
+// checksummedLog is the log, with a sum in each entry.
+type checksummedLog struct{ raft.LogStore }
+
+// checksummed is what Raft keeps beside the log, with a sum in each value.
+type checksummed struct{ raft.StableStore }
 
 var (
-	_ raft.LogStore    = checksummed{}
+	_ raft.LogStore    = checksummedLog{}
 	_ raft.StableStore = checksummed{}
 )
 
@@ -29,7 +32,10 @@ var checksumTag = []byte("\x00sum1")
 
 // checksum returns the tag and sum that are appended to a value.
 func checksum(parts ...[]byte) []byte {
-	sum := crc32.Checksum(bytes.Join(parts, nil), castagnoli)
+	var sum uint32
+	for _, p := range parts {
+		sum = crc32.Update(sum, castagnoli, p)
+	}
 	return binary.BigEndian.AppendUint32(bytes.Clone(checksumTag), sum)
 }
 
@@ -41,22 +47,22 @@ func entryChecksum(l *raft.Log) []byte {
 }
 
 // StoreLog stores one entry.
-func (s checksummed) StoreLog(l *raft.Log) error { return s.StoreLogs([]*raft.Log{l}) }
+func (s checksummedLog) StoreLog(l *raft.Log) error { return s.StoreLogs([]*raft.Log{l}) }
 
 // StoreLogs stores copies of the entries with checksums. The originals belong to Raft.
-func (s checksummed) StoreLogs(logs []*raft.Log) error {
+func (s checksummedLog) StoreLogs(logs []*raft.Log) error {
 	out := make([]*raft.Log, len(logs))
 	for i, l := range logs {
 		c := *l
 		c.Extensions = entryChecksum(l)
 		out[i] = &c
 	}
-	return s.BoltStore.StoreLogs(out)
+	return s.LogStore.StoreLogs(out)
 }
 
 // GetLog reads an entry; one that is not as it was stored is ErrDamaged.
-func (s checksummed) GetLog(index uint64, l *raft.Log) error {
-	if err := s.BoltStore.GetLog(index, l); err != nil {
+func (s checksummedLog) GetLog(index uint64, l *raft.Log) error {
+	if err := s.LogStore.GetLog(index, l); err != nil {
 		return err
 	}
 	if l.Index != index || !bytes.Equal(l.Extensions, entryChecksum(l)) {
@@ -68,7 +74,7 @@ func (s checksummed) GetLog(index uint64, l *raft.Log) error {
 
 // Set stores a value of Raft's own.
 func (s checksummed) Set(k, v []byte) error {
-	return s.BoltStore.Set(k, append(bytes.Clone(v), checksum(k, v)...))
+	return s.StableStore.Set(k, append(bytes.Clone(v), checksum(k, v)...))
 }
 
 // SetUint64 stores a number.
@@ -78,7 +84,7 @@ func (s checksummed) SetUint64(k []byte, v uint64) error {
 
 // Get reads a value; one that is not as it was stored is ErrDamaged.
 func (s checksummed) Get(k []byte) ([]byte, error) {
-	b, err := s.BoltStore.Get(k)
+	b, err := s.StableStore.Get(k)
 	if err != nil {
 		return nil, err
 	}
@@ -106,6 +112,7 @@ func (s checksummed) GetUint64(k []byte) (uint64, error) {
 const (
 	keyOwner    = "0owner" // the server whose log this is
 	keyTerm     = "CurrentTerm"
+	keyWAL      = "EntriesInWAL" // see walIndex; it does not sort last, so a page that loses its end loses more than this
 	keyVoteTerm = "LastVoteTerm"
 	keyVoteFor  = "LastVoteCand"
 )
@@ -113,7 +120,7 @@ const (
 // checkOwner refuses another server's store, and claims a new one. With a foreign log this server would forget what it
 // voted for and acknowledged.
 func (s *Store) checkOwner() error {
-	switch b, err := s.bolt.Get([]byte(keyOwner)); {
+	switch b, err := s.stableDB.Get([]byte(keyOwner)); {
 	case err == nil && string(b) == s.o.ID:
 		return nil
 	case err == nil:
@@ -125,28 +132,28 @@ func (s *Store) checkOwner() error {
 		return nil // nothing is changed
 	}
 	for _, key := range []string{keyTerm, keyVoteTerm, keyVoteFor} {
-		_, err := s.bolt.Get([]byte(key))
+		_, err := s.stableDB.Get([]byte(key))
 		if errors.Is(err, raftboltdb.ErrKeyNotFound) && key == keyVoteFor {
-			err = s.bolt.Set([]byte(key), nil)
+			err = s.stableDB.Set([]byte(key), nil)
 		} else if errors.Is(err, raftboltdb.ErrKeyNotFound) {
-			err = s.bolt.SetUint64([]byte(key), 0)
+			err = s.stableDB.SetUint64([]byte(key), 0)
 		}
 		if err != nil {
 			return err
 		}
 	}
-	return s.bolt.Set([]byte(keyOwner), []byte(s.o.ID))
+	return s.stableDB.Set([]byte(keyOwner), []byte(s.o.ID))
 }
 
 // checkStable makes sure that terms and votes are there and can be read.
 func (s *Store) checkStable() error {
-	_, err := s.bolt.Get([]byte(keyOwner))
+	_, err := s.stableDB.Get([]byte(keyOwner))
 	owned := err == nil
 	if err != nil && !errors.Is(err, raftboltdb.ErrKeyNotFound) {
 		return err
 	}
 	for _, key := range []string{keyTerm, keyVoteTerm} {
-		n, err := s.bolt.GetUint64([]byte(key))
+		n, err := s.stableDB.GetUint64([]byte(key))
 		missing := errors.Is(err, raftboltdb.ErrKeyNotFound)
 		if err != nil && !missing {
 			return err
@@ -158,7 +165,7 @@ func (s *Store) checkStable() error {
 			return fmt.Errorf("%w: there is an entry or a snapshot, but no term: the log, raft.db, is not the one that belongs to it", ErrDamaged)
 		}
 	}
-	_, err = s.bolt.Get([]byte(keyVoteFor))
+	_, err = s.stableDB.Get([]byte(keyVoteFor))
 	if errors.Is(err, raftboltdb.ErrKeyNotFound) && !owned {
 		return nil
 	}

@@ -54,10 +54,10 @@ func keptIn(dir, id string) (k kept, err error) {
 }
 
 // damagedStore makes a store with a snapshot and entries behind it, which is copied and damaged.
-func damagedStore(t *testing.T) map[string][]byte {
+func damagedStore(t *testing.T, backend raftstore.Backend) map[string][]byte {
 	t.Helper()
 	dir := t.TempDir()
-	a := alone(t, dir)
+	a := aloneWith(t, dir, backend)
 	a.fill(t, 0, 60)
 	a.snapshot(t)
 	a.fill(t, 100, 15)
@@ -96,10 +96,10 @@ func spoil(r *rand.Rand, files map[string][]byte) string {
 		names = append(names, n)
 	}
 	slices.Sort(names)
-	name := "raft.db"
-	if r.IntN(4) == 0 {
-		name = names[r.IntN(len(names))]
+	if r.IntN(4) > 0 {
+		names = slices.DeleteFunc(names, func(n string) bool { return n != "raft.db" && !strings.HasSuffix(n, ".wal") })
 	}
+	name := names[r.IntN(len(names))]
 	b := bytes.Clone(files[name])
 	files[name] = b
 	const block = 512
@@ -138,7 +138,15 @@ func spoil(r *rand.Rand, files map[string][]byte) string {
 // Whatever a disk does to a store: it is refused as damaged, or nothing of it is missing or another.
 func TestDamageIsSaidOrHarmless(t *testing.T) {
 	t.Parallel()
-	files := damagedStore(t)
+	for _, backend := range backends {
+		t.Run(string(backend), func(t *testing.T) {
+			t.Parallel()
+			checkDamage(t, damagedStore(t, backend))
+		})
+	}
+}
+
+func checkDamage(t *testing.T, files map[string][]byte) {
 	dir := filepath.Join(t.TempDir(), "good")
 	writeFiles(t, dir, files)
 	want, err := keptIn(dir, "a")

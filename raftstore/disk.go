@@ -64,16 +64,19 @@ func (s *Store) openAll() error {
 	if err := makeBolt(s.path("raft.db"), options); err != nil {
 		return err
 	}
-	entries, err := walkBolt(s.path("raft.db"))
+	inBolt, err := walkBolt(s.path("raft.db"))
 	if err != nil {
 		return err
 	}
 	bolt, err := raftboltdb.New(raftboltdb.Options{Path: s.path("raft.db"), BoltOptions: options})
 	if err != nil {
-		return boltError(err)
+		return openError(err)
 	}
-	s.bolt = checksummed{bolt}
-	s.stable = &retryingStore{StableStore: s.bolt, retrier: s.retrier, disk: s.disk}
+	s.bolt, s.stableDB = bolt, checksummed{bolt}
+	if s.opened, err = s.openEntries(inBolt); err != nil {
+		return err
+	}
+	s.stable = &retryingStore{StableStore: s.stableDB, retrier: s.retrier, disk: s.disk}
 	snaps, err := raft.NewFileSnapshotStoreWithLogger(s.o.Dir, 2, adaptLogger(s.log))
 	if err != nil {
 		return err
@@ -82,7 +85,7 @@ func (s *Store) openAll() error {
 	if err := durable.SyncDir(s.o.Dir); err != nil { // the names of the log and of the snapshots
 		return err
 	}
-	if s.hadRaft, err = raft.HasExistingState(s.bolt, s.bolt, s.snaps); err != nil {
+	if s.hadRaft, err = raft.HasExistingState(s.entries, s.stableDB, s.snaps); err != nil {
 		return fmt.Errorf("%w: %v", ErrDamaged, err)
 	}
 	if err := s.checkStable(); err != nil {
@@ -91,11 +94,14 @@ func (s *Store) openAll() error {
 	if err := s.checkOwner(); err != nil {
 		return err
 	}
-	return s.restore(entries)
+	return s.restore(s.opened)
 }
 
-func boltError(err error) error {
+// openError tells a store that is in use, or cannot be reached, from a damaged one.
+func openError(err error) error {
 	switch {
+	case errors.Is(err, ErrDamaged):
+		return err
 	case errors.Is(err, berrors.ErrTimeout):
 		return ErrInUse
 	case errors.Is(err, berrors.ErrInvalid), errors.Is(err, berrors.ErrChecksum), errors.Is(err, berrors.ErrVersionMismatch):
@@ -121,7 +127,7 @@ func (s *Store) restore(indexes []uint64) error {
 	reached := false
 	for _, i := range indexes {
 		l := new(raft.Log)
-		if err := s.bolt.GetLog(i, l); err != nil {
+		if err := s.entries.GetLog(i, l); err != nil {
 			return fmt.Errorf("%w: log entry %d: %v", ErrDamaged, i, err)
 		}
 		if i <= from {
@@ -259,10 +265,14 @@ func (s *Store) closeFiles() {
 	done := s.filesClosed
 	s.filesClosed = true
 	s.mu.Unlock()
-	if done || s.bolt.BoltStore == nil {
+	if done || s.bolt == nil {
 		return
 	}
-	if err := s.bolt.Close(); err != nil {
+	var err error
+	if s.wal != nil {
+		err = s.wal.Close()
+	}
+	if err := errors.Join(err, s.bolt.Close()); err != nil {
 		s.log.Warn("raft log not closed cleanly", "err", err)
 	}
 }

@@ -43,7 +43,7 @@ func makeBolt(path string, options *bbolt.Options) (err error) {
 	}
 	db, err := bbolt.Open(fresh, 0o600, options)
 	if err != nil {
-		return boltError(err)
+		return openError(err)
 	}
 	return errors.Join(db.Close(), os.Rename(fresh, path))
 }

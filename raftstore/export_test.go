@@ -31,7 +31,7 @@ func (w watched) SetUint64(k []byte, v uint64) error {
 
 // Stable reads a term of the vote or of the node, 0 if there is none.
 func (s *Store) Stable(key string) uint64 {
-	b, err := s.bolt.Get([]byte(key))
+	b, err := s.stableDB.Get([]byte(key))
 	if err != nil || len(b) != 8 {
 		return 0
 	}
@@ -45,17 +45,17 @@ func (s *Store) Whole() (*state.View, error) {
 	if err != nil {
 		return nil, err
 	}
-	first, err := s.bolt.FirstIndex()
+	first, err := s.entries.FirstIndex()
 	if err != nil {
 		return nil, err
 	}
-	last, err := s.bolt.LastIndex()
+	last, err := s.entries.LastIndex()
 	if err != nil {
 		return nil, err
 	}
 	for i := max(first, v.Index+1); i <= last; i++ {
 		var l raft.Log
-		if err := s.bolt.GetLog(i, &l); err != nil {
+		if err := s.entries.GetLog(i, &l); err != nil {
 			return nil, fmt.Errorf("entry %d of %d to %d: %w", i, first, last, err)
 		}
 		if l.Type == raft.LogCommand {

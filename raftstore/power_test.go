@@ -1,6 +1,7 @@
 package raftstore_test
 
 import (
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"net"
@@ -57,7 +58,9 @@ func TestPowerChild(t *testing.T) {
 	for i := range count {
 		id := fmt.Sprintf("n%d", i)
 		addr := fmt.Sprintf("%s.%d:7943", os.Getenv("SUPD_POWER_NET"), i+1)
-		n := startWatched(t, options(filepath.Join(dir, id, "raft"), id), addr, func(key string, v uint64) {
+		o := options(filepath.Join(dir, id, "raft"), id)
+		o.Backend = raftstore.Backend(os.Getenv("SUPD_POWER_BACKEND"))
+		n := startWatched(t, o, addr, func(key string, v uint64) {
 			say("stable %s %s %d", id, key, v)
 		})
 		nodes = append(nodes, n)
@@ -107,6 +110,10 @@ func opened(dir, id string, look func(*raftstore.Store) error) error {
 	o := options(dir, id)
 	o.Stream = silent{}
 	s, err := raftstore.Open(o)
+	if errors.Is(err, raftstore.ErrOtherBackend) {
+		o.Backend = otherBackend(o.Backend)
+		s, err = raftstore.Open(o)
+	}
 	if err != nil {
 		return err
 	}
@@ -189,14 +196,19 @@ func (a acknowledged) check(dir string, nodes int) error {
 // cut.
 func TestPowerCut(t *testing.T) {
 	t.Parallel()
-	for _, nodes := range []int{1, 3} {
-		t.Run(fmt.Sprintf("%d nodes", nodes), func(t *testing.T) {
+	for _, c := range []struct {
+		nodes   int
+		backend raftstore.Backend
+	}{{1, raftstore.Bolt}, {3, raftstore.Bolt}, {1, raftstore.WAL}, {3, raftstore.WAL}} {
+		nodes := c.nodes
+		t.Run(fmt.Sprintf("%d nodes with %s", nodes, c.backend), func(t *testing.T) {
 			t.Parallel()
 			// The nodes keep their addresses, so these are not of the usual ones, where another test's may be.
 			net := fmt.Sprintf("127.%d.%d", 100+rand.IntN(100), rand.IntN(256))
 			powertest.Lives(t, powertest.Life{
-				Child: "TestPowerChild", Env: []string{fmt.Sprintf("SUPD_POWER_NODES=%d", nodes), "SUPD_POWER_NET=" + net},
-				Cuts: 150, PerLife: 75, KillWithin: 300,
+				Child: "TestPowerChild",
+				Env:   []string{fmt.Sprintf("SUPD_POWER_NODES=%d", nodes), "SUPD_POWER_NET=" + net, "SUPD_POWER_BACKEND=" + string(c.backend)},
+				Cuts:  150, PerLife: 75, KillWithin: 300,
 				Check: func(dir string, said []string) error { return heard(said).check(dir, nodes) },
 			})
 		})

@@ -5,6 +5,7 @@
 // Goroutines, all ended when Run returns:
 //
 //	raft's own      fed by its transport; own the log and call the FSM
+//	raft-wal's own  begins the next segment; from Open on, if that is the backend
 //	observe         fed by raft's observations; publishes changes of leadership
 //	nudge           fed by the FSM; tells followers at once what is committed
 //	nudge/FOLLOWER  one for each follower; fed by nudge
@@ -25,6 +26,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 	"golang.org/x/sync/errgroup"
 
 	"supd/raftstore/state"
@@ -34,6 +36,8 @@ import (
 type Options struct {
 	// Dir holds the log and the snapshots. One Store may have it open.
 	Dir string
+	// Backend keeps the entries (Bolt).
+	Backend Backend
 	// ID is this server's stable name in Raft.
 	ID string
 	// Life is how often the node has started before, by its own count beside the store.
@@ -68,6 +72,9 @@ type Options struct {
 func (o Options) withDefaults() Options {
 	if o.Observer == nil {
 		o.Observer = noObserver{}
+	}
+	if o.Backend == "" {
+		o.Backend = Bolt
 	}
 	if o.Heartbeat == 0 {
 		o.Heartbeat = 300 * time.Millisecond
@@ -110,16 +117,20 @@ const Staleness = 2 * rpcTimeout
 // Store is one node's copy of the log and of the View. All methods may be called
 // from any goroutine.
 type Store struct {
-	o       Options
-	log     *slog.Logger
-	bolt    checksummed
-	snaps   *snapshotStore
-	stable  *retryingStore
-	disk    *diskTrouble
-	retrier *retrier
-	hadRaft bool
-	life    uint64
-	closed  bool // opened to be looked into, or recovered: nothing is written by Open
+	o        Options
+	log      *slog.Logger
+	bolt     *raftboltdb.BoltStore
+	wal      *walLog        // nil if the entries are in bolt
+	entries  checksummedLog // over one of the two
+	opened   []uint64       // the indexes of the entries when the store was opened
+	stableDB checksummed    // over bolt
+	snaps    *snapshotStore
+	stable   *retryingStore
+	disk     *diskTrouble
+	retrier  *retrier
+	hadRaft  bool
+	life     uint64
+	closed   bool // opened to be looked into, or recovered: nothing is written by Open
 
 	started chan struct{} // closed when raft is set
 	stopped chan struct{} // closed when Run begins to end
@@ -168,7 +179,8 @@ func newStore(o Options) *Store {
 
 // Open opens the log and restores the View as far as this node knows that it was committed. It starts nothing. A
 // damaged log or snapshot is ErrDamaged, a Dir that another process has open is ErrInUse, another server's is
-// ErrForeign, an older copy ErrCopied. On error the Stream stays open.
+// ErrForeign, an older copy ErrCopied, one with entries in the other backend ErrOtherBackend.
+// On error the Stream stays open.
 func Open(o Options) (*Store, error) {
 	o = o.withDefaults()
 	if o.ID == "" || o.Dir == "" || o.Stream == nil || o.TLS.missing() {
@@ -178,7 +190,11 @@ func Open(o Options) (*Store, error) {
 	if err := s.openFiles(); err != nil {
 		return nil, fmt.Errorf("cannot open the raft store in %s: %w", o.Dir, err)
 	}
-	if err := s.countStart(); err != nil {
+	err := s.useBackend()
+	if err == nil {
+		err = s.countStart()
+	}
+	if err != nil {
 		s.closeFiles()
 		return nil, fmt.Errorf("cannot open the raft store in %s: %w", o.Dir, err)
 	}
@@ -192,7 +208,7 @@ func (s *Store) HasState() bool {
 	if !s.running() {
 		return s.hadRaft
 	}
-	ok, err := raft.HasExistingState(s.bolt, s.bolt, s.snaps)
+	ok, err := raft.HasExistingState(s.entries, s.stableDB, s.snaps)
 	return ok || err != nil
 }
 
@@ -200,7 +216,7 @@ func (s *Store) HasState() bool {
 // nil after an orderly end.
 func (s *Store) Run(ctx context.Context) error {
 	defer s.closeFiles()
-	cache, err := raft.NewLogCache(1024, &replacingLog{LogStore: guardedLog{watchedLog{timedLog{s.bolt, s.o.Observer}, s.disk}, s}, retrier: s.retrier})
+	cache, err := raft.NewLogCache(1024, &replacingLog{LogStore: guardedLog{watchedLog{timedLog{s.entries, s.o.Observer}, s.disk}, s}, retrier: s.retrier})
 	if err != nil {
 		return fmt.Errorf("cannot start raft: %w", err)
 	}

@@ -7,6 +7,8 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -30,12 +32,23 @@ type running struct {
 // secret is what all nodes here share.
 const secret = "the secret of all servers in these tests"
 
-// options that compact soon, and with which a busy machine causes no election.
+// options that compact soon, and with which a busy machine causes no election. A server whose id ends in 1 has raft-wal,
+// so that clusters are mixed.
 func options(dir, id string) raftstore.Options {
-	return raftstore.Options{
+	o := raftstore.Options{
 		Dir: dir, ID: id, TLS: raftstore.NodeTLS(secret, id), SnapshotThreshold: 50, TrailingLogs: 20,
-		SnapshotInterval: 50 * time.Millisecond, Heartbeat: 1500 * time.Millisecond,
+		SnapshotInterval: 50 * time.Millisecond, Heartbeat: 1500 * time.Millisecond, Backend: raftstore.Bolt,
 	}
+	if strings.HasSuffix(id, "1") {
+		o.Backend = raftstore.WAL
+	}
+	return o
+}
+
+var backends = []raftstore.Backend{raftstore.Bolt, raftstore.WAL}
+
+func otherBackend(b raftstore.Backend) raftstore.Backend {
+	return backends[1-slices.Index(backends, b)]
 }
 
 func start(t *testing.T, o raftstore.Options, addr string) *running {
@@ -73,7 +86,13 @@ func run(t *testing.T, s *raftstore.Store, o raftstore.Options, addr string) *ru
 // alone is a store of one server, which leads a new cluster.
 func alone(t *testing.T, dir string) *running {
 	t.Helper()
+	return aloneWith(t, dir, raftstore.Bolt)
+}
+
+func aloneWith(t *testing.T, dir string, backend raftstore.Backend) *running {
+	t.Helper()
 	o := options(dir, "a")
+	o.Backend = backend
 	o.Heartbeat = 50 * time.Millisecond // it has nobody to hear from
 	a := start(t, o, "127.0.0.1:0")
 	if err := a.Bootstrap(testContext(t), []raftstore.Server{{ID: "a", Addr: a.addr, Voter: true}}); err != nil {

@@ -21,7 +21,7 @@ func walkBolt(path string) (entries []uint64, err error) {
 	}
 	db, err := bbolt.Open(path, 0o600, &bbolt.Options{Timeout: lockWait, ReadOnly: true})
 	if err != nil {
-		return nil, boltError(err)
+		return nil, openError(err)
 	}
 	defer func() { err = errors.Join(err, db.Close()) }()
 	if err := checkPages(path, db.Info().PageSize); err != nil {
@@ -76,7 +76,7 @@ func readOwner(dir string) (string, error) {
 	}
 	b, err := raftboltdb.New(raftboltdb.Options{Path: path, BoltOptions: &bbolt.Options{Timeout: lockWait, ReadOnly: true}})
 	if err != nil {
-		return "", boltError(err)
+		return "", openError(err)
 	}
 	owner, err := checksummed{b}.Get([]byte(keyOwner))
 	return string(owner), errors.Join(err, b.Close())
@@ -97,7 +97,7 @@ func inOrder(b *bbolt.Bucket, key func([]byte) error) error {
 // known refuses keys that neither Raft nor this package writes: a flipped bit in a key would lose its value.
 func known(k []byte) error {
 	switch name := string(k); {
-	case name == keyOwner, name == keyTerm, name == keyVoteTerm, name == keyVoteFor:
+	case name == keyOwner, name == keyTerm, name == keyWAL, name == keyVoteTerm, name == keyVoteFor:
 		return nil
 	}
 	return fmt.Errorf("it keeps something named %q", k)

@@ -78,6 +78,7 @@ var imports = map[string][]string{
 var heavy = map[string][]string{
 	"github.com/hashicorp/raft":                  {"raftstore"},
 	"github.com/hashicorp/raft-boltdb":           {"raftstore"},
+	"github.com/hashicorp/raft-wal":              {"raftstore"},
 	"go.etcd.io/bbolt":                           {"raftstore"},
 	"github.com/hashicorp/memberlist":            {"netid/gossip"},
 	"github.com/miekg/dns":                       {"netid/dns"},

@@ -187,10 +187,13 @@ func (d *Daemon) openStore() error {
 	}
 	s, err := raftstore.Open(raftstore.Options{
 		Dir: filepath.Join(d.o.Config.DataDir, "raft"), ID: d.id.ServerID(), Life: d.id.Life, Stream: stream, TLS: d.raftTLS(), Resolve: d.raftOf, Answers: d.answers,
-		SnapshotThreshold: d.o.SnapshotThreshold, TrailingLogs: d.o.TrailingLogs, CheckpointEvery: d.o.CompareEvery, Observer: d.recorder, Logger: d.log,
+		Backend: raftstore.Backend(d.o.Config.RaftLog), SnapshotThreshold: d.o.SnapshotThreshold, TrailingLogs: d.o.TrailingLogs, CheckpointEvery: d.o.CompareEvery, Observer: d.recorder, Logger: d.log,
 	})
 	if errors.Is(err, raftstore.ErrDamaged) || errors.Is(err, raftstore.ErrForeign) {
 		err = fmt.Errorf("%w; %s", err, howToRejoin)
+	}
+	if errors.Is(err, raftstore.ErrOtherBackend) {
+		err = fmt.Errorf("%w as raft_log says; set that back, or: supd migrate-raft-log", err)
 	}
 	if errors.Is(err, raftstore.ErrCopied) {
 		err = fmt.Errorf("%w: %s", err, oldCopy)

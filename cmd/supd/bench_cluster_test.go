@@ -34,7 +34,7 @@ func startCluster(b *testing.B, nodes int) *cluster {
 }
 
 // startClusterOf starts the binaries in bin; "" are this tree's.
-func startClusterOf(b *testing.B, bin string, nodes int) *cluster {
+func startClusterOf(b *testing.B, bin string, nodes int, flags ...string) *cluster {
 	b.Helper()
 	if bin == "" {
 		var err error
@@ -42,7 +42,7 @@ func startClusterOf(b *testing.B, bin string, nodes int) *cluster {
 			b.Fatal(err)
 		}
 	}
-	c := &cluster{devProcess: startDevOf(b, bin, 0, b.TempDir(), "--nodes", fmt.Sprint(nodes)), bin: bin}
+	c := &cluster{devProcess: startDevOf(b, bin, 0, b.TempDir(), append(flags, "--nodes", fmt.Sprint(nodes))...), bin: bin}
 	for k := 1; k <= nodes; k++ {
 		c.apis = append(c.apis, dial(b, c.addr(k)))
 	}

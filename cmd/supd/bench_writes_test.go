@@ -18,10 +18,10 @@ import (
 
 // BenchmarkWrites puts small objects (256 bytes of content) through the API of three nodes, with 1, 16 and 64 clients, each
 // with a connection of its own and writing one after the other: all to the leader, then all to the others, which forward.
-// By turns with it, the same through the supd of SUPD_BENCH_BESIDE, if set, and through three etcd on this machine.
+// By turns with it, the same with raft-wal, through the supd of SUPD_BENCH_BESIDE, if set, and through three etcd on this machine.
 func BenchmarkWrites(b *testing.B) {
 	const rounds, round = 3, 1500 * time.Millisecond
-	stores := startStores(b)
+	stores := append([]store{startSupdStore(b, "wal", "", "--raft-log", "wal")}, startStores(b)...)
 	for _, to := range []string{"leader", "others"} {
 		for _, clients := range []int{1, 16, 64} {
 			b.Run(fmt.Sprintf("to=%s/clients=%d", to, clients), func(b *testing.B) {
@@ -34,7 +34,8 @@ func BenchmarkWrites(b *testing.B) {
 						cpu[i].Values = append(cpu[i].Values, 1000*ms(used)/float64(len(took)))
 					}
 				}
-				benchtest.Compare(b, fmt.Sprintf("writes to the %s, %d at once", to, clients), "per second (more is better)", rates[0].Values, rates[1:]...)
+				benchtest.Compare(b, fmt.Sprintf("writes to the %s, %d at once", to, clients), "per second (more is better)", rates[1].Values, rates[2:]...)
+				benchtest.Compare(b, "the same with `raft_log: wal`", "per second", rates[0].Values, rates[2:]...)
 				for i, s := range stores {
 					b.ReportMetric(benchtest.Median(slowest[i].Values), s.name+"-p99-ms")
 					b.ReportMetric(benchtest.Median(cpu[i].Values), s.name+"-cpu-µs/write")
@@ -125,9 +126,9 @@ func writeFor(b *testing.B, s store, clients int, leader bool, d time.Duration) 
 }
 
 // startSupdStore starts three nodes with the binaries in bin; "" are this tree's.
-func startSupdStore(b *testing.B, name, bin string) store {
+func startSupdStore(b *testing.B, name, bin string, flags ...string) store {
 	b.Helper()
-	c := startClusterOf(b, bin, 3)
+	c := startClusterOf(b, bin, 3, flags...)
 	lead := c.leader(b)
 	var pids []int
 	for k := range c.apis {

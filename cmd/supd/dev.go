@@ -23,6 +23,7 @@ type devOptions struct {
 	dir         string
 	detach      bool
 	addressPlan string
+	raftLog     string
 }
 
 // How long the steps of supd dev may take.
@@ -58,6 +59,9 @@ of its network.`,
 			if !slices.Contains([]string{"", spec.PlanPool, spec.PlanLoopback, spec.PlanNone}, o.addressPlan) {
 				return usageError{fmt.Errorf("--address-plan must be pool, loopback or none, not %q", o.addressPlan)}
 			}
+			if o.raftLog != "bolt" && o.raftLog != "wal" {
+				return usageError{fmt.Errorf("--raft-log must be bolt or wal, not %q", o.raftLog)}
+			}
 			return a.dev(o)
 		},
 	}
@@ -66,6 +70,7 @@ of its network.`,
 	f.StringVar(&o.dir, "dir", "", "where everything is kept (default ~/.local/share/supd/dev)")
 	f.BoolVar(&o.detach, "detach-members", false, "leave members and keepers running at the end")
 	f.StringVar(&o.addressPlan, "address-plan", "", "addresses of members in a new cluster: pool, loopback or none (default pool as root, else loopback)")
+	f.StringVar(&o.raftLog, "raft-log", "bolt", "format of the Raft log of new nodes: bolt or wal")
 	return cmd
 }
 

@@ -103,7 +103,7 @@ func newDevNodes(dir, secret string, nodes []*devNode, want int, o devOptions) (
 		n.cfg.Name, n.cfg.DataDir = n.name, n.dir
 		n.cfg.Socket, n.cfg.SocketGroup = filepath.Join(n.dir, "supd.sock"), ""
 		n.cfg.HiddenPaths = []string{filepath.Join(dir, "node-*")} // the nodes share one host
-		n.cfg.AddressPlan = o.addressPlan
+		n.cfg.AddressPlan, n.cfg.RaftLog = o.addressPlan, o.raftLog
 		n.cfg.SecretFile, n.cfg.HostIP = secret, "127.0.0.1"
 		if have == 0 {
 			n.cfg.BootstrapExpect = want

@@ -1,4 +1,5 @@
-// Package recovery repairs the data directory of a node whose supd is stopped. It is the work behind `supd recover`.
+// Package recovery repairs the data directory of a node whose supd is stopped. It is the work behind `supd recover` and
+// `supd migrate-raft-log`.
 package recovery
 
 import (
@@ -190,6 +191,17 @@ func Moved(dataDir, confirm string) error {
 	}
 	id.Copy = ""
 	return id.Save()
+}
+
+// MigrateLog moves a node's Raft log to a format, as raft_log names it. It returns the format that the log had, and the
+// number of its entries.
+func MigrateLog(dataDir, to string) (from string, entries int, err error) {
+	id, err := identity.ReadStopped(dataDir)
+	if err != nil {
+		return "", 0, err
+	}
+	was, entries, err := raftstore.Migrate(raftstore.Options{Dir: filepath.Join(dataDir, "raft"), ID: id.ServerID(), Backend: raftstore.Backend(to)})
+	return string(was), entries, err
 }
 
 // identityFromRaft rebuilds a lost or damaged node.json from the owner that the raft store records.
