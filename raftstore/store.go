@@ -289,24 +289,10 @@ func (s *Store) Close() error {
 	return s.o.Stream.Close()
 }
 
-func (s *Store) running() bool {
-	select {
-	case <-s.started:
-		return true
-	default:
-		return false
-	}
-}
+func (s *Store) running() bool { return isClosed(s.started) }
 
 // ending reports whether Run has begun to end.
-func (s *Store) ending() bool {
-	select {
-	case <-s.stopped:
-		return true
-	default:
-		return false
-	}
-}
+func (s *Store) ending() bool { return isClosed(s.stopped) }
 
 func (s *Store) config() *raft.Config {
 	c := raft.DefaultConfig()
