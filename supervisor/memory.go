@@ -19,7 +19,7 @@ const (
 
 // ballastSize is memory that is never touched, and so takes no RAM. The collector counts it as live; without it, it would
 // run every few dozen requests on the small heap of a usual cluster.
-const ballastSize = 8 << 20
+const ballastSize = 24 << 20
 
 // freeMemoryWhenIdle returns the memory of a burst of work to the system, which the runtime of an idle daemon would do
 // only after minutes. It does so once each time the View stops changing, and only to gain minReclaimable or more.

@@ -252,16 +252,10 @@ func (t *tx) note(warning bool, ns, object, reason, message string) {
 	if t.e.Why != "" {
 		message += " (" + t.e.Why + ")"
 	}
-	events := t.events.Txn() // one transaction, so that both changes share the nodes they copy
-	events.Insert(fmt.Appendf(nil, "%016x", t.Cluster.Sequence), &Event{
+	t.events, t.changed = t.events.add(&Event{
 		Seq: t.Cluster.Sequence, Index: t.Index, At: t.now, Namespace: ns, Object: object,
 		Warning: warning, Reason: reason, Message: message, Who: t.e.Who,
-	})
-	for n := t.events.Len() + 1; n > MaxEvents; n-- {
-		oldest, _, _ := events.Root().Minimum()
-		events.Delete(oldest)
-	}
-	t.events, t.changed = events.CommitOnly(), true
+	}), true
 }
 
 // saveMember stores a changed member.

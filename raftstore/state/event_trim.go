@@ -1,8 +1,6 @@
 package state
 
 import (
-	"fmt"
-
 	"supd/supervisor/spec"
 )
 
@@ -16,7 +14,7 @@ const (
 // push out those of other objects. It waits until all nodes are past the first release, which keeps them all.
 func (t *tx) trimEvents(old, m *Member) {
 	failed := m.Seen.Restarts > old.Seen.Restarts || old.Ready() && !m.Ready() || m.Seen.Phase == spec.MemberFailed
-	if !failed || t.events.Len() < MaxEvents/2 || !t.KnowsField(ReserveRest) {
+	if !failed || t.events.count < MaxEvents/2 || !t.KnowsField(ReserveRest) {
 		return
 	}
 	object := "member/" + m.Name()
@@ -26,7 +24,7 @@ func (t *tx) trimEvents(old, m *Member) {
 			reported = append(reported, e.Seq)
 		}
 	}
-	for i := keptOldest; i < len(reported)-keptNewest; i++ {
-		del(t, &t.events, fmt.Sprintf("%016x", reported[i]))
+	if len(reported) > keptOldest+keptNewest {
+		t.events, t.changed = t.events.without(reported[keptOldest:len(reported)-keptNewest]), true
 	}
 }

@@ -16,7 +16,7 @@ func New() *View {
 	return &View{
 		nodes: iradix.New[*Node](), sets: iradix.New[*Set](), members: iradix.New[*Member](),
 		volumes: iradix.New[*Volume](), services: iradix.New[*Service](), programs: iradix.New[*Program](),
-		revisions: iradix.New[*Revision](), ids: iradix.New[*Identity](), events: iradix.New[*Event](),
+		revisions: iradix.New[*Revision](), ids: iradix.New[*Identity](),
 		deleted: iradix.New[*Deleted](), namespaces: iradix.New[*Namespace](),
 		accounts: iradix.New[*Account](), byToken: iradix.New[*Account](),
 		byNode: iradix.New[*string](), byIP: iradix.New[*string](), byPort: iradix.New[*string](),
@@ -189,7 +189,7 @@ func (v *View) identities(freed bool) iter.Seq[*Identity] {
 }
 
 // Events yields the events kept, oldest first.
-func (v *View) Events() iter.Seq[*Event] { return walk(v.events, "") }
+func (v *View) Events() iter.Seq[*Event] { return v.events.all }
 
 // Governs tells which sets a service governs, by name order.
 func (v *View) Governs(ns, service string) []*Set {

@@ -49,7 +49,9 @@ func (v *View) each(add func(table, key string, value any)) {
 	eachOf(add, "program", v.programs)
 	eachOf(add, "revision", v.revisions)
 	eachOf(add, "identity", v.ids)
-	eachOf(add, "event", v.events)
+	for e := range v.Events() {
+		add("event", e.key(), e)
+	}
 	eachOf(add, "account", v.accounts)
 	eachOf(add, "deleted", v.deleted)
 	eachOf(add, "namespace", v.namespaces)
@@ -147,7 +149,9 @@ func (v *View) load(l line) error {
 	case "identity":
 		return read(v, l, &v.ids)
 	case "event":
-		return read(v, l, &v.events)
+		e := new(Event)
+		v.events = v.events.add(e)
+		return strict(l.Value, e)
 	case "deleted":
 		return read(v, l, &v.deleted)
 	case "namespace":

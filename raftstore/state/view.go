@@ -26,14 +26,14 @@ type View struct {
 	programs  table[Program]  // "ns/mysql:5.7"
 	revisions table[Revision] // "ns/set/hash"
 	ids       table[Identity] // "ns/set/00007"
-	events    table[Event]    // sequence, 16 hex digits
-	accounts  table[Account]  // "ci"
-	deleted   table[Deleted]  // "ns/StatefulSet/web/UID"
-	byNode    table[string]   // "node/ns/set/00007"; the values of these three are keys of members
-	byIP      table[string]   // "127.64.0.1/ns/set/00007"
-	byPort    table[string]   // "127.64.0.1/5432/ns/set/00007"
-	rosters   table[roster]   // "ns/set"
-	byToken   table[Account]  // a token's public part
+	events    eventLog
+	accounts  table[Account] // "ci"
+	deleted   table[Deleted] // "ns/StatefulSet/web/UID"
+	byNode    table[string]  // "node/ns/set/00007"; the values of these three are keys of members
+	byIP      table[string]  // "127.64.0.1/ns/set/00007"
+	byPort    table[string]  // "127.64.0.1/5432/ns/set/00007"
+	rosters   table[roster]  // "ns/set"
+	byToken   table[Account] // a token's public part
 
 	namespaces   table[Namespace] // "shop"
 	idsByIP      table[Identity]  // "127.64.0.1/ns/set/00007"

@@ -148,6 +148,11 @@ func (s *Server) refuseCredentials(r *http.Request, c Caller, why *spec.Error) *
 // tokenText is what a token looks like; somebody may have put one where it does not belong.
 var tokenText = regexp.MustCompile(`(?i)supd-(join|auth)-v[0-9]+[^/]*`)
 
+// holdsToken is tokenText.MatchString, and quick for the usual text.
+func holdsToken(text string) bool {
+	return strings.Count(text, "-") >= 2 && tokenText.MatchString(text)
+}
+
 // pathForLog bounds what a stranger can put into a log, and keeps tokens out of it.
 func pathForLog(path string) string {
 	path = tokenText.ReplaceAllString(path, "(hidden)")

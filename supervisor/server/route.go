@@ -262,11 +262,11 @@ func (s *Server) wrap(h http.Handler) http.Handler {
 
 // flag reads a boolean of the query.
 func flag(r *http.Request, name string) bool {
-	switch r.URL.Query().Get(name) {
-	case "1", "true":
-		return true
+	if r.URL.RawQuery == "" {
+		return false
 	}
-	return false
+	value := r.URL.Query().Get(name)
+	return value == "1" || value == "true"
 }
 
 func setIndex(w http.ResponseWriter, v *state.View) {

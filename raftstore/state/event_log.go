@@ -1,0 +1,56 @@
+package state
+
+import (
+	"fmt"
+	"slices"
+)
+
+// eventLog is the events, oldest first. It is immutable, and adding one copies only the newest few.
+type eventLog struct {
+	older [][]*Event // none is empty
+	newer []*Event
+	skip  int // how many at the start of older[0] were dropped
+	count int
+}
+
+// eventChunk is how many events move from newer to older at once.
+const eventChunk = 32
+
+// add returns the log with e at its end, and without the oldest event if it would have more than MaxEvents.
+func (l eventLog) add(e *Event) eventLog {
+	if len(l.newer) == eventChunk {
+		l.older, l.newer = append(slices.Clip(l.older), l.newer), nil
+	}
+	l.newer = append(slices.Clip(l.newer), e)
+	if l.count < MaxEvents {
+		l.count++
+	} else if l.skip++; l.skip == len(l.older[0]) {
+		l.older, l.skip = l.older[1:], 0
+	}
+	return l
+}
+
+// without returns the log without the events of these ascending sequence numbers.
+func (l eventLog) without(seqs []uint64) (rest eventLog) {
+	for e := range l.all {
+		if _, dropped := slices.BinarySearch(seqs, e.Seq); !dropped {
+			rest = rest.add(e)
+		}
+	}
+	return rest
+}
+
+func (l eventLog) all(yield func(*Event) bool) {
+	skip := l.skip
+	for _, chunk := range append(slices.Clip(l.older), l.newer) {
+		for _, e := range chunk[skip:] {
+			if !yield(e) {
+				return
+			}
+		}
+		skip = 0
+	}
+}
+
+// key names the event in a snapshot.
+func (e *Event) key() string { return fmt.Sprintf("%016x", e.Seq) }
