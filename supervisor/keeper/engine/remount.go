@@ -256,6 +256,7 @@ func (p *process) repairMounts(m *mainProc) {
 	}
 	v.looking, v.again = true, false
 	remount := launch.Remount{
+		Launcher:  p.k.launch,
 		GraceOver: !v.missing.IsZero() && time.Since(v.missing) >= missingFileGrace,
 		Watch:     func(dir int, name string) error { return p.k.views.add(p, m, dir, name) },
 		NewPoint:  func(path string) (*launch.NewPoint, error) { return p.k.views.newPoint(path, p.k.reveal) },

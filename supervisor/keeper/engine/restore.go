@@ -98,6 +98,9 @@ func (k *Keeper) takeRun(h *handover, r *handedRun) *activeRun {
 	b.dir, b.lock, b.number, b.until = r.Dir, r.Lock, r.Number, time.Now().Add(r.Left)
 	b.have, b.fence = capture{data: r.Got, truncated: r.Truncated}, k.lease.inheritRun(r.Fence, k.runTarget(b.key, b.dir, r.Lock, r.Lock != ""))
 	b.output = os.NewFile(uintptr(h.take(r.Output)), "output")
+	if k.cg == nil {
+		b.child.BeforeReap = killGroup
+	}
 	b.child.PID, b.child.PIDFD = r.PID, h.take(r.Pidfd)
 	if r.Ended != nil {
 		b.exited <- *r.Ended

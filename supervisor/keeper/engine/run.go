@@ -174,9 +174,6 @@ func (k *Keeper) startRun(key key, run *keeper.Run, fence *runFence, ns *os.File
 func (k *Keeper) newRun(key key, limit int) *activeRun {
 	r := &activeRun{k: k, key: key, exited: make(chan unix.WaitStatus, launchTries), got: make(chan capture, 1), maxOutput: limit}
 	r.child = &launch.Child{Exited: func(ws unix.WaitStatus) { r.exited <- ws }}
-	if k.cg == nil {
-		r.child.BeforeReap = killGroup
-	}
 	return r
 }
 
@@ -216,14 +213,7 @@ const launchTries = 3
 // launchAux starts a command in a new aux cgroup. Without cgroups, its group is killed when the command exits.
 func (k *Keeper) launchAux(n *launch.Program, key key, c *launch.Child) *keeper.ErrExec {
 	if k.cg == nil {
-		exited := c.Exited
 		c.BeforeReap = killGroup
-		c.Exited = func(ws unix.WaitStatus) {
-			if err := proc.KillGroupOfReaped(c.PID); err != nil { // BeforeReap is skipped for a child that ends during its fork
-				k.log.Warn("cannot end what a command has left", "member", key.member, "process", key.process, "err", err)
-			}
-			exited(ws)
-		}
 		ex := k.launch.Start(*n, c)
 		closeFailed(ex, c)
 		return ex

@@ -19,7 +19,7 @@ func bareProcess(t *testing.T) *process {
 		t.Fatal(err)
 	}
 	k.table = newTable(time.Now())
-	k.launch = &launch.Launcher{Reaper: launch.NewReaper(k.task, func() {})}
+	k.launch = &launch.Launcher{Reaper: launch.NewReaper(k.task, func() {}, k.log)}
 	return k.newProcess(k.member("a"), "main")
 }
 

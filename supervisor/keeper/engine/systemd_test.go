@@ -42,7 +42,7 @@ func TestPulse(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	// No loops here: they would reap what other tests wait for.
-	k.launch = &launch.Launcher{Reaper: launch.NewReaper(k.task, func() {})}
+	k.launch = &launch.Launcher{Reaper: launch.NewReaper(k.task, func() {}, k.log)}
 	done := make(chan struct{})
 	go func() { defer close(done); k.reportToSystemd(ctx, k.opts.systemd) }()
 	close(k.ready)

@@ -2,6 +2,8 @@ package launch
 
 import (
 	"errors"
+	"io"
+	"log/slog"
 	"os"
 	"slices"
 	"sync/atomic"
@@ -39,7 +41,7 @@ func TestNothingIsKeptWithoutCloseRange(t *testing.T) {
 // TestAbandon: a child that has no pidfd is killed with its group and waited for, and its fork counts no more.
 func TestAbandon(t *testing.T) {
 	t.Parallel()
-	r := NewReaper(func(f func()) { f() }, func() {})
+	r := NewReaper(func(f func()) { f() }, func() {}, slog.Default())
 	r.begin()
 	var p [2]int
 	if err := unix.Pipe2(p[:], unix.O_CLOEXEC); err != nil {
@@ -76,7 +78,7 @@ func TestAbandon(t *testing.T) {
 // TestForkAsksLast: MayFork is called after the wait for another fork, which can hang on a disk.
 func TestForkAsksLast(t *testing.T) {
 	t.Parallel()
-	l := &Launcher{Reaper: NewReaper(func(f func()) { go f() }, func() {})}
+	l := &Launcher{Reaper: NewReaper(func(f func()) { go f() }, func() {}, slog.Default())}
 	var lapsed atomic.Bool
 	errLapsed := errors.New("it may not any more")
 	may := func() error {
@@ -109,5 +111,38 @@ func TestForkAsksLast(t *testing.T) {
 	l.forking.Unlock()
 	if err := <-forked; !errors.Is(err, errLapsed) {
 		t.Errorf("got %v, want %v", err, errLapsed)
+	}
+}
+
+// A child may be reaped before its fork has returned. What it has left in its group must end all the same.
+func TestChildReapedDuringItsForkLeavesNothing(t *testing.T) {
+	t.Parallel()
+	out, w, err := os.Pipe()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer out.Close()
+	r := NewReaper(func(f func()) { f() }, func() {}, slog.Default())
+	r.begin()
+	c := &Child{BeforeReap: func(int) {}, Exited: func(unix.WaitStatus) {}}
+	c.PID, err = syscall.ForkExec("/bin/sh", []string{"sh", "-c", "sleep 600 &"}, &syscall.ProcAttr{
+		Files: []uintptr{0, w.Fd(), w.Fd()}, Sys: &syscall.SysProcAttr{Setsid: true, PidFD: &c.PIDFD},
+	})
+	w.Close()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer unix.Close(c.PIDFD)
+	var ws unix.WaitStatus
+	if _, err := unix.Wait4(c.PID, &ws, 0, nil); err != nil {
+		t.Fatal(err)
+	}
+	r.early[c.PID] = ws
+	r.end(c)
+	if err := out.SetReadDeadline(time.Now().Add(waittest.Patience)); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := io.ReadAll(out); err != nil {
+		t.Errorf("a process of its group still runs: %v", errors.Join(err, proc.KillGroupOfReaped(c.PID)))
 	}
 }

@@ -51,7 +51,7 @@ func NewLauncher(null int, run func(func()), orphan func(), log *slog.Logger) (*
 	if err != nil {
 		return nil, errors.Join(err, st.self.Close())
 	}
-	return &Launcher{Null: null, pool: pool, Reaper: NewReaper(run, orphan), priorities: st, NoNamespaces: !mayMount()}, nil
+	return &Launcher{Null: null, pool: pool, Reaper: NewReaper(run, orphan, log), priorities: st, NoNamespaces: !mayMount()}, nil
 }
 
 // Hanging returns the number of setup threads that have not ended.

@@ -22,13 +22,13 @@ type namespace struct {
 
 // joinable are the namespaces that a member may have of its own, in the order of entering. The mount namespace is last
 // because it has another /proc.
-var joinable = []namespace{
-	{name: "net", flag: unix.CLONE_NEWNET},
-	{name: "uts", flag: unix.CLONE_NEWUTS},
-	{name: "ipc", flag: unix.CLONE_NEWIPC},
-	{name: "pid", flag: unix.CLONE_NEWPID},
-	{name: "mnt", flag: unix.CLONE_NEWNS},
-}
+var joinable = []namespace{netNamespace, utsNamespace, {name: "ipc", flag: unix.CLONE_NEWIPC}, {name: "pid", flag: unix.CLONE_NEWPID}, mountNamespace}
+
+var (
+	netNamespace   = namespace{name: "net", flag: unix.CLONE_NEWNET}
+	utsNamespace   = namespace{name: "uts", flag: unix.CLONE_NEWUTS}
+	mountNamespace = namespace{name: "mnt", flag: unix.CLONE_NEWNS}
+)
 
 // mayMount reports whether this process may make namespaces and mount in them.
 func mayMount() bool { return hasCapability(unix.CAP_SYS_ADMIN) }

@@ -2,6 +2,7 @@ package launch
 
 import (
 	"context"
+	"log/slog"
 	"os"
 	"os/signal"
 	"slices"
@@ -19,7 +20,7 @@ type Child struct {
 	PID   int
 	PIDFD int
 	// BeforeReap runs while the dead process still holds its pid, so its group can be signalled safely. May be nil. It
-	// must not wait for anything, and is skipped if the child is reaped before its fork has returned.
+	// must not wait for anything. If the child is reaped before its fork has returned, its group is killed instead.
 	BeforeReap func(pid int)
 	// Exited runs once, in a task of its own.
 	Exited func(unix.WaitStatus)
@@ -27,6 +28,7 @@ type Child struct {
 
 // Reaper waits for all children, also those that the kernel hands over when their own parent dies.
 type Reaper struct {
+	log     *slog.Logger
 	run     func(func())
 	orphan  func()             // called when an inherited child has ended
 	pings   chan chan struct{} // each closed by the loop
@@ -40,8 +42,8 @@ type Reaper struct {
 	held     bool                    // reaping is paused: dead children wait for the next keeper
 }
 
-func NewReaper(run func(func()), orphan func()) *Reaper {
-	return &Reaper{run: run, orphan: orphan, pings: make(chan chan struct{}), kick: make(chan struct{}, 1), children: map[int]*Child{}, early: map[int]unix.WaitStatus{}}
+func NewReaper(run func(func()), orphan func(), log *slog.Logger) *Reaper {
+	return &Reaper{log: log, run: run, orphan: orphan, pings: make(chan chan struct{}), kick: make(chan struct{}, 1), children: map[int]*Child{}, early: map[int]unix.WaitStatus{}}
 }
 
 // begin announces a fork; end must follow with its child, nil if it failed.
@@ -59,7 +61,7 @@ func (r *Reaper) end(c *Child) {
 		// The status may belong to a failed fork's child that had this pid before.
 		if dead && reaped(c.PIDFD) {
 			delete(r.early, c.PID)
-			r.run(func() { c.Exited(ws) })
+			r.run(func() { r.exitedEarly(c, ws) })
 		} else {
 			r.children[c.PID] = c
 		}
@@ -67,6 +69,15 @@ func (r *Reaper) end(c *Child) {
 	if r.forks--; r.forks == 0 {
 		clear(r.early)
 	}
+}
+
+func (r *Reaper) exitedEarly(c *Child, ws unix.WaitStatus) {
+	if c.BeforeReap != nil {
+		if err := proc.KillGroupOfReaped(c.PID); err != nil {
+			r.log.Warn("cannot end what a process has left", "pid", c.PID, "err", err)
+		}
+	}
+	c.Exited(ws)
 }
 
 // abandon ends a fork whose child can't be supervised: it kills the child and its group, and reaps the child.

@@ -16,6 +16,7 @@ import (
 
 // Remount is one pass that checks a live process's view and restores the mounts it has lost.
 type Remount struct {
+	Launcher  *Launcher // lends its threads
 	steps     []viewStep
 	in        []namespace // the process's
 	GraceOver bool        // missing files have been left alone for long enough
@@ -61,7 +62,7 @@ func MountPoints(e *Exec) []string {
 // Enter opens the mount namespace of the process, which was started with e.
 func (r *Remount) Enter(e *Exec, pid, pidfd int) (err error) {
 	r.steps = viewSteps(e)
-	r.in, err = openNamespaces(pid, pidfd, []namespace{{name: "mnt", flag: unix.CLONE_NEWNS}})
+	r.in, err = openNamespaces(pid, pidfd, []namespace{mountNamespace})
 	return err
 }
 
@@ -107,10 +108,10 @@ func (r *Remount) try() error {
 	return nil // the latest change has queued an event, which causes another pass
 }
 
-// inside runs f in the process's namespaces, on a thread that is thrown away.
+// inside runs f in the process's namespaces, on a thread that nothing else uses meanwhile.
 func (r *Remount) inside(f func() error) error {
 	done := make(chan error, 1)
-	go onSpareThread(func() { // ends with f, which is waited for unless a mount hangs
+	r.Launcher.pool.run(&Exec{NoNewPrivs: true}, r.in, func() { // waited for unless a mount hangs
 		err := enter(r.in)
 		if err == nil {
 			err = f()

@@ -19,7 +19,7 @@ const idleThreads = 32
 // setup runs on a thread that it may change, and reports whether the thread is as it was, apart from no_new_privs.
 type setup func() (undone bool)
 
-// threadPool has the threads that wait for a setup. All have no_new_privs set, which cannot be undone.
+// threadPool has the threads that wait for a setup. Any may have no_new_privs set, which cannot be undone.
 type threadPool struct {
 	closing sync.RWMutex // guards home
 	home    []namespace  // the keeper's own; empty if it may make none
@@ -30,11 +30,7 @@ type threadPool struct {
 }
 
 // undoable are the namespaces that a thread can leave again, in the order of leaving.
-var undoable = []namespace{
-	{name: "net", flag: unix.CLONE_NEWNET},
-	{name: "uts", flag: unix.CLONE_NEWUTS},
-	{name: "mnt", flag: unix.CLONE_NEWNS},
-}
+var undoable = []namespace{netNamespace, utsNamespace, mountNamespace}
 
 func newThreadPool() (*threadPool, error) {
 	p := new(threadPool)
