@@ -299,5 +299,7 @@ func Deleted(v *state.View, d *state.Deleted) client.Deleted {
 			out.Retained = append(out.Retained, vol.Name())
 		}
 	}
+	slices.Sort(out.Retained)
+	slices.Sort(out.InTrash)
 	return out
 }

@@ -21,7 +21,7 @@ func ownerNotes(before *state.View, s *state.Set) (out []string) {
 				kept = append(kept, vol.Name())
 			}
 		}
-		if len(kept) > 0 {
+		if slices.Sort(kept); len(kept) > 0 {
 			out = append(out, fmt.Sprintf("owner and mode of volume %s are for new directories only: %s keep theirs (chown and chmod on the node change them)", vs.Name, strings.Join(kept, ", ")))
 		}
 	}
