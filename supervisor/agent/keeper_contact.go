@@ -16,7 +16,7 @@ type keeperContact struct {
 	every  time.Duration
 
 	mu sync.Mutex // guards what follows
-	// answered is when the last Hello that got an answer was sent.
+	// answered is when the last request that got an answer was sent: a Hello, or a renewal of the lease.
 	answered time.Duration
 	// lost: the keeper's table is not followed, or its news has not reached the log yet. since is when that began.
 	lost  bool
@@ -30,22 +30,38 @@ func newKeeperContact(o Options) *keeperContact {
 	return &keeperContact{keeper: o.Keeper, clock: o.Clock, every: o.Heartbeat, answered: o.Clock()}
 }
 
-// run polls the keeper, because one that hangs keeps its connections open.
+// run polls the keeper, because one that hangs keeps its connections open. It asks nothing while renewals are answered.
 func (w *keeperContact) run(ctx context.Context) error {
 	for {
 		asked := w.clock()
+		if wait := w.lastAnswer() + w.every + keeperGrace/2 - asked; wait > 0 {
+			if !pause(ctx, wait) {
+				return nil
+			}
+			continue
+		}
 		actx, cancel := context.WithTimeout(ctx, callTimeout)
 		_, err := w.keeper.Hello(actx)
 		cancel()
 		if err == nil {
-			w.mu.Lock()
-			w.answered = asked
-			w.mu.Unlock()
-		}
-		if !pause(ctx, w.every) {
+			w.noteAnswer(asked)
+		} else if !pause(ctx, w.every) {
 			return nil
 		}
 	}
+}
+
+// noteAnswer notes that the keeper has answered a request that was sent at asked.
+func (w *keeperContact) noteAnswer(asked time.Duration) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.answered = max(w.answered, asked)
+}
+
+func (w *keeperContact) lastAnswer() time.Duration {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.answered
 }
 
 // markLost notes that the keeper's table is followed no more.

@@ -370,7 +370,7 @@ func (k *fakeKeeper) Hello(context.Context) (keeper.Info, error) {
 	return keeper.Info{}, k.helloErr
 }
 
-// helloWith sets what Hello fails with, and nothing else; nil: it does not.
+// helloWith sets what Hello and Renew fail with, and nothing else; nil: it does not.
 func (k *fakeKeeper) helloWith(err error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -381,7 +381,7 @@ func (k *fakeKeeper) Renew(ctx context.Context, deadline, _ time.Duration) error
 	k.mu.Lock()
 	f := k.onRenew
 	k.renews = append(k.renews, deadline)
-	down := k.down
+	down, hangs := k.down, k.helloErr
 	k.mu.Unlock()
 	switch {
 	case down:
@@ -389,7 +389,7 @@ func (k *fakeKeeper) Renew(ctx context.Context, deadline, _ time.Duration) error
 	case f != nil:
 		return f(ctx)
 	}
-	return nil
+	return hangs
 }
 
 // renewsWith sets what answers Renew; nil: all is well.

@@ -56,7 +56,7 @@ type lease struct {
 }
 
 func newLease(o Options, box *inbox, contact *keeperContact) *lease {
-	return &lease{o: o, log: o.Logger, inbox: box, contact: contact, renewal: newRenewal(o, box), run: randomID(), wake: make(chan struct{}, 1), boot: bootID()}
+	return &lease{o: o, log: o.Logger, inbox: box, contact: contact, renewal: newRenewal(o, box, contact), run: randomID(), wake: make(chan struct{}, 1), boot: bootID()}
 }
 
 // Fresh says what may be done with a View of an index now.

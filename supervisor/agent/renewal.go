@@ -15,10 +15,11 @@ import (
 // renewal passes the node's lease on to the keeper, which ends fenced processes when renewals stop. It has its own
 // goroutine: a slow keeper must not delay heartbeats.
 type renewal struct {
-	keeper Keeper
-	log    *slog.Logger
-	inbox  *inbox
-	wake   chan struct{} // holds one: there is a later deadline
+	keeper  Keeper
+	contact *keeperContact
+	log     *slog.Logger
+	inbox   *inbox
+	wake    chan struct{} // holds one: there is a later deadline
 
 	mu               sync.Mutex // guards what follows
 	deadline, length time.Duration
@@ -28,8 +29,8 @@ type renewal struct {
 	failed bool
 }
 
-func newRenewal(o Options, box *inbox) *renewal {
-	return &renewal{keeper: o.Keeper, log: o.Logger, inbox: box, wake: make(chan struct{}, 1)}
+func newRenewal(o Options, box *inbox, contact *keeperContact) *renewal {
+	return &renewal{contact: contact, keeper: o.Keeper, log: o.Logger, inbox: box, wake: make(chan struct{}, 1)}
 }
 
 // put sets the lease to pass on. Calls come in the order of the heartbeats, so an earlier deadline means a shorter
@@ -88,7 +89,11 @@ func (r *renewal) renew(ctx context.Context) error {
 	r.mu.Unlock()
 	cctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
+	asked := r.contact.clock()
 	err := r.keeper.Renew(cctx, deadline, length)
+	if err == nil {
+		r.contact.noteAnswer(asked)
+	}
 	r.mu.Lock()
 	before := r.failed
 	if err == nil {

@@ -5,8 +5,8 @@
 // Goroutines, all ended when Run returns:
 //
 //	Run       fed by changes of leadership; owns the term under way, at most one
-//	pauses    fed by a ticker; owns the account of this process's pauses
 //	and in each term that this node leads, ended with it:
+//	pauses    fed by a ticker; owns the account of this process's pauses
 //	verifier  fed by heartbeats; owns the rounds of verification
 //	planner   fed by new Views, Plan.Next and answers; owns the refusals to back off from
 //	asker     begun by planner, one for each member that is asked whether it may be stopped
@@ -175,16 +175,8 @@ func New(o Options) (*Control, error) {
 	return &Control{o: o, log: o.Logger, pauses: newPauseDetector(o.Boottime)}, nil
 }
 
-// Run leads while this node is the leader. It returns nil when ctx ends.
+// Run starts and ends terms as leadership comes and goes. It returns nil when ctx ends.
 func (c *Control) Run(ctx context.Context) error {
-	g, ctx := errgroup.WithContext(ctx)
-	g.Go(func() error { return c.pauses.run(ctx) })
-	g.Go(func() error { return c.follow(ctx) })
-	return g.Wait()
-}
-
-// follow starts and ends terms as leadership comes and goes.
-func (c *Control) follow(ctx context.Context) error {
 	for ctx.Err() == nil {
 		changed := c.o.Store.LeaderChanged()
 		if number, ok := c.o.Store.Leading(); ok {
@@ -224,6 +216,8 @@ func (c *Control) lead(ctx context.Context, number uint64) error {
 	defer cancel()
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error { return c.untilDeposed(ctx, number) })
+	c.pauses.resume()
+	g.Go(func() error { return c.pauses.run(ctx) })
 	g.Go(func() error {
 		if err := c.o.Store.Barrier(ctx); err != nil {
 			return fmt.Errorf("no barrier: %w", err)

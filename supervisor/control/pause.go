@@ -29,6 +29,13 @@ func newPauseDetector(clock func() time.Duration) *pauseDetector {
 	return &pauseDetector{clock: clock, last: clock()}
 }
 
+// resume begins to watch, before a term's barrier. An earlier pause does not matter: the barrier is sent after it.
+func (p *pauseDetector) resume() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.last = p.clock()
+}
+
 func (p *pauseDetector) run(ctx context.Context) error {
 	tick := time.NewTicker(beatEvery)
 	defer tick.Stop()
