@@ -197,11 +197,6 @@ func (s *Store) Barrier(ctx context.Context) error {
 	return s.await(ctx, func(r *raft.Raft) raft.Future { return r.Barrier(enqueueTimeout) })
 }
 
-// Verify asks a quorum whether this node is still the leader. See Staleness.
-func (s *Store) Verify(ctx context.Context) error {
-	return s.await(ctx, func(r *raft.Raft) raft.Future { return r.VerifyLeader() })
-}
-
 // Snapshot writes a snapshot now and compacts the log behind it.
 func (s *Store) Snapshot(ctx context.Context) error {
 	err := s.await(ctx, func(r *raft.Raft) raft.Future { return r.Snapshot() })

@@ -109,9 +109,9 @@ const rpcTimeout = time.Second
 // its connection.
 const snapshotScale = 8
 
-// Staleness bounds the age of the acknowledgements that Verify counts, unless this process is paused. An RPC that was
-// in flight when the round began may count, and so does the time to connect for it. Code that grants or awaits
-// leases adds it to its margin.
+// Staleness bounds the age of the acknowledgements that an earlier version's Verify counts, unless its process is paused:
+// an RPC that was in flight when the round began, and the time to connect for it. Code that grants or awaits leases adds
+// it to its margin.
 const Staleness = 2 * rpcTimeout
 
 // Store is one node's copy of the log and of the View. All methods may be called
@@ -146,6 +146,7 @@ type Store struct {
 	overwritten atomic.Uint64 // see Overwritten
 	transfers   transfers
 	batcher     batcher
+	acks        acks
 
 	clock       clock
 	checkpoints *checkpoints
@@ -171,7 +172,7 @@ func newStore(o Options) *Store {
 	return &Store{
 		o: o, log: o.Logger,
 		started: make(chan struct{}), stopped: make(chan struct{}),
-		changed: make(chan struct{}), leaderChanged: make(chan struct{}),
+		changed: make(chan struct{}), leaderChanged: make(chan struct{}), acks: acks{latest: map[string]ack{}},
 		nudges: make(chan struct{}, 1), hangups: make(chan struct{}, 1), troubled: make(chan struct{}, 1),
 		disk: &diskTrouble{dir: o.Dir}, retrier: &retrier{log: o.Logger, gone: make(chan struct{})}, checkpoints: newCheckpoints(o.CheckpointEvery), transfers: newTransfers(),
 	}

@@ -14,15 +14,22 @@ type transport struct {
 	store *Store
 }
 
-// AppendEntries holds a heartbeat back before it is sent, which does not make its answer older.
+// AppendEntries holds a heartbeat back before it is sent, which does not make its answer older. It notes the answer for
+// Verify.
 func (t transport) AppendEntries(id raft.ServerID, to raft.ServerAddress, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
-	if heartbeat := req.PrevLogEntry == 0 && len(req.Entries) == 0; heartbeat && t.store.lacksVote(id) {
+	heartbeat := req.PrevLogEntry == 0 && len(req.Entries) == 0
+	if heartbeat && t.store.lacksVote(id) {
 		select {
 		case <-time.After(t.store.o.Heartbeat / 3):
 		case <-t.store.stopped:
 		}
 	}
-	return t.NetworkTransport.AppendEntries(id, to, req, resp)
+	sent := time.Now()
+	err := t.NetworkTransport.AppendEntries(id, to, req, resp)
+	if heartbeat && err == nil && resp.Success {
+		t.store.acks.note(string(id), ack{req.Term, sent})
+	}
+	return err
 }
 
 func (s *Store) lacksVote(id raft.ServerID) bool {

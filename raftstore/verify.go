@@ -1,0 +1,84 @@
+package raftstore
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/raft"
+)
+
+// Verify asks a quorum of the voters whether this node is still the leader. Only heartbeats that were sent after the
+// call began count.
+func (s *Store) Verify(ctx context.Context) error {
+	began := time.Now()
+	term, _ := s.Leading()
+	if err := s.await(ctx, func(r *raft.Raft) raft.Future { return r.VerifyLeader() }); err != nil {
+		return err
+	}
+	// Raft has sent heartbeats to all, but counts the answers of servers without a vote too.
+	for {
+		deposed := s.LeaderChanged()
+		if now, leads := s.Leading(); !leads || now != term {
+			return ErrNotLeader
+		}
+		enough, more := s.acks.quorum(s.Servers(), s.o.ID, term, began)
+		if enough {
+			return nil
+		}
+		select {
+		case <-more:
+		case <-deposed:
+		case <-s.stopped:
+			return ErrNotLeader
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+}
+
+// acks has the latest heartbeat that each server has acknowledged.
+type acks struct {
+	mu     sync.Mutex // guards what follows
+	latest map[string]ack
+	more   chan struct{} // closed with the next one; nil while nobody waits
+}
+
+type ack struct {
+	term uint64
+	sent time.Time
+}
+
+func (a *acks) note(id string, latest ack) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.latest[id] = latest
+	if a.more != nil {
+		close(a.more)
+		a.more = nil
+	}
+}
+
+// quorum reports whether a majority of the voters, with self, has acknowledged a heartbeat of a term that was sent since
+// then. If not, more is closed with the next acknowledgement.
+func (a *acks) quorum(servers []Server, self string, term uint64, since time.Time) (enough bool, more <-chan struct{}) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	voters, agree := 0, 0
+	for _, srv := range servers {
+		if !srv.Voter {
+			continue
+		}
+		voters++
+		if last := a.latest[srv.ID]; srv.ID == self || last.term == term && !last.sent.Before(since) {
+			agree++
+		}
+	}
+	if agree > voters/2 {
+		return true, nil
+	}
+	if a.more == nil {
+		a.more = make(chan struct{})
+	}
+	return false, a.more
+}
