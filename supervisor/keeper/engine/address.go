@@ -8,7 +8,6 @@ import (
 
 	"supd/supervisor/keeper"
 	"supd/supervisor/keeper/network"
-	"supd/supervisor/keeper/proc"
 )
 
 // addressLinger is how long a member without a process keeps its address after a Run, for the next step of its start.
@@ -93,7 +92,7 @@ func (p *process) adoptNetwork(main *mainProc) {
 	}
 	ns, err := network.NamespaceOf(main.stat.PID)
 	switch {
-	case proc.HasExited(main.pidfd): // the pid may be another's
+	case p.k.hasExited(main): // the pid may be another's
 		if err == nil {
 			ns.Close()
 		}

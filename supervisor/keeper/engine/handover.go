@@ -214,10 +214,34 @@ func (p *process) handOver(h *handover) handedProcess {
 	if p.recordErr != nil {
 		out.RecordErr = p.recordErr.Error()
 	}
-	if p.main != nil {
-		out.Pidfd, out.Own = h.keep(p.main.pidfd), p.main.own != nil
+	if m := p.main; m != nil {
+		if out.Pidfd, out.Own = m.pidfd, m.own != nil; !out.Own {
+			h.keep(m.pidfd)
+		}
 	}
 	return out
+}
+
+// openPidfds adds pidfds of the keeper's own children, which an earlier version needs. The reaper must be held. The
+// caller must call closeAll, unless it execs.
+func (h *handover) openPidfds() (closeAll func(), err error) {
+	before := len(h.Keep)
+	closeAll = func() {
+		for _, fd := range h.Keep[before:] {
+			unix.Close(fd)
+		}
+	}
+	for _, m := range h.Members {
+		for i := range m.Processes {
+			if p := &m.Processes[i]; p.Own {
+				if p.Pidfd, err = unix.PidfdOpen(p.PID, 0); err != nil {
+					return closeAll, fmt.Errorf("cannot open process %d of %s: %w", p.PID, m.Name, err)
+				}
+				h.keep(p.Pidfd)
+			}
+		}
+	}
+	return closeAll, nil
 }
 
 func untilTime(t time.Time) *time.Duration {

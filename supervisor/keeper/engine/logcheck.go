@@ -20,15 +20,13 @@ const logGone = "its log was removed or moved by somebody: what it writes can't 
 
 // check indexes the log's length, enforces its limit, and notices if it was truncated, moved or removed.
 func (o *output) check() {
+	o.endRest()
 	o.mu.Lock()
-	if o.closed || o.file < 0 || !o.regular {
-		o.mu.Unlock()
-		return
+	if !o.closed && o.file >= 0 && o.regular {
+		o.timer = nil
+		now := time.Now()
+		o.scheduleCheckLocked(now, o.checkLocked(now))
 	}
-	o.timer = nil
-	now := time.Now()
-	grown := o.checkLocked(now)
-	o.scheduleCheckLocked(now, grown)
 	o.mu.Unlock()
 	o.publish()
 }
@@ -193,8 +191,43 @@ func (o *output) watchLocked() bool {
 		o.unwatchLocked()
 		o.pause = memberlog.FirstCheck
 		o.scheduleLocked(memberlog.FirstCheck)
+	} else if !o.gone { // every fork would copy the descriptor
+		unix.Close(o.file)
+		o.file, o.resting = -1, true
 	}
 	return true
+}
+
+// endRest opens the log of a resting output again. One that was moved or removed is found among the open files of the
+// process, so it stays bounded.
+func (o *output) endRest() {
+	o.mu.Lock()
+	resting, id := o.resting && !o.closed, o.fileID
+	o.mu.Unlock()
+	if !resting {
+		return
+	}
+	const flags = unix.O_WRONLY | unix.O_APPEND
+	fd, err := openSame(o.path, id, flags)
+	if errors.Is(err, unix.ENOENT) || errors.Is(err, unix.ESTALE) {
+		o.p.m.mu.Lock()
+		fd, err = o.p.findOpen(id, flags)
+		o.p.m.mu.Unlock()
+	}
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	switch {
+	case fd >= 0 && o.closed:
+		unix.Close(fd)
+	case fd >= 0:
+		o.file, o.resting = fd, false
+	case err == nil: // nothing writes to it any more
+		o.movedLocked()
+	default:
+		o.problem = "its log can't be opened: " + err.Error()
+		o.timer = nil
+		o.scheduleLocked(memberlog.UnwatchedCheck)
+	}
 }
 
 func (o *output) unwatchLocked() {

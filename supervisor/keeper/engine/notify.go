@@ -222,7 +222,7 @@ func (p *process) readNotices(e *notifySocket) (full bool) {
 			continue
 		}
 		switch {
-		case p.main == nil, pid == p.main.stat.PID && proc.HasExited(p.main.pidfd): // sent before its exit
+		case p.main == nil, pid == p.main.stat.PID && p.k.hasExited(p.main): // sent before its exit
 		case p.owns(pid):
 			p.handleNotice(e, parseNotice(b[:n]))
 		default:

@@ -16,7 +16,7 @@ import (
 )
 
 // output is where one life of a process writes: the log file itself, or a pipe that the keeper copies into it. Its lock
-// is taken after the member's. It has no goroutine, and no timer while the process is silent.
+// is taken after the member's. It has no goroutine, and no timer or descriptor of the log while the process is silent.
 type output struct {
 	p    *process
 	path string // of the log
@@ -25,7 +25,8 @@ type output struct {
 	closed bool
 	limit  int64
 
-	file    int // the log, -1 = there is none
+	file    int  // the log, -1 = there is none
+	resting bool // the log is quiet, and file is closed until it changes
 	fileID  proc.FileID
 	regular bool
 	block   int64
@@ -268,7 +269,7 @@ func (p *process) adoptOutput(n *outputNote) {
 	if flags == 0 {
 		o.pipeID = proc.FileID{Dev: n.PipeDev, Ino: n.PipeIno}
 		if o.pipe, p.handedPipe = p.handedPipe, 0; o.pipe == 0 {
-			o.pipe, err = p.findPipe(o.pipeID)
+			o.pipe, err = p.findOpen(o.pipeID, unix.O_RDONLY)
 		} else {
 			err = nil
 		}

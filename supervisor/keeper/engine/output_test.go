@@ -295,6 +295,52 @@ func TestQuietLogIsBoundedWhenItWakes(t *testing.T) {
 	}
 }
 
+// Every fork copies the keeper's descriptors, so a quiet member must cost none.
+func TestQuietMemberCostsNoDescriptor(t *testing.T) {
+	t.Parallel()
+	both(t, func(t *testing.T, r *fixture) {
+		r.mustStart(r.shell("a", "exec sleep 1000"))
+		held := func(quiet int) (n int) {
+			eventually(t, "the logs are watched", func() bool { return watches(t, r.cmd.Process.Pid) == quiet })
+			for _, kind := range r.descriptors() {
+				if strings.Contains(kind, "pidfd") || strings.HasSuffix(kind, ".log") {
+					n++
+				}
+			}
+			return n
+		}
+		before := held(1)
+		more := r.shell("b", "exec sleep 1000")
+		more.LogDir = t.TempDir()
+		r.mustStart(more)
+		if now := held(2); now != before {
+			t.Errorf("the keeper has %d pidfds and logs open, and had %d with one member less", now, before)
+		}
+	})
+}
+
+// A quiet log that is moved away can only be found through the process, and must stay bounded.
+func TestQuietLogIsBoundedWhenItIsMoved(t *testing.T) {
+	t.Parallel()
+	r := newFixture(t, "")
+	tokens, give := tokenFile(t)
+	s, done := r.writer(keeper.OutputFile, 20000, tokens)
+	s.LogMax = smallLog
+	r.mustStart(s)
+	eventually(t, "the log is watched", func() bool { return watches(t, r.cmd.Process.Pid) == 1 })
+	moved := filepath.Join(r.logs, "moved")
+	if err := os.Rename(keeper.LogPath(r.logs, "main"), moved); err != nil {
+		t.Fatal(err)
+	}
+	r.see("a", "that the log is gone", func(s keeper.Status) bool { return strings.Contains(s.Message, "moved") })
+	give()
+	r.wrote(done, 20000)
+	eventually(t, "the moved log is bounded", func() bool {
+		var st unix.Stat_t
+		return unix.Stat(moved, &st) == nil && st.Size > 2*smallLog && st.Blocks*512 < 2*smallLog
+	})
+}
+
 // watches counts the inotify watches that a process has on its logs.
 func watches(t testing.TB, pid int) (n int) {
 	t.Helper()

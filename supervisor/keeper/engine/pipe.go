@@ -55,9 +55,9 @@ func (o *output) makePipe(e *keeper.Exec) (child int, err error) {
 	return child, nil
 }
 
-// findPipe opens the pipe that a live process writes to. The main process may have redirected its output, so all its
+// findOpen opens the pipe or log that a live process writes to. The main process may have redirected its output, so all its
 // descriptors are searched, and those of the other processes of its cgroup or session.
-func (p *process) findPipe(id proc.FileID) (int, error) {
+func (p *process) findOpen(id proc.FileID, flags int) (int, error) {
 	if p.main == nil {
 		return -1, nil
 	}
@@ -83,19 +83,19 @@ func (p *process) findPipe(id proc.FileID) (int, error) {
 			if at, serr := proc.FileIDAt(path); serr != nil || at != id {
 				continue
 			}
-			fd, oerr := openSame(path, id)
+			fd, oerr := openSame(path, id, flags)
 			if oerr == nil {
 				return fd, nil
 			}
 			err = errors.Join(err, &os.PathError{Op: "open", Path: path, Err: oerr})
 		}
 	}
-	return -1, err // nil: no process has the pipe any more
+	return -1, err // nil: no process has it any more
 }
 
-// openSame opens path for reading only if it is the file id. The member can put another file there at any time, and
+// openSame opens path, but only if it is the file id. The member can put another file there at any time, and
 // merely opening that may have side effects.
-func openSame(path string, id proc.FileID) (int, error) {
+func openSame(path string, id proc.FileID, flags int) (int, error) {
 	at, err := unix.Open(path, unix.O_PATH|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return -1, err
@@ -108,7 +108,7 @@ func openSame(path string, id proc.FileID) (int, error) {
 	if proc.FileIDOf(&st) != id {
 		return -1, unix.ESTALE
 	}
-	return unix.Open(proc.FDPath(at), unix.O_RDONLY|unix.O_NONBLOCK|unix.O_CLOEXEC, 0)
+	return unix.Open(proc.FDPath(at), flags|unix.O_NONBLOCK|unix.O_CLOEXEC, 0)
 }
 
 // watchPipeLocked arranges for drain to be called when the pipe has data.

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"supd/supervisor/keeper"
-	"supd/supervisor/keeper/proc"
 )
 
 // checkPreStop refuses a hook that can't be run.
@@ -67,7 +66,7 @@ func (p *process) beginStopWithHook(timeout time.Duration) {
 			signalBy = after
 		}
 		p.killAt, p.why = signalBy, ""
-		if err := proc.SignalFD(m.pidfd, p.stopSignal()); err != nil {
+		if err := p.k.signal(m, p.stopSignal()); err != nil {
 			p.trouble = fmt.Sprintf("cannot signal process %d: %v", m.stat.PID, err)
 		}
 		p.later(time.Until(p.killAt), p.killDue)

@@ -74,14 +74,6 @@ type process struct {
 	poll    time.Duration
 }
 
-// mainProc is a live main process.
-type mainProc struct {
-	stat  proc.Stat
-	pidfd int
-	own   *launch.Child // nil if it was adopted
-	view  heldView
-}
-
 // groupSignal has its own lock because the reaper reads it, and the reaper can't wait for the member's lock.
 type groupSignal struct {
 	mu  sync.Mutex
@@ -259,14 +251,16 @@ func (p *process) spawn(lock int) *keeper.ErrExec {
 		return ex
 	}
 	defer release()
-	if ex := p.k.launch.Start(n, c); ex != nil {
+	ex = p.k.launch.Start(n, c)
+	closePidfd(c)
+	if ex != nil {
 		return ex
 	}
 	stat, err := proc.Read(c.PID)
 	if err != nil { // already reaped: childExited follows
 		stat = proc.Stat{PID: c.PID}
 	}
-	p.main = &mainProc{stat: stat, pidfd: c.PIDFD, own: c}
+	p.main = &mainProc{stat: stat, own: c}
 	p.watchMounts()
 	p.last, p.lastOwn = stat, true
 	p.cancelTimers()
@@ -315,11 +309,9 @@ func killGroup(pid int) { _ = unix.Kill(-pid, unix.SIGKILL) } // ESRCH: the grou
 func (p *process) childExited(c *launch.Child, ws unix.WaitStatus) {
 	p.m.mu.Lock()
 	defer p.m.mu.Unlock()
-	if p.main != nil && p.main.own == c {
+	if p.main != nil && p.main.own == c { // else its start has failed after the fork
 		p.ended(exitOf(ws))
-		return
 	}
-	unix.Close(c.PIDFD) // of a start that failed after its fork
 }
 
 func exitOf(ws unix.WaitStatus) keeper.Exit {
@@ -333,10 +325,10 @@ func exitOf(ws unix.WaitStatus) keeper.Exit {
 func (p *process) ended(e keeper.Exit) {
 	lived := e.At.Sub(p.status.StartedAt)
 	adopted := p.main.own == nil
-	if adopted { // StartedAt is wall-clock time, and the clock may have been set since
-		lived = p.main.stat.Age()
+	if adopted {
+		lived = p.main.stat.Age() // StartedAt is wall-clock time, and the clock may have been set since
+		unix.Close(p.main.pidfd)
 	}
-	unix.Close(p.main.pidfd)
 	p.k.views.forget(p.main)
 	p.main = nil
 	p.k.sessions.end(p.key)

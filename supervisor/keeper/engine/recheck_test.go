@@ -60,10 +60,10 @@ func TestOpenSame(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if fd, err := openSame(path, proc.FileID{Dev: id.Dev, Ino: id.Ino + 1}); !errors.Is(err, unix.ESTALE) {
+	if fd, err := openSame(path, proc.FileID{Dev: id.Dev, Ino: id.Ino + 1}, unix.O_RDONLY); !errors.Is(err, unix.ESTALE) {
 		t.Errorf("another file: %d, %v", fd, err)
 	}
-	fd, err := openSame(path, id)
+	fd, err := openSame(path, id, unix.O_RDONLY)
 	if err != nil {
 		t.Fatal(err)
 	}

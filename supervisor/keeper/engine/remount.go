@@ -14,7 +14,6 @@ import (
 
 	"supd/supervisor/keeper"
 	"supd/supervisor/keeper/launch"
-	"supd/supervisor/keeper/proc"
 )
 
 // A mount point is a file or directory of the host. If the host removes or replaces it, Linux drops the mount from the
@@ -262,7 +261,7 @@ func (p *process) repairMounts(m *mainProc) {
 		NewPoint:  func(path string) (*launch.NewPoint, error) { return p.k.views.newPoint(path, p.k.reveal) },
 	}
 	p.k.views.addMounts(p, m, launch.MountPoints(&p.start.Exec))
-	err := remount.Enter(&p.start.Exec, m.stat.PID, m.pidfd)
+	err := remount.Enter(&p.start.Exec, p.k.live(m))
 	p.m.mu.Unlock()
 	if err == nil {
 		err = remount.Run()
@@ -275,7 +274,7 @@ func (p *process) repairMounts(m *mainProc) {
 
 	p.m.mu.Lock()
 	defer p.m.mu.Unlock()
-	if p.main != m || proc.HasExited(m.pidfd) {
+	if p.main != m || p.k.hasExited(m) {
 		p.k.views.forget(m)
 		return
 	}

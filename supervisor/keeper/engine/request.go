@@ -258,7 +258,7 @@ func (k *Keeper) signalOne(member, process, name string) error {
 	if p.main == nil {
 		return fmt.Errorf("%w: %s does not run", keeper.ErrNotFound, p.key)
 	}
-	if err := proc.SignalFD(p.main.pidfd, sig); err != nil {
+	if err := p.k.signal(p.main, sig); err != nil {
 		return fmt.Errorf("cannot signal process %d: %w", p.main.stat.PID, err)
 	}
 	return nil

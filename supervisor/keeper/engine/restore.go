@@ -65,13 +65,16 @@ func (p *process) inherit(h *handover, hp handedProcess) {
 		p.adoptNetwork(nil)
 		return
 	}
-	p.main = &mainProc{stat: p.last, pidfd: h.take(hp.Pidfd)}
-	p.adoptNetwork(p.main)
+	p.main = &mainProc{stat: p.last}
 	if hp.Own {
+		unix.Close(h.take(hp.Pidfd))
 		p.main.own = p.newChild()
-		p.main.own.PID, p.main.own.PIDFD = hp.PID, hp.Pidfd
+		p.main.own.PID = hp.PID
 		p.k.launch.Reaper.Register(p.main.own)
+	} else {
+		p.main.pidfd = h.take(hp.Pidfd)
 	}
+	p.adoptNetwork(p.main)
 }
 
 // inheritNotify takes over the sd_notify socket. Messages sent during the upgrade wait in it.

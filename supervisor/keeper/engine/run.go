@@ -236,7 +236,13 @@ func (k *Keeper) launchAux(n *launch.Program, key key, c *launch.Child) *keeper.
 
 // closeFailed forgets a child that was forked, as a stage, and then failed.
 func closeFailed(ex *keeper.ErrExec, c *launch.Child) {
-	if ex != nil && c.PIDFD > 0 {
+	if ex != nil {
+		closePidfd(c)
+	}
+}
+
+func closePidfd(c *launch.Child) {
+	if c.PIDFD > 0 {
 		unix.Close(c.PIDFD)
 		c.PIDFD = -1
 	}

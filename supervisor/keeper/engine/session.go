@@ -132,7 +132,7 @@ func (k *Keeper) startSession(q *keeper.Session, files []int) (*session, error) 
 	if err := checkExec(&e); err != nil {
 		return nil, err
 	}
-	join, err := launch.Namespaces(p.main.stat.PID, p.main.pidfd)
+	join, err := launch.Namespaces(p.k.live(p.main))
 	if err != nil {
 		return nil, &keeper.ErrExec{Step: "namespace", Err: err}
 	}

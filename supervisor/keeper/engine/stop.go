@@ -134,7 +134,7 @@ func (p *process) beginStop(timeout time.Duration, why string) {
 	}
 	sig := p.stopSignal()
 	p.grace.set(sig)
-	if err := proc.SignalFD(p.main.pidfd, sig); err != nil {
+	if err := p.k.signal(p.main, sig); err != nil {
 		p.trouble = fmt.Sprintf("cannot signal process %d: %v", p.main.stat.PID, err)
 	}
 	p.later(timeout, p.killDue)
@@ -176,7 +176,7 @@ func (p *process) killMain() error {
 		if p.main.own == nil && !p.k.cg.Contains(dir, p.main.stat.PID) { // moved out, or started without cgroups
 			return errors.Join(err, p.killAdopted())
 		}
-		return errors.Join(err, proc.SignalFD(p.main.pidfd, unix.SIGKILL))
+		return errors.Join(err, p.k.signal(p.main, unix.SIGKILL))
 	}
 	if p.main.own != nil {
 		return p.k.launch.Reaper.KillGroup(p.main.own)
@@ -188,10 +188,10 @@ func (p *process) killMain() error {
 // afterwards, the group id was not reused.
 func (p *process) killAdopted() error {
 	group, err := proc.Group(p.main.stat.PID)
-	if err == nil && !proc.HasExited(p.main.pidfd) {
+	if err == nil && !p.k.hasExited(p.main) {
 		for _, s := range group {
 			err = errors.Join(err, proc.Signal(s, unix.SIGKILL))
 		}
 	}
-	return errors.Join(err, proc.SignalFD(p.main.pidfd, unix.SIGKILL))
+	return errors.Join(err, p.k.signal(p.main, unix.SIGKILL))
 }

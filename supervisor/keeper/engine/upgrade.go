@@ -125,6 +125,11 @@ func (k *Keeper) execSuccessor(path string, asking *conn) error {
 	if err != nil {
 		return err
 	}
+	closePidfds, err := h.openPidfds()
+	defer closePidfds()
+	if err != nil {
+		return err
+	}
 	was := h.Upgrades
 	h.Binary, h.Upgrades = path, keeper.Upgrades{Done: was.Done + 1, From: k.opts.Version, At: time.Now()}
 	failed := k.exec(path, h)

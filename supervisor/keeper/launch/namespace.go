@@ -57,10 +57,17 @@ func namespaceError(err error) error {
 	return fmt.Errorf("the host lets nobody make a mount namespace: %w", err)
 }
 
-// Namespaces opens the namespaces of a live process that differ from the keeper's.
-func Namespaces(pid, pidfd int) ([]namespace, error) { return openNamespaces(pid, pidfd, joinable) }
+// Live is a process that ran a moment ago.
+type Live struct {
+	PID int
+	// HasExited reports whether it has ended, so that the pid may be another's.
+	HasExited func() bool
+}
 
-func openNamespaces(pid, pidfd int, kinds []namespace) (found []namespace, err error) {
+// Namespaces opens the namespaces of a live process that differ from the keeper's.
+func Namespaces(p Live) ([]namespace, error) { return openNamespaces(p, joinable) }
+
+func openNamespaces(p Live, kinds []namespace) (found []namespace, err error) {
 	if os.Geteuid() != 0 { // without root the keeper has created none
 		return nil, nil
 	}
@@ -71,7 +78,7 @@ func openNamespaces(pid, pidfd int, kinds []namespace) (found []namespace, err e
 		}
 	}()
 	for _, n := range kinds {
-		path := "/proc/" + strconv.Itoa(pid) + "/ns/" + n.name
+		path := "/proc/" + strconv.Itoa(p.PID) + "/ns/" + n.name
 		n.fd, err = unix.Open(path, unix.O_RDONLY|unix.O_CLOEXEC, 0)
 		if errors.Is(err, unix.EACCES) && !mayMount() {
 			err = nil // another user's process, for which this keeper cannot have created any
@@ -95,7 +102,7 @@ func openNamespaces(pid, pidfd int, kinds []namespace) (found []namespace, err e
 		}
 		found = append(found, n)
 	}
-	if proc.HasExited(pidfd) { // the pid may have been reused
+	if p.HasExited() {
 		return found, unix.ESRCH
 	}
 	return found, nil

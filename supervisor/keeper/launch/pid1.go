@@ -167,7 +167,7 @@ func (n *Program) JoinPID1(s proc.Stat) (done func(), err error) {
 		return nil, err
 	}
 	defer unix.Close(pidfd)
-	own, err := Namespaces(s.PID, pidfd)
+	own, err := Namespaces(Live{s.PID, func() bool { return proc.HasExited(pidfd) }})
 	if err != nil {
 		return nil, err
 	}

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"sync"
 	"syscall"
+	"time"
 	"unsafe"
 
 	"supd/supervisor/keeper/proc"
@@ -35,11 +36,12 @@ type Reaper struct {
 	kick    chan struct{}      // look again
 	orphans proc.Scan[[]proc.Stat]
 
-	mu       sync.Mutex // guards what follows, and is held from the peek at a dead child to its reap
-	children map[int]*Child
-	forks    int                     // forks under way, whose children may be reaped before they are registered
-	early    map[int]unix.WaitStatus // reaped meanwhile
-	held     bool                    // reaping is paused: dead children wait for the next keeper
+	mu        sync.Mutex // guards what follows, and is held from the peek at a dead child to its reap
+	children  map[int]*Child
+	forks     int                     // forks under way, whose children may be reaped before they are registered
+	early     map[int]unix.WaitStatus // reaped meanwhile
+	signalled []int                   // pids, the latest last
+	held      bool                    // reaping is paused: dead children wait for the next keeper
 }
 
 func NewReaper(run func(func()), orphan func(), log *slog.Logger) *Reaper {
@@ -112,6 +114,27 @@ func (r *Reaper) SignalGroup(c *Child, sig unix.Signal) error {
 	return unix.Kill(-c.PID, sig)
 }
 
+// Signal signals a child. One that has been reaped is no error.
+func (r *Reaper) Signal(c *Child, sig unix.Signal) error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.children[c.PID] != c {
+		return nil
+	}
+	if len(r.signalled) == keptSignalled {
+		r.signalled = slices.Delete(r.signalled, 0, 1)
+	}
+	r.signalled = append(r.signalled, c.PID)
+	return unix.Kill(c.PID, sig)
+}
+
+// HasExited reports whether a child has ended, reaped or not.
+func (r *Reaper) HasExited(c *Child) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.children[c.PID] != c || peekDead(unix.P_PID, c.PID) != 0
+}
+
 // Hold pauses or resumes reaping.
 func (r *Reaper) Hold(on bool) {
 	r.mu.Lock()
@@ -123,23 +146,52 @@ func (r *Reaper) Hold(on bool) {
 	}
 }
 
+// To find any dead child Linux walks all children. So the reaper first asks for those that were signalled last. If one
+// of them explains a SIGCHLD, and there are walkAtOnceBelow children or more, the walk waits walkPauseEach for each.
+const (
+	keptSignalled   = 32
+	walkAtOnceBelow = 200
+	walkPauseEach   = 10 * time.Microsecond
+)
+
 // Loop reaps until ctx ends.
 func (r *Reaper) Loop(ctx context.Context) error {
 	ch := make(chan os.Signal, 1)
 	signal.Notify(ch, unix.SIGCHLD)
 	defer signal.Stop(ch)
-	for {
-		for r.reapSome() {
+	var due <-chan time.Time // nil: no walk waits
+	for pause := time.Duration(0); ; {
+		if pause == 0 {
+			for due = nil; r.reapSome(); {
+			}
+		} else if due == nil {
+			due = time.After(pause)
 		}
+		pause = 0
 		select {
 		case <-ctx.Done():
 			return nil
 		case <-ch:
+			pause = r.reapSignalled()
 		case done := <-r.pings:
 			close(done)
 		case <-r.kick:
+		case <-due:
 		}
 	}
+}
+
+// reapSignalled reaps the signalled children that are dead, and returns how long the look for others may wait.
+func (r *Reaper) reapSignalled() (pause time.Duration) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.signalled = slices.DeleteFunc(r.signalled, func(pid int) bool {
+		if len(r.children) >= walkAtOnceBelow && r.reapOneLocked(unix.P_PID, pid) {
+			pause = time.Duration(len(r.children)) * walkPauseEach
+		}
+		return r.children[pid] == nil
+	})
+	return pause
 }
 
 // reapedAtOnce bounds how long forks wait for the reaper.
@@ -151,19 +203,19 @@ func (r *Reaper) reapSome() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for range reapedAtOnce {
-		if !r.reapOneLocked() {
+		if !r.reapOneLocked(unix.P_ALL, 0) {
 			return false
 		}
 	}
 	return true
 }
 
-// reapOneLocked reaps one dead child, and reports whether there was one.
-func (r *Reaper) reapOneLocked() bool {
+// reapOneLocked reaps one dead child of those that waitid(2) selects by kind and id, and reports whether there was one.
+func (r *Reaper) reapOneLocked(kind, id int) bool {
 	if r.held {
 		return false
 	}
-	pid := peekDead()
+	pid := peekDead(kind, id)
 	if pid <= 0 {
 		return false
 	}
@@ -195,10 +247,10 @@ func (r *Reaper) reapOneLocked() bool {
 }
 
 // peekDead returns the pid of a dead child without reaping it, 0 if there is none.
-func peekDead() int {
+func peekDead(kind, id int) int {
 	var info unix.Siginfo
 	for {
-		err := unix.Waitid(unix.P_ALL, 0, &info, unix.WEXITED|unix.WNOHANG|unix.WNOWAIT, nil)
+		err := unix.Waitid(kind, id, &info, unix.WEXITED|unix.WNOHANG|unix.WNOWAIT, nil)
 		if err == unix.EINTR {
 			continue
 		}

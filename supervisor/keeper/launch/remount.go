@@ -60,9 +60,9 @@ func MountPoints(e *Exec) []string {
 }
 
 // Enter opens the mount namespace of the process, which was started with e.
-func (r *Remount) Enter(e *Exec, pid, pidfd int) (err error) {
+func (r *Remount) Enter(e *Exec, p Live) (err error) {
 	r.steps = viewSteps(e)
-	r.in, err = openNamespaces(pid, pidfd, []namespace{mountNamespace})
+	r.in, err = openNamespaces(p, []namespace{mountNamespace})
 	return err
 }
 

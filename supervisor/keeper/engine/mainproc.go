@@ -1,0 +1,38 @@
+package engine
+
+import (
+	"golang.org/x/sys/unix"
+
+	"supd/supervisor/keeper/launch"
+	"supd/supervisor/keeper/proc"
+)
+
+// mainProc is a live main process. The keeper holds no descriptor for a child of its own, since every fork would copy
+// it: the pid cannot be reused before the reaper has waited for it.
+type mainProc struct {
+	stat  proc.Stat
+	own   *launch.Child // nil if it was adopted
+	pidfd int           // only if it was adopted
+	view  heldView
+}
+
+// signal signals a main process. One that has ended is no error.
+func (k *Keeper) signal(m *mainProc, sig unix.Signal) error {
+	if m.own != nil {
+		return k.launch.Reaper.Signal(m.own, sig)
+	}
+	return proc.SignalFD(m.pidfd, sig)
+}
+
+// hasExited reports whether a main process has ended. If not, its pid was its own until now.
+func (k *Keeper) hasExited(m *mainProc) bool {
+	if m.own != nil {
+		return k.launch.Reaper.HasExited(m.own)
+	}
+	return proc.HasExited(m.pidfd)
+}
+
+// live names a main process to package launch.
+func (k *Keeper) live(m *mainProc) launch.Live {
+	return launch.Live{PID: m.stat.PID, HasExited: func() bool { return k.hasExited(m) }}
+}
