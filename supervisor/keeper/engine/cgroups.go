@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
+	"sync/atomic"
 
 	"golang.org/x/sys/unix"
 
@@ -15,14 +16,17 @@ import (
 
 // cgroups is the members' cgroup tree. ROOT/MEMBER/PROCESS holds a process and all it forks, ROOT/MEMBER/PROCESS/aux/N
 // a Run or a session. A nil *cgroups means that the keeper works without cgroups.
-type cgroups struct{ *cgroup.Tree }
+type cgroups struct {
+	*cgroup.Tree
+	removals atomic.Uint64
+}
 
 func openCgroups(name, root string) (*cgroups, error) {
 	t, err := cgroup.Open(keeper.FileName(name), root)
 	if err != nil {
 		return nil, err
 	}
-	return &cgroups{t}, nil
+	return &cgroups{Tree: t}, nil
 }
 
 func (c *cgroups) member(name string) string { return filepath.Join(c.Root, keeper.FileName(name)) }
@@ -33,6 +37,17 @@ func (c *cgroups) process(k key) string {
 
 func (c *cgroups) aux(k key, n uint64) string {
 	return filepath.Join(c.process(k), "aux", strconv.FormatUint(n, 10))
+}
+
+// flushEvery is how many members' cgroups are removed between two flushes.
+const flushEvery = 64
+
+// noteRemoval keeps removals cheap. At each one Linux walks the list of all cgroups that have used the processor since
+// their statistics were last read; reading the root's empties that list.
+func (c *cgroups) noteRemoval() {
+	if c.removals.Add(1)%flushEvery == 0 {
+		_, _ = os.ReadFile(filepath.Join(c.Root, "cpu.stat")) // if it fails, removals are only slower
+	}
 }
 
 // limitRun writes an init step's limits to the cgroup of its process, which has not started yet. They can't be on the

@@ -459,6 +459,7 @@ func (p *process) dropCgroup() {
 	if dir == "" {
 		return
 	}
+	p.k.cg.noteRemoval()
 	if err := cgroup.Remove(dir); err != nil {
 		p.k.log.Warn("cannot remove a cgroup", "member", p.key.member, "process", p.key.process, "err", err)
 	}
