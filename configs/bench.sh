@@ -7,7 +7,10 @@ cd "$(dirname "$0")/.."
 page=configs/docs/size.md
 tables=$(mktemp -d)
 trap 'rm -rf "$tables"' EXIT
-export SUPD_BENCH_TABLES="$tables" SUPD_BENCH_MEMBERS="${SUPD_BENCH_MEMBERS:-300,900,3000}"
+# Without a journal ext4 is slow to make files where others were just removed. So each turn gets a fresh part of the disk.
+chmod 755 "$tables"
+chattr +T "$tables" 2>/dev/null || true
+export TMPDIR="$tables" SUPD_BENCH_TABLES="$tables" SUPD_BENCH_MEMBERS="${SUPD_BENCH_MEMBERS:-300,900,3000}"
 
 version() { dpkg-query -W -f '${source:Upstream-Version}' "$1" 2>/dev/null || printf 'of unknown version'; }
 

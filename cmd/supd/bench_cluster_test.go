@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -95,9 +96,12 @@ func program(name, text string) *spec.Program {
 // BenchmarkOrdered starts and deletes a set of ordered members, each ready at once.
 func BenchmarkOrdered(b *testing.B) {
 	const members, rounds = 100, 3
-	for _, nodes := range []int{1, 3} {
-		b.Run(fmt.Sprintf("nodes=%d", nodes), func(b *testing.B) {
-			f := fleet{b: b, cluster: startCluster(b, nodes), sets: 1, program: benchtest.Waiter(b), policy: spec.OrderedReady}
+	for _, c := range []struct {
+		nodes int
+		log   string
+	}{{1, "bolt"}, {3, "bolt"}, {3, "wal"}} {
+		b.Run(fmt.Sprintf("nodes=%d/%s", c.nodes, c.log), func(b *testing.B) {
+			f := fleet{b: b, cluster: startClusterOf(b, "", c.nodes, "--raft-log", c.log), sets: 1, program: benchtest.Waiter(b), policy: spec.OrderedReady}
 			var up, down []float64
 			for range rounds {
 				began := time.Now()
@@ -106,7 +110,7 @@ func BenchmarkOrdered(b *testing.B) {
 				f.delete()
 				down = append(down, ms(time.Since(began))/members)
 			}
-			benchtest.Compare(b, fmt.Sprintf("%d members started in order, in a cluster of %d", members, nodes), "ms each", up)
+			benchtest.Compare(b, fmt.Sprintf("%d members started in order, in a cluster of %d with %s", members, c.nodes, c.log), "ms each", up)
 			benchtest.Compare(b, "the same stopped in order", "ms each", down)
 		})
 	}
@@ -132,11 +136,15 @@ func BenchmarkIdle(b *testing.B) {
 				pids = append(pids, c.pid(b, k+1, "supd.pid"))
 			}
 			<-time.After(settleTime)
-			var used []float64
+			lead := c.leader(b)
+			leader := []int{pids[lead]}
+			others := slices.Delete(pids, lead, lead+1)
+			var used, leads []float64
 			for range 3 {
-				used = append(used, idleCPU(b, pids)/float64(nodes))
+				used, leads = append(used, idleCPU(b, others)/float64(len(others))), append(leads, idleCPU(b, leader))
 			}
-			benchtest.Compare(b, fmt.Sprintf("an idle node of %d", nodes), "ms of processor a second", used)
+			benchtest.Compare(b, fmt.Sprintf("an idle follower of %d nodes", nodes), "ms of processor a second", used)
+			benchtest.Compare(b, "their leader", "ms of processor a second", leads)
 		})
 	}
 }

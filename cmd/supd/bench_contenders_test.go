@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"supd/supervisor/client"
+	"supd/supervisor/keeper/cgroup"
 	"supd/supervisor/labtest"
 	"supd/supervisor/spec"
 )
@@ -33,12 +34,28 @@ func underSupd(b *testing.B, members int) contender {
 	}}
 }
 
-func underNothing(b *testing.B, members int) contender {
+func underNothing(b *testing.B, members int) contender { return underFloor(b, members) }
+
+// underKernel is the floor with a cgroup and namespaces for each process.
+func underKernel(b *testing.B, members int) contender {
+	tree, err := cgroup.Open(fmt.Sprintf("floor-%d", os.Getpid()), "")
+	if err != nil {
+		b.Skipf("NOT measured: it needs root and cgroups: %v", err)
+	}
+	b.Cleanup(func() {
+		if err := errors.Join(cgroup.WaitEmpty(tree.Root), cgroup.Remove(tree.Root)); err != nil {
+			b.Error(err)
+		}
+	})
+	return underFloor(b, members, tree.Root)
+}
+
+func underFloor(b *testing.B, members int, args ...string) contender {
 	w, floor := newWitness(b, "/", b.TempDir()), filepath.Join(b.TempDir(), "floor")
 	if out, err := exec.Command("go", "build", "-o", floor, "./testdata/floor").CombinedOutput(); err != nil {
 		b.Fatalf("%v: %s", err, out)
 	}
-	return underCommand(b, w, floor, strconv.Itoa(members), w.program)
+	return underCommand(b, w, floor, append([]string{strconv.Itoa(members), w.program}, args...)...)
 }
 
 func underRunit(b *testing.B, members int) contender {

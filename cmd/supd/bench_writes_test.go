@@ -35,7 +35,7 @@ func BenchmarkWrites(b *testing.B) {
 					}
 				}
 				benchtest.Compare(b, fmt.Sprintf("writes to the %s, %d at once", to, clients), "per second (more is better)", rates[1].Values, rates[2:]...)
-				benchtest.Compare(b, "the same with `raft_log: wal`", "per second", rates[0].Values, rates[2:]...)
+				benchtest.Compare(b, "the same with wal", "per second", rates[0].Values, rates[2:]...)
 				for i, s := range stores {
 					b.ReportMetric(benchtest.Median(slowest[i].Values), s.name+"-p99-ms")
 					b.ReportMetric(benchtest.Median(cpu[i].Values), s.name+"-cpu-µs/write")

@@ -1,24 +1,43 @@
 // Command floor is the least that a supervisor in Go can do: floor N PROGRAM starts the program N times, and again
-// whenever one ends.
+// whenever one ends. With a CGROUP as third argument each start also gets a cgroup below that, and a mount and a UTS
+// namespace.
 package main
 
 import (
 	"log"
 	"os"
+	"path/filepath"
 	"strconv"
 	"syscall"
 )
 
 func main() {
 	missing, err := strconv.Atoi(os.Args[1])
-	for err == nil {
+	for n := 0; err == nil; n++ {
 		if missing > 0 {
 			missing--
-			_, err = syscall.ForkExec(os.Args[2], os.Args[2:], &syscall.ProcAttr{Files: []uintptr{0, 1, 2}, Sys: &syscall.SysProcAttr{Setsid: true}})
+			err = start(n)
 		} else {
 			missing++
 			_, err = syscall.Wait4(-1, nil, 0, nil)
 		}
 	}
 	log.Fatal(err)
+}
+
+func start(n int) (err error) {
+	sys := &syscall.SysProcAttr{Setsid: true}
+	if len(os.Args) > 3 {
+		dir := filepath.Join(os.Args[3], strconv.Itoa(n))
+		if err := os.Mkdir(dir, 0o755); err != nil {
+			return err
+		}
+		if sys.CgroupFD, err = syscall.Open(dir, syscall.O_DIRECTORY|syscall.O_CLOEXEC, 0); err != nil {
+			return err
+		}
+		defer syscall.Close(sys.CgroupFD)
+		sys.UseCgroupFD, sys.Cloneflags = true, syscall.CLONE_NEWNS|syscall.CLONE_NEWUTS
+	}
+	_, err = syscall.ForkExec(os.Args[2], os.Args[2:3], &syscall.ProcAttr{Files: []uintptr{0, 1, 2}, Sys: sys})
+	return err
 }
