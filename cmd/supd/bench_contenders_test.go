@@ -36,7 +36,7 @@ func underSupd(b *testing.B, members int) contender {
 
 func underNothing(b *testing.B, members int) contender { return underFloor(b, members) }
 
-// underKernel is the floor with a cgroup and namespaces for each process.
+// underKernel is the floor with a cgroup, namespaces and files for each process.
 func underKernel(b *testing.B, members int) contender {
 	tree, err := cgroup.Open(fmt.Sprintf("floor-%d", os.Getpid()), "")
 	if err != nil {
@@ -47,7 +47,7 @@ func underKernel(b *testing.B, members int) contender {
 			b.Error(err)
 		}
 	})
-	return underFloor(b, members, tree.Root)
+	return underFloor(b, members, tree.Root, b.TempDir())
 }
 
 func underFloor(b *testing.B, members int, args ...string) contender {

@@ -21,7 +21,7 @@ func byTurns(b *testing.B, members int, measure func(*testing.B, contender) floa
 	all := []struct {
 		name    string
 		prepare func(*testing.B, int) contender
-	}{{"supd", underSupd}, {"Go floor", underNothing}, {"with cgroups", underKernel}, {"runit", underRunit}, {"s6", underS6}, {"systemd", underSystemd}}
+	}{{"supd", underSupd}, {"Go floor", underNothing}, {"full floor", underKernel}, {"runit", underRunit}, {"s6", underS6}, {"systemd", underSystemd}}
 	series = make([]benchtest.Series, len(all))
 	for range peerRounds {
 		for i, s := range all {

@@ -16,6 +16,7 @@ import (
 	"log/slog"
 	"net"
 	"sync/atomic"
+	"time"
 
 	"github.com/miekg/dns"
 	"golang.org/x/sync/errgroup"
@@ -140,7 +141,7 @@ func (s *Server) Run(ctx context.Context) error {
 	h := handler{Server: s, ctx: ctx}
 	for _, k := range s.sockets {
 		for _, srv := range []*dns.Server{
-			{PacketConn: k.udp, Handler: h, UDPSize: 4096},
+			{PacketConn: k.udp, Handler: h, UDPSize: 4096, ReadTimeout: time.Hour}, // an idle server wakes at each timeout
 			{Listener: k.tcp, Handler: h},
 		} {
 			serve(ctx, g, srv)

@@ -14,6 +14,7 @@ type keeperContact struct {
 	keeper Keeper
 	clock  func() time.Duration
 	every  time.Duration
+	ask    *time.Timer // for the next Hello
 
 	mu sync.Mutex // guards what follows
 	// answered is when the last request that got an answer was sent: a Hello, or a renewal of the lease.
@@ -27,27 +28,25 @@ type keeperContact struct {
 const keeperGrace = time.Second
 
 func newKeeperContact(o Options) *keeperContact {
-	return &keeperContact{keeper: o.Keeper, clock: o.Clock, every: o.Heartbeat, answered: o.Clock()}
+	return &keeperContact{keeper: o.Keeper, clock: o.Clock, every: o.Heartbeat, answered: o.Clock(), ask: time.NewTimer(0)}
 }
 
 // run polls the keeper, because one that hangs keeps its connections open. It asks nothing while renewals are answered.
 func (w *keeperContact) run(ctx context.Context) error {
 	for {
-		asked := w.clock()
-		if wait := w.lastAnswer() + w.every + keeperGrace/2 - asked; wait > 0 {
-			if !pause(ctx, wait) {
-				return nil
-			}
-			continue
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-w.ask.C:
 		}
+		asked := w.clock()
 		actx, cancel := context.WithTimeout(ctx, callTimeout)
 		_, err := w.keeper.Hello(actx)
 		cancel()
 		if err == nil {
 			w.noteAnswer(asked)
-		} else if !pause(ctx, w.every) {
-			return nil
 		}
+		w.ask.Reset(w.every)
 	}
 }
 
@@ -56,12 +55,7 @@ func (w *keeperContact) noteAnswer(asked time.Duration) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.answered = max(w.answered, asked)
-}
-
-func (w *keeperContact) lastAnswer() time.Duration {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return w.answered
+	w.ask.Reset(w.every + keeperGrace/4)
 }
 
 // markLost notes that the keeper's table is followed no more.

@@ -6,7 +6,7 @@
 //
 //	Run       fed by changes of leadership; owns the term under way, at most one
 //	and in each term that this node leads, ended with it:
-//	pauses    fed by a ticker; owns the account of this process's pauses
+//	pauses    fed by a timer; owns the account of this process's pauses
 //	verifier  fed by heartbeats; owns the rounds of verification
 //	planner   fed by new Views, Plan.Next and answers; owns the refusals to back off from
 //	asker     begun by planner, one for each member that is asked whether it may be stopped

@@ -12,13 +12,15 @@ import (
 // acknowledgement can be left.
 
 const (
-	beatEvery = 200 * time.Millisecond
+	// beatEvery is how long after the last reading, which may be a heartbeat's, the clock is read again.
+	beatEvery = 260 * time.Millisecond
 	// beatMissed is the gap that counts as a pause.
 	beatMissed = 700 * time.Millisecond
 )
 
 type pauseDetector struct {
 	clock func() time.Duration
+	next  *time.Timer
 
 	mu     sync.Mutex // guards what follows
 	last   time.Duration
@@ -26,7 +28,7 @@ type pauseDetector struct {
 }
 
 func newPauseDetector(clock func() time.Duration) *pauseDetector {
-	return &pauseDetector{clock: clock, last: clock()}
+	return &pauseDetector{clock: clock, last: clock(), next: time.NewTimer(beatEvery)}
 }
 
 // resume begins to watch, before a term's barrier. An earlier pause does not matter: the barrier is sent after it.
@@ -37,11 +39,9 @@ func (p *pauseDetector) resume() {
 }
 
 func (p *pauseDetector) run(ctx context.Context) error {
-	tick := time.NewTicker(beatEvery)
-	defer tick.Stop()
 	for {
 		select {
-		case <-tick.C:
+		case <-p.next.C:
 			p.beat()
 		case <-ctx.Done():
 			return nil
@@ -58,6 +58,7 @@ func (p *pauseDetector) beat() (now time.Duration) {
 		p.paused = now
 	}
 	p.last = now
+	p.next.Reset(beatEvery)
 	return now
 }
 

@@ -1,6 +1,6 @@
 // Command floor is the least that a supervisor in Go can do: floor N PROGRAM starts the program N times, and again
-// whenever one ends. With a CGROUP as third argument each start also gets a cgroup below that, and a mount and a UTS
-// namespace.
+// whenever one ends. With floor N PROGRAM CGROUP DIR each start also gets a cgroup below CGROUP, a mount and a UTS
+// namespace, and four empty files in DIR, which are neither synced nor mounted.
 package main
 
 import (
@@ -28,6 +28,11 @@ func main() {
 func start(n int) (err error) {
 	sys := &syscall.SysProcAttr{Setsid: true}
 	if len(os.Args) > 3 {
+		for _, name := range []string{"log", "lock", "record", "hosts"} {
+			if err := os.WriteFile(filepath.Join(os.Args[4], name+strconv.Itoa(n)), nil, 0o600); err != nil {
+				return err
+			}
+		}
 		dir := filepath.Join(os.Args[3], strconv.Itoa(n))
 		if err := os.Mkdir(dir, 0o755); err != nil {
 			return err
