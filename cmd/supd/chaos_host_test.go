@@ -121,6 +121,9 @@ func (h *host) configure() error {
 	c.BootstrapExpect, c.SecretFile = h.lab.size, filepath.Join(h.lab.dir, "secret")
 	c.Lease, c.Heartbeat, c.TrashKeep = spec.Duration(chaosLease), spec.Duration(chaosHeartbeat), spec.Duration(chaosTrash)
 	c.LogMax = "1Mi"
+	if h.n%2 == 0 {
+		c.RaftLog = "wal"
+	}
 	text, err := c.YAML()
 	if err != nil {
 		return err
