@@ -61,7 +61,7 @@ func newWalkProcesses(t *testing.T, bin string, lease time.Duration) *walkProces
 	if err != nil {
 		t.Fatal(err)
 	}
-	nodes, err := devNodes(dir, secret, devOptions{nodes: 3, addressPlan: spec.PlanLoopback})
+	nodes, err := devNodes(dir, secret, devOptions{raftLog: "wal", nodes: 3, addressPlan: spec.PlanLoopback})
 	if err != nil {
 		t.Fatal(err)
 	}
