@@ -52,7 +52,8 @@ func (s *Store) backend() Backend {
 	return Bolt
 }
 
-// useBackend gives a log without entries the backend of the Options, and refuses any other log that has another.
+// useBackend gives a log without entries the backend of the Options, and refuses any other log that has another. It
+// removes no segments: they may be those of a raft.db that is missing.
 func (s *Store) useBackend() error {
 	switch {
 	case s.backend() == s.o.Backend:
@@ -73,7 +74,11 @@ func Migrate(o Options) (from Backend, entries int, err error) {
 	}
 	defer s.closeFiles()
 	from = s.backend()
-	if err := s.migrate(); err != nil {
+	err = s.migrate()
+	if err == nil {
+		err = s.walOptions().removeUnused()
+	}
+	if err != nil {
 		return from, 0, fmt.Errorf("cannot migrate the raft log in %s to %s: %w", o.Dir, s.o.Backend, err)
 	}
 	return from, len(s.opened), nil
@@ -100,23 +105,21 @@ func (s *Store) toWAL() error {
 }
 
 func (s *Store) toBolt() error {
-	if s.wal != nil {
-		if err := s.emptyBolt(); err != nil {
-			return err
-		}
-		if err := copyEntries(s.bolt, s.wal, s.opened); err != nil {
-			return err
-		}
-		if err := (walIndex{}).write(s.stableDB); err != nil {
-			return err
-		}
-		old := s.wal
-		s.wal, s.entries = nil, checksummedLog{s.bolt}
-		if err := old.Close(); err != nil {
-			return err
-		}
+	if s.wal == nil {
+		return nil
 	}
-	return removeWALs(s.o.Dir, "")
+	if err := s.emptyBolt(); err != nil {
+		return err
+	}
+	if err := copyEntries(s.bolt, s.wal, s.opened); err != nil {
+		return err
+	}
+	if err := (walIndex{}).write(s.stableDB); err != nil {
+		return err
+	}
+	old := s.wal
+	s.wal, s.entries = nil, checksummedLog{s.bolt}
+	return old.Close()
 }
 
 func (s *Store) emptyBolt() error {

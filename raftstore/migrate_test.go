@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"os"
 	"path/filepath"
 	"testing"
 	"time"
@@ -50,6 +51,30 @@ func TestMigrationKeepsAll(t *testing.T) {
 			o.Heartbeat = 50 * time.Millisecond
 			leader(t, start(t, o, "127.0.0.1:0")).fill(t, 200, 5)
 		})
+	}
+}
+
+// An operator may bring raft.db back, and then needs the segments.
+func TestSegmentsOutlastALostIndex(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	aloneWith(t, dir, raftstore.WAL).end()
+	want, err := keptIn(dir, "a")
+	db, away := filepath.Join(dir, "raft.db"), filepath.Join(t.TempDir(), "raft.db")
+	if err := errors.Join(err, os.Rename(db, away), os.Remove(filepath.Join(dir, "applied"))); err != nil {
+		t.Fatal(err)
+	}
+	o := options(dir, "a")
+	o.Backend, o.Stream = raftstore.WAL, silent{}
+	s, err := raftstore.Open(o)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := errors.Join(s.Close(), os.Rename(away, db)); err != nil {
+		t.Fatal(err)
+	}
+	if got, err := keptIn(dir, "a"); err != nil || got != want {
+		t.Errorf("it has %+v (%v), want %+v", got, err, want)
 	}
 }
 

@@ -81,9 +81,6 @@ func (o walOptions) copyOf(from raft.LogStore, indexes []uint64) (*wal.WAL, erro
 	if err := files.keepIn(o.stable); err != nil { // it may be on disk all the same, so the directory stays
 		return nil, errors.Join(err, w.Close())
 	}
-	if err := removeWALs(o.dir, dir); err != nil {
-		o.log.Warn("an old copy of the raft log is not removed", "err", err)
-	}
 	return w, nil
 }
 
@@ -198,7 +195,7 @@ func (l *walLog) rewrite() error {
 	}
 	old := l.wal
 	l.wal = fresh
-	return old.Close()
+	return errors.Join(old.Close(), l.removeUnused())
 }
 
 // DeleteRange removes entries from the start or from the end.

@@ -47,12 +47,16 @@ func (i walIndex) write(stable checksummed) error {
 	return stable.Set([]byte(keyWAL), b)
 }
 
-// removeWALs removes the directories of segments in a store's directory, except keep.
-func removeWALs(dir, keep string) error {
-	entries, err := os.ReadDir(dir)
+// removeUnused removes the directories of segments that raft.db does not name.
+func (o walOptions) removeUnused() error {
+	index, err := readWALIndex(o.stable)
+	if err != nil {
+		return err
+	}
+	entries, err := os.ReadDir(o.dir)
 	for _, e := range entries {
-		if path := filepath.Join(dir, e.Name()); strings.HasPrefix(e.Name(), walPrefix) && path != keep {
-			err = errors.Join(err, os.RemoveAll(path))
+		if strings.HasPrefix(e.Name(), walPrefix) && e.Name() != index.Dir {
+			err = errors.Join(err, os.RemoveAll(filepath.Join(o.dir, e.Name())))
 		}
 	}
 	return err

@@ -21,7 +21,7 @@ command is interrupted, run it again. An older supd that lacks this command cann
 store that was ever migrated.
 
 Exit status: 0 done, or nothing to do; 1 refused or failed; 2 wrong usage or configuration.`,
-		Example: "  echo 'raft_log: wal' >>/etc/supd/supd.yaml\n  systemctl stop supd && supd migrate-raft-log && systemctl start supd",
+		Example: "  # after raft_log was changed in /etc/supd/supd.yaml:\n  systemctl stop supd && supd migrate-raft-log && systemctl start supd",
 		Args:    noArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			cfg, err := loadConfig(c.Flags())
