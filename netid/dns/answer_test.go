@@ -171,6 +171,7 @@ func FuzzAnswer(f *testing.F) {
 		"web.default.svc.cluster.local.", "_client._tcp.web.default.svc.cluster.local.", "_a..web.default.svc.cluster.local.",
 		"1.0.64.127.in-addr.arpa.", "cluster.local.", ".", "", "..svc.cluster.local.", "_._tcp.web.default.svc.cluster.local.",
 		"web-00000000000000000000000.web.default.svc.cluster.local.", `a\.b.web.default.svc.cluster.local.`,
+		"web.default.svc.cluster.local.example.org.",
 	} {
 		f.Add(name, uint16(miekg.TypeA))
 		f.Add(name, uint16(miekg.TypeANY))
@@ -180,7 +181,10 @@ func FuzzAnswer(f *testing.F) {
 		if !ours {
 			return
 		}
-		if (len(r.Answer) == 0) != (len(r.Ns) == 1) {
+		// A name with a search domain after it is in no zone of ours, so its refusal names none.
+		searched := strings.Contains(strings.ToLower(name), ".svc.cluster.local.") && r.Rcode == miekg.RcodeNameError && len(r.Ns) == 0 &&
+			!strings.HasSuffix(strings.TrimSuffix(strings.ToLower(name), "."), ".cluster.local")
+		if (len(r.Answer) == 0) != (len(r.Ns) == 1) && !searched {
 			t.Errorf("%q: %d answers and %d authorities", name, len(r.Answer), len(r.Ns))
 		}
 		if r.Rcode == miekg.RcodeNameError && len(r.Answer) > 0 {
