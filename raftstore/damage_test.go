@@ -57,11 +57,7 @@ func keptIn(dir, id string) (k kept, err error) {
 func damagedStore(t *testing.T, backend raftstore.Backend) map[string][]byte {
 	t.Helper()
 	dir := t.TempDir()
-	a := aloneWith(t, dir, backend)
-	a.fill(t, 0, 60)
-	a.snapshot(t)
-	a.fill(t, 100, 15)
-	a.end()
+	filled(t, dir, backend).end()
 	files := map[string][]byte{}
 	err := filepath.WalkDir(dir, func(path string, e os.DirEntry, err error) error {
 		if err != nil || e.IsDir() {

@@ -85,7 +85,7 @@ func (s *Store) openAll() error {
 	if err := durable.SyncDir(s.o.Dir); err != nil { // the names of the log and of the snapshots
 		return err
 	}
-	if s.hadRaft, err = raft.HasExistingState(s.entries, s.stableDB, s.snaps); err != nil {
+	if s.hadRaft, err = raft.HasExistingState(s.entries(), s.stableDB, s.snaps); err != nil {
 		return fmt.Errorf("%w: %v", ErrDamaged, err)
 	}
 	if err := s.checkStable(); err != nil {
@@ -127,7 +127,7 @@ func (s *Store) restore(indexes []uint64) error {
 	reached := false
 	for _, i := range indexes {
 		l := new(raft.Log)
-		if err := s.entries.GetLog(i, l); err != nil {
+		if err := s.entries().GetLog(i, l); err != nil {
 			return fmt.Errorf("%w: log entry %d: %v", ErrDamaged, i, err)
 		}
 		if i <= from {

@@ -45,17 +45,17 @@ func (s *Store) Whole() (*state.View, error) {
 	if err != nil {
 		return nil, err
 	}
-	first, err := s.entries.FirstIndex()
+	first, err := s.entries().FirstIndex()
 	if err != nil {
 		return nil, err
 	}
-	last, err := s.entries.LastIndex()
+	last, err := s.entries().LastIndex()
 	if err != nil {
 		return nil, err
 	}
 	for i := max(first, v.Index+1); i <= last; i++ {
 		var l raft.Log
-		if err := s.entries.GetLog(i, &l); err != nil {
+		if err := s.entries().GetLog(i, &l); err != nil {
 			return nil, fmt.Errorf("entry %d of %d to %d: %w", i, first, last, err)
 		}
 		if l.Type == raft.LogCommand {

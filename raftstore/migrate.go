@@ -30,7 +30,6 @@ func (s *Store) walOptions() walOptions {
 // openEntries opens the backend that raft.db names, and returns which entries it has. inBolt are those of raft.db; beside
 // segments they are what an interrupted migration has left.
 func (s *Store) openEntries(inBolt []uint64) ([]uint64, error) {
-	s.entries = checksummedLog{s.bolt}
 	index, err := readWALIndex(s.stableDB)
 	if err != nil || index.Dir == "" {
 		return inBolt, err
@@ -41,8 +40,15 @@ func (s *Store) openEntries(inBolt []uint64) ([]uint64, error) {
 		return nil, openError(err)
 	}
 	s.wal = &walLog{walOptions: o, wal: w}
-	s.entries = checksummedLog{s.wal}
 	return indexesOf(s.wal)
+}
+
+// entries is the log, in the backend that has it now.
+func (s *Store) entries() raft.LogStore {
+	if s.wal != nil {
+		return checksummedLog{s.wal}
+	}
+	return checksummedLog{s.bolt}
 }
 
 func (s *Store) backend() Backend {
@@ -99,7 +105,6 @@ func (s *Store) toWAL() error {
 			return err
 		}
 		s.wal = &walLog{walOptions: o, wal: w}
-		s.entries = checksummedLog{s.wal}
 	}
 	return s.emptyBolt()
 }
@@ -118,7 +123,7 @@ func (s *Store) toBolt() error {
 		return err
 	}
 	old := s.wal
-	s.wal, s.entries = nil, checksummedLog{s.bolt}
+	s.wal = nil
 	return old.Close()
 }
 

@@ -19,10 +19,7 @@ func TestMigrationKeepsAll(t *testing.T) {
 		t.Run(string(from), func(t *testing.T) {
 			t.Parallel()
 			dir := t.TempDir()
-			a := aloneWith(t, dir, from)
-			a.fill(t, 0, 60)
-			a.snapshot(t)
-			a.fill(t, 100, 15)
+			a := filled(t, dir, from)
 			o := options(dir, "a")
 			o.Backend, o.Stream = otherBackend(from), silent{}
 			if _, _, err := raftstore.Migrate(o); !errors.Is(err, raftstore.ErrInUse) {

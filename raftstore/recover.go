@@ -82,19 +82,19 @@ func (s *Store) inspect() (in Inspection, err error) {
 	if list, err := s.snaps.List(); err == nil && len(list) > 0 {
 		in.LastTerm, in.LastIndex = list[0].Term, list[0].Index
 	}
-	last, err := s.entries.LastIndex()
+	last, err := s.entries().LastIndex()
 	if err != nil {
 		return in, fmt.Errorf("%w: %v", ErrDamaged, err)
 	}
 	if last > in.LastIndex {
 		var l raft.Log
-		if err := s.entries.GetLog(last, &l); err != nil {
+		if err := s.entries().GetLog(last, &l); err != nil {
 			return in, fmt.Errorf("%w: log entry %d: %v", ErrDamaged, last, err)
 		}
 		in.LastTerm, in.LastIndex = l.Term, l.Index
 	}
 	_, trans := raft.NewInmemTransport("")
-	c, err := raft.GetConfiguration(s.config(), &fsm{s}, s.entries, s.stableDB, s.snaps, trans)
+	c, err := raft.GetConfiguration(s.config(), &fsm{s}, s.entries(), s.stableDB, s.snaps, trans)
 	if err != nil {
 		return in, fmt.Errorf("cannot read the membership: %w", err)
 	}
@@ -121,7 +121,7 @@ func Recover(o Options, addr string, change func(*state.View) *state.View) error
 	defer s.closeFiles()
 	_, trans := raft.NewInmemTransport("")
 	f := &recovery{fsm: &fsm{s}, change: change}
-	if err := raft.RecoverCluster(s.config(), f, s.entries, s.stableDB, s.snaps, trans, alone(s.o.ID, addr)); err != nil {
+	if err := raft.RecoverCluster(s.config(), f, s.entries(), s.stableDB, s.snaps, trans, alone(s.o.ID, addr)); err != nil {
 		return fmt.Errorf("cannot recover: %w", errors.Join(f.err, err))
 	}
 	return nil

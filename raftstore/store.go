@@ -120,10 +120,9 @@ type Store struct {
 	o        Options
 	log      *slog.Logger
 	bolt     *raftboltdb.BoltStore
-	wal      *walLog        // nil if the entries are in bolt
-	entries  checksummedLog // over one of the two
-	opened   []uint64       // the indexes of the entries when the store was opened
-	stableDB checksummed    // over bolt
+	wal      *walLog     // nil if the entries are in bolt
+	opened   []uint64    // the indexes of the entries when the store was opened
+	stableDB checksummed // over bolt
 	snaps    *snapshotStore
 	stable   *retryingStore
 	disk     *diskTrouble
@@ -209,7 +208,7 @@ func (s *Store) HasState() bool {
 	if !s.running() {
 		return s.hadRaft
 	}
-	ok, err := raft.HasExistingState(s.entries, s.stableDB, s.snaps)
+	ok, err := raft.HasExistingState(s.entries(), s.stableDB, s.snaps)
 	return ok || err != nil
 }
 
@@ -217,7 +216,7 @@ func (s *Store) HasState() bool {
 // nil after an orderly end.
 func (s *Store) Run(ctx context.Context) error {
 	defer s.closeFiles()
-	cache, err := raft.NewLogCache(1024, &replacingLog{LogStore: guardedLog{watchedLog{timedLog{s.entries, s.o.Observer}, s.disk}, s}, retrier: s.retrier})
+	cache, err := raft.NewLogCache(1024, &replacingLog{LogStore: guardedLog{watchedLog{timedLog{s.entries(), s.o.Observer}, s.disk}, s}, retrier: s.retrier})
 	if err != nil {
 		return fmt.Errorf("cannot start raft: %w", err)
 	}

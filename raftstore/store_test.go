@@ -103,6 +103,16 @@ func aloneWith(t *testing.T, dir string, backend raftstore.Backend) *running {
 	return a
 }
 
+// filled is a store of one server with a snapshot, and 15 entries behind it.
+func filled(t *testing.T, dir string, backend raftstore.Backend) *running {
+	t.Helper()
+	a := aloneWith(t, dir, backend)
+	a.fill(t, 0, 60)
+	a.snapshot(t)
+	a.fill(t, 100, 15)
+	return a
+}
+
 // fill proposes n entries, numbered from first.
 func (r *running) fill(t *testing.T, first, n int) {
 	t.Helper()

@@ -56,23 +56,23 @@ func (w *walWalk) append() {
 		entries = append(entries, &raft.Log{Index: w.next, Term: w.r.Uint64N(9), Type: raft.LogNoop, Data: data})
 		w.next++
 	}
-	w.insist(func() error { return w.s.entries.StoreLogs(entries) })
+	w.insist(func() error { return w.s.entries().StoreLogs(entries) })
 	w.want = append(w.want, entries...)
 }
 
 func (w *walWalk) check() error {
-	indexes, err := indexesOf(w.s.entries)
+	indexes, err := indexesOf(w.s.entries())
 	if err != nil || len(indexes) != len(w.want) {
 		return fmt.Errorf("it has the entries %v (%v), want %d", indexes, err, len(w.want))
 	}
 	for _, want := range w.want {
 		var got raft.Log
-		if err := w.s.entries.GetLog(want.Index, &got); err != nil || got.Term != want.Term || !bytes.Equal(got.Data, want.Data) {
+		if err := w.s.entries().GetLog(want.Index, &got); err != nil || got.Term != want.Term || !bytes.Equal(got.Data, want.Data) {
 			return fmt.Errorf("entry %d is another (%v)", want.Index, err)
 		}
 	}
 	if len(w.want) > 0 {
-		if err := w.s.entries.GetLog(w.want[0].Index-1, new(raft.Log)); !errors.Is(err, raft.ErrLogNotFound) {
+		if err := w.s.entries().GetLog(w.want[0].Index-1, new(raft.Log)); !errors.Is(err, raft.ErrLogNotFound) {
 			return fmt.Errorf("the entry before the first: %v, want ErrLogNotFound", err)
 		}
 	}
@@ -97,12 +97,12 @@ func TestWALHoldsWhatWasStored(t *testing.T) {
 		switch n := w.r.IntN(20); {
 		case n < 2 && cut > 0:
 			what = "compact"
-			w.insist(func() error { return w.s.entries.DeleteRange(w.want[0].Index, w.want[cut-1].Index) })
+			w.insist(func() error { return w.s.entries().DeleteRange(w.want[0].Index, w.want[cut-1].Index) })
 			w.want = w.want[cut:]
 		case n < 5 && cut < len(w.want):
 			what = "truncate"
 			w.next = w.want[cut].Index
-			w.insist(func() error { return w.s.entries.DeleteRange(w.next, w.want[len(w.want)-1].Index) })
+			w.insist(func() error { return w.s.entries().DeleteRange(w.next, w.want[len(w.want)-1].Index) })
 			w.want = w.want[:cut]
 		case n == 5 && cut < len(w.want):
 			what = "overwrite"
