@@ -214,10 +214,12 @@ func (p *process) handOver(h *handover) handedProcess {
 	if p.recordErr != nil {
 		out.RecordErr = p.recordErr.Error()
 	}
-	if m := p.main; m != nil {
-		if out.Pidfd, out.Own = m.pidfd, m.own != nil; !out.Own {
-			h.keep(m.pidfd)
-		}
+	switch {
+	case p.main == nil:
+	case p.main.own != nil:
+		out.Own = true // openPidfds sets Pidfd
+	default:
+		out.Pidfd = h.keep(p.main.pidfd)
 	}
 	return out
 }

@@ -160,23 +160,29 @@ func (r *Reaper) Loop(ctx context.Context) error {
 	signal.Notify(ch, unix.SIGCHLD)
 	defer signal.Stop(ch)
 	var due <-chan time.Time // nil: no walk waits
-	for pause := time.Duration(0); ; {
-		if pause == 0 {
-			for due = nil; r.reapSome(); {
-			}
-		} else if due == nil {
-			due = time.After(pause)
+	walk := func() {
+		due = nil
+		for r.reapSome() {
 		}
-		pause = 0
+	}
+	walk()
+	for {
 		select {
 		case <-ctx.Done():
 			return nil
 		case <-ch:
-			pause = r.reapSignalled()
+			if pause := r.reapSignalled(); pause == 0 {
+				walk()
+			} else if due == nil {
+				due = time.After(pause)
+			}
 		case done := <-r.pings:
 			close(done)
+			walk()
 		case <-r.kick:
+			walk()
 		case <-due:
+			walk()
 		}
 	}
 }

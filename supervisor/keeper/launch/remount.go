@@ -111,7 +111,7 @@ func (r *Remount) try() error {
 // inside runs f in the process's namespaces, on a thread that nothing else uses meanwhile.
 func (r *Remount) inside(f func() error) error {
 	done := make(chan error, 1)
-	r.Launcher.pool.run(&Exec{NoNewPrivs: true}, r.in, func() { // waited for unless a mount hangs
+	r.Launcher.pool.borrow(mountNamespace.flag, func() { // waited for unless a mount hangs
 		err := enter(r.in)
 		if err == nil {
 			err = f()

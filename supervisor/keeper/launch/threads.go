@@ -77,6 +77,11 @@ func (p *threadPool) run(e *Exec, join []namespace, f func()) {
 		go onSpareThread(f) // ends with f
 		return
 	}
+	p.borrow(changed, f)
+}
+
+// borrow calls f, which changes no namespaces but these, on a thread that stays. It does not wait for f.
+func (p *threadPool) borrow(changed int, f func()) {
 	p.start(func() bool { return p.undoing(changed, f) })
 }
 
