@@ -70,6 +70,12 @@ const (
 	KeeperBySystemd = "systemd"
 )
 
+// Values of raft_log.
+const (
+	RaftLogBolt = "bolt"
+	RaftLogWAL  = "wal"
+)
+
 // DefaultDaemonFile is read when no file is named; it need not exist.
 const DefaultDaemonFile = "/etc/supd/supd.yaml"
 
@@ -83,7 +89,7 @@ func DefaultDaemon() Daemon {
 		Socket: "/run/supd/supd.sock", SocketGroup: DefaultSocketGroup,
 		APIHosts: []string{}, APIRate: 500, APIStreams: 100, APIConnections: 1000,
 		API: "127.0.0.1:7950", Raft: "127.0.0.1:7951", Gossip: "127.0.0.1:7952", DNS: "127.0.0.1:7953",
-		RaftLog: "bolt", AddressPlan: spec.PlanNone, Zone: spec.ClusterZone,
+		RaftLog: RaftLogBolt, AddressPlan: spec.PlanNone, Zone: spec.ClusterZone,
 		Lease: spec.Duration(10 * time.Second), Heartbeat: spec.Duration(500 * time.Millisecond),
 		VoterSpread: "rack", VoterReplaceAfter: spec.Duration(time.Minute),
 		KeeperManaged: KeeperBySupd, TrashKeep: spec.Duration(24 * time.Hour),
@@ -331,7 +337,7 @@ func (d Daemon) Check() error {
 			bad(key, "must be one of %s, not %q", strings.Join(allowed, ", "), value)
 		}
 	}
-	oneOf("raft_log", d.RaftLog, "bolt", "wal")
+	oneOf("raft_log", d.RaftLog, RaftLogBolt, RaftLogWAL)
 	oneOf("address_plan", d.AddressPlan, spec.PlanNone, spec.PlanLoopback)
 	oneOf("keeper_managed", d.KeeperManaged, KeeperBySupd, KeeperBySystemd)
 	oneOf("log_level", d.LogLevel, "debug", "info", "warn", "error")

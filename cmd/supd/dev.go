@@ -14,6 +14,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"supd/configs"
 	"supd/supervisor/spec"
 )
 
@@ -59,7 +60,7 @@ of its network.`,
 			if !slices.Contains([]string{"", spec.PlanPool, spec.PlanLoopback, spec.PlanNone}, o.addressPlan) {
 				return usageError{fmt.Errorf("--address-plan must be pool, loopback or none, not %q", o.addressPlan)}
 			}
-			if o.raftLog != "bolt" && o.raftLog != "wal" {
+			if o.raftLog != configs.RaftLogBolt && o.raftLog != configs.RaftLogWAL {
 				return usageError{fmt.Errorf("--raft-log must be bolt or wal, not %q", o.raftLog)}
 			}
 			return a.dev(o)
@@ -70,7 +71,7 @@ of its network.`,
 	f.StringVar(&o.dir, "dir", "", "where everything is kept (default ~/.local/share/supd/dev)")
 	f.BoolVar(&o.detach, "detach-members", false, "leave members and keepers running at the end")
 	f.StringVar(&o.addressPlan, "address-plan", "", "addresses of members in a new cluster: pool, loopback or none (default pool as root, else loopback)")
-	f.StringVar(&o.raftLog, "raft-log", "bolt", "format of the Raft log of new nodes: bolt or wal")
+	f.StringVar(&o.raftLog, "raft-log", configs.RaftLogBolt, "format of the Raft log of new nodes: bolt or wal")
 	return cmd
 }
 
