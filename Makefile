@@ -153,7 +153,7 @@ tidy:
 e2e: build ## the end-to-end tests alone: real binaries on loopback
 	$(LONG) -run '^TestEndToEnd$$' -skip '/^database$$' ./cmd/supctl
 
-bench: ## supd beside its peers and at three SIZES (300,900,3000), in a quarter of an hour; prints configs/docs/size.md (root)
+bench: ## supd beside its peers and at three SIZES (300,900,3000), in a quarter of an hour; prints configs/docs/reference/size.md (root)
 	@SUPD_BENCH_MEMBERS=$(SIZES) sh configs/bench.sh
 
 demo: build ## the main job before your eyes, in two minutes (KEEP=1 leaves the cluster running)

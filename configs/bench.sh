@@ -1,10 +1,10 @@
 #!/bin/sh
-# bench.sh measures supd beside its peers and at three sizes, and prints the results into configs/docs/size.md.
+# bench.sh measures supd beside its peers and at three sizes, and prints the results into configs/docs/reference/size.md.
 # It needs root, a quiet machine, and Debian's etcd-server, runit, s6 and debootstrap; a peer that is missing is left out.
 # With the argument peers or growth it prints only that table.
 set -eu
 cd "$(dirname "$0")/.."
-page=configs/docs/size.md
+page=configs/docs/reference/size.md
 tables=$(mktemp -d)
 trap 'rm -rf "$tables"' EXIT
 # Without a journal ext4 is slow to make files where others were just removed. So each turn gets a fresh part of the disk.

@@ -75,7 +75,7 @@ top=$here
 put 0644 "$top/LICENSE" "$to/share/doc/supd/LICENSE"
 put 0644 "$top/CHANGELOG.md" "$to/share/doc/supd/CHANGELOG.md"
 put 0644 "$bin/third-party.txt" "$to/share/doc/supd/third-party.txt"
-put 0644 "$here/docs/upgrade.md" "$to/share/doc/supd/upgrade.md"
+put 0644 "$here/docs/guides/upgrade.md" "$to/share/doc/supd/upgrade.md"
 gzip -9nf "$to/share/doc/supd/CHANGELOG.md" "$to/share/doc/supd/third-party.txt"
 
 [ -n "$dest" ] || echo "installed. The first host of a cluster goes on with: supd init; others with: supd join TOKEN; one that runs supd already with: supd upgrade"

@@ -107,7 +107,7 @@ configure() {
 }
 
 # manage hands host $1's network to systemd-networkd and firewalld, in the managed variant. The firewall admits the ports of
-# supd. For an address pool, it still needs the commands in docs/network.md.
+# supd. For an address pool, it still needs the commands in docs/concepts/network.md.
 manage() {
   [ "$variant" = managed ] || return 0
   run "$1" sh -es "$1" <<'END'

@@ -42,7 +42,7 @@ func TestEndToEnd(t *testing.T) {
 	root := workRoot(t)
 	examples := filepath.Join(root, "examples")
 	labtest.Examples(t, "../../configs/examples", examples)
-	backup := strings.Join(manualtest.Commands(t, "../../configs/docs/production.md", "Backups"), "\n")
+	backup := strings.Join(manualtest.Commands(t, "../../configs/docs/guides/production.md", "Backups"), "\n")
 	if err := os.WriteFile(filepath.Join(examples, "mysql/backup.sh"), []byte(strings.ReplaceAll(backup, "/srv/backup/", "")), 0o644); err != nil {
 		t.Fatal(err)
 	}

@@ -198,5 +198,5 @@ func TestHelp(t *testing.T) {
 		}
 	}
 	walk(nil)
-	manualtest.Printed(t, *update, "../../configs/docs/supctl.md", "commands", manualtest.CommandPage(commands))
+	manualtest.Printed(t, *update, "../../configs/docs/reference/supctl.md", "commands", manualtest.CommandPage(commands))
 }

@@ -32,7 +32,7 @@ func TestCommandPage(t *testing.T) {
 		t.Errorf("supd-keeper --help = %d", status)
 	}
 	commands = append(commands, manualtest.Command{Path: "supd-keeper", Short: "The parent of a host's members", Help: out.String()})
-	manualtest.Printed(t, *update, "../../configs/docs/supd.md", "commands", manualtest.CommandPage(commands))
+	manualtest.Printed(t, *update, "../../configs/docs/reference/supd.md", "commands", manualtest.CommandPage(commands))
 }
 
 // TestManualCommands: each call of supd that the manual shows is one that supd takes.

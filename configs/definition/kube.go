@@ -12,7 +12,7 @@ import (
 
 // The Kubernetes front end turns a manifest's tree into a native one, which is then
 // decoded and checked like any other. What becomes of each field is said in one place,
-// the table (kube_table*.go), which configs/kubernetes.md is printed from.
+// the table (kube_table*.go), which configs/docs/reference/kubernetes.md is printed from.
 
 // kube is the translation of one manifest.
 type kube struct {

@@ -182,7 +182,7 @@ func TestKubeKinds(t *testing.T) {
 // TestKubeDocument keeps kubernetes.md what the table says.
 func TestKubeDocument(t *testing.T) {
 	t.Parallel()
-	const file = "../kubernetes.md"
+	const file = "../docs/reference/kubernetes.md"
 	got := kubeDocument()
 	if *update {
 		if err := os.WriteFile(file, []byte(got), 0o644); err != nil {
@@ -221,13 +221,13 @@ has it twice).
 **Secrets** are files on each node: ` + "`/etc/supd/secrets/NAMESPACE/NAME/KEY`" + `, root's and with mode 0600. ` + "`secretKeyRef`" + `, ` + "`envFrom`" + ` and volumes read them when a member
 starts, and it waits (` + "`SecretMissing`" + `) until they are there. A Secret document is passed over with the list of its files; its values go nowhere. The keys
 of a whole Secret are the files that its directory has, so write them all before the apply. Running members, their probes and hooks keep the values that they were started with.
-` + "`supctl status`" + ` lists the members whose files have changed, and ` + "`supctl restart`" + ` [gives them the new values](docs/access.md#rotate-a-secret).
+` + "`supctl status`" + ` lists the members whose files have changed, and ` + "`supctl restart`" + ` [gives them the new values](../guides/access.md#rotate-a-secret).
 
 **Volumes.** An emptyDir and a new claim belong to the first container's user, and an access control list opens them to the users of the other containers that
 mount them. A program that changes to yet another user by itself needs ` + "`mountUsers`" + ` in its Program. A claim that a pod names (` + "`persistentVolumeClaim`" + `)
 is the directory of a set with one member, and begins empty. A ` + "`hostPath`" + ` stays on its node: tie the set to that node by ` + "`nodeSelector`" + ` if it holds data.
 
-**localhost** is the member's own where the cluster has an [address pool](docs/network.md). Without one, members share their node's network: a program must listen on its
+**localhost** is the member's own where the cluster has an [address pool](../concepts/network.md). Without one, members share their node's network: a program must listen on its
 own address (` + "`fieldRef: status.podIP`" + `, natively ` + "`${member.ip}`" + `), for on 0.0.0.0 it takes the port from its neighbours, and a probe of localhost may be answered by one of them.
 
 **Files of a whole application** are taken with ` + "`--only-sets`" + ` (of ` + "`apply`" + `, ` + "`validate`" + `, ` + "`plan`" + `, ` + "`diff`" + ` and ` + "`convert`" + `): the StatefulSets, and their Services, ConfigMaps, Secrets,
@@ -245,7 +245,7 @@ set of the same files whose template's labels its selector selects (natively: ` 
 so a port that would be forwarded to another is refused.
 
 A field that is in no table is an error with a guess at what was meant. A container's ` + "`image`" + ` is the name of a Program, which says what
-it means on these hosts ([some are built in](docs/images.md)); without one, the container's own ` + "`command`" + ` must run here. Files that show it: [definition/testdata/manifests](definition/testdata/manifests).
+it means on these hosts ([some are built in](images.md)); without one, the container's own ` + "`command`" + ` must run here. Files that show it: [definition/testdata/manifests](../../definition/testdata/manifests).
 `
 
 func kubeDocument() string {

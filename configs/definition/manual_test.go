@@ -14,8 +14,8 @@ import (
 // TestDefinitionPage keeps the manual's tables of fields what the types and their comments say.
 func TestDefinitionPage(t *testing.T) {
 	t.Parallel()
-	manualtest.Printed(t, *update, "../docs/definition.md", "fields", printFields())
-	manualtest.Printed(t, *update, "../docs/hooks.md", "hooks", printHooks())
+	manualtest.Printed(t, *update, "../docs/reference/definition.md", "fields", printFields())
+	manualtest.Printed(t, *update, "../docs/concepts/hooks.md", "hooks", printHooks())
 }
 
 // part is a type of the definition's, with all places where it stands.

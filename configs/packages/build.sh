@@ -40,7 +40,7 @@ for ARCH in ${ARCHS:-amd64 arm64}; do
       mkdir -p "$kit/packages" "$kit/docs"
       cp -R "$bin" configs/systemd configs/monitoring configs/supd.yaml configs/install.sh LICENSE CHANGELOG.md "$kit/"
       cp configs/packages/needrestart.conf configs/packages/networkmanager.conf "$kit/packages/"
-      cp configs/docs/upgrade.md "$kit/docs/"
+      cp configs/docs/guides/upgrade.md "$kit/docs/"
       tar -C "$work" --sort=name --mtime="@$SOURCE_DATE_EPOCH" --owner=0 --group=0 --numeric-owner --mode=go=rX,u=rwX --format=ustar -cf - "$name" |
         gzip -9n >"$OUT/$name.tar.gz"
       continue

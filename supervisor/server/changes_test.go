@@ -29,7 +29,7 @@ than ` + "`maxUnavailable`" + ` are unavailable. What is followed as it is reach
 // TestChanges: the manual's table of fields says what the plan of each change does.
 func TestChanges(t *testing.T) {
 	t.Parallel()
-	const page = "../../configs/docs/changes.md"
+	const page = "../../configs/docs/concepts/changes.md"
 	n := servertest.New("node-1")
 	n.Form(3)
 	c, _ := serve(t, n)

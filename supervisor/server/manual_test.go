@@ -20,7 +20,7 @@ import (
 	"supd/supervisor/test/manualtest"
 )
 
-const manual = "../../configs/docs/"
+const manual = "../../configs/docs/reference/"
 
 var bodyWord = regexp.MustCompile(`body (\{.*?\}+)`)
 

@@ -54,9 +54,9 @@ func Routes() []Route {
 		{"DELETE", "/v1/cluster/join-tokens/{id}", Admin, true, (*Server).revokeJoinToken, "takes one back"},
 		{"POST", "/v1/join", Open, true, (*Server).joinNode, "lets a new node in, by its join token"},
 
-		{"GET", "/v1/problems", Read, false, (*Server).problems, "all that is [wrong or waits](status.md#problems), one entry for each cause"},
+		{"GET", "/v1/problems", Read, false, (*Server).problems, "all that is [wrong or waits](../guides/status.md#problems), one entry for each cause"},
 		{"GET", ns + "/problems", Read, false, (*Server).problems, "the problems that affect a namespace"},
-		{"GET", ns + "/statefulsets/{name}/plan", Read, false, (*Server).planSetAction, "[what an action would do](status.md#plans); query `action`: restart, undo, scale, pause, resume"},
+		{"GET", ns + "/statefulsets/{name}/plan", Read, false, (*Server).planSetAction, "[what an action would do](../guides/status.md#plans); query `action`: restart, undo, scale, pause, resume"},
 		{"GET", ns + "/members/{name}/plan", Read, false, (*Server).planMemberAction, "the same for a member: restart, delete"},
 		{"GET", "/v1/nodes/{name}/plan", Read, false, (*Server).planNodeAction, "the same for a node: drain, cordon, uncordon"},
 		{"GET", ns + "/members/{name}/starts", Read, false, (*Server).listStarts, "its starts: when, where, which revision, why each ended"},
@@ -71,7 +71,7 @@ func Routes() []Route {
 		{"POST", "/v1/cluster/restrict", Admin, true, (*Server).restrict, "limited accounts get the default rules where a namespace has none"},
 		{"POST", "/v1/cluster/unrestrict", Admin, true, (*Server).unrestrict, "they may run anything there"},
 
-		{"POST", client.ApplyPath, Write, true, (*Server).apply, "creates or changes [many objects](scripts.md#many-objects-in-one-request), with the rights that each takes alone"},
+		{"POST", client.ApplyPath, Write, true, (*Server).apply, "creates or changes [many objects](../guides/scripts.md#many-objects-in-one-request), with the rights that each takes alone"},
 		{"PUT", ns + "/statefulsets/{name}", Write, true, (*Server).putSet, "creates or changes a set; body: the definition"},
 		{"DELETE", ns + "/statefulsets/{name}", Write, true, (*Server).deleteSet, "deletes a set"},
 		{"GET", ns + "/deleted", Read, false, (*Server).listDeleted, "what was deleted and can be brought back"},

@@ -17,7 +17,7 @@ var update = flag.Bool("update", false, "rewrite the manual")
 // TestDefinitionPage keeps the manual's tables of template and environment variables true.
 func TestDefinitionPage(t *testing.T) {
 	t.Parallel()
-	const page = "../../../configs/docs/definition.md"
+	const page = "../../../configs/docs/reference/definition.md"
 	manualtest.Printed(t, *update, page, "template names", printNames(t))
 	manualtest.Printed(t, *update, page, "template functions", "`"+strings.Join(slices.Sorted(maps.Keys(functions)), "` `")+"`")
 	manualtest.Printed(t, *update, page, "environment", printEnvironment(t))

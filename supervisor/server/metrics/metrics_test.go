@@ -26,7 +26,7 @@ import (
 var update = flag.Bool("update", false, "rewrite the printed parts of the manual")
 
 const (
-	page    = "../../../configs/docs/metrics.md"
+	page    = "../../../configs/docs/reference/metrics.md"
 	shipped = "../../../configs/monitoring/"
 )
 

@@ -59,7 +59,7 @@ func at(lines []string, i int) string {
 func Pages(t *testing.T, root string) []string {
 	t.Helper()
 	var pages []string
-	for _, pattern := range []string{"*.md", "configs/*.md", "configs/docs/*.md", "configs/examples/*.md", "configs/examples/*/*.md"} {
+	for _, pattern := range []string{"*.md", "configs/*.md", "configs/docs/*.md", "configs/docs/*/*.md", "configs/examples/*.md", "configs/examples/*/*.md"} {
 		found, err := filepath.Glob(filepath.Join(root, pattern))
 		if err != nil {
 			t.Fatal(err)

@@ -72,13 +72,13 @@ func TestEveryPageIsFound(t *testing.T) {
 			}
 		}
 	}
-	pages, err := filepath.Glob(filepath.Join(root, "configs/docs/*.md"))
+	pages, err := filepath.Glob(filepath.Join(root, "configs/docs/*/*.md"))
 	if err != nil || len(pages) == 0 {
 		t.Fatalf("no pages: %v", err)
 	}
 	for _, page := range pages {
 		if !found[page] {
-			t.Errorf("no page leads to %s: name it in the README's table", page)
+			t.Errorf("no page leads to %s: list it in configs/docs/README.md", page)
 		}
 	}
 }

@@ -45,7 +45,7 @@ type Step struct {
 func Plays(t *testing.T, root string) (plays []Play) {
 	t.Helper()
 	for _, page := range Pages(t, root) {
-		if page != filepath.Join(root, "README.md") && filepath.Base(filepath.Dir(page)) != "docs" {
+		if page != filepath.Join(root, "README.md") && !strings.HasPrefix(page, filepath.Join(root, "configs/docs")) {
 			continue
 		}
 		name := strings.TrimSuffix(filepath.Base(page), ".md")

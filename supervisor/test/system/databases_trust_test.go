@@ -12,7 +12,7 @@ import (
 // byManual types the commands of a section of trust.md on the first host, and returns the last one's output.
 func (d *database) byManual(heading string) (out string) {
 	d.t.Helper()
-	for _, command := range manualtest.Commands(d.t, "../../../configs/docs/trust.md", heading) {
+	for _, command := range manualtest.Commands(d.t, "../../../configs/docs/guides/trust.md", heading) {
 		out = d.must(1, strings.ReplaceAll(command, "node-3", "h3"))
 	}
 	return out

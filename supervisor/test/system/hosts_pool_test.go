@@ -67,7 +67,7 @@ func enterPool(h *manualHosts) {
 	h.must(3, two)
 	h.must(3, "supctl cluster address-pool 10.77.0.0/25 2>&1 | grep 'of node h1'")
 	h.must(3, "supctl cluster address-pool 10.78.0.0/25 2>&1 | grep 'none of the networks'")
-	h.typed("network.md", "An address for each member", 1)
+	h.typed("concepts/network.md", "An address for each member", 1)
 	h.must(3, "supctl cluster address-pool 10.77.0.128/25 fd77::5:0/112")
 	h.must(3, two+" | grep unchanged")
 	h.must(3, `sed 's/replicas  *= 3/network { mode = "Pool" }/' /pool.hcl >pool.hcl && supctl apply -f pool.hcl --wait`)

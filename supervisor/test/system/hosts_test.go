@@ -19,7 +19,7 @@ import (
 func TestManualHosts(t *testing.T) {
 	waittest.Long(t)
 	h := newManualHosts(t)
-	commands := manualtest.Commands(t, "../../../configs/docs/cluster.md", "A cluster of several machines")
+	commands := manualtest.Commands(t, "../../../configs/docs/guides/cluster.md", "A cluster of several machines")
 	if got := strings.Join(commands, "\n"); !strings.HasPrefix(got, "supd init\nsupd join TOKEN\nsupctl get nodes\nsupctl apply ") {
 		t.Fatalf("the manual has other commands than this test knows the hosts of:\n%s", got)
 	}
@@ -79,7 +79,7 @@ func TestManualHosts(t *testing.T) {
 // upgradeByManual has one host's keeper and daemon become the installed ones. No member notices it.
 func upgradeByManual(h *manualHosts) {
 	before := h.members()
-	h.typed("install.md", "Upgrade", 1)
+	h.typed("guides/install.md", "Upgrade", 1)
 	h.well()
 	if after := h.members(); after != before {
 		h.t.Errorf("members were\n%s\nand are after an upgrade\n%s", before, after)
@@ -89,7 +89,7 @@ func upgradeByManual(h *manualHosts) {
 // loseNodeByManual takes a host out for maintenance, and then cuts the power of one. What its member has is given up, then the
 // machine; and both come back.
 func loseNodeByManual(h *manualHosts) {
-	const page = "node-loss.md"
+	const page = "concepts/node-loss.md"
 	h.typed(page, "Take a node out for maintenance", 1, 1)
 	h.well()
 	lost := strings.TrimSpace(h.must(1, `supctl get members -o 'jsonpath={range .items[?(@.spec.node=="h3")]}{.metadata.name}{end}'`))
@@ -109,14 +109,14 @@ func loseNodeByManual(h *manualHosts) {
 // undoByManual deletes a set and releases a directory, and has them back.
 func undoByManual(h *manualHosts) {
 	h.must(1, "supctl scale web --replicas 2 --wait && supctl volume release data-web-2 && supctl delete sts/web --wait")
-	h.typed("repair.md", "Undo a deletion", 1, 1, 1)
+	h.typed("runbooks/repair.md", "Undo a deletion", 1, 1, 1)
 	h.must(1, "supctl scale web --replicas 3 --wait")
-	h.typed("repair.md", "Snapshots", 1, 1, 1)
+	h.typed("runbooks/repair.md", "Snapshots", 1, 1, 1)
 }
 
 // repairByManual has a node join again with an empty store, and the cluster go on from the best one that is left. Members run on.
 func repairByManual(h *manualHosts) {
-	const page = "repair.md"
+	const page = "runbooks/repair.md"
 	before := h.members()
 	h.typed(page, "An old or copied data directory", 2, 2, 2, 2)
 	h.well()

@@ -102,7 +102,7 @@ func (h *manualHosts) upgradeAll(packages, version string) {
 scp() { ssh "${2%:*}" "cat >${2#*:}$1" <"$1"; }
 supctl() { ssh root@n1 "supctl $*"; }
 `
-	loop := strings.Join(manualtest.Commands(h.t, "../../../configs/docs/upgrade.md", "Upgrade all hosts"), "\n")
+	loop := strings.Join(manualtest.Commands(h.t, "../../../configs/docs/guides/upgrade.md", "Upgrade all hosts"), "\n")
 	c := h.lab.Script(remote + h.replace(loop, "1.1.0-1_amd64", version+"-1_"+runtime.GOARCH))
 	c.Dir = packages
 	if out, err := c.CombinedOutput(); err != nil {
@@ -236,7 +236,7 @@ func (h *manualHosts) endLoad(n int, load *exec.Cmd) {
 // wholeWay removes, purges and installs supd on the third host, by each format that there is. Its member's data stays.
 func (h *manualHosts) wholeWay() {
 	const n, data = 3, "find /var/lib/supd -name 'appendonly*.aof' | sort | xargs sha256sum"
-	manual := h.commands("upgrade.md", "Remove", 2)
+	manual := h.commands("guides/upgrade.md", "Remove", 2)
 	remove := func(command string) {
 		h.t.Helper()
 		before := h.processes()

@@ -112,7 +112,7 @@ func newSabotageWalk(t *testing.T, managed bool) *sabotageWalk {
 	w.must(3, join)
 	setup := []string{"sh /sabotage/upgrade.sh answer", "sh /sabotage/upgrade.sh libanswer"}
 	if managed {
-		firewalls := manualtest.Section(t, "../../../configs/docs/network.md", "Firewalls")
+		firewalls := manualtest.Section(t, "../../../configs/docs/concepts/network.md", "Firewalls")
 		setup = append(setup, regexp.MustCompile(`(?m)^firewall-cmd .*`).FindAllString(firewalls, -1)...)
 	}
 	for n := 1; n <= 3; n++ {
