@@ -1,14 +1,14 @@
 #!/bin/sh
-# install.sh puts supd on this host: programs, systemd units, sample configurations, completions, manual pages and what keeps
-# needrestart and network managers away from members. Root. It replaces what an earlier install.sh or make install has put there, and leaves
-# /etc/supd/supd.yaml as it is if there is one. Nothing is started or stopped; its last line says how to go on.
+# install.sh installs supd on this host: the programs, systemd units, manual, examples, shell completions, man pages, and the
+# settings that keep needrestart and network managers away from members. Run it as root. It replaces an earlier installation
+# but keeps an existing /etc/supd/supd.yaml. It does not start or stop anything.
 #
-#   sh install.sh                     programs are in ./bin; everything goes below /usr/local
-#   PREFIX=/opt/supd                  below another directory; systemd has to be told of the units there
-#   DESTDIR=DIR                       into a directory that is to become, or to be copied to, a host's root directory
-#   BIN=DIR                           where the programs are
-#   NATIVE=DIR                        programs that this machine can run, where those in BIN are for another
-#   ZSH=DIR                           where zsh looks for completions, below PREFIX (share/zsh/site-functions)
+#   sh install.sh                     install the programs in ./bin under /usr/local
+#   PREFIX=/opt/supd                  install under another directory (you must add its units to systemd's search path)
+#   DESTDIR=DIR                       install into a staging directory
+#   BIN=DIR                           the directory that contains the programs
+#   NATIVE=DIR                        programs that can run on this host, if those in BIN are for another architecture
+#   ZSH=DIR                           the directory for zsh completions, relative to PREFIX (share/zsh/site-functions)
 set -eu
 
 die() { printf 'install.sh: %s\n' "$*" >&2; exit 1; }
@@ -21,21 +21,21 @@ native=${NATIVE:-$bin}
 to=$dest$prefix
 
 for p in supd supctl supd-keeper; do
-  [ -x "$bin/$p" ] || die "there is no program $bin/$p: build it first (make build), or name its directory: BIN=DIR"
+  [ -x "$bin/$p" ] || die "$bin/$p not found. Build it with make build, or specify its directory with BIN=DIR"
 done
-# Units below /usr/local hide those of a package: it would be there, and another version would run.
+# Units under /usr/local override those of a package, so the package would be installed while another version runs.
 if [ -z "$dest" ] && [ "$prefix" != /usr ] && [ -e /usr/lib/systemd/system/supd.service ]; then
-  die "supd is installed here as a package: upgrade that one, remove it first, or have this build take its place until the next upgrade: PREFIX=/usr"
+  die "supd is already installed as a package. Upgrade or remove the package. To overwrite it until its next upgrade, set PREFIX=/usr"
 fi
 
-# put MODE FILE NAME: in one step, for programs run and units may be read meanwhile.
+# put MODE FILE NAME installs a file atomically, because the old one may be in use.
 put() {
   install -D -m "$1" "$2" "$3.new"
   mv -f "$3.new" "$3"
 }
 
-# say NAME COMMAND..: what a command prints.
-say() {
+# capture NAME COMMAND... installs a command's output as a file.
+capture() {
   mkdir -p "$(dirname "$1")"
   name=$1
   shift
@@ -48,10 +48,12 @@ for p in supd supctl supd-keeper; do
   put 0755 "$bin/$p" "$to/bin/$p"
 done
 for u in "$here"/systemd/*.service; do
-  say "$to/lib/systemd/system/${u##*/}" sed "s|/usr/local/|$prefix/|" "$u"
+  capture "$to/lib/systemd/system/${u##*/}" sed "s|/usr/local/|$prefix/|" "$u"
 done
-for f in "$here"/monitoring/*; do
-  put 0644 "$f" "$to/share/supd/monitoring/${f##*/}"
+# These keep their relative paths, so that the manual's links work. They are outside share/doc, which minimal systems omit.
+rm -rf "$to/share/supd/docs" "$to/share/supd/examples"
+(cd "$here" && find docs examples monitoring supd.yaml -type f) | while read -r f; do
+  put 0644 "$here/$f" "$to/share/supd/$f"
 done
 put 0644 "$here/systemd/supd.sysusers" "$to/lib/sysusers.d/supd.conf"
 put 0644 "$here/systemd/supd.tmpfiles" "$to/lib/tmpfiles.d/supd.conf"
@@ -62,20 +64,27 @@ for f in 00-supd.network 00-supd.link; do
   put 0644 "$here/systemd/$f" "$to/lib/systemd/network/$f"
 done
 for p in supd supctl; do
-  say "$to/share/bash-completion/completions/$p" "$native/$p" completion bash
-  say "$to/${ZSH:-share/zsh/site-functions}/_$p" "$native/$p" completion zsh
-  say "$to/share/fish/vendor_completions.d/$p.fish" "$native/$p" completion fish
+  capture "$to/share/bash-completion/completions/$p" "$native/$p" completion bash
+  capture "$to/${ZSH:-share/zsh/site-functions}/_$p" "$native/$p" completion zsh
+  capture "$to/share/fish/vendor_completions.d/$p.fish" "$native/$p" completion fish
 done
-say "$to/share/man/man1/supctl.1" "$native/supctl" man
-say "$to/share/man/man8/supd.8" "$native/supd" man
-say "$to/share/man/man8/supd-keeper.8" "$native/supd" man --keeper
+capture "$to/share/man/man1/supctl.1" "$native/supctl" man
+capture "$to/share/man/man8/supd.8" "$native/supd" man
+capture "$to/share/man/man8/supd-keeper.8" "$native/supd" man --keeper
 gzip -9nf "$to/share/man/man1/supctl.1" "$to/share/man/man8/supd.8" "$to/share/man/man8/supd-keeper.8"
 top=$here
 [ -e "$top/LICENSE" ] || top=$here/.. # in the source
 put 0644 "$top/LICENSE" "$to/share/doc/supd/LICENSE"
 put 0644 "$top/CHANGELOG.md" "$to/share/doc/supd/CHANGELOG.md"
 put 0644 "$bin/third-party.txt" "$to/share/doc/supd/third-party.txt"
-put 0644 "$here/docs/guides/upgrade.md" "$to/share/doc/supd/upgrade.md"
+rm -f "$to/share/doc/supd/upgrade.md" # from earlier versions
+ln -sfn ../../supd/docs "$to/share/doc/supd/manual"
+ln -sfn ../../supd/examples "$to/share/doc/supd/examples"
 gzip -9nf "$to/share/doc/supd/CHANGELOG.md" "$to/share/doc/supd/third-party.txt"
 
-[ -n "$dest" ] || echo "installed. The first host of a cluster goes on with: supd init; others with: supd join TOKEN; one that runs supd already with: supd upgrade"
+[ -n "$dest" ] || cat <<END
+supd is installed. The manual is in $prefix/share/supd/docs.
+  To create a cluster, run:             supd init
+  To join an existing cluster, run:     supd join TOKEN
+  If this host already runs supd, run:  supd upgrade
+END

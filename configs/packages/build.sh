@@ -1,7 +1,7 @@
 #!/bin/sh
-# build.sh makes packages of supd: for each of ARCHS (amd64 arm64) a deb, an rpm and an archive for hosts without either, in OUT.
-# The same commit and the same Go give the same bytes. make packages sets the variables: VERSION, COMMIT, SOURCE_DATE_EPOCH (the
-# commit's time), MAINTAINER, NFPM (the command), OUT. SIGNING_KEY may name a file with a PGP key for rpms.
+# build.sh builds a deb, an rpm and an archive in OUT for each of ARCHS (amd64 arm64). The same commit and Go version produce
+# identical files. make packages sets the variables VERSION, COMMIT, SOURCE_DATE_EPOCH (the commit's time), MAINTAINER, NFPM
+# (the command) and OUT. SIGNING_KEY may name a file with a PGP key for signing rpms.
 set -eu
 
 cd "$(dirname "$0")/../.."
@@ -37,10 +37,9 @@ for ARCH in ${ARCHS:-amd64 arm64}; do
     if [ "$format" = tar.gz ]; then
       name=supd-$VERSION-linux-$ARCH
       kit=$work/$name
-      mkdir -p "$kit/packages" "$kit/docs"
-      cp -R "$bin" configs/systemd configs/monitoring configs/supd.yaml configs/install.sh LICENSE CHANGELOG.md "$kit/"
+      mkdir -p "$kit/packages"
+      cp -R "$bin" configs/systemd configs/monitoring configs/docs configs/examples configs/supd.yaml configs/install.sh LICENSE CHANGELOG.md "$kit/"
       cp configs/packages/needrestart.conf configs/packages/networkmanager.conf "$kit/packages/"
-      cp configs/docs/guides/upgrade.md "$kit/docs/"
       tar -C "$work" --sort=name --mtime="@$SOURCE_DATE_EPOCH" --owner=0 --group=0 --numeric-owner --mode=go=rX,u=rwX --format=ustar -cf - "$name" |
         gzip -9n >"$OUT/$name.tar.gz"
       continue
@@ -50,11 +49,11 @@ for ARCH in ${ARCHS:-amd64 arm64}; do
     [ "$format" = rpm ] || zsh=share/zsh/vendor-completions
     BIN=$bin NATIVE=$work/$own/bin DESTDIR=$ROOT PREFIX=/usr ZSH=$zsh sh configs/install.sh
     export DOC="$work/$ARCH/doc"
-    if [ "$format" = rpm ]; then # which marks documents as such
+    if [ "$format" = rpm ]; then # nfpm.yaml lists the documentation separately, to mark it as such
       mkdir "$DOC"
       mv "$ROOT/usr/share/doc" "$ROOT/usr/share/man" "$DOC/"
     else
-      rm "$ROOT/usr/share/doc/supd/LICENSE" # Debian has it
+      rm "$ROOT/usr/share/doc/supd/LICENSE" # Debian ships the license text
       mv "$ROOT/usr/share/doc/supd/CHANGELOG.md.gz" "$ROOT/usr/share/doc/supd/changelog.gz"
       install -m 0644 configs/packages/copyright "$ROOT/usr/share/doc/supd/copyright"
       install -D -m 0644 configs/packages/lintian "$ROOT/usr/share/lintian/overrides/supd"

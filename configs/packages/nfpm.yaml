@@ -1,5 +1,5 @@
-# One description for deb and rpm. build.sh sets the variables, runs nfpm beside the files that are named here, and has in ROOT and
-# DOC what install.sh puts on a host.
+# The description of both the deb and the rpm. build.sh sets the variables and runs nfpm in the directory of the files that are
+# named here. ROOT and DOC contain the files that install.sh installs.
 name: supd
 arch: ${ARCH}
 version: ${VERSION}
@@ -11,8 +11,8 @@ maintainer: ${MAINTAINER}
 license: Apache-2.0
 description: |-
   StatefulSet for bare metal
-  Runs ordered processes with stable names, stable addresses and directories of
-  their own on a cluster of hosts, without containers and without Kubernetes.
+  Runs databases and other stateful programs on a cluster of hosts, without
+  containers or Kubernetes. Each process keeps its name, address and data.
 changelog: changes.yaml
 contents:
   - {expand: true, src: "${ROOT}/usr", dst: /usr, type: tree}
@@ -22,7 +22,8 @@ contents:
   - {packager: rpm, expand: true, src: "${DOC}/doc/supd/LICENSE", dst: /usr/share/licenses/supd/LICENSE, type: license}
   - {packager: rpm, expand: true, src: "${DOC}/doc/supd/CHANGELOG.md.gz", dst: /usr/share/doc/supd/CHANGELOG.md.gz, type: doc}
   - {packager: rpm, expand: true, src: "${DOC}/doc/supd/third-party.txt.gz", dst: /usr/share/doc/supd/third-party.txt.gz, type: doc}
-  - {packager: rpm, expand: true, src: "${DOC}/doc/supd/upgrade.md", dst: /usr/share/doc/supd/upgrade.md, type: doc}
+  - {packager: rpm, src: ../../supd/docs, dst: /usr/share/doc/supd/manual, type: symlink}
+  - {packager: rpm, src: ../../supd/examples, dst: /usr/share/doc/supd/examples, type: symlink}
   - {packager: rpm, expand: true, src: "${DOC}/man/man1/supctl.1.gz", dst: /usr/share/man/man1/supctl.1.gz, type: doc}
   - {packager: rpm, expand: true, src: "${DOC}/man/man8/supd.8.gz", dst: /usr/share/man/man8/supd.8.gz, type: doc}
   - {packager: rpm, expand: true, src: "${DOC}/man/man8/supd-keeper.8.gz", dst: /usr/share/man/man8/supd-keeper.8.gz, type: doc}

@@ -1,19 +1,19 @@
 #!/bin/sh
-# What follows once a package's files are in place. dpkg calls it with "configure", rpm with how many versions are installed.
-# No member is touched. Where the upgrade is refused the old version runs on, and this is to be repeated (dpkg --configure supd).
+# Runs after the package's files are installed. dpkg passes "configure", and rpm passes the number of installed versions.
+# Members are not restarted. If supd refuses the upgrade, the old version keeps running. Retry with dpkg --configure supd.
 set -e
 
 case $1 in
   configure | [1-9]*) ;;
-  *) exit 0 ;; # dpkg takes a step back: nothing was changed
+  *) exit 0 ;; # dpkg is rolling back, and nothing has changed
 esac
 
-# A make install below /usr/local has units that hide the package's. Its own settings in them, if any, can be looked up after.
+# Units that make install put under /usr/local override the package's. They are renamed, so that local edits are not lost.
 old=/usr/local
 units=$old/lib/systemd/system
 enabled=
 if [ -e $units/supd.service ]; then
-  echo "supd: this package takes the place of what make install has put below $old; /etc/supd stays as it is"
+  echo "supd: this package replaces the installation under $old. The configuration in /etc/supd is kept."
   for u in supd supd-keeper supd-members supd-names supd-cgroup; do
     [ ! -e /etc/systemd/system/multi-user.target.wants/$u.service ] || enabled="$enabled $u"
     [ ! -e $units/$u.service ] || mv -f $units/$u.service $units/$u.service.replaced
@@ -29,7 +29,7 @@ if [ -d /run/systemd/system ]; then
   allowed=0
   [ ! -x /usr/sbin/policy-rc.d ] || /usr/sbin/policy-rc.d supd restart || allowed=$?
   if [ $allowed = 101 ]; then
-    echo "supd: policy-rc.d forbids restarts: what runs is the version before, until: supd upgrade"
+    echo "supd: policy-rc.d forbids restarts, so a running supd stays at the previous version. To finish the upgrade, run: supd upgrade"
     exit 0
   fi
   /usr/bin/supd upgrade
@@ -40,5 +40,10 @@ if [ -e $units/supd.service.replaced ]; then
     rm -f $old/bin/$p $old/share/bash-completion/completions/$p $old/share/zsh/site-functions/_$p $old/share/fish/vendor_completions.d/$p.fish
   done
   rm -f $old/bin/supd-keeper $old/share/man/man1/supctl.1.gz $old/share/man/man8/supd.8.gz $old/share/man/man8/supd-keeper.8.gz
-  rm -rf $old/share/doc/supd $old/share/supd/monitoring
+  rm -rf $old/share/doc/supd $old/share/supd/monitoring $old/share/supd/docs $old/share/supd/examples $old/share/supd/supd.yaml
+fi
+
+if [ ! -e /var/lib/supd/node.json ]; then
+  echo "supd: the manual is in /usr/share/supd/docs. To join an existing cluster, run: supd join TOKEN"
+  echo "supd: to create a new cluster, run: supd init"
 fi

@@ -1,6 +1,6 @@
 #!/bin/sh
-# After a package's files have gone: dpkg calls it with "remove", then perhaps "purge", rpm with 0. Members' directories and what
-# the node knows of its cluster are nobody's but the administrator's.
+# Runs after the package's files are removed. dpkg passes "remove" or "purge", and rpm passes 0. Only the administrator may
+# delete the members' data and the node's copy of the cluster state.
 set -e
 
 case $1 in
@@ -13,4 +13,4 @@ case $1 in
   purge) ;;
   *) exit 0 ;;
 esac
-[ ! -d /var/lib/supd ] || echo "supd: /var/lib/supd, with the members' data, is left as it is"
+[ ! -d /var/lib/supd ] || echo "supd: /var/lib/supd was not deleted, because it contains the members' data."

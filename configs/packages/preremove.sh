@@ -1,5 +1,5 @@
 #!/bin/sh
-# Before a package is removed, not upgraded: dpkg calls it with "remove", rpm with 0. Members that run are not stopped by the way.
+# Runs before the package is removed. dpkg passes "remove", and rpm passes 0. A removal must not stop members as a side effect.
 set -e
 
 case $1 in
@@ -13,7 +13,7 @@ esac
 for member in /sys/fs/cgroup/system.slice/supd-cgroup.service/*/; do
   [ -d "$member" ] && [ "$(basename "$member")" != hold ] || continue
   if [ -n "$(find "$member" -name cgroup.procs -exec cat {} +)" ]; then
-    echo "supd: not removed: members run on this host. Move them (supctl node drain), or stop them all, in order: systemctl stop supd-members. Then remove supd." >&2
+    echo "supd: cannot remove the package while members run on this host. Move them (supctl node drain) or stop them in order (systemctl stop supd-members), then retry." >&2
     exit 1
   fi
 done

@@ -172,8 +172,10 @@ func sameFiles(t *testing.T, packages, layer string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if !slices.Contains(packaged, "/usr/share/supd/monitoring/supd-alerts.yml") {
-		t.Error("the package has no alert rules")
+	for _, name := range []string{"supd/monitoring/supd-alerts.yml", "supd/docs/README.md", "supd/examples/web/web.hcl", "doc/supd/manual"} {
+		if !slices.Contains(packaged, "/usr/share/"+name) {
+			t.Errorf("the package lacks /usr/share/%s", name)
+		}
 	}
 	slices.Sort(packaged)
 	slices.Sort(installed)
