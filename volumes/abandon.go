@@ -5,10 +5,10 @@ import (
 	"time"
 )
 
-// abandonName is the file in a container that says that it was given up.
+// abandonName is the file that marks a container as abandoned.
 const abandonName = "abandoned"
 
-// abandonment is what the file of that name says.
+// abandonment is the content of that file.
 type abandonment struct {
 	Version int       `json:"version"`
 	UID     string    `json:"uid"`
@@ -16,8 +16,8 @@ type abandonment struct {
 	At      time.Time `json:"at"` // when it was written, by this host's clock
 }
 
-// Abandon marks a container, in place or in the trash, as given up. It is kept until it is released, and no member gets
-// it unless an operator adopts it. Abandon returns nil if that is done already, or the volume was never made.
+// Abandon marks a container, in place or in the trash, as abandoned. It is kept until it is released, and no member uses
+// it unless an operator adopts it. Abandon returns nil if it is already marked, or the volume was never created.
 func (p *Pool) Abandon(c Claim, why string) (err error) {
 	defer doing("mark volume "+c.Name+" as abandoned", &err)
 	v, err := p.place(c)
@@ -30,7 +30,7 @@ func (p *Pool) Abandon(c Claim, why string) (err error) {
 		if !c.Made {
 			return nil
 		}
-		return p.trashed(v) // it says where it is, or that it is missing
+		return p.trashed(v) // nil if it is in the trash, and ErrMissing otherwise
 	}
 	if err != nil {
 		return err
@@ -47,7 +47,7 @@ func (p *Pool) writeAbandoned(cont *folder, uid, why string) error {
 	return p.disk.writeRecord(cont, abandonName, abandonment{Version: recordVersion, UID: uid, Why: why, At: time.Now().UTC()})
 }
 
-// revive takes the mark of Abandon off a container that a member is to have again.
+// revive removes the mark of Abandon from a container that a member will use again.
 func (p *Pool) revive(cont *folder, c Claim) error {
 	if !c.Revived {
 		return nil
@@ -55,11 +55,11 @@ func (p *Pool) revive(cont *folder, c Claim) error {
 	if err := p.disk.unlink(cont, abandonName); err != nil {
 		return ignoreMissing(err)
 	}
-	p.log.Info("volume taken again", "namespace", c.Namespace, "volume", c.Name, "path", cont.path)
+	p.log.Info("abandoned volume is back in use", "namespace", c.Namespace, "volume", c.Name, "path", cont.path)
 	return p.disk.sync(cont)
 }
 
-// AbandonAll marks every container of ours that is in place.
+// AbandonAll marks every container of this cluster that is not in the trash.
 func (p *Pool) AbandonAll(why string) error {
 	found, err := p.List()
 	if err != nil {
@@ -79,7 +79,7 @@ func (p *Pool) AbandonAll(why string) error {
 	return errors.Join(errs...)
 }
 
-// notAbandoned refuses a container that was given up.
+// notAbandoned refuses an abandoned container.
 func (p *Pool) notAbandoned(cont *folder) error {
 	var a abandonment
 	err := p.disk.readRecord(cont, abandonName, &a)
@@ -87,9 +87,9 @@ func (p *Pool) notAbandoned(cont *folder) error {
 	case isMissing(err):
 		return nil
 	case err == nil:
-		return refuse(ErrAbandoned, cont.path, cont.path+" was given up ("+a.Why+"): it is kept, and no member gets it unless it is adopted")
+		return refuse(ErrAbandoned, cont.path, cont.path+" is marked as abandoned ("+a.Why+"). The data is kept, but no member can use it until it is adopted")
 	case errors.Is(err, ErrDamaged):
-		return refuse(ErrAbandoned, cont.path, cont.path+" was given up: "+err.Error())
+		return refuse(ErrAbandoned, cont.path, cont.path+" is marked as abandoned, and "+err.Error())
 	}
 	return err
 }

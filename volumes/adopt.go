@@ -5,7 +5,7 @@ func (v place) fromOtherCluster() bool {
 	return v.claim.From != "" && v.claim.From != v.marker.ClusterID
 }
 
-// formerMarker is the marker of a volume that was another cluster's.
+// formerMarker returns the marker that the volume had in its previous cluster.
 func (v place) formerMarker() Marker {
 	m := v.marker
 	m.ClusterID = v.claim.From
@@ -39,14 +39,14 @@ func (p *Pool) adopt(cont *folder, v place) error {
 	if err := p.disk.writeRecord(cont, markName, v.marker); err != nil {
 		return err
 	}
-	p.log.Info("volume adopted from another cluster", "namespace", v.claim.Namespace, "volume", v.claim.Name, "path", v.path, "cluster", v.claim.From)
+	p.log.Info("adopted volume from another cluster", "namespace", v.claim.Namespace, "volume", v.claim.Name, "path", v.path, "cluster", v.claim.From)
 	return nil
 }
 
 // Others lists the other directories in place that have the volume's name and hold data, of any cluster, except
 // abandoned ones.
 func (p *Pool) Others(c Claim) (others []Found, err error) {
-	defer doing("look for other directories of volume "+c.Name, &err)
+	defer doing("check for existing directories of volume "+c.Name, &err)
 	base, err := p.base()
 	if err != nil {
 		return nil, ignoreMissing(err)

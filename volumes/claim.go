@@ -12,12 +12,12 @@ func (p *Pool) Take(c Claim, epoch uint64, node string) (err error) {
 	return p.update(c, func(cont *folder, h *claimRecord) (changed bool, err error) {
 		switch {
 		case epoch < h.Epoch:
-			return false, refuse(ErrOldEpoch, "", fmt.Sprintf("held by epoch %d of node %s, this is epoch %d",
+			return false, refuse(ErrOldEpoch, "", fmt.Sprintf("already claimed by epoch %d on node %s, which is newer than this member's epoch %d",
 				h.Epoch, h.Node, epoch))
 		case epoch == h.Epoch && h.Node == node:
 			return p.noteMount(cont, h)
 		case epoch == h.Epoch && h.Node != "":
-			return false, refuse(ErrOldEpoch, "", fmt.Sprintf("held by this very epoch, %d, on node %s", epoch, h.Node))
+			return false, refuse(ErrOldEpoch, "", fmt.Sprintf("already claimed by the same epoch (%d) on node %s", epoch, h.Node))
 		}
 		h.Epoch, h.Node = epoch, node
 		_, err = p.noteMount(cont, h)
@@ -25,9 +25,9 @@ func (p *Pool) Take(c Claim, epoch uint64, node string) (err error) {
 	})
 }
 
-// OnceDone notes, durably, that a once step has succeeded.
+// OnceDone durably records that a once step has succeeded.
 func (p *Pool) OnceDone(c Claim, step string) (err error) {
-	defer doing("note step "+step+" in the claim of volume "+c.Name, &err)
+	defer doing("record step "+step+" in the claim file of volume "+c.Name, &err)
 	if step == "" {
 		return refuse(ErrInvalid, "", "the step has no name")
 	}
@@ -40,7 +40,7 @@ func (p *Pool) OnceDone(c Claim, step string) (err error) {
 	})
 }
 
-// update reads the claim file of a volume in place and writes it back if f says so.
+// update reads the claim file of a volume in place, and writes it back if f reports a change.
 func (p *Pool) update(c Claim, f func(*folder, *claimRecord) (changed bool, err error)) error {
 	v, err := p.place(c)
 	if err != nil {

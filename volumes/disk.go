@@ -9,8 +9,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// disk is every change this package makes on disk, each by a name relative to an
-// open directory, none through a symbolic link, each labelled for Fault.
+// disk performs all of this package's changes on disk. Each uses a name relative to an open directory, never follows a
+// symbolic link, and is labeled for Fault.
 type disk struct{ fault Fault }
 
 // folder is an open directory.
@@ -27,7 +27,7 @@ func (d *folder) stat() (unix.Stat_t, error) {
 	var st unix.Stat_t
 	err := retryEINTR(func() error { return unix.Fstat(d.fd(), &st) })
 	if err != nil {
-		return st, failed("look at", d.path, err)
+		return st, failed("stat", d.path, err)
 	}
 	return st, nil
 }
@@ -53,7 +53,7 @@ func (d disk) check(op, path string) error {
 	return nil
 }
 
-// do makes one labelled change.
+// do performs one labeled change.
 func (d disk) do(op, path string, f func() error) error {
 	if err := d.check(op, path); err != nil {
 		return err
@@ -83,28 +83,27 @@ func (d disk) open(in *folder, name string) (*folder, error) {
 	return newFolder(fd, in.at(name)), nil
 }
 
-// openError tells a symbolic link from another non-directory: the kernel answers
-// ENOTDIR to both.
+// openError distinguishes a symbolic link from other non-directories. The kernel returns ENOTDIR for both.
 func openError(dirfd int, name, path string, err error) error {
 	if !errors.Is(err, unix.ENOTDIR) && !errors.Is(err, unix.ELOOP) {
 		return failed("open", path, err)
 	}
 	var st unix.Stat_t
 	if unix.Fstatat(dirfd, name, &st, unix.AT_SYMLINK_NOFOLLOW) == nil && st.Mode&unix.S_IFMT == unix.S_IFLNK {
-		return refuse(ErrSymlink, path, path+" is a symbolic link; it is not followed")
+		return refuse(ErrSymlink, path, path+" is a symbolic link, which supd does not follow")
 	}
 	return refuse(ErrInTheWay, path, path+" is not a directory")
 }
 
-// openOrMake opens a directory of ours, or makes it with mode.
+// openOrMake opens one of the pool's directories, or creates it with mode.
 func (d disk) openOrMake(in *folder, name string, mode uint32) (*folder, error) {
 	sub, err := d.open(in, name)
 	if err == nil {
 		if err := d.finish(sub, mode); err != nil {
 			return nil, err
 		}
-		// The process that made it may have been killed before its sync, and a power cut would take along what is moved
-		// in.
+		// The process that created it may have been killed before syncing. A power failure would then lose everything
+		// that is moved into it.
 		if err := d.sync(in); err != nil {
 			sub.close()
 			return nil, err
@@ -135,9 +134,9 @@ func (d disk) finish(f *folder, mode uint32) error {
 	return err
 }
 
-// mkdir makes a directory with exactly mode, whatever the umask.
+// mkdir creates a directory with exactly mode, regardless of the umask.
 func (d disk) mkdir(in *folder, name string, mode uint32) error {
-	err := d.do("make directory", in.at(name), func() error { return unix.Mkdirat(in.fd(), name, 0o700) })
+	err := d.do("create directory", in.at(name), func() error { return unix.Mkdirat(in.fd(), name, 0o700) })
 	if err != nil || mode == 0o700 {
 		return err
 	}
@@ -150,11 +149,11 @@ func (d disk) mkdir(in *folder, name string, mode uint32) error {
 }
 
 func (d disk) chmod(f *folder, mode uint32) error {
-	return d.do("set the mode of", f.path, func() error { return unix.Fchmod(f.fd(), mode) })
+	return d.do("chmod", f.path, func() error { return unix.Fchmod(f.fd(), mode) })
 }
 
 func (d disk) chown(f *folder, uid, gid int) error {
-	return d.do("set the owner of", f.path, func() error { return unix.Fchown(f.fd(), uid, gid) })
+	return d.do("chown", f.path, func() error { return unix.Fchown(f.fd(), uid, gid) })
 }
 
 func (d disk) sync(f *folder) error {
@@ -168,8 +167,8 @@ func (d disk) rename(from *folder, name string, to *folder, as string) error {
 		if !errors.Is(err, unix.EINVAL) && !errors.Is(err, unix.ENOSYS) {
 			return err
 		}
-		// A file system without RENAME_NOREPLACE. Nobody else makes names here,
-		// and a rename over a directory that is not empty fails anyway.
+		// The file system lacks RENAME_NOREPLACE. No other process creates names here, and renaming over a non-empty
+		// directory fails anyway.
 		var st unix.Stat_t
 		if err := unix.Fstatat(to.fd(), as, &st, unix.AT_SYMLINK_NOFOLLOW); !errors.Is(err, unix.ENOENT) {
 			return unix.EEXIST
@@ -177,7 +176,7 @@ func (d disk) rename(from *folder, name string, to *folder, as string) error {
 		return unix.Renameat(from.fd(), name, to.fd(), as)
 	})
 	if errors.Is(err, fs.ErrExist) {
-		return refuse(ErrInTheWay, to.at(as), to.at(as)+" is already there")
+		return refuse(ErrInTheWay, to.at(as), to.at(as)+" already exists")
 	}
 	return err
 }
@@ -192,7 +191,7 @@ func (d disk) rmdir(in *folder, name string) error {
 	})
 }
 
-// openFile opens a regular file of ours to be read.
+// openFile opens one of the pool's regular files for reading.
 func (d disk) openFile(in *folder, name string) (*os.File, error) {
 	var fd int
 	err := retryEINTR(func() (err error) {
@@ -214,7 +213,7 @@ func (d disk) openFile(in *folder, name string) (*os.File, error) {
 // write replaces a small file so that after a crash it is the old or the new one.
 func (d disk) write(in *folder, name string, b []byte, mode uint32) error {
 	temp := "." + name + ".tmp"
-	// A leftover of a crash; it never was the file itself.
+	// Remove any temporary file left by a crash.
 	if err := d.unlink(in, temp); err != nil && !isMissing(err) {
 		return err
 	}
@@ -228,7 +227,7 @@ func (d disk) write(in *folder, name string, b []byte, mode uint32) error {
 	return d.sync(in)
 }
 
-// discard takes a temporary file away after a failure.
+// discard removes a temporary file after a failure.
 func (d disk) discard(in *folder, temp string) error {
 	if err := d.unlink(in, temp); err != nil && !isMissing(err) {
 		return err
@@ -238,7 +237,7 @@ func (d disk) discard(in *folder, temp string) error {
 
 func (d disk) writeNew(in *folder, name string, b []byte, mode uint32) error {
 	var fd int
-	err := d.do("make file", in.at(name), func() (err error) {
+	err := d.do("create file", in.at(name), func() (err error) {
 		fd, err = unix.Openat(in.fd(), name,
 			unix.O_WRONLY|unix.O_CREAT|unix.O_EXCL|unix.O_NOFOLLOW|unix.O_CLOEXEC, mode)
 		return err

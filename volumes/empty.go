@@ -10,11 +10,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Empty removes the container from the trash for good. It renames it out of Restore's reach, then removes the data, the
-// rest, and the marker last, so that what a crash leaves is still recognised as ours. It returns nil if that is done
-// already, or the volume was never made. When ctx ends it stops and may be called again.
+// Empty permanently deletes the container from the trash. It renames it out of Restore's reach, then removes everything
+// in it, the marker last, so that anything left by a crash is still recognized as ours. It returns nil if the container
+// is already deleted, or the volume was never created. It stops when ctx is done, and may be called again.
 func (p *Pool) Empty(ctx context.Context, c Claim) (err error) {
-	defer doing("empty volume "+c.Name+" from the trash", &err)
+	defer doing("delete volume "+c.Name+" from the trash", &err)
 	v, err := p.place(c)
 	if err != nil {
 		return err
@@ -22,7 +22,7 @@ func (p *Pool) Empty(ctx context.Context, c Claim) (err error) {
 	defer p.lock(v.key())()
 	if cont, err := p.inPlace(v); err == nil {
 		cont.close()
-		return refuse(ErrInUse, v.path, v.path+" is in place, not in the trash")
+		return refuse(ErrInUse, v.path, v.path+" has not been moved to the trash")
 	} else if !isMissing(err) {
 		return err
 	}
@@ -31,7 +31,7 @@ func (p *Pool) Empty(ctx context.Context, c Claim) (err error) {
 		if !c.Made {
 			return nil
 		}
-		return refuse(ErrMissing, v.path, "there is no trash in "+p.o.Dir+"; is a disk not mounted?")
+		return refuse(ErrMissing, v.path, "the trash directory is missing from "+p.o.Dir+". Check that the disk is mounted")
 	}
 	if err != nil {
 		return err
@@ -107,11 +107,11 @@ func (p *Pool) removeGone(ctx context.Context, gone *folder, v place) error {
 	if err := p.disk.sync(gone); err != nil {
 		return err
 	}
-	p.log.Info("volume emptied", "namespace", v.claim.Namespace, "volume", v.claim.Name)
+	p.log.Info("permanently deleted volume", "namespace", v.claim.Namespace, "volume", v.claim.Name)
 	return nil
 }
 
-// clear removes all of an open container but its marker.
+// clear removes everything in an open container except its marker.
 func (p *Pool) clear(ctx context.Context, cont *folder) error {
 	mount, err := mountOf(cont)
 	if err != nil {
@@ -137,7 +137,7 @@ func (p *Pool) clear(ctx context.Context, cont *folder) error {
 
 // remover removes trees. It crosses no mount point and follows no link.
 type remover struct {
-	ctx   context.Context // of the one Empty that made it
+	ctx   context.Context // of the Empty call that created it
 	disk  disk
 	top   *folder
 	mount mountID
@@ -145,8 +145,8 @@ type remover struct {
 	moved int
 }
 
-// maxDepth bounds the descriptors a remover holds; what is deeper is moved up
-// first, for a tree may be as deep as its maker liked.
+// maxDepth limits the descriptors that a remover holds. A tree can be arbitrarily deep, so deeper directories are moved
+// up first.
 const maxDepth = 100
 
 func (r *remover) remove(in *folder, name string, depth int) error {
@@ -188,8 +188,7 @@ func (r *remover) remove(in *folder, name string, depth int) error {
 	}
 }
 
-// moveUp puts a directory beside data, under a name that no interrupted Empty
-// has left there; clear comes to it later.
+// moveUp moves a directory next to data, under a name that no interrupted Empty has left there. clear removes it later.
 func (r *remover) moveUp(in *folder, name string) error {
 	for {
 		r.moved++
@@ -201,7 +200,7 @@ func (r *remover) moveUp(in *folder, name string) error {
 }
 
 // enter opens a directory that is to be removed. Without root the daemon owns it, and restores the permissions that the
-// member took off.
+// member removed.
 func (r *remover) enter(in *folder, name string) (*folder, error) {
 	sub, err := r.disk.open(in, name)
 	if errors.Is(err, unix.EACCES) && !r.root {
@@ -226,7 +225,7 @@ func (r *remover) check(sub *folder) error {
 		return err
 	}
 	if m != r.mount {
-		return refuse(ErrInUse, sub.path, "something is mounted at "+sub.path)
+		return refuse(ErrInUse, sub.path, "a file system is mounted at "+sub.path)
 	}
 	st, err := sub.stat()
 	if err != nil || r.root || st.Mode&0o700 == 0o700 {
@@ -237,7 +236,7 @@ func (r *remover) check(sub *folder) error {
 
 // unlock makes a directory readable by its name, without following a link.
 func (r *remover) unlock(in *folder, name string) error {
-	return r.disk.do("set the mode of", in.at(name), func() error {
+	return r.disk.do("chmod", in.at(name), func() error {
 		fd, err := unix.Openat(in.fd(), name, unix.O_PATH|unix.O_NOFOLLOW|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 		if err != nil {
 			return err
@@ -254,7 +253,7 @@ func ignoreMissing(err error) error {
 	return err
 }
 
-// mountID tells one mount from another, bind mounts of one file system too.
+// mountID identifies a mount. It also distinguishes bind mounts of the same file system.
 type mountID struct{ dev, mount uint64 }
 
 func mountOf(f *folder) (mountID, error) {
@@ -263,7 +262,7 @@ func mountOf(f *folder) (mountID, error) {
 		return unix.Statx(f.fd(), "", unix.AT_EMPTY_PATH|unix.AT_STATX_DONT_SYNC, unix.STATX_MNT_ID, &st)
 	})
 	if err != nil {
-		return mountID{}, failed("look at", f.path, err)
+		return mountID{}, failed("stat", f.path, err)
 	}
 	id := mountID{dev: uint64(st.Dev_major)<<32 | uint64(st.Dev_minor)}
 	if st.Mask&unix.STATX_MNT_ID != 0 {
@@ -275,7 +274,7 @@ func mountOf(f *folder) (mountID, error) {
 // maxNames bounds how many names of a directory are held at a time.
 const maxNames = 4096
 
-// names reads names of a directory, from its beginning, at most maxNames.
+// names reads up to maxNames entries from the start of a directory.
 func (d *folder) names() ([]string, error) {
 	if _, err := d.f.Seek(0, io.SeekStart); err != nil {
 		return nil, failed("read", d.path, err)

@@ -24,10 +24,10 @@ func (v place) where() Dir { return Dir{Container: v.path, Data: filepath.Join(v
 // Lock is the path of a process's lock file.
 func (d Dir) Lock(process string) string { return filepath.Join(d.Container, lockStart+process) }
 
-// Ensure finds c's volume, or makes it if c.Made is false. A new volume is complete and durable when Ensure returns;
+// Ensure finds c's volume, or creates it if c.Made is false. A new volume is complete and durable when Ensure returns;
 // until it is complete, it has a temporary name.
 func (p *Pool) Ensure(ctx context.Context, c Claim) (dir Dir, err error) {
-	defer doing("make volume "+c.Name, &err)
+	defer doing("prepare volume "+c.Name, &err)
 	v, err := p.place(c)
 	if err != nil {
 		return Dir{}, err
@@ -64,16 +64,16 @@ func (p *Pool) Ensure(ctx context.Context, c Claim) (dir Dir, err error) {
 	if err := p.create(v); err != nil {
 		return Dir{}, err
 	}
-	p.log.Info("volume made", "namespace", c.Namespace, "volume", c.Name, "path", v.path)
+	p.log.Info("created volume", "namespace", c.Namespace, "volume", c.Name, "path", v.path)
 	return v.where(), nil
 }
 
-// checkComplete checks a container that was found. One that the log does not know yet was
+// checkComplete checks an existing container. If the log has no record of it yet, it was
 // renamed into place just before a crash, perhaps without the last sync.
 func (p *Pool) checkComplete(cont *folder, v place) error {
 	data, err := p.disk.open(cont, dataName)
 	if isMissing(err) {
-		return refuse(ErrMissing, cont.path, cont.at(dataName)+" is gone; nothing is made in its place")
+		return refuse(ErrMissing, cont.path, cont.at(dataName)+" is missing. To avoid hiding data loss, supd does not recreate it")
 	}
 	if err != nil {
 		return err
@@ -85,7 +85,7 @@ func (p *Pool) checkComplete(cont *folder, v place) error {
 	return p.syncInPlace(v)
 }
 
-// syncInPlace makes it durable that a container is in place.
+// syncInPlace makes a container's directory entry durable.
 func (p *Pool) syncInPlace(v place) error {
 	if err := p.syncParents(); err != nil {
 		return err
@@ -99,14 +99,14 @@ func (p *Pool) syncInPlace(v place) error {
 	return p.disk.sync(ns)
 }
 
-// missing returns the error for a volume that was made and is not in place. It mentions the trash if the volume is
+// missing returns the error for a volume that was created but is not in place. It mentions the trash if the volume is
 // there.
 func (p *Pool) missing(v place) error {
 	if err := p.notInTrash(v); err != nil {
 		return err
 	}
-	return refuse(ErrMissing, v.path, v.path+" is not there, though it was made; is a disk not mounted? "+
-		"Nothing is made in its place")
+	return refuse(ErrMissing, v.path, v.path+" was created earlier but is now missing. To avoid hiding data loss, supd does not recreate it. "+
+		"Check that the disk is mounted")
 }
 
 func (p *Pool) notInTrash(v place) error {
@@ -127,13 +127,13 @@ func (p *Pool) notInTrash(v place) error {
 		}
 		var st unix.Stat_t
 		if unix.Fstatat(at.in.fd(), at.name, &st, unix.AT_SYMLINK_NOFOLLOW) == nil {
-			return refuse(ErrMissing, at.in.at(at.name), v.path+" is not there; it is in the trash, "+at.in.at(at.name))
+			return refuse(ErrMissing, at.in.at(at.name), v.path+" was moved to the trash ("+at.in.at(at.name)+")")
 		}
 	}
 	return nil
 }
 
-// namespace opens, or makes, the directory that containers of a namespace are in.
+// namespace opens or creates the directory that holds the containers of a namespace.
 func (p *Pool) namespace(v place) (base, ns *folder, err error) {
 	if base, err = p.base(); isMissing(err) {
 		if err := p.mayMake(); err != nil {
@@ -162,11 +162,11 @@ func (p *Pool) namespace(v place) (base, ns *folder, err error) {
 
 func (p *Pool) makeBase() error {
 	parent := filepath.Dir(p.o.Dir)
-	err := p.disk.do("make directory", parent, func() error { return os.MkdirAll(parent, 0o711) })
+	err := p.disk.do("create directory", parent, func() error { return os.MkdirAll(parent, 0o711) })
 	if err != nil {
 		return err
 	}
-	// The way to the pool is the operator's and may lead through links.
+	// The operator chooses the path to the pool, and it may contain symbolic links.
 	real, err := filepath.EvalSymlinks(parent)
 	if err != nil {
 		return failed("open", parent, err)
@@ -187,8 +187,8 @@ func (p *Pool) makeBase() error {
 	return nil
 }
 
-// syncParents syncs every directory above the pool, once: the process that made them may have been killed before its
-// own sync.
+// syncParents syncs every parent directory of the pool, once. The process that created them may have been killed before
+// syncing.
 func (p *Pool) syncParents() error {
 	p.mu.Lock()
 	done := p.parentsSynced
@@ -204,7 +204,7 @@ func (p *Pool) syncParents() error {
 		at = filepath.Dir(at)
 		dir, err := p.disk.openBase(at)
 		if errors.Is(err, unix.EACCES) {
-			continue // the daemon made no name there
+			continue // the daemon cannot have created anything there
 		}
 		if err != nil {
 			return err
@@ -221,7 +221,7 @@ func (p *Pool) syncParents() error {
 	return nil
 }
 
-// create makes the container under another name and renames it when it is whole.
+// create builds the container under a temporary name and renames it when it is complete.
 func (p *Pool) create(v place) (err error) {
 	base, ns, err := p.namespace(v)
 	if err != nil {
@@ -288,7 +288,7 @@ func (p *Pool) makeData(cont *folder, c Claim) error {
 	return p.disk.sync(data)
 }
 
-// dataMode is m as the kernel spells it.
+// dataMode converts m to the kernel's mode bits.
 func dataMode(m os.FileMode) uint32 {
 	if m == 0 {
 		return 0o700
@@ -305,8 +305,8 @@ func dataMode(m os.FileMode) uint32 {
 	return mode
 }
 
-// discardHalf removes a half-made container. No member has had its data directory, so that is removed only if it is
-// empty.
+// discardHalf removes a partially created container. No member has used its data directory, so that is removed only if
+// it is empty.
 func (p *Pool) discardHalf(ns *folder, name string) error {
 	cont, err := p.disk.open(ns, name)
 	if isMissing(err) {

@@ -15,11 +15,11 @@ type Reason string
 
 // The reasons.
 const (
-	// ErrForeign: the container's marker is another's, or there is none.
+	// ErrForeign: the container's marker is missing or belongs to another volume.
 	ErrForeign Reason = spec.ReasonForeignMarker
 	// ErrSymlink: a symbolic link is where a directory or file of ours should be.
 	ErrSymlink Reason = spec.ReasonSymlinkInTheWay
-	// ErrInTheWay: something that is no directory, or another user's, is there.
+	// ErrInTheWay: the path is not a directory, or belongs to another user.
 	ErrInTheWay Reason = spec.ReasonNotOurDirectory
 	// ErrFull: no space, no inodes or no quota left.
 	ErrFull Reason = spec.ReasonDiskFull
@@ -27,9 +27,9 @@ const (
 	ErrReadOnly Reason = spec.ReasonReadOnlyDisk
 	// ErrOldEpoch: the claim is held by a higher epoch, or by another node.
 	ErrOldEpoch Reason = spec.ReasonOldEpoch
-	// ErrMissing: a volume that was made is not there.
+	// ErrMissing: a volume that was created no longer exists.
 	ErrMissing Reason = spec.ReasonVolumeMissing
-	// ErrDamaged: a file of ours cannot be read as what it should be.
+	// ErrDamaged: one of the pool's files cannot be parsed.
 	ErrDamaged Reason = spec.ReasonVolumeDamaged
 	// ErrPermission: the daemon's user may not do this.
 	ErrPermission Reason = spec.ReasonPermissionDenied
@@ -38,19 +38,19 @@ const (
 	ErrInUse Reason = spec.ReasonVolumeInUse
 	// ErrNetworkFS: the pool is on a network file system.
 	ErrNetworkFS Reason = spec.ReasonNetworkFileSystem
-	// ErrInvalid: the claim names no volume that could be ours.
+	// ErrInvalid: the claim does not name a valid volume.
 	ErrInvalid Reason = spec.ReasonInvalidClaim
-	// ErrAbandoned: the container was given up by its typed name, or with its node.
+	// ErrAbandoned: an operator abandoned the container, or its node was forgotten.
 	ErrAbandoned Reason = spec.ReasonVolumeAbandoned
-	// ErrDisk: the disk or the kernel answered with another error.
+	// ErrDisk: the disk or the kernel returned any other error.
 	ErrDisk Reason = spec.ReasonDiskError
 )
 
 func (r Reason) Error() string { return string(r) }
 
-// Error is what every method of a Pool fails with.
+// Error is the error type that all Pool methods return.
 type Error struct {
-	// Op is what could not be done: "make volume data-web-0".
+	// Op is the operation that failed, such as "prepare volume data-web-0".
 	Op string
 	// Path it failed at; may be empty.
 	Path   string
@@ -79,7 +79,7 @@ func (e *Error) Is(target error) bool {
 	return ok && r == e.reason
 }
 
-// refuse is an Error of reason without its Op, which the Pool's method adds.
+// refuse returns an Error without an Op, which the Pool's method adds.
 func refuse(r Reason, path, detail string) *Error {
 	return &Error{reason: r, Path: path, Detail: detail}
 }
@@ -112,7 +112,7 @@ func reasonFor(err error) Reason {
 
 func isMissing(err error) bool { return errors.Is(err, fs.ErrNotExist) }
 
-// doing names the operation in err, once.
+// setOp sets the operation in err, unless it already has one.
 func doing(op string, err *error) {
 	if e, ok := errors.AsType[*Error](*err); ok && e.Op == "" {
 		e.Op = op

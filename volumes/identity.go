@@ -8,15 +8,15 @@ import (
 	"strings"
 )
 
-// A pool may be on its own disk, and the bare mount point must not be taken for it. So it has an id, stored both in the
-// pool and in Options.Home. While the two differ, nothing is made or deleted.
+// A pool may be on its own disk, and the bare mount point must not be mistaken for it. So it has an ID, stored both in
+// the pool and in Options.Home. While the two differ, nothing is created or deleted.
 
 const (
 	poolName = ".pool"      // in the pool; an administrator creates it empty to make this directory the pool
 	homeName = "volumes.id" // in Options.Home
 )
 
-// poolID is what both files say.
+// poolID is the content of both files.
 type poolID struct {
 	Version int    `json:"version"`
 	ID      string `json:"id"`
@@ -30,7 +30,7 @@ func (p *Pool) Trouble() string {
 	return ""
 }
 
-// Look finds out anew whether the pool is there.
+// Look checks again whether the pool is available.
 func (p *Pool) Look() {
 	if base, err := p.base(); err == nil {
 		base.close()
@@ -48,10 +48,10 @@ func (p *Pool) setTrouble(err error) {
 	}
 	p.trouble.Store(&why)
 	if why != "" {
-		p.log.Warn("the members' directories cannot be reached: none is made and none deleted", "err", err)
+		p.log.Warn("the volumes directory is unavailable, so volumes cannot be created or deleted", "err", err)
 		return
 	}
-	p.log.Info("the members' directories can be reached again", "path", p.o.Dir)
+	p.log.Info("the volumes directory is available again", "path", p.o.Dir)
 }
 
 // checkIdentity verifies that base is this node's pool. A pool without an id gets one, if it may be this node's.
@@ -103,7 +103,7 @@ func ignoreUnwritable(err error) error {
 	return err
 }
 
-// readID reads the pool's id. said is true if the file exists and is empty.
+// readID reads the pool's ID. accepted is true if the file exists and is empty.
 func (p *Pool) readID(base *folder, id *poolID) (said bool, err error) {
 	f, err := p.disk.openFile(base, poolName)
 	if isMissing(err) {
@@ -114,7 +114,7 @@ func (p *Pool) readID(base *folder, id *poolID) (said bool, err error) {
 	}
 	st, err := f.Stat()
 	if err := errors.Join(err, f.Close()); err != nil {
-		return false, failed("look at", base.at(poolName), err)
+		return false, failed("stat", base.at(poolName), err)
 	}
 	if st.Size() == 0 {
 		return true, nil
@@ -122,7 +122,7 @@ func (p *Pool) readID(base *folder, id *poolID) (said bool, err error) {
 	return false, p.disk.readRecord(base, poolName, id)
 }
 
-// remembered is the id that the node knows its pool by; "": none yet.
+// remembered returns the pool ID recorded in Options.Home, or "" if there is none yet.
 func (p *Pool) remembered() (string, error) {
 	if p.known != "" {
 		return p.known, nil
@@ -140,8 +140,8 @@ func (p *Pool) remembered() (string, error) {
 	return p.known, nil
 }
 
-// remember notes the pool's id in Options.Home. The pool goes to disk first: a power cut that kept only the note would
-// make the node take its disk for missing.
+// remember records the pool's ID in Options.Home. The pool is synced first. If only the record survived a power failure,
+// the node would treat its disk as missing.
 func (p *Pool) remember(base *folder, id string) error {
 	if err := errors.Join(p.disk.sync(base), p.syncParents()); err != nil {
 		return err
@@ -158,7 +158,7 @@ func (p *Pool) remember(base *folder, id string) error {
 	return nil
 }
 
-// mayMake refuses to make a pool if the node has one that is missing.
+// mayMake refuses to create a pool if the node already has one that is missing.
 func (p *Pool) mayMake() error {
 	if p.o.Home == "" {
 		return nil
@@ -175,15 +175,15 @@ func (p *Pool) mayMake() error {
 	return p.holdsMade(nil)
 }
 
-// holdsMade refuses a pool without an id, as an older version leaves it, that holds none of the volumes made on this
-// node. base is nil if there is no directory at all.
+// holdsMade refuses a pool without an ID, as older versions create, if it holds none of the volumes created on this
+// node. base is nil if the directory does not exist.
 func (p *Pool) holdsMade(base *folder) error {
 	if p.o.Made == nil {
 		return nil
 	}
 	uids, err := p.o.Made()
 	if err != nil {
-		return failed("look for", "volumes that were made here", err)
+		return failed("read", "the node's volume records", err)
 	}
 	if len(uids) == 0 {
 		return nil
@@ -204,10 +204,10 @@ func (p *Pool) holdsMade(base *folder) error {
 
 // wrongPool returns the error for a directory that is not this node's pool, with the remedy.
 func (p *Pool) wrongPool(id string) error {
-	what := "is not this node's pool of volumes"
+	what := "does not contain this node's volumes"
 	if id != "" {
-		what = "is another pool of volumes than this node's"
+		what = "contains a different volume pool from the one this node uses"
 	}
-	return refuse(ErrMissing, p.o.Dir, p.o.Dir+" "+what+": is its disk not mounted? Nothing is made or deleted there. If that disk is gone for good, "+
-		"have this directory be the pool: install -D /dev/null "+filepath.Join(p.o.Dir, poolName))
+	return refuse(ErrMissing, p.o.Dir, p.o.Dir+" "+what+", so supd will not create or delete volumes there. Check that the correct disk is mounted. "+
+		"If that disk is permanently lost, accept the directory as it is: install -D /dev/null "+filepath.Join(p.o.Dir, poolName))
 }

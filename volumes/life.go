@@ -2,22 +2,22 @@ package volumes
 
 import "slices"
 
-// Life is a volume's history, as its claim file has it.
+// Life is a volume's history, as recorded in its claim file.
 type Life struct {
 	Epoch uint64 // of the last start on it
 	Node  string
 	// Once are the once steps that have succeeded, in the order they were done.
 	Once []string
-	// Used: a process of the member was started on it, so what is in it is the member's.
+	// Used means that a process of the member was started on the volume, so its content is the member's data.
 	Used bool
 	// Beside are the templates of the volumes that the member last ran with, this one included. It is empty for a used
 	// volume whose claim an older version wrote.
 	Beside []string
 }
 
-// Life reads what was done in a volume in place.
+// Life reads the history of a volume in place.
 func (p *Pool) Life(c Claim) (l Life, err error) {
-	defer doing("read the claim of volume "+c.Name, &err)
+	defer doing("read the claim file of volume "+c.Name, &err)
 	err = p.update(c, func(cont *folder, h *claimRecord) (bool, error) {
 		l = Life{Epoch: h.Epoch, Node: h.Node, Once: h.Once, Beside: h.Beside}
 		l.Used, err = p.used(cont, *h)
@@ -26,10 +26,10 @@ func (p *Pool) Life(c Claim) (l Life, err error) {
 	return l, err
 }
 
-// Begin notes, durably, that a member's processes are about to start on the volume, beside those of the given
-// templates: from now on its directory holds the member's data.
+// Begin durably records that a member's processes are about to start on the volume, together with the volumes of the
+// given templates. From then on, its directory holds the member's data.
 func (p *Pool) Begin(c Claim, beside []string) (err error) {
-	defer doing("note a start in the claim of volume "+c.Name, &err)
+	defer doing("record the start in the claim file of volume "+c.Name, &err)
 	return p.update(c, func(_ *folder, h *claimRecord) (bool, error) {
 		if !h.Fresh && slices.Equal(h.Beside, beside) {
 			return false, nil

@@ -21,7 +21,7 @@ type Found struct {
 	UID8      string
 	// Place is PlaceLive, PlaceTrash or PlaceGone.
 	Place string
-	// Foreign: not of this cluster, or with no marker that can be read; Why says it.
+	// Foreign means that it belongs to another cluster or has no readable marker. Why has the details.
 	Foreign bool
 	Why     string
 	Marker  Marker
@@ -30,7 +30,7 @@ type Found struct {
 	Node  string
 	// UsedAt is when its member was last started on it, by this host's clock.
 	UsedAt time.Time
-	// Abandoned: it says that it was given up.
+	// Abandoned means that it is marked as abandoned.
 	Abandoned bool
 	// Used: its member has run on it. Set for another cluster's container too, if its marker is intact.
 	Used bool
@@ -46,7 +46,7 @@ const (
 	PlaceGone  = "gone" // being removed
 )
 
-// Marker is what the file of that name says.
+// Marker is the content of a container's marker file.
 type Marker struct {
 	Version   int    `json:"version"`
 	ClusterID string `json:"cluster"`
@@ -60,7 +60,7 @@ type Marker struct {
 
 // List returns all containers, in place and in the trash, ours and foreign, sorted by path. It changes nothing.
 func (p *Pool) List() (found []Found, err error) {
-	defer doing("list the volumes", &err)
+	defer doing("list volumes", &err)
 	base, err := p.base()
 	if isMissing(err) {
 		return nil, nil
@@ -122,7 +122,7 @@ func (p *Pool) listNamespace(in *folder, ns, place string, found *[]Found) error
 	}
 	for _, n := range names {
 		if strings.HasPrefix(n, ".") {
-			continue // half-made; the next Ensure takes it away
+			continue // partially created, and removed by the next Ensure
 		}
 		f := Found{Path: dir.at(n), Namespace: ns, Place: place}
 		if place == PlaceGone {
@@ -134,13 +134,13 @@ func (p *Pool) listNamespace(in *folder, ns, place string, found *[]Found) error
 	return nil
 }
 
-// identify fills in what a container says of itself.
+// identify fills in f from the container's marker and claim files.
 func (p *Pool) identify(dir *folder, name string, f *Found) {
 	foreign := func(why string) { f.Foreign, f.Why = true, why }
 	var ok bool
 	f.Name, f.UID8, ok = splitDir(strings.TrimPrefix(name, gonePrefix(f)))
 	if !ok {
-		foreign("its name is not NAME.UID8")
+		foreign("the directory name is not in the form NAME.UID8")
 		return
 	}
 	cont, err := p.disk.open(dir, name)
@@ -160,7 +160,7 @@ func (p *Pool) identify(dir *folder, name string, f *Found) {
 		return
 	}
 	if uid8(f.Marker.UID) != f.UID8 {
-		foreign("its marker says uid " + strconv.Quote(f.Marker.UID))
+		foreign("the marker file has uid " + strconv.Quote(f.Marker.UID) + ", which does not match the directory name")
 		return
 	}
 	if p.o.ClusterID != nil {
@@ -177,7 +177,7 @@ func (p *Pool) identify(dir *folder, name string, f *Found) {
 			f.UsedAt = claimedAt(cont)
 		}
 		if f.Used, err = p.used(cont, h); err != nil && f.Place != PlaceGone {
-			f.Used, f.Why = true, cmp.Or(f.Why, err.Error()) // in doubt it holds data
+			f.Used, f.Why = true, cmp.Or(f.Why, err.Error()) // when in doubt, assume that it holds data
 		}
 	} else if f.Place != PlaceGone {
 		f.Why = cmp.Or(f.Why, err.Error())
@@ -193,7 +193,7 @@ func claimedAt(cont *folder) time.Time {
 	return time.Unix(st.Mtim.Unix()).UTC().Truncate(time.Second)
 }
 
-// Find returns what the container of a volume says, in place or in the trash; ok is false where there is none.
+// Find returns the container of a volume, in place or in the trash. ok is false if there is none.
 func (p *Pool) Find(c Claim) (f Found, ok bool, err error) {
 	list, err := p.List()
 	for _, f := range list {

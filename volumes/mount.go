@@ -10,12 +10,12 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A member may have its own disk mounted at its data directory, and the bare mount point must not be taken for its
-// data. So the claim, which is outside, remembers the mount, and the root of the mounted file system bears the volume's
-// uid, which distinguishes it from another disk.
+// A member may have its own disk mounted at its data directory, and the bare mount point must not be mistaken for its
+// data. So the claim file, which is outside the mount, records it. The root of the mounted file system is also tagged
+// with the volume's UID, which distinguishes it from other disks.
 
-// acceptName is the file by which an administrator says, in the container, that the member is to use what is at its
-// data directory now, whatever was there.
+// acceptName is the file that an administrator creates in the container to make the member use whatever is now at its
+// data directory.
 const acceptName = "accept"
 
 // ownMount is a file system that was mounted at data.
@@ -24,12 +24,12 @@ type ownMount struct {
 	Source string `json:"source,omitempty"` // "/dev/sdb1"
 }
 
-func (m ownMount) String() string { return m.Type + " of " + m.Source }
+func (m ownMount) String() string { return m.Type + " on " + m.Source }
 
-// dataMount looks at what is mounted at a container's data directory.
+// dataMount describes what is mounted at a container's data directory.
 type dataMount struct {
 	own   *ownMount // nil: nothing
-	mark  string    // the uid that its root bears; "": none
+	mark  string    // the UID that its root is tagged with, or ""
 	empty bool
 }
 
@@ -68,7 +68,7 @@ func (p *Pool) checkMount(cont *folder, v place) error {
 		if accepted || err != nil {
 			return err
 		}
-		return refuse(ErrMissing, cont.at(dataName), why+"; or use what is there now: touch "+cont.at(acceptName))
+		return refuse(ErrMissing, cont.at(dataName), why+". To use the directory as it is instead, run: touch "+cont.at(acceptName))
 	}
 	return nil
 }
@@ -78,32 +78,32 @@ func (p *Pool) checkMount(cont *folder, v place) error {
 func (p *Pool) notUnmounted(cont *folder, v place) error {
 	h, err := p.disk.readClaim(cont, v.claim.UID)
 	if err != nil || h.Mount == nil || p.notAbandoned(cont) != nil {
-		return nil //nolint:nilerr // a damaged claim keeps nothing from being released
+		return nil //nolint:nilerr // a damaged claim does not prevent a release
 	}
 	m, err := p.dataMount(cont)
 	if err != nil || m.own != nil {
 		return ignoreMissing(err)
 	}
-	return refuse(ErrMissing, cont.at(dataName), m.wrong(h, cont.at(dataName))+", so that its data goes too")
+	return refuse(ErrMissing, cont.at(dataName), m.wrong(h, cont.at(dataName))+" so that its data is released too")
 }
 
-// wrong says why what is at path is not what the member had there, or "".
+// wrong explains how the mount at path differs from the one that the member used, or returns "".
 func (m dataMount) wrong(h claimRecord, path string) string {
 	switch {
 	case m.own == nil && h.Mount != nil:
-		return "nothing is mounted at " + path + ", where its member's data was on a file system of its own (" + h.Mount.String() + "): mount it"
+		return "nothing is mounted at " + path + ", but the member's data was on a separate file system there (" + h.Mount.String() + "). Mount that file system"
 	case m.own == nil:
 		return ""
 	case m.mark != "" && m.mark != h.UID:
-		return "the file system mounted at " + path + " (" + m.own.String() + ") is that of another volume, uid " + m.mark + ": mount the right one"
+		return "the file system mounted at " + path + " (" + m.own.String() + ") belongs to another volume (uid " + m.mark + "). Mount the correct file system"
 	case m.mark == "" && m.empty && !h.Fresh && h.Epoch > 0:
-		return "an empty file system (" + m.own.String() + ") is mounted over " + path + ", where its member has written: mount the right one, or bring the data"
+		return "an empty file system (" + m.own.String() + ") is mounted at " + path + ", where the member has written data. Mount the correct file system, or copy the data onto this one"
 	}
 	return ""
 }
 
-// accept takes what is at data as the member's, if an administrator has said so. If it is empty, the volume counts as
-// new.
+// accept makes the current data directory the member's, if an administrator has created acceptName. If the directory is
+// empty, the volume counts as new.
 func (p *Pool) accept(cont *folder, h *claimRecord, m dataMount) (bool, error) {
 	f, err := p.disk.openFile(cont, acceptName)
 	if isMissing(err) {
@@ -130,11 +130,11 @@ func (p *Pool) accept(cont *folder, h *claimRecord, m dataMount) (bool, error) {
 	if err := p.disk.writeRecord(cont, claimName, *h); err != nil {
 		return false, err
 	}
-	p.log.Info("what is at a volume's directory is used from now on, as was asked", "path", cont.at(dataName))
+	p.log.Info("accepted the current contents of the volume directory, as the operator requested", "path", cont.at(dataName))
 	return true, errors.Join(p.disk.unlink(cont, acceptName), p.disk.sync(cont))
 }
 
-// noteMount remembers what is mounted at data, inside and outside of it.
+// noteMount records what is mounted at data, both on that file system and in h.
 func (p *Pool) noteMount(cont *folder, h *claimRecord) (changed bool, err error) {
 	m, err := p.dataMount(cont)
 	if err != nil || m.own == nil {
@@ -150,9 +150,9 @@ func (p *Pool) noteMount(cont *folder, h *claimRecord) (changed bool, err error)
 	return changed, nil
 }
 
-// NoteMount remembers a file system of its own that a running member has at its data directory.
+// NoteMount records a separate file system that is mounted at a running member's data directory.
 func (p *Pool) NoteMount(c Claim) (err error) {
-	defer doing("note what is mounted in volume "+c.Name, &err)
+	defer doing("record the file system mounted in volume "+c.Name, &err)
 	return p.update(c, p.noteMount)
 }
 
@@ -170,7 +170,7 @@ func readMark(data *folder) string {
 	return ""
 }
 
-// mark writes the volume's uid into the root of what is mounted at data. A file system without attributes goes without.
+// mark tags the root of the file system mounted at data with the volume's UID, if it supports extended attributes.
 func (p *Pool) mark(cont *folder, uid string) error {
 	data, err := p.disk.open(cont, dataName)
 	if err != nil {
@@ -178,7 +178,7 @@ func (p *Pool) mark(cont *folder, uid string) error {
 	}
 	defer data.close()
 	for _, name := range markNames {
-		err = p.disk.do("mark", data.path, func() error { return unix.Fsetxattr(data.fd(), name, []byte(uid), 0) })
+		err = p.disk.do("setxattr", data.path, func() error { return unix.Fsetxattr(data.fd(), name, []byte(uid), 0) })
 		if err == nil {
 			return p.disk.sync(data)
 		}

@@ -9,9 +9,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Each new volume looks for others of its name, so reading a large directory every time would cost the square of the
-// volumes. Its names are kept for a moment instead. That misses only a container that appears in that moment, as it would
-// if it came just after the look.
+// Each new volume checks for others with the same name, so reading a large directory every time would take quadratic
+// time. The names are cached briefly instead. That misses only a container that appears during that time, which would
+// also be missed if it appeared just after the check.
 const (
 	keptFrom = 500                   // names
 	keptEach = 50 * time.Microsecond // for each name: a hundred times what reading it takes

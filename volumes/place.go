@@ -18,7 +18,7 @@ const (
 	lockStart = "lock."
 )
 
-// place is where one volume is, and what its marker must say.
+// place holds the location of one volume and its expected marker.
 type place struct {
 	claim  Claim
 	marker Marker
@@ -35,7 +35,7 @@ func (p *Pool) place(c Claim) (place, error) {
 		cluster = p.o.ClusterID()
 	}
 	if cluster == "" {
-		return place{}, refuse(ErrInvalid, "", "the cluster's id is not known yet")
+		return place{}, refuse(ErrInvalid, "", "the cluster ID is not known yet")
 	}
 	dir := c.Name + "." + uid8(c.UID)
 	return place{
@@ -49,30 +49,30 @@ func (p *Pool) place(c Claim) (place, error) {
 	}, nil
 }
 
-// temp is what a container is called while it is made.
+// temp returns the name of a container while it is being created.
 func (v place) temp() string { return "." + v.dir + ".new" }
 
-// gone is what a container is called while it is removed.
+// gone returns the name of a container while it is being removed.
 func (v place) gone() string { return v.claim.Namespace + "." + v.dir }
 
 // key is the volume's key in the table of locks.
 func (v place) key() string { return v.claim.Namespace + "/" + v.dir }
 
-// checkClaim makes sure that the names cannot lead anywhere but to a place below
-// the pool; they come out of the log, but a mistake here would cost data.
+// checkClaim ensures that the names can only lead to a path inside the pool. They come from the log, but a mistake here
+// would lose data.
 func checkClaim(c Claim) error {
 	for _, f := range []struct{ what, value string }{
 		{"namespace", c.Namespace}, {"name", c.Name}, {"set", c.Set}, {"template", c.Template},
 	} {
 		if err := spec.CheckLabel(f.value); err != nil {
-			return refuse(ErrInvalid, "", "its "+f.what+" is not usable: "+err.Error())
+			return refuse(ErrInvalid, "", "invalid "+f.what+": "+err.Error())
 		}
 	}
 	if c.Name != spec.VolumeName(c.Template, c.Set, c.Ordinal) {
-		return refuse(ErrInvalid, "", "its name is not that of its template, set and ordinal")
+		return refuse(ErrInvalid, "", "the volume name does not match its template, set and ordinal")
 	}
 	if !usableUID(c.UID) {
-		return refuse(ErrInvalid, "", "its uid is not usable: "+c.UID)
+		return refuse(ErrInvalid, "", "invalid uid: "+c.UID)
 	}
 	return nil
 }

@@ -13,8 +13,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Pool is the volumes below one directory. Operations on different volumes run
-// side by side, those on one wait for each other. One process uses a pool.
+// Pool manages the volumes under one directory. Operations on different volumes run concurrently, and operations on the
+// same volume are serialized. Only one process may use a pool.
 type Pool struct {
 	o    Options
 	log  *slog.Logger
@@ -37,13 +37,13 @@ type volumeLock struct {
 	users int
 }
 
-// Open makes a Pool. It touches no disk, so a full or read-only one does not keep
-// the daemon from starting: the methods say what is wrong.
+// Open returns a Pool. It does not access the disk, so a full or read-only disk does not keep the daemon from starting.
+// The methods report such errors.
 func Open(o Options) (*Pool, error) {
 	if !filepath.IsAbs(o.Dir) || filepath.Clean(o.Dir) == "/" {
 		return nil, &Error{
-			Op: "open the volumes", Path: o.Dir, reason: ErrInvalid,
-			Detail: "their directory must be an absolute path, not " + strconv.Quote(o.Dir),
+			Op: "open the volumes directory", Path: o.Dir, reason: ErrInvalid,
+			Detail: "the path must be absolute and below /, not " + strconv.Quote(o.Dir),
 		}
 	}
 	o.Dir = filepath.Clean(o.Dir)
@@ -101,7 +101,7 @@ func (p *Pool) checkBase(b *folder) error {
 	}
 	var st unix.Statfs_t
 	if err := retryEINTR(func() error { return unix.Fstatfs(b.fd(), &st) }); err != nil {
-		return failed("look at", b.path, err)
+		return failed("statfs", b.path, err)
 	}
 	return checkFileSystem(b.path, int64(st.Type))
 }
@@ -110,7 +110,7 @@ func (p *Pool) checkBase(b *folder) error {
 func checkFileSystem(path string, magic int64) error {
 	if name, ok := networkFS(magic); ok {
 		return refuse(ErrNetworkFS, path, path+" is on "+name+
-			", where a lock may not keep a second host out: have data_dir (supd dev: --dir) on a disk of this host")
+			", where file locks may not exclude other hosts. Set data_dir (or --dir for supd dev) to a directory on a local disk")
 	}
 	return nil
 }
@@ -125,15 +125,15 @@ func networkFS(magic int64) (string, bool) {
 	return name, ok
 }
 
-// checkOwner refuses directories that somebody else could change under us.
+// checkOwner refuses directories that another user could modify.
 func (p *Pool) checkOwner(f *folder) error {
 	st, err := f.stat()
 	if err != nil {
 		return err
 	}
 	if int(st.Uid) != p.euid && st.Uid != 0 {
-		return refuse(ErrInTheWay, f.path, f.path+" belongs to uid "+strconv.Itoa(int(st.Uid))+
-			"; the daemon runs as uid "+strconv.Itoa(p.euid))
+		return refuse(ErrInTheWay, f.path, f.path+" is owned by UID "+strconv.Itoa(int(st.Uid))+
+			", but supd runs as UID "+strconv.Itoa(p.euid))
 	}
 	return nil
 }
@@ -157,8 +157,8 @@ func (p *Pool) checkContainer(cont *folder, v place) error {
 		return err
 	}
 	if int(st.Uid) != p.euid {
-		return refuse(ErrInTheWay, cont.path, cont.path+" belongs to uid "+strconv.Itoa(int(st.Uid))+
-			"; the daemon runs as uid "+strconv.Itoa(p.euid))
+		return refuse(ErrInTheWay, cont.path, cont.path+" is owned by UID "+strconv.Itoa(int(st.Uid))+
+			", but supd runs as UID "+strconv.Itoa(p.euid))
 	}
 	err = p.disk.checkMarker(cont, v.marker)
 	if v.fromOtherCluster() && errors.Is(err, ErrForeign) && p.disk.checkMarker(cont, v.formerMarker()) == nil {

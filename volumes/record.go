@@ -7,7 +7,7 @@ import (
 	"io"
 )
 
-// recordVersion is written into markers and claims; others are not understood.
+// recordVersion is written into markers and claims. Other versions are rejected.
 const recordVersion = 1
 
 // maxRecord bounds what is read of a marker or claim.
@@ -40,7 +40,7 @@ func (d disk) readRecord(in *folder, name string, into any) error {
 		return failed("read", in.at(name), err)
 	}
 	if err := json.Unmarshal(b, into); err != nil {
-		return refuse(ErrDamaged, in.at(name), fmt.Sprintf("%s cannot be read: %v", in.at(name), err))
+		return refuse(ErrDamaged, in.at(name), fmt.Sprintf("%s is corrupt: %v", in.at(name), err))
 	}
 	return nil
 }
@@ -48,7 +48,7 @@ func (d disk) readRecord(in *folder, name string, into any) error {
 func (d disk) writeRecord(in *folder, name string, r any) error {
 	b, err := json.MarshalIndent(r, "", "  ")
 	if err != nil {
-		panic("volumes: a record is always marshalled: " + err.Error())
+		panic("volumes: failed to marshal a record: " + err.Error())
 	}
 	mode := uint32(0o644)
 	if name == filesName {
@@ -57,7 +57,7 @@ func (d disk) writeRecord(in *folder, name string, r any) error {
 	return d.write(in, name, append(b, '\n'), mode)
 }
 
-// differs says in what a marker is not the one wanted, or "".
+// differs describes the first difference between m and want, or returns "".
 func (m Marker) differs(want Marker) string {
 	for _, f := range []struct{ what, got, want string }{
 		{"version", fmt.Sprint(m.Version), fmt.Sprint(want.Version)},
@@ -70,26 +70,26 @@ func (m Marker) differs(want Marker) string {
 		{"ordinal", fmt.Sprint(m.Ordinal), fmt.Sprint(want.Ordinal)},
 	} {
 		if f.got != f.want {
-			return fmt.Sprintf("its marker says %s %q, not %q", f.what, f.got, f.want)
+			return fmt.Sprintf("the marker file has %s %q instead of %q", f.what, f.got, f.want)
 		}
 	}
 	return ""
 }
 
-// checkMarker verifies that an open container has the wanted marker.
+// checkMarker verifies that an open container has the expected marker.
 func (d disk) checkMarker(cont *folder, want Marker) error {
 	var m Marker
 	err := d.readRecord(cont, markName, &m)
 	switch {
 	case isMissing(err):
-		return refuse(ErrForeign, cont.path, cont.path+" has no marker; it is left alone")
+		return refuse(ErrForeign, cont.path, cont.path+" has no marker file, so supd will not use or delete it")
 	case errors.Is(err, ErrDamaged):
-		return refuse(ErrForeign, cont.path, err.Error()+"; it is left alone")
+		return refuse(ErrForeign, cont.path, err.Error()+". Without a valid marker file, supd will not use or delete the directory")
 	case err != nil:
 		return err
 	}
 	if why := m.differs(want); why != "" {
-		return refuse(ErrForeign, cont.path, cont.path+" is another's: "+why)
+		return refuse(ErrForeign, cont.path, cont.path+" belongs to a different volume or cluster: "+why)
 	}
 	return nil
 }
@@ -99,11 +99,11 @@ func (d disk) readClaim(cont *folder, uid string) (claimRecord, error) {
 	err := d.readRecord(cont, claimName, &h)
 	switch {
 	case isMissing(err):
-		return h, refuse(ErrDamaged, cont.path, cont.at(claimName)+" is missing: nobody can tell which epoch may write")
+		return h, refuse(ErrDamaged, cont.path, cont.at(claimName)+" is missing, so supd cannot determine which epoch may write to the volume")
 	case err != nil:
 		return h, err
 	case h.Version != recordVersion || h.UID != uid:
-		return h, refuse(ErrDamaged, cont.path, cont.at(claimName)+" is not this volume's")
+		return h, refuse(ErrDamaged, cont.path, cont.at(claimName)+" belongs to a different volume or has an unsupported version")
 	}
 	return h, nil
 }

@@ -7,7 +7,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// openTrash is the open trash, as far as it is there.
+// openTrash holds the trash directories that exist, opened.
 type openTrash struct {
 	base  *folder
 	trash *folder
@@ -23,7 +23,7 @@ func (b *openTrash) close() {
 	}
 }
 
-// trash opens the trash for a volume, making its directories if asked to.
+// trash opens the trash for a volume. With create, it creates any missing directories.
 func (p *Pool) trash(v place, create bool) (b *openTrash, err error) {
 	b = &openTrash{}
 	defer func() {
@@ -51,8 +51,8 @@ func (p *Pool) trash(v place, create bool) (b *openTrash, err error) {
 	return b, nil
 }
 
-// Trash moves the container into the trash. Refused (ErrInUse) while a process
-// holds one of its locks. Done already, or never made: nil.
+// Trash moves the container into the trash. It returns ErrInUse while a process holds one of its locks, and nil if it is
+// already in the trash or was never created.
 func (p *Pool) Trash(c Claim) (err error) {
 	defer doing("move volume "+c.Name+" to the trash", &err)
 	v, err := p.place(c)
@@ -97,11 +97,11 @@ func (p *Pool) move(from, to *folder, v place) error {
 	if err := errors.Join(p.disk.sync(to), p.disk.sync(from)); err != nil {
 		return err
 	}
-	p.log.Info("volume moved", "namespace", v.claim.Namespace, "volume", v.claim.Name, "path", to.at(v.dir))
+	p.log.Info("moved volume", "namespace", v.claim.Namespace, "volume", v.claim.Name, "path", to.at(v.dir))
 	return nil
 }
 
-// trashed is Trash's answer when nothing is in place.
+// trashed returns the result of Trash for a container that is not in place.
 func (p *Pool) trashed(v place) error {
 	b, err := p.trash(v, false)
 	if err == nil {
@@ -118,11 +118,11 @@ func (p *Pool) trashed(v place) error {
 	case !v.claim.Made:
 		return nil
 	}
-	return refuse(ErrMissing, v.path, v.path+" is not there, nor is it in the trash; is a disk not mounted?")
+	return refuse(ErrMissing, v.path, v.path+" is missing and is not in the trash. Check that the disk is mounted")
 }
 
-// syncTrashed makes it durable that a container is in the trash: the process that moved it may have been killed before
-// its sync.
+// syncTrashed makes a container's move to the trash durable. The process that moved it may have been killed before
+// syncing.
 func (p *Pool) syncTrashed(b *openTrash, v place) error {
 	err := errors.Join(p.disk.sync(b.ns), p.disk.sync(b.trash), p.disk.sync(b.base))
 	ns, oerr := p.disk.open(b.base, v.claim.Namespace)
@@ -133,9 +133,9 @@ func (p *Pool) syncTrashed(b *openTrash, v place) error {
 	return errors.Join(err, p.disk.sync(ns))
 }
 
-// Restore brings the container back from the trash. Done already, or never made: nil.
+// Restore moves the container back from the trash. It returns nil if it is already in place or was never created.
 func (p *Pool) Restore(c Claim) (err error) {
-	defer doing("bring volume "+c.Name+" back from the trash", &err)
+	defer doing("restore volume "+c.Name+" from the trash", &err)
 	v, err := p.place(c)
 	if err != nil {
 		return err
@@ -172,7 +172,7 @@ func (p *Pool) Restore(c Claim) (err error) {
 	return p.move(b.ns, ns, v)
 }
 
-// syncRestored makes it durable that a container is back from the trash.
+// syncRestored makes a container's move out of the trash durable.
 func (p *Pool) syncRestored(v place) error {
 	if err := p.syncInPlace(v); err != nil {
 		return err
@@ -185,12 +185,12 @@ func (p *Pool) syncRestored(v place) error {
 	return p.disk.sync(b.ns)
 }
 
-// notInTrash is Restore's answer when the container is nowhere: an error, unless the volume was never made.
+// notInTrash returns the result of Restore for a missing container: an error, unless the volume was never created.
 func (v place) notInTrash() error {
 	if !v.claim.Made {
 		return nil
 	}
-	return refuse(ErrMissing, v.path, "it is not in the trash any more")
+	return refuse(ErrMissing, v.path, "the volume is no longer in the trash")
 }
 
 // takeLocks takes every lock of a container, so that none of its processes runs
@@ -219,7 +219,7 @@ func (p *Pool) takeLocks(cont *folder) (free func(), err error) {
 		held = append(held, func() { _ = f.Close() })
 		err = retryEINTR(func() error { return unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB) })
 		if errors.Is(err, unix.EWOULDBLOCK) {
-			err = refuse(ErrInUse, cont.at(name), "process "+process+" of its member still holds "+cont.at(name))
+			err = refuse(ErrInUse, cont.at(name), "the member's process "+process+" still holds the lock "+cont.at(name))
 		} else if err != nil {
 			err = failed("lock", cont.at(name), err)
 		}

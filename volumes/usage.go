@@ -29,7 +29,7 @@ func (p *Pool) Usage(ctx context.Context, c Claim) (bytes int64, err error) {
 		cont, err = p.container(b.ns, v.dir, v)
 	}
 	if isMissing(err) {
-		return 0, refuse(ErrMissing, v.path, v.path+" is not there")
+		return 0, refuse(ErrMissing, v.path, v.path+" does not exist")
 	}
 	if err != nil {
 		return 0, err
@@ -61,7 +61,7 @@ const maxMeasured = 500
 
 func (m *meter) add(ctx context.Context, dir *folder, depth int) error {
 	if depth > maxMeasured {
-		return refuse(ErrDisk, dir.path, "it has more than "+strconv.Itoa(maxMeasured)+" directories within each other")
+		return refuse(ErrDisk, dir.path, "directories are nested more than "+strconv.Itoa(maxMeasured)+" levels deep")
 	}
 	names, err := dir.all()
 	if err != nil {
@@ -77,7 +77,7 @@ func (m *meter) add(ctx context.Context, dir *folder, depth int) error {
 			continue // removed meanwhile
 		}
 		if err != nil {
-			return failed("look at", dir.at(n), err)
+			return failed("stat", dir.at(n), err)
 		}
 		isDir := st.Mode&unix.S_IFMT == unix.S_IFDIR
 		if !isDir && st.Nlink > 1 {

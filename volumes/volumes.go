@@ -1,17 +1,16 @@
-// Package volumes keeps the members' data directories on this host: it makes,
-// finds, claims, trashes, restores and empties them. Each volume is a container
+// Package volumes manages the members' data directories on this host. It creates, finds, claims, trashes, restores and
+// deletes them. Each volume is a container directory:
 //
-//	DIR/NAMESPACE/NAME.UID8/          the daemon's user's, 0711
-//	    marker                        whose it is: cluster, volume, template, ordinal
-//	    claim                         the writer: epoch, node, once steps done
+//	DIR/NAMESPACE/NAME.UID8/          owned by the daemon's user, mode 0711
+//	    marker                        identity: cluster, volume, template, ordinal
+//	    claim                         the writer: epoch, node, completed once steps
 //	    lock.PROCESS                  flock'ed by the keeper and by every process of the member
-//	    data/                         the member's; nothing here looks into it
+//	    data/                         the member's data, which this package does not interpret
 //
-// and a released one is DIR/.trash/NAMESPACE/NAME.UID8 until it is emptied.
-// A container whose marker is not the claim's own is never adopted and never
-// deleted. A symbolic link in the way is an error, never followed.
+// A released volume stays in DIR/.trash/NAMESPACE/NAME.UID8 until it is deleted. A container whose marker does not match
+// the claim is never adopted or deleted. A symbolic link in the path is an error and is never followed.
 //
-// The package has no goroutines. A Pool may be used by several at once.
+// The package starts no goroutines. A Pool is safe for concurrent use.
 package volumes
 
 import (
@@ -21,29 +20,26 @@ import (
 
 // Options of a Pool.
 type Options struct {
-	// Dir is where the containers are; an absolute path. It is made when the
-	// first volume is.
+	// Dir is the absolute path of the directory that holds the containers. It is created with the first volume.
 	Dir string
-	// ClusterID says which cluster's markers are ours. Asked at every use, since
-	// a daemon learns it after it has started. Not used for a Claim that names one.
+	// ClusterID returns the ID of this cluster. It is called on every use, because a daemon learns the ID after it has
+	// started. It is not used for a Claim that has its own ClusterID.
 	ClusterID func() string
-	// Home is the node's own directory, elsewhere than on the pool's disk, where it remembers which pool is its own.
-	// "": any directory is taken for the pool.
+	// Home is the directory, outside the pool's disk, where the node records the ID of its pool. If it is empty, any
+	// directory is accepted as the pool.
 	Home string
-	// Made lists the uids of the volumes that the node remembers having made. They identify a pool that has no id yet.
+	// Made lists the UIDs of the volumes that the node has created. They identify a pool that has no ID yet.
 	// May be nil.
 	Made   func() ([]string, error)
 	Logger *slog.Logger
-	// Fault is asked before every change on disk and may answer with the error it
-	// is to fail with. For tests; nil otherwise.
+	// Fault is called before every change on disk, and may return an error to inject. It is nil except in tests.
 	Fault Fault
 }
 
-// Fault answers nil, or the error that an operation fails with: op is what is
-// done to what ("rename container", "write marker"), path where.
+// Fault returns the error to inject for an operation, such as "rename" or "write", on path, or nil.
 type Fault func(op, path string) error
 
-// Claim says which volume is meant, and what a new one is to be like.
+// Claim identifies a volume, and describes how to create it if it is new.
 type Claim struct {
 	ClusterID string // "": Options.ClusterID
 	Namespace string
@@ -57,18 +53,17 @@ type Claim struct {
 	From string
 	// Revived: the volume was abandoned and has been adopted again. Ensure removes the mark.
 	Revived bool
-	// Made: the log knows that the directory exists. Then it is never made anew:
-	// a missing one is ErrMissing.
+	// Made means that the log shows that the directory exists. It is then never recreated, and a missing one is ErrMissing.
 	Made bool
-	// Mode of a new data directory; 0 means 0700. OwnerUID and OwnerGID count
-	// when HasOwner; else the daemon's user owns it. Never changed afterwards.
+	// Mode is the mode of a new data directory, 0700 by default. OwnerUID and OwnerGID apply if HasOwner is set, and
+	// otherwise the daemon's user owns it. Mode and owner are never changed afterwards.
 	Mode     os.FileMode
 	HasOwner bool
 	OwnerUID int
 	OwnerGID int
 }
 
-// Dir is where a volume is.
+// Dir holds the paths of a volume.
 type Dir struct {
 	Container string
 	Data      string

@@ -1,24 +1,22 @@
-// Package agent makes a host look like its part of the View: it starts and stops
-// members through the keeper, makes their directories and files, probes them, and
-// reports what it sees. It decides nothing that concerns more than this host.
+// Package agent makes a host match its part of the View. It starts and stops members through the keeper, creates their
+// directories and files, probes them, and reports their state. It makes no decision that affects another host.
 //
-// This package holds the loop and what it remembers of each member. Package reconcile
-// decides the next step and what to report. A job carries the step out with the
-// packages render, storage and hooks, and package uplink talks to the leader.
+// This package holds the main loop and its per-member state. Package reconcile decides the next step and what to
+// report. A job carries out the step using packages render, storage and hooks. Package uplink talks to the leader.
 //
 // Goroutines, all started and awaited by Agent.Run:
 //
-//	name      fed by                              owns                         ends
+//	name      driven by                           owns                         exits
 //	loop      Views.Changed, pokes, its timer     every member's runtime       with Run
-//	step      the loop, at most one per member    the step it does             when done, or its context
+//	step      the loop, at most one per member    its step                     when done or canceled
 //	watch     the loop, one per probed process    that process's probes        with the process or Run
 //	secrets   the loop, at most one per member    one check of its secrets     when done, or with Run
-//	outdated  its timer                           the keeper's last answer     with Run
+//	outdated  its timer                           the keeper's last response   with Run
 //	table     the keeper's long poll              -                            with Run
 //	leader    its ticker                          lease, registration          with Run
-//	renewal   the leader goroutine, its timer     what the keeper knows of it  with Run
-//	contact   its timer                           whether the keeper answers   with Run
-//	reporter  the loop, its timer                 what was said and accepted   with Run
+//	renewal   the leader goroutine, its timer     the keeper's lease deadline  with Run
+//	contact   its timer                           keeper reachability          with Run
+//	reporter  the loop, its timer                 sent and accepted reports    with Run
 //	trash     Views.Changed, its timer            volumes being released       with Run
 package agent
 
@@ -48,7 +46,7 @@ import (
 	"supd/volumes"
 )
 
-// Keeper is the parent of the members' processes; *keeper.Client is one.
+// Keeper is the parent of the members' processes. It is implemented by *keeper.Client.
 type Keeper interface {
 	uplink.Keeper
 	render.Keeper
@@ -65,12 +63,12 @@ type Keeper interface {
 
 var _ Keeper = (*keeper.Client)(nil)
 
-// Options of an Agent. Node, Self, Views, Leader, Keeper, Pool and DataDir are needed.
+// Options configure an Agent. Node, Self, Views, Leader, Keeper, Pool and DataDir are required.
 type Options struct {
 	// Node is this node's name.
 	Node string
-	// Self is what the node registers as: Name, ID, addresses, labels, Root. Run is
-	// the agent's own. It is asked before every heartbeat; a change registers anew.
+	// Self returns the record to register: Name, ID, addresses, labels and Root. The agent fills in Run. Self is called
+	// before every heartbeat, and a change makes the node register again.
 	Self func() state.Node
 	// Start identifies this start of the daemon in the names of runs. See state.RunOf.
 	Start string
@@ -80,25 +78,24 @@ type Options struct {
 	Keeper Keeper
 	Pool   *volumes.Pool
 
-	// DataDir holds run/, logs/ and made/ below it.
+	// DataDir contains run/, logs/ and made/.
 	DataDir string
-	// MemberDNS is the address of this node's DNS server for members' resolv.conf;
-	// "": members keep the host's.
+	// MemberDNS is the address of this node's DNS server, for the members' resolv.conf. If it is empty, members use the
+	// host's resolv.conf.
 	MemberDNS string
 	// HostResolv is the host's own resolv.conf; "" means /etc/resolv.conf.
 	HostResolv string
 	// HostNSS is the host's own nsswitch.conf; "" means /etc/nsswitch.conf.
 	HostNSS string
-	// Root: members may be given users, mounts and host names.
+	// Root is true if the agent can set users, mounts and host names for members.
 	Root bool
-	// HiddenPaths are patterns of directories that isolated members do not see, beside DataDir and the secrets.
+	// HiddenPaths are glob patterns of directories to hide from isolated members, in addition to DataDir and the secrets.
 	HiddenPaths []string
 	// Heartbeat is the time between two heartbeats; 0 means 500 ms.
 	Heartbeat time.Duration
 	// LogMax bounds the log of each start of a process, in bytes; 0 means the keeper's default.
 	LogMax int64
-	// Clock is a clock that counts suspend and is never set; nil means
-	// CLOCK_BOOTTIME. Leases are measured with it.
+	// Clock measures leases. It must be monotonic and include time spent suspended. The default is CLOCK_BOOTTIME.
 	Clock  func() time.Duration
 	Logger *slog.Logger
 }
@@ -121,35 +118,35 @@ type Agent struct {
 	// keeperTrouble describes the faults in the keeper's newest table.
 	keeperTrouble atomic.Pointer[string]
 
-	// Only the loop touches what follows.
+	// The remaining fields are owned by the loop.
 	members       map[reconcile.Key]*runtime
 	lastIndex     uint64
 	mark          state.Mark // of the View with lastIndex
 	alarms        alarms
-	unexplained   map[reconcile.Key]bool // members that run with a higher epoch than the log knows
+	unexplained   map[reconcile.Key]bool // members running with a higher epoch than the log has
 	lastFresh     reconcile.Fresh
 	tableCurrent  bool          // a table has arrived since the keeper was last lost
-	settled       bool          // the log knows of every member that ended while supd was away
+	settled       bool          // the log has every member that stopped while supd was down
 	decided       time.Duration // on Options.Clock: when this pass began
 	sets          map[setKey]setView
-	deferred      map[setKey]bool // sets whose hash is kept old: see mayDefer
+	deferred      map[setKey]bool // sets whose hash update is postponed: see mayDefer
 	deferredUntil time.Time
 	cluster       *state.Cluster
-	stale         map[reconcile.Key]time.Time // what is to end before anything starts, since when
+	stale         map[reconcile.Key]time.Time // members that must stop before any can start, and since when
 	outdated      outdatedProcesses
 	steps         sync.WaitGroup
 	tools         *tools
 }
 
-// New makes an Agent. It starts nothing and touches nothing.
+// New returns an Agent. It has no side effects.
 func New(o Options) (*Agent, error) {
 	switch {
 	case o.Node == "" || o.Self == nil:
-		return nil, errors.New("cannot make an agent: it needs a node name and what to register")
+		return nil, errors.New("cannot create agent: Node and Self are required")
 	case o.Views == nil || o.Leader == nil || o.Keeper == nil || o.Pool == nil:
-		return nil, errors.New("cannot make an agent: it needs views, a leader, a keeper and a pool of volumes")
+		return nil, errors.New("cannot create agent: Views, Leader, Keeper and Pool are required")
 	case !filepath.IsAbs(o.DataDir):
-		return nil, fmt.Errorf("cannot make an agent: the data directory must be an absolute path, not %q", o.DataDir)
+		return nil, fmt.Errorf("cannot create agent: the data directory must be an absolute path, not %q", o.DataDir)
 	}
 	if o.Heartbeat <= 0 {
 		o.Heartbeat = 500 * time.Millisecond
@@ -183,7 +180,7 @@ func New(o Options) (*Agent, error) {
 	return a, nil
 }
 
-// Run runs the agent until ctx ends. It stops no member. It fails only if the data directory cannot be used at all.
+// Run runs the agent until ctx is done, and leaves members running. It fails only if the data directory is unusable.
 func (a *Agent) Run(ctx context.Context) error {
 	for _, d := range []string{"run", "logs"} {
 		if err := os.MkdirAll(filepath.Join(a.o.DataDir, d), 0o711); err != nil {
@@ -191,7 +188,7 @@ func (a *Agent) Run(ctx context.Context) error {
 		}
 	}
 	if !a.o.Root {
-		a.log.Info("without root members see the host's own /etc/hosts and resolv.conf: use member.ip, or ask this node's DNS server")
+		a.log.Info("supd is not running as root, so members see the host's /etc/hosts and resolv.conf. To reach other members, use member.ip or query this node's DNS server")
 	}
 	a.lease.Recall()
 	g, ctx := errgroup.WithContext(ctx)
@@ -206,11 +203,11 @@ func (a *Agent) Run(ctx context.Context) error {
 	return g.Wait()
 }
 
-// Forgotten is why the cluster has given this node up, or "".
+// Forgotten returns why the cluster has forgotten this node, or "".
 func (a *Agent) Forgotten() string { return a.lease.WhyForgotten() }
 
-// Sight returns the newest observations of this node's members by "NAMESPACE/NAME", reported or not; nil while they are
-// unknown. Until the View has caught up, only members that have ended are included. The caller must not change the map.
+// Sight returns the latest observations of this node's members by "NAMESPACE/NAME", reported or not, or nil while they
+// are unknown. Until the View has caught up, only stopped members are included. The caller must not change the map.
 func (a *Agent) Sight() map[string]state.Observation {
 	if a.contact.Away() > 0 {
 		return nil
@@ -221,25 +218,24 @@ func (a *Agent) Sight() map[string]state.Observation {
 	return a.reporter.Sight()
 }
 
-// CaughtUp reports whether this node's View has been as new as the leader's once since
-// the agent began. Before, it may be as old as when the daemon last ended. A node that
-// was forgotten never catches up.
+// CaughtUp reports whether this node's View has caught up with the leader at least once since the agent started. Until
+// then, the View may date from the daemon's last exit. A forgotten node never catches up.
 func (a *Agent) CaughtUp() bool { return a.lease.CaughtUp() }
 
-// maxNetworkFaults bounds the faults in a node's trouble. Each member may have one of its own.
+// maxNetworkFaults limits the faults that KeeperTrouble lists. There can be one for each member.
 const maxNetworkFaults = 3
 
-// KeeperTrouble returns what the keeper cannot repair in the host's network or in itself, or "".
+// KeeperTrouble describes the faults in the host's network or in the keeper that the keeper cannot repair, or is "".
 func (a *Agent) KeeperTrouble() string { return *cmp.Or(a.keeperTrouble.Load(), new("")) }
 
 func describeFaults(t *keeper.Table) string {
 	shown := t.NetworkFaults[:min(len(t.NetworkFaults), maxNetworkFaults)]
-	text := strings.Join(shown, "; also, ")
+	text := strings.Join(shown, ". Also, ")
 	if len(shown) < len(t.NetworkFaults) {
-		text = fmt.Sprintf("the network has %d faults, among them: %s", len(t.NetworkFaults), text)
+		text = fmt.Sprintf("the network has %d faults, including these: %s", len(t.NetworkFaults), text)
 	}
 	if text != "" && t.Fault != "" {
-		text += "; also, "
+		text += ". Also, "
 	}
 	return text + t.Fault
 }

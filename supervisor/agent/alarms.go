@@ -7,7 +7,7 @@ import (
 	"supd/supervisor/agent/reconcile"
 )
 
-// alarm asks for a visit of a member. It is void if the member's wakeAt has changed since.
+// alarm schedules a visit to a member. It is ignored if the member's wakeAt has changed since.
 type alarm struct {
 	at  time.Time
 	key reconcile.Key
@@ -29,7 +29,7 @@ func (h *alarms) Pop() any {
 	return last
 }
 
-// takeAlarms marks the members whose time has come.
+// takeAlarms marks the members whose alarm is due as dirty.
 func (a *Agent) takeAlarms(now time.Time, dirty map[reconcile.Key]bool) {
 	for len(a.alarms) > 0 && !a.alarms[0].at.After(now) {
 		first := a.alarms[0]
@@ -40,7 +40,7 @@ func (a *Agent) takeAlarms(now time.Time, dirty map[reconcile.Key]bool) {
 	}
 }
 
-// setAlarm arranges for a visit at the member's wakeAt, which was before until now.
+// setAlarm schedules a visit at the member's wakeAt. before is the previous value of wakeAt.
 func (a *Agent) setAlarm(r *runtime, before time.Time) {
 	if !r.wakeAt.IsZero() && !r.wakeAt.Equal(before) {
 		heap.Push(&a.alarms, alarm{r.wakeAt, r.key})

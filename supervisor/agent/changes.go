@@ -11,7 +11,7 @@ import (
 	"supd/supervisor/spec"
 )
 
-// takeTable gives each member its records and marks those that differ.
+// takeTable distributes the keeper's records to the members, and marks those whose records changed as dirty.
 func (a *Agent) takeTable(t keeper.Table, dirty map[reconcile.Key]bool) {
 	byMember := map[reconcile.Key][]keeper.Status{}
 	for _, member := range t.Only {
@@ -28,11 +28,11 @@ func (a *Agent) takeTable(t keeper.Table, dirty map[reconcile.Key]bool) {
 	a.keeperTrouble.Store(new(describeFaults(&t)))
 	highest := t.GivenUp
 	for _, s := range t.Processes {
-		s.Fence = s.Fence && t.Guarded // or the lease ends it only while the keeper lives
+		s.Fence = s.Fence && t.Guarded // without a guard, the fence works only while the keeper is running
 		highest = max(highest, s.Epoch)
 		k, ok := reconcile.KeyOf(s.Member)
 		if !ok {
-			a.log.Error("the keeper has a member of no name of ours; it is left alone", "member", s.Member)
+			a.log.Error("ignoring a member with an invalid name in the keeper's process table", "member", s.Member)
 			continue
 		}
 		byMember[k] = append(byMember[k], s)
@@ -53,14 +53,14 @@ func (a *Agent) takeTable(t keeper.Table, dirty map[reconcile.Key]bool) {
 func (a *Agent) takeView(v *state.View, at time.Time, dirty map[reconcile.Key]bool) {
 	c := v.Cluster // a copy, so that keeping it does not keep the whole View
 	a.cluster = &c
-	maps.Copy(dirty, a.unexplained) // the log may have counted as far as their epochs by now
+	maps.Copy(dirty, a.unexplained) // the log's epoch counter may have reached their epochs by now
 	changes, known := v.Since(a.mark)
 	a.mark = v.Mark()
 	if !known {
 		a.takeWholeView(v, dirty)
 		return
 	}
-	redefined := map[setKey]bool{} // has all sets that changed
+	redefined := map[setKey]bool{} // has a key for every set that changed
 	for _, c := range changes {
 		sk := setKey{c.Namespace, c.Set}
 		redefined[sk] = redefined[sk] || c.Ordinal < 0
@@ -99,14 +99,14 @@ func (a *Agent) takeView(v *state.View, at time.Time, dirty map[reconcile.Key]bo
 	}
 }
 
-// While a set of deferFrom members or more shrinks, its hosts files are written once in deferFor. Writing all of them at
-// each removal would cost more than the stops.
+// While a set of deferFrom members or more scales down, its hosts files are rewritten at most once per deferFor.
+// Rewriting all of them after each removal would cost more than the stops.
 const (
 	deferFrom = 10
 	deferFor  = 500 * time.Millisecond
 )
 
-// mayDefer reports whether a set has lost members that only the hosts files of the others name.
+// mayDefer reports whether a set has lost members that the others refer to only in their hosts files.
 func mayDefer(v *state.View, old, now setView) bool {
 	return len(now.members) >= deferFrom && len(now.members) < len(old.members) && !v.Mentions(now.set, append([]string{spec.PeersVariable}, aboutOthers...)...)
 }
@@ -115,7 +115,7 @@ func (a *Agent) deferredDue(now time.Time) bool {
 	return a.deferred != nil && !now.Before(a.deferredUntil)
 }
 
-// takeWholeView is takeView where it is not known what changed.
+// takeWholeView is the fallback of takeView when the list of changes is not available.
 func (a *Agent) takeWholeView(v *state.View, dirty map[reconcile.Key]bool) {
 	a.sets, a.deferred = map[setKey]setView{}, nil
 	for m := range v.NodeMembers(a.o.Node) {

@@ -16,15 +16,15 @@ import (
 	"supd/supervisor/spec"
 )
 
-// Session is a command that runs in a member of this node. Its files are the caller's to use and to close; with a
-// terminal Stdin and Stdout are one file and Stderr is nil. Stdin is nil if nothing is to be read.
+// Session is a command running in a member on this node. The caller uses and closes its files. With a terminal, Stdin
+// and Stdout are the same file and Stderr is nil. Stdin is nil if the command has no input.
 type Session struct {
 	Stdin, Stdout, Stderr *os.File
 	tty                   bool
 	open                  *keeper.OpenSession
 }
 
-// Exec runs a command beside a live process of a member of this node.
+// Exec runs a command alongside a running process of a member on this node.
 func (a *Agent) Exec(ctx context.Context, namespace, member string, o api.ExecOptions) (*Session, error) {
 	k, err := reconcile.ParseKey(namespace, member)
 	if err != nil {
@@ -55,7 +55,7 @@ func (a *Agent) Exec(ctx context.Context, namespace, member string, o api.ExecOp
 	return s, nil
 }
 
-// execError says why a command doesn't run.
+// execError converts the keeper's error into an API error.
 func execError(member string, o api.ExecOptions, err error) error {
 	var ex *keeper.ErrExec
 	e := spec.Errorf(spec.CodeInternal, "cannot run %s in member %s: %v", o.Command[0], member, err)
@@ -69,7 +69,7 @@ func execError(member string, o api.ExecOptions, err error) error {
 		e.Code = spec.CodeRefused
 	case errors.Is(err, keeper.ErrNotFound):
 		e.Code = spec.CodeRefused
-		e.Message = fmt.Sprintf("cannot run %s in member %s: it does not run: see supctl explain %s", o.Command[0], member, member)
+		e.Message = fmt.Sprintf("cannot run %s: member %s is not running. For details, run: supctl explain %s", o.Command[0], member, member)
 	case errors.Is(err, keeper.ErrInvalid):
 		e.Code = spec.CodeInvalid
 	case errors.Is(err, keeper.ErrDown):
@@ -78,7 +78,7 @@ func execError(member string, o api.ExecOptions, err error) error {
 	return e
 }
 
-// files makes both ends of the command's input and output. After a failure too, the caller must close s and theirs.
+// files creates both ends of the command's input and output. The caller must close s and theirs, even on error.
 func (s *Session) files(o api.ExecOptions) (theirs []*os.File, err error) {
 	if o.TTY {
 		master, slave, err := keeper.OpenTerminal()
@@ -113,7 +113,7 @@ func (s *Session) input(wanted bool) (*os.File, error) {
 	return r, err
 }
 
-// pipe makes a pipe of which one end, the program's, blocks as programs expect.
+// pipe creates a pipe. The command's end is blocking, as programs expect.
 func pipe(theirs func([2]int) int) (r, w *os.File, err error) {
 	var p [2]int
 	if err := unix.Pipe2(p[:], unix.O_CLOEXEC|unix.O_NONBLOCK); err != nil {
@@ -133,19 +133,19 @@ func (s *Session) Resize(rows, cols uint16) error {
 	return keeper.ResizeTerminal(s.Stdout, rows, cols)
 }
 
-// Files are the input, output and errors; see Session.
+// Files returns the command's standard streams. See Session.
 func (s *Session) Files() (stdin, stdout, stderr *os.File) { return s.Stdin, s.Stdout, s.Stderr }
 
-// Wait returns how the command ended. When the session was closed, or the keeper has gone, it fails.
+// Wait returns the command's exit status. It fails if the session was closed or the keeper connection was lost.
 func (s *Session) Wait() (api.ExecResult, error) {
 	res, err := s.open.Wait()
 	if err != nil {
-		return api.ExecResult{}, spec.Errorf(spec.CodeInternal, "it is not known how the command ended: %v", err)
+		return api.ExecResult{}, spec.Errorf(spec.CodeInternal, "cannot get the exit status of the command: %v", err)
 	}
 	return api.ExecResult(res), nil
 }
 
-// Hangup ends the command if it has not ended: SIGHUP, and SIGKILL a second later.
+// Hangup stops the command if it is still running, with SIGHUP and then SIGKILL a second later.
 func (s *Session) Hangup() {
 	_ = s.open.Hangup() // a second call fails, harmlessly
 }

@@ -13,16 +13,16 @@ import (
 	"supd/supervisor/sys/retry"
 )
 
-// A member's hooks run one at a time, beside its steps, so that a long hook delays neither the refresh of files nor the
-// restart of another process. preStop is part of a step, the stop.
+// A member's hooks run one at a time, concurrently with its steps, so that a long hook delays neither a file refresh nor
+// the restart of another process. The exception is preStop, which is part of the stop step.
 
-// calling is the hook under way.
+// calling is the hook in progress.
 type calling struct {
 	hooks.Call
 	cancel context.CancelFunc
 }
 
-// nextCall is the hook of the member that is due, if any.
+// nextCall returns the member's next due hook, if any.
 func (r *runtime) nextCall(now time.Time) (hooks.Call, bool) {
 	m, t := r.part.Member, r.part.Template
 	if m == nil || t == nil || m.Wish != state.WishRun || r.prepared == nil || r.prepared.epoch != m.Epoch || now.Before(r.callRetry) {
@@ -40,14 +40,14 @@ func (r *runtime) nextCall(now time.Time) (hooks.Call, bool) {
 	return r.peersCall(t, now)
 }
 
-// asksFor is the hook that the log asks for and that this node has not run yet, if any.
+// requestedCall returns the hook that the log requests and this node has not run yet, if any.
 func (r *runtime) asksFor(m *state.Member, t *spec.Template) (hooks.Call, bool) {
 	if !r.part.HookRequested() {
 		return hooks.Call{}, false
 	}
 	a, main := m.Asked, t.Processes[0].Name
 	if old, ok := r.prepared.runs[a.Hook]; ok && old.Run == a.Run {
-		r.results = r.results.WithStatus(old) // run by an earlier agent, which ended before reporting it
+		r.results = r.results.WithStatus(old) // an earlier agent ran it and exited before reporting it
 	}
 	if r.results.Status(a.Hook, main).Run == a.Run {
 		return hooks.Call{}, false
@@ -55,7 +55,7 @@ func (r *runtime) asksFor(m *state.Member, t *spec.Template) (hooks.Call, bool) 
 	return hooks.Call{Hook: a.Hook, Process: main, Run: a.Run, Leaver: a.Leaver}, true
 }
 
-// over reports whether the call is obsolete: its exec has ended, or the log no longer asks for it.
+// obsolete reports whether the call's process has exited, or the log no longer requests the call.
 func (r *runtime) over(c hooks.Call) bool {
 	if c.Run != 0 {
 		m := r.part.Member
@@ -103,7 +103,7 @@ func (a *Agent) called(o outcome, now time.Time) {
 		}
 		r.callRetry = now.Add(retry.Backoff(r.callFailures, 100*time.Millisecond, 5*time.Second))
 		if r.callFailures == 1 && !errors.Is(o.err, context.Canceled) {
-			a.log.Warn("cannot run a hook; it is tried again", "namespace", r.key.Namespace, "member", r.key.Name(), "hook", c.Hook, "err", r.redactor.Apply(o.err.Error()))
+			a.log.Warn("failed to run hook, will retry", "namespace", r.key.Namespace, "member", r.key.Name(), "hook", c.Hook, "err", r.redactor.Apply(o.err.Error()))
 		}
 		return
 	}

@@ -13,7 +13,7 @@ import (
 	"supd/supervisor/sys/retry"
 )
 
-// inbox is how other goroutines reach the loop: they leave what happened and poke.
+// inbox is how other goroutines reach the loop. They store an update and wake the loop.
 type inbox struct {
 	wake chan struct{} // holds at most one poke
 
@@ -23,14 +23,14 @@ type inbox struct {
 	tables []keeper.Table
 	lost   bool // the keeper was lost after the last table had arrived
 
-	outdated outdatedProcesses // nil: no news
+	outdated outdatedProcesses // nil if unchanged
 }
 
 func newInbox() *inbox {
 	return &inbox{wake: make(chan struct{}, 1), dirty: map[reconcile.Key]bool{}}
 }
 
-// mail is what was left since the last time.
+// mail holds the updates that arrived since the last call to take.
 type mail struct {
 	dirty  map[reconcile.Key]bool
 	done   []outcome
@@ -54,7 +54,7 @@ func (b *inbox) put(f func()) {
 	b.mu.Unlock()
 	select {
 	case b.wake <- struct{}{}:
-	default: // it will look anyway
+	default: // a wake-up is already pending
 	}
 }
 
@@ -78,7 +78,7 @@ type table struct {
 	contact *uplink.KeeperContact
 }
 
-// listTimeout bounds one long poll; the keeper answers earlier when something changes.
+// listTimeout limits one long poll. The keeper responds earlier when something changes.
 const listTimeout = time.Minute
 
 func (t *table) run(ctx context.Context) error {
@@ -94,11 +94,11 @@ func (t *table) run(ctx context.Context) error {
 		case errors.Is(err, context.DeadlineExceeded):
 			continue
 		case err != nil:
-			after = 0 // another keeper counts anew
+			after = 0 // a new keeper restarts its version counter
 			t.contact.MarkLost()
 			t.inbox.put(func() { t.inbox.lost = true })
 			if failures == 0 {
-				t.log.Warn("the keeper does not answer; members run on", "err", err)
+				t.log.Warn("the keeper is not responding, will retry. Members keep running", "err", err)
 			}
 			failures++
 			if !retry.Pause(ctx, retry.Backoff(failures, 50*time.Millisecond, 2*time.Second)) {
@@ -107,7 +107,7 @@ func (t *table) run(ctx context.Context) error {
 			continue
 		}
 		if failures > 0 {
-			t.log.Info("the keeper answers again")
+			t.log.Info("the keeper is responding again")
 			failures = 0
 		}
 		after = tab.Version

@@ -19,7 +19,7 @@ import (
 // startTimeout bounds the keeper's start of a process.
 const startTimeout = time.Minute
 
-// tools are what all jobs share. Each may be used by several goroutines at once.
+// tools are shared by all jobs. Each is safe for concurrent use.
 type tools struct {
 	keeper Keeper
 	inbox  *inbox
@@ -27,7 +27,7 @@ type tools struct {
 	stops  keeper.Slots // separate, so that no stop waits for a start
 }
 
-// job does one step. It sees only what it was given: the runtime is the loop's.
+// job carries out one step. It works on copies, because the loop owns the runtime.
 type job struct {
 	*tools
 	key      reconcile.Key
@@ -52,7 +52,7 @@ func (j job) do(ctx context.Context) outcome {
 		defer j.starts.Take(ctx)()
 	case reconcile.DoGiveUp, reconcile.DoForget, reconcile.DoUpdate, reconcile.DoClean:
 		defer j.stops.Take(ctx)()
-	case reconcile.DoStop: // not with a hook, which takes long, or while the member's stop timeout already runs
+	case reconcile.DoStop: // takes no slot for a slow hook, or once the member's stop timeout is running
 		proc, _ := j.part.Process(j.step.Process)
 		if !hooks.BeforeStop.In(proc) && j.stopBy.IsZero() {
 			defer j.stops.Take(ctx)()
@@ -101,7 +101,7 @@ func (j job) start(ctx context.Context) (map[string]keeper.Settings, error) {
 	}
 	s, ok := r.Starts[j.step.Process]
 	if !ok {
-		return nil, failure.Newf(spec.ReasonCannotStart, "the revision has no process %s", j.step.Process)
+		return nil, failure.Newf(spec.ReasonCannotStart, "process %s not found in the member's revision", j.step.Process)
 	}
 	proc, _ := j.part.Process(j.step.Process)
 	s.Decided = j.decided
@@ -109,7 +109,7 @@ func (j job) start(ctx context.Context) (map[string]keeper.Settings, error) {
 		return nil, err
 	}
 	told := map[string]keeper.Settings{proc.Name: s.Settings}
-	// Noted before the start: after it nothing must fail.
+	// Save before the start, because nothing may fail after it.
 	err = j.disk.Save(func(m *storage.SavedState) {
 		m.Settings[proc.Name], m.Start = s.Settings, j.disk.RunningMember()
 		m.Peers[proc.Name] = storage.PeersKnown{Epoch: s.Epoch, Start: j.peers}
@@ -124,12 +124,12 @@ func (j job) start(ctx context.Context) (map[string]keeper.Settings, error) {
 	defer cancel()
 	err = j.keeper.Start(sctx, s)
 	if ex, ok := errors.AsType[*keeper.ErrExec](err); ok {
-		if errors.Is(ex.Err, syscall.EACCES) { // the error names the directory's owner already
-			if _, mend := j.disk.UnwritableVolume(s.Exec, j.part.VolumesWritten(proc)); mend != "" {
-				err = &keeper.ErrExec{Step: ex.Step, Err: fmt.Errorf("%w; %s", ex.Err, mend)}
+		if errors.Is(ex.Err, syscall.EACCES) { // the error already names the directory's owner
+			if _, fix := j.disk.UnwritableVolume(s.Exec, j.part.VolumesWritten(proc)); fix != "" {
+				err = &keeper.ErrExec{Step: ex.Step, Err: fmt.Errorf("%w%s", ex.Err, fix)}
 			}
 		}
-		// Nothing was started. A record of it would look like one that a boot has ended, and cost the member its epoch.
+		// Nothing was started. A leftover record would be mistaken for a reboot and cost the member its epoch.
 		err = errors.Join(err, j.keeper.Forget(sctx, s.Member, s.Process))
 	}
 	return told, err
@@ -154,13 +154,13 @@ func (j job) update(ctx context.Context) (map[string]keeper.Settings, error) {
 	return map[string]keeper.Settings{proc.Name: s}, j.disk.Save(func(m *storage.SavedState) { m.Settings[proc.Name] = s })
 }
 
-// progress lets the loop know that a long step has reached its n-th part, which writes to that log.
+// progress notifies the loop that a long step has reached its n-th part, which writes to the named log.
 func (j job) progress(n int, log, format string, args ...any) {
 	p := progress{n, fmt.Sprintf(format, args...), log}
 	j.inbox.finished(outcome{key: j.key, step: j.step, assigned: j.assigned, progress: &p})
 }
 
-// job copies from the runtime all that a step needs.
+// job copies everything that a step needs from the runtime.
 func (a *Agent) job(r *runtime, s reconcile.Step, c *render.SetFacts) job {
 	rec, _ := reconcile.RecordOf(r.records(time.Now()), s.Process)
 	rd := render.Renderer{Host: a.host, Part: r.part, Set: c, Redactor: r.redactor}

@@ -16,8 +16,8 @@ import (
 	"supd/supervisor/spec"
 )
 
-// Logs opens the log of a member's process on this node; Process "" is the main
-// one, "init-STEP" an init step, "hook-NAME" a hook of the main process. With Follow it goes on until Close.
+// Logs opens the log of a member's process on this node. Process is "" for the main process, "init-STEP" for an init
+// step, and "hook-NAME" for a hook of the main process. With Follow, the reader streams until it is closed.
 func (a *Agent) Logs(_ context.Context, namespace, member string, o api.LogOptions) (io.ReadCloser, error) {
 	k, err := reconcile.ParseKey(namespace, member)
 	if err != nil {
@@ -27,7 +27,7 @@ func (a *Agent) Logs(_ context.Context, namespace, member string, o api.LogOptio
 	if err != nil {
 		return nil, err
 	}
-	tail := o.Tail // negative is all here, 0 there
+	tail := o.Tail // "all lines" is negative in the API, but 0 for the keeper
 	switch {
 	case tail < 0:
 		tail = 0
@@ -39,22 +39,21 @@ func (a *Agent) Logs(_ context.Context, namespace, member string, o api.LogOptio
 	})
 	switch {
 	case errors.Is(err, fs.ErrNotExist) && o.Previous:
-		return nil, spec.Errorf(spec.CodeNotFound, "process %s of member %s has no earlier log: it was started once, or somebody has removed its logs", name, member)
+		return nil, spec.Errorf(spec.CodeNotFound, "process %s of member %s has no previous log. Either the process was never restarted or its logs were deleted", name, member)
 	case errors.Is(err, fs.ErrNotExist) && a.wasStarted(k, name):
-		e := spec.Errorf(spec.CodeNotFound, "the log of process %s of member %s was removed or moved by somebody on node %s; "+
-			"what it writes is shown again from its next start", name, member, a.o.Node)
+		e := spec.Errorf(spec.CodeNotFound, "the log file of process %s of member %s was deleted or moved on node %s. "+
+			"Output will be available again after the process restarts", name, member, a.o.Node)
 		e.Reason = api.ReasonLogRemoved
 		return nil, e
 	case errors.Is(err, fs.ErrNotExist):
-		return nil, spec.Errorf(spec.CodeNotFound, "process %s of member %s has written no log on node %s yet", name, member, a.o.Node)
+		return nil, spec.Errorf(spec.CodeNotFound, "process %s of member %s has no log on node %s yet", name, member, a.o.Node)
 	case err != nil:
 		return nil, spec.Errorf(spec.CodeInternal, "cannot open the log of process %s of member %s: %v", name, member, err)
 	}
 	return r, nil
 }
 
-// wasStarted reports whether a process has run in the member's present epoch, as far as was reported: then it has had a
-// log.
+// wasStarted reports whether the View shows that a process has run in the member's current epoch, and so had a log.
 func (a *Agent) wasStarted(k reconcile.Key, process string) bool {
 	m := a.o.Views.View().Member(k.Namespace, k.Set, k.Ordinal)
 	return m != nil && m.Seen.Epoch == m.Epoch && slices.ContainsFunc(m.Seen.Processes, func(p spec.ProcessStatus) bool {
@@ -62,16 +61,16 @@ func (a *Agent) wasStarted(k reconcile.Key, process string) bool {
 	})
 }
 
-// processFor checks a process's name, or finds the main one.
+// processFor validates a process name. If the name is empty, it returns the main process.
 func (a *Agent) processFor(k reconcile.Key, process string) (string, error) {
 	v := a.o.Views.View()
 	m := v.Member(k.Namespace, k.Set, k.Ordinal)
 	if m == nil {
-		return "", spec.Errorf(spec.CodeNotFound, "there is no member %s in namespace %s", k.Name(), k.Namespace)
+		return "", spec.Errorf(spec.CodeNotFound, "member %s not found in namespace %s", k.Name(), k.Namespace)
 	}
 	rev := v.Revision(k.Namespace, k.Set, m.Revision)
 	if rev == nil || len(rev.Template.Processes) == 0 {
-		return "", spec.Errorf(spec.CodeInternal, "member %s has no revision in the log", k.Name())
+		return "", spec.Errorf(spec.CodeInternal, "the revision of member %s is missing from the cluster state", k.Name())
 	}
 	if process == "" {
 		return rev.Template.Processes[0].Name, nil
@@ -80,16 +79,16 @@ func (a *Agent) processFor(k reconcile.Key, process string) (string, error) {
 	if slices.Contains(names, process) {
 		return process, nil
 	}
-	return "", spec.Errorf(spec.CodeNotFound, "member %s has no process %q; there is: %s", k.Name(), process, strings.Join(names, ", "))
+	return "", spec.Errorf(spec.CodeNotFound, "member %s has no process %q. Valid names: %s", k.Name(), process, strings.Join(names, ", "))
 }
 
-// Usage is how many bytes of disk a volume of this node takes up.
+// Usage returns the disk usage of a volume on this node, in bytes.
 func (a *Agent) Usage(ctx context.Context, namespace, volume string) (int64, error) {
 	v := a.o.Views.View()
 	vol := v.Volume(namespace, volume)
 	switch {
 	case vol == nil:
-		return 0, spec.Errorf(spec.CodeNotFound, "there is no volume %s in namespace %s", volume, namespace)
+		return 0, spec.Errorf(spec.CodeNotFound, "volume %s not found in namespace %s", volume, namespace)
 	case vol.Node != a.o.Node:
 		return 0, spec.Errorf(spec.CodeNotFound, "volume %s is on node %s, not on %s", volume, vol.Node, a.o.Node)
 	case !vol.Made:
@@ -97,7 +96,7 @@ func (a *Agent) Usage(ctx context.Context, namespace, volume string) (int64, err
 	}
 	n, err := a.storage.Usage(ctx, &v.Cluster, vol)
 	if err != nil {
-		return 0, spec.Errorf(spec.CodeInternal, "cannot measure volume %s: %v", volume, err)
+		return 0, spec.Errorf(spec.CodeInternal, "cannot get the disk usage of volume %s: %v", volume, err)
 	}
 	return n, nil
 }

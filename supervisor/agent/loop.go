@@ -20,7 +20,7 @@ import (
 	"supd/supervisor/sys/retry"
 )
 
-// outcome is how a step ended.
+// outcome is the result of a step.
 type outcome struct {
 	key      reconcile.Key
 	step     reconcile.Step
@@ -34,17 +34,17 @@ type outcome struct {
 	access   *accessResult         // set for the end of checkAccess, not of a step
 	secrets  *secretsCheck         // set for the end of checkSecrets, not of a step
 	orphan   *state.RunningMember
-	exec     reconcile.ExecID // that the step was about
+	exec     reconcile.ExecID // the exec that the step applied to
 }
 
-// progress says which part of a long step is under way.
+// progress describes the part of a long step that is running.
 type progress struct {
 	n    int
 	text string
 	log  string // of its init step or hook
 }
 
-// loop looks at the newest View, acts, and sleeps until something changes.
+// loop reads the latest View, acts on it, and sleeps until something changes.
 func (a *Agent) loop(ctx context.Context) error {
 	defer a.steps.Wait()
 	ctx, cancel := context.WithCancel(ctx)
@@ -70,14 +70,13 @@ func (a *Agent) loop(ctx context.Context) error {
 	}
 }
 
-// findRunDirs remembers the members that have left something below run/, so that
-// it is cleaned up when they are gone.
+// findRunDirs tracks every member that has a directory under run/, so that it is cleaned up once the member is gone.
 func (a *Agent) findRunDirs() {
 	spaces, err := os.ReadDir(render.RunDir(a.o.DataDir))
 	for _, ns := range spaces {
 		members, err := os.ReadDir(filepath.Join(render.RunDir(a.o.DataDir), ns.Name()))
 		if err != nil {
-			a.log.Warn("cannot look for what members have left", "err", err)
+			a.log.Warn("failed to list the run directories of members", "err", err)
 		}
 		for _, m := range members {
 			if k, ok := reconcile.KeyOf(ns.Name() + "/" + m.Name()); ok && m.IsDir() {
@@ -86,7 +85,7 @@ func (a *Agent) findRunDirs() {
 		}
 	}
 	if err != nil {
-		a.log.Warn("cannot look for what members have left", "err", err)
+		a.log.Warn("failed to list the run directories of members", "err", err)
 	}
 }
 
@@ -155,7 +154,7 @@ func (a *Agent) pass(ctx context.Context, v *state.View, now time.Time, post mai
 		sleep = min(sleep, a.alarms[0].at.Sub(now))
 	}
 	if fresh.Forgotten {
-		a.settled = false // should it be taken back, it begins anew
+		a.settled = false // a node that is unforgotten starts over
 	} else if !a.settled && fresh.Caught {
 		if a.settled = a.endsReported(v, now, fresh); a.settled {
 			a.lease.Settle()
@@ -169,8 +168,8 @@ func (a *Agent) pass(ctx context.Context, v *state.View, now time.Time, post mai
 	return max(sleep, time.Millisecond)
 }
 
-// awaitsKeeperNews reports whether a lost keeper is back with news that the log still lacks. Once the log has it, the
-// contact is marked as restored.
+// awaitsKeeperNews reports whether the keeper has reconnected with changes that the log does not have yet. Once the log
+// has them, it marks the contact as restored.
 func (a *Agent) awaitsKeeperNews(v *state.View, now time.Time, post mail) (waits bool) {
 	if len(post.tables) > 0 || post.lost {
 		a.tableCurrent = !post.lost
@@ -185,7 +184,7 @@ func (a *Agent) awaitsKeeperNews(v *state.View, now time.Time, post mail) (waits
 	return false
 }
 
-// endsReported reports whether the log knows of every member that ended on this node while supd was away.
+// endsReported reports whether the log has every member that stopped on this node while supd was down.
 func (a *Agent) endsReported(v *state.View, now time.Time, fresh reconcile.Fresh) bool {
 	for _, r := range a.members {
 		m := r.part.Member
@@ -196,8 +195,8 @@ func (a *Agent) endsReported(v *state.View, now time.Time, fresh reconcile.Fresh
 	return a.reporter.AllReported(v, now)
 }
 
-// endedMembers returns the members that the View shows running here and that have no process left, by
-// "NAMESPACE/NAME". The keeper knows that even while there is no leader, as after a power cut.
+// endedMembers returns the members that the View shows as running here but that have no process left, by
+// "NAMESPACE/NAME". The keeper can report this even without a leader, for example after a power failure.
 func (a *Agent) endedMembers(now time.Time, fresh reconcile.Fresh) map[string]state.Observation {
 	out := map[string]state.Observation{}
 	for k, r := range a.members {
@@ -213,8 +212,7 @@ func (a *Agent) endedMembers(now time.Time, fresh reconcile.Fresh) map[string]st
 	return out
 }
 
-// visit brings one member's runtime up to date, begins its next step, and tells
-// the reporter what is seen.
+// visit updates one member's runtime, begins its next step, and passes its observed state to the reporter.
 func (a *Agent) visit(ctx context.Context, r *runtime, v *state.View, now time.Time, fresh reconcile.Fresh) {
 	sk := setKey{r.key.Namespace, r.key.Set}
 	set, ok := a.sets[sk]
@@ -227,15 +225,15 @@ func (a *Agent) visit(ctx context.Context, r *runtime, v *state.View, now time.T
 		part.Member, part.Volumes = nil, nil
 		r.disowned = math.MaxUint64
 	} else if r.disowned == math.MaxUint64 {
-		r.disowned = 0 // the node was taken back
+		r.disowned = 0 // the node was unforgotten
 	}
 	r.assign(part, set.hashFor(part.Member))
 	r.claims, r.roles = set.claims, set.roles
 	r.noteLate(now)
 	r.part.Bound = reconcile.HasFence(r.part.Member, r.records(now))
 	if fresh.Caught {
-		// Not before: probes of what was found running begin from what was last
-		// reported of it, and an old View may not have that report yet.
+		// Wait for a current View. The probes of a process that was found running resume from its last report, which an
+		// old View may not have yet.
 		a.follow(ctx, r, now)
 		a.callHooks(ctx, r, set.facts, now)
 		a.checkSecrets(ctx, r, now)
@@ -297,7 +295,7 @@ func (r *runtime) wake(now, at time.Time) {
 	}
 }
 
-// warnAbove says once that a member runs with a higher epoch than the log knows.
+// warnAbove logs once that a member is running with a higher epoch than the log has.
 func (a *Agent) warnAbove(r *runtime, now time.Time) {
 	m := r.part.Member
 	high := m != nil && m.Epoch > 0 && reconcile.HasHigherEpoch(r.records(now), m.Epoch)
@@ -307,15 +305,15 @@ func (a *Agent) warnAbove(r *runtime, now time.Time) {
 		return
 	case a.unexplained[r.key]:
 	case reconcile.Orphan(r.part.Cluster, m, r.records(now), r.disowned) != 0:
-		a.log.Info("a member runs that was started in a part of the log that is lost; the cluster is told of it", "namespace", r.key.Namespace, "member", r.key.Name())
+		a.log.Info("found a running member whose start was lost from the Raft log, reporting it to the leader", "namespace", r.key.Namespace, "member", r.key.Name())
 	default:
-		a.log.Error("a member runs with a higher epoch than the log knows; it is left alone",
+		a.log.Error("member is running with a higher epoch than the cluster state shows, leaving it running",
 			"namespace", r.key.Namespace, "member", r.key.Name(), "epoch", m.Epoch)
 	}
 	a.unexplained[r.key] = true
 }
 
-// begin starts a step in a goroutine of its own.
+// begin starts a step in its own goroutine.
 func (a *Agent) begin(ctx context.Context, r *runtime, s reconcile.Step, c *render.SetFacts) {
 	sctx, cancel := context.WithCancel(ctx)
 	r.busy = &busy{step: s, cancel: cancel}
@@ -352,7 +350,7 @@ func (a *Agent) finish(o outcome, now time.Time) {
 		if current {
 			r.progress = *o.progress
 			if r.failure != nil && r.progress.n > r.failedAt {
-				r.failure = nil // what had failed before has succeeded now
+				r.failure = nil // the part that failed before has now succeeded
 			}
 		}
 		return
@@ -376,7 +374,7 @@ func (a *Agent) finish(o outcome, now time.Time) {
 	r.effect(o, current, now)
 }
 
-// effect notes what a step that succeeded has changed.
+// effect records the changes made by a successful step.
 func (r *runtime) effect(o outcome, current bool, now time.Time) {
 	switch o.step.Do {
 	case reconcile.DoStop:
@@ -408,7 +406,7 @@ func (r *runtime) effect(o outcome, current bool, now time.Time) {
 		r.takeTold(o.told)
 	case reconcile.DoRestart:
 		if p := r.procs[o.step.Process]; p != nil && p.exec.Equal(o.exec) {
-			// it may have ended by itself, in a preStop hook
+			// the process may already have exited during its preStop hook
 			p.restarted = true
 		}
 	case reconcile.DoResume, reconcile.DoTell: // the table shows it
@@ -421,14 +419,14 @@ func (r *runtime) effect(o outcome, current bool, now time.Time) {
 	}
 }
 
-// forgot notes that the keeper's record of a process is gone, before the table shows it.
+// forgot records that the keeper has dropped a process's record, before the table shows it.
 func (r *runtime) forgot(s reconcile.Step, now time.Time) {
 	r.overlie(overlay{
 		gone: true, until: now.Add(overlayFor), status: keeper.Status{Process: s.Process, Epoch: s.Epoch},
 	})
 }
 
-// failed notes a failure and schedules the next attempt. The pauses grow; the agent never gives up.
+// failed records a failure and schedules the next attempt. The agent retries indefinitely, with backoff.
 func (a *Agent) failed(r *runtime, o outcome, now time.Time) {
 	f := failure.Of(o.err)
 	if errors.Is(o.err, keeper.ErrNotFound) && (o.step.Do == reconcile.DoStop || o.step.Do == reconcile.DoForget || o.step.Do == reconcile.DoRestart || o.step.Do == reconcile.DoResume || o.step.Do == reconcile.DoUpdate) {
@@ -437,7 +435,7 @@ func (a *Agent) failed(r *runtime, o outcome, now time.Time) {
 		return
 	}
 	if errors.Is(o.err, keeper.ErrGivenUp) && (o.step.Do == reconcile.DoStart || o.step.Do == reconcile.DoPrepare || o.step.Do == reconcile.DoHeldHooks) {
-		// Given up by an earlier run of the agent, or the keeper knows a higher one.
+		// An earlier run of the agent abandoned this epoch, or the keeper has seen a higher one.
 		if o.step.Epoch >= r.givenUp {
 			r.givenUp, r.givenUpWhy = o.step.Epoch, spec.ReasonKeeperLost
 		}
@@ -461,7 +459,7 @@ func (a *Agent) failed(r *runtime, o outcome, now time.Time) {
 		before = r.optionalFailure
 	}
 	if before == nil || *before != *f {
-		a.log.Warn("cannot do a step for a member; it is tried again", "namespace", r.key.Namespace, "set", r.key.Set,
+		a.log.Warn("member operation failed, will retry", "namespace", r.key.Namespace, "set", r.key.Set,
 			"member", r.key.Name(), "step", o.step.String(), "reason", f.Reason, "err", r.redactor.Apply(o.err.Error()))
 	}
 	if r.progress.n > 0 {

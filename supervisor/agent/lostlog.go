@@ -7,13 +7,13 @@ import (
 	"supd/raftstore/state"
 )
 
-// A recovered cluster has lost a part of its log, and members that were started in that part may still run: orphans.
-// Their node reports them, and the log takes them up as they are. Only those that it does not take up are stopped.
+// A recovered cluster has lost part of its log. Members that were started in that part may still be running, and are
+// called orphans. Their node reports them and the log adopts them as they are. Only those not adopted are stopped.
 
-// orphanFor bounds how long a node waits for the log to take up a reported orphan.
+// orphanFor limits how long a node waits for the log to adopt a reported orphan.
 const orphanFor = 10 * time.Second
 
-// tellOrphan returns this node's record of a start that the log has lost, or nil.
+// loadOrphan returns this node's record of a start that the log has lost, or nil.
 func (j job) tellOrphan(_ context.Context) (*state.RunningMember, error) {
 	mem, err := j.disk.Load()
 	if err != nil || mem.Start == nil || mem.Start.Epoch != j.step.Epoch {
@@ -32,7 +32,7 @@ func (a *Agent) takeOrphan(r *runtime, epoch uint64, start *state.RunningMember)
 	a.reporter.Orphan(r.key, start)
 }
 
-// lookAfterOrphan disowns a reported orphan that the log has not taken up in time.
+// checkOrphan disowns a reported orphan that the log has not adopted in time.
 func (a *Agent) lookAfterOrphan(r *runtime, now time.Time) {
 	if r.orphan == 0 {
 		return

@@ -26,10 +26,10 @@ const (
 	settleTime = 30 * time.Second
 )
 
-// outdatedProcesses is the keeper's answer, by member. nil means that there has been none yet.
+// outdatedProcesses is the keeper's response, by member. It is nil until the first response.
 type outdatedProcesses map[reconcile.Key][]keeper.OutdatedProcess
 
-// pollOutdated asks the keeper about all members at once, and tells the loop when the answer changes.
+// pollOutdated queries the keeper for all members in one call, and notifies the loop when the response changes.
 func pollOutdated(ctx context.Context, k Keeper, b *inbox, log *slog.Logger) error {
 	var last outdatedProcesses
 	failing := false
@@ -38,9 +38,9 @@ func pollOutdated(ctx context.Context, k Keeper, b *inbox, log *slog.Logger) err
 		all, err := k.Outdated(call)
 		cancel()
 		if err != nil && !failing && ctx.Err() == nil && !errors.Is(err, keeper.ErrDown) {
-			log.Warn("cannot check whether the programs of members have changed on disk", "err", err)
+			log.Warn("failed to check whether member executables have changed on disk", "err", err)
 		}
-		if failing = err != nil; failing { // the previous answer stands
+		if failing = err != nil; failing { // keep the previous response
 			continue
 		}
 		now := outdatedProcesses{}
@@ -57,7 +57,7 @@ func pollOutdated(ctx context.Context, k Keeper, b *inbox, log *slog.Logger) err
 	return nil
 }
 
-// takeOutdated notes a new answer of the keeper, and marks the members that it concerns.
+// takeOutdated stores a new response from the keeper, and marks the affected members as dirty.
 func (a *Agent) takeOutdated(now outdatedProcesses, dirty map[reconcile.Key]bool) {
 	for k := range a.members {
 		if a.outdated == nil || !reflect.DeepEqual(a.outdated[k], now[k]) {
@@ -98,7 +98,7 @@ func fileState(f keeper.OutdatedFile) string {
 	return spec.FileRemoved
 }
 
-// changedFiles is what has changed on disk for a member, and since when that has been the same.
+// changedFiles lists a member's files that changed on disk, and when that list last changed.
 type changedFiles struct {
 	programs []spec.OutdatedFile
 	secrets  []spec.StaleSecret
@@ -112,7 +112,7 @@ func (a *Agent) observeChanges(r *runtime, v *state.View, obs *state.Observation
 	if seen := r.part.Member.Seen; !known && seen.Epoch == obs.Epoch && seen.Restarts == obs.Restarts {
 		programs = seen.OutdatedFiles // as reported before
 	}
-	// The log would drop fields that a node does not know, and never show the report.
+	// The log drops fields that some node does not support, so the View would never show the report.
 	if len(programs)+len(obs.StaleSecrets) == 0 || obs.Phase == spec.MemberStopped || !v.KnowsField(state.ReportChanges) {
 		r.changed = nil
 		return

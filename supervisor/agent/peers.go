@@ -9,7 +9,7 @@ import (
 	"supd/supervisor/sys/retry"
 )
 
-// peersRetry spaces the attempts of an onPeersChanged hook that fails.
+// peersRetry is the backoff state of a failing onPeersChanged hook.
 type peersRetry struct {
 	failures int
 	at       time.Time // the earliest next attempt
@@ -22,7 +22,7 @@ func (r *peersRetry) failed(now time.Time) {
 
 // peersCall returns the onPeersChanged hook that is due, if any. It is due when
 //   - the process runs and is past postStart,
-//   - it does not know the current list of members, and
+//   - it has not been given the current list of members, and
 //   - its files have been rendered from that list.
 func (r *runtime) peersCall(t *spec.Template, now time.Time) (hooks.Call, bool) {
 	if r.prepared.hash != r.hash {
@@ -34,7 +34,7 @@ func (r *runtime) peersCall(t *spec.Template, now time.Time) (hooks.Call, bool) 
 			continue
 		}
 		mark, ok := r.peers[proc.Name]
-		if !ok || mark.Epoch != p.epoch { // what it was started with is not known any more
+		if !ok || mark.Epoch != p.epoch { // the list that it was started with is no longer known
 			r.peers[proc.Name] = storage.PeersKnown{Epoch: p.epoch, Start: r.part.Peers}
 			continue
 		}
@@ -45,7 +45,7 @@ func (r *runtime) peersCall(t *spec.Template, now time.Time) (hooks.Call, bool) 
 	return hooks.Call{}, false
 }
 
-// peersTold notes how onPeersChanged went; a failure is tried again with growing pauses.
+// peersHookDone records the result of onPeersChanged. A failure is retried with backoff.
 func (r *runtime) peersTold(p *procRuntime, c hooks.Call, status spec.HookStatus, now time.Time) {
 	if status.State != spec.HookSucceeded {
 		p.peers.failed(now)

@@ -8,7 +8,7 @@ import (
 	"supd/supervisor/sys/retry"
 )
 
-// postStart is how far the postStart hook of a process has come.
+// postStart is the state of a process's postStart hook.
 type postStart struct {
 	known     bool      // whether the hook is due for this exec has been decided
 	pending   bool      // it is due, and has not succeeded
@@ -18,16 +18,16 @@ type postStart struct {
 	restartAt time.Time // when the process is restarted for the failure
 }
 
-// reset forgets the outcome for an exec that has ended.
+// reset clears the outcome after the process has exited.
 func (h *postStart) reset() { h.pending, h.failed, h.restartAt = false, "", time.Time{} }
 
-// restartDue reports whether the hook has failed and the pause before the restart is over.
+// restartDue reports whether the hook has failed and the restart delay has passed.
 func (h *postStart) restartDue(now time.Time) bool {
 	return h.failed != "" && !now.Before(h.restartAt)
 }
 
-// ended notes the hook's outcome. Repeated failures delay the restart more and more, because the keeper's own back-off
-// grows only with short lives.
+// ended records the hook's outcome. Repeated failures back off here, because the keeper's own backoff increases only
+// when a process exits soon after it starts.
 func (h *postStart) ended(s spec.HookStatus, now time.Time) {
 	h.trouble = ""
 	if s.State == spec.HookSucceeded {
@@ -42,7 +42,7 @@ func (h *postStart) ended(s spec.HookStatus, now time.Time) {
 	}
 }
 
-// wantsPost reports whether postStart is due for the present exec.
+// wantsPost reports whether postStart is due for the current exec.
 func (p *procRuntime) wantsPost() bool { return p.pid != 0 && p.post.pending && p.post.failed == "" }
 
 // pastPostStart reports whether probes may begin: the postStart hook has succeeded, or the process had none when it was

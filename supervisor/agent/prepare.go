@@ -26,15 +26,15 @@ type prepared struct {
 	revision   *state.Revision
 	probes     map[string]*render.Probing    // by process
 	preStop    map[string]*keeper.PreStop    // of the processes that have one
-	peers      uint64                        // hash of the list that it was rendered from
+	peers      uint64                        // hash of the member list used for rendering
 	hooked     map[string]reconcile.ExecID   // the execs whose postStart has succeeded
-	runs       map[string]spec.HookStatus    // of hooks that the log asked for
-	peersKnown map[string]storage.PeersKnown // what processes know of their peers
+	runs       map[string]spec.HookStatus    // of hooks that the log requested
+	peersKnown map[string]storage.PeersKnown // the member list that each process was given
 	moved      bool                          // see Facts.Moved
 }
 
-// freePorts refuses a start when another program listens on one of the process's
-// ports: the message then names the port, not just an exit code.
+// freePorts fails if another program is listening on one of the process's ports. The status then names the port instead
+// of showing only an exit status.
 func freePorts(ctx context.Context, part reconcile.Part, proc spec.Process) error {
 	if part.OwnNetwork() {
 		return nil
@@ -50,7 +50,7 @@ func freePorts(ctx context.Context, part reconcile.Part, proc spec.Process) erro
 		addr := net.JoinHostPort(part.Member.IP, strconv.Itoa(n))
 		err := tryListen(ctx, port.Protocol, addr)
 		if errors.Is(err, syscall.EADDRINUSE) {
-			return failure.Newf(spec.ReasonPortInUse, "port %s (%s) of process %s is in use by another program", port.Name, addr, proc.Name)
+			return failure.Newf(spec.ReasonPortInUse, "port %s (%s) of process %s is already in use by another program", port.Name, addr, proc.Name)
 		}
 		// Other errors are left to the program: it may listen elsewhere.
 	}
@@ -73,8 +73,8 @@ func tryListen(ctx context.Context, protocol, addr string) error {
 	return l.Close()
 }
 
-// asked returns the probes to run now, of the wanted kinds. A changed probe runs in its old form until it is rendered,
-// except mayStop, whose old yes would not count. known is false if there are only new probes, not rendered yet: the
+// asked returns which of the desired probes to run now. A changed probe runs in its old form until it is rendered,
+// except for mayStop, whose old answer would not count. known is false if all probes are new and not rendered yet. The
 // process then keeps its last state.
 func (p *prepared) asked(process string, wanted reconcile.Probes) (asked reconcile.Probes, known bool) {
 	was := reconcile.Probes{}
@@ -94,7 +94,7 @@ func (p *prepared) asked(process string, wanted reconcile.Probes) (asked reconci
 	return asked, known || len(asked) > 0
 }
 
-// asksAll reports whether the process's probes are those that were rendered.
+// probesCurrent reports whether the rendered probes of the process are the desired ones.
 func (p *prepared) asksAll(process string, wanted reconcile.Probes) bool {
 	x := p.probes[process]
 	if x == nil {
@@ -103,8 +103,8 @@ func (p *prepared) asksAll(process string, wanted reconcile.Probes) bool {
 	return reflect.DeepEqual(x.Of, wanted)
 }
 
-// prepare does all that precedes a start: the checks, volumes, directories and files. If nothing of the member runs yet,
-// the hooks of the start and the init steps follow.
+// prepare runs the checks and sets up the volumes, directories and files for a start. If none of the member's processes
+// is running yet, it then runs the start hooks and the init steps.
 func (j job) prepare(ctx context.Context) (p *prepared, results reconcile.HookResults, err error) {
 	r, err := j.disk.Prepare(ctx)
 	if err == nil && j.step.Init {
@@ -125,7 +125,7 @@ func (j job) heldHooks(ctx context.Context) (reconcile.HookResults, error) {
 	return j.hooks.WhileHeld(ctx, r)
 }
 
-// adopt finds out how a running member was prepared, and which settings the keeper was sent.
+// adopt recovers how a running member was prepared, and which settings were sent to the keeper.
 func (j job) adopt(ctx context.Context) (*prepared, map[string]keeper.Settings, error) {
 	r, saved, err := j.disk.Adopt(ctx)
 	if err != nil {
@@ -137,7 +137,7 @@ func (j job) adopt(ctx context.Context) (*prepared, map[string]keeper.Settings, 
 	return p, saved.Settings, nil
 }
 
-// prepared returns what the loop keeps of a rendering.
+// prepared returns the parts of a rendering that the loop keeps.
 func (j job) prepared(r *render.Rendering) *prepared {
 	p := &prepared{epoch: j.step.Epoch, hash: j.hash, peers: j.part.Peers, revision: j.part.Revision, probes: r.Probes}
 	for name, s := range r.Starts {

@@ -15,38 +15,38 @@ import (
 	"supd/supervisor/spec"
 )
 
-// procRuntime is what the loop remembers of one process.
+// procRuntime is the loop's state for one process.
 type procRuntime struct {
 	epoch     uint64
 	pid       int
-	since     time.Time        // the keeper's StartedAt: with the pid, one exec
-	probes    reconcile.Probes // what watch was made from
+	since     time.Time        // the keeper's StartedAt, which together with pid identifies an exec
+	probes    reconcile.Probes // the probes that watch runs
 	watch     *probe.Watch
 	cancel    context.CancelFunc
-	invalid   string // which probe cannot be asked, and why
+	invalid   string // which probe cannot run, and why
 	restarted bool   // the keeper was asked to restart this exec
 
-	exec reconcile.ExecID // the present exec, as agent.json notes it
+	exec reconcile.ExecID // the current exec, as stored in agent.json
 
 	post  postStart
 	peers peersRetry
 
-	// state is what the probes say. It outlives a watch, and is filled in for a process without probes.
+	// state holds the probe results. It outlives a watch, and is also filled in for a process without probes.
 	state      probe.State
 	readySince time.Time
 	steady     bool // as an earlier agent reported
 	restarts   int
 	crashes    []time.Time
-	lasted     bool // one of its lives in this epoch was as long as CrashWindow
+	lasted     bool // one exec in this epoch ran for at least CrashWindow
 	seeded     bool
 
-	life           life   // the one that checkAccess last ran for
-	checkingAccess bool   // checkAccess is under way
+	life           life   // the cycle that checkAccess last ran for
+	checkingAccess bool   // checkAccess is running
 	unwritable     string // see ProcessSight.Unwritable
 	refusal        string // see ProcessSight.Refusal
 }
 
-// restartRequest is why a probe or hook wants the process restarted.
+// restartRequest returns why a probe or hook requires a restart of the process.
 func (p *procRuntime) restartRequest(now time.Time) (d reconcile.RestartRequest, ok bool) {
 	if p.restarted {
 		return d, false
@@ -71,9 +71,9 @@ func (p *procRuntime) sight() reconcile.ProcessSight {
 	}
 	switch {
 	case p.post.failed != "":
-		s.Reason, s.Message = spec.ReasonPostStartFailed, p.post.failed+"; it is restarted"
+		s.Reason, s.Message = spec.ReasonPostStartFailed, "restarting because "+p.post.failed
 	case p.post.pending:
-		s.Reason, s.Message = spec.ReasonPostStartPending, "its postStart hook has not ended yet"+failure.Because(p.post.trouble)
+		s.Reason, s.Message = spec.ReasonPostStartPending, "waiting for the postStart hook to finish"+failure.Because(p.post.trouble)
 		s.HasCause = p.post.trouble != ""
 	case p.state.Failed != nil:
 		f := probeFailure(p.state.Failed)
@@ -84,13 +84,13 @@ func (p *procRuntime) sight() reconcile.ProcessSight {
 	return s
 }
 
-// probeFailure returns reason and message for a probe that has its process restarted.
+// probeFailure returns the reason and message for a probe failure that restarts the process.
 func probeFailure(f *probe.Failure) *failure.Error {
 	reason := spec.ReasonLivenessFailed
 	if f.Kind == probe.Startup {
 		reason = spec.ReasonStartupFailed
 	}
-	return failure.Newf(reason, "its %s probe failed, it is restarted: %s", f.Kind, cmp.Or(f.Message, "no details"))
+	return failure.Newf(reason, "restarting because the %s probe failed%s", f.Kind, failure.Because(f.Message))
 }
 
 // end stops the process's probes.
@@ -178,11 +178,11 @@ func (a *Agent) followOne(ctx context.Context, r *runtime, proc spec.Process, p 
 		p.setReady(true, now)
 		return
 	case r.prepared == nil:
-		return // its addresses and environment are not known yet: it keeps its last state
+		return // the addresses and environment are not known yet, so keep the last state
 	}
 	if p.watch == nil || !reflect.DeepEqual(p.probes, want) {
 		if p.watch != nil && !reflect.DeepEqual(p.probes[probe.MayStop], want[probe.MayStop]) {
-			p.forgetConsent() // it is another question now
+			p.forgetConsent() // the old answer was for a different probe
 		}
 		if seed == nil && (p.state.Started || p.state.Ready) {
 			seed = &probe.Seed{Started: p.state.Started, Ready: p.state.Ready, Role: p.state.Role, MayStop: p.state.MayStop}
@@ -199,7 +199,7 @@ func (a *Agent) followOne(ctx context.Context, r *runtime, proc spec.Process, p 
 	if !r.prepared.asksAll(proc.Name, wanted) {
 		st.Untried, st.WhyUntried = true, ""
 	}
-	if !st.Asked { // the answer from before this watch stands
+	if !st.Asked { // keep the answer from before this watch
 		st.Asked, st.MayStop, st.WhyNot = p.state.Asked, p.state.MayStop, p.state.WhyNot
 	}
 	p.setReady(st.Ready, now)
@@ -216,7 +216,7 @@ func (p *procRuntime) forgetConsent() {
 	p.state.Asked, p.state.MayStop, p.state.WhyNot = false, false, ""
 }
 
-// reset stops the probes. The process then counts as not started, not ready and not asked.
+// reset stops the probes. The process then counts as not started and not ready, and has no mayStop answer.
 func (p *procRuntime) reset(now time.Time) {
 	p.end()
 	p.state.Started = false
@@ -224,7 +224,7 @@ func (p *procRuntime) reset(now time.Time) {
 	p.setReady(false, now)
 }
 
-// followConsent notes what the member says on whether it may be stopped, and since when.
+// followConsent records the member's mayStop answer, and when it last changed.
 func (r *runtime) followConsent(now time.Time) {
 	seen := r.part.Member.Seen
 	name, ask := r.part.MayStopProbe()
@@ -232,9 +232,9 @@ func (r *runtime) followConsent(now time.Time) {
 		r.consent = spec.Consent{}
 		return
 	}
-	answer, why := spec.Unknown, "it has not been asked yet"
+	answer, why := spec.Unknown, "the mayStop probe has not run yet"
 	if p := r.procs[name]; p == nil || p.pid == 0 {
-		why = "process " + name + " does not run"
+		why = "process " + name + " is not running"
 	} else if p.state.Asked {
 		answer, why = spec.No, p.state.WhyNot
 		if p.state.MayStop {
@@ -244,14 +244,14 @@ func (r *runtime) followConsent(now time.Time) {
 	switch {
 	case r.consent.Answer == answer:
 	case r.consent.Answer == "" && seen.Epoch == r.part.Member.Epoch && seen.MayStop != nil && seen.MayStop.Answer == answer:
-		r.consent = *seen.MayStop // of an earlier agent
+		r.consent = *seen.MayStop // reported by an earlier agent
 	default:
 		at := now.UTC().Round(0)
 		r.consent = spec.Consent{Answer: answer, Since: &at, Message: failure.OneLine(why)}
 	}
 }
 
-// seed takes over what an earlier agent reported of the very same exec.
+// seed restores the probe state that an earlier agent reported for the same exec.
 func (p *procRuntime) seed(m *state.Member, proc spec.Process, asked bool, now time.Time) *probe.Seed {
 	if m.Seen.Epoch != m.Epoch {
 		return nil
@@ -274,7 +274,7 @@ func (p *procRuntime) seed(m *state.Member, proc spec.Process, asked bool, now t
 	return nil
 }
 
-// lasted reports whether an earlier agent's reports show that the member has had a long life in this epoch.
+// lasted reports whether an earlier agent's reports show that the member ran for at least CrashWindow in this epoch.
 func (r *runtime) lasted(now time.Time) bool {
 	m := r.part.Member
 	return m.Seen.Epoch == m.Epoch && !m.Seen.DiedYoung && !m.Seen.StartedAt.IsZero() && now.Sub(m.Seen.StartedAt) >= reconcile.CrashWindow
@@ -290,11 +290,11 @@ func (p *procRuntime) setReady(ready bool, now time.Time) {
 	p.state.Ready = ready
 }
 
-// countCrashes notes restarts in place since the last look.
+// countCrashes records the restarts in place since the last call.
 func (p *procRuntime) countCrashes(s keeper.Status, now time.Time) {
 	n := s.Restarts
 	if s.State == keeper.Backoff {
-		n++ // the one that is about to come
+		n++ // count the upcoming restart
 	}
 	at := s.LastExit.At
 	if at.IsZero() {
@@ -310,8 +310,7 @@ func (p *procRuntime) countCrashes(s keeper.Status, now time.Time) {
 	}
 }
 
-// startTimes notes when the epoch's first process was started, and when all had
-// passed their startup.
+// startTimes records when the epoch's first process started, and when all processes had completed startup.
 func (r *runtime) startTimes(now time.Time) {
 	m, t := r.part.Member, r.part.Template
 	if m == nil || t == nil || m.Epoch == 0 {
@@ -335,7 +334,7 @@ func (r *runtime) startTimes(now time.Time) {
 	}
 }
 
-// notifyStatus is what the keeper heard of a process, for its probes.
+// notifyStatus converts the keeper's sd_notify state of a process for its probes.
 func notifyStatus(n keeper.NotifyStatus) probe.NotifyStatus {
 	return probe.NotifyStatus{
 		Ready: n.Ready, Reloading: n.Reloading, Stopping: n.Stopping, Extending: n.Extending, Text: n.Text,
@@ -354,8 +353,8 @@ func (a *Agent) watch(ctx context.Context, r *runtime, proc spec.Process, p *pro
 		check, err := r.prepared.probes[proc.Name].Check(kind, a.o.Keeper)
 		if err != nil {
 			check = probe.Unasked(err)
-			if kind != probe.MayStop { // mayStop gives the error in its answer
-				p.invalid = fmt.Sprintf("its %s probe cannot be asked: %v", kind, err)
+			if kind != probe.MayStop { // mayStop reports the error in its answer
+				p.invalid = fmt.Sprintf("invalid %s probe: %v", kind, err)
 			}
 		}
 		o.Checks[kind], o.Probes[kind] = check, probe.TimingOf(want[kind])
@@ -369,7 +368,7 @@ func (a *Agent) watch(ctx context.Context, r *runtime, proc spec.Process, p *pro
 	a.steps.Go(func() {
 		defer a.watches.drop(key, w)
 		if err := w.Run(wctx); err != nil {
-			a.log.Error("the probes of a process ended", "namespace", key.Namespace, "member", key.Name(), "err", err)
+			a.log.Error("the probes of a process stopped unexpectedly", "namespace", key.Namespace, "member", key.Name(), "err", err)
 		}
 	})
 }

@@ -17,7 +17,7 @@ import (
 	"supd/supervisor/spec"
 )
 
-// runtime is what the loop remembers of one member. Only the loop touches it.
+// runtime is the loop's state for one member. Only the loop accesses it.
 type runtime struct {
 	key  reconcile.Key
 	part reconcile.Part
@@ -26,9 +26,9 @@ type runtime struct {
 	claims reconcile.RoleClaims
 	roles  uint64
 
-	// table are the keeper's records; overlay changes them until the table follows.
+	// table holds the keeper's records. overlay overrides them until the table catches up.
 	table   []keeper.Status
-	overlay map[string]overlay // by process; nil without any, as mostly: an emptied one holds 2 KB
+	overlay map[string]overlay // by process. Nil when empty, because an emptied map still uses 2 KB.
 
 	assigned        assignment
 	busy            *busy
@@ -42,20 +42,20 @@ type runtime struct {
 	failures        int
 	retry           time.Time
 	progress        progress
-	failedAt        int // the part of a long step at which it failed last
+	failedAt        int // the part of a long step that failed last
 	// callRetry is the earliest next attempt at a hook that could not be run.
 	callRetry    time.Time
 	callFailures int
 
 	givenUp    uint64
 	givenUpWhy string
-	overtaken  uint64 // see Facts, as the next two
+	overtaken  uint64 // see Facts for this field and the next two
 	orphan     uint64
 	disowned   uint64
 	prepared   *prepared
-	told       map[string]*keeper.Settings // pointers: a map makes room for eight of what it holds
+	told       map[string]*keeper.Settings // pointers, because a map allocates eight values at a time
 	asked      map[string]time.Time
-	stopBegan  time.Time // when the first of the stops under way began
+	stopBegan  time.Time // when the first of the current stops began
 	hasRunDir  bool
 
 	secrets  secretsWatch
@@ -69,26 +69,26 @@ type runtime struct {
 	logMax               int64 // of every process
 }
 
-// assignment is what a step is done for: when it changes, the step is cut off.
+// assignment is the epoch and desired state that a step works toward. When it changes, the step is canceled.
 type assignment struct {
 	epoch uint64
 	wish  state.Wish
 }
 
-// busy is the step under way.
+// busy is the step in progress.
 type busy struct {
 	step   reconcile.Step
 	cancel context.CancelFunc
 }
 
-// overlay is what is known of a record before the table shows it.
+// overlay is a change to a record that the table does not show yet.
 type overlay struct {
 	status keeper.Status
 	gone   bool // forgotten
 	until  time.Time
 }
 
-// overlayFor bounds how long the table may lag behind an answer of the keeper.
+// overlayFor limits how long the table may lag behind a response from the keeper.
 const overlayFor = 5 * time.Second
 
 func newRuntime(k reconcile.Key) *runtime {
@@ -98,7 +98,7 @@ func newRuntime(k reconcile.Key) *runtime {
 	}
 }
 
-// records returns the keeper's table, corrected by the keeper's answers since.
+// records returns the keeper's table, updated with the keeper's later responses.
 func (r *runtime) records(now time.Time) []keeper.Status {
 	if len(r.overlay) == 0 {
 		return r.table
@@ -130,14 +130,14 @@ func (r *runtime) records(now time.Time) []keeper.Status {
 	return out
 }
 
-// takeTold notes the settings that were sent to the keeper.
+// recordSentSettings records the settings that were sent to the keeper.
 func (r *runtime) takeTold(told map[string]keeper.Settings) {
 	for name, s := range told {
 		r.told[name] = &s
 	}
 }
 
-// overlie notes what is known of a process's record before the table shows it.
+// setOverlay records a change to a process's record before the table shows it.
 func (r *runtime) overlie(o overlay) {
 	if r.overlay == nil {
 		r.overlay = map[string]overlay{}
@@ -145,7 +145,7 @@ func (r *runtime) overlie(o overlay) {
 	r.overlay[o.status.Process] = o
 }
 
-// assign takes a new part of the View. If the assignment has changed, it cancels the work for the old one.
+// assign stores a new part of the View. If the assignment has changed, it cancels the work for the old one.
 func (r *runtime) assign(p reconcile.Part, hash uint64) {
 	before, old := r.assigned, r.part
 	r.part, r.hash = p, hash
@@ -155,7 +155,7 @@ func (r *runtime) assign(p reconcile.Part, hash uint64) {
 	}
 	if before == r.assigned {
 		if r.busy != nil && r.busy.step.Do == reconcile.DoStop && reconcile.StopTimeout(p, r.busy.step.Process) < reconcile.StopTimeout(old, r.busy.step.Process) {
-			r.busy.cancel() // in its preStop hook: it is tried again, with what is left
+			r.busy.cancel() // interrupts the preStop hook, and the stop is retried with the remaining time
 		}
 		return
 	}
@@ -176,7 +176,7 @@ func (r *runtime) assign(p reconcile.Part, hash uint64) {
 	}
 }
 
-// stopGoesOn reports whether the stop under way is still wanted, for another reason.
+// stopStillNeeded reports whether the new assignment also requires the stop in progress.
 func (r *runtime) stopGoesOn(before assignment) bool {
 	m := r.part.Member
 	return r.busy.step.Do == reconcile.DoStop && m != nil && m.Stopping() && before.epoch == m.Epoch
@@ -248,7 +248,7 @@ func (r *runtime) sight(now time.Time) reconcile.Sight {
 	return s
 }
 
-// noteLate notes the processes that had to be killed, before the keeper's records go.
+// noteLate records the processes that had to be killed, before the keeper drops their records.
 func (r *runtime) noteLate(now time.Time) {
 	for _, rec := range r.records(now) {
 		switch e := rec.LastExit; {
@@ -264,11 +264,11 @@ func (r *runtime) noteLate(now time.Time) {
 	}
 }
 
-// rendered reports whether this agent has rendered the member's present epoch, or has tried to.
+// rendered reports whether this agent has rendered the member's current epoch, or has tried to.
 func (r *runtime) rendered() bool { return r.prepared != nil || r.optionalFailure != nil }
 
-// withheld returns a record without its free texts while the Redactor does not know yet what they may quote. That is
-// the case for a moment after supd has started, and after each exec of a process with secrets.
+// withheld strips the free-form text from a record until the Redactor has the values that the text may contain. It
+// lacks them briefly after supd starts, and after each exec of a process with secrets.
 func (r *runtime) withheld(s keeper.Status) keeper.Status {
 	t := r.part.Template
 	if t == nil || s.Message == "" && s.Notify.Text == "" {
@@ -278,7 +278,7 @@ func (r *runtime) withheld(s keeper.Status) keeper.Status {
 	if !r.rendered() && (secrets || render.HasEnv(t)) && s.State != keeper.Failed {
 		s.Message, s.Notify.Text = "", ""
 	}
-	// The last text of an exec that ended before its check may quote a secret that the Redactor has never seen.
+	// If an exec exited before its secrets were checked, its last text may contain a secret unknown to the Redactor.
 	if checked := r.secrets.last.execs[s.Process]; secrets && !checked.Since.Equal(reconcile.ExecOf(s).Since) {
 		s.Notify.Text = ""
 	}

@@ -25,9 +25,9 @@ type secretsCheck struct {
 	err   error
 }
 
-// secretsWatch is what the loop remembers of those comparisons.
+// secretsWatch is the loop's state for those comparisons.
 type secretsWatch struct {
-	last    secretsCheck // the newest that has succeeded
+	last    secretsCheck // the latest successful check
 	busy    bool
 	failing bool
 	next    time.Time
@@ -61,20 +61,20 @@ func (a *Agent) checkSecrets(ctx context.Context, r *runtime, now time.Time) {
 	})
 }
 
-// takeSecrets notes the result of checkSecrets. After a failure the previous result stands.
+// takeSecrets stores the result of checkSecrets. After a failure, the previous result is kept.
 func (a *Agent) takeSecrets(r *runtime, c secretsCheck) {
 	w := &r.secrets
 	switch {
 	case c.err == nil:
 		w.last = c
-	case errors.Is(c.err, keeper.ErrNotFound): // a process has just ended
+	case errors.Is(c.err, keeper.ErrNotFound): // a process has just exited
 	case !w.failing && !errors.Is(c.err, keeper.ErrDown) && !errors.Is(c.err, context.Canceled):
-		a.log.Warn("cannot check whether a member's secrets have changed", "namespace", r.key.Namespace, "member", r.key.Name(), "err", c.err)
+		a.log.Warn("failed to check whether the member's secrets have changed", "namespace", r.key.Namespace, "member", r.key.Name(), "err", c.err)
 	}
 	w.busy, w.failing = false, c.err != nil
 }
 
-// StaleSecrets returns what to report of the member's secrets.
+// staleSecrets returns the changed secrets to report for the member.
 func (r *runtime) staleSecrets(v *state.View, obs state.Observation) []spec.StaleSecret {
 	var stale []spec.StaleSecret
 	switch seen := r.part.Member.Seen; {

@@ -15,15 +15,15 @@ import (
 
 type setKey struct{ namespace, set string }
 
-// setView is what the parts of one set's members have in common.
+// setView is the data that all members of a set share.
 type setView struct {
 	set *state.Set
-	// members is nil if alone: the set is large, and nothing that a member is given depends on the others.
+	// members is nil if alone is true, which means that the set is large and no member's rendering depends on the others.
 	members []*state.Member
 	alone   bool
-	// hash changes when the templates of a running member may give something else.
+	// hash changes when the templates of a running member may render differently.
 	hash uint64
-	// facts is what the templates of all of them may name.
+	// facts is the data that the members' templates can refer to.
 	facts *render.SetFacts
 	peers uint64 // changes with the list of members, their addresses and ports
 	// claims are the members' claims to roles; roles is their hash.
@@ -31,7 +31,7 @@ type setView struct {
 	roles  uint64
 }
 
-// hashFor changes when the templates of m, which may be nil, may give something else.
+// hashFor returns a hash that changes when the templates of m, which may be nil, may render differently.
 func (s setView) hashFor(m *state.Member) uint64 {
 	if s.alone && m != nil && render.Bootstraps(m) {
 		return ^s.hash
@@ -39,10 +39,10 @@ func (s setView) hashFor(m *state.Member) uint64 {
 	return s.hash
 }
 
-// aboutOthers are the words of a definition by which a member can depend on the others.
+// aboutOthers are the keywords that make a member's definition depend on the other members.
 var aboutOthers = []string{"members", "peers", `"role"`, spec.HookOnJoin, spec.HookPeersChanged}
 
-// setViewOf looks at a set. old is what was seen last time, unless the set or its revisions are to be read anew.
+// setViewOf builds the view of a set. It may reuse old, the previous view, unless reload is true.
 func (a *Agent) setViewOf(v *state.View, k setKey, old setView, anew bool) setView {
 	s := setView{set: v.Set(k.namespace, k.set)}
 	if !anew && old.alone && v.Large(s.set) {
@@ -82,8 +82,8 @@ func (a *Agent) setViewOf(v *state.View, k setKey, old setView, anew bool) setVi
 	return s
 }
 
-// portsOf are the ports of all revisions that members of a set run or are to run, with the newest's number; 0: each
-// member has one of its own.
+// portsOf returns the ports of all current and target revisions of a set's members. The newest revision's number wins,
+// and 0 means that each member is assigned its own.
 func portsOf(v *state.View, s setView) map[string]int {
 	if s.set == nil {
 		return nil

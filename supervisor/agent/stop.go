@@ -10,8 +10,8 @@ import (
 	"supd/supervisor/spec"
 )
 
-// stop runs the preStop hook of a process, if it has one, and asks the keeper to stop it within
-// what is left of the stop timeout, its own and the member's.
+// stop runs the preStop hook of a process, if it has one. It then has the keeper stop the process within the remaining
+// stop timeout of both the process and the member.
 func (j job) stop(ctx context.Context) (reconcile.HookResults, error) {
 	k, member, process := j.keeper, j.key.String(), j.step.Process
 	results, left, err := j.hooks.BeforeStop(ctx, j.hookBy)
@@ -45,11 +45,11 @@ func (j job) capByMemberStop(left time.Duration) time.Duration {
 	return min(left, max(time.Until(j.stopBy), keeper.LeastGrace))
 }
 
-// restart has a process started anew in place because a probe or hook asks for it.
+// restart restarts a process in place after a probe or hook failed.
 func (j job) restart(ctx context.Context) (reconcile.HookResults, error) {
 	proc, ok := j.part.Process(j.step.Process)
 	if !ok {
-		return reconcile.HookResults{}, failure.Newf(spec.ReasonCannotStart, "the revision has no process %s", j.step.Process)
+		return reconcile.HookResults{}, failure.Newf(spec.ReasonCannotStart, "process %s not found in the member's revision", j.step.Process)
 	}
 	results, left, err := j.hooks.BeforeRestart(ctx)
 	if err != nil {
@@ -60,7 +60,7 @@ func (j job) restart(ctx context.Context) (reconcile.HookResults, error) {
 	if left < 0 {
 		left = j.hooks.StopTimeout(proc)
 	} else if same, err := j.hooks.StillRuns(ctx); err != nil || !same {
-		return results, err // it has ended meanwhile, and is started again by itself
+		return results, err // the process has already exited, and the keeper restarts it automatically
 	}
 	return results, j.keeper.Restart(ctx, j.key.String(), proc.Name, left, j.step.Why)
 }

@@ -5,10 +5,10 @@ import (
 	"supd/supervisor/spec"
 )
 
-// life is one exec of a process, or the pause after it.
+// execCycle identifies one exec of a process, or the backoff after it.
 type life struct{ pid, restarts int }
 
-// accessResult is what checkAccess found for a process; volume is as ProcessSight.Unwritable, refusal as its Refusal.
+// accessResult is the result of checkAccess. See ProcessSight.Unwritable for volume and ProcessSight.Refusal for refusal.
 type accessResult struct {
 	process string
 	of      *procRuntime
@@ -16,8 +16,8 @@ type accessResult struct {
 	refusal string
 }
 
-// checkAccess finds out, once for each life of a process, whether it cannot write to one of its volumes, or was
-// refused for keeping its data outside them. It touches disks, so it runs outside the loop.
+// checkAccess checks, once per execCycle, whether a process cannot write to one of its volumes or was refused because
+// its data is outside them. It accesses disks, so it runs outside the loop.
 func (a *Agent) checkAccess(r *runtime, proc spec.Process, p *procRuntime) {
 	now := life{pid: p.pid, restarts: p.restarts}
 	if !a.o.Root || len(r.part.Volumes) == 0 || p.life == now || p.checkingAccess {

@@ -109,14 +109,14 @@ func (a *Agent) MayStop(ctx context.Context, q api.MayStopRequest) (api.MayStop,
 		}
 		st, err := x.watch.Ask(ctx)
 		if err != nil {
-			return none, spec.Errorf(spec.CodeRefused, "cannot ask member %s whether it may be stopped: %v", q.Member, err)
+			return none, spec.Errorf(spec.CodeRefused, "cannot run the mayStop probe of member %s: %v", q.Member, err)
 		}
 		return api.MayStop{MayStop: st.MayStop, Took: spec.Duration(time.Since(began))}, nil
 	}
-	return none, spec.Errorf(spec.CodeRefused, "cannot ask member %s whether it may be stopped: it does not run here with epoch %d", q.Member, q.Epoch)
+	return none, spec.Errorf(spec.CodeRefused, "cannot run the mayStop probe of member %s: the member is not running on this node with epoch %d", q.Member, q.Epoch)
 }
 
-// here is the key of a member of this node.
+// localKey returns the key of a member. It fails if the member is assigned to another node.
 func (a *Agent) here(namespace, member string) (reconcile.Key, error) {
 	k, err := reconcile.ParseKey(namespace, member)
 	if err != nil {

@@ -12,9 +12,9 @@ import (
 	"supd/volumes"
 )
 
-// Error is why a member cannot be started, or not be stopped, at present.
+// Error explains why a member currently cannot be started or stopped.
 type Error struct {
-	// Reason is one CamelCase word, Message one line that names what.
+	// Reason is one CamelCase word. Message is a single line with the details.
 	Reason, Message string
 	// Log names the log of the init step or hook that has failed, or is "".
 	Log string
@@ -27,7 +27,7 @@ func Newf(reason, format string, args ...any) *Error {
 	return &Error{Reason: reason, Message: OneLine(fmt.Sprintf(format, args...))}
 }
 
-// Of finds the reason in an error.
+// Of converts err to an Error with the matching reason.
 func Of(err error) *Error {
 	if f, ok := errors.AsType[*Error](err); ok {
 		return f
@@ -83,7 +83,7 @@ func execFailure(ex *keeper.ErrExec) *Error {
 		if errors.Is(ex.Err, syscall.EPERM) {
 			reason = spec.ReasonNeedsRoot
 		}
-	case "oom score", "nice": // what the kernel says there when only root may raise it
+	case "oom score", "nice": // the kernel returns EACCES or EPERM when only root may change the value
 		if errors.Is(ex.Err, syscall.EACCES) || errors.Is(ex.Err, syscall.EPERM) {
 			reason = spec.ReasonNeedsRoot
 		}
@@ -108,10 +108,11 @@ func Because(s string) string {
 	return ": " + s
 }
 
-// Besides adds to a message what may be the cause.
-func Besides(s string) string {
-	if s == "" {
-		return ""
+// Details returns the end of a message that has a note, a cause, both or neither. A note starts its own sentence, and
+// precedes the cause so that OneLine does not cut it off.
+func Details(note, cause string) string {
+	if note == "" || cause == "" {
+		return note + Because(cause)
 	}
-	return "; " + s
+	return note + ". Details: " + cause
 }

@@ -19,14 +19,14 @@ import (
 	"supd/supervisor/spec"
 )
 
-// maxInitOutput is how much of the output of an init step or hook is known when it has ended: the last of it.
+// maxInitOutput is how many trailing bytes of the output of an init step or hook are captured.
 const maxInitOutput = 64 << 10
 
-// hookGrace is how long a hook has at most from SIGTERM to SIGKILL. What is left of a preStop hook then ends with its
-// process.
+// hookGrace is the longest time between SIGTERM and SIGKILL for a hook. Anything that a preStop hook leaves running is
+// then killed with its process.
 const hookGrace = 5 * time.Second
 
-// commandRun is one attempt of a command beside a member.
+// commandRun is one attempt to run a hook or init step.
 type commandRun struct {
 	what    string // "init step x"
 	log     string // where its output goes, for `logs -c`
@@ -45,7 +45,7 @@ func (t commandRun) failf(reason, format string, args ...any) *failure.Error {
 	return f
 }
 
-// try runs a command to its end. A Failure with t.reason means that the command itself failed.
+// try runs a command to completion. A Failure with t.reason means that the command itself failed.
 func (hr *Runner) try(ctx context.Context, t commandRun) error {
 	rctx, cancel := context.WithTimeout(ctx, t.run.Timeout+t.run.Grace+reconcile.KeeperTimeout)
 	defer cancel()
@@ -62,7 +62,7 @@ func (hr *Runner) try(ctx context.Context, t commandRun) error {
 		if f.Reason == spec.ReasonCannotStart || t.reason == spec.ReasonHookFailed && f.Reason == spec.ReasonExecFailed {
 			f.Reason = t.reason
 		}
-		return t.failf(f.Reason, "%s: %v", t.what, err)
+		return t.failf(f.Reason, "%s failed: %v", t.what, err)
 	}
 	if !res.Logged {
 		if err := hr.keepOutput(t, res); err != nil {
@@ -72,21 +72,23 @@ func (hr *Runner) try(ctx context.Context, t commandRun) error {
 	if t.output != nil {
 		*t.output = res.Output
 	}
-	tail := failure.Because(hr.quotedLine(res.Output))
-	if tail != "" && t.secret {
-		tail = fmt.Sprintf(" (its output is in the log only, for it has secrets: supctl logs %s -c %s)", hr.Part.Key.Name(), t.log)
-	}
+	note, lastOutput := "", hr.quotedLine(res.Output)
 	if res.TimedOut || res.Signal != "" || res.Code != 0 {
-		whose, mend := hr.Disk.UnwritableVolume(t.run.Exec, t.volumes)
-		tail = failure.Besides(whose) + failure.Besides(mend) + tail
+		problem, fix := hr.Disk.UnwritableVolume(t.run.Exec, t.volumes)
+		note = problem + fix
 	}
+	if lastOutput != "" && t.secret {
+		note += fmt.Sprintf(". The output may contain secrets, so it appears only in the log (supctl logs %s -c %s)", hr.Part.Key.Name(), t.log)
+		lastOutput = ""
+	}
+	tail := failure.Details(note, lastOutput)
 	switch {
 	case res.TimedOut:
-		return t.failf(t.reason, "%s did not end within %v%s", t.what, t.run.Timeout, tail)
+		return t.failf(t.reason, "%s timed out after %v%s", t.what, t.run.Timeout, tail)
 	case res.Signal != "":
-		return t.failf(t.reason, "%s was ended by signal %s%s", t.what, res.Signal, tail)
+		return t.failf(t.reason, "%s was killed by signal %s%s", t.what, res.Signal, tail)
 	case res.Code != 0:
-		return t.failf(t.reason, "%s exited with %d%s", t.what, res.Code, tail)
+		return t.failf(t.reason, "%s exited with status %d%s", t.what, res.Code, tail)
 	}
 	return nil
 }
@@ -97,12 +99,12 @@ func (hr *Runner) keepOutput(t commandRun, res keeper.RunResult) error {
 	path := keeper.LogPath(hr.Renderer.LogDir(), t.log)
 	if st, err := os.Stat(path); err == nil && st.Size() > 4*maxInitOutput {
 		if err := os.Rename(path, path+".1"); err != nil {
-			return fmt.Errorf("cannot keep the output of %s: %w", t.what, err)
+			return fmt.Errorf("cannot save the output of %s: %w", t.what, err)
 		}
 	}
 	f, err := os.OpenFile(filepath.Clean(path), os.O_APPEND|os.O_CREATE|os.O_WRONLY, 0o640)
 	if err != nil {
-		return fmt.Errorf("cannot keep the output of %s: %w", t.what, err)
+		return fmt.Errorf("cannot save the output of %s: %w", t.what, err)
 	}
 	out := res.Output
 	if len(out) > 0 && out[len(out)-1] != '\n' {
@@ -110,10 +112,10 @@ func (hr *Runner) keepOutput(t commandRun, res keeper.RunResult) error {
 	}
 	_, err = f.Write(out)
 	if err == nil && res.Truncated {
-		_, err = fmt.Fprintf(f, "[output of attempt %d cut off here]\n", t.attempt)
+		_, err = fmt.Fprintf(f, "[output of attempt %d truncated]\n", t.attempt)
 	}
 	if err := errors.Join(err, f.Close()); err != nil {
-		return fmt.Errorf("cannot keep the output of %s: %w", t.what, err)
+		return fmt.Errorf("cannot save the output of %s: %w", t.what, err)
 	}
 	return nil
 }
@@ -124,7 +126,7 @@ func (hr *Runner) quotedLine(output []byte) string {
 	return lastLine([]byte(hr.Renderer.Redactor.Apply(string(output[max(len(output)-tail, 0):]))))
 }
 
-// lastLine is the last line with something on it.
+// lastLine returns the last line that is not blank.
 func lastLine(b []byte) string {
 	end := len(b)
 	for end > 0 && (b[end-1] == '\n' || b[end-1] == '\r' || b[end-1] == ' ') {
@@ -162,14 +164,14 @@ func (hr *Runner) actionOf(c Call, h spec.Hook, x keeper.Exec, f *template.Facts
 	}
 	r := render.HookResolve(f)
 	r.Secret = secretProcess(hr.Part.Template, c.Process)
-	ask, err := probe.New(&spec.Probe{HTTP: h.HTTP}, r)
+	check, err := probe.New(&spec.Probe{HTTP: h.HTTP}, r)
 	if err != nil {
-		return action{}, failure.Newf(spec.ReasonHookFailed, "its request: %v", err)
+		return action{}, failure.Newf(spec.ReasonHookFailed, "hook %s has an invalid HTTP request: %v", c.Hook, err)
 	}
-	return action{request: ask}, nil
+	return action{request: check}, nil
 }
 
-// get sends the request once. A bad or missing answer is a Failure with reason HookFailed.
+// get sends the request once. A bad or missing response is a Failure with reason HookFailed.
 func (d action) get(ctx context.Context, hook string, timeout time.Duration) error {
 	asking, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
@@ -178,7 +180,7 @@ func (d action) get(ctx context.Context, hook string, timeout time.Duration) err
 	case ctx.Err() != nil:
 		return ctx.Err()
 	case !res.OK:
-		return failure.Newf(spec.ReasonHookFailed, "hook %s: %s", hook, res.Message)
+		return failure.Newf(spec.ReasonHookFailed, "hook %s failed: %s", hook, res.Message)
 	}
 	return nil
 }

@@ -18,8 +18,8 @@ func (hr *Runner) mustJoin() (bool, error) {
 	return !done, err
 }
 
-// noteJoined notes the success of onJoin under the member's uid. A member that is removed and comes back has a new uid,
-// so it joins again.
+// noteJoined records the success of onJoin under the member's UID. A member that is removed and recreated has a new
+// UID, so it joins again.
 func (hr *Runner) noteJoined() error { return hr.Disk.NoteDone(joinStep(hr.Part.Member.UID)) }
 
 // hasPeerToJoin reports whether another member of the set has run before, and has its data.
@@ -31,7 +31,7 @@ func (hr *Runner) hasPeerToJoin() bool {
 
 func joinStep(uid string) string { return spec.HookOnJoin + "@" + uid }
 
-// joined reports whether onJoin has succeeded in this life of the member.
+// joined reports whether onJoin has succeeded for the member with this UID.
 func (hr *Runner) joined(uid string) (bool, error) {
 	if len(hr.Part.Volumes) == 0 {
 		m, err := hr.Disk.Load()

@@ -12,8 +12,8 @@ import (
 	"supd/supervisor/spec"
 )
 
-// BeforeStop runs the preStop hook of the step's process, at most until by if that is not zero. The keeper does not
-// restart a process that the hook ends. left is the rest of the stop timeout, or negative if there is no hook to run.
+// BeforeStop runs the preStop hook of the step's process, with the deadline by unless that is zero. The keeper does not
+// restart a process that the hook stops. left is the remaining stop timeout, or negative if there is no hook to run.
 func (hr *Runner) BeforeStop(ctx context.Context, by time.Time) (results reconcile.HookResults, left time.Duration, err error) {
 	status, left, err := hr.preStop(ctx, by, true)
 	return results.WithStatus(status), left, err
@@ -25,7 +25,7 @@ func (hr *Runner) BeforeRestart(ctx context.Context) (results reconcile.HookResu
 	return results.WithStatus(status), left, err
 }
 
-// StopTimeout is what the process of the step gets to stop: a probe that has it restarted may have one of its own.
+// StopTimeout returns the stop timeout of the step's process. A probe that triggers a restart can override it.
 func (hr *Runner) StopTimeout(proc spec.Process) time.Duration {
 	if hr.Step.Stop > 0 {
 		return hr.Step.Stop
@@ -33,7 +33,7 @@ func (hr *Runner) StopTimeout(proc spec.Process) time.Duration {
 	return reconcile.SettingsOf(hr.Part, proc, hr.Renderer.LogMax).StopTimeout
 }
 
-// preStop reports a failed hook, which delays nothing. With final, the keeper does not restart the process.
+// preStop reports a failed hook in status, without delaying the stop. With final, the keeper does not restart the process.
 func (hr *Runner) preStop(ctx context.Context, by time.Time, final bool) (status spec.HookStatus, left time.Duration, err error) {
 	proc, ok := hr.Part.Process(hr.Step.Process)
 	h, hooked := proc.Hooks[BeforeStop.Hook()]
@@ -69,7 +69,7 @@ func (hr *Runner) preStop(ctx context.Context, by time.Time, final bool) (status
 	return status, max(mark.Left(timeout, time.Now()), min(keeper.LeastGrace, timeout)), err
 }
 
-// runPreStop runs the hook for at most left. An error means that the stop is to be tried again.
+// runPreStop runs the hook for at most left. An error means that the stop must be retried.
 func (hr *Runner) runPreStop(ctx context.Context, c Call, h spec.Hook, left time.Duration, final bool) (spec.HookStatus, error) {
 	r, err := hr.Disk.RenderAgain()
 	if err != nil {
@@ -91,20 +91,20 @@ func (hr *Runner) runPreStop(ctx context.Context, c Call, h spec.Hook, left time
 		h.Timeout = &d
 	}
 	attempts, err := hr.runWithRetries(hctx, c, h, do)
-	withIt := false
+	exited := false
 	switch {
 	case ctx.Err() != nil:
 		return spec.HookStatus{}, ctx.Err()
 	case hctx.Err() != nil:
-		err = failure.Newf(spec.ReasonHookFailed, "hook %s did not end within %s, its part of the stop timeout", c.Hook, left.Round(time.Second))
+		err = failure.Newf(spec.ReasonHookFailed, "hook %s timed out after %s, which was its share of the stop timeout", c.Hook, left.Round(time.Second))
 	case err != nil:
 		if same, lerr := hr.StillRuns(ctx); lerr == nil && !same {
-			err, withIt = nil, true
+			err, exited = nil, true
 		}
 	}
 	status := hookEnd(c, attempts, err)
-	if withIt {
-		status.Message = "it ended with the process, which it had stopped, or which ended by itself: what it had still to do was not done"
+	if exited {
+		status.Message = "the process exited while the hook was running, so the rest of the hook did not run"
 	}
 	return status, nil
 }
@@ -113,7 +113,7 @@ func (hr *Runner) runPreStop(ctx context.Context, c Call, h spec.Hook, left time
 func (hr *Runner) disableRestarts(ctx context.Context, preStop *keeper.PreStop) error {
 	proc, _ := hr.Part.Process(hr.Step.Process)
 	s := reconcile.SettingsOf(hr.Part, proc, hr.Renderer.LogMax)
-	s.PreStop = preStop // a shutdown may cut the hook off, with supd
+	s.PreStop = preStop // a host shutdown may interrupt both supd and the hook
 	s.NeverOn = make([]int, 256)
 	for i := range s.NeverOn {
 		s.NeverOn[i] = i
@@ -123,7 +123,7 @@ func (hr *Runner) disableRestarts(ctx context.Context, preStop *keeper.PreStop) 
 	return hr.Keeper.Update(ctx, hr.Part.Key.String(), proc.Name, s)
 }
 
-// StillRuns reports whether the exec that the step is about is alive.
+// StillRuns reports whether the step's exec is still running.
 func (hr *Runner) StillRuns(ctx context.Context) (bool, error) {
 	ctx, cancel := context.WithTimeout(ctx, reconcile.KeeperTimeout)
 	defer cancel()

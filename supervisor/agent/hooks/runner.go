@@ -47,7 +47,7 @@ type Runner struct {
 // Call is a hook that is due.
 type Call struct {
 	Hook, Process string
-	// Exec is the exec that a hook of a process's life cycle is about.
+	// Exec is the exec that a process lifecycle hook applies to.
 	Exec reconcile.ExecID
 	// Run is the log's number for a requested run, or 0.
 	Run uint64
@@ -60,7 +60,7 @@ type Call struct {
 // When returns the moment of the call's hook.
 func (c Call) When() Moment { return rowOf(c.Hook).when }
 
-// Run runs a hook of a running member to its end, including retries. An error means that the hook could not be run or
+// Run runs a hook of a running member to completion, including retries. An error means that the hook could not be run or
 // that its outcome could not be saved. A failure of the hook itself is in the results.
 func (hr *Runner) Run(ctx context.Context, c Call) (reconcile.HookResults, error) {
 	r, err := hr.Disk.RenderAgain()
@@ -81,9 +81,9 @@ func (hr *Runner) run(ctx context.Context, c Call, r *render.Rendering) (results
 	if value, ok := v.parse(lastLine(output)); ok {
 		return value.WithStatus(status), nil
 	}
-	status.State, status.Message = spec.HookFailed, failure.OneLine("it printed "+strconv.Quote(hr.quotedLine(output))+", which is no "+v.kind)
+	status.State, status.Message = spec.HookFailed, failure.OneLine("hook "+c.Hook+" must print a "+v.kind+" on its last line, but printed "+strconv.Quote(hr.quotedLine(output)))
 	if secretProcess(hr.Part.Template, c.Process) {
-		status.Message = "its last line is not a " + v.kind + "; the output is only in the log, because the process has secrets"
+		status.Message = "hook " + c.Hook + " did not print a " + v.kind + " on its last line. The output may contain secrets, so it appears only in the log"
 	}
 	return results.WithStatus(status), nil
 }
@@ -114,7 +114,7 @@ func (hr *Runner) runAndSave(ctx context.Context, c Call, r *render.Rendering, o
 			delete(m.Attempts, attemptKey(c))
 			row.saveSuccess(hr, m, c)
 		}
-		// A request has exactly one outcome, even if the agent ends before reporting it. Values are not saved, so a hook
+		// A request has exactly one outcome, even if the agent exits before reporting it. Values are not saved, so a hook
 		// that prints one runs again in that case.
 		if c.Run != 0 && row.value == nil {
 			m.Runs[c.Hook] = status
@@ -141,7 +141,7 @@ func (hr *Runner) sendSignal(ctx context.Context, c Call, sig string) (spec.Hook
 // attemptKey is the hook's key in the saved attempts.
 func attemptKey(c Call) string { return "hook " + c.Hook + " " + c.Process }
 
-// runWithRetries runs a hook and its retries, with growing pauses, and returns the number of attempts.
+// runWithRetries runs a hook, retries it with backoff, and returns the number of attempts.
 func (hr *Runner) runWithRetries(ctx context.Context, c Call, h spec.Hook, do action) (attempts int, err error) {
 	proc, _ := hr.Part.Process(c.Process)
 	run := keeper.Run{
@@ -179,7 +179,7 @@ func (hr *Runner) runWithRetries(ctx context.Context, c Call, h spec.Hook, do ac
 	return attempts, err
 }
 
-// failedHook reports whether an error is the hook's own.
+// failedHook reports whether err means that the hook itself failed.
 func failedHook(err error) bool {
 	f, ok := errors.AsType[*failure.Error](err)
 	return ok && f.Reason == spec.ReasonHookFailed
@@ -193,7 +193,7 @@ func hookEnd(c Call, attempts int, err error) spec.HookStatus {
 	return s
 }
 
-// secretProcess reports whether the process of that name knows secrets, which its output may show.
+// secretProcess reports whether the named process has secrets, which its output may reveal.
 func secretProcess(t *spec.Template, name string) bool {
 	i := slices.IndexFunc(t.Processes, func(p spec.Process) bool { return p.Name == name })
 	return i >= 0 && t.KnowsSecret(t.Processes[i].Exec, t.Processes[i].Files)

@@ -54,7 +54,7 @@ func (hr *Runner) runForStart(ctx context.Context, h hook, r *render.Rendering) 
 		}
 	}
 	main := t.Processes[0].Name
-	hr.Progress(1, t.HookLog(main, h.name), "hook %s runs", h.name)
+	hr.Progress(1, t.HookLog(main, h.name), "running hook %s", h.name)
 	results, err := hr.run(ctx, Call{Hook: h.name, Process: main}, r)
 	switch status := results.Status(h.name, main); {
 	case err != nil:
@@ -67,12 +67,12 @@ func (hr *Runner) runForStart(ctx context.Context, h hook, r *render.Rendering) 
 }
 
 // init runs the init steps in order, after onJoin. A once step runs on new volumes only (see OnceDue), and its success
-// is noted durably in each volume before the next step. At the end the volumes are marked as used.
+// is recorded durably in each volume before the next step. Finally, the volumes are marked as used.
 func (hr *Runner) init(ctx context.Context, r *render.Rendering) error {
 	for i, s := range r.Init {
 		if s.Spec.Once {
 			if len(hr.Part.Volumes) == 0 {
-				return failure.Newf(spec.ReasonInitFailed, "init step %s is to run once, but there is no volume to note that in", s.Spec.Name)
+				return failure.Newf(spec.ReasonInitFailed, "init step %s is set to run once, but the member has no volume in which to record that it ran", s.Spec.Name)
 			}
 			all, err := hr.Disk.Histories()
 			if err != nil {
@@ -86,7 +86,7 @@ func (hr *Runner) init(ctx context.Context, r *render.Rendering) error {
 				continue
 			}
 		}
-		hr.Progress(i+2, spec.InitProcess(s.Spec.Name), "init step %s (%d of %d) runs", s.Spec.Name, i+1, len(r.Init))
+		hr.Progress(i+2, spec.InitProcess(s.Spec.Name), "running init step %s (%d of %d)", s.Spec.Name, i+1, len(r.Init))
 		if err := hr.initStep(ctx, s, r.Starts[hr.Part.Template.Processes[0].Name].Lock); err != nil {
 			return err
 		}
@@ -102,7 +102,7 @@ func (hr *Runner) init(ctx context.Context, r *render.Rendering) error {
 	return hr.Disk.MarkUsed()
 }
 
-// InitStep runs one step and its retries, with short pauses. If all fail, the whole start is tried again later.
+// initStep runs one step and retries it with a short backoff. If all attempts fail, the whole start is retried later.
 func (hr *Runner) initStep(ctx context.Context, s render.InitStep, lock string) error {
 	var failed error
 	for try := 0; try <= s.Spec.Retries; try++ {
@@ -120,14 +120,14 @@ func (hr *Runner) initStep(ctx context.Context, s render.InitStep, lock string) 
 			return ctx.Err()
 		}
 		if errors.Is(failed, keeper.ErrGivenUp) || errors.Is(failed, keeper.ErrNoLease) {
-			return failed // for the loop to judge
+			return failed // the loop handles these
 		}
 	}
 	return failed
 }
 
-// attempt runs a step once. It holds the lock of the process that comes after it, so
-// that neither runs beside what is left of an earlier start.
+// attempt runs a step once. It holds the main process's lock, so that it never overlaps with leftovers from an earlier
+// start.
 func (hr *Runner) attempt(ctx context.Context, s render.InitStep, lock string, attempt int) error {
 	x := s.Exec
 	x.Env = withVar(x.Env, "SUP_ATTEMPT", strconv.Itoa(attempt))

@@ -9,7 +9,7 @@ import (
 	"supd/supervisor/spec"
 )
 
-// Moment says when a hook is due.
+// Moment is the point at which a hook is due.
 type Moment int
 
 // Any number of hooks can share WhileHeld, BeforeStart or OnRequest. Each of the other moments is part of a process's
@@ -19,11 +19,11 @@ const (
 	WhileHeld Moment = iota + 1
 	// BeforeStart is before the init steps of each start.
 	BeforeStart
-	// OnRequest is when the log asks a running member for the hook.
+	// OnRequest is when the log requests the hook for a running member.
 	OnRequest
 	// AfterExec is after each exec of a process, including restarts in place.
 	AfterExec
-	// OnNewPeers is when a running process does not know the current list of members.
+	// OnNewPeers is when a running process has not been given the current list of members.
 	OnNewPeers
 	// BeforeStop is before each stop or restart of a process.
 	BeforeStop
@@ -33,7 +33,7 @@ const (
 type hook struct {
 	name string
 	when Moment
-	// locked means that the hook runs under the member's lock and is refused for an epoch that was given up.
+	// locked means that the hook runs under the member's lock and is refused for an abandoned epoch.
 	locked bool
 	// value is set for a hook that prints a value.
 	value *value
@@ -44,7 +44,7 @@ type hook struct {
 
 	// due reports whether this start needs the hook. If it is nil, every start does.
 	due func(*Runner) (bool, error)
-	// done notes the success in the member's volumes.
+	// done records the success in the member's volumes.
 	done func(*Runner) error
 	// reason is what the member's status shows while the failed hook blocks the start.
 	reason string

@@ -5,16 +5,16 @@ import (
 	"time"
 )
 
-// tick is the unit of processor times in /proc.
+// tick is the unit of CPU times in /proc.
 const tick = time.Second / 100
 
-// cpuCounter turns readings of processor time into a rate, and a total that never falls. A reading falls when a process
-// is started anew.
+// cpuCounter turns CPU time readings into a rate and a total that never decreases. A reading drops when a process
+// restarts.
 type cpuCounter struct {
 	at      time.Time
 	reading time.Duration
 	total   time.Duration
-	milli   int64 // thousandths of a processor between the last two readings
+	milli   int64 // millicores used between the last two readings
 }
 
 func (c cpuCounter) add(reading time.Duration, now time.Time) cpuCounter {
@@ -26,7 +26,7 @@ func (c cpuCounter) add(reading time.Duration, now time.Time) cpuCounter {
 	return next
 }
 
-// The bounds of the time over which a rate is taken.
+// The minimum and maximum interval over which a rate is computed.
 const (
 	shortestWindow = 250 * time.Millisecond
 	longestWindow  = 30 * time.Second

@@ -33,17 +33,17 @@ func (d disk) stats(ctx context.Context) api.DiskStats {
 }
 
 func measureDisk(path string) (api.DiskStats, error) {
-	if _, err := os.Lstat(path); errors.Is(err, fs.ErrNotExist) { // the volumes' directory is made with the first volume
+	if _, err := os.Lstat(path); errors.Is(err, fs.ErrNotExist) { // the volumes directory is created with the first volume
 		path = filepath.Dir(path)
 	}
 	var st unix.Statfs_t
 	if err := unix.Statfs(path, &st); err != nil {
-		return api.DiskStats{}, fmt.Errorf("cannot measure the disk of %s: %w", path, err)
+		return api.DiskStats{}, fmt.Errorf("cannot get the disk usage of %s: %w", path, err)
 	}
 	return api.DiskStats{SizeBytes: int64(st.Blocks) * int64(st.Frsize), FreeBytes: int64(st.Bavail) * int64(st.Frsize)}, nil
 }
 
-// measureOwnDisks measures the disks of the volumes that are not on the common one.
+// measureOwnDisks measures the disks that are dedicated to a single volume.
 func (o Options) measureOwnDisks(context.Context) (map[string]*api.DiskStats, error) {
 	out := map[string]*api.DiskStats{}
 	for _, v := range o.Volumes() {
@@ -61,7 +61,7 @@ func (o Options) measureOwnDisks(context.Context) (map[string]*api.DiskStats, er
 	return out, nil
 }
 
-// measureVolumes counts one volume after the other, to spare the disk.
+// measureVolumes measures one volume at a time, to limit disk load.
 func (o Options) measureVolumes(ctx context.Context) (map[string]api.VolumeStats, error) {
 	out := map[string]api.VolumeStats{}
 	for _, v := range o.Volumes() {

@@ -11,14 +11,14 @@ import (
 	"supd/supervisor/api"
 )
 
-// host measures the whole machine.
+// host measures the whole host.
 type host struct{ cpu cpuCounter }
 
 func (h *host) measure(context.Context) (api.NodeStats, error) {
 	stat, statErr := os.ReadFile("/proc/stat")
 	meminfo, memErr := os.ReadFile("/proc/meminfo")
 	if err := errors.Join(statErr, memErr); err != nil {
-		return api.NodeStats{}, fmt.Errorf("cannot measure the host: %w", err)
+		return api.NodeStats{}, fmt.Errorf("cannot read the host's CPU and memory usage: %w", err)
 	}
 	return h.parse(string(stat), string(meminfo), time.Now())
 }
@@ -29,7 +29,7 @@ func (h *host) parse(stat, meminfo string, now time.Time) (api.NodeStats, error)
 	total, totalErr := numberAfter(meminfo, "MemTotal:")
 	available, availableErr := numberAfter(meminfo, "MemAvailable:")
 	if err := errors.Join(cpuErr, totalErr, availableErr); err != nil {
-		return api.NodeStats{}, fmt.Errorf("cannot understand /proc/stat and /proc/meminfo: %w", err)
+		return api.NodeStats{}, fmt.Errorf("cannot parse /proc/stat and /proc/meminfo: %w", err)
 	}
 	h.cpu = h.cpu.add((user+nice+system+irq+softirq)*tick, now)
 	cpus := strings.Count(stat, "\ncpu")
@@ -43,7 +43,7 @@ func (h *host) parse(stat, meminfo string, now time.Time) (api.NodeStats, error)
 func numberAfter(text, key string) (n int64, err error) {
 	_, rest, _ := strings.Cut("\n"+text, "\n"+key)
 	if _, err := fmt.Sscan(rest, &n); err != nil {
-		return 0, fmt.Errorf("no number after %q", key)
+		return 0, fmt.Errorf("expected a number after %q", key)
 	}
 	return n, nil
 }

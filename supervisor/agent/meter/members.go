@@ -16,10 +16,10 @@ import (
 	"supd/supervisor/keeper/proc"
 )
 
-// keeperTimeout bounds the questions to the keeper.
+// keeperTimeout limits the requests to the keeper.
 const keeperTimeout = 5 * time.Second
 
-// members measures what the keeper runs. It reads /proc and the cgroups itself, so keepers of every version will do.
+// members measures the keeper's processes. It reads /proc and the cgroups directly, so it works with any keeper version.
 type members struct {
 	keeper Keeper
 	cpu    map[string]cpuCounter // by member
@@ -30,7 +30,7 @@ func (m *members) measure(ctx context.Context) (map[string]api.MemberStats, erro
 	defer cancel()
 	cgroups, started, err := m.askKeeper(ctx)
 	if err != nil {
-		return nil, fmt.Errorf("the keeper of its node does not answer: %w", err)
+		return nil, fmt.Errorf("the keeper on the member's node is not responding: %w", err)
 	}
 	out, counters := map[string]api.MemberStats{}, map[string]cpuCounter{}
 	for member, pids := range started {
@@ -119,7 +119,7 @@ func treeUsage(pids []int) (u usage) {
 	for i := 0; i < len(pids); i++ {
 		u.cpu += cpuTime(pids[i])
 		u.addProcess(pids[i])
-		children, _ := proc.Children(pids[i]) // a process that has ended has none
+		children, _ := proc.Children(pids[i]) // a process that has exited has none
 		for _, c := range children {
 			pids = append(pids, c.PID)
 		}
@@ -129,7 +129,7 @@ func treeUsage(pids []int) (u usage) {
 
 func procFile(pid int, name string) string { return "/proc/" + strconv.Itoa(pid) + "/" + name }
 
-// addProcess adds a process's memory. A process that has ended adds nothing.
+// addProcess adds a process's memory. A process that has exited adds nothing.
 func (u *usage) addProcess(pid int) {
 	statm, err := os.ReadFile(procFile(pid, "statm"))
 	if err != nil {
@@ -144,7 +144,7 @@ func (u *usage) addProcess(pid int) {
 	u.shared = max(u.shared, shared*page)
 }
 
-// cpuTime is the processor time of a process and the children that it has reaped, or 0 if it has ended.
+// cpuTime returns the CPU time of a process and the children that it has reaped, or 0 if it has exited.
 func cpuTime(pid int) (sum time.Duration) {
 	const utime, cstime = 11, 14 // fields after the name, which may hold anything
 	stat, err := os.ReadFile(procFile(pid, "stat"))

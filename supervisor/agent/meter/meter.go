@@ -1,9 +1,9 @@
-// Package meter measures what a host, its members and its volumes use. It measures only when asked, and changes
+// Package meter measures the resource usage of a host, its members and its volumes. It measures on demand and changes
 // nothing.
 //
-// Goroutines, all started and awaited by Meter.Run: one sampler each for the host, the members, the volumes, their own
-// disks and each disk of the node. Measure feeds them, and each owns its last result. So a stuck keeper or disk does not
-// hold up the other numbers.
+// Goroutines, all started and awaited by Meter.Run: one sampler each for the host, the members, the volumes, their
+// dedicated disks and each disk of the node. Measure triggers them, and each owns its last result, so a stuck keeper or
+// disk does not delay the other measurements.
 package meter
 
 import (
@@ -15,7 +15,7 @@ import (
 	"supd/supervisor/keeper"
 )
 
-// Keeper knows the members' processes; *keeper.Client is one.
+// Keeper lists the members' processes. It is implemented by *keeper.Client.
 type Keeper interface {
 	Hello(ctx context.Context) (keeper.Info, error)
 	List(ctx context.Context, after uint64) (keeper.Table, error)
@@ -27,7 +27,7 @@ type Volume struct{ Namespace, Name, Path string }
 
 func (v Volume) key() string { return v.Namespace + "/" + v.Name }
 
-// Options of a Meter. All are needed.
+// Options configure a Meter. All are required.
 type Options struct {
 	Keeper              Keeper
 	DataDir, VolumesDir string
@@ -47,7 +47,7 @@ type Meter struct {
 	ownDisks *sampler[map[string]*api.DiskStats]
 }
 
-// New makes a Meter, which measures while Run runs.
+// New returns a Meter. It measures only while Run is running.
 func New(o Options) *Meter {
 	return &Meter{
 		host:     newSampler(cheap, withBaseline(new(host).measure)),
@@ -82,7 +82,7 @@ func (m *Meter) Run(ctx context.Context) error {
 	return nil
 }
 
-// patience is how long after its start a measurement is waited for.
+// patience is how long callers wait for a measurement, counted from its start.
 const patience = time.Second
 
 // Measure returns within a second. What could not be measured by then has a Reason, or is left out of the maps.
@@ -105,7 +105,7 @@ func (m *Meter) Measure(ctx context.Context) api.Measured {
 	return out
 }
 
-// volumeStats joins the volumes' sizes and disks. Their samplers fail only by being late, and have no rows then.
+// volumeStats combines the volumes' sizes and disks. Their samplers fail only by being late, and then have no rows.
 func (m *Meter) volumeStats(ctx context.Context) map[string]api.VolumeStats {
 	counted, _ := m.volumes.result(ctx)
 	disks, _ := m.ownDisks.result(ctx)

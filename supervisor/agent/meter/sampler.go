@@ -7,11 +7,11 @@ import (
 	"time"
 )
 
-// pace bounds what callers can make a sampler do.
+// pace limits how often a sampler measures.
 type pace struct {
 	// A result is reused for rest, and for at least restFactor times as long as it took.
 	rest, restFactor time.Duration
-	// keep is for how long an old result stands in for a measurement that is late.
+	// keep is how long an old result is returned in place of a late measurement.
 	keep time.Duration
 }
 
@@ -20,7 +20,7 @@ var (
 	costly = pace{rest: 5 * time.Second, restFactor: 50, keep: 24 * time.Hour}
 )
 
-var errLate = errors.New("it is still being measured")
+var errLate = errors.New("measurement in progress")
 
 // sampler runs one measurement at a time, and shares the result between callers.
 type sampler[T any] struct {

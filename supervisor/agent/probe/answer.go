@@ -7,20 +7,20 @@ import (
 	"supd/supervisor/spec"
 )
 
-// MaxBody bounds what is read of an answer or output.
+// MaxBody limits how much of a response or command output is read.
 const MaxBody = 64 << 10
 
-// maxOutput bounds what is kept of it for people.
+// maxOutput limits how much of it is kept for display.
 const maxOutput = 512
 
-// answerReader judges the body or output of a check whose status was good.
+// answerReader evaluates the body or output of a check that returned a successful status.
 type answerReader struct {
 	kind   Kind
 	expect *regexp.Regexp
 	secret bool
 }
 
-// result judges an answer. what is its name in messages, such as "the probe's output".
+// result evaluates a response. what names it in messages, such as "probe output".
 func (r answerReader) result(what string, answer []byte) Result {
 	res := Result{OK: true, Output: r.shown(answer)}
 	found := answer
@@ -28,8 +28,8 @@ func (r answerReader) result(what string, answer []byte) Result {
 		m := r.expect.FindSubmatch(answer)
 		switch {
 		case m == nil:
-			return r.failed(what+" is not what is expected", answer)
-		case len(m) > 1: // the first group is what is meant
+			return r.failed(what+" does not match the expect pattern", answer)
+		case len(m) > 1: // use the first capture group
 			found = m[1]
 		default:
 			found = m[0]
@@ -40,25 +40,25 @@ func (r answerReader) result(what string, answer []byte) Result {
 	}
 	res.Role = strings.ToLower(strings.TrimSpace(string(found)))
 	if err := spec.CheckLabel(res.Role); err != nil {
-		return r.failed(what+" is no role, which is one word of letters, digits and '-'", answer)
+		return r.failed(what+" is not a valid role (expected one word of letters, digits and '-')", answer)
 	}
 	return res
 }
 
-// failed is a Result that says why, and what was answered.
+// failed returns a failed Result whose message has the reason and the first line of the response.
 func (r answerReader) failed(why string, answer []byte) Result {
 	res := Result{Message: why, Output: r.shown(answer)}
 	switch b := firstLine(answer); {
 	case b == "":
 	case r.secret:
-		res.Message += ": its output is not shown, for the process has secrets"
+		res.Message += " (output hidden because the process has secrets)"
 	default:
 		res.Message += ": " + b
 	}
 	return res
 }
 
-// shown is what people may see of an answer.
+// shown returns the part of a response that users may see.
 func (r answerReader) shown(answer []byte) string {
 	if r.secret {
 		return ""

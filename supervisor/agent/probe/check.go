@@ -29,13 +29,13 @@ func (c *execCheck) Check(ctx context.Context) Result {
 	case err != nil:
 		return Result{Message: "cannot run the probe: " + firstLine([]byte(err.Error())), Void: true}
 	case exit.TimedOut:
-		return Result{Message: fmt.Sprintf("the probe did not end within %v", c.timeout), Output: c.read.shown(exit.Output)}
+		return Result{Message: fmt.Sprintf("probe timed out after %v", c.timeout), Output: c.read.shown(exit.Output)}
 	case exit.Signal != "":
-		return Result{Message: "the probe was ended by signal " + exit.Signal, Output: c.read.shown(exit.Output)}
+		return Result{Message: "probe was killed by signal " + exit.Signal, Output: c.read.shown(exit.Output)}
 	case exit.Code != 0:
-		return c.read.failed(fmt.Sprintf("the probe exited with %d", exit.Code), exit.Output)
+		return c.read.failed(fmt.Sprintf("probe exited with status %d", exit.Code), exit.Output)
 	}
-	return c.read.result("the probe's output", exit.Output)
+	return c.read.result("probe output", exit.Output)
 }
 
 type tcpCheck struct{ addr string }
@@ -45,7 +45,7 @@ func (c *tcpCheck) Check(ctx context.Context) Result {
 	if err != nil {
 		return Result{Message: dialMessage(c.addr, err)}
 	}
-	if err := conn.Close(); err != nil { // an orderly end: some servers die of a reset
+	if err := conn.Close(); err != nil { // close gracefully, because a reset crashes some servers
 		return Result{Message: dialMessage(c.addr, err)}
 	}
 	return Result{OK: true}
@@ -57,7 +57,7 @@ func dialMessage(addr string, err error) string {
 	}
 	var ne net.Error
 	if errors.As(err, &ne) && ne.Timeout() || errors.Is(err, context.DeadlineExceeded) {
-		return addr + " did not answer in time"
+		return addr + " timed out"
 	}
 	var oe *net.OpError
 	if errors.As(err, &oe) && oe.Err != nil {
@@ -88,12 +88,12 @@ func newHTTP(g *spec.HTTPGet, read answerReader, r Resolve) (*httpCheck, error) 
 		scheme = "http"
 	}
 	if scheme != "http" && scheme != "https" {
-		return nil, fmt.Errorf("scheme %q is neither HTTP nor HTTPS", g.Scheme)
+		return nil, fmt.Errorf("invalid scheme %q: expected HTTP or HTTPS", g.Scheme)
 	}
 	ref, err := url.Parse("/" + strings.TrimPrefix(path, "/"))
 	if err != nil {
 		// The parser's error quotes a piece of the path, which may be a piece of a variable's value.
-		return nil, fmt.Errorf("path %q is not valid in a URL: write %% as %%25, and leave out control characters", path)
+		return nil, fmt.Errorf("invalid URL path %q: write %% as %%25 and remove any control characters", path)
 	}
 	u := &url.URL{Scheme: scheme, Host: hostPort(host, port), Path: ref.Path, RawPath: ref.RawPath, RawQuery: ref.RawQuery}
 	c := &httpCheck{url: u.String(), headers: http.Header{}, read: read}
@@ -112,12 +112,11 @@ func newHTTP(g *spec.HTTPGet, read answerReader, r Resolve) (*httpCheck, error) 
 	return c, nil
 }
 
-// Check makes the request over a connection of its own: a kept one would tell
-// nothing of whether new ones are accepted.
+// Check sends the request over a new connection. A reused one would not show whether the server accepts connections.
 func (c *httpCheck) Check(ctx context.Context) Result {
 	req, err := c.request(ctx)
 	if err != nil {
-		return Result{Message: "cannot ask " + c.url + ": " + firstLine([]byte(err.Error()))}
+		return Result{Message: "cannot create a request for " + c.url + ": " + firstLine([]byte(err.Error()))}
 	}
 	resp, err := c.client.Do(req)
 	if err != nil {
@@ -126,9 +125,9 @@ func (c *httpCheck) Check(ctx context.Context) Result {
 	body, readErr := io.ReadAll(io.LimitReader(resp.Body, MaxBody))
 	closeErr := resp.Body.Close()
 	if resp.StatusCode < 200 || resp.StatusCode > 399 {
-		return c.read.failed(fmt.Sprintf("GET %s answered %d", c.url, resp.StatusCode), body)
+		return c.read.failed(fmt.Sprintf("GET %s returned status %d", c.url, resp.StatusCode), body)
 	}
-	res := c.read.result("the answer of GET "+c.url, body)
+	res := c.read.result("the response to GET "+c.url, body)
 	if cut := errors.Join(readErr, closeErr); !res.OK && cut != nil {
 		res.Message = dialMessage("GET "+c.url, cut)
 	}
@@ -159,7 +158,7 @@ func PlainGet(g *spec.HTTPGet, r Resolve) (to string, request []byte, err error)
 		return "", nil, err
 	}
 	if req.URL.Scheme != "http" {
-		return "", nil, fmt.Errorf("%s cannot be asked without TLS", check.url)
+		return "", nil, fmt.Errorf("%s requires TLS", check.url)
 	}
 	var b bytes.Buffer
 	req.Close = true

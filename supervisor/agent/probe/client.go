@@ -7,11 +7,11 @@ import (
 	"net/url"
 )
 
-var errRedirects = errors.New("it answers with one redirect after another: ten were followed")
+var errRedirects = errors.New("stopped after 10 redirects")
 
 // newClient returns the client of HTTP probes. It
 //   - follows at most ten redirects, and fails on the next;
-//   - takes a redirect to another host as the answer, whose status (3xx) passes;
+//   - treats a redirect to another host as the final response, whose status (3xx) passes;
 //   - ignores the environment's proxies;
 //   - does not verify certificates, as in Kubernetes: a probe checks health, not identity.
 func newClient(host string) *http.Client {

@@ -14,9 +14,8 @@ import (
 	"supd/supervisor/spec"
 )
 
-// grpcCheck calls grpc.health.v1.Health/Check, as Kubernetes' probes do: without TLS,
-// over a connection of its own. The call is two messages of one field each over
-// HTTP/2, which the standard library speaks: gRPC's own library would make the daemon a
+// grpcCheck calls grpc.health.v1.Health/Check like a Kubernetes probe: without TLS, over a new connection. The call is
+// two single-field messages over HTTP/2, so the standard library is enough. The gRPC library would make the daemon a
 // third larger.
 type grpcCheck struct {
 	addr, service string
@@ -45,15 +44,15 @@ var servingStatus = []string{"UNKNOWN", "SERVING", "NOT_SERVING", "SERVICE_UNKNO
 
 const serving = 1
 
-// Codes of a call that failed, as far as they tell what is wrong with a probe.
+// grpcCodes names the status codes that help to diagnose a failed probe.
 var grpcCodes = map[string]string{
-	"3": "InvalidArgument", "4": "DeadlineExceeded", "5": "NotFound: it does not know the service", "7": "PermissionDenied",
-	"12": "Unimplemented: it has no health service", "13": "Internal", "14": "Unavailable", "16": "Unauthenticated",
+	"3": "InvalidArgument", "4": "DeadlineExceeded", "5": "NotFound (unknown service)", "7": "PermissionDenied",
+	"12": "Unimplemented (the server has no health service)", "13": "Internal", "14": "Unavailable", "16": "Unauthenticated",
 }
 
-// Check asks once. Only SERVING passes.
+// Check makes one call. Only SERVING passes.
 func (c *grpcCheck) Check(ctx context.Context) Result {
-	// HealthCheckRequest{service = 1}, behind a byte for no compression and its length.
+	// HealthCheckRequest{service = 1}, prefixed with a compression flag (0) and the length.
 	var msg []byte
 	if c.service != "" {
 		msg = append(binary.AppendUvarint([]byte{1<<3 | 2}, uint64(len(c.service))), c.service...)
@@ -61,7 +60,7 @@ func (c *grpcCheck) Check(ctx context.Context) Result {
 	body := append(binary.BigEndian.AppendUint32([]byte{0}, uint32(len(msg))), msg...)
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+c.addr+"/grpc.health.v1.Health/Check", bytes.NewReader(body))
 	if err != nil {
-		return Result{Message: "cannot ask " + c.addr + ": " + firstLine([]byte(err.Error()))}
+		return Result{Message: "cannot create a request for " + c.addr + ": " + firstLine([]byte(err.Error()))}
 	}
 	req.Header = http.Header{"Content-Type": {"application/grpc"}, "Te": {"trailers"}, "User-Agent": {"supd-probe"}}
 	resp, err := c.client.Do(req)
@@ -72,15 +71,14 @@ func (c *grpcCheck) Check(ctx context.Context) Result {
 	closeErr := resp.Body.Close()
 	switch {
 	case resp.StatusCode != http.StatusOK:
-		return Result{Message: fmt.Sprintf("grpc %s answered HTTP status %d", c.addr, resp.StatusCode)}
+		return Result{Message: fmt.Sprintf("grpc %s returned HTTP status %d", c.addr, resp.StatusCode)}
 	case readErr != nil || closeErr != nil:
 		return Result{Message: dialMessage("grpc "+c.addr, errors.Join(readErr, closeErr))}
 	}
 	return c.result(resp, answer)
 }
 
-// result reads the answer: the call's own status stands in the trailer, or in the head
-// when there is no message.
+// result evaluates the response. The call's status is in the trailer, or in the header if there is no message.
 func (c *grpcCheck) result(resp *http.Response, answer []byte) Result {
 	code, text := resp.Trailer.Get("Grpc-Status"), resp.Trailer.Get("Grpc-Message")
 	if code == "" {
@@ -97,23 +95,23 @@ func (c *grpcCheck) result(resp *http.Response, answer []byte) Result {
 		if text != "" {
 			name += ": " + firstLine([]byte(text))
 		}
-		return Result{Message: "grpc " + c.addr + " answered " + name}
+		return Result{Message: "grpc " + c.addr + " returned " + name}
 	}
 	status, err := healthStatus(answer)
 	if err != nil {
-		return Result{Message: "grpc " + c.addr + " answered what is no health status: " + err.Error()}
+		return Result{Message: "grpc " + c.addr + " returned an invalid health status: " + err.Error()}
 	}
 	name := strconv.FormatUint(status, 10)
 	if status < uint64(len(servingStatus)) {
 		name = servingStatus[status]
 	}
 	if status != serving {
-		return Result{Message: "grpc " + c.addr + " answered " + name, Output: name}
+		return Result{Message: "grpc " + c.addr + " returned " + name, Output: name}
 	}
 	return Result{OK: true, Output: name}
 }
 
-var errNoMessage = errors.New("it is cut off, compressed or of another kind")
+var errNoMessage = errors.New("the message is truncated, compressed or of the wrong type")
 
 // healthStatus reads HealthCheckResponse{status = 1} of a length-prefixed message.
 func healthStatus(b []byte) (status uint64, err error) {
@@ -132,7 +130,7 @@ func healthStatus(b []byte) (status uint64, err error) {
 			return 0, errNoMessage
 		}
 		b = b[n:]
-		switch { // fields of a later version are passed over
+		switch { // skip fields added by later versions
 		case key == 1<<3:
 			status = value
 		case key&7 == 0:

@@ -8,17 +8,17 @@ import (
 // NotifyStatus is what a process has sent by sd_notify since its exec.
 type NotifyStatus struct {
 	Ready, Reloading, Stopping bool
-	Extending                  bool // it asked for more time to get ready
+	Extending                  bool // the process requested more time to become ready
 	Text                       string
 
-	// Of the watchdog. Watched: READY=1 or a ping came. Missed: periods without one
-	// since. Trigger: the process asks to be restarted.
+	// Watchdog state. Watched means that READY=1 or a ping was received. Missed counts the periods without a ping since
+	// then. Trigger means that the process requested a restart.
 	Watched bool
 	Missed  int
 	Trigger bool
 }
 
-// notifyCheck judges a process by the NotifyStatus that its Watch holds.
+// notifyCheck evaluates the NotifyStatus that its Watch holds.
 type notifyCheck struct {
 	kind     Kind
 	failures int
@@ -45,13 +45,13 @@ func (c *notifyCheck) judge(w NotifyStatus) Result {
 	startup := c.kind == Startup
 	switch {
 	case !w.Ready:
-		return Result{Message: withStatus("it has not said READY=1", w), Wait: startup && w.Extending}
+		return Result{Message: withStatus("the process has not sent READY=1", w), Wait: startup && w.Extending}
 	case startup:
 		return Result{OK: true, Sure: true}
 	case w.Stopping:
-		return Result{Message: withStatus("it said STOPPING=1", w), Sure: true}
+		return Result{Message: withStatus("the process sent STOPPING=1", w), Sure: true}
 	case w.Reloading:
-		return Result{Message: withStatus("it said RELOADING=1", w), Sure: true}
+		return Result{Message: withStatus("the process sent RELOADING=1", w), Sure: true}
 	}
 	return Result{OK: true, Sure: true}
 }
@@ -59,12 +59,12 @@ func (c *notifyCheck) judge(w NotifyStatus) Result {
 func (c *notifyCheck) alive(w NotifyStatus) Result {
 	switch {
 	case w.Trigger:
-		return Result{Message: withStatus("it said WATCHDOG=trigger", w), Sure: true}
+		return Result{Message: withStatus("the process sent WATCHDOG=trigger", w), Sure: true}
 	case !w.Watched:
-		return Result{Message: withStatus("it has not said WATCHDOG=1", w)}
+		return Result{Message: withStatus("the process has not sent WATCHDOG=1", w)}
 	case w.Missed > 0:
 		return Result{
-			Message: withStatus(fmt.Sprintf("it has not said WATCHDOG=1 for %d periods", w.Missed), w), Sure: w.Missed >= c.failures,
+			Message: withStatus(fmt.Sprintf("the process has stopped sending WATCHDOG=1 (missed periods: %d)", w.Missed), w), Sure: w.Missed >= c.failures,
 		}
 	}
 	return Result{OK: true}

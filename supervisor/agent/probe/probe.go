@@ -1,14 +1,11 @@
-// Package probe asks processes how they are: exec, HTTP, TCP and gRPC checks, and
-// what they tell of themselves by sd_notify, run on Kubernetes' timing, and judged
-// by thresholds. The same checks ask for a process's role, and whether its member
-// may be stopped.
+// Package probe checks the health of processes with exec, HTTP, TCP, gRPC and sd_notify probes, using the timing and
+// thresholds of Kubernetes. The same checks determine a process's role and whether its member may be stopped.
 //
-// Decide and do are apart: a Tracker is a pure state machine that says which
-// probe is due and what the results mean; a Watch runs what is due.
+// Decisions are separate from I/O. A Tracker is a pure state machine that decides which probe is due and what the
+// results mean. A Watch runs the probes that are due.
 //
-// Goroutines: a Watch's Run has one for each of the process's probes (at most
-// five, see Kind). Each is fed by its timer, runs one check at a time, tells the
-// owner through Watch.OnChange, and ends with Run's context.
+// Goroutines: Watch.Run starts one for each probe of the process (at most five, see Kind). Each is driven by its timer,
+// runs one check at a time, notifies the owner through Options.OnChange, and exits with Run's context.
 package probe
 
 import (
@@ -22,37 +19,35 @@ import (
 	"supd/supervisor/spec"
 )
 
-// Result of one check. Message says on one line why it failed.
+// Result is the result of one check. Message is a one-line reason for a failure.
 type Result struct {
 	OK      bool
 	Message string
-	// Output is what was answered, bounded; "" where it may hold a secret.
+	// Output is the truncated response, or "" if it may contain a secret.
 	Output string
-	// Role is what a role probe that passed has found: a DNS label.
+	// Role is the DNS label that a successful role probe returned.
 	Role string
-	// Sure: this result decides alone, whatever the thresholds.
+	// Sure means that this result is decisive, regardless of the thresholds.
 	Sure bool
-	// Wait: not OK, but it counts for nothing: there is time yet.
+	// Wait means that the result is not OK but is not counted, because the process still has time.
 	Wait bool
-	// Void: the process could not be asked, which says nothing of it: as in Kubernetes
-	// it counts for nothing.
+	// Void means that the probe could not run. As in Kubernetes, the result is not counted.
 	Void bool
 }
 
-// Check asks once. It ends with ctx, which carries the probe's timeout.
+// Check runs a probe once. ctx carries the probe's timeout.
 type Check interface {
 	Check(ctx context.Context) Result
 }
 
-// Runner runs a command as the member's process would see it: its user, view and
-// host name. The agent gives the keeper's.
+// Runner runs a command with the user, mounts and host name of the member's process. The agent uses the keeper for this.
 type Runner interface {
-	// RunProbe returns the exit status and the bounded output. timedOut: it was
-	// killed at the deadline. signal is not empty when a signal ended it.
+	// RunProbe returns the exit status and the truncated output. TimedOut is set if the command was killed at the
+	// deadline, and Signal if a signal killed it.
 	RunProbe(ctx context.Context, argv []string, timeout time.Duration) (Exit, error)
 }
 
-// Exit is how a command ended.
+// Exit is the result of a command.
 type Exit struct {
 	Code     int
 	Signal   string
@@ -66,21 +61,21 @@ type Resolve struct {
 	Port func(spec.IntOrString) (int, error)
 	// Host is the member's address.
 	Host string
-	// OwnNetwork: the member has a localhost of its own. A probe that names it goes to Host, never to the node.
+	// OwnNetwork means that the member has its own localhost. A probe of localhost then goes to Host, never to the node.
 	OwnNetwork bool
 	Runner     Runner
 	Kind       Kind // of the probe
-	// Secret: the process knows a secret, so its answers are matched but never shown.
+	// Secret means that the process has secrets, so its responses are matched but never shown.
 	Secret bool
 }
 
-// New makes the check that p describes, its templates resolved.
+// New returns the check that p describes, with its templates resolved.
 func New(p *spec.Probe, r Resolve) (Check, error) {
 	read := answerReader{kind: r.Kind, secret: r.Secret}
 	if p.Expect != "" {
 		var err error
 		if read.expect, err = regexp.Compile(p.Expect); err != nil {
-			return nil, fmt.Errorf("expect is no regular expression: %v", err)
+			return nil, fmt.Errorf("expect is not a valid regular expression: %v", err)
 		}
 	}
 	switch {
@@ -110,7 +105,7 @@ func New(p *spec.Probe, r Resolve) (Check, error) {
 	case p.Notify:
 		return &notifyCheck{kind: r.Kind, failures: TimingOf(p).Failure}, nil
 	}
-	return nil, fmt.Errorf("the probe has none of exec, http, tcp, grpc, notify")
+	return nil, fmt.Errorf("the probe must specify one of exec, http, tcp, grpc or notify")
 }
 
 // Unasked returns a check whose result is always Void, with err as the reason.
@@ -119,7 +114,7 @@ func Unasked(err error) Check { return unasked{err} }
 type unasked struct{ err error }
 
 func (u unasked) Check(context.Context) Result {
-	return Result{Message: "cannot be asked: " + firstLine([]byte(u.err.Error())), Void: true}
+	return Result{Message: "cannot run the probe: " + firstLine([]byte(u.err.Error())), Void: true}
 }
 
 func target(port spec.IntOrString, host string, r Resolve) (int, string, error) {

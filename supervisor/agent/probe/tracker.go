@@ -11,14 +11,14 @@ type Kind string
 
 // The kinds.
 const (
-	Startup   Kind = "startup"   // shields the others until it has passed once
-	Readiness Kind = "readiness" // the process serves, or does not
-	Liveness  Kind = "liveness"  // the process is to be restarted
-	Role      Kind = "role"      // what the process is among its peers: leader, follower, ...
-	MayStop   Kind = "mayStop"   // its member may be stopped now
+	Startup   Kind = "startup"   // holds back the other probes until it has passed once
+	Readiness Kind = "readiness" // whether the process is ready to serve
+	Liveness  Kind = "liveness"  // whether the process needs a restart
+	Role      Kind = "role"      // the process's role among its peers: leader, follower, ...
+	MayStop   Kind = "mayStop"   // whether the member may be stopped now
 )
 
-// Kinds returns all kinds, in the order in which they shield each other.
+// Kinds returns all kinds, starting with Startup, which holds back the others.
 func Kinds() []Kind { return []Kind{Startup, Readiness, Liveness, Role, MayStop} }
 
 // Timing is when a probe runs and how many results in a row count.
@@ -28,11 +28,11 @@ type Timing struct {
 	Timeout      time.Duration
 	Success      int
 	Failure      int
-	// Stop is the stop timeout of a restart that this probe asks for; 0: the process's own.
+	// Stop is the stop timeout for a restart that this probe triggers. If it is 0, the process's timeout applies.
 	Stop time.Duration
 }
 
-// TimingOf reads p's timing; what is left out has Kubernetes' defaults.
+// TimingOf returns p's timing, with the Kubernetes defaults for omitted fields.
 func TimingOf(p *spec.Probe) Timing {
 	t := Timing{
 		InitialDelay: p.InitialDelay.D(), Period: 10 * time.Second, Timeout: time.Second,
@@ -53,21 +53,18 @@ func TimingOf(p *spec.Probe) Timing {
 	return t
 }
 
-// Seed is what is known of a process that ran before this Tracker was made: it
-// stays so until a probe fails often enough, so a restart of the daemon changes
-// nobody's readiness.
+// Seed is the last known state of a process that was running before its Tracker was created. It holds until a probe
+// reaches its threshold, so restarting the daemon does not change any member's readiness.
 type Seed struct {
 	Started, Ready bool
 	Role           string
 	MayStop        bool
 }
 
-// Tracker judges the results of one process's probes, from one exec to the next:
-// a process that was restarted gets a new Tracker. It is a pure state machine:
-// time comes in as an argument. It is not for use by several goroutines at once.
+// Tracker evaluates the probe results of one exec of a process. A restarted process gets a new Tracker. It is a pure
+// state machine that takes the time as an argument, and is not safe for concurrent use.
 //
-// Until its first judgement a process has not started, is not ready, is alive, has
-// no role, and may not be stopped.
+// Initially the process is alive, not started and not ready. It has no role and may not be stopped.
 type Tracker struct {
 	counters []counter // one for each probe; a map would take four times the memory
 	role     string
@@ -76,7 +73,7 @@ type Tracker struct {
 	stopping bool
 }
 
-// Failure says which probe asks for the process's restart, and why.
+// Failure names the probe that requires a restart of the process, and why.
 type Failure struct {
 	Kind    Kind
 	Message string
@@ -90,33 +87,32 @@ type counter struct {
 	timing       Timing
 	next         time.Time
 	failingSince time.Time // since when it has failed or not passed yet; zero: it passes
-	began        time.Time // of the check under way; zero: there is none
-	passing      bool      // the judgement
-	passed       bool      // by this Tracker's own results, not by its seed
-	ok           bool      // the newest result that counts
-	run          int       // how many newest ones were equal
-	last         Last      // the newest, whether it counts or not
-	message      string    // why that is no pass
+	began        time.Time // start of the running check, or zero
+	passing      bool      // the verdict after applying the thresholds
+	passed       bool      // like passing, but ignoring the seed
+	ok           bool      // the latest counted result
+	run          int       // number of consecutive results equal to ok
+	last         Last      // the latest result, counted or not
+	message      string    // why last did not pass
 }
 
 // Last is the newest result of a probe.
 type Last struct {
 	Result
 	Kind Kind
-	// At is when the result came, zero if none has yet. Took is how long the check ran.
+	// At is when the result arrived, or zero if there is none yet. Took is how long the check ran.
 	At   time.Time
 	Took time.Duration
-	// Run is the number of equal results in a row, of those that count. Passing is the judgement.
+	// Run is the number of consecutive equal results that were counted. Passing is the verdict.
 	Run     int
 	Passing bool
 }
 
-// Probes are the timings of a process's probes, of those kinds that it has.
+// Probes holds the timing of each probe that a process has.
 type Probes map[Kind]Timing
 
-// NewTracker begins at now with a process that was started at started. With a
-// seed the process was found running: jitter (0 to 1) spreads its first probes
-// over their periods, so a thousand members found are not all asked at once.
+// NewTracker returns a Tracker for a process that started at started. A seed means that the process was found running.
+// jitter (0 to 1) then spreads its first probes over their periods, so that a thousand members are not probed together.
 func NewTracker(p Probes, started, now time.Time, seed *Seed, jitter float64) *Tracker {
 	passing := map[Kind]bool{Liveness: true}
 	t := &Tracker{counters: make([]counter, 0, len(p))}
@@ -135,7 +131,7 @@ func NewTracker(p Probes, started, now time.Time, seed *Seed, jitter float64) *T
 	return t
 }
 
-// counter is the count of a probe, nil if there is none of its kind.
+// counter returns the counter of a probe, or nil if the process has no probe of that kind.
 func (t *Tracker) counter(kind Kind) *counter {
 	for i := range t.counters {
 		if t.counters[i].kind == kind {
@@ -161,7 +157,7 @@ func (t *Tracker) MayStop() bool { r := t.counter(MayStop); return r != nil && r
 // passes reports whether a probe passes, or there is none.
 func (t *Tracker) passes(kind Kind) bool { r := t.counter(kind); return r == nil || r.passing }
 
-// Failed returns why the process is to be restarted, or nil. It never goes back to nil: the next exec gets a new
+// Failed returns why the process must be restarted, or nil. It never goes back to nil: the next exec gets a new
 // Tracker.
 func (t *Tracker) Failed() *Failure { return t.failed }
 
@@ -194,8 +190,7 @@ func (t *Tracker) Untried() (untried bool, why string) {
 	return untried, why
 }
 
-// Last is the newest result of a probe of the process; ok is false if it has none of
-// the kind.
+// Last returns the latest result of a probe. ok is false if the process has no probe of that kind.
 func (t *Tracker) Last(kind Kind) (l Last, ok bool) {
 	r := t.counter(kind)
 	if r == nil {
@@ -206,11 +201,11 @@ func (t *Tracker) Last(kind Kind) (l Last, ok bool) {
 	return l, true
 }
 
-// Stop notes that the process is being stopped. Only the readiness probe goes on.
+// Stop records that the process is being stopped. Only the readiness probe continues.
 func (t *Tracker) Stop() { t.stopping = true }
 
-// Next is when the probe of kind is due; ok is false while it is not to run:
-// shielded by startup, passed once (startup), asked already, or nothing more to learn.
+// Next returns when a probe is due. ok is false if the probe is already running or its result would not count: it waits
+// for the startup probe, it is a startup probe that has passed, or the process has failed or is stopping.
 func (t *Tracker) Next(kind Kind) (at time.Time, ok bool) {
 	r := t.counter(kind)
 	switch {
@@ -242,8 +237,7 @@ func (t *Tracker) Begin(kind Kind, now time.Time) {
 	}
 }
 
-// Note takes the result of the probe begun last and reports whether a judgement
-// changed: Started, Ready, Failed, Role or MayStop.
+// Note records the result of the latest check, and reports whether Started, Ready, Failed, Role or MayStop changed.
 func (t *Tracker) Note(kind Kind, now time.Time, res Result) (changed bool) {
 	r := t.counter(kind)
 	if r == nil {
@@ -253,14 +247,14 @@ func (t *Tracker) Note(kind Kind, now time.Time, res Result) (changed bool) {
 	if !r.began.IsZero() {
 		r.last.Took, r.began = now.Sub(r.began), time.Time{}
 	}
-	r.next = spec.Later(r.next, now) // a probe slower than its period: the next at once
+	r.next = spec.Later(r.next, now) // a probe that is slower than its period runs again immediately
 	changed = t.judge(r, now, res)
 	r.retrySooner(now, res)
 	return changed
 }
 
 // Contest takes a hash of the other members that claim the process's role, 0 for none, and reports whether anything
-// changed. A new claim makes the role probe due at once. While others claim the role, the process loses it on the first
+// changed. A new claim makes the role probe due immediately. While others claim the role, the process loses it on the first
 // failure: a leader that hangs must not be shown beside its successor.
 func (t *Tracker) Contest(others uint64, now time.Time) bool {
 	r := t.counter(Role)
@@ -280,11 +274,11 @@ func (t *Tracker) Contest(others uint64, now time.Time) bool {
 	return true
 }
 
-// contestPause is the shortest pause between role probes that Contest causes: many members may get a role at once.
+// contestPause is the minimum interval between role probes that Contest triggers. Many members may claim a role together.
 const contestPause = time.Second
 
-// retrySooner repeats a readiness or role probe that does not pass before its period is over, because other members and
-// clients wait for it. The kubelet does so too, on each change of its pod. The pause grows the longer the probe fails.
+// retrySooner retries a failing readiness or role probe before its period is over, because other members and clients
+// are waiting for it. The kubelet does the same on each change to a pod. The delay grows the longer the probe fails.
 func (r *counter) retrySooner(now time.Time, res Result) {
 	if r.kind != Readiness && r.kind != Role {
 		return
@@ -304,7 +298,7 @@ func (r *counter) retrySooner(now time.Time, res Result) {
 // firstPause is the shortest pause of retrySooner. A shorter period still applies.
 const firstPause = 100 * time.Millisecond
 
-// judge counts a result and reports whether a judgement changed.
+// judge counts a result and reports whether a verdict changed.
 func (t *Tracker) judge(r *counter, now time.Time, res Result) (changed bool) {
 	kind := r.kind
 	if t.failed != nil || kind == Startup && r.passing {
@@ -361,8 +355,7 @@ func (r *counter) count(kind Kind, res Result) bool {
 	return res.Sure || r.run >= need
 }
 
-// startOthers makes the other probes due, as startup has passed: at once, or when their
-// initial delay is over.
+// startOthers makes the other probes due after startup has passed: immediately, or after their initial delay.
 func (t *Tracker) startOthers(now time.Time) {
 	for _, kind := range []Kind{Readiness, Liveness, Role, MayStop} {
 		if r := t.counter(kind); r != nil {

@@ -11,25 +11,25 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// State is what a Watch knows of its process.
+// State is the probe state of a process.
 type State struct {
 	Started, Ready bool
-	// Failed: the process is to be restarted.
+	// Failed is set if the process must be restarted.
 	Failed *Failure
 	// Message is the newest failure of the probe that holds it back.
 	Message string
-	// Role is what the process is among its peers, "" while that is not known.
+	// Role is the process's role among its peers, or "" while it is unknown.
 	Role string
 	// Asked: the mayStop probe has run. MayStop: its last answer was yes. WhyNot is the reason for a no.
 	Asked, MayStop bool
 	WhyNot         string
-	// Untried: its readiness or liveness probe has not passed since the Watch was made. WhyUntried is which one fails,
-	// and how.
+	// Untried means that the readiness or liveness probe has not passed since the Watch was created. WhyUntried names the
+	// failing probe and its error.
 	Untried    bool
 	WhyUntried string
 }
 
-// Checks are a process's probes, of those kinds that it has.
+// Checks holds the check of each probe that a process has.
 type Checks map[Kind]Check
 
 // Options of a Watch.
@@ -41,12 +41,11 @@ type Options struct {
 	Seed *Seed
 	// Notify is what the process has sent by sd_notify so far; see Watch.Notify.
 	Notify NotifyStatus
-	// OnChange is called, never by two goroutines at once, after each change of
-	// the State, and must not block for long.
+	// OnChange is called after each change of the State, never concurrently. It must not block for long.
 	OnChange func(State)
 }
 
-// Watch runs one process's probes from one exec to the next.
+// Watch runs the probes of one exec of a process.
 type Watch struct {
 	checks   []timedCheck // in the order of Kinds
 	onChange func(State)
@@ -64,7 +63,7 @@ type timedCheck struct {
 	timeout time.Duration
 }
 
-// NewWatch makes a Watch; Run runs it.
+// NewWatch returns a Watch. Call Run to start it.
 func NewWatch(o Options) *Watch {
 	w := &Watch{
 		checks: make([]timedCheck, 0, len(o.Checks)), onChange: o.OnChange, notify: o.Notify, rescheduled: make(chan struct{}),
@@ -78,7 +77,7 @@ func NewWatch(o Options) *Watch {
 	return w
 }
 
-// State is what is known now.
+// State returns the current state.
 func (w *Watch) State() State {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -126,18 +125,18 @@ func (w *Watch) Ask(ctx context.Context) (State, error) {
 	defer cancel()
 	res := w.checks[i].check.Check(cctx)
 	if err := ctx.Err(); err != nil {
-		return State{}, err // the caller has gone, which says nothing of the process
+		return State{}, err // canceled by the caller, so the result is meaningless
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if !w.tracker.open(MayStop) {
-		return State{}, errors.New("the process is not asked now: it has not started, or is being stopped")
+		return State{}, errors.New("the process is still starting or is being stopped")
 	}
 	w.noteLocked(MayStop, res)
 	return w.stateLocked(), nil
 }
 
-// noteLocked takes a result and tells the owner.
+// noteLocked records a result and notifies the owner.
 func (w *Watch) noteLocked(kind Kind, res Result) {
 	before := w.stateLocked()
 	changed := w.tracker.Note(kind, time.Now(), res)
@@ -149,7 +148,7 @@ func (w *Watch) noteLocked(kind Kind, res Result) {
 	}
 }
 
-// Stop notes that the process is being stopped. Only the readiness probe goes on.
+// Stop records that the process is being stopped. Only the readiness probe continues.
 func (w *Watch) Stop() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -166,8 +165,8 @@ func (w *Watch) Contest(others uint64) {
 	}
 }
 
-// Notify takes the process's newest sd_notify status. A message counts at once, a missing one once a period. The caller
-// reads the State afterwards.
+// Notify records the process's latest sd_notify status. A message counts immediately, and a missing one counts once per
+// period. The caller reads the State afterwards.
 func (w *Watch) Notify(word NotifyStatus) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -241,7 +240,7 @@ func (w *Watch) once(ctx context.Context, c timedCheck) {
 		cancel()
 	}
 	if ctx.Err() != nil {
-		return // cut off by the owner: says nothing of the process
+		return // canceled by the owner, so the result is meaningless
 	}
 
 	w.mu.Lock()

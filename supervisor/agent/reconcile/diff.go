@@ -17,24 +17,24 @@ type Action string
 // The actions.
 const (
 	DoStop      Action = "stop"     // ask the keeper to stop one process
-	DoGiveUp    Action = "give-up"  // make the keeper refuse the epoch for ever
+	DoGiveUp    Action = "give-up"  // make the keeper refuse the epoch permanently
 	DoForget    Action = "forget"   // drop the keeper's record of a process that is gone
 	DoPrepare   Action = "prepare"  // volumes, directories, files, init steps
 	DoHeldHooks Action = "position" // run the hooks of a start that is held
-	DoAdopt     Action = "adopt"    // learn how a member that runs was prepared, change nothing
+	DoAdopt     Action = "adopt"    // recover how a running member was prepared, without changing it
 	DoRefresh   Action = "refresh"  // render again, because the input has changed
 	DoStart     Action = "start"    // start one process
-	DoRestart   Action = "restart"  // a probe asks for it: stop, and start in place
-	DoResume    Action = "resume"   // start in place what ended while no keeper ran
-	DoUpdate    Action = "update"   // new settings of stop and restart
-	DoTell      Action = "tell"     // report what runs with an epoch from a lost part of the log
+	DoRestart   Action = "restart"  // restart a process in place after a probe failure
+	DoResume    Action = "resume"   // restart a process that exited while the keeper was down
+	DoUpdate    Action = "update"   // send new stop and restart settings
+	DoTell      Action = "tell"     // report a member running with an epoch from a lost part of the log
 	DoClean     Action = "clean"    // remove what is left of a member that is gone
 )
 
 // KeeperTimeout bounds one call to the keeper.
 const KeeperTimeout = 15 * time.Second
 
-// StepsAtOnce is how many members are started at once, and how many are stopped.
+// StepsAtOnce is the maximum number of concurrent starts, and also of concurrent stops.
 const StepsAtOnce = 16
 
 // Step is one thing to do for one member.
@@ -42,7 +42,7 @@ type Step struct {
 	Do      Action
 	Process string
 	Epoch   uint64
-	// Init: the init steps belong to this Prepare.
+	// Init means that this Prepare also runs the init steps.
 	Init bool
 	Why  string
 	// Stop is the stop timeout of this Restart; 0: the process's own.
@@ -76,24 +76,22 @@ func (s Step) Optional() bool {
 	return false
 }
 
-// Facts are what is known of one member on this host.
+// Facts are the state of one member on this host.
 type Facts struct {
-	// Fresh: the View has caught up with the leader once since this agent began,
-	// and the keeper's table is known. Nothing is done before: an old View may
-	// want what was taken back long ago.
+	// Fresh means that the View has caught up with the leader since this agent started, and that the keeper's table is
+	// known. Nothing is done before that, because an old View may hold a desired state that was changed long ago.
 	Fresh bool
-	// Lease: members may be started: the lease holds, and the View is at or past
-	// the index that the leader named last.
+	// Lease means that members may be started: the lease is valid, and the View has reached the leader's latest index.
 	Lease bool
 	Now   time.Time
-	// Records are the keeper's of this member.
+	// Records are the keeper's records of this member.
 	Records []keeper.Status
-	// GivenUp is the highest epoch that was given up in this run of the agent.
+	// GivenUp is the highest epoch that was abandoned in this run of the agent.
 	GivenUp uint64
 	// Overtaken is a higher epoch that has claimed one of the member's directories and so blocks its start; 0: none is
 	// known.
 	Overtaken uint64
-	// Orphan is the epoch from a lost part of the log that was reported; Disowned is one that the log did not take up.
+	// Orphan is the reported epoch from a lost part of the log. Disowned is one that the log did not adopt.
 	Orphan, Disowned uint64
 	// Prepared is the epoch whose preparation is complete; 0: none.
 	Prepared uint64
@@ -105,22 +103,21 @@ type Facts struct {
 	Moved bool
 	// Retry is the earliest time for the next attempt after a failure.
 	Retry time.Time
-	// Passed are the processes whose startup has passed in their present run.
+	// Passed are the processes whose current exec has completed startup.
 	Passed map[string]bool
-	// ToRestart are the processes that a probe wants restarted.
+	// ToRestart are the processes that must be restarted because of a probe.
 	ToRestart map[string]RestartRequest
 	// Outdated are the processes whose settings must be sent to the keeper again.
 	Outdated []string
-	// Asked are the processes that the keeper was asked to stop, with when.
+	// Asked holds the time at which the keeper was asked to stop each process.
 	Asked map[string]time.Time
-	// StopBegan is when the first of the stops under way began.
+	// StopBegan is when the first of the current stops began.
 	StopBegan time.Time
-	// HasRunDir: there is a run directory of the member.
+	// HasRunDir means that the member has a run directory.
 	HasRunDir bool
 }
 
-// RestartRequest is why a probe wants a process restarted, and its own stop timeout for that; 0:
-// it has none.
+// RestartRequest is why a probe requires a restart, with the probe's stop timeout, or 0 if it has none.
 type RestartRequest struct {
 	Why  string
 	Stop time.Duration
@@ -138,7 +135,7 @@ func Diff(p Part, f Facts) []Step {
 	case Orphan(p.Cluster, m, f.Records, f.Disowned) != 0:
 		epoch := Orphan(p.Cluster, m, f.Records, f.Disowned)
 		if f.Orphan == epoch || retryLater(f) {
-			return nil // until the log takes it up, or does not
+			return nil // wait for the log to adopt or reject it
 		}
 		return []Step{{Do: DoTell, Epoch: epoch}}
 	case m == nil:
@@ -148,17 +145,17 @@ func Diff(p Part, f Facts) []Step {
 		return end(p, f, f.Records, "not assigned to this node")
 	}
 	if m.Epoch == 0 {
-		// It was never started: what runs is left of an earlier member of the name.
-		return end(p, f, f.Records, "left of an earlier member of this name")
+		// The member was never started, so any process is left over from an earlier member with the same name.
+		return end(p, f, f.Records, "left over from an earlier member with this name")
 	}
 	if strays := below(f.Records, m.Epoch); len(strays) > 0 {
-		return end(p, f, strays, "a lower epoch than the member's")
+		return end(p, f, strays, "epoch is lower than the member's")
 	}
 	if lost := fromLostLog(p, f.Records); len(lost) > 0 {
-		return end(p, f, lost, "its epoch was given in a log that is lost")
+		return end(p, f, lost, "epoch is from a lost part of the Raft log")
 	}
 	if HasHigherEpoch(f.Records, m.Epoch) {
-		return nil // this View is older than what runs: stop nothing
+		return nil // the View is older than the processes, so stop nothing
 	}
 	switch m.Wish {
 	case state.WishStop, state.WishGone:
@@ -171,14 +168,14 @@ func Diff(p Part, f Facts) []Step {
 	return nil
 }
 
-// Settled reports whether the member needs no further step but optional ones. An earlier failure is then obsolete: for
-// example, a keeper that did not know the process has adopted it after all.
+// Settled reports whether only optional steps remain for the member. An earlier failure is then obsolete, for example
+// because the keeper has adopted a process that it did not recognize before.
 func Settled(p Part, f Facts) bool {
 	f.Retry, f.Lease = time.Time{}, true
 	return f.Fresh && !slices.ContainsFunc(Diff(p, f), func(s Step) bool { return !s.Optional() })
 }
 
-// stop brings a member down whose stop is asked for.
+// stop returns the steps for a member whose stop was requested.
 func stop(p Part, f Facts) []Step {
 	m := p.Member
 	if m.Epoch == 0 || m.Down() {
@@ -196,8 +193,8 @@ func stop(p Part, f Facts) []Step {
 	return []Step{{Do: DoGiveUp, Epoch: m.Epoch, Why: string(m.Why)}}
 }
 
-// end stops processes in reverse order, each when its turn has come, gives their epoch up
-// when all are gone, and drops their records.
+// end stops processes in reverse order, each at its scheduled time. Once all have exited, it abandons their epoch and
+// drops their records.
 func end(p Part, f Facts, records []keeper.Status, why string) []Step {
 	if len(records) == 0 || retryLater(f) {
 		return nil
@@ -208,7 +205,7 @@ func end(p Part, f Facts, records []keeper.Status, why string) []Step {
 	for i, s := range order {
 		top = max(top, s.Epoch)
 		switch {
-		case s.Gone() && s.PID == 0: // one whose record is damaged may run
+		case s.Gone() && s.PID == 0: // a process with a damaged record may still be running
 			continue
 		case f.waitsFor(s) && slices.Contains(f.Outdated, s.Process):
 			return []Step{{Do: DoUpdate, Process: s.Process, Epoch: s.Epoch}} // its stop timeout may be shorter now
@@ -233,8 +230,7 @@ func end(p Part, f Facts, records []keeper.Status, why string) []Step {
 	return steps
 }
 
-// waitsFor reports whether the stop of s is under way. Stopping alone is not enough:
-// a probe may be having it restarted.
+// waitsFor reports whether s is being stopped. The Stopping state is not enough, because a probe restart also causes it.
 func (f Facts) waitsFor(s keeper.Status) bool {
 	asked, ok := f.Asked[s.Process]
 	return ok && (s.State == keeper.Stopping || f.Now.Before(asked.Add(AskAgain)))
@@ -245,11 +241,11 @@ func run(p Part, f Facts) []Step {
 	m := p.Member
 	if p.Template == nil || f.GivenUp >= m.Epoch && len(f.Records) == 0 ||
 		m.Seen.Epoch == m.Epoch && m.Seen.Phase == spec.MemberStopped && len(f.Records) == 0 {
-		return nil // given up: the planner gives a new epoch
+		return nil // the epoch was abandoned, and the planner assigns a new one
 	}
 	if m.Seen.Epoch == m.Epoch && m.Seen.Phase == spec.MemberStopped {
-		// Its end was vouched for while this node was away: it may run elsewhere by now.
-		return end(p, f, f.Records, "it was declared over: "+m.Seen.Reason)
+		// The cluster declared it stopped while this node was unreachable, so it may be running elsewhere by now.
+		return end(p, f, f.Records, "declared stopped by the cluster: "+m.Seen.Reason)
 	}
 	if why := WhyLost(p, f); why != "" {
 		if len(f.Records) > 0 {
@@ -299,7 +295,7 @@ func maintain(p Part, f Facts) []Step {
 	return steps
 }
 
-// bringUp starts the next process whose turn it is.
+// bringUp starts the next process in order.
 func bringUp(p Part, f Facts) []Step {
 	if p.Member.Held {
 		if f.Positioned || !f.Lease || retryLater(f) || len(f.Records) > 0 {
@@ -326,15 +322,14 @@ func bringUp(p Part, f Facts) []Step {
 	return nil
 }
 
-// Reasons why a start ended without anybody asking for it. The planner starts the
-// member again with a new epoch.
+// Reasons why an epoch ended without a stop request. The planner starts the member again with a new epoch.
 const (
 	OldEpoch = string(volumes.ErrOldEpoch)
 )
 
-// WhyLost returns why the present epoch has ended by itself, or "". The keeper restarts a process that dies. So a process
-// that it lists as Stopped, or that was seen running and is not listed, went down with the host or the keeper's
-// records, or was fenced.
+// WhyLost returns why the current epoch ended unexpectedly, or "". The keeper restarts a process that exits. So if it
+// lists a process as Stopped, or no longer lists one that was running, the host went down, the keeper lost its records,
+// or the process was fenced.
 func WhyLost(p Part, f Facts) string {
 	m := p.Member
 	if f.Moved && len(f.Records) > 0 {
@@ -365,7 +360,7 @@ func WhyLost(p Part, f Facts) string {
 }
 
 // InStopOrder sorts records for a stop: first those that the template does not name, newest first, then the template's
-// processes in reverse. Without a template it uses the places that they had at their start.
+// processes in reverse. Without a template, it uses the positions that they had when they started.
 func InStopOrder(t *spec.Template, records []keeper.Status) []keeper.Status {
 	place := func(s keeper.Status) int {
 		if t == nil {
@@ -411,8 +406,8 @@ func below(records []keeper.Status, epoch uint64) []keeper.Status {
 	return out
 }
 
-// fromLostLog returns the records whose epoch is above the member's but not above the cluster's counter. A View that is
-// merely old has not counted so far: the counter leaps when a cluster is recovered from an incomplete log.
+// fromLostLog returns the records whose epoch is above the member's but not above the cluster's counter. In a View that
+// is merely old, the counter is lower. It jumps ahead when a cluster is recovered from an incomplete log.
 func fromLostLog(p Part, records []keeper.Status) []keeper.Status {
 	var out []keeper.Status
 	for _, s := range records {

@@ -19,10 +19,10 @@ type Key struct {
 // Name is "web-0".
 func (k Key) Name() string { return spec.MemberName(k.Set, k.Ordinal) }
 
-// String is "default/web-0", the member's name to the keeper.
+// String returns the name that the keeper uses for the member, such as "default/web-0".
 func (k Key) String() string { return k.Namespace + "/" + k.Name() }
 
-// KeyOf reads a member's name as the keeper has it.
+// KeyOf parses a member name in the keeper's format.
 func KeyOf(member string) (Key, bool) {
 	namespace, name, _ := strings.Cut(member, "/")
 	set, ordinal, ok := spec.SplitMember(name)
@@ -33,7 +33,7 @@ func KeyOf(member string) (Key, bool) {
 func ParseKey(namespace, member string) (Key, error) {
 	set, ordinal, ok := spec.SplitMember(member)
 	if !ok || spec.CheckLabel(namespace) != nil || spec.CheckLabel(member) != nil {
-		return Key{}, spec.Errorf(spec.CodeInvalid, "%q in namespace %q is no member's name", member, namespace)
+		return Key{}, spec.Errorf(spec.CodeInvalid, "invalid member name %q in namespace %q: expected a name such as web-0", member, namespace)
 	}
 	return Key{namespace, set, ordinal}, nil
 }
@@ -56,7 +56,7 @@ type ExecID struct {
 // ExecOf returns the exec that a record shows.
 func ExecOf(s keeper.Status) ExecID { return ExecID{s.Epoch, s.PID, s.StartedAt.UTC().Round(0)} }
 
-// Equal reports whether both name the same exec, also if one was read from a file.
+// Equal reports whether both identify the same exec, even if one was read from a file.
 func (e ExecID) Equal(o ExecID) bool {
 	return e.Epoch == o.Epoch && e.PID == o.PID && e.PID != 0 && e.Since.Equal(o.Since)
 }

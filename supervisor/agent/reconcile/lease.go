@@ -8,7 +8,7 @@ import (
 	"supd/supervisor/spec"
 )
 
-// Fresh says what may be done with a View of an index now.
+// Fresh describes what the agent may currently do based on a View.
 type Fresh struct {
 	// Caught: the View has caught up with the leader once in this run.
 	Caught bool
@@ -16,17 +16,16 @@ type Fresh struct {
 	Start bool
 	// Fence: fenced members may be started too, because the keeper has the lease.
 	Fence bool
-	// Forgotten: the cluster has given this node up; all that runs here is to end, and
-	// nothing is started unless it is taken back.
+	// Forgotten: the cluster has forgotten this node. All its members must stop, and none starts until it is unforgotten.
 	Forgotten bool
 }
 
 // MayStart reports whether the member's processes may be started now.
 func (f Fresh) MayStart(p Part) bool { return f.Start && (f.Fence || !p.Fenced()) }
 
-// Fenced reports whether the member ends with the node's lease: the set asks for that, or the epoch was promised or
-// reported as fenced. It stays true while the epoch lives; otherwise a report on its way could claim a fence that is
-// gone.
+// Fenced reports whether the member is stopped when the node's lease expires: the set requires it, or the epoch was
+// promised or reported as fenced. It stays true for the whole epoch. Otherwise a report in flight could claim a fence
+// that no longer exists.
 func (p Part) Fenced() bool {
 	m := p.Member
 	return p.Set != nil && p.Set.Spec.OnNodeLoss == spec.Fence || p.Bound ||
@@ -38,16 +37,16 @@ func HasFence(m *state.Member, records []keeper.Status) bool {
 	return m != nil && slices.ContainsFunc(records, func(s keeper.Status) bool { return s.Epoch == m.Epoch && s.Fence })
 }
 
-// allFenced reports whether all processes of the epoch end with the lease. The keeper's records decide, and later
-// processes are started like them. Before the first start the promise counts.
+// allFenced reports whether all processes of the epoch stop when the lease expires. The keeper's records decide, and
+// later processes are started the same way. Before the first start, the promise in m.Fence decides.
 func allFenced(m *state.Member, records []keeper.Status) bool {
 	return !slices.ContainsFunc(records, func(s keeper.Status) bool { return !s.Fence }) && (len(records) > 0 || m.Fence)
 }
 
-// HasStale reports whether a process runs here that may run elsewhere by now, because
+// HasStale reports whether a process is running here that may be running elsewhere by now, because
 //   - its member is gone or placed on another node,
 //   - its epoch is lower than the member's, or
-//   - its epoch was declared over.
+//   - the cluster declared its epoch stopped.
 func HasStale(m *state.Member, node string, records []keeper.Status) bool {
 	return slices.ContainsFunc(records, func(s keeper.Status) bool {
 		switch {
@@ -60,8 +59,8 @@ func HasStale(m *state.Member, node string, records []keeper.Status) bool {
 	})
 }
 
-// Orphan returns the epoch that runs here, was given in a lost part of the log, and may still be taken up; else 0. m is
-// the member in the log, on any node.
+// Orphan returns the epoch running here if it comes from a lost part of the log and may still be adopted, or else 0. m
+// is the member in the log, on any node.
 func Orphan(c *state.Cluster, m *state.Member, records []keeper.Status, disowned uint64) uint64 {
 	top := uint64(0)
 	for _, s := range records {

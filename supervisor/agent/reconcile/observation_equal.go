@@ -8,12 +8,12 @@ import (
 	"supd/supervisor/spec"
 )
 
-// SameObservation reports whether b is no news after a. A probe's output may differ each time, and only transitions
+// SameObservation reports whether b adds nothing to a. A probe's output may differ each time, and only transitions
 // belong in the log, so a new message counts only if
 //   - the member has failed, or
 //   - it adds a cause to the old one.
 //
-// Other messages are reported after a pause; see reworded.
+// Other messages are reported after a delay. See uplink.PauseMessage.
 func SameObservation(a, b state.Observation) bool {
 	if a.Fenced != b.Fenced || a.Phase != b.Phase || a.Started != b.Started || a.Ready != b.Ready || a.Steady != b.Steady || a.DiedYoung != b.DiedYoung || a.Crashing != b.Crashing || a.Probes != b.Probes ||
 		a.Restarts != b.Restarts || a.Reason != b.Reason || a.Role != b.Role || MayStopAnswer(a) != MayStopAnswer(b) || !sameTime(a.StartedAt, b.StartedAt) ||

@@ -14,16 +14,16 @@ import (
 	"supd/supervisor/spec"
 )
 
-// Sight is what is seen of one member on this host.
+// Sight is the observed state of one member on this host.
 type Sight struct {
 	Now     time.Time
 	Records []keeper.Status
-	// GivenUp is the epoch given up here, and why.
+	// GivenUp is the epoch that was abandoned on this node, and GivenUpWhy the reason.
 	GivenUp    uint64
 	GivenUpWhy string
-	// Failure: the start did not succeed, and is tried again.
+	// Failure is set if the start failed and will be retried.
 	Failure *failure.Error
-	// Failures are the steps that have failed in a row.
+	// Failures is the number of consecutive failed steps.
 	Failures int
 	// OptionalFailure is the failure of a step that a running member can do without.
 	OptionalFailure *failure.Error
@@ -31,44 +31,44 @@ type Sight struct {
 	Results HookResults
 	// Late are the processes that had to be killed at the member's last stop. The next start shows that.
 	Late map[string]keeper.Status
-	// Progress says which part of a long start is under way, and ProgressLog names its log.
+	// Progress describes the running part of a long start, and ProgressLog names its log.
 	Progress, ProgressLog string
 	Processes             map[string]ProcessSight
 	// StartedAt is when the epoch's first process was started, StartedOK when all
 	// had passed their startup.
 	StartedAt, StartedOK time.Time
-	// Consent is what the mayStop probe says; zero: there is none.
+	// Consent is the answer of the mayStop probe, or zero if there is none.
 	Consent spec.Consent
 }
 
-// ProcessSight is what probes and the keeper's history tell of one process.
+// ProcessSight is the observed state of one process, from its probes and the keeper's history.
 type ProcessSight struct {
 	probe.State
-	Reason     string // of not being ready, if it is a special one
+	Reason     string // why it is not ready, if there is a specific reason
 	HasCause   bool   // the Message of that Reason has gained a cause
 	ReadySince time.Time
-	// Crashes are when it ended in place lately.
+	// Crashes are the times of its most recent crashes.
 	Crashes []time.Time
-	// Lasted: one of its lives in this epoch was as long as CrashWindow.
+	// Lasted means that one exec in this epoch ran for at least CrashWindow.
 	Lasted bool
-	// Steady: it was reported so by an earlier agent and nothing has happened since.
+	// Steady means that an earlier agent reported it as steady and nothing has changed since.
 	Steady bool
-	// Unwritable is a suffix for messages: which volume the process cannot write to, and the remedy. "": none, or not
-	// known yet.
+	// Unwritable is a message suffix that names a volume the process cannot write to, and the fix. It is empty if there
+	// is none or the check has not finished.
 	Unwritable string
 	// Refusal is why the process's built-in Program did not start its server at the last attempt, or "".
 	Refusal string
 }
 
-// How long a member must run well to be called steady.
+// How long a member must run without problems to count as steady.
 const (
 	steadyRun     = time.Second              // without a readiness probe, since its start
-	steadyCrashes = state.SteadyAfterCrashes // ready for so long after a second crash
-	CrashWindow   = time.Minute              // within so long
+	steadyCrashes = state.SteadyAfterCrashes // time ready after a second crash
+	CrashWindow   = time.Minute              // crashes older than this do not count
 )
 
-// Observe returns what to report of a member. ok is false if there is nothing to report: its stop is under way, or
-// another epoch is seen. next is when to look again even if nothing changes; zero: never.
+// Observe returns what to report for a member. ok is false if there is nothing to report, because the member is stopping
+// or a different epoch is running. next is when to call Observe again even if nothing changes, or zero for never.
 func Observe(p Part, s Sight) (obs state.Observation, next time.Time, ok bool) {
 	m := p.Member
 	if m == nil || m.Epoch == 0 || HasHigherEpoch(s.Records, m.Epoch) {
@@ -92,9 +92,9 @@ func Observe(p Part, s Sight) (obs state.Observation, next time.Time, ok bool) {
 	s.Results.addTo(&obs)
 	if p.Template == nil {
 		obs.Phase, obs.Reason = spec.MemberFailed, spec.ReasonRevisionUnknown
-		obs.Message = fmt.Sprintf("the log has no revision %s", m.Revision)
+		obs.Message = fmt.Sprintf("revision %s is missing from the cluster state", m.Revision)
 		obs.Fenced = allFenced(m, s.Records)
-		if allRun(s.Records) { // taken up after a recovery: without probes only the keeper's state is known
+		if allRun(s.Records) { // adopted after a recovery: without probes, only the keeper's state is known
 			obs.Phase, obs.Started, obs.Ready, obs.Steady = spec.MemberRunning, true, true, true
 		}
 		return obs, next, true
@@ -112,7 +112,7 @@ func Observe(p Part, s Sight) (obs state.Observation, next time.Time, ok bool) {
 		tryProbes(p.Template, s, &obs)
 	}
 	if m.Held && obs.Phase == spec.MemberStarting {
-		obs.Reason, obs.Message = spec.ReasonHeld, "all of the set was down: it starts when every member has told its position"
+		obs.Reason, obs.Message = spec.ReasonHeld, "the whole set was down, so this member waits until every member has reported its position"
 	}
 	return obs, next, true
 }
@@ -128,7 +128,7 @@ func keepLate(m *state.Member, s Sight, obs *state.Observation) {
 			ps.LastExit = exitOf(was.LastExit)
 			continue
 		}
-		for _, was := range m.Seen.Processes { // as an earlier agent has shown it
+		for _, was := range m.Seen.Processes { // as reported by an earlier agent
 			if m.Seen.Epoch == m.Epoch && was.Name == ps.Name {
 				ps.LastExit = was.LastExit
 			}
@@ -146,13 +146,13 @@ func tryProbes(t *spec.Template, s Sight, obs *state.Observation) {
 		obs.Steady = false
 		if obs.Ready && obs.Reason == "" {
 			obs.Reason, obs.HasCause = spec.ReasonProbesUntried, sight.WhyUntried != ""
-			obs.Message = failure.OneLine(fmt.Sprintf("the changed probes of process %s have not passed yet%s", proc.Name, failure.Because(sight.WhyUntried)))
+			obs.Message = failure.OneLine(fmt.Sprintf("the updated probes of process %s have not passed yet%s", proc.Name, failure.Because(sight.WhyUntried)))
 		}
 		return
 	}
 }
 
-// diedYoung reports whether a process was restarted repeatedly and never lived as long as CrashWindow. Readiness does
+// diedYoung reports whether a process was restarted repeatedly and never ran for CrashWindow. Readiness does
 // not show that: a leftover of an earlier revision may briefly pass the probe of a program that cannot run at all.
 func diedYoung(m *state.Member, s Sight, obs state.Observation) bool {
 	if obs.Steady {
@@ -166,7 +166,7 @@ func diedYoung(m *state.Member, s Sight, obs state.Observation) bool {
 	})
 }
 
-// tally fills in the processes and what follows from them.
+// tally fills in the process statuses and the member fields derived from them.
 func tally(t *spec.Template, s Sight, obs *state.Observation) (next time.Time) {
 	obs.Started, obs.Ready, obs.Steady = true, true, true
 	for _, proc := range t.Processes {
@@ -219,7 +219,7 @@ func steadyAt(proc spec.Process, r keeper.Status, sight ProcessSight) time.Time 
 	return at
 }
 
-// recentCrashes counts the crashes within CrashWindow before the process's present start, two at most.
+// recentCrashes counts the crashes within CrashWindow before the process's current start, up to two.
 func recentCrashes(r keeper.Status, sight ProcessSight) (n int) {
 	for _, c := range sight.Crashes {
 		if r.StartedAt.Sub(c) < CrashWindow {
@@ -229,7 +229,7 @@ func recentCrashes(r keeper.Status, sight ProcessSight) (n int) {
 	return n
 }
 
-// phase sets the phase, and the reason if the member is not well.
+// phase sets the phase, and the reason if the member is unhealthy.
 func phase(t *spec.Template, s Sight, obs *state.Observation) {
 	for _, proc := range t.Processes {
 		r, ok := RecordOf(s.Records, proc.Name)
@@ -239,11 +239,11 @@ func phase(t *spec.Template, s Sight, obs *state.Observation) {
 		}
 		if ok && r.State == keeper.Failed {
 			obs.Phase, obs.Reason = spec.MemberFailed, spec.ReasonExitedForGood
-			obs.Message = fmt.Sprintf("process %s %s, after which it is not to be restarted%s", proc.Name, ended(r.LastExit), s.Processes[proc.Name].Unwritable)
+			obs.Message = fmt.Sprintf("process %s %s and will not be restarted%s", proc.Name, ended(r.LastExit), s.Processes[proc.Name].Unwritable)
 			if r.LastExit.At.IsZero() {
 				obs.Reason, obs.Message = spec.ReasonCannotStart, failure.OneLine("process "+proc.Name+": "+r.Message)
 				if s.unstoppable() {
-					obs.Reason, obs.Message = s.Failure.Reason, failure.OneLine(s.Failure.Message+"; "+r.Message)
+					obs.Reason, obs.Message = s.Failure.Reason, failure.OneLine(s.Failure.Message+". Details: "+r.Message)
 				}
 			}
 			return
@@ -251,7 +251,7 @@ func phase(t *spec.Template, s Sight, obs *state.Observation) {
 	}
 	switch {
 	case s.Failure != nil && s.Failure.Reason == spec.ReasonKeeperDown && len(s.Records) > 0:
-		// The processes run on without the keeper.
+		// The processes keep running without the keeper.
 	case s.Failure != nil:
 		obs.Phase, obs.Reason, obs.Message, obs.Log = spec.MemberFailed, s.Failure.Reason, s.Failure.Message, s.Failure.Log
 		return
@@ -266,7 +266,7 @@ func phase(t *spec.Template, s Sight, obs *state.Observation) {
 		unready(s, obs)
 		return
 	}
-	for _, proc := range t.Processes { // it is ready by its valid probes; name an invalid one
+	for _, proc := range t.Processes { // the valid probes pass, but report an invalid one
 		if sight := s.Processes[proc.Name]; sight.Reason == spec.ReasonProbeInvalid {
 			obs.Reason, obs.Message = sight.Reason, failure.OneLine(fmt.Sprintf("process %s: %s", proc.Name, sight.Message))
 			return
@@ -274,7 +274,7 @@ func phase(t *spec.Template, s Sight, obs *state.Observation) {
 	}
 }
 
-// unready notes in obs why a member does not serve.
+// unready records in obs why a member is not ready.
 func unready(s Sight, obs *state.Observation) {
 	switch i := slices.IndexFunc(obs.Processes, func(ps spec.ProcessStatus) bool { return !ps.Ready }); {
 	case s.Progress != "" && len(s.Records) == 0:
@@ -285,7 +285,7 @@ func unready(s Sight, obs *state.Observation) {
 		reason, message, hasCause := unreadyProcess(obs.Processes[i], s)
 		obs.Reason, obs.Message, obs.HasCause = reason, failure.OneLine(message), hasCause
 	default:
-		obs.Reason, obs.Message = spec.ReasonStarting, "it is being started"
+		obs.Reason, obs.Message = spec.ReasonStarting, "the member is starting"
 	}
 }
 
@@ -293,22 +293,22 @@ func unreadyProcess(ps spec.ProcessStatus, s Sight) (reason, message string, has
 	sight := s.Processes[ps.Name]
 	switch r, _ := RecordOf(s.Records, ps.Name); {
 	case r.Fenced:
-		return spec.ReasonLeaseEnded, fmt.Sprintf("process %s is being stopped: the node's lease was not renewed in time", ps.Name), false
+		return spec.ReasonLeaseEnded, fmt.Sprintf("stopping process %s because the node's lease was not renewed in time", ps.Name), false
 	case r.Unreachable != "" && r.State == keeper.Running: // probes fail for the same cause
 		return spec.ReasonAddressUnreachable, r.Unreachable, true
 	case sight.Reason != "":
 		return sight.Reason, fmt.Sprintf("process %s: %s", ps.Name, sight.Message), sight.HasCause
 	case r.State == keeper.Backoff:
-		message = fmt.Sprintf("process %s %s and is started again%s%s", ps.Name, ended(r.LastExit), sight.Unwritable, failure.Because(r.Message))
+		message = fmt.Sprintf("process %s %s and will be restarted%s", ps.Name, ended(r.LastExit), failure.Details(sight.Unwritable, r.Message))
 		return cmp.Or(exitReason(r.LastExit), spec.ReasonCrashLoop), message, r.Message != ""
 	case r.State != keeper.Running:
 		return spec.ReasonStarting, fmt.Sprintf("process %s is not running yet", ps.Name), false
 	case !ps.Started:
 		reason, message = spec.ReasonStartupPending, fmt.Sprintf("the startup probe of process %s has not passed yet", ps.Name)
 	default:
-		reason, message = spec.ReasonNotReady, fmt.Sprintf("the readiness probe of process %s does not pass", ps.Name)
+		reason, message = spec.ReasonNotReady, fmt.Sprintf("the readiness probe of process %s is not passing", ps.Name)
 	}
-	return reason, message + sight.Unwritable + failure.Because(sight.Message), sight.Message != ""
+	return reason, message + failure.Details(sight.Unwritable, sight.Message), sight.Message != ""
 }
 
 func ended(e keeper.Exit) string {
@@ -316,13 +316,13 @@ func ended(e keeper.Exit) string {
 	case e.At.IsZero():
 		return "did not start"
 	case e.OOMKilled:
-		return "was killed by the kernel"
+		return "was killed by the OOM killer"
 	case e.Unknown:
-		return "ended"
+		return "exited with an unknown status"
 	case e.Signal != "":
-		return "was ended by signal " + strings.TrimPrefix(e.Signal, "signal ")
+		return "was killed by signal " + strings.TrimPrefix(e.Signal, "signal ")
 	}
-	return fmt.Sprintf("exited with %d", e.Code)
+	return fmt.Sprintf("exited with status %d", e.Code)
 }
 
 func exitOf(e keeper.Exit) *spec.Exit {
@@ -331,7 +331,7 @@ func exitOf(e keeper.Exit) *spec.Exit {
 
 func lateMessage(e keeper.Exit) string {
 	if e.Late {
-		return "it had not stopped in time"
+		return "the stop timeout expired"
 	}
 	return ""
 }
@@ -381,7 +381,7 @@ func processState(r keeper.Status) string {
 	return spec.ProcessUnknown
 }
 
-// stopTime says how long a process has to stop.
+// stopTime describes the stop timeout of a process.
 func stopTime(p Part, process string) string {
 	own := StopTimeout(p, process)
 	if p.Template == nil || len(p.Template.Processes) < 2 {
@@ -391,10 +391,10 @@ func stopTime(p Part, process string) string {
 	for _, o := range p.Template.Processes {
 		whole = max(whole, StopTimeout(p, o.Name))
 	}
-	return fmt.Sprintf("its part of the %s that its member has", whole)
+	return fmt.Sprintf("its share of the member's %s stop timeout", whole)
 }
 
-// ObserveStopped is the observation of an epoch that was given up.
+// ObserveStopped returns the observation of an abandoned epoch.
 func ObserveStopped(p Part, s Sight) state.Observation {
 	obs := state.Observation{Epoch: p.Member.Epoch, Phase: spec.MemberStopped, StartedAt: s.StartedAt, Hooks: slices.Clone(s.Results.Statuses)}
 	for _, ps := range p.Member.Seen.Processes {
@@ -409,23 +409,23 @@ func ObserveStopped(p Part, s Sight) state.Observation {
 		if was, late := s.Late[ps.Name]; late && was.Epoch == p.Member.Epoch {
 			ps.LastExit = exitOf(was.LastExit)
 			obs.Reason = spec.ReasonStopTimeout
-			obs.Message = fmt.Sprintf("process %s had not stopped within %s and was killed: it may have to recover what it had not written", ps.Name, stopTime(p, ps.Name))
+			obs.Message = fmt.Sprintf("process %s did not stop within %s and was killed. It may need crash recovery when it next starts", ps.Name, stopTime(p, ps.Name))
 		}
 		obs.Processes = append(obs.Processes, ps)
 	}
 	switch s.GivenUpWhy {
 	case spec.ReasonHostRebooted:
-		obs.Reason, obs.Message = spec.ReasonHostRebooted, "it went down with its host or with the keeper"
+		obs.Reason, obs.Message = spec.ReasonHostRebooted, "the member stopped when its host or the keeper went down"
 	case spec.ReasonKeeperLost:
-		obs.Reason, obs.Message = spec.ReasonKeeperLost, "the keeper does not know it any more"
+		obs.Reason, obs.Message = spec.ReasonKeeperLost, "the keeper no longer has a record of the member"
 	case spec.ReasonLeaseEnded:
-		obs.Reason, obs.Message = spec.ReasonLeaseEnded, "the node's lease was not renewed in time"
+		obs.Reason, obs.Message = spec.ReasonLeaseEnded, "the member was stopped because its node's lease was not renewed in time"
 	case spec.ReasonDataMoved:
-		obs.Reason, obs.Message = spec.ReasonDataMoved, "its node's data directory was moved: it knew its own by the old path"
+		obs.Reason, obs.Message = spec.ReasonDataMoved, "the member was stopped because the node's data directory was moved and the member still used the old path"
 	case OldEpoch:
-		obs.Reason, obs.Message = OldEpoch, "its directory has been in use with a higher epoch, of a part of the log that is lost"
+		obs.Reason, obs.Message = OldEpoch, "the member's volume was last used with a higher epoch, from a part of the Raft log that was lost"
 	case spec.ReasonRecordDamaged:
-		obs.Reason, obs.Message = spec.ReasonRecordDamaged, "the keeper's record of it cannot be read"
+		obs.Reason, obs.Message = spec.ReasonRecordDamaged, "the keeper's record of the member is unreadable"
 	}
 	return obs
 }
@@ -434,7 +434,7 @@ func allRun(records []keeper.Status) bool {
 	return len(records) > 0 && !slices.ContainsFunc(records, func(r keeper.Status) bool { return r.State != keeper.Running })
 }
 
-// AllGone reports whether nothing is left of any of the processes.
+// AllGone reports whether all the processes have exited.
 func AllGone(records []keeper.Status) bool {
 	for _, r := range records {
 		if !r.Gone() {

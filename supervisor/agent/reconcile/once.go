@@ -8,7 +8,7 @@ import (
 	"supd/volumes"
 )
 
-// VolumeHistory is what the start of a member has to know of one of its volumes.
+// VolumeHistory is the history of one volume, as needed to start its member.
 type VolumeHistory struct {
 	Template, Name string
 	// Added: the volume was added to a member that had run, so the once steps were done before it existed.
@@ -16,8 +16,8 @@ type VolumeHistory struct {
 	Life  volumes.Life
 }
 
-// OnceDue reports whether a once step is to run. Every volume that the step names (all, if it names none) must be new:
-// it never runs over a directory in which the member has run, whatever the step was called then. A Failure means that
+// OnceDue reports whether a once step must run. Every volume that the step refers to (all, if it refers to none) must be
+// new. The step never runs on a directory that the member has used, even if it was renamed since. A Failure means that
 // an operator must decide.
 func OnceDue(step string, names []string, all []VolumeHistory) (bool, *failure.Error) {
 	var used, fresh []VolumeHistory
@@ -37,15 +37,15 @@ func OnceDue(step string, names []string, all []VolumeHistory) (bool, *failure.E
 		// An additional volume needs nothing. One that replaces an earlier volume may.
 		for _, old := range used {
 			if !v.Added && slices.Contains(old.Life.Beside, v.Template) {
-				return false, failure.Newf(spec.ReasonInitWaits, "init step %s is to run once: %s is new, in the place of one that was given up, and %s came back with data, over which it never runs. "+
-					"Have the step name the volumes that it is for (${volume.%s}), take it out of the definition, or release %s too", step, v.Name, old.Name, v.Template, old.Name)
+				return false, failure.Newf(spec.ReasonInitWaits, "init step %s runs only on new volumes. Volume %s is new because it replaces a released or abandoned one, but %s already has data. "+
+					"Limit the step to the volumes it needs by using ${volume.%s} in it, remove the step from the definition, or release %s too", step, v.Name, old.Name, v.Template, old.Name)
 			}
 		}
 	}
 	return false, nil
 }
 
-// JoinedIn reports whether the note of onJoin is in each volume that the hook names (in all, if it names none). Volumes
+// JoinedIn reports whether onJoin is recorded in each volume that the hook refers to (all, if it refers to none). Volumes
 // that were added since do not count.
 func JoinedIn(step string, names []string, all []VolumeHistory) bool {
 	scope := slices.DeleteFunc(slices.Clone(all), func(v VolumeHistory) bool { return len(names) > 0 && !slices.Contains(names, v.Template) })

@@ -9,7 +9,7 @@ import (
 	"supd/supervisor/spec"
 )
 
-// Part is what the View says of one member to the node it is assigned to.
+// Part is the part of the View that a node needs to run one member.
 type Part struct {
 	Key Key
 	// Member is nil when the View has no such member on this node.
@@ -18,18 +18,18 @@ type Part struct {
 	// Template of the member's revision; nil when there is none.
 	Template *spec.Template
 	Revision *state.Revision
-	// Newest is the template that the set wants now; nil when there is none.
+	// Newest is the set's desired template, or nil.
 	Newest  *spec.Template
 	Volumes []*state.Volume
-	// Service governs the set as the member's revision has it.
+	// Service is the set's governing service in the member's revision.
 	Service string
 	Cluster *state.Cluster
 	Node    *state.Node
-	// Rules are those of the namespace that hold for the set, or nil.
+	// Rules are the namespace rules that apply to the set, or nil.
 	Rules *policy.Rules
-	// ForeignPaths are the hostPaths of the other namespaces, if rules bound the member.
+	// ForeignPaths are the hostPaths of the other namespaces, if rules restrict the member.
 	ForeignPaths []string
-	// Bound: the keeper has a fenced process of the present epoch.
+	// Bound: the keeper has a fenced process of the current epoch.
 	Bound bool
 	// Peers changes with the list of members, their addresses and ports.
 	Peers uint64
@@ -64,7 +64,7 @@ func PartOf(v *state.View, c *state.Cluster, node string, k Key, set *state.Set)
 	return p
 }
 
-// MayStopProbe is the probe by which the member is asked whether it may be stopped.
+// MayStopProbe returns the member's mayStop probe and the process that it belongs to.
 func (p Part) MayStopProbe() (process string, probe *spec.Probe) {
 	if p.Template == nil || p.Newest == nil {
 		return "", nil
@@ -90,13 +90,13 @@ func (p Part) ProbesOf(proc spec.Process) Probes {
 	return out
 }
 
-// OwnNetwork reports whether the member has an address of the pool, and so a network namespace of its own.
+// OwnNetwork reports whether the member has an address from the pool, and therefore its own network namespace.
 func (p Part) OwnNetwork() bool { return p.Cluster.Pool.Contains(p.Member.IP) }
 
-// Ruled reports whether rules bound what the member may use of the host.
+// Ruled reports whether namespace rules restrict the member's access to the host.
 func (p Part) Ruled() bool { return p.Rules != nil && !p.Rules.Privileged }
 
-// InitLimits returns the limits of an init step. Under a quota one that lacks its own has the main process's.
+// InitLimits returns the limits of an init step. Under a quota, a step without limits inherits the main process's.
 func (p Part) InitLimits(s spec.InitStep) *spec.Limits {
 	main := p.Template.Processes[0].Limits
 	if p.Rules == nil || main == nil {
@@ -112,7 +112,7 @@ func (p Part) InitLimits(s spec.InitStep) *spec.Limits {
 	return &l
 }
 
-// ForeignPaths returns the hostPaths of all namespaces but one. The keeper creates no mount point for that one there.
+// foreignPaths returns the hostPaths of all namespaces except own. The keeper creates no mount points for own in them.
 func foreignPaths(v *state.View, own string) (paths []string) {
 	for n := range v.Namespaces() {
 		if n.Meta.Name != own {

@@ -32,7 +32,7 @@ func RoleClaimsOf(members []*state.Member) (by RoleClaims, sum uint64) {
 			by = RoleClaims{}
 		}
 		by[m.Seen.Role] ^= claimHash(m)
-		for _, b := range []byte(m.Seen.Role) { // as FNV-1a does, begun anew with each member
+		for _, b := range []byte(m.Seen.Role) { // like FNV-1a, with the member mixed in
 			sum = (sum ^ uint64(b) ^ claimHash(m)) * 1099511628211
 		}
 	}

@@ -38,7 +38,7 @@ func SameSettings(a, b keeper.Settings) bool {
 		a.PreStop.Same(b.PreStop)
 }
 
-// StopTimeout is how long a process has to stop, 0 if the member has none of that name.
+// StopTimeout returns the stop timeout of a process, or 0 if the member has no such process.
 func StopTimeout(part Part, process string) time.Duration {
 	if p, ok := part.Process(process); ok {
 		return SettingsOf(part, p, 0).StopTimeout
@@ -46,7 +46,7 @@ func StopTimeout(part Part, process string) time.Duration {
 	return 0
 }
 
-// StopTurns are keeper.StopTurns for a member's records in the order of their stop.
+// StopTurns returns keeper.StopTurns for a member's records, which must be in stop order.
 func StopTurns(p Part, order []keeper.Status) (turns []time.Duration, whole time.Duration) {
 	timeouts := make([]time.Duration, len(order))
 	for i, s := range order {

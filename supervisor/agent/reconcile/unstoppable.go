@@ -8,8 +8,8 @@ import (
 // stuckAfter is the number of failed attempts after which a stop is reported as stuck: most need only a moment.
 const stuckAfter = 4
 
-// unstoppable reports whether a process of the member runs that the node cannot stop, because the keeper has lost its
-// record. The failure names the process.
+// unstoppable reports whether the member has a running process that the node cannot stop, because the keeper has lost
+// its record. The failure names the process.
 func (s Sight) unstoppable() bool {
 	return s.Failure != nil && s.Failures >= stuckAfter && (s.Failure.Reason == spec.ReasonStillRunning || s.Failure.Reason == spec.ReasonStillLocked)
 }

@@ -13,14 +13,14 @@ import (
 )
 
 const (
-	minLength  = 4       // a shorter text is never hidden by itself
-	wordLength = 8       // a shorter word or number is hidden only where it stands alone
-	maxEncoded = 1 << 10 // only so much of a text is looked for in encodings; messages are shorter
+	minLength  = 4       // shorter text is never hidden on its own
+	wordLength = 8       // a shorter word or number is hidden only as a whole word
+	maxEncoded = 1 << 10 // only this much of a text is matched in encoded form, because messages are shorter
 	cutLength  = 200     // a message of this length may have been cut off without a mark
 	maxParts   = 256     // of one value
 )
 
-// commonWords are settings and words of messages. None of them is hidden by itself.
+// commonWords are common settings and words used in messages. None of them is hidden on its own.
 var commonWords = strings.Fields(`true false null none auto default enabled disabled always never required optional
 	trace debug info notice warn warning error fatal verbose quiet test testing production development staging
 	http https grpc json yaml text file local localhost 127.0.0.1 0.0.0.0 utf8 utf-8 c.utf-8 root user group host node
@@ -40,8 +40,8 @@ func harmless(text string) bool {
 type form struct {
 	text string // in lower case
 	of   *Item
-	word bool // it counts only where no letter or digit touches it
-	dir  bool // it is a directory above a path, and counts only where no longer path continues it
+	word bool // matches only as a whole word
+	dir  bool // a parent directory of a path, which matches only as a whole path
 }
 
 // match returns the length of the form at text[i:], or of the part of it that is left before a cut. It returns 0 if
@@ -107,13 +107,13 @@ func formsOf(it *Item) []form {
 	return append(forms, directoriesOf(s, it.Label)...)
 }
 
-// directoriesOf returns the directories above a path, except for the top one. Errors name the one that blocks the way.
+// directoriesOf returns the parent directories of a path, except the top one. Errors name the one that denies access.
 func directoriesOf(file, label string) (forms []form) {
 	if !path.IsAbs(file) || strings.ContainsAny(file, "\n:") {
 		return nil
 	}
 	for dir := path.Dir(path.Clean(file)); strings.Count(dir, "/") > 1 && len(dir) >= minLength; dir = path.Dir(dir) {
-		forms = append(forms, form{text: lower(dir), of: &Item{Text: dir, Label: "a directory above " + label}, dir: true})
+		forms = append(forms, form{text: lower(dir), of: &Item{Text: dir, Label: "a parent directory of " + label}, dir: true})
 	}
 	return forms
 }
@@ -124,7 +124,7 @@ var (
 	tokens    = regexp.MustCompile(`[\w+-]{6,}`)
 )
 
-// Parts returns the parts of a value that a program may print by themselves: its lines, the passwords in it, and its
+// Parts returns the parts of a value that a program may print separately: its lines, the passwords in it, and its
 // words that mix letters and digits.
 func Parts(value, label string) []Item {
 	var parts []Item

@@ -46,7 +46,7 @@ func (r *Redactor) Set(group string, items []Item) {
 	r.groups[group], r.index, r.shown = items, nil, nil
 }
 
-// SetPublic names all the text that readers of the messages can see anyway. public is called only when a message
+// SetPublic sets the text that readers of the messages can see anyway. public is called only when a message
 // contains an item.
 func (r *Redactor) SetPublic(public func() string) {
 	if r == nil {

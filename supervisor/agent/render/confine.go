@@ -36,7 +36,7 @@ func (rd Renderer) confine(x *keeper.Exec, p spec.Privileges, dirs map[string]vo
 	if len(hidden) == 0 || x.Isolated { // isolationMounts shows its directories
 		return
 	}
-	// Programs also know the member's directories by their paths on the host.
+	// Programs also access the member's directories by their host paths.
 	for _, dir := range rd.ownDirs(dirs) {
 		for _, path := range hidden {
 			if rel, err := filepath.Rel(path, dir); err == nil && rel != "." && filepath.IsLocal(rel) {
@@ -62,15 +62,15 @@ func (rd Renderer) ownDirs(dirs map[string]volumes.Dir) []string {
 // TmpDir holds the member's private /tmp. Only root may enter it; the member reaches its contents through mounts.
 func (rd Renderer) TmpDir() string { return filepath.Join(rd.Dir(), "private") }
 
-// privilegesNeedRoot returns a Failure that names the first privilege that only root can give, or nil.
+// privilegesNeedRoot returns a Failure that names the first privilege that requires root, or nil.
 func privilegesNeedRoot(what string, p spec.Privileges) error {
 	switch {
 	case len(p.ReadOnly) > 0:
-		return failure.Newf(spec.ReasonNeedsRoot, "%s has readOnlyPaths, which only root may do", what)
+		return failure.Newf(spec.ReasonNeedsRoot, "%s uses readOnlyPaths, which requires supd to run as root", what)
 	case len(p.Capabilities) > 0:
-		return failure.Newf(spec.ReasonNeedsRoot, "%s is to have capabilities, which only root may give", what)
+		return failure.Newf(spec.ReasonNeedsRoot, "%s uses capabilities, which requires supd to run as root", what)
 	case p.PrivateTmp:
-		return failure.Newf(spec.ReasonNeedsRoot, "%s is to have a private /tmp, which only root may do", what)
+		return failure.Newf(spec.ReasonNeedsRoot, "%s uses a private /tmp, which requires supd to run as root", what)
 	}
 	return nil
 }
@@ -82,27 +82,27 @@ func needsRoot(p reconcile.Part, root bool) error {
 	}
 	t := p.Template
 	if t.Pool {
-		return failure.Newf(spec.ReasonNeedsRoot, "an address of the pool needs a network namespace, which only root may make; say network.mode Node, or run supd as root")
+		return failure.Newf(spec.ReasonNeedsRoot, "a pool address needs a network namespace, which only root can create. Set network.mode to Node, or run supd as root")
 	}
 	if t.Isolated {
-		return failure.Newf(spec.ReasonNeedsRoot, "the set has isolation Private, which only root may give; leave it out, or run supd as root")
+		return failure.Newf(spec.ReasonNeedsRoot, "the set uses isolation Private, which requires root. Remove that setting, or run supd as root")
 	}
 	for _, name := range slices.Sorted(maps.Keys(t.VolumeMounts)) {
 		if t.VolumeMounts[name] != "" {
-			return failure.Newf(spec.ReasonNeedsRoot, "volume %s is to be mounted at %s, which only root may do; use ${volume.%s} instead, or run supd as root", name, t.VolumeMounts[name], name)
+			return failure.Newf(spec.ReasonNeedsRoot, "mounting volume %s at %s requires root. Use ${volume.%s} instead of a mount path, or run supd as root", name, t.VolumeMounts[name], name)
 		}
 	}
 	for _, s := range t.Scratch {
 		if s.MountPath != "" {
-			return failure.Newf(spec.ReasonNeedsRoot, "scratch directory %s is to be mounted at %s, which only root may do", s.Name, s.MountPath)
+			return failure.Newf(spec.ReasonNeedsRoot, "mounting scratch directory %s at %s requires supd to run as root", s.Name, s.MountPath)
 		}
 	}
 	for _, s := range t.Init {
 		if len(s.Mounts) > 0 {
-			return failure.Newf(spec.ReasonNeedsRoot, "init step %s has mounts, which only root may do", s.Name)
+			return failure.Newf(spec.ReasonNeedsRoot, "init step %s uses mounts, which requires supd to run as root", s.Name)
 		}
 		if LimitsOf(s.Limits) != nil {
-			return failure.Newf(spec.ReasonNeedsRoot, "init step %s is limited in cpu, memory, pids or io, which only root may do", s.Name)
+			return failure.Newf(spec.ReasonNeedsRoot, "init step %s uses a CPU, memory, PID or I/O limit, which requires supd to run as root", s.Name)
 		}
 		if err := privilegesNeedRoot("init step "+s.Name, s.Privileges); err != nil {
 			return err
@@ -110,10 +110,10 @@ func needsRoot(p reconcile.Part, root bool) error {
 	}
 	for _, proc := range t.Processes {
 		if len(proc.Mounts) > 0 {
-			return failure.Newf(spec.ReasonNeedsRoot, "process %s has mounts, which only root may do", proc.Name)
+			return failure.Newf(spec.ReasonNeedsRoot, "process %s uses mounts, which requires supd to run as root", proc.Name)
 		}
 		if LimitsOf(proc.Limits) != nil {
-			return failure.Newf(spec.ReasonNeedsRoot, "process %s is limited in cpu, memory, pids or io, which only root may do", proc.Name)
+			return failure.Newf(spec.ReasonNeedsRoot, "process %s uses a CPU, memory, PID or I/O limit, which requires supd to run as root", proc.Name)
 		}
 		if err := privilegesNeedRoot("process "+proc.Name, proc.Privileges); err != nil {
 			return err
@@ -122,7 +122,7 @@ func needsRoot(p reconcile.Part, root bool) error {
 	return nil
 }
 
-// MakeTmp makes the member's private /tmp, if any of its programs asks for one.
+// MakeTmp creates the member's private /tmp, if any of its programs uses one.
 func (rd Renderer) MakeTmp() error {
 	if !wantsTmp(rd.Part.Template) {
 		return nil
@@ -134,11 +134,11 @@ func (rd Renderer) MakeTmp() error {
 			err = os.Mkdir(path, 0o777)
 		}
 		if err == nil {
-			err = os.Chmod(path, 0o777|os.ModeSticky) // whatever the daemon's umask
+			err = os.Chmod(path, 0o777|os.ModeSticky) // regardless of the daemon's umask
 		}
 	}
 	if err != nil {
-		return fmt.Errorf("cannot make the private /tmp: %w", err)
+		return fmt.Errorf("cannot create the private /tmp: %w", err)
 	}
 	return nil
 }

@@ -22,22 +22,22 @@ import (
 	"supd/volumes"
 )
 
-// File is one file to write: Rel below Base, which is a directory of the
-// member's. Base may be writable by the member, so Rel is never followed out of it.
+// File is a file to write at the path Rel under Base, one of the member's directories. The member may be able to write
+// to Base, so Rel is never allowed to resolve outside it.
 type File struct {
-	Name    string // as the definition has it
+	Name    string // the path in the definition
 	Process string
-	// From is the secret file of the node that has the content; see LoadSecretFiles.
+	// From is the secret file on the node that provides the content. See LoadSecretFiles.
 	From    string
 	Base    string
 	Rel     string
 	Content []byte
 	Mode    fs.FileMode
-	UID     int // -1: leave
+	UID     int // -1 leaves the owner unchanged
 	GID     int
 	// InPlace: the file may be bind-mounted, so it is overwritten and not replaced.
 	InPlace bool
-	// StartOnly: a member that runs keeps the file that it was started with.
+	// StartOnly: a running member keeps the file that it was started with.
 	StartOnly bool
 }
 
@@ -68,7 +68,7 @@ func (f File) Write() error {
 	return err
 }
 
-// Put is write, and reports whether it wrote the content: a file that has the right one is not rewritten.
+// Put is like Write, and reports whether it wrote the content. A file with the right content is not rewritten.
 func (f File) Put() (wrote bool, err error) {
 	root, err := os.OpenRoot(f.Base)
 	if err != nil {
@@ -96,7 +96,7 @@ func (f File) writeIn(root *os.Root) (wrote bool, err error) {
 	return f.update(root, st)
 }
 
-// update changes a file that is there as little as possible.
+// update changes an existing file as little as possible.
 func (f File) update(root *os.Root, st fs.FileInfo) (wrote bool, err error) {
 	file, err := root.OpenFile(f.Rel, os.O_RDWR|unix.O_NOFOLLOW|unix.O_NONBLOCK, 0)
 	if errors.Is(err, fs.ErrPermission) && !f.InPlace {
@@ -120,8 +120,8 @@ func (f File) update(root *os.Root, st fs.FileInfo) (wrote bool, err error) {
 	return !same, errors.Join(err, file.Close())
 }
 
-// overwriteOpen gives a file other content. A program that reads it meanwhile never finds it empty, and neither does one
-// after a write that failed on a full disk.
+// overwriteOpen replaces the content of a file. The file is never empty, neither for a concurrent reader nor after a
+// write that failed on a full disk.
 func overwriteOpen(file *os.File, content []byte) error {
 	if _, err := file.WriteAt(content, 0); err != nil {
 		return err
@@ -136,15 +136,15 @@ func (f File) hardLinked(st fs.FileInfo) bool {
 	return !f.InPlace && (!ok || sys.Nlink > 1)
 }
 
-// holds reports whether an open file has the right content. Its size is looked at
-// first: a member may have made it larger than memory.
+// holds reports whether an open file has the right content. It checks the size first, because a member may have made
+// the file larger than memory.
 func (f File) holds(file *os.File, want fs.FileInfo) (bool, error) {
 	st, err := file.Stat()
 	if err != nil {
 		return false, err
 	}
 	if !os.SameFile(st, want) || f.hardLinked(st) {
-		return false, fmt.Errorf("%s was changed meanwhile", f.Rel)
+		return false, fmt.Errorf("%s was modified by another process during the update", f.Rel)
 	}
 	if st.Size() != int64(len(f.Content)) {
 		return false, nil
@@ -153,8 +153,7 @@ func (f File) holds(file *os.File, want fs.FileInfo) (bool, error) {
 	return bytes.Equal(old, f.Content), err
 }
 
-// replace puts a new file there, whole or not at all. It is not synced: after a
-// crash of the host every start renders anew.
+// replace atomically replaces the file. It does not sync, because every start after a host crash renders it again.
 func (f File) replace(root *os.Root) error {
 	tmp := filepath.Join(filepath.Dir(f.Rel), ".supd-"+rand.Text())
 	out, err := root.OpenFile(tmp, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
@@ -185,7 +184,7 @@ func (f File) setOwnerAndMode(file *os.File) error {
 	return file.Chmod(f.Mode)
 }
 
-// parents makes the missing directories above the file, the member's own.
+// parents creates the file's missing parent directories, owned by the member.
 func (f File) parents(root *os.Root) error {
 	dir := filepath.Dir(f.Rel)
 	if dir == "." {
@@ -221,13 +220,13 @@ func chownDir(root *os.Root, at string, uid, gid int) error {
 	return errors.Join(dir.Chown(uid, gid), dir.Close())
 }
 
-// MakeDir makes a directory if it is missing, and gives it its mode whatever the daemon's umask.
+// MakeDir creates a directory if it is missing, and sets its mode regardless of the daemon's umask.
 func MakeDir(path string, mode os.FileMode) error {
 	if st, err := os.Stat(path); err == nil && st.Mode() == os.ModeDir|mode {
 		return nil
 	}
 	if err := cmp.Or(os.MkdirAll(path, mode), os.Chmod(path, mode)); err != nil {
-		return fmt.Errorf("cannot make a directory: %w", err)
+		return fmt.Errorf("cannot create directory: %w", err)
 	}
 	return nil
 }
@@ -242,8 +241,8 @@ func MakeSubPath(base, rel string, uid, gid int) error {
 	return errors.Join(err, root.Close())
 }
 
-// subPathIn makes rel unless it is there, a file or a directory, and refuses a
-// symbolic link anywhere on the way: the mount would follow it out of the volume.
+// subPathIn creates rel unless it exists as a file or directory. It rejects a symbolic link anywhere in the path,
+// because the mount would follow it out of the volume.
 func subPathIn(root *os.Root, rel string, uid, gid int) error {
 	at := ""
 	for _, part := range strings.Split(filepath.ToSlash(rel), "/") {

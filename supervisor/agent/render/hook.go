@@ -18,13 +18,13 @@ func HookResolve(f *template.Facts) probe.Resolve {
 	}
 }
 
-// HookExec is a process's own exec with the hook's command.
+// HookExec returns the process's exec with the command replaced by the hook's.
 func HookExec(h spec.Hook, x keeper.Exec, f *template.Facts) (keeper.Exec, error) {
 	x.Argv = nil
 	for _, src := range h.Command {
 		s, err := template.Render(src, f)
 		if err != nil {
-			return x, failure.Newf(spec.ReasonHookFailed, "its command: %v", err)
+			return x, failure.Newf(spec.ReasonHookFailed, "the hook command cannot be rendered: %v", err)
 		}
 		x.Argv = append(x.Argv, s)
 	}
@@ -32,7 +32,7 @@ func HookExec(h spec.Hook, x keeper.Exec, f *template.Facts) (keeper.Exec, error
 }
 
 // keeperPreStop renders the preStop hook for the keeper, which runs it once, without supd, at the host's shutdown. It
-// returns nil for https, which the keeper does not speak, and for a hook that cannot be rendered: that is reported when
+// returns nil for https, which the keeper does not support, and for a hook that cannot be rendered: that is reported when
 // the agent runs it.
 func keeperPreStop(proc spec.Process, f *template.Facts) *keeper.PreStop {
 	h, ok := proc.Hooks[spec.HookPreStop]
@@ -59,7 +59,7 @@ func keeperPreStop(proc spec.Process, f *template.Facts) *keeper.PreStop {
 	return p
 }
 
-// LeaverFacts are what a template may know of a member that is gone.
+// LeaverFacts returns the template variables for a removed member.
 func (rd Renderer) LeaverFacts(l state.Leaver) template.Member {
 	k := rd.Part.Key
 	return memberFacts(rd.Part.Service, rd.Part.Cluster.Zone, &state.Member{Namespace: k.Namespace, Set: k.Set, Ordinal: l.Ordinal, IP: l.IP, Node: l.Node, Ports: rd.Set.withAllPorts(l.Ports)})

@@ -42,14 +42,14 @@ func mountsHostIPC(m spec.Mount) bool {
 	return path == "/dev/" || strings.HasPrefix(path, keeper.SharedMemory+"/") || strings.HasPrefix(path, keeper.MessageQueues+"/")
 }
 
-// A cover is mounted over a directory to hide it. It lies in the member's run directory, and holds only mount points.
+// A cover is mounted over a directory to hide it. It is in the member's run directory, and holds only mount points.
 const (
 	dataCover  = "cover-data"
 	otherCover = "cover"
 )
 
 // isolationMounts returns the mounts that hide the node's data and secrets from an isolated member, and show its own
-// directories at their usual paths. No target holds a link: the keeper mounts in the order of the paths.
+// directories at their usual paths. Targets contain no symbolic links, because the keeper mounts in path order.
 func (rd Renderer) isolationMounts(dirs map[string]volumes.Dir) ([]keeper.Mount, error) {
 	if !rd.isolated() {
 		return nil, nil
@@ -111,7 +111,7 @@ func outermostDirs(paths []string) ([]string, error) {
 	return out, nil
 }
 
-// MakeCovers makes the sources of an isolated member's covers.
+// MakeCovers creates the source directories of an isolated member's covers.
 func (rd Renderer) MakeCovers() error {
 	if !rd.isolated() {
 		return nil

@@ -11,8 +11,8 @@ import (
 	"supd/supervisor/spec"
 )
 
-// MakeNestedPoints makes the mount points that lie in read-only mounts of scratch directories, as when a Secret is
-// mounted below a ConfigMap. The keeper could not make them there.
+// MakeNestedPoints creates the mount points inside read-only mounts of scratch directories, as when a Secret is mounted
+// under a ConfigMap. The keeper cannot create them there.
 func (rd Renderer) MakeNestedPoints(r *Rendering) error {
 	for _, mounts := range r.Views() {
 		for _, inner := range mounts {
@@ -31,7 +31,7 @@ func (rd Renderer) MakeNestedPoints(r *Rendering) error {
 	return nil
 }
 
-// enclosing returns the innermost mount that target lies below, and the path from there; the zero Mount if none.
+// enclosing returns the innermost mount that contains target, and the relative path, or the zero Mount if there is none.
 func enclosing(mounts []keeper.Mount, target string) (outer keeper.Mount, rel string) {
 	for _, m := range mounts {
 		if r, err := filepath.Rel(m.Target, target); err == nil && r != "." && filepath.IsLocal(r) && (rel == "" || len(r) < len(rel)) {
@@ -41,13 +41,13 @@ func enclosing(mounts []keeper.Mount, target string) (outer keeper.Mount, rel st
 	return outer, rel
 }
 
-// makePoint makes rel below base unless it is there: a directory if m's source is one, else an empty file.
+// makePoint creates rel under base unless it exists: a directory if m's source is one, otherwise an empty file.
 func makePoint(base, rel string, m keeper.Mount) error {
 	if _, err := os.Lstat(filepath.Join(base, rel)); !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	dir := m.Beneath != "" || slices.Contains([]string{keeper.HostAny, spec.HostDirectory, spec.HostDirectoryOrCreate}, m.HostType)
-	if st, err := os.Stat(m.Source); err == nil { // else it is a host path that the keeper has yet to make
+	if st, err := os.Stat(m.Source); err == nil { // otherwise it is a host path that the keeper has yet to create
 		dir = st.IsDir()
 	}
 	if dir {

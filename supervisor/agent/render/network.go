@@ -18,8 +18,8 @@ import (
 	"supd/supervisor/spec"
 )
 
-// renderEtc renders the member's own hosts, nsswitch.conf and resolv.conf. It has none without root, or if its
-// definition asks for the host's.
+// renderEtc renders the member's own hosts, nsswitch.conf and resolv.conf. It renders none if supd is not root, or if
+// the definition selects the host's files.
 func (rd Renderer) renderEtc(r *Rendering) error {
 	if !rd.Root || rd.Part.Template.Resolve == spec.ResolveHost {
 		return nil
@@ -35,11 +35,11 @@ func (rd Renderer) renderEtc(r *Rendering) error {
 	switch {
 	case err == nil:
 		r.nss = netid.NSSwitch(string(nss))
-	case !errors.Is(err, fs.ErrNotExist): // without the file the C library looks in the places that the member has
-		return failure.Newf(spec.ReasonFileFailed, "cannot read where the host looks for names: %v", err)
+	case !errors.Is(err, fs.ErrNotExist): // without the file, the C library's defaults already use the member's files
+		return failure.Newf(spec.ReasonFileFailed, "cannot read the host's nsswitch.conf: %v", err)
 	}
 	server := rd.MemberDNS
-	if p.OwnNetwork() { // the host's loopback addresses are out of its reach
+	if p.OwnNetwork() { // the member cannot reach the host's loopback addresses
 		server = netid.Gateway(server).String()
 	}
 	if server == "" {
@@ -75,8 +75,8 @@ func (rd Renderer) WriteEtc(r *Rendering, start bool) error {
 	return MakeDir(rd.emptyNSCD(), 0o755)
 }
 
-// usesFallbackGateway reports whether the member asks for names at the gateway of a node without an address for
-// members. A running member keeps its gateway, so it could not reach the one that the node has got since.
+// usesFallbackGateway reports whether the member sends DNS queries to the gateway used by a node that has no member DNS
+// address. A running member keeps its gateway, so it could not reach the one that the node has acquired since.
 func (rd Renderer) usesFallbackGateway() bool {
 	if !rd.Part.OwnNetwork() || rd.MemberDNS == "" {
 		return false
@@ -85,8 +85,8 @@ func (rd Renderer) usesFallbackGateway() bool {
 	return err == nil && slices.Contains(r.Servers, netid.Gateway("").String()) // an unreadable file is written again
 }
 
-// overwrite gives a file its content in place, so that mounts of it see that. The file is never empty meanwhile. Its
-// directory must be one that members cannot write to.
+// overwrite writes a file in place, so that bind mounts of it see the change. The file is never empty. Members must not
+// be able to write to its directory.
 func overwrite(path string, content []byte, mode fs.FileMode) error {
 	fd, err := unix.Open(path, unix.O_RDWR|unix.O_CREAT|unix.O_NOFOLLOW|unix.O_CLOEXEC, uint32(mode))
 	if err != nil {
@@ -104,7 +104,7 @@ func overwrite(path string, content []byte, mode fs.FileMode) error {
 	return errors.Join(err, f.Chmod(mode), f.Close())
 }
 
-// nscdDir is where the C library finds the host's name cache. It asks that first, and the cache knows no members.
+// nscdDir is where the C library finds the host's name cache. It queries that first, and the cache has no member names.
 const nscdDir = "/var/run/nscd"
 
 // emptyNSCD is an empty directory, shown in place of the host's cache.
@@ -128,14 +128,14 @@ func (rd Renderer) etcMounts(r *Rendering, others []keeper.Mount) []keeper.Mount
 	})
 }
 
-// address returns what the keeper needs to make the member's network; zero if the member shares the host's.
+// address returns what the keeper needs to set up the member's network, or zero if the member shares the host's.
 func (rd Renderer) address() keeper.Address {
 	if !rd.Part.OwnNetwork() {
 		return keeper.Address{}
 	}
 	pool, ip := rd.Part.Cluster.Pool, rd.Part.Member.IP
 	a := keeper.Address{IP: netip.MustParseAddr(ip), Gateway: netid.Gateway(rd.MemberDNS), Pool: pool.Range(), Local: pool.Local()}
-	if a.Local { // the clusters of one machine share their firewall rules
+	if a.Local { // clusters on the same host share their firewall rules
 		a.Pool = spec.LocalPools
 	}
 	if v6 := pool.IPv6Of(ip); v6 != "" {

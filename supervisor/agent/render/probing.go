@@ -12,7 +12,7 @@ import (
 	"supd/supervisor/spec"
 )
 
-// Probing holds the rendered templates from which a process's probes are made at each exec. It does not keep the facts,
+// Probing holds the rendered templates from which a process's probes are built at each exec. It does not keep the facts,
 // which name all members of the set.
 type Probing struct {
 	texts      map[string]string // by template
@@ -65,7 +65,7 @@ func (rd Renderer) probing(proc spec.Process, f *template.Facts, s keeper.Start)
 	return p
 }
 
-// Check makes one of the process's probes.
+// Check builds one of the process's probes.
 func (p *Probing) Check(kind probe.Kind, k Keeper) (probe.Check, error) {
 	if err := p.errs[kind]; err != nil {
 		return nil, err
@@ -79,7 +79,7 @@ func (p *Probing) Check(kind probe.Kind, k Keeper) (probe.Check, error) {
 	})
 }
 
-// runner runs exec probes as the process's own: same user, view and environment.
+// runner runs exec probes with the same user, mounts and environment as the process.
 type runner struct {
 	keeper Keeper
 	run    keeper.Run

@@ -31,10 +31,10 @@ func (rd Renderer) renderFiles(proc spec.Process, defs []givenFile, f *template.
 	for _, def := range defs {
 		path, err := template.Render(def.Path, f)
 		if err != nil {
-			return nil, nil, failure.Newf(spec.ReasonTemplateFailed, "the path of file %s of process %s: %v", def.ID, proc.Name, err)
+			return nil, nil, failure.Newf(spec.ReasonTemplateFailed, "cannot render the path of file %s of process %s: %v", def.ID, proc.Name, err)
 		}
 		if !filepath.IsAbs(path) {
-			return nil, nil, failure.Newf(spec.ReasonFileFailed, "the path %q of a file of process %s is not absolute", path, proc.Name)
+			return nil, nil, failure.Newf(spec.ReasonFileFailed, "invalid file path %q in process %s: expected an absolute path", path, proc.Name)
 		}
 		path = filepath.Clean(path)
 		rf := File{Name: path, Process: proc.Name, From: def.FromFile, Mode: 0o600, UID: -1, GID: -1}
@@ -47,13 +47,13 @@ func (rd Renderer) renderFiles(proc spec.Process, defs []givenFile, f *template.
 		if def.Mode != "" {
 			mode, err := strconv.ParseUint(def.Mode, 8, 9)
 			if err != nil {
-				return nil, nil, failure.Newf(spec.ReasonFileFailed, "the mode %q of file %s is not octal", def.Mode, path)
+				return nil, nil, failure.Newf(spec.ReasonFileFailed, "invalid mode %q for file %s: expected an octal mode such as 0644", def.Mode, path)
 			}
 			rf.Mode = fs.FileMode(mode)
 		}
 		content, err := template.Render(def.Content, f)
 		if err != nil {
-			return nil, nil, failure.Newf(spec.ReasonTemplateFailed, "the content of file %s of process %s: %v", path, proc.Name, err)
+			return nil, nil, failure.Newf(spec.ReasonTemplateFailed, "cannot render file %s of process %s: %v", path, proc.Name, err)
 		}
 		rf.Content = []byte(content)
 		base, rel, own := rd.ownPlace(path, dirs, mounts)
@@ -61,13 +61,13 @@ func (rd Renderer) renderFiles(proc spec.Process, defs []givenFile, f *template.
 		case own:
 			rf.Base, rf.Rel = base, rel
 			if proc.Image != "" && len(proc.SupplementaryGroups) > 0 && filepath.Dir(base) == rd.Scratch("") {
-				rf.GID = int(acc.Groups[len(acc.Groups)-1]) // the pod's fsGroup, by which its other containers read
+				rf.GID = int(acc.Groups[len(acc.Groups)-1]) // the pod's fsGroup, which lets its other containers read the file
 			}
 		case rd.Root:
 			rf.Base, rf.Rel, rf.InPlace = filepath.Join(rd.Dir(), "files"), proc.Name+"."+def.ID, true
 			extra = append(extra, keeper.Mount{Source: filepath.Join(rf.Base, rf.Rel), Target: path})
 		default:
-			return nil, nil, failure.Newf(spec.ReasonNeedsRoot, "file %s of process %s is in none of the member's own directories; only root can show it there. Use a path below ${volume.NAME}, or run supd as root", path, proc.Name)
+			return nil, nil, failure.Newf(spec.ReasonNeedsRoot, "file %s of process %s is outside the member's directories, and mounting it there requires root. Use a path under ${volume.NAME}, or run supd as root", path, proc.Name)
 		}
 		files = append(files, rf)
 	}
@@ -85,13 +85,12 @@ func readSecretFile(path string) ([]byte, error) {
 		return nil, err
 	}
 	if len(b) > MaxFile {
-		return nil, fmt.Errorf("%s has more than %d bytes", path, MaxFile)
+		return nil, fmt.Errorf("%s is larger than the limit of %d bytes", path, MaxFile)
 	}
 	return b, nil
 }
 
-// ownPlace finds the directory of the member that path is in, by its host path or
-// as the process sees it through its mounts.
+// ownPlace finds the member directory that contains path, either as a host path or as seen through the process's mounts.
 func (rd Renderer) ownPlace(path string, dirs map[string]volumes.Dir, mounts []keeper.Mount) (base, rel string, ok bool) {
 	best := -1
 	try := func(root, seen string) {
@@ -108,15 +107,15 @@ func (rd Renderer) ownPlace(path string, dirs map[string]volumes.Dir, mounts []k
 		try(rd.Scratch(s.Name), rd.Scratch(s.Name))
 	}
 	for _, m := range mounts {
-		if !m.ReadOnly && m.HostType == "" { // no rendered file replaces one of the host
+		if !m.ReadOnly && m.HostType == "" { // a rendered file never replaces a host file
 			try(m.Source, filepath.Clean(m.Target))
 		}
 	}
 	return outermost(base, rel, mounts, ok)
 }
 
-// outermost rewrites a place below a subPath as a place below its volume. The member can replace the way to the subPath
-// by a link, which only a walk from the volume's root detects.
+// outermost rewrites a location under a subPath as a location under its volume. The member can replace a component of
+// the subPath with a link, which only a walk from the volume's root detects.
 func outermost(base, rel string, mounts []keeper.Mount, ok bool) (string, string, bool) {
 	for _, m := range mounts {
 		if m.Beneath == "" || m.Source != base {

@@ -18,10 +18,10 @@ import (
 )
 
 // Viewers may read a definition except for the values of env, and no account may read secrets. So each member has a
-// Redactor. Rendering and the check of secrets tell it what to hide, and every message passes through it before it
+// Redactor. Rendering and the secrets check register the values to hide, and every message passes through it before it
 // leaves the agent.
 
-// Bounds of what a member's Redactor is told.
+// Limits on what is registered with a member's Redactor.
 const (
 	maxRenderedValue = 1 << 10  // a value from a template may name all members of the set
 	maxQuotedSource  = 4 << 10  // no message quotes a longer template
@@ -32,7 +32,7 @@ const (
 
 func envLabel(name string) string { return "${env." + name + "}" }
 
-// allowPublic tells the Redactor what viewers can read anyway: the definition without its values, and the member's facts.
+// allowPublic registers what viewers can read anyway: the definition without its values, and the member's facts.
 func (rd Renderer) allowPublic(f *template.Facts) {
 	t, facts := rd.Part.Template, []string{rd.DataDir, f.Node.Address, f.Member.IPv6}
 	if !HasEnv(t) && !HasSecrets(t) {
@@ -76,7 +76,7 @@ func textsOf(part any) []string {
 		err = json.Unmarshal(b, &tree)
 	}
 	if err != nil {
-		panic("agent: a definition is always valid JSON: " + err.Error())
+		panic("agent: failed to convert a definition to JSON: " + err.Error())
 	}
 	return appendTexts(nil, tree)
 }
@@ -122,9 +122,9 @@ func (rd Renderer) hideEnv(what string, env spec.Env, f *template.Facts, err err
 	rd.Redactor.Set("env of "+what, hidden)
 }
 
-// hideTemplates hides what the templates of a process or init step make of its variables. A message then shows the
-// template in place of its result. That also covers values that are too short to hide by themselves, or that a function
-// has changed.
+// hideTemplates hides the template output that derives from the variables of a process or init step. A message then
+// shows the template instead of its result. This also covers values that are too short to hide on their own, or that a
+// function has transformed.
 func (rd Renderer) hideTemplates(what string, env spec.Env, definition any, f *template.Facts) {
 	if len(env) == 0 {
 		return

@@ -20,8 +20,7 @@ import (
 	"supd/volumes"
 )
 
-// Rendering is a member's definition with all templates resolved: values only,
-// nothing was written yet.
+// Rendering is a member's definition with all templates resolved. It holds only values, and nothing is written yet.
 type Rendering struct {
 	Starts map[string]keeper.Start
 	Probes map[string]*Probing // by process
@@ -56,7 +55,7 @@ func (r *Rendering) Views() [][]keeper.Mount {
 	return views
 }
 
-// factsOf are the facts of the member's templates.
+// factsOf returns the variables for the member's templates.
 func (rd Renderer) factsOf(dirs map[string]volumes.Dir) *template.Facts {
 	p := rd.Part
 	m := p.Member
@@ -85,8 +84,7 @@ func (rd Renderer) factsOf(dirs map[string]volumes.Dir) *template.Facts {
 	return f
 }
 
-// Render resolves all templates of the member. It reads the user data base and the
-// host's resolv.conf and changes nothing.
+// Render resolves all templates of the member. It reads the user database and the host's resolv.conf, and changes nothing.
 func (rd Renderer) Render(epoch uint64, dirs map[string]volumes.Dir) (*Rendering, error) {
 	r := &Rendering{Starts: map[string]keeper.Start{}, Probes: map[string]*Probing{}, Facts: map[string]*template.Facts{}, base: rd.factsOf(dirs)}
 	r.Sources = newSecretSources(rd.Part.Member.Epoch)
@@ -116,7 +114,7 @@ func (rd Renderer) Render(epoch uint64, dirs map[string]volumes.Dir) (*Rendering
 		rd.hideProcessTemplates(proc, f)
 		defs, err := rd.filesOf(proc, r)
 		if err != nil {
-			return nil, failure.Newf(spec.ReasonSecretMissing, "files of process %s: %v", proc.Name, err)
+			return nil, failure.Newf(spec.ReasonSecretMissing, "cannot load the secret files of process %s: %v", proc.Name, err)
 		}
 		files, mounts, err := rd.renderFiles(proc, defs, f, acc, dirs, x.Mounts)
 		if err != nil {
@@ -168,13 +166,13 @@ func (rd Renderer) exec(what string, e spec.Exec, p spec.Privileges, r *Renderin
 		return bad(err)
 	}
 	if e.Env, err = rd.varsOf(what, e, r); err != nil {
-		return bad(failure.Newf(spec.ReasonSecretMissing, "variables of %s: %v", what, err))
+		return bad(failure.Newf(spec.ReasonSecretMissing, "cannot load the secret environment variables of %s: %v", what, err))
 	}
 	base := append(template.BaseEnv(acc.Home, acc.Name), append(r.base.Environment(), more...)...)
 	env, f, err := r.base.RenderEnv(base, e.Env)
 	rd.hideEnv(what, e.Env, f, err)
 	if err != nil {
-		return bad(failure.Newf(spec.ReasonTemplateFailed, "%s: %v", what, err))
+		return bad(failure.Newf(spec.ReasonTemplateFailed, "cannot render the environment of %s: %v", what, err))
 	}
 	rd.hideTemplates("the command of "+what, e.Env, []any{e.Command, e.Args, e.WorkingDir}, f)
 	x := keeper.Exec{SetUser: acc.Set, UID: acc.UID, GID: acc.GID, Groups: acc.Groups, Umask: 0o022, NoNewPrivs: true, Address: rd.address()}
@@ -189,7 +187,7 @@ func (rd Renderer) exec(what string, e spec.Exec, p spec.Privileges, r *Renderin
 	for _, src := range append(append([]string{}, e.Command...), e.Args...) {
 		s, err := template.Render(src, f)
 		if err != nil {
-			return bad(failure.Newf(spec.ReasonTemplateFailed, "the command of %s: %v", what, err))
+			return bad(failure.Newf(spec.ReasonTemplateFailed, "cannot render the command of %s: %v", what, err))
 		}
 		x.Argv = append(x.Argv, s)
 	}
@@ -197,12 +195,12 @@ func (rd Renderer) exec(what string, e spec.Exec, p spec.Privileges, r *Renderin
 		return bad(failure.Newf(spec.ReasonCannotStart, "%s has no command", what))
 	}
 	if x.Dir, err = template.Render(e.WorkingDir, f); err != nil {
-		return bad(failure.Newf(spec.ReasonTemplateFailed, "the working directory of %s: %v", what, err))
+		return bad(failure.Newf(spec.ReasonTemplateFailed, "cannot render the working directory of %s: %v", what, err))
 	}
 	if e.Umask != "" {
 		n, err := strconv.ParseUint(e.Umask, 8, 9)
 		if err != nil {
-			return bad(failure.Newf(spec.ReasonCannotStart, "the umask %q of %s is not octal", e.Umask, what))
+			return bad(failure.Newf(spec.ReasonCannotStart, "invalid umask %q for %s: expected an octal value such as 0022", e.Umask, what))
 		}
 		x.Umask = int(n)
 	}
@@ -216,7 +214,7 @@ func (rd Renderer) exec(what string, e spec.Exec, p spec.Privileges, r *Renderin
 	}
 	x.Mounts = append(x.Mounts, own...)
 	for _, m := range rd.etcMounts(r, x.Mounts) {
-		m.IfPossible = true // the definition does not ask for them
+		m.IfPossible = true // optional, because the definition does not request them
 		x.Mounts = append(x.Mounts, m)
 	}
 	x.Isolated, x.PrivateIPC, x.Volumes = rd.isolated(), rd.privateIPC(), r.volumes
@@ -228,7 +226,7 @@ func (rd Renderer) exec(what string, e spec.Exec, p spec.Privileges, r *Renderin
 	return x, f, acc, nil
 }
 
-// sharedMounts are those that every process and init step sees.
+// sharedMounts returns the mounts that every process and init step sees.
 func (rd Renderer) sharedMounts(dirs map[string]volumes.Dir) []keeper.Mount {
 	var out []keeper.Mount
 	t := rd.Part.Template
@@ -245,7 +243,7 @@ func (rd Renderer) sharedMounts(dirs map[string]volumes.Dir) []keeper.Mount {
 	return out
 }
 
-// ownMounts are those of one process or init step.
+// ownMounts returns the mounts of one process or init step.
 func (rd Renderer) ownMounts(what string, mounts []spec.Mount, dirs map[string]volumes.Dir) ([]keeper.Mount, error) {
 	var out []keeper.Mount
 	for _, m := range mounts {
@@ -254,7 +252,7 @@ func (rd Renderer) ownMounts(what string, mounts []spec.Mount, dirs map[string]v
 			return nil, failure.Newf(spec.ReasonCannotStart, "%s mounts %q, which is neither a volume nor a scratch directory", what, m.Volume)
 		}
 		if m.SubPath != "" && !filepath.IsLocal(m.SubPath) {
-			return nil, failure.Newf(spec.ReasonCannotStart, "the subPath %q of %s leads out of the volume", m.SubPath, what)
+			return nil, failure.Newf(spec.ReasonCannotStart, "subPath %q of %s points outside the volume", m.SubPath, what)
 		}
 		mount := keeper.Mount{Source: filepath.Join(root, m.SubPath), Target: m.MountPath, ReadOnly: m.ReadOnly}
 		if m.HostPath != "" {
@@ -268,7 +266,7 @@ func (rd Renderer) ownMounts(what string, mounts []spec.Mount, dirs map[string]v
 	return out, nil
 }
 
-// MountSource is the volume, scratch directory or host path that a mount shows, or shows a part of.
+// MountSource returns the volume, scratch directory or host path that a mount exposes, in whole or in part.
 func (rd Renderer) MountSource(m spec.Mount, dirs map[string]volumes.Dir) (string, bool) {
 	if m.HostPath != "" {
 		return filepath.Clean(m.HostPath), true
@@ -290,7 +288,7 @@ func speaksNotify(p spec.Process) bool {
 	return slices.ContainsFunc([]*spec.Probe{p.Startup, p.Readiness, p.Liveness}, func(x *spec.Probe) bool { return x != nil && x.Notify })
 }
 
-// watchdogOf is how often the process must ping; 0: it need not.
+// watchdogOf returns how often the process must ping the watchdog, or 0 if it has none.
 func watchdogOf(p spec.Process) time.Duration {
 	if p.Liveness == nil || !p.Liveness.Notify {
 		return 0
@@ -298,7 +296,7 @@ func watchdogOf(p spec.Process) time.Duration {
 	return probe.TimingOf(p.Liveness).Period
 }
 
-// applyLimits sets what the keeper can limit without cgroups' help.
+// applyLimits sets the limits that do not need cgroups.
 func applyLimits(x *keeper.Exec, what string, limits *spec.Limits) error {
 	if limits == nil {
 		return nil
@@ -314,20 +312,20 @@ func applyLimits(x *keeper.Exec, what string, limits *spec.Limits) error {
 	for _, name := range slices.Sorted(maps.Keys(limits.Rlimits)) {
 		n, err := spec.ParseRlimit(limits.Rlimits[name])
 		if err != nil {
-			return failure.Newf(spec.ReasonCannotStart, "limit %s of %s: %v", name, what, err)
+			return failure.Newf(spec.ReasonCannotStart, "invalid %s limit for %s: %v", name, what, err)
 		}
 		x.Rlimits[name] = n
 	}
 	return nil
 }
 
-// LimitsOf are the limits that need cgroups; nil: none.
+// LimitsOf returns the limits that need cgroups, or nil if there are none.
 func LimitsOf(limits *spec.Limits) *keeper.Limits {
 	if limits == nil {
 		return nil
 	}
 	l := keeper.Limits{PidsMax: limits.Pids, IOWeight: limits.IOWeight}
-	// Both were checked when the definition came in.
+	// Both were validated when the definition was applied.
 	l.MemoryMax, _ = limits.Memory.Bytes()
 	l.CPUMilli, _ = spec.CPUMilli(limits.CPU)
 	if l == (keeper.Limits{}) {

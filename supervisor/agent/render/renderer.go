@@ -15,7 +15,7 @@ import (
 	"supd/supervisor/keeper"
 )
 
-// Host is what rendering needs of the agent's Options.
+// Host holds the agent options that rendering needs.
 type Host struct {
 	Node, DataDir                  string
 	Root                           bool
@@ -42,11 +42,11 @@ type Renderer struct {
 	Host
 	Part reconcile.Part
 	Set  *SetFacts
-	// given are the secrets that the member's start was given. Those that it lacks are looked up on the node, where with
-	// running an empty directory is no error.
+	// given holds the secrets that the member was started with. Any others are looked up on the node. If running is set,
+	// an empty secret directory is not an error.
 	given   SecretSources
 	running bool
-	// Redactor learns what the member's messages must not show.
+	// Redactor collects the values that the member's messages must not show.
 	Redactor *redact.Redactor
 }
 

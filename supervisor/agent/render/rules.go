@@ -12,14 +12,15 @@ import (
 	"supd/supervisor/spec"
 )
 
-// A node holds each start to the rules of its namespace as they are then. It also checks what the leader cannot know:
-// what names and paths lead to on this host. Members that run are never ended for a rule.
+// A node checks each start against the current rules of its namespace. It also checks what the leader cannot: what
+// names and paths resolve to on this host. A rule never stops a running member.
 
 func (rd Renderer) notAllowed(format string, args ...any) error {
-	return failure.Newf(spec.ReasonNotAllowed, "%s; %s", fmt.Sprintf(format, args...), rd.Part.Rules.WhoChanges())
+	who := rd.Part.Rules.WhoChanges()
+	return failure.Newf(spec.ReasonNotAllowed, "%s. %s", fmt.Sprintf(format, args...), strings.ToUpper(who[:1])+who[1:])
 }
 
-// checkRules refuses a start that the namespace does not allow. It comes before anything is made or read for it.
+// checkRules refuses a start that the namespace does not allow. It runs before anything is created or read for the start.
 func (rd Renderer) checkRules() error {
 	p := rd.Part
 	if !p.Ruled() {
@@ -74,21 +75,21 @@ func hostPathsOf(t *spec.Template) ([]string, error) {
 	return slices.DeleteFunc(paths, unset), nil
 }
 
-// checkAccount refuses an allowed name behind which this host has root, or the daemon's user, who is an admin.
+// checkAccount refuses an allowed user name that this host maps to root or to the daemon's user, who is an admin.
 func (rd Renderer) checkAccount(e spec.Exec) error {
 	acc, err := rd.FindAccount(e.User, e.Group, e.SupplementaryGroups)
 	switch r := rd.Part.Rules; {
 	case err != nil || r.AllowsUser("root"):
 		return err
 	case acc.UID == 0 || !acc.Set:
-		return rd.notAllowed("user %s is root or supd's own on this node, and rule users does not allow root", e.User)
+		return rd.notAllowed("on this node, user %s is root or the user that supd runs as, and the namespace's users rule does not allow root", e.User)
 	case (acc.GID == 0 || slices.Contains(acc.Groups, 0)) && !r.AllowsGroup("root"):
-		return rd.notAllowed("user %s is in group root on this node, which rule groups does not allow", e.User)
+		return rd.notAllowed("on this node, user %s is in group root, which the namespace's groups rule does not allow", e.User)
 	}
 	return nil
 }
 
-// checkHostPath refuses a path that leads out of what the namespace may read, or could be made to.
+// checkHostPath refuses a path that resolves outside what the namespace may read, or could be redirected there.
 func (rd Renderer) checkHostPath(path string) error {
 	to, err := resolveFixed(path)
 	if err != nil {
@@ -100,14 +101,14 @@ func (rd Renderer) checkHostPath(path string) error {
 			return nil
 		}
 	}
-	return rd.notAllowed("%s leads to %s, and %s", path, to, policy.Allows("hostPaths", allowed...))
+	return rd.notAllowed("%s resolves to %s, but %s", path, to, policy.Allows("hostPaths", allowed...))
 }
 
 // systemDirs are where an empty file or directory can change what the host does, as /etc/nologin would.
 var systemDirs = strings.Fields("/bin /boot /dev /etc /home /lib /lib64 /root /run /sbin /usr /var/lib/dpkg /var/lib/systemd /var/spool")
 
-// CheckMountPoints refuses mounts for which root would make a file or directory where the namespace may have none. It
-// takes the rendering, because paths may be templates.
+// CheckMountPoints refuses mounts that would make root create a file or directory where the namespace is not allowed to.
+// It takes the rendering, because paths may be templates.
 func (rd Renderer) CheckMountPoints(r *Rendering) error {
 	if !rd.Part.Ruled() {
 		return nil
@@ -136,17 +137,17 @@ func (rd Renderer) checkMountPoint(target string) error {
 	}
 	there, rest, err := existingPart(target)
 	if err != nil {
-		return failure.Newf(spec.ReasonCannotStart, "cannot look at the mount point %s: %v", target, err)
+		return failure.Newf(spec.ReasonCannotStart, "cannot check mount point %s: %v", target, err)
 	}
 	data, _, err := existingPart(rd.DataDir)
 	if err != nil {
-		return failure.Newf(spec.ReasonCannotStart, "cannot look at the data directory: %v", err)
+		return failure.Newf(spec.ReasonCannotStart, "cannot check the data directory: %v", err)
 	}
 	switch {
 	case policy.Below(target, "/proc", "/sys"), policy.Below(there, "/proc", "/sys", data):
-		return rd.notAllowed("the mount point %s is the kernel's or supd's, and %s", target, policy.Allows("mountPaths", allowed...))
+		return rd.notAllowed("mount point %s is in a directory reserved for the kernel or supd, and %s", target, policy.Allows("mountPaths", allowed...))
 	case rest != "" && (policy.Below(there+"/"+rest, systemDirs...) || !openToAll(there)):
-		return rd.notAllowed("the mount point %s would have to be made on the node, and %s", target, policy.Allows("mountPaths", allowed...))
+		return rd.notAllowed("mount point %s would have to be created on the node, but %s", target, policy.Allows("mountPaths", allowed...))
 	}
 	return nil
 }

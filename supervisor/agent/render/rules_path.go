@@ -13,8 +13,8 @@ import (
 // maxLinks bounds the symbolic links in one path, as the kernel does.
 const maxLinks = 40
 
-// resolveFixed returns what an absolute path leads to, which need not exist. It fails if anybody but root or the
-// daemon's user could make it lead elsewhere. So the answer still holds when the keeper opens the path, at any restart.
+// resolveFixed resolves an absolute path, whose target need not exist. It fails if any user other than root or the
+// daemon's could redirect the path. The result therefore still holds when the keeper opens the path at any restart.
 func resolveFixed(path string) (string, error) {
 	at, rest, links := "/", strings.Split(path, "/"), 0
 	for len(rest) > 0 {
@@ -33,7 +33,7 @@ func resolveFixed(path string) (string, error) {
 		}
 		pinned := dir.Mode()&fs.ModeSticky != 0 && !missing && ownedByUs(entry)
 		if !ownedByUs(dir) || dir.Mode()&0o022 != 0 && !pinned {
-			return "", fmt.Errorf("others than root may write to %s, and could put a link there; use a path whose directories are root's alone", at)
+			return "", fmt.Errorf("%s is writable by users other than root, who could place a symbolic link there. Use a path whose directories only root can write to", at)
 		}
 		if missing {
 			return filepath.Join(append([]string{next}, rest...)...), nil
@@ -62,7 +62,7 @@ func ownedByUs(info fs.FileInfo) bool {
 }
 
 // existingPart splits an absolute path into what exists, with its links resolved, and the rest. It also follows a link
-// whose target is missing, as the keeper does when it makes a mount point.
+// whose target is missing, as the keeper does when it creates a mount point.
 func existingPart(path string) (there, rest string, err error) {
 	path = filepath.Clean(path)
 	for links := 0; links <= maxLinks; {

@@ -9,9 +9,9 @@ import (
 	"supd/supervisor/spec"
 )
 
-// SecretSources says which of the node's secret files a start of a member was given. Later renderings of the same epoch
-// use it instead of looking at the node, so that a changed or removed file affects nothing that runs. It holds no
-// secret value.
+// SecretSources records which of the node's secret files a member was started with. Later renderings of the same epoch
+// use it instead of reading the node's files, so that a changed or removed file does not affect running processes. It
+// holds no secret values.
 type SecretSources struct {
 	Epoch uint64 `json:"epoch"`
 	// Env is the result of secretVars, for each process and init step that has secret variables.
@@ -44,7 +44,7 @@ func HasSecrets(t *spec.Template) bool {
 		slices.ContainsFunc(t.Init, func(s spec.InitStep) bool { return slices.ContainsFunc(s.Env, isSecretVar) })
 }
 
-// processTitle names a process in messages and in SecretSources.Env.
+// processTitle names a process in messages. It is also a stored key of SecretSources.Env, so it must not change.
 func processTitle(name string) string { return "process " + name }
 
 // varsOf returns the variables of a process or init step, and notes their sources in r.
@@ -98,7 +98,7 @@ func withGivenFiles(files []spec.File, given []givenFile) []givenFile {
 	return out
 }
 
-// withOptionalVarDirs makes an empty or missing directory no error.
+// withOptionalVarDirs marks secret directories as optional, so that an empty or missing one is not an error.
 func withOptionalVarDirs(env spec.Env) spec.Env {
 	env = slices.Clone(env)
 	for i := range env {
@@ -117,7 +117,7 @@ func withOptionalFileDirs(files []spec.File) []spec.File {
 }
 
 // LoadSecretFiles reads the secret files that have to be written, and notes the hash of each in r. written has the
-// hashes of the files that this epoch has already, by place. Those are not read again.
+// hashes of the files already written in this epoch, by File.Place. Those are not read again.
 func (rd Renderer) LoadSecretFiles(r *Rendering, written map[string]string) error {
 	for i := range r.Files {
 		f := &r.Files[i]
@@ -133,7 +133,7 @@ func (rd Renderer) LoadSecretFiles(r *Rendering, written map[string]string) erro
 		}
 		var err error
 		if f.Content, err = readSecretFile(f.From); err != nil {
-			return failure.Newf(spec.ReasonSecretMissing, "file %s of process %s: %v", f.Name, f.Process, err)
+			return failure.Newf(spec.ReasonSecretMissing, "cannot read the secret for file %s of process %s: %v", f.Name, f.Process, err)
 		}
 		r.Sources.Sums[f.From] = f.Sum()
 		rd.hideSecretFile(f.From, f.Content)

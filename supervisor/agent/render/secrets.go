@@ -14,11 +14,11 @@ import (
 	"supd/supervisor/spec"
 )
 
-// secretVars returns a program's variables as this node's files make them: a directory becomes a variable for each of
-// its files, and what is optional and missing is left out. It reads no value.
+// secretVars expands a program's variables against this node's files. A directory becomes one variable per file, and
+// missing optional files are omitted. It reads no values.
 func secretVars(p reconcile.Part, e spec.Exec) (spec.Env, error) {
 	out := make(spec.Env, 0, len(e.Env))
-	add := func(v spec.EnvVar) { // a plain variable above stays, for those between may use it
+	add := func(v spec.EnvVar) { // keeps an earlier plain variable, because variables in between may use it
 		out = append(slices.DeleteFunc(out, func(o spec.EnvVar) bool { return o.Name == v.Name && o.FromFile != "" }), v)
 	}
 	for _, v := range e.Env {
@@ -36,7 +36,7 @@ func secretVars(p reconcile.Part, e spec.Exec) (spec.Env, error) {
 			return nil, err
 		}
 		for _, key := range keys {
-			if spec.IsVarName(v.Prefix + key) { // Kubernetes passes over the others too
+			if spec.IsVarName(v.Prefix + key) { // Kubernetes also skips invalid names
 				add(spec.EnvVar{Name: v.Prefix + key, FromFile: filepath.Join(v.FromDir, key)})
 			}
 		}
@@ -58,7 +58,7 @@ func secretPath(p reconcile.Part, path string, exists func(string) bool) string 
 	return path
 }
 
-// givenFile is one file of a process. Its ID stays the same while other files of the node come and go.
+// givenFile is one file of a process. Its ID stays the same when other files on the node are added or removed.
 type givenFile struct {
 	spec.File
 	ID string `json:"id"`
@@ -87,8 +87,8 @@ func secretFiles(files []spec.File) ([]givenFile, error) {
 	return out, nil
 }
 
-// secretKeys lists the files of a directory. Unless it is optional, one without files is an error: somebody is about to
-// write them, and a database that began without its password would stay without.
+// secretKeys lists the files in a directory. An empty directory is an error unless it is optional: the operator has yet
+// to write the files, and a database initialized without its password would never get one.
 func secretKeys(dir string, optional bool) (keys []string, err error) {
 	entries, err := os.ReadDir(dir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -100,7 +100,7 @@ func secretKeys(dir string, optional bool) (keys []string, err error) {
 		}
 	}
 	if len(keys) == 0 && !optional {
-		return nil, fmt.Errorf("there is no file in %s: write one for each key", dir)
+		return nil, fmt.Errorf("secret directory %s is missing or has no files. Create one file in it for each key", dir)
 	}
 	return keys, nil
 }
@@ -110,7 +110,7 @@ func isFile(path string) bool {
 	return err == nil && st.Mode().IsRegular()
 }
 
-// IsMissing reports whether path certainly names nothing. Other errors are left to whoever opens it.
+// IsMissing reports whether path definitely does not exist. Other errors surface when the file is opened.
 func IsMissing(path string) bool {
 	_, err := os.Stat(path)
 	return errors.Is(err, fs.ErrNotExist)

@@ -11,9 +11,9 @@ import (
 	"supd/supervisor/spec"
 )
 
-// SetFacts is what templates and /etc/hosts show of all members of a set. It is made on first use and shared: with a
-// copy each, a thousand members would hold a million entries. Do not keep it after rendering, because each change of a
-// member makes a new one.
+// SetFacts is the data about all members of a set that templates and /etc/hosts use. It is built on first use and
+// shared, because a thousand members with a copy each would hold a million entries. Do not keep it after rendering,
+// because each change to a member creates a new one.
 type SetFacts struct {
 	Set      *state.Set
 	Members  []*state.Member
@@ -61,7 +61,7 @@ func (c *SetFacts) make(service string) ([]template.Member, []netid.Host) {
 	return facts, hosts
 }
 
-// withAllPorts returns a member's ports plus those that only other revisions have, so that a template that asks all
+// withAllPorts returns a member's ports plus those that only other revisions have, so that a template that queries all
 // members for a port renders during a rollout. An added port has the number that the member would get, or 0 if that is
 // still to be chosen.
 func (c *SetFacts) withAllPorts(own map[string]int) map[string]int {

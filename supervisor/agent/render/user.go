@@ -21,15 +21,15 @@ import (
 
 // Account is the user and groups that a process runs as.
 type Account struct {
-	Set      bool // it is to be set; else the process keeps the daemon's
+	Set      bool // if false, the process keeps the daemon's user and groups
 	UID, GID uint32
 	Groups   []uint32
 	Name     string
 	Home     string
 }
 
-// FindAccount resolves the user, group and supplementary groups of a definition; all may
-// be names or numbers. Without root only the daemon's own are possible.
+// FindAccount resolves the user, group and supplementary groups of a definition, which may be names or numeric IDs.
+// Without root, only the daemon's own account is allowed.
 func (h Host) FindAccount(userName, groupName string, more []string) (Account, error) {
 	own, err := daemonAccount()
 	if err != nil {
@@ -59,7 +59,7 @@ func (h Host) FindAccount(userName, groupName string, more []string) (Account, e
 	}
 	acc.Set = true
 	if !h.Root {
-		return Account{}, failure.Newf(spec.ReasonNeedsRoot, "it is to run as user %q group %q, which only root may set; this node's daemon runs as %s",
+		return Account{}, failure.Newf(spec.ReasonNeedsRoot, "running as user %q and group %q requires root, but supd runs as %s on this node",
 			cmp.Or(userName, own.Name), cmp.Or(groupName, strconv.Itoa(int(acc.GID))), own.Name)
 	}
 	return acc, nil
@@ -74,7 +74,7 @@ func daemonAccount() (Account, error) {
 	case err == nil:
 		acc.Name, acc.Home = u.Username, u.HomeDir
 	case !errors.As(err, &unknown):
-		return Account{}, failure.Newf(spec.ReasonUserUnknown, "cannot look up the daemon's user %d: %v", uid, err)
+		return Account{}, failure.Newf(spec.ReasonUserUnknown, "cannot look up the user that supd runs as (UID %d): %v", uid, err)
 	}
 	return acc, nil
 }
@@ -86,8 +86,7 @@ func lookupUser(name string) (Account, error) {
 		u, err = user.LookupId(name)
 		var unknown user.UnknownUserIdError
 		if errors.As(err, &unknown) {
-			// A number without an entry is good enough. Its group is of the same
-			// number, never root's.
+			// A numeric ID needs no passwd entry. Its group has the same ID, and never defaults to root.
 			id := uint32(number)
 			return Account{UID: id, GID: id, Name: name, Home: "/"}, nil
 		}
@@ -100,7 +99,7 @@ func lookupUser(name string) (Account, error) {
 		acc.GID, err = parseID(u.Gid)
 	}
 	if err != nil {
-		return Account{}, failure.Newf(spec.ReasonUserUnknown, "the entry of user %q cannot be read: %v", name, err)
+		return Account{}, failure.Newf(spec.ReasonUserUnknown, "invalid passwd entry for user %q: %v", name, err)
 	}
 	ids, err := u.GroupIds()
 	if err != nil {
@@ -109,7 +108,7 @@ func lookupUser(name string) (Account, error) {
 	for _, s := range ids {
 		id, err := parseID(s)
 		if err != nil {
-			return Account{}, failure.Newf(spec.ReasonUserUnknown, "the groups of user %q cannot be read: %v", name, err)
+			return Account{}, failure.Newf(spec.ReasonUserUnknown, "invalid group list for user %q: %v", name, err)
 		}
 		if id != acc.GID {
 			acc.Groups = append(acc.Groups, id)
@@ -132,7 +131,7 @@ func lookupGroup(name string) (uint32, error) {
 func parseID(s string) (uint32, error) {
 	n, err := strconv.ParseUint(s, 10, 32)
 	if err != nil {
-		return 0, fmt.Errorf("%q is not a user or group number", s)
+		return 0, fmt.Errorf("%q is not a valid user or group ID", s)
 	}
 	return uint32(n), nil
 }
@@ -175,8 +174,8 @@ func (rd Renderer) mainProcess() spec.Process {
 	return rd.Part.Template.Processes[0]
 }
 
-// nameOwnUser shows a program that runs as its namespace's own user a passwd and a group file that have that user. No
-// host has an entry for it, and programs such as initdb and ssh refuse to run without one.
+// nameOwnUser gives a program that runs as its namespace's user passwd and group files that contain that user. No host
+// has an entry for it, and programs such as initdb and ssh refuse to run without one.
 func (rd Renderer) nameOwnUser(x *keeper.Exec, user string, r *Rendering) error {
 	id, name := spec.NamespaceUser(rd.Part.Key.Namespace), spec.NamespaceUserName(rd.Part.Key.Namespace)
 	if user != id {
@@ -202,8 +201,8 @@ func (rd Renderer) nameOwnUser(x *keeper.Exec, user string, r *Rendering) error 
 	return nil
 }
 
-// missingPackage returns a Failure if an image is to run as the user that its package makes, and the node has none.
-// The Program's own scripts can't tell of that, for they would run as this user.
+// missingPackage returns a Failure if an image runs as the user that its package creates, and the node lacks that user.
+// The Program's own scripts cannot report this, because they would run as the same user.
 func missingPackage(t *spec.Template, lookup func(name string) (Account, error)) error {
 	all := spec.StatefulSetSpec{Processes: t.Processes, Init: t.Init}
 	for _, use := range all.Images() {
@@ -212,7 +211,7 @@ func missingPackage(t *spec.Template, lookup func(name string) (Account, error))
 			continue
 		}
 		if _, err := lookup(use.User); err != nil {
-			return failure.Newf(spec.ReasonUserUnknown, "%v; it comes with the package that image %s needs: apt-get install %s", err, use.Image, b.Packages)
+			return failure.Newf(spec.ReasonUserUnknown, "%v. The package that image %s needs creates this user. To install it, run: apt-get install %s", err, use.Image, b.Packages)
 		}
 	}
 	return nil

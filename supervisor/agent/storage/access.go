@@ -6,16 +6,15 @@ import (
 	"slices"
 	"syscall"
 
-	"supd/supervisor/agent/failure"
 	"supd/supervisor/agent/render"
 	"supd/supervisor/keeper"
 	"supd/supervisor/spec"
 )
 
-// UnwritableVolume describes the first of these volumes that the program may not write to. whose names the directory's
-// owner and the program's user; mend is the command that repairs it. Both are "" if all are writable, and mend also if
-// the definition gives the volume to another user than the program's.
-func (mb *Member) UnwritableVolume(x keeper.Exec, templates []string) (whose, mend string) {
+// UnwritableVolume returns message suffixes about the first of these volumes that the program cannot write to. problem
+// names the directory's owner and the program's user, and fix has the command that repairs it. Both are "" if all
+// volumes are writable. fix is also "" if the definition assigns the volume to a different user than the program's.
+func (mb *Member) UnwritableVolume(x keeper.Exec, templates []string) (problem, fix string) {
 	for _, vol := range mb.part.Volumes {
 		if !slices.Contains(templates, vol.Template) {
 			continue
@@ -26,17 +25,17 @@ func (mb *Member) UnwritableVolume(x keeper.Exec, templates []string) (whose, me
 		}
 		info, err := os.Stat(d.Data)
 		if err != nil {
-			continue // a missing volume has a reason of its own
+			continue // a missing volume is reported separately
 		}
 		st, ok := info.Sys().(*syscall.Stat_t)
 		if !ok || render.MayWrite(x, st) || grantsWrite(d.Data, x.UID, st.Mode) {
 			continue
 		}
-		whose = fmt.Sprintf("its volume %s belongs to %d:%d (mode %04o), and it runs as %d:%d", vol.Name(), st.Uid, st.Gid, st.Mode&0o7777, x.UID, x.GID)
+		problem = fmt.Sprintf(". Volume %s is owned by %d:%d with mode %04o, but the process runs as %d:%d", vol.Name(), st.Uid, st.Gid, st.Mode&0o7777, x.UID, x.GID)
 		if owner, err := mb.rd.VolumeOwner(vol); err == nil && owner.UID == x.UID && owner.UID != st.Uid {
-			mend = fmt.Sprintf("chown -R %d:%d %s on its node gives it the volume", owner.UID, owner.GID, spec.ShellWord(d.Data))
+			fix = fmt.Sprintf(" (to fix this, run on node %s: chown -R %d:%d %s)", mb.o.Node, owner.UID, owner.GID, spec.ShellWord(d.Data))
 		}
-		return whose, mend
+		return problem, fix
 	}
 	return "", ""
 }
@@ -49,6 +48,6 @@ func (mb *Member) Unwritable(proc spec.Process) string {
 	}
 	x := keeper.Exec{UID: acc.UID, GID: acc.GID, Groups: acc.Groups}
 	x.Capabilities, x.SetCapabilities = proc.CapabilityList()
-	whose, mend := mb.UnwritableVolume(x, mb.part.VolumesWritten(proc))
-	return failure.Besides(whose) + failure.Besides(mend)
+	problem, fix := mb.UnwritableVolume(x, mb.part.VolumesWritten(proc))
+	return problem + fix
 }

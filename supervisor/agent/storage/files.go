@@ -86,7 +86,7 @@ func lastOfEachPlace(files []render.File) (out []render.File) {
 	return out
 }
 
-// SecretSources returns the sources of the member's present epoch. They are empty if an older supd has started it.
+// SecretSources returns the sources of the member's current epoch. They are empty if an older supd started it.
 func (mb *Member) SecretSources() (render.SecretSources, error) {
 	if !render.HasSecrets(mb.part.Template) {
 		return render.SecretSources{}, nil
@@ -116,7 +116,7 @@ func (mb *Member) pruneVolume(vol *state.Volume, files []render.File, wrote map[
 		return err
 	}
 	if _, err := os.Lstat(dir.Data); errors.Is(err, fs.ErrNotExist) {
-		return nil // it was added since: the next start makes it
+		return nil // the volume was added later, and the next start creates it
 	}
 	old, err := mb.o.Pool.Files(c)
 	if err != nil {
@@ -137,7 +137,7 @@ func (mb *Member) pruneVolume(vol *state.Volume, files []render.File, wrote map[
 	}
 	for _, rel := range slices.Sorted(maps.Keys(left)) {
 		if err := removeWritten(dir.Data, rel, left[rel]); err != nil {
-			return failure.Newf(spec.ReasonFileFailed, "cannot remove file %s, which the definition has no more: %v", rel, err)
+			return failure.Newf(spec.ReasonFileFailed, "cannot remove file %s, which is no longer in the definition: %v", rel, err)
 		}
 	}
 	if maps.Equal(old, now) {
@@ -146,7 +146,7 @@ func (mb *Member) pruneVolume(vol *state.Volume, files []render.File, wrote map[
 	return mb.o.Pool.NoteFiles(c, now)
 }
 
-// removeWritten removes a file whose content is the one that was written.
+// removeWritten removes a file unless it has changed since supd wrote it.
 func removeWritten(base, rel, sum string) error {
 	root, err := os.OpenRoot(base)
 	if err != nil {
@@ -167,7 +167,7 @@ func removeWritten(base, rel, sum string) error {
 	h := sha256.New()
 	n, err := io.Copy(h, io.LimitReader(file, render.MaxFile+1))
 	if err := errors.Join(err, file.Close()); err != nil {
-		return fmt.Errorf("cannot read it: %w", err)
+		return fmt.Errorf("cannot read the file: %w", err)
 	}
 	if n > render.MaxFile || hex.EncodeToString(h.Sum(nil)) != sum {
 		return nil // it was changed since

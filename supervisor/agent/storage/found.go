@@ -9,12 +9,12 @@ import (
 	"supd/volumes"
 )
 
-// findStrays reports directories with data that no log of this cluster has known: the cluster was made anew beside
-// those of another, or the node was forgotten and came back. For those from a lost part of the log see findUnknown.
+// findStrays reports directories with data that this cluster never had a record of: they are left from another cluster,
+// or the node was forgotten and rejoined. For directories from a lost part of the log, see findUnknown.
 func (t *trash) findStrays(v *state.View, now time.Time) {
 	of := v.Cluster.ID + " " + v.Cluster.Recovered
 	if t.o.Pool.Trouble() != "" {
-		t.strayed = "" // its disk may come back with some
+		t.strayed = "" // search again when the disk is back
 		return
 	}
 	if t.strayed == of || now.Before(t.strayAt) {
@@ -23,7 +23,7 @@ func (t *trash) findStrays(v *state.View, now time.Time) {
 	list, err := t.o.Pool.List()
 	if err != nil {
 		t.strayAt = now.Add(findAgain)
-		t.o.Logger.Warn("cannot look for directories that the cluster does not know; it is tried again", "err", err)
+		t.o.Logger.Warn("failed to scan for unknown volume directories, will retry", "err", err)
 		return
 	}
 	t.strayed = of
@@ -36,7 +36,7 @@ func (t *trash) findStrays(v *state.View, now time.Time) {
 		if !f.Used || f.Abandoned || f.Place != volumes.PlaceLive || known[f.Marker.UID] || !f.Foreign && v.Cluster.Recovered != "" {
 			continue
 		}
-		t.o.Logger.Warn("a directory with data is here that the cluster does not know", "namespace", f.Namespace, "volume", f.Name, "path", f.Path, "cluster", f.Marker.ClusterID)
+		t.o.Logger.Warn("found a volume directory with data that the cluster has no record of", "namespace", f.Namespace, "volume", f.Name, "path", f.Path, "cluster", f.Marker.ClusterID)
 		out = append(out, strayOf(f))
 	}
 	t.o.Reporter.Stray(out)
@@ -49,8 +49,8 @@ func strayOf(f volumes.Found) state.StrayVolume {
 	}
 }
 
-// refuseIfStray refuses to make a new volume while this node has data under its name that an operator has neither
-// adopted nor abandoned. The log may not have known of that data when it placed the member.
+// refuseIfStray refuses to create a volume while this node has data under the same name that an operator has neither
+// adopted nor abandoned. The log may have had no record of that data when it placed the member.
 func (mb *Member) refuseIfStray(c volumes.Claim) error {
 	others, err := mb.o.Pool.Others(c)
 	if err != nil || len(others) == 0 {
@@ -69,7 +69,7 @@ func (mb *Member) refuseIfStray(c volumes.Claim) error {
 			mb.o.Reporter.Stray([]state.StrayVolume{strayOf(f)})
 		}
 		name := f.Name + "." + f.UID8
-		return failure.Newf(spec.VolumeFound, "it does not start empty: %s has data of this name (last started with epoch %d); choose: supctl volume adopt %s, or do without it: supctl volume abandon %s",
+		return failure.Newf(spec.VolumeFound, "refusing to start with an empty volume because %s has data for a volume of the same name (last started with epoch %d). Either use that data (supctl volume adopt %s) or start without it (supctl volume abandon %s)",
 			f.Data(), f.Epoch, name, name)
 	}
 	return nil
@@ -78,8 +78,8 @@ func (mb *Member) refuseIfStray(c volumes.Claim) error {
 // findAgain is the pause after a failed search for directories.
 const findAgain = time.Minute
 
-// findUnknown reports, once after each recovery of the cluster, the directories that were made in the lost part of the
-// log. It skips those on which no member was ever started: they hold nothing.
+// findUnknown reports, once after each cluster recovery, the directories that were created in the lost part of the log.
+// It skips those that no member was ever started on, because they hold no data.
 func (t *trash) findUnknown(v *state.View, now time.Time) {
 	if v.Cluster.Recovered == "" || t.found == v.Cluster.Recovered || now.Before(t.findAt) {
 		return
@@ -87,7 +87,7 @@ func (t *trash) findUnknown(v *state.View, now time.Time) {
 	list, err := t.o.Pool.List()
 	if err != nil {
 		t.findAt = now.Add(findAgain)
-		t.o.Logger.Warn("cannot look for directories that the recovered cluster does not know; it is tried again", "err", err)
+		t.o.Logger.Warn("failed to scan for unknown volume directories after cluster recovery, will retry", "err", err)
 		return
 	}
 	t.found = v.Cluster.Recovered
@@ -104,7 +104,7 @@ func (t *trash) findUnknown(v *state.View, now time.Time) {
 		if f.Foreign || f.Place != volumes.PlaceLive || known[f.Marker.UID] || !used {
 			continue
 		}
-		t.o.Logger.Warn("a directory is here that the recovered cluster does not know", "namespace", f.Namespace, "volume", f.Name, "path", f.Path)
+		t.o.Logger.Warn("found a volume directory that the recovered cluster has no record of", "namespace", f.Namespace, "volume", f.Name, "path", f.Path)
 		m := f.Marker
 		out = append(out, state.FoundVolume{
 			Namespace: m.Namespace, Set: m.Set, Template: m.Template, Ordinal: m.Ordinal, UID: m.UID, Path: f.Data(), Abandoned: f.Abandoned, Epoch: f.Epoch, UsedAt: f.UsedAt,

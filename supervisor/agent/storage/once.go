@@ -7,7 +7,7 @@ import (
 	"supd/supervisor/spec"
 )
 
-// Histories reads what was done in the member's volumes.
+// Histories reads the history of each of the member's volumes.
 func (mb *Member) Histories() ([]reconcile.VolumeHistory, error) {
 	mem, err := mb.Load()
 	if err != nil {
@@ -20,7 +20,7 @@ func (mb *Member) Histories() ([]reconcile.VolumeHistory, error) {
 			return nil, err
 		}
 		if l.Used && len(l.Beside) == 0 && mb.stillInit(mem) {
-			l.Used = false // what is in it was left by the step that has not succeeded yet
+			l.Used = false // its content was left by the step that has not succeeded yet
 		}
 		all = append(all, reconcile.VolumeHistory{Template: vol.Template, Name: vol.Name(), Added: vol.Added, Life: l})
 	}
@@ -32,7 +32,7 @@ func (mb *Member) stillInit(mem *SavedState) bool {
 	return slices.ContainsFunc(mb.part.Template.Init, func(s spec.InitStep) bool { return s.Once && mem.Attempts[s.Name] > 0 })
 }
 
-// MarkUsed notes in the member's volumes that its processes start on them.
+// MarkUsed records in the member's volumes that its processes are about to use them.
 func (mb *Member) MarkUsed() error {
 	beside := mb.part.VolumeNames()
 	slices.Sort(beside)
@@ -44,7 +44,7 @@ func (mb *Member) MarkUsed() error {
 	return nil
 }
 
-// NoteDone notes durably in each of the member's volumes that a step that runs only once has succeeded.
+// NoteDone durably records in each of the member's volumes that a once step has succeeded.
 func (mb *Member) NoteDone(step string) error {
 	for _, vol := range mb.part.Volumes {
 		if err := mb.o.Pool.OnceDone(claimMade(mb.part, vol.Template), step); err != nil {

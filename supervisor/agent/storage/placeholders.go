@@ -11,13 +11,13 @@ import (
 	"supd/supervisor/agent/render"
 )
 
-// A file outside the member's directories is mounted. Where the host has no file at that path, the keeper makes an
+// A file outside the member's directories is mounted. Where the host has no file at that path, the keeper creates an
 // empty placeholder to mount on. It is removed when the last member that has used it leaves the node.
 
 // placeholderTimeout bounds the removal of all placeholders of one member.
 const placeholderTimeout = 2 * time.Second
 
-// notePlaceholders remembers where the member's files are mounted. It comes before the member's start.
+// notePlaceholders records where the member's files are mounted. It runs before the member starts.
 func (mb *Member) notePlaceholders(r *render.Rendering, known []string) error {
 	var added []string
 	for _, m := range slices.Concat(r.Views()...) {
@@ -36,7 +36,7 @@ func (mb *Member) notePlaceholders(r *render.Rendering, known []string) error {
 	return mb.Save(func(m *SavedState) { m.Placeholders = append(m.Placeholders, added...) })
 }
 
-// removePlaceholders removes those of paths that no member of this node remembers. A failure is only logged: it must
+// removePlaceholders removes the paths that no other member on this node uses. A failure is only logged, because it must
 // not hold up a deletion.
 func (mb *Member) removePlaceholders(ctx context.Context, paths []string) {
 	if len(paths) == 0 {
@@ -58,7 +58,7 @@ func (mb *Member) removePlaceholders(ctx context.Context, paths []string) {
 	defer cancel()
 	for _, path := range paths {
 		if err := mb.o.Keeper.RemovePlaceholder(ctx, path); err != nil { // supd's unit may not write there
-			mb.o.Logger.Warn("an empty file of a member stays on the host", "member", mb.part.Key.String(), "err", err)
+			mb.o.Logger.Warn("failed to remove a member's empty placeholder file from the host", "member", mb.part.Key.String(), "err", err)
 		}
 	}
 }

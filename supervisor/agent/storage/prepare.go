@@ -40,8 +40,7 @@ func (mb *Member) Prepare(ctx context.Context) (*render.Rendering, error) {
 	return r, mb.rd.MakeNestedPoints(r)
 }
 
-// Adopt learns how a member that runs was prepared, and writes again only what was
-// rendered from something that has changed since.
+// Adopt recovers how a running member was prepared, and rewrites only the files whose inputs have changed since.
 func (mb *Member) Adopt(ctx context.Context) (*render.Rendering, *SavedState, error) {
 	for _, vol := range mb.part.Volumes {
 		if mb.step.Do == reconcile.DoAdopt {
@@ -49,7 +48,7 @@ func (mb *Member) Adopt(ctx context.Context) (*render.Rendering, *SavedState, er
 		}
 		err := mb.reportMade(ctx, vol)
 		if vol.Added && !vol.Made && errors.Is(err, volumes.ErrMissing) {
-			continue // it was added since: the next start makes it
+			continue // the volume was added later, and the next start creates it
 		}
 		if err != nil {
 			return nil, nil, err
@@ -74,7 +73,7 @@ func (mb *Member) Adopt(ctx context.Context) (*render.Rendering, *SavedState, er
 	return r, mem, nil
 }
 
-// RenderAgain renders what was prepared, and makes nothing.
+// RenderAgain renders a prepared member without creating anything.
 func (mb *Member) RenderAgain() (*render.Rendering, error) {
 	dirs := map[string]volumes.Dir{}
 	for _, vol := range mb.part.Volumes {
@@ -84,7 +83,7 @@ func (mb *Member) RenderAgain() (*render.Rendering, error) {
 		}
 		if vol.Added && !vol.Made {
 			if _, err := os.Stat(d.Data); errors.Is(err, os.ErrNotExist) {
-				continue // the next start makes it
+				continue // the next start creates it
 			}
 		}
 		dirs[vol.Template] = d

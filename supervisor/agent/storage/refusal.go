@@ -15,8 +15,8 @@ import (
 	"supd/supervisor/spec"
 )
 
-// A built-in Program does not start a server whose data would not survive a restart. Only its script, which runs in the
-// process's view, knows the final arguments and files. The script leaves its reason in a file for the member's status.
+// A built-in Program does not start a server whose data would not survive a restart. Only its script, which runs with
+// the process's mounts, sees the final arguments and files. The script writes its reason to a file for the status.
 
 // maxRefusal bounds what is read of that file.
 const maxRefusal = 2 << 10
@@ -29,7 +29,7 @@ func (mb *Member) Refusal(proc spec.Process) string {
 	}
 	text, err := readMemberFile(mb.rd.Scratch(spec.ProgramScratch), name)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		mb.o.Logger.Warn("cannot read why a server was not started", "member", mb.part.Key.String(), "err", err)
+		mb.o.Logger.Warn("failed to read why the built-in Program refused to start its server", "member", mb.part.Key.String(), "err", err)
 	}
 	return failure.OneLine(text)
 }
@@ -51,7 +51,7 @@ func readMemberFile(base, name string) (string, error) {
 		return "", err
 	}
 	if st, ok := info.Sys().(*syscall.Stat_t); !ok || !info.Mode().IsRegular() || st.Nlink > 1 {
-		return "", fmt.Errorf("%s is not a plain file of the member", name)
+		return "", fmt.Errorf("%s is not a regular file, or has more than one hard link", name)
 	}
 	text, err := io.ReadAll(io.LimitReader(file, maxRefusal))
 	return string(text), err

@@ -11,8 +11,7 @@ import (
 	"supd/supervisor/agent/render"
 )
 
-// makeDirs makes the member's run directory and logs, and its scratch directories
-// anew: what an earlier start left there is moved away and removed.
+// makeDirs creates the member's run and log directories, and recreates its scratch directories empty.
 func (mb *Member) makeDirs(owner render.Account) error {
 	if _, err := os.Lstat(mb.rd.Dir()); err == nil {
 		if err := errors.Join(mb.sweep(), mb.discard(mb.rd.TmpDir())); err != nil {
@@ -40,11 +39,11 @@ func (mb *Member) makeDirs(owner render.Account) error {
 			return err
 		}
 		if err := os.Mkdir(path, 0o700); err != nil {
-			return fmt.Errorf("cannot make scratch directory %s: %w", s.Name, err)
+			return fmt.Errorf("cannot create scratch directory %s: %w", s.Name, err)
 		}
 		if owner.Set {
 			if err := os.Lchown(path, int(owner.UID), int(owner.GID)); err != nil {
-				return fmt.Errorf("cannot make scratch directory %s: %w", s.Name, err)
+				return fmt.Errorf("cannot set the owner of scratch directory %s: %w", s.Name, err)
 			}
 		}
 		if err := mb.share(s.Name, path, "."); err != nil {

@@ -16,11 +16,11 @@ import (
 	"supd/supervisor/spec"
 )
 
-// SavedState is the content of agent.json: what the agent must know of a member after a restart of the daemon. Losing
-// it does no harm: files are written, settings sent and hooks run once more.
+// SavedState is the content of agent.json, the member state that the agent needs after a daemon restart. Losing it is
+// harmless: files are written, settings sent and hooks run once more.
 type SavedState struct {
 	Version int `json:"version"`
-	// Files are the hashes of what was last rendered, by place.
+	// Files are the hashes of the files as last rendered, by File.Place.
 	Files map[string]string `json:"files,omitempty"`
 	// Settings are those last sent to the keeper, by process.
 	Settings map[string]keeper.Settings `json:"settings,omitempty"`
@@ -28,11 +28,11 @@ type SavedState struct {
 	Attempts map[string]int `json:"attempts,omitempty"`
 	// Hooked are the execs whose postStart hook has succeeded, by process.
 	Hooked map[string]reconcile.ExecID `json:"hooked,omitempty"`
-	// Runs are the latest outcomes of the hooks that the log asked for.
+	// Runs are the latest outcomes of the hooks that the log requested.
 	Runs map[string]spec.HookStatus `json:"runs,omitempty"`
-	// Peers are what processes know of their peers.
+	// Peers holds the member list that each process was given.
 	Peers map[string]PeersKnown `json:"peers,omitempty"`
-	// Joined is the uid for which onJoin has succeeded, of a member without volumes.
+	// Joined is the UID for which onJoin has succeeded. It is used for members without volumes.
 	Joined string `json:"joined,omitempty"`
 	// Start is the member's newest start.
 	Start *state.RunningMember `json:"start,omitempty"`
@@ -48,7 +48,7 @@ const savedVersion = 1
 
 func (mb *Member) savedFile() string { return filepath.Join(mb.rd.Dir(), "agent.json") }
 
-// Load reads the saved state; what is missing, damaged or of another version is empty.
+// Load reads the saved state. It returns an empty state if the file is missing, damaged or of another version.
 func (mb *Member) Load() (*SavedState, error) {
 	m := &SavedState{}
 	b, err := os.ReadFile(mb.savedFile())
@@ -58,7 +58,7 @@ func (mb *Member) Load() (*SavedState, error) {
 			*m = SavedState{}
 		}
 	case !errors.Is(err, fs.ErrNotExist):
-		return nil, fmt.Errorf("cannot read what was rendered: %w", err)
+		return nil, fmt.Errorf("cannot read the member's saved state: %w", err)
 	}
 	m.Version = savedVersion
 	if m.Files == nil {
@@ -85,11 +85,11 @@ func (mb *Member) Load() (*SavedState, error) {
 	return m, nil
 }
 
-// store writes the saved state, whole or not at all.
+// store writes the saved state atomically.
 func (mb *Member) store(m *SavedState) error {
 	b, err := json.Marshal(m)
 	if err != nil {
-		return fmt.Errorf("cannot write what was rendered: %w", err)
+		return fmt.Errorf("cannot encode the member's saved state: %w", err)
 	}
 	f := render.File{Name: mb.savedFile(), Base: mb.rd.Dir(), Rel: filepath.Base(mb.savedFile()), Content: b, Mode: 0o600, UID: -1, GID: -1}
 	if err := f.Write(); err != nil {
@@ -98,7 +98,7 @@ func (mb *Member) store(m *SavedState) error {
 	return nil
 }
 
-// Save changes the saved state. A member's step and its hook may do so at once.
+// Save updates the saved state. A member's step and its hook may call it concurrently.
 func (mb *Member) Save(change func(*SavedState)) error {
 	mb.saving.Lock()
 	defer mb.saving.Unlock()
@@ -110,8 +110,8 @@ func (mb *Member) Save(change func(*SavedState)) error {
 	return mb.store(m)
 }
 
-// PeersKnown is what a process knows of its peers, as hashes of the list: the one that the epoch was started with, and
-// the one that onPeersChanged last gave to Exec.
+// PeersKnown holds hashes of the member lists that a process was given: the list that the epoch started with, and the
+// list that onPeersChanged last passed to Exec.
 type PeersKnown struct {
 	Epoch uint64           `json:"epoch"`
 	Start uint64           `json:"start"`
@@ -125,7 +125,7 @@ func (p PeersKnown) With(exec reconcile.ExecID, list uint64) PeersKnown {
 	return p
 }
 
-// By is the list that an exec knows: a restart in place has the command line of the start.
+// By returns the hash of the list that an exec has. A restart in place reuses the command line of the original start.
 func (p PeersKnown) By(exec reconcile.ExecID) uint64 {
 	if p.Exec.Equal(exec) {
 		return p.Told
@@ -133,15 +133,14 @@ func (p PeersKnown) By(exec reconcile.ExecID) uint64 {
 	return p.Start
 }
 
-// StopMark notes when the stop of an exec began: a hook that is run again after a restart of
-// supd gets no more time.
+// StopMark records when the stop of an exec began, so that a hook that runs again after supd restarts gets no extra time.
 type StopMark struct {
 	Exec reconcile.ExecID `json:"exec"`
 	At   time.Time        `json:"at"`
 	Done bool             `json:"done,omitempty"`
 }
 
-// Left is what a stop has left of its timeout at now. The clock may have been set meanwhile.
+// Left returns how much of the stop timeout remains at now, allowing for changes to the system clock.
 func (s StopMark) Left(timeout time.Duration, now time.Time) time.Duration {
 	return min(max(timeout-now.Sub(s.At), 0), timeout)
 }

@@ -15,8 +15,8 @@ import (
 	"supd/supervisor/spec"
 )
 
-// A member's directories can be reached on the host, so they can't be open to all, as those of a pod are. An access
-// control list opens a new one to just the users that mount it.
+// A member's directories are reachable on the host, so unlike a pod's they cannot be world-accessible. An access control
+// list grants access to a new directory only to the users that mount it.
 
 // The kernel's form of an access control list: acl(5), linux/posix_acl_xattr.h.
 const (
@@ -28,7 +28,7 @@ const (
 )
 
 // mounters returns the permissions that users need on one part of a volume or scratch directory; "." is all of it. Root
-// is among them only where it may have lost the capability to pass over modes.
+// is included only if it may lack the capability to bypass file modes.
 func (mb *Member) mounters(volume, part string) (map[uint32]uint16, error) {
 	need := map[uint32]uint16{}
 	var failed error
@@ -60,7 +60,7 @@ func (mb *Member) mounters(volume, part string) (map[uint32]uint16, error) {
 	return need, failed
 }
 
-// share opens a new directory, part below base, to the users that mount it. Nothing of the member may be running.
+// share grants the users that mount it access to a new directory, part under base. The member must not be running.
 func (mb *Member) share(volume, base, part string) error {
 	need, err := mb.mounters(volume, part)
 	if err != nil || len(need) == 0 {
@@ -71,11 +71,11 @@ func (mb *Member) share(volume, base, part string) error {
 		err = errors.Join(grant(dir, need), dir.Close())
 	}
 	if errors.Is(err, unix.EOPNOTSUPP) {
-		mb.o.Logger.Warn("the file system has no access control lists: only its owner can use a directory that other users mount", "member", mb.part.Key.String(), "volume", volume)
+		mb.o.Logger.Warn("the file system does not support access control lists, so other users that mount this directory cannot access it", "member", mb.part.Key.String(), "volume", volume)
 		return nil
 	}
 	if err != nil {
-		return fmt.Errorf("cannot open directory %s to the users that mount it: %w", volume, err)
+		return fmt.Errorf("cannot grant access to directory %s for the users that mount it: %w", volume, err)
 	}
 	return nil
 }

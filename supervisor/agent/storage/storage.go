@@ -1,8 +1,8 @@
 // Package storage manages what members keep on a node's disks: volumes, run directories, rendered files and the agent's
 // saved state.
 //
-// A [Member] does the disk work of one step. [Node.Run] carries out releases and looks for directories that the cluster
-// does not know. The agent calls it in a goroutine.
+// A [Member] does the disk work of one step. [Node.Run] releases volumes and scans for directories that the cluster has
+// no record of. The agent calls it in a goroutine.
 package storage
 
 import (

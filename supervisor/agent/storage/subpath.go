@@ -9,8 +9,8 @@ import (
 	"supd/volumes"
 )
 
-// makeSubPaths makes the directories that processes mount as subPaths, except where a rendered file goes. Nothing of
-// the member runs now, so none can be swapped for a symbolic link after the check.
+// makeSubPaths creates the directories that processes mount as subPaths, except where a rendered file goes. The member
+// is not running, so it cannot swap one for a symbolic link after the check.
 func (mb *Member) makeSubPaths(files []render.File) error {
 	dirs := map[string]volumes.Dir{}
 	for _, vol := range mb.part.Volumes {
@@ -31,11 +31,11 @@ func (mb *Member) makeSubPaths(files []render.File) error {
 func (mb *Member) makeSubPathsOf(e spec.Exec, dirs map[string]volumes.Dir, files []render.File) error {
 	for _, m := range e.Mounts {
 		if m.HostPath != "" {
-			continue // the keeper makes it
+			continue // the keeper creates it
 		}
 		base, ok := mb.rd.MountSource(m, dirs)
 		if m.SubPath == "" || !ok || !filepath.IsLocal(m.SubPath) {
-			continue // refused elsewhere, if wrong
+			continue // an invalid mount is rejected elsewhere
 		}
 		if slices.ContainsFunc(files, func(f render.File) bool { return f.Base == base && f.Rel == filepath.Clean(m.SubPath) }) {
 			continue

@@ -13,7 +13,7 @@ import (
 	"supd/volumes"
 )
 
-// trash carries releases out, one after the other.
+// trash releases volumes, one at a time.
 type trash struct {
 	idle state.Mark // of the last View, if no volume of it had a step
 	o    Options
@@ -22,12 +22,12 @@ type trash struct {
 	busyUntil map[string]time.Time
 	failures  map[string]int
 
-	found  string    // the recovery for which directories were looked for
-	findAt time.Time // not before
-	lookAt time.Time // when the pool is looked for again
+	found  string    // the recovery that findUnknown last ran for
+	findAt time.Time // earliest retry of findUnknown
+	lookAt time.Time // next check of the pool
 
-	strayed string    // the cluster for which strays were looked for
-	strayAt time.Time // not before
+	strayed string    // the cluster that findStrays last ran for
+	strayAt time.Time // earliest retry of findStrays
 }
 
 // The pool's disk may be mounted, or lost, at any time.
@@ -36,7 +36,7 @@ const (
 	lookTroubled = 5 * time.Second
 )
 
-// look checks, when due, whether the pool is there, and returns the time until the next check.
+// checkPool checks, when due, whether the pool is available, and returns the time until the next check.
 func (t *trash) look(now time.Time) time.Duration {
 	if !now.Before(t.lookAt) {
 		t.o.Pool.Look()
@@ -132,7 +132,7 @@ func (t *trash) do(ctx context.Context, v *state.View, s reconcile.VolumeStep) e
 	case state.VolumeRestored:
 		return t.o.Pool.Restore(c)
 	case state.VolumeMarked:
-		return t.o.Pool.Abandon(c, "abandoned by its name at "+s.Volume.AbandonedAt.Format(time.RFC3339))
+		return t.o.Pool.Abandon(c, "abandoned by an operator at "+s.Volume.AbandonedAt.Format(time.RFC3339))
 	default:
 		if err := t.o.Pool.Empty(ctx, c); err != nil {
 			return err
@@ -145,14 +145,14 @@ func (t *trash) do(ctx context.Context, v *state.View, s reconcile.VolumeStep) e
 func (t *trash) lastUse(r *state.VolumeReport) {
 	f, ok, err := t.o.Pool.Find(volumes.Claim{UID: r.UID})
 	if err != nil {
-		t.o.Logger.Warn("cannot tell when a volume was last used", "namespace", r.Namespace, "volume", r.Name, "err", err)
+		t.o.Logger.Warn("failed to determine when the volume was last used", "namespace", r.Namespace, "volume", r.Name, "err", err)
 	}
 	if ok {
 		r.Epoch, r.UsedAt, r.Path = f.Epoch, f.UsedAt, f.Data()
 	}
 }
 
-// note reports the outcome of a step and returns when to look again.
+// note reports the outcome of a step and returns the time until the next check.
 func (t *trash) note(log *slog.Logger, s reconcile.VolumeStep, err error) time.Duration {
 	uid := s.Volume.UID
 	if err == nil {
@@ -171,14 +171,14 @@ func (t *trash) note(log *slog.Logger, s reconcile.VolumeStep, err error) time.D
 	wait := retry.Backoff(t.failures[uid], time.Second, time.Minute)
 	t.busyUntil[uid] = time.Now().Add(wait)
 	if t.failures[uid] == 1 {
-		log.Warn("cannot carry the release of a volume out; it is tried again", "namespace", s.Volume.Namespace,
+		log.Warn("failed to release volume, will retry", "namespace", s.Volume.Namespace,
 			"volume", s.Volume.Name(), "step", s.Do, "reason", f.Reason, "err", err)
 	}
 	t.o.Reporter.Volume(volumeReport(s.Volume, state.VolumeTrouble, "", f))
 	return wait
 }
 
-// markAll marks every directory of a forgotten node, until all are, or it is taken back.
+// markAll marks every directory of a forgotten node as abandoned. It retries until it succeeds or the node is unforgotten.
 func (t *trash) markAll(ctx context.Context) {
 	mark := func(why string) error { return t.o.Pool.AbandonAll("its node was forgotten: " + why) }
 	for failures := 1; ctx.Err() == nil; failures++ {
@@ -187,7 +187,7 @@ func (t *trash) markAll(ctx context.Context) {
 			return
 		}
 		if failures == 1 {
-			t.o.Logger.Warn("cannot mark all directories of this forgotten node; it is tried again", "err", err)
+			t.o.Logger.Warn("failed to mark the volumes of this forgotten node as abandoned, will retry", "err", err)
 		}
 		retry.Pause(ctx, retry.Backoff(failures, time.Second, time.Minute))
 	}

@@ -10,19 +10,18 @@ import (
 	"supd/supervisor/sys/durable"
 )
 
-// The log learns that a directory was made a moment after the member may write to
-// it, and much later without a leader. Until then this node remembers it by itself,
-// outside of the volumes, which may be on a disk of their own: one that is not
-// mounted at the next start must not look like a volume that was never made.
+// The log records a new directory shortly after the member can write to it, or much later if there is no leader. Until
+// then, the node keeps its own record. The record is outside the volumes, which may be on a separate disk: if that disk
+// is not mounted at the next start, the volume must not appear to be new.
 
-// madeNote is the file that says that a volume was made here.
+// madeNote returns the path of the file that records that a volume was created here.
 func (o *Options) madeNote(uid string) string { return filepath.Join(o.DataDir, "made", uid) }
 
-// MadeVolumes lists the uids of the volumes that were made on the node with this data directory.
+// MadeVolumes lists the UIDs of the volumes that were created on the node with this data directory.
 func MadeVolumes(dataDir string) ([]string, error) {
 	entries, err := os.ReadDir(filepath.Join(dataDir, "made"))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("cannot tell which volumes were made before: %w", err)
+		return nil, fmt.Errorf("cannot list the volumes created on this node: %w", err)
 	}
 	uids := make([]string, 0, len(entries))
 	for _, e := range entries {
@@ -31,19 +30,19 @@ func MadeVolumes(dataDir string) ([]string, error) {
 	return uids, nil
 }
 
-// wasMade reports whether a volume was made here, whatever the log knows.
+// wasMade reports whether a volume was created here, regardless of what the log shows.
 func (o *Options) wasMade(uid string) (bool, error) {
 	if !filepath.IsLocal(uid) {
-		return false, nil // no pool takes it
+		return false, nil // the pool rejects such a UID
 	}
 	_, err := os.Lstat(o.madeNote(uid))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return false, fmt.Errorf("cannot tell whether volume %s was made before: %w", uid, err)
+		return false, fmt.Errorf("cannot check whether volume %s was already created: %w", uid, err)
 	}
 	return err == nil, nil
 }
 
-// noteMade notes, durably, that a volume was made.
+// noteMade durably records that a volume was created.
 func (o *Options) noteMade(uid string) error {
 	dir := filepath.Dir(o.madeNote(uid))
 	err := os.Mkdir(dir, 0o700)
@@ -51,7 +50,7 @@ func (o *Options) noteMade(uid string) error {
 		err = nil
 	}
 	if err == nil {
-		err = durable.SyncDir(o.DataDir) // it may be there and not be safe, if its maker was killed
+		err = durable.SyncDir(o.DataDir) // it may exist without being durable, if the process that created it was killed
 	}
 	if err == nil {
 		var f *os.File
@@ -60,16 +59,16 @@ func (o *Options) noteMade(uid string) error {
 		}
 	}
 	if err != nil {
-		return fmt.Errorf("cannot note that volume %s was made: %w", uid, err)
+		return fmt.Errorf("cannot record the creation of volume %s: %w", uid, err)
 	}
 	return nil
 }
 
-// forgetMade forgets a volume that is gone.
+// forgetMade removes the record of a deleted volume.
 func (o *Options) forgetMade(uid string) error {
 	err := os.Remove(o.madeNote(uid))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("cannot forget volume %s: %w", uid, err)
+		return fmt.Errorf("cannot remove the creation record of volume %s: %w", uid, err)
 	}
 	return nil
 }

@@ -13,19 +13,19 @@ import (
 	"supd/volumes"
 )
 
-// claim makes or finds the member's directories and takes them for this epoch.
+// claim creates or finds the member's directories and claims them for this epoch.
 func (mb *Member) claim(ctx context.Context) (map[string]volumes.Dir, error) {
 	ctx, cancel := context.WithTimeout(ctx, diskTimeout)
 	defer cancel()
 	dirs := map[string]volumes.Dir{}
 	for _, vol := range mb.part.Volumes {
 		if vol.Node != mb.o.Node {
-			return nil, failure.Newf(spec.ReasonVolumeElsewhere, "volume %s is on node %s", vol.Name(), vol.Node)
+			return nil, failure.Newf(spec.ReasonVolumeElsewhere, "volume %s is on a different node (%s)", vol.Name(), vol.Node)
 		}
 		switch vol.Phase {
 		case spec.VolumePending, spec.VolumeBound:
 		default:
-			return nil, failure.Newf(spec.ReasonVolumeElsewhere, "volume %s is %s", vol.Name(), vol.Phase)
+			return nil, failure.Newf(spec.ReasonVolumeElsewhere, "volume %s cannot be used because it is in phase %s", vol.Name(), vol.Phase)
 		}
 		d, err := mb.claimOne(ctx, vol)
 		if err != nil {
@@ -51,7 +51,7 @@ func (mb *Member) claimOne(ctx context.Context, vol *state.Volume) (volumes.Dir,
 	if vol.Mode != "" {
 		mode, err := strconv.ParseUint(vol.Mode, 8, 12)
 		if err != nil {
-			return volumes.Dir{}, failure.Newf(spec.ReasonCannotStart, "the mode %q of volume %s is not octal", vol.Mode, vol.Name())
+			return volumes.Dir{}, failure.Newf(spec.ReasonCannotStart, "invalid mode %q for volume %s: expected an octal mode such as 0700", vol.Mode, vol.Name())
 		}
 		c.Mode = os.FileMode(mode & 0o777)
 		for bit, flag := range map[uint64]os.FileMode{0o4000: os.ModeSetuid, 0o2000: os.ModeSetgid, 0o1000: os.ModeSticky} {
@@ -76,7 +76,7 @@ func (mb *Member) claimOne(ctx context.Context, vol *state.Volume) (volumes.Dir,
 	if err != nil {
 		return d, err
 	}
-	if !c.Made && vol.From == "" && vol.Owner == "" && vol.Mode == spec.DefaultVolumeMode { // else somebody chose who may use it
+	if !c.Made && vol.From == "" && vol.Owner == "" && vol.Mode == spec.DefaultVolumeMode { // otherwise the user chose who has access
 		if err := mb.share(vol.Template, d.Data, "."); err != nil {
 			return d, err
 		}
@@ -89,8 +89,8 @@ func (mb *Member) claimOne(ctx context.Context, vol *state.Volume) (volumes.Dir,
 	return d, mb.take(c)
 }
 
-// take claims a volume for the step's epoch. If a higher epoch holds it, that was given in a lost part of the log: it
-// is reported, and the member waits for a still higher one.
+// take claims a volume for the step's epoch. If a higher epoch holds it, that epoch is from a lost part of the log. It
+// is reported, and the member waits for an even higher one.
 func (mb *Member) take(c volumes.Claim) error {
 	err := mb.o.Pool.Take(c, mb.step.Epoch, mb.o.Node)
 	if refused, ok := errors.AsType[*volumes.Error](err); !ok || refused.Reason() != string(volumes.ErrOldEpoch) {
@@ -109,7 +109,7 @@ func (mb *Member) take(c volumes.Claim) error {
 	return err
 }
 
-// OvertakenError is why an epoch can never be started: a higher one has had the member's directory.
+// OvertakenError means that an epoch can never start, because a higher one has claimed the member's directory.
 type OvertakenError struct {
 	Epoch uint64
 	err   error
@@ -127,7 +127,7 @@ func claimOf(c *state.Cluster, vol *state.Volume) volumes.Claim {
 	}
 }
 
-// claimMade is the claim of a volume that Ensure has just found or made.
+// claimMade returns the claim of a volume that Ensure has just found or created.
 func claimMade(p reconcile.Part, name string) volumes.Claim {
 	for _, vol := range p.Volumes {
 		if vol.Template == name {
@@ -158,19 +158,19 @@ func (mb *Member) movedAway(vol *state.Volume) bool {
 	return errors.Is(err, os.ErrNotExist)
 }
 
-// noteMount remembers what is mounted in the volume of a member that runs: one that an older supd has started, or that
-// got its disk since.
+// noteMount records what is mounted in the volume of a running member. An older supd may have started the member, or
+// the disk may have been mounted since.
 func (mb *Member) noteMount(vol *state.Volume) {
 	if !vol.Made {
 		return
 	}
 	if err := mb.o.Pool.NoteMount(claimMade(mb.part, vol.Template)); err != nil {
-		mb.o.Logger.Warn("cannot note what is mounted in a volume; it goes on", "namespace", vol.Namespace, "volume", vol.Name(), "err", err)
+		mb.o.Logger.Warn("failed to record the file system mounted in the volume, continuing anyway", "namespace", vol.Namespace, "volume", vol.Name(), "err", err)
 	}
 }
 
-// reportMade reports a directory that an earlier agent made and did not get to report. It makes nothing: the member
-// runs in it.
+// reportMade reports a directory that an earlier agent created but did not report. It creates nothing, because the
+// member is already running in it.
 func (mb *Member) reportMade(ctx context.Context, vol *state.Volume) error {
 	if vol.Made && vol.Reason == "" {
 		return nil
@@ -196,7 +196,7 @@ func (mb *Member) Locks() []string {
 	var paths []string
 	for _, vol := range mb.part.Volumes { // which volume has them depends on those that existed at the start
 		dir, err := mb.o.Pool.Where(claimOf(mb.part.Cluster, vol))
-		if err != nil { // it has no place, so nothing was started in it
+		if err != nil { // the volume has no valid path, so nothing was started in it
 			continue
 		}
 		for _, p := range mb.part.Template.Processes {
@@ -206,7 +206,7 @@ func (mb *Member) Locks() []string {
 	return paths
 }
 
-// RunningMember is what the log must know of this start of the member to take it up again.
+// RunningMember returns what the log needs to adopt this start of the member after a recovery.
 func (mb *Member) RunningMember() *state.RunningMember {
 	m := mb.part.Member
 	r := &state.RunningMember{

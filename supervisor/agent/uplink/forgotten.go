@@ -13,41 +13,41 @@ import (
 	"supd/supervisor/sys/durable"
 )
 
-// ForgottenFile in the data directory says that the cluster has given this node up. Nothing is
-// started with such a directory until the cluster takes the node back.
+// ForgottenFile in the data directory records that the cluster has forgotten this node. No member is started from such a
+// directory until the node is unforgotten.
 const ForgottenFile = "forgotten.json"
 
-// askForgotten is how often a forgotten node asks whether it still is.
+// askForgotten is how often a forgotten node checks whether it has been unforgotten.
 const askForgotten = 5 * time.Second
 
 // forgottenNote is the content of ForgottenFile.
 //
-// A forgotten node that is taken back resumes by itself and cannot run a member twice. It believes only its own
-// registration, which the log refuses while the node is forgotten. Then, like any node whose supd has just started, it
-//   - does nothing before its View is as new as the leader's,
-//   - first stops what is placed elsewhere by then,
-//   - starts only epochs that the log gives it.
+// An unforgotten node resumes automatically and cannot run a member twice. It trusts only its own registration, which
+// the log refuses while the node is forgotten. Then, like any node whose supd has just started, it
+//   - does nothing until its View has caught up with the leader,
+//   - first stops the members that are now assigned elsewhere,
+//   - starts only epochs that the log assigns to it.
 //
-// Its Raft store still binds it: it was an absent server, and the leader sends it what it lacks.
+// Its Raft store is still valid. To Raft it was an absent server, and the leader sends it the missing entries.
 type forgottenNote struct {
 	ID  string    `json:"id"`
 	Why string    `json:"why"`
 	At  time.Time `json:"at"`
 }
 
-// Recall reads the note of an earlier run, before anything else is done.
+// Recall loads ForgottenFile from an earlier run. Call it before anything else.
 func (l *Lease) Recall() {
 	why := recallForgotten(l.o.DataDir, l.o.Self().ID)
 	l.mu.Lock()
 	l.forgotten = why
 	l.mu.Unlock()
 	if why != "" {
-		l.log.Error("this node was forgotten: nothing is started with its data directory unless it is taken back", "reason", why)
+		l.log.Error("this node was forgotten by the cluster. No members will start from this data directory until the node is unforgotten", "reason", why)
 	}
 }
 
-// recallForgotten returns why the node was forgotten, or "". An unreadable note counts. A note of another id does not:
-// the directory has begun anew since.
+// recallForgotten returns why the node was forgotten, or "". An unreadable file counts as forgotten. A file with another
+// node ID does not, because the directory has been reinitialized since.
 func recallForgotten(dataDir, id string) string {
 	b, err := os.ReadFile(filepath.Join(dataDir, ForgottenFile))
 	var n forgottenNote
@@ -55,20 +55,20 @@ func recallForgotten(dataDir, id string) string {
 	case errors.Is(err, fs.ErrNotExist):
 		return ""
 	case err != nil:
-		return "the note that it was forgotten cannot be read: " + err.Error()
+		return "cannot read " + ForgottenFile + ", so the node is treated as forgotten: " + err.Error()
 	case json.Unmarshal(b, &n) != nil || n.Why == "":
-		return "it was forgotten; the note of it is damaged"
+		return ForgottenFile + " is damaged, so the node is treated as forgotten"
 	case n.ID != id:
 		return ""
 	}
 	return n.Why
 }
 
-// OwnViewGrace is how long a node whose own View has it forgotten waits for a leader to contradict that.
+// OwnViewGrace is how long a node whose own View shows it as forgotten waits for a leader to contradict that.
 const OwnViewGrace = 3 * time.Second
 
-// checkOwnView accepts that the node is forgotten when its own View says so and heartbeats have failed for
-// OwnViewGrace; err is the last heartbeat's. It waits because entries on their way may take the node back.
+// checkOwnView accepts that the node is forgotten once its own View shows that and heartbeats have failed for
+// OwnViewGrace. err is the last heartbeat's error. It waits because entries in flight may unforget the node.
 func (l *Lease) checkOwnView(id string, err error) error {
 	f, now := l.o.Views.View().Cluster.Forgot(id), l.o.Clock()
 	if f == nil || err == nil {
@@ -81,32 +81,31 @@ func (l *Lease) checkOwnView(id string, err error) error {
 	if now-l.forgottenInView < OwnViewGrace {
 		return err
 	}
-	return l.forget("its own copy of the log says that it was forgotten at " + f.At.Format(time.RFC3339) + ": " + f.Next())
+	return l.forget("the node's local Raft log shows that it was forgotten at " + f.At.Format(time.RFC3339) + ": " + f.Next())
 }
 
-// forget notes that the cluster has given this node up. It returns the error that heartbeats end
-// with.
+// forget records that the cluster has forgotten this node. It returns the error for the failed heartbeat.
 func (l *Lease) forget(why string) error {
 	l.mu.Lock()
 	first := l.forgotten == ""
 	if first {
 		l.forgotten, l.until, l.registered = why, 0, nil
-		l.run, l.heard, l.caught = newRun(l.o), false, false // should it be taken back, it begins anew
+		l.run, l.heard, l.caught = newRun(l.o), false, false // a node that is unforgotten starts over
 	}
 	l.mu.Unlock()
 	if first {
-		l.log.Error("the cluster has forgotten this node: all its members are stopped, their directories are kept and marked, and nothing is started here",
-			"reason", why, "next", "if that was a mistake, supctl node unforget "+l.o.Node+" on another node has this one go on by itself; else keep the data directory for what is in it, and start supd with an empty one to join anew")
+		l.log.Error("the cluster has forgotten this node. Stopping all members and marking their volumes as abandoned. The data is kept, and no members will start here",
+			"reason", why, "next", "to join as a new node, keep this data directory for its data and start supd with an empty one. If the node was forgotten by mistake, it resumes automatically after you run this on another node: supctl node unforget "+l.o.Node)
 		if err := l.noteForgotten(why); err != nil {
-			l.log.Error("cannot note that this node was forgotten; it is asked for again at the next start", "err", err)
+			l.log.Error("failed to record that this node was forgotten, will check with the cluster at the next start", "err", err)
 		}
 	}
-	l.o.Wake() // the loop ends what runs
+	l.o.Wake() // the loop stops the running members
 	return fmt.Errorf("this node was forgotten: %s", why)
 }
 
-// takenBack ends the forgotten state after the log has accepted the node's registration. It waits for a call of
-// WhileForgotten, because a member may be given the directories next.
+// takenBack clears the forgotten state after the log has accepted the node's registration. It waits for any running
+// WhileForgotten call, because a member may be given the directories next.
 func (l *Lease) takenBack() {
 	l.marking.Lock()
 	defer l.marking.Unlock()
@@ -117,9 +116,9 @@ func (l *Lease) takenBack() {
 	if was == "" {
 		return
 	}
-	l.log.Warn("the cluster has taken this node back: it goes on with what is its own still", "forgotten", was)
+	l.log.Warn("this node was unforgotten, resuming the members that are still assigned to it", "forgotten", was)
 	if err := os.Remove(filepath.Join(l.o.DataDir, ForgottenFile)); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		l.log.Error("the note that this node was forgotten is not removed; the next start asks the cluster again", "err", err)
+		l.log.Error("failed to remove "+ForgottenFile+", will check with the cluster again at the next start", "err", err)
 	}
 }
 
@@ -131,14 +130,14 @@ func (l *Lease) noteForgotten(why string) error {
 	return durable.WriteFile(filepath.Join(l.o.DataDir, ForgottenFile), append(b, '\n'), 0o600)
 }
 
-// WhyForgotten is why this node was forgotten, or "".
+// WhyForgotten returns why this node was forgotten, or "".
 func (l *Lease) WhyForgotten() string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.forgotten
 }
 
-// BootID names the host's present boot, "" if it can't be read.
+// BootID returns the host's current boot ID, or "" if it cannot be read.
 func BootID() string {
 	b, err := os.ReadFile("/proc/sys/kernel/random/boot_id")
 	if err != nil {
@@ -147,7 +146,7 @@ func BootID() string {
 	return strings.TrimSpace(string(b))
 }
 
-// WhileForgotten calls mark if the node is forgotten. The node is not taken back until mark has returned.
+// WhileForgotten calls mark if the node is forgotten. The node stays forgotten until mark has returned.
 func (l *Lease) WhileForgotten(mark func(why string) error) error {
 	l.marking.Lock()
 	defer l.marking.Unlock()

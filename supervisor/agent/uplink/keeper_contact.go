@@ -8,8 +8,8 @@ import (
 	"supd/raftstore/state"
 )
 
-// KeeperContact tracks for how long it has been unknown what runs here. Only the keeper knows, and it may be gone,
-// hang, or be back with news that the log lacks.
+// KeeperContact tracks how long the state of this node's processes has been unknown. Only the keeper has that state, and
+// it may be down, hung, or back with changes that the log does not have yet.
 type KeeperContact struct {
 	keeper Keeper
 	clock  func() time.Duration
@@ -17,14 +17,14 @@ type KeeperContact struct {
 	ask    *time.Timer // for the next Hello
 
 	mu sync.Mutex // guards what follows
-	// answered is when the last request that got an answer was sent: a Hello, or a renewal of the lease.
+	// answered is when the last successful request, a Hello or a lease renewal, was sent.
 	answered time.Duration
-	// lost: the keeper's table is not followed, or its news has not reached the log yet. since is when that began.
+	// lost means that the keeper's table is not being followed, or its changes are not in the log yet. since is the start.
 	lost  bool
 	since time.Duration
 }
 
-// keeperGrace is how long a keeper may be away unreported. A restart or an upgrade in place takes less.
+// keeperGrace is how long a keeper may be unavailable before that is reported. A restart or in-place upgrade takes less.
 const keeperGrace = time.Second
 
 // NewKeeperContact returns a KeeperContact that assumes that the keeper has just answered.
@@ -32,7 +32,7 @@ func NewKeeperContact(o Options) *KeeperContact {
 	return &KeeperContact{keeper: o.Keeper, clock: o.Clock, every: o.Heartbeat, answered: o.Clock(), ask: time.NewTimer(0)}
 }
 
-// Run polls the keeper, because one that hangs keeps its connections open. It asks nothing while renewals are answered.
+// Run polls the keeper, because a hung keeper keeps its connections open. It does not poll while renewals succeed.
 func (w *KeeperContact) Run(ctx context.Context) error {
 	for {
 		select {
@@ -65,7 +65,7 @@ func (w *KeeperContact) markAnswered(asked time.Duration) {
 	w.answered = max(w.answered, asked)
 }
 
-// MarkLost notes that the keeper's table is followed no more.
+// MarkLost records that the keeper's table is no longer being followed.
 func (w *KeeperContact) MarkLost() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -88,7 +88,7 @@ func (w *KeeperContact) IsLost() bool {
 	return w.lost
 }
 
-// Away returns for how long it has been unknown what runs here; 0 if it is known.
+// Away returns how long the state of this node's processes has been unknown, or 0 if it is known.
 func (w *KeeperContact) Away() time.Duration {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -31,7 +31,7 @@ type Lease struct {
 	boot    string // the host's boot id, "" if that can't be read
 
 	marking sync.Mutex // held while the directories of a forgotten node are marked
-	// registering is held during a call to Leader.Register. If a call overtook one with an earlier life, the leader
+	// registering is held during a call to Leader.Register. If a call overtook one with an earlier Node.Life, the leader
 	// would refuse the earlier one as an older copy.
 	registering sync.Mutex
 	background  sync.WaitGroup // the call that registerLife started
@@ -40,22 +40,22 @@ type Lease struct {
 	// until, on Options.Clock, is when the lease ends: counted from when the
 	// heartbeat was sent.
 	until time.Duration
-	// longest is the longest lease that has not ended yet, longestUntil when it does.
+	// longest is the longest unexpired lease, and longestUntil is when it expires.
 	longest, longestUntil time.Duration
-	// index is the leader's in the newest answer; first, in the first one.
+	// index is the leader's index in the latest response, and first is its index in the first response.
 	index, first uint64
 	heard        bool
 	caught       bool
-	// forgottenInView is since when the node's own View has it forgotten, with no leader contradicting; else 0.
+	// forgottenInView is when the node's own View first showed it as forgotten with no leader contradicting that, or 0.
 	forgottenInView time.Duration
-	// settled: the members that ended while supd was away have been reported.
+	// settled: the members that stopped while supd was down have been reported.
 	settled    bool
 	run        string
 	seqRun     string
 	seq        uint64
 	registered *state.Node
 	forgotten  string // why the node was forgotten; "": it is not
-	// unguarded: the keeper cannot promise that fenced processes end with the lease if it dies.
+	// unguarded: if the keeper dies, it cannot guarantee that fenced processes stop when the lease expires.
 	unguarded bool
 	// level is what all nodes understood when this one registered; newer fields were left out.
 	level   state.Level
@@ -68,7 +68,7 @@ func NewLease(o Options, contact *KeeperContact) *Lease {
 	return &Lease{o: o, log: o.Logger, contact: contact, renewal: newRenewal(o, contact), run: newRun(o), wake: make(chan struct{}, 1), boot: BootID()}
 }
 
-// newRun draws the name of a run.
+// newRun returns a random name for a run.
 func newRun(o Options) string {
 	var b [8]byte
 	_, _ = rand.Read(b[:]) // it never fails
@@ -85,16 +85,15 @@ func (l *Lease) Fresh(v *state.View) reconcile.Fresh {
 	case l.forgotten != "":
 		return reconcile.Fresh{Caught: true, Forgotten: true}
 	case gone:
-		// In this View the node's name may belong to another machine, so nothing is started. Nothing is stopped yet
-		// either: later entries may take the node back (see checkOwnView).
+		// In this View the node's name may belong to another host, so nothing is started. Nothing is stopped yet either,
+		// because later entries may unforget the node (see checkOwnView).
 		return reconcile.Fresh{}
 	}
 	start := l.catchUpLocked(index) && now < l.until && index >= l.index
 	return reconcile.Fresh{Caught: l.caught, Start: start, Fence: start && l.renewal.good(now)}
 }
 
-// catchUpLocked reports whether a View of this index, or one before it in this run,
-// was as new as the leader's.
+// catchUpLocked reports whether a View with this index, or an earlier one in this run, had caught up with the leader.
 func (l *Lease) catchUpLocked(index uint64) bool {
 	if l.heard && index >= l.first {
 		l.caught = true
@@ -117,7 +116,7 @@ func (l *Lease) hasCaught() bool {
 	return l.caught
 }
 
-// Settle lets the leader trust from now on what the log says of this node's members.
+// Settle signals to the leader that the log is now accurate for this node's members.
 func (l *Lease) Settle() {
 	l.mu.Lock()
 	l.settled = true
@@ -125,8 +124,8 @@ func (l *Lease) Settle() {
 	l.beatNow()
 }
 
-// KeeperGuards notes whether fenced processes end with the lease even if the keeper dies. If not, the node promises no
-// fence, and its members are not taken over.
+// KeeperGuards records whether fenced processes stop at lease expiry even if the keeper dies. If not, the node promises
+// no fence, and its members are not taken over.
 func (l *Lease) KeeperGuards(yes bool) {
 	l.mu.Lock()
 	changed := l.unguarded == yes
@@ -137,7 +136,7 @@ func (l *Lease) KeeperGuards(yes bool) {
 	}
 }
 
-// beatNow has the next heartbeat sent at once.
+// beatNow triggers the next heartbeat immediately.
 func (l *Lease) beatNow() {
 	select {
 	case l.wake <- struct{}{}:
@@ -145,14 +144,14 @@ func (l *Lease) beatNow() {
 	}
 }
 
-// current is the run that reports are to carry; ok is false until it is registered.
+// current returns the run to put in reports. ok is false until the run is registered.
 func (l *Lease) current() (run string, ok bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.run, l.registered != nil
 }
 
-// refused begins a new run, since the log did not take a report of this one.
+// refused begins a new run, because the log rejected a report from this one.
 func (l *Lease) refused(run string) {
 	l.mu.Lock()
 	if l.run == run {
@@ -195,7 +194,7 @@ func (l *Lease) loop(ctx context.Context) {
 // RunRenewal passes each new lease on to the keeper until ctx ends.
 func (l *Lease) RunRenewal(ctx context.Context) error { return l.renewal.run(ctx) }
 
-// Run registers the node and sends heartbeats until ctx ends. It then tells the leader that the daemon is leaving.
+// Run registers the node and sends heartbeats until ctx is done. It then notifies the leader that the daemon is stopping.
 func (l *Lease) Run(ctx context.Context) error {
 	l.loop(ctx)
 	l.background.Wait()
@@ -210,7 +209,7 @@ func (l *Lease) Run(ctx context.Context) error {
 	h := l.heartbeat(l.o.Self())
 	h.Leaving = true
 	if _, err := l.o.Leader.Heartbeat(bye, h); err != nil {
-		l.log.Debug("could not say that this node leaves", "err", err)
+		l.log.Debug("failed to notify the leader that this node is shutting down", "err", err)
 	}
 	return nil
 }
@@ -224,7 +223,7 @@ func (l *Lease) beat(ctx context.Context) error {
 	return l.checkOwnView(self.ID, l.renew(ctx, self))
 }
 
-// renew asks the leader for a lease.
+// renew requests a lease from the leader.
 func (l *Lease) renew(ctx context.Context, self state.Node) error {
 	if err := l.register(ctx, self); err != nil {
 		return err
@@ -249,7 +248,7 @@ func (l *Lease) renew(ctx context.Context, self state.Node) error {
 	l.index = ans.Index
 	l.mu.Unlock()
 	l.renewal.put(sent+ans.Lease, ans.Lease)
-	l.o.Wake() // the loop looks whether more may be done now
+	l.o.Wake() // the loop may be able to start members now
 	return nil
 }
 
@@ -267,7 +266,7 @@ func (l *Lease) heartbeat(self state.Node) api.Heartbeat {
 func (l *Lease) heartbeatFailed(err error, run string) {
 	refused, ok := errors.AsType[*spec.Error](err)
 	if ok && refused.Reason == state.NodeForgotten {
-		l.forget(refused.Message) //nolint:errcheck // the caller tells err
+		l.forget(refused.Message) //nolint:errcheck // the caller reports err
 		return
 	}
 	if !ok || refused.Code != spec.CodeConflict && refused.Code != spec.CodeNotFound {
@@ -281,7 +280,7 @@ func (l *Lease) heartbeatFailed(err error, run string) {
 }
 
 // register registers the node, unless the log has its current and complete record from this run. If only the
-// life has changed, it does not wait for the log.
+// Life field has changed, it does not wait for the log.
 func (l *Lease) register(ctx context.Context, self state.Node) error {
 	level, _, _ := l.o.Views.View().Level()
 	l.mu.Lock()
@@ -317,7 +316,7 @@ func (l *Lease) register(ctx context.Context, self state.Node) error {
 	return nil
 }
 
-// registerLife registers a new life in the background, so that a slow log does not delay heartbeats. After a failure,
+// registerLife registers a new Node.Life in the background, so that a slow log does not delay heartbeats. After a failure,
 // the next heartbeat retries. After a refusal, the node must register again before it renews its lease.
 func (l *Lease) registerLife(ctx context.Context, known *state.Node, self state.Node) {
 	if n := l.o.Views.View().Node(self.Name); n != nil && n.Run == self.Run && n.Life == self.Life {
@@ -332,7 +331,7 @@ func (l *Lease) registerLife(ctx context.Context, known *state.Node, self state.
 		defer cancel()
 		next := &self
 		if err := l.o.Leader.Register(cctx, self); err != nil {
-			l.log.Debug("could not register the node's new life", "err", err)
+			l.log.Debug("failed to update the node's registration", "err", err)
 			if refused, ok := errors.AsType[*spec.Error](err); !ok || refused.Code != spec.CodeRefused {
 				return
 			}
@@ -346,7 +345,7 @@ func (l *Lease) registerLife(ctx context.Context, known *state.Node, self state.
 	})
 }
 
-// logChange logs a change of what goes wrong, not every failure.
+// logChange logs err only if it differs from the previous error.
 func (l *Lease) logChange(err error) {
 	text := ""
 	if err != nil {
@@ -359,15 +358,15 @@ func (l *Lease) logChange(err error) {
 	var refused *spec.Error
 	switch {
 	case err == nil:
-		l.log.Info("the leader answers")
+		l.log.Info("the leader is responding")
 	case errors.As(err, &refused) && refused.Code == spec.CodeRefused:
-		l.log.Error("the cluster refuses this node", "err", err)
+		l.log.Error("the cluster rejected this node", "err", err)
 	default:
-		l.log.Info("no leader answers; members run on as they are", "err", err)
+		l.log.Info("cannot reach a leader, will retry. Running members keep running unless they are fenced", "err", err)
 	}
 }
 
-// sameNode compares two registrations, except for their lives.
+// sameNode compares two registrations, ignoring Life.
 func sameNode(a, b state.Node) bool {
 	return maps.Equal(a.Labels, b.Labels) &&
 		a.Name == b.Name && a.ID == b.ID && a.API == b.API && a.Raft == b.Raft && a.Gossip == b.Gossip &&
@@ -375,7 +374,7 @@ func sameNode(a, b state.Node) bool {
 		a.Version == b.Version && a.Level == b.Level && a.Run == b.Run && a.Fences == b.Fences && a.Boot == b.Boot
 }
 
-// next numbers a report of run.
+// next returns the sequence number for the next report of run.
 func (l *Lease) next(run string) uint64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -10,7 +10,7 @@ import (
 	"supd/supervisor/sys/retry"
 )
 
-// renewal passes the node's lease on to the keeper, which ends fenced processes when renewals stop. It has its own
+// renewal passes the node's lease on to the keeper, which stops fenced processes when renewals stop. It has its own
 // goroutine: a slow keeper must not delay heartbeats.
 type renewal struct {
 	keeper  Keeper
@@ -21,9 +21,9 @@ type renewal struct {
 
 	mu               sync.Mutex // guards what follows
 	deadline, length time.Duration
-	// kept is until when the keeper starts fenced processes.
+	// kept is the deadline until which the keeper starts fenced processes.
 	kept time.Duration
-	// failed: the keeper did not take the newest lease. Starts are then let through, so that their error shows why.
+	// failed: the keeper did not accept the latest lease. Starts are then allowed, so that their error shows why.
 	failed bool
 }
 
@@ -43,7 +43,7 @@ func (r *renewal) put(deadline, length time.Duration) {
 	}
 }
 
-// good reports whether to try a fenced start: the keeper will do it, or say why not.
+// good reports whether to attempt a fenced start. The keeper will then either start it or return the reason.
 func (r *renewal) good(now time.Duration) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -66,21 +66,21 @@ func (r *renewal) run(ctx context.Context) error {
 		}
 		if err == nil {
 			if failures > 0 {
-				r.log.Info("the keeper takes the lease")
+				r.log.Info("the keeper is accepting lease renewals again")
 			}
 			failures, said, again = 0, "", nil
 			continue
 		}
 		if err.Error() != said {
 			said = err.Error()
-			r.log.Warn("the keeper does not take the lease: what is fenced is not started, and ends with the one it knows", "err", err)
+			r.log.Warn("failed to renew the keeper's lease, will retry. Fenced members cannot start, and running ones stop when the current lease expires", "err", err)
 		}
 		failures++
 		again = time.After(retry.Backoff(failures, 100*time.Millisecond, 2*time.Second))
 	}
 }
 
-// renew tells the keeper the newest deadline.
+// renew sends the latest deadline to the keeper.
 func (r *renewal) renew(ctx context.Context) error {
 	r.mu.Lock()
 	deadline, length := r.deadline, r.length
@@ -101,7 +101,7 @@ func (r *renewal) renew(ctx context.Context) error {
 	changed := r.failed != before
 	r.mu.Unlock()
 	if changed || err == nil {
-		r.changed() // the loop looks whether more may be done now
+		r.changed() // the loop may be able to start members now
 	}
 	return err
 }

@@ -18,11 +18,11 @@ import (
 	"supd/supervisor/sys/retry"
 )
 
-// How long news that can wait is held back, so that more goes into one log entry.
+// How long non-urgent changes are held back, so that more of them fit into one log entry.
 const (
-	holdStart   = 50 * time.Millisecond  // a start that may turn ready meanwhile, a stop that may end
-	holdSteady  = 100 * time.Millisecond // the only news is that a member has become steady
-	reportAgain = 5 * time.Second        // an accepted report of which the View shows nothing
+	holdStart   = 50 * time.Millisecond  // a start or stop that may complete in the meantime
+	holdSteady  = 100 * time.Millisecond // the only change is that a member has become steady
+	reportAgain = 5 * time.Second        // before resending an accepted report that the View does not show
 	// between two changes of a role or mayStop answer: a bad probe must not fill the log
 	pauseRole    = time.Second
 	PauseMessage = 10 * time.Second // before only a new cause of not being ready is reported
@@ -40,11 +40,11 @@ type Reporter struct {
 
 	mu      sync.Mutex // guards what follows
 	members map[reconcile.Key]*memberEntry
-	open    map[reconcile.Key]bool // those of members that the View of mark may not show
+	open    map[reconcile.Key]bool // members whose observation the View at mark may not show
 	mark    state.Mark
 	volumes map[string]*volumeEntry                 // by uid
-	unknown map[string]*dirEntry[state.FoundVolume] // directories that the log does not know, by uid
-	strays  map[string]*dirEntry[state.StrayVolume] // those that no log of this cluster has known
+	unknown map[string]*dirEntry[state.FoundVolume] // directories missing from the log, by uid
+	strays  map[string]*dirEntry[state.StrayVolume] // directories that this cluster never had a record of
 	highest epochEntry
 	orphans map[reconcile.Key]*orphanEntry
 }
@@ -55,7 +55,7 @@ type orphanEntry struct {
 	acceptedAt time.Time
 }
 
-// epochEntry is the highest epoch that this node knows. It is reported if the log has not counted so far.
+// epochEntry is the highest epoch seen on this node. It is reported if the log's counter is lower.
 type epochEntry struct {
 	epoch      uint64
 	run        string
@@ -144,7 +144,7 @@ func (r *Reporter) Volume(rep state.VolumeReport) {
 	r.poke()
 }
 
-// Found sets which directories are here that the log does not know.
+// Found sets the local directories that are missing from the log.
 func (r *Reporter) Found(list []state.FoundVolume) {
 	r.mu.Lock()
 	for _, f := range list {
@@ -204,7 +204,7 @@ func (r *Reporter) Epoch(epoch uint64) {
 	}
 }
 
-// dueEpochLocked is the highest epoch if the View has not counted so far, else 0.
+// dueEpochLocked returns the highest epoch if the View's counter is lower, or else 0.
 func (r *Reporter) dueEpochLocked(v *state.View, run string, now time.Time) uint64 {
 	h := r.highest
 	if h.epoch <= v.Cluster.Epoch || h.run == run && now.Sub(h.acceptedAt) <= reportFoundAgain {
@@ -253,8 +253,8 @@ func (r *Reporter) Run(ctx context.Context) error {
 	return nil
 }
 
-// restAfter is the pause after a report. While many members wait for their steps, few large reports leave more of the
-// processor to them: each costs every node a sync, and the leader a plan.
+// restAfter returns the pause after a report. While many members wait for their steps, fewer and larger reports leave
+// them more CPU, because each report costs every node a sync and the leader a planning pass.
 func restAfter(rep *state.Report, steps int64) time.Duration {
 	if steps <= reconcile.StepsAtOnce || max(len(rep.Members), len(rep.Volumes)) == ReportedAtOnce {
 		return 0
@@ -347,7 +347,7 @@ func (r *Reporter) due(v *state.View, now time.Time) (*state.Report, time.Durati
 		switch vol := v.Volume(s.rep.Namespace, s.rep.Name); {
 		case vol == nil || vol.UID != uid || vol.Node != r.o.Node || vol.Shows(s.rep):
 			if !s.acceptedAt.IsZero() || now.Sub(s.since) > reportAgain {
-				delete(r.volumes, uid) // said and done
+				delete(r.volumes, uid) // nothing left to report
 			}
 		case s.run != run || now.Sub(s.acceptedAt) > reportAgain:
 			rep.Volumes = append(rep.Volumes, s.rep)
@@ -381,7 +381,7 @@ func (r *Reporter) due(v *state.View, now time.Time) (*state.Report, time.Durati
 	return rep, 0
 }
 
-// ReportedAtOnce bounds each list of a report, so that it fits into an entry of the log. The rest goes with the next.
+// ReportedAtOnce limits each list in a report, so that it fits into one log entry. The rest goes in the next report.
 const ReportedAtOnce = 256
 
 // shorten cuts a report's lists. Members wait while starts or volumes are left over, which they may depend on.
@@ -439,11 +439,11 @@ func (s *memberEntry) unreported(v *state.View, k reconcile.Key, node, run strin
 	return s.missing(v, k, node) && (s.run != run || !s.settled() || now.Sub(s.acceptedAt) > reportAgain)
 }
 
-// missing reports whether the View lacks the observation, and would take it.
+// missing reports whether the View lacks the observation and would accept it.
 func (s *memberEntry) missing(v *state.View, k reconcile.Key, node string) bool {
 	m := v.Member(k.Namespace, k.Set, k.Ordinal)
 	if m == nil || m.Node != node || m.Epoch != s.obs.Epoch {
-		return false // of another epoch: it would be passed over
+		return false // an observation from another epoch would be ignored
 	}
 	return m.Seen.Epoch != s.obs.Epoch || !reconcile.SameObservation(m.Seen, s.obs) && m.Seen.Phase != spec.MemberStopped
 }
@@ -453,7 +453,7 @@ func (s *memberEntry) reworded(v *state.View, k reconcile.Key, node string, now 
 	return now.Sub(s.acceptedAt) >= PauseMessage && s.otherCause(v, k, node)
 }
 
-// otherCause reports whether the member is unready for another cause than the log has. Digits are ignored: a probe may
+// otherCause reports whether the member is unready for a different cause than the log has. Digits are ignored: a probe may
 // print the time.
 func (s *memberEntry) otherCause(v *state.View, k reconcile.Key, node string) bool {
 	m := v.Member(k.Namespace, k.Set, k.Ordinal)
@@ -471,7 +471,7 @@ func withoutDigits(text string) string {
 	}, text)
 }
 
-// known is the newest that the log has of the member, or will have.
+// known returns the latest observation of the member that the log has or will have.
 func (s *memberEntry) known(v *state.View, k reconcile.Key, run string) state.Observation {
 	if s.run == run && s.accepted.Epoch == s.obs.Epoch {
 		return s.accepted
@@ -482,7 +482,7 @@ func (s *memberEntry) known(v *state.View, k reconcile.Key, run string) state.Ob
 	return state.Observation{}
 }
 
-// hold is how long the news may wait for more.
+// hold returns how long the change may wait to be batched with others.
 func (s *memberEntry) hold(v *state.View, k reconcile.Key) time.Duration {
 	m := v.Member(k.Namespace, k.Set, k.Ordinal)
 	if m != nil && m.Seen.Epoch == s.obs.Epoch {
@@ -497,7 +497,7 @@ func (s *memberEntry) hold(v *state.View, k reconcile.Key) time.Duration {
 	if m != nil && m.Seen.Epoch == s.obs.Epoch {
 		seen := m.Seen
 		seen.Role, seen.MayStop = s.obs.Role, s.obs.MayStop
-		if reconcile.SameObservation(seen, s.obs) { // the first change at once, the next after a pause
+		if reconcile.SameObservation(seen, s.obs) { // send the first change immediately, and the next after a pause
 			return s.answeredAt.Add(pauseRole).Sub(s.since)
 		}
 	}
@@ -507,7 +507,7 @@ func (s *memberEntry) hold(v *state.View, k reconcile.Key) time.Duration {
 	return holdStart
 }
 
-// urgency is 0 for news that is sent at once, because the planner or a user may wait for it.
+// urgency is 0 for a change that is sent immediately, because the planner or a user may be waiting for it.
 func urgency(obs state.Observation) int {
 	if obs.Phase == spec.MemberStarting || obs.Phase == spec.MemberRunning && !obs.Ready {
 		return 1
@@ -515,7 +515,7 @@ func urgency(obs state.Observation) int {
 	return 0
 }
 
-// Stray sets which directories are here that the cluster does not know.
+// Stray sets the local directories that the cluster has no record of.
 func (r *Reporter) Stray(list []state.StrayVolume) {
 	r.mu.Lock()
 	for _, f := range list {

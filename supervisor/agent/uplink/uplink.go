@@ -1,8 +1,8 @@
 // Package uplink connects a node's agent to the leader. A [Lease] registers the node, sends heartbeats and passes the
 // lease on to the keeper. A [Reporter] sends what the node observes. A [KeeperContact] tracks whether the keeper
-// answers, which each heartbeat tells the leader.
+// is responding, which each heartbeat reports to the leader.
 //
-// The package starts no goroutine of its own except for a registration, which [Lease.Run] waits for. The agent calls
+// The package starts no goroutines except for a registration, which [Lease.Run] waits for. The agent calls
 // each Run method in a goroutine.
 package uplink
 
@@ -16,8 +16,7 @@ import (
 	"supd/supervisor/keeper"
 )
 
-// Views gives the newest View. Changed is closed when a newer one than the last
-// published exists.
+// Views provides the latest View. The channel from Changed is closed when a newer View is published.
 type Views interface {
 	View() *state.View
 	Changed() <-chan struct{}
