@@ -20,9 +20,9 @@ import (
 // maxIdle bounds the connections a client keeps open between calls.
 const maxIdle = 32
 
-// Client talks to one keeper. It connects on demand, so it may be made before the keeper runs and survives its
-// restarts. It is safe for concurrent use; each call has its own connection. A call that fails with ErrDown may or may
-// not have been carried out: List shows which.
+// Client talks to one keeper. It connects on demand, so it can be created before the keeper starts and survives keeper
+// restarts. It is safe for concurrent use, and each call has its own connection. A call that fails with ErrDown may or
+// may not have taken effect. Use List to find out.
 type Client struct {
 	socket string
 
@@ -34,13 +34,13 @@ type Client struct {
 type clientConn struct {
 	net.Conn
 	r        *bufio.Reader
-	protocol int // the keeper's, when the connection was made
+	protocol int // the keeper's protocol version at connection time
 }
 
-// Dial makes a client of the keeper at socket. It opens nothing yet.
+// Dial returns a client for the keeper at socket. It does not connect yet.
 func Dial(socket string) *Client { return &Client{socket: socket} }
 
-// Close closes idle connections. Calls under way end as they would have.
+// Close closes idle connections. Calls in progress are not affected.
 func (c *Client) Close() error {
 	c.mu.Lock()
 	idle := c.idle
@@ -50,7 +50,7 @@ func (c *Client) Close() error {
 	return errors.Join(errs...)
 }
 
-// Hello returns the keeper's version, pid and abilities.
+// Hello returns the keeper's version, PID and capabilities.
 func (c *Client) Hello(ctx context.Context) (Info, error) {
 	return c.callForInfo(ctx, &Request{Op: "hello", Protocol: Protocol})
 }
@@ -63,15 +63,15 @@ func (c *Client) Start(ctx context.Context, s Start) error {
 	return err
 }
 
-// Update changes the settings for a process's next stop or restart. A shorter stop timeout also applies to a stop under
-// way, counted from now.
+// Update changes the settings for a process's next stop or restart. A shorter stop timeout also applies to a stop in
+// progress, counted from now.
 func (c *Client) Update(ctx context.Context, member, process string, s Settings) error {
 	_, err := c.call(ctx, &Request{Op: "update", Member: member, Process: process, Settings: &s})
 	return err
 }
 
-// Stop begins to stop a process and returns at once; List shows it Stopping, then Stopped. Stopping a stopped process
-// is no error; an unknown one is ErrNotFound.
+// Stop begins to stop a process and returns immediately. List shows it as Stopping, then Stopped. Stopping a stopped
+// process is not an error. An unknown process is ErrNotFound.
 func (c *Client) Stop(ctx context.Context, member, process string) error {
 	_, err := c.call(ctx, &Request{Op: "stop", Member: member, Process: process})
 	return err
@@ -84,19 +84,18 @@ func (c *Client) Halt(ctx context.Context, member, process string, limit time.Du
 	return err
 }
 
-// Restart stops a running process and starts it again in place, in the same epoch, as after a crash. It returns at
-// once. A process in Backoff, or one whose restart is under way, is left as it is; one that is Held is started now.
+// Restart stops a running process and starts it again in place, in the same epoch, as after a crash. It returns
+// immediately. It does nothing to a process that is in Backoff or already restarting, and starts one that is Held.
 func (c *Client) Restart(ctx context.Context, member, process string, timeout time.Duration, reason string) error {
 	_, err := c.call(ctx, &Request{Op: "restart", Member: member, Process: process, Timeout: timeout, Reason: reason})
 	return err
 }
 
-// Renew tells the keeper that the node's lease holds until deadline, on CLOCK_BOOTTIME. length is the full length of a
-// lease granted now.
-//   - A deadline lower than an earlier one does not move it back.
-//   - A deadline that no lease of that length can have is ErrInvalid.
-//   - A stop that a lapse has begun is completed in spite of the renewal.
-//   - ErrBusy: the lease had ended, and not all fenced processes are known to be killed yet.
+// Renew extends the node's lease until deadline, on CLOCK_BOOTTIME. length is the full length of a lease granted now.
+//   - The deadline never moves back.
+//   - A deadline that is impossible for a lease of that length is ErrInvalid.
+//   - A stop that began because the lease lapsed completes despite the renewal.
+//   - ErrBusy means that the lease had expired, and not all fenced processes are confirmed killed yet.
 func (c *Client) Renew(ctx context.Context, deadline, length time.Duration) error {
 	boot, err := proc.BootID()
 	if err != nil {
@@ -106,8 +105,8 @@ func (c *Client) Renew(ctx context.Context, deadline, length time.Duration) erro
 	return err
 }
 
-// GiveUp makes the keeper promise never to start a process of member again in this epoch or a lower one. The promise is
-// on disk when GiveUp returns. It fails with ErrBusy while one of the member's processes is not gone.
+// GiveUp abandons an epoch: the keeper will never start a process of member in this epoch or a lower one. That is
+// durable when GiveUp returns. It fails with ErrBusy until all of the member's processes are gone.
 //
 // locks are the lock files that the member's processes may hold. Without cgroups they reveal a process whose record was
 // lost.
@@ -116,25 +115,25 @@ func (c *Client) GiveUp(ctx context.Context, member string, epoch uint64, locks 
 	return err
 }
 
-// Forget drops the record of a process that is gone. Epochs given up are not forgotten.
+// Forget drops the record of a process that is gone. Abandoned epochs stay recorded.
 func (c *Client) Forget(ctx context.Context, member, process string) error {
 	_, err := c.call(ctx, &Request{Op: "forget", Member: member, Process: process})
 	return err
 }
 
-// RemovePlaceholder removes the empty file that a keeper has made at path for a Mount, unless it is in use. An older
-// keeper answers ErrInvalid.
+// RemovePlaceholder removes the empty file that a keeper created at path for a Mount, unless it is in use. An older
+// keeper returns ErrInvalid.
 func (c *Client) RemovePlaceholder(ctx context.Context, path string) error {
 	_, err := c.call(ctx, &Request{Op: "remove-placeholder", Path: path})
 	return err
 }
 
-// List returns the table as soon as its version is higher than after; 0 returns it at once.
+// List returns the table as soon as its version is higher than after. With 0 it returns immediately.
 func (c *Client) List(ctx context.Context, after uint64) (Table, error) {
 	return c.list(ctx, &Request{Op: "list", After: after})
 }
 
-// Changes is List for a caller that has the table of version after. The answer may be a part: see Table.Only.
+// Changes is List for a caller that has the table of version after. The result may be partial: see Table.Only.
 func (c *Client) Changes(ctx context.Context, after uint64) (Table, error) {
 	return c.list(ctx, &Request{Op: "list", After: after, Changes: true})
 }
@@ -145,19 +144,19 @@ func (c *Client) list(ctx context.Context, q *Request) (Table, error) {
 		return Table{}, err
 	}
 	if r.Table == nil {
-		return Table{}, fmt.Errorf("%w: no table in its answer", ErrProtocol)
+		return Table{}, fmt.Errorf("%w: the keeper's response contains no process table", ErrProtocol)
 	}
 	return *r.Table, nil
 }
 
-// Run runs a command to its end, or kills all of it after its timeout or when ctx ends.
+// Run runs a command to completion. On timeout or cancellation it kills the command and its children.
 func (c *Client) Run(ctx context.Context, run Run) (RunResult, error) {
 	r, err := c.call(ctx, &Request{Op: "run", Run: &run})
 	if err != nil {
 		return RunResult{}, err
 	}
 	if r.Result == nil {
-		return RunResult{}, fmt.Errorf("%w: no result in its answer", ErrProtocol)
+		return RunResult{}, fmt.Errorf("%w: the keeper's response contains no result", ErrProtocol)
 	}
 	return *r.Result, nil
 }
@@ -181,7 +180,7 @@ func (c *Client) callForInfo(ctx context.Context, req *Request) (Info, error) {
 		return Info{}, err
 	}
 	if r.Info == nil {
-		return Info{}, fmt.Errorf("%w: no info in its answer", ErrProtocol)
+		return Info{}, fmt.Errorf("%w: the keeper's response contains no version information", ErrProtocol)
 	}
 	return *r.Info, nil
 }
@@ -192,7 +191,7 @@ func (c *Client) call(ctx context.Context, req *Request) (*Response, error) {
 		return nil, Invalid("cannot encode the request: %v", err)
 	}
 	if len(line) >= MaxLine {
-		return nil, Invalid("the request has %d bytes, the most is %d", len(line), MaxLine)
+		return nil, Invalid("the request is %d bytes, which exceeds the limit of %d", len(line), MaxLine)
 	}
 	cc, err := c.connFor(ctx, req)
 	if err != nil {
@@ -218,7 +217,7 @@ func (c *Client) connFor(ctx context.Context, req *Request) (*clientConn, error)
 		return cc, err
 	}
 	defer c.release(cc)
-	return nil, fmt.Errorf("%w: this host's keeper is too old for %s: supd upgrade replaces it, and members run on", ErrProtocol, req)
+	return nil, fmt.Errorf("%w: the keeper on this host is too old for the request \"%s\". To upgrade the keeper without restarting members, run: supd upgrade", ErrProtocol, req)
 }
 
 // conn returns a live idle connection, or a new one.
@@ -269,7 +268,7 @@ func (c *Client) connect(ctx context.Context) (*clientConn, error) {
 		err = r.Error.err()
 	}
 	if err == nil && (r.Info == nil || r.Info.Protocol < MinProtocol) {
-		err = fmt.Errorf("%w: the keeper at %s speaks an older version than %d", ErrProtocol, c.socket, MinProtocol)
+		err = fmt.Errorf("%w: the keeper at %s uses a protocol older than version %d", ErrProtocol, c.socket, MinProtocol)
 	}
 	if err != nil {
 		conn.Close()
@@ -279,7 +278,7 @@ func (c *Client) connect(ctx context.Context) (*clientConn, error) {
 	return cc, nil
 }
 
-// alive reports whether the far side of an idle connection is still there.
+// alive reports whether the peer of an idle connection is still connected.
 func (cc *clientConn) alive() bool {
 	raw, err := cc.Conn.(*net.UnixConn).SyscallConn()
 	if err != nil {
@@ -295,12 +294,12 @@ func (cc *clientConn) alive() bool {
 	return err == nil && ok
 }
 
-// exchange sends one line and reads one. The end of ctx interrupts it.
+// exchange sends one line and reads one. Canceling ctx interrupts it.
 func (cc *clientConn) exchange(ctx context.Context, line []byte) (*Response, error) {
 	stop := context.AfterFunc(ctx, func() { cc.SetDeadline(time.Unix(1, 0)) })
 	r, err := cc.roundTrip(line)
 	if !stop() { // the deadline is set or about to be: the connection is of no further use
-		return nil, fmt.Errorf("keeper call: %w", ctx.Err())
+		return nil, fmt.Errorf("request to the keeper: %w", ctx.Err())
 	}
 	if err != nil {
 		return nil, fmt.Errorf("%w: %v", ErrDown, err)

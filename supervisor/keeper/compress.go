@@ -13,7 +13,7 @@ import (
 type PackedEnv struct {
 	plain  []string // only if it cannot be joined
 	joined string   // the variables with zero bytes between them: one block of memory
-	packed []byte   // the variables, each ended by a zero byte, which none can hold
+	packed []byte   // the variables, each terminated by a NUL byte
 }
 
 // packFrom is the size from which an environment is worth packing.
@@ -23,7 +23,7 @@ const packFrom = 2048
 var deflaters = sync.Pool{New: func() any {
 	w, err := flate.NewWriter(io.Discard, flate.BestSpeed)
 	if err != nil {
-		panic("keeper: compress/flate does not know its own level: " + err.Error())
+		panic("keeper: compress/flate rejected the compression level: " + err.Error())
 	}
 	return w
 }}
@@ -65,7 +65,7 @@ func (p PackedEnv) Unpack() []string {
 	}
 	b, err := io.ReadAll(flate.NewReader(bytes.NewReader(p.packed)))
 	if err != nil {
-		panic("keeper: what it has packed itself can't be unpacked; its memory is damaged: " + err.Error())
+		panic("keeper: cannot decompress a stored environment, memory is corrupt: " + err.Error())
 	}
 	return strings.Split(strings.TrimSuffix(string(b), "\x00"), "\x00")
 }

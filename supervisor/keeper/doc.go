@@ -1,5 +1,6 @@
-// Package keeper is the protocol and the client of the keeper, the process that is the parent of every member process
-// of a host.
+// Package keeper defines the protocol and the client of the keeper, the parent process of all member processes on a
+// host.
 //
-// The keeper itself is package engine. Below both are launch (an Exec becomes a child), cgroup, memberlog and proc.
+// The server is in package engine. Both build on launch (which turns an Exec into a child process), cgroup, memberlog
+// and proc.
 package keeper

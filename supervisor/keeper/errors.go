@@ -9,28 +9,31 @@ import (
 	"supd/supervisor/keeper/launch"
 )
 
-// Errors of the keeper, the same on both ends of the socket. Test with errors.Is.
+// Errors of the keeper. They cross the socket as codes, so errors.Is works on both ends whatever their text.
 var (
-	// ErrLocked: the lock file is held by a process; nothing was started.
-	ErrLocked = errors.New("locked")
-	// ErrBusy: something of the process still runs, in another epoch or unknown; nothing was started or given up.
+	// ErrLocked means that another process holds the lock file. Nothing was started.
+	ErrLocked = errors.New("lock in use")
+	// ErrBusy means that the process or one of its children is still running, in another or an unknown epoch. Nothing
+	// was started or abandoned.
 	ErrBusy = cgroup.ErrBusy
-	// ErrGivenUp: the epoch was given up on this host, or a higher one was started here.
-	ErrGivenUp = errors.New("epoch given up")
-	// ErrNoLease: the node's lease doesn't hold, or lapsed since the start was decided; what is fenced isn't started.
-	ErrNoLease = errors.New("no lease")
-	// ErrNotFound: the keeper has no record of such a process.
+	// ErrGivenUp means that the epoch was abandoned on this host, or that a higher one was started here.
+	ErrGivenUp = errors.New("stale epoch")
+	// ErrNoLease means that a fenced process was not started because the node's lease is not valid, or has lapsed since
+	// the start was decided.
+	ErrNoLease = errors.New("no valid lease")
+	// ErrNotFound means that the keeper has no record of the process.
 	ErrNotFound = errors.New("not found")
-	// ErrInvalid: the request can't be carried out as it is.
-	ErrInvalid = errors.New("invalid")
-	// ErrProtocol: client and keeper have no version of the protocol in common.
+	// ErrInvalid means that the request is malformed or unsupported.
+	ErrInvalid = errors.New("invalid request")
+	// ErrProtocol means that client and keeper have no protocol version in common.
 	ErrProtocol = errors.New("protocol mismatch")
-	// ErrDown: no keeper answers on the socket, or it went away during the call.
-	ErrDown = errors.New("keeper does not answer")
-	// ErrNotUpgraded: the keeper could not be replaced by the new binary, and goes on as it was.
+	// ErrDown means that no keeper is listening on the socket, or that it went away during the call.
+	ErrDown = errors.New("the keeper is not responding")
+	// ErrNotUpgraded means that the keeper could not switch to the new binary and keeps running the old one. Released
+	// versions of supctl strip this text and the comma after it from Upgrades.Refused, so it must not change.
 	ErrNotUpgraded = errors.New("not upgraded")
-	// ErrInternal: the keeper failed; the message has the details.
-	ErrInternal = errors.New("keeper failed")
+	// ErrInternal means that the keeper failed. The message has the details.
+	ErrInternal = errors.New("internal keeper error")
 )
 
 // codes maps errors to their names on the wire, one place for both directions.
@@ -49,7 +52,7 @@ var codes = []struct {
 	{"internal", ErrInternal},
 }
 
-// WireError is an error on its way over the socket.
+// WireError is the encoding of an error on the socket.
 type WireError struct {
 	Code    string        `json:"code"`
 	Message string        `json:"message"`
@@ -89,7 +92,7 @@ func (w *WireError) err() error {
 	return &launch.RemoteError{Text: w.Message, Cause: ErrInternal}
 }
 
-// Invalid makes an ErrInvalid.
+// Invalid returns an error that wraps ErrInvalid.
 func Invalid(format string, args ...any) error {
 	return fmt.Errorf("%w: %s", ErrInvalid, fmt.Sprintf(format, args...))
 }

@@ -8,7 +8,7 @@ import (
 	"supd/supervisor/keeper/proc"
 )
 
-// ExitOf describes how a child ended, at the present time.
+// ExitOf converts a child's wait status into an Exit dated now.
 func ExitOf(ws unix.WaitStatus) Exit {
 	if ws.Signaled() {
 		return Exit{Code: -1, Signal: proc.SignalName(ws.Signal()), At: time.Now()}

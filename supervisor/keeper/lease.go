@@ -11,10 +11,10 @@ type Lease struct {
 	Length   time.Duration `json:"length"`
 }
 
-// KillBefore is how long before a lease's end all that is fenced is killed.
+// KillBefore is how long before the lease expires that all fenced processes are killed.
 const KillBefore = time.Second
 
-// StopAt is when the graceful stop of fenced processes begins for a lease that isn't renewed: when a third of it is
+// StopAt is when the graceful stop of fenced processes begins for a lease that is not renewed: when a third of it is
 // left.
 func StopAt(deadline, length time.Duration) time.Duration {
 	return deadline - max(length/3, KillBefore)

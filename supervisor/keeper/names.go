@@ -32,11 +32,11 @@ func NameOf(file string) (string, error) {
 			b.WriteByte('/')
 		case '%':
 			if i+2 >= len(file) {
-				return "", fmt.Errorf("%q is not a name of the keeper's", file)
+				return "", fmt.Errorf("%q is not a valid keeper file name", file)
 			}
 			v, err := strconv.ParseUint(file[i+1:i+3], 16, 8)
 			if err != nil {
-				return "", fmt.Errorf("%q is not a name of the keeper's", file)
+				return "", fmt.Errorf("%q is not a valid keeper file name", file)
 			}
 			b.WriteByte(byte(v))
 			i += 2
@@ -45,7 +45,7 @@ func NameOf(file string) (string, error) {
 		}
 	}
 	if FileName(b.String()) != file {
-		return "", fmt.Errorf("%q is not a name of the keeper's", file)
+		return "", fmt.Errorf("%q is not a valid keeper file name", file)
 	}
 	return b.String(), nil
 }

@@ -9,7 +9,7 @@ import (
 // OutdatedFile is a program or library that a process runs, and that has changed on disk since it was loaded.
 type OutdatedFile = proc.OutdatedFile
 
-// OutdatedProcess is a running process that has outdated files, or whose children have.
+// OutdatedProcess is a running process that uses outdated files, itself or in a child.
 type OutdatedProcess struct {
 	Member string         `json:"member"`
 	PID    int            `json:"pid"`
@@ -19,7 +19,8 @@ type OutdatedProcess struct {
 }
 
 // Outdated returns the running processes that are not known to be up to date. It is cheap enough to call every few
-// seconds. Seeing a process's files takes CAP_SYS_PTRACE, which supd's unit lacks. An older keeper answers ErrInvalid.
+// seconds. Inspecting a process's files requires CAP_SYS_PTRACE, which supd's unit lacks. An older keeper returns
+// ErrInvalid.
 func (c *Client) Outdated(ctx context.Context) ([]OutdatedProcess, error) {
 	r, err := c.call(ctx, &Request{Op: "outdated-files"})
 	if err != nil {

@@ -6,8 +6,8 @@ import "context"
 type Secret struct {
 	SecretEnv
 	Value []byte `json:"value,omitempty"`
-	// Unknown means that an earlier keeper started the process and the value could not be recovered. Commands beside
-	// the process then read the file.
+	// Unknown means that an earlier keeper started the process and the value could not be recovered. Probes, hooks and
+	// sessions then read the file.
 	Unknown bool `json:"unknown,omitempty"`
 }
 
@@ -18,8 +18,8 @@ type SecretStatus struct {
 	Missing bool `json:"missing,omitempty"` // the file cannot be read
 }
 
-// Secrets returns the secrets of a running process. It fails with ErrNotFound if the process does not run, and with
-// ErrInvalid if the keeper is too old to keep secrets.
+// Secrets returns the secrets of a running process. It fails with ErrNotFound if the process is not running, and with
+// ErrInvalid if the keeper is too old to store secrets.
 func (c *Client) Secrets(ctx context.Context, member, process string) ([]SecretStatus, error) {
 	r, err := c.call(ctx, &Request{Op: "secrets", Member: member, Process: process})
 	if err != nil {

@@ -10,16 +10,16 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// OpenSession is a command that runs beside a member's process, as its client sees it.
+// OpenSession is the client's handle on a command that runs alongside a member's process.
 type OpenSession struct{ cc *clientConn }
 
 // Exec runs a command beside a live process of a member, with its user, view, host name, cgroup, environment and
 // limits. files are either one terminal, which becomes the controlling terminal, or stdin, stdout and stderr. The
 // caller closes its own copies.
 //
-// Exec returns when the program has been exec'ed, or fails with ErrNotFound (no such process), ErrBusy (it does not
-// run), ErrInvalid or a *ErrExec. The session lasts until the command ends, the member's process ends, or Hangup is
-// called.
+// Exec returns when the program has been exec'ed, or fails with ErrNotFound (no such process), ErrBusy (it is not
+// running), ErrInvalid or a *ErrExec. The session lasts until the command exits, the member's process exits, or Hangup
+// is called.
 func (c *Client) Exec(ctx context.Context, s Session, files ...*os.File) (*OpenSession, error) {
 	req := &Request{Op: "exec", Session: &s}
 	line, err := json.Marshal(req)
@@ -27,7 +27,7 @@ func (c *Client) Exec(ctx context.Context, s Session, files ...*os.File) (*OpenS
 		return nil, Invalid("cannot encode the request: %v", err)
 	}
 	if len(line) >= MaxLine {
-		return nil, Invalid("the request has %d bytes, the most is %d", len(line), MaxLine)
+		return nil, Invalid("the request is %d bytes, which exceeds the limit of %d", len(line), MaxLine)
 	}
 	cc, err := c.connFor(ctx, req)
 	if err != nil {
@@ -48,13 +48,13 @@ func (c *Client) Exec(ctx context.Context, s Session, files ...*os.File) (*OpenS
 	}
 	if !r.Started {
 		cc.Close()
-		return nil, fmt.Errorf("%w: no word of a start in its answer", ErrProtocol)
+		return nil, fmt.Errorf("%w: the keeper did not confirm that the command started", ErrProtocol)
 	}
 	return &OpenSession{cc}, nil
 }
 
-// Wait returns how the command has ended. ErrDown: the keeper has gone, or Hangup was called; the command is killed
-// then.
+// Wait returns the command's exit status. It fails with ErrDown if the keeper has exited or Hangup was called, and the
+// command is then killed.
 func (s *OpenSession) Wait() (SessionResult, error) {
 	r, err := s.cc.exchange(context.Background(), nil)
 	if err != nil {
@@ -64,13 +64,13 @@ func (s *OpenSession) Wait() (SessionResult, error) {
 		return SessionResult{}, err
 	}
 	if r.Session == nil {
-		return SessionResult{}, fmt.Errorf("%w: no result in its answer", ErrProtocol)
+		return SessionResult{}, fmt.Errorf("%w: the keeper's response contains no result", ErrProtocol)
 	}
 	return *r.Session, nil
 }
 
-// Hangup ends the session if it hasn't ended: SIGHUP for all of it, and SIGKILL a second later. It may be called at any
-// time, and must be called once.
+// Hangup closes the session. Its remaining processes get SIGHUP, and SIGKILL a second later. Hangup may be called at
+// any time, and must be called once.
 func (s *OpenSession) Hangup() error { return s.cc.Close() }
 
 // sendWith sends a line and, with its first byte, descriptors.

@@ -6,11 +6,11 @@ import (
 	"time"
 )
 
-// slotTime is how long work may keep its slot, so that a member on a disk that hangs holds up no other.
+// slotTime is how long work may keep its slot, so that a member on a hung disk does not block the others.
 const slotTime = 2 * time.Second
 
-// Slots bound how many members are worked on at once. Each costs memory and a thread of the keeper, and more would only
-// wait for the same disk and the same locks of the kernel.
+// Slots limit how many members are worked on concurrently. Each costs memory and a keeper thread, and more would only
+// wait for the same disk and the same kernel locks.
 type Slots chan struct{}
 
 // Take waits for a slot, or until ctx ends. The caller must call done.

@@ -4,10 +4,10 @@ import (
 	"time"
 )
 
-// StopTurns divides a member's stop among its processes. timeouts are their stop timeouts, in stop order; whole, the
-// longest of them, is the time for all together.
+// StopTurns divides a member's stop time among its processes. timeouts are their stop timeouts, in stop order. whole is
+// the longest of them, and bounds the entire stop.
 //
-// Each process is signalled when those before it are gone, but no later than its turn, counted from the beginning of
+// Each process is signalled when those before it are gone, but no later than its turn, an offset from the beginning of
 // the stop. At its turn the last process has half of whole left, or its own timeout if that is shorter.
 func StopTurns(timeouts []time.Duration) (turns []time.Duration, whole time.Duration) {
 	for _, t := range timeouts {

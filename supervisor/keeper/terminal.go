@@ -7,7 +7,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// OpenTerminal makes a pseudo terminal for Client.Exec. The caller keeps the master, and closes the slave after passing
+// OpenTerminal opens a pseudoterminal for Client.Exec. The caller keeps the master, and closes the slave after passing
 // it to the session. Reading the master fails with EIO once no process has the slave open.
 func OpenTerminal() (master, slave *os.File, err error) {
 	fd, err := unix.Open("/dev/ptmx", unix.O_RDWR|unix.O_NOCTTY|unix.O_CLOEXEC|unix.O_NONBLOCK, 0)

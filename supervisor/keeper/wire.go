@@ -22,10 +22,10 @@ const (
 	MinProtocol = 2
 )
 
-// Address is a member's own address. Keepers know it from protocol 3 on.
+// Address is a member's own address. It requires protocol 3.
 type Address = network.Address
 
-// ProtocolOf returns the lowest version in which a keeper does all that e asks for.
+// ProtocolOf returns the lowest protocol version that supports everything in e.
 func ProtocolOf(e *Exec) int {
 	if e.Isolated || !e.Address.IsZero() {
 		return 3
@@ -33,19 +33,19 @@ func ProtocolOf(e *Exec) int {
 	return MinProtocol
 }
 
-// Settings are what Update may change while a process runs.
+// Settings are the options that Update can change while a process runs.
 type Settings struct {
 	StopSignal   string        `json:"stopSignal,omitempty"`  // default SIGTERM
-	StopTimeout  time.Duration `json:"stopTimeout,omitempty"` // 0 = kill at once
+	StopTimeout  time.Duration `json:"stopTimeout,omitempty"` // 0 = kill immediately
 	BackoffFirst time.Duration `json:"backoffFirst,omitempty"`
 	BackoffMax   time.Duration `json:"backoffMax,omitempty"`
 	// NeverOn: exit codes after which the process is Failed and not restarted.
 	NeverOn []int `json:"neverOn,omitempty"`
 	// LogMax: bytes kept of a start's log, and of all earlier ones; 0 = memberlog.DefaultMax.
 	LogMax int64 `json:"logMax,omitempty"`
-	// Fence: the process may run only while the node's lease holds (see Client.Renew). It is asked to stop when a third
-	// of the lease is left and nobody has renewed it, and killed KillBefore the lease's end. Update can't unset Fence
-	// while the process runs.
+	// Fence: the process may run only while the node's lease is valid (see Client.Renew). Without a renewal it gets its
+	// stop signal when a third of the lease is left, and is killed KillBefore the lease expires. Update cannot unset
+	// Fence while the process runs.
 	Fence bool `json:"fence,omitempty"`
 	// PreStop is run before the stop signal by Client.Halt, and by nothing else. nil = none.
 	PreStop *PreStop `json:"preStop,omitempty"`
@@ -56,7 +56,7 @@ type Settings struct {
 
 // Types that package launch defines.
 type (
-	// Exec says what a process is given: program, environment, user and view. Start and Run share it.
+	// Exec describes how to run a process: program, environment, user and mounts. Start and Run share it.
 	Exec = launch.Exec
 	// Mount is a bind mount in a member's private view.
 	Mount = launch.Mount
@@ -64,11 +64,11 @@ type (
 	Volume = launch.Volume
 	// SecretEnv is an environment variable whose value the keeper reads from a file at each start of a process.
 	SecretEnv = launch.SecretEnv
-	// ErrExec says at which step a program could not be started, and why. Use errors.As with a *ErrExec.
+	// ErrExec reports at which step a program failed to start, and why. Use errors.As with a *ErrExec.
 	ErrExec = launch.ErrExec
 )
 
-// The numbers under which processes of members inherit the lock and the tether.
+// The descriptor numbers under which member processes inherit the lock and the tether.
 const (
 	LockFD   = launch.LockFD
 	TetherFD = launch.TetherFD
@@ -86,14 +86,14 @@ const HostAny = launch.HostAny
 // VolumeAt identifies the directory that the caller sees at path.
 func VolumeAt(path string) (Volume, error) { return launch.VolumeAt(path) }
 
-// CapabilityNames are all that Exec.Capabilities may name, in the kernel's order.
+// CapabilityNames returns the valid names for Exec.Capabilities, in the kernel's order.
 func CapabilityNames() []string { return launch.CapabilityNames() }
 
-// RlimitNames are all that Exec.Rlimits may name, sorted.
+// RlimitNames returns the valid names for Exec.Rlimits, sorted.
 func RlimitNames() []string { return launch.RlimitNames() }
 
-// Limits bound what a process and all it forks may use together. Where they can't be set nothing is started (*ErrExec,
-// step "limits").
+// Limits bound the combined resource usage of a process and its descendants. If they cannot be set, nothing is started
+// (*ErrExec, step "limits").
 type Limits = cgroup.Limits
 
 // Start describes one process of a member. The keeper writes all of it to a record (0600) and restarts the process from
@@ -104,8 +104,8 @@ type Start struct {
 	Epoch   uint64 `json:"epoch"`
 	Exec
 	Limits *Limits `json:"limits,omitempty"` // nil = none
-	Lock   string  `json:"lock,omitempty"`   // lock file, made if missing; "" = one in the keeper's own directory
-	LogDir string  `json:"logDir,omitempty"` // "" = output is thrown away
+	Lock   string  `json:"lock,omitempty"`   // lock file, created if missing; "" = one in the keeper's own directory
+	LogDir string  `json:"logDir,omitempty"` // "" = output is discarded
 	Output string  `json:"output,omitempty"` // OutputFile or OutputPipe; "" = OutputFile
 	// With Notify the program gets NOTIFY_SOCKET, and its messages are shown in Status.Notify. With Watchdog it also
 	// gets WATCHDOG_USEC, and periods without WATCHDOG=1 are counted. Its Runs get neither.
@@ -119,33 +119,32 @@ type Start struct {
 
 // The outputs of Start.
 const (
-	OutputFile = "file" // the process has the log file itself
+	OutputFile = "file" // the process writes directly to the log file
 	OutputPipe = "pipe" // the process has a pipe, owned by its user, which the keeper copies into the file
 )
 
 // Run is a short command beside a member, in the member's aux cgroup: a probe or an init step.
 //   - A probe has no Epoch and does not inherit the lock. While its process runs, it gets the secrets that the
-//     process was started with, whatever its own Secrets say.
-//   - An init step has an Epoch, for it is part of a start. It is refused if the epoch was given up, takes the lock
-//     that the process will take (ErrLocked), and never runs twice at once, even if the keeper is replaced meanwhile.
+//     process was started with, regardless of its own Secrets.
+//   - An init step has an Epoch, because it is part of a start. It is refused if the epoch was abandoned, takes the
+//     lock that the process will take (ErrLocked), and never runs twice concurrently, even if the keeper is replaced.
 type Run struct {
 	Member  string `json:"member"`
 	Process string `json:"process"`
 	Epoch   uint64 `json:"epoch,omitempty"`
 	Exec
-	Lock    string        `json:"lock,omitempty"`    // as in Start; counts with an Epoch only
+	Lock    string        `json:"lock,omitempty"`    // as in Start; used only with an Epoch
 	Timeout time.Duration `json:"timeout,omitempty"` // 0 = DefaultRunTimeout
 	// MaxOutput: bytes of stdout and stderr kept, from the start; 0 = DefaultMaxOutput.
 	MaxOutput int `json:"maxOutput,omitempty"`
 	// Fence: as in Settings; with an Epoch it is killed as soon as the lease lapses.
 	Fence   bool          `json:"fence,omitempty"`
 	Decided time.Duration `json:"decided,omitempty"` // as in Start
-	// Log is a file that the output is appended to as it comes. Then the last MaxOutput bytes are kept, not the first.
+	// Log is a file to which the output is streamed. With it, the last MaxOutput bytes are kept instead of the first.
 	Log string `json:"log,omitempty"`
-	// Grace is how long the command has from SIGTERM to SIGKILL when its time has ended or its client has gone; 0 =
-	// none.
+	// Grace is the time between SIGTERM and SIGKILL after a timeout or after the client disconnects; 0 = none.
 	Grace time.Duration `json:"grace,omitempty"`
-	// Limits bound an init step; nil = none. Keepers know them from protocol 3 on.
+	// Limits apply to an init step; nil = none. They require protocol 3.
 	Limits *Limits `json:"limits,omitempty"`
 }
 
@@ -155,7 +154,7 @@ const (
 	DefaultMaxOutput  = 64 << 10
 )
 
-// RunResult is how a Run ended. Code is -1 if a signal ended it.
+// RunResult is the outcome of a Run. Code is -1 if a signal killed it.
 type RunResult struct {
 	Code      int    `json:"code"`
 	Signal    string `json:"signal,omitempty"`
@@ -165,8 +164,8 @@ type RunResult struct {
 	Logged    bool   `json:"logged,omitempty"` // all of the output is in Run.Log; an older keeper writes none
 }
 
-// Session is a user's command beside a live process of a member, with its user, view and host name. It doesn't inherit
-// the lock, runs in the member's aux cgroup and ends with the process.
+// Session is a user's command that runs alongside a live process of a member, with its user, view and host name. It
+// does not inherit the lock, runs in the member's aux cgroup and is killed when the process exits.
 type Session struct {
 	Member  string    `json:"member"`
 	Process string    `json:"process"`
@@ -175,33 +174,34 @@ type Session struct {
 	Self    bool      `json:"self,omitempty"` // Argv are arguments for the keeper's own binary
 }
 
-// SessionResult is how a Session ended. Code is -1 if a signal ended it; Message says why it was made to end.
+// SessionResult is the outcome of a Session. Code is -1 if a signal killed it. Message explains why the keeper
+// terminated it.
 type SessionResult struct {
 	Code    int    `json:"code"`
 	Signal  string `json:"signal,omitempty"`
 	Message string `json:"message,omitempty"`
 }
 
-// State is where a process is in its life.
+// State is the lifecycle state of a process.
 type State string
 
-// The states. Starting, Running, Backoff and Stopping are "not gone": an epoch can't be given up in them.
+// The states. Starting, Running, Backoff and Stopping are "not gone", and prevent abandoning the epoch.
 const (
-	Starting State = "Starting" // a start is under way
+	Starting State = "Starting" // a start is in progress
 	Running  State = "Running"
-	Backoff  State = "Backoff"  // died; is started again at NextStart, or when what is left of it has gone
+	Backoff  State = "Backoff"  // exited; restarts at NextStart, or once its leftover processes are gone
 	Stopping State = "Stopping" // asked to stop, or its leftovers are being killed
-	Stopped  State = "Stopped"  // nothing of it is left
-	Failed   State = "Failed"   // ended with a code of NeverOn; or its record is damaged, and it may still run
+	Stopped  State = "Stopped"  // none of its processes remain
+	Failed   State = "Failed"   // exited with a code in NeverOn; or its record is corrupt, and it may still run
 )
 
-// Exit is how a process ended.
-//   - Unknown: it was not the keeper's child, and the kernel did not tell how it ended.
-//   - OOMKilled: the kernel killed it because its limit or the host had no memory left. Known where cgroups count
-//     memory.
-//   - Why: the reason given to the Restart that ended it.
+// Exit describes how a process exited.
+//   - Unknown: it was not the keeper's child, and the kernel did not report its exit status.
+//   - OOMKilled: the kernel killed it because its cgroup or the host ran out of memory. This requires cgroup memory
+//     accounting.
+//   - Why: the reason given to the Restart that stopped it.
 type Exit struct {
-	Code      int       `json:"code"` // -1 if a signal ended it, or unknown
+	Code      int       `json:"code"` // -1 if killed by a signal, or unknown
 	Signal    string    `json:"signal,omitempty"`
 	Unknown   bool      `json:"unknown,omitempty"`
 	OOMKilled bool      `json:"oomKilled,omitempty"`
@@ -210,7 +210,7 @@ type Exit struct {
 	At        time.Time `json:"at,omitzero"`
 }
 
-// Status is what the keeper knows of one process.
+// Status is the keeper's view of one process.
 type Status struct {
 	Member    string        `json:"member"`
 	Process   string        `json:"process"`
@@ -218,25 +218,25 @@ type Status struct {
 	PID       int           `json:"pid,omitempty"`
 	State     State         `json:"state"`
 	Restarts  int           `json:"restarts,omitempty"` // in place, since Start
-	OOMKills  int           `json:"oomKills,omitempty"` // lives since Start that ended OOMKilled
+	OOMKills  int           `json:"oomKills,omitempty"` // exits since Start that were OOMKilled
 	StartedAt time.Time     `json:"startedAt,omitzero"` // of the process that runs, or ran last
-	LastExit  Exit          `json:"lastExit,omitzero"`  // At is zero if none has ended since Start
+	LastExit  Exit          `json:"lastExit,omitzero"`  // At is zero if it has not exited since Start
 	NextStart time.Time     `json:"nextStart,omitzero"` // in Backoff
-	KillAt    time.Time     `json:"killAt,omitzero"`    // in Stopping: what is left then is killed
-	Backoff   time.Duration `json:"backoff,omitempty"`  // the pause before the latest restart; 0 = at once
-	Message   string        `json:"message,omitempty"`  // why it isn't running, or another problem
+	KillAt    time.Time     `json:"killAt,omitzero"`    // in Stopping: when the remaining processes are killed
+	Backoff   time.Duration `json:"backoff,omitempty"`  // the delay before the latest restart; 0 = none
+	Message   string        `json:"message,omitempty"`  // why it is not running, or another problem
 	Adopted   bool          `json:"adopted,omitempty"`  // not the keeper's child: taken over from an earlier keeper
 	Notify    NotifyStatus  `json:"notify,omitzero"`
 	Fence     bool          `json:"fence,omitempty"`   // it runs only while the node's lease holds
-	Fenced    bool          `json:"fenced,omitempty"`  // the lease's end is what stops it, or has stopped it
-	PreStop   bool          `json:"preStop,omitempty"` // the keeper knows its preStop hook
+	Fenced    bool          `json:"fenced,omitempty"`  // it is stopping or has stopped because the lease lapsed
+	PreStop   bool          `json:"preStop,omitempty"` // the keeper has its preStop hook
 	Place     int           `json:"place,omitempty"`   // as in Settings
 	// StopTimeout is as in Settings. An older keeper leaves it out, and Place too.
 	StopTimeout time.Duration `json:"stopTimeout,omitempty"`
-	// Held: the process is in Backoff, and is started again only when supd asks (Client.Restart). It was down while no
-	// keeper ran or while the host slept, so the member may have been started on another node meanwhile.
+	// Held: the process is in Backoff, and restarts only when supd requests it (Client.Restart). It was down while no
+	// keeper was running or while the host was suspended, so the member may have been started on another node.
 	Held bool `json:"held,omitempty"`
-	// Unreachable is the fault of the host's network that keeps clients from the member's address, or "".
+	// Unreachable is the host network fault that prevents clients from reaching the member's address, or "".
 	Unreachable string `json:"unreachable,omitempty"`
 }
 
@@ -258,7 +258,7 @@ type NotifyStatus struct {
 	Trigger bool `json:"trigger,omitempty"`
 }
 
-// Gone reports whether nothing of the process is left.
+// Gone reports whether the process and all its descendants have exited.
 func (s Status) Gone() bool { return s.State == Stopped || s.State == Failed }
 
 // Table is all of a keeper's processes, sorted by member and process.
@@ -266,17 +266,17 @@ type Table struct {
 	// Version: grows with every change; also larger than any of an earlier keeper's.
 	Version uint64 `json:"version"`
 	Hooks   bool   `json:"hooks,omitempty"` // always true; without it an older supd assumes no Settings.PreStop
-	// Guarded: fenced processes end with the lease even if the keeper dies; an older keeper leaves this out.
+	// Guarded: fenced processes are killed at lease expiry even if the keeper dies. An older keeper omits this.
 	Guarded   bool     `json:"guarded,omitempty"`
 	Processes []Status `json:"processes"`
-	// Only names the members that changed, in an answer to Changes. Processes then has all that they have, and no
-	// others. If it is empty the table is whole.
+	// Only names the members that changed, in a response to Changes. Processes then lists all processes of these
+	// members and no others. If Only is empty, the table is complete.
 	Only []string `json:"only,omitempty"`
-	// GivenUp is the highest epoch that any member was given up in; 0 = none, or an older keeper.
+	// GivenUp is the highest epoch abandoned for any member; 0 = none, or an older keeper.
 	GivenUp uint64 `json:"givenUp,omitempty"`
 	// NetworkFaults are all faults of the host's network that the keeper cannot repair, each with a command.
 	NetworkFaults []string `json:"networkFaults,omitempty"`
-	// Fault says which part of the keeper itself does not work, and what to do, or is "".
+	// Fault describes a failure in the keeper itself and what to do about it, or is "".
 	Fault string `json:"fault,omitempty"`
 }
 
@@ -294,7 +294,7 @@ type Info struct {
 	Cgroup      string   `json:"cgroup,omitempty"`      // directory of the members' cgroups; "" = process groups only
 	Controllers []string `json:"controllers,omitempty"` // which of memory, cpu, pids and io Limits may use
 	Lease       *Lease   `json:"lease,omitempty"`       // nil if the keeper has received none in this boot
-	Binary      string   `json:"binary,omitempty"`      // its file, where it looks for a newer one
+	Binary      string   `json:"binary,omitempty"`      // the path that it checks for a newer version
 
 	Upgrades Upgrades `json:"upgrades,omitzero"`
 }
@@ -330,7 +330,7 @@ type Request struct {
 	Changes  bool          `json:"changes,omitempty"` // of a list: see Table.Only
 }
 
-// needs returns the lowest version of the protocol that has all of the request.
+// needs returns the lowest protocol version that supports the request.
 func (q *Request) needs() int {
 	switch {
 	case q.Start != nil:
@@ -362,10 +362,10 @@ type Response struct {
 	Table    *Table            `json:"table,omitempty"`
 	Outdated []OutdatedProcess `json:"outdated,omitempty"`
 	Result   *RunResult        `json:"result,omitempty"`
-	Started  bool              `json:"started,omitempty"` // the Session has started; a second answer reports its end
+	Started  bool              `json:"started,omitempty"` // the Session has started; a second response reports its exit
 	Session  *SessionResult    `json:"session,omitempty"`
 	Secrets  []SecretStatus    `json:"secrets,omitempty"`
 }
 
-// MaxLine bounds a request; an environment of that size couldn't be exec'ed anyway.
+// MaxLine bounds a request; an environment of that size could not be exec'ed anyway.
 const MaxLine = 8 << 20

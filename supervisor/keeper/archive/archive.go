@@ -1,8 +1,8 @@
-// Package archive packs a file or a directory into a stream, and unpacks such a stream. supctl cp uses it at both ends:
-// in supctl, and in the keeper's binary with the member's user and view. So no host needs tar.
+// Package archive packs a file or a directory into a stream, and unpacks such a stream. supctl cp uses it at both ends,
+// in supctl and in the keeper's binary with the member's user and view, so no host needs tar.
 //
-// The stream is a tar archive whose root is called ".". A last entry of our own marks it as complete. Modes,
-// modification times, links and holes are kept; owners are not. There are no goroutines.
+// The stream is a tar archive whose root is called ".". A final custom entry marks it as complete. Modes, modification
+// times, links and holes are preserved, but owners are not. The package starts no goroutines.
 package archive
 
 import (
@@ -14,7 +14,7 @@ import (
 	"syscall"
 )
 
-// Report says what was copied.
+// Report summarizes a copy.
 type Report struct {
 	Files   int      // directories and links included
 	Bytes   int64    // of the files' contents
@@ -23,10 +23,10 @@ type Report struct {
 	Demoted []string // files that lost their setuid or setgid bit
 }
 
-// Notes says in sentences what was left out on purpose.
+// Notes describes what was deliberately left out.
 func (r Report) Notes() (notes []string) {
 	for _, name := range r.Skipped {
-		notes = append(notes, "skipped "+name+": no file, directory or link")
+		notes = append(notes, "skipped "+name+": not a regular file, directory or symbolic link")
 	}
 	for _, name := range r.Demoted {
 		notes = append(notes, "copied "+name+" without its setuid or setgid bit")
@@ -44,13 +44,13 @@ const (
 const endName = "SUPD.end"
 
 // ErrCutShort means that the stream is incomplete.
-var ErrCutShort = errors.New("the stream was cut short")
+var ErrCutShort = errors.New("the archive stream was truncated")
 
 const usage = "usage: pack PATH | unpack [--name NAME] PATH"
 
 // Main implements two commands of the keeper's binary: "pack PATH" writes the stream to stdout, "unpack [--name NAME]
 // PATH" reads it from stdin. It returns the exit status: 0 all was copied, 1 not all, 2 wrong usage. It changes signal
-// handling, so it needs a process of its own.
+// handling, so it needs its own process.
 func Main(args []string, stdin io.Reader, stdout, stderr io.Writer) int {
 	if len(args) > 0 && args[0] == "unpack" {
 		// A session whose client has gone gets SIGHUP, and SIGKILL a second later. Use that second to see the stream

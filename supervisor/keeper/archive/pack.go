@@ -12,7 +12,7 @@ import (
 )
 
 // Pack writes path and everything below it. If path is a symbolic link it is followed; links below it are packed as
-// links. A file that can't be opened is reported and skipped. One that fails or shrinks while it is read is an error.
+// links. A file that cannot be opened is reported and skipped. One that fails or shrinks while it is read is an error.
 func Pack(w io.Writer, path string) (Report, error) {
 	p := packer{w: tar.NewWriter(w), linked: map[fileID]string{}}
 	root, err := filepath.EvalSymlinks(path)
@@ -68,7 +68,7 @@ func (p *packer) describe(h *tar.Header, info fs.FileInfo) {
 	}
 }
 
-// fail records an entry that can't be packed. For the root it returns the error instead.
+// fail records an entry that cannot be packed. For the root it returns the error instead.
 func (p *packer) fail(at string, root bool, err error) error {
 	if pe, ok := errors.AsType[*fs.PathError](err); ok {
 		err = pe.Err
@@ -100,7 +100,7 @@ func (p *packer) add(at, name string) error {
 		return p.file(at, h)
 	default:
 		if name == "." {
-			return fmt.Errorf("cannot read %s: it is no file, directory or link", at)
+			return fmt.Errorf("cannot read %s: not a regular file, directory or symbolic link", at)
 		}
 		p.Skipped = append(p.Skipped, at)
 		return nil
@@ -118,7 +118,7 @@ func (p *packer) file(at string, h *tar.Header) error {
 	defer f.Close()
 	st, err := f.Stat()
 	if err == nil && !st.Mode().IsRegular() {
-		err = errors.New("it was replaced by something that is no file")
+		err = errors.New("the file was replaced during the copy and is no longer a regular file")
 	}
 	if err != nil {
 		return p.fail(at, h.Name == ".", err)
@@ -132,7 +132,7 @@ func (p *packer) file(at string, h *tar.Header) error {
 	p.Bytes += n
 	switch {
 	case errors.Is(err, io.EOF):
-		return fmt.Errorf("cannot read %s: it had %d bytes and lost %d meanwhile", at, h.Size, h.Size-n)
+		return fmt.Errorf("cannot read %s: the file shrank from %d to %d bytes during the copy", at, h.Size, n)
 	case err != nil:
 		return fmt.Errorf("cannot send %s: %w", at, err)
 	}

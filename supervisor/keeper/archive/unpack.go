@@ -60,15 +60,15 @@ func place(dest, name string) (dir, base string, err error) {
 		return dest, ".", nil
 	case err == nil && st.IsDir():
 		if name != filepath.Base(name) || name == "/" {
-			return "", "", fmt.Errorf("%q is no name of a file", name)
+			return "", "", fmt.Errorf("%q is not a valid file name", name)
 		}
 		return dest, name, nil
 	case err == nil && strings.HasSuffix(dest, "/"):
-		return "", "", fmt.Errorf("cannot write %s: it is no directory", dest)
+		return "", "", fmt.Errorf("cannot write %s: not a directory", dest)
 	case err != nil && !errors.Is(err, fs.ErrNotExist):
 		return "", "", fmt.Errorf("cannot write %s: %w", dest, cause(err))
 	case err != nil && strings.HasSuffix(dest, "/"):
-		return "", "", fmt.Errorf("cannot write %s: there is no such directory", dest)
+		return "", "", fmt.Errorf("cannot write %s: no such directory", dest)
 	}
 	return filepath.Dir(dest), filepath.Base(dest), nil
 }
@@ -78,17 +78,17 @@ type unpacker struct {
 	r         *tar.Reader
 	root      *os.Root
 	dir, base string
-	dirs      map[string]*tar.Header // made here; each gets its mode and time at the end
+	dirs      map[string]*tar.Header // created here; each gets its mode and time at the end
 	files     map[string]fs.FileInfo // written here: only they may be linked to
 	setID     bool                   // keep setuid and setgid where the copy has the owner and group of the original
 	ended     int                    // the count in the stream's last entry; -1 before it
 }
 
-// at is where an entry belongs, below the root.
+// at returns an entry's path below the root.
 func (u *unpacker) at(name string) (string, error) {
 	clean := path.Clean(name)
 	if !filepath.IsLocal(clean) {
-		return "", fmt.Errorf("the stream names %q, which is outside of what is copied", name)
+		return "", fmt.Errorf("archive entry %q is outside the directory being copied", name)
 	}
 	return path.Join(u.base, clean), nil
 }
@@ -97,13 +97,13 @@ func (u *unpacker) entry(h *tar.Header) error {
 	if h.Typeflag == tar.TypeXGlobalHeader {
 		n, err := strconv.Atoi(h.PAXRecords[endName])
 		if err != nil {
-			return fmt.Errorf("cannot read the stream's end: %w", err)
+			return fmt.Errorf("cannot parse the archive's end marker: %w", err)
 		}
 		u.ended = n
 		return nil
 	}
 	if u.ended >= 0 {
-		return errors.New("something follows the stream's end")
+		return errors.New("unexpected data after the archive's end marker")
 	}
 	name, err := u.at(h.Name)
 	if err != nil {
@@ -117,7 +117,7 @@ func (u *unpacker) entry(h *tar.Header) error {
 	case tar.TypeReg:
 		err = u.file(name, h)
 	default:
-		err = fmt.Errorf("an entry of kind %q", h.Typeflag)
+		err = fmt.Errorf("unsupported archive entry type %q", h.Typeflag)
 	}
 	if err != nil {
 		return fmt.Errorf("cannot write %s: %w", filepath.Join(u.dir, name), err)
@@ -126,13 +126,13 @@ func (u *unpacker) entry(h *tar.Header) error {
 	return nil
 }
 
-// mkdir makes a directory that may be written to until the end. One that is there stays as it is.
+// mkdir creates a directory that stays writable until the end. An existing directory is left unchanged.
 func (u *unpacker) mkdir(name string, h *tar.Header) error {
 	err := u.root.Mkdir(name, 0o700)
 	if errors.Is(err, fs.ErrExist) {
 		st, err := u.root.Stat(name)
 		if err == nil && !st.IsDir() {
-			err = errors.New("it is there, and no directory")
+			err = errors.New("the path exists and is not a directory")
 		}
 		return cause(err)
 	}
@@ -167,10 +167,10 @@ func (u *unpacker) file(name string, h *tar.Header) error {
 	}
 	u.Bytes += n
 	if err == nil && n != size {
-		err = fmt.Errorf("%d bytes of %d came", n, size)
+		err = fmt.Errorf("received %d of %d bytes", n, size)
 	}
 	if errors.Is(err, io.ErrUnexpectedEOF) {
-		err = fmt.Errorf("%w after %d bytes of %d", ErrCutShort, n, size)
+		err = fmt.Errorf("%w after %d of %d bytes", ErrCutShort, n, size)
 	}
 	if err == nil {
 		u.files[name], err = f.Stat()
@@ -188,7 +188,7 @@ func (u *unpacker) file(name string, h *tar.Header) error {
 }
 
 // hardLink makes tmp another name of the earlier file that h names. It reports false if the contents must be written:
-// there is no such file, or the file system can't link to it.
+// there is no such file, or the file system cannot link to it.
 func (u *unpacker) hardLink(h *tar.Header, name, tmp string) bool {
 	first, err := u.at(h.PAXRecords[linkRecord])
 	if err != nil || first == name || u.files[first] == nil {

@@ -44,8 +44,8 @@ func Open(name, root string) (*Tree, error) {
 	return c, nil
 }
 
-// placeTree decides where the keeper's cgroups are. Nothing above top is written: that belongs to the manager that
-// delegated the cgroup, or to systemd on a host that it runs.
+// placeTree decides where the keeper's cgroups are. Nothing above top is written, because that belongs to the manager
+// that delegated the cgroup, or to systemd.
 func placeTree(mount, name, root string, systemd bool) *Tree {
 	switch {
 	case root != "":
@@ -72,7 +72,7 @@ func (c *Tree) Controllers() []string {
 	return slices.DeleteFunc(known, func(s string) bool { return !slices.Contains(offered, s) })
 }
 
-// cgroup2Mount finds the v2 hierarchy, also that of a host that has v1 beside it.
+// cgroup2Mount finds the v2 hierarchy, including on a host that also mounts v1.
 func cgroup2Mount(mountinfo string) (string, error) {
 	b, err := os.ReadFile(mountinfo)
 	if err != nil {
@@ -89,7 +89,7 @@ func cgroup2Mount(mountinfo string) (string, error) {
 		}
 		return unescapeMount(f[4]), nil
 	}
-	return "", errors.New("no writable cgroup v2 is mounted")
+	return "", errors.New("no writable cgroup v2 hierarchy is mounted")
 }
 
 // unescapeMount undoes the \040 of mountinfo.
@@ -123,10 +123,10 @@ func (c *Tree) Contains(dir string, pid int) bool {
 	return strings.HasSuffix(at, "/"+rel) || strings.Contains(at+"/", "/"+rel+"/")
 }
 
-// gone reports whether err says that a cgroup or its file is not there. One that is removed while open gives ENODEV.
+// gone reports whether err means that a cgroup or its file does not exist. One that is removed while open gives ENODEV.
 func gone(err error) bool { return errors.Is(err, os.ErrNotExist) || errors.Is(err, unix.ENODEV) }
 
-// Populated reports whether any process is in the cgroup or below. One that doesn't exist has none.
+// Populated reports whether any process is in the cgroup or below. One that does not exist has none.
 func Populated(dir string) (bool, error) {
 	b, err := os.ReadFile(filepath.Join(dir, "cgroup.events"))
 	if gone(err) {
@@ -155,7 +155,7 @@ func MustNotBeFrozen(dir string) error {
 			at = up
 		}
 	}
-	return fmt.Errorf("the cgroup %s is frozen: somebody has written 1 to its cgroup.freeze, and is to write 0", at)
+	return fmt.Errorf("cgroup %s is frozen. To thaw it, write 0 to its cgroup.freeze file", at)
 }
 
 // Procs lists the processes in the cgroup itself, not those below.
@@ -220,7 +220,7 @@ func killFrozen(dir string) error {
 		_, err = waitEvent(dir, "frozen 1", freezeWait) // on a timeout (a process stuck in the kernel) kill anyway
 	}
 	err = errors.Join(err, killEach(dir))
-	if thawed := writeControl(freezer, "0"); !gone(thawed) { // its last process may have ended, and the cgroup with it
+	if thawed := writeControl(freezer, "0"); !gone(thawed) { // its last process may have exited, and the cgroup may be gone
 		err = errors.Join(err, thawed)
 	}
 	return err
@@ -268,8 +268,8 @@ func eachCgroup(dir string, f func(string) error) error {
 // makeTries bounds the attempts of Make. An attempt only fails if a parent was removed during it.
 const makeTries = 100
 
-// Make creates a cgroup and its parents unless they exist. Unused parents are removed whenever a neighbour ends, so
-// Make starts over if one vanishes before the cgroup is in it.
+// Make creates a cgroup and its parents unless they exist. Unused parents are removed whenever a sibling exits, so Make
+// starts over if one vanishes before the cgroup is created in it.
 func Make(dir string) error {
 	err := os.Mkdir(dir, 0o755)
 	if errors.Is(err, os.ErrExist) {
@@ -281,17 +281,17 @@ func Make(dir string) error {
 	return err
 }
 
-// KillWait bounds the wait for what was killed.
+// KillWait limits the wait for killed processes to exit.
 const KillWait = 5 * time.Second
 
-// ErrBusy: processes are left in a cgroup that had to become empty.
+// ErrBusy means that processes remain in a cgroup that must be empty.
 var ErrBusy = errors.New("busy")
 
 // WaitEmpty waits until a cgroup has no processes, or fails with ErrBusy.
 func WaitEmpty(dir string) error {
 	empty, err := waitEvent(dir, "populated 0", KillWait)
 	if err == nil && !empty {
-		err = fmt.Errorf("%w: %s did not become empty", ErrBusy, dir)
+		err = fmt.Errorf("%w: timed out waiting for cgroup %s to become empty", ErrBusy, dir)
 	}
 	return err
 }
@@ -345,5 +345,5 @@ func cgroupOf(pid int) (string, error) {
 			return path, nil
 		}
 	}
-	return "", fmt.Errorf("process %d is in no cgroup v2", pid)
+	return "", fmt.Errorf("process %d is not in a cgroup v2 hierarchy", pid)
 }

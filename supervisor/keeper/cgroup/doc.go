@@ -1,5 +1,5 @@
-// Package cgroup creates, limits, kills and removes version 2 control groups, named by their directories.
+// Package cgroup creates, limits, kills and removes cgroups (v2), which it identifies by directory.
 //
-// A cgroup holds a process and all that it forks. So it shows whether anything of a process is left, and can kill all
-// of it at once.
+// A cgroup contains a process and all its descendants, so it shows whether any of them remain and can kill them all
+// atomically.
 package cgroup

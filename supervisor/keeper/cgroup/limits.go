@@ -21,7 +21,7 @@ type Limits struct {
 	IOWeight  int   `json:"ioWeight,omitempty"`  // share of a busy disk, 1 to 10000; the default is 100
 }
 
-// The weights that cgroups take.
+// The range of I/O weights that the kernel accepts.
 const (
 	minIOWeight = 1
 	maxIOWeight = 10000
@@ -33,9 +33,9 @@ func (l *Limits) Check() error {
 	case l == nil:
 		return nil
 	case l.MemoryMax < 0, l.CPUMilli < 0, l.PidsMax < 0:
-		return errors.New("a limit is negative")
+		return errors.New("resource limits must not be negative")
 	case l.IOWeight != 0 && (l.IOWeight < minIOWeight || l.IOWeight > maxIOWeight):
-		return fmt.Errorf("the io weight %d is not between %d and %d", l.IOWeight, minIOWeight, maxIOWeight)
+		return fmt.Errorf("I/O weight %d must be between %d and %d", l.IOWeight, minIOWeight, maxIOWeight)
 	}
 	return nil
 }
@@ -75,8 +75,8 @@ func (l *Limits) settings() []setting {
 	return out
 }
 
-// cpuMax is a quota and its period in microseconds. The kernel takes no quota below a millisecond, and no period above
-// a second.
+// cpuMax returns a quota and its period in microseconds. The kernel rejects a quota below a millisecond and a period
+// above a second.
 func cpuMax(milli int64) string {
 	const shortest, usual, longest = 1_000, 100_000, 1_000_000
 	period := int64(usual)
@@ -86,7 +86,7 @@ func cpuMax(milli int64) string {
 	return fmt.Sprintf("%d %d", max(milli*period/1000, shortest), period)
 }
 
-// bfqWeight maps a weight to the range of the BFQ scheduler, which has the same middle.
+// bfqWeight maps a weight to the range of the BFQ scheduler, which has the same default.
 func bfqWeight(w int) int {
 	if w <= 100 {
 		return w
@@ -120,13 +120,13 @@ func (c *Tree) Limit(dir string, l *Limits) error {
 			continue
 		}
 		if err != nil {
-			return fmt.Errorf("%s cannot be limited: %w", k.controller, err)
+			return fmt.Errorf("cannot limit %s: %w", k.controller, err)
 		}
 		lacks[k.controller] = nil
 	}
 	for _, c := range l.Controllers() {
 		if lacks[c] != nil {
-			return fmt.Errorf("%s cannot be limited: the kernel has nothing for it: %w", c, lacks[c])
+			return fmt.Errorf("cannot limit %s: the kernel does not support this limit: %w", c, lacks[c])
 		}
 	}
 	return nil
@@ -164,7 +164,7 @@ func (c *Tree) chain(dir string) []string {
 	return chain
 }
 
-// enableIn makes controllers available to the children of one cgroup. What is there already is not written again.
+// enableIn makes controllers available to the children of one cgroup. It skips those that are already enabled.
 func enableIn(dir string, want []string) error {
 	on, err := readControl(filepath.Join(dir, "cgroup.subtree_control"))
 	if err != nil {
@@ -180,16 +180,16 @@ func enableIn(dir string, want []string) error {
 	}
 	for _, s := range missing {
 		if !slices.Contains(offered, s) {
-			return fmt.Errorf("%s cannot be limited: the cgroup %s is not offered the controller %s%s", s, dir, s, elsewhere(s))
+			return fmt.Errorf("cannot limit %s: cgroup %s does not have the %s controller%s", s, dir, s, elsewhere(s))
 		}
 	}
 	text := "+" + strings.Join(missing, " +")
 	err = writeControl(filepath.Join(dir, "cgroup.subtree_control"), text)
 	if errors.Is(err, unix.EBUSY) {
-		return fmt.Errorf("%s cannot be limited: processes live in the cgroup %s itself: %w", strings.Join(missing, ", "), dir, err)
+		return fmt.Errorf("cannot limit %s: cgroup %s contains processes, so it cannot delegate controllers: %w", strings.Join(missing, ", "), dir, err)
 	}
 	if err != nil {
-		return fmt.Errorf("%s cannot be limited: %w", strings.Join(missing, ", "), err)
+		return fmt.Errorf("cannot limit %s: %w", strings.Join(missing, ", "), err)
 	}
 	return nil
 }
@@ -213,9 +213,9 @@ func controllerAt(procCgroups, controller string) string {
 		switch {
 		case len(f) != 4 || f[0] != controller:
 		case f[3] == "0":
-			return ": it is switched off on the kernel's command line"
+			return ". The controller is disabled on the kernel command line"
 		case f[1] != "0":
-			return ": cgroup v1 has it; boot with systemd.unified_cgroup_hierarchy=1 cgroup_no_v1=all"
+			return ". The controller is in use by cgroup v1. Boot with these kernel parameters: systemd.unified_cgroup_hierarchy=1 cgroup_no_v1=all"
 		}
 	}
 	return ""
@@ -241,7 +241,7 @@ func writeControl(path, value string) error {
 // counts its processes killed by any OOM, including the host's.
 type MemoryEvents struct{ Limit, Kills int }
 
-// ReadMemoryEvents returns zeros where the kernel doesn't count.
+// ReadMemoryEvents returns zeros where the kernel does not count.
 func ReadMemoryEvents(dir string) MemoryEvents {
 	b, err := os.ReadFile(filepath.Join(dir, "memory.events"))
 	if err != nil {

@@ -15,7 +15,7 @@ import (
 const addressLinger = time.Second
 
 // memberNetwork is the network namespace that a member's processes, Runs and sessions share. The keeper holds it open,
-// so it lasts over restarts in place. A new keeper finds it by a live process.
+// so it survives restarts in place. A new keeper finds it through a live process.
 type memberNetwork struct {
 	ns   *os.File // nil: none is open
 	link network.Link
@@ -33,8 +33,8 @@ func (k *Keeper) linkOf(member string, a keeper.Address) network.Link {
 // linkOwner is the keeper as its network.Host sees it.
 type linkOwner struct{ k *Keeper }
 
-// MayClaim is false for a member that the lease is ending. It is also false while the member is busy, because one slow
-// member must not delay the repairs of the others. The Host then asks again.
+// MayClaim is false for a member that is being fenced. It is also false while the member is busy, because one slow
+// member must not delay the repairs of the others. The Host then retries.
 func (o linkOwner) MayClaim(name string) bool {
 	o.k.mu.Lock()
 	m := o.k.members[name]
@@ -58,7 +58,7 @@ func (o linkOwner) LeaseEnd() time.Duration { return o.k.lease.lastEnd() }
 
 func (o linkOwner) Report(faults []network.Fault) { o.k.table.setFaults(faults) }
 
-// connect returns the member's namespace with address a, which it makes if needed; nil if a is zero. The caller holds
+// connect returns the member's namespace with address a, creating it if needed, or nil if a is zero. The caller holds
 // the member's lock while it uses the result.
 func (m *member) connect(k *Keeper, a keeper.Address) (*os.File, *keeper.ErrExec) {
 	if a.IsZero() {
@@ -82,7 +82,7 @@ func (m *member) connect(k *Keeper, a keeper.Address) (*os.File, *keeper.ErrExec
 	return m.net.ns, nil
 }
 
-// disconnect takes the member's address off this host.
+// disconnect removes the member's address from this host.
 func (m *member) disconnect(k *Keeper) error {
 	if err := k.network.Disconnect(m.net.link); err != nil {
 		return err
@@ -104,13 +104,13 @@ func (m *member) needsAddress() bool {
 	return false
 }
 
-// releaseAddress disconnects a member that has no more use for its address.
+// releaseAddress disconnects a member that no longer needs its address.
 func (m *member) releaseAddress(k *Keeper) {
 	if m.net.link.IsZero() || !k.networksKnown.Load() || m.needsAddress() {
 		return
 	}
-	if err := m.disconnect(k); err != nil { // giveUp tries again, and fails until it works
-		k.log.Error("cannot take a member's address away", "member", m.name, "err", err)
+	if err := m.disconnect(k); err != nil { // giveUp retries, and fails until this succeeds
+		k.log.Error("failed to remove a member's address", "member", m.name, "err", err)
 	}
 }
 
@@ -125,20 +125,20 @@ func (p *process) adoptNetwork(main *mainProc) {
 	}
 	ns, err := network.NamespaceOf(main.stat.PID)
 	switch {
-	case p.k.hasExited(main): // the pid may be another's
+	case p.k.hasExited(main): // the PID may have been reused
 		if err == nil {
 			ns.Close()
 		}
 	case err != nil:
-		p.trouble = "its network namespace can't be found: " + err.Error()
+		p.trouble = "cannot find the network namespace of the process: " + err.Error()
 	default:
 		p.m.net.ns = ns
 		p.k.network.Adopt(p.m.net.link, ns)
 	}
 }
 
-// releaseAddresses removes the links of members that ended while no keeper ran. Until then no link is released, because
-// a member's live process may be the last one to be adopted.
+// releaseAddresses removes the links of members that exited while no keeper was running. No link is released before
+// this, because a member's live process may be the last one to be adopted.
 func (k *Keeper) releaseAddresses() {
 	k.networksKnown.Store(true)
 	for _, m := range k.allMembers() {
@@ -162,7 +162,7 @@ func (k *Keeper) connectRun(run *keeper.Run, fence *runFence) (ns *os.File, done
 	if epoch == 0 { // a late probe must not bring back an address that has moved or changed
 		p := m.procs[run.Process]
 		if p == nil || p.status.Held || p.status.Fenced || p.start.Address.IP != run.Address.IP {
-			return nil, nil, fmt.Errorf("%w: %s does not have the address %s now", keeper.ErrBusy, m.name, run.Address.IP)
+			return nil, nil, fmt.Errorf("%w: %s does not currently have the address %s", keeper.ErrBusy, m.name, run.Address.IP)
 		}
 		epoch = p.start.Epoch
 	}

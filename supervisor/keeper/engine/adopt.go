@@ -19,10 +19,10 @@ func (k *Keeper) adopt() error {
 		if keys == nil {
 			return err
 		}
-		k.log.Error("cannot tidy the records", "err", err)
+		k.log.Error("failed to clean up the process records", "err", err)
 	}
-	// First register every fenced process with the lease: adopting one may hang on its disk, and must not keep the
-	// others from being killed. Each member stays locked until it is adopted, so that a lapse does not take it for
+	// First register every fenced process with the lease: adopting one may hang on its disk, and must not prevent the
+	// others from being killed. Each member stays locked until it is adopted, so that a lapse does not treat it as
 	// gone.
 	found := map[*member][]recorded{}
 	for _, key := range keys {
@@ -39,14 +39,14 @@ func (k *Keeper) adopt() error {
 		}
 		m.mu.Unlock()
 	}
-	// This comes last because it may take long, and the lease may have ended.
+	// This comes last because it can be slow, and the lease may have expired.
 	if err := k.endAux(); err != nil { // the next start checks again
-		k.log.Error("something of an earlier keeper still runs", "err", err)
+		k.log.Error("commands started by the previous keeper are still running", "err", err)
 	}
 	return nil
 }
 
-// recorded is what an earlier keeper has written of a process.
+// recorded is a process's state as saved by an earlier keeper.
 type recorded struct {
 	p          *process
 	record     record
@@ -77,16 +77,16 @@ func (p *process) load() recorded {
 	return w
 }
 
-// damagedStart reconstructs what it can of a Start whose record is damaged.
+// damagedStart reconstructs as much as possible of a Start whose record is corrupt.
 func damagedStart(k key, w *recorded) keeper.Start {
 	s := keeper.Start{Member: k.member, Process: k.process, Lock: w.life.Lock}
-	// If the life file is unreadable too, assume that the process is fenced. That may cost a member when the lease
-	// ends; the opposite mistake would let it run twice.
+	// If the life file is unreadable too, assume that the process is fenced. At worst that stops a member needlessly
+	// when the lease expires. The opposite mistake would let it run twice.
 	s.Fence = w.lerr != nil || w.life.Fence
 	return s
 }
 
-// adopt finds out what has become of a recorded process.
+// adopt determines the current state of a recorded process.
 func (p *process) adopt(w *recorded) {
 	r, l, lerr := w.record, w.life, w.lerr
 	p.secrets.File = l.Secrets
@@ -110,7 +110,7 @@ func (p *process) adopt(w *recorded) {
 	if lerr == nil && l.Boot == p.k.boot && l.Epoch == r.Start.Epoch {
 		p.restoreLife(l)
 	} else if lerr != nil && !errors.Is(lerr, os.ErrNotExist) {
-		p.k.log.Warn("the life of a process can't be read", "member", p.key.member, "process", p.key.process, "err", lerr)
+		p.k.log.Warn("failed to read the state file of a process", "member", p.key.member, "process", p.key.process, "err", lerr)
 	}
 	found, err := p.findMain()
 	if err != nil {
@@ -147,14 +147,14 @@ func (p *process) restoreLife(l life) {
 	p.adoptCgroup(l.Cgroup)
 }
 
-// adoptDamaged publishes a process whose record can't be read. If it runs, it is shown with its pid and left running
+// adoptDamaged publishes a process whose record cannot be read. If it runs, it is shown with its pid and left running
 // until it is stopped. A new Start checks cgroup and lock as always.
 func (p *process) adoptDamaged(w *recorded) {
 	err, l := w.rerr, w.life
 	p.recordErr = err
 	p.start = packStart(damagedStart(p.key, w))
 	p.foundIn(keeper.Failed)
-	p.why = "its record can't be read: " + err.Error()
+	p.why = "cannot read the process record: " + err.Error()
 	p.status.Epoch = l.Epoch
 	if l.Boot == p.k.boot {
 		p.last = proc.Stat{PID: l.PID, Ticks: l.Ticks}
@@ -166,17 +166,17 @@ func (p *process) adoptDamaged(w *recorded) {
 	}
 	if main != nil {
 		p.main, p.last, p.lastOwn, p.status.PID = main, main.stat, true, main.stat.PID
-		p.why += fmt.Sprintf("; process %d runs on, and nothing restarts it", main.stat.PID)
+		p.why += fmt.Sprintf(". PID %d is still running, but will not be restarted if it exits", main.stat.PID)
 		p.watchAdopted()
 	}
-	p.k.log.Error("a record can't be read", "member", p.key.member, "process", p.key.process, "pid", p.status.PID, "err", err)
+	p.k.log.Error("failed to read a process record", "member", p.key.member, "process", p.key.process, "pid", p.status.PID, "err", err)
 	p.publish()
 	p.adoptFence()
 }
 
 // findMain returns the live main process, or nil. Normally the life file names it. If the last keeper died before
-// writing that, it is the oldest holder of the lock, provided that it leads a session. All holders belong to one life,
-// because the lock was free before the start.
+// writing that, it is the oldest holder of the lock, provided that it leads a session. All holders belong to the same
+// execution, because the lock was free before the start.
 func (p *process) findMain() (*mainProc, error) {
 	if p.last.PID != 0 {
 		procs, err := p.lastAlive()
@@ -191,7 +191,7 @@ func (p *process) findMain() (*mainProc, error) {
 			return nil, err
 		}
 		if p.k.cg != nil && !p.k.cg.Contains(p.cgroup(), procs[0].PID) {
-			p.k.log.Warn("a process was moved out of its cgroup", "member", p.key.member, "process", p.key.process, "pid", procs[0].PID)
+			p.k.log.Warn("process was moved out of its cgroup", "member", p.key.member, "process", p.key.process, "pid", procs[0].PID)
 		}
 		return &mainProc{stat: procs[0], pidfd: fd}, nil
 	}
@@ -214,7 +214,7 @@ func (p *process) findMain() (*mainProc, error) {
 	return p.openMain(*first), nil // younger session leaders have daemonized from it
 }
 
-// lastAlive returns the saved main process if it still lives. Boot, pid and start time identify it, even if it was
+// lastAlive returns the saved main process if it is still alive. Boot, PID and start time identify it, even if it was
 // moved to another cgroup.
 func (p *process) lastAlive() ([]proc.Stat, error) {
 	if p.last.PID == 0 || p.last.Ticks == 0 {
@@ -256,10 +256,10 @@ func (p *process) adoptLive(m *mainProc) {
 	p.watchAdopted()
 	p.watchMounts()
 	p.adoptOutput(p.savedOutput)
-	p.k.log.Info("adopted", "member", p.key.member, "process", p.key.process, "epoch", p.start.Epoch, "pid", m.stat.PID)
+	p.k.log.Info("adopted running process", "member", p.key.member, "process", p.key.process, "epoch", p.start.Epoch, "pid", m.stat.PID)
 	p.publish()
 	p.saveLife()
-	if p.want != wantRun { // its stop was under way
+	if p.want != wantRun { // it was being stopped
 		p.resumeStop()
 	}
 }
@@ -268,7 +268,7 @@ func (p *process) adoptLive(m *mainProc) {
 func (p *process) watchAdopted() {
 	m := p.main
 	if _, err := p.k.watch.add(m.pidfd, unix.EPOLLIN, func() { p.adoptedExited(m) }); err != nil {
-		p.trouble = "its end is looked for every second: " + err.Error()
+		p.trouble = "cannot watch the process for exit, polling every second instead: " + err.Error()
 		p.pollAdopted(m)
 	}
 }
@@ -300,8 +300,8 @@ func (p *process) adoptedExited(m *mainProc) {
 	p.ended(e)
 }
 
-// adoptDead takes over a process whose main process is dead. If it was meant to run, it is held until supd asks for it:
-// the cluster may have taken the host for dead and started the member elsewhere.
+// adoptDead takes over a process whose main process is dead. If it was meant to run, it is held until supd requests a
+// restart, because the cluster may have declared the host dead and started the member elsewhere.
 func (p *process) adoptDead() {
 	p.status.PID, p.status.Notify = 0, keeper.NotifyStatus{}
 	switch was := p.status.State; {
@@ -313,14 +313,14 @@ func (p *process) adoptDead() {
 		why := p.explainExit(&e)
 		p.status.LastExit = e
 		p.beginBackoff(max(time.Since(p.status.StartedAt), 0), why)
-		p.hold("it ended while no keeper ran")
+		p.hold("exited while the keeper was not running")
 	case was == keeper.Backoff || was == keeper.Starting && !p.status.LastExit.At.IsZero():
 		p.foundIn(keeper.Backoff)
-		p.hold("it was down while no keeper ran")
+		p.hold("was waiting to restart while the keeper was not running")
 	default: // the last keeper died before the first start; the caller will ask again
 		p.foundIn(keeper.Stopping)
 		p.want, p.killAt = wantStop, time.Now()
-		p.why = "was not started: the keeper ended first"
+		p.why = "not started because the keeper exited first"
 	}
 	p.drain()
 }

@@ -5,14 +5,14 @@ import (
 	"time"
 )
 
-// Backoff when Settings has none.
+// Default backoff, for Settings that specify none.
 const (
 	DefaultBackoffFirst = time.Second
 	DefaultBackoffMax   = time.Minute
 )
 
-// A process is restarted without a pause if it lived long: at least inProportion times the previous pause and longLife
-// times the first pause. A life of longestWanted always counts as long.
+// A process is restarted without delay if it ran long enough: at least inProportion times the previous pause and
+// longLife times the first pause. An uptime of longestWanted is always long enough.
 const (
 	inProportion  = 10
 	longLife      = 60
@@ -25,14 +25,13 @@ type backoff struct {
 	pause  time.Duration // the pause before the latest start
 }
 
-// next returns the backoff after a life that lasted lived. It never gives up.
-//   - A long life ends the streak: no pause.
+// next returns the backoff after the process has run for lived. Retries are unlimited.
+//   - A long uptime resets the streak, with no pause.
 //   - The first early exit gets no pause either.
-//   - A life of inProportion times the previous pause keeps that pause.
+//   - An uptime of inProportion times the previous pause keeps that pause.
 //   - Otherwise the pause doubles, from first up to limit.
 //
-// spread, in [0,1), moves the pause by up to a fifth either way, so that members that died together don't come back
-// together.
+// spread, in [0,1), adds up to 20% of jitter either way, so that members that died together do not restart together.
 func (b backoff) next(lived, first, limit time.Duration, spread float64) backoff {
 	if first <= 0 {
 		first = DefaultBackoffFirst

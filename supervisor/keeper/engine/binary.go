@@ -21,7 +21,7 @@ func startedFrom() (string, error) {
 	}
 	path, err := os.Executable()
 	if err != nil {
-		return "", fmt.Errorf("cannot tell the keeper's own file: %w", err)
+		return "", fmt.Errorf("cannot determine the path of the keeper's executable: %w", err)
 	}
 	return path, nil
 }
@@ -47,7 +47,7 @@ func execName() (string, error) {
 		if name, _, ok := bytes.Cut(b[:n], []byte{0}); ok {
 			return string(name), nil
 		}
-		return "", errors.Join(errors.New("no end of the name"), err)
+		return "", errors.Join(errors.New("the AT_EXECFN string is not terminated"), err)
 	}
-	return "", errors.New("the kernel has not told it")
+	return "", errors.New("the auxiliary vector has no AT_EXECFN entry")
 }

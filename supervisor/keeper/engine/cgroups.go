@@ -42,22 +42,23 @@ func (c *cgroups) aux(k key, n uint64) string {
 // flushEvery is how many members' cgroups are removed between two flushes.
 const flushEvery = 64
 
-// noteRemoval keeps removals cheap. At each one Linux walks the list of all cgroups that have used the processor since
-// their statistics were last read; reading the root's empties that list.
+// noteRemoval keeps removals cheap. On each removal Linux walks the list of all cgroups that have used CPU since their
+// statistics were last read. Reading the root's statistics empties that list.
 func (c *cgroups) noteRemoval() {
 	if c.removals.Add(1)%flushEvery == 0 {
 		_, _ = os.ReadFile(filepath.Join(c.Root, "cpu.stat")) // if it fails, removals are only slower
 	}
 }
 
-// limitRun writes an init step's limits to the cgroup of its process, which has not started yet. They can't be on the
-// step's own, below it: a cgroup that hands controllers down takes no process. Both are removed when the step ends.
+// limitRun writes an init step's limits to the cgroup of its process, which has not started yet. They cannot go on the
+// step's own cgroup below it, because a cgroup that delegates controllers cannot contain processes. Both cgroups are
+// removed when the step exits.
 func (k *Keeper) limitRun(key key, run *keeper.Run) error {
 	switch err := run.Limits.Check(); {
 	case err != nil || run.Limits == nil:
 		return err
 	case run.Epoch == 0:
-		return errors.New("only an init step has limits of its own")
+		return errors.New("only init steps can have their own resource limits")
 	case k.cg == nil:
 		return k.refuseLimits(run.Limits)
 	}
@@ -75,18 +76,18 @@ func (k *Keeper) limitRun(key key, run *keeper.Run) error {
 	return err
 }
 
-// outOfMemory reports whether the OOM killer ended the main process. text is also set if it killed only other processes
-// of the cgroup.
+// outOfMemory reports whether the OOM killer killed the main process. text is also set if it killed only other
+// processes in the cgroup.
 func outOfMemory(e cgroup.MemoryEvents, x keeper.Exit, l *keeper.Limits, weKilled bool) (oom bool, text string) {
 	if e.Kills == 0 || weKilled {
 		return false, ""
 	}
-	whose := "the host had no memory left"
+	whose := "the host has no free memory"
 	if e.Limit > 0 && l != nil && l.MemoryMax > 0 {
-		whose = fmt.Sprintf("its memory limit is %d bytes", l.MemoryMax)
+		whose = fmt.Sprintf("the memory limit is %d bytes", l.MemoryMax)
 	}
 	if x.Unknown || x.Signal == unix.SignalName(unix.SIGKILL) {
 		return true, "out of memory: " + whose
 	}
-	return false, fmt.Sprintf("the kernel has killed %d of its processes, out of memory: %s", e.Kills, whose)
+	return false, fmt.Sprintf("out of memory: the kernel killed %d of the member's processes (%s)", e.Kills, whose)
 }

@@ -23,22 +23,30 @@ import (
 	"supd/supervisor/sys/sdnotify"
 )
 
-const usage = `supd-keeper keeps the member processes of one host. supd starts it and talks to it.
+const usage = `supd-keeper supervises the member processes on one host. It is started and controlled by supd.
 
+Usage:
   supd-keeper run --dir DIR [--cgroup NAME | --cgroup-root DIR] [--log-file FILE]
   supd-keeper halt --dir DIR [--cgroup NAME | --cgroup-root DIR]
   supd-keeper check-state FILE
   supd-keeper version
 
-run works until SIGTERM or SIGINT and leaves the members running; the next keeper on DIR takes them over.
-halt stops all members on DIR, of each set from the last to the first; whether a keeper runs there or not. A supd that
-runs starts them again: stop it first.
-SIGHUP has it become the binary now on disk, in place: same process, same children. It asks
-the new one first, with check-state and the present state in FILE, whether it can go on with that; if not, the old one does.
-Exit status: 0 ended as told, 1 failed (also: another keeper works on DIR), 2 wrong usage.
+Commands:
+  run          Supervise members until SIGTERM or SIGINT. Members keep running after the keeper
+               exits, and the next keeper on DIR adopts them.
+  halt         Stop all members recorded in DIR, whether or not a keeper is running. Each set stops
+               from its highest ordinal to its lowest. Stop supd first, or it restarts the members.
+  check-state  Check that this binary can take over the keeper state in FILE.
+  version      Print the version and the protocol version.
+
+On SIGHUP, the keeper upgrades in place to the binary on disk and keeps its PID and its children.
+It first runs check-state with the new binary. If that fails, the old version keeps running.
+
+The exit status is 0 on success, 1 on failure (including when another keeper is using DIR), and 2
+for a usage error.
 `
 
-// Main is the command supd-keeper: args are without the program's name. It returns the exit status.
+// Main runs the supd-keeper command and returns its exit status. args does not include the program name.
 func Main(args []string, stdout, stderr io.Writer) int {
 	if len(args) == 0 {
 		fmt.Fprint(stderr, usage)
@@ -67,7 +75,7 @@ func Main(args []string, stdout, stderr io.Writer) int {
 		fmt.Fprint(stdout, usage)
 		return 0
 	}
-	fmt.Fprintf(stderr, "supd-keeper: %q is not a command\n%s", args[0], usage)
+	fmt.Fprintf(stderr, "supd-keeper: unknown command %q\n%s", args[0], usage)
 	return 2
 }
 
@@ -87,7 +95,7 @@ func runMain(args []string, stderr io.Writer) int {
 	var o Options
 	var logFile string
 	fs := flag.NewFlagSet("supd-keeper run", flag.ContinueOnError)
-	fs.StringVar(&logFile, "log-file", "", "where the keeper's own log is appended; none: standard error")
+	fs.StringVar(&logFile, "log-file", "", "append the keeper's own log to this file (default: standard error)")
 	if code := o.parse(fs, args, stderr); code != 0 {
 		return code
 	}
@@ -98,7 +106,7 @@ func haltMain(args []string, stderr io.Writer) int {
 	var o Options
 	h := halt{}
 	fs := flag.NewFlagSet("supd-keeper halt", flag.ContinueOnError)
-	fs.DurationVar(&h.inOrder, "in-order", haltInOrder, "how long members wait for each other; then all that are left stop at once")
+	fs.DurationVar(&h.inOrder, "in-order", haltInOrder, "how long to stop members in order before stopping all remaining members in parallel")
 	if code := o.parse(fs, args, stderr); code != 0 {
 		return code
 	}
@@ -108,9 +116,9 @@ func haltMain(args []string, stderr io.Writer) int {
 // parse adds the flags that run and halt share, and parses args. It returns 0, or the status to exit with.
 func (o *Options) parse(fs *flag.FlagSet, args []string, stderr io.Writer) int {
 	fs.SetOutput(stderr)
-	fs.StringVar(&o.Dir, "dir", "", "directory of the socket, records, locks and epochs")
-	fs.StringVar(&o.Cgroup, "cgroup", "", "name of the members' subtree below CGROUP2/supd; none: process groups only")
-	fs.StringVar(&o.CgroupRoot, "cgroup-root", "", "instead: a delegated cgroup without processes, below which they are")
+	fs.StringVar(&o.Dir, "dir", "", "directory for the socket, process records, locks and epochs")
+	fs.StringVar(&o.Cgroup, "cgroup", "", "name of the cgroup for members, under CGROUP2/supd (default: use process groups only)")
+	fs.StringVar(&o.CgroupRoot, "cgroup-root", "", "delegated cgroup without processes to create member cgroups in, instead of --cgroup")
 	if err := fs.Parse(args); err != nil {
 		return 2
 	}
@@ -140,7 +148,7 @@ func runKeeper(o Options, logFile string, stderr io.Writer) (err error) {
 		out = f
 	}
 	if o.inherited, err = takeHandover(); err != nil {
-		return fmt.Errorf("cannot go on as the keeper before; the next one takes the members over from their records: %w", err)
+		return fmt.Errorf("cannot restore the keeper's state after the upgrade: %w. The next keeper to start will adopt the members from their records", err)
 	}
 	if o.inherited != nil {
 		o.Binary = o.inherited.Binary
@@ -165,7 +173,7 @@ func runKeeper(o Options, logFile string, stderr io.Writer) (err error) {
 	defer stop()
 	err = k.Run(ctx)
 	if err == nil {
-		o.Logger.Info("keeper ends, members run on")
+		o.Logger.Info("keeper stopped, members keep running")
 	}
 	return err
 }
@@ -204,9 +212,8 @@ func cleanProcess() error {
 	}
 	unix.Close(keeper.LockFD) // open only if a member started this keeper
 	unix.Close(keeper.TetherFD)
-	// exec resets a handled signal to its default, but leaves an ignored one ignored, so handle those. SIGPIPE is
-	// handled so that a vanished log reader does not end the keeper, SIGHUP so that one that arrives before
-	// listen runs does not.
+	// exec resets a handled signal to its default, but leaves an ignored one ignored, so handle those. Handle SIGPIPE
+	// so that a vanished log reader does not kill the keeper, and SIGHUP in case it arrives before listen runs.
 	discard := make(chan os.Signal, 1)
 	for s := unix.Signal(1); s < 65; s++ {
 		switch s {

@@ -46,8 +46,8 @@ func (c *conn) unread(line []byte) []byte {
 	return append(b, c.ahead...)
 }
 
-// park pauses a connection during an upgrade. If the upgrade succeeds, h is handed over; otherwise h.Unread is read
-// again. It returns false if the keeper is ending.
+// park pauses a connection during an upgrade. If the upgrade succeeds, h is handed over. Otherwise h.Unread is read
+// again. It returns false if the keeper is shutting down.
 func (k *Keeper) park(c *conn, h handedConn) bool {
 	h.conn = c
 	ok := k.quiescer.park(c.w, &h)
@@ -87,7 +87,7 @@ func (c *conn) readLine(ctx context.Context) ([]byte, error) {
 		case !errors.Is(err, bufio.ErrBufferFull):
 			return nil, nil // closed, by one end or the other
 		case len(line) > keeper.MaxLine:
-			return nil, fmt.Errorf("a request of more than %d bytes", keeper.MaxLine)
+			return nil, fmt.Errorf("the request exceeds the limit of %d bytes", keeper.MaxLine)
 		}
 	}
 }

@@ -10,7 +10,7 @@ import (
 const maxLease = 24 * time.Hour
 
 // leaseTerm is the arithmetic of the node's lease, on CLOCK_BOOTTIME. The lease lapses when the graceful stop is due,
-// and ends when the kill is due. The zero value is a lease that ended long ago.
+// and expires when the kill is due. The zero value is a lease that expired long ago.
 type leaseTerm struct {
 	deadline, length time.Duration
 	// since is the time of the last lapse, or of the keeper's start. Anything started or decided before a lapse is
@@ -45,13 +45,14 @@ func (t *leaseTerm) next() time.Duration {
 }
 
 // renew moves the deadline, but never back. A lower deadline is a delayed message, or the first after a change to a
-// shorter lease. So the shorter length is taken: with the longer one the lease would lapse in spite of timely renewals.
+// shorter lease. So the shorter length applies, because with the longer one the lease would lapse despite timely
+// renewals.
 func (t *leaseTerm) renew(now, deadline, length time.Duration) error {
 	if length <= keeper.KillBefore || length > maxLease {
-		return keeper.Invalid("a lease of %s: it must be longer than %s, and at most %s", length, keeper.KillBefore, maxLease)
+		return keeper.Invalid("lease length %s must be more than %s and at most %s", length, keeper.KillBefore, maxLease)
 	}
 	if deadline > now+length {
-		return keeper.Invalid("a lease of %s can't end in %s", length, deadline-now)
+		return keeper.Invalid("a lease of length %s cannot have %s remaining", length, deadline-now)
 	}
 	t.advance(now)
 	if deadline > t.deadline {

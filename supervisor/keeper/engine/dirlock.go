@@ -17,8 +17,8 @@ import (
 	"supd/supervisor/keeper/proc"
 )
 
-// errSuperseded ends a keeper whose directory another keeper has locked.
-var errSuperseded = errors.New("another keeper has taken the directory over: this one ends, members run on")
+// errSuperseded stops a keeper whose directory another keeper has locked.
+var errSuperseded = errors.New("another keeper has taken over the directory, so this keeper is exiting and leaving the members running")
 
 const (
 	// dirSettle is the delay between a change of the directory and its repair, since changes come in bursts.
@@ -38,7 +38,7 @@ type dirLock struct {
 	lockID proc.FileID
 	l      *net.UnixListener
 	sockID proc.FileID
-	ended  bool // no new socket is made
+	ended  bool // no new socket is created
 
 	inotify int         // -1: none
 	due     *time.Timer // the next repair
@@ -58,9 +58,9 @@ func (h *dirLock) take(given int) (err error) {
 	return err
 }
 
-// ensureOwned makes sure that this is still the directory's only keeper, and locks it again if the lock file was
-// removed. It runs before each start, of which a second keeper would not know. It returns errSuperseded if there is
-// one.
+// ensureOwned verifies that this is still the directory's only keeper, and locks it again if the lock file was removed.
+// It runs before each start, because a second keeper would not know about that start. It returns errSuperseded if there
+// is one.
 func (h *dirLock) ensureOwned(remake func() error) (changed bool, err error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -73,11 +73,11 @@ func (h *dirLock) ensureOwned(remake func() error) (changed bool, err error) {
 		return false, err
 	}
 	if err := remake(); err != nil {
-		return true, fmt.Errorf("the keeper's directory has gone, and can't be made anew: %w", err)
+		return true, fmt.Errorf("cannot recreate the keeper's missing directory: %w", err)
 	}
 	fd, err := takeLock(path)
 	if errors.Is(err, keeper.ErrLocked) {
-		return true, fmt.Errorf("%w: %s", errSuperseded, h.path)
+		return true, fmt.Errorf("%w (directory %s)", errSuperseded, h.path)
 	}
 	if err != nil {
 		return true, err
@@ -91,7 +91,7 @@ func (h *dirLock) ensureOwned(remake func() error) (changed bool, err error) {
 	return true, nil
 }
 
-// superseded reports whether the lock file is another than the one that this keeper holds.
+// superseded reports whether the lock file on disk differs from the one that this keeper holds.
 func (h *dirLock) superseded() bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -150,7 +150,7 @@ func (h *dirLock) relisten() (bool, error) {
 	}
 	was := h.l
 	h.l, h.sockID = l, at
-	return true, was.Close() // accept goes on with the new one
+	return true, was.Close() // accept continues with the new one
 }
 
 // end closes the socket. It unlinks it first, so that no client connects to a keeper that no longer answers. Another
@@ -183,7 +183,7 @@ func (h *dirLock) close() {
 func (k *Keeper) watchDir() {
 	fd, err := unix.InotifyInit1(unix.IN_CLOEXEC | unix.IN_NONBLOCK)
 	if err != nil {
-		k.log.Warn("the keeper's directory can't be watched, and is looked at from time to time", "err", err)
+		k.log.Warn("cannot watch the keeper's directory, polling instead", "err", err)
 		k.repairDirLater(dirPoll)
 		return
 	}
@@ -207,12 +207,13 @@ func (k *Keeper) awaitDirChange() {
 		k.awaitDirChange()
 	})
 	if err != nil {
-		k.log.Warn("the keeper's directory can't be watched any more", "err", err)
+		k.log.Warn("can no longer watch the keeper's directory", "err", err)
 	}
 }
 
-// mayMiss reports whether the removal of a file calls for a repair, which looks at all members. It does not for the record
-// or life of a process that the keeper has forgotten, or has started again since, nor for the journal, which mends itself.
+// mayMiss reports whether the removal of a file requires a repair, which checks all members. No repair is needed for
+// the record or life file of a process that was since forgotten or restarted, or for the journal, which recreates
+// itself.
 func (k *Keeper) mayMiss(file string) bool {
 	if file == filepath.Base(k.files.journal()) {
 		return false
@@ -249,7 +250,7 @@ func (k *Keeper) mustOwnDir() error {
 		k.repairDirLater(dirSettle)
 	}
 	if err != nil {
-		return fmt.Errorf("%w: nothing is started: %w", keeper.ErrBusy, err)
+		return fmt.Errorf("%w: cannot start any process: %w", keeper.ErrBusy, err)
 	}
 	return nil
 }
@@ -257,23 +258,23 @@ func (k *Keeper) mustOwnDir() error {
 // repairDir recreates what was removed: the lock, the socket, and the records and epochs that are in memory.
 func (k *Keeper) repairDir() {
 	if _, err := k.dirLock.ensureOwned(k.files.make); errors.Is(err, errSuperseded) {
-		if len(k.failed) == 0 { // otherwise the keeper is already ending
+		if len(k.failed) == 0 { // otherwise the keeper is already exiting
 			k.failed <- err
 		}
 		return
 	} else if err != nil {
-		k.log.Error("cannot put the keeper's directory right", "err", err)
+		k.log.Error("failed to repair the keeper's directory, will retry", "err", err)
 		k.repairDirLater(dirRetry)
 		return
 	}
 	err := k.files.make()
 	anew, lerr := k.dirLock.relisten()
 	if anew {
-		k.log.Warn("the socket had gone, and is made anew", "path", k.files.socket())
+		k.log.Warn("recreated the keeper's missing socket", "path", k.files.socket())
 	}
 	err = errors.Join(err, lerr, k.rewrite(), k.addDirWatches())
 	if err != nil {
-		k.log.Error("cannot put the keeper's directory right", "err", err)
+		k.log.Error("failed to repair the keeper's directory, will retry", "err", err)
 		k.repairDirLater(dirRetry)
 	}
 }
@@ -317,7 +318,7 @@ func (k *Keeper) rewrite() error {
 func (m *member) rewrite(k *Keeper) error {
 	var errs []error
 	if m.givenUp > 0 && m.givenUpErr == nil && missing(k.files.epoch(m.name)) {
-		k.log.Warn("the note of epochs given up had gone, and is written anew", "member", m.name)
+		k.log.Warn("recreating the missing record of abandoned epochs", "member", m.name)
 		errs = append(errs, m.saveGivenUp(k, m.givenUp))
 	}
 	for _, p := range m.procs {
@@ -325,7 +326,7 @@ func (m *member) rewrite(k *Keeper) error {
 			continue
 		}
 		if missing(k.files.record(p.key)) {
-			k.log.Warn("a record had gone, and is written anew", "member", m.name, "process", p.key.process)
+			k.log.Warn("recreating a missing process record", "member", m.name, "process", p.key.process)
 			errs = append(errs, p.saveRecord())
 		}
 		if missing(k.files.life(p.key)) {

@@ -1,25 +1,26 @@
-// Package engine is the keeper itself: the small process that is the parent of every member process of a host. Package
-// keeper defines its protocol, and that package's DESIGN.md explains the decisions.
+// Package engine implements the keeper, the small parent process of all member processes on a host. Package keeper
+// defines its protocol, and that package's DESIGN.md explains the design.
 //
-// A keeper starts processes, waits for them, restarts them in place, stops them and gives each its log file; legalMoves
-// shows a process's life. It knows nothing of clusters. It is a process of its own (Main, cmd/supd-keeper), so members
-// don't notice when supd crashes, hangs or is upgraded. When the keeper dies they keep running, and the next keeper
-// adopts them from its records. Fenced processes end with the node's lease even then: see guard and tether. The
-// log guard copies their output meanwhile.
+// A keeper starts processes, waits for them, restarts them in place, stops them and gives each a log file. legalMoves
+// lists the state transitions. The keeper is unaware of the cluster. It runs as a separate process (Main,
+// cmd/supd-keeper), so members are unaffected when supd crashes, hangs or is upgraded. If the keeper dies, members keep
+// running, and the next keeper adopts them from its records. Even then, fenced processes are killed when the node's
+// lease expires (see package guard), and the log guard copies their output.
 //
-// Nothing is started twice. A start requires that the process's cgroup (or, without cgroups, its process group) is
+// No process is started twice. A start requires that the process's cgroup (or, without cgroups, its process group) is
 // empty and that its lock file is free. The lock is an flock on an open file that every process of the member inherits
-// as LockFD, so it is held as long as one of them lives, whatever its parent.
+// as LockFD, so it is held as long as one of them is alive, whatever its parent.
 //
-// There are two limits:
+// This guarantee has two limits:
 //   - Without cgroups, a program that closes LockFD and leaves its process group and session is invisible once its main
 //     process has died, unless it is fenced and escapeWatch has found it.
-//   - If the epoch files are removed while no keeper runs, the host forgets which epochs it has given up. Then only the
-//     cluster's log refuses them.
+//   - If the epoch files are removed while no keeper is running, the host forgets which epochs it has abandoned. Only
+//     the cluster's log rejects them then.
 //
 // # Goroutines
 //
-// All are started below Keeper.Run, which returns when all have ended. "Last" means after connections and tasks.
+// Keeper.Run starts all of them, directly or indirectly, and returns when all have exited. "Last" means after
+// connections and tasks.
 //
 //	name        fed by                                 owns                          ends
 //	reaper      SIGCHLD                                wait(2), for every child      last
@@ -46,8 +47,8 @@
 //	            the watcher                            or an output's lock
 //
 // An upgrade quiesces the keeper, except for the watcher and the lease: connections and accept park, tasks are
-// deferred, and the reaper pauses. A call that waits long must return errQuiesced when untilQuiesce's context ends, and
-// park with a handedConn.
+// deferred, and the reaper pauses. A long-running call must return errQuiesced when untilQuiesce's context is canceled,
+// and park with a handedConn.
 //
 // There is no goroutine per member. Every operation on a member runs under its lock, including disk writes and forks.
 // List shows a copy of the statuses, so it never waits for that lock.
@@ -55,9 +56,9 @@
 // # Files
 //
 //	DIR/keeper.sock, keeper.lock      recreated by the running keeper if removed, as are the next three
-//	DIR/records/MEMBER@PROCESS.json   what was asked for; durable before it counts
+//	DIR/records/MEMBER@PROCESS.json   the requested start; durable before it takes effect
 //	DIR/records/MEMBER@PROCESS.life   pid, start time, last exit; not synced, meaningless after a reboot
-//	DIR/epochs/MEMBER.json            the highest epoch given up; durable, never removed
+//	DIR/epochs/MEMBER.json            the highest abandoned epoch; durable, never removed
 //	DIR/journal                       changes of records and epochs whose files are not synced yet
 //	DIR/lease.json                    the node's lease, while anything is fenced; meaningless after a reboot
 //	DIR/escaped.json                  fenced processes that have left their group; meaningless after a reboot

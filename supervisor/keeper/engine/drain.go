@@ -21,7 +21,7 @@ const (
 	drainFallback = time.Second // with events: in case one is missed
 )
 
-// leftBehind says what is left of a process whose main process is dead.
+// leftBehind describes what remains of a process after its main process has died.
 type leftBehind struct {
 	cgroup bool        // its cgroup is not empty
 	procs  []proc.Stat // certainly the process's own
@@ -36,15 +36,15 @@ func (l leftBehind) none() bool {
 func (l leftBehind) String() string {
 	switch {
 	case len(l.procs) > 0:
-		return "process " + proc.List(l.procs) + " of it still runs"
+		return "leftover processes are still running (" + proc.List(l.procs) + ")"
 	case l.cgroup:
-		return "its cgroup is not empty"
+		return "the cgroup of the process is not empty"
 	case len(l.maybe) > 0:
-		return "process " + proc.List(l.maybe) + " may be of its group"
+		return "processes that may belong to the member's process group are still running (" + proc.List(l.maybe) + ")"
 	case l.locked:
-		return "its lock is held by a process that can't be seen"
+		return "the lock is held by a process that is not visible to the keeper"
 	}
-	return "nothing of it is left"
+	return "no processes remain"
 }
 
 // leftovers finds what is left of the process.
@@ -107,7 +107,7 @@ func (p *process) groupLeftovers() (leftBehind, error) {
 	return l, nil
 }
 
-// kill kills all that is left and certainly the process's own.
+// kill kills the leftovers that certainly belong to the process.
 func (p *process) kill(l leftBehind) error {
 	if l.cgroup {
 		p.remakeCgroup = true
@@ -120,8 +120,8 @@ func (p *process) kill(l leftBehind) error {
 	return err
 }
 
-// drain runs after the main process has died. It kills what may be killed, waits until nothing is left, and then moves
-// on to Stopped, Failed or the next start. It does not block: it has itself called again.
+// drain runs after the main process has died. It kills the leftovers that may be killed, waits until none remain, and
+// then moves on to Stopped, Failed or the next start. Instead of blocking, it reschedules itself.
 func (p *process) drain() {
 	p.cancelDrainTimers()
 	l, err := p.leftovers()
@@ -134,7 +134,7 @@ func (p *process) drain() {
 	}
 	if err != nil {
 		p.trouble = err.Error()
-	} else if p.poll > 0 || !l.cgroup || len(l.procs) > 0 { // a probe that was just killed is not worth a word
+	} else if p.poll > 0 || !l.cgroup || len(l.procs) > 0 { // a probe that was just killed is not worth reporting
 		p.trouble = l.String()
 	}
 	p.publish()
@@ -238,7 +238,7 @@ func (p *process) pauseOrStart() {
 // restart starts the process in place, from its record.
 func (p *process) restart() {
 	if p.status.State == keeper.Backoff && sleptSinceBoot()-p.slept > time.Second {
-		p.hold("the host slept while it was down")
+		p.hold("the host was suspended while the process was waiting to restart")
 		p.pauseOrStart()
 		return
 	}
@@ -267,11 +267,11 @@ func (p *process) restart() {
 	}
 	if errors.Is(err, keeper.ErrLocked) || errors.Is(err, keeper.ErrBusy) {
 		p.cancelTimers()
-		p.trouble = fmt.Sprintf("not started: %v", err)
+		p.trouble = fmt.Sprintf("cannot restart yet: %v", err)
 		p.publish()
 		p.saveLife()
 		p.poll = min(max(2*p.poll, drainFirst), drainLast)
-		p.later(p.poll, p.drain) // kills what is the process's own, and comes back here
+		p.later(p.poll, p.drain) // kills the process's leftovers, and retries
 		return
 	}
 	p.beginBackoff(0, err.Error())
@@ -280,8 +280,8 @@ func (p *process) restart() {
 	p.later(p.streak.pause, p.drain)
 }
 
-// prepareStart makes sure that the process does not run: its cgroup (or process group) must be empty and its lock free.
-// It sets up the cgroup and its limits, and returns the lock, taken.
+// prepareStart verifies that the process is not running: its cgroup (or process group) must be empty and its lock free.
+// It sets up the cgroup and its limits, and returns the acquired lock.
 func (p *process) prepareStart() (int, error) {
 	if err := p.k.mustOwnDir(); err != nil {
 		return -1, err
@@ -296,7 +296,7 @@ func (p *process) prepareStart() (int, error) {
 			return -1, err
 		}
 		if !l.none() {
-			return -1, fmt.Errorf("%w: %s: %s", keeper.ErrBusy, p.key, l)
+			return -1, fmt.Errorf("%w: %s: %s", keeper.ErrBusy, p.key.label(), l)
 		}
 		return takeOrphanedLock(p.lockPath())
 	}
@@ -312,14 +312,14 @@ func (p *process) prepareStart() (int, error) {
 		return -1, err
 	}
 	if len(procs) > 0 {
-		return -1, fmt.Errorf("%w: %s: process %s runs outside of its cgroup", keeper.ErrBusy, p.key, proc.List(procs))
+		return -1, fmt.Errorf("%w: %s is still running outside its cgroup (%s)", keeper.ErrBusy, p.key.label(), proc.List(procs))
 	}
 	if err := p.freshCgroup(dir); err != nil {
 		return -1, &keeper.ErrExec{Step: "cgroup", Err: err}
 	}
 	if err := cgroup.MustNotBeFrozen(dir); err != nil {
 		p.dropCgroup()
-		return -1, fmt.Errorf("%w: %s: %w", keeper.ErrBusy, p.key, err)
+		return -1, fmt.Errorf("%w: %s: %w", keeper.ErrBusy, p.key.label(), err)
 	}
 	if err := p.k.cg.Limit(dir, p.start.Limits); err != nil {
 		p.dropCgroup()
@@ -328,12 +328,12 @@ func (p *process) prepareStart() (int, error) {
 	return takeLock(p.lockPath())
 }
 
-// freshCgroup makes the empty cgroup ready for a start. It is recreated if:
-//   - it was ever killed: Linux (seen with 6.18) then kills every process forked directly into it, taking the fork for
-//     one that raced with the kill;
-//   - it has counted OOM kills, which must not be blamed on the next life;
+// freshCgroup prepares the empty cgroup for a start. It is recreated if:
+//   - it was ever killed: Linux (seen with 6.18) then kills every process forked directly into it, mistaking the fork
+//     for one that raced with the kill;
+//   - it has counted OOM kills, which must not be blamed on the next execution;
 //   - it is frozen;
-//   - it still has a limit of an init step, whose keeper died.
+//   - it still has the limits of an init step whose keeper died.
 func (p *process) freshCgroup(dir string) error {
 	if p.remakeCgroup || p.k.lease.killed(p) || cgroup.ReadMemoryEvents(dir).Kills > 0 || cgroup.MustNotBeFrozen(dir) != nil ||
 		cgroup.HasOtherLimit(dir, p.start.Limits) {
@@ -355,7 +355,7 @@ func (p *process) emptyAux(dir string) error {
 		return err
 	}
 	if len(procs) > 0 {
-		return fmt.Errorf("%w: %s: process %s is in its cgroup", keeper.ErrBusy, p.key, proc.List(procs))
+		return fmt.Errorf("%w: the cgroup of %s still contains %s", keeper.ErrBusy, p.key.label(), proc.List(procs))
 	}
 	if err := cgroup.Kill(filepath.Join(dir, "aux")); err != nil {
 		return err

@@ -13,7 +13,7 @@ import (
 )
 
 // The tether kills process groups, and Linux reports no event when a process leaves its group. So the keeper searches
-// for such processes while anything is fenced. It tethers their groups and tells the guard.
+// for such processes while anything is fenced. It tethers their groups and notifies the guard.
 
 // escapeWatch is the keeper's search for fenced processes that have left their group.
 type escapeWatch struct {
@@ -39,7 +39,7 @@ func (k *Keeper) prepareEscapes() {
 	k.escapes.finder.Orphans = k.launch.Reaper.Orphans
 	var f escapedFile
 	if err := readFirstLine(k.files.escaped(), &f); err != nil && !errors.Is(err, os.ErrNotExist) {
-		k.log.Warn("cannot read which fenced processes have left their group", "err", err)
+		k.log.Warn("failed to read the list of fenced processes that left their process group", "err", err)
 	} else if f.Boot == k.boot {
 		k.escapes.saved = f.Processes
 	}
@@ -76,7 +76,7 @@ func (k *Keeper) scheduleEscapes(pause time.Duration) {
 // searchEscapes searches now, and schedules the next search if anything is fenced. It takes no member's lock.
 func (k *Keeper) searchEscapes() {
 	if _, err := k.escapes.search.Do(func() (struct{}, error) { return struct{}{}, k.updateEscapes() }); err != nil {
-		k.log.Error("cannot follow all fenced processes that have left their group", "err", err)
+		k.log.Error("failed to track some fenced processes that left their process group", "err", err)
 	}
 }
 
@@ -127,7 +127,7 @@ type targetEntry struct {
 	long   bool          // it is a process or an init step, not a probe or hook
 }
 
-// targets returns all that is fenced, and a copy of each target.
+// targets returns all fenced processes and Runs, and a copy of each target.
 func (l *lease) targets() (entries []targetEntry, all []guard.Target) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -152,8 +152,8 @@ func (l *lease) escapedOf(p *process) []guard.Witness {
 	return nil
 }
 
-// endingWith returns the escaped processes that must end with p. It omits the ambiguous ones for which another possible
-// owner is alive. That process has them in its own list, so the last owner to end kills them.
+// endingWith returns the escaped processes that must be killed with p. It omits the ambiguous ones for which another
+// possible owner is alive. That process has them in its own list, so the last owner to exit kills them.
 func (l *lease) endingWith(p *process) []guard.Witness {
 	var own guard.Target
 	var siblings []guard.Target

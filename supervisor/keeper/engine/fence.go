@@ -7,16 +7,16 @@ import (
 	"supd/supervisor/keeper/guard"
 )
 
-// whyLapsed is a fenced process's message after the lease has ended it.
-const whyLapsed = "lease ended"
+// whyLapsed is the status message of a process that was stopped by fencing.
+const whyLapsed = "the node's lease was not renewed in time"
 
-// fencers bounds how many members are stopped at once after a lapse: each stop costs a disk write.
+// fencers limits how many members are stopped concurrently after a lapse, because each stop costs a disk write.
 const fencers = 32
 
 // renew is Client.Renew.
 func (k *Keeper) renew(w keeper.Lease) error {
 	err := k.lease.renew(w)
-	k.leaseDue() // a renewal does not save what had already lapsed
+	k.leaseDue() // a renewal does not rescue processes whose lease had already lapsed
 	k.lease.arm()
 	return err
 }
@@ -25,16 +25,16 @@ func (k *Keeper) renew(w keeper.Lease) error {
 func (k *Keeper) leaseDue() {
 	v := k.lease.judge()
 	if len(v.kill) > 0 {
-		k.log.Warn("the lease ends: killing what is fenced", "processes", len(v.kill))
+		k.log.Warn("lease is expiring, killing fenced processes", "processes", len(v.kill))
 		if err := k.killFenced(v.kill); err != nil {
-			k.log.Error("cannot kill all that is fenced", "err", err)
+			k.log.Error("failed to kill some fenced processes", "err", err)
 		}
 	}
 	for _, cancel := range v.runs {
 		cancel(errLapsed)
 	}
 	if len(v.stop) > 0 {
-		k.log.Warn("the lease was not renewed: stopping what is fenced", "processes", len(v.stop))
+		k.log.Warn("lease was not renewed, stopping fenced processes", "processes", len(v.stop))
 		for _, p := range v.stop {
 			k.task(func() {
 				k.fencers <- struct{}{}
@@ -73,7 +73,7 @@ func (p *process) stopForLease() {
 		p.k.log.Info("stopping", "member", p.key.member, "process", p.key.process, "epoch", p.start.Epoch,
 			"pid", p.status.PID, "reason", whyLapsed)
 		p.beginStop(p.start.StopTimeout, whyLapsed)
-	case ours: // a restart's stop was under way
+	case ours: // it was already stopping for a restart
 		p.why = whyLapsed
 		p.publish()
 	}
@@ -133,7 +133,7 @@ func (p *process) finishFenced() {
 	p.finish(keeper.Stopped)
 }
 
-// killFenced kills processes with all that they have forked. It takes no member's lock.
+// killFenced kills processes and their descendants. It takes no member's lock.
 func (k *Keeper) killFenced(due []toKill) error {
 	all := make([]guard.Target, 0, len(due))
 	var errs []error

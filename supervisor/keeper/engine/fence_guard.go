@@ -18,7 +18,7 @@ func newGuardSetup(o Options, l *launch.Launcher) guard.Setup {
 	if o.LogFile == "" && o.systemd.Socket != "" {
 		s.Stderr = 2
 	}
-	if o.CgroupRoot != "" { // systemd kills all that is in the keeper's own cgroup with the unit
+	if o.CgroupRoot != "" { // systemd kills everything in the keeper's own cgroup when the unit stops
 		s.Cgroup = filepath.Join(o.CgroupRoot, ".guard")
 	}
 	return s
@@ -30,7 +30,7 @@ func savedLease(dir string) (l keeper.Lease, err error) {
 	return l, err
 }
 
-// attach connects the lease to a guard, which from now on learns of everything fenced.
+// attach connects the lease to a guard, which is then notified of every fenced process.
 func (l *lease) attach(g *guard.Link) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -45,7 +45,7 @@ func (l *lease) publishLocked() {
 	}
 }
 
-// updateGuard sends an update. An error means that only this keeper could end the target.
+// updateGuard sends an update. After an error, only this keeper can kill the target.
 func (l *lease) updateGuard(n guard.Update) error {
 	if l.guard == nil {
 		return nil
@@ -56,7 +56,7 @@ func (l *lease) updateGuard(n guard.Update) error {
 // updateGuardOrLog is updateGuard for a target that already runs, so that there is no start to refuse.
 func (l *lease) updateGuardOrLog(n guard.Update) {
 	if err := l.updateGuard(n); err != nil {
-		l.log.Error("the guard could not be told", "of", n.Name, "err", err)
+		l.log.Error("failed to send an update to the guard", "of", n.Name, "err", err)
 	}
 }
 
@@ -70,10 +70,10 @@ func (l *lease) guardRun(r *runFence) error {
 	return l.updateGuard(n)
 }
 
-// setRunPID records a Run's process, which makes the Run a target of its own. r may be nil.
+// setRunPID records a Run's process, which makes the Run a separate target. r may be nil.
 func (l *lease) setRunPID(r *runFence, pid int) {
 	s, err := proc.Read(pid)
-	if r == nil || err != nil { // it has ended
+	if r == nil || err != nil { // it has exited
 		return
 	}
 	l.mu.Lock()
@@ -105,7 +105,7 @@ func (f *fence) update(p *process) guard.Update {
 	}, Escaped: f.Escaped}
 }
 
-// needsGuard reports whether the Run is a target of its own. Otherwise it is killed with its process.
+// needsGuard reports whether the Run is a separate target. Otherwise it is killed with its process.
 func (r *runFence) needsGuard() bool { return r.Cgroup != "" || r.Lock != "" || r.Stat.PID != 0 }
 
 func (r *runFence) update() guard.Update {

@@ -20,19 +20,19 @@ func (k *Keeper) giveUp(name string, epoch uint64, locks []string) error {
 	}
 	for _, path := range locks {
 		if !filepath.IsAbs(path) {
-			return keeper.Invalid("the lock %q is not absolute", path)
+			return keeper.Invalid("lock path %q must be absolute", path)
 		}
 	}
 	m := k.member(name)
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.givenUpErr != nil {
-		return fmt.Errorf("%w: the epochs given up of %s can't be read: %v", keeper.ErrInternal, name, m.givenUpErr)
+		return fmt.Errorf("%w: cannot read the abandoned epochs of %s: %v", keeper.ErrInternal, name, m.givenUpErr)
 	}
 	if epoch <= m.givenUp {
 		return nil
 	}
-	later := false // a higher epoch was started here, and may own what runs
+	later := false // a higher epoch was started here, and may own the running processes
 	for _, p := range m.procs {
 		if err := p.mayGiveUp(epoch); err != nil {
 			return err
@@ -53,7 +53,7 @@ func (k *Keeper) giveUp(name string, epoch uint64, locks []string) error {
 				return err
 			}
 			if len(procs) > 0 {
-				return fmt.Errorf("%w: %s: process %s is in its cgroup", keeper.ErrBusy, name, proc.List(procs))
+				return fmt.Errorf("%w: the cgroup of %s still contains %s", keeper.ErrBusy, name, proc.List(procs))
 			}
 			return fmt.Errorf("%w: the cgroup of %s is not empty", keeper.ErrBusy, name)
 		}
@@ -93,32 +93,33 @@ func (f files) locksByMember() (map[string][]string, error) {
 	return paths, err
 }
 
-// mayGiveUp refuses if cgroup or lock show anything of the process in this epoch or a lower one.
+// mayGiveUp returns an error if the cgroup or the lock shows that the process may still run in this epoch or a lower
+// one.
 func (p *process) mayGiveUp(epoch uint64) error {
 	if p.recordErr == nil && p.start.Epoch > epoch {
 		return nil
 	}
 	if !p.status.Gone() || p.main != nil {
-		return fmt.Errorf("%w: %s is %s in epoch %d", keeper.ErrBusy, p.key, p.status.State, p.start.Epoch)
+		return fmt.Errorf("%w: %s is %s in epoch %d", keeper.ErrBusy, p.key.label(), p.status.State, p.start.Epoch)
 	}
 	l, err := p.leftovers()
 	if err != nil {
 		return err
 	}
 	if !l.none() {
-		return fmt.Errorf("%w: %s: %s", keeper.ErrBusy, p.key, l)
+		return fmt.Errorf("%w: %s: %s", keeper.ErrBusy, p.key.label(), l)
 	}
 	if p.recordErr != nil && p.start.Lock == "" && p.k.cg == nil {
-		return fmt.Errorf("%w: whether %s runs can't be told, its record can't be read: %v", keeper.ErrBusy, p.key, p.recordErr)
+		return fmt.Errorf("%w: cannot determine whether %s is running, because its record is unreadable: %v", keeper.ErrBusy, p.key.label(), p.recordErr)
 	}
-	return mustBeFree(p.key.String(), p.lockPath())
+	return mustBeFree(p.key.label(), p.lockPath())
 }
 
 // mustBeFree returns ErrBusy, naming what, while the lock at path is held.
 func mustBeFree(what, path string) error {
 	free, err := lockFree(path)
 	if err == nil && !free {
-		err = fmt.Errorf("%w: %s: the lock %s is held by %s", keeper.ErrBusy, what, path, holderText(path))
+		err = fmt.Errorf("%w: the lock of %s (%s) is held by %s", keeper.ErrBusy, what, path, holderText(path))
 	}
 	return err
 }
@@ -152,7 +153,7 @@ func (k *Keeper) forget(member, process string) error {
 
 func (m *member) saveGivenUp(k *Keeper, epoch uint64) error {
 	if err := k.journal.put(k.files.epoch(m.name), &giveUp{Version: firstVersion, Member: m.name, Epoch: epoch}); err != nil {
-		return fmt.Errorf("cannot write down epoch %d of %s as given up: %w", epoch, m.name, err)
+		return fmt.Errorf("cannot record epoch %d of %s as abandoned: %w", epoch, m.name, err)
 	}
 	return nil
 }

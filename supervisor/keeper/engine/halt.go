@@ -15,12 +15,12 @@ import (
 	"supd/supervisor/sys/xslices"
 )
 
-// What halt allows beside the members' own stop timeouts.
+// Time limits of halt, in addition to the members' own stop timeouts.
 const (
-	haltInOrder = 45 * time.Second       // for stopping in order; then all that are left stop at once
-	haltMargin  = 15 * time.Second       // for killing what did not stop in time
-	haltAnswer  = 5 * time.Second        // for one answer of a keeper
-	haltRetry   = 200 * time.Millisecond // between two tries to reach or to replace a keeper
+	haltInOrder = 45 * time.Second       // for stopping in order; then the remaining members stop in parallel
+	haltMargin  = 15 * time.Second       // for killing processes that did not stop in time
+	haltAnswer  = 5 * time.Second        // for one response from the keeper
+	haltRetry   = 200 * time.Millisecond // between attempts to reach or replace a keeper
 	haltReport  = 2 * time.Second        // between two messages to systemd
 )
 
@@ -38,7 +38,7 @@ type halt struct {
 	began  time.Time
 	asked  map[key]bool         // stops sent to the current keeper
 	stops  map[string]time.Time // when each member began to be stopped
-	until  time.Time            // when halt gives up
+	until  time.Time            // when halt times out
 }
 
 // run returns when all processes are gone, or with an error that names the rest. It replaces a keeper that dies.
@@ -63,8 +63,8 @@ func (h *halt) run(ctx context.Context) error {
 	}
 }
 
-// reach makes sure that a keeper answers, and runs one in this process if there is none. ended waits for the end of
-// that stand-in.
+// reach makes sure that a keeper responds, and runs a temporary one in this process if there is none. ended waits for
+// that keeper to exit.
 func (h *halt) reach(ctx context.Context) (ended func() error, err error) {
 	for {
 		hello, cancel := context.WithTimeout(ctx, haltAnswer)
@@ -79,16 +79,16 @@ func (h *halt) reach(ctx context.Context) (ended func() error, err error) {
 			}
 		}
 		if ctx.Err() != nil || time.Now().After(h.until) {
-			return nil, fmt.Errorf("no keeper answers, and none can take its place: %w", err)
+			return nil, fmt.Errorf("the keeper is not responding and cannot be replaced: %w", err)
 		}
 		if terr := h.notify(extend(haltAnswer + haltMargin)); terr != nil {
-			h.log.Warn("systemd not told", "err", terr)
+			h.log.Warn("failed to notify systemd", "err", terr)
 		}
 		time.Sleep(haltRetry)
 	}
 }
 
-// standIn runs a keeper in this process, which fails if another has the directory.
+// standIn runs a keeper in this process. It fails if another keeper holds the directory.
 func (h *halt) standIn(ctx context.Context) (ended func() error, err error) {
 	k, err := New(h.o)
 	if err != nil {
@@ -98,7 +98,7 @@ func (h *halt) standIn(ctx context.Context) (ended func() error, err error) {
 	go func() { done <- k.Run(ctx) }() // ends with ctx, and is waited for by ended
 	select {
 	case <-k.Ready():
-		h.log.Info("no keeper runs: halt takes over what it has left")
+		h.log.Info("no keeper is running, adopting its processes to stop them")
 		return func() error { return <-done }, nil
 	case err := <-done:
 		return nil, err
@@ -122,8 +122,8 @@ func (h *halt) stopAll(ctx context.Context) error {
 			h.log.Info("all members have stopped", "after", time.Since(h.began).Round(time.Millisecond))
 			return nil
 		}
-		if err := h.notify(extend(haltReport+haltMargin) + fmt.Sprintf("\nSTATUS=%d processes are still to stop", len(left))); err != nil {
-			h.log.Warn("systemd not told", "err", err)
+		if err := h.notify(extend(haltReport+haltMargin) + fmt.Sprintf("\nSTATUS=Stopping members, processes remaining: %d", len(left))); err != nil {
+			h.log.Warn("failed to notify systemd", "err", err)
 		}
 		next := left
 		if time.Since(h.began) < h.inOrder {
@@ -138,7 +138,7 @@ func (h *halt) stopAll(ctx context.Context) error {
 			}
 		}
 		if time.Now().After(h.until) {
-			return fmt.Errorf("%d processes have not stopped: %s", len(left), nameList(left))
+			return fmt.Errorf("timed out waiting for processes to stop (%d remaining): %s", len(left), nameList(left))
 		}
 	}
 }
@@ -209,7 +209,7 @@ func stopNext(left []keeper.Status) []keeper.Status {
 	return next
 }
 
-// splitOrdinal takes a name such as default/web-2 apart. One without an ordinal is a set of its own.
+// splitOrdinal splits a name such as default/web-2. A name without an ordinal counts as a separate set.
 func splitOrdinal(member string) (set string, ordinal int) {
 	i := strings.LastIndexByte(member, '-')
 	n, err := strconv.Atoi(member[i+1:])
@@ -229,9 +229,9 @@ func extend(d time.Duration) string {
 	return "EXTEND_TIMEOUT_USEC=" + strconv.FormatInt(d.Microseconds(), 10)
 }
 
-// haltNow plans the stop of one member, which began passed ago. It returns the processes whose turn has come, the
-// member's remaining time, and the time until the next turn (0 if no process waits). An older keeper reports no Place;
-// then all processes stop at once.
+// haltNow plans the stop of one member, which began passed ago. It returns the processes that are due to stop, the
+// member's remaining time, and the time until the next one is due (0 if none is waiting). An older keeper reports no
+// Place, and all processes then stop together.
 func haltNow(member []keeper.Status, passed time.Duration) (now []keeper.Status, left, turn time.Duration) {
 	order := slices.Clone(member)
 	slices.SortStableFunc(order, func(a, b keeper.Status) int { return b.Place - a.Place })

@@ -24,7 +24,7 @@ import (
 // older reader could not safely ignore. A keeper reads all versions from 1 up to its own.
 const handoverVersion = 1
 
-// handoverEnv is the variable that gives the new binary the state's descriptor. The new binary unsets it at once.
+// handoverEnv is the variable that passes the state's descriptor to the new binary, which unsets it immediately.
 const handoverEnv = "SUPD_KEEPER_HANDOVER"
 
 // handover is a keeper's in-memory state, as it is passed on in an upgrade. Descriptors keep their numbers over exec.
@@ -61,7 +61,7 @@ type handedMember struct {
 type handedProcess struct {
 	Start            keeper.Start   `json:"start"`
 	Want             want           `json:"want"`
-	RecordErr        string         `json:"bad,omitempty"` // why the record can't be read
+	RecordErr        string         `json:"bad,omitempty"` // why the record cannot be read
 	Status           keeper.Status  `json:"status"`
 	Why              string         `json:"why,omitempty"`
 	Trouble          string         `json:"trouble,omitempty"`
@@ -115,7 +115,7 @@ type handedConn struct {
 	run  *activeRun
 }
 
-// handedRun is a Run that has not ended, or whose exit was not handled yet.
+// handedRun is a Run that has not exited, or whose exit was not handled yet.
 type handedRun struct {
 	Member    string           `json:"member"`
 	Process   string           `json:"process"`
@@ -306,7 +306,7 @@ func takeHandover() (*handover, error) {
 	}
 	fd, err := strconv.Atoi(s)
 	if err != nil || fd < 3 {
-		return nil, fmt.Errorf("%s=%q names no descriptor", handoverEnv, s)
+		return nil, fmt.Errorf("%s=%q is not a valid file descriptor", handoverEnv, s)
 	}
 	f := os.NewFile(uintptr(fd), "handover")
 	defer f.Close()
@@ -328,14 +328,14 @@ func readHandover(r io.ReaderAt) (*handover, error) {
 	}
 	var v struct{ Version int }
 	if err := json.Unmarshal(b, &v); err != nil {
-		return nil, fmt.Errorf("the state is damaged: %w", err)
+		return nil, fmt.Errorf("the keeper state is corrupt: %w", err)
 	}
 	if v.Version < 1 || v.Version > handoverVersion {
-		return nil, fmt.Errorf("the state has version %d, this supd-keeper (%s) knows up to %d", v.Version, build.Version(), handoverVersion)
+		return nil, fmt.Errorf("the keeper state has version %d, but this supd-keeper (%s) supports only up to version %d", v.Version, build.Version(), handoverVersion)
 	}
 	h := new(handover)
 	if err := json.Unmarshal(b, h); err != nil {
-		return nil, fmt.Errorf("the state can't be read: %w", err)
+		return nil, fmt.Errorf("cannot parse the keeper state: %w", err)
 	}
 	return h, nil
 }
@@ -394,7 +394,7 @@ func (h *handover) conns() []handedConn {
 func (h *handover) takeFile(fd int, use func(*os.File) error) error {
 	f := os.NewFile(uintptr(h.take(fd)), "handed over")
 	if f == nil {
-		return fmt.Errorf("descriptor %d is none", fd)
+		return fmt.Errorf("invalid file descriptor %d", fd)
 	}
 	return errors.Join(use(f), f.Close())
 }
@@ -412,7 +412,7 @@ func (k *Keeper) listener() (*net.UnixListener, error) {
 		}
 		l, _ = opened.(*net.UnixListener)
 		if l == nil {
-			return errors.Join(errors.New("the socket handed over is of another kind"), opened.Close())
+			return errors.Join(errors.New("the inherited listener is not a Unix socket"), opened.Close())
 		}
 		l.SetUnlinkOnClose(false)
 		return nil

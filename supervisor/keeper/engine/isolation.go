@@ -17,8 +17,8 @@ import (
 	"supd/supervisor/keeper/proc"
 )
 
-// pid1Wait is how many milliseconds a killed pid 1 is awaited. It stays for longer only while the host has not reaped
-// an adopted process.
+// pid1Wait is how many milliseconds to wait for a killed pid 1. It lingers only while the host has not reaped an
+// adopted process.
 const pid1Wait = 500
 
 // initLinger is how long a member keeps its pid 1 after an init step, so that the next step and its processes find the
@@ -32,10 +32,10 @@ type pid1Key struct {
 	sharing launch.Sharing
 }
 
-// pid1s are the processes that hold the namespaces of members with Isolated or PrivateIPC. A member has one while a
-// process of it is not gone or a Run is under way. No file records them: the next keeper finds them in /proc.
+// pid1s are the processes that hold the namespaces of members with Isolated or PrivateIPC. A member has one while any
+// of its processes is not gone or a Run is in progress. No file records them: the next keeper finds them in /proc.
 type pid1s struct {
-	starting sync.Mutex // held while their cgroup is made and one is forked into it
+	starting sync.Mutex // held while their cgroup is created and one is forked into it
 
 	mu sync.Mutex            // guards by
 	by map[pid1Key]proc.Stat // nil until /proc was searched
@@ -84,8 +84,8 @@ func (m *member) followIPCLocked(x *keeper.Exec) {
 	}
 }
 
-// isolateLocked has a program started in its member's namespaces if it asks for them, and makes those if there are
-// none. The caller calls done after the start. The member's lock is held.
+// isolateLocked sets up a program to start in its member's namespaces if it needs them, and creates them if necessary.
+// The caller holds the member's lock, and calls done after the start.
 func (k *Keeper) isolateLocked(m *member, n *launch.Program) (done func(), ex *keeper.ErrExec) {
 	id := pid1Key{m.name, k.launch.SharingOf(n.Exec)}
 	if id.sharing == "" {
@@ -119,7 +119,7 @@ func (k *Keeper) isolateLocked(m *member, n *launch.Program) (done func(), ex *k
 func (m *member) reportLostIPCLocked() {
 	for _, p := range m.procs {
 		if p.main != nil && p.start.PrivateIPC {
-			p.trouble = "the process that held the member's shared memory was killed, so probes and hooks no longer see that memory. Restart the member"
+			p.trouble = "the process that held the member's shared memory was killed, so probes and hooks can no longer access that memory. Restart the member"
 			p.publish()
 		}
 	}
@@ -140,8 +140,8 @@ func (k *Keeper) startPID1(id pid1Key) (proc.Stat, *keeper.ErrExec) {
 	return k.launch.StartPID1(k.files.pid1Label(id), dir)
 }
 
-// endIdlePID1Locked kills the member's pid 1, and so all that is left in its namespaces, unless a process or Run needs
-// it. A process with a damaged record may still run, and counts. The member's lock is held.
+// endIdlePID1Locked kills the member's pid 1, and with it everything in its namespaces, unless a process or Run needs
+// it. A process with a corrupt record may still be running, so it counts. The member's lock is held.
 func (k *Keeper) endIdlePID1Locked(m *member) {
 	if m.isolatedRuns > 0 || time.Now().Before(m.keepPID1Until) {
 		return
@@ -157,7 +157,7 @@ func (k *Keeper) endIdlePID1Locked(m *member) {
 			err = k.endPID1(id, s)
 		}
 		if err != nil {
-			k.log.Warn("cannot end the pid 1 of a member", "member", m.name, "err", err)
+			k.log.Warn("failed to stop the init process (PID 1) of a member", "member", m.name, "err", err)
 		}
 	}
 }
@@ -203,7 +203,7 @@ func (k *Keeper) endPID1(id pid1Key, s proc.Stat) error {
 func (k *Keeper) endIdlePID1s() {
 	var ids []pid1Key
 	if err := k.withPID1s(func(by map[pid1Key]proc.Stat) { ids = slices.Collect(maps.Keys(by)) }); err != nil {
-		k.log.Warn("cannot look for the pid 1s of members", "err", err)
+		k.log.Warn("failed to list the init processes (PID 1) of members", "err", err)
 	}
 	for _, id := range ids {
 		m := k.member(id.member)
@@ -213,8 +213,8 @@ func (k *Keeper) endIdlePID1s() {
 	}
 }
 
-// notifyMounts shows the notify sockets to an isolated process, whose view may hide the keeper's directory. It is their
-// directory that is mounted, because the next keeper binds the socket anew.
+// notifyMounts exposes the notify sockets to an isolated process, whose view may hide the keeper's directory. It mounts
+// their directory, because the next keeper recreates the socket.
 func (p *process) notifyMounts() []keeper.Mount {
 	if !p.start.Isolated || !p.start.Notify {
 		return nil

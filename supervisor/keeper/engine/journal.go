@@ -23,9 +23,9 @@ const (
 	checkpointSize  = 32 << 20
 )
 
-// journal makes changes of records and epochs durable, with one sync for all that wait at the time. A change goes into
-// the journal first and then, without a sync, into its file. So only a keeper on a rebooted host needs the journal's
-// content; all others read the files. Callers must not change one file at the same time.
+// journal makes changes to records and epochs durable, with one sync for all concurrent writers. A change goes into the
+// journal first and then, without a sync, into its file. So only a keeper on a rebooted host needs the journal's
+// content, and all others read the files. Callers must not change the same file concurrently.
 type journal struct {
 	files      files
 	boot       string
@@ -52,9 +52,9 @@ type journalBatch struct {
 	err   error // after done
 }
 
-// openJournal repeats the changes that a reboot may have lost. The caller must hold the directory's lock.
+// openJournal replays the changes that a reboot may have lost. The caller must hold the directory's lock.
 func openJournal(f files, boot string, superseded func() bool, log *slog.Logger) (*journal, error) {
-	j := &journal{files: f, boot: boot, log: log, superseded: superseded, wrote: make(chan struct{}, 1), unsynced: map[string]bool{}, broken: errors.New("not emptied yet")}
+	j := &journal{files: f, boot: boot, log: log, superseded: superseded, wrote: make(chan struct{}, 1), unsynced: map[string]bool{}, broken: errors.New("the journal has not been checkpointed yet")}
 	changes, err := readJournal(f.journal())
 	if err != nil {
 		return nil, err
@@ -85,11 +85,11 @@ func (j *journal) remove(paths ...string) error {
 	return j.commit(changes...)
 }
 
-// commit makes changes durable. If the journal takes nothing, it syncs the files themselves: so a record can still be
+// commit makes changes durable. If the journal cannot be written, it syncs the files directly, so a record can still be
 // removed from a full disk.
 func (j *journal) commit(changes ...fileChange) error {
 	if taken, err := j.commitToJournal(changes); err != nil {
-		return errors.Join(err, j.checkpoint()) // a reboot must not repeat what was refused
+		return errors.Join(err, j.checkpoint()) // a reboot must not replay a rejected change
 	} else if taken {
 		return nil
 	}
@@ -107,7 +107,7 @@ func (j *journal) commit(changes ...fileChange) error {
 func (j *journal) commitToJournal(changes []fileChange) (taken bool, err error) {
 	j.changing.RLock()
 	defer j.changing.RUnlock()
-	if j.append(changes) != nil { // write has said why
+	if j.append(changes) != nil { // write has logged the error
 		return false, nil
 	}
 	for _, c := range changes {
@@ -149,7 +149,7 @@ func (j *journal) write(b *journalBatch) {
 	if b.err == nil {
 		b.err = writeAndSync(j.files.journal(), os.O_APPEND, b.lines) // opened each time, so that its removal is noticed
 		if b.err != nil {
-			j.log.Warn("the journal takes nothing; records and epochs are synced one by one until it does", "err", b.err)
+			j.log.Warn("failed to write the journal, syncing records and epochs individually until it recovers", "err", b.err)
 		}
 	}
 	j.mu.Lock()
@@ -166,12 +166,12 @@ func writeAndSync(path string, flags int, b []byte) error {
 	return errors.Join(err, f.Sync(), f.Close())
 }
 
-// checkpoint syncs the changed files and empties the journal. Then the directory needs no journal, so a keeper that
-// knows none may take it over.
+// checkpoint syncs the changed files and empties the journal. After that, a keeper without journal support can take
+// over the directory.
 func (j *journal) checkpoint() error {
 	j.checkpointing.Lock()
 	defer j.checkpointing.Unlock()
-	for range 2 { // changes go on meanwhile, and leave less each time
+	for range 2 { // changes continue meanwhile, and each pass leaves fewer
 		if err := j.syncFiles(); err != nil {
 			return err
 		}
@@ -202,8 +202,8 @@ func (j *journal) rewriteFiles() error {
 	return err
 }
 
-// empty puts a new file in the journal's place. A power cut in a truncation could leave early lines without the later
-// ones, and the next keeper would bring back what was replaced or removed.
+// empty replaces the journal with a new file. A power failure during a truncation could leave early lines without the
+// later ones, and the next keeper would restore stale data.
 func (j *journal) empty() error {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -285,7 +285,7 @@ func (j *journal) large() bool {
 
 func (k *Keeper) checkpointed(err error) {
 	if err != nil {
-		k.log.Error("cannot sync records and epochs; the journal keeps their changes", "err", err)
+		k.log.Error("failed to sync records and epochs, their changes remain in the journal", "err", err)
 	}
 	k.madeGarbage()
 }

@@ -36,8 +36,8 @@ func (c fileChange) appendTo(lines []byte) []byte {
 	return fmt.Appendf(lines, "%08x\t%s\n", crc32.Checksum(body, castagnoli), body)
 }
 
-// readJournal returns the last change of each file. It skips lines with a wrong checksum: a power cut leaves those in
-// the last batch, of which no caller had an answer.
+// readJournal returns the last change of each file. It skips lines with a wrong checksum. A power failure leaves those
+// in the last batch, which was never acknowledged.
 func readJournal(path string) (map[string]fileChange, error) {
 	b, err := os.ReadFile(path)
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
@@ -75,14 +75,14 @@ func (c fileChange) applySynced(dir string) error {
 	return errors.Join(c.apply(dir), durable.SyncDir(filepath.Dir(c.path(dir))))
 }
 
-// redo applies a change of an earlier boot, unless the file has it.
+// redo applies a change from an earlier boot, unless the file already contains it.
 func (c fileChange) redo(dir, boot string) error {
 	var now json.RawMessage
 	if readFirstLine(c.path(dir), &now) == nil && (bytes.Equal(now, c.Content) || c.isOlderThan(now, boot)) {
 		return nil
 	}
 	if err := c.apply(dir); err != nil {
-		return fmt.Errorf("cannot restore from the journal what a power cut has lost: %w", err)
+		return fmt.Errorf("cannot replay the journal after an unclean shutdown: %w", err)
 	}
 	return nil
 }

@@ -28,12 +28,12 @@ import (
 	"supd/supervisor/sys/sdnotify"
 )
 
-// Options say what a keeper works on.
+// Options configure a keeper.
 type Options struct {
 	Dir    string // absolute; holds the socket, records, locks, epochs, notify sockets
 	Cgroup string // name of the subtree below CGROUP2/supd; "" = no cgroups, unless CgroupRoot is set
-	// CgroupRoot is a cgroup directory that was delegated to the keeper and holds no processes itself. The members'
-	// cgroups are made below it, and nothing above it is written. "" = below CGROUP2/supd.
+	// CgroupRoot is a cgroup directory that was delegated to the keeper and contains no processes itself. The members'
+	// cgroups are created below it, and nothing above it is written. "" = below CGROUP2/supd.
 	CgroupRoot string
 	Version    string // shown by Hello
 	Logger     *slog.Logger
@@ -81,7 +81,7 @@ type Keeper struct {
 	quiescer  *quiescer
 	inherited *handover // nil: nothing was handed over
 	dirLock   *dirLock
-	failed    chan error // errors that end the keeper
+	failed    chan error // fatal errors
 
 	network       *network.Host
 	networksKnown atomic.Bool // see releaseAddresses
@@ -96,10 +96,10 @@ type Keeper struct {
 	upgrades keeper.Upgrades
 }
 
-// New makes a keeper. It opens and starts nothing.
+// New returns a keeper. It does not open or start anything.
 func New(o Options) (*Keeper, error) {
 	if !filepath.IsAbs(o.Dir) {
-		return nil, fmt.Errorf("the keeper's directory %q is not absolute", o.Dir)
+		return nil, fmt.Errorf("the keeper's directory %q must be an absolute path", o.Dir)
 	}
 	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
 	if o.clock == nil {
@@ -113,11 +113,11 @@ func New(o Options) (*Keeper, error) {
 	}, nil
 }
 
-// Ready is closed when the keeper has adopted what runs and answers on its socket.
+// Ready is closed when the keeper has adopted the running processes and is serving its socket.
 func (k *Keeper) Ready() <-chan struct{} { return k.ready }
 
-// Run supervises processes until ctx ends, and returns when all its goroutines have ended. Members keep running and
-// records stay, for the next keeper to adopt. Run fails if another keeper works on the directory.
+// Run supervises processes until ctx is canceled, and returns when all its goroutines have exited. Members keep running
+// and records stay, for the next keeper to adopt. Run fails if another keeper is using the directory.
 func (k *Keeper) Run(ctx context.Context) error {
 	closeAll, err := k.open()
 	if err != nil {
@@ -159,7 +159,7 @@ func (k *Keeper) Run(ctx context.Context) error {
 		err = k.listen(ctx)
 	}
 	if terr := k.opts.systemd.Send("STOPPING=1"); terr != nil {
-		k.log.Warn("systemd not told", "err", terr)
+		k.log.Warn("failed to notify systemd", "err", terr)
 	}
 	k.quiescer.close()
 	k.endLingeringPID1s()
@@ -177,7 +177,7 @@ func (k *Keeper) Run(ctx context.Context) error {
 
 // open acquires the keeper's resources; closeAll releases them.
 func (k *Keeper) open() (closeAll func(), err error) {
-	// An earlier keeper may have been killed between making the directories and syncing them.
+	// An earlier keeper may have been killed between creating the directories and syncing them.
 	if err := errors.Join(k.files.make(), k.files.syncDirs()); err != nil {
 		return nil, err
 	}
@@ -234,7 +234,7 @@ func (k *Keeper) prepare(null int) (err error) {
 			if k.opts.CgroupRoot != "" { // a delegated cgroup must work
 				return err
 			}
-			k.log.Warn("no cgroups can be used, members are held by process groups", "err", err)
+			k.log.Warn("cgroups are unavailable, tracking members by process group instead", "err", err)
 		}
 	}
 	if k.watch, err = newWatcher(k.task); err != nil {
@@ -247,7 +247,7 @@ func (k *Keeper) prepare(null int) (err error) {
 		return err
 	}
 	if k.views, err = newViewWatch(); err != nil {
-		k.log.Warn("members' mounts can't be watched, and are looked at from time to time", "err", err)
+		k.log.Warn("cannot watch members' mounts, polling instead", "err", err)
 	}
 	if err := k.awaitViewChange(); err != nil {
 		return err
@@ -256,7 +256,7 @@ func (k *Keeper) prepare(null int) (err error) {
 		return err
 	}
 	if k.launch.NoNamespaces && os.Geteuid() == 0 {
-		k.log.Warn("members have the host's name and see its hosts file and resolv.conf: this root has no CAP_SYS_ADMIN, as in most containers")
+		k.log.Warn("members share the host's hostname, hosts file and resolv.conf because the keeper lacks CAP_SYS_ADMIN, as is usual in containers")
 	}
 	if err := k.launch.ReserveFDs(); err != nil {
 		return err
@@ -298,11 +298,11 @@ func (k *Keeper) tryCloneInto() error {
 	defer unix.Close(fd)
 	if err := cgroup.MustNotBeFrozen(dir); err != nil { // a child would never get to its exec
 		k.launch.NoCloneInto.Store(true)
-		k.log.Warn("members move to their cgroups themselves", "err", err)
+		k.log.Warn("cannot fork members directly into their cgroups, moving them after the fork instead", "err", err)
 		return cgroup.Remove(dir)
 	}
 	null := uintptr(k.launch.Null)
-	// A stage with nothing to do ends at once.
+	// A stage with nothing to do exits immediately.
 	pid, err := syscall.ForkExec(launch.SelfExe, []string{"supd-keeper", "stage"}, &syscall.ProcAttr{
 		Files: []uintptr{null, null, null}, Sys: &syscall.SysProcAttr{UseCgroupFD: true, CgroupFD: fd},
 	})
@@ -312,7 +312,7 @@ func (k *Keeper) tryCloneInto() error {
 	}
 	if err != nil || ws.Signaled() {
 		k.launch.NoCloneInto.Store(true)
-		k.log.Warn("members can't be forked right into their cgroups and move there themselves", "err", err)
+		k.log.Warn("cannot fork members directly into their cgroups, moving them after the fork instead", "err", err)
 	}
 	return errors.Join(cgroup.WaitEmpty(dir), cgroup.Remove(dir))
 }
@@ -320,7 +320,7 @@ func (k *Keeper) tryCloneInto() error {
 // task runs f in a goroutine that Run waits for. Once Run is ending, f is dropped.
 func (k *Keeper) task(f func()) { k.quiescer.task(f) }
 
-// lockDir makes sure that one keeper works on the directory.
+// lockDir ensures that only one keeper uses the directory.
 func (k *Keeper) lockDir() error {
 	if k.inherited != nil {
 		return k.dirLock.take(k.inherited.take(k.inherited.DirLock))
@@ -328,7 +328,7 @@ func (k *Keeper) lockDir() error {
 	return k.dirLock.take(-1)
 }
 
-// member finds or makes a member.
+// member finds or creates a member.
 func (k *Keeper) member(name string) *member {
 	k.mu.Lock()
 	m := k.members[name]
@@ -368,7 +368,7 @@ func (k *Keeper) setDraining(p *process, on bool) {
 	}
 }
 
-// onOrphanExit rechecks all draining processes: the orphan that has ended may have been the last leftover of one.
+// onOrphanExit rechecks all draining processes, because the orphan may have been the last leftover of one.
 func (k *Keeper) onOrphanExit() {
 	k.mu.Lock()
 	waiting := slices.Collect(maps.Keys(k.draining))
@@ -392,11 +392,11 @@ func (k *Keeper) refuseLimits(l *keeper.Limits) error {
 	case what == "":
 		return nil
 	case os.Geteuid() != 0:
-		return fmt.Errorf("%s cannot be limited: that needs cgroups, and so root: %w", what, unix.EPERM)
+		return fmt.Errorf("cannot limit %s: resource limits require cgroups, which require root: %w", what, unix.EPERM)
 	case k.noCgroups != nil:
-		return fmt.Errorf("%s cannot be limited: no cgroup v2 can be used here: %w", what, k.noCgroups)
+		return fmt.Errorf("cannot limit %s: cgroup v2 is unavailable on this host: %w", what, k.noCgroups)
 	}
-	return fmt.Errorf("%s cannot be limited: this keeper was told to work without cgroups", what)
+	return fmt.Errorf("cannot limit %s: the keeper was started with cgroups disabled", what)
 }
 
 // info is Client.Hello.

@@ -27,7 +27,7 @@ type lease struct {
 	clock func() time.Duration
 	log   *slog.Logger
 	timer *os.File      // timerfd on CLOCK_BOOTTIME
-	guard *guard.Link   // nil: what is fenced depends on this keeper alone
+	guard *guard.Link   // nil: only this keeper enforces fencing
 	began time.Duration // when the keeper started
 
 	writing sync.Mutex // held while the file is written; a second writer skips its write
@@ -43,7 +43,7 @@ type lease struct {
 type fence struct {
 	guard.Target
 	since     time.Duration // leaseTerm.since at the time of its start
-	stop      bool          // its stop is under way or done
+	stop      bool          // its stop is in progress or done
 	stopSaved bool          // the next keeper would know of the stop
 	killed    bool
 	signal    unix.Signal   // its stop signal
@@ -68,18 +68,18 @@ type runFence struct {
 	cancel       context.CancelCauseFunc // nil until bindRun
 }
 
-var errLapsed = fmt.Errorf("%w: it was not renewed in time", keeper.ErrNoLease)
+var errLapsed = fmt.Errorf("%w: the node's lease was not renewed in time", keeper.ErrNoLease)
 
 // sleptSinceBoot is how long the host was suspended in this boot.
 func sleptSinceBoot() time.Duration {
 	var ts unix.Timespec
 	if err := unix.ClockGettime(unix.CLOCK_MONOTONIC, &ts); err != nil {
-		panic("keeper: every Linux has CLOCK_MONOTONIC: " + err.Error())
+		panic("keeper: cannot read CLOCK_MONOTONIC: " + err.Error())
 	}
 	return boottime.Now() - time.Duration(ts.Nano())
 }
 
-// openLease reads the saved deadline. One that is unreadable or from another boot counts as passed.
+// openLease reads the saved deadline. One that is unreadable or from another boot counts as expired.
 func openLease(path, boot string, clock func() time.Duration, log *slog.Logger) (*lease, error) {
 	fd, err := unix.TimerfdCreate(unix.CLOCK_BOOTTIME, unix.TFD_CLOEXEC|unix.TFD_NONBLOCK)
 	if err != nil {
@@ -95,10 +95,10 @@ func openLease(path, boot string, clock func() time.Duration, log *slog.Logger) 
 	switch err := readFirstLine(path, &w); {
 	case errors.Is(err, os.ErrNotExist):
 	case err != nil || w.Version < 1 || w.Version > firstVersion:
-		log.Error("the lease can't be read: all that is fenced ends", "err", err, "version", w.Version)
+		log.Error("failed to read the saved lease, all fenced processes will be stopped", "err", err, "version", w.Version)
 	case w.Boot == boot:
 		if err := l.term.renew(now, w.Deadline, w.Length); err != nil {
-			log.Error("the lease noted is none: all that is fenced ends", "err", err)
+			log.Error("the saved lease is invalid, all fenced processes will be stopped", "err", err)
 		}
 	}
 	// Count lapses from now on: a lapse then comes after every adopted process and before every start by this keeper.
@@ -114,13 +114,13 @@ func (l *lease) close() {
 	}
 }
 
-// loop calls due whenever the lease lapses or ends, also when that was while the host slept, until ctx ends.
+// loop calls due whenever the lease lapses or expires, even if the host was suspended then, until ctx is canceled.
 func (l *lease) loop(ctx context.Context, due func()) {
 	defer context.AfterFunc(ctx, func() { _ = l.timer.Close() })() // closing twice is harmless
 	var b [8]byte
 	for l.arm(); ctx.Err() == nil; l.arm() {
 		if _, err := l.timer.Read(b[:]); err != nil && ctx.Err() == nil {
-			l.log.Error("the lease's timer can't be read: looked at four times a second", "err", err)
+			l.log.Error("failed to read the lease timer, polling every 250ms instead", "err", err)
 			retry.Pause(ctx, time.Second/4)
 		}
 		due()
@@ -143,7 +143,7 @@ func (l *lease) write() {
 	defer l.writing.Unlock()
 	w := l.current()
 	if err := writeInPlace(l.path, &w); err != nil {
-		l.log.Error("cannot note the lease", "err", err)
+		l.log.Error("failed to save the lease", "err", err)
 	}
 }
 
@@ -188,11 +188,11 @@ func (l *lease) holdsLocked(decided time.Duration) error {
 	l.term.advance(l.clock())
 	switch {
 	case l.term.lapsed && l.term.deadline == 0:
-		return fmt.Errorf("%w: supd has told this keeper of none yet", keeper.ErrNoLease)
+		return fmt.Errorf("%w: supd has not sent this keeper a lease yet", keeper.ErrNoLease)
 	case l.term.lapsed:
 		return errLapsed
 	case decided != 0 && decided < l.term.since:
-		return fmt.Errorf("%w: it was decided before the lease lapsed", keeper.ErrNoLease)
+		return fmt.Errorf("%w: the lease lapsed after the start was requested", keeper.ErrNoLease)
 	}
 	return nil
 }
@@ -272,7 +272,7 @@ func (l *lease) dueFor(p *process) (stop, kill bool) {
 	return f.since < l.term.since, f.since < l.term.dead
 }
 
-// lastEnd returns a value that changes whenever the lease ends.
+// lastEnd returns a value that changes whenever the lease expires.
 func (l *lease) lastEnd() time.Duration {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -289,18 +289,18 @@ func (l *lease) markStopSaved(p *process) {
 	}
 }
 
-// renew takes a new deadline. After the lease has ended, it refuses until every fenced process is killed and its stop
-// is saved, so that none of them is started again.
+// renew accepts a new deadline. After the lease has expired, it refuses until every fenced process is killed and its
+// stop is saved, so that none of them is restarted.
 func (l *lease) renew(w keeper.Lease) error {
 	if w.Boot != l.boot {
-		return keeper.Invalid("the lease is of another boot of this host")
+		return keeper.Invalid("the lease is from a different boot of this host")
 	}
 	l.mu.Lock()
 	l.term.advance(l.clock())
 	for p, f := range l.fences {
 		if f.since < l.term.dead && !(f.killed && f.stopSaved) {
 			l.mu.Unlock()
-			return fmt.Errorf("%w: the lease has ended, %s is being killed", keeper.ErrBusy, p.key)
+			return fmt.Errorf("%w: the lease has expired and %s is being killed", keeper.ErrBusy, p.key.label())
 		}
 	}
 	err := l.term.renew(l.clock(), w.Deadline, w.Length)
@@ -364,11 +364,11 @@ func (l *lease) arm() {
 	var serr error
 	err = raw.Control(func(fd uintptr) { serr = unix.TimerfdSettime(int(fd), unix.TFD_TIMER_ABSTIME, &at, nil) })
 	if err == nil && serr != nil {
-		panic("keeper: the lease's timer can't be set: " + serr.Error())
+		panic("keeper: cannot set the lease timer: " + serr.Error())
 	}
 }
 
-// joinRun fences a Run until leaveRun. t says where its processes will be.
+// joinRun fences a Run until leaveRun. t specifies where its processes will be.
 func (l *lease) joinRun(run *keeper.Run, t guard.Target) (*runFence, error) {
 	r := &runFence{start: run.Epoch != 0, Target: t}
 	l.mu.Lock()

@@ -10,8 +10,8 @@ import (
 	"supd/supervisor/sys/unixsock"
 )
 
-// listenSocket makes the socket anew, for the keeper's user only. The caller holds the directory's lock, so a socket
-// found there is a dead keeper's.
+// listenSocket recreates the socket, accessible only to the keeper's user. The caller holds the directory's lock, so an
+// existing socket belongs to a dead keeper.
 func listenSocket(path string) (*net.UnixListener, error) {
 	if err := os.Remove(path); err != nil && !os.IsNotExist(err) {
 		return nil, err
@@ -50,7 +50,7 @@ func peerAllowed(c *net.UnixConn) error {
 		return cerr
 	}
 	if cred.Uid != 0 && int(cred.Uid) != os.Geteuid() {
-		return fmt.Errorf("user %d may not talk to the keeper", cred.Uid)
+		return fmt.Errorf("user %d is not allowed to connect to the keeper", cred.Uid)
 	}
 	return nil
 }

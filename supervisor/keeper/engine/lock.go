@@ -15,7 +15,8 @@ import (
 )
 
 // takeLock opens or creates a lock file and locks it, or fails with ErrLocked. The lock belongs to the open file, which
-// the member's processes inherit as LockFD. Theirs is never unlocked: it ends when the last one closes it.
+// the member's processes inherit as LockFD. It is never unlocked explicitly, but is released when the last one closes
+// it.
 func takeLock(path string) (int, error) {
 	fd, err := unix.Open(path, unix.O_RDONLY|unix.O_CREAT|unix.O_CLOEXEC|unix.O_NOFOLLOW|unix.O_NONBLOCK, uint32(modePrivate))
 	if err != nil {
@@ -34,7 +35,7 @@ func lockOpened(fd int, path string) error {
 		return &os.PathError{Op: "fstat", Path: path, Err: err}
 	}
 	if mine.Mode&unix.S_IFMT != unix.S_IFREG {
-		return fmt.Errorf("the lock %s is not a regular file", path)
+		return fmt.Errorf("lock file %s is not a regular file", path)
 	}
 	err := unix.Flock(fd, unix.LOCK_EX|unix.LOCK_NB)
 	if errors.Is(err, unix.EWOULDBLOCK) {
@@ -53,7 +54,7 @@ func lockOpened(fd int, path string) error {
 		return &os.PathError{Op: "stat", Path: path, Err: err}
 	}
 	if proc.FileIDOf(&mine) != proc.FileIDOf(&there) {
-		return fmt.Errorf("the lock %s was replaced while it was taken", path)
+		return fmt.Errorf("lock file %s was replaced while it was being locked", path)
 	}
 	return nil
 }
@@ -61,9 +62,9 @@ func lockOpened(fd int, path string) error {
 func holderText(path string) string {
 	procs, err := proc.LockHolders(path)
 	if err != nil || len(procs) == 0 {
-		return "a process that can't be seen"
+		return "a process that is not visible to the keeper"
 	}
-	return "process " + proc.List(procs)
+	return proc.List(procs)
 }
 
 // takeOrphanedLock is takeLock for keepers without cgroups. It also looks for holders of a lock file that was removed,
@@ -75,7 +76,7 @@ func takeOrphanedLock(path string) (int, error) {
 			return -1, err
 		}
 		if len(procs) > 0 {
-			return -1, fmt.Errorf("%w: %s was removed, and is held by process %s", keeper.ErrLocked, path, proc.List(procs))
+			return -1, fmt.Errorf("%w: %s was removed but is still held by %s", keeper.ErrLocked, path, proc.List(procs))
 		}
 	}
 	return takeLock(path)
@@ -102,7 +103,7 @@ func lockFree(path string) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	// Closing is not enough: a child that is just being forked has a copy of fd, and the next look would find it.
+	// Closing is not enough: a child that is being forked has a copy of fd, and the next check would find it locked.
 	return true, errors.Join(unix.Flock(fd, unix.LOCK_UN), unix.Close(fd))
 }
 
@@ -110,7 +111,7 @@ func lockFree(path string) (bool, error) {
 // lock until it execs.
 const dirLockWait = 2 * time.Second
 
-// takeDirLock makes sure that only one keeper works on a directory. Children do not inherit this lock.
+// takeDirLock ensures that only one keeper uses a directory. Children do not inherit this lock.
 func takeDirLock(dir string) (int, error) {
 	for end := time.Now().Add(dirLockWait); ; <-time.After(20 * time.Millisecond) {
 		fd, err := takeLock(filepath.Join(dir, "keeper.lock"))
@@ -118,7 +119,7 @@ func takeDirLock(dir string) (int, error) {
 			return fd, err
 		}
 		if time.Now().After(end) {
-			return -1, fmt.Errorf("%w: another keeper works on %s", keeper.ErrLocked, dir)
+			return -1, fmt.Errorf("%w: another keeper is using %s", keeper.ErrLocked, dir)
 		}
 	}
 }

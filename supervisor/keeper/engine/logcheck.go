@@ -15,8 +15,8 @@ import (
 	"supd/supervisor/keeper/proc"
 )
 
-// logGone is what a status says while the log can't be found by its name.
-const logGone = "its log was removed or moved by somebody: what it writes can't be shown until its next start"
+// logGone is the status message while the log is missing from its path.
+const logGone = "the log file was removed or moved, so new output cannot be shown until the process restarts"
 
 // check indexes the log's length, enforces its limit, and notices if it was truncated, moved or removed.
 func (o *output) check() {
@@ -35,7 +35,7 @@ func (o *output) check() {
 func (o *output) checkLocked(now time.Time) (grown int64) {
 	var st unix.Stat_t
 	if err := unix.Fstat(o.file, &st); err != nil {
-		o.problem = "its log can't be looked at: " + err.Error()
+		o.problem = "cannot check the log file: " + err.Error()
 		return 0
 	}
 	if st.Size < o.size {
@@ -49,14 +49,14 @@ func (o *output) checkLocked(now time.Time) (grown int64) {
 	}
 	if !o.gone && o.index.Due(now, o.size, grown > 0) {
 		if err := o.index.Note(now, o.size, o.head); err != nil && !memberlog.IsFull(err) {
-			o.warn("its time index can't be written", err)
+			o.warn("cannot write the time index", err)
 		}
 	}
 	o.problem = o.boundLocked(&st)
 	if !o.trimmed {
 		o.trimmed = true
 		if err := memberlog.TrimKept(o.path, o.limit); err != nil {
-			o.warn("its earlier logs can't be bounded", err)
+			o.warn("cannot trim the logs of earlier starts", err)
 		}
 	}
 	return grown
@@ -91,10 +91,10 @@ func (o *output) boundLocked(st *unix.Stat_t) string {
 	switch {
 	case errors.Is(err, memberlog.ErrNoHoles):
 		o.noHoles = true
-		o.warn("its log is emptied when it is full", err)
+		o.warn("the log will be truncated whenever it reaches its size limit", err)
 		return o.emptyLocked()
 	case err != nil:
-		return "its log can't be bounded: " + err.Error()
+		return "cannot enforce the log size limit: " + err.Error()
 	}
 	o.head = to
 	return o.foldLocked()
@@ -106,7 +106,7 @@ func (o *output) foldLocked() string {
 		return ""
 	}
 	if err := memberlog.Fold(o.file); err != nil {
-		o.warn("its log is emptied, for it would get too long for the file system", err)
+		o.warn("truncating the log before it exceeds the file system's maximum file size", err)
 		return o.truncateLocked()
 	}
 	o.size, o.seen, o.head = o.size-memberlog.FoldSize, o.seen-memberlog.FoldSize, o.head-memberlog.FoldSize
@@ -117,25 +117,25 @@ func (o *output) foldLocked() string {
 // forgetTimesLocked resets the time index after its offsets have become invalid.
 func (o *output) forgetTimesLocked() {
 	if err := o.index.Reset(); err != nil {
-		o.warn("the time index can't be removed", err)
+		o.warn("cannot remove the time index", err)
 	}
 }
 
 func (o *output) truncateLocked() string {
 	if err := unix.Ftruncate(o.file, 0); err != nil {
-		return "its log can't be emptied: " + err.Error()
+		return "cannot truncate the log file: " + err.Error()
 	}
 	o.size, o.seen, o.head = 0, 0, 0
 	o.forgetTimesLocked()
 	return ""
 }
 
-// emptyLocked is for a file system without holes: a log that is full is emptied, so that it doesn't fill the disk.
+// emptyLocked truncates a full log on a file system without hole punching, so that it does not fill the disk.
 func (o *output) emptyLocked() string {
 	if !o.noHoles {
 		return ""
 	}
-	const news = "its log is emptied whenever it is full, for its file system can't punch holes"
+	const news = "the log is truncated whenever it reaches its size limit, because its file system does not support hole punching"
 	if o.size-o.head <= o.limit {
 		return news
 	}
@@ -144,13 +144,13 @@ func (o *output) emptyLocked() string {
 
 // onTruncatedLocked starts over after another process has truncated the log.
 func (o *output) onTruncatedLocked(size int64) {
-	o.warn("its log was truncated by somebody, perhaps a program that opened /dev/stdout with >: with output pipe it stays whole", fmt.Errorf("from %d to %d bytes", o.size, size))
+	o.warn("the log was truncated, possibly by a program that opened /dev/stdout with >. To prevent this, set output to pipe", fmt.Errorf("size dropped from %d to %d bytes", o.size, size))
 	o.size, o.seen, o.head = size, size, 0
 	o.forgetTimesLocked()
 }
 
 func (o *output) warn(what string, err error) {
-	o.p.k.log.Warn("trouble with a log", "member", o.p.key.member, "process", o.p.key.process, "log", o.path, "what", what, "err", err)
+	o.p.k.log.Warn("problem with a member's log", "member", o.p.key.member, "process", o.p.key.process, "log", o.path, "what", what, "err", err)
 }
 
 // scheduleCheckLocked plans the next check: by timer while the log grows, by inotify once it is quiet.
@@ -198,8 +198,8 @@ func (o *output) watchLocked() bool {
 	return true
 }
 
-// endRest opens the log of a resting output again. One that was moved or removed is found among the open files of the
-// process, so it stays bounded.
+// endRest reopens the log of an idle output. A log that was moved or removed is found among the open files of the
+// process, so its size limit still applies.
 func (o *output) endRest() {
 	o.mu.Lock()
 	resting, id := o.resting && !o.closed, o.fileID
@@ -224,7 +224,7 @@ func (o *output) endRest() {
 	case err == nil: // nothing writes to it any more
 		o.movedLocked()
 	default:
-		o.problem = "its log can't be opened: " + err.Error()
+		o.problem = "cannot open the log file: " + err.Error()
 		o.timer = nil
 		o.scheduleLocked(memberlog.UnwatchedCheck)
 	}
@@ -298,7 +298,7 @@ func (w *logWatch) awaitChange(k *Keeper) error {
 			}
 		}
 		if err := w.awaitChange(k); err != nil {
-			k.log.Error("quiet logs can't be watched any more", "err", err)
+			k.log.Error("can no longer watch idle logs", "err", err)
 		}
 	})
 	return err

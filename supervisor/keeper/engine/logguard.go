@@ -35,7 +35,7 @@ const (
 // logGuardMain is the command "guard --logs DIR [LOGFILE]", which only a keeper starts.
 func logGuardMain(args []string, stderr io.Writer) int {
 	if !proc.AwaitEnd(logGuardKeeperFD, -1) {
-		fmt.Fprintln(stderr, "supd-keeper: the log guard cannot wait for its keeper")
+		fmt.Fprintln(stderr, "supd-keeper: the log guard cannot wait for the keeper to exit")
 		return 1
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), unix.SIGTERM, unix.SIGINT)
@@ -46,7 +46,7 @@ func logGuardMain(args []string, stderr io.Writer) int {
 		err = k.copyPipes(ctx)
 	}
 	if err != nil {
-		log.Error("cannot copy the output of members while no keeper runs", "err", err)
+		log.Error("failed to copy members' output while the keeper is not running", "err", err)
 		return 1
 	}
 	return 0

@@ -65,8 +65,8 @@ func (g *logGuardLink) startLocked() {
 		g.report("")
 		return
 	}
-	g.report(fmt.Sprintf("the keeper cannot start its log guard (%v), so members may block on their output if the keeper stops. "+
-		"The keeper retries automatically. See: journalctl -u supd-keeper", err))
+	g.report(fmt.Sprintf("the keeper cannot start its log guard (%v), so members may block when writing output if the keeper stops. "+
+		"The keeper retries automatically. For details, run: journalctl -u supd-keeper", err))
 	if !g.failing {
 		g.log.Error("cannot start the log guard, so members with an output pipe will block if the keeper stops", "err", err)
 	}
@@ -135,7 +135,7 @@ func killLogGuard(pidfd int) error {
 		return err
 	}
 	if !proc.AwaitEnd(pidfd, logGuardKillWait) {
-		return fmt.Errorf("it has not exited %d ms after SIGKILL", logGuardKillWait)
+		return fmt.Errorf("the log guard is still running %d ms after SIGKILL", logGuardKillWait)
 	}
 	return nil
 }

@@ -7,8 +7,8 @@ import (
 	"supd/supervisor/keeper/proc"
 )
 
-// mainProc is a live main process. The keeper holds no descriptor for a child of its own, since every fork would copy
-// it: the pid cannot be reused before the reaper has waited for it.
+// mainProc is a live main process. The keeper holds no pidfd for its own children, because every fork would copy it.
+// That is safe because the PID cannot be reused until the reaper has waited for it.
 type mainProc struct {
 	stat  proc.Stat
 	own   *launch.Child // nil if it was adopted
@@ -16,7 +16,7 @@ type mainProc struct {
 	view  heldView
 }
 
-// signal signals a main process. One that has ended is no error.
+// signal signals a main process. It is not an error if the process has exited.
 func (k *Keeper) signal(m *mainProc, sig unix.Signal) error {
 	if m.own != nil {
 		return k.launch.Reaper.Signal(m.own, sig)
@@ -24,7 +24,7 @@ func (k *Keeper) signal(m *mainProc, sig unix.Signal) error {
 	return proc.SignalFD(m.pidfd, sig)
 }
 
-// hasExited reports whether a main process has ended. If not, its pid was its own until now.
+// hasExited reports whether a main process has exited. If not, its PID has been valid up to now.
 func (k *Keeper) hasExited(m *mainProc) bool {
 	if m.own != nil {
 		return k.launch.Reaper.HasExited(m.own)
@@ -32,7 +32,7 @@ func (k *Keeper) hasExited(m *mainProc) bool {
 	return proc.HasExited(m.pidfd)
 }
 
-// live names a main process to package launch.
+// live describes a main process for package launch.
 func (k *Keeper) live(m *mainProc) launch.Live {
 	return launch.Live{PID: m.stat.PID, HasExited: func() bool { return k.hasExited(m) }}
 }

@@ -9,10 +9,10 @@ import (
 	"supd/supervisor/sys/wake"
 )
 
-// idleAfter is how long after the last start memory is given back.
+// idleAfter is how long after the last start memory is returned to the system.
 const idleAfter = time.Second
 
-// madeGarbage tells freeMemoryWhenIdle of a start or a checkpoint.
+// madeGarbage notifies freeMemoryWhenIdle of a start or a checkpoint.
 func (k *Keeper) madeGarbage() {
 	wake.Up(k.busy)
 }

@@ -12,13 +12,13 @@ import (
 // revealAfter is how long a new mount point waits for all members to mount on it.
 const revealAfter = 2 * time.Second
 
-// awaitedPoint is a new mount point and the processes that have still to mount on it.
+// awaitedPoint is a new mount point and the processes that have yet to mount on it.
 type awaitedPoint struct {
 	*launch.NewPoint
 	waits map[*mainProc]*process // guarded by viewWatch.mu
 }
 
-// newPoint finds or makes the new mount point for path. One that it makes is passed to reveal after revealAfter.
+// newPoint finds or creates the new mount point for path. A newly created one is passed to reveal after revealAfter.
 func (w *viewWatch) newPoint(path string, reveal func(*launch.NewPoint)) (*launch.NewPoint, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -61,7 +61,7 @@ func (k *Keeper) reveal(n *launch.NewPoint) {
 // removePlaceholder is Client.RemovePlaceholder.
 func removePlaceholder(path string) error {
 	if !filepath.IsAbs(path) {
-		return keeper.Invalid("the path %q is not absolute", path)
+		return keeper.Invalid("path %q must be absolute", path)
 	}
 	return launch.RemovePlaceholder(filepath.Clean(path))
 }

@@ -28,12 +28,12 @@ const (
 )
 
 // notifySocket is the sd_notify socket of a process. Each exec gets a new one, so that a message sent before a restart
-// is not taken for the new program's. The member's lock guards its fields.
+// is not attributed to the new program. The member's lock guards its fields.
 type notifySocket struct {
 	fd     int
 	name   string // as in NOTIFY_SOCKET: a path, or @ and an abstract name
 	cancel func() // ends the watch
-	warned bool   // a message from a stranger was logged
+	warned bool   // a message from an unknown sender was logged
 
 	pinged      time.Time     // the last sign of life; monotonic
 	watchdog    *time.Timer   // nil: missed pings are not being counted
@@ -41,8 +41,8 @@ type notifySocket struct {
 	extendTimer *time.Timer   // ends that extension
 }
 
-// openNotify makes the socket for the next exec, and returns the variables that announce it. If that fails, note says
-// why, and the program is started all the same.
+// openNotify creates the socket for the next exec, and returns the variables that announce it. If that fails, note
+// explains why, and the program is started anyway.
 func (p *process) openNotify() (env []string, note string) {
 	p.closeNotify()
 	p.status.Notify = keeper.NotifyStatus{}
@@ -54,7 +54,7 @@ func (p *process) openNotify() (env []string, note string) {
 		name := "@supd-notify-" + rand.Text()
 		var aerr error
 		if e, aerr = p.newNotifySocket(name); aerr != nil {
-			return nil, "sd_notify can't be heard: " + errors.Join(err, aerr).Error()
+			return nil, "cannot receive sd_notify messages: " + errors.Join(err, aerr).Error()
 		}
 	}
 	p.notify = e
@@ -92,7 +92,7 @@ func (p *process) reopenNotify(l life) {
 	}
 	e, err := p.newNotifySocket(name)
 	if err != nil {
-		p.trouble = "sd_notify can't be heard any more: " + err.Error()
+		p.trouble = "can no longer receive sd_notify messages: " + err.Error()
 		return
 	}
 	p.notify = e
@@ -107,7 +107,7 @@ func (p *process) reopenNotify(l life) {
 
 func (p *process) newNotifySocket(name string) (*notifySocket, error) {
 	if len(name) > unixsock.MaxPath {
-		return nil, fmt.Errorf("%s is too long for a socket", name)
+		return nil, fmt.Errorf("socket path %s is too long", name)
 	}
 	abstract := strings.HasPrefix(name, "@")
 	if !abstract {
@@ -204,7 +204,7 @@ func (p *process) onNotify(e *notifySocket) {
 
 func (p *process) listenOn(e *notifySocket) {
 	if err := p.listen(e); err != nil {
-		p.trouble = "sd_notify can't be heard any more: " + err.Error()
+		p.trouble = "can no longer receive sd_notify messages: " + err.Error()
 		p.publish()
 	}
 }
@@ -281,7 +281,7 @@ func (p *process) warnStranger(e *notifySocket, pid int) {
 		return
 	}
 	e.warned = true
-	p.k.log.Warn("an sd_notify message that is not the member's, or of a process that ended at once, is passed over",
+	p.k.log.Warn("ignored an sd_notify message from a process that does not belong to the member or has already exited",
 		"member", p.key.member, "process", p.key.process, "pid", pid)
 }
 
@@ -336,7 +336,7 @@ func (p *process) extendStart(e *notifySocket, d time.Duration) {
 	})
 }
 
-// extendStop gives a stop under way more time, within its bounds.
+// extendStop extends a stop in progress, up to its limit.
 func (p *process) extendStop(d time.Duration) {
 	now := time.Now()
 	if !now.Before(p.killAt) {

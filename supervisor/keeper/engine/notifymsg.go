@@ -16,7 +16,7 @@ const (
 	maxText        = 256  // bytes of STATUS kept
 	maxExtend      = time.Hour
 	maxMissed      = 100              // counted no further
-	extendTimes    = 10               // a stop can be extended to so many times its timeout
+	extendTimes    = 10               // a stop can be extended to this multiple of its timeout
 	maxStopCounted = 1000 * time.Hour // caps the timeout before that multiplication
 )
 

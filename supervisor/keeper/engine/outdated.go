@@ -9,7 +9,7 @@ import (
 	"supd/supervisor/keeper/proc"
 )
 
-// codeWatchWait is how long a call waits for the check of another. Reading a process's maps hangs if that process does.
+// codeWatchWait is how long a call waits for a concurrent check. Reading a process's maps hangs if that process does.
 const codeWatchWait = 3 * time.Second
 
 // newCodeWatch returns a channel that holds the watch while no call uses it.

@@ -15,8 +15,8 @@ import (
 	"supd/supervisor/keeper/proc"
 )
 
-// output is where one life of a process writes: the log file itself, or a pipe that the keeper copies into it. Its lock
-// is taken after the member's. It has no goroutine, and no timer or descriptor of the log while the process is silent.
+// output is where one execution of a process writes: the log file itself, or a pipe that the keeper copies into it. Its
+// lock is taken after the member's. It has no goroutine, and no timer or log descriptor while the process is silent.
 type output struct {
 	p    *process
 	path string // of the log
@@ -52,10 +52,10 @@ type output struct {
 	tried       time.Time // the last attempt to open a missing log
 
 	problem   string // what the latest check found wrong
-	published string // what the status says
+	published string // the problem shown in the status
 }
 
-// outputNote tells the next keeper where a process writes.
+// outputNote records for the next keeper where a process writes.
 type outputNote struct {
 	LogDev  uint64 `json:"logDev,omitempty"`
 	LogIno  uint64 `json:"logIno,omitempty"`
@@ -70,8 +70,8 @@ func (p *process) newOutput() *output {
 	}
 }
 
-// openOutput returns the next life's stdout and stderr: a log, or a pipe into one. If that fails, the member runs
-// without a log, and logNote says why. done closes what only the child needs.
+// openOutput returns stdout and stderr for the next exec: a log, or a pipe into one. If that fails, the member runs
+// without a log, and logNote explains why. done closes the descriptors that only the child needs.
 func (p *process) openOutput() (fd int, done func()) {
 	p.closeOutput()
 	p.logNote = ""
@@ -93,15 +93,15 @@ func (p *process) openOutput() (fd int, done func()) {
 			o.tried = time.Now()
 		}
 		if fd, err = o.makePipe(&p.start.Exec); err != nil {
-			err = fmt.Errorf("cannot make a pipe: %w", err)
+			err = fmt.Errorf("cannot create a pipe: %w", err)
 		}
 	} else if fd = o.file; err == nil {
 		if err := giveTo(fd, &p.start.Exec); err != nil {
-			o.warn("its user can't have it, and so can't open /dev/stdout again", err)
+			o.warn("cannot change the log's owner to the member's user, so the process cannot reopen /dev/stdout", err)
 		}
 	}
 	if err != nil {
-		p.logNote = "no log is written: " + err.Error()
+		p.logNote = "output is not being logged: " + err.Error()
 		o.close()
 		return p.k.launch.Null, func() {}
 	}
@@ -236,7 +236,7 @@ func (o *output) unpublished() bool {
 func (o *output) troubleLocked() string {
 	switch {
 	case o.dropping != nil:
-		return "its log takes nothing, output is dropped: " + o.dropping.Error()
+		return "output is being dropped because the log cannot be written: " + o.dropping.Error()
 	case o.gone:
 		return logGone
 	}
@@ -265,7 +265,7 @@ func (p *process) adoptOutput(n *outputNote) {
 			o.file = -1
 		}
 	case err != nil:
-		o.problem = "its log can't be opened: " + err.Error()
+		o.problem = "cannot open the log file: " + err.Error()
 	}
 	if flags == 0 {
 		o.pipeID = proc.FileID{Dev: n.PipeDev, Ino: n.PipeIno}
@@ -275,7 +275,7 @@ func (p *process) adoptOutput(n *outputNote) {
 			err = nil
 		}
 		if err != nil {
-			o.problem = fmt.Sprintf("what it writes can't be read any more and may block it: %v", err)
+			o.problem = fmt.Sprintf("can no longer read the output of the process, which may block when it writes: %v", err)
 		}
 	}
 	p.output, o.published = o, o.troubleLocked()
@@ -283,7 +283,7 @@ func (p *process) adoptOutput(n *outputNote) {
 	o.begin()
 }
 
-// closeOutputs closes the keeper's side of all outputs; the processes go on writing.
+// closeOutputs closes the keeper's side of all outputs. The processes continue to write.
 func (k *Keeper) closeOutputs() {
 	for _, m := range k.allMembers() {
 		m.mu.Lock()

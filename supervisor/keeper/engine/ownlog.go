@@ -8,10 +8,10 @@ import (
 	"supd/supervisor/keeper/memberlog"
 )
 
-// ownLogMax bounds the keeper's own log; one as large is kept beside it, with .1 appended.
+// ownLogMax limits the size of the keeper's own log. One rotated file is kept, with .1 appended.
 const ownLogMax = 8 << 20
 
-// ownLog is the file that the keeper's own log goes to. What can't be written is lost: the members come first.
+// ownLog is the file that the keeper's own log goes to. What cannot be written is lost: the members come first.
 type ownLog struct {
 	path  string
 	limit int64

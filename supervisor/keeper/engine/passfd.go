@@ -16,7 +16,7 @@ type fileReader struct {
 	files []int
 }
 
-// Read is io.Reader's.
+// Read implements io.Reader.
 func (r *fileReader) Read(b []byte) (int, error) {
 	n, oobn, _, _, err := r.c.ReadMsgUnix(b, r.oob[:]) // close-on-exec, by package net
 	if n < 0 {                                         // after a timeout

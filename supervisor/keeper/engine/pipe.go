@@ -26,7 +26,7 @@ const (
 
 func nativeUint32(b []byte) uint32 { return binary.NativeEndian.Uint32(b) }
 
-// makePipe makes a pipe owned by the process's user, who can then reopen /dev/stdout without root. The child's end is
+// makePipe creates a pipe owned by the process's user, who can then reopen /dev/stdout without root. The child's end is
 // open for reading too, so the keeper's death causes no SIGPIPE, and the data waits in the pipe for the next keeper.
 func (o *output) makePipe(e *keeper.Exec) (child int, err error) {
 	var fds [2]int
@@ -115,7 +115,7 @@ func openSame(path string, id proc.FileID, flags int) (int, error) {
 func (o *output) watchPipeLocked() {
 	cancel, err := o.p.k.watch.add(o.pipe, unix.EPOLLIN, o.drain)
 	if err != nil {
-		o.warn("its pipe can't be watched and is looked at every 100 ms", err)
+		o.warn("cannot watch the output pipe, polling every 100ms instead", err)
 		o.waitLocked(100 * time.Millisecond)
 		return
 	}
@@ -168,7 +168,7 @@ func (o *output) drainLocked(rounds int) (moved int64, empty, end bool) {
 			return moved, true, false
 		case errors.Is(err, unix.EINTR):
 		case err != nil: // of the pipe itself
-			o.warn("its pipe can't be read", err)
+			o.warn("cannot read the output pipe", err)
 			return moved, true, true
 		case n == 0:
 			return moved, true, true
@@ -218,12 +218,12 @@ func (o *output) spliceLocked() (int64, error) {
 	return o.dropLocked(err)
 }
 
-// dropLocked throws away what is in the pipe, so that the process never waits for a disk.
+// dropLocked discards the contents of the pipe, so that the process never waits for a disk.
 func (o *output) dropLocked(why error) (int64, error) {
 	n, err := unix.Splice(o.pipe, nil, o.p.k.launch.Null, nil, pipeSize, unix.SPLICE_F_NONBLOCK)
 	if n > 0 {
 		if o.dropped == 0 {
-			o.warn("output is dropped", why)
+			o.warn("dropping output", why)
 		}
 		o.dropped += n
 		o.dropping = why
@@ -231,9 +231,9 @@ func (o *output) dropLocked(why error) (int64, error) {
 	return n, err
 }
 
-// markDroppedLocked writes a line that says how many bytes are missing. It reports whether there was room for it.
+// markDroppedLocked writes a line that reports how many bytes are missing. It reports whether there was room for it.
 func (o *output) markDroppedLocked() bool {
-	line := fmt.Sprintf("\n[supd: %d bytes were dropped here: %v]\n", o.dropped, o.dropping)
+	line := fmt.Sprintf("\n[supd: %d bytes of output were dropped here: %v]\n", o.dropped, o.dropping)
 	n, err := unix.Pwrite(o.file, []byte(line), o.size)
 	if n < len(line) {
 		if n > 0 {
@@ -245,7 +245,7 @@ func (o *output) markDroppedLocked() bool {
 		return false
 	}
 	o.size += int64(n)
-	o.warn("output is written again", fmt.Errorf("%d bytes were dropped", o.dropped))
+	o.warn("resumed writing output", fmt.Errorf("%d bytes were dropped", o.dropped))
 	o.dropped, o.dropping = 0, nil
 	return true
 }
@@ -267,7 +267,7 @@ func (o *output) reopenLocked() {
 	if old >= 0 {
 		unix.Close(old)
 	}
-	o.warn("it goes on in a new file", nil)
+	o.warn("continuing in a new log file", nil)
 }
 
 func (o *output) closePipeLocked() {

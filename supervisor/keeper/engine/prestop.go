@@ -13,17 +13,17 @@ import (
 	"supd/supervisor/keeper"
 )
 
-// checkPreStop refuses a hook that can't be run.
+// checkPreStop refuses a hook that cannot be run.
 func checkPreStop(h *keeper.PreStop) error {
 	if h == nil {
 		return nil
 	}
 	if h.Timeout < 0 {
-		return keeper.Invalid("the timeout of a preStop hook is negative")
+		return keeper.Invalid("the timeout of a preStop hook must not be negative")
 	}
 	if h.Get != nil {
 		if len(h.Argv) > 0 {
-			return keeper.Invalid("a preStop hook is either a command or a request")
+			return keeper.Invalid("a preStop hook cannot have both a command and an HTTP request")
 		}
 		return nil
 	}
@@ -39,7 +39,7 @@ func (p *process) beginStopWithHook(timeout time.Duration) {
 	p.poll = 0
 	p.become(keeper.Stopping)
 	p.status.NextStart = time.Time{}
-	p.why, p.trouble = "its preStop hook runs", ""
+	p.why, p.trouble = "running the preStop hook", ""
 	now := time.Now()
 	signalBy := now.Add(timeout)
 	p.killAt, p.killMax = signalBy.Add(grace), now.Add(extendTimes*min(timeout, maxStopCounted))
@@ -53,7 +53,7 @@ func (p *process) beginStopWithHook(timeout time.Duration) {
 	ctx, cancel := context.WithCancel(p.k.quiescer.untilExit())
 	p.endHook = cancel
 	m := p.main
-	p.k.task(func() { // as long as the hook: an upgrade is refused meanwhile
+	p.k.task(func() { // lasts as long as the hook, and blocks upgrades meanwhile
 		defer cancel()
 		p.k.runPreStop(ctx, run, h.Get)
 		p.m.mu.Lock()
@@ -78,7 +78,7 @@ func (p *process) beginStopWithHook(timeout time.Duration) {
 	p.saveLife()
 }
 
-// runPreStop runs a hook to its end. The result only goes to the keeper's log.
+// runPreStop runs a hook to completion. The result only goes to the keeper's log.
 func (k *Keeper) runPreStop(ctx context.Context, run keeper.Run, get *keeper.Get) {
 	began := time.Now()
 	var res keeper.RunResult
@@ -93,21 +93,21 @@ func (k *Keeper) runPreStop(ctx context.Context, run keeper.Run, get *keeper.Get
 	switch {
 	case err != nil:
 	case res.TimedOut:
-		err = fmt.Errorf("it did not end within %s", run.Timeout)
+		err = fmt.Errorf("timed out after %s", run.Timeout)
 	case res.Signal != "":
-		err = fmt.Errorf("it was ended by %s", res.Signal)
+		err = fmt.Errorf("killed by %s", res.Signal)
 	case res.Code != 0:
-		err = fmt.Errorf("it exited with %d", res.Code)
+		err = fmt.Errorf("exited with status %d", res.Code)
 	}
 	log := k.log.With("member", run.Member, "process", run.Process, "after", time.Since(began).Round(time.Millisecond))
 	if err != nil {
-		log.Warn("the preStop hook has failed", "err", err)
+		log.Warn("preStop hook failed", "err", err)
 		return
 	}
-	log.Info("the preStop hook has run")
+	log.Info("preStop hook succeeded")
 }
 
-// sendGet makes the request and reads the first line of its answer.
+// sendGet sends the request and reads the status line of the response.
 func sendGet(ctx context.Context, g *keeper.Get, timeout time.Duration) error {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
@@ -123,17 +123,17 @@ func sendGet(ctx context.Context, g *keeper.Get, timeout time.Duration) error {
 	}
 	line, err := bufio.NewReader(io.LimitReader(c, maxStatusLine)).ReadString('\n')
 	if err != nil {
-		return fmt.Errorf("no answer of %s: %w", g.To, err)
+		return fmt.Errorf("no response from %s: %w", g.To, err)
 	}
 	words := strings.Fields(line)
 	if len(words) < 2 || !strings.HasPrefix(words[0], "HTTP/") {
-		return fmt.Errorf("what %s answered is no HTTP", g.To)
+		return fmt.Errorf("the response from %s is not valid HTTP", g.To)
 	}
 	if code, err := strconv.Atoi(words[1]); err != nil || code < 200 || code > 399 {
-		return fmt.Errorf("%s answered %s", g.To, words[1])
+		return fmt.Errorf("%s returned HTTP status %s", g.To, words[1])
 	}
 	return nil
 }
 
-// maxStatusLine bounds the first line of an answer.
+// maxStatusLine limits the length of the status line.
 const maxStatusLine = 4 << 10

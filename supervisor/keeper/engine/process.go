@@ -25,18 +25,18 @@ type member struct {
 	name string
 
 	mu         sync.Mutex // guards what follows and all fields of procs
-	givenUp    uint64     // highest epoch given up
-	givenUpErr error      // the epoch file can't be read: nothing is started
+	givenUp    uint64     // highest abandoned epoch
+	givenUpErr error      // the epoch file cannot be read: nothing is started
 	procs      map[string]*process
 	runs       map[string]uint64 // numbers of init Runs by lock path, until the lock is seen free
 	net        memberNetwork
 
-	isolatedRuns  int       // Runs under way that need its pid 1
+	isolatedRuns  int       // Runs in progress that need its pid 1
 	keepPID1Until time.Time // see initLinger
 }
 
-// process is one process of a member: its record, and its current life (from one exec to its exit). The member's lock
-// guards its fields. Its methods need that lock held unless they say otherwise.
+// process is one process of a member: its record, and its current execution (from exec to exit). The member's lock
+// guards its fields, and must be held to call its methods unless they state otherwise.
 type process struct {
 	k   *Keeper
 	m   *member
@@ -44,10 +44,10 @@ type process struct {
 
 	start     packedStart
 	want      want
-	recordErr error // the record can't be read
+	recordErr error // the record cannot be read
 	status    keeper.Status
-	why       string // status message, first part: why it isn't running
-	trouble   string // second part: what is wrong just now
+	why       string // status message, first part: why it is not running
+	trouble   string // second part: the current problem
 	logNote   string // third part: what is wrong with its output
 
 	main             *mainProc // the live main process, nil if there is none
@@ -56,16 +56,16 @@ type process struct {
 	restartAfterStop bool          // Stopping ends in a start in place
 	killAt           time.Time     // in Stopping: from then on everything is killed
 	killMax          time.Time     // the latest time to which the program can postpone killAt
-	slept            time.Duration // how long the host had slept since its boot when Backoff began
-	last             proc.Stat     // main process of the latest life; its pid is the process group's
-	lastOwn          bool          // the keeper saw it die, so its group id is not a stranger's
-	adoptedCgroup    string        // the latest life's cgroup, if an earlier keeper put it elsewhere
+	slept            time.Duration // total suspend time since boot when Backoff began
+	last             proc.Stat     // main process of the latest execution; its PID is the process group ID
+	lastOwn          bool          // the keeper saw it die, so its group ID has not been reused
+	adoptedCgroup    string        // the latest execution's cgroup, if an earlier keeper put it elsewhere
 	knownStrays      []proc.Stat   // what strays found last
 	grace            groupSignal
 	notify           *notifySocket // nil = none
-	output           *output       // where the latest life writes, nil = nowhere
+	output           *output       // where the latest execution writes, nil = nowhere
 	savedOutput      *outputNote   // from an earlier keeper's life file
-	endHook          func()        // ends the preStop hook under way; nil: there is none
+	endHook          func()        // cancels the running preStop hook; nil if there is none
 	handedPipe       int           // the output pipe after an upgrade; 0 = none
 	secrets          lifeSecrets   // of the live main process
 
@@ -76,7 +76,7 @@ type process struct {
 	poll    time.Duration
 }
 
-// groupSignal has its own lock because the reaper reads it, and the reaper can't wait for the member's lock.
+// groupSignal has its own lock because the reaper reads it, and the reaper cannot wait for the member's lock.
 type groupSignal struct {
 	mu  sync.Mutex
 	sig unix.Signal // what the group gets when its leader has ended; 0 = SIGKILL
@@ -121,7 +121,7 @@ func (p *process) adoptCgroup(dir string) {
 	}
 }
 
-// dropAdoptedCgroup makes the next life use this keeper's own cgroup tree.
+// dropAdoptedCgroup makes the next execution use this keeper's own cgroup tree.
 func (p *process) dropAdoptedCgroup() {
 	if p.adoptedCgroup != "" {
 		p.dropCgroup()
@@ -142,8 +142,13 @@ func (p *process) publish() {
 
 func (p *process) message() string { return joinMessages(p.why, p.trouble, p.logNote) }
 
+// joinMessages joins the parts that are not empty as consecutive sentences.
 func joinMessages(parts ...string) string {
-	return strings.Join(slices.DeleteFunc(parts, func(s string) bool { return s == "" }), "; ")
+	parts = slices.DeleteFunc(parts, func(s string) bool { return s == "" })
+	for i := 1; i < len(parts); i++ {
+		parts[i] = strings.ToUpper(parts[i][:1]) + parts[i][1:]
+	}
+	return strings.Join(parts, ". ")
 }
 
 // saveLife writes the life file. A failure is only logged: a full disk must not end supervision.
@@ -162,7 +167,7 @@ func (p *process) saveLife() {
 		l.Output = p.output.note()
 	}
 	if err := writeInPlace(p.k.files.life(p.key), &l); err != nil {
-		p.k.log.Error("cannot write a process's life", "member", p.key.member, "process", p.key.process, "err", err)
+		p.k.log.Error("failed to write the state file of a process", "member", p.key.member, "process", p.key.process, "err", err)
 	}
 }
 
@@ -170,7 +175,7 @@ func (p *process) saveLife() {
 func (p *process) saveRecord() error {
 	r := record{Version: recordVersionOf(&p.start.Exec), Boot: p.k.boot, Want: p.want, Fenced: p.status.Fenced, Start: p.start.unpack()}
 	if err := p.k.journal.put(p.k.files.record(p.key), &r); err != nil {
-		return fmt.Errorf("cannot write the record of %s: %w", p.key, err)
+		return fmt.Errorf("cannot write the record of %s: %w", p.key.label(), err)
 	}
 	return nil
 }
@@ -180,7 +185,7 @@ func (p *process) saveWant(w want) {
 	p.want = w
 	if err := p.saveRecord(); err != nil {
 		p.trouble = err.Error()
-		p.k.log.Error("cannot write a record", "member", p.key.member, "process", p.key.process, "err", err)
+		p.k.log.Error("failed to write a process record", "member", p.key.member, "process", p.key.process, "err", err)
 	}
 }
 
@@ -314,7 +319,7 @@ func (p *process) leaderDied(pid int) {
 	_ = unix.Kill(-pid, sig)
 }
 
-// killGroup is a Child's BeforeReap that ends what is left of its process group.
+// killGroup is a Child's BeforeReap that kills the rest of its process group.
 func killGroup(pid int) { _ = unix.Kill(-pid, unix.SIGKILL) } // ESRCH: the group is empty
 
 // childExited handles the exit of the keeper's own child. It takes the member's lock itself.
@@ -348,7 +353,7 @@ func (p *process) ended(e keeper.Exit) {
 	e.Late = p.status.State == keeper.Stopping && !p.status.Fenced && p.start.StopTimeout > 0 && !e.OOMKilled &&
 		!e.At.Before(p.killAt) && (e.Unknown || e.Signal == proc.SignalName(unix.SIGKILL))
 	p.status.LastExit, p.status.PID = e, 0
-	p.status.Notify = keeper.NotifyStatus{Text: p.status.Notify.Text, Errno: p.status.Notify.Errno} // its last words
+	p.status.Notify = keeper.NotifyStatus{Text: p.status.Notify.Text, Errno: p.status.Notify.Errno} // keep the last STATUS and ERRNO
 	switch {
 	case p.status.State == keeper.Stopping:
 		p.signalLeft(adopted)
@@ -356,7 +361,7 @@ func (p *process) ended(e keeper.Exit) {
 		p.cancelTimers()
 		p.saveWant(wantFail)
 		p.become(keeper.Stopping)
-		p.why = fmt.Sprintf("exited with %d, which it is not restarted on", e.Code)
+		p.why = fmt.Sprintf("exited with status %d, which is configured not to trigger a restart", e.Code)
 		p.killAt = time.Now()
 	default:
 		p.beginBackoff(lived, why)
@@ -377,8 +382,8 @@ func (p *process) explainExit(e *keeper.Exit) (why string) {
 		return why
 	}
 	if l, err := p.leftovers(); err == nil && len(l.procs) > 0 { // drain reports an error
-		return fmt.Sprintf("it ended well and left process %s, which ends with it: a program that goes to the background is "+
-			"to be told to stay in the foreground", proc.List(l.procs))
+		return fmt.Sprintf("exited with status 0 but left %s running, which will be killed. "+
+			"If the program daemonizes, configure it to run in the foreground", proc.List(l.procs))
 	}
 	return ""
 }
@@ -393,12 +398,12 @@ func (p *process) beginBackoff(lived time.Duration, why string) {
 	p.why, p.slept = why, sleptSinceBoot()
 }
 
-// hold leaves a process in Backoff until supd asks for its start.
+// hold leaves a process in Backoff until supd requests its restart.
 func (p *process) hold(why string) {
 	p.status.Held, p.status.NextStart = true, time.Time{}
 	p.m.releaseAddress(p.k)
-	p.why = cmp.Or(p.why, why) + "; it waits until supd knows that its place is still here"
-	p.k.log.Warn("not restarted before supd asks", "member", p.key.member, "process", p.key.process, "epoch", p.start.Epoch, "reason", why)
+	p.why = cmp.Or(p.why, why) + ". The process will restart once supd confirms that the member is still assigned to this node"
+	p.k.log.Warn("holding restart until supd confirms it", "member", p.key.member, "process", p.key.process, "epoch", p.start.Epoch, "reason", why)
 }
 
 // resume starts a process that was held.
@@ -406,7 +411,7 @@ func (p *process) resume() {
 	p.cancelTimers()
 	p.status.Held, p.status.NextStart = false, time.Now()
 	p.why, p.slept = "", sleptSinceBoot()
-	p.drain() // something of it may be left
+	p.drain() // it may have leftovers
 }
 
 // signalLeft passes the stop signal on to the processes that the main process has left behind.

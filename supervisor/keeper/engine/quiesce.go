@@ -12,12 +12,12 @@ import (
 	"supd/supervisor/keeper"
 )
 
-// quiesceTimeout is how long an upgrade waits for calls and tasks under way. Then clients that do not read their answer
-// are cut off, and after a second such wait the upgrade is refused.
+// quiesceTimeout is how long an upgrade waits for running calls and tasks. Then clients that do not read their response
+// are disconnected, and after a second such wait the upgrade is refused.
 const quiesceTimeout = 1500 * time.Millisecond
 
 // errQuiesced interrupts calls that are handed over to the next keeper.
-var errQuiesced = errors.New("the keeper is being replaced")
+var errQuiesced = errors.New("the keeper is being upgraded")
 
 // quiescer brings the keeper to a standstill for an upgrade. Short calls that have begun are finished, long ones are
 // handed over, new ones stay unread, and new tasks wait.
@@ -37,8 +37,8 @@ type quiescer struct {
 // worker is a goroutine that serves a connection or accepts connections. The quiescer's lock guards its fields.
 type worker struct {
 	conn      *conn
-	doing     string // the call under way
-	answering bool   // only its answer is still to be written
+	doing     string // the call in progress
+	answering bool   // only its response remains to be written
 	parked    *handedConn
 }
 
@@ -186,7 +186,7 @@ func (g *quiescer) waitLocked(late <-chan time.Time) bool {
 	}
 }
 
-// quiesce waits until all tasks have ended and all workers but asking are parked. On failure it resumes.
+// quiesce waits until all tasks have finished and all workers except asking are parked. On failure it resumes.
 func (g *quiescer) quiesce(asking *worker) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -227,7 +227,7 @@ func (g *quiescer) idleLocked(asking *worker) bool {
 
 func (g *quiescer) busyLocked(asking *worker) error {
 	if g.ctx.Err() != nil {
-		return fmt.Errorf("%w: the keeper is ending", keeper.ErrBusy)
+		return fmt.Errorf("%w: the keeper is shutting down", keeper.ErrBusy)
 	}
 	var doing []string
 	for w := range g.workers {
@@ -236,10 +236,10 @@ func (g *quiescer) busyLocked(asking *worker) error {
 		}
 	}
 	if g.tasks > 0 {
-		doing = append(doing, fmt.Sprintf("%d ends or starts of processes", g.tasks))
+		doing = append(doing, fmt.Sprintf("process starts or exits (%d)", g.tasks))
 	}
 	slices.Sort(doing)
-	return fmt.Errorf("%w: not done after %s: %s", keeper.ErrBusy, 2*quiesceTimeout, strings.Join(doing, ", "))
+	return fmt.Errorf("%w: timed out after %s waiting for these operations: %s", keeper.ErrBusy, 2*quiesceTimeout, strings.Join(doing, ", "))
 }
 
 // resume releases the parked workers and runs the deferred tasks.

@@ -33,7 +33,7 @@ func recordVersionOf(e *keeper.Exec) int {
 	return 2
 }
 
-// want is what was last asked for a process.
+// want is the desired state of a process.
 type want string
 
 const (
@@ -42,18 +42,19 @@ const (
 	wantFail want = "failed" // the process exited with a code of NeverOn
 )
 
-// record is what a keeper must know of a process to start it again: RECORDS/KEY.json, durable before it counts.
+// record holds everything needed to restart a process. It is stored in RECORDS/KEY.json, and is durable before it takes
+// effect.
 type record struct {
 	Version int          `json:"version"`
 	Boot    string       `json:"boot"` // boot id of the host when it was written
 	Want    want         `json:"want"`
-	Fenced  bool         `json:"fenced,omitempty"` // the lease's end has stopped it
+	Fenced  bool         `json:"fenced,omitempty"` // it was stopped by fencing
 	Start   keeper.Start `json:"start"`
 }
 
-// life is the file RECORDS/KEY.life, which describes a process's current life. It is written in place and not synced,
-// since it means nothing after a reboot. Epoch, Lock and Fence repeat the record in case that is damaged. Fenced means
-// that a lapse of the lease stops the process, whatever the record says.
+// life is the file RECORDS/KEY.life, which describes a process's current execution. It is written in place and not
+// synced, since it is meaningless after a reboot. Epoch, Lock and Fence repeat the record in case that is corrupt.
+// Fenced means that a lapse of the lease stops the process, regardless of the record.
 type life struct {
 	Version  int          `json:"version"`
 	Boot     string       `json:"boot"`
@@ -81,11 +82,11 @@ type life struct {
 
 	Output *outputNote `json:"output,omitempty"`
 
-	// Secrets names the copy of the life's secrets in shared memory.
+	// Secrets names the copy of this execution's secrets in shared memory.
 	Secrets string `json:"secrets,omitempty"`
 }
 
-// giveUp is an epoch given up: EPOCHS/MEMBER.json.
+// giveUp records an abandoned epoch in EPOCHS/MEMBER.json.
 type giveUp struct {
 	Version int    `json:"version"`
 	Member  string `json:"member"`
@@ -144,14 +145,14 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 func unseal(path string, b []byte) ([]byte, error) {
 	line, rest, ok := bytes.Cut(b, []byte("\n"))
 	if !ok {
-		return nil, fmt.Errorf("%s is cut short", path)
+		return nil, fmt.Errorf("%s is truncated", path)
 	}
 	if len(rest) == 0 {
 		return line, nil
 	}
 	seal, _, ok := bytes.Cut(rest, []byte("\n"))
 	if !ok || string(seal) != fmt.Sprintf("crc32c %08x", crc32.Checksum(line, castagnoli)) {
-		return nil, fmt.Errorf("%s is damaged: its checksum does not fit", path)
+		return nil, fmt.Errorf("%s is corrupt: checksum mismatch", path)
 	}
 	return line, nil
 }
@@ -192,14 +193,14 @@ func readFirstLine(path string, v any) error {
 		return err
 	}
 	if err := json.Unmarshal(line, v); err != nil {
-		return fmt.Errorf("%s is damaged: %w", path, err)
+		return fmt.Errorf("%s is corrupt: %w", path, err)
 	}
 	return nil
 }
 
 func checkVersion(path string, v, most int) error {
 	if v < 1 || v > most {
-		return fmt.Errorf("%s has version %d, this keeper knows up to %d", path, v, most)
+		return fmt.Errorf("%s has version %d, but this keeper supports only up to version %d", path, v, most)
 	}
 	return nil
 }
@@ -211,7 +212,7 @@ func (f files) readRecord(k key) (record, error) {
 		err = checkVersion(f.record(k), r.Version, recordVersion)
 	}
 	if err == nil && (r.Start.Member != k.member || r.Start.Process != k.process) {
-		err = fmt.Errorf("%s is of %s %s", f.record(k), r.Start.Member, r.Start.Process)
+		err = fmt.Errorf("%s belongs to process %s of %s", f.record(k), r.Start.Process, r.Start.Member)
 	}
 	return r, err
 }
@@ -225,7 +226,7 @@ func (f files) readLife(k key) (life, error) {
 	return l, err
 }
 
-// readEpoch returns the highest epoch of member that was given up, 0 if none.
+// readEpoch returns the member's highest abandoned epoch, or 0.
 func (f files) readEpoch(member string) (uint64, error) {
 	var g giveUp
 	err := readFirstLine(f.epoch(member), &g)
@@ -236,13 +237,13 @@ func (f files) readEpoch(member string) (uint64, error) {
 		err = checkVersion(f.epoch(member), g.Version, firstVersion)
 	}
 	if err == nil && g.Member != member {
-		err = fmt.Errorf("%s is of %s", f.epoch(member), g.Member)
+		err = fmt.Errorf("%s belongs to %s", f.epoch(member), g.Member)
 	}
 	return g.Epoch, err
 }
 
-// highestEpoch returns the highest epoch given up for any member. It skips unreadable files, whose members are refused
-// every start (see member.givenUpErr).
+// highestEpoch returns the highest abandoned epoch of any member. It skips unreadable files, whose members cannot be
+// started (see member.givenUpErr).
 func (f files) highestEpoch() (highest uint64, err error) {
 	entries, err := os.ReadDir(f.epochs())
 	for _, e := range entries {
@@ -254,7 +255,7 @@ func (f files) highestEpoch() (highest uint64, err error) {
 	return highest, err
 }
 
-// recorded lists the processes that have a record or a life, and removes what an interrupted write has left.
+// recorded lists the processes that have a record or a life file, and removes the leftovers of interrupted writes.
 func (f files) recorded() ([]key, error) {
 	keys, temporary, err := f.listRecords()
 	for _, path := range temporary {
@@ -263,7 +264,7 @@ func (f files) recorded() ([]key, error) {
 	return keys, err
 }
 
-// listRecords lists the processes that have a record or a life, and the temporary files among the records.
+// listRecords lists the processes that have a record or a life file, and the temporary files among the records.
 func (f files) listRecords() (keys []key, temporary []string, err error) {
 	entries, err := os.ReadDir(f.records())
 	if err != nil {

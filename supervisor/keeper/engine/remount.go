@@ -18,19 +18,19 @@ import (
 )
 
 // A mount point is a file or directory of the host. If the host removes or replaces it, Linux drops the mount from the
-// member's view (mount_namespaces(7)); if the host renames it, the mount moves along. So the keeper watches every
-// component of each mount point's path, and mounts again at once.
+// member's view (mount_namespaces(7)). If the host renames it, the mount moves with it. So the keeper watches every
+// component of each mount point's path, and remounts immediately.
 
 const (
 	// missingFileGrace is how long a missing file is left alone, since many programs remove a file before they rewrite
-	// it. A missing directory is made at once: if the host made it first, a member could write there before the mount
-	// is back.
+	// it. A missing directory is created immediately: if the host created it first, a member could write there before
+	// the mount is restored.
 	missingFileGrace = time.Second
 	// mountRetry is the pause after a failed repair, and the polling interval where inotify is not available.
 	mountRetry = 10 * time.Second
 	// hostMountsPause is the least time between two repairs caused by changes of the host's mounts.
 	hostMountsPause = time.Second
-	// repairsAtOnce is how many views are looked at at once.
+	// repairsAtOnce is how many views are checked concurrently.
 	repairsAtOnce = 16
 )
 
@@ -45,7 +45,7 @@ type heldView struct {
 	queued atomic.Bool // a repair waits for a slot
 
 	// The member's lock guards the rest.
-	looking, again bool      // a repair is under way; another must follow it
+	looking, again bool      // a repair is in progress; another must follow it
 	missing        time.Time // when a file was first seen missing
 	unwatched      bool      // the warning about missing watches was logged
 	trouble        string    // the last message published
@@ -55,7 +55,7 @@ type heldView struct {
 // viewWatch reports when the host changes a component of a member's mount point.
 type viewWatch struct {
 	fd    int          // inotify; -1: none, views are polled
-	table *os.File     // the host's table of mounts; nil: it can't be watched
+	table *os.File     // the host's table of mounts; nil: it cannot be watched
 	slots keeper.Slots // for repairs: one change of the host can concern all members
 
 	mu  sync.Mutex // guards what follows
@@ -135,7 +135,7 @@ func (w *viewWatch) addMounts(p *process, m *mainProc, points []string) {
 	}
 }
 
-// forget drops all that is watched for a process that has ended.
+// forget removes all watches of a process that has exited.
 func (w *viewWatch) forget(m *mainProc) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -215,7 +215,7 @@ func (k *Keeper) watchHostMounts(ctx context.Context) {
 		})
 	}
 	if err != nil && ctx.Err() == nil {
-		k.log.Error("the host's mounts can't be watched any more", "err", err)
+		k.log.Error("can no longer watch the host's mounts", "err", err)
 	}
 }
 
@@ -236,7 +236,7 @@ func (k *Keeper) awaitViewChange() error {
 	_, err := k.watch.add(k.views.fd, unix.EPOLLIN, func() {
 		k.repairViews(k.views.read())
 		if err := k.awaitViewChange(); err != nil {
-			k.log.Error("members' mounts can't be watched any more", "err", err)
+			k.log.Error("can no longer watch members' mounts", "err", err)
 		}
 	})
 	return err
@@ -249,8 +249,8 @@ func (p *process) watchMounts() {
 	}
 }
 
-// repairMounts restores the mounts that the host has taken from a live process's view. It takes the member's lock
-// itself, but not while it mounts, which may hang.
+// repairMounts restores the mounts that a live process has lost through changes on the host. It takes the member's lock
+// itself, but releases it while mounting, which may hang.
 func (p *process) repairMounts(m *mainProc) {
 	defer p.k.views.slots.Take(context.Background())()
 	m.view.queued.Store(false)
@@ -317,19 +317,19 @@ func (p *process) reportMounts(remount *launch.Remount, err error) {
 	v := &p.main.view
 	if remount.Unwatched != nil && !v.unwatched {
 		v.unwatched = true
-		p.k.log.Warn("a member's mounts can't be watched, and are looked at from time to time", append(about, "err", remount.Unwatched)...)
+		p.k.log.Warn("cannot watch a member's mounts, polling instead", append(about, "err", remount.Unwatched)...)
 	}
 	for _, path := range remount.Restored {
-		p.k.log.Warn("the host has removed or replaced what a member's mount stood on: mounted again", append(about, "path", path)...)
+		p.k.log.Warn("restored a member's mount after its mount point was removed or replaced on the host", append(about, "path", path)...)
 	}
 	var trouble string
 	if dirs := remount.RestoredDirs; len(dirs) > 0 {
-		trouble = fmt.Sprintf("the host had removed or replaced %s, and it was mounted again at once: what was written there "+
-			"in between is in the host's own directory", strings.Join(dirs, ", "))
+		trouble = fmt.Sprintf("the keeper remounted %s after the mount point was removed or replaced on the host. "+
+			"Any data written there in the meantime went to the host's own directory", strings.Join(dirs, ", "))
 	}
 	if err != nil {
-		trouble = "what the host has taken away from its view can't be mounted again: " + err.Error()
-		p.k.log.Error("a member's mounts can't be put back", append(about, "err", err)...)
+		trouble = "cannot restore a mount that was lost through a change on the host: " + err.Error()
+		p.k.log.Error("failed to restore a member's mounts", append(about, "err", err)...)
 	}
 	if trouble == "" && (v.trouble == "" || v.trouble != p.trouble || !v.failed) {
 		return

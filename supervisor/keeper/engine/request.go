@@ -13,13 +13,13 @@ import (
 	"supd/supervisor/keeper/proc"
 )
 
-// mayStart refuses epochs given up.
+// mayStart rejects abandoned epochs.
 func (m *member) mayStart(epoch uint64) error {
 	if m.givenUpErr != nil {
-		return fmt.Errorf("%w: nothing of %s is started: its epochs given up can't be read: %v", keeper.ErrGivenUp, m.name, m.givenUpErr)
+		return fmt.Errorf("%w: cannot start %s because its record of abandoned epochs is unreadable: %v", keeper.ErrGivenUp, m.name, m.givenUpErr)
 	}
 	if epoch <= m.givenUp {
-		return fmt.Errorf("%w: epoch %d of %s: all up to %d are", keeper.ErrGivenUp, epoch, m.name, m.givenUp)
+		return fmt.Errorf("%w: cannot start epoch %d of %s, because this host has abandoned all epochs up to %d", keeper.ErrGivenUp, epoch, m.name, m.givenUp)
 	}
 	return nil
 }
@@ -29,7 +29,7 @@ func checkStart(s *keeper.Start) error {
 		return err
 	}
 	if s.Epoch == 0 {
-		return keeper.Invalid("epoch 0 is no epoch")
+		return keeper.Invalid("the epoch must be greater than 0")
 	}
 	if err := checkExec(&s.Exec); err != nil {
 		return err
@@ -38,10 +38,10 @@ func checkStart(s *keeper.Start) error {
 		return err
 	}
 	if s.Watchdog < 0 || s.Watchdog > 0 && (s.Watchdog < time.Millisecond || !s.Notify) {
-		return keeper.Invalid("a watchdog needs notify and a period of a millisecond or more")
+		return keeper.Invalid("a watchdog requires notify and a period of at least 1ms")
 	}
 	if s.Output != "" && s.Output != keeper.OutputFile && s.Output != keeper.OutputPipe {
-		return keeper.Invalid("%q is no output, want %s or %s", s.Output, keeper.OutputFile, keeper.OutputPipe)
+		return keeper.Invalid("unknown output %q: expected %s or %s", s.Output, keeper.OutputFile, keeper.OutputPipe)
 	}
 	return checkSettings(&s.Settings)
 }
@@ -62,13 +62,13 @@ func checkLimits(l *keeper.Limits) error {
 
 func checkSettings(s *keeper.Settings) error {
 	if s.StopTimeout < 0 || s.BackoffFirst < 0 || s.BackoffMax < 0 {
-		return keeper.Invalid("a duration is negative")
+		return keeper.Invalid("the stop timeout and backoff durations must not be negative")
 	}
 	if s.Place < 0 {
-		return keeper.Invalid("%d is no place", s.Place)
+		return keeper.Invalid("start order position %d must not be negative", s.Place)
 	}
 	if s.LogMax != 0 && s.LogMax < memberlog.MinMax {
-		return keeper.Invalid("a log of %d bytes at most: it must be %d or more", s.LogMax, memberlog.MinMax)
+		return keeper.Invalid("the log size limit of %d bytes is below the minimum of %d", s.LogMax, memberlog.MinMax)
 	}
 	if err := checkPreStop(s.PreStop); err != nil {
 		return err
@@ -108,17 +108,17 @@ func (k *Keeper) startProcess(s keeper.Start) error {
 	return p.begin(s)
 }
 
-// admit checks a Start against the member's processes. done means that it was carried out before.
+// admit checks a Start against the member's processes. done means that it was already carried out.
 func (m *member) admit(s *keeper.Start) (done bool, err error) {
 	for _, p := range m.procs {
 		if p.recordErr != nil {
 			continue
 		}
 		if p.start.Epoch > s.Epoch {
-			return false, fmt.Errorf("%w: epoch %d of %s: %d was started here", keeper.ErrGivenUp, s.Epoch, p.key, p.start.Epoch)
+			return false, fmt.Errorf("%w: cannot start epoch %d, because %s was already started on this host in epoch %d", keeper.ErrGivenUp, s.Epoch, p.key.label(), p.start.Epoch)
 		}
 		if p.start.Epoch < s.Epoch && !p.status.Gone() {
-			return false, fmt.Errorf("%w: %s is %s in epoch %d", keeper.ErrBusy, p.key, p.status.State, p.start.Epoch)
+			return false, fmt.Errorf("%w: %s is %s in epoch %d", keeper.ErrBusy, p.key.label(), p.status.State, p.start.Epoch)
 		}
 	}
 	p := m.procs[s.Process]
@@ -126,7 +126,7 @@ func (m *member) admit(s *keeper.Start) (done bool, err error) {
 		return false, nil
 	}
 	if p.status.State == keeper.Stopping && !p.restartAfterStop {
-		return false, fmt.Errorf("%w: %s is being stopped", keeper.ErrBusy, p.key)
+		return false, fmt.Errorf("%w: %s is being stopped", keeper.ErrBusy, p.key.label())
 	}
 	return true, nil
 }
@@ -140,7 +140,7 @@ func (p *process) begin(s keeper.Start) error {
 	p.remakeCgroup = true // an old cgroup may have other limits
 	lock, err := p.prepareStart()
 	if err == nil {
-		p.unfence() // its previous life is over
+		p.unfence() // its previous execution is over
 		if s.Fence {
 			err = p.k.lease.join(p, decided)
 		}
@@ -202,7 +202,7 @@ func (k *Keeper) lockProcess(member, process string) (*process, error) {
 		return p, nil
 	}
 	m.mu.Unlock()
-	return nil, fmt.Errorf("%w: no record of %s %s", keeper.ErrNotFound, member, process)
+	return nil, fmt.Errorf("%w: the keeper has no record of process %s of %s", keeper.ErrNotFound, process, member)
 }
 
 // updateProcess is Client.Update.
@@ -216,7 +216,7 @@ func (k *Keeper) updateProcess(member, process string, s keeper.Settings) error 
 	}
 	defer p.m.mu.Unlock()
 	if p.recordErr != nil {
-		return fmt.Errorf("%w: the record of %s can't be read: %v", keeper.ErrInternal, p.key, p.recordErr)
+		return fmt.Errorf("%w: cannot read the record of %s: %v", keeper.ErrInternal, p.key.label(), p.recordErr)
 	}
 	was := p.start.Settings
 	s.Fence = s.Fence || was.Fence && !p.status.Gone() // a live process cannot leave the tether
@@ -249,7 +249,7 @@ func (k *Keeper) updateProcess(member, process string, s keeper.Settings) error 
 func (k *Keeper) signalOne(member, process, name string) error {
 	sig, err := proc.ParseSignal(name)
 	if err != nil || name == "" {
-		return keeper.Invalid("%q is not a signal", name)
+		return keeper.Invalid("unknown signal %q", name)
 	}
 	p, err := k.lockProcess(member, process)
 	if err != nil {
@@ -257,7 +257,7 @@ func (k *Keeper) signalOne(member, process, name string) error {
 	}
 	defer p.m.mu.Unlock()
 	if p.main == nil {
-		return fmt.Errorf("%w: %s does not run", keeper.ErrNotFound, p.key)
+		return fmt.Errorf("%w: %s is not running", keeper.ErrNotFound, p.key.label())
 	}
 	if err := p.k.signal(p.main, sig); err != nil {
 		return fmt.Errorf("cannot signal process %d: %w", p.main.stat.PID, err)

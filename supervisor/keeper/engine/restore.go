@@ -85,7 +85,7 @@ func (p *process) inheritNotify(h *handover, he *handedNotify) {
 	p.notify = e
 	if err := p.listen(e); err != nil {
 		e.cancel = func() {}
-		p.trouble = "sd_notify can't be heard any more: " + err.Error()
+		p.trouble = "can no longer receive sd_notify messages: " + err.Error()
 		return
 	}
 	if he.Watching {
@@ -118,7 +118,7 @@ func (k *Keeper) takeRun(h *handover, r *handedRun) *activeRun {
 	return b
 }
 
-// resume rearms the processes after an upgrade, except those that an event has already moved on since restore.
+// resume rearms the processes after an upgrade, except those whose state an event has changed since restore.
 func (k *Keeper) resume() {
 	n := 0
 	for _, hm := range k.inherited.Members {
@@ -137,7 +137,7 @@ func (k *Keeper) resume() {
 	}
 	u := k.inherited.Upgrades
 	if u.Refused != "" {
-		k.log.Error("not upgraded, the keeper goes on as it was", "err", u.Refused)
+		k.log.Error("upgrade failed, continuing with the previous version", "err", u.Refused)
 		return
 	}
 	k.log.Info("upgraded", "from", u.From, "version", k.opts.Version, "binary", k.opts.Binary, "processes", n, "calls", len(k.inherited.Conns))
@@ -171,7 +171,7 @@ func (k *Keeper) takeConn(h handedConn) *conn {
 		}
 		u, _ := opened.(*net.UnixConn)
 		if u == nil {
-			return errors.Join(errors.New("it is no socket of the keeper's"), opened.Close())
+			return errors.Join(errors.New("the inherited connection is not a Unix socket"), opened.Close())
 		}
 		c = k.newConn(u, h.Unread)
 		for _, fd := range h.Files {
@@ -180,7 +180,7 @@ func (k *Keeper) takeConn(h handedConn) *conn {
 		return nil
 	})
 	if err != nil {
-		k.log.Error("a client's connection is lost", "err", err)
+		k.log.Error("lost a client connection during the upgrade", "err", err)
 	}
 	return c
 }
@@ -199,7 +199,7 @@ func (k *Keeper) resumeCall(ctx context.Context, c *conn, h *handedConn) error {
 	case h.run != nil:
 		for !k.quiescer.begin(c.w, "run "+h.run.key.String()) {
 			if !k.park(c, handedConn{Unread: c.unread(nil), run: h.run}) {
-				break // the keeper ends; finishRun kills the command
+				break // the keeper is exiting, and finishRun kills the command
 			}
 		}
 		h.run.read()
@@ -207,7 +207,7 @@ func (k *Keeper) resumeCall(ctx context.Context, c *conn, h *handedConn) error {
 		resp.Result, resp.Error = res, keeper.ToWire(err)
 	}
 	if k.inherited.Protocol > keeper.Protocol {
-		// After a downgrade the client may ask for things that this keeper would silently ignore. Make it reconnect, so
+		// After a downgrade the client may send fields that this keeper would silently ignore. Make it reconnect, so
 		// that it learns the protocol.
 		defer func() { _ = c.CloseRead() }() // fails only if already closed
 	}

@@ -21,8 +21,8 @@ import (
 // drainOutput is how long a Run's output is still read after its processes were killed.
 const drainOutput = 200 * time.Millisecond
 
-// serveRun runs a command to its end and then kills what it has left behind. At the timeout, or when the client goes,
-// it kills the command too. If c is nil, the Run ends with ctx and is never handed over.
+// serveRun runs a command to completion and then kills its leftovers. On timeout, or when the client disconnects, it
+// kills the command too. If c is nil, the Run is canceled with ctx and is never handed over.
 func (k *Keeper) serveRun(ctx context.Context, run keeper.Run, c *conn) (*keeper.RunResult, error) {
 	key := key{run.Member, run.Process}
 	if err := key.check(); err != nil {
@@ -32,10 +32,10 @@ func (k *Keeper) serveRun(ctx context.Context, run keeper.Run, c *conn) (*keeper
 		return nil, err
 	}
 	if run.Timeout < 0 || run.MaxOutput < 0 || run.Grace < 0 {
-		return nil, keeper.Invalid("a timeout or a bound is negative")
+		return nil, keeper.Invalid("the timeout, grace period and output limit must not be negative")
 	}
 	if run.Log != "" && !filepath.IsAbs(run.Log) {
-		return nil, keeper.Invalid("the log %q is not absolute", run.Log)
+		return nil, keeper.Invalid("log path %q must be absolute", run.Log)
 	}
 	k.followProcess(&run)
 	run.Timeout = cmp.Or(run.Timeout, keeper.DefaultRunTimeout)
@@ -102,7 +102,7 @@ func (k *Keeper) finishRun(ctx context.Context, r *activeRun, c *conn) (*keeper.
 	defer k.lease.leaveRun(r.fence)
 	for {
 		quiesced := k.quiescer.untilQuiesce().Done()
-		if keeperCtx.Err() != nil || c == nil { // not handed over: the keeper ends, or the Run is its own
+		if keeperCtx.Err() != nil || c == nil { // not handed over: the keeper is exiting, or started the Run itself
 			quiesced = nil
 		}
 		here, leave := ctx, func() {}
@@ -125,7 +125,7 @@ func (k *Keeper) finishRun(ctx context.Context, r *activeRun, c *conn) (*keeper.
 
 var errTimedOut = errors.New("timed out")
 
-// activeRun is a Run under way.
+// activeRun is a Run in progress.
 type activeRun struct {
 	k         *Keeper
 	key       key
@@ -255,7 +255,7 @@ func (k *Keeper) launchAux(n *launch.Program, key key, c *launch.Child) *keeper.
 	}
 }
 
-// closeFailed forgets a child that was forked, as a stage, and then failed.
+// closeFailed releases a child that was forked as a stage and then failed.
 func closeFailed(ex *keeper.ErrExec, c *launch.Child) {
 	if ex != nil {
 		closePidfd(c)
@@ -307,9 +307,9 @@ func (c *capture) cut(limit int) {
 	}
 }
 
-// wait returns when the command and its leftovers have ended. If quiesced is closed first, it returns errQuiesced and
-// may be called again, also by the next keeper. When ctx ends, the command gets its grace period, unless keeperEnds is
-// closed too.
+// wait returns when the command and its leftovers have exited. If quiesced is closed first, it returns errQuiesced and
+// may be called again, including by the next keeper. When ctx is canceled, the command gets its grace period, unless
+// keeperEnds is closed too.
 func (r *activeRun) wait(ctx context.Context, quiesced, keeperEnds <-chan struct{}) (keeper.RunResult, error) {
 	var res keeper.RunResult
 	var ws unix.WaitStatus
@@ -338,10 +338,10 @@ func (r *activeRun) wait(ctx context.Context, quiesced, keeperEnds <-chan struct
 		case <-quiesced:
 			return res, errQuiesced
 		case <-time.After(cgroup.KillWait):
-			return res, errors.Join(errors.New("cannot be killed"), r.output.SetReadDeadline(time.Now()))
+			return res, errors.Join(errors.New("the command did not exit after SIGKILL"), r.output.SetReadDeadline(time.Now()))
 		}
 	}
-	if r.dir != "" { // what it has left behind
+	if r.dir != "" { // kill its leftovers
 		if full, err := cgroup.Populated(r.dir); err != nil || full {
 			if err := errors.Join(err, cgroup.Kill(r.dir), cgroup.WaitEmpty(r.dir)); err != nil {
 				return res, err
@@ -384,7 +384,7 @@ func (r *activeRun) killHolders() {
 		err = errors.Join(err, proc.Signal(s, unix.SIGKILL))
 	}
 	if err != nil {
-		r.k.log.Error("cannot kill all of a step that the lease ends", "member", r.key.member, "process", r.key.process, "err", err)
+		r.k.log.Error("failed to kill some processes of a fenced init step", "member", r.key.member, "process", r.key.process, "err", err)
 	}
 }
 
@@ -404,7 +404,7 @@ func (r *activeRun) tidy() {
 		return
 	}
 	m := r.k.member(r.key.member)
-	m.mu.Lock() // keeps a start from losing the cgroup it has just made
+	m.mu.Lock() // keeps a concurrent start from losing the cgroup it has just created
 	defer m.mu.Unlock()
 	r.k.tidyAuxLocked(r.key, r.dir)
 }

@@ -29,7 +29,7 @@ func (k *Keeper) startLock(run *keeper.Run) (lock int, number uint64, err error)
 		return -1, 0, err
 	}
 	if p := m.procs[run.Process]; p != nil && !p.status.Gone() {
-		return -1, 0, fmt.Errorf("%w: %s is %s in epoch %d", keeper.ErrBusy, key, p.status.State, p.start.Epoch)
+		return -1, 0, fmt.Errorf("%w: %s is %s in epoch %d", keeper.ErrBusy, key.label(), p.status.State, p.start.Epoch)
 	}
 	if k.cg != nil {
 		procs, err := cgroup.Procs(k.cg.process(key))
@@ -37,7 +37,7 @@ func (k *Keeper) startLock(run *keeper.Run) (lock int, number uint64, err error)
 			return -1, 0, err
 		}
 		if len(procs) > 0 {
-			return -1, 0, fmt.Errorf("%w: %s: process %s is in its cgroup", keeper.ErrBusy, key, proc.List(procs))
+			return -1, 0, fmt.Errorf("%w: the cgroup of %s still contains %s", keeper.ErrBusy, key.label(), proc.List(procs))
 		}
 	}
 	if err := k.mustOwnDir(); err != nil {
@@ -77,15 +77,15 @@ func (m *member) runsLeft() error {
 			return err
 		}
 		if !free {
-			return fmt.Errorf("%w: a step of a start of %s still runs: %s is held by %s", keeper.ErrBusy, m.name, path, holderText(path))
+			return fmt.Errorf("%w: an init step of %s is still running: %s is held by %s", keeper.ErrBusy, m.name, path, holderText(path))
 		}
 		delete(m.runs, path)
 	}
 	return nil
 }
 
-// endHolders kills the holders of a lock and waits until it is free. It returns ErrLocked if it stays held, as by a
-// process that cannot be seen.
+// endHolders kills the holders of a lock and waits until it is free. It returns ErrLocked if the lock stays held, for
+// example by a process that the keeper cannot see.
 func endHolders(path string) error {
 	for until := time.Now().Add(cgroup.KillWait); ; {
 		free, err := lockFree(path)
@@ -102,7 +102,7 @@ func endHolders(path string) error {
 		if time.Now().After(until) { // not sooner: a dying holder is invisible for a moment
 			return fmt.Errorf("%w: %s is held by %s", keeper.ErrLocked, path, holderText(path))
 		}
-		time.Sleep(drainFirst) // they end as soon as they are scheduled
+		time.Sleep(drainFirst) // they exit as soon as they are scheduled
 	}
 }
 
@@ -125,7 +125,7 @@ func (k *Keeper) endAux() error {
 			err = cgroup.Remove(dir)
 		}
 		if err != nil && !errors.Is(err, os.ErrNotExist) {
-			errs = append(errs, fmt.Errorf("cannot end what ran beside a member: %w", err))
+			errs = append(errs, fmt.Errorf("cannot stop a leftover probe, hook or exec session: %w", err))
 		}
 	}
 	return errors.Join(errs...)

@@ -21,14 +21,15 @@ import (
 	"supd/supervisor/keeper/launch"
 )
 
-// The secrets of each life are saved for the next keeper in a file of sharedMemory, which is on no disk and which
-// isolated members do not see. All users can write there, so the name is random and the reader checks the owner.
+// The secrets of each execution are saved for the next keeper in a file in sharedMemory, which is not backed by a disk
+// and is hidden from isolated members. All users can write there, so the name is random and the reader checks the
+// owner.
 const (
 	sharedMemory  = launch.SharedMemory
 	secretsPrefix = "supd-secrets-"
 )
 
-// lifeSecrets are the secrets that the present life of a process was started with.
+// lifeSecrets are the secrets that the current execution of a process was started with.
 type lifeSecrets struct {
 	Values []keeper.Secret `json:"values,omitempty"`
 	File   string          `json:"file,omitempty"` // the name of their copy in sharedMemory
@@ -50,8 +51,8 @@ func (s lifeSecrets) giveTo(x *keeper.Exec) {
 	}
 }
 
-// readSecrets reads the secrets for a new life. The caller saves the life file and then calls saveSecrets, so that no
-// copy exists that the next keeper would not find.
+// readSecrets reads the secrets for a new execution. The caller saves the life file and then calls saveSecrets, so that
+// no copy exists that the next keeper would not find.
 func (p *process) readSecrets() error {
 	var values []keeper.Secret
 	for _, s := range p.start.Secrets {
@@ -78,17 +79,17 @@ func (p *process) saveSecrets() (trouble string) {
 		return ""
 	}
 	if err := writeSecrets(p.secrets); err != nil {
-		p.k.log.Error("cannot save a process's secrets", "member", p.key.member, "process", p.key.process, "err", err)
-		return "its secrets may not survive a crash of the keeper: " + err.Error()
+		p.k.log.Error("failed to save the secrets of a process", "member", p.key.member, "process", p.key.process, "err", err)
+		return "cannot save the secrets of the process, so the keeper may lose them if it crashes: " + err.Error()
 	}
 	return ""
 }
 
-// dropSecrets forgets the secrets of a life that has ended, and removes their copy.
+// dropSecrets forgets the secrets of a process that has exited, and removes their copy.
 func (p *process) dropSecrets() {
 	if name := p.secrets.File; isSecretsFile(name) {
 		if err := os.Remove(filepath.Join(sharedMemory, name)); err != nil && !errors.Is(err, os.ErrNotExist) {
-			p.k.log.Error("cannot remove the copy of a process's secrets", "member", p.key.member, "process", p.key.process, "err", err)
+			p.k.log.Error("failed to remove the saved secrets of a process", "member", p.key.member, "process", p.key.process, "err", err)
 		}
 	}
 	p.secrets = lifeSecrets{}
@@ -179,7 +180,7 @@ func writeSecrets(s lifeSecrets) error {
 
 func loadSecrets(name string) ([]keeper.Secret, error) {
 	if !isSecretsFile(name) {
-		return nil, errors.New("the earlier keeper saved no copy")
+		return nil, errors.New("the previous keeper did not save a copy")
 	}
 	f, err := os.OpenFile(filepath.Join(sharedMemory, name), os.O_RDONLY|unix.O_NOFOLLOW|unix.O_NONBLOCK, 0)
 	if err != nil {
@@ -191,7 +192,7 @@ func loadSecrets(name string) ([]keeper.Secret, error) {
 		return nil, err
 	}
 	if sys, ok := st.Sys().(*syscall.Stat_t); !ok || int(sys.Uid) != os.Geteuid() || st.Mode() != modePrivate || sys.Nlink != 1 {
-		return nil, fmt.Errorf("the keeper did not write %s", f.Name())
+		return nil, fmt.Errorf("%s was not written by the keeper", f.Name())
 	}
 	b, err := io.ReadAll(f)
 	if err != nil {
@@ -199,7 +200,7 @@ func loadSecrets(name string) ([]keeper.Secret, error) {
 	}
 	var values []keeper.Secret
 	if json.Unmarshal(b, &values) != nil { // the error may quote the content
-		return nil, fmt.Errorf("%s is damaged", f.Name())
+		return nil, fmt.Errorf("%s is corrupt", f.Name())
 	}
 	return values, nil
 }
@@ -212,7 +213,7 @@ func (k *Keeper) runningSecrets(member, process string) (lifeSecrets, error) {
 	}
 	defer p.m.mu.Unlock()
 	if p.main == nil || p.recordErr != nil {
-		return lifeSecrets{}, fmt.Errorf("%w: %s does not run", keeper.ErrNotFound, p.key)
+		return lifeSecrets{}, fmt.Errorf("%w: %s is not running", keeper.ErrNotFound, p.key.label())
 	}
 	return p.secrets, nil
 }

@@ -39,7 +39,7 @@ func (k *Keeper) listen(ctx context.Context) error {
 	accepted := make(chan error, 1)
 	go func() { accepted <- k.accept(ctx) }() // ends with dirLock.end, and is waited for
 	close(k.ready)
-	k.log.Info("keeper runs", "dir", k.opts.Dir, "boot", k.boot, "cgroup", k.info().Cgroup)
+	k.log.Info("keeper started", "dir", k.opts.Dir, "boot", k.boot, "cgroup", k.info().Cgroup)
 	select {
 	case <-ctx.Done():
 	case err = <-k.failed:
@@ -51,7 +51,7 @@ func (k *Keeper) listen(ctx context.Context) error {
 	return errors.Join(err, <-accepted)
 }
 
-// accept takes connections, each into a goroutine of its own, until the socket is closed for good.
+// accept serves each connection in its own goroutine, until the socket is closed and not replaced.
 func (k *Keeper) accept(ctx context.Context) error {
 	var conns sync.WaitGroup
 	defer conns.Wait()
@@ -76,7 +76,7 @@ func (k *Keeper) accept(ctx context.Context) error {
 				return nil
 			}
 		case err != nil:
-			k.log.Error("cannot accept", "err", err)
+			k.log.Error("failed to accept a connection", "err", err)
 			retry.Pause(k.quiescer.untilQuiesce(), 100*time.Millisecond) // out of descriptors, most likely: don't spin
 		default:
 			c := k.newConn(c, nil)
@@ -101,7 +101,7 @@ func (k *Keeper) acceptOne(l *net.UnixListener) (*net.UnixConn, error) {
 	return l.AcceptUnix()
 }
 
-// serve handles a connection to its end. h is its unfinished call after an upgrade, or nil.
+// serve handles a connection until it closes. h is its unfinished call after an upgrade, or nil.
 func (k *Keeper) serve(ctx context.Context, c *conn, h *handedConn) {
 	defer k.quiescer.leave(c.w)
 	defer c.Close()
@@ -110,7 +110,7 @@ func (k *Keeper) serve(ctx context.Context, c *conn, h *handedConn) {
 		err = k.serveCalls(ctx, c)
 	}
 	if err != nil {
-		k.log.Debug("connection ended", "err", err)
+		k.log.Debug("connection closed", "err", err)
 	}
 }
 
@@ -145,7 +145,7 @@ func (k *Keeper) serveCalls(ctx context.Context, c *conn) error {
 	}
 }
 
-// respond sends an answer.
+// respond sends a response.
 func (k *Keeper) respond(c *conn, resp *keeper.Response) error {
 	b, err := json.Marshal(resp)
 	if err != nil {
@@ -160,7 +160,7 @@ func (k *Keeper) respond(c *conn, resp *keeper.Response) error {
 func (k *Keeper) serveCall(ctx context.Context, c *conn, line []byte) *keeper.Response {
 	var req keeper.Request
 	if err := json.Unmarshal(line, &req); err != nil {
-		return &keeper.Response{Error: keeper.ToWire(keeper.Invalid("cannot read the request: %v", err))}
+		return &keeper.Response{Error: keeper.ToWire(keeper.Invalid("cannot parse the request: %v", err))}
 	}
 	if !k.quiescer.begin(c.w, req.String()) {
 		return nil
@@ -179,20 +179,20 @@ func (k *Keeper) dispatch(ctx context.Context, q *keeper.Request, c *conn) (resp
 	switch q.Op {
 	case "hello":
 		if q.Protocol < keeper.MinProtocol {
-			err = fmt.Errorf("%w: the client speaks version %d, this keeper %d to %d", keeper.ErrProtocol, q.Protocol, keeper.MinProtocol, keeper.Protocol)
+			err = fmt.Errorf("%w: the client uses version %d, but this keeper supports versions %d to %d", keeper.ErrProtocol, q.Protocol, keeper.MinProtocol, keeper.Protocol)
 			break
 		}
 		i := k.info()
 		resp.Info = &i
 	case "start":
 		if q.Start == nil {
-			err = keeper.Invalid("nothing to start")
+			err = keeper.Invalid("no process to start was specified")
 			break
 		}
 		err = k.startProcess(*q.Start)
 	case "update":
 		if q.Settings == nil {
-			err = keeper.Invalid("no settings")
+			err = keeper.Invalid("no settings were specified")
 			break
 		}
 		err = k.updateProcess(q.Member, q.Process, *q.Settings)
@@ -202,7 +202,7 @@ func (k *Keeper) dispatch(ctx context.Context, q *keeper.Request, c *conn) (resp
 		err = k.restartProcess(q.Member, q.Process, q.Timeout, q.Reason)
 	case "renew":
 		if q.Lease == nil {
-			err = keeper.Invalid("no lease")
+			err = keeper.Invalid("no lease was specified")
 			break
 		}
 		err = k.renew(*q.Lease)
@@ -222,20 +222,20 @@ func (k *Keeper) dispatch(ctx context.Context, q *keeper.Request, c *conn) (resp
 		resp.Table, err = k.list(q.After, q.Changes, c)
 	case "run":
 		if q.Run == nil {
-			err = keeper.Invalid("nothing to run")
+			err = keeper.Invalid("no command was specified")
 			break
 		}
 		resp.Result, err = k.serveRun(ctx, *q.Run, c)
 	case "exec":
 		if q.Session == nil {
-			err = keeper.Invalid("nothing to run")
+			err = keeper.Invalid("no command was specified")
 			break
 		}
 		resp.Session, err = k.serveSession(ctx, q.Session, c.in.take(), c)
 	case "upgrade":
 		err = k.upgrade(ctx, q.Binary, c)
 	default:
-		err = fmt.Errorf("%w: %q is not a call this keeper knows", keeper.ErrInvalid, q.Op)
+		err = fmt.Errorf("%w: this keeper does not support the operation %q", keeper.ErrInvalid, q.Op)
 	}
 	return resp, err
 }
@@ -255,7 +255,7 @@ func (k *Keeper) list(after uint64, changes bool, c *conn) (*keeper.Table, error
 			if period.Err() != nil {
 				return nil, errQuiesced
 			}
-			return nil, errors.New("the client has gone")
+			return nil, errors.New("the client disconnected")
 		case <-changed:
 		}
 		if t, changed = k.table.after(after, changes); t != nil {

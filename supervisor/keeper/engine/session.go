@@ -18,10 +18,10 @@ import (
 	"supd/supervisor/keeper/proc"
 )
 
-// hangUpGrace is what a session's processes get between SIGHUP and SIGKILL when their client has gone.
+// hangUpGrace is the time between SIGHUP and SIGKILL for a session whose client has disconnected.
 const hangUpGrace = time.Second
 
-// session is a Session under way. All of them are in Keeper.sessions.
+// session is an open Session. All of them are in Keeper.sessions.
 type session struct {
 	k      *Keeper
 	key    key
@@ -60,13 +60,13 @@ func (ss *sessions) busy() error {
 	defer ss.mu.Unlock()
 	var of []string
 	for s := range ss.open {
-		of = append(of, fmt.Sprintf("process %d beside %s", s.child.PID, s.key))
+		of = append(of, fmt.Sprintf("PID %d in %s", s.child.PID, s.key.label()))
 	}
 	if len(of) == 0 {
 		return nil
 	}
 	slices.Sort(of)
-	return fmt.Errorf("%w: exec sessions are open: %s: end them first", keeper.ErrBusy, strings.Join(of, ", "))
+	return fmt.Errorf("%w: exec sessions are open (%s). Close them first", keeper.ErrBusy, strings.Join(of, ", "))
 }
 
 // end ends the sessions of a process, without waiting for them.
@@ -80,7 +80,7 @@ func (ss *sessions) end(k key) {
 	}
 }
 
-// serveSession is Client.Exec: it answers that the command runs, and returns how it has ended. files are closed.
+// serveSession is Client.Exec. It confirms that the command has started, and returns its result. It closes files.
 func (k *Keeper) serveSession(ctx context.Context, q *keeper.Session, files []int, c *conn) (*keeper.SessionResult, error) {
 	s, err := k.startSession(q, files)
 	for _, fd := range files {
@@ -89,7 +89,7 @@ func (k *Keeper) serveSession(ctx context.Context, q *keeper.Session, files []in
 	if err != nil {
 		return nil, err
 	}
-	k.log.Info("session begins", "member", q.Member, "process", q.Process, "pid", s.child.PID)
+	k.log.Info("exec session started", "member", q.Member, "process", q.Process, "pid", s.child.PID)
 	b, err := json.Marshal(&keeper.Response{Started: true})
 	if err == nil {
 		_, err = c.Write(append(b, '\n'))
@@ -103,7 +103,7 @@ func (k *Keeper) serveSession(ctx context.Context, q *keeper.Session, files []in
 	}
 	defer s.close()
 	res, err := s.wait(here)
-	k.log.Info("session ends", "member", q.Member, "process", q.Process, "pid", s.child.PID, "code", res.Code, "signal", res.Signal)
+	k.log.Info("exec session finished", "member", q.Member, "process", q.Process, "pid", s.child.PID, "code", res.Code, "signal", res.Signal)
 	return &res, err
 }
 
@@ -121,11 +121,11 @@ func (k *Keeper) startSession(q *keeper.Session, files []int) (*session, error) 
 	defer p.m.mu.Unlock()
 	switch {
 	case p.main == nil && p.status.State == keeper.Backoff:
-		return nil, fmt.Errorf("%w: %s does not run just now: it is restarted at %s", keeper.ErrBusy, p.key, p.status.NextStart.Format(time.TimeOnly))
+		return nil, fmt.Errorf("%w: %s is not running and will restart at %s", keeper.ErrBusy, p.key.label(), p.status.NextStart.Format(time.TimeOnly))
 	case p.main == nil:
-		return nil, fmt.Errorf("%w: %s does not run: it is %s", keeper.ErrBusy, p.key, p.status.State)
+		return nil, fmt.Errorf("%w: %s is not running (state %s)", keeper.ErrBusy, p.key.label(), p.status.State)
 	case p.status.State != keeper.Running:
-		return nil, fmt.Errorf("%w: %s is %s", keeper.ErrBusy, p.key, p.status.State)
+		return nil, fmt.Errorf("%w: %s is %s", keeper.ErrBusy, p.key.label(), p.status.State)
 	}
 	whole := p.start.unpack()
 	p.secrets.giveTo(&whole.Exec)
@@ -165,13 +165,13 @@ func sessionFiles(files []int) (stdio [3]int, tty bool, err error) {
 	switch len(files) {
 	case 1:
 		if _, err := unix.IoctlGetTermios(files[0], unix.TCGETS); err != nil {
-			return stdio, false, keeper.Invalid("a session's one descriptor must be a terminal: %v", err)
+			return stdio, false, keeper.Invalid("a single file descriptor passed to an exec session must be a terminal: %v", err)
 		}
 		return [3]int{files[0], files[0], files[0]}, true, nil
 	case 3:
 		return [3]int(files), false, nil
 	}
-	return stdio, false, keeper.Invalid("a session has a terminal or three descriptors, not %d", len(files))
+	return stdio, false, keeper.Invalid("an exec session requires one terminal or three file descriptors, got %d", len(files))
 }
 
 // sessionExec returns the process's Exec with the session's command. It has no mounts or host name, because the session
@@ -196,16 +196,16 @@ func mergeEnv(env, set []string) []string {
 	return append(out, set...)
 }
 
-// wait returns when the command and all it has left behind have ended.
+// wait returns when the command and its leftovers have exited.
 func (s *session) wait(ctx context.Context) (res keeper.SessionResult, err error) {
 	var ws unix.WaitStatus
 	select {
 	case ws = <-s.exited:
 	case <-s.ended:
-		res.Message = "process " + s.key.process + " of " + s.key.member + " has ended"
+		res.Message = s.key.label() + " exited"
 		ws, err = s.killed()
 	case <-ctx.Done():
-		res.Message = "its client or the keeper has gone"
+		res.Message = "the client disconnected or the keeper stopped"
 		ws, err = s.hangUp()
 	}
 	if err != nil {
@@ -213,7 +213,7 @@ func (s *session) wait(ctx context.Context) (res keeper.SessionResult, err error
 	}
 	e := keeper.ExitOf(ws)
 	res.Code, res.Signal = e.Code, e.Signal
-	if err := s.kill(); err != nil { // what it has left behind
+	if err := s.kill(); err != nil { // kill its leftovers
 		return res, err
 	}
 	if s.dir != "" {
@@ -229,7 +229,7 @@ func (s *session) hangUp() (unix.WaitStatus, error) {
 		err = errors.Join(err, proc.Signal(p, unix.SIGHUP), proc.Signal(p, unix.SIGCONT))
 	}
 	if err != nil {
-		s.k.log.Warn("cannot hang up a session", "member", s.key.member, "process", s.key.process, "err", err)
+		s.k.log.Warn("failed to send SIGHUP to an exec session", "member", s.key.member, "process", s.key.process, "err", err)
 	}
 	t := time.NewTimer(hangUpGrace)
 	defer t.Stop()
@@ -242,7 +242,7 @@ func (s *session) hangUp() (unix.WaitStatus, error) {
 	return s.killed()
 }
 
-// killed kills the session and waits for the command's end.
+// killed kills the session and waits for the command to exit.
 func (s *session) killed() (unix.WaitStatus, error) {
 	if err := s.kill(); err != nil {
 		return 0, err
@@ -253,11 +253,11 @@ func (s *session) killed() (unix.WaitStatus, error) {
 	case ws := <-s.exited:
 		return ws, nil
 	case <-t.C:
-		return 0, fmt.Errorf("process %d cannot be killed", s.child.PID)
+		return 0, fmt.Errorf("process %d did not exit after SIGKILL", s.child.PID)
 	}
 }
 
-// kill kills all of the session that still lives.
+// kill kills the session's remaining processes.
 func (s *session) kill() error {
 	if s.dir != "" {
 		full, err := cgroup.Populated(s.dir)
@@ -297,7 +297,7 @@ func (s *session) close() {
 		return
 	}
 	m := s.k.member(s.key.member)
-	m.mu.Lock() // keeps a start from losing the cgroup it has just made
+	m.mu.Lock() // keeps a concurrent start from losing the cgroup it has just created
 	defer m.mu.Unlock()
 	s.k.tidyAuxLocked(s.key, s.dir)
 }

@@ -6,17 +6,17 @@ import (
 	"supd/supervisor/keeper/memberlog"
 )
 
-// stepLogMax bounds the log of a step or hook; one as large is kept beside it, with .1 appended.
+// stepLogMax limits the size of the log of a step or hook. One rotated file is kept, with .1 appended.
 const stepLogMax = 4 << 20
 
 // stepLog appends a Run's output to a file as it arrives. A write error does not fail the Run: the result holds the
-// last lines anyway, and its Logged says whether the file has everything.
+// last lines anyway, and its Logged reports whether the file has everything.
 type stepLog struct {
 	path string
 	f    *os.File
 	size int64
 	bad  bool
-	mid  bool // the last line has no end yet
+	mid  bool // the last line has no newline yet
 }
 
 func openStepLog(path string) *stepLog {

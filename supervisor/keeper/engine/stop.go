@@ -12,7 +12,7 @@ import (
 	"supd/supervisor/keeper/proc"
 )
 
-// shortenStop moves the kill of a stop under way to timeout from now, if that is sooner. It reports whether it did.
+// shortenStop moves the kill of a stop in progress to timeout from now, if that is sooner. It reports whether it did.
 func (p *process) shortenStop(timeout time.Duration) bool {
 	now := time.Now()
 	at := now.Add(timeout)
@@ -27,7 +27,7 @@ func (p *process) shortenStop(timeout time.Duration) bool {
 // stopProcess is Client.Stop, or Client.Halt.
 func (k *Keeper) stopProcess(member, process string, hook bool, limit time.Duration) error {
 	if limit < 0 {
-		return keeper.Invalid("the timeout is negative")
+		return keeper.Invalid("the timeout must not be negative")
 	}
 	p, err := k.lockProcess(member, process)
 	if err != nil {
@@ -62,22 +62,22 @@ func (k *Keeper) stopProcess(member, process string, hook bool, limit time.Durat
 	return nil
 }
 
-// damagedStopTimeout is the stop timeout of a process whose record can't be read.
+// damagedStopTimeout is the stop timeout of a process whose record cannot be read.
 const damagedStopTimeout = 30 * time.Second
 
-// stopDamaged stops a process whose record can't be read; gracefully if its main process is known.
+// stopDamaged stops a process whose record cannot be read; gracefully if its main process is known.
 func (p *process) stopDamaged() error {
 	if p.status.State == keeper.Stopping || p.status.State == keeper.Stopped {
 		return nil
 	}
 	if p.main != nil {
-		p.k.log.Info("stopping what has no record", "member", p.key.member, "process", p.key.process, "pid", p.status.PID)
+		p.k.log.Info("stopping a process whose record is unreadable", "member", p.key.member, "process", p.key.process, "pid", p.status.PID)
 		p.beginStop(damagedStopTimeout, "")
 		return nil
 	}
 	dir := p.cgroup()
 	if dir == "" {
-		return fmt.Errorf("%w: the record of %s can't be read (%v): stop its processes by hand", keeper.ErrInternal, p.key, p.recordErr)
+		return fmt.Errorf("%w: cannot read the record of %s (%v). Stop its processes manually", keeper.ErrInternal, p.key.label(), p.recordErr)
 	}
 	p.remakeCgroup = true
 	if err := cgroup.Kill(dir); err != nil {
@@ -89,7 +89,7 @@ func (p *process) stopDamaged() error {
 // restartProcess is Client.Restart.
 func (k *Keeper) restartProcess(member, process string, timeout time.Duration, reason string) error {
 	if timeout < 0 {
-		return keeper.Invalid("the timeout is negative")
+		return keeper.Invalid("the timeout must not be negative")
 	}
 	p, err := k.lockProcess(member, process)
 	if err != nil {
@@ -98,9 +98,9 @@ func (k *Keeper) restartProcess(member, process string, timeout time.Duration, r
 	defer p.m.mu.Unlock()
 	switch {
 	case p.recordErr != nil || p.status.Gone():
-		return fmt.Errorf("%w: %s does not run", keeper.ErrNotFound, p.key)
+		return fmt.Errorf("%w: %s is not running", keeper.ErrNotFound, p.key.label())
 	case p.status.State == keeper.Stopping && !p.restartAfterStop:
-		return fmt.Errorf("%w: %s is being stopped", keeper.ErrBusy, p.key)
+		return fmt.Errorf("%w: %s is being stopped", keeper.ErrBusy, p.key.label())
 	case p.status.Held:
 		p.resume()
 		return nil
@@ -114,7 +114,7 @@ func (k *Keeper) restartProcess(member, process string, timeout time.Duration, r
 	return nil
 }
 
-// beginStop begins the stop of a process that isn't gone.
+// beginStop begins the stop of a process that is not gone.
 func (p *process) beginStop(timeout time.Duration, why string) {
 	p.cancelTimers()
 	p.poll = 0
@@ -123,7 +123,7 @@ func (p *process) beginStop(timeout time.Duration, why string) {
 	p.why, p.trouble = why, ""
 	now := time.Now()
 	p.killAt, p.killMax = now.Add(timeout), now.Add(extendTimes*min(timeout, maxStopCounted))
-	if p.main == nil { // what a dead main process has left behind gets no grace
+	if p.main == nil { // the leftovers of a dead main process get no grace period
 		p.killAt = time.Now()
 		p.drain()
 		return
@@ -151,14 +151,14 @@ func (p *process) killDue() {
 	p.killAll()
 }
 
-// killAll kills a whole process, its main process alive or not.
+// killAll kills a process and its descendants, whether or not the main process is alive.
 func (p *process) killAll() {
 	p.grace.set(0)
 	if p.main == nil {
 		p.drain()
 		return
 	}
-	p.k.log.Warn("killing what did not stop in time", "member", p.key.member, "process", p.key.process,
+	p.k.log.Warn("killing a process that did not stop in time", "member", p.key.member, "process", p.key.process,
 		"epoch", p.start.Epoch, "pid", p.main.stat.PID)
 	if err := p.killMain(); err != nil {
 		p.trouble = fmt.Sprintf("cannot kill process %d: %v", p.main.stat.PID, err)
@@ -168,7 +168,7 @@ func (p *process) killAll() {
 	p.later(drainFallback, p.killAll) // repeat until the exit is reported
 }
 
-// killMain kills the live main process with all that belongs to it.
+// killMain kills the live main process and its descendants.
 func (p *process) killMain() error {
 	if dir := p.cgroup(); dir != "" {
 		p.remakeCgroup = true

@@ -27,7 +27,7 @@ func (k *Keeper) reportToSystemd(ctx context.Context, s sdnotify.Manager) {
 			lastErr = ""
 		case err.Error() != lastErr:
 			lastErr = err.Error()
-			k.log.Warn("systemd not told", "err", err)
+			k.log.Warn("failed to notify systemd", "err", err)
 		}
 	}
 	send("READY=1")
@@ -44,7 +44,7 @@ func (k *Keeper) reportToSystemd(ctx context.Context, s sdnotify.Manager) {
 		if err == nil {
 			send("WATCHDOG=1")
 		} else {
-			k.log.Error("keeper does not do all its work", "err", err)
+			k.log.Error("keeper failed its watchdog check", "err", err)
 		}
 		select {
 		case <-tick.C:
@@ -60,19 +60,19 @@ func (k *Keeper) alive(ctx context.Context, within time.Duration) error {
 	ctx, cancel := context.WithTimeout(ctx, within)
 	defer cancel()
 	if err := k.launch.Reaper.Ping(ctx); err != nil {
-		return fmt.Errorf("the reaper gives no sign: %w", err)
+		return fmt.Errorf("the child reaper is not responding: %w", err)
 	}
 	if err := k.watch.ping(ctx); err != nil {
-		return fmt.Errorf("the watcher gives no sign: %w", err)
+		return fmt.Errorf("the event watcher is not responding: %w", err)
 	}
 	c := keeper.Dial(k.files.socket())
 	defer c.Close()
 	info, err := c.Hello(ctx)
 	if err == nil && info.PID != os.Getpid() {
-		err = fmt.Errorf("process %d answers there", info.PID)
+		err = fmt.Errorf("a different process (PID %d) is listening on it", info.PID)
 	}
 	if err != nil {
-		return fmt.Errorf("the socket gives no sign: %w", err)
+		return fmt.Errorf("the check of the keeper's socket failed: %w", err)
 	}
 	return nil
 }

@@ -69,7 +69,7 @@ func (t *table) remove(k key) {
 	t.bumpLocked(k.member)
 }
 
-// gaveUp records an epoch that was given up. It makes no new version, since the caller of GiveUp knows.
+// gaveUp records an abandoned epoch. It does not bump the version, since the caller of GiveUp already knows.
 func (t *table) gaveUp(epoch uint64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -114,7 +114,7 @@ func (t *table) bumpLocked(member string) {
 }
 
 // after returns the table if its version is not v, or else a channel that is closed at the next change. A higher v
-// comes from another keeper, so it gets the table too. With changes it leaves out what is known to be as it was at v.
+// comes from another keeper, so it gets the table too. With changes it omits members known to be unchanged since v.
 func (t *table) after(v uint64, changes bool) (*keeper.Table, <-chan struct{}) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -18,7 +18,7 @@ import (
 	"supd/supervisor/keeper/proc"
 )
 
-// checkTimeout bounds the time a new binary may take to look at the state.
+// checkTimeout limits how long a new binary may take to check the state.
 const checkTimeout = 10 * time.Second
 
 // upgradeOnSIGHUP upgrades at each SIGHUP until ctx ends. A closing terminal also causes one, which is harmless.
@@ -37,27 +37,27 @@ func (k *Keeper) upgradeOnSIGHUP(ctx context.Context) {
 // failure, and then nothing has changed.
 func (k *Keeper) upgrade(ctx context.Context, path string, asking *conn) error {
 	if !k.upgrading.TryLock() {
-		return fmt.Errorf("%w: another upgrade is under way", keeper.ErrBusy)
+		return fmt.Errorf("%w: another upgrade is in progress", keeper.ErrBusy)
 	}
 	defer k.upgrading.Unlock()
 	path = cmp.Or(path, k.opts.Binary)
 	err := k.replace(ctx, path, asking)
 	if !errors.Is(err, keeper.ErrBusy) {
-		err = fmt.Errorf("%w, version %s goes on: %w", keeper.ErrNotUpgraded, k.opts.Version, err)
+		err = fmt.Errorf("%w, version %s is still running: %w", keeper.ErrNotUpgraded, k.opts.Version, err)
 	}
 	k.mu.Lock()
 	k.upgrades.Refused = err.Error()
 	k.mu.Unlock()
-	k.log.Error("no upgrade", "binary", path, "err", err)
+	k.log.Error("upgrade failed", "binary", path, "err", err)
 	return err
 }
 
 func (k *Keeper) replace(ctx context.Context, path string, asking *conn) error {
 	if path == "" || len(k.opts.Args) == 0 {
-		return keeper.Invalid("it is not known which file the keeper was started from: name one")
+		return keeper.Invalid("the path of the keeper's executable is unknown and must be specified")
 	}
 	if path[0] != '/' {
-		return keeper.Invalid("the path %q is not absolute", path)
+		return keeper.Invalid("path %q must be absolute", path)
 	}
 	if err := k.sessions.busy(); err != nil {
 		return err
@@ -77,7 +77,7 @@ func (k *Keeper) replace(ctx context.Context, path string, asking *conn) error {
 	if err := k.checkState(ctx, path, h); err != nil {
 		return fmt.Errorf("%s check-state: %w", path, err)
 	}
-	if err := k.journal.checkpoint(); err != nil { // now, so that little is left for the time in which all waits
+	if err := k.journal.checkpoint(); err != nil { // now, to shorten the time that the keeper is quiesced
 		return err
 	}
 	k.launch.Reaper.Hold(true)
@@ -87,10 +87,10 @@ func (k *Keeper) replace(ctx context.Context, path string, asking *conn) error {
 	}
 	defer k.quiescer.resume()
 	if n := k.launch.Hanging(); n > 0 {
-		return fmt.Errorf("%w: %d mounts hang: exec would wait for them", keeper.ErrBusy, n)
+		return fmt.Errorf("%w: hung mount operations (%d) would block the upgrade", keeper.ErrBusy, n)
 	}
 	if now, err := binaryID(path); err != nil || now != id {
-		return errors.Join(fmt.Errorf("%s has changed while it looked at the state: try again", path), err)
+		return errors.Join(fmt.Errorf("%s changed while it was being checked. Retry the upgrade", path), err)
 	}
 	if err := k.journal.checkpoint(); err != nil {
 		return err
@@ -132,7 +132,7 @@ func (k *Keeper) execSuccessor(path string, asking *conn) error {
 	was := h.Upgrades
 	h.Binary, h.Upgrades = path, keeper.Upgrades{Done: was.Done + 1, From: k.opts.Version, At: time.Now()}
 	failed := k.exec(path, h)
-	was.Refused = fmt.Sprintf("%v, version %s goes on: exec %s: %v", keeper.ErrNotUpgraded, k.opts.Version, path, failed)
+	was.Refused = fmt.Sprintf("%v, version %s is still running: exec %s: %v", keeper.ErrNotUpgraded, k.opts.Version, path, failed)
 	h.Binary, h.Upgrades = k.opts.Binary, was
 	return errors.Join(fmt.Errorf("exec %s: %w", path, failed), k.exec(launch.SelfExe, h))
 }
@@ -177,7 +177,7 @@ func (k *Keeper) copyState(w *worker) (*handover, error) {
 	return k.handOver(nil)
 }
 
-// checkState runs the program at path as a child to ask whether it accepts the state. After exec there is no way back.
+// checkState runs the program at path as a child to check that it accepts the state, because exec cannot be undone.
 func (k *Keeper) checkState(ctx context.Context, path string, h *handover) error {
 	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
@@ -198,7 +198,7 @@ func (k *Keeper) checkState(ctx context.Context, path string, h *handover) error
 	err = k.launch.ForkPlain(path, []string{k.opts.Args[0], "check-state", "/proc/self/fd/3"}, p[1], c, state)
 	unix.Close(p[1])
 	if err != nil {
-		return fmt.Errorf("cannot be run: %w", err)
+		return fmt.Errorf("cannot execute: %w", err)
 	}
 	defer unix.Close(c.PIDFD)
 	words := make(chan capture, 1)
@@ -207,7 +207,7 @@ func (k *Keeper) checkState(ctx context.Context, path string, h *handover) error
 	select {
 	case ws = <-ended:
 	case <-ctx.Done():
-		err = fmt.Errorf("not done after %s", checkTimeout)
+		err = fmt.Errorf("timed out after %s", checkTimeout)
 		if kerr := k.launch.Reaper.KillGroup(c); kerr != nil {
 			err = errors.Join(err, kerr)
 		}

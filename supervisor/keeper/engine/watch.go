@@ -73,12 +73,12 @@ func (w *watcher) take(id int32) func() {
 		return nil
 	}
 	delete(w.by, id)
-	// An error means that the watcher was closed: nothing comes any more.
+	// An error means that the watcher was closed, so no more events will arrive.
 	_ = w.ctl(unix.EPOLL_CTL_DEL, e.fd, nil)
 	return e.f
 }
 
-// loop hands out events until ctx ends, and closes the watcher.
+// loop dispatches events until ctx is canceled, and closes the watcher.
 func (w *watcher) loop(ctx context.Context) error {
 	stop := context.AfterFunc(ctx, func() { w.ep.Close() })
 	defer stop()

@@ -16,8 +16,8 @@ import (
 // successorPoll is how often a guard without a keeper checks whether a keeper without a guard has taken over.
 const successorPoll = 100 * time.Millisecond
 
-// watchAlone runs once the keeper has gone. It continues the keeper's search for escaped processes, and ends the guard
-// if a keeper without a guard takes over. It reads the disk without the lock, so a disk that hangs delays no kill.
+// watchAlone runs once the keeper has exited. It continues the keeper's search for escaped processes, and exits if a
+// keeper without a guard takes over. It reads the disk without the lock, so a hung disk cannot delay a kill.
 func (g *guard) watchAlone() {
 	var finder Finder
 	var nextSearch time.Time
@@ -44,7 +44,7 @@ func (g *guard) copyTargets() (names []string, all []Target) {
 func (g *guard) searchEscapes(finder *Finder) int {
 	names, all := g.copyTargets()
 	found, err := finder.Find(all)
-	g.check("cannot follow all fenced processes that have left their group", err)
+	g.check("failed to track some fenced processes that left their process group", err)
 	for i, t := range all {
 		if escaped := finder.EscapedFrom(t, found[i]); len(escaped) > 0 {
 			g.mu.Lock()
@@ -74,7 +74,7 @@ func (g *guard) retire() {
 	g.retired = true
 	g.held.close()
 	g.mu.Unlock()
-	g.log.Warn("a keeper without a guard has taken over: fenced processes now depend on that keeper alone")
+	g.log.Warn("a keeper version without a guard has taken over, so only that keeper enforces fencing now")
 	_, all := g.copyTargets()
 	for warned := false; ; warned = true {
 		err := disarmTethers(all)
@@ -82,7 +82,7 @@ func (g *guard) retire() {
 			return
 		}
 		if !warned {
-			g.log.Warn("the guard stays until these processes end, because its exit would kill them", "err", err)
+			g.log.Warn("the guard keeps running until these processes exit, because stopping it would kill them", "err", err)
 		}
 		time.Sleep(guardPoll)
 	}
@@ -102,7 +102,7 @@ func disarmTethers(all []Target) error {
 	return errors.Join(errs...)
 }
 
-// disarmTether needs the right to trace the process, which an ordinary user may lack.
+// disarmTether requires permission to trace the process, which an unprivileged user may lack.
 func disarmTether(s proc.Stat) error {
 	if _, err := os.Lstat("/proc/" + strconv.Itoa(s.PID) + "/fd/" + strconv.Itoa(keeper.TetherFD)); err != nil {
 		return err
@@ -118,7 +118,7 @@ func disarmTether(s proc.Stat) error {
 	}
 	defer unix.Close(end)
 	sig, err := unix.FcntlInt(uintptr(end), unix.F_GETSIG, 0)
-	if err == nil && sig == int(unix.SIGKILL) { // otherwise the program uses the number for a file of its own
+	if err == nil && sig == int(unix.SIGKILL) { // otherwise the program has reused the descriptor number
 		_, err = unix.FcntlInt(uintptr(end), unix.F_SETFL, unix.O_NONBLOCK)
 	}
 	return os.NewSyscallError("fcntl", err)

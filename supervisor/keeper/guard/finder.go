@@ -26,7 +26,7 @@ const (
 	searchPauseEach = 5 * time.Millisecond
 )
 
-// SearchPause returns the pause before the next search among that many targets.
+// SearchPause returns the delay before the next search, given the number of targets and the age of the youngest.
 func SearchPause(targets int, youngest time.Duration) time.Duration {
 	return max(min(youngest, MaxSearchPause), minSearchPause, time.Duration(targets)*searchPauseEach)
 }
@@ -41,7 +41,7 @@ type Finder struct {
 	owners map[int]owner
 }
 
-// owner says which target a process belongs to.
+// owner identifies the target that a process belongs to.
 type owner struct {
 	target int    // its index
 	orphan uint64 // see Witness.Orphan
@@ -186,8 +186,8 @@ func addLockHolders(all []Target, live map[int]proc.Stat, owners map[int]owner) 
 	return errors.Join(errs...)
 }
 
-// unlessKeeper reads a process again. It reports false if the process has ended, is a keeper, or is a keeper's child
-// before its exec. During a fork those two have the lock of a member and the session of the keeper.
+// unlessKeeper reads a process again. It reports false if the process has exited, is a keeper, or is a keeper's child
+// before its exec. During a fork, the last two hold a member's lock but are in the keeper's session.
 func unlessKeeper(s proc.Stat) (proc.Stat, bool) {
 	args := proc.Arguments(s.PID)
 	isKeeper := len(args) > 2 && (args[1] == "run" || args[1] == "halt") && slices.ContainsFunc(args[2:], func(arg string) bool {
@@ -211,7 +211,7 @@ func (f *Finder) addOrphans(all []Target, live map[int]proc.Stat, owners map[int
 			continue
 		}
 		environ, unreadable := os.ReadFile("/proc/" + strconv.Itoa(s.PID) + "/environ")
-		if unreadable != nil { // it has ended, or is not dumpable
+		if unreadable != nil { // it has exited, or is not dumpable
 			continue
 		}
 		o, marked := ownerOfOrphan(all, s, environ)
@@ -258,7 +258,7 @@ func (f *Finder) EscapedFrom(t Target, procs []proc.Stat) (escaped []Witness) {
 	return escaped
 }
 
-// StillAlive returns the processes that have not ended.
+// StillAlive returns the processes that have not exited.
 func StillAlive(all []Witness) (live []proc.Stat) {
 	for _, w := range all {
 		if s, alive := w.Current(); alive {

@@ -24,7 +24,7 @@ import (
 	"supd/supervisor/sys/boottime"
 )
 
-// Descriptors that a guard is started with, beside 0 to 2.
+// Descriptors that a guard is started with, in addition to 0 to 2.
 const (
 	updatesFD = 3 // a pipe with one Update a line; EOF means that the keeper has gone
 	pageFD    = 4 // the page of the lease
@@ -34,12 +34,12 @@ const (
 )
 
 const (
-	// guardBefore is how long before the lease's end the guard kills while a keeper exists. That is a little after the
-	// keeper should have done it.
+	// guardBefore is how long before the lease expires the guard kills while a keeper exists. That is slightly after
+	// the keeper should have done it.
 	guardBefore = keeper.KillBefore * 3 / 4
 	// guardPoll is how often a guard without a keeper checks whether anything fenced is left.
 	guardPoll = time.Second
-	// killRetry is the pause between two kills of what did not die at once.
+	// killRetry is the delay before killing again any process that did not die immediately.
 	killRetry = 50 * time.Millisecond
 )
 
@@ -82,7 +82,7 @@ func Main(args []string, stderr io.Writer, savedLease func(dir string) (keeper.L
 	page, err := mapLeasePage(pageFD)
 	fd, terr := unix.TimerfdCreate(unix.CLOCK_BOOTTIME, unix.TFD_CLOEXEC|unix.TFD_NONBLOCK)
 	if err = errors.Join(err, os.NewSyscallError("timerfd_create", terr)); err != nil || len(args) == 0 {
-		fmt.Fprintln(stderr, "supd-keeper: only a keeper starts its guard:", err)
+		fmt.Fprintln(stderr, "supd-keeper: the guard command is internal and can only be started by a keeper:", err)
 		return 2
 	}
 	g := &guard{
@@ -92,7 +92,7 @@ func Main(args []string, stderr io.Writer, savedLease func(dir string) (keeper.L
 	ended := make(chan os.Signal, 1)
 	signal.Notify(ended, unix.SIGTERM, unix.SIGINT, unix.SIGHUP)
 	go func() { // ends with the process
-		g.readUpdates(os.NewFile(updatesFD, "news"))
+		g.readUpdates(os.NewFile(updatesFD, "updates"))
 		g.watchAlone()
 	}()
 	go func() { // likewise
@@ -110,7 +110,7 @@ func (g *guard) readUpdates(updates io.Reader) {
 	for lines.Scan() {
 		var n Update
 		if err := json.Unmarshal(lines.Bytes(), &n); err != nil {
-			g.log.Error("news can't be read", "err", err)
+			g.log.Error("failed to parse an update from the keeper", "err", err)
 			continue
 		}
 		g.mu.Lock()
@@ -139,7 +139,7 @@ func (g *guard) applyLocked(n Update) {
 		t.Escaped = n.Escaped
 	}
 	g.targets[n.Name] = t
-	g.check("cannot tether a fenced process", g.held.hold(tetherFD, n.groups()))
+	g.check("failed to tether a fenced process", g.held.hold(tetherFD, n.groups()))
 }
 
 // end handles a termination signal, as at the host's shutdown. Without a keeper it first kills all targets, since
@@ -164,7 +164,7 @@ func (g *guard) wakeLocked(d time.Duration) {
 		}
 	}
 	if err != nil {
-		panic("guard: its timer can't be set: " + err.Error())
+		panic("guard: cannot set the timer: " + err.Error())
 	}
 }
 
@@ -173,7 +173,7 @@ func (g *guard) run() {
 	var b [8]byte
 	for {
 		if _, err := g.timer.Read(b[:]); err != nil {
-			panic("guard: its timer can't be read: " + err.Error())
+			panic("guard: cannot read the timer: " + err.Error())
 		}
 		g.mu.Lock()
 		next, done := g.enforce(boottime.Now())
@@ -201,21 +201,21 @@ func (g *guard) enforce(now time.Duration) (next time.Duration, done bool) {
 	case len(g.targets) == 0:
 		return 0, g.alone
 	case step.kill:
-		g.log.Warn("the lease ends and no keeper acts: killing what is fenced", "processes", len(g.targets))
+		g.log.Warn("lease is expiring and the keeper has not acted, killing fenced processes", "processes", len(g.targets))
 		g.kill()
 	case step.stop:
 		g.stoppedFor = deadline
-		g.log.Warn("no keeper runs and the lease was not renewed: stopping what is fenced", "processes", len(g.targets))
+		g.log.Warn("the keeper is not running and the lease was not renewed, stopping fenced processes", "processes", len(g.targets))
 		for _, t := range g.targets {
 			if t.Stop != 0 && t.PID != 0 {
-				g.check("cannot stop a fenced process", proc.Signal(t.target().Stat, t.Stop))
+				g.check("failed to stop a fenced process", proc.Signal(t.target().Stat, t.Stop))
 			}
 		}
 	}
 	return step.next, false
 }
 
-// dropDead forgets the targets that have ended, and takes away the addresses that no other has.
+// dropDead forgets the targets that have exited, and removes the addresses that no other target uses.
 func (g *guard) dropDead() {
 	unused := map[string]network.Link{}
 	for name, t := range g.targets {
@@ -227,10 +227,10 @@ func (g *guard) dropDead() {
 	for _, t := range g.targets {
 		delete(unused, t.Link.Name)
 	}
-	g.check("cannot take an address away", network.Remove(slices.Collect(maps.Values(unused))...))
+	g.check("failed to remove a member's address", network.Remove(slices.Collect(maps.Values(unused))...))
 }
 
-// guardDue is what a guard does now, and when it looks again.
+// guardDue is the guard's next action, and when to check again.
 type guardDue struct {
 	stop, kill bool
 	next       time.Duration
@@ -256,17 +256,17 @@ func guardStep(now, deadline, length time.Duration, alone, stopSent bool) guardD
 	return guardDue{stop: !stopSent, next: next}
 }
 
-// kill kills all targets. Dead ones are no error.
+// kill kills all targets. It ignores those that are already dead.
 func (g *guard) kill() {
 	all := make([]Target, 0, len(g.targets))
 	for _, t := range g.targets {
 		all = append(all, t.target())
 	}
-	g.check("cannot kill all that is fenced", Kill(all))
+	g.check("failed to kill some fenced processes", Kill(all))
 }
 
 func (g *guard) check(what string, err error) {
 	if err != nil {
-		g.log.Error("the guard cannot do its part", "what", what, "err", err)
+		g.log.Error("guard operation failed", "what", what, "err", err)
 	}
 }

@@ -31,7 +31,7 @@ type Link struct {
 	mu      sync.Mutex    // guards what follows; taken before lease.mu, never under it
 	child   *launch.Child // nil: there is no guard
 	updates *os.File
-	ended   bool // the keeper ends, and the guard is to stay
+	ended   bool // the keeper is exiting, and the guard must keep running
 }
 
 // writeTimeout bounds the wait for a guard that does not read. It is also the pause between tries to start one.
@@ -54,7 +54,7 @@ func NewLink(dir string, setup Setup, log *slog.Logger, all func() []Update, tas
 	return &Link{args: []string{"supd-keeper", "guard", dir}, setup: setup, log: log, all: all, task: task, page: page, pageFD: fd}, nil
 }
 
-// SetDeadline tells the guard when the lease ends, and how long it is.
+// SetDeadline publishes the lease's deadline and length to the guard.
 func (g *Link) SetDeadline(deadline, length time.Duration) { g.page.set(deadline, length) }
 
 // Send passes an update to the guard, starts one if needed, and tethers the process groups that the update names. After
@@ -73,7 +73,7 @@ func (g *Link) sendLocked(n Update) error {
 		return g.startLocked() // sends all targets, including n
 	}
 	if err := g.writeLocked(n); err != nil {
-		g.log.Error("the guard takes no news: another one takes its place", "pid", g.child.PID, "err", err)
+		g.log.Error("the guard is not accepting updates, replacing it", "pid", g.child.PID, "err", err)
 		g.dropLocked()
 		return g.startLocked()
 	}
@@ -99,15 +99,15 @@ func (g *Link) writeLocked(all ...Update) error {
 // dropLocked kills the guard.
 func (g *Link) dropLocked() {
 	if err := proc.SignalFD(g.child.PIDFD, unix.SIGKILL); err != nil {
-		g.log.Error("cannot kill the guard", "pid", g.child.PID, "err", err)
+		g.log.Error("failed to kill the guard", "pid", g.child.PID, "err", err)
 	}
-	_ = g.updates.Close() // nobody reads it any more
+	_ = g.updates.Close() // its reader is gone
 	g.child, g.updates = nil, nil
 }
 
 func (g *Link) startLocked() error {
 	if g.ended {
-		return fmt.Errorf("%w: the keeper ends", keeper.ErrNoLease)
+		return fmt.Errorf("%w: the keeper is shutting down", keeper.ErrNoLease)
 	}
 	var p [2]int
 	if err := unix.Pipe2(p[:], unix.O_CLOEXEC); err != nil {
@@ -120,16 +120,16 @@ func (g *Link) startLocked() error {
 	c := &launch.Child{}
 	c.Exited = func(ws unix.WaitStatus) { g.onExit(c, ws) }
 	if err := g.setup.Fork(g.args, append([]int{p[0], g.pageFD}, g.tether.ends...), c); err != nil {
-		return errors.Join(fmt.Errorf("%w: the guard, which ends what is fenced when no keeper does, can't be started: %w", keeper.ErrNoLease, err), unix.Close(p[1]))
+		return errors.Join(fmt.Errorf("%w: cannot start the guard process, which enforces fencing if the keeper fails: %w", keeper.ErrNoLease, err), unix.Close(p[1]))
 	}
 	if err := unix.SetNonblock(p[1], true); err != nil { // so that writes can have deadlines
 		return errors.Join(err, unix.Close(p[1]))
 	}
-	g.child, g.updates = c, os.NewFile(uintptr(p[1]), "news")
+	g.child, g.updates = c, os.NewFile(uintptr(p[1]), "updates")
 	return g.writeLocked(g.all()...)
 }
 
-// openTetherLocked joins the tethers of earlier keepers, which hold the processes they started, or makes a new one.
+// openTetherLocked joins the tethers of earlier keepers, which hold the processes they started, or creates a new one.
 func (g *Link) openTetherLocked() error {
 	if len(g.tether.ends) > 0 {
 		return nil
@@ -155,7 +155,7 @@ func (g *Link) OpenTetherEnd() (int, error) {
 	return g.tether.openEnd()
 }
 
-// onExit replaces a guard that has ended, if one is still needed.
+// onExit replaces a guard that has exited, if one is still needed.
 func (g *Link) onExit(c *launch.Child, ws unix.WaitStatus) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -163,19 +163,19 @@ func (g *Link) onExit(c *launch.Child, ws unix.WaitStatus) {
 	if g.child != c {
 		return
 	}
-	_ = g.updates.Close() // nobody reads it any more
+	_ = g.updates.Close() // its reader is gone
 	g.child, g.updates = nil, nil
 	if g.ended || len(g.all()) == 0 {
 		return
 	}
-	g.log.Warn("the guard has ended: another one takes its place", "pid", c.PID, "status", fmt.Sprint(keeper.ExitOf(ws)))
+	g.log.Warn("the guard exited, starting a new one", "pid", c.PID, "status", fmt.Sprint(keeper.ExitOf(ws)))
 	if err := g.startLocked(); err != nil {
-		g.log.Error("no guard: what is fenced depends on this keeper", "err", err)
+		g.log.Error("failed to start a guard, so only this keeper enforces fencing", "err", err)
 		time.AfterFunc(writeTimeout, func() { g.task(g.retryStart) })
 	}
 }
 
-// retryStart tries again to start a guard after that has failed.
+// retryStart retries a failed start of the guard.
 func (g *Link) retryStart() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -200,11 +200,11 @@ func (g *Link) KillEarlierGuards() {
 		err = errors.Join(err, proc.Signal(s, unix.SIGKILL))
 	}
 	if err != nil {
-		g.log.Error("an earlier keeper's guard may still be there", "err", err)
+		g.log.Error("the guard of an earlier keeper may still be running", "err", err)
 	}
 }
 
-// Close leaves the guard alone with what is fenced.
+// Close disconnects from the guard, which continues to enforce the lease.
 func (g *Link) Close() {
 	g.mu.Lock()
 	defer g.mu.Unlock()

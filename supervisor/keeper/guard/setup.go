@@ -17,7 +17,7 @@ import (
 	"supd/supervisor/keeper/proc"
 )
 
-// Setup is how the guard and the log guard are started.
+// Setup describes how the guard and the log guard are started.
 type Setup struct {
 	Launch  *launch.Launcher
 	Cgroup  string // "" = the keeper's own
@@ -63,7 +63,7 @@ func Logger(args []string, stderr io.Writer) *slog.Logger {
 	return slog.New(slog.NewTextHandler(stderr, nil)).With("guard", args[0])
 }
 
-// Others finds the guards whose command line begins with name, except the one with pid but.
+// Others finds the guards whose command line begins with name, excluding the PID but.
 func Others(name []string, but int) ([]proc.Stat, error) {
 	pids, err := proc.PIDs()
 	if err != nil {

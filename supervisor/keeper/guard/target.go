@@ -12,7 +12,7 @@ import (
 	"supd/supervisor/keeper/proc"
 )
 
-// Target is what must die when the lease ends, known without a member's lock or a disk.
+// Target identifies the processes that must die when the lease expires. Using it needs no member lock or disk.
 type Target struct {
 	Cgroup string // "" = none
 	Lock   string
@@ -39,7 +39,7 @@ func (n Update) groups() []Witness {
 	return append([]Witness{{PID: n.Target.PID, Ticks: n.Target.Ticks, Group: n.Target.PID}}, n.Escaped...)
 }
 
-// Fenced is a target as the guard is told it.
+// Fenced is a target as sent to the guard.
 type Fenced struct {
 	Cgroup string       `json:"cgroup,omitempty"`
 	Lock   string       `json:"lock,omitempty"`
@@ -55,7 +55,7 @@ func (t Fenced) target() Target {
 	return Target{Cgroup: t.Cgroup, Lock: t.Lock, Stat: proc.Stat{PID: t.PID, Ticks: t.Ticks}, Link: t.Link, Escaped: t.Escaped}
 }
 
-// lives reports whether anything of a target may be left.
+// lives reports whether any process of a target may still be running.
 func (t Fenced) lives() bool {
 	if s, err := proc.Read(t.PID); t.PID != 0 && err == nil && s.Ticks == t.Ticks && !s.Dead() {
 		return true
@@ -71,8 +71,8 @@ func (t Fenced) lives() bool {
 	return err == nil && len(holders) > 0
 }
 
-// Kill kills every process of the targets, and takes their addresses away. It touches a disk only to look up the
-// lock files of targets without a cgroup.
+// Kill kills every process of the targets, and removes their addresses. It touches a disk only to look up the lock
+// files of targets without a cgroup.
 func Kill(all []Target) error {
 	var errs []error
 	for _, t := range all {

@@ -27,7 +27,7 @@ func (t *tether) join(guard proc.Stat) {
 			return // that was the last
 		}
 		fd, err := unix.Open(end, unix.O_WRONLY|unix.O_CLOEXEC|unix.O_NONBLOCK, 0)
-		if err != nil { // the guard has just ended, and its processes with it
+		if err != nil { // the guard has just exited, which killed its processes
 			return
 		}
 		t.ends = append(t.ends, fd)
@@ -49,7 +49,7 @@ func (t *tether) openEnd() (int, error) {
 
 // hold ties process groups to the tether.
 func (t *tether) hold(groups []Witness) error {
-	if len(t.ends) == 0 { // the keeper is ending, or could not make a pipe and has reported that
+	if len(t.ends) == 0 { // the keeper is exiting, or failed to create a pipe and has reported that
 		return nil
 	}
 	return t.held.hold(t.ends[len(t.ends)-1], groups)

@@ -24,7 +24,7 @@ type heldEnds struct {
 	compact int // the number of groups at which the dead ones are dropped
 }
 
-// Witness names a process group by a process in it, because the number of an empty group can be reused.
+// Witness identifies a process group by a process in it, because the ID of an empty group can be reused.
 type Witness struct {
 	PID   int    `json:"pid"`
 	Ticks uint64 `json:"ticks"`

@@ -16,7 +16,7 @@ var capabilityNames = strings.Fields(`CHOWN DAC_OVERRIDE DAC_READ_SEARCH FOWNER 
 	AUDIT_CONTROL SETFCAP MAC_OVERRIDE MAC_ADMIN SYSLOG WAKE_ALARM BLOCK_SUSPEND AUDIT_READ PERFMON BPF
 	CHECKPOINT_RESTORE`)
 
-// CapabilityNames are all that Exec.Capabilities may name, in the kernel's order.
+// CapabilityNames returns the valid names for Exec.Capabilities, in the kernel's order.
 func CapabilityNames() []string { return slices.Clone(capabilityNames) }
 
 // capabilitySet turns names into a bit mask.
@@ -25,15 +25,16 @@ func capabilitySet(names []string) (uint64, error) {
 	for _, n := range names {
 		i := slices.Index(capabilityNames, n)
 		if i < 0 {
-			return 0, fmt.Errorf("%q is not a capability", n)
+			return 0, fmt.Errorf("unknown capability %q", n)
 		}
 		set |= 1 << i
 	}
 	return set, nil
 }
 
-// stageBounding drops from the bounding set what the program and its children may never have. It runs before the change
-// of user, which loses the right to do so. For a user other than root it makes the wanted capabilities inheritable.
+// stageBounding drops from the bounding set the capabilities that the program and its children must never have. It runs
+// before the change of user, which removes the right to do so. For a non-root user it makes the requested capabilities
+// inheritable.
 func stageBounding(e *Exec) error {
 	if !e.SetCapabilities {
 		return nil
@@ -49,7 +50,7 @@ func stageBounding(e *Exec) error {
 		}
 		if has == 1 && want&(1<<c) == 0 {
 			if err := unix.Prctl(unix.PR_CAPBSET_DROP, c, 0, 0, 0); err != nil {
-				return fmt.Errorf("drop %s: %w", capabilityName(c), err)
+				return fmt.Errorf("cannot drop %s: %w", capabilityName(c), err)
 			}
 		}
 	}
@@ -58,7 +59,7 @@ func stageBounding(e *Exec) error {
 		return err
 	}
 	if lack := want &^ permitted; lack != 0 {
-		return fmt.Errorf("the keeper itself has no %s: %w", strings.Join(namesOf(lack), ", "), unix.EPERM)
+		return fmt.Errorf("the keeper cannot grant %s, which it does not have itself: %w", strings.Join(namesOf(lack), ", "), unix.EPERM)
 	}
 	inheritable := uint64(0)
 	if otherUser(e) {
@@ -109,7 +110,7 @@ func stageAmbient(e *Exec) error {
 	}
 	for _, c := range caps {
 		if err := unix.Prctl(unix.PR_CAP_AMBIENT, unix.PR_CAP_AMBIENT_RAISE, c, 0, 0); err != nil {
-			return fmt.Errorf("give %s: %w", capabilityName(c), err)
+			return fmt.Errorf("cannot grant %s: %w", capabilityName(c), err)
 		}
 	}
 	return nil

@@ -27,11 +27,11 @@ func diagnose(e *Exec, path string, err error) *ErrExec {
 	case errors.As(err, &ex):
 		return ex
 	case e.SetUser && errors.Is(err, unix.EPERM) && os.Geteuid() != 0:
-		return &ErrExec{"user", fmt.Errorf("another user (%d:%d) needs root: %w", e.UID, e.GID, err)}
+		return &ErrExec{"user", fmt.Errorf("running as another user (%d:%d) requires root: %w", e.UID, e.GID, err)}
 	}
 	dir := workDir(e)
 	if st, serr := os.Stat(dir); serr != nil {
-		return &ErrExec{"chdir", fmt.Errorf("the working directory: %w", serr)}
+		return &ErrExec{"chdir", fmt.Errorf("cannot access the working directory: %w", serr)}
 	} else if !st.IsDir() {
 		return &ErrExec{"chdir", &os.PathError{Op: "chdir", Path: dir, Err: unix.ENOTDIR}}
 	}
@@ -46,7 +46,7 @@ func diagnose(e *Exec, path string, err error) *ErrExec {
 	return &ErrExec{"exec", execError(e, path, err)}
 }
 
-// execError says what was missing or forbidden, and to whom.
+// execError explains which file was missing or not permitted, and for which user.
 func execError(e *Exec, path string, err error) error {
 	if err == nil {
 		return nil
@@ -64,15 +64,15 @@ func execWhy(w identity, path string, err error) string {
 	switch {
 	case errors.Is(err, unix.ENOENT):
 		if _, serr := os.Stat(path); serr != nil {
-			return "" // it is the program that isn't there
+			return "" // the program itself is missing
 		}
 		if i := interpreter(path); strings.HasSuffix(i, "\r") {
-			return "its lines end with a carriage return (CR LF, as on Windows), which the kernel takes for a part of its interpreter's name: save it with LF alone"
+			return "the script has Windows (CRLF) line endings and must be saved with Unix (LF) line endings, because the kernel reads the carriage return as part of the interpreter's name"
 		} else if i != "" {
-			return "its interpreter " + i + " is missing (the first line of the script names it)"
+			return "the interpreter " + i + " named in the script's first line is missing"
 		}
 		if i := loader(path); i != "" {
-			return "its dynamic loader " + i + " is missing: is it a program for this system?"
+			return "the dynamic loader " + i + " is missing, so the program may have been built for a different system"
 		}
 	case errors.Is(err, unix.EACCES):
 		for _, p := range []string{path, interpreter(path), loader(path)} {
@@ -81,18 +81,18 @@ func execWhy(w identity, path string, err error) string {
 			}
 			if why := w.mayNotRun(p); why != "" {
 				if p != path {
-					why = "its interpreter " + p + ": " + why
+					why = "interpreter " + p + ": " + why
 				}
 				return why
 			}
 		}
-		return "not for " + w.String()
+		return "not executable by " + w.String()
 	case errors.Is(err, unix.ENOEXEC):
 		return notAProgram(path)
 	case errors.Is(err, unix.ETXTBSY):
-		return "somebody is writing it"
+		return "the file is open for writing"
 	case errors.Is(err, unix.E2BIG):
-		return "its arguments and environment are too long"
+		return "the arguments and environment are too long"
 	}
 	return ""
 }
@@ -119,7 +119,7 @@ func identityOf(e *Exec) identity {
 }
 
 func (w identity) String() string {
-	return "user " + strconv.FormatUint(uint64(w.uid), 10) + ", group " + strconv.FormatUint(uint64(w.gid), 10)
+	return "user " + strconv.FormatUint(uint64(w.uid), 10) + " (group " + strconv.FormatUint(uint64(w.gid), 10) + ")"
 }
 
 func (w identity) inGroup(gid uint32) bool { return gid == w.gid || slices.Contains(w.groups, gid) }
@@ -138,7 +138,7 @@ func (w identity) may(st *unix.Stat_t) bool {
 	return mode&0o001 != 0
 }
 
-// barred names the first directory on the way to path that w may not enter; "" if there is none. Links are followed.
+// barred describes the first directory in path that w may not enter, or returns "". Links are followed.
 func (w identity) barred(path string, depth int) string {
 	at := "/"
 	parts := strings.Split(strings.Trim(path, "/"), "/")
@@ -148,7 +148,7 @@ func (w identity) barred(path string, depth int) string {
 			return ""
 		}
 		if !w.may(&st) {
-			return fmt.Sprintf("%s may not enter %s (mode %04o, of %d:%d)", w, at, st.Mode&0o7777, st.Uid, st.Gid)
+			return fmt.Sprintf("%s cannot enter %s (mode %04o, owner %d:%d)", w, at, st.Mode&0o7777, st.Uid, st.Gid)
 		}
 		at = filepath.Join(at, part)
 		link, err := os.Readlink(at)
@@ -168,7 +168,7 @@ func (w identity) barred(path string, depth int) string {
 	return ""
 }
 
-// mayNotRun says why w may not execute a file.
+// mayNotRun explains why w may not execute a file.
 func (w identity) mayNotRun(path string) string {
 	if why := w.barred(path, 0); why != "" {
 		return why
@@ -180,16 +180,16 @@ func (w identity) mayNotRun(path string) string {
 	switch st.Mode & unix.S_IFMT {
 	case unix.S_IFREG:
 	case unix.S_IFDIR:
-		return "it is a directory"
+		return "the path is a directory"
 	default:
-		return "it is no regular file"
+		return "not a regular file"
 	}
 	if !w.may(&st) {
-		return fmt.Sprintf("%s may not execute it (mode %04o, of %d:%d)", w, st.Mode&0o7777, st.Uid, st.Gid)
+		return fmt.Sprintf("%s cannot execute the file (mode %04o, owner %d:%d)", w, st.Mode&0o7777, st.Uid, st.Gid)
 	}
 	var on unix.Statfs_t
 	if unix.Statfs(path, &on) == nil && on.Flags&unix.ST_NOEXEC != 0 {
-		return "its file system is mounted noexec"
+		return "the file system is mounted with noexec"
 	}
 	return ""
 }
@@ -212,7 +212,7 @@ func interpreter(path string) string {
 	return ""
 }
 
-// loader returns the dynamic loader that an ELF program asks for, or "".
+// loader returns the dynamic loader that an ELF program requires, or "".
 func loader(path string) string {
 	f, err := elf.Open(path)
 	if err != nil {
@@ -235,18 +235,18 @@ func loader(path string) string {
 // notAProgram explains why the kernel does not recognize a file as a program.
 func notAProgram(path string) string {
 	if st, err := os.Stat(path); err == nil && st.Size() == 0 {
-		return "it is empty"
+		return "the file is empty"
 	}
 	f, err := elf.Open(path)
 	var bad *elf.FormatError
 	switch {
 	case err == nil:
 		defer f.Close()
-		return fmt.Sprintf("it is a program for %s, this machine is %s", strings.ToLower(strings.TrimPrefix(f.Machine.String(), "EM_")), runtime.GOARCH)
+		return fmt.Sprintf("the program was built for %s, but this host is %s", strings.ToLower(strings.TrimPrefix(f.Machine.String(), "EM_")), runtime.GOARCH)
 	case errors.As(err, &bad), errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
-		return "it is neither a program nor a script that begins with #!"
+		return "the file is neither a binary nor a script that starts with #!"
 	case errors.Is(err, fs.ErrPermission):
-		return "it can't be read to see what it is"
+		return "the file is not readable, so its format cannot be determined"
 	}
 	return ""
 }

@@ -1,11 +1,12 @@
-// Package launch makes a child process of an Exec: of a program, its user, its limits and its private view of
-// the host's files. It also reaps what it has forked, and mounts again what the host takes away from a view.
+// Package launch starts a child process from an Exec, which describes the program, its user, its limits and its
+// private view of the host's files. It also reaps its children, and restores mounts that a view loses when the host
+// changes.
 //
-// There are three ways to a child. A Launcher takes the first that can do all that is asked:
+// A Launcher uses the first of three methods that supports everything in the Exec:
 //
 //	direct    the keeper forks and execs the program
-//	thread    the same, from a thread that was given its own namespaces, umask, priority and capabilities, and
-//	          that is thrown away afterwards
-//	stage     the keeper forks its own binary, which sets up what belongs to a process (rlimits, and the cgroup
-//	          where the kernel can't fork into one) and then becomes the program
+//	thread    the same, from a thread that has its own namespaces, umask, priority and capabilities, and that is
+//	          reset or discarded afterwards
+//	stage     the keeper forks its own binary, which applies per-process settings (rlimits, and the cgroup if the
+//	          kernel cannot fork into one) and then execs the program
 package launch

@@ -11,11 +11,11 @@ const LockFD = proc.LockFD
 // TetherFD is the number under which a fenced process inherits its end of the tether.
 const TetherFD = 732
 
-// SelfExe is the running binary, also when its file was replaced.
+// SelfExe is the running binary, even if its file was replaced.
 const SelfExe = "/proc/self/exe"
 
-// Mount is a bind mount in a member's private view. Source must exist; a missing Target is made, a directory or an
-// empty file like the source.
+// Mount is a bind mount in a member's private view. Source must exist. A missing Target is created as a directory or an
+// empty file, to match the source.
 type Mount struct {
 	Source   string `json:"source"`
 	Target   string `json:"target"`
@@ -25,8 +25,8 @@ type Mount struct {
 	Beneath string `json:"beneath,omitempty"`
 	// IfPossible skips the mount if the keeper may not mount at all (see Exec.Hostname).
 	IfPossible bool `json:"ifPossible,omitempty"`
-	// HostType marks Beneath, or else Source, as a path of the host, which only the keeper sees as it is: supd runs in a
-	// sandbox. It is HostAny or a definition's hostPathType. An older keeper checks and makes nothing.
+	// HostType marks Beneath, or else Source, as a host path, which the keeper must check because supd runs in a
+	// sandbox. It is HostAny or a definition's hostPathType. An older keeper neither checks nor creates the path.
 	HostType string `json:"hostType,omitempty"`
 }
 
@@ -37,13 +37,13 @@ type SecretEnv struct {
 	File string `json:"file"`
 }
 
-// Exec says what a process is given: program, environment, user and view. Start and Run share it.
+// Exec describes how to run a process: program, environment, user and mounts. Start and Run share it.
 type Exec struct {
 	Argv []string `json:"argv"`
 	Env  []string `json:"env,omitempty"` // the whole environment, K=V; nothing of the keeper's own is added
 	Dir  string   `json:"dir,omitempty"` // "" = /
 
-	SetUser bool     `json:"setUser,omitempty"` // UID, GID and Groups count only if set
+	SetUser bool     `json:"setUser,omitempty"` // UID, GID and Groups apply only if set
 	UID     uint32   `json:"uid,omitempty"`
 	GID     uint32   `json:"gid,omitempty"`
 	Groups  []uint32 `json:"groups,omitempty"`
@@ -78,13 +78,13 @@ type Exec struct {
 	// Isolated puts the program into pid and IPC namespaces, with a /proc and /dev/shm, that all isolated programs of
 	// its member share. It needs CAP_SYS_ADMIN.
 	Isolated bool `json:"isolated,omitempty"`
-	// PrivateIPC is the part of Isolated that concerns IPC: the programs of a member share an IPC namespace, /dev/shm
-	// and /dev/mqueue of their own, and see the host's processes. It is ignored if the keeper lacks CAP_SYS_ADMIN, and
-	// by an older keeper. While a process of the member runs, its setting applies to all other programs of the member.
+	// PrivateIPC is the IPC part of Isolated: the programs of a member share their own IPC namespace, /dev/shm and
+	// /dev/mqueue, but see the host's processes. It is ignored if the keeper lacks CAP_SYS_ADMIN, and by an older
+	// keeper. While a process of the member runs, its setting applies to all other programs of the member.
 	PrivateIPC bool `json:"privateIPC,omitempty"`
 
-	// Capabilities, named without CAP_, count only if SetCapabilities. They are the bounding set, which gives them to
-	// root; another user gets them as ambient capabilities.
+	// Capabilities, named without CAP_, apply only if SetCapabilities is set. They form the bounding set, which grants
+	// them to root. Other users get them as ambient capabilities.
 	SetCapabilities bool     `json:"setCapabilities,omitempty"`
 	Capabilities    []string `json:"capabilities,omitempty"`
 }

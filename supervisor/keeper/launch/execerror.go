@@ -5,8 +5,8 @@ import (
 	"syscall"
 )
 
-// ErrExec says at which step a program could not be started, and why. Use errors.As with a *ErrExec; Err unwraps to a
-// syscall.Errno where the kernel gave one.
+// ErrExec reports at which step a program failed to start, and why. Use errors.As with a *ErrExec. Err unwraps to a
+// syscall.Errno if the kernel returned one.
 type ErrExec struct {
 	Step string // log, secret, cgroup, fork, mount, hostname, user, rlimit, chdir, exec, ...
 	Err  error
@@ -17,7 +17,7 @@ func (e *ErrExec) Error() string { return "cannot start: " + e.Step + ": " + e.E
 // Unwrap returns the cause.
 func (e *ErrExec) Unwrap() error { return e.Err }
 
-// Report is an ErrExec on its way to another process.
+// Report is the serialized form of an ErrExec.
 type Report struct {
 	Step    string        `json:"step"`
 	Message string        `json:"message"`

@@ -12,7 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// setupTimeout bounds what comes before a fork, should a mount hang.
+// setupTimeout limits the setup before a fork, in case a mount hangs.
 const setupTimeout = 30 * time.Second
 
 // needsThread reports whether e sets a property that a child inherits from the forking thread.
@@ -20,8 +20,8 @@ func needsThread(e *Exec) bool {
 	return NeedsView(e) || e.Hostname != "" || e.NoNewPrivs || e.Umask >= 0 || e.Nice != nil || e.SetCapabilities
 }
 
-// threadSteps set up, in this order, what a program inherits from the thread that forks it. A thread has namespaces, a
-// umask, a priority, capabilities and no_new_privs of its own.
+// threadSteps set up, in this order, what a program inherits from the thread that forks it. Namespaces, umask,
+// priority, capabilities and no_new_privs are per thread.
 var threadSteps = []struct {
 	name string
 	do   func(*Exec) error
@@ -60,7 +60,7 @@ func (l *Launcher) onThread(e *Exec, join []namespace, fork func() *ErrExec) *Er
 	case <-t.C:
 	}
 	if state.CompareAndSwap(0, hanging) {
-		return &ErrExec{"mount", fmt.Errorf("not done after %s", setupTimeout)}
+		return &ErrExec{"mount", fmt.Errorf("timed out after %s", setupTimeout)}
 	}
 	return <-done
 }
@@ -79,7 +79,7 @@ func onThisThread(e *Exec, join []namespace, fork func() *ErrExec) *ErrExec {
 
 func unshare(e *Exec) error { return namespaceError(unix.Unshare(unix.CLONE_FS | namespaceFlags(e))) }
 
-// namespaceFlags returns the namespaces that are made for e.
+// namespaceFlags returns the namespaces to create for e.
 func namespaceFlags(e *Exec) (flags int) {
 	if NeedsView(e) {
 		flags |= unix.CLONE_NEWNS
@@ -134,8 +134,8 @@ func (l *Launcher) forkLocked(n Program, path string, argv []string, attr *sysca
 		return syscall.ForkExec(path, argv, attr)
 	}
 	defer func() {
-		if rerr := l.reserve(); rerr != nil { // or the next child would inherit a stranger's lock
-			panic("the lock's descriptor can't be taken back: " + rerr.Error())
+		if rerr := l.reserve(); rerr != nil { // or the next child would inherit another member's lock
+			panic("cannot reset the lock descriptor: " + rerr.Error())
 		}
 	}()
 	if err := unix.Dup3(n.Lock, LockFD, 0); err != nil {
@@ -149,7 +149,7 @@ func (l *Launcher) forkLocked(n Program, path string, argv []string, attr *sysca
 	pid, err = syscall.ForkExec(path, argv, attr)
 	if err == nil && n.Tether > 0 {
 		if err := ArmTether(n.Tether, pid); err != nil { // the guard still covers the process
-			l.priorities.log.Error("the kernel does not end a process when keeper and guard are gone", "pid", pid, "err", err)
+			l.priorities.log.Error("failed to tether a process, so the kernel will not kill it if both the keeper and the guard exit", "pid", pid, "err", err)
 		}
 	}
 	return pid, err
@@ -170,7 +170,7 @@ func keepNothingBy(closeRange func(first, last, flags uint) error) error {
 	}
 	open, err := os.ReadDir("/proc/self/fd")
 	if err != nil {
-		return fmt.Errorf("cannot tell which descriptors are open: %w", err)
+		return fmt.Errorf("cannot list the open file descriptors: %w", err)
 	}
 	for _, e := range open {
 		fd, err := strconv.Atoi(e.Name())
@@ -185,7 +185,7 @@ func keepNothingBy(closeRange func(first, last, flags uint) error) error {
 	return nil
 }
 
-// ArmTether has the kernel kill a process group when the last writing end of the pipe is closed. tether is a reading
+// ArmTether makes the kernel kill a process group when the last writing end of the pipe is closed. tether is a reading
 // end, which must stay open until then.
 func ArmTether(tether, group int) error {
 	_, err := unix.FcntlInt(uintptr(tether), unix.F_SETSIG, int(unix.SIGKILL))
@@ -195,7 +195,7 @@ func ArmTether(tether, group int) error {
 	if err == nil {
 		_, err = unix.FcntlInt(uintptr(tether), unix.F_SETFL, unix.O_NONBLOCK|unix.O_ASYNC)
 	}
-	if errors.Is(err, unix.ESRCH) { // it has ended already
+	if errors.Is(err, unix.ESRCH) { // it has already exited
 		return nil
 	}
 	return os.NewSyscallError("fcntl", err)

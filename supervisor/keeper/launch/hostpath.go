@@ -13,14 +13,15 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// HostAny is the Mount.HostType of a path that may be anything, and is made as a directory if it is missing.
+// HostAny is the Mount.HostType of a path of any type, which is created as a directory if it is missing.
 const HostAny = "AnyOrCreate"
 
 var hostTypes = map[string]fs.FileMode{
 	"Directory": fs.ModeDir, "File": 0, "Socket": fs.ModeSocket, "CharDevice": fs.ModeDevice | fs.ModeCharDevice, "BlockDevice": fs.ModeDevice,
 }
 
-// prepareHostPaths checks the paths of the host that a program mounts, and makes those that may be made, for its user.
+// prepareHostPaths checks the host paths that a program mounts. It creates missing ones for the program's user if their
+// type allows that.
 func prepareHostPaths(e *Exec) error {
 	for _, m := range e.Mounts {
 		if m.HostType == "" {
@@ -32,7 +33,7 @@ func prepareHostPaths(e *Exec) error {
 			err = makeDirFor(e, m.Beneath, m.Source)
 		}
 		if err != nil {
-			return fmt.Errorf("the hostPath %s: %w", path, err)
+			return fmt.Errorf("hostPath %s: %w", path, err)
 		}
 	}
 	return nil
@@ -44,15 +45,15 @@ func prepareHostPath(path, hostType string, e *Exec) error {
 	wrongType := err == nil && hostType != HostAny && st.Mode().Type() != hostTypes[kind]
 	switch {
 	case wrongType && isMountPoint(path):
-		return fmt.Errorf("it is not of type %s, because supd created it as a mount point for another member. Change the path in one of the two sets", kind)
+		return fmt.Errorf("the path is not of type %s, because supd created it as a mount point for another member. Change the path in one of the two sets", kind)
 	case wrongType:
-		return fmt.Errorf("it is not of type %s", kind)
+		return fmt.Errorf("the path is not of type %s", kind)
 	case err == nil && create && isMountPoint(path):
 		return claimMountPoint(path, e)
 	case !errors.Is(err, fs.ErrNotExist):
 		return err
 	case !create:
-		return fmt.Errorf("there is no %s: make it on this node", kind)
+		return fmt.Errorf("expected a path of type %s, but it does not exist. Create it on this node", kind)
 	case kind == "File":
 		f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 		if err != nil {
@@ -93,7 +94,7 @@ func claimMountPoint(path string, e *Exec) error {
 	return f.Chown(int(e.UID), int(e.GID))
 }
 
-// makeDirFor makes the directory path, and follows no link on the way that leads out of base.
+// makeDirFor creates the directory path, without following any link that leads out of base.
 func makeDirFor(e *Exec, base, path string) error {
 	rel, err := filepath.Rel(base, path)
 	if err != nil {

@@ -22,7 +22,7 @@ import (
 	"supd/supervisor/keeper/proc"
 )
 
-// Descriptors of the stage, beside 0-2 and LockFD.
+// Descriptors of the stage, in addition to 0-2 and LockFD.
 const (
 	stageConfigFD = 3
 	stageErrorFD  = 4
@@ -35,14 +35,14 @@ type Launcher struct {
 	reserved     bool // LockFD and TetherFD are reserved
 	Reaper       *Reaper
 	priorities   priorities   // the keeper's own, which children must not inherit
-	NoNamespaces bool         // the keeper may make no namespaces
+	NoNamespaces bool         // the keeper is not permitted to create namespaces
 	forking      sync.Mutex   // held over a fork: LockFD is this child's
-	NoCloneInto  atomic.Bool  // the kernel can't fork into a cgroup: the stage moves itself
+	NoCloneInto  atomic.Bool  // the kernel cannot fork into a cgroup: the stage moves itself
 	threads      atomic.Int32 // setup threads that are running or hang
 	pool         *threadPool
 }
 
-// NewLauncher makes a launcher, and its reaper: see NewReaper. null is a descriptor of /dev/null.
+// NewLauncher returns a launcher with its reaper (see NewReaper). null is a descriptor of /dev/null.
 func NewLauncher(null int, run func(func()), orphan func(), log *slog.Logger) (*Launcher, error) {
 	st, err := newPriorities(log)
 	if err != nil {
@@ -55,18 +55,18 @@ func NewLauncher(null int, run func(func()), orphan func(), log *slog.Logger) (*
 	return &Launcher{Null: null, pool: pool, Reaper: NewReaper(run, orphan, log), priorities: st, NoNamespaces: !mayMount()}, nil
 }
 
-// Hanging returns the number of setup threads that have not ended.
+// Hanging returns the number of setup threads that have not finished.
 func (l *Launcher) Hanging() int32 { return l.threads.Load() }
 
 // ReserveFDs reserves LockFD and TetherFD for members, until Release.
 func (l *Launcher) ReserveFDs() error {
 	for _, fd := range []uintptr{LockFD, TetherFD} {
 		if _, err := unix.FcntlInt(fd, unix.F_GETFD, 0); err == nil {
-			return fmt.Errorf("descriptor %d is in use, which must be the members'", fd)
+			return fmt.Errorf("file descriptor %d is reserved for members but is already in use", fd)
 		}
 	}
 	if err := l.reserve(); err != nil {
-		return fmt.Errorf("cannot have descriptors %d and %d: are so many allowed?: %w", LockFD, TetherFD, err)
+		return fmt.Errorf("cannot reserve file descriptors %d and %d (the open file limit may be too low): %w", LockFD, TetherFD, err)
 	}
 	l.reserved = true
 	return nil
@@ -82,7 +82,7 @@ func (l *Launcher) Release() {
 	}
 }
 
-// Program is what one child needs beside its Exec.
+// Program holds what one child needs in addition to its Exec.
 type Program struct {
 	Exec   *Exec
 	Out    int    // descriptor of stdout and stderr
@@ -169,7 +169,7 @@ func (l *Launcher) files(n Program, more ...int) []uintptr {
 	return files
 }
 
-// staged starts the keeper's own binary, which sets up what is asked and then becomes the program.
+// staged starts the keeper's own binary, which does the setup and then execs the program.
 func (l *Launcher) staged(n Program, env []string, c *Child) *ErrExec {
 	cfg := stageConfig{Exec: *n.Exec, Args: n.Exec.Argv, Lock: n.Lock >= 0, Tether: n.Tether > 0, Self: n.Self}
 	cfg.Env, cfg.Secrets = env, nil
@@ -205,7 +205,7 @@ func (l *Launcher) staged(n Program, env []string, c *Child) *ErrExec {
 	return stageVerdict(r, c)
 }
 
-// stageVerdict waits until the stage has become the program or says why not.
+// stageVerdict waits until the stage has exec'ed the program or reported an error.
 func stageVerdict(r *os.File, c *Child) *ErrExec {
 	if err := r.SetReadDeadline(time.Now().Add(setupTimeout)); err != nil {
 		return &ErrExec{"stage", errors.Join(err, proc.SignalFD(c.PIDFD, unix.SIGKILL))}
@@ -215,7 +215,7 @@ func stageVerdict(r *os.File, c *Child) *ErrExec {
 		return nil // end of file: closed by exec
 	}
 	if err != nil {
-		return &ErrExec{"stage", errors.Join(fmt.Errorf("not done after %s", setupTimeout), proc.SignalFD(c.PIDFD, unix.SIGKILL))}
+		return &ErrExec{"stage", errors.Join(fmt.Errorf("timed out after %s", setupTimeout), proc.SignalFD(c.PIDFD, unix.SIGKILL))}
 	}
 	var failed Report
 	if err := json.Unmarshal(line, &failed); err != nil {
@@ -267,7 +267,7 @@ func ReadSecret(file string) ([]byte, error) {
 		return nil, err
 	}
 	if bytes.IndexByte(b, 0) >= 0 {
-		return nil, fmt.Errorf("%s holds a zero byte", file)
+		return nil, fmt.Errorf("%s contains a NUL byte", file)
 	}
 	return bytes.TrimSuffix(b, []byte("\n")), nil
 }
@@ -287,7 +287,7 @@ func workDir(e *Exec) string {
 	return cmp.Or(e.Dir, "/")
 }
 
-// lookPath finds the program as a shell would, in the PATH of the environment that it is to have.
+// lookPath finds the program as a shell would, in the PATH of the program's environment.
 func lookPath(e *Exec, env []string) (string, error) {
 	name := e.Argv[0]
 	if strings.Contains(name, "/") {
@@ -308,5 +308,5 @@ func lookPath(e *Exec, env []string) (string, error) {
 			return p, nil
 		}
 	}
-	return "", fmt.Errorf("%s is not in PATH (%s): %w", name, path, unix.ENOENT)
+	return "", fmt.Errorf("%s not found in PATH (%s): %w", name, path, unix.ENOENT)
 }

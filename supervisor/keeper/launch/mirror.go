@@ -137,8 +137,8 @@ func copyLink(dir, mirror int, name string) error {
 	return os.NewSyscallError("copy link "+name, err)
 }
 
-// changeRoot makes a mirror of "/" this thread's root: a mount on "/" does not change the root by itself. It keeps the
-// working directory, for ViewFDPath.
+// changeRoot makes a mirror of "/" this thread's root, which mounting on "/" alone does not do. It keeps the working
+// directory, for ViewFDPath.
 func changeRoot(mirror int) error {
 	cwd, err := unix.Open(".", unix.O_PATH|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	if err != nil {

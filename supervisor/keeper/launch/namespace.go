@@ -20,8 +20,8 @@ type namespace struct {
 	flag int
 }
 
-// joinable are the namespaces that a member may have of its own, in the order of entering. The mount namespace is last
-// because it has another /proc.
+// joinable are the namespaces that can be private to a member, in the order they are entered. The mount namespace is
+// last because it has a different /proc.
 var joinable = []namespace{netNamespace, utsNamespace, ipcNamespace, {name: "pid", flag: unix.CLONE_NEWPID}, mountNamespace}
 
 var (
@@ -31,7 +31,7 @@ var (
 	mountNamespace = namespace{name: "mnt", flag: unix.CLONE_NEWNS}
 )
 
-// mayMount reports whether this process may make namespaces and mount in them.
+// mayMount reports whether this process may create namespaces and mount in them.
 func mayMount() bool { return hasCapability(unix.CAP_SYS_ADMIN) }
 
 // possible drops the host name and the optional mounts if the keeper may not create namespaces.
@@ -51,17 +51,17 @@ func namespaceError(err error) error {
 	case !errors.Is(err, unix.EPERM):
 		return err
 	case os.Geteuid() != 0:
-		return fmt.Errorf("mounts need root: %w", err)
+		return fmt.Errorf("mounts require root: %w", err)
 	case !mayMount():
-		return fmt.Errorf("mounts need the capability CAP_SYS_ADMIN, which root does not have here (most containers take it away): %w", err)
+		return fmt.Errorf("mounts require CAP_SYS_ADMIN, which the keeper does not have (most containers drop it): %w", err)
 	}
-	return fmt.Errorf("the host lets nobody make a mount namespace: %w", err)
+	return fmt.Errorf("this host does not allow creating mount namespaces: %w", err)
 }
 
 // Live is a process that ran a moment ago.
 type Live struct {
 	PID int
-	// HasExited reports whether it has ended, so that the pid may be another's.
+	// HasExited reports whether it has exited, in which case the PID may have been reused.
 	HasExited func() bool
 }
 
@@ -132,27 +132,27 @@ func onSpareThread(f func()) {
 	<-done
 }
 
-// ViewFDPath returns a path to a descriptor, for a thread that makes or repairs a view. It is relative to that thread's
-// working directory, because the /proc of an isolated member does not show the keeper.
+// ViewFDPath returns a path to a descriptor, for a thread that creates or repairs a view. It is relative to that
+// thread's working directory, because the /proc of an isolated member does not show the keeper.
 func ViewFDPath(fd int) string { return "self/fd/" + strconv.Itoa(fd) }
 
-// enter moves this thread, which nothing else may use as it is afterwards, into namespaces. Its working directory becomes the
-// keeper's /proc, for ViewFDPath.
+// enter moves this thread into namespaces, after which it must not be reused without a reset. Its working directory
+// becomes the keeper's /proc, for ViewFDPath.
 func enter(ns []namespace) error {
 	own, err := unix.Open("/proc", unix.O_PATH|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return &os.PathError{Op: "open", Path: "/proc", Err: err}
 	}
 	defer unix.Close(own)
-	if err := unix.Unshare(unix.CLONE_FS); err != nil { // threads that share a root can't change it
+	if err := unix.Unshare(unix.CLONE_FS); err != nil { // threads that share a root cannot change it
 		return os.NewSyscallError("unshare", err)
 	}
 	for _, n := range ns {
 		if err := unix.Setns(n.fd, n.flag); err != nil {
 			if errors.Is(err, unix.EPERM) {
-				err = fmt.Errorf("%w: the keeper may not enter it", err)
+				err = fmt.Errorf("%w: the keeper lacks the required privileges", err)
 			}
-			return fmt.Errorf("%s namespace: %w", n.name, err)
+			return fmt.Errorf("cannot enter the %s namespace: %w", n.name, err)
 		}
 	}
 	return os.NewSyscallError("fchdir", unix.Fchdir(own))

@@ -11,7 +11,7 @@ import (
 )
 
 // errMoved means that the mount point was removed or renamed since it was checked.
-var errMoved = errors.New("the mount point has changed meanwhile")
+var errMoved = errors.New("the mount point changed while it was being mounted")
 
 // NewPoint replaces a missing directory on which members have mounts. It has a temporary name until all of them have
 // mounted on it. Then the keeper renames it in the host's view, and the mounts move along. So no member ever sees the
@@ -40,7 +40,7 @@ func MakePoint(path string) (*NewPoint, error) {
 	}
 	if err != nil {
 		unix.Close(dir)
-		return nil, &os.PathError{Op: "make mount point", Path: path, Err: err}
+		return nil, &os.PathError{Op: "create mount point", Path: path, Err: err}
 	}
 	mark(dir, n.name, directoryMark)
 	return n, nil
@@ -58,13 +58,13 @@ func (n *NewPoint) Reveal(log *slog.Logger, then func()) {
 	own := filepath.Base(n.Path)
 	if err := unix.Renameat2(n.dir, n.name, n.dir, own, unix.RENAME_NOREPLACE); err != nil {
 		if err := unix.Unlinkat(n.dir, n.name, unix.AT_REMOVEDIR); err != nil { // what is mounted on it goes with it
-			log.Error("a mount point can't be removed", "path", filepath.Join(filepath.Dir(n.Path), n.name), "err", err)
+			log.Error("failed to remove a mount point", "path", filepath.Join(filepath.Dir(n.Path), n.name), "err", err)
 		}
 		if errors.Is(err, unix.EINVAL) { // the file system lacks RENAME_NOREPLACE
 			err = unix.Mkdirat(n.dir, own, 0o755)
 		}
 		if err != nil && !errors.Is(err, unix.EEXIST) {
-			log.Error("a mount point can't be made anew", "path", n.Path, "err", err)
+			log.Error("failed to recreate a mount point", "path", n.Path, "err", err)
 		}
 	}
 	unix.Close(n.dir)

@@ -16,11 +16,11 @@ import (
 	"supd/supervisor/keeper/proc"
 )
 
-// An isolated member has pid, IPC and mount namespaces of its own. Its pid 1 only holds them, and lets the kernel reap
-// orphans. Programs are forked into the namespaces from outside, so they stay the keeper's children.
-// A member with PrivateIPC has such a process too, but its programs stay in the host's pid namespace.
+// An isolated member has its own PID, IPC and mount namespaces. Its pid 1 only holds them, and lets the kernel reap
+// orphans. Programs are forked into the namespaces from outside, so they stay the keeper's children. A member with
+// PrivateIPC has such a process too, but its programs stay in the host's PID namespace.
 
-// Sharing says which namespaces of a pid 1 the programs of its member enter.
+// Sharing selects which namespaces of a pid 1 the programs of its member enter.
 type Sharing string
 
 // The kinds of Sharing. Each is also the name of the directory in the labels of its pid 1s.
@@ -52,7 +52,7 @@ const (
 	MessageQueues = "/dev/mqueue"
 )
 
-// StartPID1 makes the namespaces of a member and returns their first process, which runs until it is killed. label is
+// StartPID1 creates the namespaces of a member and returns their first process, which runs until it is killed. label is
 // the path DIR/SHARING/MEMBER, where DIR is the keeper's directory. cgroup may be "".
 func (l *Launcher) StartPID1(label, cgroup string) (proc.Stat, *ErrExec) {
 	var p [2]int
@@ -61,7 +61,7 @@ func (l *Launcher) StartPID1(label, cgroup string) (proc.Stat, *ErrExec) {
 	}
 	verdict := os.NewFile(uintptr(p[0]), "pid 1")
 	defer verdict.Close()
-	c := &Child{Exited: func(unix.WaitStatus) {}} // its member's processes end with it, and report that
+	c := &Child{Exited: func(unix.WaitStatus) {}} // its member's processes die with it, and their exits are reported
 	err := l.forkPID1(label, cgroup, p[1], c)
 	unix.Close(p[1])
 	if err != nil {
@@ -101,7 +101,7 @@ func (l *Launcher) forkPID1(label, cgroup string, verdict int, c *Child) error {
 func PID1() int {
 	label := os.Getenv(pid1Variable)
 	if os.Getpid() != 1 || label == "" {
-		fmt.Fprintln(os.Stderr, "supd-keeper: only a keeper starts pid1")
+		fmt.Fprintln(os.Stderr, "supd-keeper: the pid1 command is internal and can only be started by a keeper")
 		return 2
 	}
 	unix.CloseOnExec(stageErrorFD)
@@ -113,7 +113,7 @@ func PID1() int {
 	if err != nil {
 		return reportFailure(&ErrExec{"namespace", fmt.Errorf("cannot isolate the member: %w", err)})
 	}
-	// sleep needs a tenth of this program's memory. The label in its name tells ps whose it is.
+	// sleep needs a tenth of this program's memory. The label in its name identifies the member in ps.
 	_ = syscall.Exec("/bin/sleep", []string{filepath.Join(label, "sleep"), "2147483647"}, os.Environ()) // on failure this program stays
 	unix.Close(stageErrorFD)
 	for {
@@ -121,10 +121,10 @@ func PID1() int {
 	}
 }
 
-// mountOwn gives the new namespaces their /proc, message queues and shared memory. Mounts of the host still come through.
+// mountOwn gives the new namespaces their /proc, message queues and shared memory. Host mounts still propagate in.
 func mountOwn(label string) error {
 	if err := unix.Mount("", "/", "", unix.MS_REC|unix.MS_SLAVE, ""); err != nil {
-		return &os.PathError{Op: "make private", Path: "/", Err: err}
+		return &os.PathError{Op: "set mount propagation on", Path: "/", Err: err}
 	}
 	if SharingIn(label) == ShareAll {
 		if err := unix.Mount("proc", "/proc", "proc", unix.MS_NOSUID|unix.MS_NODEV|unix.MS_NOEXEC, ""); err != nil {
@@ -157,7 +157,7 @@ func scatterPIDs() error {
 	}
 	err = os.WriteFile("/proc/sys/kernel/ns_last_pid", []byte(strconv.Itoa(rand.IntN(limit))), 0)
 	if errors.Is(err, os.ErrNotExist) || errors.Is(err, os.ErrPermission) {
-		return nil // a kernel without CONFIG_CHECKPOINT_RESTORE, or a sandbox: the member is isolated all the same
+		return nil // a kernel without CONFIG_CHECKPOINT_RESTORE, or a sandbox: the member is still isolated
 	}
 	return err
 }
@@ -169,7 +169,7 @@ func FindPID1s() (map[string]proc.Stat, error) {
 		return nil, err
 	}
 	found := map[string]proc.Stat{}
-	for _, pid := range pids { // a process that cannot be read has ended
+	for _, pid := range pids { // a process that cannot be read has exited
 		dir := "/proc/" + strconv.Itoa(pid)
 		if status, err := os.ReadFile(dir + "/status"); err != nil || !rootsPID1(string(status), pid) {
 			continue
@@ -192,8 +192,8 @@ func rootsPID1(status string, pid int) bool {
 	return strings.Contains(status, "\nUid:\t0\t0\t") && strings.Contains(status, "\nNSpid:\t"+strconv.Itoa(pid)+"\t1\n")
 }
 
-// JoinPID1 has the program started in the namespaces of a pid 1; done releases them. It fails with ESRCH or ENOENT if
-// that process has ended or is ending.
+// JoinPID1 sets up the program to start in the namespaces of a pid 1, and done releases them. It fails with ESRCH or
+// ENOENT if that process has exited or is exiting.
 func (n *Program) JoinPID1(s proc.Stat, sharing Sharing) (done func(), err error) {
 	pidfd, err := proc.Open(s)
 	if err != nil {

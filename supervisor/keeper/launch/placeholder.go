@@ -12,8 +12,8 @@ import (
 	"supd/supervisor/keeper/proc"
 )
 
-// placeholderMark is the extended attribute of a placeholder: an empty file that was made on the host as a mount point,
-// or a directory that was made on the way to one. Only root can set it.
+// placeholderMark is the extended attribute of a placeholder: an empty file that was created on the host as a mount
+// point, or a parent directory created for one. Only root can set it.
 const placeholderMark = "trusted.supd.placeholder"
 
 // directoryMark is the extended attribute of a directory that was created as a mount point, or on the way to one. Such a
@@ -27,18 +27,18 @@ func isMountPoint(path string) bool {
 	return noPlaceholder == nil || noDirectory == nil
 }
 
-// mark sets an extended attribute on what was just made in dir.
+// mark sets an extended attribute on an entry that was just created in dir.
 func mark(dir int, name, attribute string) {
 	fd, err := unix.Openat(dir, name, unix.O_RDONLY|unix.O_NOFOLLOW|unix.O_NONBLOCK|unix.O_CLOEXEC, 0)
 	if err != nil { // removed again: the caller finds out
 		return
 	}
 	defer unix.Close(fd)
-	_ = unix.Fsetxattr(fd, attribute, []byte{1}, 0) // on a file system without attributes it stays for good
+	_ = unix.Fsetxattr(fd, attribute, []byte{1}, 0) // on a file system without attributes it is never cleaned up
 }
 
-// RemovePlaceholder removes the empty file at an absolute path, and the empty directories above it, as far as a keeper
-// has made them for a mount. It leaves what the host has written to, and what any process still has a mount on.
+// RemovePlaceholder removes the empty file at an absolute path, and the empty directories above it, if a keeper created
+// them for a mount. It leaves any that the host has written to or that a process still has a mount on.
 func RemovePlaceholder(path string) error {
 	for ; path != "/"; path = filepath.Dir(path) {
 		switch removed, err := removePlaceholder(path); {
@@ -86,7 +86,7 @@ func mountedAnywhere(path string) (bool, error) {
 	}
 	field := " " + strings.NewReplacer(" ", `\040`, "\t", `\011`, "\n", `\012`, `\`, `\134`).Replace(path) + " "
 	seen := map[string]bool{}
-	for _, pid := range pids { // a process that cannot be read has ended
+	for _, pid := range pids { // a process that cannot be read has exited
 		dir := "/proc/" + strconv.Itoa(pid)
 		view, err := os.Readlink(dir + "/ns/mnt")
 		if err != nil || seen[view] {

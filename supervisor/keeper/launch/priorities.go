@@ -41,7 +41,7 @@ func newPriorities(log *slog.Logger) (priorities, error) {
 	return s, os.NewSyscallError("getpriority", err)
 }
 
-// withDefaultNice sets nice 0 for a program that asks for none, unless the keeper lacks the right to.
+// withDefaultNice sets nice 0 for a program that specifies none, unless the keeper lacks the permission.
 func (s *priorities) withDefaultNice(e *Exec) *Exec {
 	if e.Nice != nil || s.nice == 0 || s.nice > 0 && !hasCapability(unix.CAP_SYS_NICE) {
 		return e
@@ -54,7 +54,7 @@ func (s *priorities) withDefaultNice(e *Exec) *Exec {
 // lend sets the keeper's OOM score to the one that the next child must inherit; giveBack undoes it. The score is per
 // process, and none of our code runs in the child to set it there. Both are called under the launcher's fork lock.
 //
-// A program that asks for no score gets 0, or the keeper's if only root could lower it.
+// A program that specifies no score gets 0, or the keeper's score if only root could lower it.
 func (s *priorities) lend(e *Exec) error {
 	if e.OOMScore != nil {
 		return s.set(*e.OOMScore)
@@ -67,7 +67,7 @@ func (s *priorities) lend(e *Exec) error {
 
 func (s *priorities) giveBack() {
 	if err := s.set(s.oom); err != nil {
-		s.log.Error("the keeper's own oom score can't be set again", "err", err)
+		s.log.Error("failed to restore the keeper's own OOM score", "err", err)
 	}
 }
 
@@ -82,7 +82,7 @@ func (s *priorities) set(score int) error {
 	f := os.NewFile(uintptr(fd), oomScoreFile)
 	defer f.Close()
 	if _, err := f.WriteString(strconv.Itoa(score)); err != nil {
-		return fmt.Errorf("%d: %w", score, err)
+		return fmt.Errorf("cannot set the value %d: %w", score, err)
 	}
 	s.now = score
 	return nil

@@ -16,7 +16,7 @@ import (
 // mirror of its directory. A mount point is private if creating it would intrude on others (see Exec.Confined), or if
 // another member's mount point of the other kind is in its way.
 
-// place is what exists of a path, with links resolved.
+// place is the existing part of a path, with links resolved.
 type place struct {
 	dir    string        // the deepest directory that exists on the way
 	name   string        // the entry of dir at which the path ends or breaks off
@@ -63,7 +63,7 @@ func locate(path string, self func(fd int) string) (place, error) {
 		err = nil
 	}
 	if err := errors.Join(err, failed); err != nil {
-		return p, &os.PathError{Op: "make mount point", Path: path, Err: err}
+		return p, &os.PathError{Op: "create mount point", Path: path, Err: err}
 	}
 	return p, nil
 }
@@ -210,7 +210,7 @@ func makePrivatePoints(mirrors map[string][]string, mounts []viewStep) (err erro
 	for _, dir := range slices.Sorted(maps.Keys(mirrors)) { // parents first
 		fd, err := mountMirror(dir, mirrors[dir])
 		if err != nil {
-			return &os.PathError{Op: "make a private mount point in", Path: dir, Err: err}
+			return &os.PathError{Op: "create a private mount point in", Path: dir, Err: err}
 		}
 		made = append(made, fd)
 	}

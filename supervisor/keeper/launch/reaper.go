@@ -24,22 +24,22 @@ type Child struct {
 	// BeforeReap runs while the dead process still holds its pid, so its group can be signalled safely. May be nil. It
 	// must not wait for anything. If the child is reaped before its fork has returned, its group is killed instead.
 	BeforeReap func(pid int)
-	// Exited runs once, in a task of its own.
+	// Exited runs once, in its own task.
 	Exited func(unix.WaitStatus)
 }
 
-// Reaper waits for all children, also those that the kernel hands over when their own parent dies.
+// Reaper waits for all children, including orphans that the kernel reparents to this process.
 type Reaper struct {
 	log     *slog.Logger
 	run     func(func())
-	orphan  func()             // called when an inherited child has ended
+	orphan  func()             // called when an inherited child has exited
 	pings   chan chan struct{} // each closed by the loop
-	kick    chan struct{}      // look again
+	kick    chan struct{}      // requests another check
 	orphans proc.Scan[[]proc.Stat]
 
 	mu        sync.Mutex // guards what follows, and is held from the peek at a dead child to its reap
 	children  map[int]*Child
-	forks     int                     // forks under way, whose children may be reaped before they are registered
+	forks     int                     // forks in progress, whose children may be reaped before they are registered
 	early     map[int]unix.WaitStatus // reaped meanwhile
 	signalled []int                   // pids, the latest last
 	held      bool                    // reaping is paused: dead children wait for the next keeper
@@ -77,13 +77,13 @@ func (r *Reaper) end(c *Child) {
 func (r *Reaper) exitedEarly(c *Child, ws unix.WaitStatus) {
 	if c.BeforeReap != nil {
 		if err := proc.KillGroupOfReaped(c.PID); err != nil {
-			r.log.Warn("cannot end what a process has left", "pid", c.PID, "err", err)
+			r.log.Warn("failed to kill the leftover children of a process", "pid", c.PID, "err", err)
 		}
 	}
 	c.Exited(ws)
 }
 
-// abandon ends a fork whose child can't be supervised: it kills the child and its group, and reaps the child.
+// abandon ends a fork whose child cannot be supervised: it kills the child and its group, and reaps the child.
 func (r *Reaper) abandon(pid int) {
 	r.mu.Lock()
 	err := unix.Waitid(unix.P_PID, pid, nil, unix.WEXITED|unix.WNOHANG|unix.WNOWAIT, nil)
@@ -115,7 +115,7 @@ func (r *Reaper) SignalGroup(c *Child, sig unix.Signal) error {
 	return unix.Kill(-c.PID, sig)
 }
 
-// Signal signals a child. One that has been reaped is no error.
+// Signal signals a child. It is not an error if the child has been reaped.
 func (r *Reaper) Signal(c *Child, sig unix.Signal) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -129,7 +129,7 @@ func (r *Reaper) Signal(c *Child, sig unix.Signal) error {
 	return unix.Kill(c.PID, sig)
 }
 
-// HasExited reports whether a child has ended, reaped or not.
+// HasExited reports whether a child has exited, reaped or not.
 func (r *Reaper) HasExited(c *Child) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -144,8 +144,9 @@ func (r *Reaper) Hold(on bool) {
 	wake.Up(r.kick)
 }
 
-// To find any dead child Linux walks all children. So the reaper first asks for those that were signalled last. If one
-// of them explains a SIGCHLD, and there are walkAtOnceBelow children or more, the walk waits walkPauseEach for each.
+// To find any dead child, Linux walks all children. So the reaper first checks those that were signalled last. If one
+// of them explains a SIGCHLD, and there are at least walkAtOnceBelow children, the full walk is delayed by
+// walkPauseEach per child.
 const (
 	keptSignalled   = 32
 	walkAtOnceBelow = 200
@@ -191,7 +192,7 @@ func (r *Reaper) reapOn(ctx context.Context, sigchld <-chan os.Signal) {
 	}
 }
 
-// reapSignalled reaps the signalled children that are dead, and returns how long the look for others may wait.
+// reapSignalled reaps the signalled children that are dead, and returns how long the search for others may be delayed.
 func (r *Reaper) reapSignalled() (pause time.Duration) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -24,7 +24,7 @@ type Remount struct {
 	Watch     func(dir int, name string) error
 
 	NewPoint func(path string) (*NewPoint, error)
-	Made     []*NewPoint // stand-ins for missing directories
+	Made     []*NewPoint // replacements for missing directories
 	private  []viewStep  // lost mounts whose mount points are created in the view
 
 	Restored     []string // what was mounted again
@@ -33,7 +33,7 @@ type Remount struct {
 	Unwatched    error    // why some path could not be watched
 }
 
-// path returns a step's current mount point, which may lie under the temporary name of a NewPoint.
+// path returns a step's current mount point, which may be under the temporary name of a NewPoint.
 func (r *Remount) path(i int) string {
 	p := r.steps[i].path
 	for _, n := range r.Made {
@@ -45,7 +45,7 @@ func (r *Remount) path(i int) string {
 }
 
 // ErrHangs means that a mount did not return in time. Its thread is abandoned.
-var ErrHangs = errors.New("a mount hangs")
+var ErrHangs = errors.New("a mount operation is hung")
 
 // mountTries bounds how often one pass restores mounts that keep disappearing.
 const mountTries = 5
@@ -70,7 +70,7 @@ func (r *Remount) Enter(e *Exec, p Live) (err error) {
 
 // Run sets the watches and restores lost mounts until none is missing.
 func (r *Remount) Run() error {
-	if len(r.in) == 0 { // it has no view of its own
+	if len(r.in) == 0 { // it has no private view
 		return nil
 	}
 	err := r.try()
@@ -126,7 +126,7 @@ func (r *Remount) inside(f func() error) error {
 	case err := <-done:
 		return err
 	case <-t.C:
-		return fmt.Errorf("%w: not done after %s", ErrHangs, setupTimeout)
+		return fmt.Errorf("%w (timed out after %s)", ErrHangs, setupTimeout)
 	}
 }
 
@@ -163,12 +163,12 @@ func (r *Remount) lost() (lost []int, err error) {
 			lost = append(lost, i)
 			continue
 		case err != nil:
-			return nil, &os.PathError{Op: "look at", Path: s.path, Err: err}
+			return nil, &os.PathError{Op: "check", Path: s.path, Err: err}
 		}
 		there, err := s.there(fd)
 		unix.Close(fd)
 		if err != nil {
-			return nil, &os.PathError{Op: "look at", Path: s.path, Err: err}
+			return nil, &os.PathError{Op: "check", Path: s.path, Err: err}
 		}
 		if !there {
 			lost = append(lost, i)
@@ -310,7 +310,7 @@ func (r *Remount) mountAgain(lost []int) error {
 		dir, derr := isDirectory(fd)
 		unix.Close(fd)
 		if err := errors.Join(err, derr); err != nil {
-			return &os.PathError{Op: "make private", Path: s.path, Err: err}
+			return &os.PathError{Op: "set mount propagation on", Path: s.path, Err: err}
 		}
 		if dir && !s.mount.ReadOnly && s.path == r.steps[i].path {
 			r.RestoredDirs = append(r.RestoredDirs, s.path)
@@ -325,8 +325,8 @@ func (r *Remount) restorePrivatePoints() error {
 	if err != nil || len(mirrors) == 0 {
 		return err
 	}
-	if names := mirrors["/"]; names != nil { // a process that runs keeps its root
-		return fmt.Errorf("the mount point /%s cannot be created again while the member runs. Restart the member", names[0])
+	if names := mirrors["/"]; names != nil { // a running process keeps its root
+		return fmt.Errorf("cannot recreate the mount point /%s while the member is running. Restart the member", names[0])
 	}
 	return makePrivatePoints(mirrors, r.private)
 }

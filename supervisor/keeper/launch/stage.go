@@ -23,14 +23,14 @@ import (
 // stageConfig is what the keeper hands its stage, through a memory file.
 type stageConfig struct {
 	Exec
-	Args   argv.List `json:"argv"`             // stands in for Exec.Argv
+	Args   argv.List `json:"argv"`             // replaces Exec.Argv
 	Lock   bool      `json:"lock,omitempty"`   // LockFD is the lock, to be inherited
 	Tether bool      `json:"tether,omitempty"` // TetherFD likewise
 	Cgroup string    `json:"cgroup,omitempty"` // to be entered
 	Self   bool      `json:"self,omitempty"`   // the program is this binary
 }
 
-// maxConfig bounds a stageConfig; an environment of that size couldn't be exec'ed anyway.
+// maxConfig bounds a stageConfig; an environment of that size could not be exec'ed anyway.
 const maxConfig = 8 << 20
 
 // stageSteps run in this order. Steps that need root come before the change of user. chdir comes after it, so that it
@@ -63,13 +63,13 @@ func onExec(f func(*Exec) error) func(*stageConfig) error {
 // remaining setup and execs the program. It reports a failure through a pipe that a successful exec closes.
 func Stage() int {
 	debug.SetGCPercent(-1)
-	runtime.LockOSThread() // user and no_new_privs are a thread's own; exec is from this one
+	runtime.LockOSThread() // user and no_new_privs are per thread, and this thread calls exec
 	unix.CloseOnExec(stageErrorFD)
 	step, err := runStage()
 	return reportFailure(&ErrExec{step, err})
 }
 
-// reportFailure tells the keeper why its child gives up, and returns the child's exit status.
+// reportFailure reports the child's failure to the keeper, and returns the child's exit status.
 func reportFailure(ex *ErrExec) int {
 	b, err := json.Marshal(ex.Report())
 	if err == nil {
@@ -141,7 +141,7 @@ var rlimits = map[string]int{
 	"sigpending": unix.RLIMIT_SIGPENDING, "stack": unix.RLIMIT_STACK,
 }
 
-// RlimitNames are all that Exec.Rlimits may name, sorted.
+// RlimitNames returns the valid names for Exec.Rlimits, sorted.
 func RlimitNames() []string { return slices.Sorted(maps.Keys(rlimits)) }
 
 func stageRlimits(c *stageConfig) error {
@@ -150,7 +150,7 @@ func stageRlimits(c *stageConfig) error {
 		v := c.Rlimits[n]
 		// Use package syscall, so that its Exec does not restore the original descriptor limit.
 		if err := syscall.Setrlimit(rlimits[n], &syscall.Rlimit{Cur: v, Max: v}); err != nil {
-			return fmt.Errorf("%s to %d: %w", n, v, err)
+			return fmt.Errorf("cannot set %s to %d: %w", n, v, err)
 		}
 	}
 	return nil
@@ -167,14 +167,14 @@ func stageUser(c *Exec) error {
 		groups = unsafe.Pointer(&cred.Groups[0])
 	}
 	if _, _, e := syscall.RawSyscall(unix.SYS_SETGROUPS, uintptr(len(cred.Groups)), uintptr(groups), 0); e != 0 {
-		return fmt.Errorf("groups %v: %w", cred.Groups, e)
+		return fmt.Errorf("cannot set the supplementary groups %v: %w", cred.Groups, e)
 	}
 	gid, uid := uintptr(cred.Gid), uintptr(cred.Uid)
 	if _, _, e := syscall.RawSyscall(unix.SYS_SETRESGID, gid, gid, gid); e != 0 {
-		return fmt.Errorf("group %d: %w", cred.Gid, e)
+		return fmt.Errorf("cannot switch to group %d: %w", cred.Gid, e)
 	}
 	if _, _, e := syscall.RawSyscall(unix.SYS_SETRESUID, uid, uid, uid); e != 0 {
-		return fmt.Errorf("user %d: %w", cred.Uid, e)
+		return fmt.Errorf("cannot switch to user %d: %w", cred.Uid, e)
 	}
 	return nil
 }
@@ -218,17 +218,17 @@ func stageDescriptors(c *stageConfig) error {
 // Check returns an error for an invalid Exec. It has no side effects.
 func Check(e *Exec) error {
 	if len(e.Argv) == 0 || e.Argv[0] == "" {
-		return errors.New("there is no command")
+		return errors.New("no command was specified")
 	}
 	if e.Dir != "" && !filepath.IsAbs(e.Dir) {
-		return fmt.Errorf("the working directory %q is not absolute", e.Dir)
+		return fmt.Errorf("working directory %q must be an absolute path", e.Dir)
 	}
 	if slices.ContainsFunc(slices.Concat(e.Argv, e.Env, []string{e.Dir, e.Hostname}), func(s string) bool { return strings.IndexByte(s, 0) >= 0 }) {
-		return errors.New("an argument or variable holds a zero byte")
+		return errors.New("an argument or environment variable contains a NUL byte")
 	}
 	for n := range e.Rlimits {
 		if _, ok := rlimits[n]; !ok {
-			return fmt.Errorf("%q is not a limit", n)
+			return fmt.Errorf("unknown rlimit %q", n)
 		}
 	}
 	if _, err := capabilitySet(e.Capabilities); err != nil {
@@ -239,7 +239,7 @@ func Check(e *Exec) error {
 	}
 	for _, s := range e.Secrets {
 		if s.Name == "" || strings.ContainsAny(s.Name, "=\x00") || !filepath.IsAbs(s.File) {
-			return fmt.Errorf("the secret %q from %q", s.Name, s.File)
+			return fmt.Errorf("secret %q from file %q needs a valid variable name and an absolute path", s.Name, s.File)
 		}
 	}
 	return nil
@@ -248,12 +248,12 @@ func Check(e *Exec) error {
 func checkView(e *Exec) error {
 	for _, m := range e.Mounts {
 		if !filepath.IsAbs(m.Source) || !filepath.IsAbs(m.Target) || m.Beneath != "" && !filepath.IsAbs(m.Beneath) {
-			return fmt.Errorf("the mount of %q on %q is not absolute", m.Source, m.Target)
+			return fmt.Errorf("the mount of %q on %q must use absolute paths", m.Source, m.Target)
 		}
 	}
 	for _, p := range e.ReadOnlyPaths {
 		if !filepath.IsAbs(p) {
-			return fmt.Errorf("the read-only path %q is not absolute", p)
+			return fmt.Errorf("read-only path %q must be absolute", p)
 		}
 	}
 	return nil

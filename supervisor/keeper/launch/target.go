@@ -13,10 +13,10 @@ import (
 // maxLinks bounds the links on the way to a mount point, as the kernel does.
 const maxLinks = 40
 
-// point says what a missing mount point is made as: a directory or an empty file.
+// point specifies how to create a missing mount point: as a directory or an empty file.
 type point struct{ dir bool }
 
-// mark returns the extended attribute of all that is created for the mount point.
+// mark returns the extended attribute for everything that is created for the mount point.
 func (p *point) mark() string {
 	if p.dir {
 		return directoryMark
@@ -40,7 +40,7 @@ func openTarget(path string, missing *point) (int, error) {
 		}
 		op := "open"
 		if missing != nil {
-			op = "make mount point"
+			op = "create mount point"
 		}
 		return -1, &os.PathError{Op: op, Path: path, Err: err}
 	}
@@ -116,7 +116,7 @@ func (w *walk) more() bool {
 	return slices.ContainsFunc(w.rest, func(n string) bool { return n != "" && n != "." })
 }
 
-// make makes one directory or empty file.
+// make creates one directory or empty file.
 func (w *walk) make(name string, dir bool) error {
 	if dir {
 		return unix.Mkdirat(w.at, name, 0o755)
@@ -131,7 +131,7 @@ func (w *walk) make(name string, dir bool) error {
 // follow follows a link that root or the keeper's user owns. It reads the link by descriptor, so it cannot be swapped.
 func (w *walk) follow(fd int, name string, st *unix.Stat_t) error {
 	if st.Uid != 0 && int(st.Uid) != os.Geteuid() {
-		return fmt.Errorf("%s is a symbolic link of user %d, which is not followed: %w", name, st.Uid, unix.ELOOP)
+		return fmt.Errorf("refusing to follow symbolic link %s, which is owned by user %d: %w", name, st.Uid, unix.ELOOP)
 	}
 	if w.links++; w.links > maxLinks {
 		return unix.ELOOP

@@ -9,11 +9,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// When a thread ends, Linux gives its children to the first thread, among whose children the keeper looks for orphans at
+// When a thread exits, Linux gives its children to the first thread, whose children the keeper searches for orphans at
 // every exit. With thousands of members there, that would be most of the cost of a stop. So a thread that has forked
-// undoes its setup and stays for the next fork, where it can.
+// undoes its setup where possible, and is reused for the next fork.
 
-// idleThreads is how many threads stay: more than the starts that supd asks for at once.
+// idleThreads is how many threads are kept. It exceeds the number of starts that supd requests concurrently.
 const idleThreads = 32
 
 // setup runs on a thread that it may change, and reports whether the thread is as it was, apart from no_new_privs.
@@ -22,7 +22,7 @@ type setup func() (undone bool)
 // threadPool has the threads that wait for a setup. Any may have no_new_privs set, which cannot be undone.
 type threadPool struct {
 	closing sync.RWMutex // guards home
-	home    []namespace  // the keeper's own; empty if it may make none
+	home    []namespace  // the keeper's own; empty if it cannot create any
 
 	mu     sync.Mutex // guards what follows
 	idle   []chan setup
@@ -67,7 +67,7 @@ func (p *threadPool) close() {
 	p.home = nil
 }
 
-// run calls f, which joins these namespaces and sets up e, on a thread of its own. It does not wait for f.
+// run calls f, which joins these namespaces and sets up e, on a dedicated thread. It does not wait for f.
 func (p *threadPool) run(e *Exec, join []namespace, f func()) {
 	changed := namespaceFlags(e)
 	for _, n := range join {
@@ -80,7 +80,7 @@ func (p *threadPool) run(e *Exec, join []namespace, f func()) {
 	p.borrow(changed, f)
 }
 
-// borrow calls f, which changes no namespaces but these, on a thread that stays. It does not wait for f.
+// borrow calls f, which changes only these namespaces, on a pooled thread. It does not wait for f.
 func (p *threadPool) borrow(changed int, f func()) {
 	p.start(func() bool { return p.undoing(changed, f) })
 }

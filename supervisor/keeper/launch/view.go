@@ -29,7 +29,7 @@ func (s *viewStep) close() {
 	}
 }
 
-// NeedsView reports whether a mount namespace is wanted.
+// NeedsView reports whether e needs a mount namespace.
 func NeedsView(e *Exec) bool { return len(e.Mounts) > 0 || len(e.ReadOnlyPaths) > 0 }
 
 // viewSteps orders the changes parents first, so that a mount below a read-only path stays writable and no mount hides
@@ -49,15 +49,15 @@ func viewSteps(e *Exec) []viewStep {
 	return steps
 }
 
-// stageMounts makes the private view. Mounts of the host still come through, none of ours go out.
+// stageMounts creates the private view. Host mounts propagate in, but ours do not propagate out.
 func stageMounts(e *Exec) error {
 	if !NeedsView(e) {
 		return nil
 	}
 	if err := unix.Mount("", "/", "", unix.MS_REC|unix.MS_SLAVE, ""); err != nil {
-		return &os.PathError{Op: "make private", Path: "/", Err: err}
+		return &os.PathError{Op: "set mount propagation on", Path: "/", Err: err}
 	}
-	defer unix.Umask(unix.Umask(0o022)) // every user must get through new mount points
+	defer unix.Umask(unix.Umask(0o022)) // every user must be able to traverse new mount points
 	if err := prepareHostPaths(e); err != nil {
 		return err
 	}
@@ -128,7 +128,7 @@ func (s viewStep) do() error {
 	return nil
 }
 
-// target opens the mount point, and makes it where there is none.
+// target opens the mount point, and creates it if it is missing.
 func (s viewStep) target() (int, error) {
 	if s.asIs {
 		return openTarget(s.path, nil)
@@ -151,7 +151,7 @@ func openSource(m *Mount) (int, error) {
 	}
 	rel, err := filepath.Rel(m.Beneath, m.Source)
 	if err != nil || !filepath.IsLocal(rel) {
-		return -1, fmt.Errorf("the source %s is not beneath %s: %w", m.Source, m.Beneath, unix.EXDEV)
+		return -1, fmt.Errorf("mount source %s is not beneath %s: %w", m.Source, m.Beneath, unix.EXDEV)
 	}
 	dir, err := unix.Open(m.Beneath, unix.O_PATH|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	if err != nil {
@@ -167,9 +167,9 @@ func openSource(m *Mount) (int, error) {
 		case errors.Is(err, unix.EAGAIN) && try < 100, errors.Is(err, unix.EINTR): // something was renamed meanwhile
 			continue
 		case errors.Is(err, unix.EXDEV):
-			return -1, fmt.Errorf("the source %s: a link leads out of %s: %w", m.Source, m.Beneath, err)
+			return -1, fmt.Errorf("mount source %s contains a symbolic link that leads outside %s: %w", m.Source, m.Beneath, err)
 		case errors.Is(err, unix.ENOSYS):
-			return -1, fmt.Errorf("mounting part of a volume (%s) needs Linux 5.6 or later: %w", m.Source, err)
+			return -1, fmt.Errorf("mounting part of a volume (%s) requires Linux 5.6 or later: %w", m.Source, err)
 		}
 		return -1, &os.PathError{Op: "open source", Path: m.Source, Err: err}
 	}
@@ -218,7 +218,7 @@ func remountReadOnly(path string) error {
 	return unix.Mount("", ViewFDPath(fd), "", unix.MS_BIND|unix.MS_REMOUNT|unix.MS_RDONLY|keep, "")
 }
 
-// keepWritable are what a read-only root leaves as they are: few programs do without them.
+// keepWritable are the paths that stay writable under a read-only root, because most programs need them.
 var keepWritable = []string{"/dev", "/proc"}
 
 func readOnlyPath(path string) error {
@@ -259,7 +259,7 @@ func readOnlyRoot() error {
 	}
 	err := unix.MountSetattr(unix.AT_FDCWD, "/", unix.AT_RECURSIVE, &unix.MountAttr{Attr_set: unix.MOUNT_ATTR_RDONLY})
 	if errors.Is(err, unix.ENOSYS) { // a remount would leave what is mounted below writable
-		return fmt.Errorf("a read-only root needs Linux 5.12 or later: %w", err)
+		return fmt.Errorf("a read-only root file system requires Linux 5.12 or later: %w", err)
 	}
 	if err != nil {
 		return err

@@ -6,8 +6,8 @@ import (
 	"supd/supervisor/keeper/proc"
 )
 
-// Volume is a member's data directory as supd has seen it. Under systemd supd has its own mount namespace, which does
-// not follow the host's mounts if those have private propagation. So only the keeper can tell what a member would get.
+// Volume is a member's data directory as supd has seen it. Under systemd, supd has its own mount namespace, which does
+// not follow the host's mounts if those have private propagation. So only the keeper can check what a member would see.
 type Volume struct {
 	Path string `json:"path"`
 	Dev  uint64 `json:"dev"`
@@ -27,8 +27,8 @@ func checkVolumes(volumes []Volume) error {
 			return fmt.Errorf("%w. If the volume's disk is not mounted, mount it", err)
 		}
 		if got != want {
-			return fmt.Errorf("%s is not on the file system that supd has checked, because a disk was mounted or unmounted there. "+
-				"Mount the volume's disk. If it is mounted, run systemctl restart supd on the node and restart the member", want.Path)
+			return fmt.Errorf("%s is not on the file system that supd checked, because a disk was mounted or unmounted there. "+
+				"Mount the volume's disk. If it is already mounted, restart supd on the node (systemctl restart supd) and then restart the member", want.Path)
 		}
 	}
 	return nil

@@ -8,7 +8,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// DefaultMax is the default limit of one start's log. The logs of earlier starts share the same amount again.
+// DefaultMax is the default size limit of one start's log. The logs of earlier starts share a second budget of that
+// size.
 const DefaultMax = 32 << 20
 
 // MinMax is the lowest limit: with less, too little would be left between two checks.
@@ -21,8 +22,8 @@ const (
 	UnwatchedCheck = 10 * time.Second // for a quiet log that inotify cannot watch
 )
 
-// NextCheck returns the pause before the next check. It doubles the last pause, was, in which grown bytes were written,
-// but lets at most an eighth of the limit be written at that rate.
+// NextCheck returns the delay before the next check. It doubles the previous delay, was, during which the log grew by
+// grown bytes, but caps it so that at most an eighth of the limit is written at that rate.
 func NextCheck(was time.Duration, grown, limit int64) time.Duration {
 	d := min(max(2*was, FirstCheck), slowestCheck)
 	if grown > 0 {
@@ -40,7 +41,7 @@ func PunchTo(head, size, limit, block int64) int64 {
 }
 
 // ErrNoHoles means that the file system cannot free blocks inside a file.
-var ErrNoHoles = errors.New("the file system can't punch holes")
+var ErrNoHoles = errors.New("the file system does not support hole punching")
 
 // Punch frees the blocks before head. The file's size and offsets stay.
 func Punch(fd int, head int64) error {
@@ -63,7 +64,7 @@ func Fold(fd int) error {
 	return os.NewSyscallError("fallocate", unix.Fallocate(fd, unix.FALLOC_FL_COLLAPSE_RANGE, 0, FoldSize))
 }
 
-// FirstData returns the first offset from at on that is not in a hole.
+// FirstData returns the first offset, starting at at, that is not in a hole.
 func FirstData(fd int, at int64) (int64, error) {
 	d, err := unix.Seek(fd, at, unix.SEEK_DATA)
 	switch {
@@ -118,7 +119,7 @@ func punchKept(path string, st *unix.Stat_t, limit int64) error {
 	}
 	defer unix.Close(fd)
 	if err = Punch(fd, PunchTo(0, st.Size, limit, BlockSize(st))); errors.Is(err, ErrNoHoles) {
-		return nil // it is the one that --previous shows: better too long than not there
+		return nil // --previous shows this log, so keep it even if it is too long
 	}
 	return err
 }

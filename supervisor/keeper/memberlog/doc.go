@@ -1,10 +1,9 @@
-// Package memberlog keeps the log files of a member's process: a new file for each start, a bound on its
-// size, an index of times beside it, and a reader that follows it over restarts.
+// Package memberlog manages the log files of a member's process: a new file for each start, a size limit, a time
+// index, and a reader that follows the log across restarts.
 //
-// A process writes to its log itself, so nothing here stands between the two. A log is bounded from its
-// head: punching a hole gives the oldest blocks back and leaves all offsets as they are, for the process and
-// for readers. Reading needs no keeper.
+// A process writes directly to its log. The size limit is enforced by punching a hole at the start of the file, which
+// frees the oldest blocks and keeps all offsets valid for the process and for readers. Reading does not need a keeper.
 //
-//	LOG, LOG.1 ... LOG.5        the log of the present start and those of earlier ones
-//	LOG.idx, LOG.1.idx, ...     how long the log was at what time, for Options.Since; a help only
+//	LOG, LOG.1 ... LOG.5        the logs of the current start and of earlier ones
+//	LOG.idx, LOG.1.idx, ...     the log's length over time, for Options.Since; only a hint
 package memberlog

@@ -21,7 +21,7 @@ const (
 
 func indexPath(log string) string { return log + ".idx" }
 
-// mark says that all before offset was written at or before a time, in nanoseconds since 1970.
+// mark records that everything before offset was written at or before a time, in nanoseconds since 1970.
 type mark struct {
 	at     int64
 	offset int64
@@ -76,8 +76,8 @@ func thin(marks []mark, head int64) []mark {
 	return out
 }
 
-// since returns the offset from which the log may hold data written at or after a time. It errs towards too much, also
-// if the clock was set back. Everything after the last entry is included.
+// since returns the offset from which the log may hold data written at or after a time. It errs toward including too
+// much, even if the clock was set back. Everything after the last entry is included.
 func since(marks []mark, at int64) int64 {
 	var before int64
 	for _, m := range marks {
@@ -141,7 +141,7 @@ func (x *Index) add(m mark, head int64) error {
 	return nil
 }
 
-// renew takes over the index that is there, thinned if it is full, or begins one.
+// renew reuses the existing index, thinned if it is full, or creates one.
 func (x *Index) renew(m mark, head int64) error {
 	marks, err := readIndex(x.log, x.ino, m.offset)
 	if err != nil {

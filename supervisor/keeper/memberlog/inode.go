@@ -35,7 +35,7 @@ func readRecentInodes(path string) (recent recentInodes) {
 	return recent
 }
 
-// occupy takes the recent numbers that are free with unnamed files, until release is called.
+// occupy reserves the free recent inode numbers with unnamed files, until release is called.
 func (recent recentInodes) occupy(dir string) (release func()) {
 	var held []int
 	for range recent {

@@ -12,15 +12,15 @@ import (
 // Kept is how many logs of earlier starts are kept beside the current one.
 const Kept = 5
 
-// followEvery is how often a follower looks for more at the end of a log.
+// followEvery is how often a follower polls the end of a log.
 const followEvery = 100 * time.Millisecond
 
 // Options choose what Open reads.
 type Options struct {
 	Previous bool      // the log of the start before this one; Follow is then ignored
-	Tail     int       // only the last so many lines; 0 = all, negative = none
+	Tail     int       // number of lines from the end; 0 = all, negative = none
 	Since    time.Time // only output from then on, also of earlier starts; zero = this start's
-	Follow   bool      // go on with what is written later, also over restarts, until Close
+	Follow   bool      // keep reading new output, across restarts, until Close
 	// Timestamps puts a time before each line of the log, as exact as Since.
 	Timestamps bool
 }
@@ -62,7 +62,7 @@ type reader struct {
 	path   string
 	follow bool
 	stamps bool
-	chain  bool        // go on with the log of the next start
+	chain  bool        // continue with the log of the next start
 	last   os.FileInfo // without follow: where to end
 	end    int64
 	closed chan struct{}
@@ -74,7 +74,7 @@ type reader struct {
 	skip bool  // skip the rest of a line whose beginning is gone
 	lost int64 // bytes punched before they were read
 	text []byte
-	mid  bool // what was read last doesn't end a line
+	mid  bool // the last read ended in the middle of a line
 }
 
 func (l *reader) Close() error {
@@ -109,7 +109,7 @@ func (l *reader) Read(p []byte) (int, error) {
 	}
 }
 
-// read reads what there is, in this file or, if that has ended, in the next.
+// read reads the available data from this file or, at its end, from the next.
 func (l *reader) read(p []byte) (int, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -141,11 +141,11 @@ func (l *reader) read(p []byte) (int, error) {
 	}
 }
 
-// switchLocked goes on with the log of the next start.
+// switchLocked continues with the log of the next start.
 func (l *reader) switchLocked(next *os.File) error {
 	old := l.f
 	l.f, l.at, l.skip, l.lost = next, 0, false, 0
-	if l.mid { // its last line was never ended
+	if l.mid { // its last line has no newline
 		l.text, l.mid = []byte("\n"), false
 	}
 	return errors.Join(old.Close(), l.startLocked())
@@ -190,10 +190,10 @@ func (l *reader) nextLocked() (*os.File, error) {
 	if oldest < 0 {
 		return nil, nil
 	}
-	return openIfThere(keptPath(l.path, oldest)) // ours has been dropped: go on with what is kept
+	return openIfThere(keptPath(l.path, oldest)) // ours was deleted: continue with the oldest remaining log
 }
 
-// followerLocked opens the file after ours, which is at i, unless a rotation is under way.
+// followerLocked opens the file after ours, which is at i, unless a rotation is in progress.
 func (l *reader) followerLocked(ours os.FileInfo, i int) (*os.File, error) {
 	f, err := openIfThere(keptPath(l.path, i-1))
 	if f == nil || err != nil {
@@ -222,11 +222,11 @@ func (l *reader) truncatedLocked(st os.FileInfo) {
 	}
 	if st.Size() < l.at {
 		l.at, l.skip, l.lost = 0, false, 0
-		l.insertLineLocked("[supd: the log was truncated here, as by a program that opens /dev/stdout with >; output = \"pipe\" keeps it whole]\n")
+		l.insertLineLocked("[supd: the log was truncated here, possibly by a program that opened /dev/stdout with >. To prevent this, set output = \"pipe\"]\n")
 	}
 }
 
-// insertLineLocked inserts a line of supd's own into the output.
+// insertLineLocked inserts a notice from supd into the output.
 func (l *reader) insertLineLocked(line string) {
 	if l.mid {
 		line = "\n" + line

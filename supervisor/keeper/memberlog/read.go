@@ -38,7 +38,7 @@ func (l *reader) fileLocked(p []byte) (int, error) {
 			}
 			l.skip = false
 			if l.lost > 0 { // the data is read again after the notice
-				l.insertLineLocked(fmt.Sprintf("[supd: %d bytes were given back here before they were read]\n", l.lost))
+				l.insertLineLocked(fmt.Sprintf("[supd: %d bytes were discarded here before they could be read, because the log reached its size limit]\n", l.lost))
 				l.lost = 0
 				continue
 			}
@@ -136,7 +136,7 @@ func (l *reader) begin(newest int, o *Options) error {
 	}
 }
 
-// placeLocked seeks to the first wanted line of the current file, and subtracts the lines from there on from tail.
+// placeLocked seeks to the first requested line of the current file, and subtracts the remaining lines from tail.
 func (l *reader) placeLocked(path string, o *Options, tail *int) error {
 	st, err := l.f.Stat()
 	if err != nil {
@@ -199,7 +199,7 @@ func lineStart(f io.ReaderAt, at int64) (int64, error) {
 	return at, nil
 }
 
-// tailStart finds the start of the last n lines between two offsets, and how many lines are missing to n. A last line
+// tailStart finds the start of the last n lines between two offsets, and how many lines short of n it is. A last line
 // without a newline counts.
 func tailStart(f io.ReaderAt, from, end int64, n int) (at int64, missing int, err error) {
 	buf := make([]byte, readSize)

@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// stampLocked queues data, which lies at the current offset, with a time before each line: the earliest at which the
-// line is known to have been in the file.
+// stampLocked queues data, which is at the current offset, with a time before each line: the earliest at which the line
+// is known to have been in the file.
 func (l *reader) stampLocked(data []byte) error {
 	var st syscall.Stat_t
 	if err := syscall.Fstat(int(l.f.Fd()), &st); err != nil {

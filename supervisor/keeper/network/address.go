@@ -1,14 +1,14 @@
-// Package network gives a member a network namespace with an address of its own, which its host routes to.
+// Package network gives a member a network namespace with its own address, which the host routes to.
 //
 //	other hosts ── uplink ── host ── sup… ══ eth0 ── member
 //	               answers ARP       Gateway   IP/32
 //	               for IP
 //
-// A namespace is never pinned by a mount. So it ends, with its link and route, when the keeper and the member's
-// processes have ended.
+// A namespace is never pinned by a mount, so it disappears, with its link and route, once the keeper and the member's
+// processes have exited.
 //
-// Host.Run compares the host with what the links need, repairs it, and reports what it cannot repair. It starts one
-// goroutine for each netlink subscription. These only mark what has to be checked, and they end with Run.
+// Host.Run compares the host's configuration with what the links need, repairs it, and reports what it cannot repair.
+// It starts one goroutine for each netlink subscription. These only mark what has to be checked, and exit with Run.
 package network
 
 import (
@@ -19,7 +19,7 @@ import (
 	"net/netip"
 )
 
-// Address is a member's place on the network. The zero value means that the member shares the host's.
+// Address is a member's network configuration. The zero value means that the member shares the host's network.
 type Address struct {
 	IP netip.Addr `json:"ip"`
 	// IPv6 is optional.
@@ -28,7 +28,7 @@ type Address struct {
 	Gateway netip.Addr `json:"gateway"`
 	// Pool holds IP and the addresses of the other members.
 	Pool netip.Prefix `json:"pool"`
-	// Local means that the pool exists on this machine only, so the address is announced nowhere.
+	// Local means that the pool exists only on this host, so the address is not announced.
 	Local bool `json:"local,omitempty"`
 }
 
@@ -40,7 +40,7 @@ func (a Address) Check() error {
 	if a.IsZero() || a.IP.Is4() && a.Pool.Contains(a.IP) && a.Gateway.Is4() && a.Gateway.IsLinkLocalUnicast() && !a.IPv6.Is4() {
 		return nil
 	}
-	return errors.New("an address needs an IPv4 address, the pool that holds it and a link-local gateway")
+	return errors.New("a member address requires an IPv4 address, a pool that contains it, and a link-local gateway")
 }
 
 func (a Address) ips() []netip.Addr {
@@ -78,7 +78,7 @@ type Link struct {
 	Member string `json:"-"`
 }
 
-// NewLink returns the link of an address. owner tells apart the members of all keepers of this machine.
+// NewLink returns the link of an address. owner must be unique among the members of all keepers on this host.
 func NewLink(owner string, a Address) Link {
 	if a.IsZero() {
 		return Link{}
@@ -87,7 +87,7 @@ func NewLink(owner string, a Address) Link {
 	return Link{Name: linkPrefix + hex.EncodeToString(sum[:5]), Address: a}
 }
 
-// only returns the network that holds nothing but ip.
+// only returns the network that contains only ip.
 func only(ip netip.Addr) *net.IPNet { return ipNet(netip.PrefixFrom(ip, ip.BitLen())) }
 
 func ipNet(p netip.Prefix) *net.IPNet {

@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// announcer tells the uplink's network that addresses are on this host. One announcer serves many links, because
+// announcer announces on the uplink's network that addresses are on this host. One announcer serves many links, because
 // closing a packet socket takes milliseconds.
 type announcer struct {
 	uplink  *netlink.LinkAttrs

@@ -8,10 +8,11 @@ import (
 	"time"
 )
 
-// announcements is how often an address is announced when it arrives, or when clients may have a wrong entry for it.
+// announcements is how many times an address is announced when it is added, or when clients may have a stale entry for
+// it.
 const announcements = 5
 
-// asksPerPatrol is for how many links each round searches a rival, beside those that have one.
+// asksPerPatrol is how many links each round checks for address conflicts, in addition to those with a known conflict.
 const asksPerPatrol = 16
 
 // maxBackoff bounds the pause after a failure to restore a link, as a multiple of pace.burst.
@@ -30,13 +31,13 @@ func (r *reconciler) checkUplink(links []*attachment) {
 		r.state.err, r.state.ipv6 = r.state.forward(fixed), r.state.forwardIPv6(r.pool, fixed)
 	}
 	if len(fixed.done) > 0 {
-		r.log.Info("repaired the host's network", "what", fixed.done)
+		r.log.Info("repaired the host's network configuration", "what", fixed.done)
 	}
 	all, err := proxied()
 	if err == nil {
 		_, err = r.witnesses.remember(r.state.uplink)
 	}
-	if r.askErr = because("cannot check whether this host answers for its members", err); err != nil {
+	if r.askErr = because("cannot check the proxy ARP and NDP entries for members' addresses", err); err != nil {
 		return
 	}
 	answered := make(map[netip.Addr]bool, len(all))
@@ -50,7 +51,7 @@ func (r *reconciler) checkUplink(links []*attachment) {
 	}
 }
 
-// claim creates the links that are missing and answers for them again, unless another machine has their address by now.
+// claim recreates missing links and proxy entries, unless another host has taken their address.
 func (r *reconciler) claim(links []*attachment, now time.Time) {
 	plugged := r.state.plugged()
 	var wanted []*attachment
@@ -87,7 +88,7 @@ func (r *reconciler) claim(links []*attachment, now time.Time) {
 }
 
 // restoreUnlessFenced restores a link if its member may have it. Fencing removes links without waiting for Run, and may
-// do so just before the link is restored. So the link is removed again if the lease has ended in the meantime.
+// do so just before the link is restored. So the link is removed again if the lease has expired in the meantime.
 func (r *reconciler) restoreUnlessFenced(a *attachment) error {
 	end := r.owner.LeaseEnd()
 	if !r.owner.MayClaim(a.Member) {
@@ -111,7 +112,7 @@ func (r *reconciler) restore(a *attachment) error {
 		}
 		a.missing, a.unanswered = false, !a.Local
 		r.markLinks(func(o *attachment) bool { return o == a })
-		r.log.Info("recreated a member's link", "member", a.Member)
+		r.log.Info("recreated a member's network link", "member", a.Member)
 	}
 	if !r.state.plugged() {
 		return nil
@@ -123,8 +124,8 @@ func (r *reconciler) restore(a *attachment) error {
 	return nil
 }
 
-// searchRivals asks whether other machines answer for the addresses that were asked for longest ago. Those that have no
-// rival are announced, in case a client has missed the earlier announcements.
+// searchRivals checks the least recently probed addresses for conflicts. Those without a conflict are announced, in
+// case a client has missed the earlier announcements.
 func (r *reconciler) searchRivals(links []*attachment, now time.Time) {
 	if !r.state.plugged() {
 		return
@@ -132,12 +133,12 @@ func (r *reconciler) searchRivals(links []*attachment, now time.Time) {
 	var contested, due []*attachment
 	for _, a := range links {
 		switch {
-		case a.missing || a.unanswered: // claim asks for these
+		case a.missing || a.unanswered: // claim probes these
 		case a.rival != nil:
 			contested = append(contested, a)
 		case a.adopted:
 			due = append(due, a)
-		case a.asked.IsZero(): // it was asked for when it arrived
+		case a.asked.IsZero(): // it was probed when it was added
 			a.asked = now
 		case now.Sub(a.asked) >= r.pace.ask:
 			due = append(due, a)
@@ -185,8 +186,8 @@ func (r *reconciler) announce(links []*attachment, now time.Time) {
 			failed, last = failed+1, err
 		}
 	}
-	if failed > 0 { // the host still answers those who ask
-		r.log.Warn("some addresses were not announced, which is retried", "err", fmt.Errorf("%d of %d, the last: %w", failed, len(links), last))
+	if failed > 0 { // the host still answers ARP and NDP requests
+		r.log.Warn("failed to announce some addresses, will retry", "err", fmt.Errorf("%d of %d failed, last error: %w", failed, len(links), last))
 	}
 }
 

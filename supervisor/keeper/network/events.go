@@ -13,14 +13,14 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// changes says what netlink events have named since the last check.
+// changes records what netlink events have touched since the last check.
 type changes struct {
 	host     bool // what all links share
 	firewall bool
 	links    bool // all of them
 }
 
-// noNSID stands for a namespace that has no number in the host's.
+// noNSID means that a namespace has no ID in the host's namespace.
 const noNSID = -1
 
 // eventBuffer is how many bytes of events may wait. The kernel expires several neighbor entries of every link at once.
@@ -35,7 +35,7 @@ type subscriptions struct {
 	err error      // why some reports do not arrive
 }
 
-// subscribe has the kernel's events mark what has changed in h.
+// subscribe starts listening to kernel events, which mark what has changed in h.
 func subscribe(h *Host) *subscriptions {
 	s := &subscriptions{}
 	routing := []int{
@@ -88,7 +88,7 @@ func (s *subscriptions) failure() error {
 	if s.err == nil {
 		return nil
 	}
-	return advise(because("repairs of the network can take minutes, because the keeper does not receive all netlink events", s.err), "systemctl restart supd-keeper")
+	return advise(because("network repairs may take minutes because the keeper is not receiving all netlink events", s.err), "systemctl restart supd-keeper")
 }
 
 func (s *subscriptions) close() {
@@ -109,7 +109,7 @@ func (sub subscription) open() (*os.File, error) {
 	}
 	err = os.NewSyscallError("bind", unix.Bind(fd, address))
 	if err == nil && sub.allNamespaces {
-		err = because("listening to members' namespaces needs CAP_NET_BROADCAST", unix.SetsockoptInt(fd, unix.SOL_NETLINK, unix.NETLINK_LISTEN_ALL_NSID, 1))
+		err = because("monitoring members' network namespaces requires CAP_NET_BROADCAST", unix.SetsockoptInt(fd, unix.SOL_NETLINK, unix.NETLINK_LISTEN_ALL_NSID, 1))
 	}
 	if err != nil {
 		unix.Close(fd)

@@ -17,7 +17,8 @@ type Fault struct {
 	Members []string `json:"members,omitempty"`
 }
 
-// String returns the cause and the command.
+// String returns the cause and the command. Package hostcheck splits the result at the text between them, also for
+// keepers of other versions, so that text must not change.
 func (f Fault) String() string { return f.Cause + ". On that host, run: " + f.Command }
 
 func (f Fault) equal(o Fault) bool {
@@ -58,7 +59,7 @@ func (l faultList) add(err error, members ...string) {
 // faultGrace is how long a fault must last to be reported. Reloading a firewall or a network manager takes less.
 const faultGrace = 2 * time.Second
 
-// faultAges remembers since when each cause has been seen without interruption.
+// faultAges records since when each cause has been present without interruption.
 type faultAges map[string]time.Time
 
 // lasting notes the present faults, and returns those that are at least as old as grace, sorted.

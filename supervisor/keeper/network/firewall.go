@@ -14,8 +14,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// firewall is the host's packet filter, as far as it was needed. supd never changes it. Its methods accept a nil
-// receiver where they say so.
+// firewall holds the parts of the host's packet filter that were read so far. supd never changes it. Its methods accept
+// a nil receiver where documented.
 type firewall struct {
 	hooked []baseChain
 	legacy legacyTable // as read
@@ -94,7 +94,7 @@ func managerOf(t nftables.Table, chains []*nftables.Chain) manager {
 	return byNftables
 }
 
-// outdated reports whether the firewall has to be read again although no event says so. f may be nil.
+// outdated reports whether the firewall has to be read again even without an event. f may be nil.
 func (f *firewall) outdated() bool {
 	if f == nil || f.err != nil {
 		return true
@@ -108,12 +108,12 @@ func (f *firewall) failure() error {
 	if f == nil || f.err == nil {
 		return nil
 	}
-	return advise(because("cannot check whether the firewall lets members' traffic pass", f.err), "nft list ruleset")
+	return advise(because("cannot check whether the firewall allows member traffic", f.err), "nft list ruleset")
 }
 
 // verdicts are what the firewall does to one link.
 type verdicts struct {
-	cutOff   error   // clients on other machines cannot connect
+	cutOff   error   // clients on other hosts cannot connect
 	hindered []error // other traffic is dropped
 }
 
@@ -138,7 +138,7 @@ func (f *firewall) check(l Link, index int, uplink *netlink.LinkAttrs) *verdicts
 		up := device{uplink.Name, uplink.Index}
 		err := f.blocks("connections to members", packet{hook: forward, in: up, out: own, to: ip})
 		if err == nil {
-			err = f.blocks("members' replies", packet{hook: forward, in: own, out: up, from: ip, established: true})
+			err = f.blocks("replies from members", packet{hook: forward, in: own, out: up, from: ip, established: true})
 		}
 		switch {
 		case err == nil:
@@ -150,12 +150,12 @@ func (f *firewall) check(l Link, index int, uplink *netlink.LinkAttrs) *verdicts
 		}
 	}
 	if v.cutOff == nil {
-		hinder("members' DNS queries", packet{hook: *nftables.ChainHookInput, in: own, from: l.IP, to: l.Gateway, protocol: unix.IPPROTO_UDP, port: 53})
+		hinder("DNS queries from members", packet{hook: *nftables.ChainHookInput, in: own, from: l.IP, to: l.Gateway, protocol: unix.IPPROTO_UDP, port: 53})
 	}
 	return v
 }
 
-// checkLocalPool returns an error if the firewall drops an ordinary connection between two members of this machine.
+// checkLocalPool returns an error if the firewall drops an ordinary connection between two members on this host.
 func (f *firewall) checkLocalPool() error {
 	const postgres = 5432
 	return errors.Join(f.blocks("connections between members", packet{
@@ -237,8 +237,8 @@ func (f *firewall) rules(t *ruleTable, chain string) (rules [][]expr.Any, ok boo
 	return rules, true
 }
 
-// set returns a set or map, or nil if its content is not known. That is no error: the library cannot read every type of
-// key, and a rule that uses such a set counts as one that may match.
+// set returns a set or map, or nil if its content is unknown. That is not an error: the library cannot read every type
+// of key, and a rule that uses such a set counts as one that may match.
 func (t *ruleTable) set(name string) *set {
 	if s, read := t.sets[name]; read {
 		return s

@@ -19,14 +19,14 @@ type Host struct {
 	pace pace
 	wake chan struct{}
 
-	mu      sync.Mutex // guards what follows, and the fields of attachments that say so
+	mu      sync.Mutex // guards what follows, and the fields of attachments that are marked so
 	links   []*attachment
 	changed changes
 
 	preparing sync.Mutex // held by prepare
 }
 
-// attachment is a link that Run looks after.
+// attachment is a link that Run maintains.
 type attachment struct {
 	Link
 
@@ -50,12 +50,12 @@ func (a *attachment) ifAttached(f func() error) error {
 	return f()
 }
 
-// NewHost makes a Host. It changes nothing before the first link.
+// NewHost returns a Host. It changes nothing before the first link.
 func NewHost(log *slog.Logger) *Host {
 	return &Host{log: log, pace: defaultPace(), wake: make(chan struct{}, 1)}
 }
 
-// Possible returns why members on this machine could not reach each other by addresses of their own, or nil.
+// Possible returns the reason why members on this host could not reach each other at their own addresses, or nil.
 func Possible() error {
 	ns, err := NewNamespace()
 	if err != nil {
@@ -65,7 +65,7 @@ func Possible() error {
 	pair := netlink.NewVeth(netlink.NewLinkAttrs())
 	pair.Name, pair.PeerName = linkPrefix, memberEnd
 	if err := Inside(ns, func() error { return netlink.LinkAdd(pair) }); err != nil {
-		return fmt.Errorf("cannot make a veth pair: %w", err)
+		return fmt.Errorf("cannot create a veth pair: %w", err)
 	}
 	rules, err := readFirewall()
 	if err != nil {
@@ -74,8 +74,8 @@ func Possible() error {
 	return rules.checkLocalPool()
 }
 
-// Connect gives ns its link, unless that is there. The error is EADDRINUSE if something else has the address. The
-// caller keeps ns open until Disconnect.
+// Connect gives ns its link, unless that exists. The error is EADDRINUSE if the address is taken. The caller keeps ns
+// open until Disconnect.
 func (h *Host) Connect(l Link, ns *os.File) error {
 	h.mu.Lock()
 	known := h.findLocked(l.Name) != nil
@@ -104,9 +104,9 @@ func (h *Host) connect(l Link, ns *os.File) error {
 		return err
 	}
 	if slices.Contains(host.own, l.IP) {
-		return fmt.Errorf("%s is an address of this host: %w", l.IP, unix.EADDRINUSE)
+		return fmt.Errorf("%s is assigned to this host: %w", l.IP, unix.EADDRINUSE)
 	}
-	if !host.plugged() { // Run asks and announces when it is
+	if !host.plugged() { // Run probes and announces once the carrier is up
 		return l.create(ns, host.mtu())
 	}
 	if err := l.mustBeFree(host.uplink); err != nil {
@@ -123,8 +123,8 @@ func (h *Host) connect(l Link, ns *os.File) error {
 	return out.announce(l)
 }
 
-// Adopt has Run look after an earlier keeper's link that leads to ns. The address may have moved since, so Run searches
-// for a rival before it announces the address. The caller keeps ns open until Disconnect.
+// Adopt makes Run maintain an earlier keeper's link that leads to ns. The address may have moved since, so Run checks
+// for a conflict before it announces the address. The caller keeps ns open until Disconnect.
 func (h *Host) Adopt(l Link, ns *os.File) { h.attach(l, ns, health{adopted: true}) }
 
 func (h *Host) attach(l Link, ns *os.File, state health) {
@@ -136,13 +136,13 @@ func (h *Host) attach(l Link, ns *os.File, state health) {
 	h.signal()
 }
 
-// Disconnect removes a link, if it is there.
+// Disconnect removes a link, if it exists.
 func (h *Host) Disconnect(l Link) error {
 	h.forget(l)
 	return Remove(l)
 }
 
-// forget returns when Run has stopped looking after a link.
+// forget returns when Run has stopped maintaining a link.
 func (h *Host) forget(l Link) {
 	h.mu.Lock()
 	a := h.findLocked(l.Name)
@@ -205,7 +205,7 @@ func (h *Host) prepare(a Address, r *repairs) (s hostState) {
 	if mode == "2" || a.IPv6.IsValid() {
 		err = sourcesTable().restore(r)
 	}
-	s.flaws = append(s.flaws, because("members can send packets from addresses that are not their own", err))
+	s.flaws = append(s.flaws, because("members can send packets with spoofed source addresses", err))
 	return s
 }
 
@@ -224,7 +224,7 @@ func (h *Host) guard(a Address, r *repairs) hostState {
 	if forwards {
 		err = restoreRules(a, in, r)
 	}
-	return hostState{flaws: []error{because("this host may forward packets between its networks", err)}}
+	return hostState{flaws: []error{because("this host may be forwarding packets between its networks", err)}}
 }
 
 func restoreRules(a Address, in interfaces, r *repairs) error {

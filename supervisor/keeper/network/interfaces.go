@@ -11,15 +11,15 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// interfaces are the host's ways to other machines, as a pool sees them.
+// interfaces are the host's network interfaces, classified for one pool.
 type interfaces struct {
 	uplink *netlink.LinkAttrs // in the pool's network; nil if the pool is local
 	source netip.Addr         // the host's address on the uplink
-	others []string           // lead to networks that know nothing of the pool
+	others []string           // lead to networks without a route to the pool
 	own    []netip.Addr       // the host's addresses
 }
 
-// interfacesFor looks at the host as it is now.
+// interfacesFor reads the host's current interfaces.
 func interfacesFor(a Address) (interfaces, error) {
 	var in interfaces
 	all, err := dump(func() ([]netlink.Addr, error) { return netlink.AddrList(nil, netlink.FAMILY_V4) })
@@ -47,7 +47,7 @@ func interfacesFor(a Address) (interfaces, error) {
 		return in, nil
 	}
 	if in.uplink == nil {
-		return in, advise(fmt.Errorf("no Ethernet interface of this host is in the network of the pool %s: %w", a.Pool, unix.ENETUNREACH), "ip address show")
+		return in, advise(fmt.Errorf("this host has no Ethernet interface in the network of pool %s: %w", a.Pool, unix.ENETUNREACH), "ip address show")
 	}
 	in.others = slices.DeleteFunc(in.others, func(name string) bool { return name == in.uplink.Name })
 	return in, nil
@@ -61,7 +61,7 @@ func (in interfaces) names() []string {
 	return append([]string{in.uplink.Name}, in.others...)
 }
 
-// plugged reports whether the uplink is there and has a carrier.
+// plugged reports whether the uplink exists and has a carrier.
 func (in interfaces) plugged() bool {
 	return in.uplink != nil && in.uplink.RawFlags&unix.IFF_LOWER_UP != 0
 }
@@ -90,9 +90,10 @@ func (in interfaces) forwardIPv6(a Address, r *repairs) error {
 	if !a.IPv6.IsValid() {
 		return nil
 	}
-	// For IPv6 Linux has one switch, and with it the host drops the routes that routers have advertised.
+	// IPv6 forwarding is a single host-wide switch, and enabling it drops the routes learned from router
+	// advertisements.
 	if on, err := r.dirs.read("ipv6/conf/all/forwarding"); err != nil || on == "0" {
-		return advise(errors.Join(err, errors.New("this host does not forward IPv6: set net.ipv6.conf.all.forwarding=1 in /etc/sysctl.d, "+
+		return advise(errors.Join(err, errors.New("IPv6 forwarding is disabled on this host. Set net.ipv6.conf.all.forwarding=1 in /etc/sysctl.d, "+
 			"and accept_ra=2 for interfaces that get their routes from router advertisements")), "sysctl net.ipv6.conf.all.forwarding=1")
 	}
 	if in.uplink == nil {

@@ -51,7 +51,7 @@ func readLegacyTable() (t legacyTable, err error) {
 	if err == nil {
 		t, err = fetchLegacyTable()
 	}
-	return t, because("cannot read the rules of iptables-legacy", err)
+	return t, because("cannot read the iptables-legacy rules", err)
 }
 
 func fetchLegacyTable() (t legacyTable, err error) {

@@ -17,7 +17,7 @@ import (
 const memberEnd = "eth0"
 
 // errNoLink means that an end of a link was deleted, renamed or moved.
-var errNoLink = errors.New("the link is missing")
+var errNoLink = errors.New("the network link is missing")
 
 // side is one end of a link. Its value is the second byte of that end's hardware address.
 type side byte
@@ -44,11 +44,11 @@ func findLink(name string) (netlink.Link, error) {
 // find returns the host's end of the link, or nil if there is none.
 func (l Link) find() (netlink.Link, error) { return findLink(l.Name) }
 
-// create connects ns with the host, and replaces what is left of an earlier pair. The route comes last: from then on
-// the member is reached.
+// create connects ns to the host, replacing any remains of an earlier pair. The route is added last, because it makes
+// the member reachable.
 func (l Link) create(ns *os.File, mtu int) error {
 	if err := errors.Join(deleteLink(l.Name), Inside(ns, func() error { return deleteLink(memberEnd) })); err != nil {
-		return fmt.Errorf("cannot remove the remains of the link %s: %w", l.Name, err)
+		return fmt.Errorf("cannot remove stale link %s: %w", l.Name, err)
 	}
 	attrs := netlink.NewLinkAttrs()
 	attrs.Name, attrs.MTU, attrs.HardwareAddr = l.Name, mtu, l.mac(hostSide)
@@ -63,7 +63,7 @@ func (l Link) create(ns *os.File, mtu int) error {
 	}
 	for _, ip := range l.ips() {
 		if err := netlink.RouteAdd(l.route(end, ip)); errors.Is(err, unix.EEXIST) {
-			return advise(fmt.Errorf("this host has another route to %s: %w", ip, unix.EADDRINUSE), "ip route delete "+ip.String())
+			return advise(fmt.Errorf("this host already has a route to %s: %w", ip, unix.EADDRINUSE), "ip route delete "+ip.String())
 		} else if err != nil {
 			return fmt.Errorf("cannot add a route to %s: %w", ip, err)
 		}
@@ -82,7 +82,7 @@ func deleteLink(name string) error {
 	return err
 }
 
-// configure gives both ends their settings. It changes nothing, and causes no netlink event, where they have them.
+// configure applies the settings of both ends. Settings that are already correct cause no change and no netlink event.
 func (l Link) configure(end netlink.Link, ns *os.File, mtu int, r *repairs) error {
 	err := errors.Join(l.configureHostEnd(end, mtu, r), Inside(ns, func() error { return l.configureMemberEnd(mtu, r) }))
 	if err != nil {
@@ -170,7 +170,7 @@ func familyOf(ip netip.Addr) int {
 	return netlink.FAMILY_V6
 }
 
-// addAddress adds an address that can be used at once.
+// addAddress adds an address that is usable immediately.
 func addAddress(to netlink.Link, ip netip.Addr, scope int) error {
 	a := &netlink.Addr{IPNet: only(ip), Scope: scope}
 	if ip.Is6() {
@@ -179,12 +179,12 @@ func addAddress(to netlink.Link, ip netip.Addr, scope int) error {
 	return netlink.AddrAdd(to, a)
 }
 
-// Remove takes the addresses of links off this host, whatever their processes do. The host first stops answering for
-// all of them, because Linux takes tens of milliseconds to delete each link. Zero links and those that are gone are
-// passed over.
+// Remove removes the addresses of links from this host, even if their processes are still running. The host first stops
+// answering for all of them, because Linux takes tens of milliseconds to delete each link. Zero links and missing links
+// are skipped.
 func Remove(links ...Link) error {
 	var errs []error
-	var ends []netlink.Link // deleted by their index, so that a link which is made anew meanwhile stays
+	var ends []netlink.Link // deleted by index, so that a link that is recreated meanwhile survives
 	for _, l := range links {
 		if l.IsZero() {
 			continue

@@ -12,7 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// ownNamespace is that of the calling thread. The main thread, which /proc/self shows, may be in another.
+// ownNamespace is the calling thread's namespace. The main thread, which /proc/self shows, may be in another.
 const ownNamespace = "/proc/thread-self/ns/net"
 
 // inherited are the settings that operators tune for databases, and that Linux resets in a new namespace.
@@ -21,7 +21,7 @@ var inherited = []string{
 	"ipv4/tcp_keepalive_time", "ipv4/tcp_keepalive_intvl", "ipv4/tcp_keepalive_probes", "ipv4/tcp_tw_reuse",
 }
 
-// NewNamespace makes a network namespace without a link. It lasts while the file is open or a process is in it.
+// NewNamespace creates a network namespace without a link. It lasts while the file is open or a process is in it.
 func NewNamespace() (ns *os.File, err error) {
 	values := map[string]string{}
 	for _, name := range inherited {
@@ -33,7 +33,7 @@ func NewNamespace() (ns *os.File, err error) {
 	}
 	err = onThread(func() error {
 		if err := unix.Unshare(unix.CLONE_NEWNET); err != nil {
-			return fmt.Errorf("a network namespace needs root with CAP_SYS_ADMIN and CAP_NET_ADMIN: %w", err)
+			return fmt.Errorf("creating a network namespace requires root with CAP_SYS_ADMIN and CAP_NET_ADMIN: %w", err)
 		}
 		err := setSysctl("ipv4/ip_unprivileged_port_start", "0") // all ports are the member's
 		for name, value := range values {
@@ -64,7 +64,7 @@ func NamespaceOf(pid int) (*os.File, error) {
 	return ns, nil
 }
 
-// Inside calls f on a thread that is in the namespace. Sockets that f makes stay there. A nil ns is the host's.
+// Inside calls f on a thread that is in the namespace. Sockets that f creates stay there. A nil ns is the host's.
 func Inside(ns *os.File, f func() error) error {
 	if ns == nil {
 		return f()

@@ -19,13 +19,13 @@ func neighbors(of *netlink.LinkAttrs) ([]netlink.Neigh, error) {
 		return req.Execute(unix.NETLINK_ROUTE, unix.RTM_NEWNEIGH)
 	})
 	if err != nil {
-		return nil, fmt.Errorf("cannot list the neighbors on %s: %w", of.Name, err)
+		return nil, fmt.Errorf("cannot list the neighbor entries on %s: %w", of.Name, err)
 	}
 	var all []netlink.Neigh
 	for _, m := range messages {
 		n, err := netlink.NeighDeserialize(m)
 		if err != nil {
-			return nil, fmt.Errorf("cannot read a neighbor on %s: %w", of.Name, err)
+			return nil, fmt.Errorf("cannot parse a neighbor entry on %s: %w", of.Name, err)
 		}
 		if n.LinkIndex == of.Index && (n.Family == netlink.FAMILY_V4 || n.Family == netlink.FAMILY_V6) {
 			all = append(all, *n)
@@ -46,7 +46,7 @@ func deleteNeighbor(n *netlink.Neigh) error {
 	return nil
 }
 
-// proxied lists the addresses that this host answers for in place of others.
+// proxied lists the host's proxy ARP and NDP entries.
 func proxied() ([]netlink.Neigh, error) {
 	return dump(func() ([]netlink.Neigh, error) { return netlink.NeighProxyList(0, netlink.FAMILY_ALL) })
 }
@@ -55,7 +55,7 @@ func proxied() ([]netlink.Neigh, error) {
 func (l Link) publish(uplink *netlink.LinkAttrs) error {
 	for _, ip := range l.ips() {
 		if err := netlink.NeighSet(&netlink.Neigh{LinkIndex: uplink.Index, IP: ip.AsSlice(), Flags: netlink.NTF_PROXY}); err != nil {
-			return fmt.Errorf("cannot answer for %s on %s: %w", ip, uplink.Name, err)
+			return fmt.Errorf("cannot add a proxy neighbor entry for %s on %s: %w", ip, uplink.Name, err)
 		}
 	}
 	return nil
@@ -70,7 +70,7 @@ func (l Link) withdraw() error {
 		}
 	}
 	if err != nil {
-		return fmt.Errorf("cannot stop answering for %s: %w", l.IP, err)
+		return fmt.Errorf("cannot remove the proxy neighbor entry for %s: %w", l.IP, err)
 	}
 	return nil
 }

@@ -9,12 +9,13 @@ import (
 	"time"
 )
 
-// Owner is the keeper of the members whose links a Host looks after. Its methods must not block.
+// Owner is the keeper of the members whose links a Host maintains. Its methods must not block.
 type Owner interface {
-	// MayClaim reports whether the host may take a member's address again. It is false for a member whose lease has
-	// ended, because that member may be running on another host.
+	// MayClaim reports whether the host may reclaim a member's address. It is false for a member whose lease has
+	// expired, because that member may be running on another host.
 	MayClaim(member string) bool
-	// LeaseEnd returns a value that changes whenever the lease ends, which is when the links of fenced members are removed.
+	// LeaseEnd returns a value that changes whenever the lease expires, which is when the links of fenced members are
+	// removed.
 	LeaseEnd() time.Duration
 	// Report receives all faults whenever they change.
 	Report(faults []Fault)
@@ -26,7 +27,7 @@ type pace struct {
 	settle   time.Duration // from an event to the check, so that one check covers a burst of events
 	burst    time.Duration // between the first announcements of an address, and between attempts to claim one
 	patrol   time.Duration // between rounds of the periodic checks
-	ask      time.Duration // at least between two searches for a rival of the same address
+	ask      time.Duration // minimum time between two conflict checks of the same address
 	host     time.Duration // between checks of what all links share
 	firewall time.Duration // between readings of the firewall
 	grace    time.Duration // see faultGrace
@@ -53,9 +54,9 @@ type health struct {
 	unclaimed     error         // why the last attempt to create it or to answer for it failed
 	backoff       time.Duration // the pause after that attempt
 	retry         time.Time     // the end of the pause
-	rival         error         // another machine answers too
-	adopted       bool          // an earlier keeper made it, and no search for a rival has run since
-	asked         time.Time     // the last search for a rival
+	rival         error         // another host uses the same address
+	adopted       bool          // an earlier keeper created it, and no conflict check has run since
+	asked         time.Time     // the last conflict check
 	announcements int           // still to send
 	filtered      *verdicts     // nil if the firewall has to be checked
 }
@@ -114,14 +115,14 @@ func (h *Host) Run(ctx context.Context, owner Owner) {
 	}
 }
 
-// recallPool resumes the watch over the rules that an earlier keeper has left.
+// recallPool resumes maintaining the rules that an earlier keeper installed.
 func (r *reconciler) recallPool() {
 	if os.Geteuid() != 0 {
 		return
 	}
 	switch pool, err := installedPool(); {
 	case err != nil: // without CAP_NET_ADMIN no keeper has written any
-		r.log.Debug("cannot look for the nftables rules of an earlier keeper", "err", err)
+		r.log.Debug("cannot check for nftables rules left by an earlier keeper", "err", err)
 	case pool.IsValid():
 		r.pool = Address{IP: pool.Addr(), Pool: pool}
 	}
@@ -217,7 +218,7 @@ func (r *reconciler) checkHost(links []*attachment) bool {
 		r.state = r.prepare(r.pool, fixed)
 	}
 	if len(fixed.done) > 0 {
-		r.log.Info("repaired the host's network", "what", fixed.done)
+		r.log.Info("repaired the host's network configuration", "what", fixed.done)
 	}
 	was, is := before.uplink, r.state.uplink
 	if is == nil {
@@ -257,7 +258,7 @@ func (r *reconciler) checkLink(a *attachment) {
 		a.broken = nil
 	}
 	if len(fixed.done) > 0 {
-		r.log.Info("repaired a member's link", "member", a.Member, "what", fixed.done)
+		r.log.Info("repaired a member's network link", "member", a.Member, "what", fixed.done)
 	}
 }
 
@@ -292,7 +293,7 @@ func (r *reconciler) checkFirewall(links []*attachment, now time.Time) {
 	}
 }
 
-// report tells the owner about the faults that have lasted.
+// report sends the persistent faults to the owner.
 func (r *reconciler) report(links []*attachment, now time.Time) {
 	present := faultList{}
 	for _, err := range append([]error{r.events.failure(), r.filterErr, r.filter.failure(), r.state.ipv6}, r.state.flaws...) {
@@ -300,7 +301,7 @@ func (r *reconciler) report(links []*attachment, now time.Time) {
 	}
 	shared := r.state.err
 	if up := r.state.uplink; shared == nil && up != nil && !r.state.plugged() {
-		shared = advise(fmt.Errorf("the interface %s is down or has no carrier", up.Name), "ip link show "+up.Name)
+		shared = advise(fmt.Errorf("interface %s is down or has no carrier", up.Name), "ip link show "+up.Name)
 	}
 	for _, a := range links {
 		present.add(r.askErr)
@@ -320,11 +321,11 @@ func (r *reconciler) report(links []*attachment, now time.Time) {
 	}
 	for _, f := range faults {
 		if !slices.ContainsFunc(r.reported, func(old Fault) bool { return old.Cause == f.Cause }) {
-			r.log.Error("cannot repair the host's network", "err", f.Cause, "command", f.Command)
+			r.log.Error("cannot repair the host's network configuration", "err", f.Cause, "command", f.Command)
 		}
 	}
 	if len(faults) == 0 {
-		r.log.Info("the host's network has no faults any more")
+		r.log.Info("all host network faults are resolved")
 	}
 	r.reported = faults
 	r.owner.Report(faults)

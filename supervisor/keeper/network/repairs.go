@@ -34,7 +34,7 @@ func (r *repairs) sysctl(name, value string) error {
 }
 
 // sysctlDirs keeps directories of /proc/sys/net open for one namespace. Looking one of them up takes time in proportion
-// to the number of network namespaces on the machine. A nil map keeps nothing open.
+// to the number of network namespaces on the host. A nil map keeps nothing open.
 type sysctlDirs map[string]*os.Root
 
 func (d sysctlDirs) read(name string) (string, error) {

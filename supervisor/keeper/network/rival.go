@@ -14,23 +14,23 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// An address counts as free when so many questions for it have gone unanswered, each for so long.
+// An address is considered free after this many probes have each gone unanswered for answerWait.
 const (
 	questions  = 2
 	answerWait = 100 * time.Millisecond
 )
 
-// maxAsked bounds the addresses in one round of questions. Each takes an entry of the kernel's neighbor table.
+// maxAsked limits the addresses in one round of probes. Each uses an entry in the kernel's neighbor table.
 const maxAsked = 128
 
-// rivals are the hardware addresses of other machines that answer for members' addresses.
+// rivals are the hardware addresses of other hosts that answer for members' addresses.
 type rivals map[netip.Addr]net.HardwareAddr
 
-// findRivals asks the uplink's network for the addresses. The kernel asks, from the host's address: hosts that answer
-// for a member ignore the probes of RFC 5227.
+// findRivals probes the uplink's network for the addresses. The kernel sends the probes from the host's address,
+// because hosts that proxy for a member ignore RFC 5227 probes.
 //
-// An answer to a broadcast may come from the table of a switch, as in EVPN, long after the address has left the
-// machine that it names. So that machine is asked again by unicast, and only its own answer counts.
+// The reply to a broadcast may come from a switch's table, as in EVPN, long after the address has left the host that it
+// names. So that host is probed again by unicast, and only its own reply counts.
 func findRivals(ips []netip.Addr, uplink *netlink.LinkAttrs, broadcasts int) (rivals, error) {
 	found := rivals{}
 	for some := range slices.Chunk(ips, maxAsked) {
@@ -39,15 +39,15 @@ func findRivals(ips []netip.Addr, uplink *netlink.LinkAttrs, broadcasts int) (ri
 			named, err = ask(slices.Collect(maps.Keys(named)), named, uplink, questions)
 		}
 		if err != nil {
-			return nil, fmt.Errorf("cannot ask on %s whether another machine has a member's address: %w", uplink.Name, err)
+			return nil, fmt.Errorf("cannot check for address conflicts on %s: %w", uplink.Name, err)
 		}
 		maps.Copy(found, named)
 	}
 	return found, nil
 }
 
-// ask returns the machines that answer for the addresses. It asks by unicast where only has an entry, and else by
-// broadcast.
+// ask returns the hosts that answer for the addresses. It uses unicast for addresses that have an entry in only, and
+// broadcast for the rest.
 func ask(ips []netip.Addr, only rivals, uplink *netlink.LinkAttrs, rounds int) (found rivals, err error) {
 	forget := func(ip netip.Addr) error {
 		return deleteNeighbor(&netlink.Neigh{LinkIndex: uplink.Index, IP: ip.AsSlice()})
@@ -83,19 +83,19 @@ func ask(ips []netip.Addr, only rivals, uplink *netlink.LinkAttrs, rounds int) (
 	return found, nil
 }
 
-// of returns EADDRINUSE if another machine answers for one of the link's addresses.
+// of returns EADDRINUSE if another host answers for one of the link's addresses.
 func (r rivals) of(l Link, uplink *netlink.LinkAttrs) error {
 	for _, ip := range l.ips() {
 		if mac := r[ip]; mac != nil {
-			err := fmt.Errorf("the machine %s on %s answers for %s, and needs an address outside the pool: %w", mac, uplink.Name, ip, unix.EADDRINUSE)
+			err := fmt.Errorf("the device with MAC address %s on %s is using %s and must be given an address outside the pool: %w", mac, uplink.Name, ip, unix.EADDRINUSE)
 			return advise(err, "ip neighbor show | grep "+mac.String())
 		}
 	}
 	return nil
 }
 
-// mustBeFree returns EADDRINUSE if another machine answers for one of the link's addresses. The operator overrules that
-// once, with a neighbor entry that names this host.
+// mustBeFree returns EADDRINUSE if another host answers for one of the link's addresses. The operator can override this
+// once, with a neighbor entry that points to this host.
 func (l Link) mustBeFree(uplink *netlink.LinkAttrs) error {
 	known, err := neighbors(uplink)
 	if err != nil {
@@ -111,14 +111,14 @@ func (l Link) mustBeFree(uplink *netlink.LinkAttrs) error {
 		return err
 	}
 	if err := found.of(l, uplink); err != nil {
-		return fmt.Errorf("%w. If you are sure that only a switch answers in its name, run this on the member's host: ip neighbor replace %s lladdr %s dev %s",
+		return fmt.Errorf("%w. If you are sure that the reply comes only from a switch answering on the device's behalf, run this on the member's host: ip neighbor replace %s lladdr %s dev %s",
 			err, l.IP, uplink.HardwareAddr, uplink.Name)
 	}
 	return nil
 }
 
-// witnesses are machines that were lately seen on the uplink. With spanning tree the carrier returns before the
-// switch forwards. Until a witness answers, silence does not prove that an address is free.
+// witnesses are hosts that were recently seen on the uplink. With spanning tree, the carrier returns before the switch
+// forwards. Until a witness answers, silence does not prove that an address is free.
 type witnesses struct {
 	ips    []netip.Addr
 	silent time.Time // since when none has answered
@@ -130,7 +130,7 @@ const (
 	witnessWait = 35 * time.Second
 )
 
-// remember notes which machines the host knows now, and returns the uplink's neighbors.
+// remember records the host's current neighbors as witnesses, and returns the uplink's neighbor entries.
 func (w *witnesses) remember(uplink *netlink.LinkAttrs) ([]netlink.Neigh, error) {
 	known, err := neighbors(uplink)
 	var ips []netip.Addr
@@ -145,8 +145,8 @@ func (w *witnesses) remember(uplink *netlink.LinkAttrs) ([]netlink.Neigh, error)
 	return known, err
 }
 
-// await returns an error while the uplink's network shows no sign of life, and asks the witnesses for one. Linux
-// forgets its neighbors when the carrier is lost, so every entry is such a sign.
+// await returns an error while no neighbor on the uplink has answered, and probes the witnesses. Linux flushes its
+// neighbors when the carrier is lost, so any learned entry proves that the network works.
 func (w *witnesses) await(uplink *netlink.LinkAttrs, now time.Time) error {
 	known, err := w.remember(uplink)
 	if err != nil || slices.ContainsFunc(known, learned) {
@@ -155,7 +155,7 @@ func (w *witnesses) await(uplink *netlink.LinkAttrs, now time.Time) error {
 	if w.silent.IsZero() {
 		w.silent = now
 	}
-	w.ips = slices.DeleteFunc(w.ips, func(ip netip.Addr) bool { // a question would remove the operator's entry
+	w.ips = slices.DeleteFunc(w.ips, func(ip netip.Addr) bool { // a probe would remove the operator's entry
 		return slices.ContainsFunc(known, func(n netlink.Neigh) bool { return addrOf(n.IP) == ip && n.State == netlink.NUD_PERMANENT })
 	})
 	if len(w.ips) == 0 || now.Sub(w.silent) > witnessWait {
@@ -164,9 +164,9 @@ func (w *witnesses) await(uplink *netlink.LinkAttrs, now time.Time) error {
 	}
 	for _, ip := range w.ips {
 		if err := netlink.NeighSet(&netlink.Neigh{LinkIndex: uplink.Index, IP: ip.AsSlice(), Flags: netlink.NTF_USE}); err != nil {
-			return fmt.Errorf("cannot ask for %s on %s: %w", ip, uplink.Name, err)
+			return fmt.Errorf("cannot probe %s on %s: %w", ip, uplink.Name, err)
 		}
 	}
-	return advise(fmt.Errorf("no machine has answered on %s since its carrier returned, so this host waits up to %s before it takes its members' addresses back",
+	return advise(fmt.Errorf("no neighbor has responded on %s since the link came back up, so this host is waiting up to %s before reclaiming its members' addresses",
 		uplink.Name, witnessWait), "ip neighbor show dev "+uplink.Name)
 }

@@ -12,9 +12,9 @@ import (
 
 // route returns the host's route to one of the member's addresses.
 func (l Link) route(end netlink.Link, ip netip.Addr) *netlink.Route {
-	// By a route of global scope the host sends from its own address, which access rules of databases name.
+	// With a route of global scope the host sends from its own address, which databases' access rules expect.
 	route := &netlink.Route{LinkIndex: end.Attrs().Index, Dst: only(ip)}
-	if l.Local { // a machine without a network has none
+	if l.Local { // a host without a network has no such address
 		route.Scope = netlink.SCOPE_LINK
 	}
 	return route
@@ -48,11 +48,11 @@ func checkRoute(end netlink.Link, ip, source netip.Addr) error {
 	look := fmt.Sprintf("ip -%[1]d rule show; ip -%[1]d route show table all match %[2]s", ipVersion(ip), ip)
 	switch {
 	case err != nil || len(routes) == 0:
-		return advise(errors.Join(fmt.Errorf("a route or routing rule of this host rejects packets for %s", ip), err), look)
+		return advise(errors.Join(fmt.Errorf("a route or routing rule on this host rejects packets for %s", ip), err), look)
 	case routes[0].Type == unix.RTN_LOCAL:
-		return advise(fmt.Errorf("the member's address %s was also given to an interface of this host", ip), "ip address show to "+ip.String())
+		return advise(fmt.Errorf("member address %s is also assigned to an interface of this host", ip), "ip address show to "+ip.String())
 	case routes[0].LinkIndex != end.Attrs().Index:
-		return advise(fmt.Errorf("this host routes %s by table %d to another interface than the member's", ip, routes[0].Table), look)
+		return advise(fmt.Errorf("routing table %d on this host sends packets for %s to an interface other than the member's", routes[0].Table, ip), look)
 	}
 	return nil
 }
@@ -68,8 +68,8 @@ func ipVersion(ip netip.Addr) int {
 const mainRulePriority = 32766
 
 // preferMemberRoutes keeps a routing rule for the pool ahead of the host's own rules, which may lead to tables without
-// the members' routes. The rule applies to routes for single addresses only. A host without rules of its own gets none,
-// because "ip rule add" chooses its priorities by the first rule.
+// the members' routes. The rule applies only to routes for single addresses. A host without custom rules gets none,
+// because "ip rule add" derives its default priority from the first rule.
 func preferMemberRoutes(pool netip.Prefix, r *repairs) error {
 	all, err := dump(func() ([]netlink.Rule, error) { return netlink.RuleList(familyOf(pool.Addr())) })
 	if errors.Is(err, unix.EOPNOTSUPP) || errors.Is(err, unix.EAFNOSUPPORT) { // a kernel without policy routing

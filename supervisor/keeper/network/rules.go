@@ -10,12 +10,12 @@ import (
 	"github.com/google/nftables/expr"
 )
 
-// rules are what a host needs in nftables if it has networks beside the pool's. A host with one network needs none, and
-// is spared connection tracking.
+// rules are the nftables rules for a host that has other networks besides the pool's. A host with one network needs
+// none, and avoids connection tracking.
 type rules struct {
 	address Address
 	in      interfaces
-	router  bool // the operator has the host forward between all its interfaces
+	router  bool // the operator has enabled forwarding between all interfaces
 }
 
 func (r rules) table() table {
@@ -37,8 +37,8 @@ const (
 	masqueradeChain = "postrouting"
 )
 
-// localTable returns the name of a local pool's table. A machine can run several clusters, whose keepers would
-// otherwise replace each other's tables forever.
+// localTable returns the name of a local pool's table. A host can run several clusters, whose keepers would otherwise
+// replace each other's tables forever.
 func localTable(pool netip.Prefix) string { return "supd-dev-" + pool.String() }
 
 // installedPool returns the pool for which an earlier keeper wrote the table, or the zero Prefix.

@@ -91,7 +91,7 @@ func listChains() ([]*nftables.Chain, error) {
 	if errors.Is(err, unix.EPROTONOSUPPORT) || errors.Is(err, unix.EINVAL) {
 		return nil, nil
 	} else if err != nil {
-		return nil, fmt.Errorf("cannot list the chains of nftables: %w", err)
+		return nil, fmt.Errorf("cannot list the nftables chains: %w", err)
 	}
 	return chains, nil
 }

@@ -7,9 +7,9 @@ import (
 )
 
 // Reading the memory maps of a process takes about 100 µs, which is too much to repeat every few seconds for thousands
-// of them. But they map few different files, and one readlink in /proc tells whether a file was replaced. So a CodeWatch
-// asks that once for each file, and reads maps only if an answer has changed. It also reads them now and then, to
-// learn of new child processes and of libraries that were loaded late.
+// of them. But they map few distinct files, and one readlink in /proc shows whether a file was replaced. So a CodeWatch
+// checks each file once, and reads maps only if a result has changed. It also rereads them periodically, to discover
+// new child processes and libraries that were loaded late.
 const (
 	// Maps are read again after rereadPerTree for each watched Tree, which keeps the total cost constant. The pause is
 	// at least minReread, but never longer than the Tree is old.
@@ -35,8 +35,8 @@ type OutdatedFile struct {
 	Removed bool   `json:"removed,omitempty"` // no file has taken its place
 }
 
-// CodeWatch finds processes that run outdated files. It needs the right to trace them, and reports nothing about others.
-// The zero value is ready to use. It is not safe for concurrent use.
+// CodeWatch finds processes that run outdated files. It reports only processes that it has permission to trace. The
+// zero value is ready to use. It is not safe for concurrent use.
 type CodeWatch struct {
 	trees map[Tree]*treeCode
 }
@@ -90,7 +90,7 @@ func longestDue(trees map[Tree]*treeCode, now time.Time) map[*treeCode]bool {
 	return chosen
 }
 
-// verdicts holds what one Check has found out about each file, so that it asks only once.
+// verdicts caches the result for each file during one Check.
 type verdicts map[fileHandle]verdict
 
 // outdated lists the outdated files of a Tree. It reports false if the Tree's maps must be read first.

@@ -1,4 +1,4 @@
-// Package proc finds, watches and signals processes of the host, through /proc and pidfds.
+// Package proc finds, watches and signals the host's processes through /proc and pidfds.
 //
-// Pids are reused, so a process is remembered as a Stat: pid and start time together are unique within a boot.
+// PIDs are reused, so a process is identified by a Stat: PID and start time together are unique within a boot.
 package proc

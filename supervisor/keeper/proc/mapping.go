@@ -93,7 +93,7 @@ func hasAnyPrefix(s string, prefixes ...string) bool {
 	return slices.ContainsFunc(prefixes, func(p string) bool { return strings.HasPrefix(s, p) })
 }
 
-// verdict says what has become of a mapped file.
+// verdict is the state of a mapped file.
 type verdict int
 
 const (
@@ -104,8 +104,8 @@ const (
 	unmapped         // the process has exited, or no longer maps it there
 )
 
-// examine compares a mapping with the file system, as its process sees that. It touches a disk only for a file that
-// has lost its name.
+// examine compares a mapping with the file system as its process sees it. It touches a disk only for a file that was
+// renamed or deleted.
 func (m mapping) examine() verdict {
 	f := m.file.Value()
 	name, err := os.Readlink(fmt.Sprintf("/proc/%d/map_files/%x-%x", m.pid, m.start, m.end))

@@ -18,7 +18,7 @@ import (
 	"supd/supervisor/sys/boottime"
 )
 
-// BootID is the id of the boot that the host is in.
+// BootID returns the host's current boot ID.
 func BootID() (string, error) {
 	if id := bootID.Load(); id != nil {
 		return *id, nil
@@ -32,7 +32,7 @@ func BootID() (string, error) {
 	return id, nil
 }
 
-// bootID is what BootID has read: no process outlives its boot.
+// bootID caches the result of BootID, which cannot change while a process runs.
 var bootID atomic.Pointer[string]
 
 // Stat identifies a process by pid and start time, which together are never reused.
@@ -46,7 +46,7 @@ type Stat struct {
 	kernel  bool   // a kernel thread
 }
 
-// Dead reports whether the process has ended and only waits to be reaped.
+// Dead reports whether the process has exited and is waiting to be reaped.
 func (s Stat) Dead() bool { return s.state == 'Z' || s.state == 'X' }
 
 // ticksPerSecond is the unit of start times in /proc, on every architecture that Go supports.
@@ -63,10 +63,10 @@ func Read(pid int) (Stat, error) {
 	if err != nil {
 		return Stat{}, err
 	}
-	i := bytes.LastIndexByte(b, ')') // the name before it may hold anything
+	i := bytes.LastIndexByte(b, ')') // the name before it may contain any character
 	f := strings.Fields(string(b[i+1:]))
 	if i < 0 || len(f) < 20 {
-		return Stat{}, fmt.Errorf("cannot read the state of process %d", pid)
+		return Stat{}, fmt.Errorf("cannot parse the status of process %d", pid)
 	}
 	s := Stat{PID: pid, state: f[0][0]}
 	var errs [5]error
@@ -81,11 +81,11 @@ func Read(pid int) (Stat, error) {
 
 const (
 	kernelThread = 0x00200000      // PF_KTHREAD among a process's flags
-	execWait     = 2 * time.Second // a busy machine may leave an exec half done for so long
+	execWait     = 2 * time.Second // how long an exec can take on a busy host
 )
 
-// Arguments returns a live process's command line, or nil if there is no such process. The command line is empty for a
-// moment during exec. Arguments waits that out, so that the caller does not take a known process for a stranger.
+// Arguments returns a live process's command line, or nil if there is no such process. The command line is briefly
+// empty during exec. Arguments waits for it, so that the caller does not fail to recognize a known process.
 func Arguments(pid int) []string {
 	for end := time.Now().Add(execWait); ; time.Sleep(100 * time.Microsecond) {
 		line, err := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/cmdline")
@@ -151,7 +151,7 @@ func Group(pgid int) ([]Stat, error) {
 	return found, nil
 }
 
-// KillGroupOfReaped kills the group and session of a leader that has been reaped, with all that they fork meanwhile.
+// KillGroupOfReaped kills the group and session of a reaped leader, including processes that they fork meanwhile.
 func KillGroupOfReaped(leader int) error {
 	killed := map[int]bool{}
 	for before := -1; before < len(killed) && !errors.Is(unix.Kill(-leader, 0), unix.ESRCH); {
@@ -182,8 +182,8 @@ func Children(parent int) ([]Stat, error) {
 	return childrenIn(files, nil)
 }
 
-// Orphans lists the live children that a process has inherited, which Linux gives to its first thread. own tells which
-// it has forked itself.
+// Orphans lists the live children that a process has inherited, which Linux gives to its first thread. own identifies
+// the children that it forked itself.
 func Orphans(parent int, own func(pid int) bool) ([]Stat, error) {
 	return childrenIn([]string{fmt.Sprintf("/proc/%d/task/%[1]d/children", parent)}, own)
 }
@@ -191,7 +191,7 @@ func Orphans(parent int, own func(pid int) bool) ([]Stat, error) {
 func childrenIn(files []string, skip func(pid int) bool) (all []Stat, err error) {
 	for _, f := range files {
 		b, err := os.ReadFile(f)
-		if err != nil { // the thread has ended
+		if err != nil { // the thread has exited
 			continue
 		}
 		for _, word := range strings.Fields(string(b)) {
@@ -210,7 +210,7 @@ func childrenIn(files []string, skip func(pid int) bool) (all []Stat, err error)
 	return all, nil
 }
 
-// Open opens a pidfd for s. It fails if the process has ended, even if its pid was reused.
+// Open opens a pidfd for s. It fails if the process has exited, even if its PID was reused.
 func Open(s Stat) (int, error) {
 	fd, err := unix.PidfdOpen(s.PID, 0)
 	if err != nil {
@@ -227,7 +227,7 @@ func Open(s Stat) (int, error) {
 	return fd, nil
 }
 
-// Signal signals s, and never a later process with its pid. A process that has ended is no error.
+// Signal signals s, and never a later process with its PID. It is not an error if the process has exited.
 func Signal(s Stat, sig unix.Signal) error {
 	fd, err := Open(s)
 	if err != nil {
@@ -240,7 +240,7 @@ func Signal(s Stat, sig unix.Signal) error {
 	return SignalFD(fd, sig)
 }
 
-// SignalFD signals the process behind a pidfd; one that has ended is no error.
+// SignalFD signals the process behind a pidfd. It is not an error if the process has exited.
 func SignalFD(pidfd int, sig unix.Signal) error {
 	err := unix.PidfdSendSignal(pidfd, sig, nil, 0)
 	if errors.Is(err, unix.ESRCH) {
@@ -249,10 +249,10 @@ func SignalFD(pidfd int, sig unix.Signal) error {
 	return err
 }
 
-// HasExited reports whether the process behind a pidfd has ended.
+// HasExited reports whether the process behind a pidfd has exited.
 func HasExited(pidfd int) bool { return AwaitEnd(pidfd, 0) }
 
-// AwaitEnd is HasExited, but waits for up to so many milliseconds.
+// AwaitEnd is HasExited, but waits for up to the given number of milliseconds.
 func AwaitEnd(pidfd, milliseconds int) bool {
 	p := []unix.PollFd{{Fd: int32(pidfd), Events: unix.POLLIN}}
 	for {
@@ -264,20 +264,19 @@ func AwaitEnd(pidfd, milliseconds int) bool {
 	}
 }
 
-// List formats the first five pids for a message.
+// List formats the first five PIDs for a message, as "PID 7" or "PIDs 7, 8".
 func List(procs []Stat) string {
-	var b strings.Builder
-	for i, p := range procs {
-		if i == 5 {
-			b.WriteString(", ...")
-			break
-		}
-		if i > 0 {
-			b.WriteString(", ")
-		}
-		b.WriteString(strconv.Itoa(p.PID))
+	var pids []string
+	for _, p := range procs[:min(len(procs), 5)] {
+		pids = append(pids, strconv.Itoa(p.PID))
 	}
-	return b.String()
+	switch {
+	case len(procs) == 1:
+		return "PID " + pids[0]
+	case len(procs) > len(pids):
+		pids = append(pids, "...")
+	}
+	return "PIDs " + strings.Join(pids, ", ")
 }
 
 // ParseSignal reads SIGTERM, TERM, RTMIN+3 or 15. "" is SIGTERM.
@@ -297,7 +296,7 @@ func ParseSignal(name string) (unix.Signal, error) {
 	}
 	i, err := strconv.Atoi(num)
 	if err != nil || i < 0 || base+i < 1 || base+i > rtmax {
-		return 0, fmt.Errorf("%q is not a signal", name)
+		return 0, fmt.Errorf("unknown signal %q", name)
 	}
 	return unix.Signal(base + i), nil
 }

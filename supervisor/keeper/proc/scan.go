@@ -5,8 +5,8 @@ import (
 	"sync/atomic"
 )
 
-// Scan lets concurrent callers share a search that takes as long as there are members. Each caller gets the result of
-// a search that began after its call, and must not change it.
+// Scan lets concurrent callers share a search whose cost grows with the number of members. Each caller gets the result
+// of a search that began after its call, and must not modify it.
 type Scan[T any] struct {
 	begun atomic.Uint64
 
