@@ -5,7 +5,7 @@ import (
 	"supd/supervisor/spec"
 )
 
-// AdoptionWarnings names the other directories that belong with an adopted one. before is the View before the adoption.
+// AdoptionWarnings names the other volumes that belong with an adopted one. before is the View before the adoption.
 func AdoptionWarnings(before *state.View, ns, name string) (warnings []string) {
 	vol := before.Volume(ns, name)
 	if vol == nil {
@@ -13,14 +13,14 @@ func AdoptionWarnings(before *state.View, ns, name string) (warnings []string) {
 	}
 	companions, refusal := before.Companions(vol)
 	if refusal != nil { // only a cluster with an older node accepts such an adoption
-		return []string{vol.Member() + " has other directories on node " + vol.Node + " that may belong with this one: see " + spec.WithNamespace("supctl volume list", ns)}
+		return []string{vol.Member() + " has other volumes on node " + vol.Node + " that may need to be adopted together with this one. To list them, run: " + spec.WithNamespace("supctl volume list", ns)}
 	}
 	for _, other := range companions {
-		text := "the directories of " + vol.Member() + " go together: "
+		text := "the volumes of " + vol.Member() + " must be used together"
 		if before.KnowsField(state.AdoptTogetherField) {
-			warnings = append(warnings, text+"volume "+other.Name()+" is adopted too")
+			warnings = append(warnings, text+", so volume "+other.Name()+" was also adopted")
 		} else {
-			warnings = append(warnings, text+"also run "+spec.WithNamespace("supctl volume adopt "+other.Name(), ns))
+			warnings = append(warnings, text+". Also run: "+spec.WithNamespace("supctl volume adopt "+other.Name(), ns))
 		}
 	}
 	return warnings

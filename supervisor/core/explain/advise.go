@@ -34,10 +34,10 @@ func expand(command string, args map[string]string) (string, bool) {
 	return before + args[name] + after, args[name] != ""
 }
 
-// explainHealthy fills in the rule and next step of an object that is as wanted.
+// explainHealthy fills in the rule and next step for an object that is in its desired state.
 func explainHealthy(x *api.Explanation) {
-	x.Rule = "nothing holds it: it is as it is wanted"
-	x.Next = "nothing, until something changes"
+	x.Rule = "the actual state matches the desired state"
+	x.Next = "no action is needed"
 }
 
 func memberArgs(m *state.Member) map[string]string {
@@ -52,8 +52,8 @@ func logOf(m *state.Member) string {
 	return m.Name()
 }
 
-// TellingLog names the log that says most about an unhealthy member: stepLog, if it is at an init step or hook, or
-// else that of its first process that is not ready. It returns "" for the main process.
+// TellingLog names the most relevant log of an unhealthy member: stepLog if the member is at an init step or hook, or
+// else the log of its first process that is not ready. It returns "" for the main process.
 func TellingLog(stepLog string, processes []spec.ProcessStatus) string {
 	if stepLog != "" {
 		return stepLog

@@ -8,20 +8,20 @@ import (
 	"supd/supervisor/spec"
 )
 
-// unwellSince is when a member stopped being well, or when it was last known to be. It is zero if nothing has recorded
-// that.
-func (s memberState) unwellSince(v *state.View) time.Time {
+// becameUnhealthy returns when a member became unhealthy, or when it was last known to be healthy. It returns the zero time
+// if that was not recorded.
+func (s memberState) becameUnhealthy(v *state.View) time.Time {
 	switch {
 	case s.unconfirmed != nil:
 		return s.unconfirmed.Since
 	case s.unrecorded:
 		return time.Time{}
 	}
-	return unwellSince(v, s.m)
+	return becameUnhealthy(v, s.m)
 }
 
-// unwellSince is the best the View knows of when a member stopped being well.
-func unwellSince(v *state.View, m *state.Member) time.Time {
+// becameUnhealthy returns the View's best estimate of when a member became unhealthy.
+func becameUnhealthy(v *state.View, m *state.Member) time.Time {
 	if n := v.Node(m.Node); n != nil && n.State != spec.NodeReady {
 		return n.Since
 	}
@@ -36,10 +36,10 @@ func unwellSince(v *state.View, m *state.Member) time.Time {
 // recoveredAfter is how long a member must stay ready for its next failure to count as a new problem.
 const recoveredAfter = time.Minute
 
-// troubleSince is unwellSince, except that short periods of readiness between crashes or failed probes do not reset it.
+// troubleSince is becameUnhealthy, except that short periods of readiness between crashes or failed probes do not reset it.
 // It reads the namespace's events, so it is too slow for lists of members.
 func (s memberState) troubleSince(v *state.View) time.Time {
-	last, m := s.unwellSince(v), s.m
+	last, m := s.becameUnhealthy(v), s.m
 	if last.IsZero() || s.unconfirmed != nil || m.Wish != state.WishRun || m.Seen.Epoch != m.Epoch || m.ReadySince.IsZero() {
 		return last
 	}

@@ -5,10 +5,11 @@ import (
 	"slices"
 
 	"supd/raftstore/state"
+	"supd/supervisor/core/human"
 	"supd/supervisor/spec"
 )
 
-// Claims finds clashes between sets that are applied together. The zero value is ready for use.
+// Claims finds conflicts between sets that are applied together. The zero value is ready for use.
 type Claims struct {
 	volumes map[string]volumeClaim // by namespace and name
 	ports   map[int]portClaim
@@ -25,8 +26,8 @@ type portClaim struct {
 	members int
 }
 
-// Add notes what a set of the View needs. A volume name of two sets is refused if either is new, because one of them
-// could never start. Too few nodes for a port is a warning, because more may join.
+// Add records the volume names and ports that a set needs. It rejects a volume name that two sets share if either set is
+// new, because one of them could never start. Too few nodes for a port is only a warning, because more may join.
 func (c *Claims) Add(v *state.View, s *state.Set, created bool) (warnings []string, _ *spec.Error) {
 	if c.volumes == nil {
 		c.volumes, c.ports = map[string]volumeClaim{}, map[int]portClaim{}
@@ -36,7 +37,7 @@ func (c *Claims) Add(v *state.View, s *state.Set, created bool) (warnings []stri
 			name := spec.VolumeName(vs.Name, s.Meta.Name, ordinal)
 			key := s.Meta.Namespace + "/" + name
 			if other, ok := c.volumes[key]; ok && (created || other.created) {
-				e := spec.Errorf(spec.CodeRefused, "statefulsets %s and %s would both have a volume %s; rename one of the sets or volumes", other.set, s.Meta.Name, name)
+				e := spec.Errorf(spec.CodeRefused, "statefulsets %s and %s would both have a volume named %s. Rename one of the sets or volumes", other.set, s.Meta.Name, name)
 				e.Reason = spec.ReasonNameTaken
 				return nil, e
 			}
@@ -49,8 +50,8 @@ func (c *Claims) Add(v *state.View, s *state.Set, created bool) (warnings []stri
 		if claim.first == nil {
 			claim.first = s
 		} else if nodes := len(slices.Collect(v.Nodes())); claim.members > nodes {
-			warnings = append(warnings, fmt.Sprintf("port %d is also that of statefulset %s: %d members need it on a node of their own, and the cluster has %d; the others wait (PortTaken)",
-				port, claim.first.Meta.Key(), claim.members, nodes))
+			warnings = append(warnings, fmt.Sprintf("port %d is also used by statefulset %s. The %d members that use this port each need a separate node, but the cluster has only %s. The remaining members will wait (PortTaken)",
+				port, claim.first.Meta.Key(), claim.members, human.Count(nodes, "node")))
 		}
 		c.ports[port] = claim
 	}

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"supd/supervisor/core/human"
 	"supd/supervisor/spec"
 )
 
@@ -29,7 +30,7 @@ const conditionUnknown = "Unknown"
 func (d *diagnosis) conditions() []spec.Condition {
 	progressing := d.progressing
 	if d.blocked {
-		progressing.Message += "; " + d.waits[0].Sentence()
+		progressing.Message += ". " + d.waits[0].Sentence()
 	}
 	out := []spec.Condition{d.availableCondition(), progressing, d.scaleDownCondition(), d.stalledCondition(progressing)}
 	if unconfirmed := d.facts.View(); unconfirmed != nil {
@@ -53,9 +54,9 @@ func (d *diagnosis) availableCondition() spec.Condition {
 		since = spec.Later(d.availableSince, s.ScaledAt)
 	}
 	out := condition(spec.ConditionAvailable, ok, since)
-	out.Message = fmt.Sprintf("%d of %d members are available", d.available, d.wanted)
+	out.Message = fmt.Sprintf("%d of %s available", d.available, human.Count(d.wanted, "member"))
 	if len(d.crashing) > 0 {
-		out.Message += "; these keep dying: " + strings.Join(d.crashing, ", ")
+		out.Message += ". Crashing repeatedly: " + strings.Join(d.crashing, ", ")
 	}
 	out.Reason = spec.ReasonAllAvailable
 	if !ok {
@@ -63,13 +64,13 @@ func (d *diagnosis) availableCondition() spec.Condition {
 	}
 	if !ok && len(d.missing) == 0 && d.available+len(d.unknown) >= d.wanted {
 		out.Status, out.Reason, out.Since = conditionUnknown, spec.ReasonMembersUnknown, timePtr(d.unconfirmed.Since)
-		out.Message += "; whether " + strings.Join(d.unknown, ", ") + " are is not known: " + d.unconfirmed.Message
+		out.Message += ". The status of " + strings.Join(d.unknown, ", ") + " is unknown: " + d.unconfirmed.Message
 	}
 	return out
 }
 
-// pendingWork returns the condition Progressing, which is True while the set differs from its definition. The first
-// case that fits names the reason. blocked reports whether the planner's first wait explains the delay.
+// pendingWork returns the Progressing condition, which is True while the set differs from its definition. The first
+// matching case determines the reason. blocked reports whether the planner's first wait explains the delay.
 func (d *diagnosis) pendingWork() (_ spec.Condition, blocked bool) {
 	if out, ok := d.stoppedCondition(); ok {
 		return out, false
@@ -87,17 +88,17 @@ func (d *diagnosis) pendingWork() (_ spec.Condition, blocked bool) {
 		is              bool
 		reason, message string
 	}{
-		{s.Deleting, spec.ReasonDeleting, fmt.Sprintf("the set is being deleted, %d members are left", d.started)},
-		{len(d.missing) > 0, spec.ReasonReserving, "no place yet: " + strings.Join(d.missing, ", ")},
-		{len(d.leaving) > 0, spec.ReasonScalingDown, "leaving: " + strings.Join(d.leaving, ", ")},
-		{onHold != "" && len(held) > 0, spec.ReasonPaused, onHold + "; it would restart " + strings.Join(held, ", ")},
-		{len(d.outdated) > 0, rolling, "on another revision: " + strings.Join(d.outdated, ", ")},
-		{len(d.due) > 0, spec.ReasonRestarting, "to be restarted: " + strings.Join(d.due, ", ")},
-		{len(d.crashing) > 0, spec.ReasonMembersCrashing, "they keep dying: " + strings.Join(d.crashing, ", ")},
-		{len(d.unready) == 0 && len(d.unknown) > 0, spec.ReasonMembersUnknown, "whether they run is not known: " + strings.Join(d.unknown, ", ")},
+		{s.Deleting, spec.ReasonDeleting, "the set is being deleted, " + human.Count(d.started, "member") + " remaining"},
+		{len(d.missing) > 0, spec.ReasonReserving, "not assigned to a node yet: " + strings.Join(d.missing, ", ")},
+		{len(d.leaving) > 0, spec.ReasonScalingDown, "removing " + strings.Join(d.leaving, ", ")},
+		{onHold != "" && len(held) > 0, spec.ReasonPaused, onHold + ". Resuming it will restart " + strings.Join(held, ", ")},
+		{len(d.outdated) > 0, rolling, "not updated yet: " + strings.Join(d.outdated, ", ")},
+		{len(d.due) > 0, spec.ReasonRestarting, "not restarted yet: " + strings.Join(d.due, ", ")},
+		{len(d.crashing) > 0, spec.ReasonMembersCrashing, "crashing repeatedly: " + strings.Join(d.crashing, ", ")},
+		{len(d.unready) == 0 && len(d.unknown) > 0, spec.ReasonMembersUnknown, "the status of " + strings.Join(d.unknown, ", ") + " is unknown"},
 		{len(d.unready) > 0, spec.ReasonMembersNotReady, "not ready: " + strings.Join(d.unready, ", ")},
 		{s.Current != s.Revision && len(d.unsteady) > 0 && d.updated >= d.wanted, spec.ReasonMembersNotSteady, "not steady yet: " + strings.Join(d.unsteady, ", ")},
-		{d.available < d.wanted, spec.ReasonMembersNotAvailable, fmt.Sprintf("%d of %d members have been ready for %s", d.available, d.wanted, d.settles)},
+		{d.available < d.wanted, spec.ReasonMembersNotAvailable, fmt.Sprintf("%d of %s ready for at least %s", d.available, human.Count(d.wanted, "member"), d.settles)},
 	}
 	for _, k := range cases {
 		if k.is {
@@ -112,18 +113,18 @@ func (d *diagnosis) pendingWork() (_ spec.Condition, blocked bool) {
 			out.Reason, out.Message = k.reason, k.message
 			if k.reason == spec.ReasonMembersUnknown {
 				out.Status, out.Since = conditionUnknown, timePtr(d.unconfirmed.Since)
-				out.Message += "; " + d.unconfirmed.Message
+				out.Message += ": " + d.unconfirmed.Message
 			}
 			return out, len(d.waits) > 0 && k.reason != spec.ReasonPaused
 		}
 	}
 	out := condition(spec.ConditionProgressing, false, d.lastMoved)
-	out.Reason, out.Message = spec.ReasonComplete, "the set is as it is wanted"
+	out.Reason, out.Message = spec.ReasonComplete, "the set matches its definition"
 	if r := s.Rollback; r != nil {
-		out.Reason, out.Message = spec.ReasonRolledBack, "the set went back from revision "+spec.RevisionName(s.Meta.Name, r.From)+because(r.Why)
+		out.Reason, out.Message = spec.ReasonRolledBack, "the set was rolled back from revision "+spec.RevisionName(s.Meta.Name, r.From)+because(r.Why)
 	}
 	if onHold != "" {
-		out.Message += "; " + onHold
+		out.Message += ", and " + onHold
 	}
 	return out, false
 }
@@ -132,28 +133,28 @@ func (d *diagnosis) scaleDownCondition() spec.Condition {
 	out := condition(spec.ConditionScaleDownBlocked, false, d.availableSince)
 	switch {
 	case d.set.Deleting:
-		out.Reason, out.Message = spec.ReasonDeleting, "deleting a set is ordered but not gated by health"
+		out.Reason, out.Message = spec.ReasonDeleting, "the set is being deleted, which does not require healthy members"
 	case len(d.unhealthy) > 0:
 		out = condition(spec.ConditionScaleDownBlocked, true, d.unhealthySince)
-		out.Reason, out.Message = spec.ReasonUnhealthyMembers, "a scale-down is refused: "+strings.Join(d.describeUnhealthy(), "; ")
+		out.Reason, out.Message = spec.ReasonUnhealthyMembers, "the set cannot be scaled down while members are unhealthy. "+strings.Join(d.describeUnhealthy(), ". ")
 	case d.leaver != nil:
 		out = condition(spec.ConditionScaleDownBlocked, true, d.leaver.Asked.Since)
-		out.Reason, out.Message = spec.ReasonOnLeaveFailed, fmt.Sprintf("the onLeave hook of %s has failed: %s", d.leaver.Name(), d.leaver.Asked.Message)
+		out.Reason, out.Message = spec.ReasonOnLeaveFailed, fmt.Sprintf("the onLeave hook of %s failed: %s", d.leaver.Name(), d.leaver.Asked.Message)
 	default:
-		out.Reason, out.Message = spec.ReasonAllHealthy, "every member is healthy"
+		out.Reason, out.Message = spec.ReasonAllHealthy, "all members are healthy"
 	}
 	return out
 }
 
-// stalledCondition is True if an unfinished set has made no progress for its progressDeadline. The reason is that of
-// the planner's first wait, or else of the first unhealthy member.
+// stalledCondition is True if an unfinished set has made no progress for its progressDeadline. The reason comes from
+// the planner's first wait, or else from the first unhealthy member.
 func (d *diagnosis) stalledCondition(progressing spec.Condition) spec.Condition {
 	if !d.stalledAt.IsZero() {
 		out := condition(spec.ConditionStalled, true, d.stalledAt)
-		out.Reason, out.Message = spec.ReasonNoProgress, fmt.Sprintf("no progress for %s: %s", d.set.ProgressDeadline(), progressing.Message)
+		out.Reason, out.Message = spec.ReasonNoProgress, fmt.Sprintf("no progress for %s (%s)", d.set.ProgressDeadline(), progressing.Message)
 		if ms := d.failing; ms != nil {
 			out.Reason = ms.reason
-			out.Message += "; " + ms.m.Name() + ": " + ms.message
+			out.Message += ". " + ms.m.Name() + ": " + ms.message
 		}
 		if len(d.waits) > 0 {
 			out.Reason = d.waits[0].Reason
@@ -161,18 +162,18 @@ func (d *diagnosis) stalledCondition(progressing spec.Condition) spec.Condition 
 		return out
 	}
 	out := condition(spec.ConditionStalled, false, d.lastMoved)
-	out.Reason, out.Message = spec.ReasonMoving, "it went on within the last "+d.set.ProgressDeadline().String()
+	out.Reason, out.Message = spec.ReasonMoving, "the set made progress within the last "+d.set.ProgressDeadline().String()
 	switch {
 	case progressing.Status == "False":
-		out.Reason, out.Message = spec.ReasonComplete, "nothing is left to do"
+		out.Reason, out.Message = spec.ReasonComplete, "no operation is in progress"
 	case d.heldByStop():
-		out.Reason, out.Message = spec.ReasonStoppedByUser, "what is stopped does not stall"
+		out.Reason, out.Message = spec.ReasonStoppedByUser, "the progress deadline does not apply to stopped members"
 	case progressing.Reason == spec.ReasonPaused:
-		out.Reason, out.Message = spec.ReasonPaused, "what is paused does not stall"
+		out.Reason, out.Message = spec.ReasonPaused, "the progress deadline does not apply to a paused rollout"
 	case progressing.Status == conditionUnknown:
 		out.Status, out.Reason, out.Message, out.Since = progressing.Status, progressing.Reason, progressing.Message, progressing.Since
 	case !d.canStall:
-		out.Reason, out.Message = spec.ReasonFrozen, "what is held by command does not stall"
+		out.Reason, out.Message = spec.ReasonFrozen, "the progress deadline does not apply while the cluster is frozen or the set is on hold"
 	}
 	return out
 }

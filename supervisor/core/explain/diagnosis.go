@@ -10,37 +10,37 @@ import (
 	"supd/supervisor/sys/xslices"
 )
 
-// diagnosis says how a set differs from its definition and what holds it up. The set's conditions, its explanation and
-// its problems all present this one result.
+// diagnosis describes how a set differs from its definition and what is blocking it. The set's conditions, explanation
+// and problems are all derived from it.
 type diagnosis struct {
 	view    *state.View
 	facts   known.Facts
 	set     *state.Set
-	waits   []spec.Wait   // the planner's, most important first
+	waits   []spec.Wait   // from the planner, most important first
 	members []memberState // by ordinal
 	memberCounts
 
-	// unhealthy lists the desired members that are not known to be healthy, followed by the ordinals without a place.
+	// unhealthy lists the desired members that are not known to be healthy, followed by the unassigned ordinals.
 	unhealthy      []state.Unwell
 	unhealthySince time.Time
 	// failing is the lowest desired member that was started and is not healthy, or nil.
 	failing *memberState
 
-	progress    *spec.Progress // nil if no work is under way
+	progress    *spec.Progress // nil if no operation is in progress
 	progressing spec.Condition // its message does not name a wait
-	blocked     bool           // the first wait is what holds that work up
+	blocked     bool           // the first wait is what blocks that operation
 	lastMoved   time.Time      // the last progress
 	stalledAt   time.Time      // zero unless the work has made no progress for the set's progressDeadline
-	canStall    bool           // false while a command holds the set
+	canStall    bool           // false while an operator has put the set on hold
 }
 
-// memberCounts sorts the members of a set by what they lack.
+// memberCounts groups the members of a set by state.
 type memberCounts struct {
 	wanted, started, ready, available, updated int
 	missing, unready, outdated, leaving, due   []string
 	unsteady                                   []string      // ready, but not for long enough to be called steady
 	running                                    []string      // of a stopped set: not known to have stopped
-	stops                                      []*state.Stop // of the wanted members that are down by a stop of their own
+	stops                                      []*state.Stop // of the desired members that were stopped individually
 	crashing                                   []string
 	settles                                    time.Duration     // how long the unavailable members must be ready
 	unavailableSince                           time.Time         // earliest
@@ -50,7 +50,7 @@ type memberCounts struct {
 	leaver                                     *state.Member     // a member whose onLeave hook has failed
 }
 
-// diagnose assesses a set. waits are the planner's for this set.
+// diagnose assesses a set. waits holds the planner's waits for this set.
 func diagnose(v *state.View, s *state.Set, k known.Facts, waits []spec.Wait) *diagnosis {
 	members := v.SetMembers(s.Meta.Namespace, s.Meta.Name)
 	d := &diagnosis{view: v, facts: k, set: s, waits: waits, members: make([]memberState, len(members)), lastMoved: v.Moved(s, k.Now)}
@@ -74,7 +74,7 @@ func diagnose(v *state.View, s *state.Set, k known.Facts, waits []spec.Wait) *di
 	return d
 }
 
-// heldByStop reports whether a user's stop of the set, or of some members, is all that keeps the set incomplete.
+// heldByStop reports whether the set is incomplete only because a user stopped it or some of its members.
 func (d *diagnosis) heldByStop() bool {
 	return d.set.Stopped != nil && !d.set.Deleting || d.progressing.Reason == spec.ReasonMembersStopped
 }
@@ -88,7 +88,7 @@ func (d *diagnosis) findUnhealthy(members []*state.Member) {
 	for _, u := range d.unhealthy {
 		since := d.set.ScaledAt
 		if u.Member != nil {
-			since = d.stateOf(u.Member).unwellSince(d.view)
+			since = d.stateOf(u.Member).becameUnhealthy(d.view)
 		} else {
 			d.missing = append(d.missing, u.Name)
 			d.unavailableSince = spec.Earlier(d.unavailableSince, since)
@@ -143,8 +143,8 @@ func (d *diagnosis) countHealth(ms memberState) {
 			d.updated++
 		}
 	}
-	wasWell := ms.unconfirmed != nil && v.Settled(s, m, k.Now) && s.Wants(m.Ordinal)
-	if wasWell {
+	wasAvailable := ms.unconfirmed != nil && v.Settled(s, m, k.Now) && s.Wants(m.Ordinal)
+	if wasAvailable {
 		d.unknown = append(d.unknown, m.Name())
 		if d.unconfirmed == nil {
 			d.unconfirmed = ms.unconfirmed
@@ -155,7 +155,7 @@ func (d *diagnosis) countHealth(ms memberState) {
 		if s.Wants(m.Ordinal) && !m.Seen.Steady {
 			d.unsteady = append(d.unsteady, m.Name())
 		}
-	} else if s.Wants(m.Ordinal) && !wasWell {
+	} else if s.Wants(m.Ordinal) && !wasAvailable {
 		d.unready = append(d.unready, m.Name())
 	}
 	switch {
@@ -164,6 +164,6 @@ func (d *diagnosis) countHealth(ms memberState) {
 		d.availableSince = spec.Later(d.availableSince, m.ReadySince.Add(s.SettlesAfter(m)))
 	case s.Wants(m.Ordinal):
 		d.settles = max(d.settles, s.SettlesAfter(m))
-		d.unavailableSince = spec.Earlier(d.unavailableSince, ms.unwellSince(v))
+		d.unavailableSince = spec.Earlier(d.unavailableSince, ms.becameUnhealthy(v))
 	}
 }

@@ -9,8 +9,8 @@ import (
 	"supd/supervisor/spec"
 )
 
-// DrainObstacles describes each set that keeps the drain of a node from ever finishing: more of its members would stay
-// stopped there than its budget allows.
+// DrainObstacles describes each set that prevents the drain of a node from ever finishing, because more of its members
+// would stay stopped there than maxUnavailable allows.
 func (rd Reading) DrainObstacles(node string) (out []string) {
 	for s, members := range rd.setsOn(node) {
 		budget := plan.MaxUnavailable(s)
@@ -18,8 +18,8 @@ func (rd Reading) DrainObstacles(node string) (out []string) {
 			continue
 		}
 		if movable, why := plan.Relocate(rd.View, s, members, rd.planFacts()); len(members)-movable > budget {
-			out = append(out, fmt.Sprintf("%d members of %s cannot leave node %s (%s), and only %d may be down at a time. "+
-				"Raise spec.updateStrategy.rollingUpdate.maxUnavailable to %[1]d, or stop the set first with: %[6]s",
+			out = append(out, fmt.Sprintf("%d members of %s cannot move off node %s (%s), but only %d may be unavailable at a time. "+
+				"Raise spec.updateStrategy.rollingUpdate.maxUnavailable to %[1]d, or stop the set first: %[6]s",
 				len(members)-movable, qualified(s.Meta.Namespace, s.Meta.Name), node, why, budget, spec.WithNamespace("supctl stop "+s.Meta.Name, s.Meta.Namespace)))
 		}
 	}
@@ -44,5 +44,5 @@ func (rd Reading) RebootWarnings(node string) []string {
 	if len(st.Nodes) < 2 || st.CanLose > 0 || !slices.Contains(st.Voters, node) || slices.Contains(st.VotersGone, node) {
 		return nil
 	}
-	return []string{"node " + node + " is a voter, and the cluster has none to spare. While the node is shut down or rebooting, there is no leader. See supctl cluster status"}
+	return []string{"node " + node + " is a voter, and the cluster needs it for quorum. The cluster will have no leader while this node is shut down or rebooting. For details, run: supctl cluster status"}
 }

@@ -9,8 +9,8 @@ import (
 	"supd/supervisor/spec"
 )
 
-// Failovers asks the planner, for each node with members of s that would be taken over, whether other nodes could take
-// them. It assumes that the cluster keeps its leader.
+// Failovers asks the planner, for each node that runs fenced members of s, whether those members could fail over to
+// other nodes. It assumes that the cluster keeps its leader.
 func (rd Reading) Failovers(s *state.Set) (out []spec.Failover) {
 	fenced := map[string][]*state.Member{}
 	for _, m := range rd.View.SetMembers(s.Meta.Namespace, s.Meta.Name) {

@@ -6,7 +6,7 @@ import (
 	"supd/supervisor/spec"
 )
 
-// Landing says where a member will start after its volumes are abandoned by the given commands. It returns nothing if
+// Landing reports where a member will start after its volumes are abandoned by the given commands. It returns nothing if
 // they would be refused, or if the member is not affected.
 func (rd Reading) Landing(vol *state.Volume, abandon []*state.AbandonVolume) []string {
 	v := rd.View
@@ -30,7 +30,7 @@ func (rd Reading) Landing(vol *state.Volume, abandon []*state.AbandonVolume) []s
 		}
 		return nil
 	}
-	text := vol.Member() + " will start with an empty directory on node " + node
+	text := vol.Member() + " will start with an empty volume on node " + node
 	var neighbours []string
 	for _, m := range v.SetMembers(vol.Namespace, vol.Set) {
 		if m.Node == node && m.Ordinal != vol.Ordinal {
@@ -38,7 +38,7 @@ func (rd Reading) Landing(vol *state.Volume, abandon []*state.AbandonVolume) []s
 		}
 	}
 	if len(neighbours) > 0 {
-		text += ", where " + listWithVerb(neighbours, "runs", "run") + " too. It stays there even if another node joins later"
+		text += ", where " + listWithVerb(neighbours, "is", "are") + " already running. " + vol.Member() + " will stay on that node even if another node joins later"
 	}
 	return []string{text}
 }

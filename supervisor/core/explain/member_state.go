@@ -5,15 +5,16 @@ import (
 
 	"supd/raftstore/state"
 	"supd/supervisor/api"
+	"supd/supervisor/core/human"
 	"supd/supervisor/core/known"
 	"supd/supervisor/spec"
 )
 
-// memberState is a member as users see it. A member whose state was not confirmed lately does not count as healthy.
+// memberState is a member as users see it. A member whose status is stale does not count as healthy.
 type memberState struct {
 	m           *state.Member     // as last reported
 	unconfirmed *spec.Unconfirmed // nil if the report is current
-	// unrecorded means that this node sees the member fail, while the log still has it as ready.
+	// unrecorded is set if this node has seen the member fail while the log still shows it as ready.
 	unrecorded bool
 
 	phase           string
@@ -33,11 +34,11 @@ func stateOf(v *state.View, m *state.Member, k known.Facts) memberState {
 		return s
 	}
 	s.healthy, s.ready = false, false
-	if s.phase == spec.MemberLost { // Lost already says that its state is not known
+	if s.phase == spec.MemberLost { // Lost already implies that the status is unknown
 		return s
 	}
 	s.phase, s.reason = spec.MemberUnknown, unconfirmed.Reason
-	s.message = "whether it runs is not known: " + unconfirmed.Message + " (it was " + s.wasPhase + " then)"
+	s.message = "status unknown (last reported as " + s.wasPhase + "): " + unconfirmed.Message
 	return s
 }
 
@@ -57,23 +58,23 @@ func (s memberState) processes() []spec.ProcessStatus {
 	return out
 }
 
-// noLeaderHint is the advice of a node that hears no leader. One that the cluster refuses must not recover: that would
-// make a second cluster.
+// noLeaderHint returns the advice for a node that cannot reach a leader. A node that the cluster rejects must not run a
+// recovery, because that would create a second cluster.
 func noLeaderHint(k known.Facts) string {
-	return cmp.Or(k.Refused, "a majority of the voters is down, or this node is cut off from them: bring them back; if they are lost for good: supd recover --help")
+	return cmp.Or(k.Refused, "either a majority of the voters is down or this node cannot reach them. Bring the voters back online. If they are permanently lost, see: supd recover --help")
 }
 
 // StaleWarning is the warning on every read while the whole View may be out of date, that is, k.View() is not nil.
 func StaleWarning(k known.Facts) string {
 	unconfirmed, hint := k.View(), noLeaderHint(k)
 	if unconfirmed.Reason == spec.ReasonBehind {
-		hint = "ask another node (supctl --addr)"
+		hint = "query another node (supctl --addr)"
 	}
-	return "what is shown may be old: " + unconfirmed.Message + "; " + hint
+	return "this information may be out of date because " + unconfirmed.Message + ". " + human.Capitalize(hint)
 }
 
-// explainStaleView says in x that the whole View may be out of date. That replaces the advice, unless this node has
-// seen the object's state itself.
+// explainStaleView notes in x that the whole View may be out of date. The note replaces the advice, unless this node
+// has observed the object's state directly.
 func explainStaleView(x *api.Explanation, k known.Facts, seen bool) {
 	unconfirmed := k.View()
 	if unconfirmed == nil {
@@ -83,14 +84,14 @@ func explainStaleView(x *api.Explanation, k known.Facts, seen bool) {
 		x.Since = timePtr(unconfirmed.Since)
 		advise(x, unconfirmed.Reason, nil)
 	}
-	x.Details = append([]string{"this may be old: " + unconfirmed.Message}, x.Details...)
+	x.Details = append([]string{"this information may be out of date because " + unconfirmed.Message}, x.Details...)
 	if unconfirmed.Reason == spec.ReasonNoLeader {
 		x.Details = append(x.Details, noLeaderHint(k))
 	}
 }
 
-// NodeState is a node's state as users see it. A node whose keeper is down stays Ready: it answers, and only its
-// members' state is unknown.
+// NodeState returns a node's state as users see it. A node whose keeper is down stays Ready, because it still responds
+// and only its members' status is unknown.
 func NodeState(n *state.Node, k known.Facts) string {
 	unconfirmed := k.Node(n)
 	if unconfirmed == nil || n.State == spec.NodeLost || unconfirmed.Reason == spec.ReasonKeeperDown || unconfirmed.Reason == spec.ReasonNotReported {

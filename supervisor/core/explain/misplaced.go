@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"supd/raftstore/state"
+	"supd/supervisor/core/human"
 	"supd/supervisor/spec"
 )
 
@@ -23,7 +24,7 @@ func misplacedReason(v *state.View, s *state.Set, m *state.Member) (reason, why 
 	return spec.ReasonMisplaced, why
 }
 
-// PlacementWarnings names the members that are on nodes which the set's definition no longer allows, or says that it
+// PlacementWarnings names the members on nodes that the set's definition no longer allows, or warns that the definition
 // allows no node at all.
 func PlacementWarnings(v *state.View, ns, name string) []string {
 	s := v.Set(ns, name)
@@ -40,13 +41,13 @@ func PlacementWarnings(v *state.View, ns, name string) []string {
 	}
 	var then []string
 	if free := found[spec.ReasonMisplaced]; len(free) > 0 {
-		then = append(then, listWithVerb(free, "gets", "get")+" another one with the next start ("+spec.WithNamespace("supctl restart "+name, ns)+")")
+		then = append(then, human.ShortList(free)+" will move to an allowed node when restarted ("+spec.WithNamespace("supctl restart "+name, ns)+")")
 	}
 	if tied := found[spec.ReasonMisplacedData]; len(tied) > 0 {
-		then = append(then, listWithVerb(tied, "stays where its", "stay where their")+" data is ("+spec.WithNamespace("supctl explain "+tied[0], ns)+")")
+		then = append(then, listWithVerb(tied, "stays on the node that holds its", "stay on the nodes that hold their")+" data ("+spec.WithNamespace("supctl explain "+tied[0], ns)+")")
 	}
 	if len(then) > 0 {
-		return []string{fmt.Sprintf("spec.placement: members run on nodes that it does not allow (%s): %s", because, strings.Join(then, "; "))}
+		return []string{fmt.Sprintf("spec.placement: some members are running on nodes that are no longer allowed (%s). %s", because, strings.Join(then, ". "))}
 	}
 	return noNodeWarning(v, s.Spec.Placement)
 }
@@ -60,5 +61,5 @@ func noNodeWarning(v *state.View, p spec.Placement) []string {
 			return nil
 		}
 	}
-	return []string{"spec.placement: no node has the labels that it asks for, so no member gets a place: supctl node label NODE KEY=VALUE"}
+	return []string{"spec.placement: no node has the required labels, so no member can be assigned to a node. To label a node, run: supctl node label NODE KEY=VALUE"}
 }

@@ -45,7 +45,7 @@ func SharedOf(v *state.View) Shared {
 	return s
 }
 
-// Namespace is the API object of a namespace, whether it has rules of its own or not.
+// Namespace returns the API object for a namespace, whether or not it has its own rules.
 func Namespace(v *state.View, name string, shared Shared) spec.Namespace {
 	by := policy.Admin
 	if shared.teams[name] {
@@ -72,7 +72,7 @@ func Namespace(v *state.View, name string, shared Shared) spec.Namespace {
 	return out
 }
 
-// NamespaceWarnings says what a namespace already has beyond its own rules.
+// NamespaceWarnings lists the ways in which a namespace's existing contents violate its rules.
 func NamespaceWarnings(v *state.View, n *state.Namespace) (out []string) {
 	name := n.Meta.Name
 	for s := range v.Sets(name) {
@@ -82,20 +82,20 @@ func NamespaceWarnings(v *state.View, n *state.Namespace) (out []string) {
 		out = append(out, PlacementWarnings(v, name, s.Meta.Name)...)
 	}
 	for _, over := range v.Excess(name, v.QuotaOf(name, policy.DefaultQuota(v, name, policy.Admin))) {
-		out = append(out, "nothing is stopped, but the namespace cannot grow: "+over)
+		out = append(out, "the namespace is over its quota: "+over+". Running members are not stopped, but the namespace cannot grow")
 	}
 	return out
 }
 
 func beyondRules(v *state.View, s *state.Set, why string) string {
-	then := "it runs on, and limited accounts cannot enter or change it"
+	then := "The set keeps running, but accounts that are limited to namespaces cannot change it or run commands in its members"
 	if v.Rules(s.Meta.Namespace, s.Limited) != nil {
-		then = "its members run on, but none that is stopped starts again"
+		then = "Running members keep running, but stopped members cannot start again"
 	}
-	return fmt.Sprintf("statefulset %s has more than its namespace allows: %s; %s", s.Meta.Key(), why, then)
+	return fmt.Sprintf("statefulset %s violates the rules of its namespace: %s. %s", s.Meta.Key(), why, then)
 }
 
-// Openings lists where limited accounts are held to no rules, and the sets beyond the rules that hold for them.
+// Openings lists the namespaces in which limited accounts are unrestricted, and the sets that violate their rules.
 func Openings(v *state.View) (out []spec.Opening) {
 	var unruled []string
 	shared := map[string]bool{}
@@ -111,7 +111,7 @@ func Openings(v *state.View) (out []spec.Opening) {
 		}
 	}
 	if v.Cluster.ID != "" && !v.Cluster.Restricted {
-		what := "accounts that are limited to namespaces may run anything as root where a namespace has no rules"
+		what := "accounts that are limited to namespaces can run any program as root in a namespace that has no rules"
 		if len(unruled) > 0 {
 			what += " (" + strings.Join(unruled, ", ") + ")"
 		}
@@ -123,7 +123,7 @@ func Openings(v *state.View) (out []spec.Opening) {
 				out = append(out, spec.Opening{What: beyondRules(v, s, why), Next: "supctl describe namespace " + ns})
 			}
 			if policy.OnHostNetwork(v, s) {
-				out = append(out, spec.Opening{What: "statefulset " + s.Meta.Key() + " shares the nodes' network, though there is a pool", Next: "supctl explain statefulset.spec.network.mode"})
+				out = append(out, spec.Opening{What: "statefulset " + s.Meta.Key() + " uses the host network even though the cluster has an address pool", Next: "supctl explain statefulset.spec.network.mode"})
 			}
 		}
 	}

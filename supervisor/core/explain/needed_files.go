@@ -7,14 +7,15 @@ import (
 	"strings"
 
 	"supd/raftstore/state"
+	"supd/supervisor/core/human"
 	"supd/supervisor/core/policy"
 	"supd/supervisor/spec"
 )
 
 // NeededFile is a file that a member needs on its node in order to start.
 type NeededFile struct {
-	Program bool // or else a secret
-	// Paths holds the path that the definition names, followed by other paths that would do.
+	Program bool // false for a secret
+	// Paths holds the path from the definition, followed by acceptable alternatives.
 	Paths []string
 }
 
@@ -62,7 +63,7 @@ func secretPaths(ns, named string) []string {
 	return []string{named}
 }
 
-// ownPaths lists where a process sees other files than supd does.
+// ownPaths lists the paths at which a process sees different files than supd does.
 func ownPaths(t spec.Template, p spec.Process) []string {
 	paths := slices.AppendSeq([]string{"/tmp", "/var/tmp"}, maps.Values(t.VolumeMounts)) // supd.service has PrivateTmp
 	for _, s := range t.Scratch {
@@ -94,7 +95,7 @@ func MissingFileWarnings(v *state.View, s *state.Set, needed []NeededFile, missi
 			what = "program"
 		}
 		if len(nodes) > 0 {
-			out = append(out, "the "+what+" "+f.Paths[0]+" does not exist on "+listWithVerb(nodes, "", "")+". Members cannot start there until it is installed")
+			out = append(out, "the "+what+" "+f.Paths[0]+" does not exist on "+human.ShortList(nodes)+". Members cannot start there until you install it")
 		}
 	}
 	return out

@@ -1,15 +1,13 @@
 package explain
 
 import (
-	"fmt"
-	"strings"
-
 	"supd/raftstore/state"
+	"supd/supervisor/core/human"
 	"supd/supervisor/spec"
 )
 
-// NodeLossWarnings names the running members of a set that do not follow its onNodeLoss after a change: a fence cannot
-// be removed from a running process, and a node that does not answer cannot add one.
+// NodeLossWarnings names the running members to which a changed onNodeLoss does not apply yet. A fence cannot be removed
+// from a running process, and an unreachable node cannot add one.
 func NodeLossWarnings(before, after *state.View, ns, name string) []string {
 	was, is := before.Set(ns, name), after.Set(ns, name)
 	if was == nil || is == nil {
@@ -21,18 +19,14 @@ func NodeLossWarnings(before, after *state.View, ns, name string) []string {
 			lagging = append(lagging, m.Name())
 		}
 	}
-	const mostNamed = 5
-	if more := len(lagging) - mostNamed; more > 0 {
-		lagging = append(lagging[:mostNamed], fmt.Sprintf("and %d more", more))
-	}
-	switch names := strings.Join(lagging, ", "); {
+	switch names := human.ShortList(lagging); {
 	case len(lagging) == 0:
 		return nil
 	case is.Spec.OnNodeLoss == spec.Fence:
-		return []string{"spec.onNodeLoss: Fence applies to a member only when its node answers again. Until then these are not started elsewhere: " + names}
+		return []string{"spec.onNodeLoss: Fence takes effect for a member only when its node is reachable again. Until then, these members cannot fail over: " + names}
 	default:
-		return []string{"spec.onNodeLoss: Keep applies from each member's next start. Until then these still end with their node's lease, as with Fence: " + names +
-			". To apply it now, run " + spec.WithNamespace("supctl restart "+name, ns)}
+		return []string{"spec.onNodeLoss: Keep takes effect the next time each member starts. Until then, these members are still stopped if their node's lease expires: " + names +
+			". To apply the change now, run: " + spec.WithNamespace("supctl restart "+name, ns)}
 	}
 }
 

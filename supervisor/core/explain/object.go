@@ -12,7 +12,7 @@ import (
 	"supd/supervisor/spec"
 )
 
-// Labels that members and volumes carry beside their set's.
+// Labels that members and volumes have in addition to their set's labels.
 const (
 	LabelSet     = "supd/set"
 	LabelOrdinal = "supd/ordinal"
@@ -26,7 +26,7 @@ func timePtr(t time.Time) *time.Time {
 	return &u
 }
 
-// memberLabels are those that the set gives its members, with the set's name and the ordinal.
+// memberLabels returns the labels that a set gives its members, plus the set's name and the ordinal.
 func memberLabels(v *state.View, ns, set string, ordinal int) map[string]string {
 	out := map[string]string{LabelSet: set, LabelOrdinal: strconv.Itoa(ordinal)}
 	if s := v.Set(ns, set); s != nil {
@@ -41,7 +41,7 @@ func memberServes(v *state.View, m *state.Member) bool {
 	return m.Ready() && n != nil && n.State != spec.NodeLost
 }
 
-// Member is the API object of m, as far as it is known.
+// Member returns the API object for m.
 func Member(v *state.View, m *state.Member, k known.Facts) spec.Member {
 	seen := stateOf(v, m, k)
 	m = seen.m
@@ -81,7 +81,7 @@ func Member(v *state.View, m *state.Member, k known.Facts) spec.Member {
 	return out
 }
 
-// Volume is the API object of vol. UsedBytes stays null: only the volume's node knows it.
+// Volume returns the API object for vol. UsedBytes stays null, because only the volume's node can measure it.
 func Volume(v *state.View, vol *state.Volume) spec.Volume {
 	name := vol.Name()
 	out := spec.Volume{
@@ -108,7 +108,7 @@ func Volume(v *state.View, vol *state.Volume) spec.Volume {
 	return out
 }
 
-// Node is the API object of n. Lease, keeper and trouble stay null: they are not in the View.
+// Node returns the API object for n. Lease, keeper and trouble stay null, because they are not in the View.
 func Node(v *state.View, n *state.Node, rs NodeReport, k known.Facts) spec.Node {
 	labels := map[string]string{}
 	maps.Copy(labels, n.Labels)
@@ -126,7 +126,7 @@ func Node(v *state.View, n *state.Node, rs NodeReport, k known.Facts) spec.Node 
 	}
 	out.Status.Worker, out.Status.EvictedAt = n.Worker, timePtr(n.EvictedAt)
 	if !n.Fences {
-		out.Status.NoFence = "its keeper is older than its supd (supctl node upgrade-keeper " + n.Name + ")"
+		out.Status.NoFence = "the keeper on this node is older than supd (supctl node upgrade-keeper " + n.Name + ")"
 	}
 	if unconfirmed := k.Node(n); unconfirmed != nil {
 		out.Status.Unconfirmed = unconfirmed
@@ -170,7 +170,7 @@ func Revision(v *state.View, r *state.Revision) spec.Revision {
 	}
 }
 
-// ClusterStatus is the answer to `cluster status`.
+// ClusterStatus returns the response for `cluster status`.
 func ClusterStatus(v *state.View, rs NodeReport, k known.Facts) spec.ClusterStatus {
 	out := spec.ClusterStatus{
 		ClusterID: v.Cluster.ID, Leader: rs.Leader, Term: rs.Term, Index: v.Index,
@@ -219,8 +219,8 @@ func onlySecretHolder(v *state.View) string {
 	return holders[0]
 }
 
-// CountVoters fills in which voters cannot vote now, and how many more may fail before the majority is lost. It counts
-// the present voters, however many were wanted once.
+// CountVoters fills in which voters cannot vote now, and how many more can fail before quorum is lost. It counts the
+// current voters, regardless of how many were originally configured.
 func CountVoters(st *spec.ClusterStatus) {
 	nodes := map[string]spec.NodeStatus{}
 	for _, n := range st.Nodes {
@@ -240,7 +240,7 @@ func CountVoters(st *spec.ClusterStatus) {
 	}
 }
 
-// Account is the API object of a: nothing of its token, not even the hash.
+// Account returns the API object for a. It contains nothing about the token, not even its hash.
 func Account(a *state.Account, now time.Time) spec.Account {
 	created := a.CreatedAt
 	out := spec.Account{
@@ -284,16 +284,13 @@ func Rollout(v *state.View, s *state.Set, o spec.StatefulSet) api.Rollout {
 	return out
 }
 
-// Why a field is null: only another node knows its value, and that node was not asked.
+// Reasons why a field is null: only another node has the value, and that node was not queried.
 const (
-	usageNotAsked = "NotAsked: asked when one volume is read, or with ?usage=1"
-	leaseNotAsked = "NotAsked: asked when nodes are read"
-	// of a node's keeper
-	keeperNotAsked = "NotAsked: asked when one node is read"
-	// of a member's probes
-	probesNotAsked = "NotAsked: asked when one member is read"
-	// of what troubles a node's daemon
-	troubleNotAsked = "NotAsked: asked when one node, or the cluster's status, is read"
+	usageNotAsked   = "NotAsked: reported only when you request a single volume or add ?usage=1"
+	leaseNotAsked   = "NotAsked: reported only when you request nodes"
+	keeperNotAsked  = "NotAsked: reported only when you request a single node"
+	probesNotAsked  = "NotAsked: reported only when you request a single member"
+	troubleNotAsked = "NotAsked: reported only when you request a single node or the cluster status"
 )
 
 // Deleted is the API object of d.

@@ -9,6 +9,7 @@ import (
 
 	"supd/raftstore/state"
 	"supd/supervisor/api"
+	"supd/supervisor/core/human"
 	"supd/supervisor/core/ideal"
 	"supd/supervisor/core/known"
 	"supd/supervisor/core/plan"
@@ -16,13 +17,13 @@ import (
 	"supd/supervisor/sys/xslices"
 )
 
-// maxRounds bounds a preview: each round is one plan and what agents make of it.
+// maxRounds bounds a preview. Each round is one plan plus the agents' reactions to it.
 const maxRounds = 5000
 
 // Preview runs Apply and the planner on a copy of the View until nothing changes. It assumes that:
-//   - agents act at once and never fail;
-//   - unhealthy members stay so, unless they are restarted or only need time;
-//   - silent nodes stay silent.
+//   - agents act immediately and never fail
+//   - unhealthy members stay unhealthy, unless they are restarted or only need time
+//   - unreachable nodes stay unreachable
 func Preview(v *state.View, e state.Entry, cmd *state.PutSet) (*api.Preview, *spec.Error) {
 	p := &preview{now: e.At, ns: cmd.Namespace, set: cmd.Name, before: v}
 	next, res := v.Apply(v.Index+1, e)
@@ -54,7 +55,7 @@ func newPreview(res state.Result) *api.Preview {
 	return &api.Preview{Result: ResultWord(res), Steps: []api.Step{}, Restarts: []string{}, Removes: []string{}, Notes: []string{}, Waits: []spec.Wait{}, Warnings: []string{}}
 }
 
-// members lists the wanted members that match at the end of the preview.
+// members lists the desired members that match at the end of the preview.
 func (p *preview) members(is func(*state.Set, *state.Member) bool) (names []string) {
 	s := p.v.Set(p.ns, p.set)
 	if s == nil {
@@ -73,7 +74,7 @@ type preview struct {
 	now       time.Time
 	ns, set   string
 	uids      int
-	// fewestReady is the lowest number of ready members on the way.
+	// fewestReady is the lowest number of ready members at any point in the preview.
 	fewestReady int
 }
 
@@ -128,7 +129,7 @@ func (p *preview) finish(out *api.Preview, last plan.Plan) {
 	}
 }
 
-// apply tries one planned command and says what it does.
+// apply tries one planned command and returns the steps that describe it.
 func (p *preview) apply(c state.Command) ([]api.Step, bool) {
 	steps := p.describe(c)
 	next, res := p.v.Apply(p.v.Index+1, state.Entry{At: p.now, Who: "plan", Cmd: c})
@@ -137,14 +138,14 @@ func (p *preview) apply(c state.Command) ([]api.Step, bool) {
 	}
 	if start, ok := c.(*state.StartMember); ok && len(steps) == 1 {
 		for _, what := range directoryChanges(p.v, next, start) {
-			steps[0].Why = strings.TrimPrefix(steps[0].Why+"; "+what, "; ")
+			steps[0].Why = strings.TrimPrefix(steps[0].Why+", "+what, ", ")
 		}
 	}
 	p.v = next
 	return steps, true
 }
 
-// directoryChanges says which of a member's directories come and go with a start.
+// directoryChanges describes the volumes that a member gains or loses when it starts.
 func directoryChanges(before, after *state.View, c *state.StartMember) (out []string) {
 	now := after.MemberVolumes(c.Namespace, c.Set, c.Ordinal)
 	has := func(list []*state.Volume, name string) bool {
@@ -154,14 +155,14 @@ func directoryChanges(before, after *state.View, c *state.StartMember) (out []st
 	for _, v := range now {
 		switch {
 		case v.Added && !v.Made:
-			out = append(out, "new directory "+v.Name())
+			out = append(out, "creates volume "+v.Name())
 		case !has(was, v.Name()):
-			out = append(out, "its directory "+v.Name()+" is back")
+			out = append(out, "reuses volume "+v.Name())
 		}
 	}
 	for _, v := range was {
 		if !has(now, v.Name()) {
-			out = append(out, "its directory "+v.Name()+" is retained")
+			out = append(out, "detaches and retains volume "+v.Name())
 		}
 	}
 	return out
@@ -193,9 +194,9 @@ func (p *preview) describe(c state.Command) []api.Step {
 	case *state.StopMember:
 		return []api.Step{{Verb: "stop", Subject: name(c.Ordinal), Why: p.stopWhy(c)}}
 	case *state.FollowRevision:
-		return []api.Step{{Verb: "probe", Subject: name(c.Ordinal), Why: "by the changed probes, without a restart"}}
+		return []api.Step{{Verb: "probe", Subject: name(c.Ordinal), Why: "uses the updated probes, no restart"}}
 	case *state.KeepMember:
-		return []api.Step{{Verb: "keep", Subject: name(c.Ordinal), Why: "it was on its way out"}}
+		return []api.Step{{Verb: "keep", Subject: name(c.Ordinal), Why: "cancels its removal"}}
 	case *state.DropMember:
 		return []api.Step{{Verb: "remove", Subject: name(c.Ordinal), Why: p.describeVolumeFate(c.Ordinal)}}
 	case *state.DropSet:
@@ -214,7 +215,7 @@ func (p *preview) describe(c state.Command) []api.Step {
 	return nil // bookkeeping: nothing that users would call a step
 }
 
-// stopWhy says why a member is stopped. For a rollout it names what changed in the template.
+// stopWhy describes why a member is stopped. For a rollout, it names what changed in the template.
 func (p *preview) stopWhy(c *state.StopMember) string {
 	m, set := p.v.Member(p.ns, p.set, c.Ordinal), p.v.Set(p.ns, p.set)
 	if c.Why != state.WhyRollout || m == nil || set == nil {
@@ -243,19 +244,19 @@ func describeStopReason(why state.StopReason) string {
 	case state.WhyRollout:
 		return "template changed"
 	case state.WhyRestart:
-		return "asked to restart"
+		return "restart requested"
 	case state.WhyScaleDown:
-		return "no longer wanted"
+		return "scale-down"
 	case state.WhyDrain:
-		return "its node is drained"
+		return "node drain"
 	case state.WhySetDeleted:
-		return "the set is deleted"
+		return "set deleted"
 	default:
 		return string(why)
 	}
 }
 
-// describeVolumes says which directories a reservation makes or takes back.
+// describeVolumes describes the volumes that a reservation creates or reuses.
 func (p *preview) describeVolumes(slot state.Slot) string {
 	s := p.v.Set(p.ns, p.set)
 	var fresh, back []string
@@ -269,14 +270,22 @@ func (p *preview) describeVolumes(slot state.Slot) string {
 	}
 	switch {
 	case len(back) > 0:
-		return fmt.Sprintf("with its directory %v back", back)
+		return "reuses " + volumeList(back)
 	case len(fresh) > 0:
-		return fmt.Sprintf("new directory %v", fresh)
+		return "creates " + volumeList(fresh)
 	}
 	return ""
 }
 
-// describeVolumeFate says what becomes of a removed member's directories.
+// volumeList formats names as "volume a" or "volumes a and b".
+func volumeList(names []string) string {
+	if len(names) == 1 {
+		return "volume " + names[0]
+	}
+	return "volumes " + human.List(names)
+}
+
+// describeVolumeFate describes what happens to a removed member's volumes.
 func (p *preview) describeVolumeFate(ordinal int) string {
 	s := p.v.Set(p.ns, p.set)
 	vols := p.v.MemberVolumes(p.ns, p.set, ordinal)
@@ -284,9 +293,9 @@ func (p *preview) describeVolumeFate(ordinal int) string {
 		return ""
 	}
 	if s.DeletesVolumes() {
-		return "its directories go to the trash, as the definition asks"
+		return "moves its volumes to the trash, as set by volumeRetention"
 	}
-	return "its directories are retained"
+	return "retains its volumes"
 }
 
 // runAgents lets the ideal agent act on every ready node. It reports whether anything changed.
@@ -298,7 +307,7 @@ func (p *preview) runAgents() bool {
 			continue
 		}
 		r := ideal.MemberReport(p.v, m, seen)
-		if m.Wish == state.WishRun && m.Seen.Epoch != m.Epoch { // only a start makes directories
+		if m.Wish == state.WishRun && m.Seen.Epoch != m.Epoch { // only a start creates directories
 			r.Volumes = p.volumeReports(m)
 		}
 		next, res := p.v.Apply(p.v.Index+1, state.Entry{At: p.now, Who: "agent:" + r.Node, Cmd: r})

@@ -6,6 +6,7 @@ import (
 
 	"supd/raftstore/state"
 	"supd/supervisor/api"
+	"supd/supervisor/core/human"
 	"supd/supervisor/spec"
 	"supd/supervisor/sys/xslices"
 )
@@ -18,7 +19,7 @@ func PreviewSetAction(v *state.View, e state.Entry, s *state.Set) (*api.Preview,
 	}
 	out := newPreview(res)
 	if c, ok := e.Cmd.(*state.DeleteMember); ok && res.Changed {
-		out.Steps = append(out.Steps, api.Step{Verb: "stop", Subject: spec.MemberName(c.Set, c.Ordinal), Why: "at once, whatever the budget"})
+		out.Steps = append(out.Steps, api.Step{Verb: "stop", Subject: spec.MemberName(c.Set, c.Ordinal), Why: "immediately, ignoring maxUnavailable"})
 	}
 	p := &preview{before: v, v: next, now: e.At, ns: s.Meta.Namespace, set: s.Meta.Name}
 	p.run(out, p.actionRounds())
@@ -29,8 +30,7 @@ func PreviewSetAction(v *state.View, e state.Entry, s *state.Set) (*api.Preview,
 	return out, nil
 }
 
-// PreviewNodeAction is Preview for a command that acts on a node. It covers each set that the command makes a
-// difference to.
+// PreviewNodeAction is Preview for a command that acts on a node. It covers every set that the command affects.
 func PreviewNodeAction(rd Reading, e state.Entry, node string) (*api.Preview, *spec.Error) {
 	v, res := rd.View.Apply(rd.View.Index+1, e)
 	if res.Err != nil {
@@ -59,14 +59,14 @@ func PreviewNodeAction(rd Reading, e state.Entry, node string) (*api.Preview, *s
 	return out, nil
 }
 
-// actionRounds bounds the plan of an action by the size of its set, since each round looks at all members and any viewer
-// may ask.
+// actionRounds bounds an action's preview by the size of its set, because each round visits every member and any viewer
+// can request a preview.
 func (p *preview) actionRounds() int {
-	const mostLooks = 300_000
-	return min(maxRounds, mostLooks/max(1, p.v.Set(p.ns, p.set).Replicas(), p.v.SetSize(p.ns, p.set)))
+	const maxVisits = 300_000
+	return min(maxRounds, maxVisits/max(1, p.v.Set(p.ns, p.set).Replicas(), p.v.SetSize(p.ns, p.set)))
 }
 
-// concerns reports whether a change of a node bears on a set: it begins or ends a drain of the set's members, or
+// concerns reports whether a change to a node affects a set: it begins or ends a drain of the set's members, or
 // changes what the set waits for.
 func concerns(before, after Reading, s *state.Set, node string) bool {
 	there := slices.ContainsFunc(before.View.SetMembers(s.Meta.Namespace, s.Meta.Name), func(m *state.Member) bool { return m.Node == node })
@@ -97,10 +97,10 @@ func merge(out, part *api.Preview, ns string) {
 // nodeNotes describes the node at the end of a preview.
 func nodeNotes(v *state.View, n *state.Node) []string {
 	if !n.Draining && n.Cordoned {
-		return []string{"no new members are placed on " + n.Name + "; those that are there run on"}
+		return []string{"no new members will be placed on " + n.Name + ". Its existing members keep running"}
 	}
 	if !n.Draining {
-		return []string{"members may be placed on " + n.Name + "; none is moved back to it"}
+		return []string{"new members can be placed on " + n.Name + ". Members that moved to other nodes are not moved back"}
 	}
 	var stopped, left []string
 	for m := range v.NodeMembers(n.Name) {
@@ -110,27 +110,27 @@ func nodeNotes(v *state.View, n *state.Node) []string {
 			left = append(left, name)
 		}
 	}
-	notes := []string{"no member runs on " + n.Name + " afterwards"}
+	notes := []string{"no members will be running on " + n.Name + " after the drain"}
 	if len(left) > 0 {
-		notes[0] = "the drain does not finish as things are: " + listWithVerb(left, "has", "have") + " to wait"
+		notes[0] = "the drain cannot finish yet because " + human.ShortList(left) + " cannot be stopped"
 	}
 	if len(stopped) > 0 {
-		notes = append(notes, listWithVerb(stopped, "stays", "stay")+" stopped until "+n.Name+" is uncordoned")
+		notes = append(notes, human.ShortList(stopped)+" will stay stopped until "+n.Name+" is uncordoned")
 	}
 	return notes
 }
 
-// outageWarnings warns if a set that serves now would have too few ready members, for a while or at the end.
+// outageWarnings warns if a set that is serving now would have too few ready members, temporarily or at the end.
 func (p *preview) outageWarnings() []string {
 	was, is := p.before.Set(p.ns, p.set), p.v.Set(p.ns, p.set)
 	if is == nil || p.ready(p.before) < needsOf(was) || p.fewestReady >= min(needsOf(was), needsOf(is)) {
 		return nil
 	}
-	when, ready := "for a while", p.fewestReady
+	when, ready := "temporarily", p.fewestReady
 	if end := p.ready(p.v); end < needsOf(is) {
-		when, ready = "afterwards", end
+		when, ready = "after this change", end
 	}
-	return []string{fmt.Sprintf("%s does not serve %s: %d of %d members are ready then", qualified(p.ns, p.set), when, ready, is.Replicas())}
+	return []string{fmt.Sprintf("statefulset %s will be unavailable %s, with %d of %s ready", qualified(p.ns, p.set), when, ready, human.Count(is.Replicas(), "member"))}
 }
 
 // ready counts the set's members that serve in v.
@@ -138,7 +138,7 @@ func (p *preview) ready(v *state.View) int {
 	return xslices.Count(v.SetMembers(p.ns, p.set), func(m *state.Member) bool { return memberServes(v, m) })
 }
 
-// needsOf is how many ready members a set needs to serve: one, unless its definition says otherwise.
+// needsOf returns how many ready members a set needs in order to serve. The default is one.
 func needsOf(s *state.Set) int {
 	if n, ok := spec.Needs(s.Meta.Annotations, s.Replicas()); ok {
 		return n

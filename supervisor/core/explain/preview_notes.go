@@ -7,12 +7,13 @@ import (
 
 	"supd/raftstore/state"
 	"supd/supervisor/api"
+	"supd/supervisor/core/human"
 	"supd/supervisor/core/plan"
 	"supd/supervisor/spec"
 	"supd/supervisor/sys/xslices"
 )
 
-// ownerNotes says that a volume's new owner or mode does not apply to existing directories, whose contents would have
+// ownerNotes notes that a volume's new owner or mode does not apply to existing directories, whose contents would have
 // to change too.
 func ownerNotes(before *state.View, s *state.Set) (out []string) {
 	for _, vs := range s.Spec.Volumes {
@@ -23,14 +24,13 @@ func ownerNotes(before *state.View, s *state.Set) (out []string) {
 			}
 		}
 		if slices.Sort(kept); len(kept) > 0 {
-			out = append(out, fmt.Sprintf("owner and mode of volume %s are for new directories only: %s keep theirs (chown and chmod on the node change them)", vs.Name, strings.Join(kept, ", ")))
+			out = append(out, fmt.Sprintf("the owner and mode of volume %s apply only to new directories. To change them for %s, run chown and chmod on the node", vs.Name, strings.Join(kept, ", ")))
 		}
 	}
 	return out
 }
 
-// onceNotes names, for each new init step with once, the members in which it will not run because their directories
-// have been used.
+// onceNotes names, for each new run-once init step, the members that will skip it because their volumes are not new.
 func onceNotes(before, after *state.View, s *state.Set) (out []string) {
 	ns, name := s.Meta.Namespace, s.Meta.Name
 	known := func(string) bool { return false }
@@ -64,7 +64,7 @@ func onceNotes(before, after *state.View, s *state.Set) (out []string) {
 			}
 		}
 		if len(old) > 0 {
-			out = append(out, fmt.Sprintf("init step %s is to run once, on new directories only: it does not run in %s, where there is data", step.Name, strings.Join(old, ", ")))
+			out = append(out, fmt.Sprintf("init step %s runs once, and only on new volumes. It will be skipped on the members that already have data: %s", step.Name, strings.Join(old, ", ")))
 		}
 	}
 	return out
@@ -75,22 +75,22 @@ func replicaNotes(was, is *state.Set) []string {
 	if was == nil || was.Replicas() == is.Replicas() {
 		return nil
 	}
-	return []string{fmt.Sprintf("replicas: %d now, %d in the definition (one that leaves replicas out keeps the number)", was.Replicas(), is.Replicas())}
+	return []string{fmt.Sprintf("replicas will change from %d to %d. To keep the current count, omit replicas from the definition", was.Replicas(), is.Replicas())}
 }
 
-// restartNotes says how many members restart at a time, which ones get their restart or new probes only later, or that
-// the change restarts none.
-// nodeLoss are the warnings about members that do not follow onNodeLoss yet.
+// restartNotes describes how many members restart at a time and which ones are restarted or get new probes only later,
+// or notes that the change restarts none. nodeLoss holds the warnings about members to which onNodeLoss does not apply
+// yet.
 func restartNotes(s *state.Set, out *api.Preview, behind, probed, nodeLoss []string) []string {
 	notes := []string{}
 	switch {
 	case len(out.Restarts) == 0 && len(behind) == 0 && out.Result == api.Configured && len(nodeLoss) > 0:
-		notes = append(notes, "no member is restarted")
+		notes = append(notes, "no members will be restarted")
 	case len(out.Restarts) == 0 && len(behind) == 0 && out.Result == api.Configured:
-		notes = append(notes, "no member is restarted: what changes is followed as it is")
+		notes = append(notes, "no members will be restarted, because the change takes effect without a restart")
 	case len(out.Restarts) == 0:
 	case s.Spec.UpdateStrategy.Type == spec.Recreate:
-		notes = append(notes, "all members stop before any starts (Recreate)")
+		notes = append(notes, "all members will stop before any member starts again (Recreate)")
 	default:
 		notes = append(notes, budgetNote(s))
 	}
@@ -98,19 +98,19 @@ func restartNotes(s *state.Set, out *api.Preview, behind, probed, nodeLoss []str
 		behind, probed = append(behind, probed...), nil
 	}
 	if len(probed) > 0 {
-		notes = append(notes, "by the changed probes later, when nothing holds them any more: "+strings.Join(probed, ", "))
+		notes = append(notes, "these members will get the updated probes later, once they are no longer blocked: "+strings.Join(probed, ", "))
 	}
 	switch {
 	case len(behind) == 0:
 	case s.Spec.UpdateStrategy.Type == spec.OnDelete:
-		notes = append(notes, "followed only when they are deleted (OnDelete): "+strings.Join(behind, ", "))
+		notes = append(notes, "these members will be updated only when you delete them (OnDelete): "+strings.Join(behind, ", "))
 	default:
-		notes = append(notes, "restarted later, when nothing holds them any more: "+strings.Join(behind, ", "))
+		notes = append(notes, "these members will be restarted later, once they are no longer blocked: "+strings.Join(behind, ", "))
 	}
 	return notes
 }
 
-// followNotes say what running members follow without a restart, and what that can do to them.
+// followNotes lists the changes that apply to running members without a restart, and their possible side effects.
 func followNotes(before, after *state.View, now *state.Set) (notes []string) {
 	old := before.Set(now.Meta.Namespace, now.Meta.Name)
 	if old == nil {
@@ -126,12 +126,12 @@ func followNotes(before, after *state.View, now *state.Set) (notes []string) {
 		if len(fields) == 0 {
 			continue
 		}
-		note := fmt.Sprintf("followed without a restart: process %s: %s", proc.Name, strings.Join(fields, ", "))
+		note := fmt.Sprintf("these changes to process %s take effect without a restart: %s", proc.Name, strings.Join(fields, ", "))
 		has := func(field string) bool { return slices.Contains(fields, field) }
 		if has(spec.ProbeLiveness) && proc.Liveness != nil || has(spec.ProbeStartup) && proc.Startup != nil {
-			note += "; a liveness or startup probe that fails can restart members"
+			note += ". A failing liveness or startup probe can still restart members"
 		} else if has(spec.ProbeReadiness) && proc.Readiness != nil {
-			note += "; a readiness probe that fails makes members unavailable"
+			note += ". A failing readiness probe makes members unavailable"
 		}
 		notes = append(notes, note)
 	}
@@ -140,13 +140,14 @@ func followNotes(before, after *state.View, now *state.Set) (notes []string) {
 
 func budgetNote(s *state.Set) string {
 	n, r := plan.MaxUnavailable(s), s.Spec.UpdateStrategy.RollingUpdate
-	note := fmt.Sprintf("at most %d of %d members are taken down at a time", n, s.Replicas())
+	note := fmt.Sprintf("at most %d of %s will be stopped at a time", n, human.Count(s.Replicas(), "member"))
 	if r != nil && r.MaxUnavailable != "" {
 		if _, number := r.MaxUnavailable.Int(); !number {
-			note += fmt.Sprintf(": maxUnavailable %s of %d is %d", r.MaxUnavailable, s.Replicas(), n)
+			note += fmt.Sprintf(" (maxUnavailable is %s", r.MaxUnavailable)
 			if r.MaxUnavailable != "100%" {
-				note += ", rounded down to at least 1"
+				note += ", rounded down, with a minimum of 1"
 			}
+			note += ")"
 		}
 	}
 	return note

@@ -7,15 +7,16 @@ import (
 	"time"
 
 	"supd/supervisor/api"
+	"supd/supervisor/core/human"
 	"supd/supervisor/spec"
 	"supd/supervisor/sys/xslices"
 )
 
-// Scope says which problems are asked for.
+// Scope selects the problems to list.
 type Scope struct {
 	// Namespaces is empty for the whole cluster. Otherwise a node is listed only if it affects one of them.
 	Namespaces []string
-	// Limited hides what only an account for all namespaces may see or do.
+	// Limited hides details and commands that require access to all namespaces.
 	Limited bool
 }
 
@@ -23,8 +24,8 @@ func (s Scope) has(ns string) bool {
 	return len(s.Namespaces) == 0 || slices.Contains(s.Namespaces, ns)
 }
 
-// Problems lists all that is wrong or waits. Each unwell member and each wait is traced to its cause, and each cause
-// gets one entry.
+// Problems lists everything that is failing or waiting. It traces each unhealthy member and each wait to its root
+// cause, and returns one entry per cause.
 func Problems(rd Reading, scope Scope, checkup Checkup) api.Problems {
 	l := &problemList{Reading: rd, scope: scope, checkup: checkup, byKey: map[problemKey]*problem{}}
 	stale := rd.Known.View()
@@ -49,7 +50,7 @@ func Problems(rd Reading, scope Scope, checkup Checkup) api.Problems {
 	return api.Problems{Items: l.sorted(), Unconfirmed: stale}
 }
 
-// problemList gathers the entries of one answer.
+// problemList collects the entries of one response.
 type problemList struct {
 	Reading
 	scope   Scope
@@ -65,7 +66,7 @@ type problemKey struct {
 	reason string
 }
 
-// problem is an entry in the making.
+// problem is an entry under construction.
 type problem struct {
 	api.Problem
 	// subjects and verb make the title of an entry that several members of a set may share.
@@ -73,9 +74,9 @@ type problem struct {
 	verb     verb
 	// down lists the sets that have fewer ready members than they need.
 	down []string
-	// unlisted holds the UIDs of the stranded volumes for which Remedies had no room.
+	// unlisted holds the UIDs of the stranded volumes that did not fit in Remedies.
 	unlisted []string
-	// A Waiting entry becomes an error when nothing has moved for longer than patience. Zero patience: never.
+	// A Waiting entry becomes an error if there is no progress for longer than patience. Zero means no deadline.
 	moved    time.Time
 	patience time.Duration
 }
@@ -89,10 +90,10 @@ func (p *problem) waitAtMost(patience time.Duration, moved time.Time) {
 
 func (p *problem) overdue(now time.Time) bool { return p.patience > 0 && now.Sub(p.moved) > p.patience }
 
-// verb is the rest of a title, after one name and after several.
+// verb is the rest of a title, in its singular and plural forms.
 type verb struct{ one, many string }
 
-// entry returns the entry of owner for a reason. fill describes it, if it is new.
+// entry returns the entry for an owner and a reason. It calls fill only if the entry is new.
 func (l *problemList) entry(owner api.Ref, reason string, fill func(*problem)) *problem {
 	key := problemKey{owner, reason}
 	p := l.byKey[key]
@@ -105,12 +106,12 @@ func (l *problemList) entry(owner api.Ref, reason string, fill func(*problem)) *
 }
 
 func (p *problem) holdUp(what string, object api.Ref) {
-	if p.Object != object || p.Progress == nil { // no work waits for itself
+	if p.Object != object || p.Progress == nil { // an operation does not block itself
 		p.HoldsUp = xslices.AppendNew(p.HoldsUp, api.Work{What: what, Object: object})
 	}
 }
 
-// finish returns the entry as a caller may see it.
+// finish returns the entry in its API form, restricted to what scope allows.
 func (p *problem) finish(scope Scope, now time.Time) api.Problem {
 	out := p.Problem
 	if out.Severity == api.SeverityWaiting && p.overdue(now) {
@@ -126,7 +127,7 @@ func (p *problem) finish(scope Scope, now time.Time) api.Problem {
 		}
 	}
 	if len(p.unlisted) > 0 {
-		out.Next += fmt.Sprintf(". The commands below omit %d more of the volumes there: supctl get volumes -A -o wide lists them all", len(p.unlisted))
+		out.Next += fmt.Sprintf(". The suggested commands do not cover %s on that node. For a full list, run: supctl get volumes -A -o wide", human.Count(len(p.unlisted), "more volume"))
 	}
 	if forAdmins := func(r api.Remedy) bool { return isClusterCommand(r.Command) }; scope.Limited && slices.ContainsFunc(out.Remedies, forAdmins) {
 		out.Remedies, out.Next = slices.DeleteFunc(out.Remedies, forAdmins), out.Next+". "+askAdmin(out.Reason == spec.ReasonNoNode)
@@ -136,7 +137,7 @@ func (p *problem) finish(scope Scope, now time.Time) api.Problem {
 }
 
 func noProgress(patience time.Duration) string {
-	return "it has made no progress for more than " + patience.String() + ", and is unlikely to continue until the cause is fixed"
+	return "there has been no progress for more than " + patience.String() + ", and the operation is unlikely to continue until you fix the cause"
 }
 
 func (l *problemList) sorted() []api.Problem {
@@ -167,8 +168,8 @@ func falseFirst(a, b bool) int {
 	return 1
 }
 
-// addVolumes lists the directories that wait for a choice or cannot be handled. Those of an unwell member are left to
-// that member's entry.
+// addVolumes lists the volumes that have an error or are waiting to be adopted or abandoned. It skips those that an
+// unhealthy member's entry already covers.
 func (l *problemList) addVolumes() {
 	for vol := range l.View.Volumes("") {
 		if !l.scope.has(vol.Namespace) || vol.Phase == spec.VolumeAbandoned || vol.Reason == "" && vol.Phase != spec.VolumeFound {
@@ -180,7 +181,7 @@ func (l *problemList) addVolumes() {
 		}
 		l.entry(api.Ref{Kind: api.RefVolume, Namespace: vol.Namespace, Name: vol.Name()}, reason, func(p *problem) {
 			x := explainVolume(l.View, vol)
-			p.Severity, p.Title, p.Message, p.Next = api.SeverityError, vol.Name()+" has a fault on node "+vol.Node, vol.Message, x.Next
+			p.Severity, p.Title, p.Message, p.Next = api.SeverityError, vol.Name()+" has an error on node "+vol.Node, vol.Message, x.Next
 			if vol.Reason == "" {
 				p.Severity, p.Title, p.Message, p.Since = api.SeverityWarning, vol.Name()+" was found on node "+vol.Node, x.Rule, x.Since
 			}

@@ -10,19 +10,19 @@ import (
 	"supd/supervisor/spec"
 )
 
-// Checkup is what nodes said when asked, by their names. Nodes that were not asked are missing.
+// Checkup holds the nodes' responses to a health query, by node name. Nodes that were not queried are absent.
 type Checkup map[string]NodeCheckup
 
-// NodeCheckup is what one node said.
+// NodeCheckup is one node's response.
 type NodeCheckup struct {
 	Trouble  string
 	Rejoin   bool // see NodeReport.Rejoin
 	Measured api.Measured
-	// Unreachable is why the node did not answer, or "". The other fields are then from its last answer.
+	// Unreachable is why the node did not respond, or "". If it is set, the other fields are from the last response.
 	Unreachable string
 }
 
-// A disk is nearly full with less than a twentieth and less than nearlyFull free. It is full below diskFull.
+// A disk is nearly full if its free space is below both 5% and nearlyFull. It is full below diskFull.
 const (
 	nearlyFull = 2 << 30
 	diskFull   = 4 << 20
@@ -34,7 +34,7 @@ func isNearlyFull(d api.DiskStats) bool {
 
 func isFull(d api.DiskStats) bool { return isNearlyFull(d) && d.FreeBytes < diskFull }
 
-// addCheckup lists full disks, and the trouble that nodes report.
+// addCheckup lists full disks and the errors that nodes report.
 func (l *problemList) addCheckup() {
 	for vol := range l.View.Volumes("") {
 		if l.scope.has(vol.Namespace) && vol.Phase == spec.VolumeBound {
@@ -45,28 +45,28 @@ func (l *problemList) addCheckup() {
 		return
 	}
 	for n := range l.View.Nodes() {
-		said := l.checkup[n.Name]
+		response := l.checkup[n.Name]
 		var full *problem
-		for _, d := range said.Measured.Node.Disks {
+		for _, d := range response.Measured.Node.Disks {
 			if p := l.disk(nodeRef(n.Name), n.Name, d); isFull(d) {
 				full = p
 			}
 		}
 		switch {
-		case said.Trouble == "", l.moved(n.Name) != nil, l.quotes(said.Trouble, n.Name):
+		case response.Trouble == "", l.moved(n.Name) != nil, l.quotes(response.Trouble, n.Name):
 		case full != nil:
-			full.Message += "; " + said.Trouble
+			full.Message += ". The node reports: " + response.Trouble
 		default:
 			l.entry(nodeRef(n.Name), reasonNodeTrouble, func(p *problem) {
-				p.Severity, p.Title, p.Message = api.SeverityError, n.Name+" is in trouble", said.Trouble
-				p.Next = "it lasts until that is mended on the node; journalctl -u supd there has more"
+				p.Severity, p.Title, p.Message = api.SeverityError, n.Name+" is reporting an error", response.Trouble
+				p.Next = "fix the problem on the node. For details, check the node's log (journalctl -u supd)"
 				p.offer("supctl describe node " + n.Name)
 			})
 		}
 	}
 }
 
-// quotes reports whether an entry already gives a node's trouble as its cause.
+// quotes reports whether an existing entry already includes the node's error as its cause.
 func (l *problemList) quotes(trouble, node string) bool {
 	return slices.ContainsFunc(l.all, func(p *problem) bool {
 		return (p.Object == nodeRef(node) || p.Object == clusterRef && node == l.Known.Self) && strings.Contains(p.Message, trouble)
@@ -85,26 +85,26 @@ func NoteFullDisk(x *api.Explanation, rd Reading, m *state.Member, checkup func(
 	}
 }
 
-// disk returns the entry of a node's or a volume's disk, or nil if it has room.
+// disk returns the entry for a node's or a volume's disk, or nil if the disk has enough free space.
 func (l *problemList) disk(owner api.Ref, node string, d api.DiskStats) *problem {
 	if !isNearlyFull(d) {
 		return nil
 	}
 	return l.entry(owner, spec.ReasonDiskFull, func(p *problem) {
-		p.Severity, p.Title = api.SeverityError, "the disk of "+owner.Name+" is nearly full"
+		p.Severity, p.Title = api.SeverityError, "the disk used by "+owner.Name+" is nearly full"
 		if isFull(d) {
-			p.Title = "the disk of " + owner.Name + " is full"
+			p.Title = "the disk used by " + owner.Name + " is full"
 		}
-		p.Message = fmt.Sprintf("%d of %d MiB are free at %s on node %s", d.FreeBytes>>20, d.SizeBytes>>20, d.Path, node)
+		p.Message = fmt.Sprintf("%d MiB of %d MiB free at %s on node %s", d.FreeBytes>>20, d.SizeBytes>>20, d.Path, node)
 		if l.scope.Limited && owner.Kind == api.RefNode {
-			p.Message = "the disk that holds the volumes on node " + node + " has little or no room"
+			p.Message = "the disk that holds the volumes on node " + node + " has little or no free space"
 		}
-		p.Next = "writes fail when nothing is free: delete files there, release unused directories, or make the disk larger"
+		p.Next = "writes fail when the disk is full. Delete files, release unused volumes or enlarge the disk"
 		p.offer("supctl top members "+node+" --sort-by disk", "supctl get volumes -A -o wide")
 	})
 }
 
-// volumeDisk returns the entry of the disk that holds a volume, or nil, and whether that disk is quite full.
+// volumeDisk returns the entry for the disk that holds a volume, or nil, and whether that disk is completely full.
 func (l *problemList) volumeDisk(vol *state.Volume) (*problem, bool) {
 	measured := l.checkup[vol.Node].Measured
 	if d := VolumeStats(vol, measured).Disk; d != nil {

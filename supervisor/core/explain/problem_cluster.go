@@ -4,10 +4,10 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strings"
 
 	"supd/raftstore/state"
 	"supd/supervisor/api"
+	"supd/supervisor/core/human"
 	"supd/supervisor/spec"
 	"supd/supervisor/sys/xslices"
 )
@@ -20,7 +20,7 @@ const (
 	reasonUnderWay    = "UnderWay"
 )
 
-// addCluster lists what concerns the cluster and its nodes, even if no member is affected.
+// addCluster lists the problems of the cluster and its nodes, even if no member is affected.
 func (l *problemList) addCluster() {
 	if l.View.Cluster.Frozen != nil {
 		l.frozen()
@@ -39,10 +39,10 @@ func (l *problemList) addCluster() {
 
 func (l *problemList) noCluster() {
 	l.entry(clusterRef, reasonNoCluster, func(p *problem) {
-		p.Severity, p.Title = api.SeverityCritical, "node "+l.Known.Self+" is in no cluster"
-		p.Message, p.Next = cmp.Or(l.Report.Waits, "no cluster has been formed yet"), "nothing runs until it forms or joins one"
-		if l.Report.Rejoin { // it has a log, and cannot apply any of it
-			p.Title, p.Message, p.Next = "node "+l.Known.Self+" cannot follow its cluster", l.Report.Trouble, untilNodeIsFixed
+		p.Severity, p.Title = api.SeverityCritical, "node "+l.Known.Self+" is not part of a cluster"
+		p.Message, p.Next = cmp.Or(l.Report.Waits, "no cluster has been formed yet"), "the node cannot run members until it forms or joins a cluster"
+		if l.Report.Rejoin { // the node has a log but cannot apply any of it
+			p.Title, p.Message, p.Next = "node "+l.Known.Self+" cannot sync with its cluster", l.Report.Trouble, untilNodeIsFixed
 			p.offer(rejoin)
 		}
 		p.offer("supctl cluster status")
@@ -54,20 +54,20 @@ func (l *problemList) staleView(stale *spec.Unconfirmed) {
 		l.moved(m.Node)
 	}
 	if l.moved(l.Known.Self) != nil {
-		return // that is why no leader answers its heartbeats
+		return // the move is why the leader ignores its heartbeats
 	}
 	l.entry(clusterRef, stale.Reason, func(p *problem) {
 		p.Severity, p.Since = api.SeverityCritical, timePtr(stale.Since)
 		p.Title, p.Message = "node "+l.Known.Self+" is behind the leader", StaleWarning(l.Known)
 		if l.Known.Refused != "" {
-			p.Title, p.Next = "node "+l.Known.Self+" is out of the cluster", "the other nodes refuse it: ask one of them"
+			p.Title, p.Next = "node "+l.Known.Self+" was removed from the cluster", "the other nodes reject this node. Query one of them instead"
 			p.offer("supctl cluster status")
 			return
 		}
 		p.advise(stale.Reason, nil)
 		if stale.Reason == spec.ReasonNoLeader {
-			p.Title = "there is no leader"
-			p.Message = stale.Message + ": " + l.whyNoLeader() + ". Without a leader nothing is started, stopped or moved"
+			p.Title = "the cluster has no leader"
+			p.Message = stale.Message + " because " + l.whyNoLeader() + ". Without a leader, supd cannot start, stop or move members"
 			p.offer("supd recover --help")
 		}
 		if own := l.View.Node(l.Known.Self); own != nil && !l.scope.Limited {
@@ -80,19 +80,19 @@ func (l *problemList) staleView(stale *spec.Unconfirmed) {
 	})
 }
 
-// whyNoLeader names the voters that did not answer the checkup.
+// whyNoLeader names the voters that did not respond to the checkup.
 func (l *problemList) whyNoLeader() string {
 	silent := slices.DeleteFunc(slices.Clone(l.Report.Voters), func(name string) bool { return l.checkup[name].Unreachable == "" })
 	if len(silent) == 0 || l.scope.Limited {
-		return "a majority of the voters is down, or this node is cut off from them"
+		return "either a majority of the voters is down or this node cannot reach them"
 	}
 	if len(silent) == 1 {
-		return "voter " + silent[0] + " does not answer"
+		return "voter " + silent[0] + " is unreachable"
 	}
-	return "voters " + strings.Join(silent, " and ") + " do not answer"
+	return "voters " + human.List(silent) + " are unreachable"
 }
 
-// addOwnDownMembers adds what this node knows about its own members to the entry of a missing leader.
+// addOwnDownMembers adds the state of this node's own members to the entry about the missing leader.
 func (l *problemList) addOwnDownMembers() {
 	stale := l.Known.View()
 	if stale == nil {
@@ -112,57 +112,54 @@ func (l *problemList) addOwnDownMembers() {
 	for _, ms := range l.ownDown {
 		p.Members = append(p.Members, memberRef(ms.m.Namespace, ms.m.Name()))
 		if ms.reason == spec.ReasonHostRebooted {
-			since = " since the reboot (or the restart of its keeper)"
+			since = " after a reboot or keeper restart"
 		}
 	}
-	format := ". %d members of this host are down%s and start when the node has a leader again"
-	if len(l.ownDown) == 1 {
-		format = ". %d member of this host is down%s and starts when the node has a leader again"
-	}
-	p.Message += fmt.Sprintf(format, len(l.ownDown), since)
+	p.Message += fmt.Sprintf(". %s down%s and will start when this node can reach a leader again",
+		human.Plural(len(l.ownDown), "member on this node is", "members on this node are"), since)
 }
 
 func (l *problemList) frozen() *problem {
 	return l.entry(clusterRef, spec.ReasonFrozen, func(p *problem) {
 		f := l.View.Cluster.Frozen
 		p.Severity, p.Title, p.Since = api.SeverityHeld, "the cluster is frozen", timePtr(f.Since)
-		p.Message = "nothing is started, stopped or moved" + l.askedOfCluster(f.Who, f.Why)
+		p.Message = "supd does not start, stop or move members during a freeze" + l.askedOfCluster(f.Who, f.Why)
 		p.advise(spec.ReasonFrozen, nil)
 	})
 }
 
 func (l *problemList) shutdown() *problem {
 	return l.entry(clusterRef, spec.ReasonShutdown, func(p *problem) {
-		p.Severity, p.Title, p.Message = api.SeverityHeld, "the cluster is being shut down", "all members are stopped in order"
+		p.Severity, p.Title, p.Message = api.SeverityHeld, "the cluster is shutting down", "supd is stopping all members in order"
 		p.advise(spec.ReasonShutdown, nil)
 	})
 }
 
-// silentNode returns the entry of a node whose members' state is not known, or nil.
+// silentNode returns the entry for a node whose members' status is unknown, or nil.
 func (l *problemList) silentNode(n *state.Node) *problem {
 	if p := l.moved(n.Name); p != nil {
 		return p
 	}
-	doubt := l.Known.Node(n)
-	if doubt == nil && n.State == spec.NodeReady {
+	unconfirmed := l.Known.Node(n)
+	if unconfirmed == nil && n.State == spec.NodeReady {
 		return nil
 	}
-	if doubt == nil {
-		doubt = &spec.Unconfirmed{Since: n.Since, Reason: spec.ReasonNodeSuspect, Message: "node " + n.Name + " has missed its heartbeats"}
+	if unconfirmed == nil {
+		unconfirmed = &spec.Unconfirmed{Since: n.Since, Reason: spec.ReasonNodeSuspect, Message: "node " + n.Name + " has missed its heartbeats"}
 	}
-	return l.entry(nodeRef(n.Name), doubt.Reason, func(p *problem) {
-		p.Severity, p.Title, p.Message, p.Since = api.SeverityError, n.Name+" does not answer", doubt.Message, timePtr(doubt.Since)
-		p.advise(doubt.Reason, map[string]string{"node": n.Name})
+	return l.entry(nodeRef(n.Name), unconfirmed.Reason, func(p *problem) {
+		p.Severity, p.Title, p.Message, p.Since = api.SeverityError, n.Name+" is not responding", unconfirmed.Message, timePtr(unconfirmed.Since)
+		p.advise(unconfirmed.Reason, map[string]string{"node": n.Name})
 		switch {
 		case n.Evicted():
-			p.Title, p.Next = n.Name+" is evicted", "it does not come back by itself: switch its machine off, then give it up"
-		case doubt.Reason == spec.ReasonKeeperDown:
-			p.Title = "the keeper of " + n.Name + " does not answer"
-		case doubt.Reason == spec.ReasonNotReported:
-			l.describeUnreported(p, n, doubt.Since)
+			p.Title, p.Next = n.Name+" was evicted", "an evicted node does not rejoin automatically. Power off the host, then forget the node"
+		case unconfirmed.Reason == spec.ReasonKeeperDown:
+			p.Title = "the keeper on " + n.Name + " is not responding"
+		case unconfirmed.Reason == spec.ReasonNotReported:
+			l.describeUnreported(p, n, unconfirmed.Since)
 		default:
 			p.Message += l.votersLeft(n)
-			p.Next = "check its power, its network and its supd (systemctl status supd); " + p.Next
+			p.Next += ". Check that the host is powered on and reachable, and that supd is running (systemctl status supd)"
 		}
 		if n.State == spec.NodeLost {
 			p.offer("supctl node forget " + n.Name)
@@ -170,34 +167,34 @@ func (l *problemList) silentNode(n *state.Node) *problem {
 	})
 }
 
-// votersLeft says, as a further clause, what the absence of a voter means for the majority.
+// votersLeft returns an extra sentence about what the loss of a voter means for the quorum.
 func (l *problemList) votersLeft(n *state.Node) string {
 	if l.scope.Limited || !slices.Contains(l.Report.Voters, n.Name) {
 		return ""
 	}
 	if spare := ClusterStatus(l.View, l.Report, l.Known).CanLose; spare > 0 {
-		return fmt.Sprintf("; it is a voter, and %d more may fail", spare)
+		return ". This node is a voter. The cluster can tolerate " + human.Count(spare, "more voter failure")
 	}
-	return "; it is a voter, and if one more fails there is no leader"
+	return ". This node is a voter. If one more voter fails, the cluster will lose quorum"
 }
 
 func (l *problemList) drain(n *state.Node) *problem {
 	if l.View.Drained(n) {
 		return l.entry(nodeRef(n.Name), spec.ReasonDrained, func(p *problem) {
 			p.Severity, p.Title, p.Since = api.SeverityHeld, n.Name+" is drained", timePtr(n.DrainSince)
-			p.Message, p.Next = "no member runs there"+l.askedOfCluster(n.DrainWho, n.DrainWhy), "members with directories there stay stopped until it is uncordoned"
+			p.Message, p.Next = "no members are running on the node"+l.askedOfCluster(n.DrainWho, n.DrainWhy), "members with volumes on the node stay stopped until you uncordon it"
 			p.offer("supctl node uncordon " + n.Name)
 		})
 	}
 	return l.entry(nodeRef(n.Name), spec.ReasonDraining, func(p *problem) {
 		p.Severity, p.Title, p.Since = api.SeverityWaiting, n.Name+" is being drained", timePtr(n.DrainSince)
-		p.Message, p.Next = "its members are being stopped", "it is drained when all have stopped, each within its set's budget"
+		p.Message, p.Next = "supd is stopping the members on the node", "supd stops the remaining members as each set's maxUnavailable allows"
 		p.offer("supctl node uncordon " + n.Name)
 		if l.scope.Limited {
 			return
 		}
 		left := xslices.Map(l.View.DrainLeft(n.Name), func(m *state.Member) string { return qualified(m.Namespace, m.Name()) })
-		p.Message, p.Progress = listWithVerb(left, "has", "have")+" yet to stop"+askedBy(n.DrainWho, n.DrainWhy), drainProgress(l.View, n)
+		p.Message, p.Progress = listWithVerb(left, "has", "have")+" not stopped yet"+askedBy(n.DrainWho, n.DrainWhy), drainProgress(l.View, n)
 		if obstacles := l.DrainObstacles(n.Name); len(obstacles) > 0 {
 			p.Severity, p.Title, p.Next = api.SeverityError, "the drain of "+n.Name+" cannot finish", obstacles[0]
 		}
@@ -207,7 +204,7 @@ func (l *problemList) drain(n *state.Node) *problem {
 func (l *problemList) cordon(n *state.Node) *problem {
 	return l.entry(nodeRef(n.Name), reasonCordoned, func(p *problem) {
 		p.Severity, p.Title = api.SeverityHeld, n.Name+" is cordoned"
-		p.Message, p.Next = "no new members are placed there", "nothing, until it is uncordoned"
+		p.Message, p.Next = "no new members are placed on a cordoned node", "the node stays cordoned until you uncordon it"
 		for e := range l.View.EventsOf("") {
 			if e.Reason == reasonCordoned && e.Object == "node/"+n.Name {
 				p.Since = timePtr(e.At)
@@ -226,5 +223,5 @@ func (l *problemList) askedOfCluster(who, why string) string {
 }
 
 func askedBy(who, why string) string {
-	return " (asked for by " + cmp.Or(who, "somebody") + because(why) + ")"
+	return " (requested by " + cmp.Or(who, "an unknown user") + because(why) + ")"
 }

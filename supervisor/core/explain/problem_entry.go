@@ -11,8 +11,8 @@ import (
 	"supd/supervisor/sys/xslices"
 )
 
-// shared returns the entry that the set's members with one reason share, and adds subject to it. The first one is its
-// object.
+// shared adds subject to the entry that is shared by all of the set's members with the same reason, and returns that
+// entry. The first subject becomes the entry's object.
 func (t *setTracer) shared(subject, reason string, fill func(*problem)) *problem {
 	p := t.entry(t.ref, reason, func(p *problem) {
 		if t.View.MemberNamed(t.ref.Namespace, subject) != nil {
@@ -27,12 +27,12 @@ func (t *setTracer) shared(subject, reason string, fill func(*problem)) *problem
 	return p
 }
 
-// unwell returns the entry of a member that waits for nobody.
-func (t *setTracer) unwell(ms memberState) *problem {
+// unhealthyEntry returns the entry for an unhealthy member that is not waiting for another member.
+func (t *setTracer) unhealthyEntry(ms memberState) *problem {
 	m := ms.m
 	if p := t.fullDiskOf(m); p != nil {
 		if len(p.Members) == 0 {
-			p.Message, p.Since = p.Message+"; "+m.Name()+": "+ms.message, timePtr(ms.troubleSince(t.View))
+			p.Message, p.Since = p.Message+". "+m.Name()+" is unhealthy: "+ms.message, timePtr(ms.troubleSince(t.View))
 			p.offer(t.command("logs " + logOf(m)))
 		}
 		return p
@@ -40,7 +40,7 @@ func (t *setTracer) unwell(ms memberState) *problem {
 	p := t.shared(m.Name(), ms.reason, func(p *problem) {
 		p.verb, p.Message, p.Since = verbOf(ms), ms.message+t.recovery(ms), timePtr(ms.troubleSince(t.View))
 		if t.nodeOf(m) == nil {
-			p.Message, p.Next = "its node "+m.Node+" was forgotten", "it starts elsewhere when its directories there are given up"
+			p.Message, p.Next = "node "+m.Node+" was removed from the cluster (forgotten)", "the member starts on another node after you abandon its volumes on that node"
 			return
 		}
 		x := explainMember(t.View, m, t.Known, nil)
@@ -48,22 +48,22 @@ func (t *setTracer) unwell(ms memberState) *problem {
 		t.offerHostFix(p, ms)
 		p.offer(x.Command, t.command("describe member "+m.Name()))
 	})
-	if since := ms.unwellSince(t.View); p.Since != nil {
+	if since := ms.becameUnhealthy(t.View); p.Since != nil {
 		p.Since = timePtr(spec.Earlier(*p.Since, since))
 	}
 	if ms.reason == spec.ReasonCrashLoop && !ms.ready {
-		p.verb = verbOf(ms) // the worse state names a shared entry
+		p.verb = verbOf(ms) // the worst state determines the title of a shared entry
 	}
 	if t.needsTime(ms) || t.Known.View() != nil && ms.reason == spec.ReasonLeaseEnded {
 		return p
 	}
 	p.Severity = api.SeverityError
 	switch {
-	case t.Known.View() != nil: // nothing can be changed
+	case t.Known.View() != nil: // no changes are possible without a leader
 	case ms.reason == spec.ReasonAddressUnreachable: // neither an undo nor a restart would help
 	case m.Revision == t.set.Revision && t.canUndo():
 		if len(p.subjects) == 1 {
-			p.Message += "; " + m.Name() + " runs the new revision"
+			p.Message += ". " + m.Name() + " is running the new revision"
 		}
 		p.offer(t.command("rollout undo " + t.ref.Name))
 	case ms.reason == spec.ReasonNotReady && len(p.subjects) == 1:
@@ -72,16 +72,16 @@ func (t *setTracer) unwell(ms memberState) *problem {
 	return p
 }
 
-// recovery says, as a further clause, when a member that is ready again after repeated crashes counts as healthy.
+// recovery returns an extra sentence about when a member that is ready again after repeated crashes counts as healthy.
 func (t *setTracer) recovery(ms memberState) string {
 	left := ms.m.ReadySince.Add(state.SteadyAfterCrashes).Sub(t.Known.Now).Round(time.Second)
 	switch {
 	case ms.reason != spec.ReasonCrashLoop || !ms.ready:
 		return ""
 	case left <= 0:
-		return "; it counts as healthy when it has stayed ready for as long as its last restart backoff"
+		return ". The member counts as healthy once it has stayed ready for the length of its last restart backoff"
 	}
-	return "; if it stays ready, it counts as healthy in " + left.String() + " at the earliest"
+	return ". If the member stays ready, it will count as healthy in " + left.String() + " at the earliest"
 }
 
 func verbOf(ms memberState) verb {
@@ -95,7 +95,7 @@ func verbOf(ms memberState) verb {
 	case ms.reason == spec.ReasonAddressUnreachable:
 		return verb{"is unreachable", "are unreachable"}
 	case ms.phase == spec.MemberFailed:
-		return verb{"cannot run", "cannot run"}
+		return verb{"has failed", "have failed"}
 	case ms.phase == spec.MemberStarting:
 		return verb{"is starting", "are starting"}
 	case ms.phase == spec.MemberStopping:
@@ -111,7 +111,7 @@ func verbOf(ms memberState) verb {
 // waiting returns the entry of a wait that has no other cause.
 func (t *setTracer) waiting(w spec.Wait, args map[string]string) *problem {
 	return t.shared(w.Subject, w.Reason, func(p *problem) {
-		p.verb, p.Message, p.Since = verb{"waits", "wait"}, w.Sentence(), timePtr(t.moved)
+		p.verb, p.Message, p.Since = verb{"is waiting", "are waiting"}, w.Sentence(), timePtr(t.moved)
 		if n := t.View.Node(args["node"]); n != nil && n.Draining {
 			p.Since = timePtr(spec.Later(t.moved, n.DrainSince))
 		} else if n == nil {
@@ -136,14 +136,14 @@ var workTitles = map[string]string{
 	spec.WorkScaleDown: "is being scaled down", spec.WorkDeletion: "is being deleted",
 }
 
-// underWay returns the entry of a set whose work only needs time.
+// underWay returns the entry for a set whose current operation is progressing normally.
 func (t *setTracer) underWay() *problem {
 	if t.set.Stopped != nil && !t.set.Deleting {
 		return t.stopped(t.set.Stopped)
 	}
 	return t.entry(t.ref, reasonUnderWay, func(p *problem) {
-		p.Severity, p.Title, p.Since, p.Progress = api.SeverityWaiting, t.ref.Name+" is changing", t.progressing.Since, t.progress
-		p.Message, p.Next = "the next step is under way", "it goes on by itself"
+		p.Severity, p.Title, p.Since, p.Progress = api.SeverityWaiting, t.ref.Name+" is being updated", t.progressing.Since, t.progress
+		p.Message, p.Next = "the next step is in progress", "supd continues automatically"
 		if t.progress != nil {
 			p.Title = t.ref.Name + " " + workTitles[t.progress.What]
 		}
@@ -186,7 +186,7 @@ func (t *setTracer) paused() *problem {
 	return t.entry(t.ref, spec.ReasonPaused, func(p *problem) {
 		f := t.set.Paused
 		p.Severity, p.Title, p.Since = api.SeverityHeld, "the rollout of "+t.ref.Name+" is paused", timePtr(f.Since)
-		p.Message, p.Progress = "no member is restarted for it"+askedBy(f.Who, f.Why), t.progress
+		p.Message, p.Progress = "no members are updated while the rollout is paused"+askedBy(f.Who, f.Why), t.progress
 		p.advise(spec.ReasonPaused, map[string]string{"ns": t.ref.Namespace, "set": t.ref.Name})
 	})
 }
@@ -202,40 +202,40 @@ func (t *setTracer) stopped(stop *state.Stop) *problem {
 		if len(t.running) > 0 {
 			p.Title, p.Progress = stop.Name+" is being stopped", t.progress
 		}
-		p.Message = "it keeps its place and directories" + askedBy(stop.Asked.Who, stop.Asked.Why)
+		p.Message = "stopped members keep their nodes and volumes" + askedBy(stop.Asked.Who, stop.Asked.Why)
 		p.advise(spec.ReasonStoppedByUser, map[string]string{"ns": t.ref.Namespace, "member": stop.Name})
 		if patience := t.set.ProgressDeadline(); len(t.running) > 0 && t.View.Cluster.Frozen == nil && t.Known.Now.Sub(spec.Later(t.moved, stop.Asked.Since)) > patience {
-			p.Severity, p.Title, p.Next = api.SeverityError, "the stop of "+stop.Name+" does not finish", noProgress(patience)
+			p.Severity, p.Title, p.Next = api.SeverityError, stop.Name+" is taking too long to stop", noProgress(patience)
 			p.Message = listWithVerb(t.running, "has", "have") + " not stopped"
 			if len(t.waits) > 0 {
-				p.Message += "; " + t.waits[0].Sentence()
+				p.Message += ". " + t.waits[0].Sentence()
 			}
 			p.offer(t.command("explain " + t.ref.Name))
 		}
 	})
 }
 
-// rolledBack lists an automatic rollback, since the set does not run what was applied last.
+// rolledBack lists an automatic rollback, because the set is not running the definition that was last applied.
 func (t *setTracer) rolledBack() {
 	t.entry(t.ref, spec.ReasonRolledBack, func(p *problem) {
 		r := t.set.Rollback
 		p.Severity, p.Title, p.Since = api.SeverityHeld, t.ref.Name+" was rolled back", timePtr(r.At)
-		p.Message = "revision " + spec.RevisionName(t.ref.Name, r.From) + " stalled" + because(r.Why)
-		p.Next = "it keeps the earlier revision until a better definition is applied"
+		p.Message = "the rollout of revision " + spec.RevisionName(t.ref.Name, r.From) + " stalled" + because(r.Why)
+		p.Next = "the set stays on the previous revision until you apply a corrected definition"
 		p.offer(t.command("rollout history " + t.ref.Name))
 	})
 }
 
-// canUndo reports whether a rollout is under way that is not itself an undo.
+// canUndo reports whether a rollout is in progress that is not itself a rollback.
 func (t *setTracer) canUndo() bool {
 	s := t.set
 	return !s.Deleting && cmp.Or(s.Current, s.Revision) != s.Revision && s.Rollback == nil && t.View.Previous(s) != nil
 }
 
-// mostRemedies bounds the commands for single directories in one entry: a lost node may have hundreds.
-const mostRemedies = 5
+// maxRemedies limits the per-volume commands in one entry, because a lost node may have hundreds of volumes.
+const maxRemedies = 5
 
-// offerForStranded adds the commands for a member's directories on a lost or forgotten node.
+// offerForStranded adds the commands for a member's volumes on a lost or forgotten node.
 func (t *setTracer) offerForStranded(p *problem, member string) {
 	set, ordinal, ok := spec.SplitMember(member)
 	if !ok || set != t.ref.Name {
@@ -244,7 +244,7 @@ func (t *setTracer) offerForStranded(p *problem, member string) {
 	for _, vol := range claimedVolumes(t.View, t.set, ordinal) {
 		n := t.View.Node(vol.Node)
 		stranded := n == nil || n.State == spec.NodeLost
-		if len(p.Remedies) >= mostRemedies {
+		if len(p.Remedies) >= maxRemedies {
 			if stranded && !slices.Contains(p.Remedies, Remedy(abandonCommand(vol))) {
 				p.unlisted = xslices.AppendNew(p.unlisted, vol.UID)
 			}

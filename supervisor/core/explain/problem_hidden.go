@@ -9,7 +9,7 @@ import (
 	"supd/supervisor/sys/xslices"
 )
 
-// The problems here concern members that look healthy, and that their next start would harm.
+// The problems in this file affect members that appear healthy but would be harmed by their next start.
 
 const (
 	reasonDataAtRisk  = "DataAtRisk"
@@ -24,14 +24,14 @@ func (t *setTracer) addDataAtRisk() {
 	}
 	if risk := programs.DataAtRisk(&t.set.Spec, r.Template); risk != "" {
 		t.entry(t.ref, reasonDataAtRisk, func(p *problem) {
-			p.Severity, p.Title, p.Message = api.SeverityError, t.ref.Name+" loses its data at the next restart", risk
-			p.Next = "dump the data, apply a corrected definition, and restore the dump"
+			p.Severity, p.Title, p.Message = api.SeverityError, t.ref.Name+" will lose its data at the next restart", risk
+			p.Next = "dump the data, apply a corrected definition, then restore the dump"
 			p.offer(t.command("describe statefulset " + t.ref.Name))
 		})
 	}
 }
 
-// addOutsidePool lists the members whose addresses are from a pool that a recovery has forgotten.
+// addOutsidePool lists the members whose addresses come from a pool setting that was lost in a recovery.
 func (t *setTracer) addOutsidePool() {
 	if t.View.Cluster.Recovered == "" {
 		return
@@ -42,8 +42,8 @@ func (t *setTracer) addOutsidePool() {
 		}
 		p := t.entry(t.ref, reasonOutsidePool, func(p *problem) {
 			p.Severity, p.verb = api.SeverityError, verb{"has an address outside the pool", "have addresses outside the pool"}
-			p.Message = fmt.Sprintf("%s has the address %s. The address pool was set or widened in the lost part of the log.", m.Name(), m.IP)
-			p.Next = "set the pool again and apply the newest definitions before you unfreeze the cluster, or the members get other addresses"
+			p.Message = fmt.Sprintf("%s has the address %s. The change that set or enlarged the address pool was lost when the cluster was recovered", m.Name(), m.IP)
+			p.Next = "set the pool again and apply your latest definitions before you unfreeze the cluster. Otherwise, the members will get different addresses"
 			p.offer("supctl cluster address-pool RANGE")
 		})
 		p.subjects = xslices.AppendNew(p.subjects, m.Name())

@@ -10,8 +10,8 @@ import (
 	"supd/supervisor/spec"
 )
 
-// Names and paths come from definitions, and an administrator will paste them into a root shell. So a command is offered
-// only for those that need no quoting.
+// Names and paths come from definitions, and an administrator will paste them into a root shell. A command is therefore
+// suggested only if they need no quoting.
 var (
 	plainAccount = regexp.MustCompile(`^[A-Za-z_][\w.-]*$`)
 	plainPath    = regexp.MustCompile(`^/[\w./-]+$`)
@@ -24,7 +24,7 @@ func (t *setTracer) offerHostFix(p *problem, ms memberState) {
 		return
 	}
 	p.Message = "on node " + ms.m.Node + ": " + p.Message
-	where := ". Run it as root on " + ms.m.Node + ", and on the set's other nodes"
+	where := ". Run it as root on " + ms.m.Node + " and on the set's other nodes"
 	switch ms.reason {
 	case spec.ReasonUserUnknown:
 		for name := range strings.SplitSeq(ms.message, `"`) {
@@ -41,7 +41,7 @@ func (t *setTracer) offerHostFix(p *problem, ms memberState) {
 	}
 }
 
-// missingSecret returns the secret file of the member's definition that its message names, or "".
+// missingSecret returns the secret file from the member's definition that its error message mentions, or "".
 func missingSecret(v *state.View, ms memberState) string {
 	r := v.Revision(ms.m.Namespace, ms.m.Set, ms.m.Revision)
 	if r == nil {

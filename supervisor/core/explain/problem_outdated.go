@@ -8,7 +8,7 @@ import (
 	"supd/supervisor/spec"
 )
 
-// Reasons of the entries for members that run with other files than their node has.
+// Reasons for members whose files have changed on disk since they started.
 const (
 	reasonSecretChanged  = "SecretChanged"
 	reasonSecretRemoved  = "SecretRemoved"
@@ -16,7 +16,7 @@ const (
 	reasonProgramRemoved = "ProgramRemoved"
 )
 
-// maxFilesNamed is how many outdated programs and libraries an entry names. supctl describe has more.
+// maxFilesNamed limits how many outdated programs and libraries an entry names. supctl describe shows more.
 const maxFilesNamed = 2
 
 // addOutdated lists the members whose secret files, programs or libraries have changed on disk. They may be healthy.
@@ -30,31 +30,31 @@ func (t *setTracer) addOutdated() {
 			t.addOutdatedMember(m, reasonSecretRemoved, func(p *problem) {
 				p.Message = spec.DescribeStaleSecrets(secrets)
 				p.Severity, p.verb = api.SeverityError, verb{"uses a secret whose file is missing", "use secrets whose files are missing"}
-				p.Next = "members keep the values that they were started with, but cannot start again without a required file; " +
-					"restore the file, or restart the set if the file is no longer needed"
+				p.Next = "running members keep the values that they started with, but cannot start again while a required file is missing. " +
+					"Restore the file, or restart the set if the file is no longer needed"
 			})
 		case len(secrets) > 0:
 			t.addOutdatedMember(m, reasonSecretChanged, func(p *problem) {
 				p.Message = spec.DescribeStaleSecrets(secrets)
-				p.verb = verb{"runs with outdated secrets", "run with outdated secrets"}
-				p.Next = "members keep the values that they were started with; "
-				t.adviseRestart(p, m, spec.ChangedSecrets, "update the files on every node, then restart the set")
+				p.verb = verb{"is running with outdated secrets", "are running with outdated secrets"}
+				p.Next = "running members keep the values that they started with. "
+				t.adviseRestart(p, m, spec.ChangedSecrets, "Update the files on every node, then restart the set")
 			})
 		}
 		switch files := m.Seen.OutdatedFiles; {
 		case spec.ProgramMissing(files):
 			t.addOutdatedMember(m, reasonProgramRemoved, func(p *problem) {
 				p.Message = describeFirstFiles(files)
-				p.Severity, p.verb = api.SeverityError, verb{"runs a program that was removed from disk", "run programs that were removed from disk"}
-				p.Next = "members keep running, but may be unable to start again; " +
-					"reinstall the program, or restart the set if its command now leads to another file"
+				p.Severity, p.verb = api.SeverityError, verb{"is running a program that was removed from disk", "are running programs that were removed from disk"}
+				p.Next = "the members keep running but may fail to start again. " +
+					"Reinstall the program, or restart the set if its command now resolves to a different file"
 			})
 		case len(files) > 0:
 			t.addOutdatedMember(m, reasonProgramChanged, func(p *problem) {
 				p.Message = describeFirstFiles(files)
-				p.verb = verb{"runs a program or library that has changed on disk", "run programs or libraries that have changed on disk"}
-				p.Next = "members keep running the old code, and may fail when they load a part of the new version; "
-				t.adviseRestart(p, m, spec.ChangedPrograms, "restart the set when the upgrade is complete")
+				p.verb = verb{"is using a program or library that has changed on disk", "are using programs or libraries that have changed on disk"}
+				p.Next = "the members keep running the old code and may fail if they load part of the new version. "
+				t.adviseRestart(p, m, spec.ChangedPrograms, "Restart the set when the upgrade is complete")
 			})
 		}
 	}
@@ -71,7 +71,7 @@ func (t *setTracer) addOutdatedMember(m *state.Member, reason string, describe f
 	p.Members = append(p.Members, memberRef(m.Namespace, m.Name()))
 }
 
-// adviseRestart sets the severity of an entry about a change, and ends its Next with who restarts the members.
+// adviseRestart sets the severity of an entry about changed files, and appends to Next how the members get restarted.
 func (t *setTracer) adviseRestart(p *problem, m *state.Member, c spec.Change, byHand string) {
 	if !spec.RestartsOn(t.set.Meta.Annotations, c) || !t.View.KnowsField(state.ReportChanges) {
 		p.Severity, p.Next = api.SeverityWarning, p.Next+byHand
@@ -81,7 +81,7 @@ func (t *setTracer) adviseRestart(p *problem, m *state.Member, c spec.Change, by
 	if p.Severity = api.SeverityWaiting; !m.Seen.ChangesSettled {
 		p.Severity = api.SeverityWarning
 	}
-	p.Next += "supd restarts them in order when the files have stopped changing and none is missing (" + spec.AnnotationRestartOnChange + ")"
+	p.Next += "supd restarts the members in order once the files have stopped changing and none are missing (" + spec.AnnotationRestartOnChange + ")"
 }
 
 func describeFirstFiles(files []spec.OutdatedFile) string {

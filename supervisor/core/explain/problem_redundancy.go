@@ -8,7 +8,7 @@ import (
 	"supd/supervisor/core/plan"
 )
 
-// Reasons of the warnings about lost redundancy. A cluster of one node gets none of them.
+// Reasons for warnings about missing redundancy. They do not apply to a single-node cluster.
 const (
 	reasonNoSpareVoter    = "NoSpareVoter"
 	reasonSecretOnOneDisk = "SecretOnOneDisk"
@@ -19,7 +19,7 @@ const (
 const fewestSafeVoters = 3
 
 // addRedundancy warns if one host's failure would stop the cluster or lose its secret. If that is only because a voter
-// is down, the voter's own entry says so.
+// is down, the voter's own entry reports it.
 func (l *problemList) addRedundancy() {
 	nodes, eligible := 0, 0
 	for n := range l.View.Nodes() {
@@ -30,28 +30,28 @@ func (l *problemList) addRedundancy() {
 	}
 	if voters := l.Report.Voters; nodes > 1 && len(voters) > 0 && len(voters) < fewestSafeVoters {
 		l.entry(clusterRef, reasonNoSpareVoter, func(p *problem) {
-			p.Severity, p.Title = api.SeverityWarning, "the cluster has no voter to spare"
-			p.Message = "if " + strings.Join(voters, " or ") + " fails, there is no leader, and no member can be started, stopped or moved"
+			p.Severity, p.Title = api.SeverityWarning, "the cluster cannot tolerate a voter failure"
+			p.Message = "if " + strings.Join(voters, " or ") + " fails, the cluster will lose quorum and supd will not be able to start, stop or move members"
 			if eligible >= fewestSafeVoters {
-				p.Next = "supd adds voters automatically when three nodes that are not workers answer and have caught up"
+				p.Next = "supd adds voters automatically once three non-worker nodes are reachable and have caught up"
 				p.offer("supctl cluster status")
 				return
 			}
-			p.Next = fmt.Sprintf("tolerating a failure takes three nodes that are not workers, and the cluster has %d", eligible)
+			p.Next = fmt.Sprintf("at least three non-worker nodes are needed to tolerate a failure, and the cluster has %d", eligible)
 			p.offer("supctl cluster join-token")
 		})
 	}
 	if holder := onlySecretHolder(l.View); holder != "" {
 		l.entry(clusterRef, reasonSecretOnOneDisk, func(p *problem) {
-			p.Severity, p.Title = api.SeverityWarning, "the cluster's secret is on one disk"
+			p.Severity, p.Title = api.SeverityWarning, "the cluster secret is stored on only one node"
 			p.Message = "only " + holder + " holds the secret. If its disk fails, no other node can recover the cluster"
-			p.Next = "join a node that is not a worker, or back up the data directory of " + holder
+			p.Next = "add a non-worker node, or back up the data directory of " + holder
 			p.offer("supctl cluster join-token")
 		})
 	}
 }
 
-// addSharedNode warns if members of the set share a node while a node that could take one has none.
+// addSharedNode warns if members of the set share a node while another eligible node has none.
 func (t *setTracer) addSharedNode() {
 	if t.set.Deleting || t.set.Stopped != nil || len(t.leaving) > 0 {
 		return
@@ -68,13 +68,13 @@ func (t *setTracer) addSharedNode() {
 			}
 		}
 		p.Severity, p.Title = api.SeverityWarning, listWithVerb(sharing, "shares", "share")+" node "+m.Node
-		p.Message = fmt.Sprintf("if %s fails, %s loses %d of its %d members at once. Node %s could take one of them and has none",
+		p.Message = fmt.Sprintf("if %s fails, %s will lose %d of its %d members at the same time. Node %s has no members of this set and could run one",
 			m.Node, m.Set, len(sharing), t.set.Replicas(), free.Name)
-		risk := "the set has fewer members meanwhile"
-		p.Next = "supd does not rebalance members. To place " + m.Name() + " again, scale the set down past it and up again"
+		risk := "the set runs with fewer members until you scale it up again"
+		p.Next = "supd does not rebalance members. To move " + m.Name() + ", scale the set down until that member is removed, then scale up again"
 		if t.View.HasVolumes(t.set, m.Ordinal) {
 			risk += ", and a member whose volumes are released starts empty"
-			p.Next = "supd does not move data. If the other members can rebuild " + m.Name() + ", scale the set down past it, release its volumes, and scale up again"
+			p.Next = "supd does not move data. If " + m.Name() + " can be rebuilt from the other members, scale the set down until it is removed, release its volumes, then scale up again"
 		}
 		p.offer(t.command("get members -o wide -l " + LabelSet + "=" + m.Set))
 		if replicas := t.set.Replicas() - 1; m.Ordinal == t.set.Start()+replicas && !t.set.DeletesVolumes() {

@@ -15,9 +15,9 @@ type setTracer struct {
 	*problemList
 	*diagnosis
 	ref     api.Ref
-	moved   time.Time           // the last progress, or the request for the present work if that came later
+	moved   time.Time           // the last progress, or when the current operation was requested if that is later
 	stalled bool                // the set has stalled, counting from moved
-	causes  map[string]*problem // by member; nil while it is being traced, which ends a circle of waits
+	causes  map[string]*problem // by member name. An entry is nil while it is being traced, which breaks cycles of waits
 }
 
 func (l *problemList) addSet(s *state.Set) {
@@ -58,7 +58,7 @@ func (l *problemList) addSet(s *state.Set) {
 	t.addOutdated()
 }
 
-// addOwnMembers lists the failures that this node sees itself. Without a leader nothing else is known.
+// addOwnMembers lists the failures that this node observes directly. Without a leader, nothing else is known.
 func (t *setTracer) addOwnMembers() {
 	for _, m := range t.View.SetMembers(t.ref.Namespace, t.ref.Name) {
 		switch ms := stateOf(t.View, m, t.Known); {
@@ -66,7 +66,7 @@ func (t *setTracer) addOwnMembers() {
 		case ms.phase == spec.MemberStopped && ms.reason != spec.ReasonLeaseEnded:
 			t.ownDown = append(t.ownDown, ms)
 		default:
-			p := t.unwell(ms)
+			p := t.unhealthyEntry(ms)
 			p.Members = append(p.Members, memberRef(m.Namespace, m.Name()))
 		}
 	}
@@ -84,24 +84,24 @@ func (t *setTracer) addWait(w spec.Wait) {
 	t.holdUpSet(p)
 }
 
-// noteDrainWait gives the drain of n a deadline for the member that waits by w. cause is the entry that explains w.
+// noteDrainWait gives the drain of n a deadline for the member that w is about. cause is the entry that explains w.
 func (t *setTracer) noteDrainWait(n *state.Node, w spec.Wait, cause *problem) {
 	drain := t.drain(n)
 	wasOverdue := drain.overdue(t.Known.Now)
 	drain.waitAtMost(t.set.ProgressDeadline(), spec.Later(t.moved, n.DrainSince))
 	overdue := drain.overdue(t.Known.Now)
 	if overdue && !wasOverdue {
-		drain.Message += "; " + w.Sentence()
+		drain.Message += ". " + w.Sentence()
 	}
 	switch {
 	case cause != drain:
 		cause.holdUp(spec.WorkDrain, nodeRef(n.Name))
-	case w.Reason == spec.ReasonDrainBudget && (overdue || drain.Severity == api.SeverityError) && len(drain.Remedies) < mostRemedies:
+	case w.Reason == spec.ReasonDrainBudget && (overdue || drain.Severity == api.SeverityError) && len(drain.Remedies) < maxRemedies:
 		drain.offer(t.command("delete member " + w.Subject))
 	}
 }
 
-// restartAsked returns when the restart that is under way was requested, or zero.
+// restartAsked returns when the restart in progress was requested, or the zero time.
 func (t *setTracer) restartAsked() (at time.Time) {
 	if t.progress == nil || t.progress.What != spec.WorkRestart {
 		return at
@@ -128,7 +128,7 @@ func (t *setTracer) nodeOf(m *state.Member) *state.Node {
 	return t.View.Node(m.Node)
 }
 
-// memberCause returns the entry that explains why a member is unwell or is waited for.
+// memberCause returns the entry that explains why a member is unhealthy or is being waited for.
 func (t *setTracer) memberCause(name string) *problem {
 	p, traced := t.causes[name]
 	if !traced {
@@ -161,13 +161,13 @@ func (t *setTracer) traceMember(name string) *problem {
 		case t.progress != nil && t.needsTime(ms):
 			return nil
 		default:
-			return t.unwell(ms)
+			return t.unhealthyEntry(ms)
 		}
 	}
 	if waiting {
 		return t.waitCause(w)
 	}
-	if m == nil || m.Down() || m.Held { // the planner names only the first of those who queue
+	if m == nil || m.Down() || m.Held { // the planner reports a wait only for the first member in the queue
 		for _, w := range t.waits {
 			if slices.ContainsFunc(t.unhealthy, func(u state.Unwell) bool { return u.Name == w.Subject }) {
 				return t.memberCause(w.Subject)
@@ -180,7 +180,7 @@ func (t *setTracer) traceMember(name string) *problem {
 	return nil
 }
 
-// stopCause returns the entry of the stop by a user that keeps m down, or nil. m is nil for an ordinal without a place.
+// stopCause returns the entry for the user's stop that keeps m down, or nil. m is nil for an unassigned ordinal.
 func (t *setTracer) stopCause(m *state.Member) *problem {
 	switch {
 	case t.set.Deleting:

@@ -8,8 +8,8 @@ import (
 	"supd/supervisor/spec"
 )
 
-// measureProgress says how far the set's present work is, or returns nil if there is none. Repairing a member does not
-// count as work.
+// measureProgress returns the progress of the set's current operation, or nil if there is none. Repairing a member does
+// not count as an operation.
 func (d *diagnosis) measureProgress() *spec.Progress {
 	v, s := d.view, d.set
 	if s.Stopped != nil && !s.Deleting {
@@ -39,7 +39,7 @@ func (d *diagnosis) measureProgress() *spec.Progress {
 			}
 			continue
 		}
-		settling := ms.healthy // it lacks only its minReady
+		settling := ms.healthy // only minReady has yet to elapse
 		starting = starting || m.ReadySince.IsZero() || settling && !s.Formed
 		updating = updating || (!m.WasAvailable || settling) && m.Revision != s.Current && s.Current != ""
 		restarting = restarting || m.Stopping() && m.Why == state.WhyRestart
@@ -57,7 +57,7 @@ func (d *diagnosis) measureProgress() *spec.Progress {
 	return p
 }
 
-// removalProgress counts the members that are gone since the set was scaled or deleted. Only events remember them.
+// removalProgress counts the members removed since the set was scaled or deleted. Only events record them.
 func removalProgress(v *state.View, s *state.Set, left int) *spec.Progress {
 	p := &spec.Progress{What: spec.WorkScaleDown}
 	if s.Deleting {
@@ -87,7 +87,7 @@ func shrunkAt(v *state.View, s *state.Set) time.Time {
 	return at
 }
 
-// drainProgress says how far a node's drain is, or returns nil if none is under way. A member that has moved to another
+// drainProgress returns the progress of a node's drain, or nil if none is running. A member that has moved to another
 // node no longer counts.
 func drainProgress(v *state.View, n *state.Node) *spec.Progress {
 	if !n.Draining || v.Drained(n) {

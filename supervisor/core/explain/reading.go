@@ -1,5 +1,5 @@
 // Package explain turns a View into what users see: API objects with their status and conditions, the answers of
-// supctl explain, the preview of supctl plan, and warnings about a change. It is pure.
+// supctl explain, the preview of supctl plan, and warnings about a change. It has no side effects.
 package explain
 
 import (
@@ -14,9 +14,9 @@ import (
 	"supd/supervisor/spec"
 )
 
-// NodeReport is what a node knows besides its View: about Raft, DNS, snapshots, and its own trouble.
+// NodeReport is a node's local state outside its View: Raft, DNS, snapshots and errors.
 type NodeReport struct {
-	Leader    string // node name; "": none known
+	Leader    string // node name, or "" if unknown
 	LeaderAPI string // host:port of the leader's API
 	Leading   bool   // this node leads
 	Behind    bool   // its View has not caught up with the leader's since the daemon started
@@ -27,31 +27,31 @@ type NodeReport struct {
 	Commit    uint64
 	Voters    []string // node names
 	DNS       string   // host:port that this node's DNS answers on
-	Trouble   string   // what keeps this node from doing its part, or ""
+	Trouble   string   // the error that keeps this node from working normally, or ""
 	NoVote    bool     // the trouble also keeps it from voting
 	Rejoin    bool     // its log or state has diverged, so it needs supd recover --rejoin
-	// Warning is what an operator should see to, though the node does its part; "": nothing.
+	// Warning describes a problem that needs attention although the node still works, or is "".
 	Warning string
-	// NoSnapshot: the scheduled snapshot can't be written. Snapshot is when the newest one
-	// was written; zero: there is none.
+	// NoSnapshot is set if the scheduled snapshot cannot be written. Snapshot is when the latest one
+	// was written, or zero if there is none.
 	NoSnapshot bool
 	Snapshot   time.Time
 	// SnapshotEvery is the time between scheduled snapshots.
 	SnapshotEvery time.Duration
-	// CertificateUntil is when the node's certificate ends; zero: it has none.
+	// CertificateUntil is when the node's certificate expires, or zero if it has none.
 	CertificateUntil time.Time
-	// State is how this node's state compares with others', as the leader last told.
+	// State is how this node's state compares with the other nodes', as the leader last reported.
 	State spec.StateCheck
-	// Unreachable lists the members whose mayStop question got no answer, as the leader last reported.
+	// Unreachable lists the members whose mayStop probe could not be reached, as the leader last reported.
 	Unreachable []api.Unreachable
-	Waits       string // what this node waits for while it is in no cluster
+	Waits       string // what this node is waiting for before it can form or join a cluster
 	// Moves lists the nodes that wait for an operator to confirm their new address, as the leader last reported.
 	Moves []api.Move
 	// GossipDropped counts gossip packets and connections that were not sealed with a key of the cluster.
 	GossipDropped uint64
 }
 
-// Reading is what one read is answered from: one View at one time.
+// Reading is the input for answering one read request: one View at one point in time.
 type Reading struct {
 	View   *state.View
 	Now    time.Time
@@ -62,7 +62,7 @@ type Reading struct {
 	AllNamespaces bool
 }
 
-// Waits asks the planner what a set waits for. Any node can do that.
+// Waits asks the planner what a set is waiting for. It works on any node.
 func (rd Reading) Waits(set *state.Set) []spec.Wait {
 	p := plan.MakeSet(rd.View, set, rd.Known.Now, rd.planFacts())
 	out := make([]spec.Wait, 0, len(p.Waits))
@@ -72,7 +72,7 @@ func (rd Reading) Waits(set *state.Set) []spec.Wait {
 	return out
 }
 
-// planFacts are the facts for a plan that is only shown.
+// planFacts returns the facts for a plan that is displayed but not executed.
 func (rd Reading) planFacts() plan.Facts {
 	why := func(m *state.Member) string {
 		for _, x := range rd.Report.Unreachable {
@@ -93,13 +93,12 @@ func (rd Reading) planFacts() plan.Facts {
 			if why(m) != "" {
 				return plan.SaidNo
 			}
-			return plan.SaidYes // by its word in the log
+			return plan.SaidYes // rely on the answer that is recorded in the log
 		},
 	}
 }
 
-// DrainWaits are what a node that is being drained waits for: one for each member that
-// is not known to be gone.
+// DrainWaits returns what a draining node is waiting for: one wait for each member that is not known to have stopped.
 func (rd Reading) DrainWaits(n *state.Node) (out []spec.Wait) {
 	if !n.Draining {
 		return nil
@@ -116,7 +115,7 @@ func (rd Reading) DrainWaits(n *state.Node) (out []spec.Wait) {
 		}
 		w, ok := waitOf(waits[k], m.Name())
 		if !ok {
-			w = spec.Wait{Subject: m.Name(), Reason: spec.ReasonDraining, Message: "is stopped next; it is " + strings.ToLower(stateOf(rd.View, m, rd.Known).phase)}
+			w = spec.Wait{Subject: m.Name(), Reason: spec.ReasonDraining, Message: "will be stopped next (currently " + strings.ToLower(stateOf(rd.View, m, rd.Known).phase) + ")"}
 		}
 		w.Namespace = m.Namespace
 		out = append(out, w)

@@ -8,48 +8,48 @@ import (
 	"supd/supervisor/sys/xslices"
 )
 
-// remedies gives the effect and risk of each command that is ever advised, by its first words. The first match counts.
+// remedies holds the effect and risk of every suggested command, keyed by prefix. The first match wins.
 var remedies = []struct{ prefix, effect, risk string }{
-	{"supctl logs", "shows what it has written", ""},
-	{"supctl explain", "says why it is as it is", ""},
-	{"supctl describe member", "shows its processes, probes and events", ""},
+	{"supctl logs", "shows the member's log", ""},
+	{"supctl explain", "explains the current state and what happens next", ""},
+	{"supctl describe member", "shows the member's processes, probes and events", ""},
 	{"supctl describe node", "shows the node's state, members and events", ""},
-	{"supctl describe", "shows its state and events", ""},
-	{"supctl volume describe", "shows the directory's state and events", ""},
-	{"supctl get members", "lists the members and where they run", ""},
-	{"supctl get namespaces", "shows how many addresses each namespace needs, and how many are free", ""},
+	{"supctl describe", "shows detailed status and events", ""},
+	{"supctl volume describe", "shows the volume's state and events", ""},
+	{"supctl get members", "lists the members and their nodes", ""},
+	{"supctl get namespaces", "shows how many addresses each namespace needs and how many are free", ""},
 	{"supctl get nodes", "lists the nodes and their versions", ""},
 	{"supctl node list", "lists the nodes and their states", ""},
-	{"supctl volume list", "lists the directories and their nodes", ""},
-	{"supctl get volumes", "lists the directories, also unused ones, and what they hold", ""},
-	{"supctl top", "shows who uses how much", ""},
-	{"supctl cluster status", "shows the voters, and which of them answer", ""},
-	{"supd recover --help", "says how to go on if a majority of the voters is lost for good", ""},
-	{"supd recover --rejoin", "discards the node's log and fetches the cluster's. Run it on that node while its supd is stopped", "changes that only this node has recorded are lost"},
-	{"supd init", "sets the node's addresses again. Run it on that node", ""},
-	{"supctl cluster join-token", "creates a token with which another host can join", ""},
-	{"supctl rollout history", "lists the revisions, and who asked for each", ""},
-	{"supctl rollout pause", "restarts no further member until it is resumed", ""},
-	{"supctl rollout resume", "lets the rollout go on", ""},
-	{"supctl start", "starts it again, on its data", ""},
-	{"supctl node uncordon", "lets members run there again, and ends a drain", ""},
-	{"supctl node unforget", "takes the machine back, with its data", ""},
-	{"supctl node upgrade-keeper", "replaces the keeper; members run on", ""},
-	{"supctl volume undo-release", "brings the directory back from the trash", ""},
-	{"supctl cluster unfreeze", "lets all go on", "what was asked for meanwhile is carried out"},
-	{"supctl rollout undo", "goes back to the revision before", "updated members are restarted; their data stays as the new revision left it"},
-	{"supctl restart", "stops it and starts it again, on its data", "it does not serve meanwhile, and a recovery under way begins anew"},
-	{"supctl delete member", "stops it now; it starts again on its data, unless its node is drained", "neither its mayStop probe nor the set's budget is asked"},
-	{"supctl scale", "removes the member, whatever its state", "neither its mayStop probe nor its onLeave hook is run"},
-	{"supctl stop", "goes on stopping, whatever that member's state", "the member may have had no time to hand its work over"},
-	{"supctl volume adopt", "has the member use this directory", "its data may be older than that of the other members"},
-	{"supctl volume release", "moves the directory to the trash", "its data is deleted when its time in the trash is over"},
-	{"supctl volume abandon", "gives the directory up; the member starts with an empty one", "what only this directory has is missing; if the member runs on, cut off, it is there twice"},
-	{"supctl node confirm-move", "lets the node run its members at the new address", "if the original machine still runs, members with onNodeLoss Keep run twice"},
-	{"supctl node forget", "gives the machine up; members without directories start elsewhere", "if it runs on, cut off, members with onNodeLoss Keep are there twice"},
+	{"supctl volume list", "lists the volumes and their nodes", ""},
+	{"supctl get volumes", "lists all volumes, including unused ones, and their disk usage", ""},
+	{"supctl top", "shows resource usage", ""},
+	{"supctl cluster status", "shows the voters and which of them are reachable", ""},
+	{"supd recover --help", "explains how to recover if a majority of the voters is permanently lost", ""},
+	{"supd recover --rejoin", "discards the node's Raft log and fetches the cluster's log. Stop supd on that node first, and run the command there", "any changes that were recorded only on that node are lost"},
+	{"supd init", "reconfigures the node's addresses. Run it on that node", ""},
+	{"supctl cluster join-token", "creates a token that lets another host join the cluster", ""},
+	{"supctl rollout history", "lists the revisions and who applied each one", ""},
+	{"supctl rollout pause", "pauses the rollout, so that no more members are updated until you resume it", ""},
+	{"supctl rollout resume", "resumes the rollout", ""},
+	{"supctl start", "starts the stopped set or member with its existing data", ""},
+	{"supctl node uncordon", "allows members to run on the node again and cancels any drain", ""},
+	{"supctl node unforget", "lets the node rejoin the cluster with its data", ""},
+	{"supctl node upgrade-keeper", "upgrades the keeper without stopping any members", ""},
+	{"supctl volume undo-release", "restores the volume from the trash", ""},
+	{"supctl cluster unfreeze", "resumes normal operation", "all changes that were requested during the freeze take effect"},
+	{"supctl rollout undo", "rolls back to the previous revision", "updated members are restarted, and any changes that the new revision made to their data are not undone"},
+	{"supctl restart", "restarts the set or member and keeps its data", "a member is unavailable while it restarts, and any recovery in progress starts over"},
+	{"supctl delete member", "stops the member immediately. It then starts again with its existing data, unless its node is drained", "this bypasses the mayStop probe and maxUnavailable"},
+	{"supctl scale", "removes the member regardless of its state", "this skips the mayStop probe and the onLeave hook"},
+	{"supctl stop", "continues the stop regardless of that member's state", "the member may not have time to hand over its work"},
+	{"supctl volume adopt", "assigns this volume to the member", "the volume's data may be older than the other members' data"},
+	{"supctl volume release", "moves the volume to the trash", "the data is permanently deleted when the trash retention period ends"},
+	{"supctl volume abandon", "abandons the volume, so that the member starts with an empty one", "the member loses any data that exists only on this volume. If the node is only partitioned, two copies of the member will run (split brain)"},
+	{"supctl node confirm-move", "lets the node run its members at the new address", "if the original host is still running, members with onNodeLoss Keep will run on both hosts (split brain)"},
+	{"supctl node forget", "removes the node from the cluster, so that members without volumes can start on other nodes", "if the host is only partitioned, members with onNodeLoss Keep will run twice (split brain). Power it off first"},
 }
 
-// Remedy returns an advised command with its effect and risk.
+// Remedy returns a suggested command with its effect and risk.
 func Remedy(command string) api.Remedy {
 	for _, r := range remedies {
 		if strings.HasPrefix(command, r.prefix) {
@@ -59,21 +59,21 @@ func Remedy(command string) api.Remedy {
 	return api.Remedy{Command: command}
 }
 
-// isClusterCommand reports whether a command concerns nodes or the cluster, and so no single namespace.
+// isClusterCommand reports whether a command applies to nodes or the cluster rather than to one namespace.
 func isClusterCommand(command string) bool {
 	prefixes := []string{"supd ", "supctl node ", "supctl cluster ", "supctl describe node ", "supctl explain node/", "supctl get nodes", "supctl top nodes"}
 	return slices.ContainsFunc(prefixes, func(p string) bool { return strings.HasPrefix(command, p) })
 }
 
-// askAdmin replaces the advice that a limited account cannot follow.
+// askAdmin returns the text that replaces advice which a limited account cannot follow.
 func askAdmin(noNodeFits bool) string {
 	if noNodeFits {
 		return "Ask a cluster administrator to add, label or uncordon a node, or relax the set's placement"
 	}
-	return "Only a cluster administrator can inspect or change the nodes"
+	return "Only a cluster administrator can inspect or change nodes"
 }
 
-// LimitAdvice replaces a command in x that an account limited to namespaces may not run.
+// LimitAdvice replaces the command in x if an account that is limited to namespaces cannot run it.
 func LimitAdvice(x *api.Explanation) {
 	if isClusterCommand(x.Command) {
 		x.Next, x.Command = x.Next+". "+askAdmin(x.Command == listNodes), ""
@@ -83,7 +83,7 @@ func LimitAdvice(x *api.Explanation) {
 // listNodes is the command for a member that fits on no node.
 const listNodes = "supctl node list"
 
-// offer adds commands to the remedies. It skips "" and those that are there.
+// offer adds commands to the remedies, skipping empty strings and duplicates.
 func (p *problem) offer(commands ...string) {
 	for _, command := range commands {
 		if command != "" {

@@ -8,8 +8,8 @@ import (
 	"supd/supervisor/spec"
 )
 
-// Stats gives every node a row, and every member and volume of the namespaces that show accepts. measured is by node,
-// and a node is believed only about what the View places on it.
+// Stats returns a row for every node, and for every member and volume in the namespaces that show accepts. measured is
+// keyed by node. A node's figures are trusted only for the objects that the View assigns to it.
 func Stats(v *state.View, measured map[string]api.Measured, show func(ns string) bool) api.Stats {
 	out := api.Stats{Nodes: []api.NodeStats{}, Members: []api.MemberStats{}, Volumes: []api.VolumeStats{}}
 	for n := range v.Nodes() {
@@ -34,7 +34,7 @@ func Stats(v *state.View, measured map[string]api.Measured, show func(ns string)
 func MemberStats(v *state.View, m *state.Member, node api.Measured) api.MemberStats {
 	row, ok := node.Members[m.Namespace+"/"+m.Name()]
 	if !ok {
-		row.Reason = cmp.Or(node.MembersReason, "it does not run")
+		row.Reason = cmp.Or(node.MembersReason, "the member is not running")
 	}
 	row.Namespace, row.Name, row.Set, row.Node = m.Namespace, m.Name(), m.Set, m.Node
 	row.DiskBytes = diskBytes(v.MemberVolumes(m.Namespace, m.Set, m.Ordinal), node)
@@ -61,10 +61,10 @@ func diskBytes(volumes []*state.Volume, node api.Measured) *int64 {
 func VolumeStats(vol *state.Volume, node api.Measured) api.VolumeStats {
 	row, ok := node.Volumes[vol.Namespace+"/"+vol.Name()]
 	if !ok {
-		row.Reason = cmp.Or(node.Node.Reason, "it has not been measured yet")
+		row.Reason = cmp.Or(node.Node.Reason, "the volume has not been measured yet")
 	}
 	row.Namespace, row.Name, row.Set, row.Node = vol.Namespace, vol.Name(), vol.Set, vol.Node
 	row.Member = spec.MemberName(vol.Set, vol.Ordinal)
-	row.SizeBytes, _ = vol.Size.Bytes() // checked when it was applied; 0 without a size
+	row.SizeBytes, _ = vol.Size.Bytes() // validated on apply, and 0 if no size is set
 	return row
 }

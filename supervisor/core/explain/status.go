@@ -6,7 +6,7 @@ import (
 	"supd/supervisor/spec"
 )
 
-// StatefulSet is the API object of s, as far as it is known; waits are the planner's for this set.
+// StatefulSet returns the API object for s. waits holds the planner's waits for this set.
 func StatefulSet(v *state.View, s *state.Set, k known.Facts, waits []spec.Wait) spec.StatefulSet {
 	st := &spec.StatefulSetStatus{
 		Unconfirmed:        k.View(),

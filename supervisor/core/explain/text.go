@@ -10,7 +10,7 @@ import (
 	"supd/supervisor/spec"
 )
 
-// qualified puts the namespace before a name, unless it is the default one.
+// qualified prefixes a name with its namespace, unless that is the default namespace.
 func qualified(ns, name string) string {
 	if ns == spec.DefaultNS {
 		return name
@@ -36,7 +36,7 @@ func because(why string) string {
 	return ": " + why
 }
 
-// ResultWord says what a write did: created, configured or unchanged.
+// ResultWord returns the outcome of a write: created, configured or unchanged.
 func ResultWord(res state.Result) string {
 	switch {
 	case res.Created:

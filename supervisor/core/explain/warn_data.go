@@ -8,24 +8,25 @@ import (
 	"time"
 
 	"supd/raftstore/state"
+	"supd/supervisor/core/human"
 	"supd/supervisor/spec"
 	"supd/supervisor/sys/xslices"
 )
 
-// dataChange holds the Views before and after a change of one set, to find what happens to its directories.
+// dataChange holds the Views before and after a change to one set, to find out what happens to its volumes.
 type dataChange struct {
 	before, after *state.View
 	ns, set       string
 	trash         time.Time // a directory that goes to the trash now stays there at least until then
 }
 
-// DataWarnings says what a change of a set does to its directories, and how to undo that. A directory that goes to the
-// trash now can be brought back until trashUntil.
+// DataWarnings describes what a change to a set does to its volumes, and how to undo that. A volume that goes to the
+// trash now can be restored until trashUntil.
 func DataWarnings(before, after *state.View, ns, set string, trashUntil time.Time) []string {
 	return dataChange{before: before, after: after, ns: ns, set: set, trash: trashUntil}.notes()
 }
 
-// notes are of the form "PATH: what happens to which directories".
+// notes returns warnings of the form "PATH: what happens to which volumes".
 func (c dataChange) notes() []string {
 	was, is := c.before.Set(c.ns, c.set), c.after.Set(c.ns, c.set)
 	if is == nil || is.Deleting && was != nil && was.Deleting {
@@ -37,7 +38,7 @@ func (c dataChange) notes() []string {
 	return slices.Concat(c.leaving(was, is), c.renamed(was, is), c.ownerChanged(was, is), c.returning(is, was.Wants, was.Replicas()))
 }
 
-// leaving warns of the directories of removed members, if the definition asks for their deletion.
+// leaving warns about the volumes of removed members, if the definition specifies that they are deleted.
 func (c dataChange) leaving(was, is *state.Set) []string {
 	if !is.DeletesVolumes() {
 		return nil
@@ -58,11 +59,11 @@ func (c dataChange) leaving(was, is *state.Set) []string {
 	if is.Deleting {
 		path = "spec.volumeRetention.whenDeleted"
 	}
-	return []string{fmt.Sprintf("%s: the definition asks for the deletion of directories: %s to the trash, and can be brought back until %s: %s",
-		path, listWithVerb(names, "goes", "go"), FormatTime(c.trash), spec.WithNamespace(way, c.ns))}
+	return []string{fmt.Sprintf("%s: this setting is Delete, so %s will be moved to the trash. You can undo this until %s by running: %s",
+		path, human.ShortList(names), FormatTime(c.trash), spec.WithNamespace(way, c.ns))}
 }
 
-// renamed warns of volumes that were added, renamed or left out, since members then start without their data.
+// renamed warns about volumes that were added, renamed or removed, because members then start without their data.
 func (c dataChange) renamed(was, is *state.Set) (out []string) {
 	if is.Deleting {
 		return nil
@@ -75,7 +76,7 @@ func (c dataChange) renamed(was, is *state.Set) (out []string) {
 		}
 		old := renamedFrom(v, lost, len(fresh))
 		if old == "" {
-			out = append(out, fmt.Sprintf("spec.volumes: volume %s is new: %s made, empty, with the next start of the member", v.Name, listWithVerb(empty, "is", "are")))
+			out = append(out, fmt.Sprintf("spec.volumes: volume %s is new. Each member gets an empty directory for it the next time it starts (%s)", v.Name, human.ShortList(empty)))
 			continue
 		}
 		has := c.names(was, old, func(vol *state.Volume) bool { return vol != nil && vol.Made })
@@ -83,12 +84,13 @@ func (c dataChange) renamed(was, is *state.Set) (out []string) {
 			continue
 		}
 		lost = slices.DeleteFunc(lost, func(l spec.VolumeSpec) bool { return l.Name == old })
-		out = append(out, fmt.Sprintf("spec.volumes: volume %s looks like %s under another name, and a renamed volume is another volume: members start with EMPTY directories, and what they have now is kept aside: %s retained; "+
-			"to have them keep it, call the volume %s again and apply, or: %s", v.Name, old, listWithVerb(has, "is", "are"), old, spec.WithNamespace("supctl rollout undo "+is.Meta.Name, c.ns)))
+		out = append(out, fmt.Sprintf("spec.volumes: volume %s appears to have been renamed to %s. A renamed volume is treated as a new volume, so members will start with EMPTY directories. "+
+			"The existing data is retained in %s. To keep using it, rename the volume back to %s and apply again, or run: %s",
+			old, v.Name, human.ShortList(has), old, spec.WithNamespace("supctl rollout undo "+is.Meta.Name, c.ns)))
 	}
 	for _, v := range lost {
 		if has := c.names(was, v.Name, func(vol *state.Volume) bool { return vol != nil && vol.Made }); len(has) > 0 {
-			out = append(out, fmt.Sprintf("spec.volumes: volume %s is left out: members start without it, and %s retained; they have it back when the definition names it again", v.Name, listWithVerb(has, "is", "are")))
+			out = append(out, fmt.Sprintf("spec.volumes: volume %s was removed from the definition, so members will start without it. The data is retained in %s and is used again if you add the volume back", v.Name, human.ShortList(has)))
 		}
 	}
 	return out
@@ -108,7 +110,7 @@ func renamedFrom(v spec.VolumeSpec, lost []spec.VolumeSpec, fresh int) string {
 	return ""
 }
 
-// ownerChanged warns of a process that gets another user while its directories keep their owner.
+// ownerChanged warns about a process whose user changes while its directories keep their owner.
 func (c dataChange) ownerChanged(was, is *state.Set) (out []string) {
 	old, now := c.before.Revision(c.ns, c.set, was.Revision), c.after.Revision(c.ns, c.set, is.Revision)
 	if is.Deleting || old == nil || now == nil {
@@ -132,24 +134,24 @@ func (c dataChange) ownerChanged(was, is *state.Set) (out []string) {
 			})...)
 		}
 		if len(names) > 0 {
-			out = append(out, fmt.Sprintf("spec.processes[%d].user: process %s is to run as %s, and directories keep the owner that they have: %s to be given to it, "+
-				"by chown -R on their nodes, or by an init step that runs as root: chown -R %s ${volume.%s}", i, p.Name, p.User, listWithVerb(names, "has", "have"), p.User, used[0]))
+			out = append(out, fmt.Sprintf("spec.processes[%d].user: process %s will run as %s, but existing directories keep their current owner. "+
+				"Change the owner of %s by running chown -R on the node, or add an init step that runs this as root: chown -R %s ${volume.%s}", i, p.Name, p.User, human.ShortList(names), p.User, used[0]))
 		}
 	}
 	return out
 }
 
-// ownerOf is the user to whom a directory was given, as far as definitions tell.
+// ownerOf returns the user who owns a directory, as far as the definitions show.
 func ownerOf(vol *state.Volume, main spec.Process) string {
 	user, _, _ := strings.Cut(vol.Owner, ":")
 	user = cmp.Or(user, main.User)
 	return user
 }
 
-// returning warns of ordinals that return with empty directories while their earlier ones are still in the trash.
+// returning warns about ordinals that are added back with empty volumes while their previous ones are in the trash.
 func (c dataChange) returning(is *state.Set, wanted func(int) bool, back int) []string {
 	if !c.after.KnowsField(state.ReserveAside) {
-		return nil // they wait for the trash
+		return nil // the members wait until the trash is emptied
 	}
 	var members, names []string
 	until := time.Time{}
@@ -169,12 +171,12 @@ func (c dataChange) returning(is *state.Set, wanted func(int) bool, back int) []
 	if len(names) == 0 {
 		return nil
 	}
-	return []string{fmt.Sprintf("spec.replicas: %s with new, EMPTY directories; what was released of earlier ones is in the trash until %s. To have that instead: %s; %s; then scale up again",
-		listWithVerb(members, "begins", "begin"), FormatTime(until), spec.WithNamespace(fmt.Sprintf("supctl scale %s --replicas %d --wait", c.set, back), c.ns),
+	return []string{fmt.Sprintf("spec.replicas: %s will start with new, EMPTY volumes. The previously released volumes are in the trash until %s. To use them instead, scale down (%s), restore them (%s), then scale up again",
+		human.ShortList(members), FormatTime(until), spec.WithNamespace(fmt.Sprintf("supctl scale %s --replicas %d --wait", c.set, back), c.ns),
 		spec.WithNamespace("supctl volume undo-release "+strings.Join(names, " "), c.ns))}
 }
 
-// names lists the volumes of one template that wanted, started members have after the change and that fit accepts.
+// names lists the volumes of one template that desired, started members have after the change, filtered by fit.
 func (c dataChange) names(s *state.Set, template string, fit func(*state.Volume) bool) (out []string) {
 	for _, m := range c.before.SetMembers(c.ns, c.set) {
 		name := spec.VolumeName(template, c.set, m.Ordinal)

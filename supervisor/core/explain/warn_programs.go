@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"supd/raftstore/state"
+	"supd/supervisor/core/human"
 	"supd/supervisor/spec"
 )
 
@@ -16,7 +17,7 @@ func ProgramInUseWarnings(v *state.View, ns, program string) []string {
 	if len(sets) == 0 {
 		return nil
 	}
-	return []string{"spec: it is in use by " + listWithVerb(sets, "", "") + ": a set follows a changed Program when it is applied again (supctl plan shows what that restarts)"}
+	return []string{"spec: this Program is used by " + human.ShortList(sets) + ". A set picks up the change only when you apply the set again. To preview which members would restart, run: supctl plan"}
 }
 
 // ChangedProgramWarnings names the Programs that have changed since the set was last applied. They change its members
@@ -27,12 +28,12 @@ func ChangedProgramWarnings(v *state.View, ns, set string, programs func(string)
 		return nil
 	}
 	if changed := changedPrograms(v, s, programs); len(changed) > 0 {
-		return []string{"spec.processes: " + listWithVerb(changed, "is a Program that has", "are Programs that have") + " changed since the set was applied last: its members follow that now"}
+		return []string{"spec.processes: the members will also pick up the changes made to Program " + human.ShortList(changed) + " since the set was last applied"}
 	}
 	return nil
 }
 
-// changedPrograms lists the Programs that would now give the set another template than it has.
+// changedPrograms lists the Programs that would now give the set a different template.
 func changedPrograms(v *state.View, s *state.Set, programs func(string) *spec.ProgramSpec) (names []string) {
 	r := v.Revision(s.Meta.Namespace, s.Meta.Name, s.Revision)
 	if r == nil {

@@ -14,12 +14,12 @@ func SizeWarnings(before, after *state.View, ns, set string) (warnings []string)
 		return nil
 	}
 	if was == nil || before.ListsPeers(was) {
-		warnings = append(warnings, fmt.Sprintf("spec.replicas: above %d members, members find each other by DNS, not in /etc/hosts. "+
-			"To keep them in that file, name SUP_PEERS anywhere in the template", spec.MaxListed))
+		warnings = append(warnings, fmt.Sprintf("spec.replicas: in a set with more than %d members, peers are resolved through DNS instead of /etc/hosts. "+
+			"To keep them in /etc/hosts, reference SUP_PEERS anywhere in the template", spec.MaxListed))
 	}
 	if !peersFit(after, is) && (was == nil || peersFit(before, was)) {
-		warnings = append(warnings, "spec.replicas: SUP_PEERS is not set, because the names of this many members exceed "+
-			"Linux's limit of 128 KiB for a variable. Look up SUP_SERVICE_FQDN in DNS instead")
+		warnings = append(warnings, "spec.replicas: SUP_PEERS will not be set, because the list of member names exceeds "+
+			"the Linux limit of 128 KiB for an environment variable. Look up SUP_SERVICE_FQDN in DNS instead")
 	}
 	return warnings
 }

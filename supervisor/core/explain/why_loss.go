@@ -8,32 +8,33 @@ import (
 	"supd/supervisor/spec"
 )
 
-// forgetOption says what giving a machine up does, and its risk.
+// forgetOption describes the effect and risk of forgetting a node.
 func forgetOption(node string) string {
-	return "if the machine never comes back: supctl node forget " + node +
-		" (members without volumes start elsewhere, those with volumes wait until each volume is abandoned; risk: if it runs on, cut off, members with onNodeLoss Keep are there twice until it hears of it)"
+	return "if the host is permanently lost, power it off and forget the node (supctl node forget " + node + "). " +
+		"Members without volumes then start on other nodes, and members with volumes wait until you abandon each volume. " +
+		"Risk: if the host is only partitioned, members with onNodeLoss Keep will run twice (split brain) until it reconnects"
 }
 
-// returnOption says how to take back the forgotten node with this id, or "" if that is not possible.
+// returnOption describes how to restore the forgotten node with this ID. It returns "" if that is not possible.
 func returnOption(v *state.View, id string) string {
 	f := v.Cluster.Forgot(id)
 	if f == nil || !f.MayReturn(v.Cluster.Now) || v.Node(f.Name) != nil {
 		return ""
 	}
-	return "if its machine is there after all: supctl node unforget " + f.Name + " (until " + FormatTime(f.Until) + "; it goes on with its data; no risk)"
+	return "if the host is available again, you can safely bring the node back with its data until " + FormatTime(f.Until) + ": supctl node unforget " + f.Name
 }
 
-// abandonOption says what giving a directory up does, and its risk.
+// abandonOption describes the effect and risk of abandoning a volume.
 func abandonOption(vol *state.Volume) string {
-	return "give its data up: " + abandonCommand(vol) +
-		" (it starts elsewhere with an empty directory; risk: what is on the old one is missing, and if it runs on, cut off, it is there twice)"
+	return "to start the member on another node with an empty volume, abandon the old volume (" + abandonCommand(vol) + "). " +
+		"Risk: the member loses the data on the old volume. If the node is only partitioned, two copies of the member will run (split brain)"
 }
 
 func abandonCommand(vol *state.Volume) string {
 	return spec.WithNamespace("supctl volume abandon "+vol.Name(), vol.Namespace)
 }
 
-// explainStrandedVolumes adds the options of an ordinal whose directories are on a lost or forgotten node.
+// explainStrandedVolumes adds the options for an ordinal whose volumes are on a lost or forgotten node.
 func explainStrandedVolumes(x *api.Explanation, v *state.View, s *state.Set, ordinal int) {
 	forgotten := false
 	for _, vol := range claimedVolumes(v, s, ordinal) {
@@ -47,50 +48,51 @@ func explainStrandedVolumes(x *api.Explanation, v *state.View, s *state.Set, ord
 			}
 		}
 		if n == nil && !forgotten {
-			forgotten = true // the first one's command gives up the others too
-			x.Rule = "a member with volumes never moves by itself; its directory is on a machine that was forgotten"
-			x.Next, x.Command = "that machine never comes back by itself: it starts elsewhere when the directory is given up by its name", abandonCommand(vol)
+			forgotten = true // the command for the first volume abandons the others too
+			x.Rule = "a member with volumes never moves to another node automatically, and the node that holds its volumes was removed from the cluster (forgotten)"
+			x.Next, x.Command = "a forgotten node does not rejoin automatically. The member starts on another node after you abandon its volumes", abandonCommand(vol)
 		}
 	}
 }
 
-// bootstrapOptions lists what to do if the member that goes first after a cold start does not become available.
+// bootstrapOptions lists what to do if the member that starts first after a cold start does not become available.
 func bootstrapOptions(v *state.View, s *state.Set, m *state.Member) (out []string) {
 	if s == nil || !m.Bootstrap || m.WasAvailable || !v.TellsPositions(s) {
 		return nil
 	}
-	out = append(out, "all of the set was down, and it goes first, for its data is the newest: the others wait for it")
-	restart := spec.WithNamespace("supctl restart "+s.Meta.Name, m.Namespace)
+	out = append(out, "the whole set was down, and this member starts first because it has the newest data. The other members are waiting for it")
+	restart := "restart the set (" + spec.WithNamespace("supctl restart "+s.Meta.Name, m.Namespace) + "). " +
+		"The member with the next newest data then starts first. Risk: any writes that only this member received are lost"
 	if n := v.Node(m.Node); n == nil || n.State == spec.NodeLost {
-		return append(out, "if it never comes back: give its data up as said below, then "+restart+" (the next in line goes first; risk: what only this one had written is missing)")
+		return append(out, "if this member is permanently lost, abandon its volumes as described below and "+restart)
 	}
 	for _, vol := range v.MemberVolumes(m.Namespace, m.Set, m.Ordinal) {
 		if vol.Path != "" {
-			out = append(out, "if its data is spoilt: move it out of "+vol.Path+", so that its position hook finds none, then "+restart+" (the next in line goes first; risk: what only this one had written is missing)")
+			out = append(out, "if this member's data is corrupt, move it out of "+vol.Path+" so that the position hook finds no data, and "+restart)
 		}
 	}
 	return out
 }
 
-// lossOptions are the ways out for a member whose node is Lost or forgotten, with the
-// commands and their risk, the harmless one first.
+// lossOptions lists the recovery options for a member whose node is Lost or forgotten, with their commands and risks.
+// The safest option comes first.
 func lossOptions(v *state.View, s *state.Set, m *state.Member) (out []string) {
 	n := v.Node(m.Node)
 	if s == nil || n != nil && n.State != spec.NodeLost {
 		return nil
 	}
 	if n.Evicted() {
-		out = append(out, "node "+n.Name+" is evicted, and does not come back by itself: supctl explain node/"+n.Name)
+		out = append(out, "node "+n.Name+" was evicted and does not rejoin automatically. For details, run: supctl explain node/"+n.Name)
 	} else if n != nil {
-		out = append(out, "bring node "+n.Name+" back: supd there goes on by itself; no risk")
+		out = append(out, "the safest option is to bring node "+n.Name+" back online. supd then recovers automatically")
 	} else if option := returnOption(v, m.Node); option != "" {
 		out = append(out, option)
 	}
 	if n != nil && v.Over(s, m) && m.Epoch != 0 {
-		return append(out, "or wait: it is not running any more and is started on another node that fits")
+		return append(out, "you can also wait. The member is no longer running, and supd will start it on another suitable node")
 	}
 	if n != nil && s.Spec.OnNodeLoss == spec.Fence && len(s.Spec.Volumes) > 0 {
-		out = append(out, "onNodeLoss Fence does not help a member with volumes: its data is on the lost node")
+		out = append(out, "onNodeLoss Fence cannot fail over a member with volumes, because its data is on the lost node")
 	}
 	if n != nil {
 		out = append(out, forgetOption(n.Name))
@@ -100,5 +102,6 @@ func lossOptions(v *state.View, s *state.Set, m *state.Member) (out []string) {
 			out = append(out, abandonOption(vol))
 		}
 	}
-	return append(out, spec.WithNamespace("or do without it: supctl scale "+m.Set+" --replicas N --accept-unhealthy "+m.Name(), m.Namespace)+" (for the highest ordinals; its identity stays taken until its node is back or forgotten)")
+	scale := spec.WithNamespace("supctl scale "+m.Set+" --replicas N --accept-unhealthy "+m.Name(), m.Namespace)
+	return append(out, "to continue without this member, scale down ("+scale+"). Scaling down removes the highest ordinals. The member's identity stays reserved until its node is back or forgotten")
 }

@@ -9,7 +9,7 @@ import (
 	"supd/supervisor/spec"
 )
 
-// WhyMember says why the named member is as it is. It reports false if there is no such member.
+// WhyMember explains the state of the named member. It reports false if the member does not exist.
 func WhyMember(rd Reading, ns, name string) (api.Explanation, bool) {
 	m := rd.View.MemberNamed(ns, name)
 	if m == nil {
@@ -33,13 +33,13 @@ func explainMember(v *state.View, m *state.Member, k known.Facts, waits []spec.W
 	s := v.Set(m.Namespace, m.Set)
 	switch {
 	case m.Wish == state.WishGone || s == nil || !s.Wants(m.Ordinal):
-		x.Wanted = "gone"
+		x.Wanted = "removed"
 	case m.Wish == state.WishReserved:
-		x.Wanted = "running, when its turn comes; a place on node " + m.Node + " is reserved"
+		x.Wanted = "running on node " + m.Node + " (assigned, not started yet)"
 	case m.Wish == state.WishStop:
 		x.Wanted = "stopped (" + string(m.Why) + "), then running again"
 		if n := v.Node(m.Node); n != nil && n.Draining {
-			x.Wanted = "stopped while its node " + m.Node + " is drained, then running again"
+			x.Wanted = "stopped while node " + m.Node + " is drained, then running again"
 		}
 	default:
 		x.Wanted = "running on node " + m.Node + " with epoch " + fmt.Sprint(m.Epoch) + ", revision " + spec.RevisionName(m.Set, m.Revision)
@@ -50,12 +50,12 @@ func explainMember(v *state.View, m *state.Member, k known.Facts, waits []spec.W
 		x.Actual += ", healthy"
 	} else {
 		if v.Node(m.Node) == nil {
-			message = "its node " + m.Node + " was forgotten"
+			message = "node " + m.Node + " was removed from the cluster (forgotten)"
 		}
-		x.Actual += ", not healthy: " + message
+		x.Actual += ", unhealthy: " + message
 	}
 	x.Details = append(append(x.Details, bootstrapOptions(v, s, m)...), lossOptions(v, s, m)...)
-	x.Since = timePtr(ms.unwellSince(v))
+	x.Since = timePtr(ms.becameUnhealthy(v))
 	if ok {
 		x.Since = timePtr(m.ReadySince)
 	}
@@ -96,14 +96,14 @@ func explainMember(v *state.View, m *state.Member, k known.Facts, waits []spec.W
 		explainStrandedVolumes(&x, v, s, m.Ordinal)
 	}
 	if reason, why := misplacedReason(v, s, m); reason != "" {
-		x.Details = append(x.Details, "its definition does not allow its node: "+why)
+		x.Details = append(x.Details, "spec.placement no longer allows this member's node: "+why)
 		if _, waiting := waitOf(waits, m.Name()); ok && !waiting && m.Seen.Reason != spec.ReasonProbeInvalid {
 			advise(&x, reason, args)
 		}
 	}
 	if s != nil && ok && s.Outdated(m) && s.Spec.UpdateStrategy.Type == spec.OnDelete {
-		x.Rule = "with updateStrategy OnDelete a member follows a changed definition when it is deleted"
-		x.Next, x.Command = "nothing, until it is deleted", spec.WithNamespace("supctl delete member "+m.Name(), m.Namespace)
+		x.Rule = "with updateStrategy OnDelete, a member is updated only when you delete it"
+		x.Next, x.Command = "the member stays on its current revision until you delete it", spec.WithNamespace("supctl delete member "+m.Name(), m.Namespace)
 	}
 	stop := v.HoldingStop(m)
 	if m.Ready() { // a pending stop explains only a member that needs no repair
@@ -130,7 +130,7 @@ func explainMember(v *state.View, m *state.Member, k known.Facts, waits []spec.W
 	return x
 }
 
-// explainMissing explains an ordinal that a set wants and that has no place yet.
+// explainMissing explains a desired ordinal that is not assigned to a node yet.
 func explainMissing(rd Reading, ns, name string) (api.Explanation, bool) {
 	set, ordinal, ok := spec.SplitMember(name)
 	s := rd.View.Set(ns, set)
@@ -138,8 +138,8 @@ func explainMissing(rd Reading, ns, name string) (api.Explanation, bool) {
 		return api.Explanation{}, false
 	}
 	x := api.Explanation{
-		Object: "member/" + name, Wanted: "running, when its turn comes", Actual: "no place is reserved for it yet",
-		Since: timePtr(s.ScaledAt), Details: []string{}, Rule: "nothing holds it: it is reserved next", Next: "it is reserved",
+		Object: "member/" + name, Wanted: "running", Actual: "not assigned to a node yet",
+		Since: timePtr(s.ScaledAt), Details: []string{}, Rule: "nothing is blocking this member", Next: "supd assigns the member to a node",
 	}
 	waits := rd.Waits(s)
 	w, waiting := waitOf(waits, name)

@@ -1,15 +1,14 @@
 package explain
 
 import (
-	"fmt"
-
 	"supd/raftstore/state"
 	"supd/supervisor/api"
+	"supd/supervisor/core/human"
 	"supd/supervisor/core/known"
 	"supd/supervisor/spec"
 )
 
-// WhyNode says why the named node is as it is. It reports false if there is no such node.
+// WhyNode explains the state of the named node. It reports false if the node does not exist.
 func WhyNode(rd Reading, _, name string) (api.Explanation, bool) {
 	n := rd.View.Node(name)
 	if n == nil {
@@ -26,29 +25,29 @@ func WhyNode(rd Reading, _, name string) (api.Explanation, bool) {
 func explainNode(v *state.View, n *state.Node, k known.Facts) api.Explanation {
 	x := api.Explanation{Object: "node/" + n.Name, Wanted: "Ready", Actual: NodeState(n, k), Since: timePtr(n.Since), Details: []string{}}
 	for m := range v.NodeMembers(n.Name) {
-		x.Details = append(x.Details, "member "+m.Name()+" of namespace "+m.Namespace+" is "+stateOf(v, m, k).phase)
+		x.Details = append(x.Details, "member "+m.Name()+" in namespace "+m.Namespace+" is "+stateOf(v, m, k).phase)
 	}
 	if n.Evicted() {
-		x.Wanted, x.Actual, x.Since = "out of the cluster", x.Actual+", evicted", timePtr(n.EvictedAt)
-		x.Rule = "all nodes refuse an evicted one; when its lease has run out, its members are treated as those of a lost node"
-		x.Next, x.Command = "switch its machine off, then give it up", "supctl node forget "+n.Name
-		x.Details = append(x.Details, "if the eviction was a mistake: supctl node forget "+n.Name+", then supctl node unforget "+n.Name)
+		x.Wanted, x.Actual, x.Since = "removed from the cluster", x.Actual+", evicted", timePtr(n.EvictedAt)
+		x.Rule = "the other nodes reject an evicted node. When its lease expires, its members are handled as if the node were lost"
+		x.Next, x.Command = "power off the host, then forget the node", "supctl node forget "+n.Name
+		x.Details = append(x.Details, "if the eviction was a mistake, forget the node (supctl node forget "+n.Name+") and then restore it (supctl node unforget "+n.Name+")")
 		return x
 	}
 	switch n.State {
 	case spec.NodeReady:
 		explainHealthy(&x)
 	case spec.NodeSuspect:
-		x.Rule = "a node that does not answer the leader is suspect; its members do not count as healthy"
-		x.Next, x.Command = "it is Ready when it answers, or Lost when its lease has run out", "supctl cluster status"
+		x.Rule = "a node that stops responding to the leader is marked Suspect, and its members do not count as healthy"
+		x.Next, x.Command = "the node becomes Ready when it responds again, or Lost when its lease expires", "supctl cluster status"
 	case spec.NodeLost:
-		x.Rule = "of a lost node's members, those that were fenced (onNodeLoss Fence, no volumes) are started elsewhere; the others stay its own: nobody else may start them"
-		x.Next, x.Command = "all goes on when supd runs there again and reaches the others", "supctl get members -A -o wide"
+		x.Rule = "when a node is lost, only its fenced members (onNodeLoss Fence, no volumes) start on other nodes. All other members stay assigned to the lost node"
+		x.Next, x.Command = "normal operation resumes when supd is running on the node again and can reach the other nodes", "supctl get members -A -o wide"
 		x.Details = append(x.Details, forgetOption(n.Name))
 	}
 	if old := k.Node(n); old != nil && n.State == spec.NodeReady {
 		if x.Actual == spec.NodeReady {
-			x.Actual += ", but what runs there is not known"
+			x.Actual += ", but the status of its members is unknown"
 		}
 		x.Actual, x.Since = x.Actual+": "+old.Message, timePtr(old.Since)
 		advise(&x, old.Reason, map[string]string{"node": n.Name})
@@ -67,12 +66,12 @@ func explainNode(v *state.View, n *state.Node, k known.Facts) api.Explanation {
 	return x
 }
 
-// explainDrain says how far a drain is.
+// explainDrain describes the progress of a drain.
 func explainDrain(x *api.Explanation, v *state.View, n *state.Node) {
 	left := v.DrainLeft(n.Name)
-	x.Wanted = "drained: no member runs there"
+	x.Wanted = "drained"
 	if n.DrainWho != "" {
-		x.Wanted += ", as " + n.DrainWho + " asked"
+		x.Wanted += ", as requested by " + n.DrainWho
 	}
 	if n.DrainWhy != "" {
 		x.Wanted += " (" + n.DrainWhy + ")"
@@ -80,13 +79,13 @@ func explainDrain(x *api.Explanation, v *state.View, n *state.Node) {
 	x.Since = timePtr(n.DrainSince)
 	if len(left) == 0 {
 		x.Actual += ", drained"
-		x.Rule = "a node that is drained runs no members until it is uncordoned; what has directories there keeps its place"
-		x.Next, x.Command = "nothing, until it is uncordoned", "supctl node uncordon "+n.Name
+		x.Rule = "a drained node runs no members until it is uncordoned. Members with volumes stay assigned to the node"
+		x.Next, x.Command = "the node stays drained until you uncordon it", "supctl node uncordon "+n.Name
 		return
 	}
-	x.Actual += fmt.Sprintf(", draining: %d of its members may still run", len(left))
+	x.Actual += ", draining: " + human.Count(len(left), "member") + " may still be running"
 	if n.State == spec.NodeReady {
-		x.Rule = "a drain stops members gracefully, within the budget of each set; a node is drained when its keeper has reported every member gone"
-		x.Next, x.Command = "it is drained when they have stopped", spec.WithNamespace("supctl explain "+left[0].Name(), left[0].Namespace)
+		x.Rule = "a drain stops members gracefully, respecting each set's maxUnavailable. It is complete when the node's keeper reports that every member has stopped"
+		x.Next, x.Command = "the drain finishes when the remaining members have stopped", spec.WithNamespace("supctl explain "+left[0].Name(), left[0].Namespace)
 	}
 }

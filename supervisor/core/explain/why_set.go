@@ -5,10 +5,11 @@ import (
 	"time"
 
 	"supd/supervisor/api"
+	"supd/supervisor/core/human"
 	"supd/supervisor/spec"
 )
 
-// WhySet says why the named set is as it is. It reports false if there is no such set.
+// WhySet explains the state of the named set. It reports false if the set does not exist.
 func WhySet(rd Reading, ns, name string) (api.Explanation, bool) {
 	s := rd.View.Set(ns, name)
 	if s == nil {
@@ -20,16 +21,16 @@ func WhySet(rd Reading, ns, name string) (api.Explanation, bool) {
 func (d *diagnosis) explanation() api.Explanation {
 	v, s, waits, progressing := d.view, d.set, d.waits, d.progressing
 	x := api.Explanation{Object: "statefulset/" + s.Meta.Name, Details: []string{}}
-	x.Wanted = fmt.Sprintf("%d members of revision %s, %s", d.wanted, spec.RevisionName(s.Meta.Name, s.Revision), s.Spec.PodManagementPolicy)
+	x.Wanted = fmt.Sprintf("%s on revision %s, %s", human.Count(d.wanted, "member"), spec.RevisionName(s.Meta.Name, s.Revision), s.Spec.PodManagementPolicy)
 	if s.Deleting {
-		x.Wanted = "gone; its volumes are retained"
+		x.Wanted = "deleted, with its volumes retained"
 		if s.Spec.VolumeRetention.WhenDeleted == spec.Delete {
-			x.Wanted = "gone, and its members' directories with it"
+			x.Wanted = "deleted, together with its volumes"
 		}
 	}
-	x.Actual = fmt.Sprintf("%d started, %d ready, %d available, %d on that revision", d.started, d.ready, d.available, d.updated)
+	x.Actual = fmt.Sprintf("%d started, %d ready, %d available, %d updated", d.started, d.ready, d.available, d.updated)
 	if progressing.Status != "False" && progressing.Reason != spec.ReasonStoppedByUser {
-		x.Actual += "; " + progressing.Message
+		x.Actual += " (" + progressing.Message + ")"
 	}
 	x.Since = progressing.Since
 	for _, w := range waits {
@@ -41,7 +42,7 @@ func (d *diagnosis) explanation() api.Explanation {
 	if len(d.unhealthy) > 0 && d.unhealthy[0].Member != nil {
 		first := d.unhealthy[0]
 		advise(&x, first.Reason, memberArgs(first.Member))
-		x.Since = timePtr(d.stateOf(first.Member).unwellSince(v))
+		x.Since = timePtr(d.stateOf(first.Member).becameUnhealthy(v))
 	}
 	switch {
 	case v.Cluster.Stopping:
@@ -52,13 +53,13 @@ func (d *diagnosis) explanation() api.Explanation {
 		if _, ordinal, ok := spec.SplitMember(w.Subject); ok && w.Reason == spec.ReasonVolumeNodeLost {
 			explainStrandedVolumes(&x, v, s, ordinal)
 		}
-		// These waits end when the unhealthy member is mended.
+		// These waits end when the unhealthy member recovers.
 		if len(d.unhealthy) > 0 && (w.Reason == spec.ReasonScaleDownBlocked || w.Reason == spec.ReasonBudget || w.Reason == spec.ReasonOrder) {
 			x.Command = spec.WithNamespace("supctl explain "+d.unhealthy[0].Name, s.Meta.Namespace)
 		}
-	case len(d.unhealthy) > 0: // the advice for the first of them stands
+	case len(d.unhealthy) > 0: // keep the advice for the first unhealthy member
 	case progressing.Status == "True":
-		x.Rule, x.Next = "nothing holds it: it goes on", "the next step is under way"
+		x.Rule, x.Next = "nothing is blocking the set", "the next step is in progress"
 		x.Command = spec.WithNamespace("supctl wait statefulset/"+s.Meta.Name+" --for=ready", s.Meta.Namespace)
 	default:
 		explainHealthy(&x)
@@ -82,7 +83,7 @@ func (d *diagnosis) explanation() api.Explanation {
 	return x
 }
 
-// explainRollout says that a rollout has stalled, or was undone, and the way out.
+// explainRollout reports a stalled or undone rollout, and how to recover.
 func (d *diagnosis) explainRollout(x *api.Explanation) {
 	s := d.set
 	if r := s.Rollback; r != nil {
@@ -90,7 +91,7 @@ func (d *diagnosis) explainRollout(x *api.Explanation) {
 		if r.Auto {
 			by = "autoRollback"
 		}
-		x.Details = append(x.Details, fmt.Sprintf("it went back from revision %s at %s by %s%s", spec.RevisionName(s.Meta.Name, r.From), r.At.UTC().Format(time.RFC3339), by, because(r.Why)))
+		x.Details = append(x.Details, fmt.Sprintf("rolled back from revision %s at %s by %s%s", spec.RevisionName(s.Meta.Name, r.From), r.At.UTC().Format(time.RFC3339), by, because(r.Why)))
 	}
 	stalled := d.stalledCondition(d.progressing)
 	if stalled.Status != "True" {
@@ -100,8 +101,8 @@ func (d *diagnosis) explainRollout(x *api.Explanation) {
 	switch back := d.view.Previous(s); {
 	case s.Current == s.Revision || back == nil:
 	case s.Spec.AutoRollback && s.Formed:
-		x.Next = "a member of the new revision that does not get well has the set go back to revision " + spec.RevisionName(s.Meta.Name, s.Current) + " (autoRollback); a new definition mends it as well"
+		x.Next = "if an updated member stays unhealthy, the set rolls back to revision " + spec.RevisionName(s.Meta.Name, s.Current) + " (autoRollback). You can also apply a corrected definition"
 	default:
-		x.Next += "; or the rollout is undone: " + spec.WithNamespace("supctl rollout undo "+s.Meta.Name, s.Meta.Namespace)
+		x.Next += ". To undo the rollout, run: " + spec.WithNamespace("supctl rollout undo "+s.Meta.Name, s.Meta.Namespace)
 	}
 }

@@ -10,7 +10,7 @@ import (
 	"supd/supervisor/spec"
 )
 
-// WhyVolume says why the named volume is as it is. It reports false if there is no such volume.
+// WhyVolume explains the state of the named volume. It reports false if the volume does not exist.
 func WhyVolume(rd Reading, ns, name string) (api.Explanation, bool) {
 	vol := rd.View.Volume(ns, name)
 	if vol == nil {
@@ -27,61 +27,61 @@ func explainVolume(v *state.View, vol *state.Volume) api.Explanation {
 	if vol.Path != "" {
 		x.Details = append(x.Details, "directory "+vol.Path)
 	}
-	x.Rule = "nothing is deleted that wasn't released"
+	x.Rule = "supd never deletes a volume that has not been released"
 	switch vol.Phase {
 	case spec.VolumePending:
-		x.Wanted, x.Next = "bound to member "+vol.Member(), "node "+vol.Node+" makes the directory when the member is to start"
+		x.Wanted, x.Next = "bound to member "+vol.Member(), "node "+vol.Node+" creates the directory when the member starts"
 		x.Command = "supctl explain " + vol.Member()
 	case spec.VolumeBound:
-		x.Wanted, x.Next = "bound to member "+vol.Member(), "it is retained when the member is removed"
+		x.Wanted, x.Next = "bound to member "+vol.Member(), "the volume is retained when its member is removed"
 	case spec.VolumeRetained:
-		x.Wanted, x.Next = "kept until ordinal "+fmt.Sprint(vol.Ordinal)+" of "+vol.Set+" returns", "it is bound again when the set is scaled up, on the same node"
+		x.Wanted, x.Next = "retained until member "+vol.Member()+" is added back", "if you scale the set up again, the member reuses this volume on the same node"
 		x.Command = "supctl volume release " + name
 		explainOrphan(&x, v, vol)
 	case spec.VolumeReleasing:
-		x.Wanted, x.Next = "gone", "its node deletes it after "+vol.ReleaseAt.UTC().Format(time.RFC3339)
-		x.Rule, x.Command = "a released directory stays in the trash until its time, and can be brought back", "supctl volume undo-release "+name
+		x.Wanted, x.Next = "deleted", "node "+vol.Node+" deletes the volume after "+vol.ReleaseAt.UTC().Format(time.RFC3339)
+		x.Rule, x.Command = "a released volume stays in the trash and can be restored until the retention period ends", "supctl volume undo-release "+name
 		if vol.BeingDeleted() {
-			x.Rule, x.Next, x.Command = "what is being deleted cannot be brought back", "it is gone when its node has deleted all of it", "supctl volume describe "+name
+			x.Rule, x.Next, x.Command = "a volume cannot be restored once its deletion has started", "the volume is removed when its node has finished deleting the data", "supctl volume describe "+name
 		}
 		if vol.Returning() {
-			x.Wanted, x.Next, x.Command = "retained again", "its node brings it back from the trash", "supctl volume describe "+name
+			x.Wanted, x.Next, x.Command = "restored and retained", "node "+vol.Node+" restores the volume from the trash", "supctl volume describe "+name
 		}
 	case spec.VolumeFound:
-		x.Wanted, x.Next = "a choice: whether "+vol.Member()+" is to have it", "it is kept until somebody has chosen; "+vol.Member()+" does not start empty meanwhile"
-		x.Rule, x.Command = "a directory that its node has, and the cluster did not know, is used only when it is adopted", "supctl volume adopt "+name
-		x.Details = append(x.Details, vol.LastUse()+", in cluster "+vol.From,
-			"or do without it: "+spec.WithNamespace("supctl volume abandon "+name, vol.Namespace)+" (it is kept, and used by nobody)")
+		x.Wanted, x.Next = "either adopted by "+vol.Member()+" or abandoned", "the volume is kept until you adopt or abandon it. Until then, supd does not start "+vol.Member()+" with an empty volume"
+		x.Rule, x.Command = "a directory that is found on a node but is not recorded in the cluster is used only after you adopt it", "supctl volume adopt "+name
+		x.Details = append(x.Details, vol.LastUse()+" (from cluster "+vol.From+")",
+			"to keep the data on disk without using it, run: "+spec.WithNamespace("supctl volume abandon "+name, vol.Namespace))
 	case spec.VolumeAbandoned:
-		x.Wanted, x.Next = "given up by its name", "it is kept there, and used by nobody"
-		x.Rule, x.Command = "an abandoned directory is kept until it is released by its own name", "supctl volume release "+name
+		x.Wanted, x.Next = "abandoned", "the volume stays on its node, and no member uses it"
+		x.Rule, x.Command = "an abandoned volume is kept until you release it by name", "supctl volume release "+name
 		x.Details = append(x.Details, vol.LastUse())
 		if own := v.Volume(vol.Namespace, vol.ClaimName()); own != nil {
-			x.Details = append(x.Details, fmt.Sprintf("%s has %s on node %s", vol.Member(), own.Name(), own.Node))
+			x.Details = append(x.Details, fmt.Sprintf("%s now uses volume %s on node %s", vol.Member(), own.Name(), own.Node))
 		}
-		x.Details = append(x.Details, "have "+vol.Member()+" use this one: "+spec.WithNamespace("supctl volume adopt "+name, vol.Namespace)+" (the other is kept, and can be adopted again)")
+		x.Details = append(x.Details, "to switch "+vol.Member()+" to this volume, adopt it ("+spec.WithNamespace("supctl volume adopt "+name, vol.Namespace)+"). The volume that it replaces is kept and can be adopted again")
 	}
 	if !vol.Current() && vol.Phase == spec.VolumeRetained {
-		x.Wanted, x.Next = "kept beside a newer directory of its member, "+vol.ClaimName(), "it has its name again, and its member has it back, when the newer one was released and the member returns"
+		x.Wanted, x.Next = "retained alongside the member's newer volume "+vol.ClaimName(), "if you release the newer volume and add the member back, this volume gets its original name again and the member uses it"
 		x.Command = "supctl volume describe " + vol.ClaimName()
 	}
 	if option := returnOption(v, vol.Node); option != "" {
 		x.Details = append(x.Details, option)
 	}
 	if n := v.Node(vol.Node); n != nil && n.State != spec.NodeReady {
-		x.Details = append(x.Details, "its node "+vol.Node+" is "+n.State)
-		x.Next = "nothing, until node " + vol.Node + " answers again"
+		x.Details = append(x.Details, "node "+vol.Node+" is "+n.State)
+		x.Next = "the volume cannot change until node " + vol.Node + " is reachable again"
 	}
 	if vol.Reason != "" {
 		x.Actual += ": " + vol.Reason + ", " + vol.Message
-		x.Rule, x.Next, x.Command = vol.Reason+": the node could not do what was asked of the directory, and changed nothing", "node "+vol.Node+" tries again", "supctl describe volume "+name
+		x.Rule, x.Next, x.Command = vol.Reason+": an operation on the volume's directory failed, and the node left the directory unchanged", "node "+vol.Node+" retries automatically", "supctl describe volume "+name
 		if vol.BeingDeleted() {
-			x.Rule = vol.Reason + ": the node could not delete all of the directory; what was deleted before is gone"
+			x.Rule = vol.Reason + ": the node could delete only part of the directory. Files that were already deleted cannot be restored"
 		}
 	}
 	if vol.Reason == spec.ReasonVolumeMissing && vol.Phase != spec.VolumeAbandoned {
-		x.Rule, x.Command = "a directory that was made and is not there is never made anew: most likely its disk is not mounted", "supctl volume abandon "+name
-		x.Next = "node " + vol.Node + " tries again; when the directory is lost for good, the command gives it up, and its name is free"
+		x.Rule, x.Command = reasonNamed(spec.ReasonVolumeMissing).Rule, "supctl volume abandon "+name
+		x.Next = "node " + vol.Node + " retries automatically. If the directory is permanently lost, abandon the volume to free its name"
 	}
 	if x.Command != "" {
 		x.Command = spec.WithNamespace(x.Command, vol.Namespace)
@@ -89,17 +89,17 @@ func explainVolume(v *state.View, vol *state.Volume) api.Explanation {
 	return x
 }
 
-// explainOrphan says how to bring back a retained directory and its deleted set, since the deletion may have been a
+// explainOrphan describes how to restore a retained volume and its deleted set, because the deletion may have been a
 // mistake.
 func explainOrphan(x *api.Explanation, v *state.View, vol *state.Volume) {
 	if s := v.Set(vol.Namespace, vol.Set); s != nil && !s.Deleting {
 		return
 	}
-	x.Wanted = "kept until its set " + vol.Set + ", which was deleted, is there again"
-	x.Next = "it is bound again when the set is applied again, on the same node; or it is given up: " + spec.WithNamespace("supctl volume release "+vol.Name(), vol.Namespace)
+	x.Wanted = "retained until the deleted set " + vol.Set + " is recreated"
+	x.Next = "if you apply the set again, it reuses this volume on the same node. If you no longer need the data, run: " + spec.WithNamespace("supctl volume release "+vol.Name(), vol.Namespace)
 	x.Command = "supctl undelete sts/" + vol.Set
 	if d := v.LastDeleted(spec.KindStatefulSet, vol.Namespace, vol.Set, "", v.Cluster.Now); d != nil {
-		x.Details = append(x.Details, "statefulset "+vol.Set+" was deleted at "+FormatTime(d.At)+" by "+cmp.Or(d.Who, "somebody")+"; until "+FormatTime(d.Until)+" its definition can be brought back")
+		x.Details = append(x.Details, "statefulset "+vol.Set+" was deleted at "+FormatTime(d.At)+" by "+cmp.Or(d.Who, "an unknown user")+". Its definition can be restored until "+FormatTime(d.Until))
 	} else if v.Set(vol.Namespace, vol.Set) == nil {
 		x.Command = "supctl apply -f FILE"
 	}

@@ -1,10 +1,12 @@
-// Package human formats sizes, durations and lists for people. supctl, the web page and the daemon's messages share it.
+// Package human formats sizes, durations and lists for display. supctl, the web page and the daemon's messages use it.
 package human
 
 import (
 	"fmt"
 	"strings"
 	"time"
+	"unicode"
+	"unicode/utf8"
 )
 
 // Bytes formats a size with one decimal, such as "12.5 GiB".
@@ -16,12 +18,12 @@ func Bytes(n int64) string {
 	return fmt.Sprintf("%.1f %s", value, unit)
 }
 
-// ShortBytes is Bytes as one word, the way definitions write sizes: "12.5Gi".
+// ShortBytes is like Bytes, but uses the compact notation of definitions: "12.5Gi".
 func ShortBytes(n int64) string {
 	return strings.TrimSuffix(strings.ReplaceAll(Bytes(n), " ", ""), "B")
 }
 
-// RoughBytes is Bytes without the decimal from 10 units on: "1.5 GiB", but "12 GiB".
+// RoughBytes is like Bytes, but omits the decimal for values of 10 or more: "1.5 GiB", but "12 GiB".
 func RoughBytes(n int64) string {
 	value, unit := scale(n, "B", "KiB", "MiB", "GiB", "TiB", "PiB", "EiB")
 	if value < 10 && n >= 1024 {
@@ -81,6 +83,17 @@ func Plural(n int, one, many string) string {
 		return "1 " + one
 	}
 	return fmt.Sprintf("%d %s", n, many)
+}
+
+// Capitalize makes the first letter of a message uppercase, unless the first word is a name whose case matters, such as
+// db-0, supd or onNodeLoss.
+func Capitalize(s string) string {
+	first, _, _ := strings.Cut(s, " ")
+	if first == "" || strings.ContainsAny(first, "0123456789-/_.") || first != strings.ToLower(first) || first == "supd" || first == "supctl" {
+		return s
+	}
+	r, n := utf8.DecodeRuneInString(s)
+	return string(unicode.ToUpper(r)) + s[n:]
 }
 
 // List joins all items as in "a, b and c".
