@@ -6,42 +6,42 @@ import (
 	"supd/supervisor/client"
 )
 
-// action is a change that the page can ask for.
+// action is a change that the page can request.
 type action struct {
 	label    string
 	resource client.Resource
 	title    string // %s is the object
 	text     string
 	command  string // the words between supctl and the object
-	verb     string // under which the API plans it; "" if text is all there is to say
-	// conditional: the API takes If-Match for it.
+	verb     string // the verb that the API uses to preview it, or "" if there is no preview
+	// conditional is set if the API accepts If-Match for it.
 	conditional bool
-	// givesUpData: the object's name must be typed.
-	givesUpData bool
+	// destructive is set if the user must type the object's name to confirm.
+	destructive bool
 	write       writer
 }
 
-// order is one use of an action.
-type order struct {
+// actionRequest is one invocation of an action.
+type actionRequest struct {
 	ref
 	client.Action
 	options client.WriteOptions
 }
 
-type writer func(context.Context, *client.Client, order) (client.Written, error)
+type writer func(context.Context, *client.Client, actionRequest) (client.Written, error)
 
-// actions are all the writes that supctl ui passes on, by their names in addresses. Everything else stays a command to
-// copy.
+// actions holds every write that supctl ui can perform, keyed by its name in URLs. Anything else is offered only as a
+// command to copy.
 var actions = map[string]action{
 	"restart": {
 		label: "Restart", resource: client.StatefulSets, title: "Restart all members of %s?", command: "restart ", verb: client.ActionRestart,
-		write: func(ctx context.Context, c *client.Client, o order) (client.Written, error) {
+		write: func(ctx context.Context, c *client.Client, o actionRequest) (client.Written, error) {
 			return c.RestartSet(ctx, o.ns, o.name, client.RestartRequest{}, o.options)
 		},
 	},
 	"scale": {
-		label: "Scale", resource: client.StatefulSets, title: "How many members of %s?", command: "scale ", verb: client.ActionScale, conditional: true,
-		write: func(ctx context.Context, c *client.Client, o order) (client.Written, error) {
+		label: "Scale", resource: client.StatefulSets, title: "Scale %s to how many members?", command: "scale ", verb: client.ActionScale, conditional: true,
+		write: func(ctx context.Context, c *client.Client, o actionRequest) (client.Written, error) {
 			return written(c.Scale(ctx, o.ns, o.name, client.ScaleRequest{Replicas: &o.Replicas}, o.options))
 		},
 	},
@@ -50,30 +50,30 @@ var actions = map[string]action{
 		verb: client.ActionUndo, conditional: true, write: undoRollout,
 	},
 	"go-back": {
-		label: "Go back", resource: client.StatefulSets, title: "Take %s back to an earlier revision?", command: "rollout undo ",
+		label: "Roll back", resource: client.StatefulSets, title: "Roll back %s to an earlier revision?", command: "rollout undo ",
 		verb: client.ActionUndo, conditional: true, write: undoRollout,
 	},
 	"pause": {
 		label: "Pause", resource: client.StatefulSets, title: "Pause the rollout of %s?", command: "rollout pause ", verb: client.ActionPause, conditional: true,
-		text: "No member is restarted for it until it is resumed. Repair and scaling go on.",
-		write: func(ctx context.Context, c *client.Client, o order) (client.Written, error) {
+		text: "No more members are updated until you resume the rollout. Repairs and scaling continue.",
+		write: func(ctx context.Context, c *client.Client, o actionRequest) (client.Written, error) {
 			return written(c.PauseRollout(ctx, o.ns, o.name, o.options))
 		},
 	},
 	"resume": {
 		label: "Resume", resource: client.StatefulSets, title: "Resume the rollout of %s?", command: "rollout resume ", verb: client.ActionResume, conditional: true,
-		write: func(ctx context.Context, c *client.Client, o order) (client.Written, error) {
+		write: func(ctx context.Context, c *client.Client, o actionRequest) (client.Written, error) {
 			return written(c.ResumeRollout(ctx, o.ns, o.name, o.options))
 		},
 	},
 	"restart-member": {
 		label: "Restart", resource: client.Members, title: "Restart %s?", command: "restart member/", verb: client.ActionRestart,
-		write: func(ctx context.Context, c *client.Client, o order) (client.Written, error) {
+		write: func(ctx context.Context, c *client.Client, o actionRequest) (client.Written, error) {
 			return c.RestartMember(ctx, o.ns, o.name, o.options)
 		},
 	},
 	"cordon": {
-		label: "Cordon", resource: client.Nodes, title: "Keep new members off %s?", command: "node cordon ", verb: client.ActionCordon,
+		label: "Cordon", resource: client.Nodes, title: "Stop placing new members on %s?", command: "node cordon ", verb: client.ActionCordon,
 		write: onNode((*client.Client).Cordon),
 	},
 	"drain": {
@@ -85,37 +85,37 @@ var actions = map[string]action{
 		write: onNode((*client.Client).Uncordon),
 	},
 	"release": {
-		label: "Release", resource: client.Volumes, title: "Release %s?", command: "volume release ", conditional: true, givesUpData: true,
-		text: "Its data goes to the trash of its node, and is deleted for good when its time there is over (by default a day). Until then it can be brought back.",
-		write: func(ctx context.Context, c *client.Client, o order) (client.Written, error) {
+		label: "Release", resource: client.Volumes, title: "Release %s?", command: "volume release ", conditional: true, destructive: true,
+		text: "The volume is moved to the trash on its node and is permanently deleted when the retention period ends (one day by default). You can restore it until then.",
+		write: func(ctx context.Context, c *client.Client, o actionRequest) (client.Written, error) {
 			return written(c.ReleaseVolume(ctx, o.ns, o.name, client.ReleaseRequest{}, o.options))
 		},
 	},
 	"undo-release": {
-		label: "Bring back", resource: client.Volumes, title: "Bring %s back?", command: "volume undo-release ",
-		text: "The directory is taken out of the trash, and kept.",
-		write: func(ctx context.Context, c *client.Client, o order) (client.Written, error) {
+		label: "Restore", resource: client.Volumes, title: "Restore %s?", command: "volume undo-release ",
+		text: "The volume is restored from the trash and retained.",
+		write: func(ctx context.Context, c *client.Client, o actionRequest) (client.Written, error) {
 			return written(c.UndoRelease(ctx, o.ns, o.name, o.options))
 		},
 	},
 }
 
-func undoRollout(ctx context.Context, c *client.Client, o order) (client.Written, error) {
+func undoRollout(ctx context.Context, c *client.Client, o actionRequest) (client.Written, error) {
 	return written(c.UndoRollout(ctx, o.ns, o.name, client.UndoRequest{ToRevision: o.ToRevision}, o.options))
 }
 
 func onNode(write func(*client.Client, context.Context, string, client.WriteOptions) (client.Written, error)) writer {
-	return func(ctx context.Context, c *client.Client, o order) (client.Written, error) {
+	return func(ctx context.Context, c *client.Client, o actionRequest) (client.Written, error) {
 		return write(c, ctx, o.name, o.options)
 	}
 }
 
 func written(_ any, w client.Written, err error) (client.Written, error) { return w, err }
 
-// button opens the question of an action.
+// button opens the confirmation dialog for an action.
 type button struct{ Label, Href string }
 
-// buttons returns the buttons of the page at href. There are none while nothing can be changed.
+// buttons returns the buttons for the page at href. There are none while the cluster cannot accept changes.
 func (c *snapshot) buttons(href string, names ...string) (out []button) {
 	if c.err != nil || c.Stale() {
 		return nil

@@ -6,20 +6,21 @@ import (
 	"strings"
 
 	"supd/supervisor/client"
+	"supd/supervisor/core/human"
 	"supd/supervisor/spec"
 )
 
-// cause is an entry of the list of what is wrong or waits.
+// cause is an entry in the list of problems.
 type cause struct {
 	client.Problem
 	Heading string
 	Mark    mark
 	Href    string
 	Holds   []string
-	pages   []link // on which it is shown, beside the overview
+	pages   []link // the pages that show it, in addition to the overview
 }
 
-// findCauses ties the API's problems to the pages that they concern.
+// findCauses links the API's problems to the pages that they affect.
 func (c *snapshot) findCauses() []cause {
 	var out []cause
 	for _, p := range c.problems.Items {
@@ -60,7 +61,7 @@ func (c *snapshot) pagesOf(o client.Ref) []link {
 		return []link{r.link("set")}
 	case o.Kind == client.RefMember && c.member[r] != nil:
 		return []link{c.member[r].Link, c.member[r].Set.Link, c.member[r].Node.Link}
-	case o.Kind == client.RefMember: // it has no place yet
+	case o.Kind == client.RefMember: // not assigned to a node yet
 		return []link{ref{r.ns, strings.TrimSuffix(strings.TrimRight(r.name, "0123456789"), "-")}.link("set")}
 	case o.Kind == client.RefVolume && c.volume[r] != nil:
 		return []link{c.volume[r].Node.Link, ref{r.ns, c.volume[r].Spec.Set}.link("set")}
@@ -68,15 +69,15 @@ func (c *snapshot) pagesOf(o client.Ref) []link {
 	return nil
 }
 
-// causesOn returns the causes that concern one page. Those of the cluster concern all.
+// causesOn returns the causes to show on one page. Cluster-wide causes appear on every page.
 func (c *snapshot) causesOn(page link) []cause {
 	return slices.DeleteFunc(slices.Clone(c.Causes), func(k cause) bool {
 		return k.Object.Kind != client.RefCluster && !slices.Contains(k.pages, page)
 	})
 }
 
-// ill counts the causes that need a person.
-func (c *snapshot) ill() (n int) {
+// attentionCount counts the causes that need an operator's attention.
+func (c *snapshot) attentionCount() (n int) {
 	for _, k := range c.Causes {
 		if k.NeedsAttention() {
 			n++
@@ -85,19 +86,19 @@ func (c *snapshot) ill() (n int) {
 	return n
 }
 
-// heading returns a problem's title with a capital, unless the title begins with the name of an object.
+// heading returns a problem's title, capitalized unless it begins with the name of an object.
 func (c *snapshot) heading(p client.Problem) string {
 	first, _, _ := strings.Cut(p.Title, " ")
 	if len(p.Subjects) > 0 || first == p.Object.Name || c.set[ref{spec.DefaultNS, strings.TrimSuffix(first, ",")}] != nil {
 		return p.Title
 	}
-	return capitalized(p.Title)
+	return human.Capitalize(p.Title)
 }
 
-// secondary matches the commands that only print what the pages show, and those that give a machine or data up.
+// secondary matches the commands that only print what the pages already show, and those that discard a node or data.
 var secondary = regexp.MustCompile(`^supctl (describe|explain|node forget|volume abandon) `)
 
-// Commands shows the first remedy and the next that is not secondary. The rest is folded.
+// Commands shows the first remedy and the next one that is not secondary. The rest are collapsed.
 func (k cause) Commands() (f folded[client.Remedy]) {
 	for i, r := range k.Remedies {
 		if i == 0 || len(f.First) < 2 && !secondary.MatchString(r.Command) {
@@ -109,7 +110,7 @@ func (k cause) Commands() (f folded[client.Remedy]) {
 	return f
 }
 
-// Namespace is that of the cause's object, if it needs saying.
+// Namespace returns the namespace of the cause's object, or "" for the default namespace.
 func (k cause) Namespace() string {
 	if (ref{ns: k.Object.Namespace}).qualified() {
 		return k.Object.Namespace

@@ -17,14 +17,14 @@ const (
 	policy       = "default-src 'none'; style-src 'self'; script-src 'self'; connect-src 'self'; form-action 'self'; base-uri 'none'; frame-ancestors 'none'"
 )
 
-// loginCode is the code that lets one browser in.
+// loginCode is a one-time code that logs in one browser.
 type loginCode struct {
 	mu      sync.Mutex
 	code    string    // guarded by mu
 	expires time.Time // guarded by mu; zero once the code is used
 }
 
-// renew makes a new code, unless the present one can still be used.
+// renew creates a new code, unless the current one is still valid.
 func (l *loginCode) renew(now time.Time) (code string, renewed bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -35,7 +35,7 @@ func (l *loginCode) renew(now time.Time) (code string, renewed bool) {
 	return l.code, true
 }
 
-// redeem reports whether code is valid, and then uses it up.
+// redeem reports whether code is valid, and invalidates it if so.
 func (l *loginCode) redeem(code string, now time.Time) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -48,14 +48,14 @@ func (l *loginCode) redeem(code string, now time.Time) bool {
 
 func sameSecret(a, b string) bool { return subtle.ConstantTimeCompare([]byte(a), []byte(b)) == 1 }
 
-// invite announces a new login address, unless the last one can still be used.
+// invite announces a new login URL, unless the last one is still valid.
 func (s *Server) invite() {
 	if code, ok := s.login.renew(s.o.Now()); ok {
 		s.o.Announce("http://" + s.o.Listener.Addr().String() + "/" + s.path + "/?code=" + code)
 	}
 }
 
-// guard passes on the requests that a logged-in browser makes from our own pages, without the secret part of the path.
+// guard forwards only requests that a logged-in browser sends from our own pages. It strips the secret path prefix.
 func (s *Server) guard(next http.Handler) http.Handler {
 	next = http.StripPrefix("/"+s.path, next)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -67,18 +67,18 @@ func (s *Server) guard(next http.Handler) http.Handler {
 		first, _, below := strings.Cut(strings.TrimPrefix(r.URL.Path, "/"), "/")
 		switch {
 		case !isLoopback(r.Host):
-			http.Error(w, "supctl ui answers only as 127.0.0.1, localhost or [::1]. From another machine, use ssh -L.", http.StatusForbidden)
+			http.Error(w, "supctl ui is available only at 127.0.0.1, localhost or [::1]. To connect from another host, forward the port with ssh -L.", http.StatusForbidden)
 		case !below || !sameSecret(first, s.path):
-			http.Error(w, "Open the whole address that supctl ui has printed.", http.StatusNotFound)
+			http.Error(w, "Page not found. Open the full URL that supctl ui printed.", http.StatusNotFound)
 		case r.Method != http.MethodGet && !fromOwnPage(r):
-			http.Error(w, "Nothing was done: the request did not come from a page of supctl ui.", http.StatusForbidden)
+			http.Error(w, "The request was rejected because it did not come from a supctl ui page. No changes were made.", http.StatusForbidden)
 		case r.URL.Query().Has("code") && (s.login.redeem(r.URL.Query().Get("code"), s.o.Now()) || s.loggedIn(r)):
 			s.welcome(w)
 		case s.loggedIn(r):
 			next.ServeHTTP(w, r)
 		default:
 			s.invite()
-			http.Error(w, "You are not logged in: an address works once, for a minute. Open the newest one in the terminal of supctl ui.", http.StatusUnauthorized)
+			http.Error(w, "You are not logged in. Each login URL works only once and expires after one minute. Open the latest URL shown in the terminal where supctl ui is running.", http.StatusUnauthorized)
 		}
 	})
 }
@@ -97,16 +97,16 @@ func (s *Server) loggedIn(r *http.Request) bool {
 	return err == nil && sameSecret(c.Value, s.session)
 }
 
-// welcome sets the cookie and leads to the overview. The cookie is bound to the secret path because cookies know no
-// ports. A 303 would not do: after a navigation that began elsewhere, browsers follow it without a strict cookie.
+// welcome sets the cookie and redirects to the overview. The cookie is bound to the secret path because cookies are not
+// scoped by port. A 303 would not work: after a cross-site navigation, browsers follow it without a strict cookie.
 func (s *Server) welcome(w http.ResponseWriter) {
 	home := "/" + s.path + "/"
 	http.SetCookie(w, &http.Cookie{Name: cookieName, Value: s.session, Path: home, HttpOnly: true, SameSite: http.SameSiteStrictMode})
 	writeHTML(w, http.StatusOK, RedirectPage(home))
 }
 
-// RedirectPage is an HTML document that leads a browser to address.
+// RedirectPage returns an HTML document that redirects a browser to address.
 func RedirectPage(address string) string {
 	a := html.EscapeString(address)
-	return `<!doctype html><meta name="color-scheme" content="light dark"><meta http-equiv="refresh" content="0;url=` + a + `"><title>supd</title><a href="` + a + `">Go on to supd</a>`
+	return `<!doctype html><meta name="color-scheme" content="light dark"><meta http-equiv="refresh" content="0;url=` + a + `"><title>supd</title><a href="` + a + `">Continue to supd</a>`
 }

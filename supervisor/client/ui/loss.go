@@ -9,16 +9,16 @@ import (
 	"supd/supervisor/spec"
 )
 
-// loss is what becomes of a set if one machine dies.
+// loss is what happens to a set if one node fails.
 type loss struct {
 	Set  *set
 	Text string
-	// Fatal: the set would stop serving. That a set of one dies with its own node is no news, and not marked.
+	// Fatal is set if the set would stop serving. It is not set for a single-member set on its own node, which is obvious.
 	Fatal bool
-	left  int // percent of the wanted members
+	left  int // percent of the desired members
 }
 
-// lossesWith lists the sets that lose ready members with a node, the hardest hit first.
+// lossesWith lists the sets that would lose ready members if a node failed, worst affected first.
 func (c *snapshot) lossesWith(n *node) []loss {
 	var out []loss
 	seen := map[*set]bool{}
@@ -26,7 +26,7 @@ func (c *snapshot) lossesWith(n *node) []loss {
 		for _, s := range c.Sets {
 			if s.Spec.OnNodeLoss == spec.Fence && s.Status.ReadyReplicas > 0 { // no leader renews their leases
 				seen[s] = true
-				out = append(out, loss{Set: s, Text: "stops without a leader", Fatal: true})
+				out = append(out, loss{Set: s, Text: "stops when quorum is lost", Fatal: true})
 			}
 		}
 	}
@@ -56,7 +56,7 @@ func lossOf(s *set, n *node) loss {
 	}
 	switch {
 	case left == 0:
-		l.Text = "nobody left"
+		l.Text = "no members left"
 	case left < needs:
 		l.Text += fmt.Sprintf(", needs %d", needs)
 	}
@@ -70,10 +70,10 @@ func lossOf(s *set, n *node) loss {
 			continue
 		}
 		if f.Movable > 0 {
-			l.Text += fmt.Sprintf(", %d may move", f.Movable)
+			l.Text += fmt.Sprintf(", %d can fail over", f.Movable)
 		}
 		if f.Movable < f.Members {
-			l.Text += fmt.Sprintf(", %d cannot move: %s", f.Members-f.Movable, f.Reason)
+			l.Text += fmt.Sprintf(", %d cannot fail over: %s", f.Members-f.Movable, f.Reason)
 		}
 	}
 	return l
@@ -91,7 +91,7 @@ func rolesOnlyIn(part, all members) (roles []string) {
 	return roles
 }
 
-// Fatal names the sets that would stop serving with the node.
+// Fatal names the sets that would stop serving if the node failed.
 func (n *node) Fatal() (names []string) {
 	for _, l := range n.Losses {
 		if l.Fatal {
@@ -101,20 +101,20 @@ func (n *node) Fatal() (names []string) {
 	return names
 }
 
-// votes reports whether the quorum counts on the node now.
+// votes reports whether the node currently counts toward the quorum.
 func (c *snapshot) votes(n *node) bool {
 	return n.Status.Voter && !c.Stale() && !slices.Contains(c.Status.VotersGone, n.Metadata.Name)
 }
 
-// quorumWithout says what the node's death would do to the cluster; "" if nothing.
+// quorumWithout describes what the node's failure would mean for the quorum. It returns "" if there is no effect.
 func (c *snapshot) quorumWithout(n *node) string {
 	switch {
 	case !c.votes(n):
 		return ""
 	case n.Decisive:
-		return "The cluster loses its quorum: nothing is started, stopped or moved."
+		return "The cluster would lose quorum, and supd could not start, stop or move members."
 	case c.Status.CanLose == 1:
-		return "The cluster goes on, and has no leader if one more voter fails."
+		return "The cluster would keep running, but could not tolerate another voter failure."
 	}
-	return "The cluster may then lose " + human.Plural(c.Status.CanLose-1, "more voter", "more voters") + "."
+	return "The cluster could still tolerate " + human.Count(c.Status.CanLose-1, "more voter failure") + "."
 }

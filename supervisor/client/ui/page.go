@@ -3,23 +3,23 @@ package ui
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"html/template"
 	"net/http"
 	"net/url"
 
+	"supd/supervisor/core/human"
 	"supd/supervisor/spec"
 )
 
-// pageBuilder makes a page from a snapshot and the query of its address. It may ask the API for details.
+// pageBuilder builds a page from a snapshot and the URL's query. It may call the API for details.
 type pageBuilder func(ctx context.Context, c *snapshot, q url.Values) page
 
-// page is what an address shows. Each of its parts is a template that is executed with data.
+// page is the content at one URL. Each of its parts is a template that is executed with data.
 type page struct {
 	trail    []link // from the overview to here
 	parts    []string
 	data     any
-	status   int    // 0: 200
+	status   int    // 0 means 200
 	redirect string // if set, the browser goes there instead
 }
 
@@ -34,7 +34,7 @@ type part struct {
 // frame is a rendered page, and a message of its event stream.
 type frame struct {
 	Title string `json:"title"`
-	// Silent says that the daemon does not answer, and how old the parts are.
+	// Silent is the banner that is shown while the daemon is not responding. It includes the age of the data.
 	Silent string `json:"silent"`
 	Who    string `json:"who"`
 	Parts  []part `json:"parts"`
@@ -64,17 +64,17 @@ func (s *Server) servePage(w http.ResponseWriter, r *http.Request, build pageBui
 }
 
 func (s *Server) draw(c *snapshot, p page) (frame, error) {
-	f := frame{Title: "supd", Trail: p.trail, Parts: []part{}, Who: visible(person(c.who.Who)) + ", live from " + c.who.Node}
+	f := frame{Title: "supd", Trail: p.trail, Parts: []part{}, Who: visible(person(c.who.Who)) + ", connected to " + c.who.Node}
 	if len(p.trail) > 0 {
 		f.Title = p.trail[len(p.trail)-1].Text + " - supd"
 	}
-	switch ill := c.ill(); {
+	switch n := c.attentionCount(); {
 	case c.err != nil:
-		f.Title, f.Silent = "no answer - "+f.Title, c.silence()
-	case ill > 0:
-		f.Title = fmt.Sprintf("%d ill - %s", ill, f.Title)
+		f.Title, f.Silent = "not responding - "+f.Title, c.failureNotice()
+	case n > 0:
+		f.Title = human.Count(n, "problem") + " - " + f.Title
 	}
-	if c.at.IsZero() { // an empty cluster would look well
+	if c.at.IsZero() { // an empty cluster would appear healthy
 		return f, nil
 	}
 	for _, name := range p.parts {
@@ -89,7 +89,7 @@ func (s *Server) draw(c *snapshot, p page) (frame, error) {
 	return f, nil
 }
 
-// missingPage stands for an object that does not exist. It turns into the object's page when that appears.
+// missingPage is shown for an object that does not exist. It turns into the object's page if the object appears.
 func missingPage(kind string, r ref) page {
 	return page{parts: []string{"missing"}, data: kind + " " + r.String(), status: http.StatusNotFound}
 }
@@ -101,7 +101,7 @@ func refOf(m spec.Meta) ref { return ref{m.Namespace, m.Name} }
 
 func refIn(q url.Values) ref { return ref{cmp.Or(q.Get("ns"), spec.DefaultNS), q.Get("name")} }
 
-// qualified reports whether the name needs its namespace beside it.
+// qualified reports whether the name must be shown with its namespace.
 func (r ref) qualified() bool { return r.ns != "" && r.ns != spec.DefaultNS }
 
 func (r ref) String() string {
@@ -111,7 +111,7 @@ func (r ref) String() string {
 	return r.name
 }
 
-// link leads to the object's page: set, member or node.
+// link returns the link to the object's page: set, member or node.
 func (r ref) link(page string) link {
 	href := page + "?name=" + url.QueryEscape(r.name)
 	if r.qualified() {

@@ -16,7 +16,7 @@ type name struct {
 
 const maxSuggestions = 20
 
-// names returns those that contain text.
+// names returns the names that contain text.
 func (c *snapshot) names(text string) (out []name) {
 	for _, s := range c.Sets {
 		out = append(out, name{s.Link, "set"})
@@ -32,7 +32,7 @@ func (c *snapshot) names(text string) (out []name) {
 	return slices.DeleteFunc(out, func(n name) bool { return !strings.Contains(strings.ToLower(n.Link.Text), strings.ToLower(text)) })
 }
 
-// findPage lists the names that contain a text, or leads to the only one that is meant.
+// findPage lists the names that contain a text, or redirects if there is a single or exact match.
 func (*Server) findPage(_ context.Context, c *snapshot, q url.Values) page {
 	text := strings.TrimSpace(q.Get("name"))
 	found := c.names(text)

@@ -31,7 +31,7 @@ type memberView struct {
 	Log          logView
 }
 
-// logView is the end of a log, and what was chosen to get it.
+// logView is the tail of a log, with the options that selected it.
 type logView struct {
 	From      string // "", "previous", "hour", or the time of a start
 	Process   string
@@ -85,7 +85,7 @@ func (s *Server) readLog(ctx context.Context, m *member, q url.Values) logView {
 	o, flags := logOptions(l.From, l.Process)
 	l.Command = "supctl logs " + r.args() + flags
 	if m.Status.Phase == spec.MemberLost {
-		l.Err = fmt.Errorf("the log is on %s, which does not answer", m.Spec.Node)
+		l.Err = fmt.Errorf("cannot read the log because node %s is unreachable", m.Spec.Node)
 		return l
 	}
 	ctx, cancel := context.WithTimeout(ctx, logTimeout)
@@ -100,7 +100,7 @@ func (s *Server) readLog(ctx context.Context, m *member, q url.Values) logView {
 	return l
 }
 
-// logOptions turns the choices above a log into a request, and into the flags of supctl logs.
+// logOptions turns the log's filter controls into a request and into the equivalent flags of supctl logs.
 func logOptions(from, process string) (o client.LogOptions, flags string) {
 	o = client.LogOptions{Process: process, Tail: logLines}
 	switch at, err := time.Parse(time.RFC3339, from); {
@@ -119,7 +119,7 @@ func logOptions(from, process string) (o client.LogOptions, flags string) {
 	return o, flags
 }
 
-// readLines cuts each line at logLineBytes. With an error it returns the lines before it.
+// readLines truncates each line at logLineBytes. On an error it also returns the lines read so far.
 func readLines(r io.Reader) (lines []string, err error) {
 	br := bufio.NewReaderSize(r, logLineBytes)
 	for skip := false; ; {

@@ -14,7 +14,7 @@ type nodeView struct {
 	Stale      bool
 	Quorum     string
 	DrainWaits []spec.Wait
-	Keeper     string // its version, or why that is not known
+	Keeper     string // the keeper's version, or why it is unknown
 }
 
 func (s *Server) nodePage(ctx context.Context, c *snapshot, q url.Values) page {
@@ -42,7 +42,7 @@ func nodeActions(n *node) []string {
 	return []string{"cordon", "drain"}
 }
 
-// readNode returns what the list of nodes leaves out.
+// readNode returns the details that the node list omits.
 func (s *Server) readNode(ctx context.Context, name string) (keeper string, drainWaits []spec.Wait) {
 	n, _, err := client.Get[spec.Node](ctx, s.o.Client, client.Nodes, "", name, client.ReadOptions{})
 	switch {
@@ -54,21 +54,21 @@ func (s *Server) readNode(ctx context.Context, name string) (keeper string, drai
 	return n.Status.Keeper.Version, n.Status.DrainWaits
 }
 
-// Verdict answers whether the machine may be switched off.
+// Verdict reports whether it is safe to shut down the host.
 func (v nodeView) Verdict() string {
 	switch {
 	case v.Stale:
-		return "That cannot be told without a leader."
+		return "Unknown. This cannot be determined while the cluster has no leader."
 	case v.Mark == markLost:
-		return "It does not answer. Its members may still run there."
+		return "Unknown. The node is unreachable, and its members may still be running."
 	case v.Decisive:
-		return "No: the cluster needs its vote."
+		return "No. The cluster needs this node for quorum."
 	case v.Status.Drained:
-		return "Yes: it is drained. Its members start again when it is uncordoned."
+		return "Yes. The node is drained, and its members start again when you uncordon it."
 	case v.Spec.Draining:
-		return "Not yet: its drain is under way."
+		return "Not yet. The node is still draining."
 	case v.Status.Members == 0:
-		return "Yes: it has no members."
+		return "Yes. The node has no members."
 	}
-	return "Drain it first: that stops its members in order."
+	return "Not yet. Drain the node first to stop its members in order."
 }

@@ -10,19 +10,19 @@ import (
 	"supd/supervisor/core/human"
 )
 
-// What goes beyond these numbers is folded or listed, never left out.
+// Items beyond these limits are collapsed or listed by name, never omitted.
 const (
 	maxColumns = 8
 	maxCauses  = 12
 	maxLosses  = 6
-	maxWell    = 60
+	maxHealthy = 60
 )
 
 type overview struct {
 	*snapshot
-	Ready, Wanted int
-	Unwell, Well  []*set
-	// Named are the well sets if there are too many to show their members.
+	Ready, Wanted      int
+	Unhealthy, Healthy []*set
+	// Named holds the healthy sets if there are too many to show their members.
 	Named []*set
 }
 
@@ -31,29 +31,31 @@ func (*Server) overviewPage(_ context.Context, c *snapshot, q url.Values) page {
 	for _, s := range c.Sets {
 		o.Ready, o.Wanted = o.Ready+s.Status.ReadyReplicas, o.Wanted+s.Wanted()
 		if s.worst == markOK {
-			o.Well = append(o.Well, s)
+			o.Healthy = append(o.Healthy, s)
 		} else {
-			o.Unwell = append(o.Unwell, s)
+			o.Unhealthy = append(o.Unhealthy, s)
 		}
 	}
-	if len(o.Well) > maxWell && !q.Has("members") {
-		o.Named, o.Well = o.Well, nil
+	if len(o.Healthy) > maxHealthy && !q.Has("members") {
+		o.Named, o.Healthy = o.Healthy, nil
 	}
 	return page{parts: []string{"summary", "why", "where", "nodes", "well"}, data: o}
 }
 
 // Rows are the sets that are shown with their members.
-func (o overview) Rows() []*set { return slices.Concat(o.Unwell, o.Well) }
+func (o overview) Rows() []*set { return slices.Concat(o.Unhealthy, o.Healthy) }
 
-// Headline counts what needs a person, and what only waits.
+// Headline counts the problems that need attention and those that are only waiting or on hold.
 func (o overview) Headline() string {
-	switch ill, rest := o.ill(), len(o.Causes)-o.ill(); {
-	case ill > 0 && rest > 0:
-		return human.Plural(ill, "thing needs you, ", "things need you, ") + human.Plural(rest, "waits", "wait")
-	case ill > 0:
-		return human.Plural(ill, "thing needs you", "things need you")
+	n := o.attentionCount()
+	problems, rest := human.Plural(n, "problem needs attention", "problems need attention"), len(o.Causes)-n
+	switch {
+	case n > 0 && rest > 0:
+		return problems + ", " + human.Plural(rest, "item is waiting", "items are waiting")
+	case n > 0:
+		return problems
 	case rest > 0:
-		return human.Plural(rest, "thing waits", "things wait")
+		return human.Plural(rest, "item is waiting", "items are waiting")
 	}
 	return "All is well"
 }
@@ -64,18 +66,18 @@ func (o overview) Few() bool { return len(o.Nodes) <= maxColumns }
 // Voting counts the voters that can vote.
 func (o overview) Voting() int { return len(o.Status.Voters) - len(o.Status.VotersGone) }
 
-// NodeNews names the nodes that are not simply ready, or counts them.
-func (o overview) NodeNews() string {
-	var news []string
+// NodeSummary names the nodes that are in any state other than ready, or counts them if there are many.
+func (o overview) NodeSummary() string {
+	var notable []string
 	for _, n := range o.Nodes {
 		if n.Mark != markOK {
-			news = append(news, n.Link.Text+" is "+n.Word)
+			notable = append(notable, n.Link.Text+" is "+n.Word)
 		}
 	}
-	if len(news) > 2 {
-		return strconv.Itoa(len(news)) + " are not as usual"
+	if len(notable) > 2 {
+		return strconv.Itoa(len(notable)) + " are not in normal service"
 	}
-	return human.List(news)
+	return human.List(notable)
 }
 
 // WorstNodes returns all nodes, the worst first.

@@ -22,7 +22,7 @@ type setView struct {
 	*set
 	details
 	Revisions    []revision
-	Reasons      bool // some revision has one
+	Reasons      bool // at least one revision has a reason
 	RevisionsErr error
 	Definition   []string // lines
 	Changes      []revisionChange
@@ -56,7 +56,7 @@ func (s *Server) setPage(ctx context.Context, c *snapshot, q url.Values) page {
 	return page{trail: []link{set.Link}, parts: []string{"set-head", "why", "set-members", "timeline", "revisions", "definition", "directories"}, data: v}
 }
 
-// setActions names the actions that make sense for a set now.
+// setActions names the actions that currently apply to a set.
 func setActions(s *set) (names []string) {
 	if s.Status.Deleting || s.Status.Stopped != nil {
 		return nil

@@ -15,46 +15,46 @@ import (
 
 const maxFormBytes = 16 << 10
 
-// question is the dialog before an action.
+// question is the confirmation dialog for an action.
 type question struct {
 	Title, Text, Label, Command string
 
 	Plan     *client.Preview
-	Fields   map[string]string // sent back with the answer
-	Replicas string            // the number that Plan is for, if one is asked for
+	Fields   map[string]string // submitted with the form
+	Replicas string            // the replica count that Plan is for, if the action needs one
 	Confirm  string            // the name to type, if any
-	Err      error             // why the action cannot be done
-	Refusal  error             // why the last answer did nothing
+	Err      error             // why the action cannot be performed
+	Refusal  error             // why the last submission was rejected
 }
 
-// parseOrder reads an action and its object from a query or a form.
-func parseOrder(q url.Values) (a action, o order, err error) {
+// parseRequest reads an action and its object from a query or a form.
+func parseRequest(q url.Values) (a action, o actionRequest, err error) {
 	a, ok := actions[q.Get("ask")]
 	if !ok {
-		return a, o, fmt.Errorf("the page has no action %q: see supctl --help", q.Get("ask"))
+		return a, o, fmt.Errorf("unknown action %q. For the available commands, run: supctl --help", q.Get("ask"))
 	}
-	o = order{ref: refIn(q), Action: client.Action{Verb: a.verb}, options: client.WriteOptions{Reason: q.Get("reason")}}
-	if a.resource == client.Volumes { // the name is that of the page
+	o = actionRequest{ref: refIn(q), Action: client.Action{Verb: a.verb}, options: client.WriteOptions{Reason: q.Get("reason")}}
+	if a.resource == client.Volumes { // the name parameter identifies the page, not the volume
 		o.ns, o.name, _ = strings.Cut(q.Get("volume"), "/")
 	}
 	if o.ns == "" || o.name == "" {
-		return a, o, errors.New("the address names no object: use a button of the page")
+		return a, o, errors.New("the URL does not specify an object. Use one of the buttons on the page")
 	}
 	if a.verb == client.ActionScale {
 		if o.Replicas, err = strconv.Atoi(q.Get("replicas")); err != nil || o.Replicas < 0 {
-			return a, o, fmt.Errorf("cannot scale to %q members: give a number, 0 or more", q.Get("replicas"))
+			return a, o, fmt.Errorf("invalid member count %q: expected a whole number, 0 or greater", q.Get("replicas"))
 		}
 	}
 	if text := q.Get("revision"); text != "" && a.verb == client.ActionUndo {
 		if o.ToRevision, err = strconv.ParseUint(text, 10, 64); err != nil {
-			return a, o, fmt.Errorf("cannot go back to revision %q: give its number", text)
+			return a, o, fmt.Errorf("invalid revision %q: expected a revision number", text)
 		}
 	}
 	return a, o, nil
 }
 
-// commandFor is the command that does the same as the button.
-func (a action) commandFor(o order) string {
+// commandFor returns the command that is equivalent to the button.
+func (a action) commandFor(o actionRequest) string {
 	command := "supctl " + a.command + o.args()
 	if a.verb == client.ActionScale {
 		command += fmt.Sprintf(" --replicas %d", o.Replicas)
@@ -65,9 +65,9 @@ func (a action) commandFor(o order) string {
 	return command
 }
 
-// readVersion returns what must stay the same between question and answer. For members and nodes that is the
-// generation: every report changes their resourceVersion, so one that crashes could never be restarted.
-func (s *Server) readVersion(ctx context.Context, a action, o order, read client.ReadOptions) (uint64, error) {
+// readVersion returns the version that must not change while the dialog is open. For members and nodes that is the
+// generation, because every report changes their resourceVersion and a crashing member could never be restarted.
+func (s *Server) readVersion(ctx context.Context, a action, o actionRequest, read client.ReadOptions) (uint64, error) {
 	object, _, err := client.Get[struct{ Metadata spec.Meta }](ctx, s.o.Client, a.resource, o.ns, o.name, read)
 	switch {
 	case err != nil:
@@ -78,14 +78,14 @@ func (s *Server) readVersion(ctx context.Context, a action, o order, read client
 	return object.Metadata.ResourceVersion, nil
 }
 
-// ask makes the question that a query names. It changes nothing.
+// ask builds the dialog that a query specifies. It changes nothing.
 func (s *Server) ask(ctx context.Context, c *snapshot, q url.Values) *question {
 	if set := c.set[refIn(q)]; set != nil && !q.Has("replicas") {
 		q.Set("replicas", strconv.Itoa(set.Wanted()))
 	}
-	a, o, err := parseOrder(q)
+	a, o, err := parseRequest(q)
 	if err != nil {
-		return &question{Title: "This cannot be done", Err: err}
+		return &question{Title: "Cannot perform this action", Err: err}
 	}
 	k := &question{Title: fmt.Sprintf(a.title, o.ref), Text: a.text, Label: a.label, Command: a.commandFor(o), Fields: map[string]string{}}
 	for _, name := range []string{"ask", "ns", "name", "volume", "revision"} {
@@ -94,11 +94,11 @@ func (s *Server) ask(ctx context.Context, c *snapshot, q url.Values) *question {
 	if a.verb == client.ActionScale {
 		k.Replicas = strconv.Itoa(o.Replicas)
 	}
-	if a.givesUpData {
+	if a.destructive {
 		k.Confirm = o.name
 	}
 	if c.Stale() {
-		k.Err = errors.New("nothing can be changed while this node hears no leader")
+		k.Err = errors.New("cannot make changes while this node has no contact with a leader")
 		return k
 	}
 	// The version is read first and from the node that plans, so the plan is never older than it.
@@ -110,7 +110,7 @@ func (s *Server) ask(ctx context.Context, c *snapshot, q url.Values) *question {
 	if err != nil {
 		k.Plan, k.Err = nil, err
 	} else if !c.who.Role.Includes(spec.RoleOperator) {
-		k.Err = fmt.Errorf("you are a %s: give the command to an operator", c.who.Role)
+		k.Err = fmt.Errorf("your role (%s) does not allow this action. Ask an operator to run the command below", c.who.Role)
 	}
 	return k
 }
@@ -119,7 +119,7 @@ func (s *Server) serveQuestion(w http.ResponseWriter, r *http.Request) {
 	s.respond(w, http.StatusOK, "question", s.ask(r.Context(), s.source.recent(r.Context()), r.URL.Query()))
 }
 
-// serveAction does what a question was answered with. If that is refused, it asks anew.
+// serveAction performs a confirmed action. If the action is rejected, it shows the dialog again.
 func (s *Server) serveAction(w http.ResponseWriter, r *http.Request) {
 	r.Body = http.MaxBytesReader(w, r.Body, maxFormBytes)
 	if err := r.ParseForm(); err != nil {
@@ -145,19 +145,19 @@ type outcome struct {
 }
 
 func (s *Server) act(ctx context.Context, form url.Values) (outcome, error) {
-	a, o, err := parseOrder(form)
+	a, o, err := parseRequest(form)
 	if err != nil {
 		return outcome{}, err
 	}
-	if a.givesUpData && form.Get("confirm") != o.name {
-		return outcome{}, fmt.Errorf("nothing was done: type %s to give its data up", o.name)
+	if a.destructive && form.Get("confirm") != o.name {
+		return outcome{}, fmt.Errorf("no changes were made. To confirm that you want to release this volume, type its name (%s)", o.name)
 	}
 	version, err := s.readVersion(ctx, a, o, client.ReadOptions{Consistent: true})
 	if err != nil {
 		return outcome{}, err
 	}
 	if form.Get("version") != strconv.FormatUint(version, 10) {
-		return outcome{}, fmt.Errorf("nothing was done: %s has changed since you were asked. This is the plan now", o.ref)
+		return outcome{}, fmt.Errorf("no changes were made because %s was modified after this dialog opened. Review the updated plan and confirm again", o.ref)
 	}
 	if a.conditional {
 		o.options.IfVersion = version

@@ -1,7 +1,7 @@
-// Package ui serves the web page of supctl ui. It is a client of the API like any other, and has no rights of its own.
+// Package ui serves the web page of supctl ui. It is an ordinary API client and has no extra permissions.
 //
-// Goroutines: Run owns the HTTP server and the loop that measures directories (source.measure). Each open event stream
-// owns one watch of the cluster's events. All have ended when Run returns.
+// Goroutines: Run owns the HTTP server and the loop that fetches usage (source.measure). Each open event stream owns
+// one watch of the cluster's events. All of them have exited when Run returns.
 package ui
 
 import (
@@ -26,30 +26,30 @@ import (
 //go:embed static templates
 var files embed.FS
 
-// Options of a Server. All are required.
+// Options configures a Server. All fields are required.
 type Options struct {
-	// Client has the rights that the page has. Many goroutines use it.
+	// Client determines the page's permissions. It is used concurrently.
 	Client *client.Client
 	// Listener is on loopback. Run closes it.
 	Listener net.Listener
-	// Namespace narrows the page to one namespace; "" shows all that Client may see.
+	// Namespace limits the page to one namespace. If it is "", the page shows everything that Client can see.
 	Namespace string
-	// Announce shows the user a login address: when Run begins, and when a browser needs a new one.
+	// Announce shows the user a login URL. It is called when Run starts and when a browser needs a new URL.
 	Announce func(address string)
 	Now      func() time.Time
 }
 
-// Server serves the page to the browsers that were given one of its login addresses.
+// Server serves the page to browsers that have opened one of its login URLs.
 type Server struct {
 	o         Options
-	path      string // the secret first segment of every address
+	path      string // the secret first segment of every URL path
 	session   string // the value of the cookie
 	login     loginCode
 	source    *source
 	templates *template.Template
 }
 
-// New makes a Server and starts nothing.
+// New creates a Server without starting it.
 func New(o Options) *Server {
 	return &Server{
 		o: o, path: strings.ToLower(rand.Text()), session: rand.Text(),
@@ -58,7 +58,7 @@ func New(o Options) *Server {
 	}
 }
 
-// Run serves until ctx ends.
+// Run serves until ctx is canceled.
 func (s *Server) Run(ctx context.Context) error {
 	g, ctx := errgroup.WithContext(ctx)
 	var conns sync.WaitGroup
@@ -79,7 +79,7 @@ func (s *Server) Run(ctx context.Context) error {
 	s.invite()
 	g.Go(func() error {
 		if err := srv.Serve(s.o.Listener); !errors.Is(err, http.ErrServerClosed) {
-			return fmt.Errorf("cannot serve the page: %w", err)
+			return fmt.Errorf("cannot serve the web page: %w", err)
 		}
 		return nil
 	})
@@ -115,12 +115,12 @@ func (s *Server) routes() http.Handler {
 func (s *Server) render(name string, data any) (string, error) {
 	var b strings.Builder
 	if err := s.templates.ExecuteTemplate(&b, name, data); err != nil {
-		return "", fmt.Errorf("cannot draw the page: %w", err)
+		return "", fmt.Errorf("cannot render the page: %w", err)
 	}
 	return b.String(), nil
 }
 
-// respond answers with one template.
+// respond renders one template as the response.
 func (s *Server) respond(w http.ResponseWriter, status int, name string, data any) {
 	html, err := s.render(name, data)
 	if err != nil {
@@ -133,5 +133,5 @@ func (s *Server) respond(w http.ResponseWriter, status int, name string, data an
 func writeHTML(w http.ResponseWriter, status int, html string) {
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")
 	w.WriteHeader(status)
-	_, _ = io.WriteString(w, html) // fails only if the browser has left
+	_, _ = io.WriteString(w, html) // fails only if the browser has disconnected
 }

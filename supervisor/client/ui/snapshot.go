@@ -15,7 +15,7 @@ import (
 type snapshot struct {
 	answers
 	began     time.Time
-	err       error  // why the answers are old
+	err       error  // why the data is stale
 	Namespace string // the only one shown, or ""
 	Measured  *measurement
 
@@ -40,7 +40,7 @@ type set struct {
 
 type member struct {
 	*spec.Member
-	look
+	badge
 	Link  link
 	Set   *set
 	Node  *node
@@ -49,12 +49,12 @@ type member struct {
 
 type node struct {
 	*spec.Node
-	look
-	Link    link // without Href if the account may not see nodes, or the node is forgotten
+	badge
+	Link    link // has no Href if the account cannot view nodes or the node is forgotten
 	Members members
 	Volumes volumes
 	Losses  []loss
-	// Decisive: the cluster loses its quorum with this node.
+	// Decisive is set if the cluster would lose quorum without this node.
 	Decisive bool
 	Stats    *client.NodeStats // nil if not measured
 }
@@ -71,11 +71,11 @@ func newSnapshot(a answers, m *measurement) *snapshot {
 		set: map[ref]*set{}, member: map[ref]*member{}, volume: map[ref]*volume{}, node: map[string]*node{},
 	}
 	for _, n := range a.Status.Nodes {
-		shown := nodeLook(&n)
+		shown := nodeBadge(&n)
 		if answered := n.Status.Trouble != nil; answered && c.Stale() && shown.Mark == markLost {
-			shown = look{markBusy, "without a leader"}
+			shown = badge{markBusy, "without a leader"}
 		}
-		c.node[n.Metadata.Name] = &node{Node: &n, look: shown, Link: refOf(n.Metadata).link("node")}
+		c.node[n.Metadata.Name] = &node{Node: &n, badge: shown, Link: refOf(n.Metadata).link("node")}
 	}
 	for _, s := range a.sets {
 		r := refOf(s.Metadata)
@@ -107,7 +107,7 @@ func newSnapshot(a answers, m *measurement) *snapshot {
 	return c
 }
 
-// nodeNamed returns a node, or a stand-in for one that only members and volumes tell of.
+// nodeNamed returns a node, or a placeholder for one that only members and volumes refer to.
 func (c *snapshot) nodeNamed(name string) *node {
 	if c.node[name] == nil {
 		c.node[name] = &node{Node: &spec.Node{Metadata: spec.Meta{Name: name}}, Link: link{Text: visible(name)}}
@@ -120,10 +120,10 @@ func (c *snapshot) addMembers() {
 		o := &c.members[i]
 		r := refOf(o.Metadata)
 		s := c.set[ref{r.ns, o.Spec.Set}]
-		if s == nil { // the set came or went between two requests
+		if s == nil { // the set was created or deleted between two requests
 			continue
 		}
-		m := &member{Member: o, look: memberLook(o), Link: r.link("member"), Set: s, Node: c.nodeNamed(o.Spec.Node)}
+		m := &member{Member: o, badge: memberBadge(o), Link: r.link("member"), Set: s, Node: c.nodeNamed(o.Spec.Node)}
 		c.member[r] = m
 		s.Members, s.worst = append(s.Members, m), max(s.worst, m.Mark)
 		m.Node.Members = append(m.Node.Members, m)
@@ -136,7 +136,7 @@ func (c *snapshot) addMembers() {
 func (c *snapshot) addVolumes() {
 	for i := range c.volumes {
 		o := &c.volumes[i]
-		v := &volume{Volume: o, Node: c.nodeNamed(o.Spec.Node), Stats: client.VolumeStats{Reason: "it has not been measured yet"}}
+		v := &volume{Volume: o, Node: c.nodeNamed(o.Spec.Node), Stats: client.VolumeStats{Reason: "the volume has not been measured yet"}}
 		c.volume[refOf(o.Metadata)] = v
 		c.Volumes, v.Node.Volumes = append(c.Volumes, v), append(v.Node.Volumes, v)
 		if s := c.set[ref{o.Metadata.Namespace, o.Spec.Set}]; s != nil {
@@ -163,16 +163,16 @@ func (c *snapshot) addStats() {
 	}
 }
 
-// Stale reports whether the answering node is out of touch with the leader.
+// Stale reports whether the queried node has lost contact with the leader.
 func (c *snapshot) Stale() bool {
 	return c.problems.Unconfirmed != nil || len(c.Status.Voters) > 0 && c.Status.Leader == ""
 }
 
-// silence says that the last read failed, and what is shown instead.
-func (c *snapshot) silence() string {
-	text := "The cluster cannot be read."
+// failureNotice reports that the last read failed, and what is shown instead.
+func (c *snapshot) failureNotice() string {
+	text := "Cannot read the cluster's state."
 	if !c.at.IsZero() {
-		text = "No news from " + c.who.Node + ": you see the state of " + c.at.UTC().Format(time.TimeOnly) + " UTC."
+		text = "No response from " + c.who.Node + ". This page shows the state as of " + c.at.UTC().Format(time.TimeOnly) + " UTC."
 	}
-	return text + " Members with directories run on without the daemon. " + sentence(visible(c.err.Error()))
+	return text + " Members with volumes keep running even if the daemon is down. " + sentence(visible(c.err.Error()))
 }

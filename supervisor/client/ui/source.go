@@ -14,15 +14,15 @@ import (
 )
 
 const (
-	// recentFor is how long a snapshot is good enough to open a page with. The page's stream then reads anew.
+	// recentFor is how long a snapshot can be reused to open a page. The page's stream then fetches a new one.
 	recentFor = 3 * refreshEvery
-	// measureEvery is how often the nodes are asked. They walk large directories less often than that.
+	// measureEvery is how often the nodes are queried for usage. They scan large directories less often than that.
 	measureEvery = 15 * time.Second
 )
 
-// answers is what the API said about the whole cluster.
+// answers holds the API's responses about the whole cluster.
 type answers struct {
-	at       time.Time // zero if it never answered
+	at       time.Time // zero if the API has never responded
 	who      client.Whoami
 	Status   spec.ClusterStatus // empty for an account that is limited to namespaces
 	index    uint64
@@ -32,20 +32,20 @@ type answers struct {
 	problems client.Problems
 }
 
-// measurement is the last answer about disks, memory and processors.
+// measurement is the latest disk, memory and CPU usage.
 type measurement struct {
 	client.Stats
-	At  time.Time // zero before the first answer
-	Err error     // why there is no newer one
+	At  time.Time // zero before the first response
+	Err error     // why the last refresh failed
 }
 
-// source reads the cluster for all pages. It asks nothing while no page is open.
+// source reads the cluster's state for all pages. It sends no requests while no page is open.
 type source struct {
 	o        Options
-	reading  sync.Mutex // held through a read, so that pages which wait share the next one
+	reading  sync.Mutex // held during a read, so that waiting pages share the next one
 	last     atomic.Pointer[snapshot]
 	measured atomic.Pointer[measurement]
-	watched  chan struct{} // signals that somebody looks
+	watched  chan struct{} // signals that a page is open
 }
 
 func newSource(o Options) *source {
@@ -55,7 +55,7 @@ func newSource(o Options) *source {
 	return s
 }
 
-// recent returns a snapshot of the last seconds. While a node is cut off, a new one takes seconds.
+// recent returns a snapshot that is at most a few seconds old. A new one can take seconds while a node is unreachable.
 func (s *source) recent(ctx context.Context) *snapshot {
 	if c := s.last.Load(); time.Since(c.began) < recentFor {
 		return c
@@ -63,7 +63,7 @@ func (s *source) recent(ctx context.Context) *snapshot {
 	return s.fresh(ctx)
 }
 
-// fresh returns a snapshot that was begun after the call. If the read fails, it has the last answers and the error.
+// fresh returns a snapshot whose read began after the call. If the read fails, it holds the last data and the error.
 func (s *source) fresh(ctx context.Context) *snapshot {
 	called := time.Now()
 	wake.Up(s.watched)
@@ -79,7 +79,7 @@ func (s *source) fresh(ctx context.Context) *snapshot {
 	}
 	c := newSnapshot(a, s.measured.Load())
 	c.began, c.err, c.Namespace = began, err, s.o.Namespace
-	if ctx.Err() == nil { // a closed tab says nothing about the daemon
+	if ctx.Err() == nil { // an error caused by a closed tab is not a daemon failure
 		s.last.Store(c)
 	}
 	return c
@@ -124,7 +124,7 @@ func (s *source) read(ctx context.Context) (a answers, err error) {
 	return a, err
 }
 
-// measure keeps the measurement current while somebody looks, until ctx ends.
+// measure keeps the measurement current while a page is open, until ctx is canceled.
 func (s *source) measure(ctx context.Context) {
 	for {
 		select {

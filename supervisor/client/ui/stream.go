@@ -14,16 +14,16 @@ import (
 )
 
 const (
-	// refreshEvery is how often an open page is drawn when no event comes: logs, probes and doubts make none.
+	// refreshEvery is how often an open page is redrawn without an event. Logs, probes and stale status cause no events.
 	refreshEvery = 2 * time.Second
-	// minRest is the least pause between two drawings, so that a burst of events causes one.
+	// minRest is the minimum delay between two redraws, so that a burst of events causes only one.
 	minRest = 100 * time.Millisecond
 	// silenceLimit is how long page.js waits for a message before it turns the page grey.
 	silenceLimit = 15 * time.Second
 )
 
-// serveStream sends a frame whenever the page is drawn anew, with the HTML of the parts that have changed. Each frame
-// is also a sign of life.
+// serveStream sends a frame each time the page is redrawn, with the HTML of the parts that have changed. Each frame
+// also serves as a heartbeat.
 func (s *Server) serveStream(w http.ResponseWriter, r *http.Request, build pageBuilder) {
 	var watch sync.WaitGroup
 	defer watch.Wait()
@@ -49,12 +49,12 @@ func (s *Server) serveStream(w http.ResponseWriter, r *http.Request, build pageB
 		if ctx.Err() != nil || sendFrame(w, f) != nil {
 			return
 		}
-		pause(ctx, min(max(minRest, 2*time.Since(began)), refreshEvery), nil) // a large cluster is asked less often
+		pause(ctx, min(max(minRest, 2*time.Since(began)), refreshEvery), nil) // a large cluster is queried less often
 		pause(ctx, refreshEvery, changed)
 	}
 }
 
-// omitUnchanged empties the parts that the browser has, and returns what it has afterwards.
+// omitUnchanged empties the parts that the browser already has, and returns what the browser will have afterwards.
 func omitUnchanged(parts []part, sent map[string]template.HTML) map[string]template.HTML {
 	has := map[string]template.HTML{}
 	for i, p := range parts {
@@ -81,8 +81,8 @@ func sendFrame(w http.ResponseWriter, f frame) error {
 	return rc.Flush()
 }
 
-// watchEvents signals each event of the cluster until ctx ends. A watch that fails is opened again; the read that
-// follows meets the same error and shows it.
+// watchEvents signals each cluster event until ctx is canceled. A failed watch is reopened. Its error is not reported
+// here, because the next read fails with the same error and displays it.
 func (s *Server) watchEvents(ctx context.Context, changed chan<- struct{}) {
 	for ctx.Err() == nil {
 		after := s.source.recent(ctx).index
@@ -99,7 +99,7 @@ func (s *Server) watchEvents(ctx context.Context, changed chan<- struct{}) {
 	}
 }
 
-// pause returns after d, on a signal of wake, or when ctx ends.
+// pause returns after d, on a signal from wake, or when ctx is canceled.
 func pause(ctx context.Context, d time.Duration, wake <-chan struct{}) {
 	select {
 	case <-ctx.Done():

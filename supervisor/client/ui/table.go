@@ -13,7 +13,7 @@ import (
 
 type members []*member
 
-// On returns those on a node.
+// On returns the members on a node.
 func (ms members) On(n *node) members {
 	return slices.DeleteFunc(slices.Clone(ms), func(m *member) bool { return m.Node != n })
 }
@@ -22,13 +22,13 @@ func (ms members) ready() members {
 	return slices.DeleteFunc(slices.Clone(ms), func(m *member) bool { return !m.Status.Ready })
 }
 
-// memberTable is a table of members. Its flags name the columns in which something stands.
+// memberTable is a table of members. Its flags select the columns that have any content.
 type memberTable struct {
 	Rows                      members
 	Node, Role, Runs, Measure bool
 }
 
-// Table makes the table of a set's members, or else of a node's.
+// Table builds the member table for a set's page or a node's page.
 func (ms members) Table(of string) memberTable {
 	t := memberTable{Rows: ms, Node: of == "set"}
 	for _, m := range ms {
@@ -39,7 +39,7 @@ func (ms members) Table(of string) memberTable {
 
 type volumes []*volume
 
-// Used adds up what the volumes hold, in words.
+// Used returns the total disk usage of the volumes as text.
 func (vs volumes) Used() string {
 	var sum int64
 	measured := 0
@@ -52,12 +52,12 @@ func (vs volumes) Used() string {
 	case len(vs):
 		return human.RoughBytes(sum)
 	case 0:
-		return "not known"
+		return "unknown"
 	}
 	return "at least " + human.RoughBytes(sum)
 }
 
-// Unused counts those that are kept for no member.
+// Unused counts the retained volumes.
 func (vs volumes) Unused() int {
 	return xslices.Count(vs, func(v *volume) bool { return v.Status.Phase == spec.VolumeRetained })
 }
@@ -74,7 +74,7 @@ type volumeRow struct {
 	Buttons    []button
 }
 
-// volumeTable makes the table of directories for the page at here.
+// volumeTable builds the table of volumes for the page at here.
 func (c *snapshot) volumeTable(vs volumes, here link) volumeTable {
 	t := volumeTable{Measured: c.Measured}
 	for _, v := range vs {
@@ -83,7 +83,7 @@ func (c *snapshot) volumeTable(vs volumes, here link) volumeTable {
 		switch v.Status.Phase {
 		case spec.VolumeBound:
 		case spec.VolumeRetained:
-			row.Note, row.Buttons = "kept, nobody uses it", c.buttons(page, "release")
+			row.Note, row.Buttons = "retained, not in use", c.buttons(page, "release")
 		case spec.VolumeReleasing:
 			row.Note, row.Buttons = "in the trash", c.buttons(page, "undo-release")
 		default:
@@ -94,7 +94,7 @@ func (c *snapshot) volumeTable(vs volumes, here link) volumeTable {
 	return t
 }
 
-// Disks are the node's measured file systems, the fullest first. Two of one size are taken to be the same.
+// Disks returns the node's measured file systems, fullest first. Two with the same size are assumed to be the same.
 func (n *node) Disks() []client.DiskStats {
 	if n.Stats == nil {
 		return nil

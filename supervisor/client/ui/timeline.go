@@ -10,21 +10,21 @@ import (
 )
 
 const (
-	maxDeeds  = 26 // one for each letter
-	maxEvents = 200
-	// letterWidth is the room that "a-c" needs on a phone, in percent.
+	maxUserActions = 26 // one for each letter
+	maxEvents      = 200
+	// letterWidth is the width that "a-c" needs on a phone, in percent.
 	letterWidth = 8
 )
 
-// timeline is the recent past of some members. Places in it are percent of its width.
+// timeline is the recent history of some members. Positions are percentages of its width.
 type timeline struct {
-	Window  time.Duration
-	Lanes   []lane
-	Deeds   []deed
-	Letters []label
-	Ticks   []label
-	Events  []spec.Event // the newest first
-	Err     error
+	Window      time.Duration
+	Lanes       []lane
+	UserActions []userAction
+	Letters     []label
+	Ticks       []label
+	Events      []spec.Event // the newest first
+	Err         error
 }
 
 type lane struct {
@@ -37,7 +37,7 @@ type span struct {
 	X, Width float64
 }
 
-// Height is in pixels: the thicker, the worse.
+// Height is in pixels. Worse states are drawn thicker.
 func (s span) Height() int {
 	return [...]int{markOK: 2, markBusy: 8, markLost: 16, markBad: 16}[s.Mark]
 }
@@ -45,8 +45,8 @@ func (s span) Height() int {
 // Y centres the span in its lane.
 func (s span) Y() int { return 12 - s.Height()/2 }
 
-// deed is what a person did.
-type deed struct {
+// userAction is an event that a user caused.
+type userAction struct {
 	spec.Event
 	label
 }
@@ -56,9 +56,9 @@ type label struct {
 	Text string
 }
 
-// readTimeline makes the timeline of a set, or of only one of its members.
+// readTimeline builds the timeline of a set, or of a single member if only is set.
 func (s *Server) readTimeline(ctx context.Context, c *snapshot, set *set, only *member) timeline {
-	all, _, err := client.List[spec.Event](ctx, s.o.Client, client.Events, client.ReadOptions{}) // those of nodes too
+	all, _, err := client.List[spec.Event](ctx, s.o.Client, client.Events, client.ReadOptions{}) // includes node events
 	if err != nil {
 		return timeline{Err: err}
 	}
@@ -76,17 +76,17 @@ func (s *Server) readTimeline(ctx context.Context, c *snapshot, set *set, only *
 	}))
 }
 
-// windowOf is an hour, or less for a young set, whose life would be squeezed into a corner.
+// windowOf returns one hour, or less for a new set, whose history would otherwise be squeezed into a corner.
 func windowOf(s *set, now time.Time) time.Duration {
 	for _, window := range []time.Duration{6 * time.Minute, 12 * time.Minute, 30 * time.Minute} {
-		if born := s.Metadata.CreatedAt; born != nil && now.Sub(*born) < window {
+		if created := s.Metadata.CreatedAt; created != nil && now.Sub(*created) < window {
 			return window
 		}
 	}
 	return time.Hour
 }
 
-// newTimeline draws events, which come the oldest first.
+// newTimeline lays out events, which must be ordered oldest first.
 func newTimeline(shown members, now time.Time, window time.Duration, events []spec.Event) timeline {
 	from := now.Add(-window)
 	place := func(at time.Time) float64 { return min(max(100*at.Sub(from).Seconds()/window.Seconds(), 0), 100) }
@@ -99,9 +99,9 @@ func newTimeline(shown members, now time.Time, window time.Duration, events []sp
 		t.Ticks = append(t.Ticks, label{place(at), at.UTC().Format("15:04")})
 	}
 	done := slices.DeleteFunc(slices.Clone(events), func(e spec.Event) bool { return e.At.Before(from) || !isPerson(e.Who) || e.State != "" })
-	for i, e := range done[max(len(done)-maxDeeds, 0):] {
+	for i, e := range done[max(len(done)-maxUserActions, 0):] {
 		l := label{place(e.At), string(rune('a' + i))}
-		t.Deeds = append(t.Deeds, deed{e, l})
+		t.UserActions = append(t.UserActions, userAction{e, l})
 		if last := len(t.Letters) - 1; last >= 0 && l.X-t.Letters[last].X < letterWidth {
 			t.Letters[last].Text = t.Letters[last].Text[:1] + "-" + l.Text
 		} else {
@@ -111,7 +111,7 @@ func newTimeline(shown members, now time.Time, window time.Duration, events []sp
 	return t
 }
 
-// spansOf follows a member through the events. The time of which nothing is known stays empty.
+// spansOf derives a member's states over time from the events. Periods without information stay empty.
 func spansOf(m *member, events []spec.Event, place func(time.Time) float64) []span {
 	var spans []span
 	turn := func(to mark, x float64) {
@@ -136,8 +136,8 @@ func spansOf(m *member, events []spec.Event, place func(time.Time) float64) []sp
 		}
 		last = place(e.At)
 	}
-	if doubt := m.Status.Unconfirmed; doubt != nil && (len(spans) == 0 || place(doubt.Since) > last) {
-		last = place(doubt.Since)
+	if unconfirmed := m.Status.Unconfirmed; unconfirmed != nil && (len(spans) == 0 || place(unconfirmed.Since) > last) {
+		last = place(unconfirmed.Since)
 	} else if since := m.RunsSince(); len(spans) == 0 && since != nil {
 		last = place(*since)
 	}
@@ -158,7 +158,7 @@ func markAfter(e spec.Event, before mark) mark {
 		return markBad
 	case e.State == spec.MemberStopped, e.State == "Removed":
 		return markOff
-	case e.State == spec.MemberRunning && before != markOff: // it says nothing about readiness
+	case e.State == spec.MemberRunning && before != markOff: // Running does not imply a change in readiness
 		return before
 	}
 	return markBusy

@@ -25,7 +25,7 @@ func TestLanes(t *testing.T) {
 		"[{ok 0 50} {lost 50 25} {ok 75 25}]": {markOK, []spec.Event{at(90, db, "Ready"), at(30, "node/n1", "Lost"), at(15, "node/n1", "Ready")}},
 		"[{busy 50 25} {bad 75 25}]":          {markBad, []spec.Event{at(30, db, "Starting"), at(15, db, "Running")}},
 	} {
-		m := &member{Member: &spec.Member{Metadata: spec.Meta{Name: "db-0"}, Spec: spec.MemberSpec{Node: "n1"}}, look: look{Mark: c.is}}
+		m := &member{Member: &spec.Member{Metadata: spec.Meta{Name: "db-0"}, Spec: spec.MemberSpec{Node: "n1"}}, badge: badge{Mark: c.is}}
 		if got := fmt.Sprint(newTimeline(members{m}, now, time.Hour, c.events).Lanes[0].Spans); got != want {
 			t.Errorf("got %s, want %s", got, want)
 		}

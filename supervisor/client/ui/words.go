@@ -3,11 +3,11 @@ package ui
 import (
 	"fmt"
 	"html/template"
+	"regexp"
 	"strconv"
 	"strings"
 	"time"
 	"unicode"
-	"unicode/utf8"
 
 	"supd/supervisor/core/human"
 	"supd/supervisor/spec"
@@ -15,7 +15,7 @@ import (
 
 func templateFuncs(now func() time.Time) template.FuncMap {
 	return template.FuncMap{
-		"text": isolated, "visible": visible, "sentence": sentence, "person": person, "bytes": human.RoughBytes, "plural": human.Plural, "list": human.List, "percent": percent,
+		"text": isolated, "visible": visible, "sentence": sentence, "period": withPeriod, "person": person, "bytes": human.RoughBytes, "plural": human.Plural, "list": human.List, "percent": percent,
 		"foldCauses": fold[cause](maxCauses), "foldLosses": fold[loss](maxLosses),
 		"age":   func(t time.Time) template.HTML { return timeElement(t, human.RoughDuration(now().Sub(t))) },
 		"clock": func(t time.Time) template.HTML { return timeElement(t, t.UTC().Format(time.TimeOnly)) },
@@ -23,7 +23,7 @@ func templateFuncs(now func() time.Time) template.FuncMap {
 	}
 }
 
-// isolated is users' text as HTML. It cannot change the direction of the words around it.
+// isolated returns user-supplied text as HTML that cannot change the direction of the surrounding text.
 func isolated(s string) template.HTML {
 	return template.HTML("<bdi>" + template.HTMLEscapeString(visible(s)) + "</bdi>")
 }
@@ -49,7 +49,7 @@ func isHidden(r rune) bool {
 	return r != '\t' && unicode.IsControl(r) || r > unicode.MaxLatin1 && unicode.In(r, unicode.Bidi_Control, unicode.Zl, unicode.Zp)
 }
 
-// shellWord makes s one word of a shell command, on one line.
+// shellWord quotes s as a single shell word on one line.
 func shellWord(s string) string {
 	if s != "" && strings.Trim(s, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_./:") == "" {
 		return s
@@ -57,25 +57,21 @@ func shellWord(s string) string {
 	return "'" + strings.ReplaceAll(visible(s), "'", `'\''`) + "'"
 }
 
-// capitalized gives text a capital, unless it begins with a name such as db-0 or supd.
-func capitalized(s string) string {
-	first, _, _ := strings.Cut(s, " ")
-	if first == "" || strings.ContainsAny(first, "0123456789-/_.") || first == "supd" || first == "supctl" {
+// trailingCommand matches a message that ends with a command, where a period would be mistaken for part of it.
+var trailingCommand = regexp.MustCompile(`(?:: supctl|(?:[Rr]un|see):) (?:[^.)]|\.\S)*$`)
+
+// withPeriod adds a period to a message, unless it ends with punctuation or a command.
+func withPeriod(s string) string {
+	if s == "" || strings.HasSuffix(s, ".") || strings.HasSuffix(s, "?") || trailingCommand.MatchString(s) {
 		return s
 	}
-	r, n := utf8.DecodeRuneInString(s)
-	return string(unicode.ToUpper(r)) + s[n:]
+	return s + "."
 }
 
-// sentence gives a clause of the API a capital and a full stop.
-func sentence(s string) string {
-	if s == "" || strings.HasSuffix(s, ".") || strings.HasSuffix(s, "?") {
-		return capitalized(s)
-	}
-	return capitalized(s) + "."
-}
+// sentence turns an API message into a full sentence.
+func sentence(s string) string { return human.Capitalize(withPeriod(s)) }
 
-// isPerson reports whether the author of an event is a user, and not a part of supd.
+// isPerson reports whether an event was caused by a user rather than by supd itself.
 func isPerson(who string) bool {
 	return strings.HasPrefix(who, "account:") || strings.HasPrefix(who, "unix:")
 }

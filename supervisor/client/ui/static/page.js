@@ -1,10 +1,10 @@
-// The page is rendered by supctl. This script keeps it current, opens questions, copies, filters and searches.
+// The page is rendered by supctl. This script handles live updates, dialogs, copying, filtering and search.
 'use strict';
 const $ = (selector, root = document) => root.querySelector(selector);
 const all = (selector, root = document) => [...root.querySelectorAll(selector)];
 const main = $('main');
 
-// parse is for HTML from supctl only, whose templates have escaped users' text.
+// parse is for HTML from supctl only, whose templates have escaped user-supplied text.
 function parse(html) {
   const template = document.createElement('template');
   template.innerHTML = html;
@@ -27,7 +27,7 @@ function arrange(parent, nodes) {
   }
 }
 
-// patch makes the children of shown look like those of wanted. Focus, typed text and open details stay.
+// patch makes the children of shown match those of wanted. It preserves focus, typed text and open details.
 function patch(shown, wanted) {
   const spare = Map.groupBy(shown.childNodes, keyOf);
   arrange(shown, [...wanted.childNodes].map(node => {
@@ -85,9 +85,9 @@ function showSilence(text) {
 function expectMessage() {
   clearTimeout(watchdog);
   watchdog = setTimeout(() => {
-    document.title = 'no answer - supd';
-    showSilence(`supctl ui has not answered since ${heard.toISOString().slice(11, 19)} UTC: you see the state of then. ` +
-      'Members run on, whatever this page shows. If supctl ui was ended, start it again and open its new address.');
+    document.title = 'not responding - supd';
+    showSilence(`supctl ui has not responded since ${heard.toISOString().slice(11, 19)} UTC. This page shows the state at that time. ` +
+      'Members are not affected. If supctl ui has exited, start it again and open the new URL.');
     connect();
   }, silenceLimit);
 }
@@ -107,16 +107,16 @@ function connect() {
 }
 document.addEventListener('visibilitychange', connect);
 
-// Questions
+// Confirmation dialogs
 
-let asked = 0; // counts requests, so that only the answer to the newest is shown
+let asked = 0; // counts requests, so that only the response to the latest one is shown
 
 function notify(...content) {
   $('#notice div').replaceChildren(...content);
   $('#notice').hidden = false;
 }
 
-// request shows what supctl answers: a question, or the result of an action.
+// request shows the response from supctl: a dialog, or the result of an action.
 async function request(url, options) {
   const mine = ++asked;
   try {
@@ -130,7 +130,7 @@ async function request(url, options) {
     }
     notify(answer);
   } catch (error) {
-    notify(`No answer from supctl ui: ${error.message}.`, options ? ' Look whether it was done before you try again.' : '');
+    notify(`The request to supctl ui failed: ${error.message}.`, options ? ' Check whether the action was performed before you retry.' : '');
   }
   $('dialog')?.close();
 }
@@ -152,7 +152,7 @@ function showQuestion(dialog) {
   updateQuestion();
 }
 
-// updateQuestion adds the reason to the command. It allows the action when the plan is for what was typed.
+// updateQuestion adds the reason to the command. It enables the action when the plan matches the input.
 function updateQuestion() {
   const form = $('dialog form'), go = $('dialog .go');
   if (!go) return;

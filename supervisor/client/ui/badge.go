@@ -11,7 +11,7 @@ import (
 	"supd/supervisor/spec"
 )
 
-// mark is one of the five shapes. The greater, the worse.
+// mark is one of the five status shapes. Higher values are worse.
 type mark int
 
 const (
@@ -25,51 +25,51 @@ const (
 // String is the mark's class in the style sheet.
 func (m mark) String() string { return [...]string{"ok", "off", "busy", "lost", "bad"}[m] }
 
-// look is how a state is shown. Every mark but markOK has a word.
-type look struct {
+// badge is how a state is displayed. Every mark except markOK has a word.
+type badge struct {
 	Mark mark
 	Word string
 }
 
-func memberLook(m *spec.Member) look {
+func memberBadge(m *spec.Member) badge {
 	switch s := &m.Status; {
 	case s.Phase == spec.MemberLost, s.Phase == spec.MemberUnknown, s.Reason == spec.ReasonNodeSuspect:
-		return look{markLost, "not known"}
+		return badge{markLost, "unknown"}
 	case s.Healthy:
-		return look{}
+		return badge{}
 	case s.Reason == spec.ReasonDrained, s.Reason == spec.ReasonStoppedByUser:
-		return look{markOff, "stopped"}
+		return badge{markOff, "stopped"}
 	case s.Reason == spec.ReasonCrashLoop:
-		return look{markBad, "crashing"}
+		return badge{markBad, "crashing"}
 	case s.Phase == spec.MemberFailed:
-		return look{markBad, "failed"}
+		return badge{markBad, "failed"}
 	case s.Phase == spec.MemberRunning && s.Ready:
-		return look{markBusy, "not steady"}
+		return badge{markBusy, "not steady"}
 	case s.Phase == spec.MemberRunning:
-		return look{markBad, "not ready"}
+		return badge{markBad, "not ready"}
 	default:
-		return look{markBusy, strings.ToLower(s.Phase)}
+		return badge{markBusy, strings.ToLower(s.Phase)}
 	}
 }
 
-func nodeLook(n *spec.Node) look {
+func nodeBadge(n *spec.Node) badge {
 	switch s := &n.Status; {
 	case s.EvictedAt != nil:
-		return look{markLost, "evicted"}
+		return badge{markLost, "evicted"}
 	case s.State == spec.NodeLost:
-		return look{markLost, "lost"}
+		return badge{markLost, "lost"}
 	case s.State != spec.NodeReady:
-		return look{markLost, "not heard from"}
+		return badge{markLost, "unreachable"}
 	case s.Trouble != nil && *s.Trouble != "", s.Unconfirmed != nil && s.Unconfirmed.Reason == spec.ReasonKeeperDown:
-		return look{markBad, "in trouble"}
+		return badge{markBad, "unhealthy"}
 	case s.Drained:
-		return look{markOff, "drained"}
+		return badge{markOff, "drained"}
 	case n.Spec.Draining:
-		return look{markBusy, "being drained"}
+		return badge{markBusy, "draining"}
 	case n.Spec.Cordoned:
-		return look{markOff, "cordoned"}
+		return badge{markOff, "cordoned"}
 	default:
-		return look{}
+		return badge{}
 	}
 }
 
@@ -78,7 +78,7 @@ func (s *set) Wanted() int { return *cmp.Or(s.Spec.Replicas, new(1)) }
 
 func (s *set) needs() int { return *cmp.Or(s.Status.Needs, new(1)) }
 
-// Down reports whether a set that has served has too few ready members, and not only because they were told to stop.
+// Down reports whether a formed set has too few ready members, for a reason other than a requested stop.
 func (s *set) Down() bool {
 	return s.Status.Formed && !s.Status.Deleting && s.Status.Stopped == nil && s.Status.ReadyReplicas < min(s.needs(), s.Wanted()) && s.worst > markOff
 }
@@ -89,7 +89,7 @@ func (s *set) stalled() bool {
 	})
 }
 
-// Work tells of the set's long work, such as "rollout stalls at 1 of 3"; "" if there is none.
+// Work describes the set's current operation, such as "rollout stalled at 1 of 3". It returns "" if there is none.
 func (s *set) Work() string {
 	switch p := s.Status.Progress; {
 	case s.Status.Stopped != nil:
@@ -99,13 +99,13 @@ func (s *set) Work() string {
 	case p == nil:
 		return ""
 	case s.stalled():
-		return fmt.Sprintf("%s stalls at %d of %d", p.What, p.Done, p.Total)
+		return fmt.Sprintf("%s stalled at %d of %d", p.What, p.Done, p.Total)
 	default:
-		return fmt.Sprintf("%s is at %d of %d", p.What, p.Done, p.Total)
+		return fmt.Sprintf("%s: %d of %d done", p.What, p.Done, p.Total)
 	}
 }
 
-// Spoken is what a screen reader says of the member's link.
+// Spoken is the screen reader label for the member's link.
 func (m *member) Spoken() string {
 	return visible(strings.TrimSpace(m.Link.Text+" "+m.Status.Role) + ", " + cmp.Or(m.Word, "ready") + ", on " + m.Spec.Node)
 }
@@ -118,7 +118,7 @@ func (m *member) SoleRole() string {
 	return m.Status.Role
 }
 
-// RunsSince is when the main process started; nil unless the member is known to run.
+// RunsSince is when the main process started, or nil unless the member is known to be running.
 func (m *member) RunsSince() *time.Time {
 	if p := m.Status.Processes; m.Status.Phase == spec.MemberRunning && len(p) > 0 && p[0].State == spec.ProcessRunning {
 		return p[0].StartedAt
@@ -129,8 +129,8 @@ func (m *member) RunsSince() *time.Time {
 // Revision is the member's revision without the set's name.
 func (m *member) Revision() string { return strings.TrimPrefix(m.Spec.Revision, m.Spec.Set+"-") }
 
-// Part is the node's part in Raft, "" if it has none.
-func (n *node) Part() string {
+// ClusterRole is the node's role in Raft, or "" if it has none.
+func (n *node) ClusterRole() string {
 	switch {
 	case n.Status.Leader:
 		return "leader"
@@ -144,7 +144,7 @@ func (n *node) Part() string {
 
 // Summary is the line below the node's name in the grid.
 func (n *node) Summary() string {
-	words := []string{n.Word, n.Part()}
+	words := []string{n.Word, n.ClusterRole()}
 	if disks := n.Disks(); len(disks) > 0 {
 		words = append(words, human.RoughBytes(disks[0].FreeBytes)+" free")
 	}
