@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"supd/supervisor/client"
+	"supd/supervisor/sys/xslices"
 )
 
 // action is a change that the page can request.
@@ -116,12 +117,9 @@ func written(_ any, w client.Written, err error) (client.Written, error) { retur
 type button struct{ Label, Href string }
 
 // buttons returns the buttons for the page at href. There are none while the cluster cannot accept changes.
-func (c *snapshot) buttons(href string, names ...string) (out []button) {
+func (c *snapshot) buttons(href string, names ...string) []button {
 	if c.err != nil || c.Stale() {
 		return nil
 	}
-	for _, name := range names {
-		out = append(out, button{actions[name].label, href + "&ask=" + name})
-	}
-	return out
+	return xslices.Map(names, func(name string) button { return button{actions[name].label, href + "&ask=" + name} })
 }

@@ -8,6 +8,7 @@ import (
 	"supd/supervisor/client"
 	"supd/supervisor/core/human"
 	"supd/supervisor/spec"
+	"supd/supervisor/sys/xslices"
 )
 
 // cause is an entry in the list of problems.
@@ -71,20 +72,11 @@ func (c *snapshot) pagesOf(o client.Ref) []link {
 
 // causesOn returns the causes to show on one page. Cluster-wide causes appear on every page.
 func (c *snapshot) causesOn(page link) []cause {
-	return slices.DeleteFunc(slices.Clone(c.Causes), func(k cause) bool {
-		return k.Object.Kind != client.RefCluster && !slices.Contains(k.pages, page)
-	})
+	return xslices.Filter(c.Causes, func(k cause) bool { return k.Object.Kind == client.RefCluster || slices.Contains(k.pages, page) })
 }
 
 // attentionCount counts the causes that need an operator's attention.
-func (c *snapshot) attentionCount() (n int) {
-	for _, k := range c.Causes {
-		if k.NeedsAttention() {
-			n++
-		}
-	}
-	return n
-}
+func (c *snapshot) attentionCount() int { return xslices.Count(c.Causes, cause.NeedsAttention) }
 
 // heading returns a problem's title, capitalized unless it begins with the name of an object.
 func (c *snapshot) heading(p client.Problem) string {

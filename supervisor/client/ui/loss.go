@@ -7,6 +7,7 @@ import (
 
 	"supd/supervisor/core/human"
 	"supd/supervisor/spec"
+	"supd/supervisor/sys/xslices"
 )
 
 // loss is what happens to a set if one node fails.
@@ -92,13 +93,9 @@ func rolesOnlyIn(part, all members) (roles []string) {
 }
 
 // Fatal names the sets that would stop serving if the node failed.
-func (n *node) Fatal() (names []string) {
-	for _, l := range n.Losses {
-		if l.Fatal {
-			names = append(names, l.Set.Link.Text)
-		}
-	}
-	return names
+func (n *node) Fatal() []string {
+	fatal := xslices.Filter(n.Losses, func(l loss) bool { return l.Fatal })
+	return xslices.Map(fatal, func(l loss) string { return l.Set.Link.Text })
 }
 
 // votes reports whether the node currently counts toward the quorum.

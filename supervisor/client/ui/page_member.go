@@ -7,12 +7,12 @@ import (
 	"fmt"
 	"io"
 	"net/url"
-	"slices"
 	"sync"
 	"time"
 
 	"supd/supervisor/client"
 	"supd/supervisor/spec"
+	"supd/supervisor/sys/xslices"
 )
 
 const (
@@ -50,7 +50,7 @@ func (s *Server) memberPage(ctx context.Context, c *snapshot, q url.Values) page
 	if m == nil {
 		return missingPage("member", r)
 	}
-	own := slices.DeleteFunc(slices.Clone(m.Set.Volumes), func(v *volume) bool { return v.Spec.Ordinal != m.Spec.Ordinal })
+	own := xslices.Filter(m.Set.Volumes, func(v *volume) bool { return v.Spec.Ordinal == m.Spec.Ordinal })
 	v := memberView{member: m, Log: logView{Err: c.err}, details: details{
 		Causes: c.causesOn(m.Link), Directories: c.volumeTable(own, m.Link),
 	}}

@@ -8,6 +8,7 @@ import (
 	"strconv"
 
 	"supd/supervisor/core/human"
+	"supd/supervisor/sys/xslices"
 )
 
 // Items beyond these limits are collapsed or listed by name, never omitted.
@@ -68,16 +69,11 @@ func (o overview) Voting() int { return len(o.Status.Voters) - len(o.Status.Vote
 
 // NodeSummary names the nodes that are in any state other than ready, or counts them if there are many.
 func (o overview) NodeSummary() string {
-	var notable []string
-	for _, n := range o.Nodes {
-		if n.Mark != markOK {
-			notable = append(notable, n.Link.Text+" is "+n.Word)
-		}
-	}
+	notable := xslices.Filter(o.Nodes, func(n *node) bool { return n.Mark != markOK })
 	if len(notable) > 2 {
 		return strconv.Itoa(len(notable)) + " are not in normal service"
 	}
-	return human.List(notable)
+	return human.List(xslices.Map(notable, func(n *node) string { return n.Link.Text + " is " + n.Word }))
 }
 
 // WorstNodes returns all nodes, the worst first.

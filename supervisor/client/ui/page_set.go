@@ -4,10 +4,12 @@ import (
 	"context"
 	"fmt"
 	"net/url"
+	"slices"
 	"strings"
 
 	"supd/supervisor/client"
 	"supd/supervisor/spec"
+	"supd/supervisor/sys/xslices"
 )
 
 // details is what the pages of a set, a member and a node have in common.
@@ -50,9 +52,7 @@ func (s *Server) setPage(ctx context.Context, c *snapshot, q url.Values) page {
 	if c.err == nil && v.RevisionsErr == nil {
 		v.Definition, v.Changes, v.RevisionsErr = s.readDefinition(ctx, set, v.Revisions)
 	}
-	for _, rev := range v.Revisions {
-		v.Reasons = v.Reasons || rev.Why != ""
-	}
+	v.Reasons = slices.ContainsFunc(v.Revisions, func(rev revision) bool { return rev.Why != "" })
 	return page{trail: []link{set.Link}, parts: []string{"set-head", "why", "set-members", "timeline", "revisions", "definition", "directories"}, data: v}
 }
 
@@ -78,12 +78,10 @@ func (s *Server) readRevisions(ctx context.Context, c *snapshot, set *set) ([]re
 	if err != nil {
 		return nil, err
 	}
-	var out []revision
-	for _, r := range rollout.Revisions {
-		out = append(out, revision{
+	return xslices.Map(rollout.Revisions, func(r client.RolloutRevision) revision {
+		return revision{
 			RolloutRevision: r, Hash: strings.TrimPrefix(r.Name, set.Metadata.Name+"-"),
 			Buttons: c.buttons(fmt.Sprintf("%s&revision=%d", set.Link.Href, r.Revision), "go-back"),
-		})
-	}
-	return out, nil
+		}
+	}), nil
 }

@@ -15,11 +15,11 @@ type members []*member
 
 // On returns the members on a node.
 func (ms members) On(n *node) members {
-	return slices.DeleteFunc(slices.Clone(ms), func(m *member) bool { return m.Node != n })
+	return xslices.Filter(ms, func(m *member) bool { return m.Node == n })
 }
 
 func (ms members) ready() members {
-	return slices.DeleteFunc(slices.Clone(ms), func(m *member) bool { return !m.Status.Ready })
+	return xslices.Filter(ms, func(m *member) bool { return m.Status.Ready })
 }
 
 // memberTable is a table of members. Its flags select the columns that have any content.

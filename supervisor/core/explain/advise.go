@@ -36,8 +36,7 @@ func expand(command string, args map[string]string) (string, bool) {
 
 // explainHealthy fills in the rule and next step for an object that is in its desired state.
 func explainHealthy(x *api.Explanation) {
-	x.Rule = "the actual state matches the desired state"
-	x.Next = "no action is needed"
+	x.Rule, x.Next = "the actual state matches the desired state", "no action is needed"
 }
 
 func memberArgs(m *state.Member) map[string]string {

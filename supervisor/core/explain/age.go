@@ -17,11 +17,7 @@ func (s memberState) becameUnhealthy(v *state.View) time.Time {
 	case s.unrecorded:
 		return time.Time{}
 	}
-	return becameUnhealthy(v, s.m)
-}
-
-// becameUnhealthy returns the View's best estimate of when a member became unhealthy.
-func becameUnhealthy(v *state.View, m *state.Member) time.Time {
+	m := s.m
 	if n := v.Node(m.Node); n != nil && n.State != spec.NodeReady {
 		return n.Since
 	}

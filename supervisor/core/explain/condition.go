@@ -18,11 +18,6 @@ func condition(typ string, is bool, since time.Time) spec.Condition {
 	return c
 }
 
-// unknownCondition marks a condition as possibly out of date.
-func unknownCondition(c *spec.Condition, unconfirmed *spec.Unconfirmed) {
-	*c = spec.Condition{Type: c.Type, Status: conditionUnknown, Reason: unconfirmed.Reason, Message: unconfirmed.Message, Since: timePtr(unconfirmed.Since)}
-}
-
 // conditionUnknown is Kubernetes' third status of a condition.
 const conditionUnknown = "Unknown"
 
@@ -34,8 +29,8 @@ func (d *diagnosis) conditions() []spec.Condition {
 	}
 	out := []spec.Condition{d.availableCondition(), progressing, d.scaleDownCondition(), d.stalledCondition(progressing)}
 	if unconfirmed := d.facts.View(); unconfirmed != nil {
-		for i := range out {
-			unknownCondition(&out[i], unconfirmed)
+		for i, c := range out { // all of them may be out of date
+			out[i] = spec.Condition{Type: c.Type, Status: conditionUnknown, Reason: unconfirmed.Reason, Message: unconfirmed.Message, Since: timePtr(unconfirmed.Since)}
 		}
 	}
 	return out

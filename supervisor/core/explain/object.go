@@ -83,11 +83,10 @@ func Member(v *state.View, m *state.Member, k known.Facts) spec.Member {
 
 // Volume returns the API object for vol. UsedBytes stays null, because only the volume's node can measure it.
 func Volume(v *state.View, vol *state.Volume) spec.Volume {
-	name := vol.Name()
 	out := spec.Volume{
 		APIVersion: spec.APIVersion, Kind: spec.KindVolume,
 		Metadata: spec.Meta{
-			Namespace: vol.Namespace, Name: name, UID: vol.UID, Generation: vol.Generation,
+			Namespace: vol.Namespace, Name: vol.Name(), UID: vol.UID, Generation: vol.Generation,
 			ResourceVersion: vol.Index, CreatedAt: timePtr(vol.CreatedAt),
 			Labels: memberLabels(v, vol.Namespace, vol.Set, vol.Ordinal),
 		},
@@ -100,10 +99,8 @@ func Volume(v *state.View, vol *state.Volume) spec.Volume {
 			LastUsed: timePtr(vol.UsedAt),
 		},
 	}
-	if vol.Phase == spec.VolumeBound || vol.Phase == spec.VolumePending {
-		if v.Member(vol.Namespace, vol.Set, vol.Ordinal) != nil {
-			out.Status.Member = vol.Member()
-		}
+	if (vol.Phase == spec.VolumeBound || vol.Phase == spec.VolumePending) && v.Member(vol.Namespace, vol.Set, vol.Ordinal) != nil {
+		out.Status.Member = vol.Member()
 	}
 	return out
 }
@@ -197,26 +194,22 @@ func ClusterStatus(v *state.View, rs NodeReport, k known.Facts) spec.ClusterStat
 	if r := v.Cluster.Rotation; r != nil {
 		out.CARotation = r.Phase
 	}
-	out.SecretOnlyOn = onlySecretHolder(v)
+	if holders, nodes := secretHolders(v); len(holders) == 1 && nodes > 1 {
+		out.SecretOnlyOn = holders[0]
+	}
 	CountVoters(&out)
 	return out
 }
 
-// onlySecretHolder returns the one node that may hold the cluster's secret, if the cluster has other nodes too.
-func onlySecretHolder(v *state.View) string {
-	var holders []string
-	others := false
+// secretHolders returns the nodes that may hold the cluster's secret, and the number of all nodes.
+func secretHolders(v *state.View) (holders []string, nodes int) {
 	for n := range v.Nodes() {
+		nodes++
 		if v.MayHoldSecret(n.ID) {
 			holders = append(holders, n.Name)
-		} else {
-			others = true
 		}
 	}
-	if len(holders) != 1 || !others {
-		return ""
-	}
-	return holders[0]
+	return holders, nodes
 }
 
 // CountVoters fills in which voters cannot vote now, and how many more can fail before quorum is lost. It counts the

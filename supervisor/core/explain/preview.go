@@ -1,6 +1,7 @@
 package explain
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -99,11 +100,10 @@ func (p *preview) run(out *api.Preview, rounds int) {
 			}
 		}
 		p.fewestReady = min(p.fewestReady, p.ready(p.v))
-		moved = p.runAgents() || moved
-		if moved {
+		if p.runAgents() || moved {
 			continue
 		}
-		if last.Next.IsZero() || !last.Next.After(p.now) {
+		if !last.Next.After(p.now) {
 			p.finish(out, last)
 			return
 		}
@@ -178,11 +178,9 @@ func (p *preview) describe(c state.Command) []api.Step {
 	}
 	switch c := c.(type) {
 	case *state.Reserve:
-		var out []api.Step
-		for _, slot := range c.Slots {
-			out = append(out, api.Step{Verb: "reserve", Subject: name(slot.Ordinal), Node: slot.Node, Why: p.describeVolumes(slot)})
-		}
-		return out
+		return xslices.Map(c.Slots, func(slot state.Slot) api.Step {
+			return api.Step{Verb: "reserve", Subject: name(slot.Ordinal), Node: slot.Node, Why: p.describeVolumes(slot)}
+		})
 	case *state.Place:
 		return []api.Step{{Verb: "place", Subject: name(c.Slot.Ordinal), Node: c.Slot.Node}}
 	case *state.StartMember:
@@ -217,15 +215,16 @@ func (p *preview) describe(c state.Command) []api.Step {
 
 // stopWhy describes why a member is stopped. For a rollout, it names what changed in the template.
 func (p *preview) stopWhy(c *state.StopMember) string {
+	why := cmp.Or(stopReasons[c.Why], string(c.Why))
 	m, set := p.v.Member(p.ns, p.set, c.Ordinal), p.v.Set(p.ns, p.set)
 	if c.Why != state.WhyRollout || m == nil || set == nil {
-		return describeStopReason(c.Why)
+		return why
 	}
 	was, is := p.v.Revision(p.ns, p.set, m.Revision), p.v.Revision(p.ns, p.set, set.Wanted(c.Ordinal))
 	if was == nil || is == nil {
-		return describeStopReason(c.Why)
+		return why
 	}
-	return describeStopReason(c.Why) + ": " + strings.Join(p.templateWithShape(set, was).Changes(p.templateWithShape(set, is)), "; ")
+	return why + ": " + strings.Join(p.templateWithShape(set, was).Changes(p.templateWithShape(set, is)), "; ")
 }
 
 // templateWithShape returns a revision's template with its volumes and service filled in. Templates leave those out
@@ -239,28 +238,18 @@ func (p *preview) templateWithShape(s *state.Set, r *state.Revision) spec.Templa
 	return t
 }
 
-func describeStopReason(why state.StopReason) string {
-	switch why {
-	case state.WhyRollout:
-		return "template changed"
-	case state.WhyRestart:
-		return "restart requested"
-	case state.WhyScaleDown:
-		return "scale-down"
-	case state.WhyDrain:
-		return "node drain"
-	case state.WhySetDeleted:
-		return "set deleted"
-	default:
-		return string(why)
-	}
+var stopReasons = map[state.StopReason]string{
+	state.WhyRollout:    "template changed",
+	state.WhyRestart:    "restart requested",
+	state.WhyScaleDown:  "scale-down",
+	state.WhyDrain:      "node drain",
+	state.WhySetDeleted: "set deleted",
 }
 
 // describeVolumes describes the volumes that a reservation creates or reuses.
 func (p *preview) describeVolumes(slot state.Slot) string {
-	s := p.v.Set(p.ns, p.set)
 	var fresh, back []string
-	for _, vs := range s.Spec.Volumes {
+	for _, vs := range p.v.Set(p.ns, p.set).Spec.Volumes {
 		name := spec.VolumeName(vs.Name, p.set, slot.Ordinal)
 		if vol := p.v.Volume(p.ns, name); vol != nil && vol.Made && !vol.InTrash() {
 			back = append(back, name)
@@ -287,12 +276,10 @@ func volumeList(names []string) string {
 
 // describeVolumeFate describes what happens to a removed member's volumes.
 func (p *preview) describeVolumeFate(ordinal int) string {
-	s := p.v.Set(p.ns, p.set)
-	vols := p.v.MemberVolumes(p.ns, p.set, ordinal)
-	if len(vols) == 0 {
+	if len(p.v.MemberVolumes(p.ns, p.set, ordinal)) == 0 {
 		return ""
 	}
-	if s.DeletesVolumes() {
+	if p.v.Set(p.ns, p.set).DeletesVolumes() {
 		return "moves its volumes to the trash, as set by volumeRetention"
 	}
 	return "retains its volumes"

@@ -33,12 +33,10 @@ func ownerNotes(before *state.View, s *state.Set) (out []string) {
 // onceNotes names, for each new run-once init step, the members that will skip it because their volumes are not new.
 func onceNotes(before, after *state.View, s *state.Set) (out []string) {
 	ns, name := s.Meta.Namespace, s.Meta.Name
-	known := func(string) bool { return false }
+	var oldSteps []spec.InitStep
 	if old := before.Set(ns, name); old != nil {
 		if r := before.Revision(ns, name, old.Revision); r != nil {
-			known = func(step string) bool {
-				return slices.ContainsFunc(r.Template.Init, func(i spec.InitStep) bool { return i.Once && i.Name == step })
-			}
+			oldSteps = r.Template.Init
 		}
 	}
 	r := after.Revision(ns, name, s.Revision)
@@ -47,7 +45,7 @@ func onceNotes(before, after *state.View, s *state.Set) (out []string) {
 	}
 	volumes := xslices.Map(s.Spec.Volumes, func(v spec.VolumeSpec) string { return v.Name })
 	for _, step := range r.Template.Init {
-		if !step.Once || known(step.Name) {
+		if !step.Once || slices.ContainsFunc(oldSteps, func(i spec.InitStep) bool { return i.Once && i.Name == step.Name }) {
 			continue
 		}
 		on := r.Template.VolumesNamed(step.Exec, volumes)

@@ -1,8 +1,6 @@
 package explain
 
 import (
-	"fmt"
-
 	"supd/raftstore/state"
 	"supd/supervisor/api"
 	"supd/supervisor/spec"
@@ -88,5 +86,5 @@ func describeFirstFiles(files []spec.OutdatedFile) string {
 	if len(files) <= maxFilesNamed {
 		return spec.DescribeOutdatedFiles(files)
 	}
-	return fmt.Sprintf("%s, and other files have changed too", spec.DescribeOutdatedFiles(files[:maxFilesNamed]))
+	return spec.DescribeOutdatedFiles(files[:maxFilesNamed]) + ", and other files have changed too"
 }

@@ -4,8 +4,10 @@ import (
 	"fmt"
 	"strings"
 
+	"supd/raftstore/state"
 	"supd/supervisor/api"
 	"supd/supervisor/core/plan"
+	"supd/supervisor/sys/xslices"
 )
 
 // Reasons for warnings about missing redundancy. They do not apply to a single-node cluster.
@@ -21,31 +23,25 @@ const fewestSafeVoters = 3
 // addRedundancy warns if one host's failure would stop the cluster or lose its secret. If that is only because a voter
 // is down, the voter's own entry reports it.
 func (l *problemList) addRedundancy() {
-	nodes, eligible := 0, 0
-	for n := range l.View.Nodes() {
-		nodes++
-		if l.View.MayHoldSecret(n.ID) {
-			eligible++
-		}
-	}
+	holders, nodes := secretHolders(l.View)
 	if voters := l.Report.Voters; nodes > 1 && len(voters) > 0 && len(voters) < fewestSafeVoters {
 		l.entry(clusterRef, reasonNoSpareVoter, func(p *problem) {
 			p.Severity, p.Title = api.SeverityWarning, "the cluster cannot tolerate a voter failure"
 			p.Message = "if " + strings.Join(voters, " or ") + " fails, the cluster will lose quorum and supd will not be able to start, stop or move members"
-			if eligible >= fewestSafeVoters {
+			if len(holders) >= fewestSafeVoters {
 				p.Next = "supd adds voters automatically once three non-worker nodes are reachable and have caught up"
 				p.offer("supctl cluster status")
 				return
 			}
-			p.Next = fmt.Sprintf("at least three non-worker nodes are needed to tolerate a failure, and the cluster has %d", eligible)
+			p.Next = fmt.Sprintf("at least three non-worker nodes are needed to tolerate a failure, and the cluster has %d", len(holders))
 			p.offer("supctl cluster join-token")
 		})
 	}
-	if holder := onlySecretHolder(l.View); holder != "" {
+	if len(holders) == 1 && nodes > 1 {
 		l.entry(clusterRef, reasonSecretOnOneDisk, func(p *problem) {
 			p.Severity, p.Title = api.SeverityWarning, "the cluster secret is stored on only one node"
-			p.Message = "only " + holder + " holds the secret. If its disk fails, no other node can recover the cluster"
-			p.Next = "add a non-worker node, or back up the data directory of " + holder
+			p.Message = "only " + holders[0] + " holds the secret. If its disk fails, no other node can recover the cluster"
+			p.Next = "add a non-worker node, or back up the data directory of " + holders[0]
 			p.offer("supctl cluster join-token")
 		})
 	}
@@ -61,12 +57,8 @@ func (t *setTracer) addSharedNode() {
 		return
 	}
 	t.entry(t.ref, reasonSharedNode, func(p *problem) {
-		var sharing []string
-		for _, other := range t.View.SetMembers(m.Namespace, m.Set) {
-			if other.Node == m.Node {
-				sharing = append(sharing, other.Name())
-			}
-		}
+		onNode := xslices.Filter(t.View.SetMembers(m.Namespace, m.Set), func(other *state.Member) bool { return other.Node == m.Node })
+		sharing := xslices.Map(onNode, (*state.Member).Name)
 		p.Severity, p.Title = api.SeverityWarning, listWithVerb(sharing, "shares", "share")+" node "+m.Node
 		p.Message = fmt.Sprintf("if %s fails, %s will lose %d of its %d members at the same time. Node %s has no members of this set and could run one",
 			m.Node, m.Set, len(sharing), t.set.Replicas(), free.Name)

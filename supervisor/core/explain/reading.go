@@ -12,6 +12,7 @@ import (
 	"supd/supervisor/core/known"
 	"supd/supervisor/core/plan"
 	"supd/supervisor/spec"
+	"supd/supervisor/sys/xslices"
 )
 
 // NodeReport is a node's local state outside its View: Raft, DNS, snapshots and errors.
@@ -75,12 +76,10 @@ func (rd Reading) Waits(set *state.Set) []spec.Wait {
 // planFacts returns the facts for a plan that is displayed but not executed.
 func (rd Reading) planFacts() plan.Facts {
 	why := func(m *state.Member) string {
-		for _, x := range rd.Report.Unreachable {
-			if x.Namespace == m.Namespace && x.Set == m.Set && x.Ordinal == m.Ordinal && x.Epoch == m.Epoch {
-				return x.Why
-			}
-		}
-		return ""
+		x, _ := xslices.Find(rd.Report.Unreachable, func(x api.Unreachable) bool {
+			return x.Namespace == m.Namespace && x.Set == m.Set && x.Ordinal == m.Ordinal && x.Epoch == m.Epoch
+		})
+		return x.Why
 	}
 	return plan.Facts{
 		Impaired:    rd.Known.Impaired,

@@ -1,7 +1,6 @@
 package explain
 
 import (
-	"strings"
 	"time"
 
 	"supd/raftstore/state"
@@ -23,7 +22,7 @@ func listWithVerb(names []string, one, many string) string {
 	if len(names) == 1 {
 		many = one
 	}
-	return strings.TrimSpace(human.ShortList(names) + " " + many)
+	return human.ShortList(names) + " " + many
 }
 
 // FormatTime formats a time for messages and headers.

@@ -21,14 +21,10 @@ type dataChange struct {
 }
 
 // DataWarnings describes what a change to a set does to its volumes, and how to undo that. A volume that goes to the
-// trash now can be restored until trashUntil.
+// trash now can be restored until trashUntil. Each warning starts with the path of a field.
 func DataWarnings(before, after *state.View, ns, set string, trashUntil time.Time) []string {
-	return dataChange{before: before, after: after, ns: ns, set: set, trash: trashUntil}.notes()
-}
-
-// notes returns warnings of the form "PATH: what happens to which volumes".
-func (c dataChange) notes() []string {
-	was, is := c.before.Set(c.ns, c.set), c.after.Set(c.ns, c.set)
+	c := dataChange{before: before, after: after, ns: ns, set: set, trash: trashUntil}
+	was, is := before.Set(ns, set), after.Set(ns, set)
 	if is == nil || is.Deleting && was != nil && was.Deleting {
 		return nil
 	}
@@ -46,9 +42,7 @@ func (c dataChange) leaving(was, is *state.Set) []string {
 	var names []string
 	for _, m := range c.before.SetMembers(c.ns, c.set) {
 		if was.Wants(m.Ordinal) && !is.Wants(m.Ordinal) {
-			for _, v := range c.before.MemberVolumes(c.ns, c.set, m.Ordinal) {
-				names = append(names, v.Name())
-			}
+			names = append(names, xslices.Map(c.before.MemberVolumes(c.ns, c.set, m.Ordinal), (*state.Volume).Name)...)
 		}
 	}
 	if len(names) == 0 {
@@ -144,8 +138,7 @@ func (c dataChange) ownerChanged(was, is *state.Set) (out []string) {
 // ownerOf returns the user who owns a directory, as far as the definitions show.
 func ownerOf(vol *state.Volume, main spec.Process) string {
 	user, _, _ := strings.Cut(vol.Owner, ":")
-	user = cmp.Or(user, main.User)
-	return user
+	return cmp.Or(user, main.User)
 }
 
 // returning warns about ordinals that are added back with empty volumes while their previous ones are in the trash.
@@ -187,11 +180,8 @@ func (c dataChange) names(s *state.Set, template string, fit func(*state.Volume)
 	return out
 }
 
-func without(a, b []spec.VolumeSpec) (out []spec.VolumeSpec) {
-	for _, v := range a {
-		if !slices.ContainsFunc(b, func(o spec.VolumeSpec) bool { return o.Name == v.Name }) {
-			out = append(out, v)
-		}
-	}
-	return out
+func without(a, b []spec.VolumeSpec) []spec.VolumeSpec {
+	return xslices.Filter(a, func(v spec.VolumeSpec) bool {
+		return !slices.ContainsFunc(b, func(o spec.VolumeSpec) bool { return o.Name == v.Name })
+	})
 }

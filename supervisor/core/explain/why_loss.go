@@ -1,11 +1,10 @@
 package explain
 
 import (
-	"slices"
-
 	"supd/raftstore/state"
 	"supd/supervisor/api"
 	"supd/supervisor/spec"
+	"supd/supervisor/sys/xslices"
 )
 
 // forgetOption describes the effect and risk of forgetting a node.
@@ -43,8 +42,8 @@ func explainStrandedVolumes(x *api.Explanation, v *state.View, s *state.Set, ord
 			continue
 		}
 		for _, option := range []string{returnOption(v, vol.Node), abandonOption(vol)} {
-			if option != "" && !slices.Contains(x.Details, option) {
-				x.Details = append(x.Details, option)
+			if option != "" {
+				x.Details = xslices.AppendNew(x.Details, option)
 			}
 		}
 		if n == nil && !forgotten {

@@ -45,20 +45,15 @@ func explainMember(v *state.View, m *state.Member, k known.Facts, waits []spec.W
 		x.Wanted = "running on node " + m.Node + " with epoch " + fmt.Sprint(m.Epoch) + ", revision " + spec.RevisionName(m.Set, m.Revision)
 	}
 	ok, reason, message := ms.healthy, ms.reason, ms.message
-	x.Actual = ms.phase
 	if ok {
-		x.Actual += ", healthy"
+		x.Actual, x.Since = ms.phase+", healthy", timePtr(m.ReadySince)
 	} else {
 		if v.Node(m.Node) == nil {
 			message = "node " + m.Node + " was removed from the cluster (forgotten)"
 		}
-		x.Actual += ", unhealthy: " + message
+		x.Actual, x.Since = ms.phase+", unhealthy: "+message, timePtr(ms.becameUnhealthy(v))
 	}
 	x.Details = append(append(x.Details, bootstrapOptions(v, s, m)...), lossOptions(v, s, m)...)
-	x.Since = timePtr(ms.becameUnhealthy(v))
-	if ok {
-		x.Since = timePtr(m.ReadySince)
-	}
 	for _, w := range waits {
 		if w.Subject == m.Name() || m.Held && (w.Reason == spec.ReasonPositionWaits || w.Reason == spec.ReasonPositionFailed) { // a held member waits for the others' positions
 			x.Details = append(x.Details, w.Sentence())
@@ -76,7 +71,8 @@ func explainMember(v *state.View, m *state.Member, k known.Facts, waits []spec.W
 			args["volume"] = found[0].Name()
 		}
 	}
-	switch w, waiting := waitOf(waits, m.Name()); {
+	w, waiting := waitOf(waits, m.Name())
+	switch {
 	case v.Cluster.Stopping && m.Stopping():
 		advise(&x, spec.ReasonShutdown, args)
 	case waiting && w.Reason == spec.ReasonBudget && !ok:
@@ -97,7 +93,7 @@ func explainMember(v *state.View, m *state.Member, k known.Facts, waits []spec.W
 	}
 	if reason, why := misplacedReason(v, s, m); reason != "" {
 		x.Details = append(x.Details, "spec.placement no longer allows this member's node: "+why)
-		if _, waiting := waitOf(waits, m.Name()); ok && !waiting && m.Seen.Reason != spec.ReasonProbeInvalid {
+		if ok && !waiting && m.Seen.Reason != spec.ReasonProbeInvalid {
 			advise(&x, reason, args)
 		}
 	}
@@ -110,7 +106,6 @@ func explainMember(v *state.View, m *state.Member, k known.Facts, waits []spec.W
 		stop = v.StopOf(m)
 	}
 	if stop != nil && m.Wish != state.WishGone {
-		_, waiting := waitOf(waits, m.Name())
 		explainStop(&x, stop, m.Namespace, waiting && !m.Down())
 		if reason == spec.ReasonStoppedByUser {
 			x.Actual = ms.phase
