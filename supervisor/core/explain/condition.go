@@ -77,7 +77,7 @@ func (d *diagnosis) pendingWork() (_ spec.Condition, blocked bool) {
 	}
 	held, onHold := slices.Concat(d.outdated, d.due), ""
 	if s.Paused != nil {
-		onHold = "the rollout is paused " + s.Paused.Sentence()
+		onHold = "the rollout is paused" + requested(*s.Paused)
 	}
 	cases := []struct {
 		is              bool

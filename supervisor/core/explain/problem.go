@@ -69,7 +69,7 @@ type problemKey struct {
 // problem is an entry under construction.
 type problem struct {
 	api.Problem
-	// subjects and verb make the title of an entry that several members of a set may share.
+	// subjects and verb form the title of an entry that several members of a set may share.
 	subjects []string
 	verb     verb
 	// down lists the sets that have fewer ready members than they need.

@@ -57,7 +57,7 @@ type Reading struct {
 	View   *state.View
 	Now    time.Time
 	Report NodeReport
-	// Known says which parts of the View may be out of date.
+	// Known records which parts of the View may be out of date.
 	Known known.Facts
 	// AllNamespaces means that the reader may see all namespaces, so a message about one may name others.
 	AllNamespaces bool

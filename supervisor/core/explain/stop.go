@@ -1,6 +1,7 @@
 package explain
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -36,26 +37,36 @@ func (d *diagnosis) stoppedCondition() (spec.Condition, bool) {
 	case s.Deleting:
 	case s.Stopped != nil:
 		out := condition(spec.ConditionProgressing, true, s.Stopped.Asked.Since)
-		out.Reason, out.Summary, out.Message = spec.ReasonStoppedByUser, "the set is stopped "+s.Stopped.Asked.Sentence(), "the set is "+s.Stopped.Sentence(ns)
+		out.Reason, out.Summary = spec.ReasonStoppedByUser, "the set is stopped"+requested(s.Stopped.Asked)
+		out.Message = out.Summary + startHint(ns, s.Stopped.Name)
 		if len(d.running) > 0 {
 			out.Reason, out.Summary = spec.ReasonStopping, "not stopped yet: "+strings.Join(d.running, ", ")
-			out.Message = out.Summary + ". The set is being " + s.Stopped.Sentence(ns)
+			out.Message = out.Summary + ". The set is being stopped" + requested(s.Stopped.Asked) + startHint(ns, s.Stopped.Name)
 		}
 		return out, true
 	case len(d.stops) > 0 && d.available+len(d.stops) == d.wanted && len(slices.Concat(d.leaving, d.outdated, d.due, d.crashing)) == 0:
 		out := condition(spec.ConditionProgressing, true, d.stops[0].Asked.Since)
-		each := xslices.Map(d.stops, func(stop *state.Stop) string { return stop.Name + " is stopped " + stop.Asked.Sentence() })
+		each := xslices.Map(d.stops, func(stop *state.Stop) string { return stop.Name + " is stopped" + requested(stop.Asked) })
 		names := xslices.Map(d.stops, func(stop *state.Stop) string { return stop.Name })
-		start := spec.WithNamespace("supctl start "+strings.Join(names, " "), ns)
-		out.Reason, out.Message = spec.ReasonMembersStopped, strings.Join(each, ". ")+". To start again, run: "+start
+		out.Reason, out.Message = spec.ReasonMembersStopped, strings.Join(each, ". ")+startHint(ns, names...)
 		return out, true
 	}
 	return spec.Condition{}, false
 }
 
+// requested returns a parenthetical remark about who requested a stop or a pause, when and why.
+func requested(f state.Freeze) string {
+	return " (requested by " + cmp.Or(f.Who, "an unknown user") + " at " + FormatTime(f.Since) + because(f.Why) + ")"
+}
+
+// startHint returns an extra sentence with the command that cancels the stop of a set or of members.
+func startHint(ns string, names ...string) string {
+	return ". To undo the stop, run: " + spec.WithNamespace("supctl start "+strings.Join(names, " "), ns)
+}
+
 // explainStop notes in x that an operator stopped the object. Unless the stop itself is waiting, it suggests a start.
 func explainStop(x *api.Explanation, stop *state.Stop, ns string, waits bool) {
-	x.Wanted, x.Since = stop.Sentence(ns), timePtr(stop.Asked.Since)
+	x.Wanted, x.Since = "stopped"+requested(stop.Asked)+startHint(ns, stop.Name), timePtr(stop.Asked.Since)
 	if !waits {
 		advise(x, spec.ReasonStoppedByUser, map[string]string{"ns": ns, "member": stop.Name})
 	}
