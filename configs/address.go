@@ -11,8 +11,7 @@ import (
 	"strings"
 )
 
-// MemberIP is the address of members that have none of their own: host_ip, or else the one by which
-// other nodes reach this one.
+// MemberIP returns the address of members that do not have their own: host_ip, or else the node's advertised address.
 func (d Daemon) MemberIP() string {
 	if d.HostIP != "" {
 		return d.HostIP
@@ -24,7 +23,7 @@ func (d Daemon) MemberIP() string {
 	return loopbackIP
 }
 
-// loopbackIP is the address of members on a node that no other machine reaches.
+// loopbackIP is the address of members on a node that other hosts cannot reach.
 const loopbackIP = "127.0.0.1"
 
 // IsLoopback reports whether text is an address that only this host itself can reach.
@@ -33,7 +32,7 @@ func IsLoopback(text string) bool {
 	return err == nil && ip.Unmap().IsLoopback()
 }
 
-// LoopbackListeners returns those of the settings api, raft and gossip that no other machine can reach.
+// LoopbackListeners returns those of the settings api, raft and gossip that other hosts cannot reach.
 func (d Daemon) LoopbackListeners() (out []Setting) {
 	for _, s := range []Setting{{"api", d.API}, {"raft", d.Raft}, {"gossip", d.Gossip}} {
 		if advertised, err := d.AdvertiseFor(s.Value); err == nil && IsLoopback(advertised) {
@@ -43,8 +42,8 @@ func (d Daemon) LoopbackListeners() (out []Setting) {
 	return out
 }
 
-// OnThisHost reports whether host, an address or a name without a port, is this machine. It looks up no names: all but
-// localhost count as other machines.
+// OnThisHost reports whether host, an address or a name without a port, refers to this host. It does not resolve
+// names: every name except localhost counts as another host.
 func OnThisHost(host string) (bool, error) {
 	ip, err := netip.ParseAddr(host)
 	if err != nil {
@@ -59,19 +58,19 @@ func OnThisHost(host string) (bool, error) {
 func AddressTowards(host string) (netip.Addr, error) {
 	c, err := net.Dial("udp", net.JoinHostPort(host, "9"))
 	if err != nil {
-		return netip.Addr{}, fmt.Errorf("this host has no way to %s: %w", host, err)
+		return netip.Addr{}, fmt.Errorf("this host has no route to %s: %w", host, err)
 	}
 	ip, err := AddressOf(c.LocalAddr())
 	return ip, errors.Join(err, c.Close())
 }
 
-// AddressOf is the IP address of an end of a connection.
+// AddressOf returns the IP address of a connection's endpoint.
 func AddressOf(end net.Addr) (netip.Addr, error) {
 	ip, err := netip.ParseAddrPort(end.String())
 	return ip.Addr().Unmap().WithZone(""), err
 }
 
-// HostAddress chooses the IPv4 address by which other machines reach this host: that of the default route's interface,
+// HostAddress chooses the IPv4 address at which other hosts reach this host: the address of the default route's interface,
 // or else the first. It also returns the other candidates. The address is invalid if the host has none.
 func HostAddress() (ip netip.Addr, others []netip.Addr, err error) {
 	all, err := hostAddresses()
@@ -80,7 +79,7 @@ func HostAddress() (ip netip.Addr, others []netip.Addr, err error) {
 	}
 	routes, err := os.ReadFile("/proc/net/route")
 	if err != nil {
-		return ip, nil, fmt.Errorf("this host's routes are not known: %w", err)
+		return ip, nil, fmt.Errorf("cannot read this host's routing table: %w", err)
 	}
 	ip, others = choose(all, defaultLink(string(routes)))
 	return ip, others, nil
@@ -126,11 +125,11 @@ type linkAddr struct {
 	ip   netip.Addr
 }
 
-// hostAddresses are those of this host's interfaces that are up.
+// hostAddresses returns the addresses of this host's interfaces that are up.
 func hostAddresses() (out []linkAddr, err error) {
 	links, err := net.Interfaces()
 	if err != nil {
-		return nil, fmt.Errorf("this host's addresses are not known: %w", err)
+		return nil, fmt.Errorf("cannot list this host's network interfaces: %w", err)
 	}
 	for _, l := range links {
 		if l.Flags&net.FlagUp == 0 {
@@ -138,7 +137,7 @@ func hostAddresses() (out []linkAddr, err error) {
 		}
 		addrs, err := l.Addrs()
 		if err != nil {
-			return nil, fmt.Errorf("the addresses of %s are not known: %w", l.Name, err)
+			return nil, fmt.Errorf("cannot list the addresses of interface %s: %w", l.Name, err)
 		}
 		for _, a := range addrs {
 			if p, err := netip.ParsePrefix(a.String()); err == nil {

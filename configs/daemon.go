@@ -20,9 +20,9 @@ import (
 	"supd/supervisor/spec"
 )
 
-// Daemon is the configuration of one supd. The keys of files are the names in the
-// tags; environment variables are SUPD_ and the name in capitals; flags have
-// hyphens for underscores. configs/supd.yaml documents each.
+// Daemon is the configuration of one supd. The struct tags are the keys in a file. An environment variable is SUPD_
+// followed by the key in upper case, and a flag is the key with hyphens for underscores. configs/supd.yaml documents
+// each key.
 type Daemon struct {
 	Name              string        `mapstructure:"name"`
 	DataDir           string        `mapstructure:"data_dir"`
@@ -40,12 +40,12 @@ type Daemon struct {
 	Gossip            string        `mapstructure:"gossip"`
 	DNS               string        `mapstructure:"dns"`
 	Advertise         string        `mapstructure:"advertise"` // see AdvertiseFor
-	HostIP            string        `mapstructure:"host_ip"`   // read it by MemberIP
+	HostIP            string        `mapstructure:"host_ip"`   // see MemberIP
 	BootstrapExpect   int           `mapstructure:"bootstrap_expect"`
-	BootstrapSecret   Secret        `mapstructure:"bootstrap_secret"` // read it by Secret
+	BootstrapSecret   Secret        `mapstructure:"bootstrap_secret"` // see Secret
 	SecretFile        string        `mapstructure:"bootstrap_secret_file"`
 	Join              []string      `mapstructure:"join"`
-	Token             Secret        `mapstructure:"token"` // read it by JoinToken
+	Token             Secret        `mapstructure:"token"` // see JoinToken
 	TokenFile         string        `mapstructure:"token_file"`
 	AddressPlan       string        `mapstructure:"address_plan"`
 	Zone              string        `mapstructure:"zone"`
@@ -77,10 +77,10 @@ const (
 	RaftLogWAL  = "wal"
 )
 
-// DefaultDaemonFile is read when no file is named; it need not exist.
+// DefaultDaemonFile is read when no file is specified. It need not exist.
 const DefaultDaemonFile = "/etc/supd/supd.yaml"
 
-// DefaultSocketGroup may be missing on a host; another one that is set may not.
+// DefaultSocketGroup may be missing on a host. Any other configured group must exist.
 const DefaultSocketGroup = "supd"
 
 // DefaultDaemon is the configuration before any file, variable or flag.
@@ -100,7 +100,7 @@ func DefaultDaemon() Daemon {
 	}
 }
 
-// hostName is the first label of this host's name, as a node may be called.
+// hostName returns the first label of the host name, in lower case.
 func hostName() string {
 	h, err := os.Hostname()
 	if err != nil {
@@ -120,21 +120,20 @@ func DaemonKeys() []string {
 	return out
 }
 
-// DaemonSources say where a configuration comes from. Flags win over the
-// environment, that over the file, that over what the data directory has stored, and that over the defaults.
+// DaemonSources lists the sources of a configuration. The order of precedence is flags, the environment, the file,
+// the values stored in the data directory, and the defaults.
 type DaemonSources struct {
-	// File is read when not ""; else DefaultDaemonFile, if it exists.
+	// File is the configuration file. If it is "", DefaultDaemonFile is read if it exists.
 	File string
-	// Env is os.Environ's form; only the SUPD_ variables of known keys count.
+	// Env has the format of os.Environ. Only the SUPD_ variables of known keys are used.
 	Env []string
-	// Flags are values by key, as text; only those that were given.
+	// Flags holds the values of the flags that were specified, by key.
 	Flags map[string]string
 	// StoredName returns the name of the node that owns a data directory, or "". It may be nil.
 	StoredName func(dataDir string) string
 }
 
-// LoadDaemon puts the configuration together and checks it. All errors are
-// reported at once.
+// LoadDaemon loads and validates the configuration. It reports all validation errors together.
 func LoadDaemon(s DaemonSources) (Daemon, error) {
 	v := viper.New()
 	raw, from, err := readDaemonFile(s.File)
@@ -162,7 +161,7 @@ func LoadDaemon(s DaemonSources) (Daemon, error) {
 		c.DecodeHook = mapstructure.ComposeDecodeHookFunc(durationHook, listHook, intHook, boolHook)
 	})
 	if err != nil {
-		return Daemon{}, fmt.Errorf("cannot use the configuration: %w", err)
+		return Daemon{}, fmt.Errorf("invalid configuration: %w", err)
 	}
 	if !v.IsSet("name") && s.StoredName != nil {
 		d.Name = cmp.Or(s.StoredName(d.DataDir), d.Name)
@@ -187,7 +186,7 @@ func envValues(env []string) map[string]string {
 	return out
 }
 
-// unknownKeys refuses keys that are not Daemon's, with a guess at what was meant.
+// unknownKeys rejects unknown keys, and suggests similar valid ones.
 func unknownKeys(raw map[string]any, from string) error {
 	known := DaemonKeys()
 	var errs []error
@@ -195,22 +194,22 @@ func unknownKeys(raw map[string]any, from string) error {
 		switch best := spec.Nearest(k, known); {
 		case slices.Contains(known, k):
 		case best != "":
-			errs = append(errs, fmt.Errorf("%s: unknown key %q; did you mean %q?", from, k, best))
+			errs = append(errs, fmt.Errorf("%s: unknown key %q. Did you mean %q?", from, k, best))
 		default:
-			errs = append(errs, fmt.Errorf("%s: unknown key %q; the keys are %s", from, k, strings.Join(known, ", ")))
+			errs = append(errs, fmt.Errorf("%s: unknown key %q. Valid keys are %s", from, k, strings.Join(known, ", ")))
 		}
 	}
 	return errors.Join(errs...)
 }
 
-// durationHook takes durations with a unit only: a bare 10 could be anything.
+// durationHook requires a unit in durations, because a bare 10 is ambiguous.
 func durationHook(from, to reflect.Type, data any) (any, error) {
 	if to != reflect.TypeFor[spec.Duration]() || from == to {
 		return data, nil
 	}
 	s, ok := data.(string)
 	if !ok {
-		return nil, fmt.Errorf("a duration needs a unit, such as %q, not %v", "10s", data)
+		return nil, fmt.Errorf("expected a duration with a unit, such as %q, but got %v", "10s", data)
 	}
 	return spec.ParseDuration(s)
 }
@@ -230,7 +229,7 @@ func listHook(from, to reflect.Type, data any) (any, error) {
 	return out, nil
 }
 
-// intHook reads the number of a variable or flag.
+// intHook parses an integer from a variable or flag.
 func intHook(from, to reflect.Type, data any) (any, error) {
 	s, ok := data.(string)
 	if !ok || to.Kind() != reflect.Int {
@@ -238,12 +237,12 @@ func intHook(from, to reflect.Type, data any) (any, error) {
 	}
 	var n int
 	if _, err := fmt.Sscanf(s+"\n", "%d\n", &n); err != nil {
-		return nil, fmt.Errorf("want a number, not %q", s)
+		return nil, fmt.Errorf("expected a number, but got %q", s)
 	}
 	return n, nil
 }
 
-// boolHook reads the truth of a variable or flag.
+// boolHook parses a boolean from a variable or flag.
 func boolHook(from, to reflect.Type, data any) (any, error) {
 	s, ok := data.(string)
 	if !ok || to.Kind() != reflect.Bool {
@@ -251,7 +250,7 @@ func boolHook(from, to reflect.Type, data any) (any, error) {
 	}
 	b, err := strconv.ParseBool(s)
 	if err != nil {
-		return nil, fmt.Errorf("want true or false, not %q", s)
+		return nil, fmt.Errorf("expected true or false, but got %q", s)
 	}
 	return b, nil
 }
@@ -266,7 +265,7 @@ func (d Daemon) LabelMap() map[string]string {
 	return out
 }
 
-// MinLogMax is the least that log_max may be, in bytes.
+// MinLogMax is the minimum value of log_max, in bytes.
 const MinLogMax = 64 << 10
 
 // LogMaxBytes is log_max in bytes.
@@ -280,7 +279,7 @@ func (d Daemon) SnapshotsDir() string {
 // KeeperSocket is where this daemon's keeper listens.
 func (d Daemon) KeeperSocket() string { return filepath.Join(d.DataDir, "keeper", "keeper.sock") }
 
-// Check returns all errors of a configuration at once.
+// Check validates the configuration and returns all errors together.
 func (d Daemon) Check() error {
 	var errs []error
 	bad := func(key, format string, args ...any) {
@@ -298,7 +297,7 @@ func (d Daemon) Check() error {
 	absolute("socket", d.Socket)
 	if d.Advertise != "" {
 		if ip := net.ParseIP(d.Advertise); ip == nil || ip.IsUnspecified() {
-			bad("advertise", "must be the IP address by which other nodes reach this one, not %q", d.Advertise)
+			bad("advertise", "must be the IP address that other nodes use to reach this node, not %q", d.Advertise)
 		}
 	}
 	for _, l := range [][2]string{{"api", d.API}, {"raft", d.Raft}, {"gossip", d.Gossip}, {"dns", d.DNS}} {
@@ -316,13 +315,13 @@ func (d Daemon) Check() error {
 		bad("bootstrap_expect", "must be between 0 and 100, not %d", d.BootstrapExpect)
 	}
 	if d.BootstrapSecret != "" && d.SecretFile != "" {
-		bad("bootstrap_secret", "set it or bootstrap_secret_file, not both; the file is safer")
+		bad("bootstrap_secret", "cannot be combined with bootstrap_secret_file. Set only one of them (the file is safer)")
 	}
 	if d.SecretFile != "" {
 		absolute("bootstrap_secret_file", d.SecretFile)
 	}
 	if d.Token != "" && d.TokenFile != "" {
-		bad("token", "set it or token_file, not both; the file is safer")
+		bad("token", "cannot be combined with token_file. Set only one of them (the file is safer)")
 	}
 	if d.TokenFile != "" {
 		absolute("token_file", d.TokenFile)
@@ -330,12 +329,12 @@ func (d Daemon) Check() error {
 	for _, j := range d.Join {
 		host, port, err := net.SplitHostPort(j)
 		if err == nil && (host == "" || port == "") || j == "" || err != nil && strings.Count(j, ":") == 1 {
-			bad("join", "want host or host:port, not %q", j)
+			bad("join", "expected host or host:port, but got %q", j)
 		}
 	}
 	for _, l := range d.Labels {
 		if k, _, ok := strings.Cut(l, "="); !ok || k == "" {
-			bad("labels", "want key=value, not %q", l)
+			bad("labels", "expected key=value, but got %q", l)
 		}
 	}
 	oneOf := func(key, value string, allowed ...string) {
@@ -350,40 +349,40 @@ func (d Daemon) Check() error {
 	oneOf("log_format", d.LogFormat, "text", "json")
 	for _, label := range strings.Split(d.Zone, ".") {
 		if err := spec.CheckLabel(label); err != nil {
-			bad("zone", "%q is no DNS domain: %v", d.Zone, err)
+			bad("zone", "%q is not a valid DNS domain: %v", d.Zone, err)
 			break
 		}
 	}
 	atLeast := func(key string, n, least int) {
 		if n < least {
-			bad(key, "must be %d or more, not %d", least, n)
+			bad(key, "must be at least %d, not %d", least, n)
 		}
 	}
 	atLeast("api_rate", d.APIRate, 1)
 	atLeast("api_streams", d.APIStreams, 1)
 	atLeast("api_connections", d.APIConnections, 16)
 	if d.Heartbeat <= 0 {
-		bad("heartbeat", "must be more than 0, not %s", d.Heartbeat)
+		bad("heartbeat", "must be greater than 0, not %s", d.Heartbeat)
 	} else if least := 3*d.Heartbeat + spec.Duration(2*time.Second); d.Lease < least {
-		bad("lease", "%s is too short: with heartbeat %s it must be at least %s (3 heartbeats and 2s)", d.Lease, d.Heartbeat, least)
+		bad("lease", "%s is too short. With a heartbeat of %s, the lease must be at least %s (3 heartbeats plus 2s)", d.Lease, d.Heartbeat, least)
 	}
 	if n, err := d.LogMaxBytes(); err != nil {
 		bad("log_max", "%v", err)
 	} else if n < MinLogMax {
-		bad("log_max", "must be 64Ki or more, not %q", d.LogMax)
+		bad("log_max", "must be at least 64Ki, not %q", d.LogMax)
 	}
 	if d.VoterReplaceAfter <= 0 {
-		bad("voter_replace_after", "must be more than 0, not %s", d.VoterReplaceAfter)
+		bad("voter_replace_after", "must be greater than 0, not %s", d.VoterReplaceAfter)
 	}
 	if d.SnapshotEvery != 0 && d.SnapshotEvery < spec.Duration(time.Minute) {
-		bad("snapshot_every", "must be 1m or more, or 0s for none, not %s", d.SnapshotEvery)
+		bad("snapshot_every", "must be at least 1m (or 0s to disable snapshots), not %s", d.SnapshotEvery)
 	}
 	if d.SnapshotDir != "" {
 		absolute("snapshot_dir", d.SnapshotDir)
 	}
 	for _, p := range d.HiddenPaths {
 		if _, err := filepath.Match(p, ""); err != nil || !filepath.IsAbs(p) || filepath.Clean(p) == "/" {
-			bad("hidden_paths", "must be absolute paths or patterns below /, not %q", p)
+			bad("hidden_paths", "each entry must be an absolute path or pattern other than /, but got %q", p)
 		}
 	}
 	atLeast("snapshot_keep", d.SnapshotKeep, 1)
@@ -391,19 +390,19 @@ func (d Daemon) Check() error {
 		bad("trash_keep", "must not be negative")
 	}
 	if len(errs) > 0 {
-		return fmt.Errorf("the configuration is wrong: %w", errors.Join(errs...))
+		return fmt.Errorf("invalid configuration: %w", errors.Join(errs...))
 	}
 	return nil
 }
 
-// ipAddr refuses what is not an IP address and a port.
+// ipAddr checks that addr is an IP address with a port.
 func ipAddr(addr string) error {
 	host, _, err := net.SplitHostPort(addr)
 	if err != nil {
-		return fmt.Errorf("want host:port, not %q", addr)
+		return fmt.Errorf("expected host:port, but got %q", addr)
 	}
 	if net.ParseIP(host) == nil {
-		return fmt.Errorf("%s does not begin with an IP address", addr)
+		return fmt.Errorf("the host in %s must be an IP address", addr)
 	}
 	return nil
 }
@@ -416,7 +415,7 @@ func (d Daemon) AdvertiseFor(addr string) (string, error) {
 	}
 	host, _, err := net.SplitHostPort(addr)
 	if err != nil {
-		return "", fmt.Errorf("want host:port, not %q", addr)
+		return "", fmt.Errorf("expected host:port, but got %q", addr)
 	}
 	if ip := net.ParseIP(host); ip != nil && !ip.IsUnspecified() {
 		return host, nil
@@ -424,5 +423,5 @@ func (d Daemon) AdvertiseFor(addr string) (string, error) {
 	if ip := net.ParseIP(d.HostIP); ip != nil && !ip.IsLoopback() && !ip.IsUnspecified() {
 		return d.HostIP, nil
 	}
-	return "", fmt.Errorf("%s stands for all addresses of this host: set advertise to the one by which other nodes reach it", addr)
+	return "", fmt.Errorf("%s is a wildcard address. Set advertise to the address that other nodes use to reach this host", addr)
 }

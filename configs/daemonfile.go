@@ -19,8 +19,8 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// readDaemonFile reads a daemon's file as its format says. The file is decoded
-// here and not by viper, which spells every key, those of labels too, in lower case.
+// readDaemonFile decodes a configuration file according to its extension. It does not use viper, which converts all
+// keys to lower case, including those of labels.
 func readDaemonFile(path string) (raw map[string]any, from string, err error) {
 	from = path
 	if path == "" {
@@ -42,13 +42,13 @@ func readDaemonFile(path string) (raw map[string]any, from string, err error) {
 	case ".hcl":
 		err = decodeHCLMap(b, from, &raw)
 	default:
-		err = fmt.Errorf("its name must end in .yaml, .json, .toml or .hcl, not %q", ext)
+		err = fmt.Errorf("the file extension must be .yaml, .json, .toml or .hcl, not %q", ext)
 	}
 	if err != nil {
-		return nil, from, fmt.Errorf("cannot read the configuration %s: %w", from, err)
+		return nil, from, fmt.Errorf("cannot read configuration file %s: %w", from, err)
 	}
 	if err := flattenLabels(raw); err != nil {
-		return nil, from, fmt.Errorf("cannot read the configuration %s: %w", from, err)
+		return nil, from, fmt.Errorf("cannot read configuration file %s: %w", from, err)
 	}
 	return raw, from, nil
 }
@@ -61,7 +61,7 @@ func decodeYAMLMap(b []byte, into *map[string]any) error {
 	return yaml.Unmarshal(b, into)
 }
 
-// decodeHCLMap reads attributes; there are no blocks.
+// decodeHCLMap reads attributes. Blocks are not allowed.
 func decodeHCLMap(b []byte, name string, into *map[string]any) error {
 	f, diags := hclparse.NewParser().ParseHCL(b, name)
 	if diags.HasErrors() {
@@ -93,7 +93,7 @@ func decodeHCLMap(b []byte, name string, into *map[string]any) error {
 		if n, ok := v.(json.Number); ok {
 			i, err := n.Int64()
 			if err != nil {
-				return fmt.Errorf("%s: want a whole number, not %s", k, n)
+				return fmt.Errorf("%s: expected an integer, but got %s", k, n)
 			}
 			(*into)[k] = i
 		}
@@ -101,8 +101,7 @@ func decodeHCLMap(b []byte, name string, into *map[string]any) error {
 	return nil
 }
 
-// flattenLabels turns the object of labels into key=value texts, which keep their
-// capitals in viper.
+// flattenLabels converts the labels object to key=value strings, so that viper preserves their case.
 func flattenLabels(raw map[string]any) error {
 	obj, ok := raw["labels"].(map[string]any)
 	if !ok {
@@ -112,7 +111,7 @@ func flattenLabels(raw map[string]any) error {
 	for k, v := range obj {
 		s, ok := v.(string)
 		if !ok {
-			return fmt.Errorf("labels: the value of %s must be text, not %v; put it in quotes", k, v)
+			return fmt.Errorf("labels: the value of %s must be a string. Put %v in quotes", k, v)
 		}
 		list = append(list, k+"="+s)
 	}
@@ -121,7 +120,7 @@ func flattenLabels(raw map[string]any) error {
 	return nil
 }
 
-// YAML writes the configuration as a file that gives it again.
+// YAML encodes the configuration as a file that loads back to the same values.
 func (d Daemon) YAML() (string, error) {
 	v := reflect.ValueOf(d)
 	var b strings.Builder

@@ -1,3 +1,3 @@
-// Package configs reads, checks and edits the daemon's own configuration. Its folder also holds what is shipped
-// with the programs: the manual, examples, units and the packages' scripts.
+// Package configs reads, validates and edits the daemon's configuration. Its directory also holds the files that ship
+// with the programs: the manual, examples, systemd units and package scripts.
 package configs

@@ -8,12 +8,12 @@ import (
 	"strings"
 )
 
-// Setting is a key of the daemon's configuration and the value that it is to have, as YAML.
+// Setting is a configuration key and its desired value, as YAML.
 type Setting struct{ Key, Value string }
 
 func (s Setting) String() string { return s.Key + ": " + s.Value }
 
-// Edit gives keys of a YAML file their values. All other lines stay, and so do comments.
+// Edit sets keys in a YAML file. It preserves comments and all other lines.
 func Edit(text string, set []Setting) string {
 	for _, s := range set {
 		line := regexp.MustCompile(`(?m)^` + s.Key + `:[^\n#]*?([ \t]+#[^\n]*)?$`)
@@ -33,8 +33,8 @@ func Edit(text string, set []Setting) string {
 	return text
 }
 
-// ReachedAt returns the settings to change so that other machines reach the node and its members at ip. Addresses that
-// they reach already stay, unless the user chose ip.
+// ReachedAt returns the settings to change so that other hosts reach the node and its members at ip. Addresses that
+// are already reachable are kept, unless the user chose ip.
 func (d Daemon) ReachedAt(ip netip.Addr, chosen bool) (set []Setting, err error) {
 	stale := func(host string) (bool, error) {
 		here, err := OnThisHost(host)
@@ -56,7 +56,7 @@ func (d Daemon) ReachedAt(ip netip.Addr, chosen bool) (set []Setting, err error)
 			set = append(set, Setting{x.key, quoted(net.JoinHostPort(ip.String(), strconv.Itoa(int(at.Port()))))})
 		}
 	}
-	// An address behind NAT is none of this host's, and stays.
+	// A NAT address does not belong to this host, and is kept.
 	if d.Advertise != "" && (chosen && d.Advertise != ip.String() || IsLoopback(d.Advertise)) || d.Advertise == "" && everywhere {
 		set = append(set, Setting{"advertise", quoted(ip.String())})
 	}

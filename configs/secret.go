@@ -9,10 +9,10 @@ import (
 	"supd/supervisor/spec"
 )
 
-// Secret is a text that is never printed, whatever prints it.
+// Secret is a string that is hidden whenever it is printed.
 type Secret string
 
-// hidden stands for a secret.
+// hidden is printed in place of a secret.
 const hidden = "(hidden)"
 
 // String hides the secret.
@@ -29,8 +29,8 @@ func (s Secret) GoString() string { return s.String() }
 // MarshalText hides the secret.
 func (s Secret) MarshalText() ([]byte, error) { return []byte(s.String()), nil }
 
-// Secret is the secret that the first nodes of a cluster share, from the configuration or
-// the file it names; "" when there is none. A file that everybody may read is refused.
+// Secret returns the bootstrap secret from the configuration or from bootstrap_secret_file, or "" if there is none.
+// It rejects a world-readable file.
 func (d Daemon) Secret() (string, error) {
 	if d.SecretFile == "" {
 		return strings.TrimSpace(string(d.BootstrapSecret)), nil
@@ -48,20 +48,20 @@ func (d Daemon) Secret() (string, error) {
 	}
 	text := strings.TrimSpace(string(b))
 	if text == "" {
-		return "", fmt.Errorf("bootstrap_secret_file: %s is empty; make a secret with: supd secret > %s", d.SecretFile, spec.ShellWord(d.SecretFile))
+		return "", fmt.Errorf("bootstrap_secret_file: %s is empty. To generate a secret, run: supd secret > %s", d.SecretFile, spec.ShellWord(d.SecretFile))
 	}
 	return text, nil
 }
 
-// refuseWorldReadable refuses a file with a secret in it that everybody on this host may read.
+// refuseWorldReadable rejects a secret file that all users can access.
 func refuseWorldReadable(path string, mode fs.FileMode) error {
 	if mode.Perm()&0o007 != 0 {
-		return fmt.Errorf("%s holds a secret and everybody may read it (mode %04o); make it private with: chmod 600 %s", path, mode.Perm(), path)
+		return fmt.Errorf("%s contains a secret but is accessible to all users (mode %04o). To make it private, run: chmod 600 %s", path, mode.Perm(), path)
 	}
 	return nil
 }
 
-// checkSecretIn refuses a configuration with a secret in it that everybody may read.
+// checkSecretIn rejects a world-readable configuration file that contains a secret.
 func checkSecretIn(raw map[string]any, from string) error {
 	if v, ok := raw["bootstrap_secret"]; !ok || v == "" {
 		return nil

@@ -47,7 +47,7 @@ func (d Daemon) StoredAddress() (netip.Addr, error) {
 	return at.Addr(), nil
 }
 
-// useStoredAddresses takes the addresses that are not configured from AddressesFile, if that exists.
+// useStoredAddresses fills in the addresses that are not configured from AddressesFile, if that exists.
 func (d *Daemon) useStoredAddresses(configured func(key string) bool) error {
 	if configured("api") && configured("raft") && configured("gossip") || !filepath.IsAbs(d.DataDir) {
 		return nil

@@ -1,140 +1,156 @@
-# Configuration of supd, read from /etc/supd/supd.yaml or from the file named with
-# `supd run --config FILE` (YAML, JSON, TOML or HCL, as the end of its name says).
-# Every key is here, with its default. An unknown key is an error. Each can be set
-# by an environment variable too (data_dir: SUPD_DATA_DIR) and by a flag
-# (--data-dir); flags win over variables, variables over this file.
+# Configuration for supd. The daemon reads /etc/supd/supd.yaml, or the file given with
+# `supd run --config FILE`. The extension selects the format: YAML, JSON, TOML or HCL.
+# This file lists every key with its default value. Unknown keys are an error.
+# You can also set a key with an environment variable (SUPD_DATA_DIR for data_dir) or
+# a flag (--data-dir). Flags override variables, and variables override this file.
 
-# The node's name, a DNS label, one of a kind in the cluster. Default: the first
-# part of the host's name. It can't be changed once the node has joined.
+# The node's name. It must be a DNS label and unique in the cluster, and cannot be
+# changed after the node has joined. Default: the first part of the host name.
 # name: node-1
 
-# Where this node keeps everything: the log of the cluster, the members'
-# directories, their output, the keeper's records. Never share or copy it.
+# The directory for all of this node's data: the Raft log, the members' directories
+# and logs, and the keeper's records. Never share it between nodes or copy it.
 data_dir: /var/lib/supd
 
-# Directories that isolated members see empty, beside data_dir and /etc/supd/secrets:
-# other places where the members' disks are mounted, or backups. * matches any name.
-# Under its unit supd does not see /tmp and /var/tmp, and hides nothing there.
+# Directories that appear empty to isolated members, in addition to data_dir and
+# /etc/supd/secrets. List backups and other mount points of the members' disks here.
+# * matches any name. Under systemd, supd cannot see the host's /tmp and /var/tmp, so
+# it cannot hide anything in them.
 hidden_paths: []
 
-# The API's unix socket, mode 0660. The kernel says who is at its other end: root and
-# the daemon's own user may do everything (admin), the socket's group may change and
-# enter members (operator). Over TCP accounts do, see supctl auth.
+# The Unix socket of the API (mode 0660). Clients are identified by their local user.
+# Root and the daemon's own user have the admin role. Users in socket_group have the
+# operator role, so they can change members and run commands in them. TCP clients
+# need an account (see supctl auth).
 socket: /run/supd/supd.sock
 
-# The group that may open the socket. If the default group does not exist, only
-# the daemon's user and group can.
+# The group that can connect to the socket. If the default group does not exist,
+# only the daemon's own user and group can connect.
 socket_group: supd
 
-# Let all other users of this host read by the socket (viewer; mode 0666).
+# Give all other local users read-only access to the socket (viewer role, mode 0666).
 socket_read: false
 
-# Names by which the API may be reached over TCP beside addresses, localhost and this
-# node's name. Requests for other names are refused: a web page could send them.
+# Additional host names that clients can use to reach the API over TCP. IP addresses,
+# localhost and this node's name are always accepted. Requests for any other name are
+# rejected, because they could come from a malicious web page.
 # api_hosts: [supd.example.org]
 api_hosts: []
 
-# How many requests a second one account may make (or a local user, or an address with
-# no account), how many logs, watches and commands in members it may have open, and how
-# many connections there may be (a quarter of them from one address). A client that asks for more
-# is told to wait; the oldest connection of somebody unknown goes first. Nodes and root
-# are outside of these limits.
+# API limits. They do not apply to other nodes or to root.
+# - api_rate is the number of requests per second for each client. A client is an
+#   account, a local user, or an address without an account. Clients that exceed the
+#   limit are asked to retry later.
+# - api_streams is the number of open log streams, watches and exec sessions per client.
+# - api_connections is the total number of connections. One address can use a quarter
+#   of them. At the limit, the oldest unauthenticated connection is closed first.
 api_rate: 500
 api_streams: 100
 api_connections: 1000
 
-# Addresses, host:port, the host an IP address (0.0.0.0: all of this host's). The API
-# and the log speak TLS 1.3 between nodes that hold the cluster's certificates, gossip
-# is encrypted by keys of the cluster's secret. DNS answers everybody who reaches its address.
+# Listen addresses, as IP:port. Use 0.0.0.0 for all addresses of this host. The API
+# and Raft use TLS 1.3 with the cluster's certificates. Gossip is encrypted with keys
+# derived from the cluster's secret. DNS answers any client that can reach its address.
 api: 127.0.0.1:7950
 raft: 127.0.0.1:7951
 gossip: 127.0.0.1:7952
 dns: 127.0.0.1:7953
 
-# The format of this node's Raft log: bolt (raft-boltdb), or wal (raft-wal), which syncs
-# once for each write where bolt syncs twice. After a change stop supd and run
-# supd migrate-raft-log. See cluster.md.
+# The format of this node's Raft log: bolt (raft-boltdb) or wal (raft-wal). wal syncs
+# the disk once per write, and bolt syncs twice. After you change this setting, stop
+# supd and run supd migrate-raft-log. See guides/cluster.md in the manual.
 raft_log: bolt
 
-# The IP address by which other nodes reach this one, where it is not the one above
-# (behind address translation, say). Default: the address above, or host_ip where that
-# is 0.0.0.0. It may change: nodes are known by their certificates.
+# The IP address that other nodes use to reach this node, if it differs from the listen
+# address (for example, behind NAT). Default: the listen address, or host_ip if the
+# listen address is 0.0.0.0. You can change it, because nodes are identified by their
+# certificates.
 advertise: ""
 
-# The IPv4 address of members that have none of their own (network mode Node). Default: the one by
-# which other nodes reach this one, see advertise and raft. It may change: members get the new one when
-# they next start.
+# The IPv4 address of members that do not have their own (network mode Node).
+# Default: the address that other nodes use to reach this node (see advertise and raft).
+# If you change it, members use the new address after their next restart.
 # host_ip: 10.0.0.1
 host_ip: ""
 
-# A new cluster forms itself when this many new nodes, all with the same number
-# here, have found each other; write it on each of them. 0: this node waits to be
-# taken into a cluster that exists. It means nothing once the node has joined.
-# More than 1 needs a secret that these nodes share.
+# The number of nodes that form a new cluster. Set the same value on each of them. The
+# cluster forms automatically once they have found each other. A value above 1 requires
+# a shared bootstrap secret. With 0, this node waits to join an existing cluster.
+# This setting is ignored after the node has joined.
 bootstrap_expect: 0
 
-# The secret of the nodes that form a cluster together: whoever knows it can be a node
-# of it. Make one with `supd secret`, and copy it to them by a safe way. A file
-# (absolute path, mode 0600) is better than the text here, which needs this file to be
-# private. It means nothing to a node that has got its credentials (data_dir/pki).
+# The secret shared by the nodes that form a new cluster. Anyone who has it can act as
+# a node of the cluster. Generate it with `supd secret` and copy it securely to each node.
+# Prefer a separate file (absolute path, mode 0600). If you put the secret here, this
+# file must be private. The secret is not needed once the node has its credentials
+# (data_dir/pki).
 bootstrap_secret_file: ""
 bootstrap_secret: ""
 
-# Some other nodes, to find the rest: their gossip addresses (port 7952 where none is
-# given) or, with a token, those of their API (7950). A host alone means both. New
-# tokens say it themselves.
+# Addresses of some other nodes, used to discover the rest. Specify their gossip
+# addresses (default port 7952) or, if you use a token, their API addresses (default
+# port 7950). A host without a port works in both cases. New tokens already include
+# these addresses.
 # join: ["10.0.0.1", "10.0.0.2"]
 join: []
 
-# The token by which this node is let into a cluster: supctl cluster join-token, there,
-# makes one (supd join TOKEN needs none here). A file (absolute path, mode 0600) is better than the text here, which needs
-# this file to be private. It means nothing once the node has joined.
+# The token that admits this node to an existing cluster. To create one, run
+# `supctl cluster join-token` in that cluster. You do not need this setting if you use
+# `supd join TOKEN`. Prefer a separate file (absolute path, mode 0600). If you put the
+# token here, keep this file private. The token is not needed after the node has joined.
 token_file: ""
 token: ""
 
-# What a new cluster gives its members: none (the host's address), or loopback (an
-# address in 127.64.0.0/10 each: all nodes must be on one machine). Addresses of the
-# hosts' own network are added later: supctl cluster address-pool.
+# How a new cluster assigns addresses to members. With none, members use the host's
+# address. With loopback, each member gets an address in 127.64.0.0/10, and all nodes
+# must run on the same host. To assign addresses from the hosts' own network, run
+# `supctl cluster address-pool` after the cluster has formed.
 address_plan: none
 
 # The DNS domain of a new cluster.
 zone: cluster.local
 
-# Labels of this node, for placement.
+# This node's labels, used for placement.
 # labels: {disk: ssd, rack: r1}
 labels: {}
 
-# How long this node's members may rely on the leader's last word, and how often it
-# asks for it. At least 3 heartbeats and 2s. The same on all nodes. Members that are
-# fenced (onNodeLoss) begin to stop when a third of it is left, and are killed 1s
-# before its end.
+# lease is how long this node's members can rely on the leader's last response, and
+# heartbeat is how often the node renews the lease. The lease must be at least
+# 3 heartbeats plus 2s. Use the same values on all nodes. Fenced members (see onNodeLoss)
+# begin to stop when a third of the lease remains, and are killed 1s before it expires.
 lease: 10s
 heartbeat: 500ms
 
-# The label of nodes that votes are spread over, so that one rack's loss costs as few
-# as can be, and how long a voter must have been lost when its vote goes to another
-# node that is well. What the leader has counts: the same on all nodes.
+# voter_spread is the node label across which voters are spread, so that losing one rack
+# costs as few votes as possible. voter_replace_after is how long a voter must be lost
+# before a healthy node replaces it. The leader's values apply, so use the same values
+# on all nodes.
 voter_spread: rack
 voter_replace_after: 1m
 
-# Who starts supd-keeper, the parent of all members: supd (whenever none answers),
-# or systemd, as the units of make install have it.
+# What starts supd-keeper, the parent process of all members. With supd, the daemon starts
+# a keeper whenever none is running. The installed systemd units use the value systemd.
 keeper_managed: supd
 
-# The keeper's program. Default: supd-keeper beside supd's own program, then in PATH.
+# The path of the keeper binary. Default: supd-keeper in the same directory as supd,
+# or else in PATH.
 # keeper_binary: /usr/local/bin/supd-keeper
 keeper_binary: ""
 
-# How long a released directory stays in the trash, from where
-# `supctl volume undo-release` brings it back.
+# How long a released directory stays in the trash. During this time, you can restore
+# it with `supctl volume undo-release`.
 trash_keep: 24h
 
-# Scheduled snapshots of what the cluster knows (as supctl cluster snapshot save writes
-# them): each node that votes writes its own this often (0s: never), at a time of its
-# own, into a directory (absolute; default: snapshots in data_dir), and keeps so many.
-# It removes none but its own of this cluster, so nodes may share one, on another disk.
-# The unit of make install lets supd write below /var/lib/supd and /run/supd only: for
-# another directory (also of data_dir or socket), make it, `systemctl edit supd`, and add
+# Scheduled snapshots of the cluster state, in the format of `supctl cluster snapshot save`.
+# Each voter writes its own snapshots, at staggered times.
+# - snapshot_every is the interval. 0s disables scheduled snapshots.
+# - snapshot_dir is an absolute path. Default: the snapshots directory in data_dir.
+# - snapshot_keep is the number of snapshots that each node keeps.
+# A node removes only its own snapshots of this cluster, so nodes can share a directory
+# on another disk.
+# The systemd unit allows supd to write only under /var/lib/supd and /run/supd. To use
+# another directory for snapshot_dir, data_dir or socket, create the directory, run
+# `systemctl edit supd`, and add:
 #   [Service]
 #   ReadWritePaths=/srv/supd-snapshots
 snapshot_every: 24h
@@ -142,11 +158,12 @@ snapshot_every: 24h
 snapshot_dir: ""
 snapshot_keep: 7
 
-# How much of a process's log is kept: of the present start's so much, and of its five
-# earlier ones together as much again. The oldest lines go first. At least 64Ki. It holds
-# for running processes too, once supd was started with it.
+# The maximum log size per process, at least 64Ki. The limit applies once to the current
+# run, and once to the five previous runs combined. The oldest lines are deleted first.
+# After supd restarts, a new value also applies to processes that are already running.
 log_max: 32Mi
 
-# debug, info, warn or error; text or json. The log goes to standard error.
+# The daemon's own log, written to standard error. The level is debug, info, warn or
+# error. The format is text or json.
 log_level: info
 log_format: text

@@ -6,8 +6,8 @@ import (
 	"strings"
 )
 
-// JoinToken is the token by which this node is let into a cluster, from the configuration
-// or the file it names; "" when there is none. A file that everybody may read is refused.
+// JoinToken returns the join token from the configuration or from token_file, or "" if there is none. It rejects a
+// world-readable file.
 func (d Daemon) JoinToken() (string, error) {
 	if d.TokenFile == "" {
 		return strings.TrimSpace(string(d.Token)), nil
@@ -25,7 +25,7 @@ func (d Daemon) JoinToken() (string, error) {
 	}
 	text := strings.TrimSpace(string(b))
 	if text == "" {
-		return "", fmt.Errorf("token_file: %s is empty; make a token on a node of the cluster: supctl cluster join-token", d.TokenFile)
+		return "", fmt.Errorf("token_file: %s is empty. To create a token, run this on a node of the cluster: supctl cluster join-token", d.TokenFile)
 	}
 	return text, nil
 }

@@ -6,15 +6,15 @@ import (
 	"time"
 )
 
-// abstainFor is how long a node that may be a clone stays out of Raft without an answer from a leader.
+// abstainFor is how long a possible clone stays out of Raft if no leader responds.
 const abstainFor = 10 * time.Second
 
-// errAbstains refuses a Raft connection.
-var errAbstains = errors.New("this node has come from another boot and address, and stays out of Raft until the leader has registered it")
+// errAbstains rejects a Raft connection.
+var errAbstains = errors.New("this node rebooted with a different address and does not take part in Raft until the leader registers it")
 
 // abstention keeps a node that may be a clone out of Raft. If a clone acknowledged entries, the original would lack them
-// when it returns. The node asks the leader by the API instead. If no leader answers, the cluster may need this node to
-// elect one, because a majority has moved. The abstention then ends, and does not begin again.
+// when it returns. The node contacts the leader through the API instead. If no leader responds, a majority may have
+// moved, and the cluster may need this node to elect one. The abstention then ends permanently.
 type abstention struct {
 	mu     sync.Mutex // guards what follows
 	length time.Duration

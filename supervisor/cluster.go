@@ -26,18 +26,18 @@ import (
 type cluster struct {
 	store  store
 	gossip *gossip.Gossip
-	dns    string // where this node answers DNS
-	// snapshots are the scheduled ones of this node.
+	dns    string // this node's DNS address
+	// snapshots writes this node's scheduled snapshots.
 	snapshots *snapshots
-	// digests tell how this node's state compares with others'.
+	// digests compares this node's state with that on other nodes.
 	digests *digests
-	// host tells which settings of the host harm members.
+	// host reports host settings that harm members.
 	host *hostWatch
-	// waits is what this node waits for, until it is part of a cluster.
+	// waits is what this node is waiting for before it is part of a cluster.
 	waits atomic.Pointer[string]
-	// news is what only the leader knows, from its last answer to a heartbeat.
+	// news holds information that only the leader has, from its last heartbeat response.
 	news atomic.Pointer[leaderNews]
-	// confirmations are the leader's answers to heartbeats. self is this node's name, and sight returns what its agent
+	// confirmations are the leader's heartbeat responses. self is this node's name, and observations returns what its agent
 	// observes.
 	confirmations *confirmations
 	self          string
@@ -46,19 +46,19 @@ type cluster struct {
 	refusal atomic.Pointer[string]
 	// abstention keeps this node out of Raft while it may be a clone.
 	abstention abstention
-	// copyRefused receives the reason when the leader says that another machine is this node.
+	// copyRefused receives the reason when the leader reports that another host has this node's identity.
 	copyRefused chan string
-	// copies lists, on the leader, the machines that were refused as copies of a node.
+	// copies lists, on the leader, the hosts that were rejected as copies of a node.
 	copies func() []string
 	// moves lists, on the leader, the nodes whose new address is not confirmed.
 	moves func() []api.Move
-	// forgotten is why the cluster has given this node up, or "".
+	// forgotten is why the cluster has removed this node, or "".
 	forgotten func() string
 	// stale reports whether the View has not caught up with the leader's since this daemon started.
 	stale func() bool
 	// volumes is why the members' directories cannot be reached, or "".
 	volumes func() string
-	// names is why DNS is not answered everywhere, or "".
+	// names is why some DNS listeners do not work, or "".
 	names func() string
 	// keeper is what the keeper cannot repair in the host's network or in itself, or "".
 	keeper func() string
@@ -83,7 +83,7 @@ var _ server.Cluster = (*cluster)(nil)
 // transferTimeout bounds the wait for the next leader.
 const transferTimeout = 5 * time.Second
 
-// Status tells what this node's Raft knows.
+// Status returns this node's Raft status and problems.
 func (c *cluster) Status() explain.NodeReport {
 	rs := c.Lead()
 	rs.Term, rs.DNS = c.store.Term(), c.dns
@@ -110,7 +110,7 @@ func (c *cluster) Status() explain.NodeReport {
 	if h := c.news.Load(); h != nil && time.Since(h.at) < newsHolds {
 		rs.Unreachable, rs.Moves = h.unreachable, h.moves
 	}
-	if rs.Leading { // it gets no answers to heartbeats if it has moved itself
+	if rs.Leading { // a leader that has moved gets no heartbeat responses
 		rs.Moves = c.moves()
 		if !c.holdsSeed() {
 			rs.Warning = joinClauses(rs.Warning, trust.NoSecret)
@@ -120,7 +120,7 @@ func (c *cluster) Status() explain.NodeReport {
 	return rs
 }
 
-// Known returns which parts of v have been confirmed lately.
+// Known returns which parts of v have been confirmed recently.
 func (c *cluster) Known(v *state.View, now time.Time) known.Facts {
 	f := c.confirmations.facts(c.self, now, v.Index)
 	if f.View() != nil {
@@ -129,7 +129,7 @@ func (c *cluster) Known(v *state.View, now time.Time) known.Facts {
 	return f
 }
 
-// Lead returns the part of Status that says which node leads.
+// Lead returns the part of Status that identifies the leader.
 func (c *cluster) Lead() explain.NodeReport {
 	id, _ := c.store.Leader()
 	if id == "" {
@@ -143,11 +143,11 @@ func (c *cluster) Lead() explain.NodeReport {
 	return rs
 }
 
-// trouble says what keeps this node from its part in the cluster's state, or "". rejoin is true if the node must
+// trouble describes what prevents this node from replicating the cluster's state, or is "". rejoin is true if the node must
 // discard its log and fetch the cluster's.
 func (c *cluster) trouble() (text string, rejoin bool) {
 	if why := c.forgotten(); why != "" {
-		return "this cluster has given it up, and what it shows is of before: " + why, false
+		return "this node was removed from the cluster, and the state it shows is out of date: " + why, false
 	}
 	if why := c.store.Trouble(); why != "" {
 		return c.tooOld(why), false
@@ -156,7 +156,7 @@ func (c *cluster) trouble() (text string, rejoin bool) {
 		return diverged, true
 	}
 	if why := c.refusal.Load(); why != nil {
-		return "it gets no lease, and starts nothing: " + *why, false
+		return "this node cannot get a lease and will not start members: " + *why, false
 	}
 	if n := c.store.Overwritten(); n > 0 {
 		return joinClauses(c.store.DiskTrouble(), overwritten(n)), true
@@ -165,28 +165,29 @@ func (c *cluster) trouble() (text string, rejoin bool) {
 	return joinClauses(c.store.DiskTrouble(), differs), differs != ""
 }
 
-// diverged is the message of a node that took no part in a recovery.
-const diverged = "its log has diverged from that of another node, because the cluster was recovered by hand. " +
-	"On each node that took no part in the recovery, stop supd, run supd recover --rejoin, and start supd"
+// diverged is the message of a node that was not part of a recovery.
+const diverged = "this node's Raft log has diverged from another node's log because the cluster was recovered manually. " +
+	"On each node that was not part of the recovery, stop supd, run supd recover --rejoin, and start supd again"
 
 // overwritten is the message of a node that has applied entries which the others have lost.
 func overwritten(index uint64) string {
-	return fmt.Sprintf("from log index %d on the other nodes have forgotten what was acknowledged, and this one had applied (an older copy of a data directory may have "+
-		"voted): it may be the only one that knows it. Keep that first: supctl cluster snapshot save FILE, asked here; compare what it and the others say, and apply "+
-		"again what is missing there; then stop its supd (members with onNodeLoss Keep run on), supd recover --rejoin, start it", index)
+	return fmt.Sprintf("the other nodes have lost acknowledged changes, starting at log index %d, possibly because a node voted with an old copy of its data directory. "+
+		"This node may have the only copy of those changes. First, save them by running supctl cluster snapshot save FILE against this node. "+
+		"Compare this node's state with the other nodes and reapply the missing changes. "+
+		"Then stop supd on this node (members with onNodeLoss: Keep continue to run), run supd recover --rejoin, and start supd again", index)
 }
 
-// joinClauses joins the clauses that are not empty.
+// joinClauses lists the non-empty messages on one line.
 func joinClauses(words ...string) string {
 	return strings.Join(slices.DeleteFunc(words, func(w string) bool { return w == "" }), "; ")
 }
 
-// tooOld says what a node that is too old for the log needs.
+// tooOld returns the advice for a node whose version cannot apply the log.
 func (c *cluster) tooOld(why string) string {
 	v := c.store.View()
 	others := xslices.MapSeq(v.Nodes(), func(n *state.Node) string { return n.Name + " " + n.Version })
-	return "its supd is too old for the cluster's log and follows no further (" + why + "); install the version of the newest node (when it was last heard: " +
-		strings.Join(others, ", ") + ") and start it again: it goes on from there with its data"
+	return "supd on this node is too old for the cluster's log and has stopped applying it (" + why + "). Install the newest version that any node runs (last reported: " +
+		strings.Join(others, ", ") + ") and restart supd. The node will resume with its existing data"
 }
 
 // toSnapshot returns the View for a scheduled snapshot. It is nil while this node does not vote or is in trouble,
@@ -213,7 +214,7 @@ func (c *cluster) Transfer(ctx context.Context, node string) (string, error) {
 	if err := c.transfer(ctx, node); err != nil {
 		return "", &spec.Error{
 			Code: spec.CodeRefused, Reason: "NotTransferred",
-			Message: "leadership could not be handed over: " + err.Error() + "; look with supctl cluster status",
+			Message: "cannot transfer leadership: " + err.Error() + ". For details, run: supctl cluster status",
 		}
 	}
 	for {
@@ -224,7 +225,7 @@ func (c *cluster) Transfer(ctx context.Context, node string) (string, error) {
 		select {
 		case <-changed:
 		case <-ctx.Done():
-			return "", spec.Errorf(spec.CodeNoLeader, "leadership was handed over and no new leader is known yet; look with supctl cluster status")
+			return "", spec.Errorf(spec.CodeNoLeader, "leadership was transferred, but no new leader has been elected yet. To check, run: supctl cluster status")
 		}
 	}
 }
@@ -238,10 +239,10 @@ func (c *cluster) transfer(ctx context.Context, node string) error {
 			return c.store.TransferTo(ctx, s.ID)
 		}
 	}
-	return fmt.Errorf("node %s is no server of the cluster", node)
+	return fmt.Errorf("node %s is not a Raft server in this cluster", node)
 }
 
-// answers reports whether the node of a server in Raft can be handed leadership.
+// answers reports whether a Raft server's node is responsive enough to become the leader.
 func (d *Daemon) answers(id string) bool {
 	return d.control == nil || d.control.Answers(spec.NodeName(id))
 }
@@ -271,7 +272,7 @@ func (d *Daemon) raftOf(id string) string {
 	return addr
 }
 
-// NodeAPI is where a node's API is reached.
+// NodeAPI returns the address of a node's API.
 func (c *cluster) NodeAPI(name string) (string, bool) {
 	n := c.store.View().Node(name)
 	if n == nil {
@@ -286,7 +287,7 @@ type peers struct{ *gossip.Gossip }
 
 var _ control.Peers = peers{}
 
-// Peers returns the nodes that gossip knows.
+// Peers returns the nodes discovered by gossip.
 func (p peers) Peers() []control.Peer {
 	var out []control.Peer
 	for _, n := range p.Nodes() {
@@ -307,7 +308,7 @@ func (d *Daemon) mayStop(ctx context.Context, q plan.Ask) (control.Answer, error
 			addr = d.cluster.apiOf(n.ID)
 		}
 		if addr == "" {
-			return control.Answer{}, spec.Errorf(spec.CodeNoLeader, "the address of node %s is not known", q.Node)
+			return control.Answer{}, spec.Errorf(spec.CodeNoLeader, "the address of node %s is unknown", q.Node)
 		}
 		c, err := d.leader.client(n.ID, addr)
 		if err != nil {

@@ -19,8 +19,8 @@ type confirmations struct {
 	log  *slog.Logger
 
 	mu sync.Mutex // guards what follows
-	// confirmed is when the newest heartbeat was sent whose answer showed the View to be up to date. Before the first
-	// answer it is the file's time, or else the daemon's start. noted is the time last given to the file.
+	// confirmed is the send time of the newest heartbeat whose response showed the View to be up to date. Before the first
+	// response it is the file's time, or else the daemon's start. noted is the time last written to the file.
 	confirmed, noted time.Time
 	last             timedAnswer
 }
@@ -41,12 +41,12 @@ func newConfirmations(file string, now time.Time, log *slog.Logger) *confirmatio
 	case err == nil && info.ModTime().Before(now):
 		h.confirmed = info.ModTime().UTC()
 	case err != nil && !errors.Is(err, fs.ErrNotExist):
-		log.Warn("it is not known when a leader was heard last", "err", err)
+		log.Warn("cannot read the time of the last contact with a leader", "err", err)
 	}
 	return h
 }
 
-// take records the answer to a heartbeat. applied is this node's log index.
+// take records a heartbeat response. applied is this node's log index.
 func (h *confirmations) take(sent time.Time, a api.HeartbeatAnswer, applied uint64) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -58,11 +58,11 @@ func (h *confirmations) take(sent time.Time, a api.HeartbeatAnswer, applied uint
 	}
 	h.noted = h.confirmed
 	if err := touch(h.file, h.confirmed); err != nil {
-		h.log.Debug("when a leader was heard last is not noted", "err", err)
+		h.log.Debug("failed to record the time of the last contact with a leader", "err", err)
 	}
 }
 
-// touch gives a file a time, and makes it if need be.
+// touch sets a file's times, and creates the file if necessary.
 func touch(file string, at time.Time) error {
 	err := os.Chtimes(file, at, at)
 	if !errors.Is(err, fs.ErrNotExist) {
@@ -81,7 +81,7 @@ func (h *confirmations) confirmLocked(applied uint64) {
 	}
 }
 
-// facts are what this node knows beside its View, which is at applied.
+// facts returns how current this node's View is. applied is the View's index.
 func (h *confirmations) facts(self string, now time.Time, applied uint64) known.Facts {
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -1,27 +1,27 @@
-// Package supervisor puts a Daemon together: the raft store, gossip, control, the
-// agent and its keeper, volumes, DNS and the API.
+// Package supervisor assembles a Daemon from the Raft store, gossip, control, the agent and its keeper, volumes, DNS
+// and the API.
 //
-// Goroutines of Run, each ended before Run returns. The agent ends first, while
-// the others can still tell the leader that this node leaves on purpose:
+// Run starts these goroutines and waits for all of them. The agent stops first, while the others can still notify the
+// leader that the shutdown is intentional:
 //
-//	agent     the agent of this node
-//	raft      the raft store
-//	gossip    gossip
-//	control   the leader's part
-//	joiner    waits for a certificate, asks for one with a token; ends when there is one
-//	formation then, fed by gossip and Views: forms or joins the cluster
-//	left      fed by Views; ends the daemon when its node has left the cluster
-//	copied    fed by registrations; ends the daemon when another machine is this node
+//	agent     runs this node's agent
+//	raft      runs the Raft store
+//	gossip    runs gossip
+//	control   does the leader's work
+//	joiner    waits for a certificate, or requests one with a token
+//	formation follows the joiner, and forms or joins the cluster based on gossip and Views
+//	left      watches Views, and stops the daemon when its node has left the cluster
+//	copied    watches registrations, and stops the daemon when another host has this node's identity
 //	trust     keeps the certificate, the seed and the gossip keys current
-//	digests   fed by the raft store and a ticker; makes what heartbeats tell of this node's state
-//	snapshots a timer; writes the scheduled snapshots of a node that votes
-//	keeper    sees to it that a keeper answers
-//	dns       answers DNS
-//	stand-in  fed by Views and DNS; keeps supd names ready to answer when this daemon has ended
-//	server    the API's watch streams; with it one goroutine per listener
-//	host      a timer; repeats the checks of supd check
-//	memory    a ticker; gives back the memory that a burst has needed
-//	watchdog  a ticker, under systemd's watchdog; asks the API, tells systemd
+//	digests   hashes this node's state for heartbeats, at checkpoints and on a ticker
+//	snapshots writes a voter's scheduled snapshots
+//	keeper    ensures that a keeper is running
+//	dns       serves DNS
+//	stand-in  sends Views and DNS sockets to supd names, which serves DNS when this daemon is down
+//	server    serves the API's watch streams, with one more goroutine per listener
+//	host      periodically repeats the checks of supd check
+//	memory    returns memory to the system after a burst of work
+//	watchdog  checks the API and pings systemd's watchdog, if that is enabled
 package supervisor
 
 import (
@@ -73,8 +73,8 @@ type Options struct {
 	GossipKeyPause time.Duration
 	// SnapshotThreshold and TrailingLogs are for tests; see raftstore.Options.
 	SnapshotThreshold, TrailingLogs uint64
-	// CompareEvery and CompareRest are for tests; 0: nodes' states are compared each minute
-	// of the log's time, and when the log has been at rest for 10 s.
+	// CompareEvery and CompareRest are for tests. With 0, the nodes' states are compared once per minute of log time,
+	// and when the log has been idle for 10 s.
 	CompareEvery, CompareRest time.Duration
 	// LifeEvery is for tests; see raftstore.Options.
 	LifeEvery time.Duration
@@ -157,8 +157,8 @@ func (d *Daemon) openCredentials() (err error) {
 
 func (d *Daemon) prepareCredentials() error { return refuse(d.creds.Prepare(d.id.Member)) }
 
-// raftTLS secures the log: each connection is with the one node that is meant. Workers only answer: Raft obeys any
-// caller that claims to lead.
+// raftTLS secures Raft connections, and verifies that each one reaches the intended node. Workers may not open
+// connections, because Raft obeys any caller that claims to be the leader.
 func (d *Daemon) raftTLS() raftstore.TLS {
 	return raftstore.TLS{
 		Server:  pki.NoWorkers(d.creds.Files().NodeServer(d.creds.Check)),
@@ -202,10 +202,10 @@ func (d *Daemon) openStore() error {
 		Backend: raftstore.Backend(d.o.Config.RaftLog), SnapshotThreshold: d.o.SnapshotThreshold, TrailingLogs: d.o.TrailingLogs, CheckpointEvery: d.o.CompareEvery, Observer: d.recorder, Logger: d.log,
 	})
 	if errors.Is(err, raftstore.ErrDamaged) || errors.Is(err, raftstore.ErrForeign) {
-		err = refuse(fmt.Errorf("%w; %s", err, howToRejoin))
+		err = refuse(fmt.Errorf("%w. %s", err, howToRejoin))
 	}
 	if errors.Is(err, raftstore.ErrOtherBackend) {
-		err = refuse(fmt.Errorf("%w as raft_log says; set that back, or: supd migrate-raft-log", err))
+		err = refuse(fmt.Errorf("%w. Change raft_log back to the existing format, or convert the log with: supd migrate-raft-log", err))
 	}
 	if err != nil {
 		return errors.Join(adviseOnCopy(err), stream.Close())
@@ -216,30 +216,29 @@ func (d *Daemon) openStore() error {
 	d.onClose(s.Close)
 	d.meta.Raft = stream.Addr().String()
 	if d.id.Member && !s.HasState() {
-		return refuse(fmt.Errorf("cannot start: node %s has been part of a cluster, but its raft store is empty: "+
-			"it has forgotten what it voted for and acknowledged; bring %s back as it was when supd ended "+
-			"(an older copy has forgotten too), or: %s",
+		return refuse(fmt.Errorf("cannot start: node %s was part of a cluster, but its Raft store is empty, so its votes and acknowledged writes are lost. "+
+			"If you can, restore %s exactly as it was when supd stopped (an older copy is not safe). %s",
 			d.id.ID, filepath.Join(d.o.Config.DataDir, "raft"), howToRejoin))
 	}
 	return nil
 }
 
-// adviseOnCopy adds what to do if err refuses a raft store as a copy.
+// adviseOnCopy adds advice to an error that rejects a Raft store as a copy.
 func adviseOnCopy(err error) error {
 	if !errors.Is(err, raftstore.ErrCopied) {
 		return err
 	}
-	err = fmt.Errorf("%w. An older copy has forgotten what this node voted for and acknowledged, so its vote could make the cluster lose writes. "+
-		"A clone of another host needs its own name and an empty data directory. Otherwise, %s", err, howToRejoin)
+	err = fmt.Errorf("%w. An older copy lacks this node's latest votes and acknowledged writes, so using it could make the cluster lose data. "+
+		"If this host is a clone, give it a new node name and an empty data directory. %s", err, howToRejoin)
 	if errors.Is(err, raftstore.ErrMoved) {
-		err = fmt.Errorf("%w; if the data directory was only moved, and is as supd left it: supd recover --moved", err)
+		err = fmt.Errorf("%w. If the data directory was only moved and has not changed since supd stopped, run: supd recover --moved", err)
 	}
 	return refuse(err)
 }
 
-// howToRejoin is what to do on a node that can't use its raft store.
-const howToRejoin = "if a majority of the cluster's other voters is there, this node can join again with an empty store, its members and directories as they are: " +
-	"supd recover --rejoin; if no voter has a whole store any more: supd recover --from-snapshot FILE"
+// howToRejoin is the advice for a node that cannot use its Raft store.
+const howToRejoin = "If a majority of the other voters is running, run supd recover --rejoin to rejoin with an empty store, which keeps this node's members and their directories. " +
+	"If no voter has an intact store, recover from a snapshot (supd recover --from-snapshot FILE)"
 
 func (d *Daemon) openListeners() error {
 	tcp, err := listenRetry(func() (net.Listener, error) { return net.Listen("tcp", d.o.Config.API) })
@@ -261,7 +260,7 @@ func (d *Daemon) openListeners() error {
 	return err
 }
 
-// advertised is how others reach an address bound here.
+// advertised returns the address at which other nodes reach a local listener.
 func (d *Daemon) advertised(bound net.Addr) (string, error) {
 	ip, err := d.o.Config.AdvertiseFor(bound.String())
 	if err != nil {
@@ -321,7 +320,7 @@ func (d *Daemon) openGossip() error {
 	return nil
 }
 
-// compareRest is how long the log must be at rest for its end to be compared.
+// compareRest is how long the log must be idle before the state at its last index is compared.
 const compareRest = 10 * time.Second
 
 // metaNow returns what this node gossips about itself now.
@@ -399,7 +398,7 @@ func (d *Daemon) openAgent() (err error) {
 	return err
 }
 
-// self is what this node registers as.
+// self returns the record that this node registers.
 func (d *Daemon) self() state.Node {
 	return state.Node{
 		Name: d.id.Name, ID: d.id.ID, API: d.meta.API, Raft: d.meta.Raft, Gossip: d.gossip.Advertised(), DNS: d.meta.DNS,
@@ -408,7 +407,7 @@ func (d *Daemon) self() state.Node {
 	}
 }
 
-// abstainIfMoved begins the abstention if this node's own log knows it on another machine.
+// abstainIfMoved begins the abstention if this node's own log records it on another host.
 func (d *Daemon) abstainIfMoved() {
 	self := d.self()
 	self.Boot = cmp.Or(self.Boot, uplink.BootID())
@@ -417,7 +416,7 @@ func (d *Daemon) abstainIfMoved() {
 	}
 }
 
-// sessionAgent is the agent as the server knows it.
+// sessionAgent adapts the agent to the server's interface.
 type sessionAgent struct{ *agent.Agent }
 
 func (a sessionAgent) Exec(ctx context.Context, namespace, member string, o api.ExecOptions) (server.Session, error) {
@@ -444,7 +443,7 @@ func (d *Daemon) openServer() error {
 	return nil
 }
 
-// Close gives back what New took, when Run was never called.
+// Close releases the resources acquired by New, if Run was never called.
 func (d *Daemon) Close() error {
 	var errs []error
 	for i := len(d.closers) - 1; i >= 0; i-- {
@@ -455,7 +454,7 @@ func (d *Daemon) Close() error {
 	return errors.Join(errs...)
 }
 
-// closeShared closes what belongs to no one goroutine.
+// closeShared closes the resources that no single goroutine owns.
 func (d *Daemon) closeShared() error {
 	errs := xslices.Map(d.keepers, (*keeper.Client).Close)
 	d.loopback.replace(nil)

@@ -50,28 +50,27 @@ func replaceIdentity(c configs.Daemon, old string, log *slog.Logger) (*identity.
 	}
 	aside := filepath.Join(c.DataDir, "left-"+old)
 	if err := os.MkdirAll(aside, 0o700); err != nil {
-		return nil, fmt.Errorf("cannot put the old state of node %s aside: %w", old, err)
+		return nil, fmt.Errorf("cannot move the old state of node %s aside: %w", old, err)
 	}
-	for _, name := range []string{"raft", "pki", "node.json"} { // node.json last, so that a crash repeats all
+	for _, name := range []string{"raft", "pki", "node.json"} { // node.json last, so that all steps are repeated after a crash
 		err := os.Rename(filepath.Join(c.DataDir, name), filepath.Join(aside, name))
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return nil, fmt.Errorf("cannot put the old state of node %s aside: %w", old, err)
+			return nil, fmt.Errorf("cannot move the old state of node %s aside: %w", old, err)
 		}
 	}
 	id, err := identity.Open(c.DataDir, c.Name)
 	if err != nil {
 		return nil, err
 	}
-	log.Info("node that has left begins anew", "was", old, "id", id.ID, "aside", aside)
+	log.Info("created a new identity for a node that left its cluster", "was", old, "id", id.ID, "aside", aside)
 	return id, nil
 }
 
-// errLeft ends the daemon of a node that has left its cluster.
-var errLeft = errors.New("this node has left its cluster: supd does not start again on its data directory, which is kept as it is, " +
-	"unless it is given a token to join anew (supd join TOKEN)")
+// errLeft stops the daemon of a node that has left its cluster.
+var errLeft = errors.New("this node has left its cluster. Its data directory is unchanged, but supd will not start without a new join token. " +
+	"To join a cluster again, run: supd join TOKEN")
 
-// untilLeft returns errLeft once the log says that this node has left, and marks its
-// directory.
+// untilLeft returns errLeft once the log shows that this node has left, and records that in node.json.
 func (d *Daemon) untilLeft(ctx context.Context) error {
 	for {
 		changed := d.store.Changed()
@@ -94,14 +93,15 @@ func (d *Daemon) untilLeft(ctx context.Context) error {
 	}
 }
 
-// errCopied ends the daemon of the second machine that claims to be a node. It has started nothing since: that takes a
-// lease, and only the machine that the cluster knows gets one.
+// errCopied stops the daemon on the second host that claims a node's identity. That daemon has started no members,
+// because only the registered host gets a lease.
 func errCopied(id, why string) error {
-	return errors.New("this machine is refused, and starts nothing: " + why + ". To make it a node of its own, give it another name and an empty data directory, " +
-		"and have it join; to replace the other machine, switch that off and run here: supd recover --moved --confirm " + id + ". Then start supd, and follow supctl status")
+	return errors.New("the cluster rejected this host, so it will not start any members: " + why + ". To add this host as a separate node, give it a new name and an empty data directory, " +
+		"then join the cluster. To replace the other host instead, power that host off, run supd recover --moved --confirm " + id + " here, " +
+		"start supd, and follow the instructions in supctl status")
 }
 
-// untilCopied returns errCopied once the leader says that another machine is this node. It records that in node.json,
+// untilCopied returns errCopied once the leader reports that another host has this identity. It records that in node.json,
 // so that the copy cannot take over while the original is briefly away.
 func (d *Daemon) untilCopied(ctx context.Context) error {
 	select {

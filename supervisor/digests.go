@@ -17,8 +17,8 @@ import (
 // of an idle log. Heartbeats carry the digests to the leader, which answers with the result.
 type digests struct {
 	store checkpointed
-	// rest is how long a View must have been the newest to be compared too: the last
-	// entries before a silence are at no checkpoint yet.
+	// rest is how long a View must stay the newest before it is compared too. The last entries before an idle period
+	// are not covered by a checkpoint yet.
 	rest time.Duration
 	log  *slog.Logger
 
@@ -27,17 +27,17 @@ type digests struct {
 	check spec.StateCheck
 }
 
-// checkpointed is a store as digests need it.
+// checkpointed is the part of the store that digests uses.
 type checkpointed interface {
 	View() *state.View
 	Checkpoints() <-chan struct{}
 	TakeCheckpoints() []*state.View
 }
 
-// keptDigests is how many digests a heartbeat carries, the newest.
+// keptDigests is how many of the newest digests a heartbeat carries.
 const keptDigests = 4
 
-// run makes digests until ctx ends.
+// run computes digests until ctx ends.
 func (d *digests) run(ctx context.Context) error {
 	tick := time.NewTicker(max(d.rest/10, time.Millisecond))
 	defer tick.Stop()
@@ -68,7 +68,7 @@ func (d *digests) add(v *state.View) {
 	}
 	began := time.Now()
 	x := v.Digest()
-	d.log.Debug("state digested", "index", x.Index, "took", time.Since(began))
+	d.log.Debug("computed state digest", "index", x.Index, "took", time.Since(began))
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.made = append(slices.Clone(d.made[max(0, len(d.made)+1-keptDigests):]), x)
@@ -93,13 +93,13 @@ func (d *digests) setCheck(c spec.StateCheck) {
 	switch {
 	case c.Differs.Same(was.Differs):
 	case c.Differs != nil:
-		d.log.Error("state differs from other nodes'", "nodes", c.Differs.Nodes, "majority", c.Differs.Majority, "index", c.Differs.Index, "parts", c.Differs.Parts)
+		d.log.Error("this node's state differs from other nodes", "nodes", c.Differs.Nodes, "majority", c.Differs.Majority, "index", c.Differs.Index, "parts", c.Differs.Parts)
 	default:
-		d.log.Info("state is the same as other nodes' again", "index", c.Index)
+		d.log.Info("this node's state matches the other nodes again", "index", c.Index)
 	}
 }
 
-// compared is how this node's state compares with others', as it last heard.
+// compared returns the result of the leader's latest comparison.
 func (d *digests) compared() spec.StateCheck {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -112,8 +112,8 @@ func (d *digests) trouble() string {
 	if x == nil || len(x.Majority) == 0 {
 		return ""
 	}
-	return fmt.Sprintf("its state differs from that of %s (%s; seen at log index %d): don't trust what it says; stop its supd (members with onNodeLoss Keep run on), "+
-		"have it join again with an empty store (supd recover --rejoin), and start it again",
+	return fmt.Sprintf("this node's state differs from the state on %s (in %s, detected at log index %d). Do not rely on what this node reports. "+
+		"Stop supd on it (members with onNodeLoss: Keep continue to run), run supd recover --rejoin, and start supd again",
 		strings.Join(x.Majority, ", "), strings.Join(x.Parts, ", "), x.Index)
 }
 
@@ -123,7 +123,7 @@ func (d *digests) warning() string {
 	if x == nil || len(x.Majority) > 0 {
 		return ""
 	}
-	return fmt.Sprintf("the states of %s differ (%s; seen at log index %d), and no majority tells which is right: compare what each says by itself "+
-		"(supctl --addr), and have those that are wrong join again with an empty store (supd recover --rejoin)",
+	return fmt.Sprintf("nodes %s have different states (in %s, detected at log index %d), and there is no majority to show which is correct. "+
+		"Query each node directly (supctl --addr) and compare the results. On each node with the wrong state, stop supd, run supd recover --rejoin, and start supd again",
 		strings.Join(x.Nodes, ", "), strings.Join(x.Parts, ", "), x.Index)
 }

@@ -24,7 +24,7 @@ import (
 // nameServer is a node's DNS server.
 type nameServer struct {
 	*dns.Server
-	// members is the loopback address on whose port 53 members ask, or "". noMembers is why root has none.
+	// members is the loopback address whose port 53 members query, or "". noMembers is why a root daemon has none.
 	members   string
 	noMembers error
 	// standIn is the link to the stand-in, or nil. tookOver is true if the stand-in was answering.
@@ -36,25 +36,25 @@ type nameServer struct {
 }
 
 // listenDNS binds the DNS server at its configured address and, as root, at port 53 of the addresses for members. It
-// shares the sockets of a stand-in, so that no question is lost.
+// shares the sockets of a stand-in, so that no query is lost.
 func listenDNS(c configs.Daemon, views dns.Views, behind func() bool, log *slog.Logger) (*nameServer, error) {
 	link, inherited, err := standin.Dial(c.Socket)
 	unresponsive := err != nil && !errors.Is(err, standin.ErrAbsent) // it may still hold the sockets
 	if unresponsive {
-		log.Warn("cannot take the DNS sockets over from supd names", "err", err)
+		log.Warn("cannot take over the DNS sockets from supd names", "err", err)
 	}
 	n := &nameServer{standIn: link, tookOver: len(inherited) > 0}
 	listen := []string{c.DNS}
 	if os.Geteuid() == 0 {
 		if n.members, n.noMembers = memberDNS(c, n.tookOver || unresponsive); n.noMembers != nil {
-			log.Warn("members get no name server of their own; they keep the host's", "err", n.noMembers)
+			log.Warn("cannot set up a DNS server for members, so they will use the host's name servers", "err", n.noMembers)
 		} else {
 			listen = append(listen, net.JoinHostPort(n.members, "53"), net.JoinHostPort(netid.Gateway(n.members).String(), "53"))
 		}
 	}
 	host := netid.NewHostDNS("/etc/resolv.conf")
 	if len(host.Upstreams()) == 0 {
-		log.Warn("the host has no name servers in /etc/resolv.conf yet; until it has, only the cluster's names are answered")
+		log.Warn("no name servers in /etc/resolv.conf, so only cluster names will resolve until one is added")
 	}
 	n.Server, err = dns.New(dns.Options{
 		Listen: listen, Inherited: inherited, Views: views, Behind: behind, Patience: questionPatience, Upstreams: host.Upstreams, Logger: log,
@@ -87,11 +87,11 @@ func (n *nameServer) close() error {
 	return n.Close()
 }
 
-// trouble says where DNS is not answered, why, and what to do. It is "" if all listeners work.
+// trouble describes which DNS listeners have failed, why, and what to do. It is "" if all listeners work.
 func (n *nameServer) trouble() string {
 	listeners := dnsTrouble(n.Addr(), n.Failures(), n.noMembers)
 	if err := n.standInErr.Load(); err != nil && *err != nil {
-		return joinClauses(listeners, fmt.Sprintf("DNS will pause when supd stops (%v). Run on this node: systemctl restart supd-names", *err))
+		return joinClauses(listeners, fmt.Sprintf("DNS will be unavailable whenever supd is stopped (%v). To fix this, run on the node: systemctl restart supd-names", *err))
 	}
 	return listeners
 }
@@ -100,13 +100,13 @@ func (n *nameServer) trouble() string {
 func dnsTrouble(configured string, failures []dns.Failure, noMembers error) string {
 	var out []string
 	if noMembers != nil {
-		out = append(out, fmt.Sprintf("Members on this node cannot resolve the cluster's names: %v. Fix that and run: systemctl restart supd", noMembers))
+		out = append(out, fmt.Sprintf("members on this node cannot resolve cluster names: %v. Fix the cause and restart supd (systemctl restart supd)", noMembers))
 	}
 	toldOfMembers := false
 	for _, f := range failures {
 		switch {
 		case f.Addr.String() == configured:
-			out = append(out, fmt.Sprintf("DNS is not answered at %s: %s, or set dns in supd.yaml to another address and restart supd", f.Addr, bindAdvice(f)))
+			out = append(out, fmt.Sprintf("DNS is unavailable at %s: %s, or set dns in supd.yaml to another address and restart supd", f.Addr, bindAdvice(f)))
 		case !toldOfMembers:
 			toldOfMembers = true
 			out = append(out, fmt.Sprintf("Members on this node cannot reach supd's DNS server at %s: %s", f.Addr, bindAdvice(f)))
@@ -122,26 +122,26 @@ func dnsTrouble(configured string, failures []dns.Failure, noMembers error) stri
 func bindAdvice(f dns.Failure) string {
 	switch {
 	case errors.Is(f.Err, syscall.EADDRINUSE):
-		return fmt.Sprintf("another program uses the port (ss -lntup sport = :%d shows which). Stop that program or limit it to its own addresses", f.Addr.Port())
+		return fmt.Sprintf("another program is using the port (to find it, run ss -lntup sport = :%d). Stop that program or bind it to specific addresses", f.Addr.Port())
 	case errors.Is(f.Err, syscall.EADDRNOTAVAIL):
 		return "this host does not have that address. Add it to an interface"
 	case errors.Is(f.Err, fs.ErrPermission):
 		return "supd is not permitted to use the port. Give it CAP_NET_BIND_SERVICE"
 	}
-	return f.Err.Error() + ". Remove the cause"
+	return f.Err.Error() + ". Fix this error"
 }
 
 // A daemon that has just started has an old View, in which a name may lead to what is now another set's address. It
-// answers from that View only when no leader is in sight.
+// answers from that View only when no leader is available.
 const (
-	// leaderWait is how long it waits to hear of a leader, and electionWait how long if most voters are up.
+	// leaderWait is how long it waits for a leader. electionWait applies instead if most voters are up.
 	leaderWait   = 3 * time.Second
 	electionWait = 10 * time.Second
-	// questionPatience is how long a question waits meanwhile. The C library gives up after 5 s.
+	// questionPatience is how long a query is held meanwhile. The C library times out after 5 s.
 	questionPatience = 4 * time.Second
 )
 
-// catchUp is what a daemon knows whose View has not caught up with a leader's.
+// catchUp describes a daemon whose View has not caught up with a leader's.
 type catchUp struct {
 	age       time.Duration // since the daemon started
 	leader    bool          // a leader is known, or has refused this node
@@ -154,7 +154,7 @@ func (c catchUp) viewIsOld() bool {
 	return c.leader || c.majority && c.age < electionWait || !c.continues && c.age < leaderWait
 }
 
-// namesBehind reports whether questions for the cluster's names must wait for a newer View.
+// namesBehind reports whether queries for cluster names must wait for a newer View.
 func (d *Daemon) namesBehind() bool {
 	if !d.behind() {
 		return false

@@ -17,13 +17,13 @@ import (
 	"supd/supervisor/sys/retry"
 )
 
-// enterFor is how long a cluster may take to let a node in: it may be electing a leader.
+// enterFor is how long a cluster may take to admit a node. It may be electing a leader.
 const enterFor = 20 * time.Second
 
 // Enter exchanges the configured token for credentials, while no supd runs here. At its next start supd joins with them
 // and needs no token. A refused node leaves nothing behind.
 func Enter(ctx context.Context, c configs.Daemon) error {
-	// A bootstrap secret may belong to another cluster than the token.
+	// A bootstrap secret may belong to a different cluster than the token.
 	c.BootstrapSecret, c.SecretFile = "", ""
 	undo, err := newFiles(c.DataDir)
 	if err != nil {
@@ -54,8 +54,8 @@ func Enter(ctx context.Context, c configs.Daemon) error {
 			return j.accept(w)
 		}
 		if !retry.Pause(ctx, joinAgain) {
-			err := fmt.Errorf("cannot join yet: %s; nothing was changed, try the same again", why)
-			if in.unsure { // keep the identity: a used token is still good for the same node
+			err := fmt.Errorf("cannot join yet: %s. Nothing was changed. Run the same command again to retry", why)
+			if in.unsure { // keep the identity, because a used token stays valid for the same node
 				return err
 			}
 			return errors.Join(err, undo())
@@ -85,10 +85,10 @@ func newFiles(dir string) (undo func() error, err error) {
 	}, nil
 }
 
-// Standing is what a data directory tells of its node while no supd runs.
+// Standing is a node's cluster membership, as recorded in its data directory.
 type Standing struct {
-	Node string // its name; "": the directory is new
-	// Pin names the CA of the cluster that the node is in, or was let into; "": it is in none.
+	Node string // the node's name, or "" if the directory is new
+	// Pin identifies the CA of the cluster that the node belongs to or was admitted to, or is "".
 	Pin string
 	// Member is set if the node has been part of that cluster.
 	Member bool
@@ -110,7 +110,7 @@ func StandingOf(dataDir string) (Standing, error) {
 	}
 	ca, rerr := os.ReadFile(filepath.Join(dataDir, "pki", "ca.pem"))
 	if err = errors.Join(err, rerr); err != nil {
-		return s, fmt.Errorf("cannot tell which cluster node %s is in: %w", id.Name, err)
+		return s, fmt.Errorf("cannot determine which cluster node %s belongs to: %w", id.Name, err)
 	}
 	s.Pin, err = pki.PinOf(ca)
 	return s, err

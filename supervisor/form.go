@@ -46,10 +46,10 @@ func (f *formation) run(ctx context.Context) error {
 		changed, pin := f.store.Changed(), f.creds.Files().Pin()
 		if id := f.store.View().Cluster.ID; id != "" && id+pin != told {
 			if err := f.gossip.UpdateMeta(f.meta()); err != nil {
-				f.log.Warn("other nodes not told of the cluster", "err", err)
+				f.log.Warn("failed to announce the cluster ID to other nodes", "err", err)
 			} else {
 				told = id + pin
-				f.log.Info("part of cluster", "cluster", id, "pin", pin)
+				f.log.Info("node is part of a cluster", "cluster", id, "pin", pin)
 			}
 		}
 		f.loopback.acquire(ctx, f.store.View().Cluster)
@@ -75,7 +75,7 @@ func (f *formation) form(ctx context.Context) error {
 		if waits != logged {
 			logged = waits
 			if err != nil {
-				f.log.Error("cluster not joined yet", "err", err)
+				f.log.Error("failed to form or join a cluster, will retry", "err", err)
 			} else if waits != "" {
 				f.log.Info("waiting", "reason", waits)
 			}
@@ -93,7 +93,7 @@ func (f *formation) form(ctx context.Context) error {
 	}
 }
 
-// step takes the next step. done means that this node has Raft state and node.json says so.
+// step performs the next step. done means that this node has Raft state and that node.json records this.
 func (f *formation) step(ctx context.Context) (done bool, waits string, err error) {
 	if f.store.HasState() {
 		if !f.id.Member {
@@ -107,7 +107,7 @@ func (f *formation) step(ctx context.Context) (done bool, waits string, err erro
 	}
 	if f.id.Store > 0 {
 		// The node has been part of a cluster, and must never form another.
-		return false, "to be taken back into its cluster, with an empty raft store", nil
+		return false, "to rejoin the cluster with an empty Raft store", nil
 	}
 	if f.id.Alone {
 		return f.bootstrap(ctx, []control.Server{{ID: f.id.ID, Addr: f.meta().Raft, Voter: true}})
@@ -126,7 +126,7 @@ func (f *formation) step(ctx context.Context) (done bool, waits string, err erro
 	}
 	if next.Found {
 		if why := f.whyNotIn(ctx); why != "" {
-			next.Waits = "in vain " + next.Waits + ": " + why
+			next.Waits += ", but the cluster has not accepted this node: " + why
 		}
 	}
 	if len(next.Servers) == 0 {
@@ -135,7 +135,7 @@ func (f *formation) step(ctx context.Context) (done bool, waits string, err erro
 	return f.bootstrap(ctx, next.Servers)
 }
 
-// askAgain is how often a waiting node asks why it is not taken in.
+// askAgain is how often a waiting node asks why it has not been added.
 const askAgain = 10 * time.Second
 
 // whyNotIn asks the cluster that gossip has found why it does not add this node. Without an answer it returns the last
@@ -148,12 +148,12 @@ func (f *formation) whyNotIn(ctx context.Context) string {
 	err := f.creds.AskNodes(ctx, func(ctx context.Context, c *client.Client) (err error) {
 		why, err = c.Admission(ctx)
 		if e, ok := errors.AsType[*spec.Error](err); ok && (e.Reason == api.ReasonUnauthenticated || e.Reason == state.NodeForgotten) {
-			why, err = e.Message, nil // it is not even known as a node
+			why, err = e.Message, nil // the cluster does not recognize this node at all
 		}
 		return err
 	})
 	if err != nil {
-		f.log.Debug("no node tells whether this one is taken in", "err", err)
+		f.log.Debug("cannot get this node's admission status from any other node", "err", err)
 		return f.refusal
 	}
 	f.refusal = why
@@ -163,7 +163,7 @@ func (f *formation) whyNotIn(ctx context.Context) string {
 	return why
 }
 
-// bootstrap makes the first membership of a new cluster.
+// bootstrap creates the initial Raft membership of a new cluster.
 func (f *formation) bootstrap(ctx context.Context, servers []control.Server) (done bool, waits string, err error) {
 	if err := f.store.Bootstrap(ctx, raftServers(servers)); err != nil && !f.store.HasState() {
 		return false, "", err
@@ -178,7 +178,7 @@ func raftServers(in []control.Server) []raftstore.Server {
 	})
 }
 
-// initCluster makes the first command of a new cluster.
+// initCluster returns the first command of a new cluster.
 func (d *Daemon) initCluster(ctx context.Context) (*state.InitCluster, error) {
 	c := &state.InitCluster{ID: identity.Random(), Incarnation: identity.Random(), Plan: d.o.Config.AddressPlan, Zone: d.o.Config.Zone, CA: string(d.creds.CA())}
 	c.Restricted = true

@@ -58,7 +58,7 @@ func (w *hostWatch) check(s hostcheck.Subject) {
 		now = joinClauses(hostcheck.Troubles(append(w.logouts.Judge(host), hostcheck.JudgeHost(host)...))...)
 	}
 	if now != "" && now != w.trouble() {
-		w.log.Warn("a setting of the host harms members", "reason", now)
+		w.log.Warn("a host setting is affecting members", "reason", now)
 	}
 	w.troubles.Store(&now)
 }

@@ -24,25 +24,25 @@ const (
 	mostAddresses = 1024
 )
 
-// handshakeError begins http.Server's line about a connection that spoke no proper TLS.
+// handshakeError is the prefix of http.Server's log line about a failed TLS handshake.
 const handshakeError = "http: TLS handshake error from "
 
-// Write takes a line of http.Server's.
+// Write handles one log line of http.Server.
 func (r *httpErrorLog) Write(b []byte) (int, error) {
 	line := string(bytes.TrimSpace(b))
 	rest, ok := strings.CutPrefix(line, handshakeError)
 	if !ok {
-		r.log.Debug("API server", "err", line)
+		r.log.Debug("API server error", "err", line)
 		return len(b), nil
 	}
 	addr, why, _ := strings.Cut(rest, ": ")
 	if r.shouldLog(addr, time.Now()) {
-		r.log.Warn("API connection refused; more of this address are not said for a minute", "address", addr, "err", why)
+		r.log.Warn("API connection failed the TLS handshake (logged at most once a minute per address)", "address", addr, "err", why)
 	}
 	return len(b), nil
 }
 
-// shouldLog reports whether a refusal of addr is to be logged now, and records that.
+// shouldLog reports whether a failure from addr should be logged now, and records that.
 func (r *httpErrorLog) shouldLog(addr string, now time.Time) bool {
 	host, _, err := net.SplitHostPort(addr)
 	if err != nil {

@@ -20,13 +20,13 @@ import (
 	"supd/supervisor/spec"
 )
 
-// Ports where a join address names none: the API's, and gossip's.
+// Default ports of the API and of gossip, for join addresses without a port.
 const (
 	joinPort   = "7950"
 	gossipPort = "7952"
 )
 
-// Pauses between attempts to be let in.
+// Minimum and maximum backoff between attempts to join.
 const (
 	joinAgain   = time.Second
 	joinLongest = 15 * time.Second
@@ -79,13 +79,13 @@ func (j *joiner) waits(why string) {
 	j.log.Info("waiting", "reason", why)
 }
 
-// noClusterAdvice tells the operator what to do with a node that has no cluster.
+// noClusterAdvice explains what to do with a node that has no cluster.
 func (j *joiner) noClusterAdvice() string {
-	return fmt.Sprintf("this node belongs to no cluster: form one with supctl --addr %s cluster init, "+
-		"or join one with a token (supctl cluster join-token, there): supd join TOKEN", spec.ShellWord("unix://"+j.config.Socket))
+	return fmt.Sprintf("this node is not part of a cluster. To create a new cluster, run supctl --addr %s cluster init on this host. "+
+		"To join an existing cluster, get a token from it (supctl cluster join-token) and run: supd join TOKEN", spec.ShellWord("unix://"+j.config.Socket))
 }
 
-// joinByToken asks the cluster's addresses, one after the other, until one lets this node in.
+// joinByToken tries the cluster's addresses in turn until one admits this node.
 func (j *joiner) joinByToken(ctx context.Context) error {
 	in, err := j.application()
 	if err != nil {
@@ -102,7 +102,7 @@ func (j *joiner) joinByToken(ctx context.Context) error {
 		}
 		if why != logged {
 			logged = why
-			j.waits("to be let into the cluster: " + why)
+			j.waits("to be admitted to the cluster: " + why)
 		}
 		select {
 		case <-time.After(pause):
@@ -133,7 +133,7 @@ func (j *joiner) application() (*application, error) {
 		return nil, err
 	}
 	if t.Kind != pki.JoinToken {
-		return nil, errors.New("cannot join: the token is an account's; a node joins with one of: supctl cluster join-token")
+		return nil, errors.New("cannot join: this is an account token, not a join token. To create a join token, run: supctl cluster join-token")
 	}
 	in := &application{tls: pki.Pinned(t.Pin, nil)}
 	from := j.config.Join // the configuration overrides the token's addresses
@@ -144,7 +144,7 @@ func (j *joiner) application() (*application, error) {
 		in.addrs = append(in.addrs, APIAddress(addr))
 	}
 	if len(in.addrs) == 0 {
-		return nil, errors.New("cannot join: this token does not say where the cluster is; name a node of it (join)")
+		return nil, errors.New("cannot join: the token does not include the cluster's address. Set join in the configuration to the address of an existing node")
 	}
 	if err := checkReach(j.config, in.addrs); err != nil {
 		return nil, err
@@ -173,7 +173,7 @@ func (j *joiner) askEach(ctx context.Context, in *application) (w *client.Welcom
 		}
 		var e *spec.Error
 		if errors.As(err, &e) && e.Code != spec.CodeNoLeader && e.Code != spec.CodeInternal && e.Reason != "TooManyRequests" {
-			return nil, "", fmt.Errorf("%s answers: %w", addr, err)
+			return nil, "", fmt.Errorf("%s rejected the request: %w", addr, err)
 		}
 		sure := e != nil && slices.Contains([]string{api.ReasonNoDaemon, api.ReasonNoLeader, api.ReasonTooMany}, e.Reason)
 		in.unsure = in.unsure || !sure
@@ -184,12 +184,12 @@ func (j *joiner) askEach(ctx context.Context, in *application) (w *client.Welcom
 		whys = append(whys, err.Error())
 	}
 	if foreign == len(whys) {
-		return nil, "", fmt.Errorf("the token is another cluster's, or the address: %s", strings.Join(whys, "; "))
+		return nil, "", fmt.Errorf("the token and the address belong to different clusters: %s", strings.Join(whys, ", "))
 	}
-	return nil, strings.Join(whys, "; "), nil
+	return nil, strings.Join(whys, ", "), nil
 }
 
-// APIAddress adds the port of the API to the address of a node that names none.
+// APIAddress adds the default API port to an address that has no port.
 func APIAddress(addr string) string { return withPort(addr, joinPort) }
 
 // withPort adds a port to an address that has none.
@@ -213,6 +213,6 @@ func (j *joiner) accept(w *client.Welcome) error {
 	if err := j.creds.Files().SaveCertificate([]byte(w.Certificate)); err != nil {
 		return err
 	}
-	j.log.Info("let into the cluster; the token is not needed any more", "cluster", w.ClusterID)
+	j.log.Info("admitted to the cluster, the join token is no longer needed", "cluster", w.ClusterID)
 	return nil
 }

@@ -27,10 +27,10 @@ type keeperWatch struct {
 	client  *keeper.Client
 	node    string
 	dir     string // DATA/keeper
-	binary  string // "": beside this program, then in PATH
+	binary  string // "" means next to this binary, or else in PATH
 	pidFile string
 	managed bool   // systemd starts the keeper
-	cgroup  string // name of the members' subtree, the same for the directory's life
+	cgroup  string // name of the members' subtree, which is fixed for a data directory
 	log     *slog.Logger
 	disk    onDisk
 }
@@ -39,7 +39,7 @@ const (
 	// keeperHello bounds the wait for a keeper's answer, keeperStart the wait for a new keeper's first answer.
 	keeperHello = 2 * time.Second
 	keeperStart = 5 * time.Second
-	keeperRetry = 2 * time.Second // the longest pause between two tries
+	keeperRetry = 2 * time.Second // the maximum backoff
 )
 
 // run keeps a keeper running until ctx ends, and leaves it running then.
@@ -52,11 +52,11 @@ func (k *keeperWatch) run(ctx context.Context) error {
 		}
 		if err == nil {
 			wait, logged = 0, ""
-			continue // it was there, and is dead now
+			continue // the keeper was running and has exited
 		}
 		if err.Error() != logged {
 			logged = err.Error()
-			k.log.Error("no keeper: members run on, but none can be started or stopped", "err", err)
+			k.log.Error("keeper is unavailable: members keep running, but cannot be started or stopped", "err", err)
 		}
 		wait = min(keeperRetry, max(2*wait, 50*time.Millisecond))
 		retry.Pause(ctx, wait)
@@ -64,7 +64,7 @@ func (k *keeperWatch) run(ctx context.Context) error {
 	return nil
 }
 
-// round finds or starts a keeper, and returns nil when that one has died.
+// round finds or starts a keeper, and returns nil when that keeper has exited.
 func (k *keeperWatch) round(ctx context.Context) error {
 	info, err := k.hello(ctx)
 	if err != nil {
@@ -91,7 +91,7 @@ func (k *keeperWatch) start(ctx context.Context) (keeper.Info, error) {
 		return keeper.Info{}, err
 	}
 	if own {
-		k.log.Warn("supd-keeper is neither beside this program nor in PATH; this program stands in for it")
+		k.log.Warn("supd-keeper not found next to supd or in PATH, using the supd binary as the keeper")
 	}
 	if err := os.MkdirAll(k.dir, 0o711); err != nil {
 		return keeper.Info{}, fmt.Errorf("cannot start the keeper: %w", err)
@@ -111,29 +111,29 @@ func (k *keeperWatch) start(ctx context.Context) (keeper.Info, error) {
 		return keeper.Info{}, fmt.Errorf("cannot start the keeper: %w", err)
 	}
 	k.log.Info("keeper started", "pid", cmd.Process.Pid)
-	k.writePID(cmd.Process.Pid) // at once: it outlives a daemon that ends now
+	k.writePID(cmd.Process.Pid) // immediately, because the keeper survives if the daemon exits now
 	began := time.Now()
 	for {
 		info, err := k.hello(ctx)
 		if err == nil {
-			if info.PID != cmd.Process.Pid { // another one was faster; ours ends by itself
-				_ = k.reap(cmd.Process.Pid) // how it ended is no matter: the other one serves
+			if info.PID != cmd.Process.Pid { // another keeper started first, so ours will exit
+				_ = k.reap(cmd.Process.Pid) // its exit status does not matter
 				k.writePID(info.PID)
 			}
 			return info, nil
 		}
 		if ended := k.reap(cmd.Process.Pid); ended != nil {
-			return keeper.Info{}, fmt.Errorf("cannot start the keeper: it ended at once (%v): %s", ended, stderr.text())
+			return keeper.Info{}, fmt.Errorf("cannot start the keeper: the process exited immediately (%v): %s", ended, stderr.text())
 		}
 		if ctx.Err() != nil || time.Since(began) > keeperStart {
-			return keeper.Info{}, fmt.Errorf("cannot start the keeper: it runs but does not answer: %w", err)
+			return keeper.Info{}, fmt.Errorf("cannot start the keeper: the process is running but not responding: %w", err)
 		}
 		retry.Pause(ctx, 5*time.Millisecond)
 	}
 }
 
-// reap collects a child that has ended and says how; nil while it runs, or when it
-// is no child of ours.
+// reap collects a child that has exited and returns its status. It returns nil if the process is still running or is
+// not our child.
 func (k *keeperWatch) reap(pid int) error {
 	var status syscall.WaitStatus
 	got, err := syscall.Wait4(pid, &status, syscall.WNOHANG, nil)
@@ -148,11 +148,11 @@ func (k *keeperWatch) reap(pid int) error {
 
 func (k *keeperWatch) writePID(pid int) {
 	if err := durable.WriteFile(k.pidFile, []byte(strconv.Itoa(pid)+"\n"), 0o644); err != nil {
-		k.log.Warn("keeper's pid not noted", "err", err)
+		k.log.Warn("failed to write the keeper's PID file", "err", err)
 	}
 }
 
-// watch notes the keeper's pid and returns nil when it has died.
+// watch records the keeper's PID and returns nil when the keeper has exited.
 func (k *keeperWatch) watch(ctx context.Context, info keeper.Info) error {
 	fd, err := unix.PidfdOpen(info.PID, unix.PIDFD_NONBLOCK)
 	if errors.Is(err, unix.ESRCH) {
@@ -163,7 +163,7 @@ func (k *keeperWatch) watch(ctx context.Context, info keeper.Info) error {
 	}
 	f := os.NewFile(uintptr(fd), "pidfd")
 	defer f.Close()
-	// The number may have passed to another process before the descriptor held it.
+	// The PID may have been reused before the pidfd was opened.
 	if again, err := k.hello(ctx); err != nil || again.PID != info.PID {
 		return err
 	}
@@ -171,7 +171,7 @@ func (k *keeperWatch) watch(ctx context.Context, info keeper.Info) error {
 	k.compare(ctx, info)
 	stop := context.AfterFunc(ctx, func() {
 		if err := f.SetReadDeadline(time.Now()); err != nil {
-			k.log.Error("watch of the keeper cannot be ended", "err", err)
+			k.log.Error("failed to stop watching the keeper", "err", err)
 		}
 	})
 	defer stop()
@@ -190,15 +190,14 @@ func (k *keeperWatch) watch(ctx context.Context, info keeper.Info) error {
 		return fmt.Errorf("cannot watch the keeper: %w", err)
 	}
 	ended := k.reap(info.PID)
-	k.log.Warn("keeper has died", "pid", info.PID, "reason", fmt.Sprint(ended))
+	k.log.Warn("keeper exited", "pid", info.PID, "reason", fmt.Sprint(ended))
 	return nil
 }
 
-// capture is an unnamed file that holds what the keeper says before it has a log.
+// capture is an unlinked file that holds the keeper's output from before it opens its log.
 type capture struct{ f *os.File }
 
-// file returns the file, or nil when there can be none: a full disk must not keep
-// the keeper from starting.
+// file returns the file, or nil if it cannot be created. A full disk must not prevent the keeper from starting.
 func (c *capture) file(dir string) io.Writer {
 	f, err := os.CreateTemp(dir, "start-*.log")
 	if err != nil {
@@ -214,27 +213,27 @@ func (c *capture) file(dir string) io.Writer {
 
 func (c *capture) close() {
 	if c.f != nil {
-		_ = c.f.Close() // its text was read, or is of no use
+		_ = c.f.Close() // its content was read, or is not needed
 	}
 }
 
 func (c *capture) text() string {
 	if c.f == nil {
-		return "it said nothing"
+		return "no output"
 	}
 	b := make([]byte, 4096)
 	n, err := c.f.ReadAt(b, 0)
 	if n == 0 && err != nil {
-		return "it said nothing"
+		return "no output"
 	}
 	return strings.TrimSpace(string(b[:n]))
 }
 
-// KeeperName is the name that a keeper runs under. A supd that is started under it
-// is a keeper: so `go run ./cmd/supd dev` works, where only supd was built.
+// KeeperName is the program name of a keeper. A supd binary started under this name acts as a keeper, so that
+// `go run ./cmd/supd dev` works although it builds only supd.
 const KeeperName = "supd-keeper"
 
-// keeperBinary finds the keeper's program; own when that is this one.
+// keeperBinary finds the keeper's binary. own is true if that is the running binary.
 func keeperBinary(configured string) (path string, own bool, err error) {
 	if configured != "" {
 		return configured, false, nil
@@ -250,7 +249,7 @@ func keeperBinary(configured string) (path string, own bool, err error) {
 		return p, false, nil
 	}
 	if err != nil {
-		return "", false, fmt.Errorf("cannot find supd-keeper beside this program or in PATH; set keeper_binary: %w", err)
+		return "", false, fmt.Errorf("cannot find supd-keeper next to supd or in PATH (set keeper_binary to its path): %w", err)
 	}
 	return self, true, nil
 }

@@ -22,11 +22,11 @@ import (
 func (k *keeperWatch) Upgrade(ctx context.Context) (api.KeeperUpgrade, error) {
 	before, err := k.hello(ctx)
 	if err != nil {
-		return api.KeeperUpgrade{}, keeperError("cannot upgrade the keeper of node "+k.node, err)
+		return api.KeeperUpgrade{}, k.apiError("cannot upgrade the keeper on node "+k.node, err)
 	}
 	after, err := k.client.Upgrade(ctx, k.successor())
 	if err != nil {
-		return api.KeeperUpgrade{}, keeperError("cannot upgrade the keeper of node "+k.node, err)
+		return api.KeeperUpgrade{}, k.apiError("cannot upgrade the keeper on node "+k.node, err)
 	}
 	k.compare(ctx, after)
 	return api.KeeperUpgrade{From: before.Version, Version: after.Version, PID: after.PID}, nil
@@ -36,7 +36,7 @@ func (k *keeperWatch) Upgrade(ctx context.Context) (api.KeeperUpgrade, error) {
 func (k *keeperWatch) Status(ctx context.Context) (spec.KeeperStatus, error) {
 	i, err := k.hello(ctx)
 	if err != nil {
-		return spec.KeeperStatus{}, keeperError("cannot ask the keeper of node "+k.node, err)
+		return spec.KeeperStatus{}, k.apiError("cannot get the status of the keeper on node "+k.node, err)
 	}
 	return k.status(ctx, i), nil
 }
@@ -68,9 +68,9 @@ func (k *keeperWatch) compare(ctx context.Context, i keeper.Info) {
 	switch u := k.status(ctx, i).Upgrade; {
 	case ctx.Err() != nil:
 	case u.OnDisk == nil:
-		k.log.Warn("cannot tell which keeper is on disk", "binary", u.Binary, "err", u.OnDiskReason)
+		k.log.Warn("cannot determine the version of the installed keeper binary", "binary", u.Binary, "err", u.OnDiskReason)
 	case u.Possible:
-		k.log.Info("another version of the keeper is on disk: an upgrade is possible: supctl node upgrade-keeper NODE",
+		k.log.Info("a different keeper version is installed. To switch to it, run: supctl node upgrade-keeper NODE",
 			"node", k.node, "version", i.Version, "binary", u.Binary, "onDisk", *u.OnDisk)
 	}
 }
@@ -91,21 +91,21 @@ func (k *keeperWatch) successor() string {
 	return path
 }
 
-// keeperError gives a keeper's error its code.
-func keeperError(what string, err error) error {
+// apiError adds an API code and advice to a keeper's error.
+func (k *keeperWatch) apiError(what string, err error) error {
 	code := spec.CodeInternal
 	next := ""
 	switch {
 	case errors.Is(err, keeper.ErrDown):
-		code, next = spec.CodeNoLeader, "; supd starts one, or tells its log why it can't"
+		code, next = spec.CodeNoLeader, ". The keeper is restarted automatically. If it stays down, check the supd log on that node"
 	case errors.Is(err, keeper.ErrBusy):
-		code, next = spec.CodeRefused, "; nothing has changed: try again when that is over"
+		code, next = spec.CodeRefused, ". Nothing was changed. Retry when the keeper is no longer busy"
 	case errors.Is(err, keeper.ErrNotUpgraded):
-		code, next = spec.CodeRefused, "; nothing has changed: put a supd-keeper there that can go on with this state, and try again"
+		code, next = spec.CodeRefused, ". Nothing was changed. Install a version of supd-keeper that can take over the current state, then retry"
 	case errors.Is(err, keeper.ErrProtocol), errors.Is(err, keeper.ErrInvalid):
 		code = spec.CodeRefused
 	case errors.Is(err, context.DeadlineExceeded):
-		code, next = spec.CodeTimeout, "; what became of it is shown by supctl describe node"
+		code, next = spec.CodeTimeout, ". To check the result, run: supctl describe node "+k.node
 	}
 	e := spec.Errorf(code, "%s: %v%s", what, err, next)
 	if code == spec.CodeRefused {
@@ -116,7 +116,7 @@ func keeperError(what string, err error) error {
 
 // onDisk caches the version of the keeper's binary until the file changes.
 type onDisk struct {
-	mu   sync.Mutex // guards what follows; held while the file is asked
+	mu   sync.Mutex // guards what follows, and is held while the binary runs
 	id   diskFile
 	said string
 	err  error
@@ -130,10 +130,10 @@ type diskFile struct {
 	mtime time.Time
 }
 
-// version asks a binary which keeper it is.
+// version returns the version of a keeper binary.
 func (d *onDisk) version(ctx context.Context, path string) (string, error) {
 	if path == "" {
-		return "", errors.New("it is not known where the keeper's binary is")
+		return "", errors.New("the path of the keeper binary is unknown")
 	}
 	info, err := os.Stat(path)
 	if err != nil {
@@ -155,7 +155,7 @@ func (d *onDisk) version(ctx context.Context, path string) (string, error) {
 	return said, err
 }
 
-// askVersion runs a keeper's binary for its version.
+// askVersion runs a keeper binary to get its version.
 func askVersion(ctx context.Context, path string) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, keeperHello)
 	defer cancel()
@@ -164,7 +164,7 @@ func askVersion(ctx context.Context, path string) (string, error) {
 	cmd.WaitDelay = time.Second / 2
 	out, err := cmd.Output()
 	if ctx.Err() != nil {
-		err = fmt.Errorf("no answer within %s", keeperHello)
+		err = fmt.Errorf("timed out after %s", keeperHello)
 	}
 	if err != nil {
 		return "", fmt.Errorf("%s version: %w", path, err)
@@ -172,7 +172,7 @@ func askVersion(ctx context.Context, path string) (string, error) {
 	var version string
 	var protocol int
 	if _, err := fmt.Sscanf(strings.TrimSpace(string(out)), KeeperName+" %s protocol %d", &version, &protocol); err != nil {
-		return "", fmt.Errorf("%s version: %.100q is no answer of a keeper's", path, out)
+		return "", fmt.Errorf("%s version: unexpected output %.100q", path, out)
 	}
 	return version, nil
 }

@@ -18,14 +18,14 @@ import (
 
 // leader sends the agent's requests to the leader, which is this node or another.
 type leader struct {
-	node    string       // this one's name
+	node    string       // this node's name
 	turn    atomic.Int64 // see nextNodeToAsk
 	cluster *cluster
 	control *control.Control
 	// tlsWith returns a configuration that accepts only the node with this id. Addresses come from gossip, and another
 	// node that answers at the leader's address must not grant leases.
 	tlsWith func(id string) *tls.Config
-	// wantSeed is called when the leader wants this node to fetch the seed.
+	// wantSeed is called when the leader instructs this node to fetch the seed.
 	wantSeed func()
 
 	mu      sync.Mutex // guards clients
@@ -91,7 +91,7 @@ func (l *leader) Register(ctx context.Context, n state.Node) error {
 	return err
 }
 
-// Report tells the cluster what changed on this node.
+// Report sends this node's changes to the leader.
 func (l *leader) Report(ctx context.Context, r state.Report) error {
 	return l.ask(ctx, func(ctx context.Context, c *client.Client) error {
 		if c == nil {
@@ -112,8 +112,8 @@ func (l *leader) propose(ctx context.Context, node string, cmd state.Command) er
 	return nil
 }
 
-// ask calls f with the leader's client, nil when this node leads. The call ends
-// when another node becomes the leader: the old one may be hung.
+// ask calls f with the leader's client, or with nil if this node is the leader. The call is canceled when another
+// node becomes the leader, because the old one may be hung.
 func (l *leader) ask(ctx context.Context, f func(context.Context, *client.Client) error) error {
 	changed := l.cluster.store.LeaderChanged()
 	rs := l.cluster.Lead()
@@ -129,7 +129,7 @@ func (l *leader) ask(ctx context.Context, f func(context.Context, *client.Client
 		if answered, err := l.askAnotherNode(ctx, f); answered {
 			return err
 		}
-		return &spec.Error{Code: spec.CodeNoLeader, Reason: api.ReasonNoLeader, Message: "no leader is known"}
+		return &spec.Error{Code: spec.CodeNoLeader, Reason: api.ReasonNoLeader, Message: "this node is not in contact with a leader"}
 	}
 	c, err := l.client(id, addr)
 	if err != nil {
@@ -157,7 +157,7 @@ func (l *leader) ask(ctx context.Context, f func(context.Context, *client.Client
 	return f(ctx, c)
 }
 
-// client is for the API of the server id at addr.
+// client returns an API client for the server id at addr.
 func (l *leader) client(id, addr string) (*client.Client, error) {
 	id, _ = control.SplitServer(id)
 	key := id + " " + addr
@@ -174,7 +174,7 @@ func (l *leader) client(id, addr string) (*client.Client, error) {
 	return c, nil
 }
 
-// close ends idle connections.
+// close closes idle connections.
 func (l *leader) close() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -183,11 +183,11 @@ func (l *leader) close() {
 	}
 }
 
-// askAnotherNode is for a node that knows no leader: it asks the other nodes, one a call, because one of them may lead.
-// A node that cannot write its log hears of no new leader, and keeps its lease this way.
+// askAnotherNode is used when no leader is known. It tries one other node per call, because one of them may be the
+// leader. A node that cannot write its log never learns of a new leader, and keeps its lease this way.
 //
-// After a success the same node is asked again. The only errors that count as answers are the leader's judgement
-// on this machine, and that this node was forgotten, which any node may say.
+// After a success the same node is asked again. Only two errors count as answers: the leader's decision about this
+// host, and that this node was forgotten, which any node may report.
 func (l *leader) askAnotherNode(ctx context.Context, f func(context.Context, *client.Client) error) (answered bool, err error) {
 	turn := int(l.turn.Load())
 	id, addr := l.nextNodeToAsk(turn)
@@ -236,7 +236,7 @@ func (l *leader) nextNodeToAsk(turn int) (id, addr string) {
 	return it[0], it[1]
 }
 
-// anotherNodeTimeout bounds the question to another node than the leader.
+// anotherNodeTimeout bounds a request to a node that may not be the leader.
 const anotherNodeTimeout = 500 * time.Millisecond
 
 // otherAPIs are the addresses of the other nodes' APIs, the leader's first.

@@ -19,14 +19,14 @@ import (
 )
 
 // listenSocket listens on a unix socket that only its group may open, or every user with socket_read. The socket gets
-// its mode and group under another name and is then renamed. So no client sees it half made, and the socket of a
+// its mode and group under another name and is then renamed. So no client sees it incomplete, and the socket of a
 // crashed daemon is replaced.
 func (d *Daemon) listenSocket(path, group string) (net.Listener, error) {
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 		return nil, fmt.Errorf("cannot listen on %s: %w", path, err)
 	}
 	if answers(path) {
-		return nil, fmt.Errorf("cannot listen on %s: another daemon answers there", path)
+		return nil, fmt.Errorf("cannot listen on %s: another daemon is already using the socket", path)
 	}
 	tmp := path + ".new"
 	if err := os.Remove(tmp); err != nil && !errors.Is(err, os.ErrNotExist) {
@@ -89,7 +89,7 @@ func (d *Daemon) giveToGroup(path, group string) error {
 	g, err := user.LookupGroup(group)
 	if err != nil {
 		if group == configs.DefaultSocketGroup {
-			d.log.Debug("socket has no group of its own", "group", group)
+			d.log.Debug("default socket group not found, using the daemon's group", "group", group)
 			return nil
 		}
 		return refuse(fmt.Errorf("socket_group: %w", err))
@@ -140,7 +140,7 @@ func groupOf(path string) (uint32, error) {
 	}
 	st, ok := fi.Sys().(*syscall.Stat_t)
 	if !ok {
-		return 0, fmt.Errorf("cannot listen on %s: its group is not known", path)
+		return 0, fmt.Errorf("cannot listen on %s: cannot determine the socket's group", path)
 	}
 	return st.Gid, nil
 }

@@ -28,7 +28,7 @@ func (l *loopbackLock) acquire(ctx context.Context, c state.Cluster) {
 	}
 	prefix, err := netip.ParsePrefix(c.PlanCIDR)
 	if err != nil {
-		l.log.Error("the cluster's address plan cannot be read", "plan", c.PlanCIDR, "err", err)
+		l.log.Error("cannot parse the cluster's address plan", "plan", c.PlanCIDR, "err", err)
 		return
 	}
 	l.mu.Lock()
@@ -44,14 +44,14 @@ func (l *loopbackLock) acquire(ctx context.Context, c state.Cluster) {
 		l.holdErr = err.Error()
 		l.mu.Unlock()
 		if !logged {
-			l.log.Error("the cluster's loopback addresses are not ours", "plan", c.PlanCIDR, "err", err)
+			l.log.Error("cannot reserve the cluster's loopback addresses", "plan", c.PlanCIDR, "err", err)
 		}
 		return
 	}
 	l.replace(hold)
 }
 
-// replace releases the present share and keeps h, which may be nil.
+// replace releases the current share and keeps h, which may be nil.
 func (l *loopbackLock) replace(h *netid.Hold) {
 	l.mu.Lock()
 	old := l.hold
@@ -59,7 +59,7 @@ func (l *loopbackLock) replace(h *netid.Hold) {
 	l.mu.Unlock()
 	if old != nil {
 		if err := old.Close(); err != nil {
-			l.log.Warn("loopback plan not let go", "err", err)
+			l.log.Warn("failed to release the cluster's loopback addresses", "err", err)
 		}
 	}
 }

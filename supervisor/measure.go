@@ -7,7 +7,7 @@ import (
 	"supd/supervisor/keeper"
 )
 
-// newMeter makes the meter of this node. The agent must be open.
+// newMeter creates this node's meter. The agent must be open.
 func (d *Daemon) newMeter() *meter.Meter {
 	c := d.o.Config
 	kc := keeper.Dial(c.KeeperSocket())

@@ -36,9 +36,9 @@ var _ server.Membership = (*membership)(nil)
 // Init forms a cluster of this daemon alone.
 func (m *membership) Init(ctx context.Context) error {
 	if why := m.mayInit(); why != "" {
-		return &spec.Error{Code: spec.CodeRefused, Reason: spec.ReasonClusterExists, Message: "cannot form a new cluster: " + why}
+		return &spec.Error{Code: spec.CodeRefused, Reason: spec.ReasonClusterExists, Message: "cannot create a new cluster: " + why}
 	}
-	m.log.Info("forming a cluster of this node, as asked")
+	m.log.Info("creating a new cluster with this node as its first node")
 	m.id.Alone = true
 	if err := m.id.Save(); err != nil {
 		return err
@@ -55,7 +55,7 @@ func (m *membership) Init(ctx context.Context) error {
 		case <-viewChanged:
 		case <-leaderChanged:
 		case <-ctx.Done():
-			return fmt.Errorf("cannot form a new cluster: %w; the daemon's log tells more", ctx.Err())
+			return fmt.Errorf("cannot create a new cluster: %w. For details, see the daemon's log", ctx.Err())
 		}
 	}
 }
@@ -63,22 +63,22 @@ func (m *membership) Init(ctx context.Context) error {
 func (m *membership) mayInit() string {
 	switch c := m.config; {
 	case m.store.HasState() && m.store.View().Cluster.ID != "":
-		return fmt.Sprintf("node %s is part of cluster %s", m.id.Name, m.store.View().Cluster.ID)
+		return fmt.Sprintf("node %s is already part of cluster %s", m.id.Name, m.store.View().Cluster.ID)
 	case m.store.HasState():
-		return fmt.Sprintf("node %s is part of a cluster already, and waits for its leader", m.id.Name)
+		return fmt.Sprintf("node %s is already part of a cluster and is waiting for a leader", m.id.Name)
 	case m.id.Store > 0:
-		return fmt.Sprintf("node %s has been part of one, and gave its raft store up to be taken back into that (supd recover --rejoin); "+
-			"if no voter of it has a whole store any more: supd recover --from-snapshot FILE", m.id.Name)
+		return fmt.Sprintf("node %s is waiting to rejoin its previous cluster (after supd recover --rejoin). "+
+			"If no voter of that cluster has an intact Raft store, run: supd recover --from-snapshot FILE", m.id.Name)
 	case c.BootstrapExpect > 0:
-		return fmt.Sprintf("bootstrap_expect is %d: the cluster forms itself when %d nodes have found each other", c.BootstrapExpect, c.BootstrapExpect)
+		return fmt.Sprintf("bootstrap_expect is %d, so the cluster forms automatically once that many nodes are running", c.BootstrapExpect)
 	case needsToken(c, m.Credentials):
-		return "this node is to join one, with the token that it was given"
+		return "this node is configured with a token to join an existing cluster"
 	case m.Files().Certificate() != nil && !m.HasSeed():
-		return "this node has been let into one, and waits for its leader"
+		return "this node has already been admitted to a cluster and is waiting for a leader"
 	}
 	for _, p := range m.gossip.Nodes() {
 		if p.ID != m.id.ID && p.ClusterID != "" && p.Alive {
-			return fmt.Sprintf("node %s is here, of cluster %s; join that one: supctl cluster join-token, there", p.Name, p.ClusterID)
+			return fmt.Sprintf("found node %s, which belongs to cluster %s. To join that cluster, create a token on one of its nodes: supctl cluster join-token", p.Name, p.ClusterID)
 		}
 	}
 	return ""
@@ -93,7 +93,7 @@ func (m *membership) Welcome(in client.JoinRequest) (client.Welcome, error) {
 	return w, err
 }
 
-// WhyNotIn says why the cluster does not take a node in.
+// WhyNotIn returns the reason why the cluster does not add a node.
 func (m *membership) WhyNotIn(nodeID string) string { return m.control.WhyNotIn(nodeID) }
 
 // MayLeave returns an error if the node cannot leave now.
@@ -116,24 +116,24 @@ func (m *membership) Yield(ctx context.Context) error {
 		case <-changed:
 		case <-time.After(100 * time.Millisecond):
 		case <-ctx.Done():
-			return fmt.Errorf("no other node leads yet: %w", ctx.Err())
+			return fmt.Errorf("no other node has become the leader yet: %w", ctx.Err())
 		}
 	}
 }
 
-// Seed gives the cluster's secret to a node that is no worker.
+// Seed gives the cluster's secret to a node that is not a worker.
 func (m *membership) Seed(nodeID string) (string, error) {
 	// A new voter could lead before it has the next seed.
-	if err := m.store.View().Cluster.CheckNoRotation("hand out the cluster's secret"); err != nil {
+	if err := m.store.View().Cluster.CheckNoRotation("share the cluster's secret"); err != nil {
 		return "", err
 	}
 	seed := m.Files().Seed()
 	switch {
 	case !m.store.View().MayHoldSecret(nodeID):
-		return "", &spec.Error{Code: spec.CodeRefused, Reason: spec.ReasonForbidden, Message: "the cluster's secret is for registered nodes that are not workers, and node " + nodeID + " is none"}
+		return "", &spec.Error{Code: spec.CodeRefused, Reason: spec.ReasonForbidden, Message: "node " + nodeID + " cannot receive the cluster's secret because it is a worker or is not registered"}
 	case seed.IsZero():
-		return "", &spec.Error{Code: spec.CodeNoLeader, Reason: api.ReasonNoLeader, Message: "the leader does not hold the cluster's secret yet"}
+		return "", &spec.Error{Code: spec.CodeNoLeader, Reason: api.ReasonNoLeader, Message: "the leader does not have the cluster's secret yet"}
 	}
-	m.log.Info("cluster's secret handed to a node", "for", nodeID)
+	m.log.Info("sent the cluster's secret to a node", "for", nodeID)
 	return seed.Text(), nil
 }

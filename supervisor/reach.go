@@ -8,7 +8,7 @@ import (
 	"supd/configs"
 )
 
-// checkReach refuses a new node's configuration if a join address is on another machine, from which the node or its
+// checkReach rejects a new node's configuration if a join address is on another host, from which the node or its
 // members could not be reached. The error names the lines to change.
 func checkReach(c configs.Daemon, join []string) error {
 	for _, addr := range join {
@@ -21,14 +21,14 @@ func checkReach(c configs.Daemon, join []string) error {
 			continue
 		}
 		if lines := linesToChange(c, host); len(lines) > 0 {
-			return fmt.Errorf("cannot join the node at %s: it is on another machine, which cannot reach this node by a loopback address; "+
-				"set in the configuration: %s (on a host with systemd `supd join TOKEN` does it)", host, strings.Join(lines, ", "))
+			return fmt.Errorf("cannot join the node at %s: it is on another host and cannot reach this node's loopback address. "+
+				"On a host with systemd, supd join TOKEN configures the addresses for you. Otherwise, set these keys in the configuration: %s", host, strings.Join(lines, ", "))
 		}
 	}
 	return nil
 }
 
-// checkNotCutOff returns an error if the node would listen on loopback although one of its peers is on another machine.
+// checkNotCutOff returns an error if the node would listen on loopback although one of its peers is on another host.
 // Such a node could never report to the leader.
 func checkNotCutOff(c configs.Daemon, peers []string) error {
 	if len(c.LoopbackListeners()) == 0 {
@@ -41,8 +41,8 @@ func checkNotCutOff(c configs.Daemon, peers []string) error {
 			return err
 		}
 		if !here && host != "" {
-			return fmt.Errorf("cannot start: node %s is configured with a loopback address, but its cluster has a node on another machine (%s). "+
-				"The configuration file may have been overwritten. Run supd init to restore the addresses, or set: %s",
+			return fmt.Errorf("cannot start: node %s is configured with a loopback address, but its cluster has a node on another host (%s). "+
+				"The configuration file may have been overwritten. Run supd init to restore the addresses, or set these keys: %s",
 				c.Name, host, strings.Join(linesToChange(c, host), ", "))
 		}
 	}
@@ -55,7 +55,7 @@ func (d *Daemon) checkAddresses() error {
 	self := v.NodeByID(d.id.ID)
 	justRecovered := v.Cluster.Recovered != "" && v.Cluster.Frozen != nil
 	if justRecovered || self != nil && configs.IsLoopback(hostOf(self.Raft)) {
-		return nil // a snapshot may be restored on loopback on purpose, to look at it away from its cluster
+		return nil // a snapshot may be restored on loopback on purpose, to inspect it in isolation
 	}
 	var peers []string
 	for n := range v.Nodes() {
@@ -77,9 +77,9 @@ func hostOf(addr string) string {
 	return strings.Trim(addr, "[]")
 }
 
-// linesToChange returns the configuration lines that would let the machine at host reach this node.
+// linesToChange returns the configuration lines that would let host reach this node.
 func linesToChange(c configs.Daemon, host string) (lines []string) {
-	ip := "ADDRESS" // of this host; a name is not looked up for it
+	ip := "ADDRESS" // a placeholder for this host's address, because host names are not resolved
 	if net.ParseIP(host) != nil {
 		if own, err := configs.AddressTowards(host); err == nil && !own.IsLoopback() {
 			ip = own.String()

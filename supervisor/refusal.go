@@ -5,7 +5,7 @@ import (
 	"syscall"
 )
 
-// refusal marks an error that would end every later start too, until an operator acts.
+// refusal marks an error that would also fail every later start, until an operator acts.
 type refusal struct{ error }
 
 func (r refusal) Unwrap() error { return r.error }

@@ -22,13 +22,13 @@ import (
 	"supd/supervisor/sys/durable"
 )
 
-// Run runs until ctx ends. It stops no member: it hands leadership over, says that
-// this node leaves on purpose, and ends. The keeper and all members run on.
+// Run runs the daemon until ctx ends. It then transfers leadership, announces that the shutdown is intentional, and
+// returns. The keeper and all members keep running.
 func (d *Daemon) Run(ctx context.Context) error {
 	d.closers = nil // from here on each part closes what it has opened
 	pid := filepath.Join(d.o.Config.DataDir, "supd.pid")
 	if err := durable.WriteFile(pid, []byte(strconv.Itoa(os.Getpid())+"\n"), 0o644); err != nil {
-		d.log.Warn("pid not noted", "err", err)
+		d.log.Warn("failed to write the PID file", "err", err)
 	}
 	d.abstainIfMoved()
 	base, stop := context.WithCancel(context.WithoutCancel(ctx))
@@ -58,7 +58,7 @@ func (d *Daemon) Run(ctx context.Context) error {
 	g.Go(func() error { return d.cluster.host.run(base) })
 	d.serve(g, base, d.socket)
 	d.serve(g, base, tls.NewListener(d.tcp, d.creds.Files().APIServer()))
-	d.log.Info("supd runs", "version", d.o.Version, "api", d.meta.API, "socket", d.o.Config.Socket)
+	d.log.Info("supd started", "version", d.o.Version, "api", d.meta.API, "socket", d.o.Config.Socket)
 	if d.o.Ready != nil {
 		d.o.Ready()
 	}
@@ -77,16 +77,16 @@ func (d *Daemon) Run(ctx context.Context) error {
 	})
 	err := g.Wait()
 	if cerr := d.closeShared(); cerr != nil {
-		d.log.Debug("not all was closed cleanly", "err", cerr)
+		d.log.Debug("failed to close some connections cleanly", "err", cerr)
 	}
 	if ctx.Err() != nil && errors.Is(err, context.Canceled) {
 		err = nil
 	}
 	if err == nil {
 		if rerr := removeOwn(pid, d.o.Config.Socket); rerr != nil {
-			d.log.Debug("pid file or socket not removed", "err", rerr)
+			d.log.Debug("failed to remove the PID file or the socket", "err", rerr)
 		}
-		d.log.Info("supd ends; members run on")
+		d.log.Info("supd stopped, members were left running")
 	}
 	return err
 }
@@ -117,8 +117,8 @@ func (d *Daemon) runMembership(g *errgroup.Group, ctx context.Context) {
 	})
 }
 
-// handOver gives leadership to another node and waits until that one leads, so that the agent can announce the restart
-// to it. It gives up after a second.
+// handOver transfers leadership and waits for the new leader, so that the agent can announce the restart to it. It
+// times out after a second.
 func (d *Daemon) handOver(ctx context.Context) {
 	if _, leads := d.store.Leading(); !leads || len(d.cluster.Status().Voters) < 2 {
 		return
@@ -126,13 +126,13 @@ func (d *Daemon) handOver(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
 	if err := d.store.Transfer(ctx); err != nil {
-		d.log.Warn("leadership not handed over", "err", err)
+		d.log.Warn("failed to transfer leadership", "err", err)
 		return
 	}
 	for {
 		changed := d.store.LeaderChanged()
 		if rs := d.cluster.Status(); !rs.Leading && rs.Leader != "" {
-			d.log.Info("leadership handed over", "leader", rs.Leader)
+			d.log.Info("transferred leadership", "leader", rs.Leader)
 			return
 		}
 		select {
@@ -143,16 +143,16 @@ func (d *Daemon) handOver(ctx context.Context) {
 	}
 }
 
-// leaveGossip tells the other nodes that this one goes on purpose.
+// leaveGossip notifies the other nodes that this node is shutting down intentionally.
 func (d *Daemon) leaveGossip(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, 500*time.Millisecond)
 	defer cancel()
 	if err := d.gossip.Leave(ctx); err != nil {
-		d.log.Debug("gossip not left cleanly", "err", err)
+		d.log.Debug("failed to leave gossip cleanly", "err", err)
 	}
 }
 
-// serve answers the API on a listener until ctx ends.
+// serve serves the API on a listener until ctx ends.
 func (d *Daemon) serve(g *errgroup.Group, ctx context.Context, l net.Listener) {
 	hs := server.NewHTTPServer(d.server.Handler())
 	d.server.Watch(hs)
@@ -160,7 +160,7 @@ func (d *Daemon) serve(g *errgroup.Group, ctx context.Context, l net.Listener) {
 	hs.ErrorLog = log.New(&httpErrorLog{log: d.log, logged: map[string]time.Time{}}, "", 0)
 	g.Go(func() error {
 		if err := hs.Serve(l); !errors.Is(err, http.ErrServerClosed) {
-			return fmt.Errorf("the API ended: %w", err)
+			return fmt.Errorf("the API server failed: %w", err)
 		}
 		return nil
 	})

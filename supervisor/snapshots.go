@@ -26,10 +26,10 @@ import (
 // one node's files only.
 type snapshots struct {
 	dir   string
-	every time.Duration // 0: none
+	every time.Duration // 0 disables the schedule
 	keep  int
 	node  string
-	// view gives what is to be written, and its meta; nil while this node has nothing to write.
+	// view returns the View to write and its metadata. The View is nil while this node has nothing to write.
 	view func() (*state.View, state.SnapshotMeta)
 	log  *slog.Logger
 
@@ -73,31 +73,31 @@ func (s *snapshots) note(err error, now time.Time) {
 	case err != nil:
 		s.failed = err.Error()
 		if was != s.failed {
-			s.log.Error("no scheduled snapshot", "err", err)
+			s.log.Error("scheduled snapshot failed", "err", err)
 		}
 	case was != "":
-		s.log.Info("scheduled snapshots are written again", "at", now)
+		s.log.Info("scheduled snapshots are succeeding again", "at", now)
 	}
 }
 
-// trouble says why the last snapshot is missing, or "".
+// trouble returns why the last snapshot failed, or "".
 func (s *snapshots) trouble() string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.failed == "" {
 		return ""
 	}
-	return "its scheduled snapshot is not written: " + s.failed
+	return "the scheduled snapshot failed: " + s.failed
 }
 
-// newest is when the last snapshot that is there was written.
+// newest returns when the newest existing snapshot was written.
 func (s *snapshots) newest() time.Time {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.last
 }
 
-// round writes a snapshot if one is due, and then removes those that are too many.
+// round writes a snapshot if one is due, and then removes surplus snapshots.
 func (s *snapshots) round(v *state.View, meta state.SnapshotMeta, now time.Time, spread time.Duration) error {
 	prefix := snapshotPrefix(v.Cluster.ID, s.node)
 	have, err := ownSnapshots(s.dir, prefix)
@@ -132,7 +132,7 @@ func (s *snapshots) write(name string, v *state.View, meta state.SnapshotMeta) e
 	defer s.writing.Unlock()
 	err := writeSnapshot(s.dir, name, v, meta)
 	if errors.Is(err, syscall.EROFS) {
-		return fmt.Errorf("%w; supd's unit may write where its ReadWritePaths= say: add %s by systemctl edit supd", err, s.dir)
+		return fmt.Errorf("%w. The supd unit can write only to the directories in ReadWritePaths. To add %s, run: systemctl edit supd", err, s.dir)
 	}
 	return err
 }
@@ -179,7 +179,7 @@ func ownSnapshots(dir, prefix string) (out []ownSnapshot, err error) {
 		return nil, nil
 	}
 	if err != nil {
-		return nil, fmt.Errorf("cannot look for snapshots: %w", err)
+		return nil, fmt.Errorf("cannot list snapshots: %w", err)
 	}
 	for _, e := range entries {
 		rest, ok := strings.CutPrefix(e.Name(), prefix)
@@ -224,7 +224,7 @@ func removeSnapshots(dir string, names []string) error {
 	return errors.Join(errs...)
 }
 
-// writeSnapshot writes a snapshot so that it is there whole or not at all.
+// writeSnapshot writes a snapshot atomically.
 func writeSnapshot(dir, name string, v *state.View, meta state.SnapshotMeta) (err error) {
 	if _, err := os.Stat(dir); errors.Is(err, fs.ErrNotExist) {
 		if err := durable.MkdirAll(dir, 0o700); err != nil {

@@ -31,7 +31,7 @@ func (d *Daemon) feedStandIn(ctx context.Context) error {
 	}
 	report := func(err error) {
 		if before := d.dns.standInErr.Swap(&err); err != nil && (before == nil || *before == nil) {
-			d.log.Warn("DNS will pause when supd stops. Run: systemctl restart supd-names", "err", err)
+			d.log.Warn("DNS will be unavailable whenever supd is stopped. To fix this, run: systemctl restart supd-names", "err", err)
 		}
 	}
 	standin.Feed{
@@ -40,7 +40,7 @@ func (d *Daemon) feedStandIn(ctx context.Context) error {
 	return nil
 }
 
-// inCluster reports whether v is of a cluster that the node has not left. Otherwise v will never be updated again.
+// inCluster reports whether v belongs to a cluster that the node has not left. Otherwise v will never be updated again.
 func inCluster(v *state.View, node string) bool {
 	return v.Cluster.ID != "" && v.Cluster.Forgot(node) == nil
 }
@@ -58,7 +58,7 @@ func AnswerNames(ctx context.Context, c configs.Daemon, log *slog.Logger, ready 
 		return err
 	}
 	if !inCluster(last.View(), id.ID) {
-		return fmt.Errorf("cannot answer names: node %s is not in a cluster", id.ID)
+		return fmt.Errorf("cannot serve DNS: node %s is not in a cluster", id.ID)
 	}
 	s, err := NewStandIn(c, log)
 	if errors.Is(err, standin.ErrRunning) {
@@ -85,9 +85,9 @@ func primeStandIn(c configs.Daemon, views dns.Views, log *slog.Logger, ready fun
 	}
 	switch {
 	case n.standIn == nil:
-		err = errors.New("cannot answer names: the running supd names does not respond. Run: systemctl restart supd-names")
+		err = errors.New("cannot serve DNS: the running supd names process is not responding. To restart it, run: systemctl restart supd-names")
 	case len(n.Failures()) == len(n.Addrs()):
-		err = fmt.Errorf("cannot answer names: %w", n.Failures()[0].Err)
+		err = fmt.Errorf("cannot serve DNS: %w", n.Failures()[0].Err)
 	default:
 		err = n.standIn.Send(n.Server, views.View())
 	}

@@ -11,7 +11,7 @@ import (
 	"supd/supervisor/spec"
 )
 
-// store gives the raft store's errors their API codes, for packages that do not import raftstore.
+// store gives the Raft store's errors their API codes, for packages that do not import raftstore.
 type store struct{ *raftstore.Store }
 
 // coded gives err a code that distinguishes "certainly not done" from "outcome unknown".
@@ -22,17 +22,17 @@ func coded(err error) error {
 	case errors.Is(err, raftstore.ErrFateUnknown):
 		return &spec.Error{
 			Code: spec.CodeNoLeader, Reason: api.ReasonUnknown,
-			Message: "the leader was lost before the outcome was known; look with get, then try again (" + err.Error() + ")",
+			Message: "contact with the leader was lost, so the change may or may not have been applied (" + err.Error() + "). Check with supctl get before you retry",
 		}
 	case errors.Is(err, raftstore.ErrNotLeader):
 		return &spec.Error{
 			Code: spec.CodeNoLeader, Reason: api.ReasonNoLeader,
-			Message: "no leader: " + err.Error() + "; nothing was changed",
+			Message: "no leader is available (" + err.Error() + "). Nothing was changed",
 		}
 	case errors.Is(err, raftstore.ErrTooLarge):
 		return &spec.Error{
 			Code: spec.CodeInvalid, Reason: "TooLarge",
-			Message: err.Error() + "; keep large files on the hosts and name their paths",
+			Message: err.Error() + ". Store large files on the hosts and refer to them by path",
 		}
 	}
 	return err

@@ -28,7 +28,7 @@ func (d *Daemon) watchdog(ctx context.Context) error {
 			return nil
 		}
 		if err != nil {
-			d.log.Error("no sign of life for systemd", "err", err)
+			d.log.Error("failed to ping the systemd watchdog", "err", err)
 		}
 		select {
 		case <-tick.C:

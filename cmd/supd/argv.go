@@ -6,11 +6,11 @@ import (
 	"unsafe"
 )
 
-// joinTokens finds tokens that let a node into a cluster.
+// joinTokens matches join tokens.
 var joinTokens = regexp.MustCompile(`supd-join-v[0-9]+\S*`)
 
-// hideTokens copies the arguments and then overwrites the tokens in the original ones: those are what the kernel shows
-// everybody as this process's command line.
+// hideTokens copies the arguments and then overwrites the tokens in the originals, which the kernel shows to all
+// users as this process's command line.
 func hideTokens(args []string) []string {
 	out := make([]string, len(args))
 	for i, arg := range args {

@@ -25,22 +25,24 @@ func (a *app) checkCommand() *cobra.Command {
 	var at []string
 	cmd := &cobra.Command{
 		Use:   "check",
-		Short: "Examine this host, and print the command that fixes each problem",
-		Long: `Check examines this host, before or after installation, and changes nothing. It looks at the
-kernel, cgroups, noexec mounts, logind's RemoveIPC, network managers, the firewall, forwarding
-and the clock. If supd is running, check also connects to the other nodes and to their ready
-members. Before the host has joined, name a node with --at.
+		Short: "Check this host for problems and show how to fix them",
+		Long: `Check this host for problems, before or after installation, without changing anything. The
+checks cover the kernel, cgroups, noexec mounts, logind's RemoveIPC setting, network managers,
+the firewall, IP forwarding and the clock. If supd is running, this command also tests the
+connection to the other nodes and to their ready members. If the host has not joined a cluster
+yet, use --at to specify a node to test.
 
-Each warning and error comes with the command that fixes it. Run check as root, or some checks
-are skipped. supd init and supd join run it too, and the daemon reports the problems that harm
-its members in supctl status.
+Each warning and error includes the command that fixes it. Some checks are skipped unless you
+run this command as root. supd init and supd join run the same checks, and supctl status shows
+the problems that currently affect members.
 
-Exit status: 0 no errors (there may be warnings); 1 errors; 2 wrong usage or configuration.`,
+Exit status: 0 if there are no errors (warnings are allowed), 1 if there are errors, 2 for
+invalid usage or configuration.`,
 		Example: "  supd check\n  supd check --at 10.0.0.1\n  supd check -o json",
 		Args:    noArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			if output != "text" && output != "json" {
-				return usageError{fmt.Errorf("--output must be text or json, not %q", output)}
+				return usageError{fmt.Errorf("invalid value %q for --output: expected text or json", output)}
 			}
 			cfg, err := loadConfig(c.Flags())
 			if err != nil {
@@ -56,18 +58,18 @@ Exit status: 0 no errors (there may be warnings); 1 errors; 2 wrong usage or con
 				err = printFindings(a.stdout, slices.Concat(report.Passed, report.Skipped, report.Findings))
 			}
 			if err == nil && report.Failed() {
-				err = errors.New("the check found errors")
+				err = errors.New("one or more checks failed")
 			}
 			return err
 		},
 	}
-	cmd.Flags().StringVarP(&output, "output", "o", "text", "format of the output: text or json")
-	cmd.Flags().StringSliceVar(&at, "at", nil, "also connect to the node at this address")
+	cmd.Flags().StringVarP(&output, "output", "o", "text", "output format: text or json")
+	cmd.Flags().StringSliceVar(&at, "at", nil, "also test the connection to the node at this address")
 	configFlags(cmd.Flags())
 	return cmd
 }
 
-// checkHost runs all checks. at names nodes to probe besides those that the local daemon knows.
+// checkHost runs all checks. at lists nodes to probe in addition to those reported by the local daemon.
 func checkHost(ctx context.Context, cfg configs.Daemon, at []string) hostcheck.Report {
 	cluster, unknown := askCluster(ctx, cfg)
 	for _, addr := range at {
@@ -103,7 +105,7 @@ type checkedCluster struct {
 	others []hostcheck.Endpoint
 }
 
-// askCluster asks the local daemon. The error says why the cluster is not known.
+// askCluster queries the local daemon. An error means that the cluster checks must be skipped.
 func askCluster(ctx context.Context, cfg configs.Daemon) (out checkedCluster, err error) {
 	api, err := client.New("unix://"+cfg.Socket, client.Options{RequestTimeout: 10 * time.Second, NoRetry: true})
 	if err != nil {
@@ -112,7 +114,7 @@ func askCluster(ctx context.Context, cfg configs.Daemon) (out checkedCluster, er
 	defer api.Close()
 	st, err := api.Cluster(ctx)
 	if e, ok := errors.AsType[*spec.Error](err); ok && e.Reason == client.ReasonNoDaemon {
-		return out, fmt.Errorf("supd does not answer at %s", cfg.Socket)
+		return out, fmt.Errorf("supd is not responding at %s", cfg.Socket)
 	}
 	if err != nil {
 		return out, err
@@ -127,7 +129,7 @@ func askCluster(ctx context.Context, cfg configs.Daemon) (out checkedCluster, er
 	}
 	addresses, err := api.ClusterAddresses(ctx)
 	if spec.CodeOf(err) == spec.CodeNotFound {
-		return out, errors.New("the running daemon is too old for this check. Run supd upgrade")
+		return out, errors.New("the running daemon is too old for this check (run supd upgrade to update it)")
 	}
 	if err != nil {
 		return out, err

@@ -18,16 +18,16 @@ import (
 	"supd/supervisor/spec"
 )
 
-// devOptions are what a user asks of supd dev.
+// devOptions holds the flags of supd dev.
 type devOptions struct {
-	nodes       int // 0: as many as there are, or 3
+	nodes       int // 0 means the existing number of nodes, or 3 for a new cluster
 	dir         string
 	detach      bool
 	addressPlan string
 	raftLog     string
 }
 
-// How long the steps of supd dev may take.
+// Timeouts of supd dev.
 const (
 	devReady      = 60 * time.Second
 	devDaemonStop = 15 * time.Second
@@ -38,20 +38,22 @@ func (a *app) devCommand() *cobra.Command {
 	var o devOptions
 	cmd := &cobra.Command{
 		Use:   "dev",
-		Short: "Run a whole cluster on this machine, for trying and tests",
-		Long: `Dev starts daemons on loopback, each a process of its own with its own keeper in
-DIR/node-1 ... DIR/node-N, forms them into one cluster, prints
+		Short: "Run a local cluster for evaluation and testing",
+		Long: `Run a complete cluster on this host. Each node is a separate daemon with its own keeper. The
+nodes listen on loopback addresses and store their data in DIR/node-1 to DIR/node-N. When the
+cluster is ready to accept definitions, the command prints this line and stays in the foreground:
     ready: export SUPCTL_ADDR=unix://...
-when it can take a definition, and stays in the foreground. Ctrl-C stops the members
-in order, then the daemons, then the keepers; the next start on the same DIR starts
-them again. A daemon that dies is not restarted; supd run --config
-DIR/node-K/supd.yaml brings it back.
 
-As root each member gets a network namespace, with an address in 198.18.0.0/15 that
-only this machine reaches. For that the machine forwards members' packets, and has the
-nftables tables supd-dev-POOL and supd-dev-POOL-absent, until its next boot. Depending
-on its settings, it also gets the table supd-sources and a routing rule.
---address-plan loopback changes nothing of its network.`,
+Press Ctrl-C to stop the members in order, then the daemons, and then the keepers. They all
+start again the next time you run supd dev with the same directory. A daemon that exits is not
+restarted automatically. To restart it, run: supd run --config DIR/node-K/supd.yaml
+
+When you run supd dev as root, each member gets a network namespace and an address in
+198.18.0.0/15 that is reachable only from this host. To support this, supd enables forwarding
+of member traffic and creates the nftables tables supd-dev-POOL and supd-dev-POOL-absent.
+Depending on the host's settings, it also adds the table supd-sources and a routing rule. These
+changes last until the next reboot. To leave the host's network unchanged, use
+--address-plan loopback.`,
 		Example: "  supd dev\n  supd dev --nodes 5 --dir /tmp/five",
 		Args:    noArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
@@ -59,24 +61,24 @@ on its settings, it also gets the table supd-sources and a routing rule.
 				return usageError{fmt.Errorf("--nodes must be between 1 and 100, not %d", o.nodes)}
 			}
 			if !slices.Contains([]string{"", spec.PlanPool, spec.PlanLoopback, spec.PlanNone}, o.addressPlan) {
-				return usageError{fmt.Errorf("--address-plan must be pool, loopback or none, not %q", o.addressPlan)}
+				return usageError{fmt.Errorf("invalid value %q for --address-plan: expected pool, loopback or none", o.addressPlan)}
 			}
 			if o.raftLog != configs.RaftLogBolt && o.raftLog != configs.RaftLogWAL {
-				return usageError{fmt.Errorf("--raft-log must be bolt or wal, not %q", o.raftLog)}
+				return usageError{fmt.Errorf("invalid value %q for --raft-log: expected bolt or wal", o.raftLog)}
 			}
 			return a.dev(o)
 		},
 	}
 	f := cmd.Flags()
-	f.IntVar(&o.nodes, "nodes", 0, "how many daemons (default 3, or as many as DIR holds)")
-	f.StringVar(&o.dir, "dir", "", "where everything is kept (default ~/.local/share/supd/dev)")
-	f.BoolVar(&o.detach, "detach-members", false, "leave members and keepers running at the end")
-	f.StringVar(&o.addressPlan, "address-plan", "", "addresses of members in a new cluster: pool, loopback or none (default pool as root, else loopback)")
-	f.StringVar(&o.raftLog, "raft-log", configs.RaftLogBolt, "format of the Raft log of new nodes: bolt or wal")
+	f.IntVar(&o.nodes, "nodes", 0, "number of nodes (default 3, or the number of existing nodes in --dir)")
+	f.StringVar(&o.dir, "dir", "", "directory for the cluster's data (default ~/.local/share/supd/dev)")
+	f.BoolVar(&o.detach, "detach-members", false, "leave members and keepers running on exit")
+	f.StringVar(&o.addressPlan, "address-plan", "", "how a new cluster assigns member addresses: pool, loopback or none (default pool for root, otherwise loopback)")
+	f.StringVar(&o.raftLog, "raft-log", configs.RaftLogBolt, "Raft log format for new nodes: bolt or wal")
 	return cmd
 }
 
-// dev runs the cluster until a signal comes.
+// dev runs the cluster until it receives a signal.
 func (a *app) dev(o devOptions) (err error) {
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
 	defer stop()
@@ -108,21 +110,20 @@ func (a *app) dev(o devOptions) (err error) {
 		c.attend(ctx)
 	}
 	if ctx.Err() != nil && errors.Is(err, context.Canceled) {
-		err = nil // Ctrl-C while starting is an end like another
+		err = nil // Ctrl-C during startup is a normal exit
 	}
-	stop() // from now on a second Ctrl-C is the default: it ends this process at once
+	stop() // a second Ctrl-C cuts the shutdown short
 	hurry, cancel := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
 	defer cancel()
 	return errors.Join(err, c.stop(hurry, err != nil))
 }
 
-// devDir makes the directory of the cluster. Members' users reach their
-// directories through it.
+// devDir creates the cluster's directory. Its mode lets the members' users reach their own directories.
 func devDir(dir string) (string, error) {
 	if dir == "" {
 		home, err := os.UserHomeDir()
 		if err != nil {
-			return "", fmt.Errorf("cannot choose a directory: %w; name one with --dir", err)
+			return "", fmt.Errorf("cannot determine the default directory: %w. Specify a directory with --dir", err)
 		}
 		dir = filepath.Join(home, ".local", "share", "supd", "dev")
 	}
@@ -131,7 +132,7 @@ func devDir(dir string) (string, error) {
 		return "", err
 	}
 	if err := os.MkdirAll(dir, 0o711); err != nil {
-		return "", fmt.Errorf("cannot make the directory of the cluster: %w", err)
+		return "", fmt.Errorf("cannot create the cluster's directory: %w", err)
 	}
 	if err := os.Chmod(dir, 0o711); err != nil {
 		return "", fmt.Errorf("cannot use %s: %w", dir, err)
@@ -139,7 +140,7 @@ func devDir(dir string) (string, error) {
 	return dir, nil
 }
 
-// lockDir keeps a second supd dev off the directory.
+// lockDir prevents a second supd dev from using the directory.
 func lockDir(dir string) (unlock func() error, err error) {
 	path := filepath.Join(dir, "dev.lock")
 	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o644)
@@ -152,10 +153,10 @@ func lockDir(dir string) (unlock func() error, err error) {
 		b := make([]byte, 32)
 		if n, rerr := f.ReadAt(b, 0); n > 0 && (rerr == nil || n < len(b)) {
 			pid, _, _ := strings.Cut(string(b[:n]), "\n")
-			by = " (pid " + pid + ")"
+			by = " (PID " + pid + ")"
 		}
 		if errors.Is(err, syscall.EWOULDBLOCK) {
-			return nil, fmt.Errorf("supd dev runs on %s already%s; stop that one first, or name another --dir", dir, by)
+			return nil, fmt.Errorf("%s is in use by another supd dev%s. Stop that process first, or specify a different --dir", dir, by)
 		}
 		return nil, fmt.Errorf("cannot lock %s: %w", path, err)
 	}

@@ -16,20 +16,19 @@ import (
 	"supd/supervisor/sys/xslices"
 )
 
-// devCluster is the cluster under supd dev. Goroutines: one for each daemon started,
-// fed by its end, which it notes; stop waits for them.
+// devCluster is the cluster that supd dev runs. Each daemon that it starts has a goroutine that records the daemon's
+// exit. stop waits for these goroutines.
 type devCluster struct {
 	app    *app
 	dir    string
 	nodes  []*devNode
 	detach bool
-	pool   bool // the cluster is to have an address pool
+	pool   bool // whether the cluster needs an address pool
 	wg     sync.WaitGroup
 	ended  chan *devNode
 }
 
-// start starts the daemons that do not run yet and waits until the cluster takes a
-// definition.
+// start starts the daemons that are not running yet, and waits until the cluster accepts writes.
 func (c *devCluster) start(ctx context.Context) error {
 	c.ended = make(chan *devNode, len(c.nodes))
 	for _, n := range c.nodes {
@@ -46,21 +45,21 @@ func (c *devCluster) start(ctx context.Context) error {
 		}
 		select {
 		case n := <-c.ended:
-			return fmt.Errorf("node %s ended while it was starting (%s):\n%s", n.name, n.status, tail(n.log(), 5))
+			return fmt.Errorf("node %s exited during startup (%s):\n%s", n.name, n.status, tail(n.log(), 5))
 		case <-time.After(50 * time.Millisecond):
 		case <-ctx.Done():
 			if errors.Is(ctx.Err(), context.Canceled) {
 				return ctx.Err()
 			}
-			return fmt.Errorf("the cluster is not ready after %s: %w; see the supd.log files in %s", devReady, err, c.dir)
+			return fmt.Errorf("the cluster did not become ready within %s: %w. For details, see the supd.log files under %s", devReady, err, c.dir)
 		}
 	}
 }
 
 func (n *devNode) log() string { return filepath.Join(n.dir, "supd.log") }
 
-// startNode starts a daemon in a session of its own, so that Ctrl-C reaches only supd dev, which stops the members
-// first. A daemon left over from a supd dev that was killed is used as it is.
+// startNode starts a daemon in its own session, so that Ctrl-C reaches only supd dev, which stops the members first.
+// It reuses a daemon left behind by a supd dev that was killed.
 func (c *devCluster) startNode(n *devNode) error {
 	if n.daemonPID() != 0 {
 		return nil
@@ -93,14 +92,13 @@ func (c *devCluster) startNode(n *devNode) error {
 	return nil
 }
 
-// withoutSupd drops SUPD_ variables: a node is as its file says, also when it is
-// brought back by hand.
+// withoutSupd drops SUPD_ variables, so that a node is configured only by its file, as it is when restarted by hand.
 func withoutSupd(env []string) []string {
 	return xslices.Filter(env, func(e string) bool { return !strings.HasPrefix(e, "SUPD_") && !strings.HasPrefix(e, "NOTIFY_SOCKET=") })
 }
 
-// ready checks that all nodes belong to the cluster and that a write works. The write takes back the order to stop all
-// members, which the last Ctrl-C gave.
+// ready checks that all nodes belong to the cluster and that a write succeeds. The write clears the stop-all flag
+// that the last Ctrl-C set.
 func (c *devCluster) ready(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
 	defer cancel()
@@ -124,7 +122,7 @@ func (c *devCluster) ready(ctx context.Context) error {
 		}
 	}
 	if len(st.Voters) < voters(len(c.nodes)) {
-		return fmt.Errorf("%d of %d voters are there", len(st.Voters), voters(len(c.nodes)))
+		return fmt.Errorf("only %d of %d voters have joined", len(st.Voters), voters(len(c.nodes)))
 	}
 	if c.pool {
 		if err := c.addPool(ctx); err != nil {
@@ -134,25 +132,25 @@ func (c *devCluster) ready(ctx context.Context) error {
 	return c.nodes[0].api.Stopping(ctx, false)
 }
 
-// voters is how many of n nodes vote.
+// voters returns the number of voters in a cluster of n nodes.
 func voters(n int) int {
 	n = min(n, 5)
 	return n - (n+1)%2
 }
 
-// attend stays until ctx ends and says which daemons ended.
+// attend reports daemons that exit, until ctx ends.
 func (c *devCluster) attend(ctx context.Context) {
 	for {
 		select {
 		case n := <-c.ended:
-			fmt.Fprintf(c.app.stderr, "supd dev: %s ended (%s); bring it back with: supd run --config %s\n", n.name, n.status, spec.ShellWord(n.file()))
+			fmt.Fprintf(c.app.stderr, "supd dev: %s exited (%s). To restart it, run: supd run --config %s\n", n.name, n.status, spec.ShellWord(n.file()))
 		case <-ctx.Done():
 			return
 		}
 	}
 }
 
-// tail is the end of a file, for a message.
+// tail returns the last lines of a file, for an error message.
 func tail(path string, lines int) string {
 	b, err := os.ReadFile(path)
 	if err != nil {

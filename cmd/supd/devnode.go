@@ -27,14 +27,14 @@ type devNode struct {
 
 	api    *client.Client
 	keeper *keeper.Client
-	child  *exec.Cmd     // the daemon, when it was started here
-	exited chan struct{} // closed when child has ended
-	status string        // how, after exited
+	child  *exec.Cmd     // the daemon, if this process started it
+	exited chan struct{} // closed when child has exited
+	status string        // the exit status, valid once exited is closed
 }
 
 func (n *devNode) file() string { return filepath.Join(n.dir, "supd.yaml") }
 
-// devNodes reads the nodes that the directory holds, and makes those that are new.
+// devNodes reads the existing nodes in dir and creates any additional ones.
 func devNodes(dir, secret string, o devOptions) ([]*devNode, error) {
 	have := 0
 	for {
@@ -55,7 +55,7 @@ func devNodes(dir, secret string, o devOptions) ([]*devNode, error) {
 		}
 	}
 	if want < have {
-		return nil, usageError{fmt.Errorf("%s holds a cluster of %d nodes; start them all (leave --nodes out), or name another --dir", dir, have)}
+		return nil, usageError{fmt.Errorf("%s already contains a cluster of %d nodes. Omit --nodes to start all of them, or specify a different --dir", dir, have)}
 	}
 	var nodes []*devNode
 	for k := 1; k <= have; k++ {
@@ -70,7 +70,7 @@ func devNodes(dir, secret string, o devOptions) ([]*devNode, error) {
 
 func nodeName(k int) string { return "node-" + strconv.Itoa(k) }
 
-// readDevNode reads the configuration of a node that is there.
+// readDevNode reads the configuration of an existing node.
 func readDevNode(dir string, k int) (*devNode, error) {
 	n := &devNode{name: nodeName(k), dir: filepath.Join(dir, nodeName(k))}
 	var err error
@@ -78,7 +78,7 @@ func readDevNode(dir string, k int) (*devNode, error) {
 		return nil, err
 	}
 	if n.cfg.DataDir != n.dir {
-		return nil, fmt.Errorf("cannot use %s: it was made as %s; a cluster's directory must not be moved", n.dir, n.cfg.DataDir)
+		return nil, fmt.Errorf("cannot use %s: the node was created in %s, and a cluster's directory cannot be moved", n.dir, n.cfg.DataDir)
 	}
 	return n, n.connect()
 }
@@ -107,7 +107,7 @@ func newDevNodes(dir, secret string, nodes []*devNode, want int, o devOptions) (
 		n.cfg.SecretFile, n.cfg.HostIP = secret, "127.0.0.1"
 		if have == 0 {
 			n.cfg.BootstrapExpect = want
-		} // else the node is taken into the cluster that exists
+		} // otherwise the node joins the existing cluster
 		n.cfg.API, n.cfg.Raft, n.cfg.Gossip, n.cfg.DNS, addrs = addrs[0], addrs[1], addrs[2], addrs[3], addrs[4:]
 		nodes = append(nodes, n)
 	}
@@ -128,10 +128,10 @@ func newDevNodes(dir, secret string, nodes []*devNode, want int, o devOptions) (
 	return nodes, nil
 }
 
-// write makes the node's directory and its configuration, the latter last and whole.
+// write creates the node's directory and then writes its configuration atomically.
 func (n *devNode) write() error {
 	if err := errors.Join(os.MkdirAll(n.dir, 0o711), os.Chmod(n.dir, 0o711)); err != nil {
-		return fmt.Errorf("cannot make node %s: %w", n.name, err)
+		return fmt.Errorf("cannot create node %s: %w", n.name, err)
 	}
 	text, err := n.cfg.YAML()
 	if err != nil {

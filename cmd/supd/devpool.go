@@ -15,7 +15,7 @@ import (
 )
 
 // wantsPool reports whether supd dev gives the cluster in dir an address pool. Without --address-plan a new cluster
-// gets one if this machine allows it.
+// gets one if this host supports it.
 func (a *app) wantsPool(dir, plan string) bool {
 	_, err := os.Stat(filepath.Join(dir, nodeName(1)))
 	if plan != spec.PlanPool && (plan != "" || os.Geteuid() != 0 || !errors.Is(err, os.ErrNotExist)) {
@@ -23,16 +23,15 @@ func (a *app) wantsPool(dir, plan string) bool {
 	}
 	switch err := network.Possible(); {
 	case err != nil && plan == "":
-		fmt.Fprintf(a.stderr, "supd dev: members get loopback addresses and share this machine's localhost: %v\n", err)
+		fmt.Fprintf(a.stderr, "supd dev: cannot use an address pool, so members get loopback addresses and share this host's localhost: %v\n", err)
 		return false
 	case err != nil:
-		fmt.Fprintf(a.stderr, "supd dev: members may not start or not reach each other: %v\n", err)
+		fmt.Fprintf(a.stderr, "supd dev: members may fail to start or be unable to reach each other: %v\n", err)
 	}
 	return true
 }
 
-// addPool gives the cluster a /20 of spec.LocalPools in which no other cluster of this machine has members, unless it
-// has a pool.
+// addPool gives a cluster without a pool a /20 of spec.LocalPools that no other cluster on this host uses.
 func (c *devCluster) addPool(ctx context.Context) error {
 	api := c.nodes[0].api
 	st, err := api.Cluster(ctx)
@@ -53,5 +52,5 @@ func (c *devCluster) addPool(ctx context.Context) error {
 			return err
 		}
 	}
-	return fmt.Errorf("this machine has routes into all of %s; start supd dev with --address-plan loopback", spec.LocalPools)
+	return fmt.Errorf("no free address range in %s: this host already has routes for every candidate. Run supd dev with --address-plan loopback", spec.LocalPools)
 }

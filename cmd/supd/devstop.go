@@ -19,14 +19,14 @@ import (
 	"supd/supervisor/sys/retry"
 )
 
-// stop ends the members in order, then the daemons, then the keepers, also those that another process started. With
-// detach, or after a failed start, members are left running. When hurry ends, stop no longer waits for members.
+// stop stops the members in order, then the daemons, then the keepers, including those that another process started.
+// With detach, or after a failed start, members are left running. When hurry ends, stop no longer waits for members.
 func (c *devCluster) stop(hurry context.Context, failed bool) error {
 	var errs []error
 	leave := c.detach || failed
 	if !leave {
 		if err := c.stopMembers(hurry); err != nil {
-			fmt.Fprintf(c.app.stderr, "supd dev: members could not be stopped in order: %v\n", err)
+			fmt.Fprintf(c.app.stderr, "supd dev: failed to stop the members in order: %v\n", err)
 		}
 	}
 	for _, n := range c.nodes {
@@ -47,8 +47,8 @@ func (c *devCluster) stop(hurry context.Context, failed bool) error {
 	return errors.Join(errs...)
 }
 
-// signal signals the daemon that listens on the node's socket, or else the one that supd dev started. A daemon that has
-// ended is no error.
+// signal signals the daemon that listens on the node's socket, or else the one that supd dev started. It is not an
+// error if the daemon has already exited.
 func (n *devNode) signal(sig unix.Signal) error {
 	pid := n.daemonPID()
 	if pid == 0 {
@@ -63,8 +63,8 @@ func (n *devNode) signal(sig unix.Signal) error {
 	return signalHeld(pid, sig, func() bool { return n.daemonPID() == pid })
 }
 
-// signalHeld opens a pidfd, checks that the process is still the one meant, and signals it. The pid may have passed to
-// another process before the pidfd was opened.
+// signalHeld opens a pidfd, checks that it refers to the intended process, and signals it. The PID may have been
+// reused before the pidfd was opened.
 func signalHeld(pid int, sig unix.Signal, still func() bool) error {
 	fd, err := unix.PidfdOpen(pid, 0)
 	if err == nil {
@@ -80,8 +80,7 @@ func signalHeld(pid int, sig unix.Signal, still func() bool) error {
 	return nil
 }
 
-// stopMembers sets the mark that all members are to be stopped, and waits until
-// those are whose daemons answer.
+// stopMembers sets the stop-all flag, and waits until all members whose daemons respond have stopped.
 func (c *devCluster) stopMembers(hurry context.Context) error {
 	api, err := c.mark(hurry)
 	if err != nil {
@@ -118,9 +117,9 @@ func (c *devCluster) stopMembers(hurry context.Context) error {
 	}
 }
 
-// mark sets the mark through the first node that can.
+// mark sets the stop-all flag through the first node that accepts the request.
 func (c *devCluster) mark(ctx context.Context) (*client.Client, error) {
-	err := errors.New("no daemon runs")
+	err := errors.New("no daemon is running")
 	for _, n := range c.nodes {
 		if n.daemonPID() == 0 {
 			continue
@@ -132,7 +131,7 @@ func (c *devCluster) mark(ctx context.Context) (*client.Client, error) {
 	return nil, err
 }
 
-// running names the members that are not stopped and whose daemon answers.
+// running lists the members that have not stopped and whose daemon responds.
 func (c *devCluster) running(members []spec.Member) []string {
 	answers := map[string]bool{}
 	for _, n := range c.nodes {
@@ -148,8 +147,8 @@ func (c *devCluster) running(members []spec.Member) []string {
 	return out
 }
 
-// stopTime is how long stopping may take: each set one member after the other,
-// each of them the longest of its processes' stop timeouts.
+// stopTime returns how long stopping may take. The members of a set stop one at a time, and each may take the
+// longest stop timeout of its processes.
 func stopTime(ctx context.Context, api *client.Client, members []string) (time.Duration, error) {
 	sets, _, err := client.List[spec.StatefulSet](ctx, api, client.StatefulSets, client.ReadOptions{})
 	if err != nil {
@@ -172,8 +171,7 @@ func stopTime(ctx context.Context, api *client.Client, members []string) (time.D
 	return most + devStopSlack, nil
 }
 
-// awaitDaemon waits for a daemon's end, and kills it when it takes too long: its
-// members do not notice.
+// awaitDaemon waits for a daemon to exit, and kills it after the deadline. That does not affect its members.
 func (c *devCluster) awaitDaemon(n *devNode, deadline time.Time) error {
 	for {
 		pid := n.daemonPID()
@@ -191,7 +189,7 @@ func (c *devCluster) awaitDaemon(n *devNode, deadline time.Time) error {
 			return nil
 		}
 		if time.Now().After(deadline) {
-			fmt.Fprintf(c.app.stderr, "supd dev: %s does not end; killed\n", n.name)
+			fmt.Fprintf(c.app.stderr, "supd dev: %s did not exit in time, killing it\n", n.name)
 			if err := n.signal(unix.SIGKILL); err != nil {
 				return err
 			}
@@ -201,8 +199,8 @@ func (c *devCluster) awaitDaemon(n *devNode, deadline time.Time) error {
 	}
 }
 
-// stopKeeper stops what a keeper still has (members whose daemon was away, or that
-// could not be stopped in order), last started first, and then the keeper.
+// stopKeeper stops a keeper's remaining processes, newest first, and then the keeper. Processes remain if their
+// daemon was down or if the ordered shutdown failed.
 func (c *devCluster) stopKeeper(hurry context.Context, n *devNode) error {
 	ctx, cancel := context.WithTimeout(context.Background(), devDaemonStop)
 	defer cancel()
@@ -218,22 +216,22 @@ func (c *devCluster) stopKeeper(hurry context.Context, n *devNode) error {
 		return fmt.Errorf("keeper of %s: %w", n.name, err)
 	}
 	defer unix.Close(fd)
-	// The keeper still answers, so the pidfd is not of a later process with its pid.
+	// If the keeper still responds, the pidfd cannot refer to a later process that reused its PID.
 	again, err := n.keeper.Hello(ctx)
 	if err == nil && again.PID != info.PID {
-		err = fmt.Errorf("it is another one now, pid %d", again.PID)
+		err = fmt.Errorf("replaced by a new keeper with PID %d", again.PID)
 	}
 	if err != nil {
-		return fmt.Errorf("keeper of %s (pid %d): %w", n.name, info.PID, err)
+		return fmt.Errorf("keeper of %s (PID %d): %w", n.name, info.PID, err)
 	}
 	if err := c.drainKeeper(hurry, n); err != nil {
-		return fmt.Errorf("keeper of %s left running: %w", n.name, err)
+		return fmt.Errorf("the keeper of %s was left running: %w", n.name, err)
 	}
 	if err := unix.PidfdSendSignal(fd, unix.SIGTERM, nil, 0); err != nil && !errors.Is(err, unix.ESRCH) {
 		return fmt.Errorf("keeper of %s: %w", n.name, err)
 	}
 	if !endsWithin(fd, devDaemonStop) {
-		return fmt.Errorf("keeper of %s (pid %d) does not end", n.name, info.PID)
+		return fmt.Errorf("the keeper of %s (PID %d) did not exit in time", n.name, info.PID)
 	}
 	if err := os.Remove(n.cfg.DataDir + "/keeper.pid"); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return err
@@ -241,8 +239,8 @@ func (c *devCluster) stopKeeper(hurry context.Context, n *devNode) error {
 	return nil
 }
 
-// greet asks the node's keeper for its identity. A keeper that the daemon started just before it ended does not answer
-// yet: greet waits for it, or it would be left running.
+// greet returns the identity of the node's keeper. A keeper that the daemon started just before exiting may not
+// respond yet. greet waits for it, because it would otherwise be left running.
 func (n *devNode) greet(ctx context.Context) (keeper.Info, error) {
 	for {
 		info, err := n.keeper.Hello(ctx)
@@ -254,13 +252,13 @@ func (n *devNode) greet(ctx context.Context) (keeper.Info, error) {
 			return info, err
 		}
 		if !retry.Pause(ctx, 20*time.Millisecond) {
-			return info, fmt.Errorf("pid %d runs but does not answer: %v", pid, err) // not as one that is down
+			return info, fmt.Errorf("process %d is running but not responding: %v", pid, err) // must not wrap ErrDown
 		}
 	}
 }
 
-// noted returns the pid of the keeper that the daemon started last, or 0 if that has ended. Another process with the
-// same pid is told apart by its arguments, which do not name the keeper's directory.
+// noted returns the PID of the keeper that the daemon started last, or 0 if it has exited. A process that reused the
+// PID is recognized by its arguments, which do not include the keeper's directory.
 func (n *devNode) noted() int {
 	b, err := os.ReadFile(filepath.Join(n.cfg.DataDir, "keeper.pid"))
 	if err != nil {
@@ -276,7 +274,7 @@ func (n *devNode) noted() int {
 	return pid
 }
 
-// endsWithin waits for the end of the process behind a pidfd.
+// endsWithin waits for the process behind a pidfd to exit.
 func endsWithin(fd int, d time.Duration) bool {
 	for deadline := time.Now().Add(d); ; {
 		n, err := unix.Poll([]unix.PollFd{{Fd: int32(fd), Events: unix.POLLIN}}, int(max(0, time.Until(deadline).Milliseconds())))
@@ -286,7 +284,7 @@ func endsWithin(fd int, d time.Duration) bool {
 	}
 }
 
-// drainKeeper stops every process that a keeper has and waits for them.
+// drainKeeper stops all of a keeper's processes and waits for them to exit.
 func (c *devCluster) drainKeeper(hurry context.Context, n *devNode) error {
 	asked := map[string]bool{}
 	var version uint64
@@ -295,7 +293,7 @@ func (c *devCluster) drainKeeper(hurry context.Context, n *devNode) error {
 		t, err := n.keeper.List(ctx, version)
 		cancel()
 		if err != nil && hurry.Err() == nil && errors.Is(err, context.DeadlineExceeded) {
-			continue // nothing changed; stop timeouts may be long
+			continue // nothing changed, but stop timeouts may be long
 		}
 		if err != nil {
 			return err
@@ -310,7 +308,7 @@ func (c *devCluster) drainKeeper(hurry context.Context, n *devNode) error {
 			left++
 			if key := p.Member + " " + p.Process; !asked[key] {
 				asked[key] = true
-				fmt.Fprintf(c.app.stderr, "supd dev: stopping %s of %s\n", p.Process, p.Member)
+				fmt.Fprintf(c.app.stderr, "supd dev: stopping process %s of %s\n", p.Process, p.Member)
 				if err := n.keeper.Stop(hurry, p.Member, p.Process); err != nil {
 					return err
 				}

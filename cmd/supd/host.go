@@ -21,45 +21,45 @@ import (
 	"supd/supervisor/sys/xslices"
 )
 
-// hostUnits are what runs supd on a host with systemd, as make install puts them there.
+// hostUnits are the systemd units that run supd.
 var hostUnits = []string{"supd-members", "supd-keeper", "supd"}
 
-// hostSetup is this machine, as init and join set it up: with systemd, and its configuration in configs.DefaultDaemonFile.
+// hostSetup is a systemd host that init, join or upgrade works on. Its configuration is in configs.DefaultDaemonFile.
 type hostSetup struct {
 	a   *app
-	cfg configs.Daemon // as the file has it
-	ip  netip.Addr     // that the other nodes reach
-	// chosen says that the user gave ip.
+	cfg configs.Daemon // the current content of the file
+	ip  netip.Addr     // the address that other nodes connect to
+	// chosen is set if the user specified ip.
 	chosen bool
 	api    *client.Client
-	// changed says that the configuration file was rewritten.
+	// changed is set if the configuration file was rewritten.
 	changed bool
 }
 
-// thisHost reads the configuration, and refuses where supd is not installed as a service.
+// thisHost reads the configuration. It fails if supd is not installed as a service.
 func (a *app) thisHost(ctx context.Context, ip string) (*hostSetup, error) {
 	h := &hostSetup{a: a}
 	if ip != "" {
 		var err error
 		if h.ip, err = netip.ParseAddr(ip); err != nil || h.ip.IsUnspecified() || h.ip.IsLoopback() {
-			return nil, usageError{fmt.Errorf("--ip must be an address of this host that other machines reach, not %q", ip)}
+			return nil, usageError{fmt.Errorf("invalid value %q for --ip: expected an address of this host that other hosts can reach", ip)}
 		}
 		if here, err := configs.OnThisHost(ip); err != nil || !here {
-			return nil, errors.Join(usageError{fmt.Errorf("--ip %s: this host has no such address", ip)}, err)
+			return nil, errors.Join(usageError{fmt.Errorf("invalid value %q for --ip: this host does not have that address", ip)}, err)
 		}
 		h.chosen = true
 	}
 	if os.Geteuid() != 0 {
-		return nil, errors.New("this changes the host's services: run it as root")
+		return nil, errors.New("this command changes the host's services and must be run as root")
 	}
 	if _, err := os.Stat("/run/systemd/system"); err != nil {
-		return nil, errors.New("this host does not run systemd: write its configuration by hand, and start supd run")
+		return nil, errors.New("this command requires systemd. On a host without systemd, edit the configuration file manually and start the daemon with: supd run")
 	}
 	if err := do(ctx, "systemctl", "daemon-reload"); err != nil {
 		return nil, err
 	}
 	if err := do(ctx, "systemctl", append([]string{"cat"}, hostUnits...)...); err != nil {
-		return nil, fmt.Errorf("supd is not installed on this host as make install does it: %w", err)
+		return nil, fmt.Errorf("the systemd units of supd are not installed (install the package, or run make install): %w", err)
 	}
 	var err error
 	if h.cfg, err = configs.LoadDaemon(configs.DaemonSources{StoredName: identity.StoredName}); err != nil {
@@ -69,7 +69,7 @@ func (a *app) thisHost(ctx context.Context, ip string) (*hostSetup, error) {
 	return h, err
 }
 
-// do runs a command to its end.
+// do runs a command and waits for it to exit.
 func do(ctx context.Context, name string, args ...string) error {
 	out, err := exec.CommandContext(ctx, name, args...).CombinedOutput()
 	if err != nil {
@@ -78,32 +78,32 @@ func do(ctx context.Context, name string, args ...string) error {
 	return nil
 }
 
-// sayAddress prints which address was taken, if the host has several.
+// sayAddress prints which address was selected, if the host has several.
 func (h *hostSetup) sayAddress(others []netip.Addr, command string) {
 	if len(others) == 0 || h.chosen {
 		return
 	}
 	words := xslices.Map(others, netip.Addr.String)
-	fmt.Fprintf(h.a.stdout, "other nodes reach this host by %s; it also has %s: to choose another, %s --ip ADDRESS\n", h.ip, strings.Join(words, ", "), command)
+	fmt.Fprintf(h.a.stdout, "other nodes will connect to this host at %s. To use a different address (%s), run: %s --ip ADDRESS\n", h.ip, strings.Join(words, ", "), command)
 }
 
-// settings are the lines of the configuration that are to change.
+// settings returns the configuration settings that must change.
 func (h *hostSetup) settings() ([]configs.Setting, error) {
 	set, err := h.cfg.ReachedAt(h.ip, h.chosen)
-	if err == nil && h.cfg.BootstrapExpect > 0 { // it would form a cluster of its own
+	if err == nil && h.cfg.BootstrapExpect > 0 { // the node would form its own cluster
 		set = append(set, configs.Setting{Key: "bootstrap_expect", Value: "0"})
 	}
 	return set, err
 }
 
-// edited is a changed configuration in a temporary file. The host's own file is untouched until take is called.
+// edited is a changed configuration in a temporary file. The host's own file is untouched until it is installed.
 type edited struct {
 	tmp, path string
 	set       []configs.Setting
 	cfg       configs.Daemon
 }
 
-// edit writes the changed configuration and reads it as the daemon will. Without a change it is nil.
+// edit writes the changed configuration and loads it as the daemon will. It returns nil if there are no changes.
 func (h *hostSetup) edit(set []configs.Setting) (*edited, error) {
 	if len(set) == 0 {
 		return nil, nil
@@ -133,11 +133,11 @@ func (h *hostSetup) edit(set []configs.Setting) (*edited, error) {
 	if err == nil {
 		var left []configs.Setting
 		if left, err = e.cfg.ReachedAt(h.ip, h.chosen); err == nil && len(left) > 0 {
-			err = errors.New("it has not the form KEY: VALUE, line by line")
+			err = errors.New("the file is not in the format KEY: VALUE with one key per line")
 		}
 	}
 	if err != nil {
-		return nil, errors.Join(fmt.Errorf("cannot change %s: %w; set there by hand: %s", path, err, words(set)), os.Remove(e.tmp))
+		return nil, errors.Join(fmt.Errorf("cannot change %s: %w. Edit the file manually and set these keys: %s", path, err, words(set)), os.Remove(e.tmp))
 	}
 	return e, nil
 }
@@ -147,7 +147,7 @@ func words(set []configs.Setting) string {
 	return strings.Join(out, ", ")
 }
 
-// take puts the changed configuration in place, and says what it changed.
+// take installs the changed configuration and prints the changes.
 func (h *hostSetup) take(e *edited) error {
 	if e == nil {
 		return nil
@@ -159,11 +159,11 @@ func (h *hostSetup) take(e *edited) error {
 		return fmt.Errorf("cannot change the configuration: %w", err)
 	}
 	h.cfg, h.changed = e.cfg, true
-	fmt.Fprintf(h.a.stdout, "%s now has %s\n", e.path, words(e.set))
+	fmt.Fprintf(h.a.stdout, "updated %s (%s)\n", e.path, words(e.set))
 	return nil
 }
 
-// drop forgets the changed configuration.
+// drop discards the changed configuration.
 func (e *edited) drop() error {
 	if e == nil {
 		return nil
@@ -171,7 +171,7 @@ func (e *edited) drop() error {
 	return os.Remove(e.tmp)
 }
 
-// runs reports whether the daemon's unit is active, or is being started again and again.
+// runs reports whether the daemon's unit is active or in a restart loop.
 func (h *hostSetup) runs(ctx context.Context) bool {
 	state, err := activeState(ctx, "supd")
 	return err == nil && state != "inactive" && state != "failed"
@@ -181,12 +181,12 @@ func (h *hostSetup) runs(ctx context.Context) bool {
 func activeState(ctx context.Context, unit string) (string, error) {
 	out, err := exec.CommandContext(ctx, "systemctl", "show", "-P", "ActiveState", unit).Output()
 	if err != nil {
-		return "", fmt.Errorf("cannot ask systemd for the state of %s: %w", unit, err)
+		return "", fmt.Errorf("cannot get the state of unit %s from systemd: %w", unit, err)
 	}
 	return strings.TrimSpace(string(out)), nil
 }
 
-// start enables the units and has them run with the present configuration.
+// start enables the units and starts them with the current configuration.
 func (h *hostSetup) start(ctx context.Context) error {
 	for _, c := range [][]string{
 		{"systemd-sysusers"},
@@ -205,7 +205,7 @@ func (h *hostSetup) start(ctx context.Context) error {
 	if err := do(ctx, "systemctl", append([]string{"start"}, hostUnits...)...); err != nil {
 		return notStarted(ctx, err)
 	}
-	fmt.Fprintln(h.a.stdout, "supd runs, and starts when this host boots")
+	fmt.Fprintln(h.a.stdout, "supd is running and will start automatically at boot")
 	return h.storeAddresses()
 }
 
@@ -222,37 +222,37 @@ func (h *hostSetup) storeAddresses() error {
 	return nil
 }
 
-// notStarted adds what the daemon has said to systemd's error.
+// notStarted adds the daemon's last log lines to systemd's error.
 func notStarted(ctx context.Context, err error) error {
 	last, lerr := exec.CommandContext(ctx, "journalctl", "-q", "-u", "supd", "-n", "3", "-o", "cat", "--no-pager").Output()
-	return errors.Join(fmt.Errorf("supd does not start: %w; its last words:\n%s", err, last), lerr)
+	return errors.Join(fmt.Errorf("supd failed to start: %w\nIts last log lines were:\n%s", err, last), lerr)
 }
 
-// ready waits until the node is a part of its cluster.
+// ready waits until the node is ready in its cluster.
 func (h *hostSetup) ready(ctx context.Context, timeout time.Duration) (*spec.ClusterStatus, error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	why := "supd has not answered yet"
+	why := "supd has not responded yet"
 	for {
 		st, err := h.api.Cluster(ctx)
 		switch {
 		case err == nil && h.isReady(st):
 			return st, nil
 		case err == nil && st.Waits != "":
-			why = "it waits " + st.Waits
+			why = "waiting: " + st.Waits
 		case err == nil:
 			why = "the node is not ready yet"
 		case ctx.Err() == nil:
 			why = err.Error()
 		}
 		if !retry.Pause(ctx, 100*time.Millisecond) {
-			return nil, fmt.Errorf("node %s is not in the cluster after %s: %s. It goes on trying; look with supctl cluster status and journalctl -u supd",
+			return nil, fmt.Errorf("node %s did not become ready within %s (%s). The daemon keeps retrying. For details, check supctl cluster status and journalctl -u supd",
 				h.cfg.Name, timeout, why)
 		}
 	}
 }
 
-// isReady reports whether the cluster knows the node as it is now.
+// isReady reports whether the cluster has a leader and lists the node as ready at its current address.
 func (h *hostSetup) isReady(st *spec.ClusterStatus) bool {
 	for _, n := range st.Nodes {
 		if n.Metadata.Name == h.cfg.Name && n.Status.State == spec.NodeReady && n.Spec.Address == h.cfg.MemberIP() {

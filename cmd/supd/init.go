@@ -12,11 +12,12 @@ import (
 	"supd/configs"
 	"supd/supervisor"
 	"supd/supervisor/client"
+	"supd/supervisor/core/human"
 	"supd/supervisor/pki"
 	"supd/supervisor/spec"
 )
 
-// What the token of init is good for.
+// Limits of the join token that init prints.
 const (
 	initUses    = 10
 	initExpires = time.Hour
@@ -26,22 +27,24 @@ func (a *app) initCommand() *cobra.Command {
 	var ip string
 	cmd := &cobra.Command{
 		Use:   "init",
-		Short: "Make this host the first node of a new cluster",
-		Long: `Init makes a host on which supd is installed (make install) the first node of a cluster: it finds
-the address by which other machines reach this host, writes it into ` + configs.DefaultDaemonFile + `, enables
-and starts supd's units, forms the cluster, and prints the command that makes another host a node
-of it. One host alone is a cluster too. Init also runs supd check, and prints its warnings and
-errors on standard error.
+		Short: "Create a new cluster with this host as its first node",
+		Long: `Create a new cluster with this host as its first node. supd must already be installed, from a
+package or with make install. A single host is a complete cluster.
 
-Init can be repeated: it leaves a cluster that is there as it is, has the node use the address
-that the host has now, and prints a new command.
+This command detects the address at which other hosts can reach this host and writes it to
+` + configs.DefaultDaemonFile + `. It then enables and starts the systemd units, creates the cluster,
+and prints the command that joins other hosts to it. It also runs supd check and prints any
+warnings and errors to standard error.
 
-Exit status: 0 done; 1 failed; 2 wrong usage or configuration.`,
+You can safely run this command again. It keeps the existing cluster, updates the node to the
+host's current address, and prints a new join command.
+
+Exit status: 0 on success, 1 on failure, 2 for invalid usage or configuration.`,
 		Example: "  supd init\n  supd init --ip 10.0.0.1",
 		Args:    noArgs,
 		RunE:    func(c *cobra.Command, _ []string) error { return a.init(c.Context(), ip) },
 	}
-	cmd.Flags().StringVar(&ip, "ip", "", "the address of this host that the other nodes are to reach (default: found out)")
+	cmd.Flags().StringVar(&ip, "ip", "", "address of this host that other nodes connect to (default: detected automatically)")
 	return cmd
 }
 
@@ -57,7 +60,7 @@ func (a *app) init(ctx context.Context, ip string) error {
 	}
 	if !now.Member {
 		if why := h.whyNotForm(now); why != "" {
-			return errors.New("cannot form a cluster, and nothing was changed: " + why)
+			return errors.New("cannot create a cluster (nothing was changed): " + why)
 		}
 	}
 	h.warnOfFindings(ctx, nil)
@@ -76,27 +79,27 @@ func (a *app) init(ctx context.Context, ip string) error {
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(a.stdout, "node %s is ready, one of %d in cluster %s\n", h.cfg.Name, len(st.Nodes), st.ClusterID)
+	fmt.Fprintf(a.stdout, "node %s is ready in cluster %s (%s)\n", h.cfg.Name, st.ClusterID, human.Count(len(st.Nodes), "node"))
 	if now.Member && h.changed {
-		fmt.Fprintln(a.stdout, "members that run here get the new address when they next start (supctl restart)")
+		fmt.Fprintln(a.stdout, "members on this node will use the new address after their next restart (supctl restart)")
 	}
 	return h.invite(ctx)
 }
 
-// whyNotForm says why this node is not to form a cluster, or "".
+// whyNotForm returns the reason why this node must not form a cluster, or "".
 func (h *hostSetup) whyNotForm(now supervisor.Standing) string {
 	switch {
 	case now.Pin != "" && h.cfg.BootstrapExpect == 0:
-		return "node " + now.Node + " was let into one; start it with: systemctl start supd"
+		return "node " + now.Node + " has already been admitted to a cluster. To start the node, run: systemctl start supd"
 	case h.cfg.BootstrapExpect > 1:
-		return fmt.Sprintf("bootstrap_expect is %d: the cluster forms itself when supd runs on %d hosts that share its secret", h.cfg.BootstrapExpect, h.cfg.BootstrapExpect)
+		return fmt.Sprintf("bootstrap_expect is %d, so the cluster forms automatically once supd is running on %d hosts with the same bootstrap secret", h.cfg.BootstrapExpect, h.cfg.BootstrapExpect)
 	case h.cfg.Token != "" || h.cfg.TokenFile != "":
-		return "the configuration has a token to join one; take it out, or start supd"
+		return "the configuration contains a join token. Remove the token to create a new cluster, or start supd to join the existing one"
 	}
 	return ""
 }
 
-// configureAddress has the configuration name the address that other machines reach.
+// configureAddress writes the address that other hosts can reach to the configuration.
 func (h *hostSetup) configureAddress() error {
 	var others []netip.Addr
 	if !h.chosen {
@@ -109,10 +112,10 @@ func (h *hostSetup) configureAddress() error {
 		}
 	}
 	if !h.ip.IsValid() && !configs.IsLoopback(h.cfg.MemberIP()) {
-		return errors.New("this host has no address that other machines reach, and nothing was changed")
+		return errors.New("this host has no address that other hosts can reach. Nothing was changed")
 	}
 	if !h.ip.IsValid() {
-		fmt.Fprintln(h.a.stdout, "this host has no address that other machines reach, so none can join; when it has one: supd init")
+		fmt.Fprintln(h.a.stdout, "this host has no address that other hosts can reach, so no other host can join. After you add an address, run: supd init")
 		return nil
 	}
 	set, err := h.cfg.ReachedAt(h.ip, h.chosen)
@@ -138,7 +141,7 @@ func (h *hostSetup) invite(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(h.a.stdout, "\nOn each other host, where supd is installed, as root:\n\n    supd join %s\n\nThe token lets in %d nodes until %s; then: supctl cluster join-token\n",
+	fmt.Fprintf(h.a.stdout, "\nTo add another host, install supd on it and run this command as root:\n\n    supd join %s\n\nThe token is valid for %d nodes and expires at %s. To create a new token, run: supctl cluster join-token\n",
 		pki.WithAddresses(t.Token, t.Join), t.Uses, t.Expires.Local().Format(time.DateTime))
 	return nil
 }

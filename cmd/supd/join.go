@@ -15,32 +15,37 @@ import (
 
 	"supd/configs"
 	"supd/supervisor"
+	"supd/supervisor/core/human"
 	"supd/supervisor/pki"
 )
 
-// joinTimeout is how long a node may take to be ready in its cluster.
+// joinTimeout is how long a new node may take to become ready.
 const joinTimeout = time.Minute
 
 func (a *app) joinCommand() *cobra.Command {
 	var ip, at string
 	cmd := &cobra.Command{
 		Use:   "join [TOKEN]",
-		Short: "Make this host a node of a cluster",
-		Long: `Join makes a host on which supd is installed (make install) a node of a cluster: it finds the
-address by which the other nodes reach this host, writes it into ` + configs.DefaultDaemonFile + `, has the
-cluster let the node in, enables and starts supd's units, and waits until the node is ready. On
-a node of the cluster, supd init or supctl cluster join-token prints the token. Join also runs
-supd check, and prints its warnings and errors on standard error.
+		Short: "Join this host to an existing cluster",
+		Long: `Join this host to an existing cluster. supd must already be installed, from a package or with
+make install. To get a token, run supd init or supctl cluster join-token on a node of the cluster.
 
-Where the cluster refuses, or can't be reached, nothing changes. Join can be repeated. The token
-is on no disk; sudo writes command lines to a log, so behind it leave TOKEN out, and join asks
-for it (it reads standard input).
+This command detects the address at which other nodes can reach this host, requests admission
+to the cluster, and writes the address to ` + configs.DefaultDaemonFile + `. It then enables and starts
+the systemd units and waits until the node is ready. It also runs supd check and prints any
+warnings and errors to standard error.
 
-Exit status: 0 the node is ready; 1 failed; 2 wrong usage or configuration.`,
+If the cluster rejects the node or is unreachable, nothing is changed. You can safely run this
+command again.
+
+supd does not store the token on disk, but sudo logs its command line. When you use sudo, omit
+TOKEN. The command then prompts for the token and reads it from standard input.
+
+Exit status: 0 if the node is ready, 1 on failure, 2 for invalid usage or configuration.`,
 		Example: "  supd join supd-join-v2...\n  supd join --ip 10.0.0.2 supd-join-v2...",
 		Args: func(_ *cobra.Command, args []string) error {
 			if len(args) > 1 {
-				return usageError{errors.New("supd join takes one token")}
+				return usageError{errors.New("too many arguments: supd join accepts a single token")}
 			}
 			return nil
 		},
@@ -57,8 +62,8 @@ Exit status: 0 the node is ready; 1 failed; 2 wrong usage or configuration.`,
 			return a.join(c.Context(), text, ip, at)
 		},
 	}
-	cmd.Flags().StringVar(&ip, "ip", "", "the address of this host that the other nodes reach (default: found out)")
-	cmd.Flags().StringVar(&at, "at", "", "where a node of the cluster is, for a token that does not say it")
+	cmd.Flags().StringVar(&ip, "ip", "", "address of this host that other nodes connect to (default: detected automatically)")
+	cmd.Flags().StringVar(&at, "at", "", "address of an existing node, if the token does not include one")
 	return cmd
 }
 
@@ -68,7 +73,7 @@ func (a *app) join(ctx context.Context, text, ip, at string) error {
 		return usageError{err}
 	}
 	if token.Kind != pki.JoinToken {
-		return usageError{errors.New("this token is an account's; a node joins with one of: supctl cluster join-token")}
+		return usageError{errors.New("this is an account token, not a join token. To create a join token, run: supctl cluster join-token")}
 	}
 	h, err := a.thisHost(ctx, ip)
 	if err != nil {
@@ -83,7 +88,7 @@ func (a *app) join(ctx context.Context, text, ip, at string) error {
 	defer h.warnOfFindings(ctx, h.clusterAddresses(token, at))
 	switch now.Pin {
 	case token.Pin:
-		fmt.Fprintf(a.stdout, "node %s was let into this cluster before\n", now.Node)
+		fmt.Fprintf(a.stdout, "node %s has already been admitted to this cluster\n", now.Node)
 		if err := h.restoreAddresses(ctx, h.clusterAddresses(token, at)); err != nil {
 			return err
 		}
@@ -92,7 +97,7 @@ func (a *app) join(ctx context.Context, text, ip, at string) error {
 			return err
 		}
 	default:
-		return fmt.Errorf("node %s is in another cluster than the token's, and stays there; to take it out: supctl cluster leave", now.Node)
+		return fmt.Errorf("cannot join: node %s already belongs to a different cluster. To leave that cluster first, run: supctl cluster leave", now.Node)
 	}
 	if err := h.start(ctx); err != nil {
 		return err
@@ -101,11 +106,11 @@ func (a *app) join(ctx context.Context, text, ip, at string) error {
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(a.stdout, "node %s is ready, one of %d in cluster %s; see them all with: supctl get nodes\n", h.cfg.Name, len(st.Nodes), st.ClusterID)
+	fmt.Fprintf(a.stdout, "node %s is ready in cluster %s (%s). To list the nodes, run: supctl get nodes\n", h.cfg.Name, st.ClusterID, human.Count(len(st.Nodes), "node"))
 	return nil
 }
 
-// clusterAddresses returns where nodes of the cluster are, according to --at, the token or the configuration.
+// clusterAddresses returns addresses of the cluster's nodes, from --at, the token or the configuration.
 func (h *hostSetup) clusterAddresses(token pki.Token, at string) []string {
 	if at != "" {
 		return strings.Split(at, ",")
@@ -135,11 +140,11 @@ func (h *hostSetup) restoreAddresses(ctx context.Context, cluster []string) erro
 	return h.take(e)
 }
 
-// enter asks the cluster to let this host in. It changes the configuration only after the cluster has agreed.
+// enter requests admission to the cluster. It changes the configuration only after the cluster has agreed.
 func (h *hostSetup) enter(ctx context.Context, token pki.Token, text, at string) error {
 	addrs := h.clusterAddresses(token, at)
 	if len(addrs) == 0 {
-		return usageError{errors.New("this token does not say where the cluster is: name a node of it with --at ADDRESS")}
+		return usageError{errors.New("this token does not include the cluster's address. Specify an existing node with --at ADDRESS")}
 	}
 	if err := h.towards(ctx, addrs); err != nil {
 		return err
@@ -173,17 +178,17 @@ func (h *hostSetup) enter(ctx context.Context, token pki.Token, text, at string)
 	return h.take(e)
 }
 
-// towards finds a node of the cluster that answers, and the address that this host has for it.
+// towards finds a reachable node, and selects the local address from which this host connects to it.
 func (h *hostSetup) towards(ctx context.Context, addrs []string) error {
 	var errs []error
 	for _, addr := range addrs {
 		addr = supervisor.APIAddress(addr)
 		host, _, err := net.SplitHostPort(addr)
 		if err != nil {
-			return usageError{fmt.Errorf("%s is no address of a node: %w", addr, err)}
+			return usageError{fmt.Errorf("invalid node address %q: %w", addr, err)}
 		}
 		if here, err := configs.OnThisHost(host); err != nil || here {
-			errs = append(errs, errors.Join(fmt.Errorf("%s is this machine's own address: have the first node be reached by others (supd init, there), and make another token", addr), err))
+			errs = append(errs, errors.Join(fmt.Errorf("%s is this host's own address. Run supd init on the first node to give it an address that other hosts can reach, then use a new token", addr), err))
 			continue
 		}
 		c, err := (&net.Dialer{Timeout: 5 * time.Second}).DialContext(ctx, "tcp", addr)
@@ -200,5 +205,5 @@ func (h *hostSetup) towards(ctx context.Context, addrs []string) error {
 		}
 		return nil
 	}
-	return fmt.Errorf("cannot join, and nothing was changed: no node of the cluster can be reached: %w", errors.Join(errs...))
+	return fmt.Errorf("cannot reach any node of the cluster, so nothing was changed: %w", errors.Join(errs...))
 }

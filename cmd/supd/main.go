@@ -1,4 +1,4 @@
-// Command supd is the daemon: one on each host, together a cluster.
+// Command supd is the daemon that runs on each host of a cluster.
 package main
 
 import (
@@ -12,7 +12,7 @@ import (
 
 func main() {
 	if filepath.Base(os.Args[0]) == supervisor.KeeperName {
-		if len(os.Args) > 1 && (os.Args[1] == "pack" || os.Args[1] == "unpack") { // an end of supctl cp
+		if len(os.Args) > 1 && (os.Args[1] == "pack" || os.Args[1] == "unpack") { // the remote end of supctl cp
 			os.Exit(archive.Main(os.Args[1:], os.Stdin, os.Stdout, os.Stderr))
 		}
 		os.Exit(engine.Main(os.Args[1:], os.Stdout, os.Stderr))

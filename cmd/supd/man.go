@@ -16,9 +16,10 @@ import (
 func (a *app) manCommand() *cobra.Command {
 	page := manpage.Page{Section: 8, Version: build.Version(), SeeAlso: []string{"supctl(1)", supervisor.KeeperName + "(8)"}}
 	cmd := page.Command()
-	ofKeeper := cmd.Flags().Bool("keeper", false, "that of "+supervisor.KeeperName)
+	ofKeeper := cmd.Flags().Bool("keeper", false, "print the manual page of "+supervisor.KeeperName+" instead")
 	ofSupd := cmd.RunE
 	cmd.Args = noArgs
+	cmd.Example = "  supd man > supd.8\n  supd man --keeper > supd-keeper.8"
 	cmd.RunE = func(c *cobra.Command, args []string) error {
 		if !*ofKeeper {
 			return ofSupd(c, args)
@@ -26,7 +27,7 @@ func (a *app) manCommand() *cobra.Command {
 		var help strings.Builder
 		engine.Main([]string{"help"}, &help, io.Discard)
 		page.SeeAlso = []string{"supd(8)", "supctl(1)"}
-		_, err := io.WriteString(a.stdout, page.OfText(supervisor.KeeperName, "the parent of a host's member processes", help.String()))
+		_, err := io.WriteString(a.stdout, page.OfText(supervisor.KeeperName, "supervise the member processes of a host", help.String()))
 		return err
 	}
 	return cmd

@@ -5,24 +5,26 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"supd/supervisor/core/human"
 	"supd/supervisor/node/recovery"
 )
 
 func (a *app) migrateCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "migrate-raft-log",
-		Short: "Move this node's Raft log to the format that raft_log names",
-		Long: `Migrate-raft-log moves the Raft log of a node whose supd is stopped to the format that
-raft_log of the configuration names, bolt or wal. Members with onNodeLoss Keep keep running,
-and fenced members stop when the node's lease ends. Nodes of one cluster may
-differ, so migrate one at a time.
+		Short: "Convert this node's Raft log to the format set in raft_log",
+		Long: `Convert this node's Raft log to the format set by raft_log in the configuration (bolt or wal).
+Stop supd first. While supd is stopped, members with onNodeLoss: Keep continue to run, and
+fenced members stop when the node's lease expires. The nodes of a cluster can use different
+formats, so migrate one node at a time.
 
-The old log is removed only after the new one is whole, read back and on disk. If the
-command is interrupted, run it again. An older supd that lacks this command cannot open a
-store that was ever migrated.
+The old log is removed only after the new log has been completely written, verified and synced
+to disk. If the command is interrupted, run it again. Older versions of supd that do not have
+this command cannot open a Raft store that has been migrated, even if you migrate it back.
 
-Exit status: 0 done, or nothing to do; 1 refused or failed; 2 wrong usage or configuration.`,
-		Example: "  # after raft_log was changed in /etc/supd/supd.yaml:\n  systemctl stop supd && supd migrate-raft-log && systemctl start supd",
+Exit status: 0 on success or if there is nothing to do, 1 if the migration was refused or
+failed, 2 for invalid usage or configuration.`,
+		Example: "  # After changing raft_log in /etc/supd/supd.yaml:\n  systemctl stop supd && supd migrate-raft-log && systemctl start supd",
 		Args:    noArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			cfg, err := loadConfig(c.Flags())
@@ -34,9 +36,9 @@ Exit status: 0 done, or nothing to do; 1 refused or failed; 2 wrong usage or con
 				return err
 			}
 			if from == cfg.RaftLog {
-				_, err = fmt.Fprintf(a.stdout, "the raft log is %s already, as raft_log says\n", from)
+				_, err = fmt.Fprintf(a.stdout, "nothing to do: the Raft log is already in %s format\n", from)
 			} else {
-				_, err = fmt.Fprintf(a.stdout, "moved the raft log, %d entries, from %s to %s. Next: start supd, with raft_log: %[3]s\n", entries, from, cfg.RaftLog)
+				_, err = fmt.Fprintf(a.stdout, "converted the Raft log (%s) from %s to %s. You can now start supd with raft_log: %[3]s\n", human.Plural(entries, "entry", "entries"), from, cfg.RaftLog)
 			}
 			return err
 		},

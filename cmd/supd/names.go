@@ -9,7 +9,6 @@ import (
 	"os"
 	"os/exec"
 	"os/signal"
-	"strings"
 	"syscall"
 	"time"
 
@@ -18,25 +17,27 @@ import (
 
 	"supd/configs"
 	"supd/supervisor"
+	"supd/supervisor/core/human"
 	"supd/supervisor/sys/sdnotify"
 )
 
-// namesWait is how long supd names --background waits for its first answer: members are not to be kept from stopping.
+// namesWait limits how long supd names --background waits for DNS to start, so that it cannot block members from stopping.
 const namesWait = 15 * time.Second
 
 func (a *app) namesCommand() *cobra.Command {
 	var background, standby bool
 	cmd := &cobra.Command{
 		Use:   "names",
-		Short: "Answer the cluster's names on this host while supd is stopped",
-		Long: `Names answers DNS at the addresses where supd does, from what this node knew last, until
-SIGTERM or SIGINT. A supd that starts takes the addresses over without losing a question.
+		Short: "Serve cluster DNS on this host while supd is stopped",
+		Long: `Answer DNS queries at supd's addresses, using the last known state of this node. The command
+runs until it receives SIGTERM or SIGINT. When supd starts, it takes over the addresses without
+losing any queries.
 
-With --standby it runs beside supd, which keeps it up to date, and answers whenever supd is
-stopped or has crashed. The unit supd-names runs it that way.
+With --standby, the command runs alongside supd, receives state updates from it, and answers
+queries whenever supd is stopped or has crashed. The supd-names unit uses this mode.
 
 Without --standby, supd must be stopped, and the state is read from the data directory. If
-another supd names is running, that one gets the state and this command returns.`,
+another supd names process is already running, this command passes the state to it and exits.`,
 		Example: "  supd names --standby\n  supd names --background",
 		Args:    noArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
@@ -56,12 +57,12 @@ another supd names is running, that one gets the state and this command returns.
 		},
 	}
 	configFlags(cmd.Flags())
-	cmd.Flags().BoolVar(&background, "background", false, "return when names are answered, and go on in the background")
-	cmd.Flags().BoolVar(&standby, "standby", false, "run beside supd, and answer only while it is down")
+	cmd.Flags().BoolVar(&background, "background", false, "continue in the background once DNS is being served")
+	cmd.Flags().BoolVar(&standby, "standby", false, "run alongside supd and answer queries only while it is down")
 	return cmd
 }
 
-// standBy answers names whenever the daemon is down, until a signal comes.
+// standBy serves DNS whenever the daemon is down, until it receives a signal.
 func (a *app) standBy(ctx context.Context, cfg configs.Daemon) error {
 	ctx, stop := signal.NotifyContext(ctx, syscall.SIGTERM, syscall.SIGINT)
 	defer stop()
@@ -71,21 +72,21 @@ func (a *app) standBy(ctx context.Context, cfg configs.Daemon) error {
 		return err
 	}
 	if err := sdnotify.FromEnv().Send("READY=1"); err != nil {
-		log.Warn("systemd not told", "err", err)
+		log.Warn("failed to notify systemd", "err", err)
 	}
 	return s.Run(ctx)
 }
 
-// answerNames prints one line when it answers.
+// answerNames serves DNS, and prints one line once it has started.
 func (a *app) answerNames(ctx context.Context, cfg configs.Daemon) error {
 	ctx, stop := signal.NotifyContext(ctx, syscall.SIGTERM, syscall.SIGINT)
 	defer stop()
 	return supervisor.AnswerNames(ctx, cfg, a.logger(cfg), func(addresses []string) {
-		fmt.Fprintln(a.stdout, "names are answered at", strings.Join(addresses, " and "))
+		fmt.Fprintln(a.stdout, "serving DNS at", human.List(addresses))
 	})
 }
 
-// namesInBackground starts this command anew, without the flag, and returns when that answers.
+// namesInBackground runs this command again without --background, and returns once that process serves DNS.
 func (a *app) namesInBackground(f *pflag.FlagSet) error {
 	args := []string{"names"}
 	f.Visit(func(fl *pflag.Flag) {
@@ -102,13 +103,13 @@ func (a *app) namesInBackground(f *pflag.FlagSet) error {
 		return err
 	}
 	if err := cmd.Start(); err != nil {
-		return fmt.Errorf("cannot go to the background: %w", err)
+		return fmt.Errorf("cannot start the background process: %w", err)
 	}
 	said := make(chan error, 1)
 	go func() { // ends with the first line, or with this process
 		line, err := bufio.NewReader(out).ReadString('\n')
 		if errors.Is(err, io.EOF) {
-			err = errors.New("cannot answer names: the process in the background has ended")
+			err = errors.New("cannot serve DNS: the background process exited")
 		}
 		if err == nil {
 			_, err = io.WriteString(a.stdout, line)
@@ -119,6 +120,6 @@ func (a *app) namesInBackground(f *pflag.FlagSet) error {
 	case err := <-said:
 		return err
 	case <-time.After(namesWait):
-		return fmt.Errorf("names are not answered after %s; process %d goes on trying", namesWait, cmd.Process.Pid)
+		return fmt.Errorf("DNS did not start within %s. Process %d keeps trying in the background", namesWait, cmd.Process.Pid)
 	}
 }

@@ -12,6 +12,7 @@ import (
 
 	"supd/configs"
 	"supd/supervisor/client"
+	"supd/supervisor/core/human"
 	"supd/supervisor/node/identity"
 	"supd/supervisor/node/recovery"
 	"supd/supervisor/node/trust"
@@ -24,45 +25,66 @@ func (a *app) recoverCommand() *cobra.Command {
 	var file string
 	cmd := &cobra.Command{
 		Use:   "recover",
-		Short: "Look into a node's raft store, recover a cluster without a quorum, or rejoin one",
-		Long: `Recover works on the data directory of a node whose supd is stopped. Members with
-onNodeLoss Keep keep running, and fenced members stop when the node's lease ends. The unit
-supd-names answers DNS meanwhile.
+		Short: "Inspect a node's Raft store, recover from quorum loss, or rejoin a cluster",
+		Long: `Inspect or repair this node's Raft store. Without options, the command shows the node's ID and
+log position and changes nothing. This also works while supd is running.
 
-Without options it shows the node's id and position and changes nothing. That also works
-while supd is running.
+For all other operations, stop supd first and pass the node's ID to --confirm. While supd is
+stopped, members with onNodeLoss: Keep continue to run, and fenced members stop when the node's
+lease expires. The supd-names unit continues to serve DNS.
 
-A majority of the voters is lost for good: run it on every voter that is left. The
-one with the greatest position (TERM:INDEX) goes on: give it the others' positions
-(--seen), or --alone when there are none, and its id to confirm. It becomes the only
-server. What no quorum acknowledged may be lost, or kept. The cluster is frozen until
-supctl cluster unfreeze: bring the nodes back that run members first. A majority of
-the old cluster that comes back by itself would be a second cluster: make sure it can't.
+If a majority of the voters is permanently lost:
+  1. Make sure that the lost voters cannot come back. If a majority of the old voters restarts,
+     it forms a second cluster.
+  2. Run supd recover on every remaining voter and note its position (TERM:INDEX).
+  3. On the voter with the highest position (compare TERM first), stop supd, run this command,
+     and start supd. If no other voter remains, use --alone instead of --seen.
+         supd recover --seen OTHER_POSITIONS --confirm ID
+     This node becomes the only Raft server, and the cluster is frozen. Changes that a quorum
+     had not acknowledged may be either kept or lost.
+  4. On every other node, stop supd, run this command, and start supd:
+         supd recover --rejoin --confirm ID
+  5. When all nodes that run members are back, run: supctl cluster unfreeze
 
-A node's raft store is damaged, gone, or older than a recovery: --rejoin puts it aside
-and has the node join again with an empty one, if the cluster has a quorum without it.
-Members, their directories and the keeper's records stay as they are. Where node.json
-is gone or damaged, it is made again. A data directory that was brought back from a backup
-needs it too: an older raft store has forgotten what the node voted for. supd detects most
-copies and refuses to run on them; one that was only moved, with supd stopped all the
-while, is taken as it is with --moved.
+If one node's Raft store is damaged, missing or older than the last recovery:
+  Use --rejoin. It moves the store aside, so that the node rejoins the cluster with an empty
+  store. The cluster must have a quorum without this node. Members, their directories and the
+  keeper's records are not changed. A missing or damaged node.json is recreated.
 
-No voter has a whole raft store, but there is a file of supctl cluster snapshot save, or
-of the scheduled ones (DATA/snapshots): --from-snapshot FILE on one node that is no worker makes
-it the only server of the cluster as it was then, frozen as above; on every other node:
---rejoin. Members that run on are taken up as they are, also those that were restarted, or
-moved to another node, since. What was wanted since is forgotten: members that the file does
-not know are stopped when their node is back, and their directories retained, to be taken up
-again by a set and ordinal of that name. Of two directories of one member the one that it was
-started on last is used; the other is kept and listed as NAME.UID8.
-Before supctl cluster unfreeze bring all nodes back, and look at supctl events, supctl
-volume list and supctl auth list: accounts that were revoked since are back.
+If a data directory was restored from a backup or moved:
+  After a restore, use --rejoin, because an older Raft store lacks the node's latest votes.
+  supd detects most copied directories and refuses to start. If the directory was only moved,
+  and supd was stopped the whole time, use --moved to accept it unchanged.
 
-Exit status: 0 done; 1 refused or failed; 2 wrong usage or configuration.`,
-		Example: "  supd recover --config /etc/supd/supd.yaml\n" +
-			"  supd recover --data-dir /var/lib/supd --seen 4:1022 --confirm n1.0a1b2c3d\n" +
-			"  supd recover --data-dir /var/lib/supd --rejoin --confirm n2.4e5f6a7b\n" +
-			"  supd recover --data-dir /var/lib/supd --from-snapshot monday.supd --alone --confirm n1.0a1b2c3d",
+If no voter has an intact Raft store, but you have a snapshot file:
+  Use a file from supctl cluster snapshot save, or a scheduled snapshot from DATA/snapshots.
+  1. On one node that is not a worker, stop supd, run this command, and start supd:
+         supd recover --from-snapshot FILE --alone --confirm ID
+     This node becomes the only Raft server. The cluster returns to the state in the snapshot
+     and is frozen.
+  2. Rejoin every other node, as in step 4 above.
+  3. When all nodes are back, review supctl events, supctl volume list and supctl auth list.
+     Accounts that were revoked after the snapshot are valid again.
+  4. Run: supctl cluster unfreeze
+  Running members are adopted as they are, even if they were restarted or moved to another node
+  after the snapshot. Later changes to the desired state are lost. Members that are not in the
+  snapshot are stopped when their node is back. Their directories are retained, and are reused
+  if you recreate a member with the same set name and ordinal. If a member has two directories,
+  supd uses the one that the member last started with. The other is kept and listed as NAME.UID8.
+
+Exit status: 0 on success, 1 if the operation was refused or failed, 2 for invalid usage or
+configuration.`,
+		Example: `  # Show this node's ID and position
+  supd recover
+
+  # Recover from quorum loss. The other remaining voter is at position 4:1022
+  supd recover --seen 4:1022 --confirm n1.0a1b2c3d
+
+  # Rejoin the cluster with an empty Raft store
+  supd recover --rejoin --confirm n2.4e5f6a7b
+
+  # Recover the cluster from a snapshot file
+  supd recover --from-snapshot monday.supd --alone --confirm n1.0a1b2c3d`,
 		Args: noArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			cfg, err := loadConfig(c.Flags())
@@ -72,15 +94,15 @@ Exit status: 0 done; 1 refused or failed; 2 wrong usage or configuration.`,
 			o.DataDir = cfg.DataDir
 			switch {
 			case rejoin && (file != "" || len(o.Seen) > 0 || o.Alone):
-				return usageError{errors.New("--rejoin goes with --confirm alone")}
+				return usageError{errors.New("--rejoin cannot be combined with --from-snapshot, --seen or --alone")}
 			case moved && (rejoin || file != "" || len(o.Seen) > 0 || o.Alone):
-				return usageError{errors.New("--moved goes with --confirm alone")}
+				return usageError{errors.New("--moved cannot be combined with --rejoin, --from-snapshot, --seen or --alone")}
 			case moved:
 				return a.moved(o)
 			case rejoin:
 				return a.rejoin(o)
 			case file != "" && len(o.Seen) > 0:
-				return usageError{errors.New("--from-snapshot is for when no voter has a whole store: --seen says that one has")}
+				return usageError{errors.New("--from-snapshot cannot be combined with --seen. Use a snapshot only if no voter has an intact Raft store")}
 			case file != "":
 				return a.recoverFromFile(o, file)
 			case o.Confirm == "" && len(o.Seen) == 0 && !o.Alone:
@@ -90,16 +112,16 @@ Exit status: 0 done; 1 refused or failed; 2 wrong usage or configuration.`,
 		},
 	}
 	configFlags(cmd.Flags())
-	cmd.Flags().StringVar(&o.Confirm, "confirm", "", "this node's id: do it")
-	cmd.Flags().StringSliceVar(&o.Seen, "seen", nil, "the positions, TERM:INDEX, of the other voters that are left")
-	cmd.Flags().BoolVar(&o.Alone, "alone", false, "no other voter, or no other one's raft store, is left")
-	cmd.Flags().StringVar(&file, "from-snapshot", "", "go on from this snapshot file: no voter has a whole raft store")
-	cmd.Flags().BoolVar(&rejoin, "rejoin", false, "put the raft store aside and join again with an empty one")
-	cmd.Flags().BoolVar(&moved, "moved", false, "the data directory was moved, and is as supd left it")
+	cmd.Flags().StringVar(&o.Confirm, "confirm", "", "confirm the operation by specifying this node's ID")
+	cmd.Flags().StringSliceVar(&o.Seen, "seen", nil, "positions (TERM:INDEX) of the other remaining voters, separated by commas")
+	cmd.Flags().BoolVar(&o.Alone, "alone", false, "confirm that no other voter with an intact Raft store remains")
+	cmd.Flags().StringVar(&file, "from-snapshot", "", "recover from this snapshot file, if no voter has an intact Raft store")
+	cmd.Flags().BoolVar(&rejoin, "rejoin", false, "move the Raft store aside and rejoin the cluster with an empty store")
+	cmd.Flags().BoolVar(&moved, "moved", false, "accept a data directory that was moved and has not changed since supd stopped")
 	return cmd
 }
 
-// look shows the node's id and position. It asks the daemon if one is using the data directory.
+// look shows the node's ID and position. It asks the daemon if one is using the data directory.
 func (a *app) look(ctx context.Context, cfg configs.Daemon) error {
 	inUse := identity.CheckStopped(cfg.DataDir)
 	if inUse == nil {
@@ -115,15 +137,15 @@ func (a *app) look(ctx context.Context, cfg configs.Daemon) error {
 	}
 	fmt.Fprintf(a.stdout, "node:      %s\nposition:  %s (newest term seen: %d)\ncluster:   %s\nvoters:    %s\nleader:    %s\n",
 		id.ID, st.Position, st.Term, st.ClusterID, strings.Join(st.Voters, ", "), cmp.Or(st.Leader, "none"))
-	next := "supd is running without a leader. The position stays the same until there is one. Stop supd before you use --confirm."
+	next := "supd is running without a leader, so the position will not change until a leader is elected. Stop supd before you use --confirm."
 	if st.Leader != "" {
-		next = "supd is running and the cluster has a leader, so the position keeps changing and the quorum needs no recovery."
+		next = "supd is running and the cluster has a leader, so you do not need to recover the quorum. The position keeps changing."
 	}
 	_, err = fmt.Fprintf(a.stdout, "Nothing was changed. %s\n", next)
 	return err
 }
 
-// askDaemon returns the cluster's status as the daemon of this node knows it.
+// askDaemon returns the cluster's status as reported by this node's daemon.
 func askDaemon(ctx context.Context, socket, node string) (*spec.ClusterStatus, error) {
 	api, err := client.New("unix://"+socket, client.Options{RequestTimeout: 30 * time.Second, NoRetry: true})
 	if err != nil {
@@ -135,11 +157,11 @@ func askDaemon(ctx context.Context, socket, node string) (*spec.ClusterStatus, e
 		return nil, err
 	}
 	if v.Node != node {
-		return nil, fmt.Errorf("%s is the socket of node %s, not of %s", socket, v.Node, node)
+		return nil, fmt.Errorf("socket %s belongs to node %s, not to node %s", socket, v.Node, node)
 	}
 	st, err := api.Cluster(ctx)
 	if err == nil && st.Position == "" {
-		return nil, fmt.Errorf("version %s cannot do that", v.Version)
+		return nil, fmt.Errorf("supd %s does not support this while it is running", v.Version)
 	}
 	return st, err
 }
@@ -147,36 +169,47 @@ func askDaemon(ctx context.Context, socket, node string) (*spec.ClusterStatus, e
 func (a *app) lookOffline(dir string) error {
 	f, err := recovery.Inspect(dir)
 	if err != nil {
-		return fmt.Errorf("%w; supd recover --help tells of --rejoin and --from-snapshot", err)
+		return fmt.Errorf("%w. If the Raft store is damaged or missing, see --rejoin and --from-snapshot in: supd recover --help", err)
 	}
 	fmt.Fprintf(a.stdout, "node:      %s\nposition:  %s (newest term seen: %d)\ncluster:   %s, incarnation %s\n",
 		f.Node, f.Position(), f.Term, f.Cluster.ID, f.Cluster.Incarnation)
 	for _, s := range f.Servers {
-		kind := "follows"
+		kind := "(non-voter)"
 		if s.Voter {
-			kind = "votes"
+			kind = "(voter)"
 		}
 		fmt.Fprintf(a.stdout, "server:    %s at %s %s\n", s.ID, s.Addr, kind)
 	}
-	fmt.Fprintf(a.stdout, "state:     %d statefulsets, %d members, %d volumes, newest entry's time %s\n",
-		f.Objects["statefulsets"], f.Objects["members"], f.Objects["volumes"], f.Cluster.Now.UTC().Format("2006-01-02 15:04:05 MST"))
+	fmt.Fprintf(a.stdout, "state:     %s, %s, %s, last entry at %s\n",
+		human.Count(f.Objects["statefulsets"], "statefulset"), human.Count(f.Objects["members"], "member"), human.Count(f.Objects["volumes"], "volume"),
+		f.Cluster.Now.UTC().Format("2006-01-02 15:04:05 MST"))
 	if f.Trouble != "" {
 		fmt.Fprintf(a.stdout, "trouble:   %s\n", f.Trouble)
 	}
-	_, err = fmt.Fprintf(a.stdout, "nothing was changed; supd recover --help says what can be done\n")
+	_, err = fmt.Fprintln(a.stdout, "Nothing was changed. For the recovery procedures, run: supd recover --help")
 	return err
 }
+
+// stepsAfterRecovery begins the instructions that follow both kinds of recovery.
+const stepsAfterRecovery = `
+Next steps:
+  1. Start supd on this node.
+  2. On every other node, stop supd, run the command below, and start supd again.
+     To find a node's ID, run supd recover on that node.
+         supd recover --rejoin --confirm ID
+  3. Wait until all nodes that run members are back (supctl get nodes).
+`
 
 func (a *app) recover(o recovery.Options) error {
 	f, err := recovery.Recover(o)
 	if err != nil {
 		return err
 	}
-	_, err = fmt.Fprintf(a.stdout, "node %s is the only server of cluster %s now, with all of its log up to %s. Next: start supd here; "+
-		"on every other node: stop supd, supd recover --rejoin, start supd; when all that run members are back: supctl cluster unfreeze\n",
-		f.Node, f.Cluster.ID, f.Position())
+	_, err = fmt.Fprintf(a.stdout, "Recovered cluster %s from this node's log, up to position %s.\n"+
+		"Node %s is now the only Raft server, and the cluster is frozen.\n"+stepsAfterRecovery+
+		"  4. Unfreeze the cluster: supctl cluster unfreeze\n", f.Cluster.ID, f.Position(), f.Node)
 	if f.NoSecret {
-		fmt.Fprintf(a.stderr, "warning: this node becomes the leader, and %s.\n", trust.NoSecret)
+		fmt.Fprintf(a.stderr, "warning: this node will become the leader. As a result, %s\n", trust.NoSecret)
 	}
 	return err
 }
@@ -186,9 +219,10 @@ func (a *app) recoverFromFile(o recovery.Options, path string) error {
 	if err != nil {
 		return err
 	}
-	_, err = fmt.Fprintf(a.stdout, "this node is the only server of cluster %s now, as it was at index %d, %s. Next: start supd here; "+
-		"on every other node: stop supd, supd recover --rejoin, start supd; when all that run members are back, and supctl events and supctl volume list "+
-		"show nothing unexpected: supctl cluster unfreeze\n", meta.ClusterID, meta.Index, meta.Time.UTC().Format("2006-01-02 15:04:05 MST"))
+	_, err = fmt.Fprintf(a.stdout, "Recovered cluster %s from the snapshot taken at %s (log index %d).\n"+
+		"This node is now the only Raft server, and the cluster is frozen.\n"+stepsAfterRecovery+
+		"  4. Check that supctl events and supctl volume list show nothing unexpected.\n"+
+		"  5. Unfreeze the cluster: supctl cluster unfreeze\n", meta.ClusterID, meta.Time.UTC().Format("2006-01-02 15:04:05 MST"), meta.Index)
 	return err
 }
 
@@ -197,7 +231,8 @@ func (a *app) rejoin(o recovery.Options) error {
 	if err != nil {
 		return err
 	}
-	_, err = fmt.Fprintf(a.stdout, "the raft store was put aside (%s). Next: start supd; the cluster takes the node back, and gives it a vote when it has caught up\n", aside)
+	_, err = fmt.Fprintf(a.stdout, "Moved the old Raft store, if there was one, to %s\n"+
+		"Next, start supd. The node will rejoin the cluster, and can vote again once it has caught up.\n", aside)
 	return err
 }
 
@@ -205,6 +240,6 @@ func (a *app) moved(o recovery.Options) error {
 	if err := recovery.Moved(o.DataDir, o.Confirm); err != nil {
 		return err
 	}
-	_, err := fmt.Fprintln(a.stdout, "the data directory is taken as it is. Next: start supd")
+	_, err := fmt.Fprintln(a.stdout, "Accepted the moved data directory. Next, start supd.")
 	return err
 }

@@ -10,7 +10,7 @@ import (
 	"supd/supervisor/sys/build"
 )
 
-// Exit statuses, as supctl has them.
+// Exit statuses. They match those of supctl.
 const (
 	exitOK     = 0
 	exitFailed = 1
@@ -18,10 +18,10 @@ const (
 )
 
 // exitNoRestart is the RestartPreventExitStatus of the units (EX_CONFIG). Status 2 would not do, because a Go
-// program also ends with 2 after a panic.
+// program also exits with 2 after a panic.
 const exitNoRestart = 78
 
-// noRestartError ends the daemon with exitNoRestart.
+// noRestartError makes the daemon exit with exitNoRestart.
 type noRestartError struct{ error }
 
 func (e noRestartError) Unwrap() error { return e.error }
@@ -31,12 +31,12 @@ type app struct {
 	stdout, stderr io.Writer
 }
 
-// usageError is an error of the command line or the configuration.
+// usageError is an error in the command line or the configuration.
 type usageError struct{ error }
 
 func (e usageError) Unwrap() error { return e.error }
 
-// run is the whole program: it returns the exit status.
+// run executes the command line and returns the exit status.
 func run(args []string, stdout, stderr io.Writer) int {
 	a := &app{stdout: stdout, stderr: stderr}
 	root := a.root()
@@ -59,16 +59,16 @@ func (a *app) root() *cobra.Command {
 	root := &cobra.Command{
 		Use:   "supd",
 		Short: "Run ordered processes with stable names, addresses and directories on a cluster of hosts",
-		Long: `supd is a StatefulSet for bare metal: one daemon on each host, together a cluster
-that runs ordered processes with stable names, stable addresses and directories of
-their own. Talk to it with supctl.
+		Long: `supd is a StatefulSet for bare metal. One daemon runs on each host, and the daemons form a
+cluster that runs ordered processes with stable names, addresses and data directories. Use
+supctl to manage the cluster.
 
-Exit status: 0 done; 1 failed; 2 wrong usage or configuration.`,
+Exit status: 0 on success, 1 on failure, 2 for invalid usage or configuration.`,
 		SilenceUsage:  true,
 		SilenceErrors: true,
 		Args:          noArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
-			return usageError{errors.New("a command is needed: check, init, join, upgrade, run, dev, recover, migrate-raft-log, config, secret or version; see supd --help")}
+			return usageError{errors.New("a command is required (check, init, join, upgrade, run, dev, recover, migrate-raft-log, config, secret, names or version). For usage, run: supd --help")}
 		},
 	}
 	root.SetOut(a.stdout)
@@ -79,19 +79,20 @@ Exit status: 0 done; 1 failed; 2 wrong usage or configuration.`,
 	return root
 }
 
-// noArgs refuses arguments that are no flags.
+// noArgs rejects positional arguments.
 func noArgs(c *cobra.Command, args []string) error {
 	if len(args) > 0 {
-		return usageError{fmt.Errorf("%s takes no argument, and there is no command %q; see supd --help", c.CommandPath(), args[0])}
+		return usageError{fmt.Errorf("unknown command or unexpected argument %q. For usage, run: %s --help", args[0], c.CommandPath())}
 	}
 	return nil
 }
 
 func (a *app) versionCommand() *cobra.Command {
 	return &cobra.Command{
-		Use:   "version",
-		Short: "Print the version and the commit it was built from",
-		Args:  noArgs,
+		Use:     "version",
+		Short:   "Print the version and the commit it was built from",
+		Example: "  supd version",
+		Args:    noArgs,
 		RunE: func(*cobra.Command, []string) error {
 			_, err := fmt.Fprintln(a.stdout, "supd", build.Words())
 			return err

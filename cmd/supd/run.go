@@ -22,16 +22,16 @@ import (
 
 // configFlags adds --config and one flag for each key of the configuration.
 func configFlags(f *pflag.FlagSet) {
-	f.String("config", "", "configuration file (YAML, JSON, TOML or HCL); default "+configs.DefaultDaemonFile+", if it exists")
+	f.String("config", "", "configuration file in YAML, JSON, TOML or HCL format (default "+configs.DefaultDaemonFile+", if it exists)")
 	for _, k := range configs.DaemonKeys() {
 		if k == "bootstrap_secret" {
-			continue // everybody on the host sees the flags of its processes
+			continue // all users on the host can see a process's flags
 		}
-		f.String(strings.ReplaceAll(k, "_", "-"), "", "overrides "+k+" of the configuration")
+		f.String(strings.ReplaceAll(k, "_", "-"), "", "override the "+k+" configuration key")
 	}
 }
 
-// loadConfig reads the configuration as the flags, the environment and the file say.
+// loadConfig loads the configuration from the flags, the environment and the file.
 func loadConfig(f *pflag.FlagSet) (configs.Daemon, error) {
 	file, err := f.GetString("config")
 	if err != nil {
@@ -53,15 +53,18 @@ func loadConfig(f *pflag.FlagSet) (configs.Daemon, error) {
 func (a *app) runCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "run",
-		Short: "Run the daemon of this host",
-		Long: `Run runs the daemon of this host until SIGTERM or SIGINT. That stops no member: the
-keeper, a process of its own, goes on supervising them, and the next supd finds them.
-The configuration comes from flags, the environment (SUPD_*), a file, and defaults,
-in this order; supd config prints what is in force.
+		Short: "Run the daemon on this host",
+		Long: `Run the daemon in the foreground until it receives SIGTERM or SIGINT. Stopping the daemon does
+not itself stop any members. The keeper is a separate process that continues to supervise them,
+and the daemon reconnects to it on the next start. Fenced members stop if the daemon stays down
+until the node's lease expires.
 
-When systemd runs the daemon, an error that only an operator can fix ends it with status 78
-instead of 1 or 2, and the unit is not restarted. Examples are a wrong configuration, a damaged
-Raft store, and a node that has left its cluster.`,
+Flags take precedence over environment variables (SUPD_*), which take precedence over the
+configuration file and the defaults. To see the effective configuration, run: supd config
+
+Under systemd, the daemon exits with status 78 instead of 1 or 2 if an error needs an operator
+to fix it, and systemd does not restart the unit. Examples are an invalid configuration, a
+damaged Raft store, and a node that has left its cluster.`,
 		Example: "  supd run --config /etc/supd/supd.yaml\n  supd run --data-dir /srv/supd --bootstrap-expect 1",
 		Args:    noArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
@@ -85,7 +88,7 @@ func forSystemd(err error) error {
 	return errors.Join(noRestartError{err}, sdnotify.FromEnv().Send("STATUS="+status))
 }
 
-// isPermanent reports whether the next start would end with the same error. A configuration file that cannot be read
+// isPermanent reports whether the next start would fail with the same error. A configuration file that cannot be read
 // may be on a disk that is mounted later.
 func isPermanent(err error) bool {
 	_, usage := errors.AsType[usageError](err)
@@ -93,14 +96,14 @@ func isPermanent(err error) bool {
 	return usage && !failedCall || supervisor.IsRefusal(err)
 }
 
-// runDaemon runs until a signal comes.
+// runDaemon runs the daemon until it receives a signal.
 func (a *app) runDaemon(ctx context.Context, cfg configs.Daemon) error {
 	ctx, stop := signal.NotifyContext(ctx, syscall.SIGTERM, syscall.SIGINT)
 	defer stop()
 	log := a.logger(cfg)
 	notify := func(what string) {
 		if err := sdnotify.FromEnv().Send(what); err != nil {
-			log.Warn("systemd not told", "err", err)
+			log.Warn("failed to notify systemd", "err", err)
 		}
 	}
 	d, err := supervisor.New(supervisor.Options{
@@ -111,7 +114,7 @@ func (a *app) runDaemon(ctx context.Context, cfg configs.Daemon) error {
 	}
 	defer context.AfterFunc(ctx, func() {
 		notify("STOPPING=1")
-		stop() // a second signal ends the process at once
+		stop() // a second signal kills the process immediately
 	})()
 	return d.Run(ctx)
 }
@@ -119,7 +122,7 @@ func (a *app) runDaemon(ctx context.Context, cfg configs.Daemon) error {
 func (a *app) logger(cfg configs.Daemon) *slog.Logger {
 	var level slog.Level
 	if err := level.UnmarshalText([]byte(cfg.LogLevel)); err != nil {
-		level = slog.LevelInfo // Check has refused what is no level
+		level = slog.LevelInfo // unreachable, because Check rejects invalid levels
 	}
 	o := &slog.HandlerOptions{Level: level}
 	if cfg.LogFormat == "json" {
@@ -130,9 +133,10 @@ func (a *app) logger(cfg configs.Daemon) *slog.Logger {
 
 func (a *app) configCommand() *cobra.Command {
 	cmd := &cobra.Command{
-		Use:   "config",
-		Short: "Check the configuration and print what is in force",
-		Args:  noArgs,
+		Use:     "config",
+		Short:   "Validate and print the effective configuration",
+		Example: "  supd config\n  supd config --config /tmp/new-supd.yaml",
+		Args:    noArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			cfg, err := loadConfig(c.Flags())
 			if err != nil {

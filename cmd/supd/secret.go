@@ -16,11 +16,12 @@ import (
 func (a *app) secretCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "secret",
-		Short: "Print a new secret for the nodes that form a cluster together",
-		Long: `Secret prints a new random secret. Put it into a file that only root can read, copy that
-to all nodes that are to form a cluster (bootstrap_expect > 1) by a safe way, and name it
-in their configuration as bootstrap_secret_file. Whoever has the secret can be any node
-of the cluster.`,
+		Short: "Generate a bootstrap secret for a new cluster",
+		Long: `Print a new random bootstrap secret. Nodes need a shared secret to form a cluster together
+(bootstrap_expect > 1). Save the secret in a file that only root can read, copy the file
+securely to each of these nodes, and set bootstrap_secret_file to its path.
+
+Keep the secret private. Anyone who has it can impersonate any node of the cluster.`,
 		Example: "  (umask 077; supd secret > /etc/supd/secret)",
 		Args:    noArgs,
 		RunE: func(*cobra.Command, []string) error {
@@ -30,7 +31,7 @@ of the cluster.`,
 	}
 }
 
-// devSecret makes the secret of the cluster in dir, once, and names its file.
+// devSecret creates the secret of the cluster in dir, unless it exists, and returns its path.
 func devSecret(dir string) (path string, err error) {
 	path = filepath.Join(dir, "secret")
 	if _, err := os.Stat(path); !errors.Is(err, fs.ErrNotExist) {
@@ -41,7 +42,7 @@ func devSecret(dir string) (path string, err error) {
 	}
 	s := pki.NewSecret()
 	if err := durable.WriteFile(path, []byte(s+"\n"), 0o600); err != nil {
-		return "", fmt.Errorf("cannot make the cluster's secret: %w", err)
+		return "", fmt.Errorf("cannot create the cluster's secret: %w", err)
 	}
 	return path, nil
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"supd/supervisor"
+	"supd/supervisor/core/human"
 	"supd/supervisor/keeper"
 	"supd/supervisor/spec"
 	"supd/supervisor/sys/build"
@@ -32,23 +33,28 @@ func (a *app) upgradeCommand() *cobra.Command {
 	var force bool
 	cmd := &cobra.Command{
 		Use:   "upgrade",
-		Short: "Have this host run the version that is installed, without touching its members",
-		Long: `Upgrade has the keeper of this host become the installed program in place, restarts the daemon,
-and waits until the node is ready again if it was before. Members don't notice. Packages run it
-when they were installed; after make install you do.
+		Short: "Switch this host to the installed version without restarting members",
+		Long: `Switch the running keeper and daemon to the installed version. This command upgrades the keeper
+in place and restarts the daemon. If the node was ready before, the command waits until it is
+ready again. Members keep running. The packages run this command automatically. After
+make install, run it yourself.
 
-It is refused, and what runs goes on as it was, while the cluster has no leader, or would have
-none without this node because another voter is gone (--force: all the same), and when the new
-keeper can't go on with what the present one knows. It can be repeated: what runs the installed program already is left
-alone, and on a host where supd does not run nothing is started.
+The upgrade is refused, and the current version keeps running, in these cases:
+  - The cluster has no leader. Use --force to upgrade anyway.
+  - Another voter is down, and the cluster would lose its quorum while this node restarts.
+    Use --force to upgrade anyway.
+  - The new keeper cannot take over the state of the running keeper.
 
-Exit status: 0 the installed version runs, or nothing does; 1 failed or refused; 2 wrong usage
-or configuration.`,
+You can safely run this command again. It skips processes that already run the installed
+version, and starts nothing on a host where supd is stopped.
+
+Exit status: 0 if the installed version is running or supd is stopped, 1 if the upgrade was
+refused or failed, 2 for invalid usage or configuration.`,
 		Example: "  make install && supd upgrade",
 		Args:    noArgs,
 		RunE:    func(c *cobra.Command, _ []string) error { return a.upgrade(c.Context(), force) },
 	}
-	cmd.Flags().BoolVar(&force, "force", false, "also if the cluster freezes while this node's daemon restarts")
+	cmd.Flags().BoolVar(&force, "force", false, "upgrade even if the cluster has no quorum while this node's daemon restarts")
 	return cmd
 }
 
@@ -77,7 +83,7 @@ func (a *app) upgrade(ctx context.Context, force bool) error {
 		return err
 	}
 	if !oldKeeper && !oldDaemon {
-		fmt.Fprintf(a.stdout, "supd %s is installed, and nothing of another version runs here\n", build.Version())
+		fmt.Fprintf(a.stdout, "nothing to upgrade: supd %s is installed and no other version is running\n", build.Version())
 		return nil
 	}
 	wasReady := false
@@ -108,41 +114,41 @@ func (h *hostSetup) retryRefused(ctx context.Context) error {
 	if err != nil || members != "active" {
 		return err
 	}
-	fmt.Fprintln(h.a.stderr, "supd: the daemon had refused to start and is tried again. See the result with: systemctl status supd")
+	fmt.Fprintln(h.a.stderr, "supd: the daemon previously failed to start, retrying now. To see the result, run: systemctl status supd")
 	return do(ctx, "systemctl", "start", "--no-block", "supd")
 }
 
-// installed is this program's file, which the units are to run.
+// installed returns the path of this binary, which is the one that the units should run.
 func installed() (string, error) {
 	own, err := os.Executable()
 	if err == nil {
 		own, err = filepath.EvalSymlinks(own)
 	}
 	if err != nil {
-		return "", fmt.Errorf("cannot tell which supd this is: %w", err)
+		return "", fmt.Errorf("cannot determine the path of the supd binary: %w", err)
 	}
 	return own, nil
 }
 
-// runsOtherBinary reports whether a unit has a main process that runs another binary than the file at path.
+// runsOtherBinary reports whether a unit's main process runs a binary other than the file at path.
 func runsOtherBinary(ctx context.Context, unit, path string) (bool, error) {
 	out, err := exec.CommandContext(ctx, "systemctl", "show", "-P", "MainPID", unit).Output()
 	if err != nil {
-		return false, fmt.Errorf("cannot ask systemd for the process of %s: %w", unit, err)
+		return false, fmt.Errorf("cannot get the main PID of unit %s from systemd: %w", unit, err)
 	}
 	pid, err := strconv.Atoi(strings.TrimSpace(string(out)))
 	if err != nil {
-		return false, fmt.Errorf("systemd names no process of %s: %w", unit, err)
+		return false, fmt.Errorf("systemd reported an invalid main PID for unit %s: %w", unit, err)
 	}
 	want, err := os.Stat(path)
 	if err != nil {
-		return false, fmt.Errorf("%s is not installed beside supd: %w", unit, err)
+		return false, fmt.Errorf("%s is not installed in the same directory as supd: %w", unit, err)
 	}
 	if pid == 0 {
 		return false, nil
 	}
 	runs, err := os.Stat(fmt.Sprintf("/proc/%d/exe", pid))
-	if errors.Is(err, os.ErrNotExist) { // it has just ended: systemd starts the next one from the file
+	if errors.Is(err, os.ErrNotExist) { // the process just exited, and systemd restarts it from the installed file
 		return false, nil
 	}
 	if err != nil {
@@ -159,7 +165,7 @@ func (h *hostSetup) awaitSafeRestart(ctx context.Context, force bool) (ready boo
 	for said := ""; ; {
 		st, err := h.api.Cluster(ctx)
 		if err != nil && said == "" {
-			fmt.Fprintf(h.a.stderr, "supd: the daemon does not answer, so it is restarted without asking the cluster: %v\n", err)
+			fmt.Fprintf(h.a.stderr, "supd: the daemon is not responding, so it will be restarted without checking the cluster's quorum: %v\n", err)
 			return false, nil
 		}
 		if err == nil {
@@ -168,31 +174,31 @@ func (h *hostSetup) awaitSafeRestart(ctx context.Context, force bool) (ready boo
 				return h.isReady(st), nil
 			}
 			if why != said {
-				fmt.Fprintln(h.a.stdout, "waiting, for", why)
+				fmt.Fprintln(h.a.stdout, "waiting to upgrade:", why)
 			}
 			said = why
 		}
 		if !retry.Pause(ctx, time.Second/2) {
-			return false, fmt.Errorf("not upgraded, and what runs goes on as it was, for %s. Mend that first (supctl cluster status), then: supd upgrade; "+
-				"or, all the same: supd upgrade --force", said)
+			return false, fmt.Errorf("cannot upgrade: %s. The current version is still running. Fix the cluster (see supctl cluster status) and run supd upgrade again. "+
+				"To upgrade anyway, run: supd upgrade --force", said)
 		}
 	}
 }
 
-// needed says why a node's daemon is not to be restarted now, or "": an upgrade that went wrong on one host must not reach the next.
+// needed returns the reason why a node's daemon must not restart now, or "". It keeps a failed upgrade from spreading.
 func needed(st *spec.ClusterStatus, node string) string {
 	switch {
-	case st.Waits != "": // it is in no cluster yet
+	case st.Waits != "": // the node is not in a cluster yet
 		return ""
 	case st.Leader == "":
 		return "the cluster has no leader"
 	case st.CanLose > 0, len(st.VotersGone) == 0, !slices.Contains(st.Voters, node), slices.Contains(st.VotersGone, node):
 		return ""
 	}
-	return strings.Join(st.VotersGone, " and ") + " can't vote, and without this node too the cluster would freeze"
+	return human.List(st.VotersGone) + " cannot vote, so the cluster would lose its quorum while this node restarts"
 }
 
-// upgradeKeeper has the keeper become the program at path. It waits for what can't be handed over.
+// upgradeKeeper makes the keeper execute the binary at path. It waits for work that cannot be handed over.
 func (h *hostSetup) upgradeKeeper(ctx context.Context, path string) error {
 	ctx, cancel := context.WithTimeout(ctx, upgradeBusyTimeout)
 	defer cancel()
@@ -201,25 +207,25 @@ func (h *hostSetup) upgradeKeeper(ctx context.Context, path string) error {
 	for told := false; ; told = true {
 		now, err := c.Upgrade(ctx, path)
 		if err == nil {
-			fmt.Fprintf(h.a.stdout, "the keeper runs version %s (pid %d, members untouched)\n", now.Version, now.PID)
+			fmt.Fprintf(h.a.stdout, "upgraded the keeper to version %s (PID %d) without restarting any members\n", now.Version, now.PID)
 			return nil
 		}
-		if errors.Is(err, keeper.ErrNotUpgraded) { // it says the rest itself
+		if errors.Is(err, keeper.ErrNotUpgraded) { // its message is complete
 			return err
 		}
 		if !errors.Is(err, keeper.ErrBusy) {
-			return fmt.Errorf("not upgraded, and what runs goes on as it was: %w", err)
+			return fmt.Errorf("cannot upgrade the keeper, so the current version is still running: %w", err)
 		}
 		if !told {
-			fmt.Fprintf(h.a.stdout, "waiting: %v\n", err)
+			fmt.Fprintf(h.a.stdout, "waiting for the keeper: %v\n", err)
 		}
 		if !retry.Pause(ctx, time.Second/2) {
-			return fmt.Errorf("not upgraded, and what runs goes on as it was: %w; then: supd upgrade", err)
+			return fmt.Errorf("timed out waiting for the keeper: %w. The current version is still running. To retry, run: supd upgrade", err)
 		}
 	}
 }
 
-// restart has systemd start the daemon anew, from the file own.
+// restart restarts the daemon's unit, and checks that it runs the binary own.
 func (h *hostSetup) restart(ctx context.Context, own string, wasReady bool) error {
 	if err := do(ctx, "systemctl", "restart", "supd"); err != nil {
 		return notStarted(ctx, err)
@@ -227,19 +233,19 @@ func (h *hostSetup) restart(ctx context.Context, own string, wasReady bool) erro
 	if other, err := runsOtherBinary(ctx, "supd", own); err != nil {
 		return err
 	} else if other {
-		return fmt.Errorf("the unit supd runs another program than %s: see systemctl cat supd, take away what names another, then: supd upgrade", own)
+		return fmt.Errorf("the supd unit runs a binary other than %s. Find the override with systemctl cat supd, remove it, and then run: supd upgrade", own)
 	}
 	// Only now, because the old stand-in answered DNS during the daemon's restart.
 	if err := do(ctx, "systemctl", "try-restart", "supd-names"); err != nil {
-		fmt.Fprintf(h.a.stderr, "warning: DNS may pause at the next restart of supd: %v\n", err)
+		fmt.Fprintf(h.a.stderr, "warning: failed to restart supd-names, so DNS may be interrupted the next time supd restarts: %v\n", err)
 	}
 	if !wasReady {
-		fmt.Fprintf(h.a.stdout, "supd %s runs\n", build.Version())
+		fmt.Fprintf(h.a.stdout, "supd %s is running\n", build.Version())
 		return nil
 	}
 	if _, err := h.ready(ctx, upgradeTimeout); err != nil {
 		return err
 	}
-	fmt.Fprintf(h.a.stdout, "supd %s runs, and node %s is ready\n", build.Version(), h.cfg.Name)
+	fmt.Fprintf(h.a.stdout, "supd %s is running, and node %s is ready\n", build.Version(), h.cfg.Name)
 	return nil
 }

@@ -19,7 +19,7 @@ import (
 	"time"
 )
 
-// ServerName is in every node's certificate. A client that knows the CA, but not which node answers, expects it.
+// ServerName is in every node's certificate. Clients expect it when they have the CA but may reach any node.
 const ServerName = "node.supd"
 
 // The organisation in a certificate says what kind of holder it has.
@@ -37,16 +37,16 @@ const (
 	typeRequest     = "CERTIFICATE REQUEST"
 )
 
-// NodeLifetime is how long a node's certificate is valid. It starts Backdate before it was made, because clocks differ.
+// NodeLifetime is how long a node's certificate is valid. It starts Backdate before it was issued, because clocks differ.
 const (
 	NodeLifetime = 30 * 24 * time.Hour
 	Backdate     = 24 * time.Hour
 )
 
-// Validity is when a certificate is good.
+// Validity is the period in which a certificate is valid.
 type Validity struct{ From, Until time.Time }
 
-// NodeValidity returns the validity of a node's certificate made now.
+// NodeValidity returns the validity of a node's certificate issued now.
 func NodeValidity(now time.Time) Validity {
 	return Validity{From: now.Add(-Backdate), Until: now.Add(NodeLifetime)}
 }
@@ -57,7 +57,7 @@ type CA struct {
 	cert *x509.Certificate
 }
 
-// newCA makes the CA of a key. The certificate depends on the key alone.
+// newCA creates the CA for a key. The certificate depends on the key alone.
 func newCA(key ed25519.PrivateKey) (*CA, error) {
 	pub := key.Public().(ed25519.PublicKey)
 	sum := sha256.Sum256(pub)
@@ -72,15 +72,15 @@ func newCA(key ed25519.PrivateKey) (*CA, error) {
 		BasicConstraintsValid: true,
 		MaxPathLenZero:        true,
 		KeyUsage:              x509.KeyUsageCertSign,
-		SubjectKeyId:          sum[:20], // named here: x509 may choose another way in another Go
+		SubjectKeyId:          sum[:20], // set explicitly, because the default may change between Go versions
 	}
 	der, err := x509.CreateCertificate(nil, tmpl, tmpl, pub, key) // ed25519 needs no randomness
 	if err != nil {
-		return nil, fmt.Errorf("cannot make the cluster's CA: %w", err)
+		return nil, fmt.Errorf("cannot create the cluster's CA: %w", err)
 	}
 	cert, err := x509.ParseCertificate(der)
 	if err != nil {
-		return nil, fmt.Errorf("cannot make the cluster's CA: %w", err)
+		return nil, fmt.Errorf("cannot create the cluster's CA: %w", err)
 	}
 	return &CA{key, cert}, nil
 }
@@ -88,7 +88,7 @@ func newCA(key ed25519.PrivateKey) (*CA, error) {
 // Certificate is the CA's own certificate as PEM. It is public.
 func (c *CA) Certificate() []byte { return encode(typeCertificate, c.cert.Raw) }
 
-// Pin names the CA's key; see PinOf.
+// Pin identifies the CA's key. See PinOf.
 func (c *CA) Pin() string { return pinOf(c.cert) }
 
 // PinOf returns a hash of the key in a CA's certificate, as 32 hexadecimal digits. A client without the CA's file
@@ -106,8 +106,8 @@ func pinOf(c *x509.Certificate) string {
 	return hex.EncodeToString(sum[:16])
 }
 
-// SignNode signs for a node: its id, NAME.8HEX, its name, and the names and addresses by which clients
-// that know nothing of supd reach its API.
+// SignNode signs a node's certificate. It contains the node's ID (NAME.8HEX), its name, and the names and addresses
+// that generic TLS clients use to reach its API.
 func (c *CA) SignNode(pub crypto.PublicKey, id, name string, v Validity, hosts ...string) ([]byte, error) {
 	return c.sign(pub, v, nodeTemplate(id, name, hosts))
 }
@@ -129,7 +129,7 @@ func nodeTemplate(id, name string, hosts []string) *x509.Certificate {
 	}
 }
 
-// SignAccount signs for an account. Its certificate serves clients only.
+// SignAccount signs an account's certificate, which is valid only for client authentication.
 func (c *CA) SignAccount(pub crypto.PublicKey, name string, v Validity) ([]byte, error) {
 	return c.sign(pub, v, &x509.Certificate{
 		Subject:     pkix.Name{CommonName: name, Organization: []string{orgAccount}},
@@ -139,7 +139,7 @@ func (c *CA) SignAccount(pub crypto.PublicKey, name string, v Validity) ([]byte,
 
 func (c *CA) sign(pub crypto.PublicKey, v Validity, tmpl *x509.Certificate) ([]byte, error) {
 	if tmpl.Subject.CommonName == "" {
-		return nil, errors.New("cannot sign a certificate that names nobody")
+		return nil, errors.New("cannot sign a certificate without a common name")
 	}
 	serial, err := rand.Int(rand.Reader, new(big.Int).Lsh(big.NewInt(1), 126))
 	if err != nil {
@@ -156,7 +156,7 @@ func (c *CA) sign(pub crypto.PublicKey, v Validity, tmpl *x509.Certificate) ([]b
 	return encode(typeCertificate, der), nil
 }
 
-// maxHosts bounds what a certificate names: each connection carries it.
+// maxHosts limits the hosts in a certificate, because each handshake carries it.
 const maxHosts = 50
 
 // splitHosts separates names from addresses, and drops what a certificate cannot hold.
@@ -180,18 +180,18 @@ func CoversHosts(c *x509.Certificate, hosts []string) bool {
 	return !slices.ContainsFunc(names, func(h string) bool { return c.VerifyHostname(h) != nil })
 }
 
-// NewRequest makes a certificate request (PEM), which proves that its sender holds the key. hosts are the names and
-// addresses that it asks for; the signer decides which it gets.
+// NewRequest creates a certificate request (PEM), which proves that its sender holds the key. hosts are the requested
+// names and addresses. The signer decides which of them to include.
 func NewRequest(key crypto.Signer, hosts ...string) ([]byte, error) {
 	names, ips := splitHosts(hosts)
 	der, err := x509.CreateCertificateRequest(rand.Reader, &x509.CertificateRequest{DNSNames: names, IPAddresses: ips}, key)
 	if err != nil {
-		return nil, fmt.Errorf("cannot make a certificate request: %w", err)
+		return nil, fmt.Errorf("cannot create a certificate request: %w", err)
 	}
 	return encode(typeRequest, der), nil
 }
 
-// ParseRequest gives the public key of a request that its holder signed.
+// ParseRequest verifies a request's signature and returns its public key.
 func ParseRequest(reqPEM []byte) (crypto.PublicKey, error) {
 	r, err := parseRequest(reqPEM)
 	if err != nil {
@@ -200,7 +200,7 @@ func ParseRequest(reqPEM []byte) (crypto.PublicKey, error) {
 	return r.PublicKey, nil
 }
 
-// RequestHosts are the names and addresses that a request asks for.
+// RequestHosts returns the names and addresses in a request.
 func RequestHosts(reqPEM []byte) ([]string, error) {
 	r, err := parseRequest(reqPEM)
 	if err != nil {
@@ -228,24 +228,24 @@ func parseRequest(reqPEM []byte) (*x509.CertificateRequest, error) {
 	return r, nil
 }
 
-// KeyHash names a public key: the hexadecimal SHA-256 of its standard encoding.
+// KeyHash identifies a public key by the hexadecimal SHA-256 of its standard encoding.
 func KeyHash(pub crypto.PublicKey) (string, error) {
 	der, err := x509.MarshalPKIXPublicKey(pub)
 	if err != nil {
-		return "", fmt.Errorf("cannot name a key: %w", err)
+		return "", fmt.Errorf("cannot encode the public key: %w", err)
 	}
 	sum := sha256.Sum256(der)
 	return hex.EncodeToString(sum[:]), nil
 }
 
-// parseCA reads a CA's certificate, and refuses one that is none.
+// parseCA parses a certificate and checks that it is a self-signed CA.
 func parseCA(caPEM []byte) (*x509.Certificate, error) {
 	c, err := parseCertificate(caPEM)
 	if err != nil {
-		return nil, fmt.Errorf("cannot read the CA's certificate: %w", err)
+		return nil, fmt.Errorf("cannot read the CA certificate: %w", err)
 	}
 	if !c.IsCA || c.CheckSignatureFrom(c) != nil {
-		return nil, errors.New("cannot use the CA's certificate: it is not one that signs itself")
+		return nil, errors.New("invalid CA certificate: expected a self-signed certificate authority")
 	}
 	return c, nil
 }
@@ -266,10 +266,10 @@ func encode(typ string, der []byte) []byte {
 func decode(typ string, p []byte) ([]byte, error) {
 	b, rest := pem.Decode(p)
 	if b == nil || b.Type != typ {
-		return nil, fmt.Errorf("it holds no PEM block %s", typ)
+		return nil, fmt.Errorf("no PEM block of type %s found", typ)
 	}
 	if len(bytes.TrimSpace(rest)) > 0 {
-		return nil, fmt.Errorf("it holds more than one PEM block %s", typ)
+		return nil, fmt.Errorf("unexpected data after the first PEM block of type %s", typ)
 	}
 	return b.Bytes, nil
 }

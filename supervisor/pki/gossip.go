@@ -19,7 +19,7 @@ const fileGossip = "gossip"
 // GossipKeySize is the length of a key.
 const GossipKeySize = 32
 
-// GossipKeys are the key of a generation and, after the first, that of the previous one. They print as a placeholder.
+// GossipKeys are the key of a generation and, after the first, the previous key. They print as a placeholder.
 type GossipKeys struct {
 	Generation uint64
 	// At is when the log changed to the generation; zero for the first.
@@ -39,7 +39,7 @@ func (s Seed) GossipKeys(generation uint64, at time.Time) GossipKeys {
 // IsZero reports whether there are none.
 func (k GossipKeys) IsZero() bool { return len(k.keys) == 0 }
 
-// RotationPause is how long the nodes have to take a new key before any uses it.
+// RotationPause is how long the nodes have to install a new key before any of them encrypts with it.
 const RotationPause = time.Minute
 
 // Ring returns the keys with the one that encrypts first. That is the previous key until pause has passed since k.At
@@ -81,14 +81,14 @@ func (k GossipKeys) Text() string {
 	}
 	b, err := json.Marshal(t)
 	if err != nil {
-		panic("pki: numbers and texts do not become JSON: " + err.Error())
+		panic("pki: cannot encode the gossip keys as JSON: " + err.Error())
 	}
 	return string(b)
 }
 
 // ParseGossipKeys reads keys as Text writes them.
 func ParseGossipKeys(text string) (GossipKeys, error) {
-	bad := errors.New("cannot use gossip's keys: they are not a generation and its one or two keys") // nothing of them in an error
+	bad := errors.New("invalid gossip keys: expected a generation with one or two keys") // must not reveal the keys
 	var t gossipText
 	if err := json.Unmarshal([]byte(text), &t); err != nil {
 		return GossipKeys{}, bad
@@ -117,7 +117,7 @@ func (s *Store) GossipKeys() GossipKeys {
 // SaveGossipKeys saves the gossip keys durably.
 func (s *Store) SaveGossipKeys(k GossipKeys) error {
 	if k.IsZero() {
-		return errors.New("cannot keep gossip's keys: there are none")
+		return errors.New("cannot save an empty set of gossip keys")
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -142,7 +142,7 @@ func (s *Store) takeGossip(b []byte) error {
 	}
 	path := filepath.Join(s.dir, fileGossip)
 	if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("it is damaged, and cannot be removed: %w", err)
+		return fmt.Errorf("the file is damaged and cannot be removed: %w", err)
 	}
 	return nil
 }

@@ -18,7 +18,7 @@ const fileLineage = "lineage.pem"
 const shownAncestors = 16
 
 // A lineage is a cluster's first CA, followed by each later one as signed by its predecessor. It lets a client that
-// knows an earlier CA verify the present one. Nodes never accept each other by it.
+// trusts an earlier CA verify the current one. Nodes never use it to authenticate each other.
 type lineage []*x509.Certificate
 
 // Endorse appends next to the lineage (PEM) that ends with c. The lineage of a cluster's first CA is empty.
@@ -47,7 +47,7 @@ func parseLineage(text []byte, ca *x509.Certificate) (l lineage, err error) {
 		l = append(l, c)
 	}
 	if len(l) == 0 || ca == nil || pinOf(latest(l[0], l)) != pinOf(ca) {
-		return nil, errors.New("the earlier CAs do not lead to this one")
+		return nil, errors.New("the chain of earlier CAs does not lead to the current CA")
 	}
 	return l, nil
 }
@@ -91,7 +91,7 @@ func (s *Store) SaveLineage(text []byte) error {
 	defer s.mu.Unlock()
 	l, err := parseLineage(text, s.ca)
 	if err != nil {
-		return fmt.Errorf("cannot keep the cluster's earlier CAs: %w", err)
+		return fmt.Errorf("cannot save the cluster's earlier CAs: %w", err)
 	}
 	if err := s.write(fileLineage, text); err != nil {
 		return err

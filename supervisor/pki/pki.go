@@ -1,4 +1,4 @@
-// Package pki holds a cluster's credentials: the seed, the certificates made from it, and the tokens of nodes and
+// Package pki holds a cluster's credentials: the seed, the certificates derived from it, and the tokens of nodes and
 // accounts that have no certificate.
 //
 // A cluster has one secret, its Seed. The key of the certificate authority (CA), its self-signed certificate (the same
@@ -25,7 +25,7 @@ import (
 // seedSize is a seed's length in bytes.
 const seedSize = 32
 
-// MinSecret is the least length of a bootstrap secret. It must not be guessable, because guesses can be checked offline
+// MinSecret is the minimum length of a bootstrap secret. It must not be guessable, because guesses can be checked offline
 // against the CA's public key.
 const MinSecret = 32
 
@@ -39,21 +39,21 @@ const (
 	labelGossip = "supd/v1 gossip key "
 )
 
-// NewSeed draws a seed for a new cluster.
+// NewSeed generates a seed for a new cluster.
 func NewSeed() (s Seed) {
 	_, _ = rand.Read(s.b[:]) // it never fails
 	return s
 }
 
-// NewSecret draws a bootstrap secret, for people to put into a file.
+// NewSecret generates a bootstrap secret, which the user saves in a file.
 func NewSecret() string { return NewSeed().Text() }
 
 // SeedFrom derives the seed from a bootstrap secret. White space around the secret is ignored.
 func SeedFrom(secret string) (Seed, error) {
 	secret = strings.TrimSpace(secret)
 	if len(secret) < MinSecret {
-		return Seed{}, fmt.Errorf("cannot use the bootstrap secret: it has %d characters, and needs %d or more that nobody can guess; "+
-			"make one with: supd secret", len(secret), MinSecret)
+		return Seed{}, fmt.Errorf("the bootstrap secret is too short: its length is %d, but at least %d random characters are required. "+
+			"To generate a secret, run: supd secret", len(secret), MinSecret)
 	}
 	var s Seed
 	copy(s.b[:], derive([]byte(secret), labelSeed))
@@ -64,7 +64,7 @@ func SeedFrom(secret string) (Seed, error) {
 func ParseSeed(text string) (Seed, error) {
 	b, err := hex.DecodeString(strings.TrimSpace(text))
 	if err != nil || len(b) != seedSize {
-		return Seed{}, errors.New("cannot use the seed: it is not 64 hexadecimal digits") // nothing of it in an error
+		return Seed{}, errors.New("invalid seed: expected 64 hexadecimal digits") // must not reveal the seed
 	}
 	return Seed{[seedSize]byte(b)}, nil
 }
@@ -84,24 +84,24 @@ func (s Seed) GoString() string { return "(secret)" }
 // LogValue hides the seed.
 func (s Seed) LogValue() slog.Value { return slog.StringValue("(secret)") }
 
-// MarshalText hides the seed: it is in no JSON by accident.
+// MarshalText hides the seed, so that it cannot leak into JSON.
 func (s Seed) MarshalText() ([]byte, error) { return []byte("(secret)"), nil }
 
-// GossipKey is the key of gossip's packets in a generation, for AES-256.
+// GossipKey derives the AES-256 gossip key of a generation.
 func (s Seed) GossipKey(generation uint64) []byte {
 	return derive(s.b[:], labelGossip+strconv.FormatUint(generation, 10))
 }
 
-// CA is the certificate authority that the seed makes.
+// CA derives the certificate authority from the seed.
 func (s Seed) CA() (*CA, error) {
 	return newCA(ed25519.NewKeyFromSeed(derive(s.b[:], labelCAKey)))
 }
 
-// derive makes 32 bytes of a secret for one purpose.
+// derive derives a 32-byte key from a secret for the purpose named by label.
 func derive(secret []byte, label string) []byte {
 	b, err := hkdf.Key(sha256.New, secret, nil, label, 32)
 	if err != nil {
-		panic("pki: no key can be derived, is this Go in FIPS mode? " + err.Error())
+		panic("pki: key derivation failed, possibly because Go is in FIPS mode: " + err.Error())
 	}
 	return b
 }

@@ -30,7 +30,7 @@ type Next struct {
 // rotationFile is the content of fileRotation.
 type rotationFile struct {
 	Next
-	// Key is new too: certificates are public, so a copy of the old key would otherwise stay good.
+	// Key is new too. Certificates are public, so a stolen copy of the old key would otherwise remain usable.
 	Key string `json:"key"`
 	// Switched means that the node shows the next certificate.
 	Switched bool `json:"switched,omitempty"`
@@ -73,7 +73,7 @@ func (f rotationFile) parse() (*rotation, error) {
 func (s *Store) takeRotation(b []byte) (err error) {
 	var f rotationFile
 	if json.Unmarshal(b, &f) != nil {
-		return errors.New("it is damaged") // nothing of it in an error
+		return errors.New("the file is damaged") // must not reveal its content
 	}
 	if s.next, err = f.parse(); err != nil || !f.Retired {
 		return err
@@ -122,7 +122,7 @@ func (s *Store) Prepare(n Next) error {
 	return s.saveRotationLocked(f)
 }
 
-// SeedOf returns the seed of the present or the next CA, or the zero value if the store does not hold it.
+// SeedOf returns the seed of the current or the next CA, or the zero value if the store does not hold it.
 func (s *Store) SeedOf(caPEM string) Seed {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -146,7 +146,7 @@ func (s *Store) NextRequest(id string, now time.Time, hosts ...string) ([]byte, 
 }
 
 // errNotPrepared refuses a step of a rotation that the store has not begun.
-var errNotPrepared = errors.New("this node has no credentials of the new CA")
+var errNotPrepared = errors.New("this node has no credentials for the new CA")
 
 // Switch makes new connections show the certificate of the prepared CA. All nodes must accept that CA by now.
 func (s *Store) Switch(caPEM string) error {
@@ -160,14 +160,14 @@ func (s *Store) Switch(caPEM string) error {
 	return s.saveRotationLocked(f)
 }
 
-// Switched reports whether the node shows the next certificate instead of its present one.
+// Switched reports whether the node presents the next certificate instead of its current one.
 func (s *Store) Switched() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.switchedLocked()
 }
 
-// switchedLocked falls back to the present certificate when the next has expired, because only the present one can be
+// switchedLocked falls back to the current certificate when the next has expired, because only the current one can be
 // renewed without a leader.
 func (s *Store) switchedLocked() bool {
 	return s.next != nil && s.next.file.Switched && time.Now().Before(s.next.cert.Leaf.NotAfter)
@@ -188,7 +188,7 @@ func (s *Store) Retire(caPEM string) error {
 	return s.replaceFilesLocked()
 }
 
-// replaceFilesLocked writes the next credentials over the present ones, and removes fileRotation last.
+// replaceFilesLocked writes the next credentials over the current ones, and removes fileRotation last.
 func (s *Store) replaceFilesLocked() error {
 	f := s.next.file
 	for _, file := range []struct{ name, text string }{
@@ -201,7 +201,7 @@ func (s *Store) replaceFilesLocked() error {
 		{fileRotation, ""},
 	} {
 		if err := s.writeOrRemove(file.name, file.text); err != nil {
-			return fmt.Errorf("cannot put the new credentials in place: %w", err)
+			return fmt.Errorf("cannot install the new credentials: %w", err)
 		}
 	}
 	s.credentials, s.next = s.next.credentials, nil

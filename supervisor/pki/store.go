@@ -2,6 +2,7 @@ package pki
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/ed25519"
 	"crypto/rand"
 	"crypto/tls"
@@ -26,12 +27,11 @@ const (
 	fileCertificate = "node.pem"
 )
 
-// ErrOtherCA refuses credentials of another cluster than the store's.
-var ErrOtherCA = errors.New("these are credentials of another cluster")
+// ErrOtherCA rejects credentials that belong to a different cluster than the store.
+var ErrOtherCA = errors.New("the credentials belong to a different cluster")
 
-// Store is the directory DATA/pki of one node: seed (not on workers), ca.pem, node.key,
-// node.pem, gossip, lineage.pem and rotation. Any goroutine may call it;
-// what it saves, TLS connections use from then on.
+// Store is the directory DATA/pki of one node: seed (not on workers), ca.pem, node.key, node.pem, gossip, lineage.pem
+// and rotation. It is safe for concurrent use. New TLS connections use saved credentials immediately.
 type Store struct {
 	dir string
 
@@ -41,18 +41,18 @@ type Store struct {
 	changed chan struct{} // closed when one of these changes
 }
 
-// credentials are what a node holds of one CA.
+// credentials are a node's credentials for one CA.
 type credentials struct {
 	seed    Seed
 	ca      *x509.Certificate
 	lineage lineage
 	key     ed25519.PrivateKey
-	cert    *tls.Certificate // the key's; nil without one
-	gossip  GossipKeys       // none before they are known
+	cert    *tls.Certificate // the certificate for key, or nil
+	gossip  GossipKeys       // zero until they are received
 }
 
-// Open reads a node's credentials, or begins a new directory with a new key. A damaged
-// file is an error that says which; nothing is replaced by itself.
+// Open reads a node's credentials, or initializes a new directory with a new key. A damaged file is reported as an
+// error and is not replaced automatically.
 func Open(dir string) (*Store, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, fmt.Errorf("cannot use %s: %w", dir, err)
@@ -94,7 +94,7 @@ func Open(dir string) (*Store, error) {
 			}
 		} else if err == nil {
 			if err = step.take(b); err != nil {
-				err = fmt.Errorf("cannot use %s: %w; bring it back from a copy, or %s",
+				err = fmt.Errorf("cannot use %s: %w. Restore the file from a backup. Alternatively, %s",
 					filepath.Join(dir, step.name), err, HowToRestore(dir))
 			}
 		}
@@ -105,10 +105,9 @@ func Open(dir string) (*Store, error) {
 	return s, nil
 }
 
-// HowToRestore says how a node whose credentials are damaged or gone gets them again. Its id stays,
-// and with it what runs there.
+// HowToRestore explains how to restore damaged or missing credentials. The node keeps its ID and its members.
 func HowToRestore(dir string) string {
-	return "empty " + dir + " and put seed, ca.pem and gossip of a node that votes there (its DATA/pki, and lineage.pem if it has one; by a safe way, mode 0600): the rest makes itself"
+	return "empty " + dir + " and securely copy the files seed, ca.pem, gossip and lineage.pem (if it exists) into it from DATA/pki on a voter, with mode 0600. supd recreates the other files automatically"
 }
 
 func (c *credentials) takeSeed(b []byte) (err error) {
@@ -132,17 +131,17 @@ func (c *credentials) takeKey(b []byte) error {
 	}
 	key, ok := k.(ed25519.PrivateKey)
 	if !ok {
-		return errors.New("it is no ed25519 key")
+		return errors.New("the key is not an Ed25519 key")
 	}
 	c.key = key
 	return nil
 }
 
-// newKey makes the key of a new directory. One that has a certificate has lost its key.
+// newKey creates the key of a new directory. It fails if a certificate exists, because the key has then been lost.
 func (s *Store) newKey() error {
 	if _, err := os.Stat(filepath.Join(s.dir, fileCertificate)); !errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("cannot use %s: %s is gone, and %s is there (%v); bring the key back from a copy, or %s",
-			s.dir, fileKey, fileCertificate, err, HowToRestore(s.dir))
+		return fmt.Errorf("cannot use %s: %w. Restore %s from a backup. Alternatively, %s",
+			s.dir, cmp.Or(err, fmt.Errorf("%s exists, but its key is missing", fileCertificate)), fileKey, HowToRestore(s.dir))
 	}
 	key, err := generateKey()
 	if err != nil {
@@ -151,20 +150,20 @@ func (s *Store) newKey() error {
 	return errors.Join(s.takeKey(key), s.write(fileKey, key))
 }
 
-// generateKey draws a node's key, as PEM.
+// generateKey generates a node's key, as PEM.
 func generateKey() ([]byte, error) {
 	_, key, err := ed25519.GenerateKey(rand.Reader)
 	if err != nil {
-		return nil, fmt.Errorf("cannot make the node's key: %w", err)
+		return nil, fmt.Errorf("cannot generate the node's key: %w", err)
 	}
 	der, err := x509.MarshalPKCS8PrivateKey(key)
 	if err != nil {
-		return nil, fmt.Errorf("cannot make the node's key: %w", err)
+		return nil, fmt.Errorf("cannot generate the node's key: %w", err)
 	}
 	return encode(typeKey, der), nil
 }
 
-// takeCertificate uses a certificate if it is the key's and the CA's.
+// takeCertificate loads a certificate if it matches the key and was signed by the CA.
 func (c *credentials) takeCertificate(b []byte) error {
 	leaf, err := parseCertificate(b)
 	if err != nil {
@@ -173,9 +172,9 @@ func (c *credentials) takeCertificate(b []byte) error {
 	pub, ok := leaf.PublicKey.(ed25519.PublicKey)
 	switch {
 	case !ok || !pub.Equal(c.key.Public()):
-		return errors.New("the certificate is not for this node's key")
+		return errors.New("the certificate does not match this node's key")
 	case c.ca == nil:
-		return fmt.Errorf("there is no %s beside it", fileCA)
+		return fmt.Errorf("%s is missing from the same directory", fileCA)
 	case leaf.CheckSignatureFrom(c.ca) != nil:
 		return ErrOtherCA
 	}
@@ -212,7 +211,7 @@ func (s *Store) SaveSeed(seed Seed) error {
 	return nil
 }
 
-// CA is the cluster's CA certificate as PEM; nil before the node knows it.
+// CA returns the cluster's CA certificate as PEM, or nil if the node does not have it yet.
 func (s *Store) CA() []byte {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -266,8 +265,7 @@ func (s *Store) private() ed25519.PrivateKey {
 // Request is a certificate request of the node's key; see NewRequest.
 func (s *Store) Request(hosts ...string) ([]byte, error) { return NewRequest(s.private(), hosts...) }
 
-// SaveCertificate keeps a new certificate of the node. Connections made from now on use
-// it; those that are open are not touched.
+// SaveCertificate saves a new node certificate. New connections use it, and open connections are not affected.
 func (s *Store) SaveCertificate(certPEM []byte) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -283,11 +281,11 @@ func (s *Store) SaveCertificate(certPEM []byte) error {
 	return nil
 }
 
-// Sign makes and saves the node's certificate with the store's seed; see SignNode.
+// Sign issues and saves the node's certificate with the store's seed. See SignNode.
 func (s *Store) Sign(id string, v Validity, hosts ...string) error {
 	seed := s.Seed()
 	if seed.IsZero() {
-		return errors.New("cannot sign for this node: it does not hold the cluster's seed")
+		return errors.New("cannot sign the node certificate: this node does not have the cluster's secret")
 	}
 	ca, err := seed.CA()
 	if err != nil {
@@ -325,13 +323,13 @@ func (s *Store) notifyLocked() {
 
 // Due reports whether the node id needs a new certificate, because c:
 //   - is nil, or names another node;
-//   - has passed a third of its life; or
+//   - has passed a third of its lifetime; or
 //   - is not valid yet, as after a jump of the clock.
 func Due(c *x509.Certificate, id string, now time.Time) bool {
 	return c == nil || c.Subject.CommonName != id || now.Before(c.NotBefore) || !now.Before(RenewAt(c))
 }
 
-// RenewAt is when a third of a certificate's life is over.
+// RenewAt returns when a third of a certificate's lifetime has passed.
 func RenewAt(c *x509.Certificate) time.Time {
 	return c.NotBefore.Add(c.NotAfter.Sub(c.NotBefore) / 3)
 }
@@ -350,7 +348,7 @@ func (s *Store) read(name string) ([]byte, error) {
 		return nil, err
 	}
 	if st.Mode().Perm()&0o077 != 0 && name != fileCA && name != fileLineage && name != fileCertificate {
-		return nil, fmt.Errorf("cannot use %s: others than its owner may read it (mode %04o); if nobody did: chmod 600 %s", path, st.Mode().Perm(), path)
+		return nil, fmt.Errorf("cannot use %s: it is accessible to other users (mode %04o). If you are sure that no other user has read it, run: chmod 600 %s", path, st.Mode().Perm(), path)
 	}
 	return os.ReadFile(path)
 }

@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// ErrNoCertificate is returned while a node has none, as before it is let into a cluster.
+// ErrNoCertificate is returned while a node has no certificate, such as before it is admitted to a cluster.
 var ErrNoCertificate = errors.New("this node has no certificate yet")
 
 // Peer is the holder of the certificate at the other end of a connection.
@@ -19,27 +19,26 @@ type Peer struct {
 	Node, Account string
 	// Worker is set for a node that only runs members.
 	Worker bool
-	// From and Until bound the certificate's life. PeerOf does not judge them.
+	// From and Until are the certificate's validity period. PeerOf does not check them.
 	From, Until time.Time
 	// Cert is the certificate itself.
 	Cert *x509.Certificate
 }
 
-// Expired reports whether the certificate is not good now.
+// Expired reports whether now is outside the certificate's validity period.
 func (p Peer) Expired(now time.Time) bool { return now.Before(p.From) || now.After(p.Until) }
 
-// Check judges a node by its id; nil lets it pass.
+// Check decides by its ID whether a node is accepted. It returns nil to accept the node.
 type Check func(nodeID string) error
 
-// ErrNotPinned is returned by a handshake with a server of another cluster than the one
-// whose pin is known.
-var ErrNotPinned = errors.New("the server is not of the cluster that is meant")
+// ErrNotPinned is returned by a handshake with a server whose CA does not match the pin.
+var ErrNotPinned = errors.New("the server does not belong to the expected cluster")
 
-// Is lets one node pass.
+// Is returns a Check that accepts only the node id.
 func Is(id string) Check {
 	return func(got string) error {
 		if got != id {
-			return fmt.Errorf("node %s is meant, and %s answers", id, got)
+			return fmt.Errorf("expected node %s, but connected to %s", id, got)
 		}
 		return nil
 	}
@@ -54,8 +53,8 @@ func base() *tls.Config {
 	return &tls.Config{MinVersion: tls.VersionTLS13, SessionTicketsDisabled: true}
 }
 
-// NodeServer is for listeners that only nodes may connect to: they must show a
-// certificate of the cluster that is good now.
+// NodeServer is for listeners that only nodes may connect to. They must present a currently valid certificate from
+// the cluster's CA.
 func (s *Store) NodeServer(check Check) *tls.Config {
 	c := s.server()
 	c.ClientAuth = tls.RequireAnyClientCert
@@ -85,13 +84,13 @@ func (s *Store) server() *tls.Config {
 	return c
 }
 
-// Client is for connections from this node to other nodes: it shows its own certificate,
-// and wants one of a node that passes check.
+// Client is for connections from this node to other nodes. It presents the node's certificate, and requires the
+// certificate of a node that passes check.
 func (s *Store) Client(check Check) *tls.Config {
 	c := base()
 	c.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return s.current() }
 	c.ServerName = ServerName
-	c.InsecureSkipVerify = true // the CA may become known later: VerifyConnection does it all
+	c.InsecureSkipVerify = true // the CA may be received later, so VerifyConnection does all verification
 	c.VerifyConnection = func(cs tls.ConnectionState) error { return s.node(cs, check) }
 	return c
 }
@@ -103,10 +102,10 @@ func (s *Store) node(cs tls.ConnectionState, check Check) error {
 		return err
 	}
 	if p.Node == "" {
-		return fmt.Errorf("the other side is no node, but account %s", p.Account)
+		return fmt.Errorf("expected a node certificate, but the peer presented the certificate of account %s", p.Account)
 	}
 	if now := time.Now(); p.Expired(now) {
-		return fmt.Errorf("the certificate of node %s is good from %s to %s, and it is %s: renew it, or set the clock that is wrong",
+		return fmt.Errorf("the certificate of node %s is valid from %s to %s, but the current time is %s. Renew the certificate, or check the clocks on both hosts",
 			p.Node, p.From.UTC().Format(time.RFC3339), p.Until.UTC().Format(time.RFC3339), now.UTC().Format(time.RFC3339))
 	}
 	return check(p.Node)
@@ -119,7 +118,7 @@ func (s *Store) PeerOf(cs tls.ConnectionState) (Peer, error) {
 	cas := append(s.nodeCAsLocked(), s.lineage...)
 	s.mu.Unlock()
 	if !known {
-		return Peer{}, errors.New("this node does not know its cluster's CA yet")
+		return Peer{}, errors.New("this node does not have the cluster's CA certificate yet")
 	}
 	if _, err := peerOf(cs, x509.ExtKeyUsageClientAuth, cas...); err != nil {
 		return Peer{}, err
@@ -128,7 +127,7 @@ func (s *Store) PeerOf(cs tls.ConnectionState) (Peer, error) {
 }
 
 // ErrRetiredCA refuses a node's certificate from a CA that the cluster has replaced.
-var ErrRetiredCA = errors.New("the other side's certificate is of a CA that this cluster has replaced")
+var ErrRetiredCA = errors.New("the peer's certificate was issued by a CA that this cluster has replaced")
 
 // Recheck is a fast PeerOf for a connection whose handshake has verified the certificate. An account's certificate
 // outlives its CA, because the log holds the hash of its key. A node's does not.
@@ -148,7 +147,7 @@ func (s *Store) Recheck(cs tls.ConnectionState) (Peer, error) {
 	return Peer{}, ErrRetiredCA
 }
 
-var errNoPeer = errors.New("the other side shows no certificate")
+var errNoPeer = errors.New("the peer did not present a certificate")
 
 // nodeCAsLocked returns the CAs whose nodes are accepted.
 func (s *Store) nodeCAsLocked() []*x509.Certificate {
@@ -177,7 +176,7 @@ func NoWorkers(c *tls.Config) *tls.Config {
 // ErrWorker refuses a worker where a node with all rights is needed.
 var ErrWorker = errors.New("a worker, which only runs members")
 
-// peerOf verifies the other side's certificate against the CAs at a time within its life.
+// peerOf verifies the peer's certificate against the CAs, ignoring its validity period.
 func peerOf(cs tls.ConnectionState, usage x509.ExtKeyUsage, cas ...*x509.Certificate) (Peer, error) {
 	if len(cs.PeerCertificates) == 0 {
 		return Peer{}, errNoPeer
@@ -190,7 +189,7 @@ func peerOf(cs tls.ConnectionState, usage x509.ExtKeyUsage, cas ...*x509.Certifi
 	if _, err := leaf.Verify(x509.VerifyOptions{
 		Roots: roots, CurrentTime: leaf.NotAfter, KeyUsages: []x509.ExtKeyUsage{usage},
 	}); err != nil {
-		return Peer{}, fmt.Errorf("the other side's certificate is not of this cluster: %w", err)
+		return Peer{}, fmt.Errorf("the peer's certificate was not issued by this cluster: %w", err)
 	}
 	return Holder(leaf)
 }
@@ -205,12 +204,12 @@ func Holder(leaf *x509.Certificate) (Peer, error) {
 	case name != "" && slices.Equal(leaf.Subject.Organization, []string{orgAccount}):
 		p.Account = name
 	default:
-		return Peer{}, fmt.Errorf("the other side's certificate is neither a node's nor an account's, but %s", leaf.Subject)
+		return Peer{}, fmt.Errorf("the peer's certificate does not belong to a node or an account (subject %s)", leaf.Subject)
 	}
 	return p, nil
 }
 
-// current is the certificate to show now.
+// current returns the certificate to present now.
 func (s *Store) current() (*tls.Certificate, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -235,7 +234,7 @@ func Pinned(pin string, own *tls.Certificate) *tls.Config {
 				return c, nil
 			}
 		}
-		return nil, fmt.Errorf("%w, whose CA has the pin %s", ErrNotPinned, pin)
+		return nil, fmt.Errorf("%w (expected CA pin %s)", ErrNotPinned, pin)
 	})
 }
 
@@ -249,11 +248,11 @@ func Trusting(caPEM []byte, own *tls.Certificate) (*tls.Config, error) {
 	return externalClient(own, func(tls.ConnectionState) (*x509.Certificate, error) { return ca, nil }), nil
 }
 
-// externalClient is the configuration of a client that is no node. It refuses workers, which must not learn its token.
+// externalClient is the configuration of a client that is not a node. It rejects workers, which must not learn its token.
 func externalClient(own *tls.Certificate, find func(tls.ConnectionState) (*x509.Certificate, error)) *tls.Config {
 	c := base()
 	c.ServerName = ServerName
-	c.InsecureSkipVerify = true // VerifyConnection does it all
+	c.InsecureSkipVerify = true // VerifyConnection does all verification
 	if own != nil {
 		c.Certificates = []tls.Certificate{*own}
 	}
@@ -267,10 +266,10 @@ func externalClient(own *tls.Certificate, find func(tls.ConnectionState) (*x509.
 			return err
 		}
 		if p.Node == "" {
-			return errors.New("the server is no node of the cluster")
+			return errors.New("the server is not a node of the cluster")
 		}
 		if now := time.Now(); p.Expired(now) {
-			return fmt.Errorf("the certificate of node %s is good from %s to %s only: renew it there, or set the clock that is wrong",
+			return fmt.Errorf("the certificate of node %s is valid only from %s to %s. Renew the certificate on that node, or check the clocks on both hosts",
 				p.Node, p.From.UTC().Format(time.RFC3339), p.Until.UTC().Format(time.RFC3339))
 		}
 		return nil

@@ -16,20 +16,20 @@ type TokenKind string
 
 // The kinds of tokens.
 const (
-	JoinToken TokenKind = "join" // lets a node into the cluster
-	AuthToken TokenKind = "auth" // speaks for an account
+	JoinToken TokenKind = "join" // admits a node to the cluster
+	AuthToken TokenKind = "auth" // authenticates an account
 )
 
 // Token is a parsed token. It holds the hash of the secret, never the secret.
 type Token struct {
 	Kind TokenKind
-	Pin  string // the CA's; see PinOf
-	ID   string // names it; public
+	Pin  string // identifies the CA (see PinOf)
+	ID   string // public identifier
 	Hash string // hexadecimal SHA-256 of its secret
 	at   string // see Addresses
 }
 
-// Addresses are where the cluster's API is, in a join token that WithAddresses made.
+// Addresses returns the API addresses that WithAddresses added to a join token.
 func (t Token) Addresses() []string {
 	return strings.FieldsFunc(t.at, func(r rune) bool { return r == ',' })
 }
@@ -41,7 +41,7 @@ const (
 	secretBytes = 32
 )
 
-// NewToken draws a token. text is for its holder and cannot be recovered later; t is what the cluster keeps.
+// NewToken generates a token. text is for its holder and cannot be recovered later. t is what the cluster stores.
 func NewToken(kind TokenKind, pin string) (text string, t Token, err error) {
 	var r [idBytes + secretBytes]byte
 	_, _ = rand.Read(r[:]) // it never fails
@@ -64,7 +64,7 @@ func WithAddresses(token string, addrs []string) string {
 	return strings.Join([]string{prefixV2, f[1], f[2], at, f[3]}, ".")
 }
 
-// WithoutAddresses is the token as the cluster knows it, whatever its version.
+// WithoutAddresses returns the token in the v1 form that the cluster accepts.
 func WithoutAddresses(text string) string {
 	f := strings.Split(strings.TrimSpace(text), ".")
 	if len(f) != 5 || f[0] != prefixV2 {
@@ -73,20 +73,20 @@ func WithoutAddresses(text string) string {
 	return strings.Join([]string{"supd-join-v1", f[1], f[2], f[4]}, ".")
 }
 
-// ParseToken reads a token's text. Its errors hold nothing of the text.
+// ParseToken parses a token. Its errors do not reveal any of the text.
 func ParseToken(text string) (Token, error) {
 	f := strings.Split(strings.TrimSpace(text), ".")
 	if len(f) == 5 && f[0] == prefixV2 {
 		t, err := ParseToken(WithoutAddresses(text))
 		at, aerr := base64.RawURLEncoding.DecodeString(f[3])
 		if err == nil && (aerr != nil || len(at) == 0) {
-			err = errors.New("cannot use the token: its part 4 holds no addresses; was it copied whole?")
+			err = errors.New("invalid token: part 4 does not contain valid addresses. Check that you copied the whole token")
 		}
 		t.at = string(at)
 		return t, err
 	}
 	if len(f) != 4 {
-		return Token{}, fmt.Errorf("cannot use the token: want supd-join-v1.PIN.ID.SECRET or supd-auth-v1.PIN.ID.SECRET, this has %d parts", len(f))
+		return Token{}, fmt.Errorf("invalid token: expected 4 dot-separated parts (supd-join-v1.PIN.ID.SECRET or supd-auth-v1.PIN.ID.SECRET), but found %d", len(f))
 	}
 	t := Token{Pin: f[1], ID: f[2]}
 	switch f[0] {
@@ -95,11 +95,11 @@ func ParseToken(text string) (Token, error) {
 	case "supd-auth-v1":
 		t.Kind = AuthToken
 	default:
-		return Token{}, fmt.Errorf("cannot use the token: it begins with neither supd-join-v1 nor supd-auth-v1")
+		return Token{}, fmt.Errorf("invalid token: expected the prefix supd-join-v1 or supd-auth-v1")
 	}
 	for i, n := range []int{1: pinBytes, 2: idBytes, 3: secretBytes} {
 		if n > 0 && !lowerHex(f[i], n) {
-			return Token{}, fmt.Errorf("cannot use the token: its part %d is not %d hexadecimal digits; was it copied whole?", i+1, 2*n)
+			return Token{}, fmt.Errorf("invalid token: part %d must be %d hexadecimal digits. Check that you copied the whole token", i+1, 2*n)
 		}
 	}
 	sum := sha256.Sum256([]byte(f[3]))

@@ -14,7 +14,7 @@ const (
 	skewLimit   = 24 * time.Hour
 )
 
-// ClockState says whether a time service disciplines the host's clock.
+// ClockState records whether a time service synchronizes the host's clock.
 type ClockState struct{ synchronized observed[bool] }
 
 // ReadClock asks the kernel, as timedatectl does.
@@ -22,7 +22,7 @@ func ReadClock() ClockState {
 	const unsynchronized = 16_000_000 // the largest estimated error, in microseconds
 	var t unix.Timex
 	if _, err := unix.Adjtimex(&t); err != nil {
-		return ClockState{observe(false, fmt.Errorf("cannot ask the kernel about its clock: %w", err))}
+		return ClockState{observe(false, fmt.Errorf("cannot read the kernel's clock status: %w", err))}
 	}
 	return ClockState{observe(t.Maxerror < unsynchronized, nil)}
 }
@@ -32,7 +32,7 @@ func JudgeClock(c ClockState, nodes []ProbedNode) []Finding {
 	const fix = "timedatectl set-ntp true"
 	out := c.synchronized.judge(Clock, func(synchronized bool) []Finding {
 		if !synchronized {
-			return []Finding{found(Clock, Warning, "The clock is not synchronized, so it may drift away from those of other nodes.").fixedBy(fix)}
+			return []Finding{found(Clock, Warning, "The clock is not synchronized, so it may drift from the other nodes' clocks.").fixedBy(fix)}
 		}
 		return []Finding{found(Clock, OK, "The clock is synchronized.")}
 	})
@@ -44,7 +44,7 @@ func JudgeClock(c ClockState, nodes []ProbedNode) []Finding {
 		if n.skew < 0 {
 			direction = "behind"
 		}
-		f := found(Clock, Warning, "The clock of node %s is %s %s this host's.", n.Name, n.skew.Abs().Round(time.Second), direction).fixedBy(fix)
+		f := found(Clock, Warning, "The clock on node %s is %s %s this host's clock.", n.Name, n.skew.Abs().Round(time.Second), direction).fixedBy(fix)
 		if n.skew.Abs() >= skewLimit {
 			f.Severity = Error
 			f.Message += " Nodes reject each other's certificates when their clocks differ by a day."

@@ -8,7 +8,7 @@ import (
 // FirewallKind is the tool that manages a host's firewall.
 type FirewallKind int
 
-// The tools that have commands of their own.
+// The supported firewall tools.
 const (
 	iptables FirewallKind = iota
 	nftables

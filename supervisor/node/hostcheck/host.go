@@ -53,7 +53,7 @@ func resolveLinks(name string) string {
 	return name
 }
 
-// Host is what the files of a host say about it.
+// Host holds the facts read from a host's files.
 type Host struct {
 	kernel   observed[string]
 	mounts   observed[[]mount]

@@ -22,7 +22,7 @@ func (h Host) judgeKernel(release string) []Finding {
 	if h.debian {
 		fix = "apt-get update && apt-get full-upgrade && reboot"
 	}
-	return []Finding{found(Kernel, Error, "Linux %s is too old. supd needs 5.10 or later, which may take a newer release of the distribution.", release).fixedBy(fix)}
+	return []Finding{found(Kernel, Error, "Linux %s is too old. supd requires 5.10 or later, so you may need a newer release of your distribution.", release).fixedBy(fix)}
 }
 
 // unifiedCgroups is where the units expect cgroup v2.
@@ -55,11 +55,11 @@ func (h Host) judgeCgroups(controllers []string) []Finding {
 	var f Finding
 	switch {
 	case at != unifiedCgroups && h.systemd:
-		f = found(Cgroups, Error, "cgroup v2 is not mounted at %s, so the units of supd cannot start.", unifiedCgroups).fixedBy(unified)
+		f = found(Cgroups, Error, "cgroup v2 is not mounted at %s, so supd's systemd units cannot start.", unifiedCgroups).fixedBy(unified)
 	case at == "":
-		f = found(Cgroups, Warning, "cgroup v2 is not mounted, so members can have no resource limits.").fixedBy("mount -t cgroup2 cgroup2 " + unifiedCgroups)
+		f = found(Cgroups, Warning, "cgroup v2 is not mounted, so members cannot have resource limits.").fixedBy("mount -t cgroup2 cgroup2 " + unifiedCgroups)
 	case mountOf(h.mounts.value, at).has("ro"):
-		f = found(Cgroups, Warning, "cgroup v2 is read-only, so members can have no resource limits.").fixedBy("mount -o remount,rw " + at)
+		f = found(Cgroups, Warning, "cgroup v2 is read-only, so members cannot have resource limits.").fixedBy("mount -o remount,rw " + at)
 	case len(missing) > 0:
 		f = found(Cgroups, Warning, "Members with resource limits may not start, because cgroup v2 lacks these controllers: %s.", human.ShortList(missing)).fixedBy(unified)
 		if at == unifiedCgroups {

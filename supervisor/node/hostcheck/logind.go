@@ -136,7 +136,7 @@ func realUID(status string) string {
 	return uid
 }
 
-// logind leaves system users alone, and nobody cannot log in.
+// logind ignores system users, and the user "nobody" cannot log in.
 const (
 	lastSystemUID = 999
 	nobodyUID     = 65534
@@ -211,7 +211,7 @@ func judgeLogind(l logind) []Finding {
 	fix := keepIPC()
 	switch {
 	case len(l.exposed) > 0:
-		f := found(RemoveIPC, Error, "systemd-logind has RemoveIPC=yes, so a logout on the host would delete the shared memory of %s.",
+		f := found(RemoveIPC, Error, "systemd-logind has RemoveIPC=yes, so a user logging out of this host would delete the shared memory of %s.",
 			human.ShortList(membersOf(maps.Keys(l.exposed)))).fixedBy(fix)
 		f.harmsMembers = true
 		return []Finding{f}
@@ -219,5 +219,5 @@ func judgeLogind(l logind) []Finding {
 		return []Finding{found(RemoveIPC, Warning, "systemd-logind has RemoveIPC=yes. When a user logs out, members that run as that user "+
 			"and share the host's /dev/shm lose their shared memory.").fixedBy(fix)}
 	}
-	return []Finding{found(RemoveIPC, OK, "A logout does not delete shared memory.")}
+	return []Finding{found(RemoveIPC, OK, "Logging out does not delete shared memory.")}
 }

@@ -11,10 +11,10 @@ import (
 // maxRestarts is how many members one fix restarts. The next fix names the others.
 const maxRestarts = 5
 
-// LogoutWatch finds the members whose shared memory a logout has deleted. A single look cannot tell, because the host
-// then looks as if they never had any. The zero value is ready to use. It is not safe for concurrent use.
+// LogoutWatch finds the members whose shared memory was deleted at a logout. A single sample cannot show that, because
+// the members then appear never to have had any. The zero value is ready to use. It is not safe for concurrent use.
 type LogoutWatch struct {
-	// earlier are the last two looks. logind deletes the objects before it records the logout, and a look may fall in between.
+	// earlier holds the last two samples. logind deletes the objects before it records the logout, and a sample may fall in between.
 	earlier [2]logind
 	harmed  map[process]bool
 }
@@ -51,13 +51,13 @@ func (w *LogoutWatch) Judge(h Host) []Finding {
 		namespace, member, _ := strings.Cut(name, "/")
 		fix = append(fix, "supctl restart "+member+" -n "+namespace)
 	}
-	f := found(RemoveIPC, Error, "At a logout, systemd-logind has deleted the shared memory of the user that runs %s.", human.ShortList(names)).fixedBy(strings.Join(fix, " && "))
+	f := found(RemoveIPC, Error, "systemd-logind deleted the shared memory of the user that runs %s when that user logged out.", human.ShortList(names)).fixedBy(strings.Join(fix, " && "))
 	f.harmsMembers = true
 	return []Finding{f}
 }
 
-// loggedOut reports whether logind has deleted a user's objects between two looks. Programs delete some of their own all
-// the time, so all must be gone, and somebody must have logged in or out. logind spares System V memory that is attached.
+// loggedOut reports whether logind has deleted a user's objects between two samples. Programs routinely delete some of
+// their own, so all must be gone, and a user must have logged in or out. logind spares attached System V memory.
 func loggedOut(before, now logind, uid string) bool {
 	if !now.removesIPC || now.usersChanged.Equal(before.usersChanged) {
 		return false

@@ -19,7 +19,7 @@ type networkManager struct {
 	exclude, reload string
 }
 
-// sampledLinks is how many of the members' interfaces are looked at. A manager's rules match all of them or none.
+// sampledLinks is how many of the members' interfaces are checked. A manager's rules match all of them or none.
 const sampledLinks = 4
 
 func readNetworkManagers(root fs.FS) (running []networkManager, err error) {
@@ -82,9 +82,9 @@ func judgeNetworkManagers(running []networkManager) (out []Finding) {
 			f.harmsMembers = true
 			out = append(out, f)
 		case !m.excluded:
-			out = append(out, found(NetworkManager, Warning, "%s is not told to leave the interfaces supd* alone, so it may cut off members with a pool address.", m.name).fixedBy(fix))
+			out = append(out, found(NetworkManager, Warning, "%s is not configured to ignore supd* interfaces, so it may disconnect members that have a pool address.", m.name).fixedBy(fix))
 		default:
-			out = append(out, found(NetworkManager, OK, "%s is configured to leave the interfaces supd* alone.", m.name))
+			out = append(out, found(NetworkManager, OK, "%s is configured to ignore supd* interfaces.", m.name))
 		}
 	}
 	if len(running) == 0 {

@@ -20,7 +20,7 @@ import (
 	"supd/supervisor/spec"
 )
 
-// PoolSupport says whether a host can carry the traffic of members with pool addresses. The daemon does not use these
+// PoolSupport records whether a host can carry the traffic of members with pool addresses. The daemon does not use these
 // facts, because the keeper watches the same things and reports them itself.
 type PoolSupport struct {
 	pool spec.AddressPool
@@ -42,7 +42,7 @@ type forwarding struct {
 func ReadPoolSupport(ctx context.Context, root fs.FS, pool spec.AddressPool, keeperSocket string) PoolSupport {
 	s := PoolSupport{pool: pool}
 	if os.Geteuid() != 0 {
-		s.obstacle.err = errors.New("this check needs root")
+		s.obstacle.err = errors.New("this check must be run as root")
 		s.forwarding.err, s.faults.err = s.obstacle.err, s.obstacle.err
 		return s
 	}
@@ -59,7 +59,7 @@ func readFaults(ctx context.Context, socket string) ([]string, error) {
 	defer k.Close()
 	table, err := k.List(ctx, 0)
 	if err != nil {
-		return nil, fmt.Errorf("the keeper does not answer at %s", socket)
+		return nil, fmt.Errorf("the keeper is not responding at %s", socket)
 	}
 	return table.NetworkFaults, nil
 }
@@ -123,8 +123,8 @@ func interfacesIn(pool spec.AddressPool) (names []string, err error) {
 	return names, err
 }
 
-// JudgePoolSupport returns the findings about the firewall, forwarding and the members' links. What only a future pool
-// would need is a warning.
+// JudgePoolSupport returns the findings about the firewall, forwarding and the members' links. A problem is only a
+// warning if the cluster has no pool yet.
 func JudgePoolSupport(s PoolSupport) []Finding {
 	severity := Warning
 	if s.pool.IPv4 != "" {
@@ -140,17 +140,18 @@ func JudgePoolSupport(s PoolSupport) []Finding {
 
 func judgeObstacle(obstacle error, severity Severity) []Finding {
 	if obstacle == nil {
-		return []Finding{found(Firewall, OK, "The firewall does not drop all traffic between members with a pool address.")}
+		return []Finding{found(Firewall, OK, "No firewall rule blocks all traffic between members that have a pool address.")}
 	}
 	fix := network.CommandFor(obstacle)
 	if fix == "" && errors.Is(obstacle, fs.ErrPermission) { // as in a container
 		return []Finding{NotChecked(Firewall, obstacle)}
 	}
-	f := found(Firewall, severity, "Members with a pool address cannot work on this host: %s.", strings.ReplaceAll(obstacle.Error(), "\n", "; "))
+	f := found(Firewall, severity, "Members with a pool address cannot work on this host: %s.", strings.ReplaceAll(obstacle.Error(), "\n", ", and "))
 	return []Finding{f.fixedBy(cmp.Or(fix, "modprobe -a veth nf_tables"))}
 }
 
-// judgeFaults leaves out the faults that the firewall's finding fixes too.
+// judgeFaults omits faults that have the same fix as the firewall finding. The keeper sends each fault as text, so
+// the separator between cause and command is taken from network.Fault itself.
 func judgeFaults(faults []string, firewallFix string) (out []Finding) {
 	if len(faults) == 0 {
 		return []Finding{found(Links, OK, "The keeper reports no network faults.")}
@@ -158,7 +159,7 @@ func judgeFaults(faults []string, firewallFix string) (out []Finding) {
 	separator := network.Fault{}.String()
 	for _, fault := range faults {
 		if cause, command, _ := strings.Cut(fault, separator); command != firewallFix {
-			out = append(out, found(Links, Error, "The keeper cannot repair this: %s.", cause).fixedBy(command))
+			out = append(out, found(Links, Error, "The keeper cannot repair a network fault: %s.", cause).fixedBy(command))
 		}
 	}
 	return out
@@ -170,7 +171,7 @@ func judgeForwarding(f forwarding, severity Severity, needsIPv6 bool) (out []Fin
 		out = append(out, found(Forwarding, severity, "/proc/sys is read-only, so the keeper cannot turn on forwarding for members with a pool address.").
 			fixedBy("mount -o remount,rw /proc/sys"))
 	case len(f.off) > 0:
-		out = append(out, found(Forwarding, Error, "IPv4 forwarding is off for %s, and the keeper has not turned it on again.", human.ShortList(f.off)).
+		out = append(out, found(Forwarding, Error, "IPv4 forwarding is disabled for %s, and the keeper has not re-enabled it.", human.ShortList(f.off)).
 			fixedBy("systemctl restart supd-keeper"))
 	}
 	if needsIPv6 && !f.ipv6 {

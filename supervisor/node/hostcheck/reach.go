@@ -77,7 +77,7 @@ func readSkew(ctx context.Context, addr string) (time.Duration, error) {
 	defer resp.Body.Close()
 	date, err := http.ParseTime(resp.Header.Get("Date"))
 	if err != nil {
-		return 0, errors.New("the answer has no date")
+		return 0, errors.New("the response has no valid Date header")
 	}
 	return time.Until(date), nil
 }
@@ -111,7 +111,7 @@ func cause(err error) string {
 		return errno.Error()
 	}
 	if e, ok := errors.AsType[net.Error](err); ok && e.Timeout() {
-		return "no answer"
+		return "timed out"
 	}
 	return err.Error()
 }
@@ -165,7 +165,7 @@ type ProbedMember struct {
 	err     error
 }
 
-// discardPort stands in for a member that declares no port. A refusal there shows that packets pass in both directions.
+// discardPort is probed for a member that declares no port. A refusal shows that packets pass in both directions.
 const discardPort = 9
 
 // ProbeMembers opens one TCP connection to each member, and sends nothing. After a refusal it tries the next port.

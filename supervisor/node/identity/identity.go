@@ -1,4 +1,4 @@
-// Package identity keeps DATA/node.json, which says which node a data directory belongs to.
+// Package identity manages DATA/node.json, which records the node that a data directory belongs to.
 package identity
 
 import (
@@ -20,24 +20,24 @@ import (
 
 // Node is the content of DATA/node.json.
 type Node struct {
-	// ID is NAME.8HEX, and stays the same for the directory's life.
+	// ID is NAME.8HEX, and never changes for a data directory.
 	ID   string `json:"id"`
 	Name string `json:"name"`
-	// Ballot names the nodes with which this one has committed itself to form a cluster.
+	// Ballot identifies the nodes with which this node has committed to form a cluster.
 	Ballot string `json:"ballot,omitempty"`
-	// Member is set once the node has been part of a cluster. A raft store must exist then.
+	// Member is set once the node has been part of a cluster. A Raft store must exist then.
 	Member bool `json:"member,omitempty"`
-	// Store numbers the raft store, from 0, and grows when a store is given up. Each store is a separate server in
+	// Store numbers the Raft store, from 0, and increases when a store is discarded. Each store is a separate server in
 	// Raft, so the votes of an earlier one do not bind it.
 	Store int `json:"store,omitempty"`
-	// Alone is set by `supctl cluster init`: the node forms a cluster by itself.
+	// Alone is set by `supctl cluster init`, which makes the node form a single-node cluster.
 	Alone bool `json:"alone,omitempty"`
 	// Peers are the other nodes' gossip addresses at the time this node was admitted.
 	Peers []string `json:"peers,omitempty"`
-	// Life is the node's count of lives at its last start. The raft store and the log hold the count too, so an older copy of any of the
-	// three is detected. After a rejoin it continues from the Unix time.
+	// Life is the node's life counter (see raftstore) at its last start. The Raft store and the log hold the counter too,
+	// so an older copy of any of the three is detected. After a rejoin it continues from the Unix time.
 	Life uint64 `json:"life,omitempty"`
-	// Copy is why the leader took this directory for a copy of another machine's, or "".
+	// Copy is why the leader rejected this directory as a copy from another host, or "".
 	Copy string `json:"copy,omitempty"`
 	// Left is set when the node has left its cluster. This id is never admitted again.
 	Left bool `json:"left,omitempty"`
@@ -45,7 +45,7 @@ type Node struct {
 	path string
 }
 
-// Open reads the identity, or makes one for a new directory.
+// Open reads the identity, or creates one for a new directory.
 func Open(dataDir, name string) (*Node, error) {
 	path := filepath.Join(dataDir, "node.json")
 	if _, err := os.Lstat(path); errors.Is(err, fs.ErrNotExist) {
@@ -53,8 +53,8 @@ func Open(dataDir, name string) (*Node, error) {
 		for _, left := range []string{"raft/raft.db", "raft/snapshots/*", "keeper/records/*.json", "pki/node.pem"} {
 			found, err := filepath.Glob(filepath.Join(dataDir, left))
 			if err == nil && len(found) > 0 {
-				err = fmt.Errorf("%s is there, but node.json, which says whose it is, is gone; bring that file back from a copy, "+
-					"or have it made again and the node join its cluster anew: supd recover --rejoin", found[0])
+				err = fmt.Errorf("%s exists, but the node's identity file node.json is missing. Restore node.json from a backup, "+
+					"or recreate it and rejoin the cluster with: supd recover --rejoin", found[0])
 			}
 			if err != nil {
 				return nil, fmt.Errorf("cannot use %s: %w", dataDir, err)
@@ -68,7 +68,7 @@ func Open(dataDir, name string) (*Node, error) {
 		return nil, err
 	}
 	if id.Name != name {
-		return nil, fmt.Errorf("cannot use %s: it belongs to node %s, but the configured name is %s, and a node keeps its name. "+
+		return nil, fmt.Errorf("cannot use %s: it belongs to node %s, but the configured name is %s, and a node cannot be renamed. "+
 			"Remove name from the configuration, or set name: %[2]s", dataDir, id.Name, name)
 	}
 	return id, nil
@@ -83,8 +83,8 @@ func Read(dataDir string) (*Node, error) {
 	}
 	id := &Node{path: path}
 	if err := json.Unmarshal(b, id); err != nil || id.ID == "" {
-		return nil, fmt.Errorf("cannot read the node's identity: %s is damaged (%v); bring it back from a copy, "+
-			"or have it made again and the node join its cluster anew: supd recover --rejoin", path, err)
+		return nil, fmt.Errorf("cannot read the node's identity: %s is damaged (%v). Restore the file from a backup, "+
+			"or recreate it and rejoin the cluster (supd recover --rejoin)", path, err)
 	}
 	return id, nil
 }
@@ -99,7 +99,7 @@ func StoredName(dataDir string) string {
 	return id.Name
 }
 
-// ServerID is the id of this node's present store in Raft.
+// ServerID returns the Raft server ID of this node's current store.
 func (i *Node) ServerID() string { return control.ServerID(i.ID, i.Store) }
 
 // SetLife saves the count of starts. A failure is only logged, so that the node still starts.
@@ -109,7 +109,7 @@ func (i *Node) SetLife(n uint64, log *slog.Logger) {
 	}
 	i.Life = n
 	if err := i.Save(); err != nil {
-		log.Warn("start not counted", "err", err)
+		log.Warn("failed to save the start counter in node.json", "err", err)
 	}
 }
 
@@ -122,14 +122,14 @@ func (i *Node) Save() error {
 	return durable.WriteFile(i.path, append(b, '\n'), 0o600)
 }
 
-// ReadStopped reads the identity of a data directory, and fails if a daemon uses that.
+// ReadStopped reads the identity of a data directory, and fails if a daemon is using the directory.
 func ReadStopped(dataDir string) (*Node, error) {
 	if err := CheckStopped(dataDir); err != nil {
 		return nil, err
 	}
 	path := filepath.Join(dataDir, "node.json")
 	if _, err := os.Stat(path); err != nil {
-		return nil, fmt.Errorf("cannot use %s: it belongs to no node: %w", dataDir, err)
+		return nil, fmt.Errorf("%s is not the data directory of a node: %w", dataDir, err)
 	}
 	return Read(dataDir)
 }
@@ -138,10 +138,10 @@ func ReadStopped(dataDir string) (*Node, error) {
 func CheckStopped(dataDir string) error {
 	b, err := os.ReadFile(filepath.Join(dataDir, "supd.pid"))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("cannot tell whether a daemon uses %s: %w", dataDir, err)
+		return fmt.Errorf("cannot determine whether a daemon is using %s: %w", dataDir, err)
 	}
 	if pid, perr := strconv.Atoi(strings.TrimSpace(string(b))); perr == nil && pid > 0 && isDaemon(filepath.Join("/proc", strconv.Itoa(pid))) {
-		return fmt.Errorf("cannot use %s: a daemon (pid %d) uses it; stop supd first (members with onNodeLoss Keep run on)", dataDir, pid)
+		return fmt.Errorf("%s is in use by supd (PID %d). Stop supd first (members with onNodeLoss: Keep continue to run)", dataDir, pid)
 	}
 	return nil
 }

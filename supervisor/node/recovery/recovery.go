@@ -1,4 +1,4 @@
-// Package recovery repairs the data directory of a node whose supd is stopped. It is the work behind `supd recover` and
+// Package recovery repairs the data directory of a node whose supd is stopped. It implements `supd recover` and
 // `supd migrate-raft-log`.
 package recovery
 
@@ -35,7 +35,7 @@ type Found struct {
 // Position returns the end of the log as TERM:INDEX.
 func (f Found) Position() string { return fmt.Sprintf("%d:%d", f.LastTerm, f.LastIndex) }
 
-// Inspect reads the raft store of a data directory.
+// Inspect reads the Raft store of a data directory.
 func Inspect(dataDir string) (Found, error) {
 	id, err := identity.ReadStopped(dataDir)
 	if err != nil {
@@ -53,10 +53,10 @@ func Inspect(dataDir string) (Found, error) {
 	return f, nil
 }
 
-// Options say what the operator knows.
+// Options holds the operator's input.
 type Options struct {
 	DataDir string
-	// Confirm is the node's id, typed.
+	// Confirm is the node's ID, as typed by the operator.
 	Confirm string
 	// Seen are the positions (TERM:INDEX) of the other voters' surviving stores. Alone says that none survives.
 	Seen  []string
@@ -90,19 +90,19 @@ func Recover(o Options) (Found, error) {
 	return f, raftstore.Recover(raftstore.Options{Dir: filepath.Join(o.DataDir, "raft"), ID: id.ServerID()}, addr, change)
 }
 
-// mayRecover refuses what would lose more than is lost already.
+// mayRecover rejects a recovery that would lose more data than necessary.
 func mayRecover(f Found, o Options) error {
 	voters := xslices.Count(f.Servers, func(s raftstore.Server) bool { return s.Voter })
 	switch {
 	case f.Trouble != "":
-		return fmt.Errorf("cannot recover: this supd does not understand all of the log (%s); use the newest version that any node ran", f.Trouble)
+		return fmt.Errorf("cannot recover: this version of supd cannot read the whole log (%s). Install the newest version that any node has run", f.Trouble)
 	case f.Cluster.ID == "":
-		return errors.New("cannot recover: this node knows no cluster")
+		return errors.New("cannot recover: this node's Raft store does not contain a cluster")
 	case slices.Contains(f.Workers, f.Node):
-		return errors.New("cannot recover: this node is a worker, and no node would follow it; recover one that is no worker")
+		return errors.New("cannot recover on a worker, because other nodes do not accept a worker as their leader. Run the recovery on a node that is not a worker")
 	case voters > 1 && len(o.Seen) == 0 && !o.Alone:
-		return fmt.Errorf("cannot recover: %d servers vote, and the others may have more than this one (%s); run supd recover on each that is left and "+
-			"give what they have as --seen TERM:INDEX, or --alone if no other is left", voters, f.Position())
+		return fmt.Errorf("cannot recover yet: the cluster has %d voters, and another voter may have a newer log than this node (position %s). "+
+			"Run supd recover on each remaining voter and pass their positions with --seen TERM:INDEX. If no other voter remains, use --alone", voters, f.Position())
 	}
 	for _, seen := range o.Seen {
 		term, index, err := parsePosition(seen)
@@ -110,12 +110,12 @@ func mayRecover(f Found, o Options) error {
 			return err
 		}
 		if term > f.LastTerm || term == f.LastTerm && index > f.LastIndex {
-			return fmt.Errorf("cannot recover: another node has %s, this one only %s: recover that one", seen, f.Position())
+			return fmt.Errorf("cannot recover on this node: another node has a newer log (position %s, compared with %s here). Run the recovery on that node instead", seen, f.Position())
 		}
 	}
 	if o.Confirm != f.Node {
-		return fmt.Errorf("nothing is recovered: confirm it with this node's id, --confirm %s, when no other node of the cluster has been recovered "+
-			"and those that are away can not come back by themselves as a majority", f.Node)
+		return fmt.Errorf("confirmation required, nothing was changed. Make sure that you have not already recovered another node, "+
+			"and that the lost voters cannot restart and form a majority. Then run the command again with --confirm %s", f.Node)
 	}
 	return nil
 }
@@ -128,13 +128,13 @@ func parsePosition(s string) (term, index uint64, err error) {
 		}
 	}
 	if !ok || err != nil {
-		return 0, 0, fmt.Errorf("cannot read %q: want TERM:INDEX, as supd recover prints it", s)
+		return 0, 0, fmt.Errorf("invalid position %q: expected TERM:INDEX, as shown by supd recover", s)
 	}
 	return term, index, nil
 }
 
-// Rejoin moves a node's raft store aside and returns its new path. The node then joins its cluster again with an empty
-// store, as a new server in Raft, so it breaks no promise of the old one.
+// Rejoin moves a node's Raft store aside and returns its new path. The node then joins its cluster again with an empty
+// store, as a new Raft server, so the old server's votes and acknowledgements do not bind it.
 func Rejoin(dataDir, confirm string) (aside string, err error) {
 	if err := identity.CheckStopped(dataDir); err != nil {
 		return "", err
@@ -150,12 +150,12 @@ func Rejoin(dataDir, confirm string) (aside string, err error) {
 		return "", err
 	}
 	if confirm != id.ID {
-		return "", fmt.Errorf("nothing is changed: confirm it with this node's id, --confirm %s, when a majority of the cluster's other voters is there", id.ID)
+		return "", fmt.Errorf("confirmation required, nothing was changed. Make sure that a majority of the other voters is running. Then run the command again with --confirm %s", id.ID)
 	}
 	return putAside(id, dir)
 }
 
-// putAside gives the node's raft store up.
+// putAside moves the node's Raft store aside and assigns a new store number.
 func putAside(id *identity.Node, dir string) (aside string, err error) {
 	if !id.Member { // rebuilt identity, or a crash: without its store the node must not look new
 		id.Member = true
@@ -169,10 +169,10 @@ func putAside(id *identity.Node, dir string) (aside string, err error) {
 	next := max(id.Store+1, int(now))
 	aside = dir + ".before-" + strconv.Itoa(next)
 	if err := os.Rename(dir, aside); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return "", fmt.Errorf("cannot put the raft store aside: %w", err)
+		return "", fmt.Errorf("cannot move the Raft store aside: %w", err)
 	}
 	if err := durable.SyncDir(filepath.Dir(dir)); err != nil {
-		return "", fmt.Errorf("cannot put the raft store aside: %w", err)
+		return "", fmt.Errorf("cannot move the Raft store aside: %w", err)
 	}
 	// Saved last: if this fails, the node refuses to start, and does not run as the old server with an empty store.
 	id.Store, id.Life = next, max(id.Life, uint64(now))
@@ -187,8 +187,8 @@ func Moved(dataDir, confirm string) error {
 		return err
 	}
 	if confirm != id.ID {
-		return fmt.Errorf("nothing is changed: confirm it with this node's id, --confirm %s, when supd has not run on the old place, or on another copy, "+
-			"since this one was made; else: supd recover --rejoin", id.ID)
+		return fmt.Errorf("confirmation required, nothing was changed. If supd has run on the original directory or on another copy since this copy was made, "+
+			"use supd recover --rejoin instead. Otherwise, run the command again with --confirm %s", id.ID)
 	}
 	if err := raftstore.Accept(raftstore.Options{Dir: filepath.Join(dataDir, "raft"), ID: id.ServerID()}); err != nil || id.Copy == "" {
 		return err
@@ -197,8 +197,8 @@ func Moved(dataDir, confirm string) error {
 	return id.Save()
 }
 
-// MigrateLog moves a node's Raft log to a format, as raft_log names it. It returns the format that the log had, and the
-// number of its entries.
+// MigrateLog converts a node's Raft log to the format to, a value of raft_log. It returns the previous format and the
+// number of entries.
 func MigrateLog(dataDir, to string) (from string, entries int, err error) {
 	id, err := identity.ReadStopped(dataDir)
 	if err != nil {
@@ -208,12 +208,12 @@ func MigrateLog(dataDir, to string) (from string, entries int, err error) {
 	return string(was), entries, err
 }
 
-// identityFromRaft rebuilds a lost or damaged node.json from the owner that the raft store records.
+// identityFromRaft rebuilds a lost or damaged node.json from the owner that the Raft store records.
 func identityFromRaft(dataDir string) (*identity.Node, error) {
 	owner, err := raftstore.Owner(filepath.Join(dataDir, "raft"))
 	if err != nil {
-		return nil, fmt.Errorf("cannot make node.json again: the raft store does not tell whose it is (%w); bring node.json back from a copy, "+
-			"or give the node up: supctl node forget, and an empty data directory", err)
+		return nil, fmt.Errorf("cannot recreate node.json: the node's ID cannot be read from the Raft store (%w). Restore node.json from a backup, "+
+			"or remove the node with supctl node forget and join again with an empty data directory", err)
 	}
 	id := identity.Blank(dataDir)
 	id.ID, id.Store = control.SplitServer(owner)

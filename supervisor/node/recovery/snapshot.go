@@ -14,8 +14,8 @@ import (
 	"supd/supervisor/sys/durable"
 )
 
-// FromSnapshot restores a cluster from a snapshot file after all voters have lost their raft stores, with this node as
-// its only server. What remains of the node's store is moved aside. The file must be of the node's own cluster, so
+// FromSnapshot restores a cluster from a snapshot file after all voters have lost their Raft stores, with this node as
+// its only server. What remains of the node's store is moved aside. The file must come from the node's own cluster, so
 // directories and running members are recognized.
 func FromSnapshot(o Options, path string) (state.SnapshotMeta, error) {
 	id, err := identity.ReadStopped(o.DataDir)
@@ -36,7 +36,7 @@ func FromSnapshot(o Options, path string) (state.SnapshotMeta, error) {
 	case errors.Is(ierr, raftstore.ErrInUse):
 		return meta, ierr
 	case ierr == nil && in.Cluster.ID != "":
-		return meta, fmt.Errorf("cannot recover from a file: this node's raft store is whole, at %s, and has what came after the file too: supd recover without --from-snapshot goes on from it",
+		return meta, fmt.Errorf("cannot recover from a snapshot: this node's Raft store is intact (position %s) and also has the changes made after the snapshot. To recover from the store, run supd recover without --from-snapshot",
 			Found{Inspection: in}.Position())
 	}
 	if err := mayRecoverFromFile(id.ID, creds, v, o); err != nil {
@@ -44,8 +44,8 @@ func FromSnapshot(o Options, path string) (state.SnapshotMeta, error) {
 	}
 	recovered := withPresentCA(v, creds).RecoveredFromFile(identity.Random(), "recover:"+id.ID, time.Now())
 	fresh := dir + ".new"
-	if err := os.RemoveAll(fresh); err != nil { // of an attempt that was cut short
-		return meta, fmt.Errorf("cannot recover from a file: %w", err)
+	if err := os.RemoveAll(fresh); err != nil { // left by an interrupted attempt
+		return meta, fmt.Errorf("cannot recover from a snapshot: %w", err)
 	}
 	if _, err := putAside(id, dir); err != nil {
 		return meta, err
@@ -55,7 +55,7 @@ func FromSnapshot(o Options, path string) (state.SnapshotMeta, error) {
 	}
 	// After a crash before the rename the node waits to rejoin, and the recovery can be repeated.
 	if err := errors.Join(os.Rename(fresh, dir), durable.SyncDir(o.DataDir)); err != nil {
-		return meta, fmt.Errorf("cannot put the new raft store in place: %w", err)
+		return meta, fmt.Errorf("cannot install the new Raft store: %w", err)
 	}
 	id.Member = true
 	return meta, id.Save()
@@ -85,33 +85,32 @@ func readSnapshotFile(path string) (*state.View, state.SnapshotMeta, error) {
 	return v, meta, nil
 }
 
-// mayRecoverFromFile refuses a file that is not of this node's cluster, and a node that
-// could not lead it.
+// mayRecoverFromFile rejects a snapshot of another cluster, and a node that could not become the leader.
 func mayRecoverFromFile(node string, creds *pki.Store, v *state.View, o Options) error {
 	refuse := func(format string, args ...any) error {
-		return fmt.Errorf("cannot recover from a file: "+format, args...)
+		return fmt.Errorf("cannot recover from a snapshot: "+format, args...)
 	}
 	if v.NodeByID(node) == nil || v.Cluster.Forgot(node) != nil {
-		return refuse("node %s was no part of cluster %s when the file was saved; take a node that was, or a later file", node, v.Cluster.ID)
+		return refuse("node %s was not part of cluster %s when the snapshot was saved. Use a different node or a newer snapshot", node, v.Cluster.ID)
 	}
 	pin := ""
 	if v.Cluster.CA != "" {
 		var err error
 		if pin, err = pki.PinOf([]byte(v.Cluster.CA)); err != nil {
-			return refuse("the file's CA certificate cannot be read: %v", err)
+			return refuse("the CA certificate in the snapshot is unreadable: %v", err)
 		}
 	}
 	switch {
 	case pin != "" && creds.Pin() != "" && !creds.HasHad(pin):
-		return refuse("this node's credentials are of a cluster with the CA %s, and the file is of one with %s", creds.Pin(), pin)
+		return refuse("the snapshot belongs to a different cluster. This node uses CA %s, but the snapshot uses CA %s", creds.Pin(), pin)
 	case creds.Seed().IsZero():
-		return refuse("this node does not hold the cluster's secret, of which all certificates come: take another node that is no worker, " +
-			"or bring seed, ca.pem and gossip of one (DATA/pki there) into this node's DATA/pki (mode 0600)")
+		return refuse("this node does not have the cluster's secret, which is needed to issue certificates. Use another node that is not a worker, " +
+			"or copy the files seed, ca.pem and gossip from DATA/pki on such a node to DATA/pki on this node (mode 0600)")
 	case !o.Alone:
-		return refuse("a raft store of any voter has more than the file: look at each (supd recover), and go on from the best; " +
-			"say --alone when none of them is whole")
+		return refuse("another voter may have an intact Raft store, which would be newer than the snapshot. Run supd recover on each voter, and recover the one with the highest position. " +
+			"If no voter has an intact store, run this command again with --alone")
 	case o.Confirm != node:
-		return fmt.Errorf("nothing is recovered: confirm it with this node's id, --confirm %s, when this is done on one node only", node)
+		return fmt.Errorf("confirmation required, nothing was changed. Make sure that you recover only one node from the snapshot. Then run the command again with --confirm %s", node)
 	}
 	return nil
 }

@@ -39,7 +39,7 @@ func Dial(apiSocket string) (*Link, dns.Descriptors, error) {
 	}
 	if err = errors.Join(err, conn.SetReadDeadline(time.Time{})); err != nil {
 		m.sockets.Close()
-		return nil, nil, errors.Join(fmt.Errorf("supd names does not respond: %w", err), conn.Close())
+		return nil, nil, errors.Join(fmt.Errorf("supd names is not responding: %w", err), conn.Close())
 	}
 	return &Link{conn}, m.sockets, nil
 }

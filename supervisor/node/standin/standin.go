@@ -1,8 +1,8 @@
 // Package standin answers DNS in place of a daemon that is stopped, restarting or has crashed.
 //
-// The stand-in is a process of its own (supd names). The daemon connects to it by a unix socket, and sends it copies of
+// The stand-in is a separate process (supd names). The daemon connects to it over a Unix socket, and sends it copies of
 // its DNS sockets and each new View. When the connection ends, the stand-in serves those sockets from the last View.
-// The next daemon gets the same sockets back. They stay open throughout, so the kernel queues questions during a
+// The next daemon gets the same sockets back. They stay open throughout, so the kernel queues queries during a
 // handover. The stand-in never opens the data directory, which may be damaged or under repair.
 //
 // Goroutines, each ended before the Run that started it returns:
@@ -128,9 +128,9 @@ func (s *StandIn) Run(ctx context.Context) error {
 			break
 		}
 		api, _ = os.Lstat(s.o.APISocket) // before answer, during which the next daemon may start
-		s.o.Logger.Debug("the connection to supd has ended", "err", err)
+		s.o.Logger.Debug("connection to supd closed", "err", err)
 		if err := s.answer(ctx); err != nil {
-			s.o.Logger.Error("cannot answer DNS in place of supd", "err", err)
+			s.o.Logger.Error("cannot serve DNS while supd is down", "err", err)
 		}
 	}
 	cancel()
@@ -148,7 +148,7 @@ func (s *StandIn) accept(ctx context.Context, conns chan<- *net.UnixConn) error 
 			return fmt.Errorf("cannot accept connections from supd: %w", err)
 		}
 		if err := checkPeer(conn); err != nil {
-			s.o.Logger.Warn("connection refused", "err", errors.Join(err, conn.Close()))
+			s.o.Logger.Warn("rejected a connection", "err", errors.Join(err, conn.Close()))
 			continue
 		}
 		select {
@@ -179,7 +179,7 @@ func (s *StandIn) await(ctx context.Context, conns <-chan *net.UnixConn, before 
 		}
 		now, err := os.Lstat(s.o.APISocket)
 		if err == nil && (before == nil || !os.SameFile(before, now) || !before.ModTime().Equal(now.ModTime())) {
-			s.o.Logger.Info("supd has started without taking over the DNS sockets, so supd names exits")
+			s.o.Logger.Info("exiting because supd started without taking over the DNS sockets")
 			return nil
 		}
 	}
@@ -240,7 +240,7 @@ func (s *StandIn) answer(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	s.o.Logger.Info("supd is down, so DNS is answered from its last state", "index", v.Index)
+	s.o.Logger.Info("supd is down, serving DNS from its last known state", "index", v.Index)
 	ctx, cancel := context.WithCancel(ctx)
 	done := make(chan error, 1)
 	go func() { done <- server.Run(ctx) }() // stopServer waits for it
@@ -252,7 +252,7 @@ func (s *StandIn) answer(ctx context.Context) error {
 func (s *StandIn) release() {
 	if s.server != nil {
 		if err := s.stopServer(); err != nil {
-			s.o.Logger.Warn("DNS socket not closed cleanly", "err", err)
+			s.o.Logger.Warn("failed to close a DNS socket", "err", err)
 		}
 	}
 	s.sockets.Close()

@@ -11,11 +11,11 @@ import (
 	"supd/supervisor/spec"
 )
 
-// NewToken makes a join token.
+// NewToken creates a join token.
 func (c *Credentials) NewToken(uses int, expires time.Time) (string, *state.AddJoinToken, error) {
 	pin := c.pki.Pin()
 	if pin == "" {
-		return "", nil, errors.New("cannot make a join token: this node does not know its cluster's CA yet")
+		return "", nil, errors.New("cannot create a join token: this node does not have the cluster's CA certificate yet")
 	}
 	if !c.HasSeed() {
 		return "", nil, errNoSecret()
@@ -37,9 +37,9 @@ func (c *Credentials) Admission(in client.JoinRequest) (*state.AdmitNode, error)
 	case err != nil:
 		return nil, bad(spec.ReasonTokenWrong, "%v", err)
 	case t.Kind != pki.JoinToken:
-		return nil, bad(spec.ReasonTokenWrong, "this token is an account's; a node joins with one of: supctl cluster join-token")
+		return nil, bad(spec.ReasonTokenWrong, "this is an account token, not a join token. To create a join token, run: supctl cluster join-token")
 	case !c.pki.HasHad(t.Pin):
-		return nil, bad("TokenForeign", "this token is another cluster's")
+		return nil, bad("TokenForeign", "this token belongs to a different cluster")
 	}
 	key, err := requestKey(in.Request)
 	if err != nil {
@@ -69,7 +69,7 @@ func (c *Credentials) Welcome(in client.JoinRequest) (client.Welcome, error) {
 	}
 	token := v.Cluster.JoinToken(shown.ID)
 	if token == nil {
-		return client.Welcome{}, spec.Errorf(spec.CodeRefused, "the join token %s was revoked just now; make another: supctl cluster join-token", shown.ID)
+		return client.Welcome{}, spec.Errorf(spec.CodeRefused, "join token %s has just been revoked. To create a new token, run: supctl cluster join-token", shown.ID)
 	}
 	cert, err := c.signRequest(seed, &state.Node{ID: in.ID, Worker: token.Worker}, in.Request)
 	if err != nil {
@@ -88,7 +88,7 @@ func (c *Credentials) Welcome(in client.JoinRequest) (client.Welcome, error) {
 func (c *Credentials) GossipKeys() (string, error) {
 	keys := c.pki.GossipKeys()
 	if keys.IsZero() {
-		return "", &spec.Error{Code: spec.CodeNoLeader, Reason: client.ReasonNoLeader, Message: "node " + c.o.Config.Name + " does not know gossip's keys yet; try again in a moment"}
+		return "", &spec.Error{Code: spec.CodeNoLeader, Reason: client.ReasonNoLeader, Message: "node " + c.o.Config.Name + " does not have the gossip keys yet. Retry in a moment"}
 	}
 	return keys.Text(), nil
 }

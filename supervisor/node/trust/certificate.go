@@ -14,7 +14,7 @@ import (
 	"supd/supervisor/pki"
 )
 
-// validity returns the validity of a certificate made now.
+// validity returns the validity of a certificate issued now.
 func (c *Credentials) validity(now time.Time) pki.Validity {
 	if life := c.o.CertificateLifetime; life > 0 {
 		return pki.Validity{From: now.Add(-life / 10), Until: now.Add(life)}
@@ -22,7 +22,7 @@ func (c *Credentials) validity(now time.Time) pki.Validity {
 	return pki.NodeValidity(now)
 }
 
-// Pauses of the loop that renews.
+// Intervals of the renewal loop.
 const (
 	// renewCheck is how often the clock is read, because it may jump.
 	renewCheck = time.Minute
@@ -36,7 +36,7 @@ func (c *Credentials) keepCertificate(ctx context.Context) error {
 		pkiChanged, viewChanged := c.pki.Changed(), c.store.Changed()
 		wait, err := c.renew(ctx, time.Now())
 		if last.isNew(ctx, err) {
-			c.log.Warn("credentials not kept", "err", err)
+			c.log.Warn("failed to renew the node certificate, will retry", "err", err)
 		}
 		select {
 		case <-pkiChanged:
@@ -60,7 +60,7 @@ func (c *Credentials) renew(ctx context.Context, now time.Time) (wait time.Durat
 	case c.HasSeed():
 		err = c.pki.Sign(c.o.ID, c.validity(now), hostsOf(c.o.Config)...)
 	case cert == nil:
-		return renewCheck, errors.New("this node has neither a certificate nor the seed to make one; let it join anew with a token")
+		return renewCheck, errors.New("this node has no certificate, and cannot issue one without the cluster's secret. Join the cluster again with a token")
 	default:
 		err = c.askForCertificate(ctx)
 	}
@@ -70,7 +70,7 @@ func (c *Credentials) renew(ctx context.Context, now time.Time) (wait time.Durat
 	c.renewedForHosts = true
 	c.renewed()
 	cert = c.pki.Certificate()
-	c.log.Info("certificate made", "until", cert.NotAfter, "serial", cert.SerialNumber)
+	c.log.Info("obtained a new node certificate", "until", cert.NotAfter, "serial", cert.SerialNumber)
 	return min(renewCheck, max(pki.RenewAt(cert).Sub(now), time.Millisecond)), nil
 }
 
@@ -108,7 +108,7 @@ func hostsOf(c configs.Daemon) []string {
 	return slices.Compact(out)
 }
 
-// hostsChanged reports whether the certificate lacks one of the node's present hosts. It reports false after this
+// hostsChanged reports whether the certificate lacks one of the node's current hosts. It reports false after this
 // process's first renewal, because the signer may leave a host out. A node without the seed waits for Run to ask.
 func (c *Credentials) hostsChanged(cert *x509.Certificate) bool {
 	return !c.renewedForHosts && cert != nil && (c.HasSeed() || c.cluster != nil) && !pki.CoversHosts(cert, hostsOf(c.o.Config))

@@ -15,11 +15,11 @@ import (
 // rotateGossipAfter is the age at which the leader rotates the gossip key.
 const rotateGossipAfter = 30 * 24 * time.Hour
 
-// Pauses of the loop that keeps gossip's keys.
+// Intervals of the gossip key loop.
 const (
 	gossipKeysCheck = time.Minute
 	gossipKeysAgain = time.Second
-	// aloneAfter is how long a node sees no other in gossip before it asks by TLS whether it has missed a rotation.
+	// aloneAfter is how long a node must see no peers in gossip before it checks over TLS for a missed rotation.
 	aloneAfter = 10 * time.Second
 )
 
@@ -31,7 +31,7 @@ func (c *Credentials) keepGossipKeys(ctx context.Context) error {
 		pkiChanged, viewChanged, gossipChanged := c.pki.Changed(), c.store.Changed(), c.cluster.Gossip.Changed()
 		wait, err := k.step(ctx, time.Now())
 		if last.isNew(ctx, err) {
-			c.log.Warn("gossip's keys not kept", "err", err)
+			c.log.Warn("failed to update the gossip keys, will retry", "err", err)
 		}
 		select {
 		case <-pkiChanged:
@@ -48,11 +48,11 @@ func (c *Credentials) keepGossipKeys(ctx context.Context) error {
 // gossipKeyLoop is the state of keepGossipKeys.
 type gossipKeyLoop struct {
 	creds *Credentials
-	used  string    // the ring that gossip has
-	of    string    // the keys it is made of
-	seen  time.Time // when those were first seen here
-	heard time.Time // when this node last knew another, or asked
-	tried time.Time // when keys were last asked for
+	used  string    // the key ring that gossip is using
+	of    string    // the keys that the ring was built from
+	seen  time.Time // when this node first saw those keys
+	heard time.Time // when this node last saw a peer, or checked for a missed rotation
+	tried time.Time // when the keys were last requested
 }
 
 func (k *gossipKeyLoop) step(ctx context.Context, now time.Time) (wait time.Duration, err error) {
@@ -65,7 +65,7 @@ func (k *gossipKeyLoop) step(ctx context.Context, now time.Time) (wait time.Dura
 		if held.IsZero() || held.Generation < want {
 			err = c.pki.SaveGossipKeys(c.pki.Seed().GossipKeys(want, since))
 		}
-	case c.pki.Certificate() == nil: // it is not let in yet
+	case c.pki.Certificate() == nil: // not admitted yet
 	case held.IsZero() || held.Generation < want:
 		if rest := k.tried.Add(gossipKeysAgain).Sub(now); rest > 0 {
 			wait = rest
@@ -97,7 +97,7 @@ func (k *gossipKeyLoop) use(now time.Time) (wait time.Duration, err error) {
 			return gossipKeysAgain, err
 		}
 		if k.used != "" {
-			k.creds.log.Info("gossip's keys changed", "generation", held.Generation)
+			k.creds.log.Info("gossip keys changed", "generation", held.Generation)
 		}
 		k.used = used
 	}
@@ -122,7 +122,7 @@ func (k *gossipKeyLoop) askIfAlone(ctx context.Context, now time.Time) time.Dura
 	}
 	k.heard = now
 	if err := c.fetchGossipKeys(ctx); err != nil {
-		c.log.Debug("gossip's keys not fetched", "err", err)
+		c.log.Debug("failed to fetch the gossip keys", "err", err)
 	}
 	return aloneAfter
 }
@@ -139,17 +139,17 @@ func (c *Credentials) fetchGossipKeys(ctx context.Context) error {
 			return err
 		}
 		if want, _ := c.wantedGeneration(); keys.Generation < want {
-			return fmt.Errorf("it has those of generation %d, and generation %d is wanted", keys.Generation, want)
+			return fmt.Errorf("the other node has key generation %d, but generation %d is required", keys.Generation, want)
 		}
 		return c.pki.SaveGossipKeys(keys)
 	})
 	if err != nil {
-		return fmt.Errorf("cannot get gossip's keys: %w", err)
+		return fmt.Errorf("cannot fetch the gossip keys: %w", err)
 	}
 	return nil
 }
 
-// rotateIfDue changes gossip's key, on the leader, when it is old.
+// rotateIfDue rotates the gossip key if it is due and this node is the leader.
 func (c *Credentials) rotateIfDue(ctx context.Context, now time.Time) error {
 	cluster := c.store.View().Cluster
 	if _, leads := c.store.Leading(); !leads || !rotationDue(cluster, now) {
@@ -167,7 +167,7 @@ func (c *Credentials) wantedGeneration() (uint64, time.Time) {
 	return cluster.GossipKey, cluster.GossipKeyAt
 }
 
-// rotationDue reports whether gossip's key has been in use for long enough.
+// rotationDue reports whether the gossip key is due for rotation.
 func rotationDue(c state.Cluster, now time.Time) bool {
 	since := c.GossipKeyAt
 	if since.IsZero() {

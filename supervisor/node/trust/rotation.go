@@ -26,7 +26,7 @@ func (c *Credentials) CAStatus() (client.CAStatus, error) {
 	return out, err
 }
 
-// RotateCA begins a rotation on the leader, unless the request is being carried out or has been. propose puts the
+// RotateCA begins a rotation on the leader, unless the requested rotation is in progress or complete. propose puts the
 // command into the log.
 func (c *Credentials) RotateCA(in client.RotateCARequest, propose func(state.Command) error) error {
 	c.beginning.Lock()
@@ -60,7 +60,7 @@ func (c *Credentials) RotateCA(in client.RotateCARequest, propose func(state.Com
 	return c.pki.Prepare(pki.Next{CA: cmd.CA, Lineage: cmd.Lineage, GossipKeys: firstGossipKeys(seed), Seed: seed.Text()})
 }
 
-// lineageTo returns the cluster's lineage with next at its end. After a recovery that has lost the seed, the present CA
+// lineageTo returns the cluster's lineage with next at its end. After a recovery that has lost the seed, the current CA
 // cannot endorse next. The nodes still follow, because they learn of next from the log.
 func (c *Credentials) lineageTo(next *pki.CA, cluster *state.Cluster) ([]byte, error) {
 	if !c.HasSeed() && cluster.Recovered != "" {
@@ -79,30 +79,30 @@ func (c *Credentials) mustBegin(cluster *state.Cluster, in client.RotateCAReques
 	underWay := r != nil && (r.Phase != state.RotationPrepare || !c.pki.SeedOf(r.CA).IsZero())
 	switch pin := c.pki.Pin(); {
 	case !c.pki.HasHad(in.From):
-		return false, spec.Errorf(spec.CodeInvalid, "cannot change the CA: from must be the pin of the present one, %s", pin)
+		return false, spec.Errorf(spec.CodeInvalid, "cannot rotate the CA: \"from\" must be the pin of the current CA (%s)", pin)
 	case underWay && in.Secret != "" && r.CA != string(next.Certificate()):
-		return false, cluster.CheckNoRotation("change to this secret")
+		return false, cluster.CheckNoRotation("switch to this secret")
 	case underWay, r == nil && next.Pin() == pin, r == nil && in.From != pin && in.Secret == "":
 		return false, nil
 	case c.pki.HasHad(next.Pin()):
-		return false, spec.Errorf(spec.CodeRefused, "cannot change to this secret: the cluster has had it before; make a new one: supd secret")
+		return false, spec.Errorf(spec.CodeRefused, "cannot switch to this secret because the cluster has used it before. To generate a new secret, run: supd secret")
 	case in.From != pin:
-		return false, spec.Errorf(spec.CodeConflict, "cannot change the CA: somebody else has changed it meanwhile; run the command again")
+		return false, spec.Errorf(spec.CodeConflict, "cannot rotate the CA: another user has rotated it in the meantime. Run the command again")
 	}
 	return true, nil
 }
 
 func firstGossipKeys(seed pki.Seed) string { return seed.GossipKeys(0, time.Time{}).Text() }
 
-// RotationStep completes a phase of the rotation on this node, or returns what it needs for that. It does only what its
-// own copy of the log says, whoever asks.
+// RotationStep completes a phase of the rotation on this node, or returns what it needs for that. It acts only on its
+// own copy of the log, regardless of the caller.
 func (c *Credentials) RotationStep(in client.RotationStep) (client.RotationNeeds, error) {
 	var none client.RotationNeeds
 	c.stepping.Lock()
 	defer c.stepping.Unlock()
 	r := c.store.View().Cluster.Rotation
 	if r == nil || r.CA != in.CA || r.Phase != in.Phase {
-		return none, spec.Errorf(spec.CodeConflict, "its copy of the log has not reached this phase")
+		return none, spec.Errorf(spec.CodeConflict, "the node's Raft log has not reached this phase of the rotation yet")
 	}
 	if string(c.pki.CA()) == r.CA {
 		return none, nil
@@ -128,7 +128,7 @@ func (c *Credentials) RotationStep(in client.RotationStep) (client.RotationNeeds
 	return none, nil
 }
 
-// holdsCAOf reports whether this node's CA is that of a View. It is not at the end of a rotation, nor while the node
+// holdsCAOf reports whether this node's CA matches the View's. They differ at the end of a rotation, and while the node
 // replays entries from before one.
 func (c *Credentials) holdsCAOf(cluster *state.Cluster) bool {
 	return cluster.CA == "" || cluster.CA == string(c.pki.CA())

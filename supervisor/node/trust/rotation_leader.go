@@ -40,7 +40,7 @@ func (c *Credentials) followRotations(ctx context.Context) error {
 			err = c.pki.SaveLineage([]byte(v.Cluster.Lineage))
 		}
 		if last.isNew(ctx, err) {
-			c.log.Warn("change of the CA is held up", "err", err)
+			c.log.Warn("CA rotation is blocked", "err", err)
 		}
 		select {
 		case <-pkiChanged:
@@ -53,8 +53,8 @@ func (c *Credentials) followRotations(ctx context.Context) error {
 	}
 }
 
-// drivePhase has all nodes complete the present phase, and then begins the next. It does nothing unless this node
-// leads.
+// drivePhase makes all nodes complete the current phase, and then begins the next. It does nothing unless this node is
+// the leader.
 func (c *Credentials) drivePhase(ctx context.Context, v *state.View) error {
 	if _, leads := c.store.Leading(); !leads {
 		c.rotationWaits.Store(nil)
@@ -65,7 +65,7 @@ func (c *Credentials) drivePhase(ctx context.Context, v *state.View) error {
 	seed := c.pki.SeedOf(r.CA)
 	c.beginning.Unlock()
 	if seed.IsZero() {
-		why := fmt.Sprintf("node %s: it leads, and did not get the new secret; run the command again, or: supctl cluster transfer-leader", c.o.Config.Name)
+		why := fmt.Sprintf("node %s: this node is the leader but did not receive the new secret. Run supctl cluster rotate-ca again, or choose another leader with: supctl cluster transfer-leader", c.o.Config.Name)
 		c.rotationWaits.Store(&[]string{why})
 		return errors.New(why)
 	}
@@ -88,7 +88,7 @@ func (c *Credentials) drivePhase(ctx context.Context, v *state.View) error {
 	return c.propose(ctx, time.Now(), &state.AdvanceRotation{CA: r.CA, Completed: r.Phase})
 }
 
-// driveNode has one node complete the present phase. The leader calls the node, at its address in the log, so a holder
+// driveNode makes one node complete the current phase. The leader calls the node, at its address in the log, so a holder
 // of old credentials has no route by which to ask for new ones.
 func (c *Credentials) driveNode(ctx context.Context, n *state.Node, r *state.Rotation, seed pki.Seed) error {
 	send := c.RotationStep
@@ -108,7 +108,7 @@ func (c *Credentials) driveNode(ctx context.Context, n *state.Node, r *state.Rot
 	}
 	if needs.Seed {
 		if n.Worker {
-			return errors.New("it is a worker, and asks for the cluster's secret")
+			return errors.New("the node requested the cluster's secret, which workers are not allowed to have")
 		}
 		step.Seed = seed.Text()
 	}
@@ -118,7 +118,7 @@ func (c *Credentials) driveNode(ctx context.Context, n *state.Node, r *state.Rot
 		}
 	}
 	if needs, err = send(step); err == nil && needs != none {
-		err = errors.New("it does not take its new certificate; is its clock right?")
+		err = errors.New("the node did not accept its new certificate. Check that its clock is correct")
 	}
 	return err
 }

@@ -34,14 +34,14 @@ func (c *Credentials) fetchSeeds(ctx context.Context) error {
 			}
 			continue
 		}
-		c.log.Info("cluster's secret received; this node may vote")
+		c.log.Info("received the cluster's secret, this node is now eligible to vote")
 	}
 }
 
 func (c *Credentials) fetchSeed(ctx context.Context) error {
 	return c.cluster.AskLeader(ctx, func(ctx context.Context, api *client.Client) error {
 		if api == nil {
-			return fmt.Errorf("this node leads without the cluster's secret")
+			return fmt.Errorf("this node is the leader, so there is no other leader to fetch the secret from")
 		}
 		text, err := api.Seed(ctx)
 		if err != nil {
@@ -63,10 +63,10 @@ func (c *Credentials) WantSeed() {
 // HasSeed reports whether this node holds the cluster's seed.
 func (c *Credentials) HasSeed() bool { return !c.pki.Seed().IsZero() }
 
-// NoSecret says what to do about a leader without the seed. Only a recovery on a node that never got the seed makes one.
-const NoSecret = "the leader does not hold the cluster's secret, so no host can join and no certificate can be renewed. " +
-	"If you have the file DATA/pki/seed of another node, copy it to the leader (mode 0600) and restart its supd. " +
-	"Otherwise forget the lost nodes and run: supctl cluster rotate-ca. Accounts must then be created again"
+// NoSecret is the advice for a leader without the seed. That happens only after a recovery on a node that never had it.
+const NoSecret = "the leader does not have the cluster's secret, so hosts cannot join and certificates cannot be renewed. " +
+	"If you have the file DATA/pki/seed from another node, copy it to the leader (mode 0600) and restart supd there. " +
+	"Otherwise, forget the lost nodes, create a new secret (supctl cluster rotate-ca), and then recreate all accounts"
 
 // errNoSecret refuses what only a leader with the seed can do.
 func errNoSecret() error {
@@ -75,7 +75,7 @@ func errNoSecret() error {
 
 const reasonNoSeed = "NoSeed"
 
-// NewCluster draws a seed unless the node has one, and signs the node's certificate with it.
+// NewCluster generates a seed unless the node has one, and signs the node's certificate with it.
 func (c *Credentials) NewCluster() error {
 	seed := c.pki.Seed()
 	if seed.IsZero() {
@@ -87,15 +87,15 @@ func (c *Credentials) NewCluster() error {
 	return c.pki.Sign(c.o.ID, c.validity(time.Now()), hostsOf(c.o.Config)...)
 }
 
-// howToShareASecret is what to do where nodes lack credentials.
-const howToShareASecret = "make a secret with `supd secret > FILE`, copy FILE to all these nodes by a safe way (mode 0600), " +
-	"set bootstrap_secret_file: FILE in the configuration of each, and start them again"
+// howToShareASecret is the advice for new nodes without a bootstrap secret.
+const howToShareASecret = "Generate one with `supd secret > FILE`, copy FILE securely to each node (mode 0600), " +
+	"set bootstrap_secret_file to its path, and restart supd on each node"
 
-// makesSeed reports whether a starting node draws a seed, which it does only to form a cluster alone. expect is
+// makesSeed reports whether a starting node generates a seed, which it does only to form a cluster alone. expect is
 // bootstrap_expect. An error means that the node cannot start.
 func makesSeed(hasCA bool, expect int) (bool, error) {
 	if !hasCA && expect > 1 {
-		return false, fmt.Errorf("cannot start: bootstrap_expect is %d, and nodes form a cluster together only with a secret that they share; %s",
+		return false, fmt.Errorf("cannot start: bootstrap_expect is %d, so the nodes need a shared bootstrap secret. %s",
 			expect, howToShareASecret)
 	}
 	return !hasCA && expect == 1, nil

@@ -35,18 +35,18 @@ func (c *Credentials) SignAccount(request []byte, name string, from, until time.
 func (c *Credentials) authority() (*pki.CA, error) {
 	seed := c.pki.Seed()
 	if seed.IsZero() {
-		e := spec.Errorf(spec.CodeNoLeader, "node %s does not hold the cluster's seed; ask a node that votes", c.o.Config.Name)
+		e := spec.Errorf(spec.CodeNoLeader, "node %s does not have the cluster's secret. Send the request to a voter instead", c.o.Config.Name)
 		e.Reason = reasonNoSeed
 		return nil, e
 	}
 	return seed.CA()
 }
 
-// Issue signs for a node of the View.
+// Issue signs a certificate for a node in the View.
 func (c *Credentials) Issue(id string, pub crypto.PublicKey, hosts []string) ([]byte, error) {
 	n := c.store.View().NodeByID(id)
 	if n == nil {
-		return nil, spec.Errorf(spec.CodeRefused, "node id %s is none of this cluster's", id)
+		return nil, spec.Errorf(spec.CodeRefused, "node ID %s does not belong to this cluster", id)
 	}
 	ca, err := c.authority()
 	if err != nil {
@@ -81,7 +81,7 @@ func (c *Credentials) signNode(ca *pki.CA, n *state.Node, pub crypto.PublicKey, 
 	return sign(pub, n.ID, spec.NodeName(n.ID), c.validity(time.Now()), c.allowedHosts(n.ID, hosts)...)
 }
 
-// allowedHosts returns hosts without the names of other nodes than id.
+// allowedHosts returns hosts without the names of nodes other than id.
 func (c *Credentials) allowedHosts(id string, hosts []string) []string {
 	return slices.DeleteFunc(slices.Clone(hosts), func(h string) bool {
 		n := c.store.View().Node(strings.ToLower(h))

@@ -16,7 +16,7 @@ func (c *Credentials) TransportTo(name string) http.RoundTripper {
 	if c.transports[name] == nil {
 		c.transports[name] = client.NewTransport(c.pki.Client(func(id string) error {
 			if n := c.store.View().Node(name); spec.NodeName(id) != name || n != nil && n.ID != id {
-				return fmt.Errorf("node %s is meant, and %s answers", name, id)
+				return fmt.Errorf("expected node %s, but connected to %s", name, id)
 			}
 			return c.Check(id)
 		}))
@@ -34,7 +34,7 @@ func (c *Credentials) CloseIdleConnections() {
 	}
 }
 
-// renewed closes the idle connections, which show the old certificate. Peers refuse busy ones once it is no longer good.
+// renewed closes the idle connections, which use the old certificate. Peers reject busy ones once it is no longer valid.
 func (c *Credentials) renewed() {
 	c.CloseIdleConnections()
 	if c.cluster != nil {

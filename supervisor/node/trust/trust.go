@@ -1,4 +1,4 @@
-// Package trust keeps a running node's credentials current, and decides which nodes it speaks with. It renews the
+// Package trust keeps a running node's credentials current, and decides which nodes it accepts. It renews the
 // node's certificate, fetches the seed and the gossip keys, and signs for other nodes and for accounts. Package pki
 // has the cryptography and the files.
 //
@@ -6,10 +6,10 @@
 //
 // Goroutines of Run, all ended when it returns:
 //
-//	certificate  fed by a timer and Views; renews this node's certificate
-//	gossip keys  fed by a timer, Views and gossip; keeps the gossip keys current, and rotates them on the leader
-//	seed         fed by WantSeed; fetches the seed from the leader
-//	rotation     fed by Views and a timer; on the leader, takes all nodes through a change of the CA
+//	certificate  renews this node's certificate, on a timer and after each View
+//	gossip keys  keeps the gossip keys current and rotates them on the leader, driven by a timer, Views and gossip
+//	seed         fetches the seed from the leader after WantSeed
+//	rotation     on the leader, takes all nodes through a CA rotation, driven by Views and a timer
 package trust
 
 import (
@@ -62,7 +62,7 @@ type Cluster struct {
 	Renewed func()
 }
 
-// Credentials are those of one node.
+// Credentials manages the credentials of one node.
 type Credentials struct {
 	o          Options
 	log        *slog.Logger
@@ -108,7 +108,7 @@ func (c *Credentials) takeSecret() error {
 		return err
 	}
 	if err = c.pki.SaveSeed(seed); errors.Is(err, pki.ErrOtherCA) {
-		c.log.Warn("bootstrap secret means nothing here: the node has credentials of a cluster that has another", "err", err)
+		c.log.Warn("ignoring the bootstrap secret because this node already has credentials for a cluster with a different secret", "err", err)
 		return nil
 	}
 	return err
@@ -121,14 +121,14 @@ func (c *Credentials) Attach(s Store, otherAPIs func() []string) {
 	c.attached.Store(true)
 }
 
-// Prepare checks the credentials against the log, draws the seed of a new cluster of one, and renews the certificate if
+// Prepare checks the credentials against the log, generates the seed of a new single-node cluster, and renews the certificate if
 // that is due. member says whether the node has been part of a cluster. An error means that it cannot start.
 func (c *Credentials) Prepare(member bool) error {
 	v := c.store.View()
 	if member && c.pki.Pin() == "" {
 		dir := filepath.Join(c.o.Config.DataDir, "pki")
-		return fmt.Errorf("cannot start: this node is part of a cluster, and its credentials in %s are gone; bring that directory back from a copy, "+
-			"or set bootstrap_secret_file if its first nodes shared a secret, or %s", dir, pki.HowToRestore(dir))
+		return fmt.Errorf("cannot start: this node is part of a cluster, but its credentials in %s are missing. Restore that directory from a backup, "+
+			"or set bootstrap_secret_file if the cluster was created with a bootstrap secret. Alternatively, %s", dir, pki.HowToRestore(dir))
 	}
 	makes, err := makesSeed(c.pki.Pin() != "", c.o.Config.BootstrapExpect)
 	if err != nil {
@@ -138,20 +138,20 @@ func (c *Credentials) Prepare(member bool) error {
 		if err := c.pki.SaveSeed(pki.NewSeed()); err != nil {
 			return err
 		}
-		c.log.Info("seed of a new cluster made", "pin", c.pki.Pin())
+		c.log.Info("generated the secret of a new cluster", "pin", c.pki.Pin())
 	}
-	if v.Cluster.CA != "" && v.NodeByID(c.o.ID) != nil { // entries from before its join may be of an earlier CA
+	if v.Cluster.CA != "" && v.NodeByID(c.o.ID) != nil { // entries from before the node joined may have an earlier CA
 		pin, err := pki.PinOf([]byte(v.Cluster.CA))
 		if err != nil {
 			return err
 		}
 		if own := c.pki.Pin(); own != "" && !c.pki.HasHad(pin) {
-			return fmt.Errorf("cannot start: %s holds credentials of a cluster with the CA %s, and the log is of one with the CA %s; "+
-				"bring back the directory that belongs to this node", filepath.Join(c.o.Config.DataDir, "pki"), own, pin)
+			return fmt.Errorf("cannot start: the credentials in %s are for CA %s, but the Raft log belongs to a cluster with CA %s. "+
+				"Restore this node's own pki directory", filepath.Join(c.o.Config.DataDir, "pki"), own, pin)
 		}
 	}
 	if c.pki.Pin() == "" {
-		c.log.Info("node has no credentials yet: it waits to be let into a cluster")
+		c.log.Info("node has no credentials yet, waiting to join a cluster")
 		return nil
 	}
 	_, err = c.renew(context.Background(), time.Now())
@@ -175,17 +175,17 @@ func (c *Credentials) Run(ctx context.Context, cluster Cluster) error {
 // Files returns the directory that holds the credentials.
 func (c *Credentials) Files() *pki.Store { return c.pki }
 
-// Check returns an error if this node must not speak with the node id, whatever its certificate: id was evicted or
+// Check returns an error if this node must reject the node id, whatever its certificate, because id was evicted or
 // forgotten, or has left.
 func (c *Credentials) Check(id string) error {
 	if !c.attached.Load() { // only the View knows which nodes were forgotten
-		return fmt.Errorf("this node is still starting, and cannot tell yet whether node %s belongs to the cluster", id)
+		return fmt.Errorf("this node is still starting and cannot verify yet that node %s belongs to the cluster", id)
 	}
 	if err := c.store.View().CheckEvicted(id); err != nil {
 		return err
 	}
 	if f := c.store.View().Cluster.Forgot(id); f != nil {
-		err := spec.Errorf(spec.CodeRefused, "node %s was forgotten, or left, at %s: %s", id, f.At.Format(time.RFC3339), f.Next())
+		err := spec.Errorf(spec.CodeRefused, "node %s left the cluster or was forgotten at %s: %s", id, f.At.Format(time.RFC3339), f.Next())
 		err.Reason = state.NodeForgotten
 		return err
 	}
@@ -213,7 +213,7 @@ func (c *Credentials) PeerOf(cs tls.ConnectionState) (pki.Peer, error) {
 
 // AskNodes calls ask for the leader, then for every other node, until one call succeeds.
 func (c *Credentials) AskNodes(ctx context.Context, ask func(context.Context, *client.Client) error) error {
-	err := errors.New("no other node is known")
+	err := errors.New("no other nodes have been discovered")
 	for _, addr := range c.otherAPIs() {
 		api, cerr := client.New(addr, client.Options{Transport: c.transport, NoRetry: true, RequestTimeout: 2 * time.Second})
 		if cerr != nil {

@@ -1,5 +1,5 @@
-// Package argv carries a command's arguments through JSON byte for byte. JSON strings hold only UTF-8; names of files
-// may hold anything.
+// Package argv encodes a command's arguments in JSON without losing bytes. JSON strings hold only UTF-8, but file
+// names may contain any bytes.
 package argv
 
 import (
@@ -10,7 +10,7 @@ import (
 )
 
 // List is a command with its arguments. In JSON an argument is a string or, if it is not UTF-8, {"base64": "..."},
-// which a reader that wants strings refuses.
+// which readers that expect strings reject.
 type List []string
 
 type encoded struct {

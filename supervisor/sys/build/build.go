@@ -1,12 +1,12 @@
-// Package build tells from which source a program was built: its version and its commit.
+// Package build reports the version and commit that a program was built from.
 package build
 
 import "runtime/debug"
 
-// The linker sets them (make build); a plain go build leaves them to what Go itself notes.
+// The linker sets these (make build). After a plain go build, Go's own build information is used instead.
 var version, commit string
 
-// Version is one word: the release's number, or what tells builds apart where none was given.
+// Version returns the release number or, if none was set, a single word that identifies the build.
 func Version() string {
 	if version != "" {
 		return version
@@ -17,7 +17,7 @@ func Version() string {
 	return "dev"
 }
 
-// Commit is the source's, with -dirty behind it where files had changed since; "unknown" where there was no repository.
+// Commit returns the source commit, with the suffix -dirty if files were modified. Without a repository it is "unknown".
 func Commit() string {
 	if commit != "" {
 		return commit
@@ -45,5 +45,5 @@ func commitOf(settings map[string]string) string {
 	return revision
 }
 
-// Words are both, for people: "1.2.0 (commit 0123456789ab)".
+// Words formats the version and commit for display: "1.2.0 (commit 0123456789ab)".
 func Words() string { return Version() + " (commit " + Commit() + ")" }

@@ -10,8 +10,8 @@ import (
 	"path/filepath"
 )
 
-// WriteFile replaces path with a file that has this content and mode, whatever the umask. Several callers may write one path at
-// once: the last one wins. A crash can leave a temporary file beside path.
+// WriteFile replaces path with a file that has this content and mode, whatever the umask. If several callers write one
+// path concurrently, the last one wins. A crash can leave a temporary file next to path.
 func WriteFile(path string, content []byte, mode fs.FileMode) error {
 	if err := replace(path, content, mode, (*os.File).Sync); err != nil {
 		return err
@@ -39,7 +39,7 @@ func replace(path string, content []byte, mode fs.FileMode, sync func(*os.File) 
 	return nil
 }
 
-// SyncDir puts the names in a directory on disk.
+// SyncDir flushes a directory's entries to disk.
 func SyncDir(path string) error {
 	d, err := os.Open(path)
 	if err != nil {
@@ -49,7 +49,7 @@ func SyncDir(path string) error {
 }
 
 // MkdirAll is os.MkdirAll, and syncs every directory above path, so that a power cut cannot remove path with one of its parents.
-// It syncs also if path was there: the process that made it may have been killed before its own sync.
+// It also syncs if path already exists, because the process that created it may have been killed before its own sync.
 func MkdirAll(path string, mode fs.FileMode) error {
 	if err := os.MkdirAll(path, mode); err != nil {
 		return err
@@ -61,7 +61,7 @@ func MkdirAll(path string, mode fs.FileMode) error {
 	for err == nil && path != "/" {
 		path = filepath.Dir(path)
 		if err = SyncDir(path); errors.Is(err, fs.ErrPermission) {
-			err = nil // the caller made no name in a directory that it may not read
+			err = nil // the caller cannot have created an entry in a directory that it cannot read
 		}
 	}
 	return err

@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// Page is what the help does not say of a program.
+// Page holds the parts of a manual page that the help does not provide.
 type Page struct {
 	Section int
 	Version string
@@ -23,7 +23,7 @@ func (p Page) Command() *cobra.Command {
 	return &cobra.Command{
 		Use:    "man",
 		Short:  "Print the manual page",
-		Long:   "Man prints the manual page, which make install puts in place.",
+		Long:   "Print the manual page in roff format. make install uses this command to install the page.",
 		Hidden: true,
 		Args:   cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
@@ -33,7 +33,7 @@ func (p Page) Command() *cobra.Command {
 	}
 }
 
-// Of is the page of a program's commands, one after the other, in roff.
+// Of returns the manual page of a program and all its commands, in roff.
 func (p Page) Of(root *cobra.Command) string {
 	b := p.begin(root.Name(), root.Short)
 	b.line(".SH SYNOPSIS")
@@ -49,7 +49,7 @@ func (p Page) Of(root *cobra.Command) string {
 	return b.String()
 }
 
-// OfText is the page of a program whose help is one text.
+// OfText returns the manual page of a program whose help is a single text.
 func (p Page) OfText(name, short, help string) string {
 	b := p.begin(name, short)
 	b.line(".SH DESCRIPTION")
@@ -80,7 +80,7 @@ type roff struct{ strings.Builder }
 
 func (b *roff) line(s string) { b.WriteString(s + "\n") }
 
-// verbatim keeps the lines of a text as the help has them.
+// verbatim prints text with its line breaks preserved.
 func (b *roff) verbatim(text string) {
 	b.line(".nf")
 	for line := range strings.Lines(strings.Trim(text, "\n")) {
@@ -89,7 +89,7 @@ func (b *roff) verbatim(text string) {
 	b.line(".fi")
 }
 
-// commands prints all that can be called below c.
+// commands prints all runnable commands below c.
 func (b *roff) commands(c *cobra.Command) {
 	for _, sub := range c.Commands() {
 		if sub.Hidden || sub.Name() == "help" || sub.Name() == "completion" {
@@ -136,7 +136,7 @@ func (b *roff) flags(title string, flags *pflag.FlagSet) {
 	})
 }
 
-// escape has roff print s as it is.
+// escape makes roff print s literally.
 func escape(s string) string {
 	s = strings.NewReplacer(`\`, `\e`, "-", `\-`, "`", `\(ga`, "^", `\(ha`, "~", `\(ti`).Replace(s)
 	if strings.HasPrefix(s, ".") || strings.HasPrefix(s, "'") {
@@ -145,5 +145,5 @@ func escape(s string) string {
 	return s
 }
 
-// quote makes one argument of a request from s.
+// quote formats s as a single argument of a roff request.
 func quote(s string) string { return `"` + strings.ReplaceAll(escape(s), `"`, `\(dq`) + `"` }

@@ -19,8 +19,8 @@ func Pause(ctx context.Context, d time.Duration) bool {
 	}
 }
 
-// Backoff is the pause after the n-th failure in a row: doubling from first up to
-// most, with jitter of a quarter either way.
+// Backoff returns the delay after the n-th consecutive failure. It doubles from first up to most, with 25% jitter in
+// either direction.
 func Backoff(n int, first, most time.Duration) time.Duration {
 	d := first
 	for i := 1; i < n && d < most; i++ {

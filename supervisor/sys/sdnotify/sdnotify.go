@@ -38,7 +38,7 @@ func (m Manager) Send(message string) error {
 	}
 	c, err := net.DialUnix("unixgram", nil, &net.UnixAddr{Name: m.Socket, Net: "unixgram"})
 	if err != nil {
-		return fmt.Errorf("cannot tell systemd: %w", err)
+		return fmt.Errorf("cannot notify systemd: %w", err)
 	}
 	_, err = c.Write([]byte(message))
 	return errors.Join(err, c.Close())

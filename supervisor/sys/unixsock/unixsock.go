@@ -23,7 +23,7 @@ func ShortPath(path string) (short string, done func(), err error) {
 	}
 	dir, name := filepath.Split(path)
 	dir = cmp.Or(dir, ".")
-	const oPath = 0x200000 // O_PATH: a name for the directory, no right to read it is needed
+	const oPath = 0x200000 // O_PATH, which needs no read permission on the directory
 	fd, err := syscall.Open(dir, oPath|syscall.O_DIRECTORY|syscall.O_CLOEXEC, 0)
 	if err != nil {
 		return "", nil, fmt.Errorf("cannot open the directory of socket %s: %w", path, err)
