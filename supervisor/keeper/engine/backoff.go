@@ -12,11 +12,11 @@ const (
 )
 
 // A process is restarted without delay if it ran long enough: at least inProportion times the previous pause and
-// longLife times the first pause. An uptime of longestWanted is always long enough.
+// longLife times the first pause. An uptime of stableUptime is always long enough.
 const (
-	inProportion  = 10
-	longLife      = 60
-	longestWanted = 5 * time.Minute
+	inProportion = 10
+	longLife     = 60
+	stableUptime = 5 * time.Minute
 )
 
 // backoff counts the exits that came too soon.
@@ -38,7 +38,7 @@ func (b backoff) next(lived, first, limit time.Duration, spread float64) backoff
 	}
 	limit = longestPause(limit)
 	switch {
-	case lived >= min(max(inProportion*b.pause, longLife*first), longestWanted):
+	case lived >= min(max(inProportion*b.pause, longLife*first), stableUptime):
 		return backoff{}
 	case b.streak == 0:
 		return backoff{streak: 1}

@@ -200,7 +200,7 @@ func (k *Keeper) awaitDirChange() {
 	_, err := k.watch.add(fd, unix.EPOLLIN, func() {
 		events, overflow := readInotify(fd)
 		k.task(func() {
-			if overflow || slices.ContainsFunc(events, func(e nameIn) bool { return k.mayMiss(e.name) }) {
+			if overflow || slices.ContainsFunc(events, func(e nameIn) bool { return k.needsRepair(e.name) }) {
 				k.repairDirLater(dirSettle)
 			}
 		})
@@ -211,10 +211,10 @@ func (k *Keeper) awaitDirChange() {
 	}
 }
 
-// mayMiss reports whether the removal of a file requires a repair, which checks all members. No repair is needed for
+// needsRepair reports whether the removal of a file requires a repair, which checks all members. No repair is needed for
 // the record or life file of a process that was since forgotten or restarted, or for the journal, which recreates
 // itself.
-func (k *Keeper) mayMiss(file string) bool {
+func (k *Keeper) needsRepair(file string) bool {
 	if file == filepath.Base(k.files.journal()) {
 		return false
 	}
@@ -268,8 +268,8 @@ func (k *Keeper) repairDir() {
 		return
 	}
 	err := k.files.make()
-	anew, lerr := k.dirLock.relisten()
-	if anew {
+	recreated, lerr := k.dirLock.relisten()
+	if recreated {
 		k.log.Warn("recreated the keeper's missing socket", "path", k.files.socket())
 	}
 	err = errors.Join(err, lerr, k.rewrite(), k.addDirWatches())

@@ -74,7 +74,7 @@ func (h *halt) reach(ctx context.Context) (ended func() error, err error) {
 			return func() error { return nil }, nil
 		}
 		if errors.Is(err, keeper.ErrDown) {
-			if ended, err = h.standIn(ctx); err == nil {
+			if ended, err = h.runTemporaryKeeper(ctx); err == nil {
 				return ended, nil
 			}
 		}
@@ -88,8 +88,8 @@ func (h *halt) reach(ctx context.Context) (ended func() error, err error) {
 	}
 }
 
-// standIn runs a keeper in this process. It fails if another keeper holds the directory.
-func (h *halt) standIn(ctx context.Context) (ended func() error, err error) {
+// runTemporaryKeeper runs a keeper in this process. It fails if another keeper holds the directory.
+func (h *halt) runTemporaryKeeper(ctx context.Context) (ended func() error, err error) {
 	k, err := New(h.o)
 	if err != nil {
 		return nil, err

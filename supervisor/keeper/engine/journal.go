@@ -287,5 +287,5 @@ func (k *Keeper) checkpointed(err error) {
 	if err != nil {
 		k.log.Error("failed to sync records and epochs, their changes remain in the journal", "err", err)
 	}
-	k.madeGarbage()
+	k.noteAllocations()
 }

@@ -20,7 +20,7 @@ const logGone = "the log file was removed or moved, so new output cannot be show
 
 // check indexes the log's length, enforces its limit, and notices if it was truncated, moved or removed.
 func (o *output) check() {
-	o.endRest()
+	o.reopenIdle()
 	o.mu.Lock()
 	if !o.closed && o.file >= 0 && o.regular {
 		o.timer = nil
@@ -193,18 +193,18 @@ func (o *output) watchLocked() bool {
 		o.scheduleLocked(memberlog.FirstCheck)
 	} else if !o.gone { // every fork would copy the descriptor
 		unix.Close(o.file)
-		o.file, o.resting = -1, true
+		o.file, o.idle = -1, true
 	}
 	return true
 }
 
-// endRest reopens the log of an idle output. A log that was moved or removed is found among the open files of the
+// reopenIdle reopens the log of an idle output. A log that was moved or removed is found among the open files of the
 // process, so its size limit still applies.
-func (o *output) endRest() {
+func (o *output) reopenIdle() {
 	o.mu.Lock()
-	resting, id := o.resting && !o.closed, o.fileID
+	idle, id := o.idle && !o.closed, o.fileID
 	o.mu.Unlock()
-	if !resting {
+	if !idle {
 		return
 	}
 	const flags = unix.O_WRONLY | unix.O_APPEND
@@ -220,7 +220,7 @@ func (o *output) endRest() {
 	case fd >= 0 && o.closed:
 		unix.Close(fd)
 	case fd >= 0:
-		o.file, o.resting = fd, false
+		o.file, o.idle = fd, false
 	case err == nil: // nothing writes to it any more
 		o.movedLocked()
 	default:

@@ -12,8 +12,8 @@ import (
 // idleAfter is how long after the last start memory is returned to the system.
 const idleAfter = time.Second
 
-// madeGarbage notifies freeMemoryWhenIdle of a start or a checkpoint.
-func (k *Keeper) madeGarbage() {
+// noteAllocations notifies freeMemoryWhenIdle of a start or a checkpoint.
+func (k *Keeper) noteAllocations() {
 	wake.Up(k.busy)
 }
 

@@ -227,7 +227,7 @@ func (p *process) readNotices(e *notifySocket) (full bool) {
 		case p.owns(pid):
 			p.handleNotice(e, parseNotice(b[:n]))
 		default:
-			p.warnStranger(e, pid)
+			p.warnUnknownSender(e, pid)
 		}
 	}
 	p.publishNotify(before)
@@ -276,7 +276,7 @@ func (p *process) owns(pid int) bool {
 	return err == nil && proc.HoldsLock(pid, lock)
 }
 
-func (p *process) warnStranger(e *notifySocket, pid int) {
+func (p *process) warnUnknownSender(e *notifySocket, pid int) {
 	if e.warned {
 		return
 	}

@@ -26,7 +26,7 @@ type output struct {
 	limit  int64
 
 	file    int  // the log, -1 = there is none
-	resting bool // the log is quiet, and file is closed until it changes
+	idle    bool // the log is quiet, and file is closed until it changes
 	fileID  proc.FileID
 	regular bool
 	block   int64

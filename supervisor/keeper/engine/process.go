@@ -291,7 +291,7 @@ func (p *process) spawn(lock int) *keeper.ErrExec {
 	if p.output != nil {
 		p.output.begin()
 	}
-	p.k.madeGarbage()
+	p.k.noteAllocations()
 	if p.k.lease.setMain(p) {
 		p.k.leaseDue() // not as a task, which an upgrade would defer
 	}

@@ -37,7 +37,7 @@ type quiescer struct {
 // worker is a goroutine that serves a connection or accepts connections. The quiescer's lock guards its fields.
 type worker struct {
 	conn      *conn
-	doing     string // the call in progress
+	operation string // the call in progress
 	answering bool   // only its response remains to be written
 	parked    *handedConn
 }
@@ -82,13 +82,13 @@ func (g *quiescer) leave(w *worker) {
 }
 
 // begin reports whether a call may begin. If not, the worker must park with the call unread.
-func (g *quiescer) begin(w *worker, doing string) bool {
+func (g *quiescer) begin(w *worker, operation string) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.resumed != nil {
 		return false
 	}
-	w.doing, w.answering = doing, false
+	w.operation, w.answering = operation, false
 	return true
 }
 
@@ -229,17 +229,17 @@ func (g *quiescer) busyLocked(asking *worker) error {
 	if g.ctx.Err() != nil {
 		return fmt.Errorf("%w: the keeper is shutting down", keeper.ErrBusy)
 	}
-	var doing []string
+	var pending []string
 	for w := range g.workers {
 		if w.parked == nil && w != asking {
-			doing = append(doing, w.doing)
+			pending = append(pending, w.operation)
 		}
 	}
 	if g.tasks > 0 {
-		doing = append(doing, fmt.Sprintf("process starts or exits (%d)", g.tasks))
+		pending = append(pending, fmt.Sprintf("process starts or exits (%d)", g.tasks))
 	}
-	slices.Sort(doing)
-	return fmt.Errorf("%w: timed out after %s waiting for these operations: %s", keeper.ErrBusy, 2*quiesceTimeout, strings.Join(doing, ", "))
+	slices.Sort(pending)
+	return fmt.Errorf("%w: timed out after %s waiting for these operations: %s", keeper.ErrBusy, 2*quiesceTimeout, strings.Join(pending, ", "))
 }
 
 // resume releases the parked workers and runs the deferred tasks.

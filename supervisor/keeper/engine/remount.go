@@ -45,11 +45,11 @@ type heldView struct {
 	queued atomic.Bool // a repair waits for a slot
 
 	// The member's lock guards the rest.
-	looking, again bool      // a repair is in progress; another must follow it
-	missing        time.Time // when a file was first seen missing
-	unwatched      bool      // the warning about missing watches was logged
-	trouble        string    // the last message published
-	failed         bool      // that message is about a failed repair
+	repairing, again bool      // a repair is in progress; another must follow it
+	missing          time.Time // when a file was first seen missing
+	unwatched        bool      // the warning about missing watches was logged
+	trouble          string    // the last message published
+	failed           bool      // that message is about a failed repair
 }
 
 // viewWatch reports when the host changes a component of a member's mount point.
@@ -256,12 +256,12 @@ func (p *process) repairMounts(m *mainProc) {
 	m.view.queued.Store(false)
 	p.m.mu.Lock()
 	v := &m.view
-	if p.main != m || v.looking {
+	if p.main != m || v.repairing {
 		v.again = true
 		p.m.mu.Unlock()
 		return
 	}
-	v.looking, v.again = true, false
+	v.repairing, v.again = true, false
 	remount := launch.Remount{
 		Launcher:  p.k.launch,
 		GraceOver: !v.missing.IsZero() && time.Since(v.missing) >= missingFileGrace,
@@ -291,7 +291,7 @@ func (p *process) repairMounts(m *mainProc) {
 		return
 	}
 	p.reportMounts(&remount, err)
-	v.looking = false
+	v.repairing = false
 	if !remount.Missing {
 		v.missing = time.Time{}
 	} else if v.missing.IsZero() {

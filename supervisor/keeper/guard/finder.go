@@ -14,9 +14,9 @@ import (
 	"supd/supervisor/keeper/proc"
 )
 
-// strangerAge is the age from which a process that belongs to no target is not examined again. A younger one may belong
+// unrelatedAge is the age from which a process that belongs to no target is not examined again. A younger one may belong
 // to a start that is not recorded yet.
-const strangerAge = 2 * time.Second
+const unrelatedAge = 2 * time.Second
 
 // The pause between two searches is the age of the youngest fenced process, within these bounds, because programs
 // usually detach their helpers right after they start. With many processes it grows to keep the cost low.
@@ -35,8 +35,8 @@ func SearchPause(targets int, youngest time.Duration) time.Duration {
 type Finder struct {
 	// Orphans lists the children that the keeper has inherited. It is nil in a guard.
 	Orphans func() ([]proc.Stat, error)
-	// strangers are the pids that the previous search found to belong to no target.
-	strangers map[int]bool
+	// unrelated are the pids that the previous search found to belong to no target.
+	unrelated map[int]bool
 	// owners holds the owner of each process without a cgroup that the previous search found, by pid.
 	owners map[int]owner
 }
@@ -75,10 +75,10 @@ func (f *Finder) searchProc(all []Target, found [][]proc.Stat) error {
 	if err != nil {
 		return err
 	}
-	strangers, live := map[int]bool{}, map[int]proc.Stat{}
+	unrelated, live := map[int]bool{}, map[int]proc.Stat{}
 	for _, pid := range pids {
-		if _, isKnown := known[pid]; f.strangers[pid] && !isKnown {
-			strangers[pid] = true
+		if _, isKnown := known[pid]; f.unrelated[pid] && !isKnown {
+			unrelated[pid] = true
 		} else if s, err := proc.Read(pid); err == nil && !s.Dead() && pid != os.Getpid() {
 			live[pid] = s
 		}
@@ -101,11 +101,11 @@ func (f *Finder) searchProc(all []Target, found [][]proc.Stat) error {
 					found[i] = append(found[i], s)
 				}
 			}
-		} else if err == nil && s.Age() >= strangerAge {
-			strangers[pid] = true
+		} else if err == nil && s.Age() >= unrelatedAge {
+			unrelated[pid] = true
 		}
 	}
-	f.strangers, f.owners = strangers, owners
+	f.unrelated, f.owners = unrelated, owners
 	return err
 }
 

@@ -36,7 +36,7 @@ func diagnose(e *Exec, path string, err error) *ErrExec {
 		return &ErrExec{"chdir", &os.PathError{Op: "chdir", Path: dir, Err: unix.ENOTDIR}}
 	}
 	if errors.Is(err, unix.EACCES) {
-		if why := identityOf(e).barred(dir+"/.", 0); why != "" {
+		if why := identityOf(e).blockedDir(dir+"/.", 0); why != "" {
 			return &ErrExec{"chdir", fmt.Errorf("%s: %s: %w", dir, why, err)}
 		}
 	}
@@ -138,8 +138,8 @@ func (w identity) may(st *unix.Stat_t) bool {
 	return mode&0o001 != 0
 }
 
-// barred describes the first directory in path that w may not enter, or returns "". Links are followed.
-func (w identity) barred(path string, depth int) string {
+// blockedDir describes the first directory in path that w may not enter, or returns "". Links are followed.
+func (w identity) blockedDir(path string, depth int) string {
 	at := "/"
 	parts := strings.Split(strings.Trim(path, "/"), "/")
 	for i, part := range parts {
@@ -161,7 +161,7 @@ func (w identity) barred(path string, depth int) string {
 		if i < len(parts)-1 {
 			link += "/."
 		}
-		if why := w.barred(link, depth+1); why != "" {
+		if why := w.blockedDir(link, depth+1); why != "" {
 			return why
 		}
 	}
@@ -170,7 +170,7 @@ func (w identity) barred(path string, depth int) string {
 
 // mayNotRun explains why w may not execute a file.
 func (w identity) mayNotRun(path string) string {
-	if why := w.barred(path, 0); why != "" {
+	if why := w.blockedDir(path, 0); why != "" {
 		return why
 	}
 	var st unix.Stat_t

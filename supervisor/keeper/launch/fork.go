@@ -161,10 +161,10 @@ func (l *Launcher) reserve() error {
 }
 
 // InheritNothing marks every descriptor from 3 on close-on-exec, including inherited ones.
-func InheritNothing() error { return keepNothingBy(unix.CloseRange) }
+func InheritNothing() error { return inheritNothingWith(unix.CloseRange) }
 
-// keepNothingBy is InheritNothing. If closeRange fails (before Linux 5.11, or in a sandbox) it marks them one by one.
-func keepNothingBy(closeRange func(first, last, flags uint) error) error {
+// inheritNothingWith is InheritNothing. If closeRange fails (before Linux 5.11, or in a sandbox) it marks them one by one.
+func inheritNothingWith(closeRange func(first, last, flags uint) error) error {
 	if closeRange(3, ^uint(0), unix.CLOSE_RANGE_CLOEXEC) == nil {
 		return nil
 	}

@@ -25,7 +25,7 @@ func TestNothingIsKeptWithoutCloseRange(t *testing.T) {
 	}
 	defer unix.Close(p[0])
 	defer unix.Close(p[1])
-	if err := keepNothingBy(func(uint, uint, uint) error { return unix.EINVAL }); err != nil {
+	if err := inheritNothingWith(func(uint, uint, uint) error { return unix.EINVAL }); err != nil {
 		t.Fatal(err)
 	}
 	for _, fd := range []uintptr{uintptr(p[0]), uintptr(p[1])} {

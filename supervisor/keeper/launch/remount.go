@@ -165,20 +165,20 @@ func (r *Remount) lost() (lost []int, err error) {
 		case err != nil:
 			return nil, &os.PathError{Op: "check", Path: s.path, Err: err}
 		}
-		there, err := s.there(fd)
+		present, err := s.present(fd)
 		unix.Close(fd)
 		if err != nil {
 			return nil, &os.PathError{Op: "check", Path: s.path, Err: err}
 		}
-		if !there {
+		if !present {
 			lost = append(lost, i)
 		}
 	}
 	return lost, nil
 }
 
-// there reports whether the step is still in effect, mounted or read-only. fd is its opened path.
-func (s viewStep) there(fd int) (bool, error) {
+// present reports whether the step is still in effect, mounted or read-only. fd is its opened path.
+func (s viewStep) present(fd int) (bool, error) {
 	if s.mount == nil {
 		var fs unix.Statfs_t
 		err := unix.Fstatfs(fd, &fs)
@@ -218,11 +218,11 @@ func (r *Remount) prepare(lost []int) (ready []int, err error) {
 		if err != nil {
 			return nil, &os.PathError{Op: "open source", Path: s.mount.Source, Err: err}
 		}
-		there, err := r.point(i, isDir)
+		present, err := r.point(i, isDir)
 		if err != nil {
 			return nil, err
 		}
-		if there {
+		if present {
 			ready = append(ready, i)
 		}
 	}

@@ -190,7 +190,7 @@ func stageDir(c *stageConfig) error {
 	dir := workDir(&c.Exec)
 	err := os.Chdir(dir)
 	if errors.Is(err, unix.EACCES) {
-		if why := identityOf(&c.Exec).barred(dir+"/.", 0); why != "" {
+		if why := identityOf(&c.Exec).blockedDir(dir+"/.", 0); why != "" {
 			return fmt.Errorf("%s: %s: %w", dir, why, unix.EACCES)
 		}
 	}

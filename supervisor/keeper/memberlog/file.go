@@ -20,7 +20,7 @@ func New(path string, flags int) (int, error) {
 	var rotated error
 	switch {
 	case errors.Is(err, os.ErrNotExist):
-		rotated = errors.Join(os.MkdirAll(filepath.Dir(path), 0o750), removeIfThere(indexPath(path)))
+		rotated = errors.Join(os.MkdirAll(filepath.Dir(path), 0o750), removeIfExists(indexPath(path)))
 	case err != nil:
 		return -1, err
 	case st.Size() > 0:
@@ -56,7 +56,7 @@ func rotate(path string) error {
 		}
 		err = os.Rename(indexPath(from), indexPath(to))
 		if errors.Is(err, os.ErrNotExist) {
-			err = removeIfThere(indexPath(to)) // it belongs to the log that was replaced
+			err = removeIfExists(indexPath(to)) // it belongs to the log that was replaced
 		}
 		if err != nil {
 			return err

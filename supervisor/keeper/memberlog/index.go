@@ -159,7 +159,7 @@ func (x *Index) renew(m mark, head int64) error {
 		err = os.Rename(tmp, indexPath(x.log))
 	}
 	if err != nil {
-		return errors.Join(err, removeIfThere(tmp))
+		return errors.Join(err, removeIfExists(tmp))
 	}
 	x.have = len(marks)
 	return nil
@@ -168,10 +168,10 @@ func (x *Index) renew(m mark, head int64) error {
 // Reset drops all entries, after the log was truncated.
 func (x *Index) Reset() error {
 	x.have, x.last = -1, mark{}
-	return removeIfThere(indexPath(x.log))
+	return removeIfExists(indexPath(x.log))
 }
 
-func removeIfThere(path string) error {
+func removeIfExists(path string) error {
 	if err := os.Remove(path); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return err
 	}

@@ -190,12 +190,12 @@ func (l *reader) nextLocked() (*os.File, error) {
 	if oldest < 0 {
 		return nil, nil
 	}
-	return openIfThere(keptPath(l.path, oldest)) // ours was deleted: continue with the oldest remaining log
+	return openIfExists(keptPath(l.path, oldest)) // ours was deleted: continue with the oldest remaining log
 }
 
 // followerLocked opens the file after ours, which is at i, unless a rotation is in progress.
 func (l *reader) followerLocked(ours os.FileInfo, i int) (*os.File, error) {
-	f, err := openIfThere(keptPath(l.path, i-1))
+	f, err := openIfExists(keptPath(l.path, i-1))
 	if f == nil || err != nil {
 		return nil, err
 	}
@@ -205,8 +205,8 @@ func (l *reader) followerLocked(ours os.FileInfo, i int) (*os.File, error) {
 	return f, nil
 }
 
-// openIfThere opens a file that a rotation may be moving. It returns nil if the caller should try again.
-func openIfThere(path string) (*os.File, error) {
+// openIfExists opens a file that a rotation may be moving. It returns nil if the caller should try again.
+func openIfExists(path string) (*os.File, error) {
 	f, err := os.Open(path)
 	if errors.Is(err, os.ErrNotExist) {
 		return nil, nil

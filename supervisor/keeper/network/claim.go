@@ -22,7 +22,7 @@ const maxBackoff = 8
 // sends no event for either.
 func (r *reconciler) checkUplink(links []*attachment) {
 	r.askErr = nil
-	if !r.state.plugged() {
+	if !r.state.hasCarrier() {
 		r.witnesses.silent = time.Time{}
 		return
 	}
@@ -53,31 +53,31 @@ func (r *reconciler) checkUplink(links []*attachment) {
 
 // claim recreates missing links and proxy entries, unless another host has taken their address.
 func (r *reconciler) claim(links []*attachment, now time.Time) {
-	plugged := r.state.plugged()
-	var wanted []*attachment
+	hasCarrier := r.state.hasCarrier()
+	var pending []*attachment
 	for _, a := range links {
-		switch needed := a.missing || a.unanswered && plugged; {
+		switch needed := a.missing || a.unanswered && hasCarrier; {
 		case !needed:
 			a.unclaimed, a.backoff, a.retry = nil, 0, time.Time{}
 		case !now.Before(a.retry):
-			wanted = append(wanted, a)
+			pending = append(pending, a)
 		}
 	}
-	if len(wanted) == 0 {
+	if len(pending) == 0 {
 		return
 	}
-	var found rivals
+	var found conflicts
 	var err error
-	if plugged {
+	if hasCarrier {
 		if err = r.witnesses.await(r.state.uplink, now); err == nil {
-			found, err = findRivals(addressesOf(wanted), r.state.uplink, questions)
+			found, err = findConflicts(addressesOf(pending), r.state.uplink, probeRounds)
 		}
 	}
-	for _, a := range wanted {
+	for _, a := range pending {
 		if a.unclaimed = err; err != nil {
 			continue
 		}
-		if a.rival = found.of(a.Link, r.state.uplink); a.rival != nil {
+		if a.conflict = found.of(a.Link, r.state.uplink); a.conflict != nil {
 			continue
 		}
 		if a.unclaimed = r.restoreUnlessFenced(a); a.unclaimed != nil { // the events of a failed attempt must not start the next
@@ -114,7 +114,7 @@ func (r *reconciler) restore(a *attachment) error {
 		r.markLinks(func(o *attachment) bool { return o == a })
 		r.log.Info("recreated a member's network link", "member", a.Member)
 	}
-	if !r.state.plugged() {
+	if !r.state.hasCarrier() {
 		return nil
 	}
 	if err := a.publish(r.state.uplink); err != nil {
@@ -124,17 +124,17 @@ func (r *reconciler) restore(a *attachment) error {
 	return nil
 }
 
-// searchRivals checks the least recently probed addresses for conflicts. Those without a conflict are announced, in
+// checkConflicts checks the least recently probed addresses for conflicts. Those without a conflict are announced, in
 // case a client has missed the earlier announcements.
-func (r *reconciler) searchRivals(links []*attachment, now time.Time) {
-	if !r.state.plugged() {
+func (r *reconciler) checkConflicts(links []*attachment, now time.Time) {
+	if !r.state.hasCarrier() {
 		return
 	}
 	var contested, due []*attachment
 	for _, a := range links {
 		switch {
 		case a.missing || a.unanswered: // claim probes these
-		case a.rival != nil:
+		case a.conflict != nil:
 			contested = append(contested, a)
 		case a.adopted:
 			due = append(due, a)
@@ -146,33 +146,33 @@ func (r *reconciler) searchRivals(links []*attachment, now time.Time) {
 	}
 	slices.SortFunc(due, func(a, b *attachment) int { return a.asked.Compare(b.asked) })
 	due = append(contested, due[:min(len(due), asksPerPatrol)]...)
-	broadcasts := 1 // the next round finds a rival whose answer was lost
+	broadcasts := 1 // the next round finds a conflict whose reply was lost
 	if len(contested) > 0 {
-		broadcasts = questions
+		broadcasts = probeRounds
 	}
-	found, err := findRivals(addressesOf(due), r.state.uplink, broadcasts)
+	found, err := findConflicts(addressesOf(due), r.state.uplink, broadcasts)
 	if err != nil {
 		r.askErr = err
 		return
 	}
 	for _, a := range due {
-		if a.announcements = max(a.announcements, 1); a.rival != nil {
+		if a.announcements = max(a.announcements, 1); a.conflict != nil {
 			a.announcements = announcements
 		}
-		a.adopted, a.asked, a.rival = false, now, found.of(a.Link, r.state.uplink)
+		a.adopted, a.asked, a.conflict = false, now, found.of(a.Link, r.state.uplink)
 	}
 }
 
 // announce sends the announcements that are due.
 func (r *reconciler) announce(links []*attachment, now time.Time) {
-	if !r.state.plugged() || now.Sub(r.announced) < r.pace.burst {
+	if !r.state.hasCarrier() || now.Sub(r.announced) < r.pace.burst {
 		return
 	}
 	out := newAnnouncer(r.state.uplink)
 	defer out.close()
 	failed, last := 0, error(nil)
 	for _, a := range links {
-		if a.missing || a.unanswered || a.rival != nil {
+		if a.missing || a.unanswered || a.conflict != nil {
 			a.announcements = 0
 		}
 		if a.announcements == 0 {

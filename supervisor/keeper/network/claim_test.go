@@ -124,8 +124,8 @@ func TestAdoptedAddressIsNotAnnouncedOverARival(t *testing.T) {
 	h.Adopt(m.Link, m.ns)
 	owner := &stallingOwner{testHost: h}
 	h.stepper(owner)(time.Now())
-	if rival := h.links[0].rival; owner.claims > 0 || !errors.Is(rival, unix.EADDRINUSE) {
-		t.Errorf("%d announcements, and the rival is %v", owner.claims, rival)
+	if conflict := h.links[0].conflict; owner.claims > 0 || !errors.Is(conflict, unix.EADDRINUSE) {
+		t.Errorf("%d announcements, and the rival is %v", owner.claims, conflict)
 	}
 }
 
@@ -180,14 +180,14 @@ func TestAnswerFromASwitchIsNotAConflict(t *testing.T) {
 	first.disconnect(m)
 	n.run(n.hub, `ip address add 10.9.0.100/24 dev br0; bridge link set dev v1 neigh_suppress on
 		ip neighbor replace 10.9.0.129 lladdr 02:aa:00:00:00:01 dev br0`)
-	var broadcast, unicast rivals
+	var broadcast, unicast conflicts
 	n.must(second.ns, func() error {
 		in, err := interfacesFor(m.Address)
 		if err == nil {
-			broadcast, err = ask(m.ips(), nil, in.uplink, questions)
+			broadcast, err = ask(m.ips(), nil, in.uplink, probeRounds)
 		}
 		if len(broadcast) > 0 {
-			unicast, err = ask(m.ips()[:1], broadcast, in.uplink, questions)
+			unicast, err = ask(m.ips()[:1], broadcast, in.uplink, probeRounds)
 		}
 		return err
 	})

@@ -106,7 +106,7 @@ func (h *Host) connect(l Link, ns *os.File) error {
 	if slices.Contains(host.own, l.IP) {
 		return fmt.Errorf("%s is assigned to this host: %w", l.IP, unix.EADDRINUSE)
 	}
-	if !host.plugged() { // Run probes and announces once the carrier is up
+	if !host.hasCarrier() { // Run probes and announces once the carrier is up
 		return l.create(ns, host.mtu())
 	}
 	if err := l.mustBeFree(host.uplink); err != nil {

@@ -61,8 +61,8 @@ func (in interfaces) names() []string {
 	return append([]string{in.uplink.Name}, in.others...)
 }
 
-// plugged reports whether the uplink exists and has a carrier.
-func (in interfaces) plugged() bool {
+// hasCarrier reports whether the uplink exists and has a carrier.
+func (in interfaces) hasCarrier() bool {
 	return in.uplink != nil && in.uplink.RawFlags&unix.IFF_LOWER_UP != 0
 }
 

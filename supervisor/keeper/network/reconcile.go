@@ -54,7 +54,7 @@ type health struct {
 	unclaimed     error         // why the last attempt to create it or to answer for it failed
 	backoff       time.Duration // the pause after that attempt
 	retry         time.Time     // the end of the pause
-	rival         error         // another host uses the same address
+	conflict      error         // another host uses the same address
 	adopted       bool          // an earlier keeper created it, and no conflict check has run since
 	asked         time.Time     // the last conflict check
 	announcements int           // still to send
@@ -161,7 +161,7 @@ func (r *reconciler) pass(now time.Time) time.Duration {
 		}
 		r.claim(links, now)
 		if patrol {
-			r.searchRivals(links, now)
+			r.checkConflicts(links, now)
 		}
 		r.announce(links, now)
 	}
@@ -175,7 +175,7 @@ func (r *reconciler) pass(now time.Time) time.Duration {
 
 func (r *reconciler) untilNextPass(links []*attachment) time.Duration {
 	hurried := func(a *attachment) bool {
-		return a.missing || r.state.plugged() && (a.unanswered || a.announcements > 0)
+		return a.missing || r.state.hasCarrier() && (a.unanswered || a.announcements > 0)
 	}
 	switch {
 	case len(r.ages) > len(r.reported), slices.ContainsFunc(links, hurried):
@@ -300,12 +300,12 @@ func (r *reconciler) report(links []*attachment, now time.Time) {
 		present.add(err)
 	}
 	shared := r.state.err
-	if up := r.state.uplink; shared == nil && up != nil && !r.state.plugged() {
+	if up := r.state.uplink; shared == nil && up != nil && !r.state.hasCarrier() {
 		shared = advise(fmt.Errorf("interface %s is down or has no carrier", up.Name), "ip link show "+up.Name)
 	}
 	for _, a := range links {
 		present.add(r.askErr)
-		for _, err := range []error{shared, a.broken, a.unclaimed, a.rival} {
+		for _, err := range []error{shared, a.broken, a.unclaimed, a.conflict} {
 			present.add(err, a.Member)
 		}
 		if a.filtered != nil {

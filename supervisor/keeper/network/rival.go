@@ -16,27 +16,27 @@ import (
 
 // An address is considered free after this many probes have each gone unanswered for answerWait.
 const (
-	questions  = 2
-	answerWait = 100 * time.Millisecond
+	probeRounds = 2
+	answerWait  = 100 * time.Millisecond
 )
 
 // maxAsked limits the addresses in one round of probes. Each uses an entry in the kernel's neighbor table.
 const maxAsked = 128
 
-// rivals are the hardware addresses of other hosts that answer for members' addresses.
-type rivals map[netip.Addr]net.HardwareAddr
+// conflicts are the hardware addresses of other hosts that answer for members' addresses.
+type conflicts map[netip.Addr]net.HardwareAddr
 
-// findRivals probes the uplink's network for the addresses. The kernel sends the probes from the host's address,
+// findConflicts probes the uplink's network for the addresses. The kernel sends the probes from the host's address,
 // because hosts that proxy for a member ignore RFC 5227 probes.
 //
 // The reply to a broadcast may come from a switch's table, as in EVPN, long after the address has left the host that it
 // names. So that host is probed again by unicast, and only its own reply counts.
-func findRivals(ips []netip.Addr, uplink *netlink.LinkAttrs, broadcasts int) (rivals, error) {
-	found := rivals{}
+func findConflicts(ips []netip.Addr, uplink *netlink.LinkAttrs, broadcasts int) (conflicts, error) {
+	found := conflicts{}
 	for some := range slices.Chunk(ips, maxAsked) {
 		named, err := ask(some, nil, uplink, broadcasts)
 		if err == nil {
-			named, err = ask(slices.Collect(maps.Keys(named)), named, uplink, questions)
+			named, err = ask(slices.Collect(maps.Keys(named)), named, uplink, probeRounds)
 		}
 		if err != nil {
 			return nil, fmt.Errorf("cannot check for address conflicts on %s: %w", uplink.Name, err)
@@ -48,7 +48,7 @@ func findRivals(ips []netip.Addr, uplink *netlink.LinkAttrs, broadcasts int) (ri
 
 // ask returns the hosts that answer for the addresses. It uses unicast for addresses that have an entry in only, and
 // broadcast for the rest.
-func ask(ips []netip.Addr, only rivals, uplink *netlink.LinkAttrs, rounds int) (found rivals, err error) {
+func ask(ips []netip.Addr, only conflicts, uplink *netlink.LinkAttrs, rounds int) (found conflicts, err error) {
 	forget := func(ip netip.Addr) error {
 		return deleteNeighbor(&netlink.Neigh{LinkIndex: uplink.Index, IP: ip.AsSlice()})
 	}
@@ -57,7 +57,7 @@ func ask(ips []netip.Addr, only rivals, uplink *netlink.LinkAttrs, rounds int) (
 			err = errors.Join(err, forget(ip))
 		}
 	}()
-	found = rivals{}
+	found = conflicts{}
 	for round := 0; round < rounds && len(found) < len(ips); round++ {
 		for _, ip := range ips {
 			question := &netlink.Neigh{LinkIndex: uplink.Index, IP: ip.AsSlice(), Flags: netlink.NTF_USE}
@@ -84,7 +84,7 @@ func ask(ips []netip.Addr, only rivals, uplink *netlink.LinkAttrs, rounds int) (
 }
 
 // of returns EADDRINUSE if another host answers for one of the link's addresses.
-func (r rivals) of(l Link, uplink *netlink.LinkAttrs) error {
+func (r conflicts) of(l Link, uplink *netlink.LinkAttrs) error {
 	for _, ip := range l.ips() {
 		if mac := r[ip]; mac != nil {
 			err := fmt.Errorf("the device with MAC address %s on %s is using %s and must be given an address outside the pool: %w", mac, uplink.Name, ip, unix.EADDRINUSE)
@@ -106,7 +106,7 @@ func (l Link) mustBeFree(uplink *netlink.LinkAttrs) error {
 			return deleteNeighbor(&n)
 		}
 	}
-	found, err := findRivals(l.ips(), uplink, questions)
+	found, err := findConflicts(l.ips(), uplink, probeRounds)
 	if err != nil {
 		return err
 	}
