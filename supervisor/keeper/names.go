@@ -27,24 +27,17 @@ func FileName(name string) string {
 func NameOf(file string) (string, error) {
 	var b strings.Builder
 	for i := 0; i < len(file); i++ {
-		switch c := file[i]; c {
-		case '_':
-			b.WriteByte('/')
-		case '%':
-			if i+2 >= len(file) {
-				return "", fmt.Errorf("%q is not a valid keeper file name", file)
+		c := file[i]
+		if c == '_' {
+			c = '/'
+		} else if c == '%' && i+2 < len(file) {
+			if v, err := strconv.ParseUint(file[i+1:i+3], 16, 8); err == nil {
+				c, i = byte(v), i+2
 			}
-			v, err := strconv.ParseUint(file[i+1:i+3], 16, 8)
-			if err != nil {
-				return "", fmt.Errorf("%q is not a valid keeper file name", file)
-			}
-			b.WriteByte(byte(v))
-			i += 2
-		default:
-			b.WriteByte(c)
 		}
+		b.WriteByte(c)
 	}
-	if FileName(b.String()) != file {
+	if FileName(b.String()) != file { // this also rejects malformed escapes
 		return "", fmt.Errorf("%q is not a valid keeper file name", file)
 	}
 	return b.String(), nil

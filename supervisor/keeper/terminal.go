@@ -2,7 +2,6 @@ package keeper
 
 import (
 	"os"
-	"unsafe"
 
 	"golang.org/x/sys/unix"
 )
@@ -32,15 +31,10 @@ func ResizeTerminal(master *os.File, rows, cols uint16) error {
 	if err != nil {
 		return err
 	}
+	var ioctlErr error
 	size := unix.Winsize{Row: rows, Col: cols}
-	var errno unix.Errno
-	if err := raw.Control(func(fd uintptr) {
-		_, _, errno = unix.Syscall(unix.SYS_IOCTL, fd, unix.TIOCSWINSZ, uintptr(unsafe.Pointer(&size)))
-	}); err != nil {
+	if err := raw.Control(func(fd uintptr) { ioctlErr = unix.IoctlSetWinsize(int(fd), unix.TIOCSWINSZ, &size) }); err != nil {
 		return err
 	}
-	if errno != 0 {
-		return os.NewSyscallError("TIOCSWINSZ", errno)
-	}
-	return nil
+	return os.NewSyscallError("TIOCSWINSZ", ioctlErr)
 }

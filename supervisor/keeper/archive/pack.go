@@ -70,10 +70,7 @@ func (p *packer) describe(h *tar.Header, info fs.FileInfo) {
 
 // fail records an entry that cannot be packed. For the root it returns the error instead.
 func (p *packer) fail(at string, root bool, err error) error {
-	if pe, ok := errors.AsType[*fs.PathError](err); ok {
-		err = pe.Err
-	}
-	err = fmt.Errorf("cannot read %s: %w", at, err)
+	err = fmt.Errorf("cannot read %s: %w", at, cause(err))
 	if root {
 		return err
 	}

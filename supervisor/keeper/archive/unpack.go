@@ -230,9 +230,7 @@ func tempName(name string) string {
 
 // finish gives the directories their modes and times, the deepest first, and syncs them.
 func (u *unpacker) finish() error {
-	names := slices.Sorted(maps.Keys(u.dirs))
-	slices.Reverse(names)
-	for _, name := range names {
+	for _, name := range slices.Backward(slices.Sorted(maps.Keys(u.dirs))) {
 		if err := u.syncDir(name, u.dirs[name]); err != nil {
 			return fmt.Errorf("cannot write %s: %w", filepath.Join(u.dir, name), cause(err))
 		}

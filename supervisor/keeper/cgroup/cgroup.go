@@ -81,13 +81,9 @@ func cgroup2Mount(mountinfo string) (string, error) {
 	for line := range strings.Lines(string(b)) {
 		before, after, ok := strings.Cut(line, " - ")
 		f := strings.Fields(before)
-		if !ok || len(f) < 6 || !strings.HasPrefix(after, "cgroup2 ") {
-			continue
+		if ok && len(f) >= 6 && strings.HasPrefix(after, "cgroup2 ") && !slices.Contains(strings.Split(f[5], ","), "ro") {
+			return unescapeMount(f[4]), nil
 		}
-		if o := "," + f[5] + ","; strings.Contains(o, ",ro,") {
-			continue
-		}
-		return unescapeMount(f[4]), nil
 	}
 	return "", errors.New("no writable cgroup v2 hierarchy is mounted")
 }

@@ -10,6 +10,8 @@ import (
 	"strings"
 
 	"golang.org/x/sys/unix"
+
+	"supd/supervisor/sys/xslices"
 )
 
 // Limits bound what a process, its children, Runs and sessions may use together. They are written to its cgroup before
@@ -98,9 +100,7 @@ func bfqWeight(w int) int {
 func (l *Limits) Controllers() []string {
 	var out []string
 	for _, k := range l.settings() {
-		if !slices.Contains(out, k.controller) {
-			out = append(out, k.controller)
-		}
+		out = xslices.AppendNew(out, k.controller)
 	}
 	return out
 }

@@ -81,36 +81,38 @@ func (k *Keeper) searchEscapes() {
 }
 
 func (k *Keeper) updateEscapes() error {
-	entries, all := k.lease.targets()
-	if len(all) == 0 {
+	entries := k.lease.targets()
+	if len(entries) == 0 {
 		return nil
 	}
-	total, youngest := len(all), guard.MaxSearchPause
-	for i, t := range all {
-		if entries[i].long && t.Stat.PID != 0 {
-			youngest = min(youngest, t.Stat.Age())
+	total, youngest := len(entries), guard.MaxSearchPause
+	for _, e := range entries {
+		if e.long && e.copy.Stat.PID != 0 {
+			youngest = min(youngest, e.copy.Stat.Age())
 		}
 	}
-	due := k.escapes.turns.due(all, time.Now(), proc.Stat.Age)
-	entries, all = xslices.Map(due, func(i int) targetEntry { return entries[i] }), xslices.Map(due, func(i int) guard.Target { return all[i] })
-	found, err := k.escapes.finder.Find(all)
+	copyOf := func(e targetEntry) guard.Target { return e.copy }
+	due := k.escapes.turns.due(xslices.Map(entries, copyOf), time.Now(), proc.Stat.Age)
+	entries = xslices.Map(due, func(i int) targetEntry { return entries[i] })
+	found, err := k.escapes.finder.Find(xslices.Map(entries, copyOf))
 	errs := []error{err}
 	file := escapedFile{Boot: k.boot, Processes: map[string][]guard.Witness{}}
 	changed := false
-	for i, t := range all {
+	for i, e := range entries {
+		t := e.copy
 		escaped := k.escapes.finder.EscapedFrom(t, found[i])
 		if len(escaped) > 0 && t.Cgroup == "" {
-			file.Processes[entries[i].name] = escaped
+			file.Processes[e.name] = escaped
 		}
 		if slices.Equal(escaped, t.Escaped) || err != nil && len(escaped) == 0 {
 			continue
 		}
 		k.lease.mu.Lock()
-		entries[i].target.Escaped = escaped
+		e.target.Escaped = escaped
 		k.lease.mu.Unlock()
 		if len(escaped) > 0 {
 			changed = changed || t.Cgroup == ""
-			errs = append(errs, k.lease.updateGuard(guard.Update{Name: entries[i].name, Escaped: escaped}))
+			errs = append(errs, k.lease.updateGuard(guard.Update{Name: e.name, Escaped: escaped}))
 		}
 	}
 	k.scheduleEscapes(guard.SearchPause(total, youngest))
@@ -124,22 +126,23 @@ func (k *Keeper) updateEscapes() error {
 type targetEntry struct {
 	name   string        // its name for the guard
 	target *guard.Target // guarded by lease.mu
+	copy   guard.Target  // of *target, usable without the lock
 	long   bool          // it is a process or an init step, not a probe or hook
 }
 
-// targets returns all fenced processes and Runs, and a copy of each target.
-func (l *lease) targets() (entries []targetEntry, all []guard.Target) {
+// targets returns all fenced processes and Runs.
+func (l *lease) targets() (entries []targetEntry) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for p, f := range l.fences {
-		entries, all = append(entries, targetEntry{p.key.String(), &f.Target, true}), append(all, f.Target)
+		entries = append(entries, targetEntry{p.key.String(), &f.Target, f.Target, true})
 	}
 	for r := range l.runs {
 		if r.needsGuard() {
-			entries, all = append(entries, targetEntry{r.name, &r.Target, r.start}), append(all, r.Target)
+			entries = append(entries, targetEntry{r.name, &r.Target, r.Target, r.start})
 		}
 	}
-	return entries, all
+	return entries
 }
 
 // escapedOf returns what the latest search has found for a process.

@@ -288,7 +288,9 @@ func (w *logWatch) remove(wd int32) {
 // awaitChange registers for the next events, and again after each batch.
 func (w *logWatch) awaitChange(k *Keeper) error {
 	_, err := k.watch.add(w.fd, unix.EPOLLIN, func() {
-		for _, wd := range w.read() {
+		events, _ := readInotify(w.fd)
+		for _, e := range events {
+			wd := e.dir
 			w.mu.Lock()
 			o := w.by[wd]
 			delete(w.by, wd)
@@ -302,22 +304,4 @@ func (w *logWatch) awaitChange(k *Keeper) error {
 		}
 	})
 	return err
-}
-
-// read returns the watches that have events.
-func (w *logWatch) read() (wds []int32) {
-	buf := make([]byte, 64*unix.SizeofInotifyEvent)
-	for {
-		n, err := unix.Read(w.fd, buf)
-		if errors.Is(err, unix.EINTR) {
-			continue
-		}
-		if err != nil || n <= 0 {
-			return wds
-		}
-		for b := buf[:n]; len(b) >= unix.SizeofInotifyEvent; {
-			wds = append(wds, int32(nativeUint32(b)))
-			b = b[min(len(b), unix.SizeofInotifyEvent+int(nativeUint32(b[12:]))):]
-		}
-	}
 }

@@ -7,6 +7,7 @@ import (
 	"supd/supervisor/keeper"
 	"supd/supervisor/keeper/cgroup"
 	"supd/supervisor/keeper/proc"
+	"supd/supervisor/sys/xslices"
 )
 
 // codeWatchWait is how long a call waits for a concurrent check. Reading a process's maps hangs if that process does.
@@ -52,10 +53,7 @@ func (k *Keeper) outdated() ([]keeper.OutdatedProcess, error) {
 func (k *Keeper) processesOf(id key, main int) (pids []int) {
 	if k.cg != nil {
 		if procs, err := cgroup.Procs(k.cg.process(id)); err == nil && len(procs) > 0 {
-			for _, s := range procs {
-				pids = append(pids, s.PID)
-			}
-			return pids
+			return xslices.Map(procs, func(s proc.Stat) int { return s.PID })
 		}
 	}
 	pids = []int{main}

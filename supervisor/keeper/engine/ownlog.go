@@ -27,16 +27,24 @@ func openOwnLog(path string, limit int64) (*ownLog, error) {
 }
 
 func (l *ownLog) openLocked() error {
-	f, err := os.OpenFile(l.path, os.O_WRONLY|os.O_APPEND|os.O_CREATE, memberlog.Mode)
+	f, size, err := openAppend(l.path)
+	if err == nil {
+		l.file, l.size = f, size
+	}
+	return err
+}
+
+// openAppend opens or creates a log for appending, and returns its size.
+func openAppend(path string) (*os.File, int64, error) {
+	f, err := os.OpenFile(path, os.O_WRONLY|os.O_APPEND|os.O_CREATE, memberlog.Mode)
 	if err != nil {
-		return err
+		return nil, 0, err
 	}
 	st, err := f.Stat()
 	if err != nil {
-		return errors.Join(err, f.Close())
+		return nil, 0, errors.Join(err, f.Close())
 	}
-	l.file, l.size = f, st.Size()
-	return nil
+	return f, st.Size(), nil
 }
 
 // Write implements io.Writer; one call is one line.

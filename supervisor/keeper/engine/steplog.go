@@ -1,10 +1,6 @@
 package engine
 
-import (
-	"os"
-
-	"supd/supervisor/keeper/memberlog"
-)
+import "os"
 
 // stepLogMax limits the size of the log of a step or hook. One rotated file is kept, with .1 appended.
 const stepLogMax = 4 << 20
@@ -28,18 +24,9 @@ func openStepLog(path string) *stepLog {
 }
 
 func (l *stepLog) open() {
-	f, err := os.OpenFile(l.path, os.O_APPEND|os.O_CREATE|os.O_WRONLY, memberlog.Mode)
-	if err != nil {
-		l.bad = true
-		return
-	}
-	st, err := f.Stat()
-	if err != nil {
-		f.Close()
-		l.bad = true
-		return
-	}
-	l.f, l.size = f, st.Size()
+	var err error
+	l.f, l.size, err = openAppend(l.path)
+	l.bad = err != nil
 }
 
 func (l *stepLog) write(b []byte) {

@@ -9,6 +9,7 @@ import (
 
 	"supd/supervisor/keeper"
 	"supd/supervisor/keeper/network"
+	"supd/supervisor/sys/xslices"
 )
 
 // table is what List shows: a copy of every process's status, so that List never waits for a member's lock.
@@ -122,9 +123,7 @@ func (t *table) after(v uint64, changes bool) (*keeper.Table, <-chan struct{}) {
 		return nil, t.changed
 	}
 	out := &keeper.Table{Version: t.version, Hooks: true, Guarded: true, GivenUp: t.givenUp, Fault: t.ownFault}
-	for _, f := range t.faults {
-		out.NetworkFaults = append(out.NetworkFaults, f.String())
-	}
+	out.NetworkFaults = xslices.Map(t.faults, network.Fault.String)
 	if changes {
 		out.Only = t.changedLocked(v)
 	}

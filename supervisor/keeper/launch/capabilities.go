@@ -7,6 +7,8 @@ import (
 	"strings"
 
 	"golang.org/x/sys/unix"
+
+	"supd/supervisor/sys/xslices"
 )
 
 // capabilityNames are the kernel's, by number, without CAP_.
@@ -59,7 +61,7 @@ func stageBounding(e *Exec) error {
 		return err
 	}
 	if lack := want &^ permitted; lack != 0 {
-		return fmt.Errorf("the keeper cannot grant %s, which it does not have itself: %w", strings.Join(namesOf(lack), ", "), unix.EPERM)
+		return fmt.Errorf("the keeper cannot grant %s, which it does not have itself: %w", strings.Join(xslices.Map(numbersOf(lack), capabilityName), ", "), unix.EPERM)
 	}
 	inheritable := uint64(0)
 	if otherUser(e) {
@@ -77,7 +79,11 @@ func ambient(e *Exec) []uintptr {
 		return nil
 	}
 	set, _ := capabilitySet(e.Capabilities) // Check has validated the names
-	var caps []uintptr
+	return numbersOf(set)
+}
+
+// numbersOf lists the capabilities in a bit mask.
+func numbersOf(set uint64) (caps []uintptr) {
 	for c := range uintptr(64) {
 		if set&(1<<c) != 0 {
 			caps = append(caps, c)
@@ -121,16 +127,6 @@ func capabilityName(c uintptr) string {
 		return "CAP_" + capabilityNames[c]
 	}
 	return fmt.Sprintf("capability %d", c)
-}
-
-func namesOf(set uint64) []string {
-	var names []string
-	for c := range uintptr(64) {
-		if set&(1<<c) != 0 {
-			names = append(names, capabilityName(c))
-		}
-	}
-	return names
 }
 
 // hasCapability reports whether this process has a capability; root in a container lacks many.

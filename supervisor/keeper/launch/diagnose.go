@@ -15,6 +15,8 @@ import (
 	"strings"
 
 	"golang.org/x/sys/unix"
+
+	"supd/supervisor/sys/xslices"
 )
 
 // diagnose works out which step of a fork and exec failed, and why: the kernel returns only one errno for all of them.
@@ -48,9 +50,6 @@ func diagnose(e *Exec, path string, err error) *ErrExec {
 
 // execError explains which file was missing or not permitted, and for which user.
 func execError(e *Exec, path string, err error) error {
-	if err == nil {
-		return nil
-	}
 	if !filepath.IsAbs(path) {
 		path = filepath.Join(workDir(e), path)
 	}
@@ -104,18 +103,11 @@ type identity struct {
 }
 
 func identityOf(e *Exec) identity {
-	if !e.SetUser {
-		groups, err := os.Getgroups()
-		if err != nil {
-			groups = nil // only a message depends on it
-		}
-		w := identity{uid: uint32(os.Geteuid()), gid: uint32(os.Getegid())}
-		for _, g := range groups {
-			w.groups = append(w.groups, uint32(g))
-		}
-		return w
+	if e.SetUser {
+		return identity{e.UID, e.GID, e.Groups}
 	}
-	return identity{e.UID, e.GID, e.Groups}
+	groups, _ := os.Getgroups() // none on error; only a message depends on it
+	return identity{uint32(os.Geteuid()), uint32(os.Getegid()), xslices.Map(groups, func(g int) uint32 { return uint32(g) })}
 }
 
 func (w identity) String() string {

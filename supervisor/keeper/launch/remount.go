@@ -234,12 +234,7 @@ func (r *Remount) point(i int, isDir bool) (bool, error) {
 	path := r.steps[i].path
 	for _, o := range slices.Backward(r.steps[:i]) {
 		if o.mount != nil && covers(o.path, path) { // below another mount: create it in that mount's source
-			path = o.mount.Source + strings.TrimPrefix(path, o.path)
-			fd, err := openTarget(path, &point{dir: isDir})
-			if err == nil {
-				unix.Close(fd)
-			}
-			return err == nil, err
+			return createPoint(o.mount.Source+strings.TrimPrefix(path, o.path), isDir)
 		}
 	}
 	p, err := locate(path, proc.FDPath)
@@ -264,7 +259,12 @@ func (r *Remount) point(i int, isDir bool) (bool, error) {
 		}
 		return err == nil, err
 	}
-	fd, err := openTarget(path, &point{})
+	return createPoint(path, false)
+}
+
+// createPoint creates a mount point unless it exists, and reports whether it exists now.
+func createPoint(path string, isDir bool) (bool, error) {
+	fd, err := openTarget(path, &point{dir: isDir})
 	if err == nil {
 		unix.Close(fd)
 	}

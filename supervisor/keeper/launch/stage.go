@@ -145,8 +145,7 @@ var rlimits = map[string]int{
 func RlimitNames() []string { return slices.Sorted(maps.Keys(rlimits)) }
 
 func stageRlimits(c *stageConfig) error {
-	names := slices.Sorted(maps.Keys(c.Rlimits))
-	for _, n := range names {
+	for _, n := range slices.Sorted(maps.Keys(c.Rlimits)) {
 		v := c.Rlimits[n]
 		// Use package syscall, so that its Exec does not restore the original descriptor limit.
 		if err := syscall.Setrlimit(rlimits[n], &syscall.Rlimit{Cur: v, Max: v}); err != nil {

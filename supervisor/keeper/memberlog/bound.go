@@ -137,9 +137,5 @@ func DropOldest(path string) bool {
 }
 
 func removeLog(path string) error {
-	err := os.Remove(path)
-	if ierr := os.Remove(indexPath(path)); !errors.Is(ierr, os.ErrNotExist) {
-		err = errors.Join(err, ierr)
-	}
-	return err
+	return errors.Join(os.Remove(path), removeIfExists(indexPath(path)))
 }

@@ -99,12 +99,10 @@ func (l *reader) Read(p []byte) (int, error) {
 		if n > 0 || !l.follow || !errors.Is(err, io.EOF) {
 			return n, err
 		}
-		t := time.NewTimer(followEvery)
 		select {
 		case <-l.closed:
-			t.Stop()
 			return 0, io.EOF
-		case <-t.C:
+		case <-time.After(followEvery):
 		}
 	}
 }

@@ -11,6 +11,9 @@ import (
 
 	"github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
+
+	"supd/supervisor/sys/wake"
+	"supd/supervisor/sys/xslices"
 )
 
 // changes records what netlink events have touched since the last check.
@@ -200,10 +203,8 @@ func (h *Host) memberEvent(e event) {
 // attribute returns the value of an attribute that follows a header of the given length, or nil.
 func (e event) attribute(header int, kind uint16) []byte {
 	all, _ := nl.ParseRouteAttr(e.Data[min(header, len(e.Data)):]) // a malformed message has none
-	if i := slices.IndexFunc(all, func(a syscall.NetlinkRouteAttr) bool { return a.Attr.Type == kind }); i >= 0 {
-		return all[i].Value
-	}
-	return nil
+	found, _ := xslices.Find(all, func(a syscall.NetlinkRouteAttr) bool { return a.Attr.Type == kind })
+	return found.Value
 }
 
 // int32At returns the 32-bit number at an offset, or -1 if b is too short.
@@ -218,7 +219,7 @@ func (h *Host) mark(c changes) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.changed = changes{h.changed.host || c.host, h.changed.firewall || c.firewall, h.changed.links || c.links}
-	h.signal()
+	wake.Up(h.wake)
 }
 
 // markLinks marks the links that match, and reports whether there was one.
@@ -228,7 +229,7 @@ func (h *Host) markLinks(match func(*attachment) bool) (found bool) {
 	for _, a := range h.links {
 		if match(a) {
 			a.changed, found = true, true
-			h.signal()
+			wake.Up(h.wake)
 		}
 	}
 	return found

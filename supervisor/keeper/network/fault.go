@@ -3,6 +3,7 @@ package network
 import (
 	"cmp"
 	"errors"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -64,11 +65,7 @@ type faultAges map[string]time.Time
 
 // lasting notes the present faults, and returns those that are at least as old as grace, sorted.
 func (ages faultAges) lasting(present faultList, now time.Time, grace time.Duration) (out []Fault) {
-	for cause := range ages {
-		if present[cause] == nil {
-			delete(ages, cause)
-		}
-	}
+	maps.DeleteFunc(ages, func(cause string, _ time.Time) bool { return present[cause] == nil })
 	for cause, f := range present {
 		if _, seen := ages[cause]; !seen {
 			ages[cause] = now

@@ -11,6 +11,9 @@ import (
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
+
+	"supd/supervisor/sys/wake"
+	"supd/supervisor/sys/xslices"
 )
 
 // Host keeps members' links reachable. Calls for different links may run at the same time.
@@ -133,7 +136,7 @@ func (h *Host) attach(l Link, ns *os.File, state health) {
 	defer h.mu.Unlock()
 	h.links = append(h.links, &attachment{Link: l, ns: ns, nsid: noNSID, changed: true, health: state})
 	h.changed.host = true
-	h.signal()
+	wake.Up(h.wake)
 }
 
 // Disconnect removes a link, if it exists.
@@ -152,23 +155,13 @@ func (h *Host) forget(l Link) {
 		a.mu.Lock()
 		defer a.mu.Unlock()
 		a.ns = nil
-		h.signal()
+		wake.Up(h.wake)
 	}
 }
 
 func (h *Host) findLocked(name string) *attachment {
-	if i := slices.IndexFunc(h.links, func(a *attachment) bool { return a.Name == name }); i >= 0 {
-		return h.links[i]
-	}
-	return nil
-}
-
-// signal wakes Run.
-func (h *Host) signal() {
-	select {
-	case h.wake <- struct{}{}:
-	default:
-	}
+	a, _ := xslices.Find(h.links, func(a *attachment) bool { return a.Name == name })
+	return a
 }
 
 // widest returns the address with the widest pool. A pool only grows, so that is the present one.

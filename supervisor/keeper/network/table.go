@@ -10,6 +10,8 @@ import (
 	"github.com/google/nftables"
 	"github.com/google/nftables/expr"
 	"golang.org/x/sys/unix"
+
+	"supd/supervisor/sys/xslices"
 )
 
 // table is the desired content of one of supd's nftables tables. A table without chains should not exist.
@@ -96,12 +98,9 @@ func listChains() ([]*nftables.Chain, error) {
 	return chains, nil
 }
 
-func listRules(t *nftables.Table, chain string) (out [][]expr.Any, err error) {
+func listRules(t *nftables.Table, chain string) ([][]expr.Any, error) {
 	rules, err := new(nftables.Conn).GetRules(t, &nftables.Chain{Name: chain})
-	for _, rule := range rules {
-		out = append(out, rule.Exprs)
-	}
-	return out, err
+	return xslices.Map(rules, func(r *nftables.Rule) []expr.Any { return r.Exprs }), err
 }
 
 func dropsByDefault(c *nftables.Chain) bool {
