@@ -19,7 +19,7 @@ type abandonment struct {
 // Abandon marks a container, in place or in the trash, as abandoned. It is kept until it is released, and no member uses
 // it unless an operator adopts it. Abandon returns nil if it is already marked, or the volume was never created.
 func (p *Pool) Abandon(c Claim, why string) (err error) {
-	defer doing("mark volume "+c.Name+" as abandoned", &err)
+	defer setOp("mark volume "+c.Name+" as abandoned", &err)
 	v, err := p.place(c)
 	if err != nil {
 		return err

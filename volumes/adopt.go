@@ -46,7 +46,7 @@ func (p *Pool) adopt(cont *folder, v place) error {
 // Others lists the other directories in place that have the volume's name and hold data, of any cluster, except
 // abandoned ones.
 func (p *Pool) Others(c Claim) (others []Found, err error) {
-	defer doing("check for existing directories of volume "+c.Name, &err)
+	defer setOp("check for existing directories of volume "+c.Name, &err)
 	base, err := p.base()
 	if err != nil {
 		return nil, ignoreMissing(err)

@@ -8,7 +8,7 @@ import (
 // Take writes epoch and node into the claim file, durably, before it returns. An
 // equal epoch of the same node is accepted, a lower one is ErrOldEpoch.
 func (p *Pool) Take(c Claim, epoch uint64, node string) (err error) {
-	defer doing("claim volume "+c.Name, &err)
+	defer setOp("claim volume "+c.Name, &err)
 	return p.update(c, func(cont *folder, h *claimRecord) (changed bool, err error) {
 		switch {
 		case epoch < h.Epoch:
@@ -27,7 +27,7 @@ func (p *Pool) Take(c Claim, epoch uint64, node string) (err error) {
 
 // OnceDone durably records that a once step has succeeded.
 func (p *Pool) OnceDone(c Claim, step string) (err error) {
-	defer doing("record step "+step+" in the claim file of volume "+c.Name, &err)
+	defer setOp("record step "+step+" in the claim file of volume "+c.Name, &err)
 	if step == "" {
 		return refuse(ErrInvalid, "", "the step has no name")
 	}

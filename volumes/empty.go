@@ -14,7 +14,7 @@ import (
 // in it, the marker last, so that anything left by a crash is still recognized as ours. It returns nil if the container
 // is already deleted, or the volume was never created. It stops when ctx is done, and may be called again.
 func (p *Pool) Empty(ctx context.Context, c Claim) (err error) {
-	defer doing("delete volume "+c.Name+" from the trash", &err)
+	defer setOp("delete volume "+c.Name+" from the trash", &err)
 	v, err := p.place(c)
 	if err != nil {
 		return err

@@ -11,7 +11,7 @@ import (
 
 // Where returns the paths that c's volume has when it is in place. It touches no disk.
 func (p *Pool) Where(c Claim) (dir Dir, err error) {
-	defer doing("find volume "+c.Name, &err)
+	defer setOp("find volume "+c.Name, &err)
 	v, err := p.place(c)
 	if err != nil {
 		return Dir{}, err
@@ -27,7 +27,7 @@ func (d Dir) Lock(process string) string { return filepath.Join(d.Container, loc
 // Ensure finds c's volume, or creates it if c.Made is false. A new volume is complete and durable when Ensure returns;
 // until it is complete, it has a temporary name.
 func (p *Pool) Ensure(ctx context.Context, c Claim) (dir Dir, err error) {
-	defer doing("prepare volume "+c.Name, &err)
+	defer setOp("prepare volume "+c.Name, &err)
 	v, err := p.place(c)
 	if err != nil {
 		return Dir{}, err

@@ -113,7 +113,7 @@ func reasonFor(err error) Reason {
 func isMissing(err error) bool { return errors.Is(err, fs.ErrNotExist) }
 
 // setOp sets the operation in err, unless it already has one.
-func doing(op string, err *error) {
+func setOp(op string, err *error) {
 	if e, ok := errors.AsType[*Error](*err); ok && e.Op == "" {
 		e.Op = op
 	}

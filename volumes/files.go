@@ -13,7 +13,7 @@ type written struct {
 
 // Files returns the recorded hashes of the files that supd wrote, by their path under the volume's data directory.
 func (p *Pool) Files(c Claim) (files map[string]string, err error) {
-	defer doing("read the list of rendered files in volume "+c.Name, &err)
+	defer setOp("read the list of rendered files in volume "+c.Name, &err)
 	err = p.update(c, func(cont *folder, _ *claimRecord) (bool, error) {
 		var w written
 		err := p.disk.readRecord(cont, filesName, &w)
@@ -25,7 +25,7 @@ func (p *Pool) Files(c Claim) (files map[string]string, err error) {
 
 // NoteFiles durably records which files of a volume supd has written.
 func (p *Pool) NoteFiles(c Claim, files map[string]string) (err error) {
-	defer doing("save the list of rendered files in volume "+c.Name, &err)
+	defer setOp("save the list of rendered files in volume "+c.Name, &err)
 	return p.update(c, func(cont *folder, _ *claimRecord) (bool, error) {
 		return false, p.disk.writeRecord(cont, filesName, written{recordVersion, maps.Clone(files)})
 	})

@@ -66,16 +66,16 @@ func (p *Pool) checkIdentity(base *folder) error {
 		return err
 	}
 	var here poolID
-	said, err := p.readID(base, &here)
+	accepted, err := p.readID(base, &here)
 	if err != nil {
 		return err
 	}
 	switch {
 	case known != "" && here.ID == known:
 		return nil
-	case known != "" && !said:
+	case known != "" && !accepted:
 		return p.wrongPool(here.ID)
-	case known == "" && here.ID == "" && !said:
+	case known == "" && here.ID == "" && !accepted:
 		if err := p.holdsMade(base); err != nil {
 			return err
 		}
@@ -104,7 +104,7 @@ func ignoreUnwritable(err error) error {
 }
 
 // readID reads the pool's ID. accepted is true if the file exists and is empty.
-func (p *Pool) readID(base *folder, id *poolID) (said bool, err error) {
+func (p *Pool) readID(base *folder, id *poolID) (accepted bool, err error) {
 	f, err := p.disk.openFile(base, poolName)
 	if isMissing(err) {
 		return false, nil

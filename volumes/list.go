@@ -60,7 +60,7 @@ type Marker struct {
 
 // List returns all containers, in place and in the trash, ours and foreign, sorted by path. It changes nothing.
 func (p *Pool) List() (found []Found, err error) {
-	defer doing("list volumes", &err)
+	defer setOp("list volumes", &err)
 	base, err := p.base()
 	if isMissing(err) {
 		return nil, nil

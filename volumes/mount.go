@@ -152,7 +152,7 @@ func (p *Pool) noteMount(cont *folder, h *claimRecord) (changed bool, err error)
 
 // NoteMount records a separate file system that is mounted at a running member's data directory.
 func (p *Pool) NoteMount(c Claim) (err error) {
-	defer doing("record the file system mounted in volume "+c.Name, &err)
+	defer setOp("record the file system mounted in volume "+c.Name, &err)
 	return p.update(c, p.noteMount)
 }
 

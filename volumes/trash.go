@@ -54,7 +54,7 @@ func (p *Pool) trash(v place, create bool) (b *openTrash, err error) {
 // Trash moves the container into the trash. It returns ErrInUse while a process holds one of its locks, and nil if it is
 // already in the trash or was never created.
 func (p *Pool) Trash(c Claim) (err error) {
-	defer doing("move volume "+c.Name+" to the trash", &err)
+	defer setOp("move volume "+c.Name+" to the trash", &err)
 	v, err := p.place(c)
 	if err != nil {
 		return err
@@ -135,7 +135,7 @@ func (p *Pool) syncTrashed(b *openTrash, v place) error {
 
 // Restore moves the container back from the trash. It returns nil if it is already in place or was never created.
 func (p *Pool) Restore(c Claim) (err error) {
-	defer doing("restore volume "+c.Name+" from the trash", &err)
+	defer setOp("restore volume "+c.Name+" from the trash", &err)
 	v, err := p.place(c)
 	if err != nil {
 		return err

@@ -11,7 +11,7 @@ import (
 // Usage is how many bytes of disk the volume's data takes up, in place or in the
 // trash. It follows no link and crosses no mount point.
 func (p *Pool) Usage(ctx context.Context, c Claim) (bytes int64, err error) {
-	defer doing("measure volume "+c.Name, &err)
+	defer setOp("measure volume "+c.Name, &err)
 	v, err := p.place(c)
 	if err != nil {
 		return 0, err

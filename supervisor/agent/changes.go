@@ -71,13 +71,13 @@ func (a *Agent) takeView(v *state.View, at time.Time, dirty map[reconcile.Key]bo
 		}
 		a.deferred = nil
 	}
-	for sk, anew := range redefined {
-		old, here := a.sets[sk]
-		if !here {
+	for sk, reload := range redefined {
+		old, tracked := a.sets[sk]
+		if !tracked {
 			continue
 		}
-		now := a.setViewOf(v, sk, old, anew)
-		if !anew && now.hash != old.hash && (a.deferred[sk] || mayDefer(v, old, now)) {
+		now := a.setViewOf(v, sk, old, reload)
+		if !reload && now.hash != old.hash && (a.deferred[sk] || mayDefer(v, old, now)) {
 			if now.hash = old.hash; a.deferred == nil {
 				a.deferred, a.deferredUntil = map[setKey]bool{}, at.Add(deferFor)
 			}
@@ -86,7 +86,7 @@ func (a *Agent) takeView(v *state.View, at time.Time, dirty map[reconcile.Key]bo
 		if a.sets[sk] = now; now.set == nil {
 			delete(a.sets, sk)
 		}
-		if anew || now.hash != old.hash || now.roles != old.roles {
+		if reload || now.hash != old.hash || now.roles != old.roles {
 			for _, m := range v.SetMembers(sk.namespace, sk.set) {
 				a.takeMember(v, reconcile.KeyOfMember(m), m, dirty)
 			}

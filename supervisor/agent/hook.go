@@ -34,14 +34,14 @@ func (r *runtime) nextCall(now time.Time) (hooks.Call, bool) {
 			return hooks.Call{Hook: hooks.AfterExec.Hook(), Process: proc.Name, Exec: p.exec}, true
 		}
 	}
-	if c, ok := r.asksFor(m, t); ok {
+	if c, ok := r.requestedCall(m, t); ok {
 		return c, true
 	}
 	return r.peersCall(t, now)
 }
 
 // requestedCall returns the hook that the log requests and this node has not run yet, if any.
-func (r *runtime) asksFor(m *state.Member, t *spec.Template) (hooks.Call, bool) {
+func (r *runtime) requestedCall(m *state.Member, t *spec.Template) (hooks.Call, bool) {
 	if !r.part.HookRequested() {
 		return hooks.Call{}, false
 	}
@@ -56,7 +56,7 @@ func (r *runtime) asksFor(m *state.Member, t *spec.Template) (hooks.Call, bool) 
 }
 
 // obsolete reports whether the call's process has exited, or the log no longer requests the call.
-func (r *runtime) over(c hooks.Call) bool {
+func (r *runtime) obsolete(c hooks.Call) bool {
 	if c.Run != 0 {
 		m := r.part.Member
 		return m == nil || m.Asked == nil || m.Asked.Run != c.Run
@@ -68,7 +68,7 @@ func (r *runtime) over(c hooks.Call) bool {
 // callHooks starts the hook that is due, or cancels an obsolete one.
 func (a *Agent) callHooks(ctx context.Context, r *runtime, set *render.SetFacts, now time.Time) {
 	if r.calling != nil {
-		if r.over(r.calling.Call) {
+		if r.obsolete(r.calling.Call) {
 			r.calling.cancel()
 		}
 		return
@@ -94,7 +94,7 @@ func (a *Agent) called(o outcome, now time.Time) {
 	r, c := a.runtime(o.key), *o.called
 	r.calling = nil
 	switch {
-	case o.assigned != r.assigned || r.over(c):
+	case o.assigned != r.assigned || r.obsolete(c):
 		return
 	case o.err != nil:
 		r.callFailures++
@@ -113,7 +113,7 @@ func (a *Agent) called(o outcome, now time.Time) {
 	case hooks.AfterExec:
 		p.post.ended(status, now)
 	case hooks.OnNewPeers:
-		r.peersTold(p, c, status, now)
+		r.peersHookDone(p, c, status, now)
 	default: // the loop keeps nothing else for the other moments
 	}
 }

@@ -75,17 +75,17 @@ func (j job) do(ctx context.Context) outcome {
 	case reconcile.DoRestart:
 		o.results, o.err = j.restart(ctx)
 	case reconcile.DoUpdate:
-		o.told, o.err = j.update(short)
+		o.sentSettings, o.err = j.update(short)
 	case reconcile.DoStart:
-		o.told, o.err = j.start(ctx)
+		o.sentSettings, o.err = j.start(ctx)
 	case reconcile.DoPrepare:
 		o.prepared, o.results, o.err = j.prepare(ctx)
 	case reconcile.DoHeldHooks:
 		o.results, o.err = j.heldHooks(ctx)
 	case reconcile.DoAdopt, reconcile.DoRefresh:
-		o.prepared, o.told, o.err = j.adopt(ctx)
+		o.prepared, o.sentSettings, o.err = j.adopt(ctx)
 	case reconcile.DoTell:
-		o.orphan, o.err = j.tellOrphan(ctx)
+		o.orphan, o.err = j.loadOrphan(ctx)
 	case reconcile.DoClean:
 		o.err = j.disk.Clean(ctx)
 	default:
@@ -108,7 +108,7 @@ func (j job) start(ctx context.Context) (map[string]keeper.Settings, error) {
 	if err := freePorts(ctx, j.part, proc); err != nil {
 		return nil, err
 	}
-	told := map[string]keeper.Settings{proc.Name: s.Settings}
+	sentSettings := map[string]keeper.Settings{proc.Name: s.Settings}
 	// Save before the start, because nothing may fail after it.
 	err = j.disk.Save(func(m *storage.SavedState) {
 		m.Settings[proc.Name], m.Start = s.Settings, j.disk.RunningMember()
@@ -132,7 +132,7 @@ func (j job) start(ctx context.Context) (map[string]keeper.Settings, error) {
 		// Nothing was started. A leftover record would be mistaken for a reboot and cost the member its epoch.
 		err = errors.Join(err, j.keeper.Forget(sctx, s.Member, s.Process))
 	}
-	return told, err
+	return sentSettings, err
 }
 
 func (j job) update(ctx context.Context) (map[string]keeper.Settings, error) {

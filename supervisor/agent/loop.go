@@ -22,19 +22,19 @@ import (
 
 // outcome is the result of a step.
 type outcome struct {
-	key      reconcile.Key
-	step     reconcile.Step
-	assigned assignment
-	err      error
-	prepared *prepared
-	told     map[string]keeper.Settings
-	progress *progress             // set while a long step is still under way
-	results  reconcile.HookResults // of the hooks that ran
-	called   *hooks.Call           // set for the end of a hook, not of a step
-	access   *accessResult         // set for the end of checkAccess, not of a step
-	secrets  *secretsCheck         // set for the end of checkSecrets, not of a step
-	orphan   *state.RunningMember
-	exec     reconcile.ExecID // the exec that the step applied to
+	key          reconcile.Key
+	step         reconcile.Step
+	assigned     assignment
+	err          error
+	prepared     *prepared
+	sentSettings map[string]keeper.Settings
+	progress     *progress             // set while a long step is still under way
+	results      reconcile.HookResults // of the hooks that ran
+	called       *hooks.Call           // set for the end of a hook, not of a step
+	access       *accessResult         // set for the end of checkAccess, not of a step
+	secrets      *secretsCheck         // set for the end of checkSecrets, not of a step
+	orphan       *state.RunningMember
+	exec         reconcile.ExecID // the exec that the step applied to
 }
 
 // progress describes the part of a long step that is running.
@@ -273,11 +273,11 @@ func (a *Agent) visit(ctx context.Context, r *runtime, v *state.View, now time.T
 	for _, o := range r.overlay {
 		r.wake(now, o.until.Add(time.Millisecond))
 	}
-	a.lookAfterOrphan(r, now)
+	a.checkOrphan(r, now)
 	if !fresh.Caught {
 		return
 	}
-	obs, next, ok := reconcile.Observe(r.part, r.sight(now))
+	obs, next, ok := reconcile.Observe(r.part, r.observed(now))
 	if ok {
 		a.observeChanges(r, v, &obs, now)
 		a.reporter.Member(r.key, render.Redacted(r.redactor, obs), now)
@@ -393,17 +393,17 @@ func (r *runtime) effect(o outcome, current bool, now time.Time) {
 		if current || r.assigned.epoch == o.assigned.epoch {
 			r.prepared = o.prepared
 			maps.Copy(r.peers, o.prepared.peersKnown)
-			r.takeTold(o.told)
+			r.recordSentSettings(o.sentSettings)
 		}
 	case reconcile.DoStart:
 		if current && r.prepared != nil {
 			r.peers[o.step.Process] = storage.PeersKnown{Epoch: o.step.Epoch, Start: r.prepared.peers}
 		}
-		r.overlie(overlay{until: now.Add(overlayFor), status: keeper.Status{
+		r.setOverlay(overlay{until: now.Add(overlayFor), status: keeper.Status{
 			Member: r.key.String(), Process: o.step.Process, Epoch: o.step.Epoch, State: keeper.Starting,
-			Fence: o.told[o.step.Process].Fence,
+			Fence: o.sentSettings[o.step.Process].Fence,
 		}})
-		r.takeTold(o.told)
+		r.recordSentSettings(o.sentSettings)
 	case reconcile.DoRestart:
 		if p := r.procs[o.step.Process]; p != nil && p.exec.Equal(o.exec) {
 			// the process may already have exited during its preStop hook
@@ -411,7 +411,7 @@ func (r *runtime) effect(o outcome, current bool, now time.Time) {
 		}
 	case reconcile.DoResume, reconcile.DoTell: // the table shows it
 	case reconcile.DoUpdate:
-		r.takeTold(o.told)
+		r.recordSentSettings(o.sentSettings)
 	case reconcile.DoHeldHooks:
 		r.hasRunDir, r.progress, r.failedAt = true, progress{}, 0
 	case reconcile.DoClean:
@@ -421,7 +421,7 @@ func (r *runtime) effect(o outcome, current bool, now time.Time) {
 
 // forgot records that the keeper has dropped a process's record, before the table shows it.
 func (r *runtime) forgot(s reconcile.Step, now time.Time) {
-	r.overlie(overlay{
+	r.setOverlay(overlay{
 		gone: true, until: now.Add(overlayFor), status: keeper.Status{Process: s.Process, Epoch: s.Epoch},
 	})
 }
@@ -441,8 +441,8 @@ func (a *Agent) failed(r *runtime, o outcome, now time.Time) {
 		}
 		return
 	}
-	if over, ok := errors.AsType[*storage.OvertakenError](o.err); ok {
-		r.overtaken = over.Epoch
+	if overtaken, ok := errors.AsType[*storage.OvertakenError](o.err); ok {
+		r.overtaken = overtaken.Epoch
 	}
 	if _, ok := errors.AsType[*keeper.ErrExec](o.err); ok && o.step.Do == reconcile.DoStart {
 		r.forgot(o.step, now)

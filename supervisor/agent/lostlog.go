@@ -14,12 +14,12 @@ import (
 const orphanFor = 10 * time.Second
 
 // loadOrphan returns this node's record of a start that the log has lost, or nil.
-func (j job) tellOrphan(_ context.Context) (*state.RunningMember, error) {
-	mem, err := j.disk.Load()
-	if err != nil || mem.Start == nil || mem.Start.Epoch != j.step.Epoch {
+func (j job) loadOrphan(_ context.Context) (*state.RunningMember, error) {
+	saved, err := j.disk.Load()
+	if err != nil || saved.Start == nil || saved.Start.Epoch != j.step.Epoch {
 		return nil, err
 	}
-	return mem.Start, nil
+	return saved.Start, nil
 }
 
 // takeOrphan queues the report of an orphan, or disowns it if its start is not on record.
@@ -33,7 +33,7 @@ func (a *Agent) takeOrphan(r *runtime, epoch uint64, start *state.RunningMember)
 }
 
 // checkOrphan disowns a reported orphan that the log has not adopted in time.
-func (a *Agent) lookAfterOrphan(r *runtime, now time.Time) {
+func (a *Agent) checkOrphan(r *runtime, now time.Time) {
 	if r.orphan == 0 {
 		return
 	}

@@ -46,7 +46,7 @@ func (r *runtime) peersCall(t *spec.Template, now time.Time) (hooks.Call, bool) 
 }
 
 // peersHookDone records the result of onPeersChanged. A failure is retried with backoff.
-func (r *runtime) peersTold(p *procRuntime, c hooks.Call, status spec.HookStatus, now time.Time) {
+func (r *runtime) peersHookDone(p *procRuntime, c hooks.Call, status spec.HookStatus, now time.Time) {
 	if status.State != spec.HookSucceeded {
 		p.peers.failed(now)
 		return

@@ -95,7 +95,7 @@ func (p *prepared) asked(process string, wanted reconcile.Probes) (asked reconci
 }
 
 // probesCurrent reports whether the rendered probes of the process are the desired ones.
-func (p *prepared) asksAll(process string, wanted reconcile.Probes) bool {
+func (p *prepared) probesCurrent(process string, wanted reconcile.Probes) bool {
 	x := p.probes[process]
 	if x == nil {
 		return len(wanted) == 0

@@ -40,10 +40,10 @@ type procRuntime struct {
 	lasted     bool // one exec in this epoch ran for at least CrashWindow
 	seeded     bool
 
-	life           life   // the cycle that checkAccess last ran for
-	checkingAccess bool   // checkAccess is running
-	unwritable     string // see ProcessSight.Unwritable
-	refusal        string // see ProcessSight.Refusal
+	cycle          execCycle // the cycle that checkAccess last ran for
+	checkingAccess bool      // checkAccess is running
+	unwritable     string    // see ProcessSight.Unwritable
+	refusal        string    // see ProcessSight.Refusal
 }
 
 // restartRequest returns why a probe or hook requires a restart of the process.
@@ -64,7 +64,7 @@ func (p *procRuntime) restartRequest(now time.Time) (d reconcile.RestartRequest,
 	return reconcile.RestartRequest{Why: string(f.Kind) + " probe failed: " + cmp.Or(f.Message, "no details"), Stop: f.Stop}, true
 }
 
-func (p *procRuntime) sight() reconcile.ProcessSight {
+func (p *procRuntime) observed() reconcile.ProcessSight {
 	s := reconcile.ProcessSight{
 		State: p.state, ReadySince: p.readySince, Crashes: p.crashes, Lasted: p.lasted, Steady: p.steady, Unwritable: p.unwritable,
 		Refusal: p.refusal,
@@ -196,7 +196,7 @@ func (a *Agent) followOne(ctx context.Context, r *runtime, proc spec.Process, p 
 	p.watch.Notify(notifyStatus(s.Notify))
 	p.watch.Contest(r.claims.Others(r.part.Member, p.state.Role))
 	st := p.watch.State()
-	if !r.prepared.asksAll(proc.Name, wanted) {
+	if !r.prepared.probesCurrent(proc.Name, wanted) {
 		st.Untried, st.WhyUntried = true, ""
 	}
 	if !st.Asked { // keep the answer from before this watch

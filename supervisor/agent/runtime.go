@@ -47,16 +47,16 @@ type runtime struct {
 	callRetry    time.Time
 	callFailures int
 
-	givenUp    uint64
-	givenUpWhy string
-	overtaken  uint64 // see Facts for this field and the next two
-	orphan     uint64
-	disowned   uint64
-	prepared   *prepared
-	told       map[string]*keeper.Settings // pointers, because a map allocates eight values at a time
-	asked      map[string]time.Time
-	stopBegan  time.Time // when the first of the current stops began
-	hasRunDir  bool
+	givenUp      uint64
+	givenUpWhy   string
+	overtaken    uint64 // see Facts for this field and the next two
+	orphan       uint64
+	disowned     uint64
+	prepared     *prepared
+	sentSettings map[string]*keeper.Settings // pointers, because a map allocates eight values at a time
+	asked        map[string]time.Time
+	stopBegan    time.Time // when the first of the current stops began
+	hasRunDir    bool
 
 	secrets  secretsWatch
 	changed  *changedFiles // nil: nothing has changed on disk
@@ -71,8 +71,8 @@ type runtime struct {
 
 // assignment is the epoch and desired state that a step works toward. When it changes, the step is canceled.
 type assignment struct {
-	epoch uint64
-	wish  state.Wish
+	epoch   uint64
+	desired state.Wish
 }
 
 // busy is the step in progress.
@@ -93,7 +93,7 @@ const overlayFor = 5 * time.Second
 
 func newRuntime(k reconcile.Key) *runtime {
 	return &runtime{
-		key: k, redactor: &redact.Redactor{}, told: map[string]*keeper.Settings{},
+		key: k, redactor: &redact.Redactor{}, sentSettings: map[string]*keeper.Settings{},
 		asked: map[string]time.Time{}, procs: map[string]*procRuntime{}, saving: &sync.Mutex{}, peers: map[string]storage.PeersKnown{},
 	}
 }
@@ -131,14 +131,14 @@ func (r *runtime) records(now time.Time) []keeper.Status {
 }
 
 // recordSentSettings records the settings that were sent to the keeper.
-func (r *runtime) takeTold(told map[string]keeper.Settings) {
-	for name, s := range told {
-		r.told[name] = &s
+func (r *runtime) recordSentSettings(sentSettings map[string]keeper.Settings) {
+	for name, s := range sentSettings {
+		r.sentSettings[name] = &s
 	}
 }
 
 // setOverlay records a change to a process's record before the table shows it.
-func (r *runtime) overlie(o overlay) {
+func (r *runtime) setOverlay(o overlay) {
 	if r.overlay == nil {
 		r.overlay = map[string]overlay{}
 	}
@@ -159,7 +159,7 @@ func (r *runtime) assign(p reconcile.Part, hash uint64) {
 		}
 		return
 	}
-	if r.busy != nil && r.busy.step.Do != reconcile.DoClean && !r.stopGoesOn(before) {
+	if r.busy != nil && r.busy.step.Do != reconcile.DoClean && !r.stopStillNeeded(before) {
 		r.busy.cancel()
 	}
 	if r.calling != nil {
@@ -170,14 +170,14 @@ func (r *runtime) assign(p reconcile.Part, hash uint64) {
 	if before.epoch != r.assigned.epoch {
 		r.prepared = nil
 		r.startedAt, r.startedOK, r.consent = time.Time{}, time.Time{}, spec.Consent{}
-		clear(r.told)
+		clear(r.sentSettings)
 		clear(r.peers)
 		r.takeHooks()
 	}
 }
 
 // stopStillNeeded reports whether the new assignment also requires the stop in progress.
-func (r *runtime) stopGoesOn(before assignment) bool {
+func (r *runtime) stopStillNeeded(before assignment) bool {
 	m := r.part.Member
 	return r.busy.step.Do == reconcile.DoStop && m != nil && m.Stopping() && before.epoch == m.Epoch
 }
@@ -207,9 +207,9 @@ func (r *runtime) facts(now time.Time, fresh reconcile.Fresh) reconcile.Facts {
 	}
 	if r.prepared != nil && r.part.Template != nil && r.part.Set != nil {
 		f.Prepared, f.Moved = r.prepared.epoch, r.prepared.moved
-		f.Stale = r.prepared.hash != r.hash || r.prepared.revision != r.part.Revision || !r.asksNewest()
+		f.Stale = r.prepared.hash != r.hash || r.prepared.revision != r.part.Revision || !r.hasNewestProbes()
 		for _, proc := range r.part.Template.Processes {
-			if told, ok := r.told[proc.Name]; ok && !reconcile.SameSettings(*told, r.settings(proc)) {
+			if sentSettings, ok := r.sentSettings[proc.Name]; ok && !reconcile.SameSettings(*sentSettings, r.settings(proc)) {
 				f.Outdated = append(f.Outdated, proc.Name)
 			}
 		}
@@ -224,16 +224,16 @@ func (r *runtime) settings(proc spec.Process) keeper.Settings {
 	return s
 }
 
-// asksNewest reports whether the member's probes were rendered from the definition that it follows, and its mayStop
+// hasNewestProbes reports whether the member's probes were rendered from the definition that it follows, and its mayStop
 // probe from the newest.
-func (r *runtime) asksNewest() bool {
+func (r *runtime) hasNewestProbes() bool {
 	return !slices.ContainsFunc(r.part.Template.Processes, func(p spec.Process) bool {
-		return !r.prepared.asksAll(p.Name, r.part.ProbesOf(p))
+		return !r.prepared.probesCurrent(p.Name, r.part.ProbesOf(p))
 	})
 }
 
-// sight returns the input of Observe.
-func (r *runtime) sight(now time.Time) reconcile.Sight {
+// observed returns the input of Observe.
+func (r *runtime) observed(now time.Time) reconcile.Sight {
 	s := reconcile.Sight{
 		Now: now, GivenUp: r.givenUp, GivenUpWhy: r.givenUpWhy, Failure: r.failure, Failures: r.failures, OptionalFailure: r.optionalFailure,
 		Results: r.results, Progress: r.progress.text, ProgressLog: r.progress.log, StartedAt: r.startedAt, StartedOK: r.startedOK, Consent: r.consent,
@@ -243,7 +243,7 @@ func (r *runtime) sight(now time.Time) reconcile.Sight {
 		s.Records = append(s.Records, r.withheld(rec))
 	}
 	for name, p := range r.procs {
-		s.Processes[name] = p.sight()
+		s.Processes[name] = p.observed()
 	}
 	return s
 }

@@ -43,9 +43,9 @@ func (s setView) hashFor(m *state.Member) uint64 {
 var aboutOthers = []string{"members", "peers", `"role"`, spec.HookOnJoin, spec.HookPeersChanged}
 
 // setViewOf builds the view of a set. It may reuse old, the previous view, unless reload is true.
-func (a *Agent) setViewOf(v *state.View, k setKey, old setView, anew bool) setView {
+func (a *Agent) setViewOf(v *state.View, k setKey, old setView, reload bool) setView {
 	s := setView{set: v.Set(k.namespace, k.set)}
-	if !anew && old.alone && v.Large(s.set) {
+	if !reload && old.alone && v.Large(s.set) {
 		return old
 	}
 	unlisted := s.set != nil && !v.ListsPeers(s.set)

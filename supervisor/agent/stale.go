@@ -15,7 +15,7 @@ func (a *Agent) noteStale(v *state.View, now time.Time, dirty map[reconcile.Key]
 	if !fresh.Caught {
 		return // an old View lacks members that do belong here
 	}
-	look := func(k reconcile.Key) {
+	check := func(k reconcile.Key) {
 		r := a.members[k]
 		m := v.Member(k.Namespace, k.Set, k.Ordinal)
 		if fresh.Forgotten {
@@ -33,15 +33,15 @@ func (a *Agent) noteStale(v *state.View, now time.Time, dirty map[reconcile.Key]
 	}
 	if !a.lastFresh.Caught || fresh.Forgotten != a.lastFresh.Forgotten {
 		for k := range a.members {
-			look(k)
+			check(k)
 		}
 		return
 	}
 	for k := range dirty {
-		look(k)
+		check(k)
 	}
 	for k := range a.stale {
-		look(k)
+		check(k)
 	}
 }
 

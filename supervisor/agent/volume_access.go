@@ -6,7 +6,7 @@ import (
 )
 
 // execCycle identifies one exec of a process, or the backoff after it.
-type life struct{ pid, restarts int }
+type execCycle struct{ pid, restarts int }
 
 // accessResult is the result of checkAccess. See ProcessSight.Unwritable for volume and ProcessSight.Refusal for refusal.
 type accessResult struct {
@@ -19,11 +19,11 @@ type accessResult struct {
 // checkAccess checks, once per execCycle, whether a process cannot write to one of its volumes or was refused because
 // its data is outside them. It accesses disks, so it runs outside the loop.
 func (a *Agent) checkAccess(r *runtime, proc spec.Process, p *procRuntime) {
-	now := life{pid: p.pid, restarts: p.restarts}
-	if !a.o.Root || len(r.part.Volumes) == 0 || p.life == now || p.checkingAccess {
+	now := execCycle{pid: p.pid, restarts: p.restarts}
+	if !a.o.Root || len(r.part.Volumes) == 0 || p.cycle == now || p.checkingAccess {
 		return
 	}
-	p.life, p.checkingAccess = now, true
+	p.cycle, p.checkingAccess = now, true
 	j := a.job(r, reconcile.Step{Process: proc.Name}, nil)
 	a.steps.Go(func() {
 		found := accessResult{process: proc.Name, of: p, refusal: j.disk.Refusal(proc), volume: j.disk.Unwritable(proc)}

@@ -60,7 +60,7 @@ func (w *watches) all(k reconcile.Key) []watched {
 
 // Probes returns the newest result of each probe of a member on this node.
 func (a *Agent) Probes(namespace, member string) ([]spec.ProbeStatus, error) {
-	k, err := a.here(namespace, member)
+	k, err := a.localKey(namespace, member)
 	if err != nil {
 		return nil, err
 	}
@@ -98,7 +98,7 @@ func probeStatus(process string, l probe.Last) spec.ProbeStatus {
 // unknown, which counts as no. The answer is also reported like a scheduled probe's.
 func (a *Agent) MayStop(ctx context.Context, q api.MayStopRequest) (api.MayStop, error) {
 	var none api.MayStop
-	k, err := a.here(q.Namespace, q.Member)
+	k, err := a.localKey(q.Namespace, q.Member)
 	if err != nil {
 		return none, err
 	}
@@ -117,7 +117,7 @@ func (a *Agent) MayStop(ctx context.Context, q api.MayStopRequest) (api.MayStop,
 }
 
 // localKey returns the key of a member. It fails if the member is assigned to another node.
-func (a *Agent) here(namespace, member string) (reconcile.Key, error) {
+func (a *Agent) localKey(namespace, member string) (reconcile.Key, error) {
 	k, err := reconcile.ParseKey(namespace, member)
 	if err != nil {
 		return reconcile.Key{}, err

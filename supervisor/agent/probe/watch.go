@@ -167,17 +167,17 @@ func (w *Watch) Contest(others uint64) {
 
 // Notify records the process's latest sd_notify status. A message counts immediately, and a missing one counts once per
 // period. The caller reads the State afterwards.
-func (w *Watch) Notify(word NotifyStatus) {
+func (w *Watch) Notify(status NotifyStatus) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.notify = word
+	w.notify = status
 	changed := false
 	for _, c := range w.checks {
-		told, ok := c.check.(*notifyCheck)
+		notified, ok := c.check.(*notifyCheck)
 		if !ok || !w.tracker.open(c.kind) {
 			continue
 		}
-		if res := told.judge(word); res.Sure {
+		if res := notified.judge(status); res.Sure {
 			changed = w.tracker.Note(c.kind, time.Now(), res) || changed
 		}
 	}
@@ -232,9 +232,9 @@ func (w *Watch) once(ctx context.Context, c timedCheck) {
 	w.tracker.Begin(c.kind, time.Now())
 	w.mu.Unlock()
 
-	told, isTold := c.check.(*notifyCheck)
+	notified, isNotify := c.check.(*notifyCheck)
 	var res Result
-	if !isTold {
+	if !isNotify {
 		cctx, cancel := context.WithTimeout(ctx, c.timeout)
 		res = c.check.Check(cctx)
 		cancel()
@@ -245,8 +245,8 @@ func (w *Watch) once(ctx context.Context, c timedCheck) {
 
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if isTold {
-		res = told.poll(w.notify)
+	if isNotify {
+		res = notified.poll(w.notify)
 	}
 	w.noteLocked(c.kind, res)
 }

@@ -139,14 +139,14 @@ func keepLate(m *state.Member, s Sight, obs *state.Observation) {
 // tryProbes keeps a member whose probes were changed while it runs from being steady until all have passed.
 func tryProbes(t *spec.Template, s Sight, obs *state.Observation) {
 	for _, proc := range t.Processes {
-		sight := s.Processes[proc.Name]
-		if !sight.Untried {
+		observed := s.Processes[proc.Name]
+		if !observed.Untried {
 			continue
 		}
 		obs.Steady = false
 		if obs.Ready && obs.Reason == "" {
-			obs.Reason, obs.HasCause = spec.ReasonProbesUntried, sight.WhyUntried != ""
-			obs.Message = failure.OneLine(fmt.Sprintf("the updated probes of process %s have not passed yet%s", proc.Name, failure.Because(sight.WhyUntried)))
+			obs.Reason, obs.HasCause = spec.ReasonProbesUntried, observed.WhyUntried != ""
+			obs.Message = failure.OneLine(fmt.Sprintf("the updated probes of process %s have not passed yet%s", proc.Name, failure.Because(observed.WhyUntried)))
 		}
 		return
 	}
@@ -172,22 +172,22 @@ func tally(t *spec.Template, s Sight, obs *state.Observation) (next time.Time) {
 	for _, proc := range t.Processes {
 		ps := spec.ProcessStatus{Name: proc.Name, State: spec.ProcessWaiting}
 		r, have := RecordOf(s.Records, proc.Name)
-		sight := s.Processes[proc.Name]
+		observed := s.Processes[proc.Name]
 		if have {
-			ps = processStatus(proc.Name, r, sight)
+			ps = processStatus(proc.Name, r, observed)
 		}
 		obs.Processes = append(obs.Processes, ps)
 		obs.Restarts += ps.Restarts
-		if ps.State == spec.ProcessRunning && sight.Role != "" {
-			obs.Role = sight.Role
+		if ps.State == spec.ProcessRunning && observed.Role != "" {
+			obs.Role = observed.Role
 		}
 		obs.Started = obs.Started && ps.Started
 		obs.Ready = obs.Ready && ps.Ready
-		obs.Crashing = obs.Crashing || recentCrashes(r, sight) > 1
-		at := steadyAt(proc, r, sight)
+		obs.Crashing = obs.Crashing || recentCrashes(r, observed) > 1
+		at := steadyAt(proc, r, observed)
 		if !ps.Ready {
 			obs.Steady = false
-		} else if !sight.Steady && s.Now.Before(at) {
+		} else if !observed.Steady && s.Now.Before(at) {
 			obs.Steady = false
 			if next.IsZero() || at.After(next) {
 				next = at
@@ -203,25 +203,25 @@ func tally(t *spec.Template, s Sight, obs *state.Observation) (next time.Time) {
 }
 
 // steadyAt is when a process that is ready now may be called steady.
-func steadyAt(proc spec.Process, r keeper.Status, sight ProcessSight) time.Time {
-	at := sight.ReadySince
+func steadyAt(proc spec.Process, r keeper.Status, observed ProcessSight) time.Time {
+	at := observed.ReadySince
 	if proc.Readiness == nil {
 		at = spec.Later(at, r.StartedAt.Add(steadyRun))
 	}
-	recent := recentCrashes(r, sight)
+	recent := recentCrashes(r, observed)
 	if recent > 0 {
-		at = spec.Later(at, sight.ReadySince.Add(r.Backoff))
+		at = spec.Later(at, observed.ReadySince.Add(r.Backoff))
 		at = spec.Later(at, r.StartedAt.Add(steadyRun)) // the first restart has no back-off before it
 	}
 	if recent > 1 {
-		at = spec.Later(at, sight.ReadySince.Add(steadyCrashes))
+		at = spec.Later(at, observed.ReadySince.Add(steadyCrashes))
 	}
 	return at
 }
 
 // recentCrashes counts the crashes within CrashWindow before the process's current start, up to two.
-func recentCrashes(r keeper.Status, sight ProcessSight) (n int) {
-	for _, c := range sight.Crashes {
+func recentCrashes(r keeper.Status, observed ProcessSight) (n int) {
+	for _, c := range observed.Crashes {
 		if r.StartedAt.Sub(c) < CrashWindow {
 			n++
 		}
@@ -233,13 +233,13 @@ func recentCrashes(r keeper.Status, sight ProcessSight) (n int) {
 func phase(t *spec.Template, s Sight, obs *state.Observation) {
 	for _, proc := range t.Processes {
 		r, ok := RecordOf(s.Records, proc.Name)
-		if sight := s.Processes[proc.Name]; ok && sight.Refusal != "" && !sight.Started && !r.Fenced {
-			obs.Phase, obs.Reason, obs.Message = spec.MemberFailed, spec.ReasonDataNotInVolume, failure.OneLine("process "+proc.Name+": "+sight.Refusal)
+		if observed := s.Processes[proc.Name]; ok && observed.Refusal != "" && !observed.Started && !r.Fenced {
+			obs.Phase, obs.Reason, obs.Message = spec.MemberFailed, spec.ReasonDataNotInVolume, failure.OneLine("process "+proc.Name+": "+observed.Refusal)
 			return
 		}
 		if ok && r.State == keeper.Failed {
 			obs.Phase, obs.Reason = spec.MemberFailed, spec.ReasonExitedForGood
-			obs.Message = fmt.Sprintf("process %s %s and will not be restarted%s", proc.Name, ended(r.LastExit), s.Processes[proc.Name].Unwritable)
+			obs.Message = fmt.Sprintf("process %s %s and will not be restarted%s", proc.Name, describeExit(r.LastExit), s.Processes[proc.Name].Unwritable)
 			if r.LastExit.At.IsZero() {
 				obs.Reason, obs.Message = spec.ReasonCannotStart, failure.OneLine("process "+proc.Name+": "+r.Message)
 				if s.unstoppable() {
@@ -267,8 +267,8 @@ func phase(t *spec.Template, s Sight, obs *state.Observation) {
 		return
 	}
 	for _, proc := range t.Processes { // the valid probes pass, but report an invalid one
-		if sight := s.Processes[proc.Name]; sight.Reason == spec.ReasonProbeInvalid {
-			obs.Reason, obs.Message = sight.Reason, failure.OneLine(fmt.Sprintf("process %s: %s", proc.Name, sight.Message))
+		if observed := s.Processes[proc.Name]; observed.Reason == spec.ReasonProbeInvalid {
+			obs.Reason, obs.Message = observed.Reason, failure.OneLine(fmt.Sprintf("process %s: %s", proc.Name, observed.Message))
 			return
 		}
 	}
@@ -290,16 +290,16 @@ func unready(s Sight, obs *state.Observation) {
 }
 
 func unreadyProcess(ps spec.ProcessStatus, s Sight) (reason, message string, hasCause bool) {
-	sight := s.Processes[ps.Name]
+	observed := s.Processes[ps.Name]
 	switch r, _ := RecordOf(s.Records, ps.Name); {
 	case r.Fenced:
 		return spec.ReasonLeaseEnded, fmt.Sprintf("stopping process %s because the node's lease was not renewed in time", ps.Name), false
 	case r.Unreachable != "" && r.State == keeper.Running: // probes fail for the same cause
 		return spec.ReasonAddressUnreachable, r.Unreachable, true
-	case sight.Reason != "":
-		return sight.Reason, fmt.Sprintf("process %s: %s", ps.Name, sight.Message), sight.HasCause
+	case observed.Reason != "":
+		return observed.Reason, fmt.Sprintf("process %s: %s", ps.Name, observed.Message), observed.HasCause
 	case r.State == keeper.Backoff:
-		message = fmt.Sprintf("process %s %s and will be restarted%s", ps.Name, ended(r.LastExit), failure.Details(sight.Unwritable, r.Message))
+		message = fmt.Sprintf("process %s %s and will be restarted%s", ps.Name, describeExit(r.LastExit), failure.Details(observed.Unwritable, r.Message))
 		return cmp.Or(exitReason(r.LastExit), spec.ReasonCrashLoop), message, r.Message != ""
 	case r.State != keeper.Running:
 		return spec.ReasonStarting, fmt.Sprintf("process %s is not running yet", ps.Name), false
@@ -308,10 +308,10 @@ func unreadyProcess(ps spec.ProcessStatus, s Sight) (reason, message string, has
 	default:
 		reason, message = spec.ReasonNotReady, fmt.Sprintf("the readiness probe of process %s is not passing", ps.Name)
 	}
-	return reason, message + failure.Details(sight.Unwritable, sight.Message), sight.Message != ""
+	return reason, message + failure.Details(observed.Unwritable, observed.Message), observed.Message != ""
 }
 
-func ended(e keeper.Exit) string {
+func describeExit(e keeper.Exit) string {
 	switch {
 	case e.At.IsZero():
 		return "did not start"
@@ -343,11 +343,11 @@ func exitReason(e keeper.Exit) string {
 	return ""
 }
 
-func processStatus(name string, r keeper.Status, sight ProcessSight) spec.ProcessStatus {
+func processStatus(name string, r keeper.Status, observed ProcessSight) spec.ProcessStatus {
 	ps := spec.ProcessStatus{
 		Name: name, PID: r.PID, State: processState(r), Restarts: r.Restarts,
-		Started: sight.Started, Ready: sight.Ready && r.Unreachable == "",
-		Message: failure.OneLine(cmp.Or(sight.Message, r.Message, r.Notify.Text)),
+		Started: observed.Started, Ready: observed.Ready && r.Unreachable == "",
+		Message: failure.OneLine(cmp.Or(observed.Message, r.Message, r.Notify.Text)),
 	}
 	if !r.StartedAt.IsZero() {
 		at := r.StartedAt.UTC().Round(0)

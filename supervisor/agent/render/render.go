@@ -136,7 +136,7 @@ func (rd Renderer) Render(epoch uint64, dirs map[string]volumes.Dir) (*Rendering
 			Member: rd.Part.Key.String(), Process: proc.Name, Epoch: epoch, Exec: x,
 			Limits: LimitsOf(proc.Limits),
 			Lock:   lock, LogDir: rd.LogDir(), Output: proc.Output, Settings: reconcile.SettingsOf(rd.Part, proc, rd.LogMax),
-			Notify: speaksNotify(proc), Watchdog: watchdogOf(proc),
+			Notify: usesNotify(proc), Watchdog: watchdogOf(proc),
 		}
 		start.PreStop = keeperPreStop(proc, f)
 		r.Starts[proc.Name] = start
@@ -283,8 +283,8 @@ func (rd Renderer) MountSource(m spec.Mount, dirs map[string]volumes.Dir) (strin
 	return "", false
 }
 
-// speaksNotify reports whether one of the process's probes uses sd_notify.
-func speaksNotify(p spec.Process) bool {
+// usesNotify reports whether one of the process's probes uses sd_notify.
+func usesNotify(p spec.Process) bool {
 	return slices.ContainsFunc([]*spec.Probe{p.Startup, p.Readiness, p.Liveness}, func(x *spec.Probe) bool { return x != nil && x.Notify })
 }
 

@@ -23,19 +23,19 @@ import (
 // writeAll writes what was rendered: at a start every file, otherwise only those that render differently than last
 // time, because a program may have changed its own file since. A secret file is copied only once in an epoch.
 func (mb *Member) writeAll(r *render.Rendering, start bool) error {
-	mem, err := mb.Load()
+	saved, err := mb.Load()
 	if err != nil {
 		return err
 	}
-	changed := start && len(mem.Files) > 0
+	changed := start && len(saved.Files) > 0
 	if start {
-		mem.Files = map[string]string{}
+		saved.Files = map[string]string{}
 	}
-	if err := mb.rd.LoadSecretFiles(r, mem.Files); err != nil {
+	if err := mb.rd.LoadSecretFiles(r, saved.Files); err != nil {
 		return err
 	}
-	changed = changed || !r.Sources.Empty() && (start || mem.Secrets.Epoch != r.Sources.Epoch)
-	if err := errors.Join(mb.notePlaceholders(r, mem.Placeholders), mb.rd.MakeCovers()); err != nil {
+	changed = changed || !r.Sources.Empty() && (start || saved.Secrets.Epoch != r.Sources.Epoch)
+	if err := errors.Join(mb.notePlaceholders(r, saved.Placeholders), mb.rd.MakeCovers()); err != nil {
 		return err
 	}
 	if start {
@@ -51,13 +51,13 @@ func (mb *Member) writeAll(r *render.Rendering, start bool) error {
 	wrote := map[string]bool{} // by place
 	for _, f := range lastOfEachPlace(r.Files) {
 		key := f.Place()
-		if sum, have := mem.Files[key]; have && (f.From != "" || sum == f.Sum()) || f.StartOnly && !start {
+		if sum, have := saved.Files[key]; have && (f.From != "" || sum == f.Sum()) || f.StartOnly && !start {
 			continue
 		}
 		if wrote[key], err = f.Put(); err != nil {
 			return render.WriteFailure(f.Name, err)
 		}
-		mem.Files[key] = f.Sum()
+		saved.Files[key] = f.Sum()
 		changed = true
 	}
 	if err := mb.pruneFiles(r.Files, wrote); err != nil {
@@ -69,7 +69,7 @@ func (mb *Member) writeAll(r *render.Rendering, start bool) error {
 	if !changed {
 		return nil
 	}
-	return mb.Save(func(m *SavedState) { m.Files, m.Secrets = mem.Files, r.Sources })
+	return mb.Save(func(m *SavedState) { m.Files, m.Secrets = saved.Files, r.Sources })
 }
 
 // lastOfEachPlace drops the files that a later one replaces.
@@ -91,11 +91,11 @@ func (mb *Member) SecretSources() (render.SecretSources, error) {
 	if !render.HasSecrets(mb.part.Template) {
 		return render.SecretSources{}, nil
 	}
-	mem, err := mb.Load()
-	if err != nil || mem.Secrets.Epoch != mb.part.Member.Epoch {
+	saved, err := mb.Load()
+	if err != nil || saved.Secrets.Epoch != mb.part.Member.Epoch {
 		return render.SecretSources{}, err
 	}
-	return mem.Secrets, nil
+	return saved.Secrets, nil
 }
 
 // pruneFiles removes from the member's volumes the files that supd wrote and that the definition no longer has, unless

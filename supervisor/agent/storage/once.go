@@ -9,7 +9,7 @@ import (
 
 // Histories reads the history of each of the member's volumes.
 func (mb *Member) Histories() ([]reconcile.VolumeHistory, error) {
-	mem, err := mb.Load()
+	saved, err := mb.Load()
 	if err != nil {
 		return nil, err
 	}
@@ -19,7 +19,7 @@ func (mb *Member) Histories() ([]reconcile.VolumeHistory, error) {
 		if err != nil {
 			return nil, err
 		}
-		if l.Used && len(l.Beside) == 0 && mb.stillInit(mem) {
+		if l.Used && len(l.Beside) == 0 && mb.stillInit(saved) {
 			l.Used = false // its content was left by the step that has not succeeded yet
 		}
 		all = append(all, reconcile.VolumeHistory{Template: vol.Template, Name: vol.Name(), Added: vol.Added, Life: l})
@@ -28,8 +28,8 @@ func (mb *Member) Histories() ([]reconcile.VolumeHistory, error) {
 }
 
 // stillInit reports whether a once step was tried and has not succeeded yet.
-func (mb *Member) stillInit(mem *SavedState) bool {
-	return slices.ContainsFunc(mb.part.Template.Init, func(s spec.InitStep) bool { return s.Once && mem.Attempts[s.Name] > 0 })
+func (mb *Member) stillInit(saved *SavedState) bool {
+	return slices.ContainsFunc(mb.part.Template.Init, func(s spec.InitStep) bool { return s.Once && saved.Attempts[s.Name] > 0 })
 }
 
 // MarkUsed records in the member's volumes that its processes are about to use them.

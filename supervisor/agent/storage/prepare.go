@@ -61,16 +61,16 @@ func (mb *Member) Adopt(ctx context.Context) (*render.Rendering, *SavedState, er
 	if err := mb.writeAll(r, false); err != nil {
 		return nil, nil, err
 	}
-	mem, err := mb.Load()
+	saved, err := mb.Load()
 	if err != nil {
 		return nil, nil, err
 	}
-	if mem.Start == nil || mem.Start.Epoch != mb.part.Member.Epoch { // an older supd has started it
+	if saved.Start == nil || saved.Start.Epoch != mb.part.Member.Epoch { // an older supd has started it
 		if err := mb.Save(func(m *SavedState) { m.Start = mb.RunningMember() }); err != nil {
 			return nil, nil, err
 		}
 	}
-	return r, mem, nil
+	return r, saved, nil
 }
 
 // RenderAgain renders a prepared member without creating anything.

@@ -88,8 +88,8 @@ func (mb *Member) sweep() error {
 
 // Clean removes the run directory and the placeholders of a member that is gone from this node. Its logs stay.
 func (mb *Member) Clean(ctx context.Context) error {
-	if mem, err := mb.Load(); err == nil { // without the saved state they stay
-		defer mb.removePlaceholders(ctx, mem.Placeholders)
+	if saved, err := mb.Load(); err == nil { // without the saved state they stay
+		defer mb.removePlaceholders(ctx, saved.Placeholders)
 	}
 	if err := removeVia(render.RunDir(mb.o.DataDir), mb.rd.Dir()); err != nil {
 		return fmt.Errorf("cannot remove the run directory of member %s: %w", mb.part.Key, err)

@@ -22,9 +22,9 @@ type trash struct {
 	busyUntil map[string]time.Time
 	failures  map[string]int
 
-	found  string    // the recovery that findUnknown last ran for
-	findAt time.Time // earliest retry of findUnknown
-	lookAt time.Time // next check of the pool
+	found   string    // the recovery that findUnknown last ran for
+	findAt  time.Time // earliest retry of findUnknown
+	checkAt time.Time // next check of the pool
 
 	strayed string    // the cluster that findStrays last ran for
 	strayAt time.Time // earliest retry of findStrays
@@ -32,20 +32,20 @@ type trash struct {
 
 // The pool's disk may be mounted, or lost, at any time.
 const (
-	lookAgain    = time.Minute
-	lookTroubled = 5 * time.Second
+	poolCheckPeriod = time.Minute
+	poolRetryPeriod = 5 * time.Second
 )
 
 // checkPool checks, when due, whether the pool is available, and returns the time until the next check.
-func (t *trash) look(now time.Time) time.Duration {
-	if !now.Before(t.lookAt) {
+func (t *trash) checkPool(now time.Time) time.Duration {
+	if !now.Before(t.checkAt) {
 		t.o.Pool.Look()
-		t.lookAt = now.Add(lookAgain)
+		t.checkAt = now.Add(poolCheckPeriod)
 		if t.o.Pool.Trouble() != "" {
-			t.lookAt = now.Add(lookTroubled)
+			t.checkAt = now.Add(poolRetryPeriod)
 		}
 	}
-	return t.lookAt.Sub(now)
+	return t.checkAt.Sub(now)
 }
 
 func (t *trash) run(ctx context.Context) error {
@@ -59,7 +59,7 @@ func (t *trash) run(ctx context.Context) error {
 		}
 		changed := t.o.Views.Changed()
 		v, now := t.o.Views.View(), time.Now()
-		sleep := t.look(now)
+		sleep := t.checkPool(now)
 		ready := t.o.Lease.Fresh(v)
 		fresh := ready.Caught && !ready.Forgotten
 		if !fresh {

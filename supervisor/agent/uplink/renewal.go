@@ -51,7 +51,7 @@ func (r *renewal) good(now time.Duration) bool {
 }
 
 func (r *renewal) run(ctx context.Context) error {
-	failures, said := 0, ""
+	failures, lastErr := 0, ""
 	var again <-chan time.Time
 	for {
 		select {
@@ -68,11 +68,11 @@ func (r *renewal) run(ctx context.Context) error {
 			if failures > 0 {
 				r.log.Info("the keeper is accepting lease renewals again")
 			}
-			failures, said, again = 0, "", nil
+			failures, lastErr, again = 0, "", nil
 			continue
 		}
-		if err.Error() != said {
-			said = err.Error()
+		if err.Error() != lastErr {
+			lastErr = err.Error()
 			r.log.Warn("failed to renew the keeper's lease, will retry. Fenced members cannot start, and running ones stop when the current lease expires", "err", err)
 		}
 		failures++

@@ -332,13 +332,13 @@ func (r *Reporter) due(v *state.View, now time.Time) (*state.Report, time.Durati
 		if reworded := s.reworded(v, k, r.o.Node, now); !reworded && !s.unreported(v, k, r.o.Node, run, now) {
 			s.since = time.Time{}
 		} else {
-			say := state.MemberReport{Namespace: k.Namespace, Set: k.Set, Ordinal: k.Ordinal, Seen: s.obs}
+			current := state.MemberReport{Namespace: k.Namespace, Set: k.Set, Ordinal: k.Ordinal, Seen: s.obs}
 			if gap, ok := s.obs.Gap(s.known(v, k, run)); ok {
-				before := say
+				before := current
 				before.Seen = gap
 				rep.Members = append(rep.Members, before)
 			}
-			rep.Members = append(rep.Members, say)
+			rep.Members = append(rep.Members, current)
 			note(s.since, s.hold(v, k))
 		}
 	}
