@@ -118,7 +118,7 @@ func (l *Lease) takenBack() {
 	}
 	l.log.Warn("this node was unforgotten, resuming the members that are still assigned to it", "forgotten", was)
 	if err := os.Remove(filepath.Join(l.o.DataDir, ForgottenFile)); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		l.log.Error("failed to remove "+ForgottenFile+", will check with the cluster again at the next start", "err", err)
+		l.log.Error("failed to remove forgotten.json, will check with the cluster again at the next start", "err", err)
 	}
 }
 
