@@ -26,13 +26,13 @@ type Account struct {
 	Index     uint64    `json:"index"`
 }
 
-// Expired reports whether the account's time is over.
+// Expired reports whether the account has expired.
 func (a *Account) Expired(now time.Time) bool { return !a.Expires.IsZero() && !now.Before(a.Expires) }
 
 // MaxAccounts bounds the accounts of a View, expired ones too.
 const MaxAccounts = 10_000
 
-// PutAccount makes an account. A name that is taken is refused, also an expired account's: it is to be revoked first.
+// PutAccount creates an account. It is refused if the name is in use, even by an expired account: revoke that first.
 type PutAccount struct {
 	Name       string    `json:"name"`
 	UID        string    `json:"uid"`
@@ -77,33 +77,33 @@ func (v *View) indexAccount(a *Account) {
 
 func (c *PutAccount) apply(t *tx) *spec.Error {
 	if err := spec.CheckAccount(c.Name, c.Role, c.Namespaces, c.Kind); err != nil {
-		return refuse("Invalid", "cannot make the account: %v", err)
+		return refuse("Invalid", "cannot create the account: %v", err)
 	}
 	if c.Hash == "" || (c.Kind == spec.AccountToken) != (c.Token != "") {
-		return refuse("Invalid", "cannot make account %s: a token has an id and a hash, a certificate only a hash", c.Name)
+		return refuse("Invalid", "cannot create account %s: a token requires an ID and a hash, and a certificate requires only a hash", c.Name)
 	}
 	if t.Account(c.Name) != nil {
 		return &spec.Error{
 			Code: spec.CodeConflict, Reason: "AccountExists",
-			Message: "cannot make account " + c.Name + ": there is one of that name; take another, or first: supctl auth revoke " + c.Name,
+			Message: "account " + c.Name + " already exists. Choose another name, or revoke the existing account first: supctl auth revoke " + c.Name,
 		}
 	}
 	if t.AccountByToken(c.Token) != nil {
-		return refuse("TokenTaken", "cannot make account %s: its token's id is another's; try again", c.Name)
+		return refuse("TokenTaken", "cannot create account %s: another account has the same token ID. Try again", c.Name)
 	}
 	if t.accounts.Len() >= MaxAccounts {
-		return refuse("TooManyAccounts", "cannot make account %s: there are %d, as many as may be; revoke some that are not used", c.Name, MaxAccounts)
+		return refuse("TooManyAccounts", "cannot create account %s: the cluster has reached the limit of %d accounts. Revoke unused accounts first", c.Name, MaxAccounts)
 	}
 	t.indexAccount(&Account{
 		Name: c.Name, UID: c.UID, Role: c.Role, Namespaces: c.Namespaces, Kind: c.Kind, Token: c.Token, Hash: c.Hash,
 		Expires: c.Expires.UTC(), CreatedAt: t.now, CreatedBy: t.e.Who, Index: t.Index,
 	})
 	t.changed, t.created = true, true
-	until := "for good"
+	until := "never expires"
 	if !c.Expires.IsZero() {
-		until = "until " + c.Expires.UTC().Format(time.RFC3339)
+		until = "expires at " + c.Expires.UTC().Format(time.RFC3339)
 	}
-	t.event("", "account/"+c.Name, "Created", "the account is %s of %s, by %s, %s", c.Role, namespacesWord(c.Namespaces), c.Kind, until)
+	t.event("", "account/"+c.Name, "Created", "account created with role %s in %s. Its %s %s", c.Role, namespacesWord(c.Namespaces), c.Kind, until)
 	return nil
 }
 
@@ -112,6 +112,9 @@ func namespacesWord(list []string) string {
 		return "all namespaces"
 	}
 	word := "namespace " + list[0]
+	if len(list) > 1 {
+		word = "namespaces " + list[0]
+	}
 	for _, ns := range list[1:] {
 		word += ", " + ns
 	}
@@ -127,6 +130,6 @@ func (c *RevokeAccount) apply(t *tx) *spec.Error {
 	if a.Token != "" {
 		del(t, &t.byToken, a.Token)
 	}
-	t.event("", "account/"+c.Name, "Revoked", "the account, %s of %s, is refused from now on", a.Role, namespacesWord(a.Namespaces))
+	t.event("", "account/"+c.Name, "Revoked", "account revoked. It had role %s in %s", a.Role, namespacesWord(a.Namespaces))
 	return nil
 }

@@ -11,7 +11,7 @@ import (
 // AddressRange is a range from which members get their own addresses. Its zero value contains none.
 type AddressRange struct {
 	netip.Prefix
-	// Skip is how many addresses at the start are not for members. Neither is the last one.
+	// Skip is the number of addresses at the start that members cannot use. They cannot use the last address either.
 	Skip int
 }
 

@@ -8,8 +8,8 @@ import (
 	"supd/supervisor/spec"
 )
 
-// Apply makes the next View from a log entry. It never fails: an entry whose conditions no longer hold leaves the View
-// as it was, except for its Index, and says why in Result.Err. Index must be greater than v.Index.
+// Apply computes the next View from a log entry. It never fails: an entry whose conditions no longer hold leaves the
+// View unchanged, except for its Index, and Result.Err has the reason. index must be greater than v.Index.
 func (v *View) Apply(index uint64, e Entry) (*View, Result) {
 	t := &tx{View: *v, e: e, now: e.At.UTC()}
 	if t.now.Before(v.Cluster.Now) {
@@ -44,7 +44,7 @@ type tx struct {
 
 func (t *tx) apply() *spec.Error {
 	if _, first := t.e.Cmd.(*InitCluster); !first && t.Cluster.ID == "" {
-		return refuse(spec.ReasonNoCluster, "the cluster has not been formed yet")
+		return refuse(spec.ReasonNoCluster, "the cluster has not been initialized yet")
 	}
 	if err := t.checkFrozen(); err != nil {
 		return err
@@ -52,21 +52,21 @@ func (t *tx) apply() *spec.Error {
 	return t.e.Cmd.apply(t)
 }
 
-// timeForm is how events write a time.
+// timeForm is the time format used in events.
 const timeForm = "2006-01-02 15:04:05 MST"
 
-// refuse says that a rule forbids it.
+// refuse returns the error for a command that a rule forbids.
 func refuse(reason, format string, args ...any) *spec.Error {
 	return &spec.Error{Code: spec.CodeRefused, Reason: reason, Message: fmt.Sprintf(format, args...)}
 }
 
-// stale says that the sender looked at something that has changed since.
+// stale returns the error for a command that was computed from state that has since changed.
 func stale(format string, args ...any) *spec.Error {
 	return &spec.Error{Code: spec.CodeConflict, Reason: "Stale", Message: fmt.Sprintf(format, args...)}
 }
 
 func notFound(kind, ns, name string) *spec.Error {
-	message := fmt.Sprintf("there is no %s %s", kind, name)
+	message := fmt.Sprintf("%s %s not found", kind, name)
 	if ns != "-" { // "-" is for kinds without a namespace
 		message += " in namespace " + ns
 	}
@@ -77,7 +77,7 @@ func notFound(kind, ns, name string) *spec.Error {
 func notAbsent(kind string, m spec.Meta) *spec.Error {
 	return &spec.Error{
 		Code: spec.CodeConflict, Reason: "VersionConflict",
-		Message: fmt.Sprintf("cannot create %s %s: it exists, with resourceVersion %d", kind, m.Name, m.ResourceVersion),
+		Message: fmt.Sprintf("cannot create %s %s: it already exists (resourceVersion %d)", kind, m.Name, m.ResourceVersion),
 	}
 }
 
@@ -88,7 +88,7 @@ func checkVersion(kind, name string, asked, have uint64) *spec.Error {
 	}
 	return &spec.Error{
 		Code: spec.CodeConflict, Reason: "VersionConflict",
-		Message: fmt.Sprintf("%s %s has resourceVersion %d, not %d: it was changed since it was read; read it again", kind, name, have, asked),
+		Message: fmt.Sprintf("%s %s was modified after you read it (its resourceVersion is %d, not %d). Get the latest version and try again", kind, name, have, asked),
 	}
 }
 
@@ -111,12 +111,12 @@ func del[T any](t *tx, tab *table[T], k string) {
 	}
 }
 
-// event notes a change. Object is "kind/name".
+// event records a normal event. object is "kind/name".
 func (t *tx) event(ns, object, reason, format string, args ...any) {
 	t.note(false, ns, object, reason, fmt.Sprintf(format, args...))
 }
 
-// warn notes a change that somebody should look at.
+// warn records an event that needs an operator's attention.
 func (t *tx) warn(ns, object, reason, format string, args ...any) {
 	t.note(true, ns, object, reason, fmt.Sprintf(format, args...))
 }

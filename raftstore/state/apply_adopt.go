@@ -6,8 +6,7 @@ import (
 	"supd/supervisor/spec"
 )
 
-// RunningMember is a member that runs with an epoch that the log did not give, as its node knows
-// it from its start.
+// RunningMember is a member that runs with an epoch that is not in the log, as its node recorded it at the start.
 type RunningMember struct {
 	Namespace string         `json:"namespace"`
 	Set       string         `json:"set"`
@@ -27,14 +26,14 @@ type Epochs struct {
 	UpTo  uint64 `json:"upTo"`
 }
 
-// LostEpoch reports whether an epoch was given in a part of the log that is lost.
+// LostEpoch reports whether an epoch was issued in a lost part of the log.
 func (c *Cluster) LostEpoch(epoch uint64) bool {
 	return c.Lost != nil && epoch > c.Lost.After && epoch <= c.Lost.UpTo
 }
 
 // adopt records a member that runs with an epoch from the lost part of the log, so that it need not be stopped. That is
-// safe because an epoch was given only when all lower ones were over: the process with the highest epoch is the member,
-// and has the newest directories. A process that is not adopted is stopped by its node.
+// safe because an epoch was issued only after all lower ones had ended: the process with the highest epoch is the
+// member, and has the newest directories. A process that is not adopted is stopped by its node.
 func (t *tx) adopt(node string, r RunningMember) {
 	s, old := t.Set(r.Namespace, r.Set), t.Member(r.Namespace, r.Set, r.Ordinal)
 	switch {
@@ -44,7 +43,7 @@ func (t *tx) adopt(node string, r RunningMember) {
 		return
 	}
 	if why := t.whyNotAdopt(s, node, r); why != "" {
-		t.warn(r.Namespace, "member/"+old.Name(), "NotAdopted", "it runs on node %s with epoch %d of the lost part of the log, and is stopped: %s", node, r.Epoch, why)
+		t.warn(r.Namespace, "member/"+old.Name(), "NotAdopted", "cannot adopt the instance running on node %s with epoch %d from the lost part of the Raft log, so it will be stopped: %s", node, r.Epoch, why)
 		return
 	}
 	for _, f := range r.Volumes {
@@ -57,7 +56,7 @@ func (t *tx) adopt(node string, r RunningMember) {
 	m.Seen, m.WasAvailable, m.Probes, m.Trying = Observation{}, false, 0, false
 	t.keepIdentity(&m)
 	t.saveMember(&m)
-	t.event(r.Namespace, "member/"+m.Name(), "Adopted", "it runs on node %s with epoch %d, given in the lost part of the log, and runs on", node, r.Epoch)
+	t.event(r.Namespace, "member/"+m.Name(), "Adopted", "adopted the instance running on node %s with epoch %d from the lost part of the Raft log. It keeps running", node, r.Epoch)
 }
 
 // whyNotAdopt returns why a running member cannot be adopted as it is, or "".
@@ -73,19 +72,19 @@ func (t *tx) whyNotAdopt(s *Set, node string, r RunningMember) string {
 	used := map[string]bool{}
 	for _, vol := range t.MemberVolumes(r.Namespace, r.Set, r.Ordinal) {
 		if vol.LastEpoch > r.Epoch {
-			return "it was started later, with epoch " + strconv.FormatUint(vol.LastEpoch, 10) + ", on node " + vol.Node
+			return "the member was started more recently on node " + vol.Node + ", with epoch " + strconv.FormatUint(vol.LastEpoch, 10)
 		}
 	}
 	for _, f := range r.Volumes {
 		used[f.Template] = true
 		if vol := t.volumeOf(f.UID); vol != nil && (vol.Node != node || vol.Phase == spec.VolumeReleasing) {
-			return "its directory " + vol.Name() + " is " + vol.Phase + " on node " + vol.Node
+			return "its volume " + vol.Name() + " is " + vol.Phase + " on node " + vol.Node
 		}
 	}
 	for _, vs := range t.SlotVolumes(s, r.Ordinal) {
 		vol := t.Volume(r.Namespace, spec.VolumeName(vs.Name, r.Set, r.Ordinal))
 		if vol == nil || !used[vs.Name] && vol.Node != node {
-			return "it has no directory " + vs.Name + " there, which the definition asks for"
+			return "the definition requires volume " + vs.Name + ", which does not exist on that node"
 		}
 	}
 	return ""

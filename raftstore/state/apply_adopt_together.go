@@ -22,7 +22,7 @@ func (t *tx) adoptTogether(vol *Volume) *spec.Error {
 	switch {
 	case m == nil || !t.inDefinition(vol) || t.unreserveForAdoption(m):
 	case m.Wish == WishGone || m.Left(): // if the removal were cancelled, the member would start on a retained directory
-		return refuse(spec.ReasonVolumeInUse, "cannot adopt volume %s while %s is being removed. Adopt it when the member is gone", vol.Name(), m.Name())
+		return refuse(spec.ReasonVolumeInUse, "cannot adopt volume %s while member %s is being removed. Try again after the removal has finished", vol.Name(), m.Name())
 	default:
 		return t.replaceVolumes(m, group)
 	}
@@ -34,7 +34,7 @@ func (t *tx) adoptTogether(vol *Volume) *spec.Error {
 	return nil
 }
 
-// unreserveForAdoption removes the record of a member for which nothing was made yet, and reports whether it did. The
+// unreserveForAdoption removes the record of a member that has no directories yet, and reports whether it did. The
 // planner then reserves the ordinal again, where the adopted directories are.
 func (t *tx) unreserveForAdoption(m *Member) bool {
 	own := t.MemberVolumes(m.Namespace, m.Set, m.Ordinal)
@@ -53,7 +53,7 @@ func (t *tx) replaceVolumes(m *Member, group []*Volume) *spec.Error {
 		}
 	}
 	if !m.ended() && !slices.ContainsFunc(group, func(v *Volume) bool { return !v.Taken }) {
-		return nil // it is under way already
+		return nil // already in progress
 	}
 	for _, earlier := range t.takenVolumes(m) {
 		if earlier.Node != group[0].Node || !earlier.spare() || hasTemplate(group, earlier.Template) {
@@ -64,7 +64,7 @@ func (t *tx) replaceVolumes(m *Member, group []*Volume) *spec.Error {
 		t.markTaken(v, true)
 	}
 	if obstacle := t.adoptionObstacle(m); obstacle != "" {
-		return refuse(spec.ReasonVolumesApart, "cannot adopt volume %s: %s. To start %s without that directory, scale the set down, release the directory (supctl volume release NAME), adopt this one, and scale up again",
+		return refuse(spec.ReasonVolumesApart, "cannot adopt volume %s: %s. To start %s without the conflicting volume, scale the set down, release that volume (supctl volume release NAME), retry the adoption, and scale back up",
 			group[0].Name(), obstacle, m.Name())
 	}
 	if m.ended() {
@@ -100,23 +100,23 @@ func (t *tx) adoptionObstacle(m *Member) string {
 	taken := t.takenVolumes(m)
 	node := taken[0].Node
 	if n := t.Node(node); n == nil || n.State == spec.NodeLost {
-		return "node " + node + " is gone or Lost"
+		return "node " + node + " is Lost or no longer in the cluster"
 	}
 	for _, v := range taken {
 		switch own := t.Volume(v.Namespace, v.ClaimName()); {
 		case !v.spare():
-			return "the directory " + v.Name() + " was released"
+			return "volume " + v.Name() + " was released"
 		case v.Node != node:
-			return "the adopted directories are on different nodes"
+			return "the adopted volumes are on different nodes"
 		case !t.inDefinition(v):
-			return "the definition no longer has the volume " + v.Template
+			return "the definition no longer includes volume " + v.Template
 		case own != nil && (own.Member() != v.Member() || own.Phase == spec.VolumeReleasing):
-			return fmt.Sprintf("the name %s belongs to a directory of %s, which is %s", own.Name(), own.Member(), own.Phase)
+			return fmt.Sprintf("the name %s is in use by a %s volume of member %s", own.Name(), own.Phase, own.Member())
 		}
 	}
 	for _, own := range t.MemberVolumes(m.Namespace, m.Set, m.Ordinal) {
 		if own.Node != node && !hasTemplate(taken, own.Template) {
-			return fmt.Sprintf("%s also needs %s, which is on node %s, and no directory on node %s replaces it", m.Name(), own.Name(), own.Node, node)
+			return fmt.Sprintf("member %s also needs volume %s, which is on node %s and has no replacement on node %s", m.Name(), own.Name(), own.Node, node)
 		}
 	}
 	return ""
@@ -144,10 +144,10 @@ func (t *tx) cancelAdoption(m *Member, why string) {
 	for _, v := range taken {
 		t.markTaken(v, false)
 	}
-	t.warn(m.Namespace, "member/"+m.Name(), "NotAdopted", "it keeps its present directories and does not get %s: %s", strings.Join(namesOf(taken), ", "), why)
+	t.warn(m.Namespace, "member/"+m.Name(), "NotAdopted", "cancelled the adoption of %s: %s. The member keeps its current volumes", strings.Join(namesOf(taken), ", "), why)
 }
 
-// takenVolumes returns the directories that m is to get when it has stopped.
+// takenVolumes returns the directories that m will get once it has stopped.
 func (v *View) takenVolumes(m *Member) []*Volume {
 	return slices.DeleteFunc(v.ordinalVolumes(m.Namespace, m.Set, m.Ordinal), func(vol *Volume) bool { return !vol.Taken })
 }

@@ -6,6 +6,7 @@ import (
 	"net"
 	"net/netip"
 	"slices"
+	"strings"
 	"time"
 
 	"supd/supervisor/spec"
@@ -13,10 +14,10 @@ import (
 
 func (c *InitCluster) apply(t *tx) *spec.Error {
 	if t.Cluster.ID != "" {
-		return refuse(spec.ReasonClusterExists, "the cluster %s has been formed already", t.Cluster.ID)
+		return refuse(spec.ReasonClusterExists, "cluster %s is already initialized", t.Cluster.ID)
 	}
 	if c.ID == "" || c.Zone == "" {
-		return refuse("Invalid", "a cluster needs an id and a zone")
+		return refuse("Invalid", "a cluster requires an ID and a DNS zone")
 	}
 	t.Cluster.ID, t.Cluster.Incarnation = c.ID, c.Incarnation
 	t.Cluster.Plan, t.Cluster.PlanCIDR, t.Cluster.Zone = c.Plan, c.PlanCIDR, c.Zone
@@ -24,7 +25,7 @@ func (c *InitCluster) apply(t *tx) *spec.Error {
 	t.Cluster.CreatedAt = t.now
 	t.Cluster.Restricted = c.Restricted
 	t.changed, t.created = true, true
-	t.event("", "cluster/"+c.ID, "Formed", "the cluster was formed; address plan %s %s", c.Plan, c.PlanCIDR)
+	t.event("", "cluster/"+c.ID, "Formed", "cluster initialized with address plan %s", strings.TrimSpace(c.Plan+" "+c.PlanCIDR))
 	return nil
 }
 
@@ -34,56 +35,56 @@ func (c *SetStopping) apply(t *tx) *spec.Error {
 	}
 	t.Cluster.Stopping = c.Stopping
 	if c.Stopping {
-		t.event("", "cluster/"+t.Cluster.ID, spec.ReasonStopping, "all members are stopped in order, until the next start")
+		t.event("", "cluster/"+t.Cluster.ID, spec.ReasonStopping, "stopping all members in order. They stay stopped until the cluster starts again")
 	} else {
-		t.event("", "cluster/"+t.Cluster.ID, spec.ReasonStarting, "members are started again")
+		t.event("", "cluster/"+t.Cluster.ID, spec.ReasonStarting, "starting members again after the cluster shutdown")
 	}
 	return nil
 }
 
 func (c *NoteTransfer) apply(t *tx) *spec.Error {
 	if c.From == "" {
-		return refuse("Invalid", "a transfer of leadership needs the node that leads")
+		return refuse("Invalid", "a leadership transfer requires the name of the current leader")
 	}
 	to := "node " + c.To
 	if c.To == "" {
 		to = "another voter"
 	}
-	t.event("", "cluster/"+t.Cluster.ID, "LeaderTransfer", "node %s, which leads, is to hand leadership to %s", c.From, to)
+	t.event("", "cluster/"+t.Cluster.ID, "LeaderTransfer", "transferring leadership from node %s to %s", c.From, to)
 	return nil
 }
 
 func (c *NoteLease) apply(t *tx) *spec.Error {
 	switch {
 	case c.Lease <= 0:
-		return refuse("Invalid", "a lease of %s is none", c.Lease)
+		return refuse("Invalid", "invalid lease duration %s: it must be positive", c.Lease)
 	case c.IfLease != t.Cluster.Lease:
-		return stale("the longest lease is %s, not %s", t.Cluster.Lease, c.IfLease)
+		return stale("the maximum lease duration is now %s, not %s", t.Cluster.Lease, c.IfLease)
 	case c.Lease == t.Cluster.Lease:
 		return nil
 	}
 	t.Cluster.Lease = c.Lease
-	t.event("", "cluster/"+t.Cluster.ID, "LeaseChanged", "no node's lease is longer than %s from now on", c.Lease)
+	t.event("", "cluster/"+t.Cluster.ID, "LeaseChanged", "the maximum lease duration is now %s", c.Lease)
 	return nil
 }
 
 // OldCopy is the reason for refusing a node whose data directory is an older copy.
 const OldCopy = "OldCopy"
 
-// NodeCopied is the reason for refusing a machine that claims to be a node which runs on another machine.
+// NodeCopied is the reason for refusing a host that claims to be a node which runs on another host.
 const NodeCopied = "NodeCopied"
 
 func (c *RegisterNode) apply(t *tx) *spec.Error {
 	n := c.Node
 	if n.Name == "" || n.ID == "" || n.Run == "" {
-		return refuse("Invalid", "a node needs a name, an id and a run")
+		return refuse("Invalid", "a node registration requires a name, an ID and a run ID")
 	}
 	if f := t.Cluster.Forgot(n.ID); f != nil {
 		return forgotten(n.Name, f)
 	}
 	old := t.Node(n.Name)
 	if old != nil && old.ID != n.ID {
-		return refuse(spec.ReasonNameTaken, "the name %s belongs to node id %s, not %s: give this node another name, or bring the old data directory back",
+		return refuse(spec.ReasonNameTaken, "the node name %s is in use by node ID %s, but this node has ID %s. Give this node a different name, or restore its original data directory",
 			n.Name, old.ID, n.ID)
 	}
 	if err := t.checkMachine(&n); err != nil {
@@ -99,14 +100,14 @@ func (c *RegisterNode) apply(t *tx) *spec.Error {
 		return err
 	}
 	if n.Worker || old != nil && old.Worker {
-		n.Worker, n.Labels = true, nil // with labels of its own choice it could attract any member
+		n.Worker, n.Labels = true, nil // if it could choose its labels, it could attract any member
 		if c.StandardLabels {
 			n.Labels = standardLabels(&c.Node)
 		}
 	}
 	n.Seq, n.Index, n.EvictedAt = 0, 0, time.Time{}
 	if old == nil {
-		if err := t.Cluster.CheckNoRotation("take node " + n.Name + " in"); err != nil {
+		if err := t.Cluster.CheckNoRotation("add node " + n.Name); err != nil {
 			return err
 		}
 		n.State, n.Since, n.Created, n.Generation, n.Cordoned = spec.NodeReady, t.now, t.now, 1, false
@@ -118,8 +119,8 @@ func (c *RegisterNode) apply(t *tx) *spec.Error {
 		return nil
 	}
 	if n.Life > 0 && n.Life < old.Life {
-		return refuse(OldCopy, "node %s (id %s) comes with an older copy of its data directory: it was started %d times by that, and the cluster knows of %d; "+
-			"stop supd there, supd recover --rejoin, start supd", n.Name, n.ID, n.Life, old.Life)
+		return refuse(OldCopy, "node %s (ID %s) is running on an outdated copy of its data directory: its start counter is %d, but the cluster has recorded %d. "+
+			"On that host, stop supd, run supd recover --rejoin and then start supd again", n.Name, n.ID, n.Life, old.Life)
 	}
 	n.Life = max(n.Life, old.Life)
 	n.State, n.Since, n.Created, n.Cordoned = old.State, old.Since, old.Created, old.Cordoned
@@ -146,7 +147,7 @@ func (c *Cluster) CheckHostIP(node, ip string) *spec.Error {
 	if !c.Pool.Contains(ip) {
 		return nil
 	}
-	return refuse(spec.ReasonAddressInUse, "node %s has the address %s, which is set aside for members (%s): give the host another", node, ip, c.Pool.IPv4)
+	return refuse(spec.ReasonAddressInUse, "node %s has address %s, which is in the address pool for members (%s). Give the host an address outside the pool", node, ip, c.Pool.IPv4)
 }
 
 // standardLabels returns the labels that every node has, for a worker. It cannot choose its host name.
@@ -166,8 +167,8 @@ func sameNode(a, b Node) bool {
 	return maps.Equal(la, lb) && fmt.Sprint(a) == fmt.Sprint(b)
 }
 
-// HidesMembers reports whether members that use the node's address can't be reached from other machines, though the
-// node itself can: its host_ip is a loopback address.
+// HidesMembers reports whether other hosts can reach the node but not the members that use its address, because its
+// host_ip is a loopback address.
 func (n *Node) HidesMembers() bool {
 	own, err := netip.ParseAddr(n.HostIP)
 	at, rerr := netip.ParseAddrPort(n.Raft)
@@ -176,19 +177,19 @@ func (n *Node) HidesMembers() bool {
 
 // HostIPAdvice tells the operator how to fix a node for which HidesMembers is true.
 func (n *Node) HostIPAdvice() string {
-	host, _, _ := net.SplitHostPort(n.Raft) // HidesMembers has read it
-	return fmt.Sprintf("members on node %s have the address %s, which no other machine reaches: set host_ip: %s in the configuration there "+
-		"and restart its supd; they get the address when they next start", n.Name, n.HostIP, host)
+	host, _, _ := net.SplitHostPort(n.Raft) // HidesMembers has parsed it
+	return fmt.Sprintf("members on node %s use address %s, which other hosts cannot reach. Set host_ip: %s in that node's configuration "+
+		"and restart supd there. Members get the new address the next time they start", n.Name, n.HostIP, host)
 }
 
-// checkMachine keeps a cluster whose members live on loopback addresses on one machine.
+// checkMachine confines a cluster whose members use loopback addresses to one host.
 func (t *tx) checkMachine(n *Node) *spec.Error {
 	if t.Cluster.Plan != spec.PlanLoopback {
 		return nil
 	}
 	for other := range t.Nodes() {
 		if other.Name != n.Name && other.Machine != n.Machine {
-			return refuse("LoopbackPlan", "node %s is on another machine: this cluster gives its members loopback addresses, which only one machine can reach; form a cluster with address_plan: none", n.Name)
+			return refuse("LoopbackPlan", "node %s is on a different host, but this cluster gives its members loopback addresses, which other hosts cannot reach. To use several hosts, create a cluster with address_plan: none", n.Name)
 		}
 	}
 	return nil
@@ -210,10 +211,10 @@ func (c *SetNode) apply(t *tx) *spec.Error {
 		return notFound("node", "-", c.Name)
 	}
 	if old.Generation != c.IfGeneration {
-		return stale("node %s has changed since", c.Name)
+		return stale("node %s was modified concurrently", c.Name)
 	}
 	if !NodeMayMove(old.State, c.State) || old.Evicted() && c.State == spec.NodeReady {
-		return refuse("IllegalMove", "node %s cannot go from %s to %s", c.Name, old.State, c.State)
+		return refuse("IllegalMove", "node %s cannot change state from %s to %s", c.Name, old.State, c.State)
 	}
 	n := *old
 	n.State, n.Since = c.State, t.now
@@ -238,11 +239,11 @@ func (c *CordonNode) apply(t *tx) *spec.Error {
 	t.saveNode(&n)
 	switch {
 	case c.Cordon:
-		t.event("", "node/"+c.Name, "Cordoned", "no new members are placed on node %s", c.Name)
+		t.event("", "node/"+c.Name, "Cordoned", "node %s was cordoned and accepts no new members", c.Name)
 	case old.Draining:
-		t.event("", "node/"+c.Name, "Uncordoned", "the drain of node %s is taken back: what was stopped for it starts again", c.Name)
+		t.event("", "node/"+c.Name, "Uncordoned", "node %s was uncordoned. Members that the drain stopped will start again", c.Name)
 	default:
-		t.event("", "node/"+c.Name, "Uncordoned", "new members may be placed on node %s", c.Name)
+		t.event("", "node/"+c.Name, "Uncordoned", "node %s was uncordoned and accepts new members again", c.Name)
 	}
 	return nil
 }

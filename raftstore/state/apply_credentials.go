@@ -7,7 +7,7 @@ import (
 )
 
 // NoteCA records the certificate of the cluster's CA, once, if InitCluster carried none. No node proposes it any more.
-// It stays because every Level counts its place in Commands.
+// It remains because every Level depends on its position in Commands.
 type NoteCA struct {
 	CA string `json:"ca"` // PEM; public
 }
@@ -22,39 +22,38 @@ type RotateGossipKey struct {
 
 func (*RotateGossipKey) traits() Traits { return administrative("RotateGossipKey") }
 
-// RotationPause is the least time between two rotations: nodes must have taken one key
-// into use before the next comes.
+// RotationPause is the minimum time between two rotations. Nodes must switch to one key before the next is introduced.
 const RotationPause = 2 * time.Minute
 
 func (c *NoteCA) apply(t *tx) *spec.Error {
 	if c.CA == "" {
-		return refuse("Invalid", "a CA needs a certificate")
+		return refuse("Invalid", "a CA certificate is required")
 	}
 	if t.Cluster.CA == c.CA {
 		return nil
 	}
 	if t.Cluster.CA != "" {
-		return refuse("OtherCA", "the cluster has a CA already, and keeps it")
+		return refuse("OtherCA", "the cluster already has a different CA")
 	}
 	t.Cluster.CA = c.CA
-	t.event("", "cluster/"+t.Cluster.ID, "CredentialsNoted", "the cluster's CA was noted")
+	t.event("", "cluster/"+t.Cluster.ID, "CredentialsNoted", "recorded the cluster's CA certificate")
 	return nil
 }
 
 func (c *RotateGossipKey) apply(t *tx) *spec.Error {
-	if err := t.Cluster.CheckNoRotation("change gossip's key"); err != nil {
+	if err := t.Cluster.CheckNoRotation("rotate the gossip key"); err != nil {
 		return err
 	}
 	if c.IfGeneration != t.Cluster.GossipKey {
-		return stale("gossip's key has been changed since: it is number %d", t.Cluster.GossipKey)
+		return stale("the gossip key was rotated concurrently and is now at generation %d", t.Cluster.GossipKey)
 	}
 	if next := t.Cluster.GossipKeyAt.Add(RotationPause); !t.Cluster.GossipKeyAt.IsZero() && t.now.Before(next) {
-		return refuse("TooSoon", "gossip's key was changed at %s: nodes are still taking it into use; try again at %s",
+		return refuse("TooSoon", "the gossip key was last rotated at %s, and nodes are still switching to it. Try again after %s",
 			t.Cluster.GossipKeyAt.Format(time.RFC3339), next.Format(time.RFC3339))
 	}
 	t.Cluster.GossipKey++
 	t.Cluster.GossipKeyAt = t.now
-	t.event("", "cluster/"+t.Cluster.ID, "GossipKeyRotated", "gossip changes to key number %d", t.Cluster.GossipKey)
+	t.event("", "cluster/"+t.Cluster.ID, "GossipKeyRotated", "rotated the gossip key to generation %d", t.Cluster.GossipKey)
 	return nil
 }
 

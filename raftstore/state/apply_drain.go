@@ -23,7 +23,7 @@ func (c *DrainNode) apply(t *tx) *spec.Error {
 	n.DrainWho, n.DrainWhy = t.e.Who, t.e.Why
 	n.Generation++
 	t.saveNode(&n)
-	t.event("", "node/"+c.Name, spec.ReasonDraining, "the members of node %s are stopped, within the budgets of their sets, and none is started there", c.Name)
+	t.event("", "node/"+c.Name, spec.ReasonDraining, "draining node %s. Its members will be stopped as each set's maxUnavailable allows, and no member will start there", c.Name)
 	return nil
 }
 
@@ -41,7 +41,7 @@ func (v *View) DrainLeft(node string) (out []*Member) {
 func (v *View) Drained(n *Node) bool { return n.Draining && len(v.DrainLeft(n.Name)) == 0 }
 
 // MayLeave reports whether a member that has run may be placed elsewhere: its node is draining and has reported it
-// stopped, and its set has no volumes. Any volume forbids it, because the node may have made a directory and not
+// stopped, and its set has no volumes. Any volume forbids it, because the node may have created a directory and not
 // reported it yet.
 func (v *View) MayLeave(s *Set, m *Member) bool {
 	n := v.Node(m.Node)
@@ -53,14 +53,14 @@ func (t *tx) checkDrain(m *Member, budget int) *spec.Error {
 	n := t.Node(m.Node)
 	switch {
 	case n == nil || !n.Draining:
-		return stale("node %s is not being drained any more", m.Node)
+		return stale("node %s is no longer being drained", m.Node)
 	case budget == 0:
-		return refuse("Invalid", "a stop for a drain needs a budget")
+		return refuse("Invalid", "stopping a member for a drain requires a maxUnavailable budget")
 	}
 	return nil
 }
 
-// maxLabels bounds what LabelNode gives to a node and takes off it, and what LabelSet gives to a set.
+// maxLabels limits the labels that LabelNode adds to or removes from a node, and those that LabelSet adds to a set.
 const maxLabels = 64
 
 func (c *LabelNode) apply(t *tx) *spec.Error {
@@ -93,7 +93,7 @@ func (c *LabelNode) apply(t *tx) *spec.Error {
 		return set || !own && !slices.Contains(old.Masked, k)
 	})
 	if len(n.Given)+len(n.Masked) > maxLabels {
-		return refuse("TooMany", "node %s would have %d labels set or taken off by command, %d are allowed", c.Name, len(n.Given)+len(n.Masked), maxLabels)
+		return refuse("TooMany", "node %s would have %d labels added or removed with supctl, but the limit is %d", c.Name, len(n.Given)+len(n.Masked), maxLabels)
 	}
 	n.Labels = n.Own
 	n.combineLabels()
@@ -106,8 +106,7 @@ func (c *LabelNode) apply(t *tx) *spec.Error {
 	return nil
 }
 
-// combineLabels makes Labels from Own, Given and Masked. Nothing given or masked
-// leaves Labels the node's own.
+// combineLabels computes Labels from Own, Given and Masked. If Given and Masked are empty, Labels stays as it is.
 func (n *Node) combineLabels() {
 	if len(n.Given) == 0 && len(n.Masked) == 0 {
 		n.Own, n.Given, n.Masked = nil, nil, nil
@@ -139,30 +138,30 @@ func (c *SetFrozen) apply(t *tx) *spec.Error {
 	t.Cluster.Frozen = nil
 	if c.Frozen {
 		t.Cluster.Frozen = &Freeze{Who: t.e.Who, Why: t.e.Why, Since: t.now}
-		t.warn("", "cluster/"+t.Cluster.ID, spec.ReasonFrozen, "nothing is started, stopped or placed until it is unfrozen; members run on")
+		t.warn("", "cluster/"+t.Cluster.ID, spec.ReasonFrozen, "cluster frozen. Members keep running, but none is started, stopped or assigned to a node until the cluster is unfrozen")
 		return nil
 	}
-	t.event("", "cluster/"+t.Cluster.ID, "Unfrozen", "all that waited goes on")
+	t.event("", "cluster/"+t.Cluster.ID, "Unfrozen", "cluster unfrozen. Pending changes will now proceed")
 	return nil
 }
 
-// checkFrozen refuses commands that would change members or directories at once while the cluster is frozen.
+// checkFrozen refuses commands that would immediately change members or directories while the cluster is frozen.
 func (t *tx) checkFrozen() *spec.Error {
 	f := t.Cluster.Frozen
 	if f == nil || t.e.Cmd.traits().WhenFrozen == Accepted {
 		return nil
 	}
-	return refuse(spec.ReasonFrozen, "the cluster is frozen %s; supctl cluster unfreeze lets it go on", f.Sentence())
+	return refuse(spec.ReasonFrozen, "the cluster is frozen %s. To unfreeze it, run: supctl cluster unfreeze", f.Sentence())
 }
 
-// Sentence says since when, by whom and why the freeze or pause holds.
+// Sentence returns "(since TIME, by USER, reason: TEXT)", to follow a word such as "frozen" or "paused".
 func (f *Freeze) Sentence() string {
-	out := "since " + f.Since.UTC().Format(time.RFC3339)
+	out := "(since " + f.Since.UTC().Format(time.RFC3339)
 	if f.Who != "" {
-		out += " by " + f.Who
+		out += ", by " + f.Who
 	}
 	if f.Why != "" {
-		out += " (" + f.Why + ")"
+		out += ", reason: " + f.Why
 	}
-	return out
+	return out + ")"
 }

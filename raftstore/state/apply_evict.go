@@ -6,9 +6,9 @@ import (
 	"supd/supervisor/spec"
 )
 
-// EvictNode bars a node that is not trusted any more. Unlike ForgetNode it vouches for nothing: the node keeps its
-// record and its members, and turns Lost when its lease has run out. All join tokens are revoked, because the node may
-// know them.
+// EvictNode bars a node that is no longer trusted. Unlike ForgetNode it does not assert that the members have stopped:
+// the node keeps its record and its members, and becomes Lost when its lease expires. All join tokens are revoked,
+// because the node may have them.
 type EvictNode struct {
 	Name string `json:"name"`
 	ID   string `json:"id"`
@@ -26,7 +26,7 @@ func (v *View) CheckEvicted(id string) *spec.Error {
 	if !n.Evicted() || n.ID != id {
 		return nil
 	}
-	return refuse(NodeForgotten, "node %s (id %s) was evicted at %s; on another node, supctl explain node/%s says what can be done",
+	return refuse(NodeForgotten, "node %s (ID %s) was evicted at %s. To see your options, run this on another node: supctl explain node/%s",
 		n.Name, id, n.EvictedAt.Format(time.RFC3339), n.Name)
 }
 
@@ -36,7 +36,7 @@ func (c *EvictNode) apply(t *tx) *spec.Error {
 	case old == nil:
 		return notFound("node", "-", c.Name)
 	case old.ID != c.ID:
-		return stale("node %s has the id %s now, not %s", c.Name, old.ID, c.ID)
+		return stale("node %s now has ID %s, not %s", c.Name, old.ID, c.ID)
 	case old.Evicted():
 		return nil
 	}
@@ -48,7 +48,7 @@ func (c *EvictNode) apply(t *tx) *spec.Error {
 	}
 	t.saveNode(&n)
 	t.Cluster.JoinTokens = nil
-	t.warn("", "node/"+n.Name, "Evicted", "node %s (id %s) is refused from now on, and all join tokens are revoked", n.Name, n.ID)
+	t.warn("", "node/"+n.Name, "Evicted", "node %s (ID %s) was evicted and can no longer connect. All join tokens were revoked", n.Name, n.ID)
 	return nil
 }
 
@@ -63,7 +63,7 @@ func (v *View) fitEviction(c *EvictNode) (Command, *spec.Error) {
 	return c, nil
 }
 
-// workerField marks a registration as a worker's. It must not be cut from a node's first one.
+// workerField marks a registration as a worker's. Fit must not drop it from a node's first registration.
 const workerField = "RegisterNode node.worker"
 
 // requireWorkerSupport keeps versions from registering that would give a worker the rights of any node. Those are the

@@ -16,7 +16,7 @@ type FollowRevision struct {
 }
 
 func (c *FollowRevision) traits() Traits {
-	return Traits{Kind: "FollowRevision", WhenFrozen: Refused, Scope: WithinSets, Ordinal: &c.Ordinal, Step: "takes up its changed probes"}
+	return Traits{Kind: "FollowRevision", WhenFrozen: Refused, Scope: WithinSets, Ordinal: &c.Ordinal, Step: "will switch to the updated probes"}
 }
 
 // nameRevision returns the name of the set's revision with this template. A revision that differs from another only in
@@ -50,11 +50,11 @@ func (c *FollowRevision) apply(t *tx) *spec.Error {
 	s := t.Set(c.Namespace, c.Set)
 	switch {
 	case s == nil || s.Meta.Generation != c.IfSet || s.Deleting || s.Paused != nil:
-		return stale("statefulset %s has changed since", c.Set)
+		return stale("statefulset %s was modified concurrently", c.Set)
 	case old.Wish != WishRun || !s.Follows(old) || s.Wanted(old.Ordinal) != c.Revision || t.Revision(c.Namespace, c.Set, c.Revision) == nil:
-		return stale("member %s is not to go on by revision %s any more", old.Name(), c.Revision)
+		return stale("member %s no longer needs to switch to revision %s", old.Name(), c.Revision)
 	}
-	if !old.Shaky() { // a shaky member takes nothing from the budget
+	if !old.Shaky() { // a flapping member does not count against the budget
 		if err := t.checkBudget(s, old, c.Budget); err != nil {
 			return err
 		}
@@ -63,12 +63,12 @@ func (c *FollowRevision) apply(t *tx) *spec.Error {
 	m.Revision, m.Generation = c.Revision, t.Index
 	m.Probes, m.Trying, m.Seen.Steady = t.Index, true, false
 	t.saveMember(&m)
-	t.event(m.Namespace, "member/"+m.Name(), "Followed", "it runs on, by the probes of revision %s from now on", m.Revision)
+	t.event(m.Namespace, "member/"+m.Name(), "Followed", "switched to the probes of revision %s without a restart", m.Revision)
 	return nil
 }
 
-// tryProbes judges the report of a member whose probes have changed. The member becomes steady once all of them have
-// passed, and counts as ready from then. What its node saw before it knew the new probes does not count.
+// tryProbes evaluates the report of a member whose probes have changed. The member becomes steady once all of them have
+// passed, and counts as ready from then. Results from before its node received the new probes do not count.
 func (t *tx) tryProbes(m *Member) {
 	switch {
 	case !m.Trying:

@@ -7,8 +7,7 @@ import (
 	"supd/supervisor/spec"
 )
 
-// FoundVolume is a directory that a node has and the log does not know: it was made in a
-// part of the log that was lost.
+// FoundVolume is a directory that exists on a node but not in the log, because it was created in a lost part of the log.
 type FoundVolume struct {
 	Namespace string `json:"namespace"`
 	Set       string `json:"set"`
@@ -16,7 +15,7 @@ type FoundVolume struct {
 	Ordinal   int    `json:"ordinal"`
 	UID       string `json:"uid"`
 	Path      string `json:"path"`
-	// Abandoned: its container says that it was given up.
+	// Abandoned means that the directory is marked as abandoned on disk.
 	Abandoned bool `json:"abandoned,omitempty"`
 	// Epoch is the epoch of the last start on the directory.
 	Epoch  uint64    `json:"epoch,omitempty"`
@@ -27,8 +26,8 @@ type FoundVolume struct {
 // directory replace the record of a retained one.
 const FoundRulesNow = 1
 
-// foundVolume records a directory that was made in the lost part of the log, so that its ordinal gets it back instead
-// of an empty one. Only a cluster that was recovered by hand has such directories: otherwise none outlives its record.
+// foundVolume records a directory that was created in the lost part of the log, so that its ordinal gets it back instead
+// of an empty one. Only a manually recovered cluster has such directories: otherwise none outlives its record.
 func (t *tx) foundVolume(node string, f FoundVolume) {
 	name := spec.VolumeName(f.Template, f.Set, f.Ordinal)
 	for _, label := range []string{f.Namespace, f.Set, f.Template, name} {
@@ -50,27 +49,27 @@ func (t *tx) foundVolume(node string, f FoundVolume) {
 	object := "volume/" + name
 	if old == nil && !f.Abandoned {
 		t.moveVolume(v, spec.VolumeRetained)
-		t.warn(f.Namespace, object, spec.ReasonFound, "node %s has its directory %s, which this log did not know: it is retained, and %s gets it when it is wanted", node, f.Path, v.Member())
+		t.warn(f.Namespace, object, spec.ReasonFound, "node %s has directory %s, which is not in the recovered Raft log. It is retained, and member %s will use it when the set needs that member", node, f.Path, v.Member())
 		return
 	}
 	if !f.Abandoned && t.isNewer(f, old) {
 		t.takeNewer(old, v)
 		return
 	}
-	// The disk is left as it is: what is there may be the newer of the two.
+	// Leave the disk untouched: this directory may be the newer of the two.
 	v.Marked = true
 	t.moveVolume(v, spec.VolumeAbandoned)
 	if old == nil || f.Abandoned {
-		t.warn(f.Namespace, object, spec.ReasonFound, "node %s has a directory of it, %s, that was given up by its name; it is kept as %s", node, f.Path, v.Name())
+		t.warn(f.Namespace, object, spec.ReasonFound, "node %s has an abandoned directory for this volume, %s. It is kept as %s", node, f.Path, v.Name())
 		return
 	}
-	t.warn(f.Namespace, object, spec.ReasonFound, "node %s has another directory of it, %s, beside the one on node %s that this log knows; the other may be newer. It is kept as %s, and used by nobody: "+
-		"look at both before %s is started (supctl cluster unfreeze)", node, f.Path, old.Node, v.Name(), v.Member())
+	t.warn(f.Namespace, object, spec.ReasonFound, "node %s has a second directory for this volume, %s, which may be newer than the recorded one on node %s. It is kept unused as %s. "+
+		"Inspect both directories before you let member %s start (supctl cluster unfreeze)", node, f.Path, old.Node, v.Name(), v.Member())
 }
 
 // isNewer reports whether the found directory f was used after old, which has its name. An ordinal gets a second
-// directory only after its first was given up. So a directory used in the lost part of the log is newer than one that
-// the log knows, and of two such directories the one with the higher epoch is newer.
+// directory only after its first was abandoned. So a directory used in the lost part of the log is newer than one that
+// is in the log, and of two such directories the one with the higher epoch is newer.
 func (t *tx) isNewer(f FoundVolume, old *Volume) bool {
 	m := t.Member(f.Namespace, f.Set, f.Ordinal)
 	return t.Cluster.LostEpoch(f.Epoch) && f.Epoch > old.LastEpoch && old.Phase != spec.VolumeReleasing &&
@@ -87,7 +86,7 @@ func (t *tx) takeNewer(old, v *Volume) {
 	}
 	t.makeCurrent(v, spec.VolumeBound, outdated)
 	ended := *m
-	t.endEpoch(&ended, "Moved", "it was started on node "+v.Node+" since, in the lost part of the log")
+	t.endEpoch(&ended, "Moved", "the member was later started on node "+v.Node+", in the lost part of the Raft log")
 	t.moveTo(&ended, v.Node)
 }
 
@@ -111,8 +110,8 @@ func (t *tx) volumeOf(uid string) *Volume {
 	return nil
 }
 
-// unreserve deletes a reservation and its volume records if, as far as the log knows, nothing of it was ever made. It
-// reports whether it did. The planner then reserves the ordinal again, where its directory is.
+// unreserve deletes a reservation and its volume records if, according to the log, no directory was ever created for
+// it. It reports whether it did. The planner then reserves the ordinal again, where its directory is.
 func (t *tx) unreserve(old *Volume) bool {
 	m := t.Member(old.Namespace, old.Set, old.Ordinal)
 	volumes := t.MemberVolumes(old.Namespace, old.Set, old.Ordinal)

@@ -25,14 +25,14 @@ type Asked struct {
 	State   string `json:"state,omitempty"`
 	Message string `json:"message,omitempty"`
 
-	// Times counts the requests in a row, and Since is the time of the first. At is when State last changed. Message
-	// says why the hook last failed.
+	// Times counts consecutive requests, and Since is the time of the first. At is when State last changed. Message is
+	// the cause of the hook's last failure.
 	Times int       `json:"times"`
 	Since time.Time `json:"since"`
 	At    time.Time `json:"at"`
 }
 
-// Leaver is what is known of a member that was removed.
+// Leaver describes a member that was removed.
 type Leaver struct {
 	Ordinal int            `json:"ordinal"`
 	IP      string         `json:"ip"`
@@ -56,7 +56,7 @@ type AskHook struct {
 	Silent []string `json:"silent,omitempty"`
 	// Unplaced as in StopMember, for onLeave.
 	Unplaced bool `json:"unplaced,omitempty"`
-	// Again, for onLeave: the member is Leaving, so its own health counts no more.
+	// Again, for onLeave, means that the member is Leaving, so its own health no longer counts.
 	Again bool `json:"again,omitempty"`
 }
 
@@ -64,7 +64,7 @@ func (c *AskHook) traits() Traits {
 	return Traits{Kind: "AskHook", WhenFrozen: Refused, Scope: WithinSets, Ordinal: &c.Ordinal}
 }
 
-// HookOf is a hook of the member's main process, as its revision has it.
+// HookOf returns a hook of the member's main process, as defined in its revision.
 func (v *View) HookOf(m *Member, name string) (spec.Hook, bool) {
 	r := v.Revision(m.Namespace, m.Set, m.Revision)
 	if r == nil || len(r.Template.Processes) == 0 {
@@ -119,18 +119,18 @@ func (c *AskHook) apply(t *tx) *spec.Error {
 	s := t.Set(c.Namespace, c.Set)
 	switch {
 	case s == nil || s.Deleting || s.Meta.Generation != c.IfSet:
-		return stale("statefulset %s has changed since", c.Set)
+		return stale("statefulset %s was modified concurrently", c.Set)
 	case t.Cluster.Stopping:
-		return stale("the cluster is being stopped")
+		return stale("the cluster is shutting down")
 	case old.Wish != WishRun || old.Epoch == 0:
-		return stale("member %s is not wanted to run", old.Name())
+		return stale("member %s is not supposed to be running", old.Name())
 	case old.Asked != nil && old.Asked.State == "" && old.Asked.Epoch == old.Epoch:
-		return stale("member %s was asked for its hook %s and has not answered", old.Name(), old.Asked.Hook)
+		return stale("member %s has not yet reported the result of its %s hook", old.Name(), old.Asked.Hook)
 	case old.Left():
-		return stale("member %s has left", old.Name())
+		return stale("member %s has already completed its onLeave hook", old.Name())
 	}
 	if _, ok := t.HookOf(old, c.Hook); !ok {
-		return stale("member %s has no hook %s", old.Name(), c.Hook)
+		return stale("member %s has no %s hook", old.Name(), c.Hook)
 	}
 	leaver, err := t.checkAsk(s, old, c)
 	if err != nil {
@@ -152,7 +152,7 @@ func (t *tx) checkAsk(s *Set, m *Member, c *AskHook) (*Leaver, *spec.Error) {
 		var leaving []string
 		if c.Again {
 			if !m.Leaving() {
-				return nil, stale("member %s has not begun to leave", m.Name())
+				return nil, stale("member %s has no failed onLeave hook to retry", m.Name())
 			}
 			leaving = []string{m.Name()}
 		}
@@ -162,15 +162,15 @@ func (t *tx) checkAsk(s *Set, m *Member, c *AskHook) (*Leaver, *spec.Error) {
 	case spec.HookAfterLeave:
 		i := slices.IndexFunc(s.Gone, func(l Leaver) bool { return l.Ordinal == c.Leaver })
 		if i < 0 {
-			return nil, stale("nothing is left to do after member %s", spec.MemberName(c.Set, c.Leaver))
+			return nil, stale("no afterLeave hook is pending for member %s", spec.MemberName(c.Set, c.Leaver))
 		}
 		return &s.Gone[i], nil
 	case spec.HookOnFormed:
 		if s.Formed || s.HookFormed {
-			return nil, stale("statefulset %s is formed", c.Set)
+			return nil, stale("statefulset %s is already formed", c.Set)
 		}
 	default:
-		return nil, refuse("Invalid", "hook %s is not asked for by the log", c.Hook)
+		return nil, refuse("Invalid", "the %s hook cannot be requested through the Raft log", c.Hook)
 	}
 	return nil, nil
 }
@@ -204,7 +204,7 @@ func (t *tx) recordHookResult(m *Member) {
 	t.noteSet(&changed)
 }
 
-// noteGone remembers a member that goes, for the afterLeave hook of those that stay.
+// noteGone records a removed member, for the afterLeave hook of the remaining ones.
 func (t *tx) noteGone(s *Set, m *Member) {
 	if s.Deleting || m.Epoch == 0 {
 		return
@@ -234,14 +234,14 @@ func (t *tx) hookEvents(old, m *Member) {
 }
 
 func (t *tx) hookEvent(m *Member, h spec.HookStatus) {
-	what := fmt.Sprintf("%s of process %s", h.Name, h.Process)
+	what := fmt.Sprintf("%s hook of process %s", h.Name, h.Process)
 	if h.State == spec.HookFailed {
-		t.warn(m.Namespace, "member/"+m.Name(), spec.ReasonHookFailed, "%s has failed (attempt %d): %s", what, h.Attempts, h.Message)
+		t.warn(m.Namespace, "member/"+m.Name(), spec.ReasonHookFailed, "%s failed (attempt %d): %s", what, h.Attempts, h.Message)
 		return
 	}
 	if h.Message != "" {
-		t.event(m.Namespace, "member/"+m.Name(), "HookSucceeded", "%s has run (attempt %d): %s", what, h.Attempts, h.Message)
+		t.event(m.Namespace, "member/"+m.Name(), "HookSucceeded", "%s succeeded (attempt %d): %s", what, h.Attempts, h.Message)
 		return
 	}
-	t.event(m.Namespace, "member/"+m.Name(), "HookSucceeded", "%s has run (attempt %d)", what, h.Attempts)
+	t.event(m.Namespace, "member/"+m.Name(), "HookSucceeded", "%s succeeded (attempt %d)", what, h.Attempts)
 }

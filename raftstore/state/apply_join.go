@@ -9,31 +9,30 @@ import (
 	"supd/supervisor/spec"
 )
 
-// JoinToken admits nodes that show its secret. Only the secret's hash is kept.
+// JoinToken admits nodes that present its secret. Only the secret's hash is stored.
 type JoinToken struct {
 	ID      string    `json:"id"`
 	Hash    string    `json:"hash"` // hexadecimal SHA-256 of the secret
-	Uses    int       `json:"uses"` // how many nodes it lets in
+	Uses    int       `json:"uses"` // how many nodes it admits
 	Expires time.Time `json:"expires"`
 	Created time.Time `json:"created"`
 	Who     string    `json:"who,omitempty"`
 	Worker  bool      `json:"worker,omitempty"` // its nodes only run members
-	// Admitted are the nodes it has let in. Each may ask again with the same key: the
-	// answer may have been lost.
+	// Admitted are the nodes that used the token. Each may retry with the same key, in case the response was lost.
 	Admitted []Admission `json:"admitted,omitempty"`
 }
 
-// Admission is a node that a token let in.
+// Admission is a node that a token admitted.
 type Admission struct {
 	ID  string    `json:"id"`  // NAME.8HEX
 	Key string    `json:"key"` // hexadecimal SHA-256 of its public key
 	At  time.Time `json:"at"`
 }
 
-// Left is how many more nodes the token lets in.
+// Left returns how many more nodes the token admits.
 func (j *JoinToken) Left() int { return max(0, j.Uses-len(j.Admitted)) }
 
-// Bounds of join tokens: those that have not expired, and the nodes that one lets in.
+// Limits on the number of unexpired join tokens, and on the nodes that one token admits.
 const (
 	MaxJoinTokens = 100
 	MaxTokenUses  = 100
@@ -52,13 +51,13 @@ func (c *Cluster) JoinToken(id string) *JoinToken {
 func (c *AddJoinToken) apply(t *tx) *spec.Error {
 	switch {
 	case c.ID == "" || c.Hash == "" || c.Uses < 1 || c.Uses > MaxTokenUses:
-		return refuse("Invalid", "a join token needs an id, a hash and 1 to %d uses", MaxTokenUses)
+		return refuse("Invalid", "a join token requires an ID, a hash and between 1 and %d uses", MaxTokenUses)
 	case !c.Expires.After(t.now):
-		return refuse("Invalid", "join token %s would have expired already", c.ID)
+		return refuse("Invalid", "the expiry time of join token %s is in the past", c.ID)
 	case t.Cluster.JoinToken(c.ID) != nil:
-		return refuse("TokenExists", "there is a join token %s already", c.ID)
+		return refuse("TokenExists", "join token %s already exists", c.ID)
 	}
-	if err := t.Cluster.CheckNoRotation("make a join token"); err != nil {
+	if err := t.Cluster.CheckNoRotation("create a join token"); err != nil {
 		return err
 	}
 	if c.Worker {
@@ -66,17 +65,17 @@ func (c *AddJoinToken) apply(t *tx) *spec.Error {
 	}
 	list := t.liveTokens()
 	if len(list) >= MaxJoinTokens {
-		return refuse("TooMany", "there are %d join tokens that have not expired; revoke one first: supctl cluster join-token revoke ID", len(list))
+		return refuse("TooMany", "the cluster has reached the limit of %d unexpired join tokens. Revoke one first: supctl cluster join-token revoke ID", len(list))
 	}
 	t.Cluster.JoinTokens = append(list, JoinToken{
 		ID: c.ID, Hash: c.Hash, Uses: c.Uses, Expires: c.Expires.UTC(), Created: t.now, Who: t.e.Who, Worker: c.Worker,
 	})
 	t.changed, t.created = true, true
-	t.event("", "cluster/"+t.Cluster.ID, "JoinTokenAdded", "join token %s lets in %d until %s", c.ID, c.Uses, c.Expires.UTC().Format(time.RFC3339))
+	t.event("", "cluster/"+t.Cluster.ID, "JoinTokenAdded", "join token %s created (uses: %d, expires: %s)", c.ID, c.Uses, c.Expires.UTC().Format(time.RFC3339))
 	return nil
 }
 
-// liveTokens are those that have not expired, in a list of its own.
+// liveTokens returns the unexpired tokens in a new slice.
 func (t *tx) liveTokens() []JoinToken {
 	return slices.DeleteFunc(slices.Clone(t.Cluster.JoinTokens), func(j JoinToken) bool { return !j.Expires.After(t.now) })
 }
@@ -87,14 +86,14 @@ func (c *RevokeJoinToken) apply(t *tx) *spec.Error {
 	}
 	t.Cluster.JoinTokens = slices.DeleteFunc(slices.Clone(t.Cluster.JoinTokens), func(j JoinToken) bool { return j.ID == c.ID })
 	t.changed = true
-	t.event("", "cluster/"+t.Cluster.ID, "JoinTokenRevoked", "join token %s lets nobody in any more", c.ID)
+	t.event("", "cluster/"+t.Cluster.ID, "JoinTokenRevoked", "join token %s revoked", c.ID)
 	return nil
 }
 
 func (c *AdmitNode) apply(t *tx) *spec.Error {
 	name, suffix, ok := strings.Cut(c.ID, ".")
 	if !ok || suffix == "" || spec.CheckLabel(name) != nil || c.Key == "" {
-		return refuse("Invalid", "a node that joins needs an id NAME.8HEX and a key, not %q", c.ID)
+		return refuse("Invalid", "a joining node requires a key and an ID of the form NAME.8HEX (got ID %q)", c.ID)
 	}
 	if f := t.Cluster.Forgot(c.ID); f != nil {
 		return forgotten(name, f)
@@ -102,9 +101,9 @@ func (c *AdmitNode) apply(t *tx) *spec.Error {
 	j := t.Cluster.JoinToken(c.Token)
 	switch {
 	case j == nil:
-		return refuse("TokenUnknown", "the join token %s is not known here: it was revoked, has expired long ago, or is another cluster's; make one: supctl cluster join-token", c.Token)
+		return refuse("TokenUnknown", "unknown join token %s: it was revoked, has expired or belongs to another cluster. To create a new token, run: supctl cluster join-token", c.Token)
 	case j.Hash != c.Hash:
-		return refuse(spec.ReasonTokenWrong, "the secret of join token %s is wrong; was it copied whole?", c.Token)
+		return refuse(spec.ReasonTokenWrong, "the secret of join token %s is incorrect. Check that you copied the whole token", c.Token)
 	}
 	for _, a := range j.Admitted {
 		if a.ID == c.ID && a.Key == c.Key {
@@ -113,13 +112,13 @@ func (c *AdmitNode) apply(t *tx) *spec.Error {
 	}
 	switch n := t.Node(name); {
 	case !j.Expires.After(t.now):
-		return refuse("TokenExpired", "the join token %s expired at %s; make another: supctl cluster join-token", c.Token, j.Expires.Format(time.RFC3339))
+		return refuse("TokenExpired", "join token %s expired at %s. To create a new token, run: supctl cluster join-token", c.Token, j.Expires.Format(time.RFC3339))
 	case j.Left() == 0:
-		return refuse("TokenUsed", "the join token %s was used already, by node id %s; make another: supctl cluster join-token", c.Token, j.Admitted[len(j.Admitted)-1].ID)
+		return refuse("TokenUsed", "join token %s was already used by node ID %s and has no uses left. To create a new token, run: supctl cluster join-token", c.Token, j.Admitted[len(j.Admitted)-1].ID)
 	case n != nil && n.ID != c.ID:
-		return refuse(spec.ReasonNameTaken, "the name %s belongs to node id %s, not %s: give this node another name, bring the old data directory back, or give that machine up: supctl node forget %s", name, n.ID, c.ID, name)
+		return refuse(spec.ReasonNameTaken, "the node name %s is in use by node ID %s, but this node has ID %s. Give this node a different name, restore its original data directory, or forget the old node: supctl node forget %s", name, n.ID, c.ID, name)
 	case n != nil || t.admittedOtherwise(c):
-		return refuse("NodeExists", "node id %s has been let in already, with another key", c.ID)
+		return refuse("NodeExists", "node ID %s has already joined with a different key", c.ID)
 	}
 	list := slices.Clone(t.Cluster.JoinTokens)
 	for i := range list {
@@ -129,11 +128,11 @@ func (c *AdmitNode) apply(t *tx) *spec.Error {
 	}
 	t.Cluster.JoinTokens = list
 	t.changed = true
-	t.event("", "node/"+name, "Admitted", "node id %s was let in by join token %s", c.ID, c.Token)
+	t.event("", "node/"+name, "Admitted", "node ID %s was admitted with join token %s", c.ID, c.Token)
 	return nil
 }
 
-// admittedOtherwise reports whether a token has let in the same node id with another key.
+// admittedOtherwise reports whether a token has admitted the same node ID with another key.
 func (t *tx) admittedOtherwise(c *AdmitNode) bool {
 	for _, j := range t.Cluster.JoinTokens {
 		if slices.ContainsFunc(j.Admitted, func(a Admission) bool { return a.ID == c.ID && a.Key != c.Key }) {
@@ -161,7 +160,7 @@ func (v *View) MayRemove(n *Node) *spec.Error {
 	if len(left) > 5 {
 		shown += ", ..."
 	}
-	err := refuse("NodeNotEmpty", "node %s cannot leave: it has %s (%d in all). First %s. If the machine is permanently gone, run: supctl node forget %s",
+	err := refuse("NodeNotEmpty", "node %s cannot leave the cluster: it still has %s (%d in total). First %s. If the host is permanently gone, run: supctl node forget %s",
 		n.Name, shown, len(left), strings.Join(v.stepsToEmpty(n), ", then "), n.Name)
 	err.Details = left
 	return err
@@ -217,7 +216,7 @@ func (c *RemoveNode) apply(t *tx) *spec.Error {
 	case n == nil:
 		return notFound("node", "-", c.Name)
 	case n.ID != c.ID:
-		return stale("node %s has the id %s now, not %s", c.Name, n.ID, c.ID)
+		return stale("node %s now has ID %s, not %s", c.Name, n.ID, c.ID)
 	}
 	if err := t.MayRemove(n); err != nil {
 		return err
@@ -225,21 +224,21 @@ func (c *RemoveNode) apply(t *tx) *spec.Error {
 	for _, id := range slices.Collect(t.Identities()) {
 		if id.Node == n.Name {
 			moved := *id
-			moved.Node = n.ID // its name may be another machine's one day
+			moved.Node = n.ID // another host may reuse the name
 			put(t, &t.ids, ordinalKey(id.Namespace, id.Set, id.Ordinal), &moved)
 		}
 	}
 	del(t, &t.nodes, n.Name)
 	list := append(slices.Clone(t.Cluster.Forgotten), ForgottenNode{ID: n.ID, Name: n.Name, At: t.now, Left: true})
 	t.Cluster.Forgotten = list[max(0, len(list)-MaxForgotten):]
-	t.event("", "node/"+n.Name, "Left", "node %s (id %s) has left the cluster; its id is not let in again", n.Name, n.ID)
+	t.event("", "node/"+n.Name, "Left", "node %s (ID %s) left the cluster. Its ID cannot be used again", n.Name, n.ID)
 	return nil
 }
 
-// NodeForgotten is the reason of a refusal to a node that was given up, or has left.
+// NodeForgotten is the reason for refusing a node that was forgotten or has left.
 const NodeForgotten = "NodeForgotten"
 
-// Forgot returns what is remembered of a forgotten node's id, or nil.
+// Forgot returns the record of the forgotten node with this ID, or nil.
 func (c *Cluster) Forgot(id string) *ForgottenNode {
 	for i := range c.Forgotten {
 		if c.Forgotten[i].ID == id {
@@ -250,5 +249,5 @@ func (c *Cluster) Forgot(id string) *ForgottenNode {
 }
 
 func forgotten(name string, f *ForgottenNode) *spec.Error {
-	return refuse(NodeForgotten, "node %s (id %s) was forgotten, or left, at %s: %s", name, f.ID, f.At.Format(time.RFC3339), f.Next())
+	return refuse(NodeForgotten, "node %s (ID %s) was forgotten or left the cluster at %s: %s", name, f.ID, f.At.Format(time.RFC3339), f.Next())
 }

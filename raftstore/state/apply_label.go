@@ -33,7 +33,7 @@ func (c *LabelSet) apply(t *tx) *spec.Error {
 	case maps.Equal(labels, old.Meta.Labels):
 		return nil
 	case len(labels) > max(maxLabels, len(old.Meta.Labels)):
-		return refuse("TooMany", "statefulset %s would have %d labels, %d can be given by command", c.Name, len(labels), maxLabels)
+		return refuse("TooMany", "statefulset %s would have %d labels, but the limit for labeling with supctl is %d", c.Name, len(labels), maxLabels)
 	}
 	s := *old
 	s.Meta.Labels = labels

@@ -14,8 +14,8 @@ const (
 	Abandoned = "VolumeAbandoned"
 )
 
-// Fenced reports whether all processes of the member's present epoch end with its node's lease. It goes by the node's
-// report of this epoch, or by the node's promise until there is one.
+// Fenced reports whether all processes of the member's current epoch are killed when its node's lease expires. It uses
+// the node's report of this epoch, or the node's promise until there is a report.
 func (m *Member) Fenced() bool {
 	if m.Epoch == 0 {
 		return false
@@ -58,11 +58,11 @@ func (m *Member) ended() bool {
 	return m.Epoch == 0 || m.Seen.Epoch == m.Epoch && m.Seen.Phase == spec.MemberStopped
 }
 
-// NeedsStillFenced reports whether m's epoch is over only because of a fence that its set no longer asks for. Commands
-// that rely on that must say so.
+// NeedsStillFenced reports whether m's epoch is over only because of a fence that its set no longer specifies. Commands
+// that rely on that must set StillFenced.
 func (v *View) NeedsStillFenced(s *Set, m *Member) bool { return !v.over(s, m, false) && v.Over(s, m) }
 
-// NeedsNewPlace reports whether a member that ran has to get another place: its node is gone or Lost, or one of its
+// NeedsNewPlace reports whether a member that ran must be reassigned: its node is gone or Lost, or one of its
 // volumes was abandoned.
 func (v *View) NeedsNewPlace(s *Set, m *Member) bool {
 	n := v.Node(m.Node)
@@ -81,7 +81,7 @@ func (v *View) AbandonedVolume(s *Set, m *Member) string {
 }
 
 // Follows reports whether the volume moves with its member in a takeover. It does if it was added after the member's
-// last start, so that no node can have made its directory.
+// last start, so that no node can have created its directory.
 func (v *Volume) Follows() bool {
 	return v.Added && v.OnlyReserved() && !v.Used
 }
@@ -97,13 +97,13 @@ func (c *TakeOver) apply(t *tx) *spec.Error {
 	}
 	switch {
 	case s == nil || s.Deleting || old.Wish == WishGone || old.Wish == WishReserved || old.Epoch == 0:
-		return stale("member %s is not to be taken over any more", old.Name())
+		return stale("member %s no longer needs to fail over", old.Name())
 	case generation != c.IfNode:
-		return stale("node %s has changed since", old.Node)
+		return stale("node %s was modified concurrently", old.Node)
 	case c.Misplaced && !t.MayLeaveMisplaced(s, old), !c.Misplaced && !t.NeedsNewPlace(s, old):
-		return stale("member %s has its place on node %s", old.Name(), old.Node)
+		return stale("member %s no longer needs to move off node %s", old.Name(), old.Node)
 	case !t.over(s, old, c.StillFenced):
-		return refuse(spec.ReasonStillRunning, "member %s may still run with epoch %d on node %s: nothing says that it is fenced there", old.Name(), old.Epoch, old.Node)
+		return refuse(spec.ReasonStillRunning, "member %s may still be running with epoch %d on node %s, because it is not confirmed to be fenced", old.Name(), old.Epoch, old.Node)
 	}
 	if err := t.checkSlot(s, c.Slot); err != nil {
 		return err
@@ -119,7 +119,7 @@ func (c *TakeOver) apply(t *tx) *spec.Error {
 				continue
 			}
 			if v.Node != c.Slot.Node {
-				return refuse(spec.ReasonVolumeNodeLost, "volume %s of member %s is on node %s and does not move", name, old.Name(), v.Node)
+				return refuse(spec.ReasonVolumeNodeLost, "volume %s of member %s is on node %s and cannot be moved", name, old.Name(), v.Node)
 			}
 			continue
 		}
@@ -131,15 +131,15 @@ func (c *TakeOver) apply(t *tx) *spec.Error {
 	if c.Slot.Node != old.Node {
 		t.retainDropped(s, old)
 	}
-	t.endEpoch(&m, TakenOver, "node "+old.Node+" is Lost, and its lease has ended what ran there")
+	t.endEpoch(&m, TakenOver, "node "+old.Node+" is Lost, and the member was fenced when the node's lease expired")
 	m.Node, m.IP, m.Ports, m.Generation, m.Before = c.Slot.Node, c.Slot.IP, c.Slot.Ports, t.Index, nil
 	t.keepIdentity(&m)
 	t.saveMember(&m)
 	if c.Misplaced {
-		t.event(c.Namespace, "member/"+m.Name(), "Placed", "its place is now on node %s: %s", m.Node, t.Misplaced(s, old))
+		t.event(c.Namespace, "member/"+m.Name(), "Placed", "reassigned to node %s: %s", m.Node, t.Misplaced(s, old))
 		return nil
 	}
-	t.warn(c.Namespace, "member/"+m.Name(), TakenOver, "its place is now on node %s: %s", m.Node, m.Seen.Message)
+	t.warn(c.Namespace, "member/"+m.Name(), TakenOver, "reassigned to node %s%s", m.Node, detail(m.Seen.Message))
 	return nil
 }
 
@@ -155,7 +155,7 @@ func (t *tx) endEpoch(m *Member, reason, message string) {
 	m.Seen = Observation{Epoch: m.Epoch, Phase: spec.MemberStopped, Reason: reason, Message: message, StartedAt: m.Seen.StartedAt}
 }
 
-// vouch ends a member's epoch because an operator said so.
+// vouch ends a member's epoch because an operator confirmed that it is not running.
 func (t *tx) vouch(old *Member, reason, message string) {
 	m := *old
 	t.endEpoch(&m, reason, message)
@@ -172,18 +172,18 @@ func (c *ForgetNode) apply(t *tx) *spec.Error {
 	case n == nil:
 		return notFound("node", "-", c.Name)
 	case n.ID != c.ID || c.IfGeneration != 0 && c.IfGeneration != n.Generation:
-		return stale("node %s has changed since", c.Name)
+		return stale("node %s was modified concurrently", c.Name)
 	}
 	if err := t.checkForget(n); err != nil {
 		return err
 	}
 	for _, m := range slices.Collect(t.NodeMembers(n.Name)) {
 		moved := *m
-		moved.Node = n.ID // its name may be another machine's one day
+		moved.Node = n.ID // another host may reuse the name
 		if c.Keep > 0 {
 			moved.Before = &m.Seen
 		}
-		t.vouch(&moved, NodeForgotten, "node "+n.Name+" was forgotten: the operator vouches that nothing runs there")
+		t.vouch(&moved, NodeForgotten, "node "+n.Name+" was forgotten by an operator, who confirmed that no member is running on it")
 	}
 	gone := ForgottenNode{ID: n.ID, Name: n.Name, At: t.now}
 	if c.Keep > 0 {
@@ -199,7 +199,7 @@ func (c *ForgetNode) apply(t *tx) *spec.Error {
 			if c.Keep > 0 {
 				gone.Released = append(gone.Released, old)
 			}
-			t.dropVolume(&v, "it was released; its node "+n.Name+" is forgotten, so nobody deletes the directory there")
+			t.dropVolume(&v, "removed the record of this released volume. Its directory will not be deleted, because node "+n.Name+" was forgotten")
 			continue
 		}
 		t.saveVolume(&v)
@@ -219,20 +219,20 @@ func (c *ForgetNode) apply(t *tx) *spec.Error {
 		}
 	}
 	t.Cluster.Forgotten = list[max(0, len(list)-MaxForgotten):]
-	t.warn("", "node/"+n.Name, "Forgotten", "the operator vouches that node %s (id %s) never comes back; its id is not let in again", n.Name, n.ID)
+	t.warn("", "node/"+n.Name, "Forgotten", "node %s (ID %s) was forgotten by an operator, who confirmed that it is permanently gone. Its ID is now rejected", n.Name, n.ID)
 	return nil
 }
 
-// checkForget refuses to forget a machine that may be alive and in use.
+// checkForget refuses to forget a node that may be alive and in use.
 func (t *tx) checkForget(n *Node) *spec.Error {
 	if n.State == spec.NodeLost {
 		return nil
 	}
 	if n.Evicted() {
-		return refuse("NodeNotLost", "cannot forget node %s yet: it is evicted, but its lease has not run out; try again when supctl get nodes shows it as Lost", n.Name)
+		return refuse("NodeNotLost", "cannot forget node %s yet: it was evicted, but its lease has not expired. Try again when the node is Lost (supctl get nodes)", n.Name)
 	}
 	if !n.Cordoned {
-		return refuse("NodeNotLost", "cannot forget node %s: it is %s; only a node that is Lost, or cordoned and empty, can be forgotten (supctl node cordon %s keeps new members off it)", n.Name, n.State, n.Name)
+		return refuse("NodeNotLost", "cannot forget node %s: it is %s. A node must be either Lost, or cordoned and empty. To cordon it, run: supctl node cordon %s", n.Name, n.State, n.Name)
 	}
 	var left []string
 	for m := range t.NodeMembers(n.Name) {
@@ -246,7 +246,7 @@ func (t *tx) checkForget(n *Node) *spec.Error {
 	if len(left) == 0 {
 		return nil
 	}
-	err := refuse("NodeNotEmpty", "cannot forget node %s: it is %s and not empty (%s, %d in all); only a node that is Lost, or cordoned and empty, can be forgotten", n.Name, n.State, left[0], len(left))
+	err := refuse("NodeNotEmpty", "cannot forget node %s: it is %s and still has members or volumes, including %s (%d in total). A node must be either Lost, or cordoned and empty", n.Name, n.State, left[0], len(left))
 	err.Details = left
 	return err
 }
@@ -266,16 +266,16 @@ func (c *AbandonVolume) apply(t *tx) *spec.Error {
 		v := t.revise(old)
 		v.Taken = false
 		t.moveVolume(v, spec.VolumeAbandoned)
-		t.event(v.Namespace, "volume/"+v.Name(), spec.VolumeAbandoned, "it is given up, and kept on node %s; %s does without it", v.Node, v.Member())
+		t.event(v.Namespace, "volume/"+v.Name(), spec.VolumeAbandoned, "volume abandoned. Its directory is kept on node %s, but member %s will not use it", v.Node, v.Member())
 		return nil
 	case old.Emptying:
-		return refuse("VolumeBusy", "cannot abandon volume %s: it is %s", c.Name, old.Phase)
+		return refuse("VolumeBusy", "cannot abandon volume %s: it is %s, and its directory is being deleted", c.Name, old.Phase)
 	case !old.AbandonedAt.IsZero():
-		return refuse("VolumeBusy", "cannot abandon volume %s: it is abandoned already, and %s", c.Name, old.Phase)
+		return refuse("VolumeBusy", "cannot abandon volume %s: it was already abandoned and is now %s", c.Name, old.Phase)
 	case c.Missing && (n == nil || n.State == spec.NodeLost || old.Reason != spec.ReasonVolumeMissing):
-		return stale("volume %s is not missing on a node that answers any more", c.Name)
+		return stale("volume %s is no longer reported as missing by a reachable node", c.Name)
 	case !c.Missing && n != nil && n.State != spec.NodeLost:
-		return refuse("NodeNotLost", "cannot abandon volume %s: its node %s is %s, not Lost; a directory is given up only when it cannot be reached (a retained one is released: supctl volume release %s)",
+		return refuse("NodeNotLost", "cannot abandon volume %s: node %s is %s, not Lost. Only an unreachable volume can be abandoned. To delete a retained volume, run: supctl volume release %s",
 			c.Name, n.Name, n.State, c.Name)
 	}
 	v := t.revise(old)
@@ -284,17 +284,17 @@ func (c *AbandonVolume) apply(t *tx) *spec.Error {
 	if m := t.Member(v.Namespace, v.Set, v.Ordinal); m != nil && m.Node == v.Node && !t.dropped(old) {
 		switch {
 		case !c.Missing:
-			t.vouch(m, Abandoned, "volume "+c.Name+" was abandoned: the operator vouches that nothing runs on it")
+			t.vouch(m, Abandoned, "volume "+c.Name+" was abandoned by an operator, who confirmed that the member is not running")
 		case m.Wish == WishRun:
 			t.askStop(m, WishStop, WhyVolumeAbandoned)
 		}
 	}
 	t.dropIdentity(v.Namespace, v.Set, v.Ordinal)
 	if c.Missing {
-		t.warn(v.Namespace, "volume/"+c.Name, spec.VolumeAbandoned, "it is given up: node %s does not find its directory, and keeps it as %s should it come back; its name is free for a new directory", v.Node, v.Name())
+		t.warn(v.Namespace, "volume/"+c.Name, spec.VolumeAbandoned, "volume abandoned because its directory is missing on node %s. It was renamed to %s in case the directory reappears, and a new volume can use the original name", v.Node, v.Name())
 		return nil
 	}
-	t.warn(v.Namespace, "volume/"+c.Name, spec.VolumeAbandoned, "it is given up on node %s and kept there as %s; its name is free for a new directory", v.Node, v.Name())
+	t.warn(v.Namespace, "volume/"+c.Name, spec.VolumeAbandoned, "volume abandoned. Its directory is kept on node %s as %s, and a new volume can use the original name", v.Node, v.Name())
 	return nil
 }
 
@@ -316,7 +316,7 @@ func (t *tx) newRun(old, n *Node) {
 				m.UnreadySince = t.now
 			}
 			m.Seen.Ready, m.Seen.Steady = false, false
-			m.Seen.Reason, m.Seen.Message = spec.ReasonHostRebooted, fmt.Sprintf("its host %s was booted anew and has not told of it yet", n.Name)
+			m.Seen.Reason, m.Seen.Message = spec.ReasonHostRebooted, fmt.Sprintf("node %s rebooted and has not reported this member's status yet", n.Name)
 		}
 		if m.Fence != was.Fence || m.Seen.Fenced != was.Seen.Fenced || m.Seen.Ready != was.Seen.Ready || m.Seen.Reason != was.Seen.Reason {
 			t.saveMember(&m)

@@ -1,20 +1,21 @@
 package state
 
 import (
+	"regexp"
 	"slices"
 	"time"
 
 	"supd/supervisor/spec"
 )
 
-// assignment returns a member, or a Stale error if its epoch or generation has changed since the command was made.
+// assignment returns a member, or a Stale error if its epoch or generation has changed since the command was planned.
 func (t *tx) assignment(ns, set string, ordinal int, epoch, generation uint64) (*Member, *spec.Error) {
 	m := t.Member(ns, set, ordinal)
 	if m == nil {
-		return nil, stale("member %s is gone", spec.MemberName(set, ordinal))
+		return nil, stale("member %s no longer exists", spec.MemberName(set, ordinal))
 	}
 	if m.Epoch != epoch || m.Generation != generation {
-		return nil, stale("member %s has changed since: epoch %d, not %d", m.Name(), m.Epoch, epoch)
+		return nil, stale("member %s was modified concurrently (current epoch %d, expected %d)", m.Name(), m.Epoch, epoch)
 	}
 	return m, nil
 }
@@ -34,6 +35,11 @@ func (m *Member) MayStart() bool {
 
 func (c *StartMember) apply(t *tx) *spec.Error { return t.newEpoch(c, false) }
 
+// StartEventPattern captures the node, epoch and revision from the events that newEpoch writes. See Event.
+var StartEventPattern = regexp.MustCompile(`^(?:starting on|checking data position on|` +
+	`start on|all of the set is down:` + // earlier releases
+	`) node ([\w.-]+) .*?with epoch (\d+), revision ([\w.-]+)`)
+
 // newEpoch gives a member a new epoch, in which its node starts it or, if held, only reports its position.
 func (t *tx) newEpoch(c *StartMember, held bool) *spec.Error {
 	old, err := t.assignment(c.Namespace, c.Set, c.Ordinal, c.IfEpoch, c.IfGeneration)
@@ -44,26 +50,26 @@ func (t *tx) newEpoch(c *StartMember, held bool) *spec.Error {
 	n := t.Node(old.Node)
 	switch {
 	case s == nil || s.Deleting || !s.Wants(c.Ordinal) && old.Epoch == 0:
-		return stale("member %s is not wanted any more", old.Name())
+		return stale("member %s is no longer part of its set", old.Name())
 	case t.Cluster.Stopping:
-		return stale("the cluster is being stopped")
+		return stale("the cluster is shutting down")
 	case old.Stopped != nil || t.stopForbidsStart(s, c.StopPending):
-		return stale("member %s is to stay stopped", old.Name())
+		return stale("member %s was stopped by a user and must stay stopped", old.Name())
 	case t.Revision(c.Namespace, c.Set, c.Revision) == nil:
-		return stale("revision %s is gone", c.Revision)
+		return stale("revision %s no longer exists", c.Revision)
 	case n == nil || n.State != spec.NodeReady:
 		return stale("node %s is not ready", old.Node)
 	case n.Draining:
 		return stale("node %s is being drained", old.Node)
 	case !old.MayStart():
-		return refuse(spec.ReasonStillRunning, "member %s may still run with epoch %d", old.Name(), old.Epoch)
+		return refuse(spec.ReasonStillRunning, "member %s may still be running with epoch %d", old.Name(), old.Epoch)
 	case t.unbound(s, old, c.Revision) != nil:
 		return t.unbound(s, old, c.Revision)
 	case t.AbandonedVolume(s, old) != "":
-		return refuse(spec.ReasonVolumeMissing, "member %s has no volume %s any more: it was abandoned; it gets a new one first", old.Name(), t.AbandonedVolume(s, old))
+		return refuse(spec.ReasonVolumeMissing, "member %s cannot start until its abandoned volume %s has been replaced", old.Name(), t.AbandonedVolume(s, old))
 	}
 	if c.Fence && (s.Spec.OnNodeLoss != spec.Fence || !n.Fences) {
-		return stale("member %s is not to be fenced any more, or its node promises it no more", old.Name())
+		return stale("member %s no longer requires fencing, or its node no longer supports fencing", old.Name())
 	}
 	m := *old
 	if len(c.Ports) > 0 {
@@ -103,13 +109,13 @@ func (t *tx) newEpoch(c *StartMember, held bool) *spec.Error {
 	t.holdVolumes(s, &m, m.Revision)
 	t.cancelAdoption(&m, "the member was started again before its node reported the stop")
 	if m.IP != old.IP {
-		t.event(c.Namespace, "member/"+m.Name(), "AddressChanged", "its address is %s now, on node %s; it was %s", m.IP, m.Node, old.IP)
+		t.event(c.Namespace, "member/"+m.Name(), "AddressChanged", "address changed from %s to %s on node %s", old.IP, m.IP, m.Node)
 	}
 	if held {
-		t.event(c.Namespace, "member/"+m.Name(), spec.ReasonHeld, "all of the set is down: node %s is asked for its position with epoch %d, revision %s", m.Node, m.Epoch, m.Revision)
+		t.event(c.Namespace, "member/"+m.Name(), spec.ReasonHeld, "checking data position on node %s with epoch %d, revision %s, because all members of the set are down", m.Node, m.Epoch, m.Revision)
 		return nil
 	}
-	t.event(c.Namespace, "member/"+m.Name(), "Start", "start on node %s with epoch %d, revision %s", m.Node, m.Epoch, m.Revision)
+	t.event(c.Namespace, "member/"+m.Name(), "Start", "starting on node %s with epoch %d, revision %s", m.Node, m.Epoch, m.Revision)
 	return nil
 }
 
@@ -120,22 +126,22 @@ func (c *StopMember) apply(t *tx) *spec.Error {
 	}
 	s := t.Set(c.Namespace, c.Set)
 	if s == nil {
-		return stale("statefulset %s is gone", c.Set)
+		return stale("statefulset %s no longer exists", c.Set)
 	}
 	if c.IfSet != 0 && c.IfSet != s.Meta.Generation {
-		return stale("statefulset %s has changed since", c.Set)
+		return stale("statefulset %s was modified concurrently", c.Set)
 	}
 	if c.IfMayStop && old.Ready() && !old.MayStop() {
-		return stale("member %s has not said that it may be stopped now", old.Name())
+		return stale("the mayStop probe of member %s has not allowed the stop", old.Name())
 	}
 	if c.Gone {
 		return t.markGone(s, old, c)
 	}
 	switch {
 	case old.Wish != WishRun:
-		return stale("member %s is not wanted to run", old.Name())
+		return stale("member %s is not supposed to be running", old.Name())
 	case c.Why == WhyShutdown && !t.Cluster.Stopping:
-		return stale("the cluster is not being stopped any more")
+		return stale("the cluster is no longer shutting down")
 	case c.Why == WhyShutdown:
 	case c.Why == WhyRequested:
 		return t.stopRequested(s, old, c)
@@ -144,10 +150,10 @@ func (c *StopMember) apply(t *tx) *spec.Error {
 			return err
 		}
 	case !s.NeedsRestart(old):
-		return stale("member %s is not due for a restart any more", old.Name())
+		return stale("member %s no longer needs a restart", old.Name())
 	}
 	if c.Shaky && !old.Shaky() {
-		return stale("member %s has become steady", old.Name())
+		return stale("member %s is no longer crashing", old.Name())
 	}
 	if !c.Shaky {
 		if err := t.checkBudget(s, old, c.Budget); err != nil {
@@ -165,7 +171,7 @@ func (t *tx) checkBudget(s *Set, m *Member, budget int) *spec.Error {
 		return nil
 	}
 	if budget == OnlyUnready {
-		return stale("member %s has turned ready", m.Name())
+		return stale("member %s has become ready", m.Name())
 	}
 	down, ailing := 1, t.ailing(s)
 	if len(ailing) < budget {
@@ -187,10 +193,15 @@ func (t *tx) checkBudget(s *Set, m *Member, budget int) *spec.Error {
 		}
 	}
 	if down > budget {
-		return refuse(spec.ReasonBudget, "stopping %s would leave %d members of %s unavailable, %d are allowed", m.Name(), down, m.Set, budget)
+		return refuse(spec.ReasonBudget, "stopping %s would leave %d members of %s unavailable, but maxUnavailable is %d", m.Name(), down, m.Set, budget)
 	}
 	return nil
 }
+
+// StopEventPattern captures the StopReason from the event that askStop writes. See Event.
+var StopEventPattern = regexp.MustCompile(`^(?:stop requested|` +
+	`it is asked to stop` + // earlier releases
+	`) \((\w+)\)`)
 
 func (t *tx) askStop(old *Member, wish Wish, why StopReason) {
 	m := *old
@@ -199,14 +210,14 @@ func (t *tx) askStop(old *Member, wish Wish, why StopReason) {
 	}
 	m.Wish, m.Why, m.Generation = wish, why, t.Index
 	t.saveMember(&m)
-	t.event(m.Namespace, "member/"+m.Name(), "Stop", "it is asked to stop (%s)", why)
+	t.event(m.Namespace, "member/"+m.Name(), "Stop", "stop requested (%s)", why)
 }
 
 // markGone marks the highest unwanted member for removal. Unless the set is being deleted, every member must be healthy
 // or accepted as lost, this one too.
 func (t *tx) markGone(s *Set, m *Member, c *StopMember) *spec.Error {
 	if s.Wants(m.Ordinal) && !m.Left() {
-		return stale("member %s is wanted", m.Name())
+		return stale("member %s is still part of its set", m.Name())
 	}
 	if m.Wish == WishGone {
 		return nil
@@ -227,14 +238,14 @@ func (t *tx) markGone(s *Set, m *Member, c *StopMember) *spec.Error {
 // Members that are accepted as lost or named in leaving need not be healthy.
 func (t *tx) checkRemoval(s *Set, m *Member, silent []string, unplaced bool, leaving ...string) *spec.Error {
 	if s.Wants(m.Ordinal) && !m.Left() {
-		return stale("member %s is wanted", m.Name())
+		return stale("member %s is still part of its set", m.Name())
 	}
 	for _, other := range t.aheadOf(s, m) {
 		if other.Wish == WishGone && !t.acceptedLost(s, other) {
 			return refuse("OneAtATime", "member %s is still being removed", other.Name())
 		}
 		if other.Ordinal > m.Ordinal && other.Wish != WishGone && !s.Wants(other.Ordinal) {
-			return refuse("HighestFirst", "member %s is removed before %s", other.Name(), m.Name())
+			return refuse("HighestFirst", "member %s must be removed before %s", other.Name(), m.Name())
 		}
 	}
 	accepted := append(stillAccepted(t, s, s.AcceptLost, unplaced), leaving...)
@@ -245,11 +256,11 @@ func (t *tx) checkRemoval(s *Set, m *Member, silent []string, unplaced bool, lea
 			}
 		}
 	}
-	return t.checkScaleDown(s, s.Replicas(), accepted, silent, "cannot remove member "+m.Name()+" of")
+	return t.checkScaleDown(s, s.Replicas(), accepted, silent, "cannot remove member "+m.Name()+" from")
 }
 
-// stillAccepted returns the names that still belong to members. With unplaced it also returns those of wanted ordinals
-// that have no place yet.
+// stillAccepted returns the names that still belong to members. With unplaced it also returns those of desired ordinals
+// that are not assigned to a node yet.
 func stillAccepted(t *tx, s *Set, names []string, unplaced bool) (out []string) {
 	for _, a := range names {
 		_, ordinal, ok := spec.SplitMember(a)
@@ -274,7 +285,7 @@ func (c *KeepMember) apply(t *tx) *spec.Error {
 	}
 	s := t.Set(c.Namespace, c.Set)
 	if s == nil || s.Deleting || !s.Wants(c.Ordinal) || old.Wish != WishGone || old.Left() {
-		return stale("member %s is not to be kept", old.Name())
+		return stale("the removal of member %s can no longer be cancelled", old.Name())
 	}
 	m := *old
 	m.Wish, m.Why, m.Generation = WishStop, WhyKept, t.Index
@@ -282,7 +293,7 @@ func (c *KeepMember) apply(t *tx) *spec.Error {
 		m.Wish, m.Why = WishReserved, ""
 	}
 	t.saveMember(&m)
-	t.event(c.Namespace, "member/"+m.Name(), "Kept", "the set was scaled up again before it was gone")
+	t.event(c.Namespace, "member/"+m.Name(), "Kept", "removal cancelled because the set was scaled up again")
 	return nil
 }
 
@@ -293,10 +304,10 @@ func (c *DropMember) apply(t *tx) *spec.Error {
 	}
 	s := t.Set(c.Namespace, c.Set)
 	if m.Wish != WishGone || !m.Down() && !t.over(s, m, c.StillFenced) {
-		return refuse(spec.ReasonStillRunning, "member %s is not gone", m.Name())
+		return refuse(spec.ReasonStillRunning, "member %s has not been stopped for removal yet", m.Name())
 	}
 	if s == nil {
-		return stale("statefulset %s is gone", c.Set)
+		return stale("statefulset %s no longer exists", c.Set)
 	}
 	t.retainVolumes(s, m, c.ReleaseAt)
 	t.noteGone(s, m)
@@ -304,22 +315,22 @@ func (c *DropMember) apply(t *tx) *spec.Error {
 		t.keepStop(m)
 	}
 	t.removeMember(m)
-	t.event(c.Namespace, "member/"+m.Name(), "Removed", "it is gone; %s", retainedWord(s))
+	t.event(c.Namespace, "member/"+m.Name(), "Removed", "member removed. %s", retainedWord(s))
 	return nil
 }
 
 func retainedWord(s *Set) string {
 	switch {
 	case len(s.Spec.Volumes) == 0:
-		return "it had no directories"
+		return "It had no volumes"
 	case s.DeletesVolumes():
-		return "its directories go to the trash, as the definition asks"
+		return "Its volumes are moved to the trash, as the retention policy specifies"
 	}
-	return "its directories are kept as the definition asks"
+	return "Its volumes are retained, as the retention policy specifies"
 }
 
-// DeletesVolumes reports whether the definition asks for the deletion of the directories of members that go now:
-// because the set is deleted, or made smaller.
+// DeletesVolumes reports whether the retention policy deletes the volumes of members that are removed now, because the
+// set is being deleted or scaled down.
 func (s *Set) DeletesVolumes() bool {
 	if s.Deleting {
 		return s.Spec.VolumeRetention.WhenDeleted == spec.Delete
@@ -327,8 +338,7 @@ func (s *Set) DeletesVolumes() bool {
 	return s.Spec.VolumeRetention.WhenScaled == spec.Delete
 }
 
-// retainVolumes lets go of a removed member's volumes: retained, or released where
-// the definition asks for deletion.
+// retainVolumes retains the volumes of a removed member, or releases them if the retention policy deletes them.
 func (t *tx) retainVolumes(s *Set, m *Member, releaseAt time.Time) {
 	for _, old := range t.MemberVolumes(m.Namespace, m.Set, m.Ordinal) {
 		if !old.inUse() {
@@ -338,16 +348,16 @@ func (t *tx) retainVolumes(s *Set, m *Member, releaseAt time.Time) {
 		if s.DeletesVolumes() && hasVolume(s.Spec.Volumes, v.Template) {
 			phase, v.ReleaseAt = spec.VolumeReleasing, releaseAt
 			if t.Node(v.Node) == nil {
-				t.dropVolume(v, "it is released; its node "+v.Node+" is forgotten, so nobody deletes the directory there")
+				t.dropVolume(v, "volume released and its record removed. Its directory will not be deleted, because node "+v.Node+" was forgotten")
 				continue
 			}
 		}
 		t.moveVolume(v, phase)
 		if !v.InTrash() {
-			t.event(v.Namespace, "volume/"+v.Name(), v.Phase, "member %s is gone; the directory on node %s is %s", m.Name(), v.Node, v.Phase)
+			t.event(v.Namespace, "volume/"+v.Name(), v.Phase, "member %s was removed. Its volume on node %s is now %s", m.Name(), v.Node, v.Phase)
 			continue
 		}
-		t.event(v.Namespace, "volume/"+v.Name(), v.Phase, "member %s is gone, and its definition asks for the deletion of the directory on node %s: it goes to the trash and is deleted after %s; supctl volume undo-release %s brings it back",
+		t.event(v.Namespace, "volume/"+v.Name(), v.Phase, "member %s was removed. Under the retention policy, its directory on node %s is moved to the trash and will be deleted after %s. To restore it, run: supctl volume undo-release %s",
 			m.Name(), v.Node, v.ReleaseAt.UTC().Format(timeForm), v.Name())
 		t.giveName(v.Namespace, v.ClaimName())
 	}
@@ -359,7 +369,7 @@ func (c *DeleteMember) apply(t *tx) *spec.Error {
 		return notFound("member", c.Namespace, spec.MemberName(c.Set, c.Ordinal))
 	}
 	if stop := t.StopOf(old); stop != nil && old.Wish != WishRun {
-		return refuse(spec.ReasonStoppedByUser, "cannot replace member %s: %s is %s", old.Name(), stop.Name, stop.Sentence(c.Namespace))
+		return refuse(spec.ReasonStoppedByUser, "cannot recreate member %s: %s is %s", old.Name(), stop.Name, stop.Sentence(c.Namespace))
 	}
 	if old.Wish == WishRun {
 		t.askStop(old, WishStop, WhyDeleted)
@@ -367,7 +377,7 @@ func (c *DeleteMember) apply(t *tx) *spec.Error {
 	return nil
 }
 
-// keepIdentity notes the place that an ordinal keeps from now on.
+// keepIdentity records the node, address and ports that an ordinal keeps from now on.
 func (t *tx) keepIdentity(m *Member) {
 	put(t, &t.ids, ordinalKey(m.Namespace, m.Set, m.Ordinal), &Identity{
 		Namespace: m.Namespace, Set: m.Set, Ordinal: m.Ordinal, Node: m.Node, IP: m.IP, Ports: m.Ports,

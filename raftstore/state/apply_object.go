@@ -27,7 +27,7 @@ func (c *PutService) apply(t *tx) *spec.Error {
 	t.created = old == nil
 	s.Meta.ResourceVersion = t.Index
 	put(t, &t.services, key(c.Namespace, c.Name), s)
-	t.event(c.Namespace, "service/"+c.Name, createdWord(t.created), "the service was %s", strings.ToLower(createdWord(t.created)))
+	t.event(c.Namespace, "service/"+c.Name, createdWord(t.created), "service %s", strings.ToLower(createdWord(t.created)))
 	return nil
 }
 
@@ -47,13 +47,13 @@ func (c *DeleteService) apply(t *tx) *spec.Error {
 		return err
 	}
 	if sets := t.Governs(c.Namespace, c.Name); len(sets) > 0 {
-		return refuse("InUse", "cannot delete service %s: it governs statefulset %s, whose members' names depend on it; delete the set first", c.Name, sets[0].Meta.Name)
+		return refuse("InUse", "cannot delete service %s: the DNS names of the members of statefulset %s depend on it. Delete the set first", c.Name, sets[0].Meta.Name)
 	}
 	if !old.Auto {
 		t.keepDeleted(t.definition(spec.KindService, c.Namespace, c.Name), t.deletion(c.Keeping))
 	}
 	del(t, &t.services, key(c.Namespace, c.Name))
-	t.event(c.Namespace, "service/"+c.Name, "Deleted", "the service is gone")
+	t.event(c.Namespace, "service/"+c.Name, "Deleted", "service deleted")
 	return nil
 }
 
@@ -78,7 +78,7 @@ func (c *PutProgram) apply(t *tx) *spec.Error {
 	t.created = old == nil
 	p.Meta.ResourceVersion, p.Limited = t.Index, c.Limited
 	put(t, &t.programs, key(c.Namespace, c.Name), p)
-	t.event(c.Namespace, "program/"+c.Name, createdWord(t.created), "sets that use it take it up when they are applied again")
+	t.event(c.Namespace, "program/"+c.Name, createdWord(t.created), "program saved. Sets that use it pick up this version the next time they are applied")
 	return nil
 }
 
@@ -91,11 +91,11 @@ func (c *DeleteProgram) apply(t *tx) *spec.Error {
 		return err
 	}
 	if sets := t.UsersOf(c.Namespace, c.Name); c.IfUnused && len(sets) > 0 {
-		return refuse("InUse", "cannot delete program %s: statefulsets use it, and could not be applied again without: %s; delete them first, or have their definitions name another image",
+		return refuse("InUse", "cannot delete program %s: it is used by statefulsets that could not be applied again without it (%s). Delete those sets or change their image first",
 			c.Name, strings.Join(sets, ", "))
 	}
 	t.keepDeleted(t.definition(spec.KindProgram, c.Namespace, c.Name), t.deletion(c.Keeping))
 	del(t, &t.programs, key(c.Namespace, c.Name))
-	t.event(c.Namespace, "program/"+c.Name, "Deleted", "sets that use it keep what they took from it")
+	t.event(c.Namespace, "program/"+c.Name, "Deleted", "program deleted. Sets that use it keep their current configuration")
 	return nil
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 	"time"
 
@@ -13,15 +14,15 @@ import (
 func (c *Reserve) apply(t *tx) *spec.Error {
 	s := t.Set(c.Namespace, c.Set)
 	if s == nil || s.Deleting || s.Meta.Generation != c.IfGeneration {
-		return stale("statefulset %s has changed since", c.Set)
+		return stale("statefulset %s was modified concurrently", c.Set)
 	}
 	t.forgetFreed()
 	for _, slot := range c.Slots {
 		if id := t.restingAddress(c, slot); id != nil {
-			return stale("address %s was %s's until a moment ago", slot.IP, spec.MemberName(id.Set, id.Ordinal))
+			return stale("address %s cannot be reused yet, because member %s has only just released it", slot.IP, spec.MemberName(id.Set, id.Ordinal))
 		}
 		if !s.Wants(slot.Ordinal) || t.Member(c.Namespace, c.Set, slot.Ordinal) != nil {
-			return stale("ordinal %d of statefulset %s is not free", slot.Ordinal, c.Set)
+			return stale("ordinal %d of statefulset %s is already in use or no longer needed", slot.Ordinal, c.Set)
 		}
 		if c.Aside {
 			t.makeRoom(c.Namespace, c.Set, slot.Ordinal, t.SlotVolumes(s, slot.Ordinal))
@@ -34,7 +35,7 @@ func (c *Reserve) apply(t *tx) *spec.Error {
 }
 
 // AddressRest is how long a freed address is withheld from other ordinals. Cached DNS answers may still point to it,
-// and the node that gave them may have been a moment behind the log.
+// and the node that served them may have been slightly behind the log.
 const AddressRest = 10 * time.Second
 
 // freedKept is how long the last holder of a freed address is remembered.
@@ -62,6 +63,13 @@ func (t *tx) restingAddress(c *Reserve, slot Slot) *Identity {
 	return nil
 }
 
+// NodeEventPattern captures the node from the events that assign a member to one (reserveSlot, Place, TakeOver, adopt),
+// start it (newEpoch) or report its phase (phaseMessage). See Event.
+var NodeEventPattern = regexp.MustCompile(`^(?:(?:re)?assigned to|(?:adopted|cannot adopt) the instance running on|` +
+	`starting on|checking data position on|phase is \w+ on|` +
+	`a place on|its place is now on|it runs on|start on|all of the set is down:|it is \w+ on` + // earlier releases
+	`) node ([\w.-]+)`)
+
 func (t *tx) reserveSlot(s *Set, slot Slot) *spec.Error {
 	ns, set := s.Meta.Namespace, s.Meta.Name
 	if err := t.checkSlot(s, slot); err != nil {
@@ -84,7 +92,7 @@ func (t *tx) reserveSlot(s *Set, slot Slot) *spec.Error {
 	m.Stopped = t.takeKeptStop(ns, set, slot.Ordinal)
 	t.keepIdentity(m)
 	t.saveMember(m)
-	t.event(ns, "member/"+m.Name(), "Reserved", "a place on node %s, address %s", m.Node, m.IP)
+	t.event(ns, "member/"+m.Name(), "Reserved", "assigned to node %s with address %s", m.Node, m.IP)
 	return nil
 }
 
@@ -96,10 +104,10 @@ func (v *View) Misplaced(s *Set, m *Member) string {
 		return ""
 	}
 	if label := v.MissingLabel(s, n); label != "" {
-		return fmt.Sprintf("node %s lacks the label %s", n.Name, label)
+		return fmt.Sprintf("node %s does not have the label %s", n.Name, label)
 	}
 	if !s.Spec.Placement.AffinityAllows(n.Labels) {
-		return fmt.Sprintf("the labels of node %s match no term of nodeAffinity", n.Name)
+		return fmt.Sprintf("the labels of node %s do not match the set's nodeAffinity", n.Name)
 	}
 	most, before := s.Spec.Placement.MaxPerNode, 0
 	if most == 0 {
@@ -113,7 +121,7 @@ func (v *View) Misplaced(s *Set, m *Member) string {
 	if before < most {
 		return ""
 	}
-	return fmt.Sprintf("node %s has more than %d members of the set (maxPerNode)", n.Name, most)
+	return fmt.Sprintf("node %s has more members of the set than maxPerNode (%d) allows", n.Name, most)
 }
 
 // zoneLabels are the names under which a node can have its zone.
@@ -158,21 +166,21 @@ func (v *View) MayLeaveMisplaced(s *Set, m *Member) bool {
 	return m.Epoch != 0 && v.Misplaced(s, m) != "" && !v.HasVolumes(s, m.Ordinal) && v.Over(s, m)
 }
 
-// checkSlot refuses a place that is taken or unavailable. An address belongs to one ordinal, a port of an address to
-// one member, and an ordinal keeps its address for life.
+// checkSlot refuses a slot that is in use or unavailable. An address belongs to one ordinal, a port of an address to
+// one member, and an ordinal never changes its address.
 func (t *tx) checkSlot(s *Set, slot Slot) *spec.Error {
 	n := t.Node(slot.Node)
 	if n == nil || n.State != spec.NodeReady || n.Cordoned {
-		return stale("node %s takes no new members", slot.Node)
+		return stale("node %s is not accepting new members", slot.Node)
 	}
 	if slot.UID == "" || slot.IP == "" {
-		return refuse("Invalid", "a reservation needs a uid and an address")
+		return refuse("Invalid", "a reservation requires a UID and an address")
 	}
 	ns, set := s.Meta.Namespace, s.Meta.Name
 	if id := t.Identity(ns, set, slot.Ordinal); id != nil {
 		sameMode := t.Cluster.Pool.Contains(id.IP) == t.Cluster.Pool.Contains(slot.IP)
 		if t.inPlan(id.IP) && id.IP != slot.IP && sameMode {
-			return stale("member %s has the address %s, not %s", spec.MemberName(set, slot.Ordinal), id.IP, slot.IP)
+			return stale("member %s has address %s, not %s", spec.MemberName(set, slot.Ordinal), id.IP, slot.IP)
 		}
 		for _, name := range slices.Sorted(maps.Keys(slot.Ports)) {
 			port := slot.Ports[name]
@@ -191,13 +199,13 @@ func (t *tx) checkSlot(s *Set, slot Slot) *spec.Error {
 func (t *tx) checkPorts(ns, set string, slot Slot) *spec.Error {
 	for _, name := range slices.Sorted(maps.Keys(slot.Ports)) {
 		if other := t.PortHolder(slot.IP, slot.Ports[name], ns, set, slot.Ordinal); other != nil {
-			return stale("port %d (%s) of %s is taken by %s", slot.Ports[name], name, slot.IP, other.NameFrom(ns))
+			return stale("port %d (%s) on %s is in use by %s", slot.Ports[name], name, slot.IP, other.NameFrom(ns))
 		}
 	}
 	return nil
 }
 
-// fixedPort reports whether the wanted template gives a port a number.
+// fixedPort reports whether the desired template specifies a number for the port.
 func fixedPort(s *Set, t *tx, name string) bool {
 	r := t.Revision(s.Meta.Namespace, s.Meta.Name, s.Revision)
 	if r == nil {
@@ -213,7 +221,7 @@ func fixedPort(s *Set, t *tx, name string) bool {
 	return true
 }
 
-// bindVolume makes an ordinal's volume, or gives it back the one it had.
+// bindVolume creates an ordinal's volume, or gives it back the one it had.
 func (t *tx) bindVolume(s *Set, vs spec.VolumeSpec, slot Slot) (returned bool, err *spec.Error) {
 	ns, set := s.Meta.Namespace, s.Meta.Name
 	name := spec.VolumeName(vs.Name, set, slot.Ordinal)
@@ -221,7 +229,7 @@ func (t *tx) bindVolume(s *Set, vs spec.VolumeSpec, slot Slot) (returned bool, e
 	if old == nil {
 		uid := slot.VolumeUIDs[vs.Name]
 		if uid == "" {
-			return false, stale("volume %s is gone; it needs a new uid", name)
+			return false, stale("volume %s no longer exists and requires a new UID", name)
 		}
 		t.moveVolume(&Volume{
 			Namespace: ns, Set: set, Template: vs.Name, Ordinal: slot.Ordinal, UID: uid, Node: slot.Node,
@@ -230,7 +238,7 @@ func (t *tx) bindVolume(s *Set, vs spec.VolumeSpec, slot Slot) (returned bool, e
 		return false, nil
 	}
 	if old.Set != set || old.Ordinal != slot.Ordinal || old.Template != vs.Name {
-		return false, refuse(spec.ReasonNameTaken, "the name %s belongs to a volume of %s", name, old.Member())
+		return false, refuse(spec.ReasonNameTaken, "the name %s is in use by a volume of member %s", name, old.Member())
 	}
 	if old.inUse() || old.Phase == spec.VolumeReleasing {
 		return false, refuse("VolumeBusy", "volume %s is %s", name, old.Phase)
@@ -241,7 +249,7 @@ func (t *tx) bindVolume(s *Set, vs spec.VolumeSpec, slot Slot) (returned bool, e
 	v := t.revise(old)
 	v.Size = vs.Size
 	t.rebind(v)
-	t.event(ns, "volume/"+name, "Bound", "%s has its directory back", v.Member())
+	t.event(ns, "volume/"+name, "Bound", "retained volume bound to member %s again", v.Member())
 	return v.Made, nil
 }
 
@@ -249,7 +257,7 @@ func (c *Place) apply(t *tx) *spec.Error {
 	old := t.Member(c.Namespace, c.Set, c.Slot.Ordinal)
 	s := t.Set(c.Namespace, c.Set)
 	if s == nil || old == nil || old.Generation != c.IfGeneration || (old.Wish != WishReserved || old.Epoch != 0) && !t.MayLeave(s, old) {
-		return stale("the reservation of %s has changed since", spec.MemberName(c.Set, c.Slot.Ordinal))
+		return stale("the node assignment of member %s was modified concurrently", spec.MemberName(c.Set, c.Slot.Ordinal))
 	}
 	if err := t.checkSlot(s, c.Slot); err != nil {
 		return err
@@ -270,13 +278,13 @@ func (c *Place) apply(t *tx) *spec.Error {
 			continue
 		}
 		if !v.OnlyReserved() {
-			return refuse("VolumeMade", "volume %s is on node %s and is not moved", v.Name(), v.Node)
+			return refuse("VolumeMade", "volume %s is on node %s and cannot be moved", v.Name(), v.Node)
 		}
-		// The old node may have made the directory and not reported it yet: another uid keeps the two apart.
+		// The old node may have created the directory and not reported it yet. A new UID keeps the two apart.
 		moved := *v
 		moved.Node, moved.UID, moved.Generation = c.Slot.Node, c.Slot.VolumeUIDs[v.Template], t.Index
 		if moved.UID == "" || moved.UID == v.UID {
-			return refuse("Invalid", "volume %s needs a new uid on another node", v.Name())
+			return refuse("Invalid", "volume %s requires a new UID to be created on another node", v.Name())
 		}
 		t.saveVolume(&moved)
 	}
@@ -284,6 +292,6 @@ func (c *Place) apply(t *tx) *spec.Error {
 	m.Node, m.IP, m.Ports, m.Generation = c.Slot.Node, c.Slot.IP, c.Slot.Ports, t.Index
 	t.keepIdentity(&m)
 	t.saveMember(&m)
-	t.event(c.Namespace, "member/"+m.Name(), "Placed", "its place is now on node %s", m.Node)
+	t.event(c.Namespace, "member/"+m.Name(), "Placed", "reassigned to node %s", m.Node)
 	return nil
 }

@@ -12,7 +12,7 @@ import (
 // removes it.
 type SetAddressPool struct {
 	Pool spec.AddressPool `json:"pool"`
-	// Adopted lets the pool hold the addresses of members that a recovery has adopted from a pool that this log forgot.
+	// Adopted lets the pool contain the addresses of members that a recovery adopted from a pool missing from this log.
 	Adopted bool `json:"adopted,omitempty"`
 }
 
@@ -30,21 +30,21 @@ func (c *SetAddressPool) apply(t *tx) *spec.Error {
 		return spec.Errorf(spec.CodeInvalid, "cannot set the address pool: %v", err)
 	}
 	if pool.Local() && t.Cluster.Plan != spec.PlanLoopback {
-		return spec.Errorf(spec.CodeInvalid, "addresses of %s stay on one machine (supd dev): name a part of the hosts' own network", spec.LocalPools)
+		return spec.Errorf(spec.CodeInvalid, "addresses in %s work only on a single host (supd dev). Specify a range in the hosts' own network", spec.LocalPools)
 	}
 	for n := range t.Nodes() {
 		if pool.Contains(n.HostIP) {
-			return refuse(spec.ReasonAddressInUse, "%s holds the address %s of node %s: name a range that no machine uses", pool.IPv4, n.HostIP, n.Name)
+			return refuse(spec.ReasonAddressInUse, "%s contains %s, the address of node %s. Specify a range that no host uses", pool.IPv4, n.HostIP, n.Name)
 		}
 	}
 	for id := range t.Identities() {
 		switch {
 		case c.Adopted && pool.Contains(id.IP) && t.fromLostPool(id):
 		case !old.Contains(id.IP) && pool.Contains(id.IP):
-			return refuse(spec.ReasonAddressInUse, "%s contains %s, which a member got from its node. Name another range, or free the address. %s",
+			return refuse(spec.ReasonAddressInUse, "%s contains %s, a node address that is assigned to a member. Specify another range, or free the address. %s",
 				pool.IPv4, id.IP, t.holderOf(id))
 		case old.Contains(id.IP) && (!pool.Contains(id.IP) || pool.Range().Bits() > old.Range().Bits() || pool.IPv6Of(id.IP) != old.IPv6Of(id.IP)):
-			return refuse(spec.ReasonAddressInUse, "the address %s of the pool %s is in use. While a pool is in use, its IPv4 range can only grow "+
+			return refuse(spec.ReasonAddressInUse, "address %s in pool %s is in use. While a pool is in use, its IPv4 range can only grow "+
 				"and its IPv6 range cannot change. %s", id.IP, old, t.holderOf(id))
 		}
 	}
@@ -76,14 +76,14 @@ func (t *tx) fromLostPool(id *Identity) bool {
 	return t.OutsidePool(m) || t.Cluster.Frozen != nil && t.Cluster.LostEpoch(m.Epoch) && t.Cluster.Pool.Contains(m.IP)
 }
 
-// holderOf says what keeps an ordinal's address, and how to free it.
+// holderOf describes what holds an ordinal's address, and how to free it.
 func (t *tx) holderOf(id *Identity) string {
 	name := spec.MemberName(id.Set, id.Ordinal)
 	switch {
 	case t.Member(id.Namespace, id.Set, id.Ordinal) != nil:
-		return fmt.Sprintf("Member %s/%s has it. To list the members' addresses, run: supctl get members -A -o wide", id.Namespace, name)
+		return fmt.Sprintf("Member %s/%s uses the address. To list the members' addresses, run: supctl get members -A -o wide", id.Namespace, name)
 	case t.Set(id.Namespace, id.Set) != nil:
-		return fmt.Sprintf("Statefulset %s/%s is scaled down, and keeps it for the return of %s. To free it, delete the set and release its volumes.",
+		return fmt.Sprintf("StatefulSet %s/%s is scaled down and reserves the address for member %s. To free it, delete the set and release its volumes",
 			id.Namespace, id.Set, name)
 	}
 	var commands []string
@@ -92,7 +92,7 @@ func (t *tx) holderOf(id *Identity) string {
 			commands = append(commands, fmt.Sprintf("supctl volume release %s -n %s --now", vol.Name(), id.Namespace))
 		}
 	}
-	return fmt.Sprintf("Statefulset %s/%s was deleted, and the retained volumes of %s keep it. To delete their data permanently and free the address, run: %s",
+	return fmt.Sprintf("StatefulSet %s/%s was deleted, but the retained volumes of member %s still reserve the address. To delete their data permanently and free the address, run: %s",
 		id.Namespace, id.Set, name, strings.Join(commands, "; "))
 }
 
@@ -102,7 +102,7 @@ func (v *View) InPool(s *Set, revision string) bool {
 	return r != nil && r.Template.Pool
 }
 
-// NetworkMode returns the mode that holds for a definition. One that names none gets Pool where the cluster has a pool,
+// NetworkMode returns the effective mode of a definition. One that specifies none gets Pool if the cluster has a pool,
 // unless its members have other addresses already.
 func (v *View) NetworkMode(set *spec.StatefulSet) string {
 	ns, name, network := set.Metadata.Namespace, set.Metadata.Name, set.Spec.Network
@@ -128,7 +128,7 @@ func modeMayChange(from, to string) bool {
 	return from == to || from == spec.NetworkNode && to == spec.NetworkPool || from == spec.NetworkPool && to == spec.NetworkNode
 }
 
-// checkNewAddress refuses a start at another address than the member's, unless its node or its revision calls for it.
+// checkNewAddress refuses a start that changes the member's address, unless its node or its revision requires that.
 func (t *tx) checkNewAddress(s *Set, m *Member, c *StartMember) *spec.Error {
 	has, wants := t.Cluster.Pool.Contains(m.IP), t.InPool(s, c.Revision)
 	switch {
@@ -137,7 +137,7 @@ func (t *tx) checkNewAddress(s *Set, m *Member, c *StartMember) *spec.Error {
 	case !wants && c.IP == t.Node(m.Node).HostIP && (has || !t.inPlan(m.IP)):
 		return nil
 	}
-	return stale("member %s is not to have the address %s", m.Name(), c.IP)
+	return stale("member %s cannot be given address %s", m.Name(), c.IP)
 }
 
 // checkOwner refuses an address of the plan that belongs to another ordinal.
@@ -147,7 +147,7 @@ func (t *tx) checkOwner(ns, set string, slot Slot) *spec.Error {
 	}
 	for id := range t.IdentitiesAt(slot.IP) {
 		if id.Freed.IsZero() && (id.Namespace != ns || id.Set != set || id.Ordinal != slot.Ordinal) {
-			return stale("address %s belongs to %s", slot.IP, spec.MemberName(id.Set, id.Ordinal))
+			return stale("address %s is in use by member %s", slot.IP, spec.MemberName(id.Set, id.Ordinal))
 		}
 	}
 	return nil

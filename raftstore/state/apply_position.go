@@ -22,7 +22,7 @@ type StartHeld struct {
 	IfEpoch      uint64 `json:"ifEpoch"`
 	IfGeneration uint64 `json:"ifGeneration"` // the member's
 	Fence        bool   `json:"fence,omitempty"`
-	// Ports, IP and StopPending as StartMember has them.
+	// Ports, IP and StopPending are as in StartMember.
 	Ports       map[string]int `json:"ports,omitempty"`
 	IP          string         `json:"ip,omitempty"`
 	StopPending bool           `json:"stopPending,omitempty"`
@@ -38,11 +38,11 @@ func (c *StartHeld) traits() Traits {
 type LetGo struct {
 	Namespace string `json:"namespace"`
 	Set       string `json:"set"`
-	// Bootstrap is the ordinal that goes first; nil: none.
+	// Bootstrap is the ordinal that starts first, or nil.
 	Bootstrap *int `json:"bootstrap,omitempty"`
-	// Epochs of those that are let go, by ordinal.
+	// Epochs holds the epochs of the members that may start, by ordinal.
 	Epochs map[int]uint64 `json:"epochs"`
-	// StopPending as StartMember has it.
+	// StopPending is as in StartMember.
 	StopPending bool `json:"stopPending,omitempty"`
 }
 
@@ -86,7 +86,7 @@ func (m *Member) MayRun() bool {
 func (c *LetGo) apply(t *tx) *spec.Error {
 	s := t.Set(c.Namespace, c.Set)
 	if s == nil || s.Deleting || t.stopForbidsStart(s, c.StopPending) || t.Cluster.Stopping {
-		return stale("statefulset %s is not to start any more", c.Set)
+		return stale("statefulset %s is no longer supposed to start", c.Set)
 	}
 	members := t.SetMembers(c.Namespace, c.Set)
 	if err := t.checkLetGo(s, members, c); err != nil {
@@ -108,11 +108,11 @@ func (c *LetGo) apply(t *tx) *spec.Error {
 	if c.Bootstrap == nil {
 		return nil
 	}
-	why := "nobody asks for positions any more"
+	why := "the definition no longer has a position hook"
 	if t.TellsPositions(s) {
-		why = "its position is the highest (" + strings.Join(told, ", ") + ")"
+		why = "it has the highest data position (" + strings.Join(told, ", ") + ")"
 	}
-	t.event(c.Namespace, "statefulset/"+c.Set, "Bootstrap", "all were down: %s goes first, %s", spec.MemberName(c.Set, *c.Bootstrap), why)
+	t.event(c.Namespace, "statefulset/"+c.Set, "Bootstrap", "all members were down. Member %s starts first because %s", spec.MemberName(c.Set, *c.Bootstrap), why)
 	return nil
 }
 
@@ -123,13 +123,13 @@ func (t *tx) checkLetGo(s *Set, members []*Member, c *LetGo) *spec.Error {
 		runs = runs || m.MayRun()
 		switch {
 		case listed && (m.Epoch != epoch || !m.Held || m.Wish != WishRun || m.Stopped != nil):
-			return stale("member %s has changed since", m.Name())
+			return stale("member %s was modified concurrently", m.Name())
 		case c.Bootstrap == nil || !asked || !t.HasPosition(s, m):
 			continue
 		}
 		n, ok := m.Position()
 		if !listed || !ok {
-			return refuse("PositionUnknown", "member %s has not told its position", m.Name())
+			return refuse("PositionUnknown", "member %s has not reported its data position", m.Name())
 		}
 		if best == nil {
 			best = m
@@ -139,16 +139,16 @@ func (t *tx) checkLetGo(s *Set, members []*Member, c *LetGo) *spec.Error {
 	}
 	for _, o := range slices.Sorted(maps.Keys(c.Epochs)) {
 		if !slices.ContainsFunc(members, func(m *Member) bool { return m.Ordinal == o }) {
-			return stale("member %s is gone", spec.MemberName(c.Set, o))
+			return stale("member %s no longer exists", spec.MemberName(c.Set, o))
 		}
 	}
 	switch {
 	case c.Bootstrap == nil && !runs && asked:
-		return refuse("NobodyRuns", "nobody of statefulset %s runs, so one has to go first", c.Set)
+		return refuse("NobodyRuns", "no member of statefulset %s is running, so one member must bootstrap the set", c.Set)
 	case c.Bootstrap != nil && runs:
-		return stale("a member of statefulset %s may run", c.Set)
+		return stale("a member of statefulset %s may be running", c.Set)
 	case c.Bootstrap != nil && asked && (best == nil || best.Ordinal != *c.Bootstrap):
-		return refuse("NotHighest", "the position of member %s is not the highest", spec.MemberName(c.Set, *c.Bootstrap))
+		return refuse("NotHighest", "member %s does not have the highest data position", spec.MemberName(c.Set, *c.Bootstrap))
 	}
 	return nil
 }

@@ -3,6 +3,7 @@ package state
 import (
 	"cmp"
 	"fmt"
+	"regexp"
 
 	"supd/supervisor/spec"
 )
@@ -18,7 +19,7 @@ func (c *Report) apply(t *tx) *spec.Error {
 		return err
 	}
 	if old.Run != c.Run || c.Seq <= old.Seq {
-		return stale("report %d of run %s of node %s is out of date (run %s, report %d came last)", c.Seq, c.Run, c.Node, old.Run, old.Seq)
+		return stale("report %d (run %s) from node %s is out of date: the latest is report %d (run %s)", c.Seq, c.Run, c.Node, old.Seq, old.Run)
 	}
 	n := *old
 	n.Seq = c.Seq
@@ -46,26 +47,26 @@ func (c *Report) apply(t *tx) *spec.Error {
 	return nil
 }
 
-// raiseEpoch raises the epoch counter to the highest epoch that a node knows. Such an epoch was given in a lost part of
-// the log. Later starts must get a higher one, or the node's keeper would refuse them.
+// raiseEpoch raises the epoch counter to the highest epoch that a node has seen. Such an epoch was issued in a lost part
+// of the log. Later starts must get a higher one, or the node's keeper would refuse them.
 func (t *tx) raiseEpoch(c *Report) {
 	if c.Epoch <= t.Cluster.Epoch || c.Epoch > lastEpoch {
 		return
 	}
-	t.warn("", "cluster/"+t.Cluster.ID, "EpochRaised", "node %s knows epoch %d, and this log had given no more than %d: the next start gets a higher one than both",
+	t.warn("", "cluster/"+t.Cluster.ID, "EpochRaised", "node %s reported epoch %d, but the highest epoch in the Raft log was %d. Raised the epoch counter so that new epochs exceed both",
 		c.Node, c.Epoch, t.Cluster.Epoch)
-	if lost := t.Cluster.Lost; lost != nil && t.Cluster.Epoch == lost.UpTo { // nothing was given since the recovery
+	if lost := t.Cluster.Lost; lost != nil && t.Cluster.Epoch == lost.UpTo { // no epoch was issued since the recovery
 		t.Cluster.Lost = &Epochs{After: lost.After, UpTo: c.Epoch}
 	}
 	t.Cluster.Epoch = c.Epoch
 }
 
-// lastEpoch bounds what a damaged file may say, so that the counter never runs over.
+// lastEpoch limits the epoch accepted from a possibly damaged file, so that the counter never overflows.
 const lastEpoch = 1 << 62
 
 func (t *tx) observe(old *Member, seen Observation) {
 	if old.Seen.Phase == spec.MemberStopped {
-		return // an epoch given up does not come back
+		return // a stopped epoch never resumes
 	}
 	m := *old
 	wasReady := old.Ready()
@@ -90,6 +91,11 @@ func (t *tx) observe(old *Member, seen Observation) {
 	}
 }
 
+// RestartsEventPattern captures the restart count from the event that observationEvents writes. See Event.
+var RestartsEventPattern = regexp.MustCompile(`^a process (?:exited and was restarted in place \(restart count |` +
+	`died and was restarted in place \(` + // earlier releases
+	`)(\d+)`)
+
 func (t *tx) observationEvents(old, m *Member) {
 	object := "member/" + m.Name()
 	if m.Seen.Restarts > old.Seen.Restarts && old.Seen.Epoch == m.Epoch {
@@ -97,38 +103,48 @@ func (t *tx) observationEvents(old, m *Member) {
 		if last := lastEnd(m); last != nil && last.Reason != "" {
 			reason = last.Reason
 		}
-		t.warn(m.Namespace, object, reason, "a process died and was restarted in place (%d times so far)%s", m.Seen.Restarts, lastExit(m))
+		t.warn(m.Namespace, object, reason, "a process exited and was restarted in place (restart count %d%s)", m.Seen.Restarts, lastExit(m))
 	}
 	if old.Seen.Phase != m.Seen.Phase || old.Seen.Reason != m.Seen.Reason {
 		warning := m.Seen.Phase == spec.MemberFailed || m.Seen.Reason == spec.ReasonStopTimeout
-		t.note(warning, m.Namespace, object, cmp.Or(m.Seen.Phase, "Seen"), sentence(m))
+		t.note(warning, m.Namespace, object, cmp.Or(m.Seen.Phase, "Seen"), phaseMessage(m))
 	}
 	if s := t.Set(m.Namespace, m.Set); s != nil && s.RestartsForChange(m) && !s.RestartsForChange(old) {
-		t.event(m.Namespace, object, "RestartAsked", "files that the member uses have changed on node %s, so it is restarted in its turn (%s)",
+		t.event(m.Namespace, object, "RestartAsked", "rolling restart scheduled because files that the member uses changed on node %s (%s)",
 			m.Node, spec.AnnotationRestartOnChange)
 	}
 	t.hookEvents(old, m)
 	if old.Ready() != m.Ready() {
 		if m.Ready() {
-			t.event(m.Namespace, object, "Ready", "it is ready")
+			t.event(m.Namespace, object, "Ready", "member is ready")
 		} else if m.Wish == WishRun {
-			t.warn(m.Namespace, object, spec.ReasonNotReady, "%s", cmp.Or(m.Seen.Message, "it is not ready any more"))
+			t.warn(m.Namespace, object, spec.ReasonNotReady, "%s", cmp.Or(m.Seen.Message, "member is no longer ready"))
 		}
 	}
 }
 
-func sentence(m *Member) string {
-	s := fmt.Sprintf("it is %s on node %s", m.Seen.Phase, m.Node)
-	if m.Seen.Reason != "" {
-		s += ": " + m.Seen.Reason
-	}
+// PhaseEventPattern captures the phase and the reason, if any, from a phaseMessage. See Event.
+var PhaseEventPattern = regexp.MustCompile(`^(?:phase is|` +
+	`it is` + // earlier releases
+	`) (\w+) on node [\w.-]+(?:: (\w+))?`)
+
+func phaseMessage(m *Member) string {
+	s := fmt.Sprintf("phase is %s on node %s%s", m.Seen.Phase, m.Node, detail(m.Seen.Reason))
 	if m.Seen.Message != "" {
-		s += ", " + m.Seen.Message
+		s += " (" + m.Seen.Message + ")"
 	}
 	return s
 }
 
-// lastEnd is the latest end of a process of the member's, nil if none has ended.
+// detail returns text preceded by a colon, or "" if text is empty.
+func detail(text string) string {
+	if text == "" {
+		return ""
+	}
+	return ": " + text
+}
+
+// lastEnd returns the most recent exit of any of the member's processes, or nil.
 func lastEnd(m *Member) *spec.Exit {
 	var last *spec.Exit
 	for _, p := range m.Seen.Processes {
@@ -145,11 +161,11 @@ func lastExit(m *Member) string {
 	case last == nil:
 		return ""
 	case last.Reason == spec.OOMKilled:
-		return "; last killed by the kernel, out of memory"
+		return ", last killed by the kernel for running out of memory"
 	case last.Message != "":
-		return "; last ended by supd: " + last.Message
+		return ", last stopped by supd: " + last.Message
 	case last.Signal != "":
-		return "; last ended by " + last.Signal
+		return ", last killed by " + last.Signal
 	}
-	return fmt.Sprintf("; last exit status %d", last.Code)
+	return fmt.Sprintf(", last exit status %d", last.Code)
 }

@@ -8,20 +8,20 @@ import (
 	"supd/supervisor/spec"
 )
 
-// EpochLeap is what a restore adds to the epoch counter, and the least that a recovery adds, so that new epochs are
-// above all that a lost log gave.
+// EpochLeap is what a restore adds to the epoch counter, and the minimum that a recovery adds, so that new epochs exceed
+// all that a lost log issued.
 const EpochLeap = 1 << 32
 
-// A restore brings back what was wanted: sets, their templates, services and Programs. It leaves the facts alone:
-// nodes, the places and epochs of members, directories, and accounts (a revoked one does not come back). So it starts
+// A restore brings back the desired state: sets, their templates, services and Programs. It leaves the facts alone:
+// nodes, the assignments and epochs of members, directories, and accounts (a revoked one stays revoked). So it starts
 // no member twice, moves none, and deletes no directory. The planner then works towards the restored definitions, as
 // after any other change.
 
-// RestoreCluster brings back what was wanted in a snapshot of this cluster.
+// RestoreCluster restores the desired state from a snapshot of this cluster.
 type RestoreCluster struct {
 	// Snapshot is what View.pack writes.
 	Snapshot []byte `json:"snapshot"`
-	// Incarnation is the new one, IfIncarnation the one it was asked in.
+	// Incarnation is the new incarnation. IfIncarnation is the one in which the restore was requested.
 	Incarnation   string `json:"incarnation"`
 	IfIncarnation string `json:"ifIncarnation"`
 }
@@ -31,7 +31,7 @@ func (*RestoreCluster) traits() Traits { return administrative("RestoreCluster")
 // view reads the snapshot that a RestoreCluster carries.
 func (c *RestoreCluster) view() (*View, error) { return unpack(c.Snapshot) }
 
-// NewRestore makes the command that restores s.
+// NewRestore returns the command that restores s.
 func NewRestore(s *View, incarnation, ifIncarnation string) (*RestoreCluster, error) {
 	wanted := *s
 	wanted.deleted = New().deleted
@@ -41,23 +41,23 @@ func NewRestore(s *View, incarnation, ifIncarnation string) (*RestoreCluster, er
 
 func (c *RestoreCluster) apply(t *tx) *spec.Error {
 	if t.Cluster.Incarnation != c.IfIncarnation {
-		return stale("the cluster is in incarnation %s by now, not %s: it has been restored or recovered since", t.Cluster.Incarnation, c.IfIncarnation)
+		return stale("the cluster was restored or recovered concurrently: its incarnation is now %s, not %s", t.Cluster.Incarnation, c.IfIncarnation)
 	}
 	s, err := c.view()
 	if err != nil {
-		return refuse("Invalid", "cannot restore: %v", err)
+		return refuse("Invalid", "cannot restore the snapshot: %v", err)
 	}
 	if s.Cluster.ID != t.Cluster.ID {
-		return refuse("AnotherCluster", "cannot restore: the snapshot is of cluster %s, this one is %s; what is on its disks belongs to it alone", s.Cluster.ID, t.Cluster.ID)
+		return refuse("AnotherCluster", "cannot restore the snapshot: it belongs to cluster %s, but this is cluster %s. The volumes that it refers to belong to the other cluster", s.Cluster.ID, t.Cluster.ID)
 	}
 	if c.Incarnation == "" || c.Incarnation == t.Cluster.Incarnation {
-		return refuse("Invalid", "cannot restore: a new incarnation is needed")
+		return refuse("Invalid", "cannot restore the snapshot: a new incarnation ID is required")
 	}
 	t.Cluster.Incarnation = c.Incarnation
 	t.Cluster.Epoch = max(t.Cluster.Epoch, s.Cluster.Epoch) + EpochLeap
 	t.Cluster.Sequence = max(t.Cluster.Sequence, s.Cluster.Sequence)
 	t.changed = true
-	t.event("", "cluster/"+t.Cluster.ID, "Restored", "what was wanted at index %d (%s) is wanted again; nodes, running members and directories stay as they are",
+	t.event("", "cluster/"+t.Cluster.ID, "Restored", "restored the desired state from the snapshot at index %d (%s). The restore itself does not change nodes, running members or directories",
 		s.Index, s.Cluster.Now.UTC().Format(timeForm))
 	t.restoreServices(s)
 	t.restoreSets(s)
@@ -82,7 +82,7 @@ func (t *tx) restoreSets(s *View) {
 		keepDirectories(&next)
 		t.saveSet(&next)
 		t.warn(next.Meta.Namespace, "statefulset/"+next.Meta.Name, "NotInSnapshot",
-			"it was made after the snapshot that is restored: its members are stopped from the highest down; its directories are retained")
+			"deleting this set because it is not in the restored snapshot. Its members will be stopped in reverse order, and its volumes retained")
 	}
 }
 
@@ -97,7 +97,7 @@ func (t *tx) restoreSet(s *View, old *Set) {
 	ns, name := old.Meta.Namespace, old.Meta.Name
 	wanted := s.Revision(ns, name, old.Revision)
 	if wanted == nil {
-		t.warn(ns, "statefulset/"+name, "NotRestored", "the snapshot lacks its revision %s", old.Revision)
+		t.warn(ns, "statefulset/"+name, "NotRestored", "not restored because revision %s is missing from the snapshot", old.Revision)
 		return
 	}
 	next := *old
@@ -105,7 +105,7 @@ func (t *tx) restoreSet(s *View, old *Set) {
 	next.Meta.Generation++
 	if now := t.Set(ns, name); now != nil {
 		if err := checkFixed(now, old); err != nil {
-			t.warn(ns, "statefulset/"+name, "NotRestored", "it was made anew since the snapshot, and stays as it is: %s", err.Message)
+			t.warn(ns, "statefulset/"+name, "NotRestored", "not restored because the set was recreated after the snapshot: %s", err.Message)
 			return
 		}
 		if !now.Deleting && now.Revision == old.Revision && same(now.Spec, old.Spec) &&
@@ -117,7 +117,7 @@ func (t *tx) restoreSet(s *View, old *Set) {
 		next.Current, next.Formed = now.Current, now.Formed
 		next.Gone, next.HookFormed = now.Gone, now.HookFormed
 		next.AcceptLost, next.Stopped, next.MemberStops = now.AcceptLost, now.Stopped, now.MemberStops
-		if now.Beginning != nil { // it knows of all directories that members may have
+		if now.Beginning != nil { // it lists all directories that members may have
 			next.Beginning = now.Beginning
 		}
 		if now.Replicas() == next.Replicas() && now.Start() == next.Start() {
@@ -140,13 +140,13 @@ func (t *tx) restoreSet(s *View, old *Set) {
 	t.putRevision(&next, wanted.Template)
 	t.ensureService(&next)
 	t.saveSet(&next)
-	t.event(ns, "statefulset/"+name, "Restored", "%d members of revision %s are wanted, as in the snapshot", next.Replicas(), next.Revision)
+	t.event(ns, "statefulset/"+name, "Restored", "definition restored from the snapshot (replicas: %d, revision: %s)", next.Replicas(), next.Revision)
 }
 
 // checkFixed refuses a restored definition that would take identity or data from the present members.
 func checkFixed(old, next *Set) *spec.Error {
 	fixed := func(field string, from, to any) *spec.Error {
-		return refuse("FixedField", "%s of statefulset %s cannot be changed by this version (it is %v, not %v); delete the set and apply it again: its directories are retained", field, old.Meta.Name, from, to)
+		return refuse("FixedField", "%s of statefulset %s cannot be changed from %v to %v. Delete the set, which retains its volumes, and apply it again", field, old.Meta.Name, from, to)
 	}
 	if old.Spec.ServiceName != next.Spec.ServiceName {
 		return fixed("spec.serviceName", old.Spec.ServiceName, next.Spec.ServiceName)
@@ -155,7 +155,7 @@ func checkFixed(old, next *Set) *spec.Error {
 		return fixed("spec.network.mode", old.Spec.Network.Mode, next.Spec.Network.Mode)
 	}
 	if a, b := volumeNames(old.Spec.Volumes), volumeNames(next.Spec.Volumes); a != b {
-		return fixed("spec.volumes (their names)", "["+a+"]", "["+b+"]")
+		return fixed("the names in spec.volumes", "["+a+"]", "["+b+"]")
 	}
 	return nil
 }
@@ -180,17 +180,17 @@ func (t *tx) restoreVolumes(s *View) {
 			v := t.revise(now)
 			v.Undo = true
 			t.saveVolume(v)
-			t.event(ns, "volume/"+name, "UndoRelease", "it was released after the snapshot that is restored; the directory comes back from the trash")
+			t.event(ns, "volume/"+name, "UndoRelease", "restoring the directory from the trash, because the volume was released after the restored snapshot was taken")
 			t.giveName(ns, v.ClaimName())
 		case fateAbandoned:
-			t.warn(ns, "volume/"+name, "NotRestored", "it was abandoned after the snapshot that is restored, and is never used again")
+			t.warn(ns, "volume/"+name, "NotRestored", "not restored because the volume was abandoned after the snapshot was taken")
 		case fateNodeGone:
-			t.warn(ns, "volume/"+name, "NotRestored", "node %s, where its directory was, is not part of the cluster any more", old.Node)
+			t.warn(ns, "volume/"+name, "NotRestored", "not restored because its node %s is no longer in the cluster", old.Node)
 		case fateDeleted:
 			v := t.revise(old)
 			v.Reason, v.Message = "", ""
 			t.moveVolume(v, spec.VolumeRetained)
-			t.warn(ns, "volume/"+name, "Restored", "its directory on node %s was deleted after the snapshot that is restored; unless it is brought back by hand, its member does not start", v.Node)
+			t.warn(ns, "volume/"+name, "Restored", "the directory on node %s was deleted after the snapshot was taken. The member cannot start until you restore the directory manually", v.Node)
 		}
 	}
 }
@@ -199,14 +199,14 @@ func (t *tx) restoreVolumes(s *View) {
 type fate int
 
 const (
-	fateSame      fate = iota // it is there, or another has its name, or it had been given up before
+	fateSame      fate = iota // it still exists, or another has its name, or it was already abandoned
 	fateReleased              // it is in the trash, and can come back
-	fateAbandoned             // it was given up
-	fateNodeGone              // its node is no part of the cluster any more
+	fateAbandoned             // it was abandoned
+	fateNodeGone              // its node is no longer in the cluster
 	fateDeleted
 )
 
-// fateOf tells what has become of a directory of a snapshot, and what has its name now.
+// fateOf returns what has become of a directory of a snapshot, and the volume that has its name now.
 func (v *View) fateOf(old *Volume) (now *Volume, f fate) {
 	if !old.inUse() && old.Phase != spec.VolumeRetained {
 		return nil, fateSame
@@ -236,25 +236,24 @@ func (v *View) MissingAfterRestore(s *View) (out []string) {
 		if set == nil || set.Deleting || !set.Wants(old.Ordinal) {
 			continue
 		}
-		what, then := "", old.Member()+" begins with an empty one"
+		what, then := "", old.Member()+" will start with an empty volume"
 		switch _, f := v.fateOf(old); f {
 		case fateSame, fateReleased:
 			continue
 		case fateAbandoned:
-			what = "it was abandoned since"
+			what = "it was abandoned after the snapshot was taken"
 		case fateNodeGone:
-			what = "its node " + old.Node + " is not part of the cluster any more"
+			what = "its node " + old.Node + " is no longer in the cluster"
 		case fateDeleted:
-			what = "it was deleted on node " + old.Node + " since"
-			then = old.Member() + " does not start unless that is brought back by hand, or given up"
+			what = "it was deleted from node " + old.Node + " after the snapshot was taken"
+			then = old.Member() + " cannot start until you restore the directory manually or abandon the volume"
 		}
-		out = append(out, "statefulset "+set.Meta.Key()+" lacks its directory "+old.Name()+": "+what+", and "+then)
+		out = append(out, "statefulset "+set.Meta.Key()+" is missing volume "+old.Name()+": "+what+". Member "+then)
 	}
 	return out
 }
 
-// restoreIdentities gives ordinals that nobody runs their addresses back, where those
-// are free.
+// restoreIdentities gives ordinals that have no identity their addresses back, if those are free.
 func (t *tx) restoreIdentities(s *View) {
 	taken := map[string]bool{}
 	for id := range t.Identities() {
@@ -314,14 +313,14 @@ func (v *View) RestoreChanges(s *View) []string {
 		switch {
 		case old.Deleting:
 		case now == nil || now.Deleting:
-			out = append(out, "statefulset "+old.Meta.Key()+" comes back")
+			out = append(out, "statefulset "+old.Meta.Key()+" is recreated")
 		case now.Revision != old.Revision || !same(now.Spec, old.Spec):
-			out = append(out, "statefulset "+old.Meta.Key()+" gets its old definition")
+			out = append(out, "statefulset "+old.Meta.Key()+" is reverted to its definition in the snapshot")
 		}
 	}
 	for now := range v.Sets("") {
 		if old := s.Set(now.Meta.Namespace, now.Meta.Name); !now.Deleting && (old == nil || old.Deleting) {
-			out = append(out, "statefulset "+now.Meta.Key()+" is deleted, its directories are retained")
+			out = append(out, "statefulset "+now.Meta.Key()+" is deleted, and its volumes are retained")
 		}
 	}
 	slices.SortFunc(out, cmp.Compare[string])

@@ -14,7 +14,7 @@ const (
 	RotationRetire  = "Retire"  // nodes delete the old credentials, and refuse the old CA
 )
 
-// Rotation is a change of the cluster's CA that is under way. It holds only public data.
+// Rotation is a CA rotation in progress. It holds only public data.
 type Rotation struct {
 	// CA and Lineage replace those of Cluster at the end.
 	CA      string    `json:"ca"`
@@ -46,28 +46,28 @@ func (c *Cluster) CheckNoRotation(what string) *spec.Error {
 	if c.Rotation == nil {
 		return nil
 	}
-	return refuse("RotationUnderWay", "cannot %s while the cluster's CA is being changed; supctl cluster rotate-ca waits for the end, and says what holds it up", what)
+	return refuse("RotationUnderWay", "cannot %s while the cluster CA is being rotated. To wait for the rotation and see what is blocking it, run: supctl cluster rotate-ca", what)
 }
 
 func (c *BeginRotation) apply(t *tx) *spec.Error {
 	switch r := t.Cluster.Rotation; {
 	case c.CA == "" || c.Lineage == "" || c.CA == c.IfCA:
-		return refuse("Invalid", "a rotation needs a new CA and its lineage")
+		return refuse("Invalid", "a CA rotation requires a new CA and its lineage")
 	case c.IfCA != t.Cluster.CA:
-		return stale("the cluster's CA has been changed since")
+		return stale("the cluster CA was changed concurrently")
 	case r != nil && r.Phase != RotationPrepare:
-		return t.Cluster.CheckNoRotation("begin another change")
+		return t.Cluster.CheckNoRotation("start another rotation")
 	}
 	t.Cluster.Rotation = &Rotation{CA: c.CA, Lineage: c.Lineage, Phase: RotationPrepare, Since: t.now}
 	t.Cluster.JoinTokens = nil
-	t.event("", "cluster/"+t.Cluster.ID, "RotationBegun", "the cluster's CA and secret are being changed; all join tokens are revoked")
+	t.event("", "cluster/"+t.Cluster.ID, "RotationBegun", "started rotating the cluster CA and secret. All join tokens were revoked")
 	return nil
 }
 
 func (c *AdvanceRotation) apply(t *tx) *spec.Error {
 	old := t.Cluster.Rotation
 	if old == nil || old.CA != c.CA || old.Phase != c.Completed {
-		return stale("this change of the CA is not in phase %s", c.Completed)
+		return stale("this CA rotation is not in phase %s", c.Completed)
 	}
 	r := *old
 	t.Cluster.Rotation, t.changed = &r, true
@@ -79,7 +79,7 @@ func (c *AdvanceRotation) apply(t *tx) *spec.Error {
 	default:
 		t.Cluster.CA, t.Cluster.Lineage, t.Cluster.Rotation = r.CA, r.Lineage, nil
 		t.Cluster.GossipKey, t.Cluster.GossipKeyAt = 0, t.now // a node with the new bootstrap secret begins at 0
-		t.event("", "cluster/"+t.Cluster.ID, "CARotated", "all nodes have the new CA, and refuse nodes of the old one")
+		t.event("", "cluster/"+t.Cluster.ID, "CARotated", "CA rotation complete. All nodes use the new CA and reject node certificates from the old one")
 	}
 	return nil
 }

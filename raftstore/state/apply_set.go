@@ -21,7 +21,7 @@ func (c *PutSet) apply(t *tx) *spec.Error {
 		return err
 	}
 	if old.Deleting {
-		return refuse(spec.ReasonDeleting, "statefulset %s is being deleted; wait until it is gone (supctl wait sts/%s --for=deleted) and apply again", c.Name, c.Name)
+		return refuse(spec.ReasonDeleting, "statefulset %s is being deleted. Wait for the deletion to finish (supctl wait sts/%s --for=deleted), then apply it again", c.Name, c.Name)
 	}
 	s := *old
 	s.Spec = c.Spec
@@ -45,8 +45,8 @@ func (c *PutSet) apply(t *tx) *spec.Error {
 	}
 	if err := t.resize(old, &s, c.AcceptUnhealthy, c.Silent); err != nil {
 		if err.Code == spec.CodeRefused && s.Replicas() < old.Replicas() {
-			err.Message = fmt.Sprintf("the definition has %d replicas and the set %d (leave replicas out to apply the rest): %s",
-				s.Replicas(), old.Replicas(), err.Message)
+			err.Message = fmt.Sprintf("the definition reduces replicas from %d to %d (omit replicas to apply only the other changes): %s",
+				old.Replicas(), s.Replicas(), err.Message)
 		}
 		return err
 	}
@@ -61,9 +61,9 @@ func (c *PutSet) apply(t *tx) *spec.Error {
 	}
 	if s.Revision != old.Revision {
 		s.UpdatedAt, s.Rollback = t.now, nil
-		t.event(c.Namespace, "statefulset/"+c.Name, "Updated", "the template changed: members go from revision %s to %s", old.Revision, s.Revision)
+		t.event(c.Namespace, "statefulset/"+c.Name, "Updated", "template changed. Updating members from revision %s to %s", old.Revision, s.Revision)
 	} else {
-		t.event(c.Namespace, "statefulset/"+c.Name, "Configured", "the definition changed; no member needs a restart")
+		t.event(c.Namespace, "statefulset/"+c.Name, "Configured", "definition changed. No member needs a restart")
 	}
 	t.ensureService(&s)
 	t.saveSet(&s)
@@ -75,7 +75,7 @@ func (t *tx) createSet(c *PutSet) *spec.Error {
 		return checkVersion("statefulset", c.Name, c.IfVersion, 0)
 	}
 	if c.UID == "" {
-		return refuse("Invalid", "a new statefulset needs a uid")
+		return refuse("Invalid", "a new statefulset requires a UID")
 	}
 	now := t.now
 	s := &Set{
@@ -94,11 +94,11 @@ func (t *tx) createSet(c *PutSet) *spec.Error {
 	t.ensureService(s)
 	t.saveSet(s)
 	t.created = true
-	t.event(c.Namespace, "statefulset/"+c.Name, "Created", "%d members are wanted", s.Replicas())
+	t.event(c.Namespace, "statefulset/"+c.Name, "Created", "statefulset created (replicas: %d)", s.Replicas())
 	return nil
 }
 
-// same compares two values by their JSON, and takes nil and empty as equal.
+// same compares two values by their JSON, and treats nil and empty as equal.
 func same(a, b any) bool {
 	x, errX := json.Marshal(a)
 	y, errY := json.Marshal(b)
@@ -150,7 +150,7 @@ func (c *ScaleSet) apply(t *tx) *spec.Error {
 	if c.IfReplicas != nil && *c.IfReplicas != old.Replicas() {
 		return &spec.Error{
 			Code: spec.CodeConflict, Reason: "ReplicasConflict",
-			Message: fmt.Sprintf("statefulset %s wants %d replicas, not %d; look again and scale from there", c.Name, old.Replicas(), *c.IfReplicas),
+			Message: fmt.Sprintf("the replica count of statefulset %s is %d, not %d. Check the current count and try again", c.Name, old.Replicas(), *c.IfReplicas),
 		}
 	}
 	if c.Replicas == old.Replicas() && len(c.AcceptUnhealthy) == 0 {
@@ -192,7 +192,7 @@ func (t *tx) resize(old, s *Set, accept, silent []string) *spec.Error {
 	}
 	if old.Replicas() != s.Replicas() || old.Start() != s.Start() {
 		s.ScaledAt = t.now
-		t.event(ns, "statefulset/"+name, "Scaled", "from %d to %d members%s", old.Replicas(), s.Replicas(), accepted(accept))
+		t.event(ns, "statefulset/"+name, "Scaled", "scaled replicas from %d to %d%s", old.Replicas(), s.Replicas(), accepted(accept))
 	}
 	return nil
 }
@@ -201,10 +201,10 @@ func accepted(names []string) string {
 	if len(names) == 0 {
 		return ""
 	}
-	return "; accepted as lost: " + strings.Join(names, ", ")
+	return ". Accepted as lost: " + strings.Join(names, ", ")
 }
 
-// checkAccepted refuses names that are no members of s.
+// checkAccepted refuses names that are not members of s.
 func (t *tx) checkAccepted(s *Set, accept []string) *spec.Error {
 	ns, name := s.Meta.Namespace, s.Meta.Name
 	for _, a := range accept {
@@ -232,7 +232,7 @@ func (t *tx) checkScaleDown(s *Set, replicas int, accept, silent []string, what 
 	unwell := t.UnwellAmong(suspects, s, accept, func(m *Member) (bool, string, string) {
 		ok, reason, message := t.Healthy(m)
 		if ok && slices.Contains(silent, m.Name()) {
-			return false, spec.ReasonNodeSilent, "its node " + m.Node + " has not answered within the last second"
+			return false, spec.ReasonNodeSilent, "node " + m.Node + " has not responded in the last second"
 		}
 		return ok, reason, message
 	})
@@ -249,7 +249,7 @@ func (t *tx) checkScaleDown(s *Set, replicas int, accept, silent []string, what 
 		_, y, _ := spec.SplitMember(b)
 		return x - y
 	})
-	err := refuse("Unhealthy", "%s statefulset %s: %s. A set is only made smaller while every member is healthy; mend it first (supctl explain %s), or name the members you accept as lost: supctl scale %s --replicas %d --accept-unhealthy %s",
+	err := refuse("Unhealthy", "%s statefulset %s: not all members are healthy (%s). Fix the unhealthy members first (supctl explain %s), or accept them as lost: supctl scale %s --replicas %d --accept-unhealthy %s",
 		what, name, strings.Join(details, "; "), spec.WithNamespace(name, ns), name, replicas, spec.WithNamespace(strings.Join(names, ","), ns))
 	err.Details = details
 	if !slices.ContainsFunc(unwell, func(u Unwell) bool { return u.Reason != spec.ReasonNodeSilent }) {
@@ -273,11 +273,11 @@ func (c *DeleteSet) apply(t *tx) *spec.Error {
 	s.Deleting, s.Deletion = true, t.deletion(c.Keeping)
 	s.Meta.Generation++
 	t.saveSet(&s)
-	fate := "are retained"
+	fate := "retained"
 	if s.DeletesVolumes() {
-		fate = "go to the trash, as its definition asks"
+		fate = "moved to the trash, as its retention policy specifies"
 	}
-	t.event(c.Namespace, "statefulset/"+c.Name, spec.ReasonDeleting, "its members are stopped from the highest down; its directories %s", fate)
+	t.event(c.Namespace, "statefulset/"+c.Name, spec.ReasonDeleting, "deleting the set. Its members will be stopped in reverse order, and its volumes will be %s", fate)
 	return nil
 }
 
@@ -287,10 +287,10 @@ func (c *DropSet) apply(t *tx) *spec.Error {
 		return notFound("statefulset", c.Namespace, c.Name)
 	}
 	if s.Meta.Generation != c.IfGeneration || !s.Deleting {
-		return stale("statefulset %s has changed since", c.Name)
+		return stale("statefulset %s was modified concurrently", c.Name)
 	}
 	if left := t.SetSize(c.Namespace, c.Name); left > 0 {
-		return refuse("MembersLeft", "statefulset %s still has %d members", c.Name, left)
+		return refuse("MembersLeft", "statefulset %s still has members (%d remaining)", c.Name, left)
 	}
 	if s.Deletion != nil {
 		t.keepDeleted(t.definition(spec.KindStatefulSet, c.Namespace, c.Name), s.Deletion)
@@ -305,14 +305,14 @@ func (c *DropSet) apply(t *tx) *spec.Error {
 		}
 	}
 	t.dropServices(s)
-	t.event(c.Namespace, "statefulset/"+c.Name, "Deleted", "the set is gone")
+	t.event(c.Namespace, "statefulset/"+c.Name, "Deleted", "statefulset deleted")
 	return nil
 }
 
 func (c *MarkFormed) apply(t *tx) *spec.Error {
 	old := t.Set(c.Namespace, c.Name)
 	if old == nil || old.Meta.Generation != c.IfGeneration {
-		return stale("statefulset %s has changed since", c.Name)
+		return stale("statefulset %s was modified concurrently", c.Name)
 	}
 	if old.Formed {
 		return nil
@@ -325,19 +325,19 @@ func (c *MarkFormed) apply(t *tx) *spec.Error {
 	s := *old
 	s.Formed = true
 	t.noteSet(&s)
-	t.event(c.Namespace, "statefulset/"+c.Name, "Formed", "all %d members are available for the first time", s.Replicas())
+	t.event(c.Namespace, "statefulset/"+c.Name, "Formed", "all members are available for the first time (replicas: %d)", s.Replicas())
 	return nil
 }
 
 func (c *SetCurrent) apply(t *tx) *spec.Error {
 	old := t.Set(c.Namespace, c.Name)
 	if old == nil || old.Meta.Generation != c.IfGeneration || old.Revision != c.Revision {
-		return stale("statefulset %s has changed since", c.Name)
+		return stale("statefulset %s was modified concurrently", c.Name)
 	}
 	used := map[string]bool{old.Revision: true}
 	for _, m := range t.SetMembers(c.Namespace, c.Name) {
 		if m.Revision != c.Revision && old.Wants(m.Ordinal) {
-			return stale("member %s does not run revision %s", m.Name(), c.Revision)
+			return stale("member %s is not running revision %s", m.Name(), c.Revision)
 		}
 		used[m.Revision] = true
 	}
@@ -351,11 +351,11 @@ func (c *SetCurrent) apply(t *tx) *spec.Error {
 	if s.Beginning != nil {
 		t.dropServices(&s)
 	}
-	t.event(c.Namespace, "statefulset/"+c.Name, "RolledOut", "all members run revision %s", c.Revision)
+	t.event(c.Namespace, "statefulset/"+c.Name, "RolledOut", "rollout complete. All members are running revision %s", c.Revision)
 	return nil
 }
 
-// trimRevisions forgets the oldest revisions beyond the history limit.
+// trimRevisions deletes the oldest revisions beyond the history limit.
 func (t *tx) trimRevisions(s *Set, used map[string]bool) {
 	limit := 10
 	if s.Spec.RevisionHistoryLimit != nil {
@@ -399,13 +399,13 @@ func (c *Restart) apply(t *tx) *spec.Error {
 		m := *old
 		m.RestartUpTo = m.Epoch
 		t.saveMember(&m)
-		t.event(c.Namespace, "member/"+m.Name(), "RestartAsked", "it is restarted in its turn")
+		t.event(c.Namespace, "member/"+m.Name(), "RestartAsked", "rolling restart requested")
 	}
 	if c.Anew && len(c.Ordinals) == 0 && t.TellsPositions(s) && t.nothingLeft(s) {
-		anew := *s
-		anew.Formed = false
-		t.noteSet(&anew)
-		t.warn(c.Namespace, "statefulset/"+c.Set, "BeginsAnew", "all data that its members wrote was given up: it begins as a new set does")
+		unformed := *s
+		unformed.Formed = false
+		t.noteSet(&unformed)
+		t.warn(c.Namespace, "statefulset/"+c.Set, "BeginsAnew", "the data of all members was abandoned, so the set will bootstrap as a new set")
 	}
 	return nil
 }

@@ -7,7 +7,7 @@ import (
 	"supd/supervisor/spec"
 )
 
-// SetStopped records or ends an operator's stop of a set or of one member. Stopped members keep their records, places
+// SetStopped records or ends an operator's stop of a set or of one member. Stopped members keep their records, nodes
 // and volumes, so no retention policy and no leave hook applies. A stop is refused like a scale-down: see StopBlockers.
 // Repeating a stop only adds to its accepted members.
 type SetStopped struct {
@@ -18,7 +18,7 @@ type SetStopped struct {
 	Stopped bool `json:"stopped"`
 	// AcceptUnhealthy names members that need not be healthy, and are not asked whether they may be stopped.
 	AcceptUnhealthy []string `json:"acceptUnhealthy,omitempty"`
-	// Unconfirmed names members whose state the leader cannot vouch for now.
+	// Unconfirmed names members whose state the leader cannot confirm now.
 	Unconfirmed []string `json:"unconfirmed,omitempty"`
 }
 
@@ -42,9 +42,9 @@ type Stop struct {
 // Accepts reports whether the operator has named m.
 func (s *Stop) Accepts(m *Member) bool { return slices.Contains(s.Accepted, m.Name()) }
 
-// Sentence says who asked for the stop and which command ends it. It goes on from "it is".
+// Sentence describes who requested the stop and how to end it. It continues "NAME is", and ends with a command.
 func (s *Stop) Sentence(ns string) string {
-	return "stopped " + s.Asked.Sentence() + "; it starts again with supctl start " + spec.WithNamespace(s.Name, ns)
+	return "stopped " + s.Asked.Sentence() + ". To start it, run: supctl start " + spec.WithNamespace(s.Name, ns)
 }
 
 // StopPending reports whether a stop of s was requested and can still be held up by a mayStop probe: it has not reached
@@ -91,7 +91,7 @@ func (v *View) StopBlockers(s *Set, accepted, unconfirmed []string) []Unwell {
 	return v.Unwell(s, accepted, func(m *Member) (bool, string, string) {
 		ok, reason, message := v.Healthy(m)
 		if ok && slices.Contains(unconfirmed, m.Name()) {
-			ok, reason, message = false, spec.ReasonUnconfirmed, "its node "+m.Node+" has not confirmed that it runs"
+			ok, reason, message = false, spec.ReasonUnconfirmed, "node "+m.Node+" has not confirmed that the member is running"
 		}
 		return ok || m.Stopped != nil, reason, message
 	})
@@ -137,12 +137,12 @@ func (t *tx) setMemberStopped(s *Set, old *Member, c *SetStopped) *spec.Error {
 		return refuse(spec.ReasonStoppedByUser, "cannot start member %s: %s is %s", old.Name(), s.Stopped.Name, s.Stopped.Sentence(c.Namespace))
 	case !c.Stopped || old.Stopped != nil:
 	case !s.Wants(old.Ordinal) || old.Wish == WishGone || old.Left():
-		return refuse(spec.ReasonScalingDown, "cannot stop member %s: it is being removed; see supctl explain %s", old.Name(), spec.WithNamespace(old.Name(), c.Namespace))
+		return refuse(spec.ReasonScalingDown, "cannot stop member %s: it is being removed. For details, run: supctl explain %s", old.Name(), spec.WithNamespace(old.Name(), c.Namespace))
 	case s.Stopped == nil || !old.Down():
 		blockers := t.StopBlockers(s, append([]string{old.Name()}, c.AcceptUnhealthy...), c.Unconfirmed)
 		for _, other := range t.SetMembers(c.Namespace, c.Set) {
 			if other.Stopped != nil && !slices.Contains(c.AcceptUnhealthy, other.Name()) { // a second stop may cost the quorum
-				blockers = append(blockers, Unwell{Name: other.Name(), Reason: spec.ReasonStoppedByUser, Message: "it is stopped " + other.Stopped.Asked.Sentence()})
+				blockers = append(blockers, Unwell{Name: other.Name(), Reason: spec.ReasonStoppedByUser, Message: "the member is stopped " + other.Stopped.Asked.Sentence()})
 			}
 		}
 		if err := refuseStop(c, old.Name(), blockers); err != nil {
@@ -166,7 +166,7 @@ func (t *tx) setMemberStopped(s *Set, old *Member, c *SetStopped) *spec.Error {
 func (t *tx) nextStop(old *Stop, c *SetStopped, kind, name string) *Stop {
 	if !c.Stopped {
 		if old != nil {
-			t.event(c.Namespace, kind+"/"+name, "StartedByUser", "its stop is over")
+			t.event(c.Namespace, kind+"/"+name, "StartedByUser", "started by a user")
 		}
 		return nil
 	}
@@ -180,9 +180,9 @@ func (t *tx) nextStop(old *Stop, c *SetStopped, kind, name string) *Stop {
 	}
 	despite := ""
 	if len(next.Accepted) > 0 {
-		despite = "; accepted as unhealthy: " + strings.Join(next.Accepted, ", ")
+		despite = ". Accepted as unhealthy: " + strings.Join(next.Accepted, ", ")
 	}
-	t.event(c.Namespace, kind+"/"+name, spec.ReasonStoppedByUser, "it is stopped until it is started again, and keeps its directories%s", despite)
+	t.event(c.Namespace, kind+"/"+name, spec.ReasonStoppedByUser, "stopped by a user until further notice. Volumes are kept%s", despite)
 	return &next
 }
 
@@ -196,7 +196,7 @@ func refuseStop(c *SetStopped, name string, blockers []Unwell) *spec.Error {
 	for _, u := range blockers {
 		names, details = append(names, u.Name), append(details, u.String())
 	}
-	err := refuse("Unhealthy", "cannot stop %s: %s. Members are only stopped while their set is healthy; mend it first (supctl explain %s), or name the members you accept as unhealthy: supctl stop %s --accept-unhealthy %s",
+	err := refuse("Unhealthy", "cannot stop %s: not all members of the set are healthy (%s). Fix the unhealthy members first (supctl explain %s), or stop anyway: supctl stop %s --accept-unhealthy %s",
 		name, strings.Join(details, "; "), spec.WithNamespace(c.Set, c.Namespace), name, spec.WithNamespace(strings.Join(names, ","), c.Namespace))
 	err.Details = details
 	return err
@@ -213,7 +213,7 @@ func (t *tx) stopRequested(s *Set, m *Member, c *StopMember) *spec.Error {
 		t.noteSet(&next)
 	case wholeSet:
 	case m.Stopped == nil:
-		return stale("member %s is not to be stopped any more", m.Name())
+		return stale("the stop of member %s was cancelled", m.Name())
 	case m.Ready() && len(t.StopBlockers(s, m.Stopped.Accepted, nil)) > 0:
 		return stale("another member of %s has become unhealthy", m.Set)
 	}

@@ -8,8 +8,8 @@ import (
 	"supd/supervisor/spec"
 )
 
-// StrayVolume is a directory with a member's data that this log has never known. It comes from an earlier cluster on
-// the same hosts, or from a node that returned after it was given up.
+// StrayVolume is a directory with a member's data that was never in this log. It comes from an earlier cluster on the
+// same hosts, or from a node that returned after it was forgotten.
 type StrayVolume struct {
 	Namespace string `json:"namespace"`
 	Set       string `json:"set"`
@@ -44,23 +44,23 @@ func (t *tx) strayVolume(node string, f StrayVolume) {
 		return
 	}
 	t.moveVolume(v, spec.VolumeFound)
-	t.warn(f.Namespace, "volume/"+v.Name(), spec.VolumeFound, "node %s has the directory %s with data of %s, which this cluster did not know; "+
-		"take it (supctl volume adopt %s) or do without it (supctl volume abandon %s)", node, f.Path, v.Member(), v.Name(), v.Name())
+	t.warn(f.Namespace, "volume/"+v.Name(), spec.VolumeFound, "node %s has directory %s with data for member %s, but this cluster has no record of it. "+
+		"Either adopt it (supctl volume adopt %s) or abandon it (supctl volume abandon %s)", node, f.Path, v.Member(), v.Name(), v.Name())
 }
 
-// LastUse says when a member was last started on a directory that was found or given up. Epochs of several clusters
-// don't compare.
+// LastUse describes when a member was last started on a found or abandoned directory. It prefers the time, because
+// epochs of different clusters cannot be compared.
 func (v *Volume) LastUse() string {
 	switch {
 	case !v.UsedAt.IsZero():
-		return "last started on at " + v.UsedAt.UTC().Format(timeForm)
+		return "last used by a member started at " + v.UsedAt.UTC().Format(timeForm)
 	case v.LastEpoch > 0:
-		return fmt.Sprintf("last started on with epoch %d", v.LastEpoch)
+		return fmt.Sprintf("last used in epoch %d", v.LastEpoch)
 	}
-	return "nobody knows when it was last used"
+	return "last use unknown"
 }
 
-// foundOf yields the directories that were found for an ordinal's volume, and for which nobody has chosen yet.
+// foundOf yields the directories that were found for an ordinal's volume and are neither adopted nor abandoned yet.
 func (v *View) foundOf(ns, set, template string, ordinal int) iter.Seq[*Volume] {
 	return func(yield func(*Volume) bool) {
 		for vol := range walk(v.volumes, key(ns, spec.VolumeName(template, set, ordinal))+".") {
@@ -101,9 +101,9 @@ func (c *AdoptVolume) apply(t *tx) *spec.Error {
 	}
 	switch n := t.Node(old.Node); {
 	case !old.spare():
-		return refuse(spec.ReasonNotFound, "cannot adopt volume %s: it is %s; only a directory that was found or given up is adopted", c.Name, old.Phase)
+		return refuse(spec.ReasonNotFound, "cannot adopt volume %s: it is %s. Only a Found or Abandoned volume can be adopted", c.Name, old.Phase)
 	case n == nil || n.State == spec.NodeLost:
-		return refuse(spec.ReasonNodeLost, "cannot adopt volume %s: its node %s is gone or Lost; it can be adopted when that answers", c.Name, old.Node)
+		return refuse(spec.ReasonNodeLost, "cannot adopt volume %s: node %s is Lost or no longer in the cluster. Try again when the node is reachable", c.Name, old.Node)
 	case c.Together:
 		return t.adoptTogether(old)
 	case old.Taken:
@@ -118,14 +118,14 @@ func (t *tx) adoptAlone(v *Volume) *spec.Error {
 	switch own, m := t.Volume(v.Namespace, v.ClaimName()), t.Member(v.Namespace, v.Set, v.Ordinal); {
 	case own == nil:
 	case own.Set != v.Set || own.Ordinal != v.Ordinal || own.Template != v.Template:
-		return refuse(spec.ReasonNameTaken, "cannot adopt volume %s: the name %s belongs to a volume of %s", v.UID, own.Name(), own.Member())
+		return refuse(spec.ReasonNameTaken, "cannot adopt volume %s: the name %s is in use by a volume of member %s", v.UID, own.Name(), own.Member())
 	case own.Phase == spec.VolumeBound && m != nil && m.Wish != WishGone && !m.Left():
 		return t.replaceVolume(v, own, m)
 	case own.Phase == spec.VolumeRetained || t.unreserve(own):
 	case own.OnlyReserved() && own.Node == v.Node && (m == nil || m.Node == v.Node):
-		phase = spec.VolumeBound // its member has its place there, and waits
+		phase = spec.VolumeBound // its member is assigned to that node, and is waiting
 	default:
-		return refuse(spec.ReasonVolumeInUse, "cannot adopt the directory %s on node %s: %s has another, %s on node %s, which is %s; scale the set down, or delete it, first: the other is then kept in its place",
+		return refuse(spec.ReasonVolumeInUse, "cannot adopt directory %s on node %s: member %s already has volume %s on node %s, which is %s. Scale down or delete the set first. The existing volume will be kept",
 			v.Path, v.Node, own.Member(), own.Name(), own.Node, own.Phase)
 	}
 	t.makeCurrent(t.revise(v), phase, adopted)
@@ -149,7 +149,7 @@ func (t *tx) replaceVolume(v, own *Volume, m *Member) *spec.Error {
 // checkReplaceable refuses to replace m's directory own by v while m may run on a node that does not answer.
 func (t *tx) checkReplaceable(v, own *Volume, m *Member) *spec.Error {
 	if n := t.Node(m.Node); n == nil || n.State == spec.NodeLost {
-		return refuse(spec.ReasonNodeLost, "cannot adopt volume %s: %s may run on node %s, which is gone or Lost; give its directory there up first (supctl volume abandon %s)",
+		return refuse(spec.ReasonNodeLost, "cannot adopt volume %s: member %s may still be running on node %s, which is Lost or no longer in the cluster. First abandon its volume on that node: supctl volume abandon %s",
 			v.Name(), m.Name(), m.Node, own.Name())
 	}
 	return nil
@@ -164,7 +164,7 @@ func (t *tx) markTaken(old *Volume, taken bool) {
 // stopForAdoption stops a running member, which then gets the adopted directories.
 func (t *tx) stopForAdoption(m *Member, volumes ...*Volume) {
 	for _, v := range volumes {
-		t.event(v.Namespace, "volume/"+v.Name(), "Adopted", "%s gets the directory %s on node %s as soon as it has stopped", m.Name(), v.Path, v.Node)
+		t.event(v.Namespace, "volume/"+v.Name(), "Adopted", "member %s will switch to directory %s on node %s once it has stopped", m.Name(), v.Path, v.Node)
 	}
 	if m.Wish == WishRun {
 		t.askStop(m, WishStop, WhyVolumeAdopted)

@@ -20,14 +20,14 @@ type Deleted struct {
 	Set     *Set     `json:"set,omitempty"`
 	Service *Service `json:"service,omitempty"`
 	Program *Program `json:"program,omitempty"`
-	// Revisions are a set's wanted revision and the last one that all members ran. Governing is its service, if that
-	// had a definition of its own.
+	// Revisions are a set's desired revision and the last one that all members ran. Governing is its service, if that
+	// was defined explicitly.
 	Revisions []*Revision `json:"revisions,omitempty"`
 	Governing *Service    `json:"governing,omitempty"`
 	Deletion
 }
 
-// Deletion says who deleted something and when, and until when that can be undone.
+// Deletion records who deleted an object and when, and the deadline for undoing it.
 type Deletion struct {
 	At    time.Time     `json:"at"`
 	Who   string        `json:"who,omitempty"`
@@ -36,18 +36,18 @@ type Deletion struct {
 	Until time.Time     `json:"until,omitzero"`
 	// Bytes is the size of the definition, as counted by the leader.
 	Bytes int `json:"bytes,omitempty"`
-	// Index of the entry that asked for it.
+	// Index is the log index of the deletion request.
 	Index uint64 `json:"index"`
 }
 
-// Keeping asks a deletion to keep the definition. Entries of older versions, and those made
-// while an older node is there, keep nothing.
+// Keeping makes a deletion keep the definition. Entries from older versions, and those proposed while the cluster has
+// an older node, keep nothing.
 type Keeping struct {
 	Keep  spec.Duration `json:"keep,omitempty"`
 	Bytes int           `json:"bytes,omitempty"`
 }
 
-// Bounds of the deleted definitions that each namespace keeps. The oldest go first, and a quota may set another number.
+// Limits on the deleted definitions that each namespace keeps. The oldest are dropped first. A quota may set another number.
 const (
 	MaxDeleted      = 100
 	MaxDeletedBytes = 4 << 20
@@ -62,7 +62,7 @@ type Undelete struct {
 	Kind      string `json:"kind"`
 	Namespace string `json:"namespace"`
 	Name      string `json:"name"`
-	// UID chooses among several of the name; "": the last deleted.
+	// UID selects among several deleted objects with this name. "" selects the most recent.
 	UID string `json:"uid,omitempty"`
 }
 
@@ -123,7 +123,7 @@ func (v *View) SizeOf(kind, ns, name string) int {
 	return len(b)
 }
 
-// definition is what is kept of an object, or nil if there is none.
+// definition returns what a deletion keeps of an object, or nil if the object does not exist.
 func (v *View) definition(kind, ns, name string) *Deleted {
 	switch kind {
 	case spec.KindStatefulSet:
@@ -197,10 +197,10 @@ func (c *Undelete) apply(t *tx) *spec.Error {
 	}
 	d := t.LastDeleted(c.Kind, c.Namespace, c.Name, c.UID, t.now)
 	if d == nil {
-		return &spec.Error{Code: spec.CodeNotFound, Reason: spec.ReasonNotFound, Message: "no deleted definition of " + wordOf(c.Kind) + " " + c.Name + " is kept in namespace " + c.Namespace + "; supctl undelete lists those that are"}
+		return &spec.Error{Code: spec.CodeNotFound, Reason: spec.ReasonNotFound, Message: "deleted " + wordOf(c.Kind) + " " + c.Name + " not found in namespace " + c.Namespace + ". To list the definitions that can be restored, run: supctl undelete"}
 	}
 	if now := t.definition(c.Kind, c.Namespace, c.Name); now != nil && (now.Service == nil || !now.Service.Auto) {
-		return refuse("Exists", "cannot bring %s %s back: there is another of that name by now; delete that first", wordOf(c.Kind), c.Name)
+		return refuse("Exists", "cannot undelete %s %s: another one with that name exists. Delete it first", wordOf(c.Kind), c.Name)
 	}
 	del(t, &t.deleted, d.key())
 	t.created = true
@@ -216,7 +216,7 @@ func (c *Undelete) apply(t *tx) *spec.Error {
 	default:
 		t.undeleteSet(d)
 	}
-	t.event(c.Namespace, wordOf(c.Kind)+"/"+c.Name, "Undeleted", "it is wanted again as it was when it was deleted at %s", d.At.UTC().Format(timeForm))
+	t.event(c.Namespace, wordOf(c.Kind)+"/"+c.Name, "Undeleted", "restored the definition that was deleted at %s", d.At.UTC().Format(timeForm))
 	return nil
 }
 
@@ -248,7 +248,7 @@ func (t *tx) stopDeleting(old *Set) {
 	if old.Deletion != nil {
 		t.undoReleases(&s, old.Deletion.Index)
 	}
-	t.event(s.Meta.Namespace, "statefulset/"+s.Meta.Name, "Undeleted", "its deletion is taken back: members that were stopped start again")
+	t.event(s.Meta.Namespace, "statefulset/"+s.Meta.Name, "Undeleted", "deletion cancelled. Members that were already stopped will start again")
 }
 
 // undoReleases brings back the set's directories that went to the trash at the entry index or later.
@@ -260,7 +260,7 @@ func (t *tx) undoReleases(s *Set, index uint64) {
 		v := t.revise(old)
 		v.Undo = true
 		t.saveVolume(v)
-		t.event(v.Namespace, "volume/"+v.Name(), "UndoRelease", "its set is wanted again: the directory comes back from the trash")
+		t.event(v.Namespace, "volume/"+v.Name(), "UndoRelease", "restoring the directory from the trash, because its set was undeleted")
 	}
 }
 

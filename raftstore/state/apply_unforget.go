@@ -8,7 +8,7 @@ import (
 	"supd/supervisor/spec"
 )
 
-// ForgetKeep is for how long a forgotten node can be taken back.
+// ForgetKeep is how long a forgotten node can be restored.
 const ForgetKeep = 30 * 24 * time.Hour
 
 // LastForgotten returns the last forgotten or departed node with this name or id, or nil.
@@ -21,44 +21,44 @@ func (c *Cluster) LastForgotten(node string) *ForgottenNode {
 	return nil
 }
 
-// MayReturn reports whether a forgotten node can be taken back at now.
+// MayReturn reports whether a forgotten node can be restored at now.
 func (f *ForgottenNode) MayReturn(now time.Time) bool { return f.Node != nil && now.Before(f.Until) }
 
-// Next says what can be done with the machine of a forgotten node.
+// Next describes what an operator can do with the host of a forgotten node.
 func (f *ForgottenNode) Next() string {
 	if f.Node == nil {
-		return "this cluster never takes this data directory back; keep it for what is in it, and let the machine join anew with an empty one"
+		return "this data directory can never rejoin the cluster. Keep it if you need its contents, and join the host again with an empty data directory"
 	}
-	return "until " + f.Until.UTC().Format(timeForm) + " it can be taken back, with its data: supctl node unforget " + f.Name
+	return "you can restore the node and its data until " + f.Until.UTC().Format(timeForm) + " (supctl node unforget " + f.Name + ")"
 }
 
-// apply turns a forgotten node back into a Lost one. That is safe: no epoch is given on a forgotten node, so a
-// member that got one meanwhile is placed elsewhere. The other members keep their epochs, as on any Lost node, and may
-// run on there.
+// apply turns a forgotten node back into a Lost one. That is safe: no epoch is issued on a forgotten node, so a member
+// that got one meanwhile is assigned elsewhere. The other members keep their epochs, as on any Lost node, and may keep
+// running there.
 func (c *UnforgetNode) apply(t *tx) *spec.Error {
 	f := t.Cluster.LastForgotten(c.Node)
 	if f == nil {
 		name, _, _ := strings.Cut(c.Node, ".")
 		if t.Node(name).Evicted() {
-			return refuse("NodeEvicted", "cannot take node %s back: it is evicted, not forgotten; make sure that no member runs there, then: supctl node forget %s, supctl node unforget %s", name, name, name)
+			return refuse("NodeEvicted", "cannot unforget node %s: it was evicted, not forgotten. Make sure that no member is running on it, then forget it (supctl node forget %s) and try again (supctl node unforget %s)", name, name, name)
 		}
 		if t.Node(name) != nil {
 			return nil
 		}
-		return &spec.Error{Code: spec.CodeNotFound, Reason: spec.ReasonNotFound, Message: "no node " + c.Node + " was forgotten"}
+		return &spec.Error{Code: spec.CodeNotFound, Reason: spec.ReasonNotFound, Message: "node " + c.Node + " not found among the forgotten nodes"}
 	}
 	other := t.Node(f.Name)
 	switch {
 	case f.Left:
-		return refuse("NodeLeft", "cannot take node %s (id %s) back: it was not forgotten, it has left by itself, at %s; its machine may join anew: supctl cluster join-token", f.Name, f.ID, f.At.Format(timeForm))
+		return refuse("NodeLeft", "cannot unforget node %s (ID %s): it left the cluster at %s and was not forgotten. To join the host as a new node, create a token: supctl cluster join-token", f.Name, f.ID, f.At.Format(timeForm))
 	case f.Until.IsZero():
-		return refuse("TooLate", "cannot take node %s (id %s) back: it was forgotten at %s by a version that kept nothing of it; let the machine join anew with an empty data directory", f.Name, f.ID, f.At.Format(timeForm))
+		return refuse("TooLate", "cannot unforget node %s (ID %s): it was forgotten at %s by an older supd version that did not keep its record. Join the host again with an empty data directory", f.Name, f.ID, f.At.Format(timeForm))
 	case !f.MayReturn(t.now):
-		return refuse("TooLate", "cannot take node %s (id %s) back: that could be done until %s; let the machine join anew with an empty data directory", f.Name, f.ID, f.Until.Format(timeForm))
+		return refuse("TooLate", "cannot unforget node %s (ID %s): the deadline passed at %s. Join the host again with an empty data directory", f.Name, f.ID, f.Until.Format(timeForm))
 	case other != nil:
-		return refuse(spec.ReasonNameTaken, "cannot take node %s (id %s) back: another machine, id %s, has its name since; have that leave first (supctl cluster leave %s), then: supctl node unforget %s", f.Name, f.ID, other.ID, f.Name, f.ID)
+		return refuse(spec.ReasonNameTaken, "cannot unforget node %s (ID %s): another node (ID %s) now uses its name. Remove that node first (supctl cluster leave %s), then run: supctl node unforget %s", f.Name, f.ID, other.ID, f.Name, f.ID)
 	}
-	if err := t.Cluster.CheckNoRotation("take node " + f.Name + " back"); err != nil {
+	if err := t.Cluster.CheckNoRotation("unforget node " + f.Name); err != nil {
 		return err
 	}
 	n := *f.Node
@@ -81,7 +81,7 @@ func (c *UnforgetNode) apply(t *tx) *spec.Error {
 	}
 	id := f.ID
 	t.Cluster.Forgotten = slices.DeleteFunc(slices.Clone(t.Cluster.Forgotten), func(f ForgottenNode) bool { return f.ID == id })
-	t.event("", "node/"+n.Name, "Unforgotten", "node %s (id %s) is part of the cluster again, Lost until it answers; what nobody has replaced since is its own again", n.Name, n.ID)
+	t.event("", "node/"+n.Name, "Unforgotten", "node %s (ID %s) is back in the cluster and remains Lost until it responds. It keeps the members and volumes that were not replaced", n.Name, n.ID)
 	return nil
 }
 

@@ -19,18 +19,18 @@ func (c *ReleaseVolume) apply(t *tx) *spec.Error {
 		}
 	case spec.VolumeRetained, spec.VolumeAbandoned, spec.VolumeFound:
 	default:
-		return refuse(spec.ReasonVolumeInUse, "cannot release volume %s: it is %s by member %s; only a retained directory can be released (scale the set down, or delete it, first)",
+		return refuse(spec.ReasonVolumeInUse, "cannot release volume %s: it is %s and in use by member %s. Only a retained volume can be released. Scale down or delete the set first",
 			c.Name, old.Phase, old.Member())
 	}
 	v := t.revise(old)
 	if t.Node(v.Node) == nil {
-		t.dropVolume(v, "it is released; its node "+v.Node+" is forgotten, so nobody deletes the directory there")
+		t.dropVolume(v, "volume released and its record removed. Its directory will not be deleted, because node "+v.Node+" was forgotten")
 		return nil
 	}
 	v.Trashed = v.Trashed && !v.Undo // its node may have brought it back, and not reported it yet
 	v.ReleaseAt, v.Undo = c.At.UTC(), false
 	t.moveVolume(v, spec.VolumeReleasing)
-	t.event(c.Namespace, "volume/"+c.Name, "Released", "the directory on node %s goes to the trash and is deleted after %s", v.Node, v.ReleaseAt.Format(timeForm))
+	t.event(c.Namespace, "volume/"+c.Name, "Released", "volume released. Its directory on node %s is moved to the trash and will be deleted after %s", v.Node, v.ReleaseAt.Format(timeForm))
 	t.giveName(v.Namespace, v.ClaimName())
 	return nil
 }
@@ -38,13 +38,13 @@ func (c *ReleaseVolume) apply(t *tx) *spec.Error {
 func (c *EmptyVolume) apply(t *tx) *spec.Error {
 	old := t.Volume(c.Namespace, c.Name)
 	if old == nil || old.UID != c.UID || old.Generation != c.IfGeneration {
-		return stale("volume %s has changed since", c.Name)
+		return stale("volume %s was modified concurrently", c.Name)
 	}
 	if !old.InTrash() || !old.Trashed {
 		return refuse("NotReleased", "volume %s is not in the trash", c.Name)
 	}
 	if t.now.Before(old.ReleaseAt) {
-		return refuse("TooEarly", "volume %s may be brought back until %s", c.Name, old.ReleaseAt)
+		return refuse("TooEarly", "volume %s must stay in the trash until %s", c.Name, old.ReleaseAt)
 	}
 	v := t.revise(old)
 	v.Emptying = true
@@ -58,10 +58,10 @@ func (c *UndoRelease) apply(t *tx) *spec.Error {
 		return notFound("volume", c.Namespace, c.Name)
 	}
 	if old.Phase != spec.VolumeReleasing {
-		return refuse("NotReleased", "cannot undo the release of volume %s: it is %s, it has not been released", c.Name, old.Phase)
+		return refuse("NotReleased", "cannot undo the release of volume %s: it is %s and has not been released", c.Name, old.Phase)
 	}
 	if old.Emptying {
-		return refuse("TooLate", "cannot undo the release of volume %s: its directory is being deleted since %s", c.Name, old.ReleaseAt)
+		return refuse("TooLate", "cannot undo the release of volume %s: its time in the trash ended at %s, and its directory is being deleted", c.Name, old.ReleaseAt)
 	}
 	if old.Undo {
 		return nil
@@ -69,7 +69,7 @@ func (c *UndoRelease) apply(t *tx) *spec.Error {
 	v := t.revise(old)
 	v.Undo = true
 	t.saveVolume(v)
-	t.event(c.Namespace, "volume/"+c.Name, "UndoRelease", "the directory comes back from the trash")
+	t.event(c.Namespace, "volume/"+c.Name, "UndoRelease", "release undone. Restoring the directory from the trash")
 	// A newer directory that exists keeps the name, even without a member. This one gets the name back when the newer
 	// one is released.
 	if holder := t.Volume(v.Namespace, v.ClaimName()); v.Aside && (holder == nil || holder.InTrash() || holder.Phase == spec.VolumeRetained && !holder.Made) {
@@ -95,14 +95,14 @@ func (t *tx) observeVolume(node string, r VolumeReport) {
 		v.Made, v.Path = true, r.Path
 		if v.Phase == spec.VolumePending {
 			phase = spec.VolumeBound
-			t.event(r.Namespace, object, "Bound", "directory %s on node %s", r.Path, node)
+			t.event(r.Namespace, object, "Bound", "bound to directory %s on node %s", r.Path, node)
 		}
 	case VolumeTrashed:
 		if v.Phase != spec.VolumeReleasing || v.Trashed {
 			return
 		}
 		v.Trashed = true
-		t.event(r.Namespace, object, "Trashed", "the directory is in the trash of node %s", node)
+		t.event(r.Namespace, object, "Trashed", "moved the directory to the trash on node %s", node)
 	case VolumeRestored:
 		if !v.Returning() {
 			return
@@ -114,12 +114,12 @@ func (t *tx) observeVolume(node string, r VolumeReport) {
 				phase = spec.VolumeFound
 			}
 		}
-		t.event(r.Namespace, object, "Restored", "the directory is back from the trash")
+		t.event(r.Namespace, object, "Restored", "restored the directory from the trash")
 	case VolumeEmptied:
 		if v.Phase != spec.VolumeReleasing || !v.Emptying {
 			return
 		}
-		t.dropVolume(&v, "the directory on node "+node+" has been deleted")
+		t.dropVolume(&v, "deleted the directory on node "+node)
 		return
 	case VolumeMarked:
 		if v.Phase != spec.VolumeAbandoned || v.Marked && old.Reason == "" {
@@ -130,7 +130,7 @@ func (t *tx) observeVolume(node string, r VolumeReport) {
 		if r.Path != "" {
 			v.Path = r.Path
 		}
-		t.event(r.Namespace, object, "Marked", "node %s is back: the directory %s is kept, marked as abandoned, and used by nobody", node, v.Path)
+		t.event(r.Namespace, object, "Marked", "node %s marked directory %s as abandoned. The directory is kept, but no member uses it", node, v.Path)
 	case VolumeTrouble:
 		v.Reason, v.Message = r.Reason, r.Message
 		if old.Reason == r.Reason && old.Message == r.Message {
@@ -143,7 +143,7 @@ func (t *tx) observeVolume(node string, r VolumeReport) {
 	t.moveVolume(&v, phase)
 }
 
-// dropVolume forgets a volume whose directory nobody needs to know any more.
+// dropVolume deletes the record of a volume whose directory no longer needs to be tracked.
 func (t *tx) dropVolume(v *Volume, message string) {
 	t.deleteVolume(v)
 	t.dropIdentity(v.Namespace, v.Set, v.Ordinal)

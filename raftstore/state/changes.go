@@ -9,7 +9,7 @@ type Change struct {
 	Volume string
 }
 
-// Mark is a View's place in the history of changes. It does not keep the View from being collected.
+// Mark is a View's position in the history of changes. It does not keep the View from being garbage collected.
 type Mark struct {
 	at          *link
 	incarnation string
@@ -21,7 +21,7 @@ type link struct {
 	before *link
 }
 
-// history is the latest changes. It is local to this process, and no part of the state.
+// history holds the latest changes. It is local to this process, and not part of the replicated state.
 type history struct {
 	newer, older *link // older continues where newer ends
 	count        int   // of newer
@@ -41,11 +41,11 @@ func (h *history) add(c Change) {
 // forget makes all earlier Marks unknown.
 func (h *history) forget() { *h = history{newer: new(link), count: 1} }
 
-// Mark returns what a later View's Since needs to know of this one.
+// Mark returns the position of this View, for Since on a later View.
 func (v *View) Mark() Mark { return Mark{v.history.newer, v.Cluster.Incarnation} }
 
 // Since returns what changed after the marked View, newest first and with repetitions. If known is false the caller
-// must look at everything: the mark is zero or too old, or a node, a namespace or the cluster's settings changed.
+// must examine everything: the mark is zero or too old, or a node, a namespace or the cluster's settings changed.
 // Services, Programs, events and the counters of nodes and cluster are not reported.
 func (v *View) Since(m Mark) (changes []Change, known bool) {
 	if m.at == nil || m.incarnation != v.Cluster.Incarnation {

@@ -12,10 +12,9 @@ import (
 )
 
 // ErrUnknownCommand is returned by Decode for an entry of a newer version.
-var ErrUnknownCommand = errors.New("log entry of an unknown kind")
+var ErrUnknownCommand = errors.New("unknown kind of log entry")
 
-// wire is an entry as it stands in the log: JSON, so that a log can be read by
-// eye and an old one by any later version.
+// wire is the stored form of an entry. It is JSON, so that people can read a log and any later version can decode it.
 type wire struct {
 	V    int       `json:"v"`
 	Kind string    `json:"kind"`
@@ -59,7 +58,7 @@ func kindOf(b []byte) (string, error) {
 		return "", fmt.Errorf("cannot decode log entry: %w", err)
 	}
 	if w.V != wireVersion {
-		return "", fmt.Errorf("cannot decode log entry: version %d, this supd knows %d: %w", w.V, wireVersion, ErrUnknownCommand)
+		return "", fmt.Errorf("cannot decode log entry with format version %d (this supd supports version %d): %w", w.V, wireVersion, ErrUnknownCommand)
 	}
 	if kinds[w.Kind] == nil {
 		return "", fmt.Errorf("cannot decode log entry of kind %q: %w", w.Kind, ErrUnknownCommand)
@@ -100,7 +99,7 @@ func strict(b []byte, into any) error {
 		return err
 	}
 	if d.More() {
-		return errors.New("more than one value")
+		return errors.New("unexpected data after the JSON value")
 	}
 	return nil
 }

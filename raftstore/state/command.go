@@ -6,8 +6,8 @@ import (
 	"supd/supervisor/spec"
 )
 
-// Command is the content of a log entry: one fact or one wish. It carries the state that it was computed from. Apply
-// refuses it if that has changed, and the sender must look again. Commands marked "Planned" come from package plan.
+// Command is the content of a log entry: one fact or one request. It carries the state that it was computed from. Apply
+// refuses it if that has changed, and the sender must recompute it. Commands marked "Planned" come from package plan.
 type Command interface {
 	// traits describes the command. It must also work on the zero value.
 	traits() Traits
@@ -15,25 +15,24 @@ type Command interface {
 	apply(t *tx) *spec.Error
 }
 
-// Entry is a command with its circumstances. At is the proposer's clock; the View
-// takes the greatest seen.
+// Entry is a command with its metadata. At is the proposer's clock. The View keeps the latest time of any entry.
 type Entry struct {
 	At  time.Time
 	Who string // "unix:root", "plan", "agent:node-1"
 	Why string // --reason
 	Cmd Command
-	// DefaultQuota, if not nil, has Apply check the entry against the quota of the command's namespace. It holds the
-	// bounds for what that quota leaves out, so a later version can change the defaults without changing old results.
+	// DefaultQuota, if not nil, makes Apply check the entry against the quota of the command's namespace. It holds the
+	// limits that the quota omits, so a later version can change the defaults without changing old results.
 	DefaultQuota *spec.Quota
 }
 
-// Result is what Apply made of an entry. Err is nil or a *spec.Error: a refused entry leaves the View as it was, except
+// Result is the outcome of applying an entry. Err is nil or a *spec.Error. A refused entry leaves the View unchanged, except
 // for the index.
 type Result struct {
 	Index uint64
-	// Changed is false when the entry asked for what already was.
+	// Changed is false if the state was already as requested.
 	Changed bool
-	// Created tells "created" from "configured".
+	// Created distinguishes "created" from "configured".
 	Created bool
 	Err     *spec.Error
 }
@@ -64,7 +63,7 @@ type PutSet struct {
 	Annotations map[string]string    `json:"annotations,omitempty"`
 	Spec        spec.StatefulSetSpec `json:"spec"`
 	Template    spec.Template        `json:"template"`
-	// IfVersion: the resourceVersion the client saw; 0: not asked.
+	// IfVersion is the resourceVersion that the client saw. 0 skips the check.
 	IfVersion       uint64   `json:"ifVersion,omitempty"`
 	AcceptUnhealthy []string `json:"acceptUnhealthy,omitempty"`
 	// Silent names members whose node did not answer the leader within the last
@@ -75,8 +74,8 @@ type PutSet struct {
 	// KeepReplicas means that the definition gives no number of members. An existing set keeps its number, and a new
 	// one gets 1. Spec still has the number at the time of the request, for nodes that do not know this field.
 	KeepReplicas bool `json:"keepReplicas,omitempty"`
-	// ProbeRevisions means that changed startup, readiness or liveness probes make a new revision, which members take
-	// up one after the other. Without it the existing revision gets them at once.
+	// ProbeRevisions means that changed startup, readiness or liveness probes create a new revision, which members
+	// switch to one at a time. Without it the existing revision gets them immediately.
 	ProbeRevisions bool `json:"probeRevisions,omitempty"`
 	// Limited sets Set.Limited if the entry changes the set. Nothing clears it.
 	Limited bool `json:"limited,omitempty"`
@@ -124,7 +123,7 @@ type DropSet struct {
 }
 
 func (*DropSet) traits() Traits {
-	return Traits{Kind: "DropSet", WhenFrozen: Refused, Scope: WithinSets, Step: "its record is removed"}
+	return Traits{Kind: "DropSet", WhenFrozen: Refused, Scope: WithinSets, Step: "the deletion will finish"}
 }
 
 // MarkFormed notes that a set has been available as a whole. Planned.
@@ -138,8 +137,7 @@ func (*MarkFormed) traits() Traits {
 	return Traits{Kind: "MarkFormed", WhenFrozen: Refused, Scope: WithinSets}
 }
 
-// SetCurrent notes that all members run a revision, and forgets the oldest ones
-// that nobody runs. Planned.
+// SetCurrent records that all members run a revision, and deletes the oldest unused revisions. Planned.
 type SetCurrent struct {
 	Namespace    string `json:"namespace"`
 	Name         string `json:"name"`
@@ -151,8 +149,8 @@ func (*SetCurrent) traits() Traits {
 	return Traits{Kind: "SetCurrent", WhenFrozen: Refused, Scope: WithinSets}
 }
 
-// Restart asks that the named ordinals (all when empty) be started anew: in order,
-// one at a time, under the same gates as a rollout.
+// Restart requests a restart of the given ordinals (all if empty): in order, one at a time, and under the same
+// conditions as a rollout.
 type Restart struct {
 	Namespace string `json:"namespace"`
 	Set       string `json:"set"`
@@ -179,9 +177,9 @@ type Report struct {
 	// Epoch is the highest epoch that the node's keeper and directories know. It is sent only if it is above the log's
 	// counter.
 	Epoch uint64 `json:"epoch,omitempty"`
-	// Running are members that run there with epochs of a part of the log that is lost.
+	// Running are members that run on the node with epochs from a lost part of the log.
 	Running []RunningMember `json:"running,omitempty"`
-	// Strays are directories with data that no log of this cluster has known.
+	// Strays are directories with data that was never in any log of this cluster.
 	Strays []StrayVolume `json:"strays,omitempty"`
 }
 
@@ -189,8 +187,7 @@ func (*Report) traits() Traits {
 	return Traits{Kind: "Report", WhenFrozen: Accepted, Scope: WithinSets}
 }
 
-// MemberReport is one member's observation; one for another epoch than the
-// member's is passed over.
+// MemberReport is one member's observation. It is ignored unless it is for the member's current epoch.
 type MemberReport struct {
 	Namespace string      `json:"namespace"`
 	Set       string      `json:"set"`
@@ -208,7 +205,7 @@ type VolumeReport struct {
 	Path    string `json:"path,omitempty"`
 	Reason  string `json:"reason,omitempty"`
 	Message string `json:"message,omitempty"`
-	// Epoch and UsedAt are of the last start on a directory that is Marked.
+	// Epoch and UsedAt describe the last start on a directory that is Marked.
 	Epoch  uint64    `json:"epoch,omitempty"`
 	UsedAt time.Time `json:"usedAt,omitzero"`
 }
@@ -220,7 +217,7 @@ const (
 	VolumeRestored = "Restored"
 	VolumeEmptied  = "Emptied"
 	VolumeTrouble  = "Trouble"
-	VolumeMarked   = "Marked" // an abandoned one says so on disk
+	VolumeMarked   = "Marked" // the directory is marked as abandoned on disk
 )
 
 // PutService creates or changes a service.
@@ -251,8 +248,7 @@ func (*DeleteService) traits() Traits {
 	return Traits{Kind: "DeleteService", WhenFrozen: Accepted, Scope: WithinSets}
 }
 
-// PutProgram creates or changes a Program. Sets that use it take it up when they
-// are applied again.
+// PutProgram creates or changes a Program. Sets that use it pick up the change when they are applied again.
 type PutProgram struct {
 	Namespace string            `json:"namespace"`
 	Name      string            `json:"name"`
@@ -274,7 +270,7 @@ type DeleteProgram struct {
 	Namespace string `json:"namespace"`
 	Name      string `json:"name"`
 	IfVersion uint64 `json:"ifVersion,omitempty"`
-	// IfUnused: it is refused while a set uses the Program.
+	// IfUnused refuses the entry while a set uses the Program.
 	IfUnused bool `json:"ifUnused,omitempty"`
 	Keeping
 }
@@ -283,7 +279,7 @@ func (*DeleteProgram) traits() Traits {
 	return Traits{Kind: "DeleteProgram", WhenFrozen: Accepted, Scope: WithinSets}
 }
 
-// SetStopping sets or takes off the mark that the whole cluster is being stopped.
+// SetStopping sets or clears the flag that the whole cluster is shutting down.
 type SetStopping struct {
 	Stopping bool `json:"stopping"`
 }
@@ -291,7 +287,7 @@ type SetStopping struct {
 func (*SetStopping) traits() Traits { return administrative("SetStopping") }
 
 // SetFrozen freezes or unfreezes the cluster. A frozen cluster refuses all planned commands except the stops of a
-// shutdown, and commands that act at once (DeleteMember, ReleaseVolume). It accepts other changes, which wait.
+// shutdown, and commands that act immediately (DeleteMember, ReleaseVolume). It accepts other changes, which wait.
 type SetFrozen struct {
 	Frozen bool `json:"frozen"`
 }
@@ -311,7 +307,7 @@ func (*NoteTransfer) traits() Traits { return administrative("NoteTransfer") }
 // grants longer ones, and lowers it when all longer ones have ended.
 type NoteLease struct {
 	Lease   spec.Duration `json:"lease"`
-	IfLease spec.Duration `json:"ifLease,omitempty"` // what it was
+	IfLease spec.Duration `json:"ifLease,omitempty"` // the previous value
 }
 
 func (*NoteLease) traits() Traits { return administrative("NoteLease") }

@@ -17,23 +17,23 @@ func (*DeleteMember) traits() Traits {
 	return Traits{Kind: "DeleteMember", WhenFrozen: Refused, Scope: WithinSets}
 }
 
-// Reserve makes the records of new ordinals in one entry. Planned.
+// Reserve creates the records of new ordinals in one entry. Planned.
 type Reserve struct {
 	Namespace    string `json:"namespace"`
 	Set          string `json:"set"`
 	IfGeneration uint64 `json:"ifGeneration"` // the set's
 	Slots        []Slot `json:"slots"`
-	// Aside: released volumes of the ordinals are set aside, and new ones made.
+	// Aside renames the released volumes of the ordinals, so that new ones can be created.
 	Aside bool `json:"aside,omitempty"`
 	// Rest is how long an address must have been free since another ordinal had it. 0 skips the check.
 	Rest spec.Duration `json:"rest,omitempty"`
 }
 
 func (c *Reserve) traits() Traits {
-	return Traits{Kind: "Reserve", WhenFrozen: Refused, Scope: WithinSets, Slots: c.Slots, Step: "new members get their places"}
+	return Traits{Kind: "Reserve", WhenFrozen: Refused, Scope: WithinSets, Slots: c.Slots, Step: "the new members will be assigned to nodes"}
 }
 
-// Slot is one reservation: where an ordinal lives and what it is reached by.
+// Slot is one reservation: the node, address and ports of an ordinal.
 type Slot struct {
 	Ordinal int            `json:"ordinal"`
 	UID     string         `json:"uid"`
@@ -54,7 +54,7 @@ type Place struct {
 }
 
 func (c *Place) traits() Traits {
-	return Traits{Kind: "Place", WhenFrozen: Refused, Scope: WithinSets, Ordinal: &c.Slot.Ordinal, Slots: []Slot{c.Slot}, Step: "gets another place"}
+	return Traits{Kind: "Place", WhenFrozen: Refused, Scope: WithinSets, Ordinal: &c.Slot.Ordinal, Slots: []Slot{c.Slot}, Step: "will be reassigned"}
 }
 
 // StartMember gives a member a new epoch and a revision, and lets its node start
@@ -67,7 +67,7 @@ type StartMember struct {
 	Bootstrap    bool   `json:"bootstrap,omitempty"`
 	IfEpoch      uint64 `json:"ifEpoch"`
 	IfGeneration uint64 `json:"ifGeneration"` // the member's
-	// Fence means that the set asks for fencing, and the node's agent promises (Node.Fences) to run this epoch only
+	// Fence means that the set requires fencing, and the node's agent promises (Node.Fences) to run this epoch only
 	// under the lease.
 	Fence bool `json:"fence,omitempty"`
 	// Ports, if any, replace the member's ports, because the revision has different ones.
@@ -79,12 +79,11 @@ type StartMember struct {
 }
 
 func (c *StartMember) traits() Traits {
-	return Traits{Kind: "StartMember", WhenFrozen: Refused, Scope: WithinSets, Ordinal: &c.Ordinal, Step: "is started"}
+	return Traits{Kind: "StartMember", WhenFrozen: Refused, Scope: WithinSets, Ordinal: &c.Ordinal, Step: "will be started"}
 }
 
-// StopMember asks a member's node to stop it. Gone says that its record goes
-// afterwards; that is refused unless the whole set is healthy (or accepted as lost,
-// or being deleted). Planned.
+// StopMember asks a member's node to stop it. Gone means that its record is removed afterwards, which is refused unless
+// the whole set is healthy (or accepted as lost, or being deleted). Planned.
 type StopMember struct {
 	Namespace    string     `json:"namespace"`
 	Set          string     `json:"set"`
@@ -98,9 +97,9 @@ type StopMember struct {
 	Budget int `json:"budget,omitempty"`
 	// Silent as in PutSet, for Gone.
 	Silent []string `json:"silent,omitempty"`
-	// Unplaced, with Gone, extends Set.AcceptLost to wanted ordinals that have no place.
+	// Unplaced, with Gone, extends Set.AcceptLost to desired ordinals that are not assigned to a node.
 	Unplaced bool `json:"unplaced,omitempty"`
-	// IfSet is the set's generation that budget and reason come from; 0: not asked.
+	// IfSet is the set's generation that budget and reason come from. 0 skips the check.
 	IfSet uint64 `json:"ifSet,omitempty"`
 	// IfMayStop refuses the stop of a ready member unless its last mayStop answer in the log is yes. The leader has
 	// also asked the member just before.
@@ -115,7 +114,7 @@ type StopMember struct {
 func (c *StopMember) traits() Traits {
 	return Traits{
 		Kind: "StopMember", WhenFrozen: refusedIf(c.Why != WhyShutdown), Scope: WithinSets,
-		Ordinal: &c.Ordinal, Step: "is stopped (" + string(c.Why) + ")",
+		Ordinal: &c.Ordinal, Step: "will be stopped (" + string(c.Why) + ")",
 	}
 }
 
@@ -154,18 +153,18 @@ type KeepMember struct {
 }
 
 func (c *KeepMember) traits() Traits {
-	return Traits{Kind: "KeepMember", WhenFrozen: Refused, Scope: WithinSets, Ordinal: &c.Ordinal, Step: "is kept"}
+	return Traits{Kind: "KeepMember", WhenFrozen: Refused, Scope: WithinSets, Ordinal: &c.Ordinal, Step: "will have its removal cancelled"}
 }
 
-// DropMember removes the record of a member that is gone; its volumes are
-// retained (or released, if the definition asks for it). Planned.
+// DropMember removes the record of a member that has stopped. Its volumes are retained or released, according to the
+// retention policy. Planned.
 type DropMember struct {
 	Namespace    string `json:"namespace"`
 	Set          string `json:"set"`
 	Ordinal      int    `json:"ordinal"`
 	IfEpoch      uint64 `json:"ifEpoch"`
 	IfGeneration uint64 `json:"ifGeneration"`
-	// ReleaseAt is how long the volumes stay in the trash, if the definition asks for their deletion. A scale-up does
+	// ReleaseAt is when the volumes leave the trash, if the retention policy deletes them. A scale-up does
 	// not wait for that (Reserve.Aside).
 	ReleaseAt time.Time `json:"releaseAt"`
 	// StillFenced is as in TakeOver.
@@ -175,11 +174,11 @@ type DropMember struct {
 }
 
 func (c *DropMember) traits() Traits {
-	return Traits{Kind: "DropMember", WhenFrozen: Refused, Scope: WithinSets, Ordinal: &c.Ordinal, Step: "is removed"}
+	return Traits{Kind: "DropMember", WhenFrozen: Refused, Scope: WithinSets, Ordinal: &c.Ordinal, Step: "will be removed"}
 }
 
 // TakeOver places a member on another node. Its epoch must be over (see View.Over), and none of its directories may be
-// elsewhere. Volumes that it has lost are made anew. A StartMember follows. Planned.
+// elsewhere. Volumes that it has lost are recreated. A StartMember follows. Planned.
 type TakeOver struct {
 	Namespace    string `json:"namespace"`
 	Set          string `json:"set"`

@@ -19,7 +19,7 @@ func (*RegisterNode) traits() Traits { return administrative("RegisterNode") }
 // Register returns the command that registers n.
 func Register(n Node) *RegisterNode { return &RegisterNode{Node: n, StandardLabels: n.Worker} }
 
-// SetNode changes a node's state, as the leader judged it.
+// SetNode changes a node's state, as determined by the leader.
 type SetNode struct {
 	Name         string `json:"name"`
 	State        string `json:"state"`
@@ -29,7 +29,7 @@ type SetNode struct {
 
 func (*SetNode) traits() Traits { return administrative("SetNode") }
 
-// CordonNode keeps new members off a node, or lets them on again.
+// CordonNode stops or resumes the assignment of new members to a node.
 type CordonNode struct {
 	Name   string `json:"name"`
 	Cordon bool   `json:"cordon"`
@@ -37,8 +37,8 @@ type CordonNode struct {
 
 func (*CordonNode) traits() Traits { return administrative("CordonNode") }
 
-// DrainNode has a node's members stopped, each within the budget of its set, and keeps
-// it cordoned; CordonNode with Cordon false takes both back.
+// DrainNode cordons a node and stops its members, each within the budget of its set. CordonNode with Cordon false
+// undoes both.
 type DrainNode struct {
 	Name string `json:"name"`
 }
@@ -55,8 +55,7 @@ type LabelNode struct {
 
 func (*LabelNode) traits() Traits { return administrative("LabelNode") }
 
-// AddJoinToken lets nodes in that show the token's secret, of which the log has only
-// the hash.
+// AddJoinToken admits nodes that present the token's secret. The log holds only the secret's hash.
 type AddJoinToken struct {
 	ID      string    `json:"id"`
 	Hash    string    `json:"hash"`
@@ -67,16 +66,16 @@ type AddJoinToken struct {
 
 func (*AddJoinToken) traits() Traits { return administrative("AddJoinToken") }
 
-// RevokeJoinToken takes a token back. Nodes that it has let in stay.
+// RevokeJoinToken revokes a token. Nodes that it has admitted stay.
 type RevokeJoinToken struct {
 	ID string `json:"id"`
 }
 
 func (*RevokeJoinToken) traits() Traits { return administrative("RevokeJoinToken") }
 
-// AdmitNode lets a node in that has shown a token's secret: it may have a certificate
-// for its key. Refused when the token is unknown, wrong, used up or expired, or the
-// name or id another's; the same node with the same key may ask again.
+// AdmitNode admits a node that has presented a token's secret, so that it can get a certificate for its key. It is
+// refused if the token is unknown, wrong, used up or expired, or if another node has the name or ID. The same node may
+// retry with the same key.
 type AdmitNode struct {
 	Token string `json:"token"` // its id
 	Hash  string `json:"hash"`  // of the secret shown
@@ -86,8 +85,8 @@ type AdmitNode struct {
 
 func (*AdmitNode) traits() Traits { return administrative("AdmitNode") }
 
-// RemoveNode takes a node out that leaves for good. Refused while it has members or
-// directories. Its id is never let in again.
+// RemoveNode removes a node that leaves permanently. It is refused while the node has members or directories. The
+// node's ID is never admitted again.
 type RemoveNode struct {
 	Name string `json:"name"`
 	ID   string `json:"id"`
@@ -95,21 +94,20 @@ type RemoveNode struct {
 
 func (*RemoveNode) traits() Traits { return administrative("RemoveNode") }
 
-// ForgetNode removes a node for good: the operator vouches, by its typed name, that the
-// machine is dead or never comes back connected. Refused unless it is Lost, or cordoned
-// and empty. Members there count as gone; directories there stay its own until each is
-// abandoned. Its id is not let in again, unless UnforgetNode takes that back.
+// ForgetNode removes a node permanently. By typing its name, the operator confirms that the host is dead or will never
+// reconnect. It is refused unless the node is Lost, or cordoned and empty. Its members count as stopped, and its
+// volumes stay assigned to it until each is abandoned. Its ID is not admitted again, except after UnforgetNode.
 type ForgetNode struct {
 	Name         string `json:"name"`
 	ID           string `json:"id"`
-	IfGeneration uint64 `json:"ifGeneration,omitempty"` // 0: not asked
-	// Keep is for how long the node can be taken back. 0, as in entries of older versions: it can't.
+	IfGeneration uint64 `json:"ifGeneration,omitempty"` // 0 skips the check
+	// Keep is how long the node can be restored. With 0, as in entries from older versions, it cannot be.
 	Keep spec.Duration `json:"keep,omitempty"`
 }
 
 func (*ForgetNode) traits() Traits { return administrative("ForgetNode") }
 
-// UnforgetNode takes a forgotten node back, with those of its members and directories that were not replaced since.
+// UnforgetNode restores a forgotten node, with those of its members and directories that have not been replaced.
 // Node is its name or id; the last match counts.
 type UnforgetNode struct {
 	Node string `json:"node"`

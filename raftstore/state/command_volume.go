@@ -2,11 +2,11 @@ package state
 
 import "time"
 
-// ReleaseVolume gives a retained directory up: to the trash until At, then gone.
+// ReleaseVolume moves a retained directory to the trash, where it stays until At and is then deleted.
 type ReleaseVolume struct {
 	Namespace string    `json:"namespace"`
 	Name      string    `json:"name"`
-	At        time.Time `json:"at"` // when it may be emptied; now or before: at once
+	At        time.Time `json:"at"` // when it may be deleted; immediately if not in the future
 	IfVersion uint64    `json:"ifVersion,omitempty"`
 }
 
@@ -14,8 +14,7 @@ func (*ReleaseVolume) traits() Traits {
 	return Traits{Kind: "ReleaseVolume", WhenFrozen: Refused, Scope: WithinSets}
 }
 
-// EmptyVolume lets a volume's node empty it from the trash; from here on there is
-// no way back. Planned, when ReleaseAt has passed.
+// EmptyVolume lets a volume's node delete it from the trash, which cannot be undone. Planned, once ReleaseAt has passed.
 type EmptyVolume struct {
 	Namespace    string `json:"namespace"`
 	Name         string `json:"name"`
@@ -27,7 +26,7 @@ func (*EmptyVolume) traits() Traits {
 	return Traits{Kind: "EmptyVolume", WhenFrozen: Refused, Scope: WithinSets}
 }
 
-// UndoRelease takes a release back while the directory is still in the trash.
+// UndoRelease cancels a release while the directory is still in the trash.
 type UndoRelease struct {
 	Namespace string `json:"namespace"`
 	Name      string `json:"name"`
@@ -37,14 +36,14 @@ func (c *UndoRelease) traits() Traits {
 	return Traits{Kind: "UndoRelease", WhenFrozen: Accepted, Scope: ClusterWide, Object: "volume " + c.Name}
 }
 
-// AbandonVolume gives up a directory on a Lost or forgotten node, and frees its name for a new one elsewhere. By typing
-// the name the operator vouches that its member does not run. The directory is not used again unless it is adopted, and
-// only a release deletes it.
+// AbandonVolume abandons a directory on a Lost or forgotten node, and frees its name for a new one elsewhere. By typing
+// the name, the operator confirms that its member is not running. The directory is not used again unless it is adopted,
+// and only a release deletes it.
 type AbandonVolume struct {
 	Namespace string `json:"namespace"`
 	Name      string `json:"name"`
 	IfVersion uint64 `json:"ifVersion,omitempty"`
-	// Missing means that the node is alive and last reported VolumeMissing. The operator vouches for nothing then: the
+	// Missing means that the node is alive and last reported VolumeMissing. The operator confirms nothing then: the
 	// member is asked to stop, and gets a new directory once its node reports it stopped.
 	Missing bool `json:"missing,omitempty"`
 }

@@ -37,7 +37,7 @@ func (v *View) Companions(vol *Volume) (companions []*Volume, refusal *spec.Erro
 		case 1:
 			companions = append(companions, fit[0])
 		default:
-			return nil, refuse(spec.ReasonVolumesApart, "cannot adopt volume %s: it could belong with any of %s. Release those that you do not need (supctl volume release NAME), and adopt it again",
+			return nil, refuse(spec.ReasonVolumesApart, "cannot adopt volume %s: it could belong with any of the volumes %s. Release the ones that you do not need (supctl volume release NAME), then try again",
 				vol.Name(), strings.Join(namesOf(fit), ", "))
 		}
 	}

@@ -36,7 +36,7 @@ func (v *View) Digest() spec.Digest {
 		}
 		b, err := json.Marshal(withoutText(value))
 		if err != nil {
-			panic("state: a View is always written: " + err.Error())
+			panic("state: cannot encode the View: " + err.Error())
 		}
 		fmt.Fprintf(sum, "%q %d\n", key, len(b))
 		sum.Write(b)
@@ -92,8 +92,7 @@ var form = sync.OnceValue(func() string {
 	return short(h)
 })
 
-// describe writes down what decides how encoding/json writes a type. within are the
-// structs that it is part of.
+// describe writes everything that determines how encoding/json encodes a type. within holds the enclosing structs.
 func describe(w io.Writer, t reflect.Type, within map[reflect.Type]bool) {
 	if t.Kind() == reflect.Pointer {
 		fmt.Fprint(w, "*")

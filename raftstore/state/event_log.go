@@ -13,7 +13,7 @@ type eventLog struct {
 	count int
 }
 
-// eventChunk is how many events move from newer to older at once.
+// eventChunk is how many events move from newer to older at a time.
 const eventChunk = 32
 
 // add returns the log with e at its end.

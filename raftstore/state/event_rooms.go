@@ -6,18 +6,18 @@ import (
 	"slices"
 )
 
-// Each namespace keeps its events in a room of its own, and so does the cluster, under the namespace "". A new event
-// displaces only the oldest one of its room.
+// Each namespace has its own event log, and so does the cluster, under the namespace "". A new event displaces only
+// the oldest one in the same log.
 
 const (
-	// MaxEvents is how many events a room holds, unless the namespace's quota sets another number.
+	// MaxEvents is how many events a log holds, unless the namespace's quota sets another number.
 	MaxEvents = 2000
-	// MaxAllEvents bounds all rooms together, because the number of namespaces has no bound.
+	// MaxAllEvents limits all logs together, because the number of namespaces is unlimited.
 	MaxAllEvents = 30_000
 )
 
-// keepsApart reports whether each namespace has its own room for events and for deleted definitions. Earlier versions
-// share one room among all, so this version does the same while the cluster has a node of theirs.
+// keepsApart reports whether each namespace has its own limit for events and for deleted definitions. Earlier versions
+// share one limit among all namespaces, so this version does the same while the cluster has such a node.
 func (v *View) keepsApart() bool { return v.nodes.Len() > 0 && v.KnowsField(QuotaFields) }
 
 func (v *View) room(ns string) eventLog {
@@ -116,7 +116,7 @@ func mergeRooms(rooms []*eventLog) iter.Seq[*Event] {
 	return func(yield func(*Event) bool) { slices.Values(merged(rooms))(yield) }
 }
 
-// merged returns the events of several rooms in the order of their sequence numbers.
+// merged returns the events of several logs in the order of their sequence numbers.
 func merged(rooms []*eventLog) []*Event {
 	switch len(rooms) {
 	case 0:

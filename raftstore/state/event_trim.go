@@ -4,7 +4,7 @@ import (
 	"supd/supervisor/spec"
 )
 
-// Of the events that a node's reports cause for one member, so many of the oldest and newest outlast a trim.
+// How many of the oldest and newest events from a node's reports about one member survive a trim.
 const (
 	keptOldest = 20
 	keptNewest = 60

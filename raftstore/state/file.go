@@ -21,21 +21,21 @@ import (
 //	gzip of what WriteSnapshot writes  the View
 //	\n64 hex digits\n                  SHA-256 of all bytes before this line
 //
-// It holds no secret of the cluster: neither its seed nor a key or token, only hashes.
-// Definitions are in it as they were applied, with the values of env that stand in them.
+// It holds no cluster secrets: no seed, key or token, only hashes. It contains definitions as they were applied,
+// including their literal env values.
 const fileMagic = "supd-snapshot/1\n"
 
-// ErrBadFile is returned for a file that is no snapshot, or is not as it was written.
-var ErrBadFile = errors.New("it is no whole snapshot file")
+// ErrBadFile is returned for a file that is not a snapshot, or is damaged.
+var ErrBadFile = errors.New("invalid snapshot file")
 
-// SnapshotMeta says what a snapshot file holds.
+// SnapshotMeta describes the contents of a snapshot file.
 type SnapshotMeta struct {
 	ClusterID   string    `json:"clusterID"`
 	Incarnation string    `json:"incarnation"`
 	Index       uint64    `json:"index"`
 	Term        uint64    `json:"term"`
 	Time        time.Time `json:"time"`
-	// Version of the supd that wrote it, and Node where.
+	// Version and Node identify the supd that wrote the file.
 	Version string `json:"version"`
 	Node    string `json:"node"`
 	// Hash is the View's.
@@ -74,7 +74,7 @@ func writeFile(w io.Writer, meta fileHead, body *View) error {
 	return err
 }
 
-// ReadFile reads a snapshot file and checks that it is whole and as it was written.
+// ReadFile reads a snapshot file and verifies that it is complete and unmodified.
 func ReadFile(r io.Reader) (*View, SnapshotMeta, error) {
 	payload, meta, err := openFile(r)
 	if err != nil {
@@ -91,7 +91,7 @@ func ReadFile(r io.Reader) (*View, SnapshotMeta, error) {
 }
 
 // CheckFile verifies a snapshot file without decoding its objects, so it also accepts one that a newer version wrote.
-// counts are as those of View.Counts.
+// counts has the same keys as View.Counts.
 func CheckFile(r io.Reader) (meta SnapshotMeta, counts map[string]int, err error) {
 	payload, meta, err := openFile(r)
 	if err != nil {
@@ -121,12 +121,12 @@ func CheckFile(r io.Reader) (meta SnapshotMeta, counts map[string]int, err error
 
 func (m SnapshotMeta) checkHash(got string) error {
 	if got != m.Hash {
-		return fmt.Errorf("%w: its state has hash %.12s, its head says %.12s", ErrBadFile, got, m.Hash)
+		return fmt.Errorf("%w: the state has hash %.12s, but the header specifies %.12s", ErrBadFile, got, m.Hash)
 	}
 	return nil
 }
 
-// openFile verifies a snapshot file's checksum, and returns its compressed state and its head.
+// openFile verifies a snapshot file's checksum, and returns its compressed state and its header.
 func openFile(r io.Reader) ([]byte, SnapshotMeta, error) {
 	var meta SnapshotMeta
 	b, err := io.ReadAll(r)
@@ -136,25 +136,25 @@ func openFile(r io.Reader) ([]byte, SnapshotMeta, error) {
 	const tail = 1 + 2*sha256.Size + 1
 	if !bytes.HasPrefix(b, []byte(fileMagic)) {
 		if bytes.HasPrefix(b, []byte("supd-snapshot/")) {
-			return nil, meta, fmt.Errorf("%w: it was written by a newer supd", ErrBadFile)
+			return nil, meta, fmt.Errorf("%w: it was written by a newer version of supd", ErrBadFile)
 		}
 		return nil, meta, fmt.Errorf("%w: it does not begin with %q", ErrBadFile, strings.TrimSpace(fileMagic))
 	}
 	if len(b) < len(fileMagic)+tail {
-		return nil, meta, fmt.Errorf("%w: it is cut off", ErrBadFile)
+		return nil, meta, fmt.Errorf("%w: the file is truncated", ErrBadFile)
 	}
 	body, end := b[:len(b)-tail], b[len(b)-tail:]
 	sum := sha256.Sum256(body)
 	if string(end) != "\n"+hex.EncodeToString(sum[:])+"\n" {
-		return nil, meta, fmt.Errorf("%w: its checksum does not fit", ErrBadFile)
+		return nil, meta, fmt.Errorf("%w: checksum mismatch", ErrBadFile)
 	}
 	head, payload, ok := bytes.Cut(body[len(fileMagic):], []byte("\n"))
 	if !ok {
-		return nil, meta, fmt.Errorf("%w: it has no head", ErrBadFile)
+		return nil, meta, fmt.Errorf("%w: the header is missing", ErrBadFile)
 	}
 	var h fileHead
 	if err := json.Unmarshal(head, &h); err != nil {
-		return nil, meta, fmt.Errorf("%w: its head cannot be read: %v", ErrBadFile, err)
+		return nil, meta, fmt.Errorf("%w: cannot parse the header: %v", ErrBadFile, err)
 	}
 	if h.Real != nil {
 		payload, h.Hash = h.Real.Payload, h.Real.Hash
@@ -176,7 +176,7 @@ func (v *View) pack() (payload []byte, hash string, err error) {
 	return b.Bytes(), hex.EncodeToString(sum.Sum(nil)), nil
 }
 
-// maxUnpacked bounds what a packed View may unfold to.
+// maxUnpacked limits the decompressed size of a packed View.
 const maxUnpacked = 1 << 30
 
 func unpack(payload []byte) (*View, error) {
@@ -189,14 +189,14 @@ func unpack(payload []byte) (*View, error) {
 	if err != nil {
 		return nil, err
 	}
-	// To the end: only there gzip compares its checksum.
+	// Read to the end, because gzip verifies its checksum only there.
 	if _, err := io.Copy(io.Discard, z); err != nil {
 		return nil, err
 	}
 	return v, nil
 }
 
-// Counts are how many objects of each kind a View has.
+// Counts returns the number of objects of each kind in the View.
 func (v *View) Counts() map[string]int {
 	return map[string]int{
 		"nodes": v.nodes.Len(), "statefulsets": v.sets.Len(), "members": v.members.Len(), "volumes": v.volumes.Len(),

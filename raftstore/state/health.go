@@ -9,8 +9,7 @@ import (
 	"supd/supervisor/spec"
 )
 
-// Phase is the member's phase as users see it: what was seen of its present epoch,
-// Lost when its node is.
+// Phase returns the member's phase as users see it: the one reported for its current epoch, or Lost if its node is.
 func (v *View) Phase(m *Member) string {
 	if n := v.Node(m.Node); n == nil || n.State == spec.NodeLost {
 		return spec.MemberLost
@@ -26,7 +25,7 @@ func (v *View) Phase(m *Member) string {
 	return m.Seen.Phase
 }
 
-// Stopping reports whether the log asks for the member's stop.
+// Stopping reports whether the log requires the member to stop.
 func (m *Member) Stopping() bool { return m.Wish == WishStop || m.Wish == WishGone }
 
 // Down reports whether the member is known not to run and not about to start: it was never started, or it was asked to
@@ -38,8 +37,8 @@ func (m *Member) Down() bool {
 	return m.Stopping() && m.Seen.Epoch == m.Epoch && m.Seen.Phase == spec.MemberStopped
 }
 
-// Ready reports whether the member serves: seen ready in its present epoch, and not asked to stop. It says nothing of
-// its node.
+// Ready reports whether the member was reported ready in its current epoch and has not been asked to stop. It ignores
+// the state of the node.
 func (m *Member) Ready() bool {
 	return m.Wish == WishRun && m.Seen.Epoch == m.Epoch && m.Epoch != 0 &&
 		m.Seen.Phase == spec.MemberRunning && m.Seen.Ready
@@ -48,7 +47,7 @@ func (m *Member) Ready() bool {
 // Shaky reports whether the member is ready only between crashes, so that the set cannot rely on it.
 func (m *Member) Shaky() bool { return m.Ready() && m.Seen.Dying() }
 
-// Dying reports whether programs of the member keep dying.
+// Dying reports whether the member's processes keep crashing.
 func (o *Observation) Dying() bool { return !o.Steady && (o.Crashing || o.DiedYoung) }
 
 // MayStop reports whether the member's last mayStop answer in its present epoch is yes. No answer counts as no.
@@ -57,51 +56,51 @@ func (m *Member) MayStop() bool {
 	return m.Seen.Epoch == m.Epoch && c != nil && c.Answer == spec.Yes
 }
 
-// Healthy reports whether a member is fully well. If not, it returns a CamelCase reason and a clause that explains it.
+// Healthy reports whether a member is fully healthy. If not, it returns a CamelCase reason and a clause that explains it.
 func (v *View) Healthy(m *Member) (ok bool, reason, message string) {
 	n := v.Node(m.Node)
 	switch {
 	case n == nil:
-		return false, spec.ReasonNodeUnknown, fmt.Sprintf("its node %s is not known", m.Node)
+		return false, spec.ReasonNodeUnknown, fmt.Sprintf("node %s is not in the cluster", m.Node)
 	case n.State != spec.NodeReady:
-		return false, "Node" + n.State, fmt.Sprintf("its node %s is %s since %s", m.Node, n.State, clockTime(n.Since))
+		return false, "Node" + n.State, fmt.Sprintf("node %s has been %s since %s", m.Node, n.State, clockTime(n.Since))
 	case m.Down() && m.Wish != WishGone && v.HoldingStop(m) != nil:
-		return false, spec.ReasonStoppedByUser, "it is " + v.HoldingStop(m).Sentence(m.Namespace)
+		return false, spec.ReasonStoppedByUser, "the member is " + v.HoldingStop(m).Sentence(m.Namespace)
 	case m.Wish == WishReserved:
-		return false, spec.ReasonNotStarted, "it has not been started yet"
+		return false, spec.ReasonNotStarted, "the member has not been started yet"
 	case m.Wish == WishStop && m.Down() && n.Draining:
-		return false, spec.ReasonDrained, "its node " + n.Name + " is drained; it starts again with supctl node uncordon " + n.Name
+		return false, spec.ReasonDrained, "node " + n.Name + " is drained, and the member stays stopped until you run: supctl node uncordon " + n.Name
 	case m.Stopping():
-		return false, spec.ReasonStopping, "it is being stopped (" + string(m.Why) + ")"
+		return false, spec.ReasonStopping, "the member is being stopped (" + string(m.Why) + ")"
 	case m.Seen.Epoch != m.Epoch:
-		return false, spec.ReasonStarting, "its node has not reported its start yet"
+		return false, spec.ReasonStarting, "the node has not reported the member as started yet"
 	case m.Seen.Phase != spec.MemberRunning:
-		return false, cmp.Or(m.Seen.Reason, m.Seen.Phase), cmp.Or(m.Seen.Message, "it is "+m.Seen.Phase)
+		return false, cmp.Or(m.Seen.Reason, m.Seen.Phase), cmp.Or(m.Seen.Message, "the member is in phase "+m.Seen.Phase)
 	case !m.Seen.Ready:
-		return false, cmp.Or(m.Seen.Reason, spec.ReasonNotReady), cmp.Or(m.Seen.Message, "its readiness probe does not pass")
+		return false, cmp.Or(m.Seen.Reason, spec.ReasonNotReady), cmp.Or(m.Seen.Message, "the readiness probe is failing")
 	case m.Seen.Dying():
-		return false, spec.ReasonCrashLoop, fmt.Sprintf("its processes keep dying and are started again, %d times so far%s", m.Seen.Restarts, lastExit(m))
+		return false, spec.ReasonCrashLoop, fmt.Sprintf("the member keeps crashing (restart count %d%s)", m.Seen.Restarts, lastExit(m))
 	case m.Trying && m.Seen.Reason == "":
-		return false, spec.ReasonProbesUntried, "its changed probes have not passed yet"
+		return false, spec.ReasonProbesUntried, "the updated probes have not passed yet"
 	case !m.Seen.Steady:
-		return false, cmp.Or(m.Seen.Reason, spec.ReasonNotSteady), cmp.Or(m.Seen.Message, "it has not run long enough since its last start to be called steady")
+		return false, cmp.Or(m.Seen.Reason, spec.ReasonNotSteady), cmp.Or(m.Seen.Message, "the member has not been running long enough since its last start to count as healthy")
 	}
 	return true, "", ""
 }
 
-// Unwell names a member that is not healthy, or a wanted ordinal that has no place yet, and says why.
+// Unwell names an unhealthy member, or a desired ordinal that is not assigned to a node yet, and gives the cause.
 type Unwell struct {
 	Name            string  // "web-1"
-	Member          *Member // nil for an ordinal without a place
+	Member          *Member // nil for an unassigned ordinal
 	Reason, Message string  // as Healthy returns them
 }
 
 // String is "web-1: Reason, message".
 func (u Unwell) String() string { return u.Name + ": " + u.Reason + ", " + u.Message }
 
-// Unwell lists what keeps s from being healthy as a whole: first its unhealthy members, then the wanted ordinals
-// without a place, each in order. It leaves out the names in accepted, and members that are being removed or have run
-// onLeave. healthy judges the others: it is View.Healthy, with whatever the caller knows beyond the View.
+// Unwell lists what keeps s from being healthy as a whole: first its unhealthy members, then the unassigned desired
+// ordinals, each in order. It omits the names in accepted, and members that are being removed or have run onLeave.
+// healthy evaluates the others: it is View.Healthy, plus any information that the caller has beyond the View.
 func (v *View) Unwell(s *Set, accepted []string, healthy func(*Member) (ok bool, reason, message string)) []Unwell {
 	return v.UnwellAmong(v.SetMembers(s.Meta.Namespace, s.Meta.Name), s, accepted, healthy)
 }
@@ -119,7 +118,7 @@ func (v *View) UnwellAmong(suspects []*Member, s *Set, accepted []string, health
 	}
 	for _, ordinal := range v.unplaced(s) {
 		if name := spec.MemberName(s.Meta.Name, ordinal); !slices.Contains(accepted, name) {
-			out = append(out, Unwell{Name: name, Reason: spec.ReasonNotReserved, Message: "it has no place yet"})
+			out = append(out, Unwell{Name: name, Reason: spec.ReasonNotReserved, Message: "the member is not assigned to a node yet"})
 		}
 	}
 	return out
@@ -137,16 +136,16 @@ func (v *View) Available(s *Set, m *Member, now time.Time) bool {
 	return now.Sub(m.ReadySince) >= s.Spec.ReadyFor()
 }
 
-// NeedsRestart reports whether a member is due for a new start: on another revision than the set's (at or above the
-// partition) or asked to restart.
+// NeedsRestart reports whether a member is due for a restart: it runs a different revision from the set's (at or above
+// the partition), or a restart was requested.
 func (s *Set) NeedsRestart(m *Member) bool {
 	return m.Epoch != 0 && (s.RestartDue(m) || s.Outdated(m)) && !s.Follows(m)
 }
 
-// RestartDue reports whether m is to be restarted whatever its revision: a user has asked for that, or the set has.
+// RestartDue reports whether m must restart regardless of its revision, at a user's request or because files changed.
 func (s *Set) RestartDue(m *Member) bool { return m.RestartUpTo >= m.Epoch || s.RestartsForChange(m) }
 
-// RestartsForChange reports whether files that m uses have changed on its node, and the set asks for a restart then. A
+// RestartsForChange reports whether files that m uses have changed on its node, and the set requires a restart then. A
 // member whose program or secret is missing keeps running, because it might not start again.
 func (s *Set) RestartsForChange(m *Member) bool {
 	seen := &m.Seen
@@ -158,7 +157,7 @@ func (s *Set) RestartsForChange(m *Member) bool {
 }
 
 // Follows reports whether the rollout still has to update m and can do so without a restart, because the revisions
-// differ only in probes and other settings that a running member can take up.
+// differ only in probes and other settings that can be applied to a running member.
 func (s *Set) Follows(m *Member) bool {
 	return m.Epoch != 0 && !s.RestartDue(m) && s.Outdated(m) && !s.belowPartition(m.Ordinal) && spec.SameStart(m.Revision, s.Wanted(m.Ordinal))
 }

@@ -10,10 +10,9 @@ import (
 	"supd/supervisor/spec"
 )
 
-// A node that meets an entry it does not understand stops following (see Decode). So
-// while nodes of several versions are in a cluster, nothing may enter the log that the
-// oldest of them lacks. Each node registers its Level, and the leader asks Fit before
-// it proposes.
+// A node that encounters an entry it does not understand stops applying the log (see Decode). So while a cluster has
+// nodes of several versions, nothing may enter the log that the oldest of them does not support. Each node registers
+// its Level, and the leader calls Fit before it proposes.
 
 // Level is how much of the log a version understands. Levels only grow.
 type Level struct {
@@ -270,7 +269,7 @@ var commandNumber = func() map[string]int {
 }()
 
 // Fit returns c in a form that all nodes of the View understand, or refuses it. Only droppable fields are removed,
-// so a definition that itself uses a newer field is refused. A node whose registration was cut registers again once the
+// so a definition that itself uses a newer field is refused. A node whose registration lost fields registers again once the
 // others are upgraded.
 func (v *View) Fit(c Command) (Command, *spec.Error) {
 	if e, ok := c.(*EvictNode); ok {
@@ -320,7 +319,7 @@ func fitFields(c Command, n *Node, added []addedField) (Command, *spec.Error) {
 		err = json.Unmarshal(raw, &tree)
 	}
 	if err != nil {
-		return nil, spec.Errorf(spec.CodeInternal, "cannot look at the fields of %s: %v", Kind(c), err)
+		return nil, spec.Errorf(spec.CodeInternal, "cannot inspect the fields of %s: %v", Kind(c), err)
 	}
 	changed := false
 	for _, f := range added {
@@ -341,12 +340,12 @@ func fitFields(c Command, n *Node, added []addedField) (Command, *spec.Error) {
 		err = json.Unmarshal(raw, fitted)
 	}
 	if err != nil {
-		return nil, spec.Errorf(spec.CodeInternal, "cannot cut %s down to what node %s understands: %v", Kind(c), n.Name, err)
+		return nil, spec.Errorf(spec.CodeInternal, "cannot convert %s to a form that node %s supports: %v", Kind(c), n.Name, err)
 	}
 	return fitted, nil
 }
 
-// cut removes what stands at a path, through lists and maps, and reports whether it was there. "*" is any key of a map.
+// cut removes the value at a path, through lists and maps, and reports whether it existed. "*" matches any map key.
 func cut(tree any, path []string) (found bool) {
 	switch x := tree.(type) {
 	case []any:
@@ -375,12 +374,12 @@ func tooOld(n *Node, c Command, field string) *spec.Error {
 	}
 	version := n.Version
 	if version == "" {
-		version = "of another version"
+		version = "version unknown"
 	}
 	return &spec.Error{
 		Code: spec.CodeRefused, Reason: spec.ReasonNodeTooOld,
-		Message: fmt.Sprintf("node %s (supd %s) does not understand %s yet, and would stop following; upgrade supd on it first, "+
-			"or forget the node if it is gone for good", n.Name, version, what),
+		Message: fmt.Sprintf("node %s (supd %s) does not support %s and would stop applying the Raft log. Upgrade supd on that node first, "+
+			"or forget the node if it is permanently gone", n.Name, version, what),
 	}
 }
 
@@ -390,8 +389,8 @@ func (t *tx) checkLevel(n *Node) *spec.Error {
 	if have := n.Level.Commands; have > 0 && have < t.Cluster.Commands {
 		return &spec.Error{
 			Code: spec.CodeRefused, Reason: spec.ReasonNodeTooOld,
-			Message: fmt.Sprintf("node %s (supd %s) is too old for this cluster's log: it knows %d kinds of entries, and there are %d in use; "+
-				"start a newer supd on it (its data directory stays as it is)", n.Name, n.Version, have, t.Cluster.Commands),
+			Message: fmt.Sprintf("node %s (supd %s) is too old for this cluster: it supports %d kinds of Raft log entries, but the cluster requires %d. "+
+				"Upgrade supd on that node. Its data directory can stay as it is", n.Name, n.Version, have, t.Cluster.Commands),
 		}
 	}
 	return nil

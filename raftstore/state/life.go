@@ -2,11 +2,11 @@ package state
 
 import "strings"
 
-// A data directory that was restored from a backup counts the same lives again, so the count alone does not identify
-// one. Each start therefore draws an id. The log holds a node's newest start and life, and the node keeps the history
-// of its own starts. If that history lacks what the log holds, the directory is an older copy.
+// A data directory that was restored from a backup repeats earlier values of Node.Life, so that counter alone cannot
+// detect it. Each start therefore gets a random ID. The log holds a node's newest start and counter, and the node keeps
+// the history of its own starts. If that history lacks what the log holds, the directory is an older copy.
 
-// Start is one start of a node's supd, and the lives that the node counted while it ran.
+// Start is one start of a node's supd, and the range of Node.Life values that the node used during it.
 type Start struct {
 	ID    string `json:"id"`
 	First uint64 `json:"first"`
@@ -22,7 +22,7 @@ type Life struct {
 	Count uint64 `json:"count,omitempty"`
 }
 
-// Lacks reports whether l proves that the node had a life which this history has forgotten. A life from before the
+// Lacks reports whether l proves that the node reached a point that is missing from this history. A point before the
 // oldest start proves nothing.
 func (h Starts) Lacks(l Life) bool {
 	if len(h) == 0 {
@@ -48,7 +48,7 @@ func RunOf(start, run string) string {
 	return start + "/" + run
 }
 
-// LastLife returns the newest life that the node has registered.
+// LastLife returns the newest point in its history that the node has registered.
 func (n *Node) LastLife() Life {
 	start, _, found := strings.Cut(n.Run, "/")
 	if !found {

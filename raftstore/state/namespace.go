@@ -48,8 +48,8 @@ func (v *View) Namespace(name string) *Namespace { return get(v.namespaces, name
 // Namespaces yields the stored rules by name.
 func (v *View) Namespaces() iter.Seq[*Namespace] { return walk(v.namespaces, "") }
 
-// Rules returns the rules that hold in a namespace, or nil if none do. limited says that they are asked for an account
-// that is limited to namespaces, or for a set that one has written.
+// Rules returns the rules that apply in a namespace, or nil if none do. limited selects the rules for an account that
+// is limited to namespaces, or for a set that such an account has written.
 func (v *View) Rules(ns string, limited bool) *spec.NamespaceSpec {
 	if n := v.Namespace(ns); n != nil {
 		return &n.Spec
@@ -66,11 +66,11 @@ func (v *View) isolates(s *Set) bool {
 	return r != nil && !r.Privileged
 }
 
-// MissingLabel returns the first label that the set or its namespace asks for and the node lacks, or "".
+// MissingLabel returns the first label that the set or its namespace requires and the node lacks, or "".
 func (v *View) MissingLabel(s *Set, n *Node) string {
 	if ns := v.Namespace(s.Meta.Namespace); ns != nil {
 		if label := n.MissingLabel(ns.Spec.NodeSelector); label != "" {
-			return label + " (nodeSelector of namespace " + ns.Meta.Name + ")"
+			return label + " (required by the nodeSelector of namespace " + ns.Meta.Name + ")"
 		}
 	}
 	return v.UnmatchedLabel(s.Spec.Placement.NodeSelector, n)
@@ -98,14 +98,14 @@ func (c *PutNamespace) apply(t *tx) *spec.Error {
 	}
 	t.created = old == nil
 	put(t, &t.namespaces, c.Name, n)
-	t.event(c.Name, "namespace/"+c.Name, createdWord(t.created), "its rules hold for every definition and every start from now on")
+	t.event(c.Name, "namespace/"+c.Name, createdWord(t.created), "namespace rules saved. They apply to all future definitions and member starts")
 	return nil
 }
 
 func (c *DeleteNamespace) apply(t *tx) *spec.Error {
 	old := t.Namespace(c.Name)
 	if old == nil {
-		return notFound("definition of namespace", "-", c.Name)
+		return notFound("namespace definition", "-", c.Name)
 	}
 	if err := checkVersion("namespace", c.Name, c.IfVersion, old.Meta.ResourceVersion); err != nil {
 		return err
@@ -115,11 +115,11 @@ func (c *DeleteNamespace) apply(t *tx) *spec.Error {
 		sets = append(sets, s.Meta.Name)
 	}
 	if len(sets) > 0 {
-		return refuse("InUse", "cannot delete namespace %s: statefulsets run by its rules: %s; delete them first (supctl delete sts %s -n %s)",
+		return refuse("InUse", "cannot delete namespace %s: it still contains statefulsets (%s). Delete them first, for example: supctl delete sts %s -n %s",
 			c.Name, strings.Join(sets, ", "), sets[0], c.Name)
 	}
 	del(t, &t.namespaces, c.Name)
-	t.event(c.Name, "namespace/"+c.Name, "Deleted", "its rules are gone; its directories and accounts stay")
+	t.event(c.Name, "namespace/"+c.Name, "Deleted", "namespace rules deleted. Volumes and accounts are kept")
 	return nil
 }
 
@@ -129,9 +129,9 @@ func (c *SetRestricted) apply(t *tx) *spec.Error {
 	}
 	t.Cluster.Restricted = c.Restricted
 	if c.Restricted {
-		t.event("", "cluster/"+t.Cluster.ID, "Configured", "limited accounts get the default rules in namespaces that have none")
+		t.event("", "cluster/"+t.Cluster.ID, "Configured", "the default rules now apply to limited accounts in namespaces without rules")
 	} else {
-		t.warn("", "cluster/"+t.Cluster.ID, "Configured", "limited accounts may run anything in namespaces without rules")
+		t.warn("", "cluster/"+t.Cluster.ID, "Configured", "limited accounts can now run anything in namespaces without rules")
 	}
 	return nil
 }

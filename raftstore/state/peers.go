@@ -16,7 +16,7 @@ func (s *Set) WantedPeers(service, zone string) []string {
 	return spec.PeerNames(s.Meta, service, zone, s.Start(), s.Replicas())
 }
 
-// ListsPeers reports whether a set's members get lists of all others that follow each change of a member.
+// ListsPeers reports whether a set's members get peer lists that are updated whenever a member changes.
 func (v *View) ListsPeers(s *Set) bool { return !v.Large(s) || v.Mentions(s, spec.PeersVariable) }
 
 // Mentions reports whether any revision of the set mentions one of the words.

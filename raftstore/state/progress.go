@@ -10,8 +10,8 @@ import (
 func (s *Set) ProgressDeadline() time.Duration { return s.Spec.StalledAfter() }
 
 // Moved returns when a set last made progress: its definition changed, or a member was reserved, asked to stop,
-// started, became available or became unhealthy. During a rollout a flapping member is no progress. It counts as newly
-// unhealthy only if it was well for a whole deadline, and as available only once it is proven.
+// started, became available or became unhealthy. During a rollout a flapping member is not progress. It counts as newly
+// unhealthy only if it was healthy for a whole deadline, and as available only once it is proven.
 func (v *View) Moved(s *Set, now time.Time) time.Time {
 	at := spec.Later(spec.Later(s.ScaledAt, s.UpdatedAt), s.ResumedAt)
 	for _, m := range v.SetMembers(s.Meta.Namespace, s.Meta.Name) {

@@ -18,14 +18,14 @@ type resource struct {
 	// limit returns the quota's bound, if it has one.
 	limit func(q spec.Quota) (int64, bool)
 	text  func(int64) string
-	// demand stands between the bound and the usage in a refusal.
+	// demand is the text between the limit and the usage in a refusal.
 	demand string
 	// ofSets means that services and Programs do not change the usage. ofRollouts means that every rollout raises it.
 	ofSets, ofRollouts bool
 }
 
 const (
-	setsAskFor = "its sets ask for"
+	setsAskFor = "the sets request"
 	itNeeds    = "the namespace needs"
 )
 
@@ -49,7 +49,7 @@ var resources = []resource{
 		limit: func(q spec.Quota) (int64, bool) { return bytesOf(q.Storage), q.Storage != "" },
 	},
 	{
-		name: "addresses", used: (*View).usedAddresses, text: countText, demand: "its sets, scaled-down and deleted ones included, need", ofSets: true,
+		name: "addresses", used: (*View).usedAddresses, text: countText, demand: "the sets, including scaled-down and deleted ones, need", ofSets: true,
 		limit: func(q spec.Quota) (int64, bool) { return countOf(q.Addresses) },
 	},
 	{
@@ -75,7 +75,7 @@ var resources = []resource{
 }
 
 func (r resource) excess(limit, used int64) string {
-	return fmt.Sprintf("quota.%s allows %s, and %s %s", r.name, r.text(limit), r.demand, r.text(used))
+	return fmt.Sprintf("quota.%s is %s, but %s %s", r.name, r.text(limit), r.demand, r.text(used))
 }
 
 // Used returns what counts against the quota of a namespace.
@@ -102,7 +102,7 @@ func (v *View) Excess(ns string, q spec.Quota) (out []string) {
 	return out
 }
 
-// QuotaOf returns the quota of a namespace, with the bounds of defaults for what it leaves out.
+// QuotaOf returns the quota of a namespace, with defaults for the limits that it omits.
 func (v *View) QuotaOf(ns string, defaults spec.Quota) spec.Quota {
 	n := v.Namespace(ns)
 	if n == nil {
@@ -165,8 +165,8 @@ func (t *tx) checkQuota(before *View) *spec.Error {
 	if len(over) == 0 {
 		return nil
 	}
-	return refuse(spec.ReasonQuotaExceeded, "%s would not fit into namespace %s: %s; ask for less, or have an admin of the cluster raise the quota (supctl get namespace %s)%s",
-		traits.subject(), ns, strings.Join(over, "; "), ns, advice)
+	return refuse(spec.ReasonQuotaExceeded, "%s would exceed the quota of namespace %s: %s. Request less, or ask a cluster admin to raise the quota (supctl get namespace %s)%s",
+		traits.subject(), ns, strings.Join(over, ", and "), ns, advice)
 }
 
 // firstResources returns what is checked for an entry without DefaultQuota. Such entries are in old logs, so their
@@ -177,7 +177,7 @@ func firstResources() []resource {
 	return first
 }
 
-// An ordinary rollout leaves its set with the default history at most, and enlarges the definition by little.
+// An ordinary rollout leaves its set with at most the default history, and enlarges the definition only slightly.
 const (
 	ordinaryRevisions = 12
 	ordinaryGrowth    = 4 << 10
@@ -214,12 +214,12 @@ func roundedSizeText(n int64) string {
 }
 
 func bytesOf(q spec.Quantity) int64 {
-	n, _ := q.Bytes() // checked when it came in
+	n, _ := q.Bytes() // validated on input
 	return n
 }
 
 func milliOf(cpu string) int64 {
-	n, _ := spec.CPUMilli(cpu) // checked when it came in
+	n, _ := spec.CPUMilli(cpu) // validated on input
 	return n
 }
 
@@ -230,7 +230,7 @@ func cpuText(milli int64) string {
 	return strconv.FormatInt(milli, 10) + "m"
 }
 
-// sizeText writes a size exactly, in the shortest way.
+// sizeText formats a size exactly, in its shortest form.
 func sizeText(n int64) string {
 	best := strconv.FormatInt(n, 10)
 	for _, unit := range []string{"Ti", "Gi", "Mi", "Ki", "T", "G", "M"} {

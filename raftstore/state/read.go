@@ -27,7 +27,7 @@ func New() *View {
 
 func key(ns, name string) string { return ns + "/" + name }
 
-// ordinalKey is "ns/set/00007". Planning asks for many: fmt would be most of its time.
+// ordinalKey returns "ns/set/00007". It avoids fmt, which would dominate the planner's time.
 func ordinalKey(ns, set string, ordinal int) string {
 	if ordinal < 0 {
 		return fmt.Sprintf("%s/%s/%05d", ns, set, ordinal)
@@ -189,7 +189,7 @@ func (v *View) identities(freed bool) iter.Seq[*Identity] {
 	}
 }
 
-// Governs tells which sets a service governs, by name order.
+// Governs returns the sets that a service governs, ordered by name.
 func (v *View) Governs(ns, service string) []*Set {
 	var out []*Set
 	for s := range v.Sets(ns) {

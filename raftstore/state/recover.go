@@ -13,7 +13,7 @@ import (
 // and the cluster is frozen until an operator has seen all nodes with running members come back. Those members are
 // adopted, or stopped by their nodes (see Report.Running).
 func (v *View) Recovered(incarnation, who string, now time.Time) *View {
-	return v.recovered(incarnation, who, now, "the cluster goes on from the log of one node, after its quorum was lost")
+	return v.recovered(incarnation, who, now, "recovered the cluster from one node's Raft log after quorum was lost")
 }
 
 // RecoveredFromFile is Recovered for a View from a snapshot file, after all logs were lost. The index leaps too, so
@@ -23,8 +23,8 @@ func (v *View) RecoveredFromFile(incarnation, who string, now time.Time) *View {
 	from := *v
 	from.Index = leap(from.Index, IndexLeap, incarnation, spec.Later(now, v.Cluster.Now))
 	from.Cluster.JoinTokens = nil
-	return from.recovered(incarnation, who, now, fmt.Sprintf("the cluster goes on from a snapshot file of index %d (%s), after all raft stores were lost; "+
-		"what was wanted since is forgotten; directories made since are retained when their nodes are back", v.Index, saved))
+	return from.recovered(incarnation, who, now, fmt.Sprintf("recovered the cluster from a snapshot file at index %d (%s) after all Raft stores were lost. "+
+		"Later changes to the desired state are lost. Volumes created after the snapshot will be retained when their nodes reconnect", v.Index, saved))
 }
 
 // IndexLeap is the least that recovering from a file adds to the index.
@@ -47,8 +47,8 @@ func (v *View) recovered(incarnation, who string, now time.Time, what string) *V
 	t.Cluster.Incarnation, t.Cluster.Recovered = incarnation, incarnation
 	t.Cluster.Epoch = leap(t.Cluster.Epoch, EpochLeap, incarnation, t.now)
 	t.Cluster.Lost = &Epochs{After: v.Cluster.Epoch, UpTo: t.Cluster.Epoch}
-	t.Cluster.Frozen = &Freeze{Who: who, Why: "recovered by hand", Since: t.now}
-	t.warn("", "cluster/"+t.Cluster.ID, "Recovered", "%s; it is frozen until supctl cluster unfreeze", what)
+	t.Cluster.Frozen = &Freeze{Who: who, Why: "manual recovery", Since: t.now}
+	t.warn("", "cluster/"+t.Cluster.ID, "Recovered", "%s. The cluster stays frozen until you run: supctl cluster unfreeze", what)
 	next := t.View
 	return &next
 }

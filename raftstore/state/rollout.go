@@ -19,15 +19,15 @@ func (*PauseRollout) traits() Traits {
 	return Traits{Kind: "PauseRollout", WhenFrozen: Accepted, Scope: ClusterWide, AffectsRollout: true}
 }
 
-// UndoRollout makes a stored revision the wanted one, and restores the definition that it was made from. Members that
+// UndoRollout makes a stored revision the desired one, and restores the definition that produced it. Members that
 // already run it are not touched.
 type UndoRollout struct {
 	Namespace string `json:"namespace"`
 	Name      string `json:"name"`
 	Revision  string `json:"revision"` // its hash
 	IfVersion uint64 `json:"ifVersion,omitempty"`
-	// Auto: planned, since the rollout stalled; Message says how. Refused unless the set asks
-	// for it (autoRollback) and the revision is the last that all members ran.
+	// Auto means that the planner rolls back a stalled rollout, and Message describes the stall. It is refused unless
+	// the set has autoRollback and the revision is the last that all members ran.
 	Auto         bool   `json:"auto,omitempty"`
 	IfGeneration uint64 `json:"ifGeneration,omitempty"` // the set's, for Auto
 	Message      string `json:"message,omitempty"`
@@ -38,7 +38,7 @@ type UndoRollout struct {
 func (c *UndoRollout) traits() Traits {
 	return Traits{
 		Kind: "UndoRollout", WhenFrozen: refusedIf(c.Auto), Scope: ClusterWide,
-		Set: c.Name, Redefines: !c.Auto, AffectsRollout: true, Step: "its rollout is undone",
+		Set: c.Name, Redefines: !c.Auto, AffectsRollout: true, Step: "the rollout will be rolled back",
 	}
 }
 
@@ -46,8 +46,7 @@ func (c *UndoRollout) traits() Traits {
 // of the first release would apply the entry differently.
 const RulesNow = 1
 
-// Rollback notes that a set went back to an older revision; the next change of the
-// template takes it off.
+// Rollback records that a set was rolled back to an older revision. The next template change clears it.
 type Rollback struct {
 	From string    `json:"from"` // the revision's hash
 	At   time.Time `json:"at"`
@@ -109,8 +108,8 @@ func (v *View) History(s *Set) []*Revision {
 	return out
 }
 
-// Previous is the revision that an undo without a number goes back to: the last that all
-// members ran, while another is being rolled out; else the one before. nil: there is none.
+// Previous returns the revision that an undo without a number rolls back to, or nil. During a rollout that is the last
+// one that all members ran. Otherwise it is the one before the desired revision.
 func (v *View) Previous(s *Set) *Revision {
 	if s.Current != s.Revision {
 		if r := v.Revision(s.Meta.Namespace, s.Meta.Name, s.Current); r != nil {
@@ -137,8 +136,7 @@ func (s *Set) NextRevision(m *Member) string {
 	return s.Wanted(m.Ordinal)
 }
 
-// askRevision notes that s.Revision is asked for, by whom and why, and forgets revisions
-// beyond the history limit.
+// askRevision records who requested s.Revision and why, and deletes revisions beyond the history limit.
 func (t *tx) askRevision(s *Set, changed bool, why string) {
 	r := *t.Revision(s.Meta.Namespace, s.Meta.Name, s.Revision)
 	r.Source = sourceOf(&s.Spec)
@@ -170,17 +168,16 @@ func (c *PauseRollout) apply(t *tx) *spec.Error {
 	s.Meta.Generation++ // so that stops planned earlier are refused
 	if c.Paused {
 		s.Paused = &Freeze{Who: t.e.Who, Why: t.e.Why, Since: t.now}
-		t.event(c.Namespace, "statefulset/"+c.Name, spec.ReasonPaused, "no member is restarted for a rollout until it is resumed; repair goes on")
+		t.event(c.Namespace, "statefulset/"+c.Name, spec.ReasonPaused, "rollout paused. No member is updated until it is resumed, but failed members are still restarted")
 	} else {
 		s.Paused, s.ResumedAt = nil, t.now
-		t.event(c.Namespace, "statefulset/"+c.Name, "Resumed", "the rollout goes on")
+		t.event(c.Namespace, "statefulset/"+c.Name, "Resumed", "rollout resumed")
 	}
 	t.saveSet(&s)
 	return nil
 }
 
-// checkRollout refuses what concerns the rollout of a set that is not there, has changed,
-// or is being deleted.
+// checkRollout refuses a command on a set that does not exist, has changed, or is being deleted.
 func (t *tx) checkRollout(s *Set, ns, name string, version uint64) *spec.Error {
 	if s == nil {
 		return notFound("statefulset", ns, name)
@@ -200,7 +197,7 @@ func (c *UndoRollout) apply(t *tx) *spec.Error {
 		return err
 	}
 	if c.Auto && (old.Meta.Generation != c.IfGeneration || !old.Spec.AutoRollback || old.Paused != nil || !old.Formed || old.Current != c.Revision) {
-		return stale("statefulset %s has changed since", c.Name)
+		return stale("statefulset %s was modified concurrently", c.Name)
 	}
 	r := t.Revision(c.Namespace, c.Name, c.Revision)
 	if r == nil {
@@ -211,7 +208,7 @@ func (c *UndoRollout) apply(t *tx) *spec.Error {
 	}
 	definition, ok := t.Definition(old, r)
 	if !ok {
-		return refuse("RevisionIncomplete", "cannot go back to revision %d of statefulset %s: it is of an older supd's making, and what its images meant is not known any more; apply its definition again", r.Number, c.Name)
+		return refuse("RevisionIncomplete", "cannot roll back to revision %d of statefulset %s: it was created by an older supd version that did not keep the original definition. Apply that definition again instead", r.Number, c.Name)
 	}
 	s := *old
 	s.Spec, s.Revision, s.UpdatedAt = definition, r.Hash, t.now
@@ -228,9 +225,9 @@ func (c *UndoRollout) apply(t *tx) *spec.Error {
 	t.ensureService(&s)
 	t.saveSet(&s)
 	if c.Auto {
-		t.warn(c.Namespace, "statefulset/"+c.Name, spec.ReasonRolledBack, "revision %s stalled: members go back to %s: %s", old.Revision, s.Revision, c.Message)
+		t.warn(c.Namespace, "statefulset/"+c.Name, spec.ReasonRolledBack, "rollout of revision %s stalled. Rolling back to revision %s: %s", old.Revision, s.Revision, c.Message)
 		return nil
 	}
-	t.event(c.Namespace, "statefulset/"+c.Name, spec.ReasonRolledBack, "members go back from revision %s to %s", old.Revision, s.Revision)
+	t.event(c.Namespace, "statefulset/"+c.Name, spec.ReasonRolledBack, "rolling back from revision %s to %s", old.Revision, s.Revision)
 	return nil
 }

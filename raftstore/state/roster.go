@@ -18,7 +18,7 @@ type Block struct {
 	First int
 
 	members []*Member // by ordinal
-	// Bit i is about ordinal First+i. An ailing member is not healthy, or may not be, whatever its node does.
+	// Bit i stands for ordinal First+i. A suspect member is, or may be, unhealthy regardless of its node's state.
 	present, ailing uint64
 }
 
@@ -44,10 +44,10 @@ func (b Block) with(ordinal int, m *Member) *Block {
 // from returns the bits of all ordinals from this one on.
 func (b *Block) from(ordinal int) uint64 { return ^uint64(0) << max(0, ordinal-b.First) }
 
-// wanted returns the bits of the ordinals that s asks for.
+// wanted returns the bits of the desired ordinals of s.
 func (b *Block) wanted(s *Set) uint64 { return b.from(s.Start()) &^ b.from(s.Start()+s.Replicas()) }
 
-// roster indexes the members of one set, so that a step in a large set need not look at all of them. It is derived from
+// roster indexes the members of one set, so that a step in a large set need not examine all of them. It is derived from
 // the members' table, and is in no snapshot or digest.
 type roster struct {
 	blocks []*Block    // by ordinal
@@ -128,7 +128,7 @@ func (r roster) pick(chosen func(*Block) uint64) (out []*Member) {
 // Blocks returns a set's members in blocks, by ordinal.
 func (v *View) Blocks(ns, set string) []*Block { return v.rosterOf(ns, set).blocks }
 
-// SetMembers returns a set's members by ordinal, in a slice of the caller's own.
+// SetMembers returns a set's members by ordinal, in a new slice.
 func (v *View) SetMembers(ns, set string) []*Member {
 	out := slices.Grow([]*Member(nil), v.SetSize(ns, set))
 	for _, b := range v.Blocks(ns, set) {
@@ -183,7 +183,7 @@ func (v *View) aheadOf(s *Set, m *Member) []*Member {
 	return v.rosterOf(m.Namespace, m.Set).pick(func(b *Block) uint64 { return b.ailing | b.from(m.Ordinal+1)&^b.wanted(s) })
 }
 
-// unplaced returns the ordinals that s asks for and that have no member.
+// unplaced returns the desired ordinals of s that have no member.
 func (v *View) unplaced(s *Set) (out []int) {
 	r := v.rosterOf(s.Meta.Namespace, s.Meta.Name)
 	for first := FirstOfBlock(s.Start()); first < s.Start()+s.Replicas(); first += BlockSize {

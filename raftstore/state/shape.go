@@ -56,7 +56,7 @@ func (v *View) ShapeOf(s *Set, revision string) spec.Shape {
 	return s.Beginning.Shape
 }
 
-// ServiceOf is the governing service by whose name a member knows itself.
+// ServiceOf returns the governing service that appears in the member's own DNS name.
 func (v *View) ServiceOf(s *Set, m *Member) string {
 	if m.Epoch == 0 {
 		return s.Spec.ServiceName
@@ -143,12 +143,12 @@ func (t *tx) unbound(s *Set, m *Member, revision string) *spec.Error {
 	if name == "" {
 		return nil
 	}
-	phase = cmp.Or(phase, "gone")
-	return refuse(spec.ReasonVolumeMissing, "member %s cannot start with revision %s: that needs the directory %s, which was dropped from the definition and is %s", m.Name(), revision, name, phase)
+	phase = cmp.Or(phase, "deleted")
+	return refuse(spec.ReasonVolumeMissing, "member %s cannot start with revision %s: the revision needs volume %s, which was removed from the definition and is now %s", m.Name(), revision, name, phase)
 }
 
-// SlotVolumes are the volumes that a new ordinal gets: the definition's, and what the
-// revision it starts with names besides.
+// SlotVolumes returns the volumes that a new ordinal gets: those in the definition, and any others in the revision
+// that it starts with.
 func (v *View) SlotVolumes(s *Set, ordinal int) []spec.VolumeSpec {
 	out := s.Spec.Volumes
 	if s.Beginning == nil {
@@ -188,14 +188,14 @@ func (t *tx) holdVolumes(s *Set, m *Member, revision string) {
 		default:
 			continue
 		}
-		t.event(v.Namespace, "volume/"+v.Name(), v.Phase, "member %s starts with revision %s; the directory on node %s is %s", m.Name(), revision, v.Node, v.Phase)
+		t.event(v.Namespace, "volume/"+v.Name(), v.Phase, "member %s starts with revision %s, so this volume on node %s is now %s", m.Name(), revision, v.Node, v.Phase)
 	}
 }
 
 // reshape applies changed volumes to the existing members:
-//   - An added volume is assigned now, and made or found at the next start.
+//   - An added volume is assigned now, and created or found at the next start.
 //   - A larger size is recorded.
-//   - A member that never started lets go of dropped volumes.
+//   - Dropped volumes of a member that never started are retained.
 func (t *tx) reshape(old, s *Set, uid string) *spec.Error {
 	for _, m := range t.SetMembers(s.Meta.Namespace, s.Meta.Name) {
 		for _, vs := range s.Spec.Volumes {
@@ -222,7 +222,7 @@ func (t *tx) growVolume(m *Member, vs spec.VolumeSpec) {
 	v := *old
 	v.Size = vs.Size
 	t.saveVolume(&v)
-	t.event(v.Namespace, "volume/"+v.Name(), "Grown", "from %s to %s", cmp.Or(string(old.Size), "no size"), vs.Size)
+	t.event(v.Namespace, "volume/"+v.Name(), "Grown", "size increased from %s to %s", cmp.Or(string(old.Size), "unspecified"), vs.Size)
 }
 
 func (t *tx) addVolume(s *Set, m *Member, vs spec.VolumeSpec, uid string) *spec.Error {
@@ -230,39 +230,39 @@ func (t *tx) addVolume(s *Set, m *Member, vs spec.VolumeSpec, uid string) *spec.
 	old := t.Volume(s.Meta.Namespace, name)
 	if old != nil && old.Set == m.Set && old.Ordinal == m.Ordinal && old.Template == vs.Name && old.Node != m.Node && !old.Made && !old.Returned && !old.Used &&
 		old.Phase != spec.VolumeReleasing {
-		old = nil // its node may have made it, and not reported it: another uid keeps the two apart
+		old = nil // its node may have created it and not reported it. A new UID keeps the two apart
 	}
 	switch {
 	case old == nil && uid == "":
-		return refuse("Invalid", "a new volume needs a uid")
+		return refuse("Invalid", "a new volume requires a UID")
 	case old == nil:
 		sum := sha256.Sum256([]byte(uid + "/" + name))
 		t.moveVolume(&Volume{
 			Namespace: m.Namespace, Set: m.Set, Template: vs.Name, Ordinal: m.Ordinal, UID: hex.EncodeToString(sum[:16]), Node: m.Node,
 			Size: vs.Size, Mode: vs.Mode, Owner: vs.Owner, Added: m.Epoch != 0, CreatedAt: t.now, Generation: t.Index,
 		}, spec.VolumePending)
-		t.event(m.Namespace, "volume/"+name, "Added", "member %s gets it with its next start", m.Name())
+		t.event(m.Namespace, "volume/"+name, "Added", "volume added. Member %s will use it from its next start", m.Name())
 		return nil
 	case old.Set != m.Set || old.Ordinal != m.Ordinal || old.Template != vs.Name:
-		return refuse(spec.ReasonNameTaken, "cannot add volume %s to statefulset %s: the name %s belongs to a volume of %s", vs.Name, s.Meta.Name, name, old.Member())
+		return refuse(spec.ReasonNameTaken, "cannot add volume %s to statefulset %s: the name %s is in use by a volume of member %s", vs.Name, s.Meta.Name, name, old.Member())
 	case old.Phase == spec.VolumeReleasing:
-		return refuse(spec.ReasonVolumeReleasing, "cannot add volume %s to statefulset %s: the directory %s is released and not gone yet; bring it back (supctl volume undo-release %s), or wait until it is gone",
+		return refuse(spec.ReasonVolumeReleasing, "cannot add volume %s to statefulset %s: volume %s was released but has not been deleted yet. Restore it (supctl volume undo-release %s), or wait until it is deleted",
 			vs.Name, s.Meta.Name, name, name)
 	case old.Node != m.Node:
-		return refuse(spec.ReasonVolumeElsewhere, "cannot add volume %s to statefulset %s: the directory %s is on node %s, and %s is on %s; to have its data back, delete the set and apply it again (its directories are retained, and each member begins where its own are); "+
-			"to do without it, release it (supctl volume release %s)",
+		return refuse(spec.ReasonVolumeElsewhere, "cannot add volume %s to statefulset %s: the existing volume %s is on node %s, but member %s is on node %s. To reuse its data, delete the set and apply it again. The volumes are retained, and each member starts on the node that has its volumes. "+
+			"To discard the data instead, run: supctl volume release %s",
 			vs.Name, s.Meta.Name, name, old.Node, m.Name(), m.Node, name)
 	}
 	if old.Phase == spec.VolumeRetained {
 		v := t.revise(old)
 		t.rebind(v)
-		t.event(m.Namespace, "volume/"+name, v.Phase, "member %s has its directory back with its next start", m.Name())
+		t.event(m.Namespace, "volume/"+name, v.Phase, "member %s will use this retained volume again from its next start", m.Name())
 	}
 	t.growVolume(m, vs)
 	return nil
 }
 
-// larger compares sizes; one that is not given asks for nothing.
+// larger reports whether size a exceeds b. An unspecified size requests nothing.
 func larger(a, b spec.Quantity) bool {
 	x, errX := a.Bytes()
 	y, errY := b.Bytes()
@@ -273,12 +273,12 @@ func larger(a, b spec.Quantity) bool {
 func (t *tx) checkChange(old *Set, s *Set) *spec.Error {
 	name := s.Meta.Name
 	if from, to := old.Spec.Network.Mode, s.Spec.Network.Mode; !modeMayChange(from, to) {
-		return refuse("FixedField", "spec.network.mode of statefulset %s cannot be changed (it is %s, not %s): every member would get another address while peers and clients go by the present one; delete the set and apply it again: its directories are retained", name, from, to)
+		return refuse("FixedField", "spec.network.mode of statefulset %s cannot be changed from %s to %s, because every member would get a new address while peers and clients still use the current one. Delete the set, which retains its volumes, and apply it again", name, from, to)
 	}
 	for _, v := range s.Spec.Volumes {
 		for _, was := range old.Spec.Volumes {
 			if v.Name == was.Name && v.Size != "" && larger(was.Size, v.Size) {
-				return refuse("FixedField", "the size of volume %s of statefulset %s cannot be made smaller (it is %s, not %s): its directories may hold more already", v.Name, name, was.Size, v.Size)
+				return refuse("FixedField", "cannot shrink volume %s of statefulset %s from %s to %s: its directories may already hold more data than that", v.Name, name, was.Size, v.Size)
 			}
 		}
 	}

@@ -13,7 +13,7 @@ func (v *View) RoomForSet(ns, name string) *spec.Error {
 	if v.sets.Len() < MaxSets || v.Set(ns, name) != nil {
 		return nil
 	}
-	return refuse("TooManySets", "cannot create statefulset %s: a cluster has at most %d sets; delete one that is not used (supctl get sts -A)", name, MaxSets)
+	return refuse("TooManySets", "cannot create statefulset %s: the cluster has reached the limit of %d sets. Delete an unused set first. To list all sets, run: supctl get sts -A", name, MaxSets)
 }
 
 // RoomForNode refuses a node that would be one more than MaxNodes.
@@ -21,5 +21,5 @@ func (v *View) RoomForNode(name string) *spec.Error {
 	if v.nodes.Len() < MaxNodes || v.Node(name) != nil {
 		return nil
 	}
-	return refuse("TooManyNodes", "cannot let node %s in: a cluster has at most %d nodes; take one out (supctl cluster leave, supctl node forget)", name, MaxNodes)
+	return refuse("TooManyNodes", "cannot add node %s: the cluster has reached the limit of %d nodes. Remove a node first (supctl cluster leave or supctl node forget)", name, MaxNodes)
 }

@@ -38,7 +38,7 @@ func (v *View) WriteSnapshot(w io.Writer) error {
 	return b.Flush()
 }
 
-// each gives all there is in the View, table by table and in key order.
+// each calls add for every object in the View, table by table and in key order.
 func (v *View) each(add func(table, key string, value any)) {
 	add("header", "", header{snapshotVersion, v.Index, v.Cluster})
 	eachOf(add, "node", v.nodes)
@@ -82,8 +82,8 @@ func eachOf[T any](add func(table, key string, value any), name string, t table[
 	}
 }
 
-// ReadSnapshot reads what WriteSnapshot wrote. A snapshot that is cut short or
-// holds what this version does not know is an error: half a state is worse than none.
+// ReadSnapshot reads what WriteSnapshot wrote. A snapshot that is truncated or has unknown fields is an error, because a
+// partial state is worse than none.
 func ReadSnapshot(r io.Reader) (*View, error) {
 	v := New()
 	dec := json.NewDecoder(bufio.NewReaderSize(r, 1<<16))
@@ -95,12 +95,12 @@ func ReadSnapshot(r io.Reader) (*View, error) {
 		if l.Table == "end" {
 			var count int
 			if err := json.Unmarshal(l.Value, &count); err != nil || count != n {
-				return nil, fmt.Errorf("cannot read snapshot: it has %d objects, its end says %s", n, l.Value)
+				return nil, fmt.Errorf("cannot read snapshot: found %d objects, but the trailer specifies %s", n, l.Value)
 			}
 			return v, nil
 		}
 		if (l.Table == "header") != (n == 0) {
-			return nil, fmt.Errorf("cannot read snapshot: line %d: %q is out of place", n+1, l.Table)
+			return nil, fmt.Errorf("cannot read snapshot: line %d: unexpected %q record", n+1, l.Table)
 		}
 		if err := v.load(l); err != nil {
 			return nil, fmt.Errorf("cannot read snapshot: line %d: %w", n+1, err)
@@ -123,7 +123,7 @@ func (v *View) load(l line) error {
 			return err
 		}
 		if h.Version != snapshotVersion {
-			return fmt.Errorf("version %d, this supd knows %d", h.Version, snapshotVersion)
+			return fmt.Errorf("unsupported format version %d (this supd supports version %d)", h.Version, snapshotVersion)
 		}
 		v.Index, v.Cluster = h.Index, h.Cluster
 		return nil
@@ -184,7 +184,7 @@ func read[T any](v *View, l line, t *table[T]) error {
 func (v *View) Hash() string {
 	h := sha256.New()
 	if err := v.WriteSnapshot(h); err != nil {
-		panic("state: a View is always written: " + err.Error())
+		panic("state: cannot encode the View: " + err.Error())
 	}
 	return hex.EncodeToString(h.Sum(nil))
 }

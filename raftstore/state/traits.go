@@ -18,10 +18,10 @@ type Traits struct {
 	// AffectsRollout means that the command begins, pauses or reverses the restarts of a set's members.
 	AffectsRollout bool
 
-	// Ordinal is the member that a planned command acts on, or nil. Slots are the places that it assigns.
+	// Ordinal is the member that a planned command acts on, or nil. Slots are the reservations that it makes.
 	Ordinal *int
 	Slots   []Slot
-	// Step says what a planned command will do once a frozen cluster is unfrozen, such as "is started".
+	// Step describes what a planned command will do once the cluster is unfrozen, such as "will be started".
 	Step string
 }
 

@@ -2,14 +2,14 @@ package state
 
 import "time"
 
-// steadyLife is the trial of a member that has died more than once, or after it had passed its first trial.
+// steadyLife is the trial period of a member that has crashed more than once, or after passing its first trial.
 const steadyLife = time.Minute
 
 // SteadyAfterCrashes is the least time that a member must be ready, after repeated crashes, to count as healthy.
 const SteadyAfterCrashes = 10 * time.Second
 
-// Trial returns how long a member must be ready, since the last start of any of its processes, before a rollout goes
-// past it. One early death is forgiven, because a program may exit once while another is not there yet.
+// Trial returns how long a member must be ready, since the last start of any of its processes, before a rollout moves
+// past it. One early crash is tolerated, because a program may exit once while another is not up yet.
 func (s *Set) Trial(m *Member) time.Duration {
 	need := s.Spec.ProvenAfter()
 	if need > 0 && m.diedAgain(need) {
@@ -28,7 +28,7 @@ func (m *Member) diedAgain(believed time.Duration) bool {
 	return m.Seen.Restarts > 1 || last == nil || last.At.Sub(m.Seen.StartedAt) >= believed
 }
 
-// Proven reports whether a rollout may go on past a member that it has restarted.
+// Proven reports whether a rollout may continue past a member that it has restarted.
 func (v *View) Proven(s *Set, m *Member, now time.Time) bool {
 	return v.Available(s, m, now) && m.Seen.Steady && now.Sub(m.ReadySince) >= s.Trial(m)
 }
@@ -60,6 +60,6 @@ func (o Observation) Gap(known Observation) (gap Observation, ok bool) {
 		return Observation{}, false
 	}
 	gap = o
-	gap.Ready, gap.Steady, gap.Message = false, false, "a process of it died and was started again"
+	gap.Ready, gap.Steady, gap.Message = false, false, "a process exited and was restarted"
 	return gap, true
 }

@@ -11,7 +11,7 @@ import (
 	iradix "github.com/hashicorp/go-immutable-radix/v2"
 )
 
-// Vacated notes ports of a node's address that a member gave up: it was removed or moved, or has other ports now.
+// Vacated records ports on a node's address that a member no longer uses: it was removed or moved, or has other ports.
 // Clients may still have a DNS answer that sends them there.
 type Vacated struct {
 	Namespace string    `json:"namespace"`
@@ -24,7 +24,7 @@ type Vacated struct {
 // Until is the time from which another set may listen on the ports.
 func (v Vacated) Until() time.Time { return v.At.Add(AddressRest) }
 
-// vacate notes the ports that m had, and drops the notes that have run out. A loopback address needs no note: it
+// vacate records the ports that m had, and drops expired records. A loopback address needs no record: it
 // stays its ordinal's until the Identity is freed.
 func (t *tx) vacate(m *Member) {
 	if m.Epoch == 0 || len(m.Ports) == 0 || t.inPlan(m.IP) && !t.Cluster.Pool.Contains(m.IP) || !t.KnowsField(ReserveRest) {

@@ -12,7 +12,7 @@ import (
 )
 
 // View is the whole state after one log entry. It is immutable: readers may keep it and share it between goroutines.
-// Apply makes a new one that shares what did not change. Callers must not modify anything that a method returns.
+// Apply returns a new View that shares what did not change. Callers must not modify anything that a method returns.
 type View struct {
 	// Index of the last log entry applied.
 	Index   uint64
@@ -49,28 +49,28 @@ type table[T any] = *iradix.Tree[*T]
 // Cluster holds the cluster-wide settings and counters.
 type Cluster struct {
 	ID string `json:"id"`
-	// Incarnation changes when a snapshot is restored or membership recovered by hand.
+	// Incarnation changes when a snapshot is restored or the cluster is recovered manually.
 	Incarnation string `json:"incarnation"`
-	// Recovered is the incarnation that the last recovery by hand began, or "". A node with another value still has a
+	// Recovered is the incarnation that the last manual recovery began, or "". A node with another value still has a
 	// log from before that recovery.
 	Recovered string `json:"recovered,omitempty"`
-	// Lost is the range of epochs that a lost part of the log may have given, or nil. A member with such an epoch was
+	// Lost is the range of epochs that a lost part of the log may have issued, or nil. A member with such an epoch was
 	// started after the last entry that survived.
 	Lost *Epochs `json:"lost,omitempty"`
-	// Plan is the address plan: "none" or "loopback". PlanCIDR is the network drawn for it.
+	// Plan is the address plan: "none" or "loopback". PlanCIDR is the network chosen for it.
 	Plan     string `json:"plan"`
 	PlanCIDR string `json:"planCIDR,omitempty"`
 	Zone     string `json:"zone"`
 	// Pool holds the addresses of sets with network mode Pool.
 	Pool spec.AddressPool `json:"pool,omitzero"`
-	// Epoch is the last epoch given to any member; it only grows.
+	// Epoch is the last epoch issued to any member. It only grows.
 	Epoch uint64 `json:"epoch"`
 	// Sequence numbers events and UIDs' short forms.
 	Sequence uint64 `json:"sequence"`
 	// Stopping means that all members are being stopped in order, with the whole cluster. The next start of the cluster
 	// clears it.
 	Stopping bool `json:"stopping,omitempty"`
-	// Frozen: nothing is started, stopped, placed or emptied until it is nil again.
+	// Frozen, while not nil, means that nothing is started, stopped, assigned or deleted from the trash.
 	Frozen *Freeze `json:"frozen,omitempty"`
 	// Restricted means that accounts that are limited to namespaces get the default rules where there is no Namespace.
 	Restricted bool `json:"restricted,omitempty"`
@@ -80,7 +80,7 @@ type Cluster struct {
 	// Lease is the longest lease, from any leader, that may still run. It is 0 if only the default was granted, or if
 	// some node does not know NoteLease.
 	Lease spec.Duration `json:"lease,omitempty"`
-	// JoinTokens let nodes in; at most MaxJoinTokens. An expired one goes with the next change.
+	// JoinTokens admit nodes. There are at most MaxJoinTokens. Expired ones are dropped when the next one is added.
 	JoinTokens []JoinToken `json:"joinTokens,omitempty"`
 	CreatedAt  time.Time   `json:"createdAt"`
 	// CA is the certificate of the cluster's CA, in PEM.
@@ -88,14 +88,14 @@ type Cluster struct {
 	// Lineage links the earlier CAs to this one, in PEM (see pki.CA.Endorse). Rotation is the change under way, or nil.
 	Lineage  string    `json:"lineage,omitempty"`
 	Rotation *Rotation `json:"rotation,omitempty"`
-	// GossipKey numbers gossip's key, which derives from the cluster's seed; GossipKeyAt
-	// is when it was last changed.
+	// GossipKey is the generation of the gossip key, which derives from the cluster's seed. GossipKeyAt is when it was
+	// last rotated.
 	GossipKey   uint64    `json:"gossipKey,omitempty"`
 	GossipKeyAt time.Time `json:"gossipKeyAt,omitzero"`
-	// Forgotten are the nodes that an operator has given up, or that have gone by themselves, the
-	// oldest first. Their ids are not let in, unless one is taken back. At most MaxForgotten.
+	// Forgotten are the nodes that were forgotten or have left, oldest first, and at most MaxForgotten. Their IDs are
+	// not admitted again, except after UnforgetNode.
 	Forgotten []ForgottenNode `json:"forgotten,omitempty"`
-	// Vacated are the ports of nodes' addresses that members gave up lately, the oldest first.
+	// Vacated are the ports on node addresses that members recently stopped using, oldest first.
 	Vacated VacatedList `json:"vacated,omitzero"`
 	// Now is the greatest time any command carried; times in the View never run backwards.
 	Now time.Time `json:"now"`
@@ -108,12 +108,12 @@ type Freeze struct {
 	Since time.Time `json:"since"`
 }
 
-// ForgottenNode is a machine that was given up, or that left.
+// ForgottenNode is a node that an operator has forgotten, or that has left.
 type ForgottenNode struct {
 	ID   string    `json:"id"`
 	Name string    `json:"name"`
 	At   time.Time `json:"at"`
-	// Left: it went by itself, with nothing on it.
+	// Left means that the node was empty and left voluntarily.
 	Left bool `json:"left,omitempty"`
 	// Until is the deadline for UnforgetNode; zero if that is impossible. Index is the entry that forgot the node, Node
 	// its record, and Released the directories in or on the way to its trash.
@@ -129,8 +129,7 @@ const MaxForgotten = 1000
 // Node is one host.
 type Node struct {
 	Name string `json:"name"`
-	// ID is stable for the data directory's life; a second directory that comes
-	// with a taken name is refused.
+	// ID is stable for as long as the data directory exists. A second directory that claims the same name is refused.
 	ID      string `json:"id"`
 	API     string `json:"api"`    // host:port of the node API
 	Raft    string `json:"raft"`   // host:port
@@ -150,8 +149,8 @@ type Node struct {
 	Own    map[string]string `json:"own,omitempty"`
 	Given  map[string]string `json:"given,omitempty"`
 	Masked []string          `json:"masked,omitempty"`
-	// Draining: its members are stopped within the budgets of their sets, and none is
-	// started, until it is uncordoned. A node that is draining is cordoned.
+	// Draining means that the node's members are stopped within the budgets of their sets, and none is started until
+	// it is uncordoned. A draining node is always cordoned.
 	Draining   bool      `json:"draining,omitempty"`
 	DrainSince time.Time `json:"drainSince,omitzero"`
 	DrainWho   string    `json:"drainWho,omitempty"`
@@ -187,20 +186,19 @@ type Set struct {
 	Revision string `json:"revision"`
 	Current  string `json:"current"`
 	Deleting bool   `json:"deleting,omitempty"`
-	// Formed: has been available as a whole once.
+	// Formed means that all members have been available together at least once.
 	Formed bool `json:"formed,omitempty"`
 	// AcceptLost names members accepted as lost by the scale-down under way.
 	AcceptLost []string `json:"acceptLost,omitempty"`
-	// Gone are members that were removed and whose afterLeave hook has not succeeded yet, the
-	// first to go first.
+	// Gone are the removed members whose afterLeave hook has not succeeded yet, in order of removal.
 	Gone []Leaver `json:"gone,omitempty"`
-	// HookFormed: the onFormed hook has succeeded.
+	// HookFormed means that the onFormed hook has succeeded.
 	HookFormed bool `json:"hookFormed,omitempty"`
 	// ScaledAt is when Spec.Replicas last changed, UpdatedAt when Revision did.
 	ScaledAt  time.Time `json:"scaledAt"`
 	UpdatedAt time.Time `json:"updatedAt"`
-	// Paused: no member is restarted for a rollout or a restart; ResumedAt is when that was
-	// last taken back.
+	// Paused means that no member is restarted for a rollout or a requested restart. ResumedAt is when the last pause
+	// ended.
 	Paused    *Freeze   `json:"paused,omitempty"`
 	ResumedAt time.Time `json:"resumedAt,omitzero"`
 	// Stopped is an operator's stop of the whole set. The end of any stop also sets ResumedAt.
@@ -208,9 +206,9 @@ type Set struct {
 	// MemberStops are the stops of single members whose records a deletion of the set has removed, by ordinal. After an
 	// Undelete each one returns to its member with the reservation.
 	MemberStops map[int]*Stop `json:"memberStops,omitempty"`
-	// Rollback: Revision is an older one that the set went back to.
+	// Rollback is set if Revision is an older one that the set was rolled back to.
 	Rollback *Rollback `json:"rollback,omitempty"`
-	// Beginning is nil while volumes and service are those the set was made with.
+	// Beginning is nil while the set has the volumes and service that it was created with.
 	Beginning *Beginning `json:"beginning,omitempty"`
 	// Deletion records the request to delete the set, if its definition is to be kept.
 	Deletion *Deletion `json:"deletion,omitempty"`
@@ -218,7 +216,7 @@ type Set struct {
 	Limited bool `json:"limited,omitempty"`
 }
 
-// Replicas wanted; 0 when the set is being deleted.
+// Replicas returns the desired number of members, or 0 if the set is being deleted.
 func (s *Set) Replicas() int {
 	if s.Deleting || s.Spec.Replicas == nil {
 		return 0
@@ -234,19 +232,19 @@ func (s *Set) Start() int {
 	return s.Spec.Ordinals.Start
 }
 
-// Wants reports whether ordinal is one the set asks for.
+// Wants reports whether ordinal is one of the set's desired ordinals.
 func (s *Set) Wants(ordinal int) bool {
 	return ordinal >= s.Start() && ordinal < s.Start()+s.Replicas()
 }
 
-// Wish is what the log wants of a member now.
+// Wish is the desired state of a member.
 type Wish string
 
-// The wishes.
+// The desired states.
 const (
-	WishReserved Wish = "Reserved" // has its place, was not started yet
+	WishReserved Wish = "Reserved" // assigned to a node, not started yet
 	WishRun      Wish = "Run"
-	WishStop     Wish = "Stop" // to be stopped, and started again when Plan says so
+	WishStop     Wish = "Stop" // to be stopped, and started again when the planner decides
 	WishGone     Wish = "Gone" // to be stopped, then its record removed
 )
 
@@ -259,7 +257,7 @@ type Member struct {
 	Node      string         `json:"node"`
 	IP        string         `json:"ip"`
 	Ports     map[string]int `json:"ports,omitempty"`
-	// Revision given with the last start (or, before any, at the reservation).
+	// Revision is that of the last start or, before any start, of the reservation.
 	Revision string `json:"revision"`
 	// Epoch of the last start; 0: never started.
 	Epoch uint64 `json:"epoch"`
@@ -268,11 +266,11 @@ type Member struct {
 	Why StopReason `json:"why,omitempty"`
 	// Stopped is an operator's stop of this member alone. See View.StopOf.
 	Stopped *Stop `json:"stopped,omitempty"`
-	// RestartUpTo: a start with an epoch up to this one is to be replaced.
+	// RestartUpTo means that a start with an epoch up to this one must be replaced.
 	RestartUpTo uint64 `json:"restartUpTo,omitempty"`
-	// Bootstrap: this start is the one that forms the set.
+	// Bootstrap means that this start forms the set.
 	Bootstrap bool `json:"bootstrap,omitempty"`
-	// Joining: the set was formed when this member was first started.
+	// Joining means that the set was already formed when this member first started.
 	Joining bool `json:"joining,omitempty"`
 	// VolumesState is the template variable member.volumes: "returned" if this member or an earlier one of its name was
 	// once available on these volumes, else "new".
@@ -282,7 +280,7 @@ type Member struct {
 	// Isolated means that the rules of its namespace isolate the present epoch. Later rules don't change it: probes and
 	// hooks must see what the processes see.
 	Isolated bool `json:"isolated,omitempty"`
-	// Fresh: it got new volumes after it had run; its next start joins the set again.
+	// Fresh means that the member got new volumes after it had run, so its next start joins the set again.
 	Fresh bool `json:"fresh,omitempty"`
 	// Held means that the node must report the member's position and not start it yet.
 	Held bool `json:"held,omitempty"`
@@ -292,13 +290,12 @@ type Member struct {
 	// or 0. Trying means that they have not all passed yet.
 	Probes uint64 `json:"probes,omitempty"`
 	Trying bool   `json:"trying,omitempty"`
-	// WasAvailable: has been healthy in its present epoch's revision.
+	// WasAvailable means that the member has been healthy in its current epoch.
 	WasAvailable bool        `json:"wasAvailable,omitempty"`
 	Seen         Observation `json:"seen"`
-	// Before is what Seen was when the member's node was forgotten, while that can be taken back.
+	// Before is the value of Seen when the member's node was forgotten, kept while that can be undone.
 	Before *Observation `json:"before,omitempty"`
-	// ReadySince is when the member was last seen to turn ready; UnreadySince to
-	// turn not ready (or to be asked to stop).
+	// ReadySince is when the member last became ready. UnreadySince is when it last became unready or was asked to stop.
 	ReadySince   time.Time `json:"readySince,omitzero"`
 	UnreadySince time.Time `json:"unreadySince,omitzero"`
 	CreatedAt    time.Time `json:"createdAt"`
@@ -325,10 +322,10 @@ type Observation struct {
 	Started bool   `json:"started,omitempty"`
 	Ready   bool   `json:"ready,omitempty"`
 	Steady  bool   `json:"steady,omitempty"`
-	// DiedYoung: a program of it has kept dying since the epoch's start, within a minute each
-	// time, whatever readiness said in between. False while it is steady.
+	// DiedYoung means that a process has kept crashing since the epoch began, each time within a minute, even if it
+	// was ready in between. It is false while the member is steady.
 	DiedYoung bool `json:"diedYoung,omitempty"`
-	// Crashing: a program of it has died twice within a minute. False while it is steady.
+	// Crashing means that a process has crashed twice within a minute. It is false while the member is steady.
 	Crashing  bool      `json:"crashing,omitempty"`
 	Restarts  int       `json:"restarts,omitempty"`
 	StartedAt time.Time `json:"startedAt,omitzero"`
@@ -337,13 +334,13 @@ type Observation struct {
 	Message   string    `json:"message,omitempty"`
 	// Log names the log of the init step or hook that Message is about, if there is one.
 	Log string `json:"log,omitempty"`
-	// HasCause: Message includes what a probe, a hook or the keeper gave as the cause.
+	// HasCause means that Message includes the cause reported by a probe, a hook or the keeper.
 	HasCause bool `json:"hasCause,omitempty"`
 	// Fenced means that the keeper ends all present and future processes of the epoch with the node's lease. Once
 	// reported it holds for the whole epoch.
 	Fenced bool `json:"fenced,omitempty"`
-	// Role is what the member is among its peers, as its role probe has found, "" while
-	// that is not known. MayStop is what its mayStop probe says; nil: it has none.
+	// Role is the member's role as found by its role probe, or "" if unknown. MayStop is the result of its mayStop
+	// probe, or nil if it has none.
 	Role      string               `json:"role,omitempty"`
 	MayStop   *spec.Consent        `json:"mayStop,omitempty"`
 	Processes []spec.ProcessStatus `json:"processes,omitempty"`
@@ -373,17 +370,17 @@ type Volume struct {
 	Mode      string        `json:"mode,omitempty"`
 	Owner     string        `json:"owner,omitempty"`
 	Phase     string        `json:"phase"`
-	// Made: the directory exists on its node. Path is the host path of its data.
+	// Made means that the directory exists on its node. Path is the host path of its data.
 	Made bool   `json:"made,omitempty"`
 	Path string `json:"path,omitempty"`
-	// ReleaseAt is when a Releasing volume may be emptied from the trash; Trashed,
-	// that its node has moved it there; Undo, that it is to be brought back.
+	// ReleaseAt is when a Releasing volume may be deleted from the trash. Trashed means that its node has moved it
+	// there, and Undo that it must be restored.
 	ReleaseAt time.Time `json:"releaseAt,omitzero"`
 	Trashed   bool      `json:"trashed,omitempty"`
 	Undo      bool      `json:"undo,omitempty"`
 	// Emptying allows the node to delete the directory. Nothing else does.
 	Emptying bool `json:"emptying,omitempty"`
-	// Returned: bound again after it was retained.
+	// Returned means that the volume was bound again after it was retained.
 	Returned bool `json:"returned,omitempty"`
 	// Added means that the member had already run, so its once-only steps were done without this volume.
 	Added bool `json:"added,omitempty"`
@@ -393,11 +390,11 @@ type Volume struct {
 	UsedAt    time.Time `json:"usedAt,omitzero"`
 	// Used means that the member was started since the volume was added, so the directory may exist unreported.
 	Used bool `json:"used,omitempty"`
-	// AbandonedAt is when it was given up by its typed name; from then on it is called
-	// NAME.UID8. Marked: its node has written that into the container.
+	// AbandonedAt is when an operator abandoned the volume. From then on it is called NAME.UID8. Marked means that its
+	// node has recorded that on disk.
 	AbandonedAt time.Time `json:"abandonedAt,omitzero"`
 	Marked      bool      `json:"marked,omitempty"`
-	// Aside: it was released, and a newer directory has its name; it is called NAME.UID8 too.
+	// Aside means that the volume was released and a newer one has its name. It is also called NAME.UID8.
 	Aside bool `json:"aside,omitempty"`
 	// From is the cluster id in the marker of a found directory. While it is Found it is called NAME.UID8, and
 	// AbandonedAt is when it was found.
@@ -428,7 +425,7 @@ func (v *Volume) Current() bool { return v.AbandonedAt.IsZero() && !v.Aside }
 // AsideName is "data-web-0.1a2b3c4d", the name that the volume has when it is not current.
 func (v *Volume) AsideName() string { return v.ClaimName() + "." + v.UID[:min(8, len(v.UID))] }
 
-// ClaimName is "data-web-0": the name that it has, or had, and that its marker says.
+// ClaimName is "data-web-0": the name that the volume has or had, and that is stored in its marker.
 func (v *Volume) ClaimName() string { return spec.VolumeName(v.Template, v.Set, v.Ordinal) }
 
 // Member is "web-0".
@@ -448,7 +445,7 @@ type Identity struct {
 	Freed time.Time `json:"freed,omitzero"`
 }
 
-// Service is a governing service; Auto when a set made it.
+// Service is a governing service. Auto means that it was created automatically for a set.
 type Service struct {
 	Meta spec.Meta        `json:"meta"`
 	Spec spec.ServiceSpec `json:"spec"`
@@ -472,14 +469,18 @@ type Revision struct {
 	Template  spec.Template `json:"template"`
 	CreatedAt time.Time     `json:"createdAt"`
 	// At, Who and Why describe the last request for this revision. Source is the template before Programs were merged
-	// in. A revision that a restore has made has none of them.
+	// in. A revision created by a restore has none of them.
 	At     time.Time `json:"at,omitzero"`
 	Who    string    `json:"who,omitempty"`
 	Why    string    `json:"why,omitempty"`
 	Source *Source   `json:"source,omitempty"`
 }
 
-// Event is Apply's account of a change. The View keeps the newest ones of each namespace.
+// Event is Apply's record of a change. The View keeps the newest ones of each namespace.
+//
+// Event cannot get new fields: released versions reject a snapshot with unknown ones. So facts such as the node or the
+// epoch are parsed from Message, with the EventPattern variables next to the code that writes each message. A pattern
+// must match the current wording and that of every release, because their events remain in the View.
 type Event struct {
 	Seq       uint64    `json:"seq"`
 	Index     uint64    `json:"index"`

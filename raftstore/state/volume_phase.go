@@ -33,7 +33,7 @@ func (t *tx) moveVolume(v *Volume, to string) {
 		from = old.Phase
 	}
 	if PanicOnIllegalMove && from != to && !slices.Contains(volumeMoves[from], to) {
-		panic(fmt.Sprintf("volume %s must not go from %q to %q: see volumeMoves", v.Name(), from, to))
+		panic(fmt.Sprintf("illegal phase change of volume %s from %q to %q (see volumeMoves)", v.Name(), from, to))
 	}
 	v.Phase = to
 	switch {
@@ -123,7 +123,7 @@ func (v *Volume) DueEvent() string {
 	return ""
 }
 
-// Shows reports whether the record already has what r says.
+// Shows reports whether the record already reflects r.
 func (v *Volume) Shows(r VolumeReport) bool {
 	switch r.Event {
 	case VolumeMade:

@@ -8,7 +8,7 @@ import (
 )
 
 // An ordinal can have several directories for one volume. The current one has the claim name (data-web-0), and the others
-// are called NAME.UID8. A released directory loses the name when its ordinal is wanted again. If the release is undone,
+// are called NAME.UID8. A released directory loses the name when its ordinal is needed again. If the release is undone,
 // the directory regains the name once that is free.
 
 // switchCause says why a directory becomes current. It decides how the previous one is kept.
@@ -16,7 +16,7 @@ type switchCause int
 
 const (
 	adopted  switchCause = iota // no member uses the previous directory; a retained one becomes Found
-	replaced                    // a stopped member gives the previous directory up; it becomes Abandoned
+	replaced                    // a stopped member switches from the previous directory, which becomes Abandoned
 	outdated                    // a recovered log learns of a newer directory; the previous one becomes Abandoned
 	returned                    // a release was undone; the previous directory keeps its phase
 )
@@ -34,14 +34,14 @@ func (t *tx) makeCurrent(v *Volume, phase string, cause switchCause) {
 		t.deleteVolume(v)
 		v.Aside = false
 		t.saveVolume(v)
-		t.event(v.Namespace, "volume/"+v.ClaimName(), "NameBack", "%s, which was brought back, has its name again: %s gets it when it is wanted", v.AsideName(), v.Member())
+		t.event(v.Namespace, "volume/"+v.ClaimName(), "NameBack", "restored volume %s has its original name again. Member %s will use it when the set needs that member", v.AsideName(), v.Member())
 	case adopted, replaced:
 		v.Taken, v.Revived = false, v.Revived || v.Phase == spec.VolumeAbandoned
 		if v.From != "" && v.From != t.Cluster.ID {
 			v.LastEpoch = 0 // another cluster's count
 		}
 		t.moveVolume(v, phase)
-		t.event(v.Namespace, "volume/"+v.Name(), "Adopted", "the directory %s on node %s is that of %s from now on", v.Path, v.Node, v.Member())
+		t.event(v.Namespace, "volume/"+v.Name(), "Adopted", "member %s now uses directory %s on node %s", v.Member(), v.Path, v.Node)
 	}
 }
 
@@ -54,19 +54,19 @@ func (t *tx) keepPrevious(old *Volume, next string, cause switchCause) {
 	case cause == adopted && v.Phase == spec.VolumeRetained:
 		v.From = cmp.Or(v.From, t.Cluster.ID)
 		t.moveVolume(v, spec.VolumeFound)
-		t.event(v.Namespace, "volume/"+v.Name(), spec.VolumeFound, "another directory takes its place; it is kept, and can be adopted again")
+		t.event(v.Namespace, "volume/"+v.Name(), spec.VolumeFound, "replaced by an adopted volume. This volume is kept and can be adopted again")
 	case cause == adopted: // the adopted record overwrites this one
 	case !v.Made:
 		t.deleteVolume(old)
 	case cause == outdated:
 		v.Marked = true
 		t.moveVolume(v, spec.VolumeAbandoned)
-		t.warn(v.Namespace, object, "SetAside", "%s was started since on a newer directory, on node %s, in the lost part of the log; the older one on node %s is kept as %s (supctl volume adopt %s has it used instead)", v.Member(), next, v.Node, v.Name(), v.Name())
+		t.warn(v.Namespace, object, "SetAside", "member %s was started on a newer directory on node %s in the lost part of the Raft log. The older directory on node %s is kept as %s. To use it instead, run: supctl volume adopt %s", v.Member(), next, v.Node, v.Name(), v.Name())
 	case cause == replaced:
 		m := t.Member(v.Namespace, v.Set, v.Ordinal)
 		v.LastEpoch, v.UsedAt, v.Marked, v.Revived = m.Epoch, m.Seen.StartedAt, false, false
 		t.moveVolume(v, spec.VolumeAbandoned)
-		t.warn(v.Namespace, object, "SetAside", "%s has another directory from now on, on node %s; this one on node %s is kept as %s, and can be adopted again",
+		t.warn(v.Namespace, object, "SetAside", "member %s now uses a different directory on node %s. The previous one on node %s is kept as %s and can be adopted again",
 			v.Member(), next, v.Node, v.Name())
 	}
 }
@@ -78,10 +78,10 @@ func (t *tx) setAside(old *Volume) {
 	v.Aside = true
 	t.saveVolume(v)
 	if !v.InTrash() {
-		t.event(v.Namespace, "volume/"+old.Name(), "SetAside", "an older directory of %s has the name again; this one is retained as %s", v.Member(), v.Name())
+		t.event(v.Namespace, "volume/"+old.Name(), "SetAside", "an older volume of member %s was restored under this name. The newer volume is retained as %s", v.Member(), v.Name())
 		return
 	}
-	t.event(v.Namespace, "volume/"+old.Name(), "SetAside", "%s gets another directory; the released one is %s until %s, and comes back with supctl volume undo-release %s",
+	t.event(v.Namespace, "volume/"+old.Name(), "SetAside", "member %s gets a different volume. The released one is kept as %s until %s. To restore it, run: supctl volume undo-release %s",
 		v.Member(), v.Name(), v.ReleaseAt.UTC().Format(timeForm), v.Name())
 }
 

@@ -3,7 +3,6 @@ package explain
 import (
 	"cmp"
 	"fmt"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -13,17 +12,10 @@ import (
 	"supd/supervisor/spec"
 )
 
-// The stored form of an event has no fields for these facts, so they are read back from its message. The patterns are
-// part of the storage format: a message that is reworded must still match, and so must the events of older versions.
-var (
-	eventNode     = regexp.MustCompile(`^(?:it is \w+ on|start on|a place on|its place is now on|it runs on|all of the set is down:) node ([\w.-]+)`)
-	eventPhase    = regexp.MustCompile(`^it is (\w+) on node [\w.-]+(?:: (\w+))?`)
-	eventStop     = regexp.MustCompile(`^it is asked to stop \((\w+)\)`)
-	eventStart    = regexp.MustCompile(`^(?:start on|all of the set is down:) node ([\w.-]+) .*?with epoch (\d+), revision ([\w.-]+)`)
-	eventRestarts = regexp.MustCompile(`^a process died and was restarted in place \((\d+) times`)
-)
+// eventRestarts captures the restart count from a member's event.
+var eventRestarts = state.RestartsEventPattern
 
-// Reasons of a member's events that are also its state from then on.
+// Reasons of a member's events that also name its state after the event.
 const (
 	eventReady   = "Ready"
 	eventRemoved = "Removed"
@@ -35,7 +27,7 @@ const (
 	eventRestartAsked = "RestartAsked"
 )
 
-// Event is the API object of e.
+// Event returns the API object for e.
 func Event(e *state.Event) spec.Event {
 	out := spec.Event{
 		APIVersion: spec.APIVersion, Kind: spec.KindEvent,
@@ -45,16 +37,13 @@ func Event(e *state.Event) spec.Event {
 		},
 		At: e.At.UTC(), Object: e.Object, Type: "Normal", Reason: e.Reason, Message: spec.HintsIn(e.Namespace, e.Message), Who: e.Who, Set: setOfEvent(e),
 	}
-	if e.Message == "1 members are wanted" {
-		out.Message = "1 member is wanted"
-	}
 	if e.Warning {
 		out.Type = "Warning"
 	}
 	switch kind, name, _ := strings.Cut(e.Object, "/"); kind {
 	case api.RefMember:
 		out.State, out.Cause = memberStateAfter(e)
-		if m := eventNode.FindStringSubmatch(e.Message); m != nil {
+		if m := state.NodeEventPattern.FindStringSubmatch(e.Message); m != nil {
 			out.Node = m[1]
 		}
 	case api.RefNode:
@@ -89,28 +78,28 @@ func memberStateAfter(e *state.Event) (is, cause string) {
 	case state.TakenOver:
 		return spec.MemberStopped, e.Reason
 	}
-	if m := eventStop.FindStringSubmatch(e.Message); m != nil {
+	if m := state.StopEventPattern.FindStringSubmatch(e.Message); m != nil {
 		return spec.MemberStopping, m[1]
 	}
-	if m := eventPhase.FindStringSubmatch(e.Message); m != nil && m[1] == e.Reason {
+	if m := state.PhaseEventPattern.FindStringSubmatch(e.Message); m != nil && m[1] == e.Reason {
 		return m[1], m[2]
 	}
 	return "", ""
 }
 
-// Starts lists m's starts, the newest first. The present one is listed even if its events are gone.
+// Starts lists m's starts, newest first. The current one is listed even if its events have been dropped.
 func Starts(v *state.View, m *state.Member) []api.Start {
 	out, object := []api.Start{}, "member/"+m.Name()
 	for e := range v.EventsOf(m.Namespace) {
 		if e.Object != object {
 			continue
 		}
-		f := eventStart.FindStringSubmatch(e.Message)
+		f := state.StartEventPattern.FindStringSubmatch(e.Message)
 		if len(out) > 0 {
 			noteInStart(&out[len(out)-1], e)
 		}
 		if f != nil && (e.Reason == eventStarted || e.Reason == spec.ReasonHeld) {
-			epoch, _ := strconv.ParseUint(f[2], 10, 64) // the pattern has digits there
+			epoch, _ := strconv.ParseUint(f[2], 10, 64) // the pattern matches only digits
 			out = append(out, api.Start{Epoch: epoch, Node: f[1], Revision: spec.RevisionName(m.Set, f[3]), At: timePtr(e.At)})
 		}
 	}
@@ -118,7 +107,7 @@ func Starts(v *state.View, m *state.Member) []api.Start {
 		out = append(out, presentStart(m))
 	}
 	slices.Reverse(out)
-	for i := 1; i < len(out); i++ { // where no end was reported, it came before the next start
+	for i := 1; i < len(out); i++ { // a start with no reported end had ended by the next start
 		out[i].EndedAt = cmp.Or(out[i].EndedAt, out[i-1].At)
 	}
 	return out
@@ -135,13 +124,13 @@ func presentStart(m *state.Member) api.Start {
 	return s
 }
 
-// noteInStart records what a later event of the member says about the start s.
+// noteInStart updates the start s from a later event of the member.
 func noteInStart(s *api.Start, e *state.Event) {
 	if s.EndedAt != nil {
 		return
 	}
 	if f := eventRestarts.FindStringSubmatch(e.Message); f != nil {
-		s.Restarts, _ = strconv.Atoi(f[1]) // the pattern has digits there
+		s.Restarts, _ = strconv.Atoi(f[1]) // the pattern matches only digits
 	}
 	switch is, cause := memberStateAfter(e); is {
 	case spec.MemberStopping:

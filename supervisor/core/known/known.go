@@ -1,6 +1,6 @@
-// Package known judges whether the log's state of nodes and members is still current. The log holds the last reports. A
-// silent node, a keeper that does not answer and a cluster without a leader report nothing, so by the log alone a dead
-// member may look healthy. Every table, explanation, metric and gate asks this package. It is pure.
+// Package known decides whether the log's state of nodes and members is still current. The log holds the last reports.
+// An unreachable node, an unresponsive keeper and a cluster without a leader report nothing, so a dead member can appear
+// healthy in the log. Every table, explanation, metric and safety check uses this package. It is pure.
 package known
 
 import (
@@ -17,23 +17,23 @@ import (
 // leader changes no member's status. Gates get no grace.
 const Grace = 5 * time.Second
 
-// Facts are what a node knows besides its View. The zero value means that the View is current.
+// Facts are the information that a node has besides its View. The zero value means that the View is current.
 type Facts struct {
 	Self string    // this node's name
-	Now  time.Time // the cluster's time, as all times here
-	// Confirmed is when a leader last confirmed that this node's View is the newest, or
-	// when this daemon began if none has since. Zero: just now.
+	Now  time.Time // cluster time, like all times here
+	// Confirmed is when a leader last confirmed that this node's View is the newest or, if none has yet, when this
+	// daemon started. Zero means just now.
 	Confirmed time.Time
-	// Behind: a leader has answered since then.
+	// Behind means that a leader has responded since then.
 	Behind bool
 	// Refused is why the cluster refuses this node, which was evicted or forgotten, or "".
 	Refused string
-	// Lease is what the leader grants; 0: not known.
+	// Lease is the duration that the leader grants, or 0 if unknown.
 	Lease time.Duration
 	// Doubts are the nodes that the leader last reported as unconfirmed.
 	Doubts []api.Doubt
-	// Own are this node's members as its own agent sees them, by "NAMESPACE/NAME"; nil while it
-	// has not looked or its keeper does not answer.
+	// Own are this node's members as its agent sees them, by "NAMESPACE/NAME". It is nil until the agent has checked,
+	// and while the keeper does not respond.
 	Own map[string]state.Observation
 }
 
@@ -52,9 +52,9 @@ func (f Facts) View() *spec.Unconfirmed {
 	case f.Confirmed.IsZero() || !f.pastGrace(f.Confirmed):
 		return nil
 	case f.Behind:
-		return &spec.Unconfirmed{Since: f.Confirmed, Reason: spec.ReasonBehind, Message: "node " + f.Self + "'s copy of the log has not followed the leader's since " + clock(f.Confirmed)}
+		return &spec.Unconfirmed{Since: f.Confirmed, Reason: spec.ReasonBehind, Message: "the Raft log on node " + f.Self + " has been behind the leader's since " + clock(f.Confirmed)}
 	}
-	return &spec.Unconfirmed{Since: f.Confirmed, Reason: spec.ReasonNoLeader, Message: "node " + f.Self + " has heard no leader since " + clock(f.Confirmed)}
+	return &spec.Unconfirmed{Since: f.Confirmed, Reason: spec.ReasonNoLeader, Message: "node " + f.Self + " has had no contact with a leader since " + clock(f.Confirmed)}
 }
 
 // Node returns why the log's state of a node or its members may be out of date, or nil.
@@ -82,8 +82,8 @@ func (f Facts) Node(n *state.Node) *spec.Unconfirmed {
 	return &spec.Unconfirmed{Since: d.Since, Reason: d.Reason, Message: Clause(d)}
 }
 
-// Gate says, as a clause, why the log's state of a node's members is too uncertain to base a stop on, or "". It allows
-// no grace.
+// Gate returns a clause that explains why the log's state of a node's members is too uncertain to base a stop on, or
+// "". It allows no grace period.
 func (f Facts) Gate(node string) string {
 	if old := f.View(); old != nil {
 		return old.Message
@@ -119,22 +119,22 @@ func (f Facts) Member(v *state.View, m *state.Member) (*state.Member, *spec.Unco
 			return m, old
 		}
 	case n == nil, m.Epoch == 0, m.Seen.Epoch == m.Epoch && m.Seen.Phase == spec.MemberStopped:
-		return m, nil // nothing of it runs, and only an entry of the log changes that
+		return m, nil // the member is not running, and only a log entry can change that
 	case m.Seen.Epoch == m.Epoch && m.Seen.Reason == spec.ReasonHostRebooted:
 		return m, &spec.Unconfirmed{Since: m.UnreadySince, Reason: spec.ReasonHostRebooted, Message: m.Seen.Message}
 	}
 	return m, f.Node(n)
 }
 
-// Clause says what is not known of a node, and since when.
+// Clause describes what is unknown about a node, and since when.
 func Clause(d api.Doubt) string {
 	switch d.Reason {
 	case spec.ReasonKeeperDown:
-		return fmt.Sprintf("the keeper of node %s has not answered since %s", d.Node, clock(d.Since))
+		return fmt.Sprintf("the keeper on node %s has not responded since %s", d.Node, clock(d.Since))
 	case spec.ReasonNotReported:
-		return fmt.Sprintf("supd on node %s has restarted and has not reported its members since %s", d.Node, clock(d.Since))
+		return fmt.Sprintf("supd on node %s restarted and has not reported its members since %s", d.Node, clock(d.Since))
 	}
-	return fmt.Sprintf("node %s has not answered since %s", d.Node, clock(d.Since))
+	return fmt.Sprintf("node %s has not responded since %s", d.Node, clock(d.Since))
 }
 
 func clock(t time.Time) string { return t.UTC().Format("15:04:05") }

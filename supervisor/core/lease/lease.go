@@ -14,8 +14,8 @@ import (
 const (
 	// Default is the longest lease that may run while the log has none.
 	Default = 10 * time.Second
-	// Margin is what is added to a lease before its node is called lost, for clocks,
-	// scheduling, and the kill that ends a fenced member.
+	// Margin is added to a lease before its node is declared lost. It covers clock drift, scheduling delays, and the
+	// time to kill a fenced member.
 	Margin = 2 * time.Second
 )
 
@@ -25,19 +25,18 @@ const (
 // 13/11 times as fast as the node's. For short leases Margin covers that.
 func Over(length time.Duration) time.Duration { return length + max(length/100+Margin, length/5) }
 
-// Term is what a leader knows about leases during one term.
+// Term holds a leader's information about leases during one term.
 type Term struct {
 	// Own is the lease that this leader is configured to grant.
 	Own time.Duration
 	// Told is the longest lease that a node has reported from an earlier leader. It counts only while the log has none,
 	// because a version that records none may have led.
 	Told time.Duration
-	// Began is when this leader could first grant leases; Settled, when no earlier leader
-	// can any more.
+	// Began is when this leader could first grant leases. Settled is when no earlier leader can grant them any more.
 	Began, Settled time.Time
 }
 
-// Longest is the longest lease that may run anywhere; noted is Cluster.Lease.
+// Longest returns the longest lease that may be active anywhere. noted is Cluster.Lease.
 func (t Term) Longest(noted time.Duration) time.Duration {
 	if noted > 0 {
 		return noted
@@ -54,7 +53,7 @@ func (t Term) Grant(noted time.Duration, now time.Time) time.Duration {
 }
 
 // Note returns the value that Cluster.Lease should get, or 0 if it is right, and from when that may be proposed: a
-// longer one at once, a shorter one when all longer leases have ended.
+// longer one immediately, a shorter one when all longer leases have expired.
 func (t Term) Note(noted time.Duration) (length time.Duration, from time.Time) {
 	has, wants := cmp.Or(noted, Default), t.Own
 	if noted == 0 {

@@ -31,7 +31,7 @@ func (p *planner) modeOf(w *setPlan, ordinal int) string {
 
 func (p *planner) waitForAddress(w *setPlan, member, mode string) {
 	if !p.v.RangeOf(mode).IsValid() && mode == spec.NetworkPool {
-		p.waitBecause(w.s, member, spec.ReasonNoAddress, "the cluster has no address pool: supctl cluster address-pool RANGE")
+		p.waitBecause(w.s, member, spec.ReasonNoAddress, "the cluster has no address pool. To create one, run: supctl cluster address-pool RANGE")
 		return
 	}
 	p.waitBecause(w.s, member, spec.ReasonNoAddress, "%s", p.rangeIsFull(mode, w.s.Meta.Namespace))
@@ -46,7 +46,7 @@ func (p *planner) rangeIsFull(mode, ns string) string {
 	if mode == spec.NetworkPool {
 		what = "pool"
 	}
-	text := fmt.Sprintf("the address %s %s has no address that has been free for %s: %d of %d are held", what, use.Range, state.AddressRest, use.Held, use.Size)
+	text := fmt.Sprintf("the address %s %s is exhausted: %d of %d addresses are in use, and a freed address can only be reused after %s", what, use.Range, use.Held, use.Size, state.AddressRest)
 	if !p.f.NameOthers {
 		use = use.In(ns)
 		others := use.Held
@@ -54,7 +54,7 @@ func (p *planner) rangeIsFull(mode, ns string) string {
 			others -= h.Held
 		}
 		if others > 0 {
-			text += fmt.Sprintf(", %d of them by other namespaces (an admin can list the holders with supctl cluster status)", others)
+			text += fmt.Sprintf(". Other namespaces use %d of the addresses, which an admin can list (supctl cluster status)", others)
 		}
 	}
 	if p.full == nil {

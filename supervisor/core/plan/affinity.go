@@ -11,7 +11,7 @@ import (
 func (p *planner) againstAffinity(w *setPlan, ordinal int, n *state.Node, sofar placed) string {
 	pl := w.s.Spec.Placement
 	if !pl.AffinityAllows(n.Labels) {
-		return "its labels match no term of nodeAffinity"
+		return "labels do not match nodeAffinity"
 	}
 	domain := n.Domain(pl.OnePer)
 	if pl.OnePer == "" || domain == "" {
@@ -23,7 +23,7 @@ func (p *planner) againstAffinity(w *setPlan, ordinal int, n *state.Node, sofar 
 	}
 	if slices.ContainsFunc(w.members, func(m *state.Member) bool { return m.Ordinal != ordinal && inDomain(m.Node) }) ||
 		slices.ContainsFunc(slices.Collect(maps.Keys(sofar)), inDomain) {
-		return pl.OnePer + " " + domain + " has a member of this set (onePer)"
+		return pl.OnePer + " " + domain + " already has a member of this set (onePer)"
 	}
 	return ""
 }

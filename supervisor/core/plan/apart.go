@@ -7,8 +7,8 @@ import (
 	"supd/supervisor/spec"
 )
 
-// volumesApart returns an ordinal's directories if they are on more than one node, else nil. They were made at
-// different times. A member needs all its directories on one node, and only an operator knows which to keep.
+// volumesApart returns an ordinal's directories if they are on more than one node, else nil. They were created at
+// different times. A member needs all its directories on one node, and only an operator can decide which to keep.
 func (p *planner) volumesApart(s *state.Set, ordinal int) (out []*state.Volume) {
 	nodes := map[string]bool{}
 	for _, vs := range p.v.SlotVolumes(s, ordinal) {
@@ -24,17 +24,17 @@ func (p *planner) volumesApart(s *state.Set, ordinal int) (out []*state.Volume) 
 	return out
 }
 
-// waitApart says that an ordinal's directories are apart, and how to choose.
+// waitApart adds the wait of an ordinal whose directories are on different nodes.
 func (p *planner) waitApart(s *state.Set, ordinal int, volumes []*state.Volume) {
 	var where, ways []string
 	for _, v := range volumes {
 		where = append(where, v.Name()+" is on node "+v.Node)
-		verb := "release " // to the trash, from where it comes back
+		verb := "release " // moves it to the trash, so it can be undone
 		if n := p.v.Node(v.Node); n == nil || n.State == spec.NodeLost {
 			verb = "abandon "
 		}
 		ways = append(ways, spec.WithNamespace("supctl volume "+verb+v.Name(), v.Namespace))
 	}
-	p.wait(s, spec.MemberName(s.Meta.Name, ordinal), spec.ReasonVolumesApart, "has directories on different nodes and gets no place: %s; give up what it does not need, and it starts where the rest is: %s",
-		strings.Join(where, ", "), strings.Join(ways, ", or "))
+	p.wait(s, spec.MemberName(s.Meta.Name, ordinal), spec.ReasonVolumesApart, "cannot be assigned to a node because its volumes are on different nodes (%s). It will start on the node with the remaining volumes once you discard the ones that it does not need: %s",
+		strings.Join(where, ", "), strings.Join(ways, " or "))
 }

@@ -45,64 +45,64 @@ type gate struct {
 // A gate that reads another field of a member must also be reflected in isQuiet, or large sets skip that member.
 var gates = []gate{
 	{check: (*disruption).nodesCanChangeProbes, reason: spec.ReasonNodeTooOld, waits: map[disruptionKind]string{
-		changeProbes: "takes up its changed probes when supd is upgraded on all nodes",
+		changeProbes: "will switch to the updated probes once supd is upgraded on all nodes",
 	}},
 	{check: (*disruption).nodeReachable, reason: spec.ReasonNodeLost, waits: map[disruptionKind]string{
-		restart:      "is restarted when its node %s answers again%s",
-		changeProbes: "takes up its changed probes when its node %[1]s answers again",
-		drainNode:    "is stopped for the drain when its node %s answers again%s",
+		restart:      "will be restarted once node %s is reachable again%s",
+		changeProbes: "will switch to the updated probes once node %[1]s is reachable again",
+		drainNode:    "will be drained once node %s is reachable again%s",
 	}},
 	{check: (*disruption).volumesExist, reason: spec.ReasonVolumeDropped, waits: map[disruptionKind]string{
-		restart: "is not restarted with revision %s: %s",
+		restart: "cannot be restarted with revision %s: %s",
 	}},
 	{check: (*disruption).addressAvailable, waits: map[disruptionKind]string{restart: ""}},
 	{check: (*disruption).portsFree, reason: spec.ReasonPortTaken, waits: map[disruptionKind]string{
-		restart: "is not restarted: %s",
+		restart: "cannot be restarted: %s",
 	}},
 	{check: (*disruption).findExemption, waits: map[disruptionKind]string{restart: "", changeProbes: "", drainNode: "", stopOneMember: ""}},
 	{check: (*disruption).statusConfirmed, reason: spec.ReasonUnconfirmed, servingOnly: true, holdsRollout: true, firstOnly: true, waits: map[disruptionKind]string{
-		restart:      "is restarted when it is known how it is (%s)",
-		changeProbes: "takes up its changed probes when it is known how it is (%s)",
-		drainNode:    "is stopped for the drain when it is known how it is (%s)",
-		recreateSet:  "is stopped, with all others, when it is known how it is (%s)",
+		restart:      "will be restarted once its status is confirmed (%s)",
+		changeProbes: "will switch to the updated probes once its status is confirmed (%s)",
+		drainNode:    "will be drained once its status is confirmed (%s)",
+		recreateSet:  "will be stopped together with all other members once its status is confirmed (%s)",
 	}},
 	{check: (*disruption).nextInRollout, servingOnly: true, waits: map[disruptionKind]string{restart: "", changeProbes: ""}},
 	{check: (*disruption).roleOrder, reason: spec.ReasonRoleLast, servingOnly: true, holdsRollout: true, waits: map[disruptionKind]string{
-		restart:      "is restarted after all others, for it is the %s (next is %s)",
-		changeProbes: "takes up its changed probes after all others, for it is the %s (next is %s)",
+		restart:      "will be restarted last because its role is %s (%s is next)",
+		changeProbes: "will switch to the updated probes last because its role is %s (%s is next)",
 	}},
 	{check: (*disruption).withinBudget, reason: spec.ReasonBudget, servingOnly: true, holdsRollout: true, waits: map[disruptionKind]string{
-		restart:      "is restarted when %[1]s (%[2]s)",
-		changeProbes: "takes up its changed probes when %[1]s (%[2]s)",
+		restart:      "will be restarted once %[1]s (%[2]s)",
+		changeProbes: "will switch to the updated probes once %[1]s (%[2]s)",
 	}},
 	{check: (*disruption).withinBudget, reason: spec.ReasonDrainBudget, servingOnly: true, waits: map[disruptionKind]string{
-		drainNode: "is stopped for the drain of node %[3]s when %[1]s (%[2]s); a larger maxUnavailable lets more be down at once",
+		drainNode: "will be drained from node %[3]s once %[1]s (%[2]s). To allow more members to be down at the same time, raise maxUnavailable",
 	}},
 	{check: (*disruption).noStopPending, reason: spec.ReasonScaleDownBlocked, waits: map[disruptionKind]string{
-		scaleDown: "is not removed while a stop of its set is pending (supctl start %s cancels the stop)",
+		scaleDown: "cannot be removed while a stop of the set is pending. To cancel the stop, run: supctl start %s",
 	}},
 	{check: (*disruption).allHealthy, reason: spec.ReasonScaleDownBlocked, waits: map[disruptionKind]string{
-		scaleDown: "is not removed while any member is unhealthy (%s)",
+		scaleDown: "cannot be removed while any member is unhealthy (%s)",
 	}},
 	{check: (*disruption).afterLeaveDone, reason: spec.ReasonAfterLeaveWaits, waits: map[disruptionKind]string{
-		scaleDown: "is removed when the afterLeave hook for %s has run",
+		scaleDown: "will be removed once the afterLeave hook for %s has succeeded",
 	}},
 	{check: (*disruption).othersHealthy, reason: spec.ReasonStopBlocked, servingOnly: true, waits: map[disruptionKind]string{
-		stopOneMember: "is stopped when all others are healthy (%s: %s)",
+		stopOneMember: "will be stopped once all other members are healthy (%s: %s)",
 	}},
 	{check: (*disruption).earlierStopDone, reason: spec.ReasonStopping, servingOnly: true, waits: map[disruptionKind]string{
-		stopOneMember: "is asked whether it may be stopped after %s has stopped",
+		stopOneMember: "is waiting for %s to stop before its own mayStop probe is checked",
 	}},
 	{check: (*disruption).canBeAsked, reason: spec.ReasonNodeLost, waits: map[disruptionKind]string{
-		recreateMember: "is asked whether it may be stopped when its node %s answers again%s",
+		recreateMember: "will have its mayStop probe checked once node %s is reachable again%s",
 	}},
 	{check: (*disruption).consents, reason: spec.ReasonMayStop, holdsRollout: true, waits: map[disruptionKind]string{
-		restart:       "is restarted when it says that it may be stopped (%[1]s)",
-		drainNode:     "is stopped for the drain of node %[2]s when it says that it may be stopped (%[1]s)",
-		scaleDown:     "is removed when it says that it may be stopped (%[1]s)",
-		recreateSet:   "is stopped, with all others, when it says that it may be stopped (%[1]s)",
-		stopWholeSet:  "is stopped, with all others, when it says that it may be stopped (%[1]s)",
-		stopOneMember: "is stopped when it says that it may be stopped (%[1]s)",
+		restart:       "will be restarted once its mayStop probe allows it (%[1]s)",
+		drainNode:     "will be drained from node %[2]s once its mayStop probe allows it (%[1]s)",
+		scaleDown:     "will be removed once its mayStop probe allows it (%[1]s)",
+		recreateSet:   "will be stopped together with all other members once its mayStop probe allows it (%[1]s)",
+		stopWholeSet:  "will be stopped together with all other members once its mayStop probe allows it (%[1]s)",
+		stopOneMember: "will be stopped once its mayStop probe allows it (%[1]s)",
 	}},
 }
 

@@ -13,8 +13,8 @@ func (p *planner) draining(m *state.Member) bool {
 }
 
 // drain stops the members on draining nodes, highest first, within the budget that all voluntary downtime shares.
-// Members that are not ready are stopped at once. A stopped member without volumes is placed on another node; the
-// others keep their places.
+// Members that are not ready are stopped immediately. A stopped member without volumes is assigned to another node. The
+// others stay assigned to theirs.
 func (p *planner) drain(w *setPlan) {
 	for i := len(w.members) - 1; i >= 0; i-- {
 		m := w.members[i]
@@ -41,7 +41,7 @@ func (p *planner) recreates(w *setPlan, m *state.Member) bool {
 // moveOffDrained places a stopped member without volumes on another node. A member with volumes waits for its node.
 func (p *planner) moveOffDrained(w *setPlan, m *state.Member) {
 	if !p.v.MayLeave(w.s, m) {
-		p.wait(w.s, m.Name(), spec.ReasonDrained, "is stopped and keeps its place: its node %s is drained, and its directories are there (supctl node uncordon %s)", m.Node, m.Node)
+		p.wait(w.s, m.Name(), spec.ReasonDrained, "is stopped because node %s is drained, and cannot move because its volumes are there. To start it again, run: supctl node uncordon %s", m.Node, m.Node)
 		return
 	}
 	if slot, ok := p.slot(w, m.Ordinal, nil, m.Node); ok {

@@ -15,7 +15,7 @@ func foundMessage(found []*state.Volume) string {
 	newest := map[string]*state.Volume{} // by template
 	var each, take []string
 	for _, f := range found {
-		each = append(each, fmt.Sprintf("%s on node %s, %s", f.Name(), f.Node, f.LastUse()))
+		each = append(each, fmt.Sprintf("%s on node %s (%s)", f.Name(), f.Node, f.LastUse()))
 		if n := newest[f.Template]; n == nil || cmp.Or(f.UsedAt.Compare(n.UsedAt), cmp.Compare(f.LastEpoch, n.LastEpoch)) > 0 {
 			newest[f.Template] = f
 		}
@@ -26,6 +26,6 @@ func foundMessage(found []*state.Volume) string {
 		}
 	}
 	ns := found[0].Namespace
-	return "waits instead of starting empty, for its data was found (" + strings.Join(each, "; ") + "): supctl volume adopt " + spec.WithNamespace(strings.Join(take, " "), ns) +
-		", or do without each: supctl volume abandon " + spec.WithNamespace(found[0].Name(), ns)
+	return "will not start with an empty volume because existing data was found: " + strings.Join(each, ", ") + ". Either adopt the data (supctl volume adopt " + spec.WithNamespace(strings.Join(take, " "), ns) +
+		") or abandon each of these volumes (supctl volume abandon " + spec.WithNamespace(found[0].Name(), ns) + ")"
 }

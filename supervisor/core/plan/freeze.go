@@ -18,12 +18,12 @@ func (p *planner) freeze(s *state.Set, commands, waits int) {
 	p.out.Waits = append(p.out.Waits, rest...)
 }
 
-// waitFrozen adds the wait that says what a command will do when the cluster is unfrozen.
+// waitFrozen adds a wait that describes what a command will do when the cluster is unfrozen.
 func (p *planner) waitFrozen(s *state.Set, t state.Traits) {
-	const format = "%s when the cluster is unfrozen; it is frozen %s"
+	const format = "%s when the cluster is unfrozen. The cluster is frozen %s"
 	switch since := p.v.Cluster.Frozen.Sentence(); {
 	case t.Step == "":
-		p.wait(s, s.Meta.Name, spec.ReasonFrozen, format, "goes on", since)
+		p.wait(s, s.Meta.Name, spec.ReasonFrozen, format, "will continue", since)
 	case t.Ordinal == nil:
 		p.waitBecause(s, s.Meta.Name, spec.ReasonFrozen, format, t.Step, since)
 	default:

@@ -7,7 +7,7 @@ import (
 	"supd/supervisor/spec"
 )
 
-// Pauses before a hook that has failed is asked for again.
+// Minimum and maximum backoff before a failed hook is retried.
 const (
 	askFirst = time.Second
 	askMost  = time.Minute
@@ -19,11 +19,11 @@ func (p *planner) ask(w *setPlan, m *state.Member, c state.AskHook, subject, run
 	a := m.Asked
 	mine := a != nil && a.Hook == c.Hook && (a.Leaver == nil || a.Leaver.Ordinal == c.Leaver)
 	if a != nil && m.Runs(a.Hook) {
-		p.wait(w.s, subject, running, "waits until the %s hook of %s has ended on node %s", a.Hook, m.Name(), m.Node)
+		p.wait(w.s, subject, running, "is waiting for the %s hook of %s to finish on node %s", a.Hook, m.Name(), m.Node)
 		return
 	}
 	if mine && a.State == spec.HookFailed {
-		p.waitBecause(w.s, subject, failed, "the %s hook of %s has failed %d times: %s", c.Hook, m.Name(), a.Times, spec.HintsIn(m.Namespace, a.Message))
+		p.waitBecause(w.s, subject, failed, "the %s hook of %s failed (attempt %d): %s", c.Hook, m.Name(), a.Times, spec.HintsIn(m.Namespace, a.Message))
 		pause := askFirst
 		for i := 1; i < a.Times && pause < askMost; i++ {
 			pause *= 2
@@ -41,7 +41,7 @@ func (p *planner) ask(w *setPlan, m *state.Member, c state.AskHook, subject, run
 // leaving reports whether m's failed onLeave hook is to be retried, whether or not m is healthy.
 func (p *planner) leaving(m *state.Member) bool { return m.Leaving() && p.nodeReady(m) }
 
-// askLeave asks for m's onLeave hook, and reports whether the removal must wait for it.
+// askLeave requests m's onLeave hook, and reports whether the removal must wait for it.
 func (p *planner) askLeave(w *setPlan, m *state.Member, unplaced bool) bool {
 	if !p.v.OwesLeave(w.s, m) {
 		return false
@@ -71,7 +71,7 @@ func (p *planner) afterLeave(w *setPlan) {
 		}
 	}
 	if by == nil {
-		p.wait(w.s, subject, spec.ReasonAfterLeaveWaits, "is gone, and its afterLeave hook waits for a healthy member that can run it")
+		p.wait(w.s, subject, spec.ReasonAfterLeaveWaits, "was removed, but its afterLeave hook is waiting for a healthy member to run on")
 		return
 	}
 	p.ask(w, by, state.AskHook{Hook: spec.HookAfterLeave, Leaver: gone.Ordinal}, subject, spec.ReasonAfterLeaveRunning, spec.ReasonAfterLeaveFailed)

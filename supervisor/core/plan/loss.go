@@ -5,7 +5,7 @@ import (
 	"supd/supervisor/spec"
 )
 
-// takeOver finds a new place for each member that has run, whose epoch is over, and for which one of these holds:
+// takeOver reassigns each member that has run, whose epoch is over, and for which one of these holds:
 //   - Its node is Lost or forgotten.
 //   - One of its volumes was abandoned.
 //   - The definition no longer allows its node, and it has no data there.
@@ -42,12 +42,12 @@ func (p *planner) waitNode(w *setPlan, m *state.Member) {
 	fence := w.s.Spec.OnNodeLoss == spec.Fence || m.Fenced() && p.v.KnowsField(state.StillFencedField)
 	switch {
 	case n != nil && n.State == spec.NodeSuspect && fence && !p.v.HasVolumes(w.s, m.Ordinal) && m.Fenced():
-		p.waitBecause(w.s, m.Name(), spec.ReasonNodeSuspect, "its node %s does not answer; it is taken over when that node is Lost, which is when its lease has ended what runs there", m.Node)
+		p.waitBecause(w.s, m.Name(), spec.ReasonNodeSuspect, "its node %s is not responding. The member will fail over once the node's lease has expired and the node is declared Lost", m.Node)
 	case fence && p.v.HasVolumes(w.s, m.Ordinal):
-		p.waitBecause(w.s, m.Name(), spec.ReasonVolumeNodeLost, "its node %s, where its data is, does not answer; whether it runs is not known, so nobody else may start it", m.Node)
+		p.waitBecause(w.s, m.Name(), spec.ReasonVolumeNodeLost, "its node %s, which holds its data, is not responding. The member may still be running there, so it cannot be started on another node", m.Node)
 	case fence:
-		p.waitBecause(w.s, m.Name(), spec.ReasonNotFenced, "its node %s does not answer, and never said that this start of it ends with the lease; so nobody else may start it", m.Node)
+		p.waitBecause(w.s, m.Name(), spec.ReasonNotFenced, "its node %s is not responding and never confirmed that this instance is fenced, so the member cannot be started on another node", m.Node)
 	default:
-		p.waitBecause(w.s, m.Name(), spec.ReasonNodeLost, "its node %s does not answer; whether it runs is not known, so nobody else may start it", m.Node)
+		p.waitBecause(w.s, m.Name(), spec.ReasonNodeLost, "its node %s is not responding. The member may still be running there, so it cannot be started on another node", m.Node)
 	}
 }

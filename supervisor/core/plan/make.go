@@ -14,7 +14,7 @@ import (
 // so keeps a Memory.
 func Make(v *state.View, now time.Time, f Facts) Plan { return new(Memory).Make(v, now, f) }
 
-// MakeSet decides for one set alone; waits of others are left out.
+// MakeSet plans a single set. The result has no waits of other sets.
 func MakeSet(v *state.View, s *state.Set, now time.Time, f Facts) Plan {
 	p := &planner{v: v, now: now, f: f}
 	p.set(s)
@@ -43,7 +43,7 @@ type planner struct {
 
 func (p *planner) propose(c state.Command) { p.out.Commands = append(p.out.Commands, c) }
 
-// wait adds a wait whose message continues from its subject, such as "waits until it has stopped".
+// wait adds a wait whose message continues from its subject, such as "is stopping on node h1".
 func (p *planner) wait(s *state.Set, subject, reason, format string, args ...any) {
 	p.out.Waits = append(p.out.Waits, Wait{
 		Namespace: s.Meta.Namespace, Set: s.Meta.Name,
@@ -51,7 +51,8 @@ func (p *planner) wait(s *state.Set, subject, reason, format string, args ...any
 	})
 }
 
-// waitBecause is wait for a message with a subject of its own, such as "its node does not answer".
+// waitBecause is wait for a message that has its own subject, such as "its node is not responding". The message must
+// begin with "a", "all", "its", "no", "port" or "the", which is how the supctl of earlier releases recognizes it.
 func (p *planner) waitBecause(s *state.Set, subject, reason, format string, args ...any) {
 	p.wait(s, subject, reason, format, args...)
 	p.out.Waits[len(p.out.Waits)-1].Standalone = true
@@ -63,7 +64,7 @@ func (p *planner) waitOn(s *state.Set, subject, on, reason, format string, args 
 	p.out.Waits[len(p.out.Waits)-1].On = on
 }
 
-// planAgainAt asks for another plan at t or earlier.
+// planAgainAt requests another plan at t or earlier.
 func (p *planner) planAgainAt(t time.Time) { p.out.Next = spec.Earlier(p.out.Next, t) }
 
 func (p *planner) silent(m *state.Member) bool { return p.factsOf(m.Node).silent }
@@ -99,7 +100,7 @@ func (p *planner) steps(w *setPlan) {
 	case s.Stopped != nil && !p.stopAwaitsConsent(w):
 		p.stopSet(w)
 	case s.Stopped != nil && !p.v.RepairsDespiteStop(s): // an older node would refuse every start
-	case p.stopMember(w): // the rest is planned anew, with that member counted as down
+	case p.stopMember(w): // the next plan does the rest, with that member counted as down
 	default:
 		p.reserve(w)
 		p.cancelRemovals(w)
@@ -112,7 +113,7 @@ func (p *planner) steps(w *setPlan) {
 		p.remove(w)
 		p.drain(w)
 		if p.rollBack(w) {
-			return // the rest is to be planned anew
+			return // the next plan does the rest
 		}
 		p.update(w)
 		p.noteProgress(w)
@@ -128,12 +129,12 @@ type setPlan struct {
 	gaps    []gap           // see skim
 	hasAll  bool            // every wanted ordinal has a member that stays
 	trials  bool            // the plan has asked whether a member is proven
-	going   *state.Member   // the one of them whose removal is proposed now
-	placing bool            // ordinals get their places by this plan
+	going   *state.Member   // the member whose removal this plan proposes
+	placing bool            // this plan assigns ordinals to nodes
 	begun   map[int]bool    // ordinals that this plan starts for the first time
 	down    map[int]bool    // ordinals that are unavailable, or become so by this plan; nil until needed
 	first   *int            // the ordinal that bootstraps if no member runs; nil until needed
-	moving  map[int]bool    // ordinals that get another place, or wait for one
+	moving  map[int]bool    // ordinals that are being reassigned, or are waiting for a node
 	onNode  map[string]int  // members by node; nil until needed
 
 	rollout     []*state.Member // the members that a rolling update has yet to reach, in its order
@@ -143,7 +144,7 @@ type setPlan struct {
 // named returns the set's name as the argument of a suggested command.
 func (w *setPlan) named() string { return spec.WithNamespace(w.s.Meta.Name, w.s.Meta.Namespace) }
 
-// member returns the wanted member with this ordinal, or nil while it has no place.
+// member returns the desired member with this ordinal, or nil if it is not assigned to a node yet.
 func (w *setPlan) member(ordinal int) *state.Member {
 	i, ok := slices.BinarySearchFunc(w.wanted, ordinal, func(m *state.Member, o int) int { return m.Ordinal - o })
 	if !ok {
@@ -152,7 +153,7 @@ func (w *setPlan) member(ordinal int) *state.Member {
 	return w.wanted[i]
 }
 
-// move notes that an ordinal gets another place, or waits for one.
+// move records that an ordinal is being reassigned, or is waiting for a node.
 func (w *setPlan) move(ordinal int) {
 	if w.moving == nil {
 		w.moving = map[int]bool{}
@@ -195,7 +196,7 @@ func (p *planner) nodeReady(m *state.Member) bool {
 	return n != nil && n.State == spec.NodeReady
 }
 
-// available reports whether m is available. If m only needs more time, it asks for another plan then.
+// available reports whether m is available. If m only needs more time, it requests another plan for then.
 func (p *planner) available(w *setPlan, m *state.Member) bool {
 	if p.v.Available(w.s, m, p.now) {
 		return true
@@ -222,7 +223,7 @@ func (p *planner) why(w *setPlan, m *state.Member) string {
 	return m.Name() + ": " + p.whyUnavailable(w, m)
 }
 
-// whyUnavailable says in a clause what keeps a member from being available.
+// whyUnavailable returns a clause that explains why a member is not available.
 func (p *planner) whyUnavailable(w *setPlan, m *state.Member) string {
 	if ok, _, message := p.v.Healthy(m); !ok {
 		return spec.HintsIn(m.Namespace, message)
@@ -236,14 +237,14 @@ func (p *planner) whyUnavailable(w *setPlan, m *state.Member) string {
 	case p.onTrial(w, m) && p.now.Sub(m.ReadySince) < w.s.Trial(m):
 		need = w.s.Trial(m)
 	case w.s.Follows(m):
-		return "it takes up its changed probes"
+		return "the member is switching to the updated probes"
 	default:
-		return "it is being restarted"
+		return "the member is being restarted"
 	}
 	if need > w.s.Spec.ProvenAfter() {
-		return fmt.Sprintf("it has died since its start, and has to be ready for %s", need)
+		return fmt.Sprintf("the member has crashed since it started and must stay ready for %s", need)
 	}
-	return fmt.Sprintf("it has been ready for less than minReady %s", need)
+	return fmt.Sprintf("the member has not yet been ready for the minReady period of %s", need)
 }
 
 // noteProgress marks the set as formed, and a rollout as complete. A rollout is complete only when all members are

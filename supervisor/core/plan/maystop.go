@@ -4,8 +4,7 @@ import (
 	"supd/raftstore/state"
 )
 
-// Ask is a member that is to be asked, on its node, whether it may be stopped now. The
-// leader keeps the answer for a moment and plans again.
+// Ask is a member whose node must run its mayStop probe now. The leader keeps the answer briefly and plans again.
 type Ask struct {
 	Namespace, Set string
 	Ordinal        int
@@ -29,9 +28,9 @@ func (p *planner) askConsent(m *state.Member) string {
 	if !m.MayStop() {
 		c := m.Seen.MayStop
 		if c == nil || c.Since == nil {
-			return "it has not been asked yet"
+			return "the probe has not run yet"
 		}
-		why := "it says " + c.Answer + " since " + c.Since.UTC().Format("15:04:05")
+		why := "the answer has been " + c.Answer + " since " + c.Since.UTC().Format("15:04:05")
 		if c.Message != "" {
 			why += ": " + c.Message
 		}
@@ -46,13 +45,13 @@ func (p *planner) askConsent(m *state.Member) string {
 	case SaidNo:
 		if p.f.Unreachable != nil {
 			if cause := p.f.Unreachable(m); cause != "" {
-				return "mayStop is unknown: " + cause
+				return "the answer is unknown: " + cause
 			}
 		}
-		return "it has just said no"
+		return "the probe just answered no"
 	default:
 		p.out.Asks = append(p.out.Asks, Ask{Namespace: m.Namespace, Set: m.Set, Ordinal: m.Ordinal, Node: m.Node, Epoch: m.Epoch})
-		return "it is being asked"
+		return "the probe is running"
 	}
 }
 
@@ -68,14 +67,14 @@ func (p *planner) mayStopUnknown(w *setPlan, m *state.Member) string {
 	if n == nil || !m.Ready() || !p.needsConsent(w, m) {
 		return ""
 	}
-	return "; mayStop is unknown: node " + n.Name + " is silent since " + n.Since.UTC().Format("15:04:05")
+	return ". Its mayStop answer is unknown because node " + n.Name + " has not responded since " + n.Since.UTC().Format("15:04:05")
 }
 
 // needsConsent reports whether a member is asked before it is stopped while it serves. It is not asked if it is accepted
 // as lost, has run onLeave, or has no mayStop probe in the newest definition.
 func (p *planner) needsConsent(w *setPlan, m *state.Member) bool {
 	own, newest := p.v.Revision(m.Namespace, m.Set, m.Revision), p.v.Revision(m.Namespace, m.Set, w.s.Revision)
-	lost := accepted(w.s, m) && !w.s.Wants(m.Ordinal) // a member that is wanted again is not lost
+	lost := accepted(w.s, m) && !w.s.Wants(m.Ordinal) // a member that the set needs again is not lost
 	if lost || m.Left() || own == nil || newest == nil {
 		return false
 	}

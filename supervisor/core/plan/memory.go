@@ -10,14 +10,14 @@ import (
 	"supd/supervisor/spec"
 )
 
-// Memory makes the same plans as Make. It skips the sets that had nothing to do and have not changed since, and such
-// parts of large sets. Its zero value is ready for use, by one goroutine.
+// Memory produces the same plans as Make. It skips sets, and parts of large sets, that had nothing to do and have not
+// changed since. Its zero value is ready for use by one goroutine.
 type Memory struct {
 	mark       state.Mark
 	now, since time.Time
 	nodes      map[string]nodeFacts
-	// due holds the sets to plan even if they do not change, and from when on. One that waits is always due: it may
-	// wait for a port or an address of another set.
+	// due holds the sets to plan even if they do not change, and from what time. A set with a wait is always due,
+	// because it may be waiting for a port or an address of another set.
 	due      map[setName]time.Time
 	trashDue time.Time // the same for the trash; zero: never
 	skims    map[setName]*skim
@@ -25,7 +25,7 @@ type Memory struct {
 
 type setName struct{ namespace, name string }
 
-// nodeFacts is what Facts say of one node.
+// nodeFacts holds the Facts about one node.
 type nodeFacts struct {
 	silent, unsettled, impaired bool
 	unconfirmed                 string
@@ -69,7 +69,7 @@ func (m *Memory) Make(v *state.View, now time.Time, f Facts) Plan {
 		}
 	}
 	switch {
-	case v.Cluster.Frozen != nil || p.aside || m.trashDue.IsZero(): // after setting aside, the next plan is made at once
+	case v.Cluster.Frozen != nil || p.aside || m.trashDue.IsZero(): // after setting aside, the next plan follows immediately
 	case m.trashDue.After(now):
 		next = spec.Earlier(next, m.trashDue)
 	default:
@@ -93,7 +93,7 @@ func (m *Memory) planSet(p *planner, s *state.Set) bool {
 	return p.skimSet(s, m.skims[name])
 }
 
-// takeChanges makes all that has changed since the last plan due.
+// takeChanges marks everything that has changed since the last plan as due.
 func (m *Memory) takeChanges(p *planner) {
 	nodes := map[string]nodeFacts{}
 	for n := range p.v.Nodes() {
@@ -148,7 +148,7 @@ func (p *planner) factsOf(node string) nodeFacts {
 	case p.f.Unconfirmed != nil:
 		f.unconfirmed = p.f.Unconfirmed(node)
 	case f.silent:
-		f.unconfirmed = "its node " + node + " has not answered within the last second"
+		f.unconfirmed = "node " + node + " has not responded in the last second"
 	}
 	if p.facts == nil {
 		p.facts = map[string]nodeFacts{}

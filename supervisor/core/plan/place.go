@@ -13,8 +13,8 @@ import (
 	"supd/supervisor/spec"
 )
 
-// Ports chosen for "port: 0" come from here: below Linux' ephemeral range, which
-// starts at 32768 (ip(7), ip_local_port_range).
+// Ports for "port: 0" are chosen from this range. It is below Linux's ephemeral range, which starts at 32768 (ip(7),
+// ip_local_port_range).
 const (
 	firstPort = 20000
 	lastPort  = 32000
@@ -23,10 +23,10 @@ const (
 // reservedAtOnce bounds the members, volumes and ports of one Reserve, so that it fits into an entry of the log.
 const reservedAtOnce = 2000
 
-// placed counts, by node, the places that a set has got in one step of the plan.
+// placed counts, by node, the members of a set that one step of the plan has assigned.
 type placed map[string]int
 
-// reserve gives every wanted ordinal without a record its place, all before any of them starts.
+// reserve assigns every desired ordinal that has no record to a node, before any of them starts.
 func (p *planner) reserve(w *setPlan) {
 	if w.hasAll {
 		return
@@ -118,7 +118,7 @@ func (p *planner) volumeNode(w *setPlan, ordinal int) (node, volume string) {
 	return node, volume
 }
 
-// slot finds a place for an ordinal. If there is none, it adds a wait.
+// slot finds a node, an address and ports for an ordinal. If it cannot, it adds a wait.
 func (p *planner) slot(w *setPlan, ordinal int, sofar placed, not string) (state.Slot, bool) {
 	name := spec.MemberName(w.s.Meta.Name, ordinal)
 	uids := map[string]string{}
@@ -129,15 +129,15 @@ func (p *planner) slot(w *setPlan, ordinal int, sofar placed, not string) (state
 		case v == nil || v.OnlyReserved():
 			uids[vs.Name] = p.uid()
 		case v.Set != w.s.Meta.Name || v.Ordinal != ordinal || v.Template != vs.Name:
-			p.waitBecause(w.s, name, spec.ReasonNameTaken, "the name %s belongs to a volume of %s", vn, v.Member())
+			p.waitBecause(w.s, name, spec.ReasonNameTaken, "the name %s is in use by a volume of member %s", vn, v.Member())
 			return state.Slot{}, false
 		case p.skipsTrash(v):
 			uids[vs.Name] = p.uid()
 		case v.Returning():
-			p.wait(w.s, name, spec.ReasonVolumeReturning, "waits until its directory %s is back from the trash of node %s", vn, v.Node)
+			p.wait(w.s, name, spec.ReasonVolumeReturning, "is waiting for volume %s to be restored from the trash on node %s", vn, v.Node)
 			return state.Slot{}, false
 		case v.Phase == spec.VolumeReleasing:
-			p.wait(w.s, name, spec.ReasonVolumeReleasing, "waits until its released directory %s is gone: supctl volume release %[2]s --now deletes it at once, supctl volume undo-release %[2]s brings it back", vn, spec.WithNamespace(vn, v.Namespace))
+			p.wait(w.s, name, spec.ReasonVolumeReleasing, "is waiting for its released volume %s to be deleted. You can delete it immediately (supctl volume release %[2]s --now) or restore it (supctl volume undo-release %[2]s)", vn, spec.WithNamespace(vn, v.Namespace))
 			return state.Slot{}, false
 		}
 	}
@@ -205,17 +205,17 @@ func (p *planner) take(s state.Slot) {
 	}
 }
 
-// node chooses where an ordinal lives: where its directories are, else spread.
+// node chooses an ordinal's node: the one that has its directories, or else the one that spreads the set best.
 func (p *planner) node(w *setPlan, ordinal int, sofar placed, not string) (n *state.Node, reason, message string) {
 	if tied, volume := p.volumeNode(w, ordinal); tied != "" {
 		n := p.v.Node(tied)
 		switch {
 		case n == nil:
-			return nil, spec.ReasonVolumeNodeLost, "its directory " + volume + " is on node " + tied + ", which is forgotten: it never comes back by itself; supctl volume abandon " + spec.WithNamespace(volume, w.s.Meta.Namespace) + " gives it up and makes an empty one elsewhere"
+			return nil, spec.ReasonVolumeNodeLost, "its volume " + volume + " is on node " + tied + ", which was forgotten and will not return automatically. To start with an empty volume on another node, run: supctl volume abandon " + spec.WithNamespace(volume, w.s.Meta.Namespace)
 		case n.State != spec.NodeReady:
-			return nil, spec.ReasonVolumeNodeLost, "its directory " + volume + " is on node " + tied + ", which does not answer: bring the node back, or give the directory up by its name: supctl volume abandon " + spec.WithNamespace(volume, w.s.Meta.Namespace)
+			return nil, spec.ReasonVolumeNodeLost, "its volume " + volume + " is on node " + tied + ", which is not responding. Bring the node back, or abandon the volume: supctl volume abandon " + spec.WithNamespace(volume, w.s.Meta.Namespace)
 		case n.Cordoned:
-			return nil, spec.ReasonVolumeNodeLost, "its directories are on node " + tied + ", which is cordoned: supctl node uncordon " + tied
+			return nil, spec.ReasonVolumeNodeLost, "its volumes are on node " + tied + ", which is cordoned. To uncordon it, run: supctl node uncordon " + tied
 		case p.portConflict(w, ordinal, n) != "":
 			return nil, spec.ReasonPortTaken, p.portConflict(w, ordinal, n)
 		}
@@ -238,9 +238,9 @@ func (p *planner) node(w *setPlan, ordinal int, sofar placed, not string) (n *st
 			return nil, spec.ReasonNoNode, "the cluster has no other node"
 		}
 		if len(whyNot) == 0 {
-			return nil, spec.ReasonNoNode, "no node has joined"
+			return nil, spec.ReasonNoNode, "no node has joined the cluster"
 		}
-		return nil, spec.ReasonNoNode, "no node can take it (" + strings.Join(whyNot, "; ") + ")"
+		return nil, spec.ReasonNoNode, "no node is eligible (" + strings.Join(whyNot, ", ") + ")"
 	}
 	return p.best(w, fit, sofar), "", ""
 }
@@ -249,28 +249,28 @@ func (p *planner) unfit(w *setPlan, ordinal int, n *state.Node, sofar placed) st
 	pl := w.s.Spec.Placement
 	switch {
 	case n.State != spec.NodeReady:
-		return "it is " + n.State
+		return n.State
 	case n.Cordoned:
-		return "it is cordoned"
+		return "cordoned"
 	case p.factsOf(n.Name).silent:
-		return "it has not answered within the last second"
+		return "no response in the last second"
 	case p.factsOf(n.Name).impaired:
-		return "it does not report its members"
+		return "not reporting its members"
 	}
 	if label := p.v.MissingLabel(w.s, n); label != "" {
-		return "it lacks the label " + label
+		return "missing label " + label
 	}
 	if why := p.againstAffinity(w, ordinal, n, sofar); why != "" {
 		return why
 	}
 	if pl.MaxPerNode > 0 && p.membersOn(w, n.Name, sofar) >= pl.MaxPerNode {
-		return "it has " + strconv.Itoa(pl.MaxPerNode) + " members of this set (maxPerNode)"
+		return "maxPerNode limit of " + strconv.Itoa(pl.MaxPerNode) + " reached"
 	}
 	return p.portConflict(w, ordinal, n)
 }
 
-// best returns the node with the fewest of this set in its spread domain, then on itself, then with the fewest members
-// of all. Among equals it is the first.
+// best returns the node with the fewest members of this set in its spread domain, then on the node itself, then with
+// the fewest members of all sets. The first node wins a tie.
 func (p *planner) best(w *setPlan, fit []*state.Node, sofar placed) *state.Node {
 	label, inDomain := w.s.Spec.Placement.Spread, map[string]int{}
 	if label != "" && label != "node" {
@@ -299,7 +299,7 @@ func (p *planner) load(n *state.Node) int {
 	return p.loads[n.Name] + p.count[n.Name]
 }
 
-// address is the member's own address, or its node's, and its ports.
+// address returns the member's own address, or its node's, and its ports.
 func (p *planner) address(w *setPlan, ordinal int, n *state.Node) (string, map[string]int, bool) {
 	if p.ips == nil {
 		p.indexAddresses()
@@ -328,7 +328,7 @@ func (p *planner) address(w *setPlan, ordinal int, n *state.Node) (string, map[s
 }
 
 // nextPorts returns the ports of m's next start, or nil if they do not change. Automatic ports are kept where they are
-// free. If another member has one of the ports, taken says so.
+// free. If another member has one of the ports, taken describes the conflict.
 func (p *planner) nextPorts(w *setPlan, m *state.Member) (ports map[string]int, taken string) {
 	wanted, ip := p.revisionPorts(w.s, w.s.NextRevision(m)), m.IP
 	same := hasPorts(m, wanted)
@@ -356,14 +356,14 @@ func (p *planner) nextPorts(w *setPlan, m *state.Member) (ports map[string]int, 
 		}
 		at := addrPort(ip, ports[port.Name])
 		if other := p.holder(m, ip, ports[port.Name]); other != nil {
-			return nil, "its revision's port " + port.Name + ", " + at + ", is taken by " + other.NameFrom(m.Namespace)
+			return nil, "port " + port.Name + " (" + at + ") of its revision is in use by " + other.NameFrom(m.Namespace)
 		}
 		p.ports[at] = true
 	}
 	return ports, ""
 }
 
-// hasPorts reports whether m has just these ports.
+// hasPorts reports whether m has exactly these ports.
 func hasPorts(m *state.Member, wanted []spec.Port) bool {
 	return len(wanted) == len(m.Ports) && !slices.ContainsFunc(wanted, func(port spec.Port) bool {
 		return m.Ports[port.Name] == 0 || port.Port != 0 && port.Port != m.Ports[port.Name]
@@ -467,7 +467,7 @@ func (p *planner) freedPorts(ip string) (ports []int) {
 	return ports
 }
 
-// portConflict tells which fixed (or kept) port of an ordinal is taken on a node's address.
+// portConflict describes a fixed (or kept) port of an ordinal that is in use on a node's address, or returns "".
 func (p *planner) portConflict(w *setPlan, ordinal int, n *state.Node) string {
 	if p.modeOf(w, ordinal) != spec.NetworkNode {
 		return ""
@@ -482,7 +482,7 @@ func (p *planner) portConflict(w *setPlan, ordinal int, n *state.Node) string {
 			continue
 		}
 		if p.ports[addrPort(n.HostIP, number)] {
-			return "port " + strconv.Itoa(number) + " of " + n.HostIP + " is taken"
+			return "port " + strconv.Itoa(number) + " on " + n.HostIP + " is in use"
 		}
 		own := &state.Member{Namespace: w.s.Meta.Namespace, Set: w.s.Meta.Name, Ordinal: ordinal}
 		other := p.holder(own, n.HostIP, number)
@@ -493,7 +493,7 @@ func (p *planner) portConflict(w *setPlan, ordinal int, n *state.Node) string {
 			}
 		}
 		if other != nil {
-			return "port " + strconv.Itoa(number) + " of " + n.HostIP + " is taken by " + other.NameFrom(own.Namespace)
+			return "port " + strconv.Itoa(number) + " on " + n.HostIP + " is in use by " + other.NameFrom(own.Namespace)
 		}
 	}
 	return ""

@@ -1,6 +1,6 @@
-// Package plan decides the next commands for each set, and says why it waits. It
-// is pure: the same View, time and facts give the same plan. It can only do what
-// the log allows, so a plan may be shown, thrown away or made twice.
+// Package plan decides the next commands for each set, and explains what a set is waiting for. It is pure: the same
+// View, time and facts give the same plan. Apply checks every command again, so a plan may safely be shown, discarded
+// or computed twice.
 package plan
 
 import (
@@ -10,7 +10,7 @@ import (
 	"supd/supervisor/spec"
 )
 
-// Facts are what the leader knows beside the View.
+// Facts are the information that the leader has besides the View.
 type Facts struct {
 	// NameOthers lets a wait name the sets of other namespaces. It is for readers who may see all namespaces.
 	NameOthers bool
@@ -25,7 +25,7 @@ type Facts struct {
 	// Unconfirmed returns a clause that says why the members that the log shows on a node may not be running, or "". If
 	// it is nil, only Silent is used.
 	Unconfirmed func(node string) string
-	// UID makes a unique id for a new member or volume. Plan takes it as an argument to stay pure.
+	// UID returns a unique ID for a new member or volume. It is passed in to keep planning pure.
 	UID func() string
 	// Since is when this leader began to plan, or resumed after a freeze. Time before that does not count towards a
 	// rollback. Zero counts all time.
@@ -35,12 +35,12 @@ type Facts struct {
 	MayStop func(m *state.Member) Answer
 	// Unreachable returns why a member could not be asked, if that is why its answer is SaidNo, else "". It may be nil.
 	Unreachable func(m *state.Member) string
-	// TrashKeep is how long a directory stays in the trash when its set's definition asks for its deletion. The default
+	// TrashKeep is how long a directory stays in the trash when its set's retention policy deletes it. The default
 	// is DefaultTrashKeep.
 	TrashKeep time.Duration
 }
 
-// DefaultTrashKeep is how long released directories can be taken back unless it is configured.
+// DefaultTrashKeep is how long released directories can be restored, unless configured otherwise.
 const DefaultTrashKeep = 24 * time.Hour
 
 // Plan is what should change next.
@@ -48,9 +48,9 @@ type Plan struct {
 	// Commands to propose, in order. Each may be refused by Apply without harm.
 	Commands []state.Command
 	Waits    []Wait
-	// Asks are the members that are to be asked whether they may be stopped.
+	// Asks are the members whose mayStop probes must run.
 	Asks []Ask
-	// Next is when to plan again if nothing changes; zero: not needed.
+	// Next is when to plan again if nothing changes, or zero if that is not needed.
 	Next time.Time
 }
 

@@ -68,38 +68,38 @@ func (p *planner) startCold(w *setPlan) {
 		p.propose(c)
 		return
 	}
-	if len(w.wanted) == 0 { // it is to be empty
+	if len(w.wanted) == 0 { // the set is scaled to zero
 		return
 	}
-	p.wait(w.s, w.s.Meta.Name, spec.ReasonPositionWaits, "is down, and none of its members has the data that it wrote: if that is lost, have it begin anew (supctl restart %s)", w.named())
+	p.wait(w.s, w.s.Meta.Name, spec.ReasonPositionWaits, "is down, and no member has its data any more. If the data is permanently lost, bootstrap the set from scratch: supctl restart %s", w.named())
 }
 
 // waitPosition adds the wait of a cold start for m.
 func (p *planner) waitPosition(w *setPlan, m *state.Member) {
 	switch n := p.v.Node(m.Node); {
 	case !p.nodeReady(m):
-		state := "gone"
+		state := "no longer in the cluster"
 		if n != nil {
 			state = n.State
 		}
-		p.waitBecause(w.s, m.Name(), spec.ReasonPositionWaits, "all of the set is down, and it may have the newest data: its node %s is %s, so nobody is started", m.Node, state)
+		p.waitBecause(w.s, m.Name(), spec.ReasonPositionWaits, "all members are down, and this one may have the newest data. No member can start while its node %s is %s", m.Node, state)
 	case m.Stopped != nil:
-		p.waitBecause(w.s, m.Name(), spec.ReasonStoppedByUser, "all of the set is down, and it may have the newest data: nobody is started while it is stopped")
+		p.waitBecause(w.s, m.Name(), spec.ReasonStoppedByUser, "all members are down, and this one may have the newest data. No member can start until a user starts this one")
 	case p.draining(m):
-		p.waitBecause(w.s, m.Name(), spec.ReasonPositionWaits, "all of the set is down, and it may have the newest data: its node %s is being drained (supctl node uncordon %s)", m.Node, m.Node)
+		p.waitBecause(w.s, m.Name(), spec.ReasonPositionWaits, "all members are down, and this one may have the newest data, but its node %s is being drained. To end the drain, run: supctl node uncordon %s", m.Node, m.Node)
 	case m.MayRun() && p.unsettled(m):
-		p.waitBecause(w.s, m.Name(), spec.ReasonPositionWaits, "all others of the set are down: waits until its node %s tells whether this one runs", m.Node)
+		p.waitBecause(w.s, m.Name(), spec.ReasonPositionWaits, "all other members are down. Waiting for node %s to report whether this one is running", m.Node)
 	case m.Stopping():
-		p.waitBecause(w.s, m.Name(), spec.ReasonPositionWaits, "all of the set is going down: waits until it has stopped on node %s", m.Node)
+		p.waitBecause(w.s, m.Name(), spec.ReasonPositionWaits, "all members are down or stopping. Waiting for this one to stop on node %s", m.Node)
 	default:
 		reason, message := spec.ReasonPositionWaits, spec.HintsIn(m.Namespace, m.Seen.Message)
 		switch {
 		case m.Seen.Epoch != m.Epoch || message == "":
-			message = "its node runs the position hook"
+			message = "the position hook is running"
 		case m.Seen.Reason == spec.ReasonPositionFailed:
 			reason = m.Seen.Reason
 		}
-		p.waitBecause(w.s, m.Name(), reason, "all of the set is down: the one with the newest data goes first, and this one has not told its position yet (%s)", message)
+		p.waitBecause(w.s, m.Name(), reason, "all members are down, and the one with the newest data must start first. This member has not reported its data position yet (%s)", message)
 	}
 }
 
@@ -129,13 +129,13 @@ func (p *planner) waitBootstrap(w *setPlan) {
 	switch at := since.Add(brokenAfter); {
 	case first != nil:
 		for _, m := range waiting {
-			p.waitOn(w.s, m.Name(), first.Name(), spec.ReasonBootstrapWaits, "waits until %s, which goes first with the newest data, is available (%s)", first.Name(), p.why(w, first))
+			p.waitOn(w.s, m.Name(), first.Name(), spec.ReasonBootstrapWaits, "is waiting for %s, which has the newest data and starts first, to become available (%s)", first.Name(), p.why(w, first))
 		}
 	case len(waiting) < 2:
 	case p.now.Before(at):
 		p.planAgainAt(at)
 	default:
-		p.wait(w.s, w.s.Meta.Name, spec.ReasonNobodyFirst, "has no member that is ready, and none goes first: %s may wait for each other (supctl restart %s begins anew)", names(waiting), w.named())
+		p.wait(w.s, w.s.Meta.Name, spec.ReasonNobodyFirst, "has no ready member, and no member is bootstrapping the set. Members %s may be waiting for each other. To bootstrap again, run: supctl restart %s", names(waiting), w.named())
 	}
 }
 

@@ -8,7 +8,7 @@ import (
 	"supd/supervisor/spec"
 )
 
-// shutdown stops all members, from the highest down, without touching the wish.
+// shutdown stops all members in reverse order, without changing the set's definition.
 func (p *planner) shutdown(w *setPlan) {
 	for i := len(w.members) - 1; i >= 0; i-- {
 		m := w.members[i]
@@ -18,7 +18,7 @@ func (p *planner) shutdown(w *setPlan) {
 		if m.Wish == state.WishRun {
 			p.propose(stop(w.s, m, state.WhyShutdown, 0))
 		}
-		p.wait(w.s, m.Name(), spec.ReasonShutdown, "waits until it has stopped on node %s", m.Node)
+		p.wait(w.s, m.Name(), spec.ReasonShutdown, "is stopping on node %s", m.Node)
 		if w.s.Spec.PodManagementPolicy != spec.Parallel {
 			return
 		}
@@ -50,10 +50,10 @@ func (p *planner) delete(w *setPlan) {
 
 func (p *planner) waitGone(w *setPlan, m *state.Member) {
 	if p.nodeReady(m) {
-		p.wait(w.s, m.Name(), spec.ReasonStopping, "waits until it has stopped on node %s", m.Node)
+		p.wait(w.s, m.Name(), spec.ReasonStopping, "is stopping on node %s", m.Node)
 		return
 	}
-	p.wait(w.s, m.Name(), spec.ReasonNodeLost, "cannot be known to be gone until its node %s answers", m.Node)
+	p.wait(w.s, m.Name(), spec.ReasonNodeLost, "cannot be confirmed as stopped until node %s responds", m.Node)
 }
 
 func stop(s *state.Set, m *state.Member, why state.StopReason, budget int) *state.StopMember {
@@ -80,8 +80,8 @@ func (p *planner) cancelRemovals(w *setPlan) {
 	}
 }
 
-// remove takes unwanted members away: the highest, one at a time, the next when it
-// is fully gone and the rest healthy.
+// remove removes surplus members one at a time, highest first. Each waits until the previous one is completely gone and
+// the rest are healthy.
 func (p *planner) remove(w *setPlan) {
 	for i := len(w.leaving) - 1; i >= 0; i-- {
 		m := w.leaving[i]
@@ -92,9 +92,9 @@ func (p *planner) remove(w *setPlan) {
 		if m.Down() || p.v.Over(w.s, m) {
 			p.propose(p.drop(w, m))
 			if _, hooked := p.v.HookOf(m, spec.HookAfterLeave); hooked {
-				return // the next waits for that
+				return // the next removal waits for the hook
 			}
-			continue // at once, so that no rollout comes between two removals
+			continue // immediately, so that no rollout step runs between two removals
 		}
 		p.waitGone(w, m)
 		if n := p.v.Node(m.Node); n != nil && n.State != spec.NodeLost || !accepted(w.s, m) {
@@ -105,7 +105,7 @@ func (p *planner) remove(w *setPlan) {
 
 func accepted(s *state.Set, m *state.Member) bool { return slices.Contains(s.AcceptLost, m.Name()) }
 
-// acceptsUnplaced reports whether a wanted ordinal without a place is accepted as lost.
+// acceptsUnplaced reports whether a desired ordinal that is not assigned to a node is accepted as lost.
 func (p *planner) acceptsUnplaced(s *state.Set) bool {
 	return slices.ContainsFunc(s.AcceptLost, func(name string) bool {
 		set, o, ok := spec.SplitMember(name)

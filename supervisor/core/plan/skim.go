@@ -7,25 +7,25 @@ import (
 	"supd/supervisor/spec"
 )
 
-// A step in a large set concerns a few members, and all others are in long runs of their like. So a plan leaves out each
-// block that is quiet and lies between two quiet blocks of the same likeness. Whatever asks for the first, the last, any
-// or all members finds the same among the rest. If the plan then acts on a member next to a gap, it might have acted on
-// those in the gap too, and is made again with all.
+// A step in a large set affects a few members, and all others form long runs of equivalent members. So a plan skips each
+// quiet block that is between two quiet blocks of the same class. A search for the first, the last, any or all members
+// gives the same result on the rest. If the plan then acts on a member next to a gap, it might have acted on members in
+// the gap too, so it is recomputed with all members.
 
-// skim remembers the quiet blocks of one set. It holds while the set, the nodes and the Facts stay as they are.
+// skim caches the quiet blocks of one set. It is valid while the set, the nodes and the Facts do not change.
 type skim struct {
 	quiet map[int]quietBlock // by Block.First
-	// trials: the last plan asked whether members are proven, so those that are not yet cannot be left out.
+	// trials means that the last plan checked whether members are proven, so unproven ones cannot be skipped.
 	trials bool
 }
 
-// quietBlock is a full block whose members are alike, and of which the last plan that saw it had nothing to say.
+// quietBlock is a full block whose members are of one class, and for which the last plan had no command or wait.
 type quietBlock struct {
 	block *state.Block
 	like  likeness
 }
 
-// likeness is all by which a plan tells quiet members apart. It is zero for a member that must be looked at.
+// likeness holds every property that the planner uses to compare quiet members. It is zero for one that needs attention.
 type likeness struct {
 	wish                         state.Wish
 	revision, next, role         string
@@ -33,13 +33,13 @@ type likeness struct {
 	hasData, unproven            bool
 }
 
-// gap is a run of ordinals that a plan leaves out, up to but without end.
+// gap is a range of ordinals that a plan skips. end is exclusive.
 type gap struct {
 	first, end int
 	like       likeness
 }
 
-// maySkim reports whether a set is large enough for gaps, and is in no state in which every single member counts.
+// maySkim reports whether a set is large enough for gaps, and is not in a state in which every member matters.
 func (p *planner) maySkim(s *state.Set) bool {
 	place := s.Spec.Placement
 	return len(p.v.Blocks(s.Meta.Namespace, s.Meta.Name)) >= 3 && p.v.Cluster.Frozen == nil && s.Paused == nil &&
@@ -69,10 +69,10 @@ func (k *skim) abridge(blocks []*state.Block) (members []*state.Member, gaps []g
 	return members, gaps
 }
 
-// forget makes the next plan look at an ordinal's block.
+// forget makes the next plan examine an ordinal's block.
 func (k *skim) forget(ordinal int) { delete(k.quiet, state.FirstOfBlock(ordinal)) }
 
-// skimSet is set for a Memory. It reports false if it has left out too much: the whole plan is void then, and k is empty.
+// skimSet is planner.set for a Memory. It returns false if it skipped too much. The whole plan is then invalid, and k is reset.
 func (p *planner) skimSet(s *state.Set, k *skim) bool {
 	before, blocks := p.out, p.v.Blocks(s.Meta.Namespace, s.Meta.Name)
 	members, gaps := k.abridge(blocks)
@@ -114,7 +114,7 @@ func touchedOrdinals(s *state.Set, commands []state.Command, waits []Wait) map[i
 	return touched
 }
 
-// lookAt returns b with its likeness, or zero if its members differ or need attention.
+// lookAt returns b with its class, or zero if its members differ or need attention.
 func (p *planner) lookAt(w *setPlan, b *state.Block) quietBlock {
 	members := b.Members()
 	like := p.likenessOf(w, members[0])
@@ -143,8 +143,8 @@ func (p *planner) likenessOf(w *setPlan, m *state.Member) likeness {
 	return like
 }
 
-// isQuiet reports whether m needs nothing until its turn comes, however much time passes: it serves, or it has its place
-// and was never started, or it is down as all are to be.
+// isQuiet reports whether m needs nothing until its turn, however much time passes: it is available, or it is assigned
+// and was never started, or it is down because the whole set is stopped.
 func (p *planner) isQuiet(w *setPlan, m *state.Member) bool {
 	n := p.v.Node(m.Node)
 	if n == nil || n.State != spec.NodeReady || n.Draining || p.factsOf(m.Node) != (nodeFacts{}) ||

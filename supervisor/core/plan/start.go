@@ -33,10 +33,10 @@ func (p *planner) repair(w *setPlan) {
 		case cold: // startCold has added its wait
 		case afterStop: // the member that is stopping has a wait
 		case hold:
-			p.wait(w.s, m.Name(), spec.ReasonRecreate, "starts when all members have stopped")
-		case p.draining(m): // drain says what becomes of it
+			p.wait(w.s, m.Name(), spec.ReasonRecreate, "will start once all members have stopped")
+		case p.draining(m): // drain handles it
 		case !p.nodeReady(m):
-			p.wait(w.s, m.Name(), spec.ReasonNodeLost, "waits for its node %s, where its place is, to answer again", m.Node)
+			p.wait(w.s, m.Name(), spec.ReasonNodeLost, "is waiting for its node %s to become reachable again", m.Node)
 		default:
 			p.start(w, m)
 		}
@@ -91,7 +91,7 @@ func (p *planner) start(w *setPlan, m *state.Member) {
 // startOf returns the command that starts m. If m cannot start, it adds a wait and returns nil.
 func (p *planner) startOf(w *setPlan, m *state.Member) *state.StartMember {
 	if revision, why := p.unbound(w, m); why != "" {
-		p.wait(w.s, m.Name(), spec.ReasonVolumeDropped, "is not started with revision %s: %s", revision, why)
+		p.wait(w.s, m.Name(), spec.ReasonVolumeDropped, "cannot be started with revision %s: %s", revision, why)
 		return nil
 	}
 	if p.lacksAddress(w, m) {
@@ -121,7 +121,7 @@ func (p *planner) unbound(w *setPlan, m *state.Member) (revision, why string) {
 	if name == "" {
 		return "", ""
 	}
-	return spec.RevisionName(m.Set, w.s.NextRevision(m)), "that needs the directory " + name + ", which was dropped from the definition and is " + cmp.Or(phase, "gone")
+	return spec.RevisionName(m.Set, w.s.NextRevision(m)), "the revision needs volume " + name + ", which was removed from the definition and is now " + cmp.Or(phase, "deleted")
 }
 
 // bootstraps reports whether m's start is the one that forms the set. No other member may be running, and m must be the
@@ -158,7 +158,7 @@ func (p *planner) startNew(w *setPlan) {
 			if ordered && p.volumesApart(w.s, o) == nil {
 				return // reserve has added its wait
 			}
-			continue // or it waits for an operator's choice, which holds up nobody else
+			continue // or it waits for an operator's choice, which does not block other members
 		}
 		if m.Epoch != 0 || m.Wish != state.WishReserved {
 			continue
@@ -169,24 +169,24 @@ func (p *planner) startNew(w *setPlan) {
 		}
 		if ordered {
 			if lower := p.waitsForLower(w, o); lower != nil {
-				p.waitOn(w.s, m.Name(), lower.Name(), spec.ReasonOrder, "waits until %s is %s (%s)", lower.Name(), gateWord(w.s), p.why(w, lower))
+				p.waitOn(w.s, m.Name(), lower.Name(), spec.ReasonOrder, "is waiting for %s to %s (%s)", lower.Name(), gateWord(w.s), p.why(w, lower))
 				return
 			}
 		}
 		switch {
 		case m.Stopped != nil:
 			p.waitStarted(w, m)
-		case w.moving[o]: // moveReservations has proposed another place, or added a wait
+		case w.moving[o]: // moveReservations has proposed another node, or added a wait
 		case !p.nodeReady(m):
-			p.wait(w.s, m.Name(), spec.ReasonNodeLost, "waits for its node %s to answer again", m.Node)
+			p.wait(w.s, m.Name(), spec.ReasonNodeLost, "is waiting for its node %s to become reachable again", m.Node)
 		case p.draining(m):
-			p.wait(w.s, m.Name(), spec.ReasonDrained, "is not started on its node %s, which is being drained (supctl node uncordon %s)", m.Node, m.Node)
+			p.wait(w.s, m.Name(), spec.ReasonDrained, "cannot start while node %s is being drained. To end the drain, run: supctl node uncordon %s", m.Node, m.Node)
 		case p.silent(m): // a start ties it to its node, which may be dead
-			p.waitBecause(w.s, m.Name(), spec.ReasonNodeSilent, "its node %s has not answered within the last second", m.Node)
+			p.waitBecause(w.s, m.Name(), spec.ReasonNodeSilent, "its node %s has not responded in the last second", m.Node)
 		case p.unsettled(m) || p.factsOf(m.Node).impaired: // the node may never be able to start it
-			p.wait(w.s, m.Name(), spec.ReasonNotReported, "waits until its node %s has reported its members", m.Node)
+			p.wait(w.s, m.Name(), spec.ReasonNotReported, "is waiting for node %s to report its members", m.Node)
 		case isGone(w.s, o):
-			p.wait(w.s, m.Name(), spec.ReasonAfterLeaveWaits, "waits until the afterLeave hook for its earlier life has run")
+			p.wait(w.s, m.Name(), spec.ReasonAfterLeaveWaits, "is waiting for the afterLeave hook from its earlier removal to succeed")
 		case len(p.v.FoundFor(w.s, o)) > 0:
 			p.wait(w.s, m.Name(), spec.VolumeFound, "%s", foundMessage(p.v.FoundFor(w.s, o)))
 		case p.v.AbandonedVolume(w.s, m) != "": // moveReservations has proposed a new volume, or added a wait
@@ -211,9 +211,9 @@ func (p *planner) passedOver(w *setPlan, m *state.Member) bool {
 
 func gateWord(s *state.Set) string {
 	if s.Spec.PodManagementPolicy == spec.OrderedStarted {
-		return "started"
+		return "start"
 	}
-	return "available"
+	return "become available"
 }
 
 // waitsForLower returns the lowest member below ordinal that the policy waits for, or nil.

@@ -25,7 +25,7 @@ func (p *planner) stopSet(w *setPlan) {
 		case asked.Accepts(m): // it stops when its node is back, and the others go ahead
 			p.waitGone(w, m)
 		default:
-			p.waitOn(w.s, m.Name(), m.Name(), spec.ReasonStopBlocked, "cannot be known to have stopped until its node %s answers", m.Node)
+			p.waitOn(w.s, m.Name(), m.Name(), spec.ReasonStopBlocked, "cannot be confirmed as stopped until node %s responds", m.Node)
 			return
 		}
 	}
@@ -42,7 +42,7 @@ func (p *planner) stopAwaitsConsent(w *setPlan) bool {
 	return !p.mayDisruptAll(w, highestFirst, stopWholeSet)
 }
 
-// stopMember proposes the next stop of a single member that an operator has asked for, and reports whether it did.
+// stopMember proposes the next stop of a single member that an operator has requested, and reports whether it did.
 func (p *planner) stopMember(w *setPlan) bool {
 	for _, m := range slices.Backward(w.members) {
 		if m.Stopped == nil || m.Wish != state.WishRun {
@@ -63,8 +63,8 @@ func (p *planner) waitStarted(w *setPlan, m *state.Member) {
 	p.wait(w.s, m.Name(), spec.ReasonStoppedByUser, "is %s", m.Stopped.Sentence(m.Namespace))
 }
 
-// lastIsStopping reports whether a set was started again while the last of its members is still on its way down. The
-// others wait for that one: beside it, none would bootstrap.
+// lastIsStopping reports whether a set was started again while its last member is still stopping. The others wait for
+// that member, because none would bootstrap while it runs.
 func (p *planner) lastIsStopping(w *setPlan) bool {
 	stopping := false
 	for _, m := range w.members {

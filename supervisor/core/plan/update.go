@@ -11,9 +11,8 @@ import (
 	"supd/supervisor/spec"
 )
 
-// brokenAfter is how long a member that once was well must have been unavailable
-// before a rollout may replace it outside the budget: it serves nobody, and only the
-// new revision may mend it.
+// brokenAfter is how long a previously healthy member must be unavailable before a rollout may replace it outside the
+// budget. Such a member serves no clients, and the new revision may be the only fix.
 const brokenAfter = 10 * time.Second
 
 // update restarts members that run an old revision or were asked to restart. It goes from the highest down, within the
@@ -31,7 +30,7 @@ func (p *planner) update(w *setPlan) {
 		return
 	}
 	if w.s.Paused != nil {
-		p.waitBecause(w.s, w.s.Meta.Name, spec.ReasonPaused, "its rollout is paused %s: %s go on when it is resumed (supctl rollout resume %s)",
+		p.waitBecause(w.s, w.s.Meta.Name, spec.ReasonPaused, "the rollout is paused %s, with %s still to be updated. To resume it, run: supctl rollout resume %s",
 			w.s.Paused.Sentence(), names(due), w.named())
 		return
 	}
@@ -175,23 +174,23 @@ func (p *planner) onTrial(w *setPlan, m *state.Member) bool {
 // firstDown returns the first member that uses up the budget, if any, and a clause that says why.
 func (p *planner) firstDown(w *setPlan) (name, why string) {
 	if w.placing {
-		return "", "new members get their places first"
+		return "", "new members must be assigned to nodes first"
 	}
 	for _, m := range w.members {
 		if m == w.going {
-			return m.Name(), m.Name() + ": it is being removed"
+			return m.Name(), m.Name() + ": the member is being removed"
 		}
 		if w.down[m.Ordinal] {
 			return m.Name(), p.why(w, m)
 		}
 	}
-	return "", "none is"
+	return "", "no member is currently unavailable"
 }
 
-// describeBudget says in words when one more member may be taken down.
+// describeBudget returns the condition under which one more member may be stopped.
 func describeBudget(budget int) string {
 	if budget == 1 {
-		return "all others are available"
+		return "all other members are available"
 	}
 	return fmt.Sprintf("fewer than %d members are unavailable", budget)
 }

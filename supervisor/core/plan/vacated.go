@@ -10,7 +10,7 @@ import (
 )
 
 // waitsForVacated reports whether m must not start yet because another set listened on one of its ports a moment
-// ago, and notes the wait. That set's clients would write into m. ports are those of the start; nil: m's own.
+// ago, and adds the wait. That set's clients would write to m. ports are the ports of the start, or nil for m's own.
 func (p *planner) waitsForVacated(w *setPlan, m *state.Member, ports map[string]int) bool {
 	if ports == nil {
 		ports = m.Ports
@@ -22,7 +22,7 @@ func (p *planner) waitsForVacated(w *setPlan, m *state.Member, ports map[string]
 		}
 		for _, port := range slices.Sorted(maps.Values(ports)) {
 			if slices.Contains(v.Ports, port) {
-				p.wait(w.s, m.Name(), spec.ReasonPortTaken, "starts when %s has been free for %s: clients of set %s may still go there",
+				p.wait(w.s, m.Name(), spec.ReasonPortTaken, "will start once %s has been free for %s, because clients of set %s may still connect to it",
 					addrPort(ip, port), state.AddressRest, v.Set)
 				p.planAgainAt(v.Until())
 				return true

@@ -9,7 +9,7 @@ import (
 	"supd/supervisor/spec"
 )
 
-// Author is the kind of caller that asks for a change.
+// Author is the kind of caller that requests a change.
 type Author int
 
 // The authors.
@@ -19,7 +19,7 @@ const (
 	Admin                  // of the cluster
 )
 
-// Of returns the rules that hold in a namespace, or nil. See state.View.Rules.
+// Of returns the rules that apply in a namespace, or nil. See state.View.Rules.
 func Of(v *state.View, ns string, limited bool) *Rules {
 	s := v.Rules(ns, limited)
 	if s == nil {
@@ -91,10 +91,10 @@ func admitSet(before, v *state.View, s *state.Set, by Author, t spec.Template) e
 	}
 	problems := append(r.Check(&s.Spec, t), r.CheckShare(&s.Spec, t)...)
 	if s.Spec.Isolation == spec.IsolationHost && !r.Privileged {
-		problems = append(problems, spec.Problem{Path: "spec.isolation", Message: "the set would see other members, which only rule privileged allows"})
+		problems = append(problems, spec.Problem{Path: "spec.isolation", Message: "isolation Host lets the set see other members, which requires a privileged namespace"})
 	}
 	if OnHostNetwork(v, s) && !hadHostNetwork(before, v, s) {
-		problems = append(problems, spec.Problem{Path: "spec.network.mode", Message: "the set shares the nodes' network, and " + Allows("hostNetwork", "mode Pool only")})
+		problems = append(problems, spec.Problem{Path: "spec.network.mode", Message: "the set uses the host network, but the namespace allows only network mode Pool because its hostNetwork rule is not set"})
 	}
 	if len(problems) > 0 {
 		return r.Refusal(s.Meta.Name, problems)
@@ -102,14 +102,14 @@ func admitSet(before, v *state.View, s *state.Set, by Author, t spec.Template) e
 	own := r.OwnUser()
 	for other := range v.Sets("") {
 		if ns := other.Meta.Namespace; ns != r.Namespace && spec.NamespaceUser(ns) == own {
-			return notAllowed("cannot use namespace %s: its own user, %s, is by chance another namespace's too; ask an admin for a namespace of another name", r.Namespace, own)
+			return notAllowed("cannot use namespace %s: its user ID %s happens to collide with that of another namespace. Ask an admin for a namespace with a different name", r.Namespace, own)
 		}
 	}
 	// Members of older revisions run the newest mayStop probe, and a partition starts more of them.
 	return MayEnter(v, v.Set(r.Namespace, s.Meta.Name), by)
 }
 
-// OnHostNetwork reports whether a set shares the nodes' network, and a limited account could not ask for that.
+// OnHostNetwork reports whether a set shares the nodes' network although a limited account could not request that.
 func OnHostNetwork(v *state.View, s *state.Set) bool {
 	r := v.Rules(s.Meta.Namespace, true)
 	return r != nil && !r.Privileged && !r.HostNetwork && v.Cluster.Pool.IPv4 != "" && s.Spec.Network.Mode != spec.NetworkPool
@@ -136,7 +136,7 @@ func MayEnter(v *state.View, s *state.Set, by Author) error {
 		return nil
 	}
 	if why := Beyond(v, s); why != "" {
-		return notAllowed("a limited account cannot enter or change statefulset %s, which has more than namespace %s allows: %s; an admin of the cluster can change the set or the rules (supctl describe namespace %[2]s)",
+		return notAllowed("a limited account cannot change or run commands in statefulset %s, because the set violates the rules of namespace %s: %s. A cluster admin can change the set or the rules (supctl describe namespace %[2]s)",
 			s.Meta.Name, s.Meta.Namespace, why)
 	}
 	return nil
@@ -162,7 +162,7 @@ func (r Rules) Refusal(set string, problems []spec.Problem) *spec.Error {
 	for _, p := range problems {
 		messages, details = append(messages, p.Message), append(details, p.String())
 	}
-	e := notAllowed("namespace %s does not allow statefulset %s: %s; %s", r.Namespace, set, strings.Join(messages, "; "), r.WhoChanges())
+	e := notAllowed("statefulset %s is not allowed in namespace %s: %s. A cluster admin can change the rules (supctl describe namespace %[2]s)", set, r.Namespace, strings.Join(messages, ". Also, "))
 	e.Details = details
 	return e
 }
@@ -200,7 +200,7 @@ func admitHostMounts(v *state.View, c *state.PutSet, by Author) error {
 	for _, e := range c.Template.Execs() {
 		for _, m := range e.Mounts {
 			if m.HostPath != "" && !slices.Contains(has, m) {
-				return notAllowed("statefulset %s mounts the hostPath %s: an admin of the cluster must apply it, or allow the path by rule hostPaths of namespace %s (supctl explain namespace.spec)",
+				return notAllowed("statefulset %s mounts hostPath %s. A cluster admin must either apply the set or add the path to the hostPaths rule of namespace %s (supctl explain namespace.spec)",
 					c.Name, m.HostPath, c.Namespace)
 			}
 		}

@@ -38,7 +38,7 @@ func (r Rules) Check(set *spec.StatefulSetSpec, t spec.Template) []spec.Problem 
 		}
 		for _, user := range p.MountUsers {
 			if !c.AllowsUser(user) {
-				c.bad("mountUsers", "opens its directories to user "+user, c.allowedIDs("users", c.Users))
+				c.bad("mountUsers", "gives user "+user+" access to its directories", c.allowedIDs("users", c.Users))
 			}
 		}
 	}
@@ -50,29 +50,33 @@ func (r Rules) CheckShare(set *spec.StatefulSetSpec, t spec.Template) []spec.Pro
 	c := &checker{Rules: r, at: "spec.placement", what: "the set"}
 	for _, key := range slices.Sorted(maps.Keys(r.NodeSelector)) {
 		if value, ok := set.Placement.NodeSelector[key]; ok && value != r.NodeSelector[key] {
-			c.bad("nodeSelector", "asks for nodes with "+key+"="+value, Allows("nodeSelector", key+"="+r.NodeSelector[key]))
+			c.bad("nodeSelector", "selects nodes with "+key+"="+value, Allows("nodeSelector", key+"="+r.NodeSelector[key]))
 		}
 	}
 	for i, vol := range set.Volumes {
 		c.at, c.what = fmt.Sprintf("spec.volumes[%d]", i), "volume "+vol.Name
 		if n, err := vol.Size.Bytes(); r.Quota.Storage != "" && (err != nil || n == 0) {
-			c.bad("size", "has no size", Allows("quota.storage", string(r.Quota.Storage)+" in all"))
+			c.bad("size", "has no size", requiredByQuota("storage", string(r.Quota.Storage)))
 		}
 	}
 	for i, p := range t.Processes {
 		c.at, c.what = fmt.Sprintf("spec.processes[%d]", i), "process "+p.Name
 		l := cmp.Or(p.Limits, &spec.Limits{})
 		if r.Quota.CPU != "" && l.CPU == "" {
-			c.bad("limits.cpu", "has no limit of cpu", Allows("quota.cpu", r.Quota.CPU+" in all"))
+			c.bad("limits.cpu", "has no CPU limit", requiredByQuota("cpu", r.Quota.CPU))
 		}
 		if r.Quota.Memory != "" && l.Memory == "" {
-			c.bad("limits.memory", "has no limit of memory", Allows("quota.memory", string(r.Quota.Memory)+" in all"))
+			c.bad("limits.memory", "has no memory limit", requiredByQuota("memory", string(r.Quota.Memory)))
 		}
 	}
 	return c.problems
 }
 
-// checker collects problems. at is the path of the part that is being checked, and what its name for people.
+func requiredByQuota(resource, limit string) string {
+	return "one is required because the namespace sets quota." + resource + " to " + limit
+}
+
+// checker collects problems. at is the path of the part that is being checked, and what is its name in messages.
 type checker struct {
 	Rules
 	at, what string
@@ -80,30 +84,30 @@ type checker struct {
 }
 
 func (c *checker) bad(field, does, rule string) {
-	c.problems = append(c.problems, spec.Problem{Path: c.at + "." + field, Message: c.what + " " + does + ", and " + rule})
+	c.problems = append(c.problems, spec.Problem{Path: c.at + "." + field, Message: c.what + " " + does + ", but " + rule})
 }
 
 func (c *checker) allowedIDs(rule string, ids []string) string {
-	return Allows(rule, append(slices.Clone(ids), c.OwnUser()+" (the namespace's own)")...)
+	return Allows(rule, append(slices.Clone(ids), c.OwnUser()+" (the namespace's own ID)")...)
 }
 
 func (c *checker) owner(owner string) {
 	user, group, _ := strings.Cut(owner, ":")
 	if user != "" && !c.AllowsUser(user) {
-		c.bad("owner", "belongs to user "+user, c.allowedIDs("users", c.Users))
+		c.bad("owner", "is owned by user "+user, c.allowedIDs("users", c.Users))
 	}
 	c.group("owner", group)
 }
 
 func (c *checker) group(field, group string) {
 	if group != "" && !c.AllowsGroup(group) {
-		c.bad(field, "has group "+group, c.allowedIDs("groups", c.Groups)+"; a definition that names no group, and no fsGroup, gets the namespace's own")
+		c.bad(field, "uses group "+group, c.allowedIDs("groups", c.Groups)+". To use the namespace's own group, omit group and fsGroup")
 	}
 }
 
 func (c *checker) exec(e spec.Exec, p spec.Privileges) {
 	if !c.AllowsUser(e.User) {
-		c.bad("user", "runs as "+cmp.Or(e.User, "root"), c.allowedIDs("users", c.Users))
+		c.bad("user", "runs as user "+cmp.Or(e.User, "root"), c.allowedIDs("users", c.Users))
 	}
 	c.group("group", e.Group)
 	for _, g := range e.SupplementaryGroups {
@@ -119,11 +123,11 @@ func (c *checker) exec(e spec.Exec, p spec.Privileges) {
 	}
 	names, _ := p.CapabilityList()
 	for _, name := range names {
-		c.capability("capabilities", "has capability ", name)
+		c.capability("capabilities", "requests capability ", name)
 	}
-	// With files of its own over /etc, any setuid program of the host makes the member root.
+	// If a member mounts its own files over /etc, any setuid program on the host can make it root.
 	if p.NoNewPrivs != nil && !*p.NoNewPrivs && !c.AllowsUser("root") {
-		c.bad("noNewPrivileges", "can become root by setuid programs", c.allowedIDs("users", c.Users))
+		c.bad("noNewPrivileges", "can become root through setuid programs", c.allowedIDs("users", c.Users))
 	}
 }
 
@@ -149,15 +153,15 @@ var rlimitNeeds = map[string]string{
 	"msgqueue": "SYS_RESOURCE", "nproc": "SYS_RESOURCE", "sigpending": "SYS_RESOURCE",
 }
 
-// defaultIOWeight is the share of a process that asks for none.
+// defaultIOWeight is the I/O weight of a process that specifies none.
 const defaultIOWeight = 100
 
-// limits checks what the keeper sets with root's rights.
+// limits checks the settings that the keeper applies with root privileges.
 func (c *checker) limits(l *spec.Limits) {
 	if l == nil {
 		return
 	}
-	const ahead = "is put ahead of others, which takes "
+	const ahead = "requests priority over other processes, which requires capability "
 	if l.Nice != nil && *l.Nice < 0 {
 		c.capability("limits.nice", ahead, "SYS_NICE")
 	}
@@ -169,7 +173,7 @@ func (c *checker) limits(l *spec.Limits) {
 	}
 	for _, name := range slices.Sorted(maps.Keys(l.Rlimits)) {
 		if needs := rlimitNeeds[name]; needs != "" {
-			c.capability("limits.rlimits."+name, "replaces the host's limit, which takes ", needs)
+			c.capability("limits.rlimits."+name, "overrides the host's "+name+" limit, which requires capability ", needs)
 		}
 	}
 }
@@ -181,7 +185,7 @@ var ownHosts = []string{"", "localhost", "127.0.0.1", "::1", "${member.ip}", "${
 func (c *checker) requests(p spec.Process) {
 	check := func(field, host string) {
 		if !slices.Contains(ownHosts, host) && !slices.Contains(c.ProbeHosts, host) {
-			c.bad(field, "has supd connect to "+host, Allows("probeHosts", append(slices.Clone(c.ProbeHosts), "the member itself")...))
+			c.bad(field, "has a probe or hook that connects to "+host, Allows("probeHosts", append(slices.Clone(c.ProbeHosts), "the member itself")...))
 		}
 	}
 	for _, k := range p.Probes() {

@@ -19,7 +19,7 @@ func NetworkMode(v *state.View, in *spec.StatefulSet, by Author) string {
 }
 
 // hadHostNetwork reports whether the set s shared the nodes' network before the entry, also as a deleted definition that
-// the entry brings back. Such a set keeps its network, because peers and clients go by its addresses.
+// the entry restores. Such a set keeps its network, because peers and clients rely on its addresses.
 func hadHostNetwork(before, v *state.View, s *state.Set) bool {
 	old := before.Set(s.Meta.Namespace, s.Meta.Name)
 	if old == nil && s.Meta.UID != "" {

@@ -15,8 +15,8 @@ const (
 	defaultDefinitions = "32Mi"
 )
 
-// DefaultQuota returns the bounds for what the quota of a namespace leaves out. They hold for limited accounts, and
-// for all callers in a namespace with rules that is not privileged. Otherwise there are none.
+// DefaultQuota returns the defaults for the limits that a namespace's quota omits. They apply to limited accounts, and
+// to all callers in a namespace with rules that is not privileged. Otherwise there are none.
 func DefaultQuota(v *state.View, ns string, by Author) spec.Quota {
 	if n := v.Namespace(ns); by != Limited && (n == nil || n.Spec.Privileged) {
 		return spec.Quota{}

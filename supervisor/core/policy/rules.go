@@ -1,5 +1,5 @@
-// Package policy decides what the rules of a namespace allow. It is pure. The leader asks it before a definition enters
-// the log, and a node again before it starts a member. Apply never does, so a later version may check more.
+// Package policy decides what the rules of a namespace allow. It is pure. The leader checks before a definition enters
+// the log, and a node checks again before it starts a member. Apply never does, so a later version may check more.
 package policy
 
 import (
@@ -51,19 +51,22 @@ func (r Rules) allowsFile(file string) bool {
 	return Below(file, r.HostPaths...) || Below(path.Dir(path.Dir(path.Clean(file))), r.Secrets())
 }
 
-// Below reports whether an absolute path is one of dirs or lies in one. It follows no links.
+// Below reports whether an absolute path is one of dirs or is inside one. It does not follow symbolic links.
 func Below(p string, dirs ...string) bool {
 	return slices.ContainsFunc(dirs, func(dir string) bool {
 		return strings.HasPrefix(path.Clean(p)+"/", strings.TrimSuffix(path.Clean(dir), "/")+"/")
 	})
 }
 
-// WhoChanges ends a refusal: who can change the rules, and where to see them.
+// WhoChanges returns the last clause of a refusal: who can change the rules, and where to see them.
 func (r Rules) WhoChanges() string {
-	return fmt.Sprintf("an admin of the cluster can change the rules (supctl describe namespace %s)", r.Namespace)
+	return fmt.Sprintf("a cluster admin can change the rules (supctl describe namespace %s)", r.Namespace)
 }
 
-// Allows says what a rule allows, for a refusal.
+// Allows describes what a rule allows, for a refusal.
 func Allows(rule string, allowed ...string) string {
-	return "rule " + rule + " allows " + cmp.Or(strings.Join(allowed, ", "), "none")
+	if len(allowed) == 0 {
+		return "the namespace's " + rule + " rule allows none"
+	}
+	return "the namespace's " + rule + " rule allows only " + strings.Join(allowed, ", ")
 }

@@ -8,8 +8,8 @@ import (
 	"supd/supervisor/spec"
 )
 
-// Users chooses the user of those processes of a definition that name none. A set keeps the user that it has,
-// whatever the rules are by now: its data belongs to that user.
+// Users chooses the user for processes whose definition specifies none. A set keeps its current user even if the rules
+// have changed, because that user owns its data.
 type Users struct {
 	// Default is the namespace's own user, or "" for the daemon's.
 	Default string
@@ -49,8 +49,8 @@ func (u Users) BuiltIn(p *spec.ProgramSpec) *spec.ProgramSpec {
 	return p
 }
 
-// ResolveOwnName replaces the name of the namespace's own user with its number, in place. No host knows that name. It
-// changes nothing where the name may mean an account of the hosts.
+// ResolveOwnName replaces the name of the namespace's own user with its number, in place, because no host can resolve
+// that name. It changes nothing if the name may refer to an account on the hosts.
 func (u Users) ResolveOwnName(set *spec.StatefulSetSpec) {
 	if u.rules == nil {
 		return
