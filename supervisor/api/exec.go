@@ -2,29 +2,30 @@ package api
 
 import "supd/supervisor/sys/argv"
 
-// ExecProtocol is what a connection is upgraded to for a command in a member.
+// ExecProtocol is the protocol that a connection is upgraded to in order to run a command in a member.
 const ExecProtocol = "supd-exec/1"
 
-// ReasonNotExecuted and ReasonNoCommand: the command could not be executed, or there is none of that name.
+// Reasons of exec errors: the command could not be executed (ReasonNotExecuted) or was not found (ReasonNoCommand).
 const (
 	ReasonNotExecuted = "NotExecuted"
 	ReasonNoCommand   = "NoCommand"
 )
 
-// ExecOptions say what is run in a member, and how. They are the body of POST .../exec.
+// ExecOptions describe the command to run in a member. They are the body of POST .../exec.
 type ExecOptions struct {
-	Process string    `json:"process,omitempty"` // whose user, view and environment; "": the main one
+	Process string    `json:"process,omitempty"` // provides the user, file system view and environment (default: the main process)
 	Command argv.List `json:"command"`
-	// Copy: Command are arguments of the keeper's own binary, which packs or unpacks files.
+	// Copy passes Command as arguments to the keeper's own binary, which packs or unpacks files.
 	Copy  bool   `json:"copy,omitempty"`
-	Stdin bool   `json:"stdin,omitempty"` // else it reads nothing
-	TTY   bool   `json:"tty,omitempty"`   // output and errors are one stream then
-	Term  string `json:"term,omitempty"`  // TERM, with TTY
+	Stdin bool   `json:"stdin,omitempty"` // if false, the command gets no input
+	TTY   bool   `json:"tty,omitempty"`   // allocate a terminal, which merges stdout and stderr
+	Term  string `json:"term,omitempty"`  // the value of TERM, used with TTY
 	Rows  uint16 `json:"rows,omitempty"`
 	Cols  uint16 `json:"cols,omitempty"`
 }
 
-// ExecResult is how a command in a member ended. Code is -1 if a signal ended it; Message says why it was made to end.
+// ExecResult describes how a command exited. Code is -1 if a signal killed it. If supd terminated the command, Message
+// gives the reason.
 type ExecResult struct {
 	Code    int    `json:"code"`
 	Signal  string `json:"signal,omitempty"`

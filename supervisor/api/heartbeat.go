@@ -6,44 +6,42 @@ import (
 	"supd/supervisor/spec"
 )
 
-// Heartbeat is what an agent sends its leader every heartbeat interval
+// Heartbeat is the message that an agent sends to the leader every heartbeat interval
 // (POST /v1/internal/heartbeat).
 type Heartbeat struct {
 	Node string `json:"node"`
 	ID   string `json:"id"`
 	Run  string `json:"run"`
-	// Leaving: supd stops on purpose and is soon back; suspicion is suspended
-	// until the lease ends.
+	// Leaving means that supd is stopping deliberately and will be back soon. The node is not marked Suspect until its
+	// lease expires.
 	Leaving bool `json:"leaving,omitempty"`
-	// Index is what the node has applied.
+	// Index is the last log index that the node has applied.
 	Index uint64 `json:"index,omitempty"`
-	// Seed: it holds the cluster's secret, as voters must.
+	// Seed means that the node holds the cluster secret, as every voter must.
 	Seed bool `json:"seed,omitempty"`
-	// Unsettled: the agent has just started and has not yet checked its members, or reported those that ended
-	// meanwhile.
+	// Unsettled means that the agent has just started and has not yet checked its members or reported those that exited
+	// while it was down.
 	Unsettled bool `json:"unsettled,omitempty"`
-	// NoKeeper is how long the node's keeper has not answered, or 0. Only the keeper knows what runs on the node. An
-	// older version does not send it.
+	// NoKeeper is how long the node's keeper has been unresponsive, or 0. Only the keeper can report which members are
+	// running. Older versions do not send it.
 	NoKeeper time.Duration `json:"noKeeper,omitempty"`
-	// Digests are those of the node's state at the latest indexes where all nodes compare, newest last.
+	// Digests are hashes of the node's state at the latest indexes at which all nodes compare states, newest last.
 	Digests []spec.Digest `json:"digests,omitempty"`
-	// Granted is the longest lease that the node was granted and that has not ended yet. An older version does not send
-	// it.
+	// Granted is the longest unexpired lease that the node has been granted. Older versions do not send it.
 	Granted time.Duration `json:"granted,omitempty"`
 }
 
-// HeartbeatAnswer renews the node's lease, counted by the node from when it sent
-// the heartbeat.
+// HeartbeatAnswer renews the node's lease. The node counts the lease from the time it sent the heartbeat.
 type HeartbeatAnswer struct {
 	Leader string        `json:"leader"`
 	Term   uint64        `json:"term"`
 	Index  uint64        `json:"index"` // the leader's applied index
 	Lease  time.Duration `json:"lease"`
-	// Seed: the node lacks the cluster's secret, and is to fetch it.
+	// Seed means that the node lacks the cluster secret and must fetch it.
 	Seed bool `json:"seed,omitempty"`
-	// State is the result of comparing the node's digests with the others'; zero before the first comparison.
+	// State is the result of comparing the node's digests with those of other nodes. It is zero before the first comparison.
 	State spec.StateCheck `json:"state,omitzero"`
-	// Unreachable lists the members whose mayStop question got no answer.
+	// Unreachable lists the members whose mayStop check got no response.
 	Unreachable []Unreachable `json:"mute,omitempty"`
 	// Doubts lists the nodes whose members' state the leader cannot confirm.
 	Doubts []Doubt `json:"doubts,omitempty"`
@@ -51,18 +49,18 @@ type HeartbeatAnswer struct {
 	Moves []Move `json:"moves,omitempty"`
 }
 
-// Doubt names a node whose members' state in the log has not been confirmed since a time.
+// Doubt identifies a node that has not confirmed the recorded state of its members since a given time.
 type Doubt struct {
 	Node   string    `json:"node"`
-	Reason string    `json:"reason"` // as package known has them
-	Since  time.Time `json:"since"`  // the cluster's time
+	Reason string    `json:"reason"` // one of the reasons used by package known
+	Since  time.Time `json:"since"`  // in cluster time
 }
 
-// Unreachable is a member that could not be asked whether it may be stopped, which counts as no.
+// Unreachable is a member whose mayStop check could not be run, which counts as a refusal.
 type Unreachable struct {
 	Namespace string `json:"namespace"`
 	Set       string `json:"set"`
 	Ordinal   int    `json:"ordinal"`
 	Epoch     uint64 `json:"epoch"`
-	Why       string `json:"why"` // "node n3 is silent since 15:04:05"
+	Why       string `json:"why"` // "node n3 has not responded since 15:04:05"
 }

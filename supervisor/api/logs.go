@@ -6,21 +6,21 @@ import (
 	"time"
 )
 
-// LogOptions say which lines of a member's log are wanted.
+// LogOptions select lines from a member's log.
 type LogOptions struct {
-	Process  string // "": the main one
-	Previous bool   // of the start before the present one
-	Follow   bool   // go on until the context ends
-	Tail     int    // the last so many lines; negative: all
-	// Since (a duration, by the clock of the member's node) or SinceTime selects the lines written from then on,
-	// including those of earlier starts. Set at most one. With neither, the log is that of the present start.
+	Process  string // default: the main process
+	Previous bool   // read the log of the previous start
+	Follow   bool   // stream new lines until the context is done
+	Tail     int    // number of lines from the end of the log, or negative for all lines
+	// Since (a duration, measured on the member's node) or SinceTime selects the lines written after that point,
+	// including lines from earlier starts. Set at most one. By default, only the log of the current start is read.
 	Since     time.Duration
 	SinceTime time.Time
-	// Timestamps puts the time of its writing before each line.
+	// Timestamps prefixes each line with the time at which it was written.
 	Timestamps bool
 }
 
-// From returns the time of the earliest wanted line, or zero if all are wanted.
+// From returns the time of the earliest selected line, or zero if there is no lower bound.
 func (o LogOptions) From(now time.Time) time.Time {
 	if o.Since > 0 {
 		return now.Add(-o.Since)
@@ -28,7 +28,7 @@ func (o LogOptions) From(now time.Time) time.Time {
 	return o.SinceTime
 }
 
-// Query writes the options as the API's query.
+// Query encodes the options as query parameters.
 func (o LogOptions) Query() url.Values {
 	q := url.Values{}
 	if o.Process != "" {

@@ -2,7 +2,7 @@ package api
 
 import "net/url"
 
-// Resource names a collection of the API: its last path segment.
+// Resource identifies an API collection by its last path segment.
 type Resource string
 
 // The resources.
@@ -21,7 +21,7 @@ const (
 // Namespaced reports whether objects of the resource live in a namespace.
 func (r Resource) Namespaced() bool { return r != Nodes && r != Namespaces }
 
-// Path is the collection's path; all namespaces when ns is "".
+// Path returns the path of the collection in namespace ns, or across all namespaces if ns is empty.
 func (r Resource) Path(ns string) string {
 	if ns == "" || !r.Namespaced() {
 		return "/v1/" + string(r)
@@ -29,5 +29,5 @@ func (r Resource) Path(ns string) string {
 	return "/v1/namespaces/" + url.PathEscape(ns) + "/" + string(r)
 }
 
-// ObjectPath is one object's path.
+// ObjectPath returns the path of one object.
 func (r Resource) ObjectPath(ns, name string) string { return r.Path(ns) + "/" + url.PathEscape(name) }

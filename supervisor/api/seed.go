@@ -1,6 +1,6 @@
 package api
 
-// Seed answers GET /v1/internal/seed. It is secret.
+// Seed is the response to GET /v1/internal/seed. It contains the cluster secret.
 type Seed struct {
 	Seed string `json:"seed"`
 }

@@ -2,14 +2,14 @@ package api
 
 import "time"
 
-// Start is one start of a member. Restarts in place are counted in it.
+// Start is one start of a member, including any in-place restarts.
 type Start struct {
 	Epoch    uint64     `json:"epoch"`
 	Node     string     `json:"node"`
 	Revision string     `json:"revision"`
 	At       *time.Time `json:"at"`
 	Restarts int        `json:"restarts"`
-	// EndedAt is null while the start lasts. Ended says why it ended: Rollout, Restart, Drain, TakenOver, ...
+	// EndedAt is null for the current start. Ended is the reason why it ended, such as Rollout, Restart, Drain or TakenOver.
 	EndedAt *time.Time `json:"endedAt"`
 	Ended   string     `json:"ended"`
 }

@@ -8,14 +8,13 @@ import (
 	"supd/supervisor/spec"
 )
 
-// Headers of requests and answers.
+// Request and response headers.
 const (
-	// HeaderIndex is the Raft index of the View that an answer was read from, or of
-	// the entry that a write became.
+	// HeaderIndex is the Raft index of the state that a response was read from, or of the entry that a write created.
 	HeaderIndex = "X-Supd-Index"
-	// HeaderResult tells what a write did: Created, Configured or Unchanged.
+	// HeaderResult reports what a write did: Created, Configured or Unchanged.
 	HeaderResult = "X-Supd-Result"
-	// HeaderForwarded names the node that forwarded a request; such a request is
+	// HeaderForwarded names the node that forwarded a request. Such a request is
 	// never forwarded again.
 	HeaderForwarded = "X-Supd-Forwarded"
 	// HeaderWho names the user of a forwarded request. The next three give that user's role, account and namespaces
@@ -24,24 +23,24 @@ const (
 	HeaderRole       = "X-Supd-Role"
 	HeaderName       = "X-Supd-Name"
 	HeaderNamespaces = "X-Supd-Namespaces"
-	// HeaderError is the trailer of a stream that ended with an error. Its value has the form of an error answer's
-	// body.
+	// HeaderError is the trailer of a stream that ended with an error. Its value has the same format as the body of an
+	// error response.
 	HeaderError = "X-Supd-Error"
-	// HeaderWarning carries one warning, about a definition or what is read; it may come repeatedly.
+	// HeaderWarning carries one warning about a definition or a read. It may be repeated.
 	HeaderWarning = "X-Supd-Warning"
-	// HeaderTimestamps confirms that the lines of a log have timestamps. An older daemon ignores the wish for them.
+	// HeaderTimestamps confirms that log lines have timestamps. Older daemons ignore a request for them.
 	HeaderTimestamps = "X-Supd-Timestamps"
 	// HeaderUndo is the command that undoes a write, and HeaderUndoUntil the deadline for that.
 	HeaderUndo      = "X-Supd-Undo"
 	HeaderUndoUntil = "X-Supd-Undo-Until"
 )
 
-// CertificateRequest asks for a new certificate of the node that sends it.
+// CertificateRequest requests a new certificate for the sending node.
 type CertificateRequest struct {
 	Request string `json:"request"` // PEM
 }
 
-// Certificate answers a CertificateRequest.
+// Certificate is the response to a CertificateRequest.
 type Certificate struct {
 	Certificate string `json:"certificate"` // PEM
 }
@@ -56,30 +55,29 @@ const (
 // ScaleRequest is the body of PUT .../scale.
 type ScaleRequest struct {
 	Replicas *int `json:"replicas"`
-	// CurrentReplicas: only if this many are wanted now.
+	// CurrentReplicas makes the request conditional on the current desired replica count.
 	CurrentReplicas *int     `json:"currentReplicas,omitempty"`
 	AcceptUnhealthy []string `json:"acceptUnhealthy,omitempty"`
 }
 
-// Scale answers GET .../scale.
+// Scale is the response to GET .../scale.
 type Scale struct {
 	Replicas      int `json:"replicas"`
 	ReadyReplicas int `json:"readyReplicas"`
 	Wanted        int `json:"wanted"`
 }
 
-// RestartRequest is the body of POST .../restart of a set; no ordinals means all.
+// RestartRequest is the body of POST .../restart for a set. Without ordinals, all members are restarted.
 type RestartRequest struct {
 	Ordinals []int `json:"ordinals,omitempty"`
 }
 
-// UndoRequest is the body of POST .../rollout/undo; 0 means the revision before.
+// UndoRequest is the body of POST .../rollout/undo. A ToRevision of 0 means the previous revision.
 type UndoRequest struct {
 	ToRevision uint64 `json:"toRevision,omitempty"`
 }
 
-// Rollout answers GET .../rollout: how far a set's rollout is, and its revisions, the
-// newest first.
+// Rollout is the response to GET .../rollout. It has the progress of a set's rollout and its revisions, newest first.
 type Rollout struct {
 	Namespace       string            `json:"namespace"`
 	Name            string            `json:"name"`
@@ -94,12 +92,12 @@ type Rollout struct {
 	Revisions       []RolloutRevision `json:"revisions"`
 }
 
-// RolloutRevision is one template of a set. At, Who and Why describe the last request for it; Who and Why are empty if
-// they were not recorded.
+// RolloutRevision is one template of a set. At, Who and Why describe the last request that selected it. Who and Why are
+// empty if they were not recorded.
 type RolloutRevision struct {
 	Revision uint64 `json:"revision"`
 	Name     string `json:"name"`
-	// Update: the one that members are to run; Current: the last that all of them ran.
+	// Update marks the desired revision. Current marks the last revision that all members ran.
 	Update    bool      `json:"update"`
 	Current   bool      `json:"current"`
 	Members   []string  `json:"members"`
@@ -109,15 +107,15 @@ type RolloutRevision struct {
 	Why       string    `json:"why"`
 }
 
-// ReleaseRequest is the body of POST .../volumes/NAME/release. Now skips the time
-// in the trash and needs Confirm to be the volume's name.
+// ReleaseRequest is the body of POST .../volumes/NAME/release. Now bypasses the trash and requires Confirm to be the
+// volume's name.
 type ReleaseRequest struct {
 	Now     bool   `json:"now,omitempty"`
 	Confirm string `json:"confirm,omitempty"`
 }
 
-// ConfirmRequest is the body of POST .../nodes/NAME/forget and .../volumes/NAME/abandon:
-// Confirm has to be the name.
+// ConfirmRequest is the body of POST .../nodes/NAME/forget and .../volumes/NAME/abandon. Confirm must be the name of
+// the node or volume.
 type ConfirmRequest struct {
 	Confirm string `json:"confirm"`
 }
@@ -127,33 +125,32 @@ type StoppingRequest struct {
 	Stopping bool `json:"stopping"`
 }
 
-// Usage answers GET /v1/internal/usage.
+// Usage is the response to GET /v1/internal/usage.
 type Usage struct {
 	UsedBytes int64 `json:"usedBytes"`
 }
 
-// Probes answers GET /v1/internal/probes.
+// Probes is the response to GET /v1/internal/probes.
 type Probes struct {
 	Probes []spec.ProbeStatus `json:"probes"`
 }
 
-// MayStopRequest is the body of POST /v1/internal/may-stop: the member as it runs with
-// Epoch is asked whether it may be stopped.
+// MayStopRequest is the body of POST /v1/internal/may-stop. It runs the mayStop check of the member with this Epoch.
 type MayStopRequest struct {
 	Namespace string `json:"namespace"`
 	Member    string `json:"member"`
 	Epoch     uint64 `json:"epoch"`
 }
 
-// MayStop is a member's fresh answer to whether it may be stopped.
+// MayStop is the result of a mayStop check that has just run.
 type MayStop struct {
 	MayStop bool `json:"mayStop"`
-	// Took is how long its probe took.
+	// Took is the duration of the probe.
 	Took spec.Duration `json:"took"`
 }
 
-// KeeperUpgrade answers POST .../nodes/NAME/upgrade-keeper. From is the previous version. It equals Version if the
-// keeper already ran the binary on disk.
+// KeeperUpgrade is the response to POST .../nodes/NAME/upgrade-keeper. From is the previous version. It equals Version
+// if the keeper was already running the binary on disk.
 type KeeperUpgrade struct {
 	Node    string `json:"node"`
 	From    string `json:"from"`
@@ -161,20 +158,20 @@ type KeeperUpgrade struct {
 	PID     int    `json:"pid"`
 }
 
-// Leases answers GET /v1/internal/leases: until when each node's lease lasts.
+// Leases is the response to GET /v1/internal/leases. It has the expiry time of each node's lease.
 type Leases struct {
 	Until map[string]time.Time `json:"until"`
 }
 
-// Step is one thing that applying a definition would cause.
+// Step is one action that applying a definition would cause.
 type Step struct {
-	// Verb is reserve, start, stop, probe (by other probes, without a restart), keep, remove,
-	// release, or create and change for records.
+	// Verb is reserve, start, stop, probe (switch probes without a restart), keep, remove or release. For records it is
+	// create or change.
 	Verb    string `json:"verb"`
 	Subject string `json:"subject"` // "web-3"
 	Node    string `json:"node,omitempty"`
 	Why     string `json:"why,omitempty"`
-	// Namespace is set in the plans for a node, whose members may be of any.
+	// Namespace is set in plans for a node, whose members may belong to any namespace.
 	Namespace string `json:"namespace,omitempty"`
 }
 
@@ -189,47 +186,46 @@ func (s Step) String() string {
 	return out
 }
 
-// PreviewRequest is the body of POST .../statefulsets/NAME/plan. Programs are taken
-// as if they had been applied before.
+// PreviewRequest is the body of POST .../statefulsets/NAME/plan. Programs are treated as if they were already applied.
 type PreviewRequest struct {
 	StatefulSet *spec.StatefulSet `json:"statefulSet"`
 	Programs    []*spec.Program   `json:"programs,omitempty"`
-	// Namespace stands in for the stored rules of the set's namespace. It is for admins.
+	// Namespace replaces the stored rules of the set's namespace in this preview. It requires the admin role.
 	Namespace *spec.Namespace `json:"namespace,omitempty"`
 }
 
-// Preview is every step that a definition or an Action would cause if nothing failed.
+// Preview lists every step that a definition or an Action would cause if nothing failed.
 type Preview struct {
 	Result string `json:"result"` // created, configured, unchanged
-	// IfVersion is the resourceVersion that the plan starts from; 0 if the object is new.
+	// IfVersion is the resourceVersion that the plan is based on, or 0 if the object is new.
 	IfVersion uint64 `json:"ifVersion"`
 	// Object is the set as it would be stored, but with that resourceVersion.
 	Object   *spec.StatefulSet `json:"object"`
 	Steps    []Step            `json:"steps"`
-	Restarts []string          `json:"restarts"` // members that run now and would be started anew
-	Removes  []string          `json:"removes"`  // members that would be gone at the end
-	// Notes say in sentences how it would go: how many at a time, or that nobody is restarted.
+	Restarts []string          `json:"restarts"` // running members that would be restarted
+	Removes  []string          `json:"removes"`  // members that would be removed
+	// Notes describe the change in sentences, such as how many members restart at a time, or that none do.
 	Notes []string `json:"notes"`
-	// Waits are what the set would still wait for at the end.
+	// Waits are the conditions that the set would still be waiting for at the end.
 	Waits    []spec.Wait `json:"waits"`
 	Warnings []string    `json:"warnings"`
 	// Obstacles are the reasons why a drain could never finish.
 	Obstacles []string `json:"obstacles,omitempty"`
-	// Truncated: the steps were cut off at a bound.
+	// Truncated means that Steps was cut off at a limit.
 	Truncated bool `json:"truncated"`
 }
 
-// Explanation says why an object is as it is.
+// Explanation describes why an object is in its current state.
 type Explanation struct {
 	Object string `json:"object"` // "statefulset/web"
 	Wanted string `json:"wanted"`
 	Actual string `json:"actual"`
-	// Rule is the rule that holds the object where it is, or says that nothing does.
+	// Rule is the rule that keeps the object in this state, or a statement that nothing blocks it.
 	Rule    string     `json:"rule"`
 	Since   *time.Time `json:"since"`
 	Next    string     `json:"next"`
 	Command string     `json:"command"` // the exact command that would help, or ""
-	// Details name other members or volumes concerned, one a line.
+	// Details name other affected members or volumes, one per line.
 	Details []string `json:"details"`
 }
 
@@ -238,7 +234,7 @@ const (
 	WatchAdded    = "ADDED"
 	WatchModified = "MODIFIED"
 	WatchDeleted  = "DELETED"
-	// WatchReset: forget what came before; all objects follow as ADDED.
+	// WatchReset means that the client must discard its state. All objects follow as ADDED.
 	WatchReset = "RESET"
 	// WatchBookmark carries only the index up to which all changes have been sent.
 	WatchBookmark = "BOOKMARK"
@@ -249,81 +245,81 @@ type WatchEvent struct {
 	Type   string          `json:"type"`
 	Index  uint64          `json:"index"`
 	Object json.RawMessage `json:"object,omitempty"`
-	// Unconfirmed is set in bookmarks while the stream may be out of date. A bookmark is sent when that begins and when
-	// it ends.
+	// Unconfirmed is set in bookmarks while the stream may be out of date. A bookmark is sent whenever that condition
+	// starts or ends.
 	Unconfirmed *spec.Unconfirmed `json:"unconfirmed,omitempty"`
 }
 
-// AccountRequest is the body of PUT /v1/accounts/NAME. It is never repeated by itself: the answer holds what is shown
-// once.
+// AccountRequest is the body of PUT /v1/accounts/NAME. It is never retried automatically, because the response contains
+// credentials that are shown only once.
 type AccountRequest struct {
 	Role       spec.Role `json:"role"`
-	Namespaces []string  `json:"namespaces,omitempty"` // none: all
-	// ExpiresIn counts from when the leader gets the request. 0 means never (ten years for a certificate).
+	Namespaces []string  `json:"namespaces,omitempty"` // empty means all namespaces
+	// ExpiresIn counts from when the leader receives the request. 0 means never (ten years for a certificate).
 	ExpiresIn spec.Duration `json:"expiresIn,omitempty"`
-	// Request is a certificate request in PEM, of a key that its holder keeps; "": a token is made.
+	// Request is a PEM certificate request for a key that stays with its owner. If it is empty, a token is created.
 	Request string `json:"request,omitempty"`
 }
 
-// Credentials answer PUT /v1/accounts/NAME. Nobody can show the token again.
+// Credentials are the response to PUT /v1/accounts/NAME. The token cannot be retrieved again.
 type Credentials struct {
 	Account     spec.Account `json:"account"`
 	Token       string       `json:"token,omitempty"`
 	Certificate string       `json:"certificate,omitempty"` // PEM
-	CA          string       `json:"ca"`                    // the cluster's CA's certificate, PEM
+	CA          string       `json:"ca"`                    // the cluster's CA certificate, PEM
 }
 
-// Whoami answers GET /v1/whoami with the caller's identity and rights. Empty Namespaces means all.
+// Whoami is the response to GET /v1/whoami: the caller's identity and permissions. Empty Namespaces means all.
 type Whoami struct {
 	Who        string     `json:"who"`
 	Role       spec.Role  `json:"role"`
 	Namespaces []string   `json:"namespaces"`
 	Account    string     `json:"account"`
 	Expires    *time.Time `json:"expires"`
-	Node       string     `json:"node"` // that answers
+	Node       string     `json:"node"` // the responding node
 }
 
-// Version answers GET /v1/version.
+// Version is the response to GET /v1/version.
 type Version struct {
 	Version string `json:"version"`
-	Commit  string `json:"commit,omitempty"` // that it was built from
+	Commit  string `json:"commit,omitempty"` // the commit that the daemon was built from
 	Node    string `json:"node"`
 }
 
 // Reasons of errors with CodeNoLeader.
 const (
-	// ReasonNoDaemon: nothing listens at the address.
+	// ReasonNoDaemon means that nothing is listening at the address.
 	ReasonNoDaemon = "NoDaemon"
-	// ReasonNoLeader: the cluster has no leader now; nothing was changed.
+	// ReasonNoLeader means that the cluster has no leader. Nothing was changed.
 	ReasonNoLeader = "NoLeader"
-	// ReasonUnknown: the connection or the leadership ended before the outcome was
-	// known; the write may or may not have been done.
+	// ReasonUnknown means that the connection or leadership was lost before the outcome was known. The write may or may
+	// not have been applied.
 	ReasonUnknown = "OutcomeUnknown"
 )
 
-// Labels are labels to set and keys to take off.
+// Labels holds the labels to set and the keys to remove.
 type Labels struct {
 	Set    map[string]string `json:"set,omitempty"`
 	Remove []string          `json:"remove,omitempty"`
 }
 
-// TransferRequest names the next leader; "" means any other voter.
+// TransferRequest names the next leader. An empty Node means any other voter.
 type TransferRequest struct {
 	Node string `json:"node,omitempty"`
 }
 
-// Transferred names the previous and the present leader.
+// Transferred names the previous and the current leader.
 type Transferred struct {
 	From   string `json:"from"`
 	Leader string `json:"leader"`
 }
 
-// Trouble is what keeps a node from its part in the cluster's state; "": nothing.
+// Trouble describes a fault that keeps a node from taking part in replication. It is empty if there is none.
 type Trouble struct {
 	Trouble string `json:"trouble"`
-	// Votes is true if the node can vote despite its trouble.
+	// Votes is true if the node can vote despite the fault.
 	Votes *bool `json:"votes,omitempty"`
-	// Rejoin is true if the node's log or state has diverged from the cluster's. Older versions leave it out.
+	// Rejoin is true if the node's log or state has diverged from the cluster's. Older versions omit it.
 	Rejoin *bool `json:"rejoin,omitempty"`
 }
 
@@ -338,19 +334,19 @@ func (t Trouble) NeedsRejoin() bool {
 
 // Reasons of errors about access and streams.
 const (
-	// ReasonUnauthenticated: the caller's credentials are missing or bad.
+	// ReasonUnauthenticated means that the caller's credentials are missing or invalid.
 	ReasonUnauthenticated = "Unauthenticated"
-	// ReasonTooMany: too much was asked; try again later.
+	// ReasonTooMany means that the caller exceeded a limit and should try again later.
 	ReasonTooMany = "TooManyRequests"
-	// ReasonUntrusted: one side does not trust the other.
+	// ReasonUntrusted means that one side does not trust the other's certificate.
 	ReasonUntrusted = "Untrusted"
-	// ReasonAccessEnded: the account was revoked or expired during the request.
+	// ReasonAccessEnded means that the account was revoked or expired during the request.
 	ReasonAccessEnded = "AccessEnded"
-	// ReasonLogRemoved: the member runs, and its log cannot be found.
+	// ReasonLogRemoved means that the member is running but its log is missing.
 	ReasonLogRemoved = "LogRemoved"
 )
 
-// Deleted is a definition that was deleted and can be brought back until a time.
+// Deleted is a deleted definition that can be restored before Until.
 type Deleted struct {
 	Kind      string    `json:"kind"`
 	Namespace string    `json:"namespace"`
@@ -360,15 +356,15 @@ type Deleted struct {
 	Who       string    `json:"who,omitempty"`
 	Why       string    `json:"why,omitempty"`
 	Until     time.Time `json:"until"`
-	// Retained are the directories that come back with a set, InTrash those that do so until TrashUntil.
+	// Retained lists the directories that are restored with a set. Those in InTrash are restored only before TrashUntil.
 	Retained   []string   `json:"retained"`
 	InTrash    []string   `json:"inTrash"`
 	TrashUntil *time.Time `json:"trashUntil,omitempty"`
 }
 
-// UndeleteRequest is the body of POST .../undelete. UID chooses among several of the name.
+// UndeleteRequest is the body of POST .../undelete. UID selects one of several deleted objects with the same name.
 type UndeleteRequest struct {
-	Kind string `json:"kind,omitempty"` // StatefulSet if left out
+	Kind string `json:"kind,omitempty"` // default: StatefulSet
 	Name string `json:"name"`
 	UID  string `json:"uid,omitempty"`
 }

@@ -9,15 +9,15 @@ import (
 
 const accountsPath = "/v1/accounts"
 
-// CreateAccount makes an account. It is not tried again when the outcome is not known: then the account may exist with
-// credentials that nobody has; revoke it and try again.
+// CreateAccount creates an account. It does not retry if the outcome is unknown. In that case the account may exist
+// although its credentials were lost, so revoke it and try again.
 func (c *Client) CreateAccount(ctx context.Context, name string, in AccountRequest, o WriteOptions) (Credentials, error) {
 	var out Credentials
 	_, err := c.write(ctx, call{method: http.MethodPut, path: accountsPath + "/" + seg(name), body: in}, o, &out)
 	return out, err
 }
 
-// RevokeAccount forgets an account; its token or certificate is refused from then on.
+// RevokeAccount deletes an account. Its token or certificate is rejected from then on.
 func (c *Client) RevokeAccount(ctx context.Context, name string, o WriteOptions) error {
 	_, err := c.write(ctx, call{method: http.MethodDelete, path: accountsPath + "/" + seg(name)}, o, nil)
 	return err
@@ -30,7 +30,7 @@ func (c *Client) Accounts(ctx context.Context) (spec.List[spec.Account], error) 
 	return out, err
 }
 
-// Whoami returns the identity and rights that the daemon gives this client.
+// Whoami returns this client's identity and permissions.
 func (c *Client) Whoami(ctx context.Context) (Whoami, error) {
 	var out Whoami
 	_, err := c.do(ctx, call{method: http.MethodGet, path: "/v1/whoami"}, &out)

@@ -19,18 +19,18 @@ const (
 	ActionUncordon = "uncordon" // a node
 )
 
-// Action is a write whose plan can be asked for.
+// Action is a write that can be previewed with PlanAction.
 type Action struct {
 	Verb string
 	// Replicas and AcceptUnhealthy are for ActionScale.
 	Replicas        int
 	AcceptUnhealthy []string
-	// ToRevision is for ActionUndo; 0 means the revision before.
+	// ToRevision is for ActionUndo. 0 means the previous revision.
 	ToRevision uint64
 }
 
-// PlanAction returns what an action on a set, member or node would cause, or the error with which it would be refused.
-// It is a read: viewers may ask. The Preview has no Object.
+// PlanAction returns what an action on a set, member or node would cause, or the error that it would fail with. It
+// changes nothing and requires only the viewer role. The Preview has no Object.
 func (c *Client) PlanAction(ctx context.Context, r Resource, ns, name string, a Action) (*Preview, error) {
 	q := WriteOptions{AcceptUnhealthy: a.AcceptUnhealthy}.query()
 	q.Set("action", a.Verb)

@@ -9,19 +9,19 @@ import (
 	"syscall"
 )
 
-// dialAdvice says what to do about an address that could not be dialled.
+// dialAdvice returns a sentence that suggests how to fix a failed connection.
 func dialAdvice(addr string, cause error) string {
 	_, socket, err := parseAddr(addr)
 	if err != nil || socket == "" || !errors.Is(cause, fs.ErrPermission) {
-		return "is the daemon running there?"
+		return "Check that the daemon is running"
 	}
 	if group := groupOf(socket); group != "" {
-		return "the socket is for root and the group " + group + ": use sudo, or have root add you (usermod -aG " + group + " USER) and log in again"
+		return "Only root and group " + group + " can use the socket. Use sudo, or join the group (sudo usermod -aG " + group + " USER) and log in again"
 	}
-	return "the socket is for root and the daemon's user: use sudo, or have root set socket_group in supd's configuration"
+	return "Only root and the daemon's user can use the socket. Use sudo, or set socket_group in the supd configuration"
 }
 
-// groupOf returns the group of a file; "" if that is root's or cannot be seen.
+// groupOf returns the group of a file, or "" if the group is root or cannot be determined.
 func groupOf(path string) string {
 	info, err := os.Stat(path)
 	if err != nil {

@@ -1,4 +1,4 @@
-// Package client is the Go client of supd's API. supctl, request forwarding between nodes and the agents' reports all use it.
+// Package client is the Go client for supd's API. supctl uses it, and so do nodes for forwarded requests and agent reports.
 package client
 
 import "supd/supervisor/api"
@@ -118,5 +118,5 @@ const (
 	ReasonNoCommand       = api.ReasonNoCommand
 )
 
-// Severities returns the severities of a Problem, the worst first.
+// Severities returns the severities of a Problem, the most severe first.
 func Severities() []string { return api.Severities() }

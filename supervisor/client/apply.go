@@ -11,7 +11,7 @@ import (
 	"supd/supervisor/spec"
 )
 
-// The route that applies many objects, and the limits of one request.
+// The route that applies multiple objects, and its limits per request.
 const (
 	ApplyPath       = "/v1/apply"
 	MaxApplyObjects = 5000
@@ -23,7 +23,7 @@ const (
 // ApplyRequest is the body of POST /v1/apply. Each item is checked as if those before it were stored.
 type ApplyRequest struct {
 	Items []ApplyItem `json:"items"`
-	// Plan asks a dry run for the steps that each set would cause.
+	// Plan makes a dry run also return the steps that each set would cause.
 	Plan bool `json:"plan,omitempty"`
 }
 
@@ -33,7 +33,7 @@ type ApplyItem struct {
 	Program     *spec.Program     `json:"program,omitempty"`
 	Service     *spec.Service     `json:"service,omitempty"`
 	StatefulSet *spec.StatefulSet `json:"statefulSet,omitempty"`
-	// IfVersion is the resourceVersion that the stored object must have; 0 means that there must be no object. It
+	// IfVersion is the resourceVersion that the stored object must have, or 0 if the object must not exist. It
 	// overrides the one in the definition.
 	IfVersion *uint64 `json:"ifVersion,omitempty"`
 }
@@ -59,7 +59,7 @@ func (it ApplyItem) Object() (object any, r Resource, meta *spec.Meta) {
 	return object, r, meta
 }
 
-// Applied is what became of one item. An item with neither Result nor Error was not written, because of another's error.
+// Applied is the outcome of one item. An item with neither Result nor Error was skipped because another item failed.
 type Applied struct {
 	Result   string          `json:"result,omitempty"`
 	Index    uint64          `json:"index,omitempty"`
@@ -69,7 +69,7 @@ type Applied struct {
 	Error    *spec.Error     `json:"error,omitempty"`
 }
 
-// meta returns the metadata of Object, which is empty if somebody has deleted the object at once.
+// meta returns the metadata of Object. It is empty if the object was deleted immediately after the write.
 func (a Applied) meta() (spec.Meta, error) {
 	var o struct{ Metadata spec.Meta }
 	if a.Object == nil {
@@ -79,17 +79,17 @@ func (a Applied) meta() (spec.Meta, error) {
 	return o.Metadata, err
 }
 
-// ApplyAnswer answers an ApplyRequest, item for item. Error is the first of the items' errors.
+// ApplyAnswer is the response to an ApplyRequest, with one entry per item. Error is the first error among the items.
 type ApplyAnswer struct {
 	Items []Applied   `json:"items"`
 	Error *spec.Error `json:"error,omitempty"`
 }
 
-// Apply creates or changes objects, after all of them have passed the check. It returns an outcome for each item, also
-// beside an error; none if the request failed as a whole. A daemon that lacks the route, and a request above its
-// limits, are served one object at a time.
+// Apply validates all objects and then creates or updates them. It returns an outcome for each item, even together with
+// an error, unless the request failed as a whole. If the daemon lacks the route or the request exceeds its limits, the
+// objects are applied one at a time.
 func (c *Client) Apply(ctx context.Context, req ApplyRequest, o WriteOptions) ([]Applied, error) {
-	// An empty request finds out whether the route is there, and the index before any of our changes.
+	// An empty request checks that the route exists and returns the index before our changes.
 	k := call{method: http.MethodPost, path: ApplyPath, query: o.query(), body: ApplyRequest{}, idempotent: true, readOnly: true}
 	before, err := c.do(ctx, k, nil)
 	if before.status == http.StatusNotFound {
@@ -100,11 +100,11 @@ func (c *Client) Apply(ctx context.Context, req ApplyRequest, o WriteOptions) ([
 	}
 	body, err := json.Marshal(req)
 	if err != nil {
-		return nil, spec.Errorf(spec.CodeInternal, "cannot encode a request: %v", err)
+		return nil, spec.Errorf(spec.CodeInternal, "cannot encode the request: %v", err)
 	}
 	if len(req.Items) > MaxApplyObjects || len(body) > MaxApplyBytes {
 		if c.opts.Warn != nil {
-			c.opts.Warn(fmt.Sprintf("one request takes %d objects and %d MiB: these are checked and applied one by one", MaxApplyObjects, MaxApplyBytes>>20))
+			c.opts.Warn(fmt.Sprintf("the objects will be validated and applied one at a time, because a single request is limited to %d objects and %d MiB", MaxApplyObjects, MaxApplyBytes>>20))
 		}
 		return c.applyEach(ctx, req, o)
 	}
@@ -116,7 +116,7 @@ func (c *Client) Apply(ctx context.Context, req ApplyRequest, o WriteOptions) ([
 	var out ApplyAnswer
 	if json.Unmarshal(a.body, &out) != nil || len(out.Items) != len(req.Items) {
 		if err == nil {
-			err = spec.Errorf(spec.CodeInternal, "cannot read the daemon's answer: it does not tell of all %d objects; look with get", len(req.Items))
+			err = spec.Errorf(spec.CodeInternal, "invalid response from the daemon: expected one result per object (%d in total). Check what was applied with supctl get", len(req.Items))
 		}
 		return nil, err
 	}
@@ -126,8 +126,8 @@ func (c *Client) Apply(ctx context.Context, req ApplyRequest, o WriteOptions) ([
 	return out.Items, err
 }
 
-// creditLostTry corrects the results of a repeated request: what has changed since the index before the first try is
-// taken for that try's work.
+// creditLostTry corrects the results of a retried request. Anything that changed after index before is attributed to
+// the attempt whose response was lost.
 func creditLostTry(items []Applied, before uint64) error {
 	for i := range items {
 		switch m, err := items[i].meta(); {
@@ -135,7 +135,7 @@ func creditLostTry(items []Applied, before uint64) error {
 			return err
 		case items[i].Error != nil:
 			items[i].Error.Reason = ReasonUnknown
-			items[i].Error.Message += "; an earlier try, whose answer was lost, may have applied everything: look with get"
+			items[i].Error.Message += ". The response to an earlier attempt was lost, and that attempt may have applied everything. Check with supctl get"
 		case items[i].Result != Unchanged || m.ResourceVersion <= before:
 		case m.Generation == 1:
 			items[i].Result = Created

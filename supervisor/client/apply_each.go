@@ -9,8 +9,8 @@ import (
 	"supd/supervisor/spec"
 )
 
-// applyEach is Apply by the routes of single objects: a dry run of each, and then the writes. A dry run does not see
-// the sets before it.
+// applyEach implements Apply with the single-object routes: a dry run of each item, then the writes. A dry run does not
+// see the sets that precede it in the request.
 func (c *Client) applyEach(ctx context.Context, req ApplyRequest, o WriteOptions) ([]Applied, error) {
 	out := make([]Applied, len(req.Items))
 	fail := func(i int, err error) ([]Applied, error) {
@@ -41,16 +41,16 @@ func (c *Client) applyEach(ctx context.Context, req ApplyRequest, o WriteOptions
 	return out, nil
 }
 
-// checkItem makes the dry run of an item, and returns the resourceVersion on which to make its write depend. It is for
-// daemons that ignore the one in a definition.
+// checkItem dry-runs an item and returns the resourceVersion that its write must be conditional on. Older daemons need
+// this because they ignore the resourceVersion in a definition.
 func (c *Client) checkItem(ctx context.Context, req ApplyRequest, it ApplyItem, o WriteOptions) (Applied, uint64, error) {
 	_, _, m := it.Object()
 	switch {
 	case m == nil:
-		return Applied{}, 0, spec.Errorf(spec.CodeInvalid, "an item needs exactly one definition")
+		return Applied{}, 0, spec.Errorf(spec.CodeInvalid, "each item must contain exactly one definition")
 	case it.IfVersion == nil:
 	case *it.IfVersion == 0:
-		return Applied{}, 0, spec.Errorf(spec.CodeRefused, "cannot create %s only if it is absent: that needs a newer supd on all nodes, and objects that fit into one request", m.Name)
+		return Applied{}, 0, spec.Errorf(spec.CodeRefused, "cannot apply %s in create-only mode. This mode requires a newer supd on all nodes, and all objects must fit in one request", m.Name)
 	default:
 		o.IfVersion = *it.IfVersion
 	}
@@ -86,7 +86,7 @@ func (c *Client) putItem(ctx context.Context, it ApplyItem, o WriteOptions) (App
 	return Applied{Result: w.Result, Index: w.Index, Object: stored, Warnings: w.Warnings}, err
 }
 
-// PreviewOf asks about a set with the Programs and rules of the request, which are not stored.
+// PreviewOf returns a preview request for a set that includes the Programs and namespace rules of req.
 func (req ApplyRequest) PreviewOf(set *spec.StatefulSet) PreviewRequest {
 	out := PreviewRequest{StatefulSet: set}
 	for _, it := range req.Items {

@@ -20,28 +20,27 @@ import (
 	"supd/supervisor/sys/unixsock"
 )
 
-// Options of a Client. The zero value is good.
+// Options configure a Client. The zero value is valid.
 type Options struct {
-	// RequestTimeout bounds every call that is no stream, and is how long a write
-	// is tried again while there is no leader or daemon. Default 5 s.
+	// RequestTimeout limits every call except streams. It is also how long a write is retried while there is no leader
+	// or daemon. The default is 5 seconds.
 	RequestTimeout time.Duration
-	// Transport for TCP addresses; nil: a new one, which speaks TLS as TLS says.
+	// Transport is used for TCP addresses. If it is nil, a transport is created from TLS.
 	Transport http.RoundTripper
-	// TLS is for https:// addresses without a Transport: it decides who may answer.
+	// TLS verifies the server at an https:// address when Transport is nil.
 	TLS *tls.Config
 	// Token authenticates an account. It is sent over TLS only.
 	Token string
-	// RetryUnknown tries unconditional, repeatable writes (PUT, cordon) again also
-	// when the outcome of the first try is not known. People want that; a program
-	// that checks linearizability does not.
+	// RetryUnknown retries unconditional, idempotent writes (such as PUT and cordon) even if the outcome of the first
+	// attempt is unknown. That suits interactive use, but not a program that checks linearizability.
 	RetryUnknown bool
-	// Warn, if set, receives the warnings on reads: that the answer may be out of date.
+	// Warn, if set, receives warnings about reads, such as that the response may be out of date.
 	Warn func(text string)
-	// NoRetry makes writes fail at once when there is no leader.
+	// NoRetry makes writes fail immediately when there is no leader.
 	NoRetry bool
 }
 
-// Client talks to the API of one daemon. It may be used by many goroutines.
+// Client calls the API of one daemon. It is safe for concurrent use.
 type Client struct {
 	addr string
 	base string
@@ -49,8 +48,8 @@ type Client struct {
 	opts Options
 }
 
-// New makes a client of the daemon at addr: unix:///PATH, https://HOST:PORT or
-// HOST:PORT, which means the same; http:// is for tests. It connects when first used.
+// New returns a client for the daemon at addr, which is unix:///PATH, https://HOST:PORT or HOST:PORT (also HTTPS).
+// Plain http:// is for tests. The client connects on first use.
 func New(addr string, o Options) (*Client, error) {
 	base, socket, err := parseAddr(addr)
 	if err != nil {
@@ -72,13 +71,13 @@ func New(addr string, o Options) (*Client, error) {
 	return &Client{addr: addr, base: base, hc: &http.Client{Transport: rt, CheckRedirect: noRedirect}, opts: o}, nil
 }
 
-// noRedirect follows none: the API has none, and a token must not be shown elsewhere.
+// noRedirect disables redirects. The API never sends one, and a token must not leak to another server.
 func noRedirect(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
 
-// Addr is the address the client was made for.
+// Addr returns the address that was passed to New.
 func (c *Client) Addr() string { return c.addr }
 
-// Close ends idle connections.
+// Close closes idle connections.
 func (c *Client) Close() { c.hc.CloseIdleConnections() }
 
 // call is one request. Path segments are already escaped.
@@ -87,23 +86,23 @@ type call struct {
 	path   string
 	query  url.Values
 	body   any
-	head   http.Header // beside what every call has
+	head   http.Header // additional headers
 	// ifVersion goes into If-Match when not 0.
 	ifVersion uint64
-	// idempotent: doing it twice is as good as once.
+	// idempotent means that repeating the call has no further effect.
 	idempotent bool
-	// readOnly: the call changes nothing, so its outcome is never in doubt.
+	// readOnly means that the call changes nothing, so its outcome is never in doubt.
 	readOnly bool
 	// longer is added to the request timeout.
 	longer time.Duration
 }
 
-// answer is what came back, with the body read.
+// answer is a response whose body has been read.
 type answer struct {
 	status int
 	header http.Header
 	body   []byte
-	// repeated: the outcome of an earlier try is unknown.
+	// repeated means that the outcome of an earlier attempt is unknown.
 	repeated bool
 }
 
@@ -115,8 +114,7 @@ func (a answer) index() uint64 {
 	return n
 }
 
-// do sends one call and decodes the answer into out (nil: passed over). Writes are
-// tried again while there is no leader.
+// do sends a call and decodes the response into out, unless out is nil. Writes are retried while there is no leader.
 func (c *Client) do(ctx context.Context, k call, out any) (answer, error) {
 	ctx, cancel := context.WithTimeout(ctx, c.opts.RequestTimeout+k.longer)
 	defer cancel()
@@ -138,7 +136,7 @@ func (c *Client) do(ctx context.Context, k call, out any) (answer, error) {
 		select {
 		case <-ctx.Done():
 			t.Stop()
-			return a, finalError(k, err, before) // a true answer says more than "deadline exceeded"
+			return a, finalError(k, err, before) // the last error is more useful than "deadline exceeded"
 		case <-t.C:
 			before = err
 		}
@@ -149,8 +147,8 @@ func (c *Client) do(ctx context.Context, k call, out any) (answer, error) {
 	return a, decodeInto(a, out)
 }
 
-// finalError returns the error of a call that was retried. If the last try got no answer, the previous one's error
-// explains more.
+// finalError returns the error of a retried call. If the last attempt got no response, the previous error is more
+// informative.
 func finalError(k call, err, before error) error {
 	var e *spec.Error
 	switch {
@@ -162,21 +160,21 @@ func finalError(k call, err, before error) error {
 		return err
 	}
 	out := *e
-	out.Message += "; the try before said: " + before.Error()
+	out.Message += ". The previous attempt failed with: " + before.Error()
 	return &out
 }
 
 func decodeInto(a answer, out any) error {
 	if err := json.Unmarshal(a.body, out); err != nil {
-		return spec.Errorf(spec.CodeInternal, "cannot read the daemon's answer: %v", err)
+		return spec.Errorf(spec.CodeInternal, "invalid response from the daemon: %v", err)
 	}
 	return nil
 }
 
-// RetryAfter begins the detail of a refusal that says after how many seconds to ask again.
+// RetryAfter is the prefix of the error detail that gives the number of seconds to wait before retrying.
 const RetryAfter = "retryAfter="
 
-// tooMany reports whether err is a refusal by a limit, and how long to wait.
+// tooMany reports whether err means that a limit was exceeded, and how long to wait.
 func tooMany(err error) (time.Duration, bool) {
 	var e *spec.Error
 	if !errors.As(err, &e) || e.Reason != ReasonTooMany {
@@ -232,7 +230,7 @@ func (c *Client) newRequest(ctx context.Context, k call) (*http.Request, error) 
 	if k.body != nil {
 		b, err := json.Marshal(k.body)
 		if err != nil {
-			return nil, spec.Errorf(spec.CodeInternal, "cannot encode a request: %v", err)
+			return nil, spec.Errorf(spec.CodeInternal, "cannot encode the request: %v", err)
 		}
 		body = bytes.NewReader(b)
 	}
@@ -242,7 +240,7 @@ func (c *Client) newRequest(ctx context.Context, k call) (*http.Request, error) 
 	}
 	req, err := http.NewRequestWithContext(ctx, k.method, u, body)
 	if err != nil {
-		return nil, spec.Errorf(spec.CodeInvalid, "cannot make a request for %s: %v", u, err)
+		return nil, spec.Errorf(spec.CodeInvalid, "cannot create a request for %s: %v", u, err)
 	}
 	maps.Copy(req.Header, k.head)
 	if body != nil {
@@ -251,7 +249,7 @@ func (c *Client) newRequest(ctx context.Context, k call) (*http.Request, error) 
 	return req, nil
 }
 
-// send makes the request and returns the open answer.
+// send sends the request and returns the response with its body unread.
 func (c *Client) send(ctx context.Context, k call) (*http.Response, error) {
 	req, err := c.newRequest(ctx, k)
 	if err != nil {
@@ -284,40 +282,40 @@ func (c *Client) authorize(req *http.Request) {
 	}
 }
 
-// transportError classes what kept a request from being answered: a failed dial
-// changed nothing, anything later leaves a write's outcome unknown.
+// transportError classifies a request that got no response. A failed dial changed nothing. Any later failure leaves the
+// outcome of a write unknown.
 func (c *Client) transportError(k call, err error) error {
 	var op *net.OpError
 	var e *spec.Error
 	switch {
-	case errors.As(err, &e): // the TLS verification has said what is wrong
+	case errors.As(err, &e): // TLS verification has already described the problem
 		return e
 	case errors.As(err, &op) && op.Op == "remote error" && NotDone(err):
 		return &spec.Error{
 			Code: spec.CodeRefused, Reason: ReasonUntrusted, Cause: causeOf(err),
-			Message: fmt.Sprintf("the daemon at %s turns us down (%v): our certificate is of another cluster, or no account's, or this is not the API's port (7950 unless the node's configuration has another)", c.addr, op.Err),
+			Message: fmt.Sprintf("supd at %s rejected the TLS connection (%v). The client certificate may be from another cluster or may not belong to an account, or this is not the API port (7950 by default)", c.addr, op.Err),
 		}
 	}
 	if NotDone(err) && errors.As(err, &op) {
 		return &spec.Error{
 			Code: spec.CodeNoLeader, Reason: ReasonNoDaemon, Cause: causeOf(err),
-			Message: fmt.Sprintf("cannot reach supd at %s: %v; %s", c.addr, op.Err, dialAdvice(c.addr, op.Err)),
+			Message: fmt.Sprintf("cannot reach supd at %s: %v. %s", c.addr, op.Err, dialAdvice(c.addr, op.Err)),
 		}
 	}
 	if errors.Is(err, context.Canceled) {
 		return err
 	}
-	what := "no answer came"
+	what := "no response from"
 	if errors.Is(err, context.DeadlineExceeded) {
-		what = "no answer came in time"
+		what = "timed out waiting for"
 	}
 	e = &spec.Error{
 		Code: spec.CodeNoLeader, Reason: ReasonUnknown, Cause: causeOf(err),
-		Message: fmt.Sprintf("cannot tell whether %s %s was done: %s from %s (%v); look with get, then try again", k.method, k.path, what, c.addr, unwrapURL(err)),
+		Message: fmt.Sprintf("the outcome of %s %s is unknown: %s %s (%v). Check the current state with supctl get before you try again", k.method, k.path, what, c.addr, unwrapURL(err)),
 	}
 	if k.method == http.MethodGet || k.readOnly {
 		e.Reason = ReasonNoDaemon
-		e.Message = fmt.Sprintf("cannot read %s: %s from %s (%v)", k.path, what, c.addr, unwrapURL(err))
+		e.Message = fmt.Sprintf("cannot read %s: %s %s (%v)", k.path, what, c.addr, unwrapURL(err))
 	}
 	return e
 }
@@ -344,7 +342,7 @@ func decodeError(addr string, status int, b []byte) error {
 	var body errorBody
 	if err := json.Unmarshal(b, &body); err != nil || body.Error.Code == "" {
 		text := strings.TrimSpace(string(b))
-		return spec.Errorf(codeOfStatus(status), "%s answered %d: %s", addr, status, text)
+		return spec.Errorf(codeOfStatus(status), "%s returned HTTP status %d: %s", addr, status, text)
 	}
 	return &spec.Error{
 		Code: body.Error.Code, Message: body.Error.Message,

@@ -16,7 +16,7 @@ import (
 	"supd/supervisor/spec"
 )
 
-// Session is a command in a member under way. Sends may come from several goroutines, Next from one.
+// Session is a command that is running in a member. Several goroutines may send input, but only one may call Copy.
 type Session struct {
 	conn io.ReadWriteCloser
 	r    *bufio.Reader
@@ -24,12 +24,12 @@ type Session struct {
 	mu sync.Mutex // guards writing
 }
 
-// Exec runs a command in a member. It returns when the command runs; ctx bounds all of it. The caller closes the
-// session, which ends the command if it has not ended.
+// Exec runs a command in a member and returns once it has started. ctx applies to the whole session. The caller must
+// close the session, which terminates the command if it is still running.
 func (c *Client) Exec(ctx context.Context, ns, member string, o ExecOptions) (*Session, error) {
 	conn, err := c.session(ctx, call{method: http.MethodPost, path: Members.ObjectPath(ns, member) + "/exec", body: o}, nil)
 	if err != nil && !o.Command.IsText() && strings.Contains(err.Error(), "cannot unmarshal object") {
-		return nil, spec.Errorf(spec.CodeRefused, "cannot pass an argument that is not UTF-8: upgrade supd on this node and on that of member %s", member)
+		return nil, spec.Errorf(spec.CodeRefused, "cannot pass an argument that is not valid UTF-8. Upgrade supd on this node and on the node that runs member %s", member)
 	}
 	if err != nil {
 		return nil, err
@@ -44,7 +44,7 @@ func (c *Client) NodeExec(ctx context.Context, ns, member string, o ExecOptions,
 	return c.session(ctx, call{method: http.MethodPost, path: "/v1/internal/exec", query: q, body: o}, head)
 }
 
-// session is upgrade for a connection that ends with ctx, or when the daemon hangs.
+// session is like upgrade, but closes the connection when ctx is done or the daemon hangs.
 func (c *Client) session(ctx context.Context, k call, head http.Header) (io.ReadWriteCloser, error) {
 	if err := c.Ping(ctx); err != nil {
 		return nil, err
@@ -76,7 +76,7 @@ func (s *sessionConn) Close() error {
 	return s.close()
 }
 
-// upgrade makes a call whose answer is a connection. It is not tried again: a command may have run.
+// upgrade sends a call and takes over its connection. It never retries, because the command may have run.
 func (c *Client) upgrade(ctx context.Context, k call, head http.Header) (io.ReadWriteCloser, error) {
 	req, err := c.newRequest(ctx, k)
 	if err != nil {
@@ -99,7 +99,7 @@ func (c *Client) upgrade(ctx context.Context, k call, head http.Header) (io.Read
 		return nil, c.transportError(k, err)
 	}
 	if resp.StatusCode < 300 {
-		return nil, spec.Errorf(spec.CodeInternal, "%s answered %d where a connection was asked for", c.addr, resp.StatusCode)
+		return nil, spec.Errorf(spec.CodeInternal, "%s returned HTTP status %d instead of upgrading the connection", c.addr, resp.StatusCode)
 	}
 	return nil, decodeError(c.addr, resp.StatusCode, text)
 }
@@ -116,10 +116,10 @@ func (s *Session) Stdin(b []byte) error {
 	return nil
 }
 
-// CloseStdin tells the command that no more input comes.
+// CloseStdin signals the end of input to the command.
 func (s *Session) CloseStdin() error { return s.send(Frame{Kind: FrameStdinEnd}) }
 
-// Resize tells the command the new size of its terminal.
+// Resize sets the size of the command's terminal.
 func (s *Session) Resize(rows, cols uint16) error { return s.send(resizeFrame(rows, cols)) }
 
 func (s *Session) send(f Frame) error {
@@ -128,15 +128,15 @@ func (s *Session) send(f Frame) error {
 	return WriteFrame(s.conn, f)
 }
 
-// Copy passes the command's output on until it has ended, and returns how.
+// Copy copies the command's output until the command exits, and returns its result.
 func (s *Session) Copy(stdout, stderr io.Writer) (ExecResult, error) {
 	for {
 		f, err := ReadFrame(s.r)
 		if err != nil {
 			if errors.Is(err, io.EOF) {
-				err = errors.New("the connection ended")
+				err = errors.New("the connection was closed")
 			}
-			return ExecResult{}, spec.Errorf(spec.CodeNoLeader, "the session broke off: %v; the command was told to end", err)
+			return ExecResult{}, spec.Errorf(spec.CodeNoLeader, "the session was interrupted: %v. The command is terminated when its session ends", err)
 		}
 		switch f.Kind {
 		case FrameStdout:
@@ -146,7 +146,7 @@ func (s *Session) Copy(stdout, stderr io.Writer) (ExecResult, error) {
 		case FrameExit:
 			var res ExecResult
 			if err := json.Unmarshal(f.Data, &res); err != nil {
-				return res, spec.Errorf(spec.CodeInternal, "cannot read how the command ended: %v", err)
+				return res, spec.Errorf(spec.CodeInternal, "cannot read the command's exit status: %v", err)
 			}
 			return res, nil
 		case FrameError:

@@ -6,17 +6,17 @@ import (
 	"io"
 )
 
-// Frame is one message of a connection upgraded to ExecProtocol: its kind in a byte, its length in four, then so many
-// bytes.
+// Frame is one message on a connection upgraded to ExecProtocol. It is encoded as a one-byte kind, a four-byte length
+// and the data.
 type Frame struct {
 	Kind FrameKind
 	Data []byte
 }
 
-// FrameKind says what a frame holds.
+// FrameKind identifies the contents of a frame.
 type FrameKind byte
 
-// The kinds. The first three come from the client, the others from the daemon; exit or error is the last.
+// Frame kinds. The client sends the first three, and the daemon sends the rest. The last frame is an exit or an error.
 const (
 	FrameStdin    FrameKind = 1
 	FrameStdinEnd FrameKind = 2
@@ -24,15 +24,15 @@ const (
 	FrameStdout   FrameKind = 4
 	FrameStderr   FrameKind = 5
 	FrameExit     FrameKind = 6 // an ExecResult
-	FrameError    FrameKind = 7 // as the body of an answer that is an error
+	FrameError    FrameKind = 7 // same format as the body of an error response
 )
 
-// MaxFrame bounds what a frame holds.
+// MaxFrame is the maximum size of a frame's data.
 const MaxFrame = 64 << 10
 
 const frameHead = 5
 
-// ReadFrame reads one frame. io.EOF: there are no more; a frame cut short is io.ErrUnexpectedEOF.
+// ReadFrame reads one frame. It returns io.EOF if there are no more, and io.ErrUnexpectedEOF for a truncated frame.
 func ReadFrame(r io.Reader) (Frame, error) {
 	var head [frameHead]byte
 	if _, err := io.ReadFull(r, head[:]); err != nil {
@@ -41,10 +41,10 @@ func ReadFrame(r io.Reader) (Frame, error) {
 	f := Frame{Kind: FrameKind(head[0])}
 	n := binary.BigEndian.Uint32(head[1:])
 	if f.Kind < FrameStdin || f.Kind > FrameError {
-		return f, fmt.Errorf("a frame of kind %d", f.Kind)
+		return f, fmt.Errorf("unknown frame kind %d", f.Kind)
 	}
 	if n > MaxFrame {
-		return f, fmt.Errorf("a frame of %d bytes, the most is %d", n, MaxFrame)
+		return f, fmt.Errorf("frame of %d bytes exceeds the limit of %d", n, MaxFrame)
 	}
 	f.Data = make([]byte, n)
 	if _, err := io.ReadFull(r, f.Data); err != nil {
@@ -59,7 +59,7 @@ func ReadFrame(r io.Reader) (Frame, error) {
 // WriteFrame writes one frame, in one write.
 func WriteFrame(w io.Writer, f Frame) error {
 	if len(f.Data) > MaxFrame {
-		return fmt.Errorf("a frame of %d bytes, the most is %d", len(f.Data), MaxFrame)
+		return fmt.Errorf("frame of %d bytes exceeds the limit of %d", len(f.Data), MaxFrame)
 	}
 	b := make([]byte, frameHead, frameHead+len(f.Data))
 	b[0] = byte(f.Kind)
@@ -73,7 +73,7 @@ func resizeFrame(rows, cols uint16) Frame {
 	return Frame{FrameResize, binary.BigEndian.AppendUint16(b, cols)}
 }
 
-// Size reads a resize frame.
+// Size decodes a resize frame.
 func (f Frame) Size() (rows, cols uint16, ok bool) {
 	if f.Kind != FrameResize || len(f.Data) != 4 {
 		return 0, 0, false

@@ -9,7 +9,7 @@ import (
 	"supd/supervisor/spec"
 )
 
-// JoinRequest is the body of POST /v1/join: a new node shows a token and its key.
+// JoinRequest is the body of POST /v1/join, in which a new node presents a join token and its public key.
 type JoinRequest struct {
 	Token string `json:"token"`
 	ID    string `json:"id"` // NAME.8HEX
@@ -19,16 +19,16 @@ type JoinRequest struct {
 	HostIP string `json:"-"`
 }
 
-// Welcome answers a JoinRequest with all that the new node needs.
+// Welcome is the response to a JoinRequest. It contains everything that the new node needs.
 type Welcome struct {
 	ClusterID   string   `json:"clusterID"`
 	CA          string   `json:"ca"`          // PEM
 	Certificate string   `json:"certificate"` // PEM, for the node's key
-	Peers       []string `json:"peers"`       // where others gossip
+	Peers       []string `json:"peers"`       // gossip addresses of other nodes
 	GossipKeys  string   `json:"gossipKeys"`  // secret
 }
 
-// Join asks to be let into a cluster. Retrying is up to the caller.
+// Join requests admission to a cluster. Retrying is up to the caller.
 func (c *Client) Join(ctx context.Context, in JoinRequest) (Welcome, error) {
 	ctx, cancel := context.WithTimeout(ctx, c.opts.RequestTimeout)
 	defer cancel()
@@ -44,32 +44,32 @@ func (c *Client) Join(ctx context.Context, in JoinRequest) (Welcome, error) {
 type NewJoinToken struct {
 	Uses    int           `json:"uses"`
 	Expires spec.Duration `json:"expires"`
-	Worker  bool          `json:"worker,omitempty"` // its nodes only run members
+	Worker  bool          `json:"worker,omitempty"` // nodes that join with it only run members
 }
 
-// JoinToken is a join token as the API shows it. The secret appears only in the answer that creates it.
+// JoinToken describes a join token. The secret is included only in the response that creates it.
 type JoinToken struct {
 	ID       string    `json:"id"`
-	Token    string    `json:"token,omitempty"` // once
+	Token    string    `json:"token,omitempty"` // shown only once
 	Uses     int       `json:"uses"`
 	Left     int       `json:"left"`
 	Expires  time.Time `json:"expires"`
 	Created  time.Time `json:"created"`
 	Who      string    `json:"who"`
-	Admitted []string  `json:"admitted"` // node ids
+	Admitted []string  `json:"admitted"` // node IDs
 	Worker   bool      `json:"worker,omitempty"`
-	// Join are addresses of the API for the new node to ask at.
+	// Join lists API addresses that the new node can contact.
 	Join []string `json:"join,omitempty"`
 }
 
-// CreateJoinToken makes a token that lets nodes in.
+// CreateJoinToken creates a token with which new nodes can join the cluster.
 func (c *Client) CreateJoinToken(ctx context.Context, in NewJoinToken, o WriteOptions) (JoinToken, error) {
 	var out JoinToken
 	_, err := c.write(ctx, call{method: http.MethodPost, path: "/v1/cluster/join-tokens", body: in}, o, &out)
 	return out, err
 }
 
-// JoinTokens lists the tokens that let nodes in.
+// JoinTokens lists the join tokens.
 func (c *Client) JoinTokens(ctx context.Context) ([]JoinToken, error) {
 	var out struct {
 		Items []JoinToken `json:"items"`
@@ -78,16 +78,16 @@ func (c *Client) JoinTokens(ctx context.Context) ([]JoinToken, error) {
 	return out.Items, err
 }
 
-// RevokeJoinToken takes a token back.
+// RevokeJoinToken revokes a join token.
 func (c *Client) RevokeJoinToken(ctx context.Context, id string, o WriteOptions) error {
 	_, err := c.write(ctx, call{method: http.MethodDelete, path: "/v1/cluster/join-tokens/" + url.PathEscape(id)}, o, nil)
 	return err
 }
 
-// InitTimeout is how long forming a cluster of one node may take.
+// InitTimeout is the time limit for forming a single-node cluster.
 const InitTimeout = 30 * time.Second
 
-// ClusterInit has the daemon form a cluster of itself.
+// ClusterInit forms a single-node cluster on the daemon.
 func (c *Client) ClusterInit(ctx context.Context) (*spec.ClusterStatus, error) {
 	ctx, cancel := context.WithTimeout(ctx, max(InitTimeout, c.opts.RequestTimeout))
 	defer cancel()
@@ -99,43 +99,43 @@ func (c *Client) ClusterInit(ctx context.Context) (*spec.ClusterStatus, error) {
 	return &out, decodeInto(a, &out)
 }
 
-// Leave takes a node out of the cluster for good.
+// Leave permanently removes a node from the cluster.
 func (c *Client) Leave(ctx context.Context, node string, o WriteOptions) (Written, error) {
 	return c.write(ctx, call{method: http.MethodPost, path: Nodes.ObjectPath("", node) + "/leave"}, o, nil)
 }
 
-// Seed asks the leader for the cluster's secret. A node does so before it becomes a voter.
+// Seed fetches the cluster secret from the leader. A node does this before it becomes a voter.
 func (c *Client) Seed(ctx context.Context) (string, error) {
 	var out Seed
 	_, err := c.do(ctx, call{method: http.MethodGet, path: "/v1/internal/seed"}, &out)
 	return out.Seed, err
 }
 
-// Admission answers GET /v1/internal/admission.
+// Admission is the response to GET /v1/internal/admission.
 type Admission struct {
-	Refused string `json:"refused,omitempty"` // why the node is not taken in
+	Refused string `json:"refused,omitempty"` // why the node is not admitted
 }
 
-// Admission asks a node of the cluster why this one is not admitted. It returns "" if nothing is in the way.
+// Admission asks a cluster node why this node has not been admitted. It returns "" if nothing prevents admission.
 func (c *Client) Admission(ctx context.Context) (refused string, err error) {
 	var out Admission
 	_, err = c.do(ctx, call{method: http.MethodGet, path: "/v1/internal/admission"}, &out)
 	return out.Refused, err
 }
 
-// GossipKeys asks another node for the keys of gossip.
+// GossipKeys fetches the gossip keys from another node.
 func (c *Client) GossipKeys(ctx context.Context) (string, error) {
 	var out GossipKeys
 	_, err := c.do(ctx, call{method: http.MethodGet, path: "/v1/internal/gossip-keys"}, &out)
 	return out.Keys, err
 }
 
-// GossipKeys answers GET /v1/internal/gossip-keys. It is secret.
+// GossipKeys is the response to GET /v1/internal/gossip-keys. It is secret.
 type GossipKeys struct {
 	Keys string `json:"keys"`
 }
 
-// RotateGossipKey has the nodes change to a new key of gossip.
+// RotateGossipKey switches all nodes to a new gossip key.
 func (c *Client) RotateGossipKey(ctx context.Context, o WriteOptions) (Written, error) {
 	return c.write(ctx, call{method: http.MethodPost, path: "/v1/cluster/rotate-gossip-key"}, o, nil)
 }

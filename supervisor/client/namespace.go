@@ -7,19 +7,19 @@ import (
 	"supd/supervisor/spec"
 )
 
-// PutNamespace creates or changes the rules of a namespace.
+// PutNamespace creates or updates the rules of a namespace.
 func (c *Client) PutNamespace(ctx context.Context, n *spec.Namespace, o WriteOptions) (*spec.Namespace, Written, error) {
 	var out spec.Namespace
 	w, err := c.write(ctx, call{method: http.MethodPut, path: Namespaces.ObjectPath("", n.Metadata.Name), body: n, idempotent: true}, o, &out)
 	return &out, w, err
 }
 
-// Restrict holds limited accounts to the default rules in namespaces that have none of their own.
+// Restrict applies the default rules to limited accounts in namespaces that have no rules.
 func (c *Client) Restrict(ctx context.Context, o WriteOptions) (Written, error) {
 	return c.write(ctx, call{method: http.MethodPost, path: "/v1/cluster/restrict", idempotent: true}, o, nil)
 }
 
-// Unrestrict takes Restrict back.
+// Unrestrict undoes Restrict.
 func (c *Client) Unrestrict(ctx context.Context, o WriteOptions) (Written, error) {
 	return c.write(ctx, call{method: http.MethodPost, path: "/v1/cluster/unrestrict", idempotent: true}, o, nil)
 }

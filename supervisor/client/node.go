@@ -10,7 +10,8 @@ import (
 	"supd/supervisor/spec"
 )
 
-// Heartbeat sends an agent's heartbeat; the client must be the leader's. It is not retried: the next one follows soon.
+// Heartbeat sends an agent's heartbeat. The client must be connected to the leader. It does not retry, because the next
+// heartbeat follows soon.
 func (c *Client) Heartbeat(ctx context.Context, h Heartbeat) (HeartbeatAnswer, error) {
 	var out HeartbeatAnswer
 	a, err := c.once(ctx, call{method: http.MethodPost, path: "/v1/internal/heartbeat", body: h})
@@ -20,8 +21,7 @@ func (c *Client) Heartbeat(ctx context.Context, h Heartbeat) (HeartbeatAnswer, e
 	return out, decodeInto(a, &out)
 }
 
-// Report sends a state.Report to the leader. It is not tried again here: the agent
-// numbers its reports and decides.
+// Report sends a state.Report to the leader. It does not retry: the agent numbers its reports and decides when to resend.
 func (c *Client) Report(ctx context.Context, report any) error {
 	_, err := c.once(ctx, call{method: http.MethodPost, path: "/v1/internal/report", body: report})
 	return err
@@ -33,8 +33,7 @@ func (c *Client) Register(ctx context.Context, node any) error {
 	return err
 }
 
-// RenewCertificate has this node's certificate made anew by the node the client talks to,
-// for the key that signed the request.
+// RenewCertificate asks the called node to issue a new certificate for the key that signed the request.
 func (c *Client) RenewCertificate(ctx context.Context, request []byte) ([]byte, error) {
 	var out Certificate
 	ctx, cancel := context.WithTimeout(ctx, c.opts.RequestTimeout)
@@ -49,7 +48,7 @@ func (c *Client) RenewCertificate(ctx context.Context, request []byte) ([]byte, 
 	return []byte(out.Certificate), nil
 }
 
-// Stopping sets or takes off the mark that the whole cluster is being stopped.
+// Stopping sets or clears the flag that marks the whole cluster as stopping.
 func (c *Client) Stopping(ctx context.Context, stopping bool) error {
 	_, err := c.do(ctx, call{method: http.MethodPost, path: "/v1/internal/stopping", body: StoppingRequest{Stopping: stopping}, idempotent: true}, nil)
 	return err
@@ -63,7 +62,7 @@ func (c *Client) NodeLogs(ctx context.Context, ns, member string, o LogOptions) 
 	return c.stream(ctx, "/v1/internal/logs", q)
 }
 
-// NodeUsage asks the node that has a volume how many bytes it holds.
+// NodeUsage returns the disk usage of a volume on the called node, in bytes.
 func (c *Client) NodeUsage(ctx context.Context, ns, volume string) (int64, error) {
 	var out Usage
 	q := url.Values{"namespace": {ns}, "volume": {volume}}
@@ -71,7 +70,7 @@ func (c *Client) NodeUsage(ctx context.Context, ns, volume string) (int64, error
 	return out.UsedBytes, err
 }
 
-// NodeProbes asks the node of a member for its probes.
+// NodeProbes returns the probe status of a member on the called node.
 func (c *Client) NodeProbes(ctx context.Context, ns, member string) ([]spec.ProbeStatus, error) {
 	var out Probes
 	q := url.Values{"namespace": {ns}, "member": {member}}
@@ -79,8 +78,7 @@ func (c *Client) NodeProbes(ctx context.Context, ns, member string) ([]spec.Prob
 	return out.Probes, err
 }
 
-// NodeMayStop has a node ask its member now whether it may be stopped. It is not tried
-// again: the answer would be late.
+// NodeMayStop runs the mayStop check of a member on the called node. It does not retry, because the result would be late.
 func (c *Client) NodeMayStop(ctx context.Context, q MayStopRequest) (out MayStop, err error) {
 	a, err := c.once(ctx, call{method: http.MethodPost, path: "/v1/internal/may-stop", body: q})
 	if err == nil {
@@ -89,7 +87,7 @@ func (c *Client) NodeMayStop(ctx context.Context, q MayStopRequest) (out MayStop
 	return out, err
 }
 
-// ClusterAddresses lists where the nodes listen.
+// ClusterAddresses lists the addresses of all nodes.
 type ClusterAddresses struct {
 	Items []NodeAddresses `json:"items"`
 }
@@ -102,14 +100,14 @@ type NodeAddresses struct {
 	Gossip string `json:"gossip"`
 }
 
-// ClusterAddresses returns where the nodes listen. It needs no leader.
+// ClusterAddresses returns the addresses of all nodes. It works without a leader.
 func (c *Client) ClusterAddresses(ctx context.Context) (ClusterAddresses, error) {
 	var out ClusterAddresses
 	_, err := c.do(ctx, call{method: http.MethodGet, path: "/v1/cluster/addresses"}, &out)
 	return out, err
 }
 
-// NodeTrouble asks a node what keeps it from its part in the cluster's state.
+// NodeTrouble returns any fault that keeps the called node from taking part in replication.
 func (c *Client) NodeTrouble(ctx context.Context) (Trouble, error) {
 	var out Trouble
 	_, err := c.do(ctx, call{method: http.MethodGet, path: "/v1/internal/trouble"}, &out)
@@ -121,7 +119,7 @@ type Paths struct {
 	Paths []string `json:"paths"`
 }
 
-// NodeMissingFiles asks a node which of the paths do not exist there.
+// NodeMissingFiles returns the paths that do not exist on the called node.
 func (c *Client) NodeMissingFiles(ctx context.Context, paths []string) ([]string, error) {
 	var out Paths
 	a, err := c.once(ctx, call{method: http.MethodPost, path: "/v1/internal/missing-files", body: Paths{paths}})
@@ -131,21 +129,21 @@ func (c *Client) NodeMissingFiles(ctx context.Context, paths []string) ([]string
 	return out.Paths, err
 }
 
-// NodeKeeper asks a node for its keeper.
+// NodeKeeper returns the status of the called node's keeper.
 func (c *Client) NodeKeeper(ctx context.Context) (spec.KeeperStatus, error) {
 	var out spec.KeeperStatus
 	_, err := c.do(ctx, call{method: http.MethodGet, path: "/v1/internal/keeper"}, &out)
 	return out, err
 }
 
-// NodeUpgradeKeeper upgrades the called node's keeper. node is the forwarding node, who the user that asked it.
+// NodeUpgradeKeeper upgrades the called node's keeper. node is the forwarding node, and who is the requesting user.
 func (c *Client) NodeUpgradeKeeper(ctx context.Context, node, who string) (KeeperUpgrade, error) {
 	head := http.Header{HeaderForwarded: {node}, HeaderWho: {who}}
 	return c.upgradeKeeper(ctx, call{method: http.MethodPost, path: "/v1/internal/upgrade-keeper", head: head})
 }
 
 // UpgradeKeeper replaces a node's keeper, in place, with the binary on that node's disk. Members are not affected. It
-// may take UpgradeTimeout. After CodeRefused nothing has changed, and the message says why.
+// may take up to UpgradeTimeout. An error with CodeRefused means that nothing was changed.
 func (c *Client) UpgradeKeeper(ctx context.Context, node string) (KeeperUpgrade, error) {
 	return c.upgradeKeeper(ctx, call{method: http.MethodPost, path: Nodes.ObjectPath("", node) + "/upgrade-keeper"})
 }
@@ -164,7 +162,7 @@ func (c *Client) upgradeKeeper(ctx context.Context, k call) (KeeperUpgrade, erro
 	return out, decodeInto(a, &out)
 }
 
-// LeaseTable asks the leader until when each node's lease lasts.
+// LeaseTable returns the expiry time of each node's lease, according to the leader.
 func (c *Client) LeaseTable(ctx context.Context) (map[string]time.Time, error) {
 	var out Leases
 	_, err := c.do(ctx, call{method: http.MethodGet, path: "/v1/internal/leases"}, &out)

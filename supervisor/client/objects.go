@@ -12,37 +12,37 @@ import (
 	"supd/supervisor/spec"
 )
 
-// ReadOptions narrow a read.
+// ReadOptions filter and configure a read.
 type ReadOptions struct {
-	// Namespace; "" means all.
+	// Namespace selects one namespace. Empty means all namespaces.
 	Namespace string
 	// Selector is a label selector ("app=web,tier!=cache").
 	Selector string
-	// For narrows events to one object, "member/web-0".
+	// For selects the events of one object, such as "member/web-0".
 	For string
-	// Set narrows events to those of a set, its members and its volumes.
+	// Set selects the events of a set, its members and its volumes.
 	Set string
-	// Since and Until narrow events to a time range that includes both; zero leaves that end open.
+	// Since and Until select events in an inclusive time range. A zero value leaves that end open.
 	Since, Until time.Time
 	// Consistent reads on the leader after a barrier.
 	Consistent bool
-	// Usage asks the nodes how much their volumes hold (volumes only).
+	// Usage queries the nodes for disk usage (volumes only).
 	Usage bool
 	// Failover fills in status.failover (lists of sets only).
 	Failover bool
-	// MinIndex makes a watch begin no earlier than at this index.
+	// MinIndex makes a watch start at this index or later.
 	MinIndex uint64
 }
 
-// WriteOptions go with every write.
+// WriteOptions apply to every write.
 type WriteOptions struct {
-	// IfVersion: only if the object's resourceVersion is still this; 0: not asked.
+	// IfVersion makes the write conditional on the object's resourceVersion. 0 means unconditional.
 	IfVersion uint64
-	// Reason goes into the event.
+	// Reason is recorded in the event.
 	Reason string
-	// DryRun computes the answer and changes nothing.
+	// DryRun returns the result without changing anything.
 	DryRun bool
-	// AcceptUnhealthy names members accepted as lost by a scale-down.
+	// AcceptUnhealthy names the members that a scale-down may treat as lost.
 	AcceptUnhealthy []string
 }
 
@@ -92,13 +92,13 @@ func (o ReadOptions) query() url.Values {
 	return q
 }
 
-// ListRaw reads a collection as it came, with the index it was read at.
+// ListRaw returns a collection as raw JSON, and the index at which it was read.
 func (c *Client) ListRaw(ctx context.Context, r Resource, o ReadOptions) (json.RawMessage, uint64, error) {
 	a, err := c.do(ctx, call{method: http.MethodGet, path: r.Path(o.Namespace), query: o.query()}, nil)
 	return a.body, a.index(), err
 }
 
-// GetRaw reads one object as it came, with the index it was read at.
+// GetRaw returns one object as raw JSON, and the index at which it was read.
 func (c *Client) GetRaw(ctx context.Context, r Resource, ns, name string, o ReadOptions) (json.RawMessage, uint64, error) {
 	a, err := c.do(ctx, call{method: http.MethodGet, path: r.ObjectPath(ns, name), query: o.query()}, nil)
 	return a.body, a.index(), err
@@ -129,33 +129,33 @@ func (c *Client) write(ctx context.Context, k call, o WriteOptions, out any) (Wr
 		return Written{}, err
 	}
 	if a.repeated && !o.DryRun && a.header.Get(HeaderResult) == Unchanged {
-		a.header.Add(HeaderWarning, "the answer to an earlier try was lost, and that try may have made the change")
+		a.header.Add(HeaderWarning, "the response to an earlier attempt was lost, so that attempt may already have made the change")
 	}
 	return Written{Result: a.header.Get(HeaderResult), Index: a.index(), Warnings: a.header.Values(HeaderWarning), Undo: a.header.Get(HeaderUndo), UndoUntil: a.header.Get(HeaderUndoUntil)}, nil
 }
 
-// PutStatefulSet creates or changes a set and returns it as it now is.
+// PutStatefulSet creates or updates a set and returns the result.
 func (c *Client) PutStatefulSet(ctx context.Context, s *spec.StatefulSet, o WriteOptions) (*spec.StatefulSet, Written, error) {
 	var out spec.StatefulSet
 	w, err := c.write(ctx, call{method: http.MethodPut, path: StatefulSets.ObjectPath(s.Metadata.Namespace, s.Metadata.Name), body: s, idempotent: true}, o, &out)
 	return &out, w, err
 }
 
-// PutService creates or changes a service.
+// PutService creates or updates a service.
 func (c *Client) PutService(ctx context.Context, s *spec.Service, o WriteOptions) (*spec.Service, Written, error) {
 	var out spec.Service
 	w, err := c.write(ctx, call{method: http.MethodPut, path: Services.ObjectPath(s.Metadata.Namespace, s.Metadata.Name), body: s, idempotent: true}, o, &out)
 	return &out, w, err
 }
 
-// PutProgram creates or changes a Program.
+// PutProgram creates or updates a Program.
 func (c *Client) PutProgram(ctx context.Context, p *spec.Program, o WriteOptions) (*spec.Program, Written, error) {
 	var out spec.Program
 	w, err := c.write(ctx, call{method: http.MethodPut, path: Programs.ObjectPath(p.Metadata.Namespace, p.Metadata.Name), body: p, idempotent: true}, o, &out)
 	return &out, w, err
 }
 
-// Preview returns what putting a set would cause; nothing is changed.
+// Preview returns what PutStatefulSet would cause, without changing anything.
 func (c *Client) Preview(ctx context.Context, req PreviewRequest, o WriteOptions) (*Preview, error) {
 	var out Preview
 	m := req.StatefulSet.Metadata
@@ -163,25 +163,25 @@ func (c *Client) Preview(ctx context.Context, req PreviewRequest, o WriteOptions
 	return &out, err
 }
 
-// Delete deletes an object: a set (ordered, volumes retained), a member (stopped
-// gracefully, its replacement is it), a service or a Program.
+// Delete deletes a set, member, service or Program. A set's members stop in order and its volumes are retained. A
+// member is stopped gracefully and recreated with the same identity.
 func (c *Client) Delete(ctx context.Context, r Resource, ns, name string, o WriteOptions) (Written, error) {
 	return c.write(ctx, call{method: http.MethodDelete, path: r.ObjectPath(ns, name)}, o, nil)
 }
 
-// Scale changes only the number of replicas and returns the set as it now is.
+// Scale changes only the replica count and returns the updated set.
 func (c *Client) Scale(ctx context.Context, ns, name string, req ScaleRequest, o WriteOptions) (*spec.StatefulSet, Written, error) {
 	var out spec.StatefulSet
 	w, err := c.write(ctx, call{method: http.MethodPut, path: StatefulSets.ObjectPath(ns, name) + "/scale", body: req, idempotent: req.CurrentReplicas == nil}, o, &out)
 	return &out, w, err
 }
 
-// RestartSet restarts a set's members in order, under the gates.
+// RestartSet restarts a set's members in order, respecting maxUnavailable and mayStop.
 func (c *Client) RestartSet(ctx context.Context, ns, name string, req RestartRequest, o WriteOptions) (Written, error) {
 	return c.write(ctx, call{method: http.MethodPost, path: StatefulSets.ObjectPath(ns, name) + "/restart", body: req}, o, nil)
 }
 
-// Rollout tells how far a set's rollout is, and its revisions.
+// Rollout returns the progress of a set's rollout and its revisions.
 func (c *Client) Rollout(ctx context.Context, ns, name string) (*Rollout, error) {
 	var out Rollout
 	_, err := c.do(ctx, call{method: http.MethodGet, path: StatefulSets.ObjectPath(ns, name) + "/rollout"}, &out)
@@ -193,7 +193,7 @@ func (c *Client) Stop(ctx context.Context, r Resource, ns, name string, o WriteO
 	return c.write(ctx, call{method: http.MethodPost, path: r.ObjectPath(ns, name) + "/stop", idempotent: true}, o, nil)
 }
 
-// Start ends the stop of a set or a member. Members that were stopped by name do not start with their set.
+// Start starts a stopped set or member. Members that were stopped individually do not start with their set.
 func (c *Client) Start(ctx context.Context, r Resource, ns, name string, o WriteOptions) (Written, error) {
 	return c.write(ctx, call{method: http.MethodPost, path: r.ObjectPath(ns, name) + "/start", idempotent: true}, o, nil)
 }
@@ -203,18 +203,18 @@ func (c *Client) LabelSet(ctx context.Context, ns, name string, l Labels, o Writ
 	return c.write(ctx, call{method: http.MethodPost, path: StatefulSets.ObjectPath(ns, name) + "/labels", body: l, idempotent: true}, o, nil)
 }
 
-// PauseRollout keeps a set's members from being restarted; ResumeRollout lets that go on.
+// PauseRollout keeps a set's members from being restarted until ResumeRollout is called.
 func (c *Client) PauseRollout(ctx context.Context, ns, name string, o WriteOptions) (*Rollout, Written, error) {
 	return c.rollout(ctx, ns, name, call{path: "/pause", idempotent: true}, o)
 }
 
-// ResumeRollout takes PauseRollout back.
+// ResumeRollout resumes a paused rollout.
 func (c *Client) ResumeRollout(ctx context.Context, ns, name string, o WriteOptions) (*Rollout, Written, error) {
 	return c.rollout(ctx, ns, name, call{path: "/resume", idempotent: true}, o)
 }
 
-// UndoRollout goes back to an older revision. Without a number it is not repeated by
-// itself: a second one would go back further.
+// UndoRollout rolls back to an older revision. It is not retried automatically if the outcome is unknown, because a
+// second undo without a revision number would roll back again.
 func (c *Client) UndoRollout(ctx context.Context, ns, name string, req UndoRequest, o WriteOptions) (*Rollout, Written, error) {
 	return c.rollout(ctx, ns, name, call{path: "/undo", body: req}, o)
 }
@@ -226,45 +226,45 @@ func (c *Client) rollout(ctx context.Context, ns, name string, k call, o WriteOp
 	return &out, w, err
 }
 
-// RestartMember restarts one member under the gates.
+// RestartMember restarts one member, respecting maxUnavailable and mayStop.
 func (c *Client) RestartMember(ctx context.Context, ns, name string, o WriteOptions) (Written, error) {
 	return c.write(ctx, call{method: http.MethodPost, path: Members.ObjectPath(ns, name) + "/restart"}, o, nil)
 }
 
-// ReleaseVolume gives a retained directory up.
+// ReleaseVolume releases a retained volume, which moves its directory to the trash.
 func (c *Client) ReleaseVolume(ctx context.Context, ns, name string, req ReleaseRequest, o WriteOptions) (*spec.Volume, Written, error) {
 	var out spec.Volume
 	w, err := c.write(ctx, call{method: http.MethodPost, path: Volumes.ObjectPath(ns, name) + "/release", body: req}, o, &out)
 	return &out, w, err
 }
 
-// UndoRelease takes a release back while the directory is in the trash.
+// UndoRelease restores a released volume while its directory is in the trash.
 func (c *Client) UndoRelease(ctx context.Context, ns, name string, o WriteOptions) (*spec.Volume, Written, error) {
 	var out spec.Volume
 	w, err := c.write(ctx, call{method: http.MethodPost, path: Volumes.ObjectPath(ns, name) + "/undo-release"}, o, &out)
 	return &out, w, err
 }
 
-// AdoptVolume gives a directory that was found to the member whose name it has.
+// AdoptVolume assigns a found directory to the member that it is named after.
 func (c *Client) AdoptVolume(ctx context.Context, ns, name string, o WriteOptions) (*spec.Volume, Written, error) {
 	var out spec.Volume
 	w, err := c.write(ctx, call{method: http.MethodPost, path: Volumes.ObjectPath(ns, name) + "/adopt"}, o, &out)
 	return &out, w, err
 }
 
-// AbandonVolume gives up a directory on a node that is Lost or forgotten.
+// AbandonVolume abandons a volume on a node that is Lost or forgotten.
 func (c *Client) AbandonVolume(ctx context.Context, ns, name string, req ConfirmRequest, o WriteOptions) (*spec.Volume, Written, error) {
 	var out spec.Volume
 	w, err := c.write(ctx, call{method: http.MethodPost, path: Volumes.ObjectPath(ns, name) + "/abandon", body: req}, o, &out)
 	return &out, w, err
 }
 
-// ForgetNode gives up a machine that never comes back.
+// ForgetNode removes a node whose host is permanently gone.
 func (c *Client) ForgetNode(ctx context.Context, node string, req ConfirmRequest, o WriteOptions) (Written, error) {
 	return c.write(ctx, call{method: http.MethodPost, path: Nodes.ObjectPath("", node) + "/forget", body: req}, o, nil)
 }
 
-// UnforgetNode takes a forgotten node back, by its name or id.
+// UnforgetNode restores a forgotten node, by name or ID.
 func (c *Client) UnforgetNode(ctx context.Context, node string, o WriteOptions) (Written, error) {
 	return c.write(ctx, call{method: http.MethodPost, path: Nodes.ObjectPath("", node) + "/unforget", idempotent: true}, o, nil)
 }
@@ -274,23 +274,22 @@ func (c *Client) Cordon(ctx context.Context, node string, o WriteOptions) (Writt
 	return c.write(ctx, call{method: http.MethodPost, path: Nodes.ObjectPath("", node) + "/cordon", idempotent: true}, o, nil)
 }
 
-// Uncordon lets new members on a node again.
+// Uncordon allows new members on a node again.
 func (c *Client) Uncordon(ctx context.Context, node string, o WriteOptions) (Written, error) {
 	return c.write(ctx, call{method: http.MethodPost, path: Nodes.ObjectPath("", node) + "/uncordon", idempotent: true}, o, nil)
 }
 
-// Drain has a node's members stopped within the budgets of their sets; Uncordon takes
-// it back.
+// Drain stops a node's members, respecting the budget of each set. Uncordon ends the drain.
 func (c *Client) Drain(ctx context.Context, node string, o WriteOptions) (Written, error) {
 	return c.write(ctx, call{method: http.MethodPost, path: Nodes.ObjectPath("", node) + "/drain", idempotent: true}, o, nil)
 }
 
-// LabelNode sets labels of a node and takes others off.
+// LabelNode sets and removes labels of a node.
 func (c *Client) LabelNode(ctx context.Context, node string, l Labels, o WriteOptions) (Written, error) {
 	return c.write(ctx, call{method: http.MethodPost, path: Nodes.ObjectPath("", node) + "/labels", body: l, idempotent: true}, o, nil)
 }
 
-// SetAddressPool sets addresses of the hosts' network aside for members.
+// SetAddressPool reserves addresses in the hosts' network for members.
 func (c *Client) SetAddressPool(ctx context.Context, pool spec.AddressPool, o WriteOptions) (Written, error) {
 	return c.write(ctx, call{method: http.MethodPut, path: "/v1/cluster/address-pool", body: pool, idempotent: true}, o, nil)
 }
@@ -310,21 +309,21 @@ func (c *Client) Unfreeze(ctx context.Context, o WriteOptions) (Written, error) 
 	return c.write(ctx, call{method: http.MethodPost, path: "/v1/cluster/unfreeze", idempotent: true}, o, nil)
 }
 
-// TransferLeader hands leadership to a voter; to any when node is "".
+// TransferLeader transfers leadership to the named voter, or to any voter if node is empty.
 func (c *Client) TransferLeader(ctx context.Context, node string, o WriteOptions) (Transferred, error) {
 	var out Transferred
 	_, err := c.write(ctx, call{method: http.MethodPost, path: "/v1/cluster/transfer-leader", body: TransferRequest{Node: node}}, o, &out)
 	return out, err
 }
 
-// Explain says why an object is as it is.
+// Explain describes why an object is in its current state.
 func (c *Client) Explain(ctx context.Context, r Resource, ns, name string) (*Explanation, error) {
 	var out Explanation
 	_, err := c.do(ctx, call{method: http.MethodGet, path: r.ObjectPath(ns, name) + "/explain"}, &out)
 	return &out, err
 }
 
-// Cluster returns the cluster's status as the daemon knows it.
+// Cluster returns the cluster's status as seen by the daemon.
 func (c *Client) Cluster(ctx context.Context) (*spec.ClusterStatus, error) {
 	var out spec.ClusterStatus
 	_, err := c.do(ctx, call{method: http.MethodGet, path: "/v1/cluster"}, &out)
@@ -338,20 +337,20 @@ func (c *Client) ServerVersion(ctx context.Context) (*Version, error) {
 	return &out, err
 }
 
-// Ready returns nil when the daemon answers /readyz with success.
+// Ready returns nil if the daemon's /readyz check succeeds.
 func (c *Client) Ready(ctx context.Context) error {
 	_, err := c.do(ctx, call{method: http.MethodGet, path: "/readyz"}, nil)
 	return err
 }
 
-// Deleted lists the deleted definitions of a namespace that can be brought back.
+// Deleted lists the deleted definitions of a namespace that can still be restored.
 func (c *Client) Deleted(ctx context.Context, ns string) ([]Deleted, error) {
 	var l spec.List[Deleted]
 	_, err := c.do(ctx, call{method: http.MethodGet, path: "/v1/namespaces/" + seg(ns) + "/deleted"}, &l)
 	return l.Items, err
 }
 
-// Undelete brings a deleted definition back.
+// Undelete restores a deleted definition.
 func (c *Client) Undelete(ctx context.Context, ns string, in UndeleteRequest, o WriteOptions) (Written, error) {
 	return c.write(ctx, call{method: http.MethodPost, path: "/v1/namespaces/" + seg(ns) + "/undelete", body: in}, o, nil)
 }

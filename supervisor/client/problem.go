@@ -5,8 +5,8 @@ import (
 	"net/http"
 )
 
-// Problems returns all that is wrong or waits in a namespace, or with "" in all that the caller may see. It needs no
-// leader.
+// Problems returns the failures and pending work in a namespace, or in all namespaces visible to the caller if ns is
+// empty. It works without a leader.
 func (c *Client) Problems(ctx context.Context, ns string) (*Problems, error) {
 	var out Problems
 	_, err := c.do(ctx, call{method: http.MethodGet, path: Resource("problems").Path(ns)}, &out)

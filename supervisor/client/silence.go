@@ -11,42 +11,42 @@ import (
 	"supd/supervisor/spec"
 )
 
-// Ping checks that the daemon answers at all.
+// Ping checks that the daemon responds.
 func (c *Client) Ping(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, c.opts.RequestTimeout)
 	defer cancel()
 	a, err := c.once(ctx, call{method: http.MethodGet, path: "/healthz"})
 	switch {
-	case err == nil, a.status != 0: // a refusal is an answer too; the real request will report it
+	case err == nil, a.status != 0: // an error response also counts, and the real request will report it
 		return nil
 	case errors.Is(ctx.Err(), context.DeadlineExceeded):
 		return &spec.Error{
 			Code: spec.CodeNoLeader, Reason: ReasonNoDaemon,
-			Message: fmt.Sprintf("supd at %s does not answer within %v: it hangs, or is not to be reached", c.addr, c.opts.RequestTimeout),
+			Message: fmt.Sprintf("supd at %s did not respond within %v. The daemon is hung or unreachable", c.addr, c.opts.RequestTimeout),
 		}
 	}
 	return err
 }
 
 // silenceLimit is how long a request may be silent before the daemon is pinged. It leaves time for the members of a hung
-// node to start elsewhere, so that a followed log goes on there.
+// node to start elsewhere, so that a followed log continues there.
 const silenceLimit = 20 * time.Second
 
-// How many pings in a row may fail. A session gets more, because giving it up kills its command.
+// How many pings in a row may fail. A session gets more, because canceling it kills its command.
 const (
 	streamPings  = 1
 	sessionPings = 3
 )
 
-// silence ends a request without a timeout when it is silent and its daemon answers no pings.
+// silence cancels a request that has no timeout when no data arrives and the daemon does not respond to pings.
 type silence struct {
-	ctx     context.Context // of the request: its cause is why it was given up
+	ctx     context.Context // the request's context, whose cause is the reason for canceling
 	cancel  context.CancelCauseFunc
-	gotData atomic.Bool // since the last look
+	gotData atomic.Bool // since the last check
 	done    chan struct{}
 }
 
-// watchSilence starts a goroutine, which stop ends.
+// watchSilence starts a goroutine that runs until stop is called.
 func (c *Client) watchSilence(ctx context.Context, pings int) *silence {
 	s := &silence{done: make(chan struct{})}
 	s.ctx, s.cancel = context.WithCancelCause(ctx)
@@ -79,7 +79,7 @@ func (s *silence) stop() {
 	<-s.done
 }
 
-// note takes the result of a read. It returns err, or in its place why the request was given up.
+// note records the result of a read. It returns the reason why the request was canceled, if any, and otherwise err.
 func (s *silence) note(n int, err error) error {
 	if n > 0 {
 		s.gotData.Store(true)

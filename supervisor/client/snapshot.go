@@ -10,23 +10,22 @@ import (
 	"supd/supervisor/spec"
 )
 
-// RestoreRequest restores a snapshot file. Confirm is the cluster's id.
+// RestoreRequest restores a snapshot file. Confirm must be the cluster ID.
 type RestoreRequest struct {
 	File    []byte `json:"file"`
 	Confirm string `json:"confirm"`
 }
 
-// Restored says what a restore did.
+// Restored describes the result of a restore.
 type Restored struct {
-	// Index and Time are the snapshot's.
+	// Index and Time identify the snapshot.
 	Index       uint64    `json:"index"`
 	Time        time.Time `json:"time"`
 	Incarnation string    `json:"incarnation"`
 	Epoch       uint64    `json:"epoch"`
-	// Changes are the sets whose wish changed, in words.
+	// Changes describes each set whose desired state changed.
 	Changes []string `json:"changes"`
-	// Missed are directories of the snapshot that are gone by now, and what that means for their
-	// sets, in words.
+	// Missed describes the directories in the snapshot that no longer exist, and the effect on their sets.
 	Missed  []string `json:"missed,omitempty"`
 	Message string   `json:"message"`
 	// Before is the file, on node BeforeNode, with the state from before the restore.
@@ -37,7 +36,7 @@ type Restored struct {
 // snapshotTimeout bounds the transfer of a snapshot file.
 const snapshotTimeout = time.Minute
 
-// SaveSnapshot copies a snapshot file to w: the leader's, or with stale that of the called daemon.
+// SaveSnapshot writes a snapshot of the leader's state to w. If stale is set, it uses the called daemon's own state.
 func (c *Client) SaveSnapshot(ctx context.Context, w io.Writer, stale bool) error {
 	ctx, cancel := context.WithTimeout(ctx, snapshotTimeout)
 	defer cancel()
@@ -51,12 +50,12 @@ func (c *Client) SaveSnapshot(ctx context.Context, w io.Writer, stale bool) erro
 	}
 	defer body.Close()
 	if _, err := io.Copy(w, body); err != nil {
-		return spec.Errorf(spec.CodeInternal, "the snapshot did not come whole: %v", err)
+		return spec.Errorf(spec.CodeInternal, "the snapshot download is incomplete: %v", err)
 	}
 	return nil
 }
 
-// RestoreSnapshot restores a snapshot file, or with dry only tells what that would change.
+// RestoreSnapshot restores a snapshot file. If dry is set, it only reports what would change.
 func (c *Client) RestoreSnapshot(ctx context.Context, req RestoreRequest, dry bool, o WriteOptions) (Restored, error) {
 	var out Restored
 	q := o.query()
@@ -65,7 +64,7 @@ func (c *Client) RestoreSnapshot(ctx context.Context, req RestoreRequest, dry bo
 	}
 	ctx, cancel := context.WithTimeout(ctx, snapshotTimeout)
 	defer cancel()
-	// Not tried again when its fate is not known: a second one would be refused as stale.
+	// Do not retry if the outcome is unknown: a second restore would be rejected as stale.
 	a, err := c.once(ctx, call{method: http.MethodPost, path: "/v1/cluster/restore", query: q, body: req})
 	if err != nil {
 		return out, err

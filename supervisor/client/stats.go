@@ -6,9 +6,9 @@ import (
 	"net/url"
 )
 
-// Stats returns a row for every node, and for every member and volume of a namespace ("": all that the caller may
-// see). Nodes that do not answer within two seconds are left with a Reason. A daemon too old for it answers
-// CodeNotFound.
+// Stats returns the resource usage of every node, and of every member and volume in a namespace. An empty ns means all
+// namespaces visible to the caller. Nodes that do not respond within two seconds have only a Reason. An older daemon
+// returns CodeNotFound.
 func (c *Client) Stats(ctx context.Context, ns string) (Stats, error) {
 	path := "/v1/stats"
 	if ns != "" {
@@ -19,7 +19,7 @@ func (c *Client) Stats(ctx context.Context, ns string) (Stats, error) {
 	return out, err
 }
 
-// NodeMeasure has the called node measure its host. It is not retried.
+// NodeMeasure returns the resource usage of the called node. It does not retry.
 func (c *Client) NodeMeasure(ctx context.Context) (out Measured, err error) {
 	a, err := c.once(ctx, call{method: http.MethodGet, path: "/v1/internal/stats"})
 	if err == nil {

@@ -14,13 +14,13 @@ import (
 	"supd/supervisor/spec"
 )
 
-// Logs opens a member's log. The caller closes it; ctx bounds the whole reading. A log that is followed ends with a
-// *spec.Error if the reader may not read it any more.
+// Logs opens a member's log, which the caller must close. ctx applies until then. A followed log ends with a
+// *spec.Error if the caller loses access.
 func (c *Client) Logs(ctx context.Context, ns, member string, o LogOptions) (io.ReadCloser, error) {
 	return c.stream(ctx, Members.ObjectPath(ns, member)+"/logs", o.Query())
 }
 
-// stream opens an answer that may go on for ever. It is given up when the daemon does not answer any more.
+// stream opens a response of unlimited duration. It is canceled if the daemon stops responding.
 func (c *Client) stream(ctx context.Context, path string, q url.Values) (io.ReadCloser, error) {
 	if err := c.Ping(ctx); err != nil {
 		return nil, err
@@ -37,7 +37,7 @@ func (c *Client) stream(ctx context.Context, path string, q url.Values) (io.Read
 	}
 	defer body.Close()
 	if resp.StatusCode < 300 {
-		return nil, spec.Errorf(spec.CodeRefused, "cannot show timestamps: supd at %s is too old for them; upgrade it, or do without", c.addr)
+		return nil, spec.Errorf(spec.CodeRefused, "cannot show timestamps: supd at %s is too old to support them. Upgrade it, or request the log without timestamps", c.addr)
 	}
 	b, err := io.ReadAll(io.LimitReader(resp.Body, 1<<20))
 	if err != nil {
@@ -76,9 +76,8 @@ type Watcher struct {
 	r    *bufio.Reader
 }
 
-// Watch opens a stream of what changes in a collection after the given index (0:
-// from what is now, which comes first as ADDED). A BOOKMARK follows what the stream
-// begins with. name narrows it to one object.
+// Watch streams the changes to a collection after the given index. If after is 0, the stream starts with the existing
+// objects as ADDED events. A BOOKMARK follows the initial events. A non-empty name selects one object.
 func (c *Client) Watch(ctx context.Context, r Resource, name string, after uint64, o ReadOptions) (*Watcher, error) {
 	q := o.query()
 	q.Set("watch", "1")
@@ -94,8 +93,8 @@ func (c *Client) Watch(ctx context.Context, r Resource, name string, after uint6
 	return &Watcher{body: body, r: bufio.NewReader(body)}, nil
 }
 
-// Next waits for the next event. After io.EOF, open a new stream from the last index seen. A *spec.Error says why that
-// would not help.
+// Next waits for the next event. After io.EOF, open a new stream from the last index seen. A *spec.Error means that
+// reopening would not help.
 func (w *Watcher) Next() (WatchEvent, error) {
 	var ev WatchEvent
 	line, err := w.r.ReadBytes('\n')
@@ -106,7 +105,7 @@ func (w *Watcher) Next() (WatchEvent, error) {
 		return ev, err
 	}
 	if err := json.Unmarshal(line, &ev); err != nil {
-		return ev, spec.Errorf(spec.CodeInternal, "cannot read a line of a watch stream: %v", err)
+		return ev, spec.Errorf(spec.CodeInternal, "invalid event in the watch stream: %v", err)
 	}
 	return ev, nil
 }

@@ -22,14 +22,13 @@ func ShortSocketPath(path string) (short string, done func(), err error) {
 // connectTimeout bounds connecting, the handshake included.
 const connectTimeout = 2 * time.Second
 
-// maxIdle is how many idle connections to one node are kept. A node forwards many writes at once and the leader answers
-// them together; each connection beyond this number would need a new handshake, which costs more than the write. It is
-// below the API's limit for one address.
+// maxIdle is how many idle connections to one node are kept. A node forwards many writes concurrently, and the leader
+// responds to them together. Each connection beyond this number would need a new handshake, which costs more than the
+// write. The value is below the API's limit per address.
 const maxIdle = 128
 
-// NewTransport makes a transport for TCP. It speaks TLS as tc says, which also decides
-// who may answer; with nil it speaks none, and https:// is refused. It is made for
-// streams: no overall timeout.
+// NewTransport returns a TCP transport that uses tc for TLS and server verification. If tc is nil, https:// requests
+// fail. The transport has no overall timeout, so that it can carry streams.
 func NewTransport(tc *tls.Config) *http.Transport {
 	d := &net.Dialer{Timeout: connectTimeout, KeepAlive: 15 * time.Second}
 	return &http.Transport{
@@ -44,10 +43,10 @@ func NewTransport(tc *tls.Config) *http.Transport {
 	}
 }
 
-// dialTLS connects. All its errors are those of a dial: nothing was sent.
+// dialTLS connects and completes the handshake. It reports every failure as a dial error, because nothing was sent.
 func dialTLS(ctx context.Context, d *net.Dialer, tc *tls.Config, network, addr string) (net.Conn, error) {
 	if tc == nil {
-		return nil, &net.OpError{Op: "dial", Net: network, Err: errors.New("it is not known whom to trust at an https:// address")}
+		return nil, &net.OpError{Op: "dial", Net: network, Err: errors.New("no TLS configuration to verify the server at an https:// address")}
 	}
 	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
 	defer cancel()
@@ -57,14 +56,14 @@ func dialTLS(ctx context.Context, d *net.Dialer, tc *tls.Config, network, addr s
 	}
 	c := tls.Client(raw, tc)
 	if err := c.HandshakeContext(ctx); err != nil {
-		_ = raw.Close() // nothing was said on it
-		return nil, &net.OpError{Op: "dial", Net: network, Addr: raw.RemoteAddr(), Err: fmt.Errorf("no TLS connection: %w", err)}
+		_ = raw.Close() // no request was sent on it
+		return nil, &net.OpError{Op: "dial", Net: network, Addr: raw.RemoteAddr(), Err: fmt.Errorf("TLS handshake failed: %w", err)}
 	}
 	return c, nil
 }
 
 // NotDone reports whether a failed request certainly had no effect: no connection was made, or the server rejected our
-// certificate, which TLS 1.3 reports with the first answer.
+// certificate, which TLS 1.3 reports with the first response.
 func NotDone(err error) bool {
 	var op *net.OpError
 	if !errors.As(err, &op) {
@@ -94,12 +93,12 @@ func parseAddr(addr string) (base, socket string, err error) {
 		return strings.TrimSuffix(addr, "/"), "", nil
 	default:
 		if _, _, err := net.SplitHostPort(addr); err != nil || strings.Contains(addr, "/") {
-			return "", "", fmt.Errorf("cannot use address %q: want unix:///PATH or https://HOST:PORT", addr)
+			return "", "", fmt.Errorf("invalid address %q: expected unix:///PATH or https://HOST:PORT", addr)
 		}
 		return "https://" + addr, "", nil
 	}
 	if socket == "" {
-		return "", "", fmt.Errorf("cannot use address %q: it has no path", addr)
+		return "", "", fmt.Errorf("invalid address %q: the socket path is missing", addr)
 	}
 	return "http://supd", socket, nil
 }

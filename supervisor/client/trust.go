@@ -5,16 +5,16 @@ import (
 	"net/http"
 )
 
-// EvictNode bars a node from the cluster at once.
+// EvictNode bans a node from the cluster immediately.
 func (c *Client) EvictNode(ctx context.Context, node string, req ConfirmRequest, o WriteOptions) (Written, error) {
 	return c.write(ctx, call{method: http.MethodPost, path: Nodes.ObjectPath("", node) + "/evict", body: req, idempotent: true}, o, nil)
 }
 
-// CAStatus describes the cluster's CA. During a rotation that is still the old one.
+// CAStatus describes the cluster's CA. During a rotation it describes the old CA.
 type CAStatus struct {
 	Pin         string `json:"pin"`
 	Certificate string `json:"certificate"` // PEM
-	// Phase is that of the rotation under way, or "". Waits names each node that holds it up, and why.
+	// Phase is the phase of the rotation in progress, or "". Waits names each node that blocks it, and why.
 	Phase string   `json:"phase,omitempty"`
 	Waits []string `json:"waits,omitempty"`
 }
@@ -34,7 +34,7 @@ type RotateCARequest struct {
 	Secret string `json:"secret,omitempty"`
 }
 
-// RotateCA begins or resumes a change of the CA, and does not wait. Repeat it until the answer has no Phase.
+// RotateCA starts or resumes a CA rotation without waiting for it. Repeat the call until the response has no Phase.
 func (c *Client) RotateCA(ctx context.Context, in RotateCARequest, o WriteOptions) (CAStatus, error) {
 	var out CAStatus
 	_, err := c.write(ctx, call{method: http.MethodPost, path: "/v1/cluster/rotate-ca", body: in, idempotent: true}, o, &out)

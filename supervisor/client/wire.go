@@ -6,16 +6,16 @@ import (
 	"supd/supervisor/spec"
 )
 
-// Written is what a write did.
+// Written is the result of a write.
 type Written struct {
 	Result   string
 	Index    uint64
 	Warnings []string
-	// Undo is the command that takes it back, "" if there is none, and UndoUntil until when.
+	// Undo is the command that reverts the write, if there is one. UndoUntil is the deadline for running it.
 	Undo, UndoUntil string
 }
 
-// errorBody is the body of every answer that is an error.
+// errorBody is the body of every error response.
 type errorBody struct {
 	Error struct {
 		Code    spec.Code `json:"code"`
@@ -25,7 +25,7 @@ type errorBody struct {
 	} `json:"error"`
 }
 
-// MarshalError writes the body of an error answer.
+// MarshalError encodes the body of an error response.
 func MarshalError(e *spec.Error) []byte {
 	var b errorBody
 	b.Error.Code, b.Error.Message, b.Error.Reason = e.Code, e.Message, e.Reason
@@ -35,7 +35,7 @@ func MarshalError(e *spec.Error) []byte {
 	}
 	out, err := json.Marshal(b)
 	if err != nil {
-		panic("client: an error body is always marshalled: " + err.Error())
+		panic("client: cannot marshal an error body: " + err.Error())
 	}
 	return append(out, '\n')
 }

@@ -16,29 +16,29 @@ import (
 )
 
 const (
-	// answerHolds is how long a member's yes counts from the question, not counting the probe's own time. It is just
-	// long enough to plan by, and a delay of the answer or of this process does not extend it.
+	// answerHolds is how long a member's consent is valid after the request, excluding the probe's own duration. It is
+	// just long enough for planning, and a delayed response or a pause of this process does not extend it.
 	answerHolds = 2 * time.Second
-	// askTimeout bounds one question. It is above most probes' timeouts; a slower answer is not a yes.
+	// askTimeout limits one mayStop request. It exceeds most probe timeouts. A slower response does not count as consent.
 	askTimeout = 30 * time.Second
-	// askPause is the pause before a member that said no, or did not answer, is asked again.
+	// askPause is the delay before a member that refused or did not respond is asked again.
 	askPause = time.Second
-	// askOverdue is the age at which an open question makes its member count as unreachable.
+	// askOverdue is the age at which a pending request makes its member count as unreachable.
 	askOverdue = 2 * time.Second
-	// unreachableHolds is how long a member stays unreachable after the last failed question.
+	// unreachableHolds is how long a member stays unreachable after the last failed request.
 	unreachableHolds = 10 * time.Second
-	// maxUnreachable bounds the list in each answer to a heartbeat.
+	// maxUnreachable limits the list in each heartbeat response.
 	maxUnreachable = 64
 )
 
-// Answer says whether a member may be stopped, and how long its probe took.
+// Answer is the result of a member's mayStop probe, and its duration.
 type Answer struct {
 	Yes  bool
 	Took time.Duration
 }
 
-// consents holds the members' mayStop answers in one term. They never enter the log; what the members' nodes report
-// there is for operators and for the next leader.
+// consents holds the members' mayStop results in one term. They never enter the log. The results that nodes report to
+// the log are only for operators and the next leader.
 type consents struct {
 	mu     sync.Mutex // guards what follows
 	of     map[plan.Ask]*consent
@@ -46,10 +46,10 @@ type consents struct {
 	new    chan struct{} // closed and replaced with each answer
 }
 
-// silence is a series of failed questions to one member.
+// silence is a series of failed requests to one member.
 type silence struct {
 	since, last time.Time
-	why         string // "is silent since "
+	why         string // completes "node NAME ... since TIME"
 }
 
 type consent struct {
@@ -87,8 +87,8 @@ func (c *consents) word(m *state.Member) plan.Answer {
 	return plan.SaidNo
 }
 
-// due returns the questions of asks that are neither open nor answered, and marks them open. It drops expired answers
-// first.
+// due returns the requests in asks that are neither pending nor answered, and marks them pending. It drops expired
+// answers first.
 func (c *consents) due(asks []plan.Ask) (now []plan.Ask) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -103,7 +103,7 @@ func (c *consents) due(asks []plan.Ask) (now []plan.Ask) {
 	return now
 }
 
-// next returns the time until a member that did not say yes may be asked again, or 0 if there is none.
+// next returns the time until a member that did not consent may be asked again, or 0 if there is none.
 func (c *consents) next() (next time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -115,7 +115,7 @@ func (c *consents) next() (next time.Duration) {
 	return next
 }
 
-// answer notes what a member has said, or that it could not be asked.
+// answer records a member's result, or that it could not be asked.
 func (c *consents) answer(q plan.Ask, said Answer, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -129,9 +129,9 @@ func (c *consents) answer(q plan.Ask, said Answer, err error) {
 		if s.since.IsZero() {
 			s.since = x.asked
 		}
-		s.last, s.why = time.Now(), "cannot ask it: "+err.Error()+", since "
+		s.last, s.why = time.Now(), "has been unable to run the probe ("+err.Error()+")"
 		if spec.CodeOf(err) == spec.CodeNoLeader || spec.CodeOf(err) == spec.CodeTimeout || errors.Is(err, context.DeadlineExceeded) {
-			s.why = "is silent since "
+			s.why = "has not responded"
 		}
 		c.silent[q] = s
 	} else {
@@ -141,7 +141,7 @@ func (c *consents) answer(q plan.Ask, said Answer, err error) {
 	c.new = make(chan struct{})
 }
 
-// whyUnreachable says why a member could not be asked, or "".
+// whyUnreachable returns why a member could not be asked, or "".
 func (c *consents) whyUnreachable(m *state.Member) string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -153,16 +153,16 @@ func (c *consents) whyUnreachableLocked(q plan.Ask, now time.Time) string {
 	x := c.of[q]
 	open := x != nil && !x.done && now.Sub(x.asked) >= askOverdue
 	if open && s.since.IsZero() {
-		s.since, s.why = x.asked, "is silent since "
+		s.since, s.why = x.asked, "has not responded"
 	}
 	if s.since.IsZero() || !open && now.Sub(s.last) >= unreachableHolds {
 		return ""
 	}
-	return "node " + q.Node + " " + s.why + s.since.UTC().Format("15:04:05")
+	return "node " + q.Node + " " + s.why + " since " + s.since.UTC().Format("15:04:05")
 }
 
-// unreachable lists the members whose mayStop question got no answer, by set and ordinal. Entries end unreachableHolds
-// after the last question.
+// unreachable lists the members whose mayStop request got no response, by set and ordinal. Entries expire
+// unreachableHolds after the last request.
 func (c *consents) unreachable(now time.Time) (out []api.Unreachable) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -182,7 +182,7 @@ func (c *consents) unreachable(now time.Time) (out []api.Unreachable) {
 	return out[:min(len(out), maxUnreachable)]
 }
 
-// ask asks one member.
+// ask runs the mayStop probe of one member.
 func (c *Control) ask(ctx context.Context, asked *consents, q plan.Ask) {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
@@ -191,7 +191,7 @@ func (c *Control) ask(ctx context.Context, asked *consents, q plan.Ask) {
 	if c.o.MayStop != nil {
 		if said, err = c.o.MayStop(ctx, q); err != nil {
 			said.Yes = false
-			c.log.Warn("cannot ask a member whether it may be stopped; it is asked again",
+			c.log.Warn("failed to run the mayStop probe, will retry",
 				"namespace", q.Namespace, "set", q.Set, "member", spec.MemberName(q.Set, q.Ordinal), "node", q.Node, "err", err)
 		}
 	}

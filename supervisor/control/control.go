@@ -1,19 +1,17 @@
-// Package control is what only the leader does: it runs Plan and proposes what
-// comes out, keeps the nodes' leases, marks nodes suspect or lost, and keeps the
-// membership of Raft in step with the nodes found.
+// Package control implements the leader's duties. It runs the planner and proposes its commands, tracks node leases,
+// marks nodes Suspect or Lost, and keeps the Raft membership in sync with the nodes that gossip discovers.
 //
-// Goroutines, all ended when Run returns:
+// Run reacts to leadership changes and owns the current term. It starts these goroutines for each term that this node
+// leads. They all exit with the term, before Run returns:
 //
-//	Run       fed by changes of leadership; owns the term under way, at most one
-//	and in each term that this node leads, ended with it:
-//	pauses    fed by a timer; owns the account of this process's pauses
-//	verifier  fed by heartbeats; owns the rounds of verification
-//	planner   fed by new Views, Plan.Next and answers; owns the refusals to back off from
-//	asker     begun by planner, one for each member that is asked whether it may be stopped
-//	judge     fed by time, heartbeats and gossip; proposes SetNode
-//	members   fed by gossip and new Views; changes Raft's membership
-//	compare   fed by a ticker and heartbeats; owns the account of the nodes' states
-//	noter     fed by a ticker; proposes how long leases may be
+//	pauses    driven by a timer, detects pauses of this process
+//	verifier  driven by heartbeats, verifies leadership in shared rounds
+//	planner   driven by new Views, Plan.Next and mayStop results, backs off from rejected commands
+//	asker     started by the planner, one for each mayStop request
+//	judge     driven by time, heartbeats and gossip, proposes SetNode
+//	members   driven by gossip and new Views, changes the Raft membership
+//	compare   driven by a ticker and heartbeats, compares the nodes' state digests
+//	noter     driven by a ticker, records the maximum lease length in the log
 package control
 
 import (
@@ -37,11 +35,11 @@ import (
 )
 
 // Store is the replicated state. Errors of Propose and ProposeAll are *spec.Error
-// with CodeNoLeader; api.ReasonUnknown says that an entry's fate is not known.
+// with CodeNoLeader. api.ReasonUnknown means that the entry may or may not be committed.
 type Store interface {
 	View() *state.View
 	Changed() <-chan struct{}
-	// Now is the cluster's time, by which the View's times are to be judged.
+	// Now is the cluster time. Compare the times in the View only with it.
 	Now() time.Time
 	Propose(ctx context.Context, e state.Entry) (state.Result, error)
 	ProposeAll(ctx context.Context, e []state.Entry) ([]state.Result, error)
@@ -57,67 +55,66 @@ type Store interface {
 	Transfer(ctx context.Context) error
 }
 
-// Peer is a node as gossip knows it.
+// Peer is a node as reported by gossip.
 type Peer struct {
 	ID, Name, Raft, Machine, HostIP string
-	// Store as in Server.
+	// Store has the same meaning as in Server.
 	Store int
 	// ClusterID is "" while the node belongs to none, and begins with Forming
 	// while it takes part in forming one.
 	ClusterID string
-	// Pin names the CA of the node's secret.
+	// Pin identifies the CA derived from the node's secret.
 	Pin    string
 	Expect int
 	Alive  bool
 }
 
-// Peers are the nodes that gossip knows, this one included.
+// Peers provides the nodes discovered by gossip, including this one.
 type Peers interface {
 	Peers() []Peer
 	Changed() <-chan struct{}
 }
 
-// SuspectAfter is the silence that makes a node suspect. HintAfter is enough if gossip calls the node dead.
+// SuspectAfter is how long a node must be silent to become Suspect. HintAfter is enough if gossip reports it as dead.
 const (
 	SuspectAfter = 2 * time.Second
 	HintAfter    = time.Second
 )
 
-// Options of a Control. Node, ID, Store and Peers are needed.
+// Options configure a Control. Node, ID, Store and Peers are required.
 type Options struct {
 	Node    string // this node's name
-	ID      string // and its id in Raft
+	ID      string // this node's ID in Raft
 	Machine string
 	Store   Store
 	Peers   Peers
-	// Init makes the first command of a new cluster.
+	// Init returns the first command of a new cluster.
 	Init func(ctx context.Context) (*state.InitCluster, error)
-	// Lease (10 s) is granted with every answer to a heartbeat. After a leader that granted longer leases, grants
+	// Lease (10 s) is granted with every heartbeat response. After a leader that granted longer leases, grants
 	// shrink to it gradually. Agents send a heartbeat every Heartbeat (500 ms).
 	Lease, Heartbeat time.Duration
 	// Staleness bounds the age of the acknowledgements that Verify counts.
 	Staleness time.Duration
-	// VoterSpread is the label of nodes that voters are spread over ("rack");
-	// VoterReplaceAfter, how long a voter has been lost when its vote goes to another
-	// node (1 min).
+	// VoterSpread is the node label that voters are spread over ("rack"). VoterReplaceAfter (1 min) is how long a voter
+	// must be lost before another node replaces it.
 	VoterSpread       string
 	VoterReplaceAfter time.Duration
 	// TrashKeep is how long a directory that its set's definition deletes can be restored (24 h).
 	TrashKeep time.Duration
-	// UID makes unique ids for new members and volumes.
+	// UID generates unique IDs for new members and volumes.
 	UID func() string
 	// MayStop asks a member, on its node, whether it may be stopped now. If it is nil, no member that must be asked is
 	// stopped.
 	MayStop func(ctx context.Context, q plan.Ask) (Answer, error)
-	// Confirmed returns when an earlier leader last knew what runs on a node, in the cluster's time. If it is nil, only
-	// this leader's heartbeats count.
+	// Confirmed returns the cluster time at which a node last confirmed its members to an earlier leader. If it is nil,
+	// only heartbeats to this leader count.
 	Confirmed func(node string) time.Time
 	// Boottime is a clock that counts suspend; CLOCK_BOOTTIME when nil.
 	Boottime func() time.Duration
 	Logger   *slog.Logger
 }
 
-// Control is one node's part. Run does the work; the other methods may be called
+// Control runs the leader's duties on one node. Run does the work. The other methods may be called
 // at any time from any goroutine.
 type Control struct {
 	o      Options
@@ -132,7 +129,7 @@ type Control struct {
 type term struct {
 	number uint64
 	rounds *rounds
-	heard  chan struct{} // holds one signal: a heartbeat changed what judge would say
+	heard  chan struct{} // holds one signal: a heartbeat may have changed a node's state
 	asked  *consents
 
 	mu        sync.Mutex // guards what follows
@@ -145,15 +142,15 @@ type term struct {
 // CheckLease returns an error unless a lease survives three lost heartbeats and an election.
 func CheckLease(length, heartbeat time.Duration) error {
 	if heartbeat <= 0 {
-		return fmt.Errorf("heartbeat must be more than 0, not %s", heartbeat)
+		return fmt.Errorf("heartbeat must be greater than 0, got %s", heartbeat)
 	}
 	if least := 3*heartbeat + 2*time.Second; length < least {
-		return fmt.Errorf("lease %s is too short: with heartbeat %s it must be at least %s (3 heartbeats and 2s)", length, heartbeat, least)
+		return fmt.Errorf("lease %s is too short: with a heartbeat of %s, the lease must be at least %s (3 heartbeats plus 2s)", length, heartbeat, least)
 	}
 	return nil
 }
 
-// New makes a Control. It refuses a lease that CheckLease refuses.
+// New returns a Control. It fails if CheckLease rejects the lease.
 func New(o Options) (*Control, error) {
 	o.Lease = cmp.Or(o.Lease, lease.Default)
 	o.Heartbeat = cmp.Or(o.Heartbeat, 500*time.Millisecond)
@@ -168,7 +165,7 @@ func New(o Options) (*Control, error) {
 	return &Control{o: o, log: o.Logger, pauses: newPauseDetector(o.Boottime)}, nil
 }
 
-// Run starts and ends terms as leadership comes and goes. It returns nil when ctx ends.
+// Run starts and ends terms as this node gains and loses leadership. It returns nil when ctx ends.
 func (c *Control) Run(ctx context.Context) error {
 	for ctx.Err() == nil {
 		changed := c.o.Store.LeaderChanged()
@@ -177,7 +174,7 @@ func (c *Control) Run(ctx context.Context) error {
 			switch {
 			case err == nil, ctx.Err() != nil:
 			case c.stillLeads(number):
-				c.log.Warn("leading is interrupted", "term", number, "err", err)
+				c.log.Warn("leader tasks failed, will retry", "term", number, "err", err)
 				retry.Pause(ctx, 200*time.Millisecond)
 			default:
 				c.log.Info("leadership lost", "term", number)
@@ -198,7 +195,7 @@ func (c *Control) stillLeads(number uint64) bool {
 }
 
 // errDeposed ends a term.
-var errDeposed = errors.New("this node does not lead any more")
+var errDeposed = errors.New("this node is no longer the leader")
 
 // lead does a term's work until it is over.
 func (c *Control) lead(ctx context.Context, number uint64) error {
@@ -210,7 +207,7 @@ func (c *Control) lead(ctx context.Context, number uint64) error {
 	g.Go(func() error { return c.pauses.run(ctx) })
 	g.Go(func() error {
 		if err := c.o.Store.Barrier(ctx); err != nil {
-			return fmt.Errorf("no barrier: %w", err)
+			return fmt.Errorf("the Raft barrier failed: %w", err)
 		}
 		if err := c.form(ctx); err != nil {
 			return err
@@ -221,7 +218,7 @@ func (c *Control) lead(ctx context.Context, number uint64) error {
 			return err
 		}
 		c.setTerm(t)
-		c.log.Info("leading", "term", number, "index", c.o.Store.View().Index)
+		c.log.Info("leadership acquired", "term", number, "index", c.o.Store.View().Index)
 		g.Go(func() error { return t.rounds.run(ctx, c.o.Store.Verify) })
 		g.Go(func() error { return c.plan(ctx, g, t.asked) })
 		g.Go(func() error { return c.judge(ctx, t) })
@@ -253,7 +250,7 @@ func (c *Control) current() *term {
 	return c.term
 }
 
-// untilDeposed returns errDeposed when this node has ceased to lead the term.
+// untilDeposed returns errDeposed when this node is no longer the leader of the term.
 func (c *Control) untilDeposed(ctx context.Context, number uint64) error {
 	for {
 		changed := c.o.Store.LeaderChanged()

@@ -13,26 +13,26 @@ import (
 	"supd/supervisor/spec"
 )
 
-// A machine that was cloned, or restored from a backup while the original runs, comes with the node's name, id and keys.
-// Only one of the two may act. Silence does not show that the original is off, because members outlive their supd.
+// A host that was cloned, or restored from a backup while the original is running, has the node's name, ID and keys. Only
+// one of the two may act. Silence does not prove that the original is off, because members outlive their supd.
 
-// claimantWait is how long a node must have been silent before it is let in from another boot or address.
+// claimantWait is how long a node must have been silent before it may register with a different boot ID or address.
 const claimantWait = 2 * time.Second
 
-// copyShown is how long a refused copy is shown to operators.
+// copyShown is how long a rejected copy is shown to operators.
 const copyShown = time.Hour
 
-// moveHolds is how long a move waits for its confirmation after the machine last asked. It asks with each heartbeat.
+// moveHolds is how long a move stays pending after the host last tried to register, which it does with each heartbeat.
 const moveHolds = 5 * time.Second
 
 // maxClaimants bounds the claimants that a leader remembers.
 const maxClaimants = 1024
 
-// claimant is a machine that registers as a node which the log knows on another boot or address.
+// claimant is a host that registers as a node which the log records with a different boot ID or address.
 type claimant struct {
 	node        state.Node
 	came, asked time.Time
-	proof       time.Time // when both were heard; zero: not yet
+	proof       time.Time // when both hosts were seen to be running, or zero
 	text        string
 	unconfirmed bool // only an operator's confirmation is missing
 }
@@ -42,10 +42,10 @@ type claimants map[string]*claimant
 
 func claimantKey(n *state.Node) string { return n.Name + " " + n.API }
 
-// judge decides on the registration of n, while the log has old, last heard at heard:
-//   - copied: old was heard after n first came, so there are two machines;
-//   - wait: old has been silent for less than claimantWait;
-//   - neither: nothing shows that there are two.
+// judge evaluates the registration of n. old is the node in the log, last heard from at heard. The results are:
+//   - copied: old was heard from after n first registered, so there are two hosts.
+//   - wait: old has been silent for less than claimantWait.
+//   - neither: there is no evidence of a second host.
 func (r claimants) judge(old, n *state.Node, heard, now time.Time) (wait, copied bool) {
 	if old == nil || old.ID != n.ID || old.Run == n.Run || old.Boot == n.Boot && old.API == n.API {
 		return false, false
@@ -60,13 +60,13 @@ func (r claimants) judge(old, n *state.Node, heard, now time.Time) (wait, copied
 	}
 	c.node, c.asked, c.unconfirmed = *n, now, false
 	if heard.After(c.came) {
-		c.proof, c.text = now, fmt.Sprintf("a second machine, at %s, claims to be node %s and is refused: the node runs at %s, and one is a copy of the other", n.API, n.Name, old.API)
+		c.proof, c.text = now, fmt.Sprintf("rejected a second host at %s that claims to be node %s. The node is already running at %s, so one host is a copy of the other", n.API, n.Name, old.API)
 		return false, true
 	}
 	return now.Sub(heard) < claimantWait, false
 }
 
-// admit returns an error if a machine may not register now. Its node was last heard at heard.
+// admit returns an error if a host may not register now. Its node was last heard from at heard.
 func (r claimants) admit(v *state.View, in state.Registration, heard, now time.Time) error {
 	n, old := &in.Node, v.Node(in.Name)
 	if old == nil || old.ID != n.ID {
@@ -75,11 +75,11 @@ func (r claimants) admit(v *state.View, in state.Registration, heard, now time.T
 	wait, copied := r.judge(old, n, heard, now)
 	switch {
 	case copied:
-		return &spec.Error{Code: spec.CodeRefused, Reason: state.NodeCopied, Message: fmt.Sprintf("node %s (id %s) runs on another machine, at %s, and one data directory is a copy of the other", n.Name, n.ID, old.API)}
+		return &spec.Error{Code: spec.CodeRefused, Reason: state.NodeCopied, Message: fmt.Sprintf("node %s (ID %s) is already running on another host at %s. One data directory is a copy of the other", n.Name, n.ID, old.API)}
 	case wait:
-		return stillHeard("node %s was heard at %s a moment ago, and now comes from another boot or address: it is let in when that one stays silent", n.Name, old.API)
+		return stillHeard("node %s is registering after a reboot or from a new address, but it was active at %s moments ago. It will be admitted if no more heartbeats arrive from the previous instance", n.Name, old.API)
 	case in.Starts.Lacks(old.LastLife()):
-		return &spec.Error{Code: spec.CodeRefused, Reason: state.OldCopy, Message: fmt.Sprintf("the leader knows a later life of node %s (id %s) than its data directory does", n.Name, n.ID)}
+		return &spec.Error{Code: spec.CodeRefused, Reason: state.OldCopy, Message: fmt.Sprintf("the data directory of node %s (ID %s) is an outdated copy. The leader has recorded a more recent start of this node", n.Name, n.ID)}
 	case !Elsewhere(old, n):
 		return nil
 	case selfContained(v, old, n):
@@ -88,14 +88,14 @@ func (r claimants) admit(v *state.View, in state.Registration, heard, now time.T
 		r[claimantKey(n)].unconfirmed = true
 		return &spec.Error{Code: spec.CodeRefused, Reason: spec.ReasonNodeMoved, Message: api.Move{Node: n.Name, From: old.API, To: n.API}.Advice()}
 	case old.State != spec.NodeLost && hasMembers(v, old):
-		return stillHeard("node %s now comes from another boot and address, and fenced members may still run at %s: it is let in when their lease has ended", n.Name, old.API)
+		return stillHeard("node %s has rebooted with a new address, but its fenced members may still be running at %s. It will be admitted when their lease expires", n.Name, old.API)
 	}
 	return nil
 }
 
 const reasonStillHeard = "StillHeard"
 
-// Judged reports whether err is a leader's judgement on a machine that claims to be a node.
+// Judged reports whether err is the leader's decision about a host that claims to be a node.
 func Judged(err error) bool {
 	e, ok := errors.AsType[*spec.Error](err)
 	return ok && slices.Contains([]string{state.NodeCopied, state.OldCopy, spec.ReasonNodeMoved, reasonStillHeard}, e.Reason)
@@ -105,14 +105,14 @@ func stillHeard(format string, args ...any) error {
 	return &spec.Error{Code: spec.CodeNoLeader, Reason: reasonStillHeard, Message: fmt.Sprintf(format, args...)}
 }
 
-// Elsewhere reports whether n may be another machine than old, which could then still run. A machine in the same boot
-// knows what runs on it. One at the same address has replaced old in the network.
+// Elsewhere reports whether n may be a different host from old, which could then still be running. A host with the same
+// boot ID can see its own processes. A host at the same address has replaced old in the network.
 func Elsewhere(old, n *state.Node) bool {
 	return old.Run != n.Run && old.API != n.API && (old.Boot != n.Boot || old.Machine != n.Machine)
 }
 
-// selfContained reports whether a node is its whole cluster, on loopback before and now. Its address then says nothing
-// about the machine, and a copy is a separate cluster that no other host can reach.
+// selfContained reports whether a node is the only one in its cluster, and both its addresses are loopback. The address
+// then does not identify the host, and a copy is a separate cluster that no other host can reach.
 func selfContained(v *state.View, old, n *state.Node) bool {
 	for other := range v.Nodes() {
 		if other.ID != n.ID {
@@ -126,7 +126,7 @@ func selfContained(v *state.View, old, n *state.Node) bool {
 	return onLoopback(old.API) && onLoopback(n.API)
 }
 
-// needsConfirmation reports whether a node has data, or members that do not end with its lease.
+// needsConfirmation reports whether a node has data, or members that keep running after its lease expires.
 func needsConfirmation(v *state.View, n *state.Node) bool {
 	for m := range v.NodeMembers(n.Name) {
 		if s := v.Set(m.Namespace, m.Set); s == nil || s.Spec.OnNodeLoss != spec.Fence || !m.Fenced() && !v.Over(s, m) {
@@ -148,8 +148,8 @@ func hasMembers(v *state.View, n *state.Node) bool {
 	return false
 }
 
-// unconfirmed returns the claimants that wait for an operator, by node and address. heard returns when a node was last
-// heard.
+// unconfirmed returns the claimants that are waiting for an operator, sorted by node and address. heard returns the time
+// of a node's last heartbeat.
 func (r claimants) unconfirmed(v *state.View, heard func(node string) time.Time, now time.Time) (out []*claimant) {
 	for _, key := range slices.Sorted(maps.Keys(r)) {
 		c := r[key]
@@ -161,12 +161,12 @@ func (r claimants) unconfirmed(v *state.View, heard func(node string) time.Time,
 	return out
 }
 
-// Admit returns an error if a machine may not register now. On other nodes than the leader it returns an error too,
-// because only the leader knows which nodes are heard.
+// Admit returns an error if a host may not register now. It always fails on a follower, because only the leader receives
+// heartbeats.
 func (c *Control) Admit(in state.Registration) error {
 	t := c.current()
 	if t == nil {
-		return notLeading("this node does not lead, or does not yet")
+		return notLeading(notLeader)
 	}
 	v := c.o.Store.View()
 	if err := v.RoomForNode(in.Name); err != nil {
@@ -176,7 +176,7 @@ func (c *Control) Admit(in state.Registration) error {
 	err := t.claimants.admit(v, in, t.leases.since(in.Name), time.Now())
 	t.mu.Unlock()
 	if e, ok := errors.AsType[*spec.Error](err); ok && e.Reason == state.NodeCopied {
-		c.log.Error("a second machine claims to be a node, and is refused", "node", in.Name, "id", in.ID, "at", in.API, "known", v.Node(in.Name).API)
+		c.log.Error("rejected a second host that claims to be an existing node", "node", in.Name, "id", in.ID, "at", in.API, "known", v.Node(in.Name).API)
 	}
 	return err
 }
@@ -206,14 +206,14 @@ func (c *Control) Moves() (out []api.Move) {
 	return out
 }
 
-// mustYield reports whether this leader's own move is unconfirmed, and another voter can lead. The original machine
+// mustYield reports whether this leader's own move is unconfirmed and another voter can lead. The original host
 // could not register with its own copy.
 func (c *Control) mustYield(standings []Standing) bool {
 	return slices.ContainsFunc(c.Claims(), func(n state.Node) bool { return n.Name == c.o.Node }) &&
 		slices.ContainsFunc(standings, func(s Standing) bool { return s.Voter && s.Fit && !s.Self })
 }
 
-// Copies describes the machines that were refused as copies of a node within the last hour.
+// Copies describes the hosts that were rejected as copies of a node within the last hour.
 func (c *Control) Copies() (out []string) {
 	t := c.current()
 	if t == nil {

@@ -8,7 +8,7 @@ import (
 	"supd/supervisor/spec"
 )
 
-// doubt returns why the log's account of a node's members is unconfirmed, and since when by this machine's clock. The
+// doubt returns why the recorded state of a node's members is unconfirmed, and since when by the local clock. The
 // reason is "" if the node has just confirmed it.
 func (l *leases) doubt(name string, now time.Time) (reason string, since time.Time) {
 	n := l.nodes[name]
@@ -32,7 +32,7 @@ func (l *leases) doubt(name string, now time.Time) (reason string, since time.Ti
 	return reason, since
 }
 
-// impaired reports whether a node's heartbeats have said for longer than known.Grace that it cannot report its members.
+// impaired reports whether a node has been unable to report its members for longer than known.Grace.
 // A node that has only just started is not impaired, so that new members are still spread over it.
 func (l *leases) impaired(name string) bool {
 	n := l.nodes[name]
@@ -63,7 +63,7 @@ func (c *Control) Doubts() (out []api.Doubt) {
 // Unconfirmed returns, as a clause, why a node's members are unconfirmed, or "".
 func (c *Control) Unconfirmed(node string) string {
 	if c.current() == nil {
-		return "this node does not lead any more"
+		return "this node is no longer the leader"
 	}
 	if d, ok := c.doubt(node); ok {
 		return known.Clause(d)

@@ -8,29 +8,27 @@ import (
 	"strings"
 )
 
-// Forming begins the ClusterID that a node gossips while it takes part in forming
-// a cluster; the hash of the ids that are to form it follows.
+// Forming is the prefix of the ClusterID that a node gossips while it is forming a cluster. A hash of the founding node
+// IDs follows.
 const Forming = "forming:"
 
-// A cluster is formed in two steps, so that no two sets of nodes can form it twice:
-// a node that sees exactly the expected number of nodes, all new, commits itself to
-// these ids, on disk and for good, and gossips their hash. When all of them gossip
-// the same hash, each makes the same first membership.
+// A cluster is formed in two steps, so that two groups of nodes cannot both form it. A node that sees exactly the
+// expected number of nodes, all new, commits to their IDs permanently on disk and gossips their hash. When all of them
+// gossip the same hash, each creates the same initial membership.
 
-// Formation is what a node without Raft state sees and may do.
+// Formation is the next step for a node that has no Raft state.
 type Formation struct {
-	// Ballot is what the node commits itself to, or "" if it cannot yet.
+	// Ballot is the hash that the node commits to, or "" if it cannot commit yet.
 	Ballot string
-	// Servers is the first membership, once everybody has committed to it.
+	// Servers is the initial membership, once all nodes have committed to it.
 	Servers []Server
-	// Waits says what the node waits for.
+	// Waits describes what the node is waiting for. It completes a sentence that starts with "waiting".
 	Waits string
-	// Found: a cluster exists already; this node waits to be taken in.
+	// Found means that a cluster already exists and this node is waiting to be admitted.
 	Found bool
 }
 
-// Form decides the next step of a new node. Committed is the ballot it has
-// committed itself to, or "".
+// Form decides the next step of a new node. committed is the ballot that it has committed to, or "".
 func Form(self string, expect int, committed string, peers []Peer) Formation {
 	var fresh []Server
 	others, foreign, pin := 0, 0, ""
@@ -42,11 +40,11 @@ func Form(self string, expect int, committed string, peers []Peer) Formation {
 	agree := map[string]bool{}
 	for _, p := range peers {
 		switch {
-		case p.Pin != pin: // by its address it could be ours, by its secret it is not
+		case p.Pin != pin: // reachable, but it has a different secret
 			foreign++
 		case p.ClusterID != "" && !strings.HasPrefix(p.ClusterID, Forming):
 			if p.Alive {
-				return Formation{Ballot: committed, Found: true, Waits: "to be taken into cluster " + p.ClusterID}
+				return Formation{Ballot: committed, Found: true, Waits: "to be admitted to cluster " + p.ClusterID}
 			}
 		case !p.Alive || p.Raft == "":
 		case p.Expect != expect && p.ID != self:
@@ -57,37 +55,37 @@ func Form(self string, expect int, committed string, peers []Peer) Formation {
 		}
 	}
 	if expect <= 0 {
-		return Formation{Ballot: committed, Waits: "for a cluster to join: bootstrap_expect is not set"}
+		return Formation{Ballot: committed, Waits: "for an existing cluster to join, because bootstrap_expect is not set"}
 	}
 	sort.Slice(fresh, func(i, j int) bool { return fresh[i].ID < fresh[j].ID })
 	if len(fresh) != expect {
-		w := fmt.Sprintf("for %d nodes with bootstrap_expect %d; %d are here", expect, expect, len(fresh))
+		w := fmt.Sprintf("for the number of nodes to match bootstrap_expect %d (found %d)", expect, len(fresh))
 		if others > 0 {
-			w += fmt.Sprintf(", and %d that expect another number", others)
+			w += fmt.Sprintf(", ignoring %d with a different bootstrap_expect", others)
 		}
 		if foreign > 0 {
-			w += fmt.Sprintf(", and %d that have another secret", foreign)
+			w += fmt.Sprintf(", ignoring %d with a different secret", foreign)
 		}
 		return Formation{Ballot: committed, Waits: w}
 	}
 	ballot := ballotOf(fresh, pin)
 	if committed == "" {
-		return Formation{Ballot: ballot, Waits: "for the others to commit themselves to the same nodes"}
+		return Formation{Ballot: ballot, Waits: "for the other nodes to agree on the initial membership"}
 	}
 	if committed != ballot {
-		return Formation{Ballot: committed, Waits: "in vain: this node has committed itself to forming a cluster with other nodes; " +
-			"bring those back, or empty the data directories of all nodes"}
+		return Formation{Ballot: committed, Waits: "for the original founding nodes. This node has already agreed to form a cluster with a different group of nodes. " +
+			"Bring those nodes back, or empty the data directories of all nodes"}
 	}
 	for _, s := range fresh {
 		if !agree[s.ID] && s.ID != self {
-			return Formation{Ballot: committed, Waits: "for node " + s.ID + " to commit itself to the same nodes"}
+			return Formation{Ballot: committed, Waits: "for node " + s.ID + " to agree on the initial membership"}
 		}
 	}
 	return Formation{Ballot: committed, Servers: First(fresh)}
 }
 
 // ballotOf hashes the sorted servers and the pin of their shared secret. Addresses are included because all nodes must
-// make the same first membership.
+// create the same initial membership.
 func ballotOf(servers []Server, pin string) string {
 	h := sha256.New()
 	if pin != "" {

@@ -15,16 +15,16 @@ import (
 // verifyTimeout bounds one round of verification.
 const verifyTimeout = time.Second
 
-// Heartbeat answers an agent's heartbeat, which renews the node's lease. Any error means no lease. It answers only if:
-//   - this node leads, and has passed its term's barrier;
-//   - a quorum has verified that after the heartbeat came in;
-//   - this process was not paused just now;
-//   - the sender is not lost, and is not being declared lost.
+// Heartbeat handles an agent's heartbeat and renews the node's lease. Any error means no lease. It succeeds only if:
+//   - This node is the leader and has passed its term's barrier.
+//   - A quorum has verified that after the heartbeat arrived.
+//   - This process was not paused recently.
+//   - The sender is not Lost and is not being marked Lost.
 func (c *Control) Heartbeat(ctx context.Context, h api.Heartbeat) (api.HeartbeatAnswer, error) {
 	var none api.HeartbeatAnswer
 	t := c.current()
 	if t == nil {
-		return none, notLeading("this node does not lead, or does not yet")
+		return none, notLeading(notLeader)
 	}
 	if err := c.known(h); err != nil {
 		return none, err
@@ -42,17 +42,17 @@ func (c *Control) Heartbeat(ctx context.Context, h api.Heartbeat) (api.Heartbeat
 	ctx, cancel := context.WithTimeout(ctx, 2*verifyTimeout)
 	defer cancel()
 	if err := t.rounds.verify(ctx); err != nil {
-		return none, notLeading(fmt.Sprintf("leadership could not be verified: %v", err))
+		return none, notLeading(fmt.Sprintf("this node could not verify its leadership (%v)", err))
 	}
 	if !c.pauses.steady(c.o.Staleness) {
-		return none, notLeading("this node was paused a moment ago and cannot trust what it heard")
+		return none, notLeading("this node was recently paused and may no longer be the leader")
 	}
 	if !c.stillLeads(t.number) {
-		return none, notLeading("leadership has been lost")
+		return none, notLeading(errDeposed.Error())
 	}
 	v := c.o.Store.View()
 	if n := v.Node(h.Node); n == nil || n.State == spec.NodeLost {
-		return none, noLease(h.Node, "it is lost in the log; it gets one again as soon as that is taken back")
+		return none, noLease(h.Node, "the node is marked Lost. It will get a lease as soon as it is marked Ready again")
 	}
 	t.mu.Lock()
 	seed := !h.Seed && t.leases.node(c.o.Node).seed && v.MayHoldSecret(h.ID) && v.Cluster.Rotation == nil
@@ -61,7 +61,7 @@ func (c *Control) Heartbeat(ctx context.Context, h api.Heartbeat) (api.Heartbeat
 	return api.HeartbeatAnswer{Leader: c.o.Node, Term: t.number, Index: v.Index, Lease: length, Seed: seed, State: check, Unreachable: t.asked.unreachable(time.Now()), Doubts: c.Doubts(), Moves: c.Moves()}, nil
 }
 
-// known returns an error unless a heartbeat is from the node and the run that the log knows.
+// known returns an error unless a heartbeat matches the node and the run recorded in the log.
 func (c *Control) known(h api.Heartbeat) error {
 	v := c.o.Store.View()
 	if err := v.CheckEvicted(h.ID); err != nil {
@@ -72,28 +72,30 @@ func (c *Control) known(h api.Heartbeat) error {
 	case f != nil:
 		return &spec.Error{
 			Code: spec.CodeRefused, Reason: state.NodeForgotten,
-			Message: fmt.Sprintf("node %s (id %s) was forgotten at %s: %s", h.Node, h.ID, f.At.Format(time.RFC3339), f.Next()),
+			Message: fmt.Sprintf("node %s (ID %s) was forgotten at %s: %s", h.Node, h.ID, f.At.Format(time.RFC3339), f.Next()),
 		}
 	case n == nil:
 		return &spec.Error{Code: spec.CodeNotFound, Reason: spec.ReasonNodeUnknown, Message: fmt.Sprintf("node %s has not registered", h.Node)}
 	case n.ID != h.ID:
-		return &spec.Error{Code: spec.CodeRefused, Reason: spec.ReasonNameTaken, Message: fmt.Sprintf("the name %s belongs to node id %s, not %s", h.Node, n.ID, h.ID)}
+		return &spec.Error{Code: spec.CodeRefused, Reason: spec.ReasonNameTaken, Message: fmt.Sprintf("the node name %s belongs to node ID %s, not %s", h.Node, n.ID, h.ID)}
 	case n.Run != h.Run:
-		return &spec.Error{Code: spec.CodeConflict, Reason: "RunUnknown", Message: fmt.Sprintf("node %s has not registered its present run", h.Node)}
+		return &spec.Error{Code: spec.CodeConflict, Reason: "RunUnknown", Message: fmt.Sprintf("node %s has not registered since supd last started", h.Node)}
 	}
 	return nil
 }
 
+const notLeader = "this node is not the leader, or is still taking over as leader"
+
 func notLeading(why string) error {
-	return &spec.Error{Code: spec.CodeNoLeader, Reason: api.ReasonNoLeader, Message: "no lease: " + why}
+	return &spec.Error{Code: spec.CodeNoLeader, Reason: api.ReasonNoLeader, Message: why}
 }
 
 func noLease(node, why string) error {
-	return &spec.Error{Code: spec.CodeRefused, Reason: spec.ReasonNoLease, Message: "no lease for node " + node + ": " + why}
+	return &spec.Error{Code: spec.CodeRefused, Reason: spec.ReasonNoLease, Message: "cannot grant a lease to node " + node + ": " + why}
 }
 
-// Silent reports whether a node has not been heard by this leader within the last
-// second. While this node doesn't lead every node is silent.
+// Silent reports whether this leader has had no heartbeat from a node within the last second. On a follower, every node
+// is silent.
 func (c *Control) Silent(node string) bool {
 	t := c.current()
 	if t == nil {
@@ -104,8 +106,8 @@ func (c *Control) Silent(node string) bool {
 	return t.leases.silent(node, time.Now())
 }
 
-// Answers reports whether a node was heard within the last second. It reports true when this node cannot know, because
-// it does not lead or has led for less than a second.
+// Answers reports whether a node sent a heartbeat within the last second. It also reports true if that is unknown, because
+// this node is not the leader or has been for less than a second.
 func (c *Control) Answers(node string) bool {
 	t := c.current()
 	if t == nil {
@@ -116,8 +118,8 @@ func (c *Control) Answers(node string) bool {
 	return !t.leases.silent(node, time.Now()) || time.Since(t.leases.Began) < time.Second
 }
 
-// Unsettled reports whether the log's account of a node cannot be trusted: the node is silent, or its agent has just
-// started.
+// Unsettled reports whether the recorded state of a node cannot be trusted, because the node is silent or its agent has
+// just started.
 func (c *Control) Unsettled(node string) bool {
 	t := c.current()
 	if t == nil {
@@ -191,7 +193,7 @@ func (r *rounds) run(ctx context.Context, verify func(context.Context) error) er
 		select {
 		case <-r.wake:
 		case <-ctx.Done():
-			// A later caller ends with its own context.
+			// A caller that arrives later returns when its own context ends.
 			if now := take(); now != nil {
 				now.err = ctx.Err()
 				close(now.done)

@@ -8,7 +8,7 @@ import (
 	"supd/supervisor/spec"
 )
 
-// judge proposes changes of nodes' states as time and heartbeats bring them.
+// judge proposes node state changes as heartbeats arrive or time out.
 func (c *Control) judge(ctx context.Context, t *term) error {
 	for {
 		viewChanged, gossipChanged := c.o.Store.Changed(), c.o.Peers.Changed()
@@ -31,7 +31,7 @@ func (c *Control) judge(ctx context.Context, t *term) error {
 			wait.Reset(time.Until(next))
 		}
 		if len(verdicts) > 0 {
-			wait.Reset(50 * time.Millisecond) // what was refused is judged anew
+			wait.Reset(50 * time.Millisecond) // re-evaluate any change that was rejected
 		}
 		select {
 		case <-viewChanged:
@@ -46,8 +46,8 @@ func (c *Control) judge(ctx context.Context, t *term) error {
 	}
 }
 
-// proposeVerdict proposes one change. A node whose loss was proposed gets its
-// heartbeats answered again only when that entry's fate is known.
+// proposeVerdict proposes one change. After Lost is proposed for a node, its heartbeats are rejected until the outcome
+// of that entry is known.
 func (c *Control) proposeVerdict(ctx context.Context, t *term, d verdict) error {
 	cmd := &state.SetNode{Name: d.Node, State: d.State, Reason: d.Reason, IfGeneration: d.Generation}
 	res, err := c.o.Store.Propose(ctx, state.Entry{At: time.Now(), Who: planner, Cmd: cmd})
@@ -64,7 +64,7 @@ func (c *Control) proposeVerdict(ctx context.Context, t *term, d verdict) error 
 	case err != nil:
 		return err
 	case res.Err != nil:
-		c.log.Debug("change of a node's state refused", "node", d.Node, "state", d.State, "err", res.Err)
+		c.log.Debug("node state change rejected", "node", d.Node, "state", d.State, "err", res.Err)
 	case d.State == spec.NodeReady:
 		c.log.Info("node is ready", "node", d.Node, "reason", d.Reason)
 	default:
@@ -73,7 +73,7 @@ func (c *Control) proposeVerdict(ctx context.Context, t *term, d verdict) error 
 	return nil
 }
 
-// deadPeers asks gossip which nodes it calls dead, by name.
+// deadPeers returns a function that reports whether gossip considers the named node dead.
 func (c *Control) deadPeers() func(name string) bool {
 	alive, known := map[string]bool{}, map[string]bool{}
 	for _, p := range c.o.Peers.Peers() {

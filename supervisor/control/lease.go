@@ -11,8 +11,8 @@ import (
 	"supd/supervisor/spec"
 )
 
-// leases is the leader's account of one term: when it last heard of each node, and
-// what follows. It is plain arithmetic over the times it is given.
+// leases tracks each node's last heartbeat during one term, and the deadlines that follow from it. It never reads the
+// clock: callers pass in the time.
 type leases struct {
 	lease.Term
 	nodes  map[string]*nodeLease
@@ -20,27 +20,27 @@ type leases struct {
 }
 
 type nodeLease struct {
-	heard time.Time // newest heartbeat; zero: none in this term
-	// id is the node that judge saw last under this name. joined is when it first did; zero if the term began with it.
+	heard time.Time // time of the latest heartbeat, or zero if there was none in this term
+	// id is the node ID that judge last saw under this name. joined is when it first did, or zero if the node predates the term.
 	id     string
 	joined time.Time
 	// granted is the lease that the node got last in this term.
 	granted time.Duration
 	// index is the log index that the node had applied at its newest heartbeat.
 	index uint64
-	seed  bool // it holds the cluster's secret
+	seed  bool // the node holds the cluster secret
 	// unsettled is set until the node's agent has reported which members it found running.
 	unsettled bool
-	// unsettledSince is the first heartbeat of the present run that said so.
+	// unsettledSince is the time of the first unsettled heartbeat in the current run.
 	unsettledSince time.Time
 	run            string
 	// noKeeper is how long the node's keeper had been silent at the newest heartbeat. confirmed is the time of the last
-	// heartbeat from a settled agent with a keeper: the log was right about its members then.
+	// heartbeat from a settled agent with a keeper, when the log was known to match its members.
 	noKeeper  time.Duration
 	confirmed time.Time
-	// leaving: the node has announced that its supd restarts.
+	// leaving means that the node has announced a restart of supd.
 	leaving bool
-	// losing: Lost is proposed and its fate not known; no heartbeat is answered.
+	// losing means that Lost was proposed and the outcome is unknown. Heartbeats are rejected meanwhile.
 	losing bool
 }
 
@@ -59,12 +59,12 @@ func (l *leases) node(name string) *nodeLease {
 	return n
 }
 
-// hear records a heartbeat on arrival, even if it gets no answer later: that only makes the leader wait longer. It
-// returns why the heartbeat must not be answered, or "".
+// hear records a heartbeat on arrival, even if it is rejected later, which only makes the leader wait longer. It returns
+// why the heartbeat must be rejected, or "".
 func (l *leases) hear(h api.Heartbeat, now time.Time) (refusal string) {
 	n := l.node(h.Node)
 	if n.losing {
-		return "it is being declared lost"
+		return "the node is being marked Lost"
 	}
 	if now.After(n.heard) {
 		n.heard = now
@@ -81,24 +81,23 @@ func (l *leases) hear(h api.Heartbeat, now time.Time) (refusal string) {
 	return ""
 }
 
-// grant says how long a lease the node gets.
+// grant records and returns the length of the node's new lease.
 func (l *leases) grant(name string, v *state.View, now time.Time) time.Duration {
 	n := l.node(name)
 	n.granted = l.Grant(v.Cluster.Lease.D(), now)
 	return n.granted
 }
 
-// voterLag is how many entries a server may be behind and yet get a vote: those are
-// sent within a heartbeat.
+// voterLag is how many entries a server may be behind and still be promoted. That many are sent within one heartbeat.
 const voterLag = 500
 
-// caughtUp reports whether a node's last heartbeat said that it follows well enough to vote.
+// caughtUp reports whether a node's last heartbeat showed that it is close enough to index to vote.
 func (l *leases) caughtUp(name string, index uint64) bool {
 	n := l.nodes[name]
 	return n != nil && n.index+voterLag >= index
 }
 
-// quiet is how long nothing was heard of a node, at most since the term began or the node joined.
+// quiet returns the time since a node's last heartbeat, or since the term began or the node joined if that is shorter.
 func (l *leases) quiet(name string, now time.Time) time.Duration {
 	return now.Sub(l.since(name))
 }
@@ -110,8 +109,8 @@ func (l *leases) since(name string) time.Time {
 	return l.Began
 }
 
-// silent reports whether a node was not heard within the last second, or has announced that its supd ends: its members
-// may be stopping with it.
+// silent reports whether a node sent no heartbeat within the last second, or has announced that supd is stopping. Its
+// members may be stopping too.
 func (l *leases) silent(name string, now time.Time) bool {
 	n := l.nodes[name]
 	return n == nil || n.heard.IsZero() || n.leaving || now.Sub(n.heard) > time.Second
@@ -141,7 +140,7 @@ func (l *leases) lostAt(name string, v *state.View) time.Time {
 	return from.Add(lease.Over(l.Longest(v.Cluster.Lease.D())))
 }
 
-// suspectAt is when a node that stays silent turns suspect.
+// suspectAt returns when a node that stays silent becomes Suspect.
 func (l *leases) suspectAt(name string, dead bool) time.Time {
 	n := l.nodes[name]
 	switch {
@@ -159,8 +158,8 @@ type verdict struct {
 	Generation          uint64
 }
 
-// judge returns the changes of nodes' states that are due at now, and when to check again. dead reports whether gossip
-// calls a node dead. Nodes that are being declared lost are skipped.
+// judge returns the node state changes that are due at now, and when to check again. dead reports whether gossip
+// considers a node dead. Nodes that are being marked Lost are skipped.
 func (l *leases) judge(v *state.View, now time.Time, dead func(name string) bool) (out []verdict, next time.Time) {
 	soon := func(t time.Time) {
 		if t.After(now) && (next.IsZero() || t.Before(next)) {
@@ -184,15 +183,15 @@ func (l *leases) judge(v *state.View, now time.Time, dead func(name string) bool
 		suspect := l.suspectAt(n.Name, dead(n.Name))
 		switch {
 		case n.State != spec.NodeReady && heard && !n.Evicted():
-			say(spec.NodeReady, "it answers again")
+			say(spec.NodeReady, "heartbeats have resumed")
 		case n.State == spec.NodeReady && !now.Before(suspect):
 			say(spec.NodeSuspect, suspicion(mine.leaving, dead(n.Name), quiet))
 		case n.State == spec.NodeSuspect && !now.Before(l.lostAt(n.Name, v)):
-			say(spec.NodeLost, fmt.Sprintf("it has been silent for %s, longer than any lease (%s) and a margin", quiet, l.Longest(v.Cluster.Lease.D())))
+			say(spec.NodeLost, fmt.Sprintf("no heartbeat for %s, which exceeds the longest lease (%s) plus a safety margin", quiet, l.Longest(v.Cluster.Lease.D())))
 		case n.State == spec.NodeReady:
 			soon(suspect)
 			if !mine.leaving {
-				soon(l.since(n.Name).Add(HintAfter)) // gossip may have spoken by then
+				soon(l.since(n.Name).Add(HintAfter)) // gossip may report the node as dead by then
 			}
 		case n.State == spec.NodeSuspect:
 			soon(l.lostAt(n.Name, v))
@@ -205,9 +204,9 @@ func (l *leases) judge(v *state.View, now time.Time, dead func(name string) bool
 func suspicion(leaving, dead bool, quiet time.Duration) string {
 	switch {
 	case leaving:
-		return fmt.Sprintf("it announced a restart and did not come back for %s", quiet)
+		return fmt.Sprintf("supd announced a restart but has not returned after %s", quiet)
 	case dead:
-		return fmt.Sprintf("gossip calls it dead, and it has been silent for %s", quiet)
+		return fmt.Sprintf("no heartbeat for %s, and gossip reports the node as dead", quiet)
 	}
-	return fmt.Sprintf("it has been silent for %s", quiet)
+	return fmt.Sprintf("no heartbeat for %s", quiet)
 }

@@ -12,17 +12,17 @@ import (
 	"supd/supervisor/spec"
 )
 
-// leaveGrace is how long a living node that has left stays in Raft's membership, so that
-// it gets to see the entry that says so.
+// leaveGrace is how long a running node stays in the Raft membership after it has left, so that it receives the entry
+// that removes it.
 const leaveGrace = 3 * time.Second
 
-// MayLeave returns an error if a node cannot be taken out of the cluster now. It works on the leader only.
+// MayLeave returns an error if a node cannot be removed from the cluster now. It works on the leader only.
 func (c *Control) MayLeave(node string) error {
 	t := c.current()
 	v := c.o.Store.View()
 	n := v.Node(node)
 	if t == nil || n == nil {
-		return notLeading("this node does not lead, or does not yet")
+		return notLeading(notLeader)
 	}
 	servers := c.standings(t, v, c.o.Store.Servers(), time.Now())
 	if why := mayLeave(servers, n.ID); why != "" {
@@ -31,11 +31,11 @@ func (c *Control) MayLeave(node string) error {
 	return nil
 }
 
-// MayEvict returns an error if the cluster could not go on without the node id's help. It works on the leader only.
+// MayEvict returns an error if the cluster could not continue without the node id. It works on the leader only.
 func (c *Control) MayEvict(id string) error {
 	t := c.current()
 	if t == nil {
-		return notLeading("this node does not lead, or does not yet")
+		return notLeading(notLeader)
 	}
 	why := mayEvict(c.standings(t, c.o.Store.View(), c.o.Store.Servers(), time.Now()), id)
 	if why == "" {
@@ -45,24 +45,24 @@ func (c *Control) MayEvict(id string) error {
 	began := t.leases.Began
 	t.mu.Unlock()
 	if time.Since(began) < SuspectAfter {
-		return &spec.Error{Code: spec.CodeNoLeader, Reason: api.ReasonNoLeader, Message: "the leader is new, and has not heard all voters yet; try again"}
+		return &spec.Error{Code: spec.CodeNoLeader, Reason: api.ReasonNoLeader, Message: "the leader was just elected and has not heard from all voters yet. Try again"}
 	}
 	return &spec.Error{Code: spec.CodeRefused, Reason: "QuorumLost", Message: fmt.Sprintf("cannot evict node %s: %s", spec.NodeName(id), why)}
 }
 
-// mayEvict says why the others cannot do without a server from this moment on, or "".
+// mayEvict returns why the cluster cannot lose a server immediately, or "".
 func mayEvict(servers []Standing, id string) string {
 	voters := newElectorate(servers).voters
 	switch len(without(voters, id)) {
 	case len(voters):
 		return ""
 	case 0:
-		return "it is the only voter; join nodes until three vote (supctl cluster join-token)"
+		return "it is the only voter. Add nodes until the cluster has three voters (supctl cluster join-token)"
 	}
 	return mayLeave(servers, id)
 }
 
-// mayLeave says what would be lost without a server, or "".
+// mayLeave returns why the cluster cannot continue without a server, or "".
 func mayLeave(servers []Standing, id string) string {
 	var rest []Standing
 	var silent []string
@@ -83,20 +83,20 @@ func mayLeave(servers []Standing, id string) string {
 	}
 	switch {
 	case others == 0:
-		return "it is the last one that can vote, and the cluster would be gone with it"
+		return "it is the last node that can vote, so removing it would destroy the cluster"
 	case len(rest) > 0 && spare(rest) < 0:
-		return fmt.Sprintf("of the %d voters left %d do not answer (%s), and without a majority everything freezes; bring them back first",
-			len(rest), len(silent), strings.Join(silent, ", "))
+		return fmt.Sprintf("the cluster would lose quorum, with %d of %d remaining voters unreachable (%s). Restore the unreachable voters first",
+			len(silent), len(rest), strings.Join(silent, ", "))
 	}
 	return ""
 }
 
-// Yield hands leadership to another node, which gets a vote first if this is the only
-// voter, and returns when it leads.
+// Yield transfers leadership to another node and returns when this node is no longer the leader. If this node is the
+// only voter, it promotes the other node first.
 func (c *Control) Yield(ctx context.Context) error {
 	t := c.current()
 	if t == nil {
-		return notLeading("this node does not lead, or does not yet")
+		return notLeading(notLeader)
 	}
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
@@ -105,7 +105,7 @@ func (c *Control) Yield(ctx context.Context) error {
 		if len(e.fit) == 0 {
 			return &spec.Error{
 				Code: spec.CodeRefused, Reason: "QuorumLost",
-				Message: "cannot hand leadership over: no other node is ready to vote; see supctl cluster status",
+				Message: "cannot transfer leadership: no other node is ready to become a voter. For details, run: supctl cluster status",
 			}
 		}
 		if err := c.change(ctx, promote(e.best())); err != nil {
@@ -118,13 +118,13 @@ func (c *Control) Yield(ctx context.Context) error {
 			return nil
 		}
 		if err := c.o.Store.Transfer(ctx); err != nil && ctx.Err() == nil {
-			c.log.Warn("leadership not handed over yet", "err", err)
+			c.log.Warn("failed to transfer leadership, will retry", "err", err)
 		}
 		select {
 		case <-changed:
 		case <-time.After(100 * time.Millisecond):
 		case <-ctx.Done():
-			return errors.Join(errors.New("cannot hand leadership over in time"), ctx.Err())
+			return errors.Join(errors.New("timed out transferring leadership"), ctx.Err())
 		}
 	}
 }

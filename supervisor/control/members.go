@@ -14,26 +14,26 @@ import (
 // membersEvery is how often membership is checked when gossip reports no change.
 const membersEvery = time.Second
 
-// change is one step of Raft's membership.
+// change is one change to the Raft membership.
 type change struct {
 	Do       string
 	ID, Addr string
-	Store    int // of what is added or moved
+	Store    int // of the server that is added or moved
 	Voter    bool
 }
 
-// What a change does.
+// Kinds of change.
 const (
 	doAdd      = "add"
 	doMove     = "move" // to another address
 	doPromote  = "promote"
 	doDemote   = "demote"
 	doRemove   = "remove"
-	doTransfer = "transfer" // leadership, for the leader is to go
-	doSeed     = "seed"     // wait until it has fetched the cluster's secret
+	doTransfer = "transfer" // transfer leadership, because the leader must be removed
+	doSeed     = "seed"     // wait until the server has fetched the cluster secret
 )
 
-// members keeps Raft's membership in step until ctx ends.
+// members keeps the Raft membership in sync until ctx ends.
 func (c *Control) members(ctx context.Context, t *term) error {
 	tick := time.NewTicker(membersEvery)
 	defer tick.Stop()
@@ -44,7 +44,7 @@ func (c *Control) members(ctx context.Context, t *term) error {
 		for _, p := range peers {
 			if why := mayNotJoin(v, c.o.Machine, p); why != "" && !isServer(servers, p.ID) && !warned[p.ID+why] {
 				warned[p.ID+why] = true
-				c.log.Warn("node not taken into the cluster", "node", p.Name, "id", p.ID, "reason", why)
+				c.log.Warn("node not admitted to the cluster", "node", p.Name, "id", p.ID, "reason", why)
 			}
 		}
 		standings := c.standings(t, v, servers, time.Now())
@@ -54,15 +54,15 @@ func (c *Control) members(ctx context.Context, t *term) error {
 		}
 		if ok && next.Do != doSeed {
 			if err := c.change(ctx, next); err != nil {
-				c.log.Warn("membership not changed", "id", next.ID, "do", next.Do, "err", err)
+				c.log.Warn("failed to change Raft membership", "id", next.ID, "do", next.Do, "err", err)
 			} else {
-				c.log.Info("membership changed", "id", next.ID, "do", next.Do, "addr", next.Addr)
+				c.log.Info("Raft membership changed", "id", next.ID, "do", next.Do, "addr", next.Addr)
 				continue
 			}
 		}
 		select {
 		case <-gossipChanged:
-			if !retry.Pause(ctx, 20*time.Millisecond) { // gossip may be lively; Raft's membership need not be
+			if !retry.Pause(ctx, 20*time.Millisecond) { // coalesce bursts of gossip changes
 				return ctx.Err()
 			}
 		case <-tick.C:
@@ -120,7 +120,7 @@ func (c *Control) change(ctx context.Context, ch change) error {
 	return c.o.Store.AddNonvoter(ctx, id, ch.Addr)
 }
 
-// membership says the next step of Raft's membership, if there is one.
+// membership returns the next change to the Raft membership, if there is one.
 func membership(v *state.View, machine string, servers []Server, peers []Peer, standings []Standing) (change, bool) {
 	if s, ok := replacedStore(servers, peers); ok {
 		return change{Do: doRemove, ID: s.ID}, true
@@ -149,8 +149,8 @@ func membership(v *state.View, machine string, servers []Server, peers []Peer, s
 	return Voters(standings)
 }
 
-// neverRegisters reports whether a server without a vote is no node, and is refused or has been away for long. No
-// command could remove it, because only nodes have names. It is added again when gossip shows it and it may join.
+// neverRegisters reports whether a non-voter is not a registered node, and is rejected or has long been absent. No
+// command could remove it, because only nodes have names. It is added again when gossip reports it and it may join.
 func neverRegisters(v *state.View, machine string, s Standing, peers []Peer) bool {
 	if s.Voter || s.Gone || v.NodeByID(s.ID) != nil || v.Cluster.Forgot(s.ID) != nil {
 		return false
@@ -167,8 +167,8 @@ func neverRegisters(v *state.View, machine string, s Standing, peers []Peer) boo
 	return s.Dead
 }
 
-// claimed reports whether another living server has the address that p names, and
-// says itself that it is its own: two nodes were given one address, by mistake.
+// claimed reports whether another live server has p's address and still advertises it. That happens when two nodes are
+// given the same address by mistake.
 func claimed(servers []Server, peers []Peer, p Peer) bool {
 	for _, s := range servers {
 		if slices.ContainsFunc(peers, func(o Peer) bool {
@@ -180,8 +180,8 @@ func claimed(servers []Server, peers []Peer, p Peer) bool {
 	return false
 }
 
-// nowhere is the address in Raft's membership of a server whose address another one
-// has taken; it is reached by what gossip and the View know of it.
+// nowhere is the placeholder Raft address of a server whose address another server has taken. The server is then reached
+// at the address in gossip or the View.
 const nowhere = ".moved:0"
 
 // freeAddressFirst returns ch, or the change that must precede it. Raft allows each address once, so a server whose
@@ -195,7 +195,7 @@ func freeAddressFirst(servers []Server, ch change) change {
 	return ch
 }
 
-// reachable reports whether gossip calls the node alive.
+// reachable reports whether gossip considers the node alive.
 func (c *Control) reachable(id string) bool {
 	for _, p := range c.o.Peers.Peers() {
 		if p.ID == id {
@@ -205,34 +205,34 @@ func (c *Control) reachable(id string) bool {
 	return false
 }
 
-// mayNotJoin says why a node found by gossip can't be part of this cluster, or "".
+// mayNotJoin returns why a node discovered by gossip cannot join this cluster, or "".
 func mayNotJoin(v *state.View, machine string, p Peer) string {
 	switch n := v.Node(p.Name); {
 	case v.Cluster.Forgot(p.ID) != nil:
-		return "it was forgotten, or has left; it may join anew with an empty data directory"
+		return "the node was forgotten or has left the cluster. It can join again with an empty data directory"
 	case v.CheckEvicted(p.ID) != nil:
-		return "it was evicted"
+		return "the node was evicted"
 	case p.ClusterID != "" && strings.HasPrefix(p.ClusterID, Forming):
-		return "it is forming a cluster of its own; empty its data directory to join this one"
+		return "the node is forming a separate cluster. To join this cluster, empty its data directory"
 	case p.ClusterID != "" && p.ClusterID != v.Cluster.ID:
-		return "it belongs to cluster " + p.ClusterID
+		return "the node belongs to cluster " + p.ClusterID
 	case n != nil && n.ID != p.ID:
-		return "its name belongs to node id " + n.ID + "; give it another name, or bring the old data directory back"
+		return "the node's name is already used by node ID " + n.ID + ". Choose another name, or restore the old data directory"
 	case v.Cluster.Plan == spec.PlanLoopback && p.Machine != machine:
-		return "it is on another machine, and this cluster gives its members loopback addresses"
+		return "the node is on another host, but this cluster assigns loopback addresses to its members"
 	}
 	if err := v.Cluster.CheckHostIP(p.Name, p.HostIP); err != nil {
 		return err.Message
 	}
 	for n := range v.Nodes() {
 		if n.Machine != p.Machine && n.HidesMembers() {
-			return "it is on another machine, and " + n.HostIPAdvice()
+			return "the node is on another host, and " + n.HostIPAdvice()
 		}
 	}
 	return ""
 }
 
-// WhyNotIn says why the cluster does not take in a node that gossip has found, or "".
+// WhyNotIn returns why the cluster does not admit a node that gossip has discovered, or "".
 func (c *Control) WhyNotIn(id string) string {
 	for _, p := range c.o.Peers.Peers() {
 		if p.ID == id {

@@ -13,7 +13,7 @@ import (
 // noteEvery is how often the leader checks the longest lease in the log.
 const noteEvery = time.Second
 
-// noteLeases keeps the longest lease in the log right until the term ends.
+// noteLeases keeps the maximum lease length in the log up to date until the term ends.
 func (c *Control) noteLeases(ctx context.Context, t *term) error {
 	tick := time.NewTicker(noteEvery)
 	defer tick.Stop()
@@ -29,7 +29,7 @@ func (c *Control) noteLeases(ctx context.Context, t *term) error {
 	}
 }
 
-// noteLease proposes another longest lease if one is due. It does nothing while a node's version does not know the
+// noteLease proposes a new maximum lease length if one is due. It does nothing while any node is too old to support the
 // command.
 func (c *Control) noteLease(ctx context.Context, t *term) error {
 	v := c.o.Store.View()
@@ -45,12 +45,12 @@ func (c *Control) noteLease(ctx context.Context, t *term) error {
 		err = res.Err
 	}
 	if refused, ok := errors.AsType[*spec.Error](err); ok && refused.Reason == spec.ReasonNodeTooOld {
-		return nil // one has registered meanwhile
+		return nil // an older node has registered meanwhile
 	}
 	if err != nil {
-		return fmt.Errorf("cannot note that leases may be %s long: %w", length, err)
+		return fmt.Errorf("cannot record the maximum lease length of %s: %w", length, err)
 	}
-	c.log.Info("longest lease noted", "lease", length, "before", v.Cluster.Lease.D())
+	c.log.Info("recorded the maximum lease length", "lease", length, "before", v.Cluster.Lease.D())
 	return nil
 }
 

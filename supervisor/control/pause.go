@@ -7,12 +7,12 @@ import (
 )
 
 // A leader that resumes after a pause (SIGSTOP, a suspended host, a frozen virtual machine) may find old
-// acknowledgements in its sockets and take them for a fresh verification, while another node leads. So pauseDetector
+// acknowledgements in its sockets and mistake them for a fresh verification, while another node leads. So pauseDetector
 // reads a clock that counts suspend at short intervals. After a gap the leader grants no lease until no old
 // acknowledgement can be left.
 
 const (
-	// beatEvery is how long after the last reading, which may be a heartbeat's, the clock is read again.
+	// beatEvery is the maximum interval between clock readings. Each heartbeat also takes a reading.
 	beatEvery = 260 * time.Millisecond
 	// beatMissed is the gap that counts as a pause.
 	beatMissed = 700 * time.Millisecond
@@ -31,7 +31,7 @@ func newPauseDetector(clock func() time.Duration) *pauseDetector {
 	return &pauseDetector{clock: clock, last: clock(), next: time.NewTimer(beatEvery)}
 }
 
-// resume begins to watch, before a term's barrier. An earlier pause does not matter: the barrier is sent after it.
+// resume restarts detection before a term's barrier. An earlier pause does not matter, because the barrier is sent after it.
 func (p *pauseDetector) resume() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -49,7 +49,7 @@ func (p *pauseDetector) run(ctx context.Context) error {
 	}
 }
 
-// beat takes the time and notices a gap.
+// beat reads the clock and records any gap.
 func (p *pauseDetector) beat() (now time.Duration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -20,8 +20,7 @@ const (
 	idleSilencePoll = 2 * time.Second
 )
 
-// plan makes plans and proposes what is in them until ctx ends. Members that are to be
-// asked are asked by goroutines of g.
+// plan runs the planner and proposes its commands until ctx ends. mayStop requests run in goroutines of g.
 func (c *Control) plan(ctx context.Context, g *errgroup.Group, asked *consents) error {
 	held := backoffs{}
 	var memory plan.Memory
@@ -63,8 +62,8 @@ func (c *Control) plan(ctx context.Context, g *errgroup.Group, asked *consents) 
 	}
 }
 
-// planAgain waits for a reason to plan again: a new View, an answer, the time next, or
-// another set of silent nodes than the plan was made with.
+// planAgain waits for a reason to plan again: a new View, a mayStop result, the time next, or a change in which nodes
+// are silent.
 func (c *Control) planAgain(ctx context.Context, changed, answered <-chan struct{}, next time.Time, silent string, poll time.Duration) error {
 	tick := time.NewTicker(poll)
 	defer tick.Stop()
@@ -121,18 +120,17 @@ func (c *Control) propose(ctx context.Context, cmds []state.Command, held backof
 		}
 		held.failed(cmds[i], now)
 		if res.Err != nil {
-			c.log.Debug("planned command refused", "command", fmt.Sprintf("%T", cmds[i]), "index", res.Index, "err", res.Err)
+			c.log.Debug("planned command rejected", "command", fmt.Sprintf("%T", cmds[i]), "index", res.Index, "err", res.Err)
 		}
 	}
 	if err != nil {
-		return fmt.Errorf("cannot propose what was planned: %w", err)
+		return fmt.Errorf("cannot propose the planned commands: %w", err)
 	}
 	return nil
 }
 
-// backoffs keeps the planner from filling the log with what is refused every time:
-// the same kind of command for the same subject is held back after its second
-// failure in a row, for longer each time.
+// backoffs keeps the planner from filling the log with commands that are always rejected. After two consecutive
+// failures, the same kind of command for the same subject is delayed with exponential backoff.
 type backoffs map[string]backoff
 
 type backoff struct {
@@ -145,8 +143,7 @@ const (
 	backoffMax = 5 * time.Second
 )
 
-// free returns the commands that may be proposed now, and when the next of the
-// others may.
+// free returns the commands that may be proposed now, and when the next delayed command is due.
 func (h backoffs) free(cmds []state.Command, now time.Time) (out []state.Command, next time.Time) {
 	if len(h) == 0 {
 		return cmds, next
@@ -183,7 +180,7 @@ func (h backoffs) failed(cmd state.Command, now time.Time) {
 	h[k] = x
 }
 
-// subject is a command's kind and what it is about, without what it was computed from.
+// subject identifies a command by its type and target, ignoring its preconditions.
 func subject(cmd state.Command) string {
 	var about struct {
 		Namespace, Set, Name string

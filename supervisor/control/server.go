@@ -6,9 +6,9 @@ import (
 	"strings"
 )
 
-// Server is one member of the Raft cluster. ID is its node's; Store counts the stores
-// that the node has given up (their votes and acknowledgements are forgotten): each
-// store is another server in Raft, so that no vote is given twice in one name.
+// Server is one member of the Raft cluster. ID is the node's ID. Store counts the Raft stores that the node has
+// discarded, along with their votes and acknowledgements. Each store is a separate server in Raft, so that no server
+// ever votes twice.
 type Server struct {
 	ID    string
 	Store int
@@ -16,7 +16,7 @@ type Server struct {
 	Voter bool
 }
 
-// ServerID is the id in Raft of a node's store: the node's own for the first one.
+// ServerID returns the Raft server ID of a node's store. The first store uses the node's ID.
 func ServerID(node string, store int) string {
 	if store == 0 {
 		return node
@@ -24,7 +24,7 @@ func ServerID(node string, store int) string {
 	return node + "#" + strconv.Itoa(store)
 }
 
-// SplitServer takes apart what ServerID has put together.
+// SplitServer is the inverse of ServerID.
 func SplitServer(id string) (node string, store int) {
 	node, n, _ := strings.Cut(id, "#")
 	store, err := strconv.Atoi(n)
@@ -34,7 +34,7 @@ func SplitServer(id string) (node string, store int) {
 	return node, store
 }
 
-// replacedStore finds a server whose node has a newer raft store. That server can take no part any more, and is removed
+// replacedStore finds a server whose node has a newer Raft store. That server can no longer participate, and is removed
 // before the new one is added.
 func replacedStore(servers []Server, peers []Peer) (Server, bool) {
 	for _, s := range servers {

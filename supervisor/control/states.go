@@ -11,14 +11,14 @@ import (
 	"supd/supervisor/spec"
 )
 
-// keptDigests is how many of a node's digests are looked at, the newest.
+// keptDigests is how many of a node's most recent digests are compared.
 const keptDigests = 4
 
 // digestWait is how long the leader waits for the other nodes' digests of an index before it reports a difference. Each
 // node computes its own and sends it with its next heartbeat.
 const digestWait = 5 * time.Second
 
-// position is a log index and a form of digest. Only digests of one position are comparable.
+// position is a log index and a digest format. Only digests at the same position are comparable.
 type position struct {
 	index uint64
 	form  string
@@ -27,7 +27,7 @@ type position struct {
 // states holds the nodes' digests and the results of comparing them, in one term.
 type states struct {
 	digests map[string][]spec.Digest // by node, the newest last
-	first   map[position]time.Time   // when the first digest of a position came
+	first   map[position]time.Time   // when the first digest for a position arrived
 	checks  map[string]spec.StateCheck
 }
 
@@ -49,8 +49,8 @@ func (s *states) hear(node string, told []spec.Digest, now time.Time) {
 	}
 }
 
-// check compares the digests. It returns the new differences, and whether the last one has just gone. It drops the
-// nodes that the log no longer knows.
+// check compares the digests. It returns the new differences, and whether the last one has just been resolved. It drops
+// nodes that are no longer in the log.
 func (s *states) check(known func(node string) bool, now time.Time) (found []*spec.StateDifference, healed bool) {
 	gone := func(node string) bool { return !known(node) }
 	maps.DeleteFunc(s.digests, func(node string, _ []spec.Digest) bool { return gone(node) })
@@ -73,7 +73,7 @@ func (s *states) check(known func(node string) bool, now time.Time) (found []*sp
 	return found, len(was) > 0 && len(is) == 0
 }
 
-// differences are those among the checks, each once.
+// differences returns the distinct differences in checks.
 func differences(checks map[string]spec.StateCheck) (out []*spec.StateDifference) {
 	for _, node := range slices.Sorted(maps.Keys(checks)) {
 		if d := checks[node].Differs; d != nil && !slices.ContainsFunc(out, d.Same) {
@@ -194,13 +194,13 @@ func (c *Control) compare(ctx context.Context, t *term) error {
 		t.mu.Unlock()
 		for _, d := range found {
 			if len(d.Majority) > 0 {
-				c.log.Error("state differs from the majority's", "nodes", d.Nodes, "majority", d.Majority, "index", d.Index, "parts", d.Parts)
+				c.log.Error("replicated state differs from the majority", "nodes", d.Nodes, "majority", d.Majority, "index", d.Index, "parts", d.Parts)
 			} else {
-				c.log.Error("states differ, and no majority tells which is right", "nodes", d.Nodes, "index", d.Index, "parts", d.Parts)
+				c.log.Error("replicated state differs between nodes, and no majority agrees", "nodes", d.Nodes, "index", d.Index, "parts", d.Parts)
 			}
 		}
 		if healed {
-			c.log.Info("the nodes' states are the same again", "index", v.Index)
+			c.log.Info("replicated state is consistent across nodes again", "index", v.Index)
 		}
 	}
 }

@@ -8,8 +8,7 @@ import (
 	"supd/supervisor/sys/xslices"
 )
 
-// MaxVoters is the most voters a cluster has: two of five may be lost, and more
-// would only slow every write.
+// MaxVoters is the maximum number of voters. Five tolerate two failures, and more would only slow down every write.
 const MaxVoters = 5
 
 // VoterCount is how many of n servers vote: the greatest odd number up to
@@ -22,38 +21,38 @@ func VoterCount(n int) int {
 	return n
 }
 
-// Standing is what the leader knows of one server of Raft.
+// Standing is the leader's view of one Raft server.
 type Standing struct {
 	Server
-	// Rack is the server's failure domain. A server without one is alone in its own.
+	// Rack is the server's failure domain. A server without a rack is its own domain.
 	Rack   string
 	Self   bool // the leader
-	Alive  bool // was heard a moment ago
+	Alive  bool // sent a heartbeat recently
 	Fit    bool // alive, and has caught up
-	Dead   bool // has been lost for so long that its vote goes to another
+	Dead   bool // has been lost for so long that another server replaces it as a voter
 	Gone   bool // was evicted or forgotten, or has left, and is to be removed
-	NoSeed bool // does not hold the cluster's secret, which voters have
+	NoSeed bool // does not hold the cluster secret, which voters need
 	Worker bool // never votes
 }
 
 // Voters returns the next step towards the voters that the cluster should have, or false if there is none.
-//   - No step is taken without a living majority.
-//   - No step lowers the number of voters that may still fail. So a dead voter loses its vote only after another server
-//     got one, and an even number of voters is a step between two odd ones.
-//   - While the servers' health stays the same, the steps come to an end.
+//   - No step is taken without a live majority.
+//   - No step lowers the failure tolerance. A dead voter is therefore demoted only after another server is promoted, and
+//     an even number of voters is only a step between two odd numbers.
+//   - The steps converge as long as the servers' health stays the same.
 func Voters(servers []Standing) (change, bool) {
 	e := newElectorate(servers)
 	ch, ok := e.next()
 	return ch, ok && e.harmless(ch)
 }
 
-// electorate is the servers, sorted into those that vote and those that might.
+// electorate divides the servers into voters and candidates for promotion.
 type electorate struct {
 	voters, fit []Standing
 	dead        *Standing // a voter that is dead or gone
 	goneServer  *Standing // a server without a vote that is gone
 	goneSelf    bool
-	later       bool // a living server has no vote and is not fit for one yet
+	later       bool // a live non-voter is not ready for promotion yet
 	allAlive    bool
 	want        int
 }
@@ -121,7 +120,7 @@ func (e electorate) next() (change, bool) {
 	return change{}, false
 }
 
-// promote gives a vote, or first the secret that goes with it.
+// promote returns the change that makes s a voter, or that waits until s has the cluster secret.
 func promote(s Standing) change {
 	if s.NoSeed {
 		return change{Do: doSeed, ID: s.ID}
@@ -137,7 +136,7 @@ func (e electorate) dismiss() change {
 	return change{Do: doDemote, ID: e.dead.ID}
 }
 
-// best is the fit server whose vote spreads the living voters best.
+// best returns the candidate whose promotion spreads the live voters best.
 func (e electorate) best() Standing {
 	lasting := xslices.Filter(e.voters, func(v Standing) bool { return !v.Dead && !v.Gone })
 	best := e.fit[0]
@@ -162,8 +161,8 @@ func (e electorate) worst(voters []Standing) (worst Standing, ok bool) {
 	return worst, ok
 }
 
-// spreadBetter begins an exchange of two voters, where that makes a rack's loss
-// cost fewer votes; each exchange makes it strictly better, so they come to an end.
+// spreadBetter starts replacing one voter with another if that reduces the votes lost with a rack. Each exchange is a
+// strict improvement, so the process terminates.
 func (e electorate) spreadBetter() (change, bool) {
 	if len(e.fit) == 0 {
 		return change{}, false
@@ -176,8 +175,7 @@ func (e electorate) spreadBetter() (change, bool) {
 	return change{}, false
 }
 
-// harmless reports whether there is a living majority before and after ch, and as many voters may fail after it as
-// before.
+// harmless reports whether there is a live majority before and after ch, and ch does not lower the failure tolerance.
 func (e electorate) harmless(ch change) bool {
 	before, after := spare(e.voters), 0
 	switch ch.Do {
@@ -185,7 +183,7 @@ func (e electorate) harmless(ch change) bool {
 		after = spare(with(e.voters, Standing{Server: Server{ID: ch.ID}, Alive: true}))
 	case doDemote:
 		after = spare(without(e.voters, ch.ID))
-	case doRemove: // it does not count, whether or not it is still there
+	case doRemove: // the server does not count, whether or not it is still running
 		after = spare(without(e.voters, ch.ID))
 		before = max(before, 0)
 	case doTransfer, doSeed:
@@ -194,14 +192,14 @@ func (e electorate) harmless(ch change) bool {
 	return before >= 0 && after >= before
 }
 
-// spare is how many more voters may be lost; negative: there is no majority.
+// spare returns how many more voters may fail. A negative result means that there is no majority.
 func spare(voters []Standing) int {
 	alive := xslices.Count(voters, func(v Standing) bool { return v.Alive && !v.Gone })
 	return alive - (len(voters)/2 + 1)
 }
 
-// skew is how badly voters are spread: the votes of the fullest rack, then the sum
-// of the squares over all.
+// skew measures how unevenly voters are spread: first by the votes in the fullest rack, then by the sum of squares over
+// all racks.
 type skew struct{ most, squares int }
 
 func (c skew) less(d skew) bool {
@@ -231,8 +229,8 @@ func without(list []Standing, id string) []Standing {
 	return slices.DeleteFunc(slices.Clone(list), func(s Standing) bool { return s.ID == id })
 }
 
-// First is the first membership of a cluster formed by these ids: sorted, so that
-// every node makes the same, and the first VoterCount of them vote.
+// First returns the initial membership of a cluster formed by servers. It is sorted so that every node computes the same
+// result, and the first VoterCount servers vote.
 func First(servers []Server) []Server {
 	out := append([]Server(nil), servers...)
 	sort.Slice(out, func(i, j int) bool { return out[i].ID < out[j].ID })

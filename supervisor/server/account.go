@@ -11,7 +11,7 @@ import (
 	"supd/supervisor/spec"
 )
 
-// Authority makes the credentials of accounts. Only the leader calls it.
+// Authority issues account credentials. Only the leader calls it.
 type Authority interface {
 	// CA is the cluster's CA certificate as PEM, nil while there is none.
 	CA() []byte
@@ -19,11 +19,11 @@ type Authority interface {
 	SignAccount(request []byte, name string, from, until time.Time) (certificate []byte, keyHash string, err error)
 }
 
-// certificateLife is the lifetime of the certificate of an account that never expires. Revoking the account ends its
-// use earlier.
+// certificateLife is the validity of the certificate of an account that never expires. Revoking the account invalidates
+// it earlier.
 const certificateLife = 10 * 365 * 24 * time.Hour
 
-// createAccount makes an account and its credentials, which only the answer holds.
+// createAccount creates an account. Its credentials appear only in the response.
 func (s *Server) createAccount(w http.ResponseWriter, r *http.Request) error {
 	var in api.AccountRequest
 	if err := decode(r, &in); err != nil {
@@ -35,10 +35,10 @@ func (s *Server) createAccount(w http.ResponseWriter, r *http.Request) error {
 		kind = spec.AccountCertificate
 	}
 	if err := spec.CheckAccount(name, in.Role, in.Namespaces, kind); err != nil {
-		return spec.Errorf(spec.CodeInvalid, "cannot make the account: %v", err)
+		return spec.Errorf(spec.CodeInvalid, "cannot create the account: %v", err)
 	}
 	if in.ExpiresIn < 0 {
-		return spec.Errorf(spec.CodeInvalid, "cannot make account %s: it would have expired already", name)
+		return spec.Errorf(spec.CodeInvalid, "cannot create account %s: the expiry time is in the past", name)
 	}
 	cmd := &state.PutAccount{Name: name, UID: newUID(), Role: in.Role, Namespaces: in.Namespaces, Kind: kind}
 	if in.ExpiresIn > 0 {
@@ -59,7 +59,7 @@ func (s *Server) createAccount(w http.ResponseWriter, r *http.Request) error {
 	return answer(w, res, out)
 }
 
-// credentials makes an account's token or certificate, and puts the part that the cluster keeps into cmd.
+// credentials issues an account's token or certificate, and puts the part that the cluster stores into cmd.
 func (s *Server) credentials(cmd *state.PutAccount, request string) (api.Credentials, error) {
 	var out api.Credentials
 	var ca []byte
@@ -67,7 +67,7 @@ func (s *Server) credentials(cmd *state.PutAccount, request string) (api.Credent
 		ca = s.o.Authority.CA()
 	}
 	if ca == nil {
-		return out, refused("NoCA", "cannot make account %s: the cluster has no CA yet; has it been formed? (supctl cluster status)", cmd.Name)
+		return out, refused("NoCA", "cannot create account %s: the cluster has no CA yet. To check whether the cluster has been formed, run: supctl cluster status", cmd.Name)
 	}
 	out.CA = string(ca)
 	if request == "" {
@@ -89,7 +89,7 @@ func (s *Server) credentials(cmd *state.PutAccount, request string) (api.Credent
 	}
 	cert, hash, err := s.o.Authority.SignAccount([]byte(request), cmd.Name, now.Add(-pki.Backdate), until)
 	if err != nil {
-		return out, spec.Errorf(spec.CodeRefused, "cannot make a certificate for account %s: %v", cmd.Name, err)
+		return out, spec.Errorf(spec.CodeRefused, "cannot issue a certificate for account %s: %v", cmd.Name, err)
 	}
 	out.Certificate, cmd.Hash = string(cert), hash
 	return out, nil
@@ -114,14 +114,14 @@ func (s *Server) getAccount(w http.ResponseWriter, r *http.Request) error {
 	setIndex(w, v)
 	a := v.Account(r.PathValue("name"))
 	if a == nil {
-		e := spec.Errorf(spec.CodeNotFound, "there is no account %s", r.PathValue("name"))
+		e := spec.Errorf(spec.CodeNotFound, "account %s not found", r.PathValue("name"))
 		e.Reason = spec.ReasonNotFound
 		return e
 	}
 	return writeJSON(w, http.StatusOK, explain.Account(a, s.o.Now()))
 }
 
-// whoami answers with the caller's identity and rights.
+// whoami responds with the caller's identity and permissions.
 func (s *Server) whoami(w http.ResponseWriter, r *http.Request) error {
 	c := callerOf(r)
 	out := api.Whoami{Who: c.Who, Role: c.Role, Namespaces: append([]string{}, c.Namespaces...), Account: c.Account, Node: s.o.Node}

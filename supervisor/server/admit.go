@@ -16,7 +16,7 @@ import (
 	"supd/supervisor/spec"
 )
 
-// admit identifies the caller and checks its rights and limits for a route. The returned request carries the Caller.
+// admit identifies the caller and checks its permissions and limits for a route. The returned request carries the Caller.
 // Call end when the request is done.
 func (s *Server) admit(r *http.Request, rt Route) (_ *http.Request, end func(), err *spec.Error) {
 	if err := s.checkOrigin(r, rt.Access); err != nil {
@@ -36,7 +36,7 @@ func (s *Server) admit(r *http.Request, rt Route) (_ *http.Request, end func(), 
 	}
 	raisePriority(r.Context(), c)
 	r = r.WithContext(WithCaller(r.Context(), c))
-	if err := s.checkRate(r, c); err != nil && (rt.Access != Open || rt.Pattern == "/metrics") { // health costs nothing
+	if err := s.checkRate(r, c); err != nil && (rt.Access != Open || rt.Pattern == "/metrics") { // health checks are cheap
 		return r, nil, err
 	}
 	if err := checkNames(r); err != nil {
@@ -63,7 +63,7 @@ func (s *Server) admitStream(r *http.Request, c Caller) (*http.Request, func(), 
 		var ok bool
 		if leave, ok = s.open.enter(limitKey(r, c)); !ok {
 			s.counts.refusedStreams.Add(1)
-			return r, nil, tooMany(time.Second, "too many logs, watches and commands are open: %s may have %d, all together %d: end some", c.Who, s.open.each, s.open.all)
+			return r, nil, tooMany(time.Second, "too many open log streams, watches and exec sessions. The limit is %d for %s and %d in total. Close some and try again", s.open.each, c.Who, s.open.all)
 		}
 	}
 	ctx, cancel := context.WithCancelCause(r.Context())
@@ -81,7 +81,7 @@ func (s *Server) admitStream(r *http.Request, c Caller) (*http.Request, func(), 
 // nil when ctx ends first.
 func (s *Server) untilRevoked(ctx context.Context, name string) error {
 	ended := func(how string) error {
-		return refused(api.ReasonAccessEnded, "access has ended: account %s %s; ask an admin for another (supctl auth create)", name, how)
+		return refused(api.ReasonAccessEnded, "access denied: account %s %s. Ask an admin for a new account (supctl auth create)", name, how)
 	}
 	first := s.o.Store.View().Account(name)
 	if first == nil {
@@ -139,7 +139,7 @@ const (
 	maxName = 512
 )
 
-// checkPath refuses a path that cannot consist of valid names, before anything is looked up by it.
+// checkPath rejects a path that cannot consist of valid names, before it is used in any lookup.
 func checkPath(p string) *spec.Error {
 	bad := len(p) > maxPath || !utf8.ValidString(p) || !strings.HasPrefix(p, "/") || strings.Contains(p, "//") || strings.Contains(p, `\`) ||
 		strings.ContainsFunc(p, func(c rune) bool { return c < ' ' || c == 0x7f })
@@ -147,11 +147,11 @@ func checkPath(p string) *spec.Error {
 		bad = bad || seg == "." || seg == ".."
 	}
 	if bad {
-		return spec.Errorf(spec.CodeInvalid, "cannot use the path: it is too long, or has characters that no name has")
+		return spec.Errorf(spec.CodeInvalid, "invalid request path: too long, malformed, or contains characters that are not allowed in names")
 	}
-	if holdsToken(p) { // it would enter the log, for good
-		return spec.Errorf(spec.CodeInvalid, "cannot use the path: a token stands where a name or a token's id belongs (supctl auth list and supctl cluster join-token list show them); "+
-			"if others may have seen it, revoke it")
+	if holdsToken(p) { // it would be stored in the log permanently
+		return spec.Errorf(spec.CodeInvalid, "invalid request path: found a secret token where a name or token ID was expected. If others may have seen the token, revoke it. "+
+			"To list names and IDs, run supctl auth list or supctl cluster join-token list")
 	}
 	return nil
 }
@@ -161,11 +161,11 @@ func checkPath(p string) *spec.Error {
 func checkNames(r *http.Request) *spec.Error {
 	if ns := r.PathValue("ns"); ns != "" {
 		if err := spec.CheckLabel(ns); err != nil {
-			return spec.Errorf(spec.CodeInvalid, "the namespace %v", err)
+			return spec.Errorf(spec.CodeInvalid, "invalid namespace: %v", err)
 		}
 	}
 	if len(r.PathValue("name")) > maxName {
-		return spec.Errorf(spec.CodeInvalid, "cannot use the path: a name has %d characters at most", maxName)
+		return spec.Errorf(spec.CodeInvalid, "invalid request path: a name cannot be longer than %d characters", maxName)
 	}
 	return nil
 }
@@ -173,7 +173,7 @@ func checkNames(r *http.Request) *spec.Error {
 // bodyTimeout is how long a request's body may take, from its first read.
 const bodyTimeout = 30 * time.Second
 
-// timedBody bounds how long a body takes: a client that stops half-way must not hold a request for ever.
+// timedBody limits the time to read a body, so that a stalled client cannot keep a request open forever.
 type timedBody struct {
 	io.ReadCloser
 	rc    *http.ResponseController

@@ -15,8 +15,8 @@ import (
 	"supd/supervisor/spec"
 )
 
-// apply stores many definitions, or none if one fails the check. Each is an entry of its own, so the log may still
-// refuse one after another writer came between: the answer tells of each.
+// apply stores multiple definitions, or none if one fails validation. Each is a separate log entry, which may still be
+// rejected after a concurrent write, so the response reports on each.
 func (s *Server) apply(w http.ResponseWriter, r *http.Request) error {
 	var in client.ApplyRequest
 	checker, err := decodeDefinitions(r, &in)
@@ -25,11 +25,11 @@ func (s *Server) apply(w http.ResponseWriter, r *http.Request) error {
 	}
 	switch {
 	case r.Header.Get("If-Match") != "" || r.Header.Get("If-None-Match") != "":
-		return spec.Errorf(spec.CodeInvalid, "cannot apply with a condition in a header: give each item its ifVersion")
+		return spec.Errorf(spec.CodeInvalid, "this route does not support If-Match or If-None-Match. Set ifVersion on each item instead")
 	case in.Plan && !flag(r, "dryRun"):
-		return spec.Errorf(spec.CodeInvalid, "cannot plan and apply at once: plan goes with ?dryRun=1")
+		return spec.Errorf(spec.CodeInvalid, "cannot plan and apply in the same request: plan requires ?dryRun=1")
 	case len(in.Items) > client.MaxApplyObjects:
-		return spec.Errorf(spec.CodeInvalid, "cannot apply %d objects: one request takes %d", len(in.Items), client.MaxApplyObjects)
+		return spec.Errorf(spec.CodeInvalid, "cannot apply %d objects: the limit is %d per request", len(in.Items), client.MaxApplyObjects)
 	}
 	puts, err := admitItems(r, in.Items, checker)
 	if err != nil {
@@ -47,21 +47,21 @@ func (s *Server) apply(w http.ResponseWriter, r *http.Request) error {
 	return writeJSON(w, http.StatusOK, out)
 }
 
-// admitItems holds each item to the rules of the route that would store it alone.
+// admitItems checks each item against the access rules of its single-object route.
 func admitItems(r *http.Request, items []client.ApplyItem, checker *template.Checker) ([]*put, error) {
 	var puts []*put
 	seen := map[string]bool{}
 	for i, it := range items {
 		_, resource, m := it.Object()
 		if m == nil {
-			return nil, spec.Errorf(spec.CodeInvalid, "cannot apply item %d: it needs exactly one of namespace, program, service and statefulSet", i)
+			return nil, spec.Errorf(spec.CodeInvalid, "cannot apply item %d: exactly one of namespace, program, service or statefulSet is required", i)
 		}
 		rt := Route{Method: http.MethodPut, Pattern: "/v1/namespaces/{name}", Access: Admin}
 		if resource.Namespaced() {
 			rt.Pattern, rt.Access = "/v1/namespaces/{ns}/"+string(resource)+"/{name}", Write
 			m.Namespace = cmp.Or(m.Namespace, spec.DefaultNS)
 			if err := spec.CheckLabel(m.Namespace); err != nil {
-				return nil, spec.Errorf(spec.CodeInvalid, "the namespace %v", err)
+				return nil, spec.Errorf(spec.CodeInvalid, "invalid namespace: %v", err)
 			}
 		}
 		if err := cmp.Or(checkPath("/"+m.Name), mayUse(callerOf(r), rt, m.Namespace)); err != nil {
@@ -135,7 +135,7 @@ func condition(r *http.Request) (*uint64, error) {
 	case err != nil || none == "" && version == 0:
 		return nil, err
 	case none != "" && (none != "*" || version != 0):
-		return nil, spec.Errorf(spec.CodeInvalid, "cannot use If-None-Match %q: want *, and no If-Match beside it", none)
+		return nil, spec.Errorf(spec.CodeInvalid, "invalid If-None-Match header %q: only * is supported, and it cannot be combined with If-Match", none)
 	}
 	return &version, nil
 }
@@ -144,7 +144,7 @@ func condition(r *http.Request) (*uint64, error) {
 func (s *Server) putAll(r *http.Request, puts []*put, plan bool) (client.ApplyAnswer, error) {
 	out := client.ApplyAnswer{Items: make([]client.Applied, len(puts))}
 	dry := flag(r, "dryRun")
-	if len(puts) > 1 && !dry { // a new leader's View may be behind, and refuse what the log would take
+	if len(puts) > 1 && !dry { // a new leader's View may lag and reject entries that the log would accept
 		if err := s.o.Store.Barrier(r.Context()); err != nil {
 			return out, err
 		}
@@ -189,7 +189,7 @@ func (s *Server) putAll(r *http.Request, puts []*put, plan bool) (client.ApplyAn
 	return out, nil
 }
 
-// checkAll tries each definition on the View that those before it leave, up to the first that fails.
+// checkAll tries each definition on the View that results from the previous ones, and stops at the first failure.
 func (s *Server) checkAll(r *http.Request, before *state.View, puts []*put, plan bool) (after *state.View, passed bool) {
 	after = before
 	var claims explain.Claims
@@ -206,7 +206,7 @@ func (s *Server) checkAll(r *http.Request, before *state.View, puts []*put, plan
 	return after, true
 }
 
-// prepare makes the entry of a definition. before is the stored state, v that with the request's earlier definitions.
+// prepare builds the entry for a definition. before is the stored state, and v includes the request's earlier definitions.
 func (s *Server) prepare(r *http.Request, before, v *state.View, p *put) error {
 	if err := r.Context().Err(); err != nil {
 		return err
@@ -243,7 +243,7 @@ func (s *Server) proposeAll(r *http.Request, puts []*put) error {
 	}
 	results, err := s.o.Store.ProposeAll(r.Context(), entries)
 	if err != nil && len(results) > 0 {
-		e := spec.Errorf(spec.CodeNoLeader, "the leader was lost after %d of %d objects, and more may have been applied; apply again", len(results), len(entries))
+		e := spec.Errorf(spec.CodeNoLeader, "leadership was lost after %d of %d objects were processed, and more may have been applied. Apply the definitions again", len(results), len(entries))
 		e.Reason, err = api.ReasonUnknown, e
 	}
 	for i, p := range written {

@@ -40,7 +40,7 @@ func newPut(it client.ApplyItem, checker *template.Checker) *put {
 // Header holds the warnings about this definition.
 func (p *put) Header() http.Header { return p.head }
 
-// commandOf validates a definition and makes the command that stores it.
+// commandOf validates a definition and builds the command that stores it.
 func (s *Server) commandOf(r *http.Request, v *state.View, p *put) (state.Command, error) {
 	m := p.meta
 	check := func(apiVersion, kind string, problems func() []spec.Problem) error {
@@ -80,9 +80,9 @@ func (p *put) stored(v *state.View) spec.Meta {
 	return spec.Meta{}
 }
 
-// implied reports whether the definition is the unedited export of something that nobody defined: the service that a
-// set made, or a namespace without rules. If it were stored, the service would outlive its set, and the namespace
-// would get the strictest rules.
+// implied reports whether the definition is the unedited export of an implicit object: a set's automatic service, or a
+// namespace without rules. If it were stored, the service would outlive its set, and the namespace would get the
+// strictest rules.
 func (p *put) implied(v *state.View) (bool, error) {
 	m := p.meta
 	if len(m.Labels)+len(m.Annotations) > 0 || p.IfVersion != nil && *p.IfVersion != p.stored(v).ResourceVersion {
@@ -97,13 +97,13 @@ func (p *put) implied(v *state.View) (bool, error) {
 		return false, nil
 	}
 	if v.Namespace(m.Name) != nil {
-		return false, conflict("namespace %s has got rules since the definition was exported; export it again, or take them away: supctl delete namespace %[1]s", m.Name)
+		return false, conflict("rules were added to namespace %s after this definition was exported. Export it again, or remove the rules: supctl delete namespace %[1]s", m.Name)
 	}
 	return true, nil
 }
 
 // guard makes the entry depend on the version that the client has seen. An outdated version in the definition itself
-// is no conflict if applying changes nothing, so a file may be applied twice.
+// is not a conflict if applying changes nothing, so a file may be applied twice.
 func (p *put) guard(before, v *state.View) error {
 	if p.IfVersion != nil {
 		setCondition(p.entry.Cmd, *p.IfVersion)
@@ -118,8 +118,8 @@ func (p *put) guard(before, v *state.View) error {
 		case res.Changed && p.mayOverwrite:
 			warn(p, fmt.Sprintf("%s %s was changed after this definition was exported, and the definition overwrites that change", p.kind.word, p.meta.Name))
 		case (res.Changed || res.Err != nil) && !p.mayOverwrite:
-			return conflict("%s %s has resourceVersion %d, and the definition %d: it was changed since it was exported; export it again, "+
-				"or overwrite that change: supctl apply --force-conflicts (or take resourceVersion out)", p.kind.word, p.meta.Name, stored.ResourceVersion, p.meta.ResourceVersion)
+			return conflict("%s %s was changed after this definition was exported (resourceVersion is %d, but the definition has %d). Export it again. "+
+				"To overwrite the change instead, remove resourceVersion or run: supctl apply --force-conflicts", p.kind.word, p.meta.Name, stored.ResourceVersion, p.meta.ResourceVersion)
 		}
 	}
 	if !p.mayOverwrite {
@@ -134,7 +134,7 @@ func conflict(format string, args ...any) *spec.Error {
 	return e
 }
 
-// setCondition has a command ask for a resourceVersion, or with 0 for the object's absence.
+// setCondition makes a command conditional on a resourceVersion, or on the object's absence if version is 0.
 func setCondition(cmd state.Command, version uint64) {
 	switch c := cmd.(type) {
 	case *state.PutNamespace:
@@ -148,7 +148,7 @@ func setCondition(cmd state.Command, version uint64) {
 	}
 }
 
-// try returns the View as the entry would leave it; v itself beside an error.
+// try returns the View that would result from the entry. On an error it returns v.
 func (p *put) try(v *state.View, claims *explain.Claims, plan bool) (*state.View, error) {
 	e := p.entry
 	var refusal *spec.Error
@@ -174,7 +174,7 @@ func (p *put) try(v *state.View, claims *explain.Claims, plan bool) (*state.View
 	return after, nil
 }
 
-// warnEffects notes what a definition does beyond its own object.
+// warnEffects adds warnings about the effects of a definition beyond its own object.
 func (s *Server) warnEffects(p *put, before, after *state.View) {
 	ns, name := p.meta.Namespace, p.meta.Name
 	switch {
@@ -183,7 +183,7 @@ func (s *Server) warnEffects(p *put, before, after *state.View) {
 	case p.Program != nil && p.res.Changed:
 		warn(p, explain.ProgramInUseWarnings(after, ns, name)...)
 	case p.StatefulSet != nil:
-		if p.plan == nil { // a plan shows by itself what it waits for
+		if p.plan == nil { // a plan already shows what it waits for
 			warnFrozen(p, after, p.entry.Cmd)
 		}
 		s.warnData(p, before, after, ns, name)

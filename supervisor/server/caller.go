@@ -11,7 +11,7 @@ import (
 	"supd/supervisor/spec"
 )
 
-// Caller is the identity and the rights of a request's sender.
+// Caller is the identity and permissions of a request's sender.
 type Caller struct {
 	// Who names the caller and its address in events and logs: "unix:root@n1", "account:ci@10.0.0.5", "node:n1@10.0.0.7".
 	Who string
@@ -19,7 +19,7 @@ type Caller struct {
 	Role spec.Role
 	// Namespaces limits the caller; empty means all namespaces.
 	Namespaces []string
-	// Node and NodeID are set if the caller is a node. A node is believed when it names the user of a forwarded
+	// Node and NodeID are set if the caller is a node. A node is trusted when it names the user of a forwarded
 	// request.
 	Node, NodeID string
 	// Account is the caller's account, if any. Its open requests end when the account is revoked.
@@ -34,7 +34,7 @@ type Caller struct {
 	expired string
 	// unregistered is true for a node that is not in the View yet (see openToUnregistered).
 	unregistered bool
-	// unknown says why the caller has no role.
+	// unknown explains why the caller has no role.
 	unknown string
 }
 
@@ -55,17 +55,17 @@ func callerOf(r *http.Request) Caller {
 // who names the caller for events and logs.
 func who(r *http.Request) string { return callerOf(r).Who }
 
-// scope is how far a route reaches.
+// scope is the part of the cluster that a route exposes.
 type scope int
 
 const (
 	inNamespace scope = iota // the namespace of its path
-	filtered                 // shows each caller what its namespaces hold
+	filtered                 // shows each caller only its own namespaces
 	clusterWide              // the whole cluster: needs a role for all namespaces
-	unscoped                 // tells nothing of any namespace
+	unscoped                 // reveals nothing about any namespace
 )
 
-// scopeOf returns how far a route reaches.
+// scopeOf returns the scope of a route.
 func scopeOf(rt Route) scope {
 	switch {
 	case strings.Contains(rt.Pattern, "{ns}"):
@@ -74,7 +74,7 @@ func scopeOf(rt Route) scope {
 		return filtered
 	case rt.Pattern == "/v1/version" || rt.Pattern == "/v1/whoami":
 		return unscoped
-	case rt.Pattern == client.ApplyPath: // admitItems asks for each object
+	case rt.Pattern == client.ApplyPath: // admitItems checks each object
 		return filtered
 	case rt.Method == http.MethodGet && strings.HasPrefix(rt.Pattern, "/v1/namespaces"):
 		return filtered
@@ -85,7 +85,7 @@ func scopeOf(rt Route) scope {
 	return clusterWide
 }
 
-// Role returns the least role that may use the route. Open and NodeOnly need none.
+// Role returns the minimum role for the route. Open and NodeOnly routes need none.
 func (rt Route) Role() spec.Role {
 	switch rt.Pattern {
 	case "/v1/metrics", "/v1/prometheus/targets", "/v1/version", "/v1/whoami":
@@ -103,17 +103,17 @@ func (rt Route) Role() spec.Role {
 	return ""
 }
 
-// mayUse decides whether a caller may use a route on a namespace ("": none in its path).
+// mayUse decides whether a caller may use a route. ns is the namespace in the path, if any.
 func mayUse(c Caller, rt Route, ns string) *spec.Error {
 	switch {
 	case rt.Access == Open:
 		return nil
 	case c.expired != "" && rt.Pattern != renewalPath:
 		return unauthenticated("%s", c.expired)
-	case c.worker != "" && c.local && rt.Access == Enter: // its own members and keeper; other nodes refuse it
+	case c.worker != "" && c.local && rt.Access == Enter: // for its own members and keeper only, because other nodes reject it
 		return nil
 	case c.worker != "" && !workerMay(c, rt):
-		return forbidden("node %s is a worker, which only runs members: nobody there may %s %s; ask on a node that is no worker (supctl get nodes)", c.worker, rt.Method, rt.Pattern)
+		return forbidden("%s %s is not allowed from node %s, because it is a worker and only runs members. Use a node that is not a worker (supctl get nodes)", rt.Method, rt.Pattern, c.worker)
 	case rt.Access == NodeOnly:
 		switch {
 		case c.unregistered && !openToUnregistered(rt.Pattern):
@@ -121,17 +121,17 @@ func mayUse(c Caller, rt Route, ns string) *spec.Error {
 		case c.Node != "":
 			return nil
 		case c.Role == "":
-			return unauthenticated("%s is for the cluster's nodes: it takes a node's certificate", rt.Pattern)
+			return unauthenticated("%s is an internal route that requires a node certificate", rt.Pattern)
 		}
-		return forbidden("%s is for the cluster's nodes: it takes a node's certificate, and %s shows none", rt.Pattern, c.Who)
+		return forbidden("%s is an internal route that requires a node certificate, and %s did not present one", rt.Pattern, c.Who)
 	case c.Node != "" && c.Role == "":
-		return forbidden("%s, as a node, may not %s %s", c.Who, rt.Method, rt.Pattern)
+		return forbidden("%s authenticated with a node certificate, which does not allow %s %s", c.Who, rt.Method, rt.Pattern)
 	case c.Role == "" && c.unknown != "":
 		return unauthenticated("%s", c.unknown)
 	case c.Role == "":
-		return unauthenticated("cannot tell who asks: over TCP give a token (SUPCTL_TOKEN or --token-file) or a certificate (--cert, --key) of an account, or use the unix socket on a node; supctl auth create makes accounts")
+		return unauthenticated("no credentials provided. Over TCP, specify an account token (SUPCTL_TOKEN or --token-file) or certificate (--cert and --key). On a node, you can use the Unix socket instead. To create an account, run: supctl auth create")
 	case !c.Role.Includes(rt.Role()):
-		return forbidden("%s is %s, and %s %s takes %s: ask an admin for an account of that role (supctl auth create NAME --role %s)",
+		return forbidden("%s has the %s role, but %s %s requires the %s role. Ask an admin for an account with that role (supctl auth create NAME --role %s)",
 			c.Who, c.Role, rt.Method, rt.Pattern, rt.Role(), rt.Role())
 	case len(c.Namespaces) == 0:
 		return nil
@@ -139,10 +139,10 @@ func mayUse(c Caller, rt Route, ns string) *spec.Error {
 	switch scopeOf(rt) {
 	case inNamespace:
 		if !slices.Contains(c.Namespaces, ns) {
-			return forbidden("%s is limited to %s, and namespace %s is another", c.Who, namespaceList(c.Namespaces), ns)
+			return forbidden("%s is limited to %s and cannot access namespace %s", c.Who, namespaceList(c.Namespaces), ns)
 		}
 	case clusterWide:
-		return forbidden("%s is limited to %s, and %s %s concerns the whole cluster: that takes an account for all namespaces", c.Who, namespaceList(c.Namespaces), rt.Method, rt.Pattern)
+		return forbidden("%s is limited to %s, but %s %s is cluster-wide and requires an account with access to all namespaces", c.Who, namespaceList(c.Namespaces), rt.Method, rt.Pattern)
 	case filtered, unscoped:
 	}
 	return nil
@@ -160,7 +160,7 @@ func openToUnregistered(pattern string) bool {
 
 // notRegistered is the error that makes an unregistered node try again.
 func notRegistered(node string) *spec.Error {
-	e := spec.Errorf(spec.CodeNoLeader, "node %s is not registered in the cluster yet; try again", node)
+	e := spec.Errorf(spec.CodeNoLeader, "node %s is not registered in the cluster yet. Try again", node)
 	e.Reason = api.ReasonNoLeader
 	return e
 }
@@ -169,7 +169,7 @@ func namespaceList(namespaces []string) string {
 	if len(namespaces) == 1 {
 		return "namespace " + namespaces[0]
 	}
-	return "the namespaces " + strings.Join(namespaces, ", ")
+	return "namespaces " + strings.Join(namespaces, ", ")
 }
 
 func unauthenticated(format string, args ...any) *spec.Error {

@@ -16,7 +16,7 @@ import (
 const (
 	priorityUnknown = iota
 	priorityUser    // an account, a local user
-	priorityNode    // a node; root or the daemon's own user
+	priorityNode    // a node, root or the daemon's own user
 )
 
 // newConnGrace is how long a connection counts as new. At least minNewConns new ones are always allowed.
@@ -25,12 +25,12 @@ const (
 	minNewConns  = 16
 )
 
-// conns counts the connections of one http.Server, in all and by address or local user.
+// conns counts the connections of one http.Server, in total and per address or local user.
 type conns struct {
 	all, each int
 
 	mu   sync.Mutex
-	open []*trackedConn // guarded by mu; the oldest first
+	open []*trackedConn // oldest first, guarded by mu
 }
 
 // trackedConn is a connection that is counted.
@@ -67,13 +67,13 @@ func (s *Server) Watch(hs *http.Server) {
 		return context.WithValue(ctx, trackedConnKey{}, h)
 	}
 	hs.ConnState = func(c net.Conn, st http.ConnState) {
-		if st == http.StateClosed || st == http.StateHijacked { // what is hijacked is a stream, and counted as one
+		if st == http.StateClosed || st == http.StateHijacked { // a hijacked connection counts as a stream
 			cs.remove(c)
 		}
 	}
 }
 
-// trim closes the connections that exceed a limit by now.
+// trim closes the connections that now exceed a limit.
 func (s *Server) trim(cs *conns, key string) {
 	for out := cs.excess(key); out != nil; out = cs.excess(key) {
 		s.counts.refusedConns.Add(1)
@@ -93,7 +93,7 @@ func connKey(ctx context.Context, c net.Conn) string {
 	return host
 }
 
-// end closes a connection at once. Closing through TLS would first write to a peer that may not be reading.
+// end closes a connection immediately. Closing through TLS would first write to a peer that may not be reading.
 func (h *trackedConn) end() {
 	c := h.c
 	if t, ok := c.(*tls.Conn); ok {
@@ -102,7 +102,7 @@ func (h *trackedConn) end() {
 	_ = c.Close() // the peer is anonymous, or has other connections
 }
 
-// add counts a connection, and returns one that has to go for it, if any.
+// add counts a connection, and returns the connection that must be closed to stay within the limits, if any.
 func (cs *conns) add(h *trackedConn) *trackedConn {
 	cs.mu.Lock()
 	defer cs.mu.Unlock()

@@ -21,7 +21,7 @@ func decodeDefinitions(r *http.Request, out any) (*template.Checker, error) {
 		return nil, err
 	}
 	if n, most := listItems(b), template.Allowance(itemsPerMiB, len(b)); n > most {
-		return nil, spec.Errorf(spec.CodeInvalid, "cannot read the request: its lists have %d items, and at most %d are allowed at this size. Apply fewer definitions at a time", n, most)
+		return nil, spec.Errorf(spec.CodeInvalid, "invalid request body: it contains %d list items, and the limit for a request of this size is %d. Apply fewer definitions at a time", n, most)
 	}
 	return template.NewChecker(len(b)), decodeText(b, out, (*json.Decoder).DisallowUnknownFields)
 }

@@ -40,7 +40,7 @@ func httpStatus(e *spec.Error) int {
 	return http.StatusInternalServerError
 }
 
-// asError gives any error its code. Unknown means internal.
+// asError converts any error to a *spec.Error. Unrecognized errors get CodeInternal.
 func asError(err error) *spec.Error {
 	if e, ok := errors.AsType[*spec.Error](err); ok {
 		if e.Message != "" && err.Error() != e.Message {
@@ -55,12 +55,12 @@ func asError(err error) *spec.Error {
 	case errors.As(err, &tooBig):
 		return spec.Errorf(spec.CodeInvalid, "the request is larger than %d bytes", tooBig.Limit)
 	case errors.Is(err, context.DeadlineExceeded):
-		return spec.Errorf(spec.CodeTimeout, "no answer in time: %v", err)
+		return spec.Errorf(spec.CodeTimeout, "the request timed out: %v", err)
 	}
 	return spec.Errorf(spec.CodeInternal, "%v", err)
 }
 
-// fail answers with an error.
+// fail sends an error response.
 func (s *Server) fail(w http.ResponseWriter, r *http.Request, err error) {
 	if ended := accessEnded(r.Context()); ended != nil {
 		err = ended
@@ -82,11 +82,11 @@ func (s *Server) fail(w http.ResponseWriter, r *http.Request, err error) {
 		w.Header().Set("Retry-After", retryAfter(e))
 	}
 	w.WriteHeader(httpStatus(e))
-	_, _ = w.Write(client.MarshalError(e)) // a client that is gone needs no answer
+	_, _ = w.Write(client.MarshalError(e)) // fails only if the client has disconnected
 }
 
 func noLeader(what string) *spec.Error {
-	e := spec.Errorf(spec.CodeNoLeader, "%s: the cluster has no leader now (a majority of its voters is needed); members run on as they are; look with supctl cluster status", what)
+	e := spec.Errorf(spec.CodeNoLeader, "%s: the cluster has no leader. Electing one requires a majority of the voters. Members keep running meanwhile (for details, run supctl cluster status)", what)
 	e.Reason = api.ReasonNoLeader
 	return e
 }

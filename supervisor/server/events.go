@@ -12,7 +12,7 @@ import (
 	"supd/supervisor/spec"
 )
 
-// timeline narrows events to a set and a time range. The zero value takes all.
+// timeline filters events by set and time range. The zero value matches all events.
 type timeline struct {
 	set          string
 	since, until time.Time
@@ -32,7 +32,7 @@ func queryTime(q url.Values, name string) (time.Time, error) {
 	}
 	t, err := time.Parse(time.RFC3339, q.Get(name))
 	if err != nil {
-		return t, spec.Errorf(spec.CodeInvalid, "cannot read %s: want a time like 2026-01-02T15:04:05Z", name)
+		return t, spec.Errorf(spec.CodeInvalid, "invalid value for %s: expected a time such as 2026-01-02T15:04:05Z", name)
 	}
 	return t, nil
 }
@@ -44,7 +44,7 @@ func (t timeline) has(v *state.View, o object) bool {
 		return true
 	}
 	if name, ok := strings.CutPrefix(e.Object, "volume/"); ok && t.set != "" {
-		if vol := v.Volume(o.ns, name); vol != nil { // its name alone could be of several sets
+		if vol := v.Volume(o.ns, name); vol != nil { // the name alone could match several sets
 			e.Set = vol.Set
 		}
 	}
@@ -62,5 +62,5 @@ func (s *Server) listStarts(w http.ResponseWriter, r *http.Request) error {
 }
 
 func noMember(r *http.Request) error {
-	return spec.Errorf(spec.CodeNotFound, "there is no member %s in namespace %s", r.PathValue("name"), r.PathValue("ns"))
+	return spec.Errorf(spec.CodeNotFound, "member %s not found in namespace %s", r.PathValue("name"), r.PathValue("ns"))
 }

@@ -10,7 +10,7 @@ import (
 	"supd/supervisor/spec"
 )
 
-// evictNode bars a node. The request must confirm its name. If the node leads, it hands over first.
+// evictNode bans a node. The request must confirm its name. If the node is the leader, it transfers leadership first.
 func (s *Server) evictNode(w http.ResponseWriter, r *http.Request) error {
 	if err := s.needMembership(); err != nil {
 		return err
@@ -22,10 +22,10 @@ func (s *Server) evictNode(w http.ResponseWriter, r *http.Request) error {
 	name := r.PathValue("name")
 	n := s.o.Store.View().Node(name)
 	if n == nil {
-		return spec.Errorf(spec.CodeNotFound, "there is no node %s", name)
+		return spec.Errorf(spec.CodeNotFound, "node %s not found", name)
 	}
 	if in.Confirm != name {
-		return refused("NotConfirmed", "cannot evict node %s: its members stop, whatever their sets' budgets; confirm with its name (--confirm %s)", name, name)
+		return refused("NotConfirmed", "cannot evict node %s without confirmation. Eviction stops its members regardless of their sets' availability budgets. To confirm, add --confirm %s", name, name)
 	}
 	if err := s.o.Membership.MayEvict(n.ID); err != nil {
 		return err
@@ -34,7 +34,7 @@ func (s *Server) evictNode(w http.ResponseWriter, r *http.Request) error {
 		if err := s.o.Membership.Yield(r.Context()); err != nil {
 			return err
 		}
-		return &spec.Error{Code: spec.CodeNoLeader, Reason: api.ReasonNoLeader, Message: "node " + name + " has handed leadership over, and is not evicted yet; try again"}
+		return &spec.Error{Code: spec.CodeNoLeader, Reason: api.ReasonNoLeader, Message: "node " + name + " has transferred leadership but has not been evicted yet. Try again"}
 	}
 	v, res, err := s.propose(r, &state.EvictNode{Name: name, ID: n.ID})
 	if err != nil {
@@ -49,9 +49,9 @@ func (s *Server) evictNode(w http.ResponseWriter, r *http.Request) error {
 // evictionWarnings lists the credentials that an evicted node's host may still use.
 func evictionWarnings(v *state.View, n *state.Node) []string {
 	if n.Worker {
-		return []string{"node " + n.Name + " still has gossip's key; change it: supctl cluster rotate-ca"}
+		return []string{"node " + n.Name + " still has the gossip key. To replace the key, run: supctl cluster rotate-ca"}
 	}
-	out := []string{"node " + n.Name + " may have the cluster's secret, with which it can pass for any node; change it now: supctl cluster rotate-ca"}
+	out := []string{"node " + n.Name + " may still have the cluster secret, which lets it impersonate any node. Replace the secret now: supctl cluster rotate-ca"}
 	var made []string
 	for a := range v.Accounts() {
 		if strings.HasSuffix(a.CreatedBy, "@"+n.Name) {
@@ -59,7 +59,7 @@ func evictionWarnings(v *state.View, n *state.Node) []string {
 		}
 	}
 	if len(made) > 0 {
-		out = append(out, "these accounts were made on node "+n.Name+", and still work: "+strings.Join(made, ", ")+"; to end one: supctl auth revoke NAME")
+		out = append(out, "accounts created on node "+n.Name+" are still valid: "+strings.Join(made, ", ")+". To revoke an account, run: supctl auth revoke NAME")
 	}
 	return out
 }
@@ -70,7 +70,7 @@ func (s *Server) untilNodeRefused(ctx context.Context, r *http.Request) error {
 	for {
 		changed := s.o.Store.Changed()
 		if _, err := s.byCertificate(r, remoteHost(r), Caller{}); err != nil {
-			return refused(api.ReasonAccessEnded, "access has ended: %s", err.Message)
+			return refused(api.ReasonAccessEnded, "access denied: %s", err.Message)
 		}
 		select {
 		case <-changed:

@@ -23,21 +23,21 @@ import (
 	"supd/supervisor/spec"
 )
 
-// Session is a command under way in a member of this node.
+// Session is a command that is running in a member on this node.
 type Session interface {
 	// Files returns the command's standard streams. stdin is nil if the command reads nothing. With a terminal, stderr
 	// is nil and the other two are one file.
 	Files() (stdin, stdout, stderr *os.File)
 	Resize(rows, cols uint16) error
-	// Wait returns how the command has ended; with an error after Hangup.
+	// Wait returns the command's exit status. After Hangup it returns an error.
 	Wait() (api.ExecResult, error)
-	// Hangup ends the command; it may be called at any time and more than once.
+	// Hangup terminates the command. It may be called at any time and more than once.
 	Hangup()
 	// Close ends the session and closes its files.
 	Close()
 }
 
-// exec runs a command in a member, from any node: here, or by way of the owner.
+// exec runs a command in a member, either locally or through the member's node.
 func (s *Server) exec(w http.ResponseWriter, r *http.Request) error {
 	o, err := execOptions(r)
 	if err != nil {
@@ -56,7 +56,7 @@ func (s *Server) exec(w http.ResponseWriter, r *http.Request) error {
 		return s.serveExec(w, r, ns, name, o)
 	}
 	if m.Node == "" {
-		return refused("NotRunning", "cannot run %s in member %s: it has no node yet; see supctl explain %s", o.Command[0], name, name)
+		return refused("NotRunning", "cannot run %s in member %s: the member is not assigned to a node yet. For details, run: supctl explain %s", o.Command[0], name, name)
 	}
 	c, err := s.nodeClient(m.Node)
 	if err != nil {
@@ -70,7 +70,7 @@ func (s *Server) exec(w http.ResponseWriter, r *http.Request) error {
 	owner, err := c.NodeExec(r.Context(), ns, name, o, s.o.Node, who(r))
 	if err != nil {
 		if e := asError(err); e.Code == spec.CodeNoLeader {
-			return spec.Errorf(spec.CodeNoLeader, "cannot run %s in member %s: its node %s does not answer: %v", o.Command[0], name, m.Node, err)
+			return spec.Errorf(spec.CodeNoLeader, "cannot run %s in member %s because node %s is not responding: %v", o.Command[0], name, m.Node, err)
 		}
 		return err
 	}
@@ -95,21 +95,21 @@ func (s *Server) nodeExec(w http.ResponseWriter, r *http.Request) error {
 func execOptions(r *http.Request) (api.ExecOptions, error) {
 	var o api.ExecOptions
 	if !strings.EqualFold(r.Header.Get("Upgrade"), api.ExecProtocol) {
-		return o, spec.Errorf(spec.CodeInvalid, "a command in a member needs a connection of its own: want the headers Connection: Upgrade and Upgrade: %s", api.ExecProtocol)
+		return o, spec.Errorf(spec.CodeInvalid, "exec requires a connection upgrade. Send the headers Connection: Upgrade and Upgrade: %s", api.ExecProtocol)
 	}
 	if err := decode(r, &o); err != nil {
 		return o, err
 	}
 	switch {
 	case len(o.Command) == 0 || o.Command[0] == "":
-		return o, spec.Errorf(spec.CodeInvalid, "there is no command")
+		return o, spec.Errorf(spec.CodeInvalid, "a command is required")
 	case o.Copy && (o.TTY || o.Command[0] != "pack" && o.Command[0] != "unpack"):
-		return o, spec.Errorf(spec.CodeInvalid, "a copy packs or unpacks, without a terminal")
+		return o, spec.Errorf(spec.CodeInvalid, "a copy request must use the command pack or unpack, and cannot use a terminal")
 	}
 	return o, nil
 }
 
-// serveExec runs a command on this node and serves its client until the command has ended.
+// serveExec runs a command on this node and serves its client until the command exits.
 func (s *Server) serveExec(w http.ResponseWriter, r *http.Request, ns, member string, o api.ExecOptions) error {
 	leave, err := s.sessions.enter()
 	if err != nil {
@@ -122,7 +122,7 @@ func (s *Server) serveExec(w http.ResponseWriter, r *http.Request, ns, member st
 	}
 	defer x.Close()
 	// Arguments may hold secrets.
-	s.log.Info("command in a member", "who", who(r), "member", ns+"/"+member, "process", o.Process, "command", o.Command[0], "tty", o.TTY)
+	s.log.Info("started a command in a member", "who", who(r), "member", ns+"/"+member, "process", o.Process, "command", o.Command[0], "tty", o.TTY)
 	conn, in, err := s.hijack(w)
 	if err != nil {
 		return err
@@ -132,15 +132,15 @@ func (s *Server) serveExec(w http.ResponseWriter, r *http.Request, ns, member st
 	return nil
 }
 
-// hijack takes the connection over from HTTP. From then on errors can't be answered.
+// hijack takes over the connection from net/http. After that, no error response can be sent.
 func (s *Server) hijack(w http.ResponseWriter) (net.Conn, io.Reader, error) {
 	conn, rw, err := http.NewResponseController(w).Hijack()
 	if err != nil {
-		return nil, nil, spec.Errorf(spec.CodeInternal, "cannot take the connection over: %v", err)
+		return nil, nil, spec.Errorf(spec.CodeInternal, "cannot upgrade the connection: %v", err)
 	}
 	_, err = io.WriteString(conn, "HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: "+api.ExecProtocol+"\r\n\r\n")
 	if err != nil {
-		s.log.Debug("client gone", "err", err) // the first read tells it too
+		s.log.Debug("client disconnected", "err", err) // the first read reports it too
 	}
 	return conn, rw.Reader, nil
 }
@@ -149,7 +149,7 @@ func (s *Server) hijack(w http.ResponseWriter) (net.Conn, io.Reader, error) {
 // client gets an error frame.
 func (s *Server) relay(ctx context.Context, conn net.Conn, in io.Reader, owner io.ReadWriteCloser) {
 	end := sync.OnceFunc(func() {
-		_, _ = conn.Close(), owner.Close() // both are given up, whatever they say
+		_, _ = conn.Close(), owner.Close() // both are discarded, so errors do not matter
 	})
 	var wg sync.WaitGroup
 	stop := make(chan struct{})
@@ -171,7 +171,7 @@ func (s *Server) relay(ctx context.Context, conn net.Conn, in io.Reader, owner i
 		}
 		end()
 	})
-	if !copyFrames(conn, owner) { // ends as the session does
+	if !copyFrames(conn, owner) { // returns when the session ends
 		if why := accessEnded(ctx); why != nil && client.WriteFrame(conn, errorFrame(why)) == nil {
 			<-inputDone
 		}
@@ -196,7 +196,7 @@ func copyFrames(to io.Writer, from io.Reader) (last bool) {
 // setLingerDeadline bounds how long the client may take to read the final frame and close. Closing first, with input
 // unread, would reset the connection and lose that frame.
 func setLingerDeadline(conn net.Conn) {
-	_ = conn.SetDeadline(time.Now().Add(linger)) // one that is closed needs none
+	_ = conn.SetDeadline(time.Now().Add(linger)) // a closed connection needs no deadline
 }
 
 func errorFrame(e *spec.Error) client.Frame {
@@ -207,7 +207,7 @@ func errorFrame(e *spec.Error) client.Frame {
 // consumed earlier input.
 const hangupPoll = time.Second
 
-// untilHangup returns when the client has gone, the server ends, or stop is closed.
+// untilHangup returns when the client disconnects, the server shuts down, or stop is closed.
 func untilHangup(ctx context.Context, ending <-chan struct{}, conn net.Conn, stop <-chan struct{}) {
 	t := time.NewTicker(hangupPoll)
 	defer t.Stop()
@@ -227,7 +227,7 @@ func untilHangup(ctx context.Context, ending <-chan struct{}, conn net.Conn, sto
 	}
 }
 
-// hungUp asks the kernel whether the other end was closed; data before that may be unread.
+// hungUp asks the kernel whether the other end was closed, even if there is still unread data.
 func hungUp(conn net.Conn) bool {
 	if t, ok := conn.(*tls.Conn); ok {
 		conn = t.NetConn()
@@ -243,7 +243,7 @@ func hungUp(conn net.Conn) bool {
 	p := []unix.PollFd{{Events: unix.POLLRDHUP}}
 	err = raw.Control(func(fd uintptr) {
 		p[0].Fd = int32(fd)
-		if _, perr := unix.Poll(p, 0); perr != nil { // interrupted: the next look tells
+		if _, perr := unix.Poll(p, 0); perr != nil { // interrupted, so leave it to the next poll
 			p[0].Revents = 0
 		}
 	})
@@ -259,19 +259,19 @@ type execution struct {
 	mu sync.Mutex // guards writing to conn
 }
 
-// drainOutput is how long to wait for output after the command and its children have ended. Only without cgroups can
+// drainOutput is how long to wait for output after the command and its children have exited. Only without cgroups can
 // another process still hold the output open.
 const drainOutput = 200 * time.Millisecond
 
 // linger is how long a client may take to close the connection after the final frame.
 const linger = 5 * time.Second
 
-// run returns when the session has ended and nothing of it is left.
+// run returns when the session has ended and all its goroutines have exited.
 func (e *execution) run(ctx context.Context, ending <-chan struct{}, in io.Reader) {
 	stdin, stdout, stderr := e.x.Files()
 	end := sync.OnceFunc(func() {
 		e.x.Hangup()
-		_ = e.conn.Close() // it is given up
+		_ = e.conn.Close() // the connection is discarded
 	})
 	stop := make(chan struct{})
 	var wg, outs sync.WaitGroup
@@ -282,7 +282,7 @@ func (e *execution) run(ctx context.Context, ending <-chan struct{}, in io.Reade
 			return
 		}
 		setLingerDeadline(e.conn)
-		e.x.Hangup() // the command ends; the client gets the reason below
+		e.x.Hangup() // the client gets the reason below
 	})
 	inputDone := make(chan struct{})
 	wg.Go(func() { defer close(inputDone); e.input(in, stdin) })
@@ -296,12 +296,12 @@ func (e *execution) run(ctx context.Context, ending <-chan struct{}, in io.Reade
 	close(exited)
 	for _, f := range []*os.File{stdout, stderr} {
 		if f != nil {
-			_ = f.SetReadDeadline(time.Now().Add(drainOutput)) // a reader already there sees it too
+			_ = f.SetReadDeadline(time.Now().Add(drainOutput)) // also applies to a pending read
 		}
 	}
 	outs.Wait()
 	if stdin != nil {
-		_ = stdin.SetWriteDeadline(time.Unix(1, 0)) // input that nobody takes any more
+		_ = stdin.SetWriteDeadline(time.Unix(1, 0)) // unblock a write that the command will never read
 	}
 	if ended := accessEnded(ctx); ended != nil && err != nil {
 		err = ended
@@ -314,7 +314,7 @@ func (e *execution) run(ctx context.Context, ending <-chan struct{}, in io.Reade
 	wg.Wait()
 }
 
-// sendResult tells the client how the command ended.
+// sendResult sends the command's exit status to the client.
 func (e *execution) sendResult(res api.ExecResult, err error) {
 	f := client.Frame{Kind: client.FrameExit}
 	if err == nil {
@@ -323,7 +323,7 @@ func (e *execution) sendResult(res api.ExecResult, err error) {
 	if err != nil {
 		f = errorFrame(asError(err))
 	}
-	_ = e.send(f) // a client that is gone needs no answer
+	_ = e.send(f) // fails only if the client has disconnected
 }
 
 func (e *execution) send(f client.Frame) error {
@@ -332,7 +332,7 @@ func (e *execution) send(f client.Frame) error {
 	return client.WriteFrame(e.conn, f)
 }
 
-// output passes on what the command writes. A client that reads slowly makes the command wait.
+// output forwards the command's output. A client that reads slowly makes the command wait.
 func (e *execution) output(kind client.FrameKind, from *os.File, exited <-chan struct{}, end func()) {
 	buf := make([]byte, 32<<10)
 	for {
@@ -354,7 +354,7 @@ func (e *execution) output(kind client.FrameKind, from *os.File, exited <-chan s
 	}
 }
 
-// endOfInput is what a terminal takes for the end of input.
+// endOfInput is the terminal's EOF character.
 const endOfInput = "\x04"
 
 // input handles the client's frames until the client hangs up. to may be nil.
@@ -369,7 +369,7 @@ func (e *execution) input(in io.Reader, to *os.File) {
 		case client.FrameStdin:
 			if !closed {
 				_, err := to.Write(f.Data)
-				closed = err != nil // the command reads no more: the rest is thrown away, as a shell would
+				closed = err != nil // the command has stopped reading, so discard the rest, as a shell would
 			}
 		case client.FrameStdinEnd:
 			if !closed {
@@ -378,7 +378,7 @@ func (e *execution) input(in io.Reader, to *os.File) {
 			}
 		case client.FrameResize:
 			if rows, cols, ok := f.Size(); ok {
-				_ = e.x.Resize(rows, cols) // it fails when the terminal is gone, and so is the session then
+				_ = e.x.Resize(rows, cols) // fails only if the terminal is gone, which also ends the session
 			}
 		case client.FrameStdout, client.FrameStderr, client.FrameExit, client.FrameError:
 			return // no client sends that

@@ -25,30 +25,30 @@ const (
 	catchUpTimeout = time.Second
 )
 
-// notLeaderError is a follower's answer to a node's own request. Such a request is trusted only on that node's own
+// notLeaderError is a follower's response to a node's own request. Such a request is trusted only on that node's own
 // connection, so it is never forwarded. The node looks the leader up itself.
 func (s *Server) notLeaderError(r *http.Request, rs explain.NodeReport) error {
-	what := "cannot " + r.Method + " " + r.URL.Path
+	what := r.Method + " " + r.URL.Path + " failed"
 	if rs.Leader == "" {
 		return s.noLeaderBecause(what)
 	}
-	e := spec.Errorf(spec.CodeNoLeader, "%s: node %s does not lead, and sends on nothing that a node asks for itself; ask node %s", what, s.o.Node, rs.Leader)
+	e := spec.Errorf(spec.CodeNoLeader, "%s: node %s is not the leader and does not forward internal requests. Send the request to node %s", what, s.o.Node, rs.Leader)
 	e.Reason = api.ReasonNoLeader
 	return e
 }
 
-// forward sends a request to the leader, once: one that was forwarded already is
-// not sent on, so two nodes that take each other for the leader make no loop.
+// forward sends a request to the leader. A request is forwarded at most once, so two nodes that each consider the other
+// the leader cannot create a loop.
 func (s *Server) forward(w http.ResponseWriter, r *http.Request, rs explain.NodeReport) error {
-	what := "cannot " + r.Method + " " + r.URL.Path
+	what := r.Method + " " + r.URL.Path + " failed"
 	if from := r.Header.Get(api.HeaderForwarded); from != "" {
-		return noLeader(what + " as node " + from + " asked: this node does not lead")
+		return noLeader(what + " (node " + from + " forwarded it to a node that is not the leader)")
 	}
 	if rs.Leader == "" || rs.LeaderAPI == "" {
 		return s.noLeaderBecause(what)
 	}
 	if r.Method == http.MethodPut && r.Header.Get("If-None-Match") != "" && !s.o.Store.View().KnowsField(state.IfAbsent) {
-		return refused(spec.ReasonNodeTooOld, "%s: an older leader would ignore If-None-Match; upgrade supd on all nodes first", what)
+		return refused(spec.ReasonNodeTooOld, "%s: an older leader would ignore If-None-Match. Upgrade supd on all nodes first", what)
 	}
 	s.counts.forwarded.Add(1)
 	timeout := forwardTimeout
@@ -63,7 +63,7 @@ func (s *Server) forward(w http.ResponseWriter, r *http.Request, rs explain.Node
 	defer cancel()
 	resp, err := s.send(ctx, r, rs.Leader, rs.LeaderAPI)
 	if err != nil {
-		return forwardError(what, rs.Leader, r.Method, err)
+		return forwardError(r, rs.Leader, err)
 	}
 	defer resp.Body.Close()
 	if resp.StatusCode < 300 && r.Method != http.MethodGet && !flag(r, "dryRun") && !strings.HasPrefix(r.URL.Path, internalPath) {
@@ -103,18 +103,18 @@ func (s *Server) send(ctx context.Context, r *http.Request, node, addr string) (
 // isShort reports whether a body has a known length that fits into the buffers of net/http.
 func isShort(length int64) bool { return length >= 0 && length <= 2048 }
 
-func forwardError(what, node, method string, err error) error {
-	e := spec.Errorf(spec.CodeNoLeader, "%s: node %s, which leads, cannot be reached: %v", what, node, err)
+func forwardError(r *http.Request, node string, err error) error {
+	e := spec.Errorf(spec.CodeNoLeader, "%s %s failed because the leader, node %s, is unreachable: %v", r.Method, r.URL.Path, node, err)
 	e.Reason = api.ReasonNoLeader
-	if method != http.MethodGet && !client.NotDone(err) {
+	if r.Method != http.MethodGet && !client.NotDone(err) {
+		e = spec.Errorf(spec.CodeNoLeader, "the outcome of %s %s is unknown: the leader, node %s, did not respond (%v). Check the current state with supctl get before you try again", r.Method, r.URL.Path, node, err)
 		e.Reason = api.ReasonUnknown
-		e.Message = what + ": node " + node + " gave no answer (" + err.Error() + "); it may have been done: look with get, then try again"
 	}
 	return e
 }
 
-// catchUp waits until this node has applied the leader's entry. It is best effort: after catchUpTimeout the answer goes
-// out anyway.
+// catchUp waits until this node has applied the leader's entry. It is best effort: after catchUpTimeout the response is
+// sent anyway.
 func (s *Server) catchUp(ctx context.Context, index string) {
 	want, err := strconv.ParseUint(index, 10, 64)
 	if err != nil {
@@ -137,7 +137,7 @@ func (s *Server) catchUp(ctx context.Context, index string) {
 	}
 }
 
-// copyAnswer passes an answer on, flushing as it comes: it may be a stream.
+// copyAnswer relays a response. It flushes as data arrives, because the response may be a stream.
 func copyAnswer(ctx context.Context, w http.ResponseWriter, resp *http.Response) {
 	for _, h := range []string{"Content-Type", "Retry-After", api.HeaderIndex, api.HeaderResult, api.HeaderUndo, api.HeaderUndoUntil} {
 		if v := resp.Header.Get(h); v != "" {
@@ -148,14 +148,14 @@ func copyAnswer(ctx context.Context, w http.ResponseWriter, resp *http.Response)
 		w.Header().Add(api.HeaderWarning, v)
 	}
 	if isShort(resp.ContentLength) {
-		b, _ := io.ReadAll(resp.Body) // the length shows the caller an answer that is cut off
+		b, _ := io.ReadAll(resp.Body) // Content-Length lets the caller detect truncation
 		w.Header().Set("Content-Length", strconv.FormatInt(resp.ContentLength, 10))
 		w.WriteHeader(resp.StatusCode)
-		_, _ = w.Write(b) // a reader that is gone needs no answer
+		_, _ = w.Write(b) // fails only if the client has disconnected
 		return
 	}
 	w.WriteHeader(resp.StatusCode)
-	_ = copyStream(ctx, w, resp.Body) // a watcher resumes from its last index; any other answer is visibly cut off
+	_ = copyStream(ctx, w, resp.Body) // a watcher resumes from its last index, and any other response is visibly truncated
 	if why := resp.Trailer.Get(api.HeaderError); why != "" {
 		setTrailer(w, why)
 	}
@@ -164,14 +164,14 @@ func copyAnswer(ctx context.Context, w http.ResponseWriter, resp *http.Response)
 // writeDeadline is how long one write to a reader may take before it is dropped.
 const writeDeadline = 10 * time.Second
 
-// copyStream passes r on until it ends or the reader is gone. The reader may pause until ctx ends, as a pager does. It
-// returns why r could not be read to its end.
+// copyStream copies r to w until r ends or the client disconnects. The client may pause until ctx ends, as a pager does.
+// It returns any error from reading r.
 func copyStream(ctx context.Context, w http.ResponseWriter, r io.Reader) error {
 	rc := http.NewResponseController(w)
 	bounded := make(chan struct{})
 	stop := context.AfterFunc(ctx, func() {
 		defer close(bounded)
-		_ = rc.SetWriteDeadline(time.Now().Add(writeDeadline)) // recorders of tests have none
+		_ = rc.SetWriteDeadline(time.Now().Add(writeDeadline)) // test recorders have no deadlines
 	})
 	defer func() {
 		if !stop() {

@@ -12,38 +12,38 @@ import (
 	"supd/supervisor/spec"
 )
 
-// maxBody bounds what a request may send.
+// maxBody is the maximum size of a request body.
 const maxBody = 4 << 20
 
-// Access says who may use a route.
+// Access defines who may use a route.
 type Access int
 
-// The classes of access, and the least role for each.
+// The access classes, and the minimum role for each.
 const (
-	Open     Access = iota // health and metrics: anybody
-	Read                   // answers from the View: viewer
+	Open     Access = iota // health and metrics: anyone
+	Read                   // reads the View: viewer
 	Write                  // becomes a log entry: operator
-	Enter                  // acts on one node's processes, not the log: operator; never from a browser
-	Admin                  // accounts, tokens, what gives nodes or data up, the cluster as a whole: admin; never from a browser
-	NodeOnly               // between nodes: a node's certificate; never from a browser
+	Enter                  // acts on one node's processes, not the log: operator, never from a browser
+	Admin                  // accounts, tokens, removal of nodes or data, cluster-wide settings: admin, never from a browser
+	NodeOnly               // between nodes: a node certificate, never from a browser
 )
 
 // checkOrigin keeps web pages from reaching the API:
-//   - On TCP, Host must be an address, this node's name or a configured name. A page can point a name of its own at our
+//   - On TCP, Host must be an IP address, this node's name or a configured name. A page can point its own DNS name at our
 //     address, but cannot use the address as its origin.
-//   - A request that says it comes from another origin is always refused.
+//   - A request that declares another origin is always rejected.
 func (s *Server) checkOrigin(r *http.Request, a Access) *spec.Error {
-	noHost := r.Host == "" && a == Open // a health check by HTTP/1.0: browsers always name the host
+	noHost := r.Host == "" && a == Open // an HTTP/1.0 health check, since browsers always send Host
 	if !onSocket(r) && !noHost && !s.knownHost(r.Host) {
-		return refusedHost("the Host header %q does not name this daemon; use the address it listens on, or let the configuration name it (api_hosts)", r.Host)
+		return refusedHost("the Host header %q does not match this daemon. Use the address that the daemon listens on, or add the name to api_hosts in its configuration", r.Host)
 	}
 	if site := r.Header.Get("Sec-Fetch-Site"); site == "cross-site" || site == "same-site" {
-		return refusedHost("requests of other web sites are not answered")
+		return refusedHost("cross-site requests are not allowed")
 	}
 	if o := r.Header.Get("Origin"); o != "" {
 		u, err := url.Parse(o)
 		if a == NodeOnly || a == Enter || a == Admin || r.URL.Path == client.ApplyPath || err != nil || u.Host != r.Host {
-			return refusedHost("requests of the web origin %q are not answered", o)
+			return refusedHost("requests from web origin %q are not allowed", o)
 		}
 	}
 	return nil
@@ -66,14 +66,14 @@ func (s *Server) knownHost(hostport string) bool {
 	return named("localhost") || named(s.o.Node) || slices.ContainsFunc(s.o.Hosts, named) || net.ParseIP(host) != nil
 }
 
-// checkBody lets only JSON in, which no simple request of a browser can be.
+// checkBody accepts only JSON, which a browser cannot send in a CORS simple request.
 func checkBody(r *http.Request) *spec.Error {
 	if r.ContentLength == 0 || r.Body == nil || r.Body == http.NoBody {
 		return nil
 	}
 	typ, _, err := mime.ParseMediaType(r.Header.Get("Content-Type"))
 	if err != nil || typ != "application/json" {
-		return spec.Errorf(spec.CodeInvalid, "the body must be JSON (Content-Type: application/json), not %q", r.Header.Get("Content-Type"))
+		return spec.Errorf(spec.CodeInvalid, "unsupported Content-Type %q: the request body must be application/json", r.Header.Get("Content-Type"))
 	}
 	return nil
 }

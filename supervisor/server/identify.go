@@ -24,7 +24,7 @@ type Certificates interface {
 
 var _ Certificates = (*pki.Store)(nil)
 
-// identify finds out who the caller is. It fails for bad credentials. A request without credentials gets a Caller
+// identify authenticates the caller. It fails for invalid credentials. A request without credentials gets a Caller
 // without a role.
 func (s *Server) identify(r *http.Request) (Caller, *spec.Error) {
 	c, err := s.directCaller(r)
@@ -66,7 +66,7 @@ func (s *Server) directCaller(r *http.Request) (Caller, *spec.Error) {
 	case err != nil:
 		return anonymous, err
 	case shown && bearer:
-		return anonymous, unauthenticated("cannot tell who asks: both a certificate and a token are shown; show one of them")
+		return anonymous, unauthenticated("the request has both a client certificate and a token. Use only one of them")
 	case shown:
 		return s.byCertificate(r, from, anonymous)
 	case bearer:
@@ -84,7 +84,7 @@ func remoteHost(r *http.Request) string {
 	return host
 }
 
-// bearerOf takes the token out of a request's header. Its errors hold nothing of what was sent.
+// bearerOf extracts the token from a request's header. Its errors never quote the header.
 func bearerOf(h http.Header) (text string, has bool, err *spec.Error) {
 	all := h.Values("Authorization")
 	if len(all) == 0 {
@@ -92,7 +92,7 @@ func bearerOf(h http.Header) (text string, has bool, err *spec.Error) {
 	}
 	scheme, text, ok := strings.Cut(all[0], " ")
 	if len(all) > 1 || !ok || !strings.EqualFold(scheme, "Bearer") || text == "" {
-		return "", false, unauthenticated("cannot use the Authorization header: want it once, as Bearer and a token that supctl auth create has made")
+		return "", false, unauthenticated("invalid Authorization header: expected a single header of the form \"Bearer TOKEN\", with a token from supctl auth create")
 	}
 	return text, true, nil
 }
@@ -103,11 +103,11 @@ func (s *Server) byToken(text, from string, anonymous Caller) (Caller, *spec.Err
 		return anonymous, unauthenticated("%v", err)
 	}
 	if t.Kind != pki.AuthToken {
-		return anonymous, unauthenticated("cannot use the token: it lets a node join, and speaks for no account; supctl auth create makes the other kind")
+		return anonymous, unauthenticated("invalid token: this is a join token for nodes, not an account token. To create an account token, run: supctl auth create")
 	}
 	a := s.o.Store.View().AccountByToken(t.ID)
 	if a == nil || a.Kind != spec.AccountToken || !t.Matches(a.Hash) {
-		return anonymous, unauthenticated("the token is of no account of this cluster: it was revoked, or was never good; ask an admin for another (supctl auth create)")
+		return anonymous, unauthenticated("invalid token: it does not match any account in this cluster and may have been revoked. Ask an admin for a new token (supctl auth create)")
 	}
 	return s.account(a, from, anonymous)
 }
@@ -115,28 +115,28 @@ func (s *Server) byToken(text, from string, anonymous Caller) (Caller, *spec.Err
 // account returns the Caller of an existing account, unless the account has expired.
 func (s *Server) account(a *state.Account, from string, anonymous Caller) (Caller, *spec.Error) {
 	if a.Expired(s.o.Now()) {
-		return anonymous, unauthenticated("account %s expired at %s; an admin can make it anew: supctl auth revoke %s, then supctl auth create %s", a.Name, a.Expires.Format(time.RFC3339), a.Name, a.Name)
+		return anonymous, unauthenticated("account %s expired at %s. An admin can recreate it with supctl auth revoke %s followed by supctl auth create %s", a.Name, a.Expires.Format(time.RFC3339), a.Name, a.Name)
 	}
 	return Caller{Who: "account:" + a.Name + "@" + from, Role: a.Role, Namespaces: a.Namespaces, Account: a.Name}, nil
 }
 
 func (s *Server) byCertificate(r *http.Request, from string, anonymous Caller) (Caller, *spec.Error) {
 	if s.o.Certificates == nil {
-		return anonymous, unauthenticated("cannot use the certificate: this node has no CA to verify it with")
+		return anonymous, unauthenticated("cannot verify the client certificate: this node has no CA")
 	}
 	p, err := s.o.Certificates.PeerOf(*r.TLS)
 	if why, ok := errors.AsType[*spec.Error](err); ok && why.Reason == state.NodeForgotten {
-		return anonymous, why // this makes the node's agent end its members
+		return anonymous, why // this makes the node's agent stop its members
 	}
 	if errors.Is(err, pki.ErrRetiredCA) {
-		return anonymous, &spec.Error{Code: spec.CodeNoLeader, Reason: api.ReasonNoLeader, Message: "the cluster's CA has been changed since this connection between two nodes was made; try again"}
+		return anonymous, &spec.Error{Code: spec.CodeNoLeader, Reason: api.ReasonNoLeader, Message: "the cluster CA was rotated after this connection between nodes was opened. Try again"}
 	}
 	if err != nil {
-		return anonymous, unauthenticated("cannot use the certificate: %v", err)
+		return anonymous, unauthenticated("invalid client certificate: %v", err)
 	}
 	expired := ""
 	if p.Expired(s.o.Now()) {
-		expired = fmt.Sprintf("the certificate of %s%s is good from %s to %s only: make a new one, or set the clock that is wrong", p.Node, p.Account,
+		expired = fmt.Sprintf("the certificate for %s%s is valid only from %s to %s. Issue a new certificate, or correct the system clock if it is wrong", p.Node, p.Account,
 			p.From.UTC().Format(time.RFC3339), p.Until.UTC().Format(time.RFC3339))
 	}
 	if p.Node != "" {
@@ -153,7 +153,7 @@ func (s *Server) byCertificate(r *http.Request, from string, anonymous Caller) (
 	a := s.o.Store.View().Account(p.Account)
 	hash, err := pki.KeyHash(p.Cert.PublicKey)
 	if err != nil || a == nil || a.Kind != spec.AccountCertificate || a.Hash != hash {
-		return anonymous, unauthenticated("the certificate is of account %s, which was revoked or made anew since; ask an admin for another (supctl auth create)", p.Account)
+		return anonymous, unauthenticated("the certificate belongs to account %s, which has since been revoked or recreated. Ask an admin for a new certificate (supctl auth create)", p.Account)
 	}
 	return s.account(a, from, anonymous)
 }
@@ -163,29 +163,29 @@ func (s *Server) node(id, from string, anonymous Caller) (Caller, *spec.Error) {
 	name, _, _ := strings.Cut(id, ".")
 	v := s.o.Store.View()
 	if f := v.Cluster.Forgot(id); f != nil {
-		return anonymous, refused(state.NodeForgotten, "the certificate is of node %s, which was forgotten, or left, at %s: %s", id, f.At.UTC().Format(time.RFC3339), f.Next())
+		return anonymous, refused(state.NodeForgotten, "the certificate belongs to node %s, which was forgotten or left the cluster at %s: %s", id, f.At.UTC().Format(time.RFC3339), f.Next())
 	}
 	if err := v.CheckEvicted(id); err != nil {
 		return anonymous, err
 	}
 	n := v.Node(name)
 	if n != nil && n.ID != id {
-		return anonymous, unauthenticated("the certificate is of node %s, but the name %s belongs to node id %s: give this machine another name, bring the old data directory back, "+
-			"or, if the old machine is gone for good, give it up: supctl node forget %s", id, name, n.ID, name)
+		return anonymous, unauthenticated("the certificate belongs to node ID %s, but the name %s is already used by node ID %s. Give this host another name, or restore the old data directory. "+
+			"If the old host is permanently gone, run: supctl node forget %s", id, name, n.ID, name)
 	}
 	return Caller{Who: "node:" + name + "@" + from, Node: name, NodeID: id, unregistered: n == nil}, nil
 }
 
-// internalPath begins the routes between nodes.
+// internalPath is the prefix of the routes between nodes.
 const internalPath = "/v1/internal/"
 
 // renewalPath is the only route that accepts a node's expired certificate.
 const renewalPath = internalPath + "certificate"
 
-// roleNode in HeaderRole claims to speak for another node. No node sends it; a node that does is refused and logged.
+// roleNode in HeaderRole claims to act for another node. supd never sends it, so such a request is rejected and logged.
 const roleNode = "node"
 
-// allNamespaces stands in HeaderNamespaces for no limit.
+// allNamespaces is the value of HeaderNamespaces for a caller that is not limited.
 const allNamespaces = "*"
 
 // forwardedCaller returns the account or local user for which a node forwards a request. It is never another node. An
@@ -196,22 +196,22 @@ func (s *Server) forwardedCaller(r *http.Request, by Caller) (Caller, *spec.Erro
 	anonymous := Caller{Who: who}
 	switch {
 	case who == "" || len(who) > maxWho:
-		return by, unauthenticated("node %s forwards a request and does not say whose", by.Node)
+		return by, unauthenticated("node %s forwarded a request without identifying the user", by.Node)
 	case role == roleNode:
 		return by, s.refuseImpostor(r, by, name)
 	case by.unregistered: // an unregistered node has no users yet
 		return by, notRegistered(by.Node)
-	case role == "": // the node calls with its own rights, to carry out a user's request
+	case role == "": // the node uses its own permissions to carry out a user's request
 		return Caller{Who: who, Node: by.Node, NodeID: by.NodeID}, nil
 	case !slices.Contains(spec.Roles(), spec.Role(role)) || list == "":
-		return anonymous, unauthenticated("node %s forwards a request of %s and does not say what he may", by.Node, who)
+		return anonymous, unauthenticated("node %s forwarded a request from %s without a valid role and namespace list", by.Node, who)
 	}
 	c := Caller{Who: who, Role: spec.Role(role), Account: name}
 	if list != allNamespaces {
 		c.Namespaces = strings.Split(list, ",")
 	}
 	if name == "" {
-		c.Who = onHost(who, by.Node) // by the certificate, whatever the node says
+		c.Who = onHost(who, by.Node) // trust the certificate, not the header
 		return c, nil
 	}
 	a := s.o.Store.View().Account(name)
@@ -219,7 +219,7 @@ func (s *Server) forwardedCaller(r *http.Request, by Caller) (Caller, *spec.Erro
 		return anonymous, unauthenticated("account %s was revoked", name)
 	}
 	if a.Expired(s.o.Now()) {
-		return anonymous, unauthenticated("account %s expired", name)
+		return anonymous, unauthenticated("account %s has expired", name)
 	}
 	c.Role, c.Namespaces = a.Role, a.Namespaces
 	return c, nil
@@ -243,7 +243,7 @@ func forwardCaller(h http.Header, r *http.Request) {
 	h.Set(api.HeaderNamespaces, list)
 }
 
-// checkOwnNode checks that a request about a node comes from that node: name and id must be those of its certificate.
+// checkOwnNode checks that a request about a node comes from that node: name and id must match its certificate.
 func (s *Server) checkOwnNode(r *http.Request, name, id string) *spec.Error {
 	c := callerOf(r)
 	if c.Node == name && c.NodeID == id && name != "" {
@@ -252,17 +252,17 @@ func (s *Server) checkOwnNode(r *http.Request, name, id string) *spec.Error {
 	return s.refuseImpostor(r, c, name)
 }
 
-// refuseImpostor refuses a node that speaks for another, and logs that once a minute.
+// refuseImpostor rejects a node that acts on behalf of another, and logs that at most once a minute.
 func (s *Server) refuseImpostor(r *http.Request, c Caller, name string) *spec.Error {
 	s.counts.refusedForbidden.Add(1)
-	e := forbidden("%s (id %s) speaks for node %s: a node speaks for itself only, by its own certificate", c.Who, c.NodeID, strconv.Quote(shorten(name)))
+	e := forbidden("%s (ID %s) sent a request on behalf of node %s. A node may act only as the node named in its own certificate", c.Who, c.NodeID, strconv.Quote(shorten(name)))
 	if ok, _ := s.logLimit.take("impostor:"+c.NodeID, time.Now()); ok {
-		s.log.Warn("a node speaks for another and is refused; more of it are not said for a minute", "path", pathForLog(r.URL.Path), "err", e.Message)
+		s.log.Warn("rejected a node that acted on behalf of another node (logged at most once a minute)", "path", pathForLog(r.URL.Path), "err", e.Message)
 	}
 	return e
 }
 
-// shorten cuts an untrusted name to a length fit for messages.
+// shorten truncates an untrusted name for use in messages.
 func shorten(name string) string {
 	if len(name) > maxShown {
 		return name[:maxShown] + "..."

@@ -61,7 +61,7 @@ func (s *Server) stopping(w http.ResponseWriter, r *http.Request) error {
 	return s.internalEntry(w, r, who(r), &state.SetStopping{Stopping: in.Stopping})
 }
 
-// internalEntry proposes what a node sent; the leader's clock stamps it.
+// internalEntry proposes a command that a node sent, with a timestamp from the leader's clock.
 func (s *Server) internalEntry(w http.ResponseWriter, r *http.Request, by string, cmd state.Command) error {
 	s.counts.proposals.Add(1)
 	res, err := s.o.Store.Propose(r.Context(), state.Entry{At: s.o.Now().UTC(), Who: by, Cmd: cmd})
@@ -76,7 +76,7 @@ func (s *Server) internalEntry(w http.ResponseWriter, r *http.Request, by string
 	return answer(w, res, nil)
 }
 
-// renew signs a new certificate for the same key as the calling node's present one, which may have expired.
+// renew signs a new certificate for the key of the calling node's current certificate, which may have expired.
 func (s *Server) renew(w http.ResponseWriter, r *http.Request) error {
 	var in api.CertificateRequest
 	if err := decode(r, &in); err != nil {
@@ -84,18 +84,18 @@ func (s *Server) renew(w http.ResponseWriter, r *http.Request) error {
 	}
 	shown := peerCert(r)
 	if shown == nil || s.o.Issue == nil {
-		return refused("NoCertificate", "only a node that shows its certificate itself can have it renewed, at a node with the cluster's seed")
+		return refused("NoCertificate", "cannot renew the certificate: the node must present its current certificate directly to a node that holds the cluster secret")
 	}
 	peer, err := s.o.Certificates.PeerOf(*r.TLS)
 	if err != nil || peer.Node == "" {
-		return unauthenticated("only a node can have its certificate renewed (%v)", err)
+		return notANode("renew its certificate", err)
 	}
 	pub, err := pki.ParseRequest([]byte(in.Request))
 	if err != nil {
 		return spec.Errorf(spec.CodeInvalid, "%v", err)
 	}
 	if own, ok := shown.PublicKey.(interface{ Equal(crypto.PublicKey) bool }); !ok || !own.Equal(pub) {
-		return refused("OtherKey", "the certificate of node %s is renewed for the key it has, not for another", callerOf(r).Node)
+		return refused("OtherKey", "cannot renew the certificate of node %s: the request must use the node's existing key", callerOf(r).Node)
 	}
 	hosts, err := pki.RequestHosts([]byte(in.Request))
 	if err != nil {
@@ -109,7 +109,7 @@ func (s *Server) renew(w http.ResponseWriter, r *http.Request) error {
 	return writeJSON(w, http.StatusOK, api.Certificate{Certificate: string(cert)})
 }
 
-// peerCert is the certificate that the other end of the connection shows, or nil.
+// peerCert returns the certificate that the client presented, or nil.
 func peerCert(r *http.Request) *x509.Certificate {
 	if r.TLS == nil || len(r.TLS.PeerCertificates) == 0 {
 		return nil

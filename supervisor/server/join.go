@@ -15,38 +15,37 @@ import (
 	"supd/supervisor/spec"
 )
 
-// Membership lets nodes into the cluster and out of it. It holds the cluster's secrets;
-// this package only carries them.
+// Membership adds nodes to the cluster and removes them. It holds the cluster's secrets, which this package only relays.
 type Membership interface {
-	// Init forms a cluster of this daemon alone, and returns when it leads.
+	// Init forms a single-node cluster and returns when this node is the leader.
 	Init(ctx context.Context) error
-	// NewToken makes a token's text and the command that makes it valid.
+	// NewToken returns a new token and the command that makes it valid.
 	NewToken(uses int, expires time.Time) (text string, cmd *state.AddJoinToken, err error)
 	// Admission parses a request to join. An error is the caller's fault.
 	Admission(in client.JoinRequest) (*state.AdmitNode, error)
-	// Welcome answers a request that was admitted. On the leader only.
+	// Welcome builds the response to an admitted request. On the leader only.
 	Welcome(in client.JoinRequest) (client.Welcome, error)
 	// MayLeave returns why the node cannot leave, or nil. On the leader only.
 	MayLeave(node string) error
 	// MayEvict returns why the cluster cannot do without the node, or nil. On the leader only.
 	MayEvict(nodeID string) error
-	// Yield hands leadership to another node, and returns when that leads.
+	// Yield transfers leadership to another node and waits for the transfer.
 	Yield(ctx context.Context) error
-	// WhyNotIn says why a node that has its certificate is not admitted to the cluster, or "".
+	// WhyNotIn returns why a node that has its certificate is not admitted to the cluster, or "".
 	WhyNotIn(nodeID string) string
-	// GossipKeys are the keys of gossip.
+	// GossipKeys returns the gossip keys.
 	GossipKeys() (string, error)
-	// Seed is the cluster's secret for a node that is no worker.
+	// Seed returns the cluster secret for a node that is not a worker.
 	Seed(nodeID string) (string, error)
 }
 
-// Bounds of a join token's life.
+// Limits of a join token's lifetime.
 const (
 	minTokenLife = time.Second
 	maxTokenLife = 7 * 24 * time.Hour
 )
 
-// initCluster forms a cluster of this daemon alone.
+// initCluster forms a single-node cluster.
 func (s *Server) initCluster(w http.ResponseWriter, r *http.Request) error {
 	if err := s.needMembership(); err != nil {
 		return err
@@ -54,11 +53,11 @@ func (s *Server) initCluster(w http.ResponseWriter, r *http.Request) error {
 	if err := s.o.Membership.Init(r.Context()); err != nil {
 		return err
 	}
-	s.log.Info("cluster formed as asked", "who", who(r))
+	s.log.Info("cluster formed on request", "who", who(r))
 	return s.cluster(w, r)
 }
 
-// newJoinToken makes a token; its text is in the answer and nowhere else.
+// newJoinToken creates a join token. Its secret appears only in the response.
 func (s *Server) newJoinToken(w http.ResponseWriter, r *http.Request) error {
 	if err := s.needMembership(); err != nil {
 		return err
@@ -69,13 +68,13 @@ func (s *Server) newJoinToken(w http.ResponseWriter, r *http.Request) error {
 	}
 	switch life := in.Expires.D(); {
 	case in.Uses < 1 || in.Uses > state.MaxTokenUses:
-		return spec.Errorf(spec.CodeInvalid, "a join token lets in 1 to %d nodes, not %d", state.MaxTokenUses, in.Uses)
+		return spec.Errorf(spec.CodeInvalid, "the number of uses of a join token must be between 1 and %d, got %d", state.MaxTokenUses, in.Uses)
 	case life < minTokenLife || life > maxTokenLife:
-		return spec.Errorf(spec.CodeInvalid, "a join token lives for 1s to 7d, not %s", in.Expires)
+		return spec.Errorf(spec.CodeInvalid, "the lifetime of a join token must be between 1s and 7d, got %s", in.Expires)
 	}
 	for n := range s.o.Store.View().Nodes() {
 		if n.HidesMembers() {
-			return refused("LoopbackAddress", "no other machine can join yet: %s", n.HostIPAdvice())
+			return refused("LoopbackAddress", "other hosts cannot join yet: %s", n.HostIPAdvice())
 		}
 	}
 	now := s.o.Now().UTC()
@@ -90,11 +89,11 @@ func (s *Server) newJoinToken(w http.ResponseWriter, r *http.Request) error {
 	}
 	t := v.Cluster.JoinToken(cmd.ID)
 	if t == nil {
-		return spec.Errorf(spec.CodeInternal, "join token %s is gone already", cmd.ID)
+		return spec.Errorf(spec.CodeInternal, "join token %s was removed immediately after it was created", cmd.ID)
 	}
 	out := showToken(t)
 	out.Token = text
-	// The leader answers now; in a cluster that was just formed it is not Ready yet.
+	// Always include the leader. It is responding, although in a newly formed cluster it is not Ready yet.
 	if api := s.o.Cluster.Lead().LeaderAPI; api != "" {
 		out.Join = append(out.Join, api)
 	}
@@ -155,7 +154,7 @@ func (s *Server) joinNode(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	s.log.Info("node let in", "node", in.ID, "from", r.RemoteAddr, "token", cmd.Token)
+	s.log.Info("node admitted", "node", in.ID, "from", r.RemoteAddr, "token", cmd.Token)
 	return writeJSON(w, http.StatusOK, out)
 }
 
@@ -185,13 +184,12 @@ func (s *Server) admitNode(r *http.Request, cmd *state.AdmitNode) error {
 // needMembership fails if this server has no Membership.
 func (s *Server) needMembership() error {
 	if s.o.Membership == nil {
-		return spec.Errorf(spec.CodeRefused, "this server lets no nodes in or out")
+		return spec.Errorf(spec.CodeRefused, "this server does not manage cluster membership")
 	}
 	return nil
 }
 
-// leave takes a node out of the cluster. The leader itself hands over first, and the
-// next one does it.
+// leave removes a node from the cluster. If that node is the leader, it transfers leadership and forwards the request.
 func (s *Server) leave(w http.ResponseWriter, r *http.Request) error {
 	if err := s.needMembership(); err != nil {
 		return err
@@ -200,7 +198,7 @@ func (s *Server) leave(w http.ResponseWriter, r *http.Request) error {
 	v := s.o.Store.View()
 	n := v.Node(name)
 	if n == nil {
-		e := spec.Errorf(spec.CodeNotFound, "there is no node %s", name)
+		e := spec.Errorf(spec.CodeNotFound, "node %s not found", name)
 		e.Reason = spec.ReasonNotFound
 		return e
 	}
@@ -219,24 +217,24 @@ func (s *Server) leave(w http.ResponseWriter, r *http.Request) error {
 	return s.proposeAndAnswer(w, r, &state.RemoveNode{Name: n.Name, ID: n.ID})
 }
 
-// admission answers a waiting node with the reason why it is not admitted.
+// admission responds to a waiting node with the reason why it is not admitted.
 func (s *Server) admission(w http.ResponseWriter, r *http.Request) error {
 	if err := s.needMembership(); err != nil {
 		return err
 	}
-	id, err := s.peerNodeID(r, "why a node is not taken in")
+	id, err := s.peerNodeID(r, "its admission status")
 	if err != nil {
 		return err
 	}
 	return writeJSON(w, http.StatusOK, client.Admission{Refused: s.o.Membership.WhyNotIn(id)})
 }
 
-// seed gives the cluster's secret to a node that is no worker.
+// seed sends the cluster secret to a node that is not a worker.
 func (s *Server) seed(w http.ResponseWriter, r *http.Request) error {
 	if err := s.needMembership(); err != nil {
 		return err
 	}
-	id, err := s.peerNodeID(r, "the cluster's secret")
+	id, err := s.peerNodeID(r, "the cluster secret")
 	if err != nil {
 		return err
 	}
@@ -247,12 +245,12 @@ func (s *Server) seed(w http.ResponseWriter, r *http.Request) error {
 	return writeJSON(w, http.StatusOK, api.Seed{Seed: text})
 }
 
-// gossipKeys gives the keys of gossip to a node.
+// gossipKeys sends the gossip keys to a node.
 func (s *Server) gossipKeys(w http.ResponseWriter, r *http.Request) error {
 	if err := s.needMembership(); err != nil {
 		return err
 	}
-	if _, err := s.peerNodeID(r, "gossip's keys"); err != nil {
+	if _, err := s.peerNodeID(r, "the gossip keys"); err != nil {
 		return err
 	}
 	text, err := s.o.Membership.GossipKeys()
@@ -262,19 +260,27 @@ func (s *Server) gossipKeys(w http.ResponseWriter, r *http.Request) error {
 	return writeJSON(w, http.StatusOK, client.GossipKeys{Keys: text})
 }
 
-// peerNodeID returns the id of the node whose certificate is on this very connection. Secrets go to no other caller.
+// peerNodeID returns the ID of the node whose certificate is on this connection. Secrets go to no other caller.
 func (s *Server) peerNodeID(r *http.Request, secret string) (string, error) {
 	if peerCert(r) == nil || s.o.Certificates == nil || r.Header.Get(api.HeaderForwarded) != "" {
-		return "", refused("NoCertificate", "only a node that shows its certificate itself can have %s", secret)
+		return "", refused("NoCertificate", "only a node that presents its own certificate directly can request %s", secret)
 	}
 	peer, err := s.o.Certificates.PeerOf(*r.TLS)
 	if err != nil || peer.Node == "" {
-		return "", unauthenticated("only a node can have %s (%v)", secret, err)
+		return "", notANode("request "+secret, err)
 	}
 	return peer.Node, nil
 }
 
-// rotateGossipKey has the nodes change to gossip's next key.
+// notANode rejects a certificate that does not identify a node. err is the verification error, if any.
+func notANode(action string, err error) error {
+	if err != nil {
+		return unauthenticated("only a node can %s, and the client certificate is invalid: %v", action, err)
+	}
+	return unauthenticated("only a node can %s", action)
+}
+
+// rotateGossipKey switches all nodes to the next gossip key.
 func (s *Server) rotateGossipKey(w http.ResponseWriter, r *http.Request) error {
 	return s.proposeAndAnswer(w, r, &state.RotateGossipKey{IfGeneration: s.o.Store.View().Cluster.GossipKey})
 }

@@ -17,7 +17,7 @@ var journaledFields = []string{
 	"Stopped", "Stopping", "Paused", "Cordon", "Frozen", "Restricted", "Worker", "Pool", "To",
 }
 
-// journal logs the change that a user's entry made. err is the error of proposing it. An entry whose fate is unknown is
+// journal logs the change that a user's entry made. err is the error from proposing it. An entry with an unknown outcome is
 // logged too, or a caller could hide a change by hanging up.
 func (s *Server) journal(e state.Entry, res state.Result, err error) {
 	result := explain.ResultWord(res)
@@ -30,7 +30,7 @@ func (s *Server) journal(e state.Entry, res state.Result, err error) {
 	s.log.Info("change", append(journalAttrs(e), "result", result, "index", res.Index)...)
 }
 
-// journalAttrs returns who asked for an entry, from where, what and why. All text is in values, which slog quotes, so
+// journalAttrs returns who requested an entry, from where, what and why. All text is in values, which slog quotes, so
 // none can end the line or add a key.
 func journalAttrs(e state.Entry) []any {
 	who, from := e.Who, ""

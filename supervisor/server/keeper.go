@@ -13,7 +13,7 @@ import (
 func (s *Server) upgradeKeeper(w http.ResponseWriter, r *http.Request) error {
 	node := r.PathValue("name")
 	if s.o.Store.View().Node(node) == nil {
-		return spec.Errorf(spec.CodeNotFound, "there is no node %s", node)
+		return spec.Errorf(spec.CodeNotFound, "node %s not found", node)
 	}
 	if node == s.o.Node {
 		return s.nodeUpgradeKeeper(w, r)
@@ -34,7 +34,7 @@ func (s *Server) upgradeKeeper(w http.ResponseWriter, r *http.Request) error {
 
 func unreachable(what string, err error) error {
 	e := asError(err)
-	out := spec.Errorf(spec.CodeNoLeader, "%s: it does not answer: %s", what, e.Message)
+	out := spec.Errorf(spec.CodeNoLeader, "%s because the node is not responding: %s", what, e.Message)
 	out.Reason = e.Reason
 	return out
 }
@@ -46,7 +46,7 @@ func (s *Server) nodeUpgradeKeeper(w http.ResponseWriter, r *http.Request) error
 	defer cancel()
 	done, err := s.o.Keeper.Upgrade(ctx)
 	if err != nil {
-		s.log.Warn("keeper not upgraded", "who", who(r), "err", err)
+		s.log.Warn("failed to upgrade the keeper", "who", who(r), "err", err)
 		return err
 	}
 	done.Node = s.o.Node
@@ -54,7 +54,7 @@ func (s *Server) nodeUpgradeKeeper(w http.ResponseWriter, r *http.Request) error
 	return writeJSON(w, http.StatusOK, done)
 }
 
-// nodeKeeper answers with the status of this node's keeper.
+// nodeKeeper responds with the status of this node's keeper.
 func (s *Server) nodeKeeper(w http.ResponseWriter, r *http.Request) error {
 	k, err := s.o.Keeper.Status(r.Context())
 	if err != nil {
@@ -63,7 +63,7 @@ func (s *Server) nodeKeeper(w http.ResponseWriter, r *http.Request) error {
 	return writeJSON(w, http.StatusOK, k)
 }
 
-// keeperStatus asks a node for its keeper.
+// keeperStatus returns the status of a node's keeper.
 func (s *Server) keeperStatus(ctx context.Context, node string) (*spec.KeeperStatus, error) {
 	ctx, cancel := context.WithTimeout(ctx, ownerTimeout)
 	defer cancel()

@@ -21,17 +21,17 @@ func (s *Server) readingFor(r *http.Request) explain.Reading {
 	return rd
 }
 
-// readingOf is for a View that is at hand, as after a write.
+// readingOf returns a reading of a given View, such as the one after a write.
 func (s *Server) readingOf(v *state.View) explain.Reading {
 	now := s.o.Now()
 	return explain.Reading{View: v, Now: now, Report: s.o.Cluster.Status(), Known: s.o.Cluster.Known(v, now)}
 }
 
-// object is one API object with what selects it.
+// object is one API object with the fields that filters match on.
 type object struct {
 	ns, name string
 	labels   map[string]string
-	event    string // of events: the object it is about
+	event    string // for an event, the object that it is about
 	value    any
 }
 
@@ -44,7 +44,7 @@ type kind struct {
 	all func(rd explain.Reading, ns string) []object
 	// one finds an object by its name.
 	one func(rd explain.Reading, ns, name string) (object, bool)
-	// ask fills in what only another node knows, for one object or a list.
+	// ask fills in the fields that must be fetched from another node, for one object or a list.
 	ask func(s *Server, r *http.Request, objects []object)
 	// explain may be nil.
 	explain func(rd explain.Reading, ns, name string) (api.Explanation, bool)

@@ -15,17 +15,17 @@ import (
 	"supd/supervisor/spec"
 )
 
-// Limits bound what callers may ask of one daemon. Nodes, and root and the daemon's own user on the socket, are exempt,
+// Limits restrict the load that callers may put on one daemon. Nodes, and root and the daemon's own user on the socket, are exempt,
 // so a flood neither delays a heartbeat nor locks the operator out.
 type Limits struct {
-	// Rate is how many requests a second each account, local user, or address without an account may make; five
-	// seconds' worth may come at once. Default 500.
+	// Rate is how many requests per second each account, local user or anonymous address may make, with bursts of five
+	// seconds' worth. Default 500.
 	Rate int
-	// Streams is how many logs, watches and commands in members each caller may have open. The total is ten times that.
+	// Streams is how many log streams, watches and exec sessions each caller may have open. The total is ten times that.
 	// Default 100.
 	Streams int
-	// Connections is how many TCP connections are open at once, a quarter of them from one address; and the same on the
-	// socket, by user. Default 1000.
+	// Connections is how many TCP connections may be open, at most a quarter of them from one address. The socket has the
+	// same limit, counted by user. Default 1000.
 	Connections int
 }
 
@@ -40,14 +40,14 @@ func (l *Limits) setDefaults() {
 	}
 }
 
-// How many attempts with bad credentials an address may make at once, and how many more each second, before it has to
-// wait. Good credentials are never delayed.
+// The burst and the rate per second of attempts with invalid credentials that one address may make before it must wait.
+// Valid credentials are never delayed.
 const (
 	failureBurst = 20
 	failureRate  = 1
 )
 
-// maxBuckets bounds what is remembered of callers.
+// maxBuckets limits the number of callers that are tracked.
 const maxBuckets = 10_000
 
 // buckets are token buckets by key. A full bucket equals a new one, so it may be forgotten.
@@ -67,7 +67,7 @@ func newBuckets(rate, burst float64) *buckets {
 	return &buckets{rate: rate, burst: burst, by: map[string]*bucket{}}
 }
 
-// take takes one from key's bucket. When it is empty, wait is how long until the next.
+// take removes one token from key's bucket. If the bucket is empty, wait is the time until the next token.
 func (bs *buckets) take(key string, now time.Time) (ok bool, wait time.Duration) {
 	bs.mu.Lock()
 	defer bs.mu.Unlock()
@@ -115,7 +115,7 @@ func limitKey(r *http.Request, c Caller) string {
 // unlimited reports whether the caller is exempt from Limits.
 func (c Caller) unlimited() bool { return c.Node != "" || c.local }
 
-// checkRate refuses a caller who asks too often. A forwarded request was counted by the node that took it.
+// checkRate rejects a caller that exceeds the rate limit. A forwarded request was counted by the node that received it.
 func (s *Server) checkRate(r *http.Request, c Caller) *spec.Error {
 	if c.unlimited() || c.peer != "" && c.worker == "" {
 		return nil
@@ -125,7 +125,7 @@ func (s *Server) checkRate(r *http.Request, c Caller) *spec.Error {
 		return nil
 	}
 	s.counts.refusedRate.Add(1)
-	return tooMany(wait, "%s asks more than %d times a second: wait and try again", c.Who, s.o.Limits.Rate)
+	return tooMany(wait, "%s exceeded the rate limit of %d requests per second. Wait and try again", c.Who, s.o.Limits.Rate)
 }
 
 // refuseCredentials counts and logs bad credentials. It returns why, or "too many attempts" once the address has used
@@ -138,20 +138,20 @@ func (s *Server) refuseCredentials(r *http.Request, c Caller, why *spec.Error) *
 		s.log.Warn("request refused", "from", from, "who", c.Who, "path", pathForLog(r.URL.Path), "err", why.Message)
 	}
 	if ok, wait := s.failures.take(from, now); !ok {
-		return tooMany(wait, "too many attempts from %s with credentials that are not good: wait and try again; the last: %s", from, why.Message)
+		return tooMany(wait, "too many failed authentication attempts from %s. Wait and try again. Last error: %s", from, why.Message)
 	}
 	return why
 }
 
-// tokenText is what a token looks like; somebody may have put one where it does not belong.
+// tokenText matches a token, which a user may have pasted where it does not belong.
 var tokenText = regexp.MustCompile(`(?i)supd-(join|auth)-v[0-9]+[^/]*`)
 
-// holdsToken is tokenText.MatchString, and quick for the usual text.
+// holdsToken is tokenText.MatchString with a fast path for ordinary text.
 func holdsToken(text string) bool {
 	return strings.Count(text, "-") >= 2 && tokenText.MatchString(text)
 }
 
-// pathForLog bounds what a stranger can put into a log, and keeps tokens out of it.
+// pathForLog limits what an anonymous caller can put into a log, and keeps tokens out of it.
 func pathForLog(path string) string {
 	path = tokenText.ReplaceAllString(path, "(hidden)")
 	if len(path) > 100 {
@@ -160,14 +160,14 @@ func pathForLog(path string) string {
 	return strconv.QuoteToASCII(path)
 }
 
-// tooMany refuses for now; wait goes into Retry-After.
+// tooMany returns a temporary rejection. wait goes into Retry-After.
 func tooMany(wait time.Duration, format string, args ...any) *spec.Error {
 	e := refused(api.ReasonTooMany, format, args...)
 	e.Details = []string{client.RetryAfter + strconv.Itoa(int(math.Ceil(max(wait, time.Second).Seconds())))}
 	return e
 }
 
-// retryAfter is what the header of that name says.
+// retryAfter returns the value of the Retry-After header.
 func retryAfter(e *spec.Error) string {
 	for _, d := range e.Details {
 		if n, ok := strings.CutPrefix(d, client.RetryAfter); ok {
@@ -177,7 +177,7 @@ func retryAfter(e *spec.Error) string {
 	return "1"
 }
 
-// streams counts what is open, by caller and in all.
+// streams counts open streams, per caller and in total.
 type streams struct {
 	each, all int
 

@@ -22,34 +22,34 @@ func logOptions(r *http.Request) (api.LogOptions, error) {
 	if t := q.Get("tail"); t != "" {
 		n, err := strconv.Atoi(t)
 		if err != nil || n < 0 {
-			return o, spec.Errorf(spec.CodeInvalid, "cannot read tail=%q: want a number of lines", t)
+			return o, spec.Errorf(spec.CodeInvalid, "invalid value %q for tail: expected a number of lines", t)
 		}
 		o.Tail = n
 	}
 	if s := q.Get("since"); s != "" {
 		d, err := time.ParseDuration(s)
 		if err != nil || d <= 0 {
-			return o, spec.Errorf(spec.CodeInvalid, "cannot read since=%q: want a time more than 0, such as 10m", s)
+			return o, spec.Errorf(spec.CodeInvalid, "invalid value %q for since: expected a positive duration such as 10m", s)
 		}
 		o.Since = d
 	}
 	if s := q.Get("sinceTime"); s != "" {
 		t, err := time.Parse(time.RFC3339, s)
 		if err != nil {
-			return o, spec.Errorf(spec.CodeInvalid, "cannot read sinceTime=%q: want a time such as 2006-01-02T15:04:05Z", s)
+			return o, spec.Errorf(spec.CodeInvalid, "invalid value %q for sinceTime: expected a time such as 2006-01-02T15:04:05Z", s)
 		}
 		o.SinceTime = t
 	}
 	if o.Since > 0 && !o.SinceTime.IsZero() {
-		return o, spec.Errorf(spec.CodeInvalid, "since and sinceTime don't go together")
+		return o, spec.Errorf(spec.CodeInvalid, "since and sinceTime cannot be used together")
 	}
 	if o.Follow && o.Previous {
-		return o, spec.Errorf(spec.CodeInvalid, "cannot follow the log of an earlier start: it does not grow")
+		return o, spec.Errorf(spec.CodeInvalid, "cannot follow the log of a previous start, because no more lines are written to it")
 	}
 	return o, nil
 }
 
-// logs serves a member's log from any node: its own, or by way of the owner.
+// logs serves a member's log, either locally or through the member's node.
 func (s *Server) logs(w http.ResponseWriter, r *http.Request) error {
 	o, err := logOptions(r)
 	if err != nil {
@@ -78,11 +78,11 @@ func (s *Server) logs(w http.ResponseWriter, r *http.Request) error {
 	return nil
 }
 
-// trailLogError adds a trailer that says why a log is incomplete, unless err is nil.
+// trailLogError adds a trailer that explains why a log is incomplete, unless err is nil.
 func trailLogError(w http.ResponseWriter, member string, err error) {
 	if err != nil {
 		e := *asError(err)
-		e.Message = "the log of member " + member + " broke off: " + e.Message
+		e.Message = "the log stream of member " + member + " was interrupted: " + e.Message
 		setError(w, &e)
 	}
 }
@@ -90,7 +90,7 @@ func trailLogError(w http.ResponseWriter, member string, err error) {
 // openedLog is a member's log on one node.
 type openedLog struct {
 	io.Reader
-	close     func() // ends a Read that waits
+	close     func() // interrupts a pending Read
 	of        *state.Member
 	node      string
 	gone      time.Time // when the member was seen to have left the node
@@ -124,7 +124,7 @@ func (s *Server) openLog(ctx context.Context, m *state.Member, o api.LogOptions)
 	if err != nil {
 		cancel()
 		if e := asError(err); e.Code == spec.CodeNoLeader {
-			return nil, spec.Errorf(spec.CodeNoLeader, "cannot read the log of member %s: its node %s does not answer: %v", m.Name(), m.Node, err)
+			return nil, spec.Errorf(spec.CodeNoLeader, "cannot read the log of member %s because node %s is not responding: %v", m.Name(), m.Node, err)
 		}
 		return nil, err
 	}
@@ -133,19 +133,19 @@ func (s *Server) openLog(ctx context.Context, m *state.Member, o api.LogOptions)
 	return l, nil
 }
 
-// memberOf finds a member and checks the process that is asked for, filling in the main one.
+// memberOf finds a member and validates the requested process, which defaults to the main one.
 func (s *Server) memberOf(ns, name string, process *string) (*state.Member, error) {
 	v := s.o.Store.View()
 	m := v.MemberNamed(ns, name)
 	if m == nil {
-		return nil, spec.Errorf(spec.CodeNotFound, "there is no member %s in namespace %s", name, ns)
+		return nil, spec.Errorf(spec.CodeNotFound, "member %s not found in namespace %s", name, ns)
 	}
 	var err error
 	*process, err = processOf(v, m, *process)
 	return m, err
 }
 
-// processOf checks a process's name; "" means the main one. Init steps and hooks have logs too.
+// processOf validates a process name. An empty name means the main process. Init steps and hooks have logs too.
 func processOf(v *state.View, m *state.Member, process string) (string, error) {
 	rev := v.Revision(m.Namespace, m.Set, m.Revision)
 	if rev == nil || len(rev.Template.Processes) == 0 {
@@ -156,7 +156,7 @@ func processOf(v *state.View, m *state.Member, process string) (string, error) {
 	}
 	names := rev.Template.LogNames()
 	if !slices.Contains(names, process) {
-		return "", spec.Errorf(spec.CodeNotFound, "member %s has no process %s; there is: %s", m.Name(), process, strings.Join(names, ", "))
+		return "", spec.Errorf(spec.CodeNotFound, "member %s has no process named %s (available: %s)", m.Name(), process, strings.Join(names, ", "))
 	}
 	return process, nil
 }
@@ -181,8 +181,8 @@ func (s *Server) nodeLogs(w http.ResponseWriter, r *http.Request) error {
 	return nil
 }
 
-// copyLog passes a log on, and closes it. It returns nil when all was read or the member is gone from that node; else
-// why the log broke off.
+// copyLog sends a log to the client and closes it. It returns nil if the whole log was read or the member has left that
+// node, and otherwise the error that interrupted it.
 func (s *Server) copyLog(w http.ResponseWriter, r *http.Request, l *openedLog, follow bool) error {
 	stop := make(chan struct{})
 	done := make(chan struct{})
@@ -208,13 +208,13 @@ func (s *Server) copyLog(w http.ResponseWriter, r *http.Request, l *openedLog, f
 		return told
 	}
 	if l.elsewhere {
-		return spec.Errorf(spec.CodeNoLeader, "its node %s does not answer any more: %v", l.node, err)
+		return spec.Errorf(spec.CodeNoLeader, "node %s stopped responding (%v)", l.node, err)
 	}
-	return spec.Errorf(spec.CodeInternal, "it cannot be read any more: %v", err)
+	return spec.Errorf(spec.CodeInternal, "the log is no longer readable (%v)", err)
 }
 
 // shutdownError returns the error for a stream's reader if the server or the request has ended, or nil. Shutting down
-// also ends the requests' contexts; a reader that hung up never sees the error.
+// also cancels the request contexts. A client that has disconnected never sees the error.
 func (s *Server) shutdownError(ctx context.Context) error {
 	select {
 	case <-s.ending:
@@ -222,17 +222,17 @@ func (s *Server) shutdownError(ctx context.Context) error {
 	default:
 		return nil
 	}
-	return spec.Errorf(spec.CodeNoLeader, "supd on node %s ends", s.o.Node)
+	return spec.Errorf(spec.CodeNoLeader, "supd on node %s is shutting down", s.o.Node)
 }
 
 // lastLinesTimeout is how long a followed log is still read after its member has left the node. Time spent waiting
-// for a slow client does not count; lastLinesTick is how often that is looked at.
+// for a slow client does not count. lastLinesTick is how often that is sampled.
 const (
 	lastLinesTimeout = 500 * time.Millisecond
 	lastLinesTick    = 50 * time.Millisecond
 )
 
-// untilGone waits until the member is gone from the log's node, or nobody reads its log any more.
+// untilGone waits until the member has left the log's node, or the client stops reading the log.
 func (s *Server) untilGone(ctx context.Context, l *openedLog, stop <-chan struct{}) {
 	var last <-chan time.Time
 	var waited time.Duration
@@ -288,7 +288,7 @@ const (
 // nextLog opens a moved member's log on its new node, from its start there. It returns nil if the member was removed.
 func (s *Server) nextLog(ctx context.Context, was *openedLog, o api.LogOptions) (*openedLog, error) {
 	left := was.gone
-	if left.IsZero() { // its node knew it first
+	if left.IsZero() { // the member's node saw the move first
 		left = time.Now()
 	}
 	tick := time.NewTicker(moveTick)
@@ -301,7 +301,7 @@ func (s *Server) nextLog(ctx context.Context, was *openedLog, o api.LogOptions) 
 		}
 		switch {
 		case m.Node == was.node && time.Since(left) > moveTimeout:
-			return nil, spec.Errorf(spec.CodeNoLeader, "node %s has ended it", was.node)
+			return nil, spec.Errorf(spec.CodeNoLeader, "node %s closed the stream", was.node)
 		case m.Node != was.node:
 			if _, err := processOf(s.o.Store.View(), m, o.Process); err != nil {
 				return nil, err
@@ -330,5 +330,5 @@ func startStream(w http.ResponseWriter, o api.LogOptions) {
 	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
 	w.Header().Set("X-Content-Type-Options", "nosniff")
 	w.WriteHeader(http.StatusOK)
-	_ = http.NewResponseController(w).Flush() // a recorder of tests cannot; nothing is lost
+	_ = http.NewResponseController(w).Flush() // test recorders may not support it, which is harmless
 }

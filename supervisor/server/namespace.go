@@ -10,7 +10,7 @@ import (
 	"supd/supervisor/spec"
 )
 
-// authorOf classes the caller for the rules of namespaces.
+// authorOf classifies the caller for namespace rules.
 func authorOf(r *http.Request) policy.Author {
 	switch c := callerOf(r); {
 	case len(c.Namespaces) > 0:
@@ -21,7 +21,7 @@ func authorOf(r *http.Request) policy.Author {
 	return policy.Operator
 }
 
-// namespaceObject counts a Namespace as lying in itself, so that limited accounts see their own.
+// namespaceObject treats a Namespace as belonging to itself, so that limited accounts see their own.
 func namespaceObject(v *state.View, name string, shared explain.Shared) object {
 	n := explain.Namespace(v, name, shared)
 	o := metaObject(n.Metadata, n)
@@ -63,10 +63,10 @@ func (s *Server) viewWith(r *http.Request, n *spec.Namespace) (*state.View, erro
 		return v, nil
 	}
 	if authorOf(r) != policy.Admin {
-		return nil, forbidden("cannot plan with other rules for namespace %s: only an admin of the cluster writes them", n.Metadata.Name)
+		return nil, forbidden("cannot plan with different rules for namespace %s: only a cluster admin can change namespace rules", n.Metadata.Name)
 	}
 	if problems := spec.Errors(spec.ValidateNamespace(n)); len(problems) > 0 {
-		return nil, spec.Errorf(spec.CodeInvalid, "the definition of namespace %s is wrong: %s", n.Metadata.Name, problems[0])
+		return nil, spec.Errorf(spec.CodeInvalid, "invalid definition of namespace %s: %s", n.Metadata.Name, problems[0])
 	}
 	v, res := v.Apply(v.Index+1, state.Entry{At: s.o.Now(), Cmd: &state.PutNamespace{Name: n.Metadata.Name, Spec: n.Spec}})
 	if res.Err != nil {

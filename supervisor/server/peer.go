@@ -19,15 +19,15 @@ import (
 // afterwards does not change it.
 type Peer struct {
 	UID    uint32
-	Groups []uint32 // the first and all others
-	Name   string   // the user's name, or else the number
+	Groups []uint32 // the primary group, then the supplementary groups
+	Name   string   // the user name, or the UID if there is none
 }
 
 // peerKey holds the Peer of a connection. net/http offers no other way from a connection to its requests than the
 // context.
 type peerKey struct{}
 
-// ConnContext is for http.Server.ConnContext: it notes who is at the other end of a unix socket.
+// ConnContext is for http.Server.ConnContext. It records the user at the other end of a Unix socket.
 func ConnContext(ctx context.Context, c net.Conn) context.Context {
 	if uc, ok := c.(*net.UnixConn); ok {
 		p, err := peerOf(uc)
@@ -39,12 +39,12 @@ func ConnContext(ctx context.Context, c net.Conn) context.Context {
 	return ctx
 }
 
-// WithPeer notes who is at the other end of a unix socket.
+// WithPeer records the user at the other end of a Unix socket.
 func WithPeer(ctx context.Context, p Peer) context.Context {
 	return context.WithValue(ctx, peerKey{}, p)
 }
 
-// nobodyID is the kernel's overflow id: nobody's.
+// nobodyID is the kernel's overflow UID.
 const nobodyID = 65534
 
 func peerOf(c *net.UnixConn) (Peer, error) {
@@ -105,7 +105,7 @@ func localCaller(p Peer, self, group uint32, read bool) Caller {
 	case read:
 		c.Role = spec.RoleViewer
 	default:
-		c.unknown = "user " + p.Name + " may not use this socket: he is neither root nor in the socket's group; put him into it, or set socket_read: true to let all users of this host read"
+		c.unknown = "user " + p.Name + " is not allowed to use this socket. Run as root, add the user to the socket's group, or set socket_read: true to give all local users read access"
 	}
 	return c
 }

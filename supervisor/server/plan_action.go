@@ -13,8 +13,8 @@ import (
 	"supd/supervisor/spec"
 )
 
-// Plans of actions have routes of their own. As a flag on the action's route, an older leader would ignore the flag and
-// carry the action out.
+// Action plans have separate routes. If they were a flag on the action's route, an older leader would ignore the flag and
+// perform the action.
 
 func (s *Server) planSetAction(w http.ResponseWriter, r *http.Request) error {
 	v := s.o.Store.View()
@@ -40,7 +40,7 @@ func setAction(r *http.Request, v *state.View, set *state.Set) (state.Command, e
 	case client.ActionUndo:
 		number, err := strconv.ParseUint(cmp.Or(q.Get("toRevision"), "0"), 10, 64)
 		if err != nil {
-			return nil, spec.Errorf(spec.CodeInvalid, "cannot plan the undo: toRevision must be the number of a revision")
+			return nil, spec.Errorf(spec.CodeInvalid, "cannot plan the rollback: toRevision must be a revision number")
 		}
 		rev, refusal := revisionToUndo(v, set, number)
 		if refusal != nil {
@@ -50,7 +50,7 @@ func setAction(r *http.Request, v *state.View, set *state.Set) (state.Command, e
 	case client.ActionScale:
 		replicas, err := strconv.Atoi(q.Get("replicas"))
 		if err != nil {
-			return nil, spec.Errorf(spec.CodeInvalid, "cannot plan the scaling: replicas must be a number")
+			return nil, spec.Errorf(spec.CodeInvalid, "cannot plan the scale operation: replicas must be a number")
 		}
 		if err := checkScaled(v, set, replicas); err != nil {
 			return nil, err
@@ -127,5 +127,5 @@ func answerPlan(w http.ResponseWriter, rd explain.Reading, out *api.Preview) err
 }
 
 func unknownAction(known string) error {
-	return spec.Errorf(spec.CodeInvalid, "cannot plan: the query parameter action must be %s", known)
+	return spec.Errorf(spec.CodeInvalid, "invalid value for query parameter action: expected %s", known)
 }

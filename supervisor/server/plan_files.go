@@ -17,7 +17,7 @@ import (
 const mostFilesChecked = 500
 
 // warnMissingFiles asks the nodes whether they have the secrets and programs of the planned sets. A limited account's
-// programs are not checked, because the answer would reveal files that the account may not see.
+// programs are not checked, because the result would reveal files that the account may not see.
 func (s *Server) warnMissingFiles(r *http.Request, puts []*put, after *state.View) {
 	needed := map[*put][]explain.NeededFile{}
 	var paths []string
@@ -42,7 +42,7 @@ func (s *Server) warnMissingFiles(r *http.Request, puts []*put, after *state.Vie
 	}
 	slices.Sort(paths)
 	if paths = slices.Compact(paths); len(paths) > mostFilesChecked {
-		warn(first, "the definitions name too many secrets and programs to check on the nodes")
+		warn(first, "skipped checking that secrets and programs exist on the nodes, because the definitions refer to too many files")
 		return
 	}
 	missing, unchecked := s.askMissingFiles(r.Context(), after, paths)
@@ -50,11 +50,11 @@ func (s *Server) warnMissingFiles(r *http.Request, puts []*put, after *state.Vie
 		warn(p, explain.MissingFileWarnings(after, after.Set(p.meta.Namespace, p.meta.Name), files, missing)...)
 	}
 	if len(unchecked) > 0 {
-		warn(first, "secrets and programs were not checked on the nodes that did not answer or run an older supd: "+strings.Join(unchecked, ", "))
+		warn(first, "could not check that secrets and programs exist on nodes that did not respond or run an older supd: "+strings.Join(unchecked, ", "))
 	}
 }
 
-// askMissingFiles asks all ready nodes at once. It returns the missing paths by node, and the nodes without an answer.
+// askMissingFiles queries all ready nodes concurrently. It returns the missing paths by node, and the nodes that failed.
 func (s *Server) askMissingFiles(ctx context.Context, v *state.View, paths []string) (missing map[string][]string, unchecked []string) {
 	ctx, cancel := context.WithTimeout(ctx, ownerTimeout)
 	defer cancel()
@@ -94,14 +94,14 @@ func (s *Server) ownMissingFiles(paths []string) []string {
 	return slices.DeleteFunc(slices.Clone(paths), func(path string) bool { return s.o.FileIsMissing == nil || !s.o.FileIsMissing(path) })
 }
 
-// nodeMissingFiles answers with those of the given paths that do not exist on this node.
+// nodeMissingFiles responds with the given paths that do not exist on this node.
 func (s *Server) nodeMissingFiles(w http.ResponseWriter, r *http.Request) error {
 	var in client.Paths
 	if err := decodeFromNode(r, &in); err != nil {
 		return err
 	}
 	if len(in.Paths) > mostFilesChecked {
-		return spec.Errorf(spec.CodeInvalid, "cannot check %d files: one request takes %d", len(in.Paths), mostFilesChecked)
+		return spec.Errorf(spec.CodeInvalid, "cannot check %d files: the limit is %d per request", len(in.Paths), mostFilesChecked)
 	}
 	return writeJSON(w, http.StatusOK, client.Paths{Paths: s.ownMissingFiles(in.Paths)})
 }

@@ -37,7 +37,7 @@ func (s *Server) probes(ctx context.Context, m spec.Member) ([]spec.ProbeStatus,
 		return []spec.ProbeStatus{}, nil
 	}
 	if n := v.Node(m.Spec.Node); n == nil || n.State != spec.NodeReady {
-		return nil, spec.Errorf(spec.CodeNoLeader, "its node %s does not answer", m.Spec.Node)
+		return nil, spec.Errorf(spec.CodeNoLeader, "node %s is not responding", m.Spec.Node)
 	}
 	if m.Spec.Node == s.o.Node {
 		return s.o.Agent.Probes(m.Metadata.Namespace, m.Metadata.Name)
@@ -72,7 +72,7 @@ func hasProbes(v *state.View, m *state.Member) bool {
 	return ask != nil
 }
 
-// nodeProbes answers with the probes of a member of this node.
+// nodeProbes responds with the probe status of a member on this node.
 func (s *Server) nodeProbes(w http.ResponseWriter, r *http.Request) error {
 	q := r.URL.Query()
 	probes, err := s.o.Agent.Probes(q.Get("namespace"), q.Get("member"))

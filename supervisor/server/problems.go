@@ -32,7 +32,7 @@ func (s *Server) problems(w http.ResponseWriter, r *http.Request) error {
 	return writeJSON(w, http.StatusOK, problems)
 }
 
-// Bounds on what one answer reads from the logs of crashed members.
+// Limits on how much one response reads from the logs of crashed members.
 const (
 	mostLogsRead  = 8
 	mostLogBytes  = 16 << 10
@@ -80,7 +80,7 @@ func (s *Server) lastLogLine(ctx context.Context, v *state.View, m *state.Member
 	return strings.ToValidUTF8(string(line[:min(len(line), mostLineBytes)]), "")
 }
 
-// Pages ask for problems every few seconds. So the nodes are asked less often, and a slow one is not waited for.
+// Web pages poll for problems every few seconds, so the results from nodes are cached and slow nodes are not waited for.
 const (
 	checkupKeep    = 10 * time.Second
 	checkupTimeout = 700 * time.Millisecond
@@ -103,8 +103,8 @@ func (s *Server) recentCheckup(ctx context.Context) explain.Checkup {
 	return c.last
 }
 
-// checkUp asks all nodes at once. A node that is Ready but slow keeps its last answer. Without a leader, every node
-// is tried.
+// checkUp queries all nodes concurrently. A node that is Ready but slow keeps its last result. Without a leader, every
+// node is tried.
 func (s *Server) checkUp(ctx context.Context, last explain.Checkup) explain.Checkup {
 	ctx, cancel := context.WithTimeout(ctx, checkupTimeout)
 	defer cancel()
@@ -122,7 +122,7 @@ func (s *Server) checkUp(ctx context.Context, last explain.Checkup) explain.Chec
 				said.Trouble, said.Rejoin, said.Unreachable = told.Trouble, told.NeedsRejoin(), ""
 			} else if rd.Known.View() == nil {
 				said.Unreachable = err.Error()
-			} else { // its last answer may be arbitrarily old
+			} else { // its last result may be arbitrarily old
 				said = explain.NodeCheckup{Unreachable: err.Error()}
 			}
 			if measured, err := s.measureNode(ctx, rd, n); err == nil {

@@ -63,32 +63,35 @@ func (im images) lowPortWarnings(t spec.Template) (out []spec.Problem) {
 		low := len(p.Ports) == 0 || slices.ContainsFunc(p.Ports, func(port spec.Port) bool { return port.Port > 0 && port.Port < firstFreePort })
 		if low && slices.Contains(b.Spec().Capabilities, capability) && !slices.Contains(has, capability) {
 			out = append(out, spec.Problem{Path: fmt.Sprintf("spec.processes[%d]", i), Warning: true, Message: fmt.Sprintf(
-				"%s cannot listen on a port below %d as the namespace's own user. Configure a higher port, or ask an administrator "+
-					"for an address pool (supctl cluster address-pool) or for the capability %s", p.Image, firstFreePort, capability)})
+				"%s cannot listen on a port below %d because it runs as the namespace's dedicated user. Configure a higher port, or ask an admin "+
+					"for an address pool (supctl cluster address-pool) or for the %s capability", p.Image, firstFreePort, capability)})
 		}
 	}
 	return out
 }
 
-// withheld says why an image does not get the built-in Program that is named like it, or returns "".
+// withheld returns sentences that explain why an image does not get the built-in Program of the same name, or "".
 func (im images) withheld(image string) string {
 	b := programs.Namesake(image)
 	switch {
 	case b == nil:
 		return ""
 	case programs.For(image) == nil:
-		return "the built-in Program follows the official image, whose variables and paths this one need not have; " + b.Adapt(image)
+		return "The built-in Program is based on the official image, and this image may use different environment variables and paths. " + capitalize(b.Adapt(image))
 	case im.ranWithout(b), im.ranWithoutBeforeDeletion(b):
-		return "the set has run without the built-in Program, which may not fit its data; " + b.Adapt(image)
+		return "The set has previously run without the built-in Program, which may be incompatible with its data. " + capitalize(b.Adapt(image))
 	case im.rootless():
-		return "the built-in Program needs a node whose supd runs as root"
+		return "The built-in Program requires a node on which supd runs as root"
 	case !im.view.KnowsField(state.TemplatePool):
-		return "the built-in Program needs this version of supd on every node: supctl get nodes"
+		return "The built-in Program requires this version of supd on every node (supctl get nodes)"
 	}
 	return ""
 }
 
-// ranWithout reports whether the stored set runs an image of b by its own command or its namespace's Program.
+// capitalize turns a non-empty ASCII message into a sentence that can follow another.
+func capitalize(s string) string { return strings.ToUpper(s[:1]) + s[1:] }
+
+// ranWithout reports whether the stored set runs an image of b with its own command or its namespace's Program.
 func (im images) ranWithout(b *programs.BuiltIn) bool {
 	return im.old != nil && im.runsWithout(im.revision.Template, b)
 }
@@ -146,7 +149,7 @@ func (im images) rootless() (rootless bool) {
 	return rootless
 }
 
-// resolve is spec.Resolve, with what there is to say about each image.
+// resolve is spec.Resolve plus the errors and warnings about each image.
 func (im images) resolve() (spec.Template, []spec.Problem) {
 	tpl, problems := spec.ResolveAs(im.users.Default, im.set.Spec, im.program)
 	for _, use := range im.set.Spec.Images() {
@@ -161,11 +164,11 @@ func (im images) resolve() (spec.Template, []spec.Problem) {
 		}
 		missing := slices.IndexFunc(problems, func(p spec.Problem) bool { return p.Path == use.Path && !p.Warning })
 		if why := im.withheld(use.Image); why != "" && missing >= 0 {
-			problems[missing].Message += "; " + why
+			problems[missing].Message += ". " + why
 		} else if b := programs.For(use.Image); b != nil && im.ranWithoutBeforeDeletion(b) {
-			problems = append(problems, spec.Problem{Path: use.Path, Warning: true, Message: "the container's own command runs as it did before the set was deleted: " + why})
+			problems = append(problems, spec.Problem{Path: use.Path, Warning: true, Message: "the container will run its own command, as it did before the set was deleted. " + why})
 		}
-		// Other namespaces are not looked into: the caller may have no right to know them.
+		// Other namespaces are not searched, because the caller may not be allowed to see them.
 		if spec.ByImage(storedPrograms(im.view, spec.DefaultNS))(use.Image) != nil {
 			problems = append(problems, spec.ProgramElsewhere(use, spec.DefaultNS, im.set.Metadata.Namespace))
 		}

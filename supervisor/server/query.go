@@ -21,13 +21,13 @@ var (
 	}
 )
 
-// checkQuery refuses a query that would select other objects than its sender means, or make a change that was meant as
+// checkQuery rejects a query that would select different objects than intended, or make a change that was meant as
 // a dry run. Other unknown parameters and values get a warning: a newer client may send them, and the first release
 // ignored them. It rewrites booleans as 1 or 0, which handlers and leaders of every version read alike.
 func checkQuery(w http.ResponseWriter, r *http.Request) error {
 	q, err := url.ParseQuery(r.URL.RawQuery)
 	if err != nil && !onlyReasonUnreadable(r.URL.RawQuery) {
-		return spec.Errorf(spec.CodeInvalid, "cannot read the query: %v", err)
+		return spec.Errorf(spec.CodeInvalid, "invalid query string: %v", err)
 	}
 	var unknown, unreadable []string
 	if err != nil {
@@ -40,7 +40,7 @@ func checkQuery(w http.ResponseWriter, r *http.Request) error {
 			given := q.Get(name)
 			value, ok := canonicalBoolean(given)
 			if !ok && name == "dryRun" {
-				return spec.Errorf(spec.CodeInvalid, "cannot read the query parameter %s: want 1 or 0", name)
+				return spec.Errorf(spec.CodeInvalid, "invalid value for query parameter %s: expected 1 or 0", name)
 			}
 			if !ok && given != "" {
 				unreadable = append(unreadable, name)
@@ -50,9 +50,9 @@ func checkQuery(w http.ResponseWriter, r *http.Request) error {
 				r.URL.RawQuery = q.Encode()
 			}
 		case strings.HasSuffix(lower, "selector") && strings.Join(q[name], "") != "": // an empty one selects everything
-			return spec.Errorf(spec.CodeInvalid, "there is no query parameter %.40q: objects are selected by labelSelector", name)
+			return spec.Errorf(spec.CodeInvalid, "unknown query parameter %.40q. To select objects, use labelSelector", name)
 		case strings.HasPrefix(lower, "dry"):
-			return spec.Errorf(spec.CodeInvalid, "there is no query parameter %.40q: a dry run is dryRun=1; nothing was done", name)
+			return spec.Errorf(spec.CodeInvalid, "unknown query parameter %.40q. Nothing was changed. For a dry run, use dryRun=1", name)
 		default:
 			unknown = append(unknown, name)
 		}

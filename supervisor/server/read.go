@@ -11,15 +11,15 @@ import (
 	"supd/supervisor/spec"
 )
 
-// filter is what a read asks for.
+// filter selects the objects of a read.
 type filter struct {
 	ns, name string
 	selector selector
 	event    string
 	timeline timeline
-	// the caller's namespaces; empty means all
+	// only lists the caller's namespaces. Empty means all.
 	only []string
-	// the caller may only look
+	// viewer means that the caller has read-only access.
 	viewer bool
 }
 
@@ -39,10 +39,10 @@ func (k kind) filterOf(r *http.Request) (filter, error) {
 	}, nil
 }
 
-// visible reports whether the caller may see an object at all. What has no namespace concerns the whole cluster.
+// visible reports whether the caller may see an object. Objects without a namespace are cluster-wide.
 func (f filter) visible(o object) bool { return len(f.only) == 0 || slices.Contains(f.only, o.ns) }
 
-// find returns the objects that a filter wants, as its caller may see them.
+// find returns the objects that match a filter, redacted for its caller.
 func (k kind) find(rd explain.Reading, f filter) []object {
 	objects := k.matching(rd, f)
 	if f.viewer {
@@ -112,9 +112,9 @@ func (k kind) get(s *Server, w http.ResponseWriter, r *http.Request) error {
 }
 
 func (k kind) missing(f filter) error {
-	e := spec.Errorf(spec.CodeNotFound, "there is no %s %s", k.word, f.name)
+	e := spec.Errorf(spec.CodeNotFound, "%s %s not found", k.word, f.name)
 	if k.resource.Namespaced() {
-		e = spec.Errorf(spec.CodeNotFound, "there is no %s %s in namespace %s", k.word, f.name, f.ns)
+		e = spec.Errorf(spec.CodeNotFound, "%s %s not found in namespace %s", k.word, f.name, f.ns)
 	}
 	e.Reason = spec.ReasonNotFound
 	return e
@@ -142,12 +142,12 @@ func writeJSON(w http.ResponseWriter, status int, v any) error {
 	if !encoded {
 		var err error
 		if b, err = json.Marshal(v); err != nil {
-			return spec.Errorf(spec.CodeInternal, "cannot encode the answer: %v", err)
+			return spec.Errorf(spec.CodeInternal, "cannot encode the response: %v", err)
 		}
 	}
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(status)
-	_, _ = w.Write(append(b, '\n')) // a reader that is gone needs no answer
+	_, _ = w.Write(append(b, '\n')) // fails only if the client has disconnected
 	return nil
 }
 

@@ -11,28 +11,28 @@ import (
 	"supd/supervisor/spec"
 )
 
-// ownerTimeout bounds a question to another node about a fact that is not in the log.
+// ownerTimeout limits a request to another node for information that is not in the log.
 const ownerTimeout = 2 * time.Second
 
-// nodeClient makes a client of another node's API.
+// nodeClient returns a client for another node's API.
 func (s *Server) nodeClient(node string) (*client.Client, error) {
 	return s.nodeClientWithTimeout(node, ownerTimeout)
 }
 
 func (s *Server) nodeClientWithTimeout(node string, timeout time.Duration) (*client.Client, error) {
 	if s.o.Store.View().Node(node).Evicted() {
-		return nil, refused("NodeEvicted", "node %s is evicted, and is asked nothing; see supctl explain node/%s", node, node)
+		return nil, refused("NodeEvicted", "node %s is evicted, so no requests are sent to it. For details, run: supctl explain node/%s", node, node)
 	}
 	addr, ok := s.o.Cluster.NodeAPI(node)
 	if !ok {
-		e := spec.Errorf(spec.CodeNoLeader, "the address of node %s is not known", node)
+		e := spec.Errorf(spec.CodeNoLeader, "the address of node %s is unknown", node)
 		e.Reason = spec.ReasonNodeUnknown
 		return nil, e
 	}
 	return client.New(s.o.Scheme+"://"+addr, client.Options{Transport: s.o.TransportTo(node), RequestTimeout: timeout})
 }
 
-// askUsage asks each volume's node how much it holds, all at once.
+// askUsage fetches the disk usage of each volume from its node, concurrently.
 func askUsage(s *Server, r *http.Request, objects []object) {
 	ctx, cancel := context.WithTimeout(r.Context(), ownerTimeout)
 	defer cancel()
@@ -57,7 +57,7 @@ func askUsage(s *Server, r *http.Request, objects []object) {
 
 func (s *Server) usage(ctx context.Context, vol spec.Volume) (int64, error) {
 	if vol.Status.Path == "" {
-		return 0, spec.Errorf(spec.CodeNotFound, "it has no directory yet")
+		return 0, spec.Errorf(spec.CodeNotFound, "the volume has no directory yet")
 	}
 	if vol.Spec.Node == s.o.Node {
 		return s.o.Agent.Usage(ctx, vol.Metadata.Namespace, vol.Metadata.Name)
@@ -97,7 +97,7 @@ func askNodes(s *Server, r *http.Request, objects []object) {
 	}
 }
 
-// askLeases asks the leader until when the nodes' leases last.
+// askLeases fetches the expiry times of the nodes' leases from the leader.
 func askLeases(s *Server, r *http.Request, objects []object) {
 	ctx, cancel := context.WithTimeout(r.Context(), ownerTimeout)
 	defer cancel()
@@ -112,7 +112,7 @@ func askLeases(s *Server, r *http.Request, objects []object) {
 		case err != nil:
 			n.Status.LeaseUntilReason = err.Error()
 		case !has:
-			n.Status.LeaseUntilReason = "NoLease: the leader has given this node none"
+			n.Status.LeaseUntilReason = "NoLease: the leader has not granted this node a lease"
 		default:
 			n.Status.LeaseUntil, n.Status.LeaseUntilReason = new(t.UTC()), ""
 		}
@@ -126,7 +126,7 @@ func (s *Server) leaseTable(ctx context.Context) (map[string]time.Time, error) {
 		return s.o.Control.Leases(), nil
 	}
 	if rs.Leader == "" || rs.LeaderAPI == "" {
-		return nil, spec.Errorf(spec.CodeNoLeader, "NoLeader: nobody gives leases now")
+		return nil, spec.Errorf(spec.CodeNoLeader, "NoLeader: there is no leader to grant leases")
 	}
 	c, err := client.New(s.o.Scheme+"://"+rs.LeaderAPI, client.Options{Transport: s.o.TransportTo(rs.Leader), RequestTimeout: ownerTimeout})
 	if err != nil {
@@ -135,7 +135,7 @@ func (s *Server) leaseTable(ctx context.Context) (map[string]time.Time, error) {
 	return c.LeaseTable(ctx)
 }
 
-// nodeUsage tells how much a volume of this node holds.
+// nodeUsage responds with the disk usage of a volume on this node.
 func (s *Server) nodeUsage(w http.ResponseWriter, r *http.Request) error {
 	q := r.URL.Query()
 	n, err := s.o.Agent.Usage(r.Context(), q.Get("namespace"), q.Get("volume"))

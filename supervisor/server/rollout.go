@@ -23,7 +23,7 @@ func (s *Server) getRollout(w http.ResponseWriter, r *http.Request) error {
 }
 
 func noSet(r *http.Request) error {
-	return spec.Errorf(spec.CodeNotFound, "there is no statefulset %s in namespace %s", r.PathValue("name"), r.PathValue("ns"))
+	return spec.Errorf(spec.CodeNotFound, "statefulset %s not found in namespace %s", r.PathValue("name"), r.PathValue("ns"))
 }
 
 func (s *Server) pauseRollout(w http.ResponseWriter, r *http.Request) error {
@@ -69,7 +69,7 @@ func (s *Server) undoRollout(w http.ResponseWriter, r *http.Request) error {
 	return s.proposeRollout(w, r, &state.UndoRollout{Namespace: set.Meta.Namespace, Name: set.Meta.Name, Revision: rev.Hash, IfVersion: version, UID: newUID()})
 }
 
-// proposeRollout proposes cmd and answers with the set's rollout.
+// proposeRollout proposes cmd and responds with the set's rollout.
 func (s *Server) proposeRollout(w http.ResponseWriter, r *http.Request, cmd state.Command) error {
 	v, res, err := s.propose(r, cmd)
 	if err != nil {
@@ -93,18 +93,18 @@ func warnPaused(w headed, v *state.View, set *state.Set) {
 	}
 	members := v.SetMembers(set.Meta.Namespace, set.Meta.Name)
 	if set.Revision != set.Current || slices.ContainsFunc(members, set.NeedsRestart) {
-		warn(w, fmt.Sprintf("the rollout of statefulset %s is paused %s: members stay on their revisions until it is resumed: %s",
+		warn(w, fmt.Sprintf("the rollout of statefulset %s is paused %s. Members stay on their current revisions until you run: %s",
 			set.Meta.Name, set.Paused.Sentence(), spec.WithNamespace("supctl rollout resume "+set.Meta.Name, set.Meta.Namespace)))
 	}
 }
 
-// revisionToUndo finds the revision to go back to; number 0 means the one before.
+// revisionToUndo finds the revision to roll back to. Number 0 means the previous revision.
 func revisionToUndo(v *state.View, s *state.Set, number uint64) (*state.Revision, *spec.Error) {
 	if number == 0 {
 		if r := v.Previous(s); r != nil {
 			return r, nil
 		}
-		return nil, refused("NoRevision", "cannot undo the rollout of statefulset %s: no other revision of it is kept (supctl rollout history %s; spec.revisionHistoryLimit)", s.Meta.Name, s.Meta.Name)
+		return nil, refused("NoRevision", "cannot undo the rollout of statefulset %s: its history has no other revision (see spec.revisionHistoryLimit). To list revisions, run: supctl rollout history %s", s.Meta.Name, s.Meta.Name)
 	}
 	var have []string
 	for _, r := range v.History(s) {
@@ -113,7 +113,7 @@ func revisionToUndo(v *state.View, s *state.Set, number uint64) (*state.Revision
 		}
 		have = append(have, fmt.Sprint(r.Number))
 	}
-	e := spec.Errorf(spec.CodeNotFound, "statefulset %s has no revision %d; it has %s (supctl rollout history %s)", s.Meta.Name, number, strings.Join(have, ", "), s.Meta.Name)
+	e := spec.Errorf(spec.CodeNotFound, "statefulset %s has no revision %d (available: %s). For details, run: supctl rollout history %s", s.Meta.Name, number, strings.Join(have, ", "), s.Meta.Name)
 	e.Reason = spec.ReasonNotFound
 	return nil, e
 }
@@ -123,13 +123,13 @@ func revisionToUndo(v *state.View, s *state.Set, number uint64) (*state.Revision
 func checkUndone(v *state.View, s *state.Set, r *state.Revision) error {
 	definition, ok := v.Definition(s, r)
 	if !ok {
-		return nil // Apply says why
+		return nil // Apply reports the reason
 	}
 	details := definitionErrors(v, s, definition, r)
 	if len(details) == 0 {
 		return nil
 	}
-	e := refused(spec.ReasonInvalidDefinition, "cannot go back to revision %d of statefulset %s: with what was changed since it is wrong: %s", r.Number, s.Meta.Name, strings.Join(details, "; "))
+	e := refused(spec.ReasonInvalidDefinition, "cannot roll back to revision %d of statefulset %s, because it is incompatible with later changes to the set: %s", r.Number, s.Meta.Name, strings.Join(details, "; "))
 	e.Details = details
 	return e
 }

@@ -10,7 +10,7 @@ import (
 
 // Rotator changes the cluster's CA.
 type Rotator interface {
-	// CAStatus describes the CA and the rotation under way. On the leader only.
+	// CAStatus describes the CA and any rotation in progress. On the leader only.
 	CAStatus() (client.CAStatus, error)
 	// RotateCA begins a rotation through propose, unless the request has begun one before. On the leader only.
 	RotateCA(in client.RotateCARequest, propose func(state.Command) error) error

@@ -12,109 +12,109 @@ import (
 	"supd/supervisor/spec"
 )
 
-// Route is one line of the API.
+// Route is one endpoint of the API.
 type Route struct {
 	Method, Pattern string
 	Access          Access
-	// Leader is true if the leader answers. Other nodes forward the request once, unless it is NodeOnly.
+	// Leader is true if the leader handles the request. Other nodes forward it once, unless it is NodeOnly.
 	Leader  bool
 	Handler func(*Server, http.ResponseWriter, *http.Request) error
 	// Does describes the route for the manual. It is "" for routes between nodes.
 	Does string
 }
 
-// Routes is the whole API: the mux is made from it and a test walks it.
+// Routes returns the whole API. The mux is built from it, and a test walks it.
 func Routes() []Route {
 	const ns = "/v1/namespaces/{ns}"
 	routes := []Route{
-		{"GET", "/healthz", Open, false, (*Server).healthz, "200 while the daemon works"},
-		{"GET", "/readyz", Open, false, (*Server).readyz, "200 while the node knows a leader, has caught up and has no trouble"},
-		{"GET", "/metrics", Open, false, (*Server).metrics, "the [metrics](metrics.md) that name nothing"},
-		{"GET", "/v1/metrics", Read, false, (*Server).namedMetrics, "all [metrics](metrics.md) of this node, for Prometheus"},
-		{"GET", "/v1/prometheus/targets", Read, false, (*Server).prometheusTargets, "members to scrape, for `http_sd_configs`; query `port`, by default `metrics`"},
-		{"GET", "/v1/stats", Read, false, (*Server).stats, "processor, memory and disk of nodes, members and volumes, measured now"},
-		{"GET", ns + "/stats", Read, false, (*Server).stats, "the same, with the members and volumes of one namespace"},
-		{"GET", "/v1/version", Read, false, (*Server).version, "the versions of the daemon and its node's name"},
-		{"GET", "/v1/whoami", Read, false, (*Server).whoami, "whom the daemon takes the caller for, and what it may"},
-		{"GET", "/v1/cluster", Read, false, (*Server).cluster, "leader, voters, nodes and what troubles them"},
-		{"GET", "/v1/cluster/addresses", Read, false, (*Server).nodeAddresses, "where each node listens for the API, Raft and gossip"},
-		{"GET", "/v1/cluster/snapshot", Admin, false, (*Server).saveSnapshot, "what the cluster knows, as a file"},
-		{"POST", "/v1/cluster/restore", Admin, true, (*Server).restoreSnapshot, "wants again what such a file has"},
-		{"PUT", "/v1/cluster/address-pool", Admin, true, (*Server).setAddressPool, "sets addresses aside for members: ipv4, ipv6"},
+		{"GET", "/healthz", Open, false, (*Server).healthz, "returns 200 while the daemon is running"},
+		{"GET", "/readyz", Open, false, (*Server).readyz, "returns 200 if the node has a leader, has caught up and reports no fault"},
+		{"GET", "/metrics", Open, false, (*Server).metrics, "returns the [metrics](metrics.md) that contain no object names"},
+		{"GET", "/v1/metrics", Read, false, (*Server).namedMetrics, "returns all of this node's [metrics](metrics.md) in Prometheus format"},
+		{"GET", "/v1/prometheus/targets", Read, false, (*Server).prometheusTargets, "lists the members to scrape, for `http_sd_configs`. Query parameter: `port` (default `metrics`)"},
+		{"GET", "/v1/stats", Read, false, (*Server).stats, "returns the current CPU, memory and disk usage of nodes, members and volumes"},
+		{"GET", ns + "/stats", Read, false, (*Server).stats, "returns the same usage data, limited to the members and volumes of one namespace"},
+		{"GET", "/v1/version", Read, false, (*Server).version, "returns the daemon's version and node name"},
+		{"GET", "/v1/whoami", Read, false, (*Server).whoami, "returns the caller's identity and permissions"},
+		{"GET", "/v1/cluster", Read, false, (*Server).cluster, "returns the cluster status: leader, voters, nodes and their faults"},
+		{"GET", "/v1/cluster/addresses", Read, false, (*Server).nodeAddresses, "lists each node's API, Raft and gossip addresses"},
+		{"GET", "/v1/cluster/snapshot", Admin, false, (*Server).saveSnapshot, "downloads a snapshot of the cluster state"},
+		{"POST", "/v1/cluster/restore", Admin, true, (*Server).restoreSnapshot, "restores the desired state from a snapshot file"},
+		{"PUT", "/v1/cluster/address-pool", Admin, true, (*Server).setAddressPool, "reserves address ranges for members. Body fields: `ipv4`, `ipv6`"},
 		{"DELETE", "/v1/cluster/address-pool", Admin, true, (*Server).removeAddressPool, "removes an unused address pool"},
-		{"POST", "/v1/cluster/freeze", Admin, true, (*Server).freeze, "nothing is started, stopped or moved from now on"},
-		{"POST", "/v1/cluster/unfreeze", Admin, true, (*Server).unfreeze, "all goes on"},
-		{"POST", "/v1/cluster/transfer-leader", Admin, true, (*Server).transferLeader, `hands leadership over; body {"node": "n2"}`},
-		{"POST", "/v1/cluster/rotate-gossip-key", Admin, true, (*Server).rotateGossipKey, "changes the key of gossip"},
-		{"GET", "/v1/cluster/ca", Admin, true, (*Server).caStatus, "the CA's certificate and pin, and how far its change is"},
-		{"POST", "/v1/cluster/rotate-ca", Admin, true, (*Server).rotateCA, `begins or resumes a change of the CA; body {"from": "PIN"}, with "secret" for a new bootstrap secret`},
-		{"POST", "/v1/cluster/init", Admin, false, (*Server).initCluster, "forms a cluster of this node alone; by the unix socket only"},
-		{"GET", "/v1/cluster/join-tokens", Admin, false, (*Server).listJoinTokens, "the join tokens, without their secrets"},
-		{"POST", "/v1/cluster/join-tokens", Admin, true, (*Server).newJoinToken, `makes one; body {"uses": 1, "expires": "1h", "worker": false}`},
-		{"DELETE", "/v1/cluster/join-tokens/{id}", Admin, true, (*Server).revokeJoinToken, "takes one back"},
-		{"POST", "/v1/join", Open, true, (*Server).joinNode, "lets a new node in, by its join token"},
+		{"POST", "/v1/cluster/freeze", Admin, true, (*Server).freeze, "freezes the cluster, so that no members are started, stopped or moved"},
+		{"POST", "/v1/cluster/unfreeze", Admin, true, (*Server).unfreeze, "unfreezes the cluster"},
+		{"POST", "/v1/cluster/transfer-leader", Admin, true, (*Server).transferLeader, `transfers leadership, with body {"node": "n2"}`},
+		{"POST", "/v1/cluster/rotate-gossip-key", Admin, true, (*Server).rotateGossipKey, "rotates the gossip key"},
+		{"GET", "/v1/cluster/ca", Admin, true, (*Server).caStatus, "returns the CA certificate, its pin and the progress of any rotation"},
+		{"POST", "/v1/cluster/rotate-ca", Admin, true, (*Server).rotateCA, `starts or resumes a CA rotation, with body {"from": "PIN"}. Add "secret" to set a new bootstrap secret`},
+		{"POST", "/v1/cluster/init", Admin, false, (*Server).initCluster, "forms a single-node cluster (Unix socket only)"},
+		{"GET", "/v1/cluster/join-tokens", Admin, false, (*Server).listJoinTokens, "lists the join tokens, without their secrets"},
+		{"POST", "/v1/cluster/join-tokens", Admin, true, (*Server).newJoinToken, `creates a join token, with body {"uses": 1, "expires": "1h", "worker": false}`},
+		{"DELETE", "/v1/cluster/join-tokens/{id}", Admin, true, (*Server).revokeJoinToken, "revokes a join token"},
+		{"POST", "/v1/join", Open, true, (*Server).joinNode, "admits a new node that presents a join token"},
 
-		{"GET", "/v1/problems", Read, false, (*Server).problems, "all that is [wrong or waits](../guides/status.md#problems), one entry for each cause"},
-		{"GET", ns + "/problems", Read, false, (*Server).problems, "the problems that affect a namespace"},
-		{"GET", ns + "/statefulsets/{name}/plan", Read, false, (*Server).planSetAction, "[what an action would do](../guides/status.md#plans); query `action`: restart, undo, scale, pause, resume"},
-		{"GET", ns + "/members/{name}/plan", Read, false, (*Server).planMemberAction, "the same for a member: restart, delete"},
-		{"GET", "/v1/nodes/{name}/plan", Read, false, (*Server).planNodeAction, "the same for a node: drain, cordon, uncordon"},
-		{"GET", ns + "/members/{name}/starts", Read, false, (*Server).listStarts, "its starts: when, where, which revision, why each ended"},
+		{"GET", "/v1/problems", Read, false, (*Server).problems, "lists [failures and pending work](../guides/status.md#problems), one entry per cause"},
+		{"GET", ns + "/problems", Read, false, (*Server).problems, "lists the problems that affect a namespace"},
+		{"GET", ns + "/statefulsets/{name}/plan", Read, false, (*Server).planSetAction, "[previews an action](../guides/status.md#plans) on a set. Query parameter: `action` (restart, undo, scale, pause or resume)"},
+		{"GET", ns + "/members/{name}/plan", Read, false, (*Server).planMemberAction, "previews an action on a member. Query parameter: `action` (restart or delete)"},
+		{"GET", "/v1/nodes/{name}/plan", Read, false, (*Server).planNodeAction, "previews an action on a node. Query parameter: `action` (drain, cordon or uncordon)"},
+		{"GET", ns + "/members/{name}/starts", Read, false, (*Server).listStarts, "lists a member's starts, each with its time, node, revision and the reason why it ended"},
 
-		{"GET", "/v1/accounts", Admin, false, (*Server).listAccounts, "the accounts"},
-		{"GET", "/v1/accounts/{name}", Admin, false, (*Server).getAccount, "one account"},
-		{"PUT", "/v1/accounts/{name}", Admin, true, (*Server).createAccount, `makes an account; body {"role": "viewer", "namespaces": ["web"], "expiresIn": "24h"}`},
-		{"DELETE", "/v1/accounts/{name}", Admin, true, (*Server).revokeAccount, "forgets an account"},
+		{"GET", "/v1/accounts", Admin, false, (*Server).listAccounts, "lists the accounts"},
+		{"GET", "/v1/accounts/{name}", Admin, false, (*Server).getAccount, "returns one account"},
+		{"PUT", "/v1/accounts/{name}", Admin, true, (*Server).createAccount, `creates an account, with body {"role": "viewer", "namespaces": ["web"], "expiresIn": "24h"}`},
+		{"DELETE", "/v1/accounts/{name}", Admin, true, (*Server).revokeAccount, "revokes an account"},
 
-		{"PUT", "/v1/namespaces/{name}", Admin, true, (*Server).putNamespace, "creates or changes the rules of a namespace; body: the definition"},
+		{"PUT", "/v1/namespaces/{name}", Admin, true, (*Server).putNamespace, "creates or updates the rules of a namespace from the definition in the body"},
 		{"DELETE", "/v1/namespaces/{name}", Admin, true, (*Server).deleteNamespace, "deletes the rules of a namespace that has no sets"},
-		{"POST", "/v1/cluster/restrict", Admin, true, (*Server).restrict, "limited accounts get the default rules where a namespace has none"},
-		{"POST", "/v1/cluster/unrestrict", Admin, true, (*Server).unrestrict, "they may run anything there"},
+		{"POST", "/v1/cluster/restrict", Admin, true, (*Server).restrict, "applies the default rules to limited accounts in namespaces that have no rules"},
+		{"POST", "/v1/cluster/unrestrict", Admin, true, (*Server).unrestrict, "lets limited accounts run anything in namespaces that have no rules"},
 
-		{"POST", client.ApplyPath, Write, true, (*Server).apply, "creates or changes [many objects](../guides/scripts.md#many-objects-in-one-request), with the rights that each takes alone"},
-		{"PUT", ns + "/statefulsets/{name}", Write, true, (*Server).putSet, "creates or changes a set; body: the definition"},
+		{"POST", client.ApplyPath, Write, true, (*Server).apply, "creates or updates [multiple objects](../guides/scripts.md#many-objects-in-one-request). Each object requires the same permissions as its own route"},
+		{"PUT", ns + "/statefulsets/{name}", Write, true, (*Server).putSet, "creates or updates a set from the definition in the body"},
 		{"DELETE", ns + "/statefulsets/{name}", Write, true, (*Server).deleteSet, "deletes a set"},
-		{"GET", ns + "/deleted", Read, false, (*Server).listDeleted, "what was deleted and can be brought back"},
-		{"POST", ns + "/undelete", Write, true, (*Server).undelete, `brings a deleted object back; body {"kind": "StatefulSet", "name": "web"}`},
-		{"GET", ns + "/statefulsets/{name}/scale", Read, false, (*Server).getScale, "how many members there are, and are wanted"},
-		{"PUT", ns + "/statefulsets/{name}/scale", Write, true, (*Server).scaleSet, `changes the number; body {"replicas": 3}`},
-		{"POST", ns + "/statefulsets/{name}/restart", Write, true, (*Server).restartSet, `restarts members in order; body {"ordinals": [2]}, or {} for all`},
-		{"POST", ns + "/statefulsets/{name}/stop", Write, true, (*Server).stopSet, "stops all members and keeps them stopped; query `acceptUnhealthy`"},
-		{"POST", ns + "/statefulsets/{name}/start", Write, true, (*Server).startSet, "ends that stop"},
-		{"POST", ns + "/statefulsets/{name}/labels", Write, true, (*Server).labelSet, `sets and removes labels; body {"set": {"tier": "db"}, "remove": ["team"]}`},
-		{"POST", ns + "/statefulsets/{name}/plan", Write, true, (*Server).previewSet, `what applying would do; body {"statefulSet": ..., "programs": [...]}`},
-		{"GET", ns + "/statefulsets/{name}/rollout", Read, false, (*Server).getRollout, "how far the rollout is, and the revisions"},
-		{"POST", ns + "/statefulsets/{name}/rollout/pause", Write, true, (*Server).pauseRollout, "holds the rollout"},
-		{"POST", ns + "/statefulsets/{name}/rollout/resume", Write, true, (*Server).resumeRollout, "lets it go on"},
-		{"POST", ns + "/statefulsets/{name}/rollout/undo", Write, true, (*Server).undoRollout, `goes back; body {"toRevision": 3}, or {} for the one before`},
+		{"GET", ns + "/deleted", Read, false, (*Server).listDeleted, "lists the deleted objects that can be restored"},
+		{"POST", ns + "/undelete", Write, true, (*Server).undelete, `restores a deleted object, with body {"kind": "StatefulSet", "name": "web"}`},
+		{"GET", ns + "/statefulsets/{name}/scale", Read, false, (*Server).getScale, "returns the current, ready and desired replica counts"},
+		{"PUT", ns + "/statefulsets/{name}/scale", Write, true, (*Server).scaleSet, `scales a set, with body {"replicas": 3}`},
+		{"POST", ns + "/statefulsets/{name}/restart", Write, true, (*Server).restartSet, `restarts members in order, with body {"ordinals": [2]}, or {} for all members`},
+		{"POST", ns + "/statefulsets/{name}/stop", Write, true, (*Server).stopSet, "stops all members and keeps them stopped. Query parameter: `acceptUnhealthy`"},
+		{"POST", ns + "/statefulsets/{name}/start", Write, true, (*Server).startSet, "starts a stopped set"},
+		{"POST", ns + "/statefulsets/{name}/labels", Write, true, (*Server).labelSet, `sets and removes labels, with body {"set": {"tier": "db"}, "remove": ["team"]}`},
+		{"POST", ns + "/statefulsets/{name}/plan", Write, true, (*Server).previewSet, `previews applying a definition, with body {"statefulSet": ..., "programs": [...]}`},
+		{"GET", ns + "/statefulsets/{name}/rollout", Read, false, (*Server).getRollout, "returns the rollout status and the set's revisions"},
+		{"POST", ns + "/statefulsets/{name}/rollout/pause", Write, true, (*Server).pauseRollout, "pauses the rollout"},
+		{"POST", ns + "/statefulsets/{name}/rollout/resume", Write, true, (*Server).resumeRollout, "resumes the rollout"},
+		{"POST", ns + "/statefulsets/{name}/rollout/undo", Write, true, (*Server).undoRollout, `rolls back, with body {"toRevision": 3}, or {} for the previous revision`},
 
-		{"DELETE", ns + "/members/{name}", Write, true, (*Server).deleteMember, "stops a member, which starts again as it is wanted"},
-		{"POST", ns + "/members/{name}/stop", Write, true, (*Server).stopMember, "stops a member and keeps it stopped; query `acceptUnhealthy`"},
-		{"POST", ns + "/members/{name}/start", Write, true, (*Server).startMember, "ends that stop"},
-		{"POST", ns + "/members/{name}/restart", Write, true, (*Server).restartMember, "restarts one member in its turn"},
-		{"GET", ns + "/members/{name}/logs", Read, false, (*Server).logs, "its output; query `process`, `previous`, `follow`, `tail`, `since`, `sinceTime`, `timestamps`"},
-		{"POST", ns + "/members/{name}/exec", Enter, false, (*Server).exec, "runs a command in it; for `supctl exec`"},
+		{"DELETE", ns + "/members/{name}", Write, true, (*Server).deleteMember, "stops a member, which is then recreated from the desired state"},
+		{"POST", ns + "/members/{name}/stop", Write, true, (*Server).stopMember, "stops a member and keeps it stopped. Query parameter: `acceptUnhealthy`"},
+		{"POST", ns + "/members/{name}/start", Write, true, (*Server).startMember, "starts a stopped member"},
+		{"POST", ns + "/members/{name}/restart", Write, true, (*Server).restartMember, "restarts one member, respecting `maxUnavailable` and `mayStop`"},
+		{"GET", ns + "/members/{name}/logs", Read, false, (*Server).logs, "returns a member's log. Query parameters: `process`, `previous`, `follow`, `tail`, `since`, `sinceTime`, `timestamps`"},
+		{"POST", ns + "/members/{name}/exec", Enter, false, (*Server).exec, "runs a command in a member (used by `supctl exec`)"},
 
 		{"POST", ns + "/volumes/{name}/release", Write, true, (*Server).releaseVolume, "moves a retained directory to the trash"},
-		{"POST", ns + "/volumes/{name}/undo-release", Write, true, (*Server).undoRelease, "brings it back"},
-		{"POST", ns + "/volumes/{name}/adopt", Write, true, (*Server).adoptVolume, "has a member use a directory that was found or given up"},
-		{"POST", ns + "/volumes/{name}/abandon", Write, true, (*Server).abandonVolume, `gives a directory up; body {"confirm": "NAME"}`},
+		{"POST", ns + "/volumes/{name}/undo-release", Write, true, (*Server).undoRelease, "restores a released directory from the trash"},
+		{"POST", ns + "/volumes/{name}/adopt", Write, true, (*Server).adoptVolume, "assigns a found or abandoned directory to its member"},
+		{"POST", ns + "/volumes/{name}/abandon", Write, true, (*Server).abandonVolume, `abandons a volume, with body {"confirm": "NAME"}`},
 
-		{"PUT", ns + "/services/{name}", Write, true, (*Server).putService, "creates or changes a service; body: the definition"},
+		{"PUT", ns + "/services/{name}", Write, true, (*Server).putService, "creates or updates a service from the definition in the body"},
 		{"DELETE", ns + "/services/{name}", Write, true, (*Server).deleteService, "deletes a service"},
-		{"PUT", ns + "/programs/{name}", Write, true, (*Server).putProgram, "creates or changes a Program; body: the definition"},
+		{"PUT", ns + "/programs/{name}", Write, true, (*Server).putProgram, "creates or updates a Program from the definition in the body"},
 		{"DELETE", ns + "/programs/{name}", Write, true, (*Server).deleteProgram, "deletes a Program"},
 
-		{"POST", "/v1/nodes/{name}/cordon", Write, true, (*Server).cordon, "no new members are placed there"},
-		{"POST", "/v1/nodes/{name}/uncordon", Write, true, (*Server).uncordon, "members are placed there again; ends a drain"},
-		{"POST", "/v1/nodes/{name}/forget", Admin, true, (*Server).forgetNode, `gives a machine up; body {"confirm": "NAME"}`},
-		{"POST", "/v1/nodes/{name}/unforget", Admin, true, (*Server).unforgetNode, "takes it back"},
-		{"POST", "/v1/nodes/{name}/confirm-move", Admin, true, (*Server).confirmMove, `lets a node run its members at a new address; body {"to": "ADDRESS"}`},
-		{"POST", "/v1/nodes/{name}/evict", Admin, true, (*Server).evictNode, `bars a node at once; body {"confirm": "NAME"}`},
-		{"POST", "/v1/nodes/{name}/drain", Write, true, (*Server).drain, "stops its members, within each set's budget"},
-		{"POST", "/v1/nodes/{name}/labels", Write, true, (*Server).labelNode, `sets and removes labels; body {"set": {"rack": "r1"}, "remove": ["disk"]}`},
-		{"POST", "/v1/nodes/{name}/leave", Admin, true, (*Server).leave, "takes the node out of the cluster for good"},
-		{"POST", "/v1/nodes/{name}/upgrade-keeper", Enter, false, (*Server).upgradeKeeper, "has its keeper become the binary on disk"},
+		{"POST", "/v1/nodes/{name}/cordon", Write, true, (*Server).cordon, "prevents new members from being placed on the node"},
+		{"POST", "/v1/nodes/{name}/uncordon", Write, true, (*Server).uncordon, "allows new members on the node again and ends any drain"},
+		{"POST", "/v1/nodes/{name}/forget", Admin, true, (*Server).forgetNode, `removes a node whose host is permanently gone, with body {"confirm": "NAME"}`},
+		{"POST", "/v1/nodes/{name}/unforget", Admin, true, (*Server).unforgetNode, "restores a forgotten node"},
+		{"POST", "/v1/nodes/{name}/confirm-move", Admin, true, (*Server).confirmMove, `lets a node run its members at a new address, with body {"to": "ADDRESS"}`},
+		{"POST", "/v1/nodes/{name}/evict", Admin, true, (*Server).evictNode, `bans a node from the cluster immediately, with body {"confirm": "NAME"}`},
+		{"POST", "/v1/nodes/{name}/drain", Write, true, (*Server).drain, "stops the node's members, respecting each set's availability budget"},
+		{"POST", "/v1/nodes/{name}/labels", Write, true, (*Server).labelNode, `sets and removes labels, with body {"set": {"rack": "r1"}, "remove": ["disk"]}`},
+		{"POST", "/v1/nodes/{name}/leave", Admin, true, (*Server).leave, "permanently removes the node from the cluster"},
+		{"POST", "/v1/nodes/{name}/upgrade-keeper", Enter, false, (*Server).upgradeKeeper, "upgrades the node's keeper to the binary on disk"},
 
 		{"POST", renewalPath, NodeOnly, false, (*Server).renew, ""},
 		{"POST", "/v1/internal/heartbeat", NodeOnly, true, (*Server).heartbeat, ""},
@@ -138,15 +138,15 @@ func Routes() []Route {
 		{"POST", "/v1/internal/upgrade-keeper", NodeOnly, false, (*Server).nodeUpgradeKeeper, ""},
 	}
 	for _, k := range kinds() {
-		path, place := "/v1/"+string(k.resource), ""
-		routes = append(routes, Route{"GET", path, Read, false, k.list, "all " + string(k.resource) + place})
+		path := "/v1/" + string(k.resource)
+		routes = append(routes, Route{"GET", path, Read, false, k.list, "lists all " + string(k.resource)})
 		if k.resource.Namespaced() {
-			path, place = ns+"/"+string(k.resource), " of a namespace"
-			routes = append(routes, Route{"GET", path, Read, false, k.list, "all " + string(k.resource) + place})
+			path = ns + "/" + string(k.resource)
+			routes = append(routes, Route{"GET", path, Read, false, k.list, "lists the " + string(k.resource) + " in a namespace"})
 		}
-		routes = append(routes, Route{"GET", path + "/{name}", Read, false, k.get, "one " + k.word})
+		routes = append(routes, Route{"GET", path + "/{name}", Read, false, k.get, "returns one " + k.word})
 		if k.explain != nil {
-			routes = append(routes, Route{"GET", path + "/{name}/explain", Read, false, k.explainObject, "why the " + k.word + " is as it is"})
+			routes = append(routes, Route{"GET", path + "/{name}/explain", Read, false, k.explainObject, "explains why the " + k.word + " is in its current state"})
 		}
 	}
 	return routes
@@ -158,18 +158,18 @@ func (s *Server) mux() *http.ServeMux {
 		mux.Handle(rt.Method+" "+rt.Pattern, s.serve(rt))
 	}
 	mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
-		s.fail(w, r, spec.Errorf(spec.CodeNotFound, "there is nothing at %s %s", r.Method, r.URL.Path))
+		s.fail(w, r, spec.Errorf(spec.CodeNotFound, "unknown API route %s %s", r.Method, r.URL.Path))
 	})
 	return mux
 }
 
-// serve puts the rules of a route before its handler.
+// serve wraps a route's handler with its access checks and forwarding.
 func (s *Server) serve(rt Route) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		r, end, err := s.admit(r, rt)
 		if err != nil {
 			if err.Code == spec.CodeNoLeader {
-				w.Header().Set("Connection", "close") // the next one may show a certificate of the new CA
+				w.Header().Set("Connection", "close") // the next connection may present a certificate from the new CA
 			}
 			s.fail(w, r, err)
 			return
@@ -177,7 +177,7 @@ func (s *Server) serve(rt Route) http.Handler {
 		defer end()
 		defer trailAccessEnded(w, r)
 		if shown := peerCert(r); shown != nil && pki.Due(shown, shown.Subject.CommonName, s.o.Now()) {
-			w.Header().Set("Connection", "close") // the next one will show the certificate that is renewed
+			w.Header().Set("Connection", "close") // the next connection will present the renewed certificate
 		}
 		if err := checkBody(r); err != nil {
 			s.fail(w, r, err)
@@ -190,11 +190,11 @@ func (s *Server) serve(rt Route) http.Handler {
 			}
 		}
 		if rt.Method != http.MethodGet && !rt.Leader && flag(r, "dryRun") { // it acts on this node, not through the log
-			s.fail(w, r, spec.Errorf(spec.CodeInvalid, "%s %s has no dry run; nothing was done", rt.Method, rt.Pattern))
+			s.fail(w, r, spec.Errorf(spec.CodeInvalid, "%s %s does not support a dry run. Nothing was changed", rt.Method, rt.Pattern))
 			return
 		}
 		consistent := flag(r, "consistent") && rt.Method == http.MethodGet && (rt.Access == Read || rt.Access == Admin)
-		// After a restart this node's View may be as old as its last shutdown, so the leader answers.
+		// After a restart this node's View may be as old as its last shutdown, so the leader responds instead.
 		behind := rt.readsView() && r.Header.Get(api.HeaderForwarded) == "" && s.behind()
 		if rt.Leader || consistent || behind {
 			if rs := s.o.Cluster.Lead(); !rs.Leading {
@@ -229,14 +229,13 @@ func (rt Route) readsView() bool {
 	return rt.Method == http.MethodGet && rt.Access == Read && !strings.HasSuffix(rt.Pattern, "/logs")
 }
 
-// behind reports whether this node has not caught up since its start and knows a leader to ask instead.
+// behind reports whether this node has not caught up since it started, and has a leader to forward to.
 func (s *Server) behind() bool {
 	rs := s.o.Cluster.Lead()
 	return rs.Behind && rs.Leader != "" && rs.LeaderAPI != ""
 }
 
-// readBarrier makes sure that this node leads and has applied all that was
-// committed when the request came in.
+// readBarrier confirms that this node is the leader and has applied every entry committed before the request arrived.
 func (s *Server) readBarrier(r *http.Request) error {
 	if err := s.o.Store.Barrier(r.Context()); err != nil {
 		return err
@@ -264,7 +263,7 @@ func (s *Server) wrap(h http.Handler) http.Handler {
 	})
 }
 
-// flag reads a boolean of the query.
+// flag reads a boolean query parameter.
 func flag(r *http.Request, name string) bool {
 	if r.URL.RawQuery == "" {
 		return false

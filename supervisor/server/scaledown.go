@@ -16,12 +16,12 @@ import (
 // settlePoll is how often settle rechecks the facts that are not in the View.
 const settlePoll = 50 * time.Millisecond
 
-// settle delays a write that takes ordinals from a set, by Options.Settle at most, while all obstacles are about to
-// pass by themselves:
-//   - members that run but are not steady yet;
-//   - a node whose heartbeat is late.
+// settle delays a write that removes ordinals from a set, for at most Options.Settle, while the only obstacles are
+// transient:
+//   - members that are running but not steady yet
+//   - a node whose heartbeat is late
 //
-// So a script may scale down as soon as --wait has returned. Apply decides in any case.
+// This lets a script scale down as soon as --wait has returned. Apply makes the final decision in any case.
 func (s *Server) settle(r *http.Request, ns, name string, start, replicas int) {
 	end := time.NewTimer(s.o.Settle)
 	defer end.Stop()
@@ -45,7 +45,7 @@ func (s *Server) settle(r *http.Request, ns, name string, start, replicas int) {
 	}
 }
 
-// settleAll is settle for the sets among definitions, which share its time.
+// settleAll calls settle for each set among the definitions, with one shared timeout.
 func (s *Server) settleAll(r *http.Request, puts []*put) {
 	ctx, cancel := context.WithTimeout(r.Context(), s.o.Settle)
 	defer cancel()
@@ -79,8 +79,8 @@ func (s *Server) settling(v *state.View, ns, name string) bool {
 	return some
 }
 
-// refuseUnconfirmed refuses to make a set smaller while a member is healthy by the log but its node has not confirmed
-// that. Members that the log itself calls unhealthy are left to Apply.
+// refuseUnconfirmed rejects a scale-down while a member is healthy according to the log but its node has not confirmed
+// that. Members that the log records as unhealthy are left to Apply.
 func (s *Server) refuseUnconfirmed(ns, name string, start, replicas int, accept []string) error {
 	v := s.o.Store.View()
 	set := v.Set(ns, name)
@@ -108,7 +108,7 @@ func (s *Server) refuseUnconfirmed(ns, name string, start, replicas int, accept 
 	if len(names) == 0 {
 		return nil
 	}
-	e := refused(reason, "cannot scale down statefulset %s: it is not known whether all of its members run (%s). A set is only made smaller while every member is healthy; wait until that is known (%s), or name the members you accept as lost: %s",
+	e := refused(reason, "cannot scale down statefulset %s: not all members are confirmed to be running (%s). All members must be healthy to scale down. Wait until their status is confirmed (%s), or accept them as lost: %s",
 		name, strings.Join(details, "; "), spec.WithNamespace("supctl explain "+names[0], ns),
 		spec.WithNamespace("supctl scale "+name+" --replicas "+strconv.Itoa(replicas)+" --accept-unhealthy "+strings.Join(append(slices.Clone(accept), names...), ","), ns))
 	e.Details = details

@@ -14,7 +14,7 @@ type requirement struct {
 	values []string
 }
 
-// selector is all of its requirements.
+// selector matches if all of its requirements match.
 type selector []requirement
 
 // parseSelector reads "app=web,tier!=cache,zone,!old,env in (a,b)".
@@ -27,7 +27,7 @@ func parseSelector(s string) (selector, error) {
 		}
 		r, ok := parseRequirement(part)
 		if !ok {
-			return nil, spec.Errorf(spec.CodeInvalid, "cannot read selector %q at %q: write for example app=web,tier!=cache", s, part)
+			return nil, spec.Errorf(spec.CodeInvalid, "invalid selector %q at %q: expected a selector such as app=web,tier!=cache", s, part)
 		}
 		out = append(out, r)
 	}

@@ -1,16 +1,16 @@
-// Package server is supd's HTTP API. It has one table of routes with their access rules, answers reads from the node's
+// Package server is supd's HTTP API. It has one table of routes with their access rules, serves reads from the node's
 // own View, forwards writes once to the leader, and serves watch streams, logs from any node, and metrics.
 //
 // Handlers only decode, propose and encode. Package explain computes what users see.
 //
 // Goroutines:
-//   - Run, one per Server: fed by Store.Changed, owns the history of Views from which watch streams resume, ends with
-//     its context.
-//   - net/http's own for each request: ends with the request or with Run's context.
-//   - One for each open log, watch or command of an account or a node: fed by Store.Changed, ends the request when the
-//     account is revoked or the node refused.
-//   - For a command in a member: one that checks for a hang-up, and one each for input, output and errors (on a
-//     relaying node, one for each direction). They end with the command, its client or Run, and Run waits for them.
+//   - Run, one per Server, follows Store.Changed and keeps the history of Views from which watch streams resume. It exits
+//     with its context.
+//   - net/http starts one per request, which exits with the request or with Run's context.
+//   - Each open log, watch or exec session of an account or a node has one that follows Store.Changed. It cancels the
+//     request when the account is revoked or the node is no longer accepted.
+//   - An exec session has one that checks for a hang-up, and one each for stdin, stdout and stderr (on a relaying node,
+//     one for each direction). They exit with the command, its client or Run, and Run waits for them.
 package server
 
 import (
@@ -42,12 +42,11 @@ type Store interface {
 	Changed() <-chan struct{}
 	// Propose returns when the entry was applied here.
 	Propose(ctx context.Context, e state.Entry) (state.Result, error)
-	// ProposeAll proposes entries together, in order. Beside an error it returns the results that are known.
+	// ProposeAll proposes entries together, in order. On an error it also returns the results that are known.
 	ProposeAll(ctx context.Context, entries []state.Entry) ([]state.Result, error)
-	// Barrier returns when all that was committed before is applied here; on the
-	// leader only.
+	// Barrier returns when all previously committed entries are applied here. It works on the leader only.
 	Barrier(ctx context.Context) error
-	// Verify makes sure, by asking a majority, that this node still leads.
+	// Verify confirms with a majority that this node is still the leader.
 	Verify(ctx context.Context) error
 }
 
@@ -58,21 +57,21 @@ type Cluster interface {
 	Known(v *state.View, now time.Time) known.Facts
 	// Lead is a cheap Status for every write: only Leader, LeaderAPI, Leading and Behind are set.
 	Lead() explain.NodeReport
-	// NodeAPI is where a node's API is reached.
+	// NodeAPI returns the address of a node's API.
 	NodeAPI(node string) (addr string, ok bool)
-	// Transfer hands this leader's role to a voter (any, if node is "") and returns the new leader.
+	// Transfer transfers leadership to a voter (any, if node is "") and returns the new leader.
 	Transfer(ctx context.Context, node string) (leader string, err error)
 }
 
-// Control is the leader's part; called only while this node leads.
+// Control provides the leader's duties. It is called only while this node is the leader.
 type Control interface {
 	Heartbeat(ctx context.Context, h api.Heartbeat) (api.HeartbeatAnswer, error)
-	// Silent reports whether a node has not answered within the last second.
+	// Silent reports whether a node has sent no heartbeat within the last second.
 	Silent(node string) bool
-	// Unconfirmed says, as a clause, why it is not known what runs on a node; "": it is known.
+	// Unconfirmed returns a clause that explains why the state of a node's members is unknown, or "" if it is known.
 	Unconfirmed(node string) string
 	Leases() map[string]time.Time
-	// Admit returns why a machine may not register as the node that it claims to be, or nil.
+	// Admit returns why a host may not register as the node that it claims to be, or nil.
 	Admit(in state.Registration) error
 	// Claims returns the registrations that wait for an operator to confirm that their nodes have moved.
 	Claims() []state.Node
@@ -97,7 +96,7 @@ type Keeper interface {
 	Upgrade(ctx context.Context) (api.KeeperUpgrade, error)
 }
 
-// Options of a Server. Node, Store, Cluster, Control, Agent, Keeper and Meter are needed.
+// Options configure a Server. Node, Store, Cluster, Control, Agent, Keeper and Meter are required.
 type Options struct {
 	Node    string
 	Store   Store
@@ -108,51 +107,50 @@ type Options struct {
 	Meter   Meter
 	// Recorder has the metrics that other parts of the daemon record. The default is an empty one.
 	Recorder *metrics.Recorder
-	// Membership lets nodes in and out.
+	// Membership adds and removes nodes.
 	Membership Membership
 	// Rotator changes the cluster's CA.
 	Rotator Rotator
-	// TransportTo returns a transport that verifies that the named node answers. The default has no TLS.
+	// TransportTo returns a transport that verifies the identity of the named node. The default has no TLS.
 	TransportTo func(node string) http.RoundTripper
-	// Scheme of the other nodes' APIs. Default https; tests have http.
+	// Scheme is the URL scheme of the other nodes' APIs. The default is https. Tests use http.
 	Scheme string
-	// TrashKeep is how long a released directory can be taken back. Default 24 h.
+	// TrashKeep is how long a released directory can be restored. Default 24 h.
 	TrashKeep time.Duration
-	// Settle is how long a write that makes a set smaller waits for members that have
-	// only just started. Default 2 s.
+	// Settle is how long a scale-down waits for members that have only just started. Default 2 s.
 	Settle          time.Duration
 	Version, Commit string
 	// Certificates identifies the peers of TLS connections. If nil, no certificate is accepted.
 	Certificates Certificates
 	// Issue signs a new certificate with these hosts for a node of the View. It is nil if this node cannot sign.
 	Issue func(nodeID string, pub crypto.PublicKey, hosts []string) (certificate []byte, err error)
-	// Authority makes accounts' credentials; nil: accounts can't be made here.
+	// Authority issues account credentials. If it is nil, accounts cannot be created here.
 	Authority Authority
-	// SocketGroup is the group of the unix socket, whose members operate. SocketRead lets all other local users that
-	// can open it read.
+	// SocketGroup is the group of the Unix socket, whose members get the operator role. SocketRead gives the viewer role
+	// to all other local users that can open the socket.
 	SocketGroup uint32
 	SocketRead  bool
-	// Limits of what callers may ask; the zero value is good.
+	// Limits restrict callers. The zero value selects the defaults.
 	Limits Limits
 	// FileIsMissing reports whether a path certainly does not exist on this node. If nil, plans check no files.
 	FileIsMissing func(path string) bool
 	// KeepBefore writes the state to a file on this node before a restore. If nil, the state is not kept.
 	KeepBefore func(*state.View) (file string, err error)
-	// Hosts are accepted as Host on TCP beside addresses, localhost and the node's name.
+	// Hosts are accepted in the Host header on TCP, in addition to IP addresses, localhost and the node's name.
 	Hosts []string
-	// Now is the cluster's time, by which the View's times are to be judged.
+	// Now is the cluster time. Compare the times in the View only with it.
 	Now    func() time.Time
 	Logger *slog.Logger
 }
 
-// Server answers the API. Make it with New; it answers at once, and watch streams
-// can resume from recent indexes while Run runs.
+// Server serves the API. Create it with New. It handles requests immediately, and watch streams can resume from recent
+// indexes while Run is running.
 type Server struct {
 	o        Options
 	log      *slog.Logger
 	handler  http.Handler
 	history  history
-	ending   chan struct{} // closed when Run ends: streams end
+	ending   chan struct{} // closed when Run returns, which ends all streams
 	counts   counters
 	hash     viewHash
 	checkups checkupCache
@@ -175,7 +173,7 @@ func (ss *sessions) enter() (leave func(), err error) {
 	ss.mu.Lock()
 	defer ss.mu.Unlock()
 	if ss.closed {
-		return nil, spec.Errorf(spec.CodeNoLeader, "this daemon is ending")
+		return nil, spec.Errorf(spec.CodeNoLeader, "supd is shutting down")
 	}
 	ss.open.Add(1)
 	return ss.open.Done, nil
@@ -194,7 +192,7 @@ type counters struct {
 	refusedConns, refusedForbidden, refusedRate, refusedStreams, refusedUnknown atomic.Int64
 }
 
-// New makes a Server.
+// New returns a Server.
 func New(o Options) *Server {
 	if o.TransportTo == nil {
 		plain := client.NewTransport(nil)
@@ -226,7 +224,7 @@ func New(o Options) *Server {
 	return s
 }
 
-// Handler answers every route.
+// Handler serves all routes.
 func (s *Server) Handler() http.Handler { return s.handler }
 
 // Run follows the store so that watch streams can begin at a recent index, and
@@ -245,17 +243,16 @@ func (s *Server) Run(ctx context.Context) error {
 	}
 }
 
-// refused makes an error of a rule that forbids something.
+// refused returns the error for a request that violates a rule.
 func refused(reason, format string, args ...any) *spec.Error {
 	e := spec.Errorf(spec.CodeRefused, format, args...)
 	e.Reason = reason
 	return e
 }
 
-// NewHTTPServer makes the http.Server for the listeners of h, the unix socket and TLS:
-// header limits and timeouts, also for the handshake, and ConnContext. Bodies are bounded
-// by the handlers; streams need WriteTimeout to be off, and set their own deadline for
-// each write.
+// NewHTTPServer returns the http.Server that serves h on the Unix socket and over TLS. It sets ConnContext, and limits
+// headers and handshakes. The handlers limit bodies. WriteTimeout is off for the sake of streams, which set their own
+// deadline for each write.
 func NewHTTPServer(h http.Handler) *http.Server {
 	return &http.Server{
 		Handler:           h,

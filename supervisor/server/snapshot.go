@@ -15,8 +15,8 @@ import (
 // maxRestoreBody bounds a request that restores a snapshot.
 const maxRestoreBody = 16 << 20
 
-// saveSnapshot answers with a snapshot file of this node's View; of the leader's, after
-// a barrier, with ?consistent=1.
+// saveSnapshot responds with a snapshot file of this node's View. With ?consistent=1 it uses the leader's View, after a
+// barrier.
 func (s *Server) saveSnapshot(w http.ResponseWriter, r *http.Request) error {
 	rd := s.reading()
 	if rd.View.Cluster.ID == "" {
@@ -34,12 +34,12 @@ func (s *Server) saveSnapshot(w http.ResponseWriter, r *http.Request) error {
 	setIndex(w, rd.View)
 	w.Header().Set("Content-Type", "application/octet-stream")
 	w.Header().Set("Content-Length", strconv.Itoa(b.Len()))
-	_, _ = w.Write(b.Bytes()) // a reader that is gone needs no answer
+	_, _ = w.Write(b.Bytes()) // fails only if the client has disconnected
 	return nil
 }
 
-// restoreSnapshot brings back what was wanted in a snapshot of this cluster. With
-// ?dryRun=1 it only says what would change.
+// restoreSnapshot restores the desired state from a snapshot of this cluster. With ?dryRun=1 it only reports what would
+// change.
 func (s *Server) restoreSnapshot(w http.ResponseWriter, r *http.Request) error {
 	var in client.RestoreRequest
 	if err := decode(r, &in); err != nil {
@@ -47,17 +47,17 @@ func (s *Server) restoreSnapshot(w http.ResponseWriter, r *http.Request) error {
 	}
 	v := s.o.Store.View()
 	if in.Confirm != v.Cluster.ID && !flag(r, "dryRun") {
-		return refused("NotConfirmed", "nothing is restored: the cluster's id is %s, and %q was given; see supctl cluster status", v.Cluster.ID, in.Confirm)
+		return refused("NotConfirmed", "cannot restore the snapshot: the cluster ID is %s, but the confirmation was %q. Nothing was changed. To check which cluster this is, run: supctl cluster status", v.Cluster.ID, in.Confirm)
 	}
 	old, meta, err := state.ReadFile(bytes.NewReader(in.File))
 	if err != nil {
-		return spec.Errorf(spec.CodeInvalid, "cannot restore: %v", err)
+		return spec.Errorf(spec.CodeInvalid, "cannot restore the snapshot: %v", err)
 	}
 	if least, commands, fields := v.Level(); least != state.OwnLevel() {
 		if commands == nil {
 			commands = fields
 		}
-		return refused(spec.ReasonNodeTooOld, "cannot restore while nodes of several versions are in the cluster: upgrade supd on node %s (supd %s) first", commands.Name, commands.Version)
+		return refused(spec.ReasonNodeTooOld, "cannot restore a snapshot while nodes run different versions. Upgrade node %s (supd %s) first", commands.Name, commands.Version)
 	}
 	cmd, err := state.NewRestore(old, newUID(), v.Cluster.Incarnation)
 	if err != nil {
@@ -66,18 +66,21 @@ func (s *Server) restoreSnapshot(w http.ResponseWriter, r *http.Request) error {
 	changes, missed, before := v.RestoreChanges(old), v.MissingAfterRestore(old), ""
 	if !flag(r, "dryRun") && s.o.KeepBefore != nil {
 		if before, err = s.o.KeepBefore(v); err != nil {
-			return refused("NotKept", "nothing is restored: node %s, which leads, cannot keep the state of before, so there would be no way back: %v; "+
-				"make room there, or have another node lead (supctl cluster transfer-leader)", s.o.Node, err)
+			return refused("NotKept", "cannot restore the snapshot: the leader, node %s, could not back up the current state (%v), so the restore could not be undone. Nothing was changed. "+
+				"Free disk space on that node, or transfer leadership: supctl cluster transfer-leader", s.o.Node, err)
 		}
 	}
 	after, res, err := s.propose(r, cmd)
 	if err != nil {
 		return err
 	}
-	s.log.Warn("a snapshot was restored", "snapshot", meta.Index, "of", meta.Time, "dryRun", flag(r, "dryRun"))
+	s.log.Warn("snapshot restored", "snapshot", meta.Index, "of", meta.Time, "dryRun", flag(r, "dryRun"))
 	done := client.Restored{
 		Index: meta.Index, Time: meta.Time, Incarnation: after.Cluster.Incarnation, Epoch: after.Cluster.Epoch, Changes: changes, Missed: missed,
-		Message: fmt.Sprintf("what was wanted at index %d is wanted again", meta.Index),
+		Message: fmt.Sprintf("restored the desired state as of index %d", meta.Index),
+	}
+	if flag(r, "dryRun") {
+		done.Message = fmt.Sprintf("would restore the desired state as of index %d", meta.Index)
 	}
 	if before != "" {
 		done.Before, done.BeforeNode = before, s.o.Node

@@ -34,7 +34,7 @@ func (s *Server) stats(w http.ResponseWriter, r *http.Request) error {
 	return writeJSON(w, http.StatusOK, out)
 }
 
-// measureNodes asks all nodes at once.
+// measureNodes queries all nodes concurrently.
 func (s *Server) measureNodes(ctx context.Context, rd explain.Reading) map[string]api.Measured {
 	ctx, cancel := context.WithTimeout(ctx, ownerTimeout)
 	defer cancel()
@@ -56,13 +56,13 @@ func (s *Server) measureNodes(ctx context.Context, rd explain.Reading) map[strin
 	return out
 }
 
-// measureNode does not wait for a node that the leader misses. Without a leader, every node is tried.
+// measureNode skips a node that is not responding to the leader. Without a leader, every node is tried.
 func (s *Server) measureNode(ctx context.Context, rd explain.Reading, n *state.Node) (api.Measured, error) {
 	if n.Name == s.o.Node {
 		return s.o.Meter.Measure(ctx), nil
 	}
 	if rd.Known.View() == nil && explain.NodeState(n, rd.Known) != spec.NodeReady {
-		return api.Measured{}, fmt.Errorf("node %s does not answer the leader", n.Name)
+		return api.Measured{}, fmt.Errorf("node %s is not responding to the leader", n.Name)
 	}
 	c, err := s.nodeClient(n.Name)
 	if err != nil {
@@ -73,9 +73,9 @@ func (s *Server) measureNode(ctx context.Context, rd explain.Reading, n *state.N
 	case err == nil:
 		return m, nil
 	case spec.CodeOf(err) == spec.CodeNotFound:
-		return m, fmt.Errorf("the supd of node %s is too old to measure: upgrade it", n.Name)
+		return m, fmt.Errorf("supd on node %s is too old to report resource usage and must be upgraded", n.Name)
 	}
-	return m, fmt.Errorf("node %s does not answer: %w", n.Name, err)
+	return m, fmt.Errorf("node %s is not responding: %w", n.Name, err)
 }
 
 func (s *Server) nodeStats(w http.ResponseWriter, r *http.Request) error {

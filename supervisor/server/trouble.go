@@ -10,23 +10,23 @@ import (
 	"supd/supervisor/spec"
 )
 
-// nodeTrouble answers with what keeps this node from doing its part.
+// nodeTrouble responds with any fault that keeps this node from taking part in replication.
 func (s *Server) nodeTrouble(w http.ResponseWriter, _ *http.Request) error {
 	return writeJSON(w, http.StatusOK, s.ownTrouble())
 }
 
-// ownTrouble joins this node's trouble and warning, and says whether it can vote.
+// ownTrouble combines this node's fault and warning, and reports whether it can vote.
 func (s *Server) ownTrouble() api.Trouble {
 	rs := s.o.Cluster.Status()
 	votes := !rs.NoVote
 	out := api.Trouble{Trouble: rs.Trouble + rs.Warning, Votes: &votes, Rejoin: &rs.Rejoin}
 	if rs.Trouble != "" && rs.Warning != "" {
-		out.Trouble = rs.Trouble + "; " + rs.Warning
+		out.Trouble = rs.Trouble + ". Also, " + rs.Warning
 	}
 	return out
 }
 
-// trouble asks a node what keeps it from doing its part.
+// trouble fetches a node's fault report.
 func (s *Server) trouble(ctx context.Context, node string) (api.Trouble, error) {
 	if node == s.o.Node {
 		return s.ownTrouble(), nil
@@ -38,7 +38,7 @@ func (s *Server) trouble(ctx context.Context, node string) (api.Trouble, error) 
 	return c.NodeTrouble(ctx)
 }
 
-// askTroubles asks nodes what troubles them, all at once.
+// askTroubles fetches the fault reports of nodes concurrently.
 func askTroubles(s *Server, r *http.Request, objects []object) {
 	ctx, cancel := context.WithTimeout(r.Context(), ownerTimeout)
 	defer cancel()
@@ -56,7 +56,7 @@ func askTroubles(s *Server, r *http.Request, objects []object) {
 		}
 		wg.Go(func() {
 			if !n.Status.Alive && n.Status.State != spec.NodeUnknown {
-				n.Status.TroubleReason = "Node" + n.Status.State + ": it does not answer the leader"
+				n.Status.TroubleReason = "Node" + n.Status.State + ": the node is not responding to the leader"
 				objects[i].value = n
 				return
 			}
@@ -75,7 +75,7 @@ func askTroubles(s *Server, r *http.Request, objects []object) {
 // votesTimeout is short, so that an unreachable node hardly delays a list.
 const votesTimeout = 300 * time.Millisecond
 
-// askVotes fills in the trouble of the voters that answer that they cannot vote.
+// askVotes fills in the fault of each voter that reports that it cannot vote.
 func askVotes(s *Server, r *http.Request, objects []object) {
 	ctx, cancel := context.WithTimeout(r.Context(), votesTimeout)
 	defer cancel()
@@ -95,11 +95,11 @@ func askVotes(s *Server, r *http.Request, objects []object) {
 	}
 }
 
-// noLeaderBecause is noLeader with this node's own trouble added, such as a log that cannot be written.
+// noLeaderBecause is noLeader with this node's own fault added, such as a log that cannot be written.
 func (s *Server) noLeaderBecause(what string) error {
 	err := noLeader(what)
 	if t := s.o.Cluster.Status().Trouble; t != "" {
-		err.Message += "; node " + s.o.Node + " is in trouble, so ask another (--addr): " + t
+		err.Message += ". Try another node with --addr, because node " + s.o.Node + " has a problem: " + t
 	}
 	return err
 }

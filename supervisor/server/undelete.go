@@ -17,7 +17,7 @@ func keepDefinition(v *state.View, kind, ns, name string) state.Keeping {
 	return state.Keeping{Keep: spec.Duration(state.DefinitionKeep), Bytes: v.SizeOf(kind, ns, name)}
 }
 
-// noteUndo adds to a write's answer the command that undoes it, and until when that works.
+// noteUndo adds to a write's response the command that undoes it, and the deadline for doing so.
 func noteUndo(w http.ResponseWriter, command string, until time.Time) {
 	w.Header().Set(api.HeaderUndo, headerValue(command))
 	w.Header().Set(api.HeaderUndoUntil, explain.FormatTime(until))
@@ -40,7 +40,7 @@ func (s *Server) deleteObject(w http.ResponseWriter, r *http.Request, cmd state.
 	return answer(w, res, nil)
 }
 
-// listDeleted lists the deleted definitions of a namespace that can be brought back, the last first.
+// listDeleted lists the deleted definitions of a namespace that can be restored, most recent first.
 func (s *Server) listDeleted(w http.ResponseWriter, r *http.Request) error {
 	v, now := s.o.Store.View(), s.o.Now()
 	items := []api.Deleted{}
@@ -52,7 +52,7 @@ func (s *Server) listDeleted(w http.ResponseWriter, r *http.Request) error {
 	return writeJSON(w, http.StatusOK, spec.List[api.Deleted]{APIVersion: spec.APIVersion, Kind: "DeletedList", Items: items})
 }
 
-// undelete brings a deleted definition back.
+// undelete restores a deleted definition.
 func (s *Server) undelete(w http.ResponseWriter, r *http.Request) error {
 	var in api.UndeleteRequest
 	if err := decode(r, &in); err != nil {
@@ -61,7 +61,7 @@ func (s *Server) undelete(w http.ResponseWriter, r *http.Request) error {
 	ns := r.PathValue("ns")
 	kind := cmp.Or(in.Kind, spec.KindStatefulSet)
 	if !slices.Contains([]string{spec.KindStatefulSet, spec.KindService, spec.KindProgram}, kind) {
-		return spec.Errorf(spec.CodeInvalid, "cannot undelete a %s: want a %s, %s or %s", kind, spec.KindStatefulSet, spec.KindService, spec.KindProgram)
+		return spec.Errorf(spec.CodeInvalid, "cannot undelete an object of kind %s: expected %s, %s or %s", kind, spec.KindStatefulSet, spec.KindService, spec.KindProgram)
 	}
 	cmd := &state.Undelete{Kind: kind, Namespace: ns, Name: in.Name, UID: in.UID}
 	v, res, err := s.propose(r, cmd)

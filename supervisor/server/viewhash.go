@@ -9,12 +9,12 @@ import (
 	"supd/supervisor/spec"
 )
 
-// viewHash caches the hash of the View last asked for, which costs as much as a snapshot. Callers wait while it is
+// viewHash caches the hash of the last requested View, which costs as much as a snapshot. Callers wait while it is
 // computed.
 type viewHash struct {
-	mu    sync.Mutex // guards what follows; held while a hash is made
+	mu    sync.Mutex // guards what follows, and is held while a hash is computed
 	index uint64     // identifies the View, which need not be kept
-	hash  string     // "": none was made
+	hash  string     // empty until the first hash is computed
 	made  int        // how many hashes were computed, for tests
 }
 

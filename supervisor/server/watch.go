@@ -19,10 +19,10 @@ import (
 // historySize is how many recent Views are kept for streams that resume.
 const historySize = 256
 
-// history keeps recent Views; they share most of what they hold.
+// history keeps recent Views, which share most of their data.
 type history struct {
 	mu    sync.Mutex
-	views []*state.View // guarded by mu; oldest first
+	views []*state.View // oldest first, guarded by mu
 }
 
 func (h *history) add(v *state.View) {
@@ -58,15 +58,15 @@ const (
 	watchBookmark = 10 * time.Second
 )
 
-// stream is one watch stream. It remembers what its reader has received and sends the difference to the newest View. So
-// a slow reader skips states in between; a reader that reads nothing is dropped.
+// stream is one watch stream. It remembers what its reader has received and sends the difference to the newest View. A
+// slow reader therefore skips intermediate states, and a reader that stops reading is dropped.
 type stream struct {
 	k     kind
 	f     filter
 	w     http.ResponseWriter
 	rc    *http.ResponseController
 	known map[string][]byte
-	old   bool // the last bookmark said that the View may be out of date
+	old   bool // the last bookmark reported that the View may be out of date
 }
 
 func (s *Server) watch(w http.ResponseWriter, r *http.Request, k kind, f filter) error {
@@ -102,12 +102,12 @@ func (s *Server) watch(w http.ResponseWriter, r *http.Request, k kind, f filter)
 	return nil
 }
 
-// waitIndex refuses a stream that asks for what is not there yet: this node lags
-// behind the one that the index is from, or the index is made up.
+// waitIndex rejects a stream that starts at an index this node has not reached. Either this node lags behind the node
+// that returned the index, or the index is invalid.
 func (s *Server) waitIndex(r *http.Request, after uint64) error {
 	s.catchUp(r.Context(), strconv.FormatUint(after, 10))
 	if now := s.o.Store.View().Index; now < after {
-		return spec.Errorf(spec.CodeConflict, "cannot watch after index %d: this node is at %d; read again and watch from there", after, now)
+		return spec.Errorf(spec.CodeConflict, "cannot watch from index %d: this node has only reached index %d. List the objects again and watch from the returned index", after, now)
 	}
 	return nil
 }
@@ -119,7 +119,7 @@ func indexOf(r *http.Request, name string) (uint64, error) {
 	}
 	n, err := strconv.ParseUint(a, 10, 64)
 	if err != nil {
-		return 0, spec.Errorf(spec.CodeInvalid, "cannot read %s=%q: want an index", name, a)
+		return 0, spec.Errorf(spec.CodeInvalid, "invalid value %q for %s: expected a log index", a, name)
 	}
 	return n, nil
 }
@@ -148,8 +148,8 @@ func (s *Server) begin(st *stream, rd explain.Reading, after uint64) error {
 	return st.sendChanges(rd)
 }
 
-// restAfter spaces a stream's updates. Each looks at all that it watches, so without a rest a change of all members
-// would cost the square of their number.
+// restAfter returns the delay between a stream's updates. Each update scans all watched objects, so without a delay a
+// change to all members would take quadratic time.
 func restAfter(took time.Duration, members int) time.Duration {
 	return min(20*took, 200*time.Microsecond*time.Duration(members), time.Second)
 }
@@ -220,7 +220,7 @@ func (st *stream) markEventsKnown(rd explain.Reading, after uint64) bool {
 	return len(st.known) > 0
 }
 
-// sendChanges sends what differs from what the reader knows.
+// sendChanges sends the objects that differ from what the reader has received.
 func (st *stream) sendChanges(rd explain.Reading) error {
 	seen := map[string]bool{}
 	for _, o := range st.k.find(rd, st.f) {
@@ -247,7 +247,7 @@ func (st *stream) sendChanges(rd explain.Reading) error {
 		if seen[key] {
 			continue
 		}
-		if st.k.resource != api.Events { // old events are forgotten, not deleted
+		if st.k.resource != api.Events { // old events expire without a DELETED event
 			if err := st.send(api.WatchEvent{Type: api.WatchDeleted, Index: rd.View.Index, Object: st.known[key]}); err != nil {
 				return err
 			}
@@ -257,7 +257,7 @@ func (st *stream) sendChanges(rd explain.Reading) error {
 	return st.rc.Flush()
 }
 
-// bookmark sends a sign of life, which also says whether the View may be out of date.
+// bookmark sends a keepalive, which also reports whether the View may be out of date.
 func (st *stream) bookmark(rd explain.Reading) error {
 	old := rd.Known.View()
 	st.old = old != nil
@@ -269,7 +269,7 @@ func (st *stream) send(ev api.WatchEvent) error {
 	if err != nil {
 		return err
 	}
-	// Writers of tests may have no deadlines; then there is none.
+	// Test recorders may not support deadlines, which is harmless.
 	_ = st.rc.SetWriteDeadline(time.Now().Add(writeDeadline))
 	_, err = st.w.Write(append(b, '\n'))
 	return err

@@ -27,12 +27,12 @@ func workerMay(c Caller, rt Route) bool {
 	case rt.Access == NodeOnly:
 		return slices.Contains(workerRoutes, strings.TrimPrefix(rt.Pattern, internalPath))
 	case strings.HasSuffix(rt.Pattern, "/logs"):
-		return c.peer == "" // asked on the worker, which gets no logs from other nodes
+		return c.peer == "" // only local requests, because a worker gets no logs from other nodes
 	}
 	return rt.Access == Read
 }
 
-// onHost adds the host to the name of a local user, unless it is there: "unix:root@n1".
+// onHost appends the host to the name of a local user, unless it is already present: "unix:root@n1".
 func onHost(who, node string) string {
 	return strings.TrimSuffix(who, "@"+node) + "@" + node
 }

@@ -19,7 +19,7 @@ import (
 	"supd/supervisor/spec"
 )
 
-// newUID makes a random UUID (version 4).
+// newUID returns a random UUID (version 4).
 func newUID() string {
 	var b [16]byte
 	_, _ = rand.Read(b[:]) // crypto/rand.Read never fails
@@ -53,10 +53,10 @@ func decodeText(b []byte, out any, rule func(*json.Decoder)) error {
 	d := json.NewDecoder(bytes.NewReader(b))
 	rule(d)
 	if err := d.Decode(out); err != nil {
-		return spec.Errorf(spec.CodeInvalid, "cannot read the request: %v", err)
+		return spec.Errorf(spec.CodeInvalid, "invalid request body: %v", err)
 	}
 	if _, err := d.Token(); !errors.Is(err, io.EOF) {
-		return spec.Errorf(spec.CodeInvalid, "cannot read the request: something follows the object")
+		return spec.Errorf(spec.CodeInvalid, "invalid request body: unexpected data after the JSON object")
 	}
 	return nil
 }
@@ -69,8 +69,7 @@ func decodeOptional(r *http.Request, out any) error {
 	return decode(r, out)
 }
 
-// ifVersion reads If-Match: a resourceVersion, with or without quotes; "*" asks
-// for nothing in particular.
+// ifVersion parses If-Match as a resourceVersion, with or without quotes. "*" sets no condition.
 func ifVersion(r *http.Request) (uint64, error) {
 	h := strings.TrimSpace(r.Header.Get("If-Match"))
 	if h == "" || h == "*" {
@@ -78,7 +77,7 @@ func ifVersion(r *http.Request) (uint64, error) {
 	}
 	n, err := strconv.ParseUint(strings.Trim(h, `"`), 10, 64)
 	if err != nil || n == 0 {
-		return 0, spec.Errorf(spec.CodeInvalid, "cannot read If-Match %q: want a resourceVersion", h)
+		return 0, spec.Errorf(spec.CodeInvalid, "invalid If-Match header %q: expected a resourceVersion", h)
 	}
 	return n, nil
 }
@@ -89,10 +88,10 @@ const maxReason = 500
 func (s *Server) entry(r *http.Request, cmd state.Command) (state.Entry, error) {
 	why := r.URL.Query().Get("reason")
 	if len(why) > maxReason {
-		return state.Entry{}, spec.Errorf(spec.CodeInvalid, "the reason has %d characters, %d are allowed", len(why), maxReason)
+		return state.Entry{}, spec.Errorf(spec.CodeInvalid, "the reason is too long (%d characters, maximum %d)", len(why), maxReason)
 	}
 	if holdsToken(why) {
-		return state.Entry{}, spec.Errorf(spec.CodeInvalid, "the reason holds a token, and would be shown to all who may read events")
+		return state.Entry{}, spec.Errorf(spec.CodeInvalid, "the reason must not contain a token, because anyone who can read events would see it")
 	}
 	return state.Entry{At: s.o.Now().UTC(), Who: who(r), Why: why, Cmd: cmd}, nil
 }
@@ -148,20 +147,19 @@ func checkName(r *http.Request, m *spec.Meta) error {
 	m.Name = cmp.Or(m.Name, name)
 	m.Namespace = cmp.Or(m.Namespace, ns)
 	if m.Name != name || m.Namespace != ns {
-		return spec.Errorf(spec.CodeInvalid, "the object is %s/%s, the path says %s/%s", m.Namespace, m.Name, ns, name)
+		return spec.Errorf(spec.CodeInvalid, "the object in the request body (%s/%s) does not match the request path (%s/%s)", m.Namespace, m.Name, ns, name)
 	}
 	return nil
 }
 
 func checkKind(apiVersion, kind, want string) error {
 	if apiVersion != "" && apiVersion != spec.APIVersion || kind != "" && kind != want {
-		return spec.Errorf(spec.CodeInvalid, "want a %s of %s, not a %s of %s; supctl converts other forms", want, spec.APIVersion, kind, apiVersion)
+		return spec.Errorf(spec.CodeInvalid, "expected kind %s and apiVersion %s, got kind %q and apiVersion %q. Use supctl to convert other formats", want, spec.APIVersion, kind, apiVersion)
 	}
 	return nil
 }
 
-// refuseProblems makes one error of what is wrong with a definition, and puts the
-// warnings into the answer's header.
+// refuseProblems combines the errors in a definition into one error, and adds its warnings to the response header.
 func refuseProblems(w headed, what string, problems []spec.Problem) error {
 	var wrong []string
 	for _, p := range problems {
@@ -174,15 +172,15 @@ func refuseProblems(w headed, what string, problems []spec.Problem) error {
 	if len(wrong) == 0 {
 		return nil
 	}
-	e := spec.Errorf(spec.CodeInvalid, "the definition of %s is wrong: %s", what, strings.Join(wrong, "; "))
+	e := spec.Errorf(spec.CodeInvalid, "invalid definition of %s: %s", what, strings.Join(wrong, "; "))
 	e.Reason, e.Details = spec.ReasonInvalidDefinition, wrong
 	return e
 }
 
-// headed is what takes warnings: an answer, or one object of it.
+// headed receives warnings. It is a response, or one object in a response.
 type headed interface{ Header() http.Header }
 
-// warn adds warnings to the answer's header.
+// warn adds warnings to the response header.
 func warn(w headed, warnings ...string) {
 	for _, text := range warnings {
 		w.Header().Add(api.HeaderWarning, headerValue(text))
@@ -222,11 +220,11 @@ func (s *Server) deleteProgram(w http.ResponseWriter, r *http.Request) error {
 // warnFrozen warns that a write is accepted but not carried out, because the cluster is frozen.
 func warnFrozen(w headed, v *state.View, cmd state.Command) {
 	if _, brake := cmd.(*state.SetFrozen); v.Cluster.Frozen != nil && !brake {
-		warn(w, "it is accepted, and nothing is carried out: the cluster is frozen "+v.Cluster.Frozen.Sentence()+"; supctl cluster unfreeze lets it go on")
+		warn(w, "the change was accepted, but the cluster has been frozen "+v.Cluster.Frozen.Sentence()+". No members are started, stopped or moved until you run: supctl cluster unfreeze")
 	}
 }
 
-// proposeAndAnswer proposes a command whose answer is only what it did.
+// proposeAndAnswer proposes a command and responds with only its result.
 func (s *Server) proposeAndAnswer(w http.ResponseWriter, r *http.Request, cmd state.Command) error {
 	v, res, err := s.propose(r, cmd)
 	if err != nil {

@@ -35,7 +35,7 @@ func (s *Server) unfreeze(w http.ResponseWriter, r *http.Request) error {
 	return s.proposeAndAnswer(w, r, &state.SetFrozen{})
 }
 
-// transferLeader hands leadership over and answers with the new leader. The log only records the request.
+// transferLeader transfers leadership and responds with the new leader. The log only records the request.
 func (s *Server) transferLeader(w http.ResponseWriter, r *http.Request) error {
 	var in api.TransferRequest
 	if err := decodeOptional(r, &in); err != nil {
@@ -43,15 +43,15 @@ func (s *Server) transferLeader(w http.ResponseWriter, r *http.Request) error {
 	}
 	rs := s.o.Cluster.Status()
 	if in.Node != "" && s.o.Store.View().Node(in.Node) == nil {
-		return &spec.Error{Code: spec.CodeNotFound, Reason: spec.ReasonNotFound, Message: "there is no node " + in.Node}
+		return &spec.Error{Code: spec.CodeNotFound, Reason: spec.ReasonNotFound, Message: "node " + in.Node + " not found"}
 	}
 	if in.Node != "" && !slices.Contains(rs.Voters, in.Node) {
-		return refused("NoVoter", "cannot make node %s the leader: it is no voter (voters: %s)", in.Node, strings.Join(rs.Voters, ", "))
+		return refused("NoVoter", "cannot transfer leadership to node %s: it is not a voter (voters: %s)", in.Node, strings.Join(rs.Voters, ", "))
 	}
 	out := api.Transferred{From: s.o.Node, Leader: s.o.Node}
 	if in.Node != s.o.Node && !flag(r, "dryRun") {
 		if _, _, err := s.propose(r, &state.NoteTransfer{From: s.o.Node, To: in.Node}); err != nil && asError(err).Reason != spec.ReasonNodeTooOld {
-			return err // but a cluster with an older node goes on without the event
+			return err // a cluster with an older node continues without the event
 		}
 		leader, err := s.o.Cluster.Transfer(r.Context(), in.Node)
 		if err != nil {

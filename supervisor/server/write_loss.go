@@ -8,7 +8,7 @@ import (
 	"supd/supervisor/spec"
 )
 
-// forgetNode gives a machine up. The request must confirm its name.
+// forgetNode removes a node whose host is permanently gone. The request must confirm its name.
 func (s *Server) forgetNode(w http.ResponseWriter, r *http.Request) error {
 	var in api.ConfirmRequest
 	if err := decodeOptional(r, &in); err != nil {
@@ -18,10 +18,10 @@ func (s *Server) forgetNode(w http.ResponseWriter, r *http.Request) error {
 	v := s.o.Store.View()
 	n := v.Node(name)
 	if n == nil {
-		return spec.Errorf(spec.CodeNotFound, "there is no node %s", name)
+		return spec.Errorf(spec.CodeNotFound, "node %s not found", name)
 	}
 	if in.Confirm != name {
-		return refused("NotConfirmed", "cannot forget node %s: it has to be confirmed that its machine is dead or never comes back connected; confirm with its name (--confirm %s)", name, name)
+		return refused("NotConfirmed", "cannot forget node %s without confirmation. Make sure that its host is dead or will never reconnect, then add --confirm %s", name, name)
 	}
 	cmd := &state.ForgetNode{Name: name, ID: n.ID, IfGeneration: n.Generation, Keep: spec.Duration(state.ForgetKeep)}
 	v, res, err := s.propose(r, cmd)
@@ -34,12 +34,12 @@ func (s *Server) forgetNode(w http.ResponseWriter, r *http.Request) error {
 	return answer(w, res, nil)
 }
 
-// unforgetNode takes a forgotten node back, by its name or id.
+// unforgetNode restores a forgotten node, by name or ID.
 func (s *Server) unforgetNode(w http.ResponseWriter, r *http.Request) error {
 	return s.proposeAndAnswer(w, r, &state.UnforgetNode{Node: r.PathValue("name")})
 }
 
-// abandonVolume gives up a directory that is unreachable or missing on its node. The request must confirm its name.
+// abandonVolume abandons a volume that is unreachable or missing on its node. The request must confirm its name.
 func (s *Server) abandonVolume(w http.ResponseWriter, r *http.Request) error {
 	var in api.ConfirmRequest
 	if err := decodeOptional(r, &in); err != nil {
@@ -53,10 +53,10 @@ func (s *Server) abandonVolume(w http.ResponseWriter, r *http.Request) error {
 	view := s.o.Store.View()
 	old := view.Volume(ns, name)
 	if old == nil {
-		return spec.Errorf(spec.CodeNotFound, "there is no volume %s in namespace %s", name, ns)
+		return spec.Errorf(spec.CodeNotFound, "volume %s not found in namespace %s", name, ns)
 	}
 	if in.Confirm != name {
-		return refused("NotConfirmed", "cannot abandon volume %s: it has to be confirmed that its member does not run any more and that its data may stay behind; confirm with its name (--confirm %s)", name, name)
+		return refused("NotConfirmed", "cannot abandon volume %s without confirmation. Make sure that its member is no longer running and that its data can be left behind, then add --confirm %s", name, name)
 	}
 	n := view.Node(old.Node)
 	missing := n != nil && n.State != spec.NodeLost && old.Reason == spec.ReasonVolumeMissing
@@ -67,7 +67,7 @@ func (s *Server) abandonVolume(w http.ResponseWriter, r *http.Request) error {
 		}
 	}
 	landing := s.readingFor(r).Landing(old, abandon)
-	if !missing && (version == 0 || version == old.Index) { // else it is going to be refused
+	if !missing && (version == 0 || version == old.Index) { // otherwise the command will be rejected
 		if err := s.abandonSiblings(w, r, view, old); err != nil {
 			return err
 		}
@@ -83,21 +83,21 @@ func (s *Server) abandonVolume(w http.ResponseWriter, r *http.Request) error {
 	return answerVolume(w, v, res, ns, name)
 }
 
-// abandonSiblings gives up the ordinal's other volumes on a lost node, ahead of the named one. With one left there the
-// member would keep waiting for the node, and on its return start with an empty directory beside an old one.
+// abandonSiblings abandons the member's other volumes on a lost node, before the named one. If one remained, the member
+// would keep waiting for the node, and on its return would start with an empty directory beside an old one.
 func (s *Server) abandonSiblings(w http.ResponseWriter, r *http.Request, view *state.View, named *state.Volume) error {
 	if n := view.Node(named.Node); n != nil && n.State != spec.NodeLost || named.GivenUp() {
-		return nil // that is refused, or done
+		return nil // the command will be rejected, or has no effect
 	}
 	for _, vol := range siblingVolumes(view, named) {
 		if _, _, err := s.propose(r, &state.AbandonVolume{Namespace: vol.Namespace, Name: vol.Name()}); err != nil {
 			return err
 		}
-		verb := "is"
+		verb := "was"
 		if flag(r, "dryRun") {
 			verb = "would be"
 		}
-		warn(w, "the directories of "+vol.Member()+" go together: volume "+vol.Name()+" "+verb+" abandoned too")
+		warn(w, "volume "+vol.Name()+" "+verb+" abandoned too, because the volumes of member "+vol.Member()+" must stay together")
 	}
 	return nil
 }

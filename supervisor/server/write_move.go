@@ -18,7 +18,7 @@ func (s *Server) confirmMove(w http.ResponseWriter, r *http.Request) error {
 	name, v := r.PathValue("name"), s.o.Store.View()
 	n := v.Node(name)
 	if n == nil {
-		return spec.Errorf(spec.CodeNotFound, "there is no node %s", name)
+		return spec.Errorf(spec.CodeNotFound, "node %s not found", name)
 	}
 	var other *api.Move
 	for _, claim := range s.o.Control.Claims() {
@@ -34,9 +34,9 @@ func (s *Server) confirmMove(w http.ResponseWriter, r *http.Request) error {
 	case isAt(n.API, in.To):
 		return answer(w, state.Result{Index: v.Index}, nil)
 	case other != nil:
-		return refused("NotConfirmed", "cannot confirm the move without the right address: %s", other.Advice())
+		return refused("NotConfirmed", "cannot confirm the move without the correct new address: %s", other.Advice())
 	}
-	return refused("NoMove", "node %s is at %s, and no machine at another address is waiting to take its place. Start supd on the moved host, then run: supctl status", name, n.API)
+	return refused("NoMove", "there is no move to confirm: node %s is at %s, and no host at another address is waiting to replace it. Start supd on the moved host, then run: supctl status", name, n.API)
 }
 
 // isAt reports whether addr names the address of an API, with or without its port.

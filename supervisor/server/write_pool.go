@@ -31,7 +31,7 @@ func (s *Server) removeAddressPool(w http.ResponseWriter, r *http.Request) error
 	return s.proposeAndAnswer(w, r, &state.SetAddressPool{})
 }
 
-// inOwnNetwork refuses a range outside this host's networks. No neighbour would ask the hosts for its addresses.
+// inOwnNetwork rejects a range outside this host's networks, because neighbors would not look for its addresses on the link.
 func (s *Server) inOwnNetwork(pool spec.AddressPool) error {
 	addrs, err := net.InterfaceAddrs()
 	if err != nil {
@@ -46,7 +46,7 @@ func (s *Server) inOwnNetwork(pool spec.AddressPool) error {
 	for text := range strings.FieldsSeq(pool.String()) {
 		r := netip.MustParsePrefix(text)
 		if !slices.ContainsFunc(networks, func(n netip.Prefix) bool { return n.Contains(r.Addr()) && n.Bits() <= r.Bits() }) {
-			return fmt.Errorf("%s is in none of the networks of node %s %v: name an unused part of one that all hosts share", r, s.o.Node, networks)
+			return fmt.Errorf("%s is outside the networks of node %s %v. Specify an unused range in a network that all hosts share", r, s.o.Node, networks)
 		}
 	}
 	return nil

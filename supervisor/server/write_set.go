@@ -15,8 +15,8 @@ import (
 	"supd/supervisor/spec"
 )
 
-// checkSet checks the definition of a set and makes the command that stores it:
-// defaults, validation, Programs, templates tried for every ordinal.
+// checkSet builds the command that stores a set. It applies defaults, validates the definition, resolves Programs and
+// evaluates the templates for every ordinal.
 func (s *Server) checkSet(w headed, r *http.Request, v *state.View, p *put, programs func(string) *spec.ProgramSpec) (*state.PutSet, error) {
 	in := *p.StatefulSet
 	if err := checkKind(in.APIVersion, in.Kind, spec.KindStatefulSet); err != nil {
@@ -55,8 +55,8 @@ func storedPrograms(v *state.View, ns string) func(string) *spec.ProgramSpec {
 	}
 }
 
-// PrepareSet puts a definition into the form that the log keeps, in place, and
-// returns its template and all that is wrong with it. It is pure.
+// PrepareSet converts a definition, in place, to the form that the log stores. It returns the template and all errors
+// and warnings. It has no other side effects.
 func PrepareSet(v *state.View, in *spec.StatefulSet, programs func(string) *spec.ProgramSpec) (spec.Template, []spec.Problem) {
 	return prepareSetOf(policy.Admin, template.NewChecker(0), v, in, programs)
 }
@@ -70,10 +70,10 @@ func prepareSetOf(by policy.Author, checker *template.Checker, v *state.View, in
 	in.Spec.Network.Mode = policy.NetworkMode(v, in, by)
 	problems := spec.Validate(in)
 	if in.Spec.Network.Mode == spec.NetworkMember && (v.Cluster.Plan == "" || v.Cluster.Plan == "none") {
-		problems = append(problems, spec.Problem{Path: "spec.network.mode", Message: "this cluster has no address plan; only mode Node can be used (supctl cluster address-pool gives it one)"})
+		problems = append(problems, spec.Problem{Path: "spec.network.mode", Message: "this cluster has no address plan, so only mode Node is available. To give members their own addresses, run: supctl cluster address-pool RANGE"})
 	}
 	if in.Spec.Network.Mode == spec.NetworkPool && v.Cluster.Pool.IPv4 == "" {
-		problems = append(problems, spec.Problem{Path: "spec.network.mode", Message: "this cluster has no address pool: supctl cluster address-pool RANGE gives it one"})
+		problems = append(problems, spec.Problem{Path: "spec.network.mode", Message: "this cluster has no address pool. To create one, run: supctl cluster address-pool RANGE"})
 	}
 	if hasErrors(problems) {
 		return spec.Template{}, problems
@@ -93,7 +93,7 @@ func prepareSetOf(by policy.Author, checker *template.Checker, v *state.View, in
 	return tpl, append(problems, missingLabels(v, in.Spec.Placement.NodeSelector, tpl)...)
 }
 
-// keepSecretPaths lets a set that the first release made go on naming its Secrets without their namespace.
+// keepSecretPaths lets a set created by the first release continue to name its Secrets without their namespace.
 func keepSecretPaths(v *state.View, in *spec.StatefulSet) {
 	if old := v.Set(in.Metadata.Namespace, in.Metadata.Name); old != nil {
 		in.Spec.KeepSecretPaths(in.Metadata.Namespace, &old.Spec)
@@ -106,7 +106,7 @@ func missingLabels(v *state.View, selector map[string]string, t spec.Template) (
 		for n := range v.Nodes() {
 			if _, ok := n.Labels[label]; !ok && v.UnmatchedLabel(selector, n) == "" {
 				out = append(out, spec.Problem{Path: "spec.processes", Warning: true, Message: fmt.Sprintf(
-					"a template names node.labels.%s, which node %s has not: no member would start there; lookup(node.labels, %q, \"\") does without", label, n.Name, label)})
+					"a template uses node.labels.%s, but node %s does not have that label, so members cannot start there. To make the label optional, use lookup(node.labels, %q, \"\")", label, n.Name, label)})
 				break
 			}
 		}
@@ -128,7 +128,7 @@ func acceptUnhealthy(r *http.Request) []string {
 	return out
 }
 
-// silentMembers are those whose node has not answered within the last second.
+// silentMembers returns the members whose node has sent no heartbeat within the last second.
 func (s *Server) silentMembers(v *state.View, ns, set string) []string {
 	var out []string
 	for _, m := range v.SetMembers(ns, set) {
@@ -146,7 +146,7 @@ func (s *Server) scaleSet(w http.ResponseWriter, r *http.Request) error {
 	}
 	ns, name := r.PathValue("ns"), r.PathValue("name")
 	if in.Replicas == nil {
-		return spec.Errorf(spec.CodeInvalid, "cannot scale statefulset %s: replicas is needed", name)
+		return spec.Errorf(spec.CodeInvalid, "cannot scale statefulset %s: replicas is required", name)
 	}
 	version, err := ifVersion(r)
 	if err != nil {
@@ -178,7 +178,7 @@ func (s *Server) scaleSet(w http.ResponseWriter, r *http.Request) error {
 
 // answerSet responds with the set as it is in the View after a write.
 func (s *Server) answerSet(w http.ResponseWriter, r *http.Request, v *state.View, res state.Result, ns, name string) error {
-	o, _ := oneSet(s.readingOf(v), ns, name) // without a value if the set is gone by now
+	o, _ := oneSet(s.readingOf(v), ns, name) // has no value if the set no longer exists
 	if old := s.o.Store.View().Set(ns, name); old != nil && flag(r, "dryRun") {
 		o.value = withVersion(o.value, old.Meta.ResourceVersion)
 	}
@@ -266,7 +266,7 @@ func (s *Server) restart(w http.ResponseWriter, r *http.Request, cmd *state.Rest
 func (s *Server) refuseIfMatch(r *http.Request) error {
 	v, err := ifVersion(r)
 	if err == nil && v != 0 {
-		return spec.Errorf(spec.CodeInvalid, "a condition (If-Match, --if-version) is not supported for this")
+		return spec.Errorf(spec.CodeInvalid, "this operation does not support a version condition (If-Match or --if-version)")
 	}
 	return err
 }
@@ -307,7 +307,7 @@ func (s *Server) restartMember(w http.ResponseWriter, r *http.Request) error {
 	return s.restart(w, r, &state.Restart{Namespace: ns, Set: set, Ordinals: []int{ordinal}})
 }
 
-// previewSet answers what putting a definition would cause.
+// previewSet responds with what applying a definition would cause.
 func (s *Server) previewSet(w http.ResponseWriter, r *http.Request) error {
 	var in api.PreviewRequest
 	checker, err := decodeDefinitions(r, &in)
@@ -373,7 +373,7 @@ func withPrograms(v *state.View, ns string, given []*spec.Program) func(string) 
 	}
 }
 
-// warnData adds to the answer what a change of a set does to its directories and its lists of peers.
+// warnData warns about the effects of a change on a set's directories and peer lists.
 func (s *Server) warnData(w headed, before, after *state.View, ns, set string) {
 	warn(w, explain.SizeWarnings(before, after, ns, set)...)
 	warn(w, explain.DataWarnings(before, after, ns, set, s.o.Now().Add(s.o.TrashKeep))...)

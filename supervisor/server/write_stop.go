@@ -64,17 +64,17 @@ func warnStopped(w headed, v *state.View, ns, name string) {
 		return
 	}
 	if v.RepairsDespiteStop(set) {
-		warn(w, "a stop of statefulset "+name+" is pending and begins when all members agree; supctl start "+spec.WithNamespace(name, ns)+" cancels it")
+		warn(w, "statefulset "+name+" has a pending stop, which begins when the mayStop probes of all members allow it. To cancel the stop, run: supctl start "+spec.WithNamespace(name, ns))
 	} else if set.Stopped != nil {
-		text := "statefulset " + name + " is " + set.Stopped.Sentence(ns)
+		text := "statefulset " + name + " is "
 		if set.Revision != set.Current && set.Paused == nil {
-			text += ", and its members then take the new revision together"
+			text = "statefulset " + name + " will switch all members to the new revision together when it starts. The set is "
 		}
-		warn(w, text)
+		warn(w, text+set.Stopped.Sentence(ns))
 	}
 	for _, m := range v.SetMembers(ns, name) {
 		if m.Stopped != nil && set.Wants(m.Ordinal) {
-			warn(w, "member "+m.Name()+" counts as unavailable: it is "+m.Stopped.Sentence(ns))
+			warn(w, "member "+m.Name()+" counts as unavailable because it is "+m.Stopped.Sentence(ns))
 		}
 	}
 }

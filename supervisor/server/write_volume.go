@@ -23,7 +23,7 @@ func (s *Server) releaseVolume(w http.ResponseWriter, r *http.Request) error {
 	at := s.o.Now().UTC().Add(s.o.TrashKeep)
 	if in.Now {
 		if in.Confirm != name {
-			return refused("NotConfirmed", "cannot release volume %s at once: its data would be deleted for good; confirm with its name (--confirm %s)", name, name)
+			return refused("NotConfirmed", "cannot release volume %s immediately without confirmation, because its data would be permanently deleted. To confirm, add --confirm %s", name, name)
 		}
 		at = s.o.Now().UTC()
 	}
@@ -44,13 +44,13 @@ func (s *Server) undoRelease(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	if v.Volume(ns, name) == nil { // it has its name again
+	if v.Volume(ns, name) == nil { // the volume has its original name again
 		name, _, _ = strings.Cut(name, ".")
 	}
 	return answerVolume(w, v, res, ns, name)
 }
 
-// adoptVolume gives a directory that was found or abandoned, and those that belong with it, to their member.
+// adoptVolume assigns a found or abandoned directory, and those that belong with it, to their member.
 func (s *Server) adoptVolume(w http.ResponseWriter, r *http.Request) error {
 	ns, name := r.PathValue("ns"), r.PathValue("name")
 	version, err := ifVersion(r)
@@ -84,7 +84,7 @@ func releasedVolume(v *state.View, ns, name string) string {
 	}
 	claim, uid, full := strings.Cut(name, ".")
 	if vol := v.Volume(ns, claim); full && vol != nil && uid != "" && strings.HasPrefix(vol.UID, uid) {
-		return claim // it has its name still, or again
+		return claim // the volume still has its original name, or has it again
 	}
 	for _, vol := range v.Aside(ns, claim) {
 		if !full && vol.Phase == spec.VolumeReleasing {

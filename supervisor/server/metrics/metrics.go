@@ -1,7 +1,7 @@
-// Package metrics turns what a node knows into Prometheus' series and scrape targets.
+// Package metrics exports a node's state as Prometheus metrics and scrape targets.
 //
-// Series are made anew for each request from one View, so those of a deleted object end with it. Only Recorder keeps
-// anything between requests.
+// Series are computed from one View for each request, so a deleted object's series disappear with it. Only Recorder
+// keeps state between requests.
 package metrics
 
 import (
@@ -18,7 +18,7 @@ import (
 	"supd/supervisor/core/explain"
 )
 
-// Open answers anybody: it has this node's counts, and names nothing.
+// Open serves the unauthenticated metrics, which are totals that reveal no object names.
 func Open(rd explain.Reading, api API) http.Handler {
 	r := prometheus.NewRegistry()
 	r.MustRegister(collector(func(s sink) {
@@ -29,7 +29,7 @@ func Open(rd explain.Reading, api API) http.Handler {
 	return promhttp.HandlerFor(r, promhttp.HandlerOpts{DisableCompression: true})
 }
 
-// Node is what one node knows at a scrape.
+// Node is the state of one node at the time of a scrape.
 type Node struct {
 	explain.Reading
 	Name, Version, Commit string
@@ -38,8 +38,8 @@ type Node struct {
 	Recorder              *Recorder
 }
 
-// Named answers an account. One that is limited to namespaces gets the series of their objects only. Series about the
-// whole cluster come from the leader alone; all others have the label node.
+// Named serves the metrics for an account. An account that is limited to namespaces gets only the series of their
+// objects. Only the leader exports cluster-wide series. All other series have a node label.
 func Named(n Node, namespaces []string) http.Handler {
 	cluster := prometheus.NewRegistry()
 	own := prometheus.WrapRegistererWith(prometheus.Labels{"node": n.Name}, cluster)
@@ -66,7 +66,7 @@ func (n Node) daemon(s sink) {
 	s.api(n.API)
 	s.disks(n.Measured.Node.Disks)
 	s.deadlines(n)
-	s.with("version", n.Version).with("commit", n.Commit).with("goversion", runtime.Version()).gauge("supd_build_info", "Always 1.", 1)
+	s.with("version", n.Version).with("commit", n.Commit).with("goversion", runtime.Version()).gauge("supd_build_info", "Build information in the labels. The value is always 1.", 1)
 }
 
 // cluster sends the series about the cluster as a whole.
@@ -84,7 +84,7 @@ func (c collector) Collect(out chan<- prometheus.Metric) {
 	c(sink{out: out, descs: map[string]*prometheus.Desc{}})
 }
 
-// sink takes samples and gives them its labels. All samples of one name must have the same label names.
+// sink adds its labels to samples and sends them. All samples of one name must have the same label names.
 type sink struct {
 	out           chan<- prometheus.Metric
 	descs         map[string]*prometheus.Desc

@@ -13,8 +13,8 @@ type Target struct {
 	Labels  map[string]string `json:"labels"`
 }
 
-// Targets lists the members in some namespaces (none: all) that have a port of this name and are meant to run. Sick
-// ones stay in the list, so that Prometheus reports them as down.
+// Targets lists the members that have the named port and should be running. Empty namespaces means all. Unhealthy
+// members stay in the list, so that Prometheus reports them as down.
 func Targets(v *state.View, port string, namespaces []string) []Target {
 	out := []Target{}
 	for m := range v.Members("") {
