@@ -43,20 +43,12 @@ func retryEINTR(f func() error) error {
 	}
 }
 
-func (d disk) check(op, path string) error {
-	if d.fault == nil {
-		return nil
-	}
-	if err := d.fault(op, path); err != nil {
-		return failed(op, path, err)
-	}
-	return nil
-}
-
 // do performs one labeled change.
 func (d disk) do(op, path string, f func() error) error {
-	if err := d.check(op, path); err != nil {
-		return err
+	if d.fault != nil {
+		if err := d.fault(op, path); err != nil {
+			return failed(op, path, err)
+		}
 	}
 	if err := retryEINTR(f); err != nil {
 		return failed(op, path, err)
@@ -214,7 +206,7 @@ func (d disk) openFile(in *folder, name string) (*os.File, error) {
 func (d disk) write(in *folder, name string, b []byte, mode uint32) error {
 	temp := "." + name + ".tmp"
 	// Remove any temporary file left by a crash.
-	if err := d.unlink(in, temp); err != nil && !isMissing(err) {
+	if err := d.discard(in, temp); err != nil {
 		return err
 	}
 	if err := d.writeNew(in, temp, b, mode); err != nil {
@@ -227,12 +219,9 @@ func (d disk) write(in *folder, name string, b []byte, mode uint32) error {
 	return d.sync(in)
 }
 
-// discard removes a temporary file after a failure.
+// discard removes a temporary file, if it exists.
 func (d disk) discard(in *folder, temp string) error {
-	if err := d.unlink(in, temp); err != nil && !isMissing(err) {
-		return err
-	}
-	return nil
+	return ignoreMissing(d.unlink(in, temp))
 }
 
 func (d disk) writeNew(in *folder, name string, b []byte, mode uint32) error {

@@ -54,11 +54,8 @@ func (p *Pool) Empty(ctx context.Context, c Claim) (err error) {
 // moveToGone renames the container out of the trash, if it is there.
 func (p *Pool) moveToGone(b *openTrash, v place) error {
 	cont, err := p.container(b.ns, v.dir, v)
-	if isMissing(err) {
-		return nil
-	}
 	if err != nil {
-		return err
+		return ignoreMissing(err)
 	}
 	defer cont.close()
 	free, err := p.takeLocks(cont)
@@ -75,11 +72,8 @@ func (p *Pool) moveToGone(b *openTrash, v place) error {
 // removeGone removes a container that was taken out of the trash, if there is one.
 func (p *Pool) removeGone(ctx context.Context, gone *folder, v place) error {
 	cont, err := p.disk.open(gone, v.gone())
-	if isMissing(err) {
-		return nil
-	}
 	if err != nil {
-		return err
+		return ignoreMissing(err)
 	}
 	defer cont.close()
 	names, err := cont.names()

@@ -111,11 +111,8 @@ func (p *Pool) missing(v place) error {
 
 func (p *Pool) notInTrash(v place) error {
 	t, err := p.trash(v, false)
-	if isMissing(err) {
-		return nil
-	}
 	if err != nil {
-		return err
+		return ignoreMissing(err)
 	}
 	defer t.close()
 	for _, at := range []struct {
@@ -309,11 +306,8 @@ func dataMode(m os.FileMode) uint32 {
 // it is empty.
 func (p *Pool) discardHalf(ns *folder, name string) error {
 	cont, err := p.disk.open(ns, name)
-	if isMissing(err) {
-		return nil
-	}
 	if err != nil {
-		return err
+		return ignoreMissing(err)
 	}
 	defer cont.close()
 	for _, f := range []string{markName, claimName, "." + markName + ".tmp", "." + claimName + ".tmp"} {

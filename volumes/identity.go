@@ -1,6 +1,7 @@
 package volumes
 
 import (
+	"cmp"
 	"crypto/rand"
 	"errors"
 	"path/filepath"
@@ -81,10 +82,7 @@ func (p *Pool) checkIdentity(base *folder) error {
 		}
 	}
 	if here.ID == "" {
-		here.ID = known
-		if here.ID == "" {
-			here.ID = strings.ToLower(rand.Text())
-		}
+		here.ID = cmp.Or(known, strings.ToLower(rand.Text()))
 		if err := p.disk.writeRecord(base, poolName, poolID{recordVersion, here.ID}); err != nil {
 			return ignoreUnwritable(err)
 		}
@@ -106,11 +104,8 @@ func ignoreUnwritable(err error) error {
 // readID reads the pool's ID. accepted is true if the file exists and is empty.
 func (p *Pool) readID(base *folder, id *poolID) (accepted bool, err error) {
 	f, err := p.disk.openFile(base, poolName)
-	if isMissing(err) {
-		return false, nil
-	}
 	if err != nil {
-		return false, err
+		return false, ignoreMissing(err)
 	}
 	st, err := f.Stat()
 	if err := errors.Join(err, f.Close()); err != nil {

@@ -62,11 +62,8 @@ type Marker struct {
 func (p *Pool) List() (found []Found, err error) {
 	defer setOp("list volumes", &err)
 	base, err := p.base()
-	if isMissing(err) {
-		return nil, nil
-	}
 	if err != nil {
-		return nil, err
+		return nil, ignoreMissing(err)
 	}
 	defer base.close()
 	return p.listIn(base)

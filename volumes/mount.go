@@ -106,11 +106,8 @@ func (m dataMount) wrong(h claimRecord, path string) string {
 // empty, the volume counts as new.
 func (p *Pool) accept(cont *folder, h *claimRecord, m dataMount) (bool, error) {
 	f, err := p.disk.openFile(cont, acceptName)
-	if isMissing(err) {
-		return false, nil
-	}
 	if err != nil {
-		return false, err
+		return false, ignoreMissing(err)
 	}
 	if err := f.Close(); err != nil {
 		return false, failed("close", f.Name(), err)

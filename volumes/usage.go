@@ -98,11 +98,8 @@ func (m *meter) add(ctx context.Context, dir *folder, depth int) error {
 
 func (m *meter) enter(ctx context.Context, in *folder, name string, depth int) error {
 	sub, err := m.disk.open(in, name)
-	if isMissing(err) {
-		return nil
-	}
 	if err != nil {
-		return err
+		return ignoreMissing(err)
 	}
 	defer sub.close()
 	mount, err := mountOf(sub)

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
-	"slices"
 
 	"golang.org/x/sys/unix"
 
@@ -155,11 +154,10 @@ func (s *Session) Close() {
 	if s.open != nil {
 		s.Hangup()
 	}
-	files := []*os.File{s.Stdin, s.Stdout, s.Stderr}
-	closeFiles(slices.DeleteFunc(files, func(f *os.File) bool { return f == nil }))
+	closeFiles([]*os.File{s.Stdin, s.Stdout, s.Stderr})
 }
 
-// closeFiles closes files that may be closed already.
+// closeFiles closes files that may be nil or already closed.
 func closeFiles(files []*os.File) {
 	for _, f := range files {
 		_ = f.Close()

@@ -17,17 +17,12 @@ import (
 type inbox struct {
 	wake chan struct{} // holds at most one poke
 
-	mu     sync.Mutex // guards what follows
-	dirty  map[reconcile.Key]bool
-	done   []outcome
-	tables []keeper.Table
-	lost   bool // the keeper was lost after the last table had arrived
-
-	outdated outdatedProcesses // nil if unchanged
+	mu sync.Mutex // guards mail
+	mail
 }
 
 func newInbox() *inbox {
-	return &inbox{wake: make(chan struct{}, 1), dirty: map[reconcile.Key]bool{}}
+	return &inbox{wake: make(chan struct{}, 1), mail: mail{dirty: map[reconcile.Key]bool{}}}
 }
 
 // mail holds the updates that arrived since the last call to take.
@@ -35,16 +30,16 @@ type mail struct {
 	dirty  map[reconcile.Key]bool
 	done   []outcome
 	tables []keeper.Table // in the order of their versions
-	lost   bool
+	lost   bool           // the keeper was lost after the last table arrived
 
-	outdated outdatedProcesses
+	outdated outdatedProcesses // nil if unchanged
 }
 
 func (b *inbox) take() mail {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	m := mail{dirty: b.dirty, done: b.done, tables: b.tables, lost: b.lost, outdated: b.outdated}
-	b.dirty, b.done, b.tables, b.lost, b.outdated = map[reconcile.Key]bool{}, nil, nil, false, nil
+	m := b.mail
+	b.mail = mail{dirty: map[reconcile.Key]bool{}}
 	return m
 }
 

@@ -57,16 +57,13 @@ func (a *Agent) loop(ctx context.Context) error {
 		post := a.inbox.take()
 		tableKnown = tableKnown || len(post.tables) > 0
 		next := a.pass(ctx, v, now, post, tableKnown)
-		timer := time.NewTimer(next)
 		select {
 		case <-ctx.Done():
-			timer.Stop()
 			return nil
 		case <-changed:
 		case <-a.inbox.wake:
-		case <-timer.C:
+		case <-time.After(next):
 		}
-		timer.Stop()
 	}
 }
 
@@ -360,10 +357,9 @@ func (a *Agent) finish(o outcome, now time.Time) {
 		r.results = r.results.With(o.results)
 	}
 	if o.err != nil {
-		if !current || errors.Is(o.err, context.Canceled) {
-			return
+		if current && !errors.Is(o.err, context.Canceled) {
+			a.failed(r, o, now)
 		}
-		a.failed(r, o, now)
 		return
 	}
 	r.failure, r.optionalFailure, r.failures, r.retry = nil, nil, 0, time.Time{}

@@ -305,9 +305,7 @@ func (p *procRuntime) countCrashes(s keeper.Status, now time.Time) {
 		p.lasted = p.lasted || !p.since.IsZero() && at.Sub(p.since) >= reconcile.CrashWindow
 	}
 	p.restarts = max(p.restarts, n)
-	if len(p.crashes) > 2 {
-		p.crashes = p.crashes[len(p.crashes)-2:]
-	}
+	p.crashes = p.crashes[max(len(p.crashes)-2, 0):]
 }
 
 // startTimes records when the epoch's first process started, and when all processes had completed startup.

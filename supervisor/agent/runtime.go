@@ -15,6 +15,7 @@ import (
 	"supd/supervisor/agent/storage"
 	"supd/supervisor/keeper"
 	"supd/supervisor/spec"
+	"supd/supervisor/sys/xslices"
 )
 
 // runtime is the loop's state for one member. Only the loop accesses it.
@@ -239,9 +240,7 @@ func (r *runtime) observed(now time.Time) reconcile.Sight {
 		Results: r.results, Progress: r.progress.text, ProgressLog: r.progress.log, StartedAt: r.startedAt, StartedOK: r.startedOK, Consent: r.consent,
 		Processes: make(map[string]reconcile.ProcessSight, len(r.procs)), Late: r.late,
 	}
-	for _, rec := range r.records(now) {
-		s.Records = append(s.Records, r.withheld(rec))
-	}
+	s.Records = xslices.Map(r.records(now), r.withheld)
 	for name, p := range r.procs {
 		s.Processes[name] = p.observed()
 	}

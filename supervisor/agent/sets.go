@@ -11,6 +11,7 @@ import (
 	"supd/supervisor/agent/reconcile"
 	"supd/supervisor/agent/render"
 	"supd/supervisor/spec"
+	"supd/supervisor/sys/xslices"
 )
 
 type setKey struct{ namespace, set string }
@@ -90,9 +91,7 @@ func portsOf(v *state.View, s setView) map[string]int {
 	}
 	revisions := []string{s.set.Revision}
 	for _, m := range s.members {
-		if !slices.Contains(revisions, m.Revision) {
-			revisions = append(revisions, m.Revision)
-		}
+		revisions = xslices.AppendNew(revisions, m.Revision)
 	}
 	out := map[string]int{}
 	for _, hash := range revisions {

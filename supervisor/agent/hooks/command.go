@@ -17,6 +17,7 @@ import (
 	"supd/supervisor/core/template"
 	"supd/supervisor/keeper"
 	"supd/supervisor/spec"
+	"supd/supervisor/sys/xslices"
 )
 
 // maxInitOutput is how many trailing bytes of the output of an init step or hook are captured.
@@ -66,7 +67,7 @@ func (hr *Runner) try(ctx context.Context, t commandRun) error {
 	}
 	if !res.Logged {
 		if err := hr.keepOutput(t, res); err != nil {
-			return err
+			return fmt.Errorf("cannot save the output of %s: %w", t.what, err)
 		}
 	}
 	if t.output != nil {
@@ -99,12 +100,12 @@ func (hr *Runner) keepOutput(t commandRun, res keeper.RunResult) error {
 	path := keeper.LogPath(hr.Renderer.LogDir(), t.log)
 	if st, err := os.Stat(path); err == nil && st.Size() > 4*maxInitOutput {
 		if err := os.Rename(path, path+".1"); err != nil {
-			return fmt.Errorf("cannot save the output of %s: %w", t.what, err)
+			return err
 		}
 	}
 	f, err := os.OpenFile(filepath.Clean(path), os.O_APPEND|os.O_CREATE|os.O_WRONLY, 0o640)
 	if err != nil {
-		return fmt.Errorf("cannot save the output of %s: %w", t.what, err)
+		return err
 	}
 	out := res.Output
 	if len(out) > 0 && out[len(out)-1] != '\n' {
@@ -114,10 +115,7 @@ func (hr *Runner) keepOutput(t commandRun, res keeper.RunResult) error {
 	if err == nil && res.Truncated {
 		_, err = fmt.Fprintf(f, "[output of attempt %d truncated]\n", t.attempt)
 	}
-	if err := errors.Join(err, f.Close()); err != nil {
-		return fmt.Errorf("cannot save the output of %s: %w", t.what, err)
-	}
-	return nil
+	return errors.Join(err, f.Close())
 }
 
 // quotedLine is lastLine for a message. It redacts first, because lastLine may cut a value in two.
@@ -140,13 +138,8 @@ func lastLine(b []byte) string {
 }
 
 func withVar(env []string, name, value string) []string {
-	out := make([]string, 0, len(env)+1)
-	for _, kv := range env {
-		if !strings.HasPrefix(kv, name+"=") {
-			out = append(out, kv)
-		}
-	}
-	return append(out, name+"="+value)
+	others := xslices.Filter(env, func(kv string) bool { return !strings.HasPrefix(kv, name+"=") })
+	return append(others, name+"="+value)
 }
 
 // action is a rendered hook: a command that runs like its process, or an HTTP request.

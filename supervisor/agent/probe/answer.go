@@ -68,11 +68,8 @@ func (r answerReader) shown(answer []byte) string {
 
 // firstLine is the first line of some output, bounded, for a message.
 func firstLine(b []byte) string {
-	s := strings.TrimSpace(spec.Plain(string(b)))
-	if i := strings.IndexByte(s, '\n'); i >= 0 {
-		s = strings.TrimSpace(s[:i])
-	}
-	return bounded(s, 200)
+	line, _, _ := strings.Cut(strings.TrimSpace(spec.Plain(string(b))), "\n")
+	return bounded(strings.TrimSpace(line), 200)
 }
 
 func bounded(s string, most int) string {

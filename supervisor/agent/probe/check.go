@@ -2,6 +2,7 @@ package probe
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -42,10 +43,10 @@ type tcpCheck struct{ addr string }
 
 func (c *tcpCheck) Check(ctx context.Context) Result {
 	conn, err := (&net.Dialer{}).DialContext(ctx, "tcp", c.addr)
-	if err != nil {
-		return Result{Message: dialMessage(c.addr, err)}
+	if err == nil {
+		err = conn.Close() // close gracefully, because a reset crashes some servers
 	}
-	if err := conn.Close(); err != nil { // close gracefully, because a reset crashes some servers
+	if err != nil {
 		return Result{Message: dialMessage(c.addr, err)}
 	}
 	return Result{OK: true}
@@ -83,10 +84,7 @@ func newHTTP(g *spec.HTTPGet, read answerReader, r Resolve) (*httpCheck, error) 
 	if err != nil {
 		return nil, fmt.Errorf("path: %w", err)
 	}
-	scheme := strings.ToLower(g.Scheme)
-	if scheme == "" {
-		scheme = "http"
-	}
+	scheme := cmp.Or(strings.ToLower(g.Scheme), "http")
 	if scheme != "http" && scheme != "https" {
 		return nil, fmt.Errorf("invalid scheme %q: expected HTTP or HTTPS", g.Scheme)
 	}

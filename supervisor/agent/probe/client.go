@@ -4,7 +4,6 @@ import (
 	"crypto/tls"
 	"errors"
 	"net/http"
-	"net/url"
 )
 
 var errRedirects = errors.New("stopped after 10 redirects")
@@ -23,7 +22,7 @@ func newClient(host string) *http.Client {
 		},
 		CheckRedirect: func(req *http.Request, via []*http.Request) error {
 			switch {
-			case !sameHost(req.URL, host):
+			case req.URL.Hostname() != host:
 				return http.ErrUseLastResponse
 			case len(via) >= 10:
 				return errRedirects
@@ -32,5 +31,3 @@ func newClient(host string) *http.Client {
 		},
 	}
 }
-
-func sameHost(u *url.URL, host string) bool { return u.Hostname() == host }

@@ -2,6 +2,7 @@ package probe
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -85,10 +86,7 @@ func (c *grpcCheck) result(resp *http.Response, answer []byte) Result {
 		code, text = resp.Header.Get("Grpc-Status"), resp.Header.Get("Grpc-Message")
 	}
 	if code != "0" {
-		name := grpcCodes[code]
-		if name == "" {
-			name = "code " + strconv.Quote(code)
-		}
+		name := cmp.Or(grpcCodes[code], "code "+strconv.Quote(code))
 		if t, err := url.PathUnescape(text); err == nil {
 			text = t
 		}

@@ -214,13 +214,11 @@ func (w *Watch) loop(ctx context.Context, c timedCheck) {
 			continue
 		}
 		if d := time.Until(at); d > 0 {
-			timer := time.NewTimer(d)
 			select {
 			case <-ctx.Done():
 			case <-moved:
-			case <-timer.C:
+			case <-time.After(d):
 			}
-			timer.Stop()
 			continue
 		}
 		w.once(ctx, c)

@@ -8,6 +8,7 @@ import (
 	"supd/raftstore/state"
 	"supd/supervisor/keeper"
 	"supd/supervisor/spec"
+	"supd/supervisor/sys/xslices"
 	"supd/volumes"
 )
 
@@ -148,7 +149,7 @@ func Diff(p Part, f Facts) []Step {
 		// The member was never started, so any process is left over from an earlier member with the same name.
 		return end(p, f, f.Records, "left over from an earlier member with this name")
 	}
-	if strays := below(f.Records, m.Epoch); len(strays) > 0 {
+	if strays := xslices.Filter(f.Records, func(s keeper.Status) bool { return s.Epoch < m.Epoch }); len(strays) > 0 {
 		return end(p, f, strays, "epoch is lower than the member's")
 	}
 	if lost := fromLostLog(p, f.Records); len(lost) > 0 {
@@ -178,16 +179,10 @@ func Settled(p Part, f Facts) bool {
 // stop returns the steps for a member whose stop was requested.
 func stop(p Part, f Facts) []Step {
 	m := p.Member
-	if m.Epoch == 0 || m.Down() {
+	if m.Epoch == 0 || m.Down() || len(f.Records) > 0 {
 		return end(p, f, f.Records, string(m.Why))
 	}
-	if f.GivenUp >= m.Epoch && len(f.Records) == 0 {
-		return nil
-	}
-	if len(f.Records) > 0 {
-		return end(p, f, f.Records, string(m.Why))
-	}
-	if retryLater(f) {
+	if f.GivenUp >= m.Epoch || retryLater(f) {
 		return nil
 	}
 	return []Step{{Do: DoGiveUp, Epoch: m.Epoch, Why: string(m.Why)}}
@@ -388,34 +383,15 @@ func retryLater(f Facts) bool { return f.Now.Before(f.Retry) }
 
 // RecordOf finds the record of a process.
 func RecordOf(records []keeper.Status, process string) (keeper.Status, bool) {
-	for _, s := range records {
-		if s.Process == process {
-			return s, true
-		}
-	}
-	return keeper.Status{}, false
-}
-
-func below(records []keeper.Status, epoch uint64) []keeper.Status {
-	var out []keeper.Status
-	for _, s := range records {
-		if s.Epoch < epoch {
-			out = append(out, s)
-		}
-	}
-	return out
+	return xslices.Find(records, func(s keeper.Status) bool { return s.Process == process })
 }
 
 // fromLostLog returns the records whose epoch is above the member's but not above the cluster's counter. In a View that
 // is merely old, the counter is lower. It jumps ahead when a cluster is recovered from an incomplete log.
 func fromLostLog(p Part, records []keeper.Status) []keeper.Status {
-	var out []keeper.Status
-	for _, s := range records {
-		if p.Cluster != nil && s.Epoch > p.Member.Epoch && s.Epoch <= p.Cluster.Epoch {
-			out = append(out, s)
-		}
-	}
-	return out
+	return xslices.Filter(records, func(s keeper.Status) bool {
+		return p.Cluster != nil && s.Epoch > p.Member.Epoch && s.Epoch <= p.Cluster.Epoch
+	})
 }
 
 // HasHigherEpoch reports whether a record has a higher epoch than the given one.

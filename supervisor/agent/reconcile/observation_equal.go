@@ -17,19 +17,14 @@ import (
 func SameObservation(a, b state.Observation) bool {
 	if a.Fenced != b.Fenced || a.Phase != b.Phase || a.Started != b.Started || a.Ready != b.Ready || a.Steady != b.Steady || a.DiedYoung != b.DiedYoung || a.Crashing != b.Crashing || a.Probes != b.Probes ||
 		a.Restarts != b.Restarts || a.Reason != b.Reason || a.Role != b.Role || MayStopAnswer(a) != MayStopAnswer(b) || !sameTime(a.StartedAt, b.StartedAt) ||
-		len(a.Processes) != len(b.Processes) || !ResultsOf(a).equal(ResultsOf(b)) || !slices.Equal(a.StaleSecrets, b.StaleSecrets) ||
+		!ResultsOf(a).equal(ResultsOf(b)) || !slices.Equal(a.StaleSecrets, b.StaleSecrets) ||
 		!slices.Equal(a.OutdatedFiles, b.OutdatedFiles) || a.ChangesSettled != b.ChangesSettled {
 		return false
 	}
 	if a.Message != b.Message && (a.Phase == spec.MemberFailed || a.Message != "" && b.HasCause && !a.HasCause) {
 		return false
 	}
-	for i := range a.Processes {
-		if !sameProcess(a.Processes[i], b.Processes[i]) {
-			return false
-		}
-	}
-	return true
+	return slices.EqualFunc(a.Processes, b.Processes, sameProcess)
 }
 
 // MayStopAnswer returns the result of the mayStop probe, or "" if there is none.
@@ -52,6 +47,5 @@ func sameProcess(a, b spec.ProcessStatus) bool {
 
 // sameTime compares times within the precision that the log keeps.
 func sameTime(a, b time.Time) bool {
-	d := a.Sub(b)
-	return d > -time.Millisecond && d < time.Millisecond
+	return a.Sub(b).Abs() < time.Millisecond
 }

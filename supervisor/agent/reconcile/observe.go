@@ -12,6 +12,7 @@ import (
 	"supd/supervisor/agent/probe"
 	"supd/supervisor/keeper"
 	"supd/supervisor/spec"
+	"supd/supervisor/sys/xslices"
 )
 
 // Sight is the observed state of one member on this host.
@@ -81,25 +82,17 @@ func Observe(p Part, s Sight) (obs state.Observation, next time.Time, ok bool) {
 		obs, ok = stuck(m, s)
 		return obs, next, ok
 	}
-	records := make([]keeper.Status, 0, len(s.Records))
-	for _, r := range s.Records {
-		if r.Epoch == m.Epoch {
-			records = append(records, r)
-		}
-	}
-	s.Records = records
-	obs = state.Observation{Epoch: m.Epoch, StartedAt: s.StartedAt, Probes: m.Probes}
+	s.Records = xslices.Filter(s.Records, func(r keeper.Status) bool { return r.Epoch == m.Epoch })
+	obs = state.Observation{Epoch: m.Epoch, StartedAt: s.StartedAt, Probes: m.Probes, Fenced: allFenced(m, s.Records)}
 	s.Results.addTo(&obs)
 	if p.Template == nil {
 		obs.Phase, obs.Reason = spec.MemberFailed, spec.ReasonRevisionUnknown
 		obs.Message = fmt.Sprintf("revision %s is missing from the cluster state", m.Revision)
-		obs.Fenced = allFenced(m, s.Records)
 		if allRun(s.Records) { // adopted after a recovery: without probes, only the keeper's state is known
 			obs.Phase, obs.Started, obs.Ready, obs.Steady = spec.MemberRunning, true, true, true
 		}
 		return obs, next, true
 	}
-	obs.Fenced = allFenced(m, s.Records)
 	if s.Consent.Answer != "" {
 		obs.MayStop = &s.Consent
 	}
@@ -436,10 +429,5 @@ func allRun(records []keeper.Status) bool {
 
 // AllGone reports whether all the processes have exited.
 func AllGone(records []keeper.Status) bool {
-	for _, r := range records {
-		if !r.Gone() {
-			return false
-		}
-	}
-	return true
+	return !slices.ContainsFunc(records, func(r keeper.Status) bool { return !r.Gone() })
 }

@@ -7,6 +7,7 @@ import (
 	"supd/supervisor/agent/probe"
 	"supd/supervisor/core/policy"
 	"supd/supervisor/spec"
+	"supd/supervisor/sys/xslices"
 )
 
 // Part is the part of the View that a node needs to run one member.
@@ -43,7 +44,7 @@ func PartOf(v *state.View, c *state.Cluster, node string, k Key, set *state.Set)
 	if m == nil || m.Node != node {
 		return p
 	}
-	p.Member = m
+	p.Member, p.Volumes = m, v.MemberVolumes(k.Namespace, k.Set, k.Ordinal)
 	p.Revision = v.Revision(k.Namespace, k.Set, m.Revision)
 	if p.Revision != nil {
 		p.Template = &p.Revision.Template
@@ -52,9 +53,6 @@ func PartOf(v *state.View, c *state.Cluster, node string, k Key, set *state.Set)
 		if r := v.Revision(k.Namespace, k.Set, set.Revision); r != nil {
 			p.Newest = &r.Template
 		}
-	}
-	p.Volumes = v.MemberVolumes(k.Namespace, k.Set, k.Ordinal)
-	if set != nil {
 		p.Service = v.ServiceOf(set, m)
 		p.Rules = policy.Of(v, k.Namespace, set.Limited)
 	}
@@ -124,22 +122,15 @@ func foreignPaths(v *state.View, own string) (paths []string) {
 
 // Process returns the template's process of that name.
 func (p Part) Process(name string) (spec.Process, bool) {
-	if p.Template != nil {
-		for _, proc := range p.Template.Processes {
-			if proc.Name == name {
-				return proc, true
-			}
-		}
+	if p.Template == nil {
+		return spec.Process{}, false
 	}
-	return spec.Process{}, false
+	return xslices.Find(p.Template.Processes, func(proc spec.Process) bool { return proc.Name == name })
 }
 
 // VolumeNames returns the templates of the member's volumes.
-func (p Part) VolumeNames() (all []string) {
-	for _, vol := range p.Volumes {
-		all = append(all, vol.Template)
-	}
-	return all
+func (p Part) VolumeNames() []string {
+	return xslices.Map(p.Volumes, func(vol *state.Volume) string { return vol.Template })
 }
 
 // VolumesNamed returns the templates of the member's volumes that a program's definition names.

@@ -7,6 +7,7 @@ import (
 
 	"supd/raftstore/state"
 	"supd/supervisor/spec"
+	"supd/supervisor/sys/xslices"
 )
 
 // HookResults are what a member's hooks have produced in one epoch. The agent carries them from the hook to the
@@ -54,12 +55,8 @@ func (r HookResults) WithStatus(s spec.HookStatus) HookResults {
 
 // Status returns the latest outcome of a process's hook, or the zero value if the hook has not run.
 func (r HookResults) Status(hook, process string) spec.HookStatus {
-	for _, s := range r.Statuses {
-		if s.Name == hook && s.Process == process {
-			return s
-		}
-	}
-	return spec.HookStatus{}
+	status, _ := xslices.Find(r.Statuses, func(s spec.HookStatus) bool { return s.Name == hook && s.Process == process })
+	return status
 }
 
 func compareHooks(a, b spec.HookStatus) int {

@@ -21,15 +21,11 @@ var privateTmp = []struct{ name, target string }{{"tmp", "/tmp"}, {"var-tmp", "/
 func (rd Renderer) confine(x *keeper.Exec, p spec.Privileges, dirs map[string]volumes.Dir) {
 	x.NoNewPrivs = p.NoNewPrivs == nil || *p.NoNewPrivs
 	x.Capabilities, x.SetCapabilities = p.CapabilityList()
-	if p.PrivateTmp {
-		for _, t := range privateTmp {
-			x.Mounts = append(x.Mounts, keeper.Mount{Source: filepath.Join(rd.TmpDir(), t.name), Target: t.target})
-		}
-	}
 	x.ReadOnlyPaths = p.ReadOnly
 	hidden := slices.Clone(p.ReadOnly)
 	if p.PrivateTmp {
 		for _, t := range privateTmp {
+			x.Mounts = append(x.Mounts, keeper.Mount{Source: filepath.Join(rd.TmpDir(), t.name), Target: t.target})
 			hidden = append(hidden, t.target)
 		}
 	}
@@ -62,9 +58,13 @@ func (rd Renderer) ownDirs(dirs map[string]volumes.Dir) []string {
 // TmpDir holds the member's private /tmp. Only root may enter it; the member reaches its contents through mounts.
 func (rd Renderer) TmpDir() string { return filepath.Join(rd.Dir(), "private") }
 
-// privilegesNeedRoot returns a Failure that names the first privilege that requires root, or nil.
-func privilegesNeedRoot(what string, p spec.Privileges) error {
+// programNeedsRoot returns a Failure that names the first setting of a process or init step that requires root, or nil.
+func programNeedsRoot(what string, mounts []spec.Mount, limits *spec.Limits, p spec.Privileges) error {
 	switch {
+	case len(mounts) > 0:
+		return failure.Newf(spec.ReasonNeedsRoot, "%s uses mounts, which requires supd to run as root", what)
+	case LimitsOf(limits) != nil:
+		return failure.Newf(spec.ReasonNeedsRoot, "%s uses a CPU, memory, PID or I/O limit, which requires supd to run as root", what)
 	case len(p.ReadOnly) > 0:
 		return failure.Newf(spec.ReasonNeedsRoot, "%s uses readOnlyPaths, which requires supd to run as root", what)
 	case len(p.Capabilities) > 0:
@@ -98,24 +98,12 @@ func needsRoot(p reconcile.Part, root bool) error {
 		}
 	}
 	for _, s := range t.Init {
-		if len(s.Mounts) > 0 {
-			return failure.Newf(spec.ReasonNeedsRoot, "init step %s uses mounts, which requires supd to run as root", s.Name)
-		}
-		if LimitsOf(s.Limits) != nil {
-			return failure.Newf(spec.ReasonNeedsRoot, "init step %s uses a CPU, memory, PID or I/O limit, which requires supd to run as root", s.Name)
-		}
-		if err := privilegesNeedRoot("init step "+s.Name, s.Privileges); err != nil {
+		if err := programNeedsRoot("init step "+s.Name, s.Mounts, s.Limits, s.Privileges); err != nil {
 			return err
 		}
 	}
 	for _, proc := range t.Processes {
-		if len(proc.Mounts) > 0 {
-			return failure.Newf(spec.ReasonNeedsRoot, "process %s uses mounts, which requires supd to run as root", proc.Name)
-		}
-		if LimitsOf(proc.Limits) != nil {
-			return failure.Newf(spec.ReasonNeedsRoot, "process %s uses a CPU, memory, PID or I/O limit, which requires supd to run as root", proc.Name)
-		}
-		if err := privilegesNeedRoot("process "+proc.Name, proc.Privileges); err != nil {
+		if err := programNeedsRoot("process "+proc.Name, proc.Mounts, proc.Limits, proc.Privileges); err != nil {
 			return err
 		}
 	}
@@ -144,15 +132,6 @@ func (rd Renderer) MakeTmp() error {
 }
 
 func wantsTmp(t *spec.Template) bool {
-	for _, s := range t.Init {
-		if s.PrivateTmp {
-			return true
-		}
-	}
-	for _, p := range t.Processes {
-		if p.PrivateTmp {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(t.Init, func(s spec.InitStep) bool { return s.PrivateTmp }) ||
+		slices.ContainsFunc(t.Processes, func(p spec.Process) bool { return p.PrivateTmp })
 }

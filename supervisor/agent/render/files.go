@@ -79,8 +79,10 @@ func (f File) Put() (wrote bool, err error) {
 }
 
 func (f File) writeIn(root *os.Root) (wrote bool, err error) {
-	if err := f.parents(root); err != nil {
-		return false, err
+	if dir := filepath.Dir(f.Rel); dir != "." {
+		if err := makeDirsIn(root, dir, f.UID, f.GID); err != nil {
+			return false, err
+		}
 	}
 	st, err := root.Lstat(f.Rel)
 	switch {
@@ -184,15 +186,7 @@ func (f File) setOwnerAndMode(file *os.File) error {
 	return file.Chmod(f.Mode)
 }
 
-// parents creates the file's missing parent directories, owned by the member.
-func (f File) parents(root *os.Root) error {
-	dir := filepath.Dir(f.Rel)
-	if dir == "." {
-		return nil
-	}
-	return makeDirsIn(root, dir, f.UID, f.GID)
-}
-
+// makeDirsIn creates the missing directories of dir, owned by uid and gid.
 func makeDirsIn(root *os.Root, dir string, uid, gid int) error {
 	at := ""
 	for _, part := range strings.Split(filepath.ToSlash(dir), "/") {

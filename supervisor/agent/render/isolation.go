@@ -25,14 +25,7 @@ func (rd Renderer) isolated() bool {
 // privateIPC reports whether the member gets its own shared memory and message queues, as a pod does. On the host,
 // logind removes those of a user who logs out. A member that mounts the host's by a hostPath keeps using them.
 func (rd Renderer) privateIPC() bool {
-	t := rd.Part.Template
-	execs := make([]spec.Exec, 0, len(t.Processes)+len(t.Init))
-	for _, p := range t.Processes {
-		execs = append(execs, p.Exec)
-	}
-	for _, s := range t.Init {
-		execs = append(execs, s.Exec)
-	}
+	execs := rd.Part.Template.Execs()
 	return rd.Root && slices.ContainsFunc(execs, func(e spec.Exec) bool { return e.Image != "" }) &&
 		!slices.ContainsFunc(execs, func(e spec.Exec) bool { return slices.ContainsFunc(e.Mounts, mountsHostIPC) })
 }

@@ -184,7 +184,7 @@ func (rd Renderer) exec(what string, e spec.Exec, p spec.Privileges, r *Renderin
 			x.Secrets = append(x.Secrets, keeper.SecretEnv{Name: v.Name, File: v.FromFile})
 		}
 	}
-	for _, src := range append(append([]string{}, e.Command...), e.Args...) {
+	for _, src := range slices.Concat(e.Command, e.Args) {
 		s, err := template.Render(src, f)
 		if err != nil {
 			return bad(failure.Newf(spec.ReasonTemplateFailed, "cannot render the command of %s: %v", what, err))

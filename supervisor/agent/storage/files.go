@@ -60,8 +60,10 @@ func (mb *Member) writeAll(r *render.Rendering, start bool) error {
 		saved.Files[key] = f.Sum()
 		changed = true
 	}
-	if err := mb.pruneFiles(r.Files, wrote); err != nil {
-		return err
+	for _, vol := range mb.part.Volumes {
+		if err := mb.pruneVolume(vol, r.Files, wrote); err != nil {
+			return err
+		}
 	}
 	if err := mb.rd.WriteEtc(r, start); err != nil {
 		return err
@@ -98,17 +100,8 @@ func (mb *Member) SecretSources() (render.SecretSources, error) {
 	return saved.Secrets, nil
 }
 
-// pruneFiles removes from the member's volumes the files that supd wrote and that the definition no longer has, unless
-// they were changed since. The list is kept in the volume, because the member may have been elsewhere, or gone.
-func (mb *Member) pruneFiles(files []render.File, wrote map[string]bool) error {
-	for _, vol := range mb.part.Volumes {
-		if err := mb.pruneVolume(vol, files, wrote); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
+// pruneVolume removes the files that supd wrote to a volume and that the definition no longer has, unless they have
+// changed since. The list is kept in the volume, because the member may have been moved or removed in the meantime.
 func (mb *Member) pruneVolume(vol *state.Volume, files []render.File, wrote map[string]bool) error {
 	c := claimMade(mb.part, vol.Template)
 	dir, err := mb.o.Pool.Where(c)

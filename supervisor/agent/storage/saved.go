@@ -61,28 +61,21 @@ func (mb *Member) Load() (*SavedState, error) {
 		return nil, fmt.Errorf("cannot read the member's saved state: %w", err)
 	}
 	m.Version = savedVersion
-	if m.Files == nil {
-		m.Files = map[string]string{}
-	}
-	if m.Settings == nil {
-		m.Settings = map[string]keeper.Settings{}
-	}
-	if m.Attempts == nil {
-		m.Attempts = map[string]int{}
-	}
-	if m.Hooked == nil {
-		m.Hooked = map[string]reconcile.ExecID{}
-	}
-	if m.Runs == nil {
-		m.Runs = map[string]spec.HookStatus{}
-	}
-	if m.Peers == nil {
-		m.Peers = map[string]PeersKnown{}
-	}
-	if m.Stops == nil {
-		m.Stops = map[string]StopMark{}
-	}
+	initMap(&m.Files)
+	initMap(&m.Settings)
+	initMap(&m.Attempts)
+	initMap(&m.Hooked)
+	initMap(&m.Runs)
+	initMap(&m.Peers)
+	initMap(&m.Stops)
 	return m, nil
+}
+
+// initMap replaces a nil map with an empty one.
+func initMap[V any](m *map[string]V) {
+	if *m == nil {
+		*m = map[string]V{}
+	}
 }
 
 // store writes the saved state atomically.

@@ -2,7 +2,6 @@ package storage
 
 import (
 	"context"
-	"log/slog"
 	"slices"
 	"time"
 
@@ -49,7 +48,6 @@ func (t *trash) checkPool(now time.Time) time.Duration {
 }
 
 func (t *trash) run(ctx context.Context) error {
-	log := t.o.Logger
 	for ctx.Err() == nil {
 		if t.o.Lease.WhyForgotten() != "" {
 			t.markAll(ctx)
@@ -62,12 +60,11 @@ func (t *trash) run(ctx context.Context) error {
 		sleep := t.checkPool(now)
 		ready := t.o.Lease.Fresh(v)
 		fresh := ready.Caught && !ready.Forgotten
-		if !fresh {
-			sleep = 100 * time.Millisecond
-		}
 		if fresh {
 			t.findUnknown(v, now)
 			t.findStrays(v, now)
+		} else {
+			sleep = 100 * time.Millisecond
 		}
 		seen := map[string]bool{}
 		for _, vol := range t.withWork(v) {
@@ -84,7 +81,7 @@ func (t *trash) run(ctx context.Context) error {
 			if ctx.Err() != nil {
 				return nil
 			}
-			sleep = min(sleep, t.note(log, *step, err))
+			sleep = min(sleep, t.note(*step, err))
 		}
 		for uid := range t.failures {
 			if fresh && !seen[uid] {
@@ -92,13 +89,11 @@ func (t *trash) run(ctx context.Context) error {
 				delete(t.busyUntil, uid)
 			}
 		}
-		timer := time.NewTimer(sleep)
 		select {
 		case <-ctx.Done():
 		case <-changed:
-		case <-timer.C:
+		case <-time.After(sleep):
 		}
-		timer.Stop()
 	}
 	return nil
 }
@@ -153,7 +148,7 @@ func (t *trash) lastUse(r *state.VolumeReport) {
 }
 
 // note reports the outcome of a step and returns the time until the next check.
-func (t *trash) note(log *slog.Logger, s reconcile.VolumeStep, err error) time.Duration {
+func (t *trash) note(s reconcile.VolumeStep, err error) time.Duration {
 	uid := s.Volume.UID
 	if err == nil {
 		// Until the log has it, the step may be repeated: all are idempotent.
@@ -171,7 +166,7 @@ func (t *trash) note(log *slog.Logger, s reconcile.VolumeStep, err error) time.D
 	wait := retry.Backoff(t.failures[uid], time.Second, time.Minute)
 	t.busyUntil[uid] = time.Now().Add(wait)
 	if t.failures[uid] == 1 {
-		log.Warn("failed to release volume, will retry", "namespace", s.Volume.Namespace,
+		t.o.Logger.Warn("failed to release volume, will retry", "namespace", s.Volume.Namespace,
 			"volume", s.Volume.Name(), "step", s.Do, "reason", f.Reason, "err", err)
 	}
 	t.o.Reporter.Volume(volumeReport(s.Volume, state.VolumeTrouble, "", f))

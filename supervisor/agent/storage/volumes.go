@@ -29,8 +29,7 @@ func (mb *Member) claim(ctx context.Context) (map[string]volumes.Dir, error) {
 		}
 		d, err := mb.claimOne(ctx, vol)
 		if err != nil {
-			f := failure.Of(err)
-			mb.o.Reporter.Volume(volumeReport(vol, state.VolumeTrouble, "", f))
+			mb.o.Reporter.Volume(volumeReport(vol, state.VolumeTrouble, "", failure.Of(err)))
 			return nil, err
 		}
 		dirs[vol.Template] = d

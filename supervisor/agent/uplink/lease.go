@@ -137,12 +137,7 @@ func (l *Lease) KeeperGuards(yes bool) {
 }
 
 // beatNow triggers the next heartbeat immediately.
-func (l *Lease) beatNow() {
-	select {
-	case l.wake <- struct{}{}:
-	default:
-	}
-}
+func (l *Lease) beatNow() { poke(l.wake) }
 
 // current returns the run to put in reports. ok is false until the run is registered.
 func (l *Lease) current() (run string, ok bool) {
@@ -181,13 +176,11 @@ func (l *Lease) loop(ctx context.Context) {
 			failures = 0
 			l.logChange(nil)
 		}
-		timer := time.NewTimer(max(wait, 0))
 		select {
 		case <-ctx.Done():
 		case <-l.wake:
-		case <-timer.C:
+		case <-time.After(wait):
 		}
-		timer.Stop()
 	}
 }
 
@@ -198,10 +191,7 @@ func (l *Lease) RunRenewal(ctx context.Context) error { return l.renewal.run(ctx
 func (l *Lease) Run(ctx context.Context) error {
 	l.loop(ctx)
 	l.background.Wait()
-	l.mu.Lock()
-	known := l.registered != nil
-	l.mu.Unlock()
-	if !known {
+	if _, registered := l.current(); !registered {
 		return nil
 	}
 	bye, cancel := context.WithTimeout(context.WithoutCancel(ctx), callTimeout/4)

@@ -37,10 +37,7 @@ func (r *renewal) put(deadline, length time.Duration) {
 	r.mu.Lock()
 	r.deadline, r.length = deadline, length
 	r.mu.Unlock()
-	select {
-	case r.wake <- struct{}{}:
-	default:
-	}
+	poke(r.wake)
 }
 
 // good reports whether to attempt a fenced start. The keeper will then either start it or return the reason.

@@ -117,7 +117,7 @@ func (r *Reporter) Member(k reconcile.Key, obs state.Observation, now time.Time)
 	}
 	s.obs = obs
 	r.mu.Unlock()
-	r.poke()
+	poke(r.wake)
 }
 
 func (s *memberEntry) settled() bool {
@@ -135,13 +135,11 @@ func (r *Reporter) Forget(k reconcile.Key) {
 // Volume sets what to report for a volume.
 func (r *Reporter) Volume(rep state.VolumeReport) {
 	r.mu.Lock()
-	if old := r.volumes[rep.UID]; old != nil && old.rep == rep {
-		r.mu.Unlock()
-		return
+	defer r.mu.Unlock()
+	if old := r.volumes[rep.UID]; old == nil || old.rep != rep {
+		r.volumes[rep.UID] = &volumeEntry{rep: rep, since: time.Now()}
+		poke(r.wake)
 	}
-	r.volumes[rep.UID] = &volumeEntry{rep: rep, since: time.Now()}
-	r.mu.Unlock()
-	r.poke()
 }
 
 // Found sets the local directories that are missing from the log.
@@ -151,7 +149,7 @@ func (r *Reporter) Found(list []state.FoundVolume) {
 		r.unknown[f.UID] = &dirEntry[state.FoundVolume]{rep: f}
 	}
 	r.mu.Unlock()
-	r.poke()
+	poke(r.wake)
 }
 
 // dueDirs returns the directories to report now, sorted by uid, and drops those that the View has.
@@ -178,7 +176,7 @@ func (r *Reporter) Orphan(k reconcile.Key, start *state.RunningMember) {
 		r.orphans[k] = &orphanEntry{start: start}
 	}
 	r.mu.Unlock()
-	r.poke()
+	poke(r.wake)
 }
 
 // OrphanTold returns when the orphan's report was accepted; zero: not yet.
@@ -194,13 +192,10 @@ func (r *Reporter) OrphanTold(k reconcile.Key) time.Time {
 // Epoch notes an epoch that a member was given here.
 func (r *Reporter) Epoch(epoch uint64) {
 	r.mu.Lock()
-	higher := epoch > r.highest.epoch
-	if higher {
+	defer r.mu.Unlock()
+	if epoch > r.highest.epoch {
 		r.highest = epochEntry{epoch: epoch}
-	}
-	r.mu.Unlock()
-	if higher {
-		r.poke()
+		poke(r.wake)
 	}
 }
 
@@ -213,9 +208,10 @@ func (r *Reporter) dueEpochLocked(v *state.View, run string, now time.Time) uint
 	return h.epoch
 }
 
-func (r *Reporter) poke() {
+// poke wakes the goroutine that waits on wake, unless a wake-up is already pending.
+func poke(wake chan<- struct{}) {
 	select {
-	case r.wake <- struct{}{}:
+	case wake <- struct{}{}:
 	default:
 	}
 }
@@ -241,14 +237,12 @@ func (r *Reporter) Run(ctx context.Context) error {
 			}
 			continue
 		}
-		timer := time.NewTimer(wait)
 		select {
 		case <-ctx.Done():
 		case <-r.wake:
 		case <-changed:
-		case <-timer.C:
+		case <-time.After(wait):
 		}
-		timer.Stop()
 	}
 	return nil
 }
@@ -493,9 +487,7 @@ func (s *memberEntry) hold(v *state.View, k reconcile.Key) time.Duration {
 				return holdSteady
 			}
 		}
-	}
-	if m != nil && m.Seen.Epoch == s.obs.Epoch {
-		seen := m.Seen
+		seen = m.Seen
 		seen.Role, seen.MayStop = s.obs.Role, s.obs.MayStop
 		if reconcile.SameObservation(seen, s.obs) { // send the first change immediately, and the next after a pause
 			return s.answeredAt.Add(pauseRole).Sub(s.since)
@@ -524,5 +516,5 @@ func (r *Reporter) Stray(list []state.StrayVolume) {
 		}
 	}
 	r.mu.Unlock()
-	r.poke()
+	poke(r.wake)
 }
