@@ -35,13 +35,13 @@ type cluster struct {
 	host *hostWatch
 	// waits is what this node is waiting for before it is part of a cluster.
 	waits atomic.Pointer[string]
-	// news holds information that only the leader has, from its last heartbeat response.
-	news atomic.Pointer[leaderNews]
-	// confirmations are the leader's heartbeat responses. self is this node's name, and observations returns what its agent
-	// observes.
+	// lastReport holds information that only the leader has, from its last heartbeat response.
+	lastReport atomic.Pointer[leaderReport]
+	// confirmations are the leader's heartbeat responses. self is this node's name, and observations returns
+	// what its agent observes.
 	confirmations *confirmations
 	self          string
-	sight         func() map[string]state.Observation
+	observations  func() map[string]state.Observation
 	// refusal is why the leader does not register this node, or nil.
 	refusal atomic.Pointer[string]
 	// abstention keeps this node out of Raft while it may be a clone.
@@ -68,15 +68,15 @@ type cluster struct {
 	certificate func() *x509.Certificate
 }
 
-// leaderNews holds the lists from the last answer to a heartbeat, and the time of that answer.
-type leaderNews struct {
+// leaderReport holds the lists from the last answer to a heartbeat, and the time of that answer.
+type leaderReport struct {
 	at          time.Time
 	unreachable []api.Unreachable
 	moves       []api.Move
 }
 
-// newsHolds is how long the lists are shown. A node that is cut off gets no newer ones.
-const newsHolds = 5 * time.Second
+// leaderReportTTL is how long the lists are shown. A node that is cut off gets no newer ones.
+const leaderReportTTL = 5 * time.Second
 
 var _ server.Cluster = (*cluster)(nil)
 
@@ -107,7 +107,7 @@ func (c *cluster) Status() explain.NodeReport {
 		rs.CertificateUntil = cert.NotAfter
 	}
 	rs.State = c.digests.compared()
-	if h := c.news.Load(); h != nil && time.Since(h.at) < newsHolds {
+	if h := c.lastReport.Load(); h != nil && time.Since(h.at) < leaderReportTTL {
 		rs.Unreachable, rs.Moves = h.unreachable, h.moves
 	}
 	if rs.Leading { // a leader that has moved gets no heartbeat responses
@@ -124,7 +124,7 @@ func (c *cluster) Status() explain.NodeReport {
 func (c *cluster) Known(v *state.View, now time.Time) known.Facts {
 	f := c.confirmations.facts(c.self, now, v.Index)
 	if f.View() != nil {
-		f.Own, f.Refused = c.sight(), c.forgotten()
+		f.Own, f.Refused = c.observations(), c.forgotten()
 	}
 	return f
 }
@@ -316,6 +316,6 @@ func (d *Daemon) mayStop(ctx context.Context, q plan.Ask) (control.Answer, error
 		}
 		ask = c.NodeMayStop
 	}
-	said, err := ask(ctx, api.MayStopRequest{Namespace: q.Namespace, Member: spec.MemberName(q.Set, q.Ordinal), Epoch: q.Epoch})
-	return control.Answer{Yes: said.MayStop, Took: said.Took.D()}, err
+	answer, err := ask(ctx, api.MayStopRequest{Namespace: q.Namespace, Member: spec.MemberName(q.Set, q.Ordinal), Epoch: q.Epoch})
+	return control.Answer{Yes: answer.MayStop, Took: answer.Took.D()}, err
 }

@@ -20,9 +20,9 @@ type confirmations struct {
 
 	mu sync.Mutex // guards what follows
 	// confirmed is the send time of the newest heartbeat whose response showed the View to be up to date. Before the first
-	// response it is the file's time, or else the daemon's start. noted is the time last written to the file.
-	confirmed, noted time.Time
-	last             timedAnswer
+	// response it is the file's time, or else the daemon's start. touched is the time last written to the file.
+	confirmed, touched time.Time
+	last               timedAnswer
 }
 
 type timedAnswer struct {
@@ -46,17 +46,17 @@ func newConfirmations(file string, now time.Time, log *slog.Logger) *confirmatio
 	return h
 }
 
-// take records a heartbeat response. applied is this node's log index.
-func (h *confirmations) take(sent time.Time, a api.HeartbeatAnswer, applied uint64) {
+// record stores a heartbeat response. applied is this node's log index.
+func (h *confirmations) record(sent time.Time, a api.HeartbeatAnswer, applied uint64) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.confirmLocked(applied)
 	h.last = timedAnswer{a, sent}
 	h.confirmLocked(applied)
-	if h.confirmed.Sub(h.noted) < touchEvery {
+	if h.confirmed.Sub(h.touched) < touchEvery {
 		return
 	}
-	h.noted = h.confirmed
+	h.touched = h.confirmed
 	if err := touch(h.file, h.confirmed); err != nil {
 		h.log.Debug("failed to record the time of the last contact with a leader", "err", err)
 	}

@@ -30,11 +30,11 @@ func TestConfirmations(t *testing.T) {
 	}
 	expect("begun just now", 1, 5, "", 0)
 	expect("nobody leads since it began", 10, 5, spec.ReasonNoLeader, 0)
-	h.take(at(11), client.HeartbeatAnswer{Index: 7}, 6)
+	h.record(at(11), client.HeartbeatAnswer{Index: 7}, 6)
 	expect("a leader has answered, and the entries before are still to come", 12, 6, spec.ReasonBehind, 0)
 	expect("they have come", 13, 7, "", 0)
 	expect("and nobody leads since", 20, 7, spec.ReasonNoLeader, 11)
-	h.take(at(30), client.HeartbeatAnswer{Index: 8, Doubts: []client.Doubt{{Node: "n2", Reason: spec.ReasonKeeperDown, Since: at(22)}}}, 8)
+	h.record(at(30), client.HeartbeatAnswer{Index: 8, Doubts: []client.Doubt{{Node: "n2", Reason: spec.ReasonKeeperDown, Since: at(22)}}}, 8)
 	if got := h.facts("n1", at(31), 8).Node(&state.Node{Name: "n2", State: spec.NodeReady}); got == nil || got.Reason != spec.ReasonKeeperDown || !got.Since.Equal(at(22)) {
 		t.Errorf("of a node without a keeper this one knows %+v", got)
 	}

@@ -57,7 +57,7 @@ func listenDNS(c configs.Daemon, views dns.Views, behind func() bool, log *slog.
 		log.Warn("no name servers in /etc/resolv.conf, so only cluster names will resolve until one is added")
 	}
 	n.Server, err = dns.New(dns.Options{
-		Listen: listen, Inherited: inherited, Views: views, Behind: behind, Patience: questionPatience, Upstreams: host.Upstreams, Logger: log,
+		Listen: listen, Inherited: inherited, Views: views, Behind: behind, Patience: queryHoldTimeout, Upstreams: host.Upstreams, Logger: log,
 	})
 	if err != nil {
 		link.Close()
@@ -102,13 +102,13 @@ func dnsTrouble(configured string, failures []dns.Failure, noMembers error) stri
 	if noMembers != nil {
 		out = append(out, fmt.Sprintf("members on this node cannot resolve cluster names: %v. Fix the cause and restart supd (systemctl restart supd)", noMembers))
 	}
-	toldOfMembers := false
+	reportedMembers := false
 	for _, f := range failures {
 		switch {
 		case f.Addr.String() == configured:
 			out = append(out, fmt.Sprintf("DNS is unavailable at %s: %s, or set dns in supd.yaml to another address and restart supd", f.Addr, bindAdvice(f)))
-		case !toldOfMembers:
-			toldOfMembers = true
+		case !reportedMembers:
+			reportedMembers = true
 			out = append(out, fmt.Sprintf("Members on this node cannot reach supd's DNS server at %s: %s", f.Addr, bindAdvice(f)))
 		}
 	}
@@ -137,8 +137,8 @@ const (
 	// leaderWait is how long it waits for a leader. electionWait applies instead if most voters are up.
 	leaderWait   = 3 * time.Second
 	electionWait = 10 * time.Second
-	// questionPatience is how long a query is held meanwhile. The C library times out after 5 s.
-	questionPatience = 4 * time.Second
+	// queryHoldTimeout is how long a query is held meanwhile. The C library times out after 5 s.
+	queryHoldTimeout = 4 * time.Second
 )
 
 // catchUp describes a daemon whose View has not caught up with a leader's.

@@ -17,8 +17,8 @@ import (
 	"supd/supervisor/sys/retry"
 )
 
-// enterFor is how long a cluster may take to admit a node. It may be electing a leader.
-const enterFor = 20 * time.Second
+// enterTimeout is how long a cluster may take to admit a node. It may be electing a leader.
+const enterTimeout = 20 * time.Second
 
 // Enter exchanges the configured token for credentials, while no supd runs here. At its next start supd joins with them
 // and needs no token. A refused node leaves nothing behind.
@@ -43,7 +43,7 @@ func Enter(ctx context.Context, c configs.Daemon) error {
 	if err != nil {
 		return errors.Join(err, undo())
 	}
-	ctx, cancel := context.WithTimeout(ctx, enterFor)
+	ctx, cancel := context.WithTimeout(ctx, enterTimeout)
 	defer cancel()
 	for {
 		w, why, err := j.askEach(ctx, in)
@@ -53,7 +53,7 @@ func Enter(ctx context.Context, c configs.Daemon) error {
 		case w != nil:
 			return j.accept(w)
 		}
-		if !retry.Pause(ctx, joinAgain) {
+		if !retry.Pause(ctx, joinMinBackoff) {
 			err := fmt.Errorf("cannot join yet: %s. Nothing was changed. Run the same command again to retry", why)
 			if in.unsure { // keep the identity, because a used token stays valid for the same node
 				return err

@@ -42,13 +42,13 @@ func (f *formation) run(ctx context.Context) error {
 	if err := f.form(ctx); err != nil {
 		return err
 	}
-	for told := ""; ; {
+	for announced := ""; ; {
 		changed, pin := f.store.Changed(), f.creds.Files().Pin()
-		if id := f.store.View().Cluster.ID; id != "" && id+pin != told {
+		if id := f.store.View().Cluster.ID; id != "" && id+pin != announced {
 			if err := f.gossip.UpdateMeta(f.meta()); err != nil {
 				f.log.Warn("failed to announce the cluster ID to other nodes", "err", err)
 			} else {
-				told = id + pin
+				announced = id + pin
 				f.log.Info("node is part of a cluster", "cluster", id, "pin", pin)
 			}
 		}
@@ -135,13 +135,13 @@ func (f *formation) step(ctx context.Context) (done bool, waits string, err erro
 	return f.bootstrap(ctx, next.Servers)
 }
 
-// askAgain is how often a waiting node asks why it has not been added.
-const askAgain = 10 * time.Second
+// admissionCheckEvery is how often a waiting node asks why it has not been added.
+const admissionCheckEvery = 10 * time.Second
 
 // whyNotIn asks the cluster that gossip has found why it does not add this node. Without an answer it returns the last
 // reason.
 func (f *formation) whyNotIn(ctx context.Context) string {
-	if time.Since(f.refusedAt) < askAgain {
+	if time.Since(f.refusedAt) < admissionCheckEvery {
 		return f.refusal
 	}
 	var why string

@@ -20,8 +20,8 @@ type httpErrorLog struct {
 
 // How often one address is logged, and how many addresses are remembered.
 const (
-	refusalQuiet  = time.Minute
-	mostAddresses = 1024
+	handshakeLogEvery  = time.Minute
+	maxLoggedAddresses = 1024
 )
 
 // handshakeError is the prefix of http.Server's log line about a failed TLS handshake.
@@ -50,10 +50,10 @@ func (r *httpErrorLog) shouldLog(addr string, now time.Time) bool {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if last, ok := r.logged[host]; ok && now.Sub(last) < refusalQuiet {
+	if last, ok := r.logged[host]; ok && now.Sub(last) < handshakeLogEvery {
 		return false
 	}
-	if len(r.logged) >= mostAddresses {
+	if len(r.logged) >= maxLoggedAddresses {
 		clear(r.logged)
 	}
 	r.logged[host] = now

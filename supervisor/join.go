@@ -28,8 +28,8 @@ const (
 
 // Minimum and maximum backoff between attempts to join.
 const (
-	joinAgain   = time.Second
-	joinLongest = 15 * time.Second
+	joinMinBackoff = time.Second
+	joinMaxBackoff = 15 * time.Second
 )
 
 // joiner gets a node its first certificate.
@@ -91,7 +91,7 @@ func (j *joiner) joinByToken(ctx context.Context) error {
 	if err != nil {
 		return refuse(err)
 	}
-	pause, logged := joinAgain, ""
+	pause, logged := joinMinBackoff, ""
 	for {
 		w, why, err := j.askEach(ctx, in)
 		if err != nil {
@@ -106,7 +106,7 @@ func (j *joiner) joinByToken(ctx context.Context) error {
 		}
 		select {
 		case <-time.After(pause):
-			pause = min(2*pause, joinLongest)
+			pause = min(2*pause, joinMaxBackoff)
 		case <-ctx.Done():
 			return ctx.Err()
 		}

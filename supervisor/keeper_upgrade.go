@@ -116,10 +116,10 @@ func (k *keeperWatch) apiError(what string, err error) error {
 
 // onDisk caches the version of the keeper's binary until the file changes.
 type onDisk struct {
-	mu   sync.Mutex // guards what follows, and is held while the binary runs
-	id   diskFile
-	said string
-	err  error
+	mu     sync.Mutex // guards what follows, and is held while the binary runs
+	id     diskFile
+	cached string
+	err    error
 }
 
 type diskFile struct {
@@ -146,13 +146,13 @@ func (d *onDisk) version(ctx context.Context, path string) (string, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.id == id {
-		return d.said, d.err
+		return d.cached, d.err
 	}
-	said, err := askVersion(ctx, path)
+	version, err := askVersion(ctx, path)
 	if ctx.Err() == nil {
-		d.id, d.said, d.err = id, said, err
+		d.id, d.cached, d.err = id, version, err
 	}
-	return said, err
+	return version, err
 }
 
 // askVersion runs a keeper binary to get its version.

@@ -49,8 +49,8 @@ func (l *leader) Heartbeat(ctx context.Context, h api.Heartbeat) (api.HeartbeatA
 		return out, err
 	}
 	l.cluster.digests.setCheck(out.State)
-	l.cluster.confirmations.take(sent, out, l.cluster.store.View().Index)
-	l.cluster.news.Store(&leaderNews{time.Now(), out.Unreachable, out.Moves})
+	l.cluster.confirmations.record(sent, out, l.cluster.store.View().Index)
+	l.cluster.lastReport.Store(&leaderReport{time.Now(), out.Unreachable, out.Moves})
 	if out.Seed {
 		l.wantSeed()
 	}

@@ -106,13 +106,13 @@ func (d *Daemon) giveToGroup(path, group string) error {
 
 // A killed supd releases its ports a moment after the kill. The next one waits portWait for them.
 const (
-	portWait  = 3 * time.Second
-	portAgain = 20 * time.Millisecond
+	portWait       = 3 * time.Second
+	portRetryEvery = 20 * time.Millisecond
 )
 
 // listenRetry calls listen until the address is no longer in use, for portWait at most.
 func listenRetry[T any](listen func() (T, error)) (T, error) {
-	for end := time.Now().Add(portWait); ; time.Sleep(portAgain) {
+	for end := time.Now().Add(portWait); ; time.Sleep(portRetryEvery) {
 		v, err := listen()
 		if err == nil || !errors.Is(err, syscall.EADDRINUSE) || time.Now().After(end) {
 			return v, err

@@ -35,7 +35,7 @@ var _ server.Membership = (*membership)(nil)
 
 // Init forms a cluster of this daemon alone.
 func (m *membership) Init(ctx context.Context) error {
-	if why := m.mayInit(); why != "" {
+	if why := m.whyNotInit(); why != "" {
 		return &spec.Error{Code: spec.CodeRefused, Reason: spec.ReasonClusterExists, Message: "cannot create a new cluster: " + why}
 	}
 	m.log.Info("creating a new cluster with this node as its first node")
@@ -60,7 +60,7 @@ func (m *membership) Init(ctx context.Context) error {
 	}
 }
 
-func (m *membership) mayInit() string {
+func (m *membership) whyNotInit() string {
 	switch c := m.config; {
 	case m.store.HasState() && m.store.View().Cluster.ID != "":
 		return fmt.Sprintf("node %s is already part of cluster %s", m.id.Name, m.store.View().Cluster.ID)

@@ -40,8 +40,8 @@ type snapshots struct {
 	failed string
 }
 
-// snapshotLook is how often the clock is read, because it may jump, and how soon a failed snapshot is retried.
-const snapshotLook = time.Minute
+// snapshotCheckEvery is how often the clock is read, because it may jump, and how soon a failed snapshot is retried.
+const snapshotCheckEvery = time.Minute
 
 // run writes snapshots until ctx ends. It never fails: errors are logged, and shown by trouble.
 func (s *snapshots) run(ctx context.Context) error {
@@ -49,8 +49,8 @@ func (s *snapshots) run(ctx context.Context) error {
 		return nil
 	}
 	spread := time.Duration(rand.Int64N(int64(s.every)/10 + 1)) // so not all nodes write at once
-	first := min(spread, snapshotLook)
-	for wait := first; ; wait = min(s.every, snapshotLook) {
+	first := min(spread, snapshotCheckEvery)
+	for wait := first; ; wait = min(s.every, snapshotCheckEvery) {
 		if !retry.Pause(ctx, wait) {
 			return nil
 		}

@@ -107,7 +107,7 @@ func (a *app) dev(o devOptions) (err error) {
 	err = c.start(ctx)
 	if err == nil {
 		fmt.Fprintf(a.stdout, "ready: export SUPCTL_ADDR=%s\n", spec.ShellWord("unix://"+nodes[0].cfg.Socket))
-		c.attend(ctx)
+		c.reportExits(ctx)
 	}
 	if ctx.Err() != nil && errors.Is(err, context.Canceled) {
 		err = nil // Ctrl-C during startup is a normal exit

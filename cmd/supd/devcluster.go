@@ -106,12 +106,12 @@ func (c *devCluster) ready(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	well := map[string]bool{}
+	readyNodes := map[string]bool{}
 	for _, n := range st.Nodes {
-		well[n.Metadata.Name] = n.Status.State == spec.NodeReady
+		readyNodes[n.Metadata.Name] = n.Status.State == spec.NodeReady
 	}
 	for _, n := range c.nodes {
-		if !well[n.name] {
+		if !readyNodes[n.name] {
 			return fmt.Errorf("node %s has not joined the cluster yet", n.name)
 		}
 		if err := n.api.Ready(ctx); err != nil {
@@ -138,8 +138,8 @@ func voters(n int) int {
 	return n - (n+1)%2
 }
 
-// attend reports daemons that exit, until ctx ends.
-func (c *devCluster) attend(ctx context.Context) {
+// reportExits reports daemons that exit, until ctx ends.
+func (c *devCluster) reportExits(ctx context.Context) {
 	for {
 		select {
 		case n := <-c.ended:

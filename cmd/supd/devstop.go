@@ -82,12 +82,12 @@ func signalHeld(pid int, sig unix.Signal, still func() bool) error {
 
 // stopMembers sets the stop-all flag, and waits until all members whose daemons respond have stopped.
 func (c *devCluster) stopMembers(hurry context.Context) error {
-	api, err := c.mark(hurry)
+	api, err := c.requestStop(hurry)
 	if err != nil {
 		return err
 	}
 	var deadline time.Time
-	said := ""
+	printed := ""
 	for {
 		members, _, err := client.List[spec.Member](hurry, api, client.Members, client.ReadOptions{})
 		if err != nil {
@@ -104,12 +104,12 @@ func (c *devCluster) stopMembers(hurry context.Context) error {
 			}
 			deadline = time.Now().Add(d)
 		}
-		if now := strings.Join(left, ", "); now != said {
-			said = now
+		if now := strings.Join(left, ", "); now != printed {
+			printed = now
 			fmt.Fprintf(c.app.stderr, "supd dev: stopping %s\n", now)
 		}
 		if time.Now().After(deadline) {
-			return fmt.Errorf("%s did not stop in time", said)
+			return fmt.Errorf("%s did not stop in time", printed)
 		}
 		if !retry.Pause(hurry, 50*time.Millisecond) {
 			return errors.New("interrupted")
@@ -117,8 +117,8 @@ func (c *devCluster) stopMembers(hurry context.Context) error {
 	}
 }
 
-// mark sets the stop-all flag through the first node that accepts the request.
-func (c *devCluster) mark(ctx context.Context) (*client.Client, error) {
+// requestStop sets the stop-all flag through the first node that accepts the request.
+func (c *devCluster) requestStop(ctx context.Context) (*client.Client, error) {
 	err := errors.New("no daemon is running")
 	for _, n := range c.nodes {
 		if n.daemonPID() == 0 {
@@ -204,7 +204,7 @@ func (c *devCluster) awaitDaemon(n *devNode, deadline time.Time) error {
 func (c *devCluster) stopKeeper(hurry context.Context, n *devNode) error {
 	ctx, cancel := context.WithTimeout(context.Background(), devDaemonStop)
 	defer cancel()
-	info, err := n.greet(ctx)
+	info, err := n.awaitKeeper(ctx)
 	if errors.Is(err, keeper.ErrDown) {
 		return nil
 	}
@@ -230,7 +230,7 @@ func (c *devCluster) stopKeeper(hurry context.Context, n *devNode) error {
 	if err := unix.PidfdSendSignal(fd, unix.SIGTERM, nil, 0); err != nil && !errors.Is(err, unix.ESRCH) {
 		return fmt.Errorf("keeper of %s: %w", n.name, err)
 	}
-	if !endsWithin(fd, devDaemonStop) {
+	if !exitsWithin(fd, devDaemonStop) {
 		return fmt.Errorf("the keeper of %s (PID %d) did not exit in time", n.name, info.PID)
 	}
 	if err := os.Remove(n.cfg.DataDir + "/keeper.pid"); err != nil && !errors.Is(err, os.ErrNotExist) {
@@ -239,15 +239,15 @@ func (c *devCluster) stopKeeper(hurry context.Context, n *devNode) error {
 	return nil
 }
 
-// greet returns the identity of the node's keeper. A keeper that the daemon started just before exiting may not
-// respond yet. greet waits for it, because it would otherwise be left running.
-func (n *devNode) greet(ctx context.Context) (keeper.Info, error) {
+// awaitKeeper returns the identity of the node's keeper. A keeper that the daemon started just before exiting may not
+// respond yet. awaitKeeper waits for it, because it would otherwise be left running.
+func (n *devNode) awaitKeeper(ctx context.Context) (keeper.Info, error) {
 	for {
 		info, err := n.keeper.Hello(ctx)
 		if !errors.Is(err, keeper.ErrDown) {
 			return info, err
 		}
-		pid := n.noted()
+		pid := n.recordedKeeperPID()
 		if pid == 0 {
 			return info, err
 		}
@@ -257,9 +257,9 @@ func (n *devNode) greet(ctx context.Context) (keeper.Info, error) {
 	}
 }
 
-// noted returns the PID of the keeper that the daemon started last, or 0 if it has exited. A process that reused the
+// recordedKeeperPID returns the PID of the keeper that the daemon started last, or 0 if it has exited. A process that reused the
 // PID is recognized by its arguments, which do not include the keeper's directory.
-func (n *devNode) noted() int {
+func (n *devNode) recordedKeeperPID() int {
 	b, err := os.ReadFile(filepath.Join(n.cfg.DataDir, "keeper.pid"))
 	if err != nil {
 		return 0
@@ -274,8 +274,8 @@ func (n *devNode) noted() int {
 	return pid
 }
 
-// endsWithin waits for the process behind a pidfd to exit.
-func endsWithin(fd int, d time.Duration) bool {
+// exitsWithin waits for the process behind a pidfd to exit.
+func exitsWithin(fd int, d time.Duration) bool {
 	for deadline := time.Now().Add(d); ; {
 		n, err := unix.Poll([]unix.PollFd{{Fd: int32(fd), Events: unix.POLLIN}}, int(max(0, time.Until(deadline).Milliseconds())))
 		if !errors.Is(err, unix.EINTR) {

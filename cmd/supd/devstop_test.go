@@ -47,7 +47,7 @@ func TestDevStopsAKeeperThatComes(t *testing.T) {
 	case <-time.After(waittest.Patience):
 		t.Error("the keeper runs on")
 	}
-	if pid := n.noted(); pid != 0 {
+	if pid := n.recordedKeeperPID(); pid != 0 {
 		t.Errorf("keeper %d is noted still", pid)
 	}
 }

@@ -55,10 +55,10 @@ func (a *app) thisHost(ctx context.Context, ip string) (*hostSetup, error) {
 	if _, err := os.Stat("/run/systemd/system"); err != nil {
 		return nil, errors.New("this command requires systemd. On a host without systemd, edit the configuration file manually and start the daemon with: supd run")
 	}
-	if err := do(ctx, "systemctl", "daemon-reload"); err != nil {
+	if err := execCommand(ctx, "systemctl", "daemon-reload"); err != nil {
 		return nil, err
 	}
-	if err := do(ctx, "systemctl", append([]string{"cat"}, hostUnits...)...); err != nil {
+	if err := execCommand(ctx, "systemctl", append([]string{"cat"}, hostUnits...)...); err != nil {
 		return nil, fmt.Errorf("the systemd units of supd are not installed (install the package, or run make install): %w", err)
 	}
 	var err error
@@ -69,8 +69,8 @@ func (a *app) thisHost(ctx context.Context, ip string) (*hostSetup, error) {
 	return h, err
 }
 
-// do runs a command and waits for it to exit.
-func do(ctx context.Context, name string, args ...string) error {
+// execCommand runs a command and waits for it to exit.
+func execCommand(ctx context.Context, name string, args ...string) error {
 	out, err := exec.CommandContext(ctx, name, args...).CombinedOutput()
 	if err != nil {
 		return fmt.Errorf("%s %s: %w: %s", name, strings.Join(args, " "), err, strings.TrimSpace(string(out)))
@@ -78,8 +78,8 @@ func do(ctx context.Context, name string, args ...string) error {
 	return nil
 }
 
-// sayAddress prints which address was selected, if the host has several.
-func (h *hostSetup) sayAddress(others []netip.Addr, command string) {
+// printAddress prints which address was selected, if the host has several.
+func (h *hostSetup) printAddress(others []netip.Addr, command string) {
 	if len(others) == 0 || h.chosen {
 		return
 	}
@@ -147,8 +147,8 @@ func words(set []configs.Setting) string {
 	return strings.Join(out, ", ")
 }
 
-// take installs the changed configuration and prints the changes.
-func (h *hostSetup) take(e *edited) error {
+// install replaces the configuration file and prints the changes.
+func (h *hostSetup) install(e *edited) error {
 	if e == nil {
 		return nil
 	}
@@ -163,8 +163,8 @@ func (h *hostSetup) take(e *edited) error {
 	return nil
 }
 
-// drop discards the changed configuration.
-func (e *edited) drop() error {
+// discard removes the temporary file.
+func (e *edited) discard() error {
 	if e == nil {
 		return nil
 	}
@@ -193,16 +193,16 @@ func (h *hostSetup) start(ctx context.Context) error {
 		{"systemd-tmpfiles", "--create", "supd.conf"},
 		append([]string{"systemctl", "-q", "enable"}, hostUnits...),
 	} {
-		if err := do(ctx, c[0], c[1:]...); err != nil {
+		if err := execCommand(ctx, c[0], c[1:]...); err != nil {
 			return err
 		}
 	}
 	if h.changed {
-		if err := do(ctx, "systemctl", "stop", "supd"); err != nil {
+		if err := execCommand(ctx, "systemctl", "stop", "supd"); err != nil {
 			return err
 		}
 	}
-	if err := do(ctx, "systemctl", append([]string{"start"}, hostUnits...)...); err != nil {
+	if err := execCommand(ctx, "systemctl", append([]string{"start"}, hostUnits...)...); err != nil {
 		return notStarted(ctx, err)
 	}
 	fmt.Fprintln(h.a.stdout, "supd is running and will start automatically at boot")

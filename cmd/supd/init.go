@@ -127,9 +127,9 @@ func (h *hostSetup) configureAddress() error {
 		return err
 	}
 	if e != nil {
-		h.sayAddress(others, "supd init")
+		h.printAddress(others, "supd init")
 	}
-	return h.take(e)
+	return h.install(e)
 }
 
 // invite prints how other hosts join.

@@ -126,7 +126,7 @@ func (h *hostSetup) restoreAddresses(ctx context.Context, cluster []string) erro
 	if len(h.cfg.LoopbackListeners()) == 0 {
 		return nil
 	}
-	if err := h.towards(ctx, cluster); err != nil { // the token may name only this node
+	if err := h.selectSourceAddress(ctx, cluster); err != nil { // the token may name only this node
 		return h.configureAddress()
 	}
 	set, err := h.settings()
@@ -137,7 +137,7 @@ func (h *hostSetup) restoreAddresses(ctx context.Context, cluster []string) erro
 	if err != nil {
 		return err
 	}
-	return h.take(e)
+	return h.install(e)
 }
 
 // enter requests admission to the cluster. It changes the configuration only after the cluster has agreed.
@@ -146,7 +146,7 @@ func (h *hostSetup) enter(ctx context.Context, token pki.Token, text, at string)
 	if len(addrs) == 0 {
 		return usageError{errors.New("this token does not include the cluster's address. Specify an existing node with --at ADDRESS")}
 	}
-	if err := h.towards(ctx, addrs); err != nil {
+	if err := h.selectSourceAddress(ctx, addrs); err != nil {
 		return err
 	}
 	set, err := h.settings()
@@ -164,22 +164,22 @@ func (h *hostSetup) enter(ctx context.Context, token pki.Token, text, at string)
 	cfg.Join, cfg.Token, cfg.TokenFile = addrs, configs.Secret(text), ""
 	ran := h.runs(ctx)
 	if ran {
-		if err := do(ctx, "systemctl", "stop", "supd"); err != nil {
-			return errors.Join(err, e.drop())
+		if err := execCommand(ctx, "systemctl", "stop", "supd"); err != nil {
+			return errors.Join(err, e.discard())
 		}
 	}
 	if err := supervisor.Enter(ctx, cfg); err != nil {
-		err = errors.Join(err, e.drop())
+		err = errors.Join(err, e.discard())
 		if ran {
-			err = errors.Join(err, do(ctx, "systemctl", "start", "supd"))
+			err = errors.Join(err, execCommand(ctx, "systemctl", "start", "supd"))
 		}
 		return err
 	}
-	return h.take(e)
+	return h.install(e)
 }
 
-// towards finds a reachable node, and selects the local address from which this host connects to it.
-func (h *hostSetup) towards(ctx context.Context, addrs []string) error {
+// selectSourceAddress finds a reachable node, and selects the local address from which this host connects to it.
+func (h *hostSetup) selectSourceAddress(ctx context.Context, addrs []string) error {
 	var errs []error
 	for _, addr := range addrs {
 		addr = supervisor.APIAddress(addr)

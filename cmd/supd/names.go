@@ -105,7 +105,7 @@ func (a *app) namesInBackground(f *pflag.FlagSet) error {
 	if err := cmd.Start(); err != nil {
 		return fmt.Errorf("cannot start the background process: %w", err)
 	}
-	said := make(chan error, 1)
+	started := make(chan error, 1)
 	go func() { // ends with the first line, or with this process
 		line, err := bufio.NewReader(out).ReadString('\n')
 		if errors.Is(err, io.EOF) {
@@ -114,10 +114,10 @@ func (a *app) namesInBackground(f *pflag.FlagSet) error {
 		if err == nil {
 			_, err = io.WriteString(a.stdout, line)
 		}
-		said <- err
+		started <- err
 	}()
 	select {
-	case err := <-said:
+	case err := <-started:
 		return err
 	case <-time.After(namesWait):
 		return fmt.Errorf("DNS did not start within %s. Process %d keeps trying in the background", namesWait, cmd.Process.Pid)

@@ -106,7 +106,7 @@ configuration.`,
 			case file != "":
 				return a.recoverFromFile(o, file)
 			case o.Confirm == "" && len(o.Seen) == 0 && !o.Alone:
-				return a.look(c.Context(), cfg)
+				return a.inspect(c.Context(), cfg)
 			}
 			return a.recover(o)
 		},
@@ -121,11 +121,11 @@ configuration.`,
 	return cmd
 }
 
-// look shows the node's ID and position. It asks the daemon if one is using the data directory.
-func (a *app) look(ctx context.Context, cfg configs.Daemon) error {
+// inspect shows the node's ID and position. It asks the daemon if one is using the data directory.
+func (a *app) inspect(ctx context.Context, cfg configs.Daemon) error {
 	inUse := identity.CheckStopped(cfg.DataDir)
 	if inUse == nil {
-		return a.lookOffline(cfg.DataDir)
+		return a.inspectOffline(cfg.DataDir)
 	}
 	id, err := identity.Read(cfg.DataDir)
 	if err != nil {
@@ -166,7 +166,7 @@ func askDaemon(ctx context.Context, socket, node string) (*spec.ClusterStatus, e
 	return st, err
 }
 
-func (a *app) lookOffline(dir string) error {
+func (a *app) inspectOffline(dir string) error {
 	f, err := recovery.Inspect(dir)
 	if err != nil {
 		return fmt.Errorf("%w. If the Raft store is damaged or missing, see --rejoin and --from-snapshot in: supd recover --help", err)

@@ -115,7 +115,7 @@ func (h *hostSetup) retryRefused(ctx context.Context) error {
 		return err
 	}
 	fmt.Fprintln(h.a.stderr, "supd: the daemon previously failed to start, retrying now. To see the result, run: systemctl status supd")
-	return do(ctx, "systemctl", "start", "--no-block", "supd")
+	return execCommand(ctx, "systemctl", "start", "--no-block", "supd")
 }
 
 // installed returns the path of this binary, which is the one that the units should run.
@@ -162,31 +162,31 @@ func runsOtherBinary(ctx context.Context, unit, path string) (bool, error) {
 func (h *hostSetup) awaitSafeRestart(ctx context.Context, force bool) (ready bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, upgradeBusyTimeout)
 	defer cancel()
-	for said := ""; ; {
+	for lastReason := ""; ; {
 		st, err := h.api.Cluster(ctx)
-		if err != nil && said == "" {
+		if err != nil && lastReason == "" {
 			fmt.Fprintf(h.a.stderr, "supd: the daemon is not responding, so it will be restarted without checking the cluster's quorum: %v\n", err)
 			return false, nil
 		}
 		if err == nil {
-			why := needed(st, h.cfg.Name)
+			why := restartBlocker(st, h.cfg.Name)
 			if why == "" || force {
 				return h.isReady(st), nil
 			}
-			if why != said {
+			if why != lastReason {
 				fmt.Fprintln(h.a.stdout, "waiting to upgrade:", why)
 			}
-			said = why
+			lastReason = why
 		}
 		if !retry.Pause(ctx, time.Second/2) {
 			return false, fmt.Errorf("cannot upgrade: %s. The current version is still running. Fix the cluster (see supctl cluster status) and run supd upgrade again. "+
-				"To upgrade anyway, run: supd upgrade --force", said)
+				"To upgrade anyway, run: supd upgrade --force", lastReason)
 		}
 	}
 }
 
-// needed returns the reason why a node's daemon must not restart now, or "". It keeps a failed upgrade from spreading.
-func needed(st *spec.ClusterStatus, node string) string {
+// restartBlocker returns the reason why a node's daemon must not restart now, or "". It keeps a failed upgrade from spreading.
+func restartBlocker(st *spec.ClusterStatus, node string) string {
 	switch {
 	case st.Waits != "": // the node is not in a cluster yet
 		return ""
@@ -204,7 +204,7 @@ func (h *hostSetup) upgradeKeeper(ctx context.Context, path string) error {
 	defer cancel()
 	c := keeper.Dial(h.cfg.KeeperSocket())
 	defer c.Close()
-	for told := false; ; told = true {
+	for printed := false; ; printed = true {
 		now, err := c.Upgrade(ctx, path)
 		if err == nil {
 			fmt.Fprintf(h.a.stdout, "upgraded the keeper to version %s (PID %d) without restarting any members\n", now.Version, now.PID)
@@ -216,7 +216,7 @@ func (h *hostSetup) upgradeKeeper(ctx context.Context, path string) error {
 		if !errors.Is(err, keeper.ErrBusy) {
 			return fmt.Errorf("cannot upgrade the keeper, so the current version is still running: %w", err)
 		}
-		if !told {
+		if !printed {
 			fmt.Fprintf(h.a.stdout, "waiting for the keeper: %v\n", err)
 		}
 		if !retry.Pause(ctx, time.Second/2) {
@@ -227,7 +227,7 @@ func (h *hostSetup) upgradeKeeper(ctx context.Context, path string) error {
 
 // restart restarts the daemon's unit, and checks that it runs the binary own.
 func (h *hostSetup) restart(ctx context.Context, own string, wasReady bool) error {
-	if err := do(ctx, "systemctl", "restart", "supd"); err != nil {
+	if err := execCommand(ctx, "systemctl", "restart", "supd"); err != nil {
 		return notStarted(ctx, err)
 	}
 	if other, err := runsOtherBinary(ctx, "supd", own); err != nil {
@@ -236,7 +236,7 @@ func (h *hostSetup) restart(ctx context.Context, own string, wasReady bool) erro
 		return fmt.Errorf("the supd unit runs a binary other than %s. Find the override with systemctl cat supd, remove it, and then run: supd upgrade", own)
 	}
 	// Only now, because the old stand-in answered DNS during the daemon's restart.
-	if err := do(ctx, "systemctl", "try-restart", "supd-names"); err != nil {
+	if err := execCommand(ctx, "systemctl", "try-restart", "supd-names"); err != nil {
 		fmt.Fprintf(h.a.stderr, "warning: failed to restart supd-names, so DNS may be interrupted the next time supd restarts: %v\n", err)
 	}
 	if !wasReady {

@@ -25,7 +25,7 @@ func TestUpgradeWaitsForTheOthers(t *testing.T) {
 		{"one of two did not come back", "n2", spec.ClusterStatus{Voters: []string{"n1", "n2"}, VotersGone: []string{"n1"}}, "no leader"},
 		{"in no cluster yet", "n1", spec.ClusterStatus{Waits: "to be taken into a cluster"}, ""},
 	} {
-		if got := needed(&c.st, c.node); (got == "") != (c.want == "") || !strings.Contains(got, c.want) {
+		if got := restartBlocker(&c.st, c.node); (got == "") != (c.want == "") || !strings.Contains(got, c.want) {
 			t.Errorf("%s: got %q, want %q in it", c.what, got, c.want)
 		}
 	}

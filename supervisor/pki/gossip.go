@@ -133,8 +133,8 @@ func (s *Store) SaveGossipKeys(k GossipKeys) error {
 	return nil
 }
 
-// takeGossip parses the keys' file. A damaged file is removed, because the keys can be fetched or derived again.
-func (s *Store) takeGossip(b []byte) error {
+// loadGossip parses the keys' file. A damaged file is removed, because the keys can be fetched or derived again.
+func (s *Store) loadGossip(b []byte) error {
 	k, err := ParseGossipKeys(string(b))
 	if err == nil {
 		s.gossip = k

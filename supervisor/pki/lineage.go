@@ -67,7 +67,7 @@ func (l lineage) shown() [][]byte {
 	return xslices.Map(l[max(0, len(l)-1-shownAncestors):], func(c *x509.Certificate) []byte { return c.Raw })
 }
 
-func (c *credentials) takeLineage(b []byte) (err error) {
+func (c *credentials) loadLineage(b []byte) (err error) {
 	c.lineage, err = parseLineage(b, c.ca)
 	return err
 }

@@ -48,11 +48,11 @@ func (f rotationFile) parse() (*rotation, error) {
 	r := &rotation{file: f}
 	var err error
 	r.gossip, err = ParseGossipKeys(f.GossipKeys)
-	if err := errors.Join(err, r.takeCA([]byte(f.CA)), r.takeLineage([]byte(f.Lineage)), r.takeKey([]byte(f.Key))); err != nil {
+	if err := errors.Join(err, r.loadCA([]byte(f.CA)), r.loadLineage([]byte(f.Lineage)), r.loadKey([]byte(f.Key))); err != nil {
 		return nil, err
 	}
 	if f.Certificate != "" {
-		if err := r.takeCertificate([]byte(f.Certificate)); err != nil {
+		if err := r.loadCertificate([]byte(f.Certificate)); err != nil {
 			return nil, err
 		}
 	} else if f.Switched || f.Retired {
@@ -61,7 +61,7 @@ func (f rotationFile) parse() (*rotation, error) {
 	if f.Seed == "" {
 		return r, nil
 	}
-	if err := r.takeSeed([]byte(f.Seed)); err != nil {
+	if err := r.loadSeed([]byte(f.Seed)); err != nil {
 		return nil, err
 	}
 	if ca, err := r.seed.CA(); err != nil || ca.Pin() != pinOf(r.ca) {
@@ -70,7 +70,7 @@ func (f rotationFile) parse() (*rotation, error) {
 	return r, nil
 }
 
-func (s *Store) takeRotation(b []byte) (err error) {
+func (s *Store) loadRotation(b []byte) (err error) {
 	var f rotationFile
 	if json.Unmarshal(b, &f) != nil {
 		return errors.New("the file is damaged") // must not reveal its content

@@ -75,16 +75,16 @@ func Open(dir string) (*Store, error) {
 	}
 	for _, step := range []struct {
 		name string
-		take func([]byte) error
+		load func([]byte) error
 		none func() error
 	}{
-		{fileRotation, s.takeRotation, nil}, // first, because it may replace the others
-		{fileSeed, s.takeSeed, nil},
-		{fileCA, s.takeCA, nil},
-		{fileLineage, s.takeLineage, nil},
-		{fileKey, s.takeKey, s.newKey},
-		{fileCertificate, s.takeCertificate, nil},
-		{fileGossip, s.takeGossip, nil},
+		{fileRotation, s.loadRotation, nil}, // first, because it may replace the others
+		{fileSeed, s.loadSeed, nil},
+		{fileCA, s.loadCA, nil},
+		{fileLineage, s.loadLineage, nil},
+		{fileKey, s.loadKey, s.newKey},
+		{fileCertificate, s.loadCertificate, nil},
+		{fileGossip, s.loadGossip, nil},
 	} {
 		b, err := s.read(step.name)
 		if errors.Is(err, fs.ErrNotExist) {
@@ -93,7 +93,7 @@ func Open(dir string) (*Store, error) {
 				err = step.none()
 			}
 		} else if err == nil {
-			if err = step.take(b); err != nil {
+			if err = step.load(b); err != nil {
 				err = fmt.Errorf("cannot use %s: %w. Restore the file from a backup. Alternatively, %s",
 					filepath.Join(dir, step.name), err, HowToRestore(dir))
 			}
@@ -110,17 +110,17 @@ func HowToRestore(dir string) string {
 	return "empty " + dir + " and securely copy the files seed, ca.pem, gossip and lineage.pem (if it exists) into it from DATA/pki on a voter, with mode 0600. supd recreates the other files automatically"
 }
 
-func (c *credentials) takeSeed(b []byte) (err error) {
+func (c *credentials) loadSeed(b []byte) (err error) {
 	c.seed, err = ParseSeed(string(b))
 	return err
 }
 
-func (c *credentials) takeCA(b []byte) (err error) {
+func (c *credentials) loadCA(b []byte) (err error) {
 	c.ca, err = parseCA(b)
 	return err
 }
 
-func (c *credentials) takeKey(b []byte) error {
+func (c *credentials) loadKey(b []byte) error {
 	der, err := decode(typeKey, b)
 	if err != nil {
 		return err
@@ -147,7 +147,7 @@ func (s *Store) newKey() error {
 	if err != nil {
 		return err
 	}
-	return errors.Join(s.takeKey(key), s.write(fileKey, key))
+	return errors.Join(s.loadKey(key), s.write(fileKey, key))
 }
 
 // generateKey generates a node's key, as PEM.
@@ -163,8 +163,8 @@ func generateKey() ([]byte, error) {
 	return encode(typeKey, der), nil
 }
 
-// takeCertificate loads a certificate if it matches the key and was signed by the CA.
-func (c *credentials) takeCertificate(b []byte) error {
+// loadCertificate loads a certificate if it matches the key and was signed by the CA.
+func (c *credentials) loadCertificate(b []byte) error {
 	leaf, err := parseCertificate(b)
 	if err != nil {
 		return err
@@ -270,7 +270,7 @@ func (s *Store) SaveCertificate(certPEM []byte) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	old := s.cert
-	if err := s.takeCertificate(certPEM); err != nil {
+	if err := s.loadCertificate(certPEM); err != nil {
 		return fmt.Errorf("cannot use the new certificate: %w", err)
 	}
 	if err := s.write(fileCertificate, certPEM); err != nil {

@@ -26,7 +26,7 @@ func (c *Credentials) validity(now time.Time) pki.Validity {
 const (
 	// renewCheck is how often the clock is read, because it may jump.
 	renewCheck = time.Minute
-	renewAgain = 5 * time.Second
+	renewRetry = 5 * time.Second
 )
 
 // keepCertificate renews the node's certificate in time, until ctx ends.
@@ -65,7 +65,7 @@ func (c *Credentials) renew(ctx context.Context, now time.Time) (wait time.Durat
 		err = c.askForCertificate(ctx)
 	}
 	if err != nil {
-		return renewAgain, err
+		return renewRetry, err
 	}
 	c.renewedForHosts = true
 	c.renewed()

@@ -30,8 +30,8 @@ func TestRenewalForNewHostsIsTriedAgain(t *testing.T) {
 	c.Attach(nil, func() []string { return nil })
 	c.cluster = &Cluster{}
 	for attempt := range 2 {
-		if wait, err := c.renew(t.Context(), time.Now()); err == nil || wait != renewAgain {
-			t.Errorf("attempt %d: waits %s with error %v; want a failure, and %s", attempt, wait, err, renewAgain)
+		if wait, err := c.renew(t.Context(), time.Now()); err == nil || wait != renewRetry {
+			t.Errorf("attempt %d: waits %s with error %v; want a failure, and %s", attempt, wait, err, renewRetry)
 		}
 	}
 }

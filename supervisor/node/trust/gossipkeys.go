@@ -18,7 +18,7 @@ const rotateGossipAfter = 30 * 24 * time.Hour
 // Intervals of the gossip key loop.
 const (
 	gossipKeysCheck = time.Minute
-	gossipKeysAgain = time.Second
+	gossipKeysRetry = time.Second
 	// aloneAfter is how long a node must see no peers in gossip before it checks over TLS for a missed rotation.
 	aloneAfter = 10 * time.Second
 )
@@ -67,13 +67,13 @@ func (k *gossipKeyLoop) step(ctx context.Context, now time.Time) (wait time.Dura
 		}
 	case c.pki.Certificate() == nil: // not admitted yet
 	case held.IsZero() || held.Generation < want:
-		if rest := k.tried.Add(gossipKeysAgain).Sub(now); rest > 0 {
+		if rest := k.tried.Add(gossipKeysRetry).Sub(now); rest > 0 {
 			wait = rest
 			break
 		}
 		k.tried = now
 		err = c.fetchGossipKeys(ctx)
-		wait = gossipKeysAgain
+		wait = gossipKeysRetry
 	}
 	alone := k.askIfAlone(ctx, now)
 	ring, err2 := k.use(now)
@@ -94,7 +94,7 @@ func (k *gossipKeyLoop) use(now time.Time) (wait time.Duration, err error) {
 	wait = cmp.Or(wait, gossipKeysCheck)
 	if used := fmt.Sprintf("%x", ring); used != k.used {
 		if err := k.creds.cluster.Gossip.SetKeys(ring...); err != nil {
-			return gossipKeysAgain, err
+			return gossipKeysRetry, err
 		}
 		if k.used != "" {
 			k.creds.log.Info("gossip keys changed", "generation", held.Generation)

@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	// rotationAgain is the pause between two attempts at a phase.
-	rotationAgain = time.Second
+	// rotationRetry is the pause between two attempts at a phase.
+	rotationRetry = time.Second
 	// stepTimeout bounds one request to one node, and one proposal.
 	stepTimeout = 5 * time.Second
 )
@@ -35,7 +35,7 @@ func (c *Credentials) followRotations(ctx context.Context) error {
 		var again <-chan time.Time
 		var err error
 		if v.Cluster.Rotation != nil {
-			err, again = c.drivePhase(ctx, v), time.After(rotationAgain)
+			err, again = c.drivePhase(ctx, v), time.After(rotationRetry)
 		} else if v.Cluster.Lineage != "" && c.holdsCAOf(&v.Cluster) {
 			err = c.pki.SaveLineage([]byte(v.Cluster.Lineage))
 		}

@@ -12,8 +12,8 @@ import (
 	"supd/supervisor/sys/wake"
 )
 
-// seedAgain is the pause between two attempts to get the cluster's secret.
-const seedAgain = time.Second
+// seedRetry is the pause between two attempts to get the cluster's secret.
+const seedRetry = time.Second
 
 // fetchSeeds fetches the seed after each WantSeed, until ctx ends. A node keeps the seed when it loses its vote:
 // deleting it would not make it secret again.
@@ -29,7 +29,7 @@ func (c *Credentials) fetchSeeds(ctx context.Context) error {
 		}
 		if err := c.fetchSeed(ctx); err != nil {
 			c.log.Warn("cannot get the cluster's secret, so this node cannot vote or recover the cluster yet", "err", err)
-			if !retry.Pause(ctx, seedAgain) {
+			if !retry.Pause(ctx, seedRetry) {
 				return nil
 			}
 			continue

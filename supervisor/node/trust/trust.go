@@ -92,13 +92,13 @@ func Open(o Options) (*Credentials, error) {
 	}
 	c := &Credentials{o: o, log: o.Logger, pki: files, seedWanted: make(chan struct{}, 1), transports: map[string]*http.Transport{}}
 	c.transport = client.NewTransport(pki.NoWorkers(files.Client(c.Check)))
-	if err := c.takeSecret(); err != nil {
+	if err := c.loadSecret(); err != nil {
 		return nil, err
 	}
 	return c, nil
 }
 
-func (c *Credentials) takeSecret() error {
+func (c *Credentials) loadSecret() error {
 	secret, err := c.o.Config.Secret()
 	if err != nil || secret == "" {
 		return err
