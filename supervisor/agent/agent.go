@@ -28,6 +28,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -228,14 +229,21 @@ const maxNetworkFaults = 3
 // KeeperTrouble describes the faults in the host's network or in the keeper that the keeper cannot repair, or is "".
 func (a *Agent) KeeperTrouble() string { return *cmp.Or(a.keeperTrouble.Load(), new("")) }
 
+// describeFaults numbers the faults if there are several, because each may end in a command.
 func describeFaults(t *keeper.Table) string {
-	shown := t.NetworkFaults[:min(len(t.NetworkFaults), maxNetworkFaults)]
-	text := strings.Join(shown, ". Also, ")
-	if len(shown) < len(t.NetworkFaults) {
-		text = fmt.Sprintf("the network has %d faults, including these: %s", len(t.NetworkFaults), text)
+	shown := slices.Clone(t.NetworkFaults[:min(len(t.NetworkFaults), maxNetworkFaults)])
+	omitted := len(t.NetworkFaults) - len(shown)
+	if t.Fault != "" {
+		shown = append(shown, t.Fault)
 	}
-	if text != "" && t.Fault != "" {
-		text += ". Also, "
+	if len(shown) < 2 {
+		return strings.Join(shown, "")
 	}
-	return text + t.Fault
+	for i, fault := range shown {
+		shown[i] = fmt.Sprintf("(%d) %s", i+1, fault)
+	}
+	if omitted > 0 {
+		return fmt.Sprintf("the keeper reports %d faults, including: %s", len(shown)+omitted, strings.Join(shown, " "))
+	}
+	return fmt.Sprintf("the keeper reports %d faults: %s", len(shown), strings.Join(shown, " "))
 }

@@ -28,7 +28,7 @@ type outcome struct {
 	err          error
 	prepared     *prepared
 	sentSettings map[string]keeper.Settings
-	progress     *progress             // set while a long step is still under way
+	progress     *progress             // set while a long step is still in progress
 	results      reconcile.HookResults // of the hooks that ran
 	called       *hooks.Call           // set for the end of a hook, not of a step
 	access       *accessResult         // set for the end of checkAccess, not of a step

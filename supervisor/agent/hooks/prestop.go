@@ -33,7 +33,8 @@ func (hr *Runner) StopTimeout(proc spec.Process) time.Duration {
 	return reconcile.SettingsOf(hr.Part, proc, hr.Renderer.LogMax).StopTimeout
 }
 
-// preStop reports a failed hook in status, without delaying the stop. With final, the keeper does not restart the process.
+// preStop reports a failed hook in status, without delaying the stop. With final, the keeper does not restart the
+// process.
 func (hr *Runner) preStop(ctx context.Context, by time.Time, final bool) (status spec.HookStatus, left time.Duration, err error) {
 	proc, ok := hr.Part.Process(hr.Step.Process)
 	h, hooked := proc.Hooks[BeforeStop.Hook()]

@@ -13,7 +13,7 @@ import (
 type Moment int
 
 // Any number of hooks can share WhileHeld, BeforeStart or OnRequest. Each of the other moments is part of a process's
-// life cycle and has exactly one hook.
+// lifecycle and has exactly one hook.
 const (
 	// WhileHeld is once in an epoch whose start is held because the whole set was down.
 	WhileHeld Moment = iota + 1

@@ -29,7 +29,7 @@ type sampler[T any] struct {
 	asked   chan struct{}
 
 	mu           sync.Mutex    // guards what follows
-	done         chan struct{} // closed by the measurement under way; nil if there is none
+	done         chan struct{} // closed by the measurement in progress; nil if there is none
 	began, ended time.Time
 	value        T
 	err          error
@@ -54,7 +54,7 @@ func (s *sampler[T]) run(ctx context.Context) {
 	}
 }
 
-// refresh starts a measurement, unless one is under way or the last is recent.
+// refresh starts a measurement, unless one is in progress or the last is recent.
 func (s *sampler[T]) refresh() {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -254,8 +254,8 @@ func (t *Tracker) Note(kind Kind, now time.Time, res Result) (changed bool) {
 }
 
 // Contest takes a hash of the other members that claim the process's role, 0 for none, and reports whether anything
-// changed. A new claim makes the role probe due immediately. While others claim the role, the process loses it on the first
-// failure: a leader that hangs must not be shown beside its successor.
+// changed. A new claim makes the role probe due immediately. While others claim the role, the process loses it on the
+// first failure: a leader that hangs must not be shown beside its successor.
 func (t *Tracker) Contest(others uint64, now time.Time) bool {
 	r := t.counter(Role)
 	if r == nil || t.role == "" || others == t.others {

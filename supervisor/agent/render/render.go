@@ -84,7 +84,8 @@ func (rd Renderer) factsOf(dirs map[string]volumes.Dir) *template.Facts {
 	return f
 }
 
-// Render resolves all templates of the member. It reads the user database and the host's resolv.conf, and changes nothing.
+// Render resolves all templates of the member. It reads the user database and the host's resolv.conf, and changes
+// nothing.
 func (rd Renderer) Render(epoch uint64, dirs map[string]volumes.Dir) (*Rendering, error) {
 	r := &Rendering{Starts: map[string]keeper.Start{}, Probes: map[string]*Probing{}, Facts: map[string]*template.Facts{}, base: rd.factsOf(dirs)}
 	r.Sources = newSecretSources(rd.Part.Member.Epoch)

@@ -85,8 +85,8 @@ func lastOfEachName(env spec.Env) map[string]spec.EnvVar {
 	return out
 }
 
-// secretsByFileTime is the fallback for a keeper that is too old to keep secrets. A file that was written after the process
-// started counts as changed.
+// secretsByFileTime is the fallback for a keeper that is too old to keep secrets. A file that was written after the
+// process started counts as changed.
 func secretsByFileTime(env spec.Env, started time.Time) []keeper.SecretStatus {
 	var out []keeper.SecretStatus
 	for _, v := range env {

@@ -173,7 +173,8 @@ func (t *trash) note(s reconcile.VolumeStep, err error) time.Duration {
 	return wait
 }
 
-// markAll marks every directory of a forgotten node as abandoned. It retries until it succeeds or the node is unforgotten.
+// markAll marks every directory of a forgotten node as abandoned. It retries until it succeeds or the node is
+// unforgotten.
 func (t *trash) markAll(ctx context.Context) {
 	mark := func(why string) error { return t.o.Pool.AbandonAll("its node was forgotten: " + why) }
 	for failures := 1; ctx.Err() == nil; failures++ {

@@ -306,8 +306,8 @@ func (l *Lease) register(ctx context.Context, self state.Node) error {
 	return nil
 }
 
-// registerLife registers a new Node.Life in the background, so that a slow log does not delay heartbeats. After a failure,
-// the next heartbeat retries. After a refusal, the node must register again before it renews its lease.
+// registerLife registers a new Node.Life in the background, so that a slow log does not delay heartbeats. After a
+// failure, the next heartbeat retries. After a refusal, the node must register again before it renews its lease.
 func (l *Lease) registerLife(ctx context.Context, known *state.Node, self state.Node) {
 	if n := l.o.Views.View().Node(self.Name); n != nil && n.Run == self.Run && n.Life == self.Life {
 		return // a call that timed out was committed

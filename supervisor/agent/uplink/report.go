@@ -35,7 +35,7 @@ type Reporter struct {
 	log   *slog.Logger
 	lease *Lease
 	wake  chan struct{} // holds at most one poke
-	// Steps counts the steps of all members that are under way or waiting. The agent keeps it up to date.
+	// Steps counts the steps of all members that are in progress or waiting. The agent keeps it up to date.
 	Steps atomic.Int64
 
 	mu      sync.Mutex // guards what follows
@@ -447,8 +447,8 @@ func (s *memberEntry) reworded(v *state.View, k reconcile.Key, node string, now 
 	return now.Sub(s.acceptedAt) >= PauseMessage && s.otherCause(v, k, node)
 }
 
-// otherCause reports whether the member is unready for a different cause than the log has. Digits are ignored: a probe may
-// print the time.
+// otherCause reports whether the member is unready for a different cause than the log has. Digits are ignored: a probe
+// may print the time.
 func (s *memberEntry) otherCause(v *state.View, k reconcile.Key, node string) bool {
 	m := v.Member(k.Namespace, k.Set, k.Ordinal)
 	return m != nil && m.Node == node && m.Epoch == s.obs.Epoch && m.Seen.Epoch == m.Epoch && m.Seen.Phase != spec.MemberStopped &&
