@@ -5,33 +5,36 @@ import (
 	"regexp"
 )
 
-// A cause is a common slip that an editor hardly shows and a parser's message does not name. Causes are looked for only
-// in text that could not be parsed.
+// A cause is a common mistake that is hard to see in an editor and that the parser's message does not explain. Causes are
+// only searched for in text that failed to parse.
 type cause struct {
-	pattern *regexp.Regexp // of a line; its first group is the place
+	pattern *regexp.Regexp // matches a line, and its first group gives the column
 	message string
 }
 
 var (
-	fence = cause{regexp.MustCompile("^(```)"), "a Markdown fence: take the line out"}
+	fence = cause{regexp.MustCompile("^(```)"), "found a Markdown code fence. Remove this line"}
 
 	yamlCauses = []cause{
 		fence,
-		{regexp.MustCompile(`^ *(?:- *)?(\t)`), "a tab: YAML is indented with spaces"},
-		{regexp.MustCompile(`^[ -]*(?:[\w./-]+:)?(\x{a0})`), "a no-break space (U+00A0), as web pages have them: write an ordinary one"},
+		{regexp.MustCompile(`^ *(?:- *)?(\t)`), "found a tab character. Indent YAML with spaces"},
+		{regexp.MustCompile(`^[ -]*(?:[\w./-]+:)?(\x{a0})`), noBreakSpace},
 		{regexp.MustCompile(`^[ -]*(?:[\w./-]+: +)?(\{\{)`), unrendered},
 	}
 	hclCauses = []cause{
 		fence,
-		{regexp.MustCompile(`<<-?\w+([ \t]+)\n`), "a space after the word that opens a heredoc: the line must end there"},
-		{regexp.MustCompile(`^[\w =]*(\x{a0})`), "a no-break space (U+00A0), as web pages have them: write an ordinary one"},
+		{regexp.MustCompile(`<<-?\w+([ \t]+)\n`), "found whitespace after the heredoc marker. The line must end directly after the marker"},
+		{regexp.MustCompile(`^[\w =]*(\x{a0})`), noBreakSpace},
 	}
 )
 
-const unrendered = "{{ begins a template: render it first, as in helm template CHART | supctl apply -f -"
+const (
+	noBreakSpace = "found a non-breaking space (U+00A0), possibly copied from a web page. Replace it with a regular space"
+	unrendered   = "found an unrendered template ({{). Render it first, for example: helm template CHART | supctl apply -f -"
+)
 
-// withCause returns d with the place and message of a cause in d's line of src or beside it: parsers are often
-// one line off.
+// withCause replaces the position and message of d if a cause matches on d's line of src. It also checks the adjacent
+// lines, because parsers are often off by one.
 func withCause(d Diagnostic, src []byte, causes []cause) (_ Diagnostic, found bool) {
 	n := 0
 	for line := range bytes.Lines(src) {
@@ -47,10 +50,10 @@ func withCause(d Diagnostic, src []byte, causes []cause) (_ Diagnostic, found bo
 	return d, false
 }
 
-// encodingCause ends the message about a file that is not UTF-8.
+// encodingCause returns a hint to append to the message about a file that is not UTF-8.
 func encodingCause(src []byte) string {
 	if bytes.HasPrefix(src, []byte{0xff, 0xfe}) || bytes.HasPrefix(src, []byte{0xfe, 0xff}) {
-		return ", but UTF-16, as PowerShell's > writes it: iconv -f UTF-16 -t UTF-8 converts it"
+		return ". It is UTF-16, which PowerShell's > operator produces. To convert it, run: iconv -f UTF-16 -t UTF-8"
 	}
 	return ""
 }

@@ -63,17 +63,17 @@ var (
 	typeUnmarshaler = reflect.TypeFor[json.Unmarshaler]()
 )
 
-// numeric are string fields where a bare number says the same.
+// numeric lists the string fields that also accept an unquoted number.
 var numeric = map[string]bool{
 	"mode": true, "umask": true, "user": true, "group": true, "supplementaryGroups": true,
 }
 
 var octalText = regexp.MustCompile(`^[0-9]+$`)
 
-// ignoredOnInput are fields that the server fills in, and the one that the output of apply adds.
+// ignoredOnInput lists the fields that the server fills in, and the one that the output of apply adds.
 var ignoredOnInput = map[string]bool{"status": true, "result": true}
 
-// decode fills the struct that out points to, and notes where each field stands.
+// decode fills the struct that out points to, and records the position of each field.
 func (p *parser) decode(n *node, out any, at places) {
 	d := decoder{parser: p, places: at}
 	d.value(n, reflect.ValueOf(out).Elem(), "", "")
@@ -195,22 +195,22 @@ func (d *decoder) slice(n *node, v reflect.Value, path, name string) {
 		at := fmt.Sprintf("%s[%d]", path, i)
 		val := reflect.New(v.Type().Elem()).Elem()
 		if item.kind == null {
-			d.errorf(item, "an item of the list is empty")
+			d.errorf(item, "list items must not be empty")
 		}
 		d.value(item, val, at, name)
 		v.Set(reflect.Append(v, val))
 	}
 }
 
-// env takes a list of {name, value} and an object, whose order counts: a variable may
-// use those above it.
+// env accepts a list of {name, value} items or an object. The order of the object's keys matters, because a variable can
+// refer to earlier ones.
 func (d *decoder) env(n *node, v reflect.Value, path string) {
 	if n.kind == list {
 		d.slice(n, v, path, "")
 		return
 	}
 	if n.kind != object {
-		d.errorf(n, "want a list of {name, value} or an object, not %s", n.kind)
+		d.errorf(n, "expected a list of {name, value} items or an object, got %s", n.kind)
 		return
 	}
 	var env spec.Env
@@ -235,7 +235,7 @@ func (d *decoder) unmarshal(n *node, v reflect.Value) {
 		}
 	case boolean:
 	default:
-		d.errorf(n, "want a single value, not %s", n.kind)
+		d.errorf(n, "expected a single value, got %s", n.kind)
 		return
 	}
 	if err := v.Addr().Interface().(json.Unmarshaler).UnmarshalJSON(raw); err != nil {
@@ -246,7 +246,7 @@ func (d *decoder) unmarshal(n *node, v reflect.Value) {
 func quoteJSON(s string) []byte {
 	b, err := json.Marshal(s)
 	if err != nil {
-		panic("definition: a string is always marshalled: " + err.Error())
+		panic("definition: cannot marshal string: " + err.Error())
 	}
 	return b
 }
@@ -259,7 +259,7 @@ func (d *decoder) scalar(n *node, v reflect.Value, name string) {
 			ok = true
 		}
 		if !ok && (n.kind == number || n.kind == boolean) {
-			d.errorf(n, "want a string, not %s: write %q with quotes", n.kind, n.text)
+			d.errorf(n, "expected a string, got %s. Put the value in quotes: %q", n.kind, n.text)
 			return
 		}
 		if ok || d.want(n, str) {
@@ -275,7 +275,7 @@ func (d *decoder) scalar(n *node, v reflect.Value, name string) {
 		}
 		i, err := strconv.ParseInt(strings.TrimPrefix(n.text, "+"), 10, 64)
 		if err != nil || v.OverflowInt(i) {
-			d.errorf(n, "%s is not a whole number", n.text)
+			d.errorf(n, "%s is not a valid integer", n.text)
 			return
 		}
 		v.SetInt(i)
@@ -285,12 +285,12 @@ func (d *decoder) scalar(n *node, v reflect.Value, name string) {
 		}
 		u, err := strconv.ParseUint(n.text, 10, 64)
 		if err != nil {
-			d.errorf(n, "%s is not a whole number of zero or more", n.text)
+			d.errorf(n, "%s is not a valid non-negative integer", n.text)
 			return
 		}
 		v.SetUint(u)
 	default:
-		panic(fmt.Sprintf("definition: no decoder for %s; add one", v.Type()))
+		panic(fmt.Sprintf("definition: no decoder for type %s", v.Type()))
 	}
 }
 
@@ -298,11 +298,11 @@ func (d *decoder) want(n *node, k kind) bool {
 	if n.kind == k {
 		return true
 	}
-	d.errorf(n, "want %s, not %s", k, n.kind)
+	d.errorf(n, "expected %s, got %s", k, n.kind)
 	return false
 }
 
-// snake is the HCL name of a native one: mountPath, mount_path.
+// snake converts a native name to its HCL form: mountPath becomes mount_path.
 func snake(s string) string {
 	var b strings.Builder
 	for i, r := range s {

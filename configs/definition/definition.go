@@ -15,19 +15,19 @@ import (
 // it, before defaults.
 type Object any
 
-// Diagnostic is one thing to say about a file. Line and Column count from 1; 0
-// means the file as a whole. Path is the field as the file spells it.
+// Diagnostic is one error or warning about a file. Line and Column start at 1, and 0 means the whole file. Path is the
+// field as spelled in the file.
 type Diagnostic struct {
 	File    string `json:"file"`
 	Line    int    `json:"line"`
 	Column  int    `json:"column"`
 	Path    string `json:"path"`
 	Message string `json:"message"`
-	// Warning says that the definition is taken all the same.
+	// Warning means that the definition is still accepted.
 	Warning bool `json:"warning,omitempty"`
 }
 
-// String is "FILE:LINE:COLUMN: PATH: MESSAGE".
+// String returns "FILE:LINE:COLUMN: PATH: MESSAGE".
 func (d Diagnostic) String() string {
 	s := d.File
 	if d.Line > 0 {
@@ -43,29 +43,29 @@ func (d Diagnostic) String() string {
 	return s + d.Message
 }
 
-// HasErrors reports whether any of the diagnostics is more than a warning.
+// HasErrors reports whether any of the diagnostics is an error rather than a warning.
 func HasErrors(diags []Diagnostic) bool {
 	return slices.ContainsFunc(diags, func(d Diagnostic) bool { return !d.Warning })
 }
 
-// Definition is an object with its place in the files it came from.
+// Definition is an object together with its position in the source files.
 type Definition struct {
 	Object Object
-	// File and Line say where the object begins.
+	// File and Line are where the object begins.
 	File string
 	Line int
 
 	places places
 	// podLabels are the labels of a manifest's template, by which a budget selects the set.
 	podLabels map[string]string
-	// apart are the selectors of a manifest's required anti-affinity.
+	// apart holds the selectors of a manifest's required anti-affinity.
 	apart []*node
-	// podPorts are the numbers of a manifest's named ports, of which the object may have renamed some.
+	// podPorts maps a manifest's port names to numbers. The object may have renamed some of the ports.
 	podPorts map[string]int
 }
 
-// Diagnose places a problem that was found in the object later (by templates, by
-// the server) where the user wrote the field.
+// Diagnose locates a problem that was found after parsing, by templates or by the server, at the position where the user
+// wrote the field.
 func (d *Definition) Diagnose(p spec.Problem) Diagnostic {
 	n, rest := d.places.find(p.Path)
 	out := Diagnostic{File: d.File, Path: p.Path, Message: p.Message, Warning: p.Warning}
@@ -75,9 +75,9 @@ func (d *Definition) Diagnose(p spec.Problem) Diagnostic {
 	return out
 }
 
-// Decode reads definitions in any of the three forms, in order, and checks them
-// (with their defaults, by spec.Validate). All errors of all files come at once,
-// sorted by place. With errors the objects are those that could be read; don't apply them.
+// Decode reads definitions in any of the three formats, in order, and validates them with their defaults applied (see
+// spec.Validate). It returns all errors of all files, sorted by position. If there are errors, the objects are only those
+// that could be read, and must not be applied.
 func Decode(files []Source) ([]Object, []Diagnostic) {
 	defs, diags := Parse(files)
 	objs := make([]Object, len(defs))
@@ -87,23 +87,23 @@ func Decode(files []Source) ([]Object, []Diagnostic) {
 	return objs, diags
 }
 
-// Parse is Decode for callers that check more and want to say where.
+// Parse is like Decode, for callers that run further checks and need positions for their diagnostics.
 func Parse(files []Source) ([]Definition, []Diagnostic) { return Options{}.Parse(files) }
 
-// Options say how manifests are read.
+// Options control how manifests are read.
 type Options struct {
-	// Namespace is where the caller will put objects that name none; "" is the default one.
+	// Namespace is where the caller will put objects that specify none. "" means the default namespace.
 	Namespace string
-	// OnlySets takes the sets and what belongs to them, and leaves out the rest with a warning for each thing.
+	// OnlySets keeps the sets and the documents that belong to them, and skips everything else with a warning for each.
 	OnlySets bool
-	// Recursive has Load read the directories below a directory too.
+	// Recursive makes Load read subdirectories too.
 	Recursive bool
 }
 
-// namespace is that of an object which names ns, or none.
+// namespace returns the effective namespace of an object that specifies ns, which may be "".
 func (o Options) namespace(ns string) string { return cmp.Or(ns, o.Namespace, spec.DefaultNS) }
 
-// Parse is the function Parse with these options.
+// Parse is like the function Parse, with these options.
 func (o Options) Parse(files []Source) (defs []Definition, diags []Diagnostic) {
 	work, maps, named := template.BudgetFor(Size(files)), &configMaps{byName: map[docName]*configMap{}}, newNamedDocs()
 	parsers := make([]*parser, len(files))
@@ -121,7 +121,7 @@ func (o Options) Parse(files []Source) (defs []Definition, diags []Diagnostic) {
 		if o.OnlySets {
 			keepOnlySets(parsers)
 		}
-		each((*parser).usedDocuments) // of all files first: a set may stand before what it uses
+		each((*parser).usedDocuments) // for all files first, because a set may precede the documents that it uses
 		each((*parser).documents)
 		defs, diags = o.combine(parsers, work)
 	})
@@ -149,13 +149,13 @@ func (o Options) combine(parsers []*parser, work *template.Budget) (defs []Defin
 	return defs, slices.Concat(diags, sets.checkServices(services), sets.checkApart(defs), sets.checkBudgets(budgets), o.duplicates(defs))
 }
 
-// SortDiagnostics orders diagnostics of one file by place.
+// SortDiagnostics sorts the diagnostics of one file by position.
 func SortDiagnostics(d []Diagnostic) {
 	slices.SortStableFunc(d, func(a, b Diagnostic) int { return cmp.Or(a.Line-b.Line, a.Column-b.Column) })
 }
 
-// duplicates reports objects that are defined twice. If only o.Namespace makes them the same it warns, because released
-// versions take such files.
+// duplicates reports objects that are defined twice. If they collide only because of o.Namespace, it is a warning, since
+// released versions accept such files.
 func (o Options) duplicates(defs []Definition) []Diagnostic {
 	seen := map[string]*Definition{}
 	var out []Diagnostic
@@ -169,7 +169,7 @@ func (o Options) duplicates(defs []Definition) []Diagnostic {
 			out = append(out, d.Diagnose(spec.Problem{
 				Warning: namespaceOf(other.Namespace) != namespaceOf(meta.Namespace),
 				Path:    "metadata.name",
-				Message: fmt.Sprintf("%s %s/%s is defined twice, first at %s:%d", kind, ns, meta.Name, first.File, first.Line),
+				Message: fmt.Sprintf("%s %s/%s is already defined at %s:%d", kind, ns, meta.Name, first.File, first.Line),
 			}))
 			continue
 		}
@@ -189,5 +189,5 @@ func identity(o Object) (kind string, m spec.Meta) {
 	case *spec.Program:
 		return spec.KindProgram, o.Metadata
 	}
-	panic(fmt.Sprintf("definition: %T is no Object; use one of the four", o))
+	panic(fmt.Sprintf("definition: unsupported object type %T", o))
 }

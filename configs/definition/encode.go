@@ -13,8 +13,8 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// EncodeYAML writes an object as native YAML: what Decode reads back as the same
-// object. Any value that marshals to JSON will do, with its fields in JSON's order.
+// EncodeYAML writes an object as native YAML that Decode reads back as the same object. It accepts any value that
+// marshals to JSON, and keeps the JSON field order.
 func EncodeYAML(o any) ([]byte, error) {
 	raw, err := json.Marshal(o)
 	if err != nil {
@@ -81,8 +81,8 @@ func collection(dec *json.Decoder, open json.Delim) (*yaml.Node, error) {
 	return n, err
 }
 
-// yamlString quotes whatever YAML might read as something else, and writes lines as
-// lines where YAML gives them back unchanged.
+// yamlString quotes any string that YAML might read as another type. It uses a literal block for multi-line strings that
+// survive one unchanged.
 func yamlString(s string) *yaml.Node {
 	n := &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!str", Value: s}
 	switch {
@@ -94,7 +94,7 @@ func yamlString(s string) *yaml.Node {
 	return n
 }
 
-// blockSafe reports whether s has several lines and a literal block gives it back: all characters are printable, the
+// blockSafe reports whether s has several lines and survives a literal block unchanged: all characters are printable, the
 // first line is not indented, and no line ends in a space.
 func blockSafe(s string) bool {
 	if !strings.Contains(s, "\n") || strings.ContainsAny(s[:1], " \t\n") || strings.HasSuffix(s, "\n\n") {
@@ -111,7 +111,7 @@ func blockSafe(s string) bool {
 
 var plainWords = regexp.MustCompile(`^[A-Za-z_/][A-Za-z0-9_./ -]*$`)
 
-// plainSafe reports whether readers of YAML 1.1 and 1.2 both take s for a string when it has no quotes.
+// plainSafe reports whether both YAML 1.1 and 1.2 parsers read s as a string when it is unquoted.
 func plainSafe(s string) bool {
 	switch strings.ToLower(s) {
 	case "y", "n", "yes", "no", "on", "off", "null", "true", "false":

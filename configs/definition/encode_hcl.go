@@ -16,9 +16,8 @@ import (
 	"supd/supervisor/sys/xslices"
 )
 
-// EncodeHCL writes an object in the concise form: what Decode reads back as the same
-// object. What the server fills in (uid, generation, status and the like) has no place
-// in HCL and is left out. The error names a template that is none.
+// EncodeHCL writes an object as HCL that Decode reads back as the same object. Fields that the server fills in (uid,
+// generation, status and so on) have no HCL form and are omitted. It returns an error for an invalid template.
 func EncodeHCL(o Object) ([]byte, error) {
 	w := &hclWriter{}
 	switch o := o.(type) {
@@ -31,7 +30,7 @@ func EncodeHCL(o Object) ([]byte, error) {
 	case *spec.Program:
 		w.root("program", o.Metadata, o.Spec)
 	default:
-		return nil, fmt.Errorf("cannot write HCL: %T is not something to define", o)
+		return nil, fmt.Errorf("cannot write HCL: unsupported object type %T", o)
 	}
 	if w.err != nil {
 		return nil, fmt.Errorf("cannot write HCL: %w", w.err)
@@ -101,7 +100,7 @@ func attributeName(f field) string {
 	return snake(f.name)
 }
 
-// blockName is the singular under which a list's items are written.
+// blockName returns the singular block name for the items of a list field, and the field that serves as the label.
 func blockName(listField string) (name, label string, ok bool) {
 	for _, n := range slices.Sorted(maps.Keys(labelled)) {
 		if labelled[n].field == listField {
@@ -251,7 +250,7 @@ func (w *hclWriter) marshalled(m json.Marshaler) string {
 	return string(b)
 }
 
-// wrap writes items on one line where they are short, else one a line.
+// wrap writes items on one line if they are short, and otherwise one per line.
 func (w *hclWriter) wrap(open string, items []string, end string) string {
 	if len(items) == 0 {
 		return open + end
@@ -268,7 +267,7 @@ func (w *hclWriter) wrap(open string, items []string, end string) string {
 	b.WriteString(open + "\n")
 	for _, it := range items {
 		b.WriteString(in + it)
-		switch { // the end of a heredoc stands alone on its line
+		switch { // a heredoc's end marker must be alone on its line
 		case !strings.HasSuffix(it, "\nEOT"):
 			b.WriteString(",")
 		case open == "[":
@@ -279,7 +278,7 @@ func (w *hclWriter) wrap(open string, items []string, end string) string {
 	return b.String() + strings.Repeat("  ", w.indent) + end
 }
 
-// env is an object where that says all, in order; else a list.
+// env writes an object if that loses no information, and otherwise a list.
 func (w *hclWriter) env(env spec.Env) string {
 	seen := map[string]bool{}
 	plain := true
@@ -301,7 +300,7 @@ func (w *hclWriter) env(env spec.Env) string {
 	return w.wrap("[", items, "]")
 }
 
-// objectKey is a key of an object: bare where HCL reads it as a word.
+// objectKey returns an object key, unquoted if HCL reads it as an identifier.
 func objectKey(k string) string {
 	if hclsyntax.ValidIdentifier(k) && k != "for" && k != "true" && k != "false" && k != "null" {
 		return k
@@ -311,7 +310,7 @@ func objectKey(k string) string {
 
 var sequences = regexp.MustCompile(`(\$+|%+)\{`)
 
-// quote writes a plain string: one that holds no sequence.
+// quote returns s as a quoted string in which nothing is interpolated.
 func quote(s string) string {
 	return `"` + sequences.ReplaceAllStringFunc(escape(s), func(m string) string {
 		c := m[:1]
@@ -345,7 +344,7 @@ func escape(s string) string {
 // template writes template text as a quoted string: literals escaped, sequences as they are.
 func (w *hclWriter) template(text string) string {
 	if _, diags := hclsyntax.ParseTemplate([]byte(text), "", hcl.InitialPos); diags.HasErrors() {
-		w.fail("%q is not a template: %s", text, diags[0].Detail)
+		w.fail("%q is not a valid template: %s", text, diags[0].Detail)
 		return `""`
 	}
 	if doc, ok := heredoc(text); ok {
@@ -354,8 +353,8 @@ func (w *hclWriter) template(text string) string {
 	return quoteTemplate(text)
 }
 
-// heredoc writes several lines as lines. Heredocs have no escapes, so only what stands in
-// one as it is will do.
+// heredoc writes multi-line text as a heredoc. Heredocs have no escapes, so it reports false for text that cannot appear
+// in one verbatim.
 func heredoc(text string) (string, bool) {
 	if !strings.HasSuffix(text, "\n") || strings.Count(text, "\n") < 2 || strings.ContainsAny(text, "\r\ufeff\u2028\u2029") {
 		return "", false
@@ -374,7 +373,7 @@ func heredoc(text string) (string, bool) {
 	return doc, true
 }
 
-// quoteTemplate quotes template text that parses.
+// quoteTemplate quotes valid template text.
 func quoteTemplate(text string) string {
 	toks, _ := hclsyntax.LexTemplate([]byte(text), "", hcl.InitialPos)
 	var b strings.Builder

@@ -14,7 +14,7 @@ import (
 	"supd/supervisor/sys/xslices"
 )
 
-// rootBlocks are the blocks that stand at the top of an HCL file.
+// rootBlocks are the blocks allowed at the top level of an HCL file.
 var rootBlocks = map[string]struct {
 	kind string
 	spec reflect.Type
@@ -25,8 +25,8 @@ var rootBlocks = map[string]struct {
 	"namespace":   {spec.KindNamespace, reflect.TypeFor[spec.NamespaceSpec]()},
 }
 
-// labelled are blocks with a label: the list (or map) they are items of, and the
-// field that the label is.
+// labelled maps each block type that has a label to the list or map field that holds its items, and to the item field
+// that the label sets.
 var labelled = map[string]struct{ field, label string }{
 	"volume":  {"volumes", "name"},
 	"scratch": {"scratch", "name"},
@@ -39,7 +39,7 @@ var labelled = map[string]struct{ field, label string }{
 	"hook":    {"hooks", ""},
 }
 
-// hclAliases are short spellings of fields that lie deeper in the native form.
+// hclAliases are shorthands for fields that are nested more deeply in the native form.
 var hclAliases = map[reflect.Type]map[string][]string{
 	reflect.TypeFor[spec.UpdateStrategy](): {
 		"partition":       {"rollingUpdate", "partition"},
@@ -76,7 +76,7 @@ type hclFile struct {
 // blocks reads the top level of a part of the file.
 func (h *hclFile) blocks(body *hclsyntax.Body) {
 	for _, a := range sortedAttributes(body) {
-		h.errorf(h.node(a.NameRange, a.Name), "only blocks stand at the top of a file: %s%s", rootNames(), spec.DidYouMean(a.Name, rootList()))
+		h.errorf(h.node(a.NameRange, a.Name), "only blocks are allowed at the top level of a file (valid blocks: %s)%s", rootNames(), spec.DidYouMean(a.Name, rootList()))
 	}
 	for _, b := range body.Blocks {
 		h.root(b)
@@ -93,12 +93,12 @@ func (h *hclFile) node(r hcl.Range, path string) *node {
 	return n
 }
 
-// root turns a top block into a native document.
+// root turns a top-level block into a native document.
 func (h *hclFile) root(b *hclsyntax.Block) {
 	at := h.node(b.TypeRange, b.Type)
 	t, ok := rootBlocks[b.Type]
 	if !ok {
-		h.errorf(at, "unknown block %q%s; known are %s", b.Type, spec.DidYouMean(b.Type, rootList()), rootNames())
+		h.errorf(at, "unknown block %q (valid blocks: %s)%s", b.Type, rootNames(), spec.DidYouMean(b.Type, rootList()))
 		return
 	}
 	label, ok := h.label(b, at)
@@ -118,10 +118,10 @@ func (h *hclFile) root(b *hclsyntax.Block) {
 	h.define(t.kind, doc)
 }
 
-// label is the one label of a block.
+// label returns the single label of a block.
 func (h *hclFile) label(b *hclsyntax.Block, at *node) (*node, bool) {
 	if len(b.Labels) != 1 {
-		h.errorf(at, "block %q wants one name: %s \"NAME\" { ... }", b.Type, b.Type)
+		h.errorf(at, "block %q requires exactly one name, as in: %s \"NAME\" { ... }", b.Type, b.Type)
 		return nil, false
 	}
 	n := h.node(b.LabelRanges[0], at.path)
@@ -133,8 +133,8 @@ func sortedAttributes(b *hclsyntax.Body) []*hclsyntax.Attribute {
 	return slices.SortedFunc(maps.Values(b.Attributes), func(a, b *hclsyntax.Attribute) int { return a.SrcRange.Start.Byte - b.SrcRange.Start.Byte })
 }
 
-// body adds what a block holds to n, a struct of type t; meta takes metadata, if any
-// may stand here.
+// body adds the contents of a block to n, which represents a struct of type t. Metadata attributes go into meta, which is
+// nil where they are not allowed.
 func (h *hclFile) body(b *hclsyntax.Body, t reflect.Type, n, meta *node) {
 	for _, a := range sortedAttributes(b) {
 		at := h.node(a.NameRange, join(n.path, a.Name))
@@ -163,7 +163,7 @@ func (h *hclFile) attribute(name string, at *node, expr hclsyntax.Expression, t 
 	h.put(n, f.name, at, h.expr(expr, f.typ, isTemplated(f), at.path))
 }
 
-// alias puts a value where the native form has it.
+// alias stores the value of a shorthand at its native path.
 func (h *hclFile) alias(deep []string, at *node, expr hclsyntax.Expression, t reflect.Type, n *node) {
 	f, _ := findField(t, deep[0])
 	if len(deep) == 1 {
@@ -182,7 +182,7 @@ func (h *hclFile) alias(deep []string, at *node, expr hclsyntax.Expression, t re
 
 func (h *hclFile) put(n *node, key string, at, val *node) {
 	if n.get(key) != nil {
-		h.errorf(at, "given twice")
+		h.errorf(at, "specified more than once")
 		return
 	}
 	n.keys = append(n.keys, entry{key, at, val})
@@ -227,21 +227,22 @@ func (h *hclFile) block(b *hclsyntax.Block, t reflect.Type, n *node, top bool) {
 	f, ok := hclField(t, b.Type)
 	if !ok || elem(f.typ).Kind() != reflect.Struct {
 		if ok {
-			h.errorf(at, "is an attribute, not a block: write %s = ...", b.Type)
+			h.errorf(at, "expected an attribute, got a block. Write it as: %s = ...", b.Type)
 			return
 		}
 		h.unknownName(b.Type, at, t, n, "block", top)
 		return
 	}
 	if len(b.Labels) > 0 {
-		h.errorf(at, "block %q takes no name", b.Type)
+		h.errorf(at, "block %q does not accept a name", b.Type)
 	}
 	val := at.derive(object)
 	h.body(b.Body, elem(f.typ), val, nil)
 	h.put(n, f.name, at, val)
 }
 
-// item adds a block to the list or map it belongs to. It has a label, but where that may be a template it may stand in the block.
+// item adds a block to the list or map that it belongs to. The block needs a label, except that a label field that can be
+// a template may be set inside the block instead.
 func (h *hclFile) item(b *hclsyntax.Block, at *node, f field, labelField string, n *node) {
 	et := f.typ.Elem()
 	val := at.derive(object)
@@ -267,7 +268,7 @@ func (h *hclFile) item(b *hclsyntax.Block, at *node, f field, labelField string,
 			return
 		}
 		if isTemplated(lf) && (strings.Contains(label.text, "${") || strings.Contains(label.text, "%{")) {
-			h.errorf(label, "a name cannot be a template; write it into the block: %s { %s = \"...\" }", b.Type, snake(labelField))
+			h.errorf(label, "a block name cannot be a template. Set it inside the block instead: %s { %s = \"...\" }", b.Type, snake(labelField))
 		}
 		val.path = at.path + "." + label.text
 		label.path = val.path
@@ -279,14 +280,14 @@ func (h *hclFile) item(b *hclsyntax.Block, at *node, f field, labelField string,
 		n.set(f.name, all)
 	}
 	if all.kind != list {
-		h.errorf(at, "%s is given as an attribute too", snake(f.name))
+		h.errorf(at, "%s is already specified as an attribute, so it cannot also be a block", snake(f.name))
 		return
 	}
 	h.body(b.Body, et, val, nil)
 	all.items = append(all.items, val)
 }
 
-// elem is what a pointer points to.
+// elem returns the type that t points to, or t if it is not a pointer.
 func elem(t reflect.Type) reflect.Type {
 	if t.Kind() == reflect.Pointer {
 		return t.Elem()
@@ -294,7 +295,7 @@ func elem(t reflect.Type) reflect.Type {
 	return t
 }
 
-// camel is the native name of an HCL one.
+// camel converts an HCL name to its native form.
 func camel(s string) string {
 	parts := strings.Split(s, "_")
 	for i, p := range parts[1:] {

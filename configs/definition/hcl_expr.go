@@ -12,8 +12,8 @@ import (
 	"supd/supervisor/core/template"
 )
 
-// expr turns an expression into a node fit for a field of type t. Strings of a
-// template field keep their source text; all else must be a plain value.
+// expr turns an expression into a node for a field of type t. Strings in a template field keep their source text.
+// Everything else must be a constant.
 func (h *hclFile) expr(e hclsyntax.Expression, t reflect.Type, tmpl bool, at string) *node {
 	t = elem(t)
 	if par, ok := e.(*hclsyntax.ParenthesesExpr); ok {
@@ -45,7 +45,7 @@ func (h *hclFile) expr(e hclsyntax.Expression, t reflect.Type, tmpl bool, at str
 	return h.literal(e, n)
 }
 
-// composite is where a list or an object is wanted and neither is written.
+// composite handles a field that needs a list or an object, where the expression is not a literal of either.
 func (h *hclFile) composite(e hclsyntax.Expression, n *node) *node {
 	if s, ok := h.verbatim(e); ok {
 		n.kind, n.text = str, s
@@ -54,7 +54,7 @@ func (h *hclFile) composite(e hclsyntax.Expression, n *node) *node {
 	if v, diags := template.Constant(e, h.work); !diags.HasErrors() {
 		return h.value(v, e.Range(), n)
 	}
-	h.errorf(n, "a list or object must be written out here; only the strings in it may be templates")
+	h.errorf(n, "expected a literal list or object. Only the strings inside it can be templates")
 	n.kind, n.broken = null, true
 	return n
 }
@@ -66,7 +66,7 @@ func (h *hclFile) object(x *hclsyntax.ObjectConsExpr, t reflect.Type, tmpl bool,
 		at := h.node(item.KeyExpr.Range(), join(n.path, name))
 		switch {
 		case !ok:
-			h.errorf(n, "the names in an object must be plain words or strings")
+			h.errorf(n, "object keys must be identifiers or strings")
 		case t == typeEnv:
 			h.put(n, name, at, h.expr(item.ValueExpr, reflect.TypeFor[string](), true, at.path))
 		case t.Kind() == reflect.Map:
@@ -74,7 +74,7 @@ func (h *hclFile) object(x *hclsyntax.ObjectConsExpr, t reflect.Type, tmpl bool,
 		case t.Kind() == reflect.Struct:
 			h.attribute(name, at, item.ValueExpr, t, n, false)
 		default:
-			// Not an object's place: the decoder says so.
+			// The field does not accept an object, which the decoder reports.
 			h.put(n, name, at, h.node(item.ValueExpr.Range(), at.path))
 		}
 	}
@@ -91,7 +91,7 @@ func (h *hclFile) key(e hclsyntax.Expression) (string, bool) {
 	return v.AsString(), true
 }
 
-// literal is a plain value.
+// literal evaluates a constant.
 func (h *hclFile) literal(e hclsyntax.Expression, n *node) *node {
 	if s, ok := h.verbatim(e); ok {
 		n.kind, n.text = str, s
@@ -99,7 +99,7 @@ func (h *hclFile) literal(e hclsyntax.Expression, n *node) *node {
 	}
 	v, diags := template.Constant(e, h.work)
 	if diags.HasErrors() {
-		h.errorf(n, "a plain value is wanted here: this field is no template (write $${ for a literal ${)")
+		h.errorf(n, "expected a constant value, because this field does not support templates. For a literal ${, write $${")
 		n.broken = true
 		return n
 	}
@@ -120,17 +120,17 @@ func (h *hclFile) value(v cty.Value, r hcl.Range, n *node) *node {
 	case v.Type() == cty.Number:
 		n.kind, n.text = number, v.AsBigFloat().Text('f', -1)
 		if src := strings.TrimSpace(string(r.SliceBytes(h.src))); octalText.MatchString(src) {
-			n.text = src // the zeros before a mode count
+			n.text = src // keep the leading zeros of a file mode
 		}
 	default:
-		h.errorf(n, "a plain value is wanted here, not %s", v.Type().FriendlyName())
+		h.errorf(n, "expected a string, number or boolean, got %s", v.Type().FriendlyName())
 		n.broken = true
 	}
 	return n
 }
 
-// verbatim is the value of a quoted string without sequences, as it is written: evaluating
-// it would normalise its Unicode.
+// verbatim returns the value of a quoted string without interpolations, exactly as written. Evaluating the string would
+// normalize its Unicode.
 func (h *hclFile) verbatim(e hclsyntax.Expression) (string, bool) {
 	if _, ok := e.(*hclsyntax.TemplateExpr); !ok {
 		return "", false
@@ -153,7 +153,7 @@ func (h *hclFile) verbatim(e hclsyntax.Expression) (string, bool) {
 	return b.String(), true
 }
 
-// template is a string that is kept as the source text of HCL's template language.
+// template converts an expression into a string node that holds HCL template source.
 func (h *hclFile) template(e hclsyntax.Expression, n *node) *node {
 	var text string
 	switch x := e.(type) {
@@ -166,7 +166,7 @@ func (h *hclFile) template(e hclsyntax.Expression, n *node) *node {
 	case *hclsyntax.LiteralValueExpr:
 		return h.literal(e, n)
 	case *hclsyntax.ForExpr:
-		h.errorf(n, "want a string, not a list: write it out, or use join(\" \", ...) in one string")
+		h.errorf(n, "expected a string, got a list. Write out the items, or combine them into one string with join(\" \", ...)")
 		n.broken = true
 		return n
 	default:
@@ -176,19 +176,19 @@ func (h *hclFile) template(e hclsyntax.Expression, n *node) *node {
 	if !strings.Contains(text, "${") && !strings.Contains(text, "%{") {
 		return n
 	}
-	tokens, _, _ := template.Lex(hclsyntax.LexTemplate, []byte(text), hcl.InitialPos, h.work) // the file had room for them, and the parser reports the errors
+	tokens, _, _ := template.Lex(hclsyntax.LexTemplate, []byte(text), hcl.InitialPos, h.work) // the file already passed the token limit, and the parser reports the errors
 	h.work.SpendOnParsing(tokens)
 	if _, diags := hclsyntax.ParseTemplate([]byte(text), h.file, hcl.InitialPos); diags.HasErrors() {
-		h.errorf(n, "cannot be kept as a template (%s): write it as one quoted string", diags[0].Summary)
+		h.errorf(n, "cannot convert the expression to a template (%s). Write it as a single quoted string", diags[0].Summary)
 	}
 	return n
 }
 
-// quoted is the template text of a quoted string or heredoc.
+// quoted returns the template text of a quoted string or heredoc.
 func (h *hclFile) quoted(r hcl.Range, n *node) (string, bool) {
 	toks := h.between(r)
 	if len(toks) < 2 {
-		h.errorf(n, "want a string")
+		h.errorf(n, "expected a string")
 		return "", false
 	}
 	open, toks := toks[0], toks[1:]
@@ -206,7 +206,7 @@ func (h *hclFile) quoted(r hcl.Range, n *node) (string, bool) {
 		case depth == 0 && t.Type == hclsyntax.TokenQuotedLit:
 			lit, ok := unescape(t)
 			if !ok {
-				h.errorf(n, "write $, %% and { as they are, not as \\u escapes")
+				h.errorf(n, "the characters $, %% and { must be written literally, not as \\u escapes")
 				return "", false
 			}
 			b.WriteString(lit)
@@ -217,11 +217,11 @@ func (h *hclFile) quoted(r hcl.Range, n *node) (string, bool) {
 			}
 		}
 	}
-	h.errorf(n, "the string does not end")
+	h.errorf(n, "unterminated string")
 	return "", false
 }
 
-// sequenceDepth tells how a token changes the depth of ${ } and %{ }.
+// sequenceDepth returns how a token changes the nesting depth of ${ } and %{ }.
 func sequenceDepth(t hclsyntax.TokenType) int {
 	switch t {
 	case hclsyntax.TokenTemplateInterp, hclsyntax.TokenTemplateControl:
@@ -238,8 +238,8 @@ func (h *hclFile) between(r hcl.Range) hclsyntax.Tokens {
 	return h.tokens[from:to]
 }
 
-// unescape takes the backslashes out of a quoted literal and leaves $${ and %%{ as they
-// are, for template text has them too. False: an escape would change what is a template.
+// unescape resolves the backslash escapes in a quoted literal. It keeps $${ and %%{, which template text uses too. It
+// reports false if an escape could create or change a template sequence.
 func unescape(t hclsyntax.Token) (string, bool) {
 	raw := string(t.Bytes)
 	var b strings.Builder

@@ -13,13 +13,13 @@ import (
 type piece struct {
 	text    string
 	literal bool
-	// seen is a literal's text as HCL sees it when it looks for indentation: what the
-	// ~ of a neighbouring sequence takes off is gone.
+	// seen is a literal's text as HCL sees it when measuring indentation, without the whitespace that the ~ of an
+	// adjacent sequence strips.
 	seen string
 }
 
-// heredocText is the template text of a heredoc whose tokens after the opening one are
-// toks; flush takes the common indentation off, as <<- does.
+// heredocText returns the template text of a heredoc, given the tokens after the opening one. flush removes the common
+// indentation, as <<- does.
 func heredocText(src []byte, toks hclsyntax.Tokens, flush bool) string {
 	pieces := heredocPieces(src, toks)
 	if flush {
@@ -59,7 +59,7 @@ func heredocPieces(src []byte, toks hclsyntax.Tokens) []piece {
 	return out
 }
 
-// trim notes what HCL sees of each literal beside sequences with ~.
+// trim sets seen for each literal, applying the ~ markers of adjacent sequences.
 func trim(pieces []piece) {
 	for i := range pieces {
 		p := &pieces[i]
@@ -76,8 +76,7 @@ func trim(pieces []piece) {
 	}
 }
 
-// unindent does what HCL does for <<-: the least indentation of all lines that are not
-// blank is taken off each line.
+// unindent does what HCL does for <<-: it removes the smallest indentation of all non-blank lines from each line.
 func unindent(pieces []piece) {
 	least := math.MaxInt
 	starts := lineStarts(pieces)
@@ -111,7 +110,7 @@ func blank(s string) bool {
 	return strings.TrimLeftFunc(s, unicode.IsSpace) == "" && strings.HasSuffix(s, "\n")
 }
 
-// lineStarts are the pieces that begin a line.
+// lineStarts returns the indexes of the pieces that begin a line.
 func lineStarts(pieces []piece) []int {
 	var out []int
 	newline := true

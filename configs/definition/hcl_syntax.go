@@ -14,7 +14,7 @@ import (
 const partSize = 32 << 10
 
 func (p *parser) parseHCL(src []byte) {
-	p.src = []byte(strings.ReplaceAll(strings.TrimPrefix(string(src), "\ufeff"), "\r\n", "\n")) // or heredocs would keep the \r
+	p.src = []byte(strings.ReplaceAll(strings.TrimPrefix(string(src), "\ufeff"), "\r\n", "\n")) // otherwise heredocs would keep the \r
 	for start := hcl.InitialPos; start.Byte < len(p.src); {
 		earlier := len(p.diags)
 		tokens, end, ok := p.lexPart(start)
@@ -26,7 +26,7 @@ func (p *parser) parseHCL(src []byte) {
 				p.hclDiagnostics(diags)
 			}
 		}
-		if !ok { // a file with a syntax error shows only that
+		if !ok { // after a syntax error, report nothing else for the file
 			p.defs, p.diags = nil, p.diags[earlier:]
 			return
 		}
@@ -51,11 +51,11 @@ func (p *parser) lexPart(start hcl.Pos) (_ hclsyntax.Tokens, end hcl.Pos, ok boo
 		}
 		at := func(t hclsyntax.Token) *node { return &node{line: t.Range.Start.Line, col: t.Range.Start.Column} }
 		if t, deep := tooDeep(tokens); deep {
-			p.errorf(at(t), "more than %d brackets are open here", maxDepth)
+			p.errorf(at(t), "brackets are nested more than %d levels deep", maxDepth)
 		} else if t, long := tooLong(tokens); long {
 			p.errorf(at(t), "the value has more than %d operators and template directives", template.MaxTokens)
 		} else if !whole {
-			p.errorf(at(tokens[0]), "the block has too many words and signs. Keep large data files on the hosts")
+			p.errorf(at(tokens[0]), "the block is too large to parse. Store large data files on the hosts instead")
 		} else {
 			p.work.SpendOnParsing(tokens)
 			return tokens, end, true
@@ -86,10 +86,10 @@ func wholeBlocks(tokens hclsyntax.Tokens) (n int) {
 	return n
 }
 
-// maxDepth bounds how deep brackets may be nested: the parser calls itself for each.
+// maxDepth limits the nesting of brackets, because the parser recurses for each one.
 const maxDepth = 1000
 
-// tooDeep finds the bracket that is one too many.
+// tooDeep finds the first bracket that exceeds maxDepth.
 func tooDeep(tokens hclsyntax.Tokens) (hclsyntax.Token, bool) {
 	depth := 0
 	for _, t := range tokens {
@@ -105,8 +105,8 @@ func tooDeep(tokens hclsyntax.Tokens) (hclsyntax.Token, bool) {
 	return hclsyntax.Token{}, false
 }
 
-// tooLong finds the operator or directive that is one too many in a single value. These nest without brackets, and the
-// parser and the evaluator call themselves for each.
+// tooLong finds the first operator or directive that exceeds the limit for a single value. These nest without brackets,
+// and the parser and the evaluator recurse for each one.
 func tooLong(tokens hclsyntax.Tokens) (hclsyntax.Token, bool) {
 	var outer []int // the counts of the enclosing brackets
 	count := 0
@@ -145,8 +145,8 @@ func (p *parser) hclDiagnostics(diags hcl.Diagnostics) {
 	for _, d := range diags {
 		p.work.Spend(errorWork + template.Work(len(p.src))*30)
 		message := d.Summary + ": " + d.Detail
-		if strings.HasPrefix(d.Detail, "Template sequences are not allowed") { // only names of blocks are such literals
-			message = `the name of a block cannot be a template; write it into the block: file { path = "${volume.data}/conf" }`
+		if strings.HasPrefix(d.Detail, "Template sequences are not allowed") { // HCL reports this only for block labels
+			message = `a block name cannot be a template. Set it inside the block instead: file { path = "${volume.data}/conf" }`
 		}
 		out := Diagnostic{File: p.file, Message: message, Warning: d.Severity == hcl.DiagWarning}
 		if d.Subject != nil {
@@ -154,7 +154,7 @@ func (p *parser) hclDiagnostics(diags hcl.Diagnostics) {
 		}
 		out, found := withCause(out, p.src, hclCauses)
 		if p.diags = append(p.diags, out); found {
-			return // the others follow from it
+			return // the remaining errors follow from this one
 		}
 	}
 }

@@ -1,6 +1,7 @@
 package definition
 
 import (
+	"cmp"
 	"fmt"
 	"regexp"
 	"slices"
@@ -10,15 +11,15 @@ import (
 	"supd/supervisor/spec"
 )
 
-// The Kubernetes front end turns a manifest's tree into a native one, which is then
-// decoded and checked like any other. What becomes of each field is said in one place,
-// the table (kube_table*.go), which configs/docs/reference/kubernetes.md is printed from.
+// The Kubernetes front end turns a manifest's tree into a native one, which is then decoded and validated like any other.
+// The table in kube_table*.go defines how each field is handled, and configs/docs/reference/kubernetes.md is generated
+// from it.
 
 // kube is the translation of one manifest.
 type kube struct {
 	*parser
 	ignored []string
-	// inService: refused fields are ways in from outside, which OnlySets leaves out.
+	// inService means that refused fields provide external access, which OnlySets skips instead of rejecting.
 	inService bool
 }
 
@@ -41,9 +42,9 @@ func (p *parser) kubernetes(n, version, kind *node) {
 			p.secretDocument(n, x.note)
 			return
 		}
-		p.warnf(kind, "%s %s is ignored: %s", x.version, x.kind, x.note)
+		p.warnf(kind, "%s (%s) is ignored: %s", x.kind, x.version, x.note)
 		return
-	case taken, silent: // a whole document is never passed over in silence
+	case taken, silent: // a whole document is never ignored silently
 	}
 	k := &kube{parser: p, inService: kind.text == spec.KindService}
 	switch kind.text {
@@ -59,24 +60,24 @@ func (p *parser) kubernetes(n, version, kind *node) {
 		k.claimDocument(n)
 	}
 	if len(k.ignored) > 0 {
-		p.warnf(n, "ignored, for only Kubernetes needs it: %s", strings.Join(k.ignored, ", "))
+		p.warnf(n, "these Kubernetes-specific fields are ignored: %s", strings.Join(k.ignored, ", "))
 	}
 }
 
-// otherKind says why a document is not in the table: of another version, or not known.
+// otherKind reports a document that is not in the table, because its version is wrong or its kind is unknown.
 func (p *parser) otherKind(version, kind *node) {
 	var known []string
 	for _, x := range kubeKinds {
 		if x.kind == kind.text {
-			p.errorf(version, "%s is not of %q; write %s", kind.text, version.text, x.version)
+			p.errorf(version, "apiVersion %q is not supported for %s. Use %s", version.text, kind.text, x.version)
 			return
 		}
 		if x.is == taken {
 			known = append(known, x.kind)
 		}
 	}
-	p.errorf(kind, "%s %s is not supported by this version; of Kubernetes' kinds %s are%s",
-		version.text, kind.text, strings.Join(known, ", "), spec.DidYouMean(kind.text, known))
+	p.errorf(kind, "%s (%s) is not supported by this version (supported Kubernetes kinds: %s)%s",
+		kind.text, version.text, strings.Join(known, ", "), spec.DidYouMean(kind.text, known))
 }
 
 // kubeFields reads the fields of one object by its type in the table, and remembers which were read.
@@ -84,26 +85,26 @@ type kubeFields struct {
 	k  *kube
 	n  *node
 	of *kubeType
-	// took are the fields that were read.
+	// took lists the fields that were read.
 	took []string
 }
 
-// in opens an object for reading; anything else is an error and reads as empty.
+// in opens an object for reading. Any other value is reported as an error and reads as empty.
 func (k *kube) in(n *node, of string) *kubeFields {
 	f := &kubeFields{k: k, n: n, of: typeOf(of)}
 	if n.missing() {
 		f.n = nil
 	} else if n.kind != object {
-		k.errorf(n, "want an object, not %s", n.kind)
+		k.errorf(n, "expected an object, got %s", n.kind)
 		f.n = nil
 	}
 	return f
 }
 
-// take is the field's value, nil when it is not there or empty.
+// take returns the field's value, or nil if it is missing or null.
 func (f *kubeFields) take(name string) *node {
 	if x := f.of.field(name); x == nil || x.is != taken {
-		panic(fmt.Sprintf("definition: the table of Kubernetes' fields does not say that %s.%s is taken; let it", f.of.name, name))
+		panic(fmt.Sprintf("definition: %s.%s is not marked as supported in the Kubernetes field table", f.of.name, name))
 	}
 	f.took = append(f.took, name)
 	if f.n == nil {
@@ -123,30 +124,30 @@ func (f *kubeFields) take(name string) *node {
 // in both, and 08080 cannot be octal.
 var otherInOctal = regexp.MustCompile(`^[-+]?0+[1-7][0-7]+$`)
 
-// decimal refuses numbers whose leading zero changes their value: Kubernetes reads them as octal, and few people do.
+// decimal rejects numbers whose leading zero changes their value. Kubernetes reads them as octal, which is rarely intended.
 func (k *kube) decimal(n *node) {
 	if n.kind == number && otherInOctal.MatchString(n.text) {
-		k.errorf(n, "%s is octal to Kubernetes: write the number without the zero in front", n.text)
+		k.errorf(n, "Kubernetes reads %s as an octal number. Remove the leading zero", n.text)
 	}
 	for _, item := range n.items {
 		k.decimal(item)
 	}
 }
 
-// items is the field's list.
+// items returns the items of a list field.
 func (f *kubeFields) items(name string) []*node {
 	v := f.take(name)
 	if v == nil {
 		return nil
 	}
 	if v.kind != list {
-		f.k.errorf(v, "want a list, not %s", v.kind)
+		f.k.errorf(v, "expected a list, got %s", v.kind)
 		return nil
 	}
 	return v.items
 }
 
-// boolean is the field's value, true or false.
+// boolean returns the value of a boolean field, normalized to true or false.
 func (f *kubeFields) boolean(name string) *node {
 	v := f.take(name)
 	if v == nil {
@@ -154,7 +155,7 @@ func (f *kubeFields) boolean(name string) *node {
 	}
 	b, ok := v.truth()
 	if !ok {
-		f.k.errorf(v, "want true or false")
+		f.k.errorf(v, "expected true or false")
 		return nil
 	}
 	return v.bool(b)
@@ -174,14 +175,14 @@ func (n *node) truth() (value, ok bool) {
 	return false, false
 }
 
-// isFalse reports whether a value says what leaving it out would.
+// isFalse reports whether a value is false or empty, which is equivalent to omitting it.
 func isFalse(n *node) bool {
 	value, ok := n.truth()
 	return n.missing() || ok && !value || n.kind == list && len(n.items) == 0 ||
 		n.kind == object && len(n.keys) == 0 || n.kind == str && n.text == ""
 }
 
-// end ignores or refuses the fields that were not read, as the table says, and reports unknown ones.
+// end ignores or rejects the fields that were not read, according to the table, and reports unknown ones.
 func (f *kubeFields) end() {
 	if f.n == nil {
 		return
@@ -190,7 +191,7 @@ func (f *kubeFields) end() {
 		x := f.of.field(e.key)
 		switch {
 		case x == nil:
-			f.k.errorf(e.at, "unknown field %q%s", e.key, andThen(spec.DidYouMean(e.key, f.of.names()), "taken are "+strings.Join(f.of.taken(), ", ")))
+			f.k.errorf(e.at, "unknown field %q%s Supported fields: %s", e.key, cmp.Or(spec.DidYouMean(e.key, f.of.names()), "."), strings.Join(f.of.taken(), ", "))
 		case x.is == ignored && !e.val.missing():
 			f.k.ignored = append(f.k.ignored, e.val.path)
 		case x.is == refused && !isFalse(e.val) && f.k.inService:
@@ -198,12 +199,12 @@ func (f *kubeFields) end() {
 		case x.is == refused && !isFalse(e.val):
 			f.k.errorf(e.val, "%s", x.note)
 		case x.is == taken && !slices.Contains(f.took, e.key):
-			f.k.errorf(e.at, "%q was read by nobody, which is a fault of supd: please report it", e.key)
+			f.k.errorf(e.at, "internal error: field %q was not processed. Please report this as a bug in supd", e.key)
 		}
 	}
 }
 
-// pass takes an object whose fields have the same names and meaning here.
+// pass copies an object whose fields have the same names and meaning in the native form.
 func (k *kube) pass(n *node, of string) *node {
 	if n == nil {
 		return nil
@@ -222,7 +223,7 @@ func (k *kube) pass(n *node, of string) *node {
 	return out
 }
 
-// document opens a manifest and makes the native one.
+// document opens a manifest and creates the corresponding native document.
 func (k *kube) document(n *node, kind string) (f *kubeFields, doc, body *node) {
 	f = k.in(n, kind)
 	f.take("apiVersion")
@@ -240,7 +241,7 @@ func (k *kube) document(n *node, kind string) (f *kubeFields, doc, body *node) {
 
 func (k *kube) meta(doc, n *node) *node {
 	if n == nil {
-		k.errorf(doc, "metadata with a name is needed")
+		k.errorf(doc, "metadata with a name is required")
 		return doc.derive(object)
 	}
 	if out := k.pass(n, "ObjectMeta"); out != nil {
@@ -254,7 +255,7 @@ func (k *kube) statefulSet(n *node) {
 	s := k.in(f.take("spec"), "StatefulSetSpec")
 	f.end()
 	if s.n == nil {
-		k.errorf(n, "spec is needed")
+		k.errorf(n, "spec is required")
 		return
 	}
 	for _, name := range []string{"replicas", "serviceName", "podManagementPolicy", "revisionHistoryLimit"} {
@@ -268,7 +269,7 @@ func (k *kube) statefulSet(n *node) {
 	claims := s.items("volumeClaimTemplates")
 	s.end()
 	if podTemplate == nil {
-		k.errorf(s.n, "template is needed")
+		k.errorf(s.n, "template is required")
 		return
 	}
 	t := k.in(podTemplate, "PodTemplateSpec")
@@ -282,7 +283,7 @@ func (k *kube) statefulSet(n *node) {
 	}
 	w.claims(claims)
 	if pod == nil {
-		k.errorf(podTemplate, "spec with containers is needed")
+		k.errorf(podTemplate, "spec with containers is required")
 	} else {
 		w.pod(pod)
 	}
@@ -319,12 +320,12 @@ func (k *kube) strings(n *node) map[string]string {
 		return out
 	}
 	if n.kind != object {
-		k.errorf(n, "want an object, not %s", n.kind)
+		k.errorf(n, "expected an object, got %s", n.kind)
 		return out
 	}
 	for _, e := range n.keys {
 		if e.val.kind != str {
-			k.errorf(e.val, "want a string, not %s: write %q with quotes", e.val.kind, e.val.text)
+			k.errorf(e.val, "expected a string, got %s. Put the value in quotes: %q", e.val.kind, e.val.text)
 			continue
 		}
 		out[e.key] = e.val.text
@@ -332,22 +333,22 @@ func (k *kube) strings(n *node) map[string]string {
 	return out
 }
 
-// seconds is a duration written as a number of seconds.
+// seconds converts a number of seconds into a duration.
 func (k *kube) seconds(n *node) *node {
 	if n == nil {
 		return nil
 	}
 	if n.kind != number || strings.Trim(n.text, "0123456789") != "" {
-		k.errorf(n, "want a whole number of seconds, not %q", n.text)
+		k.errorf(n, "expected a whole number of seconds, got %q", n.text)
 		return nil
 	}
 	return n.str(n.text + "s")
 }
 
-// selector must match the template's labels, as Kubernetes wants it.
+// selector checks that the selector matches the template's labels, as Kubernetes requires.
 func (k *kube) selector(set, n *node, labels map[string]string) {
 	if n == nil {
-		k.errorf(set, "selector is needed and must match the template's labels")
+		k.errorf(set, "selector is required and must match the template's labels")
 		return
 	}
 	f := k.in(n, "LabelSelector")
@@ -362,7 +363,7 @@ func (k *kube) selector(set, n *node, labels map[string]string) {
 	}
 	f.end()
 	if match == nil && len(expressions) == 0 {
-		k.errorf(n, "the selector is empty; it must match the template's labels")
+		k.errorf(n, "the selector must not be empty, and must match the template's labels")
 	}
 }
 
@@ -379,12 +380,12 @@ func (k *kube) matchExpression(x *node, labels map[string]string) {
 	f.take("values")
 	f.end()
 	if key == nil || op == nil {
-		k.errorf(x, "key and operator are needed")
+		k.errorf(x, "key and operator are required")
 		return
 	}
 	switch match, ok := expressionMatches(x, labels); {
 	case !ok:
-		k.errorf(op, "%q is none of In, NotIn, Exists, DoesNotExist", op.text)
+		k.errorf(op, "invalid operator %q (valid operators: In, NotIn, Exists, DoesNotExist)", op.text)
 	case !match:
 		k.errorf(x, "the selector does not match the labels of the template")
 	}

@@ -12,13 +12,13 @@ import (
 
 const kindBudget = "PodDisruptionBudget"
 
-// budget is a PodDisruptionBudget. Nothing is made of it: a set keeps one budget of its
-// own for all voluntary downtime, which must be at least as strict.
+// budget is a PodDisruptionBudget. It creates no object. Each set has its own budget for all voluntary downtime, which
+// must be at least as strict.
 type budget struct {
 	diag      func(format string, args ...any) Diagnostic
 	namespace string
 	selector  *node
-	// least, most: minAvailable, maxUnavailable; one of them is given.
+	// least is minAvailable and most is maxUnavailable. Exactly one is set.
 	least, most spec.IntOrString
 }
 
@@ -32,7 +32,7 @@ func (k *kube) budget(n *node) {
 	least, most, selector := s.take("minAvailable"), s.take("maxUnavailable"), s.take("selector")
 	s.end()
 	if (least == nil) == (most == nil) {
-		k.errorf(n, "one of spec.minAvailable and spec.maxUnavailable is needed")
+		k.errorf(n, "exactly one of spec.minAvailable and spec.maxUnavailable is required")
 		return
 	}
 	at := cmp.Or(least, most)
@@ -49,7 +49,7 @@ func (k *kube) budget(n *node) {
 	})
 }
 
-// selects reports whether a selector of labels selects; an empty one selects all.
+// selects reports whether a label selector matches. An empty selector matches everything.
 func selects(n *node, have map[string]string) bool {
 	if n.missing() {
 		return false
@@ -67,7 +67,8 @@ func selects(n *node, have map[string]string) bool {
 	})
 }
 
-// checkBudgets compares every budget with the sets it selects. Like duplicates, it only warns of what Options.Namespace brings together.
+// checkBudgets compares every budget with the sets that it selects. Like duplicates, it only warns if a budget and a set
+// share a namespace solely because of Options.Namespace.
 func (x *setIndex) checkBudgets(budgets []budget) []Diagnostic {
 	var out []Diagnostic
 	for _, b := range budgets {
@@ -79,7 +80,7 @@ func (x *setIndex) checkBudgets(budgets []budget) []Diagnostic {
 		}
 		out = append(out, b.checkAll(sets)...)
 		if len(selected) == 0 {
-			out = append(out, warning(b.diag("nothing is made of it: it selects the members of no StatefulSet of these files")))
+			out = append(out, warning(b.diag("this PodDisruptionBudget has no effect because it does not select any StatefulSet in these files")))
 		}
 	}
 	return out
@@ -87,12 +88,12 @@ func (x *setIndex) checkBudgets(budgets []budget) []Diagnostic {
 
 func namespaceOf(ns string) string { return cmp.Or(ns, spec.DefaultNS) }
 
-// budgeted is a set with its own budget, which rollouts, restarts and drains keep.
+// budgeted is a set with its own budget, which rollouts, restarts and drains respect.
 type budgeted struct {
 	spec.Meta
-	// sized is false if the files do not say how many members the set has.
+	// sized is false if the files do not specify the set's replica count.
 	sized bool
-	// down is how many of its replicas may be down at once.
+	// down is how many of its replicas may be down at the same time.
 	replicas, down int
 }
 
@@ -129,28 +130,28 @@ func (b budget) checkAll(sets []budgeted) (out []Diagnostic) {
 		out, refused = append(out, diag), refused || !diag.Warning
 	}
 	if len(names) > 1 && down > allowed && !refused {
-		return []Diagnostic{warning(b.diag("is not enforced: it allows %d member(s) to be down, but each of the sets %s has its own budget, so up to %d can be down at once",
+		return []Diagnostic{warning(b.diag("this PodDisruptionBudget is not enforced. It limits unavailable members to %d, but the sets %s each have their own budget, so up to %d can be down at the same time",
 			max(allowed, 0), strings.Join(names, ", "), down))}
 	}
 	return out
 }
 
-// check reports a set whose own budget is less strict than this one, which allows so many members to be down.
+// check reports a set whose own budget is less strict than this one. allowed is how many members this one lets be down.
 func (b budget) check(s budgeted, allowed int) Diagnostic {
 	switch {
 	case !s.sized:
-		return warning(b.diag("is not held against %s's own budget (updateStrategy.rollingUpdate.maxUnavailable), for how many members that has stands in none of these files", s.Name))
+		return warning(b.diag("cannot check this PodDisruptionBudget against updateStrategy.rollingUpdate.maxUnavailable of %s, because these files do not set its replica count", s.Name))
 	case s.down <= allowed || s.replicas == 0:
-		return warning(b.diag("nothing is made of it: %s keeps at most %d member(s) down in any case, by updateStrategy.rollingUpdate.maxUnavailable", s.Name, s.down))
+		return warning(b.diag("this PodDisruptionBudget has no effect because %s already limits unavailable members to %d (updateStrategy.rollingUpdate.maxUnavailable)", s.Name, s.down))
 	case allowed < 1:
-		return warning(b.diag("nothing is made of it: it allows no disruption, but a drain stops up to %d member(s) of %s at a time, as a rollout does", s.down, s.Name))
+		return warning(b.diag("this PodDisruptionBudget is not enforced. It allows no disruption, but drains and rollouts still stop members of %s, up to %d at a time", s.Name, s.down))
 	}
-	diag := b.diag("allows %d member(s) of %s to be down, but the set's own budget is %d: lower its updateStrategy.rollingUpdate.maxUnavailable", allowed, s.Name, s.down)
+	diag := b.diag("this PodDisruptionBudget limits unavailable members to %d, but %s allows %d. Lower the set's updateStrategy.rollingUpdate.maxUnavailable", allowed, s.Name, s.down)
 	diag.Warning = s.down <= b.allowed(s.replicas) || b.allowed(s.replicas) < 1 // released versions count each set alone, and accept these
 	return diag
 }
 
-// allowed is how many of a set may be down, percentages rounded up as Kubernetes does.
+// allowed returns how many of replicas members may be down. Percentages are rounded up, as in Kubernetes.
 func (b budget) allowed(replicas int) int {
 	if b.most != "" {
 		n, err := b.most.Of(replicas)

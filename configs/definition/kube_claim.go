@@ -8,7 +8,7 @@ import (
 
 const kindClaim = "PersistentVolumeClaim"
 
-// claims are volumeClaimTemplates: one directory per member each.
+// claims translates volumeClaimTemplates, each of which gives every member one directory.
 func (w *workload) claims(items []*node) {
 	for _, n := range items {
 		if vol := w.claim(n); vol != nil {
@@ -17,7 +17,7 @@ func (w *workload) claims(items []*node) {
 	}
 }
 
-// claim translates a claim, or the template of one, into a volume; nil if it has no name.
+// claim translates a claim or claim template into a volume. It returns nil if the claim has no name.
 func (k *kube) claim(n *node) *node {
 	f := k.in(n, kindClaim)
 	m := k.in(f.take("metadata"), "ClaimMeta")
@@ -28,7 +28,7 @@ func (k *kube) claim(n *node) *node {
 	s := k.in(f.take("spec"), "PersistentVolumeClaimSpec")
 	f.end()
 	if name == nil {
-		k.errorf(n, "metadata.name is needed")
+		k.errorf(n, "metadata.name is required")
 		return nil
 	}
 	r := k.in(s.take("resources"), "VolumeResourceRequirements")
@@ -36,33 +36,33 @@ func (k *kube) claim(n *node) *node {
 	r.end()
 	k.accessModes(s)
 	if mode := s.take("volumeMode"); mode != nil && mode.text != "Filesystem" {
-		k.errorf(mode, "volumes are directories; %s is not supported", mode.text)
+		k.errorf(mode, "volumeMode %s is not supported because volumes are always directories", mode.text)
 	}
 	for _, choice := range []*node{s.take("selector"), s.take("volumeName")} {
 		if !isFalse(choice) {
-			k.warnf(choice, "no PersistentVolume is chosen: a member's directory is made on its node, and begins empty")
+			k.warnf(choice, "supd does not bind claims to PersistentVolumes. Each member gets a new, empty directory on its node")
 		}
 	}
 	s.end()
 	return vol
 }
 
-// claimDocument notes the size of a claim for the set that names it.
+// claimDocument records the size of a claim for the set that refers to it.
 func (k *kube) claimDocument(n *node) {
 	if vol := k.claim(n); vol != nil {
 		k.named.claimSizes[docName{k.namespaceIn(n), nameIn(n)}] = vol.get("size").word()
-		k.warnf(n.get("kind"), "claim %s is no object of the cluster: it gives its size to the volume of a set of these files that names it", nameIn(n))
+		k.warnf(n.get("kind"), "PersistentVolumeClaim %s is not stored in the cluster. It only provides the volume size for a set in these files that refers to it", nameIn(n))
 	}
 }
 
-// namedClaim makes a claim that a pod names the volume of the set's only member. The volume has the claim's name where
-// that fits, so that the data goes with the claim, as in Kubernetes.
+// namedClaim turns a claim that a pod refers to into the volume of the set's only member. The volume gets the claim's name
+// if that is valid, so that the data follows the claim, as in Kubernetes.
 func (w *workload) namedClaim(podVolume, n *node) {
 	f := w.in(n, "PersistentVolumeClaimVolumeSource")
 	claim, readOnly := f.take("claimName"), f.boolean("readOnly")
 	f.end()
 	if claim == nil {
-		w.errorf(n, "claimName is needed")
+		w.errorf(n, "claimName is required")
 		w.refused[podVolume.text] = true
 		return
 	}
@@ -78,12 +78,12 @@ func (w *workload) namedClaim(podVolume, n *node) {
 	w.mountAs[podVolume.text] = as
 	key := docName{w.namespace, claim.text}
 	switch user := w.named.claimUsers[key]; {
-	case w.hasVolume(name.text): // it is named twice, or the author means the template
+	case w.hasVolume(name.text): // the claim is used twice, or the author means the claim template
 		return
 	case user != "":
-		w.errorf(claim, "%s uses claim %s already, and a directory is one volume of one member: name another claim, or share a hostPath", user, claim.text)
+		w.errorf(claim, "claim %s is already used by %s, and a volume can belong to only one member. Use a different claim, or share a hostPath", claim.text, user)
 	case w.body.get("volumeRetention").mentions(spec.Delete):
-		w.errorf(claim, "persistentVolumeClaimRetentionPolicy would delete this directory too, which Kubernetes keeps: write Retain, or make it a volumeClaimTemplate")
+		w.errorf(claim, "persistentVolumeClaimRetentionPolicy Delete would also delete this volume, although Kubernetes would keep it. Use Retain, or change the claim to a volumeClaimTemplate")
 	}
 	w.named.claimUsers[key] = w.name
 	vol := n.derive(object)
@@ -93,14 +93,14 @@ func (w *workload) namedClaim(podVolume, n *node) {
 		vol.set("size", claim.str(size))
 	}
 	w.volumes = append(w.volumes, vol)
-	w.warnf(claim, "the claim is a directory of this set's one member, which begins empty and is shared with nobody")
+	w.warnf(claim, "this claim becomes a volume of the set's only member. The volume starts empty and is not shared")
 }
 
 func (w *workload) hasVolume(name string) bool {
 	return slices.ContainsFunc(w.volumes, func(v *node) bool { return v.get("name").word() == name })
 }
 
-// storage is the one resource that a claim may ask for.
+// storage returns the storage request, the only resource that a claim can request.
 func (k *kube) storage(n *node) *node {
 	for _, e := range keysOf(n) {
 		if e.key != "storage" {
@@ -109,7 +109,7 @@ func (k *kube) storage(n *node) *node {
 	}
 	if n == nil || n.kind != object {
 		if n != nil {
-			k.errorf(n, "want an object, not %s", n.kind)
+			k.errorf(n, "expected an object, got %s", n.kind)
 		}
 		return nil
 	}
@@ -119,11 +119,11 @@ func (k *kube) storage(n *node) *node {
 func (k *kube) accessModes(s *kubeFields) {
 	for _, m := range s.items("accessModes") {
 		switch m.text {
-		case "ReadWriteOnce", "ReadWriteOncePod", "ReadWriteMany": // each member has a claim of its own in any case
+		case "ReadWriteOnce", "ReadWriteOncePod", "ReadWriteMany": // each member always has its own claim
 		case "ReadOnlyMany":
-			k.warnf(m, "the directory begins empty, and its member may write to it")
+			k.warnf(m, "ReadOnlyMany is not enforced. The volume starts empty, and its member can write to it")
 		default:
-			k.errorf(m, "%q is no access mode%s", m.text, spec.DidYouMean(m.text, []string{"ReadWriteOnce", "ReadWriteOncePod"}))
+			k.errorf(m, "unknown access mode %q%s", m.text, spec.DidYouMean(m.text, []string{"ReadWriteOnce", "ReadWriteOncePod"}))
 		}
 	}
 }

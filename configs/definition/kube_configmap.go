@@ -17,22 +17,20 @@ import (
 
 const kindConfigMap = "ConfigMap"
 
-// configMap is a ConfigMap of the files. Nothing is stored of it: what of it a set uses
-// becomes part of the set's template.
+// configMap is a ConfigMap in the files. It is not stored. The values that a set uses become part of the set's template.
 type configMap struct {
 	namespace, name string
-	// values are texts by key; binary are the keys whose texts were given in binaryData,
-	// which variables never see.
+	// values maps keys to their text. binary marks the keys from binaryData, which variables cannot use.
 	values map[string]string
 	binary map[string]bool
-	keys   []string // of values, sorted
-	// broken says that the ConfigMap's errors were reported, so missing keys need not be.
+	keys   []string // the keys of values, sorted
+	// broken means that the ConfigMap's errors were reported, so missing keys are not reported too.
 	broken bool
 	used   bool
 	diag   func(format string, args ...any) Diagnostic
 }
 
-// size is about what its texts take in a definition.
+// size returns the approximate size of its values in a definition.
 func (m *configMap) size() (n int) {
 	for _, v := range m.values {
 		n += len(v)
@@ -40,7 +38,7 @@ func (m *configMap) size() (n int) {
 	return n
 }
 
-// configMaps are those of all files that are read together.
+// configMaps holds the ConfigMaps of all files that are read together.
 type configMaps struct {
 	all    []*configMap
 	byName map[docName]*configMap
@@ -50,23 +48,23 @@ func (c *configMaps) find(namespace, name string) *configMap {
 	return c.byName[docName{namespace, name}]
 }
 
-// unused warns of ConfigMaps that no set names.
+// unused warns about ConfigMaps that no set refers to.
 func (c *configMaps) unused() []Diagnostic {
 	var out []Diagnostic
 	for _, m := range c.all {
 		if !m.used && !m.broken {
-			out = append(out, warning(m.diag("no StatefulSet of these files uses ConfigMap %q: nothing is made of it, for it is no object of the cluster; apply it together with the sets that name it", m.name)))
+			out = append(out, warning(m.diag("ConfigMap %q has no effect because no StatefulSet in these files uses it. The cluster does not store ConfigMaps, so apply it together with the sets that use it", m.name)))
 		}
 	}
 	return out
 }
 
-// isUsedByName reports whether a document is no object of the cluster, but something that sets refer to.
+// isUsedByName reports whether a document is one that sets refer to by name, rather than an object of the cluster.
 func isUsedByName(n *node) bool {
 	return n.get("apiVersion").word() == spec.KubeCoreV1 && slices.Contains([]string{kindConfigMap, kindSecret, kindClaim}, n.get("kind").word())
 }
 
-// configMapKey is what Kubernetes lets a key be: a name of a file.
+// configMapKey matches the keys that Kubernetes allows, which are file names.
 var configMapKey = regexp.MustCompile(`^[-._a-zA-Z0-9]{1,253}$`)
 
 func isKey(s string) bool {
@@ -84,10 +82,10 @@ func (k *kube) configMap(n *node) {
 	name := meta.get("name")
 	switch {
 	case name.missing():
-		k.errorf(n, "metadata.name is needed")
+		k.errorf(n, "metadata.name is required")
 		name = n
 	case name.kind != str:
-		k.errorf(name, "want a string, not %s: write %q with quotes", name.kind, name.text)
+		k.errorf(name, "expected a string, got %s. Put the value in quotes: %q", name.kind, name.text)
 	}
 	m := &configMap{
 		namespace: k.namespaceIn(n), name: name.word(),
@@ -98,23 +96,23 @@ func (k *kube) configMap(n *node) {
 		at := binary.get(key)
 		switch b, err := base64.StdEncoding.DecodeString(text); {
 		case m.has(key):
-			k.errorf(at, "the key is in data too")
+			k.errorf(at, "the key is also defined in data")
 		case err != nil:
-			k.errorf(at, "want base64: %v", err)
+			k.errorf(at, "invalid base64: %v", err)
 		case !validText(b):
-			k.errorf(at, "the value is no text, and definitions hold texts only: put the file on the hosts")
+			k.errorf(at, "the value is binary, but definitions can contain only text. Store the file on the hosts instead")
 		default:
 			m.values[key], m.binary[key] = string(b), true
 		}
 	}
 	for _, e := range slices.Concat(keysOf(data), keysOf(binary)) {
 		if !isKey(e.key) {
-			k.errorf(e.at, "%q is no key: letters, digits, '-', '_' and '.', not beginning with '..'", e.key)
+			k.errorf(e.at, "%q is not a valid key (use letters, digits, '-', '_' and '.', and do not start with '..')", e.key)
 		}
 	}
 	if first := k.maps.find(m.namespace, m.name); first != nil {
 		at := first.diag("")
-		k.errorf(name, "%s %s/%s is defined twice, first at %s:%d", kindConfigMap, m.namespace, m.name, at.File, at.Line)
+		k.errorf(name, "%s %s/%s is already defined at %s:%d", kindConfigMap, m.namespace, m.name, at.File, at.Line)
 	} else {
 		k.maps.byName[docName{m.namespace, m.name}] = m
 	}
@@ -128,7 +126,7 @@ func (m *configMap) has(key string) bool {
 	return ok
 }
 
-// mapRef is how a manifest names a ConfigMap: at the place that says so.
+// mapRef is a manifest's reference to a ConfigMap, with its position.
 type mapRef struct {
 	at, name *node
 	optional bool
@@ -138,7 +136,7 @@ func (w *workload) mapRef(f *kubeFields) mapRef {
 	r := mapRef{at: f.n, name: f.take("name")}
 	r.optional = f.boolean("optional").word() == "true"
 	if r.name == nil && f.n != nil {
-		w.errorf(f.n, "name is needed")
+		w.errorf(f.n, "name is required")
 	}
 	return r
 }
@@ -151,10 +149,10 @@ func (w *workload) lookup(r mapRef) *configMap {
 	m := w.maps.find(w.namespace, r.name.text)
 	switch {
 	case m == nil && r.optional:
-		w.warnf(r.name, "no ConfigMap %q is among these files; it is optional, so nothing of it is there", r.name.text)
+		w.warnf(r.name, "optional ConfigMap %q not found in these files, so its values are omitted", r.name.text)
 		return nil
 	case m == nil:
-		w.errorf(r.name, "no ConfigMap %q is among these files: give it in the same apply, in the same directory or by another -f%s", r.name.text, w.nearMap(r.name.text))
+		w.errorf(r.name, "ConfigMap %q not found in these files. Apply it together with the set, from the same directory or with another -f flag%s", r.name.text, w.nearMap(r.name.text))
 		return nil
 	}
 	m.used = true
@@ -163,7 +161,7 @@ func (w *workload) lookup(r mapRef) *configMap {
 	return m
 }
 
-// nearMap guesses at what was meant.
+// nearMap returns a suggestion to append to the error about a missing ConfigMap.
 func (w *workload) nearMap(name string) string {
 	var names []string
 	for _, m := range w.maps.all {
@@ -171,7 +169,7 @@ func (w *workload) nearMap(name string) string {
 		case m.namespace == w.namespace:
 			names = append(names, m.name)
 		case m.name == name:
-			return fmt.Sprintf("; the one of that name is in namespace %s, the set in %s", m.namespace, w.namespace)
+			return fmt.Sprintf(". A ConfigMap with that name is in namespace %s, but the set is in namespace %s", m.namespace, w.namespace)
 		}
 	}
 	return spec.DidYouMean(name, names)
@@ -183,14 +181,14 @@ func (w *workload) text(m *configMap, key *node, optional bool) (text string, ok
 	switch {
 	case ok, m.broken:
 	case optional:
-		w.warnf(key, "ConfigMap %q has no key %q; it is optional, so nothing of it is there", m.name, key.text)
+		w.warnf(key, "ConfigMap %q has no key %q. The reference is optional, so the value is omitted", m.name, key.text)
 	default:
 		w.errorf(key, "ConfigMap %q has no key %q%s", m.name, key.text, spec.DidYouMean(key.text, m.keys))
 	}
 	return text, ok
 }
 
-// slack is what an entry of the log has beside the definition.
+// slack is the space that a log entry needs in addition to the definition.
 const slack = 4 << 10
 
 // checkSize reports a set that is too large for a log entry. The texts of its ConfigMaps are part of the definition,
@@ -202,10 +200,10 @@ func (w *workload) checkSize(d *Definition) {
 	}
 	b, err := json.Marshal(set.Spec)
 	if err != nil || 2*len(b)+slack <= spec.MaxEntry {
-		return // a set that can't be written as JSON is one that has errors
+		return // a set that cannot be marshaled already has errors
 	}
 	largest := slices.MaxFunc(w.uses, func(a, b *configMap) int { return cmp.Compare(a.size(), b.size()) })
 	w.diags = append(w.diags, largest.diag(
-		"its %d KiB are too much for StatefulSet %s, whose definition takes %d KiB with its ConfigMaps; about %d are allowed: put large files on the hosts and name their paths",
+		"this ConfigMap (%d KiB) makes StatefulSet %s too large. With its ConfigMaps the definition is %d KiB, and the limit is about %d KiB. Store large files on the hosts and refer to them by path",
 		largest.size()>>10, set.Metadata.Name, len(b)>>10, (spec.MaxEntry-slack)>>11))
 }

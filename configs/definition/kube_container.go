@@ -8,7 +8,7 @@ import (
 	"supd/supervisor/spec"
 )
 
-// container is a process.
+// container translates a container into a process.
 func (w *workload) container(n *node) *node {
 	f := w.in(n, "Container")
 	out := n.derive(object)
@@ -42,7 +42,7 @@ func (w *workload) container(n *node) *node {
 	return out
 }
 
-// initContainer is an init step.
+// initContainer translates an init container into an init step.
 func (w *workload) initContainer(n *node) *node {
 	f := w.in(n, "InitContainer")
 	out := n.derive(object)
@@ -53,18 +53,17 @@ func (w *workload) initContainer(n *node) *node {
 	return out
 }
 
-// exec reads what containers of both kinds have, and gives the names of variables that
-// $(VAR) may use.
+// exec reads the fields that containers and init containers share. It returns the variables that $(VAR) can refer to.
 func (w *workload) exec(f *kubeFields, out *node) vars {
 	w.current = f.n
 	name := f.take("name")
 	if name == nil && f.n != nil {
-		w.errorf(f.n, "name is needed")
+		w.errorf(f.n, "name is required")
 	}
 	out.set("name", name)
 	image := f.take("image")
 	if image == nil && f.n != nil {
-		w.errorf(f.n, "image is needed")
+		w.errorf(f.n, "image is required")
 	}
 	out.set("image", image)
 	env, all := w.env(f)
@@ -99,7 +98,7 @@ func (w *workload) mount(n *node) *node {
 	out.set("subPath", f.take("subPath"))
 	out.set("readOnly", f.boolean("readOnly"))
 	if p := f.take("mountPropagation"); p != nil && p.text != "None" {
-		w.errorf(p, "mounts are private to the member; %s is not supported", p.text)
+		w.errorf(p, "mountPropagation %s is not supported because mounts are private to the member", p.text)
 	}
 	f.end()
 	w.mountConfig(n, out)
@@ -109,7 +108,7 @@ func (w *workload) mount(n *node) *node {
 	return out
 }
 
-// lifecycle translates hooks. Their commands are taken as they stand: Kubernetes expands no variables in them.
+// lifecycle translates hooks. Their commands are literal, because Kubernetes does not expand variables in them.
 func (w *workload) lifecycle(n, out *node) {
 	f := w.in(n, "Lifecycle")
 	hooks := out.derive(object)
@@ -160,12 +159,12 @@ func (w *workload) lifecycle(n, out *node) {
 	}
 }
 
-// probe translates a probe; exec may use variables of the environment.
+// probe translates a probe. Its exec command can use environment variables.
 func (w *workload) probe(n *node, vars vars) *node {
 	f := w.in(n, "Probe")
 	out := n.derive(object)
 	for _, native := range []string{"initialDelay", "period", "timeout"} {
-		if v := f.take(native + "Seconds"); v != nil && v.text != "0" { // 0 means the default there
+		if v := f.take(native + "Seconds"); v != nil && v.text != "0" { // in Kubernetes, 0 means the default
 			out.set(native, w.seconds(v))
 		}
 	}
@@ -229,9 +228,9 @@ func (w *workload) httpGet(n *node) *node {
 			name, value := x.take("name"), x.take("value")
 			x.end()
 			if name == nil || value == nil {
-				w.errorf(h, "name and value are needed")
+				w.errorf(h, "name and value are required")
 			} else if headers.get(name.text) != nil {
-				w.errorf(h, "header %s is given twice, which is "+notYet, name.text)
+				w.errorf(h, "header %s is specified more than once, which is "+notYet, name.text)
 			} else {
 				headers.keys = append(headers.keys, entry{name.text, name, literal(value)})
 			}
@@ -247,7 +246,7 @@ func (w *workload) expand(n *node, known vars) *node {
 	return w.each(n, func(s string) string {
 		text, secret := expandVars(n.str(s), known)
 		if secret != "" {
-			w.errorf(n, "$(%s) is a secret: secrets go to the program's environment only, so that no list of processes shows them; "+readItInAShell, secret)
+			w.errorf(n, "$(%s) refers to a secret. Secrets are passed only through the environment, so that they do not appear in process listings. "+readItInAShell, secret)
 		}
 		return text
 	})
@@ -260,7 +259,7 @@ func (w *workload) literals(n *node) *node {
 
 func (w *workload) each(n *node, f func(string) string) *node {
 	if n == nil || n.kind != list {
-		return n // the decoder says what is wrong
+		return n // the decoder reports the error
 	}
 	out := n.derive(list)
 	for _, it := range n.items {
@@ -272,7 +271,7 @@ func (w *workload) each(n *node, f func(string) string) *node {
 	return out
 }
 
-// literal is a string in which nothing is replaced.
+// literal escapes a string so that nothing in it is replaced.
 func literal(n *node) *node {
 	if n.kind != str {
 		return n
@@ -280,9 +279,8 @@ func literal(n *node) *node {
 	return n.str(spec.EscapeTemplate(n.text))
 }
 
-// expandVars turns Kubernetes' $(VAR) of known variables into our templates: $$ is a
-// literal $, anything else stays as it is, and ${ and %{ become literals.
-// secret is a variable whose value nobody but the program may see.
+// expandVars turns Kubernetes $(VAR) references to known variables into templates. $$ is a literal $, ${ and %{ are
+// escaped, and everything else is unchanged. If the text refers to a secret variable, secret is its name.
 func expandVars(n *node, known vars) (text, secret string) {
 	const longestName = 1024
 	var b, lit strings.Builder
@@ -312,7 +310,7 @@ func expandVars(n *node, known vars) (text, secret string) {
 			dollars := lit.String()[len(plain):]
 			lit.Reset()
 			b.WriteString(spec.EscapeTemplate(plain))
-			if dollars != "" { // right before a sequence they would escape it
+			if dollars != "" { // directly before an interpolation, they would escape it
 				b.WriteString(`${"` + dollars + `"}`)
 			}
 			b.WriteString(templateRef("env", name))

@@ -20,7 +20,7 @@ func templateRef(object, name string) string {
 	return fmt.Sprintf("${%s[%q]}", object, name)
 }
 
-// vars are the variables that $(VAR) may name.
+// vars are the variables that $(VAR) can refer to.
 type vars map[string]known
 
 type known struct {
@@ -34,13 +34,12 @@ const (
 	unknownVar varKind = iota
 	plainVar
 	secretVar
-	// literalVar: envFrom gives it this text, and env another further down, so that no
-	// variable holds the text.
+	// literalVar is a variable that envFrom sets to this text and env overrides later, so no variable holds the text.
 	literalVar
 )
 
-// env reads a container's variables; all are the names that $(VAR) may use. Those of
-// envFrom come first, and env wins over them.
+// env reads a container's variables. all has the names that $(VAR) can refer to. Variables from envFrom come first, and
+// env overrides them.
 func (w *workload) env(f *kubeFields) (out []*node, all vars) {
 	all = vars{}
 	last := map[string]int{}
@@ -96,12 +95,12 @@ func (w *workload) env(f *kubeFields) (out []*node, all vars) {
 type mapVar struct {
 	at          *node
 	name, value string
-	// dir is the entry of env for a Secret, and secrets are its variables as far as the files tell them.
+	// dir is the env entry for a Secret, and secrets lists its variables as far as the files reveal them.
 	dir     *node
 	secrets []string
 }
 
-// envFrom are the variables of whole ConfigMaps and Secrets; of two of one name the later counts.
+// envFrom returns the variables of whole ConfigMaps and Secrets. If a name repeats, the later variable wins.
 func (w *workload) envFrom(f *kubeFields) []mapVar {
 	var out []mapVar
 	last := map[string]int{}
@@ -114,7 +113,7 @@ func (w *workload) envFrom(f *kubeFields) []mapVar {
 		}
 		if ref == nil {
 			if n.kind == object && secret == nil {
-				w.errorf(n, "configMapRef or secretRef is needed")
+				w.errorf(n, "configMapRef or secretRef is required")
 			}
 			continue
 		}
@@ -142,7 +141,7 @@ func (w *workload) envFrom(f *kubeFields) []mapVar {
 	return kept
 }
 
-// leftOut reports whether a variable names an optional ConfigMap or key that is missing.
+// leftOut reports whether a variable refers to an optional ConfigMap or key that is missing.
 func (w *workload) leftOut(n *node) bool {
 	ref := n.get("valueFrom").get("configMapKeyRef")
 	if optional, _ := ref.get("optional").truth(); !optional {
@@ -152,14 +151,14 @@ func (w *workload) leftOut(n *node) bool {
 	return m == nil || !m.has(ref.get("key").word())
 }
 
-// overridden handles two variables of one name. The later one counts, as in Kubernetes, but here it cannot use the
-// earlier.
+// overridden handles two variables with the same name. The later one wins, as in Kubernetes, but here it cannot refer to
+// the earlier one.
 func (w *workload) overridden(name, later *node) {
 	if later.get("value").contains("$(" + name.text + ")") {
-		w.errorf(later, "%s is built on an earlier %s, which is %s; give it one value", name.text, name.text, notYet)
+		w.errorf(later, "%s refers to an earlier definition of %s, which is %s. Define the variable only once", name.text, name.text, notYet)
 		return
 	}
-	w.warnf(name, "%s is given again below; that value counts", name.text)
+	w.warnf(name, "%s is defined again later, and the later value is used", name.text)
 }
 
 func (w *workload) variable(n *node, all vars) *node {
@@ -168,7 +167,7 @@ func (w *workload) variable(n *node, all vars) *node {
 	f.end()
 	if name == nil {
 		if f.n != nil {
-			w.errorf(n, "name is needed")
+			w.errorf(n, "name is required")
 		}
 		return nil
 	}
@@ -176,11 +175,11 @@ func (w *workload) variable(n *node, all vars) *node {
 	out.set("name", name)
 	switch {
 	case value != nil && from != nil:
-		w.errorf(n, "value and valueFrom exclude each other")
+		w.errorf(n, "value and valueFrom are mutually exclusive")
 	case value != nil && value.kind == str:
 		text, secret := expandVars(value, all)
 		if secret != "" {
-			w.errorf(value, "$(%s) is a secret, which cannot be a part of another variable; make the whole value a key of the Secret, or "+readItInAShell, secret)
+			w.errorf(value, "$(%s) refers to a secret, which cannot be embedded in another variable. If possible, store the whole value as a key in the Secret. "+readItInAShell, secret)
 		}
 		out.set("value", value.str(text))
 	case value != nil:
@@ -201,7 +200,7 @@ func (w *workload) valueFrom(n, out *node) {
 		path := x.take("fieldPath")
 		x.end()
 		if path == nil {
-			w.errorf(r, "fieldPath is needed")
+			w.errorf(r, "fieldPath is required")
 		} else {
 			out.set("value", w.fieldRef(path))
 		}
@@ -225,7 +224,7 @@ func (w *workload) mapKey(n, out *node) {
 	f.end()
 	if key == nil {
 		if f.n != nil {
-			w.errorf(n, "key is needed")
+			w.errorf(n, "key is required")
 		}
 		return
 	}
@@ -236,13 +235,13 @@ func (w *workload) mapKey(n, out *node) {
 	text, ok := w.text(m, key, r.optional)
 	switch {
 	case ok && m.binary[key.text]:
-		w.errorf(key, "key %q of ConfigMap %q is in binaryData, which variables have nothing of: write it into data", key.text, m.name)
+		w.errorf(key, "key %q of ConfigMap %q is in binaryData, which cannot be used for environment variables. Move it to data", key.text, m.name)
 	case ok:
 		out.set("value", n.str(spec.EscapeTemplate(text)))
 	}
 }
 
-// downward is the downward API in our templates.
+// downward maps the fields of the downward API to templates.
 var downward = map[string]string{
 	"metadata.name":      "${member.name}",
 	"metadata.namespace": "${member.namespace}",

@@ -7,7 +7,7 @@ import (
 	"supd/supervisor/spec"
 )
 
-// setIndex finds the sets that a service or a selector means, without comparing it with every set.
+// setIndex finds the sets that a service or a selector refers to, without comparing it with every set.
 type setIndex struct {
 	options   Options
 	work      *template.Budget

@@ -10,10 +10,10 @@ import (
 	"supd/supervisor/spec"
 )
 
-// setOutline is as much of a set as tells which documents belong to it.
+// setOutline holds just enough of a set to determine which documents belong to it.
 type setOutline struct {
 	namespace, service string
-	// template is a manifest's pod template; nil for a native set.
+	// template is a manifest's pod template, or nil for a native set.
 	template *node
 }
 
@@ -43,7 +43,7 @@ func keepOnlySets(parsers []*parser) {
 		p.docs = slices.DeleteFunc(p.docs, func(n *node) bool {
 			why := p.whyLeftOut(n, namespaces[p.namespaceIn(n)])
 			if why != "" {
-				p.warnf(n, "left out: %s %s: %s", n.get("kind").word(), nameIn(n), why)
+				p.warnf(n, "skipped %s %s: %s", n.get("kind").word(), nameIn(n), why)
 			}
 			return why != ""
 		})
@@ -70,8 +70,8 @@ func (p *parser) namespaceIn(doc *node) string {
 	return p.options.namespace(doc.get("metadata").get("namespace").word())
 }
 
-// whyLeftOut returns why a document belongs to none of the sets, or "". What may be a set, or change one, is never left
-// out: it gets its error.
+// whyLeftOut returns the reason why a document belongs to none of the sets, or "". A document that could be a set, or
+// could change one, is never skipped, so that its errors are reported.
 func (p *parser) whyLeftOut(n *node, sets namespaceOutline) string {
 	version, kind := n.get("apiVersion").word(), n.get("kind").word()
 	i := slices.IndexFunc(kubeKinds, func(k kubeKind) bool { return k.kind == kind })
@@ -81,7 +81,7 @@ func (p *parser) whyLeftOut(n *node, sets namespaceOutline) string {
 	case i < 0 && !isForeign(n) && spec.Nearest(kind, append([]string{kindConfigMap}, appliedKinds...)) != "":
 		return ""
 	case i < 0, isForeign(n) && kubeKinds[i].is == taken:
-		return "supd has nothing of that kind"
+		return "supd does not support this kind"
 	case isUsedByName(n):
 		if !sets.texts[nameIn(n)] {
 			return "no set uses it"
@@ -89,9 +89,9 @@ func (p *parser) whyLeftOut(n *node, sets namespaceOutline) string {
 	case kind == spec.KindService:
 		return whyServiceLeftOut(n, sets)
 	case kind == kindBudget && version != kubePolicyV1:
-		return version + " is gone from Kubernetes; a set keeps its own budget, updateStrategy.rollingUpdate.maxUnavailable"
+		return version + " has been removed from Kubernetes. Each set has its own budget in updateStrategy.rollingUpdate.maxUnavailable"
 	case kind == "NetworkPolicy":
-		return "traffic is not filtered here, so what it closes is OPEN"
+		return "supd does not filter traffic, so the traffic that this policy would block is ALLOWED"
 	case kubeKinds[i].is != taken:
 		return strings.ReplaceAll(kubeKinds[i].note, "%s", kind)
 	}
@@ -100,7 +100,7 @@ func (p *parser) whyLeftOut(n *node, sets namespaceOutline) string {
 
 func whyServiceLeftOut(n *node, sets namespaceOutline) string {
 	if n.get("spec").get("type").word() == "ExternalName" {
-		return "it names something outside of the cluster"
+		return "it points to a name outside the cluster"
 	}
 	if sets.services[nameIn(n)] {
 		return ""
@@ -116,14 +116,14 @@ func whyServiceLeftOut(n *node, sets namespaceOutline) string {
 	}
 	switch selected {
 	case 0:
-		return "it selects no set as a whole"
+		return "its selector does not match a whole set"
 	case 1:
 		return ""
 	}
-	return "it selects several sets, and a service is a name of one"
+	return "it selects several sets, but a service can point to only one"
 }
 
-// collectTexts adds all string values in n to a set.
+// collectTexts adds all string values in n to texts.
 func (n *node) collectTexts(texts map[string]bool) {
 	if n == nil {
 		return
@@ -139,7 +139,7 @@ func (n *node) collectTexts(texts map[string]bool) {
 	}
 }
 
-// mentions reports whether a value in n is that text.
+// mentions reports whether any value in n equals text.
 func (n *node) mentions(text string) bool {
 	n.spend(2 * compareWork)
 	return n != nil && (n.kind == str && n.text == text ||
@@ -158,11 +158,11 @@ func (p *parser) isKustomization(doc *node) bool {
 		doc.get("apiVersion").missing() && strings.HasPrefix(filepath.Base(p.file), "kustomization.")
 }
 
-// unkept reports a part of a Service that cannot be had here: as an error, or with OnlySets as left out.
+// unkept reports an unsupported part of a Service. That is an error, or with OnlySets a warning that it was skipped.
 func (p *parser) unkept(n *node, format string, args ...any) Diagnostic {
 	d := p.at(n, fmt.Sprintf(format, args...))
 	if p.options.OnlySets {
-		d.Warning, d.Message = true, "left out: "+d.Message
+		d.Warning, d.Message = true, "skipped: "+d.Message
 	}
 	return d
 }

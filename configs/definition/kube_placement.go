@@ -25,10 +25,10 @@ func (w *workload) placement(f *kubeFields) {
 		when := c.take("whenUnsatisfiable")
 		c.end()
 		if when != nil && when.text == "DoNotSchedule" {
-			w.warnf(when, "spreading is a preference here: a member goes where the fewest are, and elsewhere if no node there can take it")
+			w.warnf(when, "DoNotSchedule is treated as a preference. A member is placed in the topology domain with the fewest members, or elsewhere if no node in that domain can run it")
 		}
 		if key == nil {
-			w.errorf(t, "topologyKey is needed")
+			w.errorf(t, "topologyKey is required")
 			continue
 		}
 		spread := key.str(spreadKey(key.text))
@@ -36,7 +36,7 @@ func (w *workload) placement(f *kubeFields) {
 		case old == nil || old.text == spec.DefaultSpread: // within a label's value, members are spread over nodes too
 			place.set("spread", spread)
 		case old.text != spread.text && spread.text != spec.DefaultSpread:
-			w.errorf(t, "only one topologyKey beside %s is supported by this version", spec.LabelHostname)
+			w.errorf(t, "this version supports only one topologyKey in addition to %s", spec.LabelHostname)
 		}
 	}
 	if name := f.take("nodeName"); !isFalse(name) {
@@ -51,7 +51,7 @@ func (w *workload) placement(f *kubeFields) {
 	}
 }
 
-// spreadKey is our label for one of Kubernetes' well-known ones.
+// spreadKey maps a well-known Kubernetes topology key to supd's equivalent.
 func spreadKey(k string) string {
 	switch k {
 	case spec.LabelHostname:
@@ -62,7 +62,7 @@ func spreadKey(k string) string {
 	return k
 }
 
-// nodeLabel is the key under which nodes have a label that Kubernetes also offers by an older name.
+// nodeLabel maps the older name of a Kubernetes node label to the key that nodes have.
 func nodeLabel(key string) string {
 	switch key {
 	case "beta." + spec.LabelOS:
@@ -75,7 +75,7 @@ func nodeLabel(key string) string {
 
 const required = "requiredDuringSchedulingIgnoredDuringExecution"
 
-// affinity takes the rules about nodes, and those that keep the set's own members apart.
+// affinity translates node affinity, and the anti-affinity that keeps the set's own members apart.
 func (w *workload) affinity(n, place *node) {
 	f := w.in(n, "Affinity")
 	anti, nodes := w.in(f.take("podAntiAffinity"), "PodAntiAffinity"), w.in(f.take("nodeAffinity"), "NodeAffinity")
@@ -103,18 +103,18 @@ func (w *workload) antiAffinity(n, place *node) {
 	w.apart = append(w.apart, selector)
 	switch {
 	case key == nil:
-		w.errorf(n, "topologyKey is needed")
+		w.errorf(n, "topologyKey is required")
 	case selector == nil:
-		w.warnf(n, "without a labelSelector it keeps nobody apart, as in Kubernetes")
+		w.warnf(n, "this term has no labelSelector, so it has no effect, as in Kubernetes")
 	case !selects(selector, w.labels) || slices.ContainsFunc(namespaces, func(ns *node) bool { return ns.text != w.namespace }):
-		w.errorf(n, "anti-affinity is taken only between members of this set; keep sets apart by nodeSelector")
+		w.errorf(n, "anti-affinity is supported only between members of the same set. To keep sets apart, use nodeSelector")
 	case key.text == spec.LabelHostname:
 		place.set("maxPerNode", key.num(1))
 	case place.get("onePer") != nil && place.get("onePer").text != spreadKey(key.text):
-		w.errorf(n, "only one topologyKey beside %s is supported by this version", spec.LabelHostname)
+		w.errorf(n, "this version supports only one topologyKey in addition to %s", spec.LabelHostname)
 	default:
 		place.set("onePer", key.str(spreadKey(key.text)))
-		w.warnf(key, "members are kept apart on nodes that have the label %s: supctl node label NODE %[1]s=VALUE", spreadKey(key.text))
+		w.warnf(key, "members are kept apart only on nodes that have the label %s. To label a node, run: supctl node label NODE %[1]s=VALUE", spreadKey(key.text))
 	}
 }
 
@@ -131,7 +131,7 @@ func (w *workload) sharedLabel(keys *node) *node {
 	return nil
 }
 
-// checkApart warns of each anti-affinity that means other sets of the files besides its own.
+// checkApart warns about each anti-affinity term that also selects other sets in the files.
 func (x *setIndex) checkApart(defs []Definition) (out []Diagnostic) {
 	for _, d := range defs {
 		for _, selector := range d.apart {
@@ -146,7 +146,7 @@ func (x *setIndex) checkApart(defs []Definition) (out []Diagnostic) {
 			if len(others) > 0 && selects(selector, d.podLabels) {
 				out = append(out, Diagnostic{
 					File: d.File, Line: selector.line, Column: selector.col, Path: selector.path, Warning: true,
-					Message: "it keeps this set's members apart from each other, not from those of " + strings.Join(others, ", ") + "; keep sets apart by nodeSelector",
+					Message: "this term keeps the set's members apart from each other, but not from the members of " + strings.Join(others, ", ") + ". To keep sets apart, use nodeSelector",
 				})
 			}
 		}
@@ -162,14 +162,14 @@ func (w *workload) nodeTerm(n *node) *node {
 			rule := w.pass(x, "NodeSelectorRequirement")
 			switch key := rule.get("key"); {
 			case key == nil:
-				w.errorf(x, "key and operator are needed")
+				w.errorf(x, "key and operator are required")
 				continue
 			case field == "matchExpressions":
 				rule.set("key", key.str(nodeLabel(key.text)))
 			case key.text == "metadata.name":
 				rule.set("key", key.str(spec.LabelHostname))
 			default:
-				w.errorf(key, "of a node's fields only metadata.name can be matched")
+				w.errorf(key, "matchFields supports only metadata.name")
 			}
 			rules = append(rules, rule)
 		}

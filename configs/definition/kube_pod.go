@@ -6,7 +6,7 @@ import (
 	"supd/supervisor/spec"
 )
 
-// workload is a StatefulSet's pod on its way into a native body.
+// workload holds the state for translating a StatefulSet's pod into a native body.
 type workload struct {
 	*kube
 	body                *node
@@ -14,10 +14,10 @@ type workload struct {
 	name, namespace     string
 	podSpec             *node
 	volumes, scratch    []*node
-	// configs are volumes of files; uses are the ConfigMaps of them and of variables.
+	// configs are the volumes that hold files. uses are the ConfigMaps that those volumes and the variables refer to.
 	configs []*configVolume
 	uses    []*configMap
-	// refused are volumes that were refused already: their mounts are passed over.
+	// refused marks the volumes that were already rejected. Their mounts are skipped.
 	refused map[string]bool
 	// mountAs has, for host paths and claims by name, the fields that each mount of the volume gets.
 	mountAs map[string]*node
@@ -28,7 +28,7 @@ type workload struct {
 	apart []*node
 	// current is the container that is being read.
 	current *node
-	// What the pod's security context says for containers that say nothing.
+	// Defaults from the pod, for containers that do not specify their own.
 	user, group *node
 	groups      []*node
 	nonRoot     *node
@@ -49,7 +49,7 @@ func (w *workload) pod(n *node) {
 	inits, containers := f.items("initContainers"), f.items("containers")
 	f.end()
 	if len(containers) == 0 {
-		w.errorf(n, "containers are needed")
+		w.errorf(n, "at least one container is required")
 	}
 	var init, processes []*node
 	for _, c := range inits {
@@ -67,14 +67,14 @@ func (w *workload) pod(n *node) {
 	setList(w.body, "processes", processes)
 }
 
-// setList adds a list at the place of its first item.
+// setList adds a list at the position of its first item.
 func setList(n *node, name string, items []*node) {
 	if len(items) > 0 {
 		n.set(name, items[0].list(items...))
 	}
 }
 
-// network reads whose address and whose resolver the members have.
+// network translates hostNetwork and dnsPolicy.
 func (w *workload) network(f *kubeFields) {
 	net := w.body.derive(object)
 	if v := f.boolean("hostNetwork"); v.word() == "true" {
@@ -85,32 +85,32 @@ func (w *workload) network(f *kubeFields) {
 	case "Default":
 		net.set("resolve", v.str(spec.ResolveHost))
 	default:
-		w.errorf(v, "dnsPolicy is ClusterFirst, ClusterFirstWithHostNet or Default here, not %s", v.text)
+		w.errorf(v, "dnsPolicy %s is not supported. Use ClusterFirst, ClusterFirstWithHostNet or Default", v.text)
 	}
 	if len(net.keys) > 0 {
 		w.body.set("network", net)
 	}
 }
 
-// fixed checks the fields that may only have the value that always holds here.
+// fixed checks the fields for which supd supports only one value.
 func (w *workload) fixed(f *kubeFields) {
 	if v := f.take("restartPolicy"); v != nil && v.text != "Always" {
-		w.errorf(v, "restartPolicy is Always here, not %s", v.text)
+		w.errorf(v, "restartPolicy %s is not supported. Use Always", v.text)
 	}
 	if v := f.boolean("hostPID"); v.word() == "true" {
 		w.body.set("isolation", v.str(spec.IsolationHost))
 	}
 	os := w.in(f.take("os"), "PodOS")
 	if name := os.take("name"); name != nil && name.text != "linux" {
-		w.errorf(name, "only linux is there, not %s", name.text)
+		w.errorf(name, "operating system %s is not supported. supd runs only on linux", name.text)
 	}
 	os.end()
 	if v := f.boolean("hostUsers"); v.word() == "false" {
-		w.errorf(v, "user namespaces are %s: members have the users of the host", notYet)
+		w.errorf(v, "user namespaces are %s. Members use the host's users", notYet)
 	}
 }
 
-// podSecurity reads the user and groups of containers that name none.
+// podSecurity reads the user and groups for containers that specify none.
 func (w *workload) podSecurity(n, mainUser *node) {
 	f := w.in(n, "PodSecurityContext")
 	w.user, w.group = account(f.take("runAsUser")), account(f.take("runAsGroup"))
@@ -121,12 +121,12 @@ func (w *workload) podSecurity(n, mainUser *node) {
 		w.fsGroup(g, cmp.Or(w.user, mainUser))
 	}
 	if w.nonRoot = f.boolean("runAsNonRoot"); w.nonRoot.word() == "true" && w.user.word() == "0" {
-		w.errorf(w.nonRoot, "runAsNonRoot needs a runAsUser other than 0")
+		w.errorf(w.nonRoot, "runAsNonRoot requires a runAsUser other than 0")
 	}
 	f.end()
 }
 
-// mainUser returns the user that the pod's first container names.
+// mainUser returns the user that the pod's first container specifies.
 func mainUser(pod *node) *node {
 	if l := pod.get("containers"); l != nil && len(l.items) > 0 {
 		return account(l.items[0].get("securityContext").get("runAsUser"))
@@ -134,8 +134,8 @@ func mainUser(pod *node) *node {
 	return nil
 }
 
-// fsGroup gives the volumes to the group, and makes every container a member of it. Without a user they are
-// the main process's, whom a Program may name.
+// fsGroup assigns the volumes to the group, and adds every container to that group. Without a user, the volumes belong to
+// the user of the main process, which a Program may specify.
 func (w *workload) fsGroup(g, user *node) {
 	w.groups = append(w.groups, account(g))
 	for _, v := range w.volumes {
@@ -144,7 +144,7 @@ func (w *workload) fsGroup(g, user *node) {
 	}
 }
 
-// account is a user or group by number.
+// account converts a numeric user or group ID into a string node.
 func account(n *node) *node {
 	if n == nil {
 		return nil

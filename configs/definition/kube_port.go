@@ -9,8 +9,8 @@ import (
 	"supd/supervisor/spec"
 )
 
-// port translates a container's port. A member has each name and number once, where a pod may repeat both: a port whose
-// name is taken gets another, and one whose number is listed already is nil.
+// port translates a container's port. A pod can repeat port names and numbers, but a member cannot. A port whose name is
+// in use is renamed, and the result is nil for a port whose number is already listed.
 func (w *workload) port(n *node) *node {
 	f := w.in(n, "ContainerPort")
 	out := n.derive(object)
@@ -18,11 +18,11 @@ func (w *workload) port(n *node) *node {
 	out.set("port", port)
 	out.set("protocol", f.take("protocol"))
 	if h := f.take("hostPort"); h != nil && port != nil && h.text != port.text && h.text != "0" {
-		w.errorf(h, "a process listens where it listens: hostPort must be the containerPort (%s), not %s", port.text, h.text)
+		w.errorf(h, "hostPort must equal containerPort (%s), got %s. supd does not forward ports", port.text, h.text)
 	}
 	f.end()
 	if port == nil {
-		w.errorf(n, "containerPort is needed")
+		w.errorf(n, "containerPort is required")
 		return nil
 	}
 	if number, err := strconv.Atoi(port.text); err == nil && name != nil && w.portNumbers[name.text] == 0 {
@@ -31,7 +31,7 @@ func (w *workload) port(n *node) *node {
 	if slices.ContainsFunc(w.ports, func(o *node) bool { return samePort(o, out) }) {
 		return nil
 	}
-	auto := "p" + port.text // spec.AutoPortName, whatever the text is
+	auto := "p" + port.text // like spec.AutoPortName, but for any text
 	for _, name := range []*node{name, port.str(auto), port.str(auto + "-" + strings.ToLower(protocolOf(out)))} {
 		if name != nil && w.portNamed(name.text) == nil {
 			out.set("name", name)
@@ -52,7 +52,7 @@ func samePort(a, b *node) bool {
 
 func (w *workload) portNamed(name string) *node { return itemNamed(&node{items: w.ports}, name) }
 
-// itemNamed is the item of a list that has that name, or nil.
+// itemNamed returns the item of a list that has that name, or nil.
 func itemNamed(list *node, name string) *node {
 	if list != nil {
 		for _, it := range list.items {
@@ -64,8 +64,8 @@ func itemNamed(list *node, name string) *node {
 	return nil
 }
 
-// portRef is the port of a probe or hook. A name means the container's own port, so it becomes a number where that port
-// has lost its name.
+// portRef translates the port of a probe or hook. A name refers to the container's own port, so it becomes a number if
+// that port was renamed.
 func (w *workload) portRef(n *node) *node {
 	if n == nil || n.kind != str {
 		return n

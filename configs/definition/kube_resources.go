@@ -9,7 +9,7 @@ import (
 	"supd/supervisor/spec"
 )
 
-// resources translates limits. Requests only place pods, and are ignored.
+// resources translates limits. Requests only affect scheduling, and are ignored.
 func (w *workload) resources(n, out *node) {
 	f := w.in(n, "ResourceRequirements")
 	if l := f.take("limits"); l != nil {
@@ -22,11 +22,11 @@ func (w *workload) resources(n, out *node) {
 			case e.key == "ephemeral-storage":
 				w.ignored = append(w.ignored, e.val.path)
 			case !isFalse(e.val):
-				w.errorf(e.val, "limiting %s is %s", e.key, notYet)
+				w.errorf(e.val, "a limit on %s is %s", e.key, notYet)
 			}
 		}
 		if l.kind != object {
-			w.errorf(l, "want an object, not %s", l.kind)
+			w.errorf(l, "expected an object, got %s", l.kind)
 		}
 		if len(limits.keys) > 0 {
 			out.set("limits", limits)
@@ -35,8 +35,8 @@ func (w *workload) resources(n, out *node) {
 	f.end()
 }
 
-// resourceField is the template of a resourceFieldRef, or nil after an error. As in Kubernetes it is rounded up, a
-// missing request is the limit or 0, and a missing limit is all that the node has.
+// resourceField returns the template for a resourceFieldRef, or nil after an error. As in Kubernetes, the value is rounded
+// up, a missing request defaults to the limit or 0, and a missing limit defaults to the node's capacity.
 func (w *workload) resourceField(n *node) *node {
 	f := w.in(n, "ResourceFieldSelector")
 	name, resource, divisor := f.take("containerName").word(), f.take("resource").word(), f.take("divisor").word()
@@ -48,10 +48,10 @@ func (w *workload) resourceField(n *node) *node {
 	bound, what, _ := strings.Cut(resource, ".")
 	switch {
 	case container == nil:
-		w.errorf(n, "containerName must name a container of the pod")
+		w.errorf(n, "containerName must be the name of a container in the pod")
 		return nil
 	case bound != "limits" && bound != "requests" || what != "cpu" && what != "memory":
-		w.errorf(n, "resource %q is none of limits.cpu, limits.memory, requests.cpu, requests.memory", resource)
+		w.errorf(n, "unsupported resource %q (supported resources: limits.cpu, limits.memory, requests.cpu, requests.memory)", resource)
 		return nil
 	}
 	if divisor == "" || divisor == "0" {
@@ -65,7 +65,7 @@ func (w *workload) resourceField(n *node) *node {
 		w.errorf(n, "%s: %v", resource, err)
 		return nil
 	case unitErr != nil || unit <= 0:
-		w.errorf(n, "%q is no divisor of %s", divisor, what)
+		w.errorf(n, "%q is not a valid divisor for %s", divisor, what)
 		return nil
 	case amount > 0:
 		return n.str(strconv.FormatInt((amount-1)/unit+1, 10))

@@ -17,7 +17,7 @@ const kindSecret = "Secret"
 
 type docName struct{ namespace, name string }
 
-// namedDocs is what sets need to know of the Secrets and claims of all files. It holds no value of a Secret.
+// namedDocs holds what sets need from the Secrets and claims of all files. It never holds the value of a Secret.
 type namedDocs struct {
 	secretKeys map[docName][]string
 	claimSizes map[docName]string
@@ -29,7 +29,7 @@ func newNamedDocs() *namedDocs {
 	return &namedDocs{map[docName][]string{}, map[docName]string{}, map[docName]string{}}
 }
 
-// secretDocument passes over a Secret, and lists the files that stand for it.
+// secretDocument skips a Secret, with a warning that lists the files to create instead.
 func (p *parser) secretDocument(n *node, why string) {
 	name := docName{p.namespaceIn(n), nameIn(n)}
 	var keys, files []string
@@ -45,12 +45,12 @@ func (p *parser) secretDocument(n *node, why string) {
 		files = []string{spec.SecretDir(name.namespace, name.name) + "/KEY"}
 	}
 	p.named.secretKeys[name] = keys
-	p.warnf(n.get("kind"), "Secret %s is passed over: %s: %s", name.name, why, strings.Join(files, ", "))
+	p.warnf(n.get("kind"), "Secret %s is skipped because %s: %s", name.name, why, strings.Join(files, ", "))
 }
 
 var secretName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]*$`)
 
-// secretRef is how a manifest names a Secret.
+// secretRef is a manifest's reference to a Secret.
 type secretRef struct {
 	name, dir string
 	// optional is nil unless the Secret may be missing.
@@ -66,17 +66,17 @@ func (w *workload) secretRef(f *kubeFields, nameField string) secretRef {
 	switch {
 	case f.n == nil: // reported already
 	case name == nil:
-		w.errorf(f.n, "%s is needed", nameField)
+		w.errorf(f.n, "%s is required", nameField)
 	case !secretName.MatchString(name.text):
-		w.errorf(name, "%q is no name of a Secret: letters, digits, '-', '_' and '.'", name.text)
+		w.errorf(name, "%q is not a valid Secret name (use letters, digits, '-', '_' and '.')", name.text)
 	}
 	return r
 }
 
-// fromKey lets a variable or file come from a key of the Secret.
+// fromKey makes a variable or file read its value from a key of the Secret.
 func (w *workload) fromKey(r secretRef, key, out *node) {
 	if !isKey(key.text) {
-		w.errorf(key, "%q is no key: letters, digits, '-', '_' and '.', not beginning with '..'", key.text)
+		w.errorf(key, "%q is not a valid key (use letters, digits, '-', '_' and '.', and do not start with '..')", key.text)
 		return
 	}
 	out.set("fromFile", key.str(r.dir+"/"+key.text))
@@ -89,7 +89,7 @@ func (w *workload) secretVar(n, out *node) {
 	r, key := w.secretRef(f, "name"), f.take("key")
 	f.end()
 	if key == nil {
-		w.errorf(n, "key is needed")
+		w.errorf(n, "key is required")
 		return
 	}
 	w.fromKey(r, key, out)
@@ -113,14 +113,14 @@ func (w *workload) secretVars(n, prefix *node) mapVar {
 
 var variableUse = regexp.MustCompile(`(?:^|[^$])\$\(([A-Z_][A-Z0-9_]*)\)`)
 
-// warnOfUnknownKeys warns of each $(VAR) in n that may mean a key of a Secret whose keys only the nodes know.
+// warnOfUnknownKeys warns about each $(VAR) in n that may refer to a Secret whose keys exist only on the nodes.
 func (w *workload) warnOfUnknownKeys(n *node, all vars) {
 	if n == nil {
 		return
 	}
 	for _, m := range variableUse.FindAllStringSubmatch(n.text, -1) {
 		if all[m[1]].kind == unknownVar {
-			w.warnf(n, "$(%s) is not replaced, even if a Secret of envFrom has that key; "+readItInAShell, m[1])
+			w.warnf(n, "$(%s) is not expanded, even if a Secret in envFrom has that key. "+readItInAShell, m[1])
 		}
 	}
 	for _, it := range n.items {
@@ -131,8 +131,8 @@ func (w *workload) warnOfUnknownKeys(n *node, all vars) {
 	}
 }
 
-// withoutSecrets returns the variables of a probe's command, into which Kubernetes puts no secret either: one of env is
-// empty there, and one of envFrom is not replaced.
+// withoutSecrets returns the variables for a probe's command. Kubernetes does not put secrets into it either: a secret
+// from env expands to nothing, and one from envFrom is not expanded.
 func (w *workload) withoutSecrets(command *node, all vars) vars {
 	if command == nil {
 		return all
@@ -148,16 +148,16 @@ func (w *workload) withoutSecrets(command *node, all vars) vars {
 			out[name] = known{kind: literalVar}
 		}
 		if slices.ContainsFunc(command.items, func(arg *node) bool { return arg.contains("$(" + name + ")") }) {
-			w.warnf(command, `$(%s) does not give a probe the secret, as in Kubernetes; a shell can read it: [sh, -c, 'PROGRAM "$%[1]s"']`, name)
+			w.warnf(command, `as in Kubernetes, $(%s) does not expand to the secret in a probe. Read it through a shell instead: [sh, -c, 'PROGRAM "$%[1]s"']`, name)
 		}
 	}
 	return out
 }
 
-// readItInAShell ends a format whose first argument is a secret variable.
-const readItInAShell = `let a shell read it, in the container's command or its Program's: [sh, -c, 'exec PROGRAM "$%[1]s"']; or mount the Secret and name the file`
+// readItInAShell is the last sentence of a format whose first argument is the name of a secret variable.
+const readItInAShell = `To use the secret, mount it as a file, or read it through a shell in the command of the container or its Program: [sh, -c, 'exec PROGRAM "$%[1]s"']`
 
-// secretFiles are the keys of a Secret as files: all that the node has, or those that items names.
+// secretFiles adds the keys of a Secret as files: those listed in items, or else all that exist on the node.
 func (w *workload) secretFiles(c *configVolume, f *kubeFields, nameField, mode string) {
 	r, items := w.secretRef(f, nameField), f.items("items")
 	f.end()
@@ -166,7 +166,7 @@ func (w *workload) secretFiles(c *configVolume, f *kubeFields, nameField, mode s
 		key, to, mode := x.take("key"), x.take("path"), w.fileMode(x.take("mode"), mode)
 		x.end()
 		if key == nil || to == nil {
-			w.errorf(n, "key and path are needed")
+			w.errorf(n, "key and path are required")
 		} else if file := w.file(c, to, w.secretMode(mode), ""); file != nil {
 			w.fromKey(r, key, file)
 		}

@@ -9,7 +9,7 @@ import (
 	"supd/supervisor/spec"
 )
 
-// security is a container's security context over the pod's.
+// security translates a container's security context, which overrides the pod's.
 func (w *workload) security(n, out *node) {
 	f := w.in(n, "SecurityContext")
 	user, group := cmp.Or(account(f.take("runAsUser")), w.user), cmp.Or(account(f.take("runAsGroup")), w.group)
@@ -29,24 +29,24 @@ func (w *workload) security(n, out *node) {
 	f.end()
 }
 
-// mustNotBeRoot holds the container's runAsNonRoot, or else the pod's, against its user. Without one it is left to
-// whoever knows the Program.
+// mustNotBeRoot checks the container's runAsNonRoot, or else the pod's, against its user. Without a user, the check is
+// deferred until the Program is merged in.
 func (w *workload) mustNotBeRoot(own, user, out *node) {
 	switch n := cmp.Or(own, w.nonRoot); {
 	case n.word() != "true":
 	case user == nil:
 		out.set("nonRoot", n)
 	case user.text == "0" && own != nil: // a container's own runAsUser wins over the pod's rule
-		w.errorf(n, "runAsNonRoot needs a runAsUser other than 0")
+		w.errorf(n, "runAsNonRoot requires a runAsUser other than 0")
 	}
 }
 
-// runtimeCapabilities are what container runtimes leave to a container of root.
+// runtimeCapabilities are the capabilities that container runtimes give to root by default.
 var runtimeCapabilities = strings.Fields(`AUDIT_WRITE CHOWN DAC_OVERRIDE FOWNER FSETID KILL MKNOD NET_BIND_SERVICE NET_RAW
 	SETFCAP SETGID SETPCAP SETUID SYS_CHROOT`)
 
-// capabilities applies drop and add: root begins with what container runtimes leave it, other users with none. If the
-// manifest names no user, a Program may, so both outcomes are written down.
+// capabilities applies drop and add. Root starts with runtimeCapabilities, and other users with none. If the manifest
+// specifies no user, a Program may, so both outcomes are recorded.
 func (w *workload) capabilities(n, user, out *node) {
 	f := w.in(n, "Capabilities")
 	add, dropped := w.capabilityNames(f.items("add")), w.capabilityNames(f.items("drop"))
@@ -59,7 +59,7 @@ func (w *workload) capabilities(n, user, out *node) {
 		return slices.ContainsFunc(dropped, func(d *node) bool { return d.text == name })
 	}
 	if i := slices.IndexFunc(add, func(a *node) bool { return a.text == "ALL" }); i >= 0 {
-		w.errorf(add[i], "all capabilities are what root has: name those that are needed")
+		w.errorf(add[i], "ALL is not supported because it is equivalent to running as root. List only the capabilities that are needed")
 		return
 	}
 	left := func(all []*node) (names []*node) {
@@ -90,13 +90,13 @@ func (w *workload) capabilities(n, user, out *node) {
 	}
 }
 
-// capabilityNames are plain names. A misspelt one that is dropped would be kept.
+// capabilityNames returns canonical names. Unknown names are errors, since a typo in drop would keep the capability.
 func (w *workload) capabilityNames(items []*node) []*node {
 	var out []*node
 	for _, it := range items {
 		name, ok := spec.CapabilityName(it.text)
 		if it.kind != str || !ok && name != "ALL" {
-			w.errorf(it, "%q is no capability%s", it.text, spec.DidYouMean(name, append(spec.CapabilityNames(), "ALL")))
+			w.errorf(it, "unknown capability %q%s", it.text, spec.DidYouMean(name, append(spec.CapabilityNames(), "ALL")))
 			continue
 		}
 		out = append(out, it.str(name))

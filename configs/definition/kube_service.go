@@ -11,16 +11,16 @@ import (
 	"supd/supervisor/sys/xslices"
 )
 
-// service is a Service of a manifest, whose members are looked for when all files are read.
+// service is a Service in a manifest. Its set is looked up after all files are read.
 type service struct {
 	object *spec.Service
-	// at is its spec; ports are the names of targetPorts, by the index of the port.
+	// at is its spec. ports holds the named targetPorts, by port index.
 	at    *node
 	ports []*node
 	diag  func(n *node, format string, args ...any) Diagnostic
 	// unkept is parser.unkept of its file.
 	unkept func(n *node, format string, args ...any) Diagnostic
-	// headless: it wants no address of its own.
+	// headless means that clusterIP is None.
 	headless bool
 	selector *node
 }
@@ -30,7 +30,7 @@ func (k *kube) service(n *node) {
 	s := k.in(f.take("spec"), "ServiceSpec")
 	f.end()
 	if s.n == nil {
-		k.errorf(n, "spec is needed")
+		k.errorf(n, "spec is required")
 		return
 	}
 	ip, t := s.take("clusterIP"), s.take("type")
@@ -41,10 +41,10 @@ func (k *kube) service(n *node) {
 	known := true
 	switch {
 	case t != nil && t.text != "ClusterIP":
-		k.diags = append(k.diags, k.unkept(t, "services of type %s are %s: clients use the members' names", t.text, notYet))
+		k.diags = append(k.diags, k.unkept(t, "services of type %s are %s. Clients connect to the members by their DNS names", t.text, notYet))
 		known = k.options.OnlySets
 	case ip != nil && ip.text != "None" && ip.text != "":
-		k.diags = append(k.diags, k.unkept(ip, "no proxy holds an address for a service: leave clusterIP out, or write None; its name leads to the ready members' own addresses"))
+		k.diags = append(k.diags, k.unkept(ip, "a fixed clusterIP is not supported because supd has no service proxy. Remove clusterIP or set it to None. The service name resolves directly to the addresses of the ready members"))
 		known = k.options.OnlySets
 	}
 	body.set("publishNotReadyAddresses", s.boolean("publishNotReadyAddresses"))
@@ -54,7 +54,7 @@ func (k *kube) service(n *node) {
 	for _, p := range s.items("ports") {
 		out, target := k.servicePort(p, svc.headless)
 		if slices.ContainsFunc(ports, func(o *node) bool { return samePort(o, out) }) {
-			k.warnf(p, "it gets no SRV record: another port of the service leads to %s too", out.get("port").word())
+			k.warnf(p, "this port gets no SRV record because another port of the service also targets port %s", out.get("port").word())
 			continue
 		}
 		ports, svc.ports = append(ports, out), append(svc.ports, target)
@@ -70,7 +70,7 @@ func (k *kube) service(n *node) {
 	}
 }
 
-// servicePort is a port, and its targetPort if that is a name.
+// servicePort translates a port. It also returns the targetPort if that is a name.
 func (k *kube) servicePort(n *node, headless bool) (out, target *node) {
 	f := k.in(n, "ServicePort")
 	out = n.derive(object)
@@ -84,7 +84,7 @@ func (k *kube) servicePort(n *node, headless bool) (out, target *node) {
 	case t == nil || port == nil:
 		return out, nil
 	case t.kind == number && t.text != port.text && t.text != "0":
-		if !headless { // a headless one forwards nothing in Kubernetes either
+		if !headless { // a headless service forwards nothing in Kubernetes either
 			k.diags = append(k.diags, k.unkept(t, notForwarded, port.text, t.text))
 		}
 		out.set("port", t)
@@ -94,8 +94,8 @@ func (k *kube) servicePort(n *node, headless bool) (out, target *node) {
 	return out, nil
 }
 
-// checkServices finds whose members each service lists. A set lists its own in the service
-// that its serviceName names; any other service must name a set, by spec.SelectSet.
+// checkServices finds the set whose members each service lists. A set's members are listed by the service in its
+// serviceName. Any other service must refer to a set through spec.SelectSet.
 func (x *setIndex) checkServices(services []service) []Diagnostic {
 	var out []Diagnostic
 	for _, s := range services {
@@ -113,25 +113,25 @@ func (x *setIndex) checkServices(services []service) []Diagnostic {
 			if d := s.choose(selected); d != nil {
 				out = append(out, *d)
 			} else if len(selected) == 0 && len(x.byLabel) > 0 {
-				out = append(out, warning(s.diag(s.at, "it selects no StatefulSet of these files as a whole: it lists nobody until a set has it as its serviceName")))
+				out = append(out, warning(s.diag(s.at, "this service does not select a whole StatefulSet in these files. It lists no members until a set uses it as its serviceName")))
 			}
 		}
 		for _, d := range of {
 			x.work.Spend(template.Work(len(selected)) + template.Work(len(d.places)+len(s.ports))*lookupWork)
 			out = append(out, s.resolveTargets(d.set(), d.podPorts)...)
 			if d.podLabels != nil && len(keysOf(s.selector)) > 0 && !slices.Contains(selected, d) {
-				out = append(out, warning(s.diag(s.at, "its selector does not match the template of %s; as that set's serviceName it lists all its members", d.set().Metadata.Name)))
+				out = append(out, warning(s.diag(s.at, "the selector does not match the template of %s. The service still lists all members of that set, because it is the set's serviceName", d.set().Metadata.Name)))
 			}
 		}
 		if !s.headless && (len(governed) > 0 || len(selected) == 1) {
-			out = append(out, warning(s.diag(s.at, "it has no address of its own, for no proxy holds one: its name leads clients to the addresses of the ready members of %s, as they are at each look-up", of[0].set().Metadata.Name)))
+			out = append(out, warning(s.diag(s.at, "this service has no cluster IP because supd has no service proxy. Each DNS lookup returns the current addresses of the ready members of %s", of[0].set().Metadata.Name)))
 		}
 	}
 	return out
 }
 
-// choose names the one set that is selected. A headless service that selects none may be for a
-// set that is applied later.
+// choose points the service at the one selected set, or returns an error. A headless service may select none, because its
+// set can be applied later.
 func (s service) choose(selected []*Definition) *Diagnostic {
 	switch {
 	case len(selected) == 1:
@@ -139,26 +139,26 @@ func (s service) choose(selected []*Definition) *Diagnostic {
 		return nil
 	case len(selected) > 1:
 		names := xslices.Map(selected, func(d *Definition) string { return d.set().Metadata.Name })
-		d := s.diag(s.at, "it selects the members of several sets (%s), and a name for more than one is %s, but for sets that have it as their serviceName", strings.Join(names, ", "), notYet)
+		d := s.diag(s.at, "this service selects several sets (%s), which is %s unless each set uses the service as its serviceName", strings.Join(names, ", "), notYet)
 		return &d
 	case s.headless:
 		return nil
 	}
 	if len(keysOf(s.selector)) == 0 {
-		d := s.diag(s.at, "it has no selector, and is the serviceName of no StatefulSet of these files: nobody would be listed")
+		d := s.diag(s.at, "this service would list no members, because it has no selector and is not the serviceName of any StatefulSet in these files")
 		return &d
 	}
 	for label := range memberLabels {
 		if s.selector.get(label) != nil {
-			d := s.diag(s.at, "services for single members are %s: a member has its name, MEMBER.SERVICE, and keeps it", notYet)
+			d := s.diag(s.at, "services that select a single member are %s. Use the member's stable DNS name, MEMBER.SERVICE, instead", notYet)
 			return &d
 		}
 	}
-	d := s.diag(s.at, "it selects the members of no StatefulSet of these files, and there are no others: apply it together with its set, whose template's labels must match")
+	d := s.diag(s.at, "this service does not select any StatefulSet in these files. Apply it together with its set, and make sure that the selector matches the labels of the set's template")
 	return &d
 }
 
-const notForwarded = "nothing forwards port %v to %v: clients go to the members themselves, and must use %[2]v as the port"
+const notForwarded = "supd does not forward port %v to %v. Clients connect directly to the members, so they must use port %[2]v"
 
 // resolveTargets gives the ports with a named targetPort the number that the name has in a set.
 func (s service) resolveTargets(set *spec.StatefulSet, podPorts map[string]int) (out []Diagnostic) {
@@ -175,13 +175,13 @@ func (s service) resolveTargets(set *spec.StatefulSet, podPorts map[string]int) 
 		target.spend(template.Work(len(numbers))*5*lookupWork + template.Work(len(ports))*compareWork)
 		switch number, ok := numbers[target.text]; {
 		case !ok:
-			out = append(out, warning(s.diag(target, "no container of %s has a port named %q%s", set.Metadata.Name, target.text,
+			out = append(out, warning(s.diag(target, "no container in %s has a port named %q%s", set.Metadata.Name, target.text,
 				spec.DidYouMean(target.text, slices.Sorted(maps.Keys(numbers))))))
 		case number != ports[i].Port && number != 0:
 			if !s.headless {
 				out = append(out, s.unkept(target, notForwarded, ports[i].Port, number))
 			}
-			if !slices.ContainsFunc(ports, func(p spec.Port) bool { return p.Port == number }) { // a number may be there once
+			if !slices.ContainsFunc(ports, func(p spec.Port) bool { return p.Port == number }) { // port numbers must be unique
 				ports[i].Port = number
 			}
 		}

@@ -8,40 +8,40 @@ import (
 	"supd/supervisor/sys/xslices"
 )
 
-// An outcome is what becomes of a field, or a kind of object, of Kubernetes.
+// An outcome is how supd handles a Kubernetes field or kind.
 type outcome int
 
 const (
-	// taken: it means here what it means there; the note says as what, and how far.
+	// taken has the same meaning as in Kubernetes. The note gives the native equivalent and any limits.
 	taken outcome = iota
-	// ignored: only Kubernetes' own machinery needs it; told in one warning.
+	// ignored is only relevant to Kubernetes itself. One warning lists all such fields.
 	ignored
-	// silent: filled in by Kubernetes' server, or means the same as leaving it out.
+	// silent is set by the Kubernetes API server, or is equivalent to omitting it.
 	silent
-	// refused: ignoring it would change the meaning; the note is the error's text.
+	// refused cannot be ignored without changing the meaning. The note is the error message.
 	refused
 )
 
 func (o outcome) String() string {
-	return [...]string{"taken", "ignored, with a warning", "passed over", "refused"}[o]
+	return [...]string{"supported", "ignored with a warning", "ignored silently", "rejected"}[o]
 }
 
-// notYet ends the reasons that a later version may take away.
+// notYet ends the notes about features that a later version may add.
 const notYet = "not supported by this version"
 
-// kubeField is one line of the table: a decision.
+// kubeField is one row of the table.
 type kubeField struct {
 	name string
 	is   outcome
 	note string
 }
 
-// kubeType is one of Kubernetes' types as it stands at one place of a manifest.
+// kubeType is a Kubernetes type as used at one position in a manifest.
 type kubeType struct {
 	name string
-	// api is the type's name at Kubernetes, when places differ in what is taken; else name.
+	// api is the Kubernetes name of the type, if it differs from name because support depends on the position.
 	api string
-	// where it stands, for readers.
+	// where is the position in a manifest, for the manual.
 	where  string
 	fields []kubeField
 }
@@ -63,7 +63,7 @@ func (t *kubeType) names() []string {
 	return out
 }
 
-// taken are the names of the fields that are taken.
+// taken returns the names of the supported fields.
 func (t *kubeType) taken() (names []string) {
 	for _, f := range t.fields {
 		if f.is == taken {
@@ -85,17 +85,17 @@ func typeOf(name string) *kubeType {
 			}
 		}
 	}
-	panic(fmt.Sprintf("definition: the table of Kubernetes' fields has no type %q; add it", name))
+	panic(fmt.Sprintf("definition: type %q is missing from the Kubernetes field table", name))
 }
 
-// kubeKind is what becomes of a whole document.
+// kubeKind is how supd handles a whole document.
 type kubeKind struct {
 	version, kind string
 	is            outcome
 	note          string
 }
 
-// Versions of Kubernetes' API that name kinds of the table.
+// The Kubernetes API versions of the kinds in the table.
 const (
 	kubeBatchV1      = "batch/v1"
 	kubePolicyV1     = "policy/v1"
@@ -107,30 +107,30 @@ const (
 )
 
 const (
-	onlyStatefulSets = "supd runs StatefulSets; a %s is not taken"
-	onlyAPIClients   = "for programs that talk to Kubernetes' API, which isn't there"
+	onlyStatefulSets = "%s is not supported because supd runs only StatefulSets"
+	onlyAPIClients   = "supd has no Kubernetes API for programs to access"
 )
 
-// kubeKinds are the documents that manifests of stateful programs are made of.
+// kubeKinds lists the kinds that manifests of stateful applications typically contain.
 var kubeKinds = []kubeKind{
-	{spec.KubeAppsV1, spec.KindStatefulSet, taken, "below"},
-	{spec.KubeCoreV1, spec.KindService, taken, "as a name of the ready members, below"},
-	{spec.KubeCoreV1, kindConfigMap, taken, "as files and variables of the sets of the same files, below"},
-	{kubePolicyV1, kindBudget, taken, "as a check of the set of the same files, below"},
-	{spec.KubeCoreV1, kindClaim, taken, "as the size of the volume of a set of the same files that names it"},
-	{spec.KubeCoreV1, kindSecret, ignored, "the cluster keeps no secrets; on each node write each value (not in base64) to a file of root's with mode 0600"},
-	{spec.KubeCoreV1, "Namespace", ignored, "a namespace is there as soon as something is in it"},
+	{spec.KubeAppsV1, spec.KindStatefulSet, taken, "see the fields below"},
+	{spec.KubeCoreV1, spec.KindService, taken, "becomes a DNS name for the ready members (see the fields below)"},
+	{spec.KubeCoreV1, kindConfigMap, taken, "becomes files and environment variables of the sets applied with it (see the fields below)"},
+	{kubePolicyV1, kindBudget, taken, "checked against the sets applied with it (see the fields below)"},
+	{spec.KubeCoreV1, kindClaim, taken, "provides the volume size for a set that is applied with it and refers to it"},
+	{spec.KubeCoreV1, kindSecret, ignored, "the cluster does not store secrets. On each node, write each value (not base64-encoded) to a file owned by root with mode 0600"},
+	{spec.KubeCoreV1, "Namespace", ignored, "a namespace exists automatically as soon as it contains an object"},
 	{spec.KubeCoreV1, "ServiceAccount", ignored, onlyAPIClients},
 	{kubeRBACV1, "Role", ignored, onlyAPIClients},
 	{kubeRBACV1, "RoleBinding", ignored, onlyAPIClients},
 	{kubeRBACV1, "ClusterRole", ignored, onlyAPIClients},
 	{kubeRBACV1, "ClusterRoleBinding", ignored, onlyAPIClients},
-	{kubeStorageV1, "StorageClass", ignored, "directories are the node's own, whatever class a claim names"},
-	{kubeSchedulingV1, "PriorityClass", ignored, "nobody is stopped to make room for another"},
-	{spec.KubeCoreV1, "PersistentVolume", ignored, "a member's directory is made on its node and begins empty; to use data that is at a path already, mount it as a hostPath"},
-	{kubeNetworkV1, "NetworkPolicy", refused, "traffic is not filtered here; passing over it would open what it closes"},
-	{kubeNetworkV1, "Ingress", refused, "nothing is let in from outside here: clients use the members' names"},
-	{kubeScalingV2, "HorizontalPodAutoscaler", refused, "sets are scaled by people: supctl scale"},
+	{kubeStorageV1, "StorageClass", ignored, localVolumes},
+	{kubeSchedulingV1, "PriorityClass", ignored, noPreemption},
+	{spec.KubeCoreV1, "PersistentVolume", ignored, "each member gets a new, empty directory on its node. To use existing data, mount its path as a hostPath"},
+	{kubeNetworkV1, "NetworkPolicy", refused, "supd does not filter traffic, and ignoring a NetworkPolicy would allow the traffic that it blocks"},
+	{kubeNetworkV1, "Ingress", refused, "supd does not route external traffic. Clients connect to the members by their DNS names"},
+	{kubeScalingV2, "HorizontalPodAutoscaler", refused, "supd does not scale sets automatically. To change the replica count, use supctl scale"},
 	{spec.KubeCoreV1, "Pod", refused, onlyStatefulSets},
 	{spec.KubeAppsV1, "Deployment", refused, onlyStatefulSets},
 	{spec.KubeAppsV1, "DaemonSet", refused, onlyStatefulSets},
@@ -139,12 +139,12 @@ var kubeKinds = []kubeKind{
 	{kubeBatchV1, "CronJob", refused, onlyStatefulSets},
 }
 
-// isKubeKind reports whether a kind is of Kubernetes and none of ours.
+// isKubeKind reports whether a kind exists in Kubernetes but not in supd.
 func isKubeKind(kind string) bool {
 	return !slices.Contains(appliedKinds, kind) && slices.ContainsFunc(kubeKinds, func(k kubeKind) bool { return k.kind == kind })
 }
 
-// kubeVersions are the API versions of the table, each once.
+// kubeVersions returns the API versions in the table, without duplicates.
 func kubeVersions() []string {
 	var out []string
 	for _, k := range kubeKinds {
@@ -153,7 +153,7 @@ func kubeVersions() []string {
 	return out
 }
 
-// takenVersions are those of documents that are taken, for messages.
+// takenVersions returns the API versions of the supported kinds, for messages.
 func takenVersions() []string {
 	var out []string
 	for _, k := range kubeKinds {
@@ -165,11 +165,17 @@ func takenVersions() []string {
 }
 
 const (
-	noFinalizers = "finalizers are " + notYet
-	madeByServer = "filled in by Kubernetes' server"
+	noFinalizers   = "finalizers are " + notYet
+	noOwners       = "owner references are " + notYet
+	noGenerateName = "generated names are not supported. Specify a name instead"
+	madeByServer   = "set by the Kubernetes API server"
+	onlyOneValue   = "only one value is possible"
+	localVolumes   = "volumes are always local directories on the node"
+	noPreemption   = "supd never preempts one member to run another"
+	noBinding      = "produces a warning. The claim is not bound to a PersistentVolume, and the directory starts empty"
 )
 
-// serverMeta are fields of metadata that no manifest needs to hold.
+// serverMeta appends the metadata fields that the Kubernetes API server sets.
 func serverMeta(f ...kubeField) []kubeField {
 	for _, name := range []string{
 		"uid", "resourceVersion", "generation", "creationTimestamp", "selfLink", "managedFields",
@@ -181,7 +187,7 @@ func serverMeta(f ...kubeField) []kubeField {
 }
 
 var kubeSetTypes = []kubeType{
-	{"StatefulSet", "", "the document", []kubeField{
+	{"StatefulSet", "", "top level", []kubeField{
 		{"apiVersion", taken, ""},
 		{"kind", taken, ""},
 		{"metadata", taken, ""},
@@ -193,22 +199,22 @@ var kubeSetTypes = []kubeType{
 		kubeField{"namespace", taken, "metadata.namespace"},
 		kubeField{"labels", taken, "metadata.labels"},
 		kubeField{"annotations", taken, "metadata.annotations"},
-		kubeField{"generateName", refused, "names cannot be generated; give one"},
-		kubeField{"ownerReferences", refused, "owners are " + notYet},
+		kubeField{"generateName", refused, noGenerateName},
+		kubeField{"ownerReferences", refused, noOwners},
 		kubeField{"finalizers", refused, noFinalizers},
 	)},
 	{"StatefulSetSpec", "", "spec", []kubeField{
-		{"replicas", taken, "replicas; left out, a set keeps the number that it has"},
+		{"replicas", taken, "replicas. If omitted, an existing set keeps its current replica count"},
 		{"serviceName", taken, "serviceName"},
 		{"podManagementPolicy", taken, "podManagementPolicy"},
 		{"updateStrategy", taken, "updateStrategy"},
-		{"minReadySeconds", taken, "minReady; left out, a rollout waits for 10 s after each member, and 0 is what Kubernetes does then"},
+		{"minReadySeconds", taken, "minReady. If omitted, a rollout waits 10s after each member. Set it to 0 for the Kubernetes default"},
 		{"revisionHistoryLimit", taken, "revisionHistoryLimit"},
 		{"ordinals", taken, "ordinals"},
 		{"persistentVolumeClaimRetentionPolicy", taken, "volumeRetention"},
-		{"selector", taken, "must match the template's labels; a set's members are known by its name"},
+		{"selector", taken, "must match the template's labels. supd itself identifies members by the name of their set"},
 		{"template", taken, "processes, init, scratch, placement"},
-		{"volumeClaimTemplates", taken, "volumes: one directory per member each"},
+		{"volumeClaimTemplates", taken, "volumes. Each template creates one directory per member"},
 	}},
 	{"StatefulSetUpdateStrategy", "", "spec.updateStrategy", []kubeField{
 		{"type", taken, "updateStrategy.type"},
@@ -216,7 +222,7 @@ var kubeSetTypes = []kubeType{
 	}},
 	{"RollingUpdateStatefulSetStrategy", "", "spec.updateStrategy.rollingUpdate", []kubeField{
 		{"partition", taken, "partition"},
-		{"maxUnavailable", taken, "maxUnavailable, the one budget for all voluntary downtime; a percentage is rounded down to at least 1, as the controller does"},
+		{"maxUnavailable", taken, "maxUnavailable, which limits all voluntary downtime. As in Kubernetes, a percentage is rounded down, to a minimum of 1"},
 	}},
 	{"StatefulSetOrdinals", "", "spec.ordinals", []kubeField{
 		{"start", taken, "ordinals.start"},
@@ -235,42 +241,45 @@ var kubeSetTypes = []kubeType{
 		{"values", taken, ""},
 	}},
 	{"PersistentVolumeClaim", "", "spec.volumeClaimTemplates[]", []kubeField{
-		{"apiVersion", silent, "it can be one thing only"},
-		{"kind", silent, "it can be one thing only"},
+		{"apiVersion", silent, onlyOneValue},
+		{"kind", silent, onlyOneValue},
 		{"metadata", taken, ""},
 		{"spec", taken, ""},
 		{"status", silent, madeByServer},
 	}},
 	{"ClaimMeta", "ObjectMeta", "spec.volumeClaimTemplates[].metadata", serverMeta(
 		kubeField{"name", taken, "volumes[].name"},
-		kubeField{"namespace", silent, "the set's"},
-		kubeField{"labels", ignored, "volumes have no labels"},
+		kubeField{"namespace", silent, "the set's namespace is used"},
+		kubeField{"labels", ignored, "volumes do not have their own labels"},
 		kubeField{"annotations", ignored, "volumes have no annotations"},
-		kubeField{"generateName", refused, "names cannot be generated; give one"},
-		kubeField{"ownerReferences", refused, "owners are " + notYet},
+		kubeField{"generateName", refused, noGenerateName},
+		kubeField{"ownerReferences", refused, noOwners},
 		kubeField{"finalizers", refused, noFinalizers},
 	)},
 	{"PersistentVolumeClaimSpec", "", "spec.volumeClaimTemplates[].spec", []kubeField{
 		{"resources", taken, ""},
-		{"accessModes", taken, "a directory belongs to one member, who may write to it, whatever they say"},
-		{"volumeMode", taken, "Filesystem; Block is refused"},
-		{"storageClassName", ignored, "directories are the node's own"},
-		{"volumeAttributesClassName", ignored, "directories are the node's own"},
-		{"selector", taken, "with a warning: no PersistentVolume is chosen, the directory begins empty"},
-		{"volumeName", taken, "with a warning: no PersistentVolume is chosen, the directory begins empty"},
-		{"dataSource", refused, "filling a volume from another is " + notYet},
-		{"dataSourceRef", refused, "filling a volume from another is " + notYet},
+		{"accessModes", taken, "regardless of the mode, a volume belongs to one member, which can write to it"},
+		{"volumeMode", taken, "must be Filesystem. Block is rejected"},
+		{"storageClassName", ignored, localVolumes},
+		{"volumeAttributesClassName", ignored, localVolumes},
+		{"selector", taken, noBinding},
+		{"volumeName", taken, noBinding},
+		{"dataSource", refused, "populating a volume from a data source is " + notYet},
+		{"dataSourceRef", refused, "populating a volume from a data source is " + notYet},
 	}},
 	{"VolumeResourceRequirements", "", "spec.volumeClaimTemplates[].spec.resources", []kubeField{
-		{"requests", taken, "requests.storage is volumes[].size"},
-		{"limits", refused, "limits on a directory are " + notYet},
+		{"requests", taken, "requests.storage becomes volumes[].size"},
+		{"limits", refused, "volume size limits are " + notYet},
 	}},
 }
 
-const fromOutside = "addresses from outside are " + notYet
+const (
+	fromOutside = "external addresses and load balancers are " + notYet
+	noProxy     = "there is no service proxy, and DNS returns the members' own addresses"
+)
 
 var kubeServiceTypes = []kubeType{
-	{"Service", "", "the document", []kubeField{
+	{"Service", "", "top level", []kubeField{
 		{"apiVersion", taken, ""},
 		{"kind", taken, ""},
 		{"metadata", taken, ""},
@@ -278,19 +287,19 @@ var kubeServiceTypes = []kubeType{
 		{"status", silent, madeByServer},
 	}},
 	{"ServiceSpec", "", "spec", []kubeField{
-		{"clusterIP", taken, "None; left out, with a warning: no proxy holds an address, the name leads to the ready members' own; an address is refused"},
+		{"clusterIP", taken, "should be None. If it is omitted, a warning explains that the name resolves directly to the ready members. A fixed address is rejected"},
 		{"publishNotReadyAddresses", taken, "publishNotReadyAddresses"},
-		{"selector", taken, "of a service that is no set's serviceName: supd/set, the one set of the same files whose members it selects; else it says nothing, the members are those of the sets that name it"},
+		{"selector", taken, "becomes supd/set, which names the one matching set that is applied with the service. If the service is the serviceName of a set, it lists that set's members regardless of the selector"},
 		{"ports", taken, "ports, for SRV records"},
-		{"type", taken, "ClusterIP; NodePort, LoadBalancer and ExternalName are refused"},
-		{"clusterIPs", silent, "clusterIP again"},
-		{"internalTrafficPolicy", ignored, "names give the members' own addresses"},
-		{"ipFamilies", ignored, "the address plan of the cluster decides"},
-		{"ipFamilyPolicy", ignored, "the address plan of the cluster decides"},
-		{"sessionAffinity", ignored, "names give the members' own addresses"},
-		{"sessionAffinityConfig", ignored, "names give the members' own addresses"},
-		{"trafficDistribution", ignored, "names give the members' own addresses"},
-		{"allocateLoadBalancerNodePorts", silent, "services of type LoadBalancer are refused as a whole"},
+		{"type", taken, "must be ClusterIP. NodePort, LoadBalancer and ExternalName are rejected"},
+		{"clusterIPs", silent, "repeats clusterIP"},
+		{"internalTrafficPolicy", ignored, noProxy},
+		{"ipFamilies", ignored, "determined by the cluster's address plan"},
+		{"ipFamilyPolicy", ignored, "determined by the cluster's address plan"},
+		{"sessionAffinity", ignored, noProxy},
+		{"sessionAffinityConfig", ignored, noProxy},
+		{"trafficDistribution", ignored, noProxy},
+		{"allocateLoadBalancerNodePorts", silent, "applies only to services of type LoadBalancer, which are rejected"},
 		{"externalIPs", refused, fromOutside},
 		{"externalName", refused, fromOutside},
 		{"externalTrafficPolicy", refused, fromOutside},
@@ -303,11 +312,11 @@ var kubeServiceTypes = []kubeType{
 		{"name", taken, "ports[].name"},
 		{"port", taken, "ports[].port"},
 		{"protocol", taken, "ports[].protocol"},
-		{"targetPort", taken, "ports[].port. Nothing is forwarded, so another number than port is refused, unless the service is headless"},
-		{"appProtocol", ignored, "nothing looks into what is spoken"},
+		{"targetPort", taken, "ports[].port. supd does not forward ports, so a number that differs from port is rejected unless the service is headless"},
+		{"appProtocol", ignored, "supd does not inspect traffic"},
 		{"nodePort", refused, "node ports are " + notYet},
 	}},
-	{"PodDisruptionBudget", "", "the document", []kubeField{
+	{"PodDisruptionBudget", "", "top level", []kubeField{
 		{"apiVersion", taken, ""},
 		{"kind", taken, ""},
 		{"metadata", taken, ""},
@@ -315,9 +324,9 @@ var kubeServiceTypes = []kubeType{
 		{"status", silent, madeByServer},
 	}},
 	{"PodDisruptionBudgetSpec", "", "spec", []kubeField{
-		{"selector", taken, "the StatefulSet of the same files that it is held against; a warning if there is none"},
-		{"maxUnavailable", taken, "at least the set's own budget, updateStrategy.rollingUpdate.maxUnavailable, or it is refused; one that allows no disruption gets a warning"},
-		{"minAvailable", taken, "at most what the set's own budget leaves available, or it is refused"},
-		{"unhealthyPodEvictionPolicy", ignored, "who is unhealthy counts against the budget, always"},
+		{"selector", taken, "selects the StatefulSet to check, among those applied with the budget. Produces a warning if none matches"},
+		{"maxUnavailable", taken, "rejected if it is lower than the set's updateStrategy.rollingUpdate.maxUnavailable. A budget that allows no disruption produces a warning instead"},
+		{"minAvailable", taken, "rejected if it is higher than the number of members that the set's own budget keeps available"},
+		{"unhealthyPodEvictionPolicy", ignored, "unhealthy members always count against the budget"},
 	}},
 }

@@ -1,30 +1,30 @@
 package definition
 
-const noTokens = "there are no tokens and certificates of Kubernetes'"
+const noTokens = "supd does not issue Kubernetes tokens or certificates"
 
-// mapRefFields are those by which a ConfigMap is named.
+// mapRefFields prepends the fields that refer to a ConfigMap.
 func mapRefFields(f ...kubeField) []kubeField {
 	return append([]kubeField{
-		{"name", taken, "a ConfigMap of the same files and namespace"},
-		{"optional", taken, "what is not there is left out, with a warning"},
+		{"name", taken, "a ConfigMap in the same namespace that is applied with the set"},
+		{"optional", taken, "a missing ConfigMap or key is omitted, with a warning"},
 	}, f...)
 }
 
 const (
-	itemsAsFiles   = "the files; all keys without it"
-	secretDir      = "the directory below /etc/supd/secrets/NAMESPACE"
-	secretOptional = "optional: the member starts without what is not there"
-	modeOfFiles    = "files[].mode; 0644 without it"
+	itemsAsFiles   = "the files to create. If omitted, each key becomes a file"
+	secretDir      = "the name of a directory in /etc/supd/secrets/NAMESPACE"
+	secretOptional = "optional. The member starts even if the Secret or key is missing"
+	modeOfFiles    = "files[].mode. Default: 0644"
 )
 
 var kubeConfigTypes = []kubeType{
-	{kindConfigMap, "", "the document", []kubeField{
+	{kindConfigMap, "", "top level", []kubeField{
 		{"apiVersion", taken, ""},
 		{"kind", taken, ""},
-		{"metadata", taken, "name and namespace; nothing is stored of a ConfigMap but what sets use of it"},
-		{"data", taken, "texts, literally: no templates"},
-		{"binaryData", taken, "as files, where it is text; else refused"},
-		{"immutable", silent, "a changed text is another template in any case, and is rolled out"},
+		{"metadata", taken, "name and namespace. Only the values that sets use are stored"},
+		{"data", taken, "used literally, not as templates"},
+		{"binaryData", taken, "can be mounted as files if the decoded value is text. Other values are rejected"},
+		{"immutable", silent, "a changed value always changes the template and triggers a rollout"},
 	}},
 	{"ConfigMapVolumeSource", "", "spec.template.spec.volumes[].configMap", mapRefFields(
 		kubeField{"items", taken, itemsAsFiles},
@@ -33,7 +33,7 @@ var kubeConfigTypes = []kubeType{
 	{"SecretVolumeSource", "", "spec.template.spec.volumes[].secret", []kubeField{
 		{"secretName", taken, secretDir},
 		{"optional", taken, secretOptional},
-		{"items", taken, "files[].fromFile; without it files[].fromDir"},
+		{"items", taken, "files[].fromFile. If items is omitted, files[].fromDir is used"},
 		{"defaultMode", taken, modeOfFiles},
 	}},
 	{"SecretProjection", "", "...projected.sources[].secret", []kubeField{
@@ -55,9 +55,9 @@ var kubeConfigTypes = []kubeType{
 		{"defaultMode", taken, modeOfFiles},
 	}},
 	{"VolumeProjection", "", "...projected.sources[]", []kubeField{
-		{"configMap", taken, "as in a volume of its own"},
-		{"downwardAPI", taken, "as in a volume of its own"},
-		{"secret", taken, "as in a volume of its own"},
+		{"configMap", taken, "same as a configMap volume"},
+		{"downwardAPI", taken, "same as a downwardAPI volume"},
+		{"secret", taken, "same as a secret volume"},
 		{"serviceAccountToken", refused, noTokens},
 		{"clusterTrustBundle", refused, noTokens},
 		{"podCertificate", refused, noTokens},
@@ -66,22 +66,22 @@ var kubeConfigTypes = []kubeType{
 		kubeField{"items", taken, itemsAsFiles},
 	)},
 	{"DownwardAPIVolumeSource", "", "spec.template.spec.volumes[].downwardAPI", []kubeField{
-		{"items", taken, "the files"},
+		{"items", taken, "the files to create"},
 		{"defaultMode", taken, modeOfFiles},
 	}},
 	{"DownwardAPIProjection", "", "...projected.sources[].downwardAPI", []kubeField{
-		{"items", taken, "the files"},
+		{"items", taken, "the files to create"},
 	}},
 	{"DownwardAPIVolumeFile", "", "...downwardAPI.items[]", []kubeField{
 		{"path", taken, "files[].path"},
 		{"mode", taken, "files[].mode"},
-		{"fieldRef", taken, "files[].content, a template; metadata.labels and metadata.annotations as a whole too"},
+		{"fieldRef", taken, "files[].content, as a template. Also accepts all of metadata.labels or metadata.annotations"},
 		{"resourceFieldRef", taken, "files[].content"},
 	}},
 	{"EnvFromSource", "", "...containers[].envFrom[]", []kubeField{
-		{"configMapRef", taken, "env, a variable for each key of data"},
-		{"prefix", taken, "before each name"},
-		{"secretRef", taken, "env[].fromDir, a variable for each file"},
+		{"configMapRef", taken, "env, with one variable for each key in data"},
+		{"prefix", taken, "added to the start of each variable name"},
+		{"secretRef", taken, "env[].fromDir, with one variable for each file"},
 	}},
 	{"ConfigMapEnvSource", "", "...envFrom[].configMapRef", mapRefFields()},
 	{"ConfigMapKeySelector", "", "...env[].valueFrom.configMapKeyRef", mapRefFields(

@@ -1,17 +1,16 @@
 package definition
 
 const (
-	imagesOnly      = "there are no images"
-	kubernetesOnly  = "Kubernetes' scheduler only"
-	accountsOnly    = "for programs that talk to Kubernetes' API, which isn't there"
-	confinement     = "the profile is the container runtime's; nothing of it holds here"
+	imagesOnly      = "supd does not use container images or runtimes"
+	kubernetesOnly  = "used only by the Kubernetes scheduler"
+	confinement     = "applied by container runtimes, and not enforced by supd"
 	hostNamespaces  = "sharing the host's namespaces is " + notYet
-	namesAndResolve = "settings of names and resolvers are " + notYet
-	wholePod        = "resources of a whole pod are " + notYet
+	namesAndResolve = "custom hostname and DNS settings are " + notYet
+	wholePod        = "pod-level resources are " + notYet
 	noWindows       = "Windows is not supported"
-	nonRoot         = "wants a user other than root: runAsUser, or without it the Program's (nonRoot)"
-	overwritten     = "Kubernetes overwrites it in a StatefulSet's pods: they are MEMBER.SERVICE"
-	noTerminal      = "nobody attaches to a member, and its input is empty; supctl exec -it gives a terminal"
+	nonRoot         = "requires a non-root user, from runAsUser or else from the Program (nonRoot)"
+	overwritten     = "Kubernetes also overwrites this field in a StatefulSet. Members are named MEMBER.SERVICE"
+	noTerminal      = "you cannot attach to a member, and its standard input is empty. For a terminal, use supctl exec -it"
 )
 
 var kubePodTypes = []kubeType{
@@ -20,82 +19,82 @@ var kubePodTypes = []kubeType{
 		{"spec", taken, ""},
 	}},
 	{"TemplateMeta", "ObjectMeta", "spec.template.metadata", serverMeta(
-		kubeField{"labels", taken, "for the selector, affinity and fieldRef; members have them beside the set's, by the annotation supd/member-labels"},
-		kubeField{"annotations", taken, "for fieldRef only"},
-		kubeField{"name", ignored, "members are named by their set"},
-		kubeField{"namespace", ignored, "the set's"},
-		kubeField{"generateName", ignored, "members are named by their set"},
-		kubeField{"ownerReferences", refused, "owners are " + notYet},
+		kubeField{"labels", taken, "used by the selector, affinity and fieldRef. Members get these labels in addition to the set's, through the supd/member-labels annotation"},
+		kubeField{"annotations", taken, "used only by fieldRef"},
+		kubeField{"name", ignored, "members are named after their set"},
+		kubeField{"namespace", ignored, "the set's namespace is used"},
+		kubeField{"generateName", ignored, "members are named after their set"},
+		kubeField{"ownerReferences", refused, noOwners},
 		kubeField{"finalizers", refused, noFinalizers},
 	)},
 	{"PodSpec", "", "spec.template.spec", []kubeField{
-		{"containers", taken, "processes; the first is the main one"},
-		{"initContainers", taken, "init; without a time limit"},
-		{"volumes", taken, "scratch: empty (emptyDir), or with files (configMap, secret, projected, downwardAPI); host paths and claims by name"},
+		{"containers", taken, "processes. The first container is the main process"},
+		{"initContainers", taken, "init, with no time limit"},
+		{"volumes", taken, "scratch directories, either empty (emptyDir) or with files (configMap, secret, projected, downwardAPI). Host paths and named claims are also supported"},
 		{"terminationGracePeriodSeconds", taken, "processes[].stop.timeout"},
 		{"securityContext", taken, ""},
-		{"nodeSelector", taken, "placement.nodeSelector; every node has kubernetes.io/os, kubernetes.io/arch and kubernetes.io/hostname. The labels zone and topology.kubernetes.io/zone match each other"},
+		{"nodeSelector", taken, "placement.nodeSelector. Every node has the labels kubernetes.io/os, kubernetes.io/arch and kubernetes.io/hostname. The labels zone and topology.kubernetes.io/zone match each other"},
 		{"topologySpreadConstraints", taken, "placement.spread"},
 		{"affinity", taken, ""},
 		{"hostNetwork", taken, "network.mode: Node"},
-		{"restartPolicy", taken, "Always; others are refused"},
-		{"dnsPolicy", taken, "ClusterFirst and ClusterFirstWithHostNet; Default is network.resolve: Host; None is refused"},
-		{"os", taken, "linux; others are refused"},
-		{"hostUsers", taken, "true; a user namespace (false) is refused"},
-		{"hostPID", taken, "true: isolation Host; false: as if left out"},
-		{"serviceAccountName", ignored, accountsOnly},
-		{"serviceAccount", ignored, accountsOnly},
-		{"automountServiceAccountToken", ignored, accountsOnly},
+		{"restartPolicy", taken, "must be Always"},
+		{"dnsPolicy", taken, "ClusterFirst and ClusterFirstWithHostNet are accepted. Default becomes network.resolve: Host. None is rejected"},
+		{"os", taken, "must be linux"},
+		{"hostUsers", taken, "must be true, because user namespaces are not supported"},
+		{"hostPID", taken, "true becomes isolation: Host. Setting it to false is the same as omitting it"},
+		{"serviceAccountName", ignored, onlyAPIClients},
+		{"serviceAccount", ignored, onlyAPIClients},
+		{"automountServiceAccountToken", ignored, onlyAPIClients},
 		{"imagePullSecrets", ignored, imagesOnly},
 		{"schedulerName", ignored, kubernetesOnly},
 		{"schedulingGates", ignored, kubernetesOnly},
 		{"schedulingGroup", ignored, kubernetesOnly},
-		{"tolerations", ignored, "nodes have no taints: cordon and nodeSelector"},
-		{"priority", ignored, "nobody is stopped to make room for another"},
-		{"priorityClassName", ignored, "nobody is stopped to make room for another"},
-		{"preemptionPolicy", ignored, "nobody is stopped to make room for another"},
-		{"readinessGates", ignored, "set by controllers of Kubernetes only"},
+		{"tolerations", ignored, "nodes have no taints. Cordon nodes or use nodeSelector instead"},
+		{"priority", ignored, noPreemption},
+		{"priorityClassName", ignored, noPreemption},
+		{"preemptionPolicy", ignored, noPreemption},
+		{"readinessGates", ignored, "only Kubernetes controllers set these conditions"},
 		{"runtimeClassName", ignored, imagesOnly},
 		{"overhead", ignored, imagesOnly},
-		{"enableServiceLinks", ignored, "variables of other services are never set"},
+		{"enableServiceLinks", ignored, "supd never sets environment variables for other services"},
 		{"hostIPC", refused, hostNamespaces},
-		{"shareProcessNamespace", silent, "a member's processes see each other in any case"},
+		{"shareProcessNamespace", silent, "the processes of a member can always see each other"},
 		{"dnsConfig", refused, namesAndResolve},
 		{"hostAliases", refused, namesAndResolve},
 		{"hostname", ignored, overwritten},
 		{"hostnameOverride", refused, namesAndResolve},
 		{"subdomain", ignored, overwritten},
 		{"setHostnameAsFQDN", refused, namesAndResolve},
-		{"nodeName", taken, "placement.nodeSelector, by kubernetes.io/hostname"},
-		{"activeDeadlineSeconds", refused, "a member runs until it is stopped; activeDeadlineSeconds is " + notYet},
+		{"nodeName", taken, "placement.nodeSelector, using the label kubernetes.io/hostname"},
+		{"activeDeadlineSeconds", refused, "activeDeadlineSeconds is " + notYet + ". A member runs until it is stopped"},
 		{"ephemeralContainers", refused, "ephemeral containers are " + notYet},
 		{"resources", refused, wholePod},
 		{"resourceClaims", refused, wholePod},
 	}},
 	{"PodSecurityContext", "", "spec.template.spec.securityContext", []kubeField{
-		{"runAsUser", taken, "user of each process that has none of its own"},
-		{"runAsGroup", taken, "group of each process that has none of its own"},
+		{"runAsUser", taken, "user, for each process that does not set its own"},
+		{"runAsGroup", taken, "group, for each process that does not set its own"},
 		{"runAsNonRoot", taken, nonRoot},
 		{"supplementalGroups", taken, "supplementaryGroups"},
-		{"fsGroup", taken, "volumes[].owner and mode 2770, supplementaryGroups"},
-		{"fsGroupChangePolicy", ignored, "the owner of a directory is set when it is new"},
+		{"fsGroup", taken, "volumes[].owner with mode 2770, and supplementaryGroups"},
+		{"fsGroupChangePolicy", ignored, "the owner of a directory is set when the directory is created"},
 		{"supplementalGroupsPolicy", ignored, imagesOnly},
 		{"seccompProfile", ignored, confinement},
 		{"appArmorProfile", ignored, confinement},
 		{"seLinuxOptions", ignored, confinement},
 		{"seLinuxChangePolicy", ignored, confinement},
-		{"sysctls", refused, "kernel settings are the host's: set them there (/etc/sysctl.d), and take them out"},
+		{"sysctls", refused, "kernel settings apply to the whole host. Configure them on the hosts (/etc/sysctl.d) and remove them from the manifest"},
 		{"windowsOptions", refused, noWindows},
 	}},
-	{"PodOS", "", "spec.template.spec.os", []kubeField{{"name", taken, "linux"}}},
+	{"PodOS", "", "spec.template.spec.os", []kubeField{{"name", taken, "must be linux"}}},
 	{"TopologySpreadConstraint", "", "spec.template.spec.topologySpreadConstraints[]", []kubeField{
-		{"topologyKey", taken, "placement.spread: kubernetes.io/hostname is node, topology.kubernetes.io/zone is zone, which nodes may have under either name; one key beside the former"},
-		{"whenUnsatisfiable", taken, "ScheduleAnyway; DoNotSchedule is the same, with a warning"},
-		{"labelSelector", silent, "the set's own members are spread"},
-		{"matchLabelKeys", silent, "the set's own members are spread"},
-		{"maxSkew", ignored, "spreading takes the place with the fewest members"},
-		{"minDomains", ignored, "spreading takes the place with the fewest members"},
-		{"nodeAffinityPolicy", ignored, "only nodes that the nodeSelector allows are looked at"},
+		{"topologyKey", taken, "placement.spread. kubernetes.io/hostname becomes node. topology.kubernetes.io/zone becomes zone, and nodes can use either label name. Only one key is allowed in addition to kubernetes.io/hostname"},
+		{"whenUnsatisfiable", taken, "always behaves as ScheduleAnyway. DoNotSchedule produces a warning"},
+		{"labelSelector", silent, "spreading always applies to the set's own members"},
+		{"matchLabelKeys", silent, "spreading always applies to the set's own members"},
+		{"maxSkew", ignored, "supd picks the topology domain with the fewest members"},
+		{"minDomains", ignored, "supd picks the topology domain with the fewest members"},
+		{"nodeAffinityPolicy", ignored, "only nodes that match nodeSelector are considered"},
 		{"nodeTaintsPolicy", ignored, "nodes have no taints"},
 	}},
 	{"Affinity", "", "spec.template.spec.affinity", []kubeField{
@@ -104,13 +103,13 @@ var kubePodTypes = []kubeType{
 		{"nodeAffinity", taken, ""},
 	}},
 	{"NodeAffinity", "", "spec.template.spec.affinity.nodeAffinity", []kubeField{
-		{"preferredDuringSchedulingIgnoredDuringExecution", ignored, "a preference: members are spread, nodes chosen by nodeSelector"},
+		{"preferredDuringSchedulingIgnoredDuringExecution", ignored, "preferences are not applied. Members are spread across the nodes that match nodeSelector"},
 		{"requiredDuringSchedulingIgnoredDuringExecution", taken, "placement.nodeAffinity"},
 	}},
 	{"NodeSelector", "", "...nodeAffinity." + required, []kubeField{{"nodeSelectorTerms", taken, "placement.nodeAffinity[]"}}},
 	{"NodeSelectorTerm", "", "...nodeSelectorTerms[]", []kubeField{
 		{"matchExpressions", taken, "match[]"},
-		{"matchFields", taken, "match[]; metadata.name is the label kubernetes.io/hostname"},
+		{"matchFields", taken, "match[]. The field metadata.name becomes the label kubernetes.io/hostname"},
 	}},
 	{"NodeSelectorRequirement", "", "...nodeSelectorTerms[].matchExpressions[]", []kubeField{
 		{"key", taken, ""},
@@ -118,78 +117,78 @@ var kubePodTypes = []kubeType{
 		{"values", taken, ""},
 	}},
 	{"PodAffinity", "", "spec.template.spec.affinity.podAffinity", []kubeField{
-		{"preferredDuringSchedulingIgnoredDuringExecution", ignored, "a preference: sets are placed without a look at each other"},
+		{"preferredDuringSchedulingIgnoredDuringExecution", ignored, "preferences are not applied. Each set is placed independently of the others"},
 		{"requiredDuringSchedulingIgnoredDuringExecution", refused, "affinity between sets is " + notYet},
 	}},
 	{"PodAntiAffinity", "", "spec.template.spec.affinity.podAntiAffinity", []kubeField{
-		{"requiredDuringSchedulingIgnoredDuringExecution", taken, "between members of this set; others are refused"},
-		{"preferredDuringSchedulingIgnoredDuringExecution", ignored, "members are spread over nodes in any case"},
+		{"requiredDuringSchedulingIgnoredDuringExecution", taken, "only between members of the same set. Other terms are rejected"},
+		{"preferredDuringSchedulingIgnoredDuringExecution", ignored, "members are always spread across nodes"},
 	}},
 	{"PodAffinityTerm", "", "...podAntiAffinity.requiredDuringSchedulingIgnoredDuringExecution[]", []kubeField{
-		{"topologyKey", taken, "kubernetes.io/hostname is placement.maxPerNode: 1, another key placement.onePer (topology.kubernetes.io/zone is zone)"},
+		{"topologyKey", taken, "kubernetes.io/hostname becomes placement.maxPerNode: 1. Any other key becomes placement.onePer, with topology.kubernetes.io/zone shortened to zone"},
 		{"labelSelector", taken, "must select the set's own members"},
-		{"matchLabelKeys", silent, "narrows a selector that must be the set's own"},
-		{"mismatchLabelKeys", silent, "unless it names a label that all members share: the term then does not keep them apart"},
-		{"namespaces", taken, "the set's own; others are refused"},
-		{"namespaceSelector", refused, "other namespaces are " + notYet},
+		{"matchLabelKeys", silent, "only narrows the selector, which must already select the set's own members"},
+		{"mismatchLabelKeys", silent, "has no effect unless it lists a label that all members share, in which case the term does not keep them apart"},
+		{"namespaces", taken, "must be the set's own namespace"},
+		{"namespaceSelector", refused, "selecting other namespaces is " + notYet},
 	}},
 	{"Volume", "", "spec.template.spec.volumes[]", volumeSources()},
 	{"HostPathVolumeSource", "", "spec.template.spec.volumes[].hostPath", []kubeField{
 		{"path", taken, "mounts[].hostPath"},
-		{"type", taken, "mounts[].hostPathType; what is made belongs to the container's user"},
+		{"type", taken, "mounts[].hostPathType. A path that supd creates is owned by the container's user"},
 	}},
 	{"PersistentVolumeClaimVolumeSource", "", "spec.template.spec.volumes[].persistentVolumeClaim", []kubeField{
-		{"claimName", taken, "volumes[].name; refused for several members or sets, and where the retention policy is Delete"},
+		{"claimName", taken, "volumes[].name. Rejected if several members or sets would share the claim, or if the retention policy is Delete"},
 		{"readOnly", taken, "mounts[].readOnly"},
 	}},
 	{"EmptyDirVolumeSource", "", "spec.template.spec.volumes[].emptyDir", []kubeField{
-		{"medium", taken, "kept on disk, with a warning, whatever it says"},
-		{"sizeLimit", ignored, "nothing bounds the directory"},
+		{"medium", taken, "the directory is always on disk. Setting a medium produces a warning"},
+		{"sizeLimit", ignored, "the size of the directory is not limited"},
 	}},
 }
 
-// volumeSources: all that a pod may mount.
+// volumeSources returns the fields of a pod's volume.
 func volumeSources() []kubeField {
 	out := []kubeField{
-		{"name", taken, "scratch[].name; a volumeClaimTemplate of the same name takes the volume's place"},
-		{"emptyDir", taken, "scratch, open to the users of all containers that mount it; so is a volume without a source"},
-		{"configMap", taken, "scratch, and files[] in it of the first process that mounts it, else of the main one; a Program's file at the same path wins"},
-		{"projected", taken, "as configMap"},
-		{"downwardAPI", taken, "as configMap"},
-		{"secret", taken, "as configMap, from the node's files"},
+		{"name", taken, "scratch[].name. A volumeClaimTemplate with the same name replaces the volume"},
+		{"emptyDir", taken, "scratch, accessible to the users of all containers that mount it. A volume without a source is treated as an emptyDir"},
+		{"configMap", taken, "scratch, with files[] added to the first process that mounts it, or else to the main process. A Program's file at the same path takes precedence"},
+		{"projected", taken, "same as configMap"},
+		{"downwardAPI", taken, "same as configMap"},
+		{"secret", taken, "same as configMap, but copied from files on the node"},
 		{"hostPath", taken, "mounts[].hostPath"},
-		{"persistentVolumeClaim", taken, "volumes[], single: a directory of the set's only member"},
-		{"ephemeral", refused, "volumes of kind ephemeral are " + notYet + "; an emptyDir lives as long"},
-		{"image", refused, "volumes of kind image are " + notYet + ": " + imagesOnly},
+		{"persistentVolumeClaim", taken, "volumes[] with single: true, which is a volume of the set's only member"},
+		{"ephemeral", refused, "ephemeral volumes are " + notYet + ". Use an emptyDir, which has the same lifetime"},
+		{"image", refused, "image volumes are " + notYet + " because supd does not use container images"},
 	}
 	for _, name := range []string{
 		"nfs", "csi", "iscsi", "fc", "rbd", "cephfs", "glusterfs", "awsElasticBlockStore", "azureDisk", "azureFile", "cinder",
 		"gcePersistentDisk", "vsphereVolume", "portworxVolume", "quobyte", "scaleIO", "storageos", "flocker", "flexVolume", "gitRepo",
 		"photonPersistentDisk",
 	} {
-		out = append(out, kubeField{name, refused, "volumes of kind " + name + " are " + notYet})
+		out = append(out, kubeField{name, refused, name + " volumes are " + notYet})
 	}
 	return out
 }
 
-// containerFields are what containers of both kinds have alike.
+// containerFields appends the fields that containers and init containers share.
 func containerFields(f ...kubeField) []kubeField {
 	return append(f, []kubeField{
 		{"name", taken, "name"},
-		{"image", taken, "image: the name of a Program"},
-		{"command", taken, "command; $(VAR) of the container's variables"},
-		{"args", taken, "args; $(VAR) of the container's variables"},
+		{"image", taken, "image, which is the name of a Program"},
+		{"command", taken, "command. $(VAR) expands the container's variables"},
+		{"args", taken, "args. $(VAR) expands the container's variables"},
 		{"env", taken, "env"},
-		{"envFrom", taken, "env, before the container's own, which win"},
+		{"envFrom", taken, "env. The container's own env entries take precedence"},
 		{"workingDir", taken, "workingDir"},
 		{"volumeMounts", taken, "mounts, private to the process"},
 		{"resources", taken, ""},
 		{"securityContext", taken, ""},
 		{"imagePullPolicy", ignored, imagesOnly},
-		{"terminationMessagePath", ignored, "the log tells"},
-		{"terminationMessagePolicy", ignored, "the log tells"},
+		{"terminationMessagePath", ignored, "use the member's log instead"},
+		{"terminationMessagePolicy", ignored, "use the member's log instead"},
 		{"resizePolicy", refused, "resizing in place is " + notYet},
-		{"restartPolicyRules", refused, "rules for restarts are " + notYet},
+		{"restartPolicyRules", refused, "restart policy rules are " + notYet},
 		{"volumeDevices", refused, "block devices are " + notYet},
 		{"stdin", ignored, noTerminal},
 		{"stdinOnce", ignored, noTerminal},
@@ -197,7 +196,7 @@ func containerFields(f ...kubeField) []kubeField {
 	}...)
 }
 
-const noInitProbes = "init containers have no probes or hooks"
+const noInitProbes = "init containers cannot have probes or hooks"
 
 var kubeContainerTypes = []kubeType{
 	{"Container", "", "spec.template.spec.containers[]", containerFields(
@@ -206,80 +205,80 @@ var kubeContainerTypes = []kubeType{
 		kubeField{"readinessProbe", taken, "readiness"},
 		kubeField{"livenessProbe", taken, "liveness"},
 		kubeField{"lifecycle", taken, ""},
-		kubeField{"restartPolicy", refused, "a container's own restart policy is " + notYet},
+		kubeField{"restartPolicy", refused, "per-container restart policies are " + notYet},
 	)},
 	{"InitContainer", "Container", "spec.template.spec.initContainers[]", containerFields(
-		kubeField{"ports", ignored, "nobody calls an init step"},
+		kubeField{"ports", ignored, "init steps do not publish ports"},
 		kubeField{"startupProbe", refused, noInitProbes},
 		kubeField{"readinessProbe", refused, noInitProbes},
 		kubeField{"livenessProbe", refused, noInitProbes},
 		kubeField{"lifecycle", refused, noInitProbes},
-		kubeField{"restartPolicy", refused, "init containers that keep running are " + notYet},
+		kubeField{"restartPolicy", refused, "sidecar init containers are " + notYet},
 	)},
 	{"ContainerPort", "", "...containers[].ports[]", []kubeField{
-		{"name", taken, "ports[].name; p3306 without one or if another container has it, or the Program's name for the number"},
+		{"name", taken, "ports[].name. If the name is missing or another container uses it, the port gets the Program's name for that number, or a name such as p3306"},
 		{"containerPort", taken, "ports[].port"},
 		{"protocol", taken, "ports[].protocol"},
-		{"hostPort", taken, "the same number as containerPort: a process listens where it listens"},
-		{"hostIP", refused, "addresses of ports are " + notYet},
+		{"hostPort", taken, "must equal containerPort, because supd does not forward ports"},
+		{"hostIP", refused, "binding a port to a host address is " + notYet},
 	}},
 	{"EnvVar", "", "...env[]", []kubeField{
 		{"name", taken, "env[].name"},
-		{"value", taken, "env[].value; $(VAR) of variables above it"},
+		{"value", taken, "env[].value. $(VAR) expands earlier variables"},
 		{"valueFrom", taken, ""},
 	}},
 	{"EnvVarSource", "", "...env[].valueFrom", []kubeField{
-		{"fieldRef", taken, "a template"},
-		{"secretKeyRef", taken, "fromFile: /etc/supd/secrets/NAMESPACE/NAME/KEY, a file of the node"},
-		{"configMapKeyRef", taken, "env[].value, literally"},
+		{"fieldRef", taken, "env[].value, as a template"},
+		{"secretKeyRef", taken, "env[].fromFile, which reads /etc/supd/secrets/NAMESPACE/NAME/KEY on the node"},
+		{"configMapKeyRef", taken, "env[].value, used literally"},
 		{"resourceFieldRef", taken, "env[].value"},
 		{"fileKeyRef", refused, "fileKeyRef is " + notYet},
 	}},
 	{"ObjectFieldSelector", "", "...env[].valueFrom.fieldRef", []kubeField{
 		{"fieldPath", taken, "metadata.name, .namespace, .labels['KEY'], .annotations['KEY'], spec.nodeName, status.podIP, .podIPs, .hostIP, .hostIPs"},
-		{"apiVersion", silent, "it can be one thing only"},
+		{"apiVersion", silent, onlyOneValue},
 	}},
 	{"SecretKeySelector", "", "...env[].valueFrom.secretKeyRef", []kubeField{
 		{"name", taken, secretDir},
-		{"key", taken, "the file in it"},
+		{"key", taken, "the name of a file in that directory"},
 		{"optional", taken, secretOptional},
 	}},
 	{"VolumeMount", "", "...volumeMounts[]", []kubeField{
 		{"name", taken, "mounts[].volume"},
 		{"mountPath", taken, "mounts[].mountPath"},
 		{"subPath", taken, "mounts[].subPath"},
-		{"readOnly", taken, "mounts[].readOnly; volumes of files are mounted so in any case"},
-		{"mountPropagation", taken, "None; others are refused"},
+		{"readOnly", taken, "mounts[].readOnly. Volumes of type configMap, secret, projected and downwardAPI are always read-only"},
+		{"mountPropagation", taken, "must be None"},
 		{"subPathExpr", refused, "subPathExpr is " + notYet},
 		{"recursiveReadOnly", refused, "recursive read-only mounts are " + notYet},
 	}},
 	{"ResourceRequirements", "", "...containers[].resources", []kubeField{
-		{"limits", taken, "limits.cpu and limits.memory; ephemeral-storage is ignored, with a warning; others are refused"},
-		{"requests", ignored, "nothing is reserved"},
+		{"limits", taken, "limits.cpu and limits.memory. A limit on ephemeral-storage is ignored with a warning, and other limits are rejected"},
+		{"requests", ignored, "supd does not reserve resources"},
 		{"claims", refused, "resource claims are " + notYet},
 	}},
 	{"ResourceFieldSelector", "", "...resourceFieldRef", []kubeField{
-		{"resource", taken, "limits.cpu, limits.memory, requests.cpu, requests.memory; a missing limit is node.cpus or node.memory"},
-		{"divisor", taken, "the value is rounded up"},
+		{"resource", taken, "limits.cpu, limits.memory, requests.cpu or requests.memory. A missing limit defaults to node.cpus or node.memory"},
+		{"divisor", taken, "the result is rounded up"},
 		{"containerName", taken, ""},
 	}},
 	{"SecurityContext", "", "...securityContext", []kubeField{
 		{"runAsUser", taken, "user"},
 		{"runAsGroup", taken, "group"},
 		{"runAsNonRoot", taken, nonRoot},
-		{"allowPrivilegeEscalation", taken, "noNewPrivileges; left out no program gets more rights by setuid, other than in Kubernetes"},
+		{"allowPrivilegeEscalation", taken, "the inverse of noNewPrivileges. Unlike in Kubernetes, programs cannot gain privileges through setuid if the field is omitted"},
 		{"readOnlyRootFilesystem", taken, "readOnlyPaths: [/]"},
 		{"capabilities", taken, ""},
 		{"seccompProfile", ignored, confinement},
 		{"appArmorProfile", ignored, confinement},
 		{"seLinuxOptions", ignored, confinement},
 		{"procMount", ignored, confinement},
-		{"privileged", refused, "privileged processes are " + notYet + ". If it runs sysctl, set that on the hosts (/etc/sysctl.d) and take the step out; else name what it needs in capabilities.add"},
+		{"privileged", refused, "privileged containers are " + notYet + ". If the container runs sysctl, configure the setting on the hosts (/etc/sysctl.d) and remove that step. Otherwise, list the capabilities that it needs in capabilities.add"},
 		{"windowsOptions", refused, noWindows},
 	}},
 	{"Capabilities", "", "...securityContext.capabilities", []kubeField{
-		{"add", taken, "capabilities, and rootCapabilities where the Program says the user; ALL is refused"},
-		{"drop", taken, "root begins with what container runtimes leave it, others with none"},
+		{"add", taken, "capabilities, and also rootCapabilities if the Program chooses the user. ALL is rejected"},
+		{"drop", taken, "root starts with the default capabilities of container runtimes, and other users start with none"},
 	}},
 	{"Lifecycle", "", "...containers[].lifecycle", []kubeField{
 		{"postStart", taken, "hooks.postStart"},
@@ -288,9 +287,9 @@ var kubeContainerTypes = []kubeType{
 	}},
 	{"LifecycleHandler", "", "...lifecycle.postStart, preStop", []kubeField{
 		{"exec", taken, "command"},
-		{"httpGet", taken, "http; an answer of 400 or more is a failure here"},
+		{"httpGet", taken, "http. supd treats a status of 400 or higher as a failure"},
 		{"tcpSocket", refused, "hooks other than exec, httpGet and sleep are " + notYet},
-		{"sleep", taken, "command /bin/sleep"},
+		{"sleep", taken, "command, which runs /bin/sleep"},
 	}},
 	{"SleepAction", "", "...lifecycle.postStart, preStop.sleep", []kubeField{
 		{"seconds", taken, "command"},
@@ -307,13 +306,13 @@ var kubeContainerTypes = []kubeType{
 		{"failureThreshold", taken, "failureThreshold"},
 		{"terminationGracePeriodSeconds", taken, "stopTimeout"},
 	}},
-	{"ExecAction", "", "...exec", []kubeField{{"command", taken, "argv; in probes with $(VAR) of the container's variables"}}},
+	{"ExecAction", "", "...exec", []kubeField{{"command", taken, "the program and its arguments. In probes, $(VAR) expands the container's variables"}}},
 	{"HTTPGetAction", "", "...httpGet", []kubeField{
 		{"path", taken, "http.path"},
 		{"port", taken, "http.port"},
 		{"host", taken, "http.host"},
 		{"scheme", taken, "http.scheme"},
-		{"httpHeaders", taken, "http.headers, each name once"},
+		{"httpHeaders", taken, "http.headers. Each header name can appear only once"},
 	}},
 	{"HTTPHeader", "", "...httpGet.httpHeaders[]", []kubeField{
 		{"name", taken, ""},

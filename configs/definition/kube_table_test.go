@@ -201,56 +201,60 @@ func TestKubeDocument(t *testing.T) {
 
 const kubeIntro = `# Kubernetes manifests
 
-What becomes of each field of Kubernetes' apps/v1 StatefulSet and its pod template, of ConfigMap, Service and PodDisruptionBudget. This page
-is printed from the table that the decoder itself works by (kube_table*.go); a test holds it to every field of Kubernetes 1.36.
+This page describes how supd handles each field of a Kubernetes apps/v1 StatefulSet and its pod template, and of ConfigMaps, Services and PodDisruptionBudgets.
+It is generated from the table that the decoder uses (kube_table*.go), and a test checks that the table covers every field in Kubernetes 1.36.
 
-- **taken**: it means here what it means there. The note names the native field it becomes, which is then held to the rules that hold for
-  native definitions; ` + "`supctl convert -f F -o hcl`" + ` shows all of it.
-- **ignored, with a warning**: only Kubernetes' own machinery needs it. One warning lists all such fields of a document.
-- **passed over**: filled in by Kubernetes' server, or it says what holds in any case.
-- **refused**: passing over it would change the meaning. The note is the error. ` + "`false`" + ` and empty values are not refused: they say nothing.
+- **supported**: The field has the same meaning as in Kubernetes. The note names the native field that it becomes, which is then validated like any
+  native definition. To see the full translation, run ` + "`supctl convert -f FILE -o hcl`" + `.
+- **ignored with a warning**: The field matters only to Kubernetes itself. A single warning lists all such fields in a document.
+- **ignored silently**: The field is set by the Kubernetes API server, or describes what supd always does.
+- **rejected**: Ignoring the field would change the meaning of the manifest. The note is the error message. ` + "`false`" + ` and empty values are accepted, because they
+  are equivalent to omitting the field.
 
-**ConfigMaps** are given in the same apply as the sets that use them (the same file, the same directory, or another ` + "`-f`" + `); they may stand
-anywhere in it. Nothing is stored of them but what sets use, literally, as files and variables of their templates. So, other than in Kubernetes, a
-changed ConfigMap is a changed template, and is rolled out member by member when it is applied: no member restarts later into a text that it was never
-started with, and ` + "`supctl rollout undo`" + ` goes back to the old text too. Files are owned by the user of the process that has them, lie in a scratch
-directory that is made anew at each start, and are mounted read-only: as there, what the host has below the mountPath is hidden. A ConfigMap that is used but
-not given is an error, unless it is optional; one that nobody uses is warned of. A set with its texts may take about 500 KiB (an entry of the log
-has it twice).
+**ConfigMaps** must be applied together with the sets that use them, in any order. Put them in the same file or directory, or add another ` + "`-f`" + `.
+supd does not store the ConfigMap itself. It copies the values that a set uses, literally, into the files and environment variables of the set's template.
+Unlike in Kubernetes, applying a changed ConfigMap therefore changes the template and triggers a rollout, one member at a time. A member never picks up
+new values unexpectedly at a later restart, and ` + "`supctl rollout undo`" + ` also restores the old values.
 
-**Secrets** are files on each node: ` + "`/etc/supd/secrets/NAMESPACE/NAME/KEY`" + `, root's and with mode 0600. ` + "`secretKeyRef`" + `, ` + "`envFrom`" + ` and volumes read them when a member
-starts, and it waits (` + "`SecretMissing`" + `) until they are there. A Secret document is passed over with the list of its files; its values go nowhere. The keys
-of a whole Secret are the files that its directory has, so write them all before the apply. Running members, their probes and hooks keep the values that they were started with.
+Files from a ConfigMap are owned by the user of the process that they belong to. They are written to a scratch directory that is recreated at every start, and are
+mounted read-only. As in Kubernetes, the mount hides any existing files under the mountPath. A missing ConfigMap is an error unless the reference is optional,
+and an unused ConfigMap produces a warning. A set and its ConfigMap values can total about 500 KiB, because a Raft log entry contains them twice.
+
+**Secrets** are files on each node, at ` + "`/etc/supd/secrets/NAMESPACE/NAME/KEY`" + `, owned by root and with mode 0600. ` + "`secretKeyRef`" + `, ` + "`envFrom`" + ` and volumes read these files when a member
+starts. Until the files exist, the member waits with the reason ` + "`SecretMissing`" + `. supd skips a Secret document, does not store its values, and prints the list of files to create.
+When a set uses a whole Secret, its keys are the files in the Secret's directory, so create all of them before you apply the set.
+Running members, including their probes and hooks, keep the values that they started with.
 ` + "`supctl status`" + ` lists the members whose files have changed, and ` + "`supctl restart`" + ` [gives them the new values](../guides/access.md#rotate-a-secret).
 
-**Volumes.** An emptyDir and a new claim belong to the first container's user, and an access control list opens them to the users of the other containers that
-mount them. A program that changes to yet another user by itself needs ` + "`mountUsers`" + ` in its Program. A claim that a pod names (` + "`persistentVolumeClaim`" + `)
-is the directory of a set with one member, and begins empty. A ` + "`hostPath`" + ` stays on its node: tie the set to that node by ` + "`nodeSelector`" + ` if it holds data.
+**Volumes.** An emptyDir or a new claim is owned by the first container's user. An access control list gives access to the users of the other containers that
+mount it. If a program switches to another user after it starts, list that user in ` + "`mountUsers`" + ` in its Program. A claim that a pod refers to by name (` + "`persistentVolumeClaim`" + `)
+becomes the volume of a single-member set, and starts empty. A ` + "`hostPath`" + ` stays on its node, so if it holds data, pin the set to that node with ` + "`nodeSelector`" + `.
 
-**localhost** is the member's own where the cluster has an [address pool](../concepts/network.md). Without one, members share their node's network: a program must listen on its
-own address (` + "`fieldRef: status.podIP`" + `, natively ` + "`${member.ip}`" + `), for on 0.0.0.0 it takes the port from its neighbours, and a probe of localhost may be answered by one of them.
+**localhost** is private to each member if the cluster has an [address pool](../concepts/network.md). Without a pool, members share their node's network, and each program must listen on its
+member's own address (` + "`fieldRef: status.podIP`" + `, or ` + "`${member.ip}`" + ` in a native definition). A program that listens on 0.0.0.0 blocks the port for the other members on the node,
+and a probe that connects to localhost might reach a different member.
 
-**Files of a whole application** are taken with ` + "`--only-sets`" + ` (of ` + "`apply`" + `, ` + "`validate`" + `, ` + "`plan`" + `, ` + "`diff`" + ` and ` + "`convert`" + `): the StatefulSets, and their Services, ConfigMaps, Secrets,
-claims and budgets. Each other document, and what a Service lets in from outside or forwards, is listed as ` + "`left out`" + `. Read that list: what a
-NetworkPolicy closes is open here. Nothing in a StatefulSet itself is ever left out. Charts and kustomizations are rendered first:
+**Manifests for a whole application** can be used with the ` + "`--only-sets`" + ` flag of ` + "`apply`" + `, ` + "`validate`" + `, ` + "`plan`" + `, ` + "`diff`" + ` and ` + "`convert`" + `. The flag keeps the StatefulSets and their Services, ConfigMaps, Secrets,
+claims and disruption budgets. Every other document is reported as ` + "`skipped`" + `, as are Service settings for external access or port forwarding. Review that list, because
+traffic that a NetworkPolicy would block is allowed. The flag never skips any part of a StatefulSet. Render Helm charts and kustomizations first:
 
     helm template db ./chart | supctl apply -f - --only-sets
     kubectl kustomize ./overlay | supctl apply -f - --only-sets
 
-Bitnami's charts need the flag for their NetworkPolicy, or ` + "`--set networkPolicy.enabled=false`" + `. Their default limits need cgroup v2 (` + "`resourcesPreset=none`" + ` drops
-them), and their commands are scripts of the image, which a Program must supply.
+Bitnami charts include a NetworkPolicy, so they need either this flag or ` + "`--set networkPolicy.enabled=false`" + `. Their default resource limits require cgroup v2, and ` + "`resourcesPreset=none`" + ` removes
+those limits. Their commands are scripts inside the image, which a Program must supply.
 
-**Services** are names, for no proxy holds an address. That of a set's serviceName, headless or not, lists the set's members; any other lists the one
-set of the same files whose template's labels its selector selects (natively: ` + "`selector: {supd/set: NAME}`" + `). Clients get the ready members' own addresses,
-so a port that would be forwarded to another is refused.
+**Services** are only DNS names, because supd has no service proxy. The service named in a set's serviceName lists the set's members, whether or not it is headless. Any other service lists the members of the one
+set that is applied with it and whose template labels match its selector (` + "`selector: {supd/set: NAME}`" + ` in a native definition). Clients receive the addresses of the ready members,
+so a port that would have to be forwarded to a different port is rejected.
 
-A field that is in no table is an error with a guess at what was meant. A container's ` + "`image`" + ` is the name of a Program, which says what
-it means on these hosts ([some are built in](images.md)); without one, the container's own ` + "`command`" + ` must run here. Files that show it: [definition/testdata/manifests](../../definition/testdata/manifests).
+A field that is not in any of these tables is an error, and the message suggests the closest match. A container's ` + "`image`" + ` is the name of a Program, which defines how to run
+the image on these hosts ([some Programs are built in](images.md)). Without a Program, the container's own ` + "`command`" + ` must be runnable on the host. For examples, see [definition/testdata/manifests](../../definition/testdata/manifests).
 `
 
 func kubeDocument() string {
 	var b strings.Builder
-	b.WriteString(kubeIntro + "\n## Documents\n\n| kind | of | | |\n|---|---|---|---|\n")
+	b.WriteString(kubeIntro + "\n## Documents\n\n| kind | apiVersion | status | note |\n|---|---|---|---|\n")
 	for _, k := range kubeKinds {
 		fmt.Fprintf(&b, "| %s | %s | %s | %s |\n", k.kind, k.version, k.is, strings.ReplaceAll(k.note, "%s", k.kind))
 	}
@@ -266,7 +270,7 @@ func kubeDocument() string {
 	} {
 		fmt.Fprintf(&b, "\n## %s\n", part.title)
 		for _, typ := range part.types {
-			fmt.Fprintf(&b, "\n**%s**: %s\n\n| field | | |\n|---|---|---|\n", typ.apiName(), typ.where)
+			fmt.Fprintf(&b, "\n**%s**: %s\n\n| field | status | note |\n|---|---|---|\n", typ.apiName(), typ.where)
 			for _, f := range typ.fields {
 				fmt.Fprintf(&b, "| %s | %s | %s |\n", f.name, f.is, f.note)
 			}

@@ -13,27 +13,27 @@ import (
 	"supd/supervisor/sys/xslices"
 )
 
-// configVolume is a volume of files from ConfigMaps, Secrets or the downward API. It becomes a scratch directory, in which the
-// files are written before the first init step of every start; containers mount them read-only. They lie in a
+// configVolume is a volume of files from ConfigMaps, Secrets or the downward API. It becomes a scratch directory, and the
+// files are written before the first init step of every start. Containers mount them read-only. The files are in a
 // subdirectory, because only the main user may enter the scratch directory itself.
 type configVolume struct {
 	name  string
 	files []*node
-	// given says that the files were added to a process.
+	// given means that the files were added to a process.
 	given bool
 }
 
-// configDir is where in the scratch directory the files are.
+// configDir is the subdirectory of the scratch directory that holds the files.
 const configDir = "data"
 
-// podVolumes reads the pod's own volumes. A volumeClaimTemplate takes the place of one of its name, as in Kubernetes.
+// podVolumes reads the pod's own volumes. As in Kubernetes, a volumeClaimTemplate replaces a volume of the same name.
 func (w *workload) podVolumes(f *kubeFields) {
 	own := slices.DeleteFunc(slices.Clone(f.items("volumes")), func(n *node) bool { return w.hasVolume(n.get("name").word()) })
 	seen := map[string]bool{}
 	for _, n := range own {
 		name := n.get("name").word()
 		if seen[name] && name != "" {
-			w.errorf(n, "two volumes are named %q", name)
+			w.errorf(n, "duplicate volume name %q", name)
 			continue
 		}
 		seen[name] = true
@@ -58,14 +58,14 @@ func (w *workload) podVolume(n *node) {
 	scratch.set("name", name)
 	switch sources := v.sources(); {
 	case name == nil:
-		w.errorf(n, "name is needed")
+		w.errorf(n, "name is required")
 	case len(sources) > 1:
 		w.errorf(n, "volume %q has more than one source: %s", name.text, strings.Join(sources, ", "))
 		w.refused[name.text] = true
 	case host != nil:
 		w.hostPath(name, host)
 	case claim != nil && !w.podSpec.get("containers").mentions(name.text) && !w.podSpec.get("initContainers").mentions(name.text):
-		w.warnf(claim, "no container mounts it: nothing is made of it")
+		w.warnf(claim, "this claim has no effect because no container mounts it")
 	case claim != nil:
 		w.namedClaim(name, claim)
 	case len(config) > 0:
@@ -83,7 +83,7 @@ func (w *workload) podVolume(n *node) {
 	}
 }
 
-// hostPath has the mounts of a volume show a path of the node.
+// hostPath makes the mounts of a volume refer to a path on the node.
 func (w *workload) hostPath(name, n *node) {
 	f := w.in(n, "HostPathVolumeSource")
 	as := n.derive(object)
@@ -91,13 +91,13 @@ func (w *workload) hostPath(name, n *node) {
 	as.set("hostPathType", f.take("type"))
 	f.end()
 	if isFalse(as.get("hostPath")) {
-		w.errorf(n, "path is needed")
+		w.errorf(n, "path is required")
 		w.refused[name.text] = true
 	}
 	w.mountAs[name.text] = as
 }
 
-// sources are the fields of a volume that say what it is; an emptyDir may say nothing.
+// sources returns the fields that specify a volume's source. emptyDir counts even if it is null.
 func (f *kubeFields) sources() []string {
 	var out []string
 	for _, e := range f.n.keys {
@@ -111,7 +111,7 @@ func (f *kubeFields) sources() []string {
 func (w *workload) emptyDir(n *node) {
 	e := w.in(n, "EmptyDirVolumeSource")
 	if m := e.take("medium"); m != nil && m.text != "" {
-		w.warnf(m, "the directory is kept on disk, not in memory")
+		w.warnf(m, "supd stores this directory on disk, not in memory")
 	}
 	e.end()
 }
@@ -150,7 +150,7 @@ func (w *workload) configVolume(c *configVolume, source map[string]*node) {
 	}
 }
 
-// mapFiles are the keys of a ConfigMap as files: all, or those that items names.
+// mapFiles adds the keys of a ConfigMap as files: those listed in items, or else all of them.
 func (w *workload) mapFiles(c *configVolume, f *kubeFields, mode string) {
 	r := w.mapRef(f)
 	m := w.lookup(r)
@@ -160,7 +160,7 @@ func (w *workload) mapFiles(c *configVolume, f *kubeFields, mode string) {
 		key, to, mode := x.take("key"), x.take("path"), w.fileMode(x.take("mode"), mode)
 		x.end()
 		if key == nil || to == nil {
-			w.errorf(n, "key and path are needed")
+			w.errorf(n, "key and path are required")
 			continue
 		}
 		if m == nil {
@@ -179,7 +179,7 @@ func (w *workload) mapFiles(c *configVolume, f *kubeFields, mode string) {
 	}
 }
 
-// downwardFiles are fields of the pod as files.
+// downwardFiles adds fields of the pod as files.
 func (w *workload) downwardFiles(c *configVolume, f *kubeFields, mode string) {
 	for _, n := range f.items("items") {
 		x := w.in(n, "DownwardAPIVolumeFile")
@@ -191,7 +191,7 @@ func (w *workload) downwardFiles(c *configVolume, f *kubeFields, mode string) {
 		s.end()
 		switch {
 		case to == nil:
-			w.errorf(n, "path is needed")
+			w.errorf(n, "path is required")
 		case resource != nil:
 			w.file(c, to, mode, w.resourceField(resource).word())
 		case field != nil:
@@ -199,16 +199,16 @@ func (w *workload) downwardFiles(c *configVolume, f *kubeFields, mode string) {
 				w.file(c, to, mode, content.text)
 			}
 		case ref != nil:
-			w.errorf(ref, "fieldPath is needed")
+			w.errorf(ref, "fieldPath is required")
 		default:
-			w.errorf(n, "fieldRef is needed")
+			w.errorf(n, "fieldRef is required")
 		}
 	}
 	f.end()
 }
 
-// downwardFile is a template of what a file with a field of the pod holds. Files, other
-// than variables, may hold all labels or annotations.
+// downwardFile returns the template for a file that holds a field of the pod. Unlike variables, files can hold all labels
+// or annotations.
 func (w *workload) downwardFile(field *node) *node {
 	w.work.Spend(template.Work(len(w.labels)+len(w.annotations)) * nodeWork / 2)
 	switch field.text {
@@ -231,17 +231,17 @@ func (w *workload) downwardFile(field *node) *node {
 	return w.fieldRef(field)
 }
 
-// lines are KEY=VALUE by key, as Kubernetes writes them.
+// lines returns KEY=VALUE lines sorted by key, as Kubernetes writes them.
 func lines(m map[string]string) string {
 	out := xslices.Map(slices.Sorted(maps.Keys(m)), func(k string) string { return k + "=" + m[k] })
 	return strings.Join(out, "\n")
 }
 
-// file adds a file to a volume; to is its path there, content a template. It returns the file, or nil if it is refused.
+// file adds a file at the path to inside a volume. content is a template. It returns the file, or nil if it is rejected.
 func (w *workload) file(c *configVolume, to *node, mode, content string) *node {
 	rel := filepath.Clean(to.text)
 	if to.kind != str || !filepath.IsLocal(rel) || rel == "." || strings.HasPrefix(to.text, "..") || slices.Contains(strings.Split(to.text, "/"), "..") {
-		w.errorf(to, "%q must be a path below the volume, without '..'", to.text)
+		w.errorf(to, "%q must be a relative path inside the volume, without '..'", to.text)
 		return nil
 	}
 	f := to.derive(object)
@@ -254,23 +254,23 @@ func (w *workload) file(c *configVolume, to *node, mode, content string) *node {
 	return f
 }
 
-// defaultFileMode is Kubernetes' default of defaultMode.
+// defaultFileMode is the Kubernetes default for defaultMode.
 const defaultFileMode = "0644"
 
-// fileMode is a mode as it is written here: Kubernetes takes 0644 and 420 for the same.
+// fileMode converts a mode to octal text. Kubernetes accepts both 0644 and 420 for the same mode.
 func (w *workload) fileMode(n *node, otherwise string) string {
 	if n == nil {
 		return otherwise
 	}
 	mode, err := strconv.ParseUint(n.text, 0, 32)
 	if n.kind != number || err != nil || mode > 0o777 {
-		w.errorf(n, "%q is no mode: write for example 0644, at most 0777", n.text)
+		w.errorf(n, "%q is not a valid file mode (expected a number such as 0644, at most 0777)", n.text)
 		return otherwise
 	}
 	return fmt.Sprintf("%04o", mode)
 }
 
-// config is the volume of files of that name, or nil.
+// config returns the configVolume with that name, or nil.
 func (w *workload) config(name string) *configVolume {
 	w.work.Spend(template.Work(len(w.configs)) * compareWork)
 	for _, c := range w.configs {
@@ -289,7 +289,7 @@ func (w *workload) mountConfig(n, mount *node) {
 	switch sub := mount.get("subPath"); {
 	case sub == nil || sub.kind == str && sub.text == "": // charts write an empty one for the whole volume
 		mount.set("subPath", n.str(configDir))
-	case filepath.IsLocal(sub.text): // else it is refused as it stands
+	case filepath.IsLocal(sub.text): // otherwise validation rejects it
 		mount.set("subPath", sub.str(configDir+"/"+sub.text))
 	}
 	mount.set("readOnly", n.bool(true))
@@ -309,7 +309,7 @@ func (w *workload) giveFiles(process *node) {
 	addFiles(process, mine)
 }
 
-// giveRest gives the main process the files of volumes that only init steps mount, or nobody.
+// giveRest gives the main process the files of the volumes that no process mounts.
 func (w *workload) giveRest(main *node) {
 	addFiles(main, slices.DeleteFunc(slices.Clone(w.configs), func(c *configVolume) bool { return c.given }))
 }

@@ -27,7 +27,7 @@ func namesLocalhost(s string) bool {
 	return false
 }
 
-const withoutPool = "on a cluster without an address pool "
+const withoutPool = "on a cluster without an address pool, "
 
 // OnlyWithoutPool reports whether d is one of WarningsWithoutPool.
 func (d Diagnostic) OnlyWithoutPool() bool { return strings.HasPrefix(d.Message, withoutPool) }
@@ -42,10 +42,10 @@ func (d *Definition) WarningsWithoutPool() (out []Diagnostic) {
 	return out
 }
 
-// localhostWarnings warns, once for each process, where localhost is taken for the member itself.
+// localhostWarnings returns one warning for each process that assumes that localhost is the member itself.
 func localhostWarnings(s *spec.StatefulSetSpec) (out []spec.Problem) {
 	if s.Network.Mode != "" && s.Network.Mode != spec.NetworkMember {
-		return nil // it asks for the node's network, or for one of its own
+		return nil // the set explicitly uses the node's network, or has its own
 	}
 	for i, p := range s.Processes {
 		field := usesLocalhost(p)
@@ -57,13 +57,13 @@ func localhostWarnings(s *spec.StatefulSetSpec) (out []spec.Problem) {
 			own = "fieldRef status.podIP"
 		}
 		out = append(out, spec.Problem{Path: fmt.Sprintf("spec.processes[%d].%s", i, field), Warning: true, Message: withoutPool +
-			"localhost is the node's, where another member may answer: use the member's own address (" + own + ")"})
+			"localhost is shared with the node, so another member might respond. Use the member's own address instead (" + own + ")"})
 	}
 	return out
 }
 
-// usesLocalhost returns the first field that names localhost, or "". Beyond probes it looks at containers only, whose
-// authors have counted on a network of their own.
+// usesLocalhost returns the first field that refers to localhost, or "". Apart from probes it checks only containers,
+// whose authors expected a private network.
 func usesLocalhost(p spec.Process) string {
 	in := func(texts ...string) bool { return slices.ContainsFunc(texts, namesLocalhost) }
 	for _, k := range p.Probes() {

@@ -78,7 +78,7 @@ func printFields() string {
 		return fmt.Sprintf("[%s](#%s)", f.Type, manualtest.Anchor(all[i].title()))
 	}
 	for _, p := range all {
-		fmt.Fprintf(&b, "### %s\n\n| field | HCL | type | |\n|---|---|---|---|\n", p.title())
+		fmt.Fprintf(&b, "### %s\n\n| field | HCL | type | description |\n|---|---|---|---|\n", p.title())
 		for _, in := range p.inner() {
 			hcl, _ := strings.CutSuffix(in.HCL, " = ...")
 			if hcl != "" && !strings.HasPrefix(hcl, labelWord) {
@@ -96,7 +96,7 @@ func cell(s string) string { return strings.ReplaceAll(s, "|", "\\|") }
 
 func printHooks() string {
 	var b strings.Builder
-	b.WriteString("| hook | |\n|---|---|\n")
+	b.WriteString("| hook | description |\n|---|---|\n")
 	for _, name := range spec.HookNames() {
 		fmt.Fprintf(&b, "| `%s` | %s |\n", name, cell(hookTexts()[name]))
 	}

@@ -1,6 +1,7 @@
 package definition
 
 import (
+	"cmp"
 	"fmt"
 	"go/ast"
 	goparser "go/parser"
@@ -16,20 +17,20 @@ import (
 
 // Field is one field of a definition, or a definition as a whole.
 type Field struct {
-	// Path begins with the kind: "statefulset.spec.replicas". Items of lists have none of their own.
+	// Path begins with the kind, as in "statefulset.spec.replicas". It has no list indexes.
 	Path string `json:"path"`
-	// Type is in a user's words: "duration", "list of objects".
+	// Type is the type as shown to users, such as "duration" or "list of objects".
 	Type string `json:"type"`
-	// HCL is how the field is written there.
+	// HCL is the field's syntax in HCL.
 	HCL  string `json:"hcl"`
 	Text string `json:"text"`
-	// Fields are those in it; only Explain fills them in, one level deep.
+	// Fields are the nested fields. Only Explain fills them in, one level deep.
 	Fields []Field `json:"fields,omitempty"`
 
-	typ reflect.Type // of the struct in it, or nil
+	typ reflect.Type // the struct type that the field contains, or nil
 }
 
-// Name is the last part of the path.
+// Name returns the last element of the path.
 func (f Field) Name() string { return f.Path[strings.LastIndexByte(f.Path, '.')+1:] }
 
 // definitions are the kinds that users define.
@@ -37,14 +38,14 @@ var definitions = []struct {
 	kind, text string
 	typ        reflect.Type
 }{
-	{spec.KindStatefulSet, "A set of ordered members, each with a name, an address and directories that stay its own.", reflect.TypeFor[spec.StatefulSet]()},
-	{spec.KindService, "Settings of the DNS name of a set's members, or another name for them.", reflect.TypeFor[spec.Service]()},
-	{spec.KindProgram, "What an image means on these hosts: what processes that name it need not say themselves.", reflect.TypeFor[spec.Program]()},
-	{spec.KindNamespace, "What may run in a namespace, and how much of it. Admins of the cluster write it.", reflect.TypeFor[spec.Namespace]()},
+	{spec.KindStatefulSet, "An ordered set of members, each with a stable name, a stable address and its own persistent volumes.", reflect.TypeFor[spec.StatefulSet]()},
+	{spec.KindService, "Configures the DNS name of a set's members, or gives them an additional DNS name.", reflect.TypeFor[spec.Service]()},
+	{spec.KindProgram, "Defines how to run an image on these hosts, by supplying defaults for the processes that use the image.", reflect.TypeFor[spec.Program]()},
+	{spec.KindNamespace, "Defines what can run in a namespace and how many resources it can use. Cluster admins manage it.", reflect.TypeFor[spec.Namespace]()},
 }
 
-// Explain says what a field of a definition does, and what is in it. path is the field's: "spec.updateStrategy" or, as HCL
-// has it, "update_strategy"; "" is the definition as a whole.
+// Explain describes a field of a definition and its nested fields. path is spelled as in YAML ("spec.updateStrategy") or
+// as in HCL ("update_strategy"). "" means the whole definition.
 func Explain(kind, path string) (Field, error) {
 	for _, d := range definitions {
 		if d.kind != kind {
@@ -62,10 +63,10 @@ func Explain(kind, path string) (Field, error) {
 		f.Fields = f.inner()
 		return f, nil
 	}
-	return Field{}, spec.Errorf(spec.CodeNotFound, "a %s is not defined by users: it has no fields to explain", strings.ToLower(kind))
+	return Field{}, spec.Errorf(spec.CodeNotFound, "%s objects are not defined by users, so they have no fields to explain", strings.ToLower(kind))
 }
 
-// find is the field of that name in f, spelt as in YAML or as in HCL. What HCL has at the top may lie in spec or metadata.
+// find returns the field of f with that name, in YAML or HCL spelling. A top-level HCL field may be in spec or metadata.
 func (f Field) find(name string) (Field, bool) {
 	if f.typ == reflect.TypeFor[spec.Hooks]() && slices.Contains(spec.HookNames(), camel(name)) {
 		return Field{Path: f.Path + "." + camel(name), Type: "object", HCL: `hook "` + snake(camel(name)) + `" { ... }`, Text: hookTexts()[camel(name)], typ: reflect.TypeFor[spec.Hook]()}, true
@@ -90,25 +91,17 @@ func (f Field) find(name string) (Field, bool) {
 func (f Field) unknown(name string) error {
 	names := xslices.Map(f.inner(), Field.Name)
 	if len(names) == 0 {
-		return spec.Errorf(spec.CodeNotFound, "%s has no field %q: it is a %s", f.Path, name, f.Type)
+		return spec.Errorf(spec.CodeNotFound, "%s has no field %q because its type is %s", f.Path, name, f.Type)
 	}
 	return spec.Errorf(spec.CodeNotFound, "%s has no field %q%s", f.Path, name, theFields(name, names))
 }
 
-// theFields ends a message about an unknown field: the one that was meant, if any is near, and all that there are.
+// theFields returns the end of a message about an unknown field: the closest match, if any, and all valid fields.
 func theFields(got string, names []string) string {
-	return andThen(spec.DidYouMean(got, names), "the fields are "+strings.Join(names, ", "))
+	return cmp.Or(spec.DidYouMean(got, names), ".") + " Valid fields: " + strings.Join(names, ", ")
 }
 
-// andThen adds a clause to a message that may end with a question.
-func andThen(question, clause string) string {
-	if question == "" {
-		return "; " + clause
-	}
-	return question + " " + strings.ToUpper(clause[:1]) + clause[1:]
-}
-
-// inner are the fields in f.
+// inner returns the nested fields of f.
 func (f Field) inner() []Field {
 	if f.typ == nil {
 		return nil
@@ -134,10 +127,10 @@ func (f Field) inner() []Field {
 	return out
 }
 
-// written are the fields of metadata that users write.
+// written lists the metadata fields that users set.
 var written = []string{"name", "namespace", "labels", "annotations"}
 
-// typeWord is the name of a type for users, and the struct that is in it, if any.
+// typeWord returns the user-facing name of a type, and the struct type that it contains, if any.
 func typeWord(t reflect.Type) (string, reflect.Type) {
 	t = elem(t)
 	switch t {
@@ -152,7 +145,7 @@ func typeWord(t reflect.Type) (string, reflect.Type) {
 	}
 	switch t.Kind() {
 	case reflect.Bool:
-		return "true or false", nil
+		return "boolean", nil
 	case reflect.String:
 		return "string", nil
 	case reflect.Struct:
@@ -161,19 +154,19 @@ func typeWord(t reflect.Type) (string, reflect.Type) {
 		of, deep := typeWord(t.Elem())
 		return "list of " + of + "s", deep
 	case reflect.Map:
-		return "object of strings", nil
+		return "map of strings", nil
 	}
 	return "number", nil
 }
 
-// labelWord is how HCL writes the names of items.
-const labelWord = "the block's name"
+// labelWord describes a field that HCL writes as the label of a block.
+const labelWord = "block name"
 
-// hcl is how HCL writes a field that is in f; "": not at all.
+// hcl returns the HCL syntax of a field nested in f, or "" if HCL does not have the field.
 func (f Field) hcl(in field) string {
 	block, _, _ := strings.Cut(f.HCL, " ")
 	switch {
-	case !strings.Contains(f.Path, "."): // the block's type and name say it, and what is in it stands there itself
+	case !strings.Contains(f.Path, "."): // top-level fields are implied by the block's type and name, or inlined in its body
 		return ""
 	case labelled[block].label == in.name && isTemplated(in):
 		return labelWord + ", or " + snake(in.name)
@@ -191,7 +184,7 @@ func (f Field) hcl(in field) string {
 	return snake(in.name) + " = ..."
 }
 
-// fieldText is what the comment of a field in package spec says.
+// fieldText returns the comment of a field in package spec.
 func fieldText(f field) string {
 	goName := ""
 	for i := range f.owner.NumField() {
@@ -214,16 +207,16 @@ var texts = sync.OnceValue(func() comments {
 	out := comments{map[string]string{}, map[string]string{}}
 	entries, err := spec.Source.ReadDir(".")
 	if err != nil {
-		panic(fmt.Sprintf("definition: files that were built in are there: %v", err))
+		panic(fmt.Sprintf("definition: cannot list embedded source files: %v", err))
 	}
 	for _, e := range entries {
 		src, err := spec.Source.ReadFile(e.Name())
 		if err != nil {
-			panic(fmt.Sprintf("definition: files that were built in are read: %v", err))
+			panic(fmt.Sprintf("definition: cannot read embedded source file: %v", err))
 		}
 		file, err := goparser.ParseFile(token.NewFileSet(), e.Name(), src, goparser.ParseComments|goparser.SkipObjectResolution)
 		if err != nil {
-			panic(fmt.Sprintf("definition: what was compiled is parsed: %v", err))
+			panic(fmt.Sprintf("definition: cannot parse embedded source file: %v", err))
 		}
 		ast.Inspect(file, out.visit)
 	}

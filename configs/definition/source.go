@@ -11,8 +11,8 @@ import (
 	"strings"
 )
 
-// Source is one file of definitions. The end of Name tells its format: .hcl,
-// .yaml, .yml or .json; for other names the content does.
+// Source is one file of definitions. The extension of Name (.hcl, .yaml, .yml or .json) determines its format. For other
+// names, the format is detected from the content.
 type Source struct {
 	Name string
 	Data []byte
@@ -26,7 +26,7 @@ func Size(files []Source) (n int) {
 	return n
 }
 
-// MaxSource is the largest file that is read.
+// MaxSource is the maximum size of a file.
 const MaxSource = 8 << 20
 
 // StdinName stands for standard input, on the command line and in diagnostics.
@@ -34,11 +34,11 @@ const StdinName = "-"
 
 var extensions = map[string]bool{".hcl": true, ".yaml": true, ".yml": true, ".json": true}
 
-// Load reads the files that paths name: a file, a directory (its definition files,
-// in the order of their names, not those of directories below it), or "-" for stdin.
+// Load reads the given paths. Each is a file, "-" for stdin, or a directory, whose definition files are read in name
+// order without descending into subdirectories.
 func Load(paths []string, stdin io.Reader) ([]Source, error) { return Options{}.Load(paths, stdin) }
 
-// Load is the function Load with these options.
+// Load is like the function Load, with these options.
 func (o Options) Load(paths []string, stdin io.Reader) ([]Source, error) {
 	var out []Source
 	for _, p := range paths {
@@ -61,7 +61,7 @@ func (o Options) load(path string, stdin io.Reader) ([]Source, error) {
 	}
 	info, err := os.Stat(path)
 	if err != nil && (strings.HasPrefix(path, "https://") || strings.HasPrefix(path, "http://")) {
-		return nil, errors.New("cannot read a URL: a definition runs programs on your hosts, so fetch it (curl -fsSLO URL), read it, and name the file")
+		return nil, errors.New("cannot read definitions from a URL. A definition runs programs on your hosts, so download it (curl -fsSLO URL), review it, and then specify the local file")
 	}
 	if err != nil {
 		return nil, fmt.Errorf("cannot read definitions: %w", err)
@@ -74,7 +74,7 @@ func (o Options) load(path string, stdin io.Reader) ([]Source, error) {
 		return nil, fmt.Errorf("cannot read definitions: %w", err)
 	}
 	if len(names) == 0 {
-		return nil, fmt.Errorf("cannot read definitions: directory %s holds no .hcl, .yaml, .yml or .json file", path)
+		return nil, fmt.Errorf("cannot read definitions: directory %s contains no .hcl, .yaml, .yml or .json files", path)
 	}
 	var out []Source
 	for _, n := range names {
@@ -87,7 +87,7 @@ func (o Options) load(path string, stdin io.Reader) ([]Source, error) {
 	return out, nil
 }
 
-// filesIn lists the definition files of a directory by name. It skips hidden names and follows no link to a directory.
+// filesIn lists the definition files of a directory by name. It skips hidden names and does not follow directory symlinks.
 func (o Options) filesIn(dir string) (paths []string, _ error) {
 	entries, err := os.ReadDir(dir)
 	for _, e := range entries {
@@ -122,12 +122,12 @@ func loadFile(path string) (_ []Source, err error) {
 func readAll(r io.Reader) ([]byte, error) {
 	data, err := io.ReadAll(io.LimitReader(r, MaxSource+1))
 	if err == nil && len(data) > MaxSource {
-		err = fmt.Errorf("more than %d MiB", MaxSource>>20)
+		err = fmt.Errorf("the input is larger than %d MiB", MaxSource>>20)
 	}
 	return data, err
 }
 
-// blockStart is how a file in HCL begins; no YAML document of ours does.
+// blockStart matches the beginning of an HCL file. No supported YAML document begins this way.
 var blockStart = regexp.MustCompile(`^[a-z_]+[ \t]+("[^"\n]*"|[\w.-]+)[ \t]*\{`)
 
 // IsHCL reports whether the file is read as HCL, and not as YAML or JSON.

@@ -10,22 +10,22 @@ import (
 	"supd/supervisor/spec"
 )
 
-// A node is a value of a definition with its place in the file. Every front end
-// makes trees of nodes in the native shape; one decoder turns those into objects.
+// A node is a value in a definition, with its position in the file. Every front end builds trees of nodes in the native
+// shape, and a single decoder turns those trees into objects.
 type node struct {
 	kind      kind
 	line, col int
 	// path is the field as the file spells it.
 	path string
-	// text of a scalar: for a string its value, else as written.
+	// text is the value of a string, or the source text of another scalar.
 	text  string
 	keys  []entry // of a map, in order
 	items []*node // of a list
-	// hcl: a misspelt name is to be guessed in snake_case.
+	// hcl means that suggestions for misspelled names use snake_case.
 	hcl bool
-	// broken: an error was reported for it; that it is missing need not be said too.
+	// broken means that an error was reported for the node, so it is not also reported as missing.
 	broken bool
-	// index has the places of the first keys of a large map, as many as indexed says. find builds it.
+	// index maps the keys of a large map to their positions. It covers the first indexed keys, and find builds it.
 	index   map[string]int
 	indexed int
 	work    *template.Budget
@@ -33,7 +33,7 @@ type node struct {
 
 type entry struct {
 	key string
-	// at is the place of the key itself.
+	// at is the position of the key itself.
 	at  *node
 	val *node
 }
@@ -50,10 +50,10 @@ const (
 )
 
 func (k kind) String() string {
-	return [...]string{"nothing", "a string", "a number", "true or false", "a list", "an object"}[k]
+	return [...]string{"null", "a string", "a number", "a boolean", "a list", "an object"}[k]
 }
 
-// get is a field's value; nil if n is nil or has no such field.
+// get returns a field's value, or nil if n is nil or has no such field.
 func (n *node) get(key string) *node {
 	if i := n.find(key); i >= 0 {
 		return n.keys[i].val
@@ -61,7 +61,7 @@ func (n *node) get(key string) *node {
 	return nil
 }
 
-// find returns the place of a key among the keys of n, or -1.
+// find returns the index of a key in n.keys, or -1.
 func (n *node) find(key string) int {
 	keys := keysOf(n)
 	if len(keys) < 32 {
@@ -83,7 +83,7 @@ func (n *node) find(key string) int {
 	return -1
 }
 
-// set adds a field; nil is left out.
+// set adds or replaces a field. It ignores a nil value.
 func (n *node) set(key string, val *node) {
 	if val == nil {
 		return
@@ -95,14 +95,14 @@ func (n *node) set(key string, val *node) {
 	n.keys = append(n.keys, entry{key: key, at: val, val: val})
 }
 
-// derive makes a new node at the place of n.
+// derive returns a new node at the position of n.
 func (n *node) derive(k kind) *node {
 	n.spend(nodeWork)
 	return &node{kind: k, line: n.line, col: n.col, path: n.path, hcl: n.hcl, work: n.work}
 }
 
 func (n *node) str(s string) *node {
-	n.spend(template.Bytes(len(s)) + template.Work(strings.Count(s, "{"))*5*lookupWork) // escaping it took that long
+	n.spend(template.Bytes(len(s)) + template.Work(strings.Count(s, "{"))*5*lookupWork) // the cost of escaping it
 	m := n.derive(str)
 	m.text = s
 	return m
@@ -126,7 +126,7 @@ func (n *node) list(items ...*node) *node {
 	return m
 }
 
-// word is the text of a scalar; "" when it is not there, or null.
+// word returns the text of a scalar, or "" if it is missing or null.
 func (n *node) word() string {
 	if n.missing() {
 		return ""
@@ -140,14 +140,13 @@ func (n *node) contains(s string) bool {
 	return strings.Contains(n.word(), s)
 }
 
-// missing reports whether a field stands for nothing.
+// missing reports whether a field is absent or null.
 func (n *node) missing() bool { return n == nil || n.kind == null }
 
-// places are the nodes of an object by native path.
+// places maps native paths to the nodes of an object.
 type places map[string]*node
 
-// find is the node of path, or of the nearest field around it that the file has;
-// rest is what of path lies below.
+// find returns the node at path, or at the nearest enclosing field that the file has. rest is the remainder of path.
 func (p places) find(path string) (n *node, rest string) {
 	for at := path; ; {
 		if n := p[at]; n != nil {
@@ -160,7 +159,7 @@ func (p places) find(path string) (n *node, rest string) {
 	}
 }
 
-// spell joins a field's path as the file has it with a native rest.
+// spell joins a field's path, as spelled in the file, with a native remainder.
 func (p places) spell(path, rest string) string {
 	if root := p[""]; root != nil && root.hcl {
 		rest = snake(rest)
@@ -181,7 +180,7 @@ type parser struct {
 	diags []Diagnostic
 	nodes int
 	work  *template.Budget
-	// docs are the file's documents in YAML that are to be looked at.
+	// docs are the file's YAML documents that have not been processed yet.
 	docs []*node
 	// maps are the ConfigMaps of all files.
 	maps *configMaps
@@ -191,18 +190,18 @@ type parser struct {
 	// budgets and services are checked when all files are read.
 	budgets  []budget
 	services []service
-	// failed are native paths of the present document that could not be read.
+	// failed holds the native paths in the current document that could not be read.
 	failed map[string]bool
 }
 
-// maxNodes bounds one file, aliases unfolded.
+// maxNodes limits the size of one file after aliases are expanded.
 const maxNodes = 200000
 
-// read reads a file: definitions in HCL, and documents in YAML, which are looked at later.
+// read parses the file. HCL definitions are decoded immediately, and YAML documents are collected for later.
 func (p *parser) read() {
 	f := Source{Name: p.file, Data: p.src}
 	if !validText(f.Data) {
-		p.diags = append(p.diags, Diagnostic{File: p.file, Message: "the file is not UTF-8 text" + encodingCause(f.Data)})
+		p.diags = append(p.diags, Diagnostic{File: p.file, Message: "the file is not valid UTF-8 text" + encodingCause(f.Data)})
 		return
 	}
 	if f.IsHCL() {
@@ -211,11 +210,11 @@ func (p *parser) read() {
 		p.parseYAML(f.Data)
 	}
 	if len(p.defs)+len(p.docs)+len(p.diags) == 0 {
-		p.diags = append(p.diags, Diagnostic{File: p.file, Message: "the file holds no definition"})
+		p.diags = append(p.diags, Diagnostic{File: p.file, Message: "the file contains no definitions"})
 	}
 }
 
-// usedDocuments looks at the documents that sets refer to by name, and leaves the others.
+// usedDocuments processes the documents that sets refer to by name, and keeps the others for later.
 func (p *parser) usedDocuments() {
 	var others []*node
 	for _, n := range p.docs {
@@ -228,7 +227,7 @@ func (p *parser) usedDocuments() {
 	p.docs = others
 }
 
-// documents looks at the documents.
+// documents processes the remaining documents.
 func (p *parser) documents() {
 	for _, n := range p.docs {
 		p.typed(n)
@@ -265,7 +264,7 @@ func (p *parser) define(kind string, n *node) {
 		def.Object = &spec.Service{}
 	case spec.KindNamespace:
 		o := &spec.Namespace{}
-		if st := n.get("status"); !st.missing() && !st.get("rules").missing() { // tells no rules from empty ones
+		if st := n.get("status"); !st.missing() && !st.get("rules").missing() { // distinguishes no rules from empty rules
 			o.Status = &spec.NamespaceStatus{Rules: st.get("rules").text}
 		}
 		def.Object = o
@@ -284,7 +283,7 @@ func (p *parser) define(kind string, n *node) {
 	p.defs = append(p.defs, def)
 }
 
-// reported reports whether the field at path, or one in it, had an error, so that it need not be called missing too.
+// reported reports whether the field at path, or one inside it, had an error, so that it is not also reported as missing.
 func (p *parser) reported(path string) bool {
 	for f := range p.failed {
 		if f == path || strings.HasPrefix(f, path+".") || strings.HasPrefix(f, path+"[") {

@@ -6,7 +6,7 @@ import (
 	"supd/supervisor/core/template"
 )
 
-// Aliases, ConfigMaps and selectors let a short file unfold into much data, or into many comparisons. All files that are
+// Aliases, ConfigMaps and selectors let a short file expand into a lot of data or many comparisons. All files that are
 // read together therefore share one budget. Nodes charge it whenever they are created or searched.
 const (
 	nodeWork       template.Work = 900
@@ -25,9 +25,9 @@ func (n *node) spend(w template.Work) {
 	}
 }
 
-// newNode returns a node at a place of the parser's file.
+// newNode returns a node at a position in the parser's file.
 func (p *parser) newNode(line, col int, path string) *node {
-	const usualPath = 100 // a longer one is copied for each node below it, and can fill the memory by itself
+	const usualPath = 100 // a longer path is copied for each node under it, which alone can exhaust memory
 	p.work.Spend(nodeWork + template.Bytes(3*max(len(path)-usualPath, 0)))
 	return &node{line: line, col: col, path: path, work: p.work}
 }
@@ -44,15 +44,15 @@ func stopped(parsers []*parser, file string) (diags []Diagnostic) {
 			}
 		}
 	}
-	message := "reading these definitions needs too much time or memory, for example because aliases or ConfigMaps unfold to too much text. " +
-		"Apply the files in smaller groups, and keep large files on the hosts"
+	message := "reading these definitions needs too much time or memory, possibly because YAML aliases or ConfigMaps expand to too much text. " +
+		"Apply the files in smaller groups, and store large files on the hosts instead"
 	if errors >= manyErrors {
-		message = fmt.Sprintf("stopped reading after %d errors. Fix them first", errors)
+		message = fmt.Sprintf("stopped reading after %d errors. Fix them and try again", errors)
 	}
 	return append(diags, Diagnostic{File: file, Message: message})
 }
 
-// manyErrors is the number of errors from which they are the likely reason for an exhausted budget.
+// manyErrors is the number of errors at which they become the likely reason for an exhausted budget.
 const manyErrors = 100
 
 // yamlValuesPerMiB bounds the values in each MiB of a YAML document, and in any shorter one. The YAML reader cannot be

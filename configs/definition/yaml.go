@@ -18,8 +18,7 @@ import (
 	"supd/supervisor/spec"
 )
 
-// parseYAML reads the documents of a file. Each is parsed for itself, so a broken one
-// hides no error of the others.
+// parseYAML reads the documents of a file. Each is parsed separately, so a broken one does not hide errors in the others.
 func (p *parser) parseYAML(src []byte) {
 	for _, doc := range documents(src) {
 		for _, one := range doc.splitJSON() {
@@ -30,7 +29,7 @@ func (p *parser) parseYAML(src []byte) {
 
 type document struct {
 	text []byte
-	line int // lines before it
+	line int // the number of lines before it
 }
 
 var (
@@ -88,9 +87,9 @@ func jsonAsYAML(text []byte) []byte {
 	return jsonString.ReplaceAllFunc(bytes.ReplaceAll(text, []byte("\t"), []byte(" ")), func(quoted []byte) []byte {
 		var s string
 		if json.Unmarshal(quoted, &s) != nil {
-			return quoted // the YAML reader says what is wrong with it
+			return quoted // the YAML reader reports the error
 		}
-		return strconv.AppendQuote(nil, s) // Go's escapes are all YAML's too
+		return strconv.AppendQuote(nil, s) // every Go escape is also valid in YAML
 	})
 }
 
@@ -99,7 +98,7 @@ var yamlLine = regexp.MustCompile(`^yaml: (?:line (\d+): )?(.*)`)
 func (p *parser) document(doc document) {
 	p.work.Spend(documentWork + template.Work(len(doc.text))*60)
 	if tooDense(doc.text) {
-		p.errorf(&node{line: doc.line + 1, col: 1}, "the document has too many values for its size. Split it into several documents, and keep large data files on the hosts")
+		p.errorf(&node{line: doc.line + 1, col: 1}, "the document has too many values for its size. Split it into several documents, and store large data files on the hosts instead")
 		return
 	}
 	var y yaml.Node
@@ -113,7 +112,7 @@ func (p *parser) document(doc document) {
 		return
 	}
 	if err := dec.Decode(new(yaml.Node)); !errors.Is(err, io.EOF) {
-		p.errorf(&node{line: doc.line + lastLine(&y), col: 1}, "the document ends with this value, and more text follows: put a line --- between documents, or mend the indentation")
+		p.errorf(&node{line: doc.line + lastLine(&y), col: 1}, "unexpected text after this value, which ends the document. Separate documents with a --- line, or fix the indentation")
 		return
 	}
 	n := p.fromYAML(y.Content[0], doc.line, "", 0)
@@ -123,7 +122,7 @@ func (p *parser) document(doc document) {
 	p.collect(n)
 }
 
-// lastLine is the line in which a document's last value begins.
+// lastLine returns the line on which a document's last value begins.
 func lastLine(y *yaml.Node) int {
 	for len(y.Content) > 0 {
 		y = y.Content[len(y.Content)-1]
@@ -131,7 +130,7 @@ func lastLine(y *yaml.Node) int {
 	return y.Line
 }
 
-// collect notes a document, or those of a list.
+// collect records a document, or each document in a list.
 func (p *parser) collect(n *node) {
 	items := n.listed()
 	if items == nil {
@@ -143,7 +142,7 @@ func (p *parser) collect(n *node) {
 	}
 }
 
-// listed are the items of a list of documents, such as kubectl prints; nil: it is none.
+// listed returns the items of a list of documents, as printed by kubectl, or nil if n is not such a list.
 func (n *node) listed() *node {
 	if n.kind != object {
 		return nil
@@ -164,22 +163,22 @@ func (p *parser) syntaxError(doc document, err error) {
 		if l, err := strconv.Atoi(m[1]); err == nil {
 			d.Line = doc.line + l
 		}
-		d.Message = "not YAML: " + m[2]
+		d.Message = "invalid YAML: " + m[2]
 	}
 	p.work.Spend(errorWork + template.Work(len(p.src))*30)
 	if named, found := withCause(d, p.src, yamlCauses); found {
-		d.Line, d.Column, d.Message = named.Line, named.Column, "not YAML: "+named.Message
+		d.Line, d.Column, d.Message = named.Line, named.Column, "invalid YAML: "+named.Message
 	}
 	p.diags = append(p.diags, d)
 }
 
-// fromYAML turns a YAML node into one of ours, aliases unfolded.
+// fromYAML converts a YAML node into a node, expanding aliases.
 func (p *parser) fromYAML(y *yaml.Node, lines int, path string, depth int) *node {
 	n := p.newNode(y.Line+lines, y.Column, path)
 	p.nodes++
 	if p.nodes > maxNodes || depth > 100 {
 		if p.nodes <= maxNodes+1 || depth > 100 {
-			p.errorf(n, "the file is nested too deeply or unfolds to too much")
+			p.errorf(n, "the file is nested too deeply, or has too many values after expanding aliases")
 			p.nodes = maxNodes + 1
 		}
 		return n
@@ -219,16 +218,16 @@ func (p *parser) yamlMap(n *node, y *yaml.Node, lines, depth int) {
 		case k.Kind == yaml.MappingNode && k.Line == y.Line && k.Column == y.Column+1:
 			p.errorf(at, "%s", unrendered)
 		case k.Kind != yaml.ScalarNode:
-			p.errorf(at, "a key must be a plain word")
+			p.errorf(at, "a key must be a string, not a list, object or alias")
 		case n.get(k.Value) != nil:
-			p.errorf(at, "%q is given twice", k.Value)
+			p.errorf(at, "duplicate key %q", k.Value)
 		default:
 			n.keys = append(n.keys, entry{key: k.Value, at: at, val: p.fromYAML(v, lines, at.path, depth+1)})
 		}
 	}
 	for _, m := range merged {
 		if m.kind != object {
-			p.errorf(m, "want an object to merge, not %s", m.kind)
+			p.errorf(m, "expected an object to merge, got %s", m.kind)
 		}
 		for _, e := range m.keys {
 			if n.get(e.key) == nil {
@@ -252,23 +251,23 @@ func (p *parser) yamlScalar(n *node, y *yaml.Node) {
 	case "!!str", "!!timestamp":
 		n.kind = str
 	default:
-		p.errorf(n, "values of type %s are not taken", y.ShortTag())
+		p.errorf(n, "values with the YAML tag %s are not supported", y.ShortTag())
 	}
 }
 
-// typed looks at apiVersion and kind, and hands the document to its front end.
+// typed passes a document to the front end for its apiVersion and kind.
 func (p *parser) typed(n *node) {
 	if n.kind != object {
-		p.errorf(n, "want an object with apiVersion and kind, not %s", n.kind)
+		p.errorf(n, "expected an object with apiVersion and kind, got %s", n.kind)
 		return
 	}
 	version, kind := n.get("apiVersion"), n.get("kind")
 	if p.isKustomization(n) {
-		p.errorf(n, "a kustomization, which says how to build manifests: kubectl kustomize %s | supctl apply -f -", spec.ShellWord(filepath.Dir(p.file)))
+		p.errorf(n, "this file is a kustomization, which must be built into manifests first. Run: kubectl kustomize %s | supctl apply -f -", spec.ShellWord(filepath.Dir(p.file)))
 		return
 	}
 	if version.missing() || kind.missing() {
-		p.errorf(n, "apiVersion and kind are needed, for example apiVersion: %s and kind: %s", spec.APIVersion, spec.KindStatefulSet)
+		p.errorf(n, "apiVersion and kind are required (for example, apiVersion: %s and kind: %s)", spec.APIVersion, spec.KindStatefulSet)
 		return
 	}
 	known := append([]string{spec.APIVersion}, kubeVersions()...)
@@ -276,11 +275,11 @@ func (p *parser) typed(n *node) {
 	case i < 0 && isKubeKind(kind.text):
 		p.otherKind(version, kind)
 	case i < 0 && kind.text == spec.KindStatefulSet && strings.HasPrefix(version.text, "apps/v1beta"):
-		p.errorf(version, "%s is gone from Kubernetes too; write %s, which needs a spec.selector that matches the template's labels", version.text, spec.KubeAppsV1)
+		p.errorf(version, "%s is not supported, and has also been removed from Kubernetes. Use %s, which requires a spec.selector that matches the template's labels", version.text, spec.KubeAppsV1)
 	case i < 0 && isForeign(n):
-		p.errorf(version, "%s of %s needs a controller of Kubernetes, which isn't there: take this document out", kind.text, version.text)
+		p.errorf(version, "%s (%s) requires a Kubernetes controller, which supd does not provide. Remove this document", kind.text, version.text)
 	case i < 0:
-		p.errorf(version, "%q is none of %s, %s%s", version.text, spec.APIVersion, strings.Join(takenVersions(), ", "), spec.DidYouMean(version.text, known))
+		p.errorf(version, "unknown apiVersion %q (supported versions: %s, %s)%s", version.text, spec.APIVersion, strings.Join(takenVersions(), ", "), spec.DidYouMean(version.text, known))
 	case i == 0:
 		p.native(n, kind)
 	default:
@@ -298,8 +297,8 @@ func (p *parser) native(n, kind *node) {
 	case slices.Contains(appliedKinds, kind.text):
 		p.define(kind.text, n)
 	case slices.Contains(madeKinds, kind.text):
-		p.errorf(kind, "a %s is made by the cluster; it cannot be applied", kind.text)
+		p.errorf(kind, "%s objects are created by the cluster and cannot be applied", kind.text)
 	default:
-		p.errorf(kind, "%q is none of %s%s", kind.text, strings.Join(appliedKinds, ", "), spec.DidYouMean(kind.text, appliedKinds))
+		p.errorf(kind, "unknown kind %q (supported kinds: %s)%s", kind.text, strings.Join(appliedKinds, ", "), spec.DidYouMean(kind.text, appliedKinds))
 	}
 }

@@ -9,7 +9,7 @@ import (
 	"supd/supervisor/spec"
 )
 
-// Each process is examined against the whole definition, so these bound the product.
+// Each process is examined against the whole definition, so these constants limit the total work.
 const (
 	maxProcesses = 64
 	maxExamined  = 4 << 20
@@ -19,24 +19,24 @@ func tooLarge(set *spec.StatefulSetSpec, texts string) bool {
 	return len(set.Processes) > maxProcesses || len(set.Processes)*len(texts) > maxExamined
 }
 
-// Check returns what the author of a definition must know before the Program runs one of its images. It is an error if
-// the definition is written for another vendor's image.
+// Check returns the warnings that the author of a definition should see before the Program runs one of its images. It
+// returns an error if the definition is written for another vendor's image.
 func (b *BuiltIn) Check(set *spec.StatefulSetSpec, use spec.ImageUse) []spec.Problem {
 	if sign := foreignSign(use.Image, use.Exec); sign != "" {
 		return []spec.Problem{{Path: use.Path, Message: fmt.Sprintf(
-			"%s belongs to Bitnami's image, and the built-in Program follows the official one; %s", sign, b.Adapt(use.Image))}}
+			"%s is specific to the Bitnami image, but the built-in Program is based on the official image. %s", sign, b.Adapt(use.Image))}}
 	}
 	var out []spec.Problem
 	warn := func(format string, args ...any) {
 		out = append(out, spec.Problem{Path: use.Path, Warning: true, Message: fmt.Sprintf(format, args...)})
 	}
-	warn("%s runs by a built-in Program, in the version that the node has, whatever the tag (apt-get install %s)", use.Image, b.Packages)
+	warn("%s runs through a built-in Program, which uses the version installed on the node regardless of the image tag (apt-get install %s)", use.Image, b.Packages)
 	texts := textsOf(set)
 	if names := b.unread(use.Env, texts); len(names) > 0 {
-		warn("the built-in Program does not read %s; supctl images %s shows what it does", strings.Join(names, ", "), b.Name())
+		warn("the built-in Program ignores %s. To see what it supports, run: supctl images %s", strings.Join(names, ", "), b.Name())
 	}
 	if tooLarge(set, texts) {
-		warn("the definition is too large to check where %s keeps its data. The node checks that when the server starts.", b.Name())
+		warn("the definition is too large to check where %s stores its data. The node checks this when the server starts", b.Name())
 		return out
 	}
 	for i := range set.Processes {
@@ -54,15 +54,15 @@ func (b *BuiltIn) Check(set *spec.StatefulSetSpec, use spec.ImageUse) []spec.Pro
 	return out
 }
 
-// Adapt says how to make a Program for an image from the built-in one.
+// Adapt returns a sentence that explains how to derive a Program for an image from the built-in one.
 func (b *BuiltIn) Adapt(image string) string {
-	return fmt.Sprintf("to adapt and apply a copy, begin with: supctl images %s --name %s", b.Name(), spec.Repository(image))
+	return fmt.Sprintf("To get a copy of the Program that you can adapt and apply, run: supctl images %s --name %s", b.Name(), spec.Repository(image))
 }
 
 // bitnamiTag matches tags such as 7.2.5-debian-12-r0.
 var bitnamiTag = regexp.MustCompile(`:([^:/@]+-(?:debian|ol|photon|centos)-\d+-r\d+)(?:@|$)`)
 
-// foreignSign returns a tag, path or variable that only Bitnami's images have, whose mirrors may bear any name.
+// foreignSign returns a tag, path or variable that only Bitnami images have. Their mirrors can have any name.
 func foreignSign(image string, e spec.Exec) string {
 	if m := bitnamiTag.FindStringSubmatch(image); m != nil {
 		return "the tag " + m[1]
@@ -80,7 +80,7 @@ func foreignSign(image string, e spec.Exec) string {
 	return ""
 }
 
-// textsOf joins all that may name a variable or a directory to the processes: commands, values and files.
+// textsOf joins all text that could pass a variable or directory name to the processes: commands, values and files.
 func textsOf(set *spec.StatefulSetSpec) string {
 	var all []string
 	for _, use := range set.Images() {

@@ -12,12 +12,12 @@ import (
 )
 
 // The scripts refuse to start a server whose data would not survive a restart (guard in common.sh). This file predicts
-// their verdict from the definition, and has what the node needs to support them.
+// their decision from the definition, and provides what the node needs to support them.
 
 // ephemeralVariable declares a process's data disposable.
 const ephemeralVariable = "PROGRAM_EPHEMERAL_DATA"
 
-// SidecarVariable tells the scripts the result of Sidecar.
+// SidecarVariable passes the result of Sidecar to the scripts.
 const SidecarVariable = "PROGRAM_SIDECAR"
 
 // Sidecar reports whether a process uses none of the set's volumes while another process does. Such a process may keep
@@ -30,7 +30,7 @@ func Sidecar(t spec.Template, index int, volumes []string) bool {
 		slices.ContainsFunc(t.Processes, func(p spec.Process) bool { return len(t.VolumesNamed(p.Exec, volumes)) > 0 })
 }
 
-// RefusalFile returns the file in which a process's scripts say why they did not start the server, as a path below the
+// RefusalFile returns the file in which a process's scripts record why they did not start the server, as a path under the
 // scratch directory spec.ProgramScratch. It returns "" for a process without such scripts.
 func RefusalFile(e spec.Exec) string {
 	for _, m := range e.Mounts {
@@ -43,7 +43,7 @@ func RefusalFile(e spec.Exec) string {
 
 var pathVariable = regexp.MustCompile(`^(PGDATA|POSTGRES_INITDB_WALDIR|ETCD_(DATA|WAL)_DIR|ZOO_DATA(_LOG)?_DIR|RABBITMQ_(MNESIA_BASE|(MNESIA|QUORUM|STREAM)_DIR))$`)
 
-// DataPaths returns the values of the variables that tell a built-in Program's server where to keep its data. Unlike
+// DataPaths returns the values of the variables that set the data directories of a built-in Program's server. Unlike
 // other values, these may appear in a member's status.
 func DataPaths(e spec.Exec) (paths []string) {
 	if RefusalFile(e) == "" {
@@ -63,7 +63,7 @@ type place struct {
 	what, setting string
 	// path is absolute, or unknown. The server writes only below its subdirectory sub, if it has one.
 	path, sub string
-	// cache is true if the definition neither asks for this data nor says where it goes.
+	// cache is true if the definition neither enables this data nor specifies its location.
 	cache bool
 }
 
@@ -71,7 +71,7 @@ type place struct {
 type storage int
 
 const (
-	inVolume  storage = iota // or in a hostPath, or at a path that only the node knows
+	inVolume  storage = iota // a volume, a hostPath, or a path that can only be determined on the node
 	onNode                   // a directory of the node that the definition does not mount
 	inScratch                // a scratch directory of the definition
 	inProgram                // one of the Program's own directories, the private /tmp, or memory
@@ -122,8 +122,8 @@ func (p *process) sidecar(index int) bool {
 	return Sidecar(t, index, names)
 }
 
-// dataWarning names the first place of the server's data that is in no volume, or returns "". refused is true if the
-// node will not start the server. texts is the result of textsOf.
+// dataWarning describes the first location of the server's data that is outside all volumes, or returns "". refused is
+// true if the node will not start the server. texts is the result of textsOf.
 func (p *process) dataWarning(index int, texts string) (warning string, refused bool) {
 	b := p.program
 	if len(p.places) == 0 || p.env[ephemeralVariable] == "true" || !p.serves && index > 0 {
@@ -133,32 +133,32 @@ func (p *process) dataWarning(index int, texts string) (warning string, refused 
 		if b.Data == "" || p.mayUseVolume(texts) {
 			return "", false
 		}
-		return fmt.Sprintf("%s keeps its data in %s by default, where no volume is mounted. That data is lost when the member restarts.", b.Name(), b.Data), false
+		return fmt.Sprintf("%s stores its data in %s by default, but no volume is mounted there. That data is lost when the member restarts", b.Name(), b.Data), false
 	}
 	for _, pl := range p.places {
 		kind := p.storageOf(path.Join(pl.path, pl.sub))
 		if kind == inVolume {
 			continue
 		}
-		warning = fmt.Sprintf("%s keeps its %s in %s, where no volume is mounted. ", b.Name(), pl.what, printed(pl.path))
+		warning = fmt.Sprintf("%s stores its %s in %s, but no volume is mounted there. ", b.Name(), pl.what, printed(pl.path))
 		switch {
 		case kind == onNode:
-			return warning + "Unless that path is a link into a volume, the data stays on the node and is shared by its members.", false
+			return warning + "Unless that path is a symlink into a volume, the data stays on the node and is shared by all members on that node", false
 		case len(p.set.Volumes) == 0, (kind == inScratch || pl.cache) && p.sidecar(index):
-			return warning + "That data is lost when the member restarts.", false
+			return warning + "That data is lost when the member restarts", false
 		}
-		where := "The volume " + p.set.Volumes[0].Name + " is not mounted in this process."
+		where := "Volume " + p.set.Volumes[0].Name + " is not mounted in this process."
 		if paths := p.volumePaths(); len(paths) > 0 {
 			where = "The volume is mounted at " + strings.Join(paths, ", ") + "."
 		}
-		return fmt.Sprintf("%sA restart would lose that data, so the server will not start. %s Point %s into the volume, or mount a volume at that path. "+
-			"If a member already runs this way, dump its data before you restart or change the set. If the data is disposable, set %s=true.",
+		return fmt.Sprintf("%sA restart would lose that data, so the server will not start. %s Set %s to a path inside the volume, or mount a volume at the current path. "+
+			"If a member is already running this way, dump its data before you restart or change the set. If the data is disposable, set %s=true",
 			warning, where, pl.setting, ephemeralVariable), true
 	}
 	return "", false
 }
 
-// mayUseVolume guesses, for a server whose settings only the node knows, whether its data is in a volume or a hostPath.
+// mayUseVolume guesses whether a server's data is in a volume or hostPath when its settings are only visible on the node.
 func (p *process) mayUseVolume(texts string) bool {
 	for at, m := range p.mounts {
 		if m.ReadOnly || m.HostPath == "" && !p.isVolume(m.Volume) {

@@ -12,7 +12,7 @@ import (
 	"supd/supervisor/spec"
 )
 
-// configName matches the names of configuration files, of whichever software.
+// configName matches the names of configuration files of any software.
 var configName = regexp.MustCompile(`\.(conf|cnf|cfg|config|ya?ml|properties|env|xml|ini|toml|sql)$`)
 
 // endsPath reports whether a character separates a path from the text around it.
@@ -20,7 +20,7 @@ func endsPath(r rune) bool {
 	return !unicode.IsLetter(r) && !unicode.IsDigit(r) && !strings.ContainsRune("_./*@+-", r)
 }
 
-// maxListed is how many files one warning names.
+// maxListed is the maximum number of files that one warning lists.
 const maxListed = 5
 
 // fileWarning names the mounted configuration files that the server does not read by default and that nothing in the
@@ -45,10 +45,10 @@ func (p *process) fileWarning() string {
 	}
 	others := ""
 	if len(unread) > 1 {
-		others = " The same holds for " + strings.Join(unread[1:min(len(unread), maxListed)], ", ") + "."
+		others = " The same applies to " + strings.Join(unread[1:min(len(unread), maxListed)], ", ") + "."
 	}
-	return fmt.Sprintf("%s is mounted, but nothing reads it.%s Name the file in the server's arguments or configuration, "+
-		"or mount it at a path that the Program reads (supctl images %s).", printed(unread[0]), printed(others), p.program.Name())
+	return fmt.Sprintf("%s is mounted, but nothing reads it.%s Refer to the file in the server's arguments or configuration, "+
+		"or mount it at a path that the Program reads. To see those paths, run: supctl images %s", printed(unread[0]), printed(others), p.program.Name())
 }
 
 // references maps the file names and directories that a definition refers to, to the file that does so. The value is
@@ -85,7 +85,7 @@ func (r references) addExec(e spec.Exec) {
 	}
 }
 
-// add notes the last element of each path in a text. For a pattern it notes the directory.
+// add records the last element of each path in a text. For a glob pattern it records the directory.
 func (r references) add(text string, from *spec.File) {
 	for line := range strings.Lines(text) {
 		if strings.HasPrefix(strings.TrimSpace(line), "#") {

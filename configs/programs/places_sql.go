@@ -62,7 +62,7 @@ func (p *process) postgresDataDirectory(file string) (dir string) {
 	return dir
 }
 
-// mariadbOptions are the options that place files, beside datadir. Relative paths begin at datadir.
+// mariadbOptions are the options, other than datadir, that set file locations. Relative paths start at datadir.
 var mariadbOptions = strings.Fields("innodb-data-home-dir innodb-log-group-home-dir innodb-undo-directory aria-log-dir-path rocksdb-datadir rocksdb-wal-dir log-bin")
 
 func mariadbPlaces(p *process) []place {

@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	// unknown stands for text that only the node knows, such as a secret or the result of a command.
+	// unknown stands for text that is only available on the node, such as a secret or the output of a command.
 	unknown = "\x00"
 	// volumeRoot stands for the directory of the node that holds the member's volumes and scratch directories.
 	volumeRoot = "/\x01"
@@ -25,7 +25,7 @@ const (
 	maxViews = 4
 )
 
-// process is what a definition shows of one process that runs by a built-in Program.
+// process is what can be learned from a definition about one process that uses a built-in Program.
 type process struct {
 	program *BuiltIn
 	set     *spec.StatefulSetSpec
@@ -34,7 +34,7 @@ type process struct {
 	dir     string
 	// mounts are the definition's own, by mount path.
 	mounts map[string]spec.Mount
-	// files are those of the definition, by the paths at which the process sees them.
+	// files holds the definition's files, keyed by the paths at which the process sees them.
 	files map[string]*spec.File
 	// serves is true if the process visibly starts the server, and args are then the server's arguments.
 	serves bool
@@ -43,8 +43,8 @@ type process struct {
 	grown int
 	// places are where the server keeps data.
 	places []place
-	// reads and bytes count what was read, and opened has the files that were. hidden is true if the
-	// definition does not show the content of one.
+	// reads and bytes count what was read, and opened marks the files that were read. hidden is true if the content of
+	// one of them is not in the definition.
 	reads, bytes int
 	opened       map[*spec.File]bool
 	hidden       bool
@@ -250,7 +250,7 @@ var (
 	shellPrefix     = regexp.MustCompile(`^(exec|then|else|do|env|\w+=.*)$`)
 )
 
-// findInScript takes the last command of a shell script that starts the server. Whatever the script may change is unknown.
+// findInScript finds the last command in a shell script that starts the server. Anything the script may change becomes unknown.
 func (p *process) findInScript(script string) {
 	if len(script) > maxBytes {
 		return

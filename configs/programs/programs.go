@@ -1,5 +1,5 @@
-// Package programs has the built-in Programs: what well-known images mean on hosts that have the system's packages.
-// Each is an ordinary Program, whose scripts stand for the image's entry point and commands.
+// Package programs provides the built-in Programs, which run well-known images from the distribution's packages. Each is
+// an ordinary Program, whose scripts replace the image's entry point and commands.
 package programs
 
 import (
@@ -26,27 +26,27 @@ const (
 type BuiltIn struct {
 	// Images are the repositories that it serves, without a registry. The first is its name.
 	Images []string `json:"images"`
-	// Packages are what a host of Debian or Ubuntu needs.
+	// Packages lists the Debian or Ubuntu packages that a host needs.
 	Packages string `json:"packages"`
-	// User is the account that the packages make.
+	// User is the account that the packages create.
 	User string `json:"user"`
 	// Data is where it keeps data by default, or "".
 	Data string `json:"data,omitempty"`
 
-	// script is its file of shell functions, and commands are their calls by the name on the PATH.
+	// script is its file of shell functions. commands maps each command on the PATH to a call of one of them.
 	script   string
 	commands map[string]string
-	// Variables that match family are meant for this software; those that also match reads have an effect.
+	// Variables that match family are meant for this software. Those that also match reads have an effect.
 	family, reads string
 	// places finds where a process's server keeps data. It is nil for software that keeps none.
 	places func(*process) []place
-	// Mounted files that match settings are meant for this software; those that match opens are read without being named.
+	// Mounted files that match settings are meant for this software. Those that match opens are read by default.
 	settings, opens string
 	// base has the fields in which it differs from the others.
 	base spec.ProgramSpec
 }
 
-// Name is the image by which users ask for the Program.
+// Name returns the image name that identifies the Program.
 func (b *BuiltIn) Name() string { return b.Images[0] }
 
 // HasDirectory reports whether the Program mounts a directory of its software at that path.
@@ -66,10 +66,10 @@ func For(image string) *BuiltIn {
 	case ofVendors(registry), slices.ContainsFunc(dirs, otherVendor):
 		return nil
 	}
-	return b // a mirror, whose directories mean nothing
+	return b // a mirror, whose directories do not identify a vendor
 }
 
-// Namesake returns the built-in Program whose image is named like this one, whoever has made it, or nil.
+// Namesake returns the built-in Program whose image has the same base name, regardless of vendor, or nil.
 func Namesake(image string) *BuiltIn {
 	name := path.Base(spec.Repository(image))
 	for _, b := range All() {
@@ -85,12 +85,12 @@ func official(dir string) bool {
 	return slices.Contains([]string{"library", "google_containers", "google-containers", "google_samples", "google-samples", "e2e-test-images"}, dir)
 }
 
-// ofVendors reports whether a directory in the registry names who has made the image, as in the public ones.
+// ofVendors reports whether directories in the registry identify the image's vendor, as in the public registries.
 func ofVendors(registry string) bool {
 	return registry == "" || strings.HasSuffix(registry, ".io")
 }
 
-// otherVendor reports whether images in a directory of this name have variables and paths of their own.
+// otherVendor reports whether images in a directory of this name use their own variables and paths.
 func otherVendor(dir string) bool {
 	vendors := "bitnami chainguard ubuntu linuxserver supabase opstree wurstmeister confluent pravega debezium sameersbn kubedb percona rhel sclorg"
 	return slices.ContainsFunc(strings.Fields(vendors), func(v string) bool { return strings.HasPrefix(dir, v) })
@@ -105,7 +105,7 @@ func (b *BuiltIn) Spec() *spec.ProgramSpec {
 	p.Directories = append(p.Directories, runDir)
 	p.Startup = &spec.Probe{
 		Exec: []string{"program-started"}, Period: new(spec.Duration(time.Second)), Timeout: new(spec.Duration(10 * time.Second)),
-		FailureThreshold: 1_000_000, // a recovery is not cut short
+		FailureThreshold: 1_000_000, // never interrupt a long recovery
 	}
 	p.Scripts = []spec.Script{{Name: "common.sh", Content: text("common.sh")}, {Name: "program.sh", Content: text(b.script)}}
 	commands := map[string]string{entrypoint: "entrypoint", "program-started": "started"}
@@ -122,7 +122,7 @@ func (b *BuiltIn) Spec() *spec.ProgramSpec {
 func text(script string) string {
 	b, err := scripts.ReadFile("scripts/" + script)
 	if err != nil {
-		panic("programs: the table names a script that is not embedded: " + err.Error())
+		panic("programs: script is not embedded: " + err.Error())
 	}
 	return spec.EscapeTemplate(string(b))
 }

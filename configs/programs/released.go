@@ -42,8 +42,8 @@ func Replacements(files []spec.File) map[string]string {
 	return current
 }
 
-// DataAtRisk describes the data that a set would lose at a restart, if its template t is of a release that started
-// servers without checking that. Otherwise it returns "".
+// DataAtRisk describes the data that a set would lose at a restart, if its template t comes from a release that started
+// servers without checking for that. Otherwise it returns "".
 func DataAtRisk(set *spec.StatefulSetSpec, t spec.Template) string {
 	if len(set.Processes) != len(t.Processes) || len(set.Processes) > maxProcesses {
 		return ""

@@ -5,8 +5,8 @@ import "supd/supervisor/spec"
 // initFiles matches the files that the SQL servers run when they create a database.
 const initFiles = `/docker-entrypoint-initdb\.d/[^/]+\.(sh|sql|sql\.(gz|xz|zst))`
 
-// All returns the built-in Programs, by name. Their directories include those where the host's own service keeps its
-// data and sockets, so that no member sees these.
+// All returns the built-in Programs, sorted by name. Their directories include those where the host's own service keeps
+// its data and sockets, which hides them from members.
 func All() []*BuiltIn {
 	return []*BuiltIn{
 		etcd(), tutorialZooKeeper(), mariadb("mariadb"), memcached(), mariadb("mysql"), nats(), nginx(), postgres(), rabbitmq(), redis(), zookeeper(),
@@ -112,7 +112,7 @@ func zookeeper() *BuiltIn {
 	}
 }
 
-// tutorialZooKeeper is the image of Kubernetes' tutorial, which has other commands and paths than the official one.
+// tutorialZooKeeper is the image from the Kubernetes tutorial, whose commands and paths differ from the official image.
 func tutorialZooKeeper() *BuiltIn {
 	return &BuiltIn{
 		Images: []string{"kubernetes-zookeeper"}, Packages: "zookeeper", User: "zookeeper", Data: "/var/lib/zookeeper",

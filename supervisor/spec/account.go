@@ -6,39 +6,39 @@ import (
 	"time"
 )
 
-// Role is what an account may do. Each role includes the lesser ones.
+// Role determines what an account is allowed to do. Each role includes the lower ones.
 type Role string
 
 // The roles.
 const (
 	RoleMetrics  Role = "metrics"  // reads metrics and scrape targets only
-	RoleViewer   Role = "viewer"   // reads
-	RoleOperator Role = "operator" // changes wishes, enters members
-	RoleAdmin    Role = "admin"    // accounts, join tokens, giving nodes and volumes up, snapshots
+	RoleViewer   Role = "viewer"   // read-only access
+	RoleOperator Role = "operator" // changes the desired state and runs commands in members
+	RoleAdmin    Role = "admin"    // manages accounts, join tokens and snapshots, and abandons nodes and volumes
 )
 
 // HiddenValue is what viewers see for the value of an environment variable.
 const HiddenValue = "(hidden from viewers)"
 
-// Roles lists the roles from the least to the most.
+// Roles lists the roles from least to most privileged.
 func Roles() []Role { return []Role{RoleMetrics, RoleViewer, RoleOperator, RoleAdmin} }
 
-// Includes reports whether r allows all that other allows. An empty or unknown role includes nothing.
+// Includes reports whether r allows everything that other allows. An empty or unknown role includes nothing.
 func (r Role) Includes(other Role) bool {
 	mine := slices.Index(Roles(), r)
 	return mine >= 0 && mine >= slices.Index(Roles(), other)
 }
 
-// Kinds of an account: how its holder proves to be it.
+// Account kinds, which determine how the holder authenticates.
 const (
 	AccountToken       = "token"
 	AccountCertificate = "certificate"
 )
 
-// MaxAccountNamespaces bounds the namespaces of one account.
+// MaxAccountNamespaces is the maximum number of namespaces of one account.
 const MaxAccountNamespaces = 100
 
-// Account is the API object of somebody who may use the API over TCP. No namespaces: all.
+// Account is the API object of a user of the API over TCP. An account without namespaces has access to all of them.
 type Account struct {
 	APIVersion string        `json:"apiVersion"`
 	Kind       string        `json:"kind"`
@@ -47,7 +47,7 @@ type Account struct {
 	Status     AccountStatus `json:"status"`
 }
 
-// AccountSpec is what an account may do, and until when.
+// AccountSpec holds an account's permissions and expiry.
 type AccountSpec struct {
 	Role       Role       `json:"role"`
 	Namespaces []string   `json:"namespaces"`
@@ -55,36 +55,36 @@ type AccountSpec struct {
 	Expires    *time.Time `json:"expires"`
 }
 
-// AccountStatus tells how an account stands at the time it was read.
+// AccountStatus is the state of an account at the time it was read.
 type AccountStatus struct {
 	Expired bool `json:"expired"`
-	// CreatedBy is who made it.
+	// CreatedBy is the user who created the account.
 	CreatedBy string `json:"createdBy"`
 }
 
 // KindAccount is the kind of an Account.
 const KindAccount = "Account"
 
-// CheckAccount returns what is wrong with an account, or nil.
+// CheckAccount returns an error if the settings of an account are invalid.
 func CheckAccount(name string, role Role, namespaces []string, kind string) error {
 	if err := CheckLabel(name); err != nil {
-		return fmt.Errorf("the account's name %w", err)
+		return fmt.Errorf("invalid account name: %w", err)
 	}
 	if !slices.Contains(Roles(), role) {
-		return fmt.Errorf("there is no role %q: want metrics, viewer, operator or admin", role)
+		return fmt.Errorf("unknown role %q: expected metrics, viewer, operator or admin", role)
 	}
 	if kind != AccountToken && kind != AccountCertificate {
-		return fmt.Errorf("there is no kind of account %q: want token or certificate", kind)
+		return fmt.Errorf("unknown account kind %q: expected token or certificate", kind)
 	}
 	if len(namespaces) > MaxAccountNamespaces {
-		return fmt.Errorf("an account has %d namespaces at most, not %d; leave them out for all", MaxAccountNamespaces, len(namespaces))
+		return fmt.Errorf("an account can list at most %d namespaces, but %d were specified. To allow all namespaces, specify none", MaxAccountNamespaces, len(namespaces))
 	}
 	for i, ns := range namespaces {
 		if err := CheckLabel(ns); err != nil {
-			return fmt.Errorf("the namespace %w", err)
+			return fmt.Errorf("invalid namespace: %w", err)
 		}
 		if slices.Contains(namespaces[:i], ns) {
-			return fmt.Errorf("the namespace %s is named twice", ns)
+			return fmt.Errorf("namespace %s is listed more than once", ns)
 		}
 	}
 	return nil

@@ -5,40 +5,40 @@ import (
 	"net/netip"
 )
 
-// LocalPools holds the address pools that exist on one machine only. RFC 2544 keeps the range off the Internet.
+// LocalPools contains the address pools that exist on a single host only. RFC 2544 keeps the range off the Internet.
 var LocalPools = netip.MustParsePrefix("198.18.0.0/15")
 
 // AddressPool is the part of the hosts' network that is set aside for members. The zero value is no pool.
 type AddressPool struct {
-	// IPv4 is a range such as 10.0.5.0/24. Its first and last address are not given out.
+	// IPv4 is a range such as 10.0.5.0/24. Its first and last addresses are never assigned.
 	IPv4 string `json:"ipv4,omitempty"`
-	// IPv6 is an optional range. A member's address in it ends as its IPv4 address does.
+	// IPv6 is an optional range. A member's IPv6 address has the same host bits as its IPv4 address.
 	IPv6 string `json:"ipv6,omitempty"`
 }
 
-// Check refuses ranges whose addresses members could not use.
+// Check rejects ranges whose addresses members could not use.
 func (p AddressPool) Check() error {
 	v4, err := netip.ParsePrefix(p.IPv4)
 	switch {
 	case err != nil || !v4.Addr().Is4():
-		return fmt.Errorf("%q is no range of IPv4 addresses, such as 10.0.5.0/24", p.IPv4)
+		return fmt.Errorf("%q is not a valid IPv4 range (expected CIDR notation such as 10.0.5.0/24)", p.IPv4)
 	case v4 != v4.Masked():
-		return fmt.Errorf("%s does not begin with its first address: write %s", v4, v4.Masked())
+		return fmt.Errorf("%s has host bits set (use %s)", v4, v4.Masked())
 	case !v4.Addr().IsGlobalUnicast():
-		return fmt.Errorf("other hosts cannot reach addresses of %s", v4)
+		return fmt.Errorf("addresses in %s are not reachable from other hosts", v4)
 	case v4.Bits() > 30:
-		return fmt.Errorf("%s has no address beside its first and last: name a /30 or more", v4)
+		return fmt.Errorf("%s is too small because its first and last addresses are reserved (use a /30 or larger range)", v4)
 	case p.IPv6 == "":
 		return nil
 	}
 	v6, err := netip.ParsePrefix(p.IPv6)
 	switch {
 	case err != nil || v6.Addr().Unmap().Is4() || !v6.Addr().IsGlobalUnicast():
-		return fmt.Errorf("%q is no range of IPv6 addresses, such as 2001:db8::5:0/112", p.IPv6)
+		return fmt.Errorf("%q is not a valid IPv6 unicast range (expected CIDR notation such as 2001:db8::5:0/112)", p.IPv6)
 	case v6 != v6.Masked():
-		return fmt.Errorf("%s does not begin with its first address: write %s", v6, v6.Masked())
+		return fmt.Errorf("%s has host bits set (use %s)", v6, v6.Masked())
 	case v6.Bits() > 96+v4.Bits():
-		return fmt.Errorf("%s has fewer addresses than %s: name a /%d or more", v6, v4, 96+v4.Bits())
+		return fmt.Errorf("%s has fewer addresses than %s (use a /%d or larger range)", v6, v4, 96+v4.Bits())
 	}
 	return nil
 }
@@ -50,7 +50,7 @@ func rangeOf(text string) netip.Prefix {
 	if text == "" {
 		return netip.Prefix{}
 	}
-	r, _ := netip.ParsePrefix(text) // Check has read it
+	r, _ := netip.ParsePrefix(text) // Check has validated it
 	return r
 }
 
@@ -60,7 +60,7 @@ func (p AddressPool) Contains(ip string) bool {
 	return err == nil && p.Range().Contains(addr)
 }
 
-// Local reports whether the pool exists on one machine only.
+// Local reports whether the pool exists on a single host only.
 func (p AddressPool) Local() bool { return LocalPools.Contains(p.Range().Addr()) }
 
 // IPv6Of returns the IPv6 address of the member that has ip, or "".
@@ -82,7 +82,7 @@ func (p AddressPool) IPv4Of(ip netip.Addr) string {
 	return ""
 }
 
-// withEnd returns the address of r whose last bits, 32 at most, are those of ip.
+// withEnd returns the address in r whose host bits, at most 32, are copied from ip.
 func withEnd(r netip.Prefix, ip netip.Addr) netip.Addr {
 	out, from := r.Addr().As16(), ip.As16()
 	for bit := range min(32, r.Addr().BitLen()-r.Bits()) {

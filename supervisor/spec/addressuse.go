@@ -14,11 +14,11 @@ type AddressUse struct {
 	// Size is how many addresses members can have, and Held how many of them belong to an ordinal.
 	Size int `json:"size"`
 	Held int `json:"held"`
-	// Holders are ordered by their idle addresses, the most first.
+	// Holders are sorted by their number of idle addresses, highest first.
 	Holders []AddressHolder `json:"holders,omitempty"`
 }
 
-// AddressHolder is a set that holds addresses. A deleted set holds those of the ordinals that still have a volume.
+// AddressHolder is a set that holds addresses. A deleted set keeps the addresses of ordinals that still have a volume.
 type AddressHolder struct {
 	Namespace string `json:"namespace"`
 	Set       string `json:"set"`
@@ -29,7 +29,7 @@ type AddressHolder struct {
 	Next string `json:"next,omitempty"`
 }
 
-// String gives the holder and its counts: "shop/web holds 3 (2 idle)".
+// String returns the holder and its counts: "shop/web holds 3 (2 idle)".
 func (h AddressHolder) String() string {
 	text := fmt.Sprintf("%s/%s holds %d", h.Namespace, h.Set, h.Held)
 	if h.Idle > 0 {
@@ -44,19 +44,19 @@ func (u AddressUse) In(ns string) AddressUse {
 	return u
 }
 
-// namedHolders is how many holders a message names.
+// namedHolders is the maximum number of holders that a message lists.
 const namedHolders = 5
 
-// Advice names the holders and explains how to free their addresses. It continues a sentence that has no full stop yet.
+// Advice lists the holders and explains how to free their addresses. Append it to a sentence that has no final period.
 func (u AddressUse) Advice() string {
 	if len(u.Holders) == 0 {
 		return ""
 	}
 	names := xslices.Map(u.Holders[:min(namedHolders, len(u.Holders))], AddressHolder.String)
 	if more := len(u.Holders) - len(names); more > 0 {
-		names = append(names, fmt.Sprintf("and further sets: %d", more))
+		names = append(names, fmt.Sprintf("and %d more", more))
 	}
-	text := ". Set " + strings.Join(names, ", ") + ". An address is freed when its set and the member's volumes are deleted"
+	text := ". Addresses by set: " + strings.Join(names, ", ") + ". An address is freed when its set and the member's volumes are deleted"
 	if i := slices.IndexFunc(u.Holders, func(h AddressHolder) bool { return h.Next != "" }); i >= 0 {
 		text += ". If " + u.Holders[i].Set + " and its data are no longer needed, run: " + u.Holders[i].Next
 	}

@@ -6,7 +6,7 @@ import (
 	"strconv"
 )
 
-// Labels that every node has, under the keys by which Kubernetes' manifests ask for them.
+// Labels that every node has, under the keys that Kubernetes manifests use.
 const (
 	LabelOS       = "kubernetes.io/os"
 	LabelArch     = "kubernetes.io/arch"
@@ -15,17 +15,17 @@ const (
 
 // NodeTerm describes nodes by their labels.
 type NodeTerm struct {
-	// Rules that must all hold, at least one.
+	// The rules that a node must satisfy. All of them must match, and at least one is required.
 	Match []LabelRule `json:"match"`
 }
 
 // LabelRule is a condition on one label.
 type LabelRule struct {
-	// The label's key.
+	// The key of the node label.
 	Key string `json:"key"`
-	// In, NotIn, Exists, DoesNotExist, or Gt and Lt for whole numbers. NotIn holds for a node without the label too.
+	// In, NotIn, Exists, DoesNotExist, Gt or Lt. Gt and Lt compare integers. NotIn also matches nodes without the label.
 	Operator string `json:"operator"`
-	// What the label's value is compared with: at least one for In and NotIn, one for Gt and Lt.
+	// The values to compare the label with. In and NotIn require at least one value. Gt and Lt require exactly one.
 	Values []string `json:"values,omitempty"`
 }
 
@@ -66,7 +66,7 @@ func (v *validator) affinity(at string, p Placement) {
 	for i, t := range p.NodeAffinity {
 		at := fmt.Sprintf("%s.nodeAffinity[%d]", at, i)
 		if len(t.Match) == 0 {
-			v.bad(at, "a term needs at least one rule")
+			v.bad(at, "a term requires at least one rule")
 		}
 		for j, r := range t.Match {
 			v.labelRule(fmt.Sprintf("%s.match[%d]", at, j), r)
@@ -79,11 +79,11 @@ func (v *validator) labelRule(at string, r LabelRule) {
 	v.oneOf(at+".operator", r.Operator, "In", "NotIn", "Exists", "DoesNotExist", "Gt", "Lt")
 	switch _, number := r.bound(); {
 	case (r.Operator == "In" || r.Operator == "NotIn") && len(r.Values) == 0:
-		v.bad(at+".values", "%s needs at least one value", r.Operator)
+		v.bad(at+".values", "operator %s requires at least one value", r.Operator)
 	case (r.Operator == "Exists" || r.Operator == "DoesNotExist") && len(r.Values) > 0:
-		v.bad(at+".values", "%s takes no values", r.Operator)
+		v.bad(at+".values", "operator %s does not accept values", r.Operator)
 	case (r.Operator == "Gt" || r.Operator == "Lt") && !number:
-		v.bad(at+".values", "%s needs one whole number", r.Operator)
+		v.bad(at+".values", "operator %s requires exactly one integer value", r.Operator)
 	}
 }
 

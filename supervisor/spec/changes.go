@@ -33,13 +33,13 @@ func (t Template) Changes(other Template) []string {
 		}
 	}
 	if len(out) == 0 && t.Notified() != other.Notified() {
-		out = append(out, "probes by notify")
+		out = append(out, "notify probes")
 	}
 	return out
 }
 
-// Followed names the differences between two templates that need no restart: the changed fields of each process that
-// both have.
+// Followed lists the differences between two templates that take effect without a restart: the changed fields of each
+// process that exists in both.
 func (t Template) Followed(other Template) map[string][]string {
 	out := map[string][]string{}
 	for _, p := range t.Processes {
@@ -58,7 +58,7 @@ func (t Template) Followed(other Template) map[string][]string {
 	return out
 }
 
-// liveFields returns the fields of a process that members follow without a restart.
+// liveFields returns the fields of a process whose changes take effect without a restart.
 func (p Process) liveFields() map[string]json.RawMessage {
 	only := Process{Hooks: p.Hooks, Stop: p.Stop, Restart: p.Restart}
 	from, to := p.Probes(), only.Probes()
@@ -82,7 +82,7 @@ func (t Template) restartFields() Template {
 	}
 	c.Init = slices.Clone(t.Init)
 	for i, s := range c.Init {
-		if s.Timeout != nil && *s.Timeout == NoInitTimeout { // no member is restarted to be rid of the default
+		if s.Timeout != nil && *s.Timeout == NoInitTimeout { // removing the default timeout must not restart members
 			c.Init[i].Timeout = new(DefaultInitTimeout)
 		}
 	}
@@ -103,7 +103,7 @@ func (t Template) tree() map[string]json.RawMessage {
 		err = json.Unmarshal(b, &out)
 	}
 	if err != nil {
-		panic("spec: a template is always marshalled: " + err.Error())
+		panic("spec: cannot marshal template: " + err.Error())
 	}
 	return out
 }
@@ -125,9 +125,9 @@ func namedChanges(what string, a, b json.RawMessage) []string {
 	for _, name := range unionKeys(was, is) {
 		switch x, y := was[name], is[name]; {
 		case x == nil:
-			out = append(out, what+" "+name+" is new")
+			out = append(out, what+" "+name+" added")
 		case y == nil:
-			out = append(out, what+" "+name+" is gone")
+			out = append(out, what+" "+name+" removed")
 		default:
 			fields := xslices.Filter(unionKeys(x, y), func(k string) bool { return !bytes.Equal(x[k], y[k]) })
 			if len(fields) > 0 {
@@ -136,7 +136,7 @@ func namedChanges(what string, a, b json.RawMessage) []string {
 		}
 	}
 	if len(out) == 0 && !slices.Equal(order, orderNow) {
-		out = append(out, "the order of each "+what)
+		out = append(out, what+" order")
 	}
 	return out
 }
@@ -149,7 +149,7 @@ func byName(list json.RawMessage) (map[string]map[string]json.RawMessage, []stri
 		return out, nil
 	}
 	if err := json.Unmarshal(list, &items); err != nil {
-		panic("spec: what was marshalled is read: " + err.Error())
+		panic("spec: cannot unmarshal template: " + err.Error())
 	}
 	for _, it := range items {
 		name := strings.Trim(string(it["name"]), `"`)

@@ -8,21 +8,21 @@ import (
 	"strings"
 )
 
-// maxProgramName bounds a Program's name: it is a key in the log and a part of URLs.
+// maxProgramName limits the length of a Program's name, which is a key in the log and appears in URLs.
 const maxProgramName = 255
 
 var programName = regexp.MustCompile(`^[A-Za-z0-9]([A-Za-z0-9._-]*[A-Za-z0-9])?([:/@][A-Za-z0-9_]([A-Za-z0-9._-]*[A-Za-z0-9])?)*$`)
 
-// CheckProgramName returns what keeps s from being a Program's name, which may be an image reference such as
+// CheckProgramName returns an error if s is not a valid Program name. The name may be an image reference such as
 // "mysql:5.7" or "registry.example:5000/db/mysql@sha256:12ab".
 func CheckProgramName(s string) error {
 	switch {
 	case s == "":
-		return fmt.Errorf("a name is needed")
+		return fmt.Errorf("a name is required")
 	case len(s) > maxProgramName:
-		return fmt.Errorf("the name has %d characters, %d are allowed", len(s), maxProgramName)
+		return fmt.Errorf("the name is too long (%d characters, maximum %d)", len(s), maxProgramName)
 	case !programName.MatchString(s):
-		return fmt.Errorf("%q is no name of an image or Program, such as %q", s, "mysql:5.7")
+		return fmt.Errorf("%q is not a valid image or Program name (expected a name such as %q)", s, "mysql:5.7")
 	}
 	return nil
 }
@@ -30,13 +30,13 @@ func CheckProgramName(s string) error {
 // MaxArgument is Linux's MAX_ARG_STRLEN.
 const MaxArgument = 128 << 10
 
-// passable refuses a text that Linux would not pass to a program. A template may render shorter, and is not measured.
+// passable rejects a string that Linux cannot pass to a program. Templates are not measured, as they may render shorter.
 func (v *validator) passable(at, s string) {
 	if len(s) >= MaxArgument && !strings.Contains(s, "${") && !strings.Contains(s, "%{") {
-		v.bad(at, "it has %d bytes, and Linux takes less than %d KiB for an argument or a variable: put it into a file", len(s), MaxArgument>>10)
+		v.bad(at, "the value is too long (%d bytes). Linux requires each argument and environment variable to be smaller than %d KiB. Use a file instead", len(s), MaxArgument>>10)
 	}
 	if strings.ContainsRune(s, 0) {
-		v.bad(at, "a NUL character cannot be given to a program")
+		v.bad(at, "must not contain a NUL character")
 	}
 }
 
@@ -46,28 +46,28 @@ func (v *validator) octal(at, s string, most uint64) {
 	if err != nil {
 		v.err(at, err)
 	} else if uint64(n) > most {
-		v.bad(at, "%q is more than %#o", s, most)
+		v.bad(at, "%q is out of range (maximum %#o)", s, most)
 	}
 }
 
-// ParseMode parses an octal mode or umask as definitions have it: "0700", "750".
+// ParseMode parses an octal mode or umask as written in a definition, such as "0700" or "750".
 func ParseMode(s string) (uint32, error) {
 	n, err := strconv.ParseUint(s, 8, 32)
 	if err != nil || s == "" || len(s) > 5 {
-		return 0, fmt.Errorf("%q is not octal; write for example %q", s, "0700")
+		return 0, fmt.Errorf("%q is not a valid octal mode (expected a value such as %q)", s, "0700")
 	}
 	return uint32(n), nil
 }
 
 var account = regexp.MustCompile(`^([a-z_][a-z0-9_.-]*\$?|[0-9]{1,10})$`)
 
-// checkAccount checks the name or number of a user or group.
+// checkAccount checks the name or ID of a user or group.
 func checkAccount(s string) error {
 	if len(s) > 32 || !account.MatchString(s) {
-		return fmt.Errorf("%q is neither the name nor the number of a user or group", s)
+		return fmt.Errorf("%q is not a valid user or group name or ID", s)
 	}
 	if n, err := strconv.ParseUint(s, 10, 64); err == nil && n > 1<<32-2 {
-		return fmt.Errorf("%s is too large for a user or group", s)
+		return fmt.Errorf("%s is too large for a user or group ID", s)
 	}
 	return nil
 }
@@ -75,30 +75,30 @@ func checkAccount(s string) error {
 func checkAbsolute(p string) error {
 	switch {
 	case p == "":
-		return fmt.Errorf("a path is needed")
+		return fmt.Errorf("a path is required")
 	case !path.IsAbs(p):
 		return fmt.Errorf("%q is not an absolute path", p)
 	case strings.ContainsRune(p, 0), strings.Contains(p+"/", "/../"):
-		return fmt.Errorf("%q holds a NUL or a '..'", p)
+		return fmt.Errorf("path %q must not contain '..' or a NUL character", p)
 	}
 	return nil
 }
 
-// reservedTargets are places that no directory of a member may cover.
+// reservedTargets are the paths that cannot be used as mount points.
 var reservedTargets = map[string]bool{
 	"/": true, "/proc": true, "/sys": true, "/dev": true, "/etc": true, "/bin": true, "/sbin": true,
 	"/lib": true, "/lib64": true, "/usr": true, "/usr/bin": true, "/usr/lib": true, "/usr/sbin": true,
 	"/etc/hosts": true, "/etc/resolv.conf": true,
 }
 
-// checkTarget checks a place in the member's view where a directory is mounted.
+// checkTarget checks a mount point inside a member.
 func checkTarget(p string) error {
 	if err := checkAbsolute(p); err != nil {
 		return err
 	}
 	clean := path.Clean(p)
 	if reservedTargets[clean] || strings.HasPrefix(clean, "/proc/") || strings.HasPrefix(clean, "/sys/") {
-		return fmt.Errorf("nothing can be mounted over %s", clean)
+		return fmt.Errorf("cannot mount over the system path %s", clean)
 	}
 	return nil
 }
@@ -110,19 +110,19 @@ func checkSubPath(p string) error {
 	return nil
 }
 
-// DidYouMean ends a message about a misspelt name: `; did you mean "replicas"?`, or
-// nothing when no candidate is near.
+// DidYouMean returns a suggestion to append to a message about a misspelled name, such as `. Did you mean "replicas"?`.
+// It returns "" if no candidate is similar.
 func DidYouMean(got string, candidates []string) string {
 	if c := Nearest(got, candidates); c != "" {
-		return fmt.Sprintf("; did you mean %q?", c)
+		return fmt.Sprintf(". Did you mean %q?", c)
 	}
 	return ""
 }
 
-// maxGuessing bounds the pairs of letters that one guess compares.
+// maxGuessing limits the number of character comparisons in one call of Nearest.
 const maxGuessing = 50_000
 
-// Nearest is the candidate that got was most likely meant to be, or "".
+// Nearest returns the candidate that is most similar to got, or "" if none is close.
 func Nearest(got string, candidates []string) string {
 	best, bestDist := "", 1+max(1, len(got)/3)
 	effort := 0
@@ -143,7 +143,7 @@ func Nearest(got string, candidates []string) string {
 	return best
 }
 
-// distance counts insertions, deletions, substitutions and swaps of neighbours.
+// distance counts insertions, deletions, substitutions and swaps of adjacent characters.
 func distance(a, b string) int {
 	if len(a) > 64 || len(b) > 64 {
 		return 64

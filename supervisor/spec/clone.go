@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// Clone is a deep copy: changing it changes nothing of s.
+// Clone returns a deep copy.
 func (s StatefulSetSpec) Clone() StatefulSetSpec {
 	s.Replicas = clonePtr(s.Replicas)
 	s.Ordinals = clonePtr(s.Ordinals)
@@ -27,7 +27,7 @@ func (s StatefulSetSpec) Clone() StatefulSetSpec {
 	return s
 }
 
-// Clone is a deep copy.
+// Clone returns a deep copy.
 func (p ProgramSpec) Clone() ProgramSpec {
 	p.Command, p.Args, p.Env = slices.Clone(p.Command), slices.Clone(p.Args), slices.Clone(p.Env)
 	p.SupplementaryGroups = slices.Clone(p.SupplementaryGroups)

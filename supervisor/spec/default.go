@@ -5,16 +5,16 @@ import (
 	"time"
 )
 
-// Default times and counts. They are written into every stored definition, so a
-// later version may change them without touching what runs.
+// Default times and counts. They are written into every stored definition, so a later version can change them without
+// affecting existing sets.
 const (
 	DefaultPeriod           = Duration(10 * time.Second)
 	DefaultTimeout          = Duration(time.Second)
 	DefaultSuccessThreshold = 1
 	DefaultFailureThreshold = 3
 	DefaultStopTimeout      = Duration(30 * time.Second)
-	// FenceGrace is the time that a fenced member has to stop under the default lease of 10s: from when a third of the
-	// lease is left until a second before its end.
+	// FenceGrace is the time that a fenced member has to stop with the default lease of 10s. It starts when a third of
+	// the lease remains, and ends one second before the lease expires.
 	FenceGrace              = Duration(2300 * time.Millisecond)
 	DefaultStopSignal       = "SIGTERM"
 	DefaultBackoffFirst     = Duration(time.Second)
@@ -22,7 +22,7 @@ const (
 	DefaultInitTimeout      = Duration(10 * time.Minute)
 	DefaultHookTimeout      = Duration(10 * time.Minute)
 	DefaultProgressDeadline = Duration(10 * time.Minute)
-	// DefaultMinReady is for rollouts alone, and so is written into no definition.
+	// DefaultMinReady applies only to rollouts, so it is not written into definitions.
 	DefaultMinReady        = Duration(10 * time.Second)
 	DefaultRevisionHistory = 10
 	DefaultVolumeMode      = "0700"
@@ -30,11 +30,10 @@ const (
 	DefaultSpread          = "node"
 )
 
-// Default fills in what a definition leaves out, in place. It is idempotent. The
-// server calls it before it stores a definition, supctl before it validates or
-// compares one. Network.Mode stays empty when it was: it follows the cluster's
-// address plan (see NetworkMode). What a Program may fill in stays empty in
-// processes with an image until Resolve.
+// Default fills in the fields that a definition omits, in place. It is idempotent. The server calls it before storing a
+// definition, and supctl calls it before validating or comparing one. An empty Network.Mode stays empty, because it
+// depends on the cluster's address plan (see NetworkMode). In processes with an image, the fields that a Program can
+// supply stay empty until Resolve.
 func Default(s *StatefulSet) {
 	s.APIVersion, s.Kind = APIVersion, KindStatefulSet
 	setZero(&s.Metadata.Namespace, DefaultNS)
@@ -42,22 +41,22 @@ func Default(s *StatefulSet) {
 	s.Spec.setDefaults()
 }
 
-// DefaultService fills in what a service leaves out, in place.
+// DefaultService fills in the fields that a service omits, in place.
 func DefaultService(s *Service) {
 	s.APIVersion, s.Kind = APIVersion, KindService
 	setZero(&s.Metadata.Namespace, DefaultNS)
 	defaultPorts(s.Spec.Ports)
 }
 
-// DefaultProgram fills in what a program leaves out, in place.
+// DefaultProgram fills in the fields that a Program omits, in place.
 func DefaultProgram(p *Program) {
 	p.APIVersion, p.Kind = APIVersion, KindProgram
 	setZero(&p.Metadata.Namespace, DefaultNS)
 	defaultPorts(p.Spec.Ports)
 }
 
-// NetworkMode is the mode that holds where the definition leaves it open: Member
-// where the cluster has an address plan, else Node.
+// NetworkMode returns the effective network mode. If the definition specifies none, that is Member on a cluster with an
+// address plan, and Node otherwise.
 func (s *StatefulSetSpec) NetworkMode(addressPlan string) string {
 	switch {
 	case s.Network.Mode != "":
@@ -68,7 +67,7 @@ func (s *StatefulSetSpec) NetworkMode(addressPlan string) string {
 	return NetworkMember
 }
 
-// AutoPortName names a port that has none: "p3306".
+// AutoPortName returns the name for an unnamed port, such as "p3306".
 func AutoPortName(port int) string { return "p" + strconv.Itoa(port) }
 
 func (s *StatefulSetSpec) setDefaults() {
@@ -107,7 +106,7 @@ func (s *StatefulSetSpec) setDefaults() {
 	}
 }
 
-// NoInitTimeout is the timeout of init steps that have none, as Kubernetes' init containers: ten years.
+// NoInitTimeout, ten years, is the timeout of init steps without a time limit, such as Kubernetes init containers.
 const NoInitTimeout = Duration(87600 * time.Hour)
 
 func defaultInit(s *InitStep) { setNil(&s.Timeout, DefaultInitTimeout) }
@@ -134,7 +133,7 @@ func defaultProcess(p *Process) {
 
 func defaultProbes(p *Process) {
 	if p.MayStop != nil {
-		setZero(&p.MayStop.FailureThreshold, 1) // each answer counts
+		setZero(&p.MayStop.FailureThreshold, 1) // every result takes effect immediately
 	}
 	for _, k := range p.Probes() {
 		if *k.At != nil {
@@ -186,7 +185,7 @@ func setZero[T comparable](p *T, v T) {
 	}
 }
 
-// ReadyFor is how long a member has to be ready to count as available: MinReady, or no time at all.
+// ReadyFor returns how long a member must be ready to count as available: MinReady, or zero.
 func (s *StatefulSetSpec) ReadyFor() time.Duration {
 	if s.MinReady == nil {
 		return 0
@@ -194,8 +193,8 @@ func (s *StatefulSetSpec) ReadyFor() time.Duration {
 	return s.MinReady.D()
 }
 
-// ProvenAfter is how long a member that a rollout has restarted has to be ready before the next one is: MinReady, or
-// its default.
+// ProvenAfter returns how long a member that a rollout restarted must be ready before the next one is restarted:
+// MinReady, or its default.
 func (s *StatefulSetSpec) ProvenAfter() time.Duration {
 	if s.MinReady == nil {
 		return DefaultMinReady.D()

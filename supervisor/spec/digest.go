@@ -8,17 +8,17 @@ import (
 )
 
 // Digest is a checksum of a node's state after one log entry. Nodes that applied the same log have the same digest
-// there.
+// at that index.
 type Digest struct {
-	// Index is that of the state's last log entry.
+	// Index is the index of the last log entry applied to the state.
 	Index uint64 `json:"index"`
-	// Form names how the node's version encodes the state. Digests of different forms cannot be compared.
+	// Form identifies how the node's version encodes the state. Digests of different forms cannot be compared.
 	Form string `json:"form"`
-	// Parts has a sum for each part of the state that is not empty.
+	// Parts has a checksum for each non-empty part of the state.
 	Parts map[string]string `json:"parts"`
 }
 
-// Differs names the parts that are not the same in both, sorted.
+// Differs returns the sorted names of the parts that differ between the two digests.
 func (d Digest) Differs(other Digest) []string {
 	parts := xslices.Filter(slices.Sorted(maps.Keys(d.Parts)), func(p string) bool { return d.Parts[p] != other.Parts[p] })
 	for p := range other.Parts {
@@ -30,19 +30,19 @@ func (d Digest) Differs(other Digest) []string {
 	return parts
 }
 
-// StateCheck is what the leader found when it last compared a node's state with others'.
+// StateCheck is the result of the leader's last comparison of a node's state with the other nodes.
 type StateCheck struct {
-	// Index is that of the newest digest of the node that was compared; 0: none was.
+	// Index is the index of the node's latest compared digest, or 0 if none was compared.
 	Index uint64 `json:"index"`
-	// Differs says how the node's state differs; nil: it does not.
+	// Differs describes how the node's state differs. It is nil if the state matches.
 	Differs *StateDifference `json:"differs,omitempty"`
 }
 
 // StateDifference describes nodes that applied the same log and reached different states.
 type StateDifference struct {
-	// Index is that of the log entry after which it was first seen.
+	// Index is the index of the log entry after which the difference was first seen.
 	Index uint64 `json:"index"`
-	// Nodes have another state than the majority, or than each other when there is none.
+	// Nodes lists the nodes that differ from the majority, or from each other if there is no majority.
 	Nodes []string `json:"nodes"`
 	// Majority lists the nodes that agree. It is empty if there is no majority.
 	Majority []string `json:"majority,omitempty"`

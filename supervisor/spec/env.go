@@ -7,11 +7,11 @@ import (
 	"slices"
 )
 
-// Env is an ordered list of variables. JSON takes a list of {name, value} or
-// {name, fromFile}, or an object (in the order of its sorted keys).
+// Env is an ordered list of variables. In JSON it is a list of {name, value} or {name, fromFile} items, or an object,
+// which is read in sorted key order.
 type Env []EnvVar
 
-// UnmarshalJSON takes both forms.
+// UnmarshalJSON accepts both forms.
 func (e *Env) UnmarshalJSON(b []byte) error {
 	var list []EnvVar
 	listErr := json.Unmarshal(b, &list)
@@ -21,7 +21,7 @@ func (e *Env) UnmarshalJSON(b []byte) error {
 	}
 	var obj map[string]string
 	if err := json.Unmarshal(b, &obj); err != nil {
-		return fmt.Errorf("want a list of {name, value} or an object of strings: %v", listErr)
+		return fmt.Errorf("expected a list of {name, value} items or a map of strings: %v", listErr)
 	}
 	*e = nil
 	for _, n := range slices.Sorted(maps.Keys(obj)) {

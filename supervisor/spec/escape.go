@@ -7,7 +7,7 @@ import (
 
 var plainWord = regexp.MustCompile(`^[\w@%+=:,./-]+$`)
 
-// ShellWord is s as a POSIX shell reads it back as one word: quoted only where that is needed.
+// ShellWord quotes s, if necessary, so that a POSIX shell reads it as one word.
 func ShellWord(s string) string {
 	if plainWord.MatchString(s) {
 		return s
@@ -15,9 +15,8 @@ func ShellWord(s string) string {
 	return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"
 }
 
-// EscapeTemplate is template text that means the literal s: "${" becomes "$${" and "%{"
-// becomes "%%{". Where more of the same character stand before one, they are put into a
-// sequence of their own, or "$$${" would be read as something else.
+// EscapeTemplate returns template text that renders as the literal s: "${" becomes "$${" and "%{" becomes "%%{". Any
+// further $ or % characters directly before the mark go into a separate interpolation, because "$$${" would be misread.
 func EscapeTemplate(s string) string {
 	var b strings.Builder
 	for {
@@ -44,6 +43,6 @@ func escapeOpening(marks string) string {
 	return more + mark[:1] + mark
 }
 
-// opening matches "${" or "%{" with what must not stay before its escape. That includes a $ before "%%{", which would
-// escape the sequence that holds the first %.
+// opening matches "${" or "%{" together with the characters that must not precede its escape. That includes a $ before
+// "%%{", which would escape the interpolation that holds the first %.
 var opening = regexp.MustCompile(`\$+\{|\$*%%+\{|%\{`)

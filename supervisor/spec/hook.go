@@ -2,61 +2,63 @@ package spec
 
 import "time"
 
-// Hooks by their name, one of HookNames.
+// Hooks maps a hook name, one of HookNames, to its definition.
 type Hooks map[string]Hook
 
-// Hook is a step run at a moment of a member's life: as its process's user, in its view and environment (SUP_ATTEMPT
-// counts the tries), beside it. Command is a template.
+// Hook is a step that runs at a specific point in a member's lifecycle. It runs alongside its process, with the same
+// user, mounts and environment. SUP_ATTEMPT counts the attempts. Command is a template.
 //
 // A hook must tolerate running again after it has succeeded: its node may have died before it reported the success.
 type Hook struct {
-	// The program and its arguments. It runs as the process does: its user, environment and mounts.
+	// The program to run and its arguments. It runs with the same user, environment and mounts as the process.
 	Command []string `json:"command,omitempty"`
-	// A request of supd's instead of a command. It succeeds with a status of 200 to 399. Not for onJoin and position.
+	// An HTTP request for supd to send instead of running a command. It succeeds if the response status is between 200
+	// and 399. Not supported for onJoin and position.
 	HTTP *HTTPGet `json:"http,omitempty"`
-	// A signal to the process instead of a command, such as SIGHUP. For onPeersChanged only.
+	// A signal, such as SIGHUP, to send to the process instead of running a command. Supported only for onPeersChanged.
 	Signal string `json:"signal,omitempty"`
-	// How long one attempt may take. Default: 10m; preStop has the process's stop timeout.
+	// The time limit for one attempt. Default: 10m, except for preStop, which uses the stop timeout of the process.
 	Timeout *Duration `json:"timeout,omitempty"`
-	// How often it is tried again at once after a failure. Default: 0.
+	// The number of times to retry the hook immediately after a failure. Default: 0.
 	Retries int `json:"retries,omitempty"`
 }
 
-// The hooks. Those from onJoin on are the member's, and belong to its main process.
+// Hook names. onJoin and the hooks after it apply to the member as a whole, and are defined on its main process.
 const (
-	// Runs after each start of its process, restarts in place included. The process counts as started when it has
-	// succeeded; when it fails, the process is restarted.
+	// Runs after every start of its process, including in-place restarts. The process counts as started once the hook
+	// succeeds. If the hook fails, the process is restarted.
 	HookPostStart = "postStart"
-	// Runs before the signal of each stop and restart, within the stop timeout. The process is stopped whether it
-	// succeeds or not. It does not run where a member ends with its node's lease.
+	// Runs before the stop signal is sent for a stop or restart, and counts toward the stop timeout. The process is
+	// stopped even if the hook fails. The hook does not run when a member is fenced because its node's lease is expiring.
 	HookPreStop = "preStop"
-	// Runs when the set's members, their addresses or their ports are others than the process was started with or told
-	// of last, after its files were written anew.
+	// Runs when the set's members, addresses or ports have changed since the process started or was last notified. The
+	// files of the process are rewritten first.
 	HookPeersChanged = "onPeersChanged"
 
-	// Runs before the first start of a member that joins a formed set, with new or returned volumes. The member starts
-	// when it has succeeded; it is tried until then.
+	// Runs before the first start of a member that joins a formed set, whether its volumes are new or reused. The hook is
+	// retried until it succeeds, and then the member starts.
 	HookOnJoin = "onJoin"
-	// Runs on each member before any starts, when all of a formed set are down, and prints a whole number: the higher,
-	// the newer the member's data. The highest goes first, and alone has member.bootstrap.
+	// Runs on every member before any member starts, when all members of a formed set are down. It must print an integer,
+	// where a higher value means newer data. The member with the highest value starts first, and member.bootstrap is true
+	// only for that member.
 	HookPosition = "position"
-	// Runs once, on the lowest member, when all members of a new set have started. The set is formed when it has
-	// succeeded.
+	// Runs once, on the member with the lowest ordinal, after all members of a new set have started. The set is formed
+	// once the hook succeeds.
 	HookOnFormed = "onFormed"
-	// Runs on a member that a scale-down removes, while it still runs. The member is removed when it has succeeded. It
-	// does not run on the last member, nor when the set is deleted.
+	// Runs on a member that is being removed by a scale-down, while the member is still running. The member is removed
+	// once the hook succeeds. The hook does not run on the last member or when the set is deleted.
 	HookOnLeave = "onLeave"
-	// Runs on the lowest healthy member when another was removed and is gone, which its templates know as leaver. The
-	// next removal waits for it.
+	// Runs on the healthy member with the lowest ordinal after another member has been removed and has stopped. Templates
+	// refer to the removed member as leaver. The next removal waits for this hook.
 	HookAfterLeave = "afterLeave"
 )
 
-// HookNames are the hooks of this version, in the order of a member's life.
+// HookNames returns the hooks that this version supports, in lifecycle order.
 func HookNames() []string {
 	return []string{HookPosition, HookOnJoin, HookPostStart, HookOnFormed, HookPeersChanged, HookPreStop, HookOnLeave, HookAfterLeave}
 }
 
-// isMemberHook reports whether a hook is the member's, not one process's.
+// isMemberHook reports whether a hook applies to the whole member rather than to one process.
 func isMemberHook(hook string) bool {
 	return hook != HookPostStart && hook != HookPreStop && hook != HookPeersChanged
 }
@@ -79,14 +81,14 @@ const (
 	HookFailed    = "Failed"
 )
 
-// HookStatus tells how a hook went the last time.
+// HookStatus is the result of a hook's latest run.
 type HookStatus struct {
 	Name    string `json:"name"`
 	Process string `json:"process"`
 	State   string `json:"state"`
-	// Run identifies the request for the hook in the log; 0 if the log did not ask for it.
+	// Run identifies the request for the hook in the log. It is 0 if the log did not request the hook.
 	Run uint64 `json:"run,omitempty"`
-	// Attempts it took, those of earlier failures in a row included.
+	// Attempts is the number of attempts, including those of consecutive earlier failures.
 	Attempts int       `json:"attempts"`
 	Message  string    `json:"message,omitempty"` // why it failed
 	At       time.Time `json:"at"`
@@ -100,7 +102,7 @@ func (t Template) HookLog(process, hook string) string {
 	return "hook-" + hook + "-" + process
 }
 
-// LogNames are all that a member has logs of: its processes, init steps and hooks.
+// LogNames returns the names of all logs of a member: its processes, init steps and hooks.
 func (t Template) LogNames() []string {
 	var names []string
 	for _, p := range t.Processes {
@@ -121,7 +123,7 @@ func (t Template) LogNames() []string {
 
 func defaultHooks(p *Process) {
 	for name, h := range p.Hooks {
-		if name != HookPreStop { // that has the stop timeout
+		if name != HookPreStop { // preStop uses the stop timeout
 			setNil(&h.Timeout, DefaultHookTimeout)
 		}
 		if h.HTTP != nil {

@@ -2,7 +2,7 @@ package spec
 
 import "slices"
 
-// What may be asked of a Mount's HostPath.
+// Values of Mount.HostPathType.
 const (
 	HostDirectory         = "Directory"
 	HostDirectoryOrCreate = "DirectoryOrCreate"
@@ -23,7 +23,7 @@ func (s *StatefulSetSpec) writesToHost() bool {
 func (v *validator) hostPath(at string, m Mount) {
 	v.err(at+".hostPath", checkAbsolute(m.HostPath))
 	if v.volumes[m.Volume] {
-		v.bad(at+".volume", "%q is a volume or scratch directory of the set: give the mount of a hostPath another name", m.Volume)
+		v.bad(at+".volume", "%q is already the name of a volume or scratch directory. Use a different name for the hostPath mount", m.Volume)
 	}
 	if m.HostPathType != "" {
 		v.oneOf(at+".hostPathType", m.HostPathType,

@@ -24,7 +24,7 @@ func SplitRegistry(repository string) (registry, path string) {
 	return "", repository
 }
 
-// ProgramNames lists the names of the Programs that serve an image, the best first: its whole name, then without
+// ProgramNames lists the Program names that match an image, best match first: the full name, then the name without
 // digest, without registry, without tag, and without all three.
 func ProgramNames(image string) []string {
 	tagged, _, _ := strings.Cut(image, "@")
@@ -40,7 +40,7 @@ func ProgramNames(image string) []string {
 	return names
 }
 
-// ByImage turns a lookup of Programs by name into one by image, as Resolve wants it.
+// ByImage turns a lookup of Programs by name into the lookup by image that Resolve needs.
 func ByImage(named func(name string) *ProgramSpec) func(image string) *ProgramSpec {
 	return func(image string) *ProgramSpec {
 		for _, name := range ProgramNames(image) {
@@ -54,7 +54,7 @@ func ByImage(named func(name string) *ProgramSpec) func(image string) *ProgramSp
 
 // ImageUse is a process or init step that names an image.
 type ImageUse struct {
-	// Path is that of its field image.
+	// Path is the path of its image field.
 	Path string
 	Exec
 }
@@ -71,8 +71,8 @@ func (s *StatefulSetSpec) Images() []ImageUse {
 	return slices.DeleteFunc(all, func(u ImageUse) bool { return u.Image == "" })
 }
 
-// ProgramElsewhere warns that the Program for an image is in another namespace than its set.
+// ProgramElsewhere warns that the Program for an image is in a different namespace from the set.
 func ProgramElsewhere(use ImageUse, is, wanted string) Problem {
 	return Problem{Path: use.Path, Warning: true, Message: fmt.Sprintf(
-		"the Program for %q is in namespace %s, and serves only the sets there; for this set, apply it with namespace %s", use.Image, is, wanted)}
+		"the Program for %q is in namespace %s and applies only to sets in that namespace. To use it for this set, apply it in namespace %s", use.Image, is, wanted)}
 }

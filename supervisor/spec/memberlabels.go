@@ -6,8 +6,8 @@ import (
 	"strings"
 )
 
-// AnnotationMemberLabels is the annotation of a set that gives its members and volumes labels beyond the set's own:
-// "app=web,tier=db". It is no field, so that daemons of all versions store it and it is part of no revision.
+// AnnotationMemberLabels is a set annotation that adds labels to the set's members and volumes: "app=web,tier=db". It is
+// an annotation rather than a field so that daemons of all versions store it, and so that it is not part of a revision.
 const AnnotationMemberLabels = "supd/member-labels"
 
 // MemberLabels returns the labels that a set with this metadata gives its members.
@@ -22,7 +22,7 @@ func (m *Meta) MemberLabels() map[string]string {
 	return out
 }
 
-// SetMemberLabels records those of labels that members would not get from the set's own. It skips invalid ones.
+// SetMemberLabels records the labels that members would not inherit from the set. It skips invalid ones.
 func (m *Meta) SetMemberLabels(labels map[string]string) {
 	var pairs []string
 	for _, k := range slices.Sorted(maps.Keys(labels)) {

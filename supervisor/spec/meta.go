@@ -1,6 +1,5 @@
-// Package spec holds the nouns of supd and their rules: types, defaults,
-// validation, names, the revision hash and error codes. It is pure: no clock,
-// no randomness, no input or output, no library.
+// Package spec defines supd's objects and their rules: types, defaults, validation, names, the revision hash and error
+// codes. It is pure: it uses no clock, randomness, I/O or third-party libraries.
 package spec
 
 import (
@@ -9,31 +8,31 @@ import (
 	"time"
 )
 
-// Meta is the metadata of every object. JSON keys are Kubernetes'.
+// Meta is the metadata of every object. The JSON keys match those of Kubernetes.
 type Meta struct {
-	// The namespace. Default: default, or that of supctl -n.
+	// The namespace of the object. Default: the namespace given with supctl -n, or the namespace named default.
 	Namespace string `json:"namespace,omitempty"`
-	// The object's name: lower case letters, digits and inner hyphens. A Program's may be that of an image, such as
-	// mysql:8.4.
+	// The name of the object. It can contain lowercase letters, digits and hyphens, and cannot start or end with a hyphen.
+	// A Program can also be named after an image, such as mysql:8.4.
 	Name string `json:"name"`
-	// Filled by the server: another object of the same name has another.
+	// Set by the server. It distinguishes the object from earlier objects with the same name.
 	UID string `json:"uid,omitempty"`
-	// Filled by the server: it grows with every change of the wish (spec), never with status.
+	// Set by the server. It increases with every change to spec, and never with a change to status.
 	Generation uint64 `json:"generation,omitempty"`
-	// Filled by the server: the Raft index of the last change of the object, for --if-version.
+	// Set by the server. It is the Raft index of the last change to the object, for use with --if-version.
 	ResourceVersion uint64 `json:"resourceVersion,omitempty"`
-	// Filled by the server: when the object was made.
+	// Set by the server. It is the time when the object was created.
 	CreatedAt *time.Time `json:"creationTimestamp,omitempty"`
-	// Labels, by which get -l selects objects.
+	// Labels for selecting objects, for example with supctl get -l.
 	Labels map[string]string `json:"labels,omitempty"`
-	// Texts for people and programs. Only keys that begin with supd/ mean something to supd.
+	// Arbitrary key-value data for users and tools. supd interprets only the keys that start with supd/.
 	Annotations map[string]string `json:"annotations,omitempty"`
 }
 
-// Key is "namespace/name", the object's place in tables and messages.
+// Key returns "namespace/name", which identifies the object in tables and messages.
 func (m Meta) Key() string { return m.Namespace + "/" + m.Name }
 
-// ReadFrom reports whether m has a resourceVersion of the stored object, and not of another that had its name.
+// ReadFrom reports whether m has a resourceVersion of the stored object, and not of an earlier object with its name.
 func (m Meta) ReadFrom(stored Meta) bool {
 	return m.ResourceVersion != 0 && stored.ResourceVersion != 0 && (m.UID == "" || m.UID == stored.UID)
 }
@@ -50,19 +49,19 @@ const (
 // The address plans of a cluster.
 const (
 	PlanNone     = "none"     // members have the addresses of their nodes
-	PlanPool     = "pool"     // members get addresses of an AddressPool, which is added to either of the other plans
-	PlanLoopback = "loopback" // members get addresses in 127.0.0.0/8, so all nodes are on one machine
+	PlanPool     = "pool"     // members get addresses from an AddressPool, in addition to either of the other plans
+	PlanLoopback = "loopback" // members get addresses in 127.0.0.0/8, so all nodes are on one host
 )
 
-// MaxEntry bounds an encoded entry of the log, and so what one definition may hold: PutSet
-// has it twice, as it was written and with its Programs.
+// MaxEntry is the maximum size of an encoded log entry, which also limits a definition. PutSet contains the definition
+// twice: as written, and merged with its Programs.
 const MaxEntry = 1 << 20
 
-// SelectSet is the key by which a Service's selector names a set: the service's name leads to
-// that set's ready members, beside the set's governing service. Members have no names below it.
+// SelectSet is the key with which a Service's selector names a set. The service's name then resolves to that set's ready
+// members, as the set's governing service does. Members do not get individual names under it.
 const SelectSet = "supd/set"
 
-// Kinds of objects, as they stand in "kind:".
+// Object kinds, as written in "kind:".
 const (
 	KindStatefulSet = "StatefulSet"
 	KindMember      = "Member"
@@ -74,7 +73,7 @@ const (
 	KindEvent       = "Event"
 )
 
-// Duration is a time.Duration written with a unit ("500ms", "1m30s"). A bare number is refused, since 10 could mean
+// Duration is a time.Duration written with a unit ("500ms", "1m30s"). A bare number is rejected, since 10 could mean
 // minutes as well as seconds.
 type Duration time.Duration
 
@@ -86,7 +85,7 @@ func (d Duration) String() string { return time.Duration(d).String() }
 // MarshalJSON writes the duration as a string with units.
 func (d Duration) MarshalJSON() ([]byte, error) { return json.Marshal(d.String()) }
 
-// UnmarshalJSON takes a string with a unit; "0" is allowed without one.
+// UnmarshalJSON accepts a string with a unit. Zero needs no unit.
 func (d *Duration) UnmarshalJSON(b []byte) error {
 	var s string
 	if err := json.Unmarshal(b, &s); err != nil {
@@ -94,7 +93,7 @@ func (d *Duration) UnmarshalJSON(b []byte) error {
 			*d = 0
 			return nil
 		}
-		return fmt.Errorf("a duration needs a unit, such as %q", "10s")
+		return fmt.Errorf("expected a duration with a unit, such as %q", "10s")
 	}
 	v, err := ParseDuration(s)
 	if err != nil {
@@ -108,7 +107,7 @@ func (d *Duration) UnmarshalJSON(b []byte) error {
 func ParseDuration(s string) (Duration, error) {
 	v, err := time.ParseDuration(s)
 	if err != nil {
-		return 0, fmt.Errorf("%q is not a duration; write a number with a unit, such as %q", s, "10s")
+		return 0, fmt.Errorf("%q is not a valid duration (expected a number with a unit, such as %q)", s, "10s")
 	}
 	return Duration(v), nil
 }

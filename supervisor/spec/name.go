@@ -6,11 +6,10 @@ import (
 	"strings"
 )
 
-// MaxLabel is the longest DNS label (RFC 1035, 2.3.4); member and claim names
-// must stay within it.
+// MaxLabel is the maximum length of a DNS label (RFC 1035, 2.3.4). Member and claim names must not exceed it.
 const MaxLabel = 63
 
-// MemberName is "web-0".
+// MemberName returns a name such as "web-0".
 func MemberName(set string, ordinal int) string { return set + "-" + strconv.Itoa(ordinal) }
 
 // InitProcess returns the name of an init step's log.
@@ -30,43 +29,43 @@ func SplitMember(name string) (set string, ordinal int, ok bool) {
 	return name[:i], n, true
 }
 
-// VolumeName is "data-web-0".
+// VolumeName returns a name such as "data-web-0".
 func VolumeName(template, set string, ordinal int) string {
 	return template + "-" + MemberName(set, ordinal)
 }
 
-// RevisionName is "web-5d8f7c9b4a".
+// RevisionName returns a name such as "web-5d8f7c9b4a".
 func RevisionName(set, hash string) string { return set + "-" + hash }
 
-// ServiceFQDN is "web.default.svc.cluster.local".
+// ServiceFQDN returns a name such as "web.default.svc.cluster.local".
 func ServiceFQDN(service, namespace, zone string) string {
 	return service + "." + namespace + ".svc." + zone
 }
 
-// MemberFQDN is "web-0.web.default.svc.cluster.local".
+// MemberFQDN returns a name such as "web-0.web.default.svc.cluster.local".
 func MemberFQDN(member, service, namespace, zone string) string {
 	return member + "." + ServiceFQDN(service, namespace, zone)
 }
 
-// CheckLabel returns what keeps s from being a DNS label (RFC 1123), or nil.
+// CheckLabel returns an error if s is not a valid DNS label (RFC 1123).
 func CheckLabel(s string) error {
 	if s == "" {
-		return fmt.Errorf("a name is needed")
+		return fmt.Errorf("a name is required")
 	}
 	if len(s) > MaxLabel {
-		return fmt.Errorf("%q has %d characters, %d are allowed", s, len(s), MaxLabel)
+		return fmt.Errorf("%q is too long (%d characters, maximum %d)", s, len(s), MaxLabel)
 	}
 	for i, c := range []byte(s) {
 		alnum := c >= 'a' && c <= 'z' || c >= '0' && c <= '9'
 		if alnum || c == '-' && i > 0 && i < len(s)-1 {
 			continue
 		}
-		return fmt.Errorf("%q is not a DNS label: lower case letters, digits and inner hyphens only", s)
+		return fmt.Errorf("%q is not a valid DNS label (use lowercase letters, digits and hyphens, and start and end with a letter or digit)", s)
 	}
 	return nil
 }
 
-// NodeName is the name in a node's id, NAME.8HEX.
+// NodeName returns the name in a node ID, which has the form NAME.8HEX.
 func NodeName(id string) string {
 	name, _, _ := strings.Cut(id, ".")
 	return name

@@ -11,132 +11,137 @@ import (
 // KindNamespace is the kind of a Namespace.
 const KindNamespace = "Namespace"
 
-// Namespace says what may run in the namespace of its name, whoever applies it. Admins of the cluster write it.
+// Namespace defines what can run in the namespace of the same name, regardless of who applies it. Cluster admins manage it.
 type Namespace struct {
-	// supd/v1.
+	// The API version. Must be supd/v1.
 	APIVersion string `json:"apiVersion"`
-	// Namespace.
+	// The kind of object. Must be Namespace.
 	Kind string `json:"kind"`
-	// The object's name and labels.
+	// The object's name, labels and annotations.
 	Metadata Meta `json:"metadata"`
-	// The rules.
+	// The rules for the namespace.
 	Spec NamespaceSpec `json:"spec"`
-	// Filled by the server.
+	// The current state of the namespace. Set by the server.
 	Status *NamespaceStatus `json:"status,omitempty"`
 }
 
-// NamespaceSpec holds the rules of a namespace. Its zero value is the default rules, which allow the least.
+// NamespaceSpec holds the rules of a namespace. The zero value is the default rules, which are the most restrictive.
 type NamespaceSpec struct {
-	// Whether sets may use all of the host, root included. Only nodeSelector and quota count then. Default: false.
-	Privileged bool `json:"privileged,omitempty"`
-	// The users that programs may run as and volumes may belong to, beside the namespace's own: names, numbers or ranges
-	// such as 1000-1999. A user comes with the groups that it has on the node. Whoever may use root has the whole host.
-	Users []string `json:"users,omitempty"`
-	// The groups that a definition may name, beside the namespace's own: names, numbers or ranges.
-	Groups []string `json:"groups,omitempty"`
-	// The capabilities that programs may have. SYS_NICE, SYS_RESOURCE and IPC_LOCK also allow the limits that need them.
-	Capabilities []string `json:"capabilities,omitempty"`
-	// The files and directories of the nodes that a definition may read or mount, with all below them. The namespace's own
-	// secrets need no entry.
-	HostPaths []string `json:"hostPaths,omitempty"`
-	// The places in the system's directories, such as /etc/app, at and below which missing mount points may be made on
-	// the nodes, for volumes and files.
-	MountPaths []string `json:"mountPaths,omitempty"`
-	// Whether sets may take the nodes' network where the cluster has an address pool. A set that has it keeps it.
+	// If true, sets have full access to the host and can run as root. Only nodeSelector and quota still apply.
 	// Default: false.
+	Privileged bool `json:"privileged,omitempty"`
+	// The users that programs can run as and that can own volumes, in addition to the namespace's own user. Specify names,
+	// IDs or ranges such as 1000-1999. Allowing a user also allows the groups that the user has on the node. Allowing root
+	// gives full access to the host.
+	Users []string `json:"users,omitempty"`
+	// The groups that a definition can specify, in addition to the namespace's own group. Specify names, IDs or ranges.
+	Groups []string `json:"groups,omitempty"`
+	// The Linux capabilities that programs can have. SYS_NICE, SYS_RESOURCE and IPC_LOCK also allow the limits that require
+	// those capabilities.
+	Capabilities []string `json:"capabilities,omitempty"`
+	// The files and directories on the nodes that a definition can read or mount, including everything under them. The
+	// namespace's own secrets do not need to be listed.
+	HostPaths []string `json:"hostPaths,omitempty"`
+	// Paths inside system directories, such as /etc/app, at or under which supd can create missing mount points on the
+	// nodes for volumes and files.
+	MountPaths []string `json:"mountPaths,omitempty"`
+	// If true, sets can use the node's network even if the cluster has an address pool. A set that already uses the node's
+	// network keeps it. Default: false.
 	HostNetwork bool `json:"hostNetwork,omitempty"`
-	// The hosts that probes and hooks may name beside the member itself, as the definition writes them.
+	// The hosts that probes and hooks can connect to, in addition to the member itself. Write them as in the definition.
 	ProbeHosts []string `json:"probeHosts,omitempty"`
-	// Labels that a node must have to get members of the namespace.
+	// Labels that a node must have to run members of this namespace.
 	NodeSelector map[string]string `json:"nodeSelector,omitempty"`
-	// How much the namespace may use.
+	// Resource quotas for the namespace.
 	Quota Quota `json:"quota,omitzero"`
 }
 
-// Quota bounds a namespace. The defaults hold for limited accounts, and for all callers unless the namespace is
-// privileged or has no rules.
+// Quota limits a namespace. The defaults apply to limited accounts. They also apply to all other callers unless the
+// namespace is privileged or has no rules.
 type Quota struct {
-	// The number of members. Default: 2000.
+	// The maximum number of members. Default: 2000.
 	Members *int `json:"members,omitempty"`
-	// The sum of limits.cpu, such as 8 or 500m. Each process must then have that limit.
+	// The maximum total of limits.cpu, such as 8 or 500m. If this is set, every process must have a CPU limit.
 	CPU string `json:"cpu,omitempty"`
-	// The sum of limits.memory, such as 16Gi. Each process must then have that limit.
+	// The maximum total of limits.memory, such as 16Gi. If this is set, every process must have a memory limit.
 	Memory Quantity `json:"memory,omitempty"`
-	// The sum of the volumes' sizes, retained ones included. Each volume must then have a size.
+	// The maximum total size of volumes, including retained ones. If this is set, every volume must have a size.
 	Storage Quantity `json:"storage,omitempty"`
-	// The number of pool addresses, including those that scaled-down and deleted sets still hold. Default: half of the pool.
+	// The maximum number of pool addresses, including those still held by scaled-down and deleted sets. Default: half of
+	// the pool.
 	Addresses *int `json:"addresses,omitempty"`
-	// The number of ports that members have on the nodes' own addresses. Default: 6000.
+	// The maximum number of ports that members use on the nodes' own addresses. Default: 6000.
 	Ports *int `json:"ports,omitempty"`
-	// The number of volumes, including retained and released ones. Default: 10000.
+	// The maximum number of volumes, including retained and released ones. Default: 10000.
 	Volumes *int `json:"volumes,omitempty"`
-	// The number of sets, services and Programs. Default: 2000.
+	// The maximum total number of sets, services and Programs. Default: 2000.
 	Objects *int `json:"objects,omitempty"`
-	// The number of revisions of all sets. Default: 10000.
+	// The maximum number of revisions across all sets. Default: 10000.
 	Revisions *int `json:"revisions,omitempty"`
-	// The size of all stored sets, revisions, services and Programs. Default: 32Mi.
+	// The maximum total size of all stored sets, revisions, services and Programs. Default: 32Mi.
 	Definitions Quantity `json:"definitions,omitempty"`
-	// How many deleted definitions are kept for undelete, at most 1000. The oldest are dropped first. Default: 100.
+	// The number of deleted definitions to keep for supctl undelete, up to 1000. The oldest are dropped first.
+	// Default: 100.
 	Deleted *int `json:"deleted,omitempty"`
-	// How many events are kept, from 100 to 10000. The oldest are dropped first. Default: 2000.
+	// The number of events to keep, from 100 to 10000. The oldest are dropped first. Default: 2000.
 	Events *int `json:"events,omitempty"`
 }
 
-// The range of the quotas that say how much history a namespace keeps.
+// The valid ranges of the quotas that control how much history a namespace keeps.
 const (
 	maxKeptDeleted = 1000
 	minKeptEvents  = 100
 	maxKeptEvents  = 10_000
 )
 
-// Which rules hold in a namespace.
+// Values of NamespaceStatus.Rules, which identify the rules that apply.
 const (
-	RulesOwn        = "Own"        // those of its Namespace, for everybody
-	RulesPrivileged = "Privileged" // its Namespace allows all of the host
-	RulesDefault    = "Default"    // it has no Namespace: the default rules, for limited accounts
-	RulesNone       = "None"       // it has no Namespace, and the cluster is not restricted
+	RulesOwn        = "Own"        // the rules of its Namespace object apply to all callers
+	RulesPrivileged = "Privileged" // its Namespace object allows full host access
+	RulesDefault    = "Default"    // it has no Namespace object, so the default rules apply to limited accounts
+	RulesNone       = "None"       // it has no Namespace object, and the cluster is not restricted
 )
 
 // NamespaceStatus is computed when read.
 type NamespaceStatus struct {
 	// Rules is RulesOwn, RulesPrivileged, RulesDefault or RulesNone.
 	Rules string `json:"rules"`
-	// User is the number of the namespace's own user and group.
+	// User is the ID of the namespace's own user and group.
 	User string `json:"user"`
-	// Used is what counts against the quota.
+	// Used is the usage that counts against the quota.
 	Used Quota `json:"used"`
-	// Limits is the quota with its defaults, as it holds for the namespace's team.
+	// Limits is the quota, including defaults, that applies to the namespace's team.
 	Limits Quota `json:"limits,omitzero"`
 	// Pool reports how full the cluster's address pool is. It names no holders.
 	Pool AddressUse `json:"pool,omitzero"`
-	// Beyond has a line for each set that uses more of the host than the rules allow.
+	// Beyond has a line for each set that has more host access than the rules allow.
 	Beyond []string `json:"beyond"`
 }
 
-// Opening is one way in which a limited account has more of the hosts than rules would give it.
+// Opening is one way in which a limited account has more host access than namespace rules would allow.
 type Opening struct {
 	What string `json:"what"`
 	// Next is the command that closes it, or shows how.
 	Next string `json:"next"`
 }
 
-// The numbers of namespaces' own users lie above those of people and containers, and below 2^31.
+// The IDs of namespace users are above those of people and containers, and below 2^31.
 const (
 	firstNamespaceUser = 1_900_000_000
 	namespaceUsers     = 200_000_000
 )
 
-// NamespaceUser returns the number of a namespace's own user and group. It follows from the name alone, so directories
-// keep their owner on every host and in a cluster that is formed anew. It must never change.
+// NamespaceUser returns the ID of a namespace's own user and group. It depends only on the name, so directories keep
+// their owner on every host and in a recreated cluster. It must never change.
 func NamespaceUser(namespace string) string {
 	sum := sha256.Sum256([]byte(namespace))
 	return strconv.FormatUint(firstNamespaceUser+binary.BigEndian.Uint64(sum[:])%namespaceUsers, 10)
 }
 
-// NamespaceUserName returns the name by which a namespace's members know its own user and group.
+// NamespaceUserName returns the name of a namespace's own user and group, as its members see it.
 func NamespaceUserName(namespace string) string { return "supd-" + namespace }
 
-// IDRange reads a range of users or groups, "1000-1999".
+// IDRange parses a range of user or group IDs, such as "1000-1999".
 func IDRange(s string) (first, last uint64, ok bool) {
 	from, to, _ := strings.Cut(s, "-")
 	first, errFirst := strconv.ParseUint(from, 10, 32)
@@ -144,12 +149,12 @@ func IDRange(s string) (first, last uint64, ok bool) {
 	return first, last, errFirst == nil && errLast == nil
 }
 
-// ValidateNamespace says all that is wrong with a Namespace.
+// ValidateNamespace returns all problems of a Namespace.
 func ValidateNamespace(n *Namespace) []Problem {
 	v, s := &validator{}, &n.Spec
 	v.err("metadata.name", CheckLabel(n.Metadata.Name))
 	if n.Metadata.Namespace != "" {
-		v.bad("metadata.namespace", "a Namespace is in no namespace")
+		v.bad("metadata.namespace", "must not be set, because a Namespace is a cluster-wide object")
 	}
 	v.meta(Meta{Namespace: DefaultNS, Labels: n.Metadata.Labels, Annotations: n.Metadata.Annotations})
 	v.allowedIDs("spec.users", s.Users)
@@ -196,11 +201,11 @@ func (v *validator) allowedIDs(at string, ids []string) {
 		at := fmt.Sprintf("%s[%d]", at, i)
 		switch first, last, isRange := IDRange(id); {
 		case id == "root" || id == "0":
-			v.warn(at, "whoever may apply a definition in this namespace has root's rights on its nodes")
+			v.warn(at, "anyone who can apply a definition in this namespace will have root access to its nodes")
 		case !isRange:
 			v.err(at, checkAccount(id))
 		case first == 0 || first > last || last >= firstNamespaceUser:
-			v.bad(at, "%q is no range within 1-%d", id, firstNamespaceUser-1)
+			v.bad(at, "%q is not a valid ID range (expected an ascending range within 1-%d)", id, firstNamespaceUser-1)
 		}
 	}
 }

@@ -2,8 +2,8 @@ package spec
 
 import "strconv"
 
-// AnnotationNeeds says how many ready members a set needs to serve: a number, "majority" or "all". It changes only what
-// is shown, never what is done.
+// AnnotationNeeds specifies how many ready members a set needs to serve: a number, "majority" or "all". It affects only
+// reporting, never behavior.
 const AnnotationNeeds = "supd/needs"
 
 // Needs returns how many of a set's members must be ready. It reports false if the annotation is missing or invalid.
@@ -21,6 +21,6 @@ func Needs(annotations map[string]string, replicas int) (int, bool) {
 
 func (v *validator) needs(annotations map[string]string) {
 	if _, ok := Needs(annotations, 0); !ok && annotations[AnnotationNeeds] != "" {
-		v.warn("metadata.annotations", "%s is ignored: want a number, majority or all, not %q", AnnotationNeeds, annotations[AnnotationNeeds])
+		v.warn("metadata.annotations", "%s is ignored because its value %q is invalid. Use a number, majority or all", AnnotationNeeds, annotations[AnnotationNeeds])
 	}
 }

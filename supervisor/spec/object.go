@@ -7,13 +7,13 @@ import (
 // Phases of a member.
 const (
 	MemberPending  = "Pending"  // reserved, not started yet
-	MemberStarting = "Starting" // init steps run, or startup has not passed
+	MemberStarting = "Starting" // init steps are running, or the startup probe has not passed
 	MemberRunning  = "Running"
 	MemberStopping = "Stopping"
 	MemberStopped  = "Stopped"
-	MemberFailed   = "Failed"  // cannot run; reason says why, retried
+	MemberFailed   = "Failed"  // cannot run and is retried, with the cause in Reason
 	MemberLost     = "Lost"    // its node is lost
-	MemberUnknown  = "Unknown" // the last report is out of date: see MemberStatus.Unconfirmed
+	MemberUnknown  = "Unknown" // the last report is stale (see MemberStatus.Unconfirmed)
 )
 
 // Phases of a volume.
@@ -23,7 +23,7 @@ const (
 	VolumeRetained  = "Retained"
 	VolumeReleasing = "Releasing"
 	VolumeAbandoned = "Abandoned"
-	VolumeFound     = "Found" // its node has it, and the log had not known it
+	VolumeFound     = "Found" // exists on its node, but the log had no record of it
 )
 
 // States of a node, in the log.
@@ -31,7 +31,7 @@ const (
 	NodeReady   = "Ready"
 	NodeSuspect = "Suspect"
 	NodeLost    = "Lost"
-	NodeUnknown = "Unknown" // what the log has is old: see NodeStatus.Unconfirmed
+	NodeUnknown = "Unknown" // the state in the log is stale (see NodeStatus.Unconfirmed)
 )
 
 // Conditions of a set.
@@ -42,7 +42,7 @@ const (
 	ConditionStalled          = "Stalled"
 )
 
-// Condition is one statement about a set. Status is "True", "False" or "Unknown".
+// Condition is one aspect of a set's state. Status is "True", "False" or "Unknown".
 type Condition struct {
 	Type    string     `json:"type"`
 	Status  string     `json:"status"`
@@ -64,65 +64,64 @@ type StatefulSetStatus struct {
 	UpdateRevision     string `json:"updateRevision"`
 	Deleting           bool   `json:"deleting"`
 	Formed             bool   `json:"formed"`
-	// Paused: members are not restarted for a rollout until it is resumed; Pause says by whom.
+	// Paused means that the rollout restarts no members until it is resumed. Pause records who paused it.
 	Paused bool   `json:"paused"`
 	Pause  *Asked `json:"pause,omitempty"`
 	// Stopped is set from supctl stop until supctl start.
 	Stopped *Stopped `json:"stopped,omitempty"`
-	// Rollback tells that updateRevision is an older one, which the set went back to.
+	// Rollback is set if UpdateRevision is an older revision that the set rolled back to.
 	Rollback   *Rollback   `json:"rollback,omitempty"`
 	Conditions []Condition `json:"conditions"`
-	// WaitsFor says what the next step waits for, first the most important.
+	// WaitsFor lists what the next step is waiting for, most important first.
 	WaitsFor []Wait `json:"waitsFor"`
 	// Progress is set while members are started, updated, restarted or removed.
 	Progress *Progress `json:"progress,omitempty"`
-	// Needs is how many ready members the set needs to serve, if its definition says so (AnnotationNeeds).
+	// Needs is the number of ready members that the set needs to serve, if AnnotationNeeds specifies it.
 	Needs *int `json:"needs,omitempty"`
 	// Failover is filled in on request. It lists the nodes whose loss would start members elsewhere.
 	Failover []Failover `json:"failover,omitempty"`
-	// Unconfirmed: the node that was asked hears no leader, so all of this may be old.
+	// Unconfirmed is set if the queried node has no contact with a leader, so the whole status may be stale.
 	Unconfirmed *Unconfirmed `json:"unconfirmed,omitempty"`
 }
 
-// Failover says what would happen to a set's fenced members if their node were lost now.
+// Failover predicts what would happen to a set's fenced members if their node were lost now.
 type Failover struct {
 	Node    string `json:"node"`
 	Members int    `json:"members"`
-	// Movable is how many of them other nodes could take. Reason says why the rest could not move.
+	// Movable is how many of them would fit on other nodes. Reason explains why the rest would not.
 	Movable int    `json:"movable"`
 	Reason  string `json:"reason,omitempty"`
 }
 
-// Stopped says who has stopped a set or a member. Name is that of the one that must be started.
+// Stopped records who stopped a set or a member. Name is the set or member that must be started to undo it.
 type Stopped struct {
 	Asked
 
 	Name string `json:"name"`
-	// Pending means that the stop has not begun, usually because a mayStop probe refuses. The members still run.
+	// Pending means that the stop has not begun, usually because a mayStop probe fails. The members are still running.
 	Pending bool `json:"pending,omitempty"`
 }
 
 // Unconfirmed marks an object that is shown in its last known state. It may have changed or died since.
 type Unconfirmed struct {
 	Since time.Time `json:"since"`
-	// Reason is one word (NoLeader, NodeSilent, KeeperDown, ...), Message a clause.
+	// Reason is one word (NoLeader, NodeSilent, KeeperDown, ...), and Message is a clause.
 	Reason  string `json:"reason"`
 	Message string `json:"message"`
 }
 
-// Wait is a step that the planner holds back, and why.
+// Wait is a step that the planner is holding back, with the reason.
 type Wait struct {
 	// Subject is the member ("web-1") or set ("web") that waits.
 	Subject string `json:"subject"`
-	// Reason is one CamelCase word, Message a sentence for people.
+	// Reason is one CamelCase word, and Message is the human-readable explanation.
 	Reason  string `json:"reason"`
 	Message string `json:"message"`
-	// On is the member that Subject waits for, if any: the first, if there are several.
+	// On is the member that Subject is waiting for, if any. If there are several, it is the first.
 	On string `json:"on,omitempty"`
-	// Namespace is set in the waits of a node, whose members may be of any.
+	// Namespace is set in the waits of a node, because its members can be in any namespace.
 	Namespace string `json:"namespace,omitempty"`
-	// Standalone is set if Message has a subject of its own ("its node does not answer"). Otherwise Message continues
-	// from Subject ("waits until").
+	// Standalone is set if Message is a complete sentence. Otherwise Message is a predicate that follows Subject.
 	Standalone bool `json:"standalone,omitempty"`
 }
 
@@ -157,7 +156,7 @@ type MemberSpec struct {
 	Volumes  []string       `json:"volumes"`
 }
 
-// MemberStatus is what was last reported, and what follows from it.
+// MemberStatus is the member's last reported state, and the values derived from it.
 type MemberStatus struct {
 	Phase     string     `json:"phase"`
 	Healthy   bool       `json:"healthy"`
@@ -167,13 +166,13 @@ type MemberStatus struct {
 	Message   string     `json:"message"`
 	Restarts  int        `json:"restarts"`
 	StartedAt *time.Time `json:"startedAt"`
-	// Log names the log of the init step or hook that the member is at, for supctl logs -c.
+	// Log names the log of the init step or hook that the member is currently in, for supctl logs -c.
 	Log string `json:"log,omitempty"`
 	// Stopped is set from supctl stop, of the member or its set, until supctl start.
 	Stopped *Stopped `json:"stopped,omitempty"`
-	// Role is what the member's role probe has found, "" while that is not known.
+	// Role is the result of the member's role probe, or "" if it is unknown.
 	Role string `json:"role"`
-	// MayStop is null where no process has such a probe.
+	// MayStop is null if no process has a mayStop probe.
 	MayStop   *Consent        `json:"mayStop"`
 	Processes []ProcessStatus `json:"processes"`
 	// Hooks lists the hooks that have run in this epoch.
@@ -182,10 +181,10 @@ type MemberStatus struct {
 	StaleSecrets []StaleSecret `json:"staleSecrets,omitempty"`
 	// OutdatedFiles lists up to eight programs and libraries that the member runs, and that have changed on disk.
 	OutdatedFiles []OutdatedFile `json:"outdatedFiles,omitempty"`
-	// Probes are null with a reason when its node did not answer or was not asked.
+	// Probes is null if the node was not queried or did not respond. ProbesReason then explains why.
 	Probes       []ProbeStatus `json:"probes"`
 	ProbesReason string        `json:"probesReason,omitempty"`
-	// Unconfirmed is set while it is not known whether the member runs. The phase is then Unknown or Lost, and
+	// Unconfirmed is set while it is unknown whether the member is running. The phase is then Unknown or Lost, and
 	// Processes and Role are as last reported.
 	Unconfirmed *Unconfirmed `json:"unconfirmed,omitempty"`
 }
@@ -197,27 +196,27 @@ const (
 	Unknown = "unknown" // counts as no
 )
 
-// Consent is what a member has said last on whether it may be stopped.
+// Consent is the latest result of a member's mayStop probe.
 type Consent struct {
 	Answer string     `json:"answer"`
 	Since  *time.Time `json:"since"`
-	// Message says why not, as it was when the answer changed.
+	// Message explains why the member cannot be stopped, as of the time the answer changed.
 	Message string `json:"message,omitempty"`
 }
 
-// ProbeStatus is a probe with its newest result, as its node knows it.
+// ProbeStatus is a probe and its latest result, as reported by its node.
 type ProbeStatus struct {
 	Process string `json:"process"`
 	Probe   string `json:"probe"` // startup, readiness, liveness, role, mayStop
-	// Passing is the probe's verdict. Result is the newest result, from At: pass, fail, void (the probe could not run,
-	// which does not count), or "" before the first. InARow counts how often that result came in a row.
+	// Passing is the probe's verdict. Result is the latest result, recorded at At: pass, fail, void (the probe could not
+	// run, which does not count), or "" before the first check. InARow counts consecutive occurrences of that result.
 	Passing bool       `json:"passing"`
 	Result  string     `json:"result"`
 	InARow  int        `json:"inARow"`
 	At      *time.Time `json:"at"`
 	Took    Duration   `json:"took"`
 	Message string     `json:"message"`
-	// Output is the beginning of what was answered; never of a process that has secrets.
+	// Output is the beginning of the probe's output. It is never set for a process that has secrets.
 	Output string `json:"output"`
 }
 
@@ -225,18 +224,18 @@ type ProbeStatus struct {
 const (
 	ProcessWaiting = "Waiting" // not started yet
 	ProcessRunning = "Running"
-	ProcessBackoff = "Backoff" // died, restarted after a while
-	ProcessExited  = "Exited"  // ended for good or stopped
-	ProcessUnknown = "Unknown" // runs, but its exit code cannot be learnt
+	ProcessBackoff = "Backoff" // exited, and will be restarted after a delay
+	ProcessExited  = "Exited"  // exited permanently, or was stopped
+	ProcessUnknown = "Unknown" // running, but its exit code will not be available
 )
 
-// ProcessStatus is one process as last reported. PID is the host's.
+// ProcessStatus is the last reported state of one process. PID is the PID on the host.
 type ProcessStatus struct {
 	Name      string     `json:"name"`
 	PID       int        `json:"pid"`
 	State     string     `json:"state"`
 	Restarts  int        `json:"restarts"`
-	Started   bool       `json:"started"` // startup probe passed, or none
+	Started   bool       `json:"started"` // the startup probe passed, or there is none
 	Ready     bool       `json:"ready"`
 	StartedAt *time.Time `json:"startedAt,omitempty"`
 	LastExit  *Exit      `json:"lastExit,omitempty"`
@@ -248,13 +247,12 @@ type ProcessStatus struct {
 // memory. Its member has that reason while it waits for the restart.
 const OOMKilled = ReasonOOMKilled
 
-// Exit tells how a process ended. Code is -1 when a signal ended it or it is
-// not known.
+// Exit describes how a process exited. Code is -1 if a signal killed the process or the code is unknown.
 type Exit struct {
 	Code   int    `json:"code"`
 	Signal string `json:"signal"`
 	Reason string `json:"reason,omitempty"`
-	// Message is why supd ended it, to start it again: the probe or hook that failed.
+	// Message names the failed probe or hook that made supd stop the process in order to restart it.
 	Message string    `json:"message,omitempty"`
 	At      time.Time `json:"at"`
 }
@@ -268,7 +266,7 @@ type Volume struct {
 	Status     VolumeStatus     `json:"status"`
 }
 
-// VolumeObjectSpec says whose directory it is and where.
+// VolumeObjectSpec identifies the owner and location of a volume.
 type VolumeObjectSpec struct {
 	Set      string   `json:"set"`
 	Template string   `json:"template"`
@@ -277,8 +275,8 @@ type VolumeObjectSpec struct {
 	Size     Quantity `json:"size"`
 }
 
-// VolumeStatus tells where the directory is and who uses it. UsedBytes is null
-// with UsedBytesReason when its node did not answer.
+// VolumeStatus describes where the directory is and which member uses it. If the node did not respond, UsedBytes is null
+// and UsedBytesReason explains why.
 type VolumeStatus struct {
 	Phase           string     `json:"phase"`
 	Path            string     `json:"path"`
@@ -289,7 +287,7 @@ type VolumeStatus struct {
 	Reason          string     `json:"reason"`
 	Message         string     `json:"message"`
 	ReleaseAt       *time.Time `json:"releaseAt,omitempty"`
-	// LastUsed is when a member was last started on a directory that was found or given up.
+	// LastUsed is when a member last started on a volume that is now Found or Abandoned.
 	LastUsed *time.Time `json:"lastUsed,omitempty"`
 }
 
@@ -302,17 +300,17 @@ type Node struct {
 	Status     NodeStatus `json:"status"`
 }
 
-// NodeSpec is what a node is known by.
+// NodeSpec holds a node's address, labels and scheduling settings.
 type NodeSpec struct {
 	Address  string            `json:"address"`
 	Labels   map[string]string `json:"labels"`
 	Cordoned bool              `json:"cordoned"`
-	// Draining: its members are stopped, and none is started, until it is uncordoned.
+	// Draining means that the node's members are stopped, and none are started, until it is uncordoned.
 	Draining bool `json:"draining"`
 }
 
-// NodeStatus is the state of a node. LeaseUntil is null, with a reason, if the leader was not asked or did not answer.
-// The same holds for Keeper and the node.
+// NodeStatus is the state of a node. LeaseUntil is null, with a reason, if the leader was not queried or did not respond.
+// Likewise, Keeper is null if the node was not queried or did not respond.
 type NodeStatus struct {
 	State            string     `json:"state"`
 	Alive            bool       `json:"alive"`
@@ -323,31 +321,31 @@ type NodeStatus struct {
 	Members          int        `json:"members"`
 	Version          string     `json:"version"`
 	Since            *time.Time `json:"since"`
-	// Worker is set for a node that only runs members. EvictedAt is set for one that the others refuse.
+	// Worker is set for a node that only runs members. EvictedAt is set for a node that the other nodes reject.
 	Worker    bool       `json:"worker,omitempty"`
 	EvictedAt *time.Time `json:"evictedAt,omitempty"`
-	// NoFence says why the node cannot promise that its members end with its lease once supd and the keeper are gone.
-	// No other node may then take them over. It is "" if the node can.
+	// NoFence explains why the node cannot guarantee that its members stop when its lease expires if both supd and the
+	// keeper are down. No other node may then take them over. It is "" if the node can guarantee this.
 	NoFence string `json:"noFence,omitempty"`
 
-	// Drained: it is being drained, and its keeper has reported each member gone.
-	// Drain says who asked for it; DrainWaits, what it waits for.
+	// Drained means that the node is being drained and its keeper has reported that all members have exited.
+	// Drain records who requested the drain, and DrainWaits lists what the drain is waiting for.
 	Drained    bool   `json:"drained"`
 	Drain      *Asked `json:"drain,omitempty"`
 	DrainWaits []Wait `json:"drainWaits,omitempty"`
 	// Progress is set while a drain is under way.
 	Progress *Progress `json:"progress,omitempty"`
 
-	// Trouble is what keeps the node's daemon from its part in the cluster's state, ""
-	// when nothing does; null with a reason when it did not answer or was not asked.
+	// Trouble describes what prevents the node's daemon from taking part in replication, or is "" if nothing does. It is
+	// null, with a reason, if the node was not queried or did not respond.
 	Trouble       *string `json:"trouble"`
 	TroubleReason string  `json:"troubleReason,omitempty"`
-	// CanVote says whether the node could vote when asked, if it is a voter. It is null when Trouble is.
+	// CanVote reports whether a voter was able to vote when it was queried. It is null when Trouble is null.
 	CanVote *bool `json:"canVote"`
 
 	Keeper       *KeeperStatus `json:"keeper"`
 	KeeperReason string        `json:"keeperReason,omitempty"`
-	// Unconfirmed: the node, or what runs there, may be in another state than is shown.
+	// Unconfirmed is set if the actual state of the node or its members may differ from what is shown.
 	Unconfirmed *Unconfirmed `json:"unconfirmed,omitempty"`
 }
 
@@ -356,28 +354,29 @@ type KeeperStatus struct {
 	Version  string `json:"version"`
 	Protocol int    `json:"protocol"`
 	PID      int    `json:"pid"`
-	// Cgroup is the directory of the members' cgroups; "": there are none, members are held by process groups.
+	// Cgroup is the directory of the members' cgroups. If it is "", members are tracked by process group instead.
 	Cgroup string `json:"cgroup,omitempty"`
-	// Controllers are those of memory, cpu, pids and io by which members can be limited.
+	// Controllers lists which of the memory, cpu, pids and io controllers are available for limiting members.
 	Controllers []string       `json:"controllers"`
 	Upgrade     KeeperUpgrades `json:"upgrade"`
 }
 
 // KeeperUpgrades describes a keeper's past upgrades and the next possible one.
 type KeeperUpgrades struct {
-	// Binary is the file that an upgrade takes, and OnDisk the version of that; null with a reason if it can't be told.
+	// Binary is the file that an upgrade would execute, and OnDisk is its version. OnDisk is null, with a reason, if the
+	// version cannot be determined.
 	Binary       string  `json:"binary,omitempty"`
 	OnDisk       *string `json:"onDisk"`
 	OnDiskReason string  `json:"onDiskReason,omitempty"`
-	// Possible: another version than the keeper's is on disk.
+	// Possible means that the version on disk differs from the running one.
 	Possible bool       `json:"possible"`
-	Done     int        `json:"done"`           // in place, since the process was started
-	From     string     `json:"from,omitempty"` // the version before the present
-	At       *time.Time `json:"at"`             // of the latest
+	Done     int        `json:"done"`           // in-place upgrades since the process started
+	From     string     `json:"from,omitempty"` // the previous version
+	At       *time.Time `json:"at"`             // the time of the latest upgrade
 	Refused  string     `json:"refused,omitempty"`
 }
 
-// Revision is the API object of a template of the past or present.
+// Revision is the API object of a past or current template.
 type Revision struct {
 	APIVersion string   `json:"apiVersion"`
 	Kind       string   `json:"kind"`
@@ -398,16 +397,16 @@ type Event struct {
 	Reason     string    `json:"reason"`
 	Message    string    `json:"message"`
 	Who        string    `json:"who,omitempty"`
-	// Set is given in the events of a set and its members. Node is the node that the event names.
+	// Set is filled in for events about a set or its members. Node is the node that the event refers to.
 	Set  string `json:"set,omitempty"`
 	Node string `json:"node,omitempty"`
-	// State is what the object is from now on: a member's phase, Ready, NotReady or Removed; or a node's state. Cause
-	// is the reason for it in one word. Both are left out where the event tells none.
+	// State is the object's new state: a member's phase, Ready, NotReady or Removed, or a node's state. Cause is the
+	// one-word reason for it. Both are omitted if the event is not a state change.
 	State string `json:"state,omitempty"`
 	Cause string `json:"cause,omitempty"`
 }
 
-// ClusterStatus answers `cluster status`.
+// ClusterStatus is the response to `cluster status`.
 type ClusterStatus struct {
 	ClusterID string   `json:"clusterID"`
 	Leader    string   `json:"leader"`
@@ -419,17 +418,17 @@ type ClusterStatus struct {
 	Position string `json:"position,omitempty"`
 	// LastEntryAt is the time of the newest change in the answering node's log.
 	LastEntryAt *time.Time `json:"lastEntryAt,omitempty"`
-	// CanLose is how many more voters may fail before everything freezes.
+	// CanLose is the number of additional voters that can fail before the cluster loses quorum.
 	CanLose int `json:"canLose"`
-	// VotersGone are the voters that cannot vote now: lost, suspect, not answering, unable to write their log, or given
-	// up by the cluster. Other trouble does not count.
+	// VotersGone lists the voters that cannot vote now because they are lost, suspect, unresponsive, unable to write their
+	// log, or abandoned by the cluster. Other problems do not count.
 	VotersGone []string `json:"votersGone"`
-	// Frozen: by command (Freeze says by whom), or because no leader is known.
+	// Frozen is set if an operator froze the cluster (Freeze records who), or if there is no known leader.
 	Frozen      bool   `json:"frozen"`
 	Freeze      *Asked `json:"freeze,omitempty"`
 	DNS         string `json:"dns"`
 	AddressPlan string `json:"addressPlan"`
-	// AddressPool is left out if the cluster has none.
+	// AddressPool is omitted if the cluster has none.
 	AddressPool AddressPool `json:"addressPool,omitzero"`
 	// Addresses reports how full the pool is, or the loopback plan if there is no pool.
 	Addresses AddressUse `json:"addresses,omitzero"`
@@ -437,24 +436,24 @@ type ClusterStatus struct {
 	// SecretOnlyOn names the node that alone holds the cluster's secret, because all others are workers. It is "" in a
 	// cluster of one node.
 	SecretOnlyOn string `json:"secretOnlyOn,omitempty"`
-	// CARotation is the phase of the change of the CA that is under way, or "".
+	// CARotation is the phase of the CA rotation in progress, or "".
 	CARotation string `json:"caRotation,omitempty"`
-	// Open lists where limited accounts or their sets have more of the hosts than rules would give them.
+	// Open lists the ways in which limited accounts or their sets have more host access than namespace rules would allow.
 	Open []Opening `json:"open,omitempty"`
-	// Waits says what the answering node waits for while it is in no cluster.
+	// Waits describes what the responding node is waiting for while it is not in a cluster.
 	Waits string `json:"waits,omitempty"`
-	// Unconfirmed: the node that was asked hears no leader, so what it shows may be old.
+	// Unconfirmed is set if the queried node has no contact with a leader, so the status may be stale.
 	Unconfirmed *Unconfirmed `json:"unconfirmed,omitempty"`
 }
 
-// Rollback says from which revision a set went back. Auto means that it did so because the rollout stalled.
+// Rollback records the revision that a set rolled back from. Auto means that a stalled rollout triggered the rollback.
 type Rollback struct {
 	From string `json:"from"`
 	Auto bool   `json:"auto"`
 	Asked
 }
 
-// Asked says who asked for something, when, and why.
+// Asked records who requested an action, when, and why.
 type Asked struct {
 	Who   string     `json:"who,omitempty"`
 	Why   string     `json:"why,omitempty"`

@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// VolumesNamed returns the volumes that a program's definition refers to: by a template, a SUP_VOLUME_ variable, the
-// mount path, or a mount of its own. A program that names none may use any.
+// VolumesNamed returns the volumes that a program's definition refers to through a template, a SUP_VOLUME_ variable, the
+// mount path, or one of its own mounts. A program that refers to none may use any of them.
 func (t Template) VolumesNamed(e Exec, volumes []string) (named []string) {
 	text := slices.Concat(e.Command, e.Args, []string{e.WorkingDir})
 	for _, v := range e.Env {

@@ -14,8 +14,8 @@ type OutdatedFile struct {
 
 // The states of an OutdatedFile.
 const (
-	FileReplaced = "Replaced" // another file has its path
-	FileRemoved  = "Removed"  // a library or helper program was deleted, as when its successor has another name
+	FileReplaced = "Replaced" // a different file now exists at the path
+	FileRemoved  = "Removed"  // a library or helper program was deleted, for example because the new version has another name
 	FileMissing  = "Missing"  // the program of a process was deleted, so the process may be unable to start again
 )
 
@@ -35,7 +35,7 @@ func DescribeOutdatedFiles(files []OutdatedFile) string {
 	return strings.Join(parts, ", ")
 }
 
-// ProgramMissing reports whether the program of a process is among the files, and nothing has taken its place.
+// ProgramMissing reports whether the program of a process was deleted and not replaced.
 func ProgramMissing(files []OutdatedFile) bool {
 	return slices.ContainsFunc(files, func(f OutdatedFile) bool { return f.State == FileMissing })
 }
@@ -58,7 +58,7 @@ func restartOnChange(annotations map[string]string) []string {
 	return strings.FieldsFunc(annotations[AnnotationRestartOnChange], func(r rune) bool { return r == ',' || r == ' ' })
 }
 
-// RestartsOn reports whether a set with these annotations asks for restarts after a kind of change.
+// RestartsOn reports whether a set with these annotations is restarted after the given kind of change.
 func RestartsOn(annotations map[string]string, c Change) bool {
 	return slices.Contains(restartOnChange(annotations), string(c))
 }

@@ -33,7 +33,7 @@ func PeerNames(set Meta, service, zone string, start, replicas int) (names []str
 	return names
 }
 
-// Mentions reports whether one of the words is in the name or the value of a field.
+// Mentions reports whether one of the words occurs in the name or value of a field.
 func (t Template) Mentions(words ...string) bool {
 	text, err := json.Marshal(t)
 	return err != nil || slices.ContainsFunc(words, func(word string) bool { return bytes.Contains(text, []byte(word)) })

@@ -6,11 +6,11 @@ import (
 	"unicode"
 )
 
-// escapes are what terminals take for commands: colours, a cleared screen, a window's title.
+// escapes matches terminal escape sequences, such as those that set colors, clear the screen or set the window title.
 var escapes = regexp.MustCompile("\x1b(\\[[0-?]*[ -/]*[@-~]|\\][^\x07\x1b]*(\x07|\x1b\\\\)?|[ -/]*[0-~])")
 
 // Plain makes a program's output safe for a terminal. It removes escape sequences, and replaces other unprintable
-// characters except newlines and tabs with blanks.
+// characters except newlines and tabs with spaces.
 func Plain(s string) string {
 	return strings.Map(func(r rune) rune {
 		if r != '\n' && r != '\t' && !unicode.IsPrint(r) {

@@ -9,21 +9,21 @@ import (
 	"strings"
 )
 
-// NoCapabilities is the word for a list of none.
+// NoCapabilities stands for an empty list of capabilities.
 const NoCapabilities = "NONE"
 
-// capabilities are the kernel's, without CAP_.
+// capabilities lists the Linux capabilities, without the CAP_ prefix.
 var capabilities = strings.Fields(`CHOWN DAC_OVERRIDE DAC_READ_SEARCH FOWNER FSETID KILL SETGID SETUID SETPCAP
 	LINUX_IMMUTABLE NET_BIND_SERVICE NET_BROADCAST NET_ADMIN NET_RAW IPC_LOCK IPC_OWNER SYS_MODULE SYS_RAWIO SYS_CHROOT
 	SYS_PTRACE SYS_PACCT SYS_ADMIN SYS_BOOT SYS_NICE SYS_RESOURCE SYS_TIME SYS_TTY_CONFIG MKNOD LEASE AUDIT_WRITE
 	AUDIT_CONTROL SETFCAP MAC_OVERRIDE MAC_ADMIN SYSLOG WAKE_ALARM BLOCK_SUSPEND AUDIT_READ PERFMON BPF
 	CHECKPOINT_RESTORE`)
 
-// CapabilityNames are all capabilities, in the kernel's order.
+// CapabilityNames returns all capabilities, in the kernel's order.
 func CapabilityNames() []string { return slices.Clone(capabilities) }
 
-// CapabilityName is the plain name ("NET_RAW") of a capability written as
-// "NET_RAW", "CAP_NET_RAW" or "cap_net_raw"; false when there is none of that name.
+// CapabilityName returns the canonical name ("NET_RAW") of a capability written as "NET_RAW", "CAP_NET_RAW" or
+// "cap_net_raw", and whether the capability exists.
 func CapabilityName(s string) (string, bool) {
 	name := strings.TrimPrefix(strings.ToUpper(s), "CAP_")
 	return name, slices.Contains(capabilities, name)
@@ -39,12 +39,12 @@ func (p Privileges) CapabilityList() (names []string, given bool) {
 	return names, len(p.Capabilities) > 0
 }
 
-// settleUser decides the privileges that depend on the user, once Programs are merged in. A template keeps the outcome
-// only: no RootCapabilities and no NonRoot.
+// settleUser decides the privileges that depend on the user, after Programs are merged in. A template keeps only the
+// outcome, so RootCapabilities and NonRoot are cleared.
 func (r *resolver) settleUser(at, user string, p *Privileges) {
 	root := user == "root" || strings.Trim(user, "0") == ""
 	if root && p.NonRoot {
-		r.problem(at+".nonRoot", "it must not run as root, and neither it nor a Program names another user: give it one (runAsUser in a manifest)")
+		r.problem(at+".nonRoot", "a non-root user is required, but neither the definition nor a Program specifies one. Set user (runAsUser in a Kubernetes manifest)")
 	}
 	if root && len(p.RootCapabilities) > 0 {
 		p.Capabilities = p.RootCapabilities
@@ -52,7 +52,7 @@ func (r *resolver) settleUser(at, user string, p *Privileges) {
 	p.NonRoot, p.RootCapabilities = false, nil
 }
 
-// settleUsers is settleUser for all of t, after giving user to those that have none.
+// settleUsers calls settleUser for each process and init step of t, after assigning user to those that have none.
 func (r *resolver) settleUsers(t *Template, user string) {
 	for i := range t.Processes {
 		setZero(&t.Processes[i].User, user)
@@ -76,12 +76,12 @@ func (v *validator) capabilities(at string, list []string) {
 		case ok:
 		case name == NoCapabilities:
 			if len(list) > 1 {
-				v.bad(at, "%s stands alone", NoCapabilities)
+				v.bad(at, "%s cannot be combined with other capabilities", NoCapabilities)
 			}
 		case name == "ALL":
-			v.bad(at, "all capabilities are what root has: name those that are needed")
+			v.bad(at, "ALL is not supported because it is equivalent to running as root. List only the capabilities that are needed")
 		default:
-			v.bad(at, "%q is no capability%s", c, DidYouMean(name, append(CapabilityNames(), NoCapabilities)))
+			v.bad(at, "unknown capability %q%s", c, DidYouMean(name, append(CapabilityNames(), NoCapabilities)))
 		}
 	}
 }
@@ -94,7 +94,7 @@ func (v *validator) privileges(at string, p *Privileges) {
 		at := fmt.Sprintf("%s.readOnlyPaths[%d]", at, i)
 		v.err(at, checkAbsolute(path))
 		if seen[path] {
-			v.bad(at, "%s is there twice", path)
+			v.bad(at, "%s is listed more than once", path)
 		}
 		seen[path] = true
 	}
@@ -106,10 +106,10 @@ var rlimitNames = []string{
 	"rttime", "sigpending", "stack",
 }
 
-// RlimitNames are all limits that the kernel knows for a process.
+// RlimitNames returns the names of all per-process resource limits of the kernel.
 func RlimitNames() []string { return slices.Clone(rlimitNames) }
 
-// ParseRlimit reads the value of a limit; no limit is the largest number.
+// ParseRlimit parses the value of a resource limit. Unlimited is returned as the largest number.
 func ParseRlimit(v IntOrString) (uint64, error) {
 	switch strings.ToLower(string(v)) {
 	case "unlimited", "infinity":
@@ -117,7 +117,7 @@ func ParseRlimit(v IntOrString) (uint64, error) {
 	}
 	n, err := Quantity(v).Bytes()
 	if err != nil || v == "" {
-		return 0, fmt.Errorf("%q is neither a number, a size such as %q, nor %q", string(v), "8Mi", "unlimited")
+		return 0, fmt.Errorf("%q is not a valid limit (expected a number, a size such as %q, or %q)", string(v), "8Mi", "unlimited")
 	}
 	return uint64(n), nil
 }
@@ -126,7 +126,7 @@ func (v *validator) rlimits(at string, l *Limits) {
 	for _, name := range slices.Sorted(maps.Keys(l.Rlimits)) {
 		at := at + ".rlimits." + name
 		if !slices.Contains(rlimitNames, name) {
-			v.bad(at, "%q is no limit%s; known are %s", name, DidYouMean(name, rlimitNames), strings.Join(rlimitNames, ", "))
+			v.bad(at, "unknown limit %q (valid limits: %s)%s", name, strings.Join(rlimitNames, ", "), DidYouMean(name, rlimitNames))
 			continue
 		}
 		n, err := ParseRlimit(l.Rlimits[name])
@@ -134,9 +134,9 @@ func (v *validator) rlimits(at string, l *Limits) {
 		case err != nil:
 			v.err(at, err)
 		case name == "nofile" && l.Nofile > 0, name == "core" && l.Core != nil:
-			v.bad(at, "limits.%s says the same already", name)
+			v.bad(at, "this limit is already set by limits.%s", name)
 		case name == "nofile" && n == math.MaxUint64:
-			v.bad(at, "the kernel always limits open files (fs.nr_open): give a number")
+			v.bad(at, "the number of open files cannot be unlimited, because the kernel caps it at fs.nr_open. Specify a number")
 		}
 	}
 }
@@ -145,7 +145,7 @@ func (v *validator) rlimits(at string, l *Limits) {
 // kernel.
 type Bytes uint64
 
-// UnmarshalJSON takes a number, a size or "unlimited".
+// UnmarshalJSON accepts a number, a size or "unlimited".
 func (n *Bytes) UnmarshalJSON(b []byte) error {
 	if json.Unmarshal(b, (*uint64)(n)) == nil {
 		return nil

@@ -1,6 +1,6 @@
 package spec
 
-// Names of a process's probes, as definitions have them.
+// Probe names, as written in definitions.
 const (
 	ProbeStartup   = "startup"
 	ProbeReadiness = "readiness"
@@ -9,14 +9,13 @@ const (
 	ProbeMayStop   = "mayStop"
 )
 
-// ProbeAt is a place for a probe; *At is nil where there is none.
+// ProbeAt points to one of the probe fields of a process. *At is nil if the probe is not defined.
 type ProbeAt struct {
 	Name string
 	At   **Probe
 }
 
-// Probes are the places of the process's probes, in the order in which they shield
-// each other.
+// Probes returns the probe fields of the process, in the order in which the probes gate each other.
 func (p *Process) Probes() []ProbeAt {
 	return []ProbeAt{
 		{ProbeStartup, &p.Startup},
@@ -27,9 +26,9 @@ func (p *Process) Probes() []ProbeAt {
 	}
 }
 
-// MayStopFor returns the mayStop probe for a member that runs own, where t is the set's newest template. Using the
-// newest makes a changed or removed probe count at once. It returns nil if t has no such probe, or own lacks its
-// process.
+// MayStopFor returns the mayStop probe for a member that runs the template own, where t is the set's newest template.
+// Using the newest template makes a changed or removed probe take effect immediately. It returns nil if t has no such
+// probe, or if own lacks the probe's process.
 func (t Template) MayStopFor(own Template) (process string, p *Probe) {
 	for i := range t.Processes {
 		if t.Processes[i].MayStop == nil {

@@ -1,6 +1,6 @@
 package spec
 
-// Kinds of long work.
+// Kinds of long-running operations.
 const (
 	WorkStart     = "start"
 	WorkStop      = "stop"
@@ -11,7 +11,7 @@ const (
 	WorkDrain     = "drain"
 )
 
-// Progress says how far long work is, in members.
+// Progress is the progress of a long-running operation, counted in members.
 type Progress struct {
 	What  string `json:"what"`
 	Done  int    `json:"done"`

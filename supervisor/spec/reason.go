@@ -1,6 +1,6 @@
 package spec
 
-// A reason is one word that programs may compare. The message beside it is for people.
+// A reason is one word that programs can match on. The accompanying message is for humans.
 
 // Reasons why a member or set waits or is not healthy. Each has one row in explain.Reasons, which says what it means.
 const (
@@ -142,7 +142,7 @@ const (
 	ReasonUnhealthyMembers    = "UnhealthyMembers"
 )
 
-// Reasons of errors that more than one package gives or tests for. Package client has those of the connection.
+// Reasons of errors that more than one package returns or tests for. Package client defines the connection errors.
 const (
 	ReasonClusterExists     = "ClusterExists"
 	ReasonForbidden         = "Forbidden"

@@ -5,20 +5,18 @@ import (
 	"slices"
 )
 
-// Resolve merges Programs into the processes and init steps that name an image, and
-// gives the template with all defaults: what the log keeps with a revision. programs
-// returns nil for an image without one (ByImage). The set's spec has its defaults
-// (Default); it is not changed and shares nothing with the result.
+// Resolve merges Programs into the processes and init steps that specify an image. It returns the template with all
+// defaults, which the log stores with a revision. programs returns nil for an image without a Program (see ByImage). set
+// must already have its defaults (see Default). It is not modified, and shares no memory with the result.
 //
-// A container's own command and args win over the Program's as Kubernetes has it: a
-// command of its own drops the Program's args too. The Program's init steps come
-// before the set's, run as the process would (user, environment, mounts), and keep
-// their names, for the volumes remember `once` by them.
+// As in Kubernetes, a container's own command and args override the Program's, and its own command also drops the
+// Program's args. The Program's init steps run before the set's, with the user, environment and mounts of the process.
+// They keep their names, because volumes record completed `once` steps by name.
 func Resolve(set StatefulSetSpec, programs func(name string) *ProgramSpec) (Template, []Problem) {
 	return ResolveAs("", set, programs)
 }
 
-// ResolveAs is Resolve with a user for the programs for which neither the set nor a Program names one.
+// ResolveAs is like Resolve, with a default user for the programs that get none from the set or a Program.
 func ResolveAs(user string, set StatefulSetSpec, programs func(name string) *ProgramSpec) (Template, []Problem) {
 	if problems := mergedTooLarge(&set, programs); len(problems) > 0 {
 		return Template{}, problems
@@ -47,7 +45,7 @@ func ResolveAs(user string, set StatefulSetSpec, programs func(name string) *Pro
 		if prog := r.program(fmt.Sprintf("spec.init[%d]", i), &s.Exec); prog != nil {
 			fillExec(&s.Exec, prog)
 			v := view{exec: &s.Exec, privileges: &s.Privileges, prog: prog, dir: "init." + s.Name}
-			if files := v.furnish(&t); len(t.Processes) > 0 { // a step has no files of its own
+			if files := v.furnish(&t); len(t.Processes) > 0 { // init steps cannot have files
 				t.Processes[0].Files = append(t.Processes[0].Files, files...)
 			}
 		}
@@ -56,14 +54,14 @@ func ResolveAs(user string, set StatefulSetSpec, programs func(name string) *Pro
 	for i := range t.Init {
 		defaultInit(&t.Init[i])
 	}
-	if len(r.problems) == 0 { // else they would only repeat that a Program is missing
+	if len(r.problems) == 0 { // otherwise these checks would only repeat that a Program is missing
 		r.settleUsers(&t, user)
 		r.check(t)
 	}
 	return t, r.problems
 }
 
-// Ports are all ports of the template's processes, each name once.
+// Ports returns the ports of all of the template's processes, without duplicate names.
 func (t Template) Ports() []Port {
 	var out []Port
 	seen := map[string]bool{}
@@ -84,7 +82,7 @@ type resolver struct {
 	problems []Problem
 }
 
-// program finds what e.Image means. Without a Program a command of its own must do.
+// program returns the Program for e.Image. If there is none, e must have its own command.
 func (r *resolver) program(path string, e *Exec) *ProgramSpec {
 	if e.Image == "" {
 		return nil
@@ -95,9 +93,9 @@ func (r *resolver) program(path string, e *Exec) *ProgramSpec {
 	}
 	switch {
 	case prog != nil && len(prog.Command) == 0 && len(e.Command) == 0:
-		r.problem(path+".image", "Program %q has no command, and none is given here", e.Image)
+		r.problem(path+".image", "a command is required, because Program %q does not define one", e.Image)
 	case prog == nil && len(e.Command) == 0:
-		r.problem(path+".image", "nothing says what image %q runs on these hosts: apply a Program of that name first, or give a command", e.Image)
+		r.problem(path+".image", "no Program found for image %q. Apply a Program with that name first, or specify a command", e.Image)
 	}
 	return prog
 }
@@ -106,16 +104,16 @@ func (r *resolver) problem(path, format string, args ...any) {
 	r.problems = append(r.problems, Problem{Path: path, Message: fmt.Sprintf(format, args...)})
 }
 
-// check looks for what only the merge can break.
+// check reports the problems that can appear only after merging.
 func (r *resolver) check(t Template) {
 	seen := map[string]bool{}
 	for _, s := range t.Init {
 		if seen[s.Name] {
-			r.problem("spec.init", "two init steps are named %q (Programs bring their own): `once` is remembered by name; rename one", s.Name)
+			r.problem("spec.init", "duplicate init step name %q (Programs can add their own steps). Steps with once are tracked by name, so rename one of the steps", s.Name)
 		}
 		seen[s.Name] = true
 		if s.Once && len(r.set.Volumes) == 0 {
-			r.problem("spec.volumes", "init step %q runs once for its volumes, but the set has none", s.Name)
+			r.problem("spec.volumes", "init step %q uses once, which requires a volume, but the set has no volumes", s.Name)
 		}
 	}
 	v := &validator{volumes: volumeNames(r.set.Volumes, t.Scratch)}
@@ -195,8 +193,8 @@ func overlay[S ~[]E, E any, K comparable](own, base S, key func(E) K) (out S) {
 	return append(out, own...)
 }
 
-// fillPorts adds the Program's ports. A port that the container lists by number only
-// is the Program's of that number and takes its name.
+// fillPorts adds the Program's ports. A port that the container lists only by number gets the name of the Program's
+// port with that number.
 func fillPorts(own, prog []Port) []Port {
 	for _, p := range prog {
 		i := slices.IndexFunc(own, func(o Port) bool {
@@ -223,7 +221,7 @@ func fillProbe(own **Probe, prog *Probe) {
 	}
 }
 
-// programInit are the Program's init steps, run as the process would be.
+// programInit returns the Program's init steps, set up to run like the process.
 func programInit(p *Process, prog *ProgramSpec) []InitStep {
 	var out []InitStep
 	for _, s := range prog.Init {

@@ -14,14 +14,14 @@ func indexed(list string, i int) string { return list + "[" + strconv.Itoa(i) + 
 // mergedPath divides the path of a template's field: list, index, field, the field's index, and the rest.
 var mergedPath = regexp.MustCompile(`^spec\.(processes|init)\[(\d+)\]\.(\w+)(?:\[(\d+)\])?(.*)$`)
 
-// Blame rewrites problems of the template that Resolve made of set, so that their paths are those of the definition.
-// A problem in a Program's field is put at the image, and its message names the field.
+// Blame rewrites the problems of t, the result of resolving set, so that their paths refer to the definition. A problem
+// in a Program's field is reported at the image, and its message names the field.
 func Blame(problems []Problem, set StatefulSetSpec, t Template, programs func(image string) *ProgramSpec) []Problem {
 	var out []Problem
 	for _, p := range problems {
 		if m := mergedPath.FindStringSubmatch(p.Path); m != nil {
 			i, _ := strconv.Atoi(m[2])
-			item, _ := strconv.Atoi(m[4]) // 0 for a field that is no list
+			item, _ := strconv.Atoi(m[4]) // 0 if the field is not a list
 			b := blame{Problem: p, field: m[3], item: item, rest: m[5], programs: programs}
 			if m[1] == "processes" {
 				p = b.process(indexed("spec.processes", i), set.Processes[i], t.Processes[i])
@@ -43,7 +43,7 @@ type blame struct {
 	programs    func(string) *ProgramSpec
 }
 
-// within is the problem's path inside its process or step.
+// within returns the problem's path relative to its process or step.
 func (b blame) within() string {
 	_, within, _ := strings.Cut(b.Path, "].")
 	return within
@@ -88,7 +88,7 @@ func (b blame) process(at string, own, merged Process) Problem {
 	return b.Problem
 }
 
-// origin names the field as its author knows it, and reports whether the definition has it, rather than the Program.
+// origin returns the field's name as its author wrote it, and whether it comes from the definition or from the Program.
 func (b blame) origin(own, merged Process, prog *ProgramSpec) (field string, written bool) {
 	switch b.field {
 	case "command":

@@ -25,7 +25,7 @@ type view struct {
 	prog       *ProgramSpec
 	// dir is the part of ProgramScratch that belongs to the process or step.
 	dir string
-	// taken are the definition's own mount paths, each as asDirectory writes it; furnish sets them.
+	// taken holds the definition's own mount paths, normalized by asDirectory. furnish fills it in.
 	taken map[string]bool
 }
 
@@ -85,7 +85,7 @@ func (v *view) scripts() (files []File) {
 	return files
 }
 
-// mountPaths lists where a process or init step of the template has something mounted.
+// mountPaths lists the mount points of a process or init step of the template.
 func mountPaths(t Template, e Exec) []string {
 	var paths []string
 	for _, p := range t.VolumeMounts {
@@ -115,7 +115,7 @@ func asDirectory(p string) string {
 	return p
 }
 
-// script returns the path of the script that stands for a program, or "". A file that the definition mounts stays.
+// script returns the path of the script that replaces a program, or "". A file mounted by the definition is not replaced.
 func (v *view) script(program string) string {
 	name := path.Base(program)
 	if !v.mounts(program) && slices.ContainsFunc(v.prog.Scripts, func(s Script) bool { return s.Name == name }) {
@@ -132,7 +132,7 @@ func (v *view) redirect(command []string) {
 	}
 }
 
-// imagePath finds in a shell's text the places where images keep their programs.
+// imagePath matches, in a shell script, the paths at which images typically keep their programs.
 var imagePath = regexp.MustCompile(`(^|[\s;&|(])(/usr/local/bin/[\w.-]+|/[\w.-]+\.sh\b)`)
 
 func (v *view) redirectText(args []string) {
@@ -163,9 +163,9 @@ func (v *validator) programView(p *ProgramSpec) {
 	for i, s := range p.Scripts {
 		at := indexed("spec.scripts", i) + ".name"
 		if !scriptName.MatchString(s.Name) {
-			v.bad(at, "%q is no name of a command: give it without a directory, such as run.sh", s.Name)
+			v.bad(at, "%q is not a valid command name (expected a file name without a directory, such as run.sh)", s.Name)
 		} else if slices.ContainsFunc(p.Scripts[:i], func(o Script) bool { return o.Name == s.Name }) {
-			v.bad(at, "two scripts are named %q", s.Name)
+			v.bad(at, "duplicate script name %q", s.Name)
 		}
 	}
 	seen := map[string]string{}
@@ -175,6 +175,6 @@ func (v *validator) programView(p *ProgramSpec) {
 		v.target(at, dir, dir, seen)
 	}
 	if p.OverrideCommand && len(p.Command) == 0 {
-		v.bad("spec.overrideCommand", "the Program has no command to run instead")
+		v.bad("spec.overrideCommand", "overrideCommand requires the Program to have a command")
 	}
 }

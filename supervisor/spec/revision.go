@@ -9,9 +9,8 @@ import (
 	"strings"
 )
 
-// Template is what one start of a member is made from, with Programs already
-// merged in. It is kept in the log with its revision, so what runs never depends
-// on a Program that changed later.
+// Template is everything needed to start a member, with Programs already merged in. The log stores it with its revision,
+// so a later change to a Program never affects running members.
 type Template struct {
 	Init      []InitStep   `json:"init,omitempty"`
 	Processes []Process    `json:"processes"`
@@ -21,9 +20,9 @@ type Template struct {
 	Resolve      string            `json:"resolve,omitempty"`
 	// Pool is set for network mode Pool.
 	Pool bool `json:"pool,omitempty"`
-	// Isolated is set if the definition asks for isolation Private.
+	// Isolated is set if the definition specifies isolation Private.
 	Isolated bool `json:"isolated,omitempty"`
-	// Shape is left out while it is what the set was made with.
+	// Shape is omitted as long as it equals the shape that the set was created with.
 	Shape *Shape `json:"shape,omitempty"`
 }
 
@@ -90,13 +89,12 @@ func (t Template) RestoreFields(s *StatefulSetSpec) {
 	}
 }
 
-// Hash names the template: ten characters that change when members must be
-// restarted to follow it. Probes, stop and restart settings and hooks are followed
-// without a restart and do not count.
+// Hash identifies the template with ten characters, which change whenever members must be restarted to apply it. Probes,
+// hooks, and stop and restart settings take effect without a restart, so they are not hashed.
 func (t Template) Hash() string {
 	b, err := json.Marshal(t.restartFields())
 	if err != nil {
-		panic("spec: a template is always marshalled: " + err.Error())
+		panic("spec: cannot marshal template: " + err.Error())
 	}
 	sum := sha256.Sum256(b)
 	return strings.ToLower(base32.HexEncoding.EncodeToString(sum[:])[:hashLength])
@@ -112,7 +110,7 @@ func (t Template) ProbesHash() string {
 	}
 	b, err := json.Marshal(all)
 	if err != nil {
-		panic("spec: a template is always marshalled: " + err.Error())
+		panic("spec: cannot marshal template: " + err.Error())
 	}
 	sum := sha256.Sum256(b)
 	return strings.ToLower(base32.HexEncoding.EncodeToString(sum[:])[:5])
@@ -149,16 +147,16 @@ const hashLength = 10
 // SameStart reports whether revisions of these names differ in nothing that needs a restart.
 func SameStart(a, b string) bool { return a[:min(hashLength, len(a))] == b[:min(hashLength, len(b))] }
 
-// OtherProbes reports whether a revision's name says that it differs from another in nothing but probes.
+// OtherProbes reports whether a revision's name marks it as differing from another revision only in its probes.
 func OtherProbes(revision string) bool { return len(revision) > hashLength }
 
-// Shape is what members follow with a restart besides the template proper.
+// Shape holds the settings outside the template proper whose change requires a restart.
 type Shape struct {
 	Service string       `json:"service"`
 	Volumes []VolumeSpec `json:"volumes"`
 }
 
-// Same reports whether members of the two differ in nothing that needs a restart: the service and the names of volumes.
+// Same reports whether the two shapes agree in everything that requires a restart: the service and the volume names.
 func (s Shape) Same(other Shape) bool {
 	return s.Service == other.Service && slices.Equal(s.volumeNames(), other.volumeNames())
 }

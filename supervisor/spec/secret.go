@@ -6,14 +6,14 @@ import (
 	"strings"
 )
 
-// SecretsRoot holds the Secrets that manifests name, on each node: NAMESPACE/NAME/KEY below it. Sets that the first
-// release made have NAME/KEY.
+// SecretsRoot is the directory on each node that holds the Secrets of manifests, as NAMESPACE/NAME/KEY. Sets created by
+// the first release use NAME/KEY.
 const SecretsRoot = "/etc/supd/secrets"
 
 // SecretDir is the directory whose files are the keys of a Secret.
 func SecretDir(namespace, name string) string { return path.Join(SecretsRoot, namespace, name) }
 
-// NamespacedSecret returns today's path of a key that file names without a namespace, or "" for any other file.
+// NamespacedSecret returns the current path for a legacy secret path without a namespace, or "" for any other file.
 func NamespacedSecret(namespace, file string) string {
 	rest, ok := strings.CutPrefix(file, SecretsRoot+"/")
 	if !ok || strings.Count(rest, "/") != 1 {
@@ -22,8 +22,8 @@ func NamespacedSecret(namespace, file string) string {
 	return path.Join(SecretsRoot, namespace, rest)
 }
 
-// KeepSecretPaths gives the containers of s the paths without a namespace by which the stored definition, old, names
-// the same keys. So the same manifest makes the same revision as before, and its members still find their files.
+// KeepSecretPaths makes the containers of s use the legacy paths, without a namespace, that the stored definition old uses
+// for the same keys. The same manifest then produces the same revision as before, and its members still find their files.
 func (s *StatefulSetSpec) KeepSecretPaths(namespace string, old *StatefulSetSpec) {
 	was := map[string]string{}
 	for _, v := range old.containerVars() {
@@ -50,7 +50,7 @@ func (s *StatefulSetSpec) containerVars() (vars []*EnvVar) {
 	return vars
 }
 
-// Execs returns how the template's processes are run, and then its init steps. They share their lists with t.
+// Execs returns the Exec of each process, and then of each init step. They share their slices with t.
 func (t Template) Execs() []Exec {
 	all := make([]Exec, 0, len(t.Processes)+len(t.Init))
 	for _, p := range t.Processes {
@@ -81,27 +81,27 @@ func IsVarName(name string) bool {
 	return envName.MatchString(name) && !strings.HasPrefix(name, "SUP_")
 }
 
-// envDir checks an entry of env that stands for the files of a directory.
+// envDir checks an env entry that loads variables from a directory.
 func (v *validator) envDir(at string, e EnvVar) {
 	v.err(at+".fromDir", checkAbsolute(e.FromDir))
 	if e.Name != "" || e.Value != "" || e.FromFile != "" {
-		v.bad(at+".fromDir", "the directory's files give the names and values: leave name, value and fromFile out")
+		v.bad(at+".fromDir", "fromDir cannot be combined with name, value or fromFile, because the files in the directory provide the names and values")
 	}
 	if e.Prefix != "" && !IsVarName(e.Prefix) {
-		v.bad(at+".prefix", "no variable can begin with %q", e.Prefix)
+		v.bad(at+".prefix", "%q is not a valid prefix for environment variable names", e.Prefix)
 	}
 }
 
-// fileDir checks an entry of files that stands for the files of a directory.
+// fileDir checks a files entry that copies a directory.
 func (v *validator) fileDir(at string, f File) {
 	v.err(at+".fromDir", checkAbsolute(f.FromDir))
 	if f.Content != "" || f.FromFile != "" {
-		v.bad(at+".fromDir", "the directory's files give the contents: leave content and fromFile out")
+		v.bad(at+".fromDir", "fromDir cannot be combined with content or fromFile, because the files in the directory provide the content")
 	}
 }
 
 func (v *validator) optional(at string, optional bool, source string) {
 	if optional && source == "" {
-		v.bad(at+".optional", "goes with fromFile or fromDir only")
+		v.bad(at+".optional", "optional is valid only with fromFile or fromDir")
 	}
 }

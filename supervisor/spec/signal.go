@@ -5,14 +5,14 @@ import (
 	"strings"
 )
 
-// signals that may be sent to ask a process to end or to look again, with their numbers.
+// signals maps the signals that can be used to stop or notify a process to their numbers.
 var signals = map[string]int{
 	"SIGHUP": 1, "SIGINT": 2, "SIGQUIT": 3, "SIGABRT": 6, "SIGKILL": 9, "SIGUSR1": 10, "SIGUSR2": 12, "SIGALRM": 14,
 	"SIGTERM": 15, "SIGCONT": 18, "SIGURG": 23, "SIGWINCH": 28, "SIGIO": 29, "SIGPWR": 30,
 }
 
-// SignalName is the full name ("SIGTERM") of a signal written as "SIGTERM", "TERM", "term" or "15"; false when there is
-// none of that name.
+// SignalName returns the full name ("SIGTERM") of a signal written as "SIGTERM", "TERM", "term" or "15", and whether the
+// signal is supported.
 func SignalName(s string) (string, bool) {
 	if n, err := strconv.Atoi(s); err == nil {
 		for name, number := range signals {

@@ -2,8 +2,8 @@ package spec
 
 import "embed"
 
-// Source has the files of this package whose comments say what each field of a definition does: the manual and
-// supctl explain are made from them (definition.Explain).
+// Source embeds the files whose comments document the fields of a definition. supctl explain and the manual are
+// generated from those comments (see definition.Explain).
 //
 //go:embed affinity.go hook.go meta.go namespace.go statefulset.go
 var Source embed.FS

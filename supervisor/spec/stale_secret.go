@@ -6,7 +6,7 @@ import (
 )
 
 // StaleSecret is a secret file on a member's node that differs from what the member was started with. The member keeps
-// what it has until it is restarted.
+// the old value until it is restarted.
 type StaleSecret struct {
 	Path  string `json:"path"`
 	State string `json:"state"`
@@ -14,9 +14,9 @@ type StaleSecret struct {
 
 // The states of a StaleSecret.
 const (
-	SecretChanged = "Changed" // the file has other content
+	SecretChanged = "Changed" // the content of the file has changed
 	SecretMissing = "Missing" // the file cannot be read
-	SecretAdded   = "Added"   // the file did not exist at the start
+	SecretAdded   = "Added"   // the file did not exist when the member started
 )
 
 // DescribeStaleSecrets returns a phrase such as "/etc/a has changed, /etc/b is missing".

@@ -1,17 +1,17 @@
 package spec
 
-// StatefulSet is the wish: N ordered members of one template. It is also the
-// API object; Status is filled by the server and ignored on the way in.
+// StatefulSet is the desired state of a set: N ordered members that share one template. It is also the API object.
+// The server fills in Status and ignores it on input.
 type StatefulSet struct {
-	// supd/v1.
+	// The API version. Must be supd/v1.
 	APIVersion string `json:"apiVersion"`
-	// StatefulSet.
+	// The kind of object. Must be StatefulSet.
 	Kind string `json:"kind"`
-	// The object's name and labels.
+	// The object's name, namespace, labels and annotations.
 	Metadata Meta `json:"metadata"`
-	// The definition.
+	// The desired state of the set.
 	Spec StatefulSetSpec `json:"spec"`
-	// Filled by the server.
+	// The current state of the set. Set by the server.
 	Status *StatefulSetStatus `json:"status,omitempty"`
 }
 
@@ -41,7 +41,7 @@ const (
 	Fence = "Fence"
 )
 
-// Network modes and name resolution inside a member.
+// Network modes, and modes of name resolution inside a member.
 const (
 	NetworkMember  = "Member"
 	NetworkNode    = "Node"
@@ -50,535 +50,553 @@ const (
 	ResolveHost    = "Host"
 )
 
-// What members see of each other.
+// Isolation modes, which control what members can see of each other.
 const (
 	IsolationPrivate = "Private"
 	IsolationHost    = "Host"
 )
 
-// StatefulSetSpec is the definition of a set. Default fills what is left out;
-// Validate says what is wrong. Every string below Init and Processes that says
-// so is a template in HCL's template language.
+// StatefulSetSpec is the definition of a set. Default fills in omitted fields, and Validate reports invalid ones. The
+// strings under Init and Processes that are documented as templates use HCL's template language.
 type StatefulSetSpec struct {
-	// How many members the set has, up to 10000. Left out, a new set has one, and a set that exists keeps its number.
+	// The number of members, up to 10000. If omitted, a new set has one member and an existing set keeps its current
+	// replica count.
 	Replicas *int `json:"replicas,omitempty"`
-	// The name below which members are found in DNS: web-0.NAME.NAMESPACE.svc.ZONE. Default: the set's name.
+	// The service name used in the members' DNS names: web-0.NAME.NAMESPACE.svc.ZONE. Default: the set's name.
 	ServiceName string `json:"serviceName,omitempty"`
-	// Where the members' numbers begin.
+	// Controls how members are numbered.
 	Ordinals *Ordinals `json:"ordinals,omitempty"`
-	// What a member's first start waits for. OrderedReady (default): until all lower ones are available.
-	// OrderedStarted: until their startup probes have passed or, without one, until they have run for a second.
-	// Parallel: for nothing.
+	// Controls when a member starts for the first time. OrderedReady (default) waits until all members with lower
+	// ordinals are available. OrderedStarted waits until they have passed their startup probes, or have run for one
+	// second if they have no startup probe. Parallel does not wait.
 	PodManagementPolicy string `json:"podManagementPolicy,omitempty"`
-	// How a changed template reaches the members.
+	// Controls how members are updated when the template changes.
 	UpdateStrategy UpdateStrategy `json:"updateStrategy,omitzero"`
-	// How long a member must be ready to count as available. Left out, only a rollout or restart waits: 10s after each
-	// member. 0s: nothing waits.
+	// How long a member must stay ready before it counts as available. If omitted, only rollouts and restarts wait, for
+	// 10s after each member. Set it to 0s to disable waiting.
 	MinReady *Duration `json:"minReady,omitempty"`
-	// How long the set may make no progress before it is called stalled. Default: 10m.
+	// How long the set can go without progress before it is reported as stalled. Default: 10m.
 	ProgressDeadline *Duration `json:"progressDeadline,omitempty"`
-	// Whether a stalled rollout goes back by itself to the last revision that all members ran. Default: false.
+	// If true, a stalled rollout automatically rolls back to the last revision that all members ran. Default: false.
 	AutoRollback bool `json:"autoRollback,omitempty"`
-	// How many old revisions that no member runs are kept, for rollout undo. Default: 10.
+	// The number of old, unused revisions to keep for supctl rollout undo. Default: 10.
 	RevisionHistoryLimit *int `json:"revisionHistoryLimit,omitempty"`
-	// What becomes of directories whose member is gone.
+	// Controls what happens to a member's volumes after the member is removed.
 	VolumeRetention VolumeRetention `json:"volumeRetention,omitzero"`
-	// What a member does when its node is cut off from the leader. Fence (default without volumes): it ends before the
-	// node's lease does, and is started elsewhere. Keep (default with volumes or a writable hostPath): it runs on, and
-	// nobody else starts it.
+	// Controls what a member does when its node loses contact with the leader. With Fence, the member stops before the
+	// node's lease expires and is started on another node. With Keep, the member keeps running and is not started
+	// anywhere else. Default: Keep if the set has volumes or a writable hostPath, otherwise Fence.
 	OnNodeLoss string `json:"onNodeLoss,omitempty"`
-	// How members get addresses and find names.
+	// Controls how members get their addresses and resolve names.
 	Network Network `json:"network,omitzero"`
-	// Private: a member has pids and shared memory of its own, and sees no processes or directories of other members;
-	// this needs root. Host: it sees all that its user may, as with Kubernetes' hostPID. Default: Host, but members of
-	// a namespace that has rules are always Private.
+	// Controls how members are isolated from each other. With Private, each member has its own PIDs and shared memory,
+	// and cannot see other members' processes or directories. This requires supd to run as root. With Host, a member
+	// sees everything that its user can see, like hostPID in Kubernetes. Default: Host. Members in a namespace that has
+	// rules are always Private.
 	Isolation string `json:"isolation,omitempty"`
-	// On which nodes members may be placed.
+	// Controls which nodes members can be assigned to.
 	Placement Placement `json:"placement,omitzero"`
-	// Directories that each member keeps through restarts, scale-downs and the deletion of the set.
+	// Persistent directories. Each member has its own, and keeps them across restarts, scale-downs and deletion of the set.
 	Volumes []VolumeSpec `json:"volumes,omitempty"`
-	// Directories that are emptied at every start of the member, as Kubernetes' emptyDir.
+	// Temporary directories that are emptied every time the member starts, like emptyDir in Kubernetes.
 	Scratch []ScratchDir `json:"scratch,omitempty"`
-	// Steps that run before the processes, one after the other; each must exit with 0.
+	// Steps that run in order before the processes start. Each step must exit with status 0.
 	Init []InitStep `json:"init,omitempty"`
-	// The programs of a member, at least one. The first is the main process.
+	// The processes that each member runs. At least one is required. The first is the main process.
 	Processes []Process `json:"processes"`
 }
 
-// Ordinals says where counting begins.
+// Ordinals controls how members are numbered.
 type Ordinals struct {
-	// The number of the lowest member. Default: 0.
+	// The ordinal of the first member. Default: 0.
 	Start int `json:"start"`
 }
 
-// UpdateStrategy says how a changed template reaches the members.
+// UpdateStrategy controls how members are updated when the template changes.
 type UpdateStrategy struct {
-	// RollingUpdate (default): members are restarted one after the other, the highest first. OnDelete: none is
-	// restarted for it; each takes it with its next start. Recreate: all are stopped, then all are started.
+	// RollingUpdate (default) restarts members one after another, starting with the highest ordinal. OnDelete does not
+	// restart members, and each one picks up the change the next time it starts. Recreate stops all members and then
+	// starts them again.
 	Type string `json:"type,omitempty"`
-	// Settings of type RollingUpdate.
+	// Options for the RollingUpdate strategy.
 	RollingUpdate *RollingUpdateOptions `json:"rollingUpdate,omitempty"`
 }
 
-// RollingUpdateOptions bound a rolling update.
+// RollingUpdateOptions limit a rolling update.
 type RollingUpdateOptions struct {
-	// Members with a lower number are not restarted for a changed template. Default: 0, all are.
+	// Members with an ordinal lower than this value are not restarted when the template changes. Default: 0, which
+	// updates all members.
 	Partition int `json:"partition,omitempty"`
-	// How many members may be unavailable while some are stopped for a rollout, a restart or a drain: a number, or a
-	// percentage of replicas, rounded down to at least 1. Default: 1.
+	// The maximum number of members that can be unavailable during a rollout, restart or drain. Specify a number or a
+	// percentage of replicas. A percentage is rounded down, to a minimum of 1. Default: 1.
 	MaxUnavailable IntOrString `json:"maxUnavailable,omitempty"`
-	// The role, such as leader, whose member is restarted after all others. A process must have a role probe.
+	// A role, such as leader. The member with this role is restarted last. Requires a process with a role probe.
 	RoleLast string `json:"roleLast,omitempty"`
 }
 
-// VolumeRetention says what becomes of directories, Retain or Delete.
+// VolumeRetention controls what happens to the volumes of removed members. Each field is Retain or Delete.
 type VolumeRetention struct {
-	// After a scale-down: Retain (default) keeps the directory for the member's return; Delete moves it to the trash.
+	// What happens to a member's volumes after a scale-down. Retain (default) keeps them in case the member is added
+	// again. Delete moves them to the trash.
 	WhenScaled string `json:"whenScaled,omitempty"`
-	// After the set was deleted: Retain (default) or Delete, as above.
+	// What happens to the volumes after the set is deleted. Retain (default) keeps them. Delete moves them to the trash.
 	WhenDeleted string `json:"whenDeleted,omitempty"`
 }
 
-// Network is how members get addresses and find names.
+// Network controls how members get their addresses and resolve names.
 type Network struct {
-	// Pool: each member has an address of the cluster's address pool, and its own localhost and ports. Node: members
-	// have their node's address. Member: each has an address of the cluster's loopback plan, or else as Pool. Default
-	// for a new set: Pool where the cluster has a pool, Member where it has a loopback plan, else Node. A change between
-	// Node and Pool is rolled out; others are refused.
+	// With Pool, each member gets an address from the cluster's address pool, and has its own localhost and ports. With
+	// Node, members use their node's address. With Member, each member gets a loopback address if the cluster uses the
+	// loopback address plan, and otherwise behaves as with Pool. The default for a new set is Pool if the cluster has a
+	// pool, Member if it uses the loopback plan, and otherwise Node. Switching between Node and Pool triggers a rollout.
+	// Other changes are rejected.
 	Mode string `json:"mode,omitempty"`
-	// Private (default): members have their own /etc/hosts, resolv.conf and nsswitch.conf, by which they find the
-	// cluster's names. Host: they see the host's, as they do in any case where supd does not run as root.
+	// With Private (default), members get their own /etc/hosts, resolv.conf and nsswitch.conf so that they can resolve
+	// cluster names. With Host, they use the host's files. Members always use the host's files if supd does not run as root.
 	Resolve string `json:"resolve,omitempty"`
 }
 
-// Placement narrows the nodes a member may be reserved on.
+// Placement restricts the nodes that a member can be assigned to.
 type Placement struct {
 	// Labels that a node must have.
 	NodeSelector map[string]string `json:"nodeSelector,omitempty"`
-	// Terms of which a node must match at least one, besides having the labels of nodeSelector.
+	// Node affinity terms. A node must match at least one term, in addition to nodeSelector.
 	NodeAffinity []NodeTerm `json:"nodeAffinity,omitempty"`
-	// What members are spread over: node (default), or the key of a node label, such as rack.
+	// What to spread members across: node (default), or the key of a node label such as rack.
 	Spread string `json:"spread,omitempty"`
-	// How many members of the set one node may have. Default: 0, any number.
+	// The maximum number of the set's members on one node. Default: 0 (no limit).
 	MaxPerNode int `json:"maxPerNode,omitempty"`
-	// The key of a node label, such as zone. No two members are placed on nodes that have the same value of it.
+	// The key of a node label, such as zone. At most one member is placed on the nodes that share a value for this label.
 	OnePer string `json:"onePer,omitempty"`
 }
 
-// VolumeSpec asks for one directory per member.
+// VolumeSpec requests one directory per member.
 type VolumeSpec struct {
-	// The directory's name: data is data-web-0 for member web-0, and ${volume.data} in templates.
+	// The name of the volume. For example, data creates data-web-0 for member web-0, and is ${volume.data} in templates.
 	Name string `json:"name"`
-	// How much it is meant to hold, such as 10Gi. It is shown, and not enforced.
+	// The expected size, such as 10Gi. supd displays this size but does not enforce it.
 	Size Quantity `json:"size,omitempty"`
-	// Where all processes and init steps see the directory; this needs root. Without one they use ${volume.NAME}.
+	// The path at which the volume is mounted for all processes and init steps. Requires supd to run as root. If
+	// omitted, use ${volume.NAME} to find the directory.
 	MountPath string `json:"mountPath,omitempty"`
-	// The mode of a new directory, octal. Default: 0700.
+	// The permissions of a newly created directory, in octal. Default: 0700.
 	Mode string `json:"mode,omitempty"`
-	// The owner of a new directory, USER, USER:GROUP or :GROUP. Default: the main process's user and group.
+	// The owner of a newly created directory: USER, USER:GROUP or :GROUP. Default: the user and group of the main process.
 	Owner string `json:"owner,omitempty"`
-	// Whether there must be only one such directory, so that the set can't have a second member. Default: false.
+	// If true, only one instance of this volume can exist, which limits the set to one member. Default: false.
 	Single bool `json:"single,omitempty"`
 }
 
-// ScratchDir is a directory that lives as long as one start of the member.
+// ScratchDir is a directory that is emptied every time the member starts.
 type ScratchDir struct {
-	// The directory's name, as ${volume.NAME} in templates.
+	// The name of the scratch directory. Templates refer to it as ${volume.NAME}.
 	Name string `json:"name"`
-	// Where all processes and init steps see the directory; this needs root.
+	// The path at which the directory is mounted for all processes and init steps. Requires supd to run as root.
 	MountPath string `json:"mountPath,omitempty"`
 }
 
-// Mount shows (part of) a volume, a scratch directory or a path of the node to one process.
+// Mount makes all or part of a volume, scratch directory or host path visible to one process.
 type Mount struct {
-	// The name of a volume or scratch directory of the set. With hostPath, any other name.
+	// The name of one of the set's volumes or scratch directories. With hostPath, use any other name.
 	Volume string `json:"volume"`
-	// Where the program sees it.
+	// The path at which the program sees the mount.
 	MountPath string `json:"mountPath"`
-	// The part of the directory to show, a relative path. It is made if it is not there. Default: all of it.
+	// A relative path inside the directory, to mount instead of the whole directory. It is created if it does not exist.
 	SubPath string `json:"subPath,omitempty"`
-	// Whether the program may only read there. Default: false.
+	// If true, the mount is read-only. Default: false.
 	ReadOnly bool `json:"readOnly,omitempty"`
-	// A file or directory of the node, shown instead of a volume. All members on that node share it, and it stays
-	// behind when a member moves.
+	// A file or directory on the node to mount instead of a volume. All members on the node share it, and it stays on
+	// the node when a member moves.
 	HostPath string `json:"hostPath,omitempty"`
-	// What must be at hostPath: Directory, File, Socket, CharDevice or BlockDevice. DirectoryOrCreate and FileOrCreate
-	// make a missing one for the program's user. Default: anything; a directory is made if nothing is there.
+	// The type of file that must exist at hostPath: Directory, File, Socket, CharDevice or BlockDevice. DirectoryOrCreate
+	// and FileOrCreate create a missing path, owned by the program's user. By default any type is accepted, and a
+	// directory is created if the path does not exist.
 	HostPathType string `json:"hostPathType,omitempty"`
 }
 
-// EnvVar is one variable; Value is a template, FromFile a file of the node
-// (read at every exec, never logged).
+// EnvVar is one environment variable. Value is a template. FromFile is a file on the node, which is read at every exec
+// and never logged.
 type EnvVar struct {
-	// The variable's name. Names that begin with SUP_ are set by supd.
+	// The name of the variable. Names that start with SUP_ are reserved for supd.
 	Name string `json:"name"`
-	// Its value. It may use the variables above it, as ${env.NAME}.
+	// The value of the variable. It can refer to earlier variables as ${env.NAME}.
 	Value string `json:"value,omitempty"`
-	// A file on the node that holds the value, for secrets. It is read at each start of the program, and its last line
-	// end is left out. Templates can't see the value, and no log has it.
+	// A file on the node that contains the value. Use this for secrets. The file is read every time the program starts,
+	// and a trailing newline is removed. The value is not available to templates and is never logged.
 	FromFile string `json:"fromFile,omitempty"`
-	// A directory on the node, instead of name and fromFile. Each file in it is a variable of the file's name. They win
-	// over the variables above.
+	// A directory on the node, used instead of name and fromFile. Each file in it becomes a variable named after the
+	// file. These variables override earlier ones.
 	FromDir string `json:"fromDir,omitempty"`
-	// What stands before the names of the variables of fromDir.
+	// A prefix to add to the names of the variables loaded by fromDir.
 	Prefix string `json:"prefix,omitempty"`
-	// Whether the member starts without the variable if fromFile or fromDir is missing. Default: false.
+	// If true, the member starts without the variable when the fromFile or fromDir path is missing. Default: false.
 	Optional bool `json:"optional,omitempty"`
 }
 
-// Exec is what init steps and processes have in common: how a program is run.
+// Exec describes how to run a program. Init steps and processes share it.
 // Command, Args, Env values, WorkingDir and Files are templates.
 type Exec struct {
-	// An image, whose Program fills in what is left out here: the namespace's own of that name, with or without
-	// tag and registry, else a built-in one (supctl images).
+	// An image name. The matching Program supplies the fields that are omitted here. supd first looks in the namespace
+	// for a Program with this name, with or without the tag and registry, and then for a built-in one (see supctl images).
 	Image string `json:"image,omitempty"`
-	// The program and its arguments. No shell reads them.
+	// The program to run and its arguments. They are not interpreted by a shell.
 	Command []string `json:"command,omitempty"`
-	// More arguments, after those of command. With an image and no command, they replace the Program's args.
+	// Arguments to append to command. If you specify an image but no command, they replace the Program's args.
 	Args []string `json:"args,omitempty"`
-	// Environment variables: a list of {name, value} or {name, fromFile}, or an object of names and values.
+	// Environment variables, either as a list of {name, value} or {name, fromFile} items or as a map of names to values.
 	Env Env `json:"env,omitempty"`
-	// The user that the program runs as, a name or number; another than supd's needs root. Default: supd's
-	// user, which is root on a host with the systemd units.
+	// The user to run the program as, by name or ID. Switching to another user requires supd to run as root. Default: the
+	// user that supd runs as, which is root with the supplied systemd units.
 	User string `json:"user,omitempty"`
-	// The group that the program runs as, a name or number. Default: the user's group.
+	// The group to run the program as, by name or ID. Default: the user's primary group.
 	Group string `json:"group,omitempty"`
-	// More groups, names or numbers, beside those that the user has on the node.
+	// Additional groups, by name or ID. They are added to the groups that the user already has on the node.
 	SupplementaryGroups []string `json:"supplementaryGroups,omitempty"`
-	// The directory in which the program starts. Default: /.
+	// The working directory of the program. Default: /.
 	WorkingDir string `json:"workingDir,omitempty"`
-	// The mode bits that new files of the program lack, octal. Default: 022.
+	// The file mode creation mask of the program, in octal. Default: 022.
 	Umask string `json:"umask,omitempty"`
-	// Volumes and scratch directories that this program alone sees at a path; this needs root.
+	// Volumes and scratch directories to mount for this program only. Requires supd to run as root.
 	Mounts []Mount `json:"mounts,omitempty"`
 }
 
-// InitStep runs before the processes, in order; each must exit 0.
+// InitStep is a step that runs before the processes. Steps run in order, and each must exit with status 0.
 type InitStep struct {
-	// The step's name. Its log is init-NAME.
+	// The name of the step. Its log is named init-NAME.
 	Name string `json:"name"`
 	Exec
-	// Whether the step runs on new volumes only, until it has succeeded there. Default: false, before each start.
+	// If true, the step runs only on new volumes, and does not run again once it has succeeded on them. Default: false,
+	// which runs the step before every start.
 	Once bool `json:"once,omitempty"`
-	// How long one attempt may take. Default: 10m.
+	// The time limit for one attempt. Default: 10m.
 	Timeout *Duration `json:"timeout,omitempty"`
-	// How often the step is tried again at once after a failure. After that the whole start is tried again, with
-	// growing pauses. Default: 0.
+	// The number of times to retry the step immediately after a failure. If all attempts fail, the member's whole
+	// startup is retried with backoff. Default: 0.
 	Retries int `json:"retries,omitempty"`
-	// What the step may use.
+	// Resource limits for the step.
 	Limits *Limits `json:"limits,omitempty"`
 	Privileges
 }
 
-// Privileges are what a process or init step may do, whoever its user is.
+// Privileges control what a process or init step is allowed to do, independently of its user.
 type Privileges struct {
-	// The capabilities, such as NET_BIND_SERVICE, that the program and all it starts may have; this needs root. Root
-	// keeps no others, another user is given them; NONE alone takes all from root. Default: root has all, others none.
+	// The Linux capabilities, such as NET_BIND_SERVICE, that the program and its child processes can have. Requires supd
+	// to run as root. A program that runs as root loses all other capabilities, and any other user is granted the listed
+	// ones. Specify NONE on its own to drop all of root's capabilities. Default: all for root, none for other users.
 	Capabilities []string `json:"capabilities,omitempty"`
-	// Whether programs with setuid bits or file capabilities give no more rights. Default: true.
+	// If true, the program cannot gain privileges through setuid bits or file capabilities. Default: true.
 	NoNewPrivs *bool `json:"noNewPrivileges,omitempty"`
-	// Paths below which the program can't write; this needs root. Volumes, scratch directories and a private /tmp are
-	// spared, and with / also /dev and /proc.
+	// Paths that are read-only for the program, including everything under them. Requires supd to run as root. Volumes,
+	// scratch directories and a private /tmp stay writable. If you specify /, so do /dev and /proc.
 	ReadOnly []string `json:"readOnlyPaths,omitempty"`
-	// Whether the program has a /tmp and /var/tmp of the member's own, empty at each start; this needs root.
-	// Default: false.
+	// If true, the program gets a /tmp and /var/tmp that are private to the member and empty at every start. Requires
+	// supd to run as root. Default: false.
 	PrivateTmp bool `json:"privateTmp,omitempty"`
-	// Whether the definition is refused unless it or the Program names a user other than root. Default: false.
+	// If true, the definition is rejected unless it or its Program specifies a user other than root. Default: false.
 	NonRoot bool `json:"nonRoot,omitempty"`
-	// The capabilities that count instead of capabilities if the program runs as root, for where a Program says the user.
+	// The capabilities to use instead of the capabilities field if the program runs as root. This is useful when the
+	// Program chooses the user.
 	RootCapabilities []string `json:"rootCapabilities,omitempty"`
 }
 
-// Process is one program of a member; the first is the main one.
+// Process is one program of a member. The first process is the main one.
 type Process struct {
-	// The process's name, by which logs -c and exec -c choose it.
+	// The name of the process. Use it to select the process in supctl logs -c and supctl exec -c.
 	Name string `json:"name"`
 	Exec
-	// How output reaches the log. file (default): the program writes to a file. pipe (default with an image): for
-	// programs that open /dev/stdout again with >, which would empty a file.
+	// How output is written to the log. With file (default), the program writes directly to a file. Use pipe (the default
+	// with an image) for programs that reopen /dev/stdout with >, which would truncate a file.
 	Output string `json:"output,omitempty"`
-	// The ports on which the process listens, for DNS, probes, templates and placement.
+	// The ports that the process listens on. They are used for DNS, probes, templates and placement.
 	Ports []Port `json:"ports,omitempty"`
-	// Files that are written before the process starts, and again when what they show has changed.
+	// Files to write before the process starts. They are rewritten when the values in them change.
 	Files []File `json:"files,omitempty"`
-	// Whether the process has started. Until it passes no other probe runs; when it fails, the process is restarted.
+	// Checks whether the process has started. No other probe runs until this one passes. If it fails, the process is
+	// restarted.
 	Startup *Probe `json:"startup,omitempty"`
-	// Whether the process serves. Only ready members are in the service's DNS name. Without one it serves once started.
+	// Checks whether the process is ready to serve. The service's DNS name resolves only to ready members. Without this
+	// probe, the process is ready as soon as it has started.
 	Readiness *Probe `json:"readiness,omitempty"`
-	// Whether the process still works. When it fails, the process is restarted.
+	// Checks whether the process is still working. If the probe fails, the process is restarted.
 	Liveness *Probe `json:"liveness,omitempty"`
-	// What the process is among its peers, such as leader: its output, or the first group of expect in it. By exec or
-	// http; one process of a member may have it.
+	// Reports the role of the process among its peers, such as leader. The role is the probe's output, or the first
+	// capture group of expect. Supports only exec and http. Only one process in a member can have this probe.
 	Role *Probe `json:"role,omitempty"`
-	// Whether the member may be stopped for a rollout, restart, scale-down or drain while it is ready. Only a pass is a
-	// yes. By exec or http; one process of a member may have it.
+	// Checks whether a ready member can safely be stopped for a rollout, restart, scale-down or drain. The member is
+	// stopped only if the probe passes. Supports only exec and http. Only one process in a member can have this probe.
 	MayStop *Probe `json:"mayStop,omitempty"`
-	// Commands or requests at moments of the member's life, by the hook's name.
+	// Commands or HTTP requests to run at specific points in the member's lifecycle, keyed by hook name.
 	Hooks Hooks `json:"hooks,omitempty"`
-	// How the process is stopped.
+	// Controls how the process is stopped.
 	Stop Stop `json:"stop,omitzero"`
-	// How the process is started again when it has ended.
+	// Controls how the process is restarted after it exits.
 	Restart Restart `json:"restart,omitzero"`
-	// Users that the program changes to by itself, such as that of nginx's workers. They may use the scratch directories
-	// and new volumes of its mounts.
+	// Other users that the program switches to, such as the user of nginx's worker processes. They get access to the
+	// scratch directories and new volumes that the process mounts.
 	MountUsers []string `json:"mountUsers,omitempty"`
-	// What the process may use.
+	// Resource limits for the process.
 	Limits *Limits `json:"limits,omitempty"`
 	Privileges
 }
 
-// Outputs of a process.
+// Output modes of a process.
 const (
 	OutputFile = "file"
 	OutputPipe = "pipe"
 )
 
-// Port of a process. Port 0: one is chosen and kept.
+// Port is a port of a process. If the number is 0, supd picks one and keeps it.
 type Port struct {
-	// The port's name, as ${port.NAME} in templates and in SRV records. Default: p and the number.
+	// The name of the port, used in SRV records and as ${port.NAME} in templates. Default: p followed by the port number,
+	// such as p5432.
 	Name string `json:"name"`
-	// The number. 0: one is chosen for each member, which keeps it.
+	// The port number. If it is 0, supd picks a port for each member, and the member keeps that port.
 	Port int `json:"port"`
-	// TCP (default) or UDP.
+	// The protocol: TCP (default) or UDP.
 	Protocol string `json:"protocol,omitempty"`
 }
 
 // File is rendered for one member and private to it. Path and Content are
 // templates.
 type File struct {
-	// Where the process sees the file, absolute. Outside of the member's own directories this needs root.
+	// The absolute path at which the process sees the file. A path outside the member's own directories requires supd to
+	// run as root.
 	Path string `json:"path"`
-	// The file's mode, octal. Default: 0600. Its owner is the process's user.
+	// The permissions of the file, in octal. The file is owned by the user of the process. Default: 0600.
 	Mode string `json:"mode,omitempty"`
-	// What is in the file.
+	// The content of the file.
 	Content string `json:"content,omitempty"`
-	// A file on the node that is copied instead, up to 16 MiB, for secrets. It is copied when the member
-	// starts, and is not a template.
+	// A file on the node to copy instead of using content, up to 16 MiB. Use this for secrets. The file is copied when
+	// the member starts, and is not treated as a template.
 	FromFile string `json:"fromFile,omitempty"`
-	// A directory on the node whose files are all copied, as by fromFile. Then path is the directory that gets them.
+	// A directory on the node. All of its files are copied as with fromFile, and path is the destination directory.
 	FromDir string `json:"fromDir,omitempty"`
-	// Whether the member starts without the file if fromFile or fromDir is missing. Default: false.
+	// If true, the member starts without the file when the fromFile or fromDir path is missing. Default: false.
 	Optional bool `json:"optional,omitempty"`
 }
 
-// Probe asks a process how it is. Exactly one of Exec, HTTP, TCP, GRPC, Notify.
+// Probe checks the state of a process. Exactly one of Exec, HTTP, TCP, GRPC and Notify is set.
 //
-// Notify: the process tells it itself, by sd_notify, and its word counts at once.
-// Startup passes with READY=1; what EXTEND_TIMEOUT_USEC asks for does not count.
-// Readiness passes from READY=1 to STOPPING=1, but for the time from RELOADING=1 to
-// the next READY=1. Liveness fails with WATCHDOG=trigger, or when FailureThreshold
-// Periods (which the process finds in WATCHDOG_USEC) go by without WATCHDOG=1.
+// With Notify the process reports its own state through sd_notify, which takes effect immediately. Startup passes on
+// READY=1, and EXTEND_TIMEOUT_USEC is ignored. Readiness passes from READY=1 until STOPPING=1, except between
+// RELOADING=1 and the next READY=1. Liveness fails on WATCHDOG=trigger, or after FailureThreshold periods without
+// WATCHDOG=1. The process finds the period in WATCHDOG_USEC.
 type Probe struct {
-	// A command that passes by exiting with 0. It runs as the process does: its user, environment and mounts.
+	// A command to run. The probe passes if it exits with status 0. It runs with the same user, environment and mounts
+	// as the process.
 	Exec []string `json:"exec,omitempty"`
-	// A request that passes with a status of 200 to 399.
+	// An HTTP request to send. The probe passes if the response status is between 200 and 399.
 	HTTP *HTTPGet `json:"http,omitempty"`
-	// A connection that passes when it is accepted.
+	// A TCP connection to open. The probe passes if the connection is accepted.
 	TCP *TCPDial `json:"tcp,omitempty"`
-	// A call of the standard gRPC health service, without TLS, that passes with SERVING.
+	// A call to the standard gRPC health service, without TLS. The probe passes if the status is SERVING.
 	GRPC *GRPCCall `json:"grpc,omitempty"`
-	// Whether the process tells it by sd_notify: READY=1, RELOADING=1, STOPPING=1, WATCHDOG=1.
+	// If true, the process reports its own state through sd_notify (READY=1, RELOADING=1, STOPPING=1 and WATCHDOG=1).
 	Notify bool `json:"notify,omitempty"`
-	// A regular expression that the output or answer must match. By exec and http only.
+	// A regular expression that the command's output or the HTTP response must match. Valid only with exec and http.
 	Expect string `json:"expect,omitempty"`
-	// How long after the process's start the first check is made. Default: 0s.
+	// How long to wait after the process starts before running the first check. Default: 0s.
 	InitialDelay Duration `json:"initialDelay,omitempty"`
-	// The time from one check to the next. Default: 10s.
+	// The interval between checks. Default: 10s.
 	Period *Duration `json:"period,omitempty"`
-	// How long one check may take. Default: 1s.
+	// The time limit for one check. Default: 1s.
 	Timeout *Duration `json:"timeout,omitempty"`
-	// How many passes in a row count as passing. Default: 1; more for readiness only.
+	// The number of consecutive successful checks needed for the probe to pass. Only readiness probes accept a value
+	// above 1. Default: 1.
 	SuccessThreshold int `json:"successThreshold,omitempty"`
-	// How many failures in a row count as failing. Default: 3, for mayStop 1.
+	// The number of consecutive failed checks needed for the probe to fail. Default: 3, or 1 for mayStop.
 	FailureThreshold int `json:"failureThreshold,omitempty"`
-	// The stop timeout of a restart that this startup or liveness probe asks for. Default: the process's stop.timeout.
+	// The stop timeout to use when this startup or liveness probe triggers a restart. Default: the stop.timeout of the
+	// process.
 	StopTimeout *Duration `json:"stopTimeout,omitempty"`
 }
 
-// HTTPGet passes on a status of 200 to 399. Path, Host and headers are templates;
-// Host defaults to the member's address.
+// HTTPGet passes on a status from 200 to 399. Path, Host and Headers are templates.
 type HTTPGet struct {
-	// The path, with a query if need be. Default: /.
+	// The request path, optionally with a query string. Default: /.
 	Path string `json:"path,omitempty"`
-	// The number, or the name of one of the member's ports.
+	// The port number, or the name of one of the member's ports.
 	Port IntOrString `json:"port"`
-	// The host that is asked. Default: the member's address.
+	// The host to send the request to. Default: the member's address.
 	Host string `json:"host,omitempty"`
-	// http (default) or https, whose certificate is not checked.
+	// The scheme: http (default) or https. With https, the server's certificate is not verified.
 	Scheme string `json:"scheme,omitempty"`
-	// Headers of the request, by name.
+	// Request headers, as a map of names to values.
 	Headers map[string]string `json:"headers,omitempty"`
 }
 
 // TCPDial passes when the port accepts a connection.
 type TCPDial struct {
-	// The number, or the name of one of the member's ports.
+	// The port number, or the name of one of the member's ports.
 	Port IntOrString `json:"port"`
-	// The host that is connected to. Default: the member's address.
+	// The host to connect to. Default: the member's address.
 	Host string `json:"host,omitempty"`
 }
 
-// GRPCCall asks the standard health service, without TLS. Service is a template.
+// GRPCCall calls the standard health service, without TLS. Service is a template.
 type GRPCCall struct {
-	// The number, or the name of one of the member's ports.
+	// The port number, or the name of one of the member's ports.
 	Port IntOrString `json:"port"`
-	// The service that is asked for. Default: the server as a whole.
+	// The name of the gRPC service to check. By default, the probe checks the overall health of the server.
 	Service string `json:"service,omitempty"`
 }
 
-// Stop says how a process is asked to end, and when it is killed. A member's processes are asked from the last to the
-// first, each when the ones after it have ended.
+// Stop controls how a process is signaled to exit and when it is killed. A member's processes are stopped in reverse
+// order, each after the ones that follow it have exited.
 type Stop struct {
-	// The signal that asks the process to end, a name or number. Default: SIGTERM.
+	// The signal that stops the process, by name or number. Default: SIGTERM.
 	Signal string `json:"signal,omitempty"`
-	// How long the process has to end, its preStop hook included, before it is killed. Default: 30s. The longest in a
-	// member is for all its processes together: where one takes long the next is asked though it still runs, and the
-	// first still gets half of the time that was left.
+	// How long the process has to exit before it is killed, including the time for its preStop hook. Default: 30s. The
+	// longest timeout in a member is the total for all of its processes. If one process is slow to exit, the next one is
+	// signaled while the slow one is still running, so that the main process gets at least half of the total, or its own
+	// timeout if that is shorter.
 	Timeout *Duration `json:"timeout,omitempty"`
 }
 
-// Restart bounds the back-off of a process that keeps dying. The first restarts
-// are at once. An exit code in NeverOn ends the process for good (phase Failed).
+// Restart controls the backoff of a process that keeps exiting. The first restarts are immediate. After an exit code in
+// NeverOn the process is not restarted, and the phase is Failed.
 type Restart struct {
-	// The pauses before restarts of a process that keeps ending.
+	// The delays between restarts of a process that keeps exiting.
 	Backoff Backoff `json:"backoff,omitzero"`
-	// Exit statuses, 0 to 255, after which the process is not started again.
+	// Exit statuses, from 0 to 255, after which the process is not restarted.
 	NeverOn []int `json:"neverOn,omitempty"`
 }
 
-// Backoff grows from First to Max, doubling, with jitter.
+// Backoff doubles from First up to Max, with jitter.
 type Backoff struct {
-	// The first pause; each further one is twice as long. Default: 1s. A process that has run for long is started again
-	// at once.
+	// The initial delay, which doubles with each further restart. A process that exits after running for a long time is
+	// restarted immediately. Default: 1s.
 	First *Duration `json:"first,omitempty"`
-	// The longest pause. Default: 1m.
+	// The maximum delay. Default: 1m.
 	Max *Duration `json:"max,omitempty"`
 }
 
-// Limits of a process. CPU, Memory, Pids and IOWeight bound the process, all it forks and its probes
-// together; the node needs cgroup v2 with their controllers. The others are each process's own.
+// Limits are the resource limits of a process. CPU, Memory, Pids and IOWeight apply to the process, its children and its
+// probes together, and require the matching cgroup v2 controllers on the node. The others apply to each process.
 type Limits struct {
-	// Processor time, in processors: 1.5 or 500m. It bounds the process with all that it forks, by cgroup v2.
+	// The CPU limit, in cores, such as 1.5 or 500m. It covers the process and its children. Requires cgroup v2.
 	CPU string `json:"cpu,omitempty"`
-	// Memory, such as 4Gi, at least 1Mi. Above it the kernel kills the process with all that it forked (OOMKilled).
-	// By cgroup v2.
+	// The memory limit, such as 4Gi. The minimum is 1Mi. If the limit is exceeded, the kernel kills the process and its
+	// children (OOMKilled). Requires cgroup v2.
 	Memory Quantity `json:"memory,omitempty"`
-	// How many processes and threads there may be. By cgroup v2.
+	// The maximum number of processes and threads. Requires cgroup v2.
 	Pids int64 `json:"pids,omitempty"`
-	// The share of a busy disk, 1 to 10000, where a process without one has 100. By cgroup v2; it works where the
-	// disk's scheduler is BFQ, or its io.cost.qos is enabled.
+	// The relative share of I/O on a busy disk, from 1 to 10000. A process without this setting has a weight of 100.
+	// Requires cgroup v2, and a disk that uses the BFQ scheduler or has io.cost.qos enabled.
 	IOWeight int `json:"ioWeight,omitempty"`
-	// How many files may be open.
+	// The maximum number of open files.
 	Nofile uint64 `json:"nofile,omitempty"`
-	// How large a core dump may be: bytes, a size such as 1Gi, or unlimited.
+	// The maximum size of a core dump: a number of bytes, a size such as 1Gi, or unlimited.
 	Core *Bytes `json:"core,omitempty"`
-	// The nice value, -20 (first) to 19 (last).
+	// The nice value, from -20 (highest priority) to 19 (lowest priority).
 	Nice *int `json:"nice,omitempty"`
-	// The kernel's oom_score_adj, -1000 (never killed) to 1000 (killed first).
+	// The kernel's oom_score_adj value, from -1000 (never killed) to 1000 (killed first).
 	OOMScore *int `json:"oomScore,omitempty"`
-	// The kernel's other limits of a process by name, such as memlock, nproc or stack: a number, a size or unlimited.
+	// Other resource limits by name, such as memlock, nproc or stack. Each value is a number, a size or unlimited.
 	Rlimits map[string]IntOrString `json:"rlimits,omitempty"`
 }
 
-// Service is the governing headless service of a set, or another name of a set's members
-// (SelectSet).
+// Service is the governing headless service of a set, or an additional name for a set's members (see SelectSet).
 type Service struct {
-	// supd/v1.
+	// The API version. Must be supd/v1.
 	APIVersion string `json:"apiVersion"`
-	// Service.
+	// The kind of object. Must be Service.
 	Kind string `json:"kind"`
-	// The object's name and labels.
+	// The object's name, namespace, labels and annotations.
 	Metadata Meta `json:"metadata"`
-	// The definition.
+	// The settings of the service.
 	Spec ServiceSpec `json:"spec"`
 }
 
-// ServiceSpec lists ports for SRV records. Ports left out come from the set. The only key of
-// Selector that says anything is SelectSet.
+// ServiceSpec lists the ports for SRV records. If it lists none, the set's ports are used. SelectSet is the only key of
+// Selector that has an effect.
 type ServiceSpec struct {
-	// Whether the name leads to members that are not ready too. Default: false.
+	// If true, the service's DNS name also resolves to members that are not ready. Default: false.
 	PublishNotReadyAddresses bool `json:"publishNotReadyAddresses,omitempty"`
-	// Ports for SRV records. Default: those of the set's processes.
+	// The ports to publish in SRV records. Default: the ports of the set's processes.
 	Ports []Port `json:"ports,omitempty"`
-	// {supd/set: NAME} makes the service another name of that set's ready members. Not needed where the set names the
-	// service by its serviceName.
+	// Specify {supd/set: NAME} to make the service an additional name for the ready members of that set. A selector is
+	// not needed if the set's serviceName is this service.
 	Selector map[string]string `json:"selector,omitempty"`
 }
 
-// Program is what a manifest's image means on these hosts: whatever of a process
-// it fills in. A container's own command and args win over it.
+// Program defines how to run an image on these hosts, by supplying defaults for a process. A container's own command and
+// args take precedence.
 type Program struct {
-	// supd/v1.
+	// The API version. Must be supd/v1.
 	APIVersion string `json:"apiVersion"`
-	// Program.
+	// The kind of object. Must be Program.
 	Kind string `json:"kind"`
-	// The object's name and labels.
+	// The object's name, namespace, labels and annotations.
 	Metadata Meta `json:"metadata"`
-	// The definition.
+	// The settings that the Program supplies.
 	Spec ProgramSpec `json:"spec"`
 }
 
-// Script is a command that a Program brings.
+// Script is a command that a Program provides.
 type Script struct {
-	// The command's name, without a directory.
+	// The name of the command, without a directory.
 	Name string `json:"name"`
-	// Its text, which begins with a line such as #!/bin/sh. It finds the image's name in PROGRAM_IMAGE.
+	// The text of the script, starting with a line such as #!/bin/sh. The image name is available to the script in
+	// PROGRAM_IMAGE.
 	Content string `json:"content"`
 }
 
-// ProgramSpec fills the gaps of a process (and the set's init steps before its own).
+// ProgramSpec supplies the fields that a process omits, and init steps that run before the set's own.
 type ProgramSpec struct {
-	// The program and its arguments, for processes and init steps that have no command of their own.
+	// The program to run and its arguments, for processes and init steps that do not specify a command.
 	Command []string `json:"command,omitempty"`
-	// More arguments, for those that have neither command nor args of their own.
+	// Arguments to append to command, for processes and init steps that specify neither command nor args.
 	Args []string `json:"args,omitempty"`
-	// Whether command and args are run instead of those that a process or init step has. Default: false.
+	// If true, the Program's command and args replace those specified by a process or init step. Default: false.
 	OverrideCommand bool `json:"overrideCommand,omitempty"`
-	// Commands that the image has. They come first on the PATH, and are run instead of a command, probe or hook of the
-	// same name in any directory; this needs root.
+	// Scripts that provide the image's commands. They come first in PATH, and replace any program of the same name that a
+	// command, probe or hook runs, regardless of its directory. Requires supd to run as root.
 	Scripts []Script `json:"scripts,omitempty"`
-	// Directories that the image has. Where the definition mounts nothing, each process and init step has an empty one
-	// of its own in place of the host's, for one start of the member; this needs root.
+	// Directories that exist in the image. Unless the definition mounts something at the path, each process and init step
+	// gets its own empty directory in place of the host's. The contents last until the member's next start. Requires supd
+	// to run as root.
 	Directories []string `json:"directories,omitempty"`
-	// Whether /tmp and /var/tmp are the member's own, where the definition mounts neither; this needs root.
-	// Default: false.
+	// If true, the member gets a private /tmp and /var/tmp, unless the definition mounts either path. Requires supd to
+	// run as root. Default: false.
 	PrivateTmp bool `json:"privateTmp,omitempty"`
-	// The capabilities of processes that name neither user nor capabilities; this needs root.
+	// The capabilities for processes that specify neither a user nor capabilities. Requires supd to run as root.
 	Capabilities []string `json:"capabilities,omitempty"`
-	// Environment variables. Those that the process sets itself win.
+	// Environment variables. Variables set by the process take precedence.
 	Env Env `json:"env,omitempty"`
-	// The user, for processes that name none.
+	// The user for processes that do not specify one.
 	User string `json:"user,omitempty"`
-	// The group, for processes that name neither user nor group.
+	// The group for processes that specify neither a user nor a group.
 	Group string `json:"group,omitempty"`
-	// More groups, for processes that name no user.
+	// Additional groups for processes that do not specify a user.
 	SupplementaryGroups []string `json:"supplementaryGroups,omitempty"`
-	// The directory in which the program starts.
+	// The working directory of the program.
 	WorkingDir string `json:"workingDir,omitempty"`
-	// The mode bits that new files of the program lack, octal.
+	// The file mode creation mask of the program, in octal.
 	Umask string `json:"umask,omitempty"`
-	// How output reaches the log: pipe (default) or file.
+	// How output is written to the log: pipe (default) or file.
 	Output string `json:"output,omitempty"`
-	// Users that the program changes to by itself. They may use the scratch directories and new volumes that it mounts.
+	// Other users that the program switches to. They get access to the scratch directories and new volumes that it mounts.
 	MountUsers []string `json:"mountUsers,omitempty"`
-	// Steps that run before the set's own, with the process's user, environment and mounts.
+	// Steps that run before the set's own init steps, with the same user, environment and mounts as the process.
 	Init []InitStep `json:"init,omitempty"`
-	// Files that are written for the process. One that the process has at the same path wins.
+	// Files to write for the process. If the process defines a file with the same path, that file takes precedence.
 	Files []File `json:"files,omitempty"`
-	// Ports of the process. One that the process lists by the number alone gets its name from here.
+	// The ports of the process. A port that the process lists only by number gets its name from this list.
 	Ports []Port `json:"ports,omitempty"`
-	// Scratch directories that the program wants beside the set's own, for sockets and temporary files.
+	// Scratch directories that the program needs for sockets and temporary files, in addition to the set's own.
 	Scratch []ScratchDir `json:"scratch,omitempty"`
-	// The startup probe, for processes without one. A Program with scripts gives it only to those that run its command.
+	// The startup probe for processes that do not have one. If the Program has scripts, the probe applies only to
+	// processes that run the Program's command.
 	Startup *Probe `json:"startup,omitempty"`
-	// The readiness probe, for processes without one.
+	// The readiness probe for processes that do not have one.
 	Readiness *Probe `json:"readiness,omitempty"`
-	// The liveness probe, for processes without one.
+	// The liveness probe for processes that do not have one.
 	Liveness *Probe `json:"liveness,omitempty"`
-	// The role probe, for processes without one.
+	// The role probe for processes that do not have one.
 	Role *Probe `json:"role,omitempty"`
-	// The mayStop probe, for processes without one.
+	// The mayStop probe for processes that do not have one.
 	MayStop *Probe `json:"mayStop,omitempty"`
-	// How the process is stopped, where it does not say so itself.
+	// The stop settings for processes that do not specify their own.
 	Stop Stop `json:"stop,omitzero"`
 }

@@ -12,10 +12,9 @@ import (
 	"supd/supervisor/sys/xslices"
 )
 
-// Validate says all that is wrong with a set that has its defaults. What this
-// version cannot do is a problem too: nothing is ignored. Templates are checked for
-// neither syntax nor names (package template does), and what Programs fill in not
-// before Resolve. Only problems without Warning refuse the set.
+// Validate returns all problems of a set whose defaults are filled in. Features that this version does not support are
+// problems too, so nothing is silently ignored. Package template checks templates, and Resolve checks the fields that
+// Programs supply. Only problems without Warning cause the set to be rejected.
 func Validate(s *StatefulSet) []Problem {
 	v := &validator{volumes: volumeNames(s.Spec.Volumes, s.Spec.Scratch)}
 	if !v.setFits(&s.Spec) {
@@ -28,7 +27,7 @@ func Validate(s *StatefulSet) []Problem {
 	return v.problems
 }
 
-// ValidateService says all that is wrong with a service that has its defaults.
+// ValidateService returns all problems of a service whose defaults are filled in.
 func ValidateService(s *Service) []Problem {
 	v := &validator{}
 	v.meta(s.Metadata)
@@ -38,7 +37,7 @@ func ValidateService(s *Service) []Problem {
 	return v.problems
 }
 
-// ValidateProgram says all that is wrong with a program that has its defaults.
+// ValidateProgram returns all problems of a Program whose defaults are filled in.
 func ValidateProgram(p *Program) []Problem {
 	v := &validator{program: true}
 	if !v.programFits(&p.Spec) {
@@ -66,7 +65,7 @@ func ValidateProgram(p *Program) []Problem {
 	return v.problems
 }
 
-// Errors are the problems that refuse a definition.
+// Errors returns the problems that cause a definition to be rejected.
 func Errors(problems []Problem) []Problem {
 	return xslices.Filter(problems, func(p Problem) bool { return !p.Warning })
 }
@@ -74,9 +73,9 @@ func Errors(problems []Problem) []Problem {
 // validator collects problems.
 type validator struct {
 	problems []Problem
-	warnings int             // among the problems
+	warnings int             // how many of the problems are warnings
 	volumes  map[string]bool // names that mounts may use
-	program  bool            // the set is not known: mounts are taken as they are
+	program  bool            // validating a Program, so the volumes that mounts refer to are unknown
 }
 
 func (v *validator) bad(path, format string, args ...any) {
@@ -100,13 +99,13 @@ func (v *validator) err(path string, err error) {
 
 func (v *validator) oneOf(path, got string, allowed ...string) {
 	if !slices.Contains(allowed, got) {
-		v.bad(path, "%q is none of %s%s", got, strings.Join(allowed, ", "), DidYouMean(got, allowed))
+		v.bad(path, "invalid value %q (valid values: %s)%s", got, strings.Join(allowed, ", "), DidYouMean(got, allowed))
 	}
 }
 
 func (v *validator) positive(path string, d *Duration) {
 	if d != nil && *d <= 0 {
-		v.bad(path, "must be more than zero, not %s", *d)
+		v.bad(path, "must be greater than zero, got %s", *d)
 	}
 }
 
@@ -115,7 +114,7 @@ func (v *validator) meta(m Meta) {
 	v.labels("metadata.labels", m.Labels)
 	for _, k := range slices.Sorted(maps.Keys(m.Annotations)) {
 		if !labelKey.MatchString(k) {
-			v.bad("metadata.annotations", "%q is no annotation key: letters, digits, '-', '_', '.', with an optional domain and '/' before", k)
+			v.bad("metadata.annotations", "%q is not a valid annotation key (use letters, digits, '-', '_' and '.', with an optional DOMAIN/ prefix)", k)
 		}
 	}
 }
@@ -125,7 +124,7 @@ var (
 	labelValue = regexp.MustCompile(`^([A-Za-z0-9]([A-Za-z0-9._-]{0,61}[A-Za-z0-9])?)?$`)
 )
 
-// CheckKeyValue returns what keeps a key and a value from being a label of an object, or nil.
+// CheckKeyValue returns an error if a key and a value do not form a valid object label.
 func CheckKeyValue(key, value string) error {
 	v := &validator{}
 	v.labels("labels", map[string]string{key: value})
@@ -138,10 +137,10 @@ func CheckKeyValue(key, value string) error {
 func (v *validator) labels(path string, labels map[string]string) {
 	for _, k := range slices.Sorted(maps.Keys(labels)) {
 		if !labelKey.MatchString(k) {
-			v.bad(path, "%q is no label key: letters, digits, '-', '_', '.', with an optional domain and '/' before", k)
+			v.bad(path, "%q is not a valid label key (use letters, digits, '-', '_' and '.', with an optional DOMAIN/ prefix)", k)
 		}
 		if !labelValue.MatchString(labels[k]) {
-			v.bad(path+"."+k, "%q is no label value: up to 63 letters, digits, '-', '_', '.', beginning and ending with a letter or digit", labels[k])
+			v.bad(path+"."+k, "%q is not a valid label value (use up to 63 letters, digits, '-', '_' and '.', and start and end with a letter or digit)", labels[k])
 		}
 	}
 }
@@ -173,7 +172,7 @@ func (v *validator) set(name string, s *StatefulSetSpec) {
 		v.oneOf("spec.network.mode", s.Network.Mode, NetworkMember, NetworkNode, NetworkPool)
 	}
 	if s.Network.Mode == NetworkPool && s.Network.Resolve == ResolveHost {
-		v.bad("spec.network.resolve", "with mode Pool a member has its own localhost, where the host's resolver is not: leave resolve out, or say mode Node")
+		v.bad("spec.network.resolve", "resolve Host cannot be combined with mode Pool, because the member has its own localhost and cannot reach the host's resolver there. Remove resolve, or use mode Node")
 	}
 	v.oneOf("spec.network.resolve", s.Network.Resolve, ResolvePrivate, ResolveHost)
 	if s.Isolation != "" {
@@ -184,7 +183,7 @@ func (v *validator) set(name string, s *StatefulSetSpec) {
 		v.bad("spec.placement.maxPerNode", "must not be negative")
 	}
 	if sp := s.Placement.Spread; sp != DefaultSpread && !labelKey.MatchString(sp) {
-		v.bad("spec.placement.spread", "%q is neither \"node\" nor the key of a node label", sp)
+		v.bad("spec.placement.spread", "invalid value %q (expected \"node\" or the key of a node label)", sp)
 	}
 	v.affinity("spec.placement", s.Placement)
 	v.volumeSpecs("spec.volumes", s.Volumes)
@@ -193,40 +192,40 @@ func (v *validator) set(name string, s *StatefulSetSpec) {
 	v.init("spec.init", s.Init)
 	for i, step := range s.Init {
 		if step.Once && len(s.Volumes) == 0 {
-			v.bad(fmt.Sprintf("spec.init[%d].once", i), "once is remembered by the volumes, but the set has none; add a volume or drop once")
+			v.bad(fmt.Sprintf("spec.init[%d].once", i), "once records completion in the member's volumes, but the set has no volumes. Add a volume, or remove once")
 		}
 	}
 	v.processes("spec.processes", s.Processes, true)
 	if (Template{Processes: s.Processes}).Hooked(HookPosition) && len(s.Volumes) == 0 {
-		v.bad("spec.processes[0].hooks."+HookPosition, "it tells how new the data in the member's volumes is, but the set has none")
+		v.bad("spec.processes[0].hooks."+HookPosition, "the position hook reports how recent the data in the member's volumes is, but the set has no volumes")
 	}
 	v.mountTargets("spec", Template{Init: s.Init, Processes: s.Processes, Scratch: s.Scratch}, s.Volumes)
 	v.fence(s)
 }
 
-// singleVolumes refuses a second member where a directory is to be the only one.
+// singleVolumes rejects more than one replica if a volume is marked as single.
 func (v *validator) singleVolumes(s *StatefulSetSpec) {
 	for i, vol := range s.Volumes {
 		if vol.Single && s.Replicas != nil && *s.Replicas > 1 {
-			v.bad(fmt.Sprintf("spec.volumes[%d].single", i), "%d members cannot share the one directory %s: keep replicas at 1, "+
-				"or give each member its own (a volumeClaimTemplate of that name; natively, without single)", *s.Replicas, vol.Name)
+			v.bad(fmt.Sprintf("spec.volumes[%d].single", i), "%d members cannot share the single volume %s. Keep replicas at 1, "+
+				"or give each member its own volume by removing single (in a Kubernetes manifest, use a volumeClaimTemplate with that name)", *s.Replicas, vol.Name)
 		}
 	}
 }
 
-// fence warns where a fenced member will be killed before its stop timeout.
+// fence warns about settings that do not work well with onNodeLoss Fence.
 func (v *validator) fence(s *StatefulSetSpec) {
 	if s.OnNodeLoss != Fence {
 		return
 	}
 	if len(s.Volumes) > 0 {
-		v.warn("spec.onNodeLoss", "with volumes a fenced member ends when its node is cut off, but is not started elsewhere: its data is on the lost node")
+		v.warn("spec.onNodeLoss", "with Fence, a member stops when its node loses contact with the leader, but it cannot start on another node because its volumes are on the lost node")
 	}
 	for i, p := range s.Processes {
 		if t := p.Stop.Timeout; t != nil && *t > FenceGrace && *t != DefaultStopTimeout {
 			v.warn(fmt.Sprintf("spec.processes[%d].stop.timeout", i),
-				"with onNodeLoss Fence a member on a cut-off node gets a third of the node's lease less 1s to stop (%s with the default lease), not %s",
-				FenceGrace, *t)
+				"with onNodeLoss Fence, a member on a disconnected node does not get the full %s to stop. It gets a third of the node's lease minus 1s (%s with the default lease)",
+				*t, FenceGrace)
 		}
 	}
 }
@@ -239,7 +238,7 @@ func (v *validator) updateStrategy(s *StatefulSetSpec) {
 		return
 	}
 	if s.UpdateStrategy.Type != RollingUpdate {
-		v.bad(at+".rollingUpdate", "goes with type RollingUpdate only, not %s", s.UpdateStrategy.Type)
+		v.bad(at+".rollingUpdate", "rollingUpdate is valid only with type RollingUpdate, but the type is %s", s.UpdateStrategy.Type)
 	}
 	if o.Partition < 0 {
 		v.bad(at+".rollingUpdate.partition", "must not be negative")
@@ -252,7 +251,7 @@ func (v *validator) updateStrategy(s *StatefulSetSpec) {
 		return
 	}
 	if n, ok := o.MaxUnavailable.Int(); ok && n < 1 || o.MaxUnavailable == "0%" {
-		v.bad(at+".rollingUpdate.maxUnavailable", "must be at least 1, or no member could ever be updated")
+		v.bad(at+".rollingUpdate.maxUnavailable", "must be at least 1, because otherwise no member could be updated")
 	} else if _, err := o.MaxUnavailable.Of(100); err != nil {
 		v.err(at+".rollingUpdate.maxUnavailable", err)
 	}
@@ -268,11 +267,11 @@ func (v *validator) setNames(name string, s *StatefulSetSpec) {
 		start = s.Ordinals.Start
 	}
 	if replicas < 0 || replicas > maxReplicas {
-		v.bad("spec.replicas", "%d is not between 0 and %d", replicas, maxReplicas)
+		v.bad("spec.replicas", "must be between 0 and %d, got %d", maxReplicas, replicas)
 		replicas = 1
 	}
 	if start < 0 || start > maxOrdinal {
-		v.bad("spec.ordinals.start", "%d is not between 0 and %d", start, maxOrdinal)
+		v.bad("spec.ordinals.start", "must be between 0 and %d, got %d", maxOrdinal, start)
 		start = 0
 	}
 	if err := CheckLabel(name); err != nil {
@@ -281,11 +280,11 @@ func (v *validator) setNames(name string, s *StatefulSetSpec) {
 	}
 	last := start + max(replicas, 1) - 1
 	if m := MemberName(name, last); len(m) > MaxLabel {
-		v.bad("metadata.name", "the member name %q has %d characters, %d are allowed: shorten the name by %d", m, len(m), MaxLabel, len(m)-MaxLabel)
+		v.bad("metadata.name", "member name %q is too long (%d characters, maximum %d). Shorten the set's name by %d", m, len(m), MaxLabel, len(m)-MaxLabel)
 	}
 	for i, vol := range s.Volumes {
 		if c := VolumeName(vol.Name, name, last); len(c) > MaxLabel {
-			v.bad(fmt.Sprintf("spec.volumes[%d].name", i), "the claim name %q has %d characters, %d are allowed: shorten the volume's or the set's name by %d", c, len(c), MaxLabel, len(c)-MaxLabel)
+			v.bad(fmt.Sprintf("spec.volumes[%d].name", i), "full volume name %q is too long (%d characters, maximum %d). Shorten the name of the volume or the set by %d", c, len(c), MaxLabel, len(c)-MaxLabel)
 		}
 	}
 }
@@ -309,7 +308,7 @@ func (v *validator) volumeSpecs(at string, vols []VolumeSpec) {
 		if n, err := vol.Size.Bytes(); err != nil {
 			v.err(p+".size", err)
 		} else if vol.Size != "" && n == 0 {
-			v.bad(p+".size", "must be more than zero")
+			v.bad(p+".size", "must be greater than zero")
 		}
 		v.octal(p+".mode", vol.Mode, 0o7777)
 		if vol.MountPath != "" {
@@ -341,14 +340,14 @@ func (v *validator) scratch(at string, dirs []ScratchDir, vols []VolumeSpec) {
 	}
 }
 
-// name checks a DNS label that must be the only one of its kind.
+// name checks a DNS label that must be unique within its kind.
 func (v *validator) name(path, kind, name string, seen map[string]bool) {
 	if err := CheckLabel(name); err != nil {
 		v.err(path, err)
 		return
 	}
 	if seen[name] {
-		v.bad(path, "two are named %q; the name of a %s must be the only one of its kind", name, kind)
+		v.bad(path, "duplicate %s name %q", kind, name)
 	}
 	seen[name] = true
 }
@@ -369,8 +368,8 @@ func (v *validator) mountTargets(at string, t Template, vols []VolumeSpec) {
 	own := func(at string, mounts []Mount, p Privileges) {
 		seen := maps.Clone(common)
 		if p.PrivateTmp {
-			v.target(at+".privateTmp", "the private /tmp", "/tmp", seen)
-			v.target(at+".privateTmp", "the private /tmp", "/var/tmp", seen)
+			v.target(at+".privateTmp", "privateTmp", "/tmp", seen)
+			v.target(at+".privateTmp", "privateTmp", "/var/tmp", seen)
 		}
 		for i, m := range mounts {
 			v.target(fmt.Sprintf("%s.mounts[%d].mountPath", at, i), m.Volume, m.MountPath, seen)
@@ -387,7 +386,7 @@ func (v *validator) mountTargets(at string, t Template, vols []VolumeSpec) {
 func (v *validator) target(at, volume, target string, seen map[string]string) {
 	target = path.Clean(target)
 	if other, taken := seen[target]; taken {
-		v.bad(at, "%s is where %q is mounted already", target, other)
+		v.bad(at, "%s is already the mount point of %q", target, other)
 		return
 	}
 	seen[target] = volume

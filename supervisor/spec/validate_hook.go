@@ -13,33 +13,33 @@ func (v *validator) hooks(at string, p *Process) {
 	for _, name := range slices.Sorted(maps.Keys(p.Hooks)) {
 		h, at := p.Hooks[name], at+"."+name
 		if !slices.Contains(known, name) {
-			v.bad(at, "%q is no hook of this version: %s are%s", name, strings.Join(known, ", "), DidYouMean(name, known))
+			v.bad(at, "unknown hook %q (this version supports %s)%s", name, strings.Join(known, ", "), DidYouMean(name, known))
 			continue
 		}
 		needed := "a command"
 		if allowsHTTP(name) {
-			needed = "a command or http"
+			needed = "either command or http"
 		}
 		if name == HookPeersChanged {
-			needed = "a command, http or a signal"
+			needed = "one of command, http or signal"
 		}
 		switch {
 		case h.Signal != "" && name != HookPeersChanged:
-			v.bad(at+".signal", "only %s can be a signal", HookPeersChanged)
+			v.bad(at+".signal", "signal is valid only for the %s hook", HookPeersChanged)
 		case h.Signal != "" && (len(h.Command) > 0 || h.HTTP != nil):
-			v.bad(at+".signal", "command, http and signal exclude each other")
+			v.bad(at+".signal", "command, http and signal are mutually exclusive")
 		case h.Signal != "":
 			v.signal(at+".signal", h.Signal)
 		case h.HTTP != nil && len(h.Command) > 0:
-			v.bad(at+".http", "command and http exclude each other")
+			v.bad(at+".http", "command and http are mutually exclusive")
 		case h.HTTP != nil && !allowsHTTP(name):
-			v.bad(at+".http", "%s runs before the process does: it must be a command", name)
+			v.bad(at+".http", "the %s hook cannot use http because it runs before the process starts. Use a command instead", name)
 		case h.HTTP != nil:
 			v.http(at+".http", h.HTTP)
 		case len(h.Command) == 0:
-			v.bad(at+".command", "%s is needed", needed)
+			v.bad(at+".command", "%s is required", needed)
 		case strings.TrimSpace(h.Command[0]) == "":
-			v.bad(at+".command[0]", "the program's name is empty")
+			v.bad(at+".command[0]", "the program name must not be empty")
 		}
 		for i, a := range h.Command {
 			v.passable(fmt.Sprintf("%s.command[%d]", at, i), a)
@@ -49,16 +49,16 @@ func (v *validator) hooks(at string, p *Process) {
 			v.bad(at+".retries", "must not be negative")
 		}
 		if stop := p.Stop.Timeout; name == HookPreStop && h.Timeout != nil && stop != nil && *h.Timeout > *stop {
-			v.warn(at+".timeout", "preStop runs within stop.timeout: it is ended after %s, and the process has no time left then", *stop)
+			v.warn(at+".timeout", "the timeout is longer than stop.timeout. The preStop hook is killed after %s, which leaves the process no time to stop", *stop)
 		}
 	}
 }
 
-// sideHooks refuses what belongs to the main process.
+// sideHooks rejects member-level hooks on a process other than the main one.
 func (v *validator) sideHooks(at string, hooks Hooks, main string) {
 	for _, name := range HookNames() {
 		if _, ok := hooks[name]; ok && isMemberHook(name) {
-			v.bad(at+"."+name, "it is the member's, not one process's: it belongs to the main process, %s", main)
+			v.bad(at+"."+name, "this hook applies to the whole member, so it must be defined on the main process (%s)", main)
 		}
 	}
 }

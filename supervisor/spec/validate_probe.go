@@ -8,15 +8,15 @@ import (
 	"strings"
 )
 
-// maxNotifyFailures is how many missed pings the keeper counts.
+// maxNotifyFailures is the maximum number of missed pings that the keeper counts.
 const maxNotifyFailures = 100
 
-// probe checks one probe of that name.
+// probe checks one probe. name is its kind, such as ProbeLiveness.
 func (v *validator) probe(at, name string, p *Probe) {
 	if p == nil {
 		return
 	}
-	answers := name == ProbeRole || name == ProbeMayStop // its answer is what is asked for
+	answers := name == ProbeRole || name == ProbeMayStop // these probes need a response
 	var kinds []string
 	for _, k := range []struct {
 		name string
@@ -28,25 +28,25 @@ func (v *validator) probe(at, name string, p *Probe) {
 	}
 	switch {
 	case len(kinds) == 0 && answers:
-		v.bad(at, "one of exec or http is needed")
+		v.bad(at, "either exec or http is required")
 	case len(kinds) == 0:
-		v.bad(at, "one of exec, http, tcp, grpc or notify is needed")
+		v.bad(at, "one of exec, http, tcp, grpc or notify is required")
 	case len(kinds) > 1:
-		v.bad(at, "only one of %s may be given", strings.Join(kinds, ", "))
+		v.bad(at, "a probe can use only one method, but this one specifies %s", strings.Join(kinds, " and "))
 	case answers && kinds[0] != "exec" && kinds[0] != "http":
-		v.bad(at+"."+kinds[0], "%s is asked by exec or http only: it needs an answer", name)
+		v.bad(at+"."+kinds[0], "a %s probe must use exec or http, because it needs a response from the process", name)
 	}
 	if p.StopTimeout != nil {
 		v.positive(at+".stopTimeout", p.StopTimeout)
 		if name != ProbeStartup && name != ProbeLiveness {
-			v.bad(at+".stopTimeout", "goes with startup and liveness only: no other probe restarts a process")
+			v.bad(at+".stopTimeout", "stopTimeout is valid only for startup and liveness probes, because other probes do not restart the process")
 		}
 	}
 	if p.Notify && strings.HasSuffix(at, ".liveness") && p.FailureThreshold > maxNotifyFailures {
-		v.bad(at+".failureThreshold", "must be at most %d with notify: so many missed pings are counted", maxNotifyFailures)
+		v.bad(at+".failureThreshold", "must be at most %d with notify, because supd does not count more missed pings than that", maxNotifyFailures)
 	}
 	if len(p.Exec) > 0 && strings.TrimSpace(p.Exec[0]) == "" {
-		v.bad(at+".exec[0]", "the program's name is empty")
+		v.bad(at+".exec[0]", "the program name must not be empty")
 	}
 	for i, a := range p.Exec {
 		v.passable(fmt.Sprintf("%s.exec[%d]", at, i), a)
@@ -68,20 +68,20 @@ func (v *validator) onlyOne(at string, ps []Process, name string) {
 			case first == "":
 				first = ps[i].Name
 			default:
-				v.bad(fmt.Sprintf("%s[%d].%s", at, i, name), "process %s has one already, and a member has one %s", first, name)
+				v.bad(fmt.Sprintf("%s[%d].%s", at, i, name), "a member can have only one %s probe, and process %s already has one", name, first)
 			}
 		}
 	}
 }
 
-// roleLast checks that a role probe exists, without which no member ever has the role. A Program may bring one.
+// roleLast checks that a role probe exists, since otherwise no member ever has the role. A Program may supply the probe.
 func (v *validator) roleLast(at string, s *StatefulSetSpec) {
 	for i := range s.Processes {
 		if s.Processes[i].Role != nil || s.Processes[i].Image != "" {
 			return
 		}
 	}
-	v.bad(at, "no process has a role probe that could tell which member is %q", s.UpdateStrategy.RollingUpdate.RoleLast)
+	v.bad(at, "roleLast requires a role probe to find the member with role %q, but no process has one", s.UpdateStrategy.RollingUpdate.RoleLast)
 }
 
 func (v *validator) http(at string, h *HTTPGet) {
@@ -89,7 +89,7 @@ func (v *validator) http(at string, h *HTTPGet) {
 		v.oneOf(at+".scheme", strings.ToLower(h.Scheme), "http", "https")
 	}
 	if h.Path != "" && !strings.HasPrefix(h.Path, "/") && !strings.HasPrefix(h.Path, "${") {
-		v.bad(at+".path", "%q does not begin with '/'", h.Path)
+		v.bad(at+".path", "%q must start with '/'", h.Path)
 	}
 }
 
@@ -98,10 +98,10 @@ func (v *validator) expect(at string, p *Probe) {
 		return
 	}
 	if _, err := regexp.Compile(p.Expect); err != nil {
-		v.bad(at+".expect", "not a regular expression: %v", err)
+		v.bad(at+".expect", "invalid regular expression: %v", err)
 	}
 	if len(p.Exec) == 0 && p.HTTP == nil {
-		v.bad(at+".expect", "goes with exec and http only: there is no output to look at")
+		v.bad(at+".expect", "expect is valid only with exec and http, because other probes have no output to match")
 	}
 }
 
@@ -118,10 +118,10 @@ func (v *validator) timing(at, name string, p *Probe) {
 	case p.SuccessThreshold < 1:
 		v.bad(at+".successThreshold", "must be at least 1")
 	case name != ProbeReadiness && p.SuccessThreshold != 1:
-		v.bad(at+".successThreshold", "must be 1 for %s", name)
+		v.bad(at+".successThreshold", "must be 1 for a %s probe", name)
 	}
 	if name == ProbeMayStop && p.FailureThreshold > 1 {
-		v.bad(at+".failureThreshold", "must be 1 for mayStop: each answer counts")
+		v.bad(at+".failureThreshold", "must be 1 for a mayStop probe, because every result takes effect immediately")
 	}
 }
 
@@ -152,14 +152,14 @@ func (v *validator) probePorts(at string, p *Process, names map[string]string) {
 func (v *validator) portRef(at string, ref IntOrString, names map[string]string) {
 	if n, ok := ref.Int(); ok {
 		if n < 1 || n > 65535 {
-			v.bad(at, "%d is no port: 1 to 65535", n)
+			v.bad(at, "must be between 1 and 65535, got %d", n)
 		}
 		return
 	}
 	switch {
 	case ref == "":
-		v.bad(at, "a port is needed: a number, or the name of one of the member's ports")
+		v.bad(at, "a port is required. Specify a number, or the name of one of the member's ports")
 	case names[string(ref)] == "":
-		v.bad(at, "no port of the member is named %q%s", string(ref), DidYouMean(string(ref), slices.Sorted(maps.Keys(names))))
+		v.bad(at, "the member has no port named %q%s", string(ref), DidYouMean(string(ref), slices.Sorted(maps.Keys(names))))
 	}
 }

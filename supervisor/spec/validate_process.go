@@ -9,11 +9,11 @@ import (
 	"strings"
 )
 
-// processes checks processes; raw means that Programs are not merged in yet, so
-// what they may fill in is not missed.
+// processes checks processes. raw means that Programs are not merged in yet, so the fields that they can supply are not
+// required.
 func (v *validator) processes(at string, ps []Process, raw bool) {
 	if len(ps) == 0 {
-		v.bad(at, "at least one process is needed")
+		v.bad(at, "at least one process is required")
 	}
 	names := map[string]bool{}
 	portNames, portNumbers := map[string]string{}, map[string]string{}
@@ -63,11 +63,11 @@ func (v *validator) stop(at string, p *Process) {
 	v.positive(at+".restart.backoff.first", b.First)
 	v.positive(at+".restart.backoff.max", b.Max)
 	if b.First != nil && b.Max != nil && *b.First > *b.Max {
-		v.bad(at+".restart.backoff.max", "%s is less than first (%s)", *b.Max, *b.First)
+		v.bad(at+".restart.backoff.max", "must be at least backoff.first (%s), got %s", *b.First, *b.Max)
 	}
 	for i, c := range p.Restart.NeverOn {
 		if c < 0 || c > 255 {
-			v.bad(fmt.Sprintf("%s.restart.neverOn[%d]", at, i), "%d is no exit code: 0 to 255", c)
+			v.bad(fmt.Sprintf("%s.restart.neverOn[%d]", at, i), "an exit status must be between 0 and 255, got %d", c)
 		}
 	}
 }
@@ -77,7 +77,7 @@ func (v *validator) signal(at, name string) {
 		return
 	}
 	if _, ok := SignalName(name); !ok {
-		v.bad(at, "%q is no signal%s", name, DidYouMean(strings.ToUpper(name), slices.Sorted(maps.Keys(signals))))
+		v.bad(at, "unknown or unsupported signal %q%s", name, DidYouMean(strings.ToUpper(name), slices.Sorted(maps.Keys(signals))))
 	}
 }
 
@@ -94,24 +94,24 @@ func (v *validator) limits(at string, l *Limits) {
 	case err != nil:
 		v.err(at+".memory", err)
 	case l.Memory != "" && n < minMemory:
-		v.bad(at+".memory", "%s is less than any program needs (1Mi)", l.Memory)
+		v.bad(at+".memory", "must be at least 1Mi, got %s", l.Memory)
 	}
 	if l.Pids < 0 {
-		v.bad(at+".pids", "%d is no number of processes and threads", l.Pids)
+		v.bad(at+".pids", "must not be negative, got %d", l.Pids)
 	}
 	if l.IOWeight != 0 && (l.IOWeight < 1 || l.IOWeight > 10000) {
-		v.bad(at+".ioWeight", "%d is not between 1 and 10000", l.IOWeight)
+		v.bad(at+".ioWeight", "must be between 1 and 10000, got %d", l.IOWeight)
 	}
 	if l.Nice != nil && (*l.Nice < -20 || *l.Nice > 19) {
-		v.bad(at+".nice", "%d is not between -20 and 19", *l.Nice)
+		v.bad(at+".nice", "must be between -20 and 19, got %d", *l.Nice)
 	}
 	if l.OOMScore != nil && (*l.OOMScore < -1000 || *l.OOMScore > 1000) {
-		v.bad(at+".oomScore", "%d is not between -1000 and 1000", *l.OOMScore)
+		v.bad(at+".oomScore", "must be between -1000 and 1000, got %d", *l.OOMScore)
 	}
 	v.rlimits(at, l)
 }
 
-// init checks init steps. Retries and timeouts bound one start's attempts.
+// init checks init steps. Retries and timeouts limit the attempts within one start.
 func (v *validator) init(at string, steps []InitStep) {
 	names := map[string]bool{}
 	for i := range steps {
@@ -125,7 +125,7 @@ func (v *validator) init(at string, steps []InitStep) {
 			v.bad(p+".retries", "must not be negative")
 		}
 		if v.program && s.Image != "" {
-			v.bad(p+".image", "a Program's step cannot name another Program")
+			v.bad(p+".image", "an init step in a Program cannot refer to another Program")
 		}
 	}
 }
@@ -133,9 +133,9 @@ func (v *validator) init(at string, steps []InitStep) {
 func (v *validator) exec(at string, e *Exec, open bool) {
 	switch {
 	case len(e.Command) > 0 && strings.TrimSpace(e.Command[0]) == "":
-		v.bad(at+".command[0]", "the program's name is empty")
+		v.bad(at+".command[0]", "the program name must not be empty")
 	case len(e.Command) == 0 && !open:
-		v.bad(at+".command", "a command is needed")
+		v.bad(at+".command", "a command is required")
 	}
 	for _, list := range []struct {
 		name string
@@ -161,7 +161,7 @@ func (v *validator) exec(at string, e *Exec, open bool) {
 		if m.HostPath != "" || m.HostPathType != "" {
 			v.hostPath(p, m)
 		} else if !v.program && !v.volumes[m.Volume] {
-			v.bad(p+".volume", "no volume is named %q%s", m.Volume, DidYouMean(m.Volume, slices.Sorted(maps.Keys(v.volumes))))
+			v.bad(p+".volume", "the set has no volume named %q%s", m.Volume, DidYouMean(m.Volume, slices.Sorted(maps.Keys(v.volumes))))
 		}
 		v.err(p+".mountPath", checkTarget(m.MountPath))
 		if m.SubPath != "" {
@@ -174,7 +174,7 @@ func (v *validator) accounts(at string, e *Exec) {
 	if e.User != "" {
 		v.err(at+".user", checkAccount(e.User))
 		if e.User == "root" || e.User == "0" {
-			v.warn(at+".user", "runs as root: any fault in it is the host's; give it a user of its own")
+			v.warn(at+".user", "the program runs as root, so a bug in it can compromise the whole host. Use a dedicated user instead")
 		}
 	}
 	if e.Group != "" {
@@ -198,13 +198,13 @@ func (v *validator) env(at string, env Env) {
 		v.optional(p, e.Optional, e.FromFile)
 		switch {
 		case !envName.MatchString(e.Name):
-			v.bad(p+".name", "%q is no name of a variable: letters, digits and '_', not beginning with a digit", e.Name)
+			v.bad(p+".name", "%q is not a valid environment variable name (use letters, digits and '_', and do not start with a digit)", e.Name)
 		case strings.HasPrefix(e.Name, "SUP_"):
-			v.bad(p+".name", "names beginning with SUP_ are set by supd itself")
+			v.bad(p+".name", "variable names that start with SUP_ are reserved for supd")
 		case seen[e.Name]:
-			v.bad(p+".name", "%s is set twice", e.Name)
+			v.bad(p+".name", "variable %s is set more than once", e.Name)
 		case e.Value == HiddenValue:
-			v.bad(p+".value", "this definition was read by a viewer, who sees no values: read it again as an operator")
+			v.bad(p+".value", "the value is a placeholder, because the definition was exported with the viewer role, which hides values. Export it again with the operator role")
 		}
 		seen[e.Name] = true
 		v.passable(p+".value", e.Value)
@@ -217,7 +217,7 @@ func (v *validator) fromFile(at, file string, other bool, otherName string) {
 		return
 	}
 	if other {
-		v.bad(at+".fromFile", "%s and fromFile exclude each other", otherName)
+		v.bad(at+".fromFile", "%s and fromFile are mutually exclusive", otherName)
 	}
 	if err := checkAbsolute(file); err != nil {
 		v.err(at+".fromFile", err)
@@ -229,10 +229,10 @@ func (v *validator) ports(at string, ports []Port, names, numbers map[string]str
 		at := fmt.Sprintf("%s[%d]", at, i)
 		v.oneOf(at+".protocol", p.Protocol, ProtocolTCP, ProtocolUDP)
 		if p.Port < 0 || p.Port > 65535 {
-			v.bad(at+".port", "%d is no port: 0 (one is chosen and kept) to 65535", p.Port)
+			v.bad(at+".port", "must be between 1 and 65535, or 0 to assign a port automatically, got %d", p.Port)
 		}
 		if p.Name == "" {
-			v.bad(at+".name", "a port that is to be chosen needs a name")
+			v.bad(at+".name", "a name is required for an automatically assigned port")
 			continue
 		}
 		if err := CheckLabel(p.Name); err != nil {
@@ -240,7 +240,7 @@ func (v *validator) ports(at string, ports []Port, names, numbers map[string]str
 			continue
 		}
 		if _, taken := names[p.Name]; taken {
-			v.bad(at+".name", "%q names another port of the member already", p.Name)
+			v.bad(at+".name", "the member already has a port named %q", p.Name)
 			continue
 		}
 		names[p.Name] = at
@@ -249,7 +249,7 @@ func (v *validator) ports(at string, ports []Port, names, numbers map[string]str
 		}
 		key := p.Protocol + "/" + strconv.Itoa(p.Port)
 		if _, taken := numbers[key]; taken {
-			v.bad(at+".port", "%d is the number of another port of the member already", p.Port)
+			v.bad(at+".port", "the member already has a port with number %d", p.Port)
 		}
 		numbers[key] = at
 	}
@@ -261,9 +261,9 @@ func (v *validator) files(at string, files []File) {
 		p := fmt.Sprintf("%s[%d]", at, i)
 		switch {
 		case f.Path == "":
-			v.bad(p+".path", "a path is needed")
+			v.bad(p+".path", "a path is required")
 		case seen[f.Path] && f.FromDir == "":
-			v.bad(p+".path", "two files have the path %q", f.Path)
+			v.bad(p+".path", "duplicate file path %q", f.Path)
 		case !strings.HasPrefix(f.Path, "/") && !strings.HasPrefix(f.Path, "${"):
 			v.bad(p+".path", "%q is not an absolute path", f.Path)
 		}

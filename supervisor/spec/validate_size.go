@@ -10,13 +10,13 @@ import (
 const (
 	maxItems = 500  // processes, init steps, volumes, scratch directories, and scripts and directories of a Program
 	maxPorts = 5000 // of one process
-	// maxProblems is how many errors, and how many warnings, are reported of one object.
+	// maxProblems is the maximum number of errors, and separately of warnings, reported for one object.
 	maxProblems = 200
 )
 
 func (v *validator) atMost(path string, n, most int) bool {
 	if n > most {
-		v.bad(path, "the list has %d items, and at most %d are allowed", n, most)
+		v.bad(path, "the list has too many items (%d, maximum %d)", n, most)
 	}
 	return n <= most
 }
@@ -38,8 +38,8 @@ func (v *validator) programFits(p *ProgramSpec) bool {
 		v.atMost("spec.ports", len(p.Ports), maxPorts)
 }
 
-// mergedTooLarge returns the problem of a set that would be far too large to store with its Programs, without merging
-// them. Each use of an image copies the Program, and each init step of a Program copies the process's variables.
+// mergedTooLarge reports a set that would be far too large to store with its Programs, without merging them. Each use of
+// an image copies the Program, and each init step of a Program copies the variables of the process.
 func mergedTooLarge(set *StatefulSetSpec, programs func(string) *ProgramSpec) []Problem {
 	v := &validator{}
 	if !v.setFits(set) || programs == nil {
@@ -66,7 +66,7 @@ func mergedTooLarge(set *StatefulSetSpec, programs func(string) *ProgramSpec) []
 		}
 		if size > 4*MaxEntry || !v.programFits(p) {
 			return []Problem{{Path: "spec.processes", Message: fmt.Sprintf(
-				"the set is too large together with its Programs, and at most %d KiB can be stored. Keep large files on the hosts", MaxEntry>>10)}}
+				"the set and its Programs exceed the size limit of %d KiB. Store large files on the hosts instead", MaxEntry>>10)}}
 		}
 	}
 	return nil

@@ -8,11 +8,11 @@ import (
 	"strings"
 )
 
-// IntOrString is a number or a name, as ports of probes and maxUnavailable are
-// ("2379", "client", "25%"). It is kept as text.
+// IntOrString is a number or a string, such as the port of a probe or maxUnavailable ("2379", "client", "25%"). It is
+// stored as text.
 type IntOrString string
 
-// MarshalJSON writes a number where the text is one.
+// MarshalJSON writes a JSON number if the text is an integer.
 func (v IntOrString) MarshalJSON() ([]byte, error) {
 	if n, err := strconv.Atoi(string(v)); err == nil && strconv.Itoa(n) == string(v) {
 		return []byte(v), nil
@@ -20,7 +20,7 @@ func (v IntOrString) MarshalJSON() ([]byte, error) {
 	return json.Marshal(string(v))
 }
 
-// UnmarshalJSON takes a JSON number or string.
+// UnmarshalJSON accepts a JSON number or string.
 func (v *IntOrString) UnmarshalJSON(b []byte) error {
 	var n int
 	if err := json.Unmarshal(b, &n); err == nil {
@@ -29,7 +29,7 @@ func (v *IntOrString) UnmarshalJSON(b []byte) error {
 	}
 	var s string
 	if err := json.Unmarshal(b, &s); err != nil {
-		return fmt.Errorf("want a number or a string")
+		return fmt.Errorf("expected a number or a string")
 	}
 	*v = IntOrString(s)
 	return nil
@@ -57,12 +57,12 @@ func (v IntOrString) scaled(total, bias int) (int, error) {
 	p, found := strings.CutSuffix(string(v), "%")
 	n, err := strconv.Atoi(p)
 	if !found || err != nil || n < 0 || n > 100 {
-		return 0, fmt.Errorf("%q is neither a number nor a percentage such as %q", string(v), "25%")
+		return 0, fmt.Errorf("invalid value %q (expected a number or a percentage such as %q)", string(v), "25%")
 	}
 	return max(1, (n*total+bias)/100), nil
 }
 
-// CPUMilli reads a number of CPUs as Kubernetes writes it ("1.5", "500m"), in thousandths, rounded up; "" is zero.
+// CPUMilli parses a CPU quantity in Kubernetes notation ("1.5", "500m") into thousandths, rounded up. "" is zero.
 func CPUMilli(s string) (int64, error) {
 	if s == "" {
 		return 0, nil
@@ -70,27 +70,27 @@ func CPUMilli(s string) (int64, error) {
 	const most = 1e6 // CPUs
 	n, ok := quantity(s)
 	if !ok || n <= 0 || n > most {
-		return 0, fmt.Errorf("%q is not a number of CPUs; write for example %q or %q", s, "1.5", "500m")
+		return 0, fmt.Errorf("%q is not a valid number of CPUs (expected a value such as %q or %q)", s, "1.5", "500m")
 	}
 	return roundUp(n * 1000), nil
 }
 
-// Quantity is a number of bytes written as Kubernetes does ("10Gi", "500M").
+// Quantity is a number of bytes in Kubernetes notation ("10Gi", "500M").
 type Quantity string
 
-// Bytes returns the number of bytes, rounded up; "" is zero.
+// Bytes returns the number of bytes, rounded up. "" is zero.
 func (q Quantity) Bytes() (int64, error) {
 	if q == "" {
 		return 0, nil
 	}
 	n, ok := quantity(string(q))
 	if !ok || n < 0 || n > math.MaxInt64/2 {
-		return 0, fmt.Errorf("%q is not a size; write for example %q", string(q), "10Gi")
+		return 0, fmt.Errorf("%q is not a valid size (expected a value such as %q)", string(q), "10Gi")
 	}
 	return roundUp(n), nil
 }
 
-// quantityUnits are those of Kubernetes' quantities; "1E3" has none, "1E" has.
+// quantityUnits are the suffixes of Kubernetes quantities. "1E3" has no suffix, but "1E" has one.
 var quantityUnits = []struct {
 	suffix string
 	factor float64
@@ -113,7 +113,7 @@ var quantityUnits = []struct {
 	{"", 1},
 }
 
-// quantity reads a number with one of Kubernetes' units. ok is false for what is no number, NaN included.
+// quantity parses a number with a Kubernetes suffix. ok is false if s is not a number, or is NaN.
 func quantity(s string) (n float64, ok bool) {
 	for _, u := range quantityUnits {
 		if num, found := strings.CutSuffix(s, u.suffix); found {

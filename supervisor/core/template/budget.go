@@ -1,6 +1,6 @@
 package template
 
-// Work measures what reading a definition costs. One unit is about a nanosecond of processor time, and a byte of
+// Work measures the cost of reading a definition. One unit is about a nanosecond of CPU time, and a byte of
 // memory counts as ByteWork. Work is counted and not timed, so every node accepts the same definitions.
 type Work int64
 
@@ -9,7 +9,7 @@ const (
 	ByteWork Work = 8
 	// memberWork is what all templates of one member may cost when a definition is checked.
 	memberWork Work = 600_000_000
-	// nodeWork is what they may cost on the member's node, where names and lists are longer than the stand-ins.
+	// nodeWork is what they may cost on the member's node, where names and lists are longer than the placeholders.
 	nodeWork = 3 * memberWork
 	// workPerMiB is the budget for each MiB of input, and for any smaller input.
 	workPerMiB Work = 1_100_000_000

@@ -16,10 +16,10 @@ const maxProblems = 100
 // storeWork is what each byte of a set costs while it is hashed, compared and encoded for the log.
 const storeWork Work = 60
 
-// Checker tries the templates of the sets of one request or command line, within one budget for all of them.
+// Checker test-renders the templates of the sets in one request or command line, within one shared budget.
 type Checker struct {
-	required Work // what is left for the first and the last member of each set
-	spare    Work // and for the members between them
+	required Work // the remaining budget for the first and last member of each set
+	spare    Work // the remaining budget for the members between them
 	parsed   map[string]*parsed
 }
 
@@ -28,7 +28,7 @@ func NewChecker(size int) *Checker {
 	return &Checker{required: BudgetFor(size).left * 3 / 4, spare: memberWork / 3, parsed: map[string]*parsed{}}
 }
 
-// CheckSet checks a single set with a Checker of its own.
+// CheckSet checks a single set with a new Checker.
 func CheckSet(namespace, name string, s spec.StatefulSetSpec, t spec.Template, zone string) []spec.Problem {
 	return NewChecker(0).CheckSet(namespace, name, s, t, zone)
 }
@@ -39,11 +39,10 @@ func (k *Checker) CountRefused() { k.required -= memberWork / 20 }
 // Exhausted reports whether the Checker refuses all further sets.
 func (k *Checker) Exhausted() bool { return k.required < 0 }
 
-// CheckSet tries all templates of a set with stand-in facts, and returns each problem once, with the native path of its
-// field. t is the set's template with Programs merged in. Call it before a definition, or a number of replicas, is
-// proposed.
+// CheckSet renders all templates of a set with placeholder facts, and returns each problem once, with the native path of
+// its field. t is the set's template with Programs merged in. Call it before proposing a definition or a replica count.
 //
-// It tries every ordinal unless that takes too long. Then it tries the lowest ones and, if the budget allows, the highest.
+// It checks every ordinal unless that is too expensive. It then checks the lowest ones and, if the budget allows, the highest.
 func (k *Checker) CheckSet(namespace, name string, s spec.StatefulSetSpec, t spec.Template, zone string) []spec.Problem {
 	in := StandInput{Namespace: namespace, Name: name, Spec: s, Template: t, Zone: zone}
 	text := encoded(t)
@@ -54,15 +53,15 @@ func (k *Checker) CheckSet(namespace, name string, s spec.StatefulSetSpec, t spe
 	revision, labels := spec.RevisionName(name, t.Hash()), labelsIn(text)
 	c.members(standIn(in, revision, labels))
 	if len(c.problems) == 0 && in.replicas() == 1 && (strings.Contains(text, "for") || strings.Contains(text, "*")) {
-		// With a single member a loop over peers is never entered. Names in it that
-		// do not exist would show only after a scale-up.
+		// With a single member, a loop over peers is never entered, so unknown names in it would only show up after a
+		// scale-up.
 		in.AtLeast, c.unknownOnly = 2, true
 		c.members(standIn(in, revision, labels))
 	}
 	return c.problems
 }
 
-var tooManySets = spec.Problem{Path: "spec", Message: "checking these sets together needs too much time or memory. Apply them in smaller groups"}
+var tooManySets = spec.Problem{Path: "spec", Message: "validating these sets together needs too much time or memory. Apply them in smaller groups"}
 
 // checker checks one set.
 type checker struct {
@@ -73,10 +72,10 @@ type checker struct {
 	problems    []spec.Problem
 
 	session *session
-	at      string // the path that is being tried
+	at      string // the path that is being checked
 }
 
-// members tries as many members as the budgets allow.
+// members checks as many members as the budgets allow.
 func (c *checker) members(all []*Facts) {
 	cost, finished := c.member(all[0], &c.required)
 	switch {
@@ -98,7 +97,7 @@ func (c *checker) members(all []*Facts) {
 	}
 }
 
-// member tries all templates for one member, and takes the cost from pool. finished is false if a budget ran out.
+// member renders all templates for one member, and deducts the cost from pool. finished is false if a budget ran out.
 func (c *checker) member(f *Facts, pool *Work) (cost Work, finished bool) {
 	limit := min(*pool, memberWork)
 	c.session, c.at = newSession(limit, c.parsed), "spec"
@@ -132,7 +131,7 @@ func (c *checker) run(member *Facts) {
 	}
 }
 
-// hookFacts are those that a hook's templates see.
+// hookFacts returns the facts that a hook's templates see.
 func hookFacts(hook string, f *Facts) *Facts {
 	if hook != spec.HookAfterLeave {
 		return f
@@ -181,7 +180,7 @@ func (c *checker) probe(path string, p *spec.Probe, facts *Facts) {
 	}
 }
 
-// http checks the request of a probe or hook, if it is one.
+// http checks the HTTP request of a probe or hook, if it has one.
 func (c *checker) http(path string, h *spec.HTTPGet, facts *Facts) {
 	if h == nil {
 		return
@@ -194,7 +193,7 @@ func (c *checker) http(path string, h *spec.HTTPGet, facts *Facts) {
 	c.port(path+".http.port", h.Port, facts)
 }
 
-// port checks that a probe's port by name is one of the member's.
+// port checks that a named probe port is one of the member's ports.
 func (c *checker) port(path string, port spec.IntOrString, facts *Facts) {
 	if _, err := Port(port, facts); err != nil {
 		c.add(path, err)
@@ -206,12 +205,12 @@ func Port(port spec.IntOrString, f *Facts) (int, error) {
 	n, ok := port.Int()
 	if !ok {
 		if n, ok = f.Member.Ports[string(port)]; !ok {
-			return 0, &Error{Unknown: true, Message: fmt.Sprintf("there is no port %q%s",
+			return 0, &Error{Unknown: true, Message: fmt.Sprintf("unknown port %q%s",
 				string(port), suggest(string(port), slices.Sorted(maps.Keys(f.Member.Ports))))}
 		}
 	}
 	if n < 1 || n > 65535 {
-		return 0, &Error{Message: fmt.Sprintf("%d is not a port; 1 to 65535 are", n)}
+		return 0, &Error{Message: fmt.Sprintf("port must be between 1 and 65535, got %d", n)}
 	}
 	return n, nil
 }

@@ -14,7 +14,7 @@ import (
 	"supd/supervisor/spec"
 )
 
-// fromDiagnostics makes one error of the first problem. f may be nil.
+// fromDiagnostics converts the first error in diags. f may be nil.
 func fromDiagnostics(diags hcl.Diagnostics, f *Facts) *Error {
 	for _, d := range diags {
 		if d.Severity != hcl.DiagError {
@@ -32,10 +32,10 @@ func fromDiagnostics(diags hcl.Diagnostics, f *Facts) *Error {
 		}
 		return e
 	}
-	return &Error{Message: "the template cannot be used"}
+	return &Error{Message: "invalid template"}
 }
 
-// sentence is a diagnostic's text in this project's manner: one line, lower case.
+// sentence formats a diagnostic like supd's own messages: one line that starts in lower case.
 func sentence(d *hcl.Diagnostic) string {
 	s := cmp.Or(d.Detail, d.Summary)
 	s = strings.TrimSuffix(strings.Join(strings.Fields(s), " "), ".")
@@ -45,8 +45,8 @@ func sentence(d *hcl.Diagnostic) string {
 	return s
 }
 
-// unknownAttribute follows the traversal that failed and says which name does
-// not exist, with the nearest that does; "" when it failed for another reason.
+// unknownAttribute follows the traversal that failed, and returns a message with the unknown name and the closest match.
+// It returns "" if the traversal failed for another reason.
 func unknownAttribute(d *hcl.Diagnostic, f *Facts) string {
 	var tr hcl.Traversal
 	switch e := d.Expression.(type) {
@@ -69,10 +69,10 @@ func unknownAttribute(d *hcl.Diagnostic, f *Facts) string {
 			return missing(tr.RootName(), v, tr[1:], f)
 		}
 	}
-	return fmt.Sprintf("there is no variable %q%s", tr.RootName(), suggest(tr.RootName(), slices.Sorted(maps.Keys(roots))))
+	return fmt.Sprintf("unknown template variable %q%s", tr.RootName(), suggest(tr.RootName(), slices.Sorted(maps.Keys(roots))))
 }
 
-// missing walks from v and reports the first step that names what is not there.
+// missing walks from v and reports the first step whose name does not exist.
 func missing(at string, v cty.Value, tr hcl.Traversal, f *Facts) string {
 	for _, step := range tr {
 		name := ""
@@ -104,19 +104,18 @@ func noAttribute(at, name string, have []string, f *Facts) string {
 	switch at {
 	case "env":
 		if f != nil && f.Secret[name] {
-			return fmt.Sprintf("the variable %s comes from a file; only the process itself gets its value, no template", name)
+			return fmt.Sprintf("environment variable %s is read from a file, so its value is available only to the process and not to templates", name)
 		}
-		return fmt.Sprintf("there is no environment variable %q above this place%s", name, suggest(name, have))
+		return fmt.Sprintf("environment variable %q is not defined at this point%s", name, suggest(name, have))
 	case "volume", "port":
-		return fmt.Sprintf("there is no %s %q%s", at, name, suggest(name, have))
+		return fmt.Sprintf("unknown %s %q%s", at, name, suggest(name, have))
 	case "":
-		return fmt.Sprintf("there is no %q here%s", name, suggest(name, have))
+		return fmt.Sprintf("unknown attribute %q%s", name, suggest(name, have))
 	}
-	return fmt.Sprintf("%s has no %q%s", at, name, suggest(name, have))
+	return fmt.Sprintf("%s has no attribute %q%s", at, name, suggest(name, have))
 }
 
-// suggest is "; did you mean ...?" for the nearest known name, or the list of
-// what there is when nothing is near.
+// suggest returns a sentence to append to a message: the closest known name, or a list of names if none is close.
 func suggest(got string, known []string) string {
 	switch near := spec.DidYouMean(got, known); {
 	case near != "":
@@ -126,5 +125,5 @@ func suggest(got string, known []string) string {
 	case len(known) > 15:
 		known = append(append([]string{}, known[:15]...), "...")
 	}
-	return "; there is " + strings.Join(known, ", ")
+	return ". Available names: " + strings.Join(known, ", ")
 }

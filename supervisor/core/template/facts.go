@@ -1,6 +1,6 @@
-// Package template renders and checks the templates of definitions (command,
-// env, files, probes, init steps) over one member's facts, in HCL's template
-// language. It is pure: no clock, no files, no network.
+// Package template renders and checks the templates in definitions (command, env, files, probes, init steps), which are
+// written in HCL's template language and evaluated against one member's facts. It is pure: it uses no clock, files or
+// network.
 package template
 
 import (
@@ -14,32 +14,31 @@ import (
 	"supd/supervisor/spec"
 )
 
-// Facts are all that the templates of one start of a member may name.
+// Facts are all the values that templates can refer to during one start of a member.
 type Facts struct {
 	Member Member
 	// Members are all members of the set by ordinal, this one included.
 	Members []Member
 	// Unlisted means that SUP_PEERS comes from Wanted instead of Members, and is not set if Wanted is nil.
 	Unlisted bool
-	// Wanted are the full names of the members that a large set should have.
+	// Wanted holds the full names of the desired members of a large set.
 	Wanted []string
 	Set    Set
-	// Volumes are directories by name, as this member's processes see them:
-	// volumes and scratch directories.
+	// Volumes maps the names of volumes and scratch directories to their paths, as this member's processes see them.
 	Volumes map[string]string
 	Node    Node
-	// Leaver is the member that is gone, for afterLeave; nil for all other templates.
+	// Leaver is the removed member in afterLeave hooks, and nil in all other templates.
 	Leaver *Member
-	// Env is the environment of the process the template belongs to. A variable
-	// that comes from a file of the node is not in it, but in Secret.
+	// Env is the environment of the process that the template belongs to. A variable that is read from a file on the
+	// node is listed in Secret instead.
 	Env    map[string]string
 	Secret map[string]bool
 
 	session *session
 }
 
-// Member is what a template may know of a member. Of others than the member
-// itself only Name, Ordinal, IP, FQDN, Node, Ready and Ports are shown.
+// Member holds the facts about a member. For other members, templates see only Name, Ordinal, IP, FQDN, Node, Ready and
+// Ports.
 type Member struct {
 	Name      string
 	Namespace string
@@ -57,7 +56,7 @@ type Member struct {
 	Bootstrap bool
 	Ready     bool
 	Ports     map[string]int
-	// OwnNetwork: the member has a network namespace of its own.
+	// OwnNetwork means that the member has its own network namespace.
 	OwnNetwork bool
 	IPv6       string
 }
@@ -70,7 +69,7 @@ func (m Member) listen() string {
 	return m.IP
 }
 
-// Set is what a template may know of the set.
+// Set holds the facts about the set.
 type Set struct {
 	Name     string
 	Replicas int
@@ -79,7 +78,7 @@ type Set struct {
 	Formed   bool
 }
 
-// Node is what a template may know of the member's host.
+// Node holds the facts about the member's host.
 type Node struct {
 	Name    string
 	Address string
@@ -102,8 +101,7 @@ func (f *Facts) Peers() []Member {
 	return out
 }
 
-// Environment is what every process and init step of the member gets: SUP_* and
-// HOSTNAME, in a fixed order.
+// Environment returns the variables that every process and init step gets: SUP_* and HOSTNAME, in a fixed order.
 func (f *Facts) Environment() []Var {
 	vars := []Var{
 		{"SUP_NAMESPACE", f.Member.Namespace},
@@ -154,10 +152,9 @@ func (f *Facts) WithLeaver(m Member) *Facts {
 	return &c
 }
 
-// RenderEnv renders the variables of a process on top of base, in order: a
-// variable may use those above it. Variables from files are left out of the
-// result (the caller passes them by name). The facts returned know the whole
-// environment.
+// RenderEnv renders the variables of a process on top of base, in order, so a variable can refer to earlier ones.
+// Variables from files are omitted from the result, because the caller passes them by name. The returned facts include
+// the whole environment.
 func (f *Facts) RenderEnv(base []Var, env spec.Env) (vars []Var, with *Facts, err error) {
 	s := f.currentSession()
 	finished := s.budget.Run(func() {
@@ -174,7 +171,7 @@ func (f *Facts) RenderEnv(base []Var, env spec.Env) (vars []Var, with *Facts, er
 	return vars, with, nil
 }
 
-// renderEnv is RenderEnv. It reports each variable that fails and continues with an empty value, so that all errors are
+// renderEnv implements RenderEnv. It reports each variable that fails and continues with an empty value, so that all errors are
 // found in one pass.
 func (s *session) renderEnv(f *Facts, base []Var, env spec.Env, failed func(i int, err error)) ([]Var, *Facts) {
 	s.budget.Spend(Work(len(base)+len(env)) * elementWork)
@@ -193,7 +190,7 @@ func (s *session) renderEnv(f *Facts, base []Var, env spec.Env, failed func(i in
 	}
 	for i, e := range env {
 		if e.FromDir != "" {
-			continue // only the node knows its files, and passes each as a FromFile
+			continue // only the node can list the files, and it passes each as a FromFile
 		}
 		if e.FromFile != "" {
 			secret[e.Name] = true
@@ -212,8 +209,8 @@ func (s *session) renderEnv(f *Facts, base []Var, env spec.Env, failed func(i in
 	return out, g
 }
 
-// renderVariable renders the value of a variable. It refuses one that Linux would not pass to a program, which also
-// keeps variables from doubling each other without end.
+// renderVariable renders the value of a variable. It rejects a value that Linux cannot pass to a program, which also
+// stops variables from doubling each other indefinitely.
 func (s *session) renderVariable(src string, f *Facts) (val string, err error) {
 	if plain(src) {
 		return src, nil
@@ -222,7 +219,7 @@ func (s *session) renderVariable(src string, f *Facts) (val string, err error) {
 		return "", errTooMuchWork
 	}
 	if len(val) >= spec.MaxArgument {
-		return "", &Error{Message: fmt.Sprintf("the value has %d bytes, and Linux takes less than %d KiB for a variable. Put it into a file", len(val), spec.MaxArgument>>10)}
+		return "", &Error{Message: fmt.Sprintf("the value is too long (%d bytes). Linux requires each environment variable to be smaller than %d KiB. Use a file instead", len(val), spec.MaxArgument>>10)}
 	}
 	return val, err
 }
@@ -237,8 +234,7 @@ func (e *EnvError) Error() string { return "env " + e.Name + ": " + e.Err.Error(
 
 func (e *EnvError) Unwrap() error { return e.Err }
 
-// envName turns a name into what may stand in an environment variable's:
-// "data-dir" becomes "DATA_DIR".
+// envName converts a name for use in an environment variable: "data-dir" becomes "DATA_DIR".
 func envName(s string) string {
 	return strings.Map(func(r rune) rune {
 		switch {

@@ -14,7 +14,7 @@ import (
 	"github.com/zclconf/go-cty/cty/function"
 )
 
-// argumentUse says what a call does with its argument i.
+// argumentUse returns how a call uses its argument i.
 func argumentUse(call *hclsyntax.FunctionCallExpr, i int) use {
 	switch call.Name {
 	case "keys", "values", "reverse", "flatten":
@@ -146,7 +146,7 @@ func spendOnCharacters(b *Budget, args []cty.Value) {
 	}
 }
 
-// elements is the length of a collection, and 0 for other values.
+// elements returns the length of a collection, or 0 for other values.
 func elements(v cty.Value) int {
 	if v.IsNull() || !v.CanIterateElements() {
 		return 0
@@ -250,7 +250,7 @@ func programSize(re *syntax.Regexp) Work {
 }
 
 // spendOnReplacing charges for regexreplace. The search for each match may read the rest of the text, so the searches
-// are rehearsed on a reader that charges for what they read.
+// are first run on a reader that charges for what they read.
 func (b *Budget) spendOnReplacing(text, pattern, replacement string) {
 	perByte := b.spendOnPattern(pattern)
 	if perByte == 0 {

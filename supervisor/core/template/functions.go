@@ -9,8 +9,8 @@ import (
 	"github.com/zclconf/go-cty/cty/function/stdlib"
 )
 
-// functions are all that templates may call. None reads a clock, a file or a
-// random source, so a template's result depends on its facts alone.
+// functions are all the functions that templates can call. None reads a clock, a file or a random source, so a template's
+// result depends only on its facts.
 var functions = map[string]function.Function{
 	"abs":          stdlib.AbsoluteFunc,
 	"ceil":         stdlib.CeilFunc,
@@ -73,8 +73,7 @@ var lengthFunc = function.New(&function.Spec{
 	},
 })
 
-// wide is a width or precision of five digits and more in a format: one such
-// number would make supd allocate without bound.
+// wide matches a format width or precision of five or more digits, which could make supd allocate huge amounts of memory.
 var wide = regexp.MustCompile(`%[-+ 0#]*(\[\d+\])?(\d{5,}|\d*\.\d{5,})`)
 
 func boundedFormat(f function.Function) function.Function {
@@ -83,7 +82,7 @@ func boundedFormat(f function.Function) function.Function {
 		VarParam: f.VarParam(),
 		Type: func(args []cty.Value) (cty.Type, error) {
 			if a := args[0]; a.IsKnown() && !a.IsNull() && a.Type() == cty.String && wide.MatchString(a.AsString()) {
-				return cty.NilType, function.NewArgError(0, errors.New("a width or precision may have four digits"))
+				return cty.NilType, function.NewArgError(0, errors.New("a width or precision can have at most four digits"))
 			}
 			return f.ReturnTypeForValues(args)
 		},

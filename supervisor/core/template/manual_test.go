@@ -34,24 +34,24 @@ func manualFacts() *Facts {
 	return facts.WithLeaver(facts.Members[1])
 }
 
-// environment is what supd sets for each program, with what it is.
+// environment lists the variables that supd sets for each program, with their descriptions.
 var environment = []Var{
 	{"SUP_NAMESPACE", "the set's namespace"},
 	{"SUP_SET", "the set's name"},
-	{"SUP_MEMBER", "the member's name: `web-0`"},
-	{"SUP_ORDINAL", "its number: `0`"},
-	{"SUP_REPLICAS", "how many members the set is to have"},
-	{"SUP_IP", "the member's address"},
-	{"SUP_FQDN", "`web-0.web.default.svc.cluster.local`"},
-	{"SUP_SERVICE_FQDN", "`web.default.svc.cluster.local`"},
+	{"SUP_MEMBER", "the member's name, such as `web-0`"},
+	{"SUP_ORDINAL", "the member's ordinal, such as `0`"},
+	{"SUP_REPLICAS", "the desired number of members in the set"},
+	{"SUP_IP", "the member's IP address"},
+	{"SUP_FQDN", "the member's DNS name, such as `web-0.web.default.svc.cluster.local`"},
+	{"SUP_SERVICE_FQDN", "the service's DNS name, such as `web.default.svc.cluster.local`"},
 	{"SUP_NODE", "the name of the member's node"},
-	{"SUP_EPOCH", "the number of this start"},
+	{"SUP_EPOCH", "the epoch, a number that identifies this start of the member"},
 	{"SUP_REVISION", "the name of the revision that the member runs"},
-	{"SUP_PEERS", "the full names of the other members, with commas between; limited in [large sets](size.md#sets-of-more-than-128-members)"},
-	{"SUP_VOLUME_DATA", "the directory of volume `data`; so for each volume and scratch directory"},
-	{"SUP_PORT_CLIENT", "the number of port `client`; so for each port"},
+	{"SUP_PEERS", "the DNS names of the other members, separated by commas. Restrictions apply in [large sets](size.md#sets-of-more-than-128-members)"},
+	{"SUP_VOLUME_DATA", "the path of the volume named `data`. Each volume and scratch directory has a variable like this"},
+	{"SUP_PORT_CLIENT", "the number of the port named `client`. Each port has a variable like this"},
 	{"HOSTNAME", "the member's name"},
-	{"SUP_ATTEMPT", "in init steps and hooks: which attempt this is, from 1"},
+	{"SUP_ATTEMPT", "the attempt number, starting at 1. Set only for init steps and hooks"},
 	{"PATH", "`" + DefaultPath + "`"},
 	{"HOME", "the user's home directory"},
 	{"USER", "the user's name"},
@@ -61,7 +61,7 @@ var environment = []Var{
 func printEnvironment(t *testing.T) string {
 	t.Helper()
 	var b strings.Builder
-	b.WriteString("| variable | |\n|---|---|\n")
+	b.WriteString("| variable | value |\n|---|---|\n")
 	for _, v := range environment {
 		fmt.Fprintf(&b, "| `%s` | %s |\n", v.Name, v.Value)
 	}
@@ -73,46 +73,46 @@ func printEnvironment(t *testing.T) string {
 	return b.String()
 }
 
-// templateNames are all that templates may name, with what it is.
+// templateNames lists all names that templates can use, with their descriptions.
 var templateNames = []struct{ name, text string }{
-	{"member.name", "`web-0`"},
-	{"member.ordinal", "its number: `0`"},
-	{"member.namespace", "its namespace"},
-	{"member.set", "the set's name: `web`"},
-	{"member.ip", "its address"},
-	{"member.ipv6", "its IPv6 address; empty unless the address pool has an IPv6 range"},
-	{"member.listen", "the address to listen on: 0.0.0.0 with network mode Pool, which includes its own localhost; else as `member.ip`"},
-	{"member.hostname", "as its name"},
-	{"member.fqdn", "`web-0.web.default.svc.cluster.local`"},
-	{"member.node", "the name of its node"},
-	{"member.epoch", "the number of this start; it grows with each start, and never repeats"},
-	{"member.revision", "the name of the definition's revision that it runs"},
-	{"member.volumes", "`returned` if a member was available with these directories before, else `new`"},
-	{"member.joining", "true at the first start of a member that joins a formed set, and not at later ones, even if the first crashed. Choose between founding and joining by `set.formed`"},
-	{"member.bootstrap", "true for the member that goes first while none of the set runs, until it was available"},
+	{"member.name", "the member's name, such as `web-0`"},
+	{"member.ordinal", "the member's ordinal, such as `0`"},
+	{"member.namespace", "the member's namespace"},
+	{"member.set", "the set's name, such as `web`"},
+	{"member.ip", "the member's IP address"},
+	{"member.ipv6", "the member's IPv6 address. Empty unless the address pool has an IPv6 range"},
+	{"member.listen", "the address to listen on. With network mode Pool this is 0.0.0.0, which includes the member's own localhost. Otherwise it is the same as `member.ip`"},
+	{"member.hostname", "the same as `member.name`"},
+	{"member.fqdn", "the member's DNS name, such as `web-0.web.default.svc.cluster.local`"},
+	{"member.node", "the name of the member's node"},
+	{"member.epoch", "a number that identifies this start of the member. It increases with every start and never repeats"},
+	{"member.revision", "the name of the revision that the member runs"},
+	{"member.volumes", "`returned` if a member has previously been available with these volumes, otherwise `new`"},
+	{"member.joining", "true the first time a member starts in an already formed set. It is false on later starts, even if the first one crashed, so use `set.formed` to decide whether to create a new cluster or join an existing one"},
+	{"member.bootstrap", "true for the member that starts first when no member of the set is running, until that member becomes available"},
 	{"set.name", "the set's name"},
-	{"set.replicas", "how many members it is to have"},
-	{"set.service", "its `serviceName`"},
-	{"set.fqdn", "`web.default.svc.cluster.local`"},
-	{"set.formed", "true once all members of the new set were available, or its onFormed hook has succeeded"},
+	{"set.replicas", "the desired number of members"},
+	{"set.service", "the set's `serviceName`"},
+	{"set.fqdn", "the service's DNS name, such as `web.default.svc.cluster.local`"},
+	{"set.formed", "true once all members of a new set have become available, or its onFormed hook has succeeded"},
 	{"node.name", "the name of the member's node"},
-	{"node.address", "the node's address for members"},
-	{"node.cpus", "how many processors it has"},
-	{"node.memory", "how much memory it has, in bytes"},
-	{"node.labels", "its labels: `${node.labels.rack}`, `${lookup(node.labels, \"rack\", \"\")}`"},
-	{"volume", "directories by name, volumes and scratch directories: `${volume.data}`"},
-	{"port", "the member's ports by name: `${port.client}`"},
-	{"env", "the process's environment variables, in `env` those above: `${env.HOME}`"},
-	{"members", "a list of all members that have a place, started or not, by ordinal, each with `name`, `ordinal`, `ip`, `fqdn`, `node`, `ready`, `port`"},
-	{"peers", "the same without the member itself"},
-	{"leaver", "in afterLeave hooks: the member that is gone, with `name`, `ordinal`, `ip`, `hostname`, `fqdn`, `node`, `port`"},
+	{"node.address", "the node's address, as used by members"},
+	{"node.cpus", "the number of CPUs on the node"},
+	{"node.memory", "the node's total memory, in bytes"},
+	{"node.labels", "the node's labels, as in `${node.labels.rack}` or `${lookup(node.labels, \"rack\", \"\")}`"},
+	{"volume", "the paths of volumes and scratch directories by name, as in `${volume.data}`"},
+	{"port", "the member's port numbers by name, as in `${port.client}`"},
+	{"env", "the environment variables of the process, as in `${env.HOME}`. Inside `env`, only earlier variables are available"},
+	{"members", "a list of all members that are assigned to a node, whether or not they have started, sorted by ordinal. Each has `name`, `ordinal`, `ip`, `fqdn`, `node`, `ready` and `port`"},
+	{"peers", "the same as `members`, without the member itself"},
+	{"leaver", "the member that was removed, available only in afterLeave hooks. It has `name`, `ordinal`, `ip`, `hostname`, `fqdn`, `node` and `port`"},
 }
 
 // printNames renders each name, and finds those that are missing.
 func printNames(t *testing.T) string {
 	t.Helper()
 	var b strings.Builder
-	b.WriteString("| `${...}` | |\n|---|---|\n")
+	b.WriteString("| `${...}` | value |\n|---|---|\n")
 	facts := manualFacts()
 	known := map[string]bool{}
 	for _, n := range templateNames {

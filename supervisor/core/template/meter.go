@@ -16,7 +16,7 @@ const (
 	scopeWork      Work = 30 // for each enclosing loop, through which a variable is looked up
 )
 
-// A use says what an expression does with the value of a subexpression, and therefore what that value costs.
+// A use describes what an expression does with the value of a subexpression, which determines the cost of that value.
 type use int
 
 const (

@@ -13,18 +13,18 @@ import (
 	"github.com/zclconf/go-cty/cty/function"
 )
 
-// Bounds of one template, so that no definition can exhaust a daemon.
+// Limits on one template, so that no definition can exhaust a daemon's resources.
 const (
 	MaxSource = 1 << 20 // bytes
 	MaxTokens = 5000    // between the delimiters
 )
 
-// Error tells why a template could not be parsed or rendered, on one line.
+// Error is a one-line explanation of why a template could not be parsed or rendered.
 type Error struct {
-	// Line and Column within the template, from 1; 0: not known.
+	// Line and Column are the position within the template, starting at 1. They are 0 if unknown.
 	Line, Column int
 	Message      string
-	// Unknown: the template uses a name that does not exist. Other errors may depend on the facts; this one does not.
+	// Unknown means that the template uses a name that does not exist. Unlike other errors, this never depends on the facts.
 	Unknown bool
 }
 
@@ -37,11 +37,11 @@ func (e *Error) Error() string {
 
 // errTooMuchWork is the error of templates that exhaust their budget.
 var errTooMuchWork = &Error{Message: "the templates of this member need too much time or memory. " +
-	"Use fewer nested loops and shorter texts, or generate the data in an init step"}
+	"Use fewer nested loops and shorter strings, or generate the data in an init step"}
 
-// Render renders one template. Text without a template's marks comes back
-// unchanged, byte for byte; other text must be UTF-8. What functions are given is in
-// Unicode normal form C. Numbers and booleans become text, lists and objects are refused.
+// Render renders one template. Text without template markers is returned byte for byte, and any other text must be UTF-8.
+// Functions receive their arguments in Unicode normal form C. A number or boolean result is converted to text, and a list
+// or object is an error.
 func Render(src string, f *Facts) (text string, err error) {
 	if plain(src) {
 		return src, nil
@@ -57,7 +57,7 @@ func Render(src string, f *Facts) (text string, err error) {
 type session struct {
 	budget *Budget // nil after the session has ended
 	parsed map[string]*parsed
-	roots  map[string]cty.Value // of those that are the same for all templates
+	roots  map[string]cty.Value // caches the roots that are the same for all templates
 }
 
 func newSession(work Work, known map[string]*parsed) *session {
@@ -106,7 +106,7 @@ func (s *session) root(name string, f *Facts) cty.Value {
 	return v
 }
 
-// plain reports whether src holds no template mark at all.
+// plain reports whether src contains no template markers.
 func plain(src string) bool { return !strings.Contains(src, "${") && !strings.Contains(src, "%{") }
 
 // parsed is a template that was parsed and names only known roots.
@@ -121,7 +121,7 @@ type parsed struct {
 
 func parse(src string, b *Budget) (*parsed, error) {
 	if len(src) > MaxSource {
-		return nil, &Error{Message: fmt.Sprintf("the template has %d bytes, %d are allowed", len(src), MaxSource)}
+		return nil, &Error{Message: fmt.Sprintf("the template is too large (%d bytes, maximum %d)", len(src), MaxSource)}
 	}
 	tokens, err := bound(blankReturns(src), b)
 	if err != nil {
@@ -143,7 +143,7 @@ func parse(src string, b *Budget) (*parsed, error) {
 			pos := tr.SourceRange().Start
 			return nil, &Error{
 				Line: pos.Line, Column: pos.Column, Unknown: true,
-				Message: fmt.Sprintf("there is no variable %q%s", root, suggest(root, slices.Sorted(maps.Keys(roots)))),
+				Message: fmt.Sprintf("unknown template variable %q%s", root, suggest(root, slices.Sorted(maps.Keys(roots)))),
 			}
 		}
 		if !slices.Contains(p.uses, root) {
@@ -166,8 +166,8 @@ func calls(expr hclsyntax.Expression) (names []string) {
 	return names
 }
 
-// bound refuses templates too large for the recursive parser and evaluator, and numbers so large that printing them
-// would fill the memory.
+// bound rejects templates that are too large for the recursive parser and evaluator, and numbers so large that printing
+// them would exhaust memory.
 func bound(src []byte, b *Budget) (hclsyntax.Tokens, error) {
 	tokens, diags, whole := Lex(hclsyntax.LexTemplate, src, hcl.InitialPos, b)
 	if !whole {
@@ -188,7 +188,7 @@ func bound(src []byte, b *Budget) (hclsyntax.Tokens, error) {
 			}
 		}
 		if count++; count > MaxTokens {
-			return nil, &Error{Message: fmt.Sprintf("the template is too long: more than %d words and signs between its marks", MaxTokens)}
+			return nil, &Error{Message: fmt.Sprintf("the template is too complex (its expressions have more than %d tokens)", MaxTokens)}
 		}
 	}
 	return tokens, nil
@@ -212,21 +212,21 @@ func (p *parsed) render(f *Facts, s *session) (string, error) {
 	}
 	switch {
 	case val.IsNull():
-		return "", &Error{Message: "the template gives null, a text is needed"}
+		return "", &Error{Message: "the template must produce a string, but the result is null"}
 	case !val.IsWhollyKnown():
-		return "", &Error{Message: "the template's value cannot be known"}
+		return "", &Error{Message: "the result of the template cannot be determined"}
 	}
 	switch t := val.Type(); {
 	case t == cty.Number && val.AsBigFloat().IsInf():
-		return "", &Error{Message: "the template gives an endless number: a division by zero"}
+		return "", &Error{Message: "the result of the template is infinite because of a division by zero"}
 	case t.IsPrimitiveType():
 		text, err := convert.Convert(val, cty.String)
 		if err != nil {
-			return "", &Error{Message: "the template gives no text: " + err.Error()}
+			return "", &Error{Message: "cannot convert the result of the template to a string: " + err.Error()}
 		}
 		return restore(text.AsString()), nil
 	default:
 		return "", &Error{Message: fmt.Sprintf(
-			"the template gives %s, a text is needed; use join or jsonencode", t.FriendlyName())}
+			"the template must produce a string, but the result has type %s. Convert it with join or jsonencode", t.FriendlyName())}
 	}
 }

@@ -15,19 +15,18 @@ import (
 // DefaultPath is PATH for members whose definition sets none.
 const DefaultPath = spec.DefaultPath
 
-// BaseEnv is the environment every process has below SUP_*: it inherits nothing
-// from the daemon.
+// BaseEnv returns the base environment of every process, apart from SUP_*. Nothing is inherited from the daemon.
 func BaseEnv(home, user string) []Var {
 	return []Var{{"PATH", DefaultPath}, {"HOME", home}, {"USER", user}, {"LOGNAME", user}}
 }
 
-// StandInput is what stand-in facts are made from.
+// StandInput is the input for placeholder facts.
 type StandInput struct {
 	Namespace, Name string
 	Spec            spec.StatefulSetSpec
 	Template        spec.Template
 	Zone            string
-	// AtLeast is the minimum number of members, whatever the definition says.
+	// AtLeast is the minimum number of members, regardless of the definition.
 	AtLeast int
 }
 
@@ -42,7 +41,7 @@ func (in StandInput) replicas() int {
 // namesLabel finds node.labels.NAME and node.labels["NAME"] in a template's JSON.
 var namesLabel = regexp.MustCompile(`\bnode\.labels(?:\.|\[\\")([\w./-]+)`)
 
-// NodeLabels are the labels that a set's templates ask of every node, sorted: those named without lookup.
+// NodeLabels returns the sorted labels that a set's templates require on every node, which are those used without lookup.
 func NodeLabels(t spec.Template) []string { return labelsIn(encoded(t)) }
 
 func labelsIn(text string) []string {
@@ -63,7 +62,7 @@ func encoded(t spec.Template) string {
 	return string(b)
 }
 
-// standIn makes facts for every ordinal of a set that need not exist yet. Each name and number has a plausible value.
+// standIn returns placeholder facts, with plausible values, for every ordinal of a set that may not exist yet.
 func standIn(in StandInput, revision string, nodeLabels []string) []*Facts {
 	start, n := 0, in.replicas()
 	if in.Spec.Ordinals != nil {

@@ -2,8 +2,8 @@ package template
 
 import "github.com/zclconf/go-cty/cty"
 
-// roots are the names a template may begin with, each with how its value is made.
-// A root is made only when a template names it.
+// roots maps each top-level template variable to the function that builds its value. A value is built only when a template
+// uses it.
 var roots = map[string]func(*Facts) cty.Value{
 	"member": func(f *Facts) cty.Value {
 		m := f.Member
@@ -18,7 +18,7 @@ var roots = map[string]func(*Facts) cty.Value{
 	},
 	"leaver": func(f *Facts) cty.Value {
 		if f.Leaver == nil {
-			return cty.EmptyObjectVal // only afterLeave knows one
+			return cty.EmptyObjectVal // only afterLeave hooks have a leaver
 		}
 		m := f.Leaver
 		return cty.ObjectVal(map[string]cty.Value{
@@ -46,7 +46,7 @@ var roots = map[string]func(*Facts) cty.Value{
 	"env": func(f *Facts) cty.Value { return texts(f.Env) },
 }
 
-// rootWork is the cost of making the value of a root.
+// rootWork returns the cost of building the value of a root.
 func rootWork(name string, f *Facts) Work {
 	const attributeWork = 3 * elementWork
 	texts := func(m map[string]string) (w Work) {

@@ -27,7 +27,7 @@ func (b *Budget) spendOn(v cty.Value, u use) {
 }
 
 // spendOnAll charges for a value and all values in it, and returns their number. Values share their parts, so a small
-// one can unfold to any size. The budget ends the walk.
+// one can expand to any size. The budget stops the walk.
 func (b *Budget) spendOnAll(v cty.Value, u use, depth Work) (count int) {
 	b.Spend(elementWork + depth*depthWork)
 	t := v.Type()
@@ -106,7 +106,7 @@ func parsingWork(s string) Work {
 	if i := strings.IndexAny(s, "eEpP"); i >= 0 {
 		exponent, err := strconv.ParseInt(s[i+1:], 10, 40)
 		if err != nil {
-			return times(digits, digits) // it is no number, but that shows only after the digits were read
+			return times(digits, digits) // not a number, but that is only detected after reading the digits
 		}
 		digits += Work(max(exponent, -exponent))
 	}

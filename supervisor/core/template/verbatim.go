@@ -12,14 +12,14 @@ import (
 
 // HCL normalises all strings to Unicode form C, which would change the bytes of a password or file name with decomposed
 // characters. So each character that form C would change is carried through HCL as two private-use characters. So is a
-// carriage return without a line feed, after which HCL would take the rest of the template for text.
+// carriage return without a line feed, after which HCL would treat the rest of the template as literal text.
 const (
 	carriedHigh = 0x100000 // + the character's upper bits
 	carriedLow  = 0x101000 // + its lower twelve
 	carriedEnd  = 0x102000
 )
 
-// carry encodes a text so that form C leaves it unchanged; restore decodes it.
+// carry encodes a text so that form C leaves it unchanged. restore decodes it.
 func carry(s string) string {
 	if ascii(s) {
 		return s
@@ -38,7 +38,7 @@ func carry(s string) string {
 	return b.String()
 }
 
-// changes reports whether form C may change a character, or what stands before it.
+// changes reports whether form C may change a character, or the one before it.
 func changes(r rune, text string) bool {
 	return r >= carriedHigh && r < carriedEnd || !norm.NFC.IsNormalString(text) || !norm.NFC.PropertiesString(text).BoundaryBefore()
 }
@@ -65,7 +65,7 @@ func restore(s string) string {
 // loneReturn reports whether s begins with a carriage return that no line feed follows.
 func loneReturn(s string) bool { return s[0] == '\r' && !strings.HasPrefix(s, "\r\n") }
 
-// blankReturns replaces lone carriage returns by spaces, so that the lexer finds all tokens at their places.
+// blankReturns replaces lone carriage returns with spaces, so that the lexer finds all tokens at their original offsets.
 func blankReturns(s string) []byte {
 	b := []byte(s)
 	for i := range b {
@@ -102,7 +102,7 @@ func carryText(tokens hclsyntax.Tokens, src string) string {
 	return b.String() + src[done:]
 }
 
-// onlyNames reports whether a template does nothing with values but put them into its text.
+// onlyNames reports whether a template only interpolates values, without computing anything from them.
 func onlyNames(expr hclsyntax.Expression) bool {
 	switch e := expr.(type) {
 	case *hclsyntax.TemplateExpr:
