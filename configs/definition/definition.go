@@ -25,6 +25,8 @@ type Diagnostic struct {
 	Message string `json:"message"`
 	// Warning means that the definition is still accepted.
 	Warning bool `json:"warning,omitempty"`
+
+	onlyWithoutPool bool
 }
 
 // String returns "FILE:LINE:COLUMN: PATH: MESSAGE".

@@ -27,16 +27,16 @@ func namesLocalhost(s string) bool {
 	return false
 }
 
-const withoutPool = "on a cluster without an address pool, "
-
 // OnlyWithoutPool reports whether d is one of WarningsWithoutPool.
-func (d Diagnostic) OnlyWithoutPool() bool { return strings.HasPrefix(d.Message, withoutPool) }
+func (d Diagnostic) OnlyWithoutPool() bool { return d.onlyWithoutPool }
 
 // WarningsWithoutPool returns the warnings that do not apply if the set gets network mode Pool.
 func (d *Definition) WarningsWithoutPool() (out []Diagnostic) {
 	if s, ok := d.Object.(*spec.StatefulSet); ok {
 		for _, p := range localhostWarnings(&s.Spec) {
-			out = append(out, d.Diagnose(p))
+			diag := d.Diagnose(p)
+			diag.onlyWithoutPool = true
+			out = append(out, diag)
 		}
 	}
 	return out
@@ -56,7 +56,7 @@ func localhostWarnings(s *spec.StatefulSetSpec) (out []spec.Problem) {
 		if p.Image != "" {
 			own = "fieldRef status.podIP"
 		}
-		out = append(out, spec.Problem{Path: fmt.Sprintf("spec.processes[%d].%s", i, field), Warning: true, Message: withoutPool +
+		out = append(out, spec.Problem{Path: fmt.Sprintf("spec.processes[%d].%s", i, field), Warning: true, Message: "on a cluster without an address pool, " +
 			"localhost is shared with the node, so another member might respond. Use the member's own address instead (" + own + ")"})
 	}
 	return out

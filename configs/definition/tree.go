@@ -280,6 +280,10 @@ func (p *parser) define(kind string, n *node) {
 			p.diags = append(p.diags, def.Diagnose(prob))
 		}
 	}
+	for _, d := range def.WarningsWithoutPool() {
+		p.work.Spend(diagnosticWork + template.Bytes(len(d.Message)))
+		p.diags = append(p.diags, d)
+	}
 	p.defs = append(p.defs, def)
 }
 
@@ -300,7 +304,7 @@ func problems(o Object) []spec.Problem {
 		c := *o
 		c.Spec = o.Spec.Clone()
 		spec.Default(&c)
-		return append(spec.Validate(&c), localhostWarnings(&c.Spec)...)
+		return spec.Validate(&c)
 	case *spec.Service:
 		c := *o
 		c.Spec.Ports = append([]spec.Port(nil), o.Spec.Ports...)

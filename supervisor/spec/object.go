@@ -1,6 +1,8 @@
 package spec
 
 import (
+	"slices"
+	"strings"
 	"time"
 )
 
@@ -125,9 +127,12 @@ type Wait struct {
 	Standalone bool `json:"standalone,omitempty"`
 }
 
+// legacyStandalone lists the first words of the standalone messages of older daemons, which do not set Standalone.
+var legacyStandalone = []string{"a", "all", "its", "no", "port", "the"}
+
 // Sentence joins the subject and the message for display.
 func (w Wait) Sentence() string {
-	if w.Standalone {
+	if first, _, _ := strings.Cut(w.Message, " "); w.Standalone || slices.Contains(legacyStandalone, first) {
 		return w.Subject + ": " + w.Message
 	}
 	return w.Subject + " " + w.Message
