@@ -44,10 +44,10 @@ func readDaemonFile(path string) (raw map[string]any, from string, err error) {
 	default:
 		err = fmt.Errorf("the file extension must be .yaml, .json, .toml or .hcl, not %q", ext)
 	}
-	if err != nil {
-		return nil, from, fmt.Errorf("cannot read configuration file %s: %w", from, err)
+	if err == nil {
+		err = flattenLabels(raw)
 	}
-	if err := flattenLabels(raw); err != nil {
+	if err != nil {
 		return nil, from, fmt.Errorf("cannot read configuration file %s: %w", from, err)
 	}
 	return raw, from, nil

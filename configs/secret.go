@@ -30,25 +30,34 @@ func (s Secret) GoString() string { return s.String() }
 func (s Secret) MarshalText() ([]byte, error) { return []byte(s.String()), nil }
 
 // Secret returns the bootstrap secret from the configuration or from bootstrap_secret_file, or "" if there is none.
-// It rejects a world-readable file.
 func (d Daemon) Secret() (string, error) {
-	if d.SecretFile == "" {
-		return strings.TrimSpace(string(d.BootstrapSecret)), nil
+	return readSecret(d.BootstrapSecret, "bootstrap_secret_file", d.SecretFile, "To generate a secret, run: supd secret > "+spec.ShellWord(d.SecretFile))
+}
+
+// JoinToken returns the join token from the configuration or from token_file, or "" if there is none.
+func (d Daemon) JoinToken() (string, error) {
+	return readSecret(d.Token, "token_file", d.TokenFile, "To create a token, run this on a node of the cluster: supctl cluster join-token")
+}
+
+// readSecret returns the content of file, the value of key, or else inline. It rejects a world-readable or empty file.
+func readSecret(inline Secret, key, file, adviceIfEmpty string) (string, error) {
+	if file == "" {
+		return strings.TrimSpace(string(inline)), nil
 	}
-	st, err := os.Stat(d.SecretFile)
+	st, err := os.Stat(file)
 	if err != nil {
-		return "", fmt.Errorf("bootstrap_secret_file: %w", err)
+		return "", fmt.Errorf("%s: %w", key, err)
 	}
-	if err := refuseWorldReadable(d.SecretFile, st.Mode()); err != nil {
-		return "", fmt.Errorf("bootstrap_secret_file: %w", err)
+	if err := refuseWorldReadable(file, st.Mode()); err != nil {
+		return "", fmt.Errorf("%s: %w", key, err)
 	}
-	b, err := os.ReadFile(d.SecretFile)
+	b, err := os.ReadFile(file)
 	if err != nil {
-		return "", fmt.Errorf("bootstrap_secret_file: %w", err)
+		return "", fmt.Errorf("%s: %w", key, err)
 	}
 	text := strings.TrimSpace(string(b))
 	if text == "" {
-		return "", fmt.Errorf("bootstrap_secret_file: %s is empty. To generate a secret, run: supd secret > %s", d.SecretFile, spec.ShellWord(d.SecretFile))
+		return "", fmt.Errorf("%s: %s is empty. %s", key, file, adviceIfEmpty)
 	}
 	return text, nil
 }

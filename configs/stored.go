@@ -33,11 +33,11 @@ func (d Daemon) AddressesJSON() ([]byte, error) {
 // StoredAddress returns the address on which the node listened according to AddressesFile, if the host still has it.
 // Otherwise it returns the zero Addr.
 func (d Daemon) StoredAddress() (netip.Addr, error) {
-	d.Raft = ""
-	if err := d.useStoredAddresses(func(key string) bool { return key != "raft" }); err != nil || d.Raft == "" {
+	stored, err := d.readStoredAddresses()
+	if err != nil || stored.Raft == "" {
 		return netip.Addr{}, err
 	}
-	at, err := netip.ParseAddrPort(d.Raft)
+	at, err := netip.ParseAddrPort(stored.Raft)
 	if err != nil || at.Addr().IsLoopback() || at.Addr().IsUnspecified() {
 		return netip.Addr{}, err
 	}
@@ -47,21 +47,32 @@ func (d Daemon) StoredAddress() (netip.Addr, error) {
 	return at.Addr(), nil
 }
 
-// useStoredAddresses fills in the addresses that are not configured from AddressesFile, if that exists.
-func (d *Daemon) useStoredAddresses(configured func(key string) bool) error {
-	if configured("api") && configured("raft") && configured("gossip") || !filepath.IsAbs(d.DataDir) {
-		return nil
+// readStoredAddresses reads AddressesFile. The result is empty if the file does not exist.
+func (d Daemon) readStoredAddresses() (stored storedAddresses, err error) {
+	if !filepath.IsAbs(d.DataDir) {
+		return stored, nil
 	}
 	b, err := os.ReadFile(d.AddressesFile())
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrPermission) && os.Geteuid() != 0 {
-		return nil // any user may check a configuration file
+		return stored, nil // any user may check a configuration file
 	}
-	var stored storedAddresses
 	if err == nil {
 		err = json.Unmarshal(b, &stored)
 	}
 	if err != nil {
-		return fmt.Errorf("cannot read the node's addresses from %s: %w. Remove the file, then run supd init", d.AddressesFile(), err)
+		return stored, fmt.Errorf("cannot read the node's addresses from %s: %w. Remove the file, then run supd init", d.AddressesFile(), err)
+	}
+	return stored, nil
+}
+
+// useStoredAddresses fills in the addresses that are not configured from AddressesFile, if that exists.
+func (d *Daemon) useStoredAddresses(configured func(key string) bool) error {
+	if configured("api") && configured("raft") && configured("gossip") {
+		return nil
+	}
+	stored, err := d.readStoredAddresses()
+	if err != nil {
+		return err
 	}
 	fill := func(key string, value *string, from string) {
 		if !configured(key) {

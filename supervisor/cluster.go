@@ -289,14 +289,12 @@ var _ control.Peers = peers{}
 
 // Peers returns the nodes discovered by gossip.
 func (p peers) Peers() []control.Peer {
-	var out []control.Peer
-	for _, n := range p.Nodes() {
-		out = append(out, control.Peer{
+	return xslices.Map(p.Nodes(), func(n gossip.Node) control.Peer {
+		return control.Peer{
 			ID: n.ID, Store: n.Store, Name: n.Name, Raft: n.Raft, Machine: n.Machine, HostIP: n.HostIP,
 			ClusterID: n.ClusterID, Pin: n.Pin, Expect: n.Expect, Alive: n.Alive,
-		})
-	}
-	return out
+		}
+	})
 }
 
 // mayStop asks a member on its node, this one or another, whether it may be stopped now.

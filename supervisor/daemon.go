@@ -326,8 +326,7 @@ const compareRest = 10 * time.Second
 // metaNow returns what this node gossips about itself now.
 func (d *Daemon) metaNow() gossip.Node {
 	meta := d.meta
-	meta.ClusterID = d.store.View().Cluster.ID
-	meta.ClusterID = cmp.Or(meta.ClusterID, d.id.Ballot)
+	meta.ClusterID = cmp.Or(d.store.View().Cluster.ID, d.id.Ballot)
 	meta.Pin = d.creds.Files().Pin()
 	return meta
 }
@@ -383,7 +382,7 @@ func (d *Daemon) openAgent() (err error) {
 	d.keepers = append(d.keepers, kc)
 	d.keeper = &keeperWatch{
 		node: d.id.Name, client: keeper.Dial(c.KeeperSocket()), dir: filepath.Join(c.DataDir, "keeper"), binary: c.KeeperBinary, cgroup: d.id.ID,
-		pidFile: filepath.Join(c.DataDir, "keeper.pid"), managed: managedBySystemd(c), log: d.log,
+		pidFile: filepath.Join(c.DataDir, "keeper.pid"), managed: c.KeeperManaged == configs.KeeperBySystemd, log: d.log,
 	}
 	d.keepers = append(d.keepers, d.keeper.client)
 	logMax, err := c.LogMaxBytes()

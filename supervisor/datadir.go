@@ -13,6 +13,7 @@ import (
 	"supd/configs"
 	"supd/supervisor/node/identity"
 	"supd/supervisor/sys/durable"
+	"supd/supervisor/sys/retry"
 )
 
 // openDataDir creates or opens the data directory, and returns the identity of its node. It refuses a copy of another
@@ -83,10 +84,7 @@ func (d *Daemon) untilLeft(ctx context.Context) error {
 		}
 		select {
 		case <-changed:
-			select { // every write changes the View: do not wake for each
-			case <-time.After(50 * time.Millisecond):
-			case <-ctx.Done():
-			}
+			retry.Pause(ctx, 50*time.Millisecond) // every write changes the View, so do not wake for each
 		case <-ctx.Done():
 			return nil
 		}

@@ -165,17 +165,14 @@ func (f *formation) whyNotIn(ctx context.Context) string {
 
 // bootstrap creates the initial Raft membership of a new cluster.
 func (f *formation) bootstrap(ctx context.Context, servers []control.Server) (done bool, waits string, err error) {
-	if err := f.store.Bootstrap(ctx, raftServers(servers)); err != nil && !f.store.HasState() {
+	first := xslices.Map(servers, func(s control.Server) raftstore.Server {
+		return raftstore.Server{ID: s.ID, Addr: s.Addr, Voter: s.Voter}
+	})
+	if err := f.store.Bootstrap(ctx, first); err != nil && !f.store.HasState() {
 		return false, "", err
 	}
 	f.log.Info("cluster formed", "nodes", len(servers))
 	return f.step(ctx)
-}
-
-func raftServers(in []control.Server) []raftstore.Server {
-	return xslices.Map(in, func(s control.Server) raftstore.Server {
-		return raftstore.Server{ID: s.ID, Addr: s.Addr, Voter: s.Voter}
-	})
 }
 
 // initCluster returns the first command of a new cluster.

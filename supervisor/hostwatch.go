@@ -1,6 +1,7 @@
 package supervisor
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"slices"
@@ -27,12 +28,7 @@ type hostWatch struct {
 }
 
 // trouble describes what the last check has found, or is "".
-func (w *hostWatch) trouble() string {
-	if t := w.troubles.Load(); t != nil {
-		return *t
-	}
-	return ""
-}
+func (w *hostWatch) trouble() string { return *cmp.Or(w.troubles.Load(), new("")) }
 
 // run checks the host until ctx ends.
 func (w *hostWatch) run(ctx context.Context) error {

@@ -18,6 +18,8 @@ import (
 	"supd/supervisor/node/trust"
 	"supd/supervisor/pki"
 	"supd/supervisor/spec"
+	"supd/supervisor/sys/retry"
+	"supd/supervisor/sys/xslices"
 )
 
 // Default ports of the API and of gossip, for join addresses without a port.
@@ -104,12 +106,10 @@ func (j *joiner) joinByToken(ctx context.Context) error {
 			logged = why
 			j.waits("to be admitted to the cluster: " + why)
 		}
-		select {
-		case <-time.After(pause):
-			pause = min(2*pause, joinMaxBackoff)
-		case <-ctx.Done():
+		if !retry.Pause(ctx, pause) {
 			return ctx.Err()
 		}
+		pause = min(2*pause, joinMaxBackoff)
 	}
 }
 
@@ -135,14 +135,11 @@ func (j *joiner) application() (*application, error) {
 	if t.Kind != pki.JoinToken {
 		return nil, errors.New("cannot join: this is an account token, not a join token. To create a join token, run: supctl cluster join-token")
 	}
-	in := &application{tls: pki.Pinned(t.Pin, nil)}
 	from := j.config.Join // the configuration overrides the token's addresses
 	if len(from) == 0 {
 		from = t.Addresses()
 	}
-	for _, addr := range from {
-		in.addrs = append(in.addrs, APIAddress(addr))
-	}
+	in := &application{tls: pki.Pinned(t.Pin, nil), addrs: xslices.Map(from, APIAddress)}
 	if len(in.addrs) == 0 {
 		return nil, errors.New("cannot join: the token does not include the cluster's address. Set join in the configuration to the address of an existing node")
 	}

@@ -16,7 +16,6 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"supd/configs"
 	"supd/supervisor/keeper"
 	"supd/supervisor/sys/durable"
 	"supd/supervisor/sys/retry"
@@ -218,15 +217,13 @@ func (c *capture) close() {
 }
 
 func (c *capture) text() string {
-	if c.f == nil {
-		return "no output"
+	if c.f != nil {
+		b := make([]byte, 4096)
+		if n, _ := c.f.ReadAt(b, 0); n > 0 { // a short file always ends with io.EOF
+			return strings.TrimSpace(string(b[:n]))
+		}
 	}
-	b := make([]byte, 4096)
-	n, err := c.f.ReadAt(b, 0)
-	if n == 0 && err != nil {
-		return "no output"
-	}
-	return strings.TrimSpace(string(b[:n]))
+	return "no output"
 }
 
 // KeeperName is the program name of a keeper. A supd binary started under this name acts as a keeper, so that
@@ -253,6 +250,3 @@ func keeperBinary(configured string) (path string, own bool, err error) {
 	}
 	return self, true, nil
 }
-
-// managedBySystemd reports whether systemd starts the keeper.
-func managedBySystemd(c configs.Daemon) bool { return c.KeeperManaged == configs.KeeperBySystemd }

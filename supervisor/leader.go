@@ -136,7 +136,6 @@ func (l *leader) ask(ctx context.Context, f func(context.Context, *client.Client
 		return err
 	}
 	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	defer cancel()

@@ -2,6 +2,7 @@ package supervisor
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"net"
@@ -42,7 +43,11 @@ func (d *Daemon) listenSocket(path, group string) (net.Listener, error) {
 		return nil, fmt.Errorf("cannot listen on %s: %w", path, err)
 	}
 	l.SetUnlinkOnClose(false) // it has another name by then
-	err = errors.Join(os.Chmod(tmp, 0o660), d.giveToGroup(tmp, group), d.allowAllUsers(tmp))
+	mode := os.FileMode(0o660)
+	if d.o.Config.SocketRead {
+		mode = 0o666 // the server gives other users read access only
+	}
+	err = errors.Join(os.Chmod(tmp, mode), d.giveToGroup(tmp, group))
 	if err == nil {
 		err = os.Rename(tmp, path)
 	}
@@ -69,16 +74,10 @@ func removeOwn(pid, socket string) error {
 
 // answers reports whether a process listens on a socket.
 func answers(path string) bool {
-	short, done, err := unixsock.ShortPath(path)
-	if err != nil {
-		return false
-	}
-	defer done()
-	c, err := net.DialTimeout("unix", short, time.Second)
-	if err != nil {
-		return false
-	}
-	return c.Close() == nil
+	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
+	defer cancel()
+	c, err := unixsock.Dial(ctx, path)
+	return err == nil && c.Close() == nil
 }
 
 // giveToGroup lets a group open the socket. The default group may be missing.
@@ -114,22 +113,10 @@ const (
 func listenRetry[T any](listen func() (T, error)) (T, error) {
 	for end := time.Now().Add(portWait); ; time.Sleep(portRetryEvery) {
 		v, err := listen()
-		if err == nil || !errors.Is(err, syscall.EADDRINUSE) || time.Now().After(end) {
+		if !errors.Is(err, syscall.EADDRINUSE) || time.Now().After(end) {
 			return v, err
 		}
 	}
-}
-
-// allowAllUsers lets every user of this host connect to the socket, if socket_read is set. The server gives them read
-// access only.
-func (d *Daemon) allowAllUsers(path string) error {
-	if !d.o.Config.SocketRead {
-		return nil
-	}
-	if err := os.Chmod(path, 0o666); err != nil {
-		return fmt.Errorf("socket_read: %w", err)
-	}
-	return nil
 }
 
 // groupOf returns the group of a socket. Its members have the operator role.

@@ -20,6 +20,7 @@ import (
 	"supd/raftstore/state"
 	"supd/supervisor/sys/durable"
 	"supd/supervisor/sys/retry"
+	"supd/supervisor/sys/xslices"
 )
 
 // snapshots writes the View to a file on a schedule. Each voter writes its own, at its own time, so a dead disk loses
@@ -197,7 +198,7 @@ func ownSnapshots(dir, prefix string) (out []ownSnapshot, err error) {
 
 // surplus returns the snapshots to remove, never the one just written: first those that a wrong clock dated in the
 // future, then the oldest.
-func surplus(have []ownSnapshot, written string, keep int, now time.Time) (out []string) {
+func surplus(have []ownSnapshot, written string, keep int, now time.Time) []string {
 	have = slices.DeleteFunc(slices.Clone(have), func(o ownSnapshot) bool { return o.name == written })
 	slices.SortStableFunc(have, func(a, b ownSnapshot) int {
 		switch fa, fb := a.at.After(now), b.at.After(now); {
@@ -208,10 +209,7 @@ func surplus(have []ownSnapshot, written string, keep int, now time.Time) (out [
 		}
 		return 1
 	})
-	for _, o := range have[:max(0, len(have)-max(keep-1, 0))] {
-		out = append(out, o.name)
-	}
-	return out
+	return xslices.Map(have[:max(0, len(have)-max(keep-1, 0))], func(o ownSnapshot) string { return o.name })
 }
 
 func removeSnapshots(dir string, names []string) error {

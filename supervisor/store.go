@@ -9,6 +9,7 @@ import (
 	"supd/supervisor/api"
 	"supd/supervisor/control"
 	"supd/supervisor/spec"
+	"supd/supervisor/sys/xslices"
 )
 
 // store gives the Raft store's errors their API codes, for packages that do not import raftstore.
@@ -58,12 +59,10 @@ func (s store) Verify(ctx context.Context) error { return coded(s.Store.Verify(c
 
 // Servers returns Raft's membership.
 func (s store) Servers() []control.Server {
-	var out []control.Server
-	for _, srv := range s.Store.Servers() {
+	return xslices.Map(s.Store.Servers(), func(srv raftstore.Server) control.Server {
 		node, n := control.SplitServer(srv.ID)
-		out = append(out, control.Server{ID: node, Store: n, Addr: srv.Addr, Voter: srv.Voter})
-	}
-	return out
+		return control.Server{ID: node, Store: n, Addr: srv.Addr, Voter: srv.Voter}
+	})
 }
 
 var _ control.Store = store{}

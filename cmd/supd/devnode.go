@@ -1,6 +1,8 @@
 package main
 
 import (
+	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"net"
@@ -17,6 +19,7 @@ import (
 	"supd/supervisor/client"
 	"supd/supervisor/keeper"
 	"supd/supervisor/sys/durable"
+	"supd/supervisor/sys/unixsock"
 )
 
 // devNode is one daemon of the cluster and its keeper.
@@ -47,13 +50,7 @@ func devNodes(dir, secret string, o devOptions) ([]*devNode, error) {
 		}
 		have++
 	}
-	want := o.nodes
-	if want == 0 {
-		want = max(have, 3)
-		if have > 0 {
-			want = have
-		}
-	}
+	want := cmp.Or(o.nodes, have, 3)
 	if want < have {
 		return nil, usageError{fmt.Errorf("%s already contains a cluster of %d nodes. Omit --nodes to start all of them, or specify a different --dir", dir, have)}
 	}
@@ -112,7 +109,6 @@ func newDevNodes(dir, secret string, nodes []*devNode, want int, o devOptions) (
 		nodes = append(nodes, n)
 	}
 	for _, n := range nodes[have:] {
-		n.cfg.Join = nil
 		for _, other := range nodes {
 			if other != n {
 				n.cfg.Join = append(n.cfg.Join, other.cfg.Gossip)
@@ -141,15 +137,10 @@ func (n *devNode) write() error {
 }
 
 // daemonPID asks the kernel which process listens on the node's socket. It returns 0 if none does.
-func (n *devNode) daemonPID() int { return listenerOf(n.cfg.Socket) }
-
-func listenerOf(socket string) int {
-	short, done, err := client.ShortSocketPath(socket)
-	if err != nil {
-		return 0
-	}
-	defer done()
-	c, err := net.DialTimeout("unix", short, time.Second)
+func (n *devNode) daemonPID() int {
+	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
+	defer cancel()
+	c, err := unixsock.Dial(ctx, n.cfg.Socket)
 	if err != nil {
 		return 0
 	}

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -17,6 +18,7 @@ import (
 	"supd/supervisor/keeper"
 	"supd/supervisor/spec"
 	"supd/supervisor/sys/retry"
+	"supd/supervisor/sys/xslices"
 )
 
 // stop stops the members in order, then the daemons, then the keepers, including those that another process started.
@@ -158,14 +160,13 @@ func stopTime(ctx context.Context, api *client.Client, members []string) (time.D
 	for _, s := range sets {
 		var one time.Duration
 		for _, p := range s.Spec.Processes {
-			one = max(one, stopTimeout(p)+keeper.LeastGrace)
+			timeout := cmp.Or(p.Stop.Timeout, new(spec.DefaultStopTimeout))
+			one = max(one, timeout.D()+keeper.LeastGrace)
 		}
-		count := 0
-		for _, m := range members {
-			if set, _, ok := spec.SplitMember(strings.TrimPrefix(m, s.Metadata.Namespace+"/")); ok && set == s.Metadata.Name {
-				count++
-			}
-		}
+		count := xslices.Count(members, func(m string) bool {
+			set, _, ok := spec.SplitMember(strings.TrimPrefix(m, s.Metadata.Namespace+"/"))
+			return ok && set == s.Metadata.Name
+		})
 		most = max(most, time.Duration(count)*one)
 	}
 	return most + devStopSlack, nil

@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -87,13 +88,16 @@ func (h *hostSetup) printAddress(others []netip.Addr, command string) {
 	fmt.Fprintf(h.a.stdout, "other nodes will connect to this host at %s. To use a different address (%s), run: %s --ip ADDRESS\n", h.ip, strings.Join(words, ", "), command)
 }
 
-// settings returns the configuration settings that must change.
-func (h *hostSetup) settings() ([]configs.Setting, error) {
+// editForJoin prepares the configuration that the node needs to join a cluster.
+func (h *hostSetup) editForJoin() (*edited, error) {
 	set, err := h.cfg.ReachedAt(h.ip, h.chosen)
-	if err == nil && h.cfg.BootstrapExpect > 0 { // the node would form its own cluster
+	if err != nil {
+		return nil, err
+	}
+	if h.cfg.BootstrapExpect > 0 { // the node would form its own cluster
 		set = append(set, configs.Setting{Key: "bootstrap_expect", Value: "0"})
 	}
-	return set, err
+	return h.edit(set)
 }
 
 // edited is a changed configuration in a temporary file. The host's own file is untouched until it is installed.
@@ -143,8 +147,7 @@ func (h *hostSetup) edit(set []configs.Setting) (*edited, error) {
 }
 
 func words(set []configs.Setting) string {
-	out := xslices.Map(set, configs.Setting.String)
-	return strings.Join(out, ", ")
+	return strings.Join(xslices.Map(set, configs.Setting.String), ", ")
 }
 
 // install replaces the configuration file and prints the changes.
@@ -254,10 +257,7 @@ func (h *hostSetup) ready(ctx context.Context, timeout time.Duration) (*spec.Clu
 
 // isReady reports whether the cluster has a leader and lists the node as ready at its current address.
 func (h *hostSetup) isReady(st *spec.ClusterStatus) bool {
-	for _, n := range st.Nodes {
-		if n.Metadata.Name == h.cfg.Name && n.Status.State == spec.NodeReady && n.Spec.Address == h.cfg.MemberIP() {
-			return st.Leader != ""
-		}
-	}
-	return false
+	return st.Leader != "" && slices.ContainsFunc(st.Nodes, func(n spec.Node) bool {
+		return n.Metadata.Name == h.cfg.Name && n.Status.State == spec.NodeReady && n.Spec.Address == h.cfg.MemberIP()
+	})
 }

@@ -129,11 +129,7 @@ func (h *hostSetup) restoreAddresses(ctx context.Context, cluster []string) erro
 	if err := h.selectSourceAddress(ctx, cluster); err != nil { // the token may name only this node
 		return h.configureAddress()
 	}
-	set, err := h.settings()
-	if err != nil {
-		return err
-	}
-	e, err := h.edit(set)
+	e, err := h.editForJoin()
 	if err != nil {
 		return err
 	}
@@ -149,11 +145,7 @@ func (h *hostSetup) enter(ctx context.Context, token pki.Token, text, at string)
 	if err := h.selectSourceAddress(ctx, addrs); err != nil {
 		return err
 	}
-	set, err := h.settings()
-	if err != nil {
-		return err
-	}
-	e, err := h.edit(set)
+	e, err := h.editForJoin()
 	if err != nil {
 		return err
 	}

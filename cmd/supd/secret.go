@@ -34,14 +34,13 @@ Keep the secret private. Anyone who has it can impersonate any node of the clust
 // devSecret creates the secret of the cluster in dir, unless it exists, and returns its path.
 func devSecret(dir string) (path string, err error) {
 	path = filepath.Join(dir, "secret")
-	if _, err := os.Stat(path); !errors.Is(err, fs.ErrNotExist) {
-		if err != nil {
-			return "", fmt.Errorf("cannot use %s: %w", dir, err)
-		}
+	if _, err = os.Stat(path); err == nil {
 		return path, nil
 	}
-	s := pki.NewSecret()
-	if err := durable.WriteFile(path, []byte(s+"\n"), 0o600); err != nil {
+	if !errors.Is(err, fs.ErrNotExist) {
+		return "", fmt.Errorf("cannot use %s: %w", dir, err)
+	}
+	if err := durable.WriteFile(path, []byte(pki.NewSecret()+"\n"), 0o600); err != nil {
 		return "", fmt.Errorf("cannot create the cluster's secret: %w", err)
 	}
 	return path, nil

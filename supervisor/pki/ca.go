@@ -17,6 +17,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"supd/supervisor/sys/xslices"
 )
 
 // ServerName is in every node's certificate. Clients expect it when they have the CA but may reach any node.
@@ -174,9 +176,7 @@ func splitHosts(hosts []string) (names []string, ips []net.IP) {
 // CoversHosts reports whether a certificate is valid for all hosts, except those that no certificate can hold.
 func CoversHosts(c *x509.Certificate, hosts []string) bool {
 	names, ips := splitHosts(hosts)
-	for _, ip := range ips {
-		names = append(names, ip.String())
-	}
+	names = append(names, xslices.Map(ips, net.IP.String)...)
 	return !slices.ContainsFunc(names, func(h string) bool { return c.VerifyHostname(h) != nil })
 }
 
@@ -206,11 +206,7 @@ func RequestHosts(reqPEM []byte) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	hosts := r.DNSNames
-	for _, ip := range r.IPAddresses {
-		hosts = append(hosts, ip.String())
-	}
-	return hosts, nil
+	return append(r.DNSNames, xslices.Map(r.IPAddresses, net.IP.String)...), nil
 }
 
 func parseRequest(reqPEM []byte) (*x509.CertificateRequest, error) {

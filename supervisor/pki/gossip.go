@@ -10,6 +10,8 @@ import (
 	"os"
 	"path/filepath"
 	"time"
+
+	"supd/supervisor/sys/xslices"
 )
 
 // fileGossip holds the gossip keys. Voters have it too, so that one that has lost its log still knows the generation in
@@ -75,11 +77,7 @@ type gossipText struct {
 
 // Text encodes the keys for their file and for another node. It is secret.
 func (k GossipKeys) Text() string {
-	t := gossipText{Generation: k.Generation, At: k.At}
-	for _, key := range k.keys {
-		t.Keys = append(t.Keys, hex.EncodeToString(key))
-	}
-	b, err := json.Marshal(t)
+	b, err := json.Marshal(gossipText{Generation: k.Generation, At: k.At, Keys: xslices.Map(k.keys, hex.EncodeToString)})
 	if err != nil {
 		panic("pki: cannot encode the gossip keys as JSON: " + err.Error())
 	}

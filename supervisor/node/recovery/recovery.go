@@ -3,6 +3,7 @@
 package recovery
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -45,11 +46,7 @@ func Inspect(dataDir string) (Found, error) {
 	if f.Inspection, err = raftstore.Inspect(raftstore.Options{Dir: filepath.Join(dataDir, "raft"), ID: id.ServerID()}); err != nil {
 		return f, err
 	}
-	for _, s := range f.Servers {
-		if s.ID == id.ServerID() {
-			f.Self = s
-		}
-	}
+	f.Self, _ = xslices.Find(f.Servers, func(s raftstore.Server) bool { return s.ID == id.ServerID() })
 	return f, nil
 }
 
@@ -78,10 +75,7 @@ func Recover(o Options) (Found, error) {
 	}
 	f.NoSecret = creds.Seed().IsZero()
 	incarnation := identity.Random()
-	addr := f.Self.Addr
-	if addr == "" {
-		addr = f.Node + ".moved:0" // gossip and the View supply the real address
-	}
+	addr := cmp.Or(f.Self.Addr, f.Node+".moved:0") // gossip and the View supply the real address
 	id, err := identity.ReadStopped(o.DataDir)
 	if err != nil {
 		return f, err
@@ -121,13 +115,10 @@ func mayRecover(f Found, o Options) error {
 }
 
 func parsePosition(s string) (term, index uint64, err error) {
-	t, i, ok := strings.Cut(s, ":")
-	if ok {
-		if term, err = strconv.ParseUint(t, 10, 64); err == nil {
-			index, err = strconv.ParseUint(i, 10, 64)
-		}
-	}
-	if !ok || err != nil {
+	t, i, _ := strings.Cut(s, ":")
+	term, termErr := strconv.ParseUint(t, 10, 64)
+	index, indexErr := strconv.ParseUint(i, 10, 64)
+	if termErr != nil || indexErr != nil {
 		return 0, 0, fmt.Errorf("invalid position %q: expected TERM:INDEX, as shown by supd recover", s)
 	}
 	return term, index, nil

@@ -75,13 +75,12 @@ func (c *Credentials) Welcome(in client.JoinRequest) (client.Welcome, error) {
 	if err != nil {
 		return client.Welcome{}, err
 	}
-	out := client.Welcome{ClusterID: v.Cluster.ID, CA: string(c.pki.CA()), Certificate: cert}
+	ca := string(c.pki.CA())
 	keys, err := c.GossipKeys()
 	if err != nil {
 		return client.Welcome{}, err
 	}
-	out.GossipKeys = keys
-	return out, nil
+	return client.Welcome{ClusterID: v.Cluster.ID, CA: ca, Certificate: cert, GossipKeys: keys}, nil
 }
 
 // GossipKeys returns the gossip keys as text, for another node.

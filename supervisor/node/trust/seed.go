@@ -56,9 +56,7 @@ func (c *Credentials) fetchSeed(ctx context.Context) error {
 }
 
 // WantSeed makes Run fetch the seed from the leader. It does not block.
-func (c *Credentials) WantSeed() {
-	wake.Up(c.seedWanted)
-}
+func (c *Credentials) WantSeed() { wake.Up(c.seedWanted) }
 
 // HasSeed reports whether this node holds the cluster's seed.
 func (c *Credentials) HasSeed() bool { return !c.pki.Seed().IsZero() }
