@@ -121,14 +121,14 @@ func (c *Client) Apply(ctx context.Context, req ApplyRequest, o WriteOptions) ([
 		return nil, err
 	}
 	if a.repeated {
-		err = errors.Join(err, creditLostTry(out.Items, before.index()))
+		err = errors.Join(err, creditLostAttempt(out.Items, before.index()))
 	}
 	return out.Items, err
 }
 
-// creditLostTry corrects the results of a retried request. Anything that changed after index before is attributed to
+// creditLostAttempt corrects the results of a retried request. Anything that changed after index before is attributed to
 // the attempt whose response was lost.
-func creditLostTry(items []Applied, before uint64) error {
+func creditLostAttempt(items []Applied, before uint64) error {
 	for i := range items {
 		switch m, err := items[i].meta(); {
 		case err != nil:

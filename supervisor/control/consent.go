@@ -16,17 +16,17 @@ import (
 )
 
 const (
-	// answerHolds is how long a member's consent is valid after the request, excluding the probe's own duration. It is
+	// consentTTL is how long a member's consent is valid after the request, excluding the probe's own duration. It is
 	// just long enough for planning, and a delayed response or a pause of this process does not extend it.
-	answerHolds = 2 * time.Second
+	consentTTL = 2 * time.Second
 	// askTimeout limits one mayStop request. It exceeds most probe timeouts. A slower response does not count as consent.
 	askTimeout = 30 * time.Second
 	// askPause is the delay before a member that refused or did not respond is asked again.
 	askPause = time.Second
 	// askOverdue is the age at which a pending request makes its member count as unreachable.
 	askOverdue = 2 * time.Second
-	// unreachableHolds is how long a member stays unreachable after the last failed request.
-	unreachableHolds = 10 * time.Second
+	// unreachableTTL is how long a member stays unreachable after the last failed request.
+	unreachableTTL = 10 * time.Second
 	// maxUnreachable limits the list in each heartbeat response.
 	maxUnreachable = 64
 )
@@ -73,8 +73,8 @@ func askOf(m *state.Member) plan.Ask {
 	return plan.Ask{Namespace: m.Namespace, Set: m.Set, Ordinal: m.Ordinal, Node: m.Node, Epoch: m.Epoch}
 }
 
-// word returns a member's answer, unless it has expired.
-func (c *consents) word(m *state.Member) plan.Answer {
+// lookup returns a member's answer, unless it has expired.
+func (c *consents) lookup(m *state.Member) plan.Answer {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	x := c.of[askOf(m)]
@@ -116,12 +116,12 @@ func (c *consents) next() (next time.Duration) {
 }
 
 // answer records a member's result, or that it could not be asked.
-func (c *consents) answer(q plan.Ask, said Answer, err error) {
+func (c *consents) answer(q plan.Ask, result Answer, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	x := c.of[q]
-	x.done, x.yes, x.until = true, said.Yes, x.asked.Add(said.Took+answerHolds)
-	if !said.Yes {
+	x.done, x.yes, x.until = true, result.Yes, x.asked.Add(result.Took+consentTTL)
+	if !result.Yes {
 		x.until = time.Now().Add(askPause)
 	}
 	if err != nil {
@@ -155,18 +155,18 @@ func (c *consents) whyUnreachableLocked(q plan.Ask, now time.Time) string {
 	if open && s.since.IsZero() {
 		s.since, s.why = x.asked, "has not responded"
 	}
-	if s.since.IsZero() || !open && now.Sub(s.last) >= unreachableHolds {
+	if s.since.IsZero() || !open && now.Sub(s.last) >= unreachableTTL {
 		return ""
 	}
 	return "node " + q.Node + " " + s.why + " since " + s.since.UTC().Format("15:04:05")
 }
 
 // unreachable lists the members whose mayStop request got no response, by set and ordinal. Entries expire
-// unreachableHolds after the last request.
+// unreachableTTL after the last request.
 func (c *consents) unreachable(now time.Time) (out []api.Unreachable) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	maps.DeleteFunc(c.silent, func(q plan.Ask, s silence) bool { return c.of[q] == nil && now.Sub(s.last) >= unreachableHolds })
+	maps.DeleteFunc(c.silent, func(q plan.Ask, s silence) bool { return c.of[q] == nil && now.Sub(s.last) >= unreachableTTL })
 	names := maps.Clone(c.silent)
 	for q := range c.of {
 		names[q] = silence{}
@@ -186,14 +186,14 @@ func (c *consents) unreachable(now time.Time) (out []api.Unreachable) {
 func (c *Control) ask(ctx context.Context, asked *consents, q plan.Ask) {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
-	var said Answer
+	var result Answer
 	var err error
 	if c.o.MayStop != nil {
-		if said, err = c.o.MayStop(ctx, q); err != nil {
-			said.Yes = false
+		if result, err = c.o.MayStop(ctx, q); err != nil {
+			result.Yes = false
 			c.log.Warn("failed to run the mayStop probe, will retry",
 				"namespace", q.Namespace, "set", q.Set, "member", spec.MemberName(q.Set, q.Ordinal), "node", q.Node, "err", err)
 		}
 	}
-	asked.answer(q, said, err)
+	asked.answer(q, result, err)
 }

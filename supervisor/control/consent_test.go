@@ -26,10 +26,10 @@ func TestConsents(t *testing.T) {
 		c := newConsents()
 		is := func(what string, want plan.Answer) {
 			t.Helper()
-			if got := c.word(m); got != want {
+			if got := c.lookup(m); got != want {
 				t.Errorf("%s: %q, want %q", what, got, want)
 			}
-			if got := c.word(&again); got != plan.NotAsked {
+			if got := c.lookup(&again); got != plan.NotAsked {
 				t.Errorf("%s: another epoch has said %q", what, got)
 			}
 		}
@@ -48,16 +48,16 @@ func TestConsents(t *testing.T) {
 			t.Error("nobody hears of the answer")
 		}
 		is("yes", plan.SaidYes)
-		time.Sleep(answerHolds + time.Millisecond)
+		time.Sleep(consentTTL + time.Millisecond)
 		is("a yes of long ago", plan.NotAsked)
 		if got := c.due([]plan.Ask{q}); len(got) != 1 {
 			t.Errorf("it is not asked again: %v", got)
 		}
-		time.Sleep(answerHolds + time.Second)
+		time.Sleep(consentTTL + time.Second)
 		c.answer(q, Answer{Yes: true, Took: 5 * time.Millisecond}, nil)
 		is("a yes that was long on its way", plan.NotAsked)
 		c.due([]plan.Ask{q})
-		time.Sleep(answerHolds + time.Second)
+		time.Sleep(consentTTL + time.Second)
 		c.answer(q, Answer{Yes: true, Took: 2 * time.Second}, nil)
 		is("a yes that took its time", plan.SaidYes)
 		time.Sleep(2 * time.Second)
@@ -89,7 +89,7 @@ func TestWhoCannotBeAskedSaysNo(t *testing.T) {
 		asked := newConsents()
 		asked.due([]plan.Ask{q})
 		c.ask(t.Context(), asked, q)
-		if got := asked.word(m); got != plan.SaidNo {
+		if got := asked.lookup(m); got != plan.SaidNo {
 			t.Errorf("%q, want no", got)
 		}
 	}
@@ -134,7 +134,7 @@ func TestUnreachable(t *testing.T) {
 		ask()
 		c.answer(q, Answer{}, context.DeadlineExceeded)
 		is("silent again", "node n1 is silent since 00:00:06")
-		time.Sleep(unreachableHolds)
+		time.Sleep(unreachableTTL)
 		is("asked no more", "")
 	})
 }

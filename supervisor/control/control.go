@@ -287,8 +287,8 @@ func (c *Control) form(ctx context.Context) error {
 // planner is the author of planned commands in the log.
 const planner = "plan"
 
-// fateUnknown reports whether an entry may still be committed after this error.
-func fateUnknown(err error) bool {
+// outcomeUnknown reports whether an entry may still be committed after this error.
+func outcomeUnknown(err error) bool {
 	var e *spec.Error
 	return !errors.As(err, &e) || e.Reason != api.ReasonNoLeader
 }

@@ -19,22 +19,22 @@ import (
 // claimantWait is how long a node must have been silent before it may register with a different boot ID or address.
 const claimantWait = 2 * time.Second
 
-// copyShown is how long a rejected copy is shown to operators.
-const copyShown = time.Hour
+// copyReportTTL is how long a rejected copy is shown to operators.
+const copyReportTTL = time.Hour
 
-// moveHolds is how long a move stays pending after the host last tried to register, which it does with each heartbeat.
-const moveHolds = 5 * time.Second
+// moveTTL is how long a move stays pending after the host last tried to register, which it does with each heartbeat.
+const moveTTL = 5 * time.Second
 
 // maxClaimants bounds the claimants that a leader remembers.
 const maxClaimants = 1024
 
 // claimant is a host that registers as a node which the log records with a different boot ID or address.
 type claimant struct {
-	node        state.Node
-	came, asked time.Time
-	proof       time.Time // when both hosts were seen to be running, or zero
-	text        string
-	unconfirmed bool // only an operator's confirmation is missing
+	node             state.Node
+	firstSeen, asked time.Time
+	proof            time.Time // when both hosts were seen to be running, or zero
+	text             string
+	unconfirmed      bool // only an operator's confirmation is missing
 }
 
 // claimants holds the claimants by claimantKey. The term's mutex guards it.
@@ -55,11 +55,11 @@ func (r claimants) judge(old, n *state.Node, heard, now time.Time) (wait, copied
 		if len(r) >= maxClaimants {
 			clear(r)
 		}
-		c = &claimant{came: now}
+		c = &claimant{firstSeen: now}
 		r[claimantKey(n)] = c
 	}
 	c.node, c.asked, c.unconfirmed = *n, now, false
-	if heard.After(c.came) {
+	if heard.After(c.firstSeen) {
 		c.proof, c.text = now, fmt.Sprintf("rejected a second host at %s that claims to be node %s. The node is already running at %s, so one host is a copy of the other", n.API, n.Name, old.API)
 		return false, true
 	}
@@ -154,7 +154,7 @@ func (r claimants) unconfirmed(v *state.View, heard func(node string) time.Time,
 	for _, key := range slices.Sorted(maps.Keys(r)) {
 		c := r[key]
 		old := v.Node(c.node.Name)
-		if c.unconfirmed && now.Sub(c.asked) < moveHolds && old != nil && old.ID == c.node.ID && Elsewhere(old, &c.node) && !heard(old.Name).After(c.came) {
+		if c.unconfirmed && now.Sub(c.asked) < moveTTL && old != nil && old.ID == c.node.ID && Elsewhere(old, &c.node) && !heard(old.Name).After(c.firstSeen) {
 			out = append(out, c)
 		}
 	}
@@ -222,7 +222,7 @@ func (c *Control) Copies() (out []string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, key := range slices.Sorted(maps.Keys(t.claimants)) {
-		if r := t.claimants[key]; !r.proof.IsZero() && time.Since(r.proof) < copyShown {
+		if r := t.claimants[key]; !r.proof.IsZero() && time.Since(r.proof) < copyReportTTL {
 			out = append(out, r.text)
 		}
 	}

@@ -51,7 +51,7 @@ func (c *Control) judge(ctx context.Context, t *term) error {
 func (c *Control) proposeVerdict(ctx context.Context, t *term, d verdict) error {
 	cmd := &state.SetNode{Name: d.Node, State: d.State, Reason: d.Reason, IfGeneration: d.Generation}
 	res, err := c.o.Store.Propose(ctx, state.Entry{At: time.Now(), Who: planner, Cmd: cmd})
-	if err != nil && fateUnknown(err) {
+	if err != nil && outcomeUnknown(err) {
 		// After a barrier in this term the entry is applied, or never will be.
 		if berr := c.o.Store.Barrier(ctx); berr != nil {
 			return berr

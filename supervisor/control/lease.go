@@ -167,30 +167,30 @@ func (l *leases) judge(v *state.View, now time.Time, dead func(name string) bool
 		}
 	}
 	for n := range v.Nodes() {
-		mine := l.node(n.Name)
-		if l.judged && mine.id != n.ID {
-			mine.joined = now
+		nl := l.node(n.Name)
+		if l.judged && nl.id != n.ID {
+			nl.joined = now
 		}
-		mine.id = n.ID
-		if mine.losing {
+		nl.id = n.ID
+		if nl.losing {
 			continue
 		}
-		say := func(to, reason string) {
+		setState := func(to, reason string) {
 			out = append(out, verdict{Node: n.Name, State: to, Reason: reason, Generation: n.Generation})
 		}
 		quiet := l.quiet(n.Name, now).Round(100 * time.Millisecond)
-		heard := !mine.heard.IsZero() && !mine.leaving && now.Sub(mine.heard) < HintAfter
+		heard := !nl.heard.IsZero() && !nl.leaving && now.Sub(nl.heard) < HintAfter
 		suspect := l.suspectAt(n.Name, dead(n.Name))
 		switch {
 		case n.State != spec.NodeReady && heard && !n.Evicted():
-			say(spec.NodeReady, "heartbeats have resumed")
+			setState(spec.NodeReady, "heartbeats have resumed")
 		case n.State == spec.NodeReady && !now.Before(suspect):
-			say(spec.NodeSuspect, suspicion(mine.leaving, dead(n.Name), quiet))
+			setState(spec.NodeSuspect, suspicion(nl.leaving, dead(n.Name), quiet))
 		case n.State == spec.NodeSuspect && !now.Before(l.lostAt(n.Name, v)):
-			say(spec.NodeLost, fmt.Sprintf("no heartbeat for %s, which exceeds the longest lease (%s) plus a safety margin", quiet, l.Longest(v.Cluster.Lease.D())))
+			setState(spec.NodeLost, fmt.Sprintf("no heartbeat for %s, which exceeds the longest lease (%s) plus a safety margin", quiet, l.Longest(v.Cluster.Lease.D())))
 		case n.State == spec.NodeReady:
 			soon(suspect)
-			if !mine.leaving {
+			if !nl.leaving {
 				soon(l.since(n.Name).Add(HintAfter)) // gossip may report the node as dead by then
 			}
 		case n.State == spec.NodeSuspect:

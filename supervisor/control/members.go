@@ -180,16 +180,16 @@ func claimed(servers []Server, peers []Peer, p Peer) bool {
 	return false
 }
 
-// nowhere is the placeholder Raft address of a server whose address another server has taken. The server is then reached
+// movedAddr is the placeholder Raft address of a server whose address another server has taken. The server is then reached
 // at the address in gossip or the View.
-const nowhere = ".moved:0"
+const movedAddr = ".moved:0"
 
 // freeAddressFirst returns ch, or the change that must precede it. Raft allows each address once, so a server whose
 // address another has taken is moved to nowhere first.
 func freeAddressFirst(servers []Server, ch change) change {
 	for _, s := range servers {
 		if s.ID != ch.ID && s.Addr == ch.Addr {
-			return change{Do: doMove, ID: s.ID, Addr: s.ID + nowhere, Voter: s.Voter}
+			return change{Do: doMove, ID: s.ID, Addr: s.ID + movedAddr, Voter: s.Voter}
 		}
 	}
 	return ch

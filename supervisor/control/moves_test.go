@@ -92,8 +92,8 @@ func TestMoveCannotBeConfirmedOnceTheOriginalIsBack(t *testing.T) {
 	heard := time.Unix(1000, 0)
 	now := heard.Add(time.Minute)
 	waiting := func(at time.Time) int { return len(r.unconfirmed(v, func(string) time.Time { return heard }, at)) }
-	if err := r.admit(v, clone, heard, now); reasonOf(err) != spec.ReasonNodeMoved || waiting(now) != 1 || waiting(now.Add(moveHolds)) != 0 {
-		t.Fatalf("the clone: %v; %d wait now, %d when it asks no more", err, waiting(now), waiting(now.Add(moveHolds)))
+	if err := r.admit(v, clone, heard, now); reasonOf(err) != spec.ReasonNodeMoved || waiting(now) != 1 || waiting(now.Add(moveTTL)) != 0 {
+		t.Fatalf("the clone: %v; %d wait now, %d when it asks no more", err, waiting(now), waiting(now.Add(moveTTL)))
 	}
 	back := comesAs(func(n *state.Node) { n.Run = "s2/r3" })
 	if err := r.admit(v, back, heard, now); err != nil {

@@ -33,7 +33,7 @@ func (c *Control) plan(ctx context.Context, g *errgroup.Group, asked *consents) 
 			since = now
 		}
 		p := memory.Make(v, now, plan.Facts{
-			Silent: c.Silent, Unsettled: c.Unsettled, Unconfirmed: c.Unconfirmed, UID: c.o.UID, Since: since, MayStop: asked.word, Unreachable: asked.whyUnreachable,
+			Silent: c.Silent, Unsettled: c.Unsettled, Unconfirmed: c.Unconfirmed, UID: c.o.UID, Since: since, MayStop: asked.lookup, Unreachable: asked.whyUnreachable,
 			Impaired: c.impaired, TrashKeep: c.o.TrashKeep,
 		})
 		for _, q := range asked.due(p.Asks) {

@@ -36,13 +36,13 @@ func newStates() states {
 }
 
 // hear records a node's digests. A node that sends none, as after its start, keeps the earlier ones.
-func (s *states) hear(node string, told []spec.Digest, now time.Time) {
-	if len(told) == 0 {
+func (s *states) hear(node string, reported []spec.Digest, now time.Time) {
+	if len(reported) == 0 {
 		return
 	}
-	told = told[max(0, len(told)-keptDigests):]
-	s.digests[node] = told
-	for _, d := range told {
+	reported = reported[max(0, len(reported)-keptDigests):]
+	s.digests[node] = reported
+	for _, d := range reported {
 		if p := (position{d.Index, d.Form}); s.first[p].IsZero() {
 			s.first[p] = now
 		}
@@ -56,13 +56,13 @@ func (s *states) check(known func(node string) bool, now time.Time) (found []*sp
 	maps.DeleteFunc(s.digests, func(node string, _ []spec.Digest) bool { return gone(node) })
 	before := maps.Clone(s.checks)
 	maps.DeleteFunc(s.checks, func(node string, _ spec.StateCheck) bool { return gone(node) })
-	told := map[position]bool{}
+	reported := map[position]bool{}
 	for _, list := range s.digests {
 		for _, d := range list {
-			told[position{d.Index, d.Form}] = true
+			reported[position{d.Index, d.Form}] = true
 		}
 	}
-	maps.DeleteFunc(s.first, func(p position, _ time.Time) bool { return !told[p] })
+	maps.DeleteFunc(s.first, func(p position, _ time.Time) bool { return !reported[p] })
 	s.checks = compareStates(s.checks, s.digests, func(p position) bool { return now.Sub(s.first[p]) >= digestWait })
 	was, is := differences(before), differences(s.checks)
 	for _, d := range is {

@@ -19,9 +19,9 @@ type Authority interface {
 	SignAccount(request []byte, name string, from, until time.Time) (certificate []byte, keyHash string, err error)
 }
 
-// certificateLife is the validity of the certificate of an account that never expires. Revoking the account invalidates
+// certificateTTL is the validity of the certificate of an account that never expires. Revoking the account invalidates
 // it earlier.
-const certificateLife = 10 * 365 * 24 * time.Hour
+const certificateTTL = 10 * 365 * 24 * time.Hour
 
 // createAccount creates an account. Its credentials appear only in the response.
 func (s *Server) createAccount(w http.ResponseWriter, r *http.Request) error {
@@ -85,7 +85,7 @@ func (s *Server) credentials(cmd *state.PutAccount, request string) (api.Credent
 	now := s.o.Now()
 	until := cmd.Expires
 	if until.IsZero() {
-		until = now.Add(certificateLife)
+		until = now.Add(certificateTTL)
 	}
 	cert, hash, err := s.o.Authority.SignAccount([]byte(request), cmd.Name, now.Add(-pki.Backdate), until)
 	if err != nil {

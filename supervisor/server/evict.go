@@ -52,14 +52,14 @@ func evictionWarnings(v *state.View, n *state.Node) []string {
 		return []string{"node " + n.Name + " still has the gossip key. To replace the key, run: supctl cluster rotate-ca"}
 	}
 	out := []string{"node " + n.Name + " may still have the cluster secret, which lets it impersonate any node. Replace the secret now: supctl cluster rotate-ca"}
-	var made []string
+	var created []string
 	for a := range v.Accounts() {
 		if strings.HasSuffix(a.CreatedBy, "@"+n.Name) {
-			made = append(made, a.Name)
+			created = append(created, a.Name)
 		}
 	}
-	if len(made) > 0 {
-		out = append(out, "accounts created on node "+n.Name+" are still valid: "+strings.Join(made, ", ")+". To revoke an account, run: supctl auth revoke NAME")
+	if len(created) > 0 {
+		out = append(out, "accounts created on node "+n.Name+" are still valid: "+strings.Join(created, ", ")+". To revoke an account, run: supctl auth revoke NAME")
 	}
 	return out
 }

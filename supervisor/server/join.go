@@ -41,8 +41,8 @@ type Membership interface {
 
 // Limits of a join token's lifetime.
 const (
-	minTokenLife = time.Second
-	maxTokenLife = 7 * 24 * time.Hour
+	minTokenTTL = time.Second
+	maxTokenTTL = 7 * 24 * time.Hour
 )
 
 // initCluster forms a single-node cluster.
@@ -69,7 +69,7 @@ func (s *Server) newJoinToken(w http.ResponseWriter, r *http.Request) error {
 	switch life := in.Expires.D(); {
 	case in.Uses < 1 || in.Uses > state.MaxTokenUses:
 		return spec.Errorf(spec.CodeInvalid, "the number of uses of a join token must be between 1 and %d, got %d", state.MaxTokenUses, in.Uses)
-	case life < minTokenLife || life > maxTokenLife:
+	case life < minTokenTTL || life > maxTokenTTL:
 		return spec.Errorf(spec.CodeInvalid, "the lifetime of a join token must be between 1s and 7d, got %s", in.Expires)
 	}
 	for n := range s.o.Store.View().Nodes() {

@@ -204,8 +204,8 @@ func (s *Server) copyLog(w http.ResponseWriter, r *http.Request, l *openedLog, f
 	if ends := s.shutdownError(r.Context()); ends != nil || err == nil {
 		return ends
 	}
-	if told, ok := errors.AsType[*spec.Error](err); ok {
-		return told
+	if specErr, ok := errors.AsType[*spec.Error](err); ok {
+		return specErr
 	}
 	if l.elsewhere {
 		return spec.Errorf(spec.CodeNoLeader, "node %s stopped responding (%v)", l.node, err)

@@ -13,8 +13,8 @@ import (
 	"supd/supervisor/spec"
 )
 
-// mostFilesChecked bounds the paths that one plan asks each node about.
-const mostFilesChecked = 500
+// maxFilesChecked bounds the paths that one plan asks each node about.
+const maxFilesChecked = 500
 
 // warnMissingFiles asks the nodes whether they have the secrets and programs of the planned sets. A limited account's
 // programs are not checked, because the result would reveal files that the account may not see.
@@ -41,7 +41,7 @@ func (s *Server) warnMissingFiles(r *http.Request, puts []*put, after *state.Vie
 		return
 	}
 	slices.Sort(paths)
-	if paths = slices.Compact(paths); len(paths) > mostFilesChecked {
+	if paths = slices.Compact(paths); len(paths) > maxFilesChecked {
 		warn(first, "skipped checking that secrets and programs exist on the nodes, because the definitions refer to too many files")
 		return
 	}
@@ -100,8 +100,8 @@ func (s *Server) nodeMissingFiles(w http.ResponseWriter, r *http.Request) error 
 	if err := decodeFromNode(r, &in); err != nil {
 		return err
 	}
-	if len(in.Paths) > mostFilesChecked {
-		return spec.Errorf(spec.CodeInvalid, "cannot check %d files: the limit is %d per request", len(in.Paths), mostFilesChecked)
+	if len(in.Paths) > maxFilesChecked {
+		return spec.Errorf(spec.CodeInvalid, "cannot check %d files: the limit is %d per request", len(in.Paths), maxFilesChecked)
 	}
 	return writeJSON(w, http.StatusOK, client.Paths{Paths: s.ownMissingFiles(in.Paths)})
 }

@@ -34,9 +34,9 @@ func (s *Server) problems(w http.ResponseWriter, r *http.Request) error {
 
 // Limits on how much one response reads from the logs of crashed members.
 const (
-	mostLogsRead  = 8
-	mostLogBytes  = 16 << 10
-	mostLineBytes = 300
+	maxLogsRead  = 8
+	maxLogBytes  = 16 << 10
+	maxLineBytes = 300
 )
 
 // addLastLogLines fills in LastLogLine for the worst entries about crashes.
@@ -50,7 +50,7 @@ func (s *Server) addLastLogLines(ctx context.Context, v *state.View, problems []
 		p := &problems[i]
 		m := v.MemberNamed(p.Object.Namespace, p.Object.Name)
 		crashed := p.Reason == spec.ReasonCrashLoop || p.Reason == spec.ReasonExitedForGood || p.Reason == spec.ReasonInitFailed
-		if m == nil || p.Object.Kind != api.RefMember || !crashed || read == mostLogsRead {
+		if m == nil || p.Object.Kind != api.RefMember || !crashed || read == maxLogsRead {
 			continue
 		}
 		read++
@@ -71,13 +71,13 @@ func (s *Server) lastLogLine(ctx context.Context, v *state.View, m *state.Member
 		return ""
 	}
 	defer l.close()
-	text, err := io.ReadAll(io.LimitReader(l, mostLogBytes))
+	text, err := io.ReadAll(io.LimitReader(l, maxLogBytes))
 	if err != nil {
 		return ""
 	}
 	text = bytes.TrimSpace(text)
 	line := text[bytes.LastIndexByte(text, '\n')+1:]
-	return strings.ToValidUTF8(string(line[:min(len(line), mostLineBytes)]), "")
+	return strings.ToValidUTF8(string(line[:min(len(line), maxLineBytes)]), "")
 }
 
 // Web pages poll for problems every few seconds, so the results from nodes are cached and slow nodes are not waited for.
@@ -117,20 +117,20 @@ func (s *Server) checkUp(ctx context.Context, last explain.Checkup) explain.Chec
 			continue
 		}
 		wg.Go(func() {
-			said := last[n.Name]
-			if told, err := s.trouble(ctx, n.Name); err == nil {
-				said.Trouble, said.Rejoin, said.Unreachable = told.Trouble, told.NeedsRejoin(), ""
+			result := last[n.Name]
+			if fault, err := s.trouble(ctx, n.Name); err == nil {
+				result.Trouble, result.Rejoin, result.Unreachable = fault.Trouble, fault.NeedsRejoin(), ""
 			} else if rd.Known.View() == nil {
-				said.Unreachable = err.Error()
+				result.Unreachable = err.Error()
 			} else { // its last result may be arbitrarily old
-				said = explain.NodeCheckup{Unreachable: err.Error()}
+				result = explain.NodeCheckup{Unreachable: err.Error()}
 			}
 			if measured, err := s.measureNode(ctx, rd, n); err == nil {
-				said.Measured = measured
+				result.Measured = measured
 			}
 			mu.Lock()
 			defer mu.Unlock()
-			out[n.Name] = said
+			out[n.Name] = result
 		})
 	}
 	wg.Wait()

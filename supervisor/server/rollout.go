@@ -87,7 +87,7 @@ func (s *Server) proposeRollout(w http.ResponseWriter, r *http.Request, cmd stat
 }
 
 // warnPaused warns that a new template or a restart has to wait because the rollout is paused.
-func warnPaused(w headed, v *state.View, set *state.Set) {
+func warnPaused(w warningSink, v *state.View, set *state.Set) {
 	if set.Paused == nil {
 		return
 	}

@@ -60,11 +60,11 @@ func askTroubles(s *Server, r *http.Request, objects []object) {
 				objects[i].value = n
 				return
 			}
-			told, err := s.trouble(ctx, n.Metadata.Name)
+			fault, err := s.trouble(ctx, n.Metadata.Name)
 			if err != nil {
 				n.Status.TroubleReason = err.Error()
 			} else {
-				n.Status.Trouble, n.Status.CanVote, n.Status.TroubleReason = &told.Trouble, told.Votes, ""
+				n.Status.Trouble, n.Status.CanVote, n.Status.TroubleReason = &fault.Trouble, fault.Votes, ""
 			}
 			objects[i].value = n
 		})
@@ -87,8 +87,8 @@ func askVotes(s *Server, r *http.Request, objects []object) {
 			continue
 		}
 		wg.Go(func() {
-			if told, err := s.trouble(ctx, n.Metadata.Name); err == nil && told.Votes != nil && !*told.Votes {
-				n.Status.Trouble, n.Status.CanVote, n.Status.TroubleReason = &told.Trouble, told.Votes, ""
+			if fault, err := s.trouble(ctx, n.Metadata.Name); err == nil && fault.Votes != nil && !*fault.Votes {
+				n.Status.Trouble, n.Status.CanVote, n.Status.TroubleReason = &fault.Trouble, fault.Votes, ""
 				objects[i].value = n
 			}
 		})

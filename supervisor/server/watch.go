@@ -148,9 +148,9 @@ func (s *Server) begin(st *stream, rd explain.Reading, after uint64) error {
 	return st.sendChanges(rd)
 }
 
-// restAfter returns the delay between a stream's updates. Each update scans all watched objects, so without a delay a
+// updateDelay returns the delay between a stream's updates. Each update scans all watched objects, so without a delay a
 // change to all members would take quadratic time.
-func restAfter(took time.Duration, members int) time.Duration {
+func updateDelay(took time.Duration, members int) time.Duration {
 	return min(20*took, 200*time.Microsecond*time.Duration(members), time.Second)
 }
 
@@ -177,7 +177,7 @@ func (s *Server) follow(r *http.Request, st *stream, ch <-chan struct{}) {
 		if err := st.sendChanges(rd); err != nil {
 			return
 		}
-		next = time.Now().Add(restAfter(time.Since(began), rd.View.MemberCount()))
+		next = time.Now().Add(updateDelay(time.Since(began), rd.View.MemberCount()))
 		if quiet >= watchBookmark || (rd.Known.View() != nil) != st.old {
 			quiet = 0
 			if err := st.bookmark(rd); err != nil {

@@ -160,7 +160,7 @@ func checkKind(apiVersion, kind, want string) error {
 }
 
 // refuseProblems combines the errors in a definition into one error, and adds its warnings to the response header.
-func refuseProblems(w headed, what string, problems []spec.Problem) error {
+func refuseProblems(w warningSink, what string, problems []spec.Problem) error {
 	var wrong []string
 	for _, p := range problems {
 		if p.Warning {
@@ -177,11 +177,11 @@ func refuseProblems(w headed, what string, problems []spec.Problem) error {
 	return e
 }
 
-// headed receives warnings. It is a response, or one object in a response.
-type headed interface{ Header() http.Header }
+// warningSink receives warnings. It is a response, or one object in a response.
+type warningSink interface{ Header() http.Header }
 
 // warn adds warnings to the response header.
-func warn(w headed, warnings ...string) {
+func warn(w warningSink, warnings ...string) {
 	for _, text := range warnings {
 		w.Header().Add(api.HeaderWarning, headerValue(text))
 	}
@@ -218,8 +218,8 @@ func (s *Server) deleteProgram(w http.ResponseWriter, r *http.Request) error {
 }
 
 // warnFrozen warns that a write is accepted but not carried out, because the cluster is frozen.
-func warnFrozen(w headed, v *state.View, cmd state.Command) {
-	if _, brake := cmd.(*state.SetFrozen); v.Cluster.Frozen != nil && !brake {
+func warnFrozen(w warningSink, v *state.View, cmd state.Command) {
+	if _, isFreeze := cmd.(*state.SetFrozen); v.Cluster.Frozen != nil && !isFreeze {
 		warn(w, "the change was accepted, but the cluster has been frozen "+v.Cluster.Frozen.Sentence()+". No members are started, stopped or moved until you run: supctl cluster unfreeze")
 	}
 }

@@ -17,7 +17,7 @@ import (
 
 // checkSet builds the command that stores a set. It applies defaults, validates the definition, resolves Programs and
 // evaluates the templates for every ordinal.
-func (s *Server) checkSet(w headed, r *http.Request, v *state.View, p *put, programs func(string) *spec.ProgramSpec) (*state.PutSet, error) {
+func (s *Server) checkSet(w warningSink, r *http.Request, v *state.View, p *put, programs func(string) *spec.ProgramSpec) (*state.PutSet, error) {
 	in := *p.StatefulSet
 	if err := checkKind(in.APIVersion, in.Kind, spec.KindStatefulSet); err != nil {
 		return nil, err
@@ -374,7 +374,7 @@ func withPrograms(v *state.View, ns string, given []*spec.Program) func(string) 
 }
 
 // warnData warns about the effects of a change on a set's directories and peer lists.
-func (s *Server) warnData(w headed, before, after *state.View, ns, set string) {
+func (s *Server) warnData(w warningSink, before, after *state.View, ns, set string) {
 	warn(w, explain.SizeWarnings(before, after, ns, set)...)
 	warn(w, explain.DataWarnings(before, after, ns, set, s.o.Now().Add(s.o.TrashKeep))...)
 }

@@ -58,7 +58,7 @@ func (s *Server) setStopped(w http.ResponseWriter, r *http.Request, cmd *state.S
 }
 
 // warnStopped warns of the stops that keep a change of a set from taking effect.
-func warnStopped(w headed, v *state.View, ns, name string) {
+func warnStopped(w warningSink, v *state.View, ns, name string) {
 	set := v.Set(ns, name)
 	if set == nil {
 		return
