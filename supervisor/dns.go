@@ -100,7 +100,7 @@ func (n *nameServer) trouble() string {
 func dnsTrouble(configured string, failures []dns.Failure, noMembers error) string {
 	var out []string
 	if noMembers != nil {
-		out = append(out, fmt.Sprintf("members on this node cannot resolve cluster names: %v. Fix the cause and restart supd (systemctl restart supd)", noMembers))
+		out = append(out, fmt.Sprintf("Members on this node cannot resolve cluster names: %v. Fix the cause and restart supd (systemctl restart supd)", noMembers))
 	}
 	reportedMembers := false
 	for _, f := range failures {

@@ -49,7 +49,7 @@ func (s *snapshots) run(ctx context.Context) error {
 	if s.every <= 0 {
 		return nil
 	}
-	spread := time.Duration(rand.Int64N(int64(s.every)/10 + 1)) // so not all nodes write at once
+	spread := time.Duration(rand.Int64N(int64(s.every)/10 + 1)) // staggers the nodes' writes
 	first := min(spread, snapshotCheckEvery)
 	for wait := first; ; wait = min(s.every, snapshotCheckEvery) {
 		if !retry.Pause(ctx, wait) {

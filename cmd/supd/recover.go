@@ -133,7 +133,7 @@ func (a *app) inspect(ctx context.Context, cfg configs.Daemon) error {
 	}
 	st, err := askDaemon(ctx, cfg.Socket, id.Name)
 	if err != nil {
-		return fmt.Errorf("%w. The daemon did not report its position: %v", inUse, err)
+		return fmt.Errorf("%w. The running daemon could not report its position: %v", inUse, err)
 	}
 	fmt.Fprintf(a.stdout, "node:      %s\nposition:  %s (newest term seen: %d)\ncluster:   %s\nvoters:    %s\nleader:    %s\n",
 		id.ID, st.Position, st.Term, st.ClusterID, strings.Join(st.Voters, ", "), cmp.Or(st.Leader, "none"))

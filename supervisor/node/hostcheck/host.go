@@ -36,7 +36,7 @@ type Subject struct {
 // NewSubject describes the host that this process runs on, for a node with this data directory.
 func NewSubject(dataDir string) Subject {
 	s := Subject{Root: os.DirFS("/"), MountsOf: "self", RunDir: resolveLinks(filepath.Join(dataDir, "run"))}
-	if os.Getppid() == 1 && os.Getenv("INVOCATION_ID") != "" { // a service of systemd may have mounts of its own
+	if os.Getppid() == 1 && os.Getenv("INVOCATION_ID") != "" { // a systemd service may have private mounts
 		s.MountsOf = "1"
 	}
 	return s
