@@ -25,14 +25,10 @@ func (c *Client) RevokeAccount(ctx context.Context, name string, o WriteOptions)
 
 // Accounts lists the accounts by name.
 func (c *Client) Accounts(ctx context.Context) (spec.List[spec.Account], error) {
-	var out spec.List[spec.Account]
-	_, err := c.do(ctx, call{method: http.MethodGet, path: accountsPath}, &out)
-	return out, err
+	return getJSON[spec.List[spec.Account]](ctx, c, accountsPath, nil)
 }
 
 // Whoami returns this client's identity and permissions.
 func (c *Client) Whoami(ctx context.Context) (Whoami, error) {
-	var out Whoami
-	_, err := c.do(ctx, call{method: http.MethodGet, path: "/v1/whoami"}, &out)
-	return out, err
+	return getJSON[Whoami](ctx, c, "/v1/whoami", nil)
 }

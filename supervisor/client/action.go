@@ -2,7 +2,6 @@ package client
 
 import (
 	"context"
-	"net/http"
 	"strconv"
 )
 
@@ -40,7 +39,6 @@ func (c *Client) PlanAction(ctx context.Context, r Resource, ns, name string, a 
 	if a.ToRevision != 0 {
 		q.Set("toRevision", strconv.FormatUint(a.ToRevision, 10))
 	}
-	var out Preview
-	_, err := c.do(ctx, call{method: http.MethodGet, path: r.ObjectPath(ns, name) + "/plan", query: q}, &out)
+	out, err := getJSON[Preview](ctx, c, r.ObjectPath(ns, name)+"/plan", q)
 	return &out, err
 }

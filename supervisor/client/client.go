@@ -164,6 +164,21 @@ func finalError(k call, err, before error) error {
 	return &out
 }
 
+// getJSON reads path and decodes the response.
+func getJSON[T any](ctx context.Context, c *Client, path string, q url.Values) (out T, err error) {
+	_, err = c.do(ctx, call{method: http.MethodGet, path: path, query: q}, &out)
+	return out, err
+}
+
+// doOnce sends a call without retries or a timeout, and decodes the response.
+func doOnce[T any](ctx context.Context, c *Client, k call) (out T, err error) {
+	a, err := c.once(ctx, k)
+	if err == nil {
+		err = decodeInto(a, &out)
+	}
+	return out, err
+}
+
 func decodeInto(a answer, out any) error {
 	if err := json.Unmarshal(a.body, out); err != nil {
 		return spec.Errorf(spec.CodeInternal, "invalid response from the daemon: %v", err)

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"maps"
 	"net/http"
 	"net/url"
 	"strings"
@@ -27,7 +26,7 @@ type Session struct {
 // Exec runs a command in a member and returns once it has started. ctx applies to the whole session. The caller must
 // close the session, which terminates the command if it is still running.
 func (c *Client) Exec(ctx context.Context, ns, member string, o ExecOptions) (*Session, error) {
-	conn, err := c.session(ctx, call{method: http.MethodPost, path: Members.ObjectPath(ns, member) + "/exec", body: o}, nil)
+	conn, err := c.session(ctx, call{method: http.MethodPost, path: Members.ObjectPath(ns, member) + "/exec", body: o})
 	if err != nil && !o.Command.IsText() && strings.Contains(err.Error(), "cannot unmarshal object") {
 		return nil, spec.Errorf(spec.CodeRefused, "cannot pass an argument that is not valid UTF-8. Upgrade supd on this node and on the node that runs member %s", member)
 	}
@@ -41,16 +40,16 @@ func (c *Client) Exec(ctx context.Context, ns, member string, o ExecOptions) (*S
 func (c *Client) NodeExec(ctx context.Context, ns, member string, o ExecOptions, node, who string) (io.ReadWriteCloser, error) {
 	q := url.Values{"namespace": {ns}, "member": {member}}
 	head := http.Header{HeaderForwarded: {node}, HeaderWho: {who}}
-	return c.session(ctx, call{method: http.MethodPost, path: "/v1/internal/exec", query: q, body: o}, head)
+	return c.session(ctx, call{method: http.MethodPost, path: "/v1/internal/exec", query: q, body: o, head: head})
 }
 
 // session is like upgrade, but closes the connection when ctx is done or the daemon hangs.
-func (c *Client) session(ctx context.Context, k call, head http.Header) (io.ReadWriteCloser, error) {
+func (c *Client) session(ctx context.Context, k call) (io.ReadWriteCloser, error) {
 	if err := c.Ping(ctx); err != nil {
 		return nil, err
 	}
 	quiet := c.watchSilence(ctx, sessionPings)
-	conn, err := c.upgrade(quiet.ctx, k, head)
+	conn, err := c.upgrade(quiet.ctx, k)
 	if err != nil {
 		defer quiet.stop()
 		return nil, quiet.note(0, err)
@@ -77,12 +76,11 @@ func (s *sessionConn) Close() error {
 }
 
 // upgrade sends a call and takes over its connection. It never retries, because the command may have run.
-func (c *Client) upgrade(ctx context.Context, k call, head http.Header) (io.ReadWriteCloser, error) {
+func (c *Client) upgrade(ctx context.Context, k call) (io.ReadWriteCloser, error) {
 	req, err := c.newRequest(ctx, k)
 	if err != nil {
 		return nil, err
 	}
-	maps.Copy(req.Header, head)
 	req.Header.Set("Connection", "Upgrade")
 	req.Header.Set("Upgrade", ExecProtocol)
 	c.authorize(req)

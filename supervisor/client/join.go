@@ -32,12 +32,7 @@ type Welcome struct {
 func (c *Client) Join(ctx context.Context, in JoinRequest) (Welcome, error) {
 	ctx, cancel := context.WithTimeout(ctx, c.opts.RequestTimeout)
 	defer cancel()
-	var out Welcome
-	a, err := c.once(ctx, call{method: http.MethodPost, path: "/v1/join", query: url.Values{"hostIP": {in.HostIP}}, body: in})
-	if err != nil {
-		return out, err
-	}
-	return out, decodeInto(a, &out)
+	return doOnce[Welcome](ctx, c, call{method: http.MethodPost, path: "/v1/join", query: url.Values{"hostIP": {in.HostIP}}, body: in})
 }
 
 // NewJoinToken is the body of POST /v1/cluster/join-tokens.
@@ -106,8 +101,7 @@ func (c *Client) Leave(ctx context.Context, node string, o WriteOptions) (Writte
 
 // Seed fetches the cluster secret from the leader. A node does this before it becomes a voter.
 func (c *Client) Seed(ctx context.Context) (string, error) {
-	var out Seed
-	_, err := c.do(ctx, call{method: http.MethodGet, path: "/v1/internal/seed"}, &out)
+	out, err := getJSON[Seed](ctx, c, "/v1/internal/seed", nil)
 	return out.Seed, err
 }
 
@@ -125,8 +119,7 @@ func (c *Client) Admission(ctx context.Context) (refused string, err error) {
 
 // GossipKeys fetches the gossip keys from another node.
 func (c *Client) GossipKeys(ctx context.Context) (string, error) {
-	var out GossipKeys
-	_, err := c.do(ctx, call{method: http.MethodGet, path: "/v1/internal/gossip-keys"}, &out)
+	out, err := getJSON[GossipKeys](ctx, c, "/v1/internal/gossip-keys", nil)
 	return out.Keys, err
 }
 

@@ -9,9 +9,7 @@ import (
 
 // PutNamespace creates or updates the rules of a namespace.
 func (c *Client) PutNamespace(ctx context.Context, n *spec.Namespace, o WriteOptions) (*spec.Namespace, Written, error) {
-	var out spec.Namespace
-	w, err := c.write(ctx, call{method: http.MethodPut, path: Namespaces.ObjectPath("", n.Metadata.Name), body: n, idempotent: true}, o, &out)
-	return &out, w, err
+	return writeObject[spec.Namespace](ctx, c, call{method: http.MethodPut, path: Namespaces.ObjectPath("", n.Metadata.Name), body: n, idempotent: true}, o)
 }
 
 // Restrict applies the default rules to limited accounts in namespaces that have no rules.

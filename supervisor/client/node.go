@@ -13,12 +13,7 @@ import (
 // Heartbeat sends an agent's heartbeat. The client must be connected to the leader. It does not retry, because the next
 // heartbeat follows soon.
 func (c *Client) Heartbeat(ctx context.Context, h Heartbeat) (HeartbeatAnswer, error) {
-	var out HeartbeatAnswer
-	a, err := c.once(ctx, call{method: http.MethodPost, path: "/v1/internal/heartbeat", body: h})
-	if err != nil {
-		return out, err
-	}
-	return out, decodeInto(a, &out)
+	return doOnce[HeartbeatAnswer](ctx, c, call{method: http.MethodPost, path: "/v1/internal/heartbeat", body: h})
 }
 
 // Report sends a state.Report to the leader. It does not retry: the agent numbers its reports and decides when to resend.
@@ -35,13 +30,9 @@ func (c *Client) Register(ctx context.Context, node any) error {
 
 // RenewCertificate asks the called node to issue a new certificate for the key that signed the request.
 func (c *Client) RenewCertificate(ctx context.Context, request []byte) ([]byte, error) {
-	var out Certificate
 	ctx, cancel := context.WithTimeout(ctx, c.opts.RequestTimeout)
 	defer cancel()
-	a, err := c.once(ctx, call{method: http.MethodPost, path: "/v1/internal/certificate", body: CertificateRequest{Request: string(request)}, readOnly: true})
-	if err == nil {
-		err = decodeInto(a, &out)
-	}
+	out, err := doOnce[Certificate](ctx, c, call{method: http.MethodPost, path: "/v1/internal/certificate", body: CertificateRequest{Request: string(request)}, readOnly: true})
 	if err != nil {
 		return nil, err
 	}
@@ -64,27 +55,21 @@ func (c *Client) NodeLogs(ctx context.Context, ns, member string, o LogOptions) 
 
 // NodeUsage returns the disk usage of a volume on the called node, in bytes.
 func (c *Client) NodeUsage(ctx context.Context, ns, volume string) (int64, error) {
-	var out Usage
 	q := url.Values{"namespace": {ns}, "volume": {volume}}
-	_, err := c.do(ctx, call{method: http.MethodGet, path: "/v1/internal/usage", query: q}, &out)
+	out, err := getJSON[Usage](ctx, c, "/v1/internal/usage", q)
 	return out.UsedBytes, err
 }
 
 // NodeProbes returns the probe status of a member on the called node.
 func (c *Client) NodeProbes(ctx context.Context, ns, member string) ([]spec.ProbeStatus, error) {
-	var out Probes
 	q := url.Values{"namespace": {ns}, "member": {member}}
-	_, err := c.do(ctx, call{method: http.MethodGet, path: "/v1/internal/probes", query: q}, &out)
+	out, err := getJSON[Probes](ctx, c, "/v1/internal/probes", q)
 	return out.Probes, err
 }
 
 // NodeMayStop runs the mayStop check of a member on the called node. It does not retry, because the result would be late.
-func (c *Client) NodeMayStop(ctx context.Context, q MayStopRequest) (out MayStop, err error) {
-	a, err := c.once(ctx, call{method: http.MethodPost, path: "/v1/internal/may-stop", body: q})
-	if err == nil {
-		err = decodeInto(a, &out)
-	}
-	return out, err
+func (c *Client) NodeMayStop(ctx context.Context, q MayStopRequest) (MayStop, error) {
+	return doOnce[MayStop](ctx, c, call{method: http.MethodPost, path: "/v1/internal/may-stop", body: q})
 }
 
 // ClusterAddresses lists the addresses of all nodes.
@@ -102,16 +87,12 @@ type NodeAddresses struct {
 
 // ClusterAddresses returns the addresses of all nodes. It works without a leader.
 func (c *Client) ClusterAddresses(ctx context.Context) (ClusterAddresses, error) {
-	var out ClusterAddresses
-	_, err := c.do(ctx, call{method: http.MethodGet, path: "/v1/cluster/addresses"}, &out)
-	return out, err
+	return getJSON[ClusterAddresses](ctx, c, "/v1/cluster/addresses", nil)
 }
 
 // NodeTrouble returns any fault that keeps the called node from taking part in replication.
 func (c *Client) NodeTrouble(ctx context.Context) (Trouble, error) {
-	var out Trouble
-	_, err := c.do(ctx, call{method: http.MethodGet, path: "/v1/internal/trouble"}, &out)
-	return out, err
+	return getJSON[Trouble](ctx, c, "/v1/internal/trouble", nil)
 }
 
 // Paths is a list of files on a node.
@@ -121,19 +102,13 @@ type Paths struct {
 
 // NodeMissingFiles returns the paths that do not exist on the called node.
 func (c *Client) NodeMissingFiles(ctx context.Context, paths []string) ([]string, error) {
-	var out Paths
-	a, err := c.once(ctx, call{method: http.MethodPost, path: "/v1/internal/missing-files", body: Paths{paths}})
-	if err == nil {
-		err = decodeInto(a, &out)
-	}
+	out, err := doOnce[Paths](ctx, c, call{method: http.MethodPost, path: "/v1/internal/missing-files", body: Paths{paths}})
 	return out.Paths, err
 }
 
 // NodeKeeper returns the status of the called node's keeper.
 func (c *Client) NodeKeeper(ctx context.Context) (spec.KeeperStatus, error) {
-	var out spec.KeeperStatus
-	_, err := c.do(ctx, call{method: http.MethodGet, path: "/v1/internal/keeper"}, &out)
-	return out, err
+	return getJSON[spec.KeeperStatus](ctx, c, "/v1/internal/keeper", nil)
 }
 
 // NodeUpgradeKeeper upgrades the called node's keeper. node is the forwarding node, and who is the requesting user.
@@ -154,17 +129,11 @@ const UpgradeTimeout = 20 * time.Second
 func (c *Client) upgradeKeeper(ctx context.Context, k call) (KeeperUpgrade, error) {
 	ctx, cancel := context.WithTimeout(ctx, max(UpgradeTimeout, c.opts.RequestTimeout))
 	defer cancel()
-	var out KeeperUpgrade
-	a, err := c.once(ctx, k)
-	if err != nil {
-		return out, err
-	}
-	return out, decodeInto(a, &out)
+	return doOnce[KeeperUpgrade](ctx, c, k)
 }
 
 // LeaseTable returns the expiry time of each node's lease, according to the leader.
 func (c *Client) LeaseTable(ctx context.Context) (map[string]time.Time, error) {
-	var out Leases
-	_, err := c.do(ctx, call{method: http.MethodGet, path: "/v1/internal/leases"}, &out)
+	out, err := getJSON[Leases](ctx, c, "/v1/internal/leases", nil)
 	return out.Until, err
 }

@@ -134,25 +134,26 @@ func (c *Client) write(ctx context.Context, k call, o WriteOptions, out any) (Wr
 	return Written{Result: a.header.Get(HeaderResult), Index: a.index(), Warnings: a.header.Values(HeaderWarning), Undo: a.header.Get(HeaderUndo), UndoUntil: a.header.Get(HeaderUndoUntil)}, nil
 }
 
+// writeObject sends a write and decodes the object in the response.
+func writeObject[T any](ctx context.Context, c *Client, k call, o WriteOptions) (*T, Written, error) {
+	var out T
+	w, err := c.write(ctx, k, o, &out)
+	return &out, w, err
+}
+
 // PutStatefulSet creates or updates a set and returns the result.
 func (c *Client) PutStatefulSet(ctx context.Context, s *spec.StatefulSet, o WriteOptions) (*spec.StatefulSet, Written, error) {
-	var out spec.StatefulSet
-	w, err := c.write(ctx, call{method: http.MethodPut, path: StatefulSets.ObjectPath(s.Metadata.Namespace, s.Metadata.Name), body: s, idempotent: true}, o, &out)
-	return &out, w, err
+	return writeObject[spec.StatefulSet](ctx, c, call{method: http.MethodPut, path: StatefulSets.ObjectPath(s.Metadata.Namespace, s.Metadata.Name), body: s, idempotent: true}, o)
 }
 
 // PutService creates or updates a service.
 func (c *Client) PutService(ctx context.Context, s *spec.Service, o WriteOptions) (*spec.Service, Written, error) {
-	var out spec.Service
-	w, err := c.write(ctx, call{method: http.MethodPut, path: Services.ObjectPath(s.Metadata.Namespace, s.Metadata.Name), body: s, idempotent: true}, o, &out)
-	return &out, w, err
+	return writeObject[spec.Service](ctx, c, call{method: http.MethodPut, path: Services.ObjectPath(s.Metadata.Namespace, s.Metadata.Name), body: s, idempotent: true}, o)
 }
 
 // PutProgram creates or updates a Program.
 func (c *Client) PutProgram(ctx context.Context, p *spec.Program, o WriteOptions) (*spec.Program, Written, error) {
-	var out spec.Program
-	w, err := c.write(ctx, call{method: http.MethodPut, path: Programs.ObjectPath(p.Metadata.Namespace, p.Metadata.Name), body: p, idempotent: true}, o, &out)
-	return &out, w, err
+	return writeObject[spec.Program](ctx, c, call{method: http.MethodPut, path: Programs.ObjectPath(p.Metadata.Namespace, p.Metadata.Name), body: p, idempotent: true}, o)
 }
 
 // Preview returns what PutStatefulSet would cause, without changing anything.
@@ -171,9 +172,7 @@ func (c *Client) Delete(ctx context.Context, r Resource, ns, name string, o Writ
 
 // Scale changes only the replica count and returns the updated set.
 func (c *Client) Scale(ctx context.Context, ns, name string, req ScaleRequest, o WriteOptions) (*spec.StatefulSet, Written, error) {
-	var out spec.StatefulSet
-	w, err := c.write(ctx, call{method: http.MethodPut, path: StatefulSets.ObjectPath(ns, name) + "/scale", body: req, idempotent: req.CurrentReplicas == nil}, o, &out)
-	return &out, w, err
+	return writeObject[spec.StatefulSet](ctx, c, call{method: http.MethodPut, path: StatefulSets.ObjectPath(ns, name) + "/scale", body: req, idempotent: req.CurrentReplicas == nil}, o)
 }
 
 // RestartSet restarts a set's members in order, respecting maxUnavailable and mayStop.
@@ -183,8 +182,7 @@ func (c *Client) RestartSet(ctx context.Context, ns, name string, req RestartReq
 
 // Rollout returns the progress of a set's rollout and its revisions.
 func (c *Client) Rollout(ctx context.Context, ns, name string) (*Rollout, error) {
-	var out Rollout
-	_, err := c.do(ctx, call{method: http.MethodGet, path: StatefulSets.ObjectPath(ns, name) + "/rollout"}, &out)
+	out, err := getJSON[Rollout](ctx, c, StatefulSets.ObjectPath(ns, name)+"/rollout", nil)
 	return &out, err
 }
 
@@ -221,9 +219,7 @@ func (c *Client) UndoRollout(ctx context.Context, ns, name string, req UndoReque
 
 func (c *Client) rollout(ctx context.Context, ns, name string, k call, o WriteOptions) (*Rollout, Written, error) {
 	k.method, k.path = http.MethodPost, StatefulSets.ObjectPath(ns, name)+"/rollout"+k.path
-	var out Rollout
-	w, err := c.write(ctx, k, o, &out)
-	return &out, w, err
+	return writeObject[Rollout](ctx, c, k, o)
 }
 
 // RestartMember restarts one member, respecting maxUnavailable and mayStop.
@@ -233,30 +229,22 @@ func (c *Client) RestartMember(ctx context.Context, ns, name string, o WriteOpti
 
 // ReleaseVolume releases a retained volume, which moves its directory to the trash.
 func (c *Client) ReleaseVolume(ctx context.Context, ns, name string, req ReleaseRequest, o WriteOptions) (*spec.Volume, Written, error) {
-	var out spec.Volume
-	w, err := c.write(ctx, call{method: http.MethodPost, path: Volumes.ObjectPath(ns, name) + "/release", body: req}, o, &out)
-	return &out, w, err
+	return writeObject[spec.Volume](ctx, c, call{method: http.MethodPost, path: Volumes.ObjectPath(ns, name) + "/release", body: req}, o)
 }
 
 // UndoRelease restores a released volume while its directory is in the trash.
 func (c *Client) UndoRelease(ctx context.Context, ns, name string, o WriteOptions) (*spec.Volume, Written, error) {
-	var out spec.Volume
-	w, err := c.write(ctx, call{method: http.MethodPost, path: Volumes.ObjectPath(ns, name) + "/undo-release"}, o, &out)
-	return &out, w, err
+	return writeObject[spec.Volume](ctx, c, call{method: http.MethodPost, path: Volumes.ObjectPath(ns, name) + "/undo-release"}, o)
 }
 
 // AdoptVolume assigns a found directory to the member that it is named after.
 func (c *Client) AdoptVolume(ctx context.Context, ns, name string, o WriteOptions) (*spec.Volume, Written, error) {
-	var out spec.Volume
-	w, err := c.write(ctx, call{method: http.MethodPost, path: Volumes.ObjectPath(ns, name) + "/adopt"}, o, &out)
-	return &out, w, err
+	return writeObject[spec.Volume](ctx, c, call{method: http.MethodPost, path: Volumes.ObjectPath(ns, name) + "/adopt"}, o)
 }
 
 // AbandonVolume abandons a volume on a node that is Lost or forgotten.
 func (c *Client) AbandonVolume(ctx context.Context, ns, name string, req ConfirmRequest, o WriteOptions) (*spec.Volume, Written, error) {
-	var out spec.Volume
-	w, err := c.write(ctx, call{method: http.MethodPost, path: Volumes.ObjectPath(ns, name) + "/abandon", body: req}, o, &out)
-	return &out, w, err
+	return writeObject[spec.Volume](ctx, c, call{method: http.MethodPost, path: Volumes.ObjectPath(ns, name) + "/abandon", body: req}, o)
 }
 
 // ForgetNode removes a node whose host is permanently gone.
@@ -318,22 +306,19 @@ func (c *Client) TransferLeader(ctx context.Context, node string, o WriteOptions
 
 // Explain describes why an object is in its current state.
 func (c *Client) Explain(ctx context.Context, r Resource, ns, name string) (*Explanation, error) {
-	var out Explanation
-	_, err := c.do(ctx, call{method: http.MethodGet, path: r.ObjectPath(ns, name) + "/explain"}, &out)
+	out, err := getJSON[Explanation](ctx, c, r.ObjectPath(ns, name)+"/explain", nil)
 	return &out, err
 }
 
 // Cluster returns the cluster's status as seen by the daemon.
 func (c *Client) Cluster(ctx context.Context) (*spec.ClusterStatus, error) {
-	var out spec.ClusterStatus
-	_, err := c.do(ctx, call{method: http.MethodGet, path: "/v1/cluster"}, &out)
+	out, err := getJSON[spec.ClusterStatus](ctx, c, "/v1/cluster", nil)
 	return &out, err
 }
 
 // ServerVersion returns the daemon's version and node name.
 func (c *Client) ServerVersion(ctx context.Context) (*Version, error) {
-	var out Version
-	_, err := c.do(ctx, call{method: http.MethodGet, path: "/v1/version"}, &out)
+	out, err := getJSON[Version](ctx, c, "/v1/version", nil)
 	return &out, err
 }
 
@@ -345,9 +330,8 @@ func (c *Client) Ready(ctx context.Context) error {
 
 // Deleted lists the deleted definitions of a namespace that can still be restored.
 func (c *Client) Deleted(ctx context.Context, ns string) ([]Deleted, error) {
-	var l spec.List[Deleted]
-	_, err := c.do(ctx, call{method: http.MethodGet, path: "/v1/namespaces/" + seg(ns) + "/deleted"}, &l)
-	return l.Items, err
+	out, err := getJSON[spec.List[Deleted]](ctx, c, "/v1/namespaces/"+seg(ns)+"/deleted", nil)
+	return out.Items, err
 }
 
 // Undelete restores a deleted definition.

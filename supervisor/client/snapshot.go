@@ -57,7 +57,6 @@ func (c *Client) SaveSnapshot(ctx context.Context, w io.Writer, stale bool) erro
 
 // RestoreSnapshot restores a snapshot file. If dry is set, it only reports what would change.
 func (c *Client) RestoreSnapshot(ctx context.Context, req RestoreRequest, dry bool, o WriteOptions) (Restored, error) {
-	var out Restored
 	q := o.query()
 	if dry {
 		q.Set("dryRun", "1")
@@ -65,9 +64,5 @@ func (c *Client) RestoreSnapshot(ctx context.Context, req RestoreRequest, dry bo
 	ctx, cancel := context.WithTimeout(ctx, snapshotTimeout)
 	defer cancel()
 	// Do not retry if the outcome is unknown: a second restore would be rejected as stale.
-	a, err := c.once(ctx, call{method: http.MethodPost, path: "/v1/cluster/restore", query: q, body: req})
-	if err != nil {
-		return out, err
-	}
-	return out, decodeInto(a, &out)
+	return doOnce[Restored](ctx, c, call{method: http.MethodPost, path: "/v1/cluster/restore", query: q, body: req})
 }

@@ -14,16 +14,10 @@ func (c *Client) Stats(ctx context.Context, ns string) (Stats, error) {
 	if ns != "" {
 		path = "/v1/namespaces/" + url.PathEscape(ns) + "/stats"
 	}
-	var out Stats
-	_, err := c.do(ctx, call{method: http.MethodGet, path: path}, &out)
-	return out, err
+	return getJSON[Stats](ctx, c, path, nil)
 }
 
 // NodeMeasure returns the resource usage of the called node. It does not retry.
-func (c *Client) NodeMeasure(ctx context.Context) (out Measured, err error) {
-	a, err := c.once(ctx, call{method: http.MethodGet, path: "/v1/internal/stats"})
-	if err == nil {
-		err = decodeInto(a, &out)
-	}
-	return out, err
+func (c *Client) NodeMeasure(ctx context.Context) (Measured, error) {
+	return doOnce[Measured](ctx, c, call{method: http.MethodGet, path: "/v1/internal/stats"})
 }

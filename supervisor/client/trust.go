@@ -21,9 +21,7 @@ type CAStatus struct {
 
 // CA asks the leader for the cluster's CA.
 func (c *Client) CA(ctx context.Context) (CAStatus, error) {
-	var out CAStatus
-	_, err := c.do(ctx, call{method: http.MethodGet, path: "/v1/cluster/ca"}, &out)
-	return out, err
+	return getJSON[CAStatus](ctx, c, "/v1/cluster/ca", nil)
 }
 
 // RotateCARequest is the body of POST /v1/cluster/rotate-ca.

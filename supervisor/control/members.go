@@ -9,6 +9,7 @@ import (
 	"supd/raftstore/state"
 	"supd/supervisor/spec"
 	"supd/supervisor/sys/retry"
+	"supd/supervisor/sys/xslices"
 )
 
 // membersEvery is how often membership is checked when gossip reports no change.
@@ -170,14 +171,10 @@ func neverRegisters(v *state.View, machine string, s Standing, peers []Peer) boo
 // claimed reports whether another live server has p's address and still advertises it. That happens when two nodes are
 // given the same address by mistake.
 func claimed(servers []Server, peers []Peer, p Peer) bool {
-	for _, s := range servers {
-		if slices.ContainsFunc(peers, func(o Peer) bool {
-			return s.ID != p.ID && s.Addr == p.Raft && o.ID == s.ID && o.Alive && o.Raft == p.Raft
-		}) {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(servers, func(s Server) bool {
+		return s.ID != p.ID && s.Addr == p.Raft &&
+			slices.ContainsFunc(peers, func(o Peer) bool { return o.ID == s.ID && o.Alive && o.Raft == p.Raft })
+	})
 }
 
 // movedAddr is the placeholder Raft address of a server whose address another server has taken. The server is then reached
@@ -197,12 +194,8 @@ func freeAddressFirst(servers []Server, ch change) change {
 
 // reachable reports whether gossip considers the node alive.
 func (c *Control) reachable(id string) bool {
-	for _, p := range c.o.Peers.Peers() {
-		if p.ID == id {
-			return p.Alive
-		}
-	}
-	return false
+	p, _ := xslices.Find(c.o.Peers.Peers(), func(p Peer) bool { return p.ID == id })
+	return p.Alive
 }
 
 // mayNotJoin returns why a node discovered by gossip cannot join this cluster, or "".
@@ -212,7 +205,7 @@ func mayNotJoin(v *state.View, machine string, p Peer) string {
 		return "the node was forgotten or has left the cluster. It can join again with an empty data directory"
 	case v.CheckEvicted(p.ID) != nil:
 		return "the node was evicted"
-	case p.ClusterID != "" && strings.HasPrefix(p.ClusterID, Forming):
+	case strings.HasPrefix(p.ClusterID, Forming):
 		return "the node is forming a separate cluster. To join this cluster, empty its data directory"
 	case p.ClusterID != "" && p.ClusterID != v.Cluster.ID:
 		return "the node belongs to cluster " + p.ClusterID

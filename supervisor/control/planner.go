@@ -11,6 +11,7 @@ import (
 
 	"supd/raftstore/state"
 	"supd/supervisor/core/plan"
+	"supd/supervisor/spec"
 	"supd/supervisor/sys/xslices"
 )
 
@@ -46,11 +47,9 @@ func (c *Control) plan(ctx context.Context, g *errgroup.Group, asked *consents) 
 			}
 			continue
 		}
-		if !p.Next.IsZero() && (next.IsZero() || p.Next.Before(next)) {
-			next = p.Next
-		}
-		if d := asked.next(); d > 0 && (next.IsZero() || now.Add(d).Before(next)) {
-			next = now.Add(d)
+		next = spec.Earlier(next, p.Next)
+		if d := asked.next(); d > 0 {
+			next = spec.Earlier(next, now.Add(d))
 		}
 		poll := idleSilencePoll
 		if len(p.Waits)+len(p.Commands) > 0 {
@@ -153,9 +152,7 @@ func (h backoffs) free(cmds []state.Command, now time.Time) (out []state.Command
 		k := subject(cmd)
 		wanted[k] = true
 		if until := h[k].until; until.After(now) {
-			if next.IsZero() || until.Before(next) {
-				next = until
-			}
+			next = spec.Earlier(next, until)
 			continue
 		}
 		out = append(out, cmd)

@@ -114,9 +114,7 @@ func (s *Server) getAccount(w http.ResponseWriter, r *http.Request) error {
 	setIndex(w, v)
 	a := v.Account(r.PathValue("name"))
 	if a == nil {
-		e := spec.Errorf(spec.CodeNotFound, "account %s not found", r.PathValue("name"))
-		e.Reason = spec.ReasonNotFound
-		return e
+		return withReason(spec.CodeNotFound, spec.ReasonNotFound, "account %s not found", r.PathValue("name"))
 	}
 	return writeJSON(w, http.StatusOK, explain.Account(a, s.o.Now()))
 }

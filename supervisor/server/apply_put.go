@@ -129,9 +129,7 @@ func (p *put) guard(before, v *state.View) error {
 }
 
 func conflict(format string, args ...any) *spec.Error {
-	e := spec.Errorf(spec.CodeConflict, format, args...)
-	e.Reason = "VersionConflict"
-	return e
+	return withReason(spec.CodeConflict, "VersionConflict", format, args...)
 }
 
 // setCondition makes a command conditional on a resourceVersion, or on the object's absence if version is 0.

@@ -160,9 +160,7 @@ func openToUnregistered(pattern string) bool {
 
 // notRegistered is the error that makes an unregistered node try again.
 func notRegistered(node string) *spec.Error {
-	e := spec.Errorf(spec.CodeNoLeader, "node %s is not registered in the cluster yet. Try again", node)
-	e.Reason = api.ReasonNoLeader
-	return e
+	return withReason(spec.CodeNoLeader, api.ReasonNoLeader, "node %s is not registered in the cluster yet. Try again", node)
 }
 
 func namespaceList(namespaces []string) string {

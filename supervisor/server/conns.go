@@ -162,11 +162,7 @@ func (cs *conns) remove(c net.Conn) {
 }
 
 func (cs *conns) removeLocked(c net.Conn) {
-	i := slices.IndexFunc(cs.open, func(h *trackedConn) bool { return h.c == c })
-	if i < 0 {
-		return
-	}
-	cs.open = slices.Delete(cs.open, i, i+1)
+	cs.open = slices.DeleteFunc(cs.open, func(h *trackedConn) bool { return h.c == c })
 }
 
 // raisePriority raises the priority of a request's connection to that of its caller.

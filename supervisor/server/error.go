@@ -60,6 +60,13 @@ func asError(err error) *spec.Error {
 	return spec.Errorf(spec.CodeInternal, "%v", err)
 }
 
+// withReason is spec.Errorf for an error that also has a reason.
+func withReason(code spec.Code, reason, format string, args ...any) *spec.Error {
+	e := spec.Errorf(code, format, args...)
+	e.Reason = reason
+	return e
+}
+
 // fail sends an error response.
 func (s *Server) fail(w http.ResponseWriter, r *http.Request, err error) {
 	if ended := accessEnded(r.Context()); ended != nil {
@@ -86,7 +93,5 @@ func (s *Server) fail(w http.ResponseWriter, r *http.Request, err error) {
 }
 
 func noLeader(what string) *spec.Error {
-	e := spec.Errorf(spec.CodeNoLeader, "%s: the cluster has no leader. Electing one requires a majority of the voters. Members keep running meanwhile (for details, run supctl cluster status)", what)
-	e.Reason = api.ReasonNoLeader
-	return e
+	return withReason(spec.CodeNoLeader, api.ReasonNoLeader, "%s: the cluster has no leader. Electing one requires a majority of the voters. Members keep running meanwhile (for details, run supctl cluster status)", what)
 }

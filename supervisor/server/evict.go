@@ -12,9 +12,6 @@ import (
 
 // evictNode bans a node. The request must confirm its name. If the node is the leader, it transfers leadership first.
 func (s *Server) evictNode(w http.ResponseWriter, r *http.Request) error {
-	if err := s.needMembership(); err != nil {
-		return err
-	}
 	var in api.ConfirmRequest
 	if err := decodeOptional(r, &in); err != nil {
 		return err
@@ -40,9 +37,7 @@ func (s *Server) evictNode(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	for _, warning := range evictionWarnings(v, n) {
-		w.Header().Add(api.HeaderWarning, warning)
-	}
+	warn(w, evictionWarnings(v, n)...)
 	return answer(w, res, nil)
 }
 

@@ -32,9 +32,7 @@ func (s *Server) notLeaderError(r *http.Request, rs explain.NodeReport) error {
 	if rs.Leader == "" {
 		return s.noLeaderBecause(what)
 	}
-	e := spec.Errorf(spec.CodeNoLeader, "%s: node %s is not the leader and does not forward internal requests. Send the request to node %s", what, s.o.Node, rs.Leader)
-	e.Reason = api.ReasonNoLeader
-	return e
+	return withReason(spec.CodeNoLeader, api.ReasonNoLeader, "%s: node %s is not the leader and does not forward internal requests. Send the request to node %s", what, s.o.Node, rs.Leader)
 }
 
 // forward sends a request to the leader. A request is forwarded at most once, so two nodes that each consider the other
@@ -104,13 +102,10 @@ func (s *Server) send(ctx context.Context, r *http.Request, node, addr string) (
 func isShort(length int64) bool { return length >= 0 && length <= 2048 }
 
 func forwardError(r *http.Request, node string, err error) error {
-	e := spec.Errorf(spec.CodeNoLeader, "%s %s failed because the leader, node %s, is unreachable: %v", r.Method, r.URL.Path, node, err)
-	e.Reason = api.ReasonNoLeader
 	if r.Method != http.MethodGet && !client.NotDone(err) {
-		e = spec.Errorf(spec.CodeNoLeader, "the outcome of %s %s is unknown: the leader, node %s, did not respond (%v). Check the current state with supctl get before you try again", r.Method, r.URL.Path, node, err)
-		e.Reason = api.ReasonUnknown
+		return withReason(spec.CodeNoLeader, api.ReasonUnknown, "the outcome of %s %s is unknown: the leader, node %s, did not respond (%v). Check the current state with supctl get before you try again", r.Method, r.URL.Path, node, err)
 	}
-	return e
+	return withReason(spec.CodeNoLeader, api.ReasonNoLeader, "%s %s failed because the leader, node %s, is unreachable: %v", r.Method, r.URL.Path, node, err)
 }
 
 // catchUp waits until this node has applied the leader's entry. It is best effort: after catchUpTimeout the response is

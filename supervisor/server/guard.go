@@ -50,9 +50,7 @@ func (s *Server) checkOrigin(r *http.Request, a Access) *spec.Error {
 }
 
 func refusedHost(format string, args ...any) *spec.Error {
-	e := spec.Errorf(spec.CodeInvalid, format, args...)
-	e.Reason = "ForeignOrigin"
-	return e
+	return withReason(spec.CodeInvalid, "ForeignOrigin", format, args...)
 }
 
 func (s *Server) knownHost(hostport string) bool {

@@ -34,9 +34,7 @@ func (s *Server) readyz(w http.ResponseWriter, _ *http.Request) error {
 	}
 	setIndex(w, rd.View)
 	if why != "" {
-		e := spec.Errorf(spec.CodeNoLeader, "not ready: %s", why)
-		e.Reason = spec.ReasonNotReady
-		return e
+		return withReason(spec.CodeNoLeader, spec.ReasonNotReady, "not ready: %s", why)
 	}
 	return writeJSON(w, http.StatusOK, map[string]string{"status": "ready"})
 }

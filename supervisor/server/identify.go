@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -54,7 +55,7 @@ func (s *Server) directCaller(r *http.Request) (Caller, *spec.Error) {
 		return c, nil
 	}
 	if p, ok := r.Context().Value(peerKey{}).(Peer); ok {
-		c := localCaller(p, ownUID(), s.o.SocketGroup, s.o.SocketRead)
+		c := localCaller(p, uint32(os.Geteuid()), s.o.SocketGroup, s.o.SocketRead)
 		c.Who = onHost(c.Who, s.o.Node)
 		return c, nil
 	}

@@ -47,9 +47,6 @@ const (
 
 // initCluster forms a single-node cluster.
 func (s *Server) initCluster(w http.ResponseWriter, r *http.Request) error {
-	if err := s.needMembership(); err != nil {
-		return err
-	}
 	if err := s.o.Membership.Init(r.Context()); err != nil {
 		return err
 	}
@@ -59,9 +56,6 @@ func (s *Server) initCluster(w http.ResponseWriter, r *http.Request) error {
 
 // newJoinToken creates a join token. Its secret appears only in the response.
 func (s *Server) newJoinToken(w http.ResponseWriter, r *http.Request) error {
-	if err := s.needMembership(); err != nil {
-		return err
-	}
 	var in client.NewJoinToken
 	if err := decode(r, &in); err != nil {
 		return err
@@ -133,9 +127,6 @@ func (s *Server) revokeJoinToken(w http.ResponseWriter, r *http.Request) error {
 
 // joinNode admits a node that presents a valid token. The caller has no certificate yet.
 func (s *Server) joinNode(w http.ResponseWriter, r *http.Request) error {
-	if err := s.needMembership(); err != nil {
-		return err
-	}
 	var in client.JoinRequest
 	if err := decode(r, &in); err != nil {
 		return err
@@ -181,26 +172,23 @@ func (s *Server) admitNode(r *http.Request, cmd *state.AdmitNode) error {
 	return nil
 }
 
-// needMembership fails if this server has no Membership.
-func (s *Server) needMembership() error {
-	if s.o.Membership == nil {
-		return spec.Errorf(spec.CodeRefused, "this server does not manage cluster membership")
+// needMembership wraps a handler that requires Options.Membership.
+func needMembership(h handlerFunc) handlerFunc {
+	return func(s *Server, w http.ResponseWriter, r *http.Request) error {
+		if s.o.Membership == nil {
+			return spec.Errorf(spec.CodeRefused, "this server does not manage cluster membership")
+		}
+		return h(s, w, r)
 	}
-	return nil
 }
 
 // leave removes a node from the cluster. If that node is the leader, it transfers leadership and forwards the request.
 func (s *Server) leave(w http.ResponseWriter, r *http.Request) error {
-	if err := s.needMembership(); err != nil {
-		return err
-	}
 	name := r.PathValue("name")
 	v := s.o.Store.View()
 	n := v.Node(name)
 	if n == nil {
-		e := spec.Errorf(spec.CodeNotFound, "node %s not found", name)
-		e.Reason = spec.ReasonNotFound
-		return e
+		return withReason(spec.CodeNotFound, spec.ReasonNotFound, "node %s not found", name)
 	}
 	if err := v.MayRemove(n); err != nil {
 		return err
@@ -219,9 +207,6 @@ func (s *Server) leave(w http.ResponseWriter, r *http.Request) error {
 
 // admission responds to a waiting node with the reason why it is not admitted.
 func (s *Server) admission(w http.ResponseWriter, r *http.Request) error {
-	if err := s.needMembership(); err != nil {
-		return err
-	}
 	id, err := s.peerNodeID(r, "its admission status")
 	if err != nil {
 		return err
@@ -231,9 +216,6 @@ func (s *Server) admission(w http.ResponseWriter, r *http.Request) error {
 
 // seed sends the cluster secret to a node that is not a worker.
 func (s *Server) seed(w http.ResponseWriter, r *http.Request) error {
-	if err := s.needMembership(); err != nil {
-		return err
-	}
 	id, err := s.peerNodeID(r, "the cluster secret")
 	if err != nil {
 		return err
@@ -247,9 +229,6 @@ func (s *Server) seed(w http.ResponseWriter, r *http.Request) error {
 
 // gossipKeys sends the gossip keys to a node.
 func (s *Server) gossipKeys(w http.ResponseWriter, r *http.Request) error {
-	if err := s.needMembership(); err != nil {
-		return err
-	}
 	if _, err := s.peerNodeID(r, "the gossip keys"); err != nil {
 		return err
 	}

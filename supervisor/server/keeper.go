@@ -34,9 +34,7 @@ func (s *Server) upgradeKeeper(w http.ResponseWriter, r *http.Request) error {
 
 func unreachable(what string, err error) error {
 	e := asError(err)
-	out := spec.Errorf(spec.CodeNoLeader, "%s because the node is not responding: %s", what, e.Message)
-	out.Reason = e.Reason
-	return out
+	return withReason(spec.CodeNoLeader, e.Reason, "%s because the node is not responding: %s", what, e.Message)
 }
 
 // nodeUpgradeKeeper upgrades this node's keeper to the binary on disk.

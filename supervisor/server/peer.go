@@ -4,7 +4,6 @@ import (
 	"context"
 	"net"
 	"net/http"
-	"os"
 	"os/user"
 	"slices"
 	"strconv"
@@ -109,8 +108,6 @@ func localCaller(p Peer, self, group uint32, read bool) Caller {
 	}
 	return c
 }
-
-func ownUID() uint32 { return uint32(os.Geteuid()) }
 
 // onSocket reports whether a request came over the unix socket.
 func onSocket(r *http.Request) bool { return r.Context().Value(peerKey{}) != nil }

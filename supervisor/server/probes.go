@@ -21,7 +21,7 @@ func askProbes(s *Server, r *http.Request, objects []object) {
 		}
 		probes, err := s.probes(ctx, m)
 		if err != nil {
-			m.Status.ProbesReason = spec.Errorf(spec.CodeOf(err), "%v", err).Message
+			m.Status.ProbesReason = err.Error()
 		} else {
 			m.Status.Probes, m.Status.ProbesReason = probes, ""
 		}

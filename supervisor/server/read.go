@@ -112,12 +112,10 @@ func (k kind) get(s *Server, w http.ResponseWriter, r *http.Request) error {
 }
 
 func (k kind) missing(f filter) error {
-	e := spec.Errorf(spec.CodeNotFound, "%s %s not found", k.word, f.name)
 	if k.resource.Namespaced() {
-		e = spec.Errorf(spec.CodeNotFound, "%s %s not found in namespace %s", k.word, f.name, f.ns)
+		return withReason(spec.CodeNotFound, spec.ReasonNotFound, "%s %s not found in namespace %s", k.word, f.name, f.ns)
 	}
-	e.Reason = spec.ReasonNotFound
-	return e
+	return withReason(spec.CodeNotFound, spec.ReasonNotFound, "%s %s not found", k.word, f.name)
 }
 
 func (k kind) explainObject(s *Server, w http.ResponseWriter, r *http.Request) error {

@@ -25,9 +25,7 @@ func (s *Server) nodeClientWithTimeout(node string, timeout time.Duration) (*cli
 	}
 	addr, ok := s.o.Cluster.NodeAPI(node)
 	if !ok {
-		e := spec.Errorf(spec.CodeNoLeader, "the address of node %s is unknown", node)
-		e.Reason = spec.ReasonNodeUnknown
-		return nil, e
+		return nil, withReason(spec.CodeNoLeader, spec.ReasonNodeUnknown, "the address of node %s is unknown", node)
 	}
 	return client.New(s.o.Scheme+"://"+addr, client.Options{Transport: s.o.TransportTo(node), RequestTimeout: timeout})
 }
@@ -45,7 +43,7 @@ func askUsage(s *Server, r *http.Request, objects []object) {
 		wg.Go(func() {
 			n, err := s.usage(ctx, vol)
 			if err != nil {
-				vol.Status.UsedBytesReason = spec.Errorf(spec.CodeOf(err), "%v", err).Message
+				vol.Status.UsedBytesReason = err.Error()
 			} else {
 				vol.Status.UsedBytes, vol.Status.UsedBytesReason = &n, ""
 			}

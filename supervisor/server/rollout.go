@@ -113,9 +113,7 @@ func revisionToUndo(v *state.View, s *state.Set, number uint64) (*state.Revision
 		}
 		have = append(have, fmt.Sprint(r.Number))
 	}
-	e := spec.Errorf(spec.CodeNotFound, "statefulset %s has no revision %d (available: %s). For details, run: supctl rollout history %s", s.Meta.Name, number, strings.Join(have, ", "), s.Meta.Name)
-	e.Reason = spec.ReasonNotFound
-	return nil, e
+	return nil, withReason(spec.CodeNotFound, spec.ReasonNotFound, "statefulset %s has no revision %d (available: %s). For details, run: supctl rollout history %s", s.Meta.Name, number, strings.Join(have, ", "), s.Meta.Name)
 }
 
 // checkUndone validates the definition that results from going back to r. An old template may not fit the fields that

@@ -18,18 +18,17 @@ type Rotator interface {
 	RotationStep(in client.RotationStep) (client.RotationNeeds, error)
 }
 
-// needRotator fails if this server has no Rotator.
-func (s *Server) needRotator() error {
-	if s.o.Rotator == nil {
-		return spec.Errorf(spec.CodeRefused, "this server does not manage the cluster's CA")
+// needRotator wraps a handler that requires Options.Rotator.
+func needRotator(h handlerFunc) handlerFunc {
+	return func(s *Server, w http.ResponseWriter, r *http.Request) error {
+		if s.o.Rotator == nil {
+			return spec.Errorf(spec.CodeRefused, "this server does not manage the cluster's CA")
+		}
+		return h(s, w, r)
 	}
-	return nil
 }
 
 func (s *Server) caStatus(w http.ResponseWriter, r *http.Request) error {
-	if err := s.needRotator(); err != nil {
-		return err
-	}
 	if err := s.readBarrier(r); err != nil {
 		return err
 	}
@@ -37,9 +36,6 @@ func (s *Server) caStatus(w http.ResponseWriter, r *http.Request) error {
 }
 
 func (s *Server) rotateCA(w http.ResponseWriter, r *http.Request) error {
-	if err := s.needRotator(); err != nil {
-		return err
-	}
 	var in client.RotateCARequest
 	if err := decode(r, &in); err != nil {
 		return err
@@ -64,9 +60,6 @@ func (s *Server) answerCA(w http.ResponseWriter) error {
 }
 
 func (s *Server) rotationStep(w http.ResponseWriter, r *http.Request) error {
-	if err := s.needRotator(); err != nil {
-		return err
-	}
 	var in client.RotationStep
 	if err := decodeFromNode(r, &in); err != nil {
 		return err

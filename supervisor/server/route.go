@@ -12,13 +12,15 @@ import (
 	"supd/supervisor/spec"
 )
 
+type handlerFunc = func(*Server, http.ResponseWriter, *http.Request) error
+
 // Route is one endpoint of the API.
 type Route struct {
 	Method, Pattern string
 	Access          Access
 	// Leader is true if the leader handles the request. Other nodes forward it once, unless it is NodeOnly.
 	Leader  bool
-	Handler func(*Server, http.ResponseWriter, *http.Request) error
+	Handler handlerFunc
 	// Does describes the route for the manual. It is "" for routes between nodes.
 	Does string
 }
@@ -46,13 +48,13 @@ func Routes() []Route {
 		{"POST", "/v1/cluster/unfreeze", Admin, true, (*Server).unfreeze, "unfreezes the cluster"},
 		{"POST", "/v1/cluster/transfer-leader", Admin, true, (*Server).transferLeader, `transfers leadership, with body {"node": "n2"}`},
 		{"POST", "/v1/cluster/rotate-gossip-key", Admin, true, (*Server).rotateGossipKey, "rotates the gossip key"},
-		{"GET", "/v1/cluster/ca", Admin, true, (*Server).caStatus, "returns the CA certificate, its pin and the progress of any rotation"},
-		{"POST", "/v1/cluster/rotate-ca", Admin, true, (*Server).rotateCA, `starts or resumes a CA rotation, with body {"from": "PIN"}. Add "secret" to set a new bootstrap secret`},
-		{"POST", "/v1/cluster/init", Admin, false, (*Server).initCluster, "forms a single-node cluster (Unix socket only)"},
+		{"GET", "/v1/cluster/ca", Admin, true, needRotator((*Server).caStatus), "returns the CA certificate, its pin and the progress of any rotation"},
+		{"POST", "/v1/cluster/rotate-ca", Admin, true, needRotator((*Server).rotateCA), `starts or resumes a CA rotation, with body {"from": "PIN"}. Add "secret" to set a new bootstrap secret`},
+		{"POST", "/v1/cluster/init", Admin, false, needMembership((*Server).initCluster), "forms a single-node cluster (Unix socket only)"},
 		{"GET", "/v1/cluster/join-tokens", Admin, false, (*Server).listJoinTokens, "lists the join tokens, without their secrets"},
-		{"POST", "/v1/cluster/join-tokens", Admin, true, (*Server).newJoinToken, `creates a join token, with body {"uses": 1, "expires": "1h", "worker": false}`},
+		{"POST", "/v1/cluster/join-tokens", Admin, true, needMembership((*Server).newJoinToken), `creates a join token, with body {"uses": 1, "expires": "1h", "worker": false}`},
 		{"DELETE", "/v1/cluster/join-tokens/{id}", Admin, true, (*Server).revokeJoinToken, "revokes a join token"},
-		{"POST", "/v1/join", Open, true, (*Server).joinNode, "admits a new node that presents a join token"},
+		{"POST", "/v1/join", Open, true, needMembership((*Server).joinNode), "admits a new node that presents a join token"},
 
 		{"GET", "/v1/problems", Read, false, (*Server).problems, "lists [failures and pending work](../guides/status.md#problems), one entry per cause"},
 		{"GET", ns + "/problems", Read, false, (*Server).problems, "lists the problems that affect a namespace"},
@@ -110,10 +112,10 @@ func Routes() []Route {
 		{"POST", "/v1/nodes/{name}/forget", Admin, true, (*Server).forgetNode, `removes a node whose host is permanently gone, with body {"confirm": "NAME"}`},
 		{"POST", "/v1/nodes/{name}/unforget", Admin, true, (*Server).unforgetNode, "restores a forgotten node"},
 		{"POST", "/v1/nodes/{name}/confirm-move", Admin, true, (*Server).confirmMove, `lets a node run its members at a new address, with body {"to": "ADDRESS"}`},
-		{"POST", "/v1/nodes/{name}/evict", Admin, true, (*Server).evictNode, `bans a node from the cluster immediately, with body {"confirm": "NAME"}`},
+		{"POST", "/v1/nodes/{name}/evict", Admin, true, needMembership((*Server).evictNode), `bans a node from the cluster immediately, with body {"confirm": "NAME"}`},
 		{"POST", "/v1/nodes/{name}/drain", Write, true, (*Server).drain, "stops the node's members, respecting each set's availability budget"},
 		{"POST", "/v1/nodes/{name}/labels", Write, true, (*Server).labelNode, `sets and removes labels, with body {"set": {"rack": "r1"}, "remove": ["disk"]}`},
-		{"POST", "/v1/nodes/{name}/leave", Admin, true, (*Server).leave, "permanently removes the node from the cluster"},
+		{"POST", "/v1/nodes/{name}/leave", Admin, true, needMembership((*Server).leave), "permanently removes the node from the cluster"},
 		{"POST", "/v1/nodes/{name}/upgrade-keeper", Enter, false, (*Server).upgradeKeeper, "upgrades the node's keeper to the binary on disk"},
 
 		{"POST", renewalPath, NodeOnly, false, (*Server).renew, ""},
@@ -121,10 +123,10 @@ func Routes() []Route {
 		{"POST", "/v1/internal/report", NodeOnly, true, (*Server).report, ""},
 		{"POST", "/v1/internal/register", NodeOnly, true, (*Server).register, ""},
 		{"POST", "/v1/internal/stopping", Admin, true, (*Server).stopping, ""},
-		{"GET", "/v1/internal/seed", NodeOnly, true, (*Server).seed, ""},
-		{"GET", "/v1/internal/gossip-keys", NodeOnly, false, (*Server).gossipKeys, ""},
-		{"POST", "/v1/internal/rotation", NodeOnly, false, (*Server).rotationStep, ""},
-		{"GET", "/v1/internal/admission", NodeOnly, false, (*Server).admission, ""},
+		{"GET", "/v1/internal/seed", NodeOnly, true, needMembership((*Server).seed), ""},
+		{"GET", "/v1/internal/gossip-keys", NodeOnly, false, needMembership((*Server).gossipKeys), ""},
+		{"POST", "/v1/internal/rotation", NodeOnly, false, needRotator((*Server).rotationStep), ""},
+		{"GET", "/v1/internal/admission", NodeOnly, false, needMembership((*Server).admission), ""},
 		{"GET", "/v1/internal/leases", NodeOnly, true, (*Server).leases, ""},
 		{"GET", "/v1/internal/logs", NodeOnly, false, (*Server).nodeLogs, ""},
 		{"POST", "/v1/internal/exec", NodeOnly, false, (*Server).nodeExec, ""},

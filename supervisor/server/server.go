@@ -245,9 +245,7 @@ func (s *Server) Run(ctx context.Context) error {
 
 // refused returns the error for a request that violates a rule.
 func refused(reason, format string, args ...any) *spec.Error {
-	e := spec.Errorf(spec.CodeRefused, format, args...)
-	e.Reason = reason
-	return e
+	return withReason(spec.CodeRefused, reason, format, args...)
 }
 
 // NewHTTPServer returns the http.Server that serves h on the Unix socket and over TLS. It sets ConnContext, and limits
