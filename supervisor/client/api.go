@@ -1,4 +1,4 @@
-// Package client is the Go client for supd's API. supctl uses it, and so do nodes for forwarded requests and agent reports.
+// Package client is the Go client for supd's API. It is used by supctl, and by nodes to call each other.
 package client
 
 import "supd/supervisor/api"

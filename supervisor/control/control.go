@@ -109,7 +109,7 @@ type Options struct {
 	// Confirmed returns the cluster time at which a node last confirmed its members to an earlier leader. If it is nil,
 	// only heartbeats to this leader count.
 	Confirmed func(node string) time.Time
-	// Boottime is a clock that counts suspend; CLOCK_BOOTTIME when nil.
+	// Boottime is a clock that keeps counting during suspend. The default is CLOCK_BOOTTIME.
 	Boottime func() time.Duration
 	Logger   *slog.Logger
 }

@@ -21,7 +21,8 @@ type leases struct {
 
 type nodeLease struct {
 	heard time.Time // time of the latest heartbeat, or zero if there was none in this term
-	// id is the node ID that judge last saw under this name. joined is when it first did, or zero if the node predates the term.
+	// id is the node ID that judge last saw under this name. joined is when it first did, or zero if the node predates
+	// the term.
 	id     string
 	joined time.Time
 	// granted is the lease that the node got last in this term.

@@ -31,7 +31,7 @@ func newPauseDetector(clock func() time.Duration) *pauseDetector {
 	return &pauseDetector{clock: clock, last: clock(), next: time.NewTimer(beatEvery)}
 }
 
-// resume restarts detection before a term's barrier. An earlier pause does not matter, because the barrier is sent after it.
+// resume restarts detection before a term's barrier. Earlier pauses do not matter, because the barrier follows them.
 func (p *pauseDetector) resume() {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -17,7 +17,7 @@ type Caller struct {
 	Who string
 	// Role is "" for a caller that may only read health and metrics.
 	Role spec.Role
-	// Namespaces limits the caller; empty means all namespaces.
+	// Namespaces limits the caller. Empty means all namespaces.
 	Namespaces []string
 	// Node and NodeID are set if the caller is a node. A node is trusted when it names the user of a forwarded
 	// request.

@@ -17,7 +17,7 @@ var journaledFields = []string{
 	"Stopped", "Stopping", "Paused", "Cordon", "Frozen", "Restricted", "Worker", "Pool", "To",
 }
 
-// journal logs the change that a user's entry made. err is the error from proposing it. An entry with an unknown outcome is
+// journal logs the change that a user's entry made. err is the error from proposing it. An unknown outcome is
 // logged too, or a caller could hide a change by hanging up.
 func (s *Server) journal(e state.Entry, res state.Result, err error) {
 	result := explain.ResultWord(res)

@@ -15,8 +15,8 @@ import (
 	"supd/supervisor/spec"
 )
 
-// Limits restrict the load that callers may put on one daemon. Nodes, and root and the daemon's own user on the socket, are exempt,
-// so a flood neither delays a heartbeat nor locks the operator out.
+// Limits restrict the load that callers may put on one daemon. Nodes are exempt, as are root and the daemon's own user on
+// the socket, so a flood neither delays a heartbeat nor locks the operator out.
 type Limits struct {
 	// Rate is how many requests per second each account, local user or anonymous address may make, with bursts of five
 	// seconds' worth. Default 500.

@@ -220,7 +220,7 @@ func (s *Server) deleteProgram(w http.ResponseWriter, r *http.Request) error {
 // warnFrozen warns that a write is accepted but not carried out, because the cluster is frozen.
 func warnFrozen(w warningSink, v *state.View, cmd state.Command) {
 	if _, isFreeze := cmd.(*state.SetFrozen); v.Cluster.Frozen != nil && !isFreeze {
-		warn(w, "the change was accepted, but the cluster has been frozen "+v.Cluster.Frozen.Sentence()+". No members are started, stopped or moved until you run: supctl cluster unfreeze")
+		warn(w, "the change was accepted, but the cluster is frozen "+v.Cluster.Frozen.Sentence()+". No members are started, stopped or moved until you run: supctl cluster unfreeze")
 	}
 }
 

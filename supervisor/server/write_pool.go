@@ -31,7 +31,7 @@ func (s *Server) removeAddressPool(w http.ResponseWriter, r *http.Request) error
 	return s.proposeAndAnswer(w, r, &state.SetAddressPool{})
 }
 
-// inOwnNetwork rejects a range outside this host's networks, because neighbors would not look for its addresses on the link.
+// inOwnNetwork rejects a range outside this host's networks, because other hosts could not reach its addresses.
 func (s *Server) inOwnNetwork(pool spec.AddressPool) error {
 	addrs, err := net.InterfaceAddrs()
 	if err != nil {
