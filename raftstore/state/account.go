@@ -103,11 +103,11 @@ func (c *PutAccount) apply(t *tx) *spec.Error {
 	if !c.Expires.IsZero() {
 		until = "expires at " + c.Expires.UTC().Format(time.RFC3339)
 	}
-	t.event("", "account/"+c.Name, "Created", "account created with role %s in %s. Its %s %s", c.Role, namespacesWord(c.Namespaces), c.Kind, until)
+	t.event("", "account/"+c.Name, "Created", "account created with role %s in %s. Its %s %s", c.Role, describeNamespaces(c.Namespaces), c.Kind, until)
 	return nil
 }
 
-func namespacesWord(list []string) string {
+func describeNamespaces(list []string) string {
 	if len(list) == 0 {
 		return "all namespaces"
 	}
@@ -130,6 +130,6 @@ func (c *RevokeAccount) apply(t *tx) *spec.Error {
 	if a.Token != "" {
 		del(t, &t.byToken, a.Token)
 	}
-	t.event("", "account/"+c.Name, "Revoked", "account revoked. It had role %s in %s", a.Role, namespacesWord(a.Namespaces))
+	t.event("", "account/"+c.Name, "Revoked", "account revoked. It had role %s in %s", a.Role, describeNamespaces(a.Namespaces))
 	return nil
 }

@@ -102,7 +102,7 @@ func (c *LabelNode) apply(t *tx) *spec.Error {
 	}
 	n.Generation++
 	t.saveNode(&n)
-	t.event("", "node/"+c.Name, "Labelled", "%s", labelWord(c.Set, c.Remove))
+	t.event("", "node/"+c.Name, "Labelled", "%s", describeLabelChange(c.Set, c.Remove))
 	return nil
 }
 
@@ -123,7 +123,7 @@ func (n *Node) combineLabels() {
 	n.Labels = labels
 }
 
-func labelWord(set map[string]string, remove []string) string {
+func describeLabelChange(set map[string]string, remove []string) string {
 	words := xslices.Map(slices.Sorted(maps.Keys(set)), func(k string) string { return k + "=" + set[k] })
 	for _, k := range slices.Sorted(slices.Values(remove)) {
 		words = append(words, k+"-")

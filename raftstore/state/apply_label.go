@@ -38,6 +38,6 @@ func (c *LabelSet) apply(t *tx) *spec.Error {
 	s := *old
 	s.Meta.Labels = labels
 	t.saveSet(&s)
-	t.event(c.Namespace, "statefulset/"+c.Name, "Labelled", "%s", labelWord(c.Set, c.Remove))
+	t.event(c.Namespace, "statefulset/"+c.Name, "Labelled", "%s", describeLabelChange(c.Set, c.Remove))
 	return nil
 }

@@ -155,8 +155,8 @@ func (t *tx) endEpoch(m *Member, reason, message string) {
 	m.Seen = Observation{Epoch: m.Epoch, Phase: spec.MemberStopped, Reason: reason, Message: message, StartedAt: m.Seen.StartedAt}
 }
 
-// vouch ends a member's epoch because an operator confirmed that it is not running.
-func (t *tx) vouch(old *Member, reason, message string) {
+// confirmStopped ends a member's epoch because an operator confirmed that it is not running.
+func (t *tx) confirmStopped(old *Member, reason, message string) {
 	m := *old
 	t.endEpoch(&m, reason, message)
 	m.Generation = t.Index
@@ -183,7 +183,7 @@ func (c *ForgetNode) apply(t *tx) *spec.Error {
 		if c.Keep > 0 {
 			moved.Before = &m.Seen
 		}
-		t.vouch(&moved, NodeForgotten, "node "+n.Name+" was forgotten by an operator, who confirmed that no member is running on it")
+		t.confirmStopped(&moved, NodeForgotten, "node "+n.Name+" was forgotten by an operator, who confirmed that no member is running on it")
 	}
 	gone := ForgottenNode{ID: n.ID, Name: n.Name, At: t.now}
 	if c.Keep > 0 {
@@ -284,9 +284,9 @@ func (c *AbandonVolume) apply(t *tx) *spec.Error {
 	if m := t.Member(v.Namespace, v.Set, v.Ordinal); m != nil && m.Node == v.Node && !t.dropped(old) {
 		switch {
 		case !c.Missing:
-			t.vouch(m, Abandoned, "volume "+c.Name+" was abandoned by an operator, who confirmed that the member is not running")
+			t.confirmStopped(m, Abandoned, "volume "+c.Name+" was abandoned by an operator, who confirmed that the member is not running")
 		case m.Wish == WishRun:
-			t.askStop(m, WishStop, WhyVolumeAbandoned)
+			t.requestStop(m, WishStop, WhyVolumeAbandoned)
 		}
 	}
 	t.dropIdentity(v.Namespace, v.Set, v.Ordinal)

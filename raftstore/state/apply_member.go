@@ -160,7 +160,7 @@ func (c *StopMember) apply(t *tx) *spec.Error {
 			return err
 		}
 	}
-	t.askStop(old, WishStop, c.Why)
+	t.requestStop(old, WishStop, c.Why)
 	return nil
 }
 
@@ -173,11 +173,11 @@ func (t *tx) checkBudget(s *Set, m *Member, budget int) *spec.Error {
 	if budget == OnlyUnready {
 		return stale("member %s has become ready", m.Name())
 	}
-	down, ailing := 1, t.ailing(s)
-	if len(ailing) < budget {
+	down, suspects := 1, t.suspects(s)
+	if len(suspects) < budget {
 		return nil
 	}
-	for _, other := range ailing {
+	for _, other := range suspects {
 		if other.Ordinal == m.Ordinal || other.Epoch == 0 {
 			continue
 		}
@@ -198,17 +198,17 @@ func (t *tx) checkBudget(s *Set, m *Member, budget int) *spec.Error {
 	return nil
 }
 
-// StopEventPattern captures the StopReason from the event that askStop writes. See Event.
+// StopEventPattern captures the StopReason from the event that requestStop writes. See Event.
 var StopEventPattern = regexp.MustCompile(`^(?:stop requested|` +
 	`it is asked to stop` + // earlier releases
 	`) \((\w+)\)`)
 
-func (t *tx) askStop(old *Member, wish Wish, why StopReason) {
+func (t *tx) requestStop(old *Member, desired Wish, why StopReason) {
 	m := *old
 	if m.Ready() {
 		m.UnreadySince = t.now
 	}
-	m.Wish, m.Why, m.Generation = wish, why, t.Index
+	m.Wish, m.Why, m.Generation = desired, why, t.Index
 	t.saveMember(&m)
 	t.event(m.Namespace, "member/"+m.Name(), "Stop", "stop requested (%s)", why)
 }
@@ -230,7 +230,7 @@ func (t *tx) markGone(s *Set, m *Member, c *StopMember) *spec.Error {
 			return refuse("OnLeave", "the onLeave hook of member %s has not succeeded yet", m.Name())
 		}
 	}
-	t.askStop(m, WishGone, c.Why)
+	t.requestStop(m, WishGone, c.Why)
 	return nil
 }
 
@@ -315,11 +315,11 @@ func (c *DropMember) apply(t *tx) *spec.Error {
 		t.keepStop(m)
 	}
 	t.removeMember(m)
-	t.event(c.Namespace, "member/"+m.Name(), "Removed", "member removed. %s", retainedWord(s))
+	t.event(c.Namespace, "member/"+m.Name(), "Removed", "member removed. %s", describeRetention(s))
 	return nil
 }
 
-func retainedWord(s *Set) string {
+func describeRetention(s *Set) string {
 	switch {
 	case len(s.Spec.Volumes) == 0:
 		return "It had no volumes"
@@ -359,7 +359,7 @@ func (t *tx) retainVolumes(s *Set, m *Member, releaseAt time.Time) {
 		}
 		t.event(v.Namespace, "volume/"+v.Name(), v.Phase, "member %s was removed. Under the retention policy, its directory on node %s is moved to the trash and will be deleted after %s. To restore it, run: supctl volume undo-release %s",
 			m.Name(), v.Node, v.ReleaseAt.UTC().Format(timeForm), v.Name())
-		t.giveName(v.Namespace, v.ClaimName())
+		t.restoreClaimName(v.Namespace, v.ClaimName())
 	}
 }
 
@@ -372,7 +372,7 @@ func (c *DeleteMember) apply(t *tx) *spec.Error {
 		return refuse(spec.ReasonStoppedByUser, "cannot recreate member %s: %s is %s", old.Name(), stop.Name, stop.Sentence(c.Namespace))
 	}
 	if old.Wish == WishRun {
-		t.askStop(old, WishStop, WhyDeleted)
+		t.requestStop(old, WishStop, WhyDeleted)
 	}
 	return nil
 }

@@ -27,11 +27,11 @@ func (c *PutService) apply(t *tx) *spec.Error {
 	t.created = old == nil
 	s.Meta.ResourceVersion = t.Index
 	put(t, &t.services, key(c.Namespace, c.Name), s)
-	t.event(c.Namespace, "service/"+c.Name, createdWord(t.created), "service %s", strings.ToLower(createdWord(t.created)))
+	t.event(c.Namespace, "service/"+c.Name, createdReason(t.created), "service %s", strings.ToLower(createdReason(t.created)))
 	return nil
 }
 
-func createdWord(created bool) string {
+func createdReason(created bool) string {
 	if created {
 		return "Created"
 	}
@@ -78,7 +78,7 @@ func (c *PutProgram) apply(t *tx) *spec.Error {
 	t.created = old == nil
 	p.Meta.ResourceVersion, p.Limited = t.Index, c.Limited
 	put(t, &t.programs, key(c.Namespace, c.Name), p)
-	t.event(c.Namespace, "program/"+c.Name, createdWord(t.created), "program saved. Sets that use it pick up this version the next time they are applied")
+	t.event(c.Namespace, "program/"+c.Name, createdReason(t.created), "program saved. Sets that use it pick up this version the next time they are applied")
 	return nil
 }
 

@@ -25,7 +25,7 @@ func (c *Reserve) apply(t *tx) *spec.Error {
 			return stale("ordinal %d of statefulset %s is already in use or no longer needed", slot.Ordinal, c.Set)
 		}
 		if c.Aside {
-			t.makeRoom(c.Namespace, c.Set, slot.Ordinal, t.SlotVolumes(s, slot.Ordinal))
+			t.setAsideReleased(c.Namespace, c.Set, slot.Ordinal, t.SlotVolumes(s, slot.Ordinal))
 		}
 		if err := t.reserveSlot(s, slot); err != nil {
 			return err

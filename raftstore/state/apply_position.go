@@ -92,13 +92,13 @@ func (c *LetGo) apply(t *tx) *spec.Error {
 	if err := t.checkLetGo(s, members, c); err != nil {
 		return err
 	}
-	var told []string
+	var positions []string
 	for _, old := range members {
 		if c.Epochs[old.Ordinal] == 0 {
 			continue
 		}
 		if n, ok := old.Position(); ok {
-			told = append(told, fmt.Sprintf("%s: %d", old.Name(), n))
+			positions = append(positions, fmt.Sprintf("%s: %d", old.Name(), n))
 		}
 		m := *old
 		m.Held, m.Generation = false, t.Index
@@ -110,7 +110,7 @@ func (c *LetGo) apply(t *tx) *spec.Error {
 	}
 	why := "the definition no longer has a position hook"
 	if t.TellsPositions(s) {
-		why = "it has the highest data position (" + strings.Join(told, ", ") + ")"
+		why = "it has the highest data position (" + strings.Join(positions, ", ") + ")"
 	}
 	t.event(c.Namespace, "statefulset/"+c.Set, "Bootstrap", "all members were down. Member %s starts first because %s", spec.MemberName(c.Set, *c.Bootstrap), why)
 	return nil

@@ -100,10 +100,10 @@ func (t *tx) observationEvents(old, m *Member) {
 	object := "member/" + m.Name()
 	if m.Seen.Restarts > old.Seen.Restarts && old.Seen.Epoch == m.Epoch {
 		reason := "Restarted"
-		if last := lastEnd(m); last != nil && last.Reason != "" {
+		if last := latestExit(m); last != nil && last.Reason != "" {
 			reason = last.Reason
 		}
-		t.warn(m.Namespace, object, reason, "a process exited and was restarted in place (restart count %d%s)", m.Seen.Restarts, lastExit(m))
+		t.warn(m.Namespace, object, reason, "a process exited and was restarted in place (restart count %d%s)", m.Seen.Restarts, describeLastExit(m))
 	}
 	if old.Seen.Phase != m.Seen.Phase || old.Seen.Reason != m.Seen.Reason {
 		warning := m.Seen.Phase == spec.MemberFailed || m.Seen.Reason == spec.ReasonStopTimeout
@@ -144,8 +144,8 @@ func detail(text string) string {
 	return ": " + text
 }
 
-// lastEnd returns the most recent exit of any of the member's processes, or nil.
-func lastEnd(m *Member) *spec.Exit {
+// latestExit returns the most recent exit of any of the member's processes, or nil.
+func latestExit(m *Member) *spec.Exit {
 	var last *spec.Exit
 	for _, p := range m.Seen.Processes {
 		if p.LastExit != nil && (last == nil || p.LastExit.At.After(last.At)) {
@@ -155,8 +155,8 @@ func lastEnd(m *Member) *spec.Exit {
 	return last
 }
 
-func lastExit(m *Member) string {
-	last := lastEnd(m)
+func describeLastExit(m *Member) string {
+	last := latestExit(m)
 	switch {
 	case last == nil:
 		return ""

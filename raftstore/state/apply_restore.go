@@ -181,7 +181,7 @@ func (t *tx) restoreVolumes(s *View) {
 			v.Undo = true
 			t.saveVolume(v)
 			t.event(ns, "volume/"+name, "UndoRelease", "restoring the directory from the trash, because the volume was released after the restored snapshot was taken")
-			t.giveName(ns, v.ClaimName())
+			t.restoreClaimName(ns, v.ClaimName())
 		case fateAbandoned:
 			t.warn(ns, "volume/"+name, "NotRestored", "not restored because the volume was abandoned after the snapshot was taken")
 		case fateNodeGone:

@@ -54,7 +54,7 @@ func (c *PutSet) apply(t *tx) *spec.Error {
 	if err := t.reshape(old, &s, c.UID); err != nil {
 		return err
 	}
-	t.askRevision(&s, s.Revision != old.Revision, t.e.Why)
+	t.requestRevision(&s, s.Revision != old.Revision, t.e.Why)
 	s.Meta.Generation++
 	if !c.Template.Hooked(spec.HookAfterLeave) {
 		s.Gone = nil
@@ -90,7 +90,7 @@ func (t *tx) createSet(c *PutSet) *spec.Error {
 	}
 	s.Current = s.Revision
 	t.putRevision(s, c.Template)
-	t.askRevision(s, true, t.e.Why)
+	t.requestRevision(s, true, t.e.Why)
 	t.ensureService(s)
 	t.saveSet(s)
 	t.created = true
@@ -225,23 +225,23 @@ func (t *tx) checkScaleDown(s *Set, replicas int, accept, silent []string, what 
 	if err := t.checkAccepted(s, accept); err != nil {
 		return err
 	}
-	suspects := t.ailing(s)
+	suspects := t.suspects(s)
 	if len(silent) > 0 {
 		suspects = t.SetMembers(ns, name)
 	}
-	unwell := t.UnwellAmong(suspects, s, accept, func(m *Member) (bool, string, string) {
+	unhealthy := t.UnwellAmong(suspects, s, accept, func(m *Member) (bool, string, string) {
 		ok, reason, message := t.Healthy(m)
 		if ok && slices.Contains(silent, m.Name()) {
 			return false, spec.ReasonNodeSilent, "node " + m.Node + " has not responded in the last second"
 		}
 		return ok, reason, message
 	})
-	if len(unwell) == 0 {
+	if len(unhealthy) == 0 {
 		return nil
 	}
 	names := slices.Clone(accept) // the command must name them again
-	details := make([]string, len(unwell))
-	for i, u := range unwell {
+	details := make([]string, len(unhealthy))
+	for i, u := range unhealthy {
 		names, details[i] = append(names, u.Name), u.String()
 	}
 	slices.SortFunc(names, func(a, b string) int {
@@ -252,7 +252,7 @@ func (t *tx) checkScaleDown(s *Set, replicas int, accept, silent []string, what 
 	err := refuse("Unhealthy", "%s statefulset %s: not all members are healthy (%s). Fix the unhealthy members first (supctl explain %s), or accept them as lost: supctl scale %s --replicas %d --accept-unhealthy %s",
 		what, name, strings.Join(details, "; "), spec.WithNamespace(name, ns), name, replicas, spec.WithNamespace(strings.Join(names, ","), ns))
 	err.Details = details
-	if !slices.ContainsFunc(unwell, func(u Unwell) bool { return u.Reason != spec.ReasonNodeSilent }) {
+	if !slices.ContainsFunc(unhealthy, func(u Unwell) bool { return u.Reason != spec.ReasonNodeSilent }) {
 		err.Reason = spec.ReasonNodeSilent
 	}
 	return err
@@ -401,7 +401,7 @@ func (c *Restart) apply(t *tx) *spec.Error {
 		t.saveMember(&m)
 		t.event(c.Namespace, "member/"+m.Name(), "RestartAsked", "rolling restart requested")
 	}
-	if c.Anew && len(c.Ordinals) == 0 && t.TellsPositions(s) && t.nothingLeft(s) {
+	if c.Anew && len(c.Ordinals) == 0 && t.TellsPositions(s) && t.allDataLost(s) {
 		unformed := *s
 		unformed.Formed = false
 		t.noteSet(&unformed)
@@ -410,7 +410,7 @@ func (c *Restart) apply(t *tx) *spec.Error {
 	return nil
 }
 
-// nothingLeft reports whether no member of s may be running and none still has its data.
-func (t *tx) nothingLeft(s *Set) bool {
+// allDataLost reports whether no member of s may be running and none still has its data.
+func (t *tx) allDataLost(s *Set) bool {
 	return !slices.ContainsFunc(t.SetMembers(s.Meta.Namespace, s.Meta.Name), func(m *Member) bool { return m.MayRun() || t.HasPosition(s, m) })
 }

@@ -217,6 +217,6 @@ func (t *tx) stopRequested(s *Set, m *Member, c *StopMember) *spec.Error {
 	case m.Ready() && len(t.StopBlockers(s, m.Stopped.Accepted, nil)) > 0:
 		return stale("another member of %s has become unhealthy", m.Set)
 	}
-	t.askStop(m, WishStop, WhyRequested)
+	t.requestStop(m, WishStop, WhyRequested)
 	return nil
 }

@@ -167,7 +167,7 @@ func (t *tx) stopForAdoption(m *Member, volumes ...*Volume) {
 		t.event(v.Namespace, "volume/"+v.Name(), "Adopted", "member %s will switch to directory %s on node %s once it has stopped", m.Name(), v.Path, v.Node)
 	}
 	if m.Wish == WishRun {
-		t.askStop(m, WishStop, WhyVolumeAdopted)
+		t.requestStop(m, WishStop, WhyVolumeAdopted)
 	}
 }
 

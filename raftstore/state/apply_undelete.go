@@ -69,7 +69,7 @@ type Undelete struct {
 func (c *Undelete) traits() Traits {
 	return Traits{
 		Kind: "Undelete", WhenFrozen: Accepted, Scope: ClusterWide,
-		Set: c.Name, Redefines: c.Kind == spec.KindStatefulSet, Object: wordOf(c.Kind) + " " + c.Name,
+		Set: c.Name, Redefines: c.Kind == spec.KindStatefulSet, Object: kindName(c.Kind) + " " + c.Name,
 	}
 }
 
@@ -170,7 +170,7 @@ func (t *tx) keepDeleted(d *Deleted, how *Deletion) {
 	d.Until = t.now.Add(how.Keep.D())
 	put(t, &t.deleted, d.key(), d)
 	sharing, most := "", MaxDeleted
-	if ns := d.Meta().Namespace; t.keepsApart() {
+	if ns := d.Meta().Namespace; t.limitsPerNamespace() {
 		sharing, most = nsPrefix(ns), *cmp.Or(t.QuotaOf(ns, spec.Quota{}).Deleted, &most)
 	}
 	all := slices.Collect(walk(t.deleted, sharing))
@@ -197,10 +197,10 @@ func (c *Undelete) apply(t *tx) *spec.Error {
 	}
 	d := t.LastDeleted(c.Kind, c.Namespace, c.Name, c.UID, t.now)
 	if d == nil {
-		return &spec.Error{Code: spec.CodeNotFound, Reason: spec.ReasonNotFound, Message: "deleted " + wordOf(c.Kind) + " " + c.Name + " not found in namespace " + c.Namespace + ". To list the definitions that can be restored, run: supctl undelete"}
+		return &spec.Error{Code: spec.CodeNotFound, Reason: spec.ReasonNotFound, Message: "deleted " + kindName(c.Kind) + " " + c.Name + " not found in namespace " + c.Namespace + ". To list the definitions that can be restored, run: supctl undelete"}
 	}
 	if now := t.definition(c.Kind, c.Namespace, c.Name); now != nil && (now.Service == nil || !now.Service.Auto) {
-		return refuse("Exists", "cannot undelete %s %s: another one with that name exists. Delete it first", wordOf(c.Kind), c.Name)
+		return refuse("Exists", "cannot undelete %s %s: another one with that name exists. Delete it first", kindName(c.Kind), c.Name)
 	}
 	del(t, &t.deleted, d.key())
 	t.created = true
@@ -216,7 +216,7 @@ func (c *Undelete) apply(t *tx) *spec.Error {
 	default:
 		t.undeleteSet(d)
 	}
-	t.event(c.Namespace, wordOf(c.Kind)+"/"+c.Name, "Undeleted", "restored the definition that was deleted at %s", d.At.UTC().Format(timeForm))
+	t.event(c.Namespace, kindName(c.Kind)+"/"+c.Name, "Undeleted", "restored the definition that was deleted at %s", d.At.UTC().Format(timeForm))
 	return nil
 }
 
@@ -264,7 +264,7 @@ func (t *tx) undoReleases(s *Set, index uint64) {
 	}
 }
 
-func wordOf(kind string) string {
+func kindName(kind string) string {
 	switch kind {
 	case spec.KindService:
 		return "service"

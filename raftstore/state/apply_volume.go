@@ -31,7 +31,7 @@ func (c *ReleaseVolume) apply(t *tx) *spec.Error {
 	v.ReleaseAt, v.Undo = c.At.UTC(), false
 	t.moveVolume(v, spec.VolumeReleasing)
 	t.event(c.Namespace, "volume/"+c.Name, "Released", "volume released. Its directory on node %s is moved to the trash and will be deleted after %s", v.Node, v.ReleaseAt.Format(timeForm))
-	t.giveName(v.Namespace, v.ClaimName())
+	t.restoreClaimName(v.Namespace, v.ClaimName())
 	return nil
 }
 
@@ -148,5 +148,5 @@ func (t *tx) dropVolume(v *Volume, message string) {
 	t.deleteVolume(v)
 	t.dropIdentity(v.Namespace, v.Set, v.Ordinal)
 	t.event(v.Namespace, "volume/"+v.Name(), "Gone", "%s", message)
-	t.giveName(v.Namespace, v.ClaimName())
+	t.restoreClaimName(v.Namespace, v.ClaimName())
 }

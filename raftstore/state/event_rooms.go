@@ -16,11 +16,11 @@ const (
 	MaxAllEvents = 30_000
 )
 
-// keepsApart reports whether each namespace has its own limit for events and for deleted definitions. Earlier versions
+// limitsPerNamespace reports whether each namespace has its own limit for events and for deleted definitions. Earlier versions
 // share one limit among all namespaces, so this version does the same while the cluster has such a node.
-func (v *View) keepsApart() bool { return v.nodes.Len() > 0 && v.KnowsField(QuotaFields) }
+func (v *View) limitsPerNamespace() bool { return v.nodes.Len() > 0 && v.KnowsField(QuotaFields) }
 
-func (v *View) room(ns string) eventLog {
+func (v *View) eventLogOf(ns string) eventLog {
 	if l := get(v.events, nsKey(ns)); l != nil {
 		return *l
 	}
@@ -29,8 +29,8 @@ func (v *View) room(ns string) eventLog {
 
 func nsKey(ns string) string { return ns + "/" }
 
-func (v *View) setRoom(ns string, l eventLog) {
-	v.eventCount += l.count - v.room(ns).count
+func (v *View) setEventLog(ns string, l eventLog) {
+	v.eventCount += l.count - v.eventLogOf(ns).count
 	if l.count == 0 {
 		v.events, _, _ = v.events.Delete([]byte(nsKey(ns)))
 		return
@@ -38,8 +38,8 @@ func (v *View) setRoom(ns string, l eventLog) {
 	v.events, _, _ = v.events.Insert([]byte(nsKey(ns)), &l)
 }
 
-// roomSize returns how many events a namespace keeps.
-func (v *View) roomSize(ns string) int {
+// eventLimit returns how many events a namespace keeps.
+func (v *View) eventLimit(ns string) int {
 	if n := v.Namespace(ns); n != nil && n.Spec.Quota.Events != nil {
 		return *n.Spec.Quota.Events
 	}
@@ -48,33 +48,35 @@ func (v *View) roomSize(ns string) int {
 
 // addEvent stores an event and drops the ones that it displaces.
 func (v *View) addEvent(e *Event) {
-	l := v.room(e.Namespace).add(e)
-	if v.eventCount < MaxEvents && l.count <= v.roomSize(e.Namespace) { // the usual case, the same for all versions
-		v.setRoom(e.Namespace, l)
+	l := v.eventLogOf(e.Namespace).add(e)
+	if v.eventCount < MaxEvents && l.count <= v.eventLimit(e.Namespace) { // the usual case, the same for all versions
+		v.setEventLog(e.Namespace, l)
 		return
 	}
-	if !v.keepsApart() {
-		v.setRoom(e.Namespace, l)
+	if !v.limitsPerNamespace() {
+		v.setEventLog(e.Namespace, l)
 		for v.eventCount > MaxEvents {
-			v.dropOldest(slices.MinFunc(v.rooms(), func(a, b *eventLog) int { return cmp.Compare(a.oldest().Seq, b.oldest().Seq) }), 1)
+			v.dropOldest(slices.MinFunc(v.eventLogs(), func(a, b *eventLog) int { return cmp.Compare(a.oldest().Seq, b.oldest().Seq) }), 1)
 		}
 		return
 	}
-	v.setRoom(e.Namespace, l.newest(v.roomSize(e.Namespace)))
+	v.setEventLog(e.Namespace, l.newest(v.eventLimit(e.Namespace)))
 	if v.eventCount > MaxAllEvents {
-		v.shrinkRooms()
+		v.shrinkEventLogs()
 	}
 }
 
-func (v *View) rooms() []*eventLog { return slices.Collect(walk(v.events, "")) }
+func (v *View) eventLogs() []*eventLog { return slices.Collect(walk(v.events, "")) }
 
-func (v *View) dropOldest(l *eventLog, n int) { v.setRoom(l.oldest().Namespace, l.newest(l.count-n)) }
+func (v *View) dropOldest(l *eventLog, n int) {
+	v.setEventLog(l.oldest().Namespace, l.newest(l.count-n))
+}
 
-// shrinkRooms drops events of a namespace that no longer has anything in it, or else of the namespace with the most.
+// shrinkEventLogs drops events of a namespace that no longer has anything in it, or else of the namespace with the most.
 // The cluster's own events stay.
-func (v *View) shrinkRooms() {
+func (v *View) shrinkEventLogs() {
 	var unused, largest *eventLog
-	for _, l := range v.rooms() {
+	for _, l := range v.eventLogs() {
 		switch ns := l.oldest().Namespace; {
 		case ns == "":
 		case v.storedIn(ns) == (stored{}) && v.Namespace(ns) == nil:
@@ -89,42 +91,42 @@ func (v *View) shrinkRooms() {
 }
 
 // Events yields all events, oldest first.
-func (v *View) Events() iter.Seq[*Event] { return mergeRooms(v.rooms()) }
+func (v *View) Events() iter.Seq[*Event] { return mergeEventLogs(v.eventLogs()) }
 
 // EventsOf yields the events of one namespace, or the cluster's own for "", oldest first.
-func (v *View) EventsOf(ns string) iter.Seq[*Event] { return v.room(ns).all }
+func (v *View) EventsOf(ns string) iter.Seq[*Event] { return v.eventLogOf(ns).all }
 
 // EventsFor yields the events of a namespace together with the cluster's own, or all events for "", oldest first.
-func (v *View) EventsFor(ns string) iter.Seq[*Event] { return mergeRooms(v.roomsFor(ns)) }
+func (v *View) EventsFor(ns string) iter.Seq[*Event] { return mergeEventLogs(v.eventLogsFor(ns)) }
 
-func (v *View) roomsFor(ns string) []*eventLog {
+func (v *View) eventLogsFor(ns string) []*eventLog {
 	if ns == "" {
-		return v.rooms()
+		return v.eventLogs()
 	}
-	return []*eventLog{new(v.room("")), new(v.room(ns))}
+	return []*eventLog{new(v.eventLogOf("")), new(v.eventLogOf(ns))}
 }
 
 // MayLackEvents reports whether EventsFor may have lost events that came after a log index.
 func (v *View) MayLackEvents(ns string, after uint64) bool {
 	crowded := v.eventCount > MaxAllEvents-eventChunk
-	return slices.ContainsFunc(v.roomsFor(ns), func(l *eventLog) bool {
-		return l.count > 0 && l.oldest().Index > after && (crowded || l.count >= v.roomSize(l.oldest().Namespace))
+	return slices.ContainsFunc(v.eventLogsFor(ns), func(l *eventLog) bool {
+		return l.count > 0 && l.oldest().Index > after && (crowded || l.count >= v.eventLimit(l.oldest().Namespace))
 	})
 }
 
-func mergeRooms(rooms []*eventLog) iter.Seq[*Event] {
-	return func(yield func(*Event) bool) { slices.Values(merged(rooms))(yield) }
+func mergeEventLogs(logs []*eventLog) iter.Seq[*Event] {
+	return func(yield func(*Event) bool) { slices.Values(merged(logs))(yield) }
 }
 
 // merged returns the events of several logs in the order of their sequence numbers.
-func merged(rooms []*eventLog) []*Event {
-	switch len(rooms) {
+func merged(logs []*eventLog) []*Event {
+	switch len(logs) {
 	case 0:
 		return nil
 	case 1:
-		return slices.AppendSeq(make([]*Event, 0, rooms[0].count), rooms[0].all)
+		return slices.AppendSeq(make([]*Event, 0, logs[0].count), logs[0].all)
 	}
-	a, b := merged(rooms[:len(rooms)/2]), merged(rooms[len(rooms)/2:])
+	a, b := merged(logs[:len(logs)/2]), merged(logs[len(logs)/2:])
 	out := make([]*Event, 0, len(a)+len(b))
 	for len(a) > 0 && len(b) > 0 {
 		if b[0].Seq < a[0].Seq {

@@ -25,7 +25,7 @@ func (t *tx) trimEvents(old, m *Member) {
 		}
 	}
 	if len(reported) > keptOldest+keptNewest {
-		t.setRoom(m.Namespace, t.room(m.Namespace).without(reported[keptOldest:len(reported)-keptNewest]))
+		t.setEventLog(m.Namespace, t.eventLogOf(m.Namespace).without(reported[keptOldest:len(reported)-keptNewest]))
 		t.changed = true
 	}
 }

@@ -39,7 +39,7 @@ func (v *View) outline() *View {
 		return false
 	})
 	for e := range v.Events() {
-		o.setRoom("", o.room("").add(&Event{Seq: e.Seq}))
+		o.setEventLog("", o.eventLogOf("").add(&Event{Seq: e.Seq}))
 	}
 	return o
 }

@@ -79,7 +79,7 @@ func (v *View) Healthy(m *Member) (ok bool, reason, message string) {
 	case !m.Seen.Ready:
 		return false, cmp.Or(m.Seen.Reason, spec.ReasonNotReady), cmp.Or(m.Seen.Message, "the readiness probe is failing")
 	case m.Seen.Dying():
-		return false, spec.ReasonCrashLoop, fmt.Sprintf("the member keeps crashing (restart count %d%s)", m.Seen.Restarts, lastExit(m))
+		return false, spec.ReasonCrashLoop, fmt.Sprintf("the member keeps crashing (restart count %d%s)", m.Seen.Restarts, describeLastExit(m))
 	case m.Trying && m.Seen.Reason == "":
 		return false, spec.ReasonProbesUntried, "the updated probes have not passed yet"
 	case !m.Seen.Steady:

@@ -289,9 +289,9 @@ func (v *View) Fit(c Command) (Command, *spec.Error) {
 		return nil, tooOld(fields, c, "role=metrics") // an older node would refuse the entry, and lack the account
 	}
 	if p, ok := c.(*PutSet); ok && !v.KnowsField(keepReplicas) && p.Spec.MinReady != nil && *p.Spec.MinReady == 0 {
-		careful := *p // an older node would drop the 0, and differ from the others after its upgrade
-		careful.Spec.MinReady = nil
-		c = &careful
+		compatible := *p // an older node would drop the 0, and differ from the others after its upgrade
+		compatible.Spec.MinReady = nil
+		c = &compatible
 	}
 	return fitFields(c, fields, addedFields[least.Fields-FirstFields:])
 }

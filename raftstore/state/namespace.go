@@ -98,7 +98,7 @@ func (c *PutNamespace) apply(t *tx) *spec.Error {
 	}
 	t.created = old == nil
 	put(t, &t.namespaces, c.Name, n)
-	t.event(c.Name, "namespace/"+c.Name, createdWord(t.created), "namespace rules saved. They apply to all future definitions and member starts")
+	t.event(c.Name, "namespace/"+c.Name, createdReason(t.created), "namespace rules saved. They apply to all future definitions and member starts")
 	return nil
 }
 

@@ -136,8 +136,8 @@ func (s *Set) NextRevision(m *Member) string {
 	return s.Wanted(m.Ordinal)
 }
 
-// askRevision records who requested s.Revision and why, and deletes revisions beyond the history limit.
-func (t *tx) askRevision(s *Set, changed bool, why string) {
+// requestRevision records who requested s.Revision and why, and deletes revisions beyond the history limit.
+func (t *tx) requestRevision(s *Set, changed bool, why string) {
 	r := *t.Revision(s.Meta.Namespace, s.Meta.Name, s.Revision)
 	r.Source = sourceOf(&s.Spec)
 	if changed {
@@ -221,7 +221,7 @@ func (c *UndoRollout) apply(t *tx) *spec.Error {
 	if err := t.reshape(old, &s, c.UID); err != nil {
 		return err
 	}
-	t.askRevision(&s, true, why)
+	t.requestRevision(&s, true, why)
 	t.ensureService(&s)
 	t.saveSet(&s)
 	if c.Auto {

@@ -19,7 +19,7 @@ type Block struct {
 
 	members []*Member // by ordinal
 	// Bit i stands for ordinal First+i. A suspect member is, or may be, unhealthy regardless of its node's state.
-	present, ailing uint64
+	present, suspects uint64
 }
 
 // Members returns the block's members by ordinal. There is at least one.
@@ -29,14 +29,14 @@ func (b *Block) Members() []*Member { return b.members }
 func (b Block) with(ordinal int, m *Member) *Block {
 	bit := uint64(1) << (ordinal - b.First)
 	before, after := b.members[:bits.OnesCount64(b.present&(bit-1))], b.members[bits.OnesCount64(b.present&(bit|(bit-1))):]
-	b.present, b.ailing = b.present&^bit, b.ailing&^bit
+	b.present, b.suspects = b.present&^bit, b.suspects&^bit
 	if m == nil {
 		b.members = slices.Concat(before, after)
 		return &b
 	}
 	b.members, b.present = slices.Concat(before, []*Member{m}, after), b.present|bit
 	if !m.Ready() || !m.Seen.Steady || m.Trying {
-		b.ailing |= bit
+		b.suspects |= bit
 	}
 	return &b
 }
@@ -167,20 +167,20 @@ func (v *View) Loads() map[string]int {
 	return loads
 }
 
-// ailing returns, by ordinal, all members of s that are not Healthy, and perhaps others.
-func (v *View) ailing(s *Set) []*Member {
+// suspects returns, by ordinal, all members of s that are not Healthy, and perhaps others.
+func (v *View) suspects(s *Set) []*Member {
 	r := v.rosterOf(s.Meta.Namespace, s.Meta.Name)
 	for _, c := range r.nodes {
 		if n := v.Node(c.node); n == nil || n.State != spec.NodeReady {
 			return v.SetMembers(s.Meta.Namespace, s.Meta.Name)
 		}
 	}
-	return r.pick(func(b *Block) uint64 { return b.ailing })
+	return r.pick(func(b *Block) uint64 { return b.suspects })
 }
 
 // aheadOf returns, by ordinal, all members that are being removed or have their turn before m, and perhaps others.
 func (v *View) aheadOf(s *Set, m *Member) []*Member {
-	return v.rosterOf(m.Namespace, m.Set).pick(func(b *Block) uint64 { return b.ailing | b.from(m.Ordinal+1)&^b.wanted(s) })
+	return v.rosterOf(m.Namespace, m.Set).pick(func(b *Block) uint64 { return b.suspects | b.from(m.Ordinal+1)&^b.wanted(s) })
 }
 
 // unplaced returns the desired ordinals of s that have no member.

@@ -153,7 +153,7 @@ func (v *View) load(l line) error {
 		if err := strict(l.Value, e); err != nil {
 			return err
 		}
-		v.setRoom(e.Namespace, v.room(e.Namespace).add(e))
+		v.setEventLog(e.Namespace, v.eventLogOf(e.Namespace).add(e))
 		return nil
 	case "deleted":
 		return read(v, l, &v.deleted)

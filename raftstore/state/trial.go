@@ -2,8 +2,8 @@ package state
 
 import "time"
 
-// steadyLife is the trial period of a member that has crashed more than once, or after passing its first trial.
-const steadyLife = time.Minute
+// longTrial is the trial period of a member that has crashed more than once, or after passing its first trial.
+const longTrial = time.Minute
 
 // SteadyAfterCrashes is the least time that a member must be ready, after repeated crashes, to count as healthy.
 const SteadyAfterCrashes = 10 * time.Second
@@ -13,19 +13,19 @@ const SteadyAfterCrashes = 10 * time.Second
 func (s *Set) Trial(m *Member) time.Duration {
 	need := s.Spec.ProvenAfter()
 	if need > 0 && m.diedAgain(need) {
-		return max(need, steadyLife)
+		return max(need, longTrial)
 	}
 	return need
 }
 
 // diedAgain reports whether processes of the member have died more than once in its present epoch, or once after
-// running for at least believed.
-func (m *Member) diedAgain(believed time.Duration) bool {
+// running for at least trial.
+func (m *Member) diedAgain(trial time.Duration) bool {
 	if m.Seen.Epoch != m.Epoch || m.Seen.Restarts == 0 {
 		return false
 	}
-	last := lastEnd(m)
-	return m.Seen.Restarts > 1 || last == nil || last.At.Sub(m.Seen.StartedAt) >= believed
+	last := latestExit(m)
+	return m.Seen.Restarts > 1 || last == nil || last.At.Sub(m.Seen.StartedAt) >= trial
 }
 
 // Proven reports whether a rollout may continue past a member that it has restarted.

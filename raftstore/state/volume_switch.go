@@ -85,8 +85,8 @@ func (t *tx) setAside(old *Volume) {
 		v.Member(), v.Name(), v.ReleaseAt.UTC().Format(timeForm), v.Name())
 }
 
-// makeRoom sets aside an ordinal's released volumes, so that new ones can take their names.
-func (t *tx) makeRoom(ns, set string, ordinal int, volumes []spec.VolumeSpec) {
+// setAsideReleased sets aside an ordinal's released volumes, so that new ones can take their names.
+func (t *tx) setAsideReleased(ns, set string, ordinal int, volumes []spec.VolumeSpec) {
 	for _, vs := range volumes {
 		v := t.Volume(ns, spec.VolumeName(vs.Name, set, ordinal))
 		if v != nil && v.InTrash() && v.Set == set && v.Ordinal == ordinal && v.Template == vs.Name {
@@ -107,9 +107,9 @@ func (v *View) Aside(ns, claim string) []*Volume {
 	return out
 }
 
-// giveName returns a free claim name to a volume that lost it and has been brought back from the trash. The ordinal
+// restoreClaimName returns a free claim name to a volume that lost it and has been brought back from the trash. The ordinal
 // then gets its old data when it returns.
-func (t *tx) giveName(ns, claim string) {
+func (t *tx) restoreClaimName(ns, claim string) {
 	if holder := t.Volume(ns, claim); holder != nil && !holder.InTrash() {
 		return
 	}

@@ -252,7 +252,7 @@ func (d *disruption) nextInRollout() *objection {
 // roleOrder makes a member with the role that is updated last wait for the others. Members on silent or draining nodes
 // do not delay it.
 func (d *disruption) roleOrder() *objection {
-	role := roleKept(d.w.s)
+	role := lastRole(d.w.s)
 	if role == "" || !hasRole(d.m, role) {
 		return nil
 	}

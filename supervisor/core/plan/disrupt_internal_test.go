@@ -26,11 +26,11 @@ func TestGatesAreComplete(t *testing.T) {
 	}
 }
 
-// A large set's plan skips quiet members, so it would miss a condition that isQuiet and likenessOf do not know.
+// A large set's plan skips quiet members, so it would miss a condition that isQuiet and classOf do not know.
 func TestSkimmingConsidersEveryMemberField(t *testing.T) {
 	t.Parallel()
 	considered := slices.Concat(
-		// isQuiet or likenessOf reads these, directly or through a method of the View.
+		// isQuiet or classOf reads these, directly or through a method of the View.
 		[]string{
 			"Ordinal", "Node", "IP", "Ports", "Revision", "Epoch", "Wish", "Stopped", "RestartUpTo", "Held", "Asked", "Trying",
 			"WasAvailable", "Seen", "ReadySince",

@@ -9,8 +9,8 @@ import (
 
 // Minimum and maximum backoff before a failed hook is retried.
 const (
-	askFirst = time.Second
-	askMost  = time.Minute
+	minHookBackoff = time.Second
+	maxHookBackoff = time.Minute
 )
 
 // ask asks a member's node to run a hook, unless one is running or this one failed a moment ago. It adds a wait with
@@ -24,11 +24,11 @@ func (p *planner) ask(w *setPlan, m *state.Member, c state.AskHook, subject, run
 	}
 	if mine && a.State == spec.HookFailed {
 		p.waitBecause(w.s, subject, failed, "the %s hook of %s failed (attempt %d): %s", c.Hook, m.Name(), a.Times, spec.HintsIn(m.Namespace, a.Message))
-		pause := askFirst
-		for i := 1; i < a.Times && pause < askMost; i++ {
+		pause := minHookBackoff
+		for i := 1; i < a.Times && pause < maxHookBackoff; i++ {
 			pause *= 2
 		}
-		if at := a.At.Add(min(pause, askMost)); p.now.Before(at) {
+		if at := a.At.Add(min(pause, maxHookBackoff)); p.now.Before(at) {
 			p.planAgainAt(at)
 			return
 		}
@@ -77,8 +77,8 @@ func (p *planner) afterLeave(w *setPlan) {
 	p.ask(w, by, state.AskHook{Hook: spec.HookAfterLeave, Leaver: gone.Ordinal}, subject, spec.ReasonAfterLeaveRunning, spec.ReasonAfterLeaveFailed)
 }
 
-// isGone reports whether the afterLeave hook for an earlier member with this ordinal is still due.
-func isGone(s *state.Set, ordinal int) bool {
+// afterLeavePending reports whether the afterLeave hook for an earlier member with this ordinal is still due.
+func afterLeavePending(s *state.Set, ordinal int) bool {
 	for _, l := range s.Gone {
 		if l.Ordinal == ordinal {
 			return true

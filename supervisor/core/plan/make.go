@@ -173,7 +173,7 @@ func newSetPlan(s *state.Set, members []*state.Member, gaps []gap) *setPlan {
 	}
 	have := len(w.wanted)
 	for _, g := range gaps {
-		if g.like.wanted {
+		if g.class.wanted {
 			have += g.end - g.first
 		}
 	}

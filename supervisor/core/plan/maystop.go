@@ -91,7 +91,7 @@ func (p *planner) stop(w *setPlan, m *state.Member, why state.StopReason, budget
 
 // roleLast moves the members with the role that is updated last to the end of due, and otherwise keeps the order.
 func roleLast(s *state.Set, due []*state.Member) []*state.Member {
-	role := roleKept(s)
+	role := lastRole(s)
 	if role == "" {
 		return due
 	}
@@ -106,7 +106,7 @@ func roleLast(s *state.Set, due []*state.Member) []*state.Member {
 	return append(first, last...)
 }
 
-func roleKept(s *state.Set) string {
+func lastRole(s *state.Set) string {
 	if r := s.Spec.UpdateStrategy.RollingUpdate; r != nil {
 		return r.RoleLast
 	}

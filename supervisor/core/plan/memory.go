@@ -59,9 +59,9 @@ func (m *Memory) Make(v *state.View, now time.Time, f Facts) Plan {
 			delete(m.due, name)
 			continue
 		}
-		void := false
-		at := p.dueAfter(func() { void = !m.planSet(p, s) })
-		if void { // the sets before this one stay due if they had anything to do
+		invalid := false
+		at := p.dueAfter(func() { invalid = !m.planSet(p, s) })
+		if invalid { // the sets before this one stay due if they had anything to do
 			return m.Make(v, now, f)
 		}
 		if m.due[name] = at; at.IsZero() {

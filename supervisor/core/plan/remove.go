@@ -126,7 +126,7 @@ func (p *planner) blockersOfRemoval(w *setPlan, m *state.Member) []state.Unwell 
 		return false, reason, p.whyUnavailable(w, other)
 	}
 	suspects := w.members
-	if slices.ContainsFunc(w.gaps, func(g gap) bool { return g.like.wish != state.WishRun }) {
+	if slices.ContainsFunc(w.gaps, func(g gap) bool { return g.class.desired != state.WishRun }) {
 		suspects = p.v.SetMembers(m.Namespace, m.Set)
 	}
 	return p.v.UnwellAmong(suspects, w.s, w.s.AcceptLost, healthy)

@@ -22,12 +22,12 @@ type skim struct {
 // quietBlock is a full block whose members are of one class, and for which the last plan had no command or wait.
 type quietBlock struct {
 	block *state.Block
-	like  likeness
+	class memberClass
 }
 
-// likeness holds every property that the planner uses to compare quiet members. It is zero for one that needs attention.
-type likeness struct {
-	wish                         state.Wish
+// memberClass holds every property that the planner uses to compare quiet members. It is zero for one that needs attention.
+type memberClass struct {
+	desired                      state.Wish
 	revision, next, role         string
 	wanted, due, follows, behind bool
 	hasData, unproven            bool
@@ -36,7 +36,7 @@ type likeness struct {
 // gap is a range of ordinals that a plan skips. end is exclusive.
 type gap struct {
 	first, end int
-	like       likeness
+	class      memberClass
 }
 
 // maySkim reports whether a set is large enough for gaps, and is not in a state in which every member matters.
@@ -48,14 +48,14 @@ func (p *planner) maySkim(s *state.Set) bool {
 
 // abridge returns the members that a plan must see, and the gaps between them.
 func (k *skim) abridge(blocks []*state.Block) (members []*state.Member, gaps []gap) {
-	likes := make([]likeness, len(blocks))
+	classes := make([]memberClass, len(blocks))
 	for i, b := range blocks {
 		if q := k.quiet[b.First]; q.block == b {
-			likes[i] = q.like
+			classes[i] = q.class
 		}
 	}
 	for i, b := range blocks {
-		inner := likes[i] != likeness{} && i > 0 && i+1 < len(blocks) && likes[i-1] == likes[i] && likes[i+1] == likes[i] &&
+		inner := classes[i] != memberClass{} && i > 0 && i+1 < len(blocks) && classes[i-1] == classes[i] && classes[i+1] == classes[i] &&
 			blocks[i+1].First-blocks[i-1].First == 2*state.BlockSize
 		switch last := len(gaps) - 1; {
 		case !inner:
@@ -63,7 +63,7 @@ func (k *skim) abridge(blocks []*state.Block) (members []*state.Member, gaps []g
 		case last >= 0 && gaps[last].end == b.First:
 			gaps[last].end += state.BlockSize
 		default:
-			gaps = append(gaps, gap{b.First, b.First + state.BlockSize, likes[i]})
+			gaps = append(gaps, gap{b.First, b.First + state.BlockSize, classes[i]})
 		}
 	}
 	return members, gaps
@@ -79,7 +79,7 @@ func (p *planner) skimSet(s *state.Set, k *skim) bool {
 	w := newSetPlan(s, members, gaps)
 	p.steps(w)
 	touched := touchedOrdinals(s, p.out.Commands[len(before.Commands):], p.out.Waits[len(before.Waits):])
-	if slices.ContainsFunc(gaps, func(g gap) bool { return touched[g.first-1] || touched[g.end] || g.like.unproven && w.trials }) {
+	if slices.ContainsFunc(gaps, func(g gap) bool { return touched[g.first-1] || touched[g.end] || g.class.unproven && w.trials }) {
 		*k = skim{}
 		return false
 	}
@@ -89,7 +89,7 @@ func (p *planner) skimSet(s *state.Set, k *skim) bool {
 	k.trials = w.trials
 	for _, b := range blocks {
 		if k.quiet[b.First].block != b {
-			k.quiet[b.First] = p.lookAt(w, b)
+			k.quiet[b.First] = p.classifyBlock(w, b)
 		}
 	}
 	for ordinal := range touched {
@@ -114,33 +114,33 @@ func touchedOrdinals(s *state.Set, commands []state.Command, waits []Wait) map[i
 	return touched
 }
 
-// lookAt returns b with its class, or zero if its members differ or need attention.
-func (p *planner) lookAt(w *setPlan, b *state.Block) quietBlock {
+// classifyBlock returns b with its class, or zero if its members differ or need attention.
+func (p *planner) classifyBlock(w *setPlan, b *state.Block) quietBlock {
 	members := b.Members()
-	like := p.likenessOf(w, members[0])
-	if len(members) < state.BlockSize || like == (likeness{}) || slices.ContainsFunc(members, func(m *state.Member) bool { return p.likenessOf(w, m) != like }) {
+	class := p.classOf(w, members[0])
+	if len(members) < state.BlockSize || class == (memberClass{}) || slices.ContainsFunc(members, func(m *state.Member) bool { return p.classOf(w, m) != class }) {
 		return quietBlock{}
 	}
-	return quietBlock{b, like}
+	return quietBlock{b, class}
 }
 
-func (p *planner) likenessOf(w *setPlan, m *state.Member) likeness {
+func (p *planner) classOf(w *setPlan, m *state.Member) memberClass {
 	if !p.isQuiet(w, m) {
-		return likeness{}
+		return memberClass{}
 	}
-	like := likeness{
-		wish: m.Wish, revision: m.Revision, next: w.s.NextRevision(m), role: m.Seen.Role, wanted: w.s.Wants(m.Ordinal),
+	class := memberClass{
+		desired: m.Wish, revision: m.Revision, next: w.s.NextRevision(m), role: m.Seen.Role, wanted: w.s.Wants(m.Ordinal),
 		follows: w.s.Follows(m), behind: w.s.Behind(m), hasData: p.v.HasPosition(w.s, m),
 	}
 	if m.Wish != state.WishRun {
-		return like
+		return class
 	}
-	like.due = p.due(w, m)
-	like.unproven = !p.v.Proven(w.s, m, p.now)
-	if like.unproven && w.trials || like.due && !p.keepsPlace(w, m) {
-		return likeness{}
+	class.due = p.due(w, m)
+	class.unproven = !p.v.Proven(w.s, m, p.now)
+	if class.unproven && w.trials || class.due && !p.keepsAddress(w, m) {
+		return memberClass{}
 	}
-	return like
+	return class
 }
 
 // isQuiet reports whether m needs nothing until its turn, however much time passes: it is available, or it is assigned
@@ -163,7 +163,7 @@ func (p *planner) isQuiet(w *setPlan, m *state.Member) bool {
 	return false
 }
 
-// keepsPlace reports whether m's next start has the address and ports of its present one, and so depends on no other set.
-func (p *planner) keepsPlace(w *setPlan, m *state.Member) bool {
+// keepsAddress reports whether m's next start has the address and ports of its present one, and so depends on no other set.
+func (p *planner) keepsAddress(w *setPlan, m *state.Member) bool {
 	return !p.entersPool(w, m) && p.newAddress(w, m) == "" && hasPorts(m, p.revisionPorts(w.s, w.s.NextRevision(m)))
 }

@@ -169,7 +169,7 @@ func (p *planner) startNew(w *setPlan) {
 		}
 		if ordered {
 			if lower := p.waitsForLower(w, o); lower != nil {
-				p.waitOn(w.s, m.Name(), lower.Name(), spec.ReasonOrder, "is waiting for %s to %s (%s)", lower.Name(), gateWord(w.s), p.why(w, lower))
+				p.waitOn(w.s, m.Name(), lower.Name(), spec.ReasonOrder, "is waiting for %s to %s (%s)", lower.Name(), orderCondition(w.s), p.why(w, lower))
 				return
 			}
 		}
@@ -185,7 +185,7 @@ func (p *planner) startNew(w *setPlan) {
 			p.waitBecause(w.s, m.Name(), spec.ReasonNodeSilent, "its node %s has not responded in the last second", m.Node)
 		case p.unsettled(m) || p.factsOf(m.Node).impaired: // the node may never be able to start it
 			p.wait(w.s, m.Name(), spec.ReasonNotReported, "is waiting for node %s to report its members", m.Node)
-		case isGone(w.s, o):
+		case afterLeavePending(w.s, o):
 			p.wait(w.s, m.Name(), spec.ReasonAfterLeaveWaits, "is waiting for the afterLeave hook from its earlier removal to succeed")
 		case len(p.v.FoundFor(w.s, o)) > 0:
 			p.wait(w.s, m.Name(), spec.VolumeFound, "%s", foundMessage(p.v.FoundFor(w.s, o)))
@@ -209,7 +209,7 @@ func (p *planner) passedOver(w *setPlan, m *state.Member) bool {
 	return m.Epoch == 0 && m.Stopped != nil && m.Stopped.Kept && w.s.Formed && (m.Ordinal != w.s.Start() || !p.v.TellsPositions(w.s))
 }
 
-func gateWord(s *state.Set) string {
+func orderCondition(s *state.Set) string {
 	if s.Spec.PodManagementPolicy == spec.OrderedStarted {
 		return "start"
 	}

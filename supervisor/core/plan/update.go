@@ -98,7 +98,7 @@ func (p *planner) due(w *setPlan, m *state.Member) bool {
 	case w.s.Follows(m) && w.s.Spec.UpdateStrategy.Type != spec.OnDelete:
 		return true
 	case w.s.Spec.UpdateStrategy.Type == spec.OnDelete || !w.s.Behind(m):
-		return w.s.Outdated(m) && neverWell(m) && (m.Shaky() || p.mayReplace(w, m))
+		return w.s.Outdated(m) && neverHealthy(m) && (m.Shaky() || p.mayReplace(w, m))
 	}
 	return true
 }
@@ -111,8 +111,8 @@ func names(members []*state.Member) string {
 	return strings.Join(out, ", ")
 }
 
-// neverWell reports whether m was never available on its revision, or has kept crashing since its first minute.
-func neverWell(m *state.Member) bool { return !m.WasAvailable || m.Seen.DiedYoung }
+// neverHealthy reports whether m was never available on its revision, or has kept crashing since its first minute.
+func neverHealthy(m *state.Member) bool { return !m.WasAvailable || m.Seen.DiedYoung }
 
 // mayReplace reports whether m may be replaced outside the budget: it was never available on its revision, or has long
 // been broken. So a broken rollout can always go forward or back without an operator.
@@ -120,7 +120,7 @@ func (p *planner) mayReplace(w *setPlan, m *state.Member) bool {
 	if p.v.Available(w.s, m, p.now) {
 		return false
 	}
-	if neverWell(m) || m.Seen.Dying() {
+	if neverHealthy(m) || m.Seen.Dying() {
 		return !m.Ready()
 	}
 	if m.Ready() {
