@@ -10,12 +10,12 @@ import (
 	"supd/supervisor/client"
 )
 
-// client makes the client of the daemon.
+// client creates a client for the daemon.
 func (a *app) client() (*client.Client, error) {
 	return a.clientWith(client.Options{RetryUnknown: true, Warn: a.warnOnce})
 }
 
-// clientWith makes a client from options and the global flags. Of several addresses it takes the first that answers.
+// clientWith creates a client from options and the global flags. Given several addresses, it uses the first that responds.
 func (a *app) clientWith(options client.Options) (*client.Client, error) {
 	options.RequestTimeout = a.requestTimeout
 	addrs := splitAddresses(cmp.Or(a.addr, os.Getenv("SUPCTL_ADDR"), defaultAddr))
@@ -38,7 +38,7 @@ func (a *app) clientWith(options client.Options) (*client.Client, error) {
 	return nil, errors.Join(silent...)
 }
 
-// splitAddresses splits a list at its commas. A comma that no scheme or port follows is part of a socket's path.
+// splitAddresses splits a comma-separated list. A comma that is not followed by a scheme or port is part of a socket path.
 func splitAddresses(list string) (addrs []string) {
 	for part := range strings.SplitSeq(list, ",") {
 		if n := len(addrs); n > 0 && !strings.Contains(part, ":") {

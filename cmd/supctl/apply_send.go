@@ -11,7 +11,7 @@ import (
 	"supd/supervisor/spec"
 )
 
-// applied is one object as the cluster stored it, or would.
+// applied is one object as the cluster stored it, or would store it.
 type applied struct {
 	word    string
 	meta    spec.Meta
@@ -21,7 +21,7 @@ type applied struct {
 	preview *client.Preview   // sets of a plan only
 }
 
-// sendMode says what the cluster is to do with definitions.
+// sendMode selects what the cluster does with definitions.
 type sendMode int
 
 const (
@@ -30,7 +30,7 @@ const (
 	sendPlan
 )
 
-// applyRequest puts definitions into a request, with the conditions that the flags give.
+// applyRequest builds a request from definitions, with the preconditions that the flags specify.
 func (a *app) applyRequest(defs []definition.Definition) client.ApplyRequest {
 	items := make([]client.ApplyItem, len(defs))
 	for i, d := range defs {
@@ -54,8 +54,8 @@ func (a *app) applyRequest(defs []definition.Definition) client.ApplyRequest {
 	return client.ApplyRequest{Items: items}
 }
 
-// send gives definitions to the cluster and prints its warnings. It returns the objects that succeeded, also beside an
-// error.
+// send sends definitions to the cluster and prints its warnings. It returns the objects that succeeded, even if it also
+// returns an error.
 func (a *app) send(ctx context.Context, c *client.Client, defs []definition.Definition, mode sendMode) ([]applied, error) {
 	req := a.applyRequest(defs)
 	req.Plan = mode == sendPlan
@@ -68,14 +68,14 @@ func (a *app) send(ctx context.Context, c *client.Client, defs []definition.Defi
 		m, word := metaPtr(defs[i].Object)
 		one := applied{word: word, meta: *m, result: client.Written{Result: it.Result, Index: it.Index}, object: it.Object, preview: it.Plan}
 		var cerr error
-		if one.object == nil { // a namespace that is not in use, or an object that was deleted at once
+		if one.object == nil { // a namespace that is not in use, or an object that was deleted immediately
 			one.object, cerr = json.Marshal(defs[i].Object)
 		}
 		if cerr == nil && req.Items[i].StatefulSet != nil {
 			cerr = json.Unmarshal(one.object, &one.set)
 		}
 		if cerr != nil {
-			return done, spec.Errorf(spec.CodeInternal, "cannot read %s/%s in the answer: %v", word, m.Name, cerr)
+			return done, spec.Errorf(spec.CodeInternal, "cannot decode %s/%s in the daemon's response: %v", word, m.Name, cerr)
 		}
 		if mode == sendWrite && it.Result != client.Unchanged {
 			a.stored = append(a.stored, word+"/"+m.Name)
@@ -93,7 +93,7 @@ func (a *app) send(ctx context.Context, c *client.Client, defs []definition.Defi
 		}
 		e := *it.Error
 		if mode == sendWrite && len(defs) > 1 && (e.Reason != client.ReasonUnknown || len(a.stored) > 0) {
-			e.Message += "; " + a.appliedSoFar()
+			e.Message += " (" + a.appliedSoFar() + ")"
 		}
 		failed = append(failed, a.place(&defs[i], &e))
 	}
@@ -107,5 +107,5 @@ func (a *app) appliedSoFar() string {
 	if len(a.stored) == 0 {
 		return "nothing was applied"
 	}
-	return "applied all the same: " + strings.Join(a.stored, ", ")
+	return "already applied: " + strings.Join(a.stored, ", ")
 }

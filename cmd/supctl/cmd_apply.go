@@ -16,30 +16,30 @@ import (
 	"supd/supervisor/spec"
 )
 
-// waitFlags are --wait and --timeout of changing commands.
+// waitFlags are the --wait and --timeout flags of commands that make a change.
 type waitFlags struct {
 	wait    bool
 	timeout time.Duration
 }
 
-// defaultTimeout bounds following a change. rolloutTimeout is for commands that tell of a stall, which takes up to twice
-// the progressDeadline.
+// defaultTimeout limits the wait for a change. rolloutTimeout is for commands that report a stall, which can take up to
+// twice the progressDeadline to detect.
 const (
 	defaultTimeout = 10 * time.Minute
 	rolloutTimeout = 3 * time.Duration(spec.DefaultProgressDeadline)
 )
 
 func (w *waitFlags) add(cmd *cobra.Command, what string) {
-	cmd.Flags().BoolVar(&w.wait, "wait", false, "follow until "+what)
-	cmd.Flags().DurationVar(&w.timeout, "timeout", cmp.Or(w.timeout, defaultTimeout), "give up following after so long (with --wait)")
+	cmd.Flags().BoolVar(&w.wait, "wait", false, "wait until "+what)
+	cmd.Flags().DurationVar(&w.timeout, "timeout", cmp.Or(w.timeout, defaultTimeout), "maximum time to wait, with --wait")
 }
 
 func (w *waitFlags) check(cmd *cobra.Command) error {
 	if cmd.Flags().Changed("timeout") && !w.wait {
-		return usagef("--timeout goes with --wait")
+		return usagef("--timeout requires --wait")
 	}
 	if w.timeout <= 0 {
-		return usagef("--timeout must be more than 0")
+		return usagef("--timeout must be greater than 0")
 	}
 	return nil
 }
@@ -50,18 +50,24 @@ func (a *app) applyCommand() *cobra.Command {
 	w := waitFlags{timeout: rolloutTimeout}
 	cmd := &cobra.Command{
 		Use:   "apply -f FILE",
-		Short: "Create or change what definitions say",
-		Long: `apply creates or changes statefulsets, services, Programs and namespaces from definitions in
-HCL, native YAML or Kubernetes YAML. Sets go last; nothing is written unless the cluster
-would take all definitions together. An exported definition is refused if its object has been
-changed since. --if-version 0 only creates. With -o json or yaml each object has its "result".
-A lower number of replicas is refused while any member is unhealthy; a definition without
-replicas keeps the number that the set has. With --wait it fails when a set stalls (no progress
-for its progressDeadline), has gone back by itself, or is to run another revision by now; a
-stall from earlier counts once it has outlasted the change by that time.
+		Short: "Create or update objects from definition files",
+		Long: `Create or update StatefulSets, services, Programs and namespaces from definitions in HCL,
+native YAML or Kubernetes YAML. Sets are applied last. Nothing is written unless the cluster
+accepts all of the definitions.
 
-Exit status: 0 done; 1 with --wait: stalled, gone back, or replaced by another revision; 2 wrong
-definition; 4 refused, or a conflict; 5 no leader; 6 --timeout ran out.`,
+An exported definition is refused if the object has changed since the export. With
+--if-version 0, apply only creates objects and never updates them. With -o json or -o yaml,
+each object in the output has a "result" field.
+
+A scale-down is refused while any member is unhealthy. If a definition omits replicas, the set
+keeps its current replica count.
+
+With --wait, the command fails if a set stalls (makes no progress within its progressDeadline),
+is rolled back automatically, or is changed to another revision in the meantime. A set that
+was already stalled gets one more progressDeadline to recover.
+
+Exit status: 0 success, 1 stalled, rolled back or superseded (with --wait), 2 invalid
+definition, 4 refused or conflict, 5 no leader, 6 timed out.`,
 		Example: `  supctl apply -f web.hcl
   supctl apply -f manifests/ --wait --timeout 5m
   helm template db ./chart | supctl apply -f - --only-sets
@@ -71,7 +77,7 @@ definition; 4 refused, or a conflict; 5 no leader; 6 --timeout ran out.`,
 	}
 	a.filesFlag(cmd, &files)
 	a.forceConflictsFlag(cmd)
-	cmd.Flags().StringVar(&dryRunWord, "dry-run", "none", "say what would be done and change nothing; client means the same as server")
+	cmd.Flags().StringVar(&dryRunWord, "dry-run", "none", "show the result without changing anything (client is treated as server)")
 	cmd.Flag("dry-run").NoOptDefVal = "server"
 	cmd.Flags().Bool("prune", false, "")
 	cmd.Flags().StringP("selector", "l", "", "")
@@ -79,8 +85,8 @@ definition; 4 refused, or a conflict; 5 no leader; 6 --timeout ran out.`,
 	w.add(cmd, "every applied set is available")
 	cmd.RunE = a.doWithWait(&w, func(cmd *cobra.Command, _ []string) error {
 		if cmd.Flags().Changed("prune") || cmd.Flags().Changed("selector") {
-			return usagef("apply has no --prune and no -l: a file that is missing by mistake must not stop a database; " +
-				"see what there is with supctl get sts -l LABEL -o name, and delete by name")
+			return usagef("apply does not support --prune or -l, so that an accidentally missing file cannot stop a database. " +
+				"Delete sets by name instead. To list them, run: supctl get sts -l LABEL -o name")
 		}
 		dryRun, err := parseDryRun(dryRunWord)
 		if err != nil {
@@ -88,7 +94,7 @@ definition; 4 refused, or a conflict; 5 no leader; 6 --timeout ran out.`,
 		}
 		a.createOnly = cmd.Flags().Changed("if-version") && a.ifVersion == 0
 		if dryRun && w.wait {
-			return usagef("--dry-run changes nothing, there is nothing to --wait for")
+			return usagef("--dry-run cannot be combined with --wait")
 		}
 		return a.apply(cmd.Context(), files, dryRun, w)
 	})
@@ -101,7 +107,7 @@ func (a *app) apply(ctx context.Context, files []string, dryRun bool, w waitFlag
 		return err
 	}
 	if a.ifVersion != 0 && len(defs) > 1 {
-		return usagef("--if-version goes with one object; %d are defined", len(defs))
+		return usagef("--if-version requires a single object, but %d are defined", len(defs))
 	}
 	c, err := a.client()
 	if err != nil {
@@ -131,7 +137,7 @@ func (a *app) apply(ctx context.Context, files []string, dryRun bool, w waitFlag
 	return a.followApplied(ctx, c, done, w.timeout)
 }
 
-// writeApplied prints each object with its result: as a list if several were defined, however many succeeded.
+// writeApplied prints each object with its result. It prints a list if several were defined, even if only one succeeded.
 func (a *app) writeApplied(done []applied, defined int) error {
 	l := spec.List[json.RawMessage]{APIVersion: spec.APIVersion, Kind: "List"}
 	for _, one := range done {
@@ -146,25 +152,25 @@ func (a *app) writeApplied(done []applied, defined int) error {
 	return a.writeValue(l)
 }
 
-// withField adds a field, given as JSON, to an object of the API.
+// withField adds a field, given as JSON, to an API object.
 func withField(object json.RawMessage, field string) json.RawMessage {
 	return fmt.Appendf(nil, "%s,%s}", bytes.TrimSuffix(bytes.TrimSpace(object), []byte("}")), field)
 }
 
-// parseDryRun reads --dry-run as a boolean or as one of kubectl's words. The cluster is always asked.
+// parseDryRun parses --dry-run as a boolean or as one of kubectl's values. A dry run always contacts the cluster.
 func parseDryRun(word string) (bool, error) {
 	if word == "server" || word == "client" || word == "none" {
 		return word != "none", nil
 	}
 	dry, err := strconv.ParseBool(word)
 	if err != nil {
-		return false, usagef("cannot read --dry-run=%s: want server, client or none", word)
+		return false, usagef("invalid value %q for --dry-run: expected server, client or none", word)
 	}
 	return dry, nil
 }
 
 func (a *app) forceConflictsFlag(cmd *cobra.Command) {
-	cmd.Flags().BoolVar(&a.forceConflicts, "force-conflicts", false, "ignore the resourceVersion of exported definitions: overwrite what was changed since")
+	cmd.Flags().BoolVar(&a.forceConflicts, "force-conflicts", false, "ignore the resourceVersion in exported definitions and overwrite later changes")
 }
 
 func (a *app) followApplied(ctx context.Context, c *client.Client, done []applied, timeout time.Duration) error {

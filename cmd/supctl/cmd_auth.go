@@ -16,18 +16,25 @@ import (
 func (a *app) authCommand() *cobra.Command {
 	cmd := group(&cobra.Command{
 		Use:   "auth",
-		Short: "Make and revoke accounts, see who one is",
-		Long: `auth handles the accounts by which the API is used over TCP. Each has a role (metrics
-reads only metrics and scrape targets; viewer reads; operator changes and enters members
-too; admin may do everything) for all namespaces or some, and a token or a certificate to
-prove it. On a node the unix socket needs none:
-root and the daemon's user are admins there, the socket's group operates.`,
+		Short: "Manage API accounts and show your identity",
+		Long: `Manage the accounts that can use the API over TCP. An account authenticates with a token or
+a certificate, and has one of these roles, in all namespaces or only in some:
+
+  metrics   can read only metrics and scrape targets
+  viewer    has read-only access
+  operator  can also make changes and run commands in members
+  admin     has full access
+
+You do not need an account on a node's Unix socket. There, root and the daemon's user are
+admins, and users in the socket's group are operators.`,
+		Example: `  supctl auth create ci --role operator --out ci.token
+  supctl auth whoami`,
 	})
 	cmd.AddCommand(a.authCreateCommand(), a.authListCommand(), a.authRevokeCommand(), a.authWhoamiCommand())
 	return cmd
 }
 
-// authCreate are the flags of auth create.
+// authCreate holds the flags of auth create.
 type authCreate struct {
 	role, expires, out string
 	namespaces         []string
@@ -38,25 +45,26 @@ func (a *app) authCreateCommand() *cobra.Command {
 	var f authCreate
 	cmd := &cobra.Command{
 		Use:   "create NAME --role metrics|viewer|operator|admin",
-		Short: "Make an account and print its token, this once",
-		Long: `create makes an account and prints its token on standard output. The cluster keeps only a
-hash: nobody can show it again. Give it to supctl by SUPCTL_TOKEN or --token-file; it
-carries what is needed to know the cluster's nodes, so no CA file is.
+		Short: "Create an account and print its token",
+		Long: `Create an account and print its token to standard output. The cluster stores only a hash,
+so the token cannot be shown again. Pass it to supctl with SUPCTL_TOKEN or --token-file. The
+token also identifies the cluster, so you do not need a CA file.
 
-With --certificate a key is made here, which never leaves, and the cluster signs a
-certificate for it: NAME.key, NAME.pem and NAME.ca.pem, or with --out PREFIX
-PREFIX.key and so on, for --key, --cert and --ca.`,
+With --certificate, supctl generates a private key locally and the cluster signs a certificate
+for it. The key never leaves this host. supctl writes NAME.key, NAME.pem and NAME.ca.pem, for
+use with --key, --cert and --ca. To replace NAME with another prefix, use --out.
+
+Exit status: 0 success, 2 usage error, 4 refused or the account already exists, 5 no leader.`,
 		Example: `  supctl auth create ci --role operator --namespace web --expires 90d --out ci.token
   supctl auth create ann --role admin --certificate --out ~/.config/supctl/ann`,
 		Args:        cobra.ExactArgs(1),
 		Annotations: map[string]string{writes: "yes", outputs: "json yaml jsonpath"},
 	}
-	cmd.Long += "\n\nExit status: 0 done; 2 wrong usage; 4 refused, or there is such an account; 5 no leader."
-	cmd.Flags().StringVar(&f.role, "role", "", "metrics, viewer, operator or admin")
-	cmd.Flags().StringArrayVarP(&f.namespaces, "namespace", "n", nil, "only this namespace; may be given several times (default: all)")
-	cmd.Flags().StringVar(&f.expires, "expires", "", "for so long: 12h, 90d (default: until it is revoked)")
-	cmd.Flags().BoolVar(&f.certificate, "certificate", false, "a certificate and its key instead of a token")
-	cmd.Flags().StringVar(&f.out, "out", "", "the file for the token (mode 0600), or what the names of the certificate's files begin with")
+	cmd.Flags().StringVar(&f.role, "role", "", "role of the account: metrics, viewer, operator or admin")
+	cmd.Flags().StringArrayVarP(&f.namespaces, "namespace", "n", nil, "limit the account to this namespace (can be repeated, default: all namespaces)")
+	cmd.Flags().StringVar(&f.expires, "expires", "", "lifetime of the account, such as 12h or 90d (default: valid until revoked)")
+	cmd.Flags().BoolVar(&f.certificate, "certificate", false, "issue a certificate and key instead of a token")
+	cmd.Flags().StringVar(&f.out, "out", "", "write the token to this file (mode 0600), or use this prefix for the certificate files")
 	cmd.RunE = a.do(func(cmd *cobra.Command, args []string) error {
 		in := client.AccountRequest{Role: spec.Role(f.role), Namespaces: f.namespaces}
 		kind := spec.AccountToken
@@ -64,10 +72,10 @@ PREFIX.key and so on, for --key, --cert and --ca.`,
 			kind = spec.AccountCertificate
 		}
 		if f.role == "" {
-			return usagef("want --role metrics, viewer, operator or admin")
+			return usagef("--role is required: specify metrics, viewer, operator or admin")
 		}
 		if err := spec.CheckAccount(args[0], in.Role, in.Namespaces, kind); err != nil {
-			return usagef("cannot make the account: %v", err)
+			return usagef("cannot create the account: %v", err)
 		}
 		d, err := lifetime(f.expires)
 		if err != nil {
@@ -79,7 +87,7 @@ PREFIX.key and so on, for --key, --cert and --ca.`,
 	return cmd
 }
 
-// lifetime reads a time such as 12h or 90d; "" is 0.
+// lifetime parses a duration such as 12h or 90d. It returns 0 for "".
 func lifetime(s string) (time.Duration, error) {
 	if s == "" {
 		return 0, nil
@@ -93,7 +101,7 @@ func lifetime(s string) (time.Duration, error) {
 		}
 	}
 	if err != nil || d <= 0 {
-		return 0, usagef("cannot read --expires %q: want a time more than 0, such as 12h or 90d", s)
+		return 0, usagef("invalid value %q for --expires: expected a positive duration such as 12h or 90d", s)
 	}
 	return d, nil
 }
@@ -103,7 +111,7 @@ func (a *app) createAccount(ctx context.Context, name string, in client.AccountR
 	if err != nil {
 		return err
 	}
-	defer files.drop() // what was not kept
+	defer files.drop() // unless the credentials were saved
 	in.Request = files.request
 	c, err := a.client()
 	if err != nil {
@@ -115,7 +123,7 @@ func (a *app) createAccount(ctx context.Context, name string, in client.AccountR
 		return err
 	}
 	err = files.keep(out)
-	only := len(files.names) == 0 // standard output is the only place for them
+	only := len(files.names) == 0 // the credentials go to standard output only
 	if err == nil && only {
 		a.warnOfOpenOutput()
 		if a.isData() {
@@ -127,15 +135,15 @@ func (a *app) createAccount(ctx context.Context, name string, in client.AccountR
 	}
 	switch {
 	case err != nil:
-		return spec.Errorf(spec.CodeInternal, "account %s was made, but its credentials are lost: %v; revoke it: supctl auth revoke %s", name, err, name)
+		return spec.Errorf(spec.CodeInternal, "account %s was created, but its credentials could not be saved: %v. To revoke the account, run: supctl auth revoke %s", name, err, name)
 	case only && !a.isData():
-		a.notef("account/%s created; its token is shown this once", name)
+		a.notef("account/%s created. Save the token now, because it cannot be shown again", name)
 	case only:
 	case a.isData():
 		return a.writeValue(out)
 	default:
 		a.printf("account/%s created\n", name)
-		a.notef("written: %s", strings.Join(files.names, ", "))
+		a.notef("wrote %s", strings.Join(files.names, ", "))
 	}
 	return nil
 }
@@ -143,8 +151,9 @@ func (a *app) createAccount(ctx context.Context, name string, in client.AccountR
 func (a *app) authListCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "list", Aliases: []string{"ls"},
-		Short:       "List the accounts",
-		Long:        "list shows the accounts. Nothing of their tokens is kept that could be shown.\n\nExit status: 0 done; 4 refused; 5 no daemon.",
+		Short:       "List accounts",
+		Long:        "List all accounts. Tokens are not stored, so they cannot be shown.\n\nExit status: 0 success, 4 refused, 5 daemon unreachable.",
+		Example:     "  supctl auth list",
 		Args:        cobra.NoArgs,
 		Annotations: map[string]string{outputs: objectForms},
 	}
@@ -194,9 +203,13 @@ func namespacesWord(list []string) string {
 
 func (a *app) authRevokeCommand() *cobra.Command {
 	cmd := &cobra.Command{
-		Use:         "revoke NAME",
-		Short:       "Forget an account: its token or certificate is refused from now on",
-		Long:        "revoke forgets an account. Its token or certificate is refused at once,\non every node, and what it has open (logs, watches, commands in members) ends.\n\nExit status: 0 done; 3 not found; 4 refused; 5 no leader.",
+		Use:   "revoke NAME",
+		Short: "Revoke an account's token or certificate",
+		Long: `Delete an account. Every node immediately rejects its token or certificate, and closes its open
+log streams, watches and exec sessions.
+
+Exit status: 0 success, 3 not found, 4 refused, 5 no leader.`,
+		Example:     "  supctl auth revoke ci --reason 'token leaked'",
 		Args:        cobra.ExactArgs(1),
 		Annotations: map[string]string{writes: "yes"},
 	}
@@ -213,8 +226,9 @@ func (a *app) authRevokeCommand() *cobra.Command {
 func (a *app) authWhoamiCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:         "whoami",
-		Short:       "Show who the daemon takes one for, and what one may",
-		Long:        "whoami shows who the daemon takes the caller for, and what the caller may do.\n\nExit status: 0 done; 4 nobody it knows; 5 no daemon.",
+		Short:       "Show your identity and permissions",
+		Long:        "Show the identity, role and namespaces that the daemon associates with you.\n\nExit status: 0 success, 4 not authenticated, 5 daemon unreachable.",
+		Example:     "  supctl auth whoami\n  supctl auth whoami --addr https://node-1:7950 --token-file ci.token",
 		Args:        cobra.NoArgs,
 		Annotations: map[string]string{outputs: "json yaml jsonpath"},
 	}

@@ -10,19 +10,26 @@ import (
 	"github.com/spf13/cobra"
 
 	"supd/supervisor/client"
+	"supd/supervisor/core/human"
 	"supd/supervisor/spec"
 )
 
 func (a *app) clusterCommand() *cobra.Command {
-	cmd := group(&cobra.Command{Use: "cluster", Short: "Show the state of the cluster"})
+	cmd := group(&cobra.Command{
+		Use:     "cluster",
+		Short:   "Inspect, configure and back up the cluster",
+		Example: "  supctl cluster status\n  supctl cluster join-token\n  supctl cluster snapshot save monday.supd",
+	})
 	status := &cobra.Command{
 		Use:   "status",
-		Short: "Show leader, voters, nodes, and how many voters may still be lost",
-		Long: `status shows the cluster as the daemon that is asked knows it. Without a leader
-nothing is started, stopped or moved: members run on, but for those with onNodeLoss
-Fence, which end with their node's lease.
+		Short: "Show the leader, voters, nodes and failure tolerance",
+		Long: `Show the state of the cluster, as seen by the node that supctl connects to.
 
-Exit status: 0 done; 5 no daemon.`,
+Without a leader, the cluster does not start, stop or move members. Running members keep
+running, except those with onNodeLoss Fence, which are stopped when their node's lease expires.
+
+Exit status: 0 success, 5 daemon unreachable.`,
+		Example:     "  supctl cluster status\n  supctl cluster status -o jsonpath='{.leader}'",
 		Args:        cobra.NoArgs,
 		Annotations: map[string]string{outputs: "wide json yaml jsonpath"},
 	}
@@ -37,14 +44,17 @@ Exit status: 0 done; 5 no daemon.`,
 		return a.tellCluster(st)
 	})
 	cmd.AddCommand(status,
-		a.freezeCommand("freeze", "Stop the cluster from starting, stopping or moving members",
-			`freeze is the brake: from here on no member is started, stopped, placed or moved by the
-cluster, and no directory is deleted, until unfreeze. Members run on and are restarted
-in place when they crash; a stop that was under way ends. Definitions, scales, restarts
-and drains are taken and wait; deleting a member and releasing a volume are refused.
-Nodes are still called suspect and lost.`, "frozen", (*client.Client).Freeze),
-		a.freezeCommand("unfreeze", "Let the cluster go on after freeze",
-			"unfreeze takes the brake off: all that waited goes on.", "unfrozen", (*client.Client).Unfreeze),
+		a.freezeCommand("freeze", "Prevent the cluster from starting, stopping or moving members",
+			`Freeze the cluster until you run supctl cluster unfreeze. A frozen cluster does not start,
+stop, assign or move members, and does not delete directories.
+
+Running members keep running, and are restarted in place if they crash. A member that is
+already stopping finishes its shutdown. Nodes are still marked Suspect or Lost.
+
+New definitions and requests to scale, restart or drain are accepted, but do not take effect
+until you unfreeze the cluster. Requests to delete a member or release a volume are refused.`, "frozen", (*client.Client).Freeze),
+		a.freezeCommand("unfreeze", "Resume normal operation after a freeze",
+			"Unfreeze the cluster. All changes that were waiting take effect.", "unfrozen", (*client.Client).Unfreeze),
 		a.restrictCommand(),
 		a.unrestrictCommand(),
 		a.transferLeaderCommand(),
@@ -59,8 +69,8 @@ type clusterWrite func(c *client.Client, ctx context.Context, o client.WriteOpti
 
 func (a *app) freezeCommand(verb, short, long, done string, write clusterWrite) *cobra.Command {
 	return &cobra.Command{
-		Use: verb, Short: short, Long: long + "\n\nExit status: 0 done; 5 no leader.",
-		Example:     "  supctl cluster " + verb + " --reason 'storage is being moved'",
+		Use: verb, Short: short, Long: long + "\n\nExit status: 0 success, 5 no leader.",
+		Example:     "  supctl cluster " + verb + " --reason 'storage migration'",
 		Args:        cobra.NoArgs,
 		Annotations: map[string]string{writes: "yes"},
 		RunE: a.doWithClient(func(cmd *cobra.Command, c *client.Client, _ []string) error {
@@ -77,11 +87,13 @@ func (a *app) freezeCommand(verb, short, long, done string, write clusterWrite) 
 func (a *app) transferLeaderCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "transfer-leader [NODE]",
-		Short: "Hand leadership to another voter",
-		Long: `transfer-leader hands leadership to a voter: to NODE, or to the one that is furthest.
-Members don't notice. It returns when the new leader is known.
+		Short: "Transfer leadership to another voter",
+		Long: `Transfer leadership to NODE, or by default to the voter with the most up-to-date log. Members
+are not affected. The command returns once the new leader is known.
 
-Exit status: 0 done; 3 no such node; 4 it is no voter, or did not take over; 5 no leader.`,
+Exit status: 0 success, 3 node not found, 4 the node is not a voter or did not take over,
+5 no leader.`,
+		Example:     "  supctl cluster transfer-leader\n  supctl cluster transfer-leader node-2",
 		Args:        cobra.MaximumNArgs(1),
 		Annotations: map[string]string{writes: "yes"},
 		RunE: a.do(func(cmd *cobra.Command, args []string) error {
@@ -102,10 +114,10 @@ Exit status: 0 done; 3 no such node; 4 it is no voter, or did not take over; 5 n
 				return err
 			}
 			if done.From == done.Leader {
-				a.printf("node/%s leads already\n", done.Leader)
+				a.printf("node/%s is already the leader\n", done.Leader)
 				return nil
 			}
-			a.printf("node/%s leads, after node/%s\n", done.Leader, done.From)
+			a.printf("node/%s is now the leader (previously node/%s)\n", done.Leader, done.From)
 			return nil
 		}),
 	}
@@ -114,13 +126,15 @@ Exit status: 0 done; 3 no such node; 4 it is no voter, or did not take over; 5 n
 func (a *app) rotateGossipKeyCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "rotate-gossip-key",
-		Short: "Change the key by which the nodes' gossip is sealed",
-		Long: `rotate-gossip-key has all nodes change to a new key for gossip. They take it at once, use
-it after a minute, and go on hearing the key before. It is done by itself every 30 days;
-ask for it when a node's disk may have been read. Nodes that are away get the key when
-they are back. Two changes are two minutes apart at least.
+		Short: "Rotate the key that encrypts gossip between nodes",
+		Long: `Switch all nodes to a new gossip encryption key. Nodes accept the new key immediately, start
+sending with it after one minute, and continue to accept the previous key. Unreachable nodes
+receive the key when they reconnect.
 
-Exit status: 0 done; 4 refused, as when the last change is too young; 5 no leader.`,
+The key is rotated automatically every 30 days. Rotate it manually if a node's disk may have
+been compromised. Rotations must be at least two minutes apart.
+
+Exit status: 0 success, 4 refused (for example, too soon after the last rotation), 5 no leader.`,
 		Example:     "  supctl cluster rotate-gossip-key",
 		Args:        cobra.NoArgs,
 		Annotations: map[string]string{writes: "yes"},
@@ -148,11 +162,11 @@ func (a *app) tellCluster(st *spec.ClusterStatus) error {
 	d.field("Can lose", "%s", canLoseWord(st))
 	d.field("Frozen", "%s", frozenWord(st))
 	if st.CARotation != "" {
-		d.field("CA", "being changed, phase %s; supctl cluster rotate-ca says what that waits for", st.CARotation)
+		d.field("CA", "rotation in progress (phase %s). To see what it is waiting for, run: supctl cluster rotate-ca", st.CARotation)
 	}
 	if st.SecretOnlyOn != "" {
-		d.field("Warning", "the cluster's secret is on one disk, that of node %s. If that disk fails, no other node can recover the cluster. "+
-			"Join a node that is not a worker, or back up its data directory", st.SecretOnlyOn)
+		d.field("Warning", "the cluster secret is stored only on node %s. If its disk fails, no other node can recover the cluster. "+
+			"Add another node that is not a worker, or back up the data directory of %[1]s", st.SecretOnlyOn)
 	}
 	d.field("DNS", "%s", dash(st.DNS))
 	d.field("Address plan", "%s", dash(st.AddressPlan))
@@ -176,7 +190,7 @@ func (a *app) tellCluster(st *spec.ClusterStatus) error {
 	return d.objects("Nodes", client.Nodes, items)
 }
 
-// shownHolders is how many holders of addresses cluster status lists without -o wide.
+// shownHolders is how many address holders cluster status lists without -o wide.
 const shownHolders = 10
 
 // addresses shows how full the address pool is. It lists the holders once half of the addresses are held.
@@ -193,10 +207,10 @@ func (d *describer) addresses(st *spec.ClusterStatus) {
 	for i, h := range use.Holders {
 		switch {
 		case i == shownHolders && !wide:
-			d.field("Holder", "%d more; supctl cluster status -o wide lists all", len(use.Holders)-i)
+			d.field("Holder", "%d more. To list all, run: supctl cluster status -o wide", len(use.Holders)-i)
 			return
 		case h.Next != "":
-			d.field("Holder", "%s; if the set and its data are no longer needed, run: %s", h.String(), h.Next)
+			d.field("Holder", "%s. If the set and its data are no longer needed, run: %s", h.String(), h.Next)
 		default:
 			d.field("Holder", "%s", h.String())
 		}
@@ -206,7 +220,7 @@ func (d *describer) addresses(st *spec.ClusterStatus) {
 func votersWord(st *spec.ClusterStatus) string {
 	out := dash(strings.Join(st.Voters, ", "))
 	if len(st.VotersGone) > 0 {
-		out += " (gone: " + strings.Join(st.VotersGone, ", ") + ")"
+		out += " (unavailable: " + strings.Join(st.VotersGone, ", ") + ")"
 	}
 	return out
 }
@@ -215,19 +229,19 @@ func frozenWord(st *spec.ClusterStatus) string {
 	if st.Freeze == nil { // the line above reports a missing leader
 		return "false"
 	}
-	out := "true, by command since " + timeWord(st.Freeze.Since)
+	out := "true, since " + timeWord(st.Freeze.Since)
 	if st.Freeze.Who != "" {
 		out += " by " + st.Freeze.Who
 	}
 	if st.Freeze.Why != "" {
 		out += " (" + st.Freeze.Why + ")"
 	}
-	return out + "; supctl cluster unfreeze lets it go on"
+	return out + ". To resume, run: supctl cluster unfreeze"
 }
 
 func canLoseWord(st *spec.ClusterStatus) string {
 	if st.Leader == "" {
-		return "no leader is known, so nothing is started, stopped or moved"
+		return "none. There is no leader, so the cluster does not start, stop or move members"
 	}
-	return fmt.Sprintf("%d more of the %d voters that are there, before everything freezes", st.CanLose, len(st.Voters)-len(st.VotersGone))
+	return fmt.Sprintf("%s without losing quorum (%d of %d available)", human.Count(st.CanLose, "voter"), len(st.Voters)-len(st.VotersGone), len(st.Voters))
 }

@@ -10,11 +10,11 @@ func (a *app) convertCommand() *cobra.Command {
 	var files []string
 	cmd := &cobra.Command{
 		Use:   "convert -f FILE -o hcl|yaml",
-		Short: "Print definitions in another form, without a cluster",
-		Long: `convert reads definitions in any of the three forms (HCL, native YAML, Kubernetes
-YAML) and prints them as HCL or native YAML.
+		Short: "Convert definitions to HCL or native YAML",
+		Long: `Read definitions in HCL, native YAML or Kubernetes YAML, and print them as HCL or native YAML.
+This command does not need a cluster.
 
-Exit status: 0 done; 2 wrong definition.`,
+Exit status: 0 success, 2 invalid definition.`,
 		Example:     "  supctl convert -f statefulset.yaml -o hcl",
 		Args:        cobra.NoArgs,
 		Annotations: map[string]string{outputs: "hcl yaml"},
@@ -23,7 +23,7 @@ Exit status: 0 done; 2 wrong definition.`,
 	cmd.RunE = a.do(func(_ *cobra.Command, _ []string) error {
 		defer a.awaitInput()()
 		if a.output == "" {
-			return usagef("say which form: -o hcl or -o yaml")
+			return usagef("an output format is required: specify -o hcl or -o yaml")
 		}
 		sources, err := definition.Options{Recursive: a.recursive}.Load(files, a.stdin)
 		if err != nil {
@@ -34,7 +34,7 @@ Exit status: 0 done; 2 wrong definition.`,
 			return err
 		}
 		if len(defs) == 0 {
-			return usagef("there is no definition to convert: -f FILE")
+			return usagef("no definitions to convert. Specify a file with -f FILE")
 		}
 		for i, d := range defs {
 			text, between, err := []byte(nil), "---\n", error(nil)

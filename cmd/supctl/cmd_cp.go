@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -21,24 +22,28 @@ func (a *app) cpCommand() *cobra.Command {
 	var process string
 	cmd := &cobra.Command{
 		Use:   "cp FILE MEMBER:PATH | cp MEMBER:PATH FILE",
-		Short: "Copy files and directories to or from a member, from any node",
-		Long: `cp copies a file, or a directory with all below it, to or from a member: in the
-view and with the rights of its main process, or of the one named by -c. A relative
-PATH starts at the process's working directory. Into a directory that is there it is
-copied under its own name; DIR/. copies what is in DIR. A file appears under its name
-when all of it has arrived. Modes, modification times, links and holes are kept, owners
-are not; sockets, pipes and devices are skipped. A file stays setuid or setgid only on
-its way into a member, and if it has the same owner and group there.
-A local name with a colon is written ./NAME.
+		Short: "Copy files and directories to or from a member",
+		Long: `Copy a file or a directory tree to or from a member on any node. The copy uses the file system
+view and permissions of the member's main process, or of the process named by -c. A relative
+PATH is resolved from the working directory of that process.
 
-Exit status: 0 all was copied; 1 not all; 2 wrong usage; 3 not found; 4 the member does
-not run; 5 no daemon, or its node is away.`,
+If the destination is an existing directory, the source is copied into it. To copy only the
+contents of a directory, write DIR/. as the source. Write ./NAME for a local file whose name
+contains a colon.
+
+A file appears under its final name only when it is complete. Modes, modification times, links
+and holes in sparse files are preserved, but ownership is not. Sockets, pipes and devices are
+skipped. The setuid and setgid bits are preserved only when you copy into a member and the file
+has the same owner and group there.
+
+Exit status: 0 success, 1 copy incomplete, 2 usage error, 3 not found, 4 member not running,
+5 daemon or node unreachable.`,
 		Example: `  supctl cp web.conf web-0:/etc/web/
   supctl cp web-0:data ./data-of-web-0
   supctl cp db-0:/var/lib/db/dump.sql . -c main`,
 		Args: cobra.ExactArgs(2),
 	}
-	cmd.Flags().StringVarP(&process, "process", "c", "", "in the view of this process (default the main one)")
+	cmd.Flags().StringVarP(&process, "process", "c", "", "use the file system view of this process (default: the main process)")
 	cmd.RunE = a.do(func(cmd *cobra.Command, args []string) error {
 		from, err := parsePlace(args[0])
 		if err != nil {
@@ -50,9 +55,9 @@ not run; 5 no daemon, or its node is away.`,
 		}
 		switch {
 		case from.member == "" && to.member == "":
-			return usagef("neither %s nor %s is in a member: want MEMBER:PATH for one of them", args[0], args[1])
+			return usagef("both %s and %s are local paths. Specify either the source or the destination as MEMBER:PATH", args[0], args[1])
 		case from.member != "" && to.member != "":
-			return usagef("cannot copy from member to member: copy to this machine first")
+			return usagef("cannot copy directly between members. Copy to this host first")
 		}
 		c, err := a.client()
 		if err != nil {
@@ -67,25 +72,25 @@ not run; 5 no daemon, or its node is away.`,
 	return cmd
 }
 
-// place is a file here, or one in a member.
+// place is a local path, or a path in a member.
 type place struct{ member, path string }
 
-// parsePlace reads MEMBER:PATH or a local name. A colon after a slash, or after a leading dot, is part of a local name.
+// parsePlace parses MEMBER:PATH or a local path. An argument that starts with a slash or a dot is always local.
 func parsePlace(arg string) (place, error) {
 	member, path, ok := strings.Cut(arg, ":")
 	switch {
 	case arg == "" || ok && path == "":
-		return place{}, usagef("%q names no file", arg)
+		return place{}, usagef("missing file path in %q", arg)
 	case !ok || strings.HasPrefix(arg, ".") || strings.HasPrefix(arg, "/"):
 		return place{path: arg}, nil
 	case member == "":
-		return place{}, usagef("%q names no member before the colon; a local file is written ./%s", arg, arg)
+		return place{}, usagef("missing member name before the colon in %q. For a local file, write ./%s", arg, arg)
 	}
 	name, err := memberName(member)
 	return place{name, path}, err
 }
 
-// lastName is what a path is called where it is copied to, and "." for what is in a directory.
+// lastName returns the name that p gets at the destination, or "." if only the contents of a directory are copied.
 func lastName(p string) string {
 	if strings.HasSuffix(p, "/.") || p == "." || p == "/" {
 		return "."
@@ -134,7 +139,7 @@ func (a *app) told(r archive.Report, err error) error {
 	return errors.Join(append(r.Failed, err)...)
 }
 
-// copying runs one end of a copy in the member, and local as the end on this machine.
+// copying runs the remote side of a copy in the member, and calls local for the side on this host.
 func (a *app) copying(ctx context.Context, c *client.Client, member string, o client.ExecOptions, local func(*client.Session, io.Reader) error) error {
 	s, err := c.Exec(ctx, a.namespace, member, o)
 	if err != nil {
@@ -147,7 +152,7 @@ func (a *app) copying(ctx context.Context, c *client.Client, member string, o cl
 	wg.Go(func() {
 		here = local(s, r)
 		if here != nil && o.Stdin {
-			_ = s.CloseStdin() // the member's end sees that the copy was cut short, unless its own exit was the cause
+			_ = s.CloseStdin() // lets the remote side detect the truncated copy, if it is still running
 		}
 		_ = r.CloseWithError(here) // it never fails
 	})
@@ -155,13 +160,13 @@ func (a *app) copying(ctx context.Context, c *client.Client, member string, o cl
 	res, err := s.Copy(w, &said)
 	_ = w.CloseWithError(endOfCopy(err)) // as above
 	if err == nil && (res.Code != 0 || res.Signal != "") {
-		_ = s.Close() // what is being sent is not read any more
+		_ = s.Close() // the remote side no longer reads its input
 	}
 	wg.Wait()
 	return a.copied(ctx, member, o, res, err, here, said.String())
 }
 
-// endOfCopy is the error with which the local end's reading stops.
+// endOfCopy returns the error that the local side's reader receives.
 func endOfCopy(err error) error {
 	if err == nil {
 		return io.EOF
@@ -169,19 +174,20 @@ func endOfCopy(err error) error {
 	return err
 }
 
-// copied returns the result of a copy. Where both ends failed, it is the error of the end that found the cause.
+// copied returns the result of a copy. If both sides failed, it returns the error that is closest to the cause.
 func (a *app) copied(ctx context.Context, member string, o client.ExecOptions, res client.ExecResult, err, here error, said string) error {
 	far := strings.TrimSpace(said)
 	failed := err == nil && (res.Code != 0 || res.Signal != "")
 	switch {
 	case ctx.Err() != nil:
-		return spec.Errorf(spec.CodeInternal, "interrupted: not all was copied")
+		return spec.Errorf(spec.CodeInternal, "interrupted before all files were copied")
 	case o.Stdin && here != nil && !errors.Is(here, errTakesNoMore):
 		return spec.Errorf(spec.CodeInternal, "%v", here)
 	case failed && far != "":
 		return spec.Errorf(spec.CodeInternal, "%s: %s", member, far)
 	case failed:
-		return spec.Errorf(spec.CodeInternal, "not all was copied: the end in member %s ended with %d %s %s", member, res.Code, res.Signal, res.Message)
+		status := cmp.Or(res.Signal, fmt.Sprint("exit status ", res.Code))
+		return spec.Errorf(spec.CodeInternal, "not all files were copied. The copy process in member %s failed (%s)%s", member, status, because(res.Message))
 	case here != nil && (o.Stdin || err == nil):
 		return spec.Errorf(spec.CodeInternal, "%v", here)
 	case err != nil:
@@ -193,7 +199,7 @@ func (a *app) copied(ctx context.Context, member string, o client.ExecOptions, r
 	return nil
 }
 
-var errTakesNoMore = errors.New("the far end takes no more")
+var errTakesNoMore = errors.New("the member stopped accepting data")
 
 // inputWriter writes to the command's input.
 type inputWriter struct{ s *client.Session }
@@ -205,7 +211,7 @@ func (w inputWriter) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// tail keeps the last of what is written to it.
+// tail keeps the last tailSize bytes that were written to it.
 type tail struct{ b []byte }
 
 const tailSize = 8 << 10

@@ -12,6 +12,7 @@ import (
 
 	"supd/supervisor/client"
 	"supd/supervisor/spec"
+	"supd/supervisor/sys/xslices"
 )
 
 func (a *app) deleteCommand() *cobra.Command {
@@ -20,23 +21,26 @@ func (a *app) deleteCommand() *cobra.Command {
 	var ignoreMissing bool
 	cmd := &cobra.Command{
 		Use:   "delete KIND NAME... | -f FILE",
-		Short: "Delete a set, a service or a Program, or stop a member to be replaced by itself",
-		Long: `delete removes an object. A set is stopped from the highest ordinal down, and its
-volumes are retained, unless the definition asks for their deletion
-(volumeRetention.whenDeleted): then they go to the trash, from which supctl volume
-undo-release brings them back for a time that is told. Deleting a member stops it gracefully, and its
-replacement is it: same name, address and directories. Volumes are released, not
-deleted (supctl volume release).
+		Short: "Delete a set, service, Program or namespace, or recreate a member",
+		Long: `Delete objects by name, or the objects that a file defines.
 
-A Program is not deleted while the definition of a set names it. Deleting a namespace
-removes its rules and nothing else, and is refused while it has sets.
+Deleting a set stops its members, from the highest ordinal down, and retains their volumes. If
+volumeRetention.whenDeleted is Delete, the volumes are moved to the trash instead. The output
+shows how long you have to restore them with supctl volume undo-release.
 
-Any other definition is kept for 30 days: supctl undelete brings it back, a set with its directories.
+Deleting a member stops it gracefully and recreates it with the same name, address and
+directories. If you name several members, they all stop at the same time. To restart them one
+at a time, use supctl restart instead.
 
-Of several objects the sets go first, and services, Programs and namespaces when those are gone.
-Members that are named together stop together; restart takes them one at a time.
+A Program cannot be deleted while a set refers to it. Deleting a namespace removes only its
+rules, and is refused while it contains sets. To delete a volume, use supctl volume release.
+When you delete several objects, sets are deleted first. Services, Programs and namespaces
+follow once the sets are gone.
 
-Exit status: 0 accepted; 3 not found; 4 refused; 5 no leader; 6 --timeout ran out.`,
+Deleted sets, services and Programs are kept for 30 days. During that time, supctl undelete
+restores them, including a set's directories.
+
+Exit status: 0 accepted, 3 not found, 4 refused, 5 no leader, 6 timed out.`,
 		Example: `  supctl delete sts web --wait
   supctl delete member web-1
   supctl delete -f web.hcl --ignore-not-found`,
@@ -44,11 +48,11 @@ Exit status: 0 accepted; 3 not found; 4 refused; 5 no leader; 6 --timeout ran ou
 	}
 	a.selectionFlags(cmd, &s)
 	cmd.Flags().Lookup("selector").Hidden, cmd.Flags().Lookup("all").Hidden = true, true
-	cmd.Flags().BoolVar(&ignoreMissing, "ignore-not-found", false, "an object that does not exist is no error")
-	w.add(cmd, "the object is gone, or the member ready again")
+	cmd.Flags().BoolVar(&ignoreMissing, "ignore-not-found", false, "do not fail if an object does not exist")
+	w.add(cmd, "the object is deleted, or the member is ready again")
 	cmd.RunE = a.doWithWait(&w, func(cmd *cobra.Command, args []string) error {
 		if s.all || s.selector != "" || len(args) > 0 && slices.Contains(strings.Split(args[0], ","), "all") {
-			return usagef("delete takes names, so that no selector that is too wide takes a database along; supctl get KIND -l LABELS -o name lists them")
+			return usagef("delete does not accept selectors or \"all\", to prevent accidental deletion. Specify each object by name. To list the names, run: supctl get KIND -l LABELS -o name")
 		}
 		return a.onTargets(cmd.Context(), args, s, func(c *client.Client, targets []target) error {
 			return a.deleteAll(cmd.Context(), c, targets, w, ignoreMissing)
@@ -57,18 +61,18 @@ Exit status: 0 accepted; 3 not found; 4 refused; 5 no leader; 6 --timeout ran ou
 	return cmd
 }
 
-// deletionOrder has what can be deleted, each before what it depends on.
+// deletionOrder lists the resources that can be deleted, each before the ones that it depends on.
 var deletionOrder = []client.Resource{client.Members, client.StatefulSets, client.Services, client.Programs, client.Namespaces}
 
-// deleteAll deletes objects in deletionOrder. One that is missing does not hold up the rest, so that an interrupted
-// delete can be typed again.
+// deleteAll deletes objects in deletionOrder. A missing object does not block the rest, so that an interrupted delete
+// can be run again.
 func (a *app) deleteAll(ctx context.Context, c *client.Client, targets []target, w waitFlags, ignoreMissing bool) error {
 	for _, t := range targets {
 		if t.kind.resource == client.Volumes {
-			return usagef("a volume is not deleted but released: supctl volume release %s", t.name)
+			return usagef("volumes must be released instead of deleted. Run: supctl volume release %s", t.name)
 		}
 		if !slices.Contains(deletionOrder, t.kind.resource) {
-			return usagef("a %s cannot be deleted", t.kind.word)
+			return usagef("%s cannot be deleted", t.kind.resource)
 		}
 	}
 	var missing []error
@@ -92,7 +96,7 @@ func (a *app) deleteAll(ctx context.Context, c *client.Client, targets []target,
 			return wait, err
 		})
 		if err != nil && len(later) > 0 {
-			return fmt.Errorf("%w; not deleted yet: %v", err, later)
+			return fmt.Errorf("%w (not deleted yet: %s)", err, strings.Join(xslices.Map(later, target.String), ", "))
 		} else if err != nil {
 			return err
 		}
@@ -123,9 +127,9 @@ func (a *app) delete(ctx context.Context, c *client.Client, k kindOf, name strin
 	a.warnings(res)
 	switch k.resource {
 	case client.StatefulSets:
-		a.printf("statefulset/%s is being deleted; %s\n", name, fate)
+		a.printf("statefulset/%s is being deleted (%s)\n", name, fate)
 	case client.Members:
-		a.printf("member/%s is being stopped; it comes back as itself\n", name)
+		a.printf("member/%s is stopping and will be recreated\n", name)
 	default:
 		a.printf("%s/%s deleted\n", k.word, name)
 	}
@@ -137,14 +141,14 @@ func (a *app) delete(ctx context.Context, c *client.Client, k kindOf, name strin
 	return func(ctx context.Context) error { return a.follow(ctx, c, f) }, nil
 }
 
-// retentionNote says what becomes of a set's directories when it is deleted.
+// retentionNote describes what happens to a set's volumes when the set is deleted.
 func (a *app) retentionNote(ctx context.Context, c *client.Client, set string) (string, error) {
 	s, _, err := client.Get[spec.StatefulSet](ctx, c, client.StatefulSets, a.namespace, set, client.ReadOptions{})
 	if err != nil {
 		return "", err
 	}
 	if len(s.Spec.Volumes) > 0 && s.Spec.VolumeRetention.WhenDeleted == spec.Delete {
-		return "its members' directories go to the trash, as the definition asks", nil
+		return "its volumes are moved to the trash, because volumeRetention.whenDeleted is Delete", nil
 	}
 	return "its volumes are retained", nil
 }
@@ -161,12 +165,8 @@ func (a *app) epochOf(ctx context.Context, c *client.Client, member string) (uin
 func readyAfter(name string, epoch uint64) func(json.RawMessage) (verdict, error) {
 	return decodeJudge("member", name, func(m *spec.Member) (verdict, error) {
 		if stop := m.Status.Stopped; stop != nil && !stop.Pending {
-			return verdict{}, spec.Errorf(spec.CodeInternal, "member %s does not become ready: it is stopped until %s", name, startHint(m.Metadata.Namespace, stop.Name))
+			return verdict{}, spec.Errorf(spec.CodeInternal, "member %s cannot become ready because it is stopped. To start it, run: %s", name, startHint(m.Metadata.Namespace, stop.Name))
 		}
-		note := "it is " + m.Status.Phase
-		if m.Status.Message != "" {
-			note += ": " + m.Status.Message
-		}
-		return verdict{done: m.Status.Ready && m.Spec.Epoch > epoch, note: note}, nil
+		return verdict{done: m.Status.Ready && m.Spec.Epoch > epoch, note: memberNote(m)}, nil
 	})
 }

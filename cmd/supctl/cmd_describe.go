@@ -16,12 +16,12 @@ func (a *app) describeCommand() *cobra.Command {
 	s := selection{kindMeansAll: true}
 	cmd := &cobra.Command{
 		Use:   "describe KIND [NAME...] | -f FILE",
-		Short: "Show all there is about objects",
-		Long: `describe shows an object with its conditions, what it waits for and why, its members
-and volumes, and its events.
+		Short: "Show detailed information about objects",
+		Long: `Show the details of an object: its conditions, what it is waiting for and why, its members,
+its volumes and its recent events.
 
-Exit status: 0 done; 2 wrong usage; 3 not found; 5 no daemon.`,
-		Example: "  supctl describe sts web",
+Exit status: 0 success, 2 usage error, 3 not found, 5 daemon unreachable.`,
+		Example: "  supctl describe sts web\n  supctl describe member web-0\n  supctl describe node node-1",
 	}
 	a.selectionFlags(cmd, &s)
 	cmd.RunE = a.do(func(cmd *cobra.Command, args []string) error {
@@ -95,7 +95,7 @@ func (d *describer) meta(m spec.Meta) {
 	d.field("Version", "%d, generation %d", m.ResourceVersion, m.Generation)
 }
 
-// unconfirmed says that what is shown may be old, if so.
+// unconfirmed prints a warning field if the status may be stale.
 func (d *describer) unconfirmed(old *spec.Unconfirmed) {
 	if old != nil {
 		d.field("Unconfirmed", "since %s (%s ago): %s", timeWord(&old.Since), age(&old.Since, d.a.now()), old.Message)
@@ -114,7 +114,7 @@ func (d *describer) section(title string, g grid) {
 	}
 }
 
-// objects is a section with a kind's table.
+// objects writes a section with the table for a resource.
 func (d *describer) objects(title string, r client.Resource, items []json.RawMessage) error {
 	k, err := parseKind(string(r))
 	if err != nil {
@@ -128,7 +128,7 @@ func (d *describer) objects(title string, r client.Resource, items []json.RawMes
 	return nil
 }
 
-// list reads the objects that keep returns true for.
+// list returns the objects for which keep returns true.
 func list[T any](ctx context.Context, d *describer, r client.Resource, o client.ReadOptions, keep func(*T) bool) ([]json.RawMessage, error) {
 	doc, _, err := d.c.ListRaw(ctx, r, o)
 	if err != nil {
@@ -185,7 +185,7 @@ func (d *describer) set(ctx context.Context, name string) error {
 	}
 	d.meta(s.Metadata)
 	st := cmp.Or(s.Status, &spec.StatefulSetStatus{})
-	d.field("Replicas", "%d wanted, %d started, %d ready, %d available, %d updated", wantedOf(s), st.Replicas, st.ReadyReplicas, st.AvailableReplicas, st.UpdatedReplicas)
+	d.field("Replicas", "%d desired, %d started, %d ready, %d available, %d updated", wantedOf(s), st.Replicas, st.ReadyReplicas, st.AvailableReplicas, st.UpdatedReplicas)
 	d.unconfirmed(st.Unconfirmed)
 	d.field("Service", "%s", s.Spec.ServiceName)
 	d.field("Policy", "%s, update %s", s.Spec.PodManagementPolicy, s.Spec.UpdateStrategy.Type)

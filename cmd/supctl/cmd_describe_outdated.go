@@ -4,7 +4,7 @@ import (
 	"supd/supervisor/spec"
 )
 
-// staleSecrets lists the secret files that differ from what members of a set were started with, if there are any.
+// staleSecrets lists the secret files that have changed since the members were started, if there are any.
 func (d *describer) staleSecrets(set string, members ...spec.Member) {
 	var rows [][]string
 	for _, m := range members {
@@ -12,7 +12,7 @@ func (d *describer) staleSecrets(set string, members ...spec.Member) {
 			rows = append(rows, []string{m.Metadata.Name, m.Spec.Node, s.Path, s.State})
 		}
 	}
-	d.changedFiles("Outdated secrets", rows, "Members keep the values that they were started with. When the files are right on every node", set, members)
+	d.changedFiles("Outdated secrets", rows, "Members keep the values that they were started with. Once the files are correct on every node", set, members)
 }
 
 // outdatedFiles lists the programs and libraries that members of a set run and that have changed on disk, if there are any.

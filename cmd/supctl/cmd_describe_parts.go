@@ -75,7 +75,7 @@ func (d *describer) member(ctx context.Context, name string) error {
 	return d.events(ctx, "member/"+name)
 }
 
-// probes are a member's probes with their newest results, as its node knows them.
+// probes writes a member's probes with the latest results from its node.
 func (d *describer) probes(st spec.MemberStatus) {
 	if st.Probes == nil {
 		d.a.printf("\nProbes:\n  unknown: %s\n", st.ProbesReason)
@@ -116,7 +116,7 @@ func (d *describer) volume(ctx context.Context, name string) error {
 	d.field("Node", "%s", v.Spec.Node)
 	size := dash(string(v.Spec.Size))
 	if v.Spec.Size != "" && !v.Status.SizeEnforced {
-		size += " (advisory: nothing enforces it here)"
+		size += " (advisory, not enforced)"
 	}
 	d.field("Size", "%s", size)
 	used := "unknown: " + v.Status.UsedBytesReason
@@ -129,7 +129,7 @@ func (d *describer) volume(ctx context.Context, name string) error {
 	d.field("Member", "%s", dash(v.Status.Member))
 	d.field("Reason", "%s", dash(strings.TrimPrefix(v.Status.Reason+", "+v.Status.Message, ", ")))
 	if v.Status.LastUsed != nil {
-		d.field("Last started on", "%s", timeWord(v.Status.LastUsed))
+		d.field("Last used", "%s", timeWord(v.Status.LastUsed))
 	}
 	if v.Status.ReleaseAt != nil {
 		d.field("Deleted after", "%s", timeWord(v.Status.ReleaseAt))
@@ -141,11 +141,11 @@ func (d *describer) volume(ctx context.Context, name string) error {
 }
 
 func drainWord(n *spec.Node) string {
-	out := "under way"
+	out := "in progress"
 	if n.Status.Drained {
-		out = "done, no member runs there"
+		out = "complete (no members are running)"
 	}
-	out += "; asked for at " + timeWord(n.Status.Drain.Since)
+	out += ", requested at " + timeWord(n.Status.Drain.Since)
 	if n.Status.Drain.Who != "" {
 		out += " by " + n.Status.Drain.Who
 	}
@@ -176,19 +176,19 @@ func (d *describer) node(ctx context.Context, name string) error {
 		d.field("Trouble", "%s", *t)
 	}
 	if why := n.Status.NoFence; why != "" {
-		d.field("Fence", "none, so no other node takes its members when it is lost: %s", why)
+		d.field("Fence", "unavailable, so members cannot fail over if this node is lost: %s", why)
 	}
 	d.field("Leader", "%t", n.Status.Leader)
 	d.field("Voter", "%t", n.Status.Voter)
 	if n.Status.Worker {
-		d.field("Worker", "it only runs members, and has only the labels of supctl node label")
+		d.field("Worker", "this node only runs members. It has only the labels that were set with supctl node label")
 	}
 	lease := "none: " + n.Status.LeaseUntilReason
 	if n.Status.LeaseUntil != nil {
 		lease = timeWord(n.Status.LeaseUntil)
 	}
 	d.field("Lease until", "%s", lease)
-	d.field("Runs supd", "%s", dash(n.Status.Version))
+	d.field("supd version", "%s", dash(n.Status.Version))
 	d.keeper(name, n.Status)
 	if err := d.explanation(ctx, client.Nodes, name); err != nil {
 		return err

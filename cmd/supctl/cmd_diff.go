@@ -16,19 +16,19 @@ func (a *app) diffCommand() *cobra.Command {
 	var files []string
 	cmd := &cobra.Command{
 		Use:   "diff -f FILE",
-		Short: "Show the change that applying would make to the objects",
-		Long: `diff compares each object as it is stored with what applying the definitions would
-store, defaults included. Nothing is changed.
+		Short: "Compare definitions with the objects in the cluster",
+		Long: `Show the differences between each stored object and the result of applying its definition,
+including default values. Nothing is changed.
 
-Exit status: 0 done, whether there are differences or not; 2 wrong definition; 4 it
-would be refused; 5 no leader.`,
+Exit status: 0 success (with or without differences), 2 invalid definition, 4 the change would
+be refused, 5 no leader.`,
 		Example: "  supctl diff -f web.hcl",
 		Args:    cobra.NoArgs,
 	}
 	a.filesFlag(cmd, &files)
 	cmd.RunE = a.do(func(cmd *cobra.Command, _ []string) error {
 		ctx := cmd.Context()
-		a.forceConflicts = true // what an outdated export would overwrite is what people look for here
+		a.forceConflicts = true // users run diff to see what an outdated export would overwrite
 		c, err := a.client()
 		if err != nil {
 			return err
@@ -63,13 +63,13 @@ func (a *app) printDiff(ctx context.Context, c *client.Client, p applied) error 
 	return nil
 }
 
-// unifiedDiff shows how one text becomes another; it is empty when they are the same.
+// unifiedDiff returns the diff from a to b, or "" if they are equal.
 func unifiedDiff(nameA, nameB, a, b string) string {
 	_, text, _ := strings.Cut(string(diff.Diff(nameA, []byte(a), nameB, []byte(b))), "\n") // without "diff A B"
 	return text
 }
 
-// definitionText is an object as YAML without what the cluster keeps for itself.
+// definitionText returns an object as YAML, without the fields that the cluster manages.
 func definitionText(raw []byte) (string, error) {
 	var o struct {
 		APIVersion string `json:"apiVersion"`

@@ -16,43 +16,48 @@ func (a *app) waitingDrainCommand() *cobra.Command {
 	var w waitFlags
 	cmd := a.drainCommand(&w)
 	w.waitsByDefault(cmd)
-	cmd.Long = `drain is supctl node drain --wait: like kubectl's, it returns when the node runs no member.
+	cmd.Long = `Drain a node and wait until no members are running on it, as kubectl drain does. This is the
+same as supctl node drain --wait. For details, see supctl node drain --help.
 
-Exit status: 0 drained; 3 not found; 4 it could never finish; 5 no leader; 6 --timeout ran out:
-the drain goes on.`
-	cmd.Example = "  supctl drain n3 --reason 'new disk'"
+Exit status: 0 drained, 3 not found, 4 the drain cannot finish, 5 no leader, 6 timed out (the
+drain continues).`
+	cmd.Example = "  supctl drain node-3 --reason 'disk replacement'"
 	return cmd
 }
 
 func (a *app) drainCommand(w *waitFlags) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "drain NODE",
-		Short: "Stop a node's members gracefully and keep them stopped",
-		Long: `drain cordons a node and stops its members, of each set from the highest ordinal
-down and within the set's budget (updateStrategy.rollingUpdate.maxUnavailable), in which
-every unavailable member counts, whatever made it so. An unready member is stopped at
-once. A member with directories keeps its place: it is Stopped, with reason Drained,
-until the node is uncordoned. One without gets a place on another node, and starts there
-when it has stopped here.
+		Short: "Gracefully stop all members on a node for maintenance",
+		Long: `Cordon a node and stop its members. The members of each set are stopped from the highest
+ordinal down, within the set's budget (updateStrategy.rollingUpdate.maxUnavailable). Every
+unavailable member counts against the budget, whatever the cause. Members that are not ready
+are stopped immediately.
 
-The node is drained when its keeper has reported every member gone; node list then says
-Drained. The wish is kept by the cluster: it outlives leaders and restarts of the node.
-node uncordon takes it back. A set is not made smaller while a member of it is drained
-away, unless that member is named: supctl scale NAME --replicas N --accept-unhealthy M.
+A member with volumes stays assigned to the node. It remains Stopped, with the reason Drained,
+until you uncordon the node. A member without volumes is assigned to another node and starts
+there once it has stopped on this one.
 
-If more members of a set would stay stopped on the node than its budget allows, the drain
-could never finish. With --wait, drain then refuses and stops nothing, unless you pass
---allow-partial. Without --wait it warns.
+The drain is complete when the node's keeper reports that all members have stopped. At that
+point, supctl node list shows the node as Drained. The drain stays in effect across leader
+changes and node restarts, until you run supctl node uncordon.
 
-Exit status: 0 accepted, or with --wait drained; 3 not found; 4 --wait would never end;
-5 no leader; 6 --timeout ran out: the drain goes on.`,
-		Example: `  supctl node drain n3 --wait --reason 'new disk'
-  supctl node uncordon n3`,
+You cannot scale down a set while one of its members is drained, unless you name that member:
+supctl scale NAME --replicas N --accept-unhealthy MEMBER
+
+A drain cannot finish if it would keep more members of a set stopped than the budget allows.
+With --wait, such a drain is refused and nothing is stopped, unless you pass --allow-partial.
+Without --wait, the command prints a warning.
+
+Exit status: 0 accepted (with --wait, drained), 3 not found, 4 the drain cannot finish (with
+--wait), 5 no leader, 6 timed out (the drain continues).`,
+		Example: `  supctl node drain node-3 --wait --reason 'disk replacement'
+  supctl node uncordon node-3`,
 		Args:        cobra.ExactArgs(1),
 		Annotations: map[string]string{writes: "yes"},
 	}
-	w.add(cmd, "every member of the node is gone")
-	allowPartial := cmd.Flags().Bool("allow-partial", false, "start a drain that cannot finish")
+	w.add(cmd, "all members on the node have stopped")
+	allowPartial := cmd.Flags().Bool("allow-partial", false, "start the drain even if it cannot finish")
 	alwaysSo(cmd, "ignore-daemonsets", "delete-emptydir-data")
 	cmd.RunE = a.doWithWait(w, func(cmd *cobra.Command, args []string) error {
 		name, err := nodeNamed(args[0])
@@ -78,7 +83,7 @@ func checkDrain(ctx context.Context, c *client.Client, name string) error {
 	case err != nil || len(plan.Obstacles) == 0 || plan.Result == client.Unchanged:
 		return err
 	}
-	return spec.Errorf(spec.CodeRefused, "the drain of node %s cannot finish, so nothing was stopped.\n%s\nTo stop as many members as the budgets allow, pass --allow-partial",
+	return spec.Errorf(spec.CodeRefused, "the drain of node %s cannot finish, so nothing was stopped. To stop as many members as the budgets allow, pass --allow-partial. Details: %s",
 		name, strings.Join(plan.Obstacles, "\n"))
 }
 
@@ -98,7 +103,7 @@ func (a *app) drain(ctx context.Context, name string, w drainOptions) error {
 		return err
 	}
 	a.warnings(res)
-	a.printf("node/%s %s\n", name, byResult(res, "is cordoned and being drained", "is being drained already"))
+	a.printf("node/%s %s\n", name, byResult(res, "is cordoned and being drained", "is already being drained"))
 	if !w.wait {
 		return nil
 	}
@@ -118,17 +123,17 @@ func (a *app) drain(ctx context.Context, name string, w drainOptions) error {
 	return nil
 }
 
-// judgeDrained reports how far a drain is, and fails if the drain was taken back.
+// judgeDrained reports the progress of a drain, and fails if the drain was canceled.
 func judgeDrained(n *spec.Node) (verdict, error) {
 	if !n.Spec.Draining {
-		return verdict{}, spec.Errorf(spec.CodeConflict, "node %s is not being drained any more: it was uncordoned", n.Metadata.Name)
+		return verdict{}, spec.Errorf(spec.CodeConflict, "the drain of node %s was canceled because the node was uncordoned", n.Metadata.Name)
 	}
 	if n.Status.Drained {
 		return verdict{done: true}, nil
 	}
 	waits := n.Status.DrainWaits
 	if len(waits) == 0 {
-		return verdict{note: "its members are being stopped"}, nil
+		return verdict{note: "stopping members"}, nil
 	}
 	return verdict{note: human.Count(len(waits), "member") + " left", detail: waits[0].Sentence()}, nil
 }

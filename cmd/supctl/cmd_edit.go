@@ -23,15 +23,18 @@ func (a *app) editCommand() *cobra.Command {
 	w := waitFlags{timeout: rolloutTimeout}
 	cmd := alsoKindAndName(&cobra.Command{
 		Use:   "edit [KIND] NAME",
-		Short: "Change a definition in an editor, and see the plan before it counts",
-		Long: `edit opens the definition of a set, service, Program or namespace as it is applied, in HCL or
-with -o yaml, in $KUBE_EDITOR, $VISUAL, $EDITOR or vi. Then it shows what the change would do,
-and asks. It is refused if somebody else has changed the object meanwhile. A change that is
-not applied is kept in a file. The next apply of your own file takes the change back.
+		Short: "Edit a definition, review the plan and apply it",
+		Long: `Open the current definition of a set, service, Program or namespace in an editor. The
+definition is in HCL, or in YAML with -o yaml. The editor is $KUBE_EDITOR, $VISUAL, $EDITOR
+or vi, in that order.
 
-Exit status: 0 applied, or nothing was changed; 1 the editor failed; 2 wrong definition;
-3 not found; 4 refused or not confirmed; 5 no leader; 6 --timeout ran out.`,
-		Example:     "  supctl edit sts web",
+When you close the editor, supctl shows the plan and asks for confirmation. The change is
+refused if the object was modified in the meantime. A change that is not applied is saved in a
+file. Your own definition files are not updated, so applying them again reverts the change.
+
+Exit status: 0 applied or unchanged, 1 the editor failed, 2 invalid definition, 3 not found,
+4 refused or not confirmed, 5 no leader, 6 timed out.`,
+		Example:     "  supctl edit sts web\n  supctl edit service web -o yaml",
 		Annotations: map[string]string{outputs: "hcl yaml", writes: "yes"},
 		RunE: a.doWithWait(&w, func(cmd *cobra.Command, args []string) error {
 			k, name, err := parseTargetOr(args[0], "statefulset")
@@ -41,12 +44,12 @@ Exit status: 0 applied, or nothing was changed; 1 the editor failed; 2 wrong def
 			case defined[k.resource] == "":
 				return noDefinition(k)
 			case !yes && !a.canAsk():
-				return spec.Errorf(spec.CodeRefused, "cannot edit %s %s: nobody is there to confirm the plan; give --yes", k.word, name)
+				return spec.Errorf(spec.CodeRefused, "cannot edit %s %s without confirmation, and standard input is not a terminal. Pass --yes to skip the prompt", k.word, name)
 			}
 			return a.edit(cmd.Context(), target{k, a.namespace, name}, yes, w)
 		}),
 	})
-	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "apply the change without asking")
+	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "apply the change without asking for confirmation")
 	w.add(cmd, "the set is available")
 	return cmd
 }
@@ -62,7 +65,7 @@ func (a *app) edit(ctx context.Context, t target, yes bool, w waitFlags) error {
 		return err
 	}
 	form := cmp.Or(a.output, "hcl")
-	a.output = "" // the plan is for people
+	a.output = "" // always print the plan as text
 	before, err := definitionIn(form, t.kind, raw)
 	if err != nil {
 		return err
@@ -73,11 +76,11 @@ func (a *app) edit(ctx context.Context, t target, yes bool, w waitFlags) error {
 	}
 	f, err := os.CreateTemp("", "supctl-edit-*."+form)
 	if err != nil {
-		return fmt.Errorf("cannot make a file to edit: %w", err)
+		return fmt.Errorf("cannot create a temporary file: %w", err)
 	}
 	_, err = f.WriteString(before)
 	if err := errors.Join(err, f.Close()); err != nil {
-		return errors.Join(fmt.Errorf("cannot write the file to edit: %w", err), os.Remove(f.Name()))
+		return errors.Join(fmt.Errorf("cannot write the temporary file: %w", err), os.Remove(f.Name()))
 	}
 	err = a.runEditor(ctx, f.Name())
 	after, readErr := os.ReadFile(f.Name())
@@ -94,7 +97,7 @@ func (a *app) edit(ctx context.Context, t target, yes bool, w waitFlags) error {
 		done, err = a.applyEdited(ctx, c, t, f.Name(), yes)
 	}
 	if err != nil {
-		a.notef("Your change is kept in %s; supctl apply -f takes it.", f.Name())
+		a.notef("Your changes are saved. To apply them later, run: supctl apply -f %s", f.Name())
 		return err
 	}
 	a.printf("%s %s\n", t, done[0].result.Result)
@@ -104,26 +107,26 @@ func (a *app) edit(ctx context.Context, t target, yes bool, w waitFlags) error {
 	return a.followApplied(ctx, c, done, w.timeout)
 }
 
-// runEditor runs the user's editor, which may be a command line of the shell.
+// runEditor runs the user's editor, which may be a shell command line.
 func (a *app) runEditor(ctx context.Context, file string) error {
 	editor := cmp.Or(os.Getenv("KUBE_EDITOR"), os.Getenv("VISUAL"), os.Getenv("EDITOR"), "vi")
 	cmd := exec.CommandContext(ctx, "/bin/sh", "-c", "exec "+editor+` "$1"`, "sh", file)
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = a.stdin, a.stdout, a.stderr
 	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
 	if err := cmd.Run(); err != nil {
-		return fmt.Errorf("the editor %q failed: %w; $EDITOR names another", editor, err)
+		return fmt.Errorf("editor %q failed: %w. To use a different editor, set $EDITOR", editor, err)
 	}
 	return nil
 }
 
-// applyEdited shows the difference and the plan of an edited file, asks unless yes, and applies it.
+// applyEdited shows the diff and the plan for an edited file, asks for confirmation unless yes is set, and applies it.
 func (a *app) applyEdited(ctx context.Context, c *client.Client, t target, file string, yes bool) ([]applied, error) {
 	defs, err := a.load([]string{file})
 	if err != nil {
 		return nil, err
 	}
 	if m, word := metaPtr(defs[0].Object); len(defs) > 1 || word != t.kind.word || m.Name != t.name || cmp.Or(m.Namespace, t.ns) != t.ns {
-		return nil, usagef("cannot edit %s: the file now defines another object", t)
+		return nil, usagef("cannot edit %s: the edited file defines a different object", t)
 	}
 	planned, err := a.send(ctx, c, defs, sendPlan)
 	if err != nil {
@@ -138,14 +141,14 @@ func (a *app) applyEdited(ctx context.Context, c *client.Client, t target, file 
 			return nil, err
 		}
 		if !strings.EqualFold(answer, "y") && !strings.EqualFold(answer, "yes") {
-			return nil, spec.Errorf(spec.CodeRefused, "%s is not changed: it was not confirmed", t)
+			return nil, spec.Errorf(spec.CodeRefused, "edit canceled: %s was not changed", t)
 		}
 	}
 	return a.send(ctx, c, defs, sendWrite)
 }
 
 func noDefinition(k kindOf) error {
-	return usagef("a %s has no definition: statefulsets, services, programs and namespaces have", k.word)
+	return usagef("%s have no definition. Only statefulsets, services, programs and namespaces have one", k.resource)
 }
 
 // definitionIn writes an object as the file that would define it. form is "hcl" or "yaml".

@@ -10,23 +10,23 @@ func (a *app) eventsCommand() *cobra.Command {
 	var g getFlags
 	cmd := &cobra.Command{
 		Use:   "events",
-		Short: "Show what happened, oldest first",
-		Long: `events shows what happened, as the log tells it. Events of nodes and of the cluster
-belong to no namespace and are always shown.
+		Short: "List events, oldest first",
+		Long: `List the events that the cluster has recorded, oldest first. Node and cluster events do not
+belong to a namespace and are always included.
 
-Exit status: 0 done; 2 wrong usage; 4 refused, also when access ends while it watches; 5 no
-daemon.`,
-		Example:     "  supctl events -w --for member/web-0",
+Exit status: 0 success, 2 usage error, 4 refused or access revoked while watching, 5 daemon
+unreachable.`,
+		Example:     "  supctl events\n  supctl events -w --for member/web-0",
 		Args:        cobra.NoArgs,
 		Annotations: map[string]string{outputs: getForms},
 	}
-	cmd.Flags().BoolVarP(&g.watch, "watch", "w", false, "go on and show what happens")
-	cmd.Flags().BoolVarP(&g.all, "all-namespaces", "A", false, "of all namespaces")
-	cmd.Flags().StringVar(&g.about, "for", "", "only of this object: KIND/NAME")
+	cmd.Flags().BoolVarP(&g.watch, "watch", "w", false, "keep running and print new events")
+	cmd.Flags().BoolVarP(&g.all, "all-namespaces", "A", false, "list events in all namespaces")
+	cmd.Flags().StringVar(&g.about, "for", "", "list only the events of this object, given as KIND/NAME")
 	cmd.RunE = a.do(func(cmd *cobra.Command, _ []string) error {
 		if g.about != "" {
 			if !strings.Contains(g.about, "/") {
-				return usagef("--for wants KIND/NAME")
+				return usagef("invalid value %q for --for: expected KIND/NAME", g.about)
 			}
 			k, name, err := parseTarget([]string{g.about})
 			if err != nil {

@@ -10,28 +10,30 @@ func (a *app) nodeEvictCommand() *cobra.Command {
 	var confirm string
 	cmd := &cobra.Command{
 		Use:   "evict NODE",
-		Short: "Put out a node that is not trusted any more, at once",
-		Long: `evict has all other nodes refuse a node from now on. It loses its vote, its lease and its
-open connections, and all join tokens are revoked. To empty a node gently, use drain.
+		Short: "Immediately cut off a node that you no longer trust",
+		Long: `Make all other nodes reject a node from now on. The node loses its vote, its lease and its
+open connections, and all join tokens are revoked. To empty a node gracefully, use supctl node
+drain instead.
 
-Its members are treated as those of a lost node: fenced ones start elsewhere when its
-lease has run out, and the others wait for supctl node forget. If its supd still obeys,
-it stops them all and keeps their directories.
+The node's members are treated like those of a lost node. Members with onNodeLoss Fence start
+on other nodes once the lease has expired. The others wait until you run supctl node forget.
+If supd on the evicted node still behaves normally, it stops all members and keeps their
+directories.
 
-The host still knows the secrets that it had: run supctl cluster rotate-ca next.
+The host still has its copy of the cluster's secrets, so run supctl cluster rotate-ca next.
 
-It is refused if the other voters have no majority. Type the node's name when asked, or
-give --confirm NODE.
+The eviction is refused if the remaining voters do not form a majority. To confirm it, type
+the node's name at the prompt or pass --confirm NODE.
 
-Exit status: 0 done; 3 not found; 4 refused; 5 no leader.`,
+Exit status: 0 success, 3 not found, 4 refused, 5 no leader.`,
 		Example:     "  supctl node evict node-3 --confirm node-3 --reason 'disk stolen'",
 		Args:        cobra.ExactArgs(1),
 		Annotations: map[string]string{writes: "yes"},
 	}
-	cmd.Flags().StringVar(&confirm, "confirm", "", "the node's name, instead of typing it")
+	cmd.Flags().StringVar(&confirm, "confirm", "", "confirm with the node's name and skip the prompt")
 	cmd.RunE = a.doOnNode(func(cmd *cobra.Command, c *client.Client, name string) error {
 		if confirm == "" {
-			a.notef("All members on node %s stop at once, whatever their sets' budgets.", name)
+			a.notef("All members on node %s will be stopped immediately, regardless of maxUnavailable.", name)
 			var err error
 			if confirm, err = a.typeName("evict node "+name, "node", name); err != nil {
 				return err

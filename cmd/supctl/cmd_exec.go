@@ -17,15 +17,15 @@ import (
 	"supd/supervisor/spec"
 )
 
-// Exit statuses of a command that did not run, as shells have them.
+// Exit statuses for a command that did not run or was killed, following the shell convention.
 const (
 	exitNotExecuted = 126
 	exitNoCommand   = 127
-	exitSignalled   = 128 // and the signal's number
+	exitSignalled   = 128 // plus the signal number
 	exitInterrupted = exitSignalled + int(syscall.SIGINT)
 )
 
-// commandEnd ends supctl with an exit status that no error code has: that of a command in a member, or of a signal.
+// commandEnd makes supctl exit with a status that no error code maps to, such as that of a remote command or a signal.
 type commandEnd struct {
 	status int
 	text   string
@@ -37,24 +37,25 @@ func (a *app) execCommand() *cobra.Command {
 	var o client.ExecOptions
 	cmd := &cobra.Command{
 		Use:   "exec MEMBER [-c PROCESS] [-i] [-t] [--] COMMAND [ARG...]",
-		Short: "Run a command in a member, from any node",
-		Long: `exec runs a command beside a member's main process, or the one named by -c: as its
-user, in its view of files and its host name, with its environment and limits. What
-the command leaves behind is killed when it ends; all of it when supctl is interrupted
-or the process ends.
+		Short: "Run a command in a member",
+		Long: `Run a command in a member on any node. The command has the same user, file system view, host
+name, environment and limits as the member's main process, or the process named by -c.
 
-Exit status: the command's own; 128 and the signal's number if a signal ended it; 126
-if it could not be executed, 127 if there is none of that name. Else: 1 failed; 2 wrong
-usage; 3 not found; 4 the member does not run, or refused, also when access ends meanwhile;
-5 no daemon, or its node is away.`,
+When the command exits, any processes that it left behind are killed. The command itself is
+killed if you interrupt supctl or if the member's process exits.
+
+Exit status: the exit status of the command, or 128 plus the signal number if it was killed by
+a signal. If the command could not run: 126 not executable, 127 command not found, 1 failure,
+2 usage error, 3 member or process not found, 4 member not running, refused or access revoked,
+5 daemon or node unreachable.`,
 		Example: `  supctl exec web-0 ls -l
   supctl exec -it web-0 -- sh
   supctl exec -i db-0 -c main -- psql < dump.sql`,
 	}
-	cmd.Flags().StringVarP(&o.Process, "process", "c", "", "beside this process (default the main one)")
+	cmd.Flags().StringVarP(&o.Process, "process", "c", "", "run in the context of this process (default: the main process)")
 	cmd.Flags().BoolVarP(&o.Stdin, "stdin", "i", false, "pass standard input to the command")
-	cmd.Flags().BoolVarP(&o.TTY, "tty", "t", false, "give the command a terminal")
-	// Flags may stand before and after the member. From the command on, all words are the command's.
+	cmd.Flags().BoolVarP(&o.TTY, "tty", "t", false, "allocate a terminal for the command")
+	// Flags may come before and after the member. Everything from the command name on belongs to the command.
 	cmd.Flags().SetInterspersed(false)
 	cmd.Args = func(cmd *cobra.Command, args []string) error {
 		if len(args) < 2 {
@@ -71,18 +72,18 @@ usage; 3 not found; 4 the member does not run, or refused, also when access ends
 		case cmd.Flags().Changed("help"):
 			return cmd.Help()
 		case len(o.Command) == 0:
-			return usagef("want MEMBER [--] COMMAND [ARG...]")
+			return usagef("a member and a command are required: supctl exec MEMBER [--] COMMAND [ARG...]")
 		}
 		return a.exec(cmd.Context(), args[0], o)
 	})
 	return cmd
 }
 
-// memberName reads MEMBER or KIND/MEMBER.
+// memberName parses MEMBER or KIND/MEMBER.
 func memberName(arg string) (string, error) {
 	k, name, err := parseTargetOr(arg, "member")
 	if err == nil && k.resource != client.Members {
-		err = usagef("want a member, not a %s", k.word)
+		err = usagef("expected a member, got %s/%s", k.word, name)
 	}
 	return name, err
 }
@@ -112,7 +113,7 @@ func (a *app) exec(ctx context.Context, arg string, o client.ExecOptions) error 
 	}
 	defer t.follow(s)()
 	if o.Stdin {
-		go func() { // ends with standard input; a read of a terminal can't be cut short, so it may outlast the command
+		go func() { // runs until standard input closes. A terminal read cannot be canceled, so this may outlive the command
 			defer t.restore()
 			sendInput(s, a.stdin)
 		}()
@@ -120,7 +121,7 @@ func (a *app) exec(ctx context.Context, arg string, o client.ExecOptions) error 
 	res, err := s.Copy(a.stdout, a.stderr)
 	t.restore()
 	if ctx.Err() != nil {
-		return &commandEnd{exitInterrupted, "interrupted: the command was told to end"}
+		return &commandEnd{exitInterrupted, "interrupted: the remote command is being terminated"}
 	}
 	if err != nil {
 		return err
@@ -128,7 +129,7 @@ func (a *app) exec(ctx context.Context, arg string, o client.ExecOptions) error 
 	return exitError(res)
 }
 
-// sendInput passes input on until it ends or the command does.
+// sendInput forwards input until EOF or until the command exits.
 func sendInput(s *client.Session, in io.Reader) {
 	buf := make([]byte, 32<<10)
 	for {
@@ -143,7 +144,7 @@ func sendInput(s *client.Session, in io.Reader) {
 	}
 }
 
-// notExecuted gives a command that did not run the status that shells give it.
+// notExecuted maps the error of a command that did not run to the exit status that a shell would use.
 func notExecuted(err error) error {
 	if e, ok := errors.AsType[*spec.Error](err); ok {
 		switch e.Reason {
@@ -156,7 +157,7 @@ func notExecuted(err error) error {
 	return err
 }
 
-// exitError is nil for a command that ended well.
+// exitError returns nil if the command succeeded.
 func exitError(res client.ExecResult) error {
 	status := res.Code
 	if res.Signal != "" {
@@ -180,7 +181,7 @@ type terminal struct {
 	file *os.File
 
 	mu    sync.Mutex  // guards state
-	state *term.State // what to restore, nil when nothing is
+	state *term.State // the state to restore, or nil
 }
 
 // terminal decides whether the command in the member gets a terminal.
@@ -206,12 +207,12 @@ func (a *app) terminal(o *client.ExecOptions) (*terminal, error) {
 	}
 	o.Rows, o.Cols, o.Term = uint16(rows), uint16(cols), os.Getenv("TERM")
 	if !o.Stdin {
-		return &terminal{}, nil // Ctrl-C is for supctl then
+		return &terminal{}, nil // without -i, Ctrl-C interrupts supctl
 	}
 	return &terminal{file: f}, nil
 }
 
-// raw passes all keys on as they are.
+// raw puts the terminal in raw mode, so that all keys are forwarded unchanged.
 func (t *terminal) raw() error {
 	if t.file == nil {
 		return nil
@@ -225,7 +226,7 @@ func (t *terminal) raw() error {
 	return nil
 }
 
-// restore undoes raw; it may be called again and again.
+// restore undoes raw. It is safe to call more than once.
 func (t *terminal) restore() {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -15,16 +15,18 @@ import (
 func (a *app) explainCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "explain NAME|FIELD",
-		Short: "Say why a set, member, volume or node is as it is, or what a field of a definition does",
-		Long: `explain says what is wanted, what is, the rule that holds it, since when, the next
-step, and the exact command that would help. A bare name is looked for among sets,
-members, volumes and nodes, in this order.
+		Short: "Explain the state of an object, or a field of a definition",
+		Long: `Explain why a set, member, volume or node is in its current state. The output shows the
+desired and actual state, the rule that applies and since when, what happens next, and a
+suggested command. A name without a kind is looked up among sets, members, volumes and nodes,
+in that order.
 
-KIND.FIELD says what a field of a definition does, and which fields are in it; no daemon
-is needed. KIND is statefulset (sts), service (svc) or program (prog); fields are spelt as
-in YAML or as in HCL. KIND alone does so too, unless an object has that name.
+With KIND.FIELD, show the documentation for a field of a definition and list its subfields.
+This does not need a daemon. KIND is statefulset (sts), service (svc), program (prog) or
+namespace (ns), and fields can use their YAML or HCL names. KIND alone shows the top-level
+fields, unless an object has that name.
 
-Exit status: 0 done; 3 not found; 5 no daemon.`,
+Exit status: 0 success, 3 not found, 5 daemon unreachable.`,
 		Example: `  supctl explain web
   supctl explain web-1
   supctl explain node/node-2
@@ -59,13 +61,13 @@ Exit status: 0 done; 3 not found; 5 no daemon.`,
 	return cmd
 }
 
-// defined are the resources that users define, with the kind of their definitions.
+// defined maps the resources that users define to the kind in their definitions.
 var defined = map[client.Resource]string{
 	client.StatefulSets: spec.KindStatefulSet, client.Services: spec.KindService, client.Programs: spec.KindProgram,
 	client.Namespaces: spec.KindNamespace,
 }
 
-// fieldOf reads "KIND.FIELD.FIELD", or "KIND" alone. No object that can be explained has a kind and a dot in its name.
+// fieldOf parses "KIND.FIELD.FIELD", or "KIND" alone. This is unambiguous: no explainable object is named "KIND.x".
 func fieldOf(args []string) (kind, path string, ok bool) {
 	if len(args) != 1 {
 		return "", "", false
@@ -96,7 +98,7 @@ func (a *app) explainField(kind, path string) error {
 	return nil
 }
 
-// folded is a text in lines that fit a terminal.
+// folded wraps text into lines that fit a terminal.
 func folded(text, indent string) drawn {
 	const width = 90
 	var lines []string
@@ -110,13 +112,13 @@ func folded(text, indent string) drawn {
 	return printableLines(strings.Join(append(lines, strings.TrimRight(line, " ")), "\n"))
 }
 
-// explained has what can be explained, in the order in which a bare name is looked for.
+// explained lists the resources that can be explained, in the order in which a bare name is looked up.
 var explained = []client.Resource{client.StatefulSets, client.Members, client.Volumes, client.Nodes}
 
 func (a *app) explain(ctx context.Context, c *client.Client, args []string) (*client.Explanation, error) {
 	if k, name, err := parseTarget(args); err == nil {
 		if !slices.Contains(explained, k.resource) {
-			return nil, usagef("cannot explain a %s: explain knows statefulsets, members, volumes and nodes", k.word)
+			return nil, usagef("cannot explain %s. Only statefulsets, members, volumes and nodes are supported", k.resource)
 		}
 		return c.Explain(ctx, k.resource, a.namespace, name)
 	} else if len(args) == 2 {
@@ -128,12 +130,12 @@ func (a *app) explain(ctx context.Context, c *client.Client, args []string) (*cl
 			return x, err
 		}
 	}
-	return nil, spec.Errorf(spec.CodeNotFound, "there is no statefulset, member, volume or node %s in namespace %s", args[0], a.namespace)
+	return nil, spec.Errorf(spec.CodeNotFound, "no statefulset, member, volume or node named %s found in namespace %s", args[0], a.namespace)
 }
 
 func (a *app) tellExplanation(x *client.Explanation) {
 	a.printf("%s\n", x.Object)
-	a.printf("  wanted:   %s\n", x.Wanted)
+	a.printf("  desired:  %s\n", x.Wanted)
 	a.printf("  actual:   %s\n", x.Actual)
 	a.printf("  rule:     %s\n", x.Rule)
 	since := timeWord(x.Since)

@@ -14,31 +14,31 @@ func (a *app) nodeForgetCommand() *cobra.Command {
 	var confirm string
 	cmd := &cobra.Command{
 		Use:   "forget NODE",
-		Short: "Give up a machine that never comes back",
-		Long: `forget takes a node out of the cluster. It is refused unless the node is Lost, or
-cordoned and empty. You vouch that its machine is dead, or never comes back connected:
+		Short: "Remove a permanently lost node from the cluster",
+		Long: `Remove a node from the cluster. The node must be Lost, or cordoned and empty. By running this
+command, you confirm that the host is dead or will never reconnect. The effects are:
 
-  - members without volumes that were on it are started on other nodes at once;
-  - members with volumes wait until each volume is given up too (supctl volume abandon);
-  - members accepted as lost by a scale-down lose their record;
-  - its id is not let in again. A machine may join under the same name with an empty
-    data directory.
+  - Members without volumes start on other nodes immediately.
+  - Members with volumes wait until you abandon each volume (supctl volume abandon).
+  - Members that a scale-down accepted as lost are removed.
+  - The node's ID can no longer join. A host with an empty data directory can join under the
+    same name.
 
-For 30 days it can be undone: supctl node unforget NODE.
+You can undo this for 30 days with supctl node unforget.
 
-The risk: if the machine does run on and cannot reach the cluster, members with
-onNodeLoss Keep run there beside their replacements, and may write and answer, until it
-hears that it was forgotten. Then it stops all of them before anything else, keeps their
-directories, marks them, and starts nothing again. So switch it off first.
+Warning: power off the host first. If it is only partitioned from the cluster, its members
+with onNodeLoss Keep run alongside their replacements, and can still write data and serve
+clients (split brain). This lasts until the node learns that it was forgotten. It then stops
+all members immediately, keeps and marks their directories, and starts nothing else.
 
-Type the node's name when asked, or give --confirm NODE.
+To confirm, type the node's name at the prompt or pass --confirm NODE.
 
-Exit status: 0 done; 3 not found; 4 refused; 5 no leader.`,
-		Example:     "  supctl node forget node-3 --confirm node-3 --reason 'burnt down'",
+Exit status: 0 success, 3 not found, 4 refused, 5 no leader.`,
+		Example:     "  supctl node forget node-3 --confirm node-3 --reason 'hardware failure'",
 		Args:        cobra.ExactArgs(1),
 		Annotations: map[string]string{writes: "yes"},
 	}
-	cmd.Flags().StringVar(&confirm, "confirm", "", "the node's name, instead of typing it")
+	cmd.Flags().StringVar(&confirm, "confirm", "", "confirm with the node's name and skip the prompt")
 	cmd.RunE = a.doOnNode(func(cmd *cobra.Command, c *client.Client, name string) error {
 		return a.forgetNode(cmd.Context(), c, name, confirm)
 	})
@@ -55,7 +55,7 @@ func (a *app) forgetNode(ctx context.Context, c *client.Client, name, confirm st
 		if err != nil {
 			return err
 		}
-		a.notef("Node %s is %s. If its machine still runs, cut off, its members with onNodeLoss Keep run on there beside their replacements.", name, n.Status.State)
+		a.notef("Node %s is %s. Power off the host first. If it is only partitioned, its members with onNodeLoss Keep will run alongside their replacements (split brain).", name, n.Status.State)
 		for _, l := range lost {
 			a.notef("%s", l)
 		}
@@ -64,7 +64,7 @@ func (a *app) forgetNode(ctx context.Context, c *client.Client, name, confirm st
 		}
 	}
 	if confirm != name {
-		return spec.Errorf(spec.CodeRefused, "node %s is not forgotten: %q is not its name", name, confirm)
+		return spec.Errorf(spec.CodeRefused, "node %s was not forgotten: the confirmation %q does not match its name", name, confirm)
 	}
 	res, err := c.ForgetNode(ctx, name, client.ConfirmRequest{Confirm: confirm}, a.writeOptions())
 	if err != nil {
@@ -79,7 +79,7 @@ func (a *app) forgetNode(ctx context.Context, c *client.Client, name, confirm st
 	return nil
 }
 
-// forgetSummary says what becomes of a node's members and volumes when the node is forgotten.
+// forgetSummary describes what happens to a node's members and volumes when the node is forgotten.
 func forgetSummary(ctx context.Context, c *client.Client, node string) (out []string, err error) {
 	members, _, err := client.List[spec.Member](ctx, c, client.Members, client.ReadOptions{})
 	if err != nil {
@@ -109,9 +109,9 @@ func forgetSummary(ctx context.Context, c *client.Client, node string) (out []st
 		names []string
 		what  string
 	}{
-		{move, "These members are started on other nodes: "},
-		{wait, "These members do not run until their directories are given up, and then start with empty ones: "},
-		{kept, "These directories stay behind on its machine: "},
+		{move, "These members will start on other nodes: "},
+		{wait, "These members will stay down until you abandon their volumes, and will then start with empty ones: "},
+		{kept, "These volumes will remain on the host: "},
 	} {
 		if len(l.names) > 0 {
 			out = append(out, l.what+strings.Join(l.names, ", "))
@@ -123,22 +123,23 @@ func forgetSummary(ctx context.Context, c *client.Client, node string) (out []st
 func (a *app) nodeUnforgetCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "unforget NODE",
-		Short: "Take a forgotten node back, with its data",
-		Long: `unforget makes a node part of the cluster again that was forgotten by mistake, or whose machine
-is there after all. It is as it was, with its labels, and Lost until its supd answers:
+		Short: "Restore a forgotten node and its data",
+		Long: `Add a forgotten node back to the cluster, for example if you forgot it by mistake or its host
+has recovered. The node keeps its labels, and is Lost until its daemon responds.
 
-  - members and volumes that nobody has replaced since are its own again;
-  - members that were taken over elsewhere stay there. Their old directories are kept on the
-    node, and can be used again (supctl volume adopt).
+  - Members and volumes that have not been replaced belong to the node again.
+  - Members that were replaced on other nodes stay there. Their old directories remain on this
+    node, and you can reuse them with supctl volume adopt.
 
-Its machine goes on by itself, within half a minute of when its supd runs. If it had heard that it was
-forgotten it has ended its members, and marked their directories; they start again with all
-that was in them. If it had not, they run on.
+The node reconnects automatically within 30 seconds once supd is running on it. If it had
+already learned that it was forgotten, it has stopped its members and marked their directories.
+Those members start again with all of their data. Otherwise, its members keep running.
 
-It can be done for 30 days, unless the node had left by itself, or another machine has its
-name. Of several machines of a name the last forgotten one is meant; another is named by its id.
+You can restore a node for 30 days, unless it left with supctl cluster leave or another host
+now uses its name. If several forgotten nodes had the same name, the most recently forgotten
+one is restored. To restore a different one, specify its ID.
 
-Exit status: 0 done; 3 no such node was forgotten; 4 refused; 5 no leader.`,
+Exit status: 0 success, 3 no such forgotten node, 4 refused, 5 no leader.`,
 		Example:     "  supctl node unforget node-3",
 		Args:        cobra.ExactArgs(1),
 		Annotations: map[string]string{writes: "yes"},
@@ -152,7 +153,7 @@ Exit status: 0 done; 3 no such node was forgotten; 4 refused; 5 no leader.`,
 				return nil
 			}
 			a.printf("node/%s is part of the cluster again\n", name)
-			a.notef("it is Lost until its supd answers, and goes on by itself then: start supd there if it does not run")
+			a.notef("The node is Lost until its daemon responds, and then recovers automatically. Make sure that supd is running on it.")
 			return nil
 		}),
 	}
@@ -162,32 +163,35 @@ func (a *app) volumeAbandonCommand() *cobra.Command {
 	var confirm string
 	cmd := &cobra.Command{
 		Use:   "abandon NAME",
-		Short: "Give up a directory that does not come back, or on a node that does not",
-		Long: `abandon gives up a directory whose node is Lost or forgotten. Its name is free: its member
-gets an empty directory on another node and is started there. You vouch that the member
-does not run on the old one any more. All directories of a member there go together:
-its others are abandoned too. abandon names the node on which the member will start, before it
-asks for confirmation. When you replace a host, join the new one first.
+		Short: "Abandon a lost volume so that its member starts with an empty one",
+		Long: `Abandon a volume whose node is Lost or forgotten. Its member then starts on another node with
+an empty directory. By running this command, you confirm that the member is no longer running
+on the old node. The member's other volumes on that node are abandoned too.
 
-Given up may also be a directory that its node answers for but does not find (VolumeMissing:
-is a disk not mounted?). Then nothing is vouched for: its member is stopped, and starts with
-an empty directory, on that node or another (supctl node cordon keeps it off).
+Before it asks for confirmation, the command shows the node on which the member will start.
+If you are replacing a host, join the new host first.
 
-The risk: what is in the old directory is missing from the new one; and if the old node
-runs on, cut off, with onNodeLoss Keep, the member is there twice until the node is back.
-Then it stops the old one before anything else.
+You can also abandon a volume that is missing from a reachable node (VolumeMissing). Check
+first that its disk is mounted. In this case, supd stops the member, so it cannot run twice.
+The member then starts with an empty directory on the same node or another one. To keep it off
+that node, use supctl node cordon.
 
-The directory is kept on its node and listed as NAME.UID8 (Abandoned). When the node is back,
-supctl volume adopt NAME.UID8 has the member use it again; supctl volume release deletes it.
+Warning: the new directory contains none of the old data. If the old node is only partitioned
+and the set has onNodeLoss Keep, two copies of the member run until the node reconnects (split
+brain). The node then stops the old copy immediately.
 
-Type the volume's name when asked, or give --confirm NAME.
+The old directory stays on its node and is listed as Abandoned, under the name NAME.UID8 (UID8
+is the first 8 characters of its UID). When the node is back, you can reuse the directory with
+supctl volume adopt or delete it with supctl volume release.
 
-Exit status: 0 done; 3 not found; 4 refused; 5 no leader.`,
+To confirm, type the volume's name at the prompt or pass --confirm NAME.
+
+Exit status: 0 success, 3 not found, 4 refused, 5 no leader.`,
 		Example:     "  supctl volume abandon data-web-2 --confirm data-web-2",
 		Args:        cobra.ExactArgs(1),
 		Annotations: map[string]string{outputs: objectForms, writes: "yes", versioned: "yes"},
 	}
-	cmd.Flags().StringVar(&confirm, "confirm", "", "the volume's name, instead of typing it")
+	cmd.Flags().StringVar(&confirm, "confirm", "", "confirm with the volume's name and skip the prompt")
 	cmd.RunE = a.doWithClient(func(cmd *cobra.Command, c *client.Client, args []string) error {
 		return a.abandonVolume(cmd.Context(), c, args[0], confirm)
 	})
@@ -200,7 +204,7 @@ func (a *app) abandonVolume(ctx context.Context, c *client.Client, name, confirm
 		if err != nil {
 			return err
 		}
-		a.notef("The data of volume %s stays behind on node %s (%s); its member starts with an empty directory.", name, v.Spec.Node, dash(v.Status.Path))
+		a.notef("The data of volume %s will remain on node %s (%s). Its member will start with an empty directory.", name, v.Spec.Node, dash(v.Status.Path))
 		dryRun := a.writeOptions()
 		dryRun.DryRun = true
 		_, planned, err := c.AbandonVolume(ctx, a.namespace, name, client.ConfirmRequest{Confirm: name}, dryRun)
@@ -215,7 +219,7 @@ func (a *app) abandonVolume(ctx context.Context, c *client.Client, name, confirm
 		}
 	}
 	if confirm != name {
-		return spec.Errorf(spec.CodeRefused, "volume %s is not abandoned: %q is not its name", name, confirm)
+		return spec.Errorf(spec.CodeRefused, "volume %s was not abandoned: the confirmation %q does not match its name", name, confirm)
 	}
 	v, res, err := c.AbandonVolume(ctx, a.namespace, name, client.ConfirmRequest{Confirm: confirm}, a.writeOptions())
 	if err != nil {
@@ -225,14 +229,19 @@ func (a *app) abandonVolume(ctx context.Context, c *client.Client, name, confirm
 		a.warnOnce(w)
 	}
 	return a.tellVolume(v, res, func() {
-		a.printf("volume/%s is abandoned; what is on node %s is kept there as %s\n", name, v.Spec.Node, v.Metadata.Name)
+		a.printf("volume/%s is abandoned. Its data is kept on node %s as %s\n", name, v.Spec.Node, v.Metadata.Name)
 	})
 }
 
-// typeName asks the user to type a name. Where nobody can type it is refused.
+// typeName asks the user to type a name as confirmation. It fails if standard input is not a terminal.
 func (a *app) typeName(what, kind, name string) (string, error) {
 	if !a.canAsk() {
-		return "", spec.Errorf(spec.CodeRefused, "cannot %s: nobody is there to confirm it; give --confirm %s", what, name)
+		return "", needsConfirmation(what, name)
 	}
-	return a.ask("Type the name of the " + kind + " to go on: ")
+	return a.ask("Type the name of the " + kind + " to confirm: ")
+}
+
+// needsConfirmation is the error for an action that must be confirmed with value when there is no terminal.
+func needsConfirmation(action, value string) error {
+	return spec.Errorf(spec.CodeRefused, "cannot %s without confirmation, and standard input is not a terminal. Pass --confirm %s", action, value)
 }

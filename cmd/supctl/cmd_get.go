@@ -19,12 +19,13 @@ func (a *app) getCommand() *cobra.Command {
 	s := selection{kindMeansAll: true}
 	cmd := &cobra.Command{
 		Use:   "get KIND[,KIND...] [NAME...] | -f FILE",
-		Short: "Show objects: tables for people, JSON and YAML for programs",
-		Long: `get shows the objects of some kinds, those that are named, or those that files define.
-"all" is statefulsets, members and services. -o hcl prints definitions that apply takes.
+		Short: "List objects as a table, JSON, YAML or HCL",
+		Long: `List all objects of one or more kinds, the objects that you name, or the objects that a file
+defines. The kind "all" means statefulsets, members and services. With -o hcl, the output is a
+definition that you can pass to supctl apply.
 
-Exit status: 0 done; 2 wrong usage; 3 not found; 4 refused, also when access ends while it
-watches; 5 no daemon.`,
+Exit status: 0 success, 2 usage error, 3 not found, 4 refused or access revoked while watching,
+5 daemon unreachable.`,
 		Example: `  supctl get members -o wide
   supctl get sts,members --show-labels
   supctl get members --sort-by .status.restarts -o custom-columns=NAME:.metadata.name,NODE:.spec.node
@@ -35,7 +36,7 @@ watches; 5 no daemon.`,
 	g.add(cmd)
 	a.listing.add(cmd)
 	a.filesFlag(cmd, &s.files)
-	cmd.Flags().BoolVar(&g.ignoreMissing, "ignore-not-found", false, "an object that does not exist is no error")
+	cmd.Flags().BoolVar(&g.ignoreMissing, "ignore-not-found", false, "do not fail if an object does not exist")
 	cmd.RunE = a.do(func(cmd *cobra.Command, args []string) error {
 		if err := a.listing.parse(a.output); err != nil {
 			return err
@@ -54,8 +55,9 @@ func (a *app) psCommand() *cobra.Command {
 	var g getFlags
 	cmd := &cobra.Command{
 		Use:         "ps [NAME]",
-		Short:       "List the members, or those of one set",
-		Long:        "ps shows members, as get members does: stopped ones too.\n\nExit status: 0 done; 2 wrong usage; 5 no daemon.",
+		Short:       "List all members, or the members of one set",
+		Long:        "List members, including stopped ones, in the same format as supctl get members.\n\nExit status: 0 success, 2 usage error, 5 daemon unreachable.",
+		Example:     "  supctl ps\n  supctl ps web -o wide",
 		Args:        cobra.MaximumNArgs(1),
 		Annotations: map[string]string{outputs: getForms},
 	}
@@ -76,29 +78,29 @@ func (a *app) psCommand() *cobra.Command {
 	return cmd
 }
 
-// getFlags are what narrows a read.
+// getFlags are the flags that filter a read.
 type getFlags struct {
 	watch, all bool
 	selector   string
-	about      string // of events: the object
+	about      string // for events: the object that they are about
 
 	ignoreMissing bool
 }
 
 func (g *getFlags) add(cmd *cobra.Command) {
-	cmd.Flags().BoolVarP(&g.watch, "watch", "w", false, "go on and show what changes")
-	cmd.Flags().BoolVarP(&g.all, "all-namespaces", "A", false, "of all namespaces")
-	cmd.Flags().StringVarP(&g.selector, "selector", "l", "", "only with these labels: app=web,tier!=cache")
+	cmd.Flags().BoolVarP(&g.watch, "watch", "w", false, "keep running and print changes")
+	cmd.Flags().BoolVarP(&g.all, "all-namespaces", "A", false, "list objects in all namespaces")
+	cmd.Flags().StringVarP(&g.selector, "selector", "l", "", "filter by labels, such as app=web,tier!=cache")
 }
 
 func (a *app) checkGet(targets []target, g getFlags) error {
 	switch {
 	case targets[0].name != "" && (g.all || g.selector != ""):
-		return usagef("a name goes neither with -A nor with -l")
+		return usagef("a name cannot be combined with -A or -l")
 	case g.watch && len(targets) > 1:
-		return usagef("-w follows one object or all of a kind")
+		return usagef("-w can watch only a single object or a single kind")
 	case g.watch && a.output == "hcl":
-		return usagef("-w does not go with -o hcl")
+		return usagef("-w cannot be combined with -o hcl")
 	}
 	for _, t := range targets {
 		if a.output == "hcl" && defined[t.kind.resource] == "" {
@@ -111,10 +113,10 @@ func (a *app) checkGet(targets []target, g getFlags) error {
 	return nil
 }
 
-// ofKind is what get has read of one kind.
+// ofKind holds the objects of one kind that get has read.
 type ofKind struct {
 	kind  kindOf
-	doc   json.RawMessage // the last answer as a whole
+	doc   json.RawMessage // the last complete response
 	items []json.RawMessage
 }
 
@@ -193,7 +195,7 @@ func readTarget(ctx context.Context, c *client.Client, t target, o client.ReadOp
 	return doc, items, err
 }
 
-// writeFound writes one document: the daemon's answer as it is, or a List of all objects.
+// writeFound writes one document: either the daemon's response unchanged, or a List of all objects.
 func (a *app) writeFound(found []ofKind, asAnswered bool) error {
 	if asAnswered {
 		return a.writeDoc(found[0].doc)
@@ -205,7 +207,7 @@ func (a *app) writeFound(found []ofKind, asAnswered bool) error {
 	return a.writeValue(l)
 }
 
-// writeTables writes one kind after the other, or says that there is nothing.
+// writeTables writes one table for each kind, or reports that nothing was found.
 func (a *app) writeTables(found []ofKind, g getFlags) error {
 	a.listing.showKind = a.listing.showKind || len(found) > 1
 	var empty []string
@@ -231,15 +233,15 @@ func (a *app) writeTables(found []ofKind, g getFlags) error {
 	if a.listing.fieldSelector != "" {
 		such = " with " + a.listing.fieldSelector
 	}
-	a.notef("There are no %s%s in %s.", strings.Join(empty, " or "), such, where)
+	a.notef("No %s%s found in %s.", strings.Join(empty, " or "), such, where)
 	return nil
 }
 
-// printUnplaced names the members that are missing from the list because no node can take them yet.
+// printUnplaced reports the members that are missing from the list because they are not assigned to a node yet.
 func (a *app) printUnplaced(ctx context.Context, c *client.Client, members []byte, o client.ReadOptions) error {
 	var have spec.List[spec.Member]
 	if err := json.Unmarshal(members, &have); err != nil {
-		return spec.Errorf(spec.CodeInternal, "cannot read the answer: %v", err)
+		return spec.Errorf(spec.CodeInternal, "cannot decode the daemon's response: %v", err)
 	}
 	placed := map[string]bool{}
 	for _, m := range have.Items {
@@ -263,11 +265,11 @@ func (a *app) printUnplaced(ctx context.Context, c *client.Client, members []byt
 			if s.Metadata.Namespace != a.namespace { // even the default one, if it is not the current one
 				explain += " -n " + s.Metadata.Namespace
 			}
-			is := "has no place yet"
+			is := "is not assigned to a node yet"
 			if s.Status != nil && s.Status.Stopped != nil {
 				is = "is stopped"
 			}
-			a.notef("%s %s: %s", name, is, explain)
+			a.notef("%s %s. For details, run: %s", name, is, explain)
 		}
 	}
 	return nil
@@ -277,15 +279,15 @@ func byEventTime(x, y json.RawMessage) int {
 	var a, b struct {
 		At time.Time `json:"at"`
 	}
-	// An object that cannot be decoded is reported when its row is made.
+	// An object that cannot be decoded is reported when its row is built.
 	if json.Unmarshal(x, &a) != nil || json.Unmarshal(y, &b) != nil {
 		return 0
 	}
 	return a.At.Compare(b.At)
 }
 
-// watch shows objects and then every change, until Ctrl-C. A stream that ends is
-// opened again, at no earlier index than the last heard of.
+// watch prints objects and then every change, until Ctrl-C. When a stream closes, watch reopens it at or after the last
+// index that it received.
 func (a *app) watch(ctx context.Context, c *client.Client, k kindOf, names []string, o client.ReadOptions) error {
 	name := ""
 	if len(names) == 1 {
@@ -313,7 +315,7 @@ func (a *app) watch(ctx context.Context, c *client.Client, k kindOf, names []str
 	return nil
 }
 
-// watchView writes a stream for people or programs.
+// watchView prints a watch stream in the selected output format.
 type watchView struct {
 	a     *app
 	k     kindOf
@@ -342,11 +344,11 @@ func (v *watchView) stream(ctx context.Context, c *client.Client, name string, o
 			return index, err
 		}
 		index = ev.Index
-		news, err := v.seen.news(ev)
+		changes, err := v.seen.changes(ev)
 		if err != nil {
 			return index, err
 		}
-		for _, ev := range news {
+		for _, ev := range changes {
 			if err := v.show(ev); err != nil {
 				return index, err
 			}
@@ -372,7 +374,7 @@ func (v *watchView) show(ev client.WatchEvent) error {
 	return v.showOne(ev.Object, false)
 }
 
-// showFirst writes what is there at the beginning, as wide as its widest.
+// showFirst writes the initial objects, and sizes the columns to fit them.
 func (v *watchView) showFirst() error {
 	var err error
 	if v.first, err = v.a.listing.arrange(v.first); err != nil {

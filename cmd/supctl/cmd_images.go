@@ -16,23 +16,25 @@ func (a *app) imagesCommand() *cobra.Command {
 	var name string
 	cmd := &cobra.Command{
 		Use:   "images [IMAGE]",
-		Short: "List the images that have a built-in Program, or print one's Program",
-		Long: `images lists the images that run without a Program of your own, and the packages that
-nodes need for them. With an image it prints its Program, to be changed and applied:
-a namespace's own Program wins over the built-in one. It needs no cluster.
+		Short: "List the built-in images, or print an image's Program",
+		Long: `List the images that have a built-in Program, and the packages that each one needs on the
+nodes. You can use these images without writing a Program.
 
-Exit status: 0 done; 2 the image has no built-in Program.`,
+With IMAGE, print the built-in Program so that you can customize and apply it. A Program in a
+namespace takes precedence over the built-in one. This command does not need a cluster.
+
+Exit status: 0 success, 2 the image has no built-in Program.`,
 		Example:     "  supctl images\n  supctl images postgres --name postgis/postgis",
 		Args:        cobra.MaximumNArgs(1),
 		Annotations: map[string]string{outputs: "json yaml"},
 	}
-	cmd.Flags().StringVar(&name, "name", "", "the name of the printed Program: the image that it is to serve (default IMAGE)")
+	cmd.Flags().StringVar(&name, "name", "", "name for the printed Program, which is the image that it applies to (default IMAGE)")
 	cmd.RunE = a.do(func(_ *cobra.Command, args []string) error {
 		switch {
 		case len(args) == 1:
 			return a.printBuiltIn(args[0], cmp.Or(name, args[0]))
 		case name != "":
-			return usagef("--name goes with an image: supctl images IMAGE --name %s", name)
+			return usagef("--name requires an image: supctl images IMAGE --name %s", name)
 		case a.isData():
 			return a.writeValue(spec.List[*programs.BuiltIn]{APIVersion: spec.APIVersion, Kind: "List", Items: programs.All()})
 		}
@@ -49,7 +51,7 @@ Exit status: 0 done; 2 the image has no built-in Program.`,
 func (a *app) printBuiltIn(image, name string) error {
 	b := programs.For(image)
 	if b == nil {
-		return usagef("image %s has no built-in Program; supctl images lists those that have", image)
+		return usagef("image %s has no built-in Program. To list the images that have one, run: supctl images", image)
 	}
 	if err := spec.CheckProgramName(name); err != nil {
 		return usagef("%v", err)
@@ -66,7 +68,7 @@ func (a *app) printBuiltIn(image, name string) error {
 	return nil
 }
 
-// misplacedPrograms warns of each image whose Program the files define, but only in another namespace than the set's.
+// misplacedPrograms warns about each image whose Program the files define only outside the set's namespace.
 func misplacedPrograms(defs []definition.Definition) (diags []definition.Diagnostic) {
 	namespaces := map[string][]string{}
 	for _, d := range defs {

@@ -20,16 +20,18 @@ import (
 func (a *app) clusterInitCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "init",
-		Short: "Form a new cluster of the daemon that is asked",
-		Long: `init has the daemon form a new cluster of itself alone, with secrets of its own. Other
-nodes then join it with a token (supctl cluster join-token). It is asked by its unix
-socket, for no cluster has an account yet. On a host that is installed and not
-configured yet, supd init does this too, and all that comes before it.
+		Short: "Create a new single-node cluster",
+		Long: `Create a new cluster, with new secrets, that consists of the local node. Other nodes can then
+join with a token (see supctl cluster join-token). Run this command over the Unix socket,
+because no accounts exist yet.
 
-It is refused when the daemon is part of a cluster, has a token to join one, forms one
-by itself (bootstrap_expect), or has found nodes of one.
+On a host where supd is installed but not configured, run supd init instead. It configures and
+starts the daemon, and then creates the cluster.
 
-Exit status: 0 done; 4 refused; 5 no daemon.`,
+The command is refused if the daemon already belongs to a cluster, has a join token, is set up
+to form a cluster automatically (bootstrap_expect), or has discovered an existing cluster.
+
+Exit status: 0 success, 4 refused, 5 daemon unreachable.`,
 		Example:     "  supctl cluster init",
 		Args:        cobra.NoArgs,
 		Annotations: map[string]string{outputs: "json yaml jsonpath"},
@@ -37,7 +39,7 @@ Exit status: 0 done; 4 refused; 5 no daemon.`,
 	cmd.RunE = a.doWithClient(func(cmd *cobra.Command, c *client.Client, _ []string) error {
 		st, err := c.ClusterInit(cmd.Context())
 		if e, ok := errors.AsType[*spec.Error](err); ok && e.Reason == client.ReasonNoDaemon {
-			e.Message += " On a host where supd is installed and was never started, as root: supd init"
+			e.Message += " (if supd has never been started on this host, run supd init as root)"
 		}
 		if err != nil {
 			return err
@@ -51,7 +53,7 @@ Exit status: 0 done; 4 refused; 5 no daemon.`,
 	return cmd
 }
 
-// madeToken is a new token as programs see it.
+// madeToken is a new join token in JSON and YAML output.
 type madeToken struct {
 	client.JoinToken
 	Command string `json:"command"`
@@ -61,17 +63,18 @@ func (a *app) joinTokenCommand() *cobra.Command {
 	uses, expires, worker := 1, time.Hour, false
 	cmd := &cobra.Command{
 		Use:   "join-token",
-		Short: "Make a token that lets new nodes into the cluster",
-		Long: `join-token makes a token by which new nodes get into the cluster, and prints it: it can't
-be shown again, for the cluster keeps its hash only. What to run on the new host is
-written to standard error. The token also tells the new node where this cluster is, and
-how to know it, so nothing else need be copied there; any host with it can be a node until it
-has expired, is used up or revoked, so send it as you would a password.
+		Short: "Create a token for adding nodes to the cluster",
+		Long: `Create a join token and print it to standard output. The cluster stores only a hash, so the
+token cannot be shown again. Instructions for the new host are printed to standard error.
 
-Root on a node is an admin of the cluster, unless the node joined by a token made with
---worker. A worker only runs members: it never votes, and nobody there can change anything.
+The token includes the cluster's addresses and identity, so you do not need to copy anything
+else to the new host. Treat it like a password. Any host that has the token can join until it
+expires, is used up or is revoked.
 
-Exit status: 0 done; 2 wrong usage; 4 refused; 5 no leader.`,
+Root on a node is a cluster admin, unless the node joined with a --worker token. A worker only
+runs members. It never votes, and its local users cannot change anything in the cluster.
+
+Exit status: 0 success, 2 usage error, 4 refused, 5 no leader.`,
 		Example: `  supctl cluster join-token
   supctl cluster join-token --uses 3 --expires 10m
   supctl cluster join-token --worker
@@ -80,9 +83,9 @@ Exit status: 0 done; 2 wrong usage; 4 refused; 5 no leader.`,
 		Args:        cobra.NoArgs,
 		Annotations: map[string]string{writes: "yes", outputs: "json yaml jsonpath"},
 	}
-	cmd.Flags().IntVar(&uses, "uses", uses, "how many nodes it lets in")
-	cmd.Flags().BoolVar(&worker, "worker", false, "its nodes only run members")
-	cmd.Flags().DurationVar(&expires, "expires", expires, "how long it is good, at most 168h")
+	cmd.Flags().IntVar(&uses, "uses", uses, "number of nodes that can join with the token")
+	cmd.Flags().BoolVar(&worker, "worker", false, "join nodes as workers, which only run members")
+	cmd.Flags().DurationVar(&expires, "expires", expires, "lifetime of the token, at most 168h")
 	cmd.RunE = a.doWithClient(func(cmd *cobra.Command, c *client.Client, _ []string) error {
 		t, err := c.CreateJoinToken(cmd.Context(), client.NewJoinToken{Uses: uses, Expires: spec.Duration(expires), Worker: worker}, a.writeOptions())
 		if err != nil {
@@ -94,10 +97,10 @@ Exit status: 0 done; 2 wrong usage; 4 refused; 5 no leader.`,
 			return a.writeValue(madeToken{t, "supd join " + t.Token})
 		}
 		a.printf("%s\n", t.Token)
-		a.notef("join token %s lets in %s until %s. On the new host, where supd is installed, as root:\n  supd join\n"+
-			"It asks for the token, or reads it from a file: supd join < FILE", t.ID, human.Count(t.Uses, "node"), t.Expires.Local().Format(time.DateTime))
+		a.notef("Join token %s is valid for %s until %s. Install supd on the new host, then run as root:\n  supd join\n"+
+			"The command prompts for the token. To read it from a file, run: supd join < FILE", t.ID, human.Count(t.Uses, "node"), t.Expires.Local().Format(time.DateTime))
 		if !slices.ContainsFunc(t.Join, reachedByOthers) {
-			a.notef("nodes of other machines can't join yet, for this one listens on a loopback address; to change that, as root here: supd init")
+			a.notef("Other hosts cannot join yet, because this node listens on a loopback address. To change the address, run as root on this host: supd init")
 		}
 		return nil
 	})
@@ -105,7 +108,7 @@ Exit status: 0 done; 2 wrong usage; 4 refused; 5 no leader.`,
 	return cmd
 }
 
-// reachedByOthers reports whether an address is good on other machines too.
+// reachedByOthers reports whether other hosts can use an address.
 func reachedByOthers(addr string) bool {
 	at, err := netip.ParseAddrPort(addr)
 	return err != nil || !at.Addr().IsLoopback()
@@ -115,8 +118,9 @@ func (a *app) listTokensCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:         "list",
 		Aliases:     []string{"ls"},
-		Short:       "List the join tokens, without their secrets",
-		Long:        "list shows the join tokens, expired ones until the next is made.\n\nExit status: 0 done; 5 no daemon.",
+		Short:       "List join tokens",
+		Long:        "List join tokens, without their secrets. Expired tokens are listed until the next token is\ncreated.\n\nExit status: 0 success, 5 daemon unreachable.",
+		Example:     "  supctl cluster join-token list",
 		Args:        cobra.NoArgs,
 		Annotations: map[string]string{outputs: "json yaml jsonpath"},
 		RunE: a.doWithClient(func(cmd *cobra.Command, c *client.Client, _ []string) error {
@@ -144,11 +148,12 @@ func (a *app) listTokensCommand() *cobra.Command {
 func (a *app) revokeTokenCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "revoke ID",
-		Short: "Take a join token back",
-		Long: `revoke takes a join token back: it lets nobody in any more. Nodes that it has let in stay
-(see supctl cluster leave and supctl node forget).
+		Short: "Revoke a join token",
+		Long: `Revoke a join token so that no more nodes can join with it. Nodes that have already joined
+stay in the cluster. To remove them, use supctl cluster leave or supctl node forget.
 
-Exit status: 0 done; 3 no such token; 5 no leader.`,
+Exit status: 0 success, 3 token not found, 5 no leader.`,
+		Example:     "  supctl cluster join-token revoke 0123456789ab",
 		Args:        cobra.ExactArgs(1),
 		Annotations: map[string]string{writes: "yes"},
 		RunE: a.doWithClient(func(cmd *cobra.Command, c *client.Client, args []string) error {
@@ -164,18 +169,20 @@ Exit status: 0 done; 3 no such token; 5 no leader.`,
 func (a *app) leaveCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "leave [NODE]",
-		Short: "Take a node, by default the one that is asked, out of the cluster for good",
-		Long: `leave takes a node out of the cluster for good: its vote goes to another, its record is
-removed, and its daemon ends. Its data directory is kept, and marked: supd does not
-start with it again, unless it is given a new token, and is a new node then.
+		Short: "Permanently remove a running node from the cluster",
+		Long: `Permanently remove NODE from the cluster. The default is the node that supctl connects to.
+Another node takes over its vote, its record is deleted, and its daemon exits.
 
-It is refused while the node has members or directories (drain it, scale down and
-release those first), when the others would lose the quorum, and for the last node. A
-machine that is dead can't leave: supctl node forget gives it up.
+The node's data directory is kept and marked. supd does not start with that directory again
+unless you provide a new join token, and the host then joins as a new node.
 
-Exit status: 0 done; 3 no such node; 4 refused; 5 no leader.`,
+The command is refused while the node has members or volumes. Drain the node, scale down and
+release its volumes first. It is also refused for the last node, or if the remaining nodes
+would lose quorum. To remove a dead host, use supctl node forget instead.
+
+Exit status: 0 success, 3 node not found, 4 refused, 5 no leader.`,
 		Example: `  supctl cluster leave
-  supctl cluster leave n4`,
+  supctl cluster leave node-4`,
 		Args:        cobra.MaximumNArgs(1),
 		Annotations: map[string]string{writes: "yes"},
 		RunE: a.doWithClient(func(cmd *cobra.Command, c *client.Client, args []string) error {

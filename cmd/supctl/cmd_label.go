@@ -14,14 +14,14 @@ func (a *app) labelCommand() *cobra.Command {
 	var s selection
 	cmd := &cobra.Command{
 		Use:   "label KIND NAME... KEY=VALUE... KEY-...",
-		Short: "Set labels of sets or nodes, or take them off",
-		Long: `label sets labels, KEY=VALUE, or takes them off, KEY-. No member is restarted. Members and
-volumes carry the labels of their set. The next apply gives a set the labels of its file again.
-For nodes see supctl node label --help.
+		Short: "Add or remove labels on sets or nodes",
+		Long: `Set a label with KEY=VALUE, or remove it with KEY-. No members are restarted. Members and
+volumes inherit the labels of their set. The next supctl apply resets a set's labels to those
+in its file. For details about node labels, see supctl node label --help.
 
-Exit status: 0 done; 2 wrong usage; 3 not found; 4 refused; 5 no leader.`,
+Exit status: 0 success, 2 usage error, 3 not found, 4 refused, 5 no leader.`,
 		Example: `  supctl label sts web tier=front
-  supctl label nodes n1 n2 zone=b disk-`,
+  supctl label nodes node-1 node-2 zone=b disk-`,
 		Annotations: map[string]string{writes: "yes"},
 	}
 	a.selectionFlags(cmd, &s)
@@ -29,7 +29,7 @@ Exit status: 0 done; 2 wrong usage; 3 not found; 4 refused; 5 no leader.`,
 	cmd.RunE = a.do(func(cmd *cobra.Command, args []string) error {
 		first := slices.IndexFunc(args, func(arg string) bool { return strings.Contains(arg, "=") || strings.HasSuffix(arg, "-") })
 		if first < 0 {
-			return usagef("say which labels: KEY=VALUE or KEY-")
+			return usagef("at least one label is required: specify KEY=VALUE or KEY-")
 		}
 		labels, err := parseLabels(args[first:])
 		if err != nil {
@@ -39,7 +39,7 @@ Exit status: 0 done; 2 wrong usage; 3 not found; 4 refused; 5 no leader.`,
 		return a.onTargets(ctx, args[:first], s, func(c *client.Client, targets []target) error {
 			for _, t := range targets {
 				if t.kind.resource != client.StatefulSets && t.kind.resource != client.Nodes {
-					return usagef("cannot label %s: label takes sets and nodes; members and volumes carry their set's labels, other objects those of their file", t)
+					return usagef("cannot label %s: only sets and nodes can be labeled. Members and volumes inherit the labels of their set, and other objects get labels from their definition", t)
 				}
 			}
 			for _, t := range targets {
@@ -70,15 +70,16 @@ func (a *app) label(ctx context.Context, c *client.Client, t target, labels clie
 func (a *app) nodeLabelCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "label NODE KEY=VALUE... KEY-...",
-		Short: "Set labels of a node, or take them off",
-		Long: `label sets labels of a node, KEY=VALUE, or takes them off, KEY-. What is set or taken off
-here wins over the labels in the node's own configuration, and outlives its restarts; a
-label that is set to what the configuration says is the node's own again. Members run on
-where they are; one without volumes whose definition asks for other labels gets another
-node with its next start.
+		Short: "Add or remove labels on a node",
+		Long: `Set a node label with KEY=VALUE, or remove it with KEY-. These changes override the labels in
+the node's configuration file and persist across restarts. To remove an override, set the label
+to the value in the configuration file.
 
-Exit status: 0 done; 2 no label; 3 not found; 5 no leader.`,
-		Example: `  supctl node label n3 zone=b disk-
+Running members stay where they are. If a member without volumes requires labels that the node
+no longer has, it moves to another node the next time it starts.
+
+Exit status: 0 success, 2 invalid label, 3 not found, 5 no leader.`,
+		Example: `  supctl node label node-3 zone=b disk-
   supctl get nodes -l zone=b`,
 		Args:        cobra.MinimumNArgs(2),
 		Annotations: map[string]string{writes: "yes"},
@@ -101,7 +102,7 @@ Exit status: 0 done; 2 no label; 3 not found; 5 no leader.`,
 	}
 }
 
-// parseLabels reads KEY=VALUE and KEY-.
+// parseLabels parses KEY=VALUE and KEY- arguments.
 func parseLabels(args []string) (client.Labels, error) {
 	out := client.Labels{Set: map[string]string{}}
 	seen := map[string]bool{}
@@ -110,14 +111,14 @@ func parseLabels(args []string) (client.Labels, error) {
 		if !set {
 			var off bool
 			if key, off = strings.CutSuffix(arg, "-"); !off {
-				return out, usagef("want KEY=VALUE or KEY-, not %q", arg)
+				return out, usagef("invalid label %q: expected KEY=VALUE or KEY-", arg)
 			}
 			out.Remove = append(out.Remove, key)
 		} else {
 			out.Set[key] = value
 		}
 		if key == "" || seen[key] {
-			return out, usagef("label %q is empty or stands there twice", key)
+			return out, usagef("label key %q is empty or specified more than once", key)
 		}
 		seen[key] = true
 	}

@@ -22,19 +22,22 @@ func (a *app) logsCommand() *cobra.Command {
 	var sinceTime string
 	cmd := &cobra.Command{
 		Use:   "logs MEMBER | SET | -l SELECTOR",
-		Short: "Show what a member's process wrote, from any node",
-		Long: `logs shows the output of a member's main process, or of the one named by -c. Of a set
-or a selector it shows all members' lines, each after its member's name; with -f also those of
-members that come later. A log that is followed goes with its member to another node.
+		Short: "Print the logs of a member or a set",
+		Long: `Print the output of a member's main process, or of the process named by -c. The member can be
+on any node. For a set or a selector, print the logs of all members, with the member's name
+before each line. With -f, supctl also picks up members that start later, and keeps following
+a member that moves to another node.
 
-It is what the present start has written. With --since or --since-time it is what was written
-from then on, by earlier starts too (five are kept). Their exactness is about two seconds, and
-rather too much is shown than too little. Logs are bounded (log_max of the node's
-configuration), the oldest lines go first. A line that begins with [supd: says where some are
-missing. --timestamps are up to two seconds late, and more in the old part of a long log.
+By default, the log covers the current run of the process. With --since or --since-time, it
+also includes earlier runs, of which five are kept. These options are accurate to about two
+seconds, and err on the side of showing more. Times from --timestamps can be up to two seconds
+late, or more in the older part of a long log.
 
-Exit status: 0 done; 2 wrong usage; 3 not found; 4 refused, also when access ends while it
-follows; 5 no daemon, or its node is away, also when the log breaks off for that.`,
+The size of a log is limited by log_max in the node's configuration, and the oldest lines are
+dropped first. A line that starts with "[supd:" marks where lines are missing.
+
+Exit status: 0 success, 2 usage error, 3 not found, 4 refused or access revoked while following,
+5 daemon or node unreachable (including in the middle of the log).`,
 		Example: `  supctl logs web-0 -f --tail 20
   supctl logs web-0 --previous
   supctl logs web-0 --since 10m
@@ -42,33 +45,33 @@ follows; 5 no daemon, or its node is away, also when the log breaks off for that
   supctl logs -l app=web --timestamps`,
 		Args: cobra.MaximumNArgs(1),
 	}
-	cmd.Flags().BoolVarP(&o.Follow, "follow", "f", false, "go on and show what is written")
-	cmd.Flags().IntVar(&o.Tail, "tail", -1, "only the last so many lines (-1: all)")
-	cmd.Flags().DurationVar(&o.Since, "since", 0, "only what was written within this time, such as 10m")
-	cmd.Flags().StringVar(&sinceTime, "since-time", "", "only what was written from this time on (RFC 3339)")
-	cmd.Flags().BoolVarP(&o.Previous, "previous", "p", false, "of the start before the present one")
-	cmd.Flags().StringVarP(&o.Process, "process", "c", "", "of this process (default the main one)")
-	cmd.Flags().BoolVar(&of.isSet, "all-members", false, "the name is that of a set; lines have no prefix without --prefix")
-	cmd.Flags().StringVarP(&of.selector, "selector", "l", "", "of the members with these labels: app=web,tier!=cache")
-	cmd.Flags().BoolVarP(&o.Timestamps, "timestamps", "t", false, "write its time before each line (RFC 3339, UTC)")
-	cmd.Flags().BoolVar(&of.prefix, "prefix", false, "write the member's name before each line (default for a set or a selector)")
+	cmd.Flags().BoolVarP(&o.Follow, "follow", "f", false, "keep running and print new lines")
+	cmd.Flags().IntVar(&o.Tail, "tail", -1, "number of recent lines to print, or -1 for all")
+	cmd.Flags().DurationVar(&o.Since, "since", 0, "print only lines newer than this duration, such as 10m")
+	cmd.Flags().StringVar(&sinceTime, "since-time", "", "print only lines written since this time (RFC 3339)")
+	cmd.Flags().BoolVarP(&o.Previous, "previous", "p", false, "print the log of the previous run")
+	cmd.Flags().StringVarP(&o.Process, "process", "c", "", "print the log of this process (default: the main process)")
+	cmd.Flags().BoolVar(&of.isSet, "all-members", false, "treat the name as a set, and omit member names unless --prefix is given")
+	cmd.Flags().StringVarP(&of.selector, "selector", "l", "", "select members by labels, such as app=web,tier!=cache")
+	cmd.Flags().BoolVarP(&o.Timestamps, "timestamps", "t", false, "prefix each line with a timestamp (RFC 3339, UTC)")
+	cmd.Flags().BoolVar(&of.prefix, "prefix", false, "prefix each line with the member's name (the default for a set or a selector)")
 	cmd.RunE = a.do(func(cmd *cobra.Command, args []string) error {
 		switch {
 		case (len(args) == 1) == (of.selector != ""):
-			return usagef("want one of MEMBER, SET and -l SELECTOR")
+			return usagef("specify exactly one of MEMBER, SET or -l SELECTOR")
 		case o.Follow && o.Previous:
-			return usagef("the log of an earlier start does not grow: -f and --previous don't go together")
+			return usagef("-f cannot be combined with --previous, because the log of an earlier run is complete")
 		case o.Tail < -1:
-			return usagef("--tail must be 0 or more, or -1 for all")
+			return usagef("--tail must be 0 or greater, or -1 for all lines")
 		case o.Since < 0 || cmd.Flags().Changed("since") && o.Since == 0:
-			return usagef("--since must be more than 0")
+			return usagef("--since must be greater than 0")
 		case o.Since > 0 && sinceTime != "":
-			return usagef("--since and --since-time don't go together")
+			return usagef("--since cannot be combined with --since-time")
 		}
 		if sinceTime != "" {
 			var err error
 			if o.SinceTime, err = time.Parse(time.RFC3339, sinceTime); err != nil {
-				return usagef("cannot read --since-time %q: want a time such as 2006-01-02T15:04:05Z", sinceTime)
+				return usagef("invalid value %q for --since-time: expected a time such as 2006-01-02T15:04:05Z", sinceTime)
 			}
 		}
 		of.prefixGiven = cmd.Flags().Changed("prefix")
@@ -112,10 +115,10 @@ type logsOf struct {
 	prefix, prefixGiven bool
 }
 
-// has reports whether a member that the selector has passed is meant.
+// has reports whether to include a member that already matches the selector.
 func (of logsOf) has(m spec.Member) bool { return of.set == "" || m.Spec.Set == of.set }
 
-// memberOrSet reads NAME or KIND/NAME. A bare name is a member's if it ends in an ordinal.
+// memberOrSet parses NAME or KIND/NAME. A bare name refers to a member if it ends in an ordinal.
 func memberOrSet(arg string) (member, set string, _ error) {
 	k, name, err := parseTargetOr(arg, "member")
 	_, _, numbered := spec.SplitMember(name)
@@ -125,12 +128,12 @@ func memberOrSet(arg string) (member, set string, _ error) {
 	case k.resource == client.StatefulSets || arg == name && !numbered:
 		return "", name, nil
 	case k.resource != client.Members:
-		return "", "", usagef("want a member or a statefulset, not a %s", k.word)
+		return "", "", usagef("expected a member or a statefulset, got %s/%s", k.word, name)
 	}
 	return name, "", nil
 }
 
-// onlySetHas reports whether a name such as redis-7 is known to be a set's and no member's.
+// onlySetHas reports whether a name such as redis-7 belongs to a set and not to a member.
 func (a *app) onlySetHas(ctx context.Context, c *client.Client, name string) bool {
 	if _, _, err := c.GetRaw(ctx, client.StatefulSets, a.namespace, name, client.ReadOptions{}); err != nil {
 		return false
@@ -154,18 +157,18 @@ func (a *app) logsOfMany(ctx context.Context, c *client.Client, of logsOf, o cli
 	}
 	l := &logWriter{w: a.stdout}
 	var errs []error
-	for _, m := range members { // one after the other: each log stays in one piece
+	for _, m := range members { // sequentially, so that the logs are not interleaved
 		if of.has(m) && m.Spec.Epoch != 0 {
 			errs = append(errs, l.copy(ctx, c, a.namespace, m.Metadata.Name, of.prefix, o))
 		}
 	}
 	if len(errs) == 0 {
-		a.notef("No member of %s has been started in namespace %s.", of.set+of.selector, a.namespace)
+		a.notef("No started members found for %s in namespace %s.", of.set+of.selector, a.namespace)
 	}
 	return errors.Join(errs...)
 }
 
-// logWriter writes whole lines of several logs.
+// logWriter writes whole lines from several logs.
 type logWriter struct {
 	mu sync.Mutex
 	w  io.Writer // guarded by mu
@@ -181,12 +184,12 @@ func (l *logWriter) copy(ctx context.Context, c *client.Client, ns, member strin
 	}
 	defer body.Close()
 	r := bufio.NewReaderSize(body, 64<<10)
-	var told *spec.Error // why the daemon ended it
-	begins := true       // false within a line that is too long to be held whole
+	var remote *spec.Error // why the daemon closed the stream
+	begins := true         // false in the middle of a line that does not fit in the buffer
 	for {
 		line, err := r.ReadSlice('\n')
 		if len(line) > 0 {
-			if prefix && err != nil && !errors.Is(err, bufio.ErrBufferFull) { // the next member's name begins a line
+			if prefix && err != nil && !errors.Is(err, bufio.ErrBufferFull) { // the next member's prefix must start a new line
 				line = append(slices.Clip(line), '\n')
 			}
 			if werr := l.line(member, line, prefix && begins); werr != nil {
@@ -198,10 +201,10 @@ func (l *logWriter) copy(ctx context.Context, c *client.Client, ns, member strin
 		case !begins:
 		case errors.Is(err, io.EOF) || err != nil && ctx.Err() != nil:
 			return nil
-		case errors.As(err, &told):
-			return told
+		case errors.As(err, &remote):
+			return remote
 		case err != nil:
-			return spec.Errorf(spec.CodeNoLeader, "the log of member %s broke off: %v", member, err)
+			return spec.Errorf(spec.CodeNoLeader, "lost the log stream of member %s: %v", member, err)
 		}
 	}
 }

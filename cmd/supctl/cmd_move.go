@@ -10,18 +10,18 @@ func (a *app) nodeConfirmMoveCommand() *cobra.Command {
 	var req client.ConfirmMoveRequest
 	cmd := &cobra.Command{
 		Use:   "confirm-move NODE --to ADDRESS",
-		Short: "Confirm that a host has moved to another address",
-		Long: `confirm-move lets a node run its members after it has come back from another boot and
-another address. The cluster cannot tell such a host from a clone whose original still runs
-the members, so the node starts nothing until you confirm. supctl status shows the command.
+		Short: "Confirm that a host has moved to a new address",
+		Long: `Allow a node to run its members after it has rebooted with a different address. The cluster
+cannot distinguish such a host from a clone whose original is still running the members, so
+the node starts nothing until you confirm the move. supctl status shows the exact command.
 
-You vouch that the machine at the old address is the same one, or is switched off. If it is
-still running, members with onNodeLoss Keep run twice, each on its own copy of the data.
+Warning: confirm only if this is the same host, or if the host at the old address is powered
+off. Otherwise, members with onNodeLoss Keep run twice, each on its own copy of the data.
 
-A node needs no confirmation after a reboot at the same address, after a change of address
-without a reboot, or if it has no volumes and only fenced members.
+A node does not need confirmation if it reboots with the same address, if its address changes
+without a reboot, or if it has no volumes and all of its members use onNodeLoss Fence.
 
-Exit status: 0 done; 3 not found; 4 refused; 5 no leader.`,
+Exit status: 0 success, 3 not found, 4 refused, 5 no leader.`,
 		Example:     "  supctl node confirm-move node-3 --to 10.0.0.9",
 		Args:        cobra.ExactArgs(1),
 		Annotations: map[string]string{writes: "yes"},

@@ -12,18 +12,20 @@ func (a *app) nodeCommand() *cobra.Command {
 	cmd := group(&cobra.Command{
 		Use:     "node",
 		Aliases: []string{"no", "nodes"},
-		Short:   "List nodes, keep members off them, drain and label them, upgrade their keepers",
+		Short:   "List, drain, label and remove nodes, and upgrade their keepers",
+		Example: "  supctl node list\n  supctl node drain node-3 --wait\n  supctl node uncordon node-3",
 	})
 	var g getFlags
 	list := &cobra.Command{
 		Use: "list", Aliases: []string{"ls"},
-		Short:       "List the nodes",
-		Long:        "list shows the nodes, as get nodes does.\n\nExit status: 0 done; 2 wrong usage; 5 no daemon.",
+		Short:       "List nodes",
+		Long:        "List nodes, in the same format as supctl get nodes.\n\nExit status: 0 success, 2 usage error, 5 daemon unreachable.",
+		Example:     "  supctl node list\n  supctl node list -l zone=a -o wide",
 		Args:        cobra.NoArgs,
 		Annotations: map[string]string{outputs: getForms},
 	}
-	list.Flags().BoolVarP(&g.watch, "watch", "w", false, "go on and show what changes")
-	list.Flags().StringVarP(&g.selector, "selector", "l", "", "only with these labels: zone=a,disk!=slow")
+	list.Flags().BoolVarP(&g.watch, "watch", "w", false, "keep running and print changes")
+	list.Flags().StringVarP(&g.selector, "selector", "l", "", "filter by labels, such as zone=a,disk!=slow")
 	list.RunE = a.do(func(cmd *cobra.Command, _ []string) error {
 		return a.get(cmd.Context(), []target{{kind: nodeKind}}, g)
 	})
@@ -40,21 +42,21 @@ func (a *app) nodeCommand() *cobra.Command {
 	return cmd
 }
 
-// nodeNamed is the node that an argument names.
+// nodeNamed parses NODE or KIND/NODE.
 func nodeNamed(arg string) (string, error) {
 	k, name, err := parseTargetOr(arg, "node")
 	if err == nil && k.resource != client.Nodes {
-		err = usagef("want a node, not a %s", k.word)
+		err = usagef("expected a node, got %s/%s", k.word, name)
 	}
 	return name, err
 }
 
 func (a *app) cordonCommands() []*cobra.Command {
 	return []*cobra.Command{
-		a.cordonCommand("cordon", "Keep new members off a node",
-			"Members that are there stay.", "cordoned", (*client.Client).Cordon),
-		a.cordonCommand("uncordon", "Let new members on a node again",
-			"A drain is taken back: members\nthat it stopped start again at once, those not yet stopped stay.", "uncordoned", (*client.Client).Uncordon),
+		a.cordonCommand("cordon", "Stop assigning new members to a node",
+			"Members that are already on the node stay there.", "cordoned", (*client.Client).Cordon),
+		a.cordonCommand("uncordon", "Allow new members on a node again",
+			"This also cancels a drain. Members that the drain stopped\nstart again immediately, and the others keep running.", "uncordoned", (*client.Client).Uncordon),
 	}
 }
 
@@ -67,10 +69,11 @@ func (a *app) cordonCommand(verb, short, more, done string, write nodeWrite) *co
 		Short: short,
 		Long: short + ". " + more + `
 
-Exit status: 0 done; 3 not found; 5 no leader.`,
+Exit status: 0 success, 3 not found, 5 no leader.`,
+		Example:     "  supctl " + verb + " node-3\n  supctl node " + verb + " -l zone=a",
 		Annotations: map[string]string{writes: "yes"},
 	}
-	cmd.Flags().StringVarP(&s.selector, "selector", "l", "", "the nodes with these labels: zone=a,disk!=slow")
+	cmd.Flags().StringVarP(&s.selector, "selector", "l", "", "select nodes by labels, such as zone=a,disk!=slow")
 	cmd.RunE = a.do(func(cmd *cobra.Command, args []string) error {
 		return a.onTargets(cmd.Context(), args, s, func(c *client.Client, targets []target) error {
 			for _, t := range targets {

@@ -11,15 +11,18 @@ func (a *app) planCommand() *cobra.Command {
 	var files []string
 	cmd := &cobra.Command{
 		Use:   "plan -f FILE",
-		Short: "Show every step that applying would cause, in order",
-		Long: `plan shows every step that applying definitions would cause if nothing failed: in
-order, with what would be restarted and why. Nothing is changed. What would be
-refused is refused here too. With -o json or yaml there is one document for each set; give
-its ifVersion to apply --if-version, and nothing is applied if the set has changed since.
+		Short: "Preview the steps that applying definitions would take",
+		Long: `Show, in order, every step that the cluster would take if you applied the definitions and
+nothing failed. This includes which members would restart and why. Nothing is changed. If apply
+would be refused, plan is refused too.
 
-plan warns if a node lacks a required secret file, or a program that is named by its path.
+With -o json or -o yaml, the output has one document for each set. Pass its ifVersion value to
+supctl apply --if-version to apply the change only if the set has not changed since the plan.
 
-Exit status: 0 done; 2 wrong definition; 4 it would be refused; 5 no leader.`,
+The command warns if a node is missing a required secret file, or an executable that is
+specified by its path.
+
+Exit status: 0 success, 2 invalid definition, 4 the change would be refused, 5 no leader.`,
 		Example:     "  supctl plan -f web.hcl",
 		Args:        cobra.NoArgs,
 		Annotations: map[string]string{outputs: "json yaml jsonpath"},
@@ -39,7 +42,7 @@ Exit status: 0 done; 2 wrong definition; 4 it would be refused; 5 no leader.`,
 	return cmd
 }
 
-func (a *app) previewAll(ctx context.Context, files []string, tell func(applied) error) error {
+func (a *app) previewAll(ctx context.Context, files []string, show func(applied) error) error {
 	defs, err := a.load(files)
 	if err != nil {
 		return err
@@ -51,7 +54,7 @@ func (a *app) previewAll(ctx context.Context, files []string, tell func(applied)
 	defer c.Close()
 	done, err := a.send(ctx, c, defs, sendPlan)
 	for _, p := range done {
-		if err := tell(p); err != nil {
+		if err := show(p); err != nil {
 			return err
 		}
 	}
@@ -73,10 +76,10 @@ func (a *app) tellPlan(p applied) error {
 		a.printf("%4d  %s\n", i+1, s)
 	}
 	if len(p.preview.Steps) == 0 {
-		a.printf("      nothing would be done\n")
+		a.printf("      no steps are needed\n")
 	}
 	if p.preview.Truncated {
-		a.printf("      ... and so on: the plan is longer than what is worked out\n")
+		a.printf("      ... (plan truncated, more steps follow)\n")
 	}
 	if len(p.preview.Restarts) > 0 {
 		a.printf("restarted: %s\n", strings.Join(p.preview.Restarts, ", "))

@@ -10,13 +10,15 @@ import (
 func (a *app) addressPoolCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "address-pool (RANGE [IPV6-RANGE] | none)",
-		Short: "Set addresses of the hosts' network aside for members",
-		Long: `address-pool names a part of the hosts' own network that no machine and no DHCP server
-uses. Each member of a new set then gets an address of it for life, and a network
-namespace of its own. A set that exists stays as it is until its definition says
-network.mode Pool. A pool that is in use can only grow; none removes an unused one.
+		Short: "Reserve a range of network addresses for members",
+		Long: `Reserve a range of addresses on the hosts' network for members. No host or DHCP server may use
+this range. Each member of a new set then gets a permanent address from the pool and its own
+network namespace. Existing sets do not change until you set network.mode to Pool in their
+definition.
 
-Exit status: 0 done; 2 no such range can be used; 4 addresses are in use; 5 no leader.`,
+A pool that is in use can only be expanded. To remove an unused pool, specify none.
+
+Exit status: 0 success, 2 invalid range, 4 addresses are in use, 5 no leader.`,
 		Example:     "  supctl cluster address-pool 10.0.5.0/24\n  supctl cluster address-pool 10.0.5.0/24 2001:db8::5:0/112",
 		Args:        cobra.RangeArgs(1, 2),
 		Annotations: map[string]string{writes: "yes"},
@@ -27,7 +29,7 @@ Exit status: 0 done; 2 no such range can be used; 4 addresses are in use; 5 no l
 			}
 			var res client.Written
 			var err error
-			done := "set: new sets get addresses of " + pool.String()
+			done := "set: new sets will get addresses from " + pool.String()
 			if pool.String() == spec.PlanNone {
 				done = "removed"
 				res, err = c.RemoveAddressPool(cmd.Context(), a.writeOptions())

@@ -15,19 +15,21 @@ func (a *app) restartCommand() *cobra.Command {
 	s := selection{bare: setsAndMembers}
 	cmd := &cobra.Command{
 		Use:   "restart NAME|MEMBER...",
-		Short: "Restart a set's members in order, or one member, under the gates",
-		Long: `restart starts the members of a set anew: in order, one at a time, under the same
-gates as a rollout; or one member by its name.
+		Short: "Restart a set or a member, respecting maxUnavailable and mayStop",
+		Long: `Restart the members of a set in order, one at a time, or restart individual members by name.
+A restart follows the same safety rules as a rollout, including maxUnavailable and mayStop
+probes.
 
-Exit status: 0 accepted; 1 with --wait: the set has stalled; 3 not found; 4 refused; 5 no
-leader; 6 --timeout ran out.`,
+Exit status: 0 accepted, 1 the set stalled (with --wait), 3 not found, 4 refused, 5 no leader,
+6 timed out.`,
 		Example: `  supctl restart web --wait
   supctl restart web-1 web-2
-  supctl restart -f web.hcl`,
+  supctl restart -f web.hcl
+  supctl rollout restart sts/web`,
 		Annotations: map[string]string{writes: "yes"},
 	}
 	a.selectionFlags(cmd, &s)
-	w.add(cmd, "all of it has been restarted and is ready")
+	w.add(cmd, "the members have restarted and are ready")
 	cmd.RunE = a.doWithWait(&w, func(cmd *cobra.Command, args []string) error {
 		ctx := cmd.Context()
 		return a.onTargets(ctx, args, s, func(c *client.Client, targets []target) error {
@@ -52,7 +54,7 @@ func (a *app) restartMember(ctx context.Context, c *client.Client, t target, w w
 		return nil, err
 	}
 	a.warnings(res)
-	a.printf("%s is restarted in its turn\n", t)
+	a.printf("%s is scheduled for restart\n", t)
 	return func(ctx context.Context) error {
 		return a.follow(ctx, c, follower{
 			kind: t.kind, ns: t.ns, name: t.name, what: "ready again", minIndex: res.Index, timeout: w.timeout,
@@ -61,14 +63,14 @@ func (a *app) restartMember(ctx context.Context, c *client.Client, t target, w w
 	}, nil
 }
 
-// withWait adds the reason for which the planner waits to a judge's note about a member.
+// withWait extends a judge's note about a member with the reason why the planner is waiting.
 func (a *app) withWait(ctx context.Context, c *client.Client, name string, judge func(json.RawMessage) (verdict, error)) func(json.RawMessage) (verdict, error) {
 	return func(raw json.RawMessage) (verdict, error) {
 		v, err := judge(raw)
 		if err != nil || v.done {
 			return v, err
 		}
-		// An answer that does not come only leaves the note shorter.
+		// If the request fails, the note is only less detailed.
 		if x, xerr := c.Explain(ctx, client.Members, a.namespace, name); xerr == nil && len(x.Details) > 0 {
 			v = v.withDetail(x.Details[0])
 		}
@@ -82,19 +84,19 @@ func (a *app) restartSet(ctx context.Context, c *client.Client, name string, w w
 		return nil, err
 	}
 	a.warnings(res)
-	a.printf("statefulset/%s is restarted, one member at a time\n", name)
+	a.printf("statefulset/%s is restarting, one member at a time\n", name)
 	set := &spec.StatefulSet{Metadata: spec.Meta{Namespace: a.namespace, Name: name}}
 	return func(ctx context.Context) error { return a.followSet(ctx, c, set, res, w.timeout) }, nil
 }
 
-// setOrMember finds what a bare name means: a set of that name, else a member.
+// setOrMember resolves a bare name to a set if one has that name, and otherwise to a member.
 func (a *app) setOrMember(ctx context.Context, c *client.Client, arg string) (kindOf, string, error) {
 	k, name, err := parseTargetOr(arg, "statefulset")
 	if err != nil {
 		return k, name, err
 	}
 	if k.resource != client.StatefulSets && k.resource != client.Members {
-		return k, name, usagef("want a statefulset or a member, not a %s", k.word)
+		return k, name, usagef("expected a statefulset or a member, got %s/%s", k.word, name)
 	}
 	if k.resource == client.Members {
 		return k, name, nil
@@ -104,7 +106,7 @@ func (a *app) setOrMember(ctx context.Context, c *client.Client, arg string) (ki
 		return k, name, err
 	}
 	if _, _, merr := c.GetRaw(ctx, client.Members, a.namespace, name, client.ReadOptions{}); spec.CodeOf(merr) == spec.CodeNotFound {
-		return k, name, spec.Errorf(spec.CodeNotFound, "there is neither a statefulset nor a member %s in namespace %s", name, a.namespace)
+		return k, name, spec.Errorf(spec.CodeNotFound, "no statefulset or member named %s found in namespace %s", name, a.namespace)
 	} else if merr != nil {
 		return k, name, merr
 	}

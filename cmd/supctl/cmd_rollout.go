@@ -17,9 +17,10 @@ import (
 func (a *app) rolloutCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "rollout",
-		Short: "Follow, undo, pause and resume what a changed template causes",
-		Long: `rollout is about the members of a set following a changed template, from the highest
-ordinal down, within the set's budget (updateStrategy.rollingUpdate.maxUnavailable).`,
+		Short: "Watch, undo, pause or resume the rollout of a set",
+		Long: `Manage rollouts. When you change the template of a set, a rollout updates its members from the
+highest ordinal down, within the set's budget (updateStrategy.rollingUpdate.maxUnavailable).`,
+		Example: "  supctl rollout status web\n  supctl rollout history web\n  supctl rollout undo web",
 	}
 	cmd.AddCommand(a.rolloutStatusCommand(), a.rolloutHistoryCommand(), a.rolloutUndoCommand(), a.rolloutPauseCommand(), a.rolloutResumeCommand())
 	for _, sub := range cmd.Commands() {
@@ -34,23 +35,24 @@ func (a *app) rolloutStatusCommand() *cobra.Command {
 	var timeout time.Duration
 	cmd := &cobra.Command{
 		Use:   "status NAME",
-		Short: "Follow a rollout to its end",
-		Long: `status follows until every member that is to follow the newest template does and is
-available: ready for minReady, 10s where that is left out. It fails when the rollout stalls (no
-progress for the set's progressDeadline), is paused, has gone back by itself (autoRollback), or
-another revision takes the place of the one that is followed.
+		Short: "Watch a rollout until it completes",
+		Long: `Wait until every member that the rollout covers runs the newest revision and is available. A
+member is available once it has been ready for minReady (10s by default).
 
-Exit status: 0 complete; 1 stalled, paused, gone back, or replaced; with --wait=false also:
-under way; 3 not found; 5 no daemon; 6 --timeout ran out.`,
+The command fails if the rollout stalls (makes no progress within the set's progressDeadline),
+is paused, is rolled back automatically (autoRollback), or is superseded by another revision.
+
+Exit status: 0 complete, 1 stalled, paused, rolled back, superseded or (with --wait=false) still
+in progress, 3 not found, 5 daemon unreachable, 6 timed out.`,
 		Example: "  supctl rollout status web --timeout 5m",
 		Args:    cobra.ExactArgs(1),
 	}
-	cmd.Flags().BoolVar(&wait, "wait", true, "follow to the end; false: say how it is now")
-	cmd.Flags().BoolVarP(&wait, "watch", "w", true, "the same as --wait")
-	cmd.Flags().DurationVar(&timeout, "timeout", rolloutTimeout, "give up following after so long")
+	cmd.Flags().BoolVar(&wait, "wait", true, "wait for the rollout to complete. With --wait=false, print the current status and exit")
+	cmd.Flags().BoolVarP(&wait, "watch", "w", true, "same as --wait")
+	cmd.Flags().DurationVar(&timeout, "timeout", rolloutTimeout, "maximum time to wait")
 	cmd.RunE = a.do(func(cmd *cobra.Command, args []string) error {
 		if timeout <= 0 {
-			return usagef("--timeout must be more than 0")
+			return usagef("--timeout must be greater than 0")
 		}
 		return a.onSet(args[0], func(c *client.Client, name string) error {
 			if !wait {
@@ -82,7 +84,7 @@ func (a *app) rolloutNow(ctx context.Context, c *client.Client, name string) err
 		return err
 	}
 	if s.Status != nil && s.Status.Unconfirmed != nil {
-		return spec.Errorf(spec.CodeInternal, "how far the rollout of statefulset %s is, is not known: %s; look with supctl cluster status", name, s.Status.Unconfirmed.Message)
+		return spec.Errorf(spec.CodeInternal, "the rollout status of statefulset %s is unknown: %s. For details, run: supctl cluster status", name, s.Status.Unconfirmed.Message)
 	}
 	if c := stalledOf(s); c != nil {
 		return stalledError(s, c)
@@ -92,13 +94,13 @@ func (a *app) rolloutNow(ctx context.Context, c *client.Client, name string) err
 		return err
 	}
 	if !v.done {
-		return spec.Errorf(spec.CodeInternal, "the rollout of statefulset %s is under way: %s", name, v.text())
+		return spec.Errorf(spec.CodeInternal, "the rollout of statefulset %s is in progress: %s", name, v.text())
 	}
 	a.printf("statefulset/%s: %s\n", name, rolledOut(s))
 	return nil
 }
 
-// followRollout follows the rollout of a revision. With "" it takes the set's newest revision at the first look.
+// followRollout waits for the rollout of a revision. If revision is "", it uses the set's newest revision at the start.
 func (a *app) followRollout(ctx context.Context, c *client.Client, name, revision string, index uint64, timeout time.Duration) error {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
@@ -124,7 +126,7 @@ func (a *app) followRollout(ctx context.Context, c *client.Client, name, revisio
 	return nil
 }
 
-// judgeRollout reports how far a rollout is. A rollout that cannot go on by itself is an error.
+// judgeRollout reports the progress of a rollout. A rollout that cannot continue without the user is an error.
 func judgeRollout(s *spec.StatefulSet, w *stall, now time.Time) (verdict, error) {
 	v := setSettled(s, 0)
 	if s.Status == nil {
@@ -139,7 +141,7 @@ func judgeRollout(s *spec.StatefulSet, w *stall, now time.Time) (verdict, error)
 	progressing := conditionOf(s, spec.ConditionProgressing)
 	switch {
 	case progressing != nil && progressing.Reason == spec.ReasonPaused:
-		return verdict{}, spec.Errorf(spec.CodeInternal, "the rollout of statefulset %s does not go on: %s; supctl rollout resume %s", name, progressing.Message, setArg(s))
+		return verdict{}, spec.Errorf(spec.CodeInternal, "the rollout of statefulset %s cannot continue: %s. To resume it, run: supctl rollout resume %s", name, progressing.Message, setArg(s))
 	case v.done:
 		if err := rolledBackError(s, ""); err != nil {
 			return verdict{}, err
@@ -148,66 +150,70 @@ func judgeRollout(s *spec.StatefulSet, w *stall, now time.Time) (verdict, error)
 	return v, nil
 }
 
-// rolledBackError returns an error if autoRollback took the set back from the given revision; "" stands for any.
+// rolledBackError returns an error if autoRollback rolled the set back from the given revision, or from any if from is "".
 func rolledBackError(s *spec.StatefulSet, from string) error {
 	r := s.Status.Rollback
 	if r == nil || !r.Auto || from != "" && r.From != from {
 		return nil
 	}
-	return spec.Errorf(spec.CodeInternal, "statefulset %s went back from revision %s to %s by itself (autoRollback): %s; look with supctl events --for sts/%s",
+	return spec.Errorf(spec.CodeInternal, "statefulset %s was automatically rolled back from revision %s to %s (autoRollback): %s. For details, run: supctl events --for sts/%s",
 		s.Metadata.Name, r.From, s.Status.UpdateRevision, spec.HintsIn(s.Metadata.Namespace, r.Why), setArg(s))
 }
 
-// replaced returns an error if another revision has taken the place of the one that the caller waits for. An automatic
-// rollback is left to rolledBackError.
+// replaced returns an error if another revision has superseded the one that the caller is waiting for. Automatic
+// rollbacks are left to rolledBackError.
 func (a *app) replaced(ctx context.Context, c *client.Client, s *spec.StatefulSet, asked string) error {
 	st := s.Status
 	if st == nil || asked == "" || st.UpdateRevision == asked || st.Rollback != nil && st.Rollback.Auto {
 		return nil
 	}
 	by := ""
-	if r, err := c.Rollout(ctx, s.Metadata.Namespace, s.Metadata.Name); err == nil { // without an answer the message is shorter
+	if r, err := c.Rollout(ctx, s.Metadata.Namespace, s.Metadata.Name); err == nil { // on failure, the message omits the author
 		for _, rev := range r.Revisions {
 			if rev.Name == st.UpdateRevision && rev.Who != "" {
-				by = " of " + rev.Who
+				by = " from " + rev.Who
 			}
 			if rev.Name == st.UpdateRevision && rev.Why != "" {
 				by += " (" + joinLines(rev.Why) + ")"
 			}
 		}
 	}
-	return spec.Errorf(spec.CodeInternal, "revision %s of statefulset %s was replaced by revision %s%s before all members ran it; follow that with supctl rollout status %s",
+	return spec.Errorf(spec.CodeInternal, "revision %s of statefulset %s was superseded by revision %s%s before its rollout completed. To watch the new rollout, run: supctl rollout status %s",
 		asked, s.Metadata.Name, st.UpdateRevision, by, setArg(s))
 }
 
-// rolledOut says what has been reached.
+// rolledOut describes the result of a completed rollout.
 func rolledOut(s *spec.StatefulSet) string {
 	st, wanted := s.Status, wantedOf(s)
+	updated := fmt.Sprintf("%d of %s on revision %s", min(st.UpdatedReplicas, wanted), human.Count(wanted, "member"), st.UpdateRevision)
 	switch {
 	case st.UpdatedReplicas >= wanted:
-		return fmt.Sprintf("all %s of revision %s", human.Count(wanted, "member"), st.UpdateRevision)
+		return updated
 	case s.Spec.UpdateStrategy.Type == spec.OnDelete:
-		return fmt.Sprintf("%d of %s of revision %s; the others follow when they are deleted (OnDelete)", st.UpdatedReplicas, human.Count(wanted, "member"), st.UpdateRevision)
+		return updated + ". The others are updated when you delete them (OnDelete)"
 	}
-	return fmt.Sprintf("%d of %s of revision %s; those below the partition stay on %s", st.UpdatedReplicas, human.Count(wanted, "member"), st.UpdateRevision, st.CurrentRevision)
+	return updated + ". Members below the partition stay on " + st.CurrentRevision
 }
 
 func (a *app) rolloutHistoryCommand() *cobra.Command {
 	var revision uint64
 	cmd := &cobra.Command{
 		Use:   "history NAME",
-		Short: "List a set's revisions: who asked for them, when, why, and who runs them",
-		Long: `history lists the templates that are kept of a set (spec.revisionHistoryLimit beside
-those in use), the newest first. One that is asked for again is the newest again, with a
-new number and its old name. With --revision it shows one template as YAML.
+		Short: "List the revisions of a set",
+		Long: `List the revisions of a set, newest first. The output shows who requested each revision, when
+and why, and which members run it. The cluster keeps the revisions that are in use, and up to
+spec.revisionHistoryLimit others.
 
-Exit status: 0 done; 3 not found; 5 no daemon.`,
+If you apply an old template again, it becomes the newest revision. It gets a new number and
+keeps its name. With --revision, print the template of one revision as YAML.
+
+Exit status: 0 success, 3 not found, 5 daemon unreachable.`,
 		Example: `  supctl rollout history web
   supctl rollout history web --revision 2`,
 		Args:        cobra.ExactArgs(1),
 		Annotations: map[string]string{outputs: "json yaml jsonpath"},
 	}
-	cmd.Flags().Uint64Var(&revision, "revision", 0, "show the template with this number")
+	cmd.Flags().Uint64Var(&revision, "revision", 0, "print the template of this revision number")
 	cmd.RunE = a.do(func(cmd *cobra.Command, args []string) error {
 		return a.onSet(args[0], func(c *client.Client, name string) error {
 			r, err := c.Rollout(cmd.Context(), a.namespace, name)
@@ -264,7 +270,7 @@ func (a *app) showRevision(ctx context.Context, c *client.Client, r *client.Roll
 		a.printf("%s", printableLines(text))
 		return nil
 	}
-	return spec.Errorf(spec.CodeNotFound, "statefulset %s has no revision %d; supctl rollout history %s lists them", r.Name, number, r.Name)
+	return spec.Errorf(spec.CodeNotFound, "statefulset %s has no revision %d. To list its revisions, run: supctl rollout history %s", r.Name, number, r.Name)
 }
 
 func (a *app) rolloutUndoCommand() *cobra.Command {
@@ -272,38 +278,40 @@ func (a *app) rolloutUndoCommand() *cobra.Command {
 	w := waitFlags{timeout: rolloutTimeout}
 	cmd := &cobra.Command{
 		Use:   "undo NAME",
-		Short: "Go back to an older revision",
-		Long: `undo makes an older template the wanted one again: without a number the last that all
-members ran, if another is being rolled out, else the one before. Only members that run
-another one are restarted; one that never was available on its own, at once. Replicas,
-sizes and policies stay as they are.
+		Short: "Roll back to an earlier revision",
+		Long: `Roll a set back to an earlier template. By default, the target is the previous revision.
+During a rollout, it is the last revision that all members ran.
 
-Exit status: 0 accepted, or with --wait complete; 1 with --wait: stalled or paused; 3 no
-such set or revision; 4 refused; 5 no leader; 6 --timeout ran out.`,
+Only members that run a different revision are restarted. A member that never became available
+on its current revision is restarted immediately. The replica count, volume sizes and policies
+do not change.
+
+Exit status: 0 accepted (with --wait, complete), 1 stalled or paused (with --wait), 3 set or
+revision not found, 4 refused, 5 no leader, 6 timed out.`,
 		Example: `  supctl rollout undo web --wait
-  supctl rollout undo web --to-revision 2 --reason 'v3 leaks'`,
+  supctl rollout undo web --to-revision 2 --reason 'memory leak in v3'`,
 		Args:        cobra.ExactArgs(1),
 		Annotations: map[string]string{outputs: "json yaml jsonpath", writes: "yes", versioned: "yes"},
 	}
-	cmd.Flags().Uint64Var(&to, "to-revision", 0, "the number of the revision, as history has it")
-	w.add(cmd, "every member runs it and is available")
+	cmd.Flags().Uint64Var(&to, "to-revision", 0, "revision number to roll back to, as shown by supctl rollout history")
+	w.add(cmd, "every member runs the revision and is available")
 	cmd.RunE = a.doWithWait(&w, func(cmd *cobra.Command, args []string) error {
 		if cmd.Flags().Changed("to-revision") && to == 0 {
-			return usagef("--to-revision must be the number of a revision; supctl rollout history %s lists them", args[0])
+			return usagef("--to-revision must be a revision number. To list the revisions, run: supctl rollout history %s", args[0])
 		}
 		return a.onSet(args[0], func(c *client.Client, name string) error {
 			r, res, err := c.UndoRollout(cmd.Context(), a.namespace, name, client.UndoRequest{ToRevision: to}, a.writeOptions())
 			if err != nil {
 				return err
 			}
-			did := byResult(res, "goes back to revision "+r.UpdateRevision, "is at revision "+r.UpdateRevision+" already")
+			did := byResult(res, "is rolling back to revision "+r.UpdateRevision, "is already at revision "+r.UpdateRevision)
 			return a.printRollout(cmd.Context(), c, r, res, did, w)
 		})
 	})
 	return cmd
 }
 
-// printRollout says what a change of a rollout did, and follows it if asked.
+// printRollout prints the result of a change to a rollout. With --wait, it then waits for the rollout.
 func (a *app) printRollout(ctx context.Context, c *client.Client, r *client.Rollout, res client.Written, did string, w waitFlags) error {
 	a.warnings(res)
 	if a.isData() {
@@ -322,13 +330,16 @@ func (a *app) printRollout(ctx context.Context, c *client.Client, r *client.Roll
 func (a *app) rolloutPauseCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "pause NAME",
-		Short: "Keep members from being restarted for a rollout",
-		Long: `pause lets no member be restarted for a changed template, or by restart, until resume.
-Members stay on their revisions, also when they are repaired; scaling goes on, with the
-last revision that all members ran. What is paused does not stall.
+		Short: "Pause a rollout",
+		Long: `Pause the rollout of a set. Until you resume it, no member is restarted for a template change
+or by supctl restart.
 
-Exit status: 0 done; 3 not found; 4 refused; 5 no leader.`,
-		Example:     "  supctl rollout pause web --reason 'looking at web-2 first'",
+Members stay on their current revision, even if they are recreated after a failure. You can
+still scale the set, and new members use the last revision that all members ran. A paused
+rollout is never reported as stalled.
+
+Exit status: 0 success, 3 not found, 4 refused, 5 no leader.`,
+		Example:     "  supctl rollout pause web --reason 'investigating web-2'",
 		Args:        cobra.ExactArgs(1),
 		Annotations: map[string]string{outputs: "json yaml jsonpath", writes: "yes", versioned: "yes"},
 		RunE: a.do(func(cmd *cobra.Command, args []string) error {
@@ -337,7 +348,7 @@ Exit status: 0 done; 3 not found; 4 refused; 5 no leader.`,
 				if err != nil {
 					return err
 				}
-				return a.printRollout(cmd.Context(), c, r, res, byResult(res, "paused", "is paused already"), waitFlags{})
+				return a.printRollout(cmd.Context(), c, r, res, byResult(res, "paused", "is already paused"), waitFlags{})
 			})
 		}),
 	}
@@ -347,11 +358,11 @@ func (a *app) rolloutResumeCommand() *cobra.Command {
 	w := waitFlags{timeout: rolloutTimeout}
 	cmd := &cobra.Command{
 		Use:   "resume NAME",
-		Short: "Let a paused rollout go on",
-		Long: `resume lets go on what pause holds; the time until it counts as stalled begins anew.
+		Short: "Resume a paused rollout",
+		Long: `Resume a paused rollout. This also resets the timer for the set's progressDeadline.
 
-Exit status: 0 done, or with --wait complete; 1 with --wait: stalled; 3 not found; 4
-refused; 5 no leader; 6 --timeout ran out.`,
+Exit status: 0 success (with --wait, complete), 1 stalled (with --wait), 3 not found, 4 refused,
+5 no leader, 6 timed out.`,
 		Example:     "  supctl rollout resume web --wait",
 		Args:        cobra.ExactArgs(1),
 		Annotations: map[string]string{outputs: "json yaml jsonpath", writes: "yes", versioned: "yes"},

@@ -14,26 +14,27 @@ import (
 	"supd/supervisor/spec"
 )
 
-// rotationHelp ends the help of both commands that change the CA.
+// rotationHelp is appended to the help of both commands that rotate the CA.
 const rotationHelp = `
 
-Every node gets a new key, certificate and gossip key. Members run on, and accounts keep
-working. Join tokens are revoked. Clients other than supctl need the new pki/ca.pem.
+Every node gets a new key, certificate and gossip key. Members keep running, and accounts keep
+working. All join tokens are revoked. Clients other than supctl need the new pki/ca.pem.
 
-All nodes must take part: bring back, evict or forget one that is away. The cluster goes
-on with the change if this command is interrupted; run it again to wait for the end.
+Every node must take part, so restore, evict or forget any unreachable node. If you interrupt
+this command, the rotation continues. Run the command again to wait for it to complete.
 
-Exit status: 0 done; 2 wrong usage; 4 refused; 5 no leader; 6 not done within --timeout.`
+Exit status: 0 success, 2 usage error, 4 refused, 5 no leader, 6 timed out.`
 
-// rotationPoll is how often the leader is asked how far a rotation is.
+// rotationPoll is how often supctl polls the leader for the progress of a rotation.
 const rotationPoll = 250 * time.Millisecond
 
 func (a *app) rotateCACommand() *cobra.Command {
 	return a.rotationCommand(&cobra.Command{
 		Use:   "rotate-ca",
-		Short: "Change the cluster's CA, with everything running",
-		Long: `rotate-ca replaces the cluster's CA with a random one. Afterwards no bootstrap secret
-and no earlier copy of a node's credentials is accepted; new nodes join by a token.`,
+		Short: "Rotate the cluster's CA without downtime",
+		Long: `Replace the cluster's certificate authority (CA) with a new, randomly generated one. After the
+rotation, the cluster rejects all bootstrap secrets and all earlier copies of node credentials.
+New nodes must join with a token.`,
 		Example: "  supctl cluster rotate-ca",
 		Args:    cobra.NoArgs,
 	})
@@ -42,20 +43,20 @@ and no earlier copy of a node's credentials is accepted; new nodes join by a tok
 func (a *app) rotateSecretCommand() *cobra.Command {
 	return a.rotationCommand(&cobra.Command{
 		Use:   "rotate-secret FILE",
-		Short: "Change the bootstrap secret, and the CA that derives from it",
-		Long: `rotate-secret makes the secret in FILE (made by supd secret) the cluster's bootstrap
-secret. The CA derives from it, so this does all that rotate-ca does. Only machines that
-are to join by the secret need the file.`,
+		Short: "Rotate the bootstrap secret and the CA derived from it",
+		Long: `Replace the cluster's bootstrap secret with the one in FILE, which you can generate with
+supd secret. The CA is derived from the secret, so this also rotates the CA, as rotate-ca does.
+Only hosts that will join with the secret need a copy of the file.`,
 		Example: "  supctl cluster rotate-secret /etc/supd/secret.new",
 		Args:    cobra.ExactArgs(1),
 	})
 }
 
-// rotationCommand completes a command that changes the CA. Its argument, if any, is the file of the new secret.
+// rotationCommand completes a command that rotates the CA. Its argument, if any, is the file with the new secret.
 func (a *app) rotationCommand(cmd *cobra.Command) *cobra.Command {
 	cmd.Long += rotationHelp
 	cmd.Annotations = map[string]string{writes: "yes", outputs: "json yaml jsonpath"}
-	timeout := cmd.Flags().Duration("timeout", 5*time.Minute, "how long to wait for all nodes")
+	timeout := cmd.Flags().Duration("timeout", 5*time.Minute, "maximum time to wait for all nodes")
 	cmd.RunE = a.do(func(cmd *cobra.Command, args []string) error {
 		if len(args) == 0 {
 			return a.rotate(cmd.Context(), "", *timeout)
@@ -67,8 +68,8 @@ func (a *app) rotationCommand(cmd *cobra.Command) *cobra.Command {
 		if _, err := pki.SeedFrom(string(secret)); err != nil {
 			return usagef("%s: %v", args[0], err)
 		}
-		if !utf8.Valid(secret) { // JSON would change it on the way
-			return usagef("cannot use the secret in %s: it is not text; make one with: supd secret", args[0])
+		if !utf8.Valid(secret) { // JSON encoding would corrupt it
+			return usagef("the secret in %s is not valid UTF-8 text. To generate a secret, run: supd secret", args[0])
 		}
 		return a.rotate(cmd.Context(), string(secret), *timeout)
 	})
@@ -95,24 +96,24 @@ func (a *app) rotate(ctx context.Context, secret string, timeout time.Duration) 
 		a.printf("ca/%s unchanged\n", now.Pin)
 	default:
 		a.printf("ca/%s replaces ca/%s\n", now.Pin, old.Pin)
-		a.notef("clients other than supctl, such as Prometheus, need the new pki/ca.pem of a node's data directory")
+		a.notef("Clients other than supctl, such as Prometheus, need the new CA certificate. Copy pki/ca.pem from a node's data directory.")
 	}
 	return nil
 }
 
-// awaitRotation repeats the request until the rotation is over, and reports its progress.
+// awaitRotation repeats the request until the rotation is complete, and reports its progress.
 func (a *app) awaitRotation(ctx context.Context, c *client.Client, in client.RotateCARequest, timeout time.Duration) (client.CAStatus, error) {
 	deadline := time.After(timeout)
-	for told := ""; ; {
+	for last := ""; ; {
 		st, err := c.RotateCA(ctx, in, a.writeOptions())
 		if err != nil || st.Phase == "" {
 			return st, err
 		}
-		if progress := strings.Join(append([]string{st.Phase}, st.Waits...), "\n"); progress != told {
-			told = progress
+		if progress := strings.Join(append([]string{st.Phase}, st.Waits...), "\n"); progress != last {
+			last = progress
 			a.notef("phase %s", st.Phase)
 			for _, wait := range st.Waits {
-				a.notef("  waits for %s", wait)
+				a.notef("  waiting for %s", wait)
 			}
 		}
 		select {
@@ -120,8 +121,8 @@ func (a *app) awaitRotation(ctx context.Context, c *client.Client, in client.Rot
 		case <-ctx.Done():
 			return st, ctx.Err()
 		case <-deadline:
-			return st, spec.Errorf(spec.CodeTimeout, "the CA is not changed after %s, and the old one still counts; the cluster keeps trying: "+
-				"bring back, evict or forget the nodes that it waits for, and run this command again", timeout)
+			return st, spec.Errorf(spec.CodeTimeout, "the CA rotation did not complete within %s, and the old CA is still valid. The cluster keeps retrying. "+
+				"Restore, evict or forget the nodes that it is waiting for, then run this command again", timeout)
 		}
 	}
 }

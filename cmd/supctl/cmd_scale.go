@@ -18,26 +18,27 @@ func (a *app) scaleCommand() *cobra.Command {
 	s := selection{bare: []client.Resource{client.StatefulSets}}
 	cmd := &cobra.Command{
 		Use:   "scale NAME... --replicas N",
-		Short: "Change the number of members",
-		Long: `scale changes how many members a set wants. A lower number is refused while any
-member is unhealthy: each is named with its reason, and nothing is changed. The one
-way round names exactly the members that are accepted as lost.
+		Short: "Change the number of members in a set",
+		Long: `Set the desired number of members. A scale-down is refused while any member is unhealthy. In
+that case, nothing changes, and the error lists each unhealthy member with the reason. To scale
+down anyway, name exactly those members in --accept-unhealthy to accept them as lost.
 
-The directories of members that go are retained, or go to the trash where the definition asks
-for their deletion (volumeRetention.whenScaled): it is told until when they can be brought
-back (supctl volume undo-release). Members that come again meanwhile begin with empty ones.
+The volumes of removed members are retained. If volumeRetention.whenScaled is Delete, they are
+moved to the trash instead. The output shows how long you have to restore them with
+supctl volume undo-release. If you scale up without restoring them, the members start with
+empty volumes.
 
-Exit status: 0 accepted; 1 with --wait: the set has stalled; 3 not found; 4 refused; 5 no
-leader; 6 --timeout ran out.`,
+Exit status: 0 accepted, 1 the set stalled (with --wait), 3 not found, 4 refused, 5 no leader,
+6 timed out.`,
 		Example: `  supctl scale web --replicas 5 --wait
   supctl scale web 5
   supctl scale web --replicas 2 --current-replicas 3
   supctl scale web --replicas 2 --accept-unhealthy web-2`,
 		Annotations: map[string]string{outputs: objectForms, writes: "yes", versioned: "yes"},
 	}
-	cmd.Flags().IntVar(&replicas, "replicas", 0, "how many members are wanted")
-	cmd.Flags().IntVar(&current, "current-replicas", 0, "only if so many are wanted now")
-	cmd.Flags().StringSliceVar(&accept, "accept-unhealthy", nil, "members accepted as lost, by name: web-1,web-2")
+	cmd.Flags().IntVar(&replicas, "replicas", 0, "desired number of members")
+	cmd.Flags().IntVar(&current, "current-replicas", 0, "scale only if this is the current replica count")
+	cmd.Flags().StringSliceVar(&accept, "accept-unhealthy", nil, "unhealthy members to accept as lost, such as web-1,web-2")
 	a.selectionFlags(cmd, &s)
 	w.add(cmd, "the set is ready")
 	cmd.RunE = a.doWithWait(&w, func(cmd *cobra.Command, args []string) error {
@@ -45,19 +46,19 @@ leader; 6 --timeout ran out.`,
 			args, replicas = cutReplicas(args)
 		}
 		if replicas < 0 {
-			return usagef("say how many members are wanted: --replicas N, 0 or more")
+			return usagef("a replica count of 0 or more is required: specify --replicas N")
 		}
 		req := client.ScaleRequest{Replicas: &replicas}
 		if cmd.Flags().Changed("current-replicas") {
 			req.CurrentReplicas = &current
 		}
 		if _, n := cutReplicas(args); n >= 0 || slices.ContainsFunc(args, func(arg string) bool { return strings.Contains(arg, "=") }) {
-			return usagef("give one number of members, for all sets that are named")
+			return usagef("specify only one replica count. It applies to all of the sets that you name")
 		}
 		ctx := cmd.Context()
 		return a.onTargets(ctx, args, s, func(c *client.Client, targets []target) error {
 			if len(targets) > 1 && a.isData() && a.output != "name" {
-				return usagef("-o %s goes with one set; %d are named", a.output, len(targets))
+				return usagef("-o %s requires a single set, but %d are selected", a.output, len(targets))
 			}
 			return a.changeEach(ctx, targets, w, func(t target) (awaited, error) {
 				req.AcceptUnhealthy = acceptedFor(t, targets, accept)
@@ -68,7 +69,7 @@ leader; 6 --timeout ran out.`,
 	return cmd
 }
 
-// cutReplicas takes the number off nomad's "web 2" and docker compose's "web=2". It is -1 if there is none.
+// cutReplicas extracts the count from Nomad's "web 2" and Docker Compose's "web=2". It returns -1 if there is none.
 func cutReplicas(args []string) (names []string, replicas int) {
 	words := args
 	if len(args) == 1 {
@@ -82,14 +83,14 @@ func cutReplicas(args []string) (names []string, replicas int) {
 	return args, -1
 }
 
-// setName takes "web" and "sts/web".
+// setName parses "web" or "sts/web".
 func (a *app) setName(arg string) (string, error) {
 	k, name, err := parseTargetOr(arg, "statefulset")
 	if err != nil {
 		return "", err
 	}
 	if k.resource != client.StatefulSets {
-		return "", usagef("want a statefulset, not a %s", k.word)
+		return "", usagef("expected a statefulset, got %s/%s", k.word, name)
 	}
 	return name, nil
 }

@@ -19,7 +19,11 @@ import (
 )
 
 func (a *app) snapshotCommand() *cobra.Command {
-	cmd := group(&cobra.Command{Use: "snapshot", Short: "Save what the cluster knows to a file, look into one, restore one"})
+	cmd := group(&cobra.Command{
+		Use:     "snapshot",
+		Short:   "Save, inspect and restore snapshots of the cluster state",
+		Example: "  supctl cluster snapshot save monday.supd\n  supctl cluster snapshot restore monday.supd --dry-run",
+	})
 	cmd.AddCommand(a.snapshotSaveCommand(), a.snapshotInspectCommand(), a.snapshotRestoreCommand())
 	return cmd
 }
@@ -28,23 +32,26 @@ func (a *app) snapshotSaveCommand() *cobra.Command {
 	var stale bool
 	cmd := &cobra.Command{
 		Use:   "save FILE",
-		Short: "Save what the cluster knows to a file",
-		Long: `save writes the state of the cluster to a file (mode 0600): sets, members, volumes,
-nodes, and what has happened. Data directories are not in it. It holds no key of the
-cluster, only hashes; but definitions are in it as they were applied, with their env.
+		Short: "Save the cluster state to a file",
+		Long: `Save the cluster state to a file (mode 0600), including sets, members, volumes, nodes and
+events. The snapshot does not include the data in volumes. It contains only hashes of the
+cluster's keys, but it does contain every definition as applied, including environment variables.
 
-A cluster that is built anew from nothing needs DATA/pki of one voter beside it.
-FILE - is standard output; for inspect and restore it is standard input.
+To rebuild a cluster from scratch, you also need the pki directory from the data directory of
+one voter.
 
-Exit status: 0 done; 1 failed; 5 no leader (--stale takes what the daemon asked knows).`,
+If FILE is -, the snapshot is written to standard output. For inspect and restore, - means
+standard input.
+
+Exit status: 0 success, 1 failure, 5 no leader (use --stale to save the node's local copy).`,
 		Example:     "  supctl cluster snapshot save monday.supd",
 		Args:        cobra.ExactArgs(1),
 		Annotations: map[string]string{outputs: "json yaml"},
 	}
-	cmd.Flags().BoolVar(&stale, "stale", false, "what the daemon asked knows, also without a leader")
+	cmd.Flags().BoolVar(&stale, "stale", false, "save the connected node's copy of the state, even if there is no leader")
 	cmd.RunE = a.do(func(cmd *cobra.Command, args []string) error {
 		if f, ok := a.stdout.(*os.File); args[0] == "-" && (a.isData() || ok && term.IsTerminal(int(f.Fd()))) {
-			return usagef("a snapshot on standard output goes to a pipe or a file, and without -o")
+			return usagef("to write a snapshot to standard output, redirect it to a file or a pipe and omit -o")
 		}
 		c, err := a.client()
 		if err != nil {
@@ -57,7 +64,7 @@ Exit status: 0 done; 1 failed; 5 no leader (--stale takes what the daemon asked 
 		}
 		meta, counts, err := state.CheckFile(bytes.NewReader(b.Bytes())) // the daemon may be newer than supctl
 		if err != nil {
-			return spec.Errorf(spec.CodeInternal, "cannot save the snapshot: what the daemon sent: %v", err)
+			return spec.Errorf(spec.CodeInternal, "cannot save the snapshot because the daemon sent invalid data: %v", err)
 		}
 		if args[0] == "-" {
 			a.printf("%s", drawn(b.String()))
@@ -83,7 +90,7 @@ func (a *app) readSnapshot(path string) ([]byte, error) {
 	return os.ReadFile(path)
 }
 
-// snapshotInfo is what inspect tells.
+// snapshotInfo is the output of inspect.
 type snapshotInfo struct {
 	state.SnapshotMeta
 	Checksum string         `json:"checksum"`
@@ -98,10 +105,12 @@ func inspection(counts map[string]int, meta state.SnapshotMeta, size int) snapsh
 func (a *app) snapshotInspectCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "inspect FILE",
-		Short: "Show what a snapshot file holds; needs no daemon",
-		Long: `inspect checks a snapshot file from end to end and shows what it holds.
+		Short: "Verify a snapshot file and summarize its contents",
+		Long: `Verify the integrity of a snapshot file and summarize its contents. This command does not need
+a daemon.
 
-Exit status: 0 it is whole; 1 it cannot be read; 2 it is damaged or no snapshot.`,
+Exit status: 0 the file is intact, 1 it cannot be read, 2 it is corrupt or not a snapshot.`,
+		Example:     "  supctl cluster snapshot inspect monday.supd",
 		Args:        cobra.ExactArgs(1),
 		Annotations: map[string]string{outputs: "json yaml jsonpath"},
 	}
@@ -138,26 +147,30 @@ func (a *app) snapshotRestoreCommand() *cobra.Command {
 	var dry bool
 	cmd := &cobra.Command{
 		Use:   "restore FILE",
-		Short: "Want again what was wanted when a snapshot was saved",
-		Long: `restore brings back what was wanted when a snapshot of this cluster was saved: sets,
-their templates, services, programs. What is stays as it is: nodes, who runs where,
-directories, accounts. Members go from what runs now to what is wanted, by the usual
-rules; a set that was made after the snapshot is stopped, and its directories retained.
-No directory is deleted; one that was deleted since is told of, and not made anew empty.
+		Short: "Restore the desired state from a snapshot file",
+		Long: `Restore the desired state from a snapshot of this cluster: sets, their templates, services and
+Programs. Nodes, member assignments, directories and accounts do not change.
 
-The leader keeps the earlier state in a snapshot file of its own, beside its scheduled ones:
-the output says where, and restoring that goes back. With --dry-run it says what would change,
-and which sets would lack directories that are gone by now; nothing is written. It asks to type the cluster's id, or takes --confirm ID.
-A cluster that lost its quorum needs supd recover instead.
+Members converge on the restored state under the usual rules. A set that was created after the
+snapshot is stopped, and its volumes are retained. No directory is deleted. A directory that was
+deleted after the snapshot is reported, and is not recreated empty.
 
-Exit status: 0 restored; 2 no whole snapshot; 4 refused; 5 no leader.`,
+The leader saves the previous state in a new file next to its scheduled snapshots, and the
+output shows the path. To undo the restore, restore that file.
+
+With --dry-run, the command only shows what would change and which sets would be missing
+directories. Otherwise, type the cluster ID at the prompt or pass --confirm ID.
+
+If the cluster has lost quorum, use supd recover instead.
+
+Exit status: 0 restored, 2 invalid or incomplete snapshot, 4 refused, 5 no leader.`,
 		Example: `  supctl cluster snapshot restore monday.supd --dry-run
   supctl cluster snapshot restore monday.supd --confirm "$(supctl cluster status -o jsonpath={.clusterID})"`,
 		Args:        cobra.ExactArgs(1),
 		Annotations: map[string]string{outputs: "json yaml", writes: "yes"},
 	}
-	cmd.Flags().StringVar(&confirm, "confirm", "", "the cluster's id, instead of typing it")
-	cmd.Flags().BoolVar(&dry, "dry-run", false, "only show what would change")
+	cmd.Flags().StringVar(&confirm, "confirm", "", "confirm with the cluster ID and skip the prompt")
+	cmd.Flags().BoolVar(&dry, "dry-run", false, "show what would change without changing anything")
 	cmd.RunE = a.do(func(cmd *cobra.Command, args []string) error { return a.restore(cmd.Context(), args[0], confirm, dry) })
 	return cmd
 }
@@ -193,21 +206,21 @@ func (a *app) restore(ctx context.Context, path, confirm string, dry bool) error
 	}
 	switch {
 	case dry && len(done.Changes) == 0:
-		a.printf("nothing that is wanted would change\n")
+		a.printf("the desired state would not change\n")
 	case dry:
 	default:
-		a.printf("cluster restored to what was wanted at index %d, %s\n", done.Index, done.Time.UTC().Format(time.RFC3339))
+		a.printf("cluster restored to the desired state at index %d (%s)\n", done.Index, done.Time.UTC().Format(time.RFC3339))
 	}
 	if done.Before != "" {
-		a.notef("the earlier state is kept on node %s; go back to it there: supctl cluster snapshot restore %s", done.BeforeNode, spec.ShellWord(done.Before))
+		a.notef("The previous state is saved on node %s. To undo the restore, run on that node: supctl cluster snapshot restore %s", done.BeforeNode, spec.ShellWord(done.Before))
 	}
 	return nil
 }
 
 func (a *app) askCluster(meta state.SnapshotMeta) (string, error) {
 	if !a.canAsk() {
-		return "", spec.Errorf(spec.CodeRefused, "cannot restore: nobody is there to confirm it; give --confirm %s", meta.ClusterID)
+		return "", needsConfirmation("restore the snapshot", meta.ClusterID)
 	}
-	a.notef("What was wanted at %s will be wanted again in cluster %s.", meta.Time.UTC().Format(time.RFC3339), meta.ClusterID)
-	return a.ask("Type the id of the cluster to go on: ")
+	a.notef("Cluster %s will be restored to its desired state as of %s.", meta.ClusterID, meta.Time.UTC().Format(time.RFC3339))
+	return a.ask("Type the cluster ID to confirm: ")
 }

@@ -14,19 +14,21 @@ func (a *app) startCommand() *cobra.Command {
 	s := selection{bare: setsAndMembers}
 	cmd := &cobra.Command{
 		Use:   "start NAME|MEMBER...",
-		Short: "Start a set or a member that stop has stopped",
-		Long: `start ends a stop, and waits until the set or member is ready. The members of a set start
-together, as after a power cut, and with the definition that was applied meanwhile. A member
-that was stopped by its own name stays stopped until it is started by that name.
+		Short: "Start a stopped set or member",
+		Long: `Start a set or member that was stopped with supctl stop, and wait until it is ready.
 
-Exit status: 0 ready; 1 the set has stalled, or another stop still holds; 3 not found;
-4 refused; 5 no leader; 6 --timeout ran out: the start goes on.`,
+The members of a set all start at the same time, as they do after a power outage. They use the
+latest definition, including changes that were applied while the set was stopped. A member that
+you stopped individually stays stopped until you start it by name.
+
+Exit status: 0 ready, 1 the set stalled or another stop is still in effect, 3 not found,
+4 refused, 5 no leader, 6 timed out (the start continues).`,
 		Example: `  supctl start web
   supctl start web-1 --wait=false`,
 		Annotations: map[string]string{writes: "yes"},
 	}
 	a.selectionFlags(cmd, &s)
-	w.add(cmd, "it is ready")
+	w.add(cmd, "the set or member is ready")
 	w.waitsByDefault(cmd)
 	cmd.RunE = a.doWithWait(&w, func(cmd *cobra.Command, args []string) error {
 		ctx := cmd.Context()
@@ -43,7 +45,7 @@ func (a *app) start(ctx context.Context, c *client.Client, t target, w waitFlags
 		return nil, err
 	}
 	a.warnings(res)
-	a.printf("%s %s\n", t, byResult(res, "is being started", "unchanged: it was not stopped"))
+	a.printf("%s %s\n", t, byResult(res, "is starting", "unchanged (it was not stopped)"))
 	return func(ctx context.Context) error {
 		if t.kind.resource == client.StatefulSets {
 			return a.followSet(ctx, c, &spec.StatefulSet{Metadata: spec.Meta{Namespace: t.ns, Name: t.name}}, res, w.timeout)

@@ -21,17 +21,17 @@ func (a *app) statusCommand() *cobra.Command {
 	var all, exitCode bool
 	cmd := &cobra.Command{
 		Use:   "status [SET|MEMBER|NODE]",
-		Short: "Say what is wrong or waits, why, and which command helps",
-		Long: `status lists all that is wrong or waits: one entry for each cause, the worst first, with
-what it holds up and the commands that help. It covers all namespaces unless -n names
-one, and it answers without a leader too.
+		Short: "Show current problems, their causes and suggested fixes",
+		Long: `List everything that is failing or waiting, most severe first. There is one entry for each
+cause, with the work that it blocks and suggested commands. The command covers all namespaces
+unless you specify -n, and works even if the cluster has no leader.
 
-With a name it shows the state of that set, member or node, the problems that concern it,
-and the last lines of the log: for a set, of its first member that is not healthy.
--o prints the problems only.
+With a name, show the state of that set, member or node, the problems that affect it, and the
+last lines of the log. For a set, the log comes from the first unhealthy member. With -o, only
+the problems are printed.
 
-Exit status: 0 shown; 1 with --exit-code, if a critical problem, an error or a warning is
-listed; 3 not found; 5 no daemon.`,
+Exit status: 0 success, 1 a critical problem, error or warning is listed (with --exit-code),
+3 not found, 5 daemon unreachable.`,
 		Example: `  supctl status
   supctl status web
   supctl status web-1 --lines 30
@@ -39,15 +39,15 @@ listed; 3 not found; 5 no daemon.`,
 		Args:        cobra.MaximumNArgs(2),
 		Annotations: map[string]string{outputs: "json yaml jsonpath"},
 	}
-	cmd.Flags().IntVar(&lines, "lines", 10, "how many lines of the log to show")
-	cmd.Flags().BoolVarP(&all, "all-namespaces", "A", false, "all namespaces, in spite of -n")
+	cmd.Flags().IntVar(&lines, "lines", 10, "number of log lines to show")
+	cmd.Flags().BoolVarP(&all, "all-namespaces", "A", false, "cover all namespaces, even if -n is given")
 	cmd.Flags().BoolVar(&exitCode, "exit-code", false, "exit with status 1 if something needs attention")
 	cmd.RunE = a.do(func(cmd *cobra.Command, args []string) error {
 		if lines < 0 {
 			return usagef("--lines must not be negative")
 		}
 		if all && len(args) > 0 {
-			return usagef("a name is looked for in one namespace: give -n instead of -A")
+			return usagef("a name cannot be combined with -A. Specify its namespace with -n")
 		}
 		c, err := a.client()
 		if err != nil {
@@ -80,7 +80,7 @@ func (a *app) overviewNamespace(all bool) string {
 func problemsOf(ctx context.Context, c *client.Client, ns string) (*client.Problems, error) {
 	problems, err := c.Problems(ctx, ns)
 	if err != nil && spec.CodeOf(err) == spec.CodeNotFound {
-		return nil, spec.Errorf(spec.CodeRefused, "the supd at %s is too old for this: upgrade it, ask another node (--addr), or use supctl get and supctl explain", c.Addr())
+		return nil, spec.Errorf(spec.CodeRefused, "supd at %s is too old for this command. Upgrade it, connect to another node with --addr, or use supctl get and supctl explain instead", c.Addr())
 	}
 	return problems, err
 }
@@ -143,7 +143,7 @@ func (a *app) objectStatus(ctx context.Context, c *client.Client, args []string,
 	if x.Since != nil {
 		a.statusField("since", timeWord(x.Since)+" ("+age(x.Since, a.now())+" ago)")
 	}
-	a.statusField("wanted", x.Wanted)
+	a.statusField("desired", x.Wanted)
 	if ref.Kind == client.RefMember && len(members) == 1 {
 		a.tellProcesses(members[0])
 	} else if len(members) > 0 {
@@ -193,21 +193,21 @@ func (a *app) tellProcesses(m spec.Member) {
 			text += ", " + human.Count(p.Restarts, "restart")
 		}
 		if e := p.LastExit; e != nil {
-			text += fmt.Sprintf("; last ended %s ago (%s)", age(&e.At, a.now()), cmp.Or(e.Reason, e.Signal, fmt.Sprint("exit status ", e.Code)))
+			text += fmt.Sprintf(", last exited %s ago (%s)", age(&e.At, a.now()), cmp.Or(e.Reason, e.Signal, fmt.Sprint("exit status ", e.Code)))
 		}
 		a.statusField("process", text)
 	}
 }
 
-// tellLastLines prints the end of the log that says most about m, or why it cannot be read: its node may be the very
-// problem.
+// tellLastLines prints the end of m's most relevant log. If the log cannot be read, it prints the error and does not
+// fail, because the member's node may be the problem.
 func (a *app) tellLastLines(ctx context.Context, c *client.Client, m spec.Member, lines int) {
 	ctx, cancel := context.WithTimeout(ctx, a.requestTimeout)
 	defer cancel()
 	o := client.LogOptions{Tail: lines, Process: explain.TellingLog(m.Status.Log, m.Status.Processes)}
 	a.printf("\n%s\n", a.paint(inkBold, strings.TrimSpace("log of "+m.Metadata.Name+" "+o.Process)))
 	if old := m.Status.Unconfirmed; old != nil && m.Status.Phase == spec.MemberLost {
-		a.printf("  (cannot be read: %s)\n", old.Message)
+		a.printf("  (unavailable: %s)\n", old.Message)
 		return
 	}
 	var text []byte
@@ -220,7 +220,7 @@ func (a *app) tellLastLines(ctx context.Context, c *client.Client, m spec.Member
 		a.printf("  %s\n", line)
 	}
 	if err != nil {
-		a.printf("  (cannot be read: %s)\n", err.Error())
+		a.printf("  (unavailable: %s)\n", err.Error())
 	} else if len(text) == 0 {
 		a.printf("  (empty)\n")
 	}

@@ -18,27 +18,29 @@ func (a *app) stopCommand() *cobra.Command {
 	s := selection{bare: setsAndMembers}
 	cmd := &cobra.Command{
 		Use:   "stop NAME|MEMBER...",
-		Short: "Stop a set or a member, and keep it stopped until start",
-		Long: `stop stops one member, or all members of a set from the highest ordinal down, and waits
-until their processes have ended. They keep their names, addresses and directories, whatever
-volumeRetention says, and the set keeps its number of replicas. The stop outlasts apply and
-restarts of daemons and hosts: only supctl start ends it.
+		Short: "Stop a set or a member until you start it again",
+		Long: `Stop a member, or all members of a set from the highest ordinal down, and wait until their
+processes have exited. The members keep their names, addresses and directories, regardless of
+volumeRetention, and the set keeps its replica count. They stay stopped across supctl apply,
+daemon restarts and reboots, until you run supctl start.
 
-Like a scale-down, it is refused while another member is unhealthy, and waits for mayStop
-probes. Members named by --accept-unhealthy need not be healthy, and are not asked.
-Members that are named in one command do not block each other's stop. While the stop of a
-set waits for mayStop, the set is repaired as usual, and supctl start cancels the stop.
+Like a scale-down, a stop is refused while another member is unhealthy, and waits for mayStop
+probes. Both checks are skipped for the members in --accept-unhealthy. Members that you name in
+the same command do not block each other.
 
-Exit status: 0 stopped; 1 somebody started it meanwhile; 3 not found; 4 refused; 5 no leader;
-6 --timeout ran out: the stop goes on.`,
+While the stop of a set is waiting for mayStop, failed members are recovered as usual, and
+supctl start cancels the stop.
+
+Exit status: 0 stopped, 1 started again in the meantime, 3 not found, 4 refused, 5 no leader,
+6 timed out (the stop continues).`,
 		Example: `  supctl stop web --reason 'cold backup'
   supctl stop web-1
   supctl stop web --accept-unhealthy web-2 --wait=false`,
 		Annotations: map[string]string{writes: "yes"},
 	}
 	a.selectionFlags(cmd, &s)
-	cmd.Flags().StringSliceVar(&accept, "accept-unhealthy", nil, "members that do not hold up the stop, by name: web-1,web-2")
-	w.add(cmd, "it has stopped")
+	cmd.Flags().StringSliceVar(&accept, "accept-unhealthy", nil, "members that must not block the stop, such as web-1,web-2")
+	w.add(cmd, "the set or member has stopped")
 	w.waitsByDefault(cmd)
 	cmd.RunE = a.doWithWait(&w, func(cmd *cobra.Command, args []string) error {
 		ctx := cmd.Context()
@@ -51,8 +53,8 @@ Exit status: 0 stopped; 1 somebody started it meanwhile; 3 not found; 4 refused;
 	return cmd
 }
 
-// acceptedFor returns the accepted members that concern t: all, less those of the other targets' sets. So the daemon
-// still refuses a misspelt name.
+// acceptedFor returns the accepted members to send for t: all except those in the other targets' sets. That way, the
+// daemon still refuses a misspelled name.
 func acceptedFor(t target, all []target, accept []string) (out []string) {
 	others := map[string]bool{}
 	for _, other := range all {
@@ -110,7 +112,7 @@ func (a *app) stop(ctx context.Context, c *client.Client, t target, accept []str
 	}
 	a.warnings(res)
 	if !w.wait {
-		a.printf("%s is being stopped; it starts again with %s\n", t, startHint(t.ns, t.name))
+		a.printf("%s is being stopped. To start it again, run: %s\n", t, startHint(t.ns, t.name))
 	}
 	return func(ctx context.Context) error {
 		judge := stoppedJudge(t)
@@ -121,7 +123,7 @@ func (a *app) stop(ctx context.Context, c *client.Client, t target, accept []str
 			kind: t.kind, ns: t.ns, name: t.name, what: "stopped", minIndex: res.Index, timeout: w.timeout, judge: judge, progress: a.progress(),
 		})
 		if err == nil {
-			a.printf("%s stopped; it starts again with %s\n", t, startHint(t.ns, t.name))
+			a.printf("%s stopped. To start it again, run: %s\n", t, startHint(t.ns, t.name))
 		}
 		return err
 	}, nil
@@ -129,15 +131,15 @@ func (a *app) stop(ctx context.Context, c *client.Client, t target, accept []str
 
 func startHint(ns, name string) string { return spec.WithNamespace("supctl start "+name, ns) }
 
-// stoppedJudge is the condition that the stop of a set or a member has been carried out.
+// stoppedJudge returns the condition that a set or a member has stopped.
 func stoppedJudge(t target) func(json.RawMessage) (verdict, error) {
-	started := spec.Errorf(spec.CodeInternal, "%s was started again meanwhile; supctl events --for %s -o wide says by whom", t, spec.WithNamespace(t.String(), t.ns))
+	started := spec.Errorf(spec.CodeInternal, "%s was started again before the stop completed. To see who started it, run: supctl events --for %s -o wide", t, spec.WithNamespace(t.String(), t.ns))
 	if t.kind.resource == client.Members {
 		return decodeJudge(t.kind.word, t.name, func(m *spec.Member) (verdict, error) {
 			if m.Status.Stopped == nil {
 				return verdict{}, started
 			}
-			return verdict{done: m.Status.Reason == spec.ReasonStoppedByUser, note: "it is " + m.Status.Phase}, nil
+			return verdict{done: m.Status.Reason == spec.ReasonStoppedByUser, note: "currently " + m.Status.Phase}, nil
 		})
 	}
 	return decodeJudge(t.kind.word, t.name, func(s *spec.StatefulSet) (verdict, error) {
@@ -153,16 +155,16 @@ func stoppedJudge(t target) func(json.RawMessage) (verdict, error) {
 	})
 }
 
-// stoppedError ends the wait for a set that will not become ready before somebody starts it or one of its members.
+// stoppedError returns an error if a set cannot become ready until a user starts it or one of its members.
 func stoppedError(s *spec.StatefulSet) error {
 	c := conditionOf(s, spec.ConditionProgressing)
 	if c == nil || s.Status.Stopped == nil && c.Reason != spec.ReasonMembersStopped {
 		return nil
 	}
-	return spec.Errorf(spec.CodeInternal, "statefulset %s does not become ready: %s", s.Metadata.Name, c.Message)
+	return spec.Errorf(spec.CodeInternal, "statefulset %s cannot become ready: %s", s.Metadata.Name, c.Message)
 }
 
-// noteStopped says below a table who has stopped its sets or members, and how they start again.
+// noteStopped prints, below a table, who stopped its sets or members and how to start them again.
 func (a *app) noteStopped(k kindOf, items []json.RawMessage) error {
 	if k.resource != client.StatefulSets && k.resource != client.Members {
 		return nil
@@ -190,14 +192,14 @@ func (a *app) noteStopped(k kindOf, items []json.RawMessage) error {
 	return nil
 }
 
-// stopWarning says who requested a stop, whether it has begun, and which command ends it.
+// stopWarning reports who requested a stop, whether it has begun, and which command cancels it.
 func stopWarning(ns string, stop *spec.Stopped) string {
 	asked := timeWord(stop.Since) + " by " + stop.Who
 	if stop.Why != "" {
 		asked += " (" + stop.Why + ")"
 	}
 	if stop.Pending {
-		return stop.Name + " still runs: its stop, requested at " + asked + ", has not begun; " + startHint(ns, stop.Name) + " cancels it"
+		return stop.Name + " is still running, but a stop was requested at " + asked + ". To cancel the stop, run: " + startHint(ns, stop.Name)
 	}
-	return stop.Name + " is stopped since " + asked + "; it starts again with " + startHint(ns, stop.Name)
+	return stop.Name + " was stopped at " + asked + ". To start it again, run: " + startHint(ns, stop.Name)
 }

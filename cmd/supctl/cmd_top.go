@@ -12,7 +12,7 @@ import (
 	"supd/supervisor/spec"
 )
 
-// topOptions say what top shows.
+// topOptions select what top shows.
 type topOptions struct {
 	nodes                             bool
 	namespace, name, selector, sortBy string
@@ -28,20 +28,27 @@ func (a *app) topCommand() *cobra.Command {
 	var once, all, noHeaders bool
 	cmd := &cobra.Command{
 		Use:   "top [members|nodes] [NAME]",
-		Short: "Show what members or nodes use, the sick ones first",
-		Long: `top shows each member's state, role, use of processor, memory and disk, restarts, and
-why it is not well; or the like for nodes. It covers all namespaces unless -n names one.
-NAME narrows it to a set, a member or a node.
+		Short: "Show resource usage of members or nodes, unhealthy ones first",
+		Long: `Show the state, role, CPU, memory and disk usage and restart count of each member, and the
+reason if it is unhealthy. supctl top nodes shows a similar table for nodes. The command covers
+all namespaces unless you specify -n. NAME limits the table to one set, member or node.
 
-CPU is in thousandths of one processor. A node's disk is the fuller of those for volumes
-and for state. "-" stands for what could not be measured.
+CPU usage is in millicores (1000m is one CPU). For a node, the disk columns show the volume disk
+or the state disk, whichever is fuller. A "-" means that the value could not be measured.
 
-On a terminal it is drawn anew until q or Ctrl-C, below the worst problems. Tab changes
-between members and nodes, s the order. The arrow and page keys select a row: Enter explains
-its state, and l shows a member's log. Elsewhere, or with --once, the table is printed once.
--o prints the exact numbers.
+On a terminal, the table refreshes continuously, below a list of the most severe problems:
 
-Exit status: 0 done; 3 not found; 4 not allowed; 5 no daemon.`,
+  Tab                switch between members and nodes
+  s                  change the sort order
+  arrow, page keys   select a row
+  Enter              explain the state of the selected row
+  l                  show the log of the selected member
+  q, Ctrl-C          quit
+
+With --once, or if the output is not a terminal, the table is printed once. Use -o to get exact
+numbers.
+
+Exit status: 0 success, 3 not found, 4 permission denied, 5 daemon unreachable.`,
 		Example: `  supctl top
   supctl top nodes
   supctl top web --once --sort-by memory`,
@@ -49,12 +56,12 @@ Exit status: 0 done; 3 not found; 4 not allowed; 5 no daemon.`,
 		Annotations: map[string]string{outputs: "json yaml jsonpath"},
 	}
 	f := cmd.Flags()
-	f.BoolVar(&once, "once", false, "print the table once")
-	f.BoolVar(&noHeaders, "no-headers", false, "print the table once, without its head")
-	f.BoolVarP(&all, "all-namespaces", "A", false, "all namespaces, in spite of -n")
-	f.StringVarP(&o.selector, "selector", "l", "", "only those with these labels")
-	f.StringVar(&o.sortBy, "sort-by", "", "the greatest first: cpu, memory, disk or restarts")
-	f.DurationVar(&o.interval, "interval", 2*time.Second, "the pause between two looks")
+	f.BoolVar(&once, "once", false, "print the table once and exit")
+	f.BoolVar(&noHeaders, "no-headers", false, "print the table once, without headers")
+	f.BoolVarP(&all, "all-namespaces", "A", false, "cover all namespaces, even if -n is given")
+	f.StringVarP(&o.selector, "selector", "l", "", "filter by labels, such as app=web,tier!=cache")
+	f.StringVar(&o.sortBy, "sort-by", "", "sort by cpu, memory, disk or restarts, highest first")
+	f.DurationVar(&o.interval, "interval", 2*time.Second, "time between refreshes")
 	cmd.RunE = a.do(func(cmd *cobra.Command, args []string) error {
 		o.namespace = a.overviewNamespace(all)
 		if err := o.parse(args); err != nil {
@@ -86,7 +93,7 @@ Exit status: 0 done; 3 not found; 4 not allowed; 5 no daemon.`,
 	return cmd
 }
 
-// parse takes kind and name from the arguments, and checks the flags.
+// parse reads the kind and name from the arguments, and validates the flags.
 func (o *topOptions) parse(args []string) error {
 	if len(args) == 1 {
 		args = strings.SplitN(args[0], "/", 2)
@@ -99,23 +106,23 @@ func (o *topOptions) parse(args []string) error {
 	}
 	switch {
 	case len(args) > 1:
-		return usagef("top shows members or nodes, not %q", args[0])
+		return usagef("invalid kind %q for top: expected members or nodes", args[0])
 	case !slices.Contains(topSorts, o.sortBy) || o.nodes && o.sortBy == "restarts":
-		return usagef("cannot sort by %q: want cpu, memory, disk or, for members, restarts", o.sortBy)
+		return usagef("invalid value %q for --sort-by: expected cpu, memory, disk or (for members only) restarts", o.sortBy)
 	case o.interval < 100*time.Millisecond:
-		return usagef("--interval must be 100ms or more")
+		return usagef("--interval must be at least 100ms")
 	case len(args) == 1:
 		o.name = args[0]
 	}
 	return nil
 }
 
-// topLook is what top found at one time.
+// topLook is the data for one refresh of top.
 type topLook struct {
 	problems *client.Problems
-	stats    client.Stats // of the table's rows
+	stats    client.Stats // for the table's rows
 	table    topTable
-	details  []string // lines; see topDetail
+	details  []string // the lines of a topDetail
 	ready    string   // "2 of 3 members ready"
 }
 
@@ -146,7 +153,7 @@ func (l *topLook) addMembers(ctx context.Context, c *client.Client, o topOptions
 		return !slices.Contains([]string{"", m.Metadata.Name, m.Spec.Set, m.Spec.Node}, o.name)
 	})
 	if len(members) == 0 && o.name != "" {
-		return spec.Errorf(spec.CodeNotFound, "there is no member %s, and none of a set or on a node of that name; supctl top lists all", o.name)
+		return spec.Errorf(spec.CodeNotFound, "no members found for %s. Specify the name of a member, set or node, or omit the name to list all members", o.name)
 	}
 	ready, shown := 0, map[string]bool{}
 	for _, m := range members {
@@ -171,7 +178,7 @@ func (l *topLook) addNodes(ctx context.Context, c *client.Client, o topOptions) 
 	}
 	nodes = slices.DeleteFunc(nodes, func(n spec.Node) bool { return o.name != "" && n.Metadata.Name != o.name })
 	if len(nodes) == 0 && o.name != "" {
-		return spec.Errorf(spec.CodeNotFound, "there is no node %s; supctl top nodes lists all", o.name)
+		return spec.Errorf(spec.CodeNotFound, "node %s not found. Omit the name to list all nodes", o.name)
 	}
 	ready, shown := 0, map[string]bool{}
 	for _, n := range nodes {

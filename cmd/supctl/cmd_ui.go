@@ -23,31 +23,34 @@ func (a *app) uiCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "ui",
 		Aliases: []string{"dashboard"},
-		Short:   "Show the cluster in a browser: what is wrong, why, and what helps",
-		Long: `ui serves a web page on 127.0.0.1 until it is interrupted, and prints its address.
-The address lets one browser in, within a minute; if it is opened later or again, a new
-one is printed. On a desktop the browser is opened too.
+		Short:   "Open the cluster dashboard in a browser",
+		Long: `Serve the dashboard on 127.0.0.1 until you press Ctrl-C, and print a login URL. The dashboard
+shows current problems, their causes and suggested fixes. The URL works once and expires after
+one minute. If you open it late or a second time, a new URL is printed. On a desktop, supctl
+also opens your browser.
 
-The page has your rights. It shows all namespaces that you may see, or that of -n. It
-works at any node, also without a quorum. From another machine, forward its port:
-ssh -t -L 7980:127.0.0.1:7980 HOST supctl ui --port 7980
+The dashboard acts with your permissions. It shows all namespaces that you can access, or only
+the one in -n. It works on any node, even without quorum. To use it from another computer,
+forward the port:
 
-Exit status: 0 interrupted; 1 the port is taken; 4 refused; 5 no daemon.`,
+  ssh -t -L 7980:127.0.0.1:7980 HOST supctl ui --port 7980
+
+Exit status: 0 interrupted, 1 port in use, 4 refused, 5 daemon unreachable.`,
 		Example: `  supctl ui
   supctl ui --port 7980 --no-browser`,
 		Args: cobra.NoArgs,
 	}
-	cmd.Flags().Uint16Var(&port, "port", 0, "the port on 127.0.0.1 (default: any that is free)")
-	cmd.Flags().BoolVar(&noBrowser, "no-browser", false, "only print the address")
+	cmd.Flags().Uint16Var(&port, "port", 0, "port to listen on at 127.0.0.1 (default: any free port)")
+	cmd.Flags().BoolVar(&noBrowser, "no-browser", false, "print the URL without opening a browser")
 	cmd.RunE = a.do(func(cmd *cobra.Command, _ []string) error {
-		c, err := a.clientWith(client.Options{}) // the page itself says what may be out of date
+		c, err := a.clientWith(client.Options{}) // no warnings: the page itself marks stale data
 		if err != nil {
 			return err
 		}
 		defer c.Close()
 		if _, err := c.Problems(cmd.Context(), ""); err != nil {
 			if spec.CodeOf(err) == spec.CodeNotFound {
-				return spec.Errorf(spec.CodeRefused, "the daemon at %s is too old for the page: upgrade it, or name a newer one with --addr", c.Addr())
+				return spec.Errorf(spec.CodeRefused, "supd at %s is too old for the dashboard. Upgrade it, or connect to a newer node with --addr", c.Addr())
 			}
 			return err
 		}
@@ -55,12 +58,12 @@ Exit status: 0 interrupted; 1 the port is taken; 4 refused; 5 no daemon.`,
 		if !noBrowser && os.Getenv("DISPLAY")+os.Getenv("WAYLAND_DISPLAY") != "" {
 			dir, err := os.MkdirTemp(visibleToBrowsers(), "supctl-ui-")
 			if err != nil {
-				return fmt.Errorf("cannot open a browser: %w; use --no-browser", err)
+				return fmt.Errorf("cannot open a browser: %w. Pass --no-browser to only print the URL", err)
 			}
 			defer os.RemoveAll(dir)
 			open = func(address string) {
 				if err := openBrowser(dir, address); err != nil {
-					a.notef("cannot open a browser: %v; open the address yourself", err)
+					a.notef("cannot open a browser: %v. Open the URL manually", err)
 				}
 			}
 		}
@@ -73,7 +76,7 @@ Exit status: 0 interrupted; 1 the port is taken; 4 refused; 5 no daemon.`,
 func (a *app) serveUI(ctx context.Context, c *client.Client, port uint16, open func(address string)) error {
 	l, err := net.ListenTCP("tcp", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: int(port)})
 	if err != nil {
-		return fmt.Errorf("cannot serve the page: %w; choose another --port, or leave it out", err)
+		return fmt.Errorf("cannot serve the dashboard: %w. Choose a different --port, or omit it to use any free port", err)
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -92,14 +95,14 @@ func (a *app) serveUI(ctx context.Context, c *client.Client, port uint16, open f
 		o.Namespace = a.namespace
 	}
 	if os.Getenv("SSH_CONNECTION") != "" {
-		a.notef("To reach it from your own machine: ssh -N -L %[1]s:%[1]s HOST", l.Addr())
+		a.notef("To reach the dashboard from your own computer, run there: ssh -N -L %[1]s:%[1]s HOST", l.Addr())
 	}
-	a.notef("Open this address. It works once, for a minute; Ctrl+C ends the page.")
+	a.notef("Open this URL in a browser. It works once and expires after one minute. Press Ctrl-C to stop the dashboard.")
 	return ui.New(o).Run(ctx)
 }
 
-// visibleToBrowsers returns a directory whose files the browser can open. A browser that is installed as a snap has a
-// /tmp of its own, and sees only the home directory.
+// visibleToBrowsers returns a directory whose files the browser can open. A browser that is installed as a snap has its
+// own /tmp, and can read only the home directory.
 func visibleToBrowsers() string {
 	if home, err := os.UserHomeDir(); err == nil {
 		for _, browser := range []string{"firefox", "chromium", "brave", "opera"} {
@@ -111,14 +114,14 @@ func visibleToBrowsers() string {
 	return os.TempDir()
 }
 
-// openBrowser hands the browser a private file in dir that leads to address: other users can read command lines.
+// openBrowser opens a private file in dir that redirects to address, because other users can read command lines.
 func openBrowser(dir, address string) error {
 	file := filepath.Join(dir, "login.html")
 	if err := os.WriteFile(file, []byte(ui.RedirectPage(address)), 0o600); err != nil {
 		return err
 	}
 	cmd := exec.Command("xdg-open", file)
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true} // Ctrl+C must not end the browser
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true} // Ctrl-C must not kill the browser
 	if err := cmd.Start(); err != nil {
 		return err
 	}

@@ -16,25 +16,27 @@ func (a *app) undeleteCommand() *cobra.Command {
 	var uid string
 	cmd := &cobra.Command{
 		Use:   "undelete [KIND/NAME]",
-		Short: "Bring a deleted set, service or Program back, or list those that can be",
-		Long: `undelete brings back what was deleted, as it was defined: a set with its service, its
-addresses and its retained directories. Directories that the deletion has sent to the trash
-(volumeRetention.whenDeleted) come back from there while they can. A deletion that is still
-under way is taken back. Without a name it lists what can be brought back in the namespace.
+		Short: "Restore a deleted set, service or Program",
+		Long: `Restore a deleted object with its last definition. A set is restored with its service, its
+addresses and its retained volumes. Volumes that the deletion moved to the trash
+(volumeRetention.whenDeleted) are restored if they are still there. If the deletion is still in
+progress, it is canceled.
 
-Definitions are kept for 30 days, the last 100 of them.
+Without a name, list the objects in the namespace that can be restored. The cluster keeps the
+last 100 deleted definitions for 30 days.
 
-Exit status: 0 done; 3 nothing of the name is kept; 4 refused (there is another by now); 5 no leader.`,
+Exit status: 0 success, 3 no deleted object has that name, 4 refused (the name is in use again),
+5 no leader.`,
 		Example: `  supctl undelete
   supctl undelete sts/web`,
 		Args:        cobra.RangeArgs(0, 2),
 		Annotations: map[string]string{outputs: "json yaml jsonpath", writes: "yes"},
 	}
-	cmd.Flags().StringVar(&uid, "uid", "", "which of several of the name, by its uid; else the last deleted")
+	cmd.Flags().StringVar(&uid, "uid", "", "UID of the object to restore, if several had the same name (default: the last one deleted)")
 	cmd.RunE = a.do(func(cmd *cobra.Command, args []string) error {
 		if len(args) == 0 {
 			if uid != "" {
-				return usagef("--uid goes with a name")
+				return usagef("--uid requires an object name")
 			}
 			return a.listDeleted(cmd.Context())
 		}
@@ -49,7 +51,7 @@ Exit status: 0 done; 3 nothing of the name is kept; 4 refused (there is another 
 			client.StatefulSets: spec.KindStatefulSet, client.Services: spec.KindService, client.Programs: spec.KindProgram,
 		}[k.resource]
 		if !ok {
-			return usagef("a %s cannot be undeleted; a released volume comes back with supctl volume undo-release, a forgotten node with supctl node unforget", k.word)
+			return usagef("%s cannot be undeleted. Use supctl volume undo-release to restore a released volume, or supctl node unforget to restore a forgotten node", k.resource)
 		}
 		return a.undelete(cmd.Context(), k, client.UndeleteRequest{Kind: kind, Name: name, UID: uid})
 	})
@@ -70,7 +72,7 @@ func (a *app) listDeleted(ctx context.Context) error {
 		return a.writeValue(map[string]any{"items": list})
 	}
 	if len(list) == 0 {
-		a.notef("nothing that was deleted in namespace %s is kept", a.namespace)
+		a.notef("No deleted objects can be restored in namespace %s.", a.namespace)
 		return nil
 	}
 	g := grid{head: []string{"NAME", "DELETED", "BY", "KEPT UNTIL", "DIRECTORIES", "UID"}}
@@ -83,7 +85,7 @@ func (a *app) listDeleted(ctx context.Context) error {
 	return nil
 }
 
-// directoriesOf says what comes back with a set.
+// directoriesOf summarizes the directories that would be restored with a set.
 func directoriesOf(d client.Deleted) string {
 	var parts []string
 	if n := len(d.Retained); n > 0 {
@@ -106,13 +108,13 @@ func (a *app) undelete(ctx context.Context, k kindOf, req client.UndeleteRequest
 		return err
 	}
 	a.warnings(res)
-	a.printf("%s/%s is back as it was when it was deleted\n", k.word, req.Name)
+	a.printf("%s/%s restored\n", k.word, req.Name)
 	return nil
 }
 
-// printUndo says how what was done can be taken back, if it can.
+// printUndo prints the command that undoes a write, if there is one.
 func (a *app) printUndo(res client.Written) {
 	if res.Undo != "" {
-		a.notef("until %s it can be undone: %s", res.UndoUntil, res.Undo)
+		a.notef("You can undo this until %s by running: %s", res.UndoUntil, res.Undo)
 	}
 }

@@ -14,24 +14,24 @@ func (a *app) upgradeKeeperCommand() *cobra.Command {
 	var all bool
 	cmd := &cobra.Command{
 		Use:   "upgrade-keeper NODE | --all",
-		Short: "Have a node's keeper become the binary on that node's disk",
-		Long: `upgrade-keeper has a node's keeper become the supd-keeper that is now on that node's
-disk, in place: same process, and its members don't notice. The new one is asked first
-whether it can go on with what the present one knows; if it can't, or something under
-way can't be handed over, nothing changes.
+		Short: "Upgrade a node's keeper without restarting members",
+		Long: `Replace a node's running keeper with the supd-keeper binary that is installed on that node.
+The keeper keeps its PID, and its members are not affected.
 
-With --all it is done on one node after the other, and ends with the first failure.
+The new binary first checks that it can take over the running keeper's state. If it cannot, or
+if an operation in progress cannot be handed over, nothing changes.
 
-Exit status: 0 done, also if the binary was the same; 2 wrong usage; 3 no such node; 4
-the keeper refused, and goes on as it was; 5 no daemon, or that of the node is away; 6
-no answer in time.`,
-		Example: `  supctl node upgrade-keeper n1
+With --all, nodes are upgraded one at a time, and the command stops at the first failure.
+
+Exit status: 0 success (even if the binary is unchanged), 2 usage error, 3 node not found,
+4 refused (the old keeper keeps running), 5 daemon or node unreachable, 6 timed out.`,
+		Example: `  supctl node upgrade-keeper node-1
   supctl node upgrade-keeper --all`,
 	}
-	cmd.Flags().BoolVar(&all, "all", false, "all nodes, one after the other")
+	cmd.Flags().BoolVar(&all, "all", false, "upgrade all nodes, one at a time")
 	cmd.RunE = a.do(func(cmd *cobra.Command, args []string) error {
 		if all == (len(args) == 1) || len(args) > 1 {
-			return usagef("want one NODE, or --all")
+			return usagef("specify either one NODE or --all")
 		}
 		c, err := a.client()
 		if err != nil {
@@ -65,7 +65,7 @@ func (a *app) upgradeKeeper(ctx context.Context, c *client.Client, node string) 
 		return err
 	}
 	if done.From == done.Version {
-		a.printf("node/%s keeper exec'ed anew, its version unchanged: %s (pid %d, members untouched)\n", node, done.Version, done.PID)
+		a.printf("node/%s keeper re-executed, version unchanged: %s (pid %d, members untouched)\n", node, done.Version, done.PID)
 		return nil
 	}
 	a.printf("node/%s keeper upgraded: %s (pid %d, members untouched)\n", node, done.Version, done.PID)
@@ -85,20 +85,20 @@ func (d *describer) keeper(node string, s spec.NodeStatus) {
 	case u.OnDisk == nil:
 		d.field("Keeper on disk", "unknown: %s", u.OnDiskReason)
 	case u.Possible:
-		d.field("Keeper on disk", "%s (%s): supctl node upgrade-keeper %s", *u.OnDisk, u.Binary, node)
+		d.field("Keeper on disk", "%s (%s). To upgrade, run: supctl node upgrade-keeper %s", *u.OnDisk, u.Binary, node)
 	default:
-		d.field("Keeper on disk", "the same (%s)", u.Binary)
+		d.field("Keeper on disk", "same as the running keeper (%s)", u.Binary)
 	}
 	if u.Done > 0 {
 		d.field("Upgraded", "%s from %s", timeWord(u.At), u.From)
 	}
 	if u.Refused != "" {
-		d.field("Not upgraded", "%s", strings.TrimPrefix(u.Refused, "not upgraded, "))
+		d.field("Upgrade error", "%s", u.Refused)
 	}
 	if k.Cgroup == "" {
-		d.field("Holds members", "by process groups: there are no cgroups, nor limits")
+		d.field("Tracks members", "by process group (cgroups are unavailable, so limits are not enforced)")
 		return
 	}
-	d.field("Holds members", "by cgroups below %s", k.Cgroup)
-	d.field("Limits of", "%s", dash(strings.Join(k.Controllers, ",")))
+	d.field("Tracks members", "by cgroup, under %s", k.Cgroup)
+	d.field("Controllers", "%s", dash(strings.Join(k.Controllers, ",")))
 }

@@ -12,15 +12,16 @@ func (a *app) validateCommand() *cobra.Command {
 	var files []string
 	cmd := &cobra.Command{
 		Use:   "validate -f FILE",
-		Short: "Check definitions without a cluster",
-		Long: `validate checks definitions without a cluster: fields, names, and templates tried for
-every ordinal. All errors are shown at once, each with file, line, column and field.
-A Program that the same files don't define is not missed, for the cluster may have it.
+		Short: "Check definitions for errors, without a cluster",
+		Long: `Check the fields and names in definitions, and render their templates for every ordinal. This
+does not need a cluster. All errors are reported together, each with its file, line, column and
+field. A Program that the files do not define is not an error, because it may already exist in
+the cluster.
 
-With --namespace it also asks the cluster whether the namespace's rules and quota allow each set.
-If the cluster does not answer that, it warns.
+With --namespace, the command also asks the cluster whether the namespace's rules and quota
+allow each set. If that check cannot be completed, the command prints a warning.
 
-Exit status: 0 valid, perhaps with warnings; 2 not valid; 4 not allowed in the namespace.`,
+Exit status: 0 valid (possibly with warnings), 2 invalid, 4 not allowed in the namespace.`,
 		Example: "  supctl validate -f web.hcl",
 		Args:    cobra.NoArgs,
 	}
@@ -46,8 +47,8 @@ Exit status: 0 valid, perhaps with warnings; 2 not valid; 4 not allowed in the n
 	return cmd
 }
 
-// templateDiagnostics tries the templates of all sets, with the Programs at hand. If the definitions have other errors
-// (valid is false), it leaves out the problems that may only follow from those. size is that of the files.
+// templateDiagnostics renders the templates of all sets, using the Programs in defs. If the definitions have other errors
+// (valid is false), it omits the problems that those errors may have caused. size is the total size of the files.
 func templateDiagnostics(defs []definition.Definition, size int, valid bool) []definition.Diagnostic {
 	programs := map[string]*spec.ProgramSpec{}
 	for _, d := range defs {
@@ -68,10 +69,10 @@ func templateDiagnostics(defs []definition.Definition, size int, valid bool) []d
 	return diags
 }
 
-// manyReplicas is more than any sane set has; a wrong number is not tried.
+// manyReplicas is more than any realistic set has. Templates are not rendered for an invalid count.
 const manyReplicas = 10000
 
-// checkTemplates resolves a set with the Programs at hand and tries its templates.
+// checkTemplates resolves a set with the given Programs and renders its templates.
 func checkTemplates(checker *template.Checker, o definition.Object, programs map[string]*spec.ProgramSpec, valid bool) []spec.Problem {
 	in, ok := o.(*spec.StatefulSet)
 	if !ok {
@@ -87,7 +88,7 @@ func checkTemplates(checker *template.Checker, o definition.Object, programs map
 	program := spec.ByImage(func(name string) *spec.ProgramSpec { return programs[ns+"/"+name] })
 	for _, use := range set.Spec.Images() {
 		if program(use.Image) == nil {
-			return nil // what it runs is known to the cluster only
+			return nil // only the cluster can resolve this image
 		}
 	}
 	tpl, problems := spec.Resolve(set.Spec, program)

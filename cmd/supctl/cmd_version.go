@@ -10,14 +10,14 @@ func (a *app) versionCommand() *cobra.Command {
 	var clientOnly bool
 	cmd := &cobra.Command{
 		Use:   "version",
-		Short: "Show the versions of supctl and of the daemon, and their commits",
-		Long: `version shows the version of supctl and the commit it was built from, and the same of
-the daemon if one answers.
+		Short: "Show the versions of supctl and the daemon",
+		Long: `Show the version and commit of supctl, and of the daemon if it is reachable.
 
-Exit status: 0 done.`,
-		Args: cobra.NoArgs,
+Exit status: 0 success.`,
+		Example: "  supctl version\n  supctl version --client",
+		Args:    cobra.NoArgs,
 	}
-	cmd.Flags().BoolVar(&clientOnly, "client", false, "only of supctl")
+	cmd.Flags().BoolVar(&clientOnly, "client", false, "show only the version of supctl")
 	cmd.RunE = a.do(func(cmd *cobra.Command, _ []string) error {
 		a.printf("supctl %s\n", build.Words())
 		if clientOnly {
@@ -34,7 +34,7 @@ Exit status: 0 done.`,
 			return nil
 		}
 		text := v.Version
-		if v.Commit != "" { // older daemons don't say it
+		if v.Commit != "" { // older daemons do not report it
 			text += " (commit " + v.Commit + ")"
 		}
 		a.printf("supd   %s on node %s\n", text, v.Node)

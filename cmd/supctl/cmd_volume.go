@@ -14,21 +14,23 @@ func (a *app) volumeCommand() *cobra.Command {
 	cmd := group(&cobra.Command{
 		Use:     "volume",
 		Aliases: []string{"vol", "volumes"},
-		Short:   "List and release data directories",
+		Short:   "List, release and recover volumes",
+		Example: "  supctl volume list\n  supctl volume release data-web-2",
 	})
 	cmd.AddCommand(a.volumeListCommand(), a.volumeDescribeCommand(), a.volumeReleaseCommand(), a.volumeUndoCommand(), a.volumeAdoptCommand(), a.volumeAbandonCommand())
 	return cmd
 }
 
-// group makes a command that only holds others: without one of them it is wrong usage.
+// group turns cmd into a parent command. Running it without a known subcommand is a usage error.
 func group(cmd *cobra.Command) *cobra.Command {
 	cmd.Args = cobra.ArbitraryArgs
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		names, what, near := commandNames(cmd), "a command is missing", ""
-		if len(args) > 0 {
-			what, near = "there is no command "+args[0], spec.DidYouMean(args[0], names)
+		names := commandNames(cmd)
+		available := "Available commands: " + strings.Join(names, ", ")
+		if len(args) == 0 {
+			return usagef("%s requires a subcommand. %s", cmd.CommandPath(), available)
 		}
-		return usagef("%s: %s has %s%s", what, cmd.CommandPath(), strings.Join(names, ", "), near)
+		return usagef("unknown command %q for %s%s. %s", args[0], cmd.CommandPath(), didYouMean(args[0], names), available)
 	}
 	return cmd
 }
@@ -37,8 +39,9 @@ func (a *app) volumeListCommand() *cobra.Command {
 	var g getFlags
 	cmd := &cobra.Command{
 		Use: "list", Aliases: []string{"ls"},
-		Short:       "List the volumes",
-		Long:        "list shows the volumes, as get volumes does.\n\nExit status: 0 done; 2 wrong usage; 5 no daemon.",
+		Short:       "List volumes",
+		Long:        "List volumes, in the same format as supctl get volumes.\n\nExit status: 0 success, 2 usage error, 5 daemon unreachable.",
+		Example:     "  supctl volume list\n  supctl volume list -A -o wide",
 		Args:        cobra.NoArgs,
 		Annotations: map[string]string{outputs: getForms},
 	}
@@ -51,10 +54,11 @@ func (a *app) volumeListCommand() *cobra.Command {
 
 func (a *app) volumeDescribeCommand() *cobra.Command {
 	return &cobra.Command{
-		Use:   "describe NAME",
-		Short: "Show all there is about one volume",
-		Long:  "describe shows one volume, as describe volume does.\n\nExit status: 0 done; 3 not found; 5 no daemon.",
-		Args:  cobra.ExactArgs(1),
+		Use:     "describe NAME",
+		Short:   "Show detailed information about a volume",
+		Long:    "Show the details of a volume, in the same format as supctl describe volume.\n\nExit status: 0 success, 3 not found, 5 daemon unreachable.",
+		Example: "  supctl volume describe data-web-0",
+		Args:    cobra.ExactArgs(1),
 		RunE: a.do(func(cmd *cobra.Command, args []string) error {
 			return a.describe(cmd.Context(), volumeKind, args[0])
 		}),
@@ -66,23 +70,25 @@ func (a *app) volumeReleaseCommand() *cobra.Command {
 	var confirm string
 	cmd := &cobra.Command{
 		Use:   "release NAME",
-		Short: "Give a retained directory up: to the trash, then gone",
-		Long: `release is the only way a retained directory goes. It is moved to the trash of its
-node and deleted when its time there is over; until then undo-release brings it back.
-With --now it is deleted at once: type its name when asked, or give --confirm NAME.
-A directory that a member uses is never released.
+		Short: "Move a retained volume to the trash, to be deleted later",
+		Long: `Release a retained volume. This is the only way to delete one. The directory is moved to the
+trash on its node, and is deleted when its time in the trash expires. Until then, you can
+restore it with supctl volume undo-release. A volume that a member uses cannot be released.
 
-Exit status: 0 accepted; 3 not found; 4 refused; 5 no leader.`,
+With --now, the data is deleted immediately and permanently. To confirm this, type the volume's
+name at the prompt or pass --confirm NAME.
+
+Exit status: 0 accepted, 3 not found, 4 refused, 5 no leader.`,
 		Example: `  supctl volume release data-web-2
   supctl volume release data-web-2 --now --confirm data-web-2`,
 		Args:        cobra.ExactArgs(1),
 		Annotations: map[string]string{outputs: objectForms, writes: "yes", versioned: "yes"},
 	}
-	cmd.Flags().BoolVar(&now, "now", false, "delete at once, with no time in the trash")
-	cmd.Flags().StringVar(&confirm, "confirm", "", "the volume's name, instead of typing it (with --now)")
+	cmd.Flags().BoolVar(&now, "now", false, "delete the data immediately instead of moving it to the trash")
+	cmd.Flags().StringVar(&confirm, "confirm", "", "confirm --now with the volume's name and skip the prompt")
 	cmd.RunE = a.do(func(cmd *cobra.Command, args []string) error {
 		if cmd.Flags().Changed("confirm") && !now {
-			return usagef("--confirm goes with --now")
+			return usagef("--confirm requires --now")
 		}
 		return a.release(cmd.Context(), args[0], now, confirm)
 	})
@@ -97,7 +103,7 @@ func (a *app) release(ctx context.Context, name string, now bool, confirm string
 	defer c.Close()
 	if now {
 		if confirm == "" {
-			// Refused before anybody is asked to type: the name may be wrong, the volume in use.
+			// Look up the volume first, so that a wrong name fails before the prompt.
 			v, _, err := client.Get[spec.Volume](ctx, c, client.Volumes, a.namespace, name, client.ReadOptions{})
 			if err != nil {
 				return err
@@ -107,7 +113,7 @@ func (a *app) release(ctx context.Context, name string, now bool, confirm string
 			}
 		}
 		if confirm != name {
-			return spec.Errorf(spec.CodeRefused, "volume %s is not released: %q is not its name", name, confirm)
+			return spec.Errorf(spec.CodeRefused, "volume %s was not released: the confirmation %q does not match its name", name, confirm)
 		}
 	}
 	v, res, err := c.ReleaseVolume(ctx, a.namespace, name, client.ReleaseRequest{Now: now, Confirm: confirm}, a.writeOptions())
@@ -116,18 +122,18 @@ func (a *app) release(ctx context.Context, name string, now bool, confirm string
 	}
 	return a.tellVolume(v, res, func() {
 		if v.Metadata.Name == "" { // nothing is left to be done
-			a.printf("volume/%s is released; its node was forgotten, so nobody deletes what is there\n", name)
+			a.printf("volume/%s is released. Its node was forgotten, so the data on that host will not be deleted\n", name)
 			return
 		}
 		if now || v.Status.ReleaseAt == nil {
 			a.printf("volume/%s is being deleted\n", name)
 			return
 		}
-		a.printf("volume/%s is released; it is deleted after %s (%s brings it back)\n", name, timeWord(v.Status.ReleaseAt), spec.WithNamespace("supctl volume undo-release "+name, a.namespace))
+		a.printf("volume/%s is released and will be deleted after %s. To restore it, run: %s\n", name, timeWord(v.Status.ReleaseAt), spec.WithNamespace("supctl volume undo-release "+name, a.namespace))
 	})
 }
 
-func (a *app) tellVolume(v *spec.Volume, res client.Written, say func()) error {
+func (a *app) tellVolume(v *spec.Volume, res client.Written, printChange func()) error {
 	switch {
 	case a.output == "name":
 		a.printf("volume/%s\n", v.Metadata.Name)
@@ -136,38 +142,42 @@ func (a *app) tellVolume(v *spec.Volume, res client.Written, say func()) error {
 	case res.Result == client.Unchanged:
 		a.printf("volume/%s unchanged\n", v.Metadata.Name)
 	default:
-		say()
+		printChange()
 	}
 	return nil
 }
 
-// askName asks the user to type a volume's name. Where nobody can type it is refused.
+// askName asks the user to type a volume's name as confirmation. It fails if standard input is not a terminal.
 func (a *app) askName(v *spec.Volume) (string, error) {
 	if !a.canAsk() {
-		return "", spec.Errorf(spec.CodeRefused, "cannot release volume %s at once: nobody is there to confirm it; give --confirm %s", v.Metadata.Name, v.Metadata.Name)
+		return "", needsConfirmation("permanently delete volume "+v.Metadata.Name, v.Metadata.Name)
 	}
-	a.notef("The data of volume %s (%s on node %s) will be deleted for good.", v.Metadata.Name, dash(v.Status.Path), v.Spec.Node)
-	return a.ask("Type the name of the volume to go on: ")
+	a.notef("The data of volume %s (%s on node %s) will be permanently deleted.", v.Metadata.Name, dash(v.Status.Path), v.Spec.Node)
+	return a.ask("Type the name of the volume to confirm: ")
 }
 
 func (a *app) volumeAdoptCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "adopt NAME...",
-		Short: "Give directories that were found, or given up, to their members",
-		Long: `adopt takes directories that their nodes have and the cluster did not know (volume list: Found),
-as after a cluster was made from nothing beside the directories of the one before, and those
-that were given up and are there after all (Abandoned), as when a recovery from an old
-snapshot has two for one member. supctl explain volume/NAME says when each was last used.
+		Short: "Attach a found or abandoned volume to its member",
+		Long: `Make a member use an existing directory. You can adopt volumes in two states:
 
-The member whose name one has starts on it, on its node; if it runs, it is stopped first.
-The directory that it had is kept, and can be adopted again.
-Directories of a member that were given up together are adopted together. An adoption that
-would leave a member with directories on two nodes is refused.
+  Found      The directory exists on a node, but the cluster had no record of it. This happens
+             when you build a new cluster on hosts that have data from an earlier one.
+  Abandoned  The volume was abandoned, but its data still exists. This also happens when a
+             recovery from an old snapshot leaves two directories for one member.
 
-Until somebody has chosen, a member does not start empty beside such a directory.
-supctl volume abandon NAME does without it.
+To see when a volume was last used, run: supctl explain volume/NAME
 
-Exit status: 0 accepted; 3 not found; 4 refused; 5 no leader.`,
+The member that the volume is named after starts on the volume's node and uses that directory.
+If the member is running, it is stopped first. Its previous directory is kept, and you can adopt
+that one again later. Volumes of a member that were abandoned together are adopted together. An
+adoption is refused if it would leave a member with volumes on two nodes.
+
+While such a directory is waiting for your decision, its member does not start with an empty
+one. To start the member without that data, run: supctl volume abandon NAME
+
+Exit status: 0 accepted, 3 not found, 4 refused, 5 no leader.`,
 		Example:     "  supctl volume adopt data-web-0.1a2b3c4d",
 		Args:        cobra.MinimumNArgs(1),
 		Annotations: map[string]string{outputs: objectForms, writes: "yes"},
@@ -179,7 +189,7 @@ Exit status: 0 accepted; 3 not found; 4 refused; 5 no leader.`,
 				}
 				a.warnings(res)
 				if err := a.tellVolume(v, res, func() {
-					a.printf("volume/%s is adopted: %s uses it from now on; if it runs on another, it is stopped first\n", name, spec.MemberName(v.Spec.Set, v.Spec.Ordinal))
+					a.printf("volume/%s is adopted by %s. If the member is running with another directory, it will be stopped first\n", name, spec.MemberName(v.Spec.Set, v.Spec.Ordinal))
 				}); err != nil {
 					return err
 				}
@@ -192,15 +202,18 @@ Exit status: 0 accepted; 3 not found; 4 refused; 5 no leader.`,
 func (a *app) volumeUndoCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "undo-release NAME...",
-		Short: "Bring released directories back from the trash",
-		Long: `undo-release takes a release back while the directory is still in the trash: of supctl
-volume release, and of a scale-down or deletion whose definition asks for the deletion of
-directories (volumeRetention). It is retained then, and its member has it back when it
-returns. Where a newer directory has the name by now, the released one is called NAME.UID8.
+		Short: "Restore released volumes from the trash",
+		Long: `Restore a volume that is still in the trash. This works for volumes that you released with
+supctl volume release, and for those that a scale-down or deletion moved to the trash because
+of volumeRetention.
 
-Exit status: 0 accepted; 3 not found; 4 refused (it is too late); 5 no leader.`,
+The volume becomes Retained. Its member uses it again when that member comes back, for example
+after a scale-up. If a newer volume has the same name, the released one is named NAME.UID8 (UID8
+is the first 8 characters of its UID).
+
+Exit status: 0 accepted, 3 not found, 4 refused (too late to restore), 5 no leader.`,
 		Example: `  supctl volume undo-release data-web-2
-  supctl scale web --replicas 2 --wait; supctl volume undo-release data-web-2.1c858d39`,
+  supctl scale web --replicas 2 --wait && supctl volume undo-release data-web-2.1c858d39`,
 		Args:        cobra.MinimumNArgs(1),
 		Annotations: map[string]string{outputs: objectForms, writes: "yes"},
 	}
@@ -219,11 +232,11 @@ Exit status: 0 accepted; 3 not found; 4 refused (it is too late); 5 no leader.`,
 	return cmd
 }
 
-// printReturn says that a volume comes back, and when its member has it.
+// printReturn reports that a volume is being restored, and when its member will use it.
 func (a *app) printReturn(v *spec.Volume) {
-	a.printf("volume/%s comes back from the trash\n", v.Metadata.Name)
+	a.printf("volume/%s is being restored from the trash\n", v.Metadata.Name)
 	if claim, _, aside := strings.Cut(v.Metadata.Name, "."); aside {
-		a.printf("%s has a newer directory, %s, and keeps that; it gets this one when it returns after a scale-down\n",
+		a.printf("%s keeps its newer volume, %s, for now. To switch it to the restored volume, scale down to remove the member, then scale up again\n",
 			spec.MemberName(v.Spec.Set, v.Spec.Ordinal), claim)
 	}
 }

@@ -20,33 +20,35 @@ func (a *app) waitCommand() *cobra.Command {
 	var timeout time.Duration
 	cmd := &cobra.Command{
 		Use:   "wait KIND/NAME... --for=CONDITION",
-		Short: "Wait until an object is as asked for",
-		Long: `wait follows objects, one after the other, until a condition holds:
-  ready            a set: all that is wanted runs, is ready and up to date; a member: it is ready
-  available        ready for minReady (in a rollout for 10s where that is left out)
-  healthy          a set: it is ready and every member is healthy, so a scale-down is accepted;
-                   a member: it is ready, has stopped crashing, and its node answers
-  delete, deleted  the object is gone
-  create           the object exists
-  replicas=N       a set has N started members
-  condition=NAME   a set's condition is True (condition=NAME=False: is False)
-  condition=Ready  the same as ready, also of a member or a node
-  jsonpath={.F}=V  a field of -o json has that value; without =V: any
-It goes on while a set is stalled, for that may be mended; apply --wait and rollout status
-don't.
+		Short: "Wait until objects meet a condition",
+		Long: `Wait until each object meets the condition in --for:
 
-Exit status: 0 it holds; 3 not found; 4 refused, also when access ends meanwhile; 5 no daemon;
-6 --timeout ran out.`,
+  ready            A member is ready. For a set, all desired members are ready and up to date.
+  available        The object has been ready for minReady (during a rollout, 10s by default).
+  healthy          A member is ready, is no longer crashing, and its node is reachable. A set
+                   is ready and all of its members are healthy, so it can be scaled down.
+  delete, deleted  The object no longer exists.
+  create           The object exists.
+  replicas=N       A set has N started members.
+  condition=NAME   A set's condition is True. Use condition=NAME=False for the opposite.
+  condition=Ready  Same as ready. This also works for members and nodes.
+  jsonpath={.F}=V  Field F in the JSON output has the value V. Without =V, it has any value.
+
+Unlike supctl apply --wait and supctl rollout status, this command keeps waiting while a set is
+stalled, because the cause may still be fixed.
+
+Exit status: 0 condition met, 3 not found, 4 refused or access revoked while waiting, 5 daemon
+unreachable, 6 timed out.`,
 		Example: `  supctl wait sts/web --for=ready --timeout 2m
   supctl wait member/web-2 --for=deleted
   supctl wait pods -l app=web --for=condition=Ready`,
 	}
-	cmd.Flags().StringVar(&what, "for", "", "the condition")
-	cmd.Flags().DurationVar(&timeout, "timeout", defaultTimeout, "give up after so long")
+	cmd.Flags().StringVar(&what, "for", "", "condition to wait for")
+	cmd.Flags().DurationVar(&timeout, "timeout", defaultTimeout, "maximum time to wait")
 	a.selectionFlags(cmd, &s)
 	cmd.RunE = a.do(func(cmd *cobra.Command, args []string) error {
 		if timeout <= 0 {
-			return usagef("--timeout must be more than 0")
+			return usagef("--timeout must be greater than 0")
 		}
 		if what == "delete" || what == "create" {
 			what += "d"
@@ -56,7 +58,7 @@ Exit status: 0 it holds; 3 not found; 4 refused, also when access ends meanwhile
 		}
 		return a.onTargets(cmd.Context(), args, s, func(c *client.Client, targets []target) error {
 			if len(targets) == 0 && what != "deleted" {
-				return spec.Errorf(spec.CodeNotFound, "there is nothing to wait for")
+				return spec.Errorf(spec.CodeNotFound, "no matching objects to wait for")
 			}
 			return a.changeEach(cmd.Context(), targets, waitFlags{wait: true, timeout: timeout}, func(t target) (awaited, error) {
 				return a.waitFor(c, t, what, timeout)
@@ -84,9 +86,9 @@ func (a *app) waitFor(c *client.Client, t target, what string, timeout time.Dura
 	}, err
 }
 
-// fieldJudge reads "{.status.phase}=Running" or "{.status.role}".
+// fieldJudge parses "{.status.phase}=Running" or "{.status.role}".
 func fieldJudge(k kindOf, name, condition string) (func(json.RawMessage) (verdict, error), error) {
-	end := strings.LastIndexAny(condition, "]}") + 1 // a filter has = in it
+	end := strings.LastIndexAny(condition, "]}") + 1 // a filter may contain =
 	rest, value, compares := strings.Cut(condition[end:], "=")
 	f, err := parseField(strings.Trim(condition[:end]+rest, "'"))
 	if err != nil {
@@ -99,17 +101,17 @@ func fieldJudge(k kindOf, name, condition string) (func(json.RawMessage) (verdic
 	}), f.check(k)
 }
 
-// judgeOf finds what --for asks of a kind.
+// judgeOf returns the condition that the value of --for means for a kind.
 func judgeOf(k kindOf, name, what string) (func(json.RawMessage) (verdict, error), error) {
 	if what == "" {
-		return nil, usagef("say what to wait for: --for=ready, available, healthy, deleted, replicas=N or condition=NAME")
+		return nil, usagef("--for is required: specify ready, available, healthy, deleted, replicas=N or condition=NAME")
 	}
 	switch strings.ToLower(what) {
 	case "deleted":
 		return judgeGone, nil
 	case "created":
 		return func(raw json.RawMessage) (verdict, error) {
-			return verdict{done: raw != nil, note: "waiting until it exists"}, nil
+			return verdict{done: raw != nil, note: "waiting for creation"}, nil
 		}, nil
 	case "condition=ready", "condition=ready=true", "condition=containersready":
 		return judgeOf(k, name, "ready")
@@ -138,16 +140,16 @@ func judgeOf(k kindOf, name, what string) (func(json.RawMessage) (verdict, error
 		if what == "ready" {
 			return decodeJudge(k.word, name, func(n *spec.Node) (verdict, error) {
 				if old := n.Status.Unconfirmed; old != nil {
-					return verdict{note: "it is " + n.Status.State + ", and " + old.Message}, nil
+					return verdict{note: "last known state is " + n.Status.State, detail: old.Message}, nil
 				}
-				return verdict{done: n.Status.Alive, note: "it is " + n.Status.State}, nil
+				return verdict{done: n.Status.Alive, note: "currently " + n.Status.State}, nil
 			}), nil
 		}
 	}
-	return nil, usagef("cannot wait for %q of a %s. Use one of: %s", what, k.word, conditionsOf(k.word))
+	return nil, usagef("invalid condition %q for %s. Use one of: %s", what, k.resource, conditionsOf(k.word))
 }
 
-// conditionsOf lists what --for takes for a kind.
+// conditionsOf lists the values that --for accepts for a kind.
 func conditionsOf(kind string) string {
 	return map[string]string{
 		"statefulset": "ready, available, healthy, replicas=N, condition=NAME, ",
@@ -171,9 +173,9 @@ func setJudge(key, value string) func(*spec.StatefulSet) (verdict, error) {
 		}
 		return func(s *spec.StatefulSet) (verdict, error) {
 			if s.Status == nil {
-				return verdict{note: "it has no status yet"}, nil
+				return verdict{note: "no status reported yet"}, nil
 			}
-			return verdict{done: s.Status.Replicas == n, note: fmt.Sprintf("it has %d of %d", s.Status.Replicas, n)}, nil
+			return verdict{done: s.Status.Replicas == n, note: fmt.Sprintf("%d started, %d expected", s.Status.Replicas, n)}, nil
 		}
 	case key == "condition" && value != "":
 		name, status, ok := strings.Cut(value, "=")
@@ -188,7 +190,7 @@ func setJudge(key, value string) func(*spec.StatefulSet) (verdict, error) {
 	return nil
 }
 
-// setHealthy is setReady, and also wants every member to be healthy.
+// setHealthy is setReady, and also requires every member to be healthy.
 func setHealthy(s *spec.StatefulSet) verdict {
 	v := setReady(s, 0)
 	if !v.done {
@@ -197,7 +199,7 @@ func setHealthy(s *spec.StatefulSet) verdict {
 	c := conditionOf(s, spec.ConditionScaleDownBlocked)
 	switch v.done = c != nil && c.Status == "False"; {
 	case c == nil:
-		return v.withDetail("its health is not known yet")
+		return v.withDetail("health not reported yet")
 	case !v.done:
 		return v.withDetail(c.Message)
 	}
@@ -208,26 +210,28 @@ func conditionJudge(name, status string) func(*spec.StatefulSet) (verdict, error
 	return func(s *spec.StatefulSet) (verdict, error) {
 		c := conditionOf(s, name)
 		if c == nil {
-			return verdict{}, usagef("a statefulset has no condition %q; there are Available, Progressing, ScaleDownBlocked and Stalled", name)
+			return verdict{}, usagef("unknown statefulset condition %q: expected Available, Progressing, ScaleDownBlocked or Stalled", name)
 		}
 		return verdict{done: strings.EqualFold(c.Status, status), note: c.Type + " is " + c.Status + ": " + c.Message}, nil
 	}
 }
 
 func memberJudge(key string) func(*spec.Member) (verdict, error) {
-	note := func(m *spec.Member) string {
-		if m.Status.Message != "" {
-			return "it is " + m.Status.Phase + ": " + m.Status.Message
-		}
-		return "it is " + m.Status.Phase
-	}
 	switch key {
 	case "ready":
-		return func(m *spec.Member) (verdict, error) { return verdict{done: m.Status.Ready, note: note(m)}, nil }
+		return func(m *spec.Member) (verdict, error) { return verdict{done: m.Status.Ready, note: memberNote(m)}, nil }
 	case "available":
-		return func(m *spec.Member) (verdict, error) { return verdict{done: m.Status.Available, note: note(m)}, nil }
+		return func(m *spec.Member) (verdict, error) {
+			return verdict{done: m.Status.Available, note: memberNote(m)}, nil
+		}
 	case "healthy":
-		return func(m *spec.Member) (verdict, error) { return verdict{done: m.Status.Healthy, note: note(m)}, nil }
+		return func(m *spec.Member) (verdict, error) {
+			return verdict{done: m.Status.Healthy, note: memberNote(m)}, nil
+		}
 	}
 	return nil
+}
+
+func memberNote(m *spec.Member) string {
+	return "currently " + m.Status.Phase + because(m.Status.Message)
 }

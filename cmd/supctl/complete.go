@@ -11,7 +11,7 @@ import (
 	"supd/supervisor/client"
 )
 
-// argumentKinds returns the resources whose bare names a command takes, and those that it takes after their kind.
+// argumentKinds returns the resources that a command accepts by bare name, and those that it accepts after a kind.
 func argumentKinds(cmd *cobra.Command) (bare, withKind []client.Resource) {
 	sets := []client.Resource{client.StatefulSets}
 	path := strings.TrimPrefix(cmd.CommandPath(), "supctl ")
@@ -54,7 +54,7 @@ func argumentKinds(cmd *cobra.Command) (bare, withKind []client.Resource) {
 	return nil, nil
 }
 
-// resourcesAt returns what the argument after before may be a name of, and that name without "KIND/".
+// resourcesAt returns the resources that arg may name, given the arguments before it, and arg without "KIND/".
 func resourcesAt(cmd *cobra.Command, before []string, arg string) (resources []client.Resource, name string) {
 	bare, withKind := argumentKinds(cmd)
 	if len(before) > 0 {
@@ -72,7 +72,7 @@ func resourcesAt(cmd *cobra.Command, before []string, arg string) (resources []c
 	return bare, arg
 }
 
-// knownNames lists names for suggestions. What the daemon does not tell within one request's time is left out.
+// knownNames lists names for suggestions. It omits those that the daemon does not return within the request timeout.
 func (a *app) knownNames(ctx context.Context, resources []client.Resource) (names []string) {
 	c, err := a.client()
 	if err != nil {
@@ -89,7 +89,7 @@ func (a *app) knownNames(ctx context.Context, resources []client.Resource) (name
 	return names
 }
 
-// completeArgument offers names, or kinds where a command begins with one.
+// completeArgument offers object names, or kinds if the command's first argument is a kind.
 func (a *app) completeArgument(cmd *cobra.Command, before []string, typed string) ([]string, cobra.ShellCompDirective) {
 	resources, name := resourcesAt(cmd, before, typed)
 	var words []string
@@ -110,7 +110,7 @@ func offer(words []string, typed string) ([]string, cobra.ShellCompDirective) {
 	return slices.DeleteFunc(words, func(w string) bool { return !strings.HasPrefix(w, typed) }), cobra.ShellCompDirectiveNoFileComp
 }
 
-// addCompletions has shells complete the kinds and names of all commands, and the values of -n and -o.
+// addCompletions sets up shell completion for the kinds and names of all commands, and for the values of -n and -o.
 func (a *app) addCompletions(root *cobra.Command) error {
 	var walk func(*cobra.Command)
 	walk = func(cmd *cobra.Command) {

@@ -20,7 +20,7 @@ import (
 	"supd/supervisor/spec"
 )
 
-// credentialFlags say who supctl is, and whom it trusts, at an https:// address.
+// credentialFlags hold the client credentials and the trusted CA for an https:// address.
 type credentialFlags struct {
 	tokenFile, ca, cert, key string
 	// tokenRead is the content of tokenFile, which may be a pipe that can be read only once.
@@ -45,16 +45,16 @@ func (a *app) useOnlyNamespace(cmd *cobra.Command) {
 	}
 }
 
-// access adds to the options what an address over TCP needs: who we are, and how the daemon is known.
+// access adds to o what a TCP address needs: the client's credentials and a way to verify the daemon.
 func (a *app) access(addr string, o *client.Options) error {
 	if strings.HasPrefix(addr, "unix://") || strings.HasPrefix(addr, "/") {
 		if cmp.Or(a.creds.tokenFile, a.creds.cert, os.Getenv("SUPCTL_TOKEN"), os.Getenv("SUPCTL_CERT")) != "" {
-			a.warnOnce("the token or certificate is not used: on the unix socket you act as your user of this host; to act as the account, add --addr https://HOST:7950")
+			a.warnOnce("the token or certificate is ignored on the Unix socket, where you act as your local user. To use the account, add --addr https://HOST:7950")
 		}
-		return nil // the kernel tells the daemon who we are
+		return nil // the daemon gets the caller's identity from the kernel
 	}
 	if strings.HasPrefix(addr, "http://") {
-		return spec.Errorf(spec.CodeInvalid, "cannot use address %q: supd speaks TLS only, so that nobody reads tokens on the way; use https://HOST:PORT, or the unix socket on a node", addr)
+		return spec.Errorf(spec.CodeInvalid, "cannot use address %q: supd requires TLS to protect tokens in transit. Use https://HOST:PORT, or the Unix socket on a node", addr)
 	}
 	token, err := a.token()
 	if err != nil {
@@ -65,7 +65,7 @@ func (a *app) access(addr string, o *client.Options) error {
 		return err
 	}
 	if own != nil && token != "" {
-		return usagef("both a token and a certificate are given: give one of them")
+		return usagef("both a token and a certificate are specified. Use only one of them")
 	}
 	o.Token = token
 	ca := cmp.Or(a.creds.ca, os.Getenv("SUPCTL_CA"))
@@ -73,7 +73,7 @@ func (a *app) access(addr string, o *client.Options) error {
 	case ca != "":
 		b, err := os.ReadFile(ca)
 		if err != nil {
-			return usagef("cannot read the CA's certificate: %v", err)
+			return usagef("cannot read the CA certificate: %v", err)
 		}
 		if o.TLS, err = pki.Trusting(b, own); err != nil {
 			return usagef("cannot use %s: %v", ca, err)
@@ -84,36 +84,36 @@ func (a *app) access(addr string, o *client.Options) error {
 			return usagef("%v", err)
 		}
 		if t.Kind != pki.AuthToken {
-			return usagef("cannot use the token: it lets a node join (supd join), and speaks for no account; supctl auth create makes the other kind")
+			return usagef("this is a join token (for supd join), not an account token. To create an account token, use supctl auth create")
 		}
 		o.TLS = pki.Pinned(t.Pin, own)
 	default:
-		return usagef("cannot use address %q: it is not known whom to trust there; give a token (SUPCTL_TOKEN or --token-file), which names the cluster, or its CA's certificate (--ca FILE, SUPCTL_CA; a node has it as pki/ca.pem in its data directory)", addr)
+		return usagef("no token or CA certificate for %s. Set SUPCTL_TOKEN or --token-file, or specify the cluster's CA certificate with SUPCTL_CA or --ca. Every node has the certificate at pki/ca.pem in its data directory", addr)
 	}
 	o.TLS.VerifyConnection = untrusted(addr, o.TLS.VerifyConnection)
 	return nil
 }
 
-// untrusted turns a failed check of the daemon's certificate into an error that says so, so that the user does not look
-// for a daemon that is down.
+// untrusted turns a failed verification of the daemon's certificate into an explicit error, so that the user does not
+// assume that the daemon is down.
 func untrusted(addr string, verify func(tls.ConnectionState) error) func(tls.ConnectionState) error {
 	return func(cs tls.ConnectionState) error {
 		err := verify(cs)
 		if err == nil {
 			return nil
 		}
-		advice := "look whether the address and the token or CA are of the same cluster"
+		advice := "Check that the address and the token or CA belong to the same cluster"
 		if errors.Is(err, pki.ErrWorker) {
-			advice = "give the address of another node"
+			advice = "Connect to a node that is not a worker"
 		}
 		return &spec.Error{
 			Code: spec.CodeRefused, Reason: client.ReasonUntrusted,
-			Message: fmt.Sprintf("cannot trust %s: %v; %s: nothing was sent", addr, err, advice),
+			Message: fmt.Sprintf("cannot trust %s: %v. No request was sent. %s", addr, err, advice),
 		}
 	}
 }
 
-// token is that of --token-file or SUPCTL_TOKEN, "" for none.
+// token returns the token from --token-file or SUPCTL_TOKEN, or "" if there is none.
 func (a *app) token() (string, error) {
 	if a.creds.tokenFile == "" {
 		return strings.TrimSpace(os.Getenv("SUPCTL_TOKEN")), nil
@@ -126,34 +126,34 @@ func (a *app) token() (string, error) {
 		return "", usagef("cannot read the token: %v", err)
 	}
 	if st, err := os.Stat(a.creds.tokenFile); err == nil && st.Mode().IsRegular() && st.Mode().Perm()&0o007 != 0 {
-		a.notef("warning: everybody on this host may read the token in %s; chmod 600 %s", a.creds.tokenFile, a.creds.tokenFile)
+		a.notef("warning: the token file %s is accessible to all users on this host. To protect it, run: chmod 600 %s", a.creds.tokenFile, a.creds.tokenFile)
 	}
 	if len(b) > 4096 {
-		return "", usagef("cannot use the token: %s is too large to hold one", a.creds.tokenFile)
+		return "", usagef("%s is too large to be a token file", a.creds.tokenFile)
 	}
 	a.creds.tokenRead = strings.TrimSpace(string(b))
 	return a.creds.tokenRead, nil
 }
 
-// warnOfOpenOutput warns if standard output, which is about to get a token, is a file that all users may read.
+// warnOfOpenOutput warns if standard output, which is about to receive a token, is a world-readable file.
 func (a *app) warnOfOpenOutput() {
 	f, ok := a.stdout.(*os.File)
 	if !ok {
 		return
 	}
 	if st, err := f.Stat(); err == nil && st.Mode().IsRegular() && st.Mode().Perm()&0o004 != 0 {
-		a.warnOnce("the token goes to a file that everybody on this host may read; chmod 600 it")
+		a.warnOnce("the token is being written to a file that all users on this host can read. Protect the file with chmod 600")
 	}
 }
 
-// ownCertificate is that of --cert and --key or their variables, nil for none.
+// ownCertificate loads the certificate from --cert and --key or their environment variables. It returns nil if unset.
 func (a *app) ownCertificate() (*tls.Certificate, error) {
 	cert, key := cmp.Or(a.creds.cert, os.Getenv("SUPCTL_CERT")), cmp.Or(a.creds.key, os.Getenv("SUPCTL_KEY"))
 	if cert == "" && key == "" {
 		return nil, nil
 	}
 	if cert == "" || key == "" {
-		return nil, usagef("a certificate and its key go together: give both --cert and --key")
+		return nil, usagef("--cert and --key must be specified together")
 	}
 	c, err := tls.LoadX509KeyPair(cert, key)
 	if err != nil {
@@ -162,8 +162,8 @@ func (a *app) ownCertificate() (*tls.Certificate, error) {
 	return &c, nil
 }
 
-// credentialFiles are the files of a new account. They are created, empty, before the account is: an account whose
-// credentials cannot be saved is of no use.
+// credentialFiles are the files of a new account. They are created empty before the account is, because an account
+// whose credentials cannot be saved is useless.
 type credentialFiles struct {
 	names   []string
 	request string // PEM; "" for a token
@@ -180,7 +180,7 @@ func newCredentialFiles(name string, f authCreate) (*credentialFiles, error) {
 		want = []string{prefix + ".key", prefix + ".pem", prefix + ".ca.pem"}
 		_, key, err := ed25519.GenerateKey(rand.Reader)
 		if err != nil {
-			return nil, fmt.Errorf("cannot make a key: %w", err)
+			return nil, fmt.Errorf("cannot generate a key: %w", err)
 		}
 		request, err := pki.NewRequest(key)
 		if err != nil {
@@ -194,7 +194,7 @@ func newCredentialFiles(name string, f authCreate) (*credentialFiles, error) {
 		file, err := os.OpenFile(n, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
 		if err != nil {
 			cf.drop()
-			return nil, usagef("cannot make the file: %v", err)
+			return nil, usagef("cannot create the credentials file: %v", err)
 		}
 		cf.names = append(cf.names, n)
 		if err := file.Close(); err != nil {
@@ -224,7 +224,7 @@ func (cf *credentialFiles) keep(out client.Credentials) error {
 	return err
 }
 
-// drop removes files that hold nothing.
+// drop removes the files, unless keep has succeeded.
 func (cf *credentialFiles) drop() {
 	if cf.kept {
 		return

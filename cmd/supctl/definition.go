@@ -18,15 +18,15 @@ import (
 
 // filesFlag adds -f, which may be given more than once, -R and --only-sets.
 func (a *app) filesFlag(cmd *cobra.Command, files *[]string) {
-	cmd.Flags().StringArrayVarP(files, "filename", "f", nil, "a definition: file, directory, or - for standard input")
-	cmd.Flags().BoolVarP(&a.recursive, "recursive", "R", false, "read the directories below a directory too")
-	cmd.Flags().BoolVar(&a.onlySets, "only-sets", false, "of manifests, take only the StatefulSets and what belongs to them, and list what is left out")
+	cmd.Flags().StringArrayVarP(files, "filename", "f", nil, "definition file or directory, or - for standard input")
+	cmd.Flags().BoolVarP(&a.recursive, "recursive", "R", false, "also read the subdirectories of a directory given with -f")
+	cmd.Flags().BoolVar(&a.onlySets, "only-sets", false, "use only the StatefulSets and related objects in Kubernetes manifests, and list what is skipped")
 }
 
-// parse reads definitions as the flags say. It notes whether --only-sets would get past some of their errors.
+// parse parses definitions according to the flags. It records whether --only-sets would avoid some of their errors.
 func (a *app) parse(sources []definition.Source) ([]definition.Definition, []definition.Diagnostic) {
 	a.inputSize = definition.Size(sources)
-	if a.setMemoryLimit != nil { // parsing leaves much garbage, and the heap would grow to twice what is in use
+	if a.setMemoryLimit != nil { // parsing creates a lot of garbage, and the heap would grow to twice the live size
 		defer a.setMemoryLimit(a.setMemoryLimit(150 * int64(max(a.inputSize, 1<<20))))
 	}
 	o := definition.Options{Namespace: a.namespace, OnlySets: a.onlySets}
@@ -48,7 +48,7 @@ func countErrors(diags []definition.Diagnostic) int {
 func (a *app) load(files []string) ([]definition.Definition, error) {
 	defer a.awaitInput()()
 	if len(files) == 0 {
-		return nil, usagef("a definition is needed: -f FILE")
+		return nil, usagef("a definition is required: specify -f FILE")
 	}
 	sources, err := definition.Options{Recursive: a.recursive}.Load(files, a.stdin)
 	if err != nil {
@@ -62,14 +62,14 @@ func (a *app) load(files []string) ([]definition.Definition, error) {
 		}
 	}
 	diags = append(diags, misplacedPrograms(defs)...)
-	if definition.HasErrors(diags) { // then it ends here, with all that is wrong
+	if definition.HasErrors(diags) { // the command fails here, so report every error in one pass
 		diags = inOrder(append(diags, templateDiagnostics(defs, a.inputSize, false)...), sources)
 	}
 	if err := a.tell(diags); err != nil {
 		return nil, err
 	}
 	if len(defs) == 0 {
-		return nil, usagef("no object is defined in %s", strings.Join(files, ", "))
+		return nil, usagef("no objects are defined in %s", strings.Join(files, ", "))
 	}
 	sort.SliceStable(defs, func(i, j int) bool { return applyRank(defs[i].Object) < applyRank(defs[j].Object) })
 	return defs, nil
@@ -82,7 +82,7 @@ func (a *app) warnWithoutPool(d *definition.Definition) {
 	}
 }
 
-// inOrder sorts diagnostics by file, as the files were read, and place.
+// inOrder sorts diagnostics by file, in the order in which the files were read, and then by position.
 func inOrder(diags []definition.Diagnostic, sources []definition.Source) []definition.Diagnostic {
 	rank := map[string]int{}
 	for i, s := range sources {
@@ -96,19 +96,20 @@ func inOrder(diags []definition.Diagnostic, sources []definition.Source) []defin
 	return diags
 }
 
-// tell prints diagnostics, one a line, and returns one error if any is more than a warning.
+// tell prints one diagnostic per line, and returns an error unless all of them are warnings.
 func (a *app) tell(diags []definition.Diagnostic) error {
 	for _, d := range diags {
 		a.printDiagnostic(d)
 	}
-	wrong, orFlag := countErrors(diags), ""
-	if wrong == 0 {
+	count := countErrors(diags)
+	if count == 0 {
 		return nil
 	}
+	advice := ""
 	if a.onlySetsHelps {
-		orFlag = "; --only-sets leaves out what is no set and belongs to none"
+		advice = ". To skip objects that are unrelated to a StatefulSet, pass --only-sets"
 	}
-	return usagef("the definition is wrong in %s; %s; mend what the lines above say%s", human.Count(wrong, "place"), a.appliedSoFar(), orFlag)
+	return usagef("found %s in the definition (%s)%s", human.Count(count, "error"), a.appliedSoFar(), advice)
 }
 
 func applyRank(o definition.Object) int {
@@ -123,7 +124,7 @@ func applyRank(o definition.Object) int {
 	return 2
 }
 
-// metaPtr is the object's metadata, and how the object is called.
+// metaPtr returns the object's metadata and the name of its kind.
 func metaPtr(o definition.Object) (*spec.Meta, string) {
 	switch o := o.(type) {
 	case *spec.StatefulSet:
@@ -135,10 +136,10 @@ func metaPtr(o definition.Object) (*spec.Meta, string) {
 	case *spec.Namespace:
 		return &o.Metadata, "namespace"
 	}
-	panic(fmt.Sprintf("supctl: %T is no definition; configs makes only four kinds", o))
+	panic(fmt.Sprintf("supctl: unexpected definition type %T", o))
 }
 
-// setNamespace fills in -n, and refuses an object that names another one.
+// setNamespace defaults the object's namespace to -n, and reports an object that specifies a different one.
 func (a *app) setNamespace(d *definition.Definition) *definition.Diagnostic {
 	if _, ok := d.Object.(*spec.Namespace); ok {
 		return nil
@@ -146,13 +147,13 @@ func (a *app) setNamespace(d *definition.Definition) *definition.Diagnostic {
 	m, _ := metaPtr(d.Object)
 	m.Namespace = cmp.Or(m.Namespace, a.namespace)
 	if a.namespaceGiven && m.Namespace != a.namespace {
-		out := d.Diagnose(spec.Problem{Path: "metadata.namespace", Message: fmt.Sprintf("the object is in namespace %s, not in %s as -n says", m.Namespace, a.namespace)})
+		out := d.Diagnose(spec.Problem{Path: "metadata.namespace", Message: fmt.Sprintf("the object is in namespace %s, but -n specifies %s", m.Namespace, a.namespace)})
 		return &out
 	}
 	return nil
 }
 
-// place says where in the user's file the problems lie that the server found.
+// place prints the problems that the server found, with their positions in the user's file.
 func (a *app) place(d *definition.Definition, err error) error {
 	var e *spec.Error
 	if !errors.As(err, &e) || e.Reason != spec.ReasonInvalidDefinition && e.Reason != spec.ReasonNotAllowed {
@@ -175,11 +176,11 @@ func (a *app) place(d *definition.Definition, err error) error {
 	return a.tell(diags)
 }
 
-// warn prints the server's warnings about a definition, with their places in its file.
+// warn prints the server's warnings about a definition, with their positions in its file.
 func (a *app) warn(d *definition.Definition, warnings []string) {
 	for _, w := range warnings {
 		path, message, ok := strings.Cut(w, ": ")
-		if !ok || strings.Contains(path, " ") { // it is a sentence
+		if !ok || strings.Contains(path, " ") { // a plain sentence without a field path
 			path, message = "", w
 		}
 		a.printDiagnostic(d.Diagnose(spec.Problem{Path: path, Message: message, Warning: true}))

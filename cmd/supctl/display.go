@@ -10,7 +10,7 @@ import (
 	"golang.org/x/term"
 )
 
-// terminalSize reports whether w is a terminal that can be drawn on, and its size: 80 by 24 if that is not known.
+// terminalSize reports whether w is a terminal that can be drawn on, and its size. The default size is 80 by 24.
 func terminalSize(w io.Writer) (width, height int, ok bool) {
 	if f, isFile := w.(*os.File); isFile && os.Getenv("TERM") != "dumb" {
 		var err error
@@ -20,7 +20,7 @@ func terminalSize(w io.Writer) (width, height int, ok bool) {
 	return cmp.Or(max(width, 0), 80), cmp.Or(max(height, 0), 24), ok
 }
 
-// fit cuts a line to so many columns of a terminal.
+// fit truncates a line to the given number of terminal columns.
 func fit(line string, width int) string {
 	if text.StringWidth(line) <= width {
 		return line
@@ -34,14 +34,14 @@ func fit(line string, width int) string {
 	return line
 }
 
-// ink is how a line stands out on a terminal, as the parameter of an SGR sequence.
+// ink is the color or style of a line on a terminal, as the parameter of an SGR sequence.
 type ink string
 
 const (
 	inkPlain ink = ""
 	inkBold  ink = "1"
-	inkRed   ink = "31" // has failed
-	inkAmber ink = "33" // is under way, or waits
+	inkRed   ink = "31" // failed
+	inkAmber ink = "33" // in progress or waiting
 )
 
 // reversed is the ink with foreground and background swapped.

@@ -24,7 +24,7 @@ var objectTypes = map[client.Resource]reflect.Type{
 	client.Events: reflect.TypeFor[spec.Event](),
 }
 
-// kubernetesFields are well-known fields of Kubernetes that have another name here.
+// kubernetesFields maps well-known Kubernetes fields to their names in supd.
 var kubernetesFields = map[string]string{
 	"lastTimestamp": "at", "spec.unschedulable": "spec.cordoned",
 	"spec.nodeName": "spec.node", "status.podIP": "spec.ip", "status.startTime": "status.startedAt",
@@ -37,20 +37,20 @@ type objectField struct {
 	steps []pathStep
 }
 
-// parseField reads "{.a.b}", ".a.b" or "a.b".
+// parseField parses "{.a.b}", ".a.b" or "a.b".
 func parseField(text string) (objectField, error) {
 	path := strings.TrimPrefix(strings.TrimSuffix(strings.TrimPrefix(strings.TrimSpace(text), "{"), "}"), ".")
 	if path == "" {
-		return objectField{}, usagef("a field is missing; want one like .metadata.name")
+		return objectField{}, usagef("missing field path: expected a path such as .metadata.name")
 	}
 	steps, err := parseSteps("." + cmp.Or(kubernetesFields[path], path))
 	if err != nil {
-		return objectField{}, usagef("cannot read the field %q: %v", text, err)
+		return objectField{}, usagef("invalid field path %q: %v", text, err)
 	}
 	return objectField{path, steps}, nil
 }
 
-// check refuses a field that no object of the kind can have: a misspelt one would select all or nothing.
+// check rejects a field that the kind does not have, because a misspelled field would select everything or nothing.
 func (f objectField) check(k kindOf) error {
 	t := objectTypes[k.resource]
 	for _, step := range f.steps {
@@ -67,7 +67,7 @@ func (f objectField) check(k kindOf) error {
 		}
 		i := slices.Index(names, step.field)
 		if i < 0 {
-			return usagef("%s have no field %s%s", k.resource, f.text, instead(step.field, nil, names, "supctl get "+k.word+" -o yaml shows their fields"))
+			return usagef("%s have no field %s%s", k.resource, f.text, instead(step.field, nil, names, "To see the available fields, run: supctl get "+k.word+" -o yaml"))
 		}
 		t = fields[i].Type
 	}
@@ -84,7 +84,7 @@ func decodeAny(raw json.RawMessage) (object any, err error) {
 	d := json.NewDecoder(bytes.NewReader(raw))
 	d.UseNumber()
 	if err := d.Decode(&object); err != nil {
-		return nil, spec.Errorf(spec.CodeInternal, "cannot read an object of the answer: %v", err)
+		return nil, spec.Errorf(spec.CodeInternal, "cannot decode an object in the daemon's response: %v", err)
 	}
 	return object, nil
 }

@@ -15,8 +15,8 @@ import (
 	"supd/supervisor/spec"
 )
 
-// setFollower shows the logs of a set's members as they grow, also of those that come later, until the set is gone.
-// With a selector in place of a set it never ends by itself.
+// setFollower follows the logs of a set's members, including members that start later, until the set is deleted. With
+// a selector instead of a set, it runs until it is canceled.
 type setFollower struct {
 	a   *app
 	c   *client.Client
@@ -26,20 +26,20 @@ type setFollower struct {
 	mu    sync.Mutex // guards what follows
 	logs  map[string]*memberLog
 	open  int
-	none  *sync.Cond // open has become 0
-	begun bool       // all that there were at first are followed
+	none  *sync.Cond // signaled when open reaches 0
+	begun bool       // the logs of all initial members have been opened
 }
 
-// memberLog is the log of one life of a member.
+// memberLog tracks one log stream of a member.
 type memberLog struct {
 	uid   string
-	epoch uint64 // the newest that was heard of while it was open
+	epoch uint64 // the newest epoch seen while the stream was open
 	ended bool
-	lost  error // why it broke off
+	lost  error // why the stream was interrupted
 }
 
-// errSetGone ends the following when the set is deleted.
-var errSetGone = errors.New("the set is gone")
+// errSetGone stops the follower when the set is deleted.
+var errSetGone = errors.New("the set was deleted")
 
 func (a *app) followSetLogs(ctx context.Context, c *client.Client, of logsOf, o client.LogOptions) error {
 	f := &setFollower{a: a, c: c, of: of, out: &logWriter{w: a.stdout}, logs: map[string]*memberLog{}}
@@ -50,13 +50,13 @@ func (a *app) followSetLogs(ctx context.Context, c *client.Client, of logsOf, o 
 		if of.set == "" {
 			return nil
 		}
-		err := a.follow(gctx, c, follower{kind: setKind, ns: a.namespace, name: of.set, what: "gone", judge: func(raw json.RawMessage) (verdict, error) { return judgeGone(raw) }})
+		err := a.follow(gctx, c, follower{kind: setKind, ns: a.namespace, name: of.set, what: "deleted", judge: judgeGone})
 		if err != nil {
 			return err
 		}
 		f.mu.Lock()
 		defer f.mu.Unlock()
-		for f.open > 0 { // each ends with its member, after its last lines
+		for f.open > 0 { // each stream closes after the last lines of its member
 			f.none.Wait()
 		}
 		return errSetGone
@@ -66,7 +66,7 @@ func (a *app) followSetLogs(ctx context.Context, c *client.Client, of logsOf, o 
 	case ctx.Err() != nil:
 		return nil
 	case errors.Is(err, errSetGone):
-		return f.lostLocked() // nobody else is there any more
+		return f.lostLocked() // no lock is needed: all goroutines have returned
 	}
 	return err
 }
@@ -83,7 +83,7 @@ func (f *setFollower) members(ctx context.Context, g *errgroup.Group, o client.L
 		ev, err := w.Next()
 		switch {
 		case errors.Is(err, io.EOF):
-			return spec.Errorf(spec.CodeNoLeader, "cannot follow the members of %s any more: supd at %s has ended", f.of.set+f.of.selector, f.c.Addr())
+			return spec.Errorf(spec.CodeNoLeader, "cannot continue following the members of %s: supd at %s closed the connection", f.of.set+f.of.selector, f.c.Addr())
 		case err != nil:
 			return err
 		case ev.Type == client.WatchBookmark:
@@ -97,20 +97,20 @@ func (f *setFollower) members(ctx context.Context, g *errgroup.Group, o client.L
 		}
 		var m spec.Member
 		if err := json.Unmarshal(ev.Object, &m); err != nil {
-			return spec.Errorf(spec.CodeInternal, "cannot read a member in the daemon's answer: %v", err)
+			return spec.Errorf(spec.CodeInternal, "cannot decode a member in the daemon's response: %v", err)
 		}
 		if !f.of.has(m) || !f.begin(m) {
 			continue
 		}
-		lines := o // what is wanted of this one
+		lines := o // a copy, because o changes at the bookmark
 		g.Go(func() error {
 			return f.end(m.Metadata.Name, f.out.copy(ctx, f.c, f.a.namespace, m.Metadata.Name, f.of.prefix, lines))
 		})
 	}
 }
 
-// begin reports whether to open a member's log now: it was never opened, or it broke off and the member has been
-// started again since.
+// begin reports whether to open a member's log now: either it was never opened, or it was interrupted and the member
+// has restarted since.
 func (f *setFollower) begin(m spec.Member) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -128,7 +128,7 @@ func (f *setFollower) begin(m spec.Member) bool {
 	return true
 }
 
-// end records how a member's log ended. It returns the error if that ends the following of the whole set.
+// end records how a member's log stream closed. It returns an error if the whole follower must stop.
 func (f *setFollower) end(member string, err error) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -149,13 +149,13 @@ func (f *setFollower) end(member string, err error) error {
 		if f.begun && f.open == 0 {
 			return f.lostLocked()
 		}
-		f.a.notef("supctl: %s; it is shown again from the member's next start, and others go on", err.Error())
+		f.a.notef("supctl: %s (this log resumes when the member next starts, and the other logs continue)", err.Error())
 		return nil
 	}
 	return err
 }
 
-// allBegun records that the logs of the first members are all open. It fails if all of them have broken off by now.
+// allBegun records that the logs of all initial members were opened. It fails if all of them are already interrupted.
 func (f *setFollower) allBegun() error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -166,7 +166,7 @@ func (f *setFollower) allBegun() error {
 	return nil
 }
 
-// lostLocked says which logs have broken off and were not begun again.
+// lostLocked returns the errors of the logs that were interrupted and not reopened.
 func (f *setFollower) lostLocked() error {
 	var errs []error
 	for _, name := range slices.Sorted(maps.Keys(f.logs)) {

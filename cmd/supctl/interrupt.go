@@ -16,11 +16,12 @@ import (
 	"supd/supervisor/spec"
 )
 
-// tidyUp is how long an interrupted command may take to end by itself. Only one that is stuck in a read or write needs it.
+// tidyUp is how long an interrupted command may take to return. Only a command that is stuck in I/O needs that long.
 const tidyUp = 2 * time.Second
 
-// runUntil runs a command and cancels it at the first signal. It does not wait for a command that waits for input, nor
-// longer than patience or a second signal: the process must then exit, with the status that a shell would give.
+// runUntil runs a command and cancels it at the first signal. It then waits for the command until patience has passed or
+// a second signal arrives, but not if the command is reading input. In those cases it returns the shell's exit status
+// for the signal, and the process must exit.
 func (a *app) runUntil(signals <-chan os.Signal, patience time.Duration, args []string) int {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
@@ -46,7 +47,7 @@ func (a *app) runUntil(signals <-chan os.Signal, patience time.Duration, args []
 	return exitSignalled + int(number)
 }
 
-// awaitInput marks a read that no context can cut short, until done is called.
+// awaitInput marks a read that cannot be canceled, until done is called.
 func (a *app) awaitInput() (done func()) {
 	if a.reading == nil {
 		return func() {}
@@ -65,7 +66,7 @@ func (a *app) canAsk() bool {
 func (a *app) ask(prompt string) (string, error) {
 	defer a.awaitInput()()
 	if _, err := io.WriteString(a.stderr, printable(prompt)); err != nil {
-		return "", spec.Errorf(spec.CodeInternal, "cannot ask for a confirmation: %v", err)
+		return "", spec.Errorf(spec.CodeInternal, "cannot prompt for confirmation: %v", err)
 	}
 	line, err := bufio.NewReader(a.stdin).ReadString('\n')
 	if err != nil && !errors.Is(err, io.EOF) {

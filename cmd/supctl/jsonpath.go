@@ -19,17 +19,17 @@ func jsonPath(expr string, doc []byte) (string, error) {
 	d := json.NewDecoder(bytes.NewReader(doc))
 	d.UseNumber()
 	if err := d.Decode(&v); err != nil {
-		return "", fmt.Errorf("cannot read the object: %v", err)
+		return "", fmt.Errorf("cannot decode the object: %v", err)
 	}
 	if !strings.Contains(expr, "{") {
 		expr = "{" + expr + "}"
 	}
 	nodes, rest, err := parsePathText(expr, false)
 	if err != nil {
-		return "", fmt.Errorf("cannot read jsonpath %q: %v", expr, err)
+		return "", fmt.Errorf("invalid jsonpath %q: %v", expr, err)
 	}
 	if rest != "" {
-		return "", fmt.Errorf("cannot read jsonpath %q: {end} without {range}", expr)
+		return "", fmt.Errorf("invalid jsonpath %q: {end} without {range}", expr)
 	}
 	var out strings.Builder
 	if err := renderPath(&out, nodes, v); err != nil {
@@ -73,7 +73,7 @@ func parsePathText(s string, inRange bool) (nodes []pathNode, rest string, err e
 		}
 		end := closing(s[open:])
 		if end < 0 {
-			return nil, "", fmt.Errorf("a { is not closed")
+			return nil, "", fmt.Errorf("unclosed {")
 		}
 		inner := strings.TrimSpace(s[open+1 : open+end])
 		s = s[open+end+1:]
@@ -95,7 +95,7 @@ func parsePathText(s string, inRange bool) (nodes []pathNode, rest string, err e
 		case strings.HasPrefix(inner, `"`):
 			text, err := strconv.Unquote(inner)
 			if err != nil {
-				return nil, "", fmt.Errorf("cannot read the text %s", inner)
+				return nil, "", fmt.Errorf("invalid string literal %s", inner)
 			}
 			nodes = append(nodes, pathNode{kind: 't', text: text})
 		default:
@@ -112,7 +112,7 @@ func parsePathText(s string, inRange bool) (nodes []pathNode, rest string, err e
 	return nodes, "", nil
 }
 
-// closing finds the } of the { that s begins with, passing over quoted text.
+// closing returns the index of the } that matches the { at the start of s. It skips quoted text.
 func closing(s string) int {
 	var quote byte
 	for i := 1; i < len(s); i++ {
@@ -143,7 +143,7 @@ func parseSteps(s string) ([]pathStep, error) {
 		case s[0] == '[':
 			end := closingBracket(s)
 			if end < 0 {
-				return nil, fmt.Errorf("a [ is not closed")
+				return nil, fmt.Errorf("unclosed [")
 			}
 			st, err := parseBracket(s[1:end])
 			if err != nil {
@@ -154,7 +154,7 @@ func parseSteps(s string) ([]pathStep, error) {
 			s = strings.TrimPrefix(s, ".")
 			name, rest := fieldName(s)
 			if name == "" && !strings.HasPrefix(rest, "[") {
-				return nil, fmt.Errorf("a name is missing at %q", s)
+				return nil, fmt.Errorf("missing field name at %q", s)
 			}
 			if name == "*" {
 				out = append(out, pathStep{kind: '*'})
@@ -220,7 +220,7 @@ func parseBracket(in string) (pathStep, error) {
 	cond, opens := strings.CutPrefix(in, "?(")
 	cond, closes := strings.CutSuffix(cond, ")")
 	if !opens || !closes {
-		return pathStep{}, fmt.Errorf("cannot read [%s]", in)
+		return pathStep{}, fmt.Errorf("invalid subscript [%s]", in)
 	}
 	f := &pathFilter{}
 	for _, op := range []string{"==", "!="} {
@@ -255,8 +255,7 @@ func renderPath(out *strings.Builder, nodes []pathNode, v any) error {
 	return nil
 }
 
-// follow takes the steps from every value; what is not there gives nothing, as a
-// script then sees an empty string.
+// follow applies the steps to every value. A missing field yields nothing, so a script sees an empty string.
 func follow(values []any, steps []pathStep) []any {
 	for _, st := range steps {
 		var next []any
@@ -306,7 +305,7 @@ func (f *pathFilter) holds(v any) bool {
 	return len(found) > 0
 }
 
-// pathWord prints text bare and anything else as JSON.
+// pathWord formats a string without quotes, and any other value as JSON.
 func pathWord(v any) string {
 	switch x := v.(type) {
 	case string:

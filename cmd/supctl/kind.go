@@ -7,14 +7,14 @@ import (
 	"supd/supervisor/client"
 )
 
-// kindOf are the ways to write a resource on the command line.
+// kindOf is a resource with the names that it has on the command line.
 type kindOf struct {
 	resource client.Resource
 	word     string // as it is printed: "statefulset"
 	names    []string
 }
 
-// The kinds that single commands refer to.
+// The kinds that individual commands refer to.
 var (
 	setKind    = kindOf{client.StatefulSets, "statefulset", []string{"statefulset", "statefulsets", "sts", "sets", "statefulset.apps", "statefulsets.apps"}}
 	memberKind = kindOf{client.Members, "member", []string{"member", "members", "m", "pod", "pods", "po"}}
@@ -44,10 +44,10 @@ func parseKind(s string) (kindOf, error) {
 		}
 		all, names = append(all, k.word), append(names, k.names...)
 	}
-	return kindOf{}, usagef("there is no kind %q%s", s, instead(low, kindHints, names, "kinds are "+strings.Join(all, ", ")))
+	return kindOf{}, usagef("unknown kind %q%s", s, instead(low, kindHints, names, "Valid kinds: "+strings.Join(all, ", ")))
 }
 
-// parseTarget reads "KIND/NAME" or "KIND NAME".
+// parseTarget parses "KIND/NAME" or "KIND NAME".
 func parseTarget(args []string) (kindOf, string, error) {
 	kind, name, slash := strings.Cut(args[0], "/")
 	switch {
@@ -55,16 +55,16 @@ func parseTarget(args []string) (kindOf, string, error) {
 	case !slash && len(args) == 2:
 		name = args[1]
 	default:
-		return kindOf{}, "", usagef("want KIND/NAME or KIND NAME")
+		return kindOf{}, "", usagef("expected KIND/NAME or KIND NAME")
 	}
 	k, err := parseKind(kind)
 	if err == nil && name == "" {
-		err = usagef("want KIND/NAME or KIND NAME: the name is missing")
+		err = usagef("missing name: expected KIND/NAME or KIND NAME")
 	}
 	return k, name, err
 }
 
-// parseTargetOr reads "KIND/NAME", or "NAME" of the kind that is meant.
+// parseTargetOr parses "KIND/NAME", or a bare "NAME" of the default kind word.
 func parseTargetOr(arg, word string) (kindOf, string, error) {
 	if !strings.Contains(arg, "/") {
 		arg = word + "/" + arg

@@ -9,10 +9,10 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// customColumns begins the form of -o that names the columns.
+// customColumns is the prefix of the -o value that lists custom columns.
 const customColumns = "custom-columns="
 
-// listing is which objects get shows, in which order and with which columns. The zero value changes nothing.
+// listing controls which objects get shows, in which order and with which columns. The zero value changes nothing.
 type listing struct {
 	noHeaders, showLabels, showKind, watchOnly bool
 	labelColumns                               []string
@@ -34,13 +34,13 @@ type fieldRule struct {
 
 func (l *listing) add(cmd *cobra.Command) {
 	f := cmd.Flags()
-	f.BoolVar(&l.noHeaders, "no-headers", false, "leave out the head of tables")
+	f.BoolVar(&l.noHeaders, "no-headers", false, "do not print table headers")
 	f.BoolVar(&l.showLabels, "show-labels", false, "add a column with all labels")
-	f.BoolVar(&l.showKind, "show-kind", false, "write names as KIND/NAME")
-	f.BoolVar(&l.watchOnly, "watch-only", false, "as -w, without what is there at first")
+	f.BoolVar(&l.showKind, "show-kind", false, "print names as KIND/NAME")
+	f.BoolVar(&l.watchOnly, "watch-only", false, "watch for changes without listing the existing objects first")
 	f.StringSliceVarP(&l.labelColumns, "label-columns", "L", nil, "add a column for each of these labels")
-	f.StringVar(&l.sortBy, "sort-by", "", "sort by this field of -o json: .status.restarts")
-	f.StringVar(&l.fieldSelector, "field-selector", "", "only with these fields: spec.node=n1,status.phase!=Running")
+	f.StringVar(&l.sortBy, "sort-by", "", "sort by a field of the JSON output, such as .status.restarts")
+	f.StringVar(&l.fieldSelector, "field-selector", "", "filter by fields, such as spec.node=node-1,status.phase!=Running")
 }
 
 // parse reads the fields that the flags and -o name.
@@ -53,7 +53,7 @@ func (l *listing) parse(output string) (err error) {
 	for term := range strings.FieldsFuncSeq(l.fieldSelector, func(r rune) bool { return r == ',' }) {
 		path, value, ok := strings.Cut(term, "=")
 		if !ok {
-			return usagef("--field-selector wants FIELD=VALUE or FIELD!=VALUE, not %q", term)
+			return usagef("invalid term %q in --field-selector: expected FIELD=VALUE or FIELD!=VALUE", term)
 		}
 		path, not := strings.CutSuffix(path, "!")
 		f, err := parseField(path)
@@ -69,7 +69,7 @@ func (l *listing) parse(output string) (err error) {
 	for column := range strings.SplitSeq(columns, ",") {
 		head, path, ok := strings.Cut(column, ":")
 		if !ok {
-			return usagef("custom-columns wants HEAD:FIELD, as in NAME:.metadata.name, not %q", column)
+			return usagef("invalid custom column %q: expected HEADER:FIELD, such as NAME:.metadata.name", column)
 		}
 		f, err := parseField(path)
 		if err != nil {
@@ -92,7 +92,7 @@ func (l *listing) check(k kindOf) error {
 
 func (l *listing) rearranges() bool { return l.sortBy != "" || len(l.rules) > 0 }
 
-// arrange returns the items that the field selector takes, in the order of --sort-by.
+// arrange returns the items that match the field selector, in the order of --sort-by.
 func (l *listing) arrange(items []json.RawMessage) ([]json.RawMessage, error) {
 	if !l.rearranges() {
 		return items, nil
@@ -122,7 +122,7 @@ func (r fieldRule) holds(object any) bool {
 	return (got == r.value || got == "" && r.value == "false") != r.not // JSON leaves out some fields that are false
 }
 
-// head returns the head of a table, given the kind's usual one.
+// head returns the table header, given the kind's default header.
 func (l *listing) head(usual []string) []string {
 	if l.columns != nil {
 		usual = slices.Clone(l.heads)
@@ -136,7 +136,7 @@ func (l *listing) head(usual []string) []string {
 	return usual
 }
 
-// row returns an object's row, given its usual one.
+// row returns an object's row, given its default row.
 func (l *listing) row(usual []string, raw json.RawMessage) ([]string, error) {
 	if l.columns != nil {
 		object, err := decodeAny(raw)

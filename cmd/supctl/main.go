@@ -1,5 +1,5 @@
-// Command supctl talks to supd: it applies definitions, shows what is, explains
-// why, and follows changes.
+// Command supctl is the command-line client for supd. It applies definitions, shows and explains the state of the
+// cluster, and waits for changes to complete.
 package main
 
 import "os"

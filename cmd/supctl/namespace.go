@@ -20,26 +20,32 @@ import (
 func (a *app) restrictCommand() *cobra.Command {
 	return a.restriction(&cobra.Command{
 		Use:   "restrict",
-		Short: "Hold limited accounts to the default rules in namespaces without rules",
-		Long: `restrict makes an upgraded cluster as safe as a new one. Where a namespace has no rules of its
-own, an account that is limited to namespaces runs nothing as root and has no file of the host
-read. Sets that have more run on, and are named: such accounts can't enter or change them.`,
+		Short: "Enforce the default rules on namespace-limited accounts",
+		Long: `Give an upgraded cluster the same protection as a new one. In namespaces that have no rules of
+their own, accounts that are limited to namespaces can no longer run anything as root or make
+supd read files on the host.
+
+Existing sets that exceed these rules keep running, and the output lists them. Limited accounts
+cannot change those sets or run commands in their members.`,
+		Example: "  supctl cluster restrict --dry-run\n  supctl cluster restrict",
 	}, (*client.Client).Restrict)
 }
 
 func (a *app) unrestrictCommand() *cobra.Command {
 	return a.restriction(&cobra.Command{
 		Use:   "unrestrict",
-		Short: "Let limited accounts run anything in namespaces without rules",
-		Long:  "unrestrict takes restrict back: every operator of a namespace without rules is root on the nodes.",
+		Short: "Stop enforcing the default rules on namespace-limited accounts",
+		Long: `Undo supctl cluster restrict. Every operator of a namespace without rules can then run anything
+as root on the nodes.`,
+		Example: "  supctl cluster unrestrict --reason 'legacy sets need root'",
 	}, (*client.Client).Unrestrict)
 }
 
 // restriction completes restrict or unrestrict.
 func (a *app) restriction(cmd *cobra.Command, write clusterWrite) *cobra.Command {
-	cmd.Long += "\n\nExit status: 0 done; 4 refused, as while a node has an older supd; 5 no leader."
+	cmd.Long += "\n\nExit status: 0 success, 4 refused (for example, a node runs an older supd), 5 no leader."
 	cmd.Args, cmd.Annotations = cobra.NoArgs, map[string]string{writes: "yes"}
-	dryRun := cmd.Flags().Bool("dry-run", false, "say what it would mean and change nothing")
+	dryRun := cmd.Flags().Bool("dry-run", false, "show the effect without changing anything")
 	cmd.RunE = a.doWithClient(func(cmd *cobra.Command, c *client.Client, _ []string) error {
 		o := a.writeOptions()
 		o.DryRun = *dryRun
@@ -63,7 +69,7 @@ var quotaTitles = []string{"Members", "CPU", "Memory", "Storage", "Addresses", "
 
 const plainQuotas = 5
 
-// quotaWords returns the usage of each resource of a namespace: "3/10", or "3" without a bound.
+// quotaWords returns the usage of each resource of a namespace: "3/10", or "3" if there is no limit.
 func quotaWords(n *spec.Namespace) []string {
 	count := func(n *int) string {
 		if n == nil {
@@ -101,10 +107,10 @@ func namespaceRow(n *spec.Namespace, _ time.Time) (words, wide []string) {
 }
 
 var rulesMean = map[string]string{
-	spec.RulesOwn:        "they hold for everybody",
-	spec.RulesPrivileged: "sets may use all of the host, root included",
-	spec.RulesDefault:    "they hold for limited accounts, and for sets and Programs that those have written",
-	spec.RulesNone:       "every operator may run anything as root; supctl cluster restrict ends that for limited accounts",
+	spec.RulesOwn:        "the namespace's own rules apply to all users",
+	spec.RulesPrivileged: "sets have full access to the host, including root",
+	spec.RulesDefault:    "the default rules apply to namespace-limited accounts, and to the sets and Programs that they have written",
+	spec.RulesNone:       "any operator can run anything as root. To prevent this for namespace-limited accounts, run: supctl cluster restrict",
 }
 
 func (d *describer) namespace(ctx context.Context, name string) error {
@@ -116,7 +122,7 @@ func (d *describer) namespace(ctx context.Context, name string) error {
 	list := func(title string, items []string) { d.field(title, "%s", dash(strings.Join(items, ", "))) }
 	d.meta(n.Metadata)
 	d.field("Rules", "%s: %s", n.Status.Rules, rulesMean[n.Status.Rules])
-	d.field("Changed by", "an admin, who applies namespace %q { ... } (supctl explain namespace.spec)", name)
+	d.field("To change", "an admin must apply a namespace %q { ... } definition (see supctl explain namespace.spec)", name)
 	d.field("Own user", "%s", n.Status.User)
 	list("Users", n.Spec.Users)
 	list("Groups", n.Spec.Groups)
@@ -132,9 +138,9 @@ func (d *describer) namespace(ctx context.Context, name string) error {
 	}
 	d.field("Pool free", "%s", freeWord(n.Status.Pool))
 	for _, line := range n.Status.Beyond {
-		d.field("Beyond rules", "%s", line)
+		d.field("Exceeds rules", "%s", line)
 	}
-	d.a.namespace = name // its events are in itself
+	d.a.namespace = name // a namespace's events are stored in that namespace
 	return d.events(ctx, "namespace/"+name)
 }
 
@@ -144,7 +150,7 @@ func (a *app) tellNotAllowed(d *definition.Definition, diags []definition.Diagno
 		a.printDiagnostic(diag)
 	}
 	m, word := metaPtr(d.Object)
-	e := spec.Errorf(spec.CodeRefused, "namespace %s does not allow %s %s; mend what the lines above say, or have an admin of the cluster change the rules (supctl describe namespace %[1]s)",
+	e := spec.Errorf(spec.CodeRefused, "namespace %s does not allow %s %s. Fix the errors above, or ask a cluster admin to change the rules. To see the rules, run: supctl describe namespace %[1]s",
 		m.Namespace, word, m.Name)
 	e.Reason = spec.ReasonNotAllowed
 	return e

@@ -14,13 +14,13 @@ import (
 	"supd/supervisor/spec"
 )
 
-// Forms of -o for objects.
+// The output formats for objects.
 const (
 	objectForms = "json yaml name jsonpath"
 	getForms    = "wide json yaml name jsonpath"
 )
 
-// isData reports whether the output is for programs.
+// isData reports whether the output format is machine-readable.
 func (a *app) isData() bool {
 	return a.output != "" && a.output != "wide" && !strings.HasPrefix(a.output, customColumns)
 }
@@ -31,7 +31,7 @@ func toYAML(doc json.RawMessage) (string, error) {
 	return string(text), err
 }
 
-// writeDoc writes one JSON document in the form asked for: json, yaml or jsonpath.
+// writeDoc writes one JSON document in the requested format: json, yaml or jsonpath.
 func (a *app) writeDoc(doc []byte) error {
 	form, expr, _ := strings.Cut(a.output, "=")
 	switch form {
@@ -53,7 +53,7 @@ func (a *app) writeDoc(doc []byte) error {
 	default:
 		var b bytes.Buffer
 		if err := json.Indent(&b, bytes.TrimSpace(doc), "", "  "); err != nil {
-			return spec.Errorf(spec.CodeInternal, "cannot read the answer: %v", err)
+			return spec.Errorf(spec.CodeInternal, "cannot decode the daemon's response: %v", err)
 		}
 		a.printJSON(b.Bytes())
 	}
@@ -69,7 +69,7 @@ func (a *app) writeValue(v any) error {
 	return a.writeDoc(b)
 }
 
-// metaOf reads what every object has.
+// metaOf decodes an object's metadata.
 func metaOf(raw json.RawMessage) (spec.Meta, error) {
 	var o struct {
 		Metadata spec.Meta `json:"metadata"`
@@ -78,10 +78,10 @@ func metaOf(raw json.RawMessage) (spec.Meta, error) {
 	return o.Metadata, err
 }
 
-// decodeObject decodes one object of an answer into v.
+// decodeObject decodes one object of a response into v.
 func decodeObject(raw json.RawMessage, v any) error {
 	if err := json.Unmarshal(raw, v); err != nil {
-		return spec.Errorf(spec.CodeInternal, "cannot read an object of the answer: %v", err)
+		return spec.Errorf(spec.CodeInternal, "cannot decode an object in the daemon's response: %v", err)
 	}
 	return nil
 }
@@ -178,24 +178,23 @@ func (a *app) row(k kindOf, raw json.RawMessage, s shape) ([]string, error) {
 	return a.listing.row(out, raw)
 }
 
-// itemsOf takes a list's answer apart.
+// itemsOf returns the items of a list response.
 func itemsOf(doc []byte) ([]json.RawMessage, error) {
 	var l spec.List[json.RawMessage]
 	if err := json.Unmarshal(doc, &l); err != nil {
-		return nil, spec.Errorf(spec.CodeInternal, "cannot read the answer: %v", err)
+		return nil, spec.Errorf(spec.CodeInternal, "cannot decode the daemon's response: %v", err)
 	}
 	return l.Items, nil
 }
 
-// liveTable writes rows as they come: columns only grow, so lines stay in place
-// mostly and nothing is written twice.
+// liveTable writes rows as they arrive. Columns only grow, so rows stay mostly aligned without being redrawn.
 type liveTable struct {
 	w      io.Writer
 	widths []int
 }
 
 func (t *liveTable) write(row []string) error {
-	if row == nil { // the head, with --no-headers
+	if row == nil { // the header, with --no-headers
 		return nil
 	}
 	var b strings.Builder
@@ -214,7 +213,7 @@ func (t *liveTable) write(row []string) error {
 	return err
 }
 
-// isConnectionError reports whether an error is about the connection: a reader tries again.
+// isConnectionError reports whether err is a connection failure, after which a reader retries.
 func isConnectionError(err error) bool {
 	return errors.Is(err, io.EOF) || spec.CodeOf(err) == spec.CodeNoLeader
 }

@@ -16,7 +16,7 @@ import (
 // All text that supctl prints passes through this file, because much of it comes from other users and must not control
 // the terminal. Only the streams of logs, exec and snapshots are written unchanged.
 
-// drawn is text that supctl has laid out itself from escaped parts. printf passes its line breaks and colours on.
+// drawn is text that supctl has laid out itself from escaped parts. printf preserves its line breaks and colors.
 type drawn string
 
 // controlsTerminal reports whether a character can move the cursor, start an escape sequence or reorder a line.
@@ -37,7 +37,7 @@ func escape(s, keep string) string {
 	return b.String()
 }
 
-// printable makes one line of s and escapes its control characters.
+// printable joins s into one line and escapes its control characters.
 func printable(s string) string { return escape(strings.ReplaceAll(joinLines(s), "\t", " "), "") }
 
 func joinLines(s string) string {
@@ -68,8 +68,8 @@ func safeSprintf(format string, args ...any) string {
 	return fmt.Sprintf(format, safe...)
 }
 
-// printf writes to standard output. After a failed write the command still finishes its work, which others may wait
-// for, and fails at its end.
+// printf writes to standard output. After a failed write, the command still finishes its work, which others may depend
+// on, and reports the error at the end.
 func (a *app) printf(format string, args ...any) { fmt.Fprint(output{a}, safeSprintf(format, args...)) }
 
 // notef writes a line to standard error.
@@ -98,7 +98,7 @@ func (a *app) printJSON(doc []byte) {
 	a.printf("%s\n", drawn(b.String()))
 }
 
-// written is the error that printf has met, if any.
+// written returns the error from writing to standard output, if any.
 func (a *app) written() error {
 	if a.unwritten == nil {
 		return nil
@@ -106,7 +106,7 @@ func (a *app) written() error {
 	return spec.Errorf(spec.CodeInternal, "cannot write the output: %v", a.unwritten)
 }
 
-// output is standard output up to the first error, which it notes.
+// output writes to standard output until the first error, which it records.
 type output struct{ a *app }
 
 func (o output) Write(p []byte) (int, error) {

@@ -35,10 +35,14 @@ func headline(problems *client.Problems) string {
 }
 
 func readyCount(ready, all int, what string, problems *client.Problems) string {
+	state := "ready"
 	if problems.Unconfirmed != nil {
-		return fmt.Sprintf("%d of %s known to be ready", ready, human.Count(all, what))
+		state = "known to be ready"
 	}
-	return fmt.Sprintf("%d of %s ready", ready, human.Count(all, what))
+	if ready > all {
+		return fmt.Sprintf("%s %s, scaling down to %d", human.Count(ready, what), state, all)
+	}
+	return fmt.Sprintf("%d of %s %s", ready, human.Count(all, what), state)
 }
 
 func inkOf(severity string) ink {
@@ -84,7 +88,7 @@ func (a *app) tellProblems(problems []client.Problem) {
 		if human.ShortList(members) != cmp.Or(human.ShortList(p.Subjects), p.Object.Name) { // otherwise the title names them
 			a.statusField("affects", human.ShortList(members))
 		}
-		a.statusField("holds up", human.ShortList(work))
+		a.statusField("blocks", human.ShortList(work))
 		a.statusField("next", p.Next)
 		for _, r := range p.Remedies {
 			a.printf("  $ %s\n", a.paint(inkBold, r.Command))
@@ -96,7 +100,7 @@ func (a *app) tellProblems(problems []client.Problem) {
 	}
 }
 
-// nameWithin names an object in the entry of p, with its namespace unless that goes without saying.
+// nameWithin returns an object's name for the entry of p, with its namespace unless that is obvious.
 func nameWithin(p client.Problem, r client.Ref) string {
 	if r.Namespace == "" || r.Namespace == spec.DefaultNS || r.Namespace == p.Object.Namespace {
 		return r.Name
@@ -111,7 +115,7 @@ func (a *app) statusField(label, value string) {
 	}
 }
 
-// printWrapped prints value after head. On a terminal it goes on in further lines, below its beginning.
+// printWrapped prints value after head. On a terminal, it wraps value with a hanging indent.
 func (a *app) printWrapped(head, value string) {
 	value = printable(value)
 	if width, _, terminal := terminalSize(a.stdout); terminal {

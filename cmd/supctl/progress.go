@@ -12,22 +12,22 @@ import (
 	"supd/supervisor/spec"
 )
 
-// progress shows how far something is, on standard error: one line with a bar that is written anew on a terminal, a few
-// plain lines elsewhere. A nil one is silent.
+// progress reports progress on standard error: as one redrawn line with a bar on a terminal, and otherwise as a few plain
+// lines. A nil progress prints nothing.
 type progress struct {
 	w        io.Writer
 	now      func() time.Time
 	terminal bool
-	open     bool // the terminal's line has no end yet
+	open     bool // the terminal line has no newline yet
 	last     progressLine
 	at       time.Time // when last was written
 }
 
-// progressLine is one state of long work. It has no bar if total is 0.
+// progressLine is one state of a long operation. It has no bar if total is 0.
 type progressLine struct {
 	subject     string
 	done, total int64
-	// A change of news is always worth a plain line. A change of detail is only after plainPause.
+	// Without a terminal, a change of news is always printed, and a change of detail only after plainPause.
 	news, detail string
 }
 
@@ -35,7 +35,7 @@ func (l progressLine) text() string {
 	if l.detail == "" {
 		return l.news
 	}
-	return l.news + "; " + l.detail
+	return l.news + " (" + l.detail + ")"
 }
 
 const (
@@ -57,7 +57,7 @@ func (p *progress) sayOf(subject string, object json.RawMessage, v verdict) {
 	var o struct {
 		Status struct{ Progress spec.Progress }
 	}
-	if json.Unmarshal(object, &o) == nil && o.Status.Progress.Total > 0 { // otherwise the bar stays; the judge reports a bad object
+	if json.Unmarshal(object, &o) == nil && o.Status.Progress.Total > 0 { // otherwise keep the bar, and let the judge report a bad object
 		l.done, l.total = int64(o.Status.Progress.Done), int64(o.Status.Progress.Total)
 	}
 	p.show(l)
@@ -84,7 +84,7 @@ func (p *progress) show(l progressLine) {
 	p.open = true
 }
 
-// finish ends the display of work that is complete, so that its last line does not say what was still missing.
+// finish prints the final state of a completed operation, so that the last line does not show it as pending.
 func (p *progress) finish(news string) {
 	repeated := p != nil && !p.terminal && p.last.text() == fewNames(news)
 	if p != nil && p.last.subject != "" && !repeated {
@@ -94,7 +94,7 @@ func (p *progress) finish(news string) {
 	p.end()
 }
 
-// clear takes the terminal's line away.
+// clear erases the terminal line.
 func (p *progress) clear() {
 	if p != nil && p.open {
 		fmt.Fprint(p.w, "\r\x1b[K")
@@ -102,7 +102,7 @@ func (p *progress) clear() {
 	}
 }
 
-// end leaves the last line standing.
+// end finishes the terminal line and leaves it visible.
 func (p *progress) end() {
 	if p != nil && p.open {
 		fmt.Fprintln(p.w)

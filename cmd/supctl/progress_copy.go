@@ -36,7 +36,7 @@ func (m *copyMeter) Write(b []byte) (int, error) {
 	}
 	m.next = now.Add(redrawPause)
 	amount := human.Bytes(m.done)
-	if m.total > 0 { // the archive's headers make done a little more
+	if m.total > 0 { // archive headers make done slightly larger than total
 		amount = human.Bytes(min(m.done, m.total)) + " of " + human.Bytes(m.total)
 	}
 	rate := int64(float64(m.done) / now.Sub(m.began).Seconds())

@@ -9,13 +9,13 @@ import (
 	"supd/supervisor/client"
 )
 
-// resumed joins watch streams that each begin with all objects into one that tells of each change once. It needs no
-// history in the daemon, and a stream may break off anywhere.
+// resumed merges successive watch streams, which each start with all objects, into one that reports each change once.
+// It needs no history in the daemon, and a stream may be interrupted at any point.
 type resumed struct {
-	events bool                       // they never change, and are forgotten rather than deleted
-	known  map[string]json.RawMessage // of events only those of the newest entry
-	newest uint64                     // of events: that entry's index
-	absent map[string]json.RawMessage // known objects that the present stream has not named yet
+	events bool                       // events never change, and they expire without a deletion
+	known  map[string]json.RawMessage // for events, only those of the newest log entry
+	newest uint64                     // for events, the index of that entry
+	absent map[string]json.RawMessage // known objects that the current stream has not sent yet
 }
 
 // begin is called for each new stream.
@@ -28,8 +28,8 @@ func (r *resumed) begin() {
 	}
 }
 
-// news returns what a line of the stream adds to what is known.
-func (r *resumed) news(ev client.WatchEvent) (out []client.WatchEvent, _ error) {
+// changes returns the events that ev adds to what is already known.
+func (r *resumed) changes(ev client.WatchEvent) (out []client.WatchEvent, _ error) {
 	if ev.Type == client.WatchBookmark {
 		for _, key := range slices.Sorted(maps.Keys(r.absent)) {
 			out = append(out, client.WatchEvent{Type: client.WatchDeleted, Object: r.absent[key]})

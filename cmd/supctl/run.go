@@ -21,7 +21,7 @@ import (
 	"supd/supervisor/sys/manpage"
 )
 
-// Exit statuses, as every command's help has them.
+// Exit statuses. The help of each command lists the ones that it uses.
 const (
 	exitOK       = 0
 	exitFailed   = 1
@@ -32,7 +32,7 @@ const (
 	exitTimeout  = 6
 )
 
-// exitStatus is the only place where a code becomes an exit status.
+// exitStatus is the only place that maps an error code to an exit status.
 func exitStatus(err error) int {
 	if err == nil {
 		return exitOK
@@ -57,10 +57,10 @@ func exitStatus(err error) int {
 	return exitFailed
 }
 
-// defaultAddr is where supd listens unless told otherwise.
+// defaultAddr is where supd listens by default.
 const defaultAddr = "unix:///run/supd/supd.sock"
 
-// app is one call of supctl.
+// app holds the state of one supctl invocation.
 type app struct {
 	stdin          io.Reader
 	stdout, stderr io.Writer
@@ -74,17 +74,17 @@ type app struct {
 	ifVersion                       uint64
 	createOnly, forceConflicts      bool
 	onlySets, recursive             bool
-	setMemoryLimit                  func(int64) int64 // nil where supctl is not the whole process
-	inputSize                       int               // of the files with definitions, in bytes
-	onlySetsHelps                   bool              // --only-sets would get past errors of the definitions
+	setMemoryLimit                  func(int64) int64 // nil if supctl is not the whole process, as in tests
+	inputSize                       int               // total size of the definition files, in bytes
+	onlySetsHelps                   bool              // --only-sets would avoid some of the definition errors
 	stored                          []string          // the objects that apply has created or changed
-	warned                          map[string]bool   // warnings about definitions and what was read
-	started                         bool              // a command's own code ran: its errors are no usage errors
-	unwritten                       error             // the first that printf met
+	warned                          map[string]bool   // warnings that were already printed
+	started                         bool              // the command's own code has run, so its errors are not usage errors
+	unwritten                       error             // the first error from writing to standard output
 	creds                           credentialFlags
 }
 
-// run is the whole program. The result is the exit status.
+// run runs supctl and returns its exit status.
 func run(args []string, stdin io.Reader, stdout, stderr io.Writer) int {
 	signals := make(chan os.Signal, 1)
 	signal.Notify(signals, os.Interrupt, syscall.SIGTERM)
@@ -123,7 +123,7 @@ func (a *app) run(ctx context.Context, args []string) int {
 	}
 	var e *spec.Error
 	if !a.started && !errors.As(err, &e) {
-		err = spec.Errorf(spec.CodeInvalid, "%v; see supctl --help", err)
+		err = spec.Errorf(spec.CodeInvalid, "%v (see supctl --help)", err)
 	}
 	a.notef("supctl: %s", err)
 	return exitStatus(err)
@@ -136,16 +136,28 @@ func (a *app) root() *cobra.Command {
 	root := &cobra.Command{
 		Use:   "supctl",
 		Short: "Control supd, a StatefulSet for bare metal",
-		Long: `supctl talks to the API of a supd daemon: any node of the cluster does.
+		Long: `supctl controls a supd cluster through the API of any of its nodes.
 
-It finds the daemon by --addr, the environment variable SUPCTL_ADDR, or the default
-socket ` + strings.TrimPrefix(defaultAddr, "unix://") + `. On the socket the kernel says who asks; an
-https:// address takes an account's token or certificate (supctl auth --help). Kinds may be written long, plural or short:
-statefulset(s)/sts, member(s)/m/pod(s), volume(s)/vol/pvc, service(s)/svc,
-program(s)/prog, revision(s)/rev, node(s)/no, event(s)/ev.
+It connects to the address in --addr or SUPCTL_ADDR, and by default to the local socket
+` + strings.TrimPrefix(defaultAddr, "unix://") + `. On the socket, you are identified by your Unix user. An https://
+address requires an account's token or certificate (see supctl auth --help).
 
-Exit status: 0 done; 1 failed; 2 wrong usage or definition; 3 not found; 4 refused
-or conflict; 5 no leader or daemon to talk to; 6 --timeout ran out; 130 a wait was interrupted.`,
+You can write a kind of object in its singular, plural or short form: statefulset (sts),
+member (m, pod), volume (vol, pvc), service (svc), program (prog), revision (rev), node (no),
+namespace (ns) and event (ev). A StatefulSet is called a set for short.
+
+Exit status:
+  0    success
+  1    failure
+  2    usage error or invalid definition
+  3    not found
+  4    refused, or a conflict
+  5    no leader, or the daemon is unreachable
+  6    timed out (see --timeout)
+  130  interrupted while waiting`,
+		Example: `  supctl apply -f web.hcl --wait
+  supctl status
+  supctl logs web-0 -f`,
 		SilenceErrors: true, SilenceUsage: true,
 		Args: unknownCommand,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -166,56 +178,73 @@ or conflict; 5 no leader or daemon to talk to; 6 --timeout ran out; 130 a wait w
 	root.SetFlagErrorFunc(flagError)
 	root.Flags().BoolVarP(&version, "version", "v", false, "show the version of supctl")
 	f := root.PersistentFlags()
-	f.StringVar(&a.addr, "addr", "", "the daemon: unix:///PATH or https://HOST:PORT; of several, with commas, the first that answers (default $SUPCTL_ADDR, then "+defaultAddr+")")
-	f.StringVar(&a.creds.tokenFile, "token-file", "", "for https://: the file with an account's token (default $SUPCTL_TOKEN itself)")
-	f.StringVar(&a.creds.ca, "ca", "", "for https://: the file with the cluster's CA certificate; a token needs none (default $SUPCTL_CA)")
-	f.StringVar(&a.creds.cert, "cert", "", "for https://: the file with an account's certificate (default $SUPCTL_CERT)")
-	f.StringVar(&a.creds.key, "key", "", "for https://: the file with its key (default $SUPCTL_KEY)")
-	f.StringVarP(&a.namespace, "namespace", "n", spec.DefaultNS, "the namespace; an account that is limited to one uses that by default")
-	f.StringVarP(&a.output, "output", "o", "", "the form of the output, where a command has several")
-	f.DurationVar(&a.requestTimeout, "request-timeout", 5*time.Second, "how long one request may take, and a write is tried again while there is no leader")
-	f.StringVar(&a.reason, "reason", "", "why; goes into the event (commands that change something)")
-	f.Uint64Var(&a.ifVersion, "if-version", 0, "only if the object's resourceVersion is still this (commands that change one object)")
-	root.AddCommand(
-		a.applyCommand(), a.planCommand(), a.diffCommand(), a.validateCommand(), a.convertCommand(), a.imagesCommand(),
-		a.getCommand(), a.describeCommand(), a.explainCommand(),
-		a.scaleCommand(), a.deleteCommand(), a.undeleteCommand(), a.restartCommand(), a.rolloutCommand(), a.volumeCommand(),
-		a.logsCommand(), a.execCommand(), a.cpCommand(), a.eventsCommand(), a.nodeCommand(), a.clusterCommand(), a.waitCommand(), a.authCommand(), a.versionCommand(),
-		a.uiCommand(),
-		manpage.Page{Section: 1, Version: build.Version(), SeeAlso: []string{"supd(8)"}}.Command(),
-	)
-	root.AddCommand(a.statusCommand(), a.topCommand())
-	root.AddCommand(a.startCommand(), a.stopCommand(), a.editCommand(), a.labelCommand(), a.psCommand(), a.waitingDrainCommand())
-	root.AddCommand(a.cordonCommands()...)
-	root.InitDefaultCompletionCmd()
-	if c, _, err := root.Find([]string{"completion"}); err == nil {
-		group(c) // cobra's own shows its help for a shell that it does not know, and succeeds
-	}
+	f.StringVar(&a.addr, "addr", "", "daemon address, unix:///PATH or https://HOST:PORT, or a comma-separated list to try in order (default $SUPCTL_ADDR, then "+defaultAddr+")")
+	f.StringVar(&a.creds.tokenFile, "token-file", "", "file that contains an account token, for https:// (default: the token in $SUPCTL_TOKEN)")
+	f.StringVar(&a.creds.ca, "ca", "", "the cluster's CA certificate file, for https:// without a token (default $SUPCTL_CA)")
+	f.StringVar(&a.creds.cert, "cert", "", "account certificate file, for https:// (default $SUPCTL_CERT)")
+	f.StringVar(&a.creds.key, "key", "", "private key file for --cert (default $SUPCTL_KEY)")
+	f.StringVarP(&a.namespace, "namespace", "n", spec.DefaultNS, "namespace to use. An account that is limited to one namespace defaults to that one")
+	f.StringVarP(&a.output, "output", "o", "", "output format, such as json or yaml, for commands that support several")
+	f.DurationVar(&a.requestTimeout, "request-timeout", 5*time.Second, "timeout for a single request, including retries of a write while there is no leader")
+	f.StringVar(&a.reason, "reason", "", "reason to record in the event, for commands that make a change")
+	f.Uint64Var(&a.ifVersion, "if-version", 0, "change the object only if it still has this resourceVersion, for commands that change one object")
+	a.addCommands(root)
 	return root
 }
 
-// What a command takes of the global flags stands in its annotations.
+// addCommands adds all commands to root, in the groups that supctl --help shows.
+func (a *app) addCommands(root *cobra.Command) {
+	addGroup := func(id, title string, commands ...*cobra.Command) {
+		root.AddGroup(&cobra.Group{ID: id, Title: title})
+		for _, c := range commands {
+			c.GroupID = id
+		}
+		root.AddCommand(commands...)
+	}
+	addGroup("deploy", "Deploy and change definitions:",
+		a.applyCommand(), a.planCommand(), a.diffCommand(), a.validateCommand(), a.editCommand(),
+		a.deleteCommand(), a.undeleteCommand(), a.convertCommand(), a.imagesCommand())
+	addGroup("inspect", "Inspect and troubleshoot:",
+		a.statusCommand(), a.getCommand(), a.psCommand(), a.describeCommand(), a.explainCommand(), a.eventsCommand(),
+		a.logsCommand(), a.topCommand(), a.uiCommand(), a.execCommand(), a.cpCommand())
+	addGroup("operate", "Operate sets, members and volumes:",
+		a.scaleCommand(), a.rolloutCommand(), a.restartCommand(), a.startCommand(), a.stopCommand(),
+		a.waitCommand(), a.labelCommand(), a.volumeCommand())
+	addGroup("administer", "Manage nodes, the cluster and access:",
+		append(a.cordonCommands(), a.waitingDrainCommand(), a.nodeCommand(), a.clusterCommand(), a.authCommand())...)
+	root.AddCommand(a.versionCommand(), manpage.Page{Section: 1, Version: build.Version(), SeeAlso: []string{"supd(8)"}}.Command())
+	root.InitDefaultCompletionCmd()
+	if c, _, err := root.Find([]string{"completion"}); err == nil {
+		group(c) // by default, cobra prints the help and succeeds for an unknown shell
+		c.Example = "  source <(supctl completion bash)"
+		for _, shell := range c.Commands() {
+			shell.Example = "  supctl completion " + shell.Name() + " > supctl-completion." + shell.Name()
+		}
+	}
+}
+
+// These annotations declare which global flags a command accepts.
 const (
-	outputs   = "outputs"   // the forms -o may have, space between
-	writes    = "writes"    // takes --reason
-	versioned = "versioned" // takes --if-version
+	outputs   = "outputs"   // the formats that -o accepts, separated by spaces
+	writes    = "writes"    // accepts --reason
+	versioned = "versioned" // accepts --if-version
 )
 
 func (a *app) checkGlobals(cmd *cobra.Command) error {
 	if cmd.Flags().Changed("output") && !a.outputKnown(strings.Fields(cmd.Annotations[outputs])) {
 		if cmd.Annotations[outputs] == "" {
-			return usagef("%s does not take -o", cmd.CommandPath())
+			return usagef("%s does not accept -o", cmd.CommandPath())
 		}
-		return usagef("cannot write output %q; %s writes: %s", a.output, cmd.CommandPath(), strings.ReplaceAll(cmd.Annotations[outputs], " ", ", "))
+		return usagef("unknown output format %q. %s supports: %s", a.output, cmd.CommandPath(), strings.ReplaceAll(cmd.Annotations[outputs], " ", ", "))
 	}
 	if cmd.Flags().Changed("reason") && cmd.Annotations[writes] == "" {
-		return usagef("%s changes nothing: it does not take --reason", cmd.CommandPath())
+		return usagef("%s does not accept --reason", cmd.CommandPath())
 	}
 	if cmd.Flags().Changed("if-version") && (cmd.Annotations[versioned] == "" || a.ifVersion == 0 && cmd.Name() != "apply") {
-		return usagef("%s does not take --if-version %d", cmd.CommandPath(), a.ifVersion)
+		return usagef("%s does not accept --if-version %d", cmd.CommandPath(), a.ifVersion)
 	}
 	if a.requestTimeout <= 0 {
-		return usagef("--request-timeout must be more than 0")
+		return usagef("--request-timeout must be greater than 0")
 	}
 	return nil
 }
@@ -228,7 +257,7 @@ func (a *app) outputKnown(forms []string) bool {
 	return slices.Contains(forms, form)
 }
 
-// do wraps a command's own code: from here on errors are not about usage.
+// do wraps a command's own code. Errors from that code are not treated as usage errors.
 func (a *app) do(f func(cmd *cobra.Command, args []string) error) func(*cobra.Command, []string) error {
 	return func(cmd *cobra.Command, args []string) error {
 		a.started = true
@@ -275,7 +304,7 @@ func (a *app) doWithClient(f func(cmd *cobra.Command, c *client.Client, args []s
 	})
 }
 
-// warnOnce prints a warning about what was read, unless it was printed before.
+// warnOnce prints a warning, unless it was already printed.
 func (a *app) warnOnce(text string) {
 	if a.warned == nil {
 		a.warned = map[string]bool{}

@@ -7,7 +7,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// signalNumber reads a name, or the number of a signal that has none; 0 if it is neither.
+// signalNumber parses a signal name, or the number of an unnamed signal. It returns 0 for anything else.
 func signalNumber(name string) syscall.Signal {
 	if s := unix.SignalNum(name); s != 0 {
 		return s

@@ -6,20 +6,19 @@ import (
 	"supd/supervisor/spec"
 )
 
-// stall decides when to give up following a set that does not go on by itself. The zero value gives up at the first
-// stall.
+// stall decides when to stop waiting for a set that makes no progress. The zero value stops at the first stall.
 type stall struct {
-	// old is the start of a stall from before the change that is followed. The change may end that stall, so it counts
-	// only if it is still there a progressDeadline later.
+	// old is the start time of a stall that predates the awaited change. The change may resolve that stall, so it counts
+	// only if it persists for another progressDeadline.
 	old time.Time
-	// first says that the first stall seen began before the change.
+	// first means that the first stall observed predates the change.
 	first bool
 
-	since time.Time // of the stall that was seen last
-	seen  time.Time // when it was seen first, by this machine's clock
+	since time.Time // start of the most recently observed stall
+	seen  time.Time // when that stall was first observed, by this host's clock
 }
 
-// stallBefore is the stall of a set as a change left it; restart's answer has no set.
+// stallBefore records the stall of a set, if any, at the time of a change. The response to a restart has no status.
 func stallBefore(s *spec.StatefulSet, changed bool) *stall {
 	if !changed {
 		return &stall{}
@@ -48,7 +47,7 @@ func sinceOf(c *spec.Condition) time.Time {
 	return *c.Since
 }
 
-// judge returns an error if the set is stopped, or seems stalled for good.
+// judge returns an error if the set is stopped, or appears to be permanently stalled.
 func (w *stall) judge(s *spec.StatefulSet, now time.Time) error {
 	if err := stoppedError(s); err != nil {
 		return err
@@ -68,7 +67,7 @@ func (w *stall) judge(s *spec.StatefulSet, now time.Time) error {
 		w.since, w.seen = since, now
 	}
 	was := w.old.Equal(since)
-	// autoRollback acts a moment after the stall, and a new leader first gives the rollout its whole time again.
+	// autoRollback acts shortly after the stall, and a new leader restarts the rollout's deadline.
 	goesBack := s.Spec.AutoRollback && s.Status.CurrentRevision != s.Status.UpdateRevision
 	if (was || goesBack) && now.Before(w.seen.Add(s.Spec.StalledAfter())) {
 		return nil
@@ -84,8 +83,8 @@ func setArg(s *spec.StatefulSet) string {
 func stalledError(s *spec.StatefulSet, c *spec.Condition) error {
 	name := s.Metadata.Name
 	if s.Status.CurrentRevision != s.Status.UpdateRevision && s.Status.CurrentRevision != "" {
-		return spec.Errorf(spec.CodeInternal, "the rollout of statefulset %s has stalled: %s; look with supctl explain %s, apply a better definition, or go back: supctl rollout undo %s",
+		return spec.Errorf(spec.CodeInternal, "the rollout of statefulset %s has stalled: %s. Apply a corrected definition, or roll back (supctl rollout undo %s). For details, run: supctl explain %s",
 			name, c.Message, setArg(s), setArg(s))
 	}
-	return spec.Errorf(spec.CodeInternal, "statefulset %s has stalled: %s; look with supctl explain %s, mend what holds it, or apply a better definition", name, c.Message, setArg(s))
+	return spec.Errorf(spec.CodeInternal, "statefulset %s has stalled: %s. Fix the cause, or apply a corrected definition. For details, run: supctl explain %s", name, c.Message, setArg(s))
 }

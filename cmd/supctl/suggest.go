@@ -12,59 +12,68 @@ import (
 	"github.com/spf13/pflag"
 
 	"supd/supervisor/spec"
+	"supd/supervisor/sys/xslices"
 )
 
-// hint says what to type instead of some words of other tools.
+// hint suggests the supctl equivalent of commands, flags or kinds from other tools.
 type hint struct{ words, text string }
 
-// commandHints answer commands of kubectl, systemctl, nomad and docker compose that supctl does not have.
+// commandHints cover commands of kubectl, systemctl, nomad and docker compose that supctl does not have.
 var commandHints = []hint{
-	{"annotate patch set expose", "the change belongs in the definition: change your file (supctl get sts NAME -o hcl prints one) and supctl apply -f FILE, or supctl edit sts NAME"},
-	{"create replace run up daemon-reload", "supctl apply -f FILE creates or changes what a definition says"},
-	{"down rm", "supctl stop NAME keeps a set and supctl delete -f FILE removes it"},
-	{"ls list list-units", "supctl get all lists what runs"},
-	{"job", "a job is a statefulset here: supctl get sts, supctl apply -f FILE, supctl stop NAME"},
-	{"alloc", "an allocation is a member here: supctl get members, supctl logs MEMBER, supctl exec MEMBER -- COMMAND"},
-	{"cat show inspect", "supctl get sts NAME -o hcl prints a definition, and supctl describe sts NAME all about a set"},
-	{"enable disable mask unmask", "supctl stop NAME and supctl start NAME last through reboots"},
-	{"is-active is-failed", "supctl wait sts/NAME --for=ready --timeout 1s tells by its exit status"},
-	{"reload try-restart reload-or-restart", "supctl restart NAME restarts members in order, and supctl exec MEMBER -- COMMAND runs a program's own reload"},
-	{"kill", "supctl delete member MEMBER replaces a member now, and supctl stop MEMBER keeps it down"},
-	{"pause unpause resume undo revert history", "see supctl rollout --help"},
-	{"attach debug", "supctl exec -it MEMBER -- sh gives a shell in a member, and supctl logs -f MEMBER its output"},
-	{"port port-forward proxy", "members have addresses of their own (supctl get members -o wide); from elsewhere use ssh -L"},
-	{"taint", "supctl cordon NODE keeps new members off a node"},
-	{"cluster-info server info", "supctl cluster status shows the cluster"},
-	{"config context", "$SUPCTL_ADDR or --addr chooses the cluster, and supctl validate -f FILE checks a definition"},
-	{"api-resources", "supctl --help lists the kinds"},
-	{"stats", "supctl top shows what members use"},
+	{"annotate patch set expose", "Make this change in the definition. Export it (supctl get sts NAME -o hcl), edit the file and apply it (supctl apply -f FILE), or run: supctl edit sts NAME"},
+	{"create replace run up daemon-reload", "To create or update objects from a definition, run: supctl apply -f FILE"},
+	{"down rm", "Use supctl stop NAME to stop a set and keep it, or supctl delete -f FILE to delete it"},
+	{"ls list list-units", "To list sets, members and services, run: supctl get all"},
+	{"job", "The equivalent of a job is a statefulset. Try supctl get sts, supctl apply -f FILE or supctl stop NAME"},
+	{"alloc", "The equivalent of an allocation is a member. Try supctl get members, supctl logs MEMBER or supctl exec MEMBER -- COMMAND"},
+	{"cat show inspect", "Use supctl get sts NAME -o hcl to print the definition of a set, or supctl describe sts NAME to show its details"},
+	{"enable disable mask unmask", "Use supctl stop NAME and supctl start NAME instead. Both persist across reboots"},
+	{"is-active is-failed", "To check a set from a script, use the exit status of: supctl wait sts/NAME --for=ready --timeout 1s"},
+	{"reload try-restart reload-or-restart", "Use supctl restart NAME to restart members in order, or supctl exec MEMBER -- COMMAND to run the program's own reload command"},
+	{"kill", "Use supctl delete member MEMBER to recreate a member immediately, or supctl stop MEMBER to keep it stopped"},
+	{"pause unpause resume undo revert history", "To manage rollouts, see supctl rollout --help"},
+	{"attach debug", "Use supctl exec -it MEMBER -- sh to open a shell in a member, or supctl logs -f MEMBER to follow its output"},
+	{"port port-forward proxy", "Each member has its own address (supctl get members -o wide). To reach it from another network, use ssh -L"},
+	{"taint", "To keep new members off a node, run: supctl cordon NODE"},
+	{"cluster-info server info", "To show the state of the cluster, run: supctl cluster status"},
+	{"config context", "Select a cluster with --addr or $SUPCTL_ADDR. To check a definition, run: supctl validate -f FILE"},
+	{"api-resources", "To list the kinds of objects, run: supctl --help"},
+	{"stats", "To show the resource usage of members, run: supctl top"},
 }
 
-// flagHints answer their flags.
+// flagHints cover flags of those tools.
 var flagHints = []hint{
-	{"force grace-period", "a member always gets its stop timeout, and is never given up while it may run; supctl explain NAME says what holds it"},
-	{"cascade", "members do not outlive their set; their directories do, unless volumeRetention says Delete"},
-	{"context kubeconfig server", "$SUPCTL_ADDR or --addr chooses the cluster"},
-	{"detach no-block", "--wait=false returns at once"},
-	{"record", "--reason TEXT is kept with the change"},
+	{"force grace-period", "A member always gets its full stop timeout, and is never replaced while it may still be running. To see what it is waiting for, run: supctl explain NAME"},
+	{"cascade", "Members are always deleted with their set. Their volumes are retained, unless volumeRetention is Delete"},
+	{"context kubeconfig server", "Select a cluster with --addr or $SUPCTL_ADDR"},
+	{"detach no-block", "To return immediately, use --wait=false"},
+	{"record", "To record why you made a change, use --reason TEXT"},
 }
 
-// kindHints answer their kinds.
+// kindHints cover Kubernetes kinds that supd does not have.
 var kindHints = []hint{
-	{"deployment deployments deploy daemonset daemonsets ds replicaset replicasets rs job jobs", "all that runs is a statefulset: supctl get sts"},
-	{"configmap configmaps cm", "a ConfigMap becomes part of the set that it is applied with: supctl get sts NAME -o hcl"},
-	{"secret secrets", "secrets are files on the nodes, below /etc/supd/secrets"},
-	{"endpoints ep", "supctl get members -o wide shows the addresses"},
+	{"deployment deployments deploy daemonset daemonsets ds replicaset replicasets rs job jobs", "Every workload in supd is a statefulset. To list them, run: supctl get sts"},
+	{"configmap configmaps cm", "A ConfigMap becomes part of the set that it is applied with. To see it, run: supctl get sts NAME -o hcl"},
+	{"secret secrets", "Secrets are files on each node, under /etc/supd/secrets"},
+	{"endpoints ep", "To list the addresses of members, run: supctl get members -o wide"},
 }
 
-// instead ends a message about an unknown word: with its hint, the known word that comes nearest, or otherwise.
+// instead returns the suffix for an error about an unknown word: its hint, the closest known word, or else otherwise.
 func instead(word string, hints []hint, known []string, otherwise string) string {
 	for _, h := range hints {
 		if slices.Contains(strings.Fields(h.words), word) {
-			return "; " + h.text
+			return ". " + h.text
 		}
 	}
-	return cmp.Or(spec.DidYouMean(word, known), "; "+otherwise)
+	return cmp.Or(didYouMean(word, known), ". "+otherwise)
+}
+
+// didYouMean returns a suffix that suggests the closest known word, or "" if none is close.
+func didYouMean(word string, known []string) string {
+	if nearest := spec.Nearest(word, known); nearest != "" {
+		return fmt.Sprintf(" (did you mean %q?)", nearest)
+	}
+	return ""
 }
 
 func commandNames(cmd *cobra.Command) (names []string) {
@@ -76,35 +85,35 @@ func commandNames(cmd *cobra.Command) (names []string) {
 	return names
 }
 
-// unknownCommand is the root's check of arguments: any argument is a command that does not exist.
+// unknownCommand validates the root command's arguments. Any argument there is an unknown command.
 func unknownCommand(root *cobra.Command, args []string) error {
 	if len(args) == 0 {
 		return nil
 	}
-	return usagef("unknown command %q%s", args[0], instead(args[0], commandHints, commandNames(root), "see supctl --help"))
+	return usagef("unknown command %q%s", args[0], instead(args[0], commandHints, commandNames(root), "For a list of commands, run: supctl --help"))
 }
 
-// flagError explains a flag that cannot be parsed. After an unknown command, it is the command that is wrong.
+// flagError explains a flag that cannot be parsed. If the flag follows an unknown command, it reports the command.
 func flagError(cmd *cobra.Command, err error) error {
 	if args := cmd.Flags().Args(); len(args) > 0 && !cmd.HasParent() {
 		return unknownCommand(cmd, args)
 	}
-	help := "see " + cmd.CommandPath() + " --help"
+	help := "For usage, run: " + cmd.CommandPath() + " --help"
 	unknown, ok := errors.AsType[*pflag.NotExistError](err)
 	if !ok {
-		return usagef("%v; %s", err, help)
+		return usagef("%v. %s", err, help)
 	}
 	var names []string
 	cmd.Flags().VisitAll(func(f *pflag.Flag) { names = append(names, f.Name) })
 	return usagef("%v%s", err, instead(unknown.GetSpecifiedName(), flagHints, names, help))
 }
 
-// alwaysSo accepts kubectl's switches for what supctl does anyway. They cannot be turned off.
+// alwaysSo accepts kubectl flags for behavior that is always enabled in supctl. They cannot be disabled.
 func alwaysSo(cmd *cobra.Command, names ...string) {
 	for _, name := range names {
 		cmd.Flags().BoolFunc(name, "", func(value string) error {
 			if value != "true" {
-				return errors.New("it cannot be turned off")
+				return errors.New("this option cannot be disabled")
 			}
 			return nil
 		})
@@ -112,25 +121,25 @@ func alwaysSo(cmd *cobra.Command, names ...string) {
 	}
 }
 
-// withNearNames adds to an error about a missing object the names that come near it.
+// withNearNames adds similar names to a not-found error, for the first argument that the error mentions.
 func (a *app) withNearNames(ctx context.Context, cmd *cobra.Command, err error) error {
 	args := cmd.Flags().Args()
-	said := strings.FieldsFunc(err.Error(), func(r rune) bool { return strings.ContainsRune(` ;,"`, r) })
+	words := xslices.Map(strings.Fields(err.Error()), func(word string) string { return strings.Trim(word, `.:;,"()`) })
 	for i, arg := range args {
 		resources, name := resourcesAt(cmd, args[:i], arg)
-		if !slices.Contains(said, name) {
+		if !slices.Contains(words, name) {
 			continue
 		}
 		names := a.knownNames(ctx, resources)
 		if near := nearNames(name, names); len(near) > 0 && !slices.Contains(names, name) {
-			return fmt.Errorf("%w; did you mean %s?", err, strings.Join(near, " or "))
+			return fmt.Errorf("%w (did you mean %s?)", err, strings.Join(near, " or "))
 		}
 	}
 	return err
 }
 
-// nearNames returns up to three names that got may have been meant to be: misspelt ones first, then those that it begins.
-// Another number is no misspelling: web-1 must not be offered for web-7.
+// nearNames returns up to three names that the user may have meant by got: misspellings first, then names that start
+// with got. A different ordinal is not a misspelling, so web-1 is never suggested for web-7.
 func nearNames(got string, names []string) (near []string) {
 	left := slices.DeleteFunc(slices.Clone(names), func(name string) bool { return got != stem(got) && stem(name) == stem(got) })
 	for len(near) < 3 {

@@ -18,14 +18,14 @@ import (
 	"supd/supervisor/sys/xslices"
 )
 
-// grid is a table for people: a head and rows of words.
+// grid is a human-readable table with a header and rows.
 type grid struct {
 	head  []string
 	rows  [][]string
 	shape shape
 }
 
-// shape is which columns there are beside a kind's usual ones.
+// shape records which optional columns a table has.
 type shape struct{ namespace, sometimes bool }
 
 // String draws the grid with no borders and three spaces between columns.
@@ -55,7 +55,7 @@ func cells(words []string) table.Row {
 	return out
 }
 
-// columns is how a kind is shown: one function per row, wide ones after the others.
+// columns defines the table for a kind. The wide columns follow the others.
 type columns struct {
 	head, wide []string
 	// sometimes names the column that is left out while all its cells are "-".
@@ -63,7 +63,7 @@ type columns struct {
 	row       func(raw json.RawMessage, now time.Time) (words, wide []string, err error)
 }
 
-// words leaves out the column that is there only sometimes.
+// words drops the optional column, unless the shape includes it.
 func (c columns) words(all []string, s shape) []string {
 	i := slices.Index(c.head, c.sometimes)
 	if s.sometimes || i < 0 {
@@ -81,7 +81,7 @@ var columnsOf = map[client.Resource]columns{
 	client.Members: {
 		head: []string{"NAME", "READY", "STATUS", "HEALTHY", "ROLE", "RESTARTS", "NODE", "AGE"},
 		wide: []string{"IP", "EPOCH", "REVISION", "MESSAGE"},
-		// of sets with a role probe
+		// only for sets with a role probe
 		sometimes: "ROLE",
 		row:       rowOf(memberRow),
 	},
@@ -166,7 +166,7 @@ func setWord(s *spec.StatefulSet) string {
 	}
 	if s.Status != nil {
 		for _, w := range s.Status.WaitsFor {
-			switch w.Reason { // a hook of the set fails, though its members are well
+			switch w.Reason { // a hook of the set is failing, although its members are healthy
 			case spec.ReasonOnFormedFailed, spec.ReasonOnLeaveFailed, spec.ReasonAfterLeaveFailed, spec.ReasonPositionFailed:
 				return w.Reason
 			}
@@ -175,10 +175,10 @@ func setWord(s *spec.StatefulSet) string {
 	return "Ready"
 }
 
-// unknownWord is a state that nobody knows, as Kubernetes has it.
+// unknownWord is the state of an object whose status is not known, as in Kubernetes.
 const unknownWord = "Unknown"
 
-// stateWithAge is a state, with for how long nobody has confirmed it.
+// stateWithAge returns a state, followed by how long it has been unconfirmed.
 func stateWithAge(status string, old *spec.Unconfirmed, now time.Time) string {
 	if old == nil {
 		return status

@@ -12,8 +12,8 @@ import (
 	"supd/supervisor/sys/xslices"
 )
 
-// target is an object that a command line names. Without a name it stands for all of its kind; without a kind it is a
-// bare name, of a set or a member.
+// target is an object that a command line names. Without a name, it means all objects of its kind. Without a kind, it is
+// the bare name of a set or a member.
 type target struct {
 	kind     kindOf
 	ns, name string
@@ -24,7 +24,7 @@ func (t target) String() string { return t.kind.word + "/" + t.name }
 // setsAndMembers are the resources that a bare name may mean.
 var setsAndMembers = []client.Resource{client.StatefulSets, client.Members}
 
-// parseKinds reads "sts,members". As in kubectl, "all" is what runs and its services.
+// parseKinds parses "sts,members". As in kubectl, "all" means the workloads and their services.
 func parseKinds(list string) (out []kindOf, err error) {
 	for word := range strings.SplitSeq(list, ",") {
 		words := []string{word}
@@ -44,7 +44,7 @@ func parseKinds(list string) (out []kindOf, err error) {
 	return out, nil
 }
 
-// parseTargets reads "KIND[,KIND...] [NAME...]" or "KIND/NAME...".
+// parseTargets parses "KIND[,KIND...] [NAME...]" or "KIND/NAME...".
 func parseTargets(args []string, ns string) (out []target, err error) {
 	if strings.Contains(args[0], "/") {
 		for _, arg := range args {
@@ -68,7 +68,7 @@ func parseTargets(args []string, ns string) (out []target, err error) {
 	return out, err
 }
 
-// parseBare reads names of sets and members, each with or without "KIND/".
+// parseBare parses names of sets and members, each with or without "KIND/".
 func parseBare(args []string, ns string) (out []target, err error) {
 	for _, arg := range args {
 		t := target{ns: ns, name: arg}
@@ -82,12 +82,12 @@ func parseBare(args []string, ns string) (out []target, err error) {
 	return out, nil
 }
 
-// selection is how a command is told its objects, beside its arguments.
+// selection holds the flags and rules by which a command selects objects, in addition to its arguments.
 type selection struct {
 	files    []string
 	selector string
 	all      bool
-	// bare lists the resources of a command that also takes names without a kind. Files are searched for these only.
+	// bare lists the resources for which a command accepts names without a kind. Only these are taken from files.
 	bare []client.Resource
 	// kindMeansAll lets a kind alone stand for all its objects, without --all.
 	kindMeansAll bool
@@ -95,26 +95,26 @@ type selection struct {
 
 func (a *app) selectionFlags(cmd *cobra.Command, s *selection) {
 	a.filesFlag(cmd, &s.files)
-	cmd.Flags().StringVarP(&s.selector, "selector", "l", "", "those of the kind with these labels: app=web,tier!=cache")
+	cmd.Flags().StringVarP(&s.selector, "selector", "l", "", "select objects by labels, such as app=web,tier!=cache")
 	if !s.kindMeansAll {
-		cmd.Flags().BoolVar(&s.all, "all", false, "all of the kind in the namespace")
+		cmd.Flags().BoolVar(&s.all, "all", false, "select all objects of the kind in the namespace")
 	}
 }
 
-// named returns what the command line names, without asking the daemon.
+// named returns the targets on the command line, without contacting the daemon.
 func (a *app) named(args []string, s selection) (out []target, err error) {
 	many := s.all || s.selector != ""
 	switch {
-	case slices.Contains(args, ""): // an unset variable of a script must not mean "all"
-		return nil, usagef("a name is empty")
+	case slices.Contains(args, ""): // an unset variable in a script must not mean "all"
+		return nil, usagef("a name must not be empty")
 	case len(s.files) > 0 && (len(args) > 0 || many):
-		return nil, usagef("-f names the objects: it goes with no other name, -l or --all")
+		return nil, usagef("-f cannot be combined with names, -l or --all")
 	case len(s.files) > 0:
 		return a.definedIn(s)
 	case len(args) == 0 && many && s.bare != nil:
 		args = []string{string(s.bare[0])}
 	case len(args) == 0:
-		return nil, usagef("at least 1 argument is needed: KIND NAME or KIND/NAME")
+		return nil, usagef("at least 1 argument is required: specify KIND NAME or KIND/NAME")
 	}
 	if k, kerr := parseKind(args[0]); s.bare == nil || kerr == nil && slices.Contains(s.bare, k.resource) && (len(args) > 1 || many) {
 		out, err = parseTargets(args, a.namespace)
@@ -125,9 +125,9 @@ func (a *app) named(args []string, s selection) (out []target, err error) {
 	case err != nil:
 		return nil, err
 	case out[0].name != "" && many:
-		return nil, usagef("a name goes neither with -l nor with --all")
+		return nil, usagef("a name cannot be combined with -l or --all")
 	case out[0].name == "" && !many && !s.kindMeansAll:
-		return nil, usagef("want KIND/NAME or KIND NAME: the name is missing")
+		return nil, usagef("missing name: expected KIND/NAME or KIND NAME")
 	}
 	return out, nil
 }
@@ -154,7 +154,7 @@ func (a *app) definedIn(s selection) (out []target, err error) {
 	return out, nil
 }
 
-// onTargets calls f with the objects that a command line means, each once and with its kind and name. There may be none.
+// onTargets calls f with the selected objects, deduplicated and with their kinds and names resolved. There may be none.
 func (a *app) onTargets(ctx context.Context, args []string, s selection, f func(*client.Client, []target) error) error {
 	named, err := a.named(args, s)
 	if err != nil {
@@ -179,10 +179,10 @@ func (a *app) onTargets(ctx context.Context, args []string, s selection, f func(
 		}
 	}
 	if a.ifVersion != 0 && len(all) > 1 {
-		return usagef("--if-version goes with one object; %d are named", len(all))
+		return usagef("--if-version requires a single object, but %d are selected", len(all))
 	}
 	if len(all) == 0 {
-		a.notef("Nothing matches in namespace %s.", a.namespace)
+		a.notef("No matching objects found in namespace %s.", a.namespace)
 	}
 	return f(c, all)
 }
@@ -196,7 +196,7 @@ func (a *app) resolve(ctx context.Context, c *client.Client, t target, s selecti
 		t.kind, _, err = a.setOrMember(ctx, c, t.name)
 	case s.bare != nil && !slices.Contains(s.bare, t.kind.resource):
 		words := xslices.Map(s.bare, func(r client.Resource) string { return strings.TrimSuffix(string(r), "s") })
-		err = usagef("want a %s, not a %s", strings.Join(words, " or a "), t.kind.word)
+		err = usagef("expected a %s, got %s", strings.Join(words, " or a "), t)
 	case t.name == "":
 		names, err := namesOf(ctx, c, t.kind.resource, client.ReadOptions{Namespace: t.ns, Selector: s.selector})
 		for _, name := range names {
@@ -215,7 +215,7 @@ func namesOf(ctx context.Context, c *client.Client, r client.Resource, o client.
 	return names, err
 }
 
-// inNamespaceOf runs f as if -n had named the target's namespace. Files may hold objects of several.
+// inNamespaceOf runs f as if -n had named the target's namespace. A file may define objects in several namespaces.
 func (a *app) inNamespaceOf(t target, f func() error) error {
 	defer func(was string) { a.namespace = was }(a.namespace)
 	if t.ns != "" {
@@ -252,7 +252,7 @@ func (a *app) changeEach(ctx context.Context, targets []target, w waitFlags, cha
 	return nil
 }
 
-// alsoKindAndName lets a command of one argument take "KIND NAME" for "KIND/NAME".
+// alsoKindAndName lets a command with one argument accept "KIND NAME" as well as "KIND/NAME".
 func alsoKindAndName(cmd *cobra.Command) *cobra.Command {
 	run := cmd.RunE
 	cmd.Args = cobra.RangeArgs(1, 2)
@@ -260,7 +260,8 @@ func alsoKindAndName(cmd *cobra.Command) *cobra.Command {
 	return cmd
 }
 
-// waitsByDefault turns --wait on, for commands after which people who know systemctl or kubectl touch the data or the host.
+// waitsByDefault turns --wait on. Users of systemctl or kubectl expect to be able to touch the data or the host as soon
+// as such a command returns.
 func (w *waitFlags) waitsByDefault(cmd *cobra.Command) {
 	w.wait, cmd.Flags().Lookup("wait").DefValue = true, "true"
 }

@@ -19,7 +19,7 @@ type topDetail struct {
 	log    bool
 }
 
-// Bounds on reading the log that top shows.
+// Limits for reading the log that top shows.
 const (
 	topLogLines   = 200
 	topLogTimeout = 5 * time.Second
@@ -33,7 +33,7 @@ func (d topDetail) read(ctx context.Context, c *client.Client) []string {
 	}
 	lines, err := read(ctx, c)
 	if err != nil {
-		return append(lines, "(cannot be read: "+err.Error()+")")
+		return append(lines, "(unavailable: "+err.Error()+")")
 	}
 	if len(lines) == 0 {
 		return []string{"(empty)"}
@@ -50,7 +50,7 @@ func (d topDetail) readExplanation(ctx context.Context, c *client.Client) ([]str
 	if err != nil {
 		return nil, err
 	}
-	lines := []string{"state:   " + x.Actual, "wanted:  " + x.Wanted, "rule:    " + x.Rule, "next:    " + x.Next}
+	lines := []string{"state:   " + x.Actual, "desired: " + x.Wanted, "rule:    " + x.Rule, "next:    " + x.Next}
 	if x.Command != "" {
 		lines = append(lines, "command: "+x.Command)
 	}

@@ -25,16 +25,16 @@ import (
 type topScreen struct {
 	topOptions
 	look     topLook
-	at       time.Time  // of look
-	err      error      // why there is no newer look
-	offset   int        // rows scrolled away
+	at       time.Time  // time of the last successful refresh
+	err      error      // why the last refresh failed
+	offset   int        // rows scrolled off the top
 	cursor   int        // the selected row
 	selected client.Ref // the object in that row, as last drawn
 	page     int        // rows that fit
 	width    int        // columns of the terminal that a line may use
 }
 
-// topLive draws top until it is quit. It leaves the terminal as it found it.
+// topLive draws top until the user quits, and then restores the terminal.
 func (a *app) topLive(ctx context.Context, o topOptions) (err error) {
 	c, err := a.client()
 	if err != nil {
@@ -42,7 +42,7 @@ func (a *app) topLive(ctx context.Context, o topOptions) (err error) {
 	}
 	defer c.Close()
 	defer func(w io.Writer) { a.stderr = w }(a.stderr)
-	a.stderr = io.Discard // warnings would tear the picture, which shows them as problems
+	a.stderr = io.Discard // warnings would corrupt the screen, which already shows them as problems
 	s := &topScreen{topOptions: o, at: a.now()}
 	if s.look, err = takeLook(ctx, c, o); err != nil {
 		return err
@@ -56,7 +56,7 @@ func (a *app) topLive(ctx context.Context, o topOptions) (err error) {
 		fd := int(f.Fd())
 		before, rawErr := term.MakeRaw(fd)
 		if rawErr != nil {
-			return fmt.Errorf("cannot read keys from the terminal: %w; try --once", rawErr)
+			return fmt.Errorf("cannot read keys from the terminal: %w. Use --once to print the table instead", rawErr)
 		}
 		defer func() { err = errors.Join(err, term.Restore(fd, before)) }()
 		wg.Go(func() { readKeys(ctx, fd, keys); cancel() })
@@ -75,7 +75,7 @@ func (a *app) topLive(ctx context.Context, o topOptions) (err error) {
 	return a.written()
 }
 
-// topRound draws and takes keys until the next look is there, which begins after pause, or another table is wanted.
+// topRound draws the screen and handles keys until the view changes or the next refresh, which starts after pause, is done.
 func (a *app) topRound(ctx context.Context, c *client.Client, s *topScreen, keys <-chan string, pause time.Duration) (quit bool) {
 	resized := make(chan os.Signal, 1)
 	signal.Notify(resized, unix.SIGWINCH)
@@ -152,7 +152,7 @@ func (s *topScreen) press(key string) (quit bool) {
 func (s *topScreen) layOut(height int, now time.Time) []inkedLine {
 	out := []inkedLine{{inkBold, s.at.UTC().Format("15:04:05 UTC  ") + headline(s.look.problems) + "; " + s.look.ready}}
 	if s.err != nil {
-		out = []inkedLine{{inkRed, "No news for " + age(&s.at, now) + "; what follows is old"}, {inkRed, s.err.Error()}}
+		out = []inkedLine{{inkRed, "No update for " + age(&s.at, now) + ". The data below is stale."}, {inkRed, s.err.Error()}}
 	}
 	if s.detail != (topDetail{}) {
 		return s.layOutDetail(out, height)
@@ -162,7 +162,7 @@ func (s *topScreen) layOut(height int, now time.Time) []inkedLine {
 		out = append(out, inkedLine{inkOf(p.Severity), problemTitle(p, now)})
 	}
 	if len(problems) > 0 {
-		out = append(out, inkedLine{text: "supctl status says why, and what helps"})
+		out = append(out, inkedLine{text: "For causes and suggested fixes, run: supctl status"})
 	}
 	table := s.look.table
 	table.sortBy, table.compact, table.width = s.sortBy, true, s.width
@@ -175,7 +175,7 @@ func (s *topScreen) layOut(height int, now time.Time) []inkedLine {
 		s.selected, rows[s.cursor].ink = table.sorted()[s.cursor].object, rows[s.cursor].ink.reversed()
 	}
 	end := min(s.offset+s.page, len(rows))
-	foot := "q quit  Tab members/nodes  Enter why  l log  s order: " + cmp.Or(s.sortBy, "sick first")
+	foot := "q quit  Tab members/nodes  Enter explain  l log  s sort: " + cmp.Or(s.sortBy, "health")
 	if len(rows) > s.page {
 		foot += fmt.Sprintf("  %d-%d of %d", s.offset+1, end, len(rows))
 	}
@@ -192,8 +192,8 @@ func (a *app) drawTop(s *topScreen) {
 
 var oneKey = regexp.MustCompile(`\x1b\[[0-9;]*[A-Za-z~]|.`)
 
-// readKeys sends the keys that are typed until ctx ends or the terminal is gone. It polls, because a blocked read could
-// not be ended.
+// readKeys sends typed keys until ctx is canceled or the terminal closes. It polls, because a blocked read cannot be
+// canceled.
 func readKeys(ctx context.Context, fd int, keys chan<- string) {
 	const pollMillis = 50
 	buf := make([]byte, 256)

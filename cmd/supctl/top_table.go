@@ -14,7 +14,7 @@ import (
 	"supd/supervisor/spec"
 )
 
-// topTable is a table of members or nodes that shows the sick ones first.
+// topTable is a table of members or nodes that shows the unhealthy ones first.
 type topTable struct {
 	head []string
 	rows []topRow
@@ -22,14 +22,14 @@ type topTable struct {
 	compact bool
 	// sortBy is a key of topRow.numbers, or "" to keep the rows' order.
 	sortBy string
-	// width is the room for a line, or 0 if there is no limit. Columns are dropped to keep the last one readable.
+	// width is the maximum line width, or 0 for no limit. Columns are dropped to keep the last one readable.
 	width int
 }
 
 // expendable lists the columns that a narrow terminal drops, in that order.
 var expendable = []string{"FREE", "DISK", "CPU", "MEMORY", "MEMBERS", "RESTARTS", "MEM%", "CPU%", "DISK%", "ROLE"}
 
-// whyWidth is how much of the column WHY is worth dropping other columns for.
+// whyWidth is the width of the WHY column that other columns are dropped to preserve.
 const whyWidth = 32
 
 // columns returns the indexes of the columns to show.
@@ -85,7 +85,7 @@ func (t topTable) sorted() []topRow {
 	})
 }
 
-// lines returns the head and the sorted rows.
+// lines returns the header and the sorted rows.
 func (t topTable) lines() []inkedLine {
 	rows := t.sorted()
 	g := grid{rows: make([][]string, len(rows))}
@@ -179,7 +179,7 @@ func nodeTable(nodes []spec.Node, stats []client.NodeStats, problems *client.Pro
 				human.ShortBytes(s.MemoryBytes), fmt.Sprintf("%d%%", percent(s.MemoryBytes, s.MemoryTotalBytes)),
 			}
 		}
-		for _, d := range s.Disks { // the fullest counts
+		for _, d := range s.Disks { // show the fullest disk
 			if full := percent(d.SizeBytes-d.FreeBytes, d.SizeBytes); d.Reason == "" && full >= row.numbers["disk"] {
 				disk, row.numbers["disk"] = []string{fmt.Sprintf("%d%%", full), human.ShortBytes(d.FreeBytes)}, full
 			}

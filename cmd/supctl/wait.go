@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"supd/supervisor/client"
@@ -13,8 +14,7 @@ import (
 	"supd/supervisor/sys/retry"
 )
 
-// verdict is what a condition says of an object as it is now: done, or what is
-// still missing.
+// verdict is the result of checking a condition on an object: either done, or a note on what is still pending.
 type verdict struct {
 	done bool
 	// A change of note is always shown. A change of detail, which is optional, is shown less often.
@@ -27,28 +27,27 @@ func (v verdict) text() string { return progressLine{news: v.note, detail: v.det
 // withDetail returns v with one more clause in its detail.
 func (v verdict) withDetail(clause string) verdict {
 	if v.detail != "" {
-		clause = v.detail + "; " + clause
+		clause = v.detail + ", " + clause
 	}
 	v.detail = clause
 	return v
 }
 
-// follower waits for a condition of one object, by a watch stream that is opened
-// again whenever it ends.
+// follower waits for a condition on one object. It reopens its watch stream whenever the stream closes.
 type follower struct {
 	kind     kindOf
 	ns, name string
 	what     string // "ready": for messages
 	minIndex uint64
 	timeout  time.Duration
-	// judge looks at the object; raw is nil when there is none (or none any more).
+	// judge checks the object. raw is nil if the object does not exist.
 	judge func(raw json.RawMessage) (verdict, error)
-	// progress shows how far the object is; nil shows nothing.
+	// progress displays the object's progress. If it is nil, nothing is shown.
 	progress *progress
 }
 
-// follow returns when the condition holds. Running out of time is CodeTimeout, with
-// what was missing; Ctrl-C only stops following.
+// follow returns when the condition is met. A timeout returns CodeTimeout with what was still pending. Ctrl-C stops only
+// the wait, not the change.
 func (a *app) follow(ctx context.Context, c *client.Client, f follower) error {
 	last := ""
 	began, heard := time.Now(), false
@@ -65,7 +64,7 @@ func (a *app) follow(ctx context.Context, c *client.Client, f follower) error {
 			f.progress.end()
 			return f.stopped(ctx, last)
 		}
-		// A daemon that answered may be away for a while; one that never did is not there.
+		// A daemon that has responded before may be down only briefly. One that never responded is treated as absent.
 		again := isConnectionError(err) && (heard || time.Since(began) < a.requestTimeout)
 		if err != nil && !again && spec.CodeOf(err) != spec.CodeConflict {
 			f.progress.end()
@@ -79,11 +78,15 @@ func (a *app) follow(ctx context.Context, c *client.Client, f follower) error {
 }
 
 func (f *follower) stopped(ctx context.Context, last string) error {
-	last = cmp.Or(last, "nothing was heard of it")
-	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
-		return spec.Errorf(spec.CodeTimeout, "%s/%s is not %s after %s: %s; look with supctl explain %s", f.kind.word, f.name, f.what, f.timeout, last, spec.WithNamespace(f.name, f.ns))
+	last = cmp.Or(last, "no status received")
+	goal := f.kind.word + "/" + f.name + " to be " + f.what
+	if strings.Contains(f.what, "=") {
+		goal = f.kind.word + "/" + f.name + " to reach " + f.what
 	}
-	return &commandEnd{exitInterrupted, fmt.Sprintf("supctl: stopped following %s/%s before it was %s (%s); what was asked for goes on", f.kind.word, f.name, f.what, last)}
+	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
+		return spec.Errorf(spec.CodeTimeout, "timed out after %s waiting for %s: %s. For details, run: supctl explain %s", f.timeout, goal, last, spec.WithNamespace(f.name, f.ns))
+	}
+	return &commandEnd{exitInterrupted, fmt.Sprintf("supctl: interrupted while waiting for %s: %s. Any change in progress continues", goal, last)}
 }
 
 // once follows one stream to its end.
@@ -106,15 +109,15 @@ func (f *follower) once(ctx context.Context, c *client.Client) (note string, don
 			object = ev.Object
 		case client.WatchDeleted, client.WatchReset:
 			object = nil
-		case client.WatchBookmark: // from the second on, nothing has changed but the time
+		case client.WatchBookmark: // after the first bookmark, only the time has changed
 			complete, old = true, ev.Unconfirmed
 		}
 		if !complete {
-			continue // the stream's beginning is not there yet: what is missing may follow
+			continue // the initial listing is incomplete, so the object may still arrive
 		}
 		v, err := f.judge(object)
-		if old != nil { // old news neither meets the condition nor rules it out
-			v, err = verdict{note: "that is not known: " + old.Message}, nil
+		if old != nil { // stale status can neither meet the condition nor rule it out
+			v, err = verdict{note: "status unknown: " + old.Message}, nil
 		}
 		if err != nil || v.done {
 			return v.text(), v.done, err
@@ -124,27 +127,29 @@ func (f *follower) once(ctx context.Context, c *client.Client) (note string, don
 	}
 }
 
-// setReady is the condition that a set is as wanted: the leader has seen its newest generation, all wanted members are
+// setReady checks that a set is in its desired state: the leader has seen its newest generation, all desired members are
 // ready, those at or above the partition are updated, none is stopping, and the planner has nothing left to do.
 func setReady(s *spec.StatefulSet, generation uint64) verdict {
 	st := s.Status
 	if st == nil || st.ObservedGeneration < max(generation, s.Metadata.Generation) {
-		return verdict{note: "its newest generation has not been seen yet"}
+		return verdict{note: "waiting for the leader to process the latest change"}
 	}
 	wanted := wantedOf(s)
 	v := verdict{note: fmt.Sprintf("%d of %d ready, %d updated", st.ReadyReplicas, wanted, st.UpdatedReplicas)}
+	if st.ReadyReplicas > wanted {
+		v.note = fmt.Sprintf("%d ready, scaling down to %d", st.ReadyReplicas, wanted)
+	}
 	if len(st.WaitsFor) > 0 {
 		v.detail = st.WaitsFor[0].Sentence()
 	}
-	// "nothing left to do" is more than the numbers: it also counts restarts that
-	// were asked for, reservations that go, and members under way.
+	// The counts do not show everything that the planner has left to do, such as requested restarts, reservations to
+	// remove and members in transition.
 	progressing := conditionOf(s, spec.ConditionProgressing)
 	busy := progressing == nil || progressing.Status == "True" && progressing.Reason != spec.ReasonMembersNotAvailable && progressing.Reason != spec.ReasonMembersCrashing
 	if progressing != nil && (busy || progressing.Status == unknownWord) && len(st.WaitsFor) == 0 {
 		v.detail = progressing.Message
 	}
-	// The leader's notes of what has been reached come a moment later; they are the
-	// last that changes the object.
+	// The leader records Formed and CurrentRevision a moment later. That is the last change to the object.
 	noted := st.Formed && (st.UpdatedReplicas < wanted || st.CurrentRevision == st.UpdateRevision)
 	if wanted > 0 && st.AvailableReplicas == wanted && !noted {
 		busy = true
@@ -153,7 +158,7 @@ func setReady(s *spec.StatefulSet, generation uint64) verdict {
 	return v
 }
 
-// setSettled is setReady, and also wants every member to have been ready for as long as a rollout asks.
+// setSettled is setReady, and also requires every member to have been ready for as long as a rollout requires.
 func setSettled(s *spec.StatefulSet, generation uint64) verdict {
 	v := setReady(s, generation)
 	if wanted := wantedOf(s); v.done && s.Status.AvailableReplicas < wanted {
@@ -165,8 +170,8 @@ func setSettled(s *spec.StatefulSet, generation uint64) verdict {
 	return v
 }
 
-// updatedWanted is how many members must be on the newest revision: those at or above
-// the partition; none by themselves with OnDelete.
+// updatedWanted returns how many members must be on the newest revision: those at or above the partition, or none with
+// OnDelete.
 func updatedWanted(s *spec.StatefulSet, wanted int) int {
 	if s.Spec.UpdateStrategy.Type == spec.OnDelete {
 		return 0
@@ -181,9 +186,9 @@ func updatedWanted(s *spec.StatefulSet, wanted int) int {
 	return max(0, min(wanted, start+wanted-partition))
 }
 
-// deletedWhile is the answer when an object that is waited for is gone.
+// deletedWhile returns the error for an awaited object that does not exist.
 func deletedWhile(word, name string) error {
-	return spec.Errorf(spec.CodeNotFound, "there is no %s %s (any more)", word, name)
+	return spec.Errorf(spec.CodeNotFound, "%s %s does not exist or was deleted", word, name)
 }
 
 func decodeJudge[T any](word, name string, judge func(*T) (verdict, error)) func(json.RawMessage) (verdict, error) {
@@ -203,7 +208,7 @@ func judgeGone(raw json.RawMessage) (verdict, error) {
 	if raw == nil {
 		return verdict{done: true}, nil
 	}
-	return verdict{note: "waiting until it is gone"}, nil
+	return verdict{note: "waiting for deletion"}, nil
 }
 
 // followSet follows a set until it is ready as of a write, or stalls.
@@ -221,10 +226,10 @@ func (a *app) followDefinition(ctx context.Context, c *client.Client, s *spec.St
 			}
 		}
 		v := setSettled(now, s.Metadata.Generation)
-		// Without probes, a program that exits at once looks ready for a moment. It is never healthy.
+		// Without probes, a program that exits immediately appears ready for a moment, but it never becomes healthy.
 		if c := conditionOf(now, spec.ConditionScaleDownBlocked); v.done && wrote.Result == client.Created && c != nil && c.Reason == spec.ReasonUnhealthyMembers {
 			v.done = false
-			v = v.withDetail("not all are steady yet")
+			v = v.withDetail("not all members are stable yet")
 		}
 		return v, nil
 	})
@@ -240,7 +245,7 @@ func (a *app) followWrite(ctx context.Context, c *client.Client, s *spec.Statefu
 			if err != nil {
 				return verdict{}, err
 			}
-			if v.done && s.Status != nil { // ready, but perhaps not what was asked for
+			if v.done && s.Status != nil { // ready, but possibly after a rollback
 				if err := rolledBackError(now, s.Status.UpdateRevision); err != nil {
 					return verdict{}, err
 				}

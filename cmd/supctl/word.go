@@ -32,7 +32,7 @@ func labelsWord(labels map[string]string) string {
 	return strings.Join(out, ",")
 }
 
-// age says how long ago t was, in the two units that matter.
+// age returns the time since t, in its two most significant units.
 func age(t *time.Time, now time.Time) string {
 	if t == nil || t.IsZero() {
 		return "-"
