@@ -74,20 +74,20 @@ var octalText = regexp.MustCompile(`^[0-9]+$`)
 var ignoredOnInput = map[string]bool{"status": true, "result": true}
 
 // decode fills the struct that out points to, and records the position of each field.
-func (p *parser) decode(n *node, out any, at places) {
-	d := decoder{parser: p, places: at}
+func (p *parser) decode(n *node, out any, at positions) {
+	d := decoder{parser: p, positions: at}
 	d.value(n, reflect.ValueOf(out).Elem(), "", "")
 }
 
 type decoder struct {
 	*parser
-	places places
+	positions positions
 }
 
 // value decodes n into v. path is the native path, name the nearest field's name.
 func (d *decoder) value(n *node, v reflect.Value, path, name string) {
 	d.work.Spend(nodeWork/2 + template.Bytes(2*len(path)+len(n.text)))
-	d.places[path] = n
+	d.positions[path] = n
 	if n.broken {
 		d.failed[path] = true
 	}
@@ -160,7 +160,7 @@ func (d *decoder) unknown(e entry, path string, names []string) {
 			names[i] = snake(names[i])
 		}
 	}
-	d.errorf(e.at, "unknown field %q%s", key, theFields(key, names))
+	d.errorf(e.at, "unknown field %q%s", key, suggestFields(key, names))
 }
 
 func join(path, key string) string {
@@ -216,7 +216,7 @@ func (d *decoder) env(n *node, v reflect.Value, path string) {
 	var env spec.Env
 	for i, e := range n.keys {
 		at := fmt.Sprintf("%s[%d]", path, i)
-		d.places[at] = e.at
+		d.positions[at] = e.at
 		x := spec.EnvVar{Name: e.key}
 		d.value(e.val, reflect.ValueOf(&x.Value).Elem(), at+".value", "")
 		env = append(env, x)

@@ -57,7 +57,7 @@ type Definition struct {
 	File string
 	Line int
 
-	places places
+	positions positions
 	// podLabels are the labels of a manifest's template, by which a budget selects the set.
 	podLabels map[string]string
 	// apart holds the selectors of a manifest's required anti-affinity.
@@ -69,10 +69,10 @@ type Definition struct {
 // Diagnose locates a problem that was found after parsing, by templates or by the server, at the position where the user
 // wrote the field.
 func (d *Definition) Diagnose(p spec.Problem) Diagnostic {
-	n, rest := d.places.find(p.Path)
+	n, rest := d.positions.find(p.Path)
 	out := Diagnostic{File: d.File, Path: p.Path, Message: p.Message, Warning: p.Warning}
 	if n != nil {
-		out.Line, out.Column, out.Path = n.line, n.col, d.places.spell(n.path, rest)
+		out.Line, out.Column, out.Path = n.line, n.col, d.positions.spell(n.path, rest)
 	}
 	return out
 }
@@ -148,7 +148,7 @@ func (o Options) combine(parsers []*parser, work *template.Budget) (defs []Defin
 		diags = append(diags, parsers[0].maps.unused()...)
 	}
 	sets := o.indexSets(defs, work)
-	return defs, slices.Concat(diags, sets.checkServices(services), sets.checkApart(defs), sets.checkBudgets(budgets), o.duplicates(defs))
+	return defs, slices.Concat(diags, sets.checkServices(services), sets.checkAntiAffinity(defs), sets.checkBudgets(budgets), o.duplicates(defs))
 }
 
 // SortDiagnostics sorts the diagnostics of one file by position.

@@ -44,7 +44,7 @@ func (p *parser) kubernetes(n, version, kind *node) {
 		}
 		p.warnf(kind, "%s (%s) is ignored: %s", x.kind, x.version, x.note)
 		return
-	case taken, silent: // a whole document is never ignored silently
+	case supported, silent: // a whole document is never ignored silently
 	}
 	k := &kube{parser: p, inService: kind.text == spec.KindService}
 	switch kind.text {
@@ -72,7 +72,7 @@ func (p *parser) otherKind(version, kind *node) {
 			p.errorf(version, "apiVersion %q is not supported for %s. Use %s", version.text, kind.text, x.version)
 			return
 		}
-		if x.is == taken {
+		if x.is == supported {
 			known = append(known, x.kind)
 		}
 	}
@@ -85,8 +85,8 @@ type kubeFields struct {
 	k  *kube
 	n  *node
 	of *kubeType
-	// took lists the fields that were read.
-	took []string
+	// consumed lists the fields that were read.
+	consumed []string
 }
 
 // in opens an object for reading. Any other value is reported as an error and reads as empty.
@@ -103,10 +103,10 @@ func (k *kube) in(n *node, of string) *kubeFields {
 
 // take returns the field's value, or nil if it is missing or null.
 func (f *kubeFields) take(name string) *node {
-	if x := f.of.field(name); x == nil || x.is != taken {
+	if x := f.of.field(name); x == nil || x.is != supported {
 		panic(fmt.Sprintf("definition: %s.%s is not marked as supported in the Kubernetes field table", f.of.name, name))
 	}
-	f.took = append(f.took, name)
+	f.consumed = append(f.consumed, name)
 	if f.n == nil {
 		return nil
 	}
@@ -153,7 +153,7 @@ func (f *kubeFields) boolean(name string) *node {
 	if v == nil {
 		return nil
 	}
-	b, ok := v.truth()
+	b, ok := v.asBool()
 	if !ok {
 		f.k.errorf(v, "expected true or false")
 		return nil
@@ -161,8 +161,8 @@ func (f *kubeFields) boolean(name string) *node {
 	return v.bool(b)
 }
 
-// truth reads a boolean as Kubernetes does, by YAML 1.1, where yes and on are true. ok is false for any other value.
-func (n *node) truth() (value, ok bool) {
+// asBool reads a boolean as Kubernetes does, by YAML 1.1, where yes and on are true. ok is false for any other value.
+func (n *node) asBool() (value, ok bool) {
 	if n == nil || n.kind != boolean && n.kind != str {
 		return false, false
 	}
@@ -177,7 +177,7 @@ func (n *node) truth() (value, ok bool) {
 
 // isFalse reports whether a value is false or empty, which is equivalent to omitting it.
 func isFalse(n *node) bool {
-	value, ok := n.truth()
+	value, ok := n.asBool()
 	return n.missing() || ok && !value || n.kind == list && len(n.items) == 0 ||
 		n.kind == object && len(n.keys) == 0 || n.kind == str && n.text == ""
 }
@@ -191,14 +191,14 @@ func (f *kubeFields) end() {
 		x := f.of.field(e.key)
 		switch {
 		case x == nil:
-			f.k.errorf(e.at, "unknown field %q%s Supported fields: %s", e.key, cmp.Or(spec.DidYouMean(e.key, f.of.names()), "."), strings.Join(f.of.taken(), ", "))
+			f.k.errorf(e.at, "unknown field %q%s Supported fields: %s", e.key, cmp.Or(spec.DidYouMean(e.key, f.of.names()), "."), strings.Join(f.of.supported(), ", "))
 		case x.is == ignored && !e.val.missing():
 			f.k.ignored = append(f.k.ignored, e.val.path)
 		case x.is == refused && !isFalse(e.val) && f.k.inService:
-			f.k.diags = append(f.k.diags, f.k.unkept(e.val, "%s", x.note))
+			f.k.diags = append(f.k.diags, f.k.unsupported(e.val, "%s", x.note))
 		case x.is == refused && !isFalse(e.val):
 			f.k.errorf(e.val, "%s", x.note)
-		case x.is == taken && !slices.Contains(f.took, e.key):
+		case x.is == supported && !slices.Contains(f.consumed, e.key):
 			f.k.errorf(e.at, "internal error: field %q was not processed. Please report this as a bug in supd", e.key)
 		}
 	}
@@ -215,7 +215,7 @@ func (k *kube) pass(n *node, of string) *node {
 	}
 	out := n.derive(object)
 	for _, x := range f.of.fields {
-		if x.is == taken {
+		if x.is == supported {
 			out.set(x.name, f.take(x.name))
 		}
 	}

@@ -75,7 +75,7 @@ func (x *setIndex) checkBudgets(budgets []budget) []Diagnostic {
 		selected := x.selected(b.namespace, b.selector)
 		var sets []budgeted
 		for _, d := range selected {
-			x.work.Spend(template.Work(len(d.places)) * lookupWork) // budgetOf copies the set
+			x.work.Spend(template.Work(len(d.positions)) * lookupWork) // budgetOf copies the set
 			sets = append(sets, budgetOf(d.set()))
 		}
 		out = append(out, b.checkAll(sets)...)

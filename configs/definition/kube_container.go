@@ -13,7 +13,7 @@ func (w *workload) container(n *node) *node {
 	f := w.in(n, "Container")
 	out := n.derive(object)
 	vars := w.exec(f, out)
-	w.giveFiles(out)
+	w.assignFiles(out)
 	var ports []*node
 	for _, p := range f.items("ports") {
 		if port := w.port(p); port != nil {

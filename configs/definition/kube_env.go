@@ -45,7 +45,7 @@ func (w *workload) env(f *kubeFields) (out []*node, all vars) {
 	last := map[string]int{}
 	from, items := w.envFrom(f), f.items("env")
 	for i, n := range items {
-		if n.kind == object && !w.leftOut(n) {
+		if n.kind == object && !w.omitted(n) {
 			if name := n.get("name"); name != nil {
 				last[name.text] = i
 			}
@@ -141,10 +141,10 @@ func (w *workload) envFrom(f *kubeFields) []mapVar {
 	return kept
 }
 
-// leftOut reports whether a variable refers to an optional ConfigMap or key that is missing.
-func (w *workload) leftOut(n *node) bool {
+// omitted reports whether a variable refers to an optional ConfigMap or key that is missing.
+func (w *workload) omitted(n *node) bool {
 	ref := n.get("valueFrom").get("configMapKeyRef")
-	if optional, _ := ref.get("optional").truth(); !optional {
+	if optional, _ := ref.get("optional").asBool(); !optional {
 		return false
 	}
 	m := w.maps.find(w.namespace, ref.get("name").word())
@@ -186,7 +186,7 @@ func (w *workload) variable(n *node, all vars) *node {
 		out.set("value", value)
 	case from != nil:
 		w.valueFrom(from, out)
-		if w.leftOut(n) {
+		if w.omitted(n) {
 			return nil
 		}
 	}

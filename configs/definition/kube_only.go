@@ -41,7 +41,7 @@ func keepOnlySets(parsers []*parser) {
 	}
 	for _, p := range parsers {
 		p.docs = slices.DeleteFunc(p.docs, func(n *node) bool {
-			why := p.whyLeftOut(n, namespaces[p.namespaceIn(n)])
+			why := p.skipReason(n, namespaces[p.namespaceIn(n)])
 			if why != "" {
 				p.warnf(n, "skipped %s %s: %s", n.get("kind").word(), nameIn(n), why)
 			}
@@ -70,9 +70,9 @@ func (p *parser) namespaceIn(doc *node) string {
 	return p.options.namespace(doc.get("metadata").get("namespace").word())
 }
 
-// whyLeftOut returns the reason why a document belongs to none of the sets, or "". A document that could be a set, or
+// skipReason returns the reason why a document belongs to none of the sets, or "". A document that could be a set, or
 // could change one, is never skipped, so that its errors are reported.
-func (p *parser) whyLeftOut(n *node, sets namespaceOutline) string {
+func (p *parser) skipReason(n *node, sets namespaceOutline) string {
 	version, kind := n.get("apiVersion").word(), n.get("kind").word()
 	i := slices.IndexFunc(kubeKinds, func(k kubeKind) bool { return k.kind == kind })
 	switch {
@@ -80,25 +80,25 @@ func (p *parser) whyLeftOut(n *node, sets namespaceOutline) string {
 		return ""
 	case i < 0 && !isForeign(n) && spec.Nearest(kind, append([]string{kindConfigMap}, appliedKinds...)) != "":
 		return ""
-	case i < 0, isForeign(n) && kubeKinds[i].is == taken:
+	case i < 0, isForeign(n) && kubeKinds[i].is == supported:
 		return "supd does not support this kind"
 	case isUsedByName(n):
 		if !sets.texts[nameIn(n)] {
 			return "no set uses it"
 		}
 	case kind == spec.KindService:
-		return whyServiceLeftOut(n, sets)
+		return serviceSkipReason(n, sets)
 	case kind == kindBudget && version != kubePolicyV1:
 		return version + " has been removed from Kubernetes. Each set has its own budget in updateStrategy.rollingUpdate.maxUnavailable"
 	case kind == "NetworkPolicy":
 		return "supd does not filter traffic, so the traffic that this policy would block is ALLOWED"
-	case kubeKinds[i].is != taken:
+	case kubeKinds[i].is != supported:
 		return strings.ReplaceAll(kubeKinds[i].note, "%s", kind)
 	}
 	return ""
 }
 
-func whyServiceLeftOut(n *node, sets namespaceOutline) string {
+func serviceSkipReason(n *node, sets namespaceOutline) string {
 	if n.get("spec").get("type").word() == "ExternalName" {
 		return "it points to a name outside the cluster"
 	}
@@ -158,8 +158,8 @@ func (p *parser) isKustomization(doc *node) bool {
 		doc.get("apiVersion").missing() && strings.HasPrefix(filepath.Base(p.file), "kustomization.")
 }
 
-// unkept reports an unsupported part of a Service. That is an error, or with OnlySets a warning that it was skipped.
-func (p *parser) unkept(n *node, format string, args ...any) Diagnostic {
+// unsupported reports an unsupported part of a Service. That is an error, or with OnlySets a warning that it was skipped.
+func (p *parser) unsupported(n *node, format string, args ...any) Diagnostic {
 	d := p.at(n, fmt.Sprintf(format, args...))
 	if p.options.OnlySets {
 		d.Warning, d.Message = true, "skipped: "+d.Message

@@ -131,8 +131,8 @@ func (w *workload) sharedLabel(keys *node) *node {
 	return nil
 }
 
-// checkApart warns about each anti-affinity term that also selects other sets in the files.
-func (x *setIndex) checkApart(defs []Definition) (out []Diagnostic) {
+// checkAntiAffinity warns about each anti-affinity term that also selects other sets in the files.
+func (x *setIndex) checkAntiAffinity(defs []Definition) (out []Diagnostic) {
 	for _, d := range defs {
 		for _, selector := range d.apart {
 			_, own := identity(d.Object)

@@ -59,7 +59,7 @@ func (w *workload) pod(n *node) {
 		processes = append(processes, w.container(c))
 	}
 	if len(processes) > 0 {
-		w.giveRest(processes[0])
+		w.assignRemainingFiles(processes[0])
 	}
 	setList(w.body, "volumes", w.volumes)
 	setList(w.body, "scratch", w.scratch)

@@ -18,8 +18,8 @@ type service struct {
 	at    *node
 	ports []*node
 	diag  func(n *node, format string, args ...any) Diagnostic
-	// unkept is parser.unkept of its file.
-	unkept func(n *node, format string, args ...any) Diagnostic
+	// unsupported is parser.unsupported for its file.
+	unsupported func(n *node, format string, args ...any) Diagnostic
 	// headless means that clusterIP is None.
 	headless bool
 	selector *node
@@ -35,16 +35,16 @@ func (k *kube) service(n *node) {
 	}
 	ip, t := s.take("clusterIP"), s.take("type")
 	svc := service{
-		at: s.n, headless: ip != nil && ip.text == "None", unkept: k.unkept,
+		at: s.n, headless: ip != nil && ip.text == "None", unsupported: k.unsupported,
 		diag: func(n *node, format string, args ...any) Diagnostic { return k.at(n, fmt.Sprintf(format, args...)) },
 	}
 	known := true
 	switch {
 	case t != nil && t.text != "ClusterIP":
-		k.diags = append(k.diags, k.unkept(t, "services of type %s are %s. Clients connect to the members by their DNS names", t.text, notYet))
+		k.diags = append(k.diags, k.unsupported(t, "services of type %s are %s. Clients connect to the members by their DNS names", t.text, notYet))
 		known = k.options.OnlySets
 	case ip != nil && ip.text != "None" && ip.text != "":
-		k.diags = append(k.diags, k.unkept(ip, "a fixed clusterIP is not supported because supd has no service proxy. Remove clusterIP or set it to None. The service name resolves directly to the addresses of the ready members"))
+		k.diags = append(k.diags, k.unsupported(ip, "a fixed clusterIP is not supported because supd has no service proxy. Remove clusterIP or set it to None. The service name resolves directly to the addresses of the ready members"))
 		known = k.options.OnlySets
 	}
 	body.set("publishNotReadyAddresses", s.boolean("publishNotReadyAddresses"))
@@ -85,7 +85,7 @@ func (k *kube) servicePort(n *node, headless bool) (out, target *node) {
 		return out, nil
 	case t.kind == number && t.text != port.text && t.text != "0":
 		if !headless { // a headless service forwards nothing in Kubernetes either
-			k.diags = append(k.diags, k.unkept(t, notForwarded, port.text, t.text))
+			k.diags = append(k.diags, k.unsupported(t, notForwarded, port.text, t.text))
 		}
 		out.set("port", t)
 	case t.kind == str:
@@ -117,7 +117,7 @@ func (x *setIndex) checkServices(services []service) []Diagnostic {
 			}
 		}
 		for _, d := range of {
-			x.work.Spend(template.Work(len(selected)) + template.Work(len(d.places)+len(s.ports))*lookupWork)
+			x.work.Spend(template.Work(len(selected)) + template.Work(len(d.positions)+len(s.ports))*lookupWork)
 			out = append(out, s.resolveTargets(d.set(), d.podPorts)...)
 			if d.podLabels != nil && len(keysOf(s.selector)) > 0 && !slices.Contains(selected, d) {
 				out = append(out, warning(s.diag(s.at, "the selector does not match the template of %s. The service still lists all members of that set, because it is the set's serviceName", d.set().Metadata.Name)))
@@ -179,7 +179,7 @@ func (s service) resolveTargets(set *spec.StatefulSet, podPorts map[string]int) 
 				spec.DidYouMean(target.text, slices.Sorted(maps.Keys(numbers))))))
 		case number != ports[i].Port && number != 0:
 			if !s.headless {
-				out = append(out, s.unkept(target, notForwarded, ports[i].Port, number))
+				out = append(out, s.unsupported(target, notForwarded, ports[i].Port, number))
 			}
 			if !slices.ContainsFunc(ports, func(p spec.Port) bool { return p.Port == number }) { // port numbers must be unique
 				ports[i].Port = number

@@ -12,8 +12,8 @@ import (
 type outcome int
 
 const (
-	// taken has the same meaning as in Kubernetes. The note gives the native equivalent and any limits.
-	taken outcome = iota
+	// supported has the same meaning as in Kubernetes. The note gives the native equivalent and any limits.
+	supported outcome = iota
 	// ignored is only relevant to Kubernetes itself. One warning lists all such fields.
 	ignored
 	// silent is set by the Kubernetes API server, or is equivalent to omitting it.
@@ -63,10 +63,10 @@ func (t *kubeType) names() []string {
 	return out
 }
 
-// taken returns the names of the supported fields.
-func (t *kubeType) taken() (names []string) {
+// supported returns the names of the supported fields.
+func (t *kubeType) supported() (names []string) {
 	for _, f := range t.fields {
-		if f.is == taken {
+		if f.is == supported {
 			names = append(names, f.name)
 		}
 	}
@@ -113,11 +113,11 @@ const (
 
 // kubeKinds lists the kinds that manifests of stateful applications typically contain.
 var kubeKinds = []kubeKind{
-	{spec.KubeAppsV1, spec.KindStatefulSet, taken, "see the fields below"},
-	{spec.KubeCoreV1, spec.KindService, taken, "becomes a DNS name for the ready members (see the fields below)"},
-	{spec.KubeCoreV1, kindConfigMap, taken, "becomes files and environment variables of the sets applied with it (see the fields below)"},
-	{kubePolicyV1, kindBudget, taken, "checked against the sets applied with it (see the fields below)"},
-	{spec.KubeCoreV1, kindClaim, taken, "provides the volume size for a set that is applied with it and refers to it"},
+	{spec.KubeAppsV1, spec.KindStatefulSet, supported, "see the fields below"},
+	{spec.KubeCoreV1, spec.KindService, supported, "becomes a DNS name for the ready members (see the fields below)"},
+	{spec.KubeCoreV1, kindConfigMap, supported, "becomes files and environment variables of the sets applied with it (see the fields below)"},
+	{kubePolicyV1, kindBudget, supported, "checked against the sets applied with it (see the fields below)"},
+	{spec.KubeCoreV1, kindClaim, supported, "provides the volume size for a set that is applied with it and refers to it"},
 	{spec.KubeCoreV1, kindSecret, ignored, "the cluster does not store secrets. On each node, write each value (not base64-encoded) to a file owned by root with mode 0600"},
 	{spec.KubeCoreV1, "Namespace", ignored, "a namespace exists automatically as soon as it contains an object"},
 	{spec.KubeCoreV1, "ServiceAccount", ignored, onlyAPIClients},
@@ -153,11 +153,11 @@ func kubeVersions() []string {
 	return out
 }
 
-// takenVersions returns the API versions of the supported kinds, for messages.
-func takenVersions() []string {
+// supportedVersions returns the API versions of the supported kinds, for messages.
+func supportedVersions() []string {
 	var out []string
 	for _, k := range kubeKinds {
-		if k.is == taken && !slices.Contains(out, k.version) {
+		if k.is == supported && !slices.Contains(out, k.version) {
 			out = append(out, k.version)
 		}
 	}
@@ -168,7 +168,7 @@ const (
 	noFinalizers   = "finalizers are " + notYet
 	noOwners       = "owner references are " + notYet
 	noGenerateName = "generated names are not supported. Specify a name instead"
-	madeByServer   = "set by the Kubernetes API server"
+	setByServer    = "set by the Kubernetes API server"
 	onlyOneValue   = "only one value is possible"
 	localVolumes   = "volumes are always local directories on the node"
 	noPreemption   = "supd never preempts one member to run another"
@@ -181,74 +181,74 @@ func serverMeta(f ...kubeField) []kubeField {
 		"uid", "resourceVersion", "generation", "creationTimestamp", "selfLink", "managedFields",
 		"deletionTimestamp", "deletionGracePeriodSeconds",
 	} {
-		f = append(f, kubeField{name, silent, madeByServer})
+		f = append(f, kubeField{name, silent, setByServer})
 	}
 	return f
 }
 
 var kubeSetTypes = []kubeType{
 	{"StatefulSet", "", "top level", []kubeField{
-		{"apiVersion", taken, ""},
-		{"kind", taken, ""},
-		{"metadata", taken, ""},
-		{"spec", taken, ""},
-		{"status", silent, madeByServer},
+		{"apiVersion", supported, ""},
+		{"kind", supported, ""},
+		{"metadata", supported, ""},
+		{"spec", supported, ""},
+		{"status", silent, setByServer},
 	}},
 	{"ObjectMeta", "", "metadata", serverMeta(
-		kubeField{"name", taken, "metadata.name"},
-		kubeField{"namespace", taken, "metadata.namespace"},
-		kubeField{"labels", taken, "metadata.labels"},
-		kubeField{"annotations", taken, "metadata.annotations"},
+		kubeField{"name", supported, "metadata.name"},
+		kubeField{"namespace", supported, "metadata.namespace"},
+		kubeField{"labels", supported, "metadata.labels"},
+		kubeField{"annotations", supported, "metadata.annotations"},
 		kubeField{"generateName", refused, noGenerateName},
 		kubeField{"ownerReferences", refused, noOwners},
 		kubeField{"finalizers", refused, noFinalizers},
 	)},
 	{"StatefulSetSpec", "", "spec", []kubeField{
-		{"replicas", taken, "replicas. If omitted, an existing set keeps its current replica count"},
-		{"serviceName", taken, "serviceName"},
-		{"podManagementPolicy", taken, "podManagementPolicy"},
-		{"updateStrategy", taken, "updateStrategy"},
-		{"minReadySeconds", taken, "minReady. If omitted, a rollout waits 10s after each member. Set it to 0 for the Kubernetes default"},
-		{"revisionHistoryLimit", taken, "revisionHistoryLimit"},
-		{"ordinals", taken, "ordinals"},
-		{"persistentVolumeClaimRetentionPolicy", taken, "volumeRetention"},
-		{"selector", taken, "must match the template's labels. supd itself identifies members by the name of their set"},
-		{"template", taken, "processes, init, scratch, placement"},
-		{"volumeClaimTemplates", taken, "volumes. Each template creates one directory per member"},
+		{"replicas", supported, "replicas. If omitted, an existing set keeps its current replica count"},
+		{"serviceName", supported, "serviceName"},
+		{"podManagementPolicy", supported, "podManagementPolicy"},
+		{"updateStrategy", supported, "updateStrategy"},
+		{"minReadySeconds", supported, "minReady. If omitted, a rollout waits 10s after each member. Set it to 0 for the Kubernetes default"},
+		{"revisionHistoryLimit", supported, "revisionHistoryLimit"},
+		{"ordinals", supported, "ordinals"},
+		{"persistentVolumeClaimRetentionPolicy", supported, "volumeRetention"},
+		{"selector", supported, "must match the template's labels. supd itself identifies members by the name of their set"},
+		{"template", supported, "processes, init, scratch, placement"},
+		{"volumeClaimTemplates", supported, "volumes. Each template creates one directory per member"},
 	}},
 	{"StatefulSetUpdateStrategy", "", "spec.updateStrategy", []kubeField{
-		{"type", taken, "updateStrategy.type"},
-		{"rollingUpdate", taken, "updateStrategy.rollingUpdate"},
+		{"type", supported, "updateStrategy.type"},
+		{"rollingUpdate", supported, "updateStrategy.rollingUpdate"},
 	}},
 	{"RollingUpdateStatefulSetStrategy", "", "spec.updateStrategy.rollingUpdate", []kubeField{
-		{"partition", taken, "partition"},
-		{"maxUnavailable", taken, "maxUnavailable, which limits all voluntary downtime. As in Kubernetes, a percentage is rounded down, to a minimum of 1"},
+		{"partition", supported, "partition"},
+		{"maxUnavailable", supported, "maxUnavailable, which limits all voluntary downtime. As in Kubernetes, a percentage is rounded down, to a minimum of 1"},
 	}},
 	{"StatefulSetOrdinals", "", "spec.ordinals", []kubeField{
-		{"start", taken, "ordinals.start"},
+		{"start", supported, "ordinals.start"},
 	}},
 	{"StatefulSetPersistentVolumeClaimRetentionPolicy", "", "spec.persistentVolumeClaimRetentionPolicy", []kubeField{
-		{"whenScaled", taken, "volumeRetention.whenScaled"},
-		{"whenDeleted", taken, "volumeRetention.whenDeleted"},
+		{"whenScaled", supported, "volumeRetention.whenScaled"},
+		{"whenDeleted", supported, "volumeRetention.whenDeleted"},
 	}},
 	{"LabelSelector", "", "spec.selector", []kubeField{
-		{"matchLabels", taken, "checked against the template's labels"},
-		{"matchExpressions", taken, "checked against the template's labels"},
+		{"matchLabels", supported, "checked against the template's labels"},
+		{"matchExpressions", supported, "checked against the template's labels"},
 	}},
 	{"LabelSelectorRequirement", "", "spec.selector.matchExpressions[]", []kubeField{
-		{"key", taken, ""},
-		{"operator", taken, "In, NotIn, Exists, DoesNotExist"},
-		{"values", taken, ""},
+		{"key", supported, ""},
+		{"operator", supported, "In, NotIn, Exists, DoesNotExist"},
+		{"values", supported, ""},
 	}},
 	{"PersistentVolumeClaim", "", "spec.volumeClaimTemplates[]", []kubeField{
 		{"apiVersion", silent, onlyOneValue},
 		{"kind", silent, onlyOneValue},
-		{"metadata", taken, ""},
-		{"spec", taken, ""},
-		{"status", silent, madeByServer},
+		{"metadata", supported, ""},
+		{"spec", supported, ""},
+		{"status", silent, setByServer},
 	}},
 	{"ClaimMeta", "ObjectMeta", "spec.volumeClaimTemplates[].metadata", serverMeta(
-		kubeField{"name", taken, "volumes[].name"},
+		kubeField{"name", supported, "volumes[].name"},
 		kubeField{"namespace", silent, "the set's namespace is used"},
 		kubeField{"labels", ignored, "volumes do not have their own labels"},
 		kubeField{"annotations", ignored, "volumes have no annotations"},
@@ -257,18 +257,18 @@ var kubeSetTypes = []kubeType{
 		kubeField{"finalizers", refused, noFinalizers},
 	)},
 	{"PersistentVolumeClaimSpec", "", "spec.volumeClaimTemplates[].spec", []kubeField{
-		{"resources", taken, ""},
-		{"accessModes", taken, "regardless of the mode, a volume belongs to one member, which can write to it"},
-		{"volumeMode", taken, "must be Filesystem. Block is rejected"},
+		{"resources", supported, ""},
+		{"accessModes", supported, "regardless of the mode, a volume belongs to one member, which can write to it"},
+		{"volumeMode", supported, "must be Filesystem. Block is rejected"},
 		{"storageClassName", ignored, localVolumes},
 		{"volumeAttributesClassName", ignored, localVolumes},
-		{"selector", taken, noBinding},
-		{"volumeName", taken, noBinding},
+		{"selector", supported, noBinding},
+		{"volumeName", supported, noBinding},
 		{"dataSource", refused, "populating a volume from a data source is " + notYet},
 		{"dataSourceRef", refused, "populating a volume from a data source is " + notYet},
 	}},
 	{"VolumeResourceRequirements", "", "spec.volumeClaimTemplates[].spec.resources", []kubeField{
-		{"requests", taken, "requests.storage becomes volumes[].size"},
+		{"requests", supported, "requests.storage becomes volumes[].size"},
 		{"limits", refused, "volume size limits are " + notYet},
 	}},
 }
@@ -280,18 +280,18 @@ const (
 
 var kubeServiceTypes = []kubeType{
 	{"Service", "", "top level", []kubeField{
-		{"apiVersion", taken, ""},
-		{"kind", taken, ""},
-		{"metadata", taken, ""},
-		{"spec", taken, ""},
-		{"status", silent, madeByServer},
+		{"apiVersion", supported, ""},
+		{"kind", supported, ""},
+		{"metadata", supported, ""},
+		{"spec", supported, ""},
+		{"status", silent, setByServer},
 	}},
 	{"ServiceSpec", "", "spec", []kubeField{
-		{"clusterIP", taken, "should be None. If it is omitted, a warning explains that the name resolves directly to the ready members. A fixed address is rejected"},
-		{"publishNotReadyAddresses", taken, "publishNotReadyAddresses"},
-		{"selector", taken, "becomes supd/set, which names the one matching set that is applied with the service. If the service is the serviceName of a set, it lists that set's members regardless of the selector"},
-		{"ports", taken, "ports, for SRV records"},
-		{"type", taken, "must be ClusterIP. NodePort, LoadBalancer and ExternalName are rejected"},
+		{"clusterIP", supported, "should be None. If it is omitted, a warning explains that the name resolves directly to the ready members. A fixed address is rejected"},
+		{"publishNotReadyAddresses", supported, "publishNotReadyAddresses"},
+		{"selector", supported, "becomes supd/set, which names the one matching set that is applied with the service. If the service is the serviceName of a set, it lists that set's members regardless of the selector"},
+		{"ports", supported, "ports, for SRV records"},
+		{"type", supported, "must be ClusterIP. NodePort, LoadBalancer and ExternalName are rejected"},
 		{"clusterIPs", silent, "repeats clusterIP"},
 		{"internalTrafficPolicy", ignored, noProxy},
 		{"ipFamilies", ignored, "determined by the cluster's address plan"},
@@ -309,24 +309,24 @@ var kubeServiceTypes = []kubeType{
 		{"healthCheckNodePort", refused, fromOutside},
 	}},
 	{"ServicePort", "", "spec.ports[]", []kubeField{
-		{"name", taken, "ports[].name"},
-		{"port", taken, "ports[].port"},
-		{"protocol", taken, "ports[].protocol"},
-		{"targetPort", taken, "ports[].port. supd does not forward ports, so a number that differs from port is rejected unless the service is headless"},
+		{"name", supported, "ports[].name"},
+		{"port", supported, "ports[].port"},
+		{"protocol", supported, "ports[].protocol"},
+		{"targetPort", supported, "ports[].port. supd does not forward ports, so a number that differs from port is rejected unless the service is headless"},
 		{"appProtocol", ignored, "supd does not inspect traffic"},
 		{"nodePort", refused, "node ports are " + notYet},
 	}},
 	{"PodDisruptionBudget", "", "top level", []kubeField{
-		{"apiVersion", taken, ""},
-		{"kind", taken, ""},
-		{"metadata", taken, ""},
-		{"spec", taken, ""},
-		{"status", silent, madeByServer},
+		{"apiVersion", supported, ""},
+		{"kind", supported, ""},
+		{"metadata", supported, ""},
+		{"spec", supported, ""},
+		{"status", silent, setByServer},
 	}},
 	{"PodDisruptionBudgetSpec", "", "spec", []kubeField{
-		{"selector", taken, "selects the StatefulSet to check, among those applied with the budget. Produces a warning if none matches"},
-		{"maxUnavailable", taken, "rejected if it is lower than the set's updateStrategy.rollingUpdate.maxUnavailable. A budget that allows no disruption produces a warning instead"},
-		{"minAvailable", taken, "rejected if it is higher than the number of members that the set's own budget keeps available"},
+		{"selector", supported, "selects the StatefulSet to check, among those applied with the budget. Produces a warning if none matches"},
+		{"maxUnavailable", supported, "rejected if it is lower than the set's updateStrategy.rollingUpdate.maxUnavailable. A budget that allows no disruption produces a warning instead"},
+		{"minAvailable", supported, "rejected if it is higher than the number of members that the set's own budget keeps available"},
 		{"unhealthyPodEvictionPolicy", ignored, "unhealthy members always count against the budget"},
 	}},
 }

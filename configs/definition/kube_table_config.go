@@ -5,8 +5,8 @@ const noTokens = "supd does not issue Kubernetes tokens or certificates"
 // mapRefFields prepends the fields that refer to a ConfigMap.
 func mapRefFields(f ...kubeField) []kubeField {
 	return append([]kubeField{
-		{"name", taken, "a ConfigMap in the same namespace that is applied with the set"},
-		{"optional", taken, "a missing ConfigMap or key is omitted, with a warning"},
+		{"name", supported, "a ConfigMap in the same namespace that is applied with the set"},
+		{"optional", supported, "a missing ConfigMap or key is omitted, with a warning"},
 	}, f...)
 }
 
@@ -19,72 +19,72 @@ const (
 
 var kubeConfigTypes = []kubeType{
 	{kindConfigMap, "", "top level", []kubeField{
-		{"apiVersion", taken, ""},
-		{"kind", taken, ""},
-		{"metadata", taken, "name and namespace. Only the values that sets use are stored"},
-		{"data", taken, "used literally, not as templates"},
-		{"binaryData", taken, "can be mounted as files if the decoded value is text. Other values are rejected"},
+		{"apiVersion", supported, ""},
+		{"kind", supported, ""},
+		{"metadata", supported, "name and namespace. Only the values that sets use are stored"},
+		{"data", supported, "used literally, not as templates"},
+		{"binaryData", supported, "can be mounted as files if the decoded value is text. Other values are rejected"},
 		{"immutable", silent, "a changed value always changes the template and triggers a rollout"},
 	}},
 	{"ConfigMapVolumeSource", "", "spec.template.spec.volumes[].configMap", mapRefFields(
-		kubeField{"items", taken, itemsAsFiles},
-		kubeField{"defaultMode", taken, modeOfFiles},
+		kubeField{"items", supported, itemsAsFiles},
+		kubeField{"defaultMode", supported, modeOfFiles},
 	)},
 	{"SecretVolumeSource", "", "spec.template.spec.volumes[].secret", []kubeField{
-		{"secretName", taken, secretDir},
-		{"optional", taken, secretOptional},
-		{"items", taken, "files[].fromFile. If items is omitted, files[].fromDir is used"},
-		{"defaultMode", taken, modeOfFiles},
+		{"secretName", supported, secretDir},
+		{"optional", supported, secretOptional},
+		{"items", supported, "files[].fromFile. If items is omitted, files[].fromDir is used"},
+		{"defaultMode", supported, modeOfFiles},
 	}},
 	{"SecretProjection", "", "...projected.sources[].secret", []kubeField{
-		{"name", taken, secretDir},
-		{"optional", taken, secretOptional},
-		{"items", taken, itemsAsFiles},
+		{"name", supported, secretDir},
+		{"optional", supported, secretOptional},
+		{"items", supported, itemsAsFiles},
 	}},
 	{"SecretEnvSource", "", "...envFrom[].secretRef", []kubeField{
-		{"name", taken, secretDir},
-		{"optional", taken, secretOptional},
+		{"name", supported, secretDir},
+		{"optional", supported, secretOptional},
 	}},
 	{"KeyToPath", "", "...items[]", []kubeField{
-		{"key", taken, "files[].content"},
-		{"path", taken, "files[].path"},
-		{"mode", taken, "files[].mode"},
+		{"key", supported, "files[].content"},
+		{"path", supported, "files[].path"},
+		{"mode", supported, "files[].mode"},
 	}},
 	{"ProjectedVolumeSource", "", "spec.template.spec.volumes[].projected", []kubeField{
-		{"sources", taken, ""},
-		{"defaultMode", taken, modeOfFiles},
+		{"sources", supported, ""},
+		{"defaultMode", supported, modeOfFiles},
 	}},
 	{"VolumeProjection", "", "...projected.sources[]", []kubeField{
-		{"configMap", taken, "same as a configMap volume"},
-		{"downwardAPI", taken, "same as a downwardAPI volume"},
-		{"secret", taken, "same as a secret volume"},
+		{"configMap", supported, "same as a configMap volume"},
+		{"downwardAPI", supported, "same as a downwardAPI volume"},
+		{"secret", supported, "same as a secret volume"},
 		{"serviceAccountToken", refused, noTokens},
 		{"clusterTrustBundle", refused, noTokens},
 		{"podCertificate", refused, noTokens},
 	}},
 	{"ConfigMapProjection", "", "...projected.sources[].configMap", mapRefFields(
-		kubeField{"items", taken, itemsAsFiles},
+		kubeField{"items", supported, itemsAsFiles},
 	)},
 	{"DownwardAPIVolumeSource", "", "spec.template.spec.volumes[].downwardAPI", []kubeField{
-		{"items", taken, "the files to create"},
-		{"defaultMode", taken, modeOfFiles},
+		{"items", supported, "the files to create"},
+		{"defaultMode", supported, modeOfFiles},
 	}},
 	{"DownwardAPIProjection", "", "...projected.sources[].downwardAPI", []kubeField{
-		{"items", taken, "the files to create"},
+		{"items", supported, "the files to create"},
 	}},
 	{"DownwardAPIVolumeFile", "", "...downwardAPI.items[]", []kubeField{
-		{"path", taken, "files[].path"},
-		{"mode", taken, "files[].mode"},
-		{"fieldRef", taken, "files[].content, as a template. Also accepts all of metadata.labels or metadata.annotations"},
-		{"resourceFieldRef", taken, "files[].content"},
+		{"path", supported, "files[].path"},
+		{"mode", supported, "files[].mode"},
+		{"fieldRef", supported, "files[].content, as a template. Also accepts all of metadata.labels or metadata.annotations"},
+		{"resourceFieldRef", supported, "files[].content"},
 	}},
 	{"EnvFromSource", "", "...containers[].envFrom[]", []kubeField{
-		{"configMapRef", taken, "env, with one variable for each key in data"},
-		{"prefix", taken, "added to the start of each variable name"},
-		{"secretRef", taken, "env[].fromDir, with one variable for each file"},
+		{"configMapRef", supported, "env, with one variable for each key in data"},
+		{"prefix", supported, "added to the start of each variable name"},
+		{"secretRef", supported, "env[].fromDir, with one variable for each file"},
 	}},
 	{"ConfigMapEnvSource", "", "...envFrom[].configMapRef", mapRefFields()},
 	{"ConfigMapKeySelector", "", "...env[].valueFrom.configMapKeyRef", mapRefFields(
-		kubeField{"key", taken, ""},
+		kubeField{"key", supported, ""},
 	)},
 }

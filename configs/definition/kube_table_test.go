@@ -57,10 +57,10 @@ func TestKubeTableIsComplete(t *testing.T) {
 			t.Errorf("%s: -Kubernetes +table\n%s", typ.name, d)
 		}
 		for _, f := range typ.fields {
-			if of := types[typ.apiName()+"."+f.name]; f.is == taken && of != "" && !read[of] {
+			if of := types[typ.apiName()+"."+f.name]; f.is == supported && of != "" && !read[of] {
 				t.Errorf("%s.%s is taken, but its type %s is not in the table", typ.name, f.name, of)
 			}
-			if f.is != taken && f.note == "" {
+			if f.is != supported && f.note == "" {
 				t.Errorf("%s.%s is %s, and nothing says why", typ.name, f.name, f.is)
 			}
 		}
@@ -94,7 +94,7 @@ func TestKubeTableIsTrue(t *testing.T) {
 			if f.is == refused {
 				continue
 			}
-			if effect := decoded(t, in) != decoded(t, open("-"+f.name)+kubeMap); effect != (f.is == taken && !kubeChecks[typ.name+"."+f.name]) {
+			if effect := decoded(t, in) != decoded(t, open("-"+f.name)+kubeMap); effect != (f.is == supported && !kubeChecks[typ.name+"."+f.name]) {
 				t.Errorf("%s.%s (%s): the object is another one with it: %v\n%s", typ.name, f.name, f.is, effect, in)
 			}
 		}
@@ -150,7 +150,7 @@ func checkOutcome(f kubeField, diags []Diagnostic) error {
 			others = append(others, d.String())
 		}
 	}
-	want := map[outcome][2]int{taken: {0, 0}, silent: {0, 0}, ignored: {1, 0}, refused: {0, 1}}[f.is]
+	want := map[outcome][2]int{supported: {0, 0}, silent: {0, 0}, ignored: {1, 0}, refused: {0, 1}}[f.is]
 	if got := [2]int{len(told), len(refusals)}; got != want {
 		return fmt.Errorf("told as ignored %d times, refused %d times, want %v: %v", got[0], got[1], want, diags)
 	}
@@ -164,7 +164,7 @@ func checkOutcome(f kubeField, diags []Diagnostic) error {
 func TestKubeKinds(t *testing.T) {
 	t.Parallel()
 	for _, k := range kubeKinds {
-		if k.is == taken {
+		if k.is == supported {
 			continue // the cases of testdata
 		}
 		in := fmt.Sprintf("apiVersion: %s\nkind: %s\nmetadata: {name: x}\n", k.version, k.kind)

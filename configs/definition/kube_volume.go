@@ -295,8 +295,8 @@ func (w *workload) mountConfig(n, mount *node) {
 	mount.set("readOnly", n.bool(true))
 }
 
-// giveFiles adds to a process the files of the volumes that it is the first to mount. Its user owns them.
-func (w *workload) giveFiles(process *node) {
+// assignFiles adds to a process the files of the volumes that it is the first to mount. Its user owns them.
+func (w *workload) assignFiles(process *node) {
 	var mine []*configVolume
 	if mounts := process.get("mounts"); mounts != nil {
 		for _, m := range mounts.items {
@@ -309,8 +309,8 @@ func (w *workload) giveFiles(process *node) {
 	addFiles(process, mine)
 }
 
-// giveRest gives the main process the files of the volumes that no process mounts.
-func (w *workload) giveRest(main *node) {
+// assignRemainingFiles gives the main process the files of the volumes that no process mounts.
+func (w *workload) assignRemainingFiles(main *node) {
 	addFiles(main, slices.DeleteFunc(slices.Clone(w.configs), func(c *configVolume) bool { return c.given }))
 }
 

@@ -93,11 +93,11 @@ func (f Field) unknown(name string) error {
 	if len(names) == 0 {
 		return spec.Errorf(spec.CodeNotFound, "%s has no field %q because its type is %s", f.Path, name, f.Type)
 	}
-	return spec.Errorf(spec.CodeNotFound, "%s has no field %q%s", f.Path, name, theFields(name, names))
+	return spec.Errorf(spec.CodeNotFound, "%s has no field %q%s", f.Path, name, suggestFields(name, names))
 }
 
-// theFields returns the end of a message about an unknown field: the closest match, if any, and all valid fields.
-func theFields(got string, names []string) string {
+// suggestFields returns the end of a message about an unknown field: the closest match, if any, and all valid fields.
+func suggestFields(got string, names []string) string {
 	return cmp.Or(spec.DidYouMean(got, names), ".") + " Valid fields: " + strings.Join(names, ", ")
 }
 

@@ -143,11 +143,11 @@ func (n *node) contains(s string) bool {
 // missing reports whether a field is absent or null.
 func (n *node) missing() bool { return n == nil || n.kind == null }
 
-// places maps native paths to the nodes of an object.
-type places map[string]*node
+// positions maps native paths to the nodes of an object.
+type positions map[string]*node
 
 // find returns the node at path, or at the nearest enclosing field that the file has. rest is the remainder of path.
-func (p places) find(path string) (n *node, rest string) {
+func (p positions) find(path string) (n *node, rest string) {
 	for at := path; ; {
 		if n := p[at]; n != nil {
 			return n, path[len(at):]
@@ -160,7 +160,7 @@ func (p places) find(path string) (n *node, rest string) {
 }
 
 // spell joins a field's path, as spelled in the file, with a native remainder.
-func (p places) spell(path, rest string) string {
+func (p positions) spell(path, rest string) string {
 	if root := p[""]; root != nil && root.hcl {
 		rest = snake(rest)
 		rest = strings.TrimPrefix(rest, ".spec")
@@ -254,7 +254,7 @@ func (p *parser) at(n *node, msg string) Diagnostic {
 
 // define decodes a native document and checks it.
 func (p *parser) define(kind string, n *node) {
-	def := Definition{File: p.file, Line: n.line, places: places{}}
+	def := Definition{File: p.file, Line: n.line, positions: positions{}}
 	p.work.Spend(documentWork)
 	p.failed = map[string]bool{}
 	switch kind {
@@ -271,7 +271,7 @@ func (p *parser) define(kind string, n *node) {
 	case spec.KindProgram:
 		def.Object = &spec.Program{}
 	}
-	p.decode(n, def.Object, def.places)
+	p.decode(n, def.Object, def.positions)
 	for _, prob := range problems(def.Object) {
 		if p.work.Spend(diagnosticWork + template.Bytes(len(prob.Message))); !prob.Warning {
 			p.work.Spend(errorWork)

@@ -279,7 +279,7 @@ func (p *parser) typed(n *node) {
 	case i < 0 && isForeign(n):
 		p.errorf(version, "%s (%s) requires a Kubernetes controller, which supd does not provide. Remove this document", kind.text, version.text)
 	case i < 0:
-		p.errorf(version, "unknown apiVersion %q (supported versions: %s, %s)%s", version.text, spec.APIVersion, strings.Join(takenVersions(), ", "), spec.DidYouMean(version.text, known))
+		p.errorf(version, "unknown apiVersion %q (supported versions: %s, %s)%s", version.text, spec.APIVersion, strings.Join(supportedVersions(), ", "), spec.DidYouMean(version.text, known))
 	case i == 0:
 		p.native(n, kind)
 	default:
@@ -288,15 +288,15 @@ func (p *parser) typed(n *node) {
 }
 
 var (
-	appliedKinds = []string{spec.KindStatefulSet, spec.KindService, spec.KindProgram, spec.KindNamespace}
-	madeKinds    = []string{spec.KindMember, spec.KindVolume, spec.KindRevision, spec.KindNode, spec.KindEvent}
+	appliedKinds   = []string{spec.KindStatefulSet, spec.KindService, spec.KindProgram, spec.KindNamespace}
+	generatedKinds = []string{spec.KindMember, spec.KindVolume, spec.KindRevision, spec.KindNode, spec.KindEvent}
 )
 
 func (p *parser) native(n, kind *node) {
 	switch {
 	case slices.Contains(appliedKinds, kind.text):
 		p.define(kind.text, n)
-	case slices.Contains(madeKinds, kind.text):
+	case slices.Contains(generatedKinds, kind.text):
 		p.errorf(kind, "%s objects are created by the cluster and cannot be applied", kind.text)
 	default:
 		p.errorf(kind, "unknown kind %q (supported kinds: %s)%s", kind.text, strings.Join(appliedKinds, ", "), spec.DidYouMean(kind.text, appliedKinds))

@@ -22,7 +22,7 @@ func tooLarge(set *spec.StatefulSetSpec, texts string) bool {
 // Check returns the warnings that the author of a definition should see before the Program runs one of its images. It
 // returns an error if the definition is written for another vendor's image.
 func (b *BuiltIn) Check(set *spec.StatefulSetSpec, use spec.ImageUse) []spec.Problem {
-	if sign := foreignSign(use.Image, use.Exec); sign != "" {
+	if sign := bitnamiMarker(use.Image, use.Exec); sign != "" {
 		return []spec.Problem{{Path: use.Path, Message: fmt.Sprintf(
 			"%s is specific to the Bitnami image, but the built-in Program is based on the official image. %s", sign, b.Adapt(use.Image))}}
 	}
@@ -62,8 +62,8 @@ func (b *BuiltIn) Adapt(image string) string {
 // bitnamiTag matches tags such as 7.2.5-debian-12-r0.
 var bitnamiTag = regexp.MustCompile(`:([^:/@]+-(?:debian|ol|photon|centos)-\d+-r\d+)(?:@|$)`)
 
-// foreignSign returns a tag, path or variable that only Bitnami images have. Their mirrors can have any name.
-func foreignSign(image string, e spec.Exec) string {
+// bitnamiMarker returns a tag, path or variable that only Bitnami images have. Their mirrors can have any name.
+func bitnamiMarker(image string, e spec.Exec) string {
 	if m := bitnamiTag.FindStringSubmatch(image); m != nil {
 		return "the tag " + m[1]
 	}

@@ -57,8 +57,8 @@ func DataPaths(e spec.Exec) (paths []string) {
 	return paths
 }
 
-// place is a directory or file in which a server keeps data.
-type place struct {
+// location is a directory or file in which a server keeps data.
+type location struct {
 	// what names the data, and setting the option that moves it.
 	what, setting string
 	// path is absolute, or unknown. The server writes only below its subdirectory sub, if it has one.

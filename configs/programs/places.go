@@ -10,7 +10,7 @@ import (
 
 // Each function here does for a definition what check_data does on the node, in the script of the same software.
 
-func redisPlaces(p *process) []place {
+func redisPlaces(p *process) []location {
 	conf := map[string]string{}
 	if len(p.args) > 0 && (p.args[0] == "-" || !strings.HasPrefix(p.args[0], "-")) {
 		p.readRedis(absolute(p.dir, p.args[0]), conf)
@@ -22,9 +22,9 @@ func redisPlaces(p *process) []place {
 		return nil
 	}
 	dir := cmp.Or(conf["dir"], p.dir)
-	places := []place{{what: "data", setting: "dir", path: dir, cache: !appends && !configured && conf["dir"] == ""}}
+	places := []location{{what: "data", setting: "dir", path: dir, cache: !appends && !configured && conf["dir"] == ""}}
 	if strings.EqualFold(conf["cluster-enabled"], "yes") {
-		places = append(places, place{what: "cluster state", setting: "cluster-config-file", path: absolute(dir, conf["cluster-config-file"])})
+		places = append(places, location{what: "cluster state", setting: "cluster-config-file", path: absolute(dir, conf["cluster-config-file"])})
 	}
 	return places
 }
@@ -67,14 +67,14 @@ func lastMatch(pattern, text string) (value string) {
 	return value
 }
 
-func etcdPlaces(p *process) []place {
+func etcdPlaces(p *process) []location {
 	setting := func(name string) string {
 		return cmp.Or(option(p.args, name), p.env["ETCD_"+strings.ToUpper(strings.ReplaceAll(name, "-", "_"))])
 	}
 	if file := setting("config-file"); file != "" {
 		text, ok := p.read(absolute(p.dir, file))
 		if !ok {
-			return []place{{path: unknown}}
+			return []location{{path: unknown}}
 		}
 		setting = func(name string) string {
 			return lastMatch(`(?m)^(?:[^#\n]*[{,])?\s*["']?`+name+`["']?[ \t]*:([^,}#\n]*)`, text)
@@ -84,14 +84,14 @@ func etcdPlaces(p *process) []place {
 		return nil
 	}
 	data := cmp.Or(setting("data-dir"), p.dir+"/"+cmp.Or(setting("name"), "default")+".etcd")
-	places := []place{{what: "data", setting: "--data-dir or ETCD_DATA_DIR", path: absolute(p.dir, data), sub: "member/snap"}}
+	places := []location{{what: "data", setting: "--data-dir or ETCD_DATA_DIR", path: absolute(p.dir, data), sub: "member/snap"}}
 	if wal := setting("wal-dir"); wal != "" {
-		places = append(places, place{what: "write-ahead log", setting: "--wal-dir or ETCD_WAL_DIR", path: absolute(p.dir, wal)})
+		places = append(places, location{what: "write-ahead log", setting: "--wal-dir or ETCD_WAL_DIR", path: absolute(p.dir, wal)})
 	}
 	return places
 }
 
-func zookeeperPlaces(p *process) []place {
+func zookeeperPlaces(p *process) []location {
 	data, log := p.env["ZOO_DATA_DIR"], p.env["ZOO_DATA_LOG_DIR"]
 	if _, at := p.mountOf(log); at == "" && p.program.HasDirectory(log) {
 		log = data
@@ -110,19 +110,19 @@ func zookeeperPlaces(p *process) []place {
 	return p.zookeeperDirectories(data, cmp.Or(property("dataLogDir"), log, data), "dataDir or ZOO_DATA_DIR", "dataLogDir or ZOO_DATA_LOG_DIR")
 }
 
-func tutorialPlaces(p *process) []place {
+func tutorialPlaces(p *process) []location {
 	data, log := cmp.Or(option(p.args, "data_dir"), "/var/lib/zookeeper/data"), cmp.Or(option(p.args, "data_log_dir"), "/var/lib/zookeeper/log")
 	return p.zookeeperDirectories(data, log, "--data_dir", "--data_log_dir")
 }
 
-func (p *process) zookeeperDirectories(data, log, dataSetting, logSetting string) []place {
-	return []place{
+func (p *process) zookeeperDirectories(data, log, dataSetting, logSetting string) []location {
+	return []location{
 		{what: "data", setting: dataSetting, path: absolute(p.dir, data), sub: "version-2"},
 		{what: "transaction log", setting: logSetting, path: absolute(p.dir, log), sub: "version-2"},
 	}
 }
 
-func rabbitmqPlaces(p *process) []place {
+func rabbitmqPlaces(p *process) []location {
 	readAll := func(patterns ...string) (all string) {
 		for _, pattern := range patterns {
 			for _, file := range p.glob(absolute(p.dir, pattern)) {
@@ -141,7 +141,7 @@ func rabbitmqPlaces(p *process) []place {
 	if p.hidden && p.env["RABBITMQ_MNESIA_BASE"] == "" {
 		base = unknown
 	}
-	places := []place{{what: "data", setting: "RABBITMQ_MNESIA_BASE", path: absolute(p.dir, base)}}
+	places := []location{{what: "data", setting: "RABBITMQ_MNESIA_BASE", path: absolute(p.dir, base)}}
 	if dir := variable("MNESIA_DIR"); dir != "" {
 		places[0].setting, places[0].path = "RABBITMQ_MNESIA_DIR", absolute(p.dir, dir)
 	}
@@ -152,7 +152,7 @@ func rabbitmqPlaces(p *process) []place {
 		{"raft.data_dir", lastMatch(`(?m)^[ \t]*raft\.data_dir[ \t]*=([^#\n]*)`, readAll(main, "/etc/rabbitmq/conf.d/*.conf"))},
 	} {
 		if queues.dir != "" {
-			places = append(places, place{what: "queue data", setting: queues.setting, path: absolute(p.dir, queues.dir)})
+			places = append(places, location{what: "queue data", setting: queues.setting, path: absolute(p.dir, queues.dir)})
 		}
 	}
 	return places
@@ -175,7 +175,7 @@ func (p *process) natsConfig() string {
 	return ""
 }
 
-func natsPlaces(p *process) []place {
+func natsPlaces(p *process) []location {
 	conf := map[string]string{}
 	if file := p.natsConfig(); file != "" {
 		p.readNats(file, "", conf)
@@ -192,7 +192,7 @@ func natsPlaces(p *process) []place {
 	}
 	store := cmp.Or(option(p.args, "sd", "store_dir"), conf[".jetstream.store_dir"], conf[".jetstream.storedir"], conf[".jetstream.store"],
 		conf[".store_dir"], conf[".storedir"], fallback)
-	return []place{{what: "JetStream data", setting: "store_dir or -sd", path: absolute(p.dir, store), sub: "jetstream"}}
+	return []location{{what: "JetStream data", setting: "store_dir or -sd", path: absolute(p.dir, store), sub: "jetstream"}}
 }
 
 const natsToken = `^[\s,;:=]*(#.*|//.*|"(?:[^"\\]|\\.)*"|'[^']*'|[\]\[{}]|`

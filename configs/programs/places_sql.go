@@ -12,7 +12,7 @@ var (
 	postgresDirective = regexp.MustCompile(`(?mi)^[ \t]*(data_directory|include|include_if_exists|include_dir)[ \t=]+'([^']*)'`)
 )
 
-func postgresPlaces(p *process) []place {
+func postgresPlaces(p *process) []location {
 	data, setting := p.env["PGDATA"], "PGDATA"
 	given := map[string]string{}
 	for i, word := range p.args {
@@ -33,9 +33,9 @@ func postgresPlaces(p *process) []place {
 	} else if dir == unknown {
 		data = unknown
 	}
-	places := []place{{what: "data", setting: setting, path: absolute(p.dir, data)}}
+	places := []location{{what: "data", setting: setting, path: absolute(p.dir, data)}}
 	if wal := cmp.Or(p.env["POSTGRES_INITDB_WALDIR"], option(shellWords(p.env["POSTGRES_INITDB_ARGS"]), "X", "waldir")); wal != "" {
-		places = append(places, place{what: "write-ahead log", setting: "POSTGRES_INITDB_WALDIR or --waldir", path: absolute(p.dir, wal)})
+		places = append(places, location{what: "write-ahead log", setting: "POSTGRES_INITDB_WALDIR or --waldir", path: absolute(p.dir, wal)})
 	}
 	return places
 }
@@ -65,7 +65,7 @@ func (p *process) postgresDataDirectory(file string) (dir string) {
 // mariadbOptions are the options, other than datadir, that set file locations. Relative paths start at datadir.
 var mariadbOptions = strings.Fields("innodb-data-home-dir innodb-log-group-home-dir innodb-undo-directory aria-log-dir-path rocksdb-datadir rocksdb-wal-dir log-bin")
 
-func mariadbPlaces(p *process) []place {
+func mariadbPlaces(p *process) []location {
 	values := map[string]string{"datadir": p.program.Data}
 	patterns := []string{"/etc/my.cnf", "/etc/mysql/my.cnf", "/etc/mysql/mariadb.cnf", "/etc/mysql/*conf.d/*.cnf"}
 	if len(p.glob("/etc/mysql/conf.d/*.cnf")) > 0 { // a directory that an init step fills
@@ -91,10 +91,10 @@ func mariadbPlaces(p *process) []place {
 		}
 	}
 	data := absolute("/usr", values["datadir"])
-	places := []place{{what: "data", setting: "datadir", path: data}}
+	places := []location{{what: "data", setting: "datadir", path: data}}
 	for _, name := range mariadbOptions {
 		if values[name] != "" {
-			places = append(places, place{what: name + " files", setting: name, path: absolute(data, values[name])})
+			places = append(places, location{what: name + " files", setting: name, path: absolute(data, values[name])})
 		}
 	}
 	return places

@@ -42,7 +42,7 @@ type process struct {
 	// grown is how many bytes references have added to texts.
 	grown int
 	// places are where the server keeps data.
-	places []place
+	places []location
 	// reads and bytes count what was read, and opened marks the files that were read. hidden is true if the content of
 	// one of them is not in the definition.
 	reads, bytes int

@@ -39,7 +39,7 @@ type BuiltIn struct {
 	// Variables that match family are meant for this software. Those that also match reads have an effect.
 	family, reads string
 	// places finds where a process's server keeps data. It is nil for software that keeps none.
-	places func(*process) []place
+	places func(*process) []location
 	// Mounted files that match settings are meant for this software. Those that match opens are read by default.
 	settings, opens string
 	// base has the fields in which it differs from the others.

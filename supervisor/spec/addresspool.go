@@ -68,7 +68,7 @@ func (p AddressPool) IPv6Of(ip string) string {
 	if p.IPv6 == "" || !p.Contains(ip) {
 		return ""
 	}
-	return withEnd(rangeOf(p.IPv6), netip.MustParseAddr(ip)).String()
+	return withHostBits(rangeOf(p.IPv6), netip.MustParseAddr(ip)).String()
 }
 
 // IPv4Of is the inverse of IPv6Of.
@@ -76,14 +76,14 @@ func (p AddressPool) IPv4Of(ip netip.Addr) string {
 	if !rangeOf(p.IPv6).Contains(ip) {
 		return ""
 	}
-	if v4 := withEnd(p.Range(), ip).String(); p.IPv6Of(v4) == ip.String() {
+	if v4 := withHostBits(p.Range(), ip).String(); p.IPv6Of(v4) == ip.String() {
 		return v4
 	}
 	return ""
 }
 
-// withEnd returns the address in r whose host bits, at most 32, are copied from ip.
-func withEnd(r netip.Prefix, ip netip.Addr) netip.Addr {
+// withHostBits returns the address in r whose host bits, at most 32, are copied from ip.
+func withHostBits(r netip.Prefix, ip netip.Addr) netip.Addr {
 	out, from := r.Addr().As16(), ip.As16()
 	for bit := range min(32, r.Addr().BitLen()-r.Bits()) {
 		out[15-bit/8] |= from[15-bit/8] & (1 << (bit % 8))

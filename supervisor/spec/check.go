@@ -30,8 +30,8 @@ func CheckProgramName(s string) error {
 // MaxArgument is Linux's MAX_ARG_STRLEN.
 const MaxArgument = 128 << 10
 
-// passable rejects a string that Linux cannot pass to a program. Templates are not measured, as they may render shorter.
-func (v *validator) passable(at, s string) {
+// argument rejects a string that Linux cannot pass to a program. Templates are not measured, as they may render shorter.
+func (v *validator) argument(at, s string) {
 	if len(s) >= MaxArgument && !strings.Contains(s, "${") && !strings.Contains(s, "%{") {
 		v.bad(at, "the value is too long (%d bytes). Linux requires each argument and environment variable to be smaller than %d KiB. Use a file instead", len(s), MaxArgument>>10)
 	}
@@ -119,8 +119,8 @@ func DidYouMean(got string, candidates []string) string {
 	return ""
 }
 
-// maxGuessing limits the number of character comparisons in one call of Nearest.
-const maxGuessing = 50_000
+// maxComparisons limits the number of character comparisons in one call of Nearest.
+const maxComparisons = 50_000
 
 // Nearest returns the candidate that is most similar to got, or "" if none is close.
 func Nearest(got string, candidates []string) string {
@@ -133,7 +133,7 @@ func Nearest(got string, candidates []string) string {
 		if len(c)-len(got) >= bestDist || len(got)-len(c) >= bestDist {
 			continue
 		}
-		if effort += 50 + len(c)*len(got); effort > maxGuessing {
+		if effort += 50 + len(c)*len(got); effort > maxComparisons {
 			break
 		}
 		if d := distance(strings.ToLower(got), strings.ToLower(c)); d < bestDist {

@@ -17,10 +17,10 @@ func (t Template) VolumesNamed(e Exec, volumes []string) (named []string) {
 		if path := t.VolumeMounts[name]; path != "" {
 			words = append(words, path)
 		}
-		told := slices.ContainsFunc(text, func(s string) bool {
+		mentioned := slices.ContainsFunc(text, func(s string) bool {
 			return slices.ContainsFunc(words, func(w string) bool { return strings.Contains(s, w) })
 		})
-		if told || slices.ContainsFunc(e.Mounts, func(m Mount) bool { return m.Volume == name }) {
+		if mentioned || slices.ContainsFunc(e.Mounts, func(m Mount) bool { return m.Volume == name }) {
 			named = append(named, name)
 		}
 	}

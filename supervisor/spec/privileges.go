@@ -39,9 +39,9 @@ func (p Privileges) CapabilityList() (names []string, given bool) {
 	return names, len(p.Capabilities) > 0
 }
 
-// settleUser decides the privileges that depend on the user, after Programs are merged in. A template keeps only the
+// resolvePrivileges decides the privileges that depend on the user, after Programs are merged in. A template keeps only the
 // outcome, so RootCapabilities and NonRoot are cleared.
-func (r *resolver) settleUser(at, user string, p *Privileges) {
+func (r *resolver) resolvePrivileges(at, user string, p *Privileges) {
 	root := user == "root" || strings.Trim(user, "0") == ""
 	if root && p.NonRoot {
 		r.problem(at+".nonRoot", "a non-root user is required, but neither the definition nor a Program specifies one. Set user (runAsUser in a Kubernetes manifest)")
@@ -52,11 +52,11 @@ func (r *resolver) settleUser(at, user string, p *Privileges) {
 	p.NonRoot, p.RootCapabilities = false, nil
 }
 
-// settleUsers calls settleUser for each process and init step of t, after assigning user to those that have none.
-func (r *resolver) settleUsers(t *Template, user string) {
+// resolveUsers calls resolvePrivileges for each process and init step of t, after assigning user to those that have none.
+func (r *resolver) resolveUsers(t *Template, user string) {
 	for i := range t.Processes {
 		setZero(&t.Processes[i].User, user)
-		r.settleUser(fmt.Sprintf("spec.processes[%d]", i), t.Processes[i].User, &t.Processes[i].Privileges)
+		r.resolvePrivileges(fmt.Sprintf("spec.processes[%d]", i), t.Processes[i].User, &t.Processes[i].Privileges)
 	}
 	for i := range t.Init {
 		setZero(&t.Init[i].User, user)
@@ -64,7 +64,7 @@ func (r *resolver) settleUsers(t *Template, user string) {
 		if own := slices.IndexFunc(r.set.Init, func(s InitStep) bool { return s.Name == t.Init[i].Name }); own >= 0 {
 			at = fmt.Sprintf("spec.init[%d]", own)
 		}
-		r.settleUser(at, t.Init[i].User, &t.Init[i].Privileges)
+		r.resolvePrivileges(at, t.Init[i].User, &t.Init[i].Privileges)
 	}
 }
 

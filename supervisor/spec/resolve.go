@@ -33,7 +33,7 @@ func ResolveAs(user string, set StatefulSetSpec, programs func(name string) *Pro
 			fill(&p, prog)
 			t.Scratch = append(t.Scratch, prog.Scratch...)
 			v := view{exec: &p.Exec, privileges: &p.Privileges, prog: prog, dir: p.Name}
-			p.Files = append(p.Files, v.furnish(&t)...)
+			p.Files = append(p.Files, v.addMounts(&t)...)
 			v.redirectChecks(&p)
 			t.Init = append(t.Init, programInit(&p, prog)...)
 		}
@@ -45,7 +45,7 @@ func ResolveAs(user string, set StatefulSetSpec, programs func(name string) *Pro
 		if prog := r.program(fmt.Sprintf("spec.init[%d]", i), &s.Exec); prog != nil {
 			fillExec(&s.Exec, prog)
 			v := view{exec: &s.Exec, privileges: &s.Privileges, prog: prog, dir: "init." + s.Name}
-			if files := v.furnish(&t); len(t.Processes) > 0 { // init steps cannot have files
+			if files := v.addMounts(&t); len(t.Processes) > 0 { // init steps cannot have files
 				t.Processes[0].Files = append(t.Processes[0].Files, files...)
 			}
 		}
@@ -55,7 +55,7 @@ func ResolveAs(user string, set StatefulSetSpec, programs func(name string) *Pro
 		defaultInit(&t.Init[i])
 	}
 	if len(r.problems) == 0 { // otherwise these checks would only repeat that a Program is missing
-		r.settleUsers(&t, user)
+		r.resolveUsers(&t, user)
 		r.check(t)
 	}
 	return t, r.problems

@@ -25,7 +25,7 @@ type view struct {
 	prog       *ProgramSpec
 	// dir is the part of ProgramScratch that belongs to the process or step.
 	dir string
-	// taken holds the definition's own mount paths, normalized by asDirectory. furnish fills it in.
+	// taken holds the definition's own mount paths, normalized by asDirectory. addMounts fills it in.
 	taken map[string]bool
 }
 
@@ -42,8 +42,8 @@ func (v *view) mounts(p string) bool {
 	return false
 }
 
-// furnish adds the mounts to the process or step, and their scratch directory to t. It returns the scripts, as files.
-func (v *view) furnish(t *Template) []File {
+// addMounts adds the mounts to the process or step, and their scratch directory to t. It returns the scripts, as files.
+func (v *view) addMounts(t *Template) []File {
 	v.taken = map[string]bool{}
 	for _, p := range mountPaths(*t, *v.exec) {
 		v.taken[asDirectory(p)] = true

@@ -103,10 +103,10 @@ func (t Template) Hash() string {
 // ProbesHash hashes the startup, readiness and liveness probes to five characters. They extend a revision's name if the
 // set has another revision that differs only in those probes.
 func (t Template) ProbesHash() string {
-	type tried struct{ Startup, Readiness, Liveness *Probe }
-	all := map[string]tried{}
+	type hashedProbes struct{ Startup, Readiness, Liveness *Probe }
+	all := map[string]hashedProbes{}
 	for _, p := range t.Processes {
-		all[p.Name] = tried{p.Startup, p.Readiness, p.Liveness}
+		all[p.Name] = hashedProbes{p.Startup, p.Readiness, p.Liveness}
 	}
 	b, err := json.Marshal(all)
 	if err != nil {
@@ -121,11 +121,11 @@ func (t Template) ProbesHash() string {
 func (t Template) Notified() string {
 	out := ""
 	for _, p := range t.Processes {
-		heard := false
+		notifies := false
 		for _, probe := range []*Probe{p.Startup, p.Readiness, p.Liveness} {
-			heard = heard || probe != nil && probe.Notify
+			notifies = notifies || probe != nil && probe.Notify
 		}
-		if heard {
+		if notifies {
 			out += " " + p.Name
 		}
 		if p.Liveness != nil && p.Liveness.Notify && p.Liveness.Period != nil {

@@ -42,7 +42,7 @@ func (v *validator) hooks(at string, p *Process) {
 			v.bad(at+".command[0]", "the program name must not be empty")
 		}
 		for i, a := range h.Command {
-			v.passable(fmt.Sprintf("%s.command[%d]", at, i), a)
+			v.argument(fmt.Sprintf("%s.command[%d]", at, i), a)
 		}
 		v.positive(at+".timeout", h.Timeout)
 		if h.Retries < 0 {
@@ -54,8 +54,8 @@ func (v *validator) hooks(at string, p *Process) {
 	}
 }
 
-// sideHooks rejects member-level hooks on a process other than the main one.
-func (v *validator) sideHooks(at string, hooks Hooks, main string) {
+// sidecarHooks rejects member-level hooks on a process other than the main one.
+func (v *validator) sidecarHooks(at string, hooks Hooks, main string) {
 	for _, name := range HookNames() {
 		if _, ok := hooks[name]; ok && isMemberHook(name) {
 			v.bad(at+"."+name, "this hook applies to the whole member, so it must be defined on the main process (%s)", main)

@@ -49,7 +49,7 @@ func (v *validator) probe(at, name string, p *Probe) {
 		v.bad(at+".exec[0]", "the program name must not be empty")
 	}
 	for i, a := range p.Exec {
-		v.passable(fmt.Sprintf("%s.exec[%d]", at, i), a)
+		v.argument(fmt.Sprintf("%s.exec[%d]", at, i), a)
 	}
 	if p.HTTP != nil {
 		v.http(at+".http", p.HTTP)

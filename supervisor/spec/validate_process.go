@@ -22,7 +22,7 @@ func (v *validator) processes(at string, ps []Process, raw bool) {
 		v.name(p+".name", "process", ps[i].Name, names)
 		v.process(p, &ps[i], raw && ps[i].Image != "", portNames, portNumbers)
 		if i > 0 {
-			v.sideHooks(p+".hooks", ps[i].Hooks, ps[0].Name)
+			v.sidecarHooks(p+".hooks", ps[i].Hooks, ps[0].Name)
 		}
 	}
 	v.onlyOne(at, ps, ProbeRole)
@@ -142,7 +142,7 @@ func (v *validator) exec(at string, e *Exec, open bool) {
 		args []string
 	}{{"command", e.Command}, {"args", e.Args}} {
 		for i, a := range list.args {
-			v.passable(fmt.Sprintf("%s.%s[%d]", at, list.name, i), a)
+			v.argument(fmt.Sprintf("%s.%s[%d]", at, list.name, i), a)
 		}
 	}
 	if e.Image != "" {
@@ -207,7 +207,7 @@ func (v *validator) env(at string, env Env) {
 			v.bad(p+".value", "the value is a placeholder, because the definition was exported with the viewer role, which hides values. Export it again with the operator role")
 		}
 		seen[e.Name] = true
-		v.passable(p+".value", e.Value)
+		v.argument(p+".value", e.Value)
 		v.fromFile(p, e.FromFile, e.Value != "", "value")
 	}
 }
@@ -268,7 +268,7 @@ func (v *validator) files(at string, files []File) {
 			v.bad(p+".path", "%q is not an absolute path", f.Path)
 		}
 		seen[f.Path] = true
-		v.passable(p+".path", f.Path)
+		v.argument(p+".path", f.Path)
 		if f.Mode != "" {
 			v.octal(p+".mode", f.Mode, 0o7777)
 		}

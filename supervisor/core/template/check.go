@@ -51,12 +51,12 @@ func (k *Checker) CheckSet(namespace, name string, s spec.StatefulSetSpec, t spe
 	}
 	c := &checker{Checker: k, template: t, failed: map[string]bool{}}
 	revision, labels := spec.RevisionName(name, t.Hash()), labelsIn(text)
-	c.members(standIn(in, revision, labels))
+	c.members(placeholderFacts(in, revision, labels))
 	if len(c.problems) == 0 && in.replicas() == 1 && (strings.Contains(text, "for") || strings.Contains(text, "*")) {
 		// With a single member, a loop over peers is never entered, so unknown names in it would only show up after a
 		// scale-up.
 		in.AtLeast, c.unknownOnly = 2, true
-		c.members(standIn(in, revision, labels))
+		c.members(placeholderFacts(in, revision, labels))
 	}
 	return c.problems
 }

@@ -30,7 +30,7 @@ func manualFacts() *Facts {
 	}}
 	spec.Default(&set)
 	in := StandInput{Namespace: "default", Name: "web", Spec: set.Spec, Template: spec.Template{Processes: set.Spec.Processes}, Zone: spec.ClusterZone, AtLeast: 2}
-	facts := standIn(in, spec.RevisionName(in.Name, in.Template.Hash()), nil)[0]
+	facts := placeholderFacts(in, spec.RevisionName(in.Name, in.Template.Hash()), nil)[0]
 	return facts.WithLeaver(facts.Members[1])
 }
 

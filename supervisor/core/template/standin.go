@@ -62,8 +62,8 @@ func encoded(t spec.Template) string {
 	return string(b)
 }
 
-// standIn returns placeholder facts, with plausible values, for every ordinal of a set that may not exist yet.
-func standIn(in StandInput, revision string, nodeLabels []string) []*Facts {
+// placeholderFacts returns placeholder facts, with plausible values, for every ordinal of a set that may not exist yet.
+func placeholderFacts(in StandInput, revision string, nodeLabels []string) []*Facts {
 	start, n := 0, in.replicas()
 	if in.Spec.Ordinals != nil {
 		start = in.Spec.Ordinals.Start
