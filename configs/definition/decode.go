@@ -154,11 +154,7 @@ func (d *decoder) unknown(e entry, path string, names []string) {
 		d.failed[join(path, key)] = true
 	}
 	if e.at.hcl {
-		key = snake(key)
-		names = slices.Clone(names)
-		for i := range names {
-			names[i] = snake(names[i])
-		}
+		key, names = snake(key), xslices.Map(names, snake)
 	}
 	d.errorf(e.at, "unknown field %q%s", key, suggestFields(key, names))
 }
@@ -294,11 +290,12 @@ func (d *decoder) scalar(n *node, v reflect.Value, name string) {
 	}
 }
 
-func (d *decoder) want(n *node, k kind) bool {
+// want reports whether n is of kind k, and records an error if it is not.
+func (p *parser) want(n *node, k kind) bool {
 	if n.kind == k {
 		return true
 	}
-	d.errorf(n, "expected %s, got %s", k, n.kind)
+	p.errorf(n, "expected %s, got %s", k, n.kind)
 	return false
 }
 

@@ -252,11 +252,7 @@ func (h *hclFile) item(b *hclsyntax.Block, at *node, f field, labelField string,
 			return
 		}
 		val.path = at.path + "." + label.text
-		all := n.get(f.name)
-		if all == nil {
-			all = at.derive(object)
-			n.set(f.name, all)
-		}
+		all := n.child(f.name, object, at)
 		h.body(b.Body, et, val, nil)
 		h.put(all, camel(label.text), at, val)
 		return
@@ -274,11 +270,7 @@ func (h *hclFile) item(b *hclsyntax.Block, at *node, f field, labelField string,
 		label.path = val.path
 		val.keys = append(val.keys, entry{labelField, label, label})
 	}
-	all := n.get(f.name)
-	if all == nil {
-		all = at.derive(list)
-		n.set(f.name, all)
-	}
+	all := n.child(f.name, list, at)
 	if all.kind != list {
 		h.errorf(at, "%s is already specified as an attribute, so it cannot also be a block", snake(f.name))
 		return

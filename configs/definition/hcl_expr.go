@@ -3,6 +3,7 @@ package definition
 import (
 	"reflect"
 	"sort"
+	"strconv"
 	"strings"
 
 	"github.com/hashicorp/hcl/v2"
@@ -113,10 +114,7 @@ func (h *hclFile) value(v cty.Value, r hcl.Range, n *node) *node {
 	case v.Type() == cty.String:
 		n.kind, n.text = str, v.AsString()
 	case v.Type() == cty.Bool:
-		n.kind, n.text = boolean, "false"
-		if v.True() {
-			n.text = "true"
-		}
+		n.kind, n.text = boolean, strconv.FormatBool(v.True())
 	case v.Type() == cty.Number:
 		n.kind, n.text = number, v.AsBigFloat().Text('f', -1)
 		if src := strings.TrimSpace(string(r.SliceBytes(h.src))); octalText.MatchString(src) {

@@ -31,11 +31,7 @@ func (p *parser) kubernetes(n, version, kind *node) {
 	}
 	switch x := kubeKinds[i]; x.is {
 	case refused:
-		reason := x.note
-		if reason == onlyStatefulSets {
-			reason = fmt.Sprintf(onlyStatefulSets, x.kind)
-		}
-		p.errorf(kind, "%s", reason)
+		p.errorf(kind, "%s", strings.ReplaceAll(x.note, "%s", x.kind))
 		return
 	case ignored:
 		if x.kind == kindSecret {
@@ -92,10 +88,7 @@ type kubeFields struct {
 // in opens an object for reading. Any other value is reported as an error and reads as empty.
 func (k *kube) in(n *node, of string) *kubeFields {
 	f := &kubeFields{k: k, n: n, of: typeOf(of)}
-	if n.missing() {
-		f.n = nil
-	} else if n.kind != object {
-		k.errorf(n, "expected an object, got %s", n.kind)
+	if n.missing() || !k.want(n, object) {
 		f.n = nil
 	}
 	return f
@@ -137,11 +130,7 @@ func (k *kube) decimal(n *node) {
 // items returns the items of a list field.
 func (f *kubeFields) items(name string) []*node {
 	v := f.take(name)
-	if v == nil {
-		return nil
-	}
-	if v.kind != list {
-		f.k.errorf(v, "expected a list, got %s", v.kind)
+	if v == nil || !f.k.want(v, list) {
 		return nil
 	}
 	return v.items
@@ -206,9 +195,6 @@ func (f *kubeFields) end() {
 
 // pass copies an object whose fields have the same names and meaning in the native form.
 func (k *kube) pass(n *node, of string) *node {
-	if n == nil {
-		return nil
-	}
 	f := k.in(n, of)
 	if f.n == nil {
 		return nil
@@ -316,11 +302,7 @@ func (k *kube) podMeta(n *node) podMeta {
 
 func (k *kube) strings(n *node) map[string]string {
 	out := map[string]string{}
-	if n == nil {
-		return out
-	}
-	if n.kind != object {
-		k.errorf(n, "expected an object, got %s", n.kind)
+	if n == nil || !k.want(n, object) {
 		return out
 	}
 	for _, e := range n.keys {

@@ -2,7 +2,6 @@ package definition
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 	"strings"
 
@@ -41,7 +40,7 @@ func (k *kube) budget(n *node) {
 		return
 	}
 	k.budgets = append(k.budgets, budget{
-		diag:      func(format string, args ...any) Diagnostic { return k.at(at, fmt.Sprintf(format, args...)) },
+		diag:      func(format string, args ...any) Diagnostic { return k.at(at, format, args...) },
 		namespace: meta.get("namespace").word(),
 		selector:  selector,
 		least:     spec.IntOrString(least.word()),

@@ -107,10 +107,7 @@ func (k *kube) storage(n *node) *node {
 			k.errorf(e.at, "unknown resource %q%s", e.key, spec.DidYouMean(e.key, []string{"storage"}))
 		}
 	}
-	if n == nil || n.kind != object {
-		if n != nil {
-			k.errorf(n, "expected an object, got %s", n.kind)
-		}
+	if n == nil || !k.want(n, object) {
 		return nil
 	}
 	return n.get("storage")

@@ -90,7 +90,7 @@ func (k *kube) configMap(n *node) {
 	m := &configMap{
 		namespace: k.namespaceIn(n), name: name.word(),
 		values: k.strings(data), binary: map[string]bool{},
-		diag: func(format string, args ...any) Diagnostic { return k.at(name, fmt.Sprintf(format, args...)) },
+		diag: func(format string, args ...any) Diagnostic { return k.at(name, format, args...) },
 	}
 	for key, text := range k.strings(binary) {
 		at := binary.get(key)

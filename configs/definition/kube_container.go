@@ -31,12 +31,7 @@ func (w *workload) container(n *node) *node {
 	w.resources(f.take("resources"), out)
 	w.lifecycle(f.take("lifecycle"), out)
 	if w.grace != nil {
-		stop := out.get("stop")
-		if stop == nil {
-			stop = w.grace.derive(object)
-			out.set("stop", stop)
-		}
-		stop.set("timeout", w.grace)
+		out.child("stop", object, w.grace).set("timeout", w.grace)
 	}
 	f.end()
 	return out
@@ -73,9 +68,7 @@ func (w *workload) exec(f *kubeFields, out *node) vars {
 	}
 	out.set("command", w.expand(f.take("command"), all))
 	out.set("args", w.expand(f.take("args"), all))
-	if d := f.take("workingDir"); d != nil {
-		out.set("workingDir", literal(d))
-	}
+	out.set("workingDir", literal(f.take("workingDir")))
 	var mounts []*node
 	for _, m := range f.items("volumeMounts") {
 		if out := w.mount(m); !w.refused[out.get("volume").word()] {
@@ -124,7 +117,7 @@ func (w *workload) lifecycle(n, out *node) {
 		hook := h.derive(object)
 		if e := a.take("exec"); e != nil {
 			x := w.in(e, "ExecAction")
-			hook.set("command", w.literals(x.take("command")))
+			hook.set("command", w.each(x.take("command"), spec.EscapeTemplate))
 			x.end()
 		}
 		if e := a.take("sleep"); e != nil {
@@ -133,9 +126,7 @@ func (w *workload) lifecycle(n, out *node) {
 				if n.kind == number {
 					n = n.str(n.text)
 				}
-				argv := e.derive(list)
-				argv.items = []*node{e.str("/bin/sleep"), n}
-				hook.set("command", argv)
+				hook.set("command", e.list(e.str("/bin/sleep"), n))
 			}
 			x.end()
 		}
@@ -149,9 +140,7 @@ func (w *workload) lifecycle(n, out *node) {
 		}
 	}
 	if s := f.take("stopSignal"); s != nil {
-		stop := s.derive(object)
-		stop.set("signal", s)
-		out.set("stop", stop)
+		out.child("stop", object, s).set("signal", s)
 	}
 	f.end()
 	if len(hooks.keys) > 0 {
@@ -186,9 +175,7 @@ func (w *workload) probe(n *node, vars vars) *node {
 		x := w.in(t, "TCPSocketAction")
 		d := t.derive(object)
 		d.set("port", w.portRef(x.take("port")))
-		if h := x.take("host"); h != nil {
-			d.set("host", literal(h))
-		}
+		d.set("host", literal(x.take("host")))
 		x.end()
 		out.set("tcp", d)
 	}
@@ -196,15 +183,11 @@ func (w *workload) probe(n *node, vars vars) *node {
 		x := w.in(g, "GRPCAction")
 		call := g.derive(object)
 		call.set("port", x.take("port"))
-		if s := x.take("service"); s != nil {
-			call.set("service", literal(s))
-		}
+		call.set("service", literal(x.take("service")))
 		x.end()
 		out.set("grpc", call)
 	}
-	if v := f.take("terminationGracePeriodSeconds"); v != nil {
-		out.set("stopTimeout", w.seconds(v))
-	}
+	out.set("stopTimeout", w.seconds(f.take("terminationGracePeriodSeconds")))
 	f.end()
 	return out
 }
@@ -213,11 +196,8 @@ func (w *workload) httpGet(n *node) *node {
 	f := w.in(n, "HTTPGetAction")
 	out := n.derive(object)
 	out.set("port", w.portRef(f.take("port")))
-	for _, name := range []string{"path", "host"} {
-		if v := f.take(name); v != nil {
-			out.set(name, literal(v))
-		}
-	}
+	out.set("path", literal(f.take("path")))
+	out.set("host", literal(f.take("host")))
 	if s := f.take("scheme"); s != nil {
 		out.set("scheme", s.str(strings.ToLower(s.text)))
 	}
@@ -252,11 +232,6 @@ func (w *workload) expand(n *node, known vars) *node {
 	})
 }
 
-// literals translates a list of strings in which nothing is replaced.
-func (w *workload) literals(n *node) *node {
-	return w.each(n, spec.EscapeTemplate)
-}
-
 func (w *workload) each(n *node, f func(string) string) *node {
 	if n == nil || n.kind != list {
 		return n // the decoder reports the error
@@ -273,7 +248,7 @@ func (w *workload) each(n *node, f func(string) string) *node {
 
 // literal escapes a string so that nothing in it is replaced.
 func literal(n *node) *node {
-	if n.kind != str {
+	if n == nil || n.kind != str {
 		return n
 	}
 	return n.str(spec.EscapeTemplate(n.text))

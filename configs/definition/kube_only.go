@@ -2,7 +2,6 @@ package definition
 
 import (
 	"cmp"
-	"fmt"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -160,7 +159,7 @@ func (p *parser) isKustomization(doc *node) bool {
 
 // unsupported reports an unsupported part of a Service. That is an error, or with OnlySets a warning that it was skipped.
 func (p *parser) unsupported(n *node, format string, args ...any) Diagnostic {
-	d := p.at(n, fmt.Sprintf(format, args...))
+	d := p.at(n, format, args...)
 	if p.options.OnlySets {
 		d.Warning, d.Message = true, "skipped: "+d.Message
 	}

@@ -40,10 +40,7 @@ func (w *workload) placement(f *kubeFields) {
 		}
 	}
 	if name := f.take("nodeName"); !isFalse(name) {
-		if place.get("nodeSelector") == nil {
-			place.set("nodeSelector", name.derive(object))
-		}
-		place.get("nodeSelector").set(spec.LabelHostname, name)
+		place.child("nodeSelector", object, name).set(spec.LabelHostname, name)
 	}
 	w.affinity(f.take("affinity"), place)
 	if len(place.keys) > 0 {

@@ -146,10 +146,7 @@ func (w *workload) fsGroup(g, user *node) {
 
 // account converts a numeric user or group ID into a string node.
 func account(n *node) *node {
-	if n == nil {
-		return nil
-	}
-	if n.kind == number {
+	if n != nil && n.kind == number {
 		return n.str(n.text)
 	}
 	return n

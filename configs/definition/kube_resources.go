@@ -25,10 +25,7 @@ func (w *workload) resources(n, out *node) {
 				w.errorf(e.val, "a limit on %s is %s", e.key, notYet)
 			}
 		}
-		if l.kind != object {
-			w.errorf(l, "expected an object, got %s", l.kind)
-		}
-		if len(limits.keys) > 0 {
+		if w.want(l, object) && len(limits.keys) > 0 {
 			out.set("limits", limits)
 		}
 	}

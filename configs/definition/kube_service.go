@@ -1,7 +1,6 @@
 package definition
 
 import (
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -34,10 +33,7 @@ func (k *kube) service(n *node) {
 		return
 	}
 	ip, t := s.take("clusterIP"), s.take("type")
-	svc := service{
-		at: s.n, headless: ip != nil && ip.text == "None", unsupported: k.unsupported,
-		diag: func(n *node, format string, args ...any) Diagnostic { return k.at(n, fmt.Sprintf(format, args...)) },
-	}
+	svc := service{at: s.n, headless: ip != nil && ip.text == "None", diag: k.at, unsupported: k.unsupported}
 	known := true
 	switch {
 	case t != nil && t.text != "ClusterIP":
@@ -139,23 +135,19 @@ func (s service) choose(selected []*Definition) *Diagnostic {
 		return nil
 	case len(selected) > 1:
 		names := xslices.Map(selected, func(d *Definition) string { return d.set().Metadata.Name })
-		d := s.diag(s.at, "this service selects several sets (%s), which is %s unless each set uses the service as its serviceName", strings.Join(names, ", "), notYet)
-		return &d
+		return new(s.diag(s.at, "this service selects several sets (%s), which is %s unless each set uses the service as its serviceName", strings.Join(names, ", "), notYet))
 	case s.headless:
 		return nil
 	}
 	if len(keysOf(s.selector)) == 0 {
-		d := s.diag(s.at, "this service would list no members, because it has no selector and is not the serviceName of any StatefulSet in these files")
-		return &d
+		return new(s.diag(s.at, "this service would list no members, because it has no selector and is not the serviceName of any StatefulSet in these files"))
 	}
 	for label := range memberLabels {
 		if s.selector.get(label) != nil {
-			d := s.diag(s.at, "services that select a single member are %s. Use the member's stable DNS name, MEMBER.SERVICE, instead", notYet)
-			return &d
+			return new(s.diag(s.at, "services that select a single member are %s. Use the member's stable DNS name, MEMBER.SERVICE, instead", notYet))
 		}
 	}
-	d := s.diag(s.at, "this service does not select any StatefulSet in these files. Apply it together with its set, and make sure that the selector matches the labels of the set's template")
-	return &d
+	return new(s.diag(s.at, "this service does not select any StatefulSet in these files. Apply it together with its set, and make sure that the selector matches the labels of the set's template"))
 }
 
 const notForwarded = "supd does not forward port %v to %v. Clients connect directly to the members, so they must use port %[2]v"

@@ -56,11 +56,7 @@ func (t *kubeType) field(name string) *kubeField {
 }
 
 func (t *kubeType) names() []string {
-	out := make([]string, len(t.fields))
-	for i, f := range t.fields {
-		out[i] = f.name
-	}
-	return out
+	return xslices.Map(t.fields, func(f kubeField) string { return f.name })
 }
 
 // supported returns the names of the supported fields.
@@ -186,14 +182,17 @@ func serverMeta(f ...kubeField) []kubeField {
 	return f
 }
 
+// documentFields are the top-level fields of a document that has a spec.
+var documentFields = []kubeField{
+	{"apiVersion", supported, ""},
+	{"kind", supported, ""},
+	{"metadata", supported, ""},
+	{"spec", supported, ""},
+	{"status", silent, setByServer},
+}
+
 var kubeSetTypes = []kubeType{
-	{"StatefulSet", "", "top level", []kubeField{
-		{"apiVersion", supported, ""},
-		{"kind", supported, ""},
-		{"metadata", supported, ""},
-		{"spec", supported, ""},
-		{"status", silent, setByServer},
-	}},
+	{"StatefulSet", "", "top level", documentFields},
 	{"ObjectMeta", "", "metadata", serverMeta(
 		kubeField{"name", supported, "metadata.name"},
 		kubeField{"namespace", supported, "metadata.namespace"},
@@ -279,13 +278,7 @@ const (
 )
 
 var kubeServiceTypes = []kubeType{
-	{"Service", "", "top level", []kubeField{
-		{"apiVersion", supported, ""},
-		{"kind", supported, ""},
-		{"metadata", supported, ""},
-		{"spec", supported, ""},
-		{"status", silent, setByServer},
-	}},
+	{"Service", "", "top level", documentFields},
 	{"ServiceSpec", "", "spec", []kubeField{
 		{"clusterIP", supported, "should be None. If it is omitted, a warning explains that the name resolves directly to the ready members. A fixed address is rejected"},
 		{"publishNotReadyAddresses", supported, "publishNotReadyAddresses"},
@@ -316,13 +309,7 @@ var kubeServiceTypes = []kubeType{
 		{"appProtocol", ignored, "supd does not inspect traffic"},
 		{"nodePort", refused, "node ports are " + notYet},
 	}},
-	{"PodDisruptionBudget", "", "top level", []kubeField{
-		{"apiVersion", supported, ""},
-		{"kind", supported, ""},
-		{"metadata", supported, ""},
-		{"spec", supported, ""},
-		{"status", silent, setByServer},
-	}},
+	{"PodDisruptionBudget", "", "top level", documentFields},
 	{"PodDisruptionBudgetSpec", "", "spec", []kubeField{
 		{"selector", supported, "selects the StatefulSet to check, among those applied with the budget. Produces a warning if none matches"},
 		{"maxUnavailable", supported, "rejected if it is lower than the set's updateStrategy.rollingUpdate.maxUnavailable. A budget that allows no disruption produces a warning instead"},

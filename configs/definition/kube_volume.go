@@ -273,12 +273,8 @@ func (w *workload) fileMode(n *node, otherwise string) string {
 // config returns the configVolume with that name, or nil.
 func (w *workload) config(name string) *configVolume {
 	w.work.Spend(template.Work(len(w.configs)) * compareWork)
-	for _, c := range w.configs {
-		if c.name == name {
-			return c
-		}
-	}
-	return nil
+	found, _ := xslices.Find(w.configs, func(c *configVolume) bool { return c.name == name })
+	return found
 }
 
 // mountConfig makes the mount of a volume of files a read-only mount of their directory.

@@ -186,12 +186,7 @@ func (f Field) hcl(in field) string {
 
 // fieldText returns the comment of a field in package spec.
 func fieldText(f field) string {
-	goName := ""
-	for i := range f.owner.NumField() {
-		if name, _, _ := strings.Cut(f.owner.Field(i).Tag.Get("json"), ","); name == f.name {
-			goName = f.owner.Field(i).Name
-		}
-	}
+	goName := f.owner.Field(f.index[len(f.index)-1]).Name
 	return texts().fields[f.owner.Name()+"."+goName]
 }
 

@@ -95,6 +95,16 @@ func (n *node) set(key string, val *node) {
 	n.keys = append(n.keys, entry{key: key, at: val, val: val})
 }
 
+// child returns a field's value. If the field is missing, it adds an empty value of kind k at the position of at.
+func (n *node) child(key string, k kind, at *node) *node {
+	val := n.get(key)
+	if val == nil {
+		val = at.derive(k)
+		n.set(key, val)
+	}
+	return val
+}
+
 // derive returns a new node at the position of n.
 func (n *node) derive(k kind) *node {
 	n.spend(nodeWork)
@@ -236,14 +246,15 @@ func (p *parser) documents() {
 
 func (p *parser) errorf(n *node, format string, args ...any) {
 	p.work.Spend(errorWork)
-	p.diags = append(p.diags, p.at(n, fmt.Sprintf(format, args...)))
+	p.diags = append(p.diags, p.at(n, format, args...))
 }
 
 func (p *parser) warnf(n *node, format string, args ...any) {
-	p.diags = append(p.diags, warning(p.at(n, fmt.Sprintf(format, args...))))
+	p.diags = append(p.diags, warning(p.at(n, format, args...)))
 }
 
-func (p *parser) at(n *node, msg string) Diagnostic {
+func (p *parser) at(n *node, format string, args ...any) Diagnostic {
+	msg := fmt.Sprintf(format, args...)
 	p.work.Spend(diagnosticWork + template.Bytes(len(msg)))
 	d := Diagnostic{File: p.file, Message: msg}
 	if n != nil {

@@ -34,20 +34,18 @@ func (p *parser) newNode(line, col int, path string) *node {
 
 // stopped returns the diagnostics of files that exhausted their budget.
 func stopped(parsers []*parser, file string) (diags []Diagnostic) {
-	errors := 0
 	for _, p := range parsers {
 		SortDiagnostics(p.diags)
 		for _, d := range p.diags {
 			if !d.Warning {
 				diags = append(diags, d)
-				errors++
 			}
 		}
 	}
 	message := "reading these definitions needs too much time or memory, possibly because YAML aliases or ConfigMaps expand to too much text. " +
 		"Apply the files in smaller groups, and store large files on the hosts instead"
-	if errors >= manyErrors {
-		message = fmt.Sprintf("stopped reading after %d errors. Fix them and try again", errors)
+	if len(diags) >= manyErrors {
+		message = fmt.Sprintf("stopped reading after %d errors. Fix them and try again", len(diags))
 	}
 	return append(diags, Diagnostic{File: file, Message: message})
 }

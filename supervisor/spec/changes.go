@@ -98,21 +98,15 @@ func (t Template) restartFields() Template {
 
 func (t Template) tree() map[string]json.RawMessage {
 	var out map[string]json.RawMessage
-	b, err := json.Marshal(t)
-	if err == nil {
-		err = json.Unmarshal(b, &out)
-	}
-	if err != nil {
-		panic("spec: cannot marshal template: " + err.Error())
+	if err := json.Unmarshal(mustMarshal(t), &out); err != nil {
+		panic("spec: cannot unmarshal template: " + err.Error())
 	}
 	return out
 }
 
 func unionKeys[V any](a, b map[string]V) []string {
-	all := maps.Clone(a)
-	if all == nil {
-		all = map[string]V{}
-	}
+	all := map[string]V{}
+	maps.Copy(all, a)
 	maps.Copy(all, b)
 	return slices.Sorted(maps.Keys(all))
 }

@@ -40,6 +40,12 @@ func (v *validator) argument(at, s string) {
 	}
 }
 
+func (v *validator) arguments(at string, args []string) {
+	for i, a := range args {
+		v.argument(indexed(at, i), a)
+	}
+}
+
 // octal checks a file mode or umask.
 func (v *validator) octal(at, s string, most uint64) {
 	n, err := ParseMode(s)
@@ -53,7 +59,7 @@ func (v *validator) octal(at, s string, most uint64) {
 // ParseMode parses an octal mode or umask as written in a definition, such as "0700" or "750".
 func ParseMode(s string) (uint32, error) {
 	n, err := strconv.ParseUint(s, 8, 32)
-	if err != nil || s == "" || len(s) > 5 {
+	if err != nil || len(s) > 5 {
 		return 0, fmt.Errorf("%q is not a valid octal mode (expected a value such as %q)", s, "0700")
 	}
 	return uint32(n), nil

@@ -1,7 +1,6 @@
 package spec
 
 import (
-	"maps"
 	"slices"
 
 	"supd/supervisor/sys/xslices"
@@ -20,14 +19,10 @@ type Digest struct {
 
 // Differs returns the sorted names of the parts that differ between the two digests.
 func (d Digest) Differs(other Digest) []string {
-	parts := xslices.Filter(slices.Sorted(maps.Keys(d.Parts)), func(p string) bool { return d.Parts[p] != other.Parts[p] })
-	for p := range other.Parts {
-		if _, both := d.Parts[p]; !both {
-			parts = append(parts, p)
-		}
-	}
-	slices.Sort(parts)
-	return parts
+	return xslices.Filter(unionKeys(d.Parts, other.Parts), func(p string) bool {
+		sum, ok := d.Parts[p]
+		return !ok || sum != other.Parts[p]
+	})
 }
 
 // StateCheck is the result of the leader's last comparison of a node's state with the other nodes.

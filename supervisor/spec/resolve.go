@@ -138,7 +138,7 @@ func fill(p *Process, prog *ProgramSpec) {
 	fillExec(&p.Exec, prog)
 	setZero(&p.Output, prog.Output)
 	p.Ports = fillPorts(p.Ports, prog.Ports)
-	p.Files = fillFiles(p.Files, prog.Files)
+	p.Files = overlay(p.Files, prog.Files, func(f File) string { return f.Path })
 	p.MountUsers = append(p.MountUsers, prog.MountUsers...)
 	fillProbe(&p.Readiness, prog.Readiness)
 	fillProbe(&p.Liveness, prog.Liveness)
@@ -209,10 +209,6 @@ func fillPorts(own, prog []Port) []Port {
 	}
 	defaultPorts(own)
 	return own
-}
-
-func fillFiles(own, prog []File) []File {
-	return overlay(own, prog, func(f File) string { return f.Path })
 }
 
 func fillProbe(own **Probe, prog *Probe) {

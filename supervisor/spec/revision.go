@@ -7,6 +7,8 @@ import (
 	"encoding/json"
 	"slices"
 	"strings"
+
+	"supd/supervisor/sys/xslices"
 )
 
 // Template is everything needed to start a member, with Programs already merged in. The log stores it with its revision,
@@ -91,13 +93,20 @@ func (t Template) RestoreFields(s *StatefulSetSpec) {
 
 // Hash identifies the template with ten characters, which change whenever members must be restarted to apply it. Probes,
 // hooks, and stop and restart settings take effect without a restart, so they are not hashed.
-func (t Template) Hash() string {
-	b, err := json.Marshal(t.restartFields())
+func (t Template) Hash() string { return shortHash(mustMarshal(t.restartFields()), hashLength) }
+
+func shortHash(b []byte, length int) string {
+	sum := sha256.Sum256(b)
+	return strings.ToLower(base32.HexEncoding.EncodeToString(sum[:])[:length])
+}
+
+// mustMarshal encodes a template or a part of one, which cannot fail.
+func mustMarshal(v any) []byte {
+	b, err := json.Marshal(v)
 	if err != nil {
 		panic("spec: cannot marshal template: " + err.Error())
 	}
-	sum := sha256.Sum256(b)
-	return strings.ToLower(base32.HexEncoding.EncodeToString(sum[:])[:hashLength])
+	return b
 }
 
 // ProbesHash hashes the startup, readiness and liveness probes to five characters. They extend a revision's name if the
@@ -108,12 +117,7 @@ func (t Template) ProbesHash() string {
 	for _, p := range t.Processes {
 		all[p.Name] = hashedProbes{p.Startup, p.Readiness, p.Liveness}
 	}
-	b, err := json.Marshal(all)
-	if err != nil {
-		panic("spec: cannot marshal template: " + err.Error())
-	}
-	sum := sha256.Sum256(b)
-	return strings.ToLower(base32.HexEncoding.EncodeToString(sum[:])[:5])
+	return shortHash(mustMarshal(all), 5)
 }
 
 // Notified summarises the sd_notify setup that processes get at their start: which have a socket, and how often they
@@ -121,11 +125,7 @@ func (t Template) ProbesHash() string {
 func (t Template) Notified() string {
 	out := ""
 	for _, p := range t.Processes {
-		notifies := false
-		for _, probe := range []*Probe{p.Startup, p.Readiness, p.Liveness} {
-			notifies = notifies || probe != nil && probe.Notify
-		}
-		if notifies {
+		if slices.ContainsFunc([]*Probe{p.Startup, p.Readiness, p.Liveness}, func(x *Probe) bool { return x != nil && x.Notify }) {
 			out += " " + p.Name
 		}
 		if p.Liveness != nil && p.Liveness.Notify && p.Liveness.Period != nil {
@@ -136,10 +136,7 @@ func (t Template) Notified() string {
 }
 
 // NotifiedHash replaces Hash for a template that has the same Hash as another but differs in Notified.
-func (t Template) NotifiedHash() string {
-	sum := sha256.Sum256([]byte(t.Hash() + t.Notified()))
-	return strings.ToLower(base32.HexEncoding.EncodeToString(sum[:])[:hashLength])
-}
+func (t Template) NotifiedHash() string { return shortHash([]byte(t.Hash()+t.Notified()), hashLength) }
 
 // hashLength is the length of a Hash.
 const hashLength = 10
@@ -162,10 +159,7 @@ func (s Shape) Same(other Shape) bool {
 }
 
 func (s Shape) volumeNames() []string {
-	names := make([]string, len(s.Volumes))
-	for i, v := range s.Volumes {
-		names[i] = v.Name
-	}
+	names := xslices.Map(s.Volumes, func(v VolumeSpec) string { return v.Name })
 	slices.Sort(names)
 	return names
 }

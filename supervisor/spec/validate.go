@@ -109,6 +109,12 @@ func (v *validator) positive(path string, d *Duration) {
 	}
 }
 
+func (v *validator) notNegative(path string, n int64) {
+	if n < 0 {
+		v.bad(path, "must not be negative")
+	}
+}
+
 func (v *validator) meta(m Meta) {
 	v.err("metadata.namespace", CheckLabel(m.Namespace))
 	v.labels("metadata.labels", m.Labels)
@@ -158,9 +164,7 @@ func (v *validator) set(name string, s *StatefulSetSpec) {
 	}
 	v.oneOf("spec.podManagementPolicy", s.PodManagementPolicy, OrderedReady, OrderedStarted, Parallel)
 	v.updateStrategy(s)
-	if s.ReadyFor() < 0 {
-		v.bad("spec.minReady", "must not be negative")
-	}
+	v.notNegative("spec.minReady", int64(s.ReadyFor()))
 	v.positive("spec.progressDeadline", s.ProgressDeadline)
 	if s.RevisionHistoryLimit != nil && *s.RevisionHistoryLimit < 0 {
 		v.bad("spec.revisionHistoryLimit", "must not be negative")
@@ -179,9 +183,7 @@ func (v *validator) set(name string, s *StatefulSetSpec) {
 		v.oneOf("spec.isolation", s.Isolation, IsolationPrivate, IsolationHost)
 	}
 	v.labels("spec.placement.nodeSelector", s.Placement.NodeSelector)
-	if s.Placement.MaxPerNode < 0 {
-		v.bad("spec.placement.maxPerNode", "must not be negative")
-	}
+	v.notNegative("spec.placement.maxPerNode", int64(s.Placement.MaxPerNode))
 	if sp := s.Placement.Spread; sp != DefaultSpread && !labelKey.MatchString(sp) {
 		v.bad("spec.placement.spread", "invalid value %q (expected \"node\" or the key of a node label)", sp)
 	}
@@ -240,9 +242,7 @@ func (v *validator) updateStrategy(s *StatefulSetSpec) {
 	if s.UpdateStrategy.Type != RollingUpdate {
 		v.bad(at+".rollingUpdate", "rollingUpdate is valid only with type RollingUpdate, but the type is %s", s.UpdateStrategy.Type)
 	}
-	if o.Partition < 0 {
-		v.bad(at+".rollingUpdate.partition", "must not be negative")
-	}
+	v.notNegative(at+".rollingUpdate.partition", int64(o.Partition))
 	if o.RoleLast != "" {
 		v.err(at+".rollingUpdate.roleLast", CheckLabel(o.RoleLast))
 		v.roleLast(at+".rollingUpdate.roleLast", s)

@@ -1,7 +1,6 @@
 package spec
 
 import (
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -41,13 +40,9 @@ func (v *validator) hooks(at string, p *Process) {
 		case strings.TrimSpace(h.Command[0]) == "":
 			v.bad(at+".command[0]", "the program name must not be empty")
 		}
-		for i, a := range h.Command {
-			v.argument(fmt.Sprintf("%s.command[%d]", at, i), a)
-		}
+		v.arguments(at+".command", h.Command)
 		v.positive(at+".timeout", h.Timeout)
-		if h.Retries < 0 {
-			v.bad(at+".retries", "must not be negative")
-		}
+		v.notNegative(at+".retries", int64(h.Retries))
 		if stop := p.Stop.Timeout; name == HookPreStop && h.Timeout != nil && stop != nil && *h.Timeout > *stop {
 			v.warn(at+".timeout", "the timeout is longer than stop.timeout. The preStop hook is killed after %s, which leaves the process no time to stop", *stop)
 		}

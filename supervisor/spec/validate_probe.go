@@ -48,9 +48,7 @@ func (v *validator) probe(at, name string, p *Probe) {
 	if len(p.Exec) > 0 && strings.TrimSpace(p.Exec[0]) == "" {
 		v.bad(at+".exec[0]", "the program name must not be empty")
 	}
-	for i, a := range p.Exec {
-		v.argument(fmt.Sprintf("%s.exec[%d]", at, i), a)
-	}
+	v.arguments(at+".exec", p.Exec)
 	if p.HTTP != nil {
 		v.http(at+".http", p.HTTP)
 	}
@@ -106,9 +104,7 @@ func (v *validator) expect(at string, p *Probe) {
 }
 
 func (v *validator) timing(at, name string, p *Probe) {
-	if p.InitialDelay < 0 {
-		v.bad(at+".initialDelay", "must not be negative")
-	}
+	v.notNegative(at+".initialDelay", int64(p.InitialDelay))
 	v.positive(at+".period", p.Period)
 	v.positive(at+".timeout", p.Timeout)
 	if p.FailureThreshold < 1 {

@@ -121,9 +121,7 @@ func (v *validator) init(at string, steps []InitStep) {
 		v.privileges(p, &s.Privileges)
 		v.limits(p+".limits", s.Limits)
 		v.positive(p+".timeout", s.Timeout)
-		if s.Retries < 0 {
-			v.bad(p+".retries", "must not be negative")
-		}
+		v.notNegative(p+".retries", int64(s.Retries))
 		if v.program && s.Image != "" {
 			v.bad(p+".image", "an init step in a Program cannot refer to another Program")
 		}
@@ -137,14 +135,8 @@ func (v *validator) exec(at string, e *Exec, open bool) {
 	case len(e.Command) == 0 && !open:
 		v.bad(at+".command", "a command is required")
 	}
-	for _, list := range []struct {
-		name string
-		args []string
-	}{{"command", e.Command}, {"args", e.Args}} {
-		for i, a := range list.args {
-			v.argument(fmt.Sprintf("%s.%s[%d]", at, list.name, i), a)
-		}
-	}
+	v.arguments(at+".command", e.Command)
+	v.arguments(at+".args", e.Args)
 	if e.Image != "" {
 		v.err(at+".image", CheckProgramName(e.Image))
 	}
@@ -219,9 +211,7 @@ func (v *validator) fromFile(at, file string, other bool, otherName string) {
 	if other {
 		v.bad(at+".fromFile", "%s and fromFile are mutually exclusive", otherName)
 	}
-	if err := checkAbsolute(file); err != nil {
-		v.err(at+".fromFile", err)
-	}
+	v.err(at+".fromFile", checkAbsolute(file))
 }
 
 func (v *validator) ports(at string, ports []Port, names, numbers map[string]string) {

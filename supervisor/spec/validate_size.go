@@ -45,15 +45,8 @@ func mergedTooLarge(set *StatefulSetSpec, programs func(string) *ProgramSpec) []
 	if !v.setFits(set) || programs == nil {
 		return v.problems
 	}
-	execs := make([]*Exec, 0, len(set.Processes)+len(set.Init))
-	for i := range set.Processes {
-		execs = append(execs, &set.Processes[i].Exec)
-	}
-	for i := range set.Init {
-		execs = append(execs, &set.Init[i].Exec)
-	}
 	size := 0
-	for i, e := range execs {
+	for i, e := range (Template{Init: set.Init, Processes: set.Processes}).Execs() {
 		if e.Image == "" {
 			continue
 		}

@@ -123,9 +123,7 @@ func (c *checker) run(member *Facts) {
 		}
 		for _, name := range slices.Sorted(maps.Keys(p.Hooks)) {
 			seen := hookFacts(name, facts)
-			for j, arg := range p.Hooks[name].Command {
-				c.try(fmt.Sprintf("%s.hooks.%s.command[%d]", path, name, j), arg, seen)
-			}
+			c.tryEach(path+".hooks."+name+".command", p.Hooks[name].Command, seen)
 			c.http(path+".hooks."+name, p.Hooks[name].HTTP, seen)
 		}
 	}
@@ -152,12 +150,8 @@ func (c *checker) exec(path string, e spec.Exec, f *Facts, more []Var) *Facts {
 		c.at = fmt.Sprintf("%s.env[%d].value", path, i)
 		c.add(c.at, err) // aborts if the budget is exhausted
 	})
-	for i, a := range e.Command {
-		c.try(fmt.Sprintf("%s.command[%d]", path, i), a, facts)
-	}
-	for i, a := range e.Args {
-		c.try(fmt.Sprintf("%s.args[%d]", path, i), a, facts)
-	}
+	c.tryEach(path+".command", e.Command, facts)
+	c.tryEach(path+".args", e.Args, facts)
 	c.try(path+".workingDir", e.WorkingDir, facts)
 	return facts
 }
@@ -166,9 +160,7 @@ func (c *checker) probe(path string, p *spec.Probe, facts *Facts) {
 	if p == nil {
 		return
 	}
-	for i, a := range p.Exec {
-		c.try(fmt.Sprintf("%s.exec[%d]", path, i), a, facts)
-	}
+	c.tryEach(path+".exec", p.Exec, facts)
 	c.http(path, p.HTTP, facts)
 	if p.TCP != nil {
 		c.try(path+".tcp.host", p.TCP.Host, facts)
@@ -223,6 +215,12 @@ func (c *checker) try(path, src string, facts *Facts) {
 	}
 	if _, err := c.session.render(src, facts); err != nil {
 		c.add(path, err)
+	}
+}
+
+func (c *checker) tryEach(path string, list []string, facts *Facts) {
+	for i, src := range list {
+		c.try(fmt.Sprintf("%s[%d]", path, i), src, facts)
 	}
 }
 

@@ -106,10 +106,7 @@ func carryText(tokens hclsyntax.Tokens, src string) string {
 func onlyNames(expr hclsyntax.Expression) bool {
 	switch e := expr.(type) {
 	case *hclsyntax.TemplateExpr:
-		if slices.ContainsFunc(e.Parts, func(p hclsyntax.Expression) bool { return !onlyNames(p) }) {
-			return false
-		}
-		return true
+		return !slices.ContainsFunc(e.Parts, func(p hclsyntax.Expression) bool { return !onlyNames(p) })
 	case *hclsyntax.TemplateWrapExpr:
 		return onlyNames(e.Wrapped)
 	case *hclsyntax.ScopeTraversalExpr, *hclsyntax.LiteralValueExpr:
