@@ -15,6 +15,25 @@ func (a *app) client() (*client.Client, error) {
 	return a.clientWith(client.Options{RetryUnknown: true, Warn: a.warnOnce})
 }
 
+// withClient calls f with a client for the daemon, and closes the client afterwards.
+func (a *app) withClient(f func(*client.Client) error) error {
+	c, err := a.client()
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	return f(c)
+}
+
+// onNamed is withClient for one object of kind k. It checks the argument before it connects, and passes the name to f.
+func (a *app) onNamed(k kindOf, arg string, f func(c *client.Client, name string) error) error {
+	name, err := k.parseName(arg)
+	if err != nil {
+		return err
+	}
+	return a.withClient(func(c *client.Client) error { return f(c, name) })
+}
+
 // clientWith creates a client from options and the global flags. Given several addresses, it uses the first that responds.
 func (a *app) clientWith(options client.Options) (*client.Client, error) {
 	options.RequestTimeout = a.requestTimeout

@@ -100,7 +100,7 @@ Exit status: 0 success, 3 node not found, 4 the node is not a voter or did not t
 			name := ""
 			if len(args) == 1 {
 				var err error
-				if name, err = nodeNamed(args[0]); err != nil {
+				if name, err = nodeKind.parseName(args[0]); err != nil {
 					return err
 				}
 			}
@@ -187,7 +187,7 @@ func (a *app) tellCluster(st *spec.ClusterStatus) error {
 		}
 		items = append(items, b)
 	}
-	return d.objects("Nodes", client.Nodes, items)
+	return d.objects("Nodes", nodeKind, items)
 }
 
 // shownHolders is how many address holders cluster status lists without -o wide.
@@ -229,14 +229,7 @@ func frozenWord(st *spec.ClusterStatus) string {
 	if st.Freeze == nil { // the line above reports a missing leader
 		return "false"
 	}
-	out := "true, since " + timeWord(st.Freeze.Since)
-	if st.Freeze.Who != "" {
-		out += " by " + st.Freeze.Who
-	}
-	if st.Freeze.Why != "" {
-		out += " (" + st.Freeze.Why + ")"
-	}
-	return out + ". To resume, run: supctl cluster unfreeze"
+	return "true, since " + requestWord(st.Freeze) + ". To resume, run: supctl cluster unfreeze"
 }
 
 func canLoseWord(st *spec.ClusterStatus) string {

@@ -59,15 +59,12 @@ Exit status: 0 success, 1 copy incomplete, 2 usage error, 3 not found, 4 member 
 		case from.member != "" && to.member != "":
 			return usagef("cannot copy directly between members. Copy to this host first")
 		}
-		c, err := a.client()
-		if err != nil {
-			return err
-		}
-		defer c.Close()
-		if to.member != "" {
-			return a.upload(cmd.Context(), c, from.path, to, process)
-		}
-		return a.download(cmd.Context(), c, from, to.path, process)
+		return a.withClient(func(c *client.Client) error {
+			if to.member != "" {
+				return a.upload(cmd.Context(), c, from.path, to, process)
+			}
+			return a.download(cmd.Context(), c, from, to.path, process)
+		})
 	})
 	return cmd
 }
@@ -86,7 +83,7 @@ func parsePlace(arg string) (place, error) {
 	case member == "":
 		return place{}, usagef("missing member name before the colon in %q. For a local file, write ./%s", arg, arg)
 	}
-	name, err := memberName(member)
+	name, err := memberKind.parseName(member)
 	return place{name, path}, err
 }
 
@@ -158,20 +155,12 @@ func (a *app) copying(ctx context.Context, c *client.Client, member string, o cl
 	})
 	var said tail
 	res, err := s.Copy(w, &said)
-	_ = w.CloseWithError(endOfCopy(err)) // as above
+	_ = w.CloseWithError(err) // if err is nil, the reader gets io.EOF
 	if err == nil && (res.Code != 0 || res.Signal != "") {
 		_ = s.Close() // the remote side no longer reads its input
 	}
 	wg.Wait()
 	return a.copied(ctx, member, o, res, err, here, said.String())
-}
-
-// endOfCopy returns the error that the local side's reader receives.
-func endOfCopy(err error) error {
-	if err == nil {
-		return io.EOF
-	}
-	return err
 }
 
 // copied returns the result of a copy. If both sides failed, it returns the error that is closest to the cause.

@@ -77,14 +77,8 @@ func (a *app) deleteAll(ctx context.Context, c *client.Client, targets []target,
 	}
 	var missing []error
 	for _, r := range deletionOrder {
-		var now, later []target
-		for _, t := range targets {
-			if t.kind.resource == r {
-				now = append(now, t)
-			} else {
-				later = append(later, t)
-			}
-		}
+		now := xslices.Filter(targets, func(t target) bool { return t.kind.resource == r })
+		later := xslices.Filter(targets, func(t target) bool { return t.kind.resource != r })
 		targets = later
 		these := w
 		these.wait = w.wait || r == client.StatefulSets && len(later) > 0

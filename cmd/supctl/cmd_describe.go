@@ -25,12 +25,12 @@ Exit status: 0 success, 2 usage error, 3 not found, 5 daemon unreachable.`,
 	}
 	a.selectionFlags(cmd, &s)
 	cmd.RunE = a.do(func(cmd *cobra.Command, args []string) error {
-		return a.onTargets(cmd.Context(), args, s, func(_ *client.Client, targets []target) error {
+		return a.onTargets(cmd.Context(), args, s, func(c *client.Client, targets []target) error {
 			for i, t := range targets {
 				if i > 0 {
 					a.printf("\n\n")
 				}
-				if err := a.inNamespaceOf(t, func() error { return a.describe(cmd.Context(), t.kind, t.name) }); err != nil {
+				if err := a.inNamespaceOf(t, func() error { return a.describe(cmd.Context(), c, t.kind, t.name) }); err != nil {
 					return err
 				}
 			}
@@ -40,12 +40,7 @@ Exit status: 0 success, 2 usage error, 3 not found, 5 daemon unreachable.`,
 	return cmd
 }
 
-func (a *app) describe(ctx context.Context, k kindOf, name string) error {
-	c, err := a.client()
-	if err != nil {
-		return err
-	}
-	defer c.Close()
+func (a *app) describe(ctx context.Context, c *client.Client, k kindOf, name string) error {
 	d := &describer{a: a, c: c}
 	switch k.resource {
 	case client.StatefulSets:
@@ -114,12 +109,8 @@ func (d *describer) section(title string, g grid) {
 	}
 }
 
-// objects writes a section with the table for a resource.
-func (d *describer) objects(title string, r client.Resource, items []json.RawMessage) error {
-	k, err := parseKind(string(r))
-	if err != nil {
-		return err
-	}
+// objects writes a section with the table for a kind.
+func (d *describer) objects(title string, k kindOf, items []json.RawMessage) error {
 	g, err := d.a.grid(k, items, false)
 	if err != nil {
 		return err
@@ -162,10 +153,7 @@ func (d *describer) events(ctx context.Context, objects ...string) error {
 	if err != nil {
 		return err
 	}
-	if len(items) > most {
-		items = items[len(items)-most:]
-	}
-	return d.objects("Events", client.Events, items)
+	return d.objects("Events", eventKind, items[max(len(items)-most, 0):])
 }
 
 func (d *describer) explanation(ctx context.Context, r client.Resource, name string) error {
@@ -230,12 +218,12 @@ func (d *describer) setObjects(ctx context.Context, name string) error {
 	if err != nil {
 		return err
 	}
-	if err := d.objects("Members", client.Members, members); err != nil {
+	if err := d.objects("Members", memberKind, members); err != nil {
 		return err
 	}
 	d.staleSecrets(name, own...)
 	d.outdatedFiles(name, own...)
-	if err := d.objects("Volumes", client.Volumes, volumes); err != nil {
+	if err := d.objects("Volumes", volumeKind, volumes); err != nil {
 		return err
 	}
 	return d.events(ctx, about...)

@@ -69,7 +69,7 @@ func (d *describer) member(ctx context.Context, name string) error {
 	if err != nil {
 		return err
 	}
-	if err := d.objects("Volumes", client.Volumes, volumes); err != nil {
+	if err := d.objects("Volumes", volumeKind, volumes); err != nil {
 		return err
 	}
 	return d.events(ctx, "member/"+name)
@@ -141,16 +141,21 @@ func (d *describer) volume(ctx context.Context, name string) error {
 }
 
 func drainWord(n *spec.Node) string {
-	out := "in progress"
+	state := "in progress"
 	if n.Status.Drained {
-		out = "complete (no members are running)"
+		state = "complete (no members are running)"
 	}
-	out += ", requested at " + timeWord(n.Status.Drain.Since)
-	if n.Status.Drain.Who != "" {
-		out += " by " + n.Status.Drain.Who
+	return state + ", requested at " + requestWord(n.Status.Drain)
+}
+
+// requestWord returns when a freeze or drain was requested, by whom and why.
+func requestWord(r *spec.Asked) string {
+	out := timeWord(r.Since)
+	if r.Who != "" {
+		out += " by " + r.Who
 	}
-	if n.Status.Drain.Why != "" {
-		out += " (" + n.Status.Drain.Why + ")"
+	if r.Why != "" {
+		out += " (" + r.Why + ")"
 	}
 	return out
 }
@@ -197,7 +202,7 @@ func (d *describer) node(ctx context.Context, name string) error {
 	if err != nil {
 		return err
 	}
-	if err := d.objects("Members", client.Members, members); err != nil {
+	if err := d.objects("Members", memberKind, members); err != nil {
 		return err
 	}
 	return d.events(ctx, "node/"+name)

@@ -26,14 +26,9 @@ be refused, 5 no leader.`,
 		Args:    cobra.NoArgs,
 	}
 	a.filesFlag(cmd, &files)
-	cmd.RunE = a.do(func(cmd *cobra.Command, _ []string) error {
+	cmd.RunE = a.doWithClient(func(cmd *cobra.Command, c *client.Client, _ []string) error {
 		ctx := cmd.Context()
 		a.forceConflicts = true // users run diff to see what an outdated export would overwrite
-		c, err := a.client()
-		if err != nil {
-			return err
-		}
-		defer c.Close()
 		return a.previewAll(ctx, files, func(p applied) error { return a.printDiff(ctx, c, p) })
 	})
 	return cmd

@@ -60,18 +60,11 @@ Exit status: 0 accepted (with --wait, drained), 3 not found, 4 the drain cannot 
 	allowPartial := cmd.Flags().Bool("allow-partial", false, "start the drain even if it cannot finish")
 	alwaysSo(cmd, "ignore-daemonsets", "delete-emptydir-data")
 	cmd.RunE = a.doWithWait(w, func(cmd *cobra.Command, args []string) error {
-		name, err := nodeNamed(args[0])
-		if err != nil {
-			return err
-		}
-		return a.drain(cmd.Context(), name, drainOptions{*w, *allowPartial})
+		return a.onNamed(nodeKind, args[0], func(c *client.Client, name string) error {
+			return a.drain(cmd.Context(), c, name, *w, *allowPartial)
+		})
 	})
 	return cmd
-}
-
-type drainOptions struct {
-	waitFlags
-	allowPartial bool
 }
 
 // checkDrain refuses a new drain that could never finish.
@@ -87,13 +80,8 @@ func checkDrain(ctx context.Context, c *client.Client, name string) error {
 		name, strings.Join(plan.Obstacles, "\n"))
 }
 
-func (a *app) drain(ctx context.Context, name string, w drainOptions) error {
-	c, err := a.client()
-	if err != nil {
-		return err
-	}
-	defer c.Close()
-	if w.wait && !w.allowPartial {
+func (a *app) drain(ctx context.Context, c *client.Client, name string, w waitFlags, allowPartial bool) error {
+	if w.wait && !allowPartial {
 		if err := checkDrain(ctx, c, name); err != nil {
 			return err
 		}
@@ -107,14 +95,10 @@ func (a *app) drain(ctx context.Context, name string, w drainOptions) error {
 	if !w.wait {
 		return nil
 	}
-	k, err := parseKind("node")
-	if err != nil {
-		return err
-	}
 	ctx, cancel := context.WithTimeout(ctx, w.timeout)
 	defer cancel()
 	if err := a.follow(ctx, c, follower{
-		kind: k, name: name, what: "drained", minIndex: res.Index, timeout: w.timeout,
+		kind: nodeKind, name: name, what: "drained", minIndex: res.Index, timeout: w.timeout,
 		judge: decodeJudge("node", name, judgeDrained), progress: a.progress(),
 	}); err != nil {
 		return err

@@ -46,7 +46,7 @@ Exit status: 0 applied or unchanged, 1 the editor failed, 2 invalid definition, 
 			case !yes && !a.canAsk():
 				return spec.Errorf(spec.CodeRefused, "cannot edit %s %s without confirmation, and standard input is not a terminal. Pass --yes to skip the prompt", k.word, name)
 			}
-			return a.edit(cmd.Context(), target{k, a.namespace, name}, yes, w)
+			return a.withClient(func(c *client.Client) error { return a.edit(cmd.Context(), c, target{k, a.namespace, name}, yes, w) })
 		}),
 	})
 	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "apply the change without asking for confirmation")
@@ -54,12 +54,7 @@ Exit status: 0 applied or unchanged, 1 the editor failed, 2 invalid definition, 
 	return cmd
 }
 
-func (a *app) edit(ctx context.Context, t target, yes bool, w waitFlags) error {
-	c, err := a.client()
-	if err != nil {
-		return err
-	}
-	defer c.Close()
+func (a *app) edit(ctx context.Context, c *client.Client, t target, yes bool, w waitFlags) error {
 	raw, _, err := c.GetRaw(ctx, t.kind.resource, t.ns, t.name, client.ReadOptions{Consistent: true})
 	if err != nil {
 		return err

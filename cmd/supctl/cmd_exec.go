@@ -74,30 +74,12 @@ a signal. If the command could not run: 126 not executable, 127 command not foun
 		case len(o.Command) == 0:
 			return usagef("a member and a command are required: supctl exec MEMBER [--] COMMAND [ARG...]")
 		}
-		return a.exec(cmd.Context(), args[0], o)
+		return a.onNamed(memberKind, args[0], func(c *client.Client, member string) error { return a.exec(cmd.Context(), c, member, o) })
 	})
 	return cmd
 }
 
-// memberName parses MEMBER or KIND/MEMBER.
-func memberName(arg string) (string, error) {
-	k, name, err := parseTargetOr(arg, "member")
-	if err == nil && k.resource != client.Members {
-		err = usagef("expected a member, got %s/%s", k.word, name)
-	}
-	return name, err
-}
-
-func (a *app) exec(ctx context.Context, arg string, o client.ExecOptions) error {
-	member, err := memberName(arg)
-	if err != nil {
-		return err
-	}
-	c, err := a.client()
-	if err != nil {
-		return err
-	}
-	defer c.Close()
+func (a *app) exec(ctx context.Context, c *client.Client, member string, o client.ExecOptions) error {
 	t, err := a.terminal(&o)
 	if err != nil {
 		return err

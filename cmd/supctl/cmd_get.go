@@ -64,7 +64,7 @@ func (a *app) psCommand() *cobra.Command {
 	g.add(cmd)
 	cmd.RunE = a.do(func(cmd *cobra.Command, args []string) error {
 		if len(args) == 1 {
-			name, err := a.setName(args[0])
+			name, err := setKind.parseName(args[0])
 			if err != nil {
 				return err
 			}
@@ -151,8 +151,10 @@ func (a *app) get(ctx context.Context, targets []target, g getFlags) error {
 }
 
 func (a *app) getOptions(k kindOf, g getFlags) client.ReadOptions {
-	o := readOptions(a, g.all, g.selector)
-	o.For = g.about
+	o := client.ReadOptions{Selector: g.selector, For: g.about}
+	if !g.all {
+		o.Namespace = a.namespace
+	}
 	o.Usage = k.resource == client.Volumes && (a.output != "" && a.output != "name" || a.listing.rearranges())
 	return o
 }

@@ -202,7 +202,7 @@ Exit status: 0 success, 3 node not found, 4 refused, 5 no leader.`,
 // leavingNode returns the node that args name, or else the node that c is connected to.
 func leavingNode(ctx context.Context, c *client.Client, args []string) (string, error) {
 	if len(args) == 1 {
-		return nodeNamed(args[0])
+		return nodeKind.parseName(args[0])
 	}
 	v, err := c.ServerVersion(ctx)
 	return v.Node, err

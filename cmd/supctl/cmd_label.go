@@ -84,7 +84,7 @@ Exit status: 0 success, 2 invalid label, 3 not found, 5 no leader.`,
 		Args:        cobra.MinimumNArgs(2),
 		Annotations: map[string]string{writes: "yes"},
 		RunE: a.do(func(cmd *cobra.Command, args []string) error {
-			name, err := nodeNamed(args[0])
+			name, err := nodeKind.parseName(args[0])
 			if err != nil {
 				return err
 			}
@@ -92,12 +92,9 @@ Exit status: 0 success, 2 invalid label, 3 not found, 5 no leader.`,
 			if err != nil {
 				return err
 			}
-			c, err := a.client()
-			if err != nil {
-				return err
-			}
-			defer c.Close()
-			return a.label(cmd.Context(), c, target{kind: nodeKind, name: name}, labels)
+			return a.withClient(func(c *client.Client) error {
+				return a.label(cmd.Context(), c, target{kind: nodeKind, name: name}, labels)
+			})
 		}),
 	}
 }

@@ -75,22 +75,17 @@ Exit status: 0 success, 2 usage error, 3 not found, 4 refused or access revoked 
 			}
 		}
 		of.prefixGiven = cmd.Flags().Changed("prefix")
-		return a.logs(cmd.Context(), args, of, o)
+		return a.withClient(func(c *client.Client) error { return a.logs(cmd.Context(), c, args, of, o) })
 	})
 	return cmd
 }
 
-func (a *app) logs(ctx context.Context, args []string, of logsOf, o client.LogOptions) error {
-	c, err := a.client()
-	if err != nil {
-		return err
-	}
-	defer c.Close()
+func (a *app) logs(ctx context.Context, c *client.Client, args []string, of logsOf, o client.LogOptions) (err error) {
 	member := ""
 	switch {
 	case len(args) == 0:
 	case of.isSet:
-		of.set, err = a.setName(args[0])
+		of.set, err = setKind.parseName(args[0])
 	default:
 		member, of.set, err = memberOrSet(args[0])
 	}
@@ -98,7 +93,7 @@ func (a *app) logs(ctx context.Context, args []string, of logsOf, o client.LogOp
 	case err != nil:
 		return err
 	case member != "":
-		err := (&logWriter{w: a.stdout}).copy(ctx, c, a.namespace, member, of.prefix, o)
+		err = (&logWriter{w: a.stdout}).copy(ctx, c, a.namespace, member, of.prefix, o)
 		if err == nil || spec.CodeOf(err) != spec.CodeNotFound || member != args[0] || !a.onlySetHas(ctx, c, member) {
 			return err
 		}

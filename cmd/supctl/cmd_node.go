@@ -42,15 +42,6 @@ func (a *app) nodeCommand() *cobra.Command {
 	return cmd
 }
 
-// nodeNamed parses NODE or KIND/NODE.
-func nodeNamed(arg string) (string, error) {
-	k, name, err := parseTargetOr(arg, "node")
-	if err == nil && k.resource != client.Nodes {
-		err = usagef("expected a node, got %s/%s", k.word, name)
-	}
-	return name, err
-}
-
 func (a *app) cordonCommands() []*cobra.Command {
 	return []*cobra.Command{
 		a.cordonCommand("cordon", "Stop assigning new members to a node",

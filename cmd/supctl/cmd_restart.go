@@ -90,25 +90,11 @@ func (a *app) restartSet(ctx context.Context, c *client.Client, name string, w w
 }
 
 // setOrMember resolves a bare name to a set if one has that name, and otherwise to a member.
-func (a *app) setOrMember(ctx context.Context, c *client.Client, arg string) (kindOf, string, error) {
-	k, name, err := parseTargetOr(arg, "statefulset")
-	if err != nil {
-		return k, name, err
+func (a *app) setOrMember(ctx context.Context, c *client.Client, name string) (kindOf, error) {
+	for _, k := range []kindOf{setKind, memberKind} {
+		if _, _, err := c.GetRaw(ctx, k.resource, a.namespace, name, client.ReadOptions{}); err == nil || spec.CodeOf(err) != spec.CodeNotFound {
+			return k, err
+		}
 	}
-	if k.resource != client.StatefulSets && k.resource != client.Members {
-		return k, name, usagef("expected a statefulset or a member, got %s/%s", k.word, name)
-	}
-	if k.resource == client.Members {
-		return k, name, nil
-	}
-	_, _, err = c.GetRaw(ctx, client.StatefulSets, a.namespace, name, client.ReadOptions{})
-	if err == nil || spec.CodeOf(err) != spec.CodeNotFound || arg != name {
-		return k, name, err
-	}
-	if _, _, merr := c.GetRaw(ctx, client.Members, a.namespace, name, client.ReadOptions{}); spec.CodeOf(merr) == spec.CodeNotFound {
-		return k, name, spec.Errorf(spec.CodeNotFound, "no statefulset or member named %s found in namespace %s", name, a.namespace)
-	} else if merr != nil {
-		return k, name, merr
-	}
-	return memberKind, name, nil
+	return kindOf{}, spec.Errorf(spec.CodeNotFound, "no statefulset or member named %s found in namespace %s", name, a.namespace)
 }

@@ -54,7 +54,7 @@ in progress, 3 not found, 5 daemon unreachable, 6 timed out.`,
 		if timeout <= 0 {
 			return usagef("--timeout must be greater than 0")
 		}
-		return a.onSet(args[0], func(c *client.Client, name string) error {
+		return a.onNamed(setKind, args[0], func(c *client.Client, name string) error {
 			if !wait {
 				return a.rolloutNow(cmd.Context(), c, name)
 			}
@@ -62,20 +62,6 @@ in progress, 3 not found, 5 daemon unreachable, 6 timed out.`,
 		})
 	})
 	return cmd
-}
-
-// onSet calls f with the name of a set.
-func (a *app) onSet(arg string, f func(c *client.Client, name string) error) error {
-	name, err := a.setName(arg)
-	if err != nil {
-		return err
-	}
-	c, err := a.client()
-	if err != nil {
-		return err
-	}
-	defer c.Close()
-	return f(c, name)
 }
 
 func (a *app) rolloutNow(ctx context.Context, c *client.Client, name string) error {
@@ -215,7 +201,7 @@ Exit status: 0 success, 3 not found, 5 daemon unreachable.`,
 	}
 	cmd.Flags().Uint64Var(&revision, "revision", 0, "print the template of this revision number")
 	cmd.RunE = a.do(func(cmd *cobra.Command, args []string) error {
-		return a.onSet(args[0], func(c *client.Client, name string) error {
+		return a.onNamed(setKind, args[0], func(c *client.Client, name string) error {
 			r, err := c.Rollout(cmd.Context(), a.namespace, name)
 			if err != nil {
 				return err
@@ -299,7 +285,7 @@ revision not found, 4 refused, 5 no leader, 6 timed out.`,
 		if cmd.Flags().Changed("to-revision") && to == 0 {
 			return usagef("--to-revision must be a revision number. To list the revisions, run: supctl rollout history %s", args[0])
 		}
-		return a.onSet(args[0], func(c *client.Client, name string) error {
+		return a.onNamed(setKind, args[0], func(c *client.Client, name string) error {
 			r, res, err := c.UndoRollout(cmd.Context(), a.namespace, name, client.UndoRequest{ToRevision: to}, a.writeOptions())
 			if err != nil {
 				return err
@@ -343,7 +329,7 @@ Exit status: 0 success, 3 not found, 4 refused, 5 no leader.`,
 		Args:        cobra.ExactArgs(1),
 		Annotations: map[string]string{outputs: "json yaml jsonpath", writes: "yes", versioned: "yes"},
 		RunE: a.do(func(cmd *cobra.Command, args []string) error {
-			return a.onSet(args[0], func(c *client.Client, name string) error {
+			return a.onNamed(setKind, args[0], func(c *client.Client, name string) error {
 				r, res, err := c.PauseRollout(cmd.Context(), a.namespace, name, a.writeOptions())
 				if err != nil {
 					return err
@@ -369,7 +355,7 @@ Exit status: 0 success (with --wait, complete), 1 stalled (with --wait), 3 not f
 	}
 	w.add(cmd, "the rollout is complete")
 	cmd.RunE = a.doWithWait(&w, func(cmd *cobra.Command, args []string) error {
-		return a.onSet(args[0], func(c *client.Client, name string) error {
+		return a.onNamed(setKind, args[0], func(c *client.Client, name string) error {
 			r, res, err := c.ResumeRollout(cmd.Context(), a.namespace, name, a.writeOptions())
 			if err != nil {
 				return err

@@ -83,18 +83,6 @@ func cutReplicas(args []string) (names []string, replicas int) {
 	return args, -1
 }
 
-// setName parses "web" or "sts/web".
-func (a *app) setName(arg string) (string, error) {
-	k, name, err := parseTargetOr(arg, "statefulset")
-	if err != nil {
-		return "", err
-	}
-	if k.resource != client.StatefulSets {
-		return "", usagef("expected a statefulset, got %s/%s", k.word, name)
-	}
-	return name, nil
-}
-
 func (a *app) scale(ctx context.Context, c *client.Client, name string, req client.ScaleRequest, w waitFlags) (awaited, error) {
 	set, res, err := c.Scale(ctx, a.namespace, name, req, a.writeOptions())
 	if err != nil {

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
-	"golang.org/x/term"
 
 	"supd/raftstore/state"
 	"supd/supervisor/client"
@@ -50,7 +49,7 @@ Exit status: 0 success, 1 failure, 5 no leader (use --stale to save the node's l
 	}
 	cmd.Flags().BoolVar(&stale, "stale", false, "save the connected node's copy of the state, even if there is no leader")
 	cmd.RunE = a.do(func(cmd *cobra.Command, args []string) error {
-		if f, ok := a.stdout.(*os.File); args[0] == "-" && (a.isData() || ok && term.IsTerminal(int(f.Fd()))) {
+		if args[0] == "-" && (a.isData() || isTerminal(a.stdout)) {
 			return usagef("to write a snapshot to standard output, redirect it to a file or a pipe and omit -o")
 		}
 		c, err := a.client()

@@ -67,14 +67,14 @@ Exit status: 0 success, 3 not found, 4 permission denied, 5 daemon unreachable.`
 		if err := o.parse(args); err != nil {
 			return err
 		}
-		if _, _, terminal := terminalSize(a.stdout); terminal && !once && !noHeaders && !a.isData() {
-			return a.topLive(cmd.Context(), o)
-		}
 		c, err := a.client()
 		if err != nil {
 			return err
 		}
 		defer c.Close()
+		if _, _, terminal := terminalSize(a.stdout); terminal && !once && !noHeaders && !a.isData() {
+			return a.topLive(cmd.Context(), c, o)
+		}
 		look, err := takeLook(cmd.Context(), c, o)
 		if err != nil {
 			return err

@@ -38,7 +38,7 @@ Exit status: 0 success, 3 no deleted object has that name, 4 refused (the name i
 			if uid != "" {
 				return usagef("--uid requires an object name")
 			}
-			return a.listDeleted(cmd.Context())
+			return a.withClient(func(c *client.Client) error { return a.listDeleted(cmd.Context(), c) })
 		}
 		if len(args) == 1 && !strings.Contains(args[0], "/") {
 			args[0] = "sts/" + args[0]
@@ -53,17 +53,13 @@ Exit status: 0 success, 3 no deleted object has that name, 4 refused (the name i
 		if !ok {
 			return usagef("%s cannot be undeleted. Use supctl volume undo-release to restore a released volume, or supctl node unforget to restore a forgotten node", k.resource)
 		}
-		return a.undelete(cmd.Context(), k, client.UndeleteRequest{Kind: kind, Name: name, UID: uid})
+		req := client.UndeleteRequest{Kind: kind, Name: name, UID: uid}
+		return a.withClient(func(c *client.Client) error { return a.undelete(cmd.Context(), c, k, req) })
 	})
 	return cmd
 }
 
-func (a *app) listDeleted(ctx context.Context) error {
-	c, err := a.client()
-	if err != nil {
-		return err
-	}
-	defer c.Close()
+func (a *app) listDeleted(ctx context.Context, c *client.Client) error {
 	list, err := c.Deleted(ctx, a.namespace)
 	if err != nil {
 		return err
@@ -97,12 +93,7 @@ func directoriesOf(d client.Deleted) string {
 	return dash(strings.Join(parts, ", "))
 }
 
-func (a *app) undelete(ctx context.Context, k kindOf, req client.UndeleteRequest) error {
-	c, err := a.client()
-	if err != nil {
-		return err
-	}
-	defer c.Close()
+func (a *app) undelete(ctx context.Context, c *client.Client, k kindOf, req client.UndeleteRequest) error {
 	res, err := c.Undelete(ctx, a.namespace, req, a.writeOptions())
 	if err != nil {
 		return err

@@ -39,7 +39,7 @@ Exit status: 0 success (even if the binary is unchanged), 2 usage error, 3 node 
 		}
 		defer c.Close()
 		if !all {
-			name, err := nodeNamed(args[0])
+			name, err := nodeKind.parseName(args[0])
 			if err != nil {
 				return err
 			}

@@ -59,8 +59,8 @@ func (a *app) volumeDescribeCommand() *cobra.Command {
 		Long:    "Show the details of a volume, in the same format as supctl describe volume.\n\nExit status: 0 success, 3 not found, 5 daemon unreachable.",
 		Example: "  supctl volume describe data-web-0",
 		Args:    cobra.ExactArgs(1),
-		RunE: a.do(func(cmd *cobra.Command, args []string) error {
-			return a.describe(cmd.Context(), volumeKind, args[0])
+		RunE: a.doWithClient(func(cmd *cobra.Command, c *client.Client, args []string) error {
+			return a.describe(cmd.Context(), c, volumeKind, args[0])
 		}),
 	}
 }
@@ -90,17 +90,12 @@ Exit status: 0 accepted, 3 not found, 4 refused, 5 no leader.`,
 		if cmd.Flags().Changed("confirm") && !now {
 			return usagef("--confirm requires --now")
 		}
-		return a.release(cmd.Context(), args[0], now, confirm)
+		return a.withClient(func(c *client.Client) error { return a.release(cmd.Context(), c, args[0], now, confirm) })
 	})
 	return cmd
 }
 
-func (a *app) release(ctx context.Context, name string, now bool, confirm string) error {
-	c, err := a.client()
-	if err != nil {
-		return err
-	}
-	defer c.Close()
+func (a *app) release(ctx context.Context, c *client.Client, name string, now bool, confirm string) error {
 	if now {
 		if confirm == "" {
 			// Look up the volume first, so that a wrong name fails before the prompt.

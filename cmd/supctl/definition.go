@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"sort"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -71,7 +70,7 @@ func (a *app) load(files []string) ([]definition.Definition, error) {
 	if len(defs) == 0 {
 		return nil, usagef("no objects are defined in %s", strings.Join(files, ", "))
 	}
-	sort.SliceStable(defs, func(i, j int) bool { return applyRank(defs[i].Object) < applyRank(defs[j].Object) })
+	slices.SortStableFunc(defs, func(x, y definition.Definition) int { return cmp.Compare(applyRank(x.Object), applyRank(y.Object)) })
 	return defs, nil
 }
 

@@ -11,8 +11,6 @@ import (
 	"syscall"
 	"time"
 
-	"golang.org/x/term"
-
 	"supd/supervisor/spec"
 )
 
@@ -57,10 +55,7 @@ func (a *app) awaitInput() (done func()) {
 }
 
 // canAsk reports whether standard input is a terminal.
-func (a *app) canAsk() bool {
-	f, ok := a.stdin.(*os.File)
-	return ok && term.IsTerminal(int(f.Fd()))
-}
+func (a *app) canAsk() bool { return isTerminal(a.stdin) }
 
 // ask prints a prompt and returns the line that the user types.
 func (a *app) ask(prompt string) (string, error) {

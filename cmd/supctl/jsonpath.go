@@ -24,17 +24,12 @@ func jsonPath(expr string, doc []byte) (string, error) {
 	if !strings.Contains(expr, "{") {
 		expr = "{" + expr + "}"
 	}
-	nodes, rest, err := parsePathText(expr, false)
+	nodes, _, err := parsePathText(expr, false)
 	if err != nil {
 		return "", fmt.Errorf("invalid jsonpath %q: %v", expr, err)
 	}
-	if rest != "" {
-		return "", fmt.Errorf("invalid jsonpath %q: {end} without {range}", expr)
-	}
 	var out strings.Builder
-	if err := renderPath(&out, nodes, v); err != nil {
-		return "", fmt.Errorf("cannot evaluate jsonpath %q: %v", expr, err)
-	}
+	renderPath(&out, nodes, v)
 	return out.String(), nil
 }
 
@@ -235,7 +230,7 @@ func parseBracket(in string) (pathStep, error) {
 	return pathStep{kind: '?', filter: f}, err
 }
 
-func renderPath(out *strings.Builder, nodes []pathNode, v any) error {
+func renderPath(out *strings.Builder, nodes []pathNode, v any) {
 	for _, n := range nodes {
 		switch n.kind {
 		case 't':
@@ -246,13 +241,10 @@ func renderPath(out *strings.Builder, nodes []pathNode, v any) error {
 			out.WriteString(strings.Join(words, " "))
 		case 'r':
 			for _, x := range follow([]any{v}, n.path) {
-				if err := renderPath(out, n.body, x); err != nil {
-					return err
-				}
+				renderPath(out, n.body, x)
 			}
 		}
 	}
-	return nil
 }
 
 // follow applies the steps to every value. A missing field yields nothing, so a script sees an empty string.

@@ -64,6 +64,15 @@ func parseTarget(args []string) (kindOf, string, error) {
 	return k, name, err
 }
 
+// parseName parses "NAME" or "KIND/NAME", where KIND must be k.
+func (k kindOf) parseName(arg string) (string, error) {
+	got, name, err := parseTargetOr(arg, k.word)
+	if err == nil && got.resource != k.resource {
+		err = usagef("expected a %s, got %s/%s", k.word, got.word, name)
+	}
+	return name, err
+}
+
 // parseTargetOr parses "KIND/NAME", or a bare "NAME" of the default kind word.
 func parseTargetOr(arg, word string) (kindOf, string, error) {
 	if !strings.Contains(arg, "/") {

@@ -220,11 +220,3 @@ func isConnectionError(err error) bool {
 
 // retryPause is how long a reader waits before it connects again.
 const retryPause = 300 * time.Millisecond
-
-func readOptions(a *app, all bool, selector string) client.ReadOptions {
-	o := client.ReadOptions{Namespace: a.namespace, Selector: selector}
-	if all {
-		o.Namespace = ""
-	}
-	return o
-}

@@ -279,28 +279,14 @@ func (a *app) doWithWait(w *waitFlags, f func(cmd *cobra.Command, args []string)
 // doOnNode is doWithClient for a command whose argument names a node. It checks the name before it connects.
 func (a *app) doOnNode(f func(cmd *cobra.Command, c *client.Client, name string) error) func(*cobra.Command, []string) error {
 	return a.do(func(cmd *cobra.Command, args []string) error {
-		name, err := nodeNamed(args[0])
-		if err != nil {
-			return err
-		}
-		c, err := a.client()
-		if err != nil {
-			return err
-		}
-		defer c.Close()
-		return f(cmd, c, name)
+		return a.onNamed(nodeKind, args[0], func(c *client.Client, name string) error { return f(cmd, c, name) })
 	})
 }
 
 // doWithClient is do for a command that connects to the daemon before it does anything else.
 func (a *app) doWithClient(f func(cmd *cobra.Command, c *client.Client, args []string) error) func(*cobra.Command, []string) error {
 	return a.do(func(cmd *cobra.Command, args []string) error {
-		c, err := a.client()
-		if err != nil {
-			return err
-		}
-		defer c.Close()
-		return f(cmd, c, args)
+		return a.withClient(func(c *client.Client) error { return f(cmd, c, args) })
 	})
 }
 

@@ -48,11 +48,7 @@ func (g grid) String() string {
 }
 
 func cells(words []string) table.Row {
-	out := make(table.Row, len(words))
-	for i, w := range words {
-		out[i] = printable(w)
-	}
-	return out
+	return xslices.Map(words, func(w string) any { return printable(w) })
 }
 
 // columns defines the table for a kind. The wide columns follow the others.
@@ -250,7 +246,7 @@ func serviceRow(s *spec.Service, now time.Time) (words, wide []string) {
 }
 
 func programRow(p *spec.Program, now time.Time) (words, wide []string) {
-	command := strings.Join(append(append([]string{}, p.Spec.Command...), p.Spec.Args...), " ")
+	command := strings.Join(slices.Concat(p.Spec.Command, p.Spec.Args), " ")
 	return []string{p.Metadata.Name, dash(cut(joinLines(command), 60)), dash(p.Spec.User), age(p.Metadata.CreatedAt, now)}, nil
 }
 

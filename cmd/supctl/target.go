@@ -193,7 +193,7 @@ func (a *app) resolve(ctx context.Context, c *client.Client, t target, s selecti
 	case t.kind.word == "" && len(s.bare) == 1:
 		t.kind, err = parseKind(string(s.bare[0]))
 	case t.kind.word == "":
-		t.kind, _, err = a.setOrMember(ctx, c, t.name)
+		t.kind, err = a.setOrMember(ctx, c, t.name)
 	case s.bare != nil && !slices.Contains(s.bare, t.kind.resource):
 		words := xslices.Map(s.bare, func(r client.Resource) string { return strings.TrimSuffix(string(r), "s") })
 		err = usagef("expected a %s, got %s", strings.Join(words, " or a "), t)

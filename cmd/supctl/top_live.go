@@ -35,12 +35,7 @@ type topScreen struct {
 }
 
 // topLive draws top until the user quits, and then restores the terminal.
-func (a *app) topLive(ctx context.Context, o topOptions) (err error) {
-	c, err := a.client()
-	if err != nil {
-		return err
-	}
-	defer c.Close()
+func (a *app) topLive(ctx context.Context, c *client.Client, o topOptions) (err error) {
 	defer func(w io.Writer) { a.stderr = w }(a.stderr)
 	a.stderr = io.Discard // warnings would corrupt the screen, which already shows them as problems
 	s := &topScreen{topOptions: o, at: a.now()}

@@ -186,15 +186,10 @@ func updatedWanted(s *spec.StatefulSet, wanted int) int {
 	return max(0, min(wanted, start+wanted-partition))
 }
 
-// deletedWhile returns the error for an awaited object that does not exist.
-func deletedWhile(word, name string) error {
-	return spec.Errorf(spec.CodeNotFound, "%s %s does not exist or was deleted", word, name)
-}
-
 func decodeJudge[T any](word, name string, judge func(*T) (verdict, error)) func(json.RawMessage) (verdict, error) {
 	return func(raw json.RawMessage) (verdict, error) {
 		if raw == nil {
-			return verdict{}, deletedWhile(word, name)
+			return verdict{}, spec.Errorf(spec.CodeNotFound, "%s %s does not exist or was deleted", word, name)
 		}
 		var v T
 		if err := decodeObject(raw, &v); err != nil {
