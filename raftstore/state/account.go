@@ -2,6 +2,7 @@ package state
 
 import (
 	"iter"
+	"strings"
 	"time"
 
 	"supd/supervisor/spec"
@@ -108,17 +109,13 @@ func (c *PutAccount) apply(t *tx) *spec.Error {
 }
 
 func describeNamespaces(list []string) string {
-	if len(list) == 0 {
+	switch len(list) {
+	case 0:
 		return "all namespaces"
+	case 1:
+		return "namespace " + list[0]
 	}
-	word := "namespace " + list[0]
-	if len(list) > 1 {
-		word = "namespaces " + list[0]
-	}
-	for _, ns := range list[1:] {
-		word += ", " + ns
-	}
-	return word
+	return "namespaces " + strings.Join(list, ", ")
 }
 
 func (c *RevokeAccount) apply(t *tx) *spec.Error {

@@ -131,7 +131,7 @@ func (c *RegisterNode) apply(t *tx) *spec.Error {
 	if old.Run == n.Run {
 		n.Seq = old.Seq
 	}
-	if same := *old; sameNode(same, n) {
+	if sameNode(*old, n) {
 		return nil
 	}
 	if old.API != n.API || old.Raft != n.Raft || old.HostIP != n.HostIP {

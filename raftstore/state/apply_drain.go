@@ -28,13 +28,8 @@ func (c *DrainNode) apply(t *tx) *spec.Error {
 }
 
 // DrainLeft returns the members of a node that are not known to be down. A drain is complete when there are none.
-func (v *View) DrainLeft(node string) (out []*Member) {
-	for m := range v.NodeMembers(node) {
-		if !m.Down() {
-			out = append(out, m)
-		}
-	}
-	return out
+func (v *View) DrainLeft(node string) []*Member {
+	return xslices.Filter(slices.Collect(v.NodeMembers(node)), func(m *Member) bool { return !m.Down() })
 }
 
 // Drained reports whether a node is being drained and each of its members was reported gone by its keeper.
@@ -72,10 +67,7 @@ func (c *LabelNode) apply(t *tx) *spec.Error {
 	if len(n.Given) == 0 && len(n.Masked) == 0 {
 		n.Own = n.Labels
 	}
-	n.Given = maps.Clone(n.Given)
-	if n.Given == nil {
-		n.Given = map[string]string{}
-	}
+	n.Given = maps.Collect(maps.All(n.Given))
 	maps.Copy(n.Given, c.Set)
 	masked := slices.Clone(n.Masked)
 	for _, k := range c.Remove {
@@ -112,10 +104,7 @@ func (n *Node) combineLabels() {
 		n.Own, n.Given, n.Masked = nil, nil, nil
 		return
 	}
-	labels := maps.Clone(n.Own)
-	if labels == nil {
-		labels = map[string]string{}
-	}
+	labels := maps.Collect(maps.All(n.Own))
 	for _, k := range n.Masked {
 		delete(labels, k)
 	}

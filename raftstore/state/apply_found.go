@@ -30,12 +30,7 @@ const FoundRulesNow = 1
 // of an empty one. Only a manually recovered cluster has such directories: otherwise none outlives its record.
 func (t *tx) foundVolume(node string, f FoundVolume) {
 	name := spec.VolumeName(f.Template, f.Set, f.Ordinal)
-	for _, label := range []string{f.Namespace, f.Set, f.Template, name} {
-		if spec.CheckLabel(label) != nil {
-			return
-		}
-	}
-	if t.Cluster.Recovered == "" || f.UID == "" || f.Ordinal < 0 || t.volumeOf(f.UID) != nil {
+	if !validLabels(f.Namespace, f.Set, f.Template, name) || t.Cluster.Recovered == "" || f.UID == "" || f.Ordinal < 0 || t.volumeOf(f.UID) != nil {
 		return
 	}
 	v := &Volume{
@@ -65,6 +60,10 @@ func (t *tx) foundVolume(node string, f FoundVolume) {
 	}
 	t.warn(f.Namespace, object, spec.ReasonFound, "node %s has a second directory for this volume, %s, which may be newer than the recorded one on node %s. It is kept unused as %s. "+
 		"Inspect both directories before you let member %s start (supctl cluster unfreeze)", node, f.Path, old.Node, v.Name(), v.Member())
+}
+
+func validLabels(labels ...string) bool {
+	return !slices.ContainsFunc(labels, func(label string) bool { return spec.CheckLabel(label) != nil })
 }
 
 // isNewer reports whether the found directory f was used after old, which has its name. An ordinal gets a second

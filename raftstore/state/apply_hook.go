@@ -239,9 +239,5 @@ func (t *tx) hookEvent(m *Member, h spec.HookStatus) {
 		t.warn(m.Namespace, "member/"+m.Name(), spec.ReasonHookFailed, "%s failed (attempt %d): %s", what, h.Attempts, h.Message)
 		return
 	}
-	if h.Message != "" {
-		t.event(m.Namespace, "member/"+m.Name(), "HookSucceeded", "%s succeeded (attempt %d): %s", what, h.Attempts, h.Message)
-		return
-	}
-	t.event(m.Namespace, "member/"+m.Name(), "HookSucceeded", "%s succeeded (attempt %d)", what, h.Attempts)
+	t.event(m.Namespace, "member/"+m.Name(), "HookSucceeded", "%s succeeded (attempt %d)%s", what, h.Attempts, detail(h.Message))
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"supd/supervisor/spec"
+	"supd/supervisor/sys/xslices"
 )
 
 // JoinToken admits nodes that present its secret. Only the secret's hash is stored.
@@ -85,7 +86,6 @@ func (c *RevokeJoinToken) apply(t *tx) *spec.Error {
 		return notFound("join token", "-", c.ID)
 	}
 	t.Cluster.JoinTokens = slices.DeleteFunc(slices.Clone(t.Cluster.JoinTokens), func(j JoinToken) bool { return j.ID == c.ID })
-	t.changed = true
 	t.event("", "cluster/"+t.Cluster.ID, "JoinTokenRevoked", "join token %s revoked", c.ID)
 	return nil
 }
@@ -105,10 +105,8 @@ func (c *AdmitNode) apply(t *tx) *spec.Error {
 	case j.Hash != c.Hash:
 		return refuse(spec.ReasonTokenWrong, "the secret of join token %s is incorrect. Check that you copied the whole token", c.Token)
 	}
-	for _, a := range j.Admitted {
-		if a.ID == c.ID && a.Key == c.Key {
-			return nil // a repeated request
-		}
+	if slices.ContainsFunc(j.Admitted, func(a Admission) bool { return a.ID == c.ID && a.Key == c.Key }) {
+		return nil // a repeated request
 	}
 	switch n := t.Node(name); {
 	case !j.Expires.After(t.now):
@@ -127,7 +125,6 @@ func (c *AdmitNode) apply(t *tx) *spec.Error {
 		}
 	}
 	t.Cluster.JoinTokens = list
-	t.changed = true
 	t.event("", "node/"+name, "Admitted", "node ID %s was admitted with join token %s", c.ID, c.Token)
 	return nil
 }
@@ -144,10 +141,7 @@ func (t *tx) admittedOtherwise(c *AdmitNode) bool {
 
 // MayRemove returns a refusal if the node still has members or volumes, which would be lost with it.
 func (v *View) MayRemove(n *Node) *spec.Error {
-	var left []string
-	for m := range v.NodeMembers(n.Name) {
-		left = append(left, "member "+m.Namespace+"/"+m.Name())
-	}
+	left := xslices.MapSeq(v.NodeMembers(n.Name), func(m *Member) string { return "member " + m.Namespace + "/" + m.Name() })
 	for vol := range v.Volumes("") {
 		if vol.Node == n.Name {
 			left = append(left, "volume "+vol.Namespace+"/"+vol.Name())
@@ -221,13 +215,7 @@ func (c *RemoveNode) apply(t *tx) *spec.Error {
 	if err := t.MayRemove(n); err != nil {
 		return err
 	}
-	for _, id := range slices.Collect(t.Identities()) {
-		if id.Node == n.Name {
-			moved := *id
-			moved.Node = n.ID // another host may reuse the name
-			put(t, &t.ids, ordinalKey(id.Namespace, id.Set, id.Ordinal), &moved)
-		}
-	}
+	t.moveIdentities(n.Name, n.ID) // another host may reuse the name
 	del(t, &t.nodes, n.Name)
 	list := append(slices.Clone(t.Cluster.Forgotten), ForgottenNode{ID: n.ID, Name: n.Name, At: t.now, Left: true})
 	t.Cluster.Forgotten = list[max(0, len(list)-MaxForgotten):]

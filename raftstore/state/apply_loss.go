@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"supd/supervisor/spec"
+	"supd/supervisor/sys/xslices"
 )
 
 // Reasons for an epoch that ended without a report from its node. NodeForgotten is a third.
@@ -204,13 +205,7 @@ func (c *ForgetNode) apply(t *tx) *spec.Error {
 		}
 		t.saveVolume(&v)
 	}
-	for _, id := range slices.Collect(t.Identities()) {
-		if id.Node == n.Name {
-			moved := *id
-			moved.Node = n.ID
-			put(t, &t.ids, ordinalKey(id.Namespace, id.Set, id.Ordinal), &moved)
-		}
-	}
+	t.moveIdentities(n.Name, n.ID)
 	del(t, &t.nodes, n.Name)
 	list := append(slices.Clone(t.Cluster.Forgotten), gone)
 	for i := range list {
@@ -234,10 +229,7 @@ func (t *tx) checkForget(n *Node) *spec.Error {
 	if !n.Cordoned {
 		return refuse("NodeNotLost", "cannot forget node %s: it is %s. A node must be either Lost, or cordoned and empty. To cordon it, run: supctl node cordon %s", n.Name, n.State, n.Name)
 	}
-	var left []string
-	for m := range t.NodeMembers(n.Name) {
-		left = append(left, "member "+m.Name())
-	}
+	left := xslices.MapSeq(t.NodeMembers(n.Name), func(m *Member) string { return "member " + m.Name() })
 	for v := range t.Volumes("") {
 		if v.Node == n.Name && v.Phase != spec.VolumeAbandoned {
 			left = append(left, "volume "+v.Name())

@@ -85,11 +85,9 @@ func (t *tx) newEpoch(c *StartMember, held bool) *spec.Error {
 		if err := t.checkPorts(c.Namespace, c.Set, Slot{Ordinal: c.Ordinal, IP: m.IP, Ports: m.Ports}); err != nil {
 			return err
 		}
-	}
-	t.Cluster.Epoch++
-	if len(c.Ports) > 0 || m.IP != old.IP {
 		t.keepIdentity(&m)
 	}
+	t.Cluster.Epoch++
 	m.Joining = s.Formed && (m.Epoch == 0 || m.Fresh || t.stillJoins(old, c.Revision))
 	m.Fence, m.Fresh, m.Held, m.Probes, m.Trying = c.Fence, false, held, 0, false
 	m.Isolated = t.isolates(s)
@@ -382,6 +380,17 @@ func (t *tx) keepIdentity(m *Member) {
 	put(t, &t.ids, ordinalKey(m.Namespace, m.Set, m.Ordinal), &Identity{
 		Namespace: m.Namespace, Set: m.Set, Ordinal: m.Ordinal, Node: m.Node, IP: m.IP, Ports: m.Ports,
 	})
+}
+
+// moveIdentities changes the node of all identities on the node from.
+func (t *tx) moveIdentities(from, to string) {
+	for _, id := range slices.Collect(t.Identities()) {
+		if id.Node == from {
+			moved := *id
+			moved.Node = to
+			put(t, &t.ids, ordinalKey(id.Namespace, id.Set, id.Ordinal), &moved)
+		}
+	}
 }
 
 // dropIdentity frees an ordinal's address when neither set, member nor volume is left.

@@ -79,9 +79,7 @@ func (m *Member) Position() (n int64, ok bool) {
 }
 
 // MayRun reports whether the member may be running now. A held member is not.
-func (m *Member) MayRun() bool {
-	return m.Epoch != 0 && !m.Held && !(m.Seen.Epoch == m.Epoch && m.Seen.Phase == spec.MemberStopped)
-}
+func (m *Member) MayRun() bool { return !m.Held && !m.ended() }
 
 func (c *LetGo) apply(t *tx) *spec.Error {
 	s := t.Set(c.Namespace, c.Set)

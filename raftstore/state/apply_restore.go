@@ -1,11 +1,11 @@
 package state
 
 import (
-	"cmp"
 	"slices"
 	"strings"
 
 	"supd/supervisor/spec"
+	"supd/supervisor/sys/xslices"
 )
 
 // EpochLeap is what a restore adds to the epoch counter, and the minimum that a recovery adds, so that new epochs exceed
@@ -56,7 +56,6 @@ func (c *RestoreCluster) apply(t *tx) *spec.Error {
 	t.Cluster.Incarnation = c.Incarnation
 	t.Cluster.Epoch = max(t.Cluster.Epoch, s.Cluster.Epoch) + EpochLeap
 	t.Cluster.Sequence = max(t.Cluster.Sequence, s.Cluster.Sequence)
-	t.changed = true
 	t.event("", "cluster/"+t.Cluster.ID, "Restored", "restored the desired state from the snapshot at index %d (%s). The restore itself does not change nodes, running members or directories",
 		s.Index, s.Cluster.Now.UTC().Format(timeForm))
 	t.restoreServices(s)
@@ -161,10 +160,7 @@ func checkFixed(old, next *Set) *spec.Error {
 }
 
 func volumeNames(vs []spec.VolumeSpec) string {
-	names := make([]string, len(vs))
-	for i, v := range vs {
-		names[i] = v.Name
-	}
+	names := xslices.Map(vs, func(v spec.VolumeSpec) string { return v.Name })
 	slices.Sort(names)
 	return strings.Join(names, " ")
 }
@@ -323,6 +319,6 @@ func (v *View) RestoreChanges(s *View) []string {
 			out = append(out, "statefulset "+now.Meta.Key()+" is deleted, and its volumes are retained")
 		}
 	}
-	slices.SortFunc(out, cmp.Compare[string])
+	slices.Sort(out)
 	return out
 }

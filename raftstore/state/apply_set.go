@@ -1,6 +1,7 @@
 package state
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"slices"
@@ -357,10 +358,7 @@ func (c *SetCurrent) apply(t *tx) *spec.Error {
 
 // trimRevisions deletes the oldest revisions beyond the history limit.
 func (t *tx) trimRevisions(s *Set, used map[string]bool) {
-	limit := 10
-	if s.Spec.RevisionHistoryLimit != nil {
-		limit = *s.Spec.RevisionHistoryLimit
-	}
+	limit := *cmp.Or(s.Spec.RevisionHistoryLimit, new(10))
 	var old []*Revision
 	for r := range t.Revisions(s.Meta.Namespace, s.Meta.Name) {
 		if !used[r.Hash] {

@@ -28,12 +28,7 @@ type StrayVolume struct {
 // starting empty (see FoundFor).
 func (t *tx) strayVolume(node string, f StrayVolume) {
 	name := spec.VolumeName(f.Template, f.Set, f.Ordinal)
-	for _, label := range []string{f.Namespace, f.Set, f.Template, name} {
-		if spec.CheckLabel(label) != nil {
-			return
-		}
-	}
-	if f.UID == "" || f.Cluster == "" || f.Ordinal < 0 || t.volumeOf(f.UID) != nil {
+	if !validLabels(f.Namespace, f.Set, f.Template, name) || f.UID == "" || f.Cluster == "" || f.Ordinal < 0 || t.volumeOf(f.UID) != nil {
 		return
 	}
 	v := &Volume{

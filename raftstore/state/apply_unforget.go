@@ -72,13 +72,7 @@ func (c *UnforgetNode) apply(t *tx) *spec.Error {
 	t.saveNode(&n)
 	t.returnMembers(f)
 	t.returnVolumes(f)
-	for _, id := range slices.Collect(t.Identities()) {
-		if id.Node == f.ID {
-			back := *id
-			back.Node = n.Name
-			put(t, &t.ids, ordinalKey(id.Namespace, id.Set, id.Ordinal), &back)
-		}
-	}
+	t.moveIdentities(f.ID, n.Name)
 	id := f.ID
 	t.Cluster.Forgotten = slices.DeleteFunc(slices.Clone(t.Cluster.Forgotten), func(f ForgottenNode) bool { return f.ID == id })
 	t.event("", "node/"+n.Name, "Unforgotten", "node %s (ID %s) is back in the cluster and remains Lost until it responds. It keeps the members and volumes that were not replaced", n.Name, n.ID)

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"supd/supervisor/spec"
+	"supd/supervisor/sys/xslices"
 )
 
 // AdoptedAs returns the volume in use that was called name (NAME.UID8) before it was adopted, or nil.
@@ -90,10 +91,4 @@ func (v *View) ordinalVolumes(ns, set string, ordinal int) []*Volume {
 	return slices.Collect(walk(v.volumesBySet, ordinalKey(ns, set, ordinal)+"/"))
 }
 
-func namesOf(volumes []*Volume) []string {
-	names := make([]string, len(volumes))
-	for i, v := range volumes {
-		names[i] = v.Name()
-	}
-	return names
-}
+func namesOf(volumes []*Volume) []string { return xslices.Map(volumes, (*Volume).Name) }

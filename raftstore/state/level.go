@@ -1,13 +1,14 @@
 package state
 
 import (
+	"cmp"
 	"encoding/json"
-	"fmt"
 	"reflect"
 	"slices"
 	"strings"
 
 	"supd/supervisor/spec"
+	"supd/supervisor/sys/xslices"
 )
 
 // A node that encounters an entry it does not understand stops applying the log (see Decode). So while a cluster has
@@ -44,12 +45,7 @@ type addedField struct {
 const droppable, required = true, false
 
 // Fields returns the names of the added fields, oldest first.
-func Fields() (names []string) {
-	for _, f := range addedFields {
-		names = append(names, f.name)
-	}
-	return names
-}
+func Fields() []string { return xslices.Map(addedFields, func(f addedField) string { return f.name }) }
 
 // addedFields is counted by Level, so new fields go at the end. A test finds any that are missing.
 var addedFields = []addedField{
@@ -372,26 +368,16 @@ func tooOld(n *Node, c Command, field string) *spec.Error {
 	if field != "" {
 		what += "." + field
 	}
-	version := n.Version
-	if version == "" {
-		version = "version unknown"
-	}
-	return &spec.Error{
-		Code: spec.CodeRefused, Reason: spec.ReasonNodeTooOld,
-		Message: fmt.Sprintf("node %s (supd %s) does not support %s and would stop applying the Raft log. Upgrade supd on that node first, "+
-			"or forget the node if it is permanently gone", n.Name, version, what),
-	}
+	return refuse(spec.ReasonNodeTooOld, "node %s (supd %s) does not support %s and would stop applying the Raft log. Upgrade supd on that node first, "+
+		"or forget the node if it is permanently gone", n.Name, cmp.Or(n.Version, "version unknown"), what)
 }
 
 // checkLevel refuses a node that does not know all commands in use. It could never follow the log, and would hold the
 // other nodes to its level.
 func (t *tx) checkLevel(n *Node) *spec.Error {
 	if have := n.Level.Commands; have > 0 && have < t.Cluster.Commands {
-		return &spec.Error{
-			Code: spec.CodeRefused, Reason: spec.ReasonNodeTooOld,
-			Message: fmt.Sprintf("node %s (supd %s) is too old for this cluster: it supports %d kinds of Raft log entries, but the cluster requires %d. "+
-				"Upgrade supd on that node. Its data directory can stay as it is", n.Name, n.Version, have, t.Cluster.Commands),
-		}
+		return refuse(spec.ReasonNodeTooOld, "node %s (supd %s) is too old for this cluster: it supports %d kinds of Raft log entries, but the cluster requires %d. "+
+			"Upgrade supd on that node. Its data directory can stay as it is", n.Name, n.Version, have, t.Cluster.Commands)
 	}
 	return nil
 }

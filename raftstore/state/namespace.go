@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"supd/supervisor/spec"
+	"supd/supervisor/sys/xslices"
 )
 
 // Namespace is the stored rules of a namespace. Like an account, it is left alone by the restore of a snapshot.
@@ -110,11 +111,7 @@ func (c *DeleteNamespace) apply(t *tx) *spec.Error {
 	if err := checkVersion("namespace", c.Name, c.IfVersion, old.Meta.ResourceVersion); err != nil {
 		return err
 	}
-	var sets []string
-	for s := range t.Sets(c.Name) {
-		sets = append(sets, s.Meta.Name)
-	}
-	if len(sets) > 0 {
+	if sets := xslices.MapSeq(t.Sets(c.Name), func(s *Set) string { return s.Meta.Name }); len(sets) > 0 {
 		return refuse("InUse", "cannot delete namespace %s: it still contains statefulsets (%s). Delete them first, for example: supctl delete sts %s -n %s",
 			c.Name, strings.Join(sets, ", "), sets[0], c.Name)
 	}

@@ -9,6 +9,7 @@ import (
 	iradix "github.com/hashicorp/go-immutable-radix/v2"
 
 	"supd/supervisor/spec"
+	"supd/supervisor/sys/xslices"
 )
 
 // New is the View before the first entry.
@@ -191,13 +192,7 @@ func (v *View) identities(freed bool) iter.Seq[*Identity] {
 
 // Governs returns the sets that a service governs, ordered by name.
 func (v *View) Governs(ns, service string) []*Set {
-	var out []*Set
-	for s := range v.Sets(ns) {
-		if slices.Contains(v.ServicesOf(s), service) {
-			out = append(out, s)
-		}
-	}
-	return out
+	return xslices.Filter(slices.Collect(v.Sets(ns)), func(s *Set) bool { return slices.Contains(v.ServicesOf(s), service) })
 }
 
 // UsersOf names the sets whose images a Program serves, except for those that are being deleted.

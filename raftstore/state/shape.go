@@ -72,9 +72,7 @@ func (v *View) ServicesOf(s *Set) []string {
 		return out
 	}
 	for _, m := range v.SetMembers(s.Meta.Namespace, s.Meta.Name) {
-		if name := v.ServiceOf(s, m); !slices.Contains(out, name) {
-			out = append(out, name)
-		}
+		out = xslices.AppendNew(out, v.ServiceOf(s, m))
 	}
 	return out
 }
@@ -266,7 +264,7 @@ func (t *tx) addVolume(s *Set, m *Member, vs spec.VolumeSpec, uid string) *spec.
 func larger(a, b spec.Quantity) bool {
 	x, errX := a.Bytes()
 	y, errY := b.Bytes()
-	return errX == nil && errY == nil && cmp.Compare(x, y) > 0
+	return errX == nil && errY == nil && x > y
 }
 
 // checkChange refuses changes that existing members cannot follow.

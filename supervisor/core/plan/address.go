@@ -84,9 +84,7 @@ func (p *planner) newAddress(w *setPlan, m *state.Member) string {
 
 // drawAddress returns a free address of the pool, the same for m throughout this plan, or "".
 func (p *planner) drawAddress(m *state.Member) string {
-	if p.ips == nil {
-		p.indexAddresses()
-	}
+	p.indexAddresses()
 	if p.drawn[m] == "" {
 		if ip, ok := p.ownIP(spec.NetworkPool, nil, nil); ok {
 			p.drawn[m], p.ips[ip] = ip, true

@@ -6,6 +6,7 @@ import (
 
 	"supd/raftstore/state"
 	"supd/supervisor/spec"
+	"supd/supervisor/sys/xslices"
 )
 
 // disruptionKind is a kind of voluntary downtime. A shutdown and the deletion of a set are not listed, because nothing
@@ -290,10 +291,7 @@ func (d *disruption) allHealthy() *objection {
 	if len(blockers) == 0 {
 		return nil
 	}
-	var each []string
-	for _, u := range blockers {
-		each = append(each, u.Name+": "+u.Message)
-	}
+	each := xslices.Map(blockers, func(u state.Unwell) string { return u.Name + ": " + u.Message })
 	return &objection{blockers[0].Name, []any{strings.Join(each, "; ")}}
 }
 

@@ -1,6 +1,8 @@
 package plan
 
 import (
+	"slices"
+
 	"supd/raftstore/state"
 	"supd/supervisor/spec"
 )
@@ -16,8 +18,7 @@ func (p *planner) draining(m *state.Member) bool {
 // Members that are not ready are stopped immediately. A stopped member without volumes is assigned to another node. The
 // others stay assigned to theirs.
 func (p *planner) drain(w *setPlan) {
-	for i := len(w.members) - 1; i >= 0; i-- {
-		m := w.members[i]
+	for _, m := range slices.Backward(w.members) {
 		if !p.draining(m) || m == w.going || p.recreates(w, m) {
 			continue
 		}

@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"slices"
 	"time"
 
 	"supd/raftstore/state"
@@ -79,12 +80,7 @@ func (p *planner) afterLeave(w *setPlan) {
 
 // afterLeavePending reports whether the afterLeave hook for an earlier member with this ordinal is still due.
 func afterLeavePending(s *state.Set, ordinal int) bool {
-	for _, l := range s.Gone {
-		if l.Ordinal == ordinal {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(s.Gone, func(l state.Leaver) bool { return l.Ordinal == ordinal })
 }
 
 // form asks the lowest member of a new set to run onFormed once all members have started. It reports whether the hook
@@ -94,10 +90,8 @@ func (p *planner) form(w *setPlan) bool {
 	if _, hooked := p.v.HookOf(first, spec.HookOnFormed); !hooked || w.s.HookFormed {
 		return false
 	}
-	for _, m := range w.wanted {
-		if m.Epoch == 0 || !p.started(m) {
-			return true
-		}
+	if slices.ContainsFunc(w.wanted, func(m *state.Member) bool { return m.Epoch == 0 || !p.started(m) }) {
+		return true
 	}
 	p.ask(w, first, state.AskHook{Hook: spec.HookOnFormed}, w.s.Meta.Name, spec.ReasonOnFormedRunning, spec.ReasonOnFormedFailed)
 	return true

@@ -171,8 +171,11 @@ func (p *planner) uid() string {
 	return p.f.UID()
 }
 
-// indexAddresses collects the addresses in use, and the last holders of freed ones.
+// indexAddresses collects the addresses in use, and the last holders of freed ones, once per plan.
 func (p *planner) indexAddresses() {
+	if p.ips != nil {
+		return
+	}
 	p.ips, p.ports, p.count = map[string]bool{}, map[string]bool{}, map[string]int{}
 	for id := range p.v.Identities() {
 		p.ips[id.IP] = true
@@ -195,9 +198,7 @@ func (p *planner) indexAddresses() {
 func addrPort(ip string, port int) string { return ip + ":" + strconv.Itoa(port) }
 
 func (p *planner) take(s state.Slot) {
-	if p.ips == nil {
-		p.indexAddresses()
-	}
+	p.indexAddresses()
 	p.ips[s.IP] = true
 	p.count[s.Node]++
 	for _, port := range s.Ports {
@@ -301,9 +302,7 @@ func (p *planner) load(n *state.Node) int {
 
 // address returns the member's own address, or its node's, and its ports.
 func (p *planner) address(w *setPlan, ordinal int, n *state.Node) (string, map[string]int, bool) {
-	if p.ips == nil {
-		p.indexAddresses()
-	}
+	p.indexAddresses()
 	id := p.v.Identity(w.s.Meta.Namespace, w.s.Meta.Name, ordinal)
 	was := p.v.FreedIdentity(w.s.Meta.Namespace, w.s.Meta.Name, ordinal)
 	ip := n.HostIP
@@ -338,9 +337,7 @@ func (p *planner) nextPorts(w *setPlan, m *state.Member) (ports map[string]int, 
 	if same || len(wanted) == 0 {
 		return nil, ""
 	}
-	if p.ips == nil {
-		p.indexAddresses()
-	}
+	p.indexAddresses()
 	ports = map[string]int{}
 	for _, port := range wanted {
 		switch {
@@ -380,12 +377,7 @@ func holds(other, m *state.Member, port int) bool {
 	if other.Set == m.Set && other.Ordinal == m.Ordinal && other.Namespace == m.Namespace {
 		return false
 	}
-	for _, number := range other.Ports {
-		if number == port {
-			return true
-		}
-	}
-	return false
+	return slices.Contains(slices.Collect(maps.Values(other.Ports)), port)
 }
 
 func (p *planner) wantedPorts(s *state.Set) []spec.Port { return p.revisionPorts(s, s.Revision) }

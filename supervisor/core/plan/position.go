@@ -60,8 +60,7 @@ func (p *planner) startCold(w *setPlan) {
 		}
 		c.Epochs[m.Ordinal] = m.Epoch
 		if p.v.HasPosition(w.s, m) && (c.Bootstrap == nil || n > high) {
-			o := m.Ordinal
-			c.Bootstrap, high = &o, n
+			c.Bootstrap, high = new(m.Ordinal), n
 		}
 	}
 	if c.Bootstrap != nil {
@@ -121,9 +120,7 @@ func (p *planner) waitBootstrap(w *setPlan) {
 			first = m
 		case m.Wish == state.WishRun && m.MayRun() && p.nodeReady(m):
 			waiting = append(waiting, m)
-			if m.UnreadySince.After(since) {
-				since = m.UnreadySince
-			}
+			since = spec.Later(since, m.UnreadySince)
 		}
 	}
 	switch at := since.Add(brokenAfter); {
@@ -152,8 +149,7 @@ func (p *planner) releaseHeld(w *setPlan) {
 		return
 	}
 	if !slices.ContainsFunc(w.members, (*state.Member).MayRun) {
-		first := slices.Min(slices.Collect(maps.Keys(c.Epochs)))
-		c.Bootstrap = &first
+		c.Bootstrap = new(slices.Min(slices.Collect(maps.Keys(c.Epochs))))
 	}
 	p.propose(c)
 }

@@ -10,8 +10,7 @@ import (
 
 // shutdown stops all members in reverse order, without changing the set's definition.
 func (p *planner) shutdown(w *setPlan) {
-	for i := len(w.members) - 1; i >= 0; i-- {
-		m := w.members[i]
+	for _, m := range slices.Backward(w.members) {
 		if m.Epoch == 0 || m.Down() || m.MayStart() || !p.nodeReady(m) {
 			continue
 		}
@@ -27,8 +26,7 @@ func (p *planner) shutdown(w *setPlan) {
 
 // delete removes a set's members from the highest down, whatever their health.
 func (p *planner) delete(w *setPlan) {
-	for i := len(w.members) - 1; i >= 0; i-- {
-		m := w.members[i]
+	for _, m := range slices.Backward(w.members) {
 		switch {
 		case m.Wish != state.WishGone:
 			c := stop(w.s, m, state.WhySetDeleted, 0)
@@ -83,8 +81,7 @@ func (p *planner) cancelRemovals(w *setPlan) {
 // remove removes surplus members one at a time, highest first. Each waits until the previous one is completely gone and
 // the rest are healthy.
 func (p *planner) remove(w *setPlan) {
-	for i := len(w.leaving) - 1; i >= 0; i-- {
-		m := w.leaving[i]
+	for _, m := range slices.Backward(w.leaving) {
 		if m.Wish != state.WishGone {
 			p.removeNext(w, m)
 			return

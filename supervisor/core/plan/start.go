@@ -38,7 +38,9 @@ func (p *planner) repair(w *setPlan) {
 		case !p.nodeReady(m):
 			p.wait(w.s, m.Name(), spec.ReasonNodeLost, "is waiting for its node %s to become reachable again", m.Node)
 		default:
-			p.start(w, m)
+			if c := p.startOf(w, m); c != nil {
+				p.propose(c)
+			}
 		}
 	}
 	for _, m := range w.wanted {
@@ -59,12 +61,7 @@ func (p *planner) recreating(w *setPlan) bool {
 	if w.s.Spec.UpdateStrategy.Type != spec.Recreate || w.s.Paused != nil {
 		return false
 	}
-	for _, m := range w.wanted {
-		if m.Epoch != 0 && !m.MayStart() && w.s.Behind(m) {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(w.wanted, func(m *state.Member) bool { return m.Epoch != 0 && !m.MayStart() && w.s.Behind(m) })
 }
 
 // recreateHeldUp reports whether Recreate cannot stop the old revision because one of its ready members refuses or is
@@ -80,12 +77,6 @@ func (w *setPlan) asPaused() *setPlan {
 	set, paused := *w.s, *w
 	set.Paused, paused.s = new(state.Freeze), &set
 	return &paused
-}
-
-func (p *planner) start(w *setPlan, m *state.Member) {
-	if c := p.startOf(w, m); c != nil {
-		p.propose(c)
-	}
 }
 
 // startOf returns the command that starts m. If m cannot start, it adds a wait and returns nil.
@@ -129,8 +120,7 @@ func (p *planner) unbound(w *setPlan, m *state.Member) (revision, why string) {
 // positions decide instead, once any member has run.
 func (p *planner) bootstraps(w *setPlan, m *state.Member) bool {
 	if w.first == nil {
-		w.first = new(int)
-		*w.first = w.s.Start()
+		w.first = new(w.s.Start())
 		if i := slices.IndexFunc(w.wanted, func(o *state.Member) bool { return p.v.HasPosition(w.s, o) }); i >= 0 {
 			*w.first = w.wanted[i].Ordinal
 		}
@@ -141,12 +131,9 @@ func (p *planner) bootstraps(w *setPlan, m *state.Member) bool {
 	if p.v.TellsPositions(w.s) && slices.ContainsFunc(w.members, func(o *state.Member) bool { return o.Epoch != 0 }) {
 		return false
 	}
-	for _, other := range w.members {
-		if other.Ordinal != m.Ordinal && other.Epoch != 0 && !other.MayStart() && !(other.Wish == state.WishGone && other.Down()) {
-			return false
-		}
-	}
-	return true
+	return !slices.ContainsFunc(w.members, func(other *state.Member) bool {
+		return other.Ordinal != m.Ordinal && other.Epoch != 0 && !other.MayStart() && !(other.Wish == state.WishGone && other.Down())
+	})
 }
 
 // startNew starts ordinals that never ran, in the order that podManagementPolicy demands.
@@ -258,13 +245,5 @@ func (p *planner) started(m *state.Member) bool {
 
 func (p *planner) hasStartup(m *state.Member) bool {
 	r := p.v.Revision(m.Namespace, m.Set, m.Revision)
-	if r == nil {
-		return false
-	}
-	for _, proc := range r.Template.Processes {
-		if proc.Startup != nil {
-			return true
-		}
-	}
-	return false
+	return r != nil && slices.ContainsFunc(r.Template.Processes, func(proc spec.Process) bool { return proc.Startup != nil })
 }

@@ -9,6 +9,7 @@ import (
 
 	"supd/raftstore/state"
 	"supd/supervisor/spec"
+	"supd/supervisor/sys/xslices"
 )
 
 // brokenAfter is how long a previously healthy member must be unavailable before a rollout may replace it outside the
@@ -20,8 +21,7 @@ const brokenAfter = 10 * time.Second
 // restart.
 func (p *planner) update(w *setPlan) {
 	var due []*state.Member
-	for i := len(w.wanted) - 1; i >= 0; i-- {
-		m := w.wanted[i]
+	for _, m := range slices.Backward(w.wanted) {
 		if m.Wish == state.WishRun && !m.MayStart() && !w.moving[m.Ordinal] && p.due(w, m) {
 			due = append(due, m)
 		}
@@ -104,11 +104,7 @@ func (p *planner) due(w *setPlan, m *state.Member) bool {
 }
 
 func names(members []*state.Member) string {
-	var out []string
-	for _, m := range members {
-		out = append(out, m.Name())
-	}
-	return strings.Join(out, ", ")
+	return strings.Join(xslices.Map(members, (*state.Member).Name), ", ")
 }
 
 // neverHealthy reports whether m was never available on its revision, or has kept crashing since its first minute.
