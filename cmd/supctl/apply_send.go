@@ -95,7 +95,7 @@ func (a *app) send(ctx context.Context, c *client.Client, defs []definition.Defi
 		if mode == sendWrite && len(defs) > 1 && (e.Reason != client.ReasonUnknown || len(a.stored) > 0) {
 			e.Message += " (" + a.appliedSoFar() + ")"
 		}
-		failed = append(failed, a.place(&defs[i], &e))
+		failed = append(failed, a.locateProblems(&defs[i], &e))
 	}
 	if len(failed) > 0 {
 		err = errors.Join(failed...)

@@ -41,7 +41,7 @@ Exit status: 0 success, 5 daemon unreachable.`,
 		if a.isData() {
 			return a.writeValue(st)
 		}
-		return a.tellCluster(st)
+		return a.printCluster(st)
 	})
 	cmd.AddCommand(status,
 		a.freezeCommand("freeze", "Prevent the cluster from starting, stopping or moving members",
@@ -148,7 +148,7 @@ Exit status: 0 success, 4 refused (for example, too soon after the last rotation
 	}
 }
 
-func (a *app) tellCluster(st *spec.ClusterStatus) error {
+func (a *app) printCluster(st *spec.ClusterStatus) error {
 	d := &describer{a: a}
 	leader := cmp.Or(st.Leader, "none")
 	d.field("Cluster", "%s", dash(st.ClusterID))

@@ -30,7 +30,7 @@ Exit status: 0 success, 2 invalid definition.`,
 			return usagef("%v", err)
 		}
 		defs, diags := a.parse(sources)
-		if err := a.tell(diags); err != nil {
+		if err := a.reportDiagnostics(diags); err != nil {
 			return err
 		}
 		if len(defs) == 0 {

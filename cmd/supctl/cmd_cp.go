@@ -45,11 +45,11 @@ Exit status: 0 success, 1 copy incomplete, 2 usage error, 3 not found, 4 member 
 	}
 	cmd.Flags().StringVarP(&process, "process", "c", "", "use the file system view of this process (default: the main process)")
 	cmd.RunE = a.do(func(cmd *cobra.Command, args []string) error {
-		from, err := parsePlace(args[0])
+		from, err := parseCopyPath(args[0])
 		if err != nil {
 			return err
 		}
-		to, err := parsePlace(args[1])
+		to, err := parseCopyPath(args[1])
 		if err != nil {
 			return err
 		}
@@ -69,22 +69,22 @@ Exit status: 0 success, 1 copy incomplete, 2 usage error, 3 not found, 4 member 
 	return cmd
 }
 
-// place is a local path, or a path in a member.
-type place struct{ member, path string }
+// copyPath is a local path, or a path in a member.
+type copyPath struct{ member, path string }
 
-// parsePlace parses MEMBER:PATH or a local path. An argument that starts with a slash or a dot is always local.
-func parsePlace(arg string) (place, error) {
+// parseCopyPath parses MEMBER:PATH or a local path. An argument that starts with a slash or a dot is always local.
+func parseCopyPath(arg string) (copyPath, error) {
 	member, path, ok := strings.Cut(arg, ":")
 	switch {
 	case arg == "" || ok && path == "":
-		return place{}, usagef("missing file path in %q", arg)
+		return copyPath{}, usagef("missing file path in %q", arg)
 	case !ok || strings.HasPrefix(arg, ".") || strings.HasPrefix(arg, "/"):
-		return place{path: arg}, nil
+		return copyPath{path: arg}, nil
 	case member == "":
-		return place{}, usagef("missing member name before the colon in %q. For a local file, write ./%s", arg, arg)
+		return copyPath{}, usagef("missing member name before the colon in %q. For a local file, write ./%s", arg, arg)
 	}
 	name, err := memberKind.parseName(member)
-	return place{name, path}, err
+	return copyPath{name, path}, err
 }
 
 // lastName returns the name that p gets at the destination, or "." if only the contents of a directory are copied.
@@ -95,7 +95,7 @@ func lastName(p string) string {
 	return path.Base(p)
 }
 
-func (a *app) upload(ctx context.Context, c *client.Client, from string, to place, process string) error {
+func (a *app) upload(ctx context.Context, c *client.Client, from string, to copyPath, process string) error {
 	abs, err := filepath.Abs(from)
 	if err != nil {
 		return err
@@ -113,23 +113,23 @@ func (a *app) upload(ctx context.Context, c *client.Client, from string, to plac
 		if err == nil {
 			err = s.CloseStdin()
 		}
-		return a.told(r, err)
+		return a.reportSkipped(r, err)
 	})
 }
 
-func (a *app) download(ctx context.Context, c *client.Client, from place, to, process string) error {
+func (a *app) download(ctx context.Context, c *client.Client, from copyPath, to, process string) error {
 	return a.copying(ctx, c, from.member, client.ExecOptions{
 		Process: process, Copy: true, Command: []string{"pack", from.path},
 	}, func(_ *client.Session, r io.Reader) error {
 		meter := a.copyMeter(lastName(from.path), 0)
 		rep, err := archive.Unpack(io.TeeReader(r, meter), to, lastName(from.path))
 		meter.shown.clear()
-		return a.told(rep, err)
+		return a.reportSkipped(rep, err)
 	})
 }
 
-// told prints the files that the copy left out.
-func (a *app) told(r archive.Report, err error) error {
+// reportSkipped prints the files that the copy skipped, and returns its errors.
+func (a *app) reportSkipped(r archive.Report, err error) error {
 	for _, note := range r.Notes() {
 		a.notef("%s", note)
 	}
@@ -153,24 +153,24 @@ func (a *app) copying(ctx context.Context, c *client.Client, member string, o cl
 		}
 		_ = r.CloseWithError(here) // it never fails
 	})
-	var said tail
-	res, err := s.Copy(w, &said)
+	var stderr tail
+	res, err := s.Copy(w, &stderr)
 	_ = w.CloseWithError(err) // if err is nil, the reader gets io.EOF
 	if err == nil && (res.Code != 0 || res.Signal != "") {
 		_ = s.Close() // the remote side no longer reads its input
 	}
 	wg.Wait()
-	return a.copied(ctx, member, o, res, err, here, said.String())
+	return a.copied(ctx, member, o, res, err, here, stderr.String())
 }
 
 // copied returns the result of a copy. If both sides failed, it returns the error that is closest to the cause.
-func (a *app) copied(ctx context.Context, member string, o client.ExecOptions, res client.ExecResult, err, here error, said string) error {
-	far := strings.TrimSpace(said)
+func (a *app) copied(ctx context.Context, member string, o client.ExecOptions, res client.ExecResult, err, here error, stderr string) error {
+	far := strings.TrimSpace(stderr)
 	failed := err == nil && (res.Code != 0 || res.Signal != "")
 	switch {
 	case ctx.Err() != nil:
 		return spec.Errorf(spec.CodeInternal, "interrupted before all files were copied")
-	case o.Stdin && here != nil && !errors.Is(here, errTakesNoMore):
+	case o.Stdin && here != nil && !errors.Is(here, errInputClosed):
 		return spec.Errorf(spec.CodeInternal, "%v", here)
 	case failed && far != "":
 		return spec.Errorf(spec.CodeInternal, "%s: %s", member, far)
@@ -188,14 +188,14 @@ func (a *app) copied(ctx context.Context, member string, o client.ExecOptions, r
 	return nil
 }
 
-var errTakesNoMore = errors.New("the member stopped accepting data")
+var errInputClosed = errors.New("the member stopped accepting data")
 
 // inputWriter writes to the command's input.
 type inputWriter struct{ s *client.Session }
 
 func (w inputWriter) Write(b []byte) (int, error) {
 	if err := w.s.Stdin(b); err != nil {
-		return 0, fmt.Errorf("%w: %v", errTakesNoMore, err)
+		return 0, fmt.Errorf("%w: %v", errInputClosed, err)
 	}
 	return len(b), nil
 }

@@ -173,7 +173,7 @@ func (d *describer) set(ctx context.Context, name string) error {
 	}
 	d.meta(s.Metadata)
 	st := cmp.Or(s.Status, &spec.StatefulSetStatus{})
-	d.field("Replicas", "%d desired, %d started, %d ready, %d available, %d updated", wantedOf(s), st.Replicas, st.ReadyReplicas, st.AvailableReplicas, st.UpdatedReplicas)
+	d.field("Replicas", "%d desired, %d started, %d ready, %d available, %d updated", desiredReplicas(s), st.Replicas, st.ReadyReplicas, st.AvailableReplicas, st.UpdatedReplicas)
 	d.unconfirmed(st.Unconfirmed)
 	d.field("Service", "%s", s.Spec.ServiceName)
 	d.field("Policy", "%s, update %s", s.Spec.PodManagementPolicy, s.Spec.UpdateStrategy.Type)

@@ -26,7 +26,7 @@ func (d *describer) outdatedFiles(set string, members ...spec.Member) {
 	d.changedFiles("Outdated programs and libraries", rows, "Members keep running the old code. When the upgrade is complete", set, members)
 }
 
-// changedFiles prints a section of files unless it is empty. advice says when to restart the set.
+// changedFiles prints a section of files unless it is empty. advice explains when to restart the set.
 func (d *describer) changedFiles(title string, rows [][]string, advice, set string, members []spec.Member) {
 	if len(rows) == 0 {
 		return

@@ -58,7 +58,7 @@ Exit status: 0 accepted (with --wait, drained), 3 not found, 4 the drain cannot 
 	}
 	w.add(cmd, "all members on the node have stopped")
 	allowPartial := cmd.Flags().Bool("allow-partial", false, "start the drain even if it cannot finish")
-	alwaysSo(cmd, "ignore-daemonsets", "delete-emptydir-data")
+	acceptAlwaysOn(cmd, "ignore-daemonsets", "delete-emptydir-data")
 	cmd.RunE = a.doWithWait(w, func(cmd *cobra.Command, args []string) error {
 		return a.onNamed(nodeKind, args[0], func(c *client.Client, name string) error {
 			return a.drain(cmd.Context(), c, name, *w, *allowPartial)

@@ -127,7 +127,7 @@ func (a *app) applyEdited(ctx context.Context, c *client.Client, t target, file 
 	if err != nil {
 		return nil, err
 	}
-	if err := errors.Join(a.printDiff(ctx, c, planned[0]), a.tellPlan(planned[0])); err != nil {
+	if err := errors.Join(a.printDiff(ctx, c, planned[0]), a.printPlan(planned[0])); err != nil {
 		return nil, err
 	}
 	if !yes {

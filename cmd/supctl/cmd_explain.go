@@ -55,7 +55,7 @@ Exit status: 0 success, 3 not found, 5 daemon unreachable.`,
 		if a.isData() {
 			return a.writeValue(x)
 		}
-		a.tellExplanation(x)
+		a.printExplanation(x)
 		return nil
 	})
 	return cmd
@@ -133,7 +133,7 @@ func (a *app) explain(ctx context.Context, c *client.Client, args []string) (*cl
 	return nil, spec.Errorf(spec.CodeNotFound, "no statefulset, member, volume or node named %s found in namespace %s", args[0], a.namespace)
 }
 
-func (a *app) tellExplanation(x *client.Explanation) {
+func (a *app) printExplanation(x *client.Explanation) {
 	a.printf("%s\n", x.Object)
 	a.printf("  desired:  %s\n", x.Wanted)
 	a.printf("  actual:   %s\n", x.Actual)

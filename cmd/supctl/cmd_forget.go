@@ -228,7 +228,7 @@ func (a *app) abandonVolume(ctx context.Context, c *client.Client, name, confirm
 	for _, w := range res.Warnings {
 		a.warnOnce(w)
 	}
-	return a.tellVolume(v, res, func() {
+	return a.printVolume(v, res, func() {
 		a.printf("volume/%s is abandoned. Its data is kept on node %s as %s\n", name, v.Spec.Node, v.Metadata.Name)
 	})
 }

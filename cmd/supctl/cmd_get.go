@@ -258,7 +258,7 @@ func (a *app) printUnplaced(ctx context.Context, c *client.Client, members []byt
 		if s.Spec.Ordinals != nil {
 			start = s.Spec.Ordinals.Start
 		}
-		for i := range wantedOf(&s) {
+		for i := range desiredReplicas(&s) {
 			name := spec.MemberName(s.Metadata.Name, start+i)
 			if placed[s.Metadata.Namespace+"/"+name] {
 				continue
@@ -300,16 +300,16 @@ func (a *app) watch(ctx context.Context, c *client.Client, k kindOf, names []str
 		}
 	}
 	v := &watchView{a: a, k: k, all: o.Namespace == "", table: &liveTable{w: a.stdout}}
-	heard := false
+	connected := false
 	for ctx.Err() == nil {
 		index, err := v.stream(ctx, c, name, o)
 		if index > 0 {
-			o.MinIndex, heard = index, true
+			o.MinIndex, connected = index, true
 		}
 		if ctx.Err() != nil {
 			break
 		}
-		if err != nil && !isConnectionError(err) && spec.CodeOf(err) != spec.CodeConflict || err != nil && !heard {
+		if err != nil && !isConnectionError(err) && spec.CodeOf(err) != spec.CodeConflict || err != nil && !connected {
 			return err
 		}
 		retry.Pause(ctx, retryPause)

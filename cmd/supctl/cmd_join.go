@@ -53,8 +53,8 @@ Exit status: 0 success, 4 refused, 5 daemon unreachable.`,
 	return cmd
 }
 
-// madeToken is a new join token in JSON and YAML output.
-type madeToken struct {
+// createdToken is a new join token in JSON and YAML output.
+type createdToken struct {
 	client.JoinToken
 	Command string `json:"command"`
 }
@@ -94,12 +94,12 @@ Exit status: 0 success, 2 usage error, 4 refused, 5 no leader.`,
 		t.Token = pki.WithAddresses(t.Token, t.Join)
 		a.warnOfOpenOutput()
 		if a.isData() {
-			return a.writeValue(madeToken{t, "supd join " + t.Token})
+			return a.writeValue(createdToken{t, "supd join " + t.Token})
 		}
 		a.printf("%s\n", t.Token)
 		a.notef("Join token %s is valid for %s until %s. Install supd on the new host, then run as root:\n  supd join\n"+
 			"The command prompts for the token. To read it from a file, run: supd join < FILE", t.ID, human.Count(t.Uses, "node"), t.Expires.Local().Format(time.DateTime))
-		if !slices.ContainsFunc(t.Join, reachedByOthers) {
+		if !slices.ContainsFunc(t.Join, isRoutable) {
 			a.notef("Other hosts cannot join yet, because this node listens on a loopback address. To change the address, run as root on this host: supd init")
 		}
 		return nil
@@ -108,8 +108,8 @@ Exit status: 0 success, 2 usage error, 4 refused, 5 no leader.`,
 	return cmd
 }
 
-// reachedByOthers reports whether other hosts can use an address.
-func reachedByOthers(addr string) bool {
+// isRoutable reports whether other hosts can use an address.
+func isRoutable(addr string) bool {
 	at, err := netip.ParseAddrPort(addr)
 	return err != nil || !at.Addr().IsLoopback()
 }

@@ -25,7 +25,7 @@ Exit status: 0 success, 2 usage error, 3 not found, 4 refused, 5 no leader.`,
 		Annotations: map[string]string{writes: "yes"},
 	}
 	a.selectionFlags(cmd, &s)
-	alwaysSo(cmd, "overwrite")
+	acceptAlwaysOn(cmd, "overwrite")
 	cmd.RunE = a.do(func(cmd *cobra.Command, args []string) error {
 		first := slices.IndexFunc(args, func(arg string) bool { return strings.Contains(arg, "=") || strings.HasSuffix(arg, "-") })
 		if first < 0 {

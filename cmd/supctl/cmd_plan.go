@@ -36,7 +36,7 @@ Exit status: 0 success, 2 invalid definition, 4 the change would be refused, 5 n
 				a.printData(separator)
 				separator = "---\n"
 			}
-			return a.tellPlan(p)
+			return a.printPlan(p)
 		})
 	})
 	return cmd
@@ -61,7 +61,7 @@ func (a *app) previewAll(ctx context.Context, files []string, show func(applied)
 	return err
 }
 
-func (a *app) tellPlan(p applied) error {
+func (a *app) printPlan(p applied) error {
 	if a.isData() {
 		if p.preview == nil {
 			return nil

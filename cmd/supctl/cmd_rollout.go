@@ -170,10 +170,10 @@ func (a *app) replaced(ctx context.Context, c *client.Client, s *spec.StatefulSe
 
 // rolledOut describes the result of a completed rollout.
 func rolledOut(s *spec.StatefulSet) string {
-	st, wanted := s.Status, wantedOf(s)
-	updated := fmt.Sprintf("%d of %s on revision %s", min(st.UpdatedReplicas, wanted), human.Count(wanted, "member"), st.UpdateRevision)
+	st, desired := s.Status, desiredReplicas(s)
+	updated := fmt.Sprintf("%d of %s on revision %s", min(st.UpdatedReplicas, desired), human.Count(desired, "member"), st.UpdateRevision)
 	switch {
-	case st.UpdatedReplicas >= wanted:
+	case st.UpdatedReplicas >= desired:
 		return updated
 	case s.Spec.UpdateStrategy.Type == spec.OnDelete:
 		return updated + ". The others are updated when you delete them (OnDelete)"

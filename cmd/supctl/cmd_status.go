@@ -98,12 +98,12 @@ func (a *app) overallStatus(ctx context.Context, c *client.Client, ns string) ([
 	if err != nil {
 		return nil, err
 	}
-	ready, wanted := 0, 0
+	ready, desired := 0, 0
 	for _, s := range sets {
-		ready, wanted = ready+s.Status.ReadyReplicas, wanted+wantedOf(&s)
+		ready, desired = ready+s.Status.ReadyReplicas, desired+desiredReplicas(&s)
 	}
-	a.printf("%s; %s, %s\n", a.paint(inkBold, headline(problems)), human.Count(len(sets), "set"), readyCount(ready, wanted, "member", problems))
-	a.tellProblems(problems.Items)
+	a.printf("%s; %s, %s\n", a.paint(inkBold, headline(problems)), human.Count(len(sets), "set"), readyCount(ready, desired, "member", problems))
+	a.printProblems(problems.Items)
 	return problems.Items, nil
 }
 
@@ -134,7 +134,7 @@ func (a *app) objectStatus(ctx context.Context, c *client.Client, args []string,
 	if err != nil {
 		return nil, err
 	}
-	problems.Items = slices.DeleteFunc(problems.Items, func(p client.Problem) bool { return !bearsOn(p, ref, members) })
+	problems.Items = slices.DeleteFunc(problems.Items, func(p client.Problem) bool { return !affects(p, ref, members) })
 	if a.isData() {
 		return problems.Items, a.writeValue(problems)
 	}
@@ -145,18 +145,18 @@ func (a *app) objectStatus(ctx context.Context, c *client.Client, args []string,
 	}
 	a.statusField("desired", x.Wanted)
 	if ref.Kind == client.RefMember && len(members) == 1 {
-		a.tellProcesses(members[0])
+		a.printProcesses(members[0])
 	} else if len(members) > 0 {
 		table := memberTable(members, nil, problems)
 		table.compact = true
 		a.printf("\n")
 		a.printLines(table.lines())
 	}
-	a.tellProblems(problems.Items)
+	a.printProblems(problems.Items)
 	started := slices.DeleteFunc(members, func(m spec.Member) bool { return m.Spec.Epoch == 0 })
 	if len(started) > 0 && lines > 0 && ref.Kind != client.RefNode {
-		sick := slices.IndexFunc(started, func(m spec.Member) bool { return !m.Status.Healthy })
-		a.tellLastLines(ctx, c, started[max(sick, 0)], lines)
+		unhealthy := slices.IndexFunc(started, func(m spec.Member) bool { return !m.Status.Healthy })
+		a.printLastLines(ctx, c, started[max(unhealthy, 0)], lines)
 	}
 	return problems.Items, ctx.Err()
 }
@@ -173,15 +173,15 @@ func refOfMember(m spec.Member) client.Ref {
 	return client.Ref{Kind: client.RefMember, Namespace: m.Metadata.Namespace, Name: m.Metadata.Name}
 }
 
-// bearsOn reports whether a problem concerns an object or one of its members.
-func bearsOn(p client.Problem, ref client.Ref, members []spec.Member) bool {
+// affects reports whether a problem concerns an object or one of its members.
+func affects(p client.Problem, ref client.Ref, members []spec.Member) bool {
 	names := func(r client.Ref) bool { return p.Object == r || slices.Contains(p.Members, r) }
 	return p.Object.Kind == client.RefCluster || names(ref) ||
 		slices.ContainsFunc(p.HoldsUp, func(w client.Work) bool { return w.Object == ref }) ||
 		slices.ContainsFunc(members, func(m spec.Member) bool { return names(refOfMember(m)) })
 }
 
-func (a *app) tellProcesses(m spec.Member) {
+func (a *app) printProcesses(m spec.Member) {
 	a.statusField("role", m.Status.Role)
 	a.statusField("address", m.Spec.IP+" "+m.Spec.FQDN)
 	for _, p := range m.Status.Processes {
@@ -199,9 +199,9 @@ func (a *app) tellProcesses(m spec.Member) {
 	}
 }
 
-// tellLastLines prints the end of m's most relevant log. If the log cannot be read, it prints the error and does not
+// printLastLines prints the end of m's most relevant log. If the log cannot be read, it prints the error and does not
 // fail, because the member's node may be the problem.
-func (a *app) tellLastLines(ctx context.Context, c *client.Client, m spec.Member, lines int) {
+func (a *app) printLastLines(ctx context.Context, c *client.Client, m spec.Member, lines int) {
 	ctx, cancel := context.WithTimeout(ctx, a.requestTimeout)
 	defer cancel()
 	o := client.LogOptions{Tail: lines, Process: explain.TellingLog(m.Status.Log, m.Status.Processes)}

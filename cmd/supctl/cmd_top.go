@@ -75,15 +75,15 @@ Exit status: 0 success, 3 not found, 4 permission denied, 5 daemon unreachable.`
 		if _, _, terminal := terminalSize(a.stdout); terminal && !once && !noHeaders && !a.isData() {
 			return a.topLive(cmd.Context(), c, o)
 		}
-		look, err := takeLook(cmd.Context(), c, o)
+		sample, err := takeSample(cmd.Context(), c, o)
 		if err != nil {
 			return err
 		}
 		if a.isData() {
-			return a.writeValue(look.stats)
+			return a.writeValue(sample.stats)
 		}
-		look.table.sortBy = o.sortBy
-		if lines := look.table.lines(); noHeaders {
+		sample.table.sortBy = o.sortBy
+		if lines := sample.table.lines(); noHeaders {
 			a.printLines(lines[1:])
 		} else {
 			a.printLines(lines)
@@ -117,8 +117,8 @@ func (o *topOptions) parse(args []string) error {
 	return nil
 }
 
-// topLook is the data for one refresh of top.
-type topLook struct {
+// topSample is the data for one refresh of top.
+type topSample struct {
 	problems *client.Problems
 	stats    client.Stats // for the table's rows
 	table    topTable
@@ -126,25 +126,25 @@ type topLook struct {
 	ready    string   // "2 of 3 members ready"
 }
 
-func takeLook(ctx context.Context, c *client.Client, o topOptions) (look topLook, err error) {
-	add := look.addMembers
+func takeSample(ctx context.Context, c *client.Client, o topOptions) (sample topSample, err error) {
+	add := sample.addMembers
 	if o.nodes {
-		add, o.namespace = look.addNodes, ""
+		add, o.namespace = sample.addNodes, ""
 	}
-	if look.problems, err = problemsOf(ctx, c, o.namespace); err != nil {
-		return look, err
+	if sample.problems, err = problemsOf(ctx, c, o.namespace); err != nil {
+		return sample, err
 	}
-	if look.stats, err = c.Stats(ctx, o.namespace); err != nil {
-		return look, err
+	if sample.stats, err = c.Stats(ctx, o.namespace); err != nil {
+		return sample, err
 	}
 	if o.detail != (topDetail{}) {
-		look.details = o.detail.read(ctx, c)
+		sample.details = o.detail.read(ctx, c)
 	}
 	err = add(ctx, c, o)
-	return look, err
+	return sample, err
 }
 
-func (l *topLook) addMembers(ctx context.Context, c *client.Client, o topOptions) error {
+func (l *topSample) addMembers(ctx context.Context, c *client.Client, o topOptions) error {
 	members, _, err := client.List[spec.Member](ctx, c, client.Members, client.ReadOptions{Namespace: o.namespace, Selector: o.selector})
 	if err != nil {
 		return err
@@ -171,7 +171,7 @@ func (l *topLook) addMembers(ctx context.Context, c *client.Client, o topOptions
 	return nil
 }
 
-func (l *topLook) addNodes(ctx context.Context, c *client.Client, o topOptions) error {
+func (l *topSample) addNodes(ctx context.Context, c *client.Client, o topOptions) error {
 	nodes, _, err := client.List[spec.Node](ctx, c, client.Nodes, client.ReadOptions{Selector: o.selector})
 	if err != nil {
 		return err

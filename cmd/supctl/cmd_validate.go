@@ -31,7 +31,7 @@ Exit status: 0 valid (possibly with warnings), 2 invalid, 4 not allowed in the n
 		if err != nil {
 			return err
 		}
-		if err := a.tell(templateDiagnostics(defs, a.inputSize, true)); err != nil {
+		if err := a.reportDiagnostics(templateDiagnostics(defs, a.inputSize, true)); err != nil {
 			return err
 		}
 		if err := a.checkRules(cmd.Context(), defs); err != nil {

@@ -115,7 +115,7 @@ func (a *app) release(ctx context.Context, c *client.Client, name string, now bo
 	if err != nil {
 		return err
 	}
-	return a.tellVolume(v, res, func() {
+	return a.printVolume(v, res, func() {
 		if v.Metadata.Name == "" { // nothing is left to be done
 			a.printf("volume/%s is released. Its node was forgotten, so the data on that host will not be deleted\n", name)
 			return
@@ -128,7 +128,7 @@ func (a *app) release(ctx context.Context, c *client.Client, name string, now bo
 	})
 }
 
-func (a *app) tellVolume(v *spec.Volume, res client.Written, printChange func()) error {
+func (a *app) printVolume(v *spec.Volume, res client.Written, printChange func()) error {
 	switch {
 	case a.output == "name":
 		a.printf("volume/%s\n", v.Metadata.Name)
@@ -183,7 +183,7 @@ Exit status: 0 accepted, 3 not found, 4 refused, 5 no leader.`,
 					return err
 				}
 				a.warnings(res)
-				if err := a.tellVolume(v, res, func() {
+				if err := a.printVolume(v, res, func() {
 					a.printf("volume/%s is adopted by %s. If the member is running with another directory, it will be stopped first\n", name, spec.MemberName(v.Spec.Set, v.Spec.Ordinal))
 				}); err != nil {
 					return err
@@ -218,7 +218,7 @@ Exit status: 0 accepted, 3 not found, 4 refused (too late to restore), 5 no lead
 			if err != nil {
 				return err
 			}
-			if err := a.tellVolume(v, res, func() { a.printReturn(v) }); err != nil {
+			if err := a.printVolume(v, res, func() { a.printReturn(v) }); err != nil {
 				return err
 			}
 		}

@@ -64,7 +64,7 @@ func (a *app) load(files []string) ([]definition.Definition, error) {
 	if definition.HasErrors(diags) { // the command fails here, so report every error in one pass
 		diags = inOrder(append(diags, templateDiagnostics(defs, a.inputSize, false)...), sources)
 	}
-	if err := a.tell(diags); err != nil {
+	if err := a.reportDiagnostics(diags); err != nil {
 		return nil, err
 	}
 	if len(defs) == 0 {
@@ -95,8 +95,8 @@ func inOrder(diags []definition.Diagnostic, sources []definition.Source) []defin
 	return diags
 }
 
-// tell prints one diagnostic per line, and returns an error unless all of them are warnings.
-func (a *app) tell(diags []definition.Diagnostic) error {
+// reportDiagnostics prints one diagnostic per line, and returns an error unless all of them are warnings.
+func (a *app) reportDiagnostics(diags []definition.Diagnostic) error {
 	for _, d := range diags {
 		a.printDiagnostic(d)
 	}
@@ -152,8 +152,8 @@ func (a *app) setNamespace(d *definition.Definition) *definition.Diagnostic {
 	return nil
 }
 
-// place prints the problems that the server found, with their positions in the user's file.
-func (a *app) place(d *definition.Definition, err error) error {
+// locateProblems prints the problems that the server found, with their positions in the user's file.
+func (a *app) locateProblems(d *definition.Definition, err error) error {
 	var e *spec.Error
 	if !errors.As(err, &e) || e.Reason != spec.ReasonInvalidDefinition && e.Reason != spec.ReasonNotAllowed {
 		return err
@@ -170,9 +170,9 @@ func (a *app) place(d *definition.Definition, err error) error {
 		return err
 	}
 	if e.Reason == spec.ReasonNotAllowed {
-		return a.tellNotAllowed(d, diags)
+		return a.reportNotAllowed(d, diags)
 	}
-	return a.tell(diags)
+	return a.reportDiagnostics(diags)
 }
 
 // warn prints the server's warnings about a definition, with their positions in its file.

@@ -50,7 +50,7 @@ func TestExecStatus(t *testing.T) {
 
 func TestParsePlace(t *testing.T) {
 	t.Parallel()
-	for arg, want := range map[string]place{
+	for arg, want := range map[string]copyPath{
 		"file":           {"", "file"},
 		"./x:y":          {"", "./x:y"},
 		"/a/x:y":         {"", "/a/x:y"},
@@ -58,12 +58,12 @@ func TestParsePlace(t *testing.T) {
 		"m/web-0:a:b":    {"web-0", "a:b"},
 		"pod/web-0:data": {"web-0", "data"},
 	} {
-		if got, err := parsePlace(arg); err != nil || got != want {
+		if got, err := parseCopyPath(arg); err != nil || got != want {
 			t.Errorf("%s: %+v, %v, want %+v", arg, got, err, want)
 		}
 	}
 	for _, arg := range []string{"", ":x", "web-0:", "sts/web:x"} {
-		if got, err := parsePlace(arg); err == nil {
+		if got, err := parseCopyPath(arg); err == nil {
 			t.Errorf("%s: %+v, want an error", arg, got)
 		}
 	}

@@ -67,7 +67,7 @@ func (f objectField) check(k kindOf) error {
 		}
 		i := slices.Index(names, step.field)
 		if i < 0 {
-			return usagef("%s have no field %s%s", k.resource, f.text, instead(step.field, nil, names, "To see the available fields, run: supctl get "+k.word+" -o yaml"))
+			return usagef("%s have no field %s%s", k.resource, f.text, suggestion(step.field, nil, names, "To see the available fields, run: supctl get "+k.word+" -o yaml"))
 		}
 		t = fields[i].Type
 	}

@@ -71,7 +71,7 @@ func (a *app) followSetLogs(ctx context.Context, c *client.Client, of logsOf, o 
 	return err
 }
 
-// members follows the log of each member of the set. The options o apply to the members that exist at first; the log of
+// members follows the log of each member of the set. The options o apply to the members that exist at first. The log of
 // a later member is shown from its beginning.
 func (f *setFollower) members(ctx context.Context, g *errgroup.Group, o client.LogOptions) error {
 	w, err := f.c.Watch(ctx, client.Members, "", 0, client.ReadOptions{Namespace: f.a.namespace, Selector: f.of.selector})

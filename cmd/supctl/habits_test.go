@@ -291,11 +291,11 @@ func (p stuckPipe) Read([]byte) (int, error) {
 
 func TestASignalEndsACommandThatIsStuck(t *testing.T) {
 	t.Parallel()
-	for args, patience := range map[string]time.Duration{"apply -f -": time.Hour, "validate -f -": time.Hour, "convert -f - -o hcl": time.Hour, "version --client": 0} {
+	for args, grace := range map[string]time.Duration{"apply -f -": time.Hour, "validate -f -": time.Hour, "convert -f - -o hcl": time.Hour, "version --client": 0} {
 		ctx, release := context.WithCancel(t.Context())
 		pipe, failed := stuckPipe{make(chan os.Signal), ctx.Done()}, make(chan string)
 		a := &app{stdin: pipe, stdout: pipe, stderr: onWrite(func(line string) { failed <- line })}
-		if got := a.runUntil(pipe.signals, patience, strings.Fields(args)); got != 143 {
+		if got := a.runUntil(pipe.signals, grace, strings.Fields(args)); got != 143 {
 			t.Errorf("supctl %s = %d after SIGTERM, want 143", args, got)
 		}
 		release()

@@ -14,13 +14,13 @@ import (
 	"supd/supervisor/spec"
 )
 
-// tidyUp is how long an interrupted command may take to return. Only a command that is stuck in I/O needs that long.
-const tidyUp = 2 * time.Second
+// cleanupTimeout is how long an interrupted command may take to return. Only a command that is stuck in I/O needs that long.
+const cleanupTimeout = 2 * time.Second
 
-// runUntil runs a command and cancels it at the first signal. It then waits for the command until patience has passed or
+// runUntil runs a command and cancels it at the first signal. It then waits for the command until grace has passed or
 // a second signal arrives, but not if the command is reading input. In those cases it returns the shell's exit status
 // for the signal, and the process must exit.
-func (a *app) runUntil(signals <-chan os.Signal, patience time.Duration, args []string) int {
+func (a *app) runUntil(signals <-chan os.Signal, grace time.Duration, args []string) int {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
 	a.reading = new(atomic.Bool)
@@ -38,7 +38,7 @@ func (a *app) runUntil(signals <-chan os.Signal, patience time.Duration, args []
 		case status := <-done:
 			return status
 		case <-signals:
-		case <-time.After(patience):
+		case <-time.After(grace):
 		}
 	}
 	number, _ := got.(syscall.Signal)

@@ -44,7 +44,7 @@ func parseKind(s string) (kindOf, error) {
 		}
 		all, names = append(all, k.word), append(names, k.names...)
 	}
-	return kindOf{}, usagef("unknown kind %q%s", s, instead(low, kindHints, names, "Valid kinds: "+strings.Join(all, ", ")))
+	return kindOf{}, usagef("unknown kind %q%s", s, suggestion(low, kindHints, names, "Valid kinds: "+strings.Join(all, ", ")))
 }
 
 // parseTarget parses "KIND/NAME" or "KIND NAME".

@@ -106,7 +106,7 @@ func namespaceRow(n *spec.Namespace, _ time.Time) (words, wide []string) {
 		append([]string{n.Status.User, dash(strings.Join(n.Spec.Users, ",")), dash(labelsWord(n.Spec.NodeSelector))}, used[plainQuotas:]...)
 }
 
-var rulesMean = map[string]string{
+var rulesDescriptions = map[string]string{
 	spec.RulesOwn:        "the namespace's own rules apply to all users",
 	spec.RulesPrivileged: "sets have full access to the host, including root",
 	spec.RulesDefault:    "the default rules apply to namespace-limited accounts, and to the sets and Programs that they have written",
@@ -121,7 +121,7 @@ func (d *describer) namespace(ctx context.Context, name string) error {
 	n.Status = cmp.Or(n.Status, &spec.NamespaceStatus{})
 	list := func(title string, items []string) { d.field(title, "%s", dash(strings.Join(items, ", "))) }
 	d.meta(n.Metadata)
-	d.field("Rules", "%s: %s", n.Status.Rules, rulesMean[n.Status.Rules])
+	d.field("Rules", "%s: %s", n.Status.Rules, rulesDescriptions[n.Status.Rules])
 	d.field("To change", "an admin must apply a namespace %q { ... } definition (see supctl explain namespace.spec)", name)
 	d.field("Own user", "%s", n.Status.User)
 	list("Users", n.Spec.Users)
@@ -144,8 +144,8 @@ func (d *describer) namespace(ctx context.Context, name string) error {
 	return d.events(ctx, "namespace/"+name)
 }
 
-// tellNotAllowed prints where a definition breaks the rules of its namespace, and returns the refusal.
-func (a *app) tellNotAllowed(d *definition.Definition, diags []definition.Diagnostic) error {
+// reportNotAllowed prints where a definition breaks the rules of its namespace, and returns the refusal.
+func (a *app) reportNotAllowed(d *definition.Definition, diags []definition.Diagnostic) error {
 	for _, diag := range diags {
 		a.printDiagnostic(diag)
 	}
@@ -176,7 +176,7 @@ func (a *app) checkRules(ctx context.Context, defs []definition.Definition) erro
 		}
 		_, err := c.Preview(ctx, a.applyRequest(defs).PreviewOf(set), client.WriteOptions{})
 		if e, ok := errors.AsType[*spec.Error](err); ok && (e.Reason == spec.ReasonNotAllowed || e.Reason == spec.ReasonQuotaExceeded) {
-			return a.place(&defs[i], err)
+			return a.locateProblems(&defs[i], err)
 		}
 		if err != nil {
 			a.notef(unchecked, a.namespace, err)

@@ -72,7 +72,7 @@ func problemTitle(p client.Problem, now time.Time) string {
 	return title
 }
 
-func (a *app) tellProblems(problems []client.Problem) {
+func (a *app) printProblems(problems []client.Problem) {
 	for _, p := range problems {
 		a.printf("\n%s\n", a.paint(inkOf(p.Severity), problemTitle(p, a.now())))
 		a.statusField("why", fewNames(p.Message))

@@ -27,15 +27,15 @@ type progress struct {
 type progressLine struct {
 	subject     string
 	done, total int64
-	// Without a terminal, a change of news is always printed, and a change of detail only after plainPause.
-	news, detail string
+	// Without a terminal, a change of note is always printed, and a change of detail only after plainPause.
+	note, detail string
 }
 
 func (l progressLine) text() string {
 	if l.detail == "" {
-		return l.news
+		return l.note
 	}
-	return l.news + " (" + l.detail + ")"
+	return l.note + " (" + l.detail + ")"
 }
 
 const (
@@ -48,12 +48,12 @@ func (a *app) progress() *progress {
 	return &progress{w: a.stderr, now: a.now, terminal: terminal}
 }
 
-// sayOf shows a verdict on an API object, which may be nil.
-func (p *progress) sayOf(subject string, object json.RawMessage, v verdict) {
+// showVerdict displays a verdict on an API object, which may be nil.
+func (p *progress) showVerdict(subject string, object json.RawMessage, v verdict) {
 	if p == nil {
 		return
 	}
-	l := progressLine{subject: subject, done: p.last.done, total: p.last.total, news: fewNames(v.note), detail: fewNames(v.detail)}
+	l := progressLine{subject: subject, done: p.last.done, total: p.last.total, note: fewNames(v.note), detail: fewNames(v.detail)}
 	var o struct {
 		Status struct{ Progress spec.Progress }
 	}
@@ -67,7 +67,7 @@ func (p *progress) show(l progressLine) {
 	if l == p.last {
 		return
 	}
-	if !p.terminal && l.news == p.last.news && (l.detail == p.last.detail || p.now().Sub(p.at) < plainPause) {
+	if !p.terminal && l.note == p.last.note && (l.detail == p.last.detail || p.now().Sub(p.at) < plainPause) {
 		return
 	}
 	p.last, p.at = l, p.now()
@@ -85,11 +85,11 @@ func (p *progress) show(l progressLine) {
 }
 
 // finish prints the final state of a completed operation, so that the last line does not show it as pending.
-func (p *progress) finish(news string) {
-	repeated := p != nil && !p.terminal && p.last.text() == fewNames(news)
+func (p *progress) finish(note string) {
+	repeated := p != nil && !p.terminal && p.last.text() == fewNames(note)
 	if p != nil && p.last.subject != "" && !repeated {
-		p.last.news = ""
-		p.show(progressLine{subject: p.last.subject, done: p.last.total, total: p.last.total, news: news})
+		p.last.note = ""
+		p.show(progressLine{subject: p.last.subject, done: p.last.total, total: p.last.total, note: note})
 	}
 	p.end()
 }

@@ -40,7 +40,7 @@ func (m *copyMeter) Write(b []byte) (int, error) {
 		amount = human.Bytes(min(m.done, m.total)) + " of " + human.Bytes(m.total)
 	}
 	rate := int64(float64(m.done) / now.Sub(m.began).Seconds())
-	m.shown.show(progressLine{subject: m.subject, done: m.done, total: m.total, news: "copying", detail: fmt.Sprintf("%s, %s/s", amount, human.Bytes(rate))})
+	m.shown.show(progressLine{subject: m.subject, done: m.done, total: m.total, note: "copying", detail: fmt.Sprintf("%s, %s/s", amount, human.Bytes(rate))})
 	return len(b), nil
 }
 

@@ -11,11 +11,11 @@ func TestPlainProgressIsBrief(t *testing.T) {
 	var out strings.Builder
 	now := time.Unix(0, 0)
 	p := (&app{stderr: &out, now: func() time.Time { return now }}).progress()
-	p.sayOf("web", nil, verdict{note: "0 ready", detail: "not ready: w-0, w-1, w-2, w-3, w-4, w-5, w-6"})
-	p.sayOf("web", nil, verdict{note: "0 ready", detail: "w-0 starts"})
-	p.sayOf("web", nil, verdict{note: "1 ready", detail: "w-1 starts"})
+	p.showVerdict("web", nil, verdict{note: "0 ready", detail: "not ready: w-0, w-1, w-2, w-3, w-4, w-5, w-6"})
+	p.showVerdict("web", nil, verdict{note: "0 ready", detail: "w-0 starts"})
+	p.showVerdict("web", nil, verdict{note: "1 ready", detail: "w-1 starts"})
 	for range 3 {
-		p.sayOf("web", nil, verdict{note: "1 ready", detail: "w-1 says \x1b[2J"})
+		p.showVerdict("web", nil, verdict{note: "1 ready", detail: "w-1 says \x1b[2J"})
 		now = now.Add(plainPause)
 	}
 	want := "web: 0 ready; not ready: w-0, w-1, w-2, w-3, w-4 and 2 more\nweb: 1 ready; w-1 starts\nweb: 1 ready; w-1 says \\x1b[2J\n"
@@ -32,7 +32,7 @@ func TestPlainProgressDoesNotRepeatItsLastLine(t *testing.T) {
 	} {
 		var out strings.Builder
 		p := &progress{w: &out, now: time.Now}
-		p.sayOf("web", nil, verdict{note: "3 ready", detail: detail})
+		p.showVerdict("web", nil, verdict{note: "3 ready", detail: detail})
 		p.finish("3 ready")
 		if out.String() != want {
 			t.Errorf("got %q, want %q", out.String(), want)
@@ -44,7 +44,7 @@ func TestProgressOnATerminalIsOneLine(t *testing.T) {
 	t.Parallel()
 	var out strings.Builder
 	p := &progress{w: &out, now: time.Now, terminal: true}
-	p.sayOf("web", []byte(`{"status": {"progress": {"done": 1, "total": 4}}}`), verdict{note: "1 ready", detail: strings.Repeat("界", 40)})
+	p.showVerdict("web", []byte(`{"status": {"progress": {"done": 1, "total": 4}}}`), verdict{note: "1 ready", detail: strings.Repeat("界", 40)})
 	p.finish("4 ready")
 	want := "\r\x1b[Kweb: [####------------] 1 ready; " + strings.Repeat("界", 21) + "...\r\x1b[Kweb: [################] 4 ready\n"
 	if out.String() != want {

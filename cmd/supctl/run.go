@@ -90,7 +90,7 @@ func run(args []string, stdin io.Reader, stdout, stderr io.Writer) int {
 	signal.Notify(signals, os.Interrupt, syscall.SIGTERM)
 	defer signal.Stop(signals)
 	a := &app{stdin: stdin, stdout: stdout, stderr: stderr, now: time.Now, setMemoryLimit: debug.SetMemoryLimit}
-	return a.runUntil(signals, tidyUp, args)
+	return a.runUntil(signals, cleanupTimeout, args)
 }
 
 // execute runs the command that args name.

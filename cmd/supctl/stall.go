@@ -68,8 +68,8 @@ func (w *stall) judge(s *spec.StatefulSet, now time.Time) error {
 	}
 	was := w.old.Equal(since)
 	// autoRollback acts shortly after the stall, and a new leader restarts the rollout's deadline.
-	goesBack := s.Spec.AutoRollback && s.Status.CurrentRevision != s.Status.UpdateRevision
-	if (was || goesBack) && now.Before(w.seen.Add(s.Spec.StalledAfter())) {
+	rollsBack := s.Spec.AutoRollback && s.Status.CurrentRevision != s.Status.UpdateRevision
+	if (was || rollsBack) && now.Before(w.seen.Add(s.Spec.StalledAfter())) {
 		return nil
 	}
 	return stalledError(s, c)

@@ -119,7 +119,7 @@ func TestStall(t *testing.T) {
 		}
 		return s
 	}
-	type look struct {
+	type sample struct {
 		after time.Duration
 		set   *spec.StatefulSet
 		ends  bool
@@ -128,16 +128,16 @@ func TestStall(t *testing.T) {
 	for _, c := range []struct {
 		name   string
 		before *stall
-		looks  []look
+		looks  []sample
 	}{
-		{"new", stallBefore(none, true), []look{{0, none, false}, {1, old, true}}},
-		{"of before", stallBefore(old, true), []look{{0, old, false}, {59 * time.Second, old, false}, {time.Minute, old, true}}},
-		{"of before, and a new one", stallBefore(old, true), []look{{0, old, false}, {1, none, false}, {2, later, true}}},
-		{"of before, seen as a new one", stallBefore(old, true), []look{{0, old, false}, {2, later, true}}},
-		{"nothing was changed", stallBefore(old, false), []look{{0, old, true}}},
-		{"what was before is not known", stallBefore(&spec.StatefulSet{}, true), []look{{0, old, false}, {time.Minute, old, true}}},
-		{"not known, and none", stallBefore(&spec.StatefulSet{}, true), []look{{0, none, false}, {1, old, true}}},
-		{"it goes back by itself", &stall{}, []look{{0, set(0, true), false}, {59 * time.Second, set(0, true), false}, {time.Minute, set(0, true), true}}},
+		{"new", stallBefore(none, true), []sample{{0, none, false}, {1, old, true}}},
+		{"of before", stallBefore(old, true), []sample{{0, old, false}, {59 * time.Second, old, false}, {time.Minute, old, true}}},
+		{"of before, and a new one", stallBefore(old, true), []sample{{0, old, false}, {1, none, false}, {2, later, true}}},
+		{"of before, seen as a new one", stallBefore(old, true), []sample{{0, old, false}, {2, later, true}}},
+		{"nothing was changed", stallBefore(old, false), []sample{{0, old, true}}},
+		{"what was before is not known", stallBefore(&spec.StatefulSet{}, true), []sample{{0, old, false}, {time.Minute, old, true}}},
+		{"not known, and none", stallBefore(&spec.StatefulSet{}, true), []sample{{0, none, false}, {1, old, true}}},
+		{"it goes back by itself", &stall{}, []sample{{0, set(0, true), false}, {59 * time.Second, set(0, true), false}, {time.Minute, set(0, true), true}}},
 	} {
 		for i, l := range c.looks {
 			if err := c.before.judge(l.set, at.Add(l.after)); (err != nil) != l.ends {

@@ -21,7 +21,7 @@ func stoppedMembers(n *servertest.Node) string {
 
 func TestStopAndStartOfSeveralTargetsInOneSet(t *testing.T) {
 	t.Parallel()
-	for _, c := range []struct{ name, sick, lines, want string }{
+	for _, c := range []struct{ name, unhealthy, lines, want string }{
 		{"two members", "", "stop web-0 web-1 --wait=false", "web-0 web-1"},
 		{"the second is unhealthy", "web-1", "stop web-0 web-1 --wait=false", "web-0 web-1"},
 		{"a set and its member", "", "stop web web-1 --wait=false\nstart web --wait=false", "web-1"},
@@ -30,8 +30,8 @@ func TestStopAndStartOfSeveralTargetsInOneSet(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
 			n := threeOfWeb()
-			if c.sick != "" {
-				n.Sicken(spec.DefaultNS, c.sick, "it does not answer")
+			if c.unhealthy != "" {
+				n.Sicken(spec.DefaultNS, c.unhealthy, "it does not answer")
 			}
 			out := typeLines(t, n, "FILE", c.lines)
 			if got := stoppedMembers(n); got != c.want || strings.Contains(out, "\nexit ") {

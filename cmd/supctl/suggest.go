@@ -58,14 +58,14 @@ var kindHints = []hint{
 	{"endpoints ep", "To list the addresses of members, run: supctl get members -o wide"},
 }
 
-// instead returns the suffix for an error about an unknown word: its hint, the closest known word, or else otherwise.
-func instead(word string, hints []hint, known []string, otherwise string) string {
+// suggestion returns the suffix for an error about an unknown word: its hint, the closest known word, or the fallback.
+func suggestion(word string, hints []hint, known []string, fallback string) string {
 	for _, h := range hints {
 		if slices.Contains(strings.Fields(h.words), word) {
 			return ". " + h.text
 		}
 	}
-	return cmp.Or(didYouMean(word, known), ". "+otherwise)
+	return cmp.Or(didYouMean(word, known), ". "+fallback)
 }
 
 // didYouMean returns a suffix that suggests the closest known word, or "" if none is close.
@@ -90,7 +90,7 @@ func unknownCommand(root *cobra.Command, args []string) error {
 	if len(args) == 0 {
 		return nil
 	}
-	return usagef("unknown command %q%s", args[0], instead(args[0], commandHints, commandNames(root), "For a list of commands, run: supctl --help"))
+	return usagef("unknown command %q%s", args[0], suggestion(args[0], commandHints, commandNames(root), "For a list of commands, run: supctl --help"))
 }
 
 // flagError explains a flag that cannot be parsed. If the flag follows an unknown command, it reports the command.
@@ -105,11 +105,11 @@ func flagError(cmd *cobra.Command, err error) error {
 	}
 	var names []string
 	cmd.Flags().VisitAll(func(f *pflag.Flag) { names = append(names, f.Name) })
-	return usagef("%v%s", err, instead(unknown.GetSpecifiedName(), flagHints, names, help))
+	return usagef("%v%s", err, suggestion(unknown.GetSpecifiedName(), flagHints, names, help))
 }
 
-// alwaysSo accepts kubectl flags for behavior that is always enabled in supctl. They cannot be disabled.
-func alwaysSo(cmd *cobra.Command, names ...string) {
+// acceptAlwaysOn accepts kubectl flags for behavior that is always enabled in supctl. They cannot be disabled.
+func acceptAlwaysOn(cmd *cobra.Command, names ...string) {
 	for _, name := range names {
 		cmd.Flags().BoolFunc(name, "", func(value string) error {
 			if value != "true" {

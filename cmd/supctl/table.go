@@ -137,12 +137,12 @@ func setRow(s *spec.StatefulSet, now time.Time) (words, wide []string) {
 		status = sinceWord(status, c.Since, now)
 	}
 	return []string{
-		s.Metadata.Name, fmt.Sprintf("%d/%d", st.ReadyReplicas, wantedOf(s)), strconv.Itoa(st.UpdatedReplicas),
+		s.Metadata.Name, fmt.Sprintf("%d/%d", st.ReadyReplicas, desiredReplicas(s)), strconv.Itoa(st.UpdatedReplicas),
 		strconv.Itoa(st.AvailableReplicas), stateWithAge(status, st.Unconfirmed, now), age(s.Metadata.CreatedAt, now),
 	}, []string{s.Spec.PodManagementPolicy, st.UpdateRevision, waits}
 }
 
-func wantedOf(s *spec.StatefulSet) int {
+func desiredReplicas(s *spec.StatefulSet) int {
 	if s.Spec.Replicas == nil || s.Status != nil && s.Status.Deleting {
 		return 0
 	}

@@ -76,7 +76,7 @@ func (d topDetail) readLog(ctx context.Context, c *client.Client) (lines []strin
 func (s *topScreen) layOutDetail(head []inkedLine, height int) []inkedLine {
 	head = append(head, inkedLine{inkBold, s.detail.object.Kind + "/" + s.detail.object.Name})
 	var body []inkedLine
-	for _, line := range s.look.details {
+	for _, line := range s.sample.details {
 		for part := range strings.SplitSeq(text.WrapText(printable(line), max(s.width, 1)), "\n") {
 			body = append(body, inkedLine{text: part})
 		}

@@ -24,7 +24,7 @@ import (
 // topScreen is the state of top on a terminal.
 type topScreen struct {
 	topOptions
-	look     topLook
+	sample   topSample
 	at       time.Time  // time of the last successful refresh
 	err      error      // why the last refresh failed
 	offset   int        // rows scrolled off the top
@@ -39,7 +39,7 @@ func (a *app) topLive(ctx context.Context, c *client.Client, o topOptions) (err 
 	defer func(w io.Writer) { a.stderr = w }(a.stderr)
 	a.stderr = io.Discard // warnings would corrupt the screen, which already shows them as problems
 	s := &topScreen{topOptions: o, at: a.now()}
-	if s.look, err = takeLook(ctx, c, o); err != nil {
+	if s.sample, err = takeSample(ctx, c, o); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithCancel(ctx)
@@ -78,13 +78,13 @@ func (a *app) topRound(ctx context.Context, c *client.Client, s *topScreen, keys
 	ctx, cancel := context.WithCancel(ctx)
 	o, done := s.topOptions, make(chan struct{})
 	defer func() { cancel(); <-done }()
-	var look topLook
+	var sample topSample
 	var err error
 	go func() {
 		defer close(done)
 		select {
 		case <-time.After(pause):
-			look, err = takeLook(ctx, c, o)
+			sample, err = takeSample(ctx, c, o)
 		case <-ctx.Done():
 			err = ctx.Err()
 		}
@@ -94,7 +94,7 @@ func (a *app) topRound(ctx context.Context, c *client.Client, s *topScreen, keys
 		select {
 		case <-done:
 			if s.err = err; err == nil {
-				s.look, s.at = look, a.now()
+				s.sample, s.at = sample, a.now()
 			}
 			return false
 		case key := <-keys:
@@ -119,10 +119,10 @@ func (s *topScreen) press(key string) (quit bool) {
 	case "q":
 		return true
 	case "\r", "\n":
-		s.detail, s.look.details = topDetail{object: s.selected}, nil
+		s.detail, s.sample.details = topDetail{object: s.selected}, nil
 	case "l":
 		if s.selected.Kind == client.RefMember {
-			s.detail, s.look.details = topDetail{object: s.selected, log: true}, nil
+			s.detail, s.sample.details = topDetail{object: s.selected, log: true}, nil
 		}
 	case "\t":
 		s.nodes, s.name, s.selector, s.offset, s.cursor = !s.nodes, "", "", 0, 0
@@ -145,21 +145,21 @@ func (s *topScreen) press(key string) (quit bool) {
 
 // layOut returns the lines for a terminal of this height, and keeps the scrolling within the table.
 func (s *topScreen) layOut(height int, now time.Time) []inkedLine {
-	out := []inkedLine{{inkBold, s.at.UTC().Format("15:04:05 UTC  ") + headline(s.look.problems) + "; " + s.look.ready}}
+	out := []inkedLine{{inkBold, s.at.UTC().Format("15:04:05 UTC  ") + headline(s.sample.problems) + "; " + s.sample.ready}}
 	if s.err != nil {
 		out = []inkedLine{{inkRed, "No update for " + age(&s.at, now) + ". The data below is stale."}, {inkRed, s.err.Error()}}
 	}
 	if s.detail != (topDetail{}) {
 		return s.layOutDetail(out, height)
 	}
-	problems := s.look.problems.Items
+	problems := s.sample.problems.Items
 	for _, p := range problems[:min(len(problems), height/5)] {
 		out = append(out, inkedLine{inkOf(p.Severity), problemTitle(p, now)})
 	}
 	if len(problems) > 0 {
 		out = append(out, inkedLine{text: "For causes and suggested fixes, run: supctl status"})
 	}
-	table := s.look.table
+	table := s.sample.table
 	table.sortBy, table.compact, table.width = s.sortBy, true, s.width
 	lines := table.lines()
 	out, rows := append(out, inkedLine{}, lines[0]), lines[1:]

@@ -29,9 +29,9 @@ func TestTopAndStatus(t *testing.T) {
 
 func TestTopFitsAnyHeight(t *testing.T) {
 	t.Parallel()
-	s := &topScreen{err: errors.New("gone"), look: topLook{problems: &client.Problems{Items: make([]client.Problem, 9)}, table: topTable{head: []string{"MEMBER"}}}}
+	s := &topScreen{err: errors.New("gone"), sample: topSample{problems: &client.Problems{Items: make([]client.Problem, 9)}, table: topTable{head: []string{"MEMBER"}}}}
 	for i := range 50 {
-		s.look.table.rows = append(s.look.table.rows, topRow{cells: []string{fmt.Sprint("web-", i)}})
+		s.sample.table.rows = append(s.sample.table.rows, topRow{cells: []string{fmt.Sprint("web-", i)}})
 	}
 	for height := 1; height < 70; height++ {
 		s.cursor = 1000
@@ -82,7 +82,7 @@ func TestTopOpensTheSelectedMember(t *testing.T) {
 		if s.press(step.key) {
 			t.Fatalf("%q ends top", step.key)
 		}
-		if s.look, err = takeLook(t.Context(), c, s.topOptions); err != nil {
+		if s.sample, err = takeSample(t.Context(), c, s.topOptions); err != nil {
 			t.Fatal(err)
 		}
 		if got := fmt.Sprint(s.layOut(24, time.Time{})); !strings.Contains(got, step.want) {

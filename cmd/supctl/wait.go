@@ -22,7 +22,7 @@ type verdict struct {
 }
 
 // text is the note with its detail.
-func (v verdict) text() string { return progressLine{news: v.note, detail: v.detail}.text() }
+func (v verdict) text() string { return progressLine{note: v.note, detail: v.detail}.text() }
 
 // withDetail returns v with one more clause in its detail.
 func (v verdict) withDetail(clause string) verdict {
@@ -50,11 +50,11 @@ type follower struct {
 // the wait, not the change.
 func (a *app) follow(ctx context.Context, c *client.Client, f follower) error {
 	last := ""
-	began, heard := time.Now(), false
+	began, connected := time.Now(), false
 	for {
 		note, done, err := f.once(ctx, c)
 		if note != "" {
-			last, heard = note, true
+			last, connected = note, true
 		}
 		if done {
 			f.progress.finish(cmp.Or(note, f.what))
@@ -65,7 +65,7 @@ func (a *app) follow(ctx context.Context, c *client.Client, f follower) error {
 			return f.stopped(ctx, last)
 		}
 		// A daemon that has responded before may be down only briefly. One that never responded is treated as absent.
-		again := isConnectionError(err) && (heard || time.Since(began) < a.requestTimeout)
+		again := isConnectionError(err) && (connected || time.Since(began) < a.requestTimeout)
 		if err != nil && !again && spec.CodeOf(err) != spec.CodeConflict {
 			f.progress.end()
 			return err
@@ -89,7 +89,7 @@ func (f *follower) stopped(ctx context.Context, last string) error {
 	return &commandEnd{exitInterrupted, fmt.Sprintf("supctl: interrupted while waiting for %s: %s. Any change in progress continues", goal, last)}
 }
 
-// once follows one stream to its end.
+// once follows one stream until it closes.
 func (f *follower) once(ctx context.Context, c *client.Client) (note string, done bool, err error) {
 	w, err := c.Watch(ctx, f.kind.resource, f.name, 0, client.ReadOptions{Namespace: f.ns, MinIndex: f.minIndex})
 	if err != nil {
@@ -123,7 +123,7 @@ func (f *follower) once(ctx context.Context, c *client.Client) (note string, don
 			return v.text(), v.done, err
 		}
 		note = fewNames(v.text())
-		f.progress.sayOf(f.kind.word+"/"+f.name, object, v)
+		f.progress.showVerdict(f.kind.word+"/"+f.name, object, v)
 	}
 }
 
@@ -134,10 +134,10 @@ func setReady(s *spec.StatefulSet, generation uint64) verdict {
 	if st == nil || st.ObservedGeneration < max(generation, s.Metadata.Generation) {
 		return verdict{note: "waiting for the leader to process the latest change"}
 	}
-	wanted := wantedOf(s)
-	v := verdict{note: fmt.Sprintf("%d of %d ready, %d updated", st.ReadyReplicas, wanted, st.UpdatedReplicas)}
-	if st.ReadyReplicas > wanted {
-		v.note = fmt.Sprintf("%d ready, scaling down to %d", st.ReadyReplicas, wanted)
+	desired := desiredReplicas(s)
+	v := verdict{note: fmt.Sprintf("%d of %d ready, %d updated", st.ReadyReplicas, desired, st.UpdatedReplicas)}
+	if st.ReadyReplicas > desired {
+		v.note = fmt.Sprintf("%d ready, scaling down to %d", st.ReadyReplicas, desired)
 	}
 	if len(st.WaitsFor) > 0 {
 		v.detail = st.WaitsFor[0].Sentence()
@@ -150,19 +150,19 @@ func setReady(s *spec.StatefulSet, generation uint64) verdict {
 		v.detail = progressing.Message
 	}
 	// The leader records Formed and CurrentRevision a moment later. That is the last change to the object.
-	noted := st.Formed && (st.UpdatedReplicas < wanted || st.CurrentRevision == st.UpdateRevision)
-	if wanted > 0 && st.AvailableReplicas == wanted && !noted {
+	noted := st.Formed && (st.UpdatedReplicas < desired || st.CurrentRevision == st.UpdateRevision)
+	if desired > 0 && st.AvailableReplicas == desired && !noted {
 		busy = true
 	}
-	v.done = st.Replicas == wanted && st.ReadyReplicas == wanted && st.UpdatedReplicas >= updatedWanted(s, wanted) && !busy
+	v.done = st.Replicas == desired && st.ReadyReplicas == desired && st.UpdatedReplicas >= desiredUpdated(s, desired) && !busy
 	return v
 }
 
 // setSettled is setReady, and also requires every member to have been ready for as long as a rollout requires.
 func setSettled(s *spec.StatefulSet, generation uint64) verdict {
 	v := setReady(s, generation)
-	if wanted := wantedOf(s); v.done && s.Status.AvailableReplicas < wanted {
-		v = verdict{note: fmt.Sprintf("%d of %d available", s.Status.AvailableReplicas, wanted)}
+	if desired := desiredReplicas(s); v.done && s.Status.AvailableReplicas < desired {
+		v = verdict{note: fmt.Sprintf("%d of %d available", s.Status.AvailableReplicas, desired)}
 		if c := conditionOf(s, spec.ConditionProgressing); c != nil {
 			v.detail = c.Message
 		}
@@ -170,9 +170,9 @@ func setSettled(s *spec.StatefulSet, generation uint64) verdict {
 	return v
 }
 
-// updatedWanted returns how many members must be on the newest revision: those at or above the partition, or none with
+// desiredUpdated returns how many members must be on the newest revision: those at or above the partition, or none with
 // OnDelete.
-func updatedWanted(s *spec.StatefulSet, wanted int) int {
+func desiredUpdated(s *spec.StatefulSet, desired int) int {
 	if s.Spec.UpdateStrategy.Type == spec.OnDelete {
 		return 0
 	}
@@ -183,7 +183,7 @@ func updatedWanted(s *spec.StatefulSet, wanted int) int {
 	if r := s.Spec.UpdateStrategy.RollingUpdate; r != nil {
 		partition = r.Partition
 	}
-	return max(0, min(wanted, start+wanted-partition))
+	return max(0, min(desired, start+desired-partition))
 }
 
 func decodeJudge[T any](word, name string, judge func(*T) (verdict, error)) func(json.RawMessage) (verdict, error) {
