@@ -1,10 +1,12 @@
 package system
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -14,8 +16,8 @@ import (
 	"supd/supervisor/test/waittest"
 )
 
-// TestManualHosts installs supd on three hosts with systemd and makes them a cluster by nothing but the commands that the
-// manual has for it, word for word.
+// TestManualHosts installs supd on three systemd hosts and forms a cluster using only the commands in the manual. It then
+// follows the runbooks and the guides for host maintenance. Each part starts with one member of web on each node.
 func TestManualHosts(t *testing.T) {
 	waittest.Long(t)
 	h := newManualHosts(t)
@@ -63,9 +65,15 @@ func TestManualHosts(t *testing.T) {
 		run  func(*manualHosts)
 	}{
 		{"upgrade", upgradeByManual},
-		{"node loss", loseNodeByManual},
+		{"maintenance", patchByManual},
+		{"unhealthy member", fixMemberByManual},
 		{"undo", undoByManual},
+		{"snapshot", restoreSnapshotByManual},
 		{"repair", repairByManual},
+		{"dead host", replaceHostByManual},
+		{"lost quorum", replaceMajorityByManual},
+		{"retire", retireByManual},
+		{"unforget", unforgetByManual},
 	} {
 		if !t.Run(part.name, func(t *testing.T) {
 			h.t = t
@@ -86,84 +94,344 @@ func upgradeByManual(h *manualHosts) {
 	}
 }
 
-// loseNodeByManual takes a host out for maintenance, and then cuts the power of one. What its member has is given up, then the
-// machine; and both come back.
-func loseNodeByManual(h *manualHosts) {
-	const page = "concepts/node-loss.md"
-	h.typed(page, "Take a node out for maintenance", 1, 1)
+// patchByManual drains one node, and then runs the script that reboots all hosts. The hosts have no sshd and no package
+// mirror, so a shell function replaces ssh.
+func patchByManual(h *manualHosts) {
+	r := h.runbook("guides/patch-hosts.md")
+	r.follow("Take a node out for maintenance", 1, 1)
 	h.well()
-	lost := strings.TrimSpace(h.must(1, `supctl get members -o 'jsonpath={range .items[?(@.spec.node=="h3")]}{.metadata.name}{end}'`))
-	if err := h.lab.Do("cut", "3"); err != nil {
-		h.t.Fatal(err)
-	}
-	h.until(1, "supctl get nodes | grep -w h3 | grep -w Lost")
-	h.names["data-web-2"] = "data-" + lost
-	h.typed(page, "The machine never comes back", 1, 1, 1)
-	delete(h.names, "data-web-2")
-	if err := h.lab.Do("boot", "3"); err != nil {
-		h.t.Fatal(err)
+	const ssh = `ssh() {
+  n=${3#root@h}
+  case $4 in
+    apt-get*) ;;
+    'systemctl reboot') sh "$LAB_SH" off "$n" && sh "$LAB_SH" boot "$n" ;;
+    *) sh "$LAB_SH" run "$n" sh -c "$4" ;;
+  esac
+}
+`
+	out, err := h.lab.Script(ssh + inRunbook(r.blocks("Patch all hosts in turn", 1)[0].Text)).CombinedOutput()
+	if err != nil || !strings.Contains(string(out), "h3 is patched") {
+		h.t.Fatalf("the script did not patch all hosts: %v: %s", err, out)
 	}
 	h.well()
 }
 
-// undoByManual deletes a set and releases a directory, and has them back.
+// fixMemberByManual restarts a member whose readiness probe fails.
+func fixMemberByManual(h *manualHosts) {
+	r := h.runbook("runbooks/unhealthy-member.md")
+	h.must(2, `rm "$(supctl get vol data-web-1 -o 'jsonpath={.status.path}')/ready"`)
+	r.follow("Symptoms", 1)
+	r.follow("Steps", 1, 1, 1)
+	r.follow("Verify the result", 1)
+}
+
+// undoByManual restores a deleted set and a released volume.
 func undoByManual(h *manualHosts) {
+	r := h.runbook("runbooks/undo-deletion.md")
 	h.must(1, "supctl scale web --replicas 2 --wait && supctl volume release data-web-2 && supctl delete sts/web --wait")
-	h.typed("runbooks/repair.md", "Undo a deletion", 1, 1, 1)
-	h.must(1, "supctl scale web --replicas 3 --wait")
-	h.typed("runbooks/repair.md", "Snapshots", 1, 1, 1)
+	r.follow("Symptoms", 1)
+	r.follow("Steps", 1, 1, 1, 1)
+	r.follow("Verify the result", 1)
 }
 
-// repairByManual has a node join again with an empty store, and the cluster go on from the best one that is left. Members run on.
-func repairByManual(h *manualHosts) {
-	const page = "runbooks/repair.md"
-	before := h.members()
-	h.typed(page, "An old or copied data directory", 2, 2, 2, 2)
-	h.well()
-	h.typed(page, "A node's state differs", 3, 3, 3)
-	h.well()
-
-	commands := h.commands(page, "The quorum is lost", 9)
-	var positions []string
-	for n := 1; n <= 3; n++ {
-		h.must(n, commands[0]) // while supd runs
+// restoreSnapshotByManual reverts a scale-down by restoring a snapshot.
+func restoreSnapshotByManual(h *manualHosts) {
+	r := h.runbook("runbooks/restore-snapshot.md")
+	r.follow("Where snapshots come from", 1)
+	h.must(1, "supctl wait sts/web --for=healthy && supctl scale web --replicas 2 --wait")
+	r.follow("Symptoms", 1)
+	id := strings.TrimSpace(h.must(1, "supctl cluster status -o 'jsonpath={.clusterID}'"))
+	for _, b := range r.blocks("Steps", 3) {
+		r.enter(1, b, "5f0c1d2e8a9b3c47", id)
 	}
-	for n := 1; n <= 3; n++ { // this cluster still has its quorum, so positions hold only when all have stopped
-		h.must(n, commands[1])
-		positions = append(positions, recovered(h.t, h.must(n, commands[0]), "position"))
+	r.follow("Verify the result", 1)
+	h.well()
+}
+
+// repairByManual follows the runbooks that replace Raft stores on surviving hosts. None of them may restart a member.
+func repairByManual(h *manualHosts) {
+	before := h.members()
+	for _, repair := range []func(*manualHosts){rejoinRestoredHost, rejoinDamagedStore, rejoinDifferingNode, recoverFromBestLog, recoverFromSnapshot} {
+		repair(h)
+		h.well()
+	}
+	if after := h.members(); after != before {
+		h.t.Errorf("members before the repairs:\n%s\nmembers after the repairs:\n%s", before, after)
+	}
+}
+
+const raftStore = "/var/lib/supd/raft"
+
+func rejoinRestoredHost(h *manualHosts) {
+	r := h.runbook("runbooks/restored-host.md")
+	h.must(2, "systemctl stop supd && cp -a "+raftStore+" backup && systemctl start supd")
+	h.well()
+	h.must(2, "systemctl stop supd && rm -r "+raftStore+" && mv backup "+raftStore+" && ! systemctl start supd")
+	r.follow("Symptoms", 2)
+	r.follow("Steps", 2)
+	r.follow("Verify the result", 2)
+	h.well()
+	h.must(2, "systemctl stop supd && cp -a "+raftStore+" moved && rm -r "+raftStore+" && mv moved "+raftStore)
+	r.follow("If the data directory was only moved", 2)
+}
+
+func rejoinDamagedStore(h *manualHosts) {
+	r := h.runbook("runbooks/damaged-store.md")
+	h.must(2, "systemctl stop supd && rm -r "+raftStore+" && ! systemctl start supd")
+	r.follow("Symptoms", 2)
+	r.follow("Steps", 2)
+	r.follow("Verify the result", 2)
+}
+
+func rejoinDifferingNode(h *manualHosts) {
+	r := h.runbook("runbooks/state-differs.md")
+	r.follow("Steps", 3)
+	r.follow("Verify the result", 3)
+}
+
+// The code blocks in the steps of lost-quorum.md, in order.
+const (
+	quorumInspect = iota
+	quorumAlone
+	quorumSeen
+	quorumRejoin
+	quorumNodes
+	quorumForget
+	quorumToken
+	quorumJoin
+	quorumUnfreeze
+	quorumVolumes
+	quorumAbandon
+	quorumRelease
+	quorumBlocks
+)
+
+const lostQuorumPage = "runbooks/lost-quorum.md"
+
+// recoverFromBestLog recovers the cluster on the voter with the highest position, with all other voters surviving.
+func recoverFromBestLog(h *manualHosts) {
+	r := h.runbook(lostQuorumPage)
+	steps := r.blocks("Steps", quorumBlocks)
+	inspect := steps[quorumInspect].Typed()[0].Command
+	for n := 1; n <= 3; n++ {
+		h.must(n, inspect) // while supd is running
+	}
+	var positions []string
+	for n := 1; n <= 3; n++ { // this cluster still has its quorum, so a position is final only after supd has stopped
+		h.must(n, "systemctl stop supd")
+		out := h.must(n, inspect)
+		r.learn(out)
+		positions = append(positions, recovered(h.t, out, "position"))
 	}
 	h.must(1, "grep -q ':1F11 ' /proc/net/udp") // supd-names has port 7953
 	best, others := furthest(h.t, positions)
-	commands[2] = h.replace(commands[2], "4:1022", others)
-	h.must(best, h.own(best, commands[2]))
-	h.must(best, commands[3])
+	r.enter(best, steps[quorumSeen], "node-1", fmt.Sprint("h", best), "4:1019", others)
+	r.rejoinAndUnfreeze(best)
+}
+
+// recoverFromSnapshot recovers the cluster from a snapshot file after all Raft stores are lost.
+func recoverFromSnapshot(h *manualHosts) {
+	r := h.runbook(lostQuorumPage)
+	h.must(1, "supctl cluster snapshot save monday.supd")
 	for n := 1; n <= 3; n++ {
-		if n != best {
-			h.must(n, commands[4])
-			h.must(n, h.own(n, commands[5]))
-			h.must(n, commands[6])
+		h.must(n, "systemctl stop supd && rm -r "+raftStore)
+	}
+	r.follow("If no voter is usable", 1)
+	r.rejoinAndUnfreeze(1)
+}
+
+// rejoinAndUnfreeze completes a recovery that all three hosts have survived.
+func (r *runbook) rejoinAndUnfreeze(leader int) {
+	steps := r.blocks("Steps", quorumBlocks)
+	for n := 1; n <= 3; n++ {
+		if n != leader {
+			r.enter(n, steps[quorumRejoin], "node-4", fmt.Sprint("h", n))
 		}
 	}
-	h.until(best, "[ $(supctl get nodes | grep -cw Ready) = 3 ]")
-	h.must(best, commands[7])
-	h.must(best, commands[8])
+	r.h.until(leader, "[ $(supctl get nodes | grep -w Ready | grep -cw voter) = 3 ]")
+	r.enter(leader, steps[quorumUnfreeze])
+}
+
+// replaceHostByManual destroys one host and replaces it with a new one of the same name.
+func replaceHostByManual(h *manualHosts) {
+	r := h.runbook("runbooks/dead-host.md")
+	h.doInLab("new", "3", "installed")
+	h.until(1, "supctl get node h3 | grep -w Lost")
+	r.follow("Symptoms", 1)
+	r.follow("Steps", 1, 1, 3, 1, 1, 1)
+	r.follow("Verify the result", 1)
 	h.well()
-	if after := h.members(); after != before {
-		h.t.Errorf("members were\n%s\nand are after the repair\n%s", before, after)
+}
+
+// replaceMajorityByManual destroys two of the three hosts, recovers the cluster on the third, and replaces the two.
+func replaceMajorityByManual(h *manualHosts) {
+	r := h.runbook(lostQuorumPage)
+	h.doInLab("cut", "2")
+	h.doInLab("cut", "3")
+	h.doInLab("new", "2", "installed")
+	h.doInLab("new", "3", "installed")
+	r.follow("Symptoms", 1)
+	for i, b := range r.blocks("Steps", quorumBlocks) {
+		switch i {
+		case quorumSeen, quorumRejoin: // no other node has survived
+		case quorumJoin:
+			r.enter(2, b)
+			r.enter(3, b, "node-2", "h3", "2 nodes", "3 nodes")
+		default:
+			r.enter(1, b)
+		}
 	}
+	r.follow("Verify the result", 1)
+	h.well()
+}
+
+// retireByManual replaces h3, which has a volume, with h4. It then retires a new h3 that has none.
+func retireByManual(h *manualHosts) {
+	r := h.runbook("guides/retire-host.md")
+	h.joinNewHost(4)
+	r.follow("Drain the node", 1, 1)
+	r.follow("Remove a node with volumes", 3, 1, 1, 1)
+	r.follow("Verify the result", 1)
+
+	h.joinNewHost(3)
+	r.enter(1, r.blocks("Drain the node", 2)[0])
+	r.follow("Remove a node without volumes", 1)
+	h.until(1, "! supctl get node h3")
+	h.wellOn(1, 2, 4)
+}
+
+// unforgetByManual cuts the power of h4, abandons its volume and forgets it. It then brings the node back.
+func unforgetByManual(h *manualHosts) {
+	r := h.runbook("runbooks/dead-host.md")
+	h.doInLab("cut", "4")
+	h.until(1, "supctl get node h4 | grep -w Lost")
+	h.must(1, "supctl volume abandon data-web-2 --confirm data-web-2 && supctl node forget h4 --confirm h4")
+	r.enter(1, r.blocks("Bring back a forgotten node", 1)[0], "node-3", "h4")
+	h.doInLab("boot", "4")
+	h.wellOn(1, 2, 4)
+}
+
+// runbook is a page whose commands are typed on the hosts, and whose output is compared with the real output.
+type runbook struct {
+	h       *manualHosts
+	page    string
+	printed map[string]string // the IDs and the join token that commands have printed, by name
+}
+
+func (h *manualHosts) runbook(page string) *runbook {
+	return &runbook{h: h, page: page, printed: map[string]string{}}
+}
+
+// blocks returns the code blocks of a section, and fails unless there are n.
+func (r *runbook) blocks(heading string, n int) []manualtest.Block {
+	r.h.t.Helper()
+	blocks := slices.DeleteFunc(manualtest.Blocks(r.h.t, "../../../configs/docs/"+r.page), func(b manualtest.Block) bool { return b.Heading != heading })
+	if len(blocks) != n {
+		r.h.t.Fatalf("%s has %d blocks in section %q, but this test expects %d", r.page, len(blocks), heading, n)
+	}
+	return blocks
+}
+
+// follow types the blocks of a section, each on its host.
+func (r *runbook) follow(heading string, hosts ...int) {
+	r.h.t.Helper()
+	for i, b := range r.blocks(heading, len(hosts)) {
+		r.enter(hosts[i], b)
+	}
+}
+
+// readOnlyCommand matches the commands that a reader repeats until the cluster reaches the state that the page shows.
+var readOnlyCommand = regexp.MustCompile(`^(supctl (status|get|explain|volume list|cluster status)\b|journalctl |supd recover$)`)
+
+// enter types a block on host n, after replacing the given pairs of old and new text.
+func (r *runbook) enter(n int, b manualtest.Block, replacements ...string) {
+	r.h.t.Helper()
+	b.Text = inRunbook(strings.NewReplacer(replacements...).Replace(b.Text))
+	for _, c := range b.Typed() {
+		command := r.fillIn(c.Command)
+		if readOnlyCommand.MatchString(command) {
+			waittest.Until(r.h.t, fmt.Sprintf("%s:%d: %s", b.Page, b.Line, command), func() error {
+				out, err := r.h.lab.Command(n, "sh", "-c", command).CombinedOutput()
+				r.learn(string(out))
+				if missing := missingLines(c, string(out)); err != nil || missing != nil {
+					return errors.Join(err, fmt.Errorf("missing lines %q in\n%s", missing, out))
+				}
+				return nil
+			})
+			continue
+		}
+		out, err := r.h.run(n, command)
+		r.learn(out)
+		fails := slices.ContainsFunc(c.Output, func(line string) bool { return strings.HasPrefix(line, "supd: ") })
+		if missing := missingLines(c, out); (err != nil) != fails || missing != nil {
+			r.h.t.Fatalf("%s:%d: %s: error %v, missing lines %q in\n%s", b.Page, b.Line, command, err, missing, out)
+		}
+	}
+}
+
+var (
+	suffixedName = regexp.MustCompile(`\b(h\d|data-web-\d)\.[0-9a-f]{8}\b`) // a node's ID or an abandoned volume
+	printedToken = regexp.MustCompile(`supd-join-v\S+`)
+)
+
+// learn records the values that a reader would copy from out into later commands.
+func (r *runbook) learn(out string) {
+	for _, m := range suffixedName.FindAllStringSubmatch(out, -1) {
+		r.printed[m[1]] = m[0]
+	}
+	if token := printedToken.FindString(out); token != "" {
+		r.printed["TOKEN"] = token
+	}
+}
+
+// fillIn replaces the example values in a command with those that earlier commands have printed.
+func (r *runbook) fillIn(command string) string {
+	r.h.t.Helper()
+	command = suffixedName.ReplaceAllStringFunc(command, func(shown string) string {
+		name, _, _ := strings.Cut(shown, ".")
+		if r.printed[name] == "" {
+			r.h.t.Fatalf("%s: no earlier command has printed the value for %s", r.page, shown)
+		}
+		return r.printed[name]
+	})
+	return strings.Replace(command, "TOKEN", r.printed["TOKEN"], 1)
+}
+
+// inRunbook replaces a page's node names and addresses with those of the lab, and accepts any version of supd.
+func inRunbook(text string) string {
+	return strings.NewReplacer("node-", "h", "10.0.0.8", "10.77.0.4", " 1.0.0 ", " ... ").Replace(inLab.Replace(text))
+}
+
+// varyingValue matches the parts of the output that differ between runs. Names, counts and states must match exactly.
+var varyingValue = regexp.MustCompile(strings.Join([]string{
+	`\b[0-9a-f]{8,}\b`,                 // IDs
+	`\d{4}-\d\d-\d\d`,                  // dates
+	`\d+(:\d+)+`,                       // times and log positions
+	`\b(\d+[smhd])+\b`,                 // ages
+	`(index|seen:) \d+|\d+ bytes`,      // log indexes, terms and file sizes
+	`(leader,)?voter\b`,                // any voter can be the leader
+	`h\d, h\d, h\d|voters h\d and h\d`, // voters are listed in the order in which they joined
+}, "|"))
+
+// missingLines returns the lines that the page shows below c and that out lacks, ignoring varying values.
+func missingLines(c manualtest.Typed, out string) []string {
+	shown := varyingValue.ReplaceAllString(strings.Join(c.Output, "\n"), "#")
+	if shown == "" {
+		return nil
+	}
+	c.Output = strings.Split(shown, "\n")
+	return c.Missing(varyingValue.ReplaceAllString(out, "#"))
 }
 
 // manualHosts are three hosts with supd installed, and nothing more.
 type manualHosts struct {
-	t     *testing.T
-	lab   *labtest.Lab
-	names map[string]string // those of the manual that are other ones here
-	ids   [4]string         // of nodes, by host
+	t   *testing.T
+	lab *labtest.Lab
 }
 
 func newManualHosts(t *testing.T) *manualHosts {
 	t.Helper()
-	h := &manualHosts{t: t, lab: labtest.New(t, "the manual's cluster of several machines"), names: map[string]string{"node-3": "h3"}}
+	h := &manualHosts{t: t, lab: labtest.New(t, "the manual's cluster of several machines")}
 	// The commands name files of the source.
 	if err := os.CopyFS(h.lab.Layer()+"/root/configs/examples/web", os.DirFS("../../../configs/examples/web")); err != nil {
 		t.Fatal(err)
@@ -203,10 +471,31 @@ func (h *manualHosts) until(n int, command string) {
 	})
 }
 
-// well waits until all members are ready, and all nodes vote: one that is taken out of two voters takes the quorum along.
+// doInLab runs a command of lab.sh.
+func (h *manualHosts) doInLab(args ...string) {
+	h.t.Helper()
+	if err := h.lab.Do(args...); err != nil {
+		h.t.Fatal(err)
+	}
+}
+
+// joinNewHost boots host n with an empty disk and joins it to the cluster.
+func (h *manualHosts) joinNewHost(n int) {
+	h.t.Helper()
+	h.doInLab("new", strconv.Itoa(n), "installed")
+	h.must(n, "supd join "+printedToken.FindString(h.must(1, "supctl cluster join-token")))
+}
+
+// well waits until all members are ready and h1 to h3 are voters. With only two voters, stopping one would lose the quorum.
 func (h *manualHosts) well() {
 	h.t.Helper()
-	for n := 1; n <= 3; n++ { // each daemon by what it knows itself
+	h.wellOn(1, 2, 3)
+}
+
+// wellOn waits until the daemon on each of the hosts reports three voters and all members ready.
+func (h *manualHosts) wellOn(hosts ...int) {
+	h.t.Helper()
+	for _, n := range hosts {
 		h.until(n, "[ $(supctl get nodes | grep -w Ready | grep -cw voter) = 3 ] && supctl wait sts/web --for=ready --timeout 5s")
 	}
 }
@@ -232,10 +521,7 @@ func (h *manualHosts) commands(page, heading string, n int) []string {
 func (h *manualHosts) typed(page, heading string, hosts ...int) {
 	h.t.Helper()
 	for i, command := range h.commands(page, heading, len(hosts)) {
-		for is, here := range h.names {
-			command = strings.ReplaceAll(command, is, here)
-		}
-		h.must(hosts[i], h.own(hosts[i], confirmed(command)))
+		h.must(hosts[i], confirmed(command))
 	}
 }
 
@@ -245,20 +531,6 @@ func confirmed(command string) string {
 		return command + " --confirm " + words[len(words)-1]
 	}
 	return command
-}
-
-var nodeID = regexp.MustCompile(`\bn\d\.[0-9a-f]{8}\b`)
-
-// own puts the host's id in the place of the manual's.
-func (h *manualHosts) own(n int, command string) string {
-	h.t.Helper()
-	if !nodeID.MatchString(command) {
-		return command
-	}
-	if h.ids[n] == "" {
-		h.ids[n] = recovered(h.t, h.must(n, "supd recover"), "node")
-	}
-	return nodeID.ReplaceAllString(command, h.ids[n])
 }
 
 // recovered is what a line of supd recover says.
