@@ -13,16 +13,25 @@ import (
 	"supd/supervisor/test/servertest"
 )
 
-const changesHead = `# What a change does to members that run
+const changesHead = `# Effects of changing a definition
 
-For each field of a set's definition: what becomes of the members when it is changed on a set that runs. ` + "`supctl plan -f FILE`" + ` says the same of a
-whole definition before anything is done. A field stands for all that is in it. In HCL the names are written with underscores, and blocks in the singular:
-` + "`update_strategy { rolling_update { max_unavailable = 2 } }`, `process \"main\" { env = {...} }`" + `.
+This page shows what happens to running members when you change a field in a set's definition. To preview the effect of a specific change
+before you apply it, run ` + "`supctl plan -f FILE`" + `.
 
-Members are restarted, and take changed probes up, one after the other: the next when the one before has been ready for ` + "`minReady`" + ` (10 s), and never more
-than ` + "`maxUnavailable`" + ` are unavailable. What is followed as it is reaches all members at once.
+A change has one of four effects:
 
-| field | members | |
+- **No restart:** Members keep running. The new value reaches all members at the same time.
+- **Rolling restart:** Members restart in turn, starting with the highest ordinal.
+- **Rolling probe update:** Members keep running, and switch to the new probe in turn, starting with the highest ordinal.
+- **Refused:** supd rejects the definition, and nothing changes.
+
+During a rolling restart or probe update, supd continues with the next member once the previous one has been ready for ` + "`minReady`" + ` (10 seconds
+by default). It never makes more than ` + "`maxUnavailable`" + ` members unavailable.
+
+Each row also covers the nested fields that have no row of their own. The table uses the YAML field names. HCL uses underscores and singular
+block names, as in ` + "`update_strategy { rolling_update { max_unavailable = 2 } }`" + ` and ` + "`process \"main\" { env = {...} }`" + `.
+
+| Field | Effect | Notes |
 |---|---|---|
 `
 

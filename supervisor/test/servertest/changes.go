@@ -49,34 +49,34 @@ func Changes(word string) []Change {
 	var (
 		init    = map[string]string{"init": step}
 		scratch = map[string]string{"scratch": `[{"name": "tmp"}]`}
-		placed  = "for members that are placed from then on"
-		asRoot  = "if it runs as root; else they run on"
-		fresh   = "for directories that are made from then on"
+		placed  = "Applies only to members that are assigned to a node after the change."
+		asRoot  = "Refused only if the command runs as root. Otherwise, members keep running."
+		fresh   = "Applies only to directories that are created after the change."
 	)
 	of := func(field, was, is string) Change { return Change{Field: field, Was: was, Is: is} }
 	noted := func(field, was, is, note string) Change { return Change{Field: field, Was: was, Is: is, Note: note} }
 	in := func(field, was, is string) Change { return Change{Field: field, Was: was, Is: is, With: init} }
 	return []Change{
-		noted("replicas", `3`, `4`, "the next ordinals are added, or the highest members removed, one by one"),
+		noted("replicas", `3`, `4`, "Members are added with the next ordinals, or removed starting with the highest ordinal, one at a time."),
 		of("serviceName", `"one"`, `"two"`),
-		noted("ordinals.start", `0`, `1`, "members are added at one end and removed at the other"),
-		noted("podManagementPolicy", `"OrderedReady"`, `"Parallel"`, "for the next starts and scaling"),
-		noted("updateStrategy.type", `"RollingUpdate"`, `"OnDelete"`, "for the next rollout"),
-		noted("updateStrategy.rollingUpdate.partition", `0`, `1`, "for the next rollout"),
-		noted("updateStrategy.rollingUpdate.maxUnavailable", `1`, `2`, "for the next rollout, and the rest of one that is under way"),
+		noted("ordinals.start", `0`, `1`, "Members are added at one end of the ordinal range and removed at the other."),
+		noted("podManagementPolicy", `"OrderedReady"`, `"Parallel"`, "Applies to future starts and scaling operations."),
+		noted("updateStrategy.type", `"RollingUpdate"`, `"OnDelete"`, "Applies to the next rollout."),
+		noted("updateStrategy.rollingUpdate.partition", `0`, `1`, "Applies to the next rollout."),
+		noted("updateStrategy.rollingUpdate.maxUnavailable", `1`, `2`, "Applies to a rollout in progress and to future rollouts."),
 		{
 			Field: "updateStrategy.rollingUpdate.roleLast", Is: `"leader"`, With: map[string]string{"processes.role": role},
-			Note: "for the next rollout",
+			Note: "Applies to the next rollout.",
 		},
-		noted("minReady", `"0s"`, `"1s"`, "for the next rollout, and the rest of one that is under way"),
+		noted("minReady", `"0s"`, `"1s"`, "Applies to a rollout in progress and to future rollouts."),
 		of("progressDeadline", `"1m"`, `"2m"`),
-		noted("autoRollback", `false`, `true`, "for the next rollout, and the rest of one that is under way"),
+		noted("autoRollback", `false`, `true`, "Applies to a rollout in progress and to future rollouts."),
 		of("revisionHistoryLimit", `5`, `6`),
-		noted("volumeRetention.whenScaled", `"Retain"`, `"Delete"`, "for members that are removed from then on, also by a scale-down that is under way"),
-		noted("volumeRetention.whenDeleted", `"Retain"`, `"Delete"`, "when the set is deleted"),
-		noted("onNodeLoss", `"Keep"`, `"Fence"`, "`Fence` applies as soon as a member's node learns of it. `Keep` applies from a member's next start (`supctl restart`): "+
-			"until then the member ends with its node's lease and, if it has no volumes, is started elsewhere"),
-		of("network.mode", `"Member"`, `"Node"`),
+		noted("volumeRetention.whenScaled", `"Retain"`, `"Delete"`, "Applies to members that are removed after the change, including by a scale-down in progress."),
+		noted("volumeRetention.whenDeleted", `"Retain"`, `"Delete"`, "Applies when the set is deleted."),
+		noted("onNodeLoss", `"Keep"`, `"Fence"`, "A change to `Fence` applies as soon as a member's node receives it. A change to `Keep` applies from the member's next start (`supctl restart`). "+
+			"Until then, the member is stopped if its node's lease expires and, if it has no volumes, starts on another node."),
+		noted("network.mode", `"Member"`, `"Node"`, "Refused only for a change to or from `Member`. A change between `Node` and `Pool` is allowed, and causes a rolling restart."),
 		of("network.resolve", `"Private"`, `"Host"`),
 		of("isolation", `"Host"`, `"Private"`),
 		noted("placement.nodeSelector", ``, `{"zone": "elsewhere"}`, placed),
@@ -84,13 +84,13 @@ func Changes(word string) []Change {
 		noted("placement.spread", `"node"`, `"none"`, placed),
 		noted("placement.maxPerNode", `5`, `1`, placed),
 		noted("placement.onePer", ``, `"zone"`, placed),
-		{Field: "volumes", At: "volumes.1", Is: `{"name": "more"}`, Note: "a new directory is made with the restart; one that is dropped is retained then"},
-		{Field: "volumes.name", Was: `"data"`, Is: `"rows"`, Note: "another name is another, empty directory; the one of before is retained"},
-		of("volumes.size", `"1Gi"`, `"2Gi"`),
+		{Field: "volumes", At: "volumes.1", Is: `{"name": "more"}`, Note: "When a member restarts, added volumes are created and removed volumes are retained."},
+		{Field: "volumes.name", Was: `"data"`, Is: `"rows"`, Note: "Each member gets a new, empty directory. The old one is retained."},
+		noted("volumes.size", `"1Gi"`, `"2Gi"`, "Reducing the size is refused."),
 		of("volumes.mountPath", `"/mnt"`, `"/srv"`),
 		noted("volumes.mode", `"0700"`, `"0750"`, fresh),
 		noted("volumes.owner", `"root"`, `"root:root"`, fresh),
-		noted("volumes.single", ``, `true`, "unless the set has one member, which runs on"),
+		noted("volumes.single", ``, `true`, "Allowed if the set has only one member, which keeps running."),
 		of("scratch", ``, `[{"name": "tmp"}]`),
 		{Field: "scratch.name", Was: `"tmp"`, Is: `"work"`, With: scratch},
 		{Field: "scratch.mountPath", Was: `"/mnt"`, Is: `"/srv"`, With: scratch},
@@ -137,11 +137,11 @@ func Changes(word string) []Change {
 		of("processes.role", asked, role),
 		of("processes.mayStop", ``, `{"exec": ["true"]}`),
 		of("processes.hooks", ``, `{"preStop": {"command": ["true"]}}`),
-		noted("processes.stop.signal", `"SIGTERM"`, `"SIGINT"`, "for the next stop"),
-		noted("processes.stop.timeout", `"5s"`, `"6s"`, "for the next stop, except one at the end of the node's lease"),
+		noted("processes.stop.signal", `"SIGTERM"`, `"SIGINT"`, "Applies to the next stop."),
+		noted("processes.stop.timeout", `"5s"`, `"6s"`, "Applies to the next stop, unless that stop is caused by the node's lease expiring."),
 		of("processes.restart.backoff.first", `"1s"`, `"2s"`),
 		of("processes.restart.backoff.max", `"1m"`, `"2m"`),
-		noted("processes.restart.neverOn", ``, `[77]`, "for the next exit; a member that has failed already needs `supctl restart`"),
+		noted("processes.restart.neverOn", ``, `[77]`, "Applies to the next exit. To start a member that has already failed, run `supctl restart`."),
 		of("processes.mountUsers", ``, `["root"]`),
 		of("processes.limits", `{"nofile": 1000}`, `{"nofile": 2000}`),
 		of("processes.capabilities", ``, `["CHOWN", "KILL"]`),
@@ -247,10 +247,10 @@ func putAt(tree any, path []string, value string) any {
 
 // What a change does to members that run.
 const (
-	Restarted = "restart, the highest first"
-	TakenUp   = "run on and take it up, the highest first"
-	RunOn     = "run on"
-	Refused   = "refused"
+	Restarted = "Rolling restart"
+	TakenUp   = "Rolling probe update"
+	RunOn     = "No restart"
+	Refused   = "Refused"
 )
 
 // Effect is what a plan says of a change.
