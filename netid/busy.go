@@ -14,7 +14,7 @@ import (
 	"strings"
 )
 
-// busyPlans are the plans where something has a socket on this host.
+// busyPlans returns the loopback plans that contain the address of a socket on this host.
 func busyPlans() (map[netip.Prefix]bool, error) {
 	busy := map[netip.Prefix]bool{}
 	for _, table := range []string{"/proc/net/tcp", "/proc/net/udp"} {
@@ -68,7 +68,7 @@ func PortListeners(port uint16) (out []netip.Addr, err error) {
 }
 
 // eachSocket reads a table of /proc/net. The second column is the local address, in hexadecimal 32-bit words of this
-// machine's byte order: "0100407F:1F90" is 127.64.0.1:8080 on most. The fourth column is the state.
+// host's byte order. On most hosts, "0100407F:1F90" is 127.64.0.1:8080. The fourth column is the state.
 func eachSocket(table io.Reader, visit func(local netip.AddrPort, state string)) error {
 	s := bufio.NewScanner(table)
 	for s.Scan() {

@@ -7,12 +7,12 @@ import (
 	"time"
 )
 
-// HostDNS follows the name servers in the host's resolv.conf, as the C library does. A network manager may rewrite the
-// file at any time, and at a boot after supd has started.
+// HostDNS tracks the name servers in the host's resolv.conf, as the C library does. A network manager may rewrite the
+// file at any time, including during boot after supd has started.
 type HostDNS struct {
 	path string
 
-	mu      sync.Mutex // guards what follows
+	mu      sync.Mutex // guards the fields below
 	seen    fs.FileInfo
 	servers []string
 }
@@ -20,12 +20,11 @@ type HostDNS struct {
 // NewHostDNS returns a HostDNS for path, usually "/etc/resolv.conf". The file is read on first use.
 func NewHostDNS(path string) *HostDNS { return &HostDNS{path: path} }
 
-// Upstreams are the servers as host:port, for dns.Options.Upstreams; none if the file
-// can't be read.
+// Upstreams returns the servers as host:port, for dns.Options.Upstreams. It returns none if the file cannot be read.
 func (h *HostDNS) Upstreams() []string {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	now, err := os.Stat(h.path) // behind a link, too
+	now, err := os.Stat(h.path) // follows symlinks
 	if err != nil {
 		h.seen, h.servers = nil, nil
 		return nil

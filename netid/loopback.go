@@ -1,6 +1,5 @@
-// Package netid is about names and addresses on this host: the loopback address
-// plan, the address members reach their DNS server at, and the contents of a
-// member's /etc/hosts and /etc/resolv.conf. It has no goroutines.
+// Package netid manages names and addresses on this host: the loopback address plan, the address of the members' DNS
+// server, and the contents of a member's /etc/hosts and /etc/resolv.conf. It has no goroutines.
 package netid
 
 import (
@@ -21,37 +20,36 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// LoopbackNet is where loopback plans are drawn, each a /20 (LoopbackBits).
+// LoopbackNet is the range from which loopback plans are chosen. Each plan is a /20 (LoopbackBits).
 var LoopbackNet = netip.MustParsePrefix("127.64.0.0/10")
 
 // LoopbackBits is the length of a loopback plan's prefix.
 const LoopbackBits = 20
 
-// ErrPlanTaken: another cluster on this machine holds the addresses.
-var ErrPlanTaken = errors.New("another cluster on this machine uses these addresses")
+// ErrPlanTaken means that another cluster on this host holds the addresses.
+var ErrPlanTaken = errors.New("the addresses are in use by another cluster on this host")
 
-// Hold is this process's share of the lock that keeps other clusters on this
-// machine off a loopback plan. All daemons of one cluster hold it together; the
-// kernel gives it up when the process ends.
+// Hold is a shared lock that reserves a loopback plan for one cluster on this host. All of the cluster's daemons hold
+// it together, and the kernel releases it when the process exits.
 type Hold struct {
 	Prefix netip.Prefix
 	file   *os.File
 }
 
-// Close gives the share up.
+// Close releases this process's lock.
 func (h *Hold) Close() error { return h.file.Close() }
 
 // LoopbackOptions are the options of DrawLoopback and HoldLoopback.
 type LoopbackOptions struct {
 	ClusterID string
-	// LockDir is shared by all users of this machine; "" means DefaultLockDir().
+	// LockDir is shared by all users of this host. "" means DefaultLockDir().
 	LockDir string
-	// Rand is the random source of a draw; nil means crypto/rand.
+	// Rand is the random source for choosing a plan. Nil means crypto/rand.
 	Rand io.Reader
 }
 
-// DefaultLockDir is a directory that every user of this machine may make locks in
-// and that is emptied at a boot, when no member runs either.
+// DefaultLockDir returns a directory in which every user can create lock files. It is cleared at boot, when no member
+// is running.
 func DefaultLockDir() string {
 	const shared = fs.ModeSticky | 0o002
 	if st, err := os.Stat("/run/lock"); err == nil && st.IsDir() && st.Mode()&shared == shared {
@@ -60,18 +58,17 @@ func DefaultLockDir() string {
 	return "/tmp"
 }
 
-// DrawLoopback draws a /20 for a new cluster and holds it. It avoids those that
-// another cluster on this machine has held since the boot and those where
-// anything listens: a cluster whose daemons are down may have members there. The
-// caller proposes the prefix in InitCluster.
+// DrawLoopback chooses a random /20 for a new cluster and locks it. It avoids plans that another cluster on this host has
+// held since boot, and plans with open sockets, because a cluster whose daemons are down may still have members there.
+// The caller proposes the prefix in InitCluster.
 func DrawLoopback(ctx context.Context, o LoopbackOptions) (*Hold, error) {
 	order, err := drawOrder(o.Rand)
 	if err != nil {
-		return nil, fmt.Errorf("cannot draw loopback addresses: %w", err)
+		return nil, fmt.Errorf("cannot allocate loopback addresses: %w", err)
 	}
 	busy, err := busyPlans()
 	if err != nil {
-		return nil, fmt.Errorf("cannot draw loopback addresses: %w", err)
+		return nil, fmt.Errorf("cannot allocate loopback addresses: %w", err)
 	}
 	for _, stale := range []bool{false, true} { // unused ones first
 		for _, p := range order {
@@ -83,28 +80,27 @@ func DrawLoopback(ctx context.Context, o LoopbackOptions) (*Hold, error) {
 				continue
 			}
 			if err != nil {
-				return nil, fmt.Errorf("cannot draw loopback addresses: %w", err)
+				return nil, fmt.Errorf("cannot allocate loopback addresses: %w", err)
 			}
 			return h, nil
 		}
 	}
-	return nil, fmt.Errorf("cannot draw loopback addresses: all of %v are taken: %w", LoopbackNet, ErrPlanTaken)
+	return nil, fmt.Errorf("cannot allocate loopback addresses: no free range in %v: %w", LoopbackNet, ErrPlanTaken)
 }
 
-// HoldLoopback holds the plan that the cluster has. ErrPlanTaken: another cluster
-// on this machine is using it.
+// HoldLoopback locks the cluster's existing plan. It returns ErrPlanTaken if another cluster on this host is using it.
 func HoldLoopback(ctx context.Context, prefix netip.Prefix, o LoopbackOptions) (*Hold, error) {
 	if prefix != prefix.Masked() || prefix.Bits() != LoopbackBits || !LoopbackNet.Overlaps(prefix) {
-		return nil, fmt.Errorf("cannot hold %v: a loopback plan is a /%d of %v", prefix, LoopbackBits, LoopbackNet)
+		return nil, fmt.Errorf("cannot reserve loopback addresses %v: expected a /%d within %v", prefix, LoopbackBits, LoopbackNet)
 	}
 	h, err := hold(ctx, prefix, o, true)
 	if err != nil {
-		return nil, fmt.Errorf("cannot hold loopback addresses %v: %w", prefix, err)
+		return nil, fmt.Errorf("cannot reserve loopback addresses %v: %w", prefix, err)
 	}
 	return h, nil
 }
 
-// drawOrder is all plans, shuffled.
+// drawOrder returns all plans in random order.
 func drawOrder(source io.Reader) ([]netip.Prefix, error) {
 	if source == nil {
 		source = crand.Reader
@@ -129,11 +125,11 @@ const (
 	heldTries = 5
 )
 
-// hold takes a share of a plan's lock. The file names the cluster that owns the plan. It is written under an exclusive
-// lock, and is valid while any process has a share. With takeStale, a name that no process holds is overwritten.
+// hold acquires a shared lock on a plan. The file names the cluster that owns the plan. It is written under an exclusive
+// lock, and is valid while any process holds a shared lock. With takeStale, an unlocked file is overwritten.
 func hold(ctx context.Context, p netip.Prefix, o LoopbackOptions, takeStale bool) (*Hold, error) {
 	if o.ClusterID == "" {
-		return nil, errors.New("the cluster has no id")
+		return nil, errors.New("the cluster ID is required")
 	}
 	dir := o.LockDir
 	if dir == "" {
@@ -155,11 +151,11 @@ func hold(ctx context.Context, p netip.Prefix, o LoopbackOptions, takeStale bool
 		case <-time.After(lockPause + rand.N(lockPause)):
 		}
 	}
-	return nil, fmt.Errorf("%w: %s is always locked", ErrPlanTaken, path)
+	return nil, fmt.Errorf("%w: timed out waiting for the lock on %s", ErrPlanTaken, path)
 }
 
-// errAgain means that the lock was changing hands. errHeld means that a process holds it under another cluster's name,
-// perhaps only to take it over too.
+// errAgain means that another process was changing the lock. errHeld means that a process holds the lock under another
+// cluster's name, possibly only because it is also trying to take it over.
 var (
 	errAgain = errors.New("try again")
 	errHeld  = errors.New("held")
@@ -183,7 +179,7 @@ func tryHold(path, id string, takeStale bool) (_ *os.File, err error) {
 	case owner == id:
 		return f, nil
 	case owner != "" && !takeStale:
-		return nil, fmt.Errorf("%w: %s names cluster %s", ErrPlanTaken, path, owner)
+		return nil, fmt.Errorf("%w: %s belongs to cluster %s", ErrPlanTaken, path, owner)
 	}
 	switch err := flock(f, unix.LOCK_EX); {
 	case errors.Is(err, errAgain) && owner != "":
@@ -191,12 +187,12 @@ func tryHold(path, id string, takeStale bool) (_ *os.File, err error) {
 	case err != nil:
 		return nil, err
 	}
-	// The lock was free for a moment while it turned from shared to exclusive.
+	// The lock was briefly released while it was converted from shared to exclusive.
 	if now, err := readOwner(f); err != nil || now != owner {
 		return nil, errors.Join(errAgain, err)
 	}
 	if !writable {
-		return nil, fmt.Errorf("%w: %s belongs to another user; if cluster %s is no more, remove it", ErrPlanTaken, path, owner)
+		return nil, fmt.Errorf("%w: %s is owned by another user. If cluster %s no longer exists, remove the file", ErrPlanTaken, path, owner)
 	}
 	if err := setOwner(f, id); err != nil {
 		return nil, err
@@ -226,7 +222,7 @@ func share(f *os.File, path string) (owner string, err error) {
 	return readOwner(f)
 }
 
-// openLock opens or makes a lock file, in a directory where others make files too.
+// openLock opens or creates a lock file in a directory that other users can also write to.
 func openLock(path string) (f *os.File, writable bool, err error) {
 	f, err = os.OpenFile(path, os.O_RDWR|unix.O_NOFOLLOW, 0)
 	if err == nil {

@@ -10,13 +10,13 @@ import (
 	"strings"
 )
 
-// MachineID identifies this machine. It is the same for every daemon and user, and across reboots: a hash of
-// /etc/machine-id or, without that, of the host name.
+// MachineID identifies this host. It is a hash of /etc/machine-id, or of the host name if that file is missing, so it is
+// the same for every daemon and user, and across reboots.
 func MachineID() (string, error) {
 	for _, path := range []string{"/etc/machine-id", "/var/lib/dbus/machine-id"} {
 		b, err := os.ReadFile(path)
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return "", fmt.Errorf("cannot tell this machine from others: %w", err)
+			return "", fmt.Errorf("cannot determine this host's machine ID: %w", err)
 		}
 		if id := strings.TrimSpace(string(b)); id != "" && id != "uninitialized" {
 			return hashID(id), nil
@@ -24,13 +24,12 @@ func MachineID() (string, error) {
 	}
 	host, err := os.Hostname()
 	if err != nil {
-		return "", fmt.Errorf("cannot tell this machine from others: %w", err)
+		return "", fmt.Errorf("cannot determine this host's machine ID: %w", err)
 	}
 	return hashID("host " + host), nil
 }
 
-// hashID keeps the machine's own id, which others may use as a secret, out of
-// the log.
+// hashID keeps the raw machine ID out of the log, because other programs may use it as a secret.
 func hashID(id string) string {
 	sum := sha256.Sum256([]byte("supd machine " + id))
 	return hex.EncodeToString(sum[:16])

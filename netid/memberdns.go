@@ -20,28 +20,27 @@ import (
 	"supd/supervisor/sys/durable"
 )
 
-// MemberDNSOptions say where a node keeps the address of its members' DNS.
+// MemberDNSOptions are the options of MemberDNS.
 type MemberDNSOptions struct {
-	// File keeps the choice: DATA/member-dns.
+	// File stores the chosen address, usually DATA/member-dns.
 	File string
-	// Rand is the random source of a choice; nil means crypto/rand.
+	// Rand is the random source for choosing an address. Nil means crypto/rand.
 	Rand io.Reader
-	// Port is 53, the only one that resolv.conf knows, unless a test says otherwise.
+	// Port defaults to 53, the only port that resolv.conf supports. Only tests set it.
 	Port uint16
 	// Unchecked accepts an address without trying to bind it. It is for a caller that already holds the port, or that
 	// will retry until the port is free.
 	Unchecked bool
 }
 
-// ErrNeedsRoot: the daemon's user may not listen on port 53, so members have no
-// resolver of their own.
-var ErrNeedsRoot = errors.New("listening on port 53 needs root or CAP_NET_BIND_SERVICE")
+// ErrNeedsRoot means that the daemon's user cannot listen on port 53, so members keep the host's resolver.
+var ErrNeedsRoot = errors.New("listening on port 53 requires root or CAP_NET_BIND_SERVICE")
 
-// ErrPort53: something listens on port 53 of every address of this host.
-var ErrPort53 = errors.New("something else listens on port 53 of every address")
+// ErrPort53 means that another program is listening on port 53 on all of this host's addresses.
+var ErrPort53 = errors.New("another program is listening on port 53 on all addresses")
 
-// MemberDNSNet is where members' DNS addresses are drawn: beside the loopback
-// plans, and beside 127.0.0.0/24, where other resolvers live.
+// MemberDNSNet is the range from which the members' DNS address is chosen. It overlaps neither the loopback plans nor
+// 127.0.0.0/24, which other resolvers use.
 var MemberDNSNet = netip.MustParsePrefix("127.128.0.0/10")
 
 const dnsTries = 16
@@ -49,8 +48,8 @@ const dnsTries = 16
 // keptWait bounds the wait for the previous address, which the members' resolv.conf names.
 const keptWait = time.Second
 
-// MemberDNS returns the loopback address on whose port 53 this node serves DNS to its members; the caller adds ADDR:53
-// to dns.Options.Listen. It is the previous address if that can still be bound. Otherwise a new one is drawn and saved.
+// MemberDNS returns the loopback address on which this node serves DNS to its members. The caller adds ADDR:53 to
+// dns.Options.Listen. The previous address is reused if it can still be bound. Otherwise a new one is chosen and saved.
 // Nothing is bound when MemberDNS returns.
 func MemberDNS(o MemberDNSOptions) (netip.Addr, error) {
 	o.Port = cmp.Or(o.Port, 53)
@@ -65,7 +64,7 @@ func MemberDNS(o MemberDNSOptions) (netip.Addr, error) {
 	if kept, ok := keptAddr(o.File); ok {
 		err := canBind(kept, o.Port)
 		for end := time.Now().Add(keptWait); errors.Is(err, unix.EADDRINUSE) && time.Now().Before(end); {
-			time.Sleep(20 * time.Millisecond) // a killed supd lets go of it a moment after the kill
+			time.Sleep(20 * time.Millisecond) // a killed supd takes a moment to release the port
 			err = canBind(kept, o.Port)
 		}
 		if err == nil {
@@ -79,11 +78,11 @@ func MemberDNS(o MemberDNSOptions) (netip.Addr, error) {
 		}
 		addr, err := drawAddr(o.Rand)
 		if err != nil {
-			return netip.Addr{}, fmt.Errorf("cannot draw an address for the members' DNS: %w", err)
+			return netip.Addr{}, fmt.Errorf("cannot choose an address for the members' DNS server: %w", err)
 		}
 		if taken = canBind(addr, o.Port); taken == nil {
 			if err := durable.WriteFile(o.File, []byte(addr.String()+"\n"), 0o644); err != nil {
-				return netip.Addr{}, fmt.Errorf("cannot keep the address of the members' DNS: %w", err)
+				return netip.Addr{}, fmt.Errorf("cannot save the address of the members' DNS server: %w", err)
 			}
 			return addr, nil
 		}
@@ -94,12 +93,12 @@ func MemberDNS(o MemberDNSOptions) (netip.Addr, error) {
 	case errors.Is(taken, unix.EADDRINUSE):
 		taken = ErrPort53
 	}
-	return netip.Addr{}, fmt.Errorf("cannot find an address for the members' DNS: %w", taken)
+	return netip.Addr{}, fmt.Errorf("cannot find an address for the members' DNS server: %w", taken)
 }
 
-// Gateway returns the address at which members in network namespaces of their own reach their node and its DNS server.
-// It is link-local, follows from the node's MemberDNS address (which may be ""), and stays below 169.254.169.0, where
-// clouds have their services.
+// Gateway returns the address at which members with their own network namespace reach their node and its DNS server.
+// It is link-local, is derived from the node's MemberDNS address (which may be ""), and stays below 169.254.169.0, which
+// cloud providers use for their services.
 func Gateway(memberDNS string) netip.Addr {
 	addr, err := netip.ParseAddr(memberDNS)
 	if err != nil {
@@ -109,7 +108,7 @@ func Gateway(memberDNS string) netip.Addr {
 	return netip.AddrFrom4([4]byte{169, 254, 32 + b[14]%128, b[15]})
 }
 
-// Listener returns the way to listen on ip. A Gateway is bound before any interface has it.
+// Listener returns the configuration for listening on ip. It allows binding a Gateway before any interface has it.
 func Listener(ip string) *net.ListenConfig {
 	if !net.ParseIP(ip).IsLinkLocalUnicast() {
 		return &net.ListenConfig{}
@@ -143,7 +142,7 @@ func tryBind(at netip.AddrPort) error {
 	return errors.Join(err, u.Close())
 }
 
-// drawAddr draws from MemberDNSNet, its last part from 1 to 254.
+// drawAddr returns a random address in MemberDNSNet whose last byte is between 1 and 254.
 func drawAddr(source io.Reader) (netip.Addr, error) {
 	var b [3]byte
 	if _, err := io.ReadFull(source, b[:]); err != nil {

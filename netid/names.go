@@ -21,7 +21,7 @@ type Host struct {
 	Names []string
 }
 
-// MemberHost is the line of one member.
+// MemberHost returns the line for one member.
 func MemberHost(ip, member, service, namespace, zone string) Host {
 	return Host{
 		IP: ip, FQDN: spec.MemberFQDN(member, service, namespace, zone),
@@ -36,8 +36,8 @@ ff02::1	ip6-allnodes
 ff02::2	ip6-allrouters
 `
 
-// Hosts is a member's /etc/hosts: localhost, its own names first, then every
-// reserved member of its set in the order given (own may be among them).
+// Hosts returns a member's /etc/hosts. It lists localhost, the member itself, and then every reserved member of its set
+// in the given order. members may include own.
 func Hosts(own Host, members []Host) []byte {
 	const line = 80 // estimated length
 	b := make([]byte, 0, len(hostsHead)+line*(len(members)+1))
@@ -66,7 +66,7 @@ func (h Host) line(b []byte) []byte {
 	return append(b, '\n')
 }
 
-// Resolver is what /etc/resolv.conf says.
+// Resolver holds the settings in a resolv.conf.
 type Resolver struct {
 	Servers []string
 	Search  []string
@@ -74,7 +74,7 @@ type Resolver struct {
 }
 
 // NSSwitch returns a member's /etc/nsswitch.conf: the host's, with "hosts: files dns". The host's other sources
-// (systemd-resolved, mDNS, a directory service) do not know the cluster's names, and may end the search.
+// (systemd-resolved, mDNS, a directory service) cannot resolve the cluster's names, and may stop the lookup.
 func NSSwitch(host string) []byte {
 	const own = "hosts: files dns\n"
 	var b strings.Builder
@@ -98,20 +98,20 @@ func NSSwitch(host string) []byte {
 	return []byte(b.String())
 }
 
-// maxSearch is how many domains older C libraries look at.
+// maxSearch is the maximum number of search domains in older C libraries.
 const maxSearch = 6
 
 // ResolvConf returns a member's /etc/resolv.conf. It names server (the node's MemberDNS address) and the search list of
 // the member's namespace, followed by the host's domains. As in Kubernetes, names with fewer than five dots try the
 // search list first. So "web-0.web" never leaves the host, and "web.default.svc" is found.
 //
-// The host's own servers are left out; server forwards to them. If they were listed, their "no such name" would be
-// believed: by musl at any time, because it asks all servers at once, and by every C library while server is down.
+// The host's own servers are omitted, and server forwards to them. If they were listed, clients would trust their
+// NXDOMAIN. musl could do so at any time, because it queries all servers in parallel, and any C library while server is down.
 func ResolvConf(server, namespace, zone string, host Resolver) []byte {
 	search := firstDistinct(maxSearch, append([]string{namespace + ".svc." + zone, "svc." + zone, zone}, host.Search...))
 	options := []string{"ndots:5"}
 	for _, o := range host.Options {
-		// trust-ad goes, because supd does not validate DNSSEC.
+		// trust-ad is removed because supd does not validate DNSSEC.
 		if !strings.HasPrefix(o, "ndots:") && o != "rotate" && o != "trust-ad" {
 			options = append(options, o)
 		}
@@ -124,8 +124,8 @@ func ResolvConf(server, namespace, zone string, host Resolver) []byte {
 	return []byte(b.String())
 }
 
-// firstDistinct returns the first n different words, without ".". systemd-resolved writes that for a host without a
-// domain, and musl turns it into a name that no server answers.
+// firstDistinct returns the first n distinct words, skipping ".". systemd-resolved writes "." for a host without a
+// domain, and musl turns it into a name that no server resolves.
 func firstDistinct(n int, words []string) []string {
 	var out []string
 	for _, w := range words {
@@ -136,8 +136,8 @@ func firstDistinct(n int, words []string) []string {
 	return out
 }
 
-// HostResolver reads the host's own resolver settings, path usually
-// "/etc/resolv.conf". A missing file is an empty Resolver.
+// HostResolver reads the host's resolver settings from path, usually "/etc/resolv.conf". A missing file gives an empty
+// Resolver.
 func HostResolver(path string) (Resolver, error) {
 	b, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -149,8 +149,7 @@ func HostResolver(path string) (Resolver, error) {
 	return ParseResolver(string(b)), nil
 }
 
-// ParseResolver reads the text of a resolv.conf; what it does not know it passes
-// over, as the C library does.
+// ParseResolver parses a resolv.conf. Like the C library, it ignores lines that it does not recognize.
 func ParseResolver(text string) Resolver {
 	var r Resolver
 	for line := range strings.Lines(text) {
@@ -172,7 +171,7 @@ func ParseResolver(text string) Resolver {
 	return r
 }
 
-// Upstreams are the servers of r as host:port, for dns.Options.Upstreams.
+// Upstreams returns the servers of r as host:port, for dns.Options.Upstreams.
 func (r Resolver) Upstreams() []string {
 	return xslices.Map(r.Servers, func(s string) string { return net.JoinHostPort(s, "53") })
 }

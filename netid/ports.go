@@ -10,12 +10,12 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Daemons that share a machine get their ports from here. That is below the ports chosen for members and below the
-// kernel's own range, so that nothing takes one while its daemon is away.
+// Daemons that share a host get their ports from this range. It is below the ports chosen for members and the kernel's
+// ephemeral range, so that a port stays free while its daemon is stopped.
 const firstDaemonPort, daemonPorts = 12000, 8000
 
 // ClaimPorts returns n addresses of 127.0.0.1 whose ports are free for TCP and UDP. It binds none of them, but no other
-// call on this machine returns them until this process ends.
+// call on this host returns them until this process exits.
 func ClaimPorts(n int) (addrs []string, err error) {
 	start := rand.IntN(daemonPorts)
 	for i := 0; len(addrs) < n; i++ {

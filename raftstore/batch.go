@@ -6,17 +6,17 @@ import (
 )
 
 const (
-	// batchWait bounds how long proposals wait for the batch before theirs.
+	// batchWait limits how long proposals wait for the previous batch.
 	batchWait = 20 * time.Millisecond
-	// A batch waits up to gatherWait longer for the writers that were just answered, if crowd or more are at work.
+	// With at least crowd active writers, a batch waits up to gatherWait longer for those that just got a result.
 	gatherWait = 3 * time.Millisecond
 	crowd      = 8
 )
 
-// batcher holds proposals back while earlier ones are being committed, and then hands them to raft together. Raft
-// alone would write and send each as it comes, at the cost of syncs and RPCs on every node. A lone proposal never waits.
+// batcher holds proposals back while earlier ones are being committed, and then submits them to Raft together. Raft
+// would otherwise write and send each one separately, which costs syncs and RPCs on every node. A lone proposal never waits.
 type batcher struct {
-	mu         sync.Mutex // guards what follows, and the batches' calls and sizes
+	mu         sync.Mutex // guards the fields below, and the batches' calls and sizes
 	open, last *batch
 }
 
@@ -26,8 +26,8 @@ type batch struct {
 	full, handed, answered chan struct{}
 }
 
-// join returns after hand was called, perhaps by another goroutine. The caller must call answered when it no longer
-// waits for raft.
+// join returns after hand has been called, possibly by another goroutine. The caller must call answered when it has
+// finished waiting for Raft.
 func (b *batcher) join(hand func()) (answered func()) {
 	b.mu.Lock()
 	if mine := b.open; mine != nil {
@@ -57,8 +57,8 @@ func (b *batcher) join(hand func()) (answered func()) {
 	return func() { close(mine.answered) }
 }
 
-// gather waits for the answer to the batch before. Writers that were answered often come back at once, so a large batch
-// waits a moment for them: that halves the syncs and RPCs.
+// gather waits for the result of the previous batch. Its writers often propose again immediately, so a large batch
+// waits briefly for them, which halves the syncs and RPCs.
 func (b *batcher) gather(mine, before *batch) {
 	overlaps := !isClosed(before.answered)
 	if !closedWithin(before.answered, batchWait) {
@@ -66,7 +66,7 @@ func (b *batcher) gather(mine, before *batch) {
 	}
 	b.mu.Lock()
 	expected := before.size
-	if overlaps { // then the writers that are here are others
+	if overlaps { // the writers in this batch are not those of the previous one
 		expected += mine.size
 	}
 	mine.expected = expected

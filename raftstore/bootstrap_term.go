@@ -6,7 +6,7 @@ import "github.com/hashicorp/raft"
 const bootstrapTerm = 1
 
 // unfinishedBootstrap hides the term of a bootstrap that a crash interrupted before its entry was written. Raft would
-// take that term for an existing cluster, refuse another bootstrap, and wait forever for a membership. A server in that
+// mistake that term for an existing cluster, refuse another bootstrap, and wait forever for a membership. A server in that
 // state has neither voted nor acknowledged anything.
 type unfinishedBootstrap struct {
 	raft.StableStore

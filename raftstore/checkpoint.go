@@ -8,16 +8,16 @@ import (
 	"supd/supervisor/sys/wake"
 )
 
-// keptCheckpoints is how many Views wait at most for TakeCheckpoints.
+// keptCheckpoints is the maximum number of Views kept for TakeCheckpoints.
 const keptCheckpoints = 4
 
-// checkpoints keeps the View before the first entry of each period, measured by the entries' own times. Every node
-// picks the same places, so states can be compared however fast each node applies the log. Only the entries decide the
-// place, never the View, which may be what has diverged.
+// checkpoints keeps the View before the first entry of each period, measured by the entries' timestamps. Every node
+// picks the same log positions, so states can be compared however fast each node applies the log. The position depends
+// only on the entries, never on the View, which may have diverged.
 type checkpoints struct {
 	every time.Duration
-	// period is that of the newest entry, when one is known. The FSM's goroutine owns
-	// both, and Open before it.
+	// period is the period of the newest entry, if known is set. Both fields belong to Open, and then to the FSM's
+	// goroutine.
 	period int64
 	known  bool
 
@@ -31,7 +31,7 @@ func newCheckpoints(every time.Duration) *checkpoints {
 	return &checkpoints{every: every, some: make(chan struct{}, 1)}
 }
 
-// pass notes an entry of time at that is about to be applied to v.
+// pass records that an entry with the timestamp at is about to be applied to v.
 func (c *checkpoints) pass(v *state.View, at time.Time) {
 	p := at.UnixNano() / int64(c.every)
 	first := c.known && p != c.period
@@ -60,6 +60,6 @@ func (c *checkpoints) take() []*state.View {
 // Checkpoints returns a channel that is signalled when TakeCheckpoints has Views to return.
 func (s *Store) Checkpoints() <-chan struct{} { return s.checkpoints.some }
 
-// TakeCheckpoints returns the Views at the places in the log that were passed since the
-// last call, oldest first: the same places on every node, and the newest few only.
+// TakeCheckpoints returns the last few checkpoint Views since the previous call, oldest first. Every node takes its
+// checkpoints at the same log positions.
 func (s *Store) TakeCheckpoints() []*state.View { return s.checkpoints.take() }

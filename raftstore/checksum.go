@@ -12,12 +12,12 @@ import (
 )
 
 // bbolt has checksums only for its first two pages, so a flipped bit in an entry, a term or a vote would go unnoticed.
-// Each of them therefore gets a checksum of its own.
+// Each of them therefore gets its own checksum.
 
-// checksummedLog is the log, with a sum in each entry.
+// checksummedLog adds a checksum to each log entry.
 type checksummedLog struct{ raft.LogStore }
 
-// checksummed is what Raft keeps beside the log, with a sum in each value.
+// checksummed adds a checksum to each value in Raft's stable store.
 type checksummed struct{ raft.StableStore }
 
 var (
@@ -27,7 +27,7 @@ var (
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// checksumTag begins a sum behind a value.
+// checksumTag marks the start of the checksum that follows a value.
 var checksumTag = []byte("\x00sum1")
 
 // checksum returns the tag and sum that are appended to a value.
@@ -60,19 +60,19 @@ func (s checksummedLog) StoreLogs(logs []*raft.Log) error {
 	return s.LogStore.StoreLogs(out)
 }
 
-// GetLog reads an entry; one that is not as it was stored is ErrDamaged.
+// GetLog reads an entry. It returns ErrDamaged if the checksum does not match.
 func (s checksummedLog) GetLog(index uint64, l *raft.Log) error {
 	if err := s.LogStore.GetLog(index, l); err != nil {
 		return err
 	}
 	if l.Index != index || !bytes.Equal(l.Extensions, entryChecksum(l)) {
-		return fmt.Errorf("%w: log entry %d is not as it was written", ErrDamaged, index)
+		return fmt.Errorf("%w: checksum mismatch in log entry %d", ErrDamaged, index)
 	}
 	l.Extensions = nil
 	return nil
 }
 
-// Set stores a value of Raft's own.
+// Set stores a value with its checksum.
 func (s checksummed) Set(k, v []byte) error {
 	return s.StableStore.Set(k, append(bytes.Clone(v), checksum(k, v)...))
 }
@@ -82,7 +82,7 @@ func (s checksummed) SetUint64(k []byte, v uint64) error {
 	return s.Set(k, binary.BigEndian.AppendUint64(nil, v))
 }
 
-// Get reads a value; one that is not as it was stored is ErrDamaged.
+// Get reads a value. It returns ErrDamaged if the checksum does not match.
 func (s checksummed) Get(k []byte) ([]byte, error) {
 	b, err := s.StableStore.Get(k)
 	if err != nil {
@@ -90,7 +90,7 @@ func (s checksummed) Get(k []byte) ([]byte, error) {
 	}
 	n := len(b) - len(checksumTag) - crc32.Size
 	if n < 0 || !bytes.Equal(b[n:], checksum(k, b[:n])) {
-		return nil, fmt.Errorf("%w: %s is not as it was written", ErrDamaged, k)
+		return nil, fmt.Errorf("%w: checksum mismatch in key %s", ErrDamaged, k)
 	}
 	return b[:n:n], nil
 }
@@ -102,34 +102,34 @@ func (s checksummed) GetUint64(k []byte) (uint64, error) {
 		return 0, err
 	}
 	if len(b) != 8 {
-		return 0, fmt.Errorf("%w: %s is no number", ErrDamaged, k)
+		return 0, fmt.Errorf("%w: the value of key %s is not a valid number", ErrDamaged, k)
 	}
 	return binary.BigEndian.Uint64(b), nil
 }
 
-// Keys of the stable store. keyOwner is this package's own and sorts first. It is written after the others, so if it
-// exists a missing key is damage.
+// Keys of the stable store. keyOwner belongs to this package and sorts first. It is written after the others, so if it
+// exists, a missing key indicates damage.
 const (
-	keyOwner    = "0owner" // the server whose log this is
+	keyOwner    = "0owner" // the ID of the server that owns this log
 	keyTerm     = "CurrentTerm"
-	keyWAL      = "EntriesInWAL" // see walIndex; it does not sort last, so a page that loses its end loses more than this
+	keyWAL      = "EntriesInWAL" // see walIndex. It does not sort last, so a truncated page also loses a required key
 	keyVoteTerm = "LastVoteTerm"
 	keyVoteFor  = "LastVoteCand"
 )
 
-// checkOwner refuses another server's store, and claims a new one. With a foreign log this server would forget what it
-// voted for and acknowledged.
+// checkOwner rejects another server's store, and claims a new store. With another server's log, this server would
+// forget what it voted for and acknowledged.
 func (s *Store) checkOwner() error {
 	switch b, err := s.stableDB.Get([]byte(keyOwner)); {
 	case err == nil && string(b) == s.o.ID:
 		return nil
 	case err == nil:
-		return fmt.Errorf("%w: it is that of server %s, and this is server %s; bring the right one back", ErrForeign, b, s.o.ID)
+		return fmt.Errorf("%w (%s), not to this one (%s). Restore this server's store if you still have it", ErrForeign, b, s.o.ID)
 	case !errors.Is(err, raftboltdb.ErrKeyNotFound):
 		return err
 	}
 	if s.closed {
-		return nil // nothing is changed
+		return nil // opened offline, so do not modify the store
 	}
 	for _, key := range []string{keyTerm, keyVoteTerm, keyVoteFor} {
 		_, err := s.stableDB.Get([]byte(key))
@@ -145,7 +145,7 @@ func (s *Store) checkOwner() error {
 	return s.stableDB.Set([]byte(keyOwner), []byte(s.o.ID))
 }
 
-// checkStable makes sure that terms and votes are there and can be read.
+// checkStable verifies that the terms and the vote exist and are readable.
 func (s *Store) checkStable() error {
 	_, err := s.stableDB.Get([]byte(keyOwner))
 	owned := err == nil
@@ -159,10 +159,10 @@ func (s *Store) checkStable() error {
 			return err
 		}
 		if missing && owned {
-			return fmt.Errorf("%w: %s is missing", ErrDamaged, key)
+			return fmt.Errorf("%w: key %s is missing", ErrDamaged, key)
 		}
 		if key == keyTerm && n == 0 && s.hadRaft {
-			return fmt.Errorf("%w: there is an entry or a snapshot, but no term: the log, raft.db, is not the one that belongs to it", ErrDamaged)
+			return fmt.Errorf("%w: it has a log entry or a snapshot but no term, so raft.db does not belong to this store", ErrDamaged)
 		}
 	}
 	_, err = s.stableDB.Get([]byte(keyVoteFor))
@@ -170,7 +170,7 @@ func (s *Store) checkStable() error {
 		return nil
 	}
 	if err != nil {
-		return fmt.Errorf("%w: %s: %v", ErrDamaged, keyVoteFor, err)
+		return fmt.Errorf("%w: cannot read key %s: %v", ErrDamaged, keyVoteFor, err)
 	}
 	return nil
 }

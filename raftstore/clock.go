@@ -5,19 +5,19 @@ import (
 	"time"
 )
 
-// Now returns the cluster's time: this machine's time, but never earlier than the newest entry. If a leader's clock was
-// ahead, it continues from the log's time at nine tenths of the normal pace until the machine catches up. Waits
-// measured by entry times then take about a tenth longer, instead of lasting until the wrong date.
+// Now returns the cluster's time, which is this host's time but never earlier than the newest entry. If a leader's clock
+// was ahead, Now continues from the log's time at 90% of normal speed until the host catches up. Waits that are measured
+// by entry timestamps then take about 10% longer, instead of lasting until the incorrect date arrives.
 func (s *Store) Now() time.Time { return s.clock.now(s.o.Now(), s.View().Cluster.Now) }
 
-// clock is the arithmetic of Now.
+// clock holds the state for Store.Now.
 type clock struct {
-	mu sync.Mutex // guards what follows
+	mu sync.Mutex // guards the fields below
 	// seen is the last log time that was ahead of this clock, and at is when it was first seen.
 	seen, at time.Time
 }
 
-// now tells the time for a machine whose time of day is wall, with a log whose newest entry has the time seen.
+// now returns the cluster's time, given the host's wall-clock time and the timestamp of the newest log entry.
 func (c *clock) now(wall, seen time.Time) time.Time {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -9,15 +9,15 @@ import (
 
 // A store restored from an older copy looks intact, but has forgotten what its server voted for and acknowledged. With
 // its vote a majority may elect a leader that lacks committed entries. This file has the checks that need no other
-// server. The rollback of a whole disk passes them, and is found by the other servers (introduce.go).
+// server. A rollback of a whole disk passes these checks, and the other servers detect it instead (introduce.go).
 
-// ErrCopied is returned by Open and Run when the store is, or may be, an older copy of itself.
-var ErrCopied = errors.New("the raft store is not the one that this server used last")
+// ErrCopied is returned by Open and Run when the store is, or may be, an older copy.
+var ErrCopied = errors.New("the Raft store is not the one that this node last used")
 
-// ErrMoved is an ErrCopied for a store that may only have been moved, since no newer one is known. See Accept.
-var ErrMoved = fmt.Errorf("%w, but a copy of it", ErrCopied)
+// ErrMoved is an ErrCopied for a store that may only have been moved, because no newer copy is known. See Accept.
+var ErrMoved = fmt.Errorf("%w: its files were copied or moved", ErrCopied)
 
-// checkCopy refuses a store that the files themselves show to be a copy.
+// checkCopy rejects a store whose own files show that it is a copy.
 func (s *Store) checkCopy(was lifeFile) error {
 	var found error
 	note := s.readAppliedNote()
@@ -25,31 +25,31 @@ func (s *Store) checkCopy(was lifeFile) error {
 	case !s.hadRaft:
 		return nil
 	case was.Life > 0 && was.Life < s.o.Life:
-		return fmt.Errorf("%w: its count of lives is %d, and the node has counted %d", ErrCopied, was.Life, s.o.Life)
+		return fmt.Errorf("%w: its start counter is %d, but the node has recorded %d", ErrCopied, was.Life, s.o.Life)
 	case was.Refused != "":
 		return fmt.Errorf("%w: %s", ErrCopied, was.Refused)
 	case bornElsewhere(s.path("raft.db"), was.Made):
 		found = ErrMoved
 	case bornElsewhere(s.path("applied"), note.Made):
 		// Each note is a new file. A copy that is written in place puts an older note into the newest file.
-		found = fmt.Errorf("%w: its files were overwritten with older ones", ErrCopied)
+		found = fmt.Errorf("%w: its files were overwritten with older versions", ErrCopied)
 	default:
 		return nil
 	}
 	in, err := s.inspect()
-	if err != nil || len(in.Servers) <= 1 { // a server that is alone has promised nothing to others
+	if err != nil || len(in.Servers) <= 1 { // a single server has made no promises to other servers
 		return err
 	}
 	return found
 }
 
-// bornElsewhere reports whether the file at path is another one than the file that had the birth time made.
+// bornElsewhere reports whether the birth time of the file at path differs from the recorded one.
 func bornElsewhere(path string, made uint64) bool {
 	now := birthTime(path)
 	return made > 0 && now > 0 && now != made
 }
 
-// birthTime is when a file was made, in nanoseconds; 0 where the file system does not tell.
+// birthTime returns a file's creation time in nanoseconds, or 0 if the file system does not report it.
 func birthTime(path string) uint64 {
 	var st unix.Statx_t
 	if err := unix.Statx(unix.AT_FDCWD, path, 0, unix.STATX_BTIME, &st); err != nil || st.Mask&unix.STATX_BTIME == 0 {
@@ -68,12 +68,12 @@ func Accept(o Options) error {
 	return s.accept()
 }
 
-// accept records the files as they are now. Other servers still refuse the store if they know a later life.
+// accept records the current files as valid. Other servers still reject the store if they have seen a later state.Life.
 func (s *Store) accept() error {
 	l := s.readLife()
 	l.Made, l.Refused = birthTime(s.path("raft.db")), ""
 	if err := errors.Join(s.noteApplied(s.readApplied()), s.writeLife(l)); err != nil {
-		return fmt.Errorf("cannot accept the raft store in %s: %w", s.o.Dir, err)
+		return fmt.Errorf("cannot accept the Raft store in %s: %w", s.o.Dir, err)
 	}
 	return nil
 }

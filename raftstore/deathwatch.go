@@ -14,19 +14,19 @@ import (
 )
 
 // When a leader's process dies, the kernel closes its connections and refuses new ones, long before a timeout would
-// notice. A follower that sees both asks for an election at once, as after a transfer of leadership. So the timeout for
-// mere silence can be long, and a busy machine causes no election. This is only a hint: votes and terms still decide.
+// expire. A follower that sees both starts an election immediately, as after a leadership transfer. The timeout for
+// silence can therefore be long, so that a busy host causes no election. This is only a hint. Votes and terms still decide.
 
 const (
 	// refusalWait bounds the attempt to connect to the leader's address.
 	refusalWait = 200 * time.Millisecond
-	// candidateStep is the delay between voters, so that they do not all ask for votes at once and split them.
+	// candidateStep is the delay between voters, so that they do not all request votes together and split the vote.
 	candidateStep = 150 * time.Millisecond
 )
 
-// watchLeader asks for an election when the leader's process is known to be dead.
+// watchLeader starts an election when the leader's process is known to be dead.
 func (s *Store) watchLeader(ctx context.Context) error {
-	var asked uint64 // the last term in which it did
+	var asked uint64 // the last term in which this node started an election
 	for {
 		select {
 		case <-s.hangups:
@@ -43,10 +43,10 @@ func (s *Store) watchLeader(ctx context.Context) error {
 			continue
 		}
 		asked = term
-		s.log.Info("the leader's process is gone; this node asks for an election", "leader", id, "term", term)
+		s.log.Info("leader process has exited, starting an election", "leader", id, "term", term)
 		var resp raft.TimeoutNowResponse
 		if err := s.trans.TimeoutNow(raft.ServerID(s.o.ID), s.ownAddr(), &raft.TimeoutNowRequest{RPCHeader: s.header()}, &resp); err != nil {
-			s.log.Debug("election not asked for; the leader's silence will", "err", err)
+			s.log.Debug("failed to start an early election, waiting for the election timeout", "err", err)
 		}
 	}
 }
@@ -83,7 +83,7 @@ func (s *Store) stillFollows(ctx context.Context, leader string, term uint64, wa
 	}
 }
 
-// refused reports whether the host answers that nobody listens there.
+// refused reports whether the host refuses connections to addr.
 func refused(ctx context.Context, addr string) bool {
 	ctx, cancel := context.WithTimeout(ctx, refusalWait)
 	defer cancel()
@@ -91,7 +91,7 @@ func refused(ctx context.Context, addr string) bool {
 	if err != nil {
 		return errors.Is(err, syscall.ECONNREFUSED)
 	}
-	_ = c.Close() // that somebody listens is all we asked
+	_ = c.Close() // the connection was only a probe
 	return false
 }
 
@@ -105,7 +105,7 @@ func (s *Store) ownAddr() raft.ServerAddress {
 	return s.trans.LocalAddr()
 }
 
-// header names this server in a message of its own.
+// header returns the RPC header that identifies this server.
 func (s *Store) header() raft.RPCHeader {
 	return raft.RPCHeader{
 		ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(s.o.ID),
@@ -113,7 +113,7 @@ func (s *Store) header() raft.RPCHeader {
 	}
 }
 
-// hungUp notes that a connection which another server made has ended.
+// hungUp signals that an incoming connection was closed.
 func (s *Store) hungUp() {
 	wake.Up(s.hangups)
 }

@@ -21,21 +21,20 @@ import (
 	"supd/supervisor/sys/durable"
 )
 
-// ErrDamaged is returned by Open when the log or the newest snapshot cannot be
-// read back as it was written. Nothing is repaired by guessing: the other nodes
-// have the state.
-var ErrDamaged = errors.New("the raft store is damaged")
+// ErrDamaged is returned by Open when the log or the newest snapshot is corrupt or incomplete. Open never attempts a
+// repair, because the other nodes have the state.
+var ErrDamaged = errors.New("the Raft store is damaged")
 
-// ErrForeign is returned by Open when the store is another server's.
-var ErrForeign = errors.New("the raft store is not this server's")
+// ErrForeign is returned by Open when the store belongs to another server.
+var ErrForeign = errors.New("the Raft store belongs to another server")
 
 // ErrInUse is returned by Open when another process has the store open.
-var ErrInUse = errors.New("another supd has this data directory open")
+var ErrInUse = errors.New("the data directory is in use by another supd process")
 
-// lockWait bounds the wait for another process to let go of the store.
+// lockWait limits the wait for another process to release the store.
 const lockWait = 2 * time.Second
 
-// openFiles opens and checks log and snapshots and restores the View.
+// openFiles opens and checks the log and the snapshots, and restores the View.
 func (s *Store) openFiles() (err error) {
 	if err := durable.MkdirAll(s.o.Dir, 0o700); err != nil {
 		return err
@@ -48,7 +47,7 @@ func (s *Store) openFiles() (err error) {
 	return guarded(s.openAll)
 }
 
-// guarded calls f. A torn file may fault when its mapping is read: that is damage, not a crash.
+// guarded calls f, and converts a panic to ErrDamaged. Reading the memory mapping of a torn file can cause a fault.
 func guarded(f func() error) (err error) {
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
 	defer func() {
@@ -82,7 +81,7 @@ func (s *Store) openAll() error {
 		return err
 	}
 	s.snaps = &snapshotStore{snaps, s.path("snapshots")}
-	if err := durable.SyncDir(s.o.Dir); err != nil { // the names of the log and of the snapshots
+	if err := durable.SyncDir(s.o.Dir); err != nil { // persists the directory entries of the log and the snapshots
 		return err
 	}
 	if s.hadRaft, err = raft.HasExistingState(s.entries(), unfinishedBootstrap{s.stableDB, s.entries()}, s.snaps); err != nil {
@@ -97,7 +96,7 @@ func (s *Store) openAll() error {
 	return s.restore(s.opened)
 }
 
-// openError tells a store that is in use, or cannot be reached, from a damaged one.
+// openError distinguishes a store that is in use or inaccessible from a damaged one.
 func openError(err error) error {
 	switch {
 	case errors.Is(err, ErrDamaged):
@@ -142,7 +141,7 @@ func (s *Store) restore(indexes []uint64) error {
 		reached = reached || i == known.Index && l.Term == known.Term
 	}
 	if last < known.Index {
-		return fmt.Errorf("%w: entry %d was applied, and the log ends at %d", ErrDamaged, known.Index, last)
+		return fmt.Errorf("%w: log entry %d was applied, but the log ends at entry %d", ErrDamaged, known.Index, last)
 	}
 	if reached {
 		s.applied = known
@@ -178,7 +177,7 @@ func (s *Store) readSnapshot() (*state.View, uint64, error) {
 		known = known || m.ID == newest
 	}
 	if !known || list[0].ID != newest {
-		return nil, 0, fmt.Errorf("%w: snapshot %s cannot be read", ErrDamaged, newest)
+		return nil, 0, fmt.Errorf("%w: cannot read snapshot %s", ErrDamaged, newest)
 	}
 	if err := s.snaps.check(newest); err != nil {
 		return nil, 0, err
@@ -218,7 +217,7 @@ func newestSnapshot(dir string) (string, error) {
 	return newest, nil
 }
 
-// appliedNote is what stands in the file `applied`.
+// appliedNote is the content of the file `applied`.
 type appliedNote struct {
 	position
 	Sum uint32 `json:"sum,omitempty"`
@@ -243,14 +242,14 @@ func (s *Store) readAppliedNote() appliedNote {
 	return n
 }
 
-// writeApplied notes how far the log was applied. It is a hint, checked against
-// the log when read: it needs no sync, and a full disk does no harm.
+// writeApplied records how far the log was applied. The record is only a hint and is checked against the log when it
+// is read, so it needs no sync, and a full disk does no harm.
 func (s *Store) writeApplied() {
 	s.mu.Lock()
 	p := s.applied
 	s.mu.Unlock()
 	if err := s.noteApplied(p); err != nil {
-		s.log.Debug("applied index not noted", "err", err)
+		s.log.Debug("failed to record the applied index", "err", err)
 	}
 }
 
@@ -283,36 +282,36 @@ func (s *Store) closeFiles() {
 		err = s.wal.Close()
 	}
 	if err := errors.Join(err, s.bolt.Close()); err != nil {
-		s.log.Warn("raft log not closed cleanly", "err", err)
+		s.log.Warn("failed to close the Raft log cleanly", "err", err)
 	}
 }
 
-// retryingStore keeps terms and votes, and retries a write until it succeeds or the store stops. Raft would panic on
-// the error. With a full or read-only disk the node should instead fall silent in Raft and go on serving reads.
+// retryingStore stores terms and votes, and retries a write until it succeeds or the store stops. Raft would panic on
+// the error. With a full or read-only disk, the node should instead stop participating in Raft and keep serving reads.
 type retryingStore struct {
 	raft.StableStore
 	retrier *retrier
 	disk    *diskTrouble
 }
 
-// Set writes until it succeeds.
+// Set retries the write until it succeeds.
 func (p *retryingStore) Set(k, v []byte) error {
 	return p.retry(func() error { return p.StableStore.Set(k, v) })
 }
 
-// SetUint64 writes until it succeeds.
+// SetUint64 retries the write until it succeeds.
 func (p *retryingStore) SetUint64(k []byte, v uint64) error {
 	return p.retry(func() error { return p.StableStore.SetUint64(k, v) })
 }
 
 func (p *retryingStore) retry(write func() error) error {
-	err := p.retrier.retry("its term or vote", func() error {
+	err := p.retrier.retry("term or vote", func() error {
 		err := write()
 		p.disk.wrote(&p.disk.votes, err)
 		return err
 	})
 	if err != nil {
-		// Raft must neither go on without the write nor panic: its goroutine ends.
+		// Raft must neither panic nor continue without the write, so its goroutine exits.
 		runtime.Goexit()
 	}
 	return nil

@@ -7,23 +7,23 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// diskTrouble remembers whether the last write of the log, or of term and vote, failed.
+// diskTrouble records whether the last write of the log, or of the term and vote, failed.
 type diskTrouble struct {
 	dir string
 
-	mu    sync.Mutex // guards what follows
+	mu    sync.Mutex // guards the fields below
 	log   error
 	votes error
 }
 
-// wrote notes how a write of the log, or of term and vote, ended.
+// wrote records the result of a write in d.log or d.votes.
 func (d *diskTrouble) wrote(what *error, err error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	*what = err
 }
 
-// text says what cannot be written, or "".
+// text describes the failed write, or returns "".
 func (d *diskTrouble) text() string {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -34,14 +34,14 @@ func (d *diskTrouble) text() string {
 	if err == nil {
 		return ""
 	}
-	return fmt.Sprintf("its Raft log in %s cannot be written (%v): it neither leads nor votes, and its copy of the state may be old, until that disk can be written again", d.dir, err)
+	return fmt.Sprintf("this node cannot write its Raft log in %s (%v). Until the disk is writable again, the node cannot lead or vote, and its copy of the cluster state may be out of date", d.dir, err)
 }
 
-// DiskTrouble returns why the last write of this node's log, term or vote failed, or "". Such a node does not lead:
-// Raft deposes a leader that cannot write, and a candidate must store its own vote.
+// DiskTrouble returns why the last write of this node's log, term or vote failed, or "". Such a node cannot lead,
+// because Raft deposes a leader that cannot write, and a candidate must store its own vote.
 func (s *Store) DiskTrouble() string { return s.disk.text() }
 
-// watchedLog notes how writes of the log end.
+// watchedLog records the result of each log write.
 type watchedLog struct {
 	raft.LogStore
 	disk *diskTrouble

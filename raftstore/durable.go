@@ -16,11 +16,11 @@ import (
 	"supd/supervisor/sys/durable"
 )
 
-// Syncing a file does not make its name durable; syncing its directory does. Neither bbolt nor raft's snapshot store
-// syncs every directory that it changes.
+// A file's name becomes durable only when its directory is synced. Neither bbolt nor Raft's snapshot store syncs every
+// directory that it changes.
 
-// makeBolt creates the log if there is none. It does so atomically, because the next Open would take a partial file for
-// damage. It locks the directory meanwhile, against a second supd.
+// makeBolt creates the log if it does not exist. It does so atomically, because the next Open would report a partial
+// file as damage. It locks the directory meanwhile to exclude a second supd.
 func makeBolt(path string, options *bbolt.Options) (err error) {
 	dir, err := os.Open(filepath.Dir(path))
 	if err != nil {
@@ -48,40 +48,40 @@ func makeBolt(path string, options *bbolt.Options) (err error) {
 	return errors.Join(db.Close(), os.Rename(fresh, path))
 }
 
-// snapshotStore wraps raft's, and syncs a snapshot's directory before that gets its final name. Otherwise a power cut
-// could leave an unreadable newest snapshot, with the log behind it already gone.
+// snapshotStore wraps Raft's snapshot store, and syncs a snapshot's directory before it gets its final name. Otherwise a
+// power cut could leave the newest snapshot unreadable after the entries that it covers have been removed.
 type snapshotStore struct {
 	*raft.FileSnapshotStore
 
 	dir string
 }
 
-// Create begins a snapshot. Both its files have their names then.
+// Create starts a snapshot, and makes the names of its two files durable.
 func (s *snapshotStore) Create(v raft.SnapshotVersion, index, term uint64, c raft.Configuration, ci uint64, t raft.Transport) (raft.SnapshotSink, error) {
 	sink, err := s.FileSnapshotStore.Create(v, index, term, c, ci, t)
 	if err != nil {
 		return nil, err
 	}
 	if err := durable.SyncDir(filepath.Join(s.dir, sink.ID()+".tmp")); err != nil {
-		return nil, errors.Join(fmt.Errorf("cannot begin a snapshot: %w", err), sink.Cancel())
+		return nil, errors.Join(fmt.Errorf("cannot create a snapshot: %w", err), sink.Cancel())
 	}
 	return &snapshotSink{sink, filepath.Join(s.dir, sink.ID())}, nil
 }
 
-// Raft has no checksum for a snapshot's description, which holds the membership, so this package adds one.
+// Raft has no checksum for a snapshot's metadata, which holds the membership, so this package adds one.
 const (
 	snapshotMeta = "meta.json"
 	snapshotSum  = "meta.sum"
 )
 
-// snapshotSink is raft's; a finished snapshot gets the sum of its description.
+// snapshotSink wraps Raft's sink, and writes the metadata checksum when the snapshot is finished.
 type snapshotSink struct {
 	raft.SnapshotSink
 
 	dir string
 }
 
-// Close finishes the snapshot. A crash before its sum is there leaves it without one.
+// Close finishes the snapshot. A crash can leave a finished snapshot without a checksum.
 func (s *snapshotSink) Close() error {
 	if err := s.SnapshotSink.Close(); err != nil {
 		return err
@@ -96,7 +96,7 @@ func (s *snapshotSink) Close() error {
 	return nil
 }
 
-// check compares the description of a snapshot with its sum, where there is one.
+// check verifies a snapshot's metadata against its checksum, if it has one.
 func (s *snapshotStore) check(id string) error {
 	want, err := os.ReadFile(filepath.Join(s.dir, id, snapshotSum))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -110,7 +110,7 @@ func (s *snapshotStore) check(id string) error {
 		return err
 	}
 	if !bytes.Equal(got, want) {
-		return fmt.Errorf("%w: the description of snapshot %s is not as it was written", ErrDamaged, id)
+		return fmt.Errorf("%w: checksum mismatch in the metadata of snapshot %s", ErrDamaged, id)
 	}
 	return nil
 }

@@ -11,7 +11,7 @@ import (
 	"supd/supervisor/sys/wake"
 )
 
-// fsm hands committed entries to state.Apply. Raft calls it from one goroutine.
+// fsm passes committed entries to state.Apply. Raft calls it from one goroutine.
 type fsm struct{ s *Store }
 
 var (
@@ -58,7 +58,7 @@ func (s *Store) apply(v *state.View, l *raft.Log) (*state.View, state.Result) {
 	if err != nil {
 		why := fmt.Sprintf("log entry %d: %v", l.Index, err)
 		s.setTrouble(&why)
-		s.log.Error("log entry not understood; this node needs a newer supd, and follows no further without", "index", l.Index, "err", err)
+		s.log.Error("cannot decode log entry, stopped applying the log. Upgrade supd on this node", "index", l.Index, "err", err)
 		return v, state.Result{Index: l.Index, Err: notUnderstood(why)}
 	}
 	s.checkpoints.pass(v, e.At)
@@ -66,7 +66,7 @@ func (s *Store) apply(v *state.View, l *raft.Log) (*state.View, state.Result) {
 }
 
 func notUnderstood(why string) *spec.Error {
-	return &spec.Error{Code: spec.CodeInternal, Reason: "NotUnderstood", Message: "this node needs a newer supd: " + why}
+	return &spec.Error{Code: spec.CodeInternal, Reason: "NotUnderstood", Message: "this node requires a newer version of supd: " + why}
 }
 
 func (s *Store) setTrouble(why *string) {
@@ -74,7 +74,7 @@ func (s *Store) setTrouble(why *string) {
 	wake.Up(s.troubled)
 }
 
-// Snapshot takes the present View, which is immutable, so nothing waits. It fails if the View has stopped, because the
+// Snapshot captures the current View, which is immutable, so nothing blocks. It fails if the View has stopped, because the
 // snapshot would replace entries that were never applied.
 func (f *fsm) Snapshot() (raft.FSMSnapshot, error) {
 	if why := f.s.Trouble(); why != "" {
@@ -83,13 +83,13 @@ func (f *fsm) Snapshot() (raft.FSMSnapshot, error) {
 	return snapshot{f.s.View()}, nil
 }
 
-// Restore replaces the View by a snapshot of the leader's.
+// Restore replaces the View with a snapshot from the leader.
 func (f *fsm) Restore(r io.ReadCloser) error {
 	v, err := state.ReadSnapshot(r)
 	if err != nil {
 		return err
 	}
-	f.s.setTrouble(nil) // it holds all that was not understood
+	f.s.setTrouble(nil) // the snapshot covers the entries that could not be decoded
 	f.s.checkpoints.lose()
 	f.s.publish(v, position{})
 	return nil
@@ -101,12 +101,12 @@ type snapshot struct{ v *state.View }
 func (s snapshot) Persist(sink raft.SnapshotSink) error {
 	if err := s.v.WriteSnapshot(sink); err != nil {
 		if cerr := sink.Cancel(); cerr != nil {
-			return fmt.Errorf("%w; and the unfinished snapshot could not be removed: %v", err, cerr)
+			return fmt.Errorf("%w (also failed to remove the incomplete snapshot: %v)", err, cerr)
 		}
 		return err
 	}
 	return sink.Close()
 }
 
-// Release has nothing to let go of.
+// Release does nothing.
 func (s snapshot) Release() {}

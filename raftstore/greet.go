@@ -16,20 +16,20 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Raft obeys any sender with a higher term, and knows servers only by address. If a node of another cluster reuses an
-// address, it would follow the wrong leader and overwrite its log. So the answering server must show a certificate for
-// the intended id, and every connection begins with a line that names that server and its cluster. A connection meant
-// for another server is not read.
+// Raft obeys any sender with a higher term, and identifies servers only by address. If a node of another cluster reuses
+// an address, it would follow the wrong leader and overwrite its log. So the accepting server must present a certificate
+// for the intended ID, and every connection begins with a line that names that server and its cluster. A connection that
+// is intended for another server is rejected.
 
 const (
 	greetWord   = "supd-raft/1"
-	maxGreeting = 512 // bytes of the line
+	maxGreeting = 512 // maximum line length in bytes
 )
 
-// errWrongServer ends a connection that was made to another server than this one.
-var errWrongServer = errors.New("another server is meant")
+// errWrongServer rejects a connection that is intended for a different server.
+var errWrongServer = errors.New("the connection is intended for another server")
 
-// greeter adds TLS to connections. It sends the greeting when dialling, and demands it when accepting.
+// greeter adds TLS to connections. It sends the greeting when dialing, and requires it when accepting.
 type greeter struct {
 	raft.StreamLayer
 	s       *Store
@@ -41,9 +41,9 @@ func (g greeter) Dial(addr raft.ServerAddress, timeout time.Duration) (net.Conn,
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	select {
-	case <-g.s.started: // raft may dial before NewRaft has returned
+	case <-g.s.started: // Raft may dial before NewRaft has returned
 	case <-ctx.Done():
-		return nil, fmt.Errorf("cannot reach %s: raft has not started", addr)
+		return nil, fmt.Errorf("cannot connect to %s: Raft has not started", addr)
 	}
 	id := raft.ServerID("")
 	for _, srv := range g.s.raft.GetConfiguration().Configuration().Servers {
@@ -52,7 +52,7 @@ func (g greeter) Dial(addr raft.ServerAddress, timeout time.Duration) (net.Conn,
 		}
 	}
 	if id == "" {
-		return nil, fmt.Errorf("cannot reach %s: no server has this address now", addr)
+		return nil, fmt.Errorf("cannot connect to %s: no server in the Raft membership has this address", addr)
 	}
 	if g.s.o.Resolve != nil {
 		if now := g.s.o.Resolve(string(id)); now != "" {
@@ -61,12 +61,12 @@ func (g greeter) Dial(addr raft.ServerAddress, timeout time.Duration) (net.Conn,
 	}
 	c, err := g.greet(ctx, addr, id, timeout)
 	if err != nil {
-		return nil, fmt.Errorf("cannot reach %s at %s: %w", id, addr, err)
+		return nil, fmt.Errorf("cannot connect to %s at %s: %w", id, addr, err)
 	}
 	return c, nil
 }
 
-// greet connects, verifies the server's id and sends the greeting and the introduction, all within ctx.
+// greet connects, verifies the server's ID, and sends the greeting and the introduction, all within ctx.
 func (g greeter) greet(ctx context.Context, addr raft.ServerAddress, id raft.ServerID, timeout time.Duration) (net.Conn, error) {
 	raw, err := g.StreamLayer.Dial(addr, timeout)
 	if err != nil {
@@ -94,7 +94,7 @@ func (g greeter) greet(ctx context.Context, addr raft.ServerAddress, id raft.Ser
 }
 
 // Accept returns the next connection. Its first Read does the handshake and reads the greeting, so that a slow peer
-// holds up no other.
+// does not block others.
 func (g greeter) Accept() (net.Conn, error) {
 	for {
 		c, err := g.StreamLayer.Accept()
@@ -103,8 +103,8 @@ func (g greeter) Accept() (net.Conn, error) {
 		}
 		leave, ok := g.limiter.enter(c.RemoteAddr())
 		if !ok {
-			g.limiter.refused(c.RemoteAddr(), errors.New("too many connections of this address have not said who they are"))
-			_ = c.Close() // nothing was said on it
+			g.limiter.refused(c.RemoteAddr(), errors.New("too many unauthenticated connections"))
+			_ = c.Close() // nothing was written to it
 			continue
 		}
 		tc := tls.Server(c, withIntroduction(g.s.o.TLS.Server))
@@ -124,8 +124,8 @@ type greeted struct {
 	leave     func()
 	in        *bufio.Reader
 	read      bool
-	cluster   string // "": the other side did not know it yet
-	recovered string // the other side's Cluster.Recovered
+	cluster   string // the peer's cluster ID, or "" if it had none yet
+	recovered string // the peer's Cluster.Recovered
 }
 
 // Close closes the connection.
@@ -147,26 +147,26 @@ func (g *greeted) Read(b []byte) (int, error) {
 		g.read = true
 	}
 	if own := g.s.View().Cluster.ID; own != "" && g.cluster != "" && own != g.cluster {
-		g.s.log.Warn("a server of another cluster sends raft's messages here; they are not read", "cluster", g.cluster)
+		g.s.log.Warn("rejected Raft messages from a server in another cluster", "cluster", g.cluster)
 		return 0, errWrongServer
 	}
 	// A log that still has the cluster's first entry has seen no recovery, even if a crash has left the View empty.
 	if own := g.s.View().Cluster; g.cluster != "" && g.cluster == cmp.Or(own.ID, g.s.founded) && g.recovered != own.Recovered {
 		g.s.partedAt.Store(new(time.Now()))
 		if g.s.parted.first(g.recovered) {
-			g.s.log.Error("the cluster was recovered by hand on another node, or on this one: two nodes have logs that parted; the other's messages are not read. "+
-				"On the node whose log is given up: stop supd, supd recover --rejoin, start supd", "own", own.Recovered, "other", g.recovered)
+			g.s.log.Error("rejected Raft messages from a node whose log has diverged from this node's log because of a manual recovery. "+
+				"On the node whose log you want to discard, stop supd, run supd recover --rejoin, and start supd again", "own", own.Recovered, "other", g.recovered)
 		}
 		return 0, errWrongServer
 	}
 	n, err := g.in.Read(b)
-	if distrusted := g.checkPeer(); distrusted != nil { // after the read, which may have waited for long
+	if distrusted := g.checkPeer(); distrusted != nil { // checked after the read, which may have blocked for a long time
 		return 0, distrusted
 	}
 	return n, err
 }
 
-// divergedShown is longer than the pause between a leader's attempts to reach a server.
+// divergedShown is longer than the interval between a leader's attempts to reach a server.
 const divergedShown = time.Minute
 
 // Diverged reports whether this server is without a leader because it refuses peers whose log has a different recovery
@@ -177,7 +177,7 @@ func (s *Store) Diverged() bool {
 	return at != nil && time.Since(*at) < divergedShown && leader == ""
 }
 
-// enter makes the handshake and reads the greeting, within their time.
+// enter performs the TLS handshake and reads the greeting, within handshakeTimeout.
 func (g *greeted) enter() error {
 	defer g.leave()
 	ctx, cancel := context.WithTimeout(context.Background(), handshakeTimeout)
@@ -187,19 +187,19 @@ func (g *greeted) enter() error {
 		return err
 	}
 	if err := g.handshake(ctx); err != nil {
-		return fmt.Errorf("no handshake: %w", err)
+		return fmt.Errorf("TLS handshake failed: %w", err)
 	}
 	line, err := g.in.ReadSlice('\n')
 	if err != nil {
-		return fmt.Errorf("no greeting: %w", err)
+		return fmt.Errorf("cannot read the greeting: %w", err)
 	}
 	f, err := parseGreeting(string(line))
 	if err != nil {
 		return err
 	}
 	if f.id != g.s.o.ID {
-		return fmt.Errorf("raft's messages to server %s of cluster %q come here and are not read: "+
-			"this address was another node's, or is used twice: %w", f.id, f.cluster, errWrongServer)
+		return fmt.Errorf("%w (%s in cluster %q). "+
+			"This node's address previously belonged to another node, or two nodes are using it", errWrongServer, f.id, f.cluster)
 	}
 	g.cluster, g.recovered = f.cluster, f.recovered
 	if c, ok := g.Conn.(*secured); ok && c.introduced() {
@@ -213,7 +213,7 @@ func (g *greeted) enter() error {
 // greeting is the first line of a connection.
 type greeting struct{ id, cluster, recovered string }
 
-// parseGreeting reads a line, its end included.
+// parseGreeting parses a line, including its newline.
 func parseGreeting(line string) (greeting, error) {
 	f := strings.Split(strings.TrimSuffix(line, "\n"), " ")
 	if len(f) < 3 || len(f) > 4 || f[0] != greetWord || f[1] == "" {
@@ -229,7 +229,7 @@ type onceSet struct {
 	said map[string]bool
 }
 
-// first reports whether this is the first call with what.
+// first reports whether this is the first call with this key.
 func (o *onceSet) first(what string) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()

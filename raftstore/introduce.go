@@ -15,21 +15,21 @@ import (
 	"supd/raftstore/state"
 )
 
-// After the greeting, and before any message of Raft, two servers introduce themselves. Each shows the history of its
-// store, and the newest life of the other that its log holds. If either history lacks that life, the connection ends.
-// So an older copy neither votes nor acknowledges entries for a server that knows better.
+// After the greeting, and before any Raft message, two servers exchange introductions. Each sends the history of its
+// store, and the peer's newest state.Life that its log holds. If either history lacks that Life, the connection is closed.
+// So an older copy can neither vote for nor acknowledge entries to a server that has seen a newer one.
 
-// protocolIntroduced is the name in TLS (ALPN) of connections with an introduction. Earlier versions offer no name, and
+// protocolIntroduced is the ALPN protocol name of connections with an introduction. Earlier versions offer no name, and
 // skip the introduction.
 const protocolIntroduced = "supd-raft/2"
 
-// introduction is what a server tells another.
+// introduction is the message that two servers exchange after the greeting.
 type introduction struct {
 	Server    string       `json:"server"`
 	Cluster   string       `json:"cluster"`
 	Recovered string       `json:"recovered,omitempty"`
 	Starts    state.Starts `json:"starts"`
-	// Knows is the newest life of the other side that the sender's log holds.
+	// Knows is the receiver's newest Life that the sender's log holds.
 	Knows state.Life `json:"knows"`
 }
 
@@ -38,7 +38,7 @@ func (s *Store) introductionFor(server string) introduction {
 	return introduction{Server: s.o.ID, Cluster: c.ID, Recovered: c.Recovered, Starts: s.Starts(), Knows: s.knownLife(server)}
 }
 
-// write sends the introduction as JSON, after two bytes of length.
+// write sends the introduction as JSON with a two-byte length prefix.
 func (in introduction) write(w io.Writer) error {
 	b, err := json.Marshal(in)
 	if err != nil {
@@ -57,12 +57,12 @@ func readIntroduction(r io.Reader) (in introduction, err error) {
 		}
 	}
 	if err != nil {
-		return in, fmt.Errorf("no introduction: %w", err)
+		return in, fmt.Errorf("cannot read the peer's introduction: %w", err)
 	}
 	return in, nil
 }
 
-// introduceTo exchanges introductions with the server that this one has called.
+// introduceTo exchanges introductions on an outgoing connection.
 func (s *Store) introduceTo(c net.Conn, server string) error {
 	own := s.introductionFor(server)
 	if err := own.write(c); err != nil {
@@ -79,7 +79,7 @@ func (s *Store) introduceTo(c net.Conn, server string) error {
 	return s.compareLives(own, other, c.RemoteAddr())
 }
 
-// answerIntroduction exchanges introductions with a caller. in reads from c.
+// answerIntroduction exchanges introductions on an incoming connection. in reads from c.
 func (s *Store) answerIntroduction(c net.Conn, in io.Reader) error {
 	other, err := readIntroduction(in)
 	if err != nil {
@@ -97,22 +97,22 @@ func (s *Store) compareLives(own, other introduction, at net.Addr) error {
 	if own.Cluster != "" && other.Cluster != "" && (own.Cluster != other.Cluster || own.Recovered != other.Recovered) {
 		return nil // the greeting refuses the connection
 	}
-	// The other side may have learned of a life that was counted after own was sent.
+	// The peer may have learned of a Life that was counted after own was sent.
 	if s.Starts().Lacks(other.Knows) {
-		s.Refuse(fmt.Sprintf("server %s knows a later life of this node", other.Server))
+		s.Refuse(fmt.Sprintf("server %s has seen a more recent version of this store", other.Server))
 		return ErrCopied
 	}
-	// Only the caller's history can be older than own.Knows through no fault. Its next connection succeeds.
+	// Only the dialing side's history can legitimately be older than own.Knows. Its next connection succeeds.
 	if other.Starts.Lacks(own.Knows) {
 		if n := len(other.Starts); other.Starts[n-1].ID != own.Knows.Start {
 			s.olderCopies.note(other.Server, olderCopy{hostOf(at), own.Knows.Start, time.Now()})
 		}
-		return fmt.Errorf("server %s has an older copy of its raft store", other.Server)
+		return fmt.Errorf("server %s is using an older copy of its Raft store", other.Server)
 	}
 	return nil
 }
 
-// olderCopyShown is how long a refused server is shown to operators at most.
+// olderCopyShown is the maximum time for which a rejected server is reported to operators.
 const olderCopyShown = time.Hour
 
 // olderCopies holds the servers that this one has refused as older copies.
@@ -146,8 +146,8 @@ func (s *Store) OlderCopies() (out []string) {
 	})
 	for _, server := range slices.Sorted(maps.Keys(o.byServer)) {
 		name, _, _ := strings.Cut(server, ".")
-		out = append(out, fmt.Sprintf("the machine at %s has an older copy of the data directory of node %s, and its vote is refused "+
-			"(if the node was restored from a backup, run there: supd recover --rejoin)", o.byServer[server].host, name))
+		out = append(out, fmt.Sprintf("the host at %s is using an older copy of the data directory of node %s, so it cannot vote. "+
+			"If the node was restored from a backup, stop supd on that host and run: supd recover --rejoin", o.byServer[server].host, name))
 	}
 	return out
 }

@@ -7,7 +7,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Leader names the leader as this node's Raft knows it; "" when there is none.
+// Leader returns the leader according to this node, or "" if there is none.
 func (s *Store) Leader() (id, addr string) {
 	if !s.running() {
 		return "", ""
@@ -16,13 +16,13 @@ func (s *Store) Leader() (id, addr string) {
 	return string(i), string(a)
 }
 
-// Leading reports whether this node believes that it leads, and in which term.
+// Leading reports whether this node considers itself the leader, and in which term.
 func (s *Store) Leading() (term uint64, ok bool) {
 	if !s.running() {
 		return 0, false
 	}
-	// Raft leaves the leader's state before it takes a higher term, so a state read
-	// between two equal terms belongs to that term.
+	// Raft leaves the leader state before it moves to a higher term, so a state that is read between two equal terms
+	// belongs to that term.
 	for {
 		term = s.raft.CurrentTerm()
 		leads := s.raft.State() == raft.Leader
@@ -32,7 +32,7 @@ func (s *Store) Leading() (term uint64, ok bool) {
 	}
 }
 
-// Term is Raft's present term.
+// Term returns the current Raft term.
 func (s *Store) Term() uint64 {
 	if !s.running() {
 		return 0
@@ -40,8 +40,8 @@ func (s *Store) Term() uint64 {
 	return s.raft.CurrentTerm()
 }
 
-// LeaderChanged returns a channel that is closed when the leader, or this node's
-// part, changes. Take it before Leader or Leading.
+// LeaderChanged returns a channel that is closed when the leader or this node's role changes. Call it before Leader or
+// Leading.
 func (s *Store) LeaderChanged() <-chan struct{} {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -58,11 +58,11 @@ func isLeadership(o *raft.Observation) bool {
 
 // observe publishes changes of leadership.
 func (s *Store) observe(ctx context.Context, seen <-chan raft.Observation) error {
-	last := "" // the last leader known
+	last := "" // the last known leader
 	for {
 		select {
 		case <-seen:
-		case <-s.raft.LeaderCh(): // holds the newest, should an observation be lost
+		case <-s.raft.LeaderCh(): // holds the latest change, in case an observation is dropped
 		case <-s.troubled:
 		case <-s.transfers.stuck:
 			return errStuck
@@ -76,10 +76,10 @@ func (s *Store) observe(ctx context.Context, seen <-chan raft.Observation) error
 			last = id
 		}
 		if s.Trouble() != "" && s.raft.State() == raft.Leader {
-			// Another version may understand what this one does not.
+			// Another node may run a version that can decode the entry.
 			tried, cancel := context.WithTimeout(ctx, transferStuck/2)
 			if err := s.Transfer(tried); err != nil {
-				s.log.Error("this node cannot lead, and no other takes over", "err", err)
+				s.log.Error("this node cannot act as leader and failed to transfer leadership", "err", err)
 			}
 			cancel()
 		}
@@ -105,8 +105,7 @@ func (s *Store) Position() string {
 	return stats[last+"_term"] + ":" + stats[last+"_index"]
 }
 
-// Indexes returns raft's indexes of the last entry applied here, committed as far
-// as this node knows, and in this node's log.
+// Indexes returns the Raft indexes of this node's last applied entry, last known committed entry and last log entry.
 func (s *Store) Indexes() (applied, committed, last uint64) {
 	if !s.running() {
 		return 0, 0, 0

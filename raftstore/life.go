@@ -23,14 +23,14 @@ const maxStarts = 100
 
 // lifeFile is the content of the file `life`, beside the log.
 type lifeFile struct {
-	// Life grows with each start, and while the store follows a log that grows.
+	// Life is a counter that increases at each start, and periodically while the log grows.
 	Life uint64 `json:"life"`
 	// Made is the birth time of the log file in nanoseconds, or 0 if the file system has none.
 	Made uint64 `json:"made,omitempty"`
 	Sum  uint32 `json:"sum"`
 
 	Starts state.Starts `json:"starts,omitempty"`
-	// Refused says how the store was found to be an older copy, or is "".
+	// Refused is the reason why the store was rejected as an older copy, or "".
 	Refused string `json:"refused,omitempty"`
 	// StartsSum is separate from Sum, which earlier versions check.
 	StartsSum uint32 `json:"startsSum,omitempty"`
@@ -44,7 +44,7 @@ func (l lifeFile) startsSum() uint32 {
 	return crc32.Checksum(fmt.Appendf(nil, "%v %s", l.Starts, l.Refused), castagnoli)
 }
 
-// readLife returns the intact parts of the file `life`. The first release writes none.
+// readLife returns the intact parts of the file `life`. The first release does not write this file.
 func (s *Store) readLife() lifeFile {
 	var l lifeFile
 	b, err := os.ReadFile(s.path("life"))
@@ -66,7 +66,7 @@ func (s *Store) writeLife(l lifeFile) error {
 	return durable.WriteFile(s.path("life"), b, 0o600)
 }
 
-// Life returns the node's present life. Its count is above Options.Life, unless the disk was full at the start.
+// Life returns the node's current Life. Its count is above Options.Life, unless the disk was full at startup.
 func (s *Store) Life() state.Life {
 	l := s.life.Load()
 	if len(l.Starts) == 0 {
@@ -78,8 +78,8 @@ func (s *Store) Life() state.Life {
 // Starts returns the store's history. Callers must not modify it.
 func (s *Store) Starts() state.Starts { return s.life.Load().Starts }
 
-// countStart refuses an older copy, and adds a start to the history. On a full disk the node still starts, and
-// continues its last life.
+// countStart rejects an older copy, and adds a start to the history. On a full disk the node still starts, and keeps
+// its previous Life.
 func (s *Store) countStart() error {
 	was := s.readLife()
 	if err := s.checkCopy(was); err != nil {
@@ -91,26 +91,26 @@ func (s *Store) countStart() error {
 	next := lifeFile{Life: was.Life + 1, Made: birthTime(s.path("raft.db"))}
 	next.Starts = slices.Concat(was.Starts[max(0, len(was.Starts)+1-maxStarts):], state.Starts{{ID: rand.Text()[:12], First: next.Life, Last: next.Life}})
 	if err := s.writeLife(next); err != nil {
-		s.log.Warn("start not counted in the raft store", "err", err)
+		s.log.Warn("failed to record this start in the Raft store", "err", err)
 		next = was
 	}
 	s.life.Store(&next)
 	return nil
 }
 
-// nodeID returns the id of a server's node.
+// nodeID returns the ID of a server's node.
 func nodeID(server string) string {
 	id, _, _ := strings.Cut(server, "#")
 	return id
 }
 
-// loggedLife is a life that the log entry at index registers.
+// loggedLife is a Life that the log entry at index registers.
 type loggedLife struct {
 	state.Life
 	index uint64
 }
 
-// noteUnapplied remembers the life or the cluster that an entry registers, if Open has found the entry and cannot apply
+// noteUnapplied remembers the Life or the cluster that an entry registers, if Open has found the entry and cannot apply
 // it yet. After a crash the View may lack entries that were committed, and the next leader is elected before they are
 // applied.
 func (s *Store) noteUnapplied(l *raft.Log) {
@@ -126,7 +126,7 @@ func (s *Store) noteUnapplied(l *raft.Log) {
 	}
 }
 
-// knownLife returns the newest life of a server's node that this store holds.
+// knownLife returns the newest Life that this store holds for a server's node.
 func (s *Store) knownLife(server string) (l state.Life) {
 	v := s.View()
 	if n := v.NodeByID(nodeID(server)); n != nil {
@@ -138,15 +138,15 @@ func (s *Store) knownLife(server string) (l state.Life) {
 	return l
 }
 
-// Refuse ends Run with ErrCopied, and makes Open refuse the store from now on. why completes the error.
+// Refuse makes Run return ErrCopied, and makes Open reject the store from now on. why is appended to the error.
 func (s *Store) Refuse(why string) {
 	if s.refusal.CompareAndSwap(nil, &why) {
 		close(s.refused)
 	}
 }
 
-// keepLife counts further lives while the log grows, so that the other servers also recognize a copy that was made
-// since the last start. It returns ErrCopied after Refuse.
+// keepLife increments the life counter while the log grows, so that the other servers also recognize a copy that was
+// taken after the last start. It returns ErrCopied after Refuse.
 func (s *Store) keepLife(ctx context.Context) error {
 	tick := time.NewTicker(cmp.Or(s.o.LifeEvery, time.Minute))
 	defer tick.Stop()
@@ -154,7 +154,7 @@ func (s *Store) keepLife(ctx context.Context) error {
 	for {
 		select {
 		case <-tick.C:
-			// Each life of a voter is an entry itself. Those entries alone must not cause more.
+			// Each voter's increment is itself a log entry. Those entries alone must not cause more increments.
 			voters := slices.DeleteFunc(s.Servers(), func(srv Server) bool { return !srv.Voter })
 			votes := slices.ContainsFunc(voters, func(srv Server) bool { return srv.ID == s.o.ID })
 			if last := s.raft.LastIndex(); votes && len(voters) > 1 && last > counted+uint64(len(voters)) {
@@ -165,7 +165,7 @@ func (s *Store) keepLife(ctx context.Context) error {
 			l := *s.life.Load()
 			l.Refused = *s.refusal.Load()
 			if err := s.writeLife(l); err != nil {
-				s.log.Warn("cannot record that the raft store is an older copy", "err", err)
+				s.log.Warn("failed to record that the Raft store is an older copy", "err", err)
 			}
 			return fmt.Errorf("%w: %s", ErrCopied, l.Refused)
 		case <-ctx.Done():
@@ -174,7 +174,7 @@ func (s *Store) keepLife(ctx context.Context) error {
 	}
 }
 
-// countLife adds a life to the present start. The life is on disk before any other server learns of it.
+// countLife increments the life counter. The new value is on disk before any other server learns of it.
 func (s *Store) countLife() {
 	l := *s.life.Load()
 	if len(l.Starts) == 0 {
@@ -184,7 +184,7 @@ func (s *Store) countLife() {
 	l.Starts = slices.Clone(l.Starts)
 	l.Starts[len(l.Starts)-1].Last = l.Life
 	if err := s.writeLife(l); err != nil {
-		s.log.Debug("life not counted in the raft store", "err", err)
+		s.log.Debug("failed to update the Raft store's start counter", "err", err)
 		return
 	}
 	s.life.Store(&l)

@@ -15,8 +15,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// adaptLogger gives raft's messages to slog. What raft calls info is debug to an
-// operator.
+// adaptLogger forwards Raft's log messages to slog. Raft's info messages are logged at debug level.
 func adaptLogger(l *slog.Logger) hclog.Logger {
 	return &hcLogger{l: l.With("part", "raft"), said: &repeats{at: map[string]time.Time{}}}
 }
@@ -40,7 +39,7 @@ func (h *hcLogger) Log(level hclog.Level, msg string, args ...any) {
 	case hclog.NoLevel, hclog.Trace, hclog.Debug, hclog.Info, hclog.Off:
 	}
 	if msg == "failed to get previous log" {
-		to = slog.LevelDebug // a nudge was faster than the entry itself: of no consequence
+		to = slog.LevelDebug // harmless: a nudge arrived before the entry itself
 	}
 	ctx := context.Background() // hclog has none to pass on
 	if !h.l.Enabled(ctx, to) {
@@ -55,7 +54,7 @@ func (h *hcLogger) Log(level hclog.Level, msg string, args ...any) {
 			a = "err"
 		}
 		if err, ok := a.(error); ok && errors.Is(err, net.ErrClosed) {
-			to = slog.LevelDebug // the end of this node, or of a connection's other end
+			to = slog.LevelDebug // this node is shutting down, or the peer has disconnected
 		}
 		out = append(out, a)
 	}
@@ -65,14 +64,14 @@ func (h *hcLogger) Log(level hclog.Level, msg string, args ...any) {
 	h.l.Log(ctx, to, msg, out...)
 }
 
-// repeats keeps raft from saying the same several times a second, for hours, when a
-// disk is full or a node is away.
+// repeats keeps Raft from logging the same message several times a second, for hours, when a disk is full or a node is
+// unreachable.
 type repeats struct {
 	mu sync.Mutex // guards at
 	at map[string]time.Time
 }
 
-// again reports whether a message was said a moment ago.
+// again reports whether msg was logged recently.
 func (r *repeats) again(msg string) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -113,7 +112,7 @@ func (h *hcLogger) ResetNamed(name string) hclog.Logger {
 	return &hcLogger{l: h.l, said: h.said, name: name, args: h.args}
 }
 
-// SetLevel does nothing: slog's handler decides.
+// SetLevel does nothing, because the slog handler sets the level.
 func (h *hcLogger) SetLevel(hclog.Level)  {}
 func (h *hcLogger) GetLevel() hclog.Level { return hclog.NoLevel }
 

@@ -16,10 +16,10 @@ type Server struct {
 	Voter bool
 }
 
-// memberTimeout bounds the wait for a place in raft's queue of membership changes.
+// memberTimeout limits the wait to enqueue a membership change.
 const memberTimeout = 2 * time.Second
 
-// Servers returns the newest membership this node knows, committed or not.
+// Servers returns this node's latest Raft membership, committed or not.
 func (s *Store) Servers() []Server {
 	if !s.running() {
 		return nil
@@ -31,8 +31,8 @@ func (s *Store) Servers() []Server {
 	return out
 }
 
-// Bootstrap makes the first membership of a new cluster. Every node named may call
-// it, with identical servers; a node that has state refuses.
+// Bootstrap creates the initial membership of a new cluster. Every listed node may call it, with identical servers. It
+// fails on a node that already has state.
 func (s *Store) Bootstrap(ctx context.Context, servers []Server) error {
 	var c raft.Configuration
 	for _, srv := range servers {
@@ -51,37 +51,36 @@ func (s *Store) Bootstrap(ctx context.Context, servers []Server) error {
 	}
 	if err := s.await(ctx, func(r *raft.Raft) raft.Future { return r.BootstrapCluster(c) }); err != nil {
 		if errors.Is(err, raft.ErrCantBootstrap) {
-			return fmt.Errorf("cannot bootstrap: this node has been part of a cluster: %w", err)
+			return fmt.Errorf("cannot bootstrap: this node has already been part of a cluster: %w", err)
 		}
 		return fmt.Errorf("cannot bootstrap: %w", err)
 	}
 	return nil
 }
 
-// AddVoter adds a server as a voter, makes a non-voter one, or changes its address.
+// AddVoter adds a server as a voter, promotes a non-voter, or changes a server's address.
 func (s *Store) AddVoter(ctx context.Context, id, addr string) error {
 	return s.await(ctx, func(r *raft.Raft) raft.Future {
 		return r.AddVoter(raft.ServerID(id), raft.ServerAddress(addr), 0, memberTimeout)
 	})
 }
 
-// AddNonvoter adds a server that follows without a vote, or changes its address;
-// a voter stays one.
+// AddNonvoter adds a server as a non-voter, or changes its address. It does not demote a voter.
 func (s *Store) AddNonvoter(ctx context.Context, id, addr string) error {
 	return s.await(ctx, func(r *raft.Raft) raft.Future {
 		return r.AddNonvoter(raft.ServerID(id), raft.ServerAddress(addr), 0, memberTimeout)
 	})
 }
 
-// Demote takes a server's vote.
+// Demote turns a voter into a non-voter.
 func (s *Store) Demote(ctx context.Context, id string) error {
 	return s.await(ctx, func(r *raft.Raft) raft.Future {
 		return r.DemoteVoter(raft.ServerID(id), 0, memberTimeout)
 	})
 }
 
-// Remove takes a server out of the cluster. It must never come back with this id
-// and an emptied Dir: it has forgotten its votes.
+// Remove removes a server from the cluster. The server must never return with the same ID and an empty Dir, because it
+// would have forgotten its votes.
 func (s *Store) Remove(ctx context.Context, id string) error {
 	return s.await(ctx, func(r *raft.Raft) raft.Future {
 		return r.RemoveServer(raft.ServerID(id), 0, memberTimeout)

@@ -8,27 +8,27 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Backend names the library that keeps the log's entries.
+// Backend names the library that stores the log entries.
 type Backend string
 
-// The backends. Nodes of one cluster may differ.
+// The backends. Nodes in one cluster may use different ones.
 const (
 	Bolt Backend = "bolt"
 	WAL  Backend = "wal"
 )
 
-// ErrOtherBackend is returned by Open when the entries are not where Options.Backend says. See Migrate.
-var ErrOtherBackend = errors.New("the raft log has another format")
+// ErrOtherBackend is returned by Open when the entries are not stored in Options.Backend. See Migrate.
+var ErrOtherBackend = errors.New("the Raft log is not in the configured format")
 
-// entrySize is about what an entry takes on disk. A segment is made for as many entries as are kept behind a snapshot.
+// entrySize is the approximate size of an entry on disk. A segment is sized for Options.TrailingLogs entries.
 const entrySize = 512
 
 func (s *Store) walOptions() walOptions {
 	return walOptions{dir: s.o.Dir, stable: s.stableDB, segmentSize: entrySize * int(s.o.TrailingLogs), log: s.log}
 }
 
-// openEntries opens the backend that raft.db names, and returns which entries it has. inBolt are those of raft.db; beside
-// segments they are what an interrupted migration has left.
+// openEntries opens the backend that raft.db names, and returns the indexes of its entries. inBolt lists the entries in
+// raft.db. If segments are in use, those entries are left over from an interrupted migration.
 func (s *Store) openEntries(inBolt []uint64) ([]uint64, error) {
 	index, err := readWALIndex(s.stableDB)
 	if err != nil || index.Dir == "" {
@@ -43,7 +43,7 @@ func (s *Store) openEntries(inBolt []uint64) ([]uint64, error) {
 	return indexesOf(s.wal)
 }
 
-// entries is the log, in the backend that has it now.
+// entries returns the log in its current backend.
 func (s *Store) entries() raft.LogStore {
 	if s.wal != nil {
 		return checksummedLog{s.wal}
@@ -58,21 +58,21 @@ func (s *Store) backend() Backend {
 	return Bolt
 }
 
-// useBackend gives a log without entries the backend of the Options, and refuses any other log that has another. It
-// removes no segments: they may be those of a raft.db that is missing.
+// useBackend switches an empty log to Options.Backend, and rejects a non-empty log in another backend. It removes no
+// segments, because they may belong to a raft.db that is missing.
 func (s *Store) useBackend() error {
 	switch {
 	case s.backend() == s.o.Backend:
 		return nil
 	case len(s.opened) > 0:
-		return fmt.Errorf("%w: it is %s, not %s", ErrOtherBackend, s.backend(), s.o.Backend)
+		return fmt.Errorf("%w: found %s, expected %s", ErrOtherBackend, s.backend(), s.o.Backend)
 	}
 	return s.migrate()
 }
 
-// Migrate moves the entries of a store that no daemon has open to o.Backend, and returns where they were and how many
-// there are. A crash leaves a whole log in one of the backends; Migrate may then be called again. Of o only Dir, ID and
-// Backend are used. Errors are those of Open.
+// Migrate moves the entries of a store that is not in use to o.Backend, and returns the previous backend and the number
+// of entries. A crash leaves a complete log in one of the backends, and Migrate can then be called again. Only o.Dir,
+// o.ID and o.Backend are used. It returns the same errors as Open.
 func Migrate(o Options) (from Backend, entries int, err error) {
 	s, err := openClosed(o)
 	if err != nil {
@@ -85,7 +85,7 @@ func Migrate(o Options) (from Backend, entries int, err error) {
 		err = s.walOptions().removeUnused()
 	}
 	if err != nil {
-		return from, 0, fmt.Errorf("cannot migrate the raft log in %s to %s: %w", o.Dir, s.o.Backend, err)
+		return from, 0, fmt.Errorf("cannot migrate the Raft log in %s to %s: %w", o.Dir, s.o.Backend, err)
 	}
 	return from, len(s.opened), nil
 }

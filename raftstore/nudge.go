@@ -11,16 +11,16 @@ import (
 	"supd/supervisor/sys/wake"
 )
 
-// Followers learn of a commit with the next entry, or after raft's CommitTimeout. An ordered start would
-// wait that long at each step. So the leader at once sends an empty AppendEntries whose previous entry is the newest
-// applied one. A follower may not have that entry yet, since a majority is enough to commit and entries use another
-// connection. It refuses without harm, and the leader tries again a moment later.
+// Followers learn of a commit with the next entry, or after Raft's CommitTimeout. An ordered start would wait that long
+// at each step. So the leader immediately sends an empty AppendEntries whose previous entry is the newest applied one. A
+// follower may not have that entry yet, since a majority is enough to commit and entries use another connection. The
+// follower then rejects the request, which is harmless, and the leader retries shortly afterwards.
 
 func (s *Store) nudgeSoon() {
 	wake.Up(s.nudges)
 }
 
-// nudge tells every follower about commits while this node leads.
+// nudge notifies every follower of commits while this node is the leader.
 func (s *Store) nudge(ctx context.Context) error {
 	g, ctx := errgroup.WithContext(ctx)
 	followers := map[raft.ServerID]chan commit{}
@@ -60,16 +60,16 @@ func (s *Store) nudge(ctx context.Context) error {
 type commit struct {
 	at   position
 	to   raft.Server
-	term uint64 // the leader's, which may be later than the entry's
+	term uint64 // the leader's term, which may be later than the entry's
 }
 
-// The pause between retries doubles from nudgeFirst to nudgeLast. After that raft's own timeout takes over.
+// The retry delay doubles from nudgeFirst to nudgeLast. After that, Raft's own timeout takes over.
 const (
 	nudgeFirst = time.Millisecond
 	nudgeLast  = 128 * time.Millisecond
 )
 
-// sendCommits tells a follower each commit, the newest only, and again while it is behind.
+// sendCommits notifies one follower of the newest commit, and retries while the follower is behind.
 func sendCommits(ctx context.Context, ch <-chan commit, tell func(commit) (behind bool)) {
 	var c commit
 	var pause time.Duration
@@ -101,13 +101,13 @@ func (s *Store) sendCommit(c commit) (behind bool) {
 	}
 	var resp raft.AppendEntriesResponse
 	if err := s.trans.AppendEntries(c.to.ID, c.to.Address, req, &resp); err != nil {
-		s.log.Debug("follower not told of a commit", "node", string(c.to.ID), "err", err)
+		s.log.Debug("failed to notify follower of a commit", "node", string(c.to.ID), "err", err)
 		return false
 	}
 	return !resp.Success && resp.Term == c.term && resp.LastLog < c.at.Index
 }
 
-// persistApplied notes on disk how far the log was applied, at most five times a second.
+// persistApplied records on disk how far the log was applied, at most five times a second.
 func (s *Store) persistApplied(ctx context.Context) error {
 	for {
 		changed := s.Changed()

@@ -6,13 +6,13 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Observer is told what metrics need. Its methods are called from several goroutines and must not block.
+// Observer receives measurements for metrics. Its methods are called from several goroutines and must not block.
 type Observer interface {
-	// Committed is how long a proposal of this node took until it was applied here.
+	// Committed reports the time from a proposal on this node until it was applied here.
 	Committed(time.Duration)
-	// Synced is how long entries took to reach this node's disk.
+	// Synced reports how long it took to write entries to this node's disk.
 	Synced(time.Duration)
-	// LeaderChanged means that this node learned of a leader other than the last that it knew.
+	// LeaderChanged reports that this node has learned of a different leader.
 	LeaderChanged()
 }
 

@@ -12,10 +12,10 @@ import (
 )
 
 // A leader overwrites committed entries only if a majority has forgotten them, through an older copy of a store or a
-// disk that lost synced data. This node may then be the only one that knows what was acknowledged, and must not be
+// disk that lost synced data. This node may then have the only copy of the acknowledged entries, and must not be
 // mistaken for the faulty one.
 
-// guardedLog notes when a leader has entries removed that this node had applied.
+// guardedLog detects when a leader removes entries that this node has already applied.
 type guardedLog struct {
 	raft.LogStore
 	s *Store
@@ -41,14 +41,14 @@ func (g guardedLog) DeleteRange(low, high uint64) error {
 	return g.LogStore.DeleteRange(low, high)
 }
 
-// noteOverwritten records the index on disk, for the life of the store. The View is not changed.
+// noteOverwritten permanently records the index in the store. The View is not changed.
 func (s *Store) noteOverwritten(index uint64) {
 	if !s.overwritten.CompareAndSwap(0, index) {
 		return
 	}
-	s.log.Error("the leader has other entries than this node had applied: a majority has forgotten what was acknowledged", "index", index)
+	s.log.Error("the leader is overwriting entries that this node has already applied. A majority of the voters has lost acknowledged changes", "index", index)
 	if err := durable.WriteFile(s.path("overwritten"), fmt.Appendf(nil, "%d\n", index), 0o600); err != nil {
-		s.log.Warn("not noted that applied entries were overwritten", "err", err)
+		s.log.Warn("failed to record that applied entries were overwritten", "err", err)
 	}
 }
 
@@ -62,6 +62,5 @@ func (s *Store) readOverwritten() {
 	}
 }
 
-// Overwritten is the first entry that this node had applied and a later leader did not have; 0:
-// there is none.
+// Overwritten returns the index of the first entry that this node applied and a later leader did not have, or 0.
 func (s *Store) Overwritten() uint64 { return s.overwritten.Load() }

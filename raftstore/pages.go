@@ -10,18 +10,18 @@ import (
 	"os"
 )
 
-// bbolt trusts its file. A page that is its own child makes it loop for ever, a page with two parents makes it panic in
-// a goroutine of its own, and a wrong count loses entries. So the pages are checked before bbolt opens them. The format
+// bbolt trusts its file. A page that is its own child makes it loop forever, a page with two parents makes it panic in
+// a background goroutine, and a wrong count loses entries. So the pages are checked before bbolt opens them. The format
 // is bbolt's version 2, unchanged since boltdb.
 
-// The first two pages are meta pages; bbolt uses the newer one whose checksum is right. Each is written within one
+// The first two pages are meta pages, and bbolt uses the newer one whose checksum is valid. Each is written within one
 // sector, so a power cut cannot tear it. A wrong checksum is therefore damage, and may hide the newer state.
 const (
-	metaAt   = 16 // in the page; there, in bytes:
+	metaAt   = 16 // offset of the metadata in the page. The offsets below are relative to it
 	metaRoot = 16 // the page of the root bucket
-	metaHigh = 40 // the first page that is not used
-	metaTx   = 48 // which of the two is newer
-	metaSum  = 56 // the sum of all before it
+	metaHigh = 40 // the first unused page
+	metaTx   = 48 // the transaction ID, which identifies the newer page
+	metaSum  = 56 // the checksum of the preceding bytes
 )
 
 // Pages and their elements.
@@ -30,8 +30,8 @@ const (
 	pageBranch = 1
 	pageLeaf   = 2
 	elementLen = 16
-	isBucket   = 1  // flag of a leaf's element
-	bucketHead = 16 // root and sequence; a small bucket's page follows, its root is 0
+	isBucket   = 1  // flag of a leaf element
+	bucketHead = 16 // root and sequence. An inline bucket has root 0, and its page follows
 )
 
 // pages checks the pages of a bbolt file.
@@ -57,9 +57,9 @@ func checkPages(path string, pageSize int) (err error) {
 			return fmt.Errorf("page %d: %w", page, err)
 		}
 		h := fnv.New64a()
-		_, _ = h.Write(meta[:metaSum]) // a hash takes all
+		_, _ = h.Write(meta[:metaSum]) // never fails
 		if h.Sum64() != binary.NativeEndian.Uint64(meta[metaSum:]) {
-			return fmt.Errorf("page %d is not as it was written", page)
+			return fmt.Errorf("checksum mismatch in page %d", page)
 		}
 		if tx := binary.NativeEndian.Uint64(meta[metaTx:]); tx >= newest {
 			newest, root, p.high = tx, binary.NativeEndian.Uint64(meta[metaRoot:]), binary.NativeEndian.Uint64(meta[metaHigh:])
@@ -69,18 +69,18 @@ func checkPages(path string, pageSize int) (err error) {
 	return err
 }
 
-// walk checks a page and all below it, and returns the last key. Keys must be in [least, most); nil is no bound.
+// walk checks a page and its descendants, and returns the last key. Keys must be in [least, most). A nil bound is open.
 func (p *pages) walk(id uint64, least, most []byte) (last []byte, err error) {
 	var head [pageHead]byte
 	if id >= p.high || p.seen[id] {
-		return nil, fmt.Errorf("page %d is named twice, or not in use", id)
+		return nil, fmt.Errorf("page %d is referenced twice or is not allocated", id)
 	}
 	if _, err := p.f.ReadAt(head[:], int64(id)*p.size); err != nil {
 		return nil, fmt.Errorf("page %d: %w", id, err)
 	}
 	more := uint64(binary.NativeEndian.Uint32(head[12:]))
 	if binary.NativeEndian.Uint64(head[:]) != id || id+more >= p.high {
-		return nil, fmt.Errorf("page %d is not as it was written", id)
+		return nil, fmt.Errorf("page %d has an invalid header", id)
 	}
 	for i := id; i <= id+more; i++ {
 		if p.seen[i] {
@@ -101,18 +101,18 @@ func (p *pages) walk(id uint64, least, most []byte) (last []byte, err error) {
 // elements checks the elements of a page, which must be contiguous, and the pages below them.
 func (p *pages) elements(b, least, most []byte) (last []byte, err error) {
 	if len(b) < pageHead {
-		return nil, errors.New("it is cut short")
+		return nil, errors.New("the page is truncated")
 	}
 	kind, count := binary.NativeEndian.Uint16(b[8:]), int(binary.NativeEndian.Uint16(b[10:]))
 	if kind != pageBranch && kind != pageLeaf || kind == pageBranch && count == 0 {
-		return nil, errors.New("it is of no kind that there is")
+		return nil, errors.New("invalid page type or empty branch page")
 	}
 	next := pageHead + count*elementLen
 	last = least
 	for i := range count {
 		at := pageHead + i*elementLen
 		if at+elementLen > len(b) {
-			return nil, errors.New("it is cut short")
+			return nil, errors.New("the page is truncated")
 		}
 		word := func(n int) int { return int(binary.NativeEndian.Uint32(b[at+4*n:])) }
 		flags, pos, keyLen, valueLen := word(0), word(1), word(2), word(3)
@@ -120,7 +120,7 @@ func (p *pages) elements(b, least, most []byte) (last []byte, err error) {
 			flags, pos, keyLen, valueLen = 0, word(0), word(1), 0
 		}
 		if at+pos != next || flags > isBucket || next+keyLen+valueLen > len(b) {
-			return nil, fmt.Errorf("element %d is out of place", i)
+			return nil, fmt.Errorf("element %d has an invalid offset, size or flag", i)
 		}
 		key, value := b[next:next+keyLen], b[next+keyLen:next+keyLen+valueLen]
 		next += keyLen + valueLen
@@ -148,20 +148,20 @@ func (p *pages) elements(b, least, most []byte) (last []byte, err error) {
 	return last, nil
 }
 
-// keyOf is the key of a branch's element at an offset.
+// keyOf returns the key of the branch element at an offset.
 func (p *pages) keyOf(b []byte, at int) ([]byte, error) {
 	from := at + int(binary.NativeEndian.Uint32(b[at:]))
 	to := from + int(binary.NativeEndian.Uint32(b[at+4:]))
 	if from > len(b) || to > len(b) {
-		return nil, errors.New("an element is out of place")
+		return nil, errors.New("a key extends past the end of the page")
 	}
 	return b[from:to], nil
 }
 
-// bucket looks through a bucket: pages of its own, or one within its value.
+// bucket checks a bucket, which either has its own pages or is stored inline in its value.
 func (p *pages) bucket(value []byte) error {
 	if len(value) < bucketHead {
-		return errors.New("a bucket is cut short")
+		return errors.New("a bucket header is truncated")
 	}
 	root := binary.NativeEndian.Uint64(value)
 	if root == 0 {

@@ -12,30 +12,29 @@ import (
 	"supd/supervisor/spec"
 )
 
-// ErrNotLeader is returned for what only the leader can do. Nothing was done: the
-// entry is in no log and may be proposed again, here or elsewhere.
+// ErrNotLeader is returned by operations that only the leader can perform. Nothing was changed. The entry is not in any
+// log, and can be proposed again on this or another node.
 var ErrNotLeader = errors.New("this node is not the leader")
 
-// ErrFateUnknown is returned when leadership, or the caller's time, ran out after
-// an entry was handed over: it may have been committed, or be so later, or never.
-// Look at the View before proposing it again.
-var ErrFateUnknown = errors.New("the entry's fate is unknown")
+// ErrFateUnknown is returned when leadership was lost or the context ended after an entry was submitted. The entry may
+// be committed already, later or never. Check the View before proposing it again.
+var ErrFateUnknown = errors.New("the commit was not confirmed")
 
-// ErrTooLarge refuses an entry of more than MaxEntry bytes.
+// ErrTooLarge is returned for an entry of more than MaxEntry bytes.
 var ErrTooLarge = errors.New("the request is too large")
 
-// MaxEntry bounds an encoded entry, so that one never holds up heartbeats.
+// MaxEntry limits the size of an encoded entry, so that no entry delays heartbeats.
 const MaxEntry = spec.MaxEntry
 
-// maxRestore bounds the one entry that may be larger: a snapshot that is restored.
+// maxRestore limits the size of a snapshot restore, the only entry that may exceed MaxEntry.
 const maxRestore = 12 << 20
 
-// enqueueTimeout bounds the wait for a place in raft's queue.
+// enqueueTimeout limits the wait to enqueue an entry in Raft.
 const enqueueTimeout = 5 * time.Second
 
-// Propose appends one entry and waits until it is committed and applied here. Only the leader can; see ErrNotLeader and
-// ErrFateUnknown. A refusal is not an error, but is in Result.Err. That includes an entry that some node would not
-// understand, which never enters the log. At is set as in ProposeAll.
+// Propose appends one entry and waits until it is committed and applied here. Only the leader can propose (see
+// ErrNotLeader and ErrFateUnknown). A rejected command is reported in Result.Err, not as an error. That includes an entry
+// that some node could not decode, which never enters the log. At is set as in ProposeAll.
 func (s *Store) Propose(ctx context.Context, e state.Entry) (state.Result, error) {
 	res, err := s.ProposeAll(ctx, []state.Entry{e})
 	if len(res) == 1 {
@@ -65,7 +64,7 @@ func (s *Store) ProposeAll(ctx context.Context, entries []state.Entry) ([]state.
 			most = maxRestore
 		}
 		if len(b) > most {
-			return nil, fmt.Errorf("%w: it takes %d bytes in the log, %d are allowed", ErrTooLarge, len(b), most)
+			return nil, fmt.Errorf("%w: its Raft log entry would be %d bytes, and the limit is %d", ErrTooLarge, len(b), most)
 		}
 		encoded = append(encoded, b)
 	}
@@ -73,7 +72,7 @@ func (s *Store) ProposeAll(ctx context.Context, entries []state.Entry) ([]state.
 		return nil, err
 	}
 	if why := s.Trouble(); why != "" {
-		return nil, fmt.Errorf("%w: it needs a newer supd: %s", ErrNotLeader, why)
+		return nil, fmt.Errorf("%w and requires a newer version of supd: %s", ErrNotLeader, why)
 	}
 	if !s.enter() {
 		return nil, ErrNotLeader
@@ -114,10 +113,10 @@ func interleave(results []state.Result, refused []*spec.Error) []state.Result {
 	return out
 }
 
-// collect waits for futures in order. It takes over the caller's enter.
+// collect waits for futures in order. It calls s.waits.Done for the caller's enter.
 func (s *Store) collect(ctx context.Context, futures []raft.ApplyFuture) ([]state.Result, error) {
 	answers := make(chan error, len(futures))
-	go func() { // ends when raft has answered them all
+	go func() { // exits when all futures have completed
 		defer s.waits.Done()
 		for _, f := range futures {
 			answers <- f.Error()
@@ -133,7 +132,7 @@ func (s *Store) collect(ctx context.Context, futures []raft.ApplyFuture) ([]stat
 			}
 			res, ok := f.Response().(state.Result)
 			if !ok {
-				return out, fmt.Errorf("raft answered %T for an entry", f.Response())
+				return out, fmt.Errorf("unexpected result of type %T for a Raft log entry", f.Response())
 			}
 			out = append(out, res)
 		case <-ctx.Done():
@@ -145,7 +144,8 @@ func (s *Store) collect(ctx context.Context, futures []raft.ApplyFuture) ([]stat
 	return out, nil
 }
 
-// enter registers a call that waits for raft, and reports whether raft runs. If so, the caller must call s.waits.Done.
+// enter registers a call that waits for Raft, and reports whether Raft is running. If so, the caller must call
+// s.waits.Done.
 func (s *Store) enter() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -173,7 +173,7 @@ func (s *Store) await(ctx context.Context, begin func(*raft.Raft) raft.Future) e
 	}
 	f := begin(s.raft)
 	done := make(chan error, 1)
-	go func() { // ends with raft's answer
+	go func() { // exits when the future completes
 		defer s.waits.Done()
 		done <- f.Error()
 	}()
@@ -191,13 +191,13 @@ func (s *Store) await(ctx context.Context, begin func(*raft.Raft) raft.Future) e
 	}
 }
 
-// Barrier waits until all that was committed before is applied here. Only the
-// leader can; it costs an entry of the log.
+// Barrier waits until all previously committed entries are applied here. It works only on the leader, and appends one
+// log entry.
 func (s *Store) Barrier(ctx context.Context) error {
 	return s.await(ctx, func(r *raft.Raft) raft.Future { return r.Barrier(enqueueTimeout) })
 }
 
-// Snapshot writes a snapshot now and compacts the log behind it.
+// Snapshot writes a snapshot immediately and compacts the log.
 func (s *Store) Snapshot(ctx context.Context) error {
 	err := s.await(ctx, func(r *raft.Raft) raft.Future { return r.Snapshot() })
 	if errors.Is(err, raft.ErrNothingNewToSnapshot) {

@@ -13,22 +13,21 @@ import (
 	"supd/raftstore/state"
 )
 
-// Inspection is what is found in a store that nobody has open.
+// Inspection describes a store that is not in use.
 type Inspection struct {
-	// Last is the newest entry of the log, or what the snapshot covers: the store
-	// with the greatest (term, index) has all that any quorum ever acknowledged, if
-	// all voters are compared.
+	// LastTerm and LastIndex identify the newest entry in the log or the snapshot. Among all voters, the store with
+	// the greatest (term, index) has every entry that a quorum ever acknowledged.
 	LastTerm, LastIndex uint64
 	// Term is the newest term that this server has seen.
 	Term uint64
-	// Servers are the newest membership that the store has.
+	// Servers is the latest membership in the store.
 	Servers []Server
-	// Cluster is what the View knows of itself; it may lag behind Last.
+	// Cluster comes from the View, which may lag behind LastIndex.
 	Cluster state.Cluster
 	Objects map[string]int
-	// Workers are the ids of the nodes that only run members.
+	// Workers are the IDs of the nodes that only run members.
 	Workers []string
-	// Trouble: an entry that this version does not understand.
+	// Trouble describes an entry that this version cannot decode, or is "".
 	Trouble string
 }
 
@@ -36,24 +35,23 @@ type Inspection struct {
 func openClosed(o Options) (*Store, error) {
 	s := closed(o)
 	if err := s.openFiles(); err != nil {
-		return nil, fmt.Errorf("cannot open the raft store in %s: %w", o.Dir, err)
+		return nil, fmt.Errorf("cannot open the Raft store in %s: %w", o.Dir, err)
 	}
 	if !s.hadRaft {
 		s.closeFiles()
-		return nil, fmt.Errorf("the raft store in %s is empty", o.Dir)
+		return nil, fmt.Errorf("the Raft store in %s is empty", o.Dir)
 	}
 	return s, nil
 }
 
-// closed is a Store that takes no part in Raft.
+// closed returns a Store that does not participate in Raft.
 func closed(o Options) *Store {
 	s := newStore(o.withDefaults())
 	s.closed = true
 	return s
 }
 
-// Inspect looks into a store that no daemon has open; of o only Dir and ID are used.
-// Errors are those of Open.
+// Inspect reads a store that is not in use. Only o.Dir and o.ID are used. It returns the same errors as Open.
 func Inspect(o Options) (Inspection, error) {
 	s, err := openClosed(o)
 	if err != nil {
@@ -63,8 +61,8 @@ func Inspect(o Options) (Inspection, error) {
 	return s.inspect()
 }
 
-// ReadLast reads what a store knew when its daemon ended; of o only Dir and ID are used. Only View may be called on the
-// result, which has nothing open. Errors are those of Open.
+// ReadLast reads the state that a store had when its daemon stopped. Only o.Dir and o.ID are used. The result has no
+// open files and supports only View. ReadLast returns the same errors as Open.
 func ReadLast(o Options) (*Store, error) {
 	s, err := openClosed(o)
 	if err != nil {
@@ -96,7 +94,7 @@ func (s *Store) inspect() (in Inspection, err error) {
 	_, trans := raft.NewInmemTransport("")
 	c, err := raft.GetConfiguration(s.config(), &fsm{s}, s.entries(), s.stableDB, s.snaps, trans)
 	if err != nil {
-		return in, fmt.Errorf("cannot read the membership: %w", err)
+		return in, fmt.Errorf("cannot read the Raft membership: %w", err)
 	}
 	for _, srv := range c.Servers {
 		in.Servers = append(in.Servers, Server{ID: string(srv.ID), Addr: string(srv.Address), Voter: srv.Suffrage == raft.Voter})
@@ -110,9 +108,9 @@ func (s *Store) inspect() (in Inspection, err error) {
 	return in, nil
 }
 
-// Recover makes this server the only one of its cluster. It applies all entries of its log, committed or not, passes
+// Recover makes this server the only one in its cluster. It applies all entries of its log, committed or not, passes
 // the View through change, and stores the result as a snapshot. The other servers must not continue with their old
-// stores; the greeting keeps them out.
+// stores. The greeting rejects their connections.
 func Recover(o Options, addr string, change func(*state.View) *state.View) error {
 	s, err := openClosed(o)
 	if err != nil {
@@ -128,19 +126,19 @@ func Recover(o Options, addr string, change func(*state.View) *state.View) error
 }
 
 // CreateFrom creates a store that holds v, with this server as the only one. o.Dir must not exist. The store is durable
-// when CreateFrom returns; a crash may leave a part of it.
+// when CreateFrom returns. A crash may leave a partial store.
 func CreateFrom(o Options, addr string, v *state.View, term uint64) (err error) {
 	if _, err := os.Stat(o.Dir); !errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("cannot make a raft store: %s is there (%v)", o.Dir, err)
+		return fmt.Errorf("cannot create a Raft store: %s already exists or is inaccessible (%v)", o.Dir, err)
 	}
 	s := closed(o)
 	s.closed = false
 	if err := s.openFiles(); err != nil {
-		return fmt.Errorf("cannot make a raft store in %s: %w", o.Dir, err)
+		return fmt.Errorf("cannot create a Raft store in %s: %w", o.Dir, err)
 	}
 	defer s.closeFiles()
 	if err := s.stableDB.SetUint64([]byte(keyTerm), term); err != nil {
-		return fmt.Errorf("cannot make a raft store in %s: %w", o.Dir, err)
+		return fmt.Errorf("cannot create a Raft store in %s: %w", o.Dir, err)
 	}
 	_, trans := raft.NewInmemTransport("")
 	sink, err := s.snaps.Create(raft.SnapshotVersionMax, v.Index, term, alone(s.o.ID, addr), 1, trans)
@@ -148,33 +146,33 @@ func CreateFrom(o Options, addr string, v *state.View, term uint64) (err error) 
 		err = snapshot{v}.Persist(sink)
 	}
 	if err != nil {
-		return fmt.Errorf("cannot make a raft store in %s: %w", o.Dir, err)
+		return fmt.Errorf("cannot create a Raft store in %s: %w", o.Dir, err)
 	}
 	return nil
 }
 
-// alone is a membership of one.
+// alone returns a membership with a single server.
 func alone(id, addr string) raft.Configuration {
 	return raft.Configuration{Servers: []raft.Server{{
 		Suffrage: raft.Voter, ID: raft.ServerID(id), Address: raft.ServerAddress(addr),
 	}}}
 }
 
-// recovery replays a log and takes its one snapshot from the View as it is changed.
+// recovery is an FSM that replays a log and then takes one snapshot of the changed View.
 type recovery struct {
 	*fsm
 	change func(*state.View) *state.View
 	err    error
 }
 
-// Restore replaces the View by a snapshot; the newest must be readable.
+// Restore replaces the View with a snapshot. It records any error, because the newest snapshot must be readable.
 func (r *recovery) Restore(in io.ReadCloser) error {
 	err := r.fsm.Restore(in)
 	r.err = errors.Join(r.err, err)
 	return err
 }
 
-// Snapshot is of the changed View.
+// Snapshot returns a snapshot of the changed View.
 func (r *recovery) Snapshot() (raft.FSMSnapshot, error) {
 	if r.err != nil {
 		return nil, r.err

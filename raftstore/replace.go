@@ -9,8 +9,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// errGivenUp is returned by insist when the store stops before a write has succeeded.
-var errGivenUp = errors.New("the raft store stops")
+// errGivenUp is returned by retry when the store stops before a write has succeeded.
+var errGivenUp = errors.New("the Raft store is shutting down")
 
 // retrier repeats writes that Raft cannot continue without.
 type retrier struct {
@@ -21,7 +21,7 @@ type retrier struct {
 
 func (i *retrier) giveUp() { i.once.Do(func() { close(i.gone) }) }
 
-// retry writes until it succeeds, or until the store stops.
+// retry calls write until it succeeds or the store stops.
 func (i *retrier) retry(what string, write func() error) error {
 	for said := false; ; said = true {
 		err := write()
@@ -29,7 +29,7 @@ func (i *retrier) retry(what string, write func() error) error {
 			return nil
 		}
 		if !said {
-			i.log.Error("raft cannot write; this node takes no part until it can", "what", what, "err", err)
+			i.log.Error("failed to write to the Raft store, will retry. This node cannot participate in Raft until the write succeeds", "what", what, "err", err)
 		}
 		select {
 		case <-time.After(250 * time.Millisecond):
@@ -39,13 +39,13 @@ func (i *retrier) retry(what string, write func() error) error {
 	}
 }
 
-// replacingLog is a follower's log in which a new leader replaces entries: Raft removes the old ones, then stores the
-// new. If that second write fails, Raft still counts the removed entries as there and refuses all that the leader
-// sends, until supd is started anew. So the second write is tried until it succeeds.
+// replacingLog handles a new leader replacing entries in a follower's log. Raft removes the old entries, then stores the
+// new ones. If that second write fails, Raft assumes that the removed entries still exist, and rejects everything from
+// the leader until supd is restarted. So the second write is retried until it succeeds.
 type replacingLog struct {
 	raft.LogStore
 	retrier *retrier
-	removed bool // the end of the log was removed, and nothing was stored since; only Raft's main loop does either
+	removed bool // the log was truncated and nothing has been stored since. Only Raft's main loop does either
 }
 
 // DeleteRange removes entries.
@@ -57,7 +57,7 @@ func (r *replacingLog) DeleteRange(low, high uint64) error {
 	if err := r.LogStore.DeleteRange(low, high); err != nil {
 		return err
 	}
-	if high >= last { // what goes behind a snapshot never reaches the end: see Options.TrailingLogs
+	if high >= last { // compaction never reaches the end of the log (see Options.TrailingLogs)
 		r.removed = true
 	}
 	return nil
@@ -71,7 +71,7 @@ func (r *replacingLog) StoreLogs(logs []*raft.Log) error {
 	if !r.removed {
 		return r.LogStore.StoreLogs(logs)
 	}
-	err := r.retrier.retry("the entries that replace others in its log", func() error { return r.LogStore.StoreLogs(logs) })
+	err := r.retrier.retry("replacement log entries", func() error { return r.LogStore.StoreLogs(logs) })
 	if err == nil {
 		r.removed = false
 	}

@@ -1,18 +1,17 @@
-// Package raftstore is the Raft plumbing: it opens the log, proposes entries,
-// keeps the members of the Raft cluster, writes and reads snapshots, and publishes
-// the View. It knows nothing of what entries mean; that is package state.
+// Package raftstore wraps Raft. It opens the log, proposes entries, manages the Raft membership, writes and reads
+// snapshots, and publishes the View. Package state defines what the entries mean.
 //
-// Goroutines, all ended when Run returns:
+// These goroutines have all exited when Run returns:
 //
-//	raft's own      fed by its transport; own the log and call the FSM
-//	raft-wal's own  begins the next segment; from Open on, if that is the backend
-//	observe         fed by raft's observations; publishes changes of leadership
-//	nudge           fed by the FSM; tells followers at once what is committed
-//	nudge/FOLLOWER  one for each follower; fed by nudge
-//	watchLeader     fed by the ends of connections; asks for an election when the leader's process is dead
-//	remember        fed by the FSM; notes on disk how far the log was applied
-//	keepLife        fed by a ticker and Refuse; counts lives, and ends Run when the store is an older copy
-//	await           one for each call that waits for raft; ends with raft's answer
+//	Raft's own      driven by the transport. They own the log and call the FSM
+//	raft-wal's own  starts the next segment. It runs from Open, if the backend is WAL
+//	observe         driven by Raft's observations. It publishes leadership changes
+//	nudge           driven by the FSM. It notifies followers of commits immediately
+//	nudge/FOLLOWER  one for each follower, driven by nudge
+//	watchLeader     driven by closed connections. It starts an election when the leader's process is dead
+//	persistApplied  driven by the FSM. It records on disk how far the log was applied
+//	keepLife        driven by a ticker and Refuse. It increments the life counter, and stops Run for an older copy
+//	await           one for each call that waits for Raft. It exits when Raft responds
 package raftstore
 
 import (
@@ -33,42 +32,41 @@ import (
 	"supd/raftstore/state"
 )
 
-// Options say where a Store lives and how it is tuned. Zero values get defaults.
+// Options configure a Store. Zero values select the defaults, which are given in parentheses.
 type Options struct {
-	// Dir holds the log and the snapshots. One Store may have it open.
+	// Dir holds the log and the snapshots. Only one Store can have it open at a time.
 	Dir string
-	// Backend keeps the entries (Bolt).
+	// Backend stores the entries (Bolt).
 	Backend Backend
 	// ID is this server's stable name in Raft.
 	ID string
-	// Life is how often the node has started before, by its own count beside the store.
+	// Life is the life counter at the node's last start, as recorded outside the store.
 	Life uint64
-	// LifeEvery is how often a voter counts another life while the log grows (1 min).
+	// LifeEvery is how often a voter increments its life counter while the log grows (1 min).
 	LifeEvery time.Duration
-	// Stream carries Raft between nodes. It listens already; the Store closes it.
+	// Stream carries Raft traffic between nodes. It must already be listening, and the Store closes it.
 	Stream raft.StreamLayer
 	// Resolve returns a server's newest known address, or "" to use the one in the membership. So servers can elect a
-	// leader even if all of them have moved; the leader then corrects the membership. It may be nil.
+	// leader even if all of them have moved. The leader then corrects the membership. Resolve may be nil.
 	Resolve func(id string) string
-	// Answers reports whether a server has answered recently. Only such a server is handed leadership. Nil means all.
+	// Answers reports whether a server has responded recently. Leadership is transferred only to those. Nil means all.
 	Answers func(id string) bool
-	// TLS secures what goes through Stream.
+	// TLS secures the connections of Stream.
 	TLS TLS
-	// Heartbeat is how long a follower hears nothing of the leader before it asks
-	// for an election (300 ms).
+	// Heartbeat is how long a follower waits to hear from the leader before it starts an election (300 ms).
 	Heartbeat time.Duration
-	// SnapshotThreshold entries beyond the last snapshot cause a new one (8192),
-	// looked at every SnapshotInterval (30 s); TrailingLogs entries are kept behind
-	// it (8192), so that a node that was away shortly needs no snapshot.
+	// A snapshot is taken when SnapshotThreshold entries have accumulated since the last one (8192), which is checked
+	// every SnapshotInterval (30 s). TrailingLogs older entries are kept (8192), so that a node that was briefly
+	// unreachable needs no snapshot.
 	SnapshotThreshold, TrailingLogs uint64
 	SnapshotInterval                time.Duration
-	// CheckpointEvery is the period of the entries' time at whose ends Views are kept to be
-	// compared between nodes (1 min). It must be the same on all.
+	// CheckpointEvery is the interval, by entry timestamps, at which Views are kept for comparison between nodes
+	// (1 min). It must be the same on all nodes.
 	CheckpointEvery time.Duration
 	Logger          *slog.Logger
 	// Observer may be nil.
 	Observer Observer
-	// Now is this machine's time of day; time.Now when nil. See Store.Now.
+	// Now returns this host's wall-clock time (time.Now). See Store.Now.
 	Now func() time.Time
 }
 
@@ -103,18 +101,18 @@ func (o Options) withDefaults() Options {
 	return o
 }
 
-// rpcTimeout bounds every RPC but the sending of snapshots. An answer to a
-// heartbeat is never older than Staleness because of it.
+// rpcTimeout limits every RPC except snapshot transfers. It ensures that a heartbeat response is never older than
+// Staleness.
 const rpcTimeout = time.Second
 
 // snapshotScale is how many bytes of a snapshot give its receiver one more rpcTimeout. Even the smallest snapshot gets
-// over a minute, because the receiver writes it, compacts and restores before it answers. A dead receiver is noticed by
-// its connection.
+// over a minute, because the receiver writes it, compacts and restores before it responds. A dead receiver is detected
+// when its connection fails.
 const snapshotScale = 8
 
 // Staleness bounds the age of the acknowledgements that an earlier version's Verify counts, unless its process is paused:
-// an RPC that was in flight when the round began, and the time to connect for it. Code that grants or awaits leases adds
-// it to its margin.
+// The worst case is an RPC that was in flight when the round began, plus its connection time. Code that grants or waits
+// for leases adds Staleness to its margin.
 const Staleness = 2 * rpcTimeout
 
 // Store is one node's copy of the log and of the View. All methods may be called
@@ -131,25 +129,25 @@ type Store struct {
 	disk     *diskTrouble
 	retrier  *retrier
 	hadRaft  bool
-	closed   bool // opened to be looked into, or recovered: nothing is written by Open
+	closed   bool // opened offline for inspection or recovery, so opening writes nothing
 
 	started chan struct{} // closed when raft is set
-	stopped chan struct{} // closed when Run begins to end
-	raft    *raft.Raft    // after started
+	stopped chan struct{} // closed when Run begins to shut down
+	raft    *raft.Raft    // valid once started is closed
 	trans   *raft.NetworkTransport
 
 	view     atomic.Pointer[state.View]
 	trouble  atomic.Pointer[string]
-	troubled chan struct{} // signal: trouble came or went
+	troubled chan struct{} // signal: trouble was set or cleared
 	nudges   chan struct{} // signal: something was applied
-	hangups  chan struct{} // signal: a connection that was accepted has ended
+	hangups  chan struct{} // signal: an incoming connection was closed
 
-	life        atomic.Pointer[lifeFile] // as it is on disk; written by Open, then by keepLife
+	life        atomic.Pointer[lifeFile] // matches the file. Written by Open, then by keepLife
 	refusal     atomic.Pointer[string]   // see Refuse
 	refused     chan struct{}            // closed when refusal is set
 	olderCopies olderCopies
-	unapplied   map[string]loggedLife // by node id; written by Open only
-	founded     string                // the cluster that an unapplied entry forms; written by Open only
+	unapplied   map[string]loggedLife // by node ID. Written only by Open
+	founded     string                // the cluster that an unapplied entry forms. Written only by Open
 
 	overwritten atomic.Uint64 // see Overwritten
 	transfers   transfers
@@ -161,7 +159,7 @@ type Store struct {
 	partedAt    atomic.Pointer[time.Time] // when a peer with a diverged log was last refused
 	parted      onceSet                   // the peers' Cluster.Recovered values that were logged as diverged
 
-	mu            sync.Mutex // guards what follows
+	mu            sync.Mutex // guards the fields below
 	changed       chan struct{}
 	leaderChanged chan struct{}
 	applied       position // newest applied log entry
@@ -176,7 +174,7 @@ type position struct {
 	Term  uint64 `json:"term"`
 }
 
-// newStore is a Store whose files are not open yet; o has its defaults.
+// newStore returns a Store whose files are not open yet. o must have its defaults applied.
 func newStore(o Options) *Store {
 	return &Store{
 		o: o, log: o.Logger,
@@ -187,18 +185,18 @@ func newStore(o Options) *Store {
 	}
 }
 
-// Open opens the log and restores the View as far as this node knows that it was committed. It starts nothing. A
-// damaged log or snapshot is ErrDamaged, a Dir that another process has open is ErrInUse, another server's is
-// ErrForeign, an older copy ErrCopied, one with entries in the other backend ErrOtherBackend.
+// Open opens the log and restores the View up to the last entry that is known to be committed. It starts nothing.
+// It returns ErrDamaged for a damaged log or snapshot, ErrInUse if another process has Dir open, ErrForeign for another
+// server's store, ErrCopied for an older copy, and ErrOtherBackend if the entries are in the other backend.
 // On error the Stream stays open.
 func Open(o Options) (*Store, error) {
 	o = o.withDefaults()
 	if o.ID == "" || o.Dir == "" || o.Stream == nil || o.TLS.missing() {
-		return nil, errors.New("cannot open the raft store: ID, Dir, Stream and TLS are needed")
+		return nil, errors.New("cannot open the Raft store: ID, Dir, Stream and TLS are required")
 	}
 	s := newStore(o)
 	if err := s.openFiles(); err != nil {
-		return nil, fmt.Errorf("cannot open the raft store in %s: %w", o.Dir, err)
+		return nil, fmt.Errorf("cannot open the Raft store in %s: %w", o.Dir, err)
 	}
 	err := s.useBackend()
 	if err == nil {
@@ -206,14 +204,14 @@ func Open(o Options) (*Store, error) {
 	}
 	if err != nil {
 		s.closeFiles()
-		return nil, fmt.Errorf("cannot open the raft store in %s: %w", o.Dir, err)
+		return nil, fmt.Errorf("cannot open the Raft store in %s: %w", o.Dir, err)
 	}
 	s.readOverwritten()
 	return s, nil
 }
 
 // HasState reports whether this node has ever been part of a cluster: it has a term, a log or a snapshot. Only a node
-// without may be bootstrapped.
+// without state may be bootstrapped.
 func (s *Store) HasState() bool {
 	if !s.running() {
 		return s.hadRaft
@@ -222,13 +220,13 @@ func (s *Store) HasState() bool {
 	return ok || err != nil
 }
 
-// Run takes part in Raft until ctx ends, then leaves the files closed. It returns
-// nil after an orderly end, and ErrCopied if another server shows the store to be an older copy.
+// Run participates in Raft until ctx ends, then closes the files. It returns nil after a clean shutdown, and ErrCopied
+// if another server shows that the store is an older copy.
 func (s *Store) Run(ctx context.Context) error {
 	defer s.closeFiles()
 	cache, err := raft.NewLogCache(1024, &replacingLog{LogStore: guardedLog{watchedLog{timedLog{s.entries(), s.o.Observer}, s.disk}, s}, retrier: s.retrier})
 	if err != nil {
-		return fmt.Errorf("cannot start raft: %w", err)
+		return fmt.Errorf("cannot start Raft: %w", err)
 	}
 	conns := &tracked{StreamLayer: greeter{s.o.Stream, s, newHandshakeLimiter(s.log)}, open: map[net.Conn]bool{}, hungUp: s.hungUp}
 	s.trans = raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
@@ -241,7 +239,7 @@ func (s *Store) Run(ctx context.Context) error {
 	r, err := raft.NewRaft(s.config(), &fsm{s}, cache, unfinishedBootstrap{s.stable, cache}, s.snaps, transport{s.trans, s})
 	if err != nil {
 		s.retrier.giveUp()
-		return errors.Join(fmt.Errorf("cannot start raft: %w", err), s.closeTransport(conns))
+		return errors.Join(fmt.Errorf("cannot start Raft: %w", err), s.closeTransport(conns))
 	}
 	s.raft = r
 	seen := make(chan raft.Observation, 64)
@@ -255,25 +253,24 @@ func (s *Store) Run(ctx context.Context) error {
 	g.Go(func() error { return s.keepLife(runCtx) })
 	<-runCtx.Done()
 	r.DeregisterObserver(obs)
-	defer s.writeApplied() // after persistApplied has ended, which writes the same file
+	defer s.writeApplied() // runs after persistApplied, which writes the same file, has returned
 	return errors.Join(s.stop(r), s.closeTransport(conns), g.Wait())
 }
 
-// stopRetries ends the retries of failed writes when ctx ends.
+// stopRetries stops retrying failed writes when ctx ends.
 func (s *Store) stopRetries(ctx context.Context) error {
 	<-ctx.Done()
 	s.retrier.giveUp()
 	return nil
 }
 
-// stop ends raft. Calls that wait for it are answered first: raft forgets what
-// stands in its queue when it ends.
+// stop shuts Raft down. It first lets pending calls complete, because Raft drops its queue on shutdown.
 func (s *Store) stop(r *raft.Raft) error {
 	s.mu.Lock()
 	s.closing = true
 	s.mu.Unlock()
 	answered := make(chan struct{})
-	go func() { s.waits.Wait(); close(answered) }() // ends with the last answer
+	go func() { s.waits.Wait(); close(answered) }() // exits when the last call completes
 	select {
 	case <-answered:
 	case <-time.After(3 * s.o.Heartbeat):
@@ -282,8 +279,8 @@ func (s *Store) stop(r *raft.Raft) error {
 	return r.Shutdown().Error()
 }
 
-// closeTransport closes the listener and every connection, and waits until raft
-// has let go of them: it would leave those of others open until they close them.
+// closeTransport closes the listener and every connection, and waits until Raft has released them. Raft itself would
+// leave incoming connections open until the peers close them.
 func (s *Store) closeTransport(conns *tracked) error {
 	s.trans.CloseStreams()
 	err := s.trans.Close()
@@ -302,7 +299,7 @@ func (s *Store) Close() error {
 
 func (s *Store) running() bool { return isClosed(s.started) }
 
-// ending reports whether Run has begun to end.
+// ending reports whether Run is shutting down.
 func (s *Store) ending() bool { return isClosed(s.stopped) }
 
 func (s *Store) config() *raft.Config {
@@ -310,7 +307,7 @@ func (s *Store) config() *raft.Config {
 	c.LocalID = raft.ServerID(s.o.ID)
 	c.HeartbeatTimeout, c.ElectionTimeout = s.o.Heartbeat, s.o.Heartbeat
 	c.LeaderLeaseTimeout = s.o.Heartbeat
-	c.CommitTimeout = s.o.Heartbeat // nudge tells followers of commits
+	c.CommitTimeout = s.o.Heartbeat // nudge notifies followers of commits sooner
 	c.MaxAppendEntries = 512
 	c.BatchApplyCh = true
 	c.SnapshotThreshold, c.TrailingLogs = s.o.SnapshotThreshold, s.o.TrailingLogs
@@ -326,8 +323,7 @@ func (s *Store) path(name string) string { return filepath.Join(s.o.Dir, name) }
 // View returns the newest View this node has applied.
 func (s *Store) View() *state.View { return s.view.Load() }
 
-// Changed returns a channel that is closed when a View newer than the present one
-// is published. Take it before View.
+// Changed returns a channel that is closed when a newer View is published. Call it before View.
 func (s *Store) Changed() <-chan struct{} {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -347,8 +343,8 @@ func (s *Store) publish(v *state.View, at position) {
 	s.nudgeSoon()
 }
 
-// Trouble says why this node's View stays behind, or "": it met a log entry that it
-// does not understand, written by a newer version. Such a node does not lead.
+// Trouble describes the log entry from a newer version that this node cannot decode, or returns "". The View stops at
+// such an entry, and the node cannot lead.
 func (s *Store) Trouble() string {
 	if t := s.trouble.Load(); t != nil {
 		return *t

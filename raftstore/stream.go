@@ -11,12 +11,11 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// tcpUserTimeout (TCP_USER_TIMEOUT of tcp(7), not in package syscall) bounds how
-// long sent bytes may wait for an acknowledgement: an old answer dies with its
-// connection instead of arriving late. See Staleness.
+// tcpUserTimeout is TCP_USER_TIMEOUT of tcp(7), which package syscall lacks. It limits how long sent data may remain
+// unacknowledged, so that an old response is dropped with its connection instead of arriving late. See Staleness.
 const tcpUserTimeout = 0x12
 
-// TCP carries Raft over TCP; the Store secures what goes through it.
+// TCP carries Raft traffic over TCP. The Store adds TLS.
 type TCP struct {
 	net.Listener
 	advertise net.Addr
@@ -24,31 +23,31 @@ type TCP struct {
 
 var _ raft.StreamLayer = (*TCP)(nil)
 
-// Listen listens on addr, host:port, the host an IP address. Advertise is the IP address
-// by which others reach it, "" the one bound.
+// Listen listens on addr, which is IP:port. advertise is the IP address that other nodes connect to, or "" for the
+// bound address.
 func Listen(addr, advertise string) (*TCP, error) {
 	l, err := net.Listen("tcp", addr)
 	if err != nil {
-		return nil, fmt.Errorf("cannot listen: %w", err)
+		return nil, fmt.Errorf("cannot listen for Raft connections: %w", err)
 	}
 	at, ok := l.Addr().(*net.TCPAddr)
 	if !ok {
-		return nil, errors.Join(fmt.Errorf("cannot listen on %s: it is no TCP address", addr), l.Close())
+		return nil, errors.Join(fmt.Errorf("cannot listen on %s: not a TCP address", addr), l.Close())
 	}
 	if advertise != "" {
 		ip := net.ParseIP(advertise)
 		if ip == nil {
-			return nil, errors.Join(fmt.Errorf("cannot advertise %q: it is no IP address", advertise), l.Close())
+			return nil, errors.Join(fmt.Errorf("cannot advertise %q: not a valid IP address", advertise), l.Close())
 		}
 		at = &net.TCPAddr{IP: ip, Port: at.Port}
 	}
 	if at.IP.IsUnspecified() {
-		return nil, errors.Join(fmt.Errorf("cannot listen on %s: others need an address to reach this node by; set advertise", addr), l.Close())
+		return nil, errors.Join(fmt.Errorf("cannot listen on the wildcard address %s without an advertise address. Set advertise to an address that other nodes can reach", addr), l.Close())
 	}
 	return &TCP{l, at}, nil
 }
 
-// Addr is the address that others know.
+// Addr returns the advertised address.
 func (t *TCP) Addr() net.Addr { return t.advertise }
 
 // Accept returns the next connection.
@@ -88,11 +87,11 @@ func tuned(c net.Conn) (net.Conn, error) {
 	return c, nil
 }
 
-// tracked knows a stream's open connections, so that they can be ended.
+// tracked records a stream's open connections, so that they can be closed at shutdown.
 type tracked struct {
 	raft.StreamLayer
 
-	mu   sync.Mutex // guards what follows
+	mu   sync.Mutex // guards the fields below
 	open map[net.Conn]bool
 
 	hungUp func()        // called when an accepted connection ends

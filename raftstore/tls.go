@@ -10,13 +10,13 @@ import (
 	"time"
 )
 
-// TLS secures connections between servers. Both sides show a certificate.
+// TLS secures connections between servers. Both sides present a certificate.
 type TLS struct {
 	// Server is for accepted connections. It must refuse peers that are not nodes of the cluster.
 	Server *tls.Config
-	// Client is for connections to the server with this id. It must refuse all others.
+	// Client is for connections to the server with this ID. It must refuse all others.
 	Client func(id string) *tls.Config
-	// Recheck is asked for each request on an open connection, which ends at an error. It must be fast, and may be nil.
+	// Recheck is called for each request on an open connection, and an error closes it. It must be fast, and may be nil.
 	Recheck func(tls.ConnectionState) error
 }
 
@@ -24,17 +24,17 @@ func (t TLS) missing() bool { return t.Server == nil || t.Client == nil }
 
 // Limits for peers that are not authenticated yet.
 const (
-	// handshakeTimeout is for the handshake and the greeting together. The dialling side gives up after rpcTimeout.
+	// handshakeTimeout covers both the handshake and the greeting. The dialing side times out after rpcTimeout.
 	handshakeTimeout = 2 * rpcTimeout
-	// maxUnproven connections of one address may be without a greeting; more are closed.
+	// maxUnproven is how many connections from one address may be waiting to send a greeting. Any more are closed.
 	maxUnproven = 64
 	// maxAddresses bounds how many addresses are tracked.
 	maxAddresses = 1024
-	// quiet is the least time between two logged refusals of one address.
+	// quiet is the minimum interval between logged rejections for one address.
 	quiet = time.Minute
 )
 
-// secure does the TLS handshake on c with the server that has this id, within ctx.
+// secure performs the TLS handshake on raw with the server that has this ID, within ctx.
 func (s *Store) secure(ctx context.Context, raw net.Conn, id string) (*secured, error) {
 	c := &secured{Conn: tls.Client(raw, withIntroduction(s.o.TLS.Client(id))), raw: raw, recheck: s.recheck}
 	if err := c.HandshakeContext(ctx); err != nil {
@@ -50,8 +50,8 @@ func withIntroduction(c *tls.Config) *tls.Config {
 	return c
 }
 
-// recheck returns an error if an open connection must end: the other side is no longer trusted, or this store is an
-// older copy.
+// recheck returns an error if an open connection must be closed, because the peer is no longer trusted or this store is
+// an older copy.
 func (s *Store) recheck(cs tls.ConnectionState) error {
 	switch {
 	case isClosed(s.refused):
@@ -63,22 +63,22 @@ func (s *Store) recheck(cs tls.ConnectionState) error {
 }
 
 // secured is a TLS connection whose Close closes the TCP connection directly, so that a peer that does not read cannot
-// hold it up. No closing alert is needed, because Raft's messages carry their length.
+// block it. No closing alert is needed, because Raft's messages carry their length.
 type secured struct {
 	*tls.Conn
 	raw     net.Conn
 	recheck func(tls.ConnectionState) error
 }
 
-// checkPeer returns an error if the other side is no longer trusted. The handshake must be over.
+// checkPeer returns an error if the peer is no longer trusted. The handshake must be complete.
 func (s *secured) checkPeer() error { return s.recheck(s.ConnectionState()) }
 
-// introduced reports whether both sides exchange introductions. The handshake must be over.
+// introduced reports whether both sides exchange introductions. The handshake must be complete.
 func (s *secured) introduced() bool {
 	return s.ConnectionState().NegotiatedProtocol == protocolIntroduced
 }
 
-// Write sends b if the other side is still trusted.
+// Write sends b if the peer is still trusted.
 func (s *secured) Write(b []byte) (int, error) {
 	if err := s.checkPeer(); err != nil {
 		return 0, err
@@ -86,14 +86,14 @@ func (s *secured) Write(b []byte) (int, error) {
 	return s.Conn.Write(b)
 }
 
-// Close closes the connection at once.
+// Close closes the connection immediately.
 func (s *secured) Close() error { return s.raw.Close() }
 
 // handshakeLimiter counts, by address, the accepted connections that are not authenticated yet.
 type handshakeLimiter struct {
 	log *slog.Logger
 
-	mu       sync.Mutex // guards what follows
+	mu       sync.Mutex // guards the fields below
 	unproven map[string]int
 	said     map[string]time.Time
 }
@@ -102,7 +102,7 @@ func newHandshakeLimiter(log *slog.Logger) *handshakeLimiter {
 	return &handshakeLimiter{log: log, unproven: map[string]int{}, said: map[string]time.Time{}}
 }
 
-// enter lets a connection in, until leave is called; false: its address has too many.
+// enter counts a connection until leave is called. ok is false if a limit has been reached.
 func (d *handshakeLimiter) enter(addr net.Addr) (leave func(), ok bool) {
 	host := hostOf(addr)
 	d.mu.Lock()
@@ -134,7 +134,7 @@ func (d *handshakeLimiter) refused(addr net.Addr, why error) {
 	}
 	d.mu.Unlock()
 	if loud {
-		d.log.Warn("raft connection refused; more of this address are not said for a minute", "address", addr.String(), "err", why)
+		d.log.Warn("rejected Raft connection. Further rejections from this address are not logged for one minute", "address", addr.String(), "err", why)
 	}
 }
 

@@ -12,40 +12,40 @@ import (
 	"supd/supervisor/sys/wake"
 )
 
-// In raft.Raft, after a transfer of leadership to a server that does not answer, the next transfer to it may never end.
-// Meanwhile the leader refuses every entry. So leadership goes only to servers that answer, one transfer at a time, and
-// not soon after a failure. If a transfer hangs anyway, the store ends.
+// In raft.Raft, after a leadership transfer to an unresponsive server, the next transfer to that server can hang.
+// Meanwhile the leader rejects every entry. So leadership is transferred only to responsive servers, one transfer at a
+// time, and not soon after a failure. If a transfer hangs anyway, Run returns errStuck.
 
-// transferPause is longer than raft waits between two tries to reach a server that did not answer.
+// transferPause is longer than Raft's maximum backoff between attempts to reach an unresponsive server.
 const transferPause = 11 * time.Second
 
-// transferStuck is longer than any transfer takes that does not hang.
+// transferStuck is the time after which a transfer is considered hung.
 const transferStuck = 10 * time.Second
 
-var errStuck = errors.New("raft hangs in a transfer of leadership, and refuses every entry: supd has to start again; members run on")
+var errStuck = errors.New("a leadership transfer is stuck and Raft is rejecting all writes, so supd must be restarted. Members keep running")
 
 type transfers struct {
-	stuck chan struct{} // signal: raft does not get over a transfer
+	stuck chan struct{} // signal: a transfer is hung
 
-	mu     sync.Mutex // guards what follows
-	under  string     // the server that leadership is being handed to; "": none
+	mu     sync.Mutex // guards the fields below
+	under  string     // the target of the transfer in progress, or ""
 	failed map[raft.ServerID]time.Time
-	since  time.Time // when raft began to refuse entries for a transfer; zero: it does not
+	since  time.Time // when Raft began to reject entries because of a transfer, or zero
 }
 
 func newTransfers() transfers {
 	return transfers{stuck: make(chan struct{}, 1), failed: map[raft.ServerID]time.Time{}}
 }
 
-// begin notes that leadership is handed to a server, or says why that must not be tried now.
+// begin records the start of a transfer, or returns an error if none may start now.
 func (t *transfers) begin(id raft.ServerID, now time.Time) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.under != "" {
-		return fmt.Errorf("it is being handed to %s already", t.under)
+		return fmt.Errorf("a transfer to %s is already in progress", t.under)
 	}
 	if wait := t.failed[id].Add(transferPause).Sub(now); wait > 0 {
-		return fmt.Errorf("%s did not take it a moment ago; it can be tried again in %s", id, wait.Round(time.Second))
+		return fmt.Errorf("the last transfer to %s failed. Retry in %s", id, wait.Round(time.Second))
 	}
 	t.under = string(id)
 	return nil
@@ -61,7 +61,7 @@ func (t *transfers) end(id raft.ServerID, err error, now time.Time) {
 	}
 }
 
-// answered notes what raft said to an entry.
+// answered records the result of a proposal, to detect a hung transfer.
 func (t *transfers) answered(err error, now time.Time) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -75,10 +75,10 @@ func (t *transfers) answered(err error, now time.Time) {
 	}
 }
 
-// Transfer hands leadership to another voter that answers and returns when that is under way. Without one it is an
-// error.
+// Transfer transfers leadership to another responsive voter, and returns once the transfer is under way. It fails if
+// there is no such voter.
 func (s *Store) Transfer(ctx context.Context) error {
-	err := errors.New("cannot hand leadership over: no other voter answers")
+	err := errors.New("cannot transfer leadership: no other voter is reachable")
 	self := raft.ServerID(s.o.ID)
 	for _, srv := range s.Servers() {
 		if id := raft.ServerID(srv.ID); srv.Voter && id != self && s.answers(srv.ID) {
@@ -90,26 +90,26 @@ func (s *Store) Transfer(ctx context.Context) error {
 	return err
 }
 
-// TransferTo hands leadership to a voter by its id and returns when that is under way. An
-// id that is no voter's, or of one that does not answer, is an error.
+// TransferTo transfers leadership to the voter with this ID, and returns once the transfer is under way. It fails if the
+// server is not a voter or is unresponsive.
 func (s *Store) TransferTo(ctx context.Context, id string) error {
 	for _, srv := range s.Servers() {
 		if srv.ID != id || !srv.Voter {
 			continue
 		}
 		if id != s.o.ID && !s.answers(id) {
-			return fmt.Errorf("cannot hand leadership to %s: it does not answer", id)
+			return fmt.Errorf("cannot transfer leadership to %s: the node is unreachable", id)
 		}
 		return s.transfer(ctx, raft.ServerID(id), raft.ServerAddress(srv.Addr))
 	}
-	return fmt.Errorf("cannot hand leadership to %s: it is no voter", id)
+	return fmt.Errorf("cannot transfer leadership to %s: the node is not a voter", id)
 }
 
 func (s *Store) answers(id string) bool { return s.o.Answers == nil || s.o.Answers(id) }
 
 func (s *Store) transfer(ctx context.Context, id raft.ServerID, addr raft.ServerAddress) error {
 	if err := s.transfers.begin(id, time.Now()); err != nil {
-		return fmt.Errorf("cannot hand leadership to %s: %w", id, err)
+		return fmt.Errorf("cannot transfer leadership to %s: %w", id, err)
 	}
 	began := false
 	err := s.await(ctx, func(r *raft.Raft) raft.Future {
@@ -122,7 +122,7 @@ func (s *Store) transfer(ctx context.Context, id raft.ServerID, addr raft.Server
 	return err
 }
 
-// transferring is a transfer that tells when it has ended. It is waited for once.
+// transferring is a transfer's future that calls ended on completion. Error must be called only once.
 type transferring struct {
 	raft.Future
 	ended func(error)

@@ -7,15 +7,15 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// transport is raft's, with fewer heartbeats to servers that have no vote. Raft sends one to every server for each
-// Verify, and every node's lease needs a Verify, so their number would grow with the square of the nodes.
+// transport wraps Raft's transport to send fewer heartbeats to non-voters. Raft sends one to every server for each
+// Verify, and every node's lease needs a Verify, so heartbeats would grow quadratically with the number of nodes.
 type transport struct {
 	*raft.NetworkTransport
 	store *Store
 }
 
-// AppendEntries holds a heartbeat back before it is sent, which does not make its answer older. It notes the answer for
-// Verify.
+// AppendEntries delays a heartbeat to a non-voter before sending it, so the delay does not age the response. It records
+// heartbeat responses for Verify.
 func (t transport) AppendEntries(id raft.ServerID, to raft.ServerAddress, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	heartbeat := req.PrevLogEntry == 0 && len(req.Entries) == 0
 	if heartbeat && t.store.lacksVote(id) {

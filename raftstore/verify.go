@@ -16,7 +16,7 @@ func (s *Store) Verify(ctx context.Context) error {
 	if err := s.await(ctx, func(r *raft.Raft) raft.Future { return r.VerifyLeader() }); err != nil {
 		return err
 	}
-	// Raft has sent heartbeats to all, but counts the answers of servers without a vote too.
+	// Raft has sent heartbeats to all servers, but it also counts responses from non-voters.
 	for {
 		deposed := s.LeaderChanged()
 		if now, leads := s.Leading(); !leads || now != term {
@@ -39,9 +39,9 @@ func (s *Store) Verify(ctx context.Context) error {
 
 // acks has the latest heartbeat that each server has acknowledged.
 type acks struct {
-	mu     sync.Mutex // guards what follows
+	mu     sync.Mutex // guards the fields below
 	latest map[string]ack
-	more   chan struct{} // closed with the next one; nil while nobody waits
+	more   chan struct{} // closed at the next acknowledgement. It is nil while no caller is waiting
 }
 
 type ack struct {
@@ -59,8 +59,8 @@ func (a *acks) note(id string, latest ack) {
 	}
 }
 
-// quorum reports whether a majority of the voters, with self, has acknowledged a heartbeat of a term that was sent since
-// then. If not, more is closed with the next acknowledgement.
+// quorum reports whether a majority of the voters, including self, has acknowledged a heartbeat that was sent in term and
+// not before since. If not, more is closed at the next acknowledgement.
 func (a *acks) quorum(servers []Server, self string, term uint64, since time.Time) (enough bool, more <-chan struct{}) {
 	a.mu.Lock()
 	defer a.mu.Unlock()

@@ -16,8 +16,8 @@ import (
 	"supd/supervisor/sys/durable"
 )
 
-// walLog keeps the log's entries with raft-wal, in a directory beside raft.db. Terms, votes and the list of segments
-// stay in raft.db. Unlike raft-wal it takes any write that Raft gives to bolt.
+// walLog stores the log entries with raft-wal, in a directory next to raft.db. Terms, votes and the list of segments
+// stay in raft.db. Unlike plain raft-wal, it accepts every write that bolt accepts from Raft.
 type walLog struct {
 	walOptions
 
@@ -26,7 +26,7 @@ type walLog struct {
 }
 
 type walOptions struct {
-	dir         string // the store's
+	dir         string // the store's directory
 	stable      checksummed
 	segmentSize int
 	log         *slog.Logger
@@ -34,7 +34,7 @@ type walOptions struct {
 
 var _ raft.LogStore = (*walLog)(nil)
 
-// open opens the segments of an index. A segment that is missing is ErrDamaged.
+// open opens the segments of an index. It returns ErrDamaged if one is missing.
 func (o walOptions) open(files *walFiles) (*wal.WAL, error) {
 	if err := files.check(); err != nil {
 		return nil, err
@@ -43,7 +43,7 @@ func (o walOptions) open(files *walFiles) (*wal.WAL, error) {
 		wal.WithSegmentSize(o.segmentSize), wal.WithLogger(adaptLogger(o.log)))
 }
 
-// filer keeps raft-wal from trusting the index of a last segment that it finds finished. See walLog.write.
+// filer keeps raft-wal from trusting the index of a last segment that is already sealed. See walLog.write.
 type filer struct{ *segment.Filer }
 
 // RecoverTail opens the last segment.
@@ -61,7 +61,7 @@ func (f filer) RecoverTail(info types.SegmentInfo) (types.SegmentWriter, error) 
 
 type sealedTail struct{ types.SegmentWriter }
 
-// ForceSeal refuses.
+// ForceSeal always returns wal.ErrSealed.
 func (sealedTail) ForceSeal() (uint64, error) { return 0, wal.ErrSealed }
 
 // copyOf writes the entries of from into a new directory, and then makes that the store's log by one write to raft.db.
@@ -78,7 +78,7 @@ func (o walOptions) copyOf(from raft.LogStore, indexes []uint64) (*wal.WAL, erro
 	if err := errors.Join(copyEntries(w, from, lastRun(indexes)), durable.SyncDir(o.dir)); err != nil {
 		return nil, errors.Join(err, w.Close(), os.RemoveAll(dir))
 	}
-	if err := files.keepIn(o.stable); err != nil { // it may be on disk all the same, so the directory stays
+	if err := files.keepIn(o.stable); err != nil { // the write may have reached the disk, so keep the directory
 		return nil, errors.Join(err, w.Close())
 	}
 	return w, nil
@@ -108,14 +108,14 @@ func indexesOf(l raft.LogStore) ([]uint64, error) {
 	return indexes, err
 }
 
-// FirstIndex is that of the oldest entry, or 0.
+// FirstIndex returns the index of the oldest entry, or 0.
 func (l *walLog) FirstIndex() (uint64, error) {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
 	return l.wal.FirstIndex()
 }
 
-// LastIndex is that of the newest entry, or 0.
+// LastIndex returns the index of the newest entry, or 0.
 func (l *walLog) LastIndex() (uint64, error) {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
@@ -139,7 +139,7 @@ func (l *walLog) GetLog(index uint64, entry *raft.Log) error {
 // StoreLog stores one entry.
 func (l *walLog) StoreLog(entry *raft.Log) error { return l.StoreLogs([]*raft.Log{entry}) }
 
-// StoreLogs stores entries that follow each other.
+// StoreLogs stores consecutive entries.
 func (l *walLog) StoreLogs(entries []*raft.Log) error {
 	if len(entries) == 0 {
 		return nil
@@ -147,8 +147,8 @@ func (l *walLog) StoreLogs(entries []*raft.Log) error {
 	return l.write(func() error { return l.store(entries) })
 }
 
-// write makes a change. If a crash or a full disk came between the end of one segment and the start of the next, raft-wal
-// never writes again, and the end of that segment may be torn. So write goes on in a copy.
+// write applies a change. After a crash or a full disk between the end of one segment and the start of the next, raft-wal
+// never writes again, and the end of that segment may be torn. In that case write continues in a copy.
 func (l *walLog) write(change func() error) error {
 	try := func() error {
 		l.mu.RLock()
@@ -159,7 +159,7 @@ func (l *walLog) write(change func() error) error {
 		return err
 	}
 	if err := l.rewrite(); err != nil {
-		return fmt.Errorf("cannot begin a new segment: %w", err)
+		return fmt.Errorf("cannot start a new log segment: %w", err)
 	}
 	return try()
 }
@@ -170,9 +170,9 @@ func (l *walLog) store(entries []*raft.Log) error {
 		return err
 	}
 	switch next := entries[0].Index; {
-	case next <= last: // of a write that Raft took for failed
+	case next <= last: // left over from a write that Raft considers failed
 		err = l.wal.DeleteRange(next, last)
-	case next > last+1 && last > 0: // a snapshot from the leader covers all that is here
+	case next > last+1 && last > 0: // a snapshot from the leader covers all existing entries
 		err = l.wal.DeleteRange(1, last)
 	}
 	if err != nil {
@@ -181,7 +181,7 @@ func (l *walLog) store(entries []*raft.Log) error {
 	return l.wal.StoreLogs(entries)
 }
 
-// rewrite replaces the segments by a copy.
+// rewrite replaces the segments with a copy.
 func (l *walLog) rewrite() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -18,10 +18,10 @@ import (
 	"supd/supervisor/sys/durable"
 )
 
-// walPrefix begins the name of a directory of segments.
+// walPrefix is the name prefix of a segment directory.
 const walPrefix = "wal-"
 
-// walIndex says where the entries are. It is the value of keyWAL.
+// walIndex records where the entries are stored. It is the value of keyWAL.
 type walIndex struct {
 	// Dir is the name of the directory of segments, or "" if the entries are in raft.db.
 	Dir   string                `json:"dir,omitempty"`
@@ -62,14 +62,14 @@ func (o walOptions) removeUnused() error {
 	return err
 }
 
-// walFiles is raft-wal's way to the disk. raft-wal's own lists a segment before it creates the file, and so cannot tell
-// a lost last segment from a new one. Here a segment is whole and durable before the index names it.
+// walFiles is the storage layer for raft-wal. The default layer lists a segment before it creates the file, so it cannot
+// distinguish a lost last segment from a new one. Here a segment is complete and durable before the index names it.
 type walFiles struct {
 	dir string
 
-	mu     sync.Mutex // guards what follows
+	mu     sync.Mutex // guards the fields below
 	index  walIndex
-	stable *checksummed // where index is kept; nil while the segments are only a copy
+	stable *checksummed // where index is stored, or nil while the segments are only a copy
 }
 
 var (
@@ -77,7 +77,7 @@ var (
 	_ types.VFS       = (*walFiles)(nil)
 )
 
-// check returns ErrDamaged if a segment is missing or shorter than it was made.
+// check returns ErrDamaged if a segment is missing or truncated.
 func (f *walFiles) check() error {
 	for _, s := range f.index.State.Segments {
 		info, err := os.Stat(filepath.Join(f.dir, segment.FileName(s)))
@@ -87,7 +87,7 @@ func (f *walFiles) check() error {
 		case err != nil:
 			return err
 		case info.Size() < int64(s.SizeLimit):
-			return fmt.Errorf("%w: %s is cut short", ErrDamaged, filepath.Join(f.dir, info.Name()))
+			return fmt.Errorf("%w: %s is truncated", ErrDamaged, filepath.Join(f.dir, info.Name()))
 		}
 	}
 	return nil
@@ -108,7 +108,7 @@ func (f *walFiles) Load(string) (types.PersistentState, error) {
 	return f.index.State, nil
 }
 
-// CommitState makes the files of new segments, and then stores the list.
+// CommitState creates the files of new segments, and then stores the list.
 func (f *walFiles) CommitState(state types.PersistentState) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -129,7 +129,7 @@ func (f *walFiles) CommitState(state types.PersistentState) error {
 	return nil
 }
 
-// writeZeros makes a durable file of zeros. A later write into it changes no metadata, so its sync is one request to the
+// writeZeros creates a durable file of zeros. A later write into it changes no metadata, so its sync is one request to the
 // disk. Writing page by page keeps the cache from using large pages, which each sync would have to walk.
 func writeZeros(path string, size int64) error {
 	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
@@ -146,16 +146,16 @@ func writeZeros(path string, size int64) error {
 	return durable.SyncDir(filepath.Dir(path))
 }
 
-// GetStable refuses: Raft reads terms and votes from raft.db.
+// GetStable is unsupported, because Raft reads terms and votes from raft.db.
 func (f *walFiles) GetStable([]byte) ([]byte, error) { return nil, errors.ErrUnsupported }
 
-// SetStable refuses: Raft writes terms and votes to raft.db.
+// SetStable is unsupported, because Raft writes terms and votes to raft.db.
 func (f *walFiles) SetStable(_, _ []byte) error { return errors.ErrUnsupported }
 
-// Close has nothing to close: raft.db is the Store's.
+// Close does nothing, because the Store owns raft.db.
 func (f *walFiles) Close() error { return nil }
 
-// ListDir names the files.
+// ListDir returns the names of the files in dir.
 func (f *walFiles) ListDir(dir string) ([]string, error) {
 	entries, err := os.ReadDir(dir)
 	names := make([]string, len(entries))
@@ -165,7 +165,7 @@ func (f *walFiles) ListDir(dir string) ([]string, error) {
 	return names, err
 }
 
-// Create opens a segment that CommitState has made.
+// Create opens a segment that CommitState has created.
 func (f *walFiles) Create(dir, name string, _ uint64) (types.WritableFile, error) {
 	return f.OpenWriter(dir, name)
 }
@@ -178,7 +178,8 @@ func (f *walFiles) OpenReader(dir, name string) (types.ReadableFile, error) {
 	return os.Open(filepath.Join(dir, name))
 }
 
-// OpenWriter opens the last segment. It syncs what a killed supd has only written, which Raft will count as stored.
+// OpenWriter opens the last segment. It syncs any data that a killed supd left unsynced, because Raft will treat that
+// data as stored.
 func (f *walFiles) OpenWriter(dir, name string) (types.WritableFile, error) {
 	file, err := os.OpenFile(filepath.Join(dir, name), os.O_RDWR, 0)
 	if err != nil {
@@ -192,7 +193,7 @@ func (f *walFiles) OpenWriter(dir, name string) (types.WritableFile, error) {
 
 type segmentFile struct{ *os.File }
 
-// Sync leaves the file's times out, which would cost a commit of the file system's journal.
+// Sync does not sync the file's timestamps, which would cost a commit of the file system's journal.
 func (f segmentFile) Sync() error {
 	if err := unix.Fdatasync(int(f.Fd())); err != nil {
 		return &fs.PathError{Op: "sync", Path: f.Name(), Err: err}

@@ -12,9 +12,9 @@ import (
 	"go.etcd.io/bbolt"
 )
 
-// walkBolt reads every page that can be reached, so that damage shows now, and returns
-// which entries there are. It opens the log for reading only: opening it for writing looks
-// for free pages in a goroutine of bbolt's own, whose panic on a damaged page nobody can catch.
+// walkBolt reads every reachable page to detect damage early, and returns the indexes of the entries. It opens the log
+// read-only. When opened for writing, bbolt scans for free pages in a background goroutine, whose panic on a damaged
+// page cannot be recovered.
 func walkBolt(path string) (entries []uint64, err error) {
 	if info, serr := os.Stat(path); errors.Is(serr, fs.ErrNotExist) || serr == nil && info.Size() == 0 {
 		return nil, nil
@@ -35,7 +35,7 @@ func walkBolt(path string) (entries []uint64, err error) {
 			case "logs":
 				return inOrder(b, func(k []byte) error {
 					if len(k) != 8 {
-						return fmt.Errorf("an entry is named %q", k)
+						return fmt.Errorf("invalid log entry key %q", k)
 					}
 					entries = append(entries, binary.BigEndian.Uint64(k))
 					return nil
@@ -43,10 +43,10 @@ func walkBolt(path string) (entries []uint64, err error) {
 			case "conf":
 				return inOrder(b, known)
 			}
-			return fmt.Errorf("it has a part named %q", name)
+			return fmt.Errorf("unknown bucket %q in raft.db", name)
 		})
 		if err == nil && buckets == 1 {
-			err = errors.New("one of its two parts is missing")
+			err = errors.New("one of the two buckets in raft.db is missing")
 		}
 		return err
 	})
@@ -56,8 +56,7 @@ func walkBolt(path string) (entries []uint64, err error) {
 	return entries, nil
 }
 
-// Owner is the id of the server whose store is in dir, as the store itself says. Nobody may
-// have it open.
+// Owner returns the server ID that is recorded in the store in dir. The store must not be in use.
 func Owner(dir string) (owner string, err error) {
 	err = guarded(func() error {
 		owner, err = readOwner(dir)
@@ -87,18 +86,18 @@ func inOrder(b *bbolt.Bucket, key func([]byte) error) error {
 	last := ""
 	return b.ForEach(func(k, v []byte) error {
 		if v == nil || string(k) <= last {
-			return fmt.Errorf("what is named %q is out of place", k)
+			return fmt.Errorf("key %q is out of order or has no value", k)
 		}
 		last = string(k)
 		return key(k)
 	})
 }
 
-// known refuses keys that neither Raft nor this package writes: a flipped bit in a key would lose its value.
+// known rejects keys that neither Raft nor this package writes, because a flipped bit in a key would hide its value.
 func known(k []byte) error {
 	switch name := string(k); {
 	case name == keyOwner, name == keyTerm, name == keyWAL, name == keyVoteTerm, name == keyVoteFor:
 		return nil
 	}
-	return fmt.Errorf("it keeps something named %q", k)
+	return fmt.Errorf("unknown key %q in raft.db", k)
 }

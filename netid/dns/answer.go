@@ -17,7 +17,7 @@ const TTL = 5
 // schemaVersion is the version of Kubernetes' DNS specification that the names follow.
 const schemaVersion = "1.1.0"
 
-// Reply is the answer to a question that is ours to answer.
+// Reply is the response to a query for which this server is authoritative.
 type Reply struct {
 	Rcode  int
 	Answer []dns.RR
@@ -27,9 +27,9 @@ type Reply struct {
 
 // Answer answers one question from a View. It is pure: records come in the order of names and ordinals. ours reports
 // whether the name is one of these:
-//   - a name in the cluster's zone;
-//   - such a name with another domain after it;
-//   - the address of a member, or one of the address plan.
+//   - a name in the cluster's zone
+//   - such a name followed by another domain
+//   - the reverse name of a member's address, or of another address in the address plan
 func Answer(v *state.View, q dns.Question) (r Reply, ours bool) {
 	return answer(v, q, v.Governs)
 }
@@ -62,7 +62,7 @@ func answer(v *state.View, q dns.Question, g governs) (r Reply, ours bool) {
 	return Reply{}, false
 }
 
-// under cuts ".zone." off a lower-case name; "" is the zone itself.
+// under removes the suffix ".zone." from a lower-case name. It returns "" for the zone itself.
 func under(name, zone string) (host string, ok bool) {
 	name = strings.TrimSuffix(name, ".")
 	if name == zone {
@@ -79,20 +79,19 @@ func under(name, zone string) (host string, ok bool) {
 type query struct {
 	view *state.View
 	governs
-	name  string // as it was asked: owners of records echo its case
+	name  string // as in the question, so that records preserve its case
 	qtype uint16
 	zone  string
 }
 
-// found is what a name has: exists is false when there is no such name, nor any
-// below it.
+// found is the result of a lookup. exists is false if neither the name nor any name below it exists.
 type found struct {
 	exists bool
 	answer []dns.RR
 	extra  []dns.RR
 }
 
-// reply turns what was found into a Reply. A negative one carries the SOA.
+// reply converts a lookup result to a Reply. A negative reply includes the SOA.
 func (a query) reply(f found, zone string) Reply {
 	r := Reply{Answer: f.answer, Extra: f.extra}
 	if !f.exists {
@@ -106,8 +105,8 @@ func (a query) reply(f found, zone string) Reply {
 
 func (a query) wants(t uint16) bool { return a.qtype == t || a.qtype == dns.TypeANY }
 
-// forward finds a name of the zone. Its parts are, from the right: svc,
-// namespace, service, then a member, or a protocol and a port.
+// forward looks up a name in the zone. From the right, its labels are svc, the namespace, the service, and then either
+// a member or a protocol and a port.
 func (a query) forward(host string) found {
 	switch host {
 	case "":
@@ -146,7 +145,7 @@ func (a query) forward(host string) found {
 	return a.ports(namespace, service, strings.TrimPrefix(port, "_"), proto)
 }
 
-// cutLast cuts the last label off: "a.b.c" is "a.b" and "c".
+// cutLast splits off the last label, so "a.b.c" gives "a.b" and "c".
 func cutLast(s string) (rest, last string) {
 	if i := strings.LastIndexByte(s, '.'); i >= 0 {
 		return s[:i], s[i+1:]
@@ -180,8 +179,8 @@ func (a query) hasNamespace(ns string) bool {
 	return false
 }
 
-// member answers for "web-0" below its governing service, for as long as it is
-// reserved. Any other name may be a role of members.
+// member looks up a name such as "web-0" below its governing service. The name exists while the member is reserved. Any
+// other name is looked up as a role.
 func (a query) member(namespace, service, name string) found {
 	m := a.view.MemberNamed(namespace, name)
 	if m == nil || m.Name() != name {
@@ -193,7 +192,7 @@ func (a query) member(namespace, service, name string) found {
 	return found{exists: true, answer: a.addresses(nil, a.name, m.IP)}
 }
 
-// reverse answers for an address.
+// reverse looks up the name of an address.
 func (a query) reverse(host, arpa string) (Reply, bool) {
 	ip, ok := reverseAddr(host)
 	if !ok || ip.Is6() != (arpa == "ip6.arpa") {

@@ -13,17 +13,17 @@ import (
 	"github.com/miekg/dns"
 )
 
-// Limits of forwarding.
+// Limits for forwarded queries.
 const (
 	oneTry     = 2 * time.Second // for one server's answer
 	allTries   = 4 * time.Second
-	maxForward = 500 // questions under way at once
+	maxForward = 500 // concurrent queries
 )
 
-// forwarder asks the host's own servers.
+// forwarder sends queries to the host's DNS servers.
 type forwarder struct {
 	upstreams func() []string
-	own       func(server string) bool // whether a question to server would come back here
+	own       func(server string) bool // reports whether a query to server would loop back to this server
 	good      atomic.Pointer[string]   // the server that answered last
 	slots     chan struct{}
 }
@@ -35,7 +35,7 @@ func newForwarder(upstreams func() []string, own func(string) bool) *forwarder {
 	return &forwarder{upstreams: upstreams, own: own, slots: make(chan struct{}, maxForward)}
 }
 
-// servers returns the present upstream servers, beginning with the one that answered last.
+// servers returns the current upstream servers, beginning with the one that answered last.
 func (f *forwarder) servers() []string {
 	var out []string
 	good := f.good.Load()
@@ -51,7 +51,7 @@ func (f *forwarder) servers() []string {
 	return out
 }
 
-var errBusy = errors.New("too many questions are under way")
+var errBusy = errors.New("too many concurrent queries")
 
 // ask tries the servers in turn, and returns the first answer that is neither SERVFAIL nor REFUSED, or else the last.
 func (f *forwarder) ask(ctx context.Context, servers []string, req *dns.Msg, tcp bool) (*dns.Msg, error) {
@@ -83,7 +83,7 @@ func (f *forwarder) ask(ctx context.Context, servers []string, req *dns.Msg, tcp
 	return nil, errors.Join(errs...)
 }
 
-// exchange asks one server, under an id of our own.
+// exchange queries one server, using a new message ID.
 func exchange(ctx context.Context, req *dns.Msg, server string, tcp bool) (*dns.Msg, error) {
 	ctx, cancel := context.WithTimeout(ctx, oneTry)
 	defer cancel()
@@ -94,7 +94,7 @@ func exchange(ctx context.Context, req *dns.Msg, server string, tcp bool) (*dns.
 	var d net.Dialer
 	c, err := d.DialContext(ctx, network, server)
 	if err != nil {
-		return nil, fmt.Errorf("ask %s: %w", server, err)
+		return nil, fmt.Errorf("query %s: %w", server, err)
 	}
 	defer c.Close()
 	defer context.AfterFunc(ctx, func() { c.Close() })()
@@ -102,15 +102,15 @@ func exchange(ctx context.Context, req *dns.Msg, server string, tcp bool) (*dns.
 	ask := req.Copy()
 	ask.Id = dns.Id()
 	if err := conn.WriteMsg(ask); err != nil {
-		return nil, fmt.Errorf("ask %s: %w", server, err)
+		return nil, fmt.Errorf("query %s: %w", server, err)
 	}
 	for {
 		answer, err := conn.ReadMsg()
 		if ctx.Err() != nil {
-			return nil, fmt.Errorf("ask %s: no answer: %w", server, ctx.Err())
+			return nil, fmt.Errorf("query %s: no response: %w", server, ctx.Err())
 		}
 		if err != nil {
-			return nil, fmt.Errorf("ask %s: %w", server, err)
+			return nil, fmt.Errorf("query %s: %w", server, err)
 		}
 		if answers(answer, ask) {
 			answer.Id = req.Id
@@ -120,7 +120,7 @@ func exchange(ctx context.Context, req *dns.Msg, server string, tcp bool) (*dns.
 	}
 }
 
-// answers reports whether m answers ask, and is not a forged or late message.
+// answers reports whether m is the response to ask, rather than a forged or late message.
 func answers(m, ask *dns.Msg) bool {
 	if m.Id != ask.Id || !m.Response || len(m.Question) != 1 {
 		return false

@@ -14,10 +14,10 @@ import (
 	"supd/supervisor/sys/xslices"
 )
 
-// handler answers one message after the other for one Run.
+// handler answers queries during one call of Run.
 type handler struct {
 	*Server
-	ctx context.Context // of the Run it belongs to: ends questions sent upstream
+	ctx context.Context // cancels upstream queries when Run stops
 }
 
 var _ dns.Handler = handler{}
@@ -26,11 +26,11 @@ var _ dns.Handler = handler{}
 func (h handler) ServeDNS(w dns.ResponseWriter, req *dns.Msg) {
 	m := h.respond(req, w.RemoteAddr())
 	if err := w.WriteMsg(m); err != nil {
-		h.log.Debug("DNS answer not sent", "err", err)
+		h.log.Debug("failed to send DNS response", "err", err)
 	}
 }
 
-// respond makes the whole answer to a message.
+// respond builds the complete response to a message.
 func (h handler) respond(req *dns.Msg, from net.Addr) *dns.Msg {
 	_, tcp := from.(*net.TCPAddr)
 	m := new(dns.Msg)
@@ -42,10 +42,10 @@ func (h handler) respond(req *dns.Msg, from net.Addr) *dns.Msg {
 		m.SetEdns0(maxUDP, opt.Do())
 	}
 	if rcode := check(req, opt); rcode != dns.RcodeSuccess {
-		m.Rcode = rcode // of EDNS0 too: Pack puts the upper bits into the OPT record
+		m.Rcode = rcode // also for EDNS0 codes, whose upper bits Pack puts into the OPT record
 		return m
 	}
-	behind := h.behind() // before the View is taken, which may catch up in between
+	behind := h.behind() // checked before reading the View, which may catch up in between
 	v := h.views.View()
 	if v == nil {
 		m.Rcode = dns.RcodeServerFailure
@@ -75,13 +75,13 @@ func (h handler) respond(req *dns.Msg, from net.Addr) *dns.Msg {
 	return m
 }
 
-// At most maxWaiting questions wait for the View at once. Each checks it every viewPoll.
+// At most maxWaiting queries wait for the View at a time. Each checks it every viewPoll.
 const (
 	maxWaiting = 500
 	viewPoll   = 20 * time.Millisecond
 )
 
-// awaitView reports whether the View stopped being behind in time. A late answer is better than SERVFAIL, which most
+// awaitView reports whether the View caught up in time. A late answer is better than SERVFAIL, which most
 // programs pass on to their users as an unknown host.
 func (h handler) awaitView() bool {
 	select {
@@ -115,7 +115,7 @@ func (h handler) forwardUpstream(servers []string, req, m *dns.Msg, opt *dns.OPT
 	}
 	answer, err := h.forward.ask(h.ctx, servers, req, tcp)
 	if err != nil {
-		h.log.Debug("DNS question not answered upstream", "err", err)
+		h.log.Debug("upstream DNS query failed", "err", err)
 		m.Rcode = dns.RcodeServerFailure
 		return m
 	}

@@ -7,12 +7,12 @@ import (
 	"time"
 )
 
-// hostAddressesAge is how long a list of the host's addresses is used. Reading it for each question would be slow.
+// hostAddressesAge is how long the host's addresses are cached. Reading them for each query would be slow.
 const hostAddressesAge = time.Second
 
-// hostAddresses knows the addresses of this host's interfaces. The zero value is ready for use.
+// hostAddresses caches the addresses of this host's interfaces. The zero value is ready for use.
 type hostAddresses struct {
-	mu    sync.Mutex // guards what follows
+	mu    sync.Mutex // guards the fields below
 	read  time.Time
 	addrs map[netip.Addr]bool
 }

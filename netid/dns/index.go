@@ -6,15 +6,15 @@ import (
 	"supd/raftstore/state"
 )
 
-// index maps each service to the sets that it governs in one View, which saves a scan of all sets. The first question
-// that needs it builds it.
+// index maps each service to the sets that it governs in one View, which saves a scan of all sets. It is built on first
+// use.
 type index struct {
 	view *state.View
 	once sync.Once
 	sets map[string][]*state.Set // by "namespace/service"
 }
 
-// index of the newest View. Two questions at once may each make one.
+// index returns the index for v. Two concurrent queries may each create one.
 func (s *Server) index(v *state.View) *index {
 	x := s.newest.Load()
 	if x == nil || x.view != v {

@@ -42,16 +42,16 @@ func newListener(addr string) (*listener, error) {
 
 func (l *listener) wildcard() bool { return l.addr.Addr().IsUnspecified() }
 
-// covers reports whether a socket at l's address receives what is sent to the local address at. Go binds a wildcard
+// covers reports whether a socket at l's address receives traffic for the local address at. Go binds a wildcard
 // for both IPv4 and IPv6.
 func (l *listener) covers(at netip.AddrPort) bool {
 	return l.addr == at || l.wildcard() && l.addr.Port() == at.Port()
 }
 
-// Addr is the first address, with the port that was chosen.
+// Addr returns the first address, with its actual port.
 func (s *Server) Addr() string { return s.listeners[0].addr.String() }
 
-// Addrs are all addresses, bound or not, in the order of Options.Listen.
+// Addrs returns all addresses, bound or not, in the order of Options.Listen.
 func (s *Server) Addrs() []string {
 	out := make([]string, len(s.listeners))
 	for i, l := range s.listeners {
@@ -60,7 +60,7 @@ func (s *Server) Addrs() []string {
 	return out
 }
 
-// Failure is an address at which the Server does not answer.
+// Failure is an address on which the Server cannot listen.
 type Failure struct {
 	Addr netip.AddrPort
 	Err  error
@@ -95,7 +95,7 @@ func (s *Server) Descriptors() (d Descriptors, err error) {
 }
 
 // Rebound signals to its one reader that the sockets have changed. Earlier Descriptors must then be closed, because
-// they keep their addresses from being bound again.
+// they prevent their addresses from being bound again.
 func (s *Server) Rebound() <-chan struct{} { return s.rebound }
 
 // answersAt reports whether a question to server (host:port) would reach this Server.
@@ -134,7 +134,7 @@ func (s *Server) set(l *listener, k *socket, err error) {
 	}
 	switch {
 	case err != nil && oldErr == nil:
-		s.log.Warn("cannot listen for DNS, retrying", "address", l.addr, "err", err)
+		s.log.Warn("failed to listen for DNS, will retry", "address", l.addr, "err", err)
 	case err == nil && oldErr != nil:
 		s.log.Info("listening for DNS again", "address", l.addr)
 	}
@@ -142,7 +142,7 @@ func (s *Server) set(l *listener, k *socket, err error) {
 
 func (s *Server) closeSocket(k *socket) {
 	if err := k.close(); err != nil {
-		s.log.Warn("DNS socket not closed cleanly", "err", err)
+		s.log.Warn("failed to close DNS socket cleanly", "err", err)
 	}
 }
 
@@ -212,7 +212,7 @@ func (s *Server) makeRoomForWildcard(ctx context.Context) {
 	}
 }
 
-// aloneOnPort reports whether this Server has sockets on a port and no other program does.
+// aloneOnPort reports whether this Server is the only program with sockets on a port.
 func (s *Server) aloneOnPort(port uint16) bool {
 	ips, err := netid.PortListeners(port)
 	if err != nil {

@@ -17,7 +17,7 @@ func header(name string, t uint16) dns.RR_Header {
 	return dns.RR_Header{Name: name, Rrtype: t, Class: dns.ClassINET, Ttl: TTL}
 }
 
-// addresses adds the A and AAAA records that ip has and that were asked for.
+// addresses appends the A and AAAA records for ip that match the query type.
 func (a query) addresses(to []dns.RR, name, ip string) []dns.RR {
 	if v6 := a.view.Cluster.Pool.IPv6Of(ip); v6 != "" {
 		to = a.addresses(to, name, v6)
@@ -38,7 +38,7 @@ func (a query) addresses(to []dns.RR, name, ip string) []dns.RR {
 	return to
 }
 
-// nameServers are the addresses that the nodes answer DNS on.
+// nameServers returns records for the addresses on which the nodes serve DNS.
 func (a query) nameServers(name string) []dns.RR {
 	var hosts []string
 	for n := range a.view.Nodes() {
@@ -47,7 +47,7 @@ func (a query) nameServers(name string) []dns.RR {
 		}
 		host, _, err := net.SplitHostPort(n.DNS)
 		if ip := net.ParseIP(host); ip != nil && ip.IsUnspecified() {
-			continue // a wildcard is no address to ask at
+			continue // clients cannot query a wildcard address
 		}
 		if err == nil && !slices.Contains(hosts, host) {
 			hosts = append(hosts, host)

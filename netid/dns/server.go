@@ -1,12 +1,10 @@
-// Package dns answers DNS questions from a View: members, services, their ports,
-// addresses back to names, and the zone itself. Other names go to the host's own
-// servers. Every node answers from its own copy, with or without a quorum.
+// Package dns answers DNS queries from a View: members, services, their ports, reverse lookups and the zone itself. It
+// forwards other names to the host's DNS servers. Every node answers from its own View, with or without a quorum.
 //
-// Goroutines, all within Run and ended when it returns:
+// Run starts these goroutines, and all have exited when it returns:
 //
-//	serve     for each socket, fed by it, owns it until it fails or is stopped
-//	handlers  one per question (and one per TCP connection), made by the library;
-//	          each reads one View and keeps nothing
+//	serve     one per socket. It owns the socket until that fails or is stopped
+//	handlers  one per query and one per TCP connection, started by the library. Each reads one View and keeps no state
 package dns
 
 import (
@@ -21,24 +19,22 @@ import (
 	"supd/raftstore/state"
 )
 
-// Views gives the newest View; nil while there is none.
+// Views provides the newest View, or nil while there is none.
 type Views interface{ View() *state.View }
 
-// Options of a Server.
+// Options configure a Server.
 type Options struct {
-	// Listen are host:port; each is listened on by UDP and TCP, port 0 means the
-	// same free port for both.
+	// Listen lists the host:port addresses to serve over UDP and TCP. Port 0 selects the same free port for both.
 	Listen []string
 	// Inherited are sockets of another Server. New uses those that match Listen, and closes all the descriptors.
 	Inherited Descriptors
 	Views     Views
-	// Behind reports whether the View is expected to be older than other nodes'. A question for a name of the cluster
-	// then waits up to Patience for that to end, and otherwise gets SERVFAIL. nil means never.
+	// Behind reports whether the View is expected to be older than other nodes'. A query for a cluster name then waits
+	// up to Patience for the View to catch up, and otherwise gets SERVFAIL. Nil means never.
 	Behind   func() bool
 	Patience time.Duration
-	// Upstreams are the servers (host:port) that answer what is not ours, asked in this
-	// order. It is called for each such question. Our own addresses among them are left
-	// out. nil: there are none.
+	// Upstreams returns the servers (host:port) for names outside the cluster, in the order to try. It is called for
+	// each such query. This server's own addresses are skipped. Nil means none.
 	Upstreams func() []string
 	Logger    *slog.Logger
 }
@@ -59,11 +55,11 @@ type Server struct {
 	listeners []*listener
 }
 
-// maxUDP is the largest answer sent by UDP, however large the asker's buffer: it
-// fits every network's packets (RFC 9715). What is longer comes by TCP.
+// maxUDP is the largest response sent over UDP, regardless of the client's buffer size. It avoids fragmentation
+// (RFC 9715). Larger responses require TCP.
 const maxUDP = 1232
 
-// The pause between attempts to bind an address grows from firstRetry to lastRetry.
+// The delay between attempts to bind an address grows from firstRetry to lastRetry.
 const (
 	firstRetry = 20 * time.Millisecond
 	lastRetry  = 2 * time.Second
@@ -74,7 +70,7 @@ const (
 func New(o Options) (*Server, error) {
 	defer o.Inherited.Close()
 	if len(o.Listen) == 0 || o.Views == nil {
-		return nil, errors.New("cannot make a DNS server: no address to listen on or no View to answer from")
+		return nil, errors.New("cannot create a DNS server: a listen address and a View are required")
 	}
 	s := &Server{
 		views: o.Views, behind: o.Behind, patience: o.Patience, log: o.Logger,
@@ -97,7 +93,7 @@ func New(o Options) (*Server, error) {
 	return s, nil
 }
 
-// Close gives the addresses back when Run was never called.
+// Close releases the addresses if Run was never called.
 func (s *Server) Close() error {
 	var errs []error
 	for _, l := range s.listeners {
@@ -108,7 +104,7 @@ func (s *Server) Close() error {
 	return errors.Join(errs...)
 }
 
-// Run serves until ctx ends, and binds again each address that fails. It returns when all it started has ended.
+// Run serves until ctx ends, and rebinds any address that fails. It returns after all its goroutines have exited.
 func (s *Server) Run(ctx context.Context) error {
 	s.log.Info("DNS server started", "addresses", s.Addrs(), "upstreams", s.forward.servers())
 	ended := make(chan struct{}, 1)

@@ -13,7 +13,7 @@ import (
 // headless is a service and the sets it lists: those that it governs, and the one that its
 // selector names.
 type headless struct {
-	service *state.Service // nil: only the sets name it
+	service *state.Service // nil if sets refer to the service but it is not defined
 	sets    []*state.Set
 }
 
@@ -31,8 +31,7 @@ func (a query) headless(namespace, name string) (headless, bool) {
 	return h, h.service != nil || len(h.sets) > 0
 }
 
-// service answers for a service's own name: the addresses of the members that
-// serve, and all their ports.
+// service looks up a service's own name. It returns the addresses and all ports of the serving members.
 func (a query) service(namespace, name string) found {
 	h, ok := a.headless(namespace, name)
 	if !ok {
@@ -59,7 +58,7 @@ func (a query) role(namespace, service, role string) found {
 	return found{exists: len(holders) > 0, answer: a.distinct(a.best(holders))}
 }
 
-// distinct are the addresses of members, each once: Node-mode members share their host's.
+// distinct returns the members' addresses without duplicates. Members in Node mode share their host's address.
 func (a query) distinct(members []*state.Member) (out []dns.RR) {
 	seen := map[string]bool{}
 	for _, m := range members {
@@ -71,8 +70,7 @@ func (a query) distinct(members []*state.Member) (out []dns.RR) {
 	return out
 }
 
-// ports answers for "_client._tcp", and for "_tcp" alone, which has nothing but
-// exists.
+// ports looks up a name such as "_client._tcp". The name "_tcp" alone exists but has no records.
 func (a query) ports(namespace, service, port, proto string) found {
 	h, ok := a.headless(namespace, service)
 	if !ok {
@@ -101,7 +99,7 @@ func (a query) members(h headless) (all []*state.Member) {
 	return all
 }
 
-// serving returns the members that a service's name leads to: the best ones, or all with publishNotReadyAddresses.
+// serving returns the members that a service's name resolves to: the best ones, or all with publishNotReadyAddresses.
 func (a query) serving(h headless) []*state.Member {
 	if h.service != nil && h.service.Spec.PublishNotReadyAddresses {
 		return a.members(h)
@@ -109,8 +107,8 @@ func (a query) serving(h headless) []*state.Member {
 	return a.best(a.members(h))
 }
 
-// best chooses the members for a name that several share. It returns none if no member is ready. Members on Lost nodes
-// are the last resort: their readiness is old, but they still serve if only their supd is down.
+// best chooses the members for a shared name. It returns none if no member is ready. Members on Lost nodes are the last
+// resort. Their readiness is stale, but they still serve if only their supd is down.
 func (a query) best(members []*state.Member) []*state.Member {
 	var ready, suspect, running, lost []*state.Member
 	for _, m := range members {
@@ -167,8 +165,7 @@ func (a query) addPorts(f *found, h headless, members []*state.Member, match fun
 	}
 }
 
-// portsOf are a service's ports for one set: its own if it lists any, else those
-// of the set's processes.
+// portsOf returns a service's ports for one set. If the service lists none, it returns the ports of the set's processes.
 func (a query) portsOf(h headless, s *state.Set) []spec.Port {
 	if h.service != nil && len(h.service.Spec.Ports) > 0 {
 		return h.service.Spec.Ports
@@ -176,7 +173,7 @@ func (a query) portsOf(h headless, s *state.Set) []spec.Port {
 	return a.declared(s)
 }
 
-// declared are the ports of a set's processes, Programs merged in.
+// declared returns the ports of a set's processes, including those that come from Programs.
 func (a query) declared(s *state.Set) []spec.Port {
 	processes := s.Spec.Processes
 	if r := a.view.Revision(s.Meta.Namespace, s.Meta.Name, s.Revision); r != nil {

@@ -24,7 +24,7 @@ type socket struct {
 	udp net.PacketConn
 	tcp net.Listener
 
-	// These are set by serve. err is why serving has ended, and may be read when done is closed.
+	// These are set by serve. err is why serving stopped, and may be read once done is closed.
 	stop context.CancelFunc
 	done chan struct{}
 	err  error
@@ -34,7 +34,7 @@ type socket struct {
 func listen(at netip.AddrPort) (*socket, error) {
 	host := at.Addr().String()
 	var err error
-	// A port that is free for UDP may be taken for TCP; try another then.
+	// A port that is free for UDP may be in use for TCP. In that case, try another.
 	for range 32 {
 		k := &socket{}
 		if k.udp, err = netid.Listener(host).ListenPacket(context.Background(), "udp", at.String()); err != nil {
@@ -131,12 +131,12 @@ func (d Descriptors) Close() {
 	}
 }
 
-// descriptors appends copies of the socket's descriptors to d, also those made before an error.
+// descriptors appends copies of the socket's descriptors to d. On error, the result includes the copies so far.
 func (k *socket) descriptors(d Descriptors) (Descriptors, error) {
 	for _, c := range []any{k.udp, k.tcp} {
 		conn, ok := c.(syscall.Conn)
 		if !ok {
-			return d, fmt.Errorf("a %T has no descriptor", c)
+			return d, fmt.Errorf("%T has no file descriptor", c)
 		}
 		raw, err := conn.SyscallConn()
 		if err != nil {

@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// How often drops from one address are logged, and how many addresses are remembered: a sender can forge any number.
+// How often drops from one address are logged, and how many addresses are remembered. A sender can forge any number.
 const (
 	dropLogPause   = time.Minute
 	maxDropSenders = 256
@@ -19,7 +19,7 @@ const (
 type dropLog struct {
 	log *slog.Logger
 
-	mu     sync.Mutex // guards what follows
+	mu     sync.Mutex // guards the fields below
 	count  uint64
 	logged map[netip.Addr]time.Time
 }
@@ -28,16 +28,16 @@ func newDropLog(log *slog.Logger) *dropLog {
 	return &dropLog{log: log, logged: map[netip.Addr]time.Time{}}
 }
 
-// dropped notes that something from an address was dropped, and logs it once a minute.
+// dropped counts a dropped message, and logs it at most once a minute for each address.
 func (s *dropLog) dropped(from net.Addr, err error, now time.Time) {
 	if s.note(from, now) {
-		s.log.Warn("gossip dropped: the sender does not share this cluster's key", "from", from.String(), "err", err)
+		s.log.Warn("dropped gossip message from a sender without this cluster's key", "from", from.String(), "err", err)
 	}
 }
 
 // note counts a drop and reports whether to log it.
 func (s *dropLog) note(from net.Addr, now time.Time) bool {
-	at, _ := netip.ParseAddrPort(from.String()) // the zero one is an address too
+	at, _ := netip.ParseAddrPort(from.String()) // the zero address is a valid map key
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.count++

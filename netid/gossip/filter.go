@@ -17,10 +17,10 @@ import (
 // The kinds of memberlist's messages that supd uses.
 //
 // memberlist v0.6.0 panics on some messages: an empty compressed one, a user message of enormous length, a member with
-// too short a version list. One faulty node must not end the others, so a message reaches memberlist only if it:
-//   - is sealed with a key of the cluster;
-//   - is of one of these kinds;
-//   - is well formed.
+// too short a version list. One faulty node must not crash the others, so a message reaches memberlist only if it:
+//   - is encrypted with one of the cluster's keys
+//   - is of one of these kinds
+//   - is well formed
 const (
 	kindPing         = 0
 	kindIndirectPing = 1
@@ -35,7 +35,7 @@ const (
 	kindError        = 13
 )
 
-// Bounds of what a correct node sends.
+// Limits that a correct node never exceeds.
 const (
 	maxNesting = 3
 	maxState   = 4 << 20
@@ -77,7 +77,7 @@ func compoundOK(b []byte, depth int) bool {
 	return true
 }
 
-// alive and the types below are memberlist's, as far as they are checked.
+// alive and the types below mirror the fields of memberlist's messages that the filter checks.
 type alive struct {
 	Node string
 	Addr []byte
@@ -110,8 +110,8 @@ type nodeState struct {
 	Vsn  []uint8
 }
 
-// stream is a connection whose first message is read and checked as a whole
-// before memberlist sees any of it. Each side sends one.
+// stream is a connection whose first message is read and checked in full before memberlist sees any of it. Each side
+// sends only one message.
 type stream struct {
 	net.Conn
 	keys    *keys
@@ -124,7 +124,7 @@ type stream struct {
 	closed sync.Once
 }
 
-// Read reads what has been checked.
+// Read returns the message after it has been checked.
 func (s *stream) Read(b []byte) (int, error) {
 	s.once.Do(func() { s.in, s.err = s.take() })
 	if s.err != nil {
@@ -133,8 +133,7 @@ func (s *stream) Read(b []byte) (int, error) {
 	return s.in.Read(b)
 }
 
-// take reads the other side's message and gives it, still sealed, if it may go to
-// memberlist.
+// take reads the peer's message and returns it, still encrypted, if it passes the filter.
 func (s *stream) take() (io.Reader, error) {
 	raw, plain, err := s.keys.sealedStream(s.Conn)
 	if errors.Is(err, errUnsealed) {
@@ -149,19 +148,19 @@ func (s *stream) take() (io.Reader, error) {
 	return bytes.NewReader(raw), nil
 }
 
-// Close closes the connection and lets another one in.
+// Close closes the connection and frees its slot.
 func (s *stream) Close() error {
 	s.closed.Do(s.done)
 	return s.Conn.Close()
 }
 
-var errUnwanted = errors.New("unwanted message")
+var errUnwanted = errors.New("unexpected message")
 
 // checkStream returns an error if a stream's message must not reach memberlist. Like memberlist, it ignores bytes after
 // the message.
 func checkStream(b []byte) error {
 	if len(b) == 0 {
-		return fmt.Errorf("cannot take a gossip message: %w: it is empty", errUnwanted)
+		return fmt.Errorf("rejected gossip message: %w with no content", errUnwanted)
 	}
 	dec := codec.NewDecoderBytes(b[1:], &codec.MsgpackHandle{})
 	var err error
@@ -175,19 +174,19 @@ func checkStream(b []byte) error {
 		err = fmt.Errorf("%w of kind %d", errUnwanted, b[0])
 	}
 	if err != nil {
-		return fmt.Errorf("cannot take a gossip message: %w", err)
+		return fmt.Errorf("rejected gossip message: %w", err)
 	}
 	return nil
 }
 
-// stateOK reads an exchange of the whole state.
+// stateOK checks a full state exchange.
 func stateOK(dec *codec.Decoder) error {
 	var h header
 	if err := dec.Decode(&h); err != nil {
 		return err
 	}
 	if h.Nodes < 0 || h.Nodes > 2*maxNodes || h.UserStateLen != 0 {
-		return fmt.Errorf("%w: %d nodes, %d bytes of other state", errUnwanted, h.Nodes, h.UserStateLen)
+		return fmt.Errorf("%w: node count %d, user state length %d", errUnwanted, h.Nodes, h.UserStateLen)
 	}
 	for range h.Nodes {
 		var n nodeState

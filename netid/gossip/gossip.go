@@ -1,18 +1,17 @@
-// Package gossip finds the other nodes and notices early when one is gone. It
-// proposes, it never decides: what it says wakes the leader, which judges by heartbeats.
+// Package gossip discovers the other nodes and detects their failure early. Its results are only hints. They wake the
+// leader, which decides based on heartbeats.
 //
-// All is sealed with the cluster's keys (SetKeys). Without one nothing is sent or read,
-// and what none of them sealed is dropped, counted and told of once a minute.
+// All traffic is encrypted with the cluster's keys (SetKeys). Without a key, nothing is sent or read. A message that no
+// key decrypts is dropped, counted, and logged at most once a minute for each address.
 //
-// Goroutines, all begun by Run:
+// Run starts these goroutines:
 //
-//	rejoin    joins the nodes that should be here and are not; ends with ctx
-//	update    tells the others of changed metadata; ends with ctx
-//	packets   reads the UDP socket, drops what is not sealed or malformed; ends with the sockets
-//	streams   accepts TCP connections; ends with the sockets
-//	library   memberlist's own, fed by the two above and by its timers. They are
-//	          told to stop when ctx ends, and Run waits for a probe's time; what they
-//	          still say then is not heard
+//	rejoin    joins expected nodes that are missing. It exits when ctx ends
+//	update    announces metadata changes. It exits when ctx ends
+//	packets   reads the UDP socket and drops unauthenticated or malformed packets. It exits when the socket is closed
+//	streams   accepts TCP connections. It exits when the socket is closed
+//	library   memberlist's own, driven by the two above and by its timers. They are signalled to stop when ctx ends.
+//	          Run then waits for one probe interval, and ignores any later callbacks
 package gossip
 
 import (
@@ -40,33 +39,33 @@ type Node struct {
 	Raft    string
 	DNS     string
 	Machine string
-	HostIP  string // of its members; "" for earlier versions
+	HostIP  string // the address of its members, or "" for earlier versions
 	Expect  int
-	// Store counts the raft stores that the node has given up.
+	// Store counts the Raft stores that the node has discarded.
 	Store int
-	// ClusterID is "" until the node knows. One with a colon is provisional. Nodes
-	// of two clusters do not take each other in.
+	// ClusterID is "" until the node has one. An ID with a colon is provisional. Nodes of different clusters ignore each
+	// other.
 	ClusterID string
-	// Pin identifies the node's CA. Nodes with different pins ignore each other, unless they are of one cluster.
+	// Pin identifies the node's CA. Nodes with different pins ignore each other, unless they are in the same cluster.
 	Pin string
 
-	Gossip string // host:port; filled by this package
-	Alive  bool   // filled by this package: false once it is held to be gone
+	Gossip string // host:port, set by this package
+	Alive  bool   // set by this package. It is false once the node has left or is considered dead
 }
 
-// Options of a Gossip.
+// Options configure a Gossip.
 type Options struct {
 	Bind      string // IP:port, port 0 allowed
 	Advertise string // IP:port, "" means Bind
 	Meta      Node
 	Join      []string // host:port
-	// Want names the gossip addresses of nodes that should be here (the Raft
-	// members); those not alive are joined again and again. May be nil.
+	// Want returns the gossip addresses of the expected nodes (the Raft members). Joining is retried for those that are
+	// not alive. Want may be nil.
 	Want   func() []string
 	Logger *slog.Logger
 }
 
-// Gossip is this node's part.
+// Gossip is this node's gossip endpoint.
 type Gossip struct {
 	o           Options
 	log         *slog.Logger
@@ -97,7 +96,7 @@ func (g *Gossip) setUp() error {
 	if a := g.o.Advertise; a != "" {
 		addr, err := netip.ParseAddrPort(a)
 		if err != nil {
-			return fmt.Errorf("cannot advertise %q for gossip: want IP:port: %w", a, err)
+			return fmt.Errorf("invalid gossip advertise address %q: expected IP:port: %w", a, err)
 		}
 		if addr.Port() == 0 {
 			addr = netip.AddrPortFrom(addr.Addr(), g.transport.addr.Port())
@@ -105,11 +104,11 @@ func (g *Gossip) setUp() error {
 		g.advertise = addr
 	}
 	if g.advertise.Addr().IsUnspecified() {
-		return fmt.Errorf("cannot gossip as %v: others need an address to reach this node by", g.advertise)
+		return fmt.Errorf("cannot advertise the wildcard address %v for gossip. Set advertise to an address that other nodes can reach", g.advertise)
 	}
 	self := g.o.Meta
 	if self.ID == "" || len(self.ID) > maxName {
-		return fmt.Errorf("cannot gossip: the node's id has %d characters, 1 to %d are allowed", len(self.ID), maxName)
+		return fmt.Errorf("cannot start gossip: the node ID has %d characters, but must have 1 to %d", len(self.ID), maxName)
 	}
 	self.Gossip = g.advertise.String()
 	var err error
@@ -117,33 +116,33 @@ func (g *Gossip) setUp() error {
 	return err
 }
 
-// Addr is the address bound.
+// Addr returns the bound address.
 func (g *Gossip) Addr() string { return g.transport.addr.String() }
 
-// Advertised is the address by which the other nodes reach this one: the one to hand out.
+// Advertised returns the address at which other nodes reach this one.
 func (g *Gossip) Advertised() string { return g.advertise.String() }
 
 // SetKeys replaces the keys, of 32 bytes each. The first encrypts, and all decrypt. Run waits for the first call.
 func (g *Gossip) SetKeys(keys ...[]byte) error { return g.transport.keys.set(keys) }
 
-// Dropped counts the packets and connections that none of the keys had sealed.
+// Dropped returns the number of packets and connections that no key could decrypt.
 func (g *Gossip) Dropped() uint64 { return g.transport.dropLog.total() }
 
-// Close gives the address back when Run was never called.
+// Close releases the address if Run was never called.
 func (g *Gossip) Close() error { return g.transport.Shutdown() }
 
-// Nodes are the nodes known, by ID, this one included. Those that are gone stay,
-// not alive, for as long as this process lives.
+// Nodes returns the known nodes, including this one, sorted by ID. Nodes that have left remain in the list, with Alive
+// false, until this process exits.
 func (g *Gossip) Nodes() []Node { return g.nodes.all() }
 
-// Node is one of Nodes.
+// Node returns the known node with this ID.
 func (g *Gossip) Node(id string) (n Node, ok bool) { return g.nodes.one(id) }
 
 // Changed returns a channel that is closed when Nodes may have changed.
 func (g *Gossip) Changed() <-chan struct{} { return g.nodes.whenChanged() }
 
-// UpdateMeta tells the others what has changed here (a ClusterID, say). It
-// returns at once; an error means that nothing has changed.
+// UpdateMeta announces new metadata, such as a ClusterID, to the other nodes. It returns immediately. On error, nothing
+// has changed.
 func (g *Gossip) UpdateMeta(meta Node) error {
 	if err := g.nodes.setSelf(meta); err != nil {
 		return err
@@ -152,7 +151,7 @@ func (g *Gossip) UpdateMeta(meta Node) error {
 	return nil
 }
 
-// Leave tells the other nodes that this one goes on purpose. Call it before Run's context ends. It does nothing if
+// Leave notifies the other nodes that this node is leaving. Call it before Run's context ends. It does nothing if
 // gossip is not running.
 func (g *Gossip) Leave(ctx context.Context) error {
 	g.running.RLock()
@@ -165,12 +164,12 @@ func (g *Gossip) Leave(ctx context.Context) error {
 		timeout = max(time.Millisecond, min(timeout, time.Until(d)))
 	}
 	if err := g.list.Leave(timeout); err != nil {
-		return fmt.Errorf("cannot tell the other nodes that this one leaves: %w", err)
+		return fmt.Errorf("cannot notify the other nodes that this node is leaving: %w", err)
 	}
 	return nil
 }
 
-// Run gossips until ctx ends, once there is a key.
+// Run waits for the first key, and then gossips until ctx ends.
 func (g *Gossip) Run(ctx context.Context) error {
 	select {
 	case <-g.transport.keys.have:
@@ -184,7 +183,7 @@ func (g *Gossip) Run(ctx context.Context) error {
 	defer g.nodes.end()
 	list, err := memberlist.Create(g.config(lib))
 	if err != nil {
-		return errors.Join(fmt.Errorf("cannot gossip: %w", err), g.transport.Shutdown())
+		return errors.Join(fmt.Errorf("cannot start gossip: %w", err), g.transport.Shutdown())
 	}
 	g.running.Lock()
 	g.list = list
@@ -201,7 +200,7 @@ func (g *Gossip) Run(ctx context.Context) error {
 	return grp.Wait()
 }
 
-// shutdown ends memberlist. Closing the sockets ends a Join, but a probe runs until its timeout and cannot be waited
+// shutdown stops memberlist. Closing the sockets aborts a Join, but a probe runs until its timeout and cannot be waited
 // for, so shutdown waits that long.
 func (g *Gossip) shutdown(list *memberlist.Memberlist) error {
 	g.running.Lock()
@@ -209,7 +208,7 @@ func (g *Gossip) shutdown(list *memberlist.Memberlist) error {
 	g.list = nil
 	probe := probeInterval * time.Duration(1+list.GetHealthScore())
 	if err := list.Shutdown(); err != nil {
-		return fmt.Errorf("cannot end gossip: %w", err)
+		return fmt.Errorf("cannot stop gossip: %w", err)
 	}
 	if len(g.nodes.all()) > 1 {
 		<-time.After(probe)
@@ -217,11 +216,11 @@ func (g *Gossip) shutdown(list *memberlist.Memberlist) error {
 	return nil
 }
 
-// probeInterval is how often one of the others is asked whether it lives.
+// probeInterval is how often this node probes one of the other nodes.
 const probeInterval = 200 * time.Millisecond
 
-// config is tuned for tens of nodes in one place: a dead one is noticed within a
-// second or so (memberlist's own profiles take five).
+// config is tuned for tens of nodes at one site. A dead node is detected in about a second, compared with five for
+// memberlist's own profiles.
 func (g *Gossip) config(log *lines) *memberlist.Config {
 	c := memberlist.DefaultLANConfig()
 	c.Name = g.o.Meta.ID
@@ -234,10 +233,9 @@ func (g *Gossip) config(log *lines) *memberlist.Config {
 	c.AwarenessMaxMultiplier = 4
 	c.GossipInterval = probeInterval // one wakeup for both
 	c.PushPullInterval = 3 * time.Second
-	// A node that was restarted elsewhere has its name again as soon as the others
-	// have noticed that it went.
+	// A node that restarts at another address can reclaim its name as soon as the others have marked it dead.
 	c.DeadNodeReclaimTime = time.Millisecond
-	// The filter of the transport relies on it; packets are small anyway.
+	// The transport's filter requires uncompressed messages. Packets are small anyway.
 	c.EnableCompression = false
 	c.DelegateProtocolVersion, c.DelegateProtocolMin, c.DelegateProtocolMax = 1, 1, 1
 	c.Keyring, c.GossipVerifyIncoming, c.GossipVerifyOutgoing = g.transport.keys.ring, true, true
@@ -246,7 +244,7 @@ func (g *Gossip) config(log *lines) *memberlist.Config {
 	return c
 }
 
-// update tells the others of every change of the metadata.
+// update announces each metadata change to the other nodes.
 func (g *Gossip) update(ctx context.Context, list *memberlist.Memberlist) error {
 	for {
 		select {
@@ -257,12 +255,12 @@ func (g *Gossip) update(ctx context.Context, list *memberlist.Memberlist) error 
 		// An error only means that no node got the update in time. All get it with the next exchange of the whole
 		// state.
 		if err := list.UpdateNode(time.Second); err != nil {
-			g.log.Debug("metadata not gossiped yet", "err", err)
+			g.log.Debug("metadata update has not reached any node yet", "err", err)
 		}
 	}
 }
 
-// wire is Node in a node's metadata, which has 512 bytes.
+// wire is the encoding of a Node in memberlist's metadata, which is limited to 512 bytes.
 type wire struct {
 	Name    string `json:"n"`
 	API     string `json:"a,omitempty"`
@@ -276,16 +274,16 @@ type wire struct {
 	HostIP  string `json:"h,omitempty"`
 }
 
-// maxName bounds a node's id.
+// maxName is the maximum length of a node ID.
 const maxName = 128
 
 func encode(n Node) ([]byte, error) {
 	b, err := json.Marshal(wire{n.Name, n.API, n.Raft, n.DNS, n.Machine, n.Expect, n.ClusterID, n.Store, n.Pin, n.HostIP})
 	if err != nil {
-		return nil, fmt.Errorf("cannot gossip the node's metadata: %w", err)
+		return nil, fmt.Errorf("cannot encode the node's gossip metadata: %w", err)
 	}
 	if len(b) > memberlist.MetaMaxSize {
-		return nil, fmt.Errorf("cannot gossip the node's metadata: it has %d bytes, %d are allowed; use a shorter node name",
+		return nil, fmt.Errorf("the node's gossip metadata is %d bytes, and the limit is %d. Use a shorter node name",
 			len(b), memberlist.MetaMaxSize)
 	}
 	return b, nil
@@ -294,10 +292,10 @@ func encode(n Node) ([]byte, error) {
 func decode(n *memberlist.Node) (Node, error) {
 	var w wire
 	if len(n.Meta) > memberlist.MetaMaxSize || len(n.Name) > maxName {
-		return Node{}, errors.New("its name or metadata is too long")
+		return Node{}, errors.New("the node's name or metadata is too long")
 	}
 	if err := json.Unmarshal(n.Meta, &w); err != nil {
-		return Node{}, fmt.Errorf("its metadata is not a supd node's: %w", err)
+		return Node{}, fmt.Errorf("invalid node metadata: %w", err)
 	}
 	return Node{
 		ID: n.Name, Name: w.Name, API: w.API, Raft: w.Raft, DNS: w.DNS, Machine: w.Machine,

@@ -14,7 +14,7 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// keySize is that of a key: AES-256.
+// keySize is the size of an AES-256 key.
 const keySize = 32
 
 // The encrypted format of memberlist v0.6.0. A packet is the version, a nonce and the ciphertext. A stream puts
@@ -33,27 +33,27 @@ type keys struct {
 	ring *memberlist.Keyring
 	have chan struct{} // closed once there is a key
 
-	mu    sync.RWMutex // guards aeads; held for writing while ring is changed
+	mu    sync.RWMutex // guards aeads, and is held for writing while ring is changed
 	aeads []cipher.AEAD
 }
 
 func newKeys() (*keys, error) {
 	ring, err := memberlist.NewKeyring(nil, nil)
 	if err != nil {
-		return nil, fmt.Errorf("cannot keep gossip's keys: %w", err)
+		return nil, fmt.Errorf("cannot create the gossip keyring: %w", err)
 	}
 	return &keys{ring: ring, have: make(chan struct{})}, nil
 }
 
-// set replaces all keys. The first seals what is sent, all open what comes.
+// set replaces all keys. The first encrypts outgoing messages, and any of them can decrypt incoming ones.
 func (k *keys) set(all [][]byte) error {
 	if len(all) == 0 {
-		return errors.New("cannot gossip without a key")
+		return errors.New("at least one gossip key is required")
 	}
 	var aeads []cipher.AEAD
 	for _, key := range all {
 		if len(key) != keySize {
-			return fmt.Errorf("cannot use a gossip key of %d bytes: %d are needed", len(key), keySize)
+			return fmt.Errorf("invalid gossip key: got %d bytes, expected %d", len(key), keySize)
 		}
 		block, err := aes.NewCipher(key)
 		if err != nil {
@@ -78,7 +78,7 @@ func (k *keys) set(all [][]byte) error {
 	for _, old := range slices.Backward(k.ring.GetKeys()) { // RemoveKey shifts the later keys in place
 		if !has(all, old) {
 			if err := k.ring.RemoveKey(old); err != nil {
-				return fmt.Errorf("cannot drop a gossip key: %w", err)
+				return fmt.Errorf("cannot remove a gossip key: %w", err)
 			}
 		}
 	}
@@ -93,7 +93,7 @@ func has(all [][]byte, key []byte) bool {
 	return slices.ContainsFunc(all, func(k []byte) bool { return bytes.Equal(k, key) })
 }
 
-var errUnsealed = errors.New("it is not sealed with a key of this cluster")
+var errUnsealed = errors.New("the message is not encrypted with any of this cluster's keys")
 
 // open decrypts b with any of the keys. head is the additional authenticated data.
 func (k *keys) open(b, head []byte) ([]byte, error) {
@@ -112,7 +112,7 @@ func (k *keys) open(b, head []byte) ([]byte, error) {
 	return nil, errUnsealed
 }
 
-// sealedStream reads the one message of a stream, and returns it encrypted and decrypted.
+// sealedStream reads a stream's single message, and returns it both encrypted and decrypted.
 func (k *keys) sealedStream(r io.Reader) (raw, plain []byte, err error) {
 	var seen bytes.Buffer
 	if n, err := io.CopyN(&seen, r, streamHead); err != nil {

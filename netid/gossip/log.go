@@ -8,12 +8,12 @@ import (
 	"sync"
 )
 
-// adapt makes memberlist's logger. Its errors are lost packets and unreachable nodes, so they go to the debug level;
-// the table logs what an operator needs.
+// adapt returns a logger for memberlist. Its errors are lost packets and unreachable nodes, so they go to the debug
+// level. The table logs what an operator needs.
 func adapt(to *lines) *log.Logger { return log.New(to, "", 0) }
 
-// lines takes a line per Write, such as "[WARN] memberlist: text", until it is
-// ended: memberlist's timers may fire after it was shut down.
+// lines logs one line per Write, such as "[WARN] memberlist: text". It discards lines after end is called, because
+// memberlist's timers may fire after shutdown.
 type lines struct {
 	log *slog.Logger
 
@@ -42,7 +42,7 @@ func (l *lines) Write(b []byte) (int, error) {
 		word = ""
 	}
 	if word == "ERR" && strings.Contains(text, "Conflicting address") {
-		level = slog.LevelWarn // two nodes with one data directory's id
+		level = slog.LevelWarn // two nodes are using the same data directory's ID
 	}
 	l.log.Log(context.Background(), level, "memberlist", "level", word, "text", text)
 	return len(b), nil

@@ -9,18 +9,17 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// Pauses between rounds of joining: short while nodes start together, longer when
-// somebody stays away.
+// The delay between join attempts is short while nodes start together, and grows while a node remains unreachable.
 const (
 	firstPause = 50 * time.Millisecond
 	lastPause  = 5 * time.Second
-	// rejoinAfter is when to join an address again that answered but is no known node's: a host name, or a node of
-	// another cluster.
+	// rejoinAfter is the delay before rejoining an address that responded but matches no known node, such as a host
+	// name or a node of another cluster.
 	rejoinAfter = 30 * time.Second
 )
 
-// rejoin joins the nodes that should be here and are not: memberlist itself
-// forgets a dead node after half a minute and never asks again.
+// rejoin joins expected nodes that are missing. memberlist itself forgets a dead node after 30 seconds and never
+// contacts it again.
 func (g *Gossip) rejoin(ctx context.Context, list *memberlist.Memberlist) error {
 	pause := firstPause
 	joined := map[string]time.Time{}
@@ -36,7 +35,7 @@ func (g *Gossip) rejoin(ctx context.Context, list *memberlist.Memberlist) error 
 				return nil
 			}
 			if _, err := list.Join([]string{addr}); err != nil {
-				g.log.Debug("node not joined", "address", addr, "err", err)
+				g.log.Debug("failed to join node, will retry", "address", addr, "err", err)
 				continue
 			}
 			joined[addr] = time.Now()
@@ -69,7 +68,7 @@ func missing(want []string, alive map[string]bool, self string, joined map[strin
 	return out
 }
 
-// wait pauses, with jitter, or until another node has gone. It returns false when ctx has ended.
+// wait sleeps for pause plus jitter, or until another node leaves. It returns false when ctx has ended.
 func (g *Gossip) wait(ctx context.Context, pause time.Duration, gone uint64) bool {
 	timer := time.NewTimer(pause + rand.N(pause))
 	defer timer.Stop()

@@ -12,19 +12,18 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// table is the nodes known. memberlist calls it, under its own lock: nothing here
-// calls back.
+// table holds the known nodes. memberlist calls it while holding its own lock, so table must not call memberlist.
 type table struct {
 	log *slog.Logger
 
-	mu      sync.Mutex // guards what follows
+	mu      sync.Mutex // guards the fields below
 	self    Node
 	meta    []byte
 	known   map[string]Node
-	left    uint64 // counts nodes that went
-	ended   bool   // nothing is noted any more
+	left    uint64 // counts departures
+	ended   bool   // further updates are ignored
 	changed chan struct{}
-	foreign map[string]bool // ids of other clusters' nodes that were logged
+	foreign map[string]bool // IDs of other clusters' nodes that were logged
 }
 
 var (
@@ -52,7 +51,7 @@ func (t *table) setSelf(n Node) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if n.ID != t.self.ID {
-		return fmt.Errorf("cannot change the id of node %s to %q", t.self.ID, n.ID)
+		return fmt.Errorf("cannot change the ID of node %s to %q", t.self.ID, n.ID)
 	}
 	meta, err := encode(n)
 	if err != nil {
@@ -103,7 +102,7 @@ func (t *table) whenChanged() <-chan struct{} {
 	return t.changed
 }
 
-// alive returns the gossip addresses of the living nodes, and how many nodes have gone.
+// alive returns the gossip addresses of the live nodes, and the number of departures so far.
 func (t *table) alive() (addrs map[string]bool, left uint64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -116,14 +115,14 @@ func (t *table) alive() (addrs map[string]bool, left uint64) {
 	return addrs, t.left
 }
 
-// NodeMeta is what this node tells of itself.
+// NodeMeta returns this node's metadata.
 func (t *table) NodeMeta(limit int) []byte {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return t.meta // encode has seen to the limit
+	return t.meta // encode has enforced the limit
 }
 
-// NotifyAlive refuses nodes that are not ours.
+// NotifyAlive rejects nodes that do not belong to this cluster.
 func (t *table) NotifyAlive(n *memberlist.Node) error {
 	node, err := decode(n)
 	if err != nil {
@@ -138,33 +137,33 @@ func (t *table) NotifyAlive(n *memberlist.Node) error {
 		return nil
 	}
 	if _, ok := t.known[n.Name]; !ok && len(t.known) >= maxNodes {
-		return errors.New("too many nodes are known")
+		return errors.New("too many known nodes")
 	}
 	mine, theirs := t.self.ClusterID, node.ClusterID
-	sameCluster := final(mine) && mine == theirs // its nodes change their CA one after the other
+	sameCluster := final(mine) && mine == theirs // the nodes of a cluster switch to a new CA one at a time
 	if a, b := t.self.Pin, node.Pin; a != b && a != "" && b != "" && !sameCluster {
-		return fmt.Errorf("its secret is another's: its CA has the pin %.40q", b)
+		return fmt.Errorf("the node uses a different cluster secret (CA pin %.40q)", b)
 	}
 	if mine != theirs && final(mine) && final(theirs) {
 		if !t.foreign[n.Name] && len(t.foreign) < maxNodes {
 			t.foreign[n.Name] = true
-			t.log.Warn("node of another cluster ignored", "node", n.Name, "address", node.Gossip, "cluster", theirs)
+			t.log.Warn("ignoring node from another cluster", "node", n.Name, "address", node.Gossip, "cluster", theirs)
 		}
-		return fmt.Errorf("it belongs to cluster %s", theirs)
+		return fmt.Errorf("the node belongs to cluster %s", theirs)
 	}
 	return nil
 }
 
-// final reports whether a cluster id is neither empty nor provisional.
+// final reports whether a cluster ID is neither empty nor provisional.
 func final(cluster string) bool { return cluster != "" && !strings.Contains(cluster, ":") }
 
-// NotifyJoin notes a node that is there.
+// NotifyJoin records that a node has joined.
 func (t *table) NotifyJoin(n *memberlist.Node) { t.note(n, true) }
 
-// NotifyUpdate notes a node's new metadata.
+// NotifyUpdate records a node's new metadata.
 func (t *table) NotifyUpdate(n *memberlist.Node) { t.note(n, true) }
 
-// NotifyLeave notes that a node is gone, on purpose or not.
+// NotifyLeave records that a node has left or failed.
 func (t *table) NotifyLeave(n *memberlist.Node) { t.note(n, false) }
 
 func (t *table) note(n *memberlist.Node, alive bool) {
@@ -174,16 +173,16 @@ func (t *table) note(n *memberlist.Node, alive bool) {
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.ended || n.Name == t.self.ID { // of ourselves we know better
+	if t.ended || n.Name == t.self.ID { // only setSelf updates this node's entry
 		return
 	}
 	node.Alive = alive
 	was, ok := t.known[node.ID]
 	switch {
 	case alive && (!ok || !was.Alive):
-		t.log.Info("node found", "node", node.Name, "address", node.Gossip)
+		t.log.Info("discovered node", "node", node.Name, "address", node.Gossip)
 	case !alive && ok && was.Alive:
-		t.log.Info("node gone", "node", node.Name, "address", node.Gossip)
+		t.log.Info("node left or became unreachable", "node", node.Name, "address", node.Gossip)
 	}
 	if !alive {
 		t.left++
@@ -191,15 +190,15 @@ func (t *table) note(n *memberlist.Node, alive bool) {
 	t.setLocked(node)
 }
 
-// The rest of memberlist.Delegate: we send no messages of our own.
+// The remaining methods of memberlist.Delegate do nothing, because supd sends no user messages.
 
 // NotifyMsg does nothing.
 func (t *table) NotifyMsg([]byte) {}
 
-// GetBroadcasts has none.
+// GetBroadcasts returns nil.
 func (t *table) GetBroadcasts(overhead, limit int) [][]byte { return nil }
 
-// LocalState has none.
+// LocalState returns nil.
 func (t *table) LocalState(join bool) []byte { return nil }
 
 // MergeRemoteState does nothing.

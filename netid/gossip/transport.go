@@ -13,9 +13,9 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// transport is memberlist's way to the others: one UDP and one TCP socket on one
-// port. What comes in must be sealed with a key of the cluster, and passes the filter of
-// filter.go before memberlist sees it. memberlist seals what it sends.
+// transport connects memberlist to the other nodes through a UDP and a TCP socket on the same port. Incoming messages
+// must be encrypted with a cluster key and pass the filter in filter.go before memberlist sees them. memberlist encrypts
+// outgoing messages itself.
 type transport struct {
 	addr    netip.AddrPort
 	keys    *keys
@@ -25,7 +25,7 @@ type transport struct {
 	packets chan *memberlist.Packet
 	streams chan net.Conn
 
-	ctx  context.Context // ends with the transport; memberlist's calls have none
+	ctx  context.Context // cancelled at shutdown. memberlist's calls have no context
 	stop context.CancelFunc
 	wg   sync.WaitGroup
 
@@ -51,7 +51,7 @@ func bind(addr string, log *slog.Logger) (*transport, error) {
 	}
 	at, err := netip.ParseAddrPort(addr)
 	if err != nil {
-		return nil, fmt.Errorf("cannot listen on %q for gossip: want IP:port: %w", addr, err)
+		return nil, fmt.Errorf("invalid gossip listen address %q: expected IP:port: %w", addr, err)
 	}
 	for range 32 {
 		udp, uerr := net.ListenUDP("udp", net.UDPAddrFromAddrPort(at))
@@ -85,7 +85,7 @@ func newTransport(addr netip.AddrPort, udp *net.UDPConn, tcp *net.TCPListener) *
 	return t
 }
 
-// start begins to read. A small read buffer is no error, only a loss of packets.
+// start starts the readers. Failing to enlarge the read buffer is not an error, because it only risks packet loss.
 func (t *transport) start() {
 	_ = t.udp.SetReadBuffer(readBuffer)
 	t.wg.Go(t.readPackets)
@@ -100,7 +100,7 @@ func (t *transport) shutdown() error {
 	err := errors.Join(t.udp.Close(), t.tcp.Close())
 	t.mu.Lock()
 	for c := range t.open {
-		_ = c.Close() // cut off on purpose
+		_ = c.Close() // the connection is being aborted anyway
 	}
 	t.mu.Unlock()
 	t.wg.Wait()
@@ -116,7 +116,7 @@ func (t *transport) readPackets() {
 			if t.ctx.Err() != nil || errors.Is(err, net.ErrClosed) {
 				return
 			}
-			continue // an error of an earlier send, as the kernel reports them
+			continue // the kernel is reporting an error from an earlier send
 		}
 		plain, err := t.keys.open(buf[:n], nil)
 		if err != nil {
@@ -162,8 +162,7 @@ func (t *transport) acceptStreams() {
 	}
 }
 
-// track wraps a connection in the filter and remembers it until it is closed. It
-// takes no more than maxStreams.
+// track wraps a connection in the filter and records it until it is closed. It accepts at most maxStreams connections.
 func (t *transport) track(c net.Conn) (net.Conn, bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -179,15 +178,14 @@ func (t *transport) track(c net.Conn) (net.Conn, bool) {
 	}}, true
 }
 
-// allowed keeps a node on loopback from being made to send elsewhere: packets
-// name addresses to answer to.
+// allowed keeps a node on loopback from sending elsewhere, which a packet could cause by naming a reply address.
 func (t *transport) allowed(addr string) error {
 	to, err := netip.ParseAddrPort(addr)
 	if err != nil {
 		return fmt.Errorf("cannot gossip with %q: %w", addr, err)
 	}
 	if t.addr.Addr().IsLoopback() && !to.Addr().IsLoopback() {
-		return fmt.Errorf("cannot gossip with %s: this node is on loopback only", addr)
+		return fmt.Errorf("cannot gossip with %s: this node listens only on a loopback address", addr)
 	}
 	return nil
 }
@@ -230,7 +228,7 @@ func (t *transport) DialTimeout(addr string, timeout time.Duration) (net.Conn, e
 	}
 	conn, ok := t.track(c)
 	if !ok {
-		return nil, errors.New("cannot gossip: too many connections, or the end has come")
+		return nil, errors.New("cannot open a gossip connection: too many connections, or gossip is shutting down")
 	}
 	return conn, nil
 }
@@ -240,8 +238,8 @@ func (t *transport) DialAddressTimeout(a memberlist.Address, timeout time.Durati
 	return t.DialTimeout(a.Addr, timeout)
 }
 
-// PacketCh is where packets come in.
+// PacketCh returns the channel of incoming packets.
 func (t *transport) PacketCh() <-chan *memberlist.Packet { return t.packets }
 
-// StreamCh is where connections come in.
+// StreamCh returns the channel of incoming connections.
 func (t *transport) StreamCh() <-chan net.Conn { return t.streams }
