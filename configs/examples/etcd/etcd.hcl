@@ -1,12 +1,13 @@
-# An etcd that grows and shrinks, on Debian's etcd 3.4 (apt-get install etcd-server etcd-client openssl).
-# etcd keeps a list of its members and counts the quorum by it: a new member is added to it before its first start, and
-# counts once it has caught up; one that leaves is removed from it before its last stop.
+# An etcd cluster that can be scaled up and down, using Debian's etcd 3.4 (apt-get install etcd-server etcd-client
+# openssl).
+# etcd calculates its quorum from its own member list. A new member is added to that list before its first start, and
+# gets a vote once it has caught up. A departing member is removed from the list before it stops.
 statefulset "etcd" {
   replicas = 3
-  # etcd-0 is healthy only with a quorum, so the next member must not wait for its readiness.
+  # etcd-0 cannot become ready without a quorum, so the next member must start without waiting for it.
   pod_management_policy = "OrderedStarted"
 
-  # At most 2 GB of data (--quota-backend-bytes), its newest snapshot and what is written meanwhile.
+  # Space for up to 2 GB of data (--quota-backend-bytes), the latest snapshot and the writes since that snapshot.
   volume "data" { size = "8Gi" }
   scratch "bin" {}
 
@@ -25,7 +26,7 @@ statefulset "etcd" {
     EOT
     ]
 
-    # For etcdctl in this member's environment.
+    # These variables configure etcdctl in probes, hooks and supctl exec.
     env = {
       ETCDCTL_API       = "3"
       ETCDCTL_ENDPOINTS = "https://${member.ip}:${port.client}"
@@ -35,7 +36,7 @@ statefulset "etcd" {
       TLS               = "${volume.bin}"
     }
 
-    # A certificate of this authority allows everything. Members make theirs at each start.
+    # Any certificate from this CA grants full access. Each member issues its own certificates at every start.
     files = [
       { path = "${volume.bin}/ca.pem", from_file = "/etc/supd/secrets/etcd/ca.pem" },
       { path = "${volume.bin}/ca.key", from_file = "/etc/supd/secrets/etcd/ca.key", mode = "0400" },
@@ -44,12 +45,13 @@ statefulset "etcd" {
         mode    = "0755"
         content = <<-EOT
           #!/bin/sh
-          # membership certificates | start | join | ready | leave NAME PEER-URL: etcd's own list of its members. All of it
-          # may be done twice, and etcd itself refuses a change that would cost the quorum.
+          # Usage: membership certificates | start | join | ready | leave NAME PEER-URL
+          # Maintains etcd's member list. Every action is safe to repeat, and etcd rejects any change that would break
+          # the quorum.
           set -eu
           data='${volume.data}/member' name=${member.name} url=https://${member.ip}:${port.peer}
 
-          certificate() { # FILE EXTENSION... with its key, in one piece: the first probe may make one at the same time
+          certificate() { # FILE EXTENSION... (written atomically with its key, because the first probe may run concurrently)
             file=$TLS/$1
             shift
             (umask 077; openssl req -x509 -CA "$TLS/ca.pem" -CAkey "$TLS/ca.key" -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 3650 \
@@ -62,20 +64,21 @@ statefulset "etcd" {
             [ "$1" != certificates ] || exit 0
           fi
 
-          # Alone, or while it answers like all others.
+          # The member is ready if its own endpoint is healthy.
           if [ "$1" = ready ] && etcdctl --command-timeout=2s endpoint health; then exit; fi
           export ETCDCTL_ENDPOINTS=${join(",", [for m in members : "https://${m.ip}:${m.port.client}" if m.name != member.name || length(members) == 1])}
-          # Only a set that has never been whole begins anew. With data etcd knows the others.
+          # Bootstrap a new cluster only if the set has never formed. If the member has data, etcd ignores these flags.
           if [ "$1" = start ] && { [ -d "$data/wal" ] || ! ${set.formed}; }; then
             echo --initial-cluster-state=new --initial-cluster=${join(",", [for m in members : "${m.name}=https://${m.ip}:${m.port.peer}"])}
             exit
           fi
           [ "$1" != leave ] || name=$2 url=$3
-          # Lines of ID, started, NAME, PEER-URL, CLIENT-URL, whether it is a learner; unstarted and no name before it has run once.
+          # Each line has these fields: ID, status, name, peer URL, client URL, is learner. A member that has never run
+          # has the status "unstarted" and no name.
           list=$(etcdctl --command-timeout=2s member list)
           find() { echo "$list" | awk -F', ' -v name=$name -v url=$url -v field=$1 -v is=$2 '$field == is && ($3 == name || $4 == url) { print $1 }'; }
           if [ "$1" = ready ]; then
-            # A learner has no vote, so that nobody waits for it. It gets one when it has caught up: etcd refuses before.
+            # A learner does not count toward the quorum. etcd rejects its promotion until it has caught up.
             learner=$(find 6 true)
             [ -z "$learner" ] || etcdctl --command-timeout=2s member promote "$learner" >&2
             exit 1
@@ -85,16 +88,17 @@ statefulset "etcd" {
             for id in $started $added; do etcdctl member remove $id; done
             exit
           fi
-          # It was removed without leaving, and is back with its data: it is a member still.
+          # The member was removed from the set without leaving etcd, and has returned with its data. It is still in the
+          # list.
           if [ -n "$started" ] && [ -d "$data/wal" ]; then exit; fi
-          # Its data is lost, and with it what it has promised to the others: another member takes its place.
+          # The member has lost its data, including its Raft log and votes, so it must rejoin under a new ID.
           [ -z "$started" ] || etcdctl member remove "$started" >&2
-          try=0 # for five seconds after a change etcd refuses the next, and while there is another learner
+          try=0 # etcd rejects a change within five seconds of the previous one, and while another learner exists
           until [ -n "$added" ] || etcdctl member add $name --learner --peer-urls=$url >&2; do
             try=$((try + 1)); [ $try -lt 20 ] || exit 1
             sleep 0.5
           done
-          # etcd ends at once on what is left of a member that was removed.
+          # etcd exits immediately if it finds the data of a removed member.
           rm -rf "$data"
           [ "$1" = join ] || etcdctl member list |
             awk -F', ' -v name=$name -v url=$url '{ m = m "," ($4 == url ? name : $3 == "" ? $1 : $3) "=" $4 }
@@ -106,14 +110,15 @@ statefulset "etcd" {
     port "client" { port = 2379 }
     port "peer" { port = 2380 }
 
-    # A learner and a member without a quorum are not.
+    # A learner is not ready, and neither is a member without a quorum.
     readiness {
       exec    = ["${volume.bin}/membership", "ready"]
       period  = "1s"
       timeout = "6s"
     }
 
-    # A scale-down is held while etcd refuses. after_leave is for a member that was removed without leaving.
+    # A scale-down waits while etcd rejects the change. after_leave covers a member that was removed without running
+    # on_leave.
     hook "on_join" { command = ["${volume.bin}/membership", "join"] }
     hook "on_leave" {
       command = ["${volume.bin}/membership", "leave", member.name, "https://${member.ip}:${port.peer}"]
@@ -124,7 +129,7 @@ statefulset "etcd" {
       retries = 5
     }
 
-    # As Debian's unit has them.
+    # The same limit as in Debian's systemd unit.
     limits { nofile = 65536 }
     stop { timeout = "30s" }
   }

@@ -1,16 +1,16 @@
-# A Galera cluster of three on Debian's MariaDB 10.11 (apt-get install mariadb-server stunnel4; it
-# brings galera-4 and rsync). Every member takes writes. Needs root.
+# A three-member Galera cluster, using Debian's MariaDB 10.11 (apt-get install mariadb-server stunnel4, which also
+# installs galera-4 and rsync). Every member accepts writes. supd must run as root.
 statefulset "galera" {
   replicas = 3
 
-  # The data is a directory in the volume: whole when it has that name.
+  # The database is in the subdirectory "data" of the volume. The seed step uses that name only once it has finished.
   volume "data" { size = "10Gi" }
 
-  # The socket is private to the member, where Debian's mariadb looks for it.
+  # Each member has a private socket directory, mounted at the path that Debian's mariadb client uses by default.
   scratch "run" { mount_path = "/run/mysqld" }
 
-  # Only who makes the very first cluster makes data; all others take theirs from it, into an
-  # empty directory. A directory that is lost later is no new database, whoever's it was.
+  # Only the member that bootstraps a new set initializes a database. All others start with an empty directory and
+  # receive a state transfer. The same applies to any member that later loses its volume.
   init "seed" {
     once    = true
     timeout = "10m"
@@ -38,21 +38,22 @@ statefulset "galera" {
     working_dir = volume.data
     command     = ["/bin/sh", "-eu", "/run/mysqld/start"]
 
-    # --wsrep-new-cluster makes a cluster of one, so it is for the one member that the log has chosen
-    # while nobody ran, and in the first start of an epoch only: whoever has joined it since may be
-    # ahead of it, which grastate.dat tells.
+    # --wsrep-new-cluster starts a new cluster with a single member. Only the member that supd selected while the whole
+    # set was down may use it, and only on its first start in an epoch. After that, members that have joined may have
+    # newer data, which grastate.dat indicates.
     file "/run/mysqld/start" {
       content = <<-EOT
         set -- --defaults-file=/run/mysqld/my.cnf
         bootstrap=$(cat /run/mysqld/bootstrap)
         if [ "$(cat epoch 2>&1)" = "$SUP_EPOCH" ]; then
-          sleep 6 # It crashed. While the others still count the crashed process, this one would confuse them.
+          sleep 6 # After a crash, wait until the other members have evicted the old process.
         elif $bootstrap && ${set.formed}; then
-          [ "$(/bin/sh -eu /run/mysqld/position)" -ge 0 ] || { echo 'this member has no data to begin with' >&2; exit 1; }
+          [ "$(/bin/sh -eu /run/mysqld/position)" -ge 0 ] || { echo 'cannot bootstrap the cluster from this member because it has no data' >&2; exit 1; }
           sed -i 's/^safe_to_bootstrap:.*/safe_to_bootstrap: 1/' data/grastate.dat
           sync -f .
         elif ! $bootstrap; then
-          # Members that meet before anybody runs recover their view of the old cluster, and never look for the member that begins a new one.
+          # Wait for a running peer. Members that connect to each other before then recover their view of the old
+          # cluster, and never find the member that bootstraps the new one.
           runs() {
             for at in ${join(" ", [for m in peers : "${m.ip}/${m.port.sql}"])}; do
               ! timeout 2 bash -c 'exec 3<>"/dev/tcp/$0"' "$at" 2>/dev/null || return 0
@@ -67,15 +68,16 @@ statefulset "galera" {
         if $bootstrap && ! grep -qs '^safe_to_bootstrap: 0' data/grastate.dat; then
           set -- "$@" --wsrep-new-cluster
         fi
-        # After a crash the tables know better where they stand than grastate.dat.
+        # After a crash, the position stored in InnoDB is more accurate than grastate.dat.
         recovered=$(/bin/sh -eu /run/mysqld/recover)
         exec mariadbd "$@" $${recovered:+--wsrep-start-position="$recovered"}
       EOT
     }
     file "/run/mysqld/bootstrap" { content = "${member.bootstrap}" }
 
-    # UUID:NUMBER of the last transaction, after a crash. Nothing if grastate.dat has the number,
-    # or if it has no UUID: then a state transfer was broken off, and what is there is no data.
+    # Prints the UUID:SEQNO of the last transaction after a crash. Prints nothing if grastate.dat already has the
+    # sequence number. Also prints nothing if it has no UUID, which means that a state transfer was interrupted and the
+    # data is unusable.
     file "/run/mysqld/recover" {
       content = <<-EOT
         grep -qs '^seqno: *-1$' data/grastate.dat && ! grep -q '^uuid: *00000000-0000' data/grastate.dat || exit 0
@@ -83,7 +85,7 @@ statefulset "galera" {
         echo "$log" | sed -n 's/.*Recovered position: *//p' | grep -v '^00000000-0000' || true
       EOT
     }
-    # How new the data is; -1: there is none.
+    # Prints the sequence number of the last transaction, or -1 if the member has no data.
     file "/run/mysqld/position" {
       content = <<-EOT
         n=$(sed -n 's/^seqno: *//p' data/grastate.dat || true)
@@ -99,7 +101,7 @@ statefulset "galera" {
       timeout = "1h"
     }
 
-    # A key and its certificate, the same for all: whoever has it may join and copy everything, nobody else.
+    # All members share this key and certificate. Anyone who has the file can join the cluster and copy all of its data.
     file "/run/mysqld/tls.pem" { from_file = "/etc/supd/secrets/galera/tls.pem" }
 
     file "/run/mysqld/my.cnf" {
@@ -124,7 +126,7 @@ statefulset "galera" {
         wsrep_node_name = ${member.name}
         wsrep_node_address = ${member.ip}
         wsrep_node_incoming_address = ${member.ip}:${port.sql}
-        # The donor writes nothing meanwhile; mariabackup (of its own package) lets it.
+        # rsync blocks writes on the donor during a state transfer. mariabackup, which is packaged separately, does not.
         wsrep_sst_method = rsync
         wsrep_sst_receive_address = ${member.ip}:${port.sst}
         wsrep_provider_options = "gmcast.listen_addr=tcp://${member.ip}:${port.group};ist.recv_addr=${member.ip}:${port.ist};ist.recv_bind=${member.ip}:${port.ist};gcache.size=128M;socket.ssl_key=/run/mysqld/tls.pem;socket.ssl_cert=/run/mysqld/tls.pem;socket.ssl_ca=/run/mysqld/tls.pem"
@@ -141,7 +143,7 @@ statefulset "galera" {
     port "group" { port = 4567 }
     port "ist" { port = 4568 }
 
-    # A real query: mariadb-admin ping says alive also when access is denied.
+    # The probe runs a real query, because mariadb-admin ping succeeds even when access is denied.
     readiness {
       exec = ["mariadb", "--no-defaults", "--socket=/run/mysqld/mysqld.sock", "-NBe",
         "SHOW STATUS WHERE Variable_name IN ('wsrep_ready', 'wsrep_local_state_comment')"]
@@ -150,7 +152,7 @@ statefulset "galera" {
       timeout = "2s"
     }
 
-    # While it looks for the others it hears no SIGTERM; a crash costs no data.
+    # MariaDB ignores SIGTERM while it is searching for other members. Killing it after the timeout loses no data.
     stop { timeout = "1m" }
   }
 }

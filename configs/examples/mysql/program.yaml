@@ -1,7 +1,7 @@
-# What a manifest's `image: mysql:5.7` means on these hosts: Debian's MariaDB
-# (apt-get install mariadb-server), on whatever directory the manifest mounts at
-# /var/lib/mysql. The lowest ordinal is the primary, for good; all others copy it once and
-# follow it by GTID. Needs root: for the user, the mounts and the private /tmp.
+# This Program runs Debian's MariaDB (apt-get install mariadb-server) for manifests that specify `image: mysql:5.7`. It
+# uses the volume that the manifest mounts at /var/lib/mysql. The member with the lowest ordinal is always the primary.
+# The other members copy it once and then replicate by GTID. supd must run as root to switch users, mount the volume and
+# provide a private /tmp.
 apiVersion: supd/v1
 kind: Program
 metadata:
@@ -11,23 +11,23 @@ spec:
   group: mysql
   umask: "0077"
   workingDir: /var/lib/mysql
-  # The log goes to standard error, which is never opened again: a file will do.
+  # MariaDB logs to standard error and never reopens it, so no pipe is needed.
   output: file
   env:
     - name: REPLICATION_PASSWORD
       fromFile: /etc/supd/secrets/mysql/replication
-    # When the primary's directory is lost: the name of the member that has the newest data.
+    # If the primary's volume is lost, set this to the name of the replica that has the most recent data.
     - name: RESTORE_FROM
       value: ""
-  # Places private to the member, empty at each start: sockets and temporary files.
+  # Private directories for sockets and temporary files. They are emptied at every start.
   scratch:
     - name: mysql-run
       mountPath: /run/mysqld
     - name: mysql-tmp
       mountPath: /tmp
   init:
-    # Once per directory, and able to run again after a crash at any moment: all is made in
-    # .init and moved up when complete (mariadb-install-db calls a half-made directory finished).
+    # This step runs once per volume and is safe to repeat after a crash. It builds the database in .init and moves it
+    # into place only when it is complete, because mariadb-install-db would treat a partial directory as finished.
     - name: seed
       once: true
       timeout: 1h
@@ -41,13 +41,13 @@ spec:
           rm -rf .done
           if [ -e ibdata1 ] && [ ! -e .init ]; then
             %{ if member.ordinal > members[0].ordinal ~}
-            [ -e master.info ] || { echo "the data in this directory is no copy of the primary's: move it away, or apply the Program it was made with" >&2; exit 1; }
+            [ -e master.info ] || { echo "this volume contains a database that is not a replica of the primary. Move the data elsewhere, or apply the Program that created it" >&2; exit 1; }
             %{ endif ~}
-            echo "there is data already: nothing to do"
+            echo "the volume already contains a database, skipping initialization"
             exit 0
           fi
           here() { /usr/bin/mariadb --no-defaults --socket=/run/mysqld/seed.sock -NB "$@"; }
-          # copy FROM SQL: all data of another member, and what is said then.
+          # copy HOST SQL: load a full dump of HOST, then run SQL.
           copy() {
             /usr/sbin/mariadbd --no-defaults --datadir="$PWD/.init" --tmpdir=/tmp --skip-networking --skip-slave-start \
               --log-bin=binlog --relay-log=relay --server-id=${member.ordinal + 1} --socket=/run/mysqld/seed.sock --pid-file=/run/mysqld/seed.pid &
@@ -70,10 +70,11 @@ spec:
               MASTER_PASSWORD = '$REPLICATION_PASSWORD', MASTER_CONNECT_RETRY = 1, MASTER_USE_GTID = slave_pos"
             %{ else ~}
             if [ -n "$RESTORE_FROM" ]; then
-              # It goes on from there, as the primary. MariaDB hangs if one variable is set straight from the other.
+              # Copy the replica and continue from its GTID position as the primary. MariaDB hangs if one of these
+              # variables is assigned directly from the other.
               copy "$RESTORE_FROM.${set.fqdn}" "RESET MASTER; SET @at = @@gtid_slave_pos; SET GLOBAL gtid_binlog_state = @at"
             elif ${set.formed}; then
-              echo "the primary's directory is new, but its replicas have data: set RESTORE_FROM" >&2
+              echo "the primary's volume is empty, but its replicas have data. To recover, set RESTORE_FROM to the name of the most up-to-date replica" >&2
               exit 1
             else
               {
@@ -113,13 +114,14 @@ spec:
     - --relay-log=relay
     - --relay-log-recovery
     - --slave-net-timeout=10
-    # As Debian's package has them. A replica that was away for longer than the logs are kept is made anew.
+    # These values match Debian's package. A replica that is offline for longer than the binary logs are kept must be
+    # rebuilt.
     - --expire-logs-days=10
     - --open-files-limit=32768
     - --character-set-server=utf8mb4
-  # A real query, because `mariadb-admin ping` succeeds even if the server lets nobody in. A replica
-  # is ready while it follows. It also stays ready while the primary is down, because it still
-  # serves reads. It is not ready if the primary is up and it cannot follow.
+  # The probe runs a real query, because `mariadb-admin ping` succeeds even when access is denied.
+  # A replica is ready while it is replicating. It also stays ready while the primary is down, because it can still
+  # serve reads. It is not ready if the primary is up and replication is broken.
   readiness:
     exec:
       - /bin/sh
@@ -130,7 +132,7 @@ spec:
         [ "$state" != ON ] || exit 0
         if MYSQL_PWD=$REPLICATION_PASSWORD /usr/bin/mariadb-admin --no-defaults --host=${members[0].fqdn} --user=replication \
           --connect-timeout=2 ping >/dev/null 2>&1; then
-          echo "the primary is up, but this replica does not follow it"
+          echo "the primary is up, but this replica is not replicating from it"
           exit 1
         fi
     period: 1s

@@ -1,16 +1,16 @@
-# A primary with streaming replicas on Debian's PostgreSQL 15 (apt-get install postgresql).
-# The lowest ordinal is the primary, for good: nobody is promoted by itself. Needs root.
+# A PostgreSQL primary with streaming replicas, using Debian's PostgreSQL 15 (apt-get install postgresql). The member
+# with the lowest ordinal is always the primary. There is no automatic failover. supd must run as root.
 statefulset "postgres" {
   replicas = 3
 
-  # PGDATA is a directory in the volume: initdb and pg_basebackup want to make it themselves.
+  # PGDATA is a subdirectory of the volume, so that initdb and pg_basebackup can create it themselves.
   volume "data" { size = "10Gi" }
 
-  # The socket is private to the member, where Debian's psql looks for it.
+  # Each member has a private socket directory, mounted at the path that Debian's psql uses by default.
   scratch "run" { mount_path = "/run/postgresql" }
 
-  # Once per directory, and able to run again after a crash at any moment: all is made in
-  # pgdata.new, and named pgdata when it is complete.
+  # This step runs once per volume and is safe to repeat after a crash. It builds the data directory as pgdata.new, and
+  # renames it to pgdata only when it is complete.
   init "seed" {
     once    = true
     timeout = "1h"
@@ -20,7 +20,7 @@ statefulset "postgres" {
       { name = "PRIMARY", value = "${members[0].fqdn}" },
       { name = "PGPASSWORD", from_file = "/etc/supd/secrets/postgres/replication" },
       { name = "PGCONNECT_TIMEOUT", value = "3" },
-      # When the primary's directory is lost: the name of the member that has the newest data.
+      # If the primary's volume is lost, set this to the name of the replica that has the most recent data.
       { name = "RESTORE_FROM", value = "" },
     ]
     command = ["/bin/sh", "-euc", <<-EOT
@@ -28,13 +28,13 @@ statefulset "postgres" {
       umask 0077
       [ ! -e pgdata ] || exit 0
       rm -rf pgdata.new
-      # Fails cleanly while who is copied is not there: tried again. A slot keeps for this
-      # member what it has not read yet.
+      # If the source member is down, the copy fails and supd retries the step.
       copy() {
         "$BIN/pg_basebackup" --dbname="host=$1 user=replication application_name=${member.name}" \
           --pgdata=pgdata.new --wal-method=stream --checkpoint=fast
         touch pgdata.new/standby.signal
       }
+      # A replication slot makes the primary keep the WAL that a replica has not read yet.
       slot='SELECT pg_create_physical_replication_slot($$%s$$, true) WHERE NOT EXISTS (SELECT FROM pg_replication_slots WHERE slot_name = $$%s$$);'
       %{ if member.ordinal > members[0].ordinal ~}
       printf "$slot" supd_${member.ordinal} supd_${member.ordinal} |
@@ -42,7 +42,7 @@ statefulset "postgres" {
       copy "$PRIMARY"
       %{ else ~}
       if [ -n "$RESTORE_FROM" ]; then
-        # It goes on from there, as a primary whom the others follow.
+        # Copy the replica and promote the copy, so that the other members can replicate from it.
         copy "$RESTORE_FROM.${set.fqdn}"
         "$BIN/pg_ctl" start -D pgdata.new -w -o "-c listen_addresses= -c unix_socket_directories=/run/postgresql"
         "$BIN/pg_ctl" promote -D pgdata.new -w
@@ -51,8 +51,8 @@ statefulset "postgres" {
         done
         "$BIN/pg_ctl" stop -D pgdata.new -w -m fast
       elif ${set.formed}; then
-        # A new directory is no new database: replicas would refuse it, and clients find it empty.
-        echo "the primary's directory is new, but its replicas have data: set RESTORE_FROM" >&2
+        # Do not create an empty database. The replicas would reject it, and clients would find no data.
+        echo "the primary's volume is empty, but its replicas have data. To recover, set RESTORE_FROM to the name of the most up-to-date replica" >&2
         exit 1
       else
         "$BIN/initdb" --pgdata=pgdata.new --username=postgres --auth-local=peer --auth-host=scram-sha-256 \
@@ -70,8 +70,9 @@ statefulset "postgres" {
 
   process "postgres" {
     user = "postgres"
-    # What was left by a power cut names a number that is another process's by now, and PostgreSQL would wait for that to end. supd
-    # starts a member only when nothing of it runs any more, and no second one in its directory.
+    # After a power failure, postmaster.pid may contain a PID that another process now uses, which keeps PostgreSQL from
+    # starting. Removing the file is safe, because supd starts a member only after all of its earlier processes have
+    # exited, and never runs two members in one directory.
     command = [
       "/bin/sh", "-euc", "rm -f \"$1/postmaster.pid\"; exec /usr/lib/postgresql/15/bin/postgres -D \"$@\"", "sh", "${volume.data}/pgdata",
       "-c", "listen_addresses=${member.ip}",
@@ -83,8 +84,9 @@ statefulset "postgres" {
       "-c", "hot_standby=on",
       "-c", "max_wal_senders=10",
       "-c", "max_replication_slots=10",
-      # How far a replica may fall behind: while it is here, and for a while when it was scaled away. A full disk stops the primary:
-      # the volume must have room for the data and all of this.
+      # These settings limit how far a replica can fall behind. The first applies while the replica is part of the set,
+      # and the second after a scale-down has removed it. A full disk stops the primary, so leave space for this much
+      # WAL in addition to the data.
       "-c", "max_slot_wal_keep_size=4GB",
       "-c", "wal_keep_size=1GB",
       "-c", "primary_slot_name=%{ if member.ordinal > members[0].ordinal }supd_${member.ordinal}%{ endif }",
@@ -94,7 +96,7 @@ statefulset "postgres" {
     ]
     env = [
       { name = "PGPASSWORD", from_file = "/etc/supd/secrets/postgres/replication" },
-      # As Debian's unit has it: where memory runs out a session ends, not the server.
+      # As in Debian's systemd unit, make the OOM killer choose a session instead of the server.
       { name = "PG_OOM_ADJUST_FILE", value = "/proc/self/oom_score_adj" },
       { name = "PG_OOM_ADJUST_VALUE", value = "0" },
     ]
@@ -110,9 +112,9 @@ statefulset "postgres" {
 
     port "sql" { port = 5432 }
 
-    # A replica is ready while it streams. It also stays ready while the primary is down, because it still serves reads. It is not ready
-    # if the primary is up and it cannot follow. (/usr/bin/psql is a script that looks for this program, and takes a sixth of a core
-    # when it runs twice a second.)
+    # A replica is ready while it is streaming. It also stays ready while the primary is down, because it can still
+    # serve reads. It is not ready if the primary is up and streaming is broken.
+    # The probe bypasses /usr/bin/psql, a wrapper script that would use a sixth of a CPU core when run twice a second.
     readiness {
       exec = ["/bin/sh", "-euc", <<-EOT
         PATH=/usr/lib/postgresql/15/bin:$PATH
@@ -120,7 +122,7 @@ statefulset "postgres" {
           "SELECT CASE WHEN pg_is_in_recovery() THEN (SELECT status FROM pg_stat_wal_receiver) ELSE 'primary' END" postgres)
         case $state in primary | streaming) exit 0 ;; esac
         if pg_isready -q --timeout=2 --host=${members[0].fqdn} --port=${members[0].port.sql} --username=replication --dbname=postgres; then
-          echo "the primary is up, but this replica does not stream from it"
+          echo "the primary is up, but this replica is not streaming from it"
           exit 1
         fi
       EOT
@@ -137,8 +139,9 @@ statefulset "postgres" {
       timeout = "2s"
     }
 
-    # One that returns to its directory gets its slot again. One that is gone loses it, so that
-    # nobody who is gone fills the primary's disk; run on the lowest member, which is the primary.
+    # on_join recreates the replication slot of a replica that returns with its old volume. after_leave drops the slot
+    # of a removed replica, so that its WAL cannot fill the primary's disk. after_leave runs on the member with the
+    # lowest ordinal, which is the primary.
     hook "on_join" {
       command = ["/bin/sh", "-euc", <<-EOT
         %{ if member.ordinal > members[0].ordinal ~}
@@ -153,7 +156,7 @@ statefulset "postgres" {
         "SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots WHERE slot_name = 'supd_${leaver.ordinal}'", "postgres"]
     }
 
-    # SIGTERM would wait for clients to go, for ever.
+    # SIGINT requests a fast shutdown. With SIGTERM, PostgreSQL would wait indefinitely for clients to disconnect.
     stop {
       signal  = "SIGINT"
       timeout = "5m"

@@ -1,23 +1,23 @@
-# A Redis Cluster on Debian's Redis 7 (apt-get install redis-server): keys are spread over shards
-# of two members each, 0 and 1, 2 and 3, ..., one of which leads and the other copies it.
+# A Redis Cluster, using Debian's Redis 7 (apt-get install redis-server). Keys are distributed across shards. Each shard
+# is a pair of members (0 and 1, 2 and 3, and so on), of which one is the primary and the other its replica.
 statefulset "shards" {
-  replicas = 6 # three shards, the least; an even number
+  replicas = 6 # must be even, and at least 6 (three shards)
 
-  # A replica is updated first, and then leads.
+  # Update the replicas first. Each one takes over when its primary is updated.
   update_strategy { role_last = "master" }
 
   volume "data" { size = "1Gi" }
   scratch "bin" {}
 
   process "redis" {
-    # Debian's own. Without root take it out: members are the daemon's user then.
+    # Debian's package creates this user. If supd does not run as root, remove this line to run as supd's user.
     user = "redis"
 
-    # redis-cli takes the password from here, in probes and in supctl exec too.
+    # redis-cli reads the password from this variable, including in probes and in supctl exec.
     env = [{ name = "REDISCLI_AUTH", from_file = "/etc/supd/secrets/redis/password" }]
 
-    # The server reads it from its standard input, for every user of the host may read command lines.
-    # Who copies whom follows from the ordinals: no replica migration.
+    # The password is passed on standard input, because any user on the host can read a command line.
+    # Replica migration is disabled, because the ordinals determine which members form a shard.
     command = ["/bin/sh", "-euc", <<-EOT
       exec /usr/bin/redis-server --bind ${member.ip} --port ${port.redis} --dir '${volume.data}' \
         --appendonly yes --appendfsync always --maxmemory-policy noeviction --repl-diskless-sync-delay 0 \
@@ -29,24 +29,26 @@ statefulset "shards" {
     EOT
     ]
 
-    # Chosen and kept, for a host has more than one member: supctl get members -o wide, or SRV records, tell them.
+    # Members share hosts, so supd assigns each member its own ports, which do not change. To find them, use supctl get
+    # members -o wide or the SRV records.
     port "redis" {}
     port "bus" {}
 
-    # shard WHAT IP:PORT@NODE...: a step on the way in or out of the cluster, of which any may have been
-    # done before. All members are named, by ordinal.
+    # Usage: shard form|join|yield|leave IP:PORT@NODE...
+    # The arguments list all members in ordinal order. Every action is safe to repeat.
     files = [{
       path    = "${volume.bin}/shard"
       content = <<-EOT
         what=$1 me=${member.ip}:${port.redis}
         shift
         all=$*
-        # The members that should lead. No node has more leaders than it must: the cluster ends with most of them.
+        # Choose the preferred primaries. Spread them evenly across nodes, because the cluster fails if it loses a
+        # majority of them.
         leaders=$(printf '%s\n' "$@" | awk -F@ '
           { at[NR] = $1; on[NR] = $2 }
           END { for (i = 1; i <= NR; i += 2) { l = i + (i < NR && led[on[i + 1]] < led[on[i]]); led[on[l]]++; print at[l] } }')
         both=$(printf '%s\n' "$@" | awk -F@ 'NR % 2 { at = $1; on = $2; next } on == $2 { print at " and " $1 " are on " on }')
-        [ -z "$both" ] || echo "a shard is lost with its node: $both" >&2
+        [ -z "$both" ] || echo "warning: both members of a shard are on one node, so losing that node loses the shard: $both" >&2
         for at in "$@"; do
           set -- "$@" "$${at%@*}"
           shift
@@ -58,7 +60,7 @@ statefulset "shards" {
         within() { n=$1; shift; until "$@"; do n=$((n - 1)); [ $n -gt 0 ] || return 1; sleep 0.2; done; }
         knows() { cli "$1" CLUSTER NODES | grep -q "^$(cli "$2" CLUSTER MYID) "; }
         copies() { [ "$(role "$1")" = slave ]; }
-        meant() { printf '%s\n' "$leaders" | grep -qxF "$1"; } # to lead
+        meant() { printf '%s\n' "$leaders" | grep -qxF "$1"; } # is this member a preferred primary?
         linked() { cli "$1" INFO replication | grep -q '^master_link_status:up'; }
         follow() { # MEMBER LEADER
           copies "$1" && return
@@ -66,7 +68,7 @@ statefulset "shards" {
           within 100 knows "$1" "$2"
           cli "$1" CLUSTER REPLICATE "$(cli "$2" CLUSTER MYID)"
         }
-        # A move of slots that was broken off is finished first.
+        # Rebalance the slots. If that fails, repair any interrupted slot migration and retry.
         move() {
           for try in 1 2 3 4 5; do
             redis-cli --cluster rebalance "$friend" "$@" && return
@@ -75,7 +77,7 @@ statefulset "shards" {
           done
           return 1
         }
-        # The other one of the shard, and anybody else who is in the cluster.
+        # "partner" is the other member of this shard. "friend" is any other member that is already in the cluster.
         ordinal=0 partner='' friend=''
         for at in "$@"; do
           [ $ordinal != $((${member.ordinal} ^ 1)) ] || partner=$at
@@ -90,7 +92,7 @@ statefulset "shards" {
         form)
           formed() { for at in $leaders; do [ "$(info "$at" state)" = ok ] || return 1; done; }
           if [ "$(info "$me" known_nodes)" = 1 ] || ! within 50 formed; then
-            for at in $leaders; do cli "$at" CLUSTER RESET; done # refused where there are keys
+            for at in $leaders; do cli "$at" CLUSTER RESET; done # Redis refuses this on a primary that has keys
             redis-cli --cluster create $leaders --cluster-yes
             within 100 formed
           fi
@@ -103,7 +105,7 @@ statefulset "shards" {
           for at in "$@"; do ! copies "$at" || within 100 linked "$at"; done
           ;;
         join)
-          until cli "$me" PING | grep -qx PONG; do sleep 0.2; done # LOADING, for as long as that takes
+          until cli "$me" PING | grep -qx PONG; do sleep 0.2; done # wait until Redis has loaded its data
           ${set.formed} || exit 0
           if [ "$(info "$me" known_nodes)" != 1 ]; then
             if copies "$me"; then
@@ -112,8 +114,8 @@ statefulset "shards" {
             fi
             [ "$(slots "$me")" = 0 ] || exit 0
           fi
-          [ -n "$friend" ] || { echo 'nobody is there to join' >&2; exit 1; }
-          # An earlier life of this member, whose directory is lost.
+          [ -n "$friend" ] || { echo 'cannot join the cluster: no other member reports a healthy cluster' >&2; exit 1; }
+          # If this member has lost its volume, remove its previous node ID from the cluster.
           for id in $(cli "$friend" CLUSTER NODES | awk -v me="$me" -v id="$(cli "$me" CLUSTER MYID)" 'index($2, me "@") == 1 && $1 != id { print $1 }'); do
             for at in "$@"; do [ "$at" = "$me" ] || cli "$at" CLUSTER FORGET "$id" || true; done
           done
@@ -128,7 +130,7 @@ statefulset "shards" {
             move --cluster-use-empty-masters
           fi
           ;;
-        yield) # somebody else leads the shard from now on
+        yield) # fail over to the other member of the shard
           copies "$me" && exit 0
           [ -n "$partner" ] && copies "$partner" || exit 0
           cli "$partner" CLUSTER FAILOVER
@@ -148,26 +150,26 @@ statefulset "shards" {
       EOT
     }]
 
-    # Once, when all of the new set run.
+    # Create the cluster once all members of a new set are running.
     hook "on_formed" {
       command = ["/bin/sh", "-c", "exec /bin/sh -eu ${volume.bin}/shard form ${join(" ", [for m in members : "${m.ip}:${m.port.redis}@${m.node}"])}"]
     }
-    # After each start: a member that is new gets its part of the keys, or a copy of its partner's.
+    # After each start, give a new member its share of the slots, or make it a replica of its partner.
     hook "post_start" {
       command  = ["/bin/sh", "-c", "exec /bin/sh -eu ${volume.bin}/shard join ${join(" ", [for m in members : "${m.ip}:${m.port.redis}@${m.node}"])}"]
       timeout = "1h"
     }
-    # Its partner takes over, without a gap.
+    # Fail over to the partner before stopping, so that the shard stays available.
     hook "pre_stop" {
       command = ["/bin/sh", "-c", "exec /bin/sh -eu ${volume.bin}/shard yield ${join(" ", [for m in members : "${m.ip}:${m.port.redis}@${m.node}"])}"]
     }
-    # Its keys go to other shards first: until they have, it stays.
+    # Move the member's keys to other shards. The member is not removed until that has finished.
     hook "on_leave" {
       command  = ["/bin/sh", "-c", "exec /bin/sh -eu ${volume.bin}/shard leave ${join(" ", [for m in members : "${m.ip}:${m.port.redis}@${m.node}"])}"]
       timeout = "1h"
     }
 
-    # Before the cluster is made nobody knows another.
+    # Before the cluster is created, each member is alone and counts as ready.
     readiness {
       exec = ["/bin/sh", "-c", <<-EOT
         redis-cli -h ${member.ip} -p ${port.redis} CLUSTER INFO

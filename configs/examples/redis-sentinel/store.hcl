@@ -1,5 +1,5 @@
-# Redis that changes its leader by itself, on Debian's Redis 7 (apt-get install redis-server):
-# each member is a Redis and, as a second process, a Sentinel that watches all of them.
+# Redis with automatic failover, using Debian's Redis 7 (apt-get install redis-server). Each member runs two processes:
+# a Redis server, and a Sentinel that monitors all of the servers.
 statefulset "store" {
   replicas = 3
 
@@ -7,27 +7,30 @@ statefulset "store" {
   scratch "bin" {}
 
   process "redis" {
-    # Debian's own. Without root take it out, here and below: members are the daemon's user then.
+    # Debian's package creates this user. If supd does not run as root, remove this line from both processes to run as
+    # supd's user.
     user = "redis"
 
-    # Servers and sentinels have one password. redis-cli takes it from here, in probes and in supctl exec too.
+    # The servers and the Sentinels share one password. redis-cli reads it from this variable, including in probes and
+    # in supctl exec.
     env = [{ name = "REDISCLI_AUTH", from_file = "/etc/supd/secrets/redis/password" }]
 
-    # A former leader that came back as one would take writes that are lost when it is told
-    # otherwise. So it asks the others' sentinels before each start.
+    # If a former primary restarted as a primary, it would accept writes and then lose them when it was demoted. To
+    # prevent that, each member queries the other members' Sentinels before it starts.
     files = [{
       path    = "${volume.bin}/leader"
       mode    = "0755"
       content = <<-EOT
         #!/bin/sh
-        # leader FILE: prints the leader's address, or nothing when no sentinel of another member
-        # answers. FILE is what whoever asks has had since its own first start.
+        # Usage: leader FILE
+        # Prints the primary's address, or nothing if no other member's Sentinel responds. FILE is the caller's
+        # configuration file, which exists only after the caller's first start.
         for at in ${join(" ", [for m in peers : m.ip])}; do
           timeout 2 redis-cli -h "$at" -p ${port.sentinel} --raw SENTINEL get-master-addr-by-name store 2>/dev/null |
             head -n 1 | grep -xE '[0-9]+(\.[0-9]+){3}' && exit 0
         done
         %{ if member.ordinal == members[0].ordinal && !set.formed ~}
-        [ -e "$1" ] || echo ${member.ip} # the very first
+        [ -e "$1" ] || echo ${member.ip} # the first start of a new set
         %{ endif ~}
         exit 0
       EOT
@@ -36,16 +39,16 @@ statefulset "store" {
       cd '${volume.data}'
       leader=$('${volume.bin}/leader' redis.conf)
       if [ ! -e redis.conf ] && [ -z "$leader" ]; then
-        echo "no sentinel says who leads: an empty directory cannot begin by itself" >&2
+        echo "cannot start with an empty volume: no Sentinel has reported the address of the primary" >&2
         exit 1
       fi
-      # Sentinels have Redis write its role into this file. Without an answer it stays what it was.
+      # Sentinel makes Redis save its role in this file. If no Sentinel responded, keep the saved role.
       if [ -n "$leader" ]; then
         { grep -v '^replicaof ' redis.conf 2>/dev/null || true; } > redis.conf.new
         [ "$leader" = ${member.ip} ] || echo "replicaof $leader ${port.redis}" >> redis.conf.new
         mv redis.conf.new redis.conf
       fi
-      # The password comes by standard input, for every user of the host may read command lines.
+      # The password is passed on standard input, because any user on the host can read a command line.
       exec /usr/bin/redis-server redis.conf --bind ${member.ip} --port ${port.redis} --dir . \
         --appendonly yes --appendfsync always --replica-announce-ip ${member.ip} \
         --min-replicas-to-write 1 --min-replicas-max-lag 5 --maxmemory-policy noeviction - <<CONF
@@ -68,7 +71,8 @@ statefulset "store" {
       timeout = "2s"
     }
 
-    # A leader that leaves hands over first: a sentinel that forgets a leader that is gone forgets its followers too.
+    # Fail over before removing the primary. If a Sentinel is reset while its primary is gone, it loses track of the
+    # replicas too.
     hook "on_leave" {
       command = ["/bin/sh", "-euc", <<-EOT
         leads() { redis-cli -e -h ${member.ip} -p ${port.redis} --raw ROLE | head -n 1 | grep -qx master; }
@@ -79,8 +83,8 @@ statefulset "store" {
       EOT
       ]
     }
-    # Sentinels count whom they have ever seen, and who leads next needs most of them. So each forgets all but
-    # the leader, and finds the others again before the next one does.
+    # A failover needs a majority of all the Sentinels that were ever seen, including removed ones. This hook resets the
+    # Sentinels one at a time, and waits for each to rediscover the remaining members.
     hook "after_leave" {
       command = ["/bin/sh", "-euc", <<-EOT
         says() { redis-cli -e -h "$1" -p ${port.sentinel} --raw SENTINEL MASTER store | sed -n "/^$2\$/{n;p}"; }
@@ -107,7 +111,7 @@ statefulset "store" {
       cd '${volume.data}'
       if [ ! -e sentinel.conf ]; then
         leader=$('${volume.bin}/leader' sentinel.conf)
-        [ -n "$leader" ] || { echo "no sentinel says who leads yet" >&2; exit 1; }
+        [ -n "$leader" ] || { echo "no Sentinel has reported the address of the primary yet" >&2; exit 1; }
         {
           echo "sentinel monitor store $leader ${port.redis} 2"
           echo "sentinel down-after-milliseconds store 3000"

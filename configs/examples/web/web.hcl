@@ -1,5 +1,5 @@
-# Three members that need nothing but a shell. Each writes its name and the time of
-# every start into its own directory, and is ready as long as the file "ready" is there.
+# A set of three members that requires only a shell. At every start, each member writes its name and the time to its own
+# directory. A member is ready while the file "ready" exists in that directory.
 statefulset "web" {
   replicas = 3
 

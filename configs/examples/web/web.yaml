@@ -1,4 +1,4 @@
-# The same as web.hcl, in native YAML: what `supctl get sts web -o yaml` is made of.
+# The same set as web.hcl, in supd's native YAML format, which `supctl get sts web -o yaml` also uses.
 apiVersion: supd/v1
 kind: StatefulSet
 metadata:

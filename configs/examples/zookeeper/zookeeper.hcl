@@ -1,7 +1,7 @@
-# An ensemble of ZooKeeper servers that grows and shrinks, on Debian's ZooKeeper 3.8 (apt-get install zookeeper).
-# ZooKeeper keeps its own list of servers (reconfigEnabled): a member is added to it when it has the data, and is
-# removed before its last stop. Nobody is ready without a quorum, so the next member must not wait for readiness:
-# OrderedStarted. Needs root, for the user and the mount.
+# A ZooKeeper ensemble that can be scaled up and down, using Debian's ZooKeeper 3.8 (apt-get install zookeeper).
+# ZooKeeper keeps its own server list (reconfigEnabled). A new member is added to that list once it has the data, and a
+# departing member is removed before it stops. No member can become ready without a quorum, so the set uses
+# OrderedStarted. supd must run as root to switch users and mount the volume.
 statefulset "zookeeper" {
   replicas              = 3
   pod_management_policy = "OrderedStarted"
@@ -15,7 +15,8 @@ statefulset "zookeeper" {
     user = "zookeeper"
     command = ["/bin/sh", "-euc", <<-EOT
       /var/lib/zookeeper/ensemble start
-      # All data is in memory: the heap must hold it and never be swapped. Java would remember names for ever.
+      # All data is held in memory, so the heap must be large enough and must never be swapped out.
+      # The TTL settings keep Java from caching DNS results for too long.
       exec /usr/bin/java -Xms256m -Xmx1g -XX:+ExitOnOutOfMemoryError -Dsun.net.inetaddr.ttl=5 -Dsun.net.inetaddr.negative.ttl=0 \
         -Djava.security.auth.login.config=/var/lib/zookeeper/jaas.conf -cp "$CLASSPATH" \
         org.apache.zookeeper.server.quorum.QuorumPeerMain /var/lib/zookeeper/zoo.cfg
@@ -23,7 +24,7 @@ statefulset "zookeeper" {
     ]
     env = [
       { name = "CLASSPATH", value = "/etc/zookeeper/conf:/usr/share/java/zookeeper.jar:/usr/share/java/slf4j-simple.jar" },
-      # Of the servers and of the user "super", and of the user "app".
+      # The passwords of the users "super" and "app". The servers also use the first to authenticate to each other.
       { name = "SUPER_PASSWORD", from_file = "/etc/supd/secrets/zookeeper/super" },
       { name = "APP_PASSWORD", from_file = "/etc/supd/secrets/zookeeper/app" },
     ]
@@ -54,8 +55,9 @@ statefulset "zookeeper" {
       mode    = "0755"
       content = <<-EOT
         #!/bin/sh
-        # ensemble cli COMMAND.. | start | join | joined | leave ID: ZooKeeper's own list of its servers. All of it may be done
-        # twice, and ZooKeeper itself refuses a change that a quorum does not follow.
+        # Usage: ensemble cli COMMAND... | start | join | joined | leave ID
+        # Maintains ZooKeeper's server list. Every action is safe to repeat, and ZooKeeper rejects any change that a
+        # quorum does not accept.
         set -eu
         cd /var/lib/zookeeper
         id=${member.ordinal + 1}
@@ -74,17 +76,17 @@ statefulset "zookeeper" {
           } >jaas.conf.$$
           mv jaas.conf.$$ jaas.conf
         )
-        cli() { # SERVER,.. COMMAND..
+        cli() { # SERVER,... COMMAND...
           java -Xmx64m -XX:TieredStopAtLevel=1 -Dorg.slf4j.simpleLogger.defaultLogLevel=error -Djava.security.auth.login.config=$PWD/jaas.conf \
             -cp "$CLASSPATH" org.apache.zookeeper.ZooKeeperMain -server "$@"
         }
         ask() { timeout 3 bash -c 'exec 3<>"/dev/tcp/$${1%:*}/$${1#*:}" && echo "$2" >&3 && cat <&3' bash "$@" 2>/dev/null; }
-        servers() { # the list, from the first of these servers that is in a quorum
+        servers() { # print the server list of the first given server that is part of a quorum
           for at in "$@"; do ask "$at" conf | grep '^server\.' && return; done
-          echo "none of these answers with a list of servers: $*" >&2
+          echo "cannot get the server list from any of these addresses: $*" >&2
           return 1
         }
-        enlist() { # this server follows without a vote, and gets one when it has the data
+        enlist() { # wait until this server has synced as a non-voting follower, then add it as a voter
           until ask ${member.ip}:${port.client} srvr | grep -q '^Mode: '; do sleep 0.5; done
           until servers $peers | grep -q "^server\.$id="; do cli "$(echo $peers | tr ' ' ,)" reconfig -add "$me" || sleep 1; done
         }
@@ -95,28 +97,31 @@ statefulset "zookeeper" {
           cli ${member.ip}:${port.client} "$@"
           ;;
         start)
-          # ZooKeeper names its newest list in zoo.cfg.
+          # ZooKeeper records the path of its latest server list in zoo.cfg.
           list=$(sed -n 's/^dynamicConfigFile=//p' zoo.cfg 2>/dev/null || true)
           if [ ! -e "$list" ]; then
             list=$PWD/zoo.cfg.dynamic
             [ -e "$list" ] || printf '%s\n' >"$list" \
               ${join(" ", [for m in members : "'server.${m.ordinal + 1}=${m.fqdn}:${m.port.peer}:${m.port.election}:participant;${m.ip}:${m.port.client}'"])}
           fi
-          sed -i "s/^server\.$id=.*/$me/" "$list" # its address may be another now
+          sed -i "s/^server\.$id=.*/$me/" "$list" # this server's address may have changed
           { cat zoo.cfg.common; echo "dynamicConfigFile=$list"; } >zoo.cfg.new
           mv zoo.cfg.new zoo.cfg
-          # The others may have taken it off meanwhile. No hook waits for that answer: a quorum may need the next member too.
+          # The other servers may have removed this one while it was down. Rejoin in the background, because the quorum
+          # may also need the next member to start.
           [ ! -e returning ] || ({ enlist; rm returning; } &)
           ;;
         join)
           if ! list=$(servers $peers); then
-            # The quorum may need this server, as after a scale to zero: one that never left starts with what it has.
+            # The quorum may need this server, for example after scaling to zero. If it never left the ensemble, start
+            # it with its existing data.
             [ -d version-2 ] && grep -q "^server\.$id=" "$(sed -n 's/^dynamicConfigFile=//p' zoo.cfg)" || exit 1
             touch returning
             exit 0
           fi
           if echo "$list" | grep -q "^server\.$id="; then
-            # It was removed without leaving. With its data it is a server still; without, it has lost what it has promised to the others.
+            # The member was removed from the set without leaving the ensemble. If it still has its data, it remains a
+            # valid server. Otherwise it has lost transactions that it acknowledged, and must rejoin as a new server.
             [ ! -d version-2 ] || exit 0
             cli "$(echo $peers | tr ' ' ,)" reconfig -remove $id
           fi
@@ -137,7 +142,8 @@ statefulset "zookeeper" {
       EOT
     }
 
-    # A scale-down is held while ZooKeeper refuses. after_leave is for a member that was removed without leaving.
+    # A scale-down waits while ZooKeeper rejects the change. after_leave covers a member that was removed without
+    # running on_leave.
     hook "on_join" { command = ["/var/lib/zookeeper/ensemble", "join"] }
     hook "post_start" {
       command = ["/var/lib/zookeeper/ensemble", "joined"]
@@ -156,7 +162,7 @@ statefulset "zookeeper" {
     port "peer" { port = 2888 }
     port "election" { port = 3888 }
 
-    # "ruok" is answered without a quorum too; this is not.
+    # The probe uses "srvr", because "ruok" succeeds even without a quorum.
     readiness {
       exec    = ["/bin/bash", "-c", "exec 3<>/dev/tcp/${member.ip}/${port.client} && echo srvr >&3 && cat <&3"]
       expect  = "(?m)^Mode: (leader|follower|standalone)"

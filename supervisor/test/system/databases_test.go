@@ -240,7 +240,7 @@ func (d *database) cut() {
 // longOutage outlasts the databases' own timeouts, of which the longest are 60 s: wal_receiver_timeout and repl-timeout.
 const longOutage = 75 * time.Second
 
-// lose unplugs the first member's host for a long time, and checks the column "one lost" of the examples' README.
+// lose unplugs the first member's host for a long time, and checks the column "If one host fails" of the examples' README.
 func (d *database) lose() {
 	members := d.members()
 	node := d.must(1, "supctl get member "+members[0].name+" -o 'jsonpath={.spec.node}'")
