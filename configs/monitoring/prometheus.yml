@@ -1,8 +1,9 @@
-# Prometheus for a supd cluster. Put in your nodes' addresses, and keep these files beside this one:
+# Prometheus configuration for a supd cluster. Replace the addresses with those of your nodes, and put these files in
+# the same directory:
 #   supd-alerts.yml
 #   supd-ca.pem    a copy of /var/lib/supd/pki/ca.pem
-#   supd.token     from: supctl auth create prometheus --role metrics --out supd.token
-# Every listed node receives the token, workers included, so do not use a role that may read more.
+#   supd.token     created with: supctl auth create prometheus --role metrics --out supd.token
+# Every listed node receives the token, including workers, so do not use a role with broader permissions.
 global:
   scrape_interval: 15s
   evaluation_interval: 15s
@@ -10,7 +11,7 @@ global:
 rule_files: [supd-alerts.yml]
 
 scrape_configs:
-  # List every node: each reports its own members. Name the job of a second cluster supd-NAME.
+  # List every node, because each reports only its own members. For a second cluster, add a job named supd-NAME.
   - job_name: supd
     scheme: https
     metrics_path: /v1/metrics
@@ -19,10 +20,10 @@ scrape_configs:
     static_configs:
       - targets: ["10.0.0.5:7950", "10.0.0.6:7950", "10.0.0.7:7950"]
 
-  # The members' own metrics, from every member with a port named "metrics". The token is not sent to members.
+  # Scrapes every member that has a port named "metrics". The token is not sent to members.
   - job_name: members
     http_sd_configs:
-      # Any node will do. While it is down, Prometheus keeps the last list.
+      # You can use any node. While that node is down, Prometheus keeps the last list of targets.
       - url: https://10.0.0.5:7950/v1/prometheus/targets?port=metrics
         refresh_interval: 15s
         authorization: {type: Bearer, credentials_file: supd.token} # Prometheus 2.42 has no default type here

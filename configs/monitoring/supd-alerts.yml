@@ -1,11 +1,12 @@
-# Alerts on supd's /v1/metrics, scraped at least every 30 s. The annotation "command" is what to type first.
+# Alerting rules for supd's /v1/metrics. They require a scrape interval of 30 s or less. The "command" annotation of
+# each alert is the first command to run when it fires.
 #
-# Only the leader reports on sets and on the cluster. max by (...) (last_over_time(...[1m])) keeps such an alert
-# as it is while the leader changes.
+# Only the leader reports metrics about sets and the cluster. Rules on those metrics use max by (...)
+# (last_over_time(...[1m])), so that a leader change does not reset the alert.
 groups:
   - name: supd-sets
     rules:
-      # A rollout is spared while it makes progress and a majority of the members is available.
+      # Does not fire during a rollout that is making progress, as long as a majority of the members are available.
       - alert: SupdSetUnavailable
         expr: |
           max by (job, namespace, statefulset) (last_over_time(supd_statefulset_condition{type="Available"}[1m])) == 0
@@ -19,7 +20,7 @@ groups:
         for: 5m
         labels: {severity: critical}
         annotations:
-          summary: Not all members of set {{ $labels.statefulset }} are available.
+          summary: Set {{ $labels.statefulset }} has unavailable members.
           command: supctl explain sts/{{ $labels.statefulset }} -n {{ $labels.namespace }}
 
       - alert: SupdSetStalled
@@ -38,7 +39,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: An unhealthy member or a failing hook holds the scale-down of set {{ $labels.statefulset }}.
+          summary: The scale-down of set {{ $labels.statefulset }} is blocked by an unhealthy member or a failing hook.
           command: supctl explain sts/{{ $labels.statefulset }} -n {{ $labels.namespace }}
 
       - alert: SupdMemberRestarting
@@ -46,7 +47,7 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: Member {{ $labels.member }} was restarted three times or more in 15 minutes.
+          summary: Member {{ $labels.member }} has restarted at least three times in the last 15 minutes.
           command: supctl logs {{ $labels.member }} --previous -n {{ $labels.namespace }}
 
       - alert: SupdProgramOutdated
@@ -54,7 +55,7 @@ groups:
         for: 1h
         labels: {severity: info}
         annotations:
-          summary: Member {{ $labels.member }} runs a program that has been replaced on disk.
+          summary: Member {{ $labels.member }} is running a program that has been replaced on disk.
           command: supctl restart {{ $labels.member }} -n {{ $labels.namespace }}
 
   - name: supd-disks
@@ -64,10 +65,10 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: Volume {{ $labels.volume }} holds over 90% of the size in its definition.
+          summary: Volume {{ $labels.volume }} is using more than 90% of its declared size.
           command: supctl volume describe {{ $labels.volume }} -n {{ $labels.namespace }}
 
-      # These two have the label "volume" if the disk is that volume's own.
+      # The next two alerts have a "volume" label if the disk is dedicated to that volume.
       - alert: SupdDiskAlmostFull
         expr: |
           min by (job, node, namespace, volume) (
@@ -76,7 +77,7 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: A disk of node {{ $labels.node }} has less than 5% free.
+          summary: A disk on node {{ $labels.node }} has less than 5% free space.
           command: supctl get volumes -A -o wide
 
       - alert: SupdDiskFillingUp
@@ -89,7 +90,7 @@ groups:
         for: 30m
         labels: {severity: warning}
         annotations:
-          summary: A disk of node {{ $labels.node }} has less than 40% free, and at this rate is full within a day.
+          summary: A disk on node {{ $labels.node }} has less than 40% free space and is predicted to fill up within a day.
           command: supctl get volumes -A -o wide
 
   - name: supd-cluster
@@ -117,7 +118,7 @@ groups:
         for: 5m
         labels: {severity: critical}
         annotations:
-          summary: A voter is gone, and losing one more loses the quorum.
+          summary: A voter is unreachable. If one more voter fails, the cluster will lose quorum.
           command: supctl cluster status
 
       - alert: SupdNoLeader
@@ -125,7 +126,7 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: Node {{ $labels.node }} knows no leader. It is cut off, or the quorum is lost.
+          summary: Node {{ $labels.node }} has no leader. Either the node is disconnected or the cluster has lost quorum.
           command: supctl cluster status
 
       - alert: SupdAddressPoolAlmostFull
@@ -133,7 +134,7 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: Over 90% of the pool's addresses are held. New members cannot start once it is full.
+          summary: More than 90% of the address pool is allocated. New members cannot start once the pool is full.
           command: supctl cluster status
 
       - alert: SupdFrozen
@@ -141,7 +142,7 @@ groups:
         for: 1h
         labels: {severity: warning}
         annotations:
-          summary: The cluster is still frozen, so nothing is started, stopped or moved.
+          summary: The cluster is still frozen, so supd is not starting, stopping or moving members.
           command: supctl cluster unfreeze
 
       - alert: SupdStateDiffers
@@ -149,7 +150,7 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: The state of node {{ $labels.node }} differs from that of other nodes.
+          summary: The cluster state on node {{ $labels.node }} does not match the other nodes.
           command: supctl cluster status
 
       - alert: SupdNodeInTrouble
@@ -157,7 +158,7 @@ groups:
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: Node {{ $labels.node }} cannot do its part in Raft.
+          summary: Node {{ $labels.node }} has an error that keeps it from participating in Raft.
           command: supctl cluster status
 
       - alert: SupdSnapshotFailing
@@ -175,7 +176,7 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: No voter has written a snapshot for twice the scheduled time.
+          summary: No voter has written a snapshot for more than twice the snapshot interval.
           command: supctl cluster snapshot save supd.snapshot
 
       - alert: SupdCertificateExpiring
@@ -183,5 +184,5 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: The certificate of node {{ $labels.node }} was not renewed and ends within a week. The node's journal says why.
+          summary: The certificate of node {{ $labels.node }} has not been renewed and expires within a week. Check the node's journal for the cause.
           command: supctl explain node/{{ $labels.node }}

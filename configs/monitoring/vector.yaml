@@ -1,9 +1,11 @@
-# Vector on each node: sends the members' output to Loki. It must run as root, or with CAP_DAC_READ_SEARCH.
+# Vector configuration that sends the members' output to Loki. Run Vector on each node, as root or with
+# CAP_DAC_READ_SEARCH.
 sources:
   supd_files:
     type: file
     include: [/var/lib/supd/logs/*/*/*.log]
-    # A checksum cannot tell these files apart: starts begin with the same line, and old lines turn into zero bytes.
+    # Checksums cannot identify these files, because they can begin with the same line and old lines are replaced by
+    # zero bytes.
     fingerprint: {strategy: device_and_inode}
     # Skip what was written before Vector's first start, because the beginning of a long log reads as zero bytes.
     read_from: end
