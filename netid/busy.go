@@ -6,7 +6,6 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"net/netip"
 	"os"
@@ -17,29 +16,17 @@ import (
 // busyPlans returns the loopback plans that contain the address of a socket on this host.
 func busyPlans() (map[netip.Prefix]bool, error) {
 	busy := map[netip.Prefix]bool{}
-	for _, table := range []string{"/proc/net/tcp", "/proc/net/udp"} {
-		f, err := os.Open(table)
+	for _, table := range []string{"tcp", "udp"} {
+		err := eachSocket(table, func(local netip.AddrPort, _ string) {
+			if LoopbackNet.Contains(local.Addr()) {
+				busy[netip.PrefixFrom(local.Addr(), LoopbackBits).Masked()] = true
+			}
+		})
 		if err != nil {
 			return nil, err
 		}
-		err = addBusy(busy, f)
-		if cerr := f.Close(); err == nil {
-			err = cerr
-		}
-		if err != nil {
-			return nil, fmt.Errorf("read %s: %w", table, err)
-		}
 	}
 	return busy, nil
-}
-
-// addBusy adds the plans that have a socket in a table of /proc/net.
-func addBusy(busy map[netip.Prefix]bool, table io.Reader) error {
-	return eachSocket(table, func(local netip.AddrPort, _ string) {
-		if LoopbackNet.Contains(local.Addr()) {
-			busy[netip.PrefixFrom(local.Addr(), LoopbackBits).Masked()] = true
-		}
-	})
 }
 
 // tcpListen is the state of a listening socket in /proc/net/tcp.
@@ -48,20 +35,16 @@ const tcpListen = "0A"
 // PortListeners returns the address of each UDP socket and TCP listener that has this port on this host.
 func PortListeners(port uint16) (out []netip.Addr, err error) {
 	for _, table := range []string{"udp", "udp6", "tcp", "tcp6"} {
-		f, err := os.Open("/proc/net/" + table)
+		err := eachSocket(table, func(local netip.AddrPort, state string) {
+			if local.Port() == port && (state == tcpListen || strings.HasPrefix(table, "udp")) {
+				out = append(out, local.Addr())
+			}
+		})
 		if errors.Is(err, fs.ErrNotExist) && strings.HasSuffix(table, "6") {
 			continue // IPv6 is disabled
 		}
 		if err != nil {
 			return nil, err
-		}
-		err = eachSocket(f, func(local netip.AddrPort, state string) {
-			if local.Port() == port && (state == tcpListen || strings.HasPrefix(table, "udp")) {
-				out = append(out, local.Addr())
-			}
-		})
-		if err := errors.Join(err, f.Close()); err != nil {
-			return nil, fmt.Errorf("read /proc/net/%s: %w", table, err)
 		}
 	}
 	return out, nil
@@ -69,8 +52,12 @@ func PortListeners(port uint16) (out []netip.Addr, err error) {
 
 // eachSocket reads a table of /proc/net. The second column is the local address, in hexadecimal 32-bit words of this
 // host's byte order. On most hosts, "0100407F:1F90" is 127.64.0.1:8080. The fourth column is the state.
-func eachSocket(table io.Reader, visit func(local netip.AddrPort, state string)) error {
-	s := bufio.NewScanner(table)
+func eachSocket(table string, visit func(local netip.AddrPort, state string)) error {
+	file, err := os.Open("/proc/net/" + table)
+	if err != nil {
+		return err
+	}
+	s := bufio.NewScanner(file)
 	for s.Scan() {
 		f := strings.Fields(s.Text())
 		if len(f) < 4 {
@@ -89,5 +76,8 @@ func eachSocket(table io.Reader, visit func(local netip.AddrPort, state string))
 			visit(netip.AddrPortFrom(ip.Unmap(), uint16(port)), f[3])
 		}
 	}
-	return s.Err()
+	if err := errors.Join(s.Err(), file.Close()); err != nil {
+		return fmt.Errorf("read %s: %w", file.Name(), err)
+	}
+	return nil
 }

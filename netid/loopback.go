@@ -3,6 +3,7 @@
 package netid
 
 import (
+	"cmp"
 	"context"
 	crand "crypto/rand"
 	"encoding/binary"
@@ -18,6 +19,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"supd/supervisor/sys/retry"
 )
 
 // LoopbackNet is the range from which loopback plans are chosen. Each plan is a /20 (LoopbackBits).
@@ -131,11 +134,7 @@ func hold(ctx context.Context, p netip.Prefix, o LoopbackOptions, takeStale bool
 	if o.ClusterID == "" {
 		return nil, errors.New("the cluster ID is required")
 	}
-	dir := o.LockDir
-	if dir == "" {
-		dir = DefaultLockDir()
-	}
-	path := filepath.Join(dir, "supd-loopback-"+p.Addr().String()+".lock")
+	path := filepath.Join(cmp.Or(o.LockDir, DefaultLockDir()), "supd-loopback-"+p.Addr().String()+".lock")
 	for try := range lockTries {
 		f, err := tryHold(path, o.ClusterID, takeStale)
 		if err == nil {
@@ -145,10 +144,8 @@ func hold(ctx context.Context, p netip.Prefix, o LoopbackOptions, takeStale bool
 			return nil, err
 		}
 		// Another process is changing the lock. The jitter keeps the two from colliding again.
-		select {
-		case <-ctx.Done():
+		if !retry.Pause(ctx, lockPause+rand.N(lockPause)) {
 			return nil, ctx.Err()
-		case <-time.After(lockPause + rand.N(lockPause)):
 		}
 	}
 	return nil, fmt.Errorf("%w: timed out waiting for the lock on %s", ErrPlanTaken, path)

@@ -10,7 +10,6 @@ import (
 	"io"
 	"net"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -139,7 +138,7 @@ func (g *greeted) Close() error {
 func (g *greeted) Read(b []byte) (int, error) {
 	if !g.read {
 		if err := g.enter(); err != nil {
-			if !g.s.ending() && !errors.Is(err, io.EOF) { // a peer that sent nothing only probed the port
+			if !isClosed(g.s.stopped) && !errors.Is(err, io.EOF) { // a peer that sent nothing only probed the port
 				g.limiter.refused(g.RemoteAddr(), err)
 			}
 			return 0, err
@@ -153,7 +152,7 @@ func (g *greeted) Read(b []byte) (int, error) {
 	// A log that still has the cluster's first entry has seen no recovery, even if a crash has left the View empty.
 	if own := g.s.View().Cluster; g.cluster != "" && g.cluster == cmp.Or(own.ID, g.s.founded) && g.recovered != own.Recovered {
 		g.s.partedAt.Store(new(time.Now()))
-		if g.s.parted.first(g.recovered) {
+		if _, logged := g.s.parted.LoadOrStore(g.recovered, true); !logged {
 			g.s.log.Error("rejected Raft messages from a node whose log has diverged from this node's log because of a manual recovery. "+
 				"On the node whose log you want to discard, stop supd, run supd recover --rejoin, and start supd again", "own", own.Recovered, "other", g.recovered)
 		}
@@ -221,22 +220,4 @@ func parseGreeting(line string) (greeting, error) {
 	}
 	f = append(f, "")
 	return greeting{f[1], f[2], f[3]}, nil
-}
-
-// onceSet remembers keys, so that each is logged once.
-type onceSet struct {
-	mu   sync.Mutex // guards said
-	said map[string]bool
-}
-
-// first reports whether this is the first call with this key.
-func (o *onceSet) first(what string) bool {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	if o.said == nil {
-		o.said = map[string]bool{}
-	}
-	before := o.said[what]
-	o.said[what] = true
-	return !before
 }

@@ -5,6 +5,8 @@ import (
 	"context"
 
 	"github.com/hashicorp/raft"
+
+	"supd/supervisor/sys/wake"
 )
 
 // Leader returns the leader according to this node, or "" if there is none.
@@ -87,7 +89,7 @@ func (s *Store) observe(ctx context.Context, seen <-chan raft.Observation) error
 		close(s.leaderChanged)
 		s.leaderChanged = make(chan struct{})
 		s.mu.Unlock()
-		s.nudgeSoon()
+		wake.Up(s.nudges)
 	}
 }
 

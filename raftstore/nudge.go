@@ -8,17 +8,12 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"supd/supervisor/sys/retry"
-	"supd/supervisor/sys/wake"
 )
 
 // Followers learn of a commit with the next entry, or after Raft's CommitTimeout. An ordered start would wait that long
 // at each step. So the leader immediately sends an empty AppendEntries whose previous entry is the newest applied one. A
 // follower may not have that entry yet, since a majority is enough to commit and entries use another connection. The
 // follower then rejects the request, which is harmless, and the leader retries shortly afterwards.
-
-func (s *Store) nudgeSoon() {
-	wake.Up(s.nudges)
-}
 
 // nudge notifies every follower of commits while this node is the leader.
 func (s *Store) nudge(ctx context.Context) error {

@@ -15,6 +15,7 @@
 package raftstore
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -30,6 +31,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"supd/raftstore/state"
+	"supd/supervisor/sys/wake"
 )
 
 // Options configure a Store. Zero values select the defaults, which are given in parentheses.
@@ -74,27 +76,13 @@ func (o Options) withDefaults() Options {
 	if o.Observer == nil {
 		o.Observer = noObserver{}
 	}
-	if o.Backend == "" {
-		o.Backend = Bolt
-	}
-	if o.Heartbeat == 0 {
-		o.Heartbeat = 300 * time.Millisecond
-	}
-	if o.SnapshotThreshold == 0 {
-		o.SnapshotThreshold = 8192
-	}
-	if o.TrailingLogs == 0 {
-		o.TrailingLogs = 8192
-	}
-	if o.SnapshotInterval == 0 {
-		o.SnapshotInterval = 30 * time.Second
-	}
-	if o.CheckpointEvery == 0 {
-		o.CheckpointEvery = time.Minute
-	}
-	if o.Logger == nil {
-		o.Logger = slog.New(slog.DiscardHandler)
-	}
+	o.Backend = cmp.Or(o.Backend, Bolt)
+	o.Heartbeat = cmp.Or(o.Heartbeat, 300*time.Millisecond)
+	o.SnapshotThreshold = cmp.Or(o.SnapshotThreshold, 8192)
+	o.TrailingLogs = cmp.Or(o.TrailingLogs, 8192)
+	o.SnapshotInterval = cmp.Or(o.SnapshotInterval, 30*time.Second)
+	o.CheckpointEvery = cmp.Or(o.CheckpointEvery, time.Minute)
+	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
 	if o.Now == nil {
 		o.Now = time.Now
 	}
@@ -157,7 +145,7 @@ type Store struct {
 	clock       clock
 	checkpoints *checkpoints
 	partedAt    atomic.Pointer[time.Time] // when a peer with a diverged log was last refused
-	parted      onceSet                   // the peers' Cluster.Recovered values that were logged as diverged
+	parted      sync.Map                  // the peers' Cluster.Recovered values that were logged as diverged
 
 	mu            sync.Mutex // guards the fields below
 	changed       chan struct{}
@@ -299,9 +287,6 @@ func (s *Store) Close() error {
 
 func (s *Store) running() bool { return isClosed(s.started) }
 
-// ending reports whether Run is shutting down.
-func (s *Store) ending() bool { return isClosed(s.stopped) }
-
 func (s *Store) config() *raft.Config {
 	c := raft.DefaultConfig()
 	c.LocalID = raft.ServerID(s.o.ID)
@@ -340,7 +325,7 @@ func (s *Store) publish(v *state.View, at position) {
 	close(s.changed)
 	s.changed = make(chan struct{})
 	s.mu.Unlock()
-	s.nudgeSoon()
+	wake.Up(s.nudges)
 }
 
 // Trouble describes the log entry from a newer version that this node cannot decode, or returns "". The View stops at

@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"supd/supervisor/sys/wake"
+	"supd/supervisor/sys/xslices"
 )
 
 // In raft.Raft, after a leadership transfer to an unresponsive server, the next transfer to that server can hang.
@@ -93,16 +94,14 @@ func (s *Store) Transfer(ctx context.Context) error {
 // TransferTo transfers leadership to the voter with this ID, and returns once the transfer is under way. It fails if the
 // server is not a voter or is unresponsive.
 func (s *Store) TransferTo(ctx context.Context, id string) error {
-	for _, srv := range s.Servers() {
-		if srv.ID != id || !srv.Voter {
-			continue
-		}
-		if id != s.o.ID && !s.answers(id) {
-			return fmt.Errorf("cannot transfer leadership to %s: the node is unreachable", id)
-		}
-		return s.transfer(ctx, raft.ServerID(id), raft.ServerAddress(srv.Addr))
+	srv, ok := xslices.Find(s.Servers(), func(srv Server) bool { return srv.ID == id && srv.Voter })
+	if !ok {
+		return fmt.Errorf("cannot transfer leadership to %s: the node is not a voter", id)
 	}
-	return fmt.Errorf("cannot transfer leadership to %s: the node is not a voter", id)
+	if id != s.o.ID && !s.answers(id) {
+		return fmt.Errorf("cannot transfer leadership to %s: the node is unreachable", id)
+	}
+	return s.transfer(ctx, raft.ServerID(id), raft.ServerAddress(srv.Addr))
 }
 
 func (s *Store) answers(id string) bool { return s.o.Answers == nil || s.o.Answers(id) }

@@ -13,6 +13,7 @@ import (
 
 	"supd/netid"
 	"supd/supervisor/sys/wake"
+	"supd/supervisor/sys/xslices"
 )
 
 // listener is an address at which the Server should answer. It has a socket, or an error, or neither if the socket of
@@ -53,11 +54,7 @@ func (s *Server) Addr() string { return s.listeners[0].addr.String() }
 
 // Addrs returns all addresses, bound or not, in the order of Options.Listen.
 func (s *Server) Addrs() []string {
-	out := make([]string, len(s.listeners))
-	for i, l := range s.listeners {
-		out[i] = l.addr.String()
-	}
-	return out
+	return xslices.Map(s.listeners, func(l *listener) string { return l.addr.String() })
 }
 
 // Failure is an address on which the Server cannot listen.
@@ -112,12 +109,8 @@ func (s *Server) answersAt(server string) bool {
 
 // boundFor returns the listener whose socket covers at, or nil. Callers other than New and Run must hold s.mu.
 func (s *Server) boundFor(at netip.AddrPort) *listener {
-	for _, l := range s.listeners {
-		if l.socket != nil && l.covers(at) {
-			return l
-		}
-	}
-	return nil
+	l, _ := xslices.Find(s.listeners, func(l *listener) bool { return l.socket != nil && l.covers(at) })
+	return l
 }
 
 // set records a listener's state, and closes its previous socket.

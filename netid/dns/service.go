@@ -1,6 +1,7 @@
 package dns
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -200,9 +201,4 @@ func (a query) number(s *state.Set, m *state.Member, p spec.Port) int {
 	return p.Port
 }
 
-func protocol(p spec.Port) string {
-	if p.Protocol == "" {
-		return "tcp"
-	}
-	return strings.ToLower(p.Protocol)
-}
+func protocol(p spec.Port) string { return strings.ToLower(cmp.Or(p.Protocol, "tcp")) }

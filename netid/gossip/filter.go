@@ -117,11 +117,10 @@ type stream struct {
 	keys    *keys
 	dropLog *dropLog
 
-	once   sync.Once
-	in     io.Reader
-	err    error
-	done   func()
-	closed sync.Once
+	once sync.Once
+	in   io.Reader
+	err  error
+	done func() // idempotent
 }
 
 // Read returns the message after it has been checked.
@@ -150,7 +149,7 @@ func (s *stream) take() (io.Reader, error) {
 
 // Close closes the connection and frees its slot.
 func (s *stream) Close() error {
-	s.closed.Do(s.done)
+	s.done()
 	return s.Conn.Close()
 }
 

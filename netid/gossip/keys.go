@@ -76,7 +76,7 @@ func (k *keys) set(all [][]byte) error {
 		return fmt.Errorf("cannot use a gossip key: %w", err)
 	}
 	for _, old := range slices.Backward(k.ring.GetKeys()) { // RemoveKey shifts the later keys in place
-		if !has(all, old) {
+		if !slices.ContainsFunc(all, func(key []byte) bool { return bytes.Equal(key, old) }) {
 			if err := k.ring.RemoveKey(old); err != nil {
 				return fmt.Errorf("cannot remove a gossip key: %w", err)
 			}
@@ -87,10 +87,6 @@ func (k *keys) set(all [][]byte) error {
 	}
 	k.aeads = aeads
 	return nil
-}
-
-func has(all [][]byte, key []byte) bool {
-	return slices.ContainsFunc(all, func(k []byte) bool { return bytes.Equal(k, key) })
 }
 
 var errUnsealed = errors.New("the message is not encrypted with any of this cluster's keys")

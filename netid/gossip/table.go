@@ -82,11 +82,7 @@ func (t *table) setLocked(n Node) {
 func (t *table) all() []Node {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	out := make([]Node, 0, len(t.known))
-	for _, id := range slices.Sorted(maps.Keys(t.known)) {
-		out = append(out, t.known[id])
-	}
-	return out
+	return slices.SortedFunc(maps.Values(t.known), func(a, b Node) int { return strings.Compare(a.ID, b.ID) })
 }
 
 func (t *table) one(id string) (n Node, ok bool) {

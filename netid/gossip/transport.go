@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/memberlist"
+
+	"supd/supervisor/sys/retry"
 )
 
 // transport connects memberlist to the other nodes through a UDP and a TCP socket on the same port. Incoming messages
@@ -142,9 +144,7 @@ func (t *transport) acceptStreams() {
 			if t.ctx.Err() != nil || errors.Is(err, net.ErrClosed) {
 				return
 			}
-			select { // out of descriptors, most likely
-			case <-time.After(100 * time.Millisecond):
-			case <-t.ctx.Done():
+			if !retry.Pause(t.ctx, 100*time.Millisecond) { // most likely out of file descriptors
 				return
 			}
 			continue
