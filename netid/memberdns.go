@@ -45,8 +45,8 @@ var MemberDNSNet = netip.MustParsePrefix("127.128.0.0/10")
 
 const dnsTries = 16
 
-// keptWait bounds the wait for the previous address, which the members' resolv.conf names.
-const keptWait = time.Second
+// previousAddrWait bounds the wait for the previous address, which the members' resolv.conf names.
+const previousAddrWait = time.Second
 
 // MemberDNS returns the loopback address on which this node serves DNS to its members. The caller adds ADDR:53 to
 // dns.Options.Listen. The previous address is reused if it can still be bound. Otherwise a new one is chosen and saved.
@@ -61,9 +61,9 @@ func MemberDNS(o MemberDNSOptions) (netip.Addr, error) {
 		canBind = func(netip.Addr, uint16) error { return nil }
 	}
 	var taken error
-	if kept, ok := keptAddr(o.File); ok {
+	if kept, ok := previousAddr(o.File); ok {
 		err := canBind(kept, o.Port)
-		for end := time.Now().Add(keptWait); errors.Is(err, unix.EADDRINUSE) && time.Now().Before(end); {
+		for end := time.Now().Add(previousAddrWait); errors.Is(err, unix.EADDRINUSE) && time.Now().Before(end); {
 			time.Sleep(20 * time.Millisecond) // a killed supd takes a moment to release the port
 			err = canBind(kept, o.Port)
 		}
@@ -152,8 +152,8 @@ func drawAddr(source io.Reader) (netip.Addr, error) {
 	return netip.AddrFrom4([4]byte{base[0], base[1] | b[0]&0x3f, b[1], 1 + b[2]%254}), nil
 }
 
-// keptAddr reads the previous address. A damaged file counts as none, because another address does no harm.
-func keptAddr(file string) (netip.Addr, bool) {
+// previousAddr reads the previous address. A damaged file counts as none, because another address does no harm.
+func previousAddr(file string) (netip.Addr, bool) {
 	b, err := os.ReadFile(file)
 	if err != nil {
 		return netip.Addr{}, false

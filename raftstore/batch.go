@@ -8,9 +8,9 @@ import (
 const (
 	// batchWait limits how long proposals wait for the previous batch.
 	batchWait = 20 * time.Millisecond
-	// With at least crowd active writers, a batch waits up to gatherWait longer for those that just got a result.
-	gatherWait = 3 * time.Millisecond
-	crowd      = 8
+	// With at least minGatherWriters active writers, a batch waits up to gatherWait longer for those that just got a result.
+	gatherWait       = 3 * time.Millisecond
+	minGatherWriters = 8
 )
 
 // batcher holds proposals back while earlier ones are being committed, and then submits them to Raft together. Raft
@@ -21,25 +21,25 @@ type batcher struct {
 }
 
 type batch struct {
-	calls                  []func()
-	size, expected         int
-	full, handed, answered chan struct{}
+	calls                     []func()
+	size, expected            int
+	full, submitted, answered chan struct{}
 }
 
-// join returns after hand has been called, possibly by another goroutine. The caller must call answered when it has
+// join returns after submit has been called, possibly by another goroutine. The caller must call answered when it has
 // finished waiting for Raft.
-func (b *batcher) join(hand func()) (answered func()) {
+func (b *batcher) join(submit func()) (answered func()) {
 	b.mu.Lock()
 	if mine := b.open; mine != nil {
-		mine.calls = append(mine.calls, hand)
+		mine.calls = append(mine.calls, submit)
 		if mine.size++; mine.size == mine.expected {
 			close(mine.full)
 		}
 		b.mu.Unlock()
-		<-mine.handed
+		<-mine.submitted
 		return func() {}
 	}
-	mine := &batch{calls: []func(){hand}, size: 1, full: make(chan struct{}), handed: make(chan struct{}), answered: make(chan struct{})}
+	mine := &batch{calls: []func(){submit}, size: 1, full: make(chan struct{}), submitted: make(chan struct{}), answered: make(chan struct{})}
 	before := b.last
 	b.open, b.last = mine, mine
 	b.mu.Unlock()
@@ -53,7 +53,7 @@ func (b *batcher) join(hand func()) (answered func()) {
 	for _, call := range calls {
 		call()
 	}
-	close(mine.handed)
+	close(mine.submitted)
 	return func() { close(mine.answered) }
 }
 
@@ -72,7 +72,7 @@ func (b *batcher) gather(mine, before *batch) {
 	mine.expected = expected
 	enough := mine.size >= expected
 	b.mu.Unlock()
-	if !enough && expected >= crowd {
+	if !enough && expected >= minGatherWriters {
 		closedWithin(mine.full, gatherWait)
 	}
 }

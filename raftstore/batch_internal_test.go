@@ -46,14 +46,14 @@ func TestALargeBatchWaitsForItsWriters(t *testing.T) {
 			}
 		}
 		answered := b.join(func() {})
-		for range crowd {
+		for range minGatherWriters {
 			go write()
 		}
 		synctest.Wait()
 		answered()
 		want("while the answered writer is away", 0)
 		go write()
-		want("when it is back", crowd+1)
+		want("when it is back", minGatherWriters+1)
 		for _, wait := range []time.Duration{gatherWait, 0} {
 			began := time.Now()
 			if write(); time.Since(began) != wait {

@@ -46,8 +46,8 @@ func (c *checkpoints) pass(v *state.View, at time.Time) {
 	wake.Up(c.some)
 }
 
-// lose forgets the current period, because the entries before the next one were skipped.
-func (c *checkpoints) lose() { c.known = false }
+// resetPeriod forgets the current period, because the entries before the next one were skipped.
+func (c *checkpoints) resetPeriod() { c.known = false }
 
 func (c *checkpoints) take() []*state.View {
 	c.mu.Lock()

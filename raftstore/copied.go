@@ -28,9 +28,9 @@ func (s *Store) checkCopy(was lifeFile) error {
 		return fmt.Errorf("%w: its start counter is %d, but the node has recorded %d", ErrCopied, was.Life, s.o.Life)
 	case was.Refused != "":
 		return fmt.Errorf("%w: %s", ErrCopied, was.Refused)
-	case bornElsewhere(s.path("raft.db"), was.Made):
+	case birthTimeDiffers(s.path("raft.db"), was.Made):
 		found = ErrMoved
-	case bornElsewhere(s.path("applied"), note.Made):
+	case birthTimeDiffers(s.path("applied"), note.Made):
 		// Each note is a new file. A copy that is written in place puts an older note into the newest file.
 		found = fmt.Errorf("%w: its files were overwritten with older versions", ErrCopied)
 	default:
@@ -43,8 +43,8 @@ func (s *Store) checkCopy(was lifeFile) error {
 	return found
 }
 
-// bornElsewhere reports whether the birth time of the file at path differs from the recorded one.
-func bornElsewhere(path string, made uint64) bool {
+// birthTimeDiffers reports whether the birth time of the file at path differs from the recorded one.
+func birthTimeDiffers(path string, made uint64) bool {
 	now := birthTime(path)
 	return made > 0 && now > 0 && now != made
 }

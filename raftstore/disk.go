@@ -60,7 +60,7 @@ func guarded(f func() error) (err error) {
 
 func (s *Store) openAll() error {
 	options := &bbolt.Options{Timeout: lockWait, NoFreelistSync: true, FreelistType: bbolt.FreelistMapType}
-	if err := makeBolt(s.path("raft.db"), options); err != nil {
+	if err := createBolt(s.path("raft.db"), options); err != nil {
 		return err
 	}
 	inBolt, err := walkBolt(s.path("raft.db"))

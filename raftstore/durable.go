@@ -19,9 +19,9 @@ import (
 // A file's name becomes durable only when its directory is synced. Neither bbolt nor Raft's snapshot store syncs every
 // directory that it changes.
 
-// makeBolt creates the log if it does not exist. It does so atomically, because the next Open would report a partial
+// createBolt creates the log if it does not exist. It does so atomically, because the next Open would report a partial
 // file as damage. It locks the directory meanwhile to exclude a second supd.
-func makeBolt(path string, options *bbolt.Options) (err error) {
+func createBolt(path string, options *bbolt.Options) (err error) {
 	dir, err := os.Open(filepath.Dir(path))
 	if err != nil {
 		return err

@@ -90,7 +90,7 @@ func (f *fsm) Restore(r io.ReadCloser) error {
 		return err
 	}
 	f.s.setTrouble(nil) // the snapshot covers the entries that could not be decoded
-	f.s.checkpoints.lose()
+	f.s.checkpoints.resetPeriod()
 	f.s.publish(v, position{})
 	return nil
 }

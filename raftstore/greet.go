@@ -151,8 +151,8 @@ func (g *greeted) Read(b []byte) (int, error) {
 	}
 	// A log that still has the cluster's first entry has seen no recovery, even if a crash has left the View empty.
 	if own := g.s.View().Cluster; g.cluster != "" && g.cluster == cmp.Or(own.ID, g.s.founded) && g.recovered != own.Recovered {
-		g.s.partedAt.Store(new(time.Now()))
-		if _, logged := g.s.parted.LoadOrStore(g.recovered, true); !logged {
+		g.s.divergedAt.Store(new(time.Now()))
+		if _, logged := g.s.divergedLogged.LoadOrStore(g.recovered, true); !logged {
 			g.s.log.Error("rejected Raft messages from a node whose log has diverged from this node's log because of a manual recovery. "+
 				"On the node whose log you want to discard, stop supd, run supd recover --rejoin, and start supd again", "own", own.Recovered, "other", g.recovered)
 		}
@@ -171,7 +171,7 @@ const divergedShown = time.Minute
 // Diverged reports whether this server is without a leader because it refuses peers whose log has a different recovery
 // in its history.
 func (s *Store) Diverged() bool {
-	at := s.partedAt.Load()
+	at := s.divergedAt.Load()
 	leader, _ := s.Leader()
 	return at != nil && time.Since(*at) < divergedShown && leader == ""
 }

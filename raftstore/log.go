@@ -17,14 +17,14 @@ import (
 
 // adaptLogger forwards Raft's log messages to slog. Raft's info messages are logged at debug level.
 func adaptLogger(l *slog.Logger) hclog.Logger {
-	return &hcLogger{l: l.With("part", "raft"), said: &repeats{at: map[string]time.Time{}}}
+	return &hcLogger{l: l.With("part", "raft"), repeats: &repeats{at: map[string]time.Time{}}}
 }
 
 type hcLogger struct {
-	l    *slog.Logger
-	said *repeats
-	name string
-	args []any
+	l       *slog.Logger
+	repeats *repeats
+	name    string
+	args    []any
 }
 
 var _ hclog.Logger = (*hcLogger)(nil)
@@ -58,7 +58,7 @@ func (h *hcLogger) Log(level hclog.Level, msg string, args ...any) {
 		}
 		out = append(out, a)
 	}
-	if to >= slog.LevelWarn && h.said.again(msg) {
+	if to >= slog.LevelWarn && h.repeats.again(msg) {
 		to = slog.LevelDebug
 	}
 	h.l.Log(ctx, to, msg, out...)
@@ -101,7 +101,7 @@ func (h *hcLogger) ImpliedArgs() []any { return h.args }
 func (h *hcLogger) Name() string       { return h.name }
 
 func (h *hcLogger) With(args ...any) hclog.Logger {
-	return &hcLogger{l: h.l.With(args...), said: h.said, name: h.name, args: append(h.args[:len(h.args):len(h.args)], args...)}
+	return &hcLogger{l: h.l.With(args...), repeats: h.repeats, name: h.name, args: append(h.args[:len(h.args):len(h.args)], args...)}
 }
 
 func (h *hcLogger) Named(name string) hclog.Logger {
@@ -109,7 +109,7 @@ func (h *hcLogger) Named(name string) hclog.Logger {
 }
 
 func (h *hcLogger) ResetNamed(name string) hclog.Logger {
-	return &hcLogger{l: h.l, said: h.said, name: name, args: h.args}
+	return &hcLogger{l: h.l, repeats: h.repeats, name: name, args: h.args}
 }
 
 // SetLevel does nothing, because the slog handler sets the level.

@@ -65,7 +65,7 @@ const (
 )
 
 // sendCommits notifies one follower of the newest commit, and retries while the follower is behind.
-func sendCommits(ctx context.Context, ch <-chan commit, tell func(commit) (behind bool)) {
+func sendCommits(ctx context.Context, ch <-chan commit, notify func(commit) (behind bool)) {
 	var c commit
 	var pause time.Duration
 	var again <-chan time.Time // nil: no retry is due
@@ -79,7 +79,7 @@ func sendCommits(ctx context.Context, ch <-chan commit, tell func(commit) (behin
 			return
 		}
 		again = nil
-		if tell(c) && pause <= nudgeLast {
+		if notify(c) && pause <= nudgeLast {
 			again = time.After(pause)
 		}
 	}

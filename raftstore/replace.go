@@ -9,8 +9,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// errGivenUp is returned by retry when the store stops before a write has succeeded.
-var errGivenUp = errors.New("the Raft store is shutting down")
+// errAborted is returned by retry when the store stops before a write has succeeded.
+var errAborted = errors.New("the Raft store is shutting down")
 
 // retrier repeats writes that Raft cannot continue without.
 type retrier struct {
@@ -19,22 +19,22 @@ type retrier struct {
 	gone chan struct{}
 }
 
-func (i *retrier) giveUp() { i.once.Do(func() { close(i.gone) }) }
+func (i *retrier) abort() { i.once.Do(func() { close(i.gone) }) }
 
 // retry calls write until it succeeds or the store stops.
 func (i *retrier) retry(what string, write func() error) error {
-	for said := false; ; said = true {
+	for logged := false; ; logged = true {
 		err := write()
 		if err == nil {
 			return nil
 		}
-		if !said {
+		if !logged {
 			i.log.Error("failed to write to the Raft store, will retry. This node cannot participate in Raft until the write succeeds", "what", what, "err", err)
 		}
 		select {
 		case <-time.After(250 * time.Millisecond):
 		case <-i.gone:
-			return errGivenUp
+			return errAborted
 		}
 	}
 }

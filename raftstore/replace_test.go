@@ -52,7 +52,7 @@ func TestADiskThatFillsWhileEntriesAreReplaced(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer func() {
-		ins.giveUp()
+		ins.abort()
 		if err := r.Shutdown().Error(); err != nil {
 			t.Error(err)
 		}

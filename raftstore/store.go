@@ -142,10 +142,10 @@ type Store struct {
 	batcher     batcher
 	acks        acks
 
-	clock       clock
-	checkpoints *checkpoints
-	partedAt    atomic.Pointer[time.Time] // when a peer with a diverged log was last refused
-	parted      sync.Map                  // the peers' Cluster.Recovered values that were logged as diverged
+	clock          clock
+	checkpoints    *checkpoints
+	divergedAt     atomic.Pointer[time.Time] // when a peer with a diverged log was last refused
+	divergedLogged sync.Map                  // the peers' Cluster.Recovered values that were logged as diverged
 
 	mu            sync.Mutex // guards the fields below
 	changed       chan struct{}
@@ -226,7 +226,7 @@ func (s *Store) Run(ctx context.Context) error {
 	g.Go(func() error { return s.stopRetries(runCtx) })
 	r, err := raft.NewRaft(s.config(), &fsm{s}, cache, unfinishedBootstrap{s.stable, cache}, s.snaps, transport{s.trans, s})
 	if err != nil {
-		s.retrier.giveUp()
+		s.retrier.abort()
 		return errors.Join(fmt.Errorf("cannot start Raft: %w", err), s.closeTransport(conns))
 	}
 	s.raft = r
@@ -248,7 +248,7 @@ func (s *Store) Run(ctx context.Context) error {
 // stopRetries stops retrying failed writes when ctx ends.
 func (s *Store) stopRetries(ctx context.Context) error {
 	<-ctx.Done()
-	s.retrier.giveUp()
+	s.retrier.abort()
 	return nil
 }
 

@@ -26,12 +26,12 @@ func (t TLS) missing() bool { return t.Server == nil || t.Client == nil }
 const (
 	// handshakeTimeout covers both the handshake and the greeting. The dialing side times out after rpcTimeout.
 	handshakeTimeout = 2 * rpcTimeout
-	// maxUnproven is how many connections from one address may be waiting to send a greeting. Any more are closed.
-	maxUnproven = 64
+	// maxUnauthenticated is how many connections from one address may be waiting to send a greeting. Any more are closed.
+	maxUnauthenticated = 64
 	// maxAddresses bounds how many addresses are tracked.
 	maxAddresses = 1024
-	// quiet is the minimum interval between logged rejections for one address.
-	quiet = time.Minute
+	// rejectionLogInterval is the minimum interval between logged rejections for one address.
+	rejectionLogInterval = time.Minute
 )
 
 // secure performs the TLS handshake on raw with the server that has this ID, within ctx.
@@ -93,13 +93,13 @@ func (s *secured) Close() error { return s.raw.Close() }
 type handshakeLimiter struct {
 	log *slog.Logger
 
-	mu       sync.Mutex // guards the fields below
-	unproven map[string]int
-	said     map[string]time.Time
+	mu              sync.Mutex // guards the fields below
+	unauthenticated map[string]int
+	logged          map[string]time.Time
 }
 
 func newHandshakeLimiter(log *slog.Logger) *handshakeLimiter {
-	return &handshakeLimiter{log: log, unproven: map[string]int{}, said: map[string]time.Time{}}
+	return &handshakeLimiter{log: log, unauthenticated: map[string]int{}, logged: map[string]time.Time{}}
 }
 
 // enter counts a connection until leave is called. ok is false if a limit has been reached.
@@ -107,33 +107,33 @@ func (d *handshakeLimiter) enter(addr net.Addr) (leave func(), ok bool) {
 	host := hostOf(addr)
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.unproven[host] >= maxUnproven || len(d.unproven) >= maxAddresses && d.unproven[host] == 0 {
+	if d.unauthenticated[host] >= maxUnauthenticated || len(d.unauthenticated) >= maxAddresses && d.unauthenticated[host] == 0 {
 		return nil, false
 	}
-	d.unproven[host]++
+	d.unauthenticated[host]++
 	return sync.OnceFunc(func() {
 		d.mu.Lock()
 		defer d.mu.Unlock()
-		if d.unproven[host]--; d.unproven[host] == 0 {
-			delete(d.unproven, host)
+		if d.unauthenticated[host]--; d.unauthenticated[host] == 0 {
+			delete(d.unauthenticated, host)
 		}
 	}), true
 }
 
-// refused logs a refused connection, at most once per quiet for each address.
+// refused logs a refused connection, at most once per rejectionLogInterval for each address.
 func (d *handshakeLimiter) refused(addr net.Addr, why error) {
 	host, now := hostOf(addr), time.Now()
 	d.mu.Lock()
-	last, known := d.said[host]
-	loud := !known || now.Sub(last) >= quiet
-	if loud {
-		if len(d.said) >= maxAddresses {
-			clear(d.said)
+	last, known := d.logged[host]
+	shouldLog := !known || now.Sub(last) >= rejectionLogInterval
+	if shouldLog {
+		if len(d.logged) >= maxAddresses {
+			clear(d.logged)
 		}
-		d.said[host] = now
+		d.logged[host] = now
 	}
 	d.mu.Unlock()
-	if loud {
+	if shouldLog {
 		d.log.Warn("rejected Raft connection. Further rejections from this address are not logged for one minute", "address", addr.String(), "err", why)
 	}
 }

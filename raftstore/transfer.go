@@ -29,7 +29,7 @@ type transfers struct {
 	stuck chan struct{} // signal: a transfer is hung
 
 	mu     sync.Mutex // guards the fields below
-	under  string     // the target of the transfer in progress, or ""
+	target string     // the target of the transfer in progress, or ""
 	failed map[raft.ServerID]time.Time
 	since  time.Time // when Raft began to reject entries because of a transfer, or zero
 }
@@ -42,20 +42,20 @@ func newTransfers() transfers {
 func (t *transfers) begin(id raft.ServerID, now time.Time) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.under != "" {
-		return fmt.Errorf("a transfer to %s is already in progress", t.under)
+	if t.target != "" {
+		return fmt.Errorf("a transfer to %s is already in progress", t.target)
 	}
 	if wait := t.failed[id].Add(transferPause).Sub(now); wait > 0 {
 		return fmt.Errorf("the last transfer to %s failed. Retry in %s", id, wait.Round(time.Second))
 	}
-	t.under = string(id)
+	t.target = string(id)
 	return nil
 }
 
 func (t *transfers) end(id raft.ServerID, err error, now time.Time) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.under = ""
+	t.target = ""
 	delete(t.failed, id)
 	if err != nil {
 		t.failed[id] = now

@@ -184,9 +184,9 @@ func (s *Server) dropFailed() {
 // releaseWait bounds the wait for another process to close its Descriptors.
 const releaseWait = time.Second
 
-// makeRoomForWildcard binds a wildcard address that only this Server's other sockets block. Those were bound while
+// rebindWildcard binds a wildcard address that only this Server's other sockets block. Those were bound while
 // another program blocked the wildcard.
-func (s *Server) makeRoomForWildcard(ctx context.Context) {
+func (s *Server) rebindWildcard(ctx context.Context) {
 	for _, w := range s.listeners {
 		if !w.wildcard() || w.socket != nil || !s.aloneOnPort(w.addr.Port()) {
 			continue

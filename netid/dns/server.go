@@ -128,7 +128,7 @@ func (s *Server) Run(ctx context.Context) error {
 				s.dropFailed()
 			}
 		case <-retry:
-			s.makeRoomForWildcard(ctx)
+			s.rebindWildcard(ctx)
 			s.bind()
 		}
 	}

@@ -153,13 +153,13 @@ func (s *stream) Close() error {
 	return s.Conn.Close()
 }
 
-var errUnwanted = errors.New("unexpected message")
+var errUnexpected = errors.New("unexpected message")
 
 // checkStream returns an error if a stream's message must not reach memberlist. Like memberlist, it ignores bytes after
 // the message.
 func checkStream(b []byte) error {
 	if len(b) == 0 {
-		return fmt.Errorf("rejected gossip message: %w with no content", errUnwanted)
+		return fmt.Errorf("rejected gossip message: %w with no content", errUnexpected)
 	}
 	dec := codec.NewDecoderBytes(b[1:], &codec.MsgpackHandle{})
 	var err error
@@ -170,7 +170,7 @@ func checkStream(b []byte) error {
 	case kindPushPull:
 		err = stateOK(dec)
 	default:
-		err = fmt.Errorf("%w of kind %d", errUnwanted, b[0])
+		err = fmt.Errorf("%w of kind %d", errUnexpected, b[0])
 	}
 	if err != nil {
 		return fmt.Errorf("rejected gossip message: %w", err)
@@ -185,7 +185,7 @@ func stateOK(dec *codec.Decoder) error {
 		return err
 	}
 	if h.Nodes < 0 || h.Nodes > 2*maxNodes || h.UserStateLen != 0 {
-		return fmt.Errorf("%w: node count %d, user state length %d", errUnwanted, h.Nodes, h.UserStateLen)
+		return fmt.Errorf("%w: node count %d, user state length %d", errUnexpected, h.Nodes, h.UserStateLen)
 	}
 	for range h.Nodes {
 		var n nodeState
@@ -193,7 +193,7 @@ func stateOK(dec *codec.Decoder) error {
 			return err
 		}
 		if !nodeOK(n.Name, n.Addr, n.Meta, n.Vsn) {
-			return fmt.Errorf("%w: node %.40q is malformed", errUnwanted, n.Name)
+			return fmt.Errorf("%w: node %.40q is malformed", errUnexpected, n.Name)
 		}
 	}
 	return nil

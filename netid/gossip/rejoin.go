@@ -30,7 +30,7 @@ func (g *Gossip) rejoin(ctx context.Context, list *memberlist.Memberlist) error 
 			gone, pause = left, firstPause
 			clear(joined)
 		}
-		for _, addr := range missing(g.wanted(), alive, g.advertise.String(), joined, time.Now()) {
+		for _, addr := range missing(g.expected(), alive, g.advertise.String(), joined, time.Now()) {
 			if ctx.Err() != nil {
 				return nil
 			}
@@ -47,7 +47,7 @@ func (g *Gossip) rejoin(ctx context.Context, list *memberlist.Memberlist) error 
 	}
 }
 
-func (g *Gossip) wanted() []string {
+func (g *Gossip) expected() []string {
 	want := slices.Clone(g.o.Join)
 	if g.o.Want != nil {
 		want = append(want, g.o.Want()...)
