@@ -64,8 +64,8 @@ func (d *database) rotate() {
 	before := d.must(1, processes)
 	d.must(1, "supctl auth create ci --role viewer --out ci.token")
 	backup := d.must(3, "systemctl stop supd && tar -cz -C /var/lib/supd node.json pki raft && systemctl start supd")
-	d.byManual("Change the CA")
-	d.byManual("Change the bootstrap secret")
+	d.byManual("Rotate the CA")
+	d.byManual("Rotate the bootstrap secret")
 	d.must(1, "supctl --addr https://10.77.0.2:7950 --token-file ci.token get members")
 
 	other := d.hosts + 1

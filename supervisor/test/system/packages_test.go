@@ -238,7 +238,7 @@ func (h *manualHosts) endLoad(n int, load *exec.Cmd) {
 // wholeWay removes, purges and installs supd on the third host, by each format that there is. Its member's data stays.
 func (h *manualHosts) wholeWay() {
 	const n, data = 3, "find /var/lib/supd -name 'appendonly*.aof' | sort | xargs sha256sum"
-	manual := h.commands("guides/upgrade.md", "Remove", 2)
+	manual := h.commands("guides/upgrade.md", "Remove supd", 2)
 	remove := func(command string) {
 		h.t.Helper()
 		before := h.processes()
