@@ -33,9 +33,9 @@ func Edit(text string, set []Setting) string {
 	return text
 }
 
-// ReachedAt returns the settings to change so that other hosts reach the node and its members at ip. Addresses that
+// SettingsForAddress returns the settings to change so that other hosts reach the node and its members at ip. Addresses that
 // are already reachable are kept, unless the user chose ip.
-func (d Daemon) ReachedAt(ip netip.Addr, chosen bool) (set []Setting, err error) {
+func (d Daemon) SettingsForAddress(ip netip.Addr, chosen bool) (set []Setting, err error) {
 	stale := func(host string) (bool, error) {
 		here, err := OnThisHost(host)
 		return IsLoopback(host) || !here || chosen && host != ip.String(), err

@@ -52,7 +52,7 @@ func TestReachedAt(t *testing.T) {
 			if err != nil {
 				t.Fatalf("%s: %v", name, err)
 			}
-			set, err := d.ReachedAt(ip, false)
+			set, err := d.SettingsForAddress(ip, false)
 			if err != nil {
 				t.Fatalf("%s: %v", name, err)
 			}

@@ -42,7 +42,7 @@ type Hold struct {
 // Close releases this process's lock.
 func (h *Hold) Close() error { return h.file.Close() }
 
-// LoopbackOptions are the options of DrawLoopback and HoldLoopback.
+// LoopbackOptions are the options of AllocateLoopback and HoldLoopback.
 type LoopbackOptions struct {
 	ClusterID string
 	// LockDir is shared by all users of this host. "" means DefaultLockDir().
@@ -61,10 +61,10 @@ func DefaultLockDir() string {
 	return "/tmp"
 }
 
-// DrawLoopback chooses a random /20 for a new cluster and locks it. It avoids plans that another cluster on this host has
+// AllocateLoopback chooses a random /20 for a new cluster and locks it. It avoids plans that another cluster on this host has
 // held since boot, and plans with open sockets, because a cluster whose daemons are down may still have members there.
 // The caller proposes the prefix in InitCluster.
-func DrawLoopback(ctx context.Context, o LoopbackOptions) (*Hold, error) {
+func AllocateLoopback(ctx context.Context, o LoopbackOptions) (*Hold, error) {
 	order, err := drawOrder(o.Rand)
 	if err != nil {
 		return nil, fmt.Errorf("cannot allocate loopback addresses: %w", err)

@@ -30,7 +30,7 @@ func TestDrawIsAPlanOfItsOwn(t *testing.T) {
 	t.Parallel()
 	dir, seen := t.TempDir(), map[netip.Prefix]bool{}
 	for i := range 50 {
-		h, err := netid.DrawLoopback(waittest.Context(t), opts(fmt.Sprint("c", i), dir))
+		h, err := netid.AllocateLoopback(waittest.Context(t), opts(fmt.Sprint("c", i), dir))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -48,7 +48,7 @@ func TestDrawFollowsItsSeed(t *testing.T) {
 	draw := func(dir string) netip.Prefix {
 		o := opts("c", dir)
 		o.Rand = bytes.NewReader([]byte("0123456789abcdef"))
-		h, err := netid.DrawLoopback(waittest.Context(t), o)
+		h, err := netid.AllocateLoopback(waittest.Context(t), o)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -63,7 +63,7 @@ func TestDrawFollowsItsSeed(t *testing.T) {
 func TestDaemonsOfOneClusterShareAnotherIsRefused(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	first, err := netid.DrawLoopback(waittest.Context(t), opts("mine", dir))
+	first, err := netid.AllocateLoopback(waittest.Context(t), opts("mine", dir))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -100,12 +100,12 @@ func TestDrawAvoidsPlansOfClustersThatAreDown(t *testing.T) {
 		o.Rand = bytes.NewReader([]byte("0123456789abcdef"))
 		return o
 	}
-	a, err := netid.DrawLoopback(waittest.Context(t), seeded("a"))
+	a, err := netid.AllocateLoopback(waittest.Context(t), seeded("a"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	closed(t, a)
-	b, err := netid.DrawLoopback(waittest.Context(t), seeded("b"))
+	b, err := netid.AllocateLoopback(waittest.Context(t), seeded("b"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -113,7 +113,7 @@ func TestDrawAvoidsPlansOfClustersThatAreDown(t *testing.T) {
 	if a.Prefix == b.Prefix {
 		t.Error("drew the plan of a cluster that may have members there")
 	}
-	again, err := netid.DrawLoopback(waittest.Context(t), seeded("a"))
+	again, err := netid.AllocateLoopback(waittest.Context(t), seeded("a"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -127,7 +127,7 @@ func TestDrawAvoidsAddressesInUse(t *testing.T) {
 	t.Parallel()
 	o := opts("c", t.TempDir())
 	o.Rand = bytes.NewReader([]byte("fedcba9876543210"))
-	h, err := netid.DrawLoopback(waittest.Context(t), o)
+	h, err := netid.AllocateLoopback(waittest.Context(t), o)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -140,7 +140,7 @@ func TestDrawAvoidsAddressesInUse(t *testing.T) {
 	defer l.Close()
 	o = opts("c", t.TempDir())
 	o.Rand = bytes.NewReader([]byte("fedcba9876543210"))
-	h2, err := netid.DrawLoopback(waittest.Context(t), o)
+	h2, err := netid.AllocateLoopback(waittest.Context(t), o)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -154,7 +154,7 @@ func TestDrawAvoidsAddressesInUse(t *testing.T) {
 func TestManyWantOneStalePlan(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	h, err := netid.DrawLoopback(waittest.Context(t), opts("old", dir))
+	h, err := netid.AllocateLoopback(waittest.Context(t), opts("old", dir))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -186,7 +186,7 @@ func TestManyWantOneStalePlan(t *testing.T) {
 func TestLockFileIsNoLink(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	h, err := netid.DrawLoopback(waittest.Context(t), opts("c", dir))
+	h, err := netid.AllocateLoopback(waittest.Context(t), opts("c", dir))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -216,7 +216,7 @@ func TestOnlyLoopbackPlansAreHeld(t *testing.T) {
 			t.Errorf("held %s", p)
 		}
 	}
-	if _, err := netid.DrawLoopback(waittest.Context(t), opts("", t.TempDir())); err == nil {
+	if _, err := netid.AllocateLoopback(waittest.Context(t), opts("", t.TempDir())); err == nil {
 		t.Error("drew for no cluster")
 	}
 }
@@ -239,7 +239,7 @@ func TestDrawReleasesWhatItSkips(t *testing.T) {
 	draw := func(cluster string) netip.Prefix {
 		o := opts(cluster, dir)
 		o.Rand = bytes.NewReader([]byte("the same for all"))
-		h, err := netid.DrawLoopback(waittest.Context(t), o)
+		h, err := netid.AllocateLoopback(waittest.Context(t), o)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -16,9 +16,9 @@ import (
 // log, and can be proposed again on this or another node.
 var ErrNotLeader = errors.New("this node is not the leader")
 
-// ErrFateUnknown is returned when leadership was lost or the context ended after an entry was submitted. The entry may
+// ErrOutcomeUnknown is returned when leadership was lost or the context ended after an entry was submitted. The entry may
 // be committed already, later or never. Check the View before proposing it again.
-var ErrFateUnknown = errors.New("the commit was not confirmed")
+var ErrOutcomeUnknown = errors.New("the commit was not confirmed")
 
 // ErrTooLarge is returned for an entry of more than MaxEntry bytes.
 var ErrTooLarge = errors.New("the request is too large")
@@ -33,7 +33,7 @@ const maxRestore = 12 << 20
 const enqueueTimeout = 5 * time.Second
 
 // Propose appends one entry and waits until it is committed and applied here. Only the leader can propose (see
-// ErrNotLeader and ErrFateUnknown). A rejected command is reported in Result.Err, not as an error. That includes an entry
+// ErrNotLeader and ErrOutcomeUnknown). A rejected command is reported in Result.Err, not as an error. That includes an entry
 // that some node could not decode, which never enters the log. At is set as in ProposeAll.
 func (s *Store) Propose(ctx context.Context, e state.Entry) (state.Result, error) {
 	res, err := s.ProposeAll(ctx, []state.Entry{e})
@@ -136,9 +136,9 @@ func (s *Store) collect(ctx context.Context, futures []raft.ApplyFuture) ([]stat
 			}
 			out = append(out, res)
 		case <-ctx.Done():
-			return out, fmt.Errorf("%w: %w", ErrFateUnknown, ctx.Err())
+			return out, fmt.Errorf("%w: %w", ErrOutcomeUnknown, ctx.Err())
 		case <-s.stopped:
-			return out, fmt.Errorf("%w: this node is shutting down", ErrFateUnknown)
+			return out, fmt.Errorf("%w: this node is shutting down", ErrOutcomeUnknown)
 		}
 	}
 	return out, nil
@@ -156,14 +156,14 @@ func (s *Store) enter() bool {
 	return true
 }
 
-// proposeError returns ErrNotLeader if the entry certainly was not appended, else ErrFateUnknown.
+// proposeError returns ErrNotLeader if the entry certainly was not appended, else ErrOutcomeUnknown.
 func proposeError(err error) error {
 	switch {
 	case errors.Is(err, raft.ErrNotLeader), errors.Is(err, raft.ErrLeadershipTransferInProgress),
 		errors.Is(err, raft.ErrEnqueueTimeout):
 		return fmt.Errorf("%w: %v", ErrNotLeader, err)
 	}
-	return fmt.Errorf("%w: %v", ErrFateUnknown, err)
+	return fmt.Errorf("%w: %v", ErrOutcomeUnknown, err)
 }
 
 // await waits for a future that is safe to abandon.

@@ -308,7 +308,7 @@ func (d *Daemon) openGossip() error {
 		host:        &hostWatch{node: d.id.Name, dataDir: c.DataDir, view: d.store.View, log: d.log},
 		certificate: d.creds.Files().Certificate, holdsSeed: d.creds.HasSeed,
 		store: d.store, gossip: g, dns: d.meta.DNS, snapshots: d.snapshots, digests: d.digests,
-		confirmations: newConfirmations(filepath.Join(c.DataDir, "heard"), d.store.Now(), d.log), self: d.id.Name, observations: func() map[string]state.Observation { return d.agent.Sight() },
+		confirmations: newConfirmations(filepath.Join(c.DataDir, "heard"), d.store.Now(), d.log), self: d.id.Name, observations: func() map[string]state.Observation { return d.agent.Observed() },
 		forgotten: func() string { return d.agent.Forgotten() },
 		volumes:   func() string { return d.pool.Trouble() },
 		keeper:    func() string { return d.agent.KeeperTrouble() },

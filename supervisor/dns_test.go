@@ -19,7 +19,7 @@ func TestNamesAreAnsweredForAStoppedDaemon(t *testing.T) {
 	c := conf(t, "node-1", 1)
 	n := start(t, c)
 	eventually(t, "the node is ready", func(ctx context.Context) error { return allReady(ctx, n, 1) })
-	if err := supervisor.AnswerNames(t.Context(), c, slog.New(slog.DiscardHandler), nil); !errors.Is(err, raftstore.ErrInUse) {
+	if err := supervisor.ServeDNS(t.Context(), c, slog.New(slog.DiscardHandler), nil); !errors.Is(err, raftstore.ErrInUse) {
 		t.Errorf("beside a daemon that runs: %v", err)
 	}
 	n.end()
@@ -27,7 +27,7 @@ func TestNamesAreAnsweredForAStoppedDaemon(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	ready, done := make(chan []string, 1), make(chan error, 1)
 	go func() {
-		done <- supervisor.AnswerNames(ctx, c, slog.New(slog.DiscardHandler), func(addresses []string) { ready <- addresses })
+		done <- supervisor.ServeDNS(ctx, c, slog.New(slog.DiscardHandler), func(addresses []string) { ready <- addresses })
 	}()
 	select {
 	case addresses := <-ready:

@@ -94,8 +94,8 @@ type Standing struct {
 	Member bool
 }
 
-// StandingOf reads the Standing of a data directory.
-func StandingOf(dataDir string) (Standing, error) {
+// ReadMembership reads the Standing of a data directory.
+func ReadMembership(dataDir string) (Standing, error) {
 	id, err := identity.Read(dataDir)
 	if errors.Is(err, fs.ErrNotExist) {
 		return Standing{}, nil

@@ -39,7 +39,7 @@ func TestEnter(t *testing.T) {
 		}
 	}
 	c := conf(t, "node-2", 0)
-	if s, err := supervisor.StandingOf(c.DataDir); err != nil || s != (supervisor.Standing{}) {
+	if s, err := supervisor.ReadMembership(c.DataDir); err != nil || s != (supervisor.Standing{}) {
 		t.Errorf("a new directory: %+v, %v", s, err)
 	}
 	c.Token = configs.Secret(text)
@@ -52,7 +52,7 @@ func TestEnter(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if s, err := supervisor.StandingOf(c.DataDir); err != nil || s != (supervisor.Standing{Node: "node-2", Pin: pinned.Pin}) {
+	if s, err := supervisor.ReadMembership(c.DataDir); err != nil || s != (supervisor.Standing{Node: "node-2", Pin: pinned.Pin}) {
 		t.Errorf("one that was let in: %+v, %v", s, err)
 	}
 	c.Token, c.BootstrapSecret = "", ""

@@ -182,7 +182,7 @@ func (d *Daemon) initCluster(ctx context.Context) (*state.InitCluster, error) {
 	if c.Plan != spec.PlanLoopback {
 		return c, nil
 	}
-	hold, err := netid.DrawLoopback(ctx, netid.LoopbackOptions{ClusterID: c.ID})
+	hold, err := netid.AllocateLoopback(ctx, netid.LoopbackOptions{ClusterID: c.ID})
 	if err != nil {
 		return nil, err
 	}

@@ -93,8 +93,10 @@ func (m *membership) Welcome(in client.JoinRequest) (client.Welcome, error) {
 	return w, err
 }
 
-// WhyNotIn returns the reason why the cluster does not add a node.
-func (m *membership) WhyNotIn(nodeID string) string { return m.control.WhyNotIn(nodeID) }
+// AdmissionBlocker returns the reason why the cluster does not add a node.
+func (m *membership) AdmissionBlocker(nodeID string) string {
+	return m.control.AdmissionBlocker(nodeID)
+}
 
 // MayLeave returns an error if the node cannot leave now.
 func (m *membership) MayLeave(node string) error { return m.control.MayLeave(node) }

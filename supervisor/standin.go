@@ -45,10 +45,10 @@ func inCluster(v *state.View, node string) bool {
 	return v.Cluster.ID != "" && v.Cluster.Forgot(node) == nil
 }
 
-// AnswerNames serves DNS in place of a stopped daemon, from the state in its data directory, until ctx ends. If a
-// stand-in is already running, AnswerNames gives it the state and returns. It calls ready with the addresses once they
+// ServeDNS serves DNS in place of a stopped daemon, from the state in its data directory, until ctx ends. If a
+// stand-in is already running, ServeDNS gives it the state and returns. It calls ready with the addresses once they
 // are bound.
-func AnswerNames(ctx context.Context, c configs.Daemon, log *slog.Logger, ready func(addresses []string)) error {
+func ServeDNS(ctx context.Context, c configs.Daemon, log *slog.Logger, ready func(addresses []string)) error {
 	id, err := identity.ReadStopped(c.DataDir)
 	if err != nil {
 		return err

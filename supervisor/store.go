@@ -20,7 +20,7 @@ func coded(err error) error {
 	switch {
 	case err == nil:
 		return nil
-	case errors.Is(err, raftstore.ErrFateUnknown):
+	case errors.Is(err, raftstore.ErrOutcomeUnknown):
 		return &spec.Error{
 			Code: spec.CodeNoLeader, Reason: api.ReasonUnknown,
 			Message: "contact with the leader was lost, so the change may or may not have been applied (" + err.Error() + "). Check with supctl get before you retry",

@@ -15,7 +15,7 @@ func TestCoded(t *testing.T) {
 		code spec.Code
 	}{
 		{raftstore.ErrNotLeader, spec.CodeNoLeader},
-		{raftstore.ErrFateUnknown, spec.CodeNoLeader},
+		{raftstore.ErrOutcomeUnknown, spec.CodeNoLeader},
 		{raftstore.ErrTooLarge, spec.CodeInvalid},
 	} {
 		if got := spec.CodeOf(coded(fmt.Errorf("%w: so and so", x.err))); got != x.code {

@@ -90,7 +90,7 @@ func (h *hostSetup) printAddress(others []netip.Addr, command string) {
 
 // editForJoin prepares the configuration that the node needs to join a cluster.
 func (h *hostSetup) editForJoin() (*edited, error) {
-	set, err := h.cfg.ReachedAt(h.ip, h.chosen)
+	set, err := h.cfg.SettingsForAddress(h.ip, h.chosen)
 	if err != nil {
 		return nil, err
 	}
@@ -136,7 +136,7 @@ func (h *hostSetup) edit(set []configs.Setting) (*edited, error) {
 	}
 	if err == nil {
 		var left []configs.Setting
-		if left, err = e.cfg.ReachedAt(h.ip, h.chosen); err == nil && len(left) > 0 {
+		if left, err = e.cfg.SettingsForAddress(h.ip, h.chosen); err == nil && len(left) > 0 {
 			err = errors.New("the file is not in the format KEY: VALUE with one key per line")
 		}
 	}

@@ -54,7 +54,7 @@ func (a *app) init(ctx context.Context, ip string) error {
 		return err
 	}
 	defer h.api.Close()
-	now, err := supervisor.StandingOf(h.cfg.DataDir)
+	now, err := supervisor.ReadMembership(h.cfg.DataDir)
 	if err != nil {
 		return err
 	}
@@ -118,7 +118,7 @@ func (h *hostSetup) configureAddress() error {
 		fmt.Fprintln(h.a.stdout, "this host has no address that other hosts can reach, so no other host can join. After you add an address, run: supd init")
 		return nil
 	}
-	set, err := h.cfg.ReachedAt(h.ip, h.chosen)
+	set, err := h.cfg.SettingsForAddress(h.ip, h.chosen)
 	if err != nil {
 		return err
 	}

@@ -80,7 +80,7 @@ func (a *app) join(ctx context.Context, text, ip, at string) error {
 		return err
 	}
 	defer h.api.Close()
-	now, err := supervisor.StandingOf(h.cfg.DataDir)
+	now, err := supervisor.ReadMembership(h.cfg.DataDir)
 	if err != nil {
 		return err
 	}

@@ -81,7 +81,7 @@ func (a *app) standBy(ctx context.Context, cfg configs.Daemon) error {
 func (a *app) answerNames(ctx context.Context, cfg configs.Daemon) error {
 	ctx, stop := signal.NotifyContext(ctx, syscall.SIGTERM, syscall.SIGINT)
 	defer stop()
-	return supervisor.AnswerNames(ctx, cfg, a.logger(cfg), func(addresses []string) {
+	return supervisor.ServeDNS(ctx, cfg, a.logger(cfg), func(addresses []string) {
 		fmt.Fprintln(a.stdout, "serving DNS at", human.List(addresses))
 	})
 }

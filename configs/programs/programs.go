@@ -54,7 +54,7 @@ func (b *BuiltIn) HasDirectory(dir string) bool { return slices.Contains(b.base.
 
 // For returns the built-in Program that serves an image, or nil.
 func For(image string) *BuiltIn {
-	b := Namesake(image)
+	b := ByBaseName(image)
 	if b == nil {
 		return nil
 	}
@@ -69,8 +69,8 @@ func For(image string) *BuiltIn {
 	return b // a mirror, whose directories do not identify a vendor
 }
 
-// Namesake returns the built-in Program whose image has the same base name, regardless of vendor, or nil.
-func Namesake(image string) *BuiltIn {
+// ByBaseName returns the built-in Program whose image has the same base name, regardless of vendor, or nil.
+func ByBaseName(image string) *BuiltIn {
 	name := path.Base(spec.Repository(image))
 	for _, b := range All() {
 		if slices.ContainsFunc(b.Images, func(i string) bool { return path.Base(i) == name }) {

@@ -140,7 +140,7 @@ func (a query) best(members []*state.Member) []*state.Member {
 
 // runs reports whether a member was last seen running and has not been asked to stop.
 func runs(m *state.Member) bool {
-	return m.Wish == state.WishRun && m.Epoch != 0 && m.Seen.Epoch == m.Epoch && m.Seen.Phase == spec.MemberRunning
+	return m.Desired == state.DesiredRun && m.Epoch != 0 && m.Seen.Epoch == m.Epoch && m.Seen.Phase == spec.MemberRunning
 }
 
 // addPorts adds an SRV record for each member and port that matches, and the

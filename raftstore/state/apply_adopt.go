@@ -39,7 +39,7 @@ func (t *tx) adopt(node string, r RunningMember) {
 	switch {
 	case !t.Cluster.LostEpoch(r.Epoch) || r.UID == "" || s == nil || s.Deleting || !s.Wants(r.Ordinal):
 		return
-	case old == nil || old.Epoch >= r.Epoch || old.Wish == WishGone || old.Left():
+	case old == nil || old.Epoch >= r.Epoch || old.Desired == DesiredGone || old.Left():
 		return
 	}
 	if why := t.whyNotAdopt(s, node, r); why != "" {
@@ -51,7 +51,7 @@ func (t *tx) adopt(node string, r RunningMember) {
 	}
 	m := *old
 	m.Node, m.UID, m.IP, m.Ports, m.Revision, m.Epoch = node, r.UID, r.IP, r.Ports, r.Revision, r.Epoch
-	m.Wish, m.Why, m.Generation, m.Isolated = WishRun, "", t.Index, t.isolates(s)
+	m.Desired, m.Why, m.Generation, m.Isolated = DesiredRun, "", t.Index, t.isolates(s)
 	m.Fence, m.Held, m.Fresh, m.Bootstrap, m.Joining = false, false, false, false, false
 	m.Seen, m.WasAvailable, m.Probes, m.Trying = Observation{}, false, 0, false
 	t.keepIdentity(&m)

@@ -40,7 +40,7 @@ func (v *View) Drained(n *Node) bool { return n.Draining && len(v.DrainLeft(n.Na
 // reported it yet.
 func (v *View) MayLeave(s *Set, m *Member) bool {
 	n := v.Node(m.Node)
-	return n != nil && n.Draining && m.Wish == WishStop && m.Down() && !v.HasVolumes(s, m.Ordinal)
+	return n != nil && n.Draining && m.Desired == DesiredStop && m.Down() && !v.HasVolumes(s, m.Ordinal)
 }
 
 // checkDrain refuses a stop for a drain if the drain was cancelled or the stop has no budget.

@@ -72,7 +72,7 @@ func validLabels(labels ...string) bool {
 func (t *tx) isNewer(f FoundVolume, old *Volume) bool {
 	m := t.Member(f.Namespace, f.Set, f.Ordinal)
 	return t.Cluster.LostEpoch(f.Epoch) && f.Epoch > old.LastEpoch && old.Phase != spec.VolumeReleasing &&
-		(m == nil || f.Epoch > m.Epoch && m.Wish != WishGone && !m.Left())
+		(m == nil || f.Epoch > m.Epoch && m.Desired != DesiredGone && !m.Left())
 }
 
 // takeNewer gives the name of old to the found directory v, and moves the member to v's node. It keeps old.
@@ -117,7 +117,7 @@ func (t *tx) unreserve(old *Volume) bool {
 	if slices.ContainsFunc(volumes, func(v *Volume) bool { return !v.OnlyReserved() }) {
 		return false
 	}
-	if m != nil && (m.Wish != WishReserved || m.Epoch != 0) {
+	if m != nil && (m.Desired != DesiredReserved || m.Epoch != 0) {
 		return false
 	}
 	for _, v := range volumes {

@@ -101,7 +101,7 @@ func (v *View) OwesLeave(s *Set, m *Member) bool {
 		return false
 	}
 	return slices.ContainsFunc(v.SetMembers(m.Namespace, m.Set), func(o *Member) bool {
-		return o.Ordinal != m.Ordinal && o.Wish != WishGone
+		return o.Ordinal != m.Ordinal && o.Desired != DesiredGone
 	})
 }
 
@@ -122,7 +122,7 @@ func (c *AskHook) apply(t *tx) *spec.Error {
 		return stale("statefulset %s was modified concurrently", c.Set)
 	case t.Cluster.Stopping:
 		return stale("the cluster is shutting down")
-	case old.Wish != WishRun || old.Epoch == 0:
+	case old.Desired != DesiredRun || old.Epoch == 0:
 		return stale("member %s is not supposed to be running", old.Name())
 	case old.Asked != nil && old.Asked.State == "" && old.Asked.Epoch == old.Epoch:
 		return stale("member %s has not yet reported the result of its %s hook", old.Name(), old.Asked.Hook)

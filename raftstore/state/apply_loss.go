@@ -63,9 +63,9 @@ func (m *Member) ended() bool {
 // that rely on that must set StillFenced.
 func (v *View) NeedsStillFenced(s *Set, m *Member) bool { return !v.over(s, m, false) && v.Over(s, m) }
 
-// NeedsNewPlace reports whether a member that ran must be reassigned: its node is gone or Lost, or one of its
+// NeedsReassignment reports whether a member that ran must be reassigned: its node is gone or Lost, or one of its
 // volumes was abandoned.
-func (v *View) NeedsNewPlace(s *Set, m *Member) bool {
+func (v *View) NeedsReassignment(s *Set, m *Member) bool {
 	n := v.Node(m.Node)
 	return n == nil || n.State == spec.NodeLost || v.AbandonedVolume(s, m) != ""
 }
@@ -97,11 +97,11 @@ func (c *TakeOver) apply(t *tx) *spec.Error {
 		generation = from.Generation
 	}
 	switch {
-	case s == nil || s.Deleting || old.Wish == WishGone || old.Wish == WishReserved || old.Epoch == 0:
+	case s == nil || s.Deleting || old.Desired == DesiredGone || old.Desired == DesiredReserved || old.Epoch == 0:
 		return stale("member %s no longer needs to fail over", old.Name())
 	case generation != c.IfNode:
 		return stale("node %s was modified concurrently", old.Node)
-	case c.Misplaced && !t.MayLeaveMisplaced(s, old), !c.Misplaced && !t.NeedsNewPlace(s, old):
+	case c.Misplaced && !t.MayLeaveMisplaced(s, old), !c.Misplaced && !t.NeedsReassignment(s, old):
 		return stale("member %s no longer needs to move off node %s", old.Name(), old.Node)
 	case !t.over(s, old, c.StillFenced):
 		return refuse(spec.ReasonStillRunning, "member %s may still be running with epoch %d on node %s, because it is not confirmed to be fenced", old.Name(), old.Epoch, old.Node)
@@ -277,8 +277,8 @@ func (c *AbandonVolume) apply(t *tx) *spec.Error {
 		switch {
 		case !c.Missing:
 			t.confirmStopped(m, Abandoned, "volume "+c.Name+" was abandoned by an operator, who confirmed that the member is not running")
-		case m.Wish == WishRun:
-			t.requestStop(m, WishStop, WhyVolumeAbandoned)
+		case m.Desired == DesiredRun:
+			t.requestStop(m, DesiredStop, WhyVolumeAbandoned)
 		}
 	}
 	t.dropIdentity(v.Namespace, v.Set, v.Ordinal)

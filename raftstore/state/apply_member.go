@@ -23,12 +23,12 @@ func (t *tx) assignment(ns, set string, ordinal int, epoch, generation uint64) (
 // MayStart reports whether the member may get a new epoch: it never ran, or its node has reported it stopped (on
 // request, or because the host went down).
 func (m *Member) MayStart() bool {
-	switch m.Wish {
-	case WishReserved, WishStop:
+	switch m.Desired {
+	case DesiredReserved, DesiredStop:
 		return m.Down()
-	case WishRun:
+	case DesiredRun:
 		return m.Seen.Epoch == m.Epoch && m.Seen.Phase == spec.MemberStopped
-	case WishGone:
+	case DesiredGone:
 	}
 	return false
 }
@@ -94,10 +94,10 @@ func (t *tx) newEpoch(c *StartMember, held bool) *spec.Error {
 	if spec.OtherProbes(c.Revision) && c.Revision != s.Current { // a restart does not skip the trial of new probes
 		m.Probes, m.Trying = t.Index, true
 	}
-	if old.WasAvailable && !old.Fresh && t.HasVolumes(s, m.Ordinal) && t.KnowsField(RestartAnew) { // older nodes leave it unchanged
+	if old.WasAvailable && !old.Fresh && t.HasVolumes(s, m.Ordinal) && t.KnowsField(RestartReformField) { // older nodes leave it unchanged
 		m.VolumesState = "returned"
 	}
-	m.Epoch, m.Revision, m.Wish, m.Why, m.Bootstrap = t.Cluster.Epoch, c.Revision, WishRun, "", c.Bootstrap
+	m.Epoch, m.Revision, m.Desired, m.Why, m.Bootstrap = t.Cluster.Epoch, c.Revision, DesiredRun, "", c.Bootstrap
 	m.Seen, m.WasAvailable, m.ReadySince = Observation{}, false, time.Time{}
 	m.Generation = t.Index
 	if m.UnreadySince.IsZero() {
@@ -136,7 +136,7 @@ func (c *StopMember) apply(t *tx) *spec.Error {
 		return t.markGone(s, old, c)
 	}
 	switch {
-	case old.Wish != WishRun:
+	case old.Desired != DesiredRun:
 		return stale("member %s is not supposed to be running", old.Name())
 	case c.Why == WhyShutdown && !t.Cluster.Stopping:
 		return stale("the cluster is no longer shutting down")
@@ -150,15 +150,15 @@ func (c *StopMember) apply(t *tx) *spec.Error {
 	case !s.NeedsRestart(old):
 		return stale("member %s no longer needs a restart", old.Name())
 	}
-	if c.Shaky && !old.Shaky() {
+	if c.Flapping && !old.Flapping() {
 		return stale("member %s is no longer crashing", old.Name())
 	}
-	if !c.Shaky {
+	if !c.Flapping {
 		if err := t.checkBudget(s, old, c.Budget); err != nil {
 			return err
 		}
 	}
-	t.requestStop(old, WishStop, c.Why)
+	t.requestStop(old, DesiredStop, c.Why)
 	return nil
 }
 
@@ -186,7 +186,7 @@ func (t *tx) checkBudget(s *Set, m *Member, budget int) *spec.Error {
 			continue
 		}
 		n := t.Node(other.Node)
-		if other.Wish == WishGone && !other.Down() && n != nil && n.State == spec.NodeReady {
+		if other.Desired == DesiredGone && !other.Down() && n != nil && n.State == spec.NodeReady {
 			down++ // it is being removed: one budget for all voluntary downtime
 		}
 	}
@@ -201,12 +201,12 @@ var StopEventPattern = regexp.MustCompile(`^(?:stop requested|` +
 	`it is asked to stop` + // earlier releases
 	`) \((\w+)\)`)
 
-func (t *tx) requestStop(old *Member, desired Wish, why StopReason) {
+func (t *tx) requestStop(old *Member, desired Desired, why StopReason) {
 	m := *old
 	if m.Ready() {
 		m.UnreadySince = t.now
 	}
-	m.Wish, m.Why, m.Generation = desired, why, t.Index
+	m.Desired, m.Why, m.Generation = desired, why, t.Index
 	t.saveMember(&m)
 	t.event(m.Namespace, "member/"+m.Name(), "Stop", "stop requested (%s)", why)
 }
@@ -217,7 +217,7 @@ func (t *tx) markGone(s *Set, m *Member, c *StopMember) *spec.Error {
 	if s.Wants(m.Ordinal) && !m.Left() {
 		return stale("member %s is still part of its set", m.Name())
 	}
-	if m.Wish == WishGone {
+	if m.Desired == DesiredGone {
 		return nil
 	}
 	if !s.Deleting {
@@ -228,7 +228,7 @@ func (t *tx) markGone(s *Set, m *Member, c *StopMember) *spec.Error {
 			return refuse("OnLeave", "the onLeave hook of member %s has not succeeded yet", m.Name())
 		}
 	}
-	t.requestStop(m, WishGone, c.Why)
+	t.requestStop(m, DesiredGone, c.Why)
 	return nil
 }
 
@@ -239,10 +239,10 @@ func (t *tx) checkRemoval(s *Set, m *Member, silent []string, unplaced bool, lea
 		return stale("member %s is still part of its set", m.Name())
 	}
 	for _, other := range t.aheadOf(s, m) {
-		if other.Wish == WishGone && !t.acceptedLost(s, other) {
+		if other.Desired == DesiredGone && !t.acceptedLost(s, other) {
 			return refuse("OneAtATime", "member %s is still being removed", other.Name())
 		}
-		if other.Ordinal > m.Ordinal && other.Wish != WishGone && !s.Wants(other.Ordinal) {
+		if other.Ordinal > m.Ordinal && other.Desired != DesiredGone && !s.Wants(other.Ordinal) {
 			return refuse("HighestFirst", "member %s must be removed before %s", other.Name(), m.Name())
 		}
 	}
@@ -282,13 +282,13 @@ func (c *KeepMember) apply(t *tx) *spec.Error {
 		return err
 	}
 	s := t.Set(c.Namespace, c.Set)
-	if s == nil || s.Deleting || !s.Wants(c.Ordinal) || old.Wish != WishGone || old.Left() {
+	if s == nil || s.Deleting || !s.Wants(c.Ordinal) || old.Desired != DesiredGone || old.Left() {
 		return stale("the removal of member %s can no longer be cancelled", old.Name())
 	}
 	m := *old
-	m.Wish, m.Why, m.Generation = WishStop, WhyKept, t.Index
+	m.Desired, m.Why, m.Generation = DesiredStop, WhyKept, t.Index
 	if m.Epoch == 0 {
-		m.Wish, m.Why = WishReserved, ""
+		m.Desired, m.Why = DesiredReserved, ""
 	}
 	t.saveMember(&m)
 	t.event(c.Namespace, "member/"+m.Name(), "Kept", "removal cancelled because the set was scaled up again")
@@ -301,7 +301,7 @@ func (c *DropMember) apply(t *tx) *spec.Error {
 		return err
 	}
 	s := t.Set(c.Namespace, c.Set)
-	if m.Wish != WishGone || !m.Down() && !t.over(s, m, c.StillFenced) {
+	if m.Desired != DesiredGone || !m.Down() && !t.over(s, m, c.StillFenced) {
 		return refuse(spec.ReasonStillRunning, "member %s has not been stopped for removal yet", m.Name())
 	}
 	if s == nil {
@@ -366,11 +366,11 @@ func (c *DeleteMember) apply(t *tx) *spec.Error {
 	if old == nil {
 		return notFound("member", c.Namespace, spec.MemberName(c.Set, c.Ordinal))
 	}
-	if stop := t.StopOf(old); stop != nil && old.Wish != WishRun {
+	if stop := t.StopOf(old); stop != nil && old.Desired != DesiredRun {
 		return refuse(spec.ReasonStoppedByUser, "cannot recreate member %s: %s is %s", old.Name(), stop.Name, stop.Sentence(c.Namespace))
 	}
-	if old.Wish == WishRun {
-		t.requestStop(old, WishStop, WhyDeleted)
+	if old.Desired == DesiredRun {
+		t.requestStop(old, DesiredStop, WhyDeleted)
 	}
 	return nil
 }

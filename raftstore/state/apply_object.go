@@ -50,7 +50,7 @@ func (c *DeleteService) apply(t *tx) *spec.Error {
 		return refuse("InUse", "cannot delete service %s: the DNS names of the members of statefulset %s depend on it. Delete the set first", c.Name, sets[0].Meta.Name)
 	}
 	if !old.Auto {
-		t.keepDeleted(t.definition(spec.KindService, c.Namespace, c.Name), t.deletion(c.Keeping))
+		t.keepDeleted(t.definition(spec.KindService, c.Namespace, c.Name), t.deletion(c.Retention))
 	}
 	del(t, &t.services, key(c.Namespace, c.Name))
 	t.event(c.Namespace, "service/"+c.Name, "Deleted", "service deleted")
@@ -94,7 +94,7 @@ func (c *DeleteProgram) apply(t *tx) *spec.Error {
 		return refuse("InUse", "cannot delete program %s: it is used by statefulsets that could not be applied again without it (%s). Delete those sets or change their image first",
 			c.Name, strings.Join(sets, ", "))
 	}
-	t.keepDeleted(t.definition(spec.KindProgram, c.Namespace, c.Name), t.deletion(c.Keeping))
+	t.keepDeleted(t.definition(spec.KindProgram, c.Namespace, c.Name), t.deletion(c.Retention))
 	del(t, &t.programs, key(c.Namespace, c.Name))
 	t.event(c.Namespace, "program/"+c.Name, "Deleted", "program deleted. Sets that use it keep their current configuration")
 	return nil

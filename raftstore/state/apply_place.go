@@ -77,7 +77,7 @@ func (t *tx) reserveSlot(s *Set, slot Slot) *spec.Error {
 	}
 	m := &Member{
 		Namespace: ns, Set: set, Ordinal: slot.Ordinal, UID: slot.UID, Node: slot.Node, IP: slot.IP,
-		Ports: slot.Ports, Revision: s.Wanted(slot.Ordinal), Wish: WishReserved, VolumesState: "new",
+		Ports: slot.Ports, Revision: s.Wanted(slot.Ordinal), Desired: DesiredReserved, VolumesState: "new",
 		CreatedAt: t.now, UnreadySince: t.now, Generation: t.Index,
 	}
 	for _, vs := range t.SlotVolumes(s, slot.Ordinal) {
@@ -256,7 +256,7 @@ func (t *tx) bindVolume(s *Set, vs spec.VolumeSpec, slot Slot) (returned bool, e
 func (c *Place) apply(t *tx) *spec.Error {
 	old := t.Member(c.Namespace, c.Set, c.Slot.Ordinal)
 	s := t.Set(c.Namespace, c.Set)
-	if s == nil || old == nil || old.Generation != c.IfGeneration || (old.Wish != WishReserved || old.Epoch != 0) && !t.MayLeave(s, old) {
+	if s == nil || old == nil || old.Generation != c.IfGeneration || (old.Desired != DesiredReserved || old.Epoch != 0) && !t.MayLeave(s, old) {
 		return stale("the node assignment of member %s was modified concurrently", spec.MemberName(c.Set, c.Slot.Ordinal))
 	}
 	if err := t.checkSlot(s, c.Slot); err != nil {

@@ -57,9 +57,9 @@ func (c *StartHeld) apply(t *tx) *spec.Error {
 	}, true)
 }
 
-// TellsPositions reports whether the members of s report their positions in a cold start: s is formed and has a
+// ReportsPositions reports whether the members of s report their positions in a cold start: s is formed and has a
 // position hook.
-func (v *View) TellsPositions(s *Set) bool {
+func (v *View) ReportsPositions(s *Set) bool {
 	r := v.Revision(s.Meta.Namespace, s.Meta.Name, s.Revision)
 	return s.Formed && r != nil && r.Template.Hooked(spec.HookPosition)
 }
@@ -67,7 +67,7 @@ func (v *View) TellsPositions(s *Set) bool {
 // HasPosition reports whether a member counts when positions are compared: it has run, and has the data that it wrote
 // on a node that is not forgotten.
 func (v *View) HasPosition(s *Set, m *Member) bool {
-	return m.Epoch != 0 && m.Wish != WishGone && !m.Left() && !m.Fresh && v.Node(m.Node) != nil && v.AbandonedVolume(s, m) == ""
+	return m.Epoch != 0 && m.Desired != DesiredGone && !m.Left() && !m.Fresh && v.Node(m.Node) != nil && v.AbandonedVolume(s, m) == ""
 }
 
 // Position returns the position that a held member has reported.
@@ -107,7 +107,7 @@ func (c *LetGo) apply(t *tx) *spec.Error {
 		return nil
 	}
 	why := "the definition no longer has a position hook"
-	if t.TellsPositions(s) {
+	if t.ReportsPositions(s) {
 		why = "it has the highest data position (" + strings.Join(positions, ", ") + ")"
 	}
 	t.event(c.Namespace, "statefulset/"+c.Set, "Bootstrap", "all members were down. Member %s starts first because %s", spec.MemberName(c.Set, *c.Bootstrap), why)
@@ -115,12 +115,12 @@ func (c *LetGo) apply(t *tx) *spec.Error {
 }
 
 func (t *tx) checkLetGo(s *Set, members []*Member, c *LetGo) *spec.Error {
-	runs, best, asked := false, (*Member)(nil), t.TellsPositions(s)
+	runs, best, asked := false, (*Member)(nil), t.ReportsPositions(s)
 	for _, m := range members {
 		epoch, listed := c.Epochs[m.Ordinal]
 		runs = runs || m.MayRun()
 		switch {
-		case listed && (m.Epoch != epoch || !m.Held || m.Wish != WishRun || m.Stopped != nil):
+		case listed && (m.Epoch != epoch || !m.Held || m.Desired != DesiredRun || m.Stopped != nil):
 			return stale("member %s was modified concurrently", m.Name())
 		case c.Bootstrap == nil || !asked || !t.HasPosition(s, m):
 			continue

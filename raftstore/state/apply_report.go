@@ -117,7 +117,7 @@ func (t *tx) observationEvents(old, m *Member) {
 	if old.Ready() != m.Ready() {
 		if m.Ready() {
 			t.event(m.Namespace, object, "Ready", "member is ready")
-		} else if m.Wish == WishRun {
+		} else if m.Desired == DesiredRun {
 			t.warn(m.Namespace, object, spec.ReasonNotReady, "%s", cmp.Or(m.Seen.Message, "member is no longer ready"))
 		}
 	}

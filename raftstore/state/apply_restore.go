@@ -116,8 +116,8 @@ func (t *tx) restoreSet(s *View, old *Set) {
 		next.Current, next.Formed = now.Current, now.Formed
 		next.Gone, next.HookFormed = now.Gone, now.HookFormed
 		next.AcceptLost, next.Stopped, next.MemberStops = now.AcceptLost, now.Stopped, now.MemberStops
-		if now.Beginning != nil { // it lists all directories that members may have
-			next.Beginning = now.Beginning
+		if now.OriginalShape != nil { // it lists all directories that members may have
+			next.OriginalShape = now.OriginalShape
 		}
 		if now.Replicas() == next.Replicas() && now.Start() == next.Start() {
 			next.ScaledAt = now.ScaledAt

@@ -177,7 +177,7 @@ func (t *tx) resize(old, s *Set, accept, silent []string) *spec.Error {
 		if s.Wants(m.Ordinal) {
 			continue
 		}
-		leaving = leaving || m.Wish != WishGone
+		leaving = leaving || m.Desired != DesiredGone
 		if !old.Wants(m.Ordinal) && slices.Contains(old.AcceptLost, m.Name()) && !slices.Contains(named, m.Name()) {
 			named = append(named, m.Name())
 		}
@@ -230,7 +230,7 @@ func (t *tx) checkScaleDown(s *Set, replicas int, accept, silent []string, what 
 	if len(silent) > 0 {
 		suspects = t.SetMembers(ns, name)
 	}
-	unhealthy := t.UnwellAmong(suspects, s, accept, func(m *Member) (bool, string, string) {
+	unhealthy := t.UnhealthyAmong(suspects, s, accept, func(m *Member) (bool, string, string) {
 		ok, reason, message := t.Healthy(m)
 		if ok && slices.Contains(silent, m.Name()) {
 			return false, spec.ReasonNodeSilent, "node " + m.Node + " has not responded in the last second"
@@ -253,7 +253,7 @@ func (t *tx) checkScaleDown(s *Set, replicas int, accept, silent []string, what 
 	err := refuse("Unhealthy", "%s statefulset %s: not all members are healthy (%s). Fix the unhealthy members first (supctl explain %s), or accept them as lost: supctl scale %s --replicas %d --accept-unhealthy %s",
 		what, name, strings.Join(details, "; "), spec.WithNamespace(name, ns), name, replicas, spec.WithNamespace(strings.Join(names, ","), ns))
 	err.Details = details
-	if !slices.ContainsFunc(unhealthy, func(u Unwell) bool { return u.Reason != spec.ReasonNodeSilent }) {
+	if !slices.ContainsFunc(unhealthy, func(u Unhealthy) bool { return u.Reason != spec.ReasonNodeSilent }) {
 		err.Reason = spec.ReasonNodeSilent
 	}
 	return err
@@ -271,7 +271,7 @@ func (c *DeleteSet) apply(t *tx) *spec.Error {
 		return nil
 	}
 	s := *old
-	s.Deleting, s.Deletion = true, t.deletion(c.Keeping)
+	s.Deleting, s.Deletion = true, t.deletion(c.Retention)
 	s.Meta.Generation++
 	t.saveSet(&s)
 	fate := "retained"
@@ -349,7 +349,7 @@ func (c *SetCurrent) apply(t *tx) *spec.Error {
 	s.Current = c.Revision
 	t.trimRevisions(&s, used)
 	t.noteSet(&s)
-	if s.Beginning != nil {
+	if s.OriginalShape != nil {
 		t.dropServices(&s)
 	}
 	t.event(c.Namespace, "statefulset/"+c.Name, "RolledOut", "rollout complete. All members are running revision %s", c.Revision)
@@ -399,7 +399,7 @@ func (c *Restart) apply(t *tx) *spec.Error {
 		t.saveMember(&m)
 		t.event(c.Namespace, "member/"+m.Name(), "RestartAsked", "rolling restart requested")
 	}
-	if c.Anew && len(c.Ordinals) == 0 && t.TellsPositions(s) && t.allDataLost(s) {
+	if c.Anew && len(c.Ordinals) == 0 && t.ReportsPositions(s) && t.allDataLost(s) {
 		unformed := *s
 		unformed.Formed = false
 		t.noteSet(&unformed)

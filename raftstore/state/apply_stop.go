@@ -87,8 +87,8 @@ func (v *View) StopOf(m *Member) *Stop {
 
 // StopBlockers lists the members of s that forbid a stop: those that are unhealthy or unconfirmed, and neither accepted
 // nor stopped by an operator.
-func (v *View) StopBlockers(s *Set, accepted, unconfirmed []string) []Unwell {
-	return v.Unwell(s, accepted, func(m *Member) (bool, string, string) {
+func (v *View) StopBlockers(s *Set, accepted, unconfirmed []string) []Unhealthy {
+	return v.Unhealthy(s, accepted, func(m *Member) (bool, string, string) {
 		ok, reason, message := v.Healthy(m)
 		if ok && slices.Contains(unconfirmed, m.Name()) {
 			ok, reason, message = false, spec.ReasonUnconfirmed, "node "+m.Node+" has not confirmed that the member is running"
@@ -136,13 +136,13 @@ func (t *tx) setMemberStopped(s *Set, old *Member, c *SetStopped) *spec.Error {
 	case !c.Stopped && old.Stopped == nil && s.Stopped != nil:
 		return refuse(spec.ReasonStoppedByUser, "cannot start member %s: %s is %s", old.Name(), s.Stopped.Name, s.Stopped.Sentence(c.Namespace))
 	case !c.Stopped || old.Stopped != nil:
-	case !s.Wants(old.Ordinal) || old.Wish == WishGone || old.Left():
+	case !s.Wants(old.Ordinal) || old.Desired == DesiredGone || old.Left():
 		return refuse(spec.ReasonScalingDown, "cannot stop member %s: it is being removed. For details, run: supctl explain %s", old.Name(), spec.WithNamespace(old.Name(), c.Namespace))
 	case s.Stopped == nil || !old.Down():
 		blockers := t.StopBlockers(s, append([]string{old.Name()}, c.AcceptUnhealthy...), c.Unconfirmed)
 		for _, other := range t.SetMembers(c.Namespace, c.Set) {
 			if other.Stopped != nil && !slices.Contains(c.AcceptUnhealthy, other.Name()) { // a second stop may cost the quorum
-				blockers = append(blockers, Unwell{Name: other.Name(), Reason: spec.ReasonStoppedByUser, Message: "the member is stopped " + other.Stopped.Asked.Sentence()})
+				blockers = append(blockers, Unhealthy{Name: other.Name(), Reason: spec.ReasonStoppedByUser, Message: "the member is stopped " + other.Stopped.Asked.Sentence()})
 			}
 		}
 		if err := refuseStop(c, old.Name(), blockers); err != nil {
@@ -187,7 +187,7 @@ func (t *tx) nextStop(old *Stop, c *SetStopped, kind, name string) *Stop {
 }
 
 // refuseStop returns the refusal of c if there are blockers.
-func refuseStop(c *SetStopped, name string, blockers []Unwell) *spec.Error {
+func refuseStop(c *SetStopped, name string, blockers []Unhealthy) *spec.Error {
 	if len(blockers) == 0 {
 		return nil
 	}
@@ -217,6 +217,6 @@ func (t *tx) stopRequested(s *Set, m *Member, c *StopMember) *spec.Error {
 	case m.Ready() && len(t.StopBlockers(s, m.Stopped.Accepted, nil)) > 0:
 		return stale("another member of %s has become unhealthy", m.Set)
 	}
-	t.requestStop(m, WishStop, WhyRequested)
+	t.requestStop(m, DesiredStop, WhyRequested)
 	return nil
 }

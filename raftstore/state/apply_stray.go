@@ -114,7 +114,7 @@ func (t *tx) adoptAlone(v *Volume) *spec.Error {
 	case own == nil:
 	case own.Set != v.Set || own.Ordinal != v.Ordinal || own.Template != v.Template:
 		return refuse(spec.ReasonNameTaken, "cannot adopt volume %s: the name %s is in use by a volume of member %s", v.UID, own.Name(), own.Member())
-	case own.Phase == spec.VolumeBound && m != nil && m.Wish != WishGone && !m.Left():
+	case own.Phase == spec.VolumeBound && m != nil && m.Desired != DesiredGone && !m.Left():
 		return t.replaceVolume(v, own, m)
 	case own.Phase == spec.VolumeRetained || t.unreserve(own):
 	case own.OnlyReserved() && own.Node == v.Node && (m == nil || m.Node == v.Node):
@@ -161,8 +161,8 @@ func (t *tx) stopForAdoption(m *Member, volumes ...*Volume) {
 	for _, v := range volumes {
 		t.event(v.Namespace, "volume/"+v.Name(), "Adopted", "member %s will switch to directory %s on node %s once it has stopped", m.Name(), v.Path, v.Node)
 	}
-	if m.Wish == WishRun {
-		t.requestStop(m, WishStop, WhyVolumeAdopted)
+	if m.Desired == DesiredRun {
+		t.requestStop(m, DesiredStop, WhyVolumeAdopted)
 	}
 }
 

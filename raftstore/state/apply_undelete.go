@@ -40,9 +40,9 @@ type Deletion struct {
 	Index uint64 `json:"index"`
 }
 
-// Keeping makes a deletion keep the definition. Entries from older versions, and those proposed while the cluster has
+// Retention makes a deletion keep the definition. Entries from older versions, and those proposed while the cluster has
 // an older node, keep nothing.
-type Keeping struct {
+type Retention struct {
 	Keep  spec.Duration `json:"keep,omitempty"`
 	Bytes int           `json:"bytes,omitempty"`
 }
@@ -154,7 +154,7 @@ func (v *View) definition(kind, ns, name string) *Deleted {
 }
 
 // deletion returns the record of this deletion, or nil if the definition is not to be kept.
-func (t *tx) deletion(k Keeping) *Deletion {
+func (t *tx) deletion(k Retention) *Deletion {
 	if k.Keep <= 0 || k.Bytes > MaxDeletedBytes {
 		return nil
 	}

@@ -108,7 +108,7 @@ type DeleteSet struct {
 	Namespace string `json:"namespace"`
 	Name      string `json:"name"`
 	IfVersion uint64 `json:"ifVersion,omitempty"`
-	Keeping
+	Retention
 }
 
 func (*DeleteSet) traits() Traits {
@@ -241,7 +241,7 @@ type DeleteService struct {
 	Namespace string `json:"namespace"`
 	Name      string `json:"name"`
 	IfVersion uint64 `json:"ifVersion,omitempty"`
-	Keeping
+	Retention
 }
 
 func (*DeleteService) traits() Traits {
@@ -272,7 +272,7 @@ type DeleteProgram struct {
 	IfVersion uint64 `json:"ifVersion,omitempty"`
 	// IfUnused refuses the entry while a set uses the Program.
 	IfUnused bool `json:"ifUnused,omitempty"`
-	Keeping
+	Retention
 }
 
 func (*DeleteProgram) traits() Traits {

@@ -104,9 +104,9 @@ type StopMember struct {
 	// IfMayStop refuses the stop of a ready member unless its last mayStop answer in the log is yes. The leader has
 	// also asked the member just before.
 	IfMayStop bool `json:"ifMayStop,omitempty"`
-	// Shaky skips the budget, because the member's programs keep dying and the set cannot rely on it. The stop is
+	// Flapping skips the budget, because the member's programs keep dying and the set cannot rely on it. The stop is
 	// refused if the member has become steady.
-	Shaky bool `json:"shaky,omitempty"`
+	Flapping bool `json:"shaky,omitempty"`
 	// StopPending, with WhyRequested, carries out the member's own stop and leaves the stop of its set pending.
 	StopPending bool `json:"stopPending,omitempty"`
 }

@@ -116,7 +116,7 @@ func TestANamespaceDisplacesOnlyItsOwnDeletedDefinitions(t *testing.T) {
 		v := current(t)
 		remove := func(ns, name string) {
 			v = apply(t, v, &state.PutProgram{Namespace: ns, Name: name, UID: name})
-			v = apply(t, v, &state.DeleteProgram{Namespace: ns, Name: name, Keeping: state.Keeping{Keep: spec.Duration(time.Hour), Bytes: c.bytes}})
+			v = apply(t, v, &state.DeleteProgram{Namespace: ns, Name: name, Retention: state.Retention{Keep: spec.Duration(time.Hour), Bytes: c.bytes}})
 		}
 		kept := func(ns string) int { return len(slices.Collect(v.Deleted(ns, v.Cluster.Now))) }
 		remove("blog", "p")

@@ -187,7 +187,7 @@ func story() []state.Command {
 		&state.NoteLease{Lease: seconds(20), IfLease: seconds(40)},
 		&state.NoteLease{IfLease: seconds(20)}, // refused: none
 		&state.PutProgram{Namespace: "default", Name: "redis:7", UID: "p7", Spec: spec.ProgramSpec{Command: []string{"redis-server"}}},
-		&state.DeleteProgram{Namespace: "default", Name: "redis:7", Keeping: state.Keeping{Keep: spec.Duration(time.Hour), Bytes: 100}},
+		&state.DeleteProgram{Namespace: "default", Name: "redis:7", Retention: state.Retention{Keep: spec.Duration(time.Hour), Bytes: 100}},
 		&state.Undelete{Kind: spec.KindProgram, Namespace: "default", Name: "redis:7"},
 		&state.Undelete{Kind: spec.KindProgram, Namespace: "default", Name: "redis:7"}, // refused: it is there
 		&state.Report{Node: "n4", Run: "r1", Seq: 1000, Strays: []state.StrayVolume{

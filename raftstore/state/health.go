@@ -26,7 +26,7 @@ func (v *View) Phase(m *Member) string {
 }
 
 // Stopping reports whether the log requires the member to stop.
-func (m *Member) Stopping() bool { return m.Wish == WishStop || m.Wish == WishGone }
+func (m *Member) Stopping() bool { return m.Desired == DesiredStop || m.Desired == DesiredGone }
 
 // Down reports whether the member is known not to run and not about to start: it was never started, or it was asked to
 // stop and its node has reported it stopped.
@@ -40,15 +40,15 @@ func (m *Member) Down() bool {
 // Ready reports whether the member was reported ready in its current epoch and has not been asked to stop. It ignores
 // the state of the node.
 func (m *Member) Ready() bool {
-	return m.Wish == WishRun && m.Seen.Epoch == m.Epoch && m.Epoch != 0 &&
+	return m.Desired == DesiredRun && m.Seen.Epoch == m.Epoch && m.Epoch != 0 &&
 		m.Seen.Phase == spec.MemberRunning && m.Seen.Ready
 }
 
-// Shaky reports whether the member is ready only between crashes, so that the set cannot rely on it.
-func (m *Member) Shaky() bool { return m.Ready() && m.Seen.Dying() }
+// Flapping reports whether the member is ready only between crashes, so that the set cannot rely on it.
+func (m *Member) Flapping() bool { return m.Ready() && m.Seen.Dying() }
 
 // Dying reports whether the member's processes keep crashing.
-func (o *Observation) Dying() bool { return !o.Steady && (o.Crashing || o.DiedYoung) }
+func (o *Observation) Dying() bool { return !o.Steady && (o.Crashing || o.ExitedEarly) }
 
 // MayStop reports whether the member's last mayStop answer in its present epoch is yes. No answer counts as no.
 func (m *Member) MayStop() bool {
@@ -64,11 +64,11 @@ func (v *View) Healthy(m *Member) (ok bool, reason, message string) {
 		return false, spec.ReasonNodeUnknown, fmt.Sprintf("node %s is not in the cluster", m.Node)
 	case n.State != spec.NodeReady:
 		return false, "Node" + n.State, fmt.Sprintf("node %s has been %s since %s", m.Node, n.State, clockTime(n.Since))
-	case m.Down() && m.Wish != WishGone && v.HoldingStop(m) != nil:
+	case m.Down() && m.Desired != DesiredGone && v.HoldingStop(m) != nil:
 		return false, spec.ReasonStoppedByUser, "the member is " + v.HoldingStop(m).Sentence(m.Namespace)
-	case m.Wish == WishReserved:
+	case m.Desired == DesiredReserved:
 		return false, spec.ReasonNotStarted, "the member has not been started yet"
-	case m.Wish == WishStop && m.Down() && n.Draining:
+	case m.Desired == DesiredStop && m.Down() && n.Draining:
 		return false, spec.ReasonDrained, "node " + n.Name + " is drained, and the member stays stopped until you run: supctl node uncordon " + n.Name
 	case m.Stopping():
 		return false, spec.ReasonStopping, "the member is being stopped (" + string(m.Why) + ")"
@@ -88,37 +88,37 @@ func (v *View) Healthy(m *Member) (ok bool, reason, message string) {
 	return true, "", ""
 }
 
-// Unwell names an unhealthy member, or a desired ordinal that is not assigned to a node yet, and gives the cause.
-type Unwell struct {
+// Unhealthy names an unhealthy member, or a desired ordinal that is not assigned to a node yet, and gives the cause.
+type Unhealthy struct {
 	Name            string  // "web-1"
 	Member          *Member // nil for an unassigned ordinal
 	Reason, Message string  // as Healthy returns them
 }
 
 // String is "web-1: Reason, message".
-func (u Unwell) String() string { return u.Name + ": " + u.Reason + ", " + u.Message }
+func (u Unhealthy) String() string { return u.Name + ": " + u.Reason + ", " + u.Message }
 
-// Unwell lists what keeps s from being healthy as a whole: first its unhealthy members, then the unassigned desired
+// Unhealthy lists what keeps s from being healthy as a whole: first its unhealthy members, then the unassigned desired
 // ordinals, each in order. It omits the names in accepted, and members that are being removed or have run onLeave.
 // healthy evaluates the others: it is View.Healthy, plus any information that the caller has beyond the View.
-func (v *View) Unwell(s *Set, accepted []string, healthy func(*Member) (ok bool, reason, message string)) []Unwell {
-	return v.UnwellAmong(v.SetMembers(s.Meta.Namespace, s.Meta.Name), s, accepted, healthy)
+func (v *View) Unhealthy(s *Set, accepted []string, healthy func(*Member) (ok bool, reason, message string)) []Unhealthy {
+	return v.UnhealthyAmong(v.SetMembers(s.Meta.Namespace, s.Meta.Name), s, accepted, healthy)
 }
 
-// UnwellAmong is Unwell for a caller that knows all members but the suspects to be healthy.
-func (v *View) UnwellAmong(suspects []*Member, s *Set, accepted []string, healthy func(*Member) (ok bool, reason, message string)) []Unwell {
-	var out []Unwell
+// UnhealthyAmong is Unhealthy for a caller that knows all members but the suspects to be healthy.
+func (v *View) UnhealthyAmong(suspects []*Member, s *Set, accepted []string, healthy func(*Member) (ok bool, reason, message string)) []Unhealthy {
+	var out []Unhealthy
 	for _, m := range suspects {
-		if m.Wish == WishGone || m.Left() || len(accepted) > 0 && slices.Contains(accepted, m.Name()) {
+		if m.Desired == DesiredGone || m.Left() || len(accepted) > 0 && slices.Contains(accepted, m.Name()) {
 			continue
 		}
 		if ok, reason, message := healthy(m); !ok {
-			out = append(out, Unwell{Name: m.Name(), Member: m, Reason: reason, Message: message})
+			out = append(out, Unhealthy{Name: m.Name(), Member: m, Reason: reason, Message: message})
 		}
 	}
 	for _, ordinal := range v.unplaced(s) {
 		if name := spec.MemberName(s.Meta.Name, ordinal); !slices.Contains(accepted, name) {
-			out = append(out, Unwell{Name: name, Reason: spec.ReasonNotReserved, Message: "the member is not assigned to a node yet"})
+			out = append(out, Unhealthy{Name: name, Reason: spec.ReasonNotReserved, Message: "the member is not assigned to a node yet"})
 		}
 	}
 	return out

@@ -50,7 +50,7 @@ func Fields() []string { return xslices.Map(addedFields, func(f addedField) stri
 // addedFields is counted by Level, so new fields go at the end. A test finds any that are missing.
 var addedFields = []addedField{
 	{"Report epoch", droppable},
-	{StopShaky, required},
+	{StopFlapping, required},
 	{"Report members.seen.crashing", droppable},
 	{"Report running", droppable},
 	{"Report found.epoch", droppable},
@@ -69,7 +69,7 @@ var addedFields = []addedField{
 	{keepReplicas, droppable},
 	{"ForgetNode keep", droppable},
 	{"PutSet probeRevisions", droppable},
-	{RestartAnew, required},
+	{RestartReformField, required},
 	{"Report members.seen.probes", droppable},
 	{"StartMember ip", droppable},
 	{StartAddress, required},
@@ -186,8 +186,8 @@ const keepReplicas = "PutSet keepReplicas"
 // TemplatePool is the field of network mode Pool. Versions that know it also have member.listen in templates.
 const TemplatePool = "PutSet template.pool"
 
-// StopShaky is the field that stops a member in a crash loop without regard to the budget.
-const StopShaky = "StopMember shaky"
+// StopFlapping is the field that stops a member in a crash loop without regard to the budget.
+const StopFlapping = "StopMember shaky"
 
 // ReportStaleSecrets is the field by which a node reports that a member's secret files have changed.
 const ReportStaleSecrets = "Report members.seen.staleSecrets"
@@ -196,8 +196,8 @@ const ReportStaleSecrets = "Report members.seen.staleSecrets"
 // Versions that know it also follow spec.AnnotationRestartOnChange, and match a nodeSelector by any name of the zone.
 const ReportChanges = "Report members.seen.changesSettled"
 
-// RestartAnew is the field that lets a set form again after all its data was lost.
-const RestartAnew = "Restart anew"
+// RestartReformField is the field that lets a set form again after all its data was lost.
+const RestartReformField = "Restart anew"
 
 // StartAddress is the last of the fields that give a starting member its node's new address.
 const StartAddress = "StartHeld ip"

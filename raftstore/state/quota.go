@@ -124,8 +124,8 @@ func NamespaceOf(c Command) string {
 	return ""
 }
 
-// SetAskedFor names the set whose definition or size a user's command changes; ok is false for all other commands.
-func SetAskedFor(c Command) (ns, name string, ok bool) {
+// RedefinedSet names the set whose definition or size a user's command changes; ok is false for all other commands.
+func RedefinedSet(c Command) (ns, name string, ok bool) {
 	t := c.traits()
 	return NamespaceOf(c), t.Set, t.Redefines
 }

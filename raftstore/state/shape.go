@@ -10,9 +10,9 @@ import (
 	"supd/supervisor/sys/xslices"
 )
 
-// Beginning is kept for a set whose volumes or service have changed. It holds the original shape, which applies to
+// OriginalShape is kept for a set whose volumes or service have changed. It holds the original shape, which applies to
 // revisions without a Shape, and every volume and service name that the set has had.
-type Beginning struct {
+type OriginalShape struct {
 	Shape    spec.Shape `json:"shape"`
 	Volumes  []string   `json:"volumes,omitempty"`
 	Services []string   `json:"services"`
@@ -23,22 +23,22 @@ func shapeOf(s *spec.StatefulSetSpec) spec.Shape {
 }
 
 // shape adds the set's service and volumes to tpl if they differ from the original ones. That makes a new revision, so
-// members are restarted. It also updates s.Beginning.
+// members are restarted. It also updates s.OriginalShape.
 func (s *Set) shape(old *Set, tpl spec.Template) spec.Template {
 	was, is := shapeOf(&old.Spec), shapeOf(&s.Spec)
-	b := s.Beginning
+	b := s.OriginalShape
 	if b == nil && is.Same(was) {
 		return tpl
 	}
-	next := Beginning{Shape: was, Services: []string{was.Service}}
+	next := OriginalShape{Shape: was, Services: []string{was.Service}}
 	if b != nil {
-		next = Beginning{Shape: b.Shape, Volumes: slices.Clone(b.Volumes), Services: slices.Clone(b.Services)}
+		next = OriginalShape{Shape: b.Shape, Volumes: slices.Clone(b.Volumes), Services: slices.Clone(b.Services)}
 	}
 	for _, v := range slices.Concat(was.Volumes, is.Volumes) {
 		next.Volumes = xslices.AppendNew(next.Volumes, v.Name)
 	}
 	next.Services = xslices.AppendNew(next.Services, is.Service)
-	s.Beginning = &next
+	s.OriginalShape = &next
 	if !is.Same(next.Shape) {
 		tpl.Shape = &is
 	}
@@ -47,13 +47,13 @@ func (s *Set) shape(old *Set, tpl spec.Template) spec.Template {
 
 // ShapeOf returns the service and the volumes of one of the set's revisions.
 func (v *View) ShapeOf(s *Set, revision string) spec.Shape {
-	if s.Beginning == nil {
+	if s.OriginalShape == nil {
 		return shapeOf(&s.Spec)
 	}
 	if r := v.Revision(s.Meta.Namespace, s.Meta.Name, revision); r != nil && r.Template.Shape != nil {
 		return *r.Template.Shape
 	}
-	return s.Beginning.Shape
+	return s.OriginalShape.Shape
 }
 
 // ServiceOf returns the governing service that appears in the member's own DNS name.
@@ -68,7 +68,7 @@ func (v *View) ServiceOf(s *Set, m *Member) string {
 // use.
 func (v *View) ServicesOf(s *Set) []string {
 	out := []string{s.Spec.ServiceName}
-	if s.Beginning == nil {
+	if s.OriginalShape == nil {
 		return out
 	}
 	for _, m := range v.SetMembers(s.Meta.Namespace, s.Meta.Name) {
@@ -80,10 +80,10 @@ func (v *View) ServicesOf(s *Set) []string {
 // droppedInUse returns an ordinal's volumes that were dropped from the definition and that its present start may still
 // use.
 func (v *View) droppedInUse(s *Set, ordinal int) (out []*Volume) {
-	if s.Beginning == nil {
+	if s.OriginalShape == nil {
 		return nil
 	}
-	for _, name := range s.Beginning.Volumes {
+	for _, name := range s.OriginalShape.Volumes {
 		vol := v.Volume(s.Meta.Namespace, spec.VolumeName(name, s.Meta.Name, ordinal))
 		if vol != nil && vol.Set == s.Meta.Name && vol.Ordinal == ordinal && !hasVolume(s.Spec.Volumes, name) && vol.inUse() {
 			out = append(out, vol)
@@ -101,7 +101,7 @@ func (v *View) HasVolumes(s *Set, ordinal int) bool {
 // retained because it was dropped from the definition.
 func (v *View) dropped(vol *Volume) bool {
 	s := v.Set(vol.Namespace, vol.Set)
-	return vol.Aside || vol.Phase == spec.VolumeRetained && s != nil && s.Beginning != nil && !hasVolume(s.Spec.Volumes, vol.Template)
+	return vol.Aside || vol.Phase == spec.VolumeRetained && s != nil && s.OriginalShape != nil && !hasVolume(s.Spec.Volumes, vol.Template)
 }
 
 func hasVolume(volumes []spec.VolumeSpec, name string) bool {
@@ -111,7 +111,7 @@ func hasVolume(volumes []spec.VolumeSpec, name string) bool {
 // Unbound returns a volume that m needs to start with revision and cannot have, because it was dropped from the
 // definition and then released. name is "" if there is no such volume, and phase is "" if its record is gone.
 func (v *View) Unbound(s *Set, m *Member, revision string) (name, phase string) {
-	if s.Beginning == nil {
+	if s.OriginalShape == nil {
 		return "", ""
 	}
 	for _, vs := range v.ShapeOf(s, revision).Volumes {
@@ -149,7 +149,7 @@ func (t *tx) unbound(s *Set, m *Member, revision string) *spec.Error {
 // that it starts with.
 func (v *View) SlotVolumes(s *Set, ordinal int) []spec.VolumeSpec {
 	out := s.Spec.Volumes
-	if s.Beginning == nil {
+	if s.OriginalShape == nil {
 		return out
 	}
 	for _, vs := range v.ShapeOf(s, s.NextRevision(&Member{Ordinal: ordinal})).Volumes {
@@ -162,11 +162,11 @@ func (v *View) SlotVolumes(s *Set, ordinal int) []spec.VolumeSpec {
 
 // holdVolumes binds the volumes that the member's revision or the definition names, and retains its other ones.
 func (t *tx) holdVolumes(s *Set, m *Member, revision string) {
-	if s.Beginning == nil {
+	if s.OriginalShape == nil {
 		return
 	}
 	wanted := t.ShapeOf(s, revision).Volumes
-	for _, name := range s.Beginning.Volumes {
+	for _, name := range s.OriginalShape.Volumes {
 		old := t.Volume(s.Meta.Namespace, spec.VolumeName(name, s.Meta.Name, m.Ordinal))
 		if old == nil || old.Set != s.Meta.Name || old.Ordinal != m.Ordinal {
 			continue
@@ -286,8 +286,8 @@ func (t *tx) checkChange(old *Set, s *Set) *spec.Error {
 // dropServices deletes the automatic services of s that no longer govern any set.
 func (t *tx) dropServices(s *Set) {
 	all := []string{s.Spec.ServiceName}
-	if s.Beginning != nil {
-		all = s.Beginning.Services
+	if s.OriginalShape != nil {
+		all = s.OriginalShape.Services
 	}
 	for _, name := range all {
 		svc := t.Service(s.Meta.Namespace, name)

@@ -8,16 +8,16 @@ const (
 	MaxNodes = 500
 )
 
-// RoomForSet refuses a set that would be one more than MaxSets.
-func (v *View) RoomForSet(ns, name string) *spec.Error {
+// CheckSetLimit refuses a set that would be one more than MaxSets.
+func (v *View) CheckSetLimit(ns, name string) *spec.Error {
 	if v.sets.Len() < MaxSets || v.Set(ns, name) != nil {
 		return nil
 	}
 	return refuse("TooManySets", "cannot create statefulset %s: the cluster has reached the limit of %d sets. Delete an unused set first. To list all sets, run: supctl get sts -A", name, MaxSets)
 }
 
-// RoomForNode refuses a node that would be one more than MaxNodes.
-func (v *View) RoomForNode(name string) *spec.Error {
+// CheckNodeLimit refuses a node that would be one more than MaxNodes.
+func (v *View) CheckNodeLimit(name string) *spec.Error {
 	if v.nodes.Len() < MaxNodes || v.Node(name) != nil {
 		return nil
 	}

@@ -21,14 +21,14 @@ func TestRoom(t *testing.T) {
 			func(name string) state.Command {
 				return &state.PutSet{Namespace: "default", Name: name, UID: name, Spec: spec.StatefulSetSpec{Replicas: new(0), ServiceName: name}}
 			},
-			func(v *state.View, name string) *spec.Error { return v.RoomForSet("default", name) },
+			func(v *state.View, name string) *spec.Error { return v.CheckSetLimit("default", name) },
 		},
 		"nodes": {
 			state.MaxNodes,
 			func(name string) state.Command {
 				return &state.RegisterNode{Node: state.Node{Name: name, ID: name + ".1", Run: "r"}}
 			},
-			(*state.View).RoomForNode,
+			(*state.View).CheckNodeLimit,
 		},
 	} {
 		v, res := state.New().Apply(1, state.Entry{At: at(1), Cmd: &state.InitCluster{ID: "c", Plan: "none", Zone: "cluster.local"}})

@@ -56,7 +56,7 @@ func TestStrays(t *testing.T) {
 	}
 	was, ran := v.Volume("default", "data-store-0"), v.Member("default", "store", 0)
 	v, err = adopt(v, "data-store-0.x0")
-	if m := v.Member("default", "store", 0); err != nil || m.Wish != state.WishStop || m.Node != ran.Node || v.Volume("default", "data-store-0").UID != was.UID {
+	if m := v.Member("default", "store", 0); err != nil || m.Desired != state.DesiredStop || m.Node != ran.Node || v.Volume("default", "data-store-0").UID != was.UID {
 		t.Fatalf("the directory in use gave way before its member had stopped: %+v, %v", m, err)
 	}
 	v = stopped(t, v, ran)

@@ -10,7 +10,7 @@ import (
 
 // deletedSet has a set of one member with a directory, whose definition asks for its deletion,
 // deleted and gone.
-func deletedSet(t *testing.T, keep state.Keeping) *state.View {
+func deletedSet(t *testing.T, keep state.Retention) *state.View {
 	t.Helper()
 	one := 1
 	tpl := spec.Template{Processes: []spec.Process{{Name: "main", Exec: spec.Exec{Command: []string{"sleep", "inf"}}}}}
@@ -36,7 +36,7 @@ func deletedSet(t *testing.T, keep state.Keeping) *state.View {
 		func() state.Command {
 			return &state.Report{Node: "n1", Run: "r", Seq: 1, Volumes: []state.VolumeReport{{Namespace: "default", Name: "data-web-0", UID: "v0", Event: state.VolumeMade}}}
 		},
-		func() state.Command { return &state.DeleteSet{Namespace: "default", Name: "web", Keeping: keep} },
+		func() state.Command { return &state.DeleteSet{Namespace: "default", Name: "web", Retention: keep} },
 		func() state.Command {
 			return &state.StopMember{Namespace: "default", Set: "web", Gone: true, IfGeneration: v.Member("default", "web", 0).Generation}
 		},
@@ -54,7 +54,7 @@ func deletedSet(t *testing.T, keep state.Keeping) *state.View {
 
 func TestADeletedSetComesBackWithItsDirectories(t *testing.T) {
 	t.Parallel()
-	v := deletedSet(t, state.Keeping{Keep: spec.Duration(time.Hour), Bytes: 1})
+	v := deletedSet(t, state.Retention{Keep: spec.Duration(time.Hour), Bytes: 1})
 	back := apply(t, v, &state.Undelete{Kind: spec.KindStatefulSet, Namespace: "default", Name: "web"})
 	s := back.Set("default", "web")
 	if s == nil || s.Deleting || s.Replicas() != 1 || back.Revision("default", "web", s.Revision) == nil || back.Service("default", "web") == nil {
@@ -75,7 +75,7 @@ func TestADeletedSetComesBackWithItsDirectories(t *testing.T) {
 // TestOldDeletionsKeepNothing: an entry that an older version wrote does what it always did.
 func TestOldDeletionsKeepNothing(t *testing.T) {
 	t.Parallel()
-	v := deletedSet(t, state.Keeping{})
+	v := deletedSet(t, state.Retention{})
 	for d := range v.Deleted("", at(0)) {
 		t.Errorf("%+v is kept", d)
 	}
@@ -85,12 +85,12 @@ func TestOldDeletionsKeepNothing(t *testing.T) {
 func TestDeletedDefinitionsAreBounded(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct{ bytes, want int }{{1, state.MaxDeleted}, {state.MaxDeletedBytes / 4, 4}, {state.MaxDeletedBytes + 1, 0}} {
-		v := deletedSet(t, state.Keeping{})
+		v := deletedSet(t, state.Retention{})
 		for range state.MaxDeleted + 5 {
 			uid := string(rune('a' + v.Index%26))
 			v = apply(t, v, &state.PutProgram{Namespace: "default", Name: "p" + at(int(v.Index)).Format("150405"), UID: uid})
 			for p := range v.Programs("") {
-				v = apply(t, v, &state.DeleteProgram{Namespace: "default", Name: p.Meta.Name, Keeping: state.Keeping{Keep: spec.Duration(time.Hour), Bytes: c.bytes}})
+				v = apply(t, v, &state.DeleteProgram{Namespace: "default", Name: p.Meta.Name, Retention: state.Retention{Keep: spec.Duration(time.Hour), Bytes: c.bytes}})
 			}
 		}
 		n := 0

@@ -208,8 +208,8 @@ type Set struct {
 	MemberStops map[int]*Stop `json:"memberStops,omitempty"`
 	// Rollback is set if Revision is an older one that the set was rolled back to.
 	Rollback *Rollback `json:"rollback,omitempty"`
-	// Beginning is nil while the set has the volumes and service that it was created with.
-	Beginning *Beginning `json:"beginning,omitempty"`
+	// OriginalShape is nil while the set has the volumes and service that it was created with.
+	OriginalShape *OriginalShape `json:"beginning,omitempty"`
 	// Deletion records the request to delete the set, if its definition is to be kept.
 	Deletion *Deletion `json:"deletion,omitempty"`
 	// Limited means that a limited account has written the set or a Program of it. See View.Rules.
@@ -237,15 +237,15 @@ func (s *Set) Wants(ordinal int) bool {
 	return ordinal >= s.Start() && ordinal < s.Start()+s.Replicas()
 }
 
-// Wish is the desired state of a member.
-type Wish string
+// Desired is the desired state of a member.
+type Desired string
 
 // The desired states.
 const (
-	WishReserved Wish = "Reserved" // assigned to a node, not started yet
-	WishRun      Wish = "Run"
-	WishStop     Wish = "Stop" // to be stopped, and started again when the planner decides
-	WishGone     Wish = "Gone" // to be stopped, then its record removed
+	DesiredReserved Desired = "Reserved" // assigned to a node, not started yet
+	DesiredRun      Desired = "Run"
+	DesiredStop     Desired = "Stop" // to be stopped, and started again when the planner decides
+	DesiredGone     Desired = "Gone" // to be stopped, then its record removed
 )
 
 // Member is one ordered process group with an identity.
@@ -260,8 +260,8 @@ type Member struct {
 	// Revision is that of the last start or, before any start, of the reservation.
 	Revision string `json:"revision"`
 	// Epoch of the last start; 0: never started.
-	Epoch uint64 `json:"epoch"`
-	Wish  Wish   `json:"wish"`
+	Epoch   uint64  `json:"epoch"`
+	Desired Desired `json:"wish"`
 	// Why is the reason for which the member is being stopped.
 	Why StopReason `json:"why,omitempty"`
 	// Stopped is an operator's stop of this member alone. See View.StopOf.
@@ -322,9 +322,9 @@ type Observation struct {
 	Started bool   `json:"started,omitempty"`
 	Ready   bool   `json:"ready,omitempty"`
 	Steady  bool   `json:"steady,omitempty"`
-	// DiedYoung means that a process has kept crashing since the epoch began, each time within a minute, even if it
+	// ExitedEarly means that a process has kept crashing since the epoch began, each time within a minute, even if it
 	// was ready in between. It is false while the member is steady.
-	DiedYoung bool `json:"diedYoung,omitempty"`
+	ExitedEarly bool `json:"diedYoung,omitempty"`
 	// Crashing means that a process has crashed twice within a minute. It is false while the member is steady.
 	Crashing  bool      `json:"crashing,omitempty"`
 	Restarts  int       `json:"restarts,omitempty"`

@@ -177,7 +177,7 @@ func New(o Options) (*Agent, error) {
 		Node: o.Node, DataDir: o.DataDir, Root: o.Root, Hidden: o.HiddenPaths,
 		MemberDNS: o.MemberDNS, HostResolv: o.HostResolv, HostNSS: o.HostNSS, LogMax: o.LogMax,
 	}
-	a.tools = &tools{keeper: o.Keeper, inbox: a.inbox, starts: make(keeper.Slots, reconcile.StepsAtOnce), stops: make(keeper.Slots, reconcile.StepsAtOnce)}
+	a.tools = &tools{keeper: o.Keeper, inbox: a.inbox, starts: make(keeper.Slots, reconcile.MaxConcurrentSteps), stops: make(keeper.Slots, reconcile.MaxConcurrentSteps)}
 	return a, nil
 }
 
@@ -207,16 +207,16 @@ func (a *Agent) Run(ctx context.Context) error {
 // Forgotten returns why the cluster has forgotten this node, or "".
 func (a *Agent) Forgotten() string { return a.lease.WhyForgotten() }
 
-// Sight returns the latest observations of this node's members by "NAMESPACE/NAME", reported or not, or nil while they
+// Observed returns the latest observations of this node's members by "NAMESPACE/NAME", reported or not, or nil while they
 // are unknown. Until the View has caught up, only stopped members are included. The caller must not change the map.
-func (a *Agent) Sight() map[string]state.Observation {
+func (a *Agent) Observed() map[string]state.Observation {
 	if a.contact.Away() > 0 {
 		return nil
 	}
 	if ended := a.ended.Load(); ended != nil {
 		return *ended
 	}
-	return a.reporter.Sight()
+	return a.reporter.Observed()
 }
 
 // CaughtUp reports whether this node's View has caught up with the leader at least once since the agent started. Until

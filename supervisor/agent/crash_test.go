@@ -69,11 +69,11 @@ func TestFirstRestartIsNotSteadyAtOnce(t *testing.T) {
 			}
 			settle(3 * time.Second)
 		}
-		if m := w.member(0); !m.Seen.DiedYoung || m.Seen.Steady {
+		if m := w.member(0); !m.Seen.ExitedEarly || m.Seen.Steady {
 			t.Errorf("three deaths in its first minute: %+v, want died young", m.Seen)
 		}
 		settle(time.Minute)
-		if m := w.member(0); m.Seen.DiedYoung || !m.Seen.Steady {
+		if m := w.member(0); m.Seen.ExitedEarly || !m.Seen.Steady {
 			t.Errorf("a minute later: %+v, want steady, no more died young", m.Seen)
 		}
 		for range 3 {
@@ -82,7 +82,7 @@ func TestFirstRestartIsNotSteadyAtOnce(t *testing.T) {
 			}
 			settle(3 * time.Second)
 		}
-		if m := w.member(0); m.Seen.DiedYoung {
+		if m := w.member(0); m.Seen.ExitedEarly {
 			t.Errorf("it dies after a good minute: %+v, want not died young", m.Seen)
 		}
 	})
@@ -103,7 +103,7 @@ func TestCrashLoopsAreTold(t *testing.T) {
 						t.Fatal(err)
 					}
 					settle(300 * time.Millisecond)
-					if m := w.member(0); n > 0 && (!m.Seen.DiedYoung || !m.Shaky()) {
+					if m := w.member(0); n > 0 && (!m.Seen.ExitedEarly || !m.Flapping()) {
 						t.Errorf("after death %d: %+v", n+1, m.Seen)
 					}
 					settle(life)

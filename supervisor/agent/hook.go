@@ -25,7 +25,7 @@ type calling struct {
 // nextCall returns the member's next due hook, if any.
 func (r *runtime) nextCall(now time.Time) (hooks.Call, bool) {
 	m, t := r.part.Member, r.part.Template
-	if m == nil || t == nil || m.Wish != state.WishRun || r.prepared == nil || r.prepared.epoch != m.Epoch || now.Before(r.callRetry) {
+	if m == nil || t == nil || m.Desired != state.DesiredRun || r.prepared == nil || r.prepared.epoch != m.Epoch || now.Before(r.callRetry) {
 		return hooks.Call{}, false
 	}
 	for _, proc := range t.Processes {

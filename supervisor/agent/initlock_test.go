@@ -24,7 +24,7 @@ func TestInitHoldsTheLock(t *testing.T) {
 		var got []keeper.Run
 		w.keeper.runs(func(_ context.Context, r keeper.Run) (keeper.RunResult, error) {
 			got = append(got, r)
-			return keeper.RunResult{}, fmt.Errorf("%w: it was", keeper.ErrGivenUp)
+			return keeper.RunResult{}, fmt.Errorf("%w: it was", keeper.ErrStaleEpoch)
 		})
 		defer w.running(nil)()
 		w.start(0)

@@ -57,7 +57,7 @@ func (j job) do(ctx context.Context) outcome {
 		if !hooks.BeforeStop.In(proc) && j.stopBy.IsZero() {
 			defer j.stops.Take(ctx)()
 		}
-	case reconcile.DoRestart, reconcile.DoResume, reconcile.DoTell:
+	case reconcile.DoRestart, reconcile.DoResume, reconcile.DoReportOrphan:
 	}
 	o := outcome{key: j.key, step: j.step, assigned: j.assigned, exec: reconcile.ExecOf(j.record)}
 	k, member, process := j.keeper, j.key.String(), j.step.Process
@@ -84,7 +84,7 @@ func (j job) do(ctx context.Context) outcome {
 		o.results, o.err = j.heldHooks(ctx)
 	case reconcile.DoAdopt, reconcile.DoRefresh:
 		o.prepared, o.sentSettings, o.err = j.adopt(ctx)
-	case reconcile.DoTell:
+	case reconcile.DoReportOrphan:
 		o.orphan, o.err = j.loadOrphan(ctx)
 	case reconcile.DoClean:
 		o.err = j.disk.Clean(ctx)

@@ -105,7 +105,7 @@ func (k *fakeKeeper) Start(_ context.Context, s keeper.Start) error {
 	old := k.rows[id]
 	switch {
 	case s.Epoch <= k.given[s.Member]:
-		return keeper.ErrGivenUp
+		return keeper.ErrStaleEpoch
 	case old != nil && !old.Gone() && old.Epoch != s.Epoch:
 		return keeper.ErrBusy
 	case old != nil && !old.Gone():

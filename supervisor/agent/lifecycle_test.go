@@ -408,7 +408,7 @@ func TestSightAfterARebootWithoutALeader(t *testing.T) {
 		for _, want := range []string{"", spec.ReasonHostRebooted} {
 			end := w.running(nil)
 			settle(time.Second)
-			if seen := a.Sight()["default/web-0"]; seen.Reason != want || (seen.Phase == spec.MemberStopped) != (want != "") {
+			if seen := a.Observed()["default/web-0"]; seen.Reason != want || (seen.Phase == spec.MemberStopped) != (want != "") {
 				t.Errorf("got %+v, want the reason %q", seen, want)
 			}
 			end()

@@ -185,7 +185,7 @@ func (a *Agent) awaitsKeeperNews(v *state.View, now time.Time, post mail) (waits
 func (a *Agent) endsReported(v *state.View, now time.Time, fresh reconcile.Fresh) bool {
 	for _, r := range a.members {
 		m := r.part.Member
-		if m != nil && m.Epoch != 0 && m.Wish == state.WishRun && r.givenUp < m.Epoch && reconcile.WhyLost(r.part, r.facts(now, fresh)) != "" {
+		if m != nil && m.Epoch != 0 && m.Desired == state.DesiredRun && r.givenUp < m.Epoch && reconcile.WhyLost(r.part, r.facts(now, fresh)) != "" {
 			return false
 		}
 	}
@@ -198,12 +198,12 @@ func (a *Agent) endedMembers(now time.Time, fresh reconcile.Fresh) map[string]st
 	out := map[string]state.Observation{}
 	for k, r := range a.members {
 		m := r.part.Member
-		if m == nil || m.Epoch == 0 || m.Wish != state.WishRun {
+		if m == nil || m.Epoch == 0 || m.Desired != state.DesiredRun {
 			continue
 		}
 		facts := r.facts(now, fresh)
 		if why := reconcile.WhyLost(r.part, facts); why != "" && reconcile.AllGone(facts.Records) {
-			out[k.String()] = reconcile.ObserveStopped(r.part, reconcile.Sight{Records: facts.Records, GivenUpWhy: why})
+			out[k.String()] = reconcile.ObserveStopped(r.part, reconcile.Observed{Records: facts.Records, GivenUpWhy: why})
 		}
 	}
 	return out
@@ -259,7 +259,7 @@ func (a *Agent) visit(ctx context.Context, r *runtime, v *state.View, now time.T
 		r.wake(now, p.peers.at)
 	}
 	for _, at := range r.asked {
-		r.wake(now, at.Add(reconcile.AskAgain))
+		r.wake(now, at.Add(reconcile.StopRetryDelay))
 	}
 	if len(r.asked) > 0 {
 		turns, _ := reconcile.StopTurns(r.part, reconcile.InStopOrder(r.part.Template, r.records(now)))
@@ -363,7 +363,7 @@ func (a *Agent) finish(o outcome, now time.Time) {
 		return
 	}
 	r.failure, r.optionalFailure, r.failures, r.retry = nil, nil, 0, time.Time{}
-	if o.step.Do == reconcile.DoTell {
+	if o.step.Do == reconcile.DoReportOrphan {
 		a.takeOrphan(r, o.step.Epoch, o.orphan)
 		return
 	}
@@ -405,7 +405,7 @@ func (r *runtime) effect(o outcome, current bool, now time.Time) {
 			// the process may already have exited during its preStop hook
 			p.restarted = true
 		}
-	case reconcile.DoResume, reconcile.DoTell: // the table shows it
+	case reconcile.DoResume, reconcile.DoReportOrphan: // the table shows it
 	case reconcile.DoUpdate:
 		r.recordSentSettings(o.sentSettings)
 	case reconcile.DoHeldHooks:
@@ -430,7 +430,7 @@ func (a *Agent) failed(r *runtime, o outcome, now time.Time) {
 		r.retry = now.Add(100 * time.Millisecond)
 		return
 	}
-	if errors.Is(o.err, keeper.ErrGivenUp) && (o.step.Do == reconcile.DoStart || o.step.Do == reconcile.DoPrepare || o.step.Do == reconcile.DoHeldHooks) {
+	if errors.Is(o.err, keeper.ErrStaleEpoch) && (o.step.Do == reconcile.DoStart || o.step.Do == reconcile.DoPrepare || o.step.Do == reconcile.DoHeldHooks) {
 		// An earlier run of the agent abandoned this epoch, or the keeper has seen a higher one.
 		if o.step.Epoch >= r.givenUp {
 			r.givenUp, r.givenUpWhy = o.step.Epoch, spec.ReasonKeeperLost

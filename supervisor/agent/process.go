@@ -42,8 +42,8 @@ type procRuntime struct {
 
 	cycle          execCycle // the cycle that checkAccess last ran for
 	checkingAccess bool      // checkAccess is running
-	unwritable     string    // see ProcessSight.Unwritable
-	refusal        string    // see ProcessSight.Refusal
+	unwritable     string    // see ObservedProcess.Unwritable
+	refusal        string    // see ObservedProcess.Refusal
 }
 
 // restartRequest returns why a probe or hook requires a restart of the process.
@@ -64,8 +64,8 @@ func (p *procRuntime) restartRequest(now time.Time) (d reconcile.RestartRequest,
 	return reconcile.RestartRequest{Why: string(f.Kind) + " probe failed: " + cmp.Or(f.Message, "no details"), Stop: f.Stop}, true
 }
 
-func (p *procRuntime) observed() reconcile.ProcessSight {
-	s := reconcile.ProcessSight{
+func (p *procRuntime) observed() reconcile.ObservedProcess {
+	s := reconcile.ObservedProcess{
 		State: p.state, ReadySince: p.readySince, Crashes: p.crashes, Lasted: p.lasted, Steady: p.steady, Unwritable: p.unwritable,
 		Refusal: p.refusal,
 	}
@@ -277,7 +277,7 @@ func (p *procRuntime) seed(m *state.Member, proc spec.Process, asked bool, now t
 // lasted reports whether an earlier agent's reports show that the member ran for at least CrashWindow in this epoch.
 func (r *runtime) lasted(now time.Time) bool {
 	m := r.part.Member
-	return m.Seen.Epoch == m.Epoch && !m.Seen.DiedYoung && !m.Seen.StartedAt.IsZero() && now.Sub(m.Seen.StartedAt) >= reconcile.CrashWindow
+	return m.Seen.Epoch == m.Epoch && !m.Seen.ExitedEarly && !m.Seen.StartedAt.IsZero() && now.Sub(m.Seen.StartedAt) >= reconcile.CrashWindow
 }
 
 func (p *procRuntime) setReady(ready bool, now time.Time) {
@@ -350,7 +350,7 @@ func (a *Agent) watch(ctx context.Context, r *runtime, proc spec.Process, p *pro
 		}
 		check, err := r.prepared.probes[proc.Name].Check(kind, a.o.Keeper)
 		if err != nil {
-			check = probe.Unasked(err)
+			check = probe.InvalidCheck(err)
 			if kind != probe.MayStop { // mayStop reports the error in its answer
 				p.invalid = fmt.Sprintf("invalid %s probe: %v", kind, err)
 			}

@@ -189,7 +189,7 @@ func TestNoLeaseIsTriedAgain(t *testing.T) {
 		w.keeper.startsWith(nil)
 		settle(6 * time.Second)
 		w.want(0, spec.MemberRunning, true)
-		if w.member(0).Epoch != 1 || w.member(0).Wish != state.WishRun {
+		if w.member(0).Epoch != 1 || w.member(0).Desired != state.DesiredRun {
 			t.Errorf("got %+v", w.member(0))
 		}
 	})

@@ -38,8 +38,8 @@ type runtime struct {
 	peers           map[string]storage.PeersKnown
 	saving          *sync.Mutex // guards the member's saved state
 	failure         *failure.Error
-	optionalFailure *failure.Error           // see Sight.OptionalFailure
-	late            map[string]keeper.Status // see Sight.Late; nil if empty
+	optionalFailure *failure.Error           // see Observed.OptionalFailure
+	late            map[string]keeper.Status // see Observed.Late; nil if empty
 	failures        int
 	retry           time.Time
 	progress        progress
@@ -73,7 +73,7 @@ type runtime struct {
 // assignment is the epoch and desired state that a step works toward. When it changes, the step is canceled.
 type assignment struct {
 	epoch   uint64
-	desired state.Wish
+	desired state.Desired
 }
 
 // busy is the step in progress.
@@ -152,7 +152,7 @@ func (r *runtime) assign(p reconcile.Part, hash uint64) {
 	r.part, r.hash = p, hash
 	r.assigned = assignment{}
 	if p.Member != nil {
-		r.assigned = assignment{p.Member.Epoch, p.Member.Wish}
+		r.assigned = assignment{p.Member.Epoch, p.Member.Desired}
 	}
 	if before == r.assigned {
 		if r.busy != nil && r.busy.step.Do == reconcile.DoStop && reconcile.StopTimeout(p, r.busy.step.Process) < reconcile.StopTimeout(old, r.busy.step.Process) {
@@ -234,11 +234,11 @@ func (r *runtime) hasNewestProbes() bool {
 }
 
 // observed returns the input of Observe.
-func (r *runtime) observed(now time.Time) reconcile.Sight {
-	s := reconcile.Sight{
+func (r *runtime) observed(now time.Time) reconcile.Observed {
+	s := reconcile.Observed{
 		Now: now, GivenUp: r.givenUp, GivenUpWhy: r.givenUpWhy, Failure: r.failure, Failures: r.failures, OptionalFailure: r.optionalFailure,
 		Results: r.results, Progress: r.progress.text, ProgressLog: r.progress.log, StartedAt: r.startedAt, StartedOK: r.startedOK, Consent: r.consent,
-		Processes: make(map[string]reconcile.ProcessSight, len(r.procs)), Late: r.late,
+		Processes: make(map[string]reconcile.ObservedProcess, len(r.procs)), Late: r.late,
 	}
 	s.Records = xslices.Map(r.records(now), r.withheld)
 	for name, p := range r.procs {

@@ -38,7 +38,7 @@ func TestManyMembers(t *testing.T) {
 			t.Errorf("%d starts of %d members", got, n)
 		}
 		for _, rep := range w.said() {
-			if len(rep.Members) > uplink.ReportedAtOnce {
+			if len(rep.Members) > uplink.MaxReportItems {
 				t.Errorf("a report of %d members may not fit into an entry of the log", len(rep.Members))
 			}
 		}

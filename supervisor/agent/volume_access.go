@@ -8,7 +8,7 @@ import (
 // execCycle identifies one exec of a process, or the backoff after it.
 type execCycle struct{ pid, restarts int }
 
-// accessResult is the result of checkAccess. See ProcessSight.Unwritable for volume and ProcessSight.Refusal for refusal.
+// accessResult is the result of checkAccess. See ObservedProcess.Unwritable for volume and ObservedProcess.Refusal for refusal.
 type accessResult struct {
 	process string
 	of      *procRuntime

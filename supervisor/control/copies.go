@@ -169,7 +169,7 @@ func (c *Control) Admit(in state.Registration) error {
 		return notLeading(notLeader)
 	}
 	v := c.o.Store.View()
-	if err := v.RoomForNode(in.Name); err != nil {
+	if err := v.CheckNodeLimit(in.Name); err != nil {
 		return err
 	}
 	t.mu.Lock()

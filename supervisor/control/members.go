@@ -225,8 +225,8 @@ func mayNotJoin(v *state.View, machine string, p Peer) string {
 	return ""
 }
 
-// WhyNotIn returns why the cluster does not admit a node that gossip has discovered, or "".
-func (c *Control) WhyNotIn(id string) string {
+// AdmissionBlocker returns why the cluster does not admit a node that gossip has discovered, or "".
+func (c *Control) AdmissionBlocker(id string) string {
 	for _, p := range c.o.Peers.Peers() {
 		if p.ID == id {
 			return mayNotJoin(c.o.Store.View(), c.o.Machine, p)

@@ -56,7 +56,7 @@ func (c *Client) Hello(ctx context.Context) (Info, error) {
 }
 
 // Start starts a process, unless that was already done in this epoch. It returns when the program has been exec'ed, or
-// fails with ErrLocked, ErrBusy, ErrGivenUp, ErrNoLease, ErrInvalid or a *ErrExec. A process that has Failed in the
+// fails with ErrLocked, ErrBusy, ErrStaleEpoch, ErrNoLease, ErrInvalid or a *ErrExec. A process that has Failed in the
 // same epoch stays so.
 func (c *Client) Start(ctx context.Context, s Start) error {
 	_, err := c.call(ctx, &Request{Op: "start", Start: &s})

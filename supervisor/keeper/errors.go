@@ -16,8 +16,8 @@ var (
 	// ErrBusy means that the process or one of its children is still running, in another or an unknown epoch. Nothing
 	// was started or abandoned.
 	ErrBusy = cgroup.ErrBusy
-	// ErrGivenUp means that the epoch was abandoned on this host, or that a higher one was started here.
-	ErrGivenUp = errors.New("stale epoch")
+	// ErrStaleEpoch means that the epoch was abandoned on this host, or that a higher one was started here.
+	ErrStaleEpoch = errors.New("stale epoch")
 	// ErrNoLease means that a fenced process was not started because the node's lease is not valid, or has lapsed since
 	// the start was decided.
 	ErrNoLease = errors.New("no valid lease")
@@ -43,7 +43,7 @@ var codes = []struct {
 }{
 	{"locked", ErrLocked},
 	{"busy", ErrBusy},
-	{"given-up", ErrGivenUp},
+	{"given-up", ErrStaleEpoch},
 	{"no-lease", ErrNoLease},
 	{"not-found", ErrNotFound},
 	{"invalid", ErrInvalid},

@@ -17,7 +17,7 @@ func TestWhoKeepsCrashingLooksLikeIt(t *testing.T) {
 	n.Settle()
 	m := n.View().Member("default", "web", 1)
 	seen := m.Seen
-	seen.Steady, seen.DiedYoung, seen.Restarts = false, true, 27
+	seen.Steady, seen.ExitedEarly, seen.Restarts = false, true, 27
 	n.See(m, seen)
 	api, _ := serve(t, n)
 	one, _, err := client.Get[spec.Member](t.Context(), api, client.Members, "default", "web-1", client.ReadOptions{})

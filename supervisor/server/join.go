@@ -31,8 +31,8 @@ type Membership interface {
 	MayEvict(nodeID string) error
 	// Yield transfers leadership to another node and waits for the transfer.
 	Yield(ctx context.Context) error
-	// WhyNotIn returns why a node that has its certificate is not admitted to the cluster, or "".
-	WhyNotIn(nodeID string) string
+	// AdmissionBlocker returns why a node that has its certificate is not admitted to the cluster, or "".
+	AdmissionBlocker(nodeID string) string
 	// GossipKeys returns the gossip keys.
 	GossipKeys() (string, error)
 	// Seed returns the cluster secret for a node that is not a worker.
@@ -156,7 +156,7 @@ func (s *Server) admitNode(r *http.Request, cmd *state.AdmitNode) error {
 	v := s.o.Store.View()
 	name, _, _ := strings.Cut(cmd.ID, ".")
 	_, tried := v.Apply(v.Index+1, e)
-	if err := cmp.Or(tried.Err, v.RoomForNode(name), v.Cluster.CheckHostIP(name, r.URL.Query().Get("hostIP"))); err != nil {
+	if err := cmp.Or(tried.Err, v.CheckNodeLimit(name), v.Cluster.CheckHostIP(name, r.URL.Query().Get("hostIP"))); err != nil {
 		s.counts.refusals.Add(1)
 		return err
 	}
@@ -211,7 +211,7 @@ func (s *Server) admission(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	return writeJSON(w, http.StatusOK, client.Admission{Refused: s.o.Membership.WhyNotIn(id)})
+	return writeJSON(w, http.StatusOK, client.Admission{Refused: s.o.Membership.AdmissionBlocker(id)})
 }
 
 // seed sends the cluster secret to a node that is not a worker.

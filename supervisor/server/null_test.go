@@ -84,7 +84,7 @@ func TestNoListIsNull(t *testing.T) {
 		bare.Put(s)
 	}
 	bare.Settle()
-	bare.Do(&state.DeleteSet{Namespace: spec.DefaultNS, Name: "gone", Keeping: state.Keeping{Keep: spec.Duration(state.DefinitionKeep)}})
+	bare.Do(&state.DeleteSet{Namespace: spec.DefaultNS, Name: "gone", Retention: state.Retention{Keep: spec.Duration(state.DefinitionKeep)}})
 	bare.Settle()
 	bare.Put(bareSet("new", 1)) // has no members yet
 	for cluster, n := range map[string]*servertest.Node{"unformed": servertest.New("node-1"), "empty": empty, "bare": bare, "story": servertest.Story()} {

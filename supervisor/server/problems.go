@@ -61,7 +61,7 @@ func (s *Server) addLastLogLines(ctx context.Context, v *state.View, problems []
 // lastLogLine returns the last line that a member wrote before it exited. It returns "" if the log cannot be read: the
 // entry offers supctl logs, which reports why.
 func (s *Server) lastLogLine(ctx context.Context, v *state.View, m *state.Member) string {
-	process, err := processOf(v, m, explain.TellingLog(m.Seen.Log, m.Seen.Processes))
+	process, err := processOf(v, m, explain.MostRelevantLog(m.Seen.Log, m.Seen.Processes))
 	if err != nil {
 		return ""
 	}

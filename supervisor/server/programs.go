@@ -72,7 +72,7 @@ func (im images) lowPortWarnings(t spec.Template) (out []spec.Problem) {
 
 // withheld returns sentences that explain why an image does not get the built-in Program of the same name, or "".
 func (im images) withheld(image string) string {
-	b := programs.Namesake(image)
+	b := programs.ByBaseName(image)
 	switch {
 	case b == nil:
 		return ""
@@ -122,7 +122,7 @@ func (im images) ranWithoutBeforeDeletion(b *programs.BuiltIn) bool {
 // usesOf returns the processes and init steps whose images are named like b.
 func usesOf(b *programs.BuiltIn, s *spec.StatefulSetSpec) []spec.ImageUse {
 	return slices.DeleteFunc(s.Images(), func(use spec.ImageUse) bool {
-		like := programs.Namesake(use.Image)
+		like := programs.ByBaseName(use.Image)
 		return like == nil || like.Name() != b.Name()
 	})
 }

@@ -13,8 +13,8 @@ import (
 )
 
 // keepDefinition makes a deletion keep the object's definition, for undelete.
-func keepDefinition(v *state.View, kind, ns, name string) state.Keeping {
-	return state.Keeping{Keep: spec.Duration(state.DefinitionKeep), Bytes: v.SizeOf(kind, ns, name)}
+func keepDefinition(v *state.View, kind, ns, name string) state.Retention {
+	return state.Retention{Keep: spec.Duration(state.DefinitionKeep), Bytes: v.SizeOf(kind, ns, name)}
 }
 
 // noteUndo adds to a write's response the command that undoes it, and the deadline for doing so.

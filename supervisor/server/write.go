@@ -204,7 +204,7 @@ func (s *Server) deleteService(w http.ResponseWriter, r *http.Request) error {
 	}
 	ns, name := r.PathValue("ns"), r.PathValue("name")
 	k := keepDefinition(s.o.Store.View(), spec.KindService, ns, name)
-	return s.deleteObject(w, r, &state.DeleteService{Namespace: ns, Name: name, IfVersion: v, Keeping: k}, spec.KindService, "svc")
+	return s.deleteObject(w, r, &state.DeleteService{Namespace: ns, Name: name, IfVersion: v, Retention: k}, spec.KindService, "svc")
 }
 
 func (s *Server) deleteProgram(w http.ResponseWriter, r *http.Request) error {
@@ -214,7 +214,7 @@ func (s *Server) deleteProgram(w http.ResponseWriter, r *http.Request) error {
 	}
 	ns, name := r.PathValue("ns"), r.PathValue("name")
 	k := keepDefinition(s.o.Store.View(), spec.KindProgram, ns, name)
-	return s.deleteObject(w, r, &state.DeleteProgram{Namespace: ns, Name: name, IfVersion: v, IfUnused: true, Keeping: k}, spec.KindProgram, "program")
+	return s.deleteObject(w, r, &state.DeleteProgram{Namespace: ns, Name: name, IfVersion: v, IfUnused: true, Retention: k}, spec.KindProgram, "program")
 }
 
 // warnFrozen warns that a write is accepted but not carried out, because the cluster is frozen.

@@ -221,7 +221,7 @@ func (s *Server) deleteSet(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	ns, name, before := r.PathValue("ns"), r.PathValue("name"), s.o.Store.View()
-	cmd := &state.DeleteSet{Namespace: ns, Name: name, IfVersion: v, Keeping: keepDefinition(before, spec.KindStatefulSet, ns, name)}
+	cmd := &state.DeleteSet{Namespace: ns, Name: name, IfVersion: v, Retention: keepDefinition(before, spec.KindStatefulSet, ns, name)}
 	after, res, err := s.propose(r, cmd)
 	if err != nil {
 		return err
@@ -243,7 +243,7 @@ func (s *Server) restartSet(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	return s.restart(w, r, &state.Restart{
-		Namespace: r.PathValue("ns"), Set: r.PathValue("name"), Ordinals: in.Ordinals, Anew: len(in.Ordinals) == 0 && s.o.Store.View().KnowsField(state.RestartAnew),
+		Namespace: r.PathValue("ns"), Set: r.PathValue("name"), Ordinals: in.Ordinals, Anew: len(in.Ordinals) == 0 && s.o.Store.View().KnowsField(state.RestartReformField),
 	})
 }
 

@@ -56,7 +56,7 @@ func (hr *Runner) try(ctx context.Context, t commandRun) error {
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
-		if errors.Is(err, keeper.ErrGivenUp) || errors.Is(err, keeper.ErrNoLease) {
+		if errors.Is(err, keeper.ErrStaleEpoch) || errors.Is(err, keeper.ErrNoLease) {
 			return err
 		}
 		f := failure.Of(err)

@@ -119,7 +119,7 @@ func (hr *Runner) initStep(ctx context.Context, s render.InitStep, lock string) 
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
-		if errors.Is(failed, keeper.ErrGivenUp) || errors.Is(failed, keeper.ErrNoLease) {
+		if errors.Is(failed, keeper.ErrStaleEpoch) || errors.Is(failed, keeper.ErrNoLease) {
 			return failed // the loop handles these
 		}
 	}

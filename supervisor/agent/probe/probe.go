@@ -108,8 +108,8 @@ func New(p *spec.Probe, r Resolve) (Check, error) {
 	return nil, fmt.Errorf("the probe must specify one of exec, http, tcp, grpc or notify")
 }
 
-// Unasked returns a check whose result is always Void, with err as the reason.
-func Unasked(err error) Check { return unasked{err} }
+// InvalidCheck returns a check whose result is always Void, with err as the reason.
+func InvalidCheck(err error) Check { return unasked{err} }
 
 type unasked struct{ err error }
 

@@ -17,26 +17,26 @@ type Action string
 
 // The actions.
 const (
-	DoStop      Action = "stop"     // ask the keeper to stop one process
-	DoGiveUp    Action = "give-up"  // make the keeper refuse the epoch permanently
-	DoForget    Action = "forget"   // drop the keeper's record of a process that is gone
-	DoPrepare   Action = "prepare"  // volumes, directories, files, init steps
-	DoHeldHooks Action = "position" // run the hooks of a start that is held
-	DoAdopt     Action = "adopt"    // recover how a running member was prepared, without changing it
-	DoRefresh   Action = "refresh"  // render again, because the input has changed
-	DoStart     Action = "start"    // start one process
-	DoRestart   Action = "restart"  // restart a process in place after a probe failure
-	DoResume    Action = "resume"   // restart a process that exited while the keeper was down
-	DoUpdate    Action = "update"   // send new stop and restart settings
-	DoTell      Action = "tell"     // report a member running with an epoch from a lost part of the log
-	DoClean     Action = "clean"    // remove what is left of a member that is gone
+	DoStop         Action = "stop"     // ask the keeper to stop one process
+	DoGiveUp       Action = "give-up"  // make the keeper refuse the epoch permanently
+	DoForget       Action = "forget"   // drop the keeper's record of a process that is gone
+	DoPrepare      Action = "prepare"  // volumes, directories, files, init steps
+	DoHeldHooks    Action = "position" // run the hooks of a start that is held
+	DoAdopt        Action = "adopt"    // recover how a running member was prepared, without changing it
+	DoRefresh      Action = "refresh"  // render again, because the input has changed
+	DoStart        Action = "start"    // start one process
+	DoRestart      Action = "restart"  // restart a process in place after a probe failure
+	DoResume       Action = "resume"   // restart a process that exited while the keeper was down
+	DoUpdate       Action = "update"   // send new stop and restart settings
+	DoReportOrphan Action = "tell"     // report a member running with an epoch from a lost part of the log
+	DoClean        Action = "clean"    // remove what is left of a member that is gone
 )
 
 // KeeperTimeout bounds one call to the keeper.
 const KeeperTimeout = 15 * time.Second
 
-// StepsAtOnce is the maximum number of concurrent starts, and also of concurrent stops.
-const StepsAtOnce = 16
+// MaxConcurrentSteps is the maximum number of concurrent starts, and also of concurrent stops.
+const MaxConcurrentSteps = 16
 
 // Step is one thing to do for one member.
 type Step struct {
@@ -70,7 +70,7 @@ func (s Step) String() string {
 // Optional reports whether a running member can do without the step.
 func (s Step) Optional() bool {
 	switch s.Do {
-	case DoAdopt, DoRefresh, DoUpdate, DoRestart, DoResume, DoForget, DoTell, DoClean:
+	case DoAdopt, DoRefresh, DoUpdate, DoRestart, DoResume, DoForget, DoReportOrphan, DoClean:
 		return true
 	case DoStop, DoGiveUp, DoPrepare, DoHeldHooks, DoStart:
 	}
@@ -124,8 +124,8 @@ type RestartRequest struct {
 	Stop time.Duration
 }
 
-// AskAgain is how long to wait before repeating a stop that shows no effect.
-const AskAgain = 5 * time.Second
+// StopRetryDelay is how long to wait before repeating a stop that shows no effect.
+const StopRetryDelay = 5 * time.Second
 
 // Diff returns the next steps for a member, in order. It returns none if the member is as it should be, or has to wait.
 func Diff(p Part, f Facts) []Step {
@@ -138,7 +138,7 @@ func Diff(p Part, f Facts) []Step {
 		if f.Orphan == epoch || retryLater(f) {
 			return nil // wait for the log to adopt or reject it
 		}
-		return []Step{{Do: DoTell, Epoch: epoch}}
+		return []Step{{Do: DoReportOrphan, Epoch: epoch}}
 	case m == nil:
 		if len(f.Records) == 0 && f.HasRunDir {
 			return []Step{{Do: DoClean}}
@@ -158,12 +158,12 @@ func Diff(p Part, f Facts) []Step {
 	if HasHigherEpoch(f.Records, m.Epoch) {
 		return nil // the View is older than the processes, so stop nothing
 	}
-	switch m.Wish {
-	case state.WishStop, state.WishGone:
+	switch m.Desired {
+	case state.DesiredStop, state.DesiredGone:
 		return stop(p, f)
-	case state.WishRun:
+	case state.DesiredRun:
 		return run(p, f)
-	case state.WishReserved:
+	case state.DesiredReserved:
 		return nil
 	}
 	return nil
@@ -228,7 +228,7 @@ func end(p Part, f Facts, records []keeper.Status, why string) []Step {
 // waitsFor reports whether s is being stopped. The Stopping state is not enough, because a probe restart also causes it.
 func (f Facts) waitsFor(s keeper.Status) bool {
 	asked, ok := f.Asked[s.Process]
-	return ok && (s.State == keeper.Stopping || f.Now.Before(asked.Add(AskAgain)))
+	return ok && (s.State == keeper.Stopping || f.Now.Before(asked.Add(StopRetryDelay)))
 }
 
 // run brings a member up, or keeps it up.

@@ -15,7 +15,7 @@ import (
 // just old.
 func TestAnEpochOfALostLogIsStopped(t *testing.T) {
 	t.Parallel()
-	m := &state.Member{Namespace: "default", Set: "web", Node: "n1", Wish: state.WishRun, Epoch: 5}
+	m := &state.Member{Namespace: "default", Set: "web", Node: "n1", Desired: state.DesiredRun, Epoch: 5}
 	tpl := &spec.Template{Processes: []spec.Process{{Name: "a"}}}
 	f := Facts{Fresh: true, Records: []keeper.Status{{Member: "default/web-0", Process: "a", Epoch: 9, State: keeper.Running, PID: 7}}}
 	for last, want := range map[uint64]string{8: "[]", 9: "[stop a epoch 9 (its epoch was given in a log that is lost)]"} {
@@ -30,8 +30,8 @@ func TestDiff(t *testing.T) {
 	t.Parallel()
 	now := time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)
 	tpl := &spec.Template{Processes: []spec.Process{{Name: "a"}, {Name: "b"}}}
-	member := func(wish state.Wish, epoch uint64) *state.Member {
-		return &state.Member{Namespace: "default", Set: "web", Node: "n1", Wish: wish, Epoch: epoch}
+	member := func(wish state.Desired, epoch uint64) *state.Member {
+		return &state.Member{Namespace: "default", Set: "web", Node: "n1", Desired: wish, Epoch: epoch}
 	}
 	seen := func(m *state.Member, phase string, pid int) *state.Member {
 		m.Seen = state.Observation{Epoch: m.Epoch, Phase: phase, Processes: []spec.ProcessStatus{{Name: "a", PID: pid}}}
@@ -52,7 +52,7 @@ func TestDiff(t *testing.T) {
 	fenced.Fenced, fencing.Fenced = true, true
 	held := rec("a", 5, keeper.Backoff)
 	held.Held = true
-	run, live := member(state.WishRun, 5), func(more ...keeper.Status) []keeper.Status { return more }
+	run, live := member(state.DesiredRun, 5), func(more ...keeper.Status) []keeper.Status { return more }
 	passed := func(names ...string) map[string]bool {
 		m := map[string]bool{}
 		for _, n := range names {
@@ -68,8 +68,8 @@ func TestDiff(t *testing.T) {
 		want string
 	}{
 		{"an old View is not acted on", run, Facts{Lease: true}, ""},
-		{"reserved", member(state.WishReserved, 0), Facts{Fresh: true, Lease: true}, ""},
-		{"reserved, with leftovers", member(state.WishReserved, 0), Facts{Fresh: true, Records: live(rec("a", 2, keeper.Running))}, "stop a epoch 2 (left of an earlier member of this name)"},
+		{"reserved", member(state.DesiredReserved, 0), Facts{Fresh: true, Lease: true}, ""},
+		{"reserved, with leftovers", member(state.DesiredReserved, 0), Facts{Fresh: true, Records: live(rec("a", 2, keeper.Running))}, "stop a epoch 2 (left of an earlier member of this name)"},
 		{"start", run, Facts{Fresh: true, Lease: true}, "prepare epoch 5 with init"},
 		{"no lease", run, Facts{Fresh: true}, ""},
 		{"after a failure", run, Facts{Fresh: true, Lease: true, Retry: now.Add(1)}, ""},
@@ -90,16 +90,16 @@ func TestDiff(t *testing.T) {
 		{"ended for good", run, Facts{Fresh: true, Lease: true, Prepared: 5, Records: live(failed)}, ""},
 		{"record damaged", run, Facts{Fresh: true, Lease: true, Records: live(rec("a", 5, keeper.Failed))}, "give-up epoch 5 (RecordDamaged); forget a epoch 5"},
 		{"record damaged, it runs", run, Facts{Fresh: true, Lease: true, Prepared: 5, Passed: passed("b"), Records: live(unread, rec("b", 5, keeper.Running))}, ""},
-		{"record damaged, to be stopped", member(state.WishStop, 5), Facts{Fresh: true, Lease: true, Records: live(unread)}, "stop a epoch 5"},
+		{"record damaged, to be stopped", member(state.DesiredStop, 5), Facts{Fresh: true, Lease: true, Records: live(unread)}, "stop a epoch 5"},
 		{"down with its host", run, Facts{Fresh: true, Lease: true, Records: live(rec("a", 5, keeper.Stopped), rec("b", 5, keeper.Stopped))}, "give-up epoch 5 (HostRebooted); forget a epoch 5; forget b epoch 5"},
 		{"fenced", run, Facts{Fresh: true, Lease: true, Records: live(fenced)}, "give-up epoch 5 (LeaseEnded); forget a epoch 5"},
 		{"being fenced", run, Facts{Fresh: true, Lease: true, Prepared: 5, Records: live(fencing)}, ""},
 		{"one went down", run, Facts{Fresh: true, Lease: true, Records: live(rec("a", 5, keeper.Stopped), rec("b", 5, keeper.Running))}, "stop b epoch 5 (HostRebooted)"},
-		{"keeper has forgotten", seen(member(state.WishRun, 5), spec.MemberRunning, 7), Facts{Fresh: true, Lease: true}, "give-up epoch 5 (KeeperLost)"},
-		{"start was interrupted", seen(member(state.WishRun, 5), spec.MemberStarting, 0), Facts{Fresh: true, Lease: true}, "prepare epoch 5 with init"},
+		{"keeper has forgotten", seen(member(state.DesiredRun, 5), spec.MemberRunning, 7), Facts{Fresh: true, Lease: true}, "give-up epoch 5 (KeeperLost)"},
+		{"start was interrupted", seen(member(state.DesiredRun, 5), spec.MemberStarting, 0), Facts{Fresh: true, Lease: true}, "prepare epoch 5 with init"},
 		{"given up", run, Facts{Fresh: true, Lease: true, GivenUp: 5}, ""},
-		{"reported stopped", seen(member(state.WishRun, 5), spec.MemberStopped, 0), Facts{Fresh: true, Lease: true}, ""},
-		{"vouched for, and runs", seen(member(state.WishRun, 5), spec.MemberStopped, 0), Facts{Fresh: true, Lease: true, Prepared: 5, Passed: passed("a", "b"), Records: both}, "stop b epoch 5 (it was declared over: )"},
+		{"reported stopped", seen(member(state.DesiredRun, 5), spec.MemberStopped, 0), Facts{Fresh: true, Lease: true}, ""},
+		{"vouched for, and runs", seen(member(state.DesiredRun, 5), spec.MemberStopped, 0), Facts{Fresh: true, Lease: true, Prepared: 5, Passed: passed("a", "b"), Records: both}, "stop b epoch 5 (it was declared over: )"},
 		{"lower epoch", run, Facts{Fresh: true, Lease: true, Records: live(rec("a", 4, keeper.Running))}, "stop a epoch 4 (a lower epoch than the member's)"},
 		{"lower epoch, gone", run, Facts{Fresh: true, Lease: true, Records: live(rec("a", 4, keeper.Stopped))}, "give-up epoch 4 (a lower epoch than the member's); forget a epoch 4"},
 		{"lower epoch, given up", run, Facts{Fresh: true, Lease: true, GivenUp: 4, Records: live(rec("a", 4, keeper.Stopped))}, "forget a epoch 4"},
@@ -107,17 +107,17 @@ func TestDiff(t *testing.T) {
 		{"not ours", nil, Facts{Fresh: true, Records: both}, "stop b epoch 5 (not assigned to this node)"},
 		{"not ours, gone", nil, Facts{Fresh: true, GivenUp: 5, HasRunDir: true}, "clean"},
 		{"not ours, old View", nil, Facts{Records: both}, ""},
-		{"stop, last first", member(state.WishStop, 5), Facts{Fresh: true, Records: both}, "stop b epoch 5"},
-		{"stop, asked", member(state.WishStop, 5), Facts{Fresh: true, Now: now, StopBegan: now, Asked: map[string]time.Time{"b": now}, Records: both}, ""},
-		{"stop, asked, and the turn of the next", member(state.WishStop, 5), Facts{Fresh: true, Now: now, StopBegan: now.Add(-time.Hour), Asked: map[string]time.Time{"b": now}, Records: both}, "stop a epoch 5"},
-		{"stop, asked long ago", member(state.WishStop, 5), Facts{Fresh: true, Asked: map[string]time.Time{"b": now.Add(-time.Minute)}, Records: both}, "stop b epoch 5"},
-		{"stop of what a probe restarts", member(state.WishGone, 5), Facts{Fresh: true, Records: live(rec("a", 5, keeper.Stopping))}, "stop a epoch 5"},
-		{"stopping takes its time", member(state.WishGone, 5), Facts{Fresh: true, Asked: map[string]time.Time{"a": now.Add(-time.Hour)}, Records: live(rec("a", 5, keeper.Stopping))}, ""},
-		{"stop, then the first", member(state.WishStop, 5), Facts{Fresh: true, Records: live(rec("a", 5, keeper.Running), rec("b", 5, keeper.Stopped))}, "stop a epoch 5"},
-		{"stop, all gone", member(state.WishStop, 5), Facts{Fresh: true, Records: live(rec("a", 5, keeper.Stopped))}, "give-up epoch 5; forget a epoch 5"},
-		{"stop of what never was", member(state.WishStop, 5), Facts{Fresh: true}, "give-up epoch 5"},
-		{"stop, given up", member(state.WishStop, 5), Facts{Fresh: true, GivenUp: 5}, ""},
-		{"gone, never started", member(state.WishGone, 0), Facts{Fresh: true}, ""},
+		{"stop, last first", member(state.DesiredStop, 5), Facts{Fresh: true, Records: both}, "stop b epoch 5"},
+		{"stop, asked", member(state.DesiredStop, 5), Facts{Fresh: true, Now: now, StopBegan: now, Asked: map[string]time.Time{"b": now}, Records: both}, ""},
+		{"stop, asked, and the turn of the next", member(state.DesiredStop, 5), Facts{Fresh: true, Now: now, StopBegan: now.Add(-time.Hour), Asked: map[string]time.Time{"b": now}, Records: both}, "stop a epoch 5"},
+		{"stop, asked long ago", member(state.DesiredStop, 5), Facts{Fresh: true, Asked: map[string]time.Time{"b": now.Add(-time.Minute)}, Records: both}, "stop b epoch 5"},
+		{"stop of what a probe restarts", member(state.DesiredGone, 5), Facts{Fresh: true, Records: live(rec("a", 5, keeper.Stopping))}, "stop a epoch 5"},
+		{"stopping takes its time", member(state.DesiredGone, 5), Facts{Fresh: true, Asked: map[string]time.Time{"a": now.Add(-time.Hour)}, Records: live(rec("a", 5, keeper.Stopping))}, ""},
+		{"stop, then the first", member(state.DesiredStop, 5), Facts{Fresh: true, Records: live(rec("a", 5, keeper.Running), rec("b", 5, keeper.Stopped))}, "stop a epoch 5"},
+		{"stop, all gone", member(state.DesiredStop, 5), Facts{Fresh: true, Records: live(rec("a", 5, keeper.Stopped))}, "give-up epoch 5; forget a epoch 5"},
+		{"stop of what never was", member(state.DesiredStop, 5), Facts{Fresh: true}, "give-up epoch 5"},
+		{"stop, given up", member(state.DesiredStop, 5), Facts{Fresh: true, GivenUp: 5}, ""},
+		{"gone, never started", member(state.DesiredGone, 0), Facts{Fresh: true}, ""},
 	} {
 		p := Part{Key: Key{"default", "web", 0}, Member: c.m, Template: tpl}
 		if c.f.Now.IsZero() {

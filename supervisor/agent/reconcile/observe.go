@@ -15,8 +15,8 @@ import (
 	"supd/supervisor/sys/xslices"
 )
 
-// Sight is the observed state of one member on this host.
-type Sight struct {
+// Observed is the observed state of one member on this host.
+type Observed struct {
 	Now     time.Time
 	Records []keeper.Status
 	// GivenUp is the epoch that was abandoned on this node, and GivenUpWhy the reason.
@@ -34,7 +34,7 @@ type Sight struct {
 	Late map[string]keeper.Status
 	// Progress describes the running part of a long start, and ProgressLog names its log.
 	Progress, ProgressLog string
-	Processes             map[string]ProcessSight
+	Processes             map[string]ObservedProcess
 	// StartedAt is when the epoch's first process was started, StartedOK when all
 	// had passed their startup.
 	StartedAt, StartedOK time.Time
@@ -42,8 +42,8 @@ type Sight struct {
 	Consent spec.Consent
 }
 
-// ProcessSight is the observed state of one process, from its probes and the keeper's history.
-type ProcessSight struct {
+// ObservedProcess is the observed state of one process, from its probes and the keeper's history.
+type ObservedProcess struct {
 	probe.State
 	Reason     string // why it is not ready, if there is a specific reason
 	HasCause   bool   // the Message of that Reason has gained a cause
@@ -70,7 +70,7 @@ const (
 
 // Observe returns what to report for a member. ok is false if there is nothing to report, because the member is stopping
 // or a different epoch is running. next is when to call Observe again even if nothing changes, or zero for never.
-func Observe(p Part, s Sight) (obs state.Observation, next time.Time, ok bool) {
+func Observe(p Part, s Observed) (obs state.Observation, next time.Time, ok bool) {
 	m := p.Member
 	if m == nil || m.Epoch == 0 || HasHigherEpoch(s.Records, m.Epoch) {
 		return obs, next, false
@@ -78,7 +78,7 @@ func Observe(p Part, s Sight) (obs state.Observation, next time.Time, ok bool) {
 	if s.GivenUp >= m.Epoch && AllGone(s.Records) {
 		return ObserveStopped(p, s), next, true
 	}
-	if m.Wish != state.WishRun || s.GivenUp >= m.Epoch {
+	if m.Desired != state.DesiredRun || s.GivenUp >= m.Epoch {
 		obs, ok = stuck(m, s)
 		return obs, next, ok
 	}
@@ -100,7 +100,7 @@ func Observe(p Part, s Sight) (obs state.Observation, next time.Time, ok bool) {
 	keepLate(m, s, &obs)
 	phase(p.Template, s, &obs)
 	obs.Crashing = obs.Crashing && !obs.Steady
-	obs.DiedYoung = diedYoung(m, s, obs)
+	obs.ExitedEarly = diedYoung(m, s, obs)
 	if m.Trying {
 		tryProbes(p.Template, s, &obs)
 	}
@@ -111,7 +111,7 @@ func Observe(p Part, s Sight) (obs state.Observation, next time.Time, ok bool) {
 }
 
 // keepLate shows the kill at the last stop as a process's last exit, until it has a newer one.
-func keepLate(m *state.Member, s Sight, obs *state.Observation) {
+func keepLate(m *state.Member, s Observed, obs *state.Observation) {
 	for i := range obs.Processes {
 		ps := &obs.Processes[i]
 		if ps.LastExit != nil {
@@ -130,7 +130,7 @@ func keepLate(m *state.Member, s Sight, obs *state.Observation) {
 }
 
 // tryProbes keeps a member whose probes were changed while it runs from being steady until all have passed.
-func tryProbes(t *spec.Template, s Sight, obs *state.Observation) {
+func tryProbes(t *spec.Template, s Observed, obs *state.Observation) {
 	for _, proc := range t.Processes {
 		observed := s.Processes[proc.Name]
 		if !observed.Untried {
@@ -147,11 +147,11 @@ func tryProbes(t *spec.Template, s Sight, obs *state.Observation) {
 
 // diedYoung reports whether a process was restarted repeatedly and never ran for CrashWindow. Readiness does
 // not show that: a leftover of an earlier revision may briefly pass the probe of a program that cannot run at all.
-func diedYoung(m *state.Member, s Sight, obs state.Observation) bool {
+func diedYoung(m *state.Member, s Observed, obs state.Observation) bool {
 	if obs.Steady {
 		return false
 	}
-	if m.Seen.Epoch == m.Epoch && m.Seen.DiedYoung {
+	if m.Seen.Epoch == m.Epoch && m.Seen.ExitedEarly {
 		return true
 	}
 	return slices.ContainsFunc(obs.Processes, func(ps spec.ProcessStatus) bool {
@@ -160,7 +160,7 @@ func diedYoung(m *state.Member, s Sight, obs state.Observation) bool {
 }
 
 // tally fills in the process statuses and the member fields derived from them.
-func tally(t *spec.Template, s Sight, obs *state.Observation) (next time.Time) {
+func tally(t *spec.Template, s Observed, obs *state.Observation) (next time.Time) {
 	obs.Started, obs.Ready, obs.Steady = true, true, true
 	for _, proc := range t.Processes {
 		ps := spec.ProcessStatus{Name: proc.Name, State: spec.ProcessWaiting}
@@ -196,7 +196,7 @@ func tally(t *spec.Template, s Sight, obs *state.Observation) (next time.Time) {
 }
 
 // steadyAt is when a process that is ready now may be called steady.
-func steadyAt(proc spec.Process, r keeper.Status, observed ProcessSight) time.Time {
+func steadyAt(proc spec.Process, r keeper.Status, observed ObservedProcess) time.Time {
 	at := observed.ReadySince
 	if proc.Readiness == nil {
 		at = spec.Later(at, r.StartedAt.Add(steadyRun))
@@ -213,7 +213,7 @@ func steadyAt(proc spec.Process, r keeper.Status, observed ProcessSight) time.Ti
 }
 
 // recentCrashes counts the crashes within CrashWindow before the process's current start, up to two.
-func recentCrashes(r keeper.Status, observed ProcessSight) (n int) {
+func recentCrashes(r keeper.Status, observed ObservedProcess) (n int) {
 	for _, c := range observed.Crashes {
 		if r.StartedAt.Sub(c) < CrashWindow {
 			n++
@@ -223,7 +223,7 @@ func recentCrashes(r keeper.Status, observed ProcessSight) (n int) {
 }
 
 // phase sets the phase, and the reason if the member is unhealthy.
-func phase(t *spec.Template, s Sight, obs *state.Observation) {
+func phase(t *spec.Template, s Observed, obs *state.Observation) {
 	for _, proc := range t.Processes {
 		r, ok := RecordOf(s.Records, proc.Name)
 		if observed := s.Processes[proc.Name]; ok && observed.Refusal != "" && !observed.Started && !r.Fenced {
@@ -268,7 +268,7 @@ func phase(t *spec.Template, s Sight, obs *state.Observation) {
 }
 
 // unready records in obs why a member is not ready.
-func unready(s Sight, obs *state.Observation) {
+func unready(s Observed, obs *state.Observation) {
 	switch i := slices.IndexFunc(obs.Processes, func(ps spec.ProcessStatus) bool { return !ps.Ready }); {
 	case s.Progress != "" && len(s.Records) == 0:
 		obs.Reason, obs.Message, obs.Log = spec.ReasonInit, s.Progress, s.ProgressLog
@@ -282,7 +282,7 @@ func unready(s Sight, obs *state.Observation) {
 	}
 }
 
-func unreadyProcess(ps spec.ProcessStatus, s Sight) (reason, message string, hasCause bool) {
+func unreadyProcess(ps spec.ProcessStatus, s Observed) (reason, message string, hasCause bool) {
 	observed := s.Processes[ps.Name]
 	switch r, _ := RecordOf(s.Records, ps.Name); {
 	case r.Fenced:
@@ -336,7 +336,7 @@ func exitReason(e keeper.Exit) string {
 	return ""
 }
 
-func processStatus(name string, r keeper.Status, observed ProcessSight) spec.ProcessStatus {
+func processStatus(name string, r keeper.Status, observed ObservedProcess) spec.ProcessStatus {
 	ps := spec.ProcessStatus{
 		Name: name, PID: r.PID, State: processState(r), Restarts: r.Restarts,
 		Started: observed.Started, Ready: observed.Ready && r.Unreachable == "",
@@ -388,7 +388,7 @@ func stopTime(p Part, process string) string {
 }
 
 // ObserveStopped returns the observation of an abandoned epoch.
-func ObserveStopped(p Part, s Sight) state.Observation {
+func ObserveStopped(p Part, s Observed) state.Observation {
 	obs := state.Observation{Epoch: p.Member.Epoch, Phase: spec.MemberStopped, StartedAt: s.StartedAt, Hooks: slices.Clone(s.Results.Statuses)}
 	for _, ps := range p.Member.Seen.Processes {
 		if p.Member.Seen.Epoch != p.Member.Epoch {

@@ -10,12 +10,12 @@ const stuckAfter = 4
 
 // unstoppable reports whether the member has a running process that the node cannot stop, because the keeper has lost
 // its record. The failure names the process.
-func (s Sight) unstoppable() bool {
+func (s Observed) unstoppable() bool {
 	return s.Failure != nil && s.Failures >= stuckAfter && (s.Failure.Reason == spec.ReasonStillRunning || s.Failure.Reason == spec.ReasonStillLocked)
 }
 
 // stuck returns the observation of a member whose stop does not finish; ok is false for any other.
-func stuck(m *state.Member, s Sight) (obs state.Observation, ok bool) {
+func stuck(m *state.Member, s Observed) (obs state.Observation, ok bool) {
 	if !s.unstoppable() || m.Seen.Epoch != m.Epoch || m.Seen.Phase == spec.MemberStopped {
 		return obs, false
 	}

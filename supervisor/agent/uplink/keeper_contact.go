@@ -106,8 +106,8 @@ func (w *KeeperContact) Away() time.Duration {
 	return now - from
 }
 
-// Sight returns the newest observations; nil before the View has caught up.
-func (r *Reporter) Sight() map[string]state.Observation {
+// Observed returns the newest observations; nil before the View has caught up.
+func (r *Reporter) Observed() map[string]state.Observation {
 	if !r.lease.hasCaught() {
 		return nil
 	}

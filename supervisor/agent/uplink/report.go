@@ -179,8 +179,8 @@ func (r *Reporter) Orphan(k reconcile.Key, start *state.RunningMember) {
 	poke(r.wake)
 }
 
-// OrphanTold returns when the orphan's report was accepted; zero: not yet.
-func (r *Reporter) OrphanTold(k reconcile.Key) time.Time {
+// OrphanReportedAt returns when the orphan's report was accepted; zero: not yet.
+func (r *Reporter) OrphanReportedAt(k reconcile.Key) time.Time {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if s := r.orphans[k]; s != nil {
@@ -250,7 +250,7 @@ func (r *Reporter) Run(ctx context.Context) error {
 // restAfter returns the pause after a report. While many members wait for their steps, fewer and larger reports leave
 // them more CPU, because each report costs every node a sync and the leader a planning pass.
 func restAfter(rep *state.Report, steps int64) time.Duration {
-	if steps <= reconcile.StepsAtOnce || max(len(rep.Members), len(rep.Volumes)) == ReportedAtOnce {
+	if steps <= reconcile.MaxConcurrentSteps || max(len(rep.Members), len(rep.Volumes)) == MaxReportItems {
 		return 0
 	}
 	return min(time.Duration(steps)*200*time.Microsecond, 250*time.Millisecond)
@@ -375,19 +375,19 @@ func (r *Reporter) due(v *state.View, now time.Time) (*state.Report, time.Durati
 	return rep, 0
 }
 
-// ReportedAtOnce limits each list in a report, so that it fits into one log entry. The rest goes in the next report.
-const ReportedAtOnce = 256
+// MaxReportItems limits each list in a report, so that it fits into one log entry. The rest goes in the next report.
+const MaxReportItems = 256
 
 // shorten cuts a report's lists. Members wait while starts or volumes are left over, which they may depend on.
 func shorten(rep *state.Report) {
-	if len(rep.Volumes) > ReportedAtOnce || len(rep.Running) > ReportedAtOnce {
+	if len(rep.Volumes) > MaxReportItems || len(rep.Running) > MaxReportItems {
 		rep.Members = nil
 	}
 	rep.Members, rep.Volumes, rep.Running = firstPart(rep.Members), firstPart(rep.Volumes), firstPart(rep.Running)
 	rep.Strays, rep.Found = firstPart(rep.Strays), firstPart(rep.Found)
 }
 
-func firstPart[T any](list []T) []T { return list[:min(len(list), ReportedAtOnce)] }
+func firstPart[T any](list []T) []T { return list[:min(len(list), MaxReportItems)] }
 
 // openLocked returns, in order, the members whose newest observation v does not show.
 func (r *Reporter) openLocked(v *state.View) []reconcile.Key {

@@ -45,15 +45,15 @@ func memberArgs(m *state.Member) map[string]string {
 
 // logOf returns the arguments of supctl logs for an unhealthy member.
 func logOf(m *state.Member) string {
-	if log := TellingLog(m.Seen.Log, m.Seen.Processes); log != "" {
+	if log := MostRelevantLog(m.Seen.Log, m.Seen.Processes); log != "" {
 		return m.Name() + " -c " + log
 	}
 	return m.Name()
 }
 
-// TellingLog names the most relevant log of an unhealthy member: stepLog if the member is at an init step or hook, or
+// MostRelevantLog names the most relevant log of an unhealthy member: stepLog if the member is at an init step or hook, or
 // else the log of its first process that is not ready. It returns "" for the main process.
-func TellingLog(stepLog string, processes []spec.ProcessStatus) string {
+func MostRelevantLog(stepLog string, processes []spec.ProcessStatus) string {
 	if stepLog != "" {
 		return stepLog
 	}

@@ -36,10 +36,10 @@ const recoveredAfter = time.Minute
 // It reads the namespace's events, so it is too slow for lists of members.
 func (s memberState) troubleSince(v *state.View) time.Time {
 	last, m := s.becameUnhealthy(v), s.m
-	if last.IsZero() || s.unconfirmed != nil || m.Wish != state.WishRun || m.Seen.Epoch != m.Epoch || m.ReadySince.IsZero() {
+	if last.IsZero() || s.unconfirmed != nil || m.Desired != state.DesiredRun || m.Seen.Epoch != m.Epoch || m.ReadySince.IsZero() {
 		return last
 	}
-	if m.Seen.DiedYoung {
+	if m.Seen.ExitedEarly {
 		return spec.Earlier(last, m.Seen.StartedAt)
 	}
 	var began, readyAt time.Time

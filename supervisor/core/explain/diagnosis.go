@@ -21,7 +21,7 @@ type diagnosis struct {
 	memberCounts
 
 	// unhealthy lists the desired members that are not known to be healthy, followed by the unassigned ordinals.
-	unhealthy      []state.Unwell
+	unhealthy      []state.Unhealthy
 	unhealthySince time.Time
 	// failing is the lowest desired member that was started and is not healthy, or nil.
 	failing *memberState
@@ -81,7 +81,7 @@ func (d *diagnosis) heldByStop() bool {
 
 // findUnhealthy lists what a scale-down would wait for.
 func (d *diagnosis) findUnhealthy(members []*state.Member) {
-	d.unhealthy = d.view.UnwellAmong(members, d.set, nil, func(m *state.Member) (bool, string, string) {
+	d.unhealthy = d.view.UnhealthyAmong(members, d.set, nil, func(m *state.Member) (bool, string, string) {
 		ms := d.stateOf(m)
 		return ms.healthy || !d.set.Wants(m.Ordinal), ms.reason, ms.message
 	})
@@ -105,7 +105,7 @@ func (d *diagnosis) stateOf(m *state.Member) memberState {
 
 // describeUnhealthy returns one line for each unhealthy member, with its reason.
 func (d *diagnosis) describeUnhealthy() []string {
-	return xslices.Map(d.unhealthy, state.Unwell.String)
+	return xslices.Map(d.unhealthy, state.Unhealthy.String)
 }
 
 // countWork records whether a member has yet to be stopped, updated, restarted or removed.
@@ -124,7 +124,7 @@ func (d *diagnosis) countWork(ms memberState) {
 	case s.RestartDue(m):
 		d.due = append(d.due, m.Name())
 	}
-	if !s.Wants(m.Ordinal) || m.Wish == state.WishGone {
+	if !s.Wants(m.Ordinal) || m.Desired == state.DesiredGone {
 		d.leaving = append(d.leaving, m.Name())
 		if a := m.Asked; a != nil && a.Hook == spec.HookOnLeave && !m.Left() && a.Message != "" {
 			d.leaver = m

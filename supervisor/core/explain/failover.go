@@ -14,7 +14,7 @@ import (
 func (rd Reading) Failovers(s *state.Set) (out []spec.Failover) {
 	fenced := map[string][]*state.Member{}
 	for _, m := range rd.View.SetMembers(s.Meta.Namespace, s.Meta.Name) {
-		if m.Wish == state.WishRun && rd.View.OverIfLost(s, m) {
+		if m.Desired == state.DesiredRun && rd.View.OverIfLost(s, m) {
 			fenced[m.Node] = append(fenced[m.Node], m)
 		}
 	}

@@ -15,7 +15,7 @@ func NodeLossWarnings(before, after *state.View, ns, name string) []string {
 	}
 	var lagging []string
 	for _, m := range after.SetMembers(ns, name) {
-		if m.Wish == state.WishRun && m.MayRun() && is.Wants(m.Ordinal) && lagsNodeLoss(after, was, is, m) {
+		if m.Desired == state.DesiredRun && m.MayRun() && is.Wants(m.Ordinal) && lagsNodeLoss(after, was, is, m) {
 			lagging = append(lagging, m.Name())
 		}
 	}

@@ -123,7 +123,7 @@ func (p *preview) finish(out *api.Preview, last plan.Plan) {
 		switch {
 		case after == nil:
 			out.Removes = append(out.Removes, m.Name())
-		case m.Epoch != 0 && m.Wish == state.WishRun && after.Epoch != m.Epoch:
+		case m.Epoch != 0 && m.Desired == state.DesiredRun && after.Epoch != m.Epoch:
 			out.Restarts = append(out.Restarts, m.Name())
 		}
 	}
@@ -294,7 +294,7 @@ func (p *preview) runAgents() bool {
 			continue
 		}
 		r := ideal.MemberReport(p.v, m, seen)
-		if m.Wish == state.WishRun && m.Seen.Epoch != m.Epoch { // only a start creates directories
+		if m.Desired == state.DesiredRun && m.Seen.Epoch != m.Epoch { // only a start creates directories
 			r.Volumes = p.volumeReports(m)
 		}
 		next, res := p.v.Apply(p.v.Index+1, state.Entry{At: p.now, Who: "agent:" + r.Node, Cmd: r})

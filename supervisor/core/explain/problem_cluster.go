@@ -40,7 +40,7 @@ func (l *problemList) addCluster() {
 func (l *problemList) noCluster() {
 	l.entry(clusterRef, reasonNoCluster, func(p *problem) {
 		p.Severity, p.Title = api.SeverityCritical, "node "+l.Known.Self+" is not part of a cluster"
-		p.Message, p.Next = cmp.Or(l.Report.Waits, "no cluster has been formed yet"), "the node cannot run members until it forms or joins a cluster"
+		p.Message, p.Next = "waiting "+cmp.Or(l.Report.Waits, "for a cluster to be formed"), "the node cannot run members until it forms or joins a cluster"
 		if l.Report.Rejoin { // the node has a log but cannot apply any of it
 			p.Title, p.Message, p.Next = "node "+l.Known.Self+" cannot sync with its cluster", l.Report.Trouble, untilNodeIsFixed
 			p.offer(rejoin)

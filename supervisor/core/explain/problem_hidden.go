@@ -37,7 +37,7 @@ func (t *setTracer) addOutsidePool() {
 		return
 	}
 	for _, m := range t.View.SetMembers(t.ref.Namespace, t.ref.Name) {
-		if m.Wish != state.WishRun || !t.View.OutsidePool(m) {
+		if m.Desired != state.DesiredRun || !t.View.OutsidePool(m) {
 			continue
 		}
 		p := t.entry(t.ref, reasonOutsidePool, func(p *problem) {

@@ -20,7 +20,7 @@ const maxFilesNamed = 2
 // addOutdated lists the members whose secret files, programs or libraries have changed on disk. They may be healthy.
 func (t *setTracer) addOutdated() {
 	for _, m := range t.View.SetMembers(t.ref.Namespace, t.ref.Name) {
-		if m.Wish != state.WishRun || m.Seen.Epoch != m.Epoch {
+		if m.Desired != state.DesiredRun || m.Seen.Epoch != m.Epoch {
 			continue
 		}
 		switch secrets := m.Seen.StaleSecrets; {

@@ -62,7 +62,7 @@ func (l *problemList) addSet(s *state.Set) {
 func (t *setTracer) addOwnMembers() {
 	for _, m := range t.View.SetMembers(t.ref.Namespace, t.ref.Name) {
 		switch ms := stateOf(t.View, m, t.Known); {
-		case ms.unconfirmed != nil || ms.healthy || m.Wish != state.WishRun:
+		case ms.unconfirmed != nil || ms.healthy || m.Desired != state.DesiredRun:
 		case ms.phase == spec.MemberStopped && ms.reason != spec.ReasonLeaseEnded:
 			t.ownDown = append(t.ownDown, ms)
 		default:
@@ -169,7 +169,7 @@ func (t *setTracer) traceMember(name string) *problem {
 	}
 	if m == nil || m.Down() || m.Held { // the planner reports a wait only for the first member in the queue
 		for _, w := range t.waits {
-			if slices.ContainsFunc(t.unhealthy, func(u state.Unwell) bool { return u.Name == w.Subject }) {
+			if slices.ContainsFunc(t.unhealthy, func(u state.Unhealthy) bool { return u.Name == w.Subject }) {
 				return t.memberCause(w.Subject)
 			}
 			if w.Subject == t.ref.Name {
@@ -202,7 +202,7 @@ func (t *setTracer) nodeCause(m *state.Member, w spec.Wait) *problem {
 		t.offerForStranded(p, m.Name())
 		return p
 	}
-	if n.Draining && m.Wish != state.WishRun {
+	if n.Draining && m.Desired != state.DesiredRun {
 		return t.drain(n)
 	}
 	return nil

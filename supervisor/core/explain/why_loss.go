@@ -56,7 +56,7 @@ func explainStrandedVolumes(x *api.Explanation, v *state.View, s *state.Set, ord
 
 // bootstrapOptions lists what to do if the member that starts first after a cold start does not become available.
 func bootstrapOptions(v *state.View, s *state.Set, m *state.Member) (out []string) {
-	if s == nil || !m.Bootstrap || m.WasAvailable || !v.TellsPositions(s) {
+	if s == nil || !m.Bootstrap || m.WasAvailable || !v.ReportsPositions(s) {
 		return nil
 	}
 	out = append(out, "the whole set was down, and this member starts first because it has the newest data. The other members are waiting for it")

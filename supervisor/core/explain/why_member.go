@@ -32,11 +32,11 @@ func explainMember(v *state.View, m *state.Member, k known.Facts, waits []spec.W
 	m = ms.m
 	s := v.Set(m.Namespace, m.Set)
 	switch {
-	case m.Wish == state.WishGone || s == nil || !s.Wants(m.Ordinal):
+	case m.Desired == state.DesiredGone || s == nil || !s.Wants(m.Ordinal):
 		x.Wanted = "removed"
-	case m.Wish == state.WishReserved:
+	case m.Desired == state.DesiredReserved:
 		x.Wanted = "running on node " + m.Node + " (assigned, not started yet)"
-	case m.Wish == state.WishStop:
+	case m.Desired == state.DesiredStop:
 		x.Wanted = "stopped (" + string(m.Why) + "), then running again"
 		if n := v.Node(m.Node); n != nil && n.Draining {
 			x.Wanted = "stopped while node " + m.Node + " is drained, then running again"
@@ -105,7 +105,7 @@ func explainMember(v *state.View, m *state.Member, k known.Facts, waits []spec.W
 	if m.Ready() { // a pending stop explains only a member that needs no repair
 		stop = v.StopOf(m)
 	}
-	if stop != nil && m.Wish != state.WishGone {
+	if stop != nil && m.Desired != state.DesiredGone {
 		explainStop(&x, stop, m.Namespace, waiting && !m.Down())
 		if reason == spec.ReasonStoppedByUser {
 			x.Actual = ms.phase
@@ -118,7 +118,7 @@ func explainMember(v *state.View, m *state.Member, k known.Facts, waits []spec.W
 	if ms.phase == spec.MemberUnknown {
 		advise(&x, reason, args)
 	}
-	if stale := k.View(); stale != nil && ms.phase == spec.MemberStopped && m.Wish == state.WishRun && reason != spec.ReasonLeaseEnded {
+	if stale := k.View(); stale != nil && ms.phase == spec.MemberStopped && m.Desired == state.DesiredRun && reason != spec.ReasonLeaseEnded {
 		advise(&x, stale.Reason, args) // only a leader can start it again
 	}
 	explainStaleView(&x, k, ms.unconfirmed == nil && !ok)

@@ -45,7 +45,7 @@ func fixture(t *testing.T, nodeState string) *state.View {
 
 func member(phase string) *state.Member {
 	return &state.Member{
-		Namespace: "default", Set: "web", Node: "n2", Epoch: 3, Wish: state.WishRun,
+		Namespace: "default", Set: "web", Node: "n2", Epoch: 3, Desired: state.DesiredRun,
 		Seen: state.Observation{Epoch: 3, Phase: phase, Ready: phase == spec.MemberRunning, Steady: true},
 	}
 }

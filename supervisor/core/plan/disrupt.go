@@ -229,7 +229,7 @@ func (d *disruption) findExemption() *objection {
 	switch rollout := d.kind == restart || d.kind == changeProbes; {
 	case rollout && d.p.mayReplace(d.w, d.m), !rollout && !d.m.Ready():
 		d.exemption = exemptUnready
-	case rollout && d.m.Shaky() && (d.kind == changeProbes || d.p.v.KnowsField(state.StopShaky)):
+	case rollout && d.m.Flapping() && (d.kind == changeProbes || d.p.v.KnowsField(state.StopFlapping)):
 		d.exemption = exemptFlapping
 	}
 	return nil
@@ -291,14 +291,14 @@ func (d *disruption) allHealthy() *objection {
 	if len(blockers) == 0 {
 		return nil
 	}
-	each := xslices.Map(blockers, func(u state.Unwell) string { return u.Name + ": " + u.Message })
+	each := xslices.Map(blockers, func(u state.Unhealthy) string { return u.Name + ": " + u.Message })
 	return &objection{blockers[0].Name, []any{strings.Join(each, "; ")}}
 }
 
 // afterLeaveDone waits for the hook of an earlier removal, unless all remaining members are accepted as lost.
 func (d *disruption) afterLeaveDone() *objection {
 	s := d.w.s
-	if len(s.Gone) > 0 && slices.ContainsFunc(d.w.members, func(m *state.Member) bool { return m.Wish != state.WishGone && !accepted(s, m) }) {
+	if len(s.Gone) > 0 && slices.ContainsFunc(d.w.members, func(m *state.Member) bool { return m.Desired != state.DesiredGone && !accepted(s, m) }) {
 		return object(spec.MemberName(d.m.Set, s.Gone[0].Ordinal))
 	}
 	return nil

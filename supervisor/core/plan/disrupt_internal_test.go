@@ -32,7 +32,7 @@ func TestSkimmingConsidersEveryMemberField(t *testing.T) {
 	considered := slices.Concat(
 		// isQuiet or classOf reads these, directly or through a method of the View.
 		[]string{
-			"Ordinal", "Node", "IP", "Ports", "Revision", "Epoch", "Wish", "Stopped", "RestartUpTo", "Held", "Asked", "Trying",
+			"Ordinal", "Node", "IP", "Ports", "Revision", "Epoch", "Desired", "Stopped", "RestartUpTo", "Held", "Asked", "Trying",
 			"WasAvailable", "Seen", "ReadySince",
 		},
 		// These never make the planner act on a member that is otherwise quiet.

@@ -23,9 +23,9 @@ func (p *planner) drain(w *setPlan) {
 			continue
 		}
 		switch {
-		case m.Wish == state.WishStop && m.Down():
+		case m.Desired == state.DesiredStop && m.Down():
 			p.moveOffDrained(w, m)
-		case m.Wish == state.WishRun:
+		case m.Desired == state.DesiredRun:
 			if exemption, ok := p.mayDisrupt(w, m, drainNode); ok {
 				p.propose(p.stop(w, m, state.WhyDrain, w.spendBudget(m, exemption)))
 			}
@@ -35,7 +35,7 @@ func (p *planner) drain(w *setPlan) {
 
 // recreates reports whether the Recreate strategy stops m together with all others of its revision.
 func (p *planner) recreates(w *setPlan, m *state.Member) bool {
-	return w.s.Spec.UpdateStrategy.Type == spec.Recreate && w.s.Paused == nil && w.s.Wants(m.Ordinal) && m.Wish == state.WishRun &&
+	return w.s.Spec.UpdateStrategy.Type == spec.Recreate && w.s.Paused == nil && w.s.Wants(m.Ordinal) && m.Desired == state.DesiredRun &&
 		!m.MayStart() && w.s.Behind(m)
 }
 

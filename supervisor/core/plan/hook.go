@@ -62,7 +62,7 @@ func (p *planner) afterLeave(w *setPlan) {
 	subject := spec.MemberName(w.s.Meta.Name, gone.Ordinal)
 	by := (*state.Member)(nil)
 	for _, m := range w.members {
-		if m.Runs(spec.HookAfterLeave) && m.Wish == state.WishRun && p.nodeReady(m) {
+		if m.Runs(spec.HookAfterLeave) && m.Desired == state.DesiredRun && p.nodeReady(m) {
 			by = m
 			break
 		}

@@ -14,10 +14,10 @@ import (
 func (p *planner) takeOver(w *setPlan) {
 	sofar := placed{}
 	for _, m := range w.members {
-		if m.Epoch == 0 || m.Wish == state.WishGone || !p.v.Over(w.s, m) {
+		if m.Epoch == 0 || m.Desired == state.DesiredGone || !p.v.Over(w.s, m) {
 			continue
 		}
-		misplaced := !p.v.NeedsNewPlace(w.s, m)
+		misplaced := !p.v.NeedsReassignment(w.s, m)
 		if misplaced && (p.draining(m) || !p.v.MayLeaveMisplaced(w.s, m) || !p.v.KnowsField(state.TakeOverMisplaced)) {
 			continue
 		}

@@ -28,7 +28,7 @@ func TestMissingDirectoryGivenUp(t *testing.T) {
 	if v := b.v.Volume("default", "data-web-1."+old.UID[:min(8, len(old.UID))]); v == nil || v.Phase != spec.VolumeAbandoned {
 		t.Errorf("it is not kept by another name: %+v", v)
 	}
-	if m := b.member(1); m.Wish != state.WishStop || m.Down() {
+	if m := b.member(1); m.Desired != state.DesiredStop || m.Down() {
 		t.Errorf("it counts as %+v", m)
 	}
 	if did := b.settle(); len(did) > 0 {

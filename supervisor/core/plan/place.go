@@ -76,7 +76,7 @@ func (p *planner) setsAside(w *setPlan, ordinal int) bool {
 //   - One of their volumes was abandoned, and they need a new one.
 func (p *planner) moveReservations(w *setPlan) {
 	for _, m := range w.wanted {
-		if m.Wish != state.WishReserved || m.Epoch != 0 {
+		if m.Desired != state.DesiredReserved || m.Epoch != 0 {
 			continue
 		}
 		if p.v.AbandonedVolume(w.s, m) != "" {

@@ -503,7 +503,7 @@ func TestLostNodeFreezesItsMember(t *testing.T) {
 	}
 	b.do(&state.ScaleSet{Namespace: "default", Name: "web", Replicas: 1, AcceptUnhealthy: []string{"web-1"}})
 	b.expect("stop 1 ScaleDown")
-	if m := b.v.Member("default", "web", 1); m == nil || m.Wish != state.WishGone {
+	if m := b.v.Member("default", "web", 1); m == nil || m.Desired != state.DesiredGone {
 		t.Errorf("the lost member's record: %+v", m)
 	}
 }

@@ -27,8 +27,8 @@ func TestRolloutIntoThePoolAndBack(t *testing.T) {
 	if got, want := b.inMode(spec.NetworkPool), []string{before[0], "10.9.0.2", "10.9.0.1"}; !slices.Equal(got, want) {
 		t.Fatalf("with a pool of two: %v, want %v", got, want)
 	}
-	if !strings.Contains(b.waits(), "web-0 NoAddress") || b.member(0).Wish != state.WishRun {
-		t.Fatalf("the member for which no address is left has the wish %s; waits: %s", b.member(0).Wish, b.waits())
+	if !strings.Contains(b.waits(), "web-0 NoAddress") || b.member(0).Desired != state.DesiredRun {
+		t.Fatalf("the member for which no address is left has the wish %s; waits: %s", b.member(0).Desired, b.waits())
 	}
 	for _, pool := range []spec.AddressPool{{}, {IPv4: "10.9.1.0/24"}, {IPv4: "10.9.0.0/30", IPv6: "fd00::/64"}} {
 		if err := b.apply(&state.SetAddressPool{Pool: pool}); err == nil {

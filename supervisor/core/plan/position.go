@@ -14,12 +14,12 @@ import (
 // A member counts as running only if its node confirms it, because after a power cut the log still shows all as
 // running.
 func (p *planner) needsColdStart(w *setPlan) bool {
-	if !p.v.TellsPositions(w.s) {
+	if !p.v.ReportsPositions(w.s) {
 		return false
 	}
 	down := false
 	for _, m := range w.members {
-		if m.Wish == state.WishRun && m.MayRun() && p.nodeReady(m) && !p.unsettled(m) {
+		if m.Desired == state.DesiredRun && m.MayRun() && p.nodeReady(m) && !p.unsettled(m) {
 			return false
 		}
 		down = down || m.Epoch != 0 && !m.MayRun()
@@ -33,7 +33,7 @@ func (p *planner) startCold(w *setPlan) {
 	var waits *state.Member
 	for _, m := range w.members {
 		switch {
-		case m.Wish == state.WishGone || m.Epoch == 0 || m.Left():
+		case m.Desired == state.DesiredGone || m.Epoch == 0 || m.Left():
 			continue
 		case m.MayStart() && m.Stopped == nil && p.nodeReady(m) && !p.draining(m) && p.v.HasPosition(w.s, m):
 			if c := p.startOf(w, m); c != nil {
@@ -106,7 +106,7 @@ func (p *planner) waitPosition(w *setPlan, m *state.Member) {
 // bootstraps, which is never replaced because it may have accepted writes. Without such a member they may be waiting
 // for each other.
 func (p *planner) waitBootstrap(w *setPlan) {
-	if !p.v.TellsPositions(w.s) {
+	if !p.v.ReportsPositions(w.s) {
 		return
 	}
 	var first *state.Member
@@ -118,7 +118,7 @@ func (p *planner) waitBootstrap(w *setPlan) {
 			return
 		case m.Bootstrap && !m.WasAvailable:
 			first = m
-		case m.Wish == state.WishRun && m.MayRun() && p.nodeReady(m):
+		case m.Desired == state.DesiredRun && m.MayRun() && p.nodeReady(m):
 			waiting = append(waiting, m)
 			since = spec.Later(since, m.UnreadySince)
 		}
@@ -141,7 +141,7 @@ func (p *planner) waitBootstrap(w *setPlan) {
 func (p *planner) releaseHeld(w *setPlan) {
 	c := &state.LetGo{Namespace: w.s.Meta.Namespace, Set: w.s.Meta.Name, Epochs: map[int]uint64{}, StopPending: w.s.Stopped != nil}
 	for _, m := range w.members {
-		if m.Held && m.Wish == state.WishRun {
+		if m.Held && m.Desired == state.DesiredRun {
 			c.Epochs[m.Ordinal] = m.Epoch
 		}
 	}

@@ -14,7 +14,7 @@ func (p *planner) shutdown(w *setPlan) {
 		if m.Epoch == 0 || m.Down() || m.MayStart() || !p.nodeReady(m) {
 			continue
 		}
-		if m.Wish == state.WishRun {
+		if m.Desired == state.DesiredRun {
 			p.propose(stop(w.s, m, state.WhyShutdown, 0))
 		}
 		p.wait(w.s, m.Name(), spec.ReasonShutdown, "is stopping on node %s", m.Node)
@@ -28,7 +28,7 @@ func (p *planner) shutdown(w *setPlan) {
 func (p *planner) delete(w *setPlan) {
 	for _, m := range slices.Backward(w.members) {
 		switch {
-		case m.Wish != state.WishGone:
+		case m.Desired != state.DesiredGone:
 			c := stop(w.s, m, state.WhySetDeleted, 0)
 			c.Gone = true
 			p.propose(c)
@@ -72,7 +72,7 @@ func (p *planner) drop(w *setPlan, m *state.Member) *state.DropMember {
 // cancelRemovals keeps members that are being removed and that a scale-up wants again.
 func (p *planner) cancelRemovals(w *setPlan) {
 	for _, m := range w.wanted {
-		if m.Wish == state.WishGone {
+		if m.Desired == state.DesiredGone {
 			p.propose(&state.KeepMember{Namespace: m.Namespace, Set: m.Set, Ordinal: m.Ordinal, IfEpoch: m.Epoch, IfGeneration: m.Generation})
 		}
 	}
@@ -82,7 +82,7 @@ func (p *planner) cancelRemovals(w *setPlan) {
 // the rest are healthy.
 func (p *planner) remove(w *setPlan) {
 	for _, m := range slices.Backward(w.leaving) {
-		if m.Wish != state.WishGone {
+		if m.Desired != state.DesiredGone {
 			p.removeNext(w, m)
 			return
 		}
@@ -111,7 +111,7 @@ func (p *planner) acceptsUnplaced(s *state.Set) bool {
 }
 
 // blockersOfRemoval lists the members that keep m from being removed.
-func (p *planner) blockersOfRemoval(w *setPlan, m *state.Member) []state.Unwell {
+func (p *planner) blockersOfRemoval(w *setPlan, m *state.Member) []state.Unhealthy {
 	healthy := func(other *state.Member) (bool, string, string) {
 		if m.Left() && other.Epoch == 0 || other == m && p.leaving(m) {
 			return true, "", ""
@@ -123,10 +123,10 @@ func (p *planner) blockersOfRemoval(w *setPlan, m *state.Member) []state.Unwell 
 		return false, reason, p.whyUnavailable(w, other)
 	}
 	suspects := w.members
-	if slices.ContainsFunc(w.gaps, func(g gap) bool { return g.class.desired != state.WishRun }) {
+	if slices.ContainsFunc(w.gaps, func(g gap) bool { return g.class.desired != state.DesiredRun }) {
 		suspects = p.v.SetMembers(m.Namespace, m.Set)
 	}
-	return p.v.UnwellAmong(suspects, w.s, w.s.AcceptLost, healthy)
+	return p.v.UnhealthyAmong(suspects, w.s, w.s.AcceptLost, healthy)
 }
 
 func (p *planner) removeNext(w *setPlan, m *state.Member) {

@@ -39,7 +39,7 @@ func (p *planner) rollBack(w *setPlan) bool {
 // broken returns the lowest member that runs the new revision and is not proven, or has never passed its probes.
 func (p *planner) broken(w *setPlan) *state.Member {
 	for _, m := range w.wanted {
-		if m.Epoch != 0 && m.Revision == w.s.Revision && m.Wish == state.WishRun && p.nodeReady(m) && !p.draining(m) && (m.Trying || !p.proven(w, m)) {
+		if m.Epoch != 0 && m.Revision == w.s.Revision && m.Desired == state.DesiredRun && p.nodeReady(m) && !p.draining(m) && (m.Trying || !p.proven(w, m)) {
 			return m
 		}
 	}

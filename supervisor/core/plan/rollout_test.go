@@ -418,7 +418,7 @@ func TestOnDeleteLeavesNotWhoDiedYoung(t *testing.T) {
 	}
 	b.live()
 	dying := func(ready bool) func(*state.Observation) {
-		return func(o *state.Observation) { o.Ready, o.Steady, o.DiedYoung = ready, false, true }
+		return func(o *state.Observation) { o.Ready, o.Steady, o.ExitedEarly = ready, false, true }
 	}
 	b.observe(dying(true), 1)
 	if err := b.set(3, "b", onDelete); err != nil {
@@ -525,7 +525,7 @@ func TestShakyMemberBesideAnOlderNode(t *testing.T) {
 		Name: "old", ID: "old.1", HostIP: "127.0.0.1", Machine: "m", Run: "r",
 		Level: state.Level{Commands: state.FirstCommands, Fields: state.FirstFields},
 	}})
-	b.observe(func(o *state.Observation) { o.Ready, o.Steady, o.DiedYoung = true, false, true }, 2)
+	b.observe(func(o *state.Observation) { o.Ready, o.Steady, o.ExitedEarly = true, false, true }, 2)
 	b.mustSet(3, "b", nil)
 	for _, c := range b.plan().Commands {
 		if _, err := b.v.Fit(c); err != nil {

@@ -27,7 +27,7 @@ type quietBlock struct {
 
 // memberClass holds every property that the planner uses to compare quiet members. It is zero for one that needs attention.
 type memberClass struct {
-	desired                      state.Wish
+	desired                      state.Desired
 	revision, next, role         string
 	wanted, due, follows, behind bool
 	hasData, unproven            bool
@@ -129,10 +129,10 @@ func (p *planner) classOf(w *setPlan, m *state.Member) memberClass {
 		return memberClass{}
 	}
 	class := memberClass{
-		desired: m.Wish, revision: m.Revision, next: w.s.NextRevision(m), role: m.Seen.Role, wanted: w.s.Wants(m.Ordinal),
+		desired: m.Desired, revision: m.Revision, next: w.s.NextRevision(m), role: m.Seen.Role, wanted: w.s.Wants(m.Ordinal),
 		follows: w.s.Follows(m), behind: w.s.Behind(m), hasData: p.v.HasPosition(w.s, m),
 	}
-	if m.Wish != state.WishRun {
+	if m.Desired != state.DesiredRun {
 		return class
 	}
 	class.due = p.due(w, m)
@@ -151,14 +151,14 @@ func (p *planner) isQuiet(w *setPlan, m *state.Member) bool {
 		m.Stopped != nil || m.Held || m.Asked != nil || len(w.s.AcceptLost) > 0 && accepted(w.s, m) {
 		return false
 	}
-	switch m.Wish {
-	case state.WishRun:
+	switch m.Desired {
+	case state.DesiredRun:
 		return p.v.Available(w.s, m, p.now) && m.Seen.Started && m.Seen.Steady && !m.Trying
-	case state.WishReserved:
+	case state.DesiredReserved:
 		return m.Epoch == 0 && !n.Cordoned && p.v.Misplaced(w.s, m) == "" && p.v.AbandonedVolume(w.s, m) == ""
-	case state.WishStop:
+	case state.DesiredStop:
 		return m.Down() && (w.s.Stopped != nil || p.v.Cluster.Stopping)
-	case state.WishGone:
+	case state.DesiredGone:
 	}
 	return false
 }

@@ -24,7 +24,7 @@ func (p *planner) repair(w *setPlan) {
 		p.releaseHeld(w)
 	}
 	for _, m := range w.members {
-		if m.Epoch == 0 || m.Wish == state.WishGone || !m.MayStart() || w.moving[m.Ordinal] || m.Left() {
+		if m.Epoch == 0 || m.Desired == state.DesiredGone || !m.MayStart() || w.moving[m.Ordinal] || m.Left() {
 			continue
 		}
 		switch {
@@ -47,10 +47,10 @@ func (p *planner) repair(w *setPlan) {
 		if w.moving[m.Ordinal] {
 			continue
 		}
-		if m.Wish == state.WishRun && !m.MayStart() && !p.nodeReady(m) {
+		if m.Desired == state.DesiredRun && !m.MayStart() && !p.nodeReady(m) {
 			p.waitNode(w, m)
 		}
-		if m.Wish == state.WishStop && !m.Down() {
+		if m.Desired == state.DesiredStop && !m.Down() {
 			p.waitGone(w, m)
 		}
 	}
@@ -128,11 +128,11 @@ func (p *planner) bootstraps(w *setPlan, m *state.Member) bool {
 	if m.Ordinal != *w.first {
 		return false
 	}
-	if p.v.TellsPositions(w.s) && slices.ContainsFunc(w.members, func(o *state.Member) bool { return o.Epoch != 0 }) {
+	if p.v.ReportsPositions(w.s) && slices.ContainsFunc(w.members, func(o *state.Member) bool { return o.Epoch != 0 }) {
 		return false
 	}
 	return !slices.ContainsFunc(w.members, func(other *state.Member) bool {
-		return other.Ordinal != m.Ordinal && other.Epoch != 0 && !other.MayStart() && !(other.Wish == state.WishGone && other.Down())
+		return other.Ordinal != m.Ordinal && other.Epoch != 0 && !other.MayStart() && !(other.Desired == state.DesiredGone && other.Down())
 	})
 }
 
@@ -147,7 +147,7 @@ func (p *planner) startNew(w *setPlan) {
 			}
 			continue // or it waits for an operator's choice, which does not block other members
 		}
-		if m.Epoch != 0 || m.Wish != state.WishReserved {
+		if m.Epoch != 0 || m.Desired != state.DesiredReserved {
 			continue
 		}
 		if p.passedOver(w, m) {
@@ -193,7 +193,7 @@ func (p *planner) startNew(w *setPlan) {
 // record, which means that the set was undeleted: the others ran beside the stopped member before the deletion. The
 // exception is the first member of a set with a position hook, without which no member would bootstrap.
 func (p *planner) passedOver(w *setPlan, m *state.Member) bool {
-	return m.Epoch == 0 && m.Stopped != nil && m.Stopped.Kept && w.s.Formed && (m.Ordinal != w.s.Start() || !p.v.TellsPositions(w.s))
+	return m.Epoch == 0 && m.Stopped != nil && m.Stopped.Kept && w.s.Formed && (m.Ordinal != w.s.Start() || !p.v.ReportsPositions(w.s))
 }
 
 func orderCondition(s *state.Set) string {
@@ -225,7 +225,7 @@ func (p *planner) waitsForLower(w *setPlan, ordinal int) *state.Member {
 
 // started reports whether m's startup probe has passed or, without one, m is ready or has run for a second.
 func (p *planner) started(m *state.Member) bool {
-	if m.Wish != state.WishRun || m.Seen.Epoch != m.Epoch || !m.Seen.Started || !p.nodeReady(m) {
+	if m.Desired != state.DesiredRun || m.Seen.Epoch != m.Epoch || !m.Seen.Started || !p.nodeReady(m) {
 		return false
 	}
 	if p.hasStartup(m) || m.Seen.Ready {

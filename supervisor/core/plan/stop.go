@@ -13,7 +13,7 @@ func (p *planner) stopSet(w *setPlan) {
 	asked := w.s.Stopped
 	for _, m := range slices.Backward(w.members) {
 		switch {
-		case m.Wish == state.WishRun:
+		case m.Desired == state.DesiredRun:
 			c := stop(w.s, m, state.WhyRequested, 0)
 			c.IfMayStop = !asked.Begun && !asked.Accepts(m) && p.needsConsent(w, m)
 			p.propose(c)
@@ -45,7 +45,7 @@ func (p *planner) stopAwaitsConsent(w *setPlan) bool {
 // stopMember proposes the next stop of a single member that an operator has requested, and reports whether it did.
 func (p *planner) stopMember(w *setPlan) bool {
 	for _, m := range slices.Backward(w.members) {
-		if m.Stopped == nil || m.Wish != state.WishRun {
+		if m.Stopped == nil || m.Desired != state.DesiredRun {
 			continue
 		}
 		if _, ok := p.mayDisrupt(w, m, stopOneMember); ok {
@@ -68,7 +68,7 @@ func (p *planner) waitStarted(w *setPlan, m *state.Member) {
 func (p *planner) lastIsStopping(w *setPlan) bool {
 	stopping := false
 	for _, m := range w.members {
-		if m.Wish == state.WishRun && m.MayRun() {
+		if m.Desired == state.DesiredRun && m.MayRun() {
 			return false
 		}
 		stopping = stopping || m.Why == state.WhyRequested && !m.Down() && p.nodeReady(m)

@@ -289,7 +289,7 @@ func TestStopsInRandomWalks(t *testing.T) {
 				b.stepByStep()
 				b.obey(i % 3)
 			}
-			if unwell := b.v.Unwell(b.v.Set("default", "web"), nil, b.v.Healthy); len(unwell) > 0 {
+			if unwell := b.v.Unhealthy(b.v.Set("default", "web"), nil, b.v.Healthy); len(unwell) > 0 {
 				t.Errorf("in the end: %v; waits: %s", unwell, b.waits())
 			}
 		})

@@ -11,7 +11,7 @@ import (
 // deletes begins a deletion of web that can be undone, and carries it out for the given members.
 func (b *fixture) deletes(ordinals ...int) {
 	b.t.Helper()
-	b.do(&state.DeleteSet{Namespace: "default", Name: "web", Keeping: state.Keeping{Keep: spec.Duration(time.Hour), Bytes: 1}})
+	b.do(&state.DeleteSet{Namespace: "default", Name: "web", Retention: state.Retention{Keep: spec.Duration(time.Hour), Bytes: 1}})
 	for _, o := range ordinals {
 		if b.settle(); b.member(o) != nil {
 			b.say(spec.MemberStopped, o)

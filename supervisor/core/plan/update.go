@@ -22,7 +22,7 @@ const brokenAfter = 10 * time.Second
 func (p *planner) update(w *setPlan) {
 	var due []*state.Member
 	for _, m := range slices.Backward(w.wanted) {
-		if m.Wish == state.WishRun && !m.MayStart() && !w.moving[m.Ordinal] && p.due(w, m) {
+		if m.Desired == state.DesiredRun && !m.MayStart() && !w.moving[m.Ordinal] && p.due(w, m) {
 			due = append(due, m)
 		}
 	}
@@ -58,7 +58,7 @@ func (p *planner) restart(w *setPlan, m *state.Member) {
 	}
 	c := p.stop(w, m, whyStop(w.s, m), w.spendBudget(m, exemption))
 	if exemption == exemptFlapping { // it may be ready at this moment
-		c.Budget, c.Shaky = 0, true
+		c.Budget, c.Flapping = 0, true
 	}
 	p.propose(c)
 }
@@ -98,7 +98,7 @@ func (p *planner) due(w *setPlan, m *state.Member) bool {
 	case w.s.Follows(m) && w.s.Spec.UpdateStrategy.Type != spec.OnDelete:
 		return true
 	case w.s.Spec.UpdateStrategy.Type == spec.OnDelete || !w.s.Behind(m):
-		return w.s.Outdated(m) && neverHealthy(m) && (m.Shaky() || p.mayReplace(w, m))
+		return w.s.Outdated(m) && neverHealthy(m) && (m.Flapping() || p.mayReplace(w, m))
 	}
 	return true
 }
@@ -108,7 +108,7 @@ func names(members []*state.Member) string {
 }
 
 // neverHealthy reports whether m was never available on its revision, or has kept crashing since its first minute.
-func neverHealthy(m *state.Member) bool { return !m.WasAvailable || m.Seen.DiedYoung }
+func neverHealthy(m *state.Member) bool { return !m.WasAvailable || m.Seen.ExitedEarly }
 
 // mayReplace reports whether m may be replaced outside the budget: it was never available on its revision, or has long
 // been broken. So a broken rollout can always go forward or back without an operator.
@@ -143,7 +143,7 @@ func (p *planner) down(w *setPlan) map[int]bool {
 		}
 	}
 	for _, m := range w.leaving {
-		if m == w.going || m.Left() || m.Wish == state.WishGone && !m.Down() && p.nodeReady(m) {
+		if m == w.going || m.Left() || m.Desired == state.DesiredGone && !m.Down() && p.nodeReady(m) {
 			down[m.Ordinal] = true
 		}
 	}

@@ -38,8 +38,8 @@ func Admit(v *state.View, e *state.Entry, by Author) error {
 }
 
 func admitRules(v *state.View, e state.Entry, by Author) error {
-	if ns, name, ok := state.SetAskedFor(e.Cmd); ok {
-		if err := v.RoomForSet(ns, name); err != nil {
+	if ns, name, ok := state.RedefinedSet(e.Cmd); ok {
+		if err := v.CheckSetLimit(ns, name); err != nil {
 			return err
 		}
 	}
@@ -64,7 +64,7 @@ func admitRules(v *state.View, e state.Entry, by Author) error {
 			return nil
 		}
 	}
-	ns, name, ok := state.SetAskedFor(e.Cmd)
+	ns, name, ok := state.RedefinedSet(e.Cmd)
 	if !ok {
 		return nil
 	}

@@ -44,7 +44,7 @@ func (k *Checker) Exhausted() bool { return k.required < 0 }
 //
 // It checks every ordinal unless that is too expensive. It then checks the lowest ones and, if the budget allows, the highest.
 func (k *Checker) CheckSet(namespace, name string, s spec.StatefulSetSpec, t spec.Template, zone string) []spec.Problem {
-	in := StandInput{Namespace: namespace, Name: name, Spec: s, Template: t, Zone: zone}
+	in := PlaceholderInput{Namespace: namespace, Name: name, Spec: s, Template: t, Zone: zone}
 	text := encoded(t)
 	if k.required -= Work(len(text))*storeWork + Work(in.replicas())*2000; k.Exhausted() {
 		return []spec.Problem{tooManySets}

@@ -29,7 +29,7 @@ func manualFacts() *Facts {
 		Volumes: []spec.VolumeSpec{{Name: "data"}}, Processes: []spec.Process{{Name: "main", Ports: []spec.Port{{Name: "client", Port: 7000}}}},
 	}}
 	spec.Default(&set)
-	in := StandInput{Namespace: "default", Name: "web", Spec: set.Spec, Template: spec.Template{Processes: set.Spec.Processes}, Zone: spec.ClusterZone, AtLeast: 2}
+	in := PlaceholderInput{Namespace: "default", Name: "web", Spec: set.Spec, Template: spec.Template{Processes: set.Spec.Processes}, Zone: spec.ClusterZone, AtLeast: 2}
 	facts := placeholderFacts(in, spec.RevisionName(in.Name, in.Template.Hash()), nil)[0]
 	return facts.WithLeaver(facts.Members[1])
 }

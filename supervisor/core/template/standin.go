@@ -20,8 +20,8 @@ func BaseEnv(home, user string) []Var {
 	return []Var{{"PATH", DefaultPath}, {"HOME", home}, {"USER", user}, {"LOGNAME", user}}
 }
 
-// StandInput is the input for placeholder facts.
-type StandInput struct {
+// PlaceholderInput is the input for placeholder facts.
+type PlaceholderInput struct {
 	Namespace, Name string
 	Spec            spec.StatefulSetSpec
 	Template        spec.Template
@@ -30,7 +30,7 @@ type StandInput struct {
 	AtLeast int
 }
 
-func (in StandInput) replicas() int {
+func (in PlaceholderInput) replicas() int {
 	n := 1
 	if in.Spec.Replicas != nil {
 		n = max(1, *in.Spec.Replicas)
@@ -63,7 +63,7 @@ func encoded(t spec.Template) string {
 }
 
 // placeholderFacts returns placeholder facts, with plausible values, for every ordinal of a set that may not exist yet.
-func placeholderFacts(in StandInput, revision string, nodeLabels []string) []*Facts {
+func placeholderFacts(in PlaceholderInput, revision string, nodeLabels []string) []*Facts {
 	start, n := 0, in.replicas()
 	if in.Spec.Ordinals != nil {
 		start = in.Spec.Ordinals.Start

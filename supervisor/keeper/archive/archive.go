@@ -43,8 +43,8 @@ const (
 // endName is the record of the last entry; its value is the number of entries before it.
 const endName = "SUPD.end"
 
-// ErrCutShort means that the stream is incomplete.
-var ErrCutShort = errors.New("the archive stream was truncated")
+// ErrTruncated means that the stream is incomplete.
+var ErrTruncated = errors.New("the archive stream was truncated")
 
 const usage = "usage: pack PATH | unpack [--name NAME] PATH"
 

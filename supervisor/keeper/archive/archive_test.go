@@ -183,7 +183,7 @@ func TestCutShort(t *testing.T) {
 	end := bytes.LastIndex(stream, []byte("SUPD.end="))
 	for n := 0; n <= end; n += 97 {
 		dest := filepath.Join(t.TempDir(), "d")
-		if _, err := archive.Unpack(bytes.NewReader(stream[:n]), dest, "src"); !errors.Is(err, archive.ErrCutShort) {
+		if _, err := archive.Unpack(bytes.NewReader(stream[:n]), dest, "src"); !errors.Is(err, archive.ErrTruncated) {
 			t.Fatalf("%d bytes of %d: %v", n, len(stream), err)
 		}
 		if b, err := os.ReadFile(filepath.Join(dest, "big")); err == nil && len(b) != 10000 {

@@ -40,14 +40,14 @@ func (u unpacker) unpack(r io.Reader, dest, name string) (Report, error) {
 			break
 		}
 		if err != nil {
-			return u.Report, fmt.Errorf("%w: %v", ErrCutShort, err)
+			return u.Report, fmt.Errorf("%w: %v", ErrTruncated, err)
 		}
 		if err := u.entry(h); err != nil {
 			return u.Report, err
 		}
 	}
 	if u.ended != u.Files {
-		return u.Report, fmt.Errorf("%w after %d files", ErrCutShort, u.Files)
+		return u.Report, fmt.Errorf("%w after %d files", ErrTruncated, u.Files)
 	}
 	return u.Report, u.finish()
 }
@@ -170,7 +170,7 @@ func (u *unpacker) file(name string, h *tar.Header) error {
 		err = fmt.Errorf("received %d of %d bytes", n, size)
 	}
 	if errors.Is(err, io.ErrUnexpectedEOF) {
-		err = fmt.Errorf("%w after %d of %d bytes", ErrCutShort, n, size)
+		err = fmt.Errorf("%w after %d of %d bytes", ErrTruncated, n, size)
 	}
 	if err == nil {
 		u.files[name], err = f.Stat()

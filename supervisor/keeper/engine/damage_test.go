@@ -138,7 +138,7 @@ func TestDamagedEpochs(t *testing.T) {
 		r.up()
 		s := r.shell("a", "exec sleep 1000")
 		s.Epoch = 9
-		if err := r.Start(t.Context(), s); !errors.Is(err, keeper.ErrGivenUp) {
+		if err := r.Start(t.Context(), s); !errors.Is(err, keeper.ErrStaleEpoch) {
 			t.Errorf("started with %q: %v", bad, err)
 		}
 	}
@@ -148,7 +148,7 @@ func TestDamagedEpochs(t *testing.T) {
 	}
 	r.up()
 	s := r.shell("a", "exec sleep 1000")
-	if err := r.Start(t.Context(), s); !errors.Is(err, keeper.ErrGivenUp) {
+	if err := r.Start(t.Context(), s); !errors.Is(err, keeper.ErrStaleEpoch) {
 		t.Errorf("started in an epoch given up: %v", err)
 	}
 	s.Epoch = 8

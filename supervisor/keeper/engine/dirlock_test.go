@@ -103,7 +103,7 @@ func TestHomeTidiedUp(t *testing.T) {
 			}
 			b := r.shell("b", "exec sleep 1000")
 			b.Epoch = 3
-			if err := r.Start(t.Context(), b); !errors.Is(err, keeper.ErrGivenUp) {
+			if err := r.Start(t.Context(), b); !errors.Is(err, keeper.ErrStaleEpoch) {
 				t.Errorf("a start in an epoch given up: %v", err)
 			}
 		})

@@ -502,7 +502,7 @@ func TestKeeperKilledAtAnyMoment(t *testing.T) {
 				r.up()
 			}
 			if given == epoch {
-				if err := r.Start(t.Context(), s); !errors.Is(err, keeper.ErrGivenUp) {
+				if err := r.Start(t.Context(), s); !errors.Is(err, keeper.ErrStaleEpoch) {
 					t.Fatalf("round %d: a start in epoch %d, given up: %v", i, epoch, err)
 				}
 				epoch++
@@ -511,7 +511,7 @@ func TestKeeperKilledAtAnyMoment(t *testing.T) {
 			if rnd.IntN(2) == 0 {
 				eventually(t, "a start that is asked for again", func() bool {
 					err := r.Start(t.Context(), s)
-					if errors.Is(err, keeper.ErrGivenUp) { // what was cut short was done
+					if errors.Is(err, keeper.ErrStaleEpoch) { // what was cut short was done
 						epoch++
 						s.Epoch = epoch
 					}

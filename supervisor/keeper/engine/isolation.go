@@ -190,7 +190,7 @@ func (k *Keeper) endPID1(id pid1Key, s proc.Stat) error {
 	if err == nil {
 		defer unix.Close(pidfd)
 		if err = proc.SignalFD(pidfd, unix.SIGKILL); err == nil {
-			proc.AwaitEnd(pidfd, pid1Wait)
+			proc.WaitExited(pidfd, pid1Wait)
 		}
 	}
 	if err != nil && !errors.Is(err, unix.ESRCH) && !errors.Is(err, os.ErrNotExist) {

@@ -258,7 +258,7 @@ func TestEpochs(t *testing.T) {
 		r.mustStart(s)
 		low, high := s, s
 		low.Epoch, high.Epoch = 4, 6
-		if err := r.Start(t.Context(), low); !errors.Is(err, keeper.ErrGivenUp) {
+		if err := r.Start(t.Context(), low); !errors.Is(err, keeper.ErrStaleEpoch) {
 			t.Errorf("a lower epoch: %v", err)
 		}
 		if err := r.Start(t.Context(), high); !errors.Is(err, keeper.ErrBusy) {
@@ -282,7 +282,7 @@ func TestEpochs(t *testing.T) {
 		}
 		r.crash()
 		r.up()
-		if err := r.Start(t.Context(), s); !errors.Is(err, keeper.ErrGivenUp) {
+		if err := r.Start(t.Context(), s); !errors.Is(err, keeper.ErrStaleEpoch) {
 			t.Errorf("given up, forgotten, and a new keeper: %v", err)
 		}
 		if tab, err := r.List(t.Context(), 0); err != nil || tab.GivenUp != 5 {
@@ -307,7 +307,7 @@ func TestDamagedEpochRefusesEverything(t *testing.T) {
 	r.up()
 	s := r.shell("a", "exec sleep 1000")
 	s.Epoch = 9
-	if err := r.Start(t.Context(), s); !errors.Is(err, keeper.ErrGivenUp) {
+	if err := r.Start(t.Context(), s); !errors.Is(err, keeper.ErrStaleEpoch) {
 		t.Errorf("got %v, want ErrGivenUp", err)
 	}
 }

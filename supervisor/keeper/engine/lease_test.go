@@ -494,7 +494,7 @@ func TestGivenUpForEver(t *testing.T) {
 		edit(t, filepath.Join(r.dir, "records", "a@main.life"), reboot)
 		r.up()
 		for s.Epoch = 4; s.Epoch <= 5; s.Epoch++ {
-			if err := r.Start(t.Context(), s); !errors.Is(err, keeper.ErrGivenUp) {
+			if err := r.Start(t.Context(), s); !errors.Is(err, keeper.ErrStaleEpoch) {
 				t.Errorf("epoch %d: %v", s.Epoch, err)
 			}
 		}
@@ -502,7 +502,7 @@ func TestGivenUpForEver(t *testing.T) {
 			t.Fatal(err)
 		}
 		s.Epoch = 5
-		if err := r.Start(t.Context(), s); !errors.Is(err, keeper.ErrGivenUp) {
+		if err := r.Start(t.Context(), s); !errors.Is(err, keeper.ErrStaleEpoch) {
 			t.Errorf("forgotten, epoch %d: %v", s.Epoch, err)
 		}
 		s.Epoch = 6

@@ -34,7 +34,7 @@ const (
 
 // logGuardMain is the command "guard --logs DIR [LOGFILE]", which only a keeper starts.
 func logGuardMain(args []string, stderr io.Writer) int {
-	if !proc.AwaitEnd(logGuardKeeperFD, -1) {
+	if !proc.WaitExited(logGuardKeeperFD, -1) {
 		fmt.Fprintln(stderr, "supd-keeper: the log guard cannot wait for the keeper to exit")
 		return 1
 	}

@@ -134,7 +134,7 @@ func killLogGuard(pidfd int) error {
 	if err := proc.SignalFD(pidfd, unix.SIGKILL); err != nil {
 		return err
 	}
-	if !proc.AwaitEnd(pidfd, logGuardKillWait) {
+	if !proc.WaitExited(pidfd, logGuardKillWait) {
 		return fmt.Errorf("the log guard is still running %d ms after SIGKILL", logGuardKillWait)
 	}
 	return nil

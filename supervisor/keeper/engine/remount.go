@@ -286,7 +286,7 @@ func (p *process) repairMounts(m *mainProc) {
 		p.k.views.forget(m)
 		return
 	}
-	if errors.Is(err, launch.ErrHangs) { // a retry would hang too, and the stuck thread still uses remount
+	if errors.Is(err, launch.ErrMountHung) { // a retry would hang too, and the stuck thread still uses remount
 		p.reportMounts(&launch.Remount{}, err)
 		return
 	}

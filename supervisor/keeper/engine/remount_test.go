@@ -19,12 +19,12 @@ type sight struct {
 	pid  int
 }
 
-func newSight(t *testing.T) *sight {
+func newObserved(t *testing.T) *sight {
 	t.Helper()
-	return newSightAt(t, t.TempDir())
+	return newObservedAt(t, t.TempDir())
 }
 
-func newSightAt(t *testing.T, host string) *sight {
+func newObservedAt(t *testing.T, host string) *sight {
 	t.Helper()
 	needRoot(t)
 	s := &sight{fixture: newFixture(t, ""), host: host, own: t.TempDir()}
@@ -88,7 +88,7 @@ func TestMountsOutliveWhatTheyStandOn(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			s := newSight(t)
+			s := newObserved(t)
 			if err := change(s.host); err != nil {
 				t.Fatal(err)
 			}
@@ -112,7 +112,7 @@ func ignore(err error) error {
 // time.
 func TestNothingIsWrittenBelowAMount(t *testing.T) {
 	t.Parallel()
-	s := newSight(t)
+	s := newObserved(t)
 	writer := s.shell("w", `while :; do echo x > "$1"/w; done 2>/dev/null`, s.host+"/lib/db")
 	writer.Mounts = []keeper.Mount{{Source: s.own + "/data", Target: s.host + "/lib/db"}}
 	s.mustStart(writer)
@@ -145,7 +145,7 @@ func TestMountsOutliveWhatTheHostMountsAbove(t *testing.T) {
 			t.Error(err)
 		}
 	})
-	s := newSightAt(t, shared)
+	s := newObservedAt(t, shared)
 	if err := unix.Mount("none", s.host+"/lib", "tmpfs", 0, ""); err != nil {
 		t.Fatal(err)
 	}
@@ -162,7 +162,7 @@ func TestMountsOutliveWhatTheHostMountsAbove(t *testing.T) {
 // what was taken away while none ran.
 func TestMountsAreKeptByTheNextKeeper(t *testing.T) {
 	t.Parallel()
-	s := newSight(t)
+	s := newObserved(t)
 	s.crash()
 	if err := os.Remove(s.host + "/lib/db"); err != nil {
 		t.Fatal(err)

@@ -16,10 +16,10 @@ import (
 // mayStart rejects abandoned epochs.
 func (m *member) mayStart(epoch uint64) error {
 	if m.givenUpErr != nil {
-		return fmt.Errorf("%w: cannot start %s because its record of abandoned epochs is unreadable: %v", keeper.ErrGivenUp, m.name, m.givenUpErr)
+		return fmt.Errorf("%w: cannot start %s because its record of abandoned epochs is unreadable: %v", keeper.ErrStaleEpoch, m.name, m.givenUpErr)
 	}
 	if epoch <= m.givenUp {
-		return fmt.Errorf("%w: cannot start epoch %d of %s, because this host has abandoned all epochs up to %d", keeper.ErrGivenUp, epoch, m.name, m.givenUp)
+		return fmt.Errorf("%w: cannot start epoch %d of %s, because this host has abandoned all epochs up to %d", keeper.ErrStaleEpoch, epoch, m.name, m.givenUp)
 	}
 	return nil
 }
@@ -115,7 +115,7 @@ func (m *member) admit(s *keeper.Start) (done bool, err error) {
 			continue
 		}
 		if p.start.Epoch > s.Epoch {
-			return false, fmt.Errorf("%w: cannot start epoch %d, because %s was already started on this host in epoch %d", keeper.ErrGivenUp, s.Epoch, p.key.label(), p.start.Epoch)
+			return false, fmt.Errorf("%w: cannot start epoch %d, because %s was already started on this host in epoch %d", keeper.ErrStaleEpoch, s.Epoch, p.key.label(), p.start.Epoch)
 		}
 		if p.start.Epoch < s.Epoch && !p.status.Gone() {
 			return false, fmt.Errorf("%w: %s is %s in epoch %d", keeper.ErrBusy, p.key.label(), p.status.State, p.start.Epoch)

@@ -110,7 +110,7 @@ func TestStepKeepsTheEpoch(t *testing.T) {
 		if left := copies(t, word); len(left) != 0 {
 			t.Errorf("given up while %v run", left)
 		}
-		if _, err := r.Run(t.Context(), run); !errors.Is(err, keeper.ErrGivenUp) {
+		if _, err := r.Run(t.Context(), run); !errors.Is(err, keeper.ErrStaleEpoch) {
 			t.Errorf("a step of an epoch given up: %v, want ErrGivenUp", err)
 		}
 	})

@@ -44,8 +44,8 @@ func (r *Remount) path(i int) string {
 	return p
 }
 
-// ErrHangs means that a mount did not return in time. Its thread is abandoned.
-var ErrHangs = errors.New("a mount operation is hung")
+// ErrMountHung means that a mount did not return in time. Its thread is abandoned.
+var ErrMountHung = errors.New("a mount operation is hung")
 
 // mountTries bounds how often one pass restores mounts that keep disappearing.
 const mountTries = 5
@@ -74,7 +74,7 @@ func (r *Remount) Run() error {
 		return nil
 	}
 	err := r.try()
-	if !errors.Is(err, ErrHangs) { // else the descriptors are still in use
+	if !errors.Is(err, ErrMountHung) { // else the descriptors are still in use
 		CloseNamespaces(r.in)
 		for i := range r.steps {
 			r.steps[i].close()
@@ -126,7 +126,7 @@ func (r *Remount) inside(f func() error) error {
 	case err := <-done:
 		return err
 	case <-t.C:
-		return fmt.Errorf("%w (timed out after %s)", ErrHangs, setupTimeout)
+		return fmt.Errorf("%w (timed out after %s)", ErrMountHung, setupTimeout)
 	}
 }
 

@@ -250,10 +250,10 @@ func SignalFD(pidfd int, sig unix.Signal) error {
 }
 
 // HasExited reports whether the process behind a pidfd has exited.
-func HasExited(pidfd int) bool { return AwaitEnd(pidfd, 0) }
+func HasExited(pidfd int) bool { return WaitExited(pidfd, 0) }
 
-// AwaitEnd is HasExited, but waits for up to the given number of milliseconds.
-func AwaitEnd(pidfd, milliseconds int) bool {
+// WaitExited is HasExited, but waits for up to the given number of milliseconds.
+func WaitExited(pidfd, milliseconds int) bool {
 	p := []unix.PollFd{{Fd: int32(pidfd), Events: unix.POLLIN}}
 	for {
 		n, err := unix.Poll(p, milliseconds)

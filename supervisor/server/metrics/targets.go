@@ -18,7 +18,7 @@ type Target struct {
 func Targets(v *state.View, port string, namespaces []string) []Target {
 	out := []Target{}
 	for m := range v.Members("") {
-		if m.Ports[port] == 0 || m.Wish != state.WishRun || !visible(namespaces, m.Namespace) {
+		if m.Ports[port] == 0 || m.Desired != state.DesiredRun || !visible(namespaces, m.Namespace) {
 			continue
 		}
 		out = append(out, Target{

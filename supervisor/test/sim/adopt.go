@@ -53,7 +53,7 @@ func (c *checker) takeAdopt(x *state.AdoptVolume) {
 	}
 	c.adopting[v.identity] = v.node
 	if m, now := c.members[v.identity], c.ref.MemberNamed(namespace, strings.TrimPrefix(v.identity, namespace+"/")); m != nil && now != nil && now.Why == state.WhyVolumeAdopted {
-		m.wish = now.Wish
+		m.wish = now.Desired
 	}
 	c.followAdoption(v.identity)
 }

@@ -112,7 +112,7 @@ type memberRecord struct {
 	set         string
 	ordinal     int
 	node        string
-	wish        state.Wish
+	wish        state.Desired
 	epoch       uint64
 	revision    string
 	restartUpTo uint64
@@ -130,10 +130,12 @@ type memberRecord struct {
 
 func (m *memberRecord) name() string { return spec.MemberName(m.set, m.ordinal) }
 
-func (m *memberRecord) stopping() bool { return m.wish == state.WishStop || m.wish == state.WishGone }
+func (m *memberRecord) stopping() bool {
+	return m.wish == state.DesiredStop || m.wish == state.DesiredGone
+}
 
 func (m *memberRecord) runs() bool {
-	return m.wish == state.WishRun && m.epoch != 0 && m.seen.Epoch == m.epoch && m.seen.Phase == spec.MemberRunning
+	return m.wish == state.DesiredRun && m.epoch != 0 && m.seen.Epoch == m.epoch && m.seen.Phase == spec.MemberRunning
 }
 
 func (m *memberRecord) ready() bool { return m.runs() && m.seen.Ready }

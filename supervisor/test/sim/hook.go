@@ -19,7 +19,7 @@ type hookRun struct {
 // runRequested runs the hook that the log requests of a running member, and adds its outcome to the member's results.
 func (h *host) runRequested(t *tracked) {
 	m, p, w := t.part.Member, h.procs[t.id], h.w
-	if m == nil || m.Wish != state.WishRun || p == nil || p.epoch != m.Epoch || !t.part.HookRequested() {
+	if m == nil || m.Desired != state.DesiredRun || p == nil || p.epoch != m.Epoch || !t.part.HookRequested() {
 		return
 	}
 	r := h.hooks[m.Asked.Run]
@@ -90,7 +90,7 @@ func (c *checker) mayGoFirst(x *state.LetGo, m *memberRecord, id string, listed 
 			c.fail("position", "%s-%d is to go first while %s runs on %s", x.Set, *x.Bootstrap, id, h.name)
 		}
 	}
-	if c.forgotten[m.node] || m.epoch == 0 || m.wish == state.WishGone || m.left || m.fresh {
+	if c.forgotten[m.node] || m.epoch == 0 || m.wish == state.DesiredGone || m.left || m.fresh {
 		return
 	}
 	if v := c.volumes[namespace+"/data-"+m.name()]; v == nil {
@@ -178,7 +178,7 @@ func (c *checker) takeHooks(k string, m *memberRecord) {
 func (c *checker) leaves(s *setRecord, m *memberRecord) {
 	last := true
 	for _, o := range c.setMembers(namespace + "/" + m.set) {
-		last = last && (o == m || o.wish == state.WishGone)
+		last = last && (o == m || o.wish == state.DesiredGone)
 	}
 	if s.hooked() && !s.deleting && m.epoch != 0 && !m.left && !last && !slices.Contains(s.accept, m.name()) {
 		c.fail("hooks", "%s is removed before its onLeave hook has succeeded", m.name())

@@ -27,7 +27,7 @@ type tracked struct {
 	part reconcile.Part
 	// epoch and wish are those of the member when it was last seen in the View.
 	epoch uint64
-	wish  state.Wish
+	wish  state.Desired
 
 	givenUp    uint64
 	givenUpWhy string
@@ -74,7 +74,7 @@ func (r *tracked) assign(part reconcile.Part) {
 	if m == nil {
 		m = &state.Member{}
 	}
-	if m.Epoch != r.epoch || m.Wish != r.wish {
+	if m.Epoch != r.epoch || m.Desired != r.wish {
 		r.failure, r.asked = nil, nil
 	}
 	if m.Epoch != r.epoch {
@@ -83,7 +83,7 @@ func (r *tracked) assign(part reconcile.Part) {
 			r.results = reconcile.ResultsOf(m.Seen)
 		}
 	}
-	r.epoch, r.wish = m.Epoch, m.Wish
+	r.epoch, r.wish = m.Epoch, m.Desired
 }
 
 // match carries out the steps that bring the host's members in line with the View.
@@ -252,7 +252,7 @@ func (a *agent) observe(r *tracked) (seen state.Observation, ok bool) {
 	if m.Epoch != 0 && r.part.Template == nil {
 		h.w.check.fail("S7", "%s is to run %s with revision %s, which is not in its View", h.name, r.id, m.Revision)
 	}
-	s := reconcile.Sight{
+	s := reconcile.Observed{
 		Now: birth.Add(h.w.now), Records: h.records(r.id), GivenUp: r.givenUp, GivenUpWhy: r.givenUpWhy, Failure: r.failure, Results: r.results,
 	}
 	p := h.procs[r.id]
@@ -260,7 +260,7 @@ func (a *agent) observe(r *tracked) (seen state.Observation, ok bool) {
 	if runs {
 		sight := p.sight(h.w.now)
 		sight.Untried = !h.w.planted.TrustsUntriedProbe && (r.revision != r.part.Revision || p.untried(h.w.now))
-		s.Processes = map[string]reconcile.ProcessSight{mainProcess: sight}
+		s.Processes = map[string]reconcile.ObservedProcess{mainProcess: sight}
 		s.StartedAt, s.StartedOK, s.Consent = birth.Add(p.first), birth.Add(p.first), a.consent(r.part, p)
 	}
 	seen, _, ok = reconcile.Observe(r.part, s)

@@ -111,7 +111,7 @@ func waitsInstead(which func(*state.View, state.Command) bool) func(*state.View,
 func restartsAll(v *state.View, out plan.Plan) plan.Plan {
 	for m := range v.Members("") {
 		s := v.Set(m.Namespace, m.Set)
-		if s != nil && !s.Deleting && s.Wants(m.Ordinal) && (s.Behind(m) || m.RestartUpTo >= m.Epoch) && m.Wish == state.WishRun {
+		if s != nil && !s.Deleting && s.Wants(m.Ordinal) && (s.Behind(m) || m.RestartUpTo >= m.Epoch) && m.Desired == state.DesiredRun {
 			out.Commands = append(out.Commands, &state.StopMember{
 				Namespace: m.Namespace, Set: m.Set, Ordinal: m.Ordinal, Why: "Rollout", IfEpoch: m.Epoch, IfGeneration: m.Generation,
 			})
@@ -160,7 +160,7 @@ func takesBack(v *state.View, out plan.Plan) plan.Plan {
 
 func startsAll(v *state.View, out plan.Plan) plan.Plan {
 	for m := range v.Members("") {
-		if s := v.Set(m.Namespace, m.Set); m.Wish == state.WishReserved && s != nil {
+		if s := v.Set(m.Namespace, m.Set); m.Desired == state.DesiredReserved && s != nil {
 			out.Commands = append(out.Commands, &state.StartMember{
 				Namespace: m.Namespace, Set: m.Set, Ordinal: m.Ordinal, Revision: s.Wanted(m.Ordinal), IfEpoch: m.Epoch, IfGeneration: m.Generation,
 			})
@@ -232,7 +232,7 @@ func takesOverAll(v *state.View, out plan.Plan) plan.Plan {
 
 // takeOverOf is the take-over of a member by any node that is ready.
 func takeOverOf(v *state.View, m *state.Member) []state.Command {
-	if v.Cluster.Frozen != nil || m.Epoch == 0 || m.Wish == state.WishGone {
+	if v.Cluster.Frozen != nil || m.Epoch == 0 || m.Desired == state.DesiredGone {
 		return nil
 	}
 	for n := range v.Nodes() {

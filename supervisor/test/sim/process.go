@@ -98,8 +98,8 @@ func (p *process) record() keeper.Status {
 }
 
 // sight returns what the probes and the history of the process show.
-func (p *process) sight(now time.Duration) reconcile.ProcessSight {
-	s := reconcile.ProcessSight{ReadySince: birth.Add(max(p.readyAt, p.began)), Lasted: p.lasted}
+func (p *process) sight(now time.Duration) reconcile.ObservedProcess {
+	s := reconcile.ObservedProcess{ReadySince: birth.Add(max(p.readyAt, p.began)), Lasted: p.lasted}
 	s.Started, s.Ready = true, p.ready(now)
 	for _, at := range p.crashes[max(len(p.crashes)-2, 0):] {
 		s.Crashes = append(s.Crashes, birth.Add(at))

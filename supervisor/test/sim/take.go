@@ -77,8 +77,8 @@ func (c *checker) take(e state.Entry, res state.Result, stray bool) {
 			}
 		}
 	case *state.DeleteMember:
-		if m := c.members[key(x.Namespace, x.Set, x.Ordinal)]; m.wish == state.WishRun {
-			m.wish = state.WishStop
+		if m := c.members[key(x.Namespace, x.Set, x.Ordinal)]; m.wish == state.DesiredRun {
+			m.wish = state.DesiredStop
 		}
 	case *state.Reserve:
 		if x.Aside {
@@ -113,9 +113,9 @@ func (c *checker) take(e state.Entry, res state.Result, stray bool) {
 		if m.left {
 			c.fail("hooks", "%s is kept though it has left", m.name())
 		}
-		m.wish = state.WishStop
+		m.wish = state.DesiredStop
 		if m.epoch == 0 {
-			m.wish = state.WishReserved
+			m.wish = state.DesiredReserved
 		}
 	case *state.DropMember:
 		c.takeDrop(x)
@@ -230,7 +230,7 @@ func (c *checker) resize(k string, s *setRecord, replicas, start int, accept, si
 
 func (c *checker) allHealthy(k string, s *setRecord, accept, silent []string, what string) {
 	for _, m := range c.setMembers(k) {
-		if m.wish == state.WishGone || m.left || slices.Contains(accept, m.name()) {
+		if m.wish == state.DesiredGone || m.left || slices.Contains(accept, m.name()) {
 			continue
 		}
 		if !c.healthy(m) {
@@ -298,13 +298,13 @@ func (c *checker) takeSlot(ns, set string, slot state.Slot, fresh bool) {
 		c.fail("S1", "%s is reserved twice", id)
 	case !fresh && m == nil:
 		c.fail("S4", "%s is placed anew and has no place", id)
-	case !fresh && m.epoch != 0 && m.wish == state.WishStop && m.down() && c.draining(m.node) && len(s.spec.Volumes) == 0:
+	case !fresh && m.epoch != 0 && m.wish == state.DesiredStop && m.down() && c.draining(m.node) && len(s.spec.Volumes) == 0:
 		c.gone(id, "is placed anew") // it leaves a drained node
-	case !fresh && (m.epoch != 0 || m.wish != state.WishReserved):
+	case !fresh && (m.epoch != 0 || m.wish != state.DesiredReserved):
 		c.fail("S4", "%s is placed anew though it was started", id)
 	}
 	if fresh {
-		m = &memberRecord{set: set, ordinal: slot.Ordinal, wish: state.WishReserved, revision: s.wanted(slot.Ordinal), stop: s.takeKeptStop(slot.Ordinal)}
+		m = &memberRecord{set: set, ordinal: slot.Ordinal, wish: state.DesiredReserved, revision: s.wanted(slot.Ordinal), stop: s.takeKeptStop(slot.Ordinal)}
 		c.members[id] = m
 	}
 	volumes := s.spec.Volumes
@@ -349,11 +349,11 @@ func (c *checker) takeStart(x *state.StartMember) {
 	if c.draining(m.node) {
 		c.fail("drain", "%s may be started on %s, which is being drained", id, m.node)
 	}
-	if !m.down() || m.wish == state.WishGone {
+	if !m.down() || m.wish == state.DesiredGone {
 		c.fail("S1", "%s may be started anew though its epoch %d is not known to be over", id, m.epoch)
 	}
 	m.held, m.fresh, m.probes, m.trying, m.requested = false, false, 0, false, false
-	m.epoch, m.revision, m.wish, m.seen, m.readySince = c.lastEp, x.Revision, state.WishRun, state.Observation{}, time.Time{}
+	m.epoch, m.revision, m.wish, m.seen, m.readySince = c.lastEp, x.Revision, state.DesiredRun, state.Observation{}, time.Time{}
 	if s := c.sets[x.Namespace+"/"+x.Set]; spec.OtherProbes(x.Revision) && x.Revision != s.current {
 		m.probes, m.trying = c.ref.Index, true
 	}
@@ -374,12 +374,12 @@ func (c *checker) takeStop(x *state.StopMember, stray bool) {
 	s, m := c.sets[k], c.members[id]
 	c.lastWord(x)
 	switch {
-	case x.Gone && m.wish == state.WishGone:
+	case x.Gone && m.wish == state.DesiredGone:
 		return // asked again
 	case x.Gone:
 		c.leaves(s, m)
 		c.takeRemoval(k, s, m, x.Silent, x.Unplaced, false)
-		m.wish = state.WishGone
+		m.wish = state.DesiredGone
 		return
 	case c.stopping && x.Why == state.WhyShutdown:
 	case x.Why == state.WhyShutdown:
@@ -402,7 +402,7 @@ func (c *checker) takeStop(x *state.StopMember, stray bool) {
 	case s.spec.UpdateStrategy.Type != spec.Recreate || m.revision == s.wanted(m.ordinal):
 		c.checkBudget(k, s, m)
 	}
-	m.wish = state.WishStop
+	m.wish = state.DesiredStop
 }
 
 // checkBudget checks that the stop of a serving member that is not in a crash loop stays within the budget (S8).
@@ -415,7 +415,7 @@ func (c *checker) checkBudget(k string, s *setRecord, m *memberRecord) {
 		if o == m || o.epoch == 0 {
 			continue
 		}
-		leaves := o.wish == state.WishGone && !o.down() && c.nodeReady(o)
+		leaves := o.wish == state.DesiredGone && !o.down() && c.nodeReady(o)
 		if s.wants(o.ordinal) && !c.healthy(o) || leaves {
 			down++
 		}
@@ -447,10 +447,10 @@ func (c *checker) takeRemoval(k string, s *setRecord, m *memberRecord, silent []
 	c.allHealthy(k, s, accept, silent, "the removal of "+m.name())
 	for _, o := range c.setMembers(k) {
 		lost := slices.Contains(s.accept, o.name()) && c.away(o.node)
-		if o.wish == state.WishGone && o != m && !lost {
+		if o.wish == state.DesiredGone && o != m && !lost {
 			c.fail("removal order", "%s is removed while %s is still going", m.name(), o.name())
 		}
-		if o.ordinal > m.ordinal && o.wish != state.WishGone && !s.wants(o.ordinal) {
+		if o.ordinal > m.ordinal && o.wish != state.DesiredGone && !s.wants(o.ordinal) {
 			c.fail("removal order", "%s is removed before %s", m.name(), o.name())
 		}
 	}
@@ -460,7 +460,7 @@ func (c *checker) takeDrop(x *state.DropMember) {
 	id := key(x.Namespace, x.Set, x.Ordinal)
 	m, s := c.members[id], c.sets[x.Namespace+"/"+x.Set]
 	fenced := (s.spec.OnNodeLoss == spec.Fence || x.StillFenced) && len(s.spec.Volumes) == 0 && c.away(m.node)
-	if m.wish != state.WishGone || !m.down() && !fenced {
+	if m.wish != state.DesiredGone || !m.down() && !fenced {
 		c.fail("S1", "the record of %s is dropped though its epoch %d is not known to be over", id, m.epoch)
 	}
 	for _, h := range c.w.hosts {

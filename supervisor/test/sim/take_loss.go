@@ -137,8 +137,8 @@ func (c *checker) takeAbandon(x *state.AbandonVolume) {
 	case m == nil || m.node != v.node || v.phase == spec.VolumeRetained:
 	case !x.Missing:
 		c.over(v.identity, m)
-	case m.wish == state.WishRun:
-		m.wish = state.WishStop
+	case m.wish == state.DesiredRun:
+		m.wish = state.DesiredStop
 	}
 	v.released = v.phase == spec.VolumeReleasing
 	v.phase, v.given, v.gaveAt, v.undo, v.at = spec.VolumeAbandoned, true, c.ref.Index, false, time.Time{}

@@ -13,7 +13,7 @@ import (
 func (w *World) deletion(set string) state.Command {
 	c := &state.DeleteSet{Namespace: namespace, Name: set}
 	if w.interventions != nil {
-		c.Keeping = state.Keeping{Keep: spec.Duration(state.DefinitionKeep), Bytes: 1}
+		c.Retention = state.Retention{Keep: spec.Duration(state.DefinitionKeep), Bytes: 1}
 	}
 	return c
 }

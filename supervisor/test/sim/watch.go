@@ -246,7 +246,7 @@ func (c *checker) checkStartOrder(x *state.StartMember, now time.Time) {
 		}
 		open := lower != nil && c.available(s, lower, now)
 		if s.spec.PodManagementPolicy == spec.OrderedStarted {
-			open = lower != nil && lower.wish == state.WishRun && lower.seen.Epoch == lower.epoch && lower.seen.Started && c.nodeReady(lower) &&
+			open = lower != nil && lower.wish == state.DesiredRun && lower.seen.Epoch == lower.epoch && lower.seen.Started && c.nodeReady(lower) &&
 				(lower.seen.Ready || now.Sub(lower.seen.StartedOK) >= time.Second)
 		}
 		if !open {
@@ -259,13 +259,13 @@ func (c *checker) checkStartOrder(x *state.StartMember, now time.Time) {
 func (c *checker) repairs(k string, starts, keeps map[string]bool) {
 	s := c.sets[k]
 	// A set that is being stopped and was started again waits for its last member, so that one of them bootstraps.
-	lastStops := !slices.ContainsFunc(c.setMembers(k), func(m *memberRecord) bool { return m.wish == state.WishRun && !m.down() && !m.held }) &&
+	lastStops := !slices.ContainsFunc(c.setMembers(k), func(m *memberRecord) bool { return m.wish == state.DesiredRun && !m.down() && !m.held }) &&
 		slices.ContainsFunc(c.setMembers(k), func(m *memberRecord) bool { return m.requested && m.stopping() && !m.down() && c.nodeReady(m) })
 	for _, m := range c.setMembers(k) {
 		id := key(namespace, m.set, m.ordinal)
 		switch {
-		case m.wish == state.WishGone && !s.wants(m.ordinal), m.left: // a member that ran onLeave is removed
-		case m.wish == state.WishGone:
+		case m.wish == state.DesiredGone && !s.wants(m.ordinal), m.left: // a member that ran onLeave is removed
+		case m.wish == state.DesiredGone:
 			if !keeps[id] {
 				c.fail("S9", "%s is wanted again and not kept", id)
 			}
@@ -297,7 +297,7 @@ func (c *checker) unfinished(k string) string {
 		return "it is being deleted"
 	}
 	if s.stop != nil {
-		if i := slices.IndexFunc(members, func(m *memberRecord) bool { return m.wish == state.WishRun }); i >= 0 {
+		if i := slices.IndexFunc(members, func(m *memberRecord) bool { return m.wish == state.DesiredRun }); i >= 0 {
 			return members[i].name() + " is to be stopped"
 		}
 		return ""
@@ -311,7 +311,7 @@ func (c *checker) unfinished(k string) string {
 		switch {
 		case m.epoch == 0:
 			return m.name() + " was never started"
-		case m.wish != state.WishRun || m.down():
+		case m.wish != state.DesiredRun || m.down():
 			return m.name() + " is stopped"
 		case m.restartUpTo >= m.epoch:
 			return m.name() + " is to be restarted"
