@@ -57,12 +57,12 @@ func TestDeadLeaderIsNoticed(t *testing.T) {
 			rest = append(rest, n)
 		}
 	}
-	if said.have("process is gone") {
+	if said.have("process has exited") {
 		t.Fatal("a leader that lives was called dead")
 	}
 	old.end()
 	leader(t, rest...)
-	if !said.have("process is gone") {
+	if !said.have("process has exited") {
 		t.Error("the leader was replaced without anybody having noticed its end")
 	}
 }

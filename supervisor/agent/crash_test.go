@@ -123,7 +123,7 @@ func TestCrashLoopIsNotSteady(t *testing.T) {
 			}
 			settle(3 * time.Second)
 			w.want(0, spec.MemberRunning, false)
-			w.wantReason(0, "CrashLoop", "exited with 1")
+			w.wantReason(0, "CrashLoop", "exited with status 1")
 			w.keeper.again("default/web-0", "main")
 			settle(2 * time.Second)
 			if w.want(0, spec.MemberRunning, true).Seen.Steady {
@@ -152,7 +152,7 @@ func TestExitForGood(t *testing.T) {
 		w.keeper.did()
 		settle(time.Minute)
 		w.want(0, spec.MemberFailed, false)
-		w.wantReason(0, spec.ReasonExitedForGood, "exited with 78")
+		w.wantReason(0, spec.ReasonExitedForGood, "exited with status 78")
 		if got := w.keeper.did(); len(got) != 0 {
 			t.Errorf("the agent did %v", got)
 		}

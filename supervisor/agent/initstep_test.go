@@ -42,7 +42,7 @@ func TestAnInitStepIsLoggedOnce(t *testing.T) {
 			defer w.running(nil)()
 			w.start(0)
 			settle(500 * time.Millisecond)
-			w.wantReason(0, spec.ReasonInitFailed, "exited with 1: FATAL: disk full")
+			w.wantReason(0, spec.ReasonInitFailed, "exited with status 1: FATAL: disk full")
 			b, err := os.ReadFile(keeper.LogPath(w.dir+"/logs/default/web-0", "init-restore"))
 			if err != nil || strings.Count(string(b), "FATAL") != 1 || strings.HasPrefix(string(b), "1\n") == older {
 				t.Errorf("older keeper %v: the log is %q, %v", older, b, err)
@@ -90,7 +90,7 @@ func TestInitSteps(t *testing.T) {
 		w.start(0)
 		settle(500 * time.Millisecond)
 		w.want(0, spec.MemberFailed, false)
-		w.wantReason(0, spec.ReasonInitFailed, "init step create exited with 4: no luck")
+		w.wantReason(0, spec.ReasonInitFailed, "init step create exited with status 4: no luck")
 		if got := startsOf(w.keeper.did()); len(got) != 0 {
 			t.Fatalf("started before init had passed: %v", got)
 		}
@@ -133,7 +133,7 @@ func TestStopCutsInitOff(t *testing.T) {
 		w.start(0)
 		settle(2 * time.Second)
 		w.want(0, spec.MemberStarting, false)
-		w.wantReason(0, "Init", "init step long (1 of 1) runs")
+		w.wantReason(0, "Init", "running init step long (1 of 1)")
 		w.stop(0)
 		settle(time.Second)
 		w.want(0, spec.MemberStopped, false)
@@ -170,15 +170,15 @@ func TestInitStepAfterAFailedOne(t *testing.T) {
 		w.start(0)
 		settle(30 * time.Second)
 		w.want(0, spec.MemberFailed, false)
-		w.wantReason(0, spec.ReasonInitFailed, "init step create exited with 4: no luck") // and runs again
+		w.wantReason(0, spec.ReasonInitFailed, "init step create exited with status 4: no luck") // and runs again
 		settle(time.Minute)
 		w.want(0, spec.MemberStarting, false)
-		w.wantReason(0, "Init", "init step warm (2 of 2) runs")
+		w.wantReason(0, "Init", "running init step warm (2 of 2)")
 		settle(time.Minute)
 		w.want(0, spec.MemberFailed, false)
 		w.said()
 		settle(30 * time.Second)
-		w.wantReason(0, spec.ReasonInitFailed, "init step warm exited with 5: cold") // while create runs anew
+		w.wantReason(0, spec.ReasonInitFailed, "init step warm exited with status 5: cold") // while create runs anew
 		if got := w.said(); len(got) > 0 {
 			t.Errorf("the same failure is said again: %+v", got)
 		}

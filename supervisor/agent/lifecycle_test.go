@@ -368,7 +368,7 @@ func TestKillAfterStopTimeoutIsReported(t *testing.T) {
 		w.stop(0)
 		settle(2 * time.Second)
 		w.want(0, spec.MemberStopped, false)
-		w.wantReason(0, spec.ReasonStopTimeout, "process main had not stopped within 30s and was killed")
+		w.wantReason(0, spec.ReasonStopTimeout, "process main did not stop within 30s and was killed")
 		warned := false
 		for e := range w.View().Events() {
 			warned = warned || e.Warning && strings.Contains(e.Message, spec.ReasonStopTimeout)
@@ -380,7 +380,7 @@ func TestKillAfterStopTimeoutIsReported(t *testing.T) {
 		settle(3 * time.Second)
 		for range 2 {
 			m := w.want(0, spec.MemberRunning, true)
-			if e := m.Seen.Processes[0].LastExit; e == nil || e.Signal != "SIGKILL" || !strings.Contains(e.Message, "had not stopped in time") {
+			if e := m.Seen.Processes[0].LastExit; e == nil || e.Signal != "SIGKILL" || !strings.Contains(e.Message, "the stop timeout expired") {
 				t.Errorf("its last exit is %+v", e)
 			}
 			end() // the next agent shows it as well

@@ -15,7 +15,7 @@ import (
 func TestFailureOfLimits(t *testing.T) {
 	t.Parallel()
 	for want, err := range map[string]error{
-		spec.ReasonNeedsCgroup: errors.New("memory cannot be limited"), spec.ReasonNeedsRoot: syscall.EPERM,
+		spec.ReasonNeedsCgroup: errors.New("cannot limit memory"), spec.ReasonNeedsRoot: syscall.EPERM,
 	} {
 		if got := failure.Of(&keeper.ErrExec{Step: "limits", Err: err}); got.Reason != want {
 			t.Errorf("%v: %s, want %s", err, got.Reason, want)
@@ -31,13 +31,13 @@ func TestOutOfMemoryIsTold(t *testing.T) {
 		w.want(0, spec.MemberRunning, true)
 		w.keeper.mu.Lock()
 		r := w.keeper.rows[row("default/web-0", "main")]
-		r.State, r.PID, r.OOMKills, r.Message = keeper.Backoff, 0, 1, "out of memory: its memory limit is 5 bytes"
+		r.State, r.PID, r.OOMKills, r.Message = keeper.Backoff, 0, 1, "out of memory: the memory limit is 5 bytes"
 		r.LastExit = keeper.Exit{Code: -1, Signal: "SIGKILL", OOMKilled: true, At: time.Now()}
 		w.keeper.bumpLocked()
 		w.keeper.mu.Unlock()
 		settle(time.Second)
 		seen := w.member(0).Seen
-		if seen.Reason != spec.OOMKilled || !strings.Contains(seen.Message, "its memory limit is 5 bytes") ||
+		if seen.Reason != spec.OOMKilled || !strings.Contains(seen.Message, "the memory limit is 5 bytes") ||
 			seen.Processes[0].LastExit == nil || seen.Processes[0].LastExit.Reason != spec.OOMKilled {
 			t.Errorf("got %+v", seen)
 		}

@@ -31,7 +31,7 @@ func TestMissingLogSaysWhy(t *testing.T) {
 				t.Errorf("%+v: %v, want %q", o, err, want)
 			}
 		}
-		missing(api.LogOptions{}, "has written no log on node n1 yet")
+		missing(api.LogOptions{}, "has no log on node n1 yet")
 		w.start(0)
 		settle(time.Second)
 		path := keeper.LogPath(render.LogDir(a.o.DataDir, reconcile.Key{Namespace: "default", Set: "web", Ordinal: 0}), "main")
@@ -51,7 +51,7 @@ func TestMissingLogSaysWhy(t *testing.T) {
 		if err := os.Remove(path); err != nil {
 			t.Fatal(err)
 		}
-		missing(api.LogOptions{}, "was removed or moved by somebody on node n1")
-		missing(api.LogOptions{Previous: true}, "it was started once, or somebody has removed its logs")
+		missing(api.LogOptions{}, "was deleted or moved on node n1")
+		missing(api.LogOptions{Previous: true}, "Either the process was never restarted or its logs were deleted")
 	})
 }

@@ -140,7 +140,7 @@ func TestAProbeThatCannotBeResolvedCountsForNothing(t *testing.T) {
 				if got := w.want(0, spec.MemberRunning, ready); got.Seen.Restarts > 0 {
 					t.Errorf("%d restarts", got.Seen.Restarts)
 				}
-				w.wantReason(0, spec.ReasonProbeInvalid, "probe cannot be asked")
+				w.wantReason(0, spec.ReasonProbeInvalid, "invalid liveness probe")
 			})
 		})
 	}
@@ -197,7 +197,7 @@ func TestOtherProbesAreTriedBeforeTheMemberIsSteady(t *testing.T) {
 			if got := w.want(0, spec.MemberRunning, true); got.Seen.Steady || !got.Trying {
 				t.Fatalf("it is steady with a probe that fails: %+v", got.Seen)
 			}
-			w.wantReason(0, spec.ReasonProbesUntried, "of process main have not passed yet: liveness: the probe exited with 1: no such page")
+			w.wantReason(0, spec.ReasonProbesUntried, "of process main have not passed yet: liveness: probe exited with status 1: no such page")
 		}
 		tries()
 		end()

@@ -73,7 +73,7 @@ func TestPreStopWithinTheStopTimeout(t *testing.T) {
 			t.Errorf("after the hook: %v, want %v", got, want)
 		}
 		w.want(0, spec.MemberStopped, false)
-		if h := w.told(0, "preStop"); h.State != spec.HookFailed || !strings.Contains(h.Message, "exited with 1") {
+		if h := w.told(0, "preStop"); h.State != spec.HookFailed || !strings.Contains(h.Message, "exited with status 1") {
 			t.Errorf("the hook is told as %+v", h)
 		}
 		if e := w.events("HookFailed"); len(e) != 1 {
@@ -166,7 +166,7 @@ func TestPreStopMayEndTheProcess(t *testing.T) {
 		w.stop(0)
 		settle(2 * time.Second)
 		w.want(0, spec.MemberStopped, false)
-		if h := w.told(0, "preStop"); h.State != spec.HookSucceeded || !strings.Contains(h.Message, "ended with the process") {
+		if h := w.told(0, "preStop"); h.State != spec.HookSucceeded || !strings.Contains(h.Message, "the process exited while the hook was running") {
 			t.Errorf("the hook is told as %+v", h)
 		}
 	})
@@ -228,7 +228,7 @@ func TestWhyAProbeRestarts(t *testing.T) {
 			defer w.oneStarting(nil, p)()
 			settle(10 * time.Second)
 			seen := w.member(0).Seen
-			if seen.Reason != reason || !strings.Contains(seen.Message, "process main: its "+strings.ToLower(strings.TrimSuffix(reason, "Failed"))+" probe failed, it is restarted: ") || !strings.Contains(seen.Message, "no heart") {
+			if seen.Reason != reason || !strings.Contains(seen.Message, "process main: restarting because the "+strings.ToLower(strings.TrimSuffix(reason, "Failed"))+" probe failed: ") || !strings.Contains(seen.Message, "no heart") {
 				t.Errorf("it says %s, %s; want %s and what the probe said", seen.Reason, seen.Message, reason)
 			}
 		})

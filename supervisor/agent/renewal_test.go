@@ -185,7 +185,7 @@ func TestNoLeaseIsTriedAgain(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *fixture) {
 		w.keeper.startsWith(keeper.ErrNoLease)
 		defer w.oneRunning(nil, sleeper("main"))()
-		w.wantReason(0, spec.ReasonNoLease, "no lease")
+		w.wantReason(0, spec.ReasonNoLease, "no valid lease")
 		w.keeper.startsWith(nil)
 		settle(6 * time.Second)
 		w.want(0, spec.MemberRunning, true)

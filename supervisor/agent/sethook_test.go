@@ -43,7 +43,7 @@ func TestOnJoin(t *testing.T) {
 		w.start(0)
 		settle(time.Minute)
 		w.want(0, spec.MemberFailed, false)
-		w.wantReason(0, spec.ReasonOnJoinFailed, "hook onJoin exited with 1: no quorum yet")
+		w.wantReason(0, spec.ReasonOnJoinFailed, "hook onJoin exited with status 1: no quorum yet")
 		if got := w.keeper.did(); runsOf(got, "start default") != 0 || runsOf(got, "/hook/onJoin") < 3 {
 			t.Fatalf("did %v", got)
 		}
@@ -157,7 +157,7 @@ func TestAskedHook(t *testing.T) {
 		if got := w.keeper.did(); runsOf(got, "/hook/onFormed") != 1 {
 			t.Errorf("did %v", got)
 		}
-		if a := w.member(0).Asked; a.State != spec.HookFailed || !strings.Contains(a.Message, "exited with 4") {
+		if a := w.member(0).Asked; a.State != spec.HookFailed || !strings.Contains(a.Message, "exited with status 4") {
 			t.Errorf("the log has %+v", a)
 		}
 		w.want(0, spec.MemberRunning, true)

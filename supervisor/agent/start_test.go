@@ -33,7 +33,7 @@ func TestStartFailures(t *testing.T) {
 		{"exec", main(func(*spec.Process) {}), &keeper.ErrExec{Step: "exec", Err: syscall.ENOENT}, spec.ReasonExecFailed, "no such file"},
 		{"secret", main(func(*spec.Process) {}), &keeper.ErrExec{Step: "secret", Err: syscall.ENOENT}, spec.ReasonSecretMissing, "secret"},
 		{"mount", main(func(*spec.Process) {}), &keeper.ErrExec{Step: "mount", Err: syscall.EPERM}, spec.ReasonNeedsRoot, "mount"},
-		{"locked", main(func(*spec.Process) {}), fmt.Errorf("%w: by 7", keeper.ErrLocked), spec.ReasonStillLocked, "locked"},
+		{"locked", main(func(*spec.Process) {}), fmt.Errorf("%w: by 7", keeper.ErrLocked), spec.ReasonStillLocked, "lock in use"},
 		{"down", main(func(*spec.Process) {}), keeper.ErrDown, spec.ReasonKeeperDown, "keeper"},
 		{"old keeper", main(func(*spec.Process) {}), fmt.Errorf("%w: the keeper speaks version 1, this call needs 2", keeper.ErrProtocol), spec.ReasonKeeperRefused, "speaks version 1"},
 		{"user", main(func(p *spec.Process) { p.User = "no-such-user" }), nil, spec.ReasonUserUnknown, "no-such-user"},

@@ -33,7 +33,7 @@ func TestSaysWhoseTheDirectoryIs(t *testing.T) {
 		}
 		w.start(0)
 		settle(time.Second)
-		if got := crash(); strings.Contains(got, "belongs") {
+		if got := crash(); strings.Contains(got, "is owned by") {
 			t.Errorf("in a directory of its own it says %q", got)
 		}
 
@@ -45,7 +45,7 @@ func TestSaysWhoseTheDirectoryIs(t *testing.T) {
 		w.start(0)
 		settle(time.Second)
 		path := w.View().Volume("default", "data-web-0").Path
-		want := "its volume data-web-0 belongs to 0:0 (mode 0700), and it runs as 4321:4321; chown -R 4321:4321 " + path + " on its node gives it the volume"
+		want := "Volume data-web-0 is owned by 0:0 with mode 0700, but the process runs as 4321:4321 (to fix this, run on node n1: chown -R 4321:4321 " + path + ")"
 		if got := crash(); !strings.Contains(got, want) {
 			t.Errorf("it says %q, want %q", got, want)
 		}
@@ -54,7 +54,7 @@ func TestSaysWhoseTheDirectoryIs(t *testing.T) {
 		}
 		w.keeper.again("default/web-0", "main")
 		settle(time.Second)
-		if got := crash(); strings.Contains(got, "belongs") {
+		if got := crash(); strings.Contains(got, "is owned by") {
 			t.Errorf("after chown it says %q", got)
 		}
 	})
@@ -73,7 +73,7 @@ func TestInitStepSaysWhoseTheDirectoryIs(t *testing.T) {
 		defer w.running(nil)()
 		w.start(0)
 		settle(time.Second)
-		w.wantReason(0, spec.ReasonInitFailed, "init step mk exited with 1; its volume data-web-0 belongs to 0:0 (mode 0700), and it runs as 4321:4321: Permission denied")
+		w.wantReason(0, spec.ReasonInitFailed, "init step mk exited with status 1. Volume data-web-0 is owned by 0:0 with mode 0700, but the process runs as 4321:4321: Permission denied")
 	})
 }
 

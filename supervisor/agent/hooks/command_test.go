@@ -45,8 +45,8 @@ func TestHookByHTTP(t *testing.T) {
 		says string // "": it succeeds
 	}{
 		{"well", hook("/bye?who=${member.name}", "admin"), ""},
-		{"refused", hook("/no", "admin"), "answered 409: not now"},
-		{"too slow", hook("/hang", "admin"), "did not answer in time"},
+		{"refused", hook("/no", "admin"), "returned status 409: not now"},
+		{"too slow", hook("/hang", "admin"), "timed out"},
 		{"nobody there", hook("/", "1"), "connection refused"},
 		{"no such port", hook("/", "admim"), `did you mean "admin"`},
 		{"a template that is wrong", hook("/${nope}", "admin"), "nope"},

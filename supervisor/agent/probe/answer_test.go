@@ -22,13 +22,13 @@ func TestRoleInAnAnswer(t *testing.T) {
 		{"", "leader\n", false, "leader", ""},
 		{"", "  PRIMARY ", false, "primary", ""},
 		{"", "leader\n", true, "leader", ""},
-		{"", "", false, "", "is no role"},
-		{"", "the leader", false, "", "is no role, which is one word of letters, digits and '-': the leader"},
-		{"", strings.Repeat("a", 64), false, "", "is no role"},
-		{"", "canary_1", true, "", "its output is not shown"},
+		{"", "", false, "", "is not a valid role"},
+		{"", "the leader", false, "", "is not a valid role (expected one word of letters, digits and '-'): the leader"},
+		{"", strings.Repeat("a", 64), false, "", "is not a valid role"},
+		{"", "canary_1", true, "", "(output hidden because the process has secrets)"},
 		{"role:(master|slave)", "a:1\nrole:master\nb:2", false, "master", ""},
 		{"leader|follower", "I am a follower now", false, "follower", ""},
-		{"role:(master|slave)", "LOADING", false, "", "not what is expected: LOADING"},
+		{"role:(master|slave)", "LOADING", false, "", "does not match the expect pattern: LOADING"},
 	} {
 		r := resolve("h", &fakeRunner{exit: Exit{Output: []byte(c.output)}})
 		r.Kind, r.Secret = Role, c.secret

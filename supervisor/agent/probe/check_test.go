@@ -77,14 +77,14 @@ func TestHTTP(t *testing.T) {
 		{"ok", "", true, ""},
 		{"/${x}?a=b", "", true, ""},
 		{"/moved", "", true, ""},
-		{"/loop", "", false, "one redirect after another"},
+		{"/loop", "", false, "stopped after 10 redirects"},
 		{"/away", "", true, ""},
 		{"/399", "", true, ""},
-		{"/503", "", false, "answered 503: starting"},
-		{"/missing", "", false, "answered 404"},
+		{"/503", "", false, "returned status 503: starting"},
+		{"/missing", "", false, "returned status 404"},
 		{"/body", "^state: leader", true, ""},
-		{"/body", "follower", false, "not what is expected: state: leader"},
-		{"/503", "starting", false, "answered 503"},
+		{"/body", "follower", false, "does not match the expect pattern: state: leader"},
+		{"/503", "starting", false, "returned status 503"},
 	} {
 		for _, s := range []*httptest.Server{plain, secure} {
 			u, err := url.Parse(s.URL)
@@ -165,7 +165,7 @@ func TestHTTPDeadline(t *testing.T) {
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Millisecond)
 	defer cancel()
-	if res := c.Check(ctx); res.OK || !strings.Contains(res.Message, "did not answer in time") {
+	if res := c.Check(ctx); res.OK || !strings.Contains(res.Message, "timed out") {
 		t.Errorf("got %+v", res)
 	}
 }
@@ -191,14 +191,14 @@ func TestExec(t *testing.T) {
 		message string
 	}{
 		{fakeRunner{}, false, "", true, ""},
-		{fakeRunner{exit: Exit{Code: 3, Output: []byte("  LOADING x\nmore")}}, false, "", false, "exited with 3: LOADING x"},
-		{fakeRunner{exit: Exit{Output: []byte("LOADING")}}, false, "^PONG", false, "not what is expected: LOADING"},
+		{fakeRunner{exit: Exit{Code: 3, Output: []byte("  LOADING x\nmore")}}, false, "", false, "exited with status 3: LOADING x"},
+		{fakeRunner{exit: Exit{Output: []byte("LOADING")}}, false, "^PONG", false, "does not match the expect pattern: LOADING"},
 		{fakeRunner{exit: Exit{Output: []byte("PONG\n")}}, false, "^PONG", true, ""},
 		{fakeRunner{exit: Exit{Output: []byte("PONG\n")}}, true, "^PONG", true, ""},
-		{fakeRunner{exit: Exit{Code: 1, Output: []byte("canary")}}, true, "", false, "exited with 1: its output is not shown"},
-		{fakeRunner{exit: Exit{Output: []byte("canary")}}, true, "^PONG", false, "not what is expected: its output is not shown"},
+		{fakeRunner{exit: Exit{Code: 1, Output: []byte("canary")}}, true, "", false, "exited with status 1 (output hidden because the process has secrets)"},
+		{fakeRunner{exit: Exit{Output: []byte("canary")}}, true, "^PONG", false, "does not match the expect pattern (output hidden because the process has secrets)"},
 		{fakeRunner{exit: Exit{Signal: "SIGSEGV", Code: -1}}, false, "", false, "SIGSEGV"},
-		{fakeRunner{exit: Exit{TimedOut: true}}, false, "", false, "did not end within 1s"},
+		{fakeRunner{exit: Exit{TimedOut: true}}, false, "", false, "timed out after 1s"},
 		{fakeRunner{err: errors.New("keeper\ngone")}, false, "", false, "cannot run the probe: keeper"},
 	} {
 		r := resolve("h", &c.run)

@@ -85,11 +85,11 @@ func TestGRPC(t *testing.T) {
 	}{
 		{"the server as a whole", good, "", true, "SERVING"},
 		{"a service", good, "db.${x}", true, "SERVING"},
-		{"a sick service", good, "db.sick", false, "answered NOT_SERVING"},
+		{"a sick service", good, "db.sick", false, "returned NOT_SERVING"},
 		{"a service it does not know", good, "db.other", false, "NotFound"},
 		{"a refusal", strange, "", false, "PermissionDenied: not for you: 100 %"},
-		{"a status of a later version", strange, "later", false, "answered 77"},
-		{"no health service", none, "", false, "Unimplemented: it has no health service"},
+		{"a status of a later version", strange, "later", false, "returned 77"},
+		{"no health service", none, "", false, "Unimplemented (the server has no health service)"},
 		{"no gRPC", portOf(plain.Listener.Addr()), "", false, "grpc 127.0.0.1:"},
 		{"nobody", portOf(closed.Addr()), "", false, "refused"},
 	} {
@@ -108,7 +108,7 @@ func TestGRPC(t *testing.T) {
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Millisecond)
 	defer cancel()
-	if res := slow.Check(ctx); res.OK || !strings.Contains(res.Message, "did not answer in time") {
+	if res := slow.Check(ctx); res.OK || !strings.Contains(res.Message, "timed out") {
 		t.Errorf("one that does not answer: %+v", res)
 	}
 }

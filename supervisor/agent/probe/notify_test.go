@@ -11,27 +11,27 @@ import (
 
 func TestJudgeAWord(t *testing.T) {
 	t.Parallel()
-	sure, wait := Result{OK: true, Sure: true}, Result{Message: "it has not said READY=1: 40 %", Wait: true}
+	sure, wait := Result{OK: true, Sure: true}, Result{Message: "the process has not sent READY=1: 40 %", Wait: true}
 	for _, c := range []struct {
 		kind Kind
 		word NotifyStatus
 		want Result
 	}{
-		{Startup, NotifyStatus{}, Result{Message: "it has not said READY=1"}},
+		{Startup, NotifyStatus{}, Result{Message: "the process has not sent READY=1"}},
 		{Startup, NotifyStatus{Extending: true, Text: "40 %"}, wait},
-		{Startup, NotifyStatus{Stopping: true}, Result{Message: "it has not said READY=1"}},
+		{Startup, NotifyStatus{Stopping: true}, Result{Message: "the process has not sent READY=1"}},
 		{Startup, NotifyStatus{Ready: true}, sure},
 		{Startup, NotifyStatus{Ready: true, Reloading: true}, sure},
-		{Readiness, NotifyStatus{}, Result{Message: "it has not said READY=1"}},
-		{Readiness, NotifyStatus{Extending: true, Text: "40 %"}, Result{Message: "it has not said READY=1: 40 %"}},
+		{Readiness, NotifyStatus{}, Result{Message: "the process has not sent READY=1"}},
+		{Readiness, NotifyStatus{Extending: true, Text: "40 %"}, Result{Message: "the process has not sent READY=1: 40 %"}},
 		{Readiness, NotifyStatus{Ready: true, Text: "fine"}, sure},
-		{Readiness, NotifyStatus{Ready: true, Reloading: true}, Result{Message: "it said RELOADING=1", Sure: true}},
-		{Readiness, NotifyStatus{Ready: true, Stopping: true}, Result{Message: "it said STOPPING=1", Sure: true}},
-		{Liveness, NotifyStatus{}, Result{Message: "it has not said WATCHDOG=1"}},
+		{Readiness, NotifyStatus{Ready: true, Reloading: true}, Result{Message: "the process sent RELOADING=1", Sure: true}},
+		{Readiness, NotifyStatus{Ready: true, Stopping: true}, Result{Message: "the process sent STOPPING=1", Sure: true}},
+		{Liveness, NotifyStatus{}, Result{Message: "the process has not sent WATCHDOG=1"}},
 		{Liveness, NotifyStatus{Watched: true}, Result{OK: true}},
-		{Liveness, NotifyStatus{Watched: true, Missed: 2}, Result{Message: "it has not said WATCHDOG=1 for 2 periods"}},
-		{Liveness, NotifyStatus{Watched: true, Missed: 3}, Result{Message: "it has not said WATCHDOG=1 for 3 periods", Sure: true}},
-		{Liveness, NotifyStatus{Watched: true, Trigger: true}, Result{Message: "it said WATCHDOG=trigger", Sure: true}},
+		{Liveness, NotifyStatus{Watched: true, Missed: 2}, Result{Message: "the process has stopped sending WATCHDOG=1 (missed periods: 2)"}},
+		{Liveness, NotifyStatus{Watched: true, Missed: 3}, Result{Message: "the process has stopped sending WATCHDOG=1 (missed periods: 3)", Sure: true}},
+		{Liveness, NotifyStatus{Watched: true, Trigger: true}, Result{Message: "the process sent WATCHDOG=trigger", Sure: true}},
 	} {
 		check, err := New(&spec.Probe{Notify: true, FailureThreshold: 3}, Resolve{Kind: c.kind})
 		if err != nil {

@@ -18,7 +18,7 @@ func TestAnEpochOfALostLogIsStopped(t *testing.T) {
 	m := &state.Member{Namespace: "default", Set: "web", Node: "n1", Desired: state.DesiredRun, Epoch: 5}
 	tpl := &spec.Template{Processes: []spec.Process{{Name: "a"}}}
 	f := Facts{Fresh: true, Records: []keeper.Status{{Member: "default/web-0", Process: "a", Epoch: 9, State: keeper.Running, PID: 7}}}
-	for last, want := range map[uint64]string{8: "[]", 9: "[stop a epoch 9 (its epoch was given in a log that is lost)]"} {
+	for last, want := range map[uint64]string{8: "[]", 9: "[stop a epoch 9 (epoch is from a lost part of the Raft log)]"} {
 		p := Part{Member: m, Template: tpl, Cluster: &state.Cluster{Epoch: last}}
 		if got := fmt.Sprint(Diff(p, f)); got != want {
 			t.Errorf("the last epoch given is %d: %s, want %s", last, got, want)
@@ -69,7 +69,7 @@ func TestDiff(t *testing.T) {
 	}{
 		{"an old View is not acted on", run, Facts{Lease: true}, ""},
 		{"reserved", member(state.DesiredReserved, 0), Facts{Fresh: true, Lease: true}, ""},
-		{"reserved, with leftovers", member(state.DesiredReserved, 0), Facts{Fresh: true, Records: live(rec("a", 2, keeper.Running))}, "stop a epoch 2 (left of an earlier member of this name)"},
+		{"reserved, with leftovers", member(state.DesiredReserved, 0), Facts{Fresh: true, Records: live(rec("a", 2, keeper.Running))}, "stop a epoch 2 (left over from an earlier member with this name)"},
 		{"start", run, Facts{Fresh: true, Lease: true}, "prepare epoch 5 with init"},
 		{"no lease", run, Facts{Fresh: true}, ""},
 		{"after a failure", run, Facts{Fresh: true, Lease: true, Retry: now.Add(1)}, ""},
@@ -99,9 +99,9 @@ func TestDiff(t *testing.T) {
 		{"start was interrupted", seen(member(state.DesiredRun, 5), spec.MemberStarting, 0), Facts{Fresh: true, Lease: true}, "prepare epoch 5 with init"},
 		{"given up", run, Facts{Fresh: true, Lease: true, GivenUp: 5}, ""},
 		{"reported stopped", seen(member(state.DesiredRun, 5), spec.MemberStopped, 0), Facts{Fresh: true, Lease: true}, ""},
-		{"vouched for, and runs", seen(member(state.DesiredRun, 5), spec.MemberStopped, 0), Facts{Fresh: true, Lease: true, Prepared: 5, Passed: passed("a", "b"), Records: both}, "stop b epoch 5 (it was declared over: )"},
-		{"lower epoch", run, Facts{Fresh: true, Lease: true, Records: live(rec("a", 4, keeper.Running))}, "stop a epoch 4 (a lower epoch than the member's)"},
-		{"lower epoch, gone", run, Facts{Fresh: true, Lease: true, Records: live(rec("a", 4, keeper.Stopped))}, "give-up epoch 4 (a lower epoch than the member's); forget a epoch 4"},
+		{"vouched for, and runs", seen(member(state.DesiredRun, 5), spec.MemberStopped, 0), Facts{Fresh: true, Lease: true, Prepared: 5, Passed: passed("a", "b"), Records: both}, "stop b epoch 5 (declared stopped by the cluster: )"},
+		{"lower epoch", run, Facts{Fresh: true, Lease: true, Records: live(rec("a", 4, keeper.Running))}, "stop a epoch 4 (epoch is lower than the member's)"},
+		{"lower epoch, gone", run, Facts{Fresh: true, Lease: true, Records: live(rec("a", 4, keeper.Stopped))}, "give-up epoch 4 (epoch is lower than the member's); forget a epoch 4"},
 		{"lower epoch, given up", run, Facts{Fresh: true, Lease: true, GivenUp: 4, Records: live(rec("a", 4, keeper.Stopped))}, "forget a epoch 4"},
 		{"higher epoch", run, Facts{Fresh: true, Lease: true, Records: live(rec("a", 6, keeper.Running))}, ""},
 		{"not ours", nil, Facts{Fresh: true, Records: both}, "stop b epoch 5 (not assigned to this node)"},

@@ -25,7 +25,7 @@ func TestApply(t *testing.T) {
 		{"the value of an option", "-Xss1m -Dssl.password=swordfish", "bad key swordfish", "bad key $V"},
 		{"cut off", "abcdefghijklmnop", "token abcdefg...", "token $V..."},
 		{"cut off without a mark", "abcdefghijklmnop", long + "abcdefg", long + "$V"},
-		{"a directory above", "/srv/k3y/bin/run", "may not enter /srv/k3y (mode 0700)", "may not enter a directory above $V (mode 0700)"},
+		{"a directory above", "/srv/k3y/bin/run", "cannot enter /srv/k3y (mode 0700)", "cannot enter a parent directory of $V (mode 0700)"},
 		{"a path beside it", "/srv/k3y/bin/run", "open /srv/k3y/other", "open /srv/k3y/other"},
 		{"a short word", "horse", "user horse rides horseback", "user $V rides horseback"},
 		{"one digit", "1", "exited with 1 on 10.0.0.1", "exited with 1 on 10.0.0.1"},

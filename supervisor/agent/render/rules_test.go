@@ -40,9 +40,9 @@ func TestAHostFollowsLinksBeforeItReadsForANamespace(t *testing.T) {
 		t.Fatal(err)
 	}
 	for name, want := range map[string]string{
-		"shop/key": "", "shop/in": "", "shop/missing": "", "other": "rule hostPaths", "shopping": "rule hostPaths",
-		"shop/out": "leads to", "shop/up/other": "leads to", "shop/dangling": "leads to", "shop/loop": "too many levels",
-		"shop/open/key": "could put a link", "shop/sticky/missing": "could put a link",
+		"shop/key": "", "shop/in": "", "shop/missing": "", "other": "hostPaths rule", "shopping": "hostPaths rule",
+		"shop/out": "resolves to", "shop/up/other": "resolves to", "shop/dangling": "resolves to", "shop/loop": "too many levels",
+		"shop/open/key": "could place a symbolic link", "shop/sticky/missing": "could place a symbolic link",
 	} {
 		user := spec.NamespaceUser("shop")
 		for _, p := range []spec.Process{
@@ -53,7 +53,7 @@ func TestAHostFollowsLinksBeforeItReadsForANamespace(t *testing.T) {
 			wantRefusal(t, name, ruledRenderer(spec.NamespaceSpec{HostPaths: []string{at("shop")}}, p).checkRules(), want)
 		}
 	}
-	for name, want := range map[string]string{"shop/missing": "", "shop": "leads to", "shop/sticky": "could put a link"} {
+	for name, want := range map[string]string{"shop/missing": "", "shop": "resolves to", "shop/sticky": "could place a symbolic link"} {
 		p := spec.Process{Exec: spec.Exec{User: spec.NamespaceUser("shop"), Env: spec.Env{{FromDir: at(name)}}}}
 		wantRefusal(t, name, ruledRenderer(spec.NamespaceSpec{HostPaths: []string{at("shop")}}, p).checkRules(), want)
 	}
@@ -87,7 +87,7 @@ func TestMountPointsOfANamespace(t *testing.T) {
 	}
 	for target, want := range map[string]string{
 		"/data-of-shop": "", "/var/lib/of-shop/data": "", "/etc/passwd": "", "/etc/of-shop/conf": "",
-		"/etc/of-nobody": "to be made", closed + "/new": "to be made", closed + "/link": "supd's", rd.DataDir + "/new": "supd's", "/proc/version": "kernel's",
+		"/etc/of-nobody": "to be created", closed + "/new": "to be created", closed + "/link": "reserved for the kernel or supd", rd.DataDir + "/new": "reserved for the kernel or supd", "/proc/version": "reserved for the kernel or supd",
 	} {
 		wantRefusal(t, target, rd.checkMountPoint(target), want)
 	}

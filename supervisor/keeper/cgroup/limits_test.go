@@ -122,7 +122,7 @@ func TestIOWeightOfEitherKind(t *testing.T) {
 		if c.ok && (err != nil || f.read("web-0/main/"+c.file) != "default 50") {
 			t.Errorf("%s: %v", c.file, err)
 		}
-		if !c.ok && (err == nil || !strings.Contains(err.Error(), "io cannot be limited")) {
+		if !c.ok && (err == nil || !strings.Contains(err.Error(), "cannot limit io")) {
 			t.Errorf("with no weight at all: %v", err)
 		}
 	}
@@ -144,7 +144,7 @@ func TestLimitNamesControllerAndCgroup(t *testing.T) {
 	f.make("web-0", offer(""))
 	c := &Tree{top: f.root, Root: f.root}
 	err := c.Limit(dir, &Limits{MemoryMax: 1, PidsMax: 5})
-	if err == nil || !strings.Contains(err.Error(), "memory cannot be limited") || !strings.Contains(err.Error(), f.root) {
+	if err == nil || !strings.Contains(err.Error(), "cannot limit memory") || !strings.Contains(err.Error(), f.root) {
 		t.Errorf("got %v", err)
 	}
 	if got := f.read("cgroup.subtree_control"); got != "" {
@@ -158,7 +158,7 @@ func TestLimitNamesControllerAndCgroup(t *testing.T) {
 
 func TestControllerAt(t *testing.T) {
 	const text = "#subsys_name\thierarchy\tnum_cgroups\tenabled\ncpu\t0\t9\t1\nmemory\t5\t9\t1\nblkio\t0\t1\t0\n"
-	for name, want := range map[string]string{"cpu": "", "memory": "cgroup v1 has it", "io": "switched off", "pids": ""} {
+	for name, want := range map[string]string{"cpu": "", "memory": "in use by cgroup v1", "io": "disabled on the kernel command line", "pids": ""} {
 		if got := controllerAt(text, name); !strings.Contains(got, want) || want == "" && got != "" {
 			t.Errorf("%s: got %q, want %q", name, got, want)
 		}

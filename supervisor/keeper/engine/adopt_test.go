@@ -276,7 +276,7 @@ func TestDamagedRecord(t *testing.T) {
 			t.Fatal(err)
 		}
 		r.up()
-		if got := r.seeState("a", keeper.Failed); !strings.Contains(got.Message, "can't be read") {
+		if got := r.seeState("a", keeper.Failed); !strings.Contains(got.Message, "cannot read the process record") {
 			t.Errorf("got %+v", got)
 		}
 		s.Epoch = 2
@@ -307,7 +307,7 @@ func TestDamagedRecordStops(t *testing.T) {
 			t.Fatal(err)
 		}
 		r.up()
-		if got := r.seeState("a", keeper.Failed); got.PID != st.PID || !strings.Contains(got.Message, fmt.Sprintf("process %d runs on", st.PID)) {
+		if got := r.seeState("a", keeper.Failed); got.PID != st.PID || !strings.Contains(got.Message, fmt.Sprintf("PID %d is still running", st.PID)) {
 			t.Errorf("got %+v", got)
 		}
 		if err := r.Stop(t.Context(), "a", "main"); err != nil {

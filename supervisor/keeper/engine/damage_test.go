@@ -86,7 +86,7 @@ func TestDamagedAnyhow(t *testing.T) {
 				continue
 			}
 			got := r.seeState(m, keeper.Failed)
-			if !strings.Contains(got.Message, "can't be read") {
+			if !strings.Contains(got.Message, "cannot read the process record") {
 				t.Errorf("%s, record damaged (case %d): got %+v", m, (i/2)%4, got)
 			}
 			s := r.shell(m, "while :; do sleep 1000; done", words[m])

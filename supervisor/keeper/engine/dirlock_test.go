@@ -93,7 +93,7 @@ func TestHomeTidiedUp(t *testing.T) {
 				return strings.Join(tree(t, r.dir), " ") == strings.Join(want, " ")
 			})
 			r.answersAnew()
-			if out, err := r.secondKeeper(); err == nil || !strings.Contains(out, "another keeper works on") {
+			if out, err := r.secondKeeper(); err == nil || !strings.Contains(out, "another keeper is using") {
 				t.Errorf("a second keeper: %v: %s", err, out)
 			}
 			r.crash()

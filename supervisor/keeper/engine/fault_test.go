@@ -180,13 +180,13 @@ func TestStrangersGroup(t *testing.T) {
 	edit(t, filepath.Join(r.dir, "records", "a@main.life"), func(m map[string]any) { m["pid"], m["ticks"] = c.Process.Pid, 1 })
 	r.up()
 	r.see("a", "what it waits for", func(s keeper.Status) bool {
-		return strings.Contains(s.Message, fmt.Sprintf("process %d may be of its group", other))
+		return strings.Contains(s.Message, fmt.Sprintf("may belong to the member's process group are still running (PID %d)", other))
 	})
 	if err := r.Stop(t.Context(), "a", "main"); err != nil {
 		t.Fatal(err)
 	}
 	r.see("a", "what its stop waits for", func(s keeper.Status) bool {
-		return s.State == keeper.Stopping && strings.Contains(s.Message, "may be of its group")
+		return s.State == keeper.Stopping && strings.Contains(s.Message, "may belong to the member's process group")
 	})
 	if !alive(other) {
 		t.Fatal("the stranger was killed")

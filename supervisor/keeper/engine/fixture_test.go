@@ -234,7 +234,7 @@ func (r *fixture) tearDown() {
 	if err := r.cmd.Wait(); err != nil {
 		r.t.Errorf("the keeper ended badly: %v", err)
 	}
-	if strings.Contains(r.out.String(), "illegal change of state") { // also of a keeper that the test has killed
+	if strings.Contains(r.out.String(), "illegal state transition") { // also of a keeper that the test has killed
 		r.t.Error("a process made an illegal move")
 	}
 	if r.t.Failed() {

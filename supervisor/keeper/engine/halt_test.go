@@ -46,7 +46,7 @@ func TestHaltStopsFromTheLastToTheFirst(t *testing.T) {
 		says  string
 	}{
 		{"with a keeper", false, "all members have stopped"},
-		{"without one", true, "halt takes over what it has left"},
+		{"without one", true, "no keeper is running, adopting its processes to stop them"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()

@@ -194,7 +194,7 @@ func TestHandoverOfLaterKeepers(t *testing.T) {
 		t.Errorf("with a field more: %v", err)
 	}
 	newer := bytes.Replace(b, []byte(`"version": 1`), []byte(`"version": 2`), 1)
-	if _, err := readHandover(bytes.NewReader(newer)); err == nil || !strings.Contains(err.Error(), "knows up to 1") {
+	if _, err := readHandover(bytes.NewReader(newer)); err == nil || !strings.Contains(err.Error(), "supports only up to version 1") {
 		t.Errorf("of a later version: %v", err)
 	}
 }

@@ -94,7 +94,7 @@ func TestOutOfMemory(t *testing.T) {
 		{"killed at its limit", cgroup.MemoryEvents{Limit: 3, Kills: 2}, keeper.Exit{Code: -1, Signal: "SIGKILL"}, limits, false, true, "100 bytes"},
 		{"killed for the host", cgroup.MemoryEvents{Limit: 0, Kills: 1}, keeper.Exit{Code: -1, Signal: "SIGKILL"}, limits, false, true, "the host"},
 		{"nobody saw its end", cgroup.MemoryEvents{Limit: 1, Kills: 1}, keeper.Exit{Code: -1, Unknown: true}, limits, false, true, "100 bytes"},
-		{"a child of it was", cgroup.MemoryEvents{Limit: 1, Kills: 1}, keeper.Exit{Code: 1}, limits, false, false, "1 of its processes"},
+		{"a child of it was", cgroup.MemoryEvents{Limit: 1, Kills: 1}, keeper.Exit{Code: 1}, limits, false, false, "1 of the member's processes"},
 		{"killed by somebody", cgroup.MemoryEvents{}, keeper.Exit{Code: -1, Signal: "SIGKILL"}, limits, false, false, ""},
 		{"killed by us", cgroup.MemoryEvents{Limit: 1, Kills: 1}, keeper.Exit{Code: -1, Signal: "SIGKILL"}, limits, true, false, ""},
 		{"at its limit, not killed", cgroup.MemoryEvents{Limit: 5, Kills: 0}, keeper.Exit{Code: -1, Signal: "SIGKILL"}, limits, false, false, ""},

@@ -333,7 +333,7 @@ func TestOneKeeperPerDirectory(t *testing.T) {
 	t.Parallel()
 	r := newFixture(t, "")
 	out, err := exec.Command("/proc/self/exe", "run", "--dir", r.dir).CombinedOutput()
-	if err == nil || !strings.Contains(string(out), "another keeper works on") {
+	if err == nil || !strings.Contains(string(out), "another keeper is using") {
 		t.Errorf("got %v, %s", err, out)
 	}
 	if _, err := r.Hello(t.Context()); err != nil {

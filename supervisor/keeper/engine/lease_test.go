@@ -59,7 +59,7 @@ const short, shortLength = 2300 * time.Millisecond, 6 * time.Second
 func (r *fixture) seeFenced(t *testing.T, member string) keeper.Status {
 	t.Helper()
 	s := r.seeState(member, keeper.Stopped)
-	if !s.Fenced || s.Message != "lease ended" {
+	if !s.Fenced || s.Message != "the node's lease was not renewed in time" {
 		t.Errorf("%s: got %+v, want it fenced", member, s)
 	}
 	return s

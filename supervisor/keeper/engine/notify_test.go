@@ -261,7 +261,7 @@ func TestNotifyOfAStranger(t *testing.T) {
 			t.Errorf("a stranger's READY=1 was taken: %+v", s.Notify)
 		}
 		r.crash() // its log is read
-		if n := strings.Count(r.out.String(), "not the member's"); n != 1 {
+		if n := strings.Count(r.out.String(), "does not belong to the member"); n != 1 {
 			t.Errorf("told %d times of a stranger, want once:\n%s", n, r.out)
 		}
 		r.up()

@@ -67,7 +67,7 @@ func TestFullDiskBlocksNobody(t *testing.T) {
 		r.wrote(done, 100000)
 		r.logHas(string(numbered(nil, 99999)))
 		if output == keeper.OutputPipe {
-			r.logHas(" bytes were dropped here: no space left on device]\n")
+			r.logHas(" bytes of output were dropped here: no space left on device]\n")
 			r.see("a", "that all is well", func(s keeper.Status) bool { return s.Message == "" })
 		}
 	})
@@ -108,7 +108,7 @@ func TestFileSystemWithoutHoles(t *testing.T) {
 		r.mustStart(s)
 		give()
 		r.wrote(done, 20000)
-		r.see("a", "how it is bounded", func(s keeper.Status) bool { return strings.Contains(s.Message, "can't punch holes") })
+		r.see("a", "how it is bounded", func(s keeper.Status) bool { return strings.Contains(s.Message, "does not support hole punching") })
 		eventually(t, "the log is emptied", func() bool {
 			st, err := os.Stat(keeper.LogPath(r.logs, "main"))
 			return err == nil && st.Size() <= smallLog

@@ -26,10 +26,10 @@ func TestHaltRunsPreStop(t *testing.T) {
 		says   string // the keeper's log; how a hook went that has ended the process may come too late for it
 		signal string
 	}{
-		{"before the signal", `echo "hook $SUP_ATTEMPT $OWN" >>$1`, halt, "hook 1 mine\nterm\n", "the preStop hook has run", ""},
-		{"where it fails", `echo hook >>$1; exit 3`, halt, "hook\nterm\n", "it exited with 3", ""},
-		{"where it hangs", `echo hook >>$1; exec sleep 1000`, halt, "hook\nterm\n", "it did not end within 500ms", ""},
-		{"where it can't be run", "", halt, "term\n", "the preStop hook has failed", ""},
+		{"before the signal", `echo "hook $SUP_ATTEMPT $OWN" >>$1`, halt, "hook 1 mine\nterm\n", "preStop hook succeeded", ""},
+		{"where it fails", `echo hook >>$1; exit 3`, halt, "hook\nterm\n", "exited with status 3", ""},
+		{"where it hangs", `echo hook >>$1; exec sleep 1000`, halt, "hook\nterm\n", "timed out after 500ms", ""},
+		{"where it can't be run", "", halt, "term\n", "preStop hook failed", ""},
 		{"where it ends the process", `kill -KILL $(head -n 1 $1)`, halt, "", "", "SIGKILL"},
 		{"but not by a stop", `echo hook >>$1`, func(r *fixture) {
 			if err := r.Stop(r.t.Context(), "d/a-0", "main"); err != nil {
@@ -76,12 +76,12 @@ func TestHaltRunsPreStop(t *testing.T) {
 func TestHaltAsksPreStop(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct{ answer, says string }{
-		{"HTTP/1.1 204 No Content\r\n\r\n", "the preStop hook has run"},
-		{"HTTP/1.0 302 Found\r\nLocation: /\r\n\r\n", "the preStop hook has run"},
-		{"HTTP/1.1 500 Oh\r\n\r\n", "answered 500"},
-		{"220 mail.example.org ESMTP\r\n", "is no HTTP"},
-		{strings.Repeat("x", 1<<16), "no answer of"},
-		{"", "no answer of"},
+		{"HTTP/1.1 204 No Content\r\n\r\n", "preStop hook succeeded"},
+		{"HTTP/1.0 302 Found\r\nLocation: /\r\n\r\n", "preStop hook succeeded"},
+		{"HTTP/1.1 500 Oh\r\n\r\n", "returned HTTP status 500"},
+		{"220 mail.example.org ESMTP\r\n", "is not valid HTTP"},
+		{strings.Repeat("x", 1<<16), "no response from"},
+		{"", "no response from"},
 	} {
 		t.Run(c.says, func(t *testing.T) {
 			t.Parallel()

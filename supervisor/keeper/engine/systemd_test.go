@@ -50,7 +50,7 @@ func TestPulse(t *testing.T) {
 		t.Fatalf("first: %q", got)
 	}
 	err = k.alive(ctx, 50*time.Millisecond)
-	if err == nil || !strings.Contains(err.Error(), "the reaper gives no sign") {
+	if err == nil || !strings.Contains(err.Error(), "the child reaper is not responding") {
 		t.Errorf("with no reaper: %v", err)
 	}
 	if err := l.SetReadDeadline(time.Now().Add(3 * time.Second)); err != nil {

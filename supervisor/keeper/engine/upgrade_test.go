@@ -379,12 +379,12 @@ func TestUpgradeRefused(t *testing.T) {
 		{"fails", "#!/bin/sh\necho what is this >&2\nexit 1\n", 0o755, "exit status 1: what is this"},
 		{"knows no check-state", "#!/bin/sh\necho usage >&2\nexit 2\n", 0o755, "exit status 2: usage"},
 		{"is killed", "#!/bin/sh\nkill -9 $$\n", 0o755, "killed by SIGKILL"},
-		{"hangs", "#!/bin/sh\nsleep 1000\n", 0o755, "not done after 10s"},
-		{"changes", "#!/bin/sh\necho '#' >> $0\n", 0o755, "has changed"},
+		{"hangs", "#!/bin/sh\nsleep 1000\n", 0o755, "timed out after 10s"},
+		{"changes", "#!/bin/sh\necho '#' >> $0\n", 0o755, "changed while it was being checked"},
 		{"can't be executed in the end", "#!DIR/sh\nrm DIR/sh\n", 0o755, "no such file"},
 		{
 			"can't read the state", "#!/bin/sh\nsed 's/\"version\":1,/\"version\":99,/' $2 > DIR/state; exec " + self + " check-state DIR/state\n", 0o755,
-			"the state has version 99, this supd-keeper",
+			"the keeper state has version 99, but this supd-keeper",
 		},
 	} {
 		t.Run(c.name, func(t *testing.T) {

@@ -113,10 +113,10 @@ func TestMountsFollowNoLinksOfMembers(t *testing.T) {
 		want error
 		text string
 	}{
-		{"a target through a link", keeper.Mount{Source: dir + "/src", Target: vol + "/link/x"}, unix.ELOOP, "link is a symbolic link of user 65534"},
+		{"a target through a link", keeper.Mount{Source: dir + "/src", Target: vol + "/link/x"}, unix.ELOOP, "link, which is owned by user 65534"},
 		{"a target that is a link", keeper.Mount{Source: dir + "/src", Target: vol + "/link"}, unix.ELOOP, vol + "/link"},
 		{"a target through root's link", keeper.Mount{Source: dir + "/src", Target: dir + "/roots/new"}, nil, ""},
-		{"a source through a link", keeper.Mount{Source: vol + "/link", Target: "/mnt", Beneath: vol}, unix.EXDEV, "leads out of " + vol},
+		{"a source through a link", keeper.Mount{Source: vol + "/link", Target: "/mnt", Beneath: vol}, unix.EXDEV, "leads outside " + vol},
 		{"a source by a link inside", keeper.Mount{Source: vol + "/inside", Target: "/mnt", Beneath: vol}, nil, ""},
 		{"a source that is not there", keeper.Mount{Source: vol + "/gone", Target: "/mnt", Beneath: vol}, unix.ENOENT, vol + "/gone"},
 		{"a source elsewhere", keeper.Mount{Source: victim, Target: "/mnt", Beneath: vol}, unix.EXDEV, "not beneath"},

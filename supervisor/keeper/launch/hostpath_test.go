@@ -14,7 +14,7 @@ func TestHostPathTypes(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, c := range []struct{ path, part, hostType, want string }{
-		{"a/b", "", "Directory", "there is no Directory"},
+		{"a/b", "", "Directory", "expected a path of type Directory, but it does not exist"},
 		{"a/b", "c/d", HostAny, ""},
 		{"a/b/c/d", "", "Directory", ""},
 		{"a/b", "", "FileOrCreate", "not of type File"},

@@ -109,7 +109,7 @@ func TestFailedClaimsBackOff(t *testing.T) {
 			t.Fatalf("second %d: %d attempts, want %d", second, owner.claims, want)
 		}
 	}
-	h.awaitFault("another route to 10.9.0.129", m.Member)
+	h.awaitFault("already has a route to 10.9.0.129", m.Member)
 	h.run(h.ns, "ip route delete 10.9.0.129")
 	step(start.Add(time.Minute))
 	h.awaitHealthy(m)
@@ -137,17 +137,17 @@ func TestMovedAddressIsNotTakenBackBehindABlockedPort(t *testing.T) {
 	n.run(first.ns, "ip neighbor replace 10.9.0.9 lladdr 02:aa:00:00:00:09 nud stale dev eth0")
 	n.run(n.client, "ip address add 10.9.0.129/32 dev eth0")
 	first.start(byPatrol())
-	first.awaitFault("answers for", m.Member) // by now the Host has seen its neighbor
+	first.awaitFault("is using", m.Member) // by now the Host has seen its neighbor
 	n.run(n.client, "ip address delete 10.9.0.129/32 dev eth0")
 
 	n.run(n.hub, "ip link set v1 down nomaster")
 	first.awaitFault("no carrier", m.Member)
 	moved := second.connect(n.member(129))
 	n.run(n.hub, "ip link set v1 up") // the carrier is back, but the port does not forward yet
-	first.awaitFault("no machine has answered on eth0", m.Member)
+	first.awaitFault("no neighbor has responded on eth0", m.Member)
 	n.run(n.hub, "ip link set v1 master br0")
 	waittest.Until(t, "the wait is over", func() error {
-		if faults := first.reported(); len(faults) != 1 || !strings.Contains(faults[0].Cause, "02:aa:00:00:00:02 on eth0 answers for") {
+		if faults := first.reported(); len(faults) != 1 || !strings.Contains(faults[0].Cause, "02:aa:00:00:00:02 on eth0 is using") {
 			return fmt.Errorf("%v", faults)
 		}
 		return nil

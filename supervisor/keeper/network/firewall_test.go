@@ -22,7 +22,7 @@ func TestFirewallVerdicts(t *testing.T) {
 	}
 	const docker = `$T -P FORWARD DROP; $T -N DOCKER-USER; $T -A DOCKER-USER -j RETURN; $T -A FORWARD -j DOCKER-USER
 		$T -A FORWARD -o docker0 -m conntrack --ctstate RELATED,ESTABLISHED -j ACCEPT; $T -A FORWARD -i docker0 ! -o docker0 -j ACCEPT`
-	const toMembers, replies, dns = "connections to members", "members' replies", "members' DNS queries"
+	const toMembers, replies, dns = "connections to members", "replies from members", "DNS queries from members"
 	type firewallCase struct{ program, rules, drops string }
 	cases := []firewallCase{
 		{"nft", nft("forward", "accept", "ip saddr 203.0.113.0/24 drop", ""), ""},

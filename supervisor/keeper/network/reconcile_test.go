@@ -194,7 +194,7 @@ func TestConnectNeedsIPv6Forwarding(t *testing.T) {
 	t.Parallel()
 	h := newLAN(t).host(1)
 	h.run(h.ns, "echo 0 >/proc/sys/net/ipv6/conf/all/forwarding")
-	if err := h.tryConnect(h.member(129)); err == nil || !strings.Contains(err.Error(), "does not forward IPv6") {
+	if err := h.tryConnect(h.member(129)); err == nil || !strings.Contains(err.Error(), "IPv6 forwarding is disabled") {
 		t.Errorf("got %v", err)
 	}
 }
@@ -236,11 +236,11 @@ func TestWhatCannotBeRepairedIsReported(t *testing.T) {
 		members       []string
 	}{
 		{h.ns, "ip rule add to 10.9.0.129 priority 0 prohibit", "ip rule delete to 10.9.0.129 priority 0", "rejects packets for 10.9.0.129", both[:1]},
-		{h.ns, "ip address add 10.9.0.129/32 dev lo", "ip address delete 10.9.0.129/32 dev lo", "also given to an interface of this host", both[:1]},
+		{h.ns, "ip address add 10.9.0.129/32 dev lo", "ip address delete 10.9.0.129/32 dev lo", "also assigned to an interface of this host", both[:1]},
 		{h.ns, "ip address delete 10.9.0.1/24 dev eth0", "ip address add 10.9.0.1/24 dev eth0", "no Ethernet interface", both},
-		{h.ns, "echo 0 >/proc/sys/net/ipv6/conf/all/forwarding", "echo 1 >/proc/sys/net/ipv6/conf/all/forwarding", "does not forward IPv6", nil},
+		{h.ns, "echo 0 >/proc/sys/net/ipv6/conf/all/forwarding", "echo 1 >/proc/sys/net/ipv6/conf/all/forwarding", "IPv6 forwarding is disabled", nil},
 		{h.hub, "ip link set v1 down", "ip link set v1 up", "eth0 is down or has no carrier", both},
-		{h.client, "ip address add 10.9.0.130/24 dev eth0", "ip address delete 10.9.0.130/24 dev eth0", "02:aa:00:00:00:09 on eth0 answers for 10.9.0.130", both[1:]},
+		{h.client, "ip address add 10.9.0.130/24 dev eth0", "ip address delete 10.9.0.130/24 dev eth0", "02:aa:00:00:00:09 on eth0 is using 10.9.0.130", both[1:]},
 	} {
 		h.run(c.on, c.do)
 		h.awaitFault(c.why, c.members...)
