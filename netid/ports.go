@@ -23,15 +23,26 @@ func ClaimPorts(n int) (addrs []string, err error) {
 			return nil, errors.New("cannot find a free port on 127.0.0.1")
 		}
 		at := netip.AddrPortFrom(netip.AddrFrom4([4]byte{127, 0, 0, 1}), uint16(firstDaemonPort+(start+i)%daemonPorts))
-		claim, err := unix.Socket(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
+		claimed, err := ClaimPort(at)
 		if err != nil {
-			return nil, os.NewSyscallError("socket", err)
+			return nil, err
 		}
-		if unix.Bind(claim, &unix.SockaddrUnix{Name: fmt.Sprintf("@supd-port-%d", at.Port())}) != nil || tryBind(at) != nil {
-			unix.Close(claim)
-			continue
+		if claimed {
+			addrs = append(addrs, at.String())
 		}
-		addrs = append(addrs, at.String())
 	}
 	return addrs, nil
+}
+
+// ClaimPort keeps ClaimPorts from returning an address until this process exits. It reports false if the address is in
+// use or already claimed.
+func ClaimPort(at netip.AddrPort) (bool, error) {
+	claim, err := unix.Socket(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
+	if err != nil {
+		return false, os.NewSyscallError("socket", err)
+	}
+	if unix.Bind(claim, &unix.SockaddrUnix{Name: fmt.Sprintf("@supd-port-%d", at.Port())}) != nil || tryBind(at) != nil {
+		return false, unix.Close(claim)
+	}
+	return true, nil
 }

@@ -64,6 +64,8 @@ func TestTheStandInAnswersBetweenTwoDaemons(t *testing.T) {
 		n := start(t, c)
 		eventually(t, "the node is ready", func(ctx context.Context) error { return allReady(ctx, n, 1) })
 		eventually(t, "the daemon has all its listeners", func(ctx context.Context) error { return troubleIs(ctx, n, "") })
+		// A daemon that has not caught up with the log does not answer, and gives the stand-in nothing to answer from.
+		eventually(t, "the daemon answers", func(ctx context.Context) error { return lookUpNameServer(ctx, c) })
 		n.end()
 		eventually(t, fmt.Sprint("names are answered after run ", run), func(ctx context.Context) error { return lookUpNameServer(ctx, c) })
 	}
@@ -78,7 +80,7 @@ func TestATakenDNSPortIsTroubleUntilItIsFree(t *testing.T) {
 	defer other.Close()
 	n := start(t, c)
 	eventually(t, "the node reports the port", func(ctx context.Context) error {
-		return troubleIs(ctx, n, "DNS is not answered at "+c.DNS+": another program uses the port")
+		return troubleIs(ctx, n, "DNS is unavailable at "+c.DNS+": another program is using the port")
 	})
 	other.Close()
 	eventually(t, "the trouble ends", func(ctx context.Context) error { return troubleIs(ctx, n, "") })

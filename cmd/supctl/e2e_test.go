@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/netip"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -17,6 +18,8 @@ import (
 
 	"github.com/rogpeppe/go-internal/testscript"
 
+	"supd/configs"
+	"supd/netid"
 	"supd/supervisor/client"
 	"supd/supervisor/spec"
 	"supd/supervisor/test/labtest"
@@ -225,7 +228,19 @@ func cmdShutdown(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) != 0 {
 		ts.Fatalf("usage: shutdown")
 	}
-	ts.Check(worldOf(ts).stop())
+	w := worldOf(ts)
+	ts.Check(w.stop())
+	// supd dev has released its ports. Claim them, so that no other test takes them before the cluster resumes.
+	files, err := filepath.Glob(filepath.Join(w.dir, "node-*", "supd.yaml"))
+	ts.Check(err)
+	for _, file := range files {
+		c, err := configs.LoadDaemon(configs.DaemonSources{File: file})
+		ts.Check(err)
+		for _, addr := range []string{c.API, c.Raft, c.Gossip, c.DNS} {
+			_, err := netid.ClaimPort(netip.MustParseAddrPort(addr)) // false after an earlier shutdown
+			ts.Check(err)
+		}
+	}
 }
 
 // killnode K...: kill -9 of daemons; their keepers and members stay.
