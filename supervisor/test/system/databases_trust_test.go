@@ -49,7 +49,7 @@ func (d *database) evict() {
 	d.until("its command has ended", 1, "! pgrep -fx 'sleep 7777'")
 	d.until("h3 has stopped its member", 3, "! test -e /proc/"+pid)
 	d.refused(3, "supctl auth create x --role admin --request-timeout 2s", "was evicted")
-	d.until("h3 says why its answers are old", 3, "supctl get members 2>&1 | grep 'may be old.*was evicted' | grep -v recover")
+	d.until("h3 says why its answers are old", 3, "supctl get members 2>&1 | grep 'may be out of date.*was evicted' | grep -v recover")
 	d.must(1, "supctl node evict h3 --confirm h3 2>&1 | grep left-behind")
 	d.until("h3 is Lost, and has no vote", 1, "supctl get node h3 | grep Lost,Evicted | grep -v voter")
 
@@ -71,7 +71,7 @@ func (d *database) rotate() {
 	other := d.hosts + 1
 	d.do(fmt.Sprintf("new %d", other))
 	logged := fmt.Sprintf("journalctl -u supd | grep -F 10.77.0.%d | grep ", other)
-	d.until("the old secret is refused", 1, logged+"'not sealed with a key of this cluster'")
+	d.until("the old secret is refused", 1, logged+"\"not encrypted with any of this cluster's keys\"")
 	restore := d.lab.Command(other, "sh", "-ec", `systemctl stop supd; cd /var/lib/supd; rm -r node.json pki raft; tar -xz
 		echo 'name: h3' >>/etc/supd/supd.yaml
 		supd recover --moved --confirm $(grep -o 'h3\.[0-9a-f]*' node.json); systemctl start supd`)

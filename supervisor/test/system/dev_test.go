@@ -233,7 +233,7 @@ func TestDevLife(t *testing.T) {
 		t.Fatal(err)
 	}
 	out, err := exec.Command(filepath.Join(bin, "supd"), "dev", "--dir", dir).CombinedOutput()
-	if err == nil || !strings.Contains(string(out), "already") {
+	if err == nil || !strings.Contains(string(out), "is in use by another supd dev") {
 		t.Errorf("got %v: %s", err, out)
 	}
 

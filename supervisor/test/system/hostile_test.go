@@ -221,7 +221,7 @@ func TestGarbageAtEveryDoor(t *testing.T) {
 		if got := []int{p.pid(t, k, "supd.pid"), p.pid(t, k, "keeper.pid")}; !slices.Equal(got, daemons[2*k-2:2*k]) || !alive(got[0]) || !alive(got[1]) {
 			t.Errorf("supd and keeper of %s are %v, were %v", node, got, daemons[2*k-2:2*k])
 		}
-		for _, what := range []string{"API connection refused", "raft connection refused"} {
+		for _, what := range []string{"API connection failed the TLS handshake", "rejected Raft connection"} {
 			if got := p.logLines(t, node, what); len(got) == 0 || len(got) > minutes {
 				t.Errorf("%s says %q %d times in %d minutes, want once a minute:\n%s", node, what, len(got), minutes, strings.Join(got, ""))
 			}

@@ -66,7 +66,7 @@ func enterPool(h *manualHosts) {
 	const two = `sed 's/replicas  *= 3/replicas = 2/; /user =/d' /pool.hcl >two.hcl && supctl apply -f two.hcl --wait`
 	h.must(3, two)
 	h.must(3, "supctl cluster address-pool 10.77.0.0/25 2>&1 | grep 'of node h1'")
-	h.must(3, "supctl cluster address-pool 10.78.0.0/25 2>&1 | grep 'none of the networks'")
+	h.must(3, "supctl cluster address-pool 10.78.0.0/25 2>&1 | grep 'is outside the networks'")
 	h.typed("concepts/network.md", "An address for each member", 1)
 	h.must(3, "supctl cluster address-pool 10.77.0.128/25 fd77::5:0/112")
 	h.must(3, two+" | grep unchanged")
@@ -124,8 +124,8 @@ func sabotagePoolHost(h *manualHosts) {
 	}
 	h.must(3, "ip address add "+poolMembers[0]+"/24 dev eth0")
 	h.until(3, "supctl get member echo-0 -o json | grep AddressUnreachable")
-	h.until(3, "supctl status | grep 'h1 is in trouble'")
-	h.must(3, "supctl describe node h1 | grep 'answers for "+poolMembers[0]+"'")
+	h.until(3, "supctl status | grep 'h1 is reporting an error'")
+	h.must(3, "supctl describe node h1 | grep 'is using "+poolMembers[0]+"'")
 	h.must(3, "ip address delete "+poolMembers[0]+"/24 dev eth0 && supctl wait sts/echo --for=ready")
 	h.allAnswer(3)
 }

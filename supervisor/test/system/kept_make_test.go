@@ -11,6 +11,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -43,6 +44,10 @@ var smallSnapshots = strings.NewReplacer(
 	"o.SnapshotThreshold = 8192", "o.SnapshotThreshold = 24",
 	"o.TrailingLogs = 8192", "o.TrailingLogs = 16",
 	"o.SnapshotInterval = 30 * time.Second", "o.SnapshotInterval = 200 * time.Millisecond",
+	// The lines above match released sources, and those below the current one.
+	"(o.SnapshotThreshold, 8192)", "(o.SnapshotThreshold, 24)",
+	"(o.TrailingLogs, 8192)", "(o.TrailingLogs, 16)",
+	"(o.SnapshotInterval, 30*time.Second)", "(o.SnapshotInterval, 200*time.Millisecond)",
 )
 
 // buildKept builds the programs of a source tree, with small snapshots.
@@ -58,7 +63,7 @@ func buildKept(t *testing.T, source string) string {
 		t.Fatal(err)
 	}
 	small := smallSnapshots.Replace(string(text))
-	if strings.Contains(small, "= 8192") || strings.Contains(small, "= 30 * time.Second") {
+	if small == string(text) || regexp.MustCompile(`[=,] (8192|30 ?\* ?time\.Second)`).MatchString(small) {
 		t.Fatalf("%s has its defaults elsewhere", store)
 	}
 	if err := buildOver(t, bin, source, map[string]string{store: small}, "-trimpath"); err != nil {

@@ -36,11 +36,11 @@ func TestNamesGoOnInTheBackground(t *testing.T) {
 		return string(out), errors.Join(err, rerr)
 	}
 	p := startDev(t, dir, "--nodes", "1")
-	if out, err := names(); err == nil || !strings.Contains(out, "stop supd first") {
+	if out, err := names(); err == nil || !strings.Contains(out, "Stop supd first") {
 		t.Errorf("beside a daemon that runs: %v: %s", err, out)
 	}
 	p.end(t)
-	if out, err := names(); err != nil || !strings.Contains(out, "names are answered at 127.") {
+	if out, err := names(); err != nil || !strings.Contains(out, "serving DNS at 127.") {
 		t.Fatalf("%v: %s", err, out)
 	}
 	pids := slices.DeleteFunc(allPids(), func(pid int) bool {

@@ -66,7 +66,7 @@ var sabotages = []sabotage{
 	{
 		name: "take a member's address", byClient: true,
 		do:    "ip address add $IP/32 dev eth0",
-		cause: "the machine [0-9a-f:]+ on eth0 answers for",
+		cause: "the device with MAC address [0-9a-f:]+ on eth0 is using",
 		undo:  "ip address delete $IP/32 dev eth0",
 	},
 	{name: "turn forwarding off", do: "sysctl net.ipv4.ip_forward=1 net.ipv4.ip_forward=0"},
@@ -94,9 +94,9 @@ var sabotages = []sabotage{
 
 	{
 		name:    "log the members' user out",
-		prepare: "useradd --uid 1000 --no-create-home --home-dir / ann", warning: "a logout on the host would delete the shared memory of default/bare-",
+		prepare: "useradd --uid 1000 --no-create-home --home-dir / ann", warning: "a user logging out of this host would delete the shared memory of default/bare-",
 		do:    logOut,
-		cause: "has deleted the shared memory of the user that runs default/MEMBER",
+		cause: "systemd-logind deleted the shared memory of the user that runs default/MEMBER",
 		undo:  "sed -i /^ann:/d /etc/passwd /etc/shadow /etc/group /etc/gshadow", restart: true, // userdel refuses while the members run
 	},
 	{name: "upgrade the program", do: "sh /sabotage/upgrade.sh answer", cause: "changed on disk.* /usr/lib/answer/perl", restart: true},

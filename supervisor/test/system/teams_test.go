@@ -15,7 +15,7 @@ func hostsRefuseTeams(h *manualHosts) {
 		h.must(1, team+"apply -f "+name+".hcl")
 	}
 	h.until(1, team+"exec secret-0 -- printenv KEY | grep -x ours")
-	h.until(1, "supctl -n data get member link-0 -o wide | grep 'leads to /srv/other'")
+	h.until(1, "supctl -n data get member link-0 -o wide | grep 'resolves to /srv/other'")
 	h.until(1, "supctl -n data get member point-0 -o wide | grep 'mount point /etc/point-0'")
 	h.must(2, "test ! -e /etc/point-0")
 	if out, err := h.run(1, team+"exec secret-0 -- supctl auth whoami"); err == nil {

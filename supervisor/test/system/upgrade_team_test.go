@@ -72,7 +72,7 @@ func (u *rolling) restrict(team *client.Client) {
 		_, err := u.apis[0].Restrict(u.Context(), client.WriteOptions{})
 		return err
 	})
-	u.statusTells("statefulset shop/theirs has more than its namespace allows")
+	u.statusTells("statefulset shop/theirs violates the rules of its namespace")
 	for _, err := range []error{u.applyAsTeam(team), u.execAsTeam(team)} {
 		if e, ok := errors.AsType[*spec.Error](err); !ok || e.Reason != spec.ReasonNotAllowed {
 			u.Errorf("the team of a restricted cluster gets %v", err)

@@ -39,7 +39,7 @@ var walkPlants = []walkPlant{
 	},
 	{
 		name:  "a keeper starts who died while it was away",
-		edits: []edit{{"supervisor/keeper/engine/adopt.go", "\t\tp.hold(\"it ended while no keeper ran\")\n", ""}},
+		edits: []edit{{"supervisor/keeper/engine/adopt.go", "\t\tp.hold(\"exited while the keeper was not running\")\n", ""}},
 		meets: func(s []walkStep) bool {
 			return s[0].is(partSupd, partKeeper, partMembers) && s[0].down[2] == partMembers && s[0].lasts > 2 && s[0].gap > 3e9 &&
 				slices.Index(s[0].back, partKeeper) < slices.Index(s[0].back, partSupd) && s[0].while != nil && s[0].while[0].do == "abandon"
@@ -79,7 +79,7 @@ var walkPlants = []walkPlant{
 	{
 		name: "a changed probe reaches all members at once",
 		edits: []edit{
-			{"supervisor/core/plan/disrupt.go", "\t\tchangeProbes: \"takes up its changed probes when %[1]s (%[2]s)\",\n", ""},
+			{"supervisor/core/plan/disrupt.go", "\t\tchangeProbes: \"will switch to the updated probes once %[1]s (%[2]s)\",\n", ""},
 			{"supervisor/core/plan/update.go", "Budget: w.spendBudget(m, exemption),", "Budget: max(1000*w.spendBudget(m, exemption), state.OnlyUnready),"},
 		},
 		want: "a wrong liveness probe: it reached",
