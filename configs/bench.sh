@@ -1,28 +1,28 @@
 #!/bin/sh
-# bench.sh measures supd beside its peers and at three sizes, and prints the results into configs/docs/reference/size.md.
-# It needs root, a quiet machine, and Debian's etcd-server, runit, s6 and debootstrap; a peer that is missing is left out.
-# With the argument peers or growth it prints only that table.
+# bench.sh benchmarks supd against other systems and at three sizes, and writes the results to configs/docs/reference/size.md.
+# It requires root, an idle host, and the Debian packages etcd-server, runit, s6 and debootstrap. Missing systems are skipped.
+# Pass "peers" or "growth" to update only that table.
 set -eu
 cd "$(dirname "$0")/.."
 page=configs/docs/reference/size.md
 tables=$(mktemp -d)
 trap 'rm -rf "$tables"' EXIT
-# Without a journal ext4 is slow to make files where others were just removed. So each turn gets a fresh part of the disk.
+# Without a journal, ext4 is slow to create files where others were just deleted, so each round uses a new area of the disk.
 chmod 755 "$tables"
 chattr +T "$tables" 2>/dev/null || true
 export TMPDIR="$tables" SUPD_BENCH_TABLES="$tables" SUPD_BENCH_MEMBERS="${SUPD_BENCH_MEMBERS:-300,900,3000}"
 
-version() { dpkg-query -W -f '${source:Upstream-Version}' "$1" 2>/dev/null || printf 'of unknown version'; }
+version() { dpkg-query -W -f '${source:Upstream-Version}' "$1" 2>/dev/null || printf '(unknown version)'; }
 
 cat >"$tables/peers" <<EOF
-Machine: $(nproc) cores of $(sed -n '/^model name/ { s/.*: //p; q; }' /proc/cpuinfo), Linux $(uname -r | cut -d. -f1,2), $(findmnt -no FSTYPE -T "$tables" | tail -n 1), $(go env GOVERSION).
-Peers: etcd $(version etcd-server), runit $(version runit), s6 $(version s6), systemd of Debian 12.
+Host: $(nproc) cores of $(sed -n '/^model name/ { s/.*: //p; q; }' /proc/cpuinfo), Linux $(uname -r | cut -d. -f1,2), $(findmnt -no FSTYPE -T "$tables" | tail -n 1), $(go env GOVERSION).
+Compared with: etcd $(version etcd-server), runit $(version runit), s6 $(version s6), systemd from Debian 12.
 
-| what | supd | supd divided by |
+| Measurement | supd | Ratio to other systems |
 |---|---|---|
 EOF
 cat >"$tables/growth" <<EOF
-| step | seconds with $(echo "$SUPD_BENCH_MEMBERS" | sed 's/,/, /g') members | growth | MiB of daemon, keeper |
+| Operation | Seconds with $(echo "$SUPD_BENCH_MEMBERS" | sed 's/,/, /g') members | Growth | Memory in MiB (daemon, keeper) |
 |---|---|---|---|
 EOF
 
@@ -42,4 +42,4 @@ awk -v only="$only" -v tables="$tables" '
   /^<!-- make bench: / && (only == "" || only == $4) { old = 1; print ""; while ((getline row <(tables "/" $4)) > 0) print row; print "" }
 ' $page >"$tables/page"
 cp "$tables/page" $page
-echo "printed $page"
+echo "updated $page"

@@ -394,12 +394,12 @@ func BenchmarkServer(b *testing.B) {
 	go func() { _ = srv.ActivateAndServe() }()
 	<-started
 	defer func() { _ = srv.Shutdown() }()
-	addr, bare := start(b, dns.Options{Views: serving(v)}).Addr(), benchtest.Series{Name: "miekg/dns from a map"}
+	addr, bare := start(b, dns.Options{Views: serving(v)}).Addr(), benchtest.Series{Name: "bare miekg/dns"}
 	var ours []float64
 	for range 5 {
 		bare.Values, ours = append(bare.Values, load(b, udp.LocalAddr().String(), names)), append(ours, load(b, addr, names))
 	}
-	benchtest.Compare(b, "DNS answers, 10 000 names", "per second (more is better)", ours, bare)
+	benchtest.Compare(b, "DNS responses with 10,000 names", "per second", ours, bare)
 }
 
 // load has each asker ask for all names, and returns the answers per second.

@@ -28,7 +28,7 @@ var bodyWord = regexp.MustCompile(`body (\{.*?\}+)`)
 func TestAPIPage(t *testing.T) {
 	t.Parallel()
 	var b strings.Builder
-	b.WriteString("| method | path | role | |\n|---|---|---|---|\n")
+	b.WriteString("| Method | Path | Required role | Description |\n|---|---|---|---|\n")
 	for _, rt := range server.Routes() {
 		internal := rt.Access == server.NodeOnly || strings.HasPrefix(rt.Pattern, "/v1/internal/")
 		if internal != (rt.Does == "") {
@@ -46,7 +46,7 @@ func TestAPIPage(t *testing.T) {
 func TestReasonPage(t *testing.T) {
 	t.Parallel()
 	var b strings.Builder
-	b.WriteString("| reason | the rule | what comes next | command |\n|---|---|---|---|\n")
+	b.WriteString("| Reason | Rule | What happens next | Command |\n|---|---|---|---|\n")
 	rows := map[string]bool{}
 	all := explain.Reasons()
 	slices.SortStableFunc(all, func(x, y explain.Reason) int { return strings.Compare(x.Word, y.Word) })
@@ -72,8 +72,8 @@ func TestReasonPage(t *testing.T) {
 			t.Errorf("%s, which a member may fail for, has no row in reason.go", word)
 		}
 	}
-	manualtest.Printed(t, *update, manual+"reasons.md", "events", saidTable("event", s.said["event"], s.said["warn"]))
-	manualtest.Printed(t, *update, manual+"reasons.md", "refusals", saidTable("reason", s.said["refuse"], s.said["refused"]))
+	manualtest.Printed(t, *update, manual+"reasons.md", "events", saidTable("Event", s.said["event"], s.said["warn"]))
+	manualtest.Printed(t, *update, manual+"reasons.md", "refusals", saidTable("Reason", s.said["refuse"], s.said["refused"]))
 }
 
 // said is a word with the text that goes with it.
@@ -182,7 +182,7 @@ func saidTable(head string, lists ...[]said) string {
 		}
 	}
 	var b strings.Builder
-	fmt.Fprintf(&b, "| %s | its message |\n|---|---|\n", head)
+	fmt.Fprintf(&b, "| %s | Messages |\n|---|---|\n", head)
 	for _, word := range slices.Sorted(maps.Keys(texts)) {
 		fmt.Fprintf(&b, "| `%s` | %s |\n", word, strings.Join(texts[word], "<br>"))
 	}

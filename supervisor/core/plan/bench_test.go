@@ -36,13 +36,13 @@ func BenchmarkMake(b *testing.B) {
 				b.Fatalf("the plan is %+v", p)
 			}
 		}
-		report(b, "one change planned among 100 nodes, 1000 sets and 10 000 members")
+		report(b, "Time to plan one change with 100 nodes, 1000 sets and 10,000 members")
 	})
 	b.Run("node-lost", func(b *testing.B) {
 		for b.Loop() {
 			loseNode(b, v, now, f)
 		}
-		report(b, "a lost node's 100 members placed and started there, in the planner and Apply")
+		report(b, "Time to plan and record the failover of a lost node's 100 members in the same cluster")
 	})
 }
 

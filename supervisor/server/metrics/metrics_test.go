@@ -166,7 +166,7 @@ func TestMetricsPage(t *testing.T) {
 	answer := newStory().get(t, "/v1/metrics")
 	leader, follower, open := labelsOf(answer), newStory().following().get(t, "/v1/metrics"), labelsOf(newStory().get(t, "/metrics"))
 	var b strings.Builder
-	b.WriteString("| metric | labels | type | from | |\n|---|---|---|---|---|\n")
+	b.WriteString("| Metric | Labels | Type | Source | Description |\n|---|---|---|---|---|\n")
 	for _, m := range regexp.MustCompile(`# HELP (supd_\w+) (.*)\n# TYPE \w+ (\w+)`).FindAllStringSubmatch(answer, -1) {
 		name, from := m[1], "leader"
 		if strings.Contains(follower, m[0]) {
@@ -174,7 +174,7 @@ func TestMetricsPage(t *testing.T) {
 			delete(leader[name], "node")
 		}
 		if open[name] != nil {
-			from += ", open"
+			from += ", public"
 		}
 		var labels []string
 		for _, label := range slices.Sorted(maps.Keys(leader[name])) {

@@ -110,8 +110,8 @@ func BenchmarkOrdered(b *testing.B) {
 				f.delete()
 				down = append(down, ms(time.Since(began))/members)
 			}
-			benchtest.Compare(b, fmt.Sprintf("%d members started in order, in a cluster of %d with %s", members, c.nodes, c.log), "ms each", up)
-			benchtest.Compare(b, "the same stopped in order", "ms each", down)
+			benchtest.Compare(b, fmt.Sprintf("Ordered start of %d members (%d-node cluster, %s)", members, c.nodes, c.log), "ms per member", up)
+			benchtest.Compare(b, fmt.Sprintf("Ordered stop of %d members (%d-node cluster, %s)", members, c.nodes, c.log), "ms per member", down)
 		})
 	}
 }
@@ -126,7 +126,7 @@ func BenchmarkIdle(b *testing.B) {
 				used[i].Values = append(used[i].Values, idleCPU(b, s.pids)/3)
 			}
 		}
-		benchtest.Compare(b, "an idle node of 3", "ms of processor a second", used[0].Values, used[1:]...)
+		benchtest.Compare(b, "Idle node in a 3-node cluster", "ms of CPU time each second", used[0].Values, used[1:]...)
 	})
 	for _, nodes := range []int{5, 15, 50} {
 		b.Run(fmt.Sprintf("nodes=%d", nodes), func(b *testing.B) {
@@ -143,8 +143,8 @@ func BenchmarkIdle(b *testing.B) {
 			for range 3 {
 				used, leads = append(used, idleCPU(b, others)/float64(len(others))), append(leads, idleCPU(b, leader))
 			}
-			benchtest.Compare(b, fmt.Sprintf("an idle follower of %d nodes", nodes), "ms of processor a second", used)
-			benchtest.Compare(b, "their leader", "ms of processor a second", leads)
+			benchtest.Compare(b, fmt.Sprintf("Idle follower in a %d-node cluster", nodes), "ms of CPU time each second", used)
+			benchtest.Compare(b, fmt.Sprintf("Idle leader in a %d-node cluster", nodes), "ms of CPU time each second", leads)
 		})
 	}
 }

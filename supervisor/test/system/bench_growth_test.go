@@ -58,7 +58,7 @@ func (f fleet) costs() (steps []stepCost) {
 		do()
 		supd, keeper = cpuOf(b, pids[:1])-supd, cpuOf(b, pids[1:])-keeper
 		s := stepCost{name, time.Since(began).Seconds(), ms(supd+keeper) / float64(f.sets*f.replicas), memoryOf(b, pids[0]), memoryOf(b, pids[1])}
-		b.Logf("%-11s %6.2f s; CPU supd %6.3f s, keeper %6.3f s; MiB supd %.0f, keeper %.0f", name, s.seconds, supd.Seconds(), keeper.Seconds(), s.supd.pss, s.keeper.pss)
+		b.Logf("%-18s %6.2f s; CPU supd %6.3f s, keeper %6.3f s; MiB supd %.0f, keeper %.0f", name, s.seconds, supd.Seconds(), keeper.Seconds(), s.supd.pss, s.keeper.pss)
 		steps = append(steps, s)
 	})
 	return steps
@@ -96,19 +96,19 @@ type fleet struct {
 // live gives each step of the fleet's life to measure.
 func (f fleet) live(measure func(step string, do func())) {
 	api, ctx := f.apis[0], f.b.Context()
-	measure("up", func() { f.change(f.sets, f.replicas, "first", 0) })
+	measure("start", func() { f.change(f.sets, f.replicas, "first", 0) })
 	<-time.After(settleTime)
 	measure("idle", func() { <-time.After(2 * time.Second) })
-	measure("listed", func() {
+	measure("list members", func() {
 		if all, _, err := client.List[spec.Member](ctx, api, client.Members, client.ReadOptions{}); err != nil || len(all) != f.sets*f.replicas {
 			f.b.Fatalf("%d members are listed: %v", len(all), err)
 		}
 	})
-	measure("one changed", func() { f.change(1, f.replicas, "second", f.replicas-1) })
-	measure("rolled", func() { f.change(f.sets, f.replicas, "third", 0) })
+	measure("update one member", func() { f.change(1, f.replicas, "second", f.replicas-1) })
+	measure("roll out", func() { f.change(f.sets, f.replicas, "third", 0) })
 	<-time.After(3 * time.Second) // a scale-down is refused until all are steady
-	measure("halved", func() { f.change(f.sets, f.replicas/2, "third", 0) })
-	measure("deleted", f.delete)
+	measure("scale down by half", func() { f.change(f.sets, f.replicas/2, "third", 0) })
+	measure("delete", f.delete)
 }
 
 func (f fleet) delete() {

@@ -32,7 +32,7 @@ func BenchmarkLeaderEnds(b *testing.B) {
 				}
 				logRound(b, ours, theirs)
 			}
-			reportGaps(b, fmt.Sprintf("leader %s, to the next write", how), ours, theirs)
+			reportGaps(b, fmt.Sprintf("Time to the next write after the leader is %s", how), ours, theirs)
 		})
 	}
 }

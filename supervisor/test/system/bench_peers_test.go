@@ -21,7 +21,7 @@ func byTurns(b *testing.B, members int, measure func(*testing.B, contender) floa
 	all := []struct {
 		name    string
 		prepare func(*testing.B, int) contender
-	}{{"supd", underSupd}, {"Go floor", underNothing}, {"full floor", underKernel}, {"runit", underRunit}, {"s6", underS6}, {"systemd", underSystemd}}
+	}{{"supd", underSupd}, {"Go baseline", underNothing}, {"full baseline", underKernel}, {"runit", underRunit}, {"s6", underS6}, {"systemd", underSystemd}}
 	series = make([]benchtest.Series, len(all))
 	for range peerRounds {
 		for i, s := range all {
@@ -60,10 +60,10 @@ func BenchmarkThousand(b *testing.B) {
 		}
 		return took.Seconds()
 	})
-	benchtest.Compare(b, fmt.Sprintf("%d members started", members), "s", took[0].Values, took[1:]...)
-	benchtest.Compare(b, "the keeper's memory for each of them", "KiB", keeper)
-	benchtest.Compare(b, "the daemon's memory beside them", "MiB", supd)
-	benchtest.Compare(b, "the idle daemon beside them", "ms of processor a second", idle)
+	benchtest.Compare(b, fmt.Sprintf("Time to start %d members", members), "s", took[0].Values, took[1:]...)
+	benchtest.Compare(b, fmt.Sprintf("Keeper memory per member with %d members", members), "KiB", keeper)
+	benchtest.Compare(b, fmt.Sprintf("Daemon memory with %d members", members), "MiB", supd)
+	benchtest.Compare(b, fmt.Sprintf("Idle daemon with %d members", members), "ms of CPU time each second", idle)
 }
 
 // BenchmarkCrash measures from kill -9 to the first instruction of the process that follows. Each has lived for more
@@ -86,7 +86,7 @@ func BenchmarkCrash(b *testing.B) {
 		}
 		return benchtest.Median(took)
 	})
-	benchtest.Compare(b, "a killed member runs again", "ms", took[0].Values, took[1:]...)
+	benchtest.Compare(b, "Time to restart a killed member", "ms", took[0].Values, took[1:]...)
 }
 
 // witness is called by its program at each start, so no supervisor's own word is needed.

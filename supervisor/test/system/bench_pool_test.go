@@ -44,7 +44,7 @@ func BenchmarkIdlePool(b *testing.B) {
 		})
 	}
 	if len(used[spec.PlanPool]) > 0 {
-		benchtest.Compare(b, "1000 idle members with pool addresses, daemon and keeper", "ms of processor a second", used[spec.PlanPool],
+		benchtest.Compare(b, "Idle daemon and keeper with 1000 members that have pool addresses", "ms of CPU time each second", used[spec.PlanPool],
 			benchtest.Series{Name: "loopback addresses", Values: used[spec.PlanLoopback]})
 	}
 }

@@ -44,7 +44,7 @@ func BenchmarkRoll(b *testing.B) {
 		b.Run(fmt.Sprintf("maxUnavailable=%d", at), func(b *testing.B) {
 			s.Spec.PodManagementPolicy = spec.OrderedReady
 			s.Spec.UpdateStrategy.RollingUpdate = &spec.RollingUpdateOptions{MaxUnavailable: spec.IntOrString(strconv.Itoa(at))}
-			own, each := benchtest.Series{Name: "the program alone"}, make([]benchtest.Series, len(clusters))
+			own, each := benchtest.Series{Name: "unsupervised"}, make([]benchtest.Series, len(clusters))
 			for i, c := range clusters {
 				each[i].Name = names[i]
 				c.rolls(b, s, nil)
@@ -55,7 +55,7 @@ func BenchmarkRoll(b *testing.B) {
 					each[i].Values = append(each[i].Values, ms(c.rolls(b, s, c.restart(b, s)))/members)
 				}
 			}
-			benchtest.Compare(b, fmt.Sprintf("%d members rolled on 3 nodes, %d at once", members, at), "ms each", each[0].Values, append(each[1:], own)...)
+			benchtest.Compare(b, fmt.Sprintf("Rolling restart of %d members on 3 nodes (%d at a time)", members, at), "ms per member", each[0].Values, append(each[1:], own)...)
 		})
 	}
 }

@@ -22,7 +22,7 @@ import (
 func BenchmarkWrites(b *testing.B) {
 	const rounds, round = 3, 1500 * time.Millisecond
 	stores := append([]store{startSupdStore(b, "wal", "", "--raft-log", "wal")}, startStores(b)...)
-	for _, to := range []string{"leader", "others"} {
+	for _, to := range []string{"leader", "followers"} {
 		for _, clients := range []int{1, 16, 64} {
 			b.Run(fmt.Sprintf("to=%s/clients=%d", to, clients), func(b *testing.B) {
 				rates, slowest, cpu := seriesOf(stores), seriesOf(stores), seriesOf(stores)
@@ -34,8 +34,8 @@ func BenchmarkWrites(b *testing.B) {
 						cpu[i].Values = append(cpu[i].Values, 1000*ms(used)/float64(len(took)))
 					}
 				}
-				benchtest.Compare(b, fmt.Sprintf("writes to the %s, %d at once", to, clients), "per second (more is better)", rates[1].Values, rates[2:]...)
-				benchtest.Compare(b, "the same with wal", "per second", rates[0].Values, rates[2:]...)
+				benchtest.Compare(b, fmt.Sprintf("Writes to the %s (concurrency %d, bolt)", to, clients), "per second", rates[1].Values, rates[2:]...)
+				benchtest.Compare(b, fmt.Sprintf("Writes to the %s (concurrency %d, wal)", to, clients), "per second", rates[0].Values, rates[2:]...)
 				for i, s := range stores {
 					b.ReportMetric(benchtest.Median(slowest[i].Values), s.name+"-p99-ms")
 					b.ReportMetric(benchtest.Median(cpu[i].Values), s.name+"-cpu-µs/write")
