@@ -14,14 +14,14 @@ linters:
     - depguard # one home for each heavy library; supervisor/arch_test.go checks the rest
     - errcheck # a swallowed error is lost data
     - errorlint # errors are wrapped, and asked with Is and As
-    - exhaustive # a new wish of a member must be thought of everywhere
+    - exhaustive # a new desired state of a member must be handled everywhere
     - forbidigo # no clock, randomness or environment where the log is applied
     - govet # what the compiler could have said
-    - ineffassign # an assignment nobody reads is a forgotten check
+    - ineffassign # an unread assignment is a forgotten check
     - misspell # in text that users read
     - sloglint # constant messages, key and value pairs, the same keys everywhere
     - staticcheck # bugs by pattern
-    - unparam # parameters and results nobody needs
+    - unparam # unused parameters and results
     - unused # dead code
   settings:
     depguard:

@@ -32,41 +32,41 @@ LDFLAGS  = -s -w -X supd/supervisor/sys/build.version=$(VERSION) -X supd/supervi
 .DEFAULT_GOAL := help
 .PHONY: help build install packages test test-long test-vm test-databases test-kubernetes test-hosts test-inputs test-releases test-rest test-walks test-sim test-ui test-monitoring test-chaos test-sabotage test-packages chaos databases lab flakes race sim powercut fuzz lint check e2e bench demo golden kept cover tidy
 
-help: ## print the targets
+help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z0-9]+:.*## / { printf "  make %-8s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
-build: ## supd, supctl and supd-keeper into bin/, static
+build: ## build static supd, supctl and supd-keeper binaries in bin/
 	@mkdir -p $(BIN)
 	go build -buildvcs=false -ldflags '$(LDFLAGS)' -o $(BIN)/ ./cmd/supd ./cmd/supctl ./cmd/supd-keeper
 	@sh configs/packages/licenses.sh >$(BIN)/third-party.txt
 
-install: build ## programs, units, completions and manual pages below DESTDIR (/), PREFIX (/usr/local); an edited configuration stays
+install: build ## install the programs, units and manual under DESTDIR (/) and PREFIX (/usr/local), keeping an existing configuration
 	@BIN=$(BIN) DESTDIR=$(DESTDIR) PREFIX=$(PREFIX) sh configs/install.sh
 
 packages: export VERSION := $(VERSION)
 packages: export COMMIT := $(COMMIT)
 packages: export MAINTAINER := $(MAINTAINER)
 packages: export SOURCE_DATE_EPOCH := $(EPOCH)
-packages: ## deb, rpm and an archive with install.sh for amd64 and arm64, into bin/packages (VERSION=1.2.0)
+packages: ## build a deb, an rpm and an archive for amd64 and arm64 in bin/packages (VERSION=1.2.0)
 	@NFPM='$(NFPM)' OUT=$(BIN)/packages sh configs/packages/build.sh
 
 # Tests wait more than they work, so more of them run at once than there are cores.
-test: ## the tests, in some minutes
+test: ## run the tests (a few minutes)
 	SUPD_SIM_SEEDS=20 go test -vet=off -p 4 -parallel 4 -timeout $(TIMEOUT) $(PKGS)
 
 # Two jobs at a time, each one's words kept together. The emulated machine needs a core for itself. The schedules of walks and faults
 # are always the same ones: make chaos looks for others.
-test-long: ## what takes longer, in half an hour: databases, random walks, faults, an upgrade, an emulated machine (root)
+test-long: ## run the slow tests: databases, random walks, faults, upgrades and a virtual machine (half an hour, root)
 	@$(MAKE) --no-print-directory -j2 -k --output-sync=target test-databases test-walks test-kubernetes test-hosts test-sabotage test-packages test-sim test-ui test-monitoring test-releases test-inputs test-rest
 	@$(MAKE) --no-print-directory -j2 -k --output-sync=target test-vm test-chaos
 
-test-databases: ## of all tests only real databases of configs/examples, from Debian's packages (root)
+test-databases: ## test the databases in configs/examples with Debian's packages (root)
 	@$(LONG) -parallel 2 -run '^TestEndToEnd$$/^database$$' ./cmd/supctl
 
-test-kubernetes: ## the scenarios of Kubernetes' own tests for StatefulSets
+test-kubernetes: ## run the scenarios of Kubernetes' own StatefulSet tests
 	@$(LONG) -run '^TestEndToEnd$$/^kubernetes$$' ./cmd/supctl
 
-test-hosts: ## the units, and the manual's cluster, on hosts with systemd (root, debootstrap)
+test-hosts: ## test the units and the runbooks on hosts with systemd (root, debootstrap)
 	@$(LONG) -run '^Test(Host|ManualHosts)$$' ./cmd/supd-keeper $(SYSTEM)
 
 test-inputs:
@@ -75,7 +75,7 @@ test-inputs:
 test-walks:
 	@SUPD_WALK_SEED=1 $(LONG) -run '^Test(Changes|Walk|WalkChanges|CrashMatrix|RollingUpgrade|Databases|AddressPool|Manual)$$' $(SYSTEM)
 
-test-releases: ## the clients, API calls and examples of the released commits against this source (root, the git history)
+test-releases: ## test the clients, API calls and examples of the released commits against this source (root, git history)
 	@$(LONG) -run '^TestReleased(Clients|Examples)$$' $(SYSTEM)
 
 # The long tests of packages whose other tests are quick.
@@ -85,53 +85,55 @@ test-rest:
 	@$(LONG) -run '^Test(EventsLeadToRepairs|FirewallVerdicts)$$' ./supervisor/keeper/network
 
 # The build tag spares make test the compilation of the browser's driver.
-test-ui: ## the pages of supctl ui in a browser (chromium)
+test-ui: ## test the web interface in a browser (chromium)
 	@$(LONG) -tags browser -run '^TestBrowser$$' ./supervisor/client/ui
 
-test-monitoring: ## Prometheus and rsyslog with the files of configs/monitoring; each alert fires and ends (root)
+test-monitoring: ## test configs/monitoring with Prometheus and rsyslog, firing and resolving each alert (root)
 	@$(LONG) -run '^Test(Prometheus|RsyslogFollowsRestarts)$$' ./supervisor ./supervisor/keeper/memberlog
 
 test-sim:
 	@$(LONG) -run '^TestWalk$$' ./supervisor/test/sim
 
-test-packages: ## install, upgrade and removal of packages on three hosts, from Debian's packages (root, debootstrap)
+test-packages: ## install, upgrade and remove the packages on three hosts (root, debootstrap)
 	@$(LONG) -run '^TestPackages$$' $(SYSTEM)
 
 test-chaos:
 	@SUPD_CHAOS_FOR=3m SUPD_CHAOS_SEED=1 SUPD_WALK_SEED=1 $(LONG) -run '^Test(Chaos|WalkHosts)$$' $(SYSTEM)
 
-test-sabotage: ## a short walk that changes firewalls, routes, users and packages under running members (root, debootstrap)
+test-sabotage: ## change firewalls, routes, users and packages under running members (root, debootstrap)
 	@$(LONG) -run '^TestSabotage$$' $(SYSTEM)
 
-chaos: ## five hosts under faults for CHAOS (1h), clocks wrong too; then as long walks over all commands and changes, and with sabotaged hosts (root)
+chaos: ## inject faults into five hosts for CHAOS (1h), then run the random walks and the host sabotage for as long (root)
 	SUPD_CHAOS_FOR=$(CHAOS) SUPD_CHAOS_CLOCKS=1 $(LONG) -run '^TestChaos$$' $(SYSTEM)
 	SUPD_WALK_FOR=$(CHAOS) $(LONG) -run '^TestWalk(Hosts|Changes)?$$' $(SYSTEM)
 	SUPD_WALK_FOR=$(CHAOS) $(LONG) -run '^TestSabotage(Managed)?$$' $(SYSTEM)
 
-databases: ## DATABASES (a,b; all) of configs/examples on three hosts that are rebooted, cut off and lose their power, while clients write (root)
+databases: ## run DATABASES (a,b or all) on three hosts through reboots, partitions and power cuts while clients write (root)
 	SUPD_DATABASES=$(DATABASES) $(LONG) -run '^TestDatabases$$' $(SYSTEM)
 
-lab: ## three hosts with systemd that form a cluster, in network namespaces of this machine, to try things on; LAB_VARIANT=managed adds systemd-networkd and firewalld (root, debootstrap)
+lab: ## boot a cluster of three systemd hosts in network namespaces. LAB_VARIANT=managed adds systemd-networkd and firewalld (root, debootstrap)
 	@$(MAKE) --no-print-directory install DESTDIR=$(LAB)/layer
 	@LAB=$(LAB) LAB_VARIANT=$(LAB_VARIANT) sh configs/lab.sh up
-	@echo "LAB=$(LAB) sh configs/lab.sh run 1 supctl get nodes; sh configs/lab.sh tells what else; ... down ends it"
+	@echo "To run a command on host 1: LAB=$(LAB) sh configs/lab.sh run 1 supctl get nodes"
+	@echo "To remove the lab:          LAB=$(LAB) sh configs/lab.sh down"
+	@echo "To list all lab commands:   sh configs/lab.sh"
 
-test-vm: ## units, limits, shutdown and power cut on a Debian in QEMU (root, debootstrap, qemu-system-x86)
+test-vm: ## test units, limits, shutdown and a power cut on Debian in QEMU (root, debootstrap, qemu-system-x86)
 	@$(LONG) -run '^TestVirtualMachine$$' ./cmd/supd-keeper
 
-flakes: ## the tests of PKGS (all), REPEAT times (20) under load; lists those that ever fail, with their rates
+flakes: ## run the tests of PKGS (all) REPEAT times (20) under load, and list those that fail with their failure rates
 	@sh configs/flakes.sh $(PKGS)
 
-race: ## all tests but end-to-end under the race detector
+race: ## run all but the end-to-end tests under the race detector
 	CGO_ENABLED=1 GORACE=halt_on_error=1 SUPD_SIM_SEEDS=10 go test -vet=off -race -short -timeout $(TIMEOUT) $(PKGS)
 
-sim: ## random walks of SEEDS seeds (5000)
+sim: ## run the simulation with SEEDS seeds (5000)
 	SUPD_SIM_SEEDS=$(SEEDS) go test -count=1 -timeout 2h -run 'TestWalk$$' ./supervisor/test/sim
 
-powercut: ## CUTS power cuts (5000) of each program that keeps something on disk, by a file system that loses what was not synced (root, FUSE)
+powercut: ## simulate CUTS power cuts (5000) for each component that writes to disk (root, FUSE)
 	SUPD_POWER_CUTS=$(CUTS) go test -count=1 -timeout 2h -run 'TestPowerCut' -v ./raftstore ./volumes ./supervisor ./supervisor/keeper/engine ./supervisor/test/powertest
 
-fuzz: ## every fuzz target for FUZZ (10s) each
+fuzz: ## run every fuzz target for FUZZ (10s)
 	@set -eu; for pkg in $$(go list $(PKGS)); do \
 		for target in $$(go test -list '^Fuzz' $$pkg | grep '^Fuzz' || true); do \
 			echo "fuzz $$pkg $$target"; \
@@ -139,10 +141,10 @@ fuzz: ## every fuzz target for FUZZ (10s) each
 		done; \
 	done
 
-lint: ## golangci-lint, pinned
+lint: ## run the pinned version of golangci-lint
 	go run $(LINT) run --allow-parallel-runners
 
-check: lint race ## what a change must pass: lint, race, 200 seeds, fuzz, go.mod tidy
+check: lint race ## run what a change must pass: lint, race, 200 simulation seeds, fuzzing and go mod tidy
 	SUPD_SIM_SEEDS=200 go test -count=1 -timeout $(TIMEOUT) ./supervisor/test/sim
 	$(MAKE) --no-print-directory fuzz
 	$(MAKE) --no-print-directory tidy
@@ -150,21 +152,21 @@ check: lint race ## what a change must pass: lint, race, 200 seeds, fuzz, go.mod
 tidy:
 	go mod tidy -diff
 
-e2e: build ## the end-to-end tests alone: real binaries on loopback
+e2e: build ## run only the end-to-end tests, with real binaries on loopback
 	$(LONG) -run '^TestEndToEnd$$' -skip '/^database$$' ./cmd/supctl
 
-bench: ## supd beside its peers and at three SIZES (300,900,3000), in a quarter of an hour; prints configs/docs/reference/size.md (root)
+bench: ## compare supd with its peers at three SIZES (300,900,3000) and update configs/docs/reference/size.md (15 minutes, root)
 	@SUPD_BENCH_MEMBERS=$(SIZES) sh configs/bench.sh
 
-demo: build ## the main job before your eyes, in two minutes (KEEP=1 leaves the cluster running)
+demo: build ## run a two-minute demonstration (KEEP=1 leaves the cluster running)
 	@sh configs/demo.sh $(if $(KEEP),--keep)
 
 golden: ## rewrite golden files
 	go test $$(grep -rl --include='*_test.go' 'flag.Bool("update"' . | xargs -n1 dirname | sort -u) -update
 
-kept: ## keep a data directory of this source's build, which every later one must open (root)
+kept: ## save a data directory of this build, which every later version must open (root)
 	go test -count=1 $(SYSTEM) -run '^TestKeptData$$' -make-kept $$(git rev-parse --short HEAD)
 
-cover: ## test coverage into coverage.html
+cover: ## write the test coverage to coverage.html
 	go test -short -coverprofile coverage.out $(PKGS)
 	go tool cover -html coverage.out -o coverage.html

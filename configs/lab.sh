@@ -218,7 +218,7 @@ run() {
 }
 
 # gone waits $2 tenths of a second for the end of host $1. Its shutdown stops all processes for a moment, and nsenter with them,
-# which then waits for somebody to let it go on, as the host's end waits for it.
+# which then waits to be continued, and the host's shutdown waits for that process.
 gone() {
   n=0
   while p=$(pid "$1"); do

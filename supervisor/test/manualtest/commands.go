@@ -20,7 +20,7 @@ var (
 // program itself, whose flags all others take.
 func CommandPage(commands []Command) string {
 	var b strings.Builder
-	b.WriteString("| command | |\n|---|---|\n")
+	b.WriteString("| Command | Description |\n|---|---|\n")
 	for _, c := range commands[1:] {
 		fmt.Fprintf(&b, "| [%s](#%s) | %s |\n", c.Path, Anchor(c.Path), c.Short)
 	}
