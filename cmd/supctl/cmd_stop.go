@@ -194,12 +194,13 @@ func (a *app) noteStopped(k kindOf, items []json.RawMessage) error {
 
 // stopWarning reports who requested a stop, whether it has begun, and which command cancels it.
 func stopWarning(ns string, stop *spec.Stopped) string {
-	asked := timeWord(stop.Since) + " by " + stop.Who
+	asked := "since " + timeWord(stop.Since) + ", by " + stop.Who
 	if stop.Why != "" {
-		asked += " (" + stop.Why + ")"
+		asked += ", reason: " + stop.Why
 	}
 	if stop.Pending {
-		return stop.Name + " is still running, but a stop was requested at " + asked + ". To cancel the stop, run: " + startHint(ns, stop.Name)
+		return stop.Name + " is still running, but a stop is pending (" + asked + "). To cancel the stop, run: " + startHint(ns, stop.Name)
 	}
-	return stop.Name + " was stopped at " + asked + ". To start it again, run: " + startHint(ns, stop.Name)
+	// This must match the daemon's wait for a stopped member, so that warnOnce prints only one of the two.
+	return stop.Name + " is stopped (" + asked + "). To start it, run: " + startHint(ns, stop.Name)
 }
