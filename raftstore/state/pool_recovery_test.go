@@ -27,7 +27,7 @@ func TestRecoveredClusterGetsItsPoolBack(t *testing.T) {
 		running := orphan(v.Cluster.Epoch+3, "store-v1")
 		running.IP = "10.77.0.141"
 		v = heard(t, v.RecoveredFromFile("i2", "test", at(550)), "n3", 2, state.Report{Running: []state.RunningMember{running}})
-		if _, err := set(v, state.SetAddressPool{Pool: c.lost}); err == nil || !strings.Contains(err.Message, "Member default/store-0 has it") {
+		if _, err := set(v, state.SetAddressPool{Pool: c.lost}); err == nil || !strings.Contains(err.Message, "Member default/store-0 uses the address") {
 			t.Errorf("%s: an entry of an older version gives %v, want its refusal", name, err)
 		}
 		v, err = set(v, state.SetAddressPool{Pool: c.lost, Adopted: true})

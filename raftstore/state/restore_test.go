@@ -291,7 +291,7 @@ func TestARestoreSaysWhatIsMissed(t *testing.T) {
 	for i := range 2 {
 		gone = apply(t, gone, &state.AbandonVolume{Namespace: "default", Name: spec.VolumeName("data", "store", i)})
 	}
-	if missed := gone.MissingAfterRestore(saved); len(missed) != 2 || !strings.Contains(missed[0], "statefulset default/store lacks its directory data-store-0: it was abandoned since") {
+	if missed := gone.MissingAfterRestore(saved); len(missed) != 2 || !strings.Contains(missed[0], "statefulset default/store is missing volume data-store-0: it was abandoned after the snapshot was taken") {
 		t.Errorf("missed: %q", missed)
 	}
 }

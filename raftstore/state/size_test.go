@@ -39,7 +39,7 @@ func TestRoom(t *testing.T) {
 				t.Fatalf("%s: %s: %v, %v", kind, name, refusal, res.Err)
 			}
 		}
-		if err := c.room(v, "more"); err == nil || !strings.Contains(err.Message, fmt.Sprintf("at most %d %s", c.most, kind)) {
+		if err := c.room(v, "more"); err == nil || !strings.Contains(err.Message, fmt.Sprintf("the limit of %d %s", c.most, kind)) {
 			t.Errorf("one more of %s: %v", kind, err)
 		}
 		if err := c.room(v, "x0"); err != nil {

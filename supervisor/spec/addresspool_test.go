@@ -9,16 +9,16 @@ import (
 func TestAddressPoolCheck(t *testing.T) {
 	t.Parallel()
 	for pool, want := range map[AddressPool]string{
-		{"10.0.5.0", ""}:                 "no range of IPv4",
-		{"fd00::/64", ""}:                "no range of IPv4",
-		{"10.0.5.7/24", ""}:              "write 10.0.5.0/24",
-		{"127.0.5.0/24", ""}:             "cannot reach",
-		{"0.0.0.0/0", ""}:                "cannot reach",
-		{"10.0.5.0/31", ""}:              "name a /30",
-		{"10.0.5.0/24", "10.0.6.0/24"}:   "no range of IPv6",
-		{"10.0.5.0/24", "fe80::/64"}:     "no range of IPv6",
-		{"10.0.5.0/24", "fd00::1/64"}:    "write fd00::/64",
-		{"10.0.5.0/24", "fd00::100/121"}: "name a /120",
+		{"10.0.5.0", ""}:                 "not a valid IPv4 range",
+		{"fd00::/64", ""}:                "not a valid IPv4 range",
+		{"10.0.5.7/24", ""}:              "use 10.0.5.0/24",
+		{"127.0.5.0/24", ""}:             "not reachable",
+		{"0.0.0.0/0", ""}:                "not reachable",
+		{"10.0.5.0/31", ""}:              "use a /30",
+		{"10.0.5.0/24", "10.0.6.0/24"}:   "not a valid IPv6 unicast range",
+		{"10.0.5.0/24", "fe80::/64"}:     "not a valid IPv6 unicast range",
+		{"10.0.5.0/24", "fd00::1/64"}:    "use fd00::/64",
+		{"10.0.5.0/24", "fd00::100/121"}: "use a /120",
 	} {
 		if err := pool.Check(); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v, want %q", pool, err, want)

@@ -104,11 +104,11 @@ func TestResolveRefusals(t *testing.T) {
 		name, path, message string
 		change              func(*StatefulSetSpec, *ProgramSpec)
 	}{
-		{"no Program", "spec.processes[0].image", "apply a Program", func(s *StatefulSetSpec, _ *ProgramSpec) { s.Processes[0].Image = "other" }},
-		{"no command", "spec.processes[0].image", "no command", func(_ *StatefulSetSpec, p *ProgramSpec) { p.Command = nil }},
+		{"no Program", "spec.processes[0].image", "Apply a Program", func(s *StatefulSetSpec, _ *ProgramSpec) { s.Processes[0].Image = "other" }},
+		{"no command", "spec.processes[0].image", "a command is required", func(_ *StatefulSetSpec, p *ProgramSpec) { p.Command = nil }},
 		{"once, no volumes", "spec.volumes", "once", func(s *StatefulSetSpec, _ *ProgramSpec) { s.Volumes = nil }},
-		{"same step", "spec.init", "two init steps", func(s *StatefulSetSpec, _ *ProgramSpec) { s.Init[0].Name = "install" }},
-		{"same scratch", "spec.scratch[0].name", "two are named", func(_ *StatefulSetSpec, p *ProgramSpec) { p.Scratch[0].Name = "data" }},
+		{"same step", "spec.init", "duplicate init step name", func(s *StatefulSetSpec, _ *ProgramSpec) { s.Init[0].Name = "install" }},
+		{"same scratch", "spec.scratch[0].name", "duplicate volume or scratch directory name", func(_ *StatefulSetSpec, p *ProgramSpec) { p.Scratch[0].Name = "data" }},
 		{"probe port", "spec.processes[0].readiness.tcp.port", "no port", func(_ *StatefulSetSpec, p *ProgramSpec) { p.Readiness.TCP.Port = "x" }},
 		{"mount over mount", "spec.processes[0].mounts[0].mountPath", "already", func(_ *StatefulSetSpec, p *ProgramSpec) { p.Scratch[0].MountPath = "/var/lib/mysql" }},
 	} {

@@ -48,110 +48,110 @@ func TestValidate(t *testing.T) {
 		warning             bool
 	}{
 		{"bad name", "metadata.name", "DNS label", func(s *StatefulSet) { s.Metadata.Name = "Web" }, false},
-		{"long member name", "metadata.name", "shorten the name by 3", func(s *StatefulSet) {
+		{"long member name", "metadata.name", "Shorten the set's name by 3", func(s *StatefulSet) {
 			s.Metadata.Name = strings.Repeat("a", 63)
 			s.Spec.Replicas, s.Spec.Volumes, s.Spec.Init = ptr(12), nil, nil
 			s.Spec.Processes[0].Mounts = nil
 		}, false},
-		{"long claim name", "spec.volumes[0].name", "shorten", func(s *StatefulSet) { s.Metadata.Name = strings.Repeat("a", 58) }, false},
+		{"long claim name", "spec.volumes[0].name", "Shorten", func(s *StatefulSet) { s.Metadata.Name = strings.Repeat("a", 58) }, false},
 		{"namespace", "metadata.namespace", "DNS label", func(s *StatefulSet) { s.Metadata.Namespace = "a.b" }, false},
 		{"label value", "metadata.labels.a", "label value", func(s *StatefulSet) { s.Metadata.Labels = map[string]string{"a": "b c"} }, false},
 		{"replicas", "spec.replicas", "between", func(s *StatefulSet) { s.Spec.Replicas = ptr(-1) }, false},
-		{"policy", "spec.podManagementPolicy", `did you mean "Parallel"?`, func(s *StatefulSet) { s.Spec.PodManagementPolicy = "Paralel" }, false},
+		{"policy", "spec.podManagementPolicy", `Did you mean "Parallel"?`, func(s *StatefulSet) { s.Spec.PodManagementPolicy = "Paralel" }, false},
 		{"maxUnavailable", "spec.updateStrategy.rollingUpdate.maxUnavailable", "at least 1", func(s *StatefulSet) {
 			s.Spec.UpdateStrategy.RollingUpdate = &RollingUpdateOptions{MaxUnavailable: "0"}
 		}, false},
-		{"size", "spec.volumes[0].size", "not a size", func(s *StatefulSet) { s.Spec.Volumes[0].Size = "10GB" }, false},
+		{"size", "spec.volumes[0].size", "not a valid size", func(s *StatefulSet) { s.Spec.Volumes[0].Size = "10GB" }, false},
 		{"mode", "spec.volumes[0].mode", "octal", func(s *StatefulSet) { s.Spec.Volumes[0].Mode = "0789" }, false},
-		{"owner", "spec.volumes[0].owner", "neither", func(s *StatefulSet) { s.Spec.Volumes[0].Owner = "a b" }, false},
+		{"owner", "spec.volumes[0].owner", "not a valid user or group name or ID", func(s *StatefulSet) { s.Spec.Volumes[0].Owner = "a b" }, false},
 		{"mount over etc", "spec.volumes[0].mountPath", "/etc", func(s *StatefulSet) { s.Spec.Volumes[0].MountPath = "/etc/." }, false},
-		{"two mounts", "spec.processes[0].mounts[0].mountPath", "mounted already", func(s *StatefulSet) { s.Spec.Volumes[0].MountPath = "/data" }, false},
-		{"same volume name", "spec.scratch[0].name", "two are named", func(s *StatefulSet) { s.Spec.Scratch[0].Name = "data" }, false},
-		{"once without volumes", "spec.init[0].once", "none", func(s *StatefulSet) { s.Spec.Volumes, main(s).Mounts = nil, nil }, false},
+		{"two mounts", "spec.processes[0].mounts[0].mountPath", "already the mount point", func(s *StatefulSet) { s.Spec.Volumes[0].MountPath = "/data" }, false},
+		{"same volume name", "spec.scratch[0].name", "duplicate volume or scratch directory name", func(s *StatefulSet) { s.Spec.Scratch[0].Name = "data" }, false},
+		{"once without volumes", "spec.init[0].once", "has no volumes", func(s *StatefulSet) { s.Spec.Volumes, main(s).Mounts = nil, nil }, false},
 		{"no process", "spec.processes", "at least one", func(s *StatefulSet) { s.Spec.Processes = nil }, false},
-		{"no command", "spec.processes[0].command", "needed", func(s *StatefulSet) { main(s).Command = nil }, false},
-		{"umask", "spec.processes[0].umask", "more than", func(s *StatefulSet) { main(s).Umask = "7777" }, false},
+		{"no command", "spec.processes[0].command", "required", func(s *StatefulSet) { main(s).Command = nil }, false},
+		{"umask", "spec.processes[0].umask", "out of range", func(s *StatefulSet) { main(s).Umask = "7777" }, false},
 		{"root", "spec.processes[0].user", "root", func(s *StatefulSet) { main(s).User = "root" }, true},
-		{"unknown volume", "spec.processes[0].mounts[0].volume", `did you mean "data"?`, func(s *StatefulSet) { main(s).Mounts[0].Volume = "dat" }, false},
+		{"unknown volume", "spec.processes[0].mounts[0].volume", `Did you mean "data"?`, func(s *StatefulSet) { main(s).Mounts[0].Volume = "dat" }, false},
 		{"subPath", "spec.processes[0].mounts[0].subPath", "..", func(s *StatefulSet) { main(s).Mounts[0].SubPath = "a/../../b" }, false},
 		{"long variable", "spec.processes[0].env[0].value", "128 KiB", func(s *StatefulSet) { main(s).Env = Env{{Name: "A", Value: strings.Repeat("x", 128<<10)}} }, false},
 		{"reserved env", "spec.processes[0].env[0].name", "SUP_", func(s *StatefulSet) { main(s).Env = Env{{Name: "SUP_IP"}} }, false},
-		{"env twice", "spec.processes[0].env[1].name", "twice", func(s *StatefulSet) { main(s).Env = Env{{Name: "A"}, {Name: "A"}} }, false},
-		{"value and file", "spec.processes[0].env[0].fromFile", "exclude", func(s *StatefulSet) { main(s).Env = Env{{Name: "A", Value: "x", FromFile: "/x"}} }, false},
-		{"port", "spec.processes[0].ports[0].port", "no port", func(s *StatefulSet) { main(s).Ports[0].Port = 65536 }, false},
+		{"env twice", "spec.processes[0].env[1].name", "more than once", func(s *StatefulSet) { main(s).Env = Env{{Name: "A"}, {Name: "A"}} }, false},
+		{"value and file", "spec.processes[0].env[0].fromFile", "mutually exclusive", func(s *StatefulSet) { main(s).Env = Env{{Name: "A", Value: "x", FromFile: "/x"}} }, false},
+		{"port", "spec.processes[0].ports[0].port", "between 1 and 65535", func(s *StatefulSet) { main(s).Ports[0].Port = 65536 }, false},
 		{"unnamed port", "spec.processes[0].ports[0].name", "name", func(s *StatefulSet) { main(s).Ports[0] = Port{}; main(s).Readiness = nil }, false},
 		{"port taken", "spec.processes[0].ports[1].port", "already", func(s *StatefulSet) { main(s).Ports = append(main(s).Ports, Port{Name: "x", Port: 80}) }, false},
-		{"probe port", "spec.processes[0].readiness.http.port", `did you mean "http"?`, func(s *StatefulSet) { main(s).Readiness.HTTP.Port = "htp" }, false},
+		{"probe port", "spec.processes[0].readiness.http.port", `Did you mean "http"?`, func(s *StatefulSet) { main(s).Readiness.HTTP.Port = "htp" }, false},
 		{"two kinds", "spec.processes[0].readiness", "only one", func(s *StatefulSet) { main(s).Readiness.Exec = []string{"x"} }, false},
-		{"no kind", "spec.processes[0].liveness", "needed", func(s *StatefulSet) { main(s).Liveness = &Probe{} }, false},
+		{"no kind", "spec.processes[0].liveness", "required", func(s *StatefulSet) { main(s).Liveness = &Probe{} }, false},
 		{"liveness successes", "spec.processes[0].liveness.successThreshold", "must be 1", func(s *StatefulSet) {
 			main(s).Liveness = &Probe{TCP: &TCPDial{Port: "80"}, SuccessThreshold: 2}
 		}, false},
-		{"period", "spec.processes[0].readiness.period", "more than zero", func(s *StatefulSet) { main(s).Readiness.Period = ptr(Duration(0)) }, false},
+		{"period", "spec.processes[0].readiness.period", "greater than zero", func(s *StatefulSet) { main(s).Readiness.Period = ptr(Duration(0)) }, false},
 		{"expect", "spec.processes[0].readiness.expect", "regular expression", func(s *StatefulSet) { main(s).Readiness.Expect = "[" }, false},
 		{"notify", "spec.processes[0].liveness.failureThreshold", "at most 100", func(s *StatefulSet) {
 			main(s).Startup = &Probe{Notify: true, FailureThreshold: 101} // takes as long as it takes
 			main(s).Liveness = &Probe{Notify: true, FailureThreshold: 101}
 		}, false},
-		{"notify with expect", "spec.processes[0].readiness.expect", "exec and http only", func(s *StatefulSet) {
+		{"notify with expect", "spec.processes[0].readiness.expect", "only with exec and http", func(s *StatefulSet) {
 			main(s).Readiness = &Probe{Notify: true, Expect: "x"}
 		}, false},
-		{"no hook", "spec.processes[0].hooks.preStp", "did you mean \"preStop\"", func(s *StatefulSet) { main(s).Hooks = Hooks{"preStp": {Command: []string{"x"}}} }, false},
-		{"hook without command", "spec.processes[0].hooks.preStop.command", "needed", func(s *StatefulSet) { main(s).Hooks = Hooks{"preStop": {}} }, false},
+		{"no hook", "spec.processes[0].hooks.preStp", "Did you mean \"preStop\"", func(s *StatefulSet) { main(s).Hooks = Hooks{"preStp": {Command: []string{"x"}}} }, false},
+		{"hook without command", "spec.processes[0].hooks.preStop.command", "required", func(s *StatefulSet) { main(s).Hooks = Hooks{"preStop": {}} }, false},
 		{"hook's name", "spec.processes[0].hooks.preStop.command[0]", "empty", func(s *StatefulSet) { main(s).Hooks = Hooks{"preStop": {Command: []string{" "}}} }, false},
 		{"hook's retries", "spec.processes[0].hooks.postStart.retries", "negative", func(s *StatefulSet) { main(s).Hooks = Hooks{"postStart": {Command: []string{"x"}, Retries: -1}} }, false},
-		{"a side process's onLeave", "spec.processes[1].hooks.onLeave", "belongs to the main process", func(s *StatefulSet) {
+		{"a side process's onLeave", "spec.processes[1].hooks.onLeave", "must be defined on the main process", func(s *StatefulSet) {
 			side := *main(s)
 			side.Name, side.Ports, side.Hooks = "side", nil, Hooks{"onLeave": {Command: []string{"x"}}}
 			s.Spec.Processes = append(s.Spec.Processes, side)
 		}, false},
-		{"signal of another hook", "spec.processes[0].hooks.preStop.signal", "only onPeersChanged", func(s *StatefulSet) { main(s).Hooks = Hooks{"preStop": {Signal: "SIGHUP"}} }, false},
-		{"signal of a hook", "spec.processes[0].hooks.onPeersChanged.signal", "no signal", func(s *StatefulSet) { main(s).Hooks = Hooks{"onPeersChanged": {Signal: "SIGHPU"}} }, false},
-		{"signal and command", "spec.processes[0].hooks.onPeersChanged.signal", "exclude each other", func(s *StatefulSet) {
+		{"signal of another hook", "spec.processes[0].hooks.preStop.signal", "only for the onPeersChanged hook", func(s *StatefulSet) { main(s).Hooks = Hooks{"preStop": {Signal: "SIGHUP"}} }, false},
+		{"signal of a hook", "spec.processes[0].hooks.onPeersChanged.signal", "unknown or unsupported signal", func(s *StatefulSet) { main(s).Hooks = Hooks{"onPeersChanged": {Signal: "SIGHPU"}} }, false},
+		{"signal and command", "spec.processes[0].hooks.onPeersChanged.signal", "mutually exclusive", func(s *StatefulSet) {
 			main(s).Hooks = Hooks{"onPeersChanged": {Signal: "SIGHUP", Command: []string{"x"}}}
 		}, false},
-		{"slow preStop", "spec.processes[0].hooks.preStop.timeout", "within stop.timeout", func(s *StatefulSet) {
+		{"slow preStop", "spec.processes[0].hooks.preStop.timeout", "longer than stop.timeout", func(s *StatefulSet) {
 			d := Duration(time.Hour)
 			main(s).Hooks = Hooks{"preStop": {Command: []string{"x"}, Timeout: &d}}
 		}, true},
-		{"grpc port", "spec.processes[0].readiness.grpc.port", `did you mean "http"?`, func(s *StatefulSet) { main(s).Readiness = &Probe{GRPC: &GRPCCall{Port: "htp"}} }, false},
-		{"stop timeout of readiness", "spec.processes[0].readiness.stopTimeout", "startup and liveness only", func(s *StatefulSet) {
+		{"grpc port", "spec.processes[0].readiness.grpc.port", `Did you mean "http"?`, func(s *StatefulSet) { main(s).Readiness = &Probe{GRPC: &GRPCCall{Port: "htp"}} }, false},
+		{"stop timeout of readiness", "spec.processes[0].readiness.stopTimeout", "only for startup and liveness", func(s *StatefulSet) {
 			main(s).Readiness.StopTimeout = ptr(Duration(time.Second))
 		}, false},
-		{"no stop timeout", "spec.processes[0].liveness.stopTimeout", "more than zero", func(s *StatefulSet) {
+		{"no stop timeout", "spec.processes[0].liveness.stopTimeout", "greater than zero", func(s *StatefulSet) {
 			main(s).Liveness = &Probe{TCP: &TCPDial{Port: "80"}, StopTimeout: ptr(Duration(0))}
 		}, false},
-		{"role by tcp", "spec.processes[0].role.tcp", "needs an answer", func(s *StatefulSet) { main(s).Role = &Probe{TCP: &TCPDial{Port: "80"}} }, false},
-		{"role by nothing", "spec.processes[0].role", "one of exec or http", func(s *StatefulSet) { main(s).Role = &Probe{} }, false},
-		{"two roles", "spec.processes[1].role", "process web has one already", func(s *StatefulSet) {
+		{"role by tcp", "spec.processes[0].role.tcp", "needs a response", func(s *StatefulSet) { main(s).Role = &Probe{TCP: &TCPDial{Port: "80"}} }, false},
+		{"role by nothing", "spec.processes[0].role", "either exec or http", func(s *StatefulSet) { main(s).Role = &Probe{} }, false},
+		{"two roles", "spec.processes[1].role", "process web already has one", func(s *StatefulSet) {
 			main(s).Role = &Probe{Exec: []string{"x"}}
 			s.Spec.Processes = append(s.Spec.Processes, Process{Name: "side", Exec: Exec{Command: []string{"x"}}, Role: &Probe{Exec: []string{"x"}}})
 		}, false},
-		{"mayStop counts", "spec.processes[0].mayStop.failureThreshold", "each answer counts", func(s *StatefulSet) {
+		{"mayStop counts", "spec.processes[0].mayStop.failureThreshold", "every result takes effect", func(s *StatefulSet) {
 			main(s).MayStop = &Probe{Exec: []string{"x"}, FailureThreshold: 3}
 		}, false},
-		{"role last of none", "spec.updateStrategy.rollingUpdate.roleLast", "no process has a role probe", func(s *StatefulSet) {
+		{"role last of none", "spec.updateStrategy.rollingUpdate.roleLast", `requires a role probe to find the member with role "leader", but no process has one`, func(s *StatefulSet) {
 			s.Spec.UpdateStrategy.RollingUpdate = &RollingUpdateOptions{RoleLast: "leader"}
 		}, false},
 		{"no role", "spec.updateStrategy.rollingUpdate.roleLast", "", func(s *StatefulSet) {
 			main(s).Role = &Probe{Exec: []string{"x"}}
 			s.Spec.UpdateStrategy.RollingUpdate = &RollingUpdateOptions{RoleLast: "the leader"}
 		}, false},
-		{"signal", "spec.processes[0].stop.signal", "no signal", func(s *StatefulSet) { main(s).Stop.Signal = "SIGFOO" }, false},
-		{"memory", "spec.processes[0].limits.memory", "not a size", func(s *StatefulSet) { main(s).Limits = &Limits{Memory: "1GB"} }, false},
+		{"signal", "spec.processes[0].stop.signal", "unknown or unsupported signal", func(s *StatefulSet) { main(s).Stop.Signal = "SIGFOO" }, false},
+		{"memory", "spec.processes[0].limits.memory", "not a valid size", func(s *StatefulSet) { main(s).Limits = &Limits{Memory: "1GB"} }, false},
 		{"little memory", "spec.processes[0].limits.memory", "1Mi", func(s *StatefulSet) { main(s).Limits = &Limits{Memory: "512"} }, false},
 		{"cpu", "spec.processes[0].limits.cpu", "500m", func(s *StatefulSet) { main(s).Limits = &Limits{CPU: "2 cores"} }, false},
 		{"no cpu", "spec.processes[0].limits.cpu", "500m", func(s *StatefulSet) { main(s).Limits = &Limits{CPU: "0"} }, false},
 		{"pids", "spec.processes[0].limits.pids", "-1", func(s *StatefulSet) { main(s).Limits = &Limits{Pids: -1} }, false},
 		{"ioWeight", "spec.processes[0].limits.ioWeight", "10000", func(s *StatefulSet) { main(s).Limits = &Limits{IOWeight: 10001} }, false},
-		{"capability", "spec.processes[0].capabilities[1]", `did you mean "NET_RAW"?`, func(s *StatefulSet) { main(s).Capabilities = []string{"cap_chown", "CAP_NETRAW"} }, false},
-		{"all capabilities", "spec.processes[0].capabilities[0]", "name those", func(s *StatefulSet) { main(s).Capabilities = []string{"ALL"} }, false},
-		{"none and one", "spec.processes[0].capabilities[0]", "alone", func(s *StatefulSet) { main(s).Capabilities = []string{"NONE", "CHOWN"} }, false},
-		{"capability of a step", "spec.init[0].capabilities[0]", "no capability", func(s *StatefulSet) { s.Spec.Init[0].Capabilities = []string{"X"} }, false},
+		{"capability", "spec.processes[0].capabilities[1]", `Did you mean "NET_RAW"?`, func(s *StatefulSet) { main(s).Capabilities = []string{"cap_chown", "CAP_NETRAW"} }, false},
+		{"all capabilities", "spec.processes[0].capabilities[0]", "List only the capabilities", func(s *StatefulSet) { main(s).Capabilities = []string{"ALL"} }, false},
+		{"none and one", "spec.processes[0].capabilities[0]", "cannot be combined", func(s *StatefulSet) { main(s).Capabilities = []string{"NONE", "CHOWN"} }, false},
+		{"capability of a step", "spec.init[0].capabilities[0]", "unknown capability", func(s *StatefulSet) { s.Spec.Init[0].Capabilities = []string{"X"} }, false},
 		{"read-only path", "spec.processes[0].readOnlyPaths[0]", "absolute", func(s *StatefulSet) { main(s).ReadOnly = []string{"etc"} }, false},
-		{"read-only twice", "spec.processes[0].readOnlyPaths[1]", "twice", func(s *StatefulSet) { main(s).ReadOnly = []string{"/etc", "/etc"} }, false},
-		{"private and mounted", "spec.processes[0].privateTmp", "mounted already", func(s *StatefulSet) { main(s).PrivateTmp = true }, false},
-		{"unknown limit", "spec.processes[0].limits.rlimits.memlok", `did you mean "memlock"?`, func(s *StatefulSet) {
+		{"read-only twice", "spec.processes[0].readOnlyPaths[1]", "more than once", func(s *StatefulSet) { main(s).ReadOnly = []string{"/etc", "/etc"} }, false},
+		{"private and mounted", "spec.processes[0].privateTmp", "already the mount point", func(s *StatefulSet) { main(s).PrivateTmp = true }, false},
+		{"unknown limit", "spec.processes[0].limits.rlimits.memlok", `Did you mean "memlock"?`, func(s *StatefulSet) {
 			main(s).Limits = &Limits{Rlimits: map[string]IntOrString{"memlok": "1"}}
 		}, false},
 		{"limit's value", "spec.processes[0].limits.rlimits.stack", "8Mi", func(s *StatefulSet) {
@@ -163,7 +163,7 @@ func TestValidate(t *testing.T) {
 		{"files without limit", "spec.processes[0].limits.rlimits.nofile", "nr_open", func(s *StatefulSet) {
 			main(s).Limits = &Limits{Rlimits: map[string]IntOrString{"nofile": "infinity"}}
 		}, false},
-		{"backoff", "spec.processes[0].restart.backoff.max", "less than first", func(s *StatefulSet) {
+		{"backoff", "spec.processes[0].restart.backoff.max", "at least backoff.first", func(s *StatefulSet) {
 			main(s).Restart.Backoff = Backoff{First: ptr(Duration(time.Minute)), Max: ptr(Duration(time.Second))}
 		}, false},
 		{"file path", "spec.processes[0].files[0].path", "absolute", func(s *StatefulSet) { main(s).Files = []File{{Path: "a"}} }, false},
