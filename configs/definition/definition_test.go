@@ -42,7 +42,7 @@ func TestNullIsLikeLeftOut(t *testing.T) {
 func TestChecksKnowTheCallersNamespace(t *testing.T) {
 	t.Parallel()
 	for other, want := range map[string]string{
-		strings.Replace(withNulls, "null", "shop", 1): "shop/x is defined twice",
+		strings.Replace(withNulls, "null", "shop", 1): "shop/x is already defined",
 		"{apiVersion: policy/v1, kind: PodDisruptionBudget, metadata: {name: b, namespace: shop}, spec: {minAvailable: 3, selector: {}}}": "allows no disruption",
 	} {
 		_, diags := Options{Namespace: "shop"}.Parse([]Source{{Data: []byte(withNulls)}, {Data: []byte(other)}})

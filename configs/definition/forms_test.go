@@ -34,16 +34,16 @@ func TestWindowsLineEndsInHeredocs(t *testing.T) {
 func TestSlipsAreNamed(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct{ text, want string }{
-		{"program \"p\" {\n  command = [<<-EOT \n    it's\n  EOT\n  ]\n}\n", "x.hcl:2:20: a space after"},
-		{"a:\n\tb: c\n", "x.yaml:2:1: not YAML: a tab"},
-		{"a:\n  b: c\n\td: e\n", "x.yaml:3:1: not YAML: a tab"},
-		{"```yaml\na: b\n```\n", "x.yaml:1:1: not YAML: a Markdown fence"},
-		{"a:\u00a0b\nc: d\n", "x.yaml:1:3: not YAML: a no-break space"},
-		{"a: b\nc:\u00a0d\ne: f\n", "x.yaml:2:3: not YAML: a no-break space"},
-		{"{{- if .Values.on }}\na: b\n", "x.yaml:1:1: not YAML: {{ begins a template"},
-		{"\xff\xfea\x00", "x.yaml: the file is not UTF-8 text, but UTF-16"},
-		{"{a: b}\n{c: d}\n", "x.yaml:1:1: the document ends with this value, and more text follows"},
-		{"  a: b\n  c: d\ne: f\n", "x.yaml:2:1: the document ends with this value"},
+		{"program \"p\" {\n  command = [<<-EOT \n    it's\n  EOT\n  ]\n}\n", "x.hcl:2:20: found whitespace after"},
+		{"a:\n\tb: c\n", "x.yaml:2:1: invalid YAML: found a tab"},
+		{"a:\n  b: c\n\td: e\n", "x.yaml:3:1: invalid YAML: found a tab"},
+		{"```yaml\na: b\n```\n", "x.yaml:1:1: invalid YAML: found a Markdown code fence"},
+		{"a:\u00a0b\nc: d\n", "x.yaml:1:3: invalid YAML: found a non-breaking space"},
+		{"a: b\nc:\u00a0d\ne: f\n", "x.yaml:2:3: invalid YAML: found a non-breaking space"},
+		{"{{- if .Values.on }}\na: b\n", "x.yaml:1:1: invalid YAML: found an unrendered template ({{)"},
+		{"\xff\xfea\x00", "x.yaml: the file is not valid UTF-8 text. It is UTF-16"},
+		{"{a: b}\n{c: d}\n", "x.yaml:1:1: unexpected text after this value, which ends the document"},
+		{"  a: b\n  c: d\ne: f\n", "x.yaml:2:1: unexpected text after this value, which ends the document"},
 	} {
 		name, _, _ := strings.Cut(c.want, ":")
 		if _, diags := Decode([]Source{{Name: name, Data: []byte(c.text)}}); len(diags) != 1 || !strings.HasPrefix(diags[0].String(), c.want) {

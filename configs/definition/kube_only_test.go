@@ -1,6 +1,7 @@
 package definition
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 	"testing"
@@ -15,15 +16,15 @@ func TestOnlySets(t *testing.T) {
 		objects             int
 		leftOut             string // "": it is refused with the option too
 	}{
-		{"apps/v1", "Deployment", "", 1, "Deployment y"},
-		{"extensions/v1beta1", "Ingress", "", 1, "Ingress y"},
-		{"networking.k8s.io/v1", "NetworkPolicy", "", 1, "NetworkPolicy y: traffic is not filtered"},
-		{"serving.knative.dev/v1", "Service", "", 1, "Service y"},
-		{"policy/v1beta1", "PodDisruptionBudget", "", 1, "PodDisruptionBudget y"},
-		{"v1", "ConfigMap", "binaryData: {a: AA==}", 1, "ConfigMap y: no set uses it"},
-		{"v1", "Service", "spec: {selector: {app: other}}", 1, "Service y"},
-		{"v1", "Service", "spec: {selector: {app: x}, type: NodePort, ports: [{port: 80, nodePort: 30000}]}", 2, "node ports"},
-		{"v1", "Service", "spec: {selector: {app: x}, ports: [{port: 81, targetPort: 80}]}", 2, "nothing forwards port 81 to 80"},
+		{"apps/v1", "Deployment", "", 1, "skipped Deployment y"},
+		{"extensions/v1beta1", "Ingress", "", 1, "skipped Ingress y"},
+		{"networking.k8s.io/v1", "NetworkPolicy", "", 1, "skipped NetworkPolicy y: supd does not filter traffic"},
+		{"serving.knative.dev/v1", "Service", "", 1, "skipped Service y"},
+		{"policy/v1beta1", "PodDisruptionBudget", "", 1, "skipped PodDisruptionBudget y"},
+		{"v1", "ConfigMap", "binaryData: {a: AA==}", 1, "skipped ConfigMap y: no set uses it"},
+		{"v1", "Service", "spec: {selector: {app: other}}", 1, "skipped Service y"},
+		{"v1", "Service", "spec: {selector: {app: x}, type: NodePort, ports: [{port: 80, nodePort: 30000}]}", 2, "skipped: node ports"},
+		{"v1", "Service", "spec: {selector: {app: x}, ports: [{port: 81, targetPort: 80}]}", 2, "skipped: supd does not forward port 81 to 80"},
 		{"apps/v1", "Statefulset", "", 1, ""},
 		{"apps/v1beta1", "StatefulSet", "", 1, ""},
 		{"apps.kruise.io/v1", "StatefulSet", "", 1, ""},
@@ -37,7 +38,7 @@ func TestOnlySets(t *testing.T) {
 			t.Errorf("%v is taken without the option", c)
 		}
 		defs, diags := Options{OnlySets: true}.Parse(files)
-		if taken := c.leftOut != ""; len(defs) != c.objects || HasErrors(diags) == taken || strings.Contains(fmt.Sprint(diags), "left out: "+c.leftOut) != taken {
+		if taken := c.leftOut != ""; len(defs) != c.objects || HasErrors(diags) == taken || strings.Contains(fmt.Sprint(diags), cmp.Or(c.leftOut, "skipped")) != taken {
 			t.Errorf("%v: %d objects, %v", c, len(defs), diags)
 		}
 	}

@@ -48,9 +48,9 @@ func TestExplain(t *testing.T) {
 		}
 	}
 	for in, want := range map[string]string{
-		"spec.network.mod":       `statefulset.spec.network has no field "mod"; did you mean "mode"? The fields are mode, resolve`,
-		"spec.network.mode.x":    `statefulset.spec.network.mode has no field "x": it is a string`,
-		"spec.placement.colours": `statefulset.spec.placement has no field "colours"; the fields are nodeSelector, nodeAffinity, spread, maxPerNode, onePer`,
+		"spec.network.mod":       `statefulset.spec.network has no field "mod". Did you mean "mode"? Valid fields: mode, resolve`,
+		"spec.network.mode.x":    `statefulset.spec.network.mode has no field "x" because its type is string`,
+		"spec.placement.colours": `statefulset.spec.placement has no field "colours". Valid fields: nodeSelector, nodeAffinity, spread, maxPerNode, onePer`,
 	} {
 		if _, err := Explain(spec.KindStatefulSet, in); err == nil || err.Error() != want || spec.CodeOf(err) != spec.CodeNotFound {
 			t.Errorf("%s: got %v, want %s", in, err, want)

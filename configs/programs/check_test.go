@@ -81,13 +81,13 @@ func TestApplyWarnsOfDataOutsideVolumes(t *testing.T) {
 	checkWarnings(t, []warningCase{
 		{container("postgres", "", pg), "", ""},
 		{container("postgres", "env: [{name: PGDATA, value: /var/lib/postgresql/data/pgdata}]", pg), "", ""},
-		{container("postgres", "env: [{name: PGDATA, value: /var/lib/postgresql/pgdata}]", pg), "", "in /var/lib/postgresql/pgdata, where no volume is mounted. " +
-			"A restart would lose that data, so the server will not start. The volume is mounted at /var/lib/postgresql/data. Point PGDATA"},
+		{container("postgres", "env: [{name: PGDATA, value: /var/lib/postgresql/pgdata}]", pg), "", "in /var/lib/postgresql/pgdata, but no volume is mounted there. " +
+			"A restart would lose that data, so the server will not start. The volume is mounted at /var/lib/postgresql/data. Set PGDATA"},
 		{container("postgres", "env: [{name: POSTGRES_INITDB_WALDIR, value: /var/lib/postgresql/wal}]", pg), "", "write-ahead log in /var/lib/postgresql/wal,"},
 		{container("postgres", `env: [{name: A, value: /tmp}, {name: PGDATA, value: "$(A)/pg"}]`, pg), "", "in /tmp/pg,"},
 		{container("postgres", "args: [-c, config_file=/c/a.conf]", pg, "files:/c"), `a.conf: "include 'b.conf'", b.conf: "data_directory = '/tmp/x'"`, "in /tmp/x,"},
 		{container("postgres", `command: [sh, -c, "export PGDATA=/pg/x; exec docker-entrypoint.sh postgres"]`, "data:/pg"), "", ""},
-		{container("postgres", ""), "", "The volume data is not mounted in this process"},
+		{container("postgres", ""), "", "Volume data is not mounted in this process"},
 		{container("postgres", "env: [{name: PROGRAM_EPHEMERAL_DATA, value: 'true'}]"), "", ""},
 		{app + container("postgres", "env: [{name: PGDATA, value: /tmp/pg}]", pg), "", "in /tmp/pg,"},
 		{app + container("postgres", "command: [sh, -c, pg_dump]"), "", ""},

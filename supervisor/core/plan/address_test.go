@@ -59,7 +59,7 @@ func TestMemberFollowsItsNodesAddress(t *testing.T) {
 	b.moves("n1", "10.0.0.8")
 	b.scale(3)
 	b.expect()
-	if why := b.plan().Waits; len(why) == 0 || !strings.Contains(why[0].Message, "port 80 of 10.0.0.8 is taken by web-0") {
+	if why := b.plan().Waits; len(why) == 0 || !strings.Contains(why[0].Message, "port 80 on 10.0.0.8 is in use by web-0") {
 		t.Errorf("waits: %v", why)
 	}
 }
@@ -83,7 +83,7 @@ func TestPortOfAnotherNamespace(t *testing.T) {
 	b := onNodes(t, 2, state.OwnLevel())
 	s := b.v.Set("default", "web")
 	b.do(&state.PutSet{Namespace: "shop", Name: "web", UID: "shop", Spec: s.Spec, Template: b.v.Revision("default", "web", s.Revision).Template})
-	if why := fmt.Sprint(b.plan().Waits); !strings.Contains(why, "is taken by web-0 of namespace default") {
+	if why := fmt.Sprint(b.plan().Waits); !strings.Contains(why, "is in use by web-0 of namespace default") {
 		t.Errorf("waits: %s", why)
 	}
 }

@@ -90,7 +90,7 @@ func TestDirectoriesThatWereAbandonedTogetherAreAdoptedTogether(t *testing.T) {
 	t.Parallel()
 	b, was, abandoned := replaced(t)
 	replacement, log := b.directories(), b.v.Volume("default", "log-web-0")
-	if got := explain.AdoptionWarnings(b.v, "default", abandoned[0]); len(got) != 1 || !strings.Contains(got[0], abandoned[1]+" is adopted too") {
+	if got := explain.AdoptionWarnings(b.v, "default", abandoned[0]); len(got) != 1 || !strings.Contains(got[0], abandoned[1]+" was also adopted") {
 		t.Errorf("warnings are %q, want one that names %s", got, abandoned[1])
 	}
 	b.do(adopt(abandoned[0]))
@@ -157,7 +157,7 @@ func TestAnAdoptionThatWouldSplitAMemberIsRefused(t *testing.T) {
 	t.Parallel()
 	b, _, abandoned := replaced(t)
 	b.do(&state.ReleaseVolume{Namespace: "default", Name: abandoned[1], At: b.now.Add(time.Hour)})
-	b.refusesWith(adopt(abandoned[0]), abandoned[0]+": web-0 also needs log-web-0, which is on node n2")
+	b.refusesWith(adopt(abandoned[0]), abandoned[0]+": member web-0 also needs volume log-web-0, which is on node n2")
 	if !b.member(0).Ready() {
 		t.Error("web-0 was stopped by an adoption that was refused")
 	}

@@ -84,7 +84,7 @@ func TestWaitsSayWhetherTheyHaveTheirOwnSubject(t *testing.T) {
 	for _, w := range b.plan().Waits {
 		got = append(got, w.Sentence())
 	}
-	for _, want := range []string{"web-2: its node " + node + " does not answer", "web-2 is restarted when its node " + node + " answers again"} {
+	for _, want := range []string{"web-2: its node " + node + " is not responding", "web-2 will be restarted once node " + node + " is reachable again"} {
 		if !slices.ContainsFunc(got, func(s string) bool { return strings.HasPrefix(s, want) }) {
 			t.Errorf("no wait begins with %q: %q", want, got)
 		}

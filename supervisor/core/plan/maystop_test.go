@@ -47,13 +47,13 @@ func TestRolloutAsksEachMember(t *testing.T) {
 	b := polite(t, 2)
 	b.mustSet(2, "b", asking)
 	b.expect()
-	if w := b.plan().Waits; len(w) != 1 || w[0].Reason != "MayStop" || w[0].Subject != "web-1" || !strings.Contains(w[0].Message, "not been asked yet") {
+	if w := b.plan().Waits; len(w) != 1 || w[0].Reason != "MayStop" || w[0].Subject != "web-1" || !strings.Contains(w[0].Message, "the probe has not run yet") {
 		t.Errorf("before any answer: %+v", w)
 	}
 	b.answers(spec.No, 1)
 	b.answers(spec.Yes, 0)
 	b.expect()
-	if w := b.plan().Waits; len(w) != 1 || !strings.Contains(w[0].Message, "it says no since 03:04:05: rebalancing") {
+	if w := b.plan().Waits; len(w) != 1 || !strings.Contains(w[0].Message, "the answer has been no since 03:04:05: rebalancing") {
 		t.Errorf("after a no: %+v", w)
 	}
 	b.answers(spec.Yes, 1)
@@ -82,7 +82,7 @@ func TestAYesMustBeFresh(t *testing.T) {
 	}
 	mute := "node n1 is silent since 15:04:05"
 	p := plan.Make(b.v, b.now, plan.Facts{MayStop: func(*state.Member) plan.Answer { return word }, Unreachable: func(*state.Member) string { return mute }})
-	if len(p.Waits) != 1 || p.Waits[0].Reason != "MayStop" || !strings.Contains(p.Waits[0].Message, "mayStop is unknown: "+mute) {
+	if len(p.Waits) != 1 || p.Waits[0].Reason != "MayStop" || !strings.Contains(p.Waits[0].Message, "the answer is unknown: "+mute) {
 		t.Errorf("not reached: %+v", p.Waits)
 	}
 	word = plan.SaidYes
@@ -95,7 +95,7 @@ func TestAYesMustBeFresh(t *testing.T) {
 		t.Errorf("said yes: %+v", stop)
 	}
 	b.answers(spec.No, 0) // it comes first in the log
-	if err := b.apply(stop); err == nil || !strings.Contains(err.Message, "may be stopped") {
+	if err := b.apply(stop); err == nil || !strings.Contains(err.Message, "has not allowed the stop") {
 		t.Errorf("a stop after a no: %v", err)
 	}
 	b.do(&state.SetFrozen{Frozen: true})
@@ -287,7 +287,7 @@ func TestLeaderWaitsForWhoCanGo(t *testing.T) {
 	for _, w := range p.Waits {
 		waits += w.Subject + " " + w.Reason + " (" + w.Message + ") "
 	}
-	if !strings.Contains(waits, "web-2 RoleLast (is restarted after all others, for it is the leader (next is web-1))") {
+	if !strings.Contains(waits, "web-2 RoleLast (will be restarted last because its role is leader (web-1 is next))") {
 		t.Errorf("waits: %s", waits)
 	}
 	b.expect("stop 1 Rollout", "stop 2 Rollout") // web-0's node is away
@@ -351,7 +351,7 @@ func TestAwayNodesMembersAreNotAsked(t *testing.T) {
 		for _, w := range b.plan().Waits {
 			says += w.Message + "\n"
 		}
-		if want := "answers again; mayStop is unknown: node n1 is silent since 03:04:05"; strings.Contains(says, want) != c.asked {
+		if want := "is reachable again. Its mayStop answer is unknown because node n1 has not responded since 03:04:05"; strings.Contains(says, want) != c.asked {
 			t.Errorf("%s waits with\n%swant %q: %v", c.name, says, want, c.asked)
 		}
 	}

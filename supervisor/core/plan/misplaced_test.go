@@ -82,7 +82,7 @@ func TestMisplacedMemberWaitsForANode(t *testing.T) {
 	b.expect("stop 0 Restart")
 	b.say(spec.MemberStopped, 0)
 	b.expect()
-	if w := b.plan().Waits; len(w) != 1 || w[0].Reason != "NoNode" || !strings.Contains(w[0].Message, "n1: it lacks the label disk=ssd") {
+	if w := b.plan().Waits; len(w) != 1 || w[0].Reason != "NoNode" || !strings.Contains(w[0].Message, "n1: missing label disk=ssd") {
 		t.Errorf("it waits for %+v", w)
 	}
 	b.do(&state.LabelNode{Name: "n1", Set: map[string]string{"disk": "ssd"}})

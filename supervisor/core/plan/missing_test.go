@@ -90,7 +90,7 @@ func TestUnplacedIsSaid(t *testing.T) {
 	if got := b.waits(); got != "web-2 NoNode, web-1 ScaleDownBlocked" {
 		t.Errorf("waits: %q", got)
 	}
-	if w := b.plan().Waits[1]; !strings.Contains(w.Message, "web-2: it has no place yet") {
+	if w := b.plan().Waits[1]; !strings.Contains(w.Message, "web-2: the member is not assigned to a node yet") {
 		t.Errorf("it says %q", w.Message)
 	}
 }

@@ -361,7 +361,7 @@ func TestRolloutWaitsUntilSteady(t *testing.T) {
 	b.expect("start 2")
 	b.tell(spec.MemberRunning, false, 2)
 	b.expect()
-	if p := b.plan(); len(p.Waits) == 0 || !strings.Contains(p.Waits[0].Message, "web-2: it has not run long enough") {
+	if p := b.plan(); len(p.Waits) == 0 || !strings.Contains(p.Waits[0].Message, "web-2: the member has not been running long enough") {
 		t.Errorf("waits: %+v", p.Waits)
 	}
 	m := b.v.Member("default", "web", 1)

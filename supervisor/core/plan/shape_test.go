@@ -200,10 +200,10 @@ func TestWhatCannotBeChanged(t *testing.T) {
 	if got := b.v.Volume("default", "data-web-1").Size; got != "2Gi" {
 		t.Errorf("size %s", got)
 	}
-	if err := b.set(3, "a", size("1Gi")); err == nil || err.Reason != "FixedField" || !strings.Contains(err.Message, "smaller") {
+	if err := b.set(3, "a", size("1Gi")); err == nil || err.Reason != "FixedField" || !strings.Contains(err.Message, "cannot shrink") {
 		t.Errorf("shrinking: %v", err)
 	}
-	if err := b.set(3, "a", func(s *spec.StatefulSetSpec) { s.Network.Mode = spec.NetworkNode }); err == nil || err.Reason != "FixedField" || !strings.Contains(err.Message, "another address") {
+	if err := b.set(3, "a", func(s *spec.StatefulSetSpec) { s.Network.Mode = spec.NetworkNode }); err == nil || err.Reason != "FixedField" || !strings.Contains(err.Message, "a new address") {
 		t.Errorf("network mode: %v", err)
 	}
 }

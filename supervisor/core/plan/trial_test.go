@@ -118,7 +118,7 @@ func TestOneEarlyDeathIsForgiven(t *testing.T) {
 	if stops := b.live(); len(stops) > 0 {
 		t.Fatalf("stopped %v", stops)
 	}
-	if p := b.plan(); !p.Next.Equal(b.now.Add(time.Second)) || !strings.Contains(p.Waits[0].Message, "less than minReady 10s") {
+	if p := b.plan(); !p.Next.Equal(b.now.Add(time.Second)) || !strings.Contains(p.Waits[0].Message, "not yet been ready for the minReady period of 10s") {
 		t.Errorf("it looks again at %s, now it is %s, and waits: %+v", p.Next, b.now, p.Waits)
 	}
 	b.now = b.now.Add(time.Second)
@@ -127,7 +127,7 @@ func TestOneEarlyDeathIsForgiven(t *testing.T) {
 	}
 	b.dies(2)
 	b.now = b.now.Add(59 * time.Second)
-	if p := b.plan(); len(p.Commands) > 0 || !strings.Contains(p.Waits[0].Message, "web-2: it has died since its start, and has to be ready for 1m0s") {
+	if p := b.plan(); len(p.Commands) > 0 || !strings.Contains(p.Waits[0].Message, "web-2: the member has crashed since it started and must stay ready for 1m0s") {
 		t.Errorf("after another death: %d commands, waits %+v", len(p.Commands), p.Waits)
 	}
 }

@@ -57,7 +57,7 @@ func TestAFenceUnderKeepCountsOnlyIfAllNodesAgree(t *testing.T) {
 		t.Fatal("the plan does not take web-1 over")
 	}
 	takeOver.StillFenced = false
-	b.refusesWith(takeOver, "may still run")
+	b.refusesWith(takeOver, "may still be running")
 	b.registerAt("n1", levelBefore(t, state.StillFencedField))
 	b.expect()
 }
@@ -72,7 +72,7 @@ func TestAChangeToFenceCountsOnceTheNodeReportsIt(t *testing.T) {
 	b.lose("n3")
 	before := b.v
 	b.mustSet(3, "a", movable)
-	if got := explain.NodeLossWarnings(before, b.v, "default", "web"); len(got) != 1 || !strings.HasSuffix(got[0], "not started elsewhere: web-2") {
+	if got := explain.NodeLossWarnings(before, b.v, "default", "web"); len(got) != 1 || !strings.HasSuffix(got[0], "cannot fail over: web-2") {
 		t.Errorf("warnings are %q, want one about web-2", got)
 	}
 	b.answersFenced(spec.No, 1)

@@ -74,28 +74,28 @@ func TestRender(t *testing.T) {
 func TestRenderRefuses(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct{ src, want string }{
-		{"${membr.name}", `there is no variable "membr"; did you mean "member"?`},
-		{"${member.nme}", `member has no "nme"; did you mean "name"?`},
-		{"${volume.dta}", `there is no volume "dta"; did you mean "data"?`},
-		{"${port.pier}", `there is no port "pier"; did you mean "peer"?`},
-		{"${env.COLOUR}", `there is no environment variable "COLOUR" above this place; did you mean "COLOR"?`},
-		{"${env.PASSWORD}", "comes from a file"},
-		{"x ${join(\",\", [for m in members : m.fqn])}", `m has no "fqn"; did you mean "fqdn"?`},
-		{"x ${members[0].port.pear}", `did you mean "peer"?`},
+		{"${membr.name}", `unknown template variable "membr". Did you mean "member"?`},
+		{"${member.nme}", `member has no attribute "nme". Did you mean "name"?`},
+		{"${volume.dta}", `unknown volume "dta". Did you mean "data"?`},
+		{"${port.pier}", `unknown port "pier". Did you mean "peer"?`},
+		{"${env.COLOUR}", `environment variable "COLOUR" is not defined at this point. Did you mean "COLOR"?`},
+		{"${env.PASSWORD}", "is read from a file"},
+		{"x ${join(\",\", [for m in members : m.fqn])}", `m has no attribute "fqn". Did you mean "fqdn"?`},
+		{"x ${members[0].port.pear}", `Did you mean "peer"?`},
 		{"${node.labels.rack}", "rack"},
-		{"${members}", "use join or jsonencode"},
-		{"${{a=1}}", "a text is needed"},
+		{"${members}", "Convert it with join or jsonencode"},
+		{"${{a=1}}", "must produce a string"},
 		{"${null}", "null"},
 		{"${members[7].ip}", "does not identify an element"},
 		{"${joins(members)}", "joins"},
 		{"${member.name", "no closing brace"},
 		{"%{ if true }x", "template"},
-		{"${1/0}", "endless number"},
+		{"${1/0}", "infinite"},
 		{"${1e99999999}", "too large"},
 		{`${format("%99999999d", 1)}`, "four digits"},
 		{`${format("%.99999999f", 1)}`, "four digits"},
-		{"${" + strings.Repeat("(", 20000) + "1" + strings.Repeat(")", 20000) + "}", "too long"},
-		{"${" + strings.Repeat("!", 20000) + "true}", "too long"},
+		{"${" + strings.Repeat("(", 20000) + "1" + strings.Repeat(")", 20000) + "}", "too complex"},
+		{"${" + strings.Repeat("!", 20000) + "true}", "too complex"},
 		{"${member.name}" + strings.Repeat("x", MaxSource), "bytes"},
 		{"${env.\xff}", ""},
 	} {
@@ -201,13 +201,13 @@ func TestCheckSet(t *testing.T) {
 		got[p.Path] = p.Message
 	}
 	for path, want := range map[string]string{
-		"spec.init[0].command[1]":               `did you mean "name"?`,
-		"spec.processes[0].command[2]":          `did you mean "member"?`,
-		"spec.processes[0].env[1].value":        `there is no volume "wal"`,
+		"spec.init[0].command[1]":               `Did you mean "name"?`,
+		"spec.processes[0].command[2]":          `Did you mean "member"?`,
+		"spec.processes[0].env[1].value":        `unknown volume "wal"`,
 		"spec.processes[0].args[0]":             "LATER",
-		"spec.processes[0].readiness.http.port": `did you mean "http"?`,
-		"spec.processes[0].files[0].content":    `did you mean "port"?`,
-		"spec.processes[0].readiness.http.path": `member has no "x"`,
+		"spec.processes[0].readiness.http.port": `Did you mean "http"?`,
+		"spec.processes[0].files[0].content":    `Did you mean "port"?`,
+		"spec.processes[0].readiness.http.path": `member has no attribute "x"`,
 	} {
 		if msg, ok := got[path]; !ok || !strings.Contains(msg, want) {
 			t.Errorf("%s: %q, want %q; all: %v", path, msg, want, got)
@@ -220,9 +220,9 @@ func TestCheckSet(t *testing.T) {
 	}
 	for path, want := range map[string]string{
 		"spec.processes[0].args[0]":             "LATER",
-		"spec.processes[0].files[0].content":    `did you mean "port"?`,
-		"spec.processes[0].readiness.http.port": `there is no port "htp"; did you mean "http"?`,
-		"spec.processes[0].readiness.http.path": `member has no "x"`,
+		"spec.processes[0].files[0].content":    `Did you mean "port"?`,
+		"spec.processes[0].readiness.http.port": `unknown port "htp". Did you mean "http"?`,
+		"spec.processes[0].readiness.http.path": `member has no attribute "x"`,
 	} {
 		if !strings.Contains(got[path], want) {
 			t.Errorf("%s: %q, want %q", path, got[path], want)
@@ -238,7 +238,7 @@ func TestCheckSetSeesLoopsThatAreNotEnteredYet(t *testing.T) {
 	one, tpl := set(1, spec.Process{Name: "main", Exec: spec.Exec{
 		Command: []string{"x", "%{ for p in peers }${p.nam}%{ endfor }"},
 	}})
-	if got := CheckSet("default", "web", one, tpl, ""); len(got) != 1 || !strings.Contains(got[0].Message, `did you mean "name"?`) {
+	if got := CheckSet("default", "web", one, tpl, ""); len(got) != 1 || !strings.Contains(got[0].Message, `Did you mean "name"?`) {
 		t.Errorf("got %v, want the unknown name of peers", got)
 	}
 	tpl.Processes[0].Command = []string{"x", "${length(peers) > 0 ? tonumber(\"x\") : 1}"}
