@@ -38,7 +38,7 @@ var handedFields = map[reflect.Type]map[string]string{
 	},
 	reflect.TypeFor[output](): {
 		"p": "-", "path": "- computed", "mu": "-", "closed": "-", "limit": "- computed",
-		"file": "- opened again", "resting": "- begins anew", "fileID": "LogDev LogIno", "regular": "- looked up", "block": "- looked up", "size": "- looked up", "seen": "- looked up",
+		"file": "- opened again", "idle": "- begins anew", "fileID": "LogDev LogIno", "regular": "- looked up", "block": "- looked up", "size": "- looked up", "seen": "- looked up",
 		"head": "- looked up", "noHoles": "- tried again", "gone": "- found again", "trimmed": "- done again", "index": "- read again",
 		"timer": "- looks at once", "pause": "- begins anew", "checked": "- begins anew", "watched": "- watched anew",
 		"pipe": "Pipe", "pipeID": "PipeDev PipeIno", "unwatchPipe": "- watched anew", "drainTimer": "- looks at once",
