@@ -137,7 +137,7 @@ func TestRestoredNodeLosesNoWrite(t *testing.T) {
 				}
 			}
 			nodes[2] = start(t, nodes[2].cfg)
-			start(t, restored).endsWith(t, "knows a later life of this node")
+			start(t, restored).endsWith(t, "has seen a more recent version of this store")
 			if _, err := supervisor.New(supervisor.Options{Config: restored}); !errors.Is(err, raftstore.ErrCopied) {
 				t.Fatalf("its next start: %v", err)
 			}
@@ -195,7 +195,7 @@ func TestRollbackWithinOneStartIsFound(t *testing.T) {
 		t.Fatal(err)
 	}
 	copyDisk(t, backup, restored.DataDir)
-	start(t, restored).endsWith(t, "knows a later life of this node")
+	start(t, restored).endsWith(t, "has seen a more recent version of this store")
 }
 
 // keepMemberOnEach gives each node a member with onNodeLoss Keep.
@@ -270,7 +270,7 @@ func TestCloneGetsNoLeaseWhileTheOriginalIsSilent(t *testing.T) {
 	for _, n := range []*node{nodes[0], nodes[1], clone} {
 		awaitMove(t, n, c)
 	}
-	if err := saying(clone.api.Ready(t.Context()), "gets no lease"); err != nil {
+	if err := saying(clone.api.Ready(t.Context()), "cannot get a lease"); err != nil {
 		t.Error(err)
 	}
 	writeEverywhere(t, 2, nodes[0], nodes[1])

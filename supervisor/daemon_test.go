@@ -303,7 +303,7 @@ func TestFourthNodeIsTakenIn(t *testing.T) {
 	copyRefused := start(t, c)
 	eventually(t, "the new machine knows why it is not taken in", func(ctx context.Context) error {
 		err := copyRefused.api.Ready(ctx)
-		if err == nil || !strings.Contains(err.Error(), "the name node-2 belongs to node id") || !strings.Contains(err.Error(), "supctl node forget node-2") {
+		if err == nil || !strings.Contains(err.Error(), "the name node-2 is already used by node ID") || !strings.Contains(err.Error(), "supctl node forget node-2") {
 			return fmt.Errorf("it says %w", err)
 		}
 		return nil

@@ -86,10 +86,10 @@ func TestDifferencesAreTold(t *testing.T) {
 	}{
 		{spec.StateCheck{}, "", "", 0},
 		{spec.StateCheck{Index: 7}, "", "", 0},
-		{spec.StateCheck{Index: 9, Differs: &spec.StateDifference{Index: 9, Nodes: []string{"a", "b"}, Parts: []string{"member"}}}, "", "the states of a, b differ (member; seen at log index 9)", 1},
-		{spec.StateCheck{Index: 12, Differs: &spec.StateDifference{Index: 9, Nodes: []string{"a", "b"}, Parts: []string{"member", "set"}}}, "", "a, b differ (member, set;", 1},
-		{spec.StateCheck{Index: 14, Differs: &spec.StateDifference{Index: 14, Nodes: []string{"a"}, Majority: []string{"b", "c"}, Parts: []string{"set"}}}, "its state differs from that of b, c (set; seen at log index 14)", "", 2},
-		{spec.StateCheck{}, "its state differs", "", 2}, // a new leader, which has not compared yet
+		{spec.StateCheck{Index: 9, Differs: &spec.StateDifference{Index: 9, Nodes: []string{"a", "b"}, Parts: []string{"member"}}}, "", "nodes a, b have different states (in member, detected at log index 9)", 1},
+		{spec.StateCheck{Index: 12, Differs: &spec.StateDifference{Index: 9, Nodes: []string{"a", "b"}, Parts: []string{"member", "set"}}}, "", "a, b have different states (in member, set, detected", 1},
+		{spec.StateCheck{Index: 14, Differs: &spec.StateDifference{Index: 14, Nodes: []string{"a"}, Majority: []string{"b", "c"}, Parts: []string{"set"}}}, "this node's state differs from the state on b, c (in set, detected at log index 14)", "", 2},
+		{spec.StateCheck{}, "this node's state differs", "", 2}, // a new leader, which has not compared yet
 		{spec.StateCheck{Index: 20}, "", "", 3},
 	} {
 		d.setCheck(c.check)

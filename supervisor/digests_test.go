@@ -220,13 +220,13 @@ func TestStatesAreCompared(t *testing.T) {
 				}
 				continue
 			}
-			if !strings.Contains(said, "its state differs from that of node-1, node-2 (program; seen at log index ") || !strings.Contains(said, "supd recover --rejoin") {
+			if !strings.Contains(said, "this node's state differs from the state on node-1, node-2 (in program, detected at log index ") || !strings.Contains(said, "supd recover --rejoin") {
 				return fmt.Errorf("it says %q", said)
 			}
 		}
 		return nil
 	})
-	if err := nodes[2].api.Ready(t.Context()); err == nil || !strings.Contains(err.Error(), "its state differs") {
+	if err := nodes[2].api.Ready(t.Context()); err == nil || !strings.Contains(err.Error(), "this node's state differs") {
 		t.Errorf("the node astray is ready: %v", err)
 	}
 	for _, n := range nodes[:2] {
@@ -243,12 +243,12 @@ func TestStatesAreCompared(t *testing.T) {
 		}
 	}
 	everybodyCompared(t, nodes[:2], index(nodes[0]))
-	if n := logs[2].count("state differs from other nodes'"); n != 1 {
+	if n := logs[2].count("state differs from other nodes"); n != 1 {
 		t.Errorf("the node astray says it %d times", n)
 	}
 	said := 0
 	for _, log := range logs { // the node astray may lead too
-		said += log.count("state differs from the majority's")
+		said += log.count("state differs from the majority")
 	}
 	if terms := 1 + int(term(nodes[0])-before); said < 1 || said > terms {
 		t.Errorf("the leaders of %d terms say it %d times", terms, said)

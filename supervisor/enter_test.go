@@ -25,9 +25,9 @@ func TestEnter(t *testing.T) {
 	}
 	text := pki.WithAddresses(made.Token, made.Join)
 	for name, x := range map[string]struct{ node, token, want string }{
-		"another secret": {"node-2", text[:len(text)-8] + "00000000", "is wrong"},
-		"a taken name":   {"node-1", text, "the name node-1 belongs to"},
-		"no address":     {"node-2", made.Token, "does not say where the cluster is"},
+		"another secret": {"node-2", text[:len(text)-8] + "00000000", "is incorrect"},
+		"a taken name":   {"node-1", text, "the node name node-1 is in use by"},
+		"no address":     {"node-2", made.Token, "does not include the cluster's address"},
 	} {
 		c := conf(t, x.node, 0)
 		c.DataDir, c.Token = filepath.Join(c.DataDir, "new"), configs.Secret(x.token)

@@ -71,7 +71,7 @@ func TestLoopbackJoinsNobodyElse(t *testing.T) {
 		if err == nil {
 			err = d.Close()
 		}
-		if err == nil || !strings.Contains(err.Error(), "set in the configuration: "+want+" (") {
+		if err == nil || !strings.HasSuffix(err.Error(), "set these keys in the configuration: "+want) {
 			t.Errorf("New: %v; want %s", err, want)
 		}
 	}

@@ -24,7 +24,7 @@ func TestHostInThePoolIsRefusedAtOnce(t *testing.T) {
 	})
 	c := conf(t, "node-2", 0)
 	c.BootstrapSecret, c.Token, c.Join, c.HostIP = "", configs.Secret(token.Token), token.Join, "198.18.0.7"
-	if err := saying(supervisor.Enter(t.Context(), c), "set aside for members"); err != nil {
+	if err := saying(supervisor.Enter(t.Context(), c), "in the address pool for members"); err != nil {
 		t.Fatal(err)
 	}
 	c.HostIP = ""

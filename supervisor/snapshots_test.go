@@ -153,7 +153,7 @@ func TestSnapshotsThatFailAreTold(t *testing.T) {
 		if err := <-ended; err != nil {
 			t.Fatal(err)
 		}
-		if n := strings.Count(said.String(), "no scheduled snapshot"); n != 1 {
+		if n := strings.Count(said.String(), "scheduled snapshot failed"); n != 1 {
 			t.Errorf("said %d times: %s", n, said)
 		}
 	})
@@ -203,7 +203,7 @@ func TestSnapshotsSayWhatTheUnitLacks(t *testing.T) {
 		}
 	})
 	v, meta := s.view()
-	if err := s.round(v, meta, time.Now(), 0); err == nil || !strings.Contains(err.Error(), "ReadWritePaths= say: add "+s.dir) {
+	if err := s.round(v, meta, time.Now(), 0); err == nil || !strings.Contains(err.Error(), "ReadWritePaths. To add "+s.dir) {
 		t.Errorf("got %v", err)
 	}
 }

@@ -119,7 +119,7 @@ func TestSecretIsNeeded(t *testing.T) {
 	if err := errors.Join(os.RemoveAll(filepath.Join(other.DataDir, "pki"))); err != nil {
 		t.Fatal(err)
 	}
-	refused(other, "holds credentials of a cluster with the CA")
+	refused(other, "but the Raft log belongs to a cluster with CA")
 }
 
 // shown is the serial of the certificate at an address.

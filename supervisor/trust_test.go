@@ -118,7 +118,7 @@ func TestWorkerHasNoRights(t *testing.T) {
 	})
 	worker.end()
 	_, err := recovery.Recover(recovery.Options{DataDir: worker.cfg.DataDir, Alone: true})
-	if err := saying(err, "is a worker"); err != nil {
+	if err := saying(err, "cannot recover on a worker"); err != nil {
 		t.Errorf("a recovery from its log: %v", err)
 	}
 }
@@ -232,7 +232,7 @@ func TestSecretChangeResumes(t *testing.T) {
 		}
 	}
 	back := rotationTo(t, nodes[1], string(nodes[0].cfg.BootstrapSecret))
-	eventually(t, "the old secret does not come back", func(ctx context.Context) error { return saying(nodes[1].rotate(ctx, back), "has had it before") })
+	eventually(t, "the old secret does not come back", func(ctx context.Context) error { return saying(nodes[1].rotate(ctx, back), "has used it before") })
 
 	nodes[0].end()
 	start(t, nodes[0].cfg) // still with the old secret in its configuration

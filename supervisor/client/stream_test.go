@@ -77,7 +77,7 @@ func TestHangingDaemon(t *testing.T) {
 			}
 			h.hangs.Store(true)
 			began := time.Now()
-			if _, _, err := open(t.Context(), c); spec.CodeOf(err) != spec.CodeNoLeader || !strings.Contains(err.Error(), "does not answer within 5s") {
+			if _, _, err := open(t.Context(), c); spec.CodeOf(err) != spec.CodeNoLeader || !strings.Contains(err.Error(), "did not respond within 5s") {
 				t.Errorf("%s: of a daemon that hangs: %v", what, err)
 			}
 			if took := time.Since(began); took != 5*time.Second || h.asked.Load() != 1 {
@@ -95,7 +95,7 @@ func TestHangingDaemon(t *testing.T) {
 				t.Fatal(err)
 			}
 			time.AfterFunc(10*time.Minute, func() { h.hangs.Store(true) })
-			if err := read(); spec.CodeOf(err) != spec.CodeNoLeader || !strings.Contains(err.Error(), "does not answer within 5s") {
+			if err := read(); spec.CodeOf(err) != spec.CodeNoLeader || !strings.Contains(err.Error(), "did not respond within 5s") {
 				t.Errorf("%s: when it hangs later: %v", what, err)
 			}
 			if took := time.Since(began); took < 10*time.Minute || took > 12*time.Minute {

@@ -30,11 +30,11 @@ func TestMayNotJoin(t *testing.T) {
 			t.Errorf("%+v: %q; want %q", p, got, want)
 		}
 	}
-	check(other, "set host_ip: 10.0.0.1 in the configuration there")
+	check(other, "Set host_ip: 10.0.0.1 in that node's configuration")
 	check(Peer{ID: "n2.1", Name: "n2", Machine: "m1"}, "")
 	first.HostIP = "10.0.0.1"
 	do(&state.RegisterNode{Node: first})
 	check(other, "")
-	check(Peer{ID: "n1.2", Name: "n1", Machine: "m2"}, "its name belongs to node id n1.1")
-	check(Peer{ID: "n2.1", Name: "n2", ClusterID: "another"}, "it belongs to cluster another")
+	check(Peer{ID: "n1.2", Name: "n1", Machine: "m2"}, "the node's name is already used by node ID n1.1")
+	check(Peer{ID: "n2.1", Name: "n2", ClusterID: "another"}, "the node belongs to cluster another")
 }

@@ -254,7 +254,7 @@ func TestSilenceCountsFromTheJoin(t *testing.T) {
 	if got := verdictAt(t, &l, v, at(50), nobodyDead); got != "" {
 		t.Errorf("a node that has just joined is %s", got)
 	}
-	if out, _ := l.judge(v, at(52), nobodyDead); len(out) != 1 || out[0].Reason != "it has been silent for 2s" {
+	if out, _ := l.judge(v, at(52), nobodyDead); len(out) != 1 || out[0].Reason != "no heartbeat for 2s" {
 		t.Errorf("two seconds after its join: %+v", out)
 	}
 	if got := verdictAt(t, &l, view(t, spec.NodeSuspect), at(53), nobodyDead); got != "" {

@@ -411,14 +411,14 @@ func TestMembershipAfterExchange(t *testing.T) {
 func TestMayLeave(t *testing.T) {
 	t.Parallel()
 	for servers, want := range map[string]string{
-		"a1VS":                   "the last one",
+		"a1VS":                   "the last node that can vote",
 		"a1VS a2":                "", // the other gets a vote first
 		"a1VS a2V a3V":           "",
-		"a1VS a2V- a3V a4":       "majority", // a1 and a3 of three, then one of two
-		"a1VS a2V a3V a4V- a5V-": "majority",
+		"a1VS a2V- a3V a4":       "would lose quorum", // a1 and a3 of three, then one of two
+		"a1VS a2V a3V a4V- a5V-": "would lose quorum",
 		"a1VS a2V a3V a4V- a5V":  "",
-		"a1VS a2Vxg":             "the last one",
-		"a1V a2VS a3V-":          "majority",
+		"a1VS a2Vxg":             "the last node that can vote",
+		"a1V a2VS a3V-":          "would lose quorum",
 	} {
 		list := stand(servers)
 		got := mayLeave(list, list[0].ID)

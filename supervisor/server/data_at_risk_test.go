@@ -38,7 +38,7 @@ func TestStatusNamesDataThatARestartWouldLose(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := fmt.Sprint(problems); strings.Contains(got, "keeps its data in "+dir) != atRisk {
+		if got := fmt.Sprint(problems); strings.Contains(got, "stores its data in "+dir) != atRisk {
 			t.Errorf("with dir %s the problems are %s", dir, got)
 		}
 	}

@@ -97,7 +97,7 @@ func TestExec(t *testing.T) {
 		}
 	}
 	other.SetAPI(other.View().MemberNamed("default", "web-0").Node, "127.0.0.1:1")
-	if _, err := here.Exec(t.Context(), "default", "web-0", command("true")); spec.CodeOf(err) != spec.CodeNoLeader || !strings.Contains(err.Error(), "does not answer") {
+	if _, err := here.Exec(t.Context(), "default", "web-0", command("true")); spec.CodeOf(err) != spec.CodeNoLeader || !strings.Contains(err.Error(), "is not responding") {
 		t.Errorf("with its node down: %v", err)
 	}
 	if _, err := owner.Exec(t.Context(), "default", "web-1", command("true")); err == nil {

@@ -32,10 +32,10 @@ func TestWhatIsSaidOfImages(t *testing.T) {
 	}{
 		{exec: spec.Exec{Image: "example.org/nats:2"}, want: "[]"},
 		{exec: spec.Exec{Image: "nats:2"}, namespace: "shop", want: "is in namespace default"},
-		{exec: spec.Exec{Image: "unknown"}, want: "nothing says", errors: 1},
+		{exec: spec.Exec{Image: "unknown"}, want: "no Program found", errors: 1},
 		{exec: spec.Exec{Image: "broken:1"}, want: `image: in the Program for "broken:1", command[1]:`, errors: 1},
 		{exec: spec.Exec{Image: "redis", Env: spec.Env{{Name: "A", Value: "${nothing}"}}}, want: "processes[0].env[0].value", errors: 1},
-		{exec: spec.Exec{Image: "redis", Env: spec.Env{{Name: "REDIS_PASSWORD"}}}, want: "does not read REDIS_PASSWORD"},
+		{exec: spec.Exec{Image: "redis", Env: spec.Env{{Name: "REDIS_PASSWORD"}}}, want: "ignores REDIS_PASSWORD"},
 		{exec: spec.Exec{Image: "postgres", Mounts: []spec.Mount{{Volume: "dir", MountPath: "/pg"}}}, want: "no volume is mounted"},
 		{exec: spec.Exec{Image: "bitnami/redis:7"}, want: "supctl images redis --name bitnami/redis", errors: 1},
 		{exec: spec.Exec{Image: "example.org/redis", Mounts: []spec.Mount{{Volume: "dir", MountPath: "/bitnami/redis"}}}, want: "Bitnami", errors: 1},
@@ -93,7 +93,7 @@ func TestNewTagDoesNotFallToBuiltIn(t *testing.T) {
 	n.Do(&state.PutProgram{Namespace: spec.DefaultNS, Name: "mysql:5.7", UID: "a", Spec: *programs.For("mysql").Spec()})
 	n.Put(imaged())
 	_, _, err := api.PutStatefulSet(t.Context(), setOfImage(spec.Exec{Image: "mysql:8"}), client.WriteOptions{})
-	if err == nil || !strings.Contains(err.Error(), "may not fit its data") {
+	if err == nil || !strings.Contains(err.Error(), "may be incompatible with its data") {
 		t.Errorf("got %v, want a refusal", err)
 	}
 }

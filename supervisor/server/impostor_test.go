@@ -100,7 +100,7 @@ func TestNodeSpeaksForItselfOnly(t *testing.T) {
 			}
 		}
 	}
-	if n := strings.Count(log.all(), "speaks for another and is refused"); n != 2 {
+	if n := strings.Count(log.all(), "rejected a node that acted on behalf of another node"); n != 2 {
 		t.Errorf("the two impostors are named %d times in the log, want each once:\n%s", n, log.all())
 	}
 	for _, what := range g.nodeRequests("node-2", two) {
@@ -133,7 +133,7 @@ func TestNodesOwnWordIsNotForwarded(t *testing.T) {
 	node2 := identity{cert: g.node(g.ca, "node-2.00000002", 0)}
 	for _, what := range g.nodeRequests("node-2", "node-2.00000002") {
 		resp := g.tell(node2, what)
-		if text := body(t, resp); resp.StatusCode != http.StatusServiceUnavailable || errorOf(t, []byte(text)).Reason != client.ReasonNoLeader || !strings.Contains(text, "ask node node-3") {
+		if text := body(t, resp); resp.StatusCode != http.StatusServiceUnavailable || errorOf(t, []byte(text)).Reason != client.ReasonNoLeader || !strings.Contains(text, "Send the request to node node-3") {
 			t.Errorf("%s at a node that does not lead = %d: %s", what.path, resp.StatusCode, text)
 		}
 	}

@@ -42,7 +42,7 @@ func TestUpgradeKeeper(t *testing.T) {
 		t.Errorf("an unknown node: %v", err)
 	}
 	ownerHS.Close()
-	if _, err := otherClient.UpgradeKeeper(t.Context(), owner.Name); spec.CodeOf(err) != spec.CodeNoLeader || !strings.Contains(err.Error(), "does not answer") {
+	if _, err := otherClient.UpgradeKeeper(t.Context(), owner.Name); spec.CodeOf(err) != spec.CodeNoLeader || !strings.Contains(err.Error(), "is not responding") {
 		t.Errorf("a node that is away: %v", err)
 	}
 	n, _, err := client.Get[spec.Node](t.Context(), otherClient, client.Nodes, "", owner.Name, client.ReadOptions{})

@@ -94,7 +94,7 @@ func TestFollowedLogSaysThatItBrokeOff(t *testing.T) {
 	r := followLog(t, c, member)
 	at["node-2"].CloseClientConnections()
 	_, err := io.Copy(io.Discard, r)
-	if spec.CodeOf(err) != spec.CodeNoLeader || !strings.Contains(err.Error(), "the log of member "+member+" broke off: its node node-2 does not answer any more") {
+	if spec.CodeOf(err) != spec.CodeNoLeader || !strings.Contains(err.Error(), "the log stream of member "+member+" was interrupted: node node-2 stopped responding") {
 		t.Errorf("when supd on its node is killed the log ends with %v", err)
 	}
 }
@@ -119,7 +119,7 @@ func TestFollowedLogSaysThatSupdEnds(t *testing.T) {
 	}
 	cancel()
 	for node, r := range logs {
-		if _, err := io.Copy(io.Discard, r); spec.CodeOf(err) != spec.CodeNoLeader || !strings.Contains(err.Error(), "supd on node node-1 ends") {
+		if _, err := io.Copy(io.Discard, r); spec.CodeOf(err) != spec.CodeNoLeader || !strings.Contains(err.Error(), "supd on node node-1 is shutting down") {
 			t.Errorf("the log of a member on %s ends with %v", node, err)
 		}
 	}

@@ -26,7 +26,7 @@ func TestDirectoriesAreAbandonedTogether(t *testing.T) {
 	}
 	api, _ := serve(t, n)
 	_, res, err := api.AbandonVolume(t.Context(), "default", "data-web-1", client.ConfirmRequest{Confirm: "data-web-1"}, client.WriteOptions{})
-	if err != nil || !strings.Contains(strings.Join(res.Warnings, ""), "log-web-1 is abandoned too") {
+	if err != nil || !strings.Contains(strings.Join(res.Warnings, ""), "log-web-1 was abandoned too") {
 		t.Fatalf("abandoned with %+v, %v", res, err)
 	}
 	n.Settle()

@@ -19,8 +19,8 @@ func TestForbiddenNodes(t *testing.T) {
 		volumes            bool
 		note, rule, advice string
 	}{
-		{"without data", false, "web-0, web-1 get another one with the next start (supctl restart web)", "with its next start", "supctl restart web-1"},
-		{"with data", true, "stay where their data is (supctl explain web-0)", "nothing moves data", "supctl describe node node-2"},
+		{"without data", false, "web-0, web-1 will move to an allowed node when restarted (supctl restart web)", "a running member stays on its node", "supctl restart web-1"},
+		{"with data", true, "stay on the nodes that hold their data (supctl explain web-0)", "supd never moves data", "supctl describe node node-2"},
 	} {
 		n := servertest.New("node-1")
 		n.Form(3)
@@ -43,15 +43,15 @@ func TestForbiddenNodes(t *testing.T) {
 			t.Fatal(err)
 		}
 		for of, warnings := range map[string][]string{"plan": p.Warnings, "apply": res.Warnings} {
-			if all := strings.Join(warnings, "\n"); !strings.Contains(all, c.note) || !strings.Contains(all, "node node-1 lacks the label disk=ssd") {
+			if all := strings.Join(warnings, "\n"); !strings.Contains(all, c.note) || !strings.Contains(all, "node node-1 does not have the label disk=ssd") {
 				t.Errorf("%s: %s warns of %q, want %q", c.name, of, all, c.note)
 			}
 		}
 		x, err := api.Explain(t.Context(), client.Members, spec.DefaultNS, "web-1")
-		if err != nil || !strings.Contains(x.Rule, c.rule) || x.Command != c.advice || !strings.Contains(strings.Join(x.Details, "\n"), "node node-2 lacks the label disk=ssd") {
+		if err != nil || !strings.Contains(x.Rule, c.rule) || x.Command != c.advice || !strings.Contains(strings.Join(x.Details, "\n"), "node node-2 does not have the label disk=ssd") {
 			t.Errorf("%s: explain web-1: %+v, %v; want the rule %q and the command %q", c.name, x, err, c.rule, c.advice)
 		}
-		if x, err = api.Explain(t.Context(), client.Members, spec.DefaultNS, "web-2"); err != nil || x.Rule != "nothing holds it: it is as it is wanted" {
+		if x, err = api.Explain(t.Context(), client.Members, spec.DefaultNS, "web-2"); err != nil || x.Rule != "the actual state matches the desired state" {
 			t.Errorf("%s: explain web-2, on a node that is allowed: %+v, %v", c.name, x, err)
 		}
 		if x, err = api.Explain(t.Context(), client.StatefulSets, spec.DefaultNS, "web"); err != nil || !strings.Contains(strings.Join(x.Details, "\n"), "web-0 is on a node that the definition does not allow") {
@@ -78,7 +78,7 @@ func TestNodeLabelsInTemplates(t *testing.T) {
 		return strings.Join(res.Warnings, "\n")
 	}
 	n.Do(&state.LabelNode{Name: "node-1", Set: map[string]string{"rack": "a"}})
-	if got := warned(); !strings.Contains(got, "node.labels.rack, which node node-2 has not") || !strings.Contains(got, `lookup(node.labels, "rack", "")`) {
+	if got := warned(); !strings.Contains(got, "node.labels.rack, but node node-2 does not have that label") || !strings.Contains(got, `lookup(node.labels, "rack", "")`) {
 		t.Errorf("while node-2 lacks it: %q", got)
 	}
 	n.Do(&state.LabelNode{Name: "node-2", Set: map[string]string{"rack": "b"}})
@@ -95,7 +95,7 @@ func TestApplyWarnsOfASetThatNoNodeCanTake(t *testing.T) {
 	set := servertest.Web(1)
 	set.Spec.Placement.NodeSelector = map[string]string{"disk": "ssd"}
 	_, res, err := api.PutStatefulSet(t.Context(), set, client.WriteOptions{})
-	if err != nil || !strings.Contains(strings.Join(res.Warnings, "\n"), "no node has the labels") {
+	if err != nil || !strings.Contains(strings.Join(res.Warnings, "\n"), "no node has the required labels") {
 		t.Errorf("%v, %v", res.Warnings, err)
 	}
 }

@@ -150,7 +150,14 @@ func TestFieldsThatReachTheHostNeedARule(t *testing.T) {
 			t.Log(row.definition)
 			g := newTeams(t)
 			g.addPool()
-			g.refused(g.apply(g.team, row.definition), "rule "+row.rule+" allows")
+			want := row.rule + " rule allows"
+			switch row.rule {
+			case "hostNetwork":
+				want = "hostNetwork rule is not set"
+			case "privileged":
+				want = "requires a privileged namespace"
+			}
+			g.refused(g.apply(g.team, row.definition), want)
 			g.taken(g.apply(g.admin, shop(row.allow)))
 			g.taken(g.apply(g.team, row.definition))
 		})
@@ -189,7 +196,7 @@ func TestBuiltInProgramsRunAsATeamsOwnUser(t *testing.T) {
 func TestAHostPathWithoutRulesTakesAnAdmin(t *testing.T) {
 	t.Parallel()
 	g := newTeams(t)
-	g.refused(g.apply(g.operator, app("", hostMount)), "an admin of the cluster must apply it")
+	g.refused(g.apply(g.operator, app("", hostMount)), "A cluster admin must either apply the set")
 	g.taken(g.apply(g.admin, app("", hostMount)))
 	g.taken(g.apply(g.operator, app("replicas = 2", hostMount)))
 }

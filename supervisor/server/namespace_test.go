@@ -131,7 +131,7 @@ func TestATeamsSetKeepsItsNamespacesUser(t *testing.T) {
 	g.runsAs(shopUser)
 	g.taken(g.apply(g.admin, app("", `args = ["a"]`)))
 	g.runsAs(shopUser)
-	g.refused(g.apply(g.admin, app("", `user = "root"`)), "rule users")
+	g.refused(g.apply(g.admin, app("", `user = "root"`)), "users rule")
 	g.taken(g.apply(g.admin, shop("privileged = true")+app("", "")))
 	g.runsAs(shopUser)
 	g.taken(g.apply(g.team, app("", `user = "root"`)))
@@ -143,34 +143,34 @@ func TestATeamHasNoWayIntoARootSet(t *testing.T) {
 	g.taken(g.apply(g.admin, app("replicas = 2", "")))
 	g.runsAs("")
 	own := `user = "` + shopUser + `"`
-	g.refused(g.apply(g.team, app("", "")), "runs as root")
-	g.refused(g.apply(g.team, app("", own+"\nmay_stop { exec = [\"true\"] }")), "cannot enter or change")
-	g.refused(g.scale(g.team, 3), "runs as root")
+	g.refused(g.apply(g.team, app("", "")), "runs as user root")
+	g.refused(g.apply(g.team, app("", own+"\nmay_stop { exec = [\"true\"] }")), "cannot change or run commands in")
+	g.refused(g.scale(g.team, 3), "runs as user root")
 	_, err := g.team.Exec(t.Context(), "shop", "app-0", client.ExecOptions{Command: []string{"true"}})
-	g.refused(err, "cannot enter or change")
+	g.refused(err, "cannot change or run commands in")
 	g.taken(g.scale(g.team, 1))
-	g.refused(g.deleteAndUndelete(), "runs as root")
+	g.refused(g.deleteAndUndelete(), "runs as user root")
 
 	g.taken(g.apply(g.admin, app("", "")))
 	g.taken(g.apply(g.admin, app("", own)))
 	g.taken(g.scale(g.team, 2))
-	g.refused(g.undo(), "runs as root")
+	g.refused(g.undo(), "runs as user root")
 }
 
 func TestATeamsProgramIsHeldToTheRulesInAnAdminsSet(t *testing.T) {
 	t.Parallel()
 	g := newTeams(t)
 	g.taken(g.apply(g.team, "program \"db\" {\ninit \"first\" {\nuser = \"root\"\ncommand = [\"true\"]\n}\n}"))
-	g.refused(g.apply(g.admin, app("", `image = "db"`)), "first runs as root")
+	g.refused(g.apply(g.admin, app("", `image = "db"`)), "first runs as user root")
 }
 
 func TestRulesAreTheAdminsAndHoldForEverybody(t *testing.T) {
 	t.Parallel()
 	g := newTeams(t)
-	g.refused(g.apply(g.team, shop("privileged = true")), "whole cluster")
-	g.refused(g.apply(g.operator, shop("privileged = true")), "takes admin")
+	g.refused(g.apply(g.team, shop("privileged = true")), "is cluster-wide")
+	g.refused(g.apply(g.operator, shop("privileged = true")), "requires the admin role")
 	g.taken(g.apply(g.admin, shop(`users = ["games"]`)+`namespace "blog" {}`))
-	g.refused(g.apply(g.operator, app("", `user = "root"`)), "rule users allows games")
+	g.refused(g.apply(g.operator, app("", `user = "root"`)), "users rule allows only games")
 	g.taken(g.apply(g.team, app("", `user = "games"`)))
 	seen, _, err := client.List[spec.Namespace](t.Context(), g.team, client.Namespaces, client.ReadOptions{})
 	if err != nil || len(seen) != 1 || seen[0].Metadata.Name != "shop" {
@@ -178,7 +178,7 @@ func TestRulesAreTheAdminsAndHoldForEverybody(t *testing.T) {
 	}
 	g.taken(g.apply(g.admin, shop("")))
 	_, err = g.admin.RestartSet(t.Context(), "shop", "app", client.RestartRequest{}, client.WriteOptions{})
-	g.refused(err, "runs as games")
+	g.refused(err, "runs as user games")
 	if st, err := g.admin.Cluster(t.Context()); err != nil || len(st.Open) != 1 || !strings.Contains(st.Open[0].What, "shop/app") {
 		t.Errorf("cluster status: %+v, %v", st, err)
 	}
@@ -190,7 +190,7 @@ func TestANamespaceHasItsNodes(t *testing.T) {
 	_, err := g.admin.LabelNode(t.Context(), "node-2", client.Labels{Set: map[string]string{"team": "shop"}}, client.WriteOptions{})
 	g.taken(err)
 	g.taken(g.apply(g.admin, shop(`node_selector = { team = "shop" }`)))
-	g.refused(g.apply(g.team, app(`placement { node_selector = { team = "blog" } }`, "")), "rule nodeSelector allows team=shop")
+	g.refused(g.apply(g.team, app(`placement { node_selector = { team = "blog" } }`, "")), "nodeSelector rule allows only team=shop")
 	g.taken(g.apply(g.team, app("replicas = 3", "")))
 	for ordinal := range 3 {
 		if m := g.n.View().Member("shop", "app", ordinal); m == nil || m.Node != "node-2" {
@@ -207,17 +207,17 @@ func TestATeamsSetFromBeforeThePoolGoesOn(t *testing.T) {
 	g.taken(g.apply(g.team, app(`network { mode = "Node" }`, `args = ["a"]`)))
 	g.taken(g.scale(g.team, 2))
 	g.taken(g.apply(g.team, app(`network { mode = "Pool" }`, "")))
-	g.refused(g.undo(), "rule hostNetwork")
+	g.refused(g.undo(), "hostNetwork rule")
 }
 
 func TestQuotas(t *testing.T) {
 	t.Parallel()
 	set := app(`volume "data" { size = "1Gi" }`, "limits {\ncpu = \"500m\"\nmemory = \"1Gi\"\n}")
 	for quota, refusal := range map[string]string{
-		`members = 2`:     "quota.members allows 2, and its sets ask for 3",
-		`cpu = "1"`:       "quota.cpu allows 1, and its sets ask for 1500m",
-		`memory = "2Gi"`:  "quota.memory allows 2Gi, and its sets ask for 3Gi",
-		`storage = "2Gi"`: "quota.storage allows 2Gi, and its sets ask for 3Gi",
+		`members = 2`:     "quota.members is 2, but the sets request 3",
+		`cpu = "1"`:       "quota.cpu is 1, but the sets request 1500m",
+		`memory = "2Gi"`:  "quota.memory is 2Gi, but the sets request 3Gi",
+		`storage = "2Gi"`: "quota.storage is 2Gi, but the sets request 3Gi",
 	} {
 		g := newTeams(t)
 		g.taken(g.apply(g.admin, shop("quota { "+quota+" }")))

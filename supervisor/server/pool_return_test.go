@@ -28,7 +28,7 @@ func TestADeletedSetComesBackAfterAPoolWasAdded(t *testing.T) {
 		volume := g.n.View().Volume("shop", "data-app-0").UID
 		g.deleteApp()
 		g.addPool()
-		g.refused(g.apply(g.team, app("volume \"data\" {}\nnetwork { mode = \"Node\" }", "")), "rule hostNetwork")
+		g.refused(g.apply(g.team, app("volume \"data\" {}\nnetwork { mode = \"Node\" }", "")), "hostNetwork rule")
 		if way == "undelete" {
 			_, err := g.team.Undelete(g.Context(), "shop", client.UndeleteRequest{Name: "app"}, client.WriteOptions{})
 			g.taken(err)
@@ -50,9 +50,9 @@ func TestRefusalToChangeThePoolNamesTheHolder(t *testing.T) {
 		return err
 	}
 	g.taken(g.apply(g.team, app(`volume "data" {}`, "")))
-	g.refused(change(), "Member shop/app-0 has it")
+	g.refused(change(), "Member shop/app-0 uses the address")
 	g.taken(g.scale(g.team, 0))
-	g.refused(change(), "Statefulset shop/app is scaled down")
+	g.refused(change(), "StatefulSet shop/app is scaled down")
 	g.deleteApp()
 	g.refused(change(), "run: supctl volume release data-app-0 -n shop --now")
 }

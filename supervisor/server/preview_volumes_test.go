@@ -32,7 +32,7 @@ func TestPreviewOnce(t *testing.T) {
 		}
 		return strings.Join(p.Notes, "\n")
 	}
-	const not = "it does not run in "
+	const not = "It will be skipped on the members that already have data: "
 	if got := notes(set("create", "data")); strings.Contains(got, not) {
 		t.Errorf("of a new set: %s", got)
 	}
@@ -46,7 +46,7 @@ func TestPreviewOnce(t *testing.T) {
 	}
 	other := set("create", "data")
 	other.Spec.Volumes[0].Mode = "0750"
-	if got := notes(other); !strings.Contains(got, "data-web-0, data-web-1 keep theirs") {
+	if got := notes(other); !strings.Contains(got, "To change them for data-web-0, data-web-1, run") {
 		t.Errorf("of another mode: %s", got)
 	}
 	if got := notes(set("make", "data", "log")); strings.Contains(got, not) {

@@ -325,12 +325,12 @@ func TestFullDiskIsTheCause(t *testing.T) {
 	s.rest()
 	rd := explain.Reading{View: s.View(), Now: s.Now(), Known: s.Known(nil, s.Now())}
 	own := client.Measured{Volumes: map[string]client.VolumeStats{"shop/data-web-0": {Disk: &client.DiskStats{SizeBytes: 1 << 30}}}}
-	if got := explain.Problems(rd, explain.Scope{}, explain.Checkup{"node-1": {Measured: own}}).Items; len(got) != 1 || got[0].Title != "the disk of data-web-0 is full" {
+	if got := explain.Problems(rd, explain.Scope{}, explain.Checkup{"node-1": {Measured: own}}).Items; len(got) != 1 || got[0].Title != "the disk used by data-web-0 is full" {
 		t.Errorf("with a full disk mounted at the volume got %+v", got)
 	}
 	for free, want := range map[int64]string{
-		0:        "the disk of node-1 is full: 1;",
-		1 << 30:  "web-0 is not ready: 1;the disk of node-1 is nearly full: 0;",
+		0:        "the disk used by node-1 is full: 1;",
+		1 << 30:  "web-0 is not ready: 1;the disk used by node-1 is nearly full: 0;",
 		50 << 30: "web-0 is not ready: 1;",
 	} {
 		node := client.NodeStats{Disks: []client.DiskStats{{Name: client.DiskVolumes, SizeBytes: 100 << 30, FreeBytes: free}}}

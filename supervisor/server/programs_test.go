@@ -42,7 +42,7 @@ func TestProgramInUse(t *testing.T) {
 		}
 		return strings.Join(res.Warnings, "\n")
 	}
-	const changed = "mysql:5.7 is a Program that has changed since the set was applied last"
+	const changed = "changes made to Program mysql:5.7 since the set was last applied"
 	if got := put("one"); got != "" {
 		t.Errorf("a Program that nobody uses: %s", got)
 	}
@@ -52,7 +52,7 @@ func TestProgramInUse(t *testing.T) {
 	if got := put("one"); got != "" {
 		t.Errorf("a Program that stays as it is: %s", got)
 	}
-	if got := put("two"); !strings.Contains(got, "in use by db: a set follows a changed Program when it is applied again") {
+	if got := put("two"); !strings.Contains(got, "is used by db. A set picks up the change only when you apply the set again") {
 		t.Errorf("a Program in use is changed: %q", got)
 	}
 	if got := plan(); !strings.Contains(got, changed) {

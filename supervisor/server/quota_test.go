@@ -58,7 +58,7 @@ func TestScaledDownSetsCannotTakeThePool(t *testing.T) {
 			g.taken(g.apply(g.team, named(name, app("replicas = 0", ""))))
 		}
 		next := named("d", app("replicas = 2", ""))
-		g.refused(g.apply(g.team, next), "quota.addresses allows 7")
+		g.refused(g.apply(g.team, next), "quota.addresses is 7")
 		g.refused(g.apply(g.team, next), "supctl delete sts a -n shop")
 		g.taken(g.apply(g.team, named("b", app("replicas = 2", "")))) // b still has its addresses
 		g.taken(g.apply(g.team, named("b", app("replicas = 0", ""))))
@@ -108,7 +108,7 @@ func TestAFullPoolNamesItsHoldersToAdminsOnly(t *testing.T) {
 	if got := seenBy(g.admin); !strings.Contains(got, "other/hoard holds 14 (14 idle)") || !strings.Contains(got, "supctl delete sts hoard -n other") {
 		t.Errorf("the admin sees neither the holder nor the command: %s", got)
 	}
-	if got := seenBy(g.team); strings.Contains(got, "hoard") || !strings.Contains(got, "14 of them by other namespaces") {
+	if got := seenBy(g.team); strings.Contains(got, "hoard") || !strings.Contains(got, "Other namespaces use 14 of the addresses") {
 		t.Errorf("the team sees: %s", got)
 	}
 	st, err := g.admin.Cluster(t.Context())
@@ -121,8 +121,8 @@ func TestAFullPoolNamesItsHoldersToAdminsOnly(t *testing.T) {
 func TestATeamsObjectsAreBounded(t *testing.T) {
 	t.Parallel()
 	g := newTeams(t)
-	g.refused(g.applyServices(g.team, "shop", 2100), "quota.objects allows 2000")
-	g.refused(g.apply(g.team, app("replicas = 2001", "")), "quota.members allows 2000")
+	g.refused(g.applyServices(g.team, "shop", 2100), "quota.objects is 2000")
+	g.refused(g.apply(g.team, app("replicas = 2001", "")), "quota.members is 2000")
 	g.taken(g.applyServices(g.admin, "default", 2100))
 }
 
@@ -139,7 +139,7 @@ func TestATeamsBytesAreBounded(t *testing.T) {
 		}
 		_, _, err = g.team.PutProgram(t.Context(), p, client.WriteOptions{})
 	}
-	g.refused(err, "quota.definitions allows 32Mi")
+	g.refused(err, "quota.definitions is 32Mi")
 }
 
 func TestRevisionsAndVolumesAreBounded(t *testing.T) {
@@ -157,7 +157,7 @@ func TestRevisionsAndVolumesAreBounded(t *testing.T) {
 		g.taken(g.undo())
 		g.taken(g.scale(g.team, 2))
 		g.taken(g.scale(g.team, 0))
-		g.refused(g.apply(g.team, named("b", app(`volume "v" {}`, ""))), "quota.volumes allows 2")
+		g.refused(g.apply(g.team, named("b", app(`volume "v" {}`, ""))), "quota.volumes is 2")
 	}
 }
 
@@ -172,10 +172,10 @@ func TestPortsOfTheNodesAreBounded(t *testing.T) {
 	}
 	g := newTeams(t)
 	g.taken(g.apply(g.team, withPorts("Node", 100)))
-	g.refused(g.scale(g.team, 61), "quota.ports allows 6000")
+	g.refused(g.scale(g.team, 61), "quota.ports is 6000")
 	g.taken(g.apply(g.admin, shop("quota { ports = 101 }")))
-	g.refused(g.apply(g.team, withPorts("Node", 102)), "quota.ports allows 101")
-	g.refused(g.apply(g.team, named("b", withPorts("Node", 2))), "quota.ports allows 101")
+	g.refused(g.apply(g.team, withPorts("Node", 102)), "quota.ports is 101")
+	g.refused(g.apply(g.team, named("b", withPorts("Node", 2))), "quota.ports is 101")
 	g.taken(g.apply(g.team, named("b", withPorts("Member", 2))))
 }
 
@@ -226,7 +226,7 @@ func TestUndoReleaseIsCheckedAgainstTheQuota(t *testing.T) {
 			g.addOldNode()
 		}
 		_, _, err := g.team.UndoRelease(t.Context(), "shop", "v-a-0", client.WriteOptions{})
-		g.refused(err, "volume v-a-0 would not fit into namespace shop: quota.storage allows 10Gi")
+		g.refused(err, "volume v-a-0 would exceed the quota of namespace shop: quota.storage is 10Gi")
 	}
 }
 
@@ -261,5 +261,5 @@ func TestAdoptIsCheckedAgainstTheQuota(t *testing.T) {
 	setState(spec.NodeReady)
 	g.taken(g.apply(g.team, named("b", set)))
 	_, _, err := g.team.AdoptVolume(t.Context(), "shop", "v-a-0."+vol.UID[:8], client.WriteOptions{})
-	g.refused(err, "quota.storage allows 10Gi")
+	g.refused(err, "quota.storage is 10Gi")
 }

@@ -54,7 +54,7 @@ func TestAbandonSaysWhereTheMemberLands(t *testing.T) {
 	api, _ := serve(t, s.Node)
 	for _, dryRun := range []bool{true, false} {
 		_, res, err := api.AbandonVolume(t.Context(), "shop", "data-web-1", client.ConfirmRequest{Confirm: "data-web-1"}, client.WriteOptions{DryRun: dryRun})
-		if want := "web-1 will start with an empty directory on node node-1, where web-0 runs too"; err != nil || !strings.Contains(fmt.Sprint(res.Warnings), want) {
+		if want := "web-1 will start with an empty volume on node node-1, where web-0 is already running"; err != nil || !strings.Contains(fmt.Sprint(res.Warnings), want) {
 			t.Fatalf("dry run %t: got %q, %v, want %q", dryRun, res.Warnings, err, want)
 		}
 	}
@@ -74,7 +74,7 @@ func TestFailoverAsksThePlanner(t *testing.T) {
 			t.Fatal(err)
 		}
 		dump, web := sets[0].Status.Failover, sets[1].Status.Failover
-		if len(web) != 0 || len(dump) != 1 || dump[0].Movable != movable || strings.Contains(dump[0].Reason, "lacks the label") != (movable == 0) {
+		if len(web) != 0 || len(dump) != 1 || dump[0].Movable != movable || strings.Contains(dump[0].Reason, "missing label") != (movable == 0) {
 			t.Errorf("got %+v and %+v, want %d movable", dump, web, movable)
 		}
 		s.Do(&state.LabelNode{Name: "node-3", Set: map[string]string{"zone": "b"}})
@@ -114,7 +114,7 @@ func TestExplainNamesAFullDisk(t *testing.T) {
 	explain.NoteFullDisk(&x, explain.Reading{View: s.View()}, s.member("web-0"), func() explain.Checkup {
 		return explain.Checkup{"node-1": {Measured: client.Measured{Node: full}}}
 	})
-	if !strings.Contains(fmt.Sprint(x.Details), "the disk of node-1 is full") {
+	if !strings.Contains(fmt.Sprint(x.Details), "the disk used by node-1 is full") {
 		t.Errorf("got %q", x.Details)
 	}
 }

@@ -138,7 +138,7 @@ func TestBodies(t *testing.T) {
 	url := hs.URL + "/v1/namespaces/default/statefulsets/web"
 	for _, c := range []struct{ name, body, want string }{
 		{"unknown field", `{"kind":"StatefulSet","metadata":{"name":"web"},"spec":{"replicsa":3}}`, "replicsa"},
-		{"two objects", `{"metadata":{"name":"web"},"spec":{}} {}`, "follows"},
+		{"two objects", `{"metadata":{"name":"web"},"spec":{}} {}`, "unexpected data after the JSON object"},
 		{"another name", `{"metadata":{"name":"other"},"spec":{}}`, "other"},
 		{"another kind", `{"kind":"Service","metadata":{"name":"web"},"spec":{}}`, "Service"},
 		{"no processes", `{"metadata":{"name":"web"},"spec":{"processes":[]}}`, "process"},
@@ -151,7 +151,7 @@ func TestBodies(t *testing.T) {
 		}
 	}
 	resp, b := request(t, http.MethodPut, url, map[string]string{"Content-Type": "text/plain"}, `{}`)
-	if resp.StatusCode != http.StatusBadRequest || !strings.Contains(string(b), "JSON") {
+	if resp.StatusCode != http.StatusBadRequest || !strings.Contains(string(b), "must be application/json") {
 		t.Errorf("PUT of text/plain = %d %s, want it refused: browsers can send that", resp.StatusCode, b)
 	}
 }

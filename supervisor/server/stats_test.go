@@ -65,8 +65,8 @@ func TestStatsWithoutOneNode(t *testing.T) {
 		doubts []client.Doubt
 		takes  time.Duration
 	}{
-		{"does not answer:", hang, nil, 2 * time.Second},
-		{"does not answer the leader", hang, []client.Doubt{{Node: "node-3", Reason: spec.ReasonNodeSilent, Since: servertest.Epoch.Add(-time.Minute)}}, 0},
+		{"is not responding:", hang, nil, 2 * time.Second},
+		{"is not responding to the leader", hang, []client.Doubt{{Node: "node-3", Reason: spec.ReasonNodeSilent, Since: servertest.Epoch.Add(-time.Minute)}}, 0},
 		{"too old", old, nil, 0},
 	} {
 		synctest.Test(t, func(t *testing.T) {

@@ -182,7 +182,7 @@ func TestRenewal(t *testing.T) {
 	if _, err := ask(&tls.Config{InsecureSkipVerify: true}, request); err == nil {
 		t.Errorf("nobody: %v", err)
 	}
-	if _, err := ask(old.Client(pki.AnyNode), foreign); err == nil || !strings.Contains(err.Error(), "for the key it has") {
+	if _, err := ask(old.Client(pki.AnyNode), foreign); err == nil || !strings.Contains(err.Error(), "must use the node's existing key") {
 		t.Errorf("another key: %v", err)
 	}
 	cert, err := ask(old.Client(pki.AnyNode), request)

@@ -32,7 +32,7 @@ func TestTransferIsTold(t *testing.T) {
 	if resp := g.ask(admin, "POST", "/v1/cluster/transfer-leader?reason=new+disk", `{"node":"node-2"}`); resp.StatusCode != http.StatusOK {
 		t.Fatalf("transfer = %d: %s", resp.StatusCode, body(t, resp))
 	}
-	if got := told(); !strings.HasPrefix(got, "cluster/account:admin@10.") || !strings.Contains(got, "node node-1, which leads, is to hand leadership to node node-2 (new disk)") {
+	if got := told(); !strings.HasPrefix(got, "cluster/account:admin@10.") || !strings.Contains(got, "transferring leadership from node node-1 to node node-2 (new disk)") {
 		t.Errorf("the event says %q", got)
 	}
 	lead()

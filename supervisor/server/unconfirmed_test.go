@@ -41,31 +41,31 @@ func TestOldNewsIsNotCalledWell(t *testing.T) {
 	}{
 		{
 			"a leader answers, and all nodes do", func(n *servertest.Node) known.Facts { return known.Facts{Confirmed: ago(n, time.Second)} },
-			"Running/true/ Running/true/ Running/true/", "Ready Ready Ready", 3, "True", "nothing holds it", false,
+			"Running/true/ Running/true/ Running/true/", "Ready Ready Ready", 3, "True", "the actual state matches the desired state", false,
 		},
 		{
 			"the leader changes, and a keeper is started anew", func(n *servertest.Node) known.Facts {
 				return known.Facts{Confirmed: ago(n, 3*time.Second), Doubts: []client.Doubt{{Node: "node-3", Reason: spec.ReasonKeeperDown, Since: ago(n, 2*time.Second)}}}
 			},
-			"Running/true/ Running/true/ Running/true/", "Ready Ready Ready", 3, "True", "nothing holds it", false,
+			"Running/true/ Running/true/ Running/true/", "Ready Ready Ready", 3, "True", "the actual state matches the desired state", false,
 		},
 		{
 			"the keeper of node-3 is away", func(n *servertest.Node) known.Facts {
 				return known.Facts{Doubts: []client.Doubt{{Node: "node-3", Reason: spec.ReasonKeeperDown, Since: ago(n, time.Minute)}}}
 			},
-			"Running/true/ Running/true/ Unknown/false/KeeperDown", "Ready Ready Ready", 2, "Unknown", "KeeperDown: members are", false,
+			"Running/true/ Running/true/ Unknown/false/KeeperDown", "Ready Ready Ready", 2, "Unknown", "KeeperDown: supd-keeper starts", false,
 		},
 		{
 			"supd on node-3 is back, and its agent has not looked", func(n *servertest.Node) known.Facts {
 				return known.Facts{Doubts: []client.Doubt{{Node: "node-3", Reason: spec.ReasonNotReported, Since: ago(n, 10*time.Second)}}}
 			},
-			"Running/true/ Running/true/ Unknown/false/NotReported", "Ready Ready Ready", 2, "Unknown", "after a start of its node's supd", false,
+			"Running/true/ Running/true/ Unknown/false/NotReported", "Ready Ready Ready", 2, "Unknown", "after supd starts on a node", false,
 		},
 		{
 			"node-3 left for a restart and is not back", func(n *servertest.Node) known.Facts {
 				return known.Facts{Doubts: []client.Doubt{{Node: "node-3", Reason: spec.ReasonNodeSilent, Since: ago(n, 8*time.Second)}}}
 			},
-			"Running/true/ Running/true/ Unknown/false/NodeSilent", "Ready Ready Unknown", 2, "Unknown", "whether a member runs is known from its node alone", false,
+			"Running/true/ Running/true/ Unknown/false/NodeSilent", "Ready Ready Unknown", 2, "Unknown", "the member's node is not responding, so the member's status is unknown", false,
 		},
 		{
 			"no quorum, and the fence has ended the member here", func(n *servertest.Node) known.Facts {
@@ -74,11 +74,11 @@ func TestOldNewsIsNotCalledWell(t *testing.T) {
 					"default/web-0": {Epoch: m.Epoch, Phase: spec.MemberStopped, Reason: "LeaseEnded", Message: "the node's lease was not renewed in time"},
 				}}
 			},
-			"Stopped/false/LeaseEnded Unknown/false/NoLeader Unknown/false/NoLeader", "Unknown Unknown Unknown", 0, "Unknown", "without a leader nothing is known", true,
+			"Stopped/false/LeaseEnded Unknown/false/NoLeader Unknown/false/NoLeader", "Unknown Unknown Unknown", 0, "Unknown", "without a leader, the state of other nodes is unknown", true,
 		},
 		{
 			"no quorum, and the keeper here is away", func(n *servertest.Node) known.Facts { return known.Facts{Confirmed: ago(n, time.Minute)} },
-			"Unknown/false/NoLeader Unknown/false/NoLeader Unknown/false/NoLeader", "Unknown Unknown Unknown", 0, "Unknown", "without a leader nothing is known", true,
+			"Unknown/false/NoLeader Unknown/false/NoLeader Unknown/false/NoLeader", "Unknown Unknown Unknown", 0, "Unknown", "without a leader, the state of other nodes is unknown", true,
 		},
 	} {
 		t.Run(c.about, func(t *testing.T) {
@@ -153,7 +153,7 @@ func TestNoScaleDownOverOldNews(t *testing.T) {
 	two := 2
 	_, _, err := api.Scale(t.Context(), "default", "web", client.ScaleRequest{Replicas: &two}, client.WriteOptions{})
 	e := asSpec(t, err)
-	for _, want := range []string{"web-1: the keeper of node node-2 has not answered since 03:05:04", "supctl scale web --replicas 2 --accept-unhealthy web-1"} {
+	for _, want := range []string{"web-1: the keeper on node node-2 has not responded since 03:05:04", "supctl scale web --replicas 2 --accept-unhealthy web-1"} {
 		if e.Code != spec.CodeRefused || !strings.Contains(e.Message, want) {
 			t.Errorf("scale = %v, want it refused with %q", e, want)
 		}

@@ -34,7 +34,7 @@ func TestMuteMembersAreWaitedFor(t *testing.T) {
 		}
 	})
 	c, _ := serve(t, n)
-	const want = "mayStop is unknown: node node-1 is silent since 15:04:05"
+	const want = "the answer is unknown: node node-1 is silent since 15:04:05"
 	got, _, err := client.Get[spec.StatefulSet](t.Context(), c, client.StatefulSets, spec.DefaultNS, "web", client.ReadOptions{})
 	if err != nil {
 		t.Fatal(err)

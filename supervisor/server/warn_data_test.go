@@ -52,32 +52,32 @@ func TestAChangeSaysWhatItDoesToData(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	expectWarning(t, "plan", client.Written{Warnings: preview.Warnings}, "data-web-2 goes to the trash", "until 20", "supctl volume undo-release data-web-2")
+	expectWarning(t, "plan", client.Written{Warnings: preview.Warnings}, "data-web-2 will be moved to the trash", "until 20", "supctl volume undo-release data-web-2")
 	_, w, err := c.Scale(ctx, "default", "web", client.ScaleRequest{Replicas: &two}, client.WriteOptions{})
 	if err != nil {
 		t.Fatal(err)
 	}
-	expectWarning(t, "scale", w, "data-web-2 goes to the trash", "until 20", "supctl volume undo-release data-web-2")
+	expectWarning(t, "scale", w, "data-web-2 will be moved to the trash", "until 20", "supctl volume undo-release data-web-2")
 	n.Settle()
 	if _, w, err = c.Scale(ctx, "default", "web", client.ScaleRequest{Replicas: &three}, client.WriteOptions{}); err != nil {
 		t.Fatal(err)
 	}
-	expectWarning(t, "scale up", w, "web-2 begins with new, EMPTY directories", "supctl volume undo-release data-web-2."+uid)
+	expectWarning(t, "scale up", w, "web-2 will start with new, EMPTY volumes", "supctl volume undo-release data-web-2."+uid)
 	n.Settle()
 
 	renamed := deleting(3)
 	renamed.Spec.Volumes[0].Name = "store"
-	expectWarning(t, "a renamed volume", put(renamed), "store looks like data", "EMPTY", "data-web-0, data-web-1, data-web-2 are retained", "supctl rollout undo web")
+	expectWarning(t, "a renamed volume", put(renamed), "volume data appears to have been renamed to store", "EMPTY", "retained in data-web-0, data-web-1, data-web-2", "supctl rollout undo web")
 	dropped := deleting(3)
 	dropped.Spec.Volumes = nil
-	expectWarning(t, "a volume left out", put(dropped), "store is left out", "store-web-0, store-web-1, store-web-2 are retained")
+	expectWarning(t, "a volume left out", put(dropped), "store was removed from the definition", "retained in store-web-0, store-web-1, store-web-2")
 	// The data is back. Without volumes the members were fenced, which the only warning is about.
-	if w := put(deleting(3)); len(w.Warnings) != 1 || !strings.HasPrefix(w.Warnings[0], "spec.onNodeLoss: Keep applies") {
+	if w := put(deleting(3)); len(w.Warnings) != 1 || !strings.HasPrefix(w.Warnings[0], "spec.onNodeLoss: Keep takes effect") {
 		t.Errorf("the old name again warns %q", w.Warnings)
 	}
 	more := deleting(3)
 	more.Spec.Volumes = append(more.Spec.Volumes, spec.VolumeSpec{Name: "log"})
-	expectWarning(t, "another volume", put(more), "log is new", "log-web-0, log-web-1, log-web-2 are made, empty")
+	expectWarning(t, "another volume", put(more), "log is new", "an empty directory for it the next time it starts (log-web-0, log-web-1, log-web-2)")
 }
 
 // TestAnotherUserIsToldOfTheOldOnesDirectories: they keep their owner, and mostly are closed to all others.
@@ -99,7 +99,7 @@ func TestAnotherUserIsToldOfTheOldOnesDirectories(t *testing.T) {
 		}
 		return strings.Join(p.Warnings, "\n")
 	}
-	const keep = "directories keep the owner that they have"
+	const keep = "existing directories keep their current owner"
 	put := func(s *spec.StatefulSet) {
 		n.Put(s)
 		n.Settle()
@@ -108,7 +108,7 @@ func TestAnotherUserIsToldOfTheOldOnesDirectories(t *testing.T) {
 		t.Errorf("of a new set: %s", got)
 	}
 	put(set("", ""))
-	if got := notes(set("app", "")); !strings.Contains(got, "spec.processes[0].user: process main is to run as app, and "+keep+": data-web-0, data-web-1 have to be given to it") ||
+	if got := notes(set("app", "")); !strings.Contains(got, "spec.processes[0].user: process main will run as app, but "+keep+". Change the owner of data-web-0, data-web-1 by") ||
 		!strings.Contains(got, "chown -R app ${volume.data}") {
 		t.Errorf("of another user: %s", got)
 	}

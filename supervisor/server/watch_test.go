@@ -156,7 +156,7 @@ func TestWatchEnds(t *testing.T) {
 	if _, err := w.Next(); !errors.Is(err, io.EOF) {
 		t.Errorf("after the end Next = %v, want EOF", err)
 	}
-	if _, err := io.Copy(io.Discard, logs); spec.CodeOf(err) != spec.CodeNoLeader || !strings.Contains(err.Error(), "the log of member web-0 broke off: supd on node node-1 ends") {
+	if _, err := io.Copy(io.Discard, logs); spec.CodeOf(err) != spec.CodeNoLeader || !strings.Contains(err.Error(), "the log stream of member web-0 was interrupted: supd on node node-1 is shutting down") {
 		t.Errorf("after the end the log = %v, want that it broke off", err)
 	}
 	if err := <-done; err != nil {

@@ -272,15 +272,15 @@ func TestPreview(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got := p.Steps[0].Why + " | " + p.Steps[1].Why; !strings.Contains(got, "template changed: process main: env; volumes") || !strings.Contains(got, "new directory logs-web-2") {
+	if got := p.Steps[0].Why + " | " + p.Steps[1].Why; !strings.Contains(got, "template changed: process main: env; volumes") || !strings.Contains(got, "creates volume logs-web-2") {
 		t.Errorf("the first steps are because of %s", got)
 	}
-	if got := strings.Join(p.Notes, "; "); got != "at most 1 of 3 members are taken down at a time: maxUnavailable 20% of 3 is 1, rounded down to at least 1" {
+	if got := strings.Join(p.Notes, "; "); got != "at most 1 of 3 members will be stopped at a time (maxUnavailable is 20%, rounded down, with a minimum of 1)" {
 		t.Errorf("notes: %s", got)
 	}
 	p, err = c.Preview(ctx, client.PreviewRequest{StatefulSet: probe}, client.WriteOptions{})
-	if err != nil || len(p.Restarts) != 0 || len(p.Notes) != 2 || !strings.Contains(p.Notes[0], "no member is restarted") ||
-		p.Notes[1] != "followed without a restart: process main: readiness; a readiness probe that fails makes members unavailable" {
+	if err != nil || len(p.Restarts) != 0 || len(p.Notes) != 2 || !strings.Contains(p.Notes[0], "no members will be restarted") ||
+		p.Notes[1] != "these changes to process main take effect without a restart: readiness. A failing readiness probe makes members unavailable" {
 		t.Errorf("another probe: %+v, %v", p, err)
 	}
 	steady := n.View().Member("default", "web", 0)
@@ -291,7 +291,7 @@ func TestPreview(t *testing.T) {
 	}
 	report(fresh)
 	p, err = c.Preview(ctx, client.PreviewRequest{StatefulSet: percent}, client.WriteOptions{})
-	if err != nil || len(p.Steps) != 6 || !strings.Contains(p.Steps[5].Why, "new directory logs-web-0") {
+	if err != nil || len(p.Steps) != 6 || !strings.Contains(p.Steps[5].Why, "creates volume logs-web-0") {
 		t.Errorf("steps while web-0 is not steady: %+v, %v", p.Steps, err)
 	}
 	report(steady.Seen)
@@ -299,7 +299,7 @@ func TestPreview(t *testing.T) {
 	onDelete.Spec.UpdateStrategy = spec.UpdateStrategy{Type: spec.OnDelete}
 	onDelete.Spec.Processes[0].Command = []string{"/bin/sleep", "infinity"}
 	p, err = c.Preview(ctx, client.PreviewRequest{StatefulSet: onDelete}, client.WriteOptions{})
-	if got := strings.Join(p.Notes, "; "); err != nil || got != "followed only when they are deleted (OnDelete): web-0, web-1, web-2" {
+	if got := strings.Join(p.Notes, "; "); err != nil || got != "these members will be updated only when you delete them (OnDelete): web-0, web-1, web-2" {
 		t.Errorf("notes with OnDelete: %s, %v", got, err)
 	}
 	hooked := servertest.Web(1)
@@ -312,7 +312,7 @@ func TestPreview(t *testing.T) {
 	}
 	n.Do(&state.SetNode{Name: "node-2", State: spec.NodeSuspect, IfGeneration: n.View().Node("node-2").Generation})
 	p, err = c.Preview(ctx, client.PreviewRequest{StatefulSet: changed}, client.WriteOptions{})
-	if err != nil || len(p.Waits) == 0 || len(p.Notes) == 0 || !strings.HasPrefix(p.Notes[len(p.Notes)-1], "restarted later, when nothing holds them any more: web-0, web-1") {
+	if err != nil || len(p.Waits) == 0 || len(p.Notes) == 0 || !strings.HasPrefix(p.Notes[len(p.Notes)-1], "these members will be restarted later, once they are no longer blocked: web-0, web-1") {
 		t.Errorf("preview while a node is silent: %+v, %v; want who is restarted later", p, err)
 	}
 }

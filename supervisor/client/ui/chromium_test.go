@@ -105,7 +105,7 @@ func (p tab) shows(selector string, wants ...string) {
 // arrive waits until a page is shown and live.
 func (p tab) arrive(path string) {
 	p.t.Helper()
-	p.until(`window.left || location.href + ' ' + document.querySelector('.live').textContent`, p.site.home+path+" ann, live")
+	p.until(`window.left || location.href + ' ' + document.querySelector('.live').textContent`, p.site.home+path+" ann, connected")
 }
 
 func (p tab) open(path string) {

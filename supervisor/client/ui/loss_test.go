@@ -14,15 +14,15 @@ func TestWhoIsLeft(t *testing.T) {
 		onNodeLoss     string
 		needs, canLose int
 	}{
-		"":                              {"bc", spec.Keep, 1, 0},
-		"2 of 3 left false":             {"abc", spec.Keep, 2, 1},
-		"1 of 3 left, needs 2 true":     {"aab", spec.Keep, 2, 1},
-		"nobody left true":              {"aa", spec.Keep, 1, 1},
-		"nobody left false":             {"a", spec.Keep, 1, 1},
-		"1 of 2 left, 1 may move false": {"ab", spec.Fence, 1, 1},
-		"1 of 2 left, 1 cannot move: no label false": {"ac", spec.Fence, 1, 1},
-		"2 of 3 left, no primary false":              {"add", spec.Keep, 1, 1},
-		"stops without a leader true":                {"bc", spec.Fence, 1, 0},
+		"":                                   {"bc", spec.Keep, 1, 0},
+		"2 of 3 left false":                  {"abc", spec.Keep, 2, 1},
+		"1 of 3 left, needs 2 true":          {"aab", spec.Keep, 2, 1},
+		"no members left true":               {"aa", spec.Keep, 1, 1},
+		"no members left false":              {"a", spec.Keep, 1, 1},
+		"1 of 2 left, 1 can fail over false": {"ab", spec.Fence, 1, 1},
+		"1 of 2 left, 1 cannot fail over: no label false": {"ac", spec.Fence, 1, 1},
+		"2 of 3 left, no primary false":                   {"add", spec.Keep, 1, 1},
+		"stops when quorum is lost true":                  {"bc", spec.Fence, 1, 0},
 	} {
 		a := answers{
 			Status: spec.ClusterStatus{CanLose: c.canLose, Nodes: []spec.Node{{Metadata: spec.Meta{Name: "a"}, Status: spec.NodeStatus{Voter: true}}}},

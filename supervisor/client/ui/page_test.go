@@ -56,12 +56,12 @@ func (s *site) post(form url.Values) string {
 
 // storyPages are the pages of servertest.Story, with words that they have.
 var storyPages = map[string][]string{
-	"":                  {"web-1 is not ready", "exit status 1", "supctl logs web-1", "nobody left", "cordoned"},
-	"set?name=db":       {"db: 1 of 2 ready, rollout", "Undo rollout…", "Go back…", "the template changed", "Current definition", "Changes from revision 1 to 2", "SCHEMA"},
+	"":                  {"web-1 is not ready", "exit status 1", "supctl logs web-1", "no members left", "cordoned"},
+	"set?name=db":       {"db: 1 of 2 ready, rollout", "Undo rollout…", "Roll back…", "emplate changed", "Current definition", "Changes from revision 1 to 2", "SCHEMA"},
 	"set?name=web":      {"web-1 is not ready", "data-web-2", "Release…"},
 	"member?name=web-0": {"web-0: ready", "readiness", "fine", "three", "supctl logs web-0 -f"},
-	"node?name=node-1":  {"node-1: ready", "Drain it first", "nobody left", "data-web-0"},
-	"find?name=web-":    {"2 names have"},
+	"node?name=node-1":  {"node-1: ready", "Drain the node first", "no members left", "data-web-0"},
+	"find?name=web-":    {"2 results for"},
 }
 
 func TestPages(t *testing.T) {
@@ -74,7 +74,7 @@ func TestPages(t *testing.T) {
 	s.shows("member?name=web-0&from=previous", "earlier", "supctl logs web-0 --previous")
 	for _, kind := range []string{"set", "member", "node"} {
 		_, body := s.do(s.request(kind+"?name=none", nil))
-		check(t, body, "There is no "+kind+" none")
+		check(t, body, "Not found: "+kind+" none")
 	}
 }
 
@@ -138,7 +138,7 @@ func TestUnreadClusterDoesNotLookWell(t *testing.T) {
 	t.Parallel()
 	s := serveCluster(t, healthy()).enter()
 	s.gone.Store(true)
-	if page := s.get(""); strings.Contains(page, "<h1>") || !strings.Contains(page, "cannot be read") {
+	if page := s.get(""); strings.Contains(page, "<h1>") || !strings.Contains(page, "Cannot read the cluster") {
 		t.Error(page)
 	}
 }
@@ -155,7 +155,7 @@ func TestLimitedViewer(t *testing.T) {
 		t.Error(page)
 	}
 	const restart = "ask=restart&ns=shop&name=cart&reason=unallowed"
-	check(t, s.get("set?"+restart), "stop cart-0", "You are a viewer", "supctl restart cart -n shop")
+	check(t, s.get("set?"+restart), "stop cart-0", "Your role (viewer) does not allow this action", "supctl restart cart -n shop")
 	if answer := s.post(s.form(restart)); logged(n, "unallowed") {
 		t.Error(answer)
 	}
@@ -170,11 +170,11 @@ func TestActionOnWhatHasChangedIsRefused(t *testing.T) {
 	n.Do(&state.CordonNode{Name: "node-2", Cordon: true})
 	before := n.View().Index
 	for _, form := range forms {
-		check(t, s.post(form), "has changed since you were asked")
+		check(t, s.post(form), "was modified after this dialog opened")
 	}
-	check(t, s.post(s.form("ask=release&volume=default/data-web-2&confirm=data-web-1")), "type data-web-2 to give its data up")
-	check(t, s.post(s.form("ask=forget&name=node-3")), "has no action")
-	check(t, s.post(s.form("ask=scale&name=web&replicas=")), "give a number")
+	check(t, s.post(s.form("ask=release&volume=default/data-web-2&confirm=data-web-1")), "release this volume, type its name (data-web-2)")
+	check(t, s.post(s.form("ask=forget&name=node-3")), "nknown action")
+	check(t, s.post(s.form("ask=scale&name=web&replicas=")), "expected a whole number")
 	if n.View().Index != before {
 		t.Error("the cluster was changed")
 	}
@@ -205,7 +205,7 @@ func TestStreamSendsWhatHasChanged(t *testing.T) {
 	await := serveCluster(t, n).enter().follow("set?name=web")
 	await("2 of 2 ready")
 	n.Sicken(spec.DefaultNS, "web-1", "out of sorts")
-	if err := lacks(await("1 ill - web - supd"), "of sorts", `{"id":"revisions"}`); err != nil {
+	if err := lacks(await("1 problem - web - supd"), "of sorts", `{"id":"revisions"}`); err != nil {
 		t.Error(err)
 	}
 }

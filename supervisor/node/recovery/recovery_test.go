@@ -27,11 +27,11 @@ func TestMayRecover(t *testing.T) {
 		{found, Options{Confirm: "a", Seen: []string{"3:50", "2:900"}}, ""},
 		{found, Options{Confirm: "a"}, "--seen"},
 		{found, Options{Confirm: "b", Alone: true}, "--confirm a"},
-		{found, Options{Confirm: "a", Seen: []string{"3:51"}}, "recover that one"},
-		{found, Options{Confirm: "a", Seen: []string{"4:1"}}, "recover that one"},
+		{found, Options{Confirm: "a", Seen: []string{"3:51"}}, "Run the recovery on that node"},
+		{found, Options{Confirm: "a", Seen: []string{"4:1"}}, "Run the recovery on that node"},
 		{found, Options{Confirm: "a", Seen: []string{"x"}}, "TERM:INDEX"},
 		{troubled, Options{Confirm: "a", Alone: true}, "newest version"},
-		{Found{Node: "a"}, Options{Confirm: "a", Alone: true}, "no cluster"},
+		{Found{Node: "a"}, Options{Confirm: "a", Alone: true}, "does not contain a cluster"},
 	} {
 		err := mayRecover(c.f, c.o)
 		if c.want == "" && err != nil || c.want != "" && (err == nil || !strings.Contains(err.Error(), c.want)) {

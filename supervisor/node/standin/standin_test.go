@@ -217,7 +217,7 @@ func TestAStandInThatDoesNotRespondIsReported(t *testing.T) {
 			cancel()
 		}
 	}}.Run(ctx, nil)
-	if len(reports) < 2 || !strings.Contains(reports[0].Error(), "does not respond") {
+	if len(reports) < 2 || !strings.Contains(reports[0].Error(), "is not responding") {
 		t.Errorf("got the reports %v, want an error and then nil", reports)
 	}
 }

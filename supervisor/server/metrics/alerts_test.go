@@ -76,7 +76,7 @@ func TestRulesAndBoardUseSeriesThatExist(t *testing.T) {
 // TestAlertsPage prints the alerts into the manual, where supctl's tests check that their commands exist.
 func TestAlertsPage(t *testing.T) {
 	var b strings.Builder
-	b.WriteString("| alert | after | severity | | command |\n|---|---|---|---|---|\n")
+	b.WriteString("| Alert | Fires after | Severity | Summary | Command |\n|---|---|---|---|---|\n")
 	for _, r := range shippedRules(t) {
 		if !strings.HasPrefix(r.Annotations["command"], "supctl ") {
 			t.Errorf("%s names no command", r.Alert)
