@@ -107,15 +107,15 @@ func TestApplyChecksObjectsTogether(t *testing.T) {
 	const quota = "apiVersion: supd/v1\nkind: Namespace\nmetadata: {name: team}\nspec: {privileged: true, quota: {members: 3}}\n"
 	const port = "    ports: [{name: p, port: 4711}]\n  network: {mode: Node}\n"
 	for _, verb := range []string{"apply", "plan", "apply --dry-run=server"} {
-		s.do(verb+" -n team -f -", quota+setsNamed("a", "b"), exitRefused, "quota.members allows 3")
-		s.do(verb+" -f -", setsNamed("b-c")+"  volumes: [{name: a}]\n"+setsNamed("c")+"  volumes: [{name: a-b}]\n", exitRefused, "both have a volume a-b-c-0")
-		s.do(verb+" -f -", setsNamed("a", "a\n  namespace: team")+setsNamed("a"), exitUsage, "twice")
+		s.do(verb+" -n team -f -", quota+setsNamed("a", "b"), exitRefused, "quota.members is 3")
+		s.do(verb+" -f -", setsNamed("b-c")+"  volumes: [{name: a}]\n"+setsNamed("c")+"  volumes: [{name: a-b}]\n", exitRefused, "both have a volume named a-b-c-0")
+		s.do(verb+" -f -", setsNamed("a", "a\n  namespace: team")+setsNamed("a"), exitUsage, "is already defined")
 	}
 	s.do("apply -n team -f -", setsNamed("a", "a\n  namespace: team"), exitUsage, "twice")
 	if got := s.n.View().Index; got != before {
 		t.Errorf("%d entries were written", got-before)
 	}
-	s.do("apply -f -", setsNamed("a")+port+setsNamed("b")+port, exitOK, "port 4711 is also that of statefulset default/a")
+	s.do("apply -f -", setsNamed("a")+port+setsNamed("b")+port, exitOK, "port 4711 is also used by statefulset default/a")
 }
 
 func TestExportDoesNotOverwrite(t *testing.T) {
@@ -167,7 +167,7 @@ func TestLostAnswerKeepsItsResult(t *testing.T) {
 	s.do("apply -f -", setsNamed("a"), exitOK, "created")
 	s.do("apply -f -", setsNamed("a", "kv"), exitOK, "statefulset/a unchanged\nstatefulset/kv created")
 	s.do("apply -f -", strings.Replace(kvDefinition, "replicas: 2", "replicas: 3", 1), exitOK, "configured")
-	s.do("scale kv --replicas 4", "", exitOK, "may have made the change")
+	s.do("scale kv --replicas 4", "", exitOK, "may already have made the change")
 }
 
 // heldBack hangs up instead of answering, if lose says so.
@@ -262,8 +262,8 @@ func TestApplyTakesKubectlsFlags(t *testing.T) {
 	s.do("apply --dry-run=true -f "+dir, "", exitOK, "(dry run)")
 	s.do("apply --dry-run=false -f "+dir, "", exitOK, "statefulset/a created\n")
 	s.do("get sts b", "", exitNotFound, "")
-	s.do("apply --dry-run=perhaps -f "+dir, "", exitUsage, "want server")
-	s.do("apply --prune -l app=web -f "+dir, "", exitUsage, "delete by name")
+	s.do("apply --dry-run=perhaps -f "+dir, "", exitUsage, "expected server")
+	s.do("apply --prune -l app=web -f "+dir, "", exitUsage, "Delete sets by name")
 	hs := httptest.NewServer(http.NotFoundHandler())
 	defer hs.Close()
 	s.do("apply -f "+hs.URL, "", exitUsage, "curl")

@@ -129,8 +129,8 @@ func TestAuthToken(t *testing.T) {
 		{[]string{"get", "sts", "-A"}, exitOK, "web"},
 		{[]string{"scale", "web", "--replicas", "3"}, exitOK, "web"},
 		{[]string{"-n", "other", "get", "sts"}, exitRefused, "limited to namespace default"},
-		{[]string{"node", "list"}, exitRefused, "concerns the whole cluster"},
-		{[]string{"auth", "list"}, exitRefused, "takes admin"},
+		{[]string{"node", "list"}, exitRefused, "is cluster-wide"},
+		{[]string{"auth", "list"}, exitRefused, "requires the admin role"},
 	} {
 		r := ask(c.args...)
 		if r.status != c.want || !strings.Contains(r.stdout+r.stderr, c.says) || strings.Contains(r.stdout+r.stderr, token) {
@@ -181,7 +181,7 @@ func TestAuthCertificate(t *testing.T) {
 			t.Errorf("whoami = %+v, %v", who, err)
 		}
 	}
-	if r := call(t, t.Context(), x.n, "", append(with, "scale", "web", "--replicas", "3")...); r.status != exitRefused || !strings.Contains(r.stderr, "takes operator") {
+	if r := call(t, t.Context(), x.n, "", append(with, "scale", "web", "--replicas", "3")...); r.status != exitRefused || !strings.Contains(r.stderr, "requires the operator role") {
 		t.Errorf("a viewer's write = %+v", r)
 	}
 	if r := call(t, t.Context(), x.n, "", "--addr", x.root, "auth", "create", "bob", "--role", "viewer", "--certificate", "--out", prefix); r.status != exitUsage || x.n.View().Account("bob") != nil {
@@ -221,14 +221,14 @@ func TestAuthMisfits(t *testing.T) {
 		says string
 	}{
 		"nothing to trust":        {[]string{"--addr", x.addr}, exitUsage, "SUPCTL_TOKEN"},
-		"http":                    {[]string{"--addr", strings.Replace(x.addr, "https", "http", 1)}, exitUsage, "TLS only"},
+		"http":                    {[]string{"--addr", strings.Replace(x.addr, "https", "http", 1)}, exitUsage, "requires TLS"},
 		"another cluster":         {[]string{"--addr", other.addr, "--token-file", file}, exitRefused, "pin"},
-		"another cluster's CA":    {[]string{"--addr", other.addr, "--ca", ca}, exitRefused, "nothing was sent"},
-		"an old certificate":      {[]string{"--addr", old.addr, "--token-file", file}, exitRefused, "renew it there"},
-		"a join token":            {[]string{"--addr", x.addr, "--token-file", writeFile(t, join)}, exitUsage, "lets a node join"},
-		"half a token":            {[]string{"--addr", x.addr, "--token-file", writeFile(t, made.stdout[:len(made.stdout)-10])}, exitUsage, "was it copied whole?"},
+		"another cluster's CA":    {[]string{"--addr", other.addr, "--ca", ca}, exitRefused, "No request was sent"},
+		"an old certificate":      {[]string{"--addr", old.addr, "--token-file", file}, exitRefused, "Renew the certificate on that node"},
+		"a join token":            {[]string{"--addr", x.addr, "--token-file", writeFile(t, join)}, exitUsage, "this is a join token"},
+		"half a token":            {[]string{"--addr", x.addr, "--token-file", writeFile(t, made.stdout[:len(made.stdout)-10])}, exitUsage, "Check that you copied the whole token"},
 		"no token's file":         {[]string{"--addr", x.addr, "--token-file", file + ".no"}, exitUsage, "cannot read the token"},
-		"another's certificate":   {[]string{"--addr", x.addr, "--ca", ca, "--cert", prefix + ".pem", "--key", prefix + ".key"}, exitRefused, "of another cluster"},
+		"another's certificate":   {[]string{"--addr", x.addr, "--ca", ca, "--cert", prefix + ".pem", "--key", prefix + ".key"}, exitRefused, "from another cluster"},
 		"a certificate, no key":   {[]string{"--addr", x.addr, "--ca", ca, "--cert", prefix + ".pem"}, exitUsage, "--key"},
 		"nobody":                  {[]string{"--addr", x.addr, "--ca", ca}, exitRefused, "supctl auth create"},
 		"both":                    {[]string{"--addr", x.addr, "--token-file", file, "--cert", prefix + ".pem", "--key", prefix + ".key"}, exitUsage, "one of them"},

@@ -48,7 +48,7 @@ func TestApply(t *testing.T) {
 	}
 	n.Settle()
 	expect(t, n, addr, "wait sts/kv --for=ready", "statefulset/kv is ready\n")
-	expect(t, n, addr, "delete sts kv", "statefulset/kv is being deleted; its volumes are retained\n")
+	expect(t, n, addr, "delete sts kv", "statefulset/kv is being deleted (its volumes are retained)\n")
 	n.Settle()
 	expect(t, n, addr, "wait sts/kv --for=deleted", "statefulset/kv is deleted\n")
 }
@@ -88,7 +88,7 @@ spec:
 			expect(t, n, addr, "apply -f "+other, "statefulset/kv configured\n")
 			wants("4")
 			expect(t, n, addr, "get sts kv -o jsonpath={.status.paused}", "true\n")
-			expect(t, n, addr, "delete sts kv", "statefulset/kv is being deleted; its volumes are retained\n")
+			expect(t, n, addr, "delete sts kv", "statefulset/kv is being deleted (its volumes are retained)\n")
 			n.Settle()
 			expect(t, n, addr, "apply -f "+f, "statefulset/kv created\n")
 			wants("1")
@@ -104,7 +104,7 @@ spec:
 		n.Settle()
 		expect(t, n, addr, "scale kv --replicas 4", "statefulset/kv scaled to 4\n")
 		n.Settle()
-		if r := call(t, t.Context(), n, "", "plan", "-f", f, "--addr", addr); !strings.Contains(r.stdout, "replicas: 4 now, 2 in the definition") {
+		if r := call(t, t.Context(), n, "", "plan", "-f", f, "--addr", addr); !strings.Contains(r.stdout, "replicas will change from 4 to 2") {
 			t.Errorf("plan says %s%s", r.stdout, r.stderr)
 		}
 	})
@@ -131,7 +131,7 @@ spec: {command: [sleep, infinity]}
 	expect(t, n, addr, "apply --dry-run -f "+f, "program/sleeper:1 created (dry run)\nstatefulset/db created (dry run)\n")
 	expect(t, n, addr, "plan -f "+f, "program/sleeper:1 would be created\nstatefulset/db would be created\n   1  reserve db-0 on node-1\n   2  start db-0 on node-1\n")
 	expect(t, n, addr, "apply -f "+f, "program/sleeper:1 created\nstatefulset/db created\n")
-	if r := call(t, t.Context(), n, "", "delete", "prog", "sleeper:1", "--addr", addr); r.status != 4 || !strings.Contains(r.stderr, "statefulsets use it") {
+	if r := call(t, t.Context(), n, "", "delete", "prog", "sleeper:1", "--addr", addr); r.status != 4 || !strings.Contains(r.stderr, "it is used by statefulsets") {
 		t.Errorf("a program that db uses is deleted: %+v", r)
 	}
 }
@@ -145,11 +145,11 @@ func TestChanges(t *testing.T) {
 	expect(t, n, addr, "node uncordon node-3", "node/node-3 uncordoned\n")
 	expect(t, n, addr, "scale web --replicas 2", "statefulset/web unchanged\n")
 	expect(t, n, addr, "scale sts/web --replicas 1 --accept-unhealthy web-1", "statefulset/web scaled to 1\n")
-	expect(t, n, addr, "restart web", "statefulset/web is restarted, one member at a time\n")
-	expect(t, n, addr, "restart web-0", "member/web-0 is restarted in its turn\n")
-	expect(t, n, addr, "delete member web-0", "member/web-0 is being stopped; it comes back as itself\n")
-	expect(t, n, addr, "volume release data-web-2", "volume/data-web-2 is released; it is deleted after 2026-01-03T03:18:05Z (supctl volume undo-release data-web-2 brings it back)\n")
-	expect(t, n, addr, "volume undo-release data-web-2", "volume/data-web-2 comes back from the trash\n")
+	expect(t, n, addr, "restart web", "statefulset/web is restarting, one member at a time\n")
+	expect(t, n, addr, "restart web-0", "member/web-0 is scheduled for restart\n")
+	expect(t, n, addr, "delete member web-0", "member/web-0 is stopping and will be recreated\n")
+	expect(t, n, addr, "volume release data-web-2", "volume/data-web-2 is released and will be deleted after 2026-01-03T03:18:05Z. To restore it, run: supctl volume undo-release data-web-2\n")
+	expect(t, n, addr, "volume undo-release data-web-2", "volume/data-web-2 is being restored from the trash\n")
 	n.Settle()
 	expect(t, n, addr, "volume release data-web-2 --now --confirm data-web-2", "volume/data-web-2 is being deleted\n")
 }

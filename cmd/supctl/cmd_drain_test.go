@@ -15,11 +15,11 @@ func TestDrainThatCannotFinishStopsNothing(t *testing.T) {
 	n.Settle()
 	args := []string{"node", "drain", "node-1", "--addr", serve(t, n), "--request-timeout", "1m"}
 	r := call(t, t.Context(), n, "", append(args, "--wait")...)
-	if r.status != exitRefused || !strings.Contains(r.stderr, "2 members of web cannot leave node node-1") || n.View().Node("node-1").Cordoned {
+	if r.status != exitRefused || !strings.Contains(r.stderr, "2 members of web cannot move off node node-1") || n.View().Node("node-1").Cordoned {
 		t.Errorf("exit status %d, cordoned %t: %s", r.status, n.View().Node("node-1").Cordoned, r.stderr)
 	}
 	r = call(t, t.Context(), n, "", args...)
-	if r.status != exitOK || !strings.Contains(r.stderr, "the drain cannot finish") || !strings.Contains(r.stderr, "has none to spare") {
+	if r.status != exitOK || !strings.Contains(r.stderr, "the drain cannot finish") || !strings.Contains(r.stderr, "the cluster needs it for quorum") {
 		t.Errorf("without --wait: exit status %d: %s", r.status, r.stderr)
 	}
 }

@@ -49,7 +49,7 @@ func TestAccessEndsWhileFollowing(t *testing.T) {
 			}
 			go func() { _, _ = io.Copy(io.Discard, r) }() // ends with the command
 			n.Do(&state.RevokeAccount{Name: "ci"})
-			want := "access has ended: account ci was revoked"
+			want := "access denied: account ci was revoked"
 			if args[1] == "web" { // one of its streams may be opened only now
 				want = "was revoked"
 			}

@@ -31,10 +31,10 @@ func TestExecStatus(t *testing.T) {
 		{"exec web-0 -i cat", "input", 0, "input", ""},
 		{"exec web-0 -c main -- say -- n\xe9", "", 0, "default/web-0 main: say -- n\xe9\n", "to stderr\n"},
 		{"exec web-0 say -n 1 --help", "", 0, "default/web-0 main: say -n 1 --help\n", "to stderr\n"},
-		{"exec web-0 -o json cat", "", 2, "", "supctl: supctl exec does not take -o\n"},
-		{"exec web-0 -i", "", 2, "", "supctl: want MEMBER [--] COMMAND [ARG...]\n"},
-		{"exec sts/web -- cat", "", 2, "", "supctl: want a member, not a statefulset\n"},
-		{"exec web-7 -- cat", "", 3, "", "supctl: there is no member web-7 in namespace default\n"},
+		{"exec web-0 -o json cat", "", 2, "", "supctl: supctl exec does not accept -o\n"},
+		{"exec web-0 -i", "", 2, "", "supctl: a member and a command are required: supctl exec MEMBER [--] COMMAND [ARG...]\n"},
+		{"exec sts/web -- cat", "", 2, "", "supctl: expected a member, got statefulset/web\n"},
+		{"exec web-7 -- cat", "", 3, "", "supctl: member web-7 not found in namespace default\n"},
 	} {
 		r := call(t, t.Context(), n, c.stdin, append([]string{"--addr", addr}, strings.Fields(c.args)...)...)
 		if r.status != c.status || r.stdout != c.stdout || r.stderr != c.stderr {

@@ -99,13 +99,13 @@ func TestFollowedSetLosesMembers(t *testing.T) {
 	f.until(t, "three")
 	f.until(t, "three")
 	hs.CloseClientConnections()
-	f.until(t, "others go on")
+	f.until(t, "the other logs continue")
 	n.Do(&state.Restart{Namespace: spec.DefaultNS, Set: "web"})
 	n.Settle()
 	f.until(t, "one") // of its new start
 	n.Do(&state.DeleteSet{Namespace: spec.DefaultNS, Name: "web"})
 	n.Settle()
-	if status, errs := f.end(); status != exitOK || !strings.Contains(errs, " broke off: its node node-2 does not answer any more") {
+	if status, errs := f.end(); status != exitOK || !strings.Contains(errs, " was interrupted: node node-2 stopped responding") {
 		t.Errorf("it ends with %d: %s", status, errs)
 	}
 }
@@ -119,7 +119,7 @@ func TestFollowedSetIsAway(t *testing.T) {
 	n.Settle()
 	n.SetAPI("node-2", "127.0.0.1:1")
 	r := call(t, t.Context(), n, "", "--addr", serve(t, n), "logs", "web", "--all-members", "-f")
-	if r.status != exitNoLeader || !strings.Contains(r.stderr, "node-2 does not answer") {
+	if r.status != exitNoLeader || !strings.Contains(r.stderr, "node-2 is not responding") {
 		t.Errorf("when no member's node answers it ends with %d: %s", r.status, r.stderr)
 	}
 }

@@ -24,7 +24,7 @@ func TestGetMembersNamesThoseWithoutAPlace(t *testing.T) {
 	n.Settle()
 	addr := serve(t, n)
 	r := call(t, t.Context(), n, "", "get", "members", "--addr", addr)
-	if r.status != exitOK || !strings.Contains(r.stderr, "web-3 has no place yet: supctl explain web-3\n") || strings.Contains(r.stderr, "web-2") {
+	if r.status != exitOK || !strings.Contains(r.stderr, "web-3 is not assigned to a node yet. For details, run: supctl explain web-3\n") || strings.Contains(r.stderr, "web-2") {
 		t.Errorf("get members: %d\n%s%s", r.status, r.stdout, r.stderr)
 	}
 	if r := call(t, t.Context(), n, "", "get", "members", "-o", "json", "--addr", addr); r.stderr != "" {

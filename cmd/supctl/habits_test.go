@@ -172,7 +172,7 @@ func TestDeleteWaitsForSetsBeforeWhatTheyUse(t *testing.T) {
 	n.Sleep("node-2", false)
 	var out bytes.Buffer
 	a := &app{stdout: &out, now: n.Now, stderr: onWrite(func(line string) {
-		if strings.Contains(line, "until it is gone") {
+		if strings.Contains(line, "waiting for deletion") {
 			n.Settle()
 		}
 	})}
@@ -225,7 +225,7 @@ func TestEdit(t *testing.T) {
 		{"sed -i /replicas/s/3/4/", "-y", "web-3", exitOK, 4, 0},
 		{"sed -i /replicas/s/4/5/", "-y -o yaml", "+  replicas: 5", exitOK, 5, 0},
 		{"sed -i s/replicas/replicsa/", "-y", "replicsa", exitUsage, 5, 1},
-		{"sed -i 1s/web/other/", "-y", "another object", exitUsage, 5, 2},
+		{"sed -i 1s/web/other/", "-y", "a different object", exitUsage, 5, 2},
 		{"sed -i -e /replicas/s/5/6/ -e '1w /dev/stderr'", "-y", "resourceVersion", exitRefused, 7, 3},
 	} {
 		t.Setenv("KUBE_EDITOR", c.editor)

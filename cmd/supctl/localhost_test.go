@@ -21,7 +21,7 @@ func TestLocalhostWarningOnlyWithoutAPool(t *testing.T) {
 		addr := serve(t, n)
 		for _, verb := range []string{"validate", "plan", "apply"} { // validate does not know the cluster
 			r := call(t, t.Context(), n, "", verb, "-f", file, "--addr", addr, "--request-timeout", "1m")
-			if warned := strings.Contains(r.stderr, "localhost is the node's"); r.status != exitOK || warned != (!pool || verb == "validate") {
+			if warned := strings.Contains(r.stderr, "localhost is shared with the node"); r.status != exitOK || warned != (!pool || verb == "validate") {
 				t.Errorf("%s, with a pool: %v: exit status %d, %q", verb, pool, r.status, r.stderr)
 			}
 		}

@@ -20,13 +20,13 @@ func TestNamespaceCommands(t *testing.T) {
 		"RULES", write(t, "shop.yaml", "apiVersion: supd/v1\nkind: Namespace\nmetadata: {name: shop}\nspec: {users: [games], quota: {members: 2}}\n"),
 		"TIGHT", write(t, "shop.hcl", `namespace "shop" {}`), "WRONG", write(t, "shop.hcl", `namespace "shop" { users = ["0-99"] }`),
 		"GOOD", set("games"), "BAD", set("mail"))
-	const refusal = `(?s)app.hcl:3:.*runs as mail, and rule users allows games.*an admin of the cluster`
+	const refusal = `(?s)app.hcl:3:.*runs as user mail, but the namespace's users rule allows only games.*a cluster admin`
 	for _, step := range []struct {
 		command string
 		status  int
 		prints  string
 	}{
-		{"validate -f WRONG", 2, "is no range"},
+		{"validate -f WRONG", 2, "is not a valid ID range"},
 		{"convert -f RULES -o hcl", 0, `(?s)namespace "shop" \{.*members = 2`},
 		{"plan -n shop -f BAD -f RULES", 4, refusal},
 		{"apply -n shop -f GOOD -f RULES", 0, "namespace/shop created\nstatefulset/app created"},
@@ -37,8 +37,8 @@ func TestNamespaceCommands(t *testing.T) {
 		{"get ns", 0, `shop +Own +1/2`},
 		{"describe ns shop", 0, `(?s)Users: +games.*Created`},
 		{"explain namespace.spec", 0, "hostPaths"},
-		{"diff -f TIGHT", 0, `(?s)- games.*none that is stopped starts again`},
-		{"delete ns shop", 4, "delete them first"},
+		{"diff -f TIGHT", 0, `(?s)- games.*stopped members cannot start again`},
+		{"delete ns shop", 4, "Delete them first"},
 	} {
 		r := call(t, t.Context(), n, "", append(strings.Fields(files.Replace(step.command)), "--addr", addr)...)
 		if r.status != step.status || !regexp.MustCompile(step.prints).MatchString(r.stdout+r.stderr) {

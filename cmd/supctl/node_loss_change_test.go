@@ -23,7 +23,7 @@ func TestPlanAndApplySayThatKeepAppliesFromTheNextStart(t *testing.T) {
 	typeLines(t, n, definition("Fence"), "apply -f FILE")
 	for _, command := range []string{"plan", "apply"} {
 		out := typeLines(t, n, definition("Keep"), command+" -f FILE")
-		if strings.Count(out, "Keep applies from each member's next start") != 1 || !strings.Contains(out, "q-0, q-1") || strings.Contains(out, "followed as it is") {
+		if strings.Count(out, "Keep takes effect the next time each member starts") != 1 || !strings.Contains(out, "q-0, q-1") || strings.Contains(out, "takes effect without a restart") {
 			t.Errorf("%s does not name the members that stay fenced:\n%s", command, out)
 		}
 	}

@@ -28,7 +28,7 @@ spec:
 		got := call(t, t.Context(), n, "", "--addr", addr, verb, "-f", file)
 		status, stderr := got.status, got.stderr
 		lines := strings.Split(strings.TrimSpace(stderr), "\n")
-		want := []string{":5:3: ", ":8:26: ", ":8:43: ", ":9:28: ", ":9:58: ", ":10:29: ", "wrong in 6 places"}
+		want := []string{":5:3: ", ":8:26: ", ":8:43: ", ":9:28: ", ":9:58: ", ":10:29: ", "found 6 errors"}
 		if status != exitUsage || len(lines) != len(want) {
 			t.Errorf("%s: exit status %d\n%s", verb, status, stderr)
 			continue

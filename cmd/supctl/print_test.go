@@ -101,7 +101,7 @@ func TestArgumentsOfEveryTypeAreEscaped(t *testing.T) {
 func TestOnlyKnownFilesWriteToTheStreams(t *testing.T) {
 	t.Parallel()
 	allowed := strings.Fields("print.go main.go run.go progress.go interrupt.go cmd_edit.go cmd_exec.go cmd_logs.go followset.go cmd_get.go top_live.go")
-	harmless := regexp.MustCompile(`terminalSize\(a\.std...\)|a\.stdout\.\(\*os\.File\)`)
+	harmless := regexp.MustCompile(`(terminalSize|isTerminal)\(a\.std...\)|a\.stdout\.\(\*os\.File\)`)
 	direct := regexp.MustCompile(`\ba\.std(out|err)\b|os\.Std(out|err)|output\{|fmt\.Print`)
 	files, err := filepath.Glob("*.go")
 	if err != nil {

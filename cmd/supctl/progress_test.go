@@ -18,7 +18,7 @@ func TestPlainProgressIsBrief(t *testing.T) {
 		p.showVerdict("web", nil, verdict{note: "1 ready", detail: "w-1 says \x1b[2J"})
 		now = now.Add(plainPause)
 	}
-	want := "web: 0 ready; not ready: w-0, w-1, w-2, w-3, w-4 and 2 more\nweb: 1 ready; w-1 starts\nweb: 1 ready; w-1 says \\x1b[2J\n"
+	want := "web: 0 ready (not ready: w-0, w-1, w-2, w-3, w-4 and 2 more)\nweb: 1 ready (w-1 starts)\nweb: 1 ready (w-1 says \\x1b[2J)\n"
 	if out.String() != want {
 		t.Errorf("got %q, want %q", out.String(), want)
 	}
@@ -28,7 +28,7 @@ func TestPlainProgressDoesNotRepeatItsLastLine(t *testing.T) {
 	t.Parallel()
 	for detail, want := range map[string]string{
 		"":          "web: 3 ready\n",
-		"not noted": "web: 3 ready; not noted\nweb: 3 ready\n",
+		"not noted": "web: 3 ready (not noted)\nweb: 3 ready\n",
 	} {
 		var out strings.Builder
 		p := &progress{w: &out, now: time.Now}
@@ -46,7 +46,7 @@ func TestProgressOnATerminalIsOneLine(t *testing.T) {
 	p := &progress{w: &out, now: time.Now, terminal: true}
 	p.showVerdict("web", []byte(`{"status": {"progress": {"done": 1, "total": 4}}}`), verdict{note: "1 ready", detail: strings.Repeat("界", 40)})
 	p.finish("4 ready")
-	want := "\r\x1b[Kweb: [####------------] 1 ready; " + strings.Repeat("界", 21) + "...\r\x1b[Kweb: [################] 4 ready\n"
+	want := "\r\x1b[Kweb: [####------------] 1 ready (" + strings.Repeat("界", 21) + "...\r\x1b[Kweb: [################] 4 ready\n"
 	if out.String() != want {
 		t.Errorf("got %q, want %q", out.String(), want)
 	}
@@ -63,7 +63,7 @@ func TestOnlyLongCopiesShowProgress(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if want := "dump: copying; 10.0 KiB of 20.0 KiB, 1.0 KiB/s\n"; out.String() != want {
+	if want := "dump: copying (10.0 KiB of 20.0 KiB, 1.0 KiB/s)\n"; out.String() != want {
 		t.Errorf("got %q, want %q", out.String(), want)
 	}
 }

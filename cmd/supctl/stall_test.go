@@ -43,7 +43,7 @@ func TestWaitEndsWhenStalled(t *testing.T) {
 		touch      string
 		says       string
 	}{
-		{"a rollout stalls", "apply --wait -f " + changed("1h"), true, "", "the rollout of statefulset kv has stalled: no progress for 10m0s: "},
+		{"a rollout stalls", "apply --wait -f " + changed("1h"), true, "", "the rollout of statefulset kv has stalled: no progress for 10m0s ("},
 		{"a better definition ends the old stall", "apply --wait -f " + changed("2h"), true, "", "supctl rollout undo kv"},
 		{"one that leaves it as it is", "apply --wait -f " + labelled("front"), true, labelled("back"), "has stalled"},
 		{"nothing changed", "apply --wait -f " + labelled("back"), false, "", "has stalled"},
@@ -97,7 +97,7 @@ func TestWaitTellsWhoReplacedTheRevision(t *testing.T) {
 		for len(progress.ch) > 0 {
 			last = <-progress.ch
 		}
-		if status != exitFailed || !strings.Contains(last, "was replaced by revision kv-") || !strings.Contains(last, " of ") || !strings.Contains(last, "(urgent)") {
+		if status != exitFailed || !strings.Contains(last, "was superseded by revision kv-") || !strings.Contains(last, " from ") || !strings.Contains(last, "(urgent)") {
 			t.Errorf("supctl %s = %d, want 1 and who replaced it; it said %s", args, status, last)
 		}
 	}

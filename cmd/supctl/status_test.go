@@ -51,7 +51,7 @@ func TestExitStatus(t *testing.T) {
 		{"get flowers", exitUsage, "flowers"},
 		{"get sts -o xml", exitUsage, "xml"},
 		{"get sts -o jsonpath", exitUsage, "jsonpath"},
-		{"get sts -o jsonpath={.items[", exitUsage, "not closed"},
+		{"get sts -o jsonpath={.items[", exitUsage, "unclosed"},
 		{"get sts --reason x", exitUsage, "--reason"},
 		{"get sts web --if-version 3", exitUsage, "--if-version"},
 		{"get sts web -A", exitUsage, "-A"},
@@ -59,7 +59,7 @@ func TestExitStatus(t *testing.T) {
 		{"volume nonsense", exitUsage, "nonsense"},
 		{"completion nosh", exitUsage, "nosh"},
 		{"explain svc/web", exitUsage, "service"},
-		{"node cordon nope", exitNotFound, "there is no node nope"},
+		{"node cordon nope", exitNotFound, "node nope not found"},
 		{"rollout", exitUsage, "rollout"},
 		{"rollout nonsense web", exitUsage, "nonsense"},
 		{"rollout status nope", exitNotFound, "nope"},
@@ -69,7 +69,7 @@ func TestExitStatus(t *testing.T) {
 		{"rollout history web --revision 7", exitNotFound, "7"},
 		{"rollout undo nope", exitNotFound, "nope"},
 		{"rollout undo web", exitRefused, "no other revision"},
-		{"rollout undo db --to-revision 9", exitNotFound, "it has 2, 1"},
+		{"rollout undo db --to-revision 9", exitNotFound, "(available: 2, 1)"},
 		{"rollout undo db --to-revision 0", exitUsage, "--to-revision"},
 		{"rollout undo db --to-revision 1 --if-version 1", exitRefused, "resourceVersion"},
 		{"rollout pause db --if-version 1", exitRefused, "resourceVersion"},
@@ -181,7 +181,7 @@ func TestCtrlC(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	r := call(t, ctx, n, "", "wait", "sts/web", "--for=ready", "--addr", addr)
-	if r.status != exitInterrupted || !strings.Contains(r.stderr, "stopped following") {
+	if r.status != exitInterrupted || !strings.Contains(r.stderr, "interrupted while waiting for") {
 		t.Errorf("after Ctrl-C = %d %s", r.status, r.stderr)
 	}
 }

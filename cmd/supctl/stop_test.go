@@ -66,7 +66,7 @@ func TestGetSaysThatAStopIsPending(t *testing.T) {
 		n.See(m, seen)
 	}
 	out := typeLines(t, n, "FILE", "stop web --wait=false\nget sts\nget members")
-	if strings.Count(out, "web still runs: its stop") != 2 || strings.Contains(out, "is stopped since") {
+	if strings.Count(out, "web is still running, but a stop") != 2 || strings.Contains(out, "is stopped (since") {
 		t.Errorf("get does not say that the stop is pending:\n%s", out)
 	}
 }

@@ -31,9 +31,9 @@ func TestLogsOfMany(t *testing.T) {
 			t.Errorf("logs %s = %q, want %q", args, got, want)
 		}
 	}
-	s.do("logs", "", exitUsage, "want one of")
-	s.do("logs web -l app=web", "", exitUsage, "want one of")
-	s.do("logs web-7", "", exitNotFound, "no member web-7")
+	s.do("logs", "", exitUsage, "specify exactly one of")
+	s.do("logs web -l app=web", "", exitUsage, "specify exactly one of")
+	s.do("logs web-7", "", exitNotFound, "member web-7 not found")
 	old := scriptOf(t, n, n.Options(), func(h http.Handler, w http.ResponseWriter, r *http.Request) { r.URL.RawQuery = ""; h.ServeHTTP(w, r) })
 	old.do("logs web-0 --timestamps", "", exitRefused, "too old")
 
@@ -85,7 +85,7 @@ func TestSnapshotThroughPipes(t *testing.T) {
 	s := script(t, nil)
 	s.addr = secure(t, s.n, "p", 0).root
 	s.do("cluster snapshot inspect -", s.do("cluster snapshot save -", "", exitOK, ""), exitOK, "Checksum")
-	s.do("cluster snapshot save - -o json", "", exitUsage, "without -o")
+	s.do("cluster snapshot save - -o json", "", exitUsage, "omit -o")
 }
 
 func TestNextAddressIsAsked(t *testing.T) {

@@ -36,7 +36,7 @@ func TestUI(t *testing.T) {
 	browser := http.Client{Jar: jar, Transport: &http.Transport{DisableKeepAlives: true}}
 	home, _, _ := strings.Cut(login, "?")
 	var port string
-	for _, step := range [][2]string{{strings.TrimSpace(login), "Go on"}, {home, "web-1 is not ready"}} {
+	for _, step := range [][2]string{{strings.TrimSpace(login), "Continue to supd"}, {home, "web-1 is not ready"}} {
 		resp, err := browser.Get(step[0])
 		if err != nil {
 			t.Fatal(err)
@@ -49,7 +49,7 @@ func TestUI(t *testing.T) {
 		port = resp.Request.URL.Port()
 	}
 	second := call(t, ctx, n, "", "ui", "--no-browser", "--addr", addr, "--request-timeout", "5m", "--port", port)
-	if second.status != exitFailed || !strings.Contains(second.stderr, "choose another --port") {
+	if second.status != exitFailed || !strings.Contains(second.stderr, "Choose a different --port") {
 		t.Errorf("on a port that is taken: %+v", second)
 	}
 	interrupt()

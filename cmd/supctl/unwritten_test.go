@@ -40,7 +40,7 @@ func TestCutOutputIsAnError(t *testing.T) {
 			if status := a.run(t.Context(), append([]string{"--addr", addr}, strings.Fields(args)...)); status != exitFailed || !strings.Contains(errs.String(), "no space left on device") {
 				t.Errorf("exit status %d, want %d; it says: %s", status, exitFailed, errs.String())
 			}
-			if strings.Contains(args, "auth create") && !strings.Contains(errs.String(), "its credentials are lost") {
+			if strings.Contains(args, "auth create") && !strings.Contains(errs.String(), "its credentials could not be saved") {
 				t.Errorf("of a token that nobody has it says: %s", errs.String())
 			}
 		})

@@ -40,7 +40,7 @@ func TestCheckBeforeInstallation(t *testing.T) {
 		t.Errorf("got outcomes of %d checks, want 11: %v", len(got), got)
 	}
 	for _, c := range []hostcheck.Check{hostcheck.Nodes, hostcheck.Members} {
-		if f := got[c]; len(f) != 1 || f[0].Severity != hostcheck.Skipped || !strings.Contains(f[0].Message, "does not answer") {
+		if f := got[c]; len(f) != 1 || f[0].Severity != hostcheck.Skipped || !strings.Contains(f[0].Message, "is not responding") {
 			t.Errorf("%s without a daemon: got %v, want it skipped", c, f)
 		}
 	}

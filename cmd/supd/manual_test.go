@@ -31,7 +31,7 @@ func TestCommandPage(t *testing.T) {
 	if status := engine.Main([]string{"--help"}, &out, &out); status != 0 {
 		t.Errorf("supd-keeper --help = %d", status)
 	}
-	commands = append(commands, manualtest.Command{Path: "supd-keeper", Short: "The parent of a host's members", Help: out.String()})
+	commands = append(commands, manualtest.Command{Path: "supd-keeper", Short: "Supervise the member processes of a host", Help: out.String()})
 	manualtest.Printed(t, *update, "../../configs/docs/reference/supd.md", "commands", manualtest.CommandPage(commands))
 }
 

@@ -34,8 +34,8 @@ func TestRefusalsAreNotRestarted(t *testing.T) {
 		byHand, service int
 	}{
 		{"has left its cluster", func(n *identity.Node) { n.Left = true }, "", exitFailed, exitNoRestart},
-		{"this machine is refused", func(n *identity.Node) { n.Copy = "a copy" }, "", exitFailed, exitNoRestart},
-		{"raft store is empty", func(n *identity.Node) { n.Member = true }, "", exitFailed, exitNoRestart},
+		{"the cluster rejected this host", func(n *identity.Node) { n.Copy = "a copy" }, "", exitFailed, exitNoRestart},
+		{"Raft store is empty", func(n *identity.Node) { n.Member = true }, "", exitFailed, exitNoRestart},
 		{"Run supd init", func(n *identity.Node) { n.Peers = []string{"h1.invalid:7952"} }, "", exitFailed, exitNoRestart},
 		{"set name: stored", func(*identity.Node) {}, "--name=other", exitFailed, exitNoRestart},
 		{"is too short", func(*identity.Node) {}, "--lease=1s", exitUsage, exitNoRestart},

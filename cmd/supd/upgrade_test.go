@@ -17,7 +17,7 @@ func TestUpgradeWaitsForTheOthers(t *testing.T) {
 		want       string // in the reason; "": go on
 	}{
 		{"all are there", "n2", spec.ClusterStatus{Leader: "n1", Voters: three, CanLose: 1}, ""},
-		{"one did not come back", "n2", spec.ClusterStatus{Leader: "n3", Voters: three, VotersGone: []string{"n1"}}, "n1 can't vote"},
+		{"one did not come back", "n2", spec.ClusterStatus{Leader: "n3", Voters: three, VotersGone: []string{"n1"}}, "n1 cannot vote"},
 		{"it is this one", "n1", spec.ClusterStatus{Leader: "n3", Voters: three, VotersGone: []string{"n1"}}, ""},
 		{"this node has no vote", "n4", spec.ClusterStatus{Leader: "n3", Voters: three, VotersGone: []string{"n1"}}, ""},
 		{"five can lose two", "n2", spec.ClusterStatus{Leader: "n3", Voters: append(three, "n4", "n5"), VotersGone: []string{"n1"}, CanLose: 1}, ""},
