@@ -156,7 +156,7 @@ func TestLastTry(t *testing.T) {
 		t.Errorf("a plan = %v, want what the daemon said", err)
 	}
 	_, err = c.RestartSet(context.Background(), "ns", "web", client.RestartRequest{}, client.WriteOptions{})
-	if err == nil || !strings.Contains(err.Error(), " is unknown: ") || !strings.Contains(err.Error(), "there is no leader") {
+	if err == nil || !strings.Contains(err.Error(), "the outcome of") || !strings.Contains(err.Error(), " is unknown: ") || !strings.Contains(err.Error(), "there is no leader") {
 		t.Errorf("a restart = %v, want both", err)
 	}
 	if calls.Load() != 4 {

@@ -57,7 +57,7 @@ func (s *site) post(form url.Values) string {
 // storyPages are the pages of servertest.Story, with words that they have.
 var storyPages = map[string][]string{
 	"":                  {"web-1 is not ready", "exit status 1", "supctl logs web-1", "no members left", "cordoned"},
-	"set?name=db":       {"db: 1 of 2 ready, rollout", "Undo rollout…", "Roll back…", "emplate changed", "Current definition", "Changes from revision 1 to 2", "SCHEMA"},
+	"set?name=db":       {"db: 1 of 2 ready, rollout", "Undo rollout…", "Roll back…", "template changed", "Current definition", "Changes from revision 1 to 2", "SCHEMA"},
 	"set?name=web":      {"web-1 is not ready", "data-web-2", "Release…"},
 	"member?name=web-0": {"web-0: ready", "readiness", "fine", "three", "supctl logs web-0 -f"},
 	"node?name=node-1":  {"node-1: ready", "Drain the node first", "no members left", "data-web-0"},
@@ -173,7 +173,7 @@ func TestActionOnWhatHasChangedIsRefused(t *testing.T) {
 		check(t, s.post(form), "was modified after this dialog opened")
 	}
 	check(t, s.post(s.form("ask=release&volume=default/data-web-2&confirm=data-web-1")), "release this volume, type its name (data-web-2)")
-	check(t, s.post(s.form("ask=forget&name=node-3")), "nknown action")
+	check(t, s.post(s.form("ask=forget&name=node-3")), "Unknown action")
 	check(t, s.post(s.form("ask=scale&name=web&replicas=")), "expected a whole number")
 	if n.View().Index != before {
 		t.Error("the cluster was changed")
