@@ -48,7 +48,7 @@ func TestHookByHTTP(t *testing.T) {
 		{"refused", hook("/no", "admin"), "returned status 409: not now"},
 		{"too slow", hook("/hang", "admin"), "timed out"},
 		{"nobody there", hook("/", "1"), "connection refused"},
-		{"no such port", hook("/", "admim"), `did you mean "admin"`},
+		{"no such port", hook("/", "admim"), `Did you mean "admin"`},
 		{"a template that is wrong", hook("/${nope}", "admin"), "nope"},
 	} {
 		do, err := hr.actionOf(Call{Hook: spec.HookPreStop, Process: "main"}, c.hook, keeper.Exec{}, f)

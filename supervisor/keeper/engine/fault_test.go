@@ -429,7 +429,7 @@ func TestFullDisk(t *testing.T) {
 			}
 			b := r.shell("b", "exec sleep 1000")
 			b.Lock = filepath.Join(t.TempDir(), "lock")
-			if err := r.Start(t.Context(), b); err == nil || !strings.Contains(err.Error(), "cannot write the record of b") {
+			if err := r.Start(t.Context(), b); err == nil || !strings.Contains(err.Error(), "cannot write the record of process main of b") {
 				t.Errorf("a start: %v", err)
 			}
 			kill9(t, st.PID)
