@@ -423,5 +423,5 @@ func (d Daemon) AdvertiseFor(addr string) (string, error) {
 	if ip := net.ParseIP(d.HostIP); ip != nil && !ip.IsLoopback() && !ip.IsUnspecified() {
 		return d.HostIP, nil
 	}
-	return "", fmt.Errorf("%s is a wildcard address. Set advertise to the address that other nodes use to reach this host", addr)
+	return "", fmt.Errorf("%s is a wildcard address. Set the advertise key to the address that other nodes use to reach this host", addr)
 }

@@ -106,7 +106,7 @@ func dnsTrouble(configured string, failures []dns.Failure, noMembers error) stri
 	for _, f := range failures {
 		switch {
 		case f.Addr.String() == configured:
-			out = append(out, fmt.Sprintf("DNS is unavailable at %s: %s, or set dns in supd.yaml to another address and restart supd", f.Addr, bindAdvice(f)))
+			out = append(out, fmt.Sprintf("DNS is unavailable at %s: %s, or set the dns key in supd.yaml to another address and restart supd", f.Addr, bindAdvice(f)))
 		case !reportedMembers:
 			reportedMembers = true
 			out = append(out, fmt.Sprintf("Members on this node cannot reach supd's DNS server at %s: %s", f.Addr, bindAdvice(f)))

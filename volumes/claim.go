@@ -12,7 +12,7 @@ func (p *Pool) Take(c Claim, epoch uint64, node string) (err error) {
 	return p.update(c, func(cont *folder, h *claimRecord) (changed bool, err error) {
 		switch {
 		case epoch < h.Epoch:
-			return false, refuse(ErrOldEpoch, "", fmt.Sprintf("already claimed by epoch %d on node %s, which is newer than this member's epoch %d",
+			return false, refuse(ErrOldEpoch, "", fmt.Sprintf("already claimed by epoch %d on node %s, and this member's epoch (%d) is older",
 				h.Epoch, h.Node, epoch))
 		case epoch == h.Epoch && h.Node == node:
 			return p.noteMount(cont, h)

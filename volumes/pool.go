@@ -43,7 +43,7 @@ func Open(o Options) (*Pool, error) {
 	if !filepath.IsAbs(o.Dir) || filepath.Clean(o.Dir) == "/" {
 		return nil, &Error{
 			Op: "open the volumes directory", Path: o.Dir, reason: ErrInvalid,
-			Detail: "the path must be absolute and below /, not " + strconv.Quote(o.Dir),
+			Detail: "the path must be an absolute path other than /, but got " + strconv.Quote(o.Dir),
 		}
 	}
 	o.Dir = filepath.Clean(o.Dir)
@@ -110,7 +110,7 @@ func (p *Pool) checkBase(b *folder) error {
 func checkFileSystem(path string, magic int64) error {
 	if name, ok := networkFS(magic); ok {
 		return refuse(ErrNetworkFS, path, path+" is on "+name+
-			", where file locks may not exclude other hosts. Set data_dir (or --dir for supd dev) to a directory on a local disk")
+			", where other hosts may not see file locks. Set data_dir (or --dir for supd dev) to a directory on a local disk")
 	}
 	return nil
 }

@@ -26,7 +26,7 @@ func (a *app) clusterCommand() *cobra.Command {
 		Long: `Show the state of the cluster, as seen by the node that supctl connects to.
 
 Without a leader, the cluster does not start, stop or move members. Running members keep
-running, except those with onNodeLoss Fence, which are stopped when their node's lease expires.
+running, except those with onNodeLoss: Fence, which are stopped when their node's lease expires.
 
 Exit status: 0 success, 5 daemon unreachable.`,
 		Example:     "  supctl cluster status\n  supctl cluster status -o jsonpath='{.leader}'",

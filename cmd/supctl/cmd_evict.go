@@ -15,7 +15,7 @@ func (a *app) nodeEvictCommand() *cobra.Command {
 open connections, and all join tokens are revoked. To empty a node gracefully, use supctl node
 drain instead.
 
-The node's members are treated like those of a lost node. Members with onNodeLoss Fence start
+The node's members are treated like those of a lost node. Members with onNodeLoss: Fence start
 on other nodes once the lease has expired. The others wait until you run supctl node forget.
 If supd on the evicted node still behaves normally, it stops all members and keeps their
 directories.

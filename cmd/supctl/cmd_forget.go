@@ -20,14 +20,14 @@ command, you confirm that the host is dead or will never reconnect. The effects 
 
   - Members without volumes start on other nodes immediately.
   - Members with volumes wait until you abandon each volume (supctl volume abandon).
-  - Members that a scale-down accepted as lost are removed.
+  - Members that you accepted as lost in a scale-down (--accept-unhealthy) are removed.
   - The node's ID can no longer join. A host with an empty data directory can join under the
     same name.
 
 You can undo this for 30 days with supctl node unforget.
 
 Warning: power off the host first. If it is only partitioned from the cluster, its members
-with onNodeLoss Keep run alongside their replacements, and can still write data and serve
+with onNodeLoss: Keep run alongside their replacements, and can still write data and serve
 clients (split brain). This lasts until the node learns that it was forgotten. It then stops
 all members immediately, keeps and marks their directories, and starts nothing else.
 
@@ -55,7 +55,7 @@ func (a *app) forgetNode(ctx context.Context, c *client.Client, name, confirm st
 		if err != nil {
 			return err
 		}
-		a.notef("Node %s is %s. Power off the host first. If it is only partitioned, its members with onNodeLoss Keep will run alongside their replacements (split brain).", name, n.Status.State)
+		a.notef("Node %s is %s. Power off the host first. If it is only partitioned, its members with onNodeLoss: Keep will run alongside their replacements (split brain).", name, n.Status.State)
 		for _, l := range lost {
 			a.notef("%s", l)
 		}
@@ -177,7 +177,7 @@ The member then starts with an empty directory on the same node or another one. 
 that node, use supctl node cordon.
 
 Warning: the new directory contains none of the old data. If the old node is only partitioned
-and the set has onNodeLoss Keep, two copies of the member run until the node reconnects (split
+and the set has onNodeLoss: Keep, two copies of the member run until the node reconnects (split
 brain). The node then stops the old copy immediately.
 
 The old directory stays on its node and is listed as Abandoned, under the name NAME.UID8 (UID8

@@ -16,10 +16,10 @@ cannot distinguish such a host from a clone whose original is still running the 
 the node starts nothing until you confirm the move. supctl status shows the exact command.
 
 Warning: confirm only if this is the same host, or if the host at the old address is powered
-off. Otherwise, members with onNodeLoss Keep run twice, each on its own copy of the data.
+off. Otherwise, members with onNodeLoss: Keep run twice, each on its own copy of the data.
 
 A node does not need confirmation if it reboots with the same address, if its address changes
-without a reboot, or if it has no volumes and all of its members use onNodeLoss Fence.
+without a reboot, or if it has no volumes and all of its members use onNodeLoss: Fence.
 
 Exit status: 0 success, 3 not found, 4 refused, 5 no leader.`,
 		Example:     "  supctl node confirm-move node-3 --to 10.0.0.9",

@@ -39,7 +39,7 @@ Exit status: 0 stopped, 1 started again in the meantime, 3 not found, 4 refused,
 		Annotations: map[string]string{writes: "yes"},
 	}
 	a.selectionFlags(cmd, &s)
-	cmd.Flags().StringSliceVar(&accept, "accept-unhealthy", nil, "members that must not block the stop, such as web-1,web-2")
+	cmd.Flags().StringSliceVar(&accept, "accept-unhealthy", nil, "members to exempt from the health and mayStop checks, such as web-1,web-2")
 	w.add(cmd, "the set or member has stopped")
 	w.waitsByDefault(cmd)
 	cmd.RunE = a.doWithWait(&w, func(cmd *cobra.Command, args []string) error {

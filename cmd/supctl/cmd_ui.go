@@ -30,7 +30,7 @@ one minute. If you open it late or a second time, a new URL is printed. On a des
 also opens your browser.
 
 The dashboard acts with your permissions. It shows all namespaces that you can access, or only
-the one in -n. It works on any node, even without quorum. To use it from another computer,
+the one given with -n. It works on any node, even without quorum. To use it from another computer,
 forward the port:
 
   ssh -t -L 7980:127.0.0.1:7980 HOST supctl ui --port 7980
@@ -95,7 +95,7 @@ func (a *app) serveUI(ctx context.Context, c *client.Client, port uint16, open f
 		o.Namespace = a.namespace
 	}
 	if os.Getenv("SSH_CONNECTION") != "" {
-		a.notef("To reach the dashboard from your own computer, run there: ssh -N -L %[1]s:%[1]s HOST", l.Addr())
+		a.notef("To reach the dashboard from your own computer, run this command on that computer: ssh -N -L %[1]s:%[1]s HOST", l.Addr())
 	}
 	a.notef("Open this URL in a browser. It works once and expires after one minute. Press Ctrl-C to stop the dashboard.")
 	return ui.New(o).Run(ctx)

@@ -170,7 +170,7 @@ that one again later. Volumes of a member that were abandoned together are adopt
 adoption is refused if it would leave a member with volumes on two nodes.
 
 While such a directory is waiting for your decision, its member does not start with an empty
-one. To start the member without that data, run: supctl volume abandon NAME
+directory. To start the member without that data, run: supctl volume abandon NAME
 
 Exit status: 0 accepted, 3 not found, 4 refused, 5 no leader.`,
 		Example:     "  supctl volume adopt data-web-0.1a2b3c4d",

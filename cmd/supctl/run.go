@@ -183,7 +183,7 @@ Exit status:
 	f.StringVar(&a.creds.ca, "ca", "", "the cluster's CA certificate file, for https:// without a token (default $SUPCTL_CA)")
 	f.StringVar(&a.creds.cert, "cert", "", "account certificate file, for https:// (default $SUPCTL_CERT)")
 	f.StringVar(&a.creds.key, "key", "", "private key file for --cert (default $SUPCTL_KEY)")
-	f.StringVarP(&a.namespace, "namespace", "n", spec.DefaultNS, "namespace to use. An account that is limited to one namespace defaults to that one")
+	f.StringVarP(&a.namespace, "namespace", "n", spec.DefaultNS, "namespace to use. If your account is limited to one namespace, that namespace is the default")
 	f.StringVarP(&a.output, "output", "o", "", "output format, such as json or yaml, for commands that support several")
 	f.DurationVar(&a.requestTimeout, "request-timeout", 5*time.Second, "timeout for a single request, including retries of a write while there is no leader")
 	f.StringVar(&a.reason, "reason", "", "reason to record in the event, for commands that make a change")

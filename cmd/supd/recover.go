@@ -113,7 +113,7 @@ configuration.`,
 	}
 	configFlags(cmd.Flags())
 	cmd.Flags().StringVar(&o.Confirm, "confirm", "", "confirm the operation by specifying this node's ID")
-	cmd.Flags().StringSliceVar(&o.Seen, "seen", nil, "positions (TERM:INDEX) of the other remaining voters, separated by commas")
+	cmd.Flags().StringSliceVar(&o.Seen, "seen", nil, "Raft log positions (TERM:INDEX) of the other remaining voters, separated by commas")
 	cmd.Flags().BoolVar(&o.Alone, "alone", false, "confirm that no other voter with an intact Raft store remains")
 	cmd.Flags().StringVar(&file, "from-snapshot", "", "recover from this snapshot file, if no voter has an intact Raft store")
 	cmd.Flags().BoolVar(&rejoin, "rejoin", false, "move the Raft store aside and rejoin the cluster with an empty store")
@@ -133,13 +133,13 @@ func (a *app) inspect(ctx context.Context, cfg configs.Daemon) error {
 	}
 	st, err := askDaemon(ctx, cfg.Socket, id.Name)
 	if err != nil {
-		return fmt.Errorf("%w. The running daemon could not report its position: %v", inUse, err)
+		return fmt.Errorf("%w. The running daemon could not report its Raft log position: %v", inUse, err)
 	}
 	fmt.Fprintf(a.stdout, "node:      %s\nposition:  %s (newest term seen: %d)\ncluster:   %s\nvoters:    %s\nleader:    %s\n",
 		id.ID, st.Position, st.Term, st.ClusterID, strings.Join(st.Voters, ", "), cmp.Or(st.Leader, "none"))
-	next := "supd is running without a leader, so the position will not change until a leader is elected. Stop supd before you use --confirm."
+	next := "supd is running without a leader, so this node's Raft log position will not change until a leader is elected. Stop supd before you use --confirm."
 	if st.Leader != "" {
-		next = "supd is running and the cluster has a leader, so you do not need to recover the quorum. The position keeps changing."
+		next = "supd is running and the cluster has a leader, so you do not need to recover the quorum. This node's Raft log position keeps changing."
 	}
 	_, err = fmt.Fprintf(a.stdout, "Nothing was changed. %s\n", next)
 	return err
@@ -161,7 +161,7 @@ func askDaemon(ctx context.Context, socket, node string) (*spec.ClusterStatus, e
 	}
 	st, err := api.Cluster(ctx)
 	if err == nil && st.Position == "" {
-		return nil, fmt.Errorf("supd %s does not support this while it is running", v.Version)
+		return nil, fmt.Errorf("supd %s does not report its Raft log position while it is running", v.Version)
 	}
 	return st, err
 }

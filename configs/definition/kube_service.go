@@ -116,7 +116,7 @@ func (x *setIndex) checkServices(services []service) []Diagnostic {
 			x.work.Spend(template.Work(len(selected)) + template.Work(len(d.positions)+len(s.ports))*lookupWork)
 			out = append(out, s.resolveTargets(d.set(), d.podPorts)...)
 			if d.podLabels != nil && len(keysOf(s.selector)) > 0 && !slices.Contains(selected, d) {
-				out = append(out, warning(s.diag(s.at, "the selector does not match the template of %s. The service still lists all members of that set, because it is the set's serviceName", d.set().Metadata.Name)))
+				out = append(out, warning(s.diag(s.at, "the selector does not match the template of %s. The service still lists all members of that set, because the set's serviceName refers to this service", d.set().Metadata.Name)))
 			}
 		}
 		if !s.headless && (len(governed) > 0 || len(selected) == 1) {

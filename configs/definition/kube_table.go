@@ -282,7 +282,7 @@ var kubeServiceTypes = []kubeType{
 	{"ServiceSpec", "", "spec", []kubeField{
 		{"clusterIP", supported, "should be None. If it is omitted, a warning explains that the name resolves directly to the ready members. A fixed address is rejected"},
 		{"publishNotReadyAddresses", supported, "publishNotReadyAddresses"},
-		{"selector", supported, "becomes supd/set, which names the one matching set that is applied with the service. If the service is the serviceName of a set, it lists that set's members regardless of the selector"},
+		{"selector", supported, "becomes a supd/set selector that names the matching set. That set must be applied with the service. If the service is a set's serviceName, the service lists that set's members regardless of the selector"},
 		{"ports", supported, "ports, for SRV records"},
 		{"type", supported, "must be ClusterIP. NodePort, LoadBalancer and ExternalName are rejected"},
 		{"clusterIPs", silent, "repeats clusterIP"},
@@ -305,7 +305,7 @@ var kubeServiceTypes = []kubeType{
 		{"name", supported, "ports[].name"},
 		{"port", supported, "ports[].port"},
 		{"protocol", supported, "ports[].protocol"},
-		{"targetPort", supported, "ports[].port. supd does not forward ports, so a number that differs from port is rejected unless the service is headless"},
+		{"targetPort", supported, "ports[].port. supd does not forward ports, so a number that differs from the port field is rejected unless the service is headless"},
 		{"appProtocol", ignored, "supd does not inspect traffic"},
 		{"nodePort", refused, "node ports are " + notYet},
 	}},

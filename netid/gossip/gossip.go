@@ -104,7 +104,7 @@ func (g *Gossip) setUp() error {
 		g.advertise = addr
 	}
 	if g.advertise.Addr().IsUnspecified() {
-		return fmt.Errorf("cannot advertise the wildcard address %v for gossip. Set advertise to an address that other nodes can reach", g.advertise)
+		return fmt.Errorf("cannot advertise the wildcard address %v for gossip. Set the advertise key to an address that other nodes can reach", g.advertise)
 	}
 	self := g.o.Meta
 	if self.ID == "" || len(self.ID) > maxName {

@@ -308,7 +308,7 @@ func (c *Client) transportError(k call, err error) error {
 	case errors.As(err, &op) && op.Op == "remote error" && NotDone(err):
 		return &spec.Error{
 			Code: spec.CodeRefused, Reason: ReasonUntrusted, Cause: causeOf(err),
-			Message: fmt.Sprintf("supd at %s rejected the TLS connection (%v). The client certificate may be from another cluster or may not belong to an account, or this is not the API port (7950 by default)", c.addr, op.Err),
+			Message: fmt.Sprintf("supd at %s rejected the TLS connection (%v). The client certificate may be from another cluster or may not belong to an account. Also check that you are connecting to the API port (7950 by default)", c.addr, op.Err),
 		}
 	}
 	if NotDone(err) && errors.As(err, &op) {

@@ -44,7 +44,7 @@ func (p Privileges) CapabilityList() (names []string, given bool) {
 func (r *resolver) resolvePrivileges(at, user string, p *Privileges) {
 	root := user == "root" || strings.Trim(user, "0") == ""
 	if root && p.NonRoot {
-		r.problem(at+".nonRoot", "a non-root user is required, but neither the definition nor a Program specifies one. Set user (runAsUser in a Kubernetes manifest)")
+		r.problem(at+".nonRoot", "a non-root user is required, but neither the definition nor a Program specifies one. Set the user field (runAsUser in a Kubernetes manifest)")
 	}
 	if root && len(p.RootCapabilities) > 0 {
 		p.Capabilities = p.RootCapabilities

@@ -109,11 +109,11 @@ func (r *resolver) check(t Template) {
 	seen := map[string]bool{}
 	for _, s := range t.Init {
 		if seen[s.Name] {
-			r.problem("spec.init", "duplicate init step name %q (Programs can add their own steps). Steps with once are tracked by name, so rename one of the steps", s.Name)
+			r.problem("spec.init", "duplicate init step name %q (Programs can add their own steps). Steps with once: true are tracked by name, so rename one of the steps", s.Name)
 		}
 		seen[s.Name] = true
 		if s.Once && len(r.set.Volumes) == 0 {
-			r.problem("spec.volumes", "init step %q uses once, which requires a volume, but the set has no volumes", s.Name)
+			r.problem("spec.volumes", "init step %q requires a volume because it has once: true, but the set has no volumes", s.Name)
 		}
 	}
 	v := &validator{volumes: volumeNames(r.set.Volumes, t.Scratch)}

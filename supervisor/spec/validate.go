@@ -176,7 +176,7 @@ func (v *validator) set(name string, s *StatefulSetSpec) {
 		v.oneOf("spec.network.mode", s.Network.Mode, NetworkMember, NetworkNode, NetworkPool)
 	}
 	if s.Network.Mode == NetworkPool && s.Network.Resolve == ResolveHost {
-		v.bad("spec.network.resolve", "resolve Host cannot be combined with mode Pool, because the member has its own localhost and cannot reach the host's resolver there. Remove resolve, or use mode Node")
+		v.bad("spec.network.resolve", "resolve: Host cannot be combined with mode: Pool. In Pool mode, a member has its own localhost and cannot reach the resolver on the host's localhost. Remove the resolve field, or use mode: Node")
 	}
 	v.oneOf("spec.network.resolve", s.Network.Resolve, ResolvePrivate, ResolveHost)
 	if s.Isolation != "" {
@@ -194,12 +194,12 @@ func (v *validator) set(name string, s *StatefulSetSpec) {
 	v.init("spec.init", s.Init)
 	for i, step := range s.Init {
 		if step.Once && len(s.Volumes) == 0 {
-			v.bad(fmt.Sprintf("spec.init[%d].once", i), "once records completion in the member's volumes, but the set has no volumes. Add a volume, or remove once")
+			v.bad(fmt.Sprintf("spec.init[%d].once", i), "a step with once: true records its completion in the member's volumes, but the set has no volumes. Add a volume, or remove the once field")
 		}
 	}
 	v.processes("spec.processes", s.Processes, true)
 	if (Template{Processes: s.Processes}).Hooked(HookPosition) && len(s.Volumes) == 0 {
-		v.bad("spec.processes[0].hooks."+HookPosition, "the position hook reports how recent the data in the member's volumes is, but the set has no volumes")
+		v.bad("spec.processes[0].hooks."+HookPosition, "the position hook reports how up to date a member's volumes are, but the set has no volumes")
 	}
 	v.mountTargets("spec", Template{Init: s.Init, Processes: s.Processes, Scratch: s.Scratch}, s.Volumes)
 	v.fence(s)
@@ -210,7 +210,7 @@ func (v *validator) singleVolumes(s *StatefulSetSpec) {
 	for i, vol := range s.Volumes {
 		if vol.Single && s.Replicas != nil && *s.Replicas > 1 {
 			v.bad(fmt.Sprintf("spec.volumes[%d].single", i), "%d members cannot share the single volume %s. Keep replicas at 1, "+
-				"or give each member its own volume by removing single (in a Kubernetes manifest, use a volumeClaimTemplate with that name)", *s.Replicas, vol.Name)
+				"or give each member its own volume by removing single: true (in a Kubernetes manifest, use a volumeClaimTemplate with that name)", *s.Replicas, vol.Name)
 		}
 	}
 }
@@ -221,12 +221,12 @@ func (v *validator) fence(s *StatefulSetSpec) {
 		return
 	}
 	if len(s.Volumes) > 0 {
-		v.warn("spec.onNodeLoss", "with Fence, a member stops when its node loses contact with the leader, but it cannot start on another node because its volumes are on the lost node")
+		v.warn("spec.onNodeLoss", "with onNodeLoss: Fence, a member stops when its node loses contact with the leader, but it cannot start on another node because its volumes are on the lost node")
 	}
 	for i, p := range s.Processes {
 		if t := p.Stop.Timeout; t != nil && *t > FenceGrace && *t != DefaultStopTimeout {
 			v.warn(fmt.Sprintf("spec.processes[%d].stop.timeout", i),
-				"with onNodeLoss Fence, a member on a disconnected node does not get the full %s to stop. It gets a third of the node's lease minus 1s (%s with the default lease)",
+				"with onNodeLoss: Fence, a member on a disconnected node does not get the full %s to stop. It gets a third of the node's lease minus 1s (%s with the default lease)",
 				*t, FenceGrace)
 		}
 	}

@@ -24,7 +24,7 @@ func (v *validator) hooks(at string, p *Process) {
 		}
 		switch {
 		case h.Signal != "" && name != HookPeersChanged:
-			v.bad(at+".signal", "signal is valid only for the %s hook", HookPeersChanged)
+			v.bad(at+".signal", "the signal field is valid only for the %s hook", HookPeersChanged)
 		case h.Signal != "" && (len(h.Command) > 0 || h.HTTP != nil):
 			v.bad(at+".signal", "command, http and signal are mutually exclusive")
 		case h.Signal != "":

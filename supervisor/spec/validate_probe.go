@@ -43,7 +43,7 @@ func (v *validator) probe(at, name string, p *Probe) {
 		}
 	}
 	if p.Notify && strings.HasSuffix(at, ".liveness") && p.FailureThreshold > maxNotifyFailures {
-		v.bad(at+".failureThreshold", "must be at most %d with notify, because supd does not count more missed pings than that", maxNotifyFailures)
+		v.bad(at+".failureThreshold", "must be at most %d for a notify probe, because supd does not count more missed pings than that", maxNotifyFailures)
 	}
 	if len(p.Exec) > 0 && strings.TrimSpace(p.Exec[0]) == "" {
 		v.bad(at+".exec[0]", "the program name must not be empty")
@@ -99,7 +99,7 @@ func (v *validator) expect(at string, p *Probe) {
 		v.bad(at+".expect", "invalid regular expression: %v", err)
 	}
 	if len(p.Exec) == 0 && p.HTTP == nil {
-		v.bad(at+".expect", "expect is valid only with exec and http, because other probes have no output to match")
+		v.bad(at+".expect", "the expect field is valid only with exec and http probes, because other probes have no output to match")
 	}
 }
 

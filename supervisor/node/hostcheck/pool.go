@@ -177,7 +177,7 @@ func judgeForwarding(f forwarding, severity Severity, needsIPv6 bool) (out []Fin
 	if needsIPv6 && !f.ipv6 {
 		const file = "/etc/sysctl.d/90-supd.conf"
 		out = append(out, found(Forwarding, Error, "The address pool has IPv6 addresses, but this host does not forward IPv6. "+
-			"Before you turn that on, set accept_ra=2 for interfaces that get their routes from router advertisements.").
+			"Before you enable IPv6 forwarding, set accept_ra=2 for interfaces that get their routes from router advertisements.").
 			fixedBy(writeFile(file, "net.ipv6.conf.all.forwarding=1")+" && sysctl -p "+file))
 	}
 	if len(out) == 0 {
