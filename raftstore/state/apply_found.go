@@ -44,7 +44,7 @@ func (t *tx) foundVolume(node string, f FoundVolume) {
 	object := "volume/" + name
 	if old == nil && !f.Abandoned {
 		t.moveVolume(v, spec.VolumeRetained)
-		t.warn(f.Namespace, object, spec.ReasonFound, "node %s has directory %s, which is not in the recovered Raft log. It is retained, and member %s will use it when the set needs that member", node, f.Path, v.Member())
+		t.warn(f.Namespace, object, spec.ReasonFound, "node %s has directory %s, but the recovered Raft log has no record of it. The directory is retained, and member %s will use it when the set needs that member", node, f.Path, v.Member())
 		return
 	}
 	if !f.Abandoned && t.isNewer(f, old) {

@@ -265,7 +265,7 @@ func (c *AbandonVolume) apply(t *tx) *spec.Error {
 	case !old.AbandonedAt.IsZero():
 		return refuse("VolumeBusy", "cannot abandon volume %s: it was already abandoned and is now %s", c.Name, old.Phase)
 	case c.Missing && (n == nil || n.State == spec.NodeLost || old.Reason != spec.ReasonVolumeMissing):
-		return stale("volume %s is no longer reported as missing by a reachable node", c.Name)
+		return stale("volume %s is no longer reported as missing, or its node is Lost or no longer in the cluster", c.Name)
 	case !c.Missing && n != nil && n.State != spec.NodeLost:
 		return refuse("NodeNotLost", "cannot abandon volume %s: node %s is %s, not Lost. Only an unreachable volume can be abandoned. To delete a retained volume, run: supctl volume release %s",
 			c.Name, n.Name, n.State, c.Name)

@@ -91,7 +91,7 @@ func (c *DeleteProgram) apply(t *tx) *spec.Error {
 		return err
 	}
 	if sets := t.UsersOf(c.Namespace, c.Name); c.IfUnused && len(sets) > 0 {
-		return refuse("InUse", "cannot delete program %s: it is used by statefulsets that could not be applied again without it (%s). Delete those sets or change their image first",
+		return refuse("InUse", "cannot delete program %s: it is used by statefulsets (%s), and applying them again would fail. Delete those sets or change their image first",
 			c.Name, strings.Join(sets, ", "))
 	}
 	t.keepDeleted(t.definition(spec.KindProgram, c.Namespace, c.Name), t.deletion(c.Retention))

@@ -27,7 +27,7 @@ func (s *Server) apply(w http.ResponseWriter, r *http.Request) error {
 	case r.Header.Get("If-Match") != "" || r.Header.Get("If-None-Match") != "":
 		return spec.Errorf(spec.CodeInvalid, "this route does not support If-Match or If-None-Match. Set ifVersion on each item instead")
 	case in.Plan && !flag(r, "dryRun"):
-		return spec.Errorf(spec.CodeInvalid, "cannot plan and apply in the same request: plan requires ?dryRun=1")
+		return spec.Errorf(spec.CodeInvalid, "cannot plan and apply in the same request: the plan field requires ?dryRun=1")
 	case len(in.Items) > client.MaxApplyObjects:
 		return spec.Errorf(spec.CodeInvalid, "cannot apply %d objects: the limit is %d per request", len(in.Items), client.MaxApplyObjects)
 	}

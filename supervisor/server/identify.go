@@ -256,9 +256,9 @@ func (s *Server) checkOwnNode(r *http.Request, name, id string) *spec.Error {
 // refuseImpostor rejects a node that acts on behalf of another, and logs that at most once a minute.
 func (s *Server) refuseImpostor(r *http.Request, c Caller, name string) *spec.Error {
 	s.counts.refusedForbidden.Add(1)
-	e := forbidden("%s (ID %s) sent a request on behalf of node %s. A node may act only as the node named in its own certificate", c.Who, c.NodeID, strconv.Quote(shorten(name)))
+	e := forbidden("%s (ID %s) sent a request that claims to come from node %s. A node may act only as the node named in its own certificate", c.Who, c.NodeID, strconv.Quote(shorten(name)))
 	if ok, _ := s.logLimit.take("impostor:"+c.NodeID, time.Now()); ok {
-		s.log.Warn("rejected a node that acted on behalf of another node (logged at most once a minute)", "path", pathForLog(r.URL.Path), "err", e.Message)
+		s.log.Warn("rejected a request from a node that claimed to be a different node (logged at most once a minute)", "path", pathForLog(r.URL.Path), "err", e.Message)
 	}
 	return e
 }

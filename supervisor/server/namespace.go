@@ -63,7 +63,7 @@ func (s *Server) viewWith(r *http.Request, n *spec.Namespace) (*state.View, erro
 		return v, nil
 	}
 	if authorOf(r) != policy.Admin {
-		return nil, forbidden("cannot plan with different rules for namespace %s: only a cluster admin can change namespace rules", n.Metadata.Name)
+		return nil, forbidden("cannot plan a change to the rules of namespace %s: only a cluster admin can change namespace rules", n.Metadata.Name)
 	}
 	if problems := spec.Errors(spec.ValidateNamespace(n)); len(problems) > 0 {
 		return nil, spec.Errorf(spec.CodeInvalid, "invalid definition of namespace %s: %s", n.Metadata.Name, problems[0])

@@ -70,7 +70,7 @@ func prepareSetOf(by policy.Author, checker *template.Checker, v *state.View, in
 	in.Spec.Network.Mode = policy.NetworkMode(v, in, by)
 	problems := spec.Validate(in)
 	if in.Spec.Network.Mode == spec.NetworkMember && (v.Cluster.Plan == "" || v.Cluster.Plan == "none") {
-		problems = append(problems, spec.Problem{Path: "spec.network.mode", Message: "this cluster has no address plan, so only mode Node is available. To give members their own addresses, run: supctl cluster address-pool RANGE"})
+		problems = append(problems, spec.Problem{Path: "spec.network.mode", Message: "this cluster has no address plan, so the mode must be Node. To give members their own addresses, run: supctl cluster address-pool RANGE"})
 	}
 	if in.Spec.Network.Mode == spec.NetworkPool && v.Cluster.Pool.IPv4 == "" {
 		problems = append(problems, spec.Problem{Path: "spec.network.mode", Message: "this cluster has no address pool. To create one, run: supctl cluster address-pool RANGE"})

@@ -105,7 +105,7 @@ func Observe(p Part, s Observed) (obs state.Observation, next time.Time, ok bool
 		tryProbes(p.Template, s, &obs)
 	}
 	if m.Held && obs.Phase == spec.MemberStarting {
-		obs.Reason, obs.Message = spec.ReasonHeld, "the whole set was down, so this member waits until every member has reported its position"
+		obs.Reason, obs.Message = spec.ReasonHeld, "the whole set was down, so this member waits until every member has reported its data position"
 	}
 	return obs, next, true
 }

@@ -62,15 +62,15 @@ func (rd Renderer) TmpDir() string { return filepath.Join(rd.Dir(), "private") }
 func programNeedsRoot(what string, mounts []spec.Mount, limits *spec.Limits, p spec.Privileges) error {
 	switch {
 	case len(mounts) > 0:
-		return failure.Newf(spec.ReasonNeedsRoot, "%s uses mounts, which requires supd to run as root", what)
+		return failure.Newf(spec.ReasonNeedsRoot, "%s uses mounts, so supd must run as root", what)
 	case LimitsOf(limits) != nil:
-		return failure.Newf(spec.ReasonNeedsRoot, "%s uses a CPU, memory, PID or I/O limit, which requires supd to run as root", what)
+		return failure.Newf(spec.ReasonNeedsRoot, "%s uses a CPU, memory, PID or I/O limit, so supd must run as root", what)
 	case len(p.ReadOnly) > 0:
-		return failure.Newf(spec.ReasonNeedsRoot, "%s uses readOnlyPaths, which requires supd to run as root", what)
+		return failure.Newf(spec.ReasonNeedsRoot, "%s uses readOnlyPaths, so supd must run as root", what)
 	case len(p.Capabilities) > 0:
-		return failure.Newf(spec.ReasonNeedsRoot, "%s uses capabilities, which requires supd to run as root", what)
+		return failure.Newf(spec.ReasonNeedsRoot, "%s uses capabilities, so supd must run as root", what)
 	case p.PrivateTmp:
-		return failure.Newf(spec.ReasonNeedsRoot, "%s uses a private /tmp, which requires supd to run as root", what)
+		return failure.Newf(spec.ReasonNeedsRoot, "%s uses a private /tmp, so supd must run as root", what)
 	}
 	return nil
 }
@@ -85,7 +85,7 @@ func needsRoot(p reconcile.Part, root bool) error {
 		return failure.Newf(spec.ReasonNeedsRoot, "a pool address needs a network namespace, which only root can create. Set network.mode to Node, or run supd as root")
 	}
 	if t.Isolated {
-		return failure.Newf(spec.ReasonNeedsRoot, "the set uses isolation Private, which requires root. Remove that setting, or run supd as root")
+		return failure.Newf(spec.ReasonNeedsRoot, "the set uses isolation: Private, which requires root. Remove that setting, or run supd as root")
 	}
 	for _, name := range slices.Sorted(maps.Keys(t.VolumeMounts)) {
 		if t.VolumeMounts[name] != "" {

@@ -82,7 +82,7 @@ func (rd Renderer) checkAccount(e spec.Exec) error {
 	case err != nil || r.AllowsUser("root"):
 		return err
 	case acc.UID == 0 || !acc.Set:
-		return rd.notAllowed("on this node, user %s is root or the user that supd runs as, and the namespace's users rule does not allow root", e.User)
+		return rd.notAllowed("on this node, user %s is either root or the same user as supd, but the namespace's users rule does not allow root", e.User)
 	case (acc.GID == 0 || slices.Contains(acc.Groups, 0)) && !r.AllowsGroup("root"):
 		return rd.notAllowed("on this node, user %s is in group root, which the namespace's groups rule does not allow", e.User)
 	}

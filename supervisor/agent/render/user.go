@@ -211,7 +211,7 @@ func missingPackage(t *spec.Template, lookup func(name string) (Account, error))
 			continue
 		}
 		if _, err := lookup(use.User); err != nil {
-			return failure.Newf(spec.ReasonUserUnknown, "%v. The package that image %s needs creates this user. To install it, run: apt-get install %s", err, use.Image, b.Packages)
+			return failure.Newf(spec.ReasonUserUnknown, "%v. Image %s needs a package that creates this user. To install the package, run: apt-get install %s", err, use.Image, b.Packages)
 		}
 	}
 	return nil

@@ -95,7 +95,7 @@ func (l *Lease) forget(why string) error {
 	l.mu.Unlock()
 	if first {
 		l.log.Error("the cluster has forgotten this node. Stopping all members and marking their volumes as abandoned. The data is kept, and no members will start here",
-			"reason", why, "next", "to join as a new node, keep this data directory for its data and start supd with an empty one. If the node was forgotten by mistake, it resumes automatically after you run this on another node: supctl node unforget "+l.o.Node)
+			"reason", why, "next", "to join as a new node, start supd with an empty data directory, and keep the current one to preserve its data. If the node was forgotten by mistake, it resumes automatically after you run this on another node: supctl node unforget "+l.o.Node)
 		if err := l.noteForgotten(why); err != nil {
 			l.log.Error("failed to record that this node was forgotten, will check with the cluster at the next start", "err", err)
 		}

@@ -104,7 +104,7 @@ func (l *problemList) addOwnDownMembers() {
 	}
 	if len(l.ownDown) == 0 {
 		if p.Reason == spec.ReasonNoLeader {
-			p.Message += ". Members that are already running keep running, unless they have onNodeLoss Fence"
+			p.Message += ". Members that are already running keep running, unless their set has onNodeLoss: Fence"
 		}
 		return
 	}

@@ -45,8 +45,8 @@ var remedies = []struct{ prefix, effect, risk string }{
 	{"supctl volume adopt", "assigns this volume to the member", "the volume's data may be older than the other members' data"},
 	{"supctl volume release", "moves the volume to the trash", "the data is permanently deleted when the trash retention period ends"},
 	{"supctl volume abandon", "abandons the volume, so that the member starts with an empty one", "the member loses any data that exists only on this volume. If the node is only partitioned, two copies of the member will run (split brain)"},
-	{"supctl node confirm-move", "lets the node run its members at the new address", "if the original host is still running, members with onNodeLoss Keep will run on both hosts (split brain)"},
-	{"supctl node forget", "removes the node from the cluster, so that members without volumes can start on other nodes", "if the host is only partitioned, members with onNodeLoss Keep will run twice (split brain). Power it off first"},
+	{"supctl node confirm-move", "lets the node run its members at the new address", "if the original host is still running, members with onNodeLoss: Keep will run on both hosts (split brain)"},
+	{"supctl node forget", "removes the node from the cluster, so that members without volumes can start on other nodes", "if the host is only partitioned, members with onNodeLoss: Keep will run twice (split brain). Power it off first"},
 }
 
 // Remedy returns a suggested command with its effect and risk.

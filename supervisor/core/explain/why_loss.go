@@ -11,7 +11,7 @@ import (
 func forgetOption(node string) string {
 	return "if the host is permanently lost, power it off and forget the node (supctl node forget " + node + "). " +
 		"Members without volumes then start on other nodes, and members with volumes wait until you abandon each volume. " +
-		"Risk: if the host is only partitioned, members with onNodeLoss Keep will run twice (split brain) until it reconnects"
+		"Risk: if the host is only partitioned, members with onNodeLoss: Keep will run twice (split brain) until it reconnects"
 }
 
 // returnOption describes how to restore the forgotten node with this ID. It returns "" if that is not possible.
@@ -91,7 +91,7 @@ func lossOptions(v *state.View, s *state.Set, m *state.Member) (out []string) {
 		return append(out, "you can also wait. The member is no longer running, and supd will start it on another suitable node")
 	}
 	if n != nil && s.Spec.OnNodeLoss == spec.Fence && len(s.Spec.Volumes) > 0 {
-		out = append(out, "onNodeLoss Fence cannot fail over a member with volumes, because its data is on the lost node")
+		out = append(out, "a member with volumes cannot fail over even with onNodeLoss: Fence, because its data is on the lost node")
 	}
 	if n != nil {
 		out = append(out, forgetOption(n.Name))

@@ -41,7 +41,7 @@ func explainNode(v *state.View, n *state.Node, k known.Facts) api.Explanation {
 		x.Rule = "a node that stops responding to the leader is marked Suspect, and its members do not count as healthy"
 		x.Next, x.Command = "the node becomes Ready when it responds again, or Lost when its lease expires", "supctl cluster status"
 	case spec.NodeLost:
-		x.Rule = "when a node is lost, only its fenced members (onNodeLoss Fence, no volumes) start on other nodes. All other members stay assigned to the lost node"
+		x.Rule = "when a node is lost, only its fenced members (onNodeLoss: Fence, no volumes) start on other nodes. All other members stay assigned to the lost node"
 		x.Next, x.Command = "normal operation resumes when supd is running on the node again and can reach the other nodes", "supctl get members -A -o wide"
 		x.Details = append(x.Details, forgetOption(n.Name))
 	}

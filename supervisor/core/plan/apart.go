@@ -35,6 +35,6 @@ func (p *planner) waitApart(s *state.Set, ordinal int, volumes []*state.Volume) 
 		}
 		ways = append(ways, spec.WithNamespace("supctl volume "+verb+v.Name(), v.Namespace))
 	}
-	p.wait(s, spec.MemberName(s.Meta.Name, ordinal), spec.ReasonVolumesApart, "cannot be assigned to a node because its volumes are on different nodes (%s). It will start on the node with the remaining volumes once you discard the ones that it does not need: %s",
+	p.wait(s, spec.MemberName(s.Meta.Name, ordinal), spec.ReasonVolumesApart, "cannot be assigned to a node because its volumes are on different nodes (%s). The member will start once its remaining volumes are all on one node. Discard the volumes that it does not need: %s",
 		strings.Join(where, ", "), strings.Join(ways, " or "))
 }

@@ -72,7 +72,7 @@ func (p *planner) afterLeave(w *setPlan) {
 		}
 	}
 	if by == nil {
-		p.wait(w.s, subject, spec.ReasonAfterLeaveWaits, "was removed, but its afterLeave hook is waiting for a healthy member to run on")
+		p.wait(w.s, subject, spec.ReasonAfterLeaveWaits, "was removed, but its afterLeave hook cannot run until another member is healthy")
 		return
 	}
 	p.ask(w, by, state.AskHook{Hook: spec.HookAfterLeave, Leaver: gone.Ordinal}, subject, spec.ReasonAfterLeaveRunning, spec.ReasonAfterLeaveFailed)

@@ -83,7 +83,7 @@ func (p *planner) waitPosition(w *setPlan, m *state.Member) {
 		}
 		p.waitBecause(w.s, m.Name(), spec.ReasonPositionWaits, "all members are down, and this one may have the newest data. No member can start while its node %s is %s", m.Node, state)
 	case m.Stopped != nil:
-		p.waitBecause(w.s, m.Name(), spec.ReasonStoppedByUser, "all members are down, and this one may have the newest data. No member can start until a user starts this one")
+		p.waitBecause(w.s, m.Name(), spec.ReasonStoppedByUser, "all members are down, and this one may have the newest data. No member can start until you start this member (supctl start)")
 	case p.draining(m):
 		p.waitBecause(w.s, m.Name(), spec.ReasonPositionWaits, "all members are down, and this one may have the newest data, but its node %s is being drained. To end the drain, run: supctl node uncordon %s", m.Node, m.Node)
 	case m.MayRun() && p.unsettled(m):

@@ -118,7 +118,7 @@ func (o *Options) parse(fs *flag.FlagSet, args []string, stderr io.Writer) int {
 	fs.SetOutput(stderr)
 	fs.StringVar(&o.Dir, "dir", "", "directory for the socket, process records, locks and epochs")
 	fs.StringVar(&o.Cgroup, "cgroup", "", "name of the cgroup for members, under CGROUP2/supd (default: use process groups only)")
-	fs.StringVar(&o.CgroupRoot, "cgroup-root", "", "delegated cgroup without processes to create member cgroups in, instead of --cgroup")
+	fs.StringVar(&o.CgroupRoot, "cgroup-root", "", "create member cgroups under this delegated cgroup, which must contain no processes (alternative to --cgroup)")
 	if err := fs.Parse(args); err != nil {
 		return 2
 	}

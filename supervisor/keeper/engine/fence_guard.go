@@ -56,7 +56,7 @@ func (l *lease) updateGuard(n guard.Update) error {
 // updateGuardOrLog is updateGuard for a target that already runs, so that there is no start to refuse.
 func (l *lease) updateGuardOrLog(n guard.Update) {
 	if err := l.updateGuard(n); err != nil {
-		l.log.Error("failed to send an update to the guard", "of", n.Name, "err", err)
+		l.log.Error("failed to send an update to the fencing guard process", "of", n.Name, "err", err)
 	}
 }
 

@@ -78,7 +78,7 @@ func (l *lease) inheritRun(h *handedFence, t guard.Target) *runFence {
 	l.enterRunLocked(r)
 	l.mu.Unlock()
 	if err := l.guardRun(r); err != nil {
-		l.log.Error("failed to register a running command with the guard, so only this keeper can fence it", "err", err)
+		l.log.Error("failed to register a running command with the fencing guard process, so only this keeper can fence the command", "err", err)
 	}
 	return r
 }

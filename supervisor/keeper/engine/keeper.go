@@ -392,7 +392,7 @@ func (k *Keeper) refuseLimits(l *keeper.Limits) error {
 	case what == "":
 		return nil
 	case os.Geteuid() != 0:
-		return fmt.Errorf("cannot limit %s: resource limits require cgroups, which require root: %w", what, unix.EPERM)
+		return fmt.Errorf("cannot limit %s: resource limits require root access to cgroups: %w", what, unix.EPERM)
 	case k.noCgroups != nil:
 		return fmt.Errorf("cannot limit %s: cgroup v2 is unavailable on this host: %w", what, k.noCgroups)
 	}

@@ -38,7 +38,7 @@ func checkStart(s *keeper.Start) error {
 		return err
 	}
 	if s.Watchdog < 0 || s.Watchdog > 0 && (s.Watchdog < time.Millisecond || !s.Notify) {
-		return keeper.Invalid("a watchdog requires notify and a period of at least 1ms")
+		return keeper.Invalid("a watchdog requires the notify option and a period of at least 1ms")
 	}
 	if s.Output != "" && s.Output != keeper.OutputFile && s.Output != keeper.OutputPipe {
 		return keeper.Invalid("unknown output %q: expected %s or %s", s.Output, keeper.OutputFile, keeper.OutputPipe)

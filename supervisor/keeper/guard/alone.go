@@ -82,7 +82,7 @@ func (g *guard) retire() {
 			return
 		}
 		if !warned {
-			g.log.Warn("the guard keeps running until these processes exit, because stopping it would kill them", "err", err)
+			g.log.Warn("the guard keeps running until these processes exit, because stopping the guard would kill them", "err", err)
 		}
 		time.Sleep(guardPoll)
 	}

@@ -61,7 +61,7 @@ func stageBounding(e *Exec) error {
 		return err
 	}
 	if lack := want &^ permitted; lack != 0 {
-		return fmt.Errorf("the keeper cannot grant %s, which it does not have itself: %w", strings.Join(xslices.Map(numbersOf(lack), capabilityName), ", "), unix.EPERM)
+		return fmt.Errorf("the keeper cannot grant capabilities that it lacks (%s): %w", strings.Join(xslices.Map(numbersOf(lack), capabilityName), ", "), unix.EPERM)
 	}
 	inheritable := uint64(0)
 	if otherUser(e) {
