@@ -100,7 +100,7 @@ func TestNodeSpeaksForItselfOnly(t *testing.T) {
 			}
 		}
 	}
-	if n := strings.Count(log.all(), "rejected a node that acted on behalf of another node"); n != 2 {
+	if n := strings.Count(log.all(), "rejected a request from a node that claimed to be a different node"); n != 2 {
 		t.Errorf("the two impostors are named %d times in the log, want each once:\n%s", n, log.all())
 	}
 	for _, what := range g.nodeRequests("node-2", two) {

@@ -25,7 +25,7 @@ func (s *Server) upgradeKeeper(w http.ResponseWriter, r *http.Request) error {
 	done, err := c.NodeUpgradeKeeper(r.Context(), s.o.Node, who(r))
 	if err != nil {
 		if e := asError(err); e.Code == spec.CodeNoLeader && (e.Reason == api.ReasonNoDaemon || e.Reason == api.ReasonUnknown) {
-			return unreachable("cannot upgrade the keeper of node "+node, err)
+			return unreachable("cannot upgrade the keeper on node "+node, err)
 		}
 		return err
 	}
