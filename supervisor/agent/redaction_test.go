@@ -92,7 +92,7 @@ func TestMessagesHideTheValuesOfEnv(t *testing.T) {
 		{"harmless values", "1", "${env", func(p *spec.Process, _ *spec.Template) {
 			p.Env = append(p.Env, spec.EnvVar{Name: "IP", Value: "${member.ip}"}, spec.EnvVar{Name: "ROLE", Value: "main"})
 			p.Readiness = &spec.Probe{HTTP: get("/")}
-		}, "the readiness probe of process main does not pass: GET http://127.0.0.1:"},
+		}, "the readiness probe of process main is not passing: GET http://127.0.0.1:"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
