@@ -71,7 +71,7 @@ func TestAHostKnowsRootByAnyName(t *testing.T) {
 	t.Parallel()
 	rules := spec.NamespaceSpec{Users: []string{"00", "4711"}, Groups: []string{"00"}}
 	for want, e := range map[string]spec.Exec{
-		"": {User: "4711"}, "runs as user root": {}, "is root": {User: "00"}, "in group root": {User: "4711", SupplementaryGroups: []string{"00"}},
+		"": {User: "4711"}, "runs as user root": {}, "is either root": {User: "00"}, "in group root": {User: "4711", SupplementaryGroups: []string{"00"}},
 	} {
 		wantRefusal(t, e.User, ruledRenderer(rules, spec.Process{Exec: e}).checkRules(), want)
 	}
