@@ -84,7 +84,7 @@ func TestDaemonRefusals(t *testing.T) {
 		"datadir: /x\n":         `did you mean "data_dir"`,
 		"lease: 10\n":           "expected a duration with a unit",
 		"lease: 3s\n":           "lease: 3s is too short. With a heartbeat of 500ms, the lease must be at least 3.5s",
-		"api: 0.0.0.0:7950\n":   "set advertise",
+		"api: 0.0.0.0:7950\n":   "Set the advertise key",
 		"raft: example.org:1\n": "the host in example.org:1 must be an IP address",
 		"advertise: 0.0.0.0\n":  "advertise: must be the IP address",
 		"bootstrap_secret: x\nbootstrap_secret_file: /x\n": "cannot be combined with bootstrap_secret_file",
