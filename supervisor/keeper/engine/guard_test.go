@@ -147,10 +147,13 @@ func TestKeeperAndGuardKilled(t *testing.T) {
 func TestGuardIsReplaced(t *testing.T) {
 	t.Parallel()
 	both(t, func(t *testing.T, r *fixture) {
-		first := r.lease(t, 4*time.Second, 4*time.Second)
+		// The short lease is renewed at every step, so that only the keeper's restart has to fit into it.
+		renew := func() time.Duration { return r.lease(t, 4*time.Second, 4*time.Second) }
+		renew()
 		st := r.mustStart(r.fenced("a", "exec sleep 1000"))
 		one := func(but int) (pid int) {
 			eventually(t, "there is one other guard", func() bool {
+				renew()
 				all := guards(t, r)
 				if len(all) == 1 {
 					pid = all[0]
@@ -164,6 +167,7 @@ func TestGuardIsReplaced(t *testing.T) {
 			t.Fatal(err)
 		}
 		was = one(was)
+		first := renew()
 		r.crash()
 		r.up()
 		one(was)
