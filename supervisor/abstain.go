@@ -10,7 +10,7 @@ import (
 const abstainFor = 10 * time.Second
 
 // errAbstains rejects a Raft connection.
-var errAbstains = errors.New("this node rebooted with a different address and does not take part in Raft until the leader registers it")
+var errAbstains = errors.New("this node rebooted with a different address and does not take part in Raft until the leader registers the new address")
 
 // abstention keeps a node that may be a clone out of Raft. If a clone acknowledged entries, the original would lack them
 // when it returns. The node contacts the leader through the API instead. If no leader responds, a majority may have

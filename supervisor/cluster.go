@@ -171,7 +171,7 @@ const diverged = "this node's Raft log has diverged from another node's log beca
 
 // overwritten is the message of a node that has applied entries which the others have lost.
 func overwritten(index uint64) string {
-	return fmt.Sprintf("the other nodes have lost acknowledged changes, starting at log index %d, possibly because a node voted with an old copy of its data directory. "+
+	return fmt.Sprintf("the other nodes have lost acknowledged changes, starting at Raft log index %d, possibly because a node voted with an old copy of its data directory. "+
 		"This node may have the only copy of those changes. First, save them by running supctl cluster snapshot save FILE against this node. "+
 		"Compare this node's state with the other nodes and reapply the missing changes. "+
 		"Then stop supd on this node (members with onNodeLoss: Keep continue to run), run supd recover --rejoin, and start supd again", index)
@@ -186,7 +186,7 @@ func joinClauses(words ...string) string {
 func (c *cluster) tooOld(why string) string {
 	v := c.store.View()
 	others := xslices.MapSeq(v.Nodes(), func(n *state.Node) string { return n.Name + " " + n.Version })
-	return "supd on this node is too old for the cluster's log and has stopped applying it (" + why + "). Install the newest version that any node runs (last reported: " +
+	return "supd on this node is too old for the cluster's Raft log and has stopped applying entries (" + why + "). Install the newest version that any node runs (last reported: " +
 		strings.Join(others, ", ") + ") and restart supd. The node will resume with its existing data"
 }
 

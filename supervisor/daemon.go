@@ -205,7 +205,7 @@ func (d *Daemon) openStore() error {
 		err = refuse(fmt.Errorf("%w. %s", err, howToRejoin))
 	}
 	if errors.Is(err, raftstore.ErrOtherBackend) {
-		err = refuse(fmt.Errorf("%w. Change raft_log back to the existing format, or convert the log with: supd migrate-raft-log", err))
+		err = refuse(fmt.Errorf("%w. Change raft_log back to the existing format, or convert the Raft log with: supd migrate-raft-log", err))
 	}
 	if err != nil {
 		return errors.Join(adviseOnCopy(err), stream.Close())
@@ -237,7 +237,7 @@ func adviseOnCopy(err error) error {
 }
 
 // howToRejoin is the advice for a node that cannot use its Raft store.
-const howToRejoin = "If a majority of the other voters is running, run supd recover --rejoin to rejoin with an empty store, which keeps this node's members and their directories. " +
+const howToRejoin = "If a majority of the other voters is running, run supd recover --rejoin to rejoin with an empty Raft store. This node keeps its members and their volume directories. " +
 	"If no voter has an intact store, recover from a snapshot (supd recover --from-snapshot FILE)"
 
 func (d *Daemon) openListeners() error {

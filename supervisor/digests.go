@@ -113,7 +113,7 @@ func (d *digests) trouble() string {
 		return ""
 	}
 	return fmt.Sprintf("this node's state differs from the state on %s (in %s, detected at log index %d). Do not rely on what this node reports. "+
-		"Stop supd on it (members with onNodeLoss: Keep continue to run), run supd recover --rejoin, and start supd again",
+		"Stop supd on this node (members with onNodeLoss: Keep continue to run), run supd recover --rejoin, and start supd again",
 		strings.Join(x.Majority, ", "), strings.Join(x.Parts, ", "), x.Index)
 }
 

@@ -41,7 +41,7 @@ func listenDNS(c configs.Daemon, views dns.Views, behind func() bool, log *slog.
 	link, inherited, err := standin.Dial(c.Socket)
 	unresponsive := err != nil && !errors.Is(err, standin.ErrAbsent) // it may still hold the sockets
 	if unresponsive {
-		log.Warn("cannot take over the DNS sockets from supd names", "err", err)
+		log.Warn("cannot take over the DNS sockets from the supd names process", "err", err)
 	}
 	n := &nameServer{standIn: link, tookOver: len(inherited) > 0}
 	listen := []string{c.DNS}
@@ -126,7 +126,7 @@ func bindAdvice(f dns.Failure) string {
 	case errors.Is(f.Err, syscall.EADDRNOTAVAIL):
 		return "this host does not have that address. Add it to an interface"
 	case errors.Is(f.Err, fs.ErrPermission):
-		return "supd is not permitted to use the port. Give it CAP_NET_BIND_SERVICE"
+		return "supd is not permitted to use the port. Give supd CAP_NET_BIND_SERVICE"
 	}
 	return f.Err.Error() + ". Fix this error"
 }

@@ -141,7 +141,7 @@ func (j *joiner) application() (*application, error) {
 	}
 	in := &application{tls: pki.Pinned(t.Pin, nil), addrs: xslices.Map(from, APIAddress)}
 	if len(in.addrs) == 0 {
-		return nil, errors.New("cannot join: the token does not include the cluster's address. Set the join key in the configuration to the address of an existing node")
+		return nil, errors.New("cannot join: the token does not include the cluster's address. In the configuration file, set \"join\" to the address of an existing node")
 	}
 	if err := checkReach(j.config, in.addrs); err != nil {
 		return nil, err

@@ -46,7 +46,7 @@ func NewTransport(tc *tls.Config) *http.Transport {
 // dialTLS connects and completes the handshake. It reports every failure as a dial error, because nothing was sent.
 func dialTLS(ctx context.Context, d *net.Dialer, tc *tls.Config, network, addr string) (net.Conn, error) {
 	if tc == nil {
-		return nil, &net.OpError{Op: "dial", Net: network, Err: errors.New("no TLS configuration to verify the server at an https:// address")}
+		return nil, &net.OpError{Op: "dial", Net: network, Err: errors.New("an https:// address requires a TLS configuration to verify the server")}
 	}
 	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
 	defer cancel()

@@ -116,7 +116,7 @@ func (p *put) guard(before, v *state.View) error {
 	if p.meta.ResourceVersion < stored.ResourceVersion {
 		switch _, res := v.Apply(v.Index+1, p.entry); {
 		case res.Changed && p.mayOverwrite:
-			warn(p, fmt.Sprintf("%s %s was changed after this definition was exported, and the definition overwrites that change", p.kind.word, p.meta.Name))
+			warn(p, fmt.Sprintf("%s %s was changed after this definition was exported, and applying the definition overwrites that change", p.kind.word, p.meta.Name))
 		case (res.Changed || res.Err != nil) && !p.mayOverwrite:
 			return conflict("%s %s was changed after this definition was exported (resourceVersion is %d, but the definition has %d). Export it again. "+
 				"To overwrite the change instead, remove resourceVersion or run: supctl apply --force-conflicts", p.kind.word, p.meta.Name, stored.ResourceVersion, p.meta.ResourceVersion)

@@ -41,7 +41,7 @@ func logOptions(r *http.Request) (api.LogOptions, error) {
 		o.SinceTime = t
 	}
 	if o.Since > 0 && !o.SinceTime.IsZero() {
-		return o, spec.Errorf(spec.CodeInvalid, "since and sinceTime cannot be used together")
+		return o, spec.Errorf(spec.CodeInvalid, "the since and sinceTime parameters cannot be used together")
 	}
 	if o.Follow && o.Previous {
 		return o, spec.Errorf(spec.CodeInvalid, "cannot follow the log of a previous start, because no more lines are written to it")

@@ -40,5 +40,5 @@ func preferLoopback(v *state.View, im images) []spec.Problem {
 	}
 	in.Spec.Network.Mode = spec.NetworkMember
 	return []spec.Problem{{Path: "spec.network.mode", Warning: true, Message: "the set listens only on its members' addresses and accepts clients from 127.0.0.0/8, " +
-		"so its members get loopback addresses (mode Member). To use the address pool instead, set the mode to Pool"}}
+		"so its members get loopback addresses (mode: Member). To use the address pool instead, set mode: Pool"}}
 }

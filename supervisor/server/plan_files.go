@@ -50,7 +50,7 @@ func (s *Server) warnMissingFiles(r *http.Request, puts []*put, after *state.Vie
 		warn(p, explain.MissingFileWarnings(after, after.Set(p.meta.Namespace, p.meta.Name), files, missing)...)
 	}
 	if len(unchecked) > 0 {
-		warn(first, "could not check that secrets and programs exist on nodes that did not respond or run an older supd: "+strings.Join(unchecked, ", "))
+		warn(first, "could not check that secrets and programs exist on these nodes, because they did not respond or their supd is too old: "+strings.Join(unchecked, ", "))
 	}
 }
 

@@ -71,7 +71,7 @@ func Routes() []Route {
 		{"PUT", "/v1/namespaces/{name}", Admin, true, (*Server).putNamespace, "creates or updates the rules of a namespace from the definition in the body"},
 		{"DELETE", "/v1/namespaces/{name}", Admin, true, (*Server).deleteNamespace, "deletes the rules of a namespace that has no sets"},
 		{"POST", "/v1/cluster/restrict", Admin, true, (*Server).restrict, "applies the default rules to limited accounts in namespaces that have no rules"},
-		{"POST", "/v1/cluster/unrestrict", Admin, true, (*Server).unrestrict, "lets limited accounts run anything in namespaces that have no rules"},
+		{"POST", "/v1/cluster/unrestrict", Admin, true, (*Server).unrestrict, "allows limited accounts to run anything in namespaces that have no rules"},
 
 		{"POST", client.ApplyPath, Write, true, (*Server).apply, "creates or updates [multiple objects](../guides/scripts.md#many-objects-in-one-request). Each object requires the same permissions as its own route"},
 		{"PUT", ns + "/statefulsets/{name}", Write, true, (*Server).putSet, "creates or updates a set from the definition in the body"},
@@ -97,9 +97,9 @@ func Routes() []Route {
 		{"GET", ns + "/members/{name}/logs", Read, false, (*Server).logs, "returns a member's log. Query parameters: `process`, `previous`, `follow`, `tail`, `since`, `sinceTime`, `timestamps`"},
 		{"POST", ns + "/members/{name}/exec", Enter, false, (*Server).exec, "runs a command in a member (used by `supctl exec`)"},
 
-		{"POST", ns + "/volumes/{name}/release", Write, true, (*Server).releaseVolume, "moves a retained directory to the trash"},
-		{"POST", ns + "/volumes/{name}/undo-release", Write, true, (*Server).undoRelease, "restores a released directory from the trash"},
-		{"POST", ns + "/volumes/{name}/adopt", Write, true, (*Server).adoptVolume, "assigns a found or abandoned directory to its member"},
+		{"POST", ns + "/volumes/{name}/release", Write, true, (*Server).releaseVolume, "moves a retained volume directory to the trash"},
+		{"POST", ns + "/volumes/{name}/undo-release", Write, true, (*Server).undoRelease, "restores a released volume directory from the trash"},
+		{"POST", ns + "/volumes/{name}/adopt", Write, true, (*Server).adoptVolume, "assigns a volume directory in phase Found or Abandoned to its member"},
 		{"POST", ns + "/volumes/{name}/abandon", Write, true, (*Server).abandonVolume, `abandons a volume, with body {"confirm": "NAME"}`},
 
 		{"PUT", ns + "/services/{name}", Write, true, (*Server).putService, "creates or updates a service from the definition in the body"},

@@ -70,7 +70,7 @@ func prepareSetOf(by policy.Author, checker *template.Checker, v *state.View, in
 	in.Spec.Network.Mode = policy.NetworkMode(v, in, by)
 	problems := spec.Validate(in)
 	if in.Spec.Network.Mode == spec.NetworkMember && (v.Cluster.Plan == "" || v.Cluster.Plan == "none") {
-		problems = append(problems, spec.Problem{Path: "spec.network.mode", Message: "this cluster has no address plan, so the mode must be Node. To give members their own addresses, run: supctl cluster address-pool RANGE"})
+		problems = append(problems, spec.Problem{Path: "spec.network.mode", Message: "this cluster has no address range for members, so the network mode must be Node. To give members their own addresses, run: supctl cluster address-pool RANGE"})
 	}
 	if in.Spec.Network.Mode == spec.NetworkPool && v.Cluster.Pool.IPv4 == "" {
 		problems = append(problems, spec.Problem{Path: "spec.network.mode", Message: "this cluster has no address pool. To create one, run: supctl cluster address-pool RANGE"})
@@ -146,7 +146,7 @@ func (s *Server) scaleSet(w http.ResponseWriter, r *http.Request) error {
 	}
 	ns, name := r.PathValue("ns"), r.PathValue("name")
 	if in.Replicas == nil {
-		return spec.Errorf(spec.CodeInvalid, "cannot scale statefulset %s: replicas is required", name)
+		return spec.Errorf(spec.CodeInvalid, "cannot scale statefulset %s: the replicas field is required", name)
 	}
 	version, err := ifVersion(r)
 	if err != nil {
@@ -315,7 +315,7 @@ func (s *Server) previewSet(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	if in.StatefulSet == nil {
-		return spec.Errorf(spec.CodeInvalid, "cannot plan: the request has no statefulSet")
+		return spec.Errorf(spec.CodeInvalid, "cannot plan: the request has no statefulSet field")
 	}
 	if err := checkName(r, &in.StatefulSet.Metadata); err != nil {
 		return err

@@ -97,7 +97,7 @@ func (hr *Runner) runPreStop(ctx context.Context, c Call, h spec.Hook, left time
 	case ctx.Err() != nil:
 		return spec.HookStatus{}, ctx.Err()
 	case hctx.Err() != nil:
-		err = failure.Newf(spec.ReasonHookFailed, "hook %s timed out after %s, which was its share of the stop timeout", c.Hook, left.Round(time.Second))
+		err = failure.Newf(spec.ReasonHookFailed, "hook %s timed out after %s (the hook's share of the stop timeout)", c.Hook, left.Round(time.Second))
 	case err != nil:
 		if same, lerr := hr.StillRuns(ctx); lerr == nil && !same {
 			err, exited = nil, true

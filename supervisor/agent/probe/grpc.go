@@ -109,7 +109,7 @@ func (c *grpcCheck) result(resp *http.Response, answer []byte) Result {
 	return Result{OK: true, Output: name}
 }
 
-var errNoMessage = errors.New("the message is truncated, compressed or of the wrong type")
+var errNoMessage = errors.New("the gRPC message is truncated, compressed or of the wrong type")
 
 // healthStatus reads HealthCheckResponse{status = 1} of a length-prefixed message.
 func healthStatus(b []byte) (status uint64, err error) {

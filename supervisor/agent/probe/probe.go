@@ -75,7 +75,7 @@ func New(p *spec.Probe, r Resolve) (Check, error) {
 	if p.Expect != "" {
 		var err error
 		if read.expect, err = regexp.Compile(p.Expect); err != nil {
-			return nil, fmt.Errorf("expect is not a valid regular expression: %v", err)
+			return nil, fmt.Errorf("the expect field is not a valid regular expression: %v", err)
 		}
 	}
 	switch {

@@ -84,7 +84,7 @@ func (rd Renderer) checkAccount(e spec.Exec) error {
 	case acc.UID == 0 || !acc.Set:
 		return rd.notAllowed("on this node, user %s is either root or the same user as supd, but the namespace's users rule does not allow root", e.User)
 	case (acc.GID == 0 || slices.Contains(acc.Groups, 0)) && !r.AllowsGroup("root"):
-		return rd.notAllowed("on this node, user %s is in group root, which the namespace's groups rule does not allow", e.User)
+		return rd.notAllowed("on this node, user %s is in group root, but the namespace's groups rule does not allow that group", e.User)
 	}
 	return nil
 }

@@ -42,7 +42,7 @@ func (l *Lease) Recall() {
 	l.forgotten = why
 	l.mu.Unlock()
 	if why != "" {
-		l.log.Error("this node was forgotten by the cluster. No members will start from this data directory until the node is unforgotten", "reason", why)
+		l.log.Error("this node was forgotten by the cluster. No members will start from this data directory until you undo this with supctl node unforget", "reason", why)
 	}
 }
 
@@ -95,7 +95,7 @@ func (l *Lease) forget(why string) error {
 	l.mu.Unlock()
 	if first {
 		l.log.Error("the cluster has forgotten this node. Stopping all members and marking their volumes as abandoned. The data is kept, and no members will start here",
-			"reason", why, "next", "to join as a new node, start supd with an empty data directory, and keep the current one to preserve its data. If the node was forgotten by mistake, it resumes automatically after you run this on another node: supctl node unforget "+l.o.Node)
+			"reason", why, "next", "to join as a new node, start supd with an empty data directory, and keep the current directory to preserve its data. If the node was forgotten by mistake, it resumes automatically after you run this on another node: supctl node unforget "+l.o.Node)
 		if err := l.noteForgotten(why); err != nil {
 			l.log.Error("failed to record that this node was forgotten, will check with the cluster at the next start", "err", err)
 		}
@@ -116,7 +116,7 @@ func (l *Lease) takenBack() {
 	if was == "" {
 		return
 	}
-	l.log.Warn("this node was unforgotten, resuming the members that are still assigned to it", "forgotten", was)
+	l.log.Warn("the cluster has accepted this node again (supctl node unforget), resuming the members that are still assigned here", "forgotten", was)
 	if err := os.Remove(filepath.Join(l.o.DataDir, ForgottenFile)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		l.log.Error("failed to remove forgotten.json, will check with the cluster again at the next start", "err", err)
 	}

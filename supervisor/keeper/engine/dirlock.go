@@ -18,7 +18,7 @@ import (
 )
 
 // errSuperseded stops a keeper whose directory another keeper has locked.
-var errSuperseded = errors.New("another keeper has taken over the directory, so this keeper is exiting and leaving the members running")
+var errSuperseded = errors.New("another keeper has taken over this keeper's directory, so this keeper is exiting and leaving the members running")
 
 const (
 	// dirSettle is the delay between a change of the directory and its repair, since changes come in bursts.

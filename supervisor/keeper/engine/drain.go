@@ -42,7 +42,7 @@ func (l leftBehind) String() string {
 	case len(l.maybe) > 0:
 		return "processes that may belong to the member's process group are still running (" + proc.List(l.maybe) + ")"
 	case l.locked:
-		return "the lock is held by a process that is not visible to the keeper"
+		return "the lock file is held by a process that is not visible to the keeper"
 	}
 	return "no processes remain"
 }

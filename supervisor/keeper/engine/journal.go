@@ -54,7 +54,7 @@ type journalBatch struct {
 
 // openJournal replays the changes that a reboot may have lost. The caller must hold the directory's lock.
 func openJournal(f files, boot string, superseded func() bool, log *slog.Logger) (*journal, error) {
-	j := &journal{files: f, boot: boot, log: log, superseded: superseded, wrote: make(chan struct{}, 1), unsynced: map[string]bool{}, broken: errors.New("the journal has not been checkpointed yet")}
+	j := &journal{files: f, boot: boot, log: log, superseded: superseded, wrote: make(chan struct{}, 1), unsynced: map[string]bool{}, broken: errors.New("the keeper's journal has not been checkpointed yet")}
 	changes, err := readJournal(f.journal())
 	if err != nil {
 		return nil, err
@@ -149,7 +149,7 @@ func (j *journal) write(b *journalBatch) {
 	if b.err == nil {
 		b.err = writeAndSync(j.files.journal(), os.O_APPEND, b.lines) // opened each time, so that its removal is noticed
 		if b.err != nil {
-			j.log.Warn("failed to write the journal, syncing records and epochs individually until it recovers", "err", b.err)
+			j.log.Warn("failed to write the keeper's journal, syncing process records and epochs individually until the journal is writable again", "err", b.err)
 		}
 	}
 	j.mu.Lock()
@@ -285,7 +285,7 @@ func (j *journal) large() bool {
 
 func (k *Keeper) checkpointed(err error) {
 	if err != nil {
-		k.log.Error("failed to sync records and epochs, their changes remain in the journal", "err", err)
+		k.log.Error("failed to sync process records and epochs to disk, the changes remain in the keeper's journal", "err", err)
 	}
 	k.noteAllocations()
 }

@@ -82,7 +82,7 @@ func (c fileChange) redo(dir, boot string) error {
 		return nil
 	}
 	if err := c.apply(dir); err != nil {
-		return fmt.Errorf("cannot replay the journal after an unclean shutdown: %w", err)
+		return fmt.Errorf("cannot replay the keeper's journal after an unclean shutdown: %w", err)
 	}
 	return nil
 }

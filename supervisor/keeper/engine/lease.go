@@ -192,7 +192,7 @@ func (l *lease) holdsLocked(decided time.Duration) error {
 	case l.term.lapsed:
 		return errLapsed
 	case decided != 0 && decided < l.term.since:
-		return fmt.Errorf("%w: the lease lapsed after the start was requested", keeper.ErrNoLease)
+		return fmt.Errorf("%w: the node's lease expired after the start was requested", keeper.ErrNoLease)
 	}
 	return nil
 }

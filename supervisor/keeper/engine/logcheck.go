@@ -49,7 +49,7 @@ func (o *output) checkLocked(now time.Time) (grown int64) {
 	}
 	if !o.gone && o.index.Due(now, o.size, grown > 0) {
 		if err := o.index.Note(now, o.size, o.head); err != nil && !memberlog.IsFull(err) {
-			o.warn("cannot write the time index", err)
+			o.warn("cannot write the timestamp index of the member's log", err)
 		}
 	}
 	o.problem = o.boundLocked(&st)
@@ -117,7 +117,7 @@ func (o *output) foldLocked() string {
 // forgetTimesLocked resets the time index after its offsets have become invalid.
 func (o *output) forgetTimesLocked() {
 	if err := o.index.Reset(); err != nil {
-		o.warn("cannot remove the time index", err)
+		o.warn("cannot remove the timestamp index of the member's log", err)
 	}
 }
 
@@ -144,7 +144,7 @@ func (o *output) emptyLocked() string {
 
 // onTruncatedLocked starts over after another process has truncated the log.
 func (o *output) onTruncatedLocked(size int64) {
-	o.warn("the log was truncated, possibly by a program that opened /dev/stdout with >. To prevent this, set output to pipe", fmt.Errorf("size dropped from %d to %d bytes", o.size, size))
+	o.warn("the log was truncated, possibly by a program that opened /dev/stdout with >. To prevent this, set the output field to pipe", fmt.Errorf("size dropped from %d to %d bytes", o.size, size))
 	o.size, o.seen, o.head = size, size, 0
 	o.forgetTimesLocked()
 }
@@ -300,7 +300,7 @@ func (w *logWatch) awaitChange(k *Keeper) error {
 			}
 		}
 		if err := w.awaitChange(k); err != nil {
-			k.log.Error("can no longer watch idle logs", "err", err)
+			k.log.Error("can no longer watch idle member logs for new output", "err", err)
 		}
 	})
 	return err

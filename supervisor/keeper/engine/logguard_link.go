@@ -65,10 +65,10 @@ func (g *logGuardLink) startLocked() {
 		g.report("")
 		return
 	}
-	g.report(fmt.Sprintf("the keeper cannot start its log guard (%v), so members may block when writing output if the keeper stops. "+
+	g.report(fmt.Sprintf("the keeper cannot start its log guard process (%v), so members may block when writing output if the keeper stops. "+
 		"The keeper retries automatically. For details, run: journalctl -u supd-keeper", err))
 	if !g.failing {
-		g.log.Error("cannot start the log guard, so members with an output pipe will block if the keeper stops", "err", err)
+		g.log.Error("cannot start the log guard process, so members with an output pipe will block if the keeper stops", "err", err)
 	}
 	g.retryLocked()
 }
@@ -78,7 +78,7 @@ func (g *logGuardLink) onExit(c *launch.Child) {
 	defer g.mu.Unlock()
 	unix.Close(c.PIDFD)
 	if g.child == c {
-		g.log.Warn("the log guard has exited and will be replaced", "pid", c.PID)
+		g.log.Warn("the log guard process has exited and will be replaced", "pid", c.PID)
 		g.child = nil
 		g.retryLocked()
 	}
@@ -113,7 +113,7 @@ func (g *logGuardLink) replaceEarlier() {
 		}
 	}
 	if err != nil {
-		g.log.Error("the log guard of an earlier keeper may still be running", "err", err)
+		g.log.Error("the log guard process of an earlier keeper may still be running", "err", err)
 	}
 }
 
@@ -125,7 +125,7 @@ func (g *logGuardLink) stop() {
 		return
 	}
 	if err := killLogGuard(g.child.PIDFD); err != nil {
-		g.log.Warn("cannot stop the log guard", "pid", g.child.PID, "err", err)
+		g.log.Warn("cannot stop the log guard process", "pid", g.child.PID, "err", err)
 	}
 	g.child = nil
 }

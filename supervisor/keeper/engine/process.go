@@ -382,7 +382,7 @@ func (p *process) explainExit(e *keeper.Exit) (why string) {
 		return why
 	}
 	if l, err := p.leftovers(); err == nil && len(l.procs) > 0 { // drain reports an error
-		return fmt.Sprintf("exited with status 0 but left %s running, which will be killed. "+
+		return fmt.Sprintf("exited with status 0 but left %s running. Leftover processes will be killed. "+
 			"If the program daemonizes, configure it to run in the foreground", proc.List(l.procs))
 	}
 	return ""
@@ -403,7 +403,7 @@ func (p *process) hold(why string) {
 	p.status.Held, p.status.NextStart = true, time.Time{}
 	p.m.releaseAddress(p.k)
 	p.why = cmp.Or(p.why, why) + ". The process will restart once supd confirms that the member is still assigned to this node"
-	p.k.log.Warn("holding restart until supd confirms it", "member", p.key.member, "process", p.key.process, "epoch", p.start.Epoch, "reason", why)
+	p.k.log.Warn("delaying the restart until supd confirms that the member is still assigned to this node", "member", p.key.member, "process", p.key.process, "epoch", p.start.Epoch, "reason", why)
 }
 
 // resume starts a process that was held.

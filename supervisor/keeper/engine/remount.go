@@ -328,7 +328,7 @@ func (p *process) reportMounts(remount *launch.Remount, err error) {
 			"Any data written there in the meantime went to the host's own directory", strings.Join(dirs, ", "))
 	}
 	if err != nil {
-		trouble = "cannot restore a mount that was lost through a change on the host: " + err.Error()
+		trouble = "cannot restore a mount that was lost after a change on the host: " + err.Error()
 		p.k.log.Error("failed to restore a member's mounts", append(about, "err", err)...)
 	}
 	if trouble == "" && (v.trouble == "" || v.trouble != p.trouble || !v.failed) {

@@ -180,7 +180,7 @@ func writeSecrets(s lifeSecrets) error {
 
 func loadSecrets(name string) ([]keeper.Secret, error) {
 	if !isSecretsFile(name) {
-		return nil, errors.New("the previous keeper did not save a copy")
+		return nil, errors.New("the previous keeper did not save a copy of the secrets")
 	}
 	f, err := os.OpenFile(filepath.Join(sharedMemory, name), os.O_RDONLY|unix.O_NOFOLLOW|unix.O_NONBLOCK, 0)
 	if err != nil {

@@ -165,7 +165,7 @@ func sessionFiles(files []int) (stdio [3]int, tty bool, err error) {
 	switch len(files) {
 	case 1:
 		if _, err := unix.IoctlGetTermios(files[0], unix.TCGETS); err != nil {
-			return stdio, false, keeper.Invalid("a single file descriptor passed to an exec session must be a terminal: %v", err)
+			return stdio, false, keeper.Invalid("when an exec session is given only one file descriptor, it must be a terminal: %v", err)
 		}
 		return [3]int{files[0], files[0], files[0]}, true, nil
 	case 3:

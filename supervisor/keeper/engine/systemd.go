@@ -69,7 +69,7 @@ func (k *Keeper) alive(ctx context.Context, within time.Duration) error {
 	defer c.Close()
 	info, err := c.Hello(ctx)
 	if err == nil && info.PID != os.Getpid() {
-		err = fmt.Errorf("a different process (PID %d) is listening on it", info.PID)
+		err = fmt.Errorf("a different process (PID %d) is listening on the socket", info.PID)
 	}
 	if err != nil {
 		return fmt.Errorf("the check of the keeper's socket failed: %w", err)

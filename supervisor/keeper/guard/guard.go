@@ -139,7 +139,7 @@ func (g *guard) applyLocked(n Update) {
 		t.Escaped = n.Escaped
 	}
 	g.targets[n.Name] = t
-	g.check("failed to tether a fenced process", g.held.hold(tetherFD, n.groups()))
+	g.check("failed to link a fenced process to the fencing guard, so the kernel may not kill the process if the guard and the keeper both exit", g.held.hold(tetherFD, n.groups()))
 }
 
 // end handles a termination signal, as at the host's shutdown. Without a keeper it first kills all targets, since

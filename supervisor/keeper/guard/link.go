@@ -73,7 +73,7 @@ func (g *Link) sendLocked(n Update) error {
 		return g.startLocked() // sends all targets, including n
 	}
 	if err := g.writeLocked(n); err != nil {
-		g.log.Error("the guard is not accepting updates, replacing it", "pid", g.child.PID, "err", err)
+		g.log.Error("the fencing guard process is not accepting updates, replacing it", "pid", g.child.PID, "err", err)
 		g.dropLocked()
 		return g.startLocked()
 	}
@@ -99,7 +99,7 @@ func (g *Link) writeLocked(all ...Update) error {
 // dropLocked kills the guard.
 func (g *Link) dropLocked() {
 	if err := proc.SignalFD(g.child.PIDFD, unix.SIGKILL); err != nil {
-		g.log.Error("failed to kill the guard", "pid", g.child.PID, "err", err)
+		g.log.Error("failed to kill the fencing guard process", "pid", g.child.PID, "err", err)
 	}
 	_ = g.updates.Close() // its reader is gone
 	g.child, g.updates = nil, nil
@@ -168,9 +168,9 @@ func (g *Link) onExit(c *launch.Child, ws unix.WaitStatus) {
 	if g.ended || len(g.all()) == 0 {
 		return
 	}
-	g.log.Warn("the guard exited, starting a new one", "pid", c.PID, "status", fmt.Sprint(keeper.ExitOf(ws)))
+	g.log.Warn("the fencing guard process exited, starting a new one", "pid", c.PID, "status", fmt.Sprint(keeper.ExitOf(ws)))
 	if err := g.startLocked(); err != nil {
-		g.log.Error("failed to start a guard, so only this keeper enforces fencing", "err", err)
+		g.log.Error("failed to start the fencing guard process, so only this keeper enforces fencing", "err", err)
 		time.AfterFunc(writeTimeout, func() { g.task(g.retryStart) })
 	}
 }
@@ -200,7 +200,7 @@ func (g *Link) KillEarlierGuards() {
 		err = errors.Join(err, proc.Signal(s, unix.SIGKILL))
 	}
 	if err != nil {
-		g.log.Error("the guard of an earlier keeper may still be running", "err", err)
+		g.log.Error("the fencing guard process of an earlier keeper may still be running", "err", err)
 	}
 }
 

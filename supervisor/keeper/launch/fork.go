@@ -149,7 +149,7 @@ func (l *Launcher) forkLocked(n Program, path string, argv []string, attr *sysca
 	pid, err = syscall.ForkExec(path, argv, attr)
 	if err == nil && n.Tether > 0 {
 		if err := ArmTether(n.Tether, pid); err != nil { // the guard still covers the process
-			l.priorities.log.Error("failed to tether a process to the keeper and its fencing guard. If both exit, the kernel will not kill the process", "pid", pid, "err", err)
+			l.priorities.log.Error("failed to link a process to the keeper and its fencing guard. If both exit, the kernel will not kill the process", "pid", pid, "err", err)
 		}
 	}
 	return pid, err

@@ -192,7 +192,7 @@ func (h *Host) prepare(a Address, r *repairs) (s hostState) {
 		s.flaws = append(s.flaws, preferMemberRoutes(pool, r))
 	}
 	if a.Local {
-		s.flaws = append(s.flaws, because("connections to members that are not running time out instead of being refused", absentTable(a.Pool).restore(r)))
+		s.flaws = append(s.flaws, because("if a member is not running, connections to it time out instead of being refused", absentTable(a.Pool).restore(r)))
 	}
 	mode, err := sysctl("ipv4/conf/all/rp_filter")
 	if mode == "2" || a.IPv6.IsValid() {

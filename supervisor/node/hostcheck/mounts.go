@@ -51,7 +51,7 @@ func (h Host) judgeNoExec(mounts []mount) []Finding {
 		fixedBy("mkdir -p " + dir + " && mount --rbind " + dir + " " + dir + " && mount -o remount,bind,exec " + dir +
 			` && printf '%s\n' ` + spec.ShellWord(entry+" "+entry+" none bind,exec,nosuid,nodev 0 0") + " >>/etc/fstab")
 	if m.point == h.runDir {
-		f.Message += " Also remove the option from /etc/fstab."
+		f.Message += " Also remove the noexec option from /etc/fstab."
 		f.Fix = "mount -o remount,bind,exec " + dir
 	}
 	f.harmsMembers = slices.ContainsFunc(h.members, func(m Member) bool { return m.HasScripts })

@@ -69,7 +69,7 @@ func Open(dataDir, name string) (*Node, error) {
 	}
 	if id.Name != name {
 		return nil, fmt.Errorf("cannot use %s: it belongs to node %s, but the configured name is %s, and a node cannot be renamed. "+
-			"Remove the name key from the configuration, or set name: %[2]s", dataDir, id.Name, name)
+			"Remove the \"name\" setting from the configuration, or set name: %[2]s", dataDir, id.Name, name)
 	}
 	return id, nil
 }

@@ -89,13 +89,13 @@ func mayRecover(f Found, o Options) error {
 	voters := xslices.Count(f.Servers, func(s raftstore.Server) bool { return s.Voter })
 	switch {
 	case f.Trouble != "":
-		return fmt.Errorf("cannot recover: this version of supd cannot read the whole log (%s). Install the newest version that any node has run", f.Trouble)
+		return fmt.Errorf("cannot recover: this version of supd cannot read the whole Raft log (%s). Install the newest version that any node has run", f.Trouble)
 	case f.Cluster.ID == "":
 		return errors.New("cannot recover: this node's Raft store does not contain a cluster")
 	case slices.Contains(f.Workers, f.Node):
 		return errors.New("cannot recover on a worker, because other nodes do not accept a worker as their leader. Run the recovery on a node that is not a worker")
 	case voters > 1 && len(o.Seen) == 0 && !o.Alone:
-		return fmt.Errorf("cannot recover yet: the cluster has %d voters, and another voter may have a newer log than this node (position %s). "+
+		return fmt.Errorf("cannot recover yet: the cluster has %d voters, and another voter may have a newer Raft log than this node (position %s). "+
 			"Run supd recover on each remaining voter and pass their positions with --seen TERM:INDEX. If no other voter remains, use --alone", voters, f.Position())
 	}
 	for _, seen := range o.Seen {
@@ -104,7 +104,7 @@ func mayRecover(f Found, o Options) error {
 			return err
 		}
 		if term > f.LastTerm || term == f.LastTerm && index > f.LastIndex {
-			return fmt.Errorf("cannot recover on this node: another node has a newer log (position %s, compared with %s here). Run the recovery on that node instead", seen, f.Position())
+			return fmt.Errorf("cannot recover on this node: another node has a newer Raft log (position %s, compared with %s here). Run the recovery on that node instead", seen, f.Position())
 		}
 	}
 	if o.Confirm != f.Node {
@@ -178,7 +178,7 @@ func Moved(dataDir, confirm string) error {
 		return err
 	}
 	if confirm != id.ID {
-		return fmt.Errorf("confirmation required, nothing was changed. If supd has run on the original directory or on another copy since this copy was made, "+
+		return fmt.Errorf("confirmation required, nothing was changed. If supd has run on the original data directory or on another copy since this copy was made, "+
 			"use supd recover --rejoin instead. Otherwise, run the command again with --confirm %s", id.ID)
 	}
 	if err := raftstore.Accept(raftstore.Options{Dir: filepath.Join(dataDir, "raft"), ID: id.ServerID()}); err != nil || id.Copy == "" {

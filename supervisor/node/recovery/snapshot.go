@@ -36,7 +36,7 @@ func FromSnapshot(o Options, path string) (state.SnapshotMeta, error) {
 	case errors.Is(ierr, raftstore.ErrInUse):
 		return meta, ierr
 	case ierr == nil && in.Cluster.ID != "":
-		return meta, fmt.Errorf("cannot recover from a snapshot: this node's Raft store is intact (position %s) and also has the changes made after the snapshot. To recover from the store, run supd recover without --from-snapshot",
+		return meta, fmt.Errorf("cannot recover from a snapshot: this node's Raft store is intact (position %s) and also has the changes made after the snapshot. To recover from the Raft store, run supd recover without --from-snapshot",
 			Found{Inspection: in}.Position())
 	}
 	if err := mayRecoverFromFile(id.ID, creds, v, o); err != nil {
@@ -107,7 +107,7 @@ func mayRecoverFromFile(node string, creds *pki.Store, v *state.View, o Options)
 		return refuse("this node does not have the cluster's secret, which is needed to issue certificates. Use another node that is not a worker, " +
 			"or copy the files seed, ca.pem and gossip from DATA/pki on such a node to DATA/pki on this node (mode 0600)")
 	case !o.Alone:
-		return refuse("another voter may have an intact Raft store, which would be newer than the snapshot. Run supd recover on each voter, and recover the one with the highest position. " +
+		return refuse("another voter may have an intact Raft store, which would be newer than the snapshot. Run supd recover on each voter, and recover the voter with the highest Raft log position. " +
 			"If no voter has an intact store, run this command again with --alone")
 	case o.Confirm != node:
 		return fmt.Errorf("confirmation required, nothing was changed. Make sure that you recover only one node from the snapshot. Then run the command again with --confirm %s", node)

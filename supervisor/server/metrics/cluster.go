@@ -25,7 +25,7 @@ func (s sink) addresses(use spec.AddressUse) {
 	if use.Size == 0 {
 		return
 	}
-	s.gauge("supd_addresses", "Total number of member addresses in the address pool, or in the loopback plan if there is no pool.", float64(use.Size))
+	s.gauge("supd_addresses", "Total number of member addresses in the address pool, or in the cluster's loopback range if there is no pool.", float64(use.Size))
 	held := map[string]int{}
 	for _, h := range use.Holders {
 		held[h.Namespace] += h.Held
