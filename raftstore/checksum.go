@@ -66,7 +66,7 @@ func (s checksummedLog) GetLog(index uint64, l *raft.Log) error {
 		return err
 	}
 	if l.Index != index || !bytes.Equal(l.Extensions, entryChecksum(l)) {
-		return fmt.Errorf("%w: checksum mismatch in log entry %d", ErrDamaged, index)
+		return fmt.Errorf("%w: checksum mismatch in Raft log entry %d", ErrDamaged, index)
 	}
 	l.Extensions = nil
 	return nil
@@ -124,7 +124,7 @@ func (s *Store) checkOwner() error {
 	case err == nil && string(b) == s.o.ID:
 		return nil
 	case err == nil:
-		return fmt.Errorf("%w (%s), not to this one (%s). Restore this server's store if you still have it", ErrForeign, b, s.o.ID)
+		return fmt.Errorf("%w (%s), not to this server (%s). Restore this server's own Raft store if you still have it", ErrForeign, b, s.o.ID)
 	case !errors.Is(err, raftboltdb.ErrKeyNotFound):
 		return err
 	}

@@ -132,7 +132,7 @@ func (s *Store) restore(indexes []uint64) error {
 			continue
 		}
 		if i != last+1 {
-			return fmt.Errorf("%w: log entries %d to %d are missing", ErrDamaged, last+1, i-1)
+			return fmt.Errorf("%w: Raft log entries %d to %d are missing", ErrDamaged, last+1, i-1)
 		}
 		last = i
 		if l.Type == raft.LogCommand {
@@ -141,7 +141,7 @@ func (s *Store) restore(indexes []uint64) error {
 		reached = reached || i == known.Index && l.Term == known.Term
 	}
 	if last < known.Index {
-		return fmt.Errorf("%w: log entry %d was applied, but the log ends at entry %d", ErrDamaged, known.Index, last)
+		return fmt.Errorf("%w: Raft log entry %d was applied, but the log ends at entry %d", ErrDamaged, known.Index, last)
 	}
 	if reached {
 		s.applied = known

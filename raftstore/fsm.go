@@ -58,7 +58,7 @@ func (s *Store) apply(v *state.View, l *raft.Log) (*state.View, state.Result) {
 	if err != nil {
 		why := fmt.Sprintf("log entry %d: %v", l.Index, err)
 		s.setTrouble(&why)
-		s.log.Error("cannot decode log entry, stopped applying the log. Upgrade supd on this node", "index", l.Index, "err", err)
+		s.log.Error("stopped applying the Raft log because an entry cannot be decoded. Upgrade supd on this node", "index", l.Index, "err", err)
 		return v, state.Result{Index: l.Index, Err: notUnderstood(why)}
 	}
 	s.checkpoints.pass(v, e.At)

@@ -153,7 +153,7 @@ func (g *greeted) Read(b []byte) (int, error) {
 	if own := g.s.View().Cluster; g.cluster != "" && g.cluster == cmp.Or(own.ID, g.s.founded) && g.recovered != own.Recovered {
 		g.s.divergedAt.Store(new(time.Now()))
 		if _, logged := g.s.divergedLogged.LoadOrStore(g.recovered, true); !logged {
-			g.s.log.Error("rejected Raft messages from a node whose log has diverged from this node's log because of a manual recovery. "+
+			g.s.log.Error("rejected Raft messages from a node whose log has diverged from this node's Raft log because of a manual recovery. "+
 				"On the node whose log you want to discard, stop supd, run supd recover --rejoin, and start supd again", "own", own.Recovered, "other", g.recovered)
 		}
 		return 0, errWrongServer

@@ -159,7 +159,7 @@ func (l *walLog) write(change func() error) error {
 		return err
 	}
 	if err := l.rewrite(); err != nil {
-		return fmt.Errorf("cannot start a new log segment: %w", err)
+		return fmt.Errorf("cannot start a new Raft log segment: %w", err)
 	}
 	return try()
 }

@@ -145,7 +145,7 @@ func (t *tx) restoreSet(s *View, old *Set) {
 // checkFixed refuses a restored definition that would take identity or data from the present members.
 func checkFixed(old, next *Set) *spec.Error {
 	fixed := func(field string, from, to any) *spec.Error {
-		return refuse("FixedField", "%s of statefulset %s cannot be changed from %v to %v. Delete the set, which retains its volumes, and apply it again", field, old.Meta.Name, from, to)
+		return refuse("FixedField", "%s of statefulset %s cannot be changed from %v to %v. Delete the set and apply it again. Its volumes are retained unless volumeRetention.whenDeleted is Delete", field, old.Meta.Name, from, to)
 	}
 	if old.Spec.ServiceName != next.Spec.ServiceName {
 		return fixed("spec.serviceName", old.Spec.ServiceName, next.Spec.ServiceName)
@@ -186,7 +186,7 @@ func (t *tx) restoreVolumes(s *View) {
 			v := t.revise(old)
 			v.Reason, v.Message = "", ""
 			t.moveVolume(v, spec.VolumeRetained)
-			t.warn(ns, "volume/"+name, "Restored", "the directory on node %s was deleted after the snapshot was taken. The member cannot start until you restore the directory manually", v.Node)
+			t.warn(ns, "volume/"+name, "Restored", "the directory on node %s was deleted after the snapshot was taken. The member cannot start until you put the volume's directory back manually, for example from a backup", v.Node)
 		}
 	}
 }
@@ -242,7 +242,7 @@ func (v *View) MissingAfterRestore(s *View) (out []string) {
 			what = "its node " + old.Node + " is no longer in the cluster"
 		case fateDeleted:
 			what = "it was deleted from node " + old.Node + " after the snapshot was taken"
-			then = old.Member() + " cannot start until you restore the directory manually or abandon the volume"
+			then = old.Member() + " cannot start until you put the volume's directory back manually or abandon the volume"
 		}
 		out = append(out, "statefulset "+set.Meta.Key()+" is missing volume "+old.Name()+": "+what+". Member "+then)
 	}

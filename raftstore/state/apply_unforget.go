@@ -54,7 +54,7 @@ func (c *UnforgetNode) apply(t *tx) *spec.Error {
 	case f.Until.IsZero():
 		return refuse("TooLate", "cannot unforget node %s (ID %s): it was forgotten at %s by an older supd version that did not keep its record. Join the host again with an empty data directory", f.Name, f.ID, f.At.Format(timeForm))
 	case !f.MayReturn(t.now):
-		return refuse("TooLate", "cannot unforget node %s (ID %s): the deadline passed at %s. Join the host again with an empty data directory", f.Name, f.ID, f.Until.Format(timeForm))
+		return refuse("TooLate", "cannot unforget node %s (ID %s): the deadline for bringing it back passed at %s. Join the host again with an empty data directory", f.Name, f.ID, f.Until.Format(timeForm))
 	case other != nil:
 		return refuse(spec.ReasonNameTaken, "cannot unforget node %s (ID %s): another node (ID %s) now uses its name. Remove that node first (supctl cluster leave %s), then run: supctl node unforget %s", f.Name, f.ID, other.ID, f.Name, f.ID)
 	}

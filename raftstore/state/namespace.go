@@ -126,9 +126,9 @@ func (c *SetRestricted) apply(t *tx) *spec.Error {
 	}
 	t.Cluster.Restricted = c.Restricted
 	if c.Restricted {
-		t.event("", "cluster/"+t.Cluster.ID, "Configured", "the default rules now apply to limited accounts in namespaces without rules")
+		t.event("", "cluster/"+t.Cluster.ID, "Configured", "the default rules now apply to namespace-limited accounts in any namespace that has no rules of its own")
 	} else {
-		t.warn("", "cluster/"+t.Cluster.ID, "Configured", "limited accounts can now run anything in namespaces without rules")
+		t.warn("", "cluster/"+t.Cluster.ID, "Configured", "namespace-limited accounts can now run anything in a namespace that has no rules")
 	}
 	return nil
 }

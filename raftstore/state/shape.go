@@ -271,7 +271,7 @@ func larger(a, b spec.Quantity) bool {
 func (t *tx) checkChange(old *Set, s *Set) *spec.Error {
 	name := s.Meta.Name
 	if from, to := old.Spec.Network.Mode, s.Spec.Network.Mode; !modeMayChange(from, to) {
-		return refuse("FixedField", "spec.network.mode of statefulset %s cannot be changed from %s to %s, because every member would get a new address while peers and clients still use the current one. Delete the set, which retains its volumes, and apply it again", name, from, to)
+		return refuse("FixedField", "spec.network.mode of statefulset %s cannot be changed from %s to %s, because every member would get a new address while peers and clients still use the current one. Delete the set and apply it again. Its volumes are retained unless volumeRetention.whenDeleted is Delete", name, from, to)
 	}
 	for _, v := range s.Spec.Volumes {
 		for _, was := range old.Spec.Volumes {

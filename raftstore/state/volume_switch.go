@@ -61,7 +61,7 @@ func (t *tx) keepPrevious(old *Volume, next string, cause switchCause) {
 	case cause == outdated:
 		v.Marked = true
 		t.moveVolume(v, spec.VolumeAbandoned)
-		t.warn(v.Namespace, object, "SetAside", "member %s was started on a newer directory on node %s, but that start was lost from the Raft log. The older directory on node %s is kept as %s. To use it instead, run: supctl volume adopt %s", v.Member(), next, v.Node, v.Name(), v.Name())
+		t.warn(v.Namespace, object, "SetAside", "member %s was started on a newer directory on node %s, but the record of that start was lost from the Raft log. The older directory on node %s is kept as %s. To use it instead, run: supctl volume adopt %s", v.Member(), next, v.Node, v.Name(), v.Name())
 	case cause == replaced:
 		m := t.Member(v.Namespace, v.Set, v.Ordinal)
 		v.LastEpoch, v.UsedAt, v.Marked, v.Revived = m.Epoch, m.Seen.StartedAt, false, false

@@ -59,7 +59,7 @@ func Form(self string, expect int, committed string, peers []Peer) Formation {
 	}
 	sort.Slice(fresh, func(i, j int) bool { return fresh[i].ID < fresh[j].ID })
 	if len(fresh) != expect {
-		w := fmt.Sprintf("for the number of nodes to match bootstrap_expect %d (found %d)", expect, len(fresh))
+		w := fmt.Sprintf("for the number of nodes to match bootstrap_expect (expected %d, found %d)", expect, len(fresh))
 		if others > 0 {
 			w += fmt.Sprintf(", ignoring %d with a different bootstrap_expect", others)
 		}

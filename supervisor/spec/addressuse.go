@@ -56,7 +56,7 @@ func (u AddressUse) Advice() string {
 	if more := len(u.Holders) - len(names); more > 0 {
 		names = append(names, fmt.Sprintf("and %d more", more))
 	}
-	text := ". Addresses by set: " + strings.Join(names, ", ") + ". An address is freed when its set and the member's volumes are deleted"
+	text := ". Addresses by set: " + strings.Join(names, ", ") + ". A member's address is freed when its set and its volumes are deleted"
 	if i := slices.IndexFunc(u.Holders, func(h AddressHolder) bool { return h.Next != "" }); i >= 0 {
 		text += ". If " + u.Holders[i].Set + " and its data are no longer needed, run: " + u.Holders[i].Next
 	}

@@ -85,7 +85,7 @@ func IsVarName(name string) bool {
 func (v *validator) envDir(at string, e EnvVar) {
 	v.err(at+".fromDir", checkAbsolute(e.FromDir))
 	if e.Name != "" || e.Value != "" || e.FromFile != "" {
-		v.bad(at+".fromDir", "fromDir cannot be combined with name, value or fromFile, because the files in the directory provide the names and values")
+		v.bad(at+".fromDir", "fromDir cannot be combined with the name, value or fromFile fields, because the files in the directory provide the names and values")
 	}
 	if e.Prefix != "" && !IsVarName(e.Prefix) {
 		v.bad(at+".prefix", "%q is not a valid prefix for environment variable names", e.Prefix)
@@ -96,12 +96,12 @@ func (v *validator) envDir(at string, e EnvVar) {
 func (v *validator) fileDir(at string, f File) {
 	v.err(at+".fromDir", checkAbsolute(f.FromDir))
 	if f.Content != "" || f.FromFile != "" {
-		v.bad(at+".fromDir", "fromDir cannot be combined with content or fromFile, because the files in the directory provide the content")
+		v.bad(at+".fromDir", "fromDir cannot be combined with the content or fromFile fields, because the files in the directory provide the content")
 	}
 }
 
 func (v *validator) optional(at string, optional bool, source string) {
 	if optional && source == "" {
-		v.bad(at+".optional", "optional is valid only with fromFile or fromDir")
+		v.bad(at+".optional", "the optional field is valid only with fromFile or fromDir")
 	}
 }

@@ -26,11 +26,11 @@ func (v *validator) hooks(at string, p *Process) {
 		case h.Signal != "" && name != HookPeersChanged:
 			v.bad(at+".signal", "the signal field is valid only for the %s hook", HookPeersChanged)
 		case h.Signal != "" && (len(h.Command) > 0 || h.HTTP != nil):
-			v.bad(at+".signal", "command, http and signal are mutually exclusive")
+			v.bad(at+".signal", "the command, http and signal fields are mutually exclusive")
 		case h.Signal != "":
 			v.signal(at+".signal", h.Signal)
 		case h.HTTP != nil && len(h.Command) > 0:
-			v.bad(at+".http", "command and http are mutually exclusive")
+			v.bad(at+".http", "the command and http fields are mutually exclusive")
 		case h.HTTP != nil && !allowsHTTP(name):
 			v.bad(at+".http", "the %s hook cannot use http because it runs before the process starts. Use a command instead", name)
 		case h.HTTP != nil:

@@ -82,7 +82,7 @@ func NamespaceWarnings(v *state.View, n *state.Namespace) (out []string) {
 		out = append(out, PlacementWarnings(v, name, s.Meta.Name)...)
 	}
 	for _, over := range v.Excess(name, v.QuotaOf(name, policy.DefaultQuota(v, name, policy.Admin))) {
-		out = append(out, "the namespace is over its quota: "+over+". Running members are not stopped, but the namespace cannot grow")
+		out = append(out, "the namespace is over its quota: "+over+". Running members are not stopped, but the namespace's usage cannot increase")
 	}
 	return out
 }

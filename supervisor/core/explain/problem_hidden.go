@@ -25,7 +25,7 @@ func (t *setTracer) addDataAtRisk() {
 	if risk := programs.DataAtRisk(&t.set.Spec, r.Template); risk != "" {
 		t.entry(t.ref, reasonDataAtRisk, func(p *problem) {
 			p.Severity, p.Title, p.Message = api.SeverityError, t.ref.Name+" will lose its data at the next restart", risk
-			p.Next = "dump the data, apply a corrected definition, then restore the dump"
+			p.Next = "export the data, apply a corrected definition, then import the data again"
 			p.offer(t.command("describe statefulset " + t.ref.Name))
 		})
 	}

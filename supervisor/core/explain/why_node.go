@@ -29,7 +29,7 @@ func explainNode(v *state.View, n *state.Node, k known.Facts) api.Explanation {
 	}
 	if n.Evicted() {
 		x.Wanted, x.Actual, x.Since = "removed from the cluster", x.Actual+", evicted", timePtr(n.EvictedAt)
-		x.Rule = "the other nodes reject an evicted node. When its lease expires, its members are handled as if the node were lost"
+		x.Rule = "the other nodes reject an evicted node. When the evicted node's lease expires, its members are handled as if the node were lost"
 		x.Next, x.Command = "power off the host, then forget the node", "supctl node forget "+n.Name
 		x.Details = append(x.Details, "if the eviction was a mistake, forget the node (supctl node forget "+n.Name+") and then restore it (supctl node unforget "+n.Name+")")
 		return x

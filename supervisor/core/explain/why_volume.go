@@ -70,7 +70,7 @@ func explainVolume(v *state.View, vol *state.Volume) api.Explanation {
 	}
 	if n := v.Node(vol.Node); n != nil && n.State != spec.NodeReady {
 		x.Details = append(x.Details, "node "+vol.Node+" is "+n.State)
-		x.Next = "the volume cannot change until node " + vol.Node + " is reachable again"
+		x.Next = "operations on the volume cannot complete until node " + vol.Node + " is reachable again"
 	}
 	if vol.Reason != "" {
 		x.Actual += ": " + vol.Reason + ", " + vol.Message

@@ -54,7 +54,7 @@ func (p *planner) rangeIsFull(mode, ns string) string {
 			others -= h.Held
 		}
 		if others > 0 {
-			text += fmt.Sprintf(". Other namespaces use %d of the addresses, which an admin can list (supctl cluster status)", others)
+			text += fmt.Sprintf(". Other namespaces use %d of the addresses. An admin can see the usage by namespace (supctl cluster status)", others)
 		}
 	}
 	if p.full == nil {

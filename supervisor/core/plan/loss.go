@@ -44,9 +44,9 @@ func (p *planner) waitNode(w *setPlan, m *state.Member) {
 	case n != nil && n.State == spec.NodeSuspect && fence && !p.v.HasVolumes(w.s, m.Ordinal) && m.Fenced():
 		p.waitBecause(w.s, m.Name(), spec.ReasonNodeSuspect, "its node %s is not responding. The member will fail over once the node's lease has expired and the node is declared Lost", m.Node)
 	case fence && p.v.HasVolumes(w.s, m.Ordinal):
-		p.waitBecause(w.s, m.Name(), spec.ReasonVolumeNodeLost, "its node %s, which holds its data, is not responding. The member may still be running there, so it cannot be started on another node", m.Node)
+		p.waitBecause(w.s, m.Name(), spec.ReasonVolumeNodeLost, "its data is on node %s, which is not responding. The member may still be running there, so it cannot be started on another node", m.Node)
 	case fence:
-		p.waitBecause(w.s, m.Name(), spec.ReasonNotFenced, "its node %s is not responding and never confirmed that this instance is fenced, so the member cannot be started on another node", m.Node)
+		p.waitBecause(w.s, m.Name(), spec.ReasonNotFenced, "its node %s is not responding and never confirmed that it would stop the member on lease expiry, so the member cannot be started on another node", m.Node)
 	default:
 		p.waitBecause(w.s, m.Name(), spec.ReasonNodeLost, "its node %s is not responding. The member may still be running there, so it cannot be started on another node", m.Node)
 	}

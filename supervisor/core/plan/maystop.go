@@ -48,7 +48,7 @@ func (p *planner) askConsent(m *state.Member) string {
 				return "the answer is unknown: " + cause
 			}
 		}
-		return "the probe just answered no"
+		return "the latest probe run did not allow the stop"
 	default:
 		p.out.Asks = append(p.out.Asks, Ask{Namespace: m.Namespace, Set: m.Set, Ordinal: m.Ordinal, Node: m.Node, Epoch: m.Epoch})
 		return "the probe is running"

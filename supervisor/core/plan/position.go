@@ -70,7 +70,7 @@ func (p *planner) startCold(w *setPlan) {
 	if len(w.wanted) == 0 { // the set is scaled to zero
 		return
 	}
-	p.wait(w.s, w.s.Meta.Name, spec.ReasonPositionWaits, "is down, and no member has its data any more. If the data is permanently lost, bootstrap the set from scratch: supctl restart %s", w.named())
+	p.wait(w.s, w.s.Meta.Name, spec.ReasonPositionWaits, "is down, and none of its members has any data left. If the data is permanently lost, bootstrap the set from scratch: supctl restart %s", w.named())
 }
 
 // waitPosition adds the wait of a cold start for m.

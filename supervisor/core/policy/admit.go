@@ -94,7 +94,7 @@ func admitSet(before, v *state.View, s *state.Set, by Author, t spec.Template) e
 		problems = append(problems, spec.Problem{Path: "spec.isolation", Message: "isolation: Host requires a privileged namespace, because it lets the set see other members"})
 	}
 	if OnHostNetwork(v, s) && !hadHostNetwork(before, v, s) {
-		problems = append(problems, spec.Problem{Path: "spec.network.mode", Message: "the set uses the host network, but the namespace allows only network mode Pool because its hostNetwork rule is not set"})
+		problems = append(problems, spec.Problem{Path: "spec.network.mode", Message: "the set uses the host network, but the namespace requires mode: Pool because its hostNetwork rule is not set"})
 	}
 	if len(problems) > 0 {
 		return r.Refusal(s.Meta.Name, problems)
@@ -102,7 +102,7 @@ func admitSet(before, v *state.View, s *state.Set, by Author, t spec.Template) e
 	own := r.OwnUser()
 	for other := range v.Sets("") {
 		if ns := other.Meta.Namespace; ns != r.Namespace && spec.NamespaceUser(ns) == own {
-			return notAllowed("cannot use namespace %s: its user ID %s happens to collide with that of another namespace. Ask an admin for a namespace with a different name", r.Namespace, own)
+			return notAllowed("cannot use namespace %s: its user ID %s is already used by another namespace. Ask an admin for a namespace with a different name", r.Namespace, own)
 		}
 	}
 	// Members of older revisions run the newest mayStop probe, and a partition starts more of them.
@@ -136,7 +136,7 @@ func MayEnter(v *state.View, s *state.Set, by Author) error {
 		return nil
 	}
 	if why := Beyond(v, s); why != "" {
-		return notAllowed("a limited account cannot change or run commands in statefulset %s, because the set violates the rules of namespace %s: %s. A cluster admin can change the set or the rules (supctl describe namespace %[2]s)",
+		return notAllowed("a namespace-limited account cannot change or run commands in statefulset %s, because the set violates the rules of namespace %s: %s. A cluster admin can change the set or the rules (supctl describe namespace %[2]s)",
 			s.Meta.Name, s.Meta.Namespace, why)
 	}
 	return nil

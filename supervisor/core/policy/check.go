@@ -73,7 +73,7 @@ func (r Rules) CheckShare(set *spec.StatefulSetSpec, t spec.Template) []spec.Pro
 }
 
 func requiredByQuota(resource, limit string) string {
-	return "one is required because the namespace sets quota." + resource + " to " + limit
+	return "a limit is required because the namespace sets quota." + resource + " to " + limit
 }
 
 // checker collects problems. at is the path of the part that is being checked, and what is its name in messages.
