@@ -29,7 +29,7 @@ func (p *Pool) Take(c Claim, epoch uint64, node string) (err error) {
 func (p *Pool) OnceDone(c Claim, step string) (err error) {
 	defer setOp("record step "+step+" in the claim file of volume "+c.Name, &err)
 	if step == "" {
-		return refuse(ErrInvalid, "", "the step has no name")
+		return refuse(ErrInvalid, "", "the init step has no name")
 	}
 	return p.update(c, func(_ *folder, h *claimRecord) (bool, error) {
 		if slices.Contains(h.Once, step) {

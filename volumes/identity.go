@@ -204,5 +204,5 @@ func (p *Pool) wrongPool(id string) error {
 		what = "contains a different volume pool from the one this node uses"
 	}
 	return refuse(ErrMissing, p.o.Dir, p.o.Dir+" "+what+", so supd will not create or delete volumes there. Check that the correct disk is mounted. "+
-		"If that disk is permanently lost, accept the directory as it is: install -D /dev/null "+filepath.Join(p.o.Dir, poolName))
+		"If that disk is permanently lost, accept the directory's current contents by running: install -D /dev/null "+filepath.Join(p.o.Dir, poolName))
 }

@@ -137,7 +137,7 @@ func (p *Pool) identify(dir *folder, name string, f *Found) {
 	var ok bool
 	f.Name, f.UID8, ok = splitDir(strings.TrimPrefix(name, gonePrefix(f)))
 	if !ok {
-		foreign("the directory name is not in the form NAME.UID8")
+		foreign("the volume directory's name is not in the form NAME.UID8")
 		return
 	}
 	cont, err := p.disk.open(dir, name)

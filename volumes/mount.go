@@ -68,7 +68,7 @@ func (p *Pool) checkMount(cont *folder, v place) error {
 		if accepted || err != nil {
 			return err
 		}
-		return refuse(ErrMissing, cont.at(dataName), why+". To use the directory as it is instead, run: touch "+cont.at(acceptName))
+		return refuse(ErrMissing, cont.at(dataName), why+". To accept the volume directory's current contents instead, run: touch "+cont.at(acceptName))
 	}
 	return nil
 }
@@ -97,7 +97,7 @@ func (m dataMount) wrong(h claimRecord, path string) string {
 	case m.mark != "" && m.mark != h.UID:
 		return "the file system mounted at " + path + " (" + m.own.String() + ") belongs to another volume (uid " + m.mark + "). Mount the correct file system"
 	case m.mark == "" && m.empty && !h.Fresh && h.Epoch > 0:
-		return "an empty file system (" + m.own.String() + ") is mounted at " + path + ", but the member previously wrote data there. Mount the correct file system, or copy the data onto this one"
+		return "an empty file system (" + m.own.String() + ") is mounted at " + path + ", but the member previously wrote data there. Mount the correct file system, or copy the data onto the empty one"
 	}
 	return ""
 }

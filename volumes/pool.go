@@ -110,7 +110,7 @@ func (p *Pool) checkBase(b *folder) error {
 func checkFileSystem(path string, magic int64) error {
 	if name, ok := networkFS(magic); ok {
 		return refuse(ErrNetworkFS, path, path+" is on "+name+
-			", where other hosts may not see file locks. Set data_dir (or --dir for supd dev) to a directory on a local disk")
+			", where file locks may not be visible to other hosts. Set data_dir (or --dir for supd dev) to a directory on a local disk")
 	}
 	return nil
 }

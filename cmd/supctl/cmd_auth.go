@@ -52,7 +52,7 @@ token also identifies the cluster, so you do not need a CA file.
 
 With --certificate, supctl generates a private key locally and the cluster signs a certificate
 for it. The key never leaves this host. supctl writes NAME.key, NAME.pem and NAME.ca.pem, for
-use with --key, --cert and --ca. To replace NAME with another prefix, use --out.
+use with --key, --cert and --ca. To give the files a prefix other than NAME, use --out.
 
 Exit status: 0 success, 2 usage error, 4 refused or the account already exists, 5 no leader.`,
 		Example: `  supctl auth create ci --role operator --namespace web --expires 90d --out ci.token

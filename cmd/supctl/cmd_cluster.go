@@ -46,7 +46,7 @@ Exit status: 0 success, 5 daemon unreachable.`,
 	cmd.AddCommand(status,
 		a.freezeCommand("freeze", "Prevent the cluster from starting, stopping or moving members",
 			`Freeze the cluster until you run supctl cluster unfreeze. A frozen cluster does not start,
-stop, assign or move members, and does not delete directories.
+stop, assign or move members, and does not delete volume directories.
 
 Running members keep running, and are restarted in place if they crash. A member that is
 already stopping finishes its shutdown. Nodes are still marked Suspect or Lost.
@@ -54,7 +54,7 @@ already stopping finishes its shutdown. Nodes are still marked Suspect or Lost.
 New definitions and requests to scale, restart or drain are accepted, but do not take effect
 until you unfreeze the cluster. Requests to delete a member or release a volume are refused.`, "frozen", (*client.Client).Freeze),
 		a.freezeCommand("unfreeze", "Resume normal operation after a freeze",
-			"Unfreeze the cluster. All changes that were waiting take effect.", "unfrozen", (*client.Client).Unfreeze),
+			"Unfreeze the cluster. Changes that were deferred by the freeze take effect.", "unfrozen", (*client.Client).Unfreeze),
 		a.restrictCommand(),
 		a.unrestrictCommand(),
 		a.transferLeaderCommand(),
@@ -88,8 +88,8 @@ func (a *app) transferLeaderCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "transfer-leader [NODE]",
 		Short: "Transfer leadership to another voter",
-		Long: `Transfer leadership to NODE, or by default to the voter with the most up-to-date log. Members
-are not affected. The command returns once the new leader is known.
+		Long: `Transfer leadership to NODE, or by default to the voter with the most up-to-date Raft log.
+Members are not affected. The command returns once the new leader is known.
 
 Exit status: 0 success, 3 node not found, 4 the node is not a voter or did not take over,
 5 no leader.`,

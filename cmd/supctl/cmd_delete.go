@@ -38,7 +38,7 @@ When you delete several objects, sets are deleted first. Services, Programs and 
 follow once the sets are gone.
 
 Deleted sets, services and Programs are kept for 30 days. During that time, supctl undelete
-restores them, including a set's directories.
+restores them, including a set's volumes.
 
 Exit status: 0 accepted, 3 not found, 4 refused, 5 no leader, 6 timed out.`,
 		Example: `  supctl delete sts web --wait

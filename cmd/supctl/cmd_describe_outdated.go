@@ -12,7 +12,7 @@ func (d *describer) staleSecrets(set string, members ...spec.Member) {
 			rows = append(rows, []string{m.Metadata.Name, m.Spec.Node, s.Path, s.State})
 		}
 	}
-	d.changedFiles("Outdated secrets", rows, "Members keep the values that they were started with. Once the files are correct on every node", set, members)
+	d.changedFiles("Outdated secrets", rows, "Members keep the secret values that they were started with. Once the files are correct on every node", set, members)
 }
 
 // outdatedFiles lists the programs and libraries that members of a set run and that have changed on disk, if there are any.

@@ -186,7 +186,7 @@ func (d *describer) node(ctx context.Context, name string) error {
 	d.field("Leader", "%t", n.Status.Leader)
 	d.field("Voter", "%t", n.Status.Voter)
 	if n.Status.Worker {
-		d.field("Worker", "this node only runs members. It has only the labels that were set with supctl node label")
+		d.field("Worker", "this node only runs members. Its only labels are those set with supctl node label")
 	}
 	lease := "none: " + n.Status.LeaseUntilReason
 	if n.Status.LeaseUntil != nil {

@@ -42,7 +42,8 @@ The drain is complete when the node's keeper reports that all members have stopp
 point, supctl node list shows the node as Drained. The drain stays in effect across leader
 changes and node restarts, until you run supctl node uncordon.
 
-You cannot scale down a set while one of its members is drained, unless you name that member:
+You cannot scale down a set while one of its members is drained, unless you accept that member
+as lost:
 supctl scale NAME --replicas N --accept-unhealthy MEMBER
 
 A drain cannot finish if it would keep more members of a set stopped than the budget allows.

@@ -16,14 +16,14 @@ open connections, and all join tokens are revoked. To empty a node gracefully, u
 drain instead.
 
 The node's members are treated like those of a lost node. Members with onNodeLoss: Fence start
-on other nodes once the lease has expired. The others wait until you run supctl node forget.
+on other nodes once the lease has expired. Other members wait until you run supctl node forget.
 If supd on the evicted node still behaves normally, it stops all members and keeps their
 directories.
 
 The host still has its copy of the cluster's secrets, so run supctl cluster rotate-ca next.
 
-The eviction is refused if the remaining voters do not form a majority. To confirm it, type
-the node's name at the prompt or pass --confirm NODE.
+The eviction is refused if the remaining voters do not form a majority. To confirm the
+eviction, type the node's name at the prompt or pass --confirm NODE.
 
 Exit status: 0 success, 3 not found, 4 refused, 5 no leader.`,
 		Example:     "  supctl node evict node-3 --confirm node-3 --reason 'disk stolen'",

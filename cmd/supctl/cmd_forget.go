@@ -29,7 +29,8 @@ You can undo this for 30 days with supctl node unforget.
 Warning: power off the host first. If it is only partitioned from the cluster, its members
 with onNodeLoss: Keep run alongside their replacements, and can still write data and serve
 clients (split brain). This lasts until the node learns that it was forgotten. It then stops
-all members immediately, keeps and marks their directories, and starts nothing else.
+all members immediately, marks their directories as abandoned, and starts nothing else. The
+data is kept.
 
 To confirm, type the node's name at the prompt or pass --confirm NODE.
 
@@ -110,7 +111,7 @@ func forgetSummary(ctx context.Context, c *client.Client, node string) (out []st
 		what  string
 	}{
 		{move, "These members will start on other nodes: "},
-		{wait, "These members will stay down until you abandon their volumes, and will then start with empty ones: "},
+		{wait, "These members will stay down until you abandon their volumes, and will then start with empty volumes: "},
 		{kept, "These volumes will remain on the host: "},
 	} {
 		if len(l.names) > 0 {
@@ -124,7 +125,7 @@ func (a *app) nodeUnforgetCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "unforget NODE",
 		Short: "Restore a forgotten node and its data",
-		Long: `Add a forgotten node back to the cluster, for example if you forgot it by mistake or its host
+		Long: `Add a forgotten node back to the cluster, for example if you removed it by mistake or its host
 has recovered. The node keeps its labels, and is Lost until its daemon responds.
 
   - Members and volumes that have not been replaced belong to the node again.
@@ -132,8 +133,9 @@ has recovered. The node keeps its labels, and is Lost until its daemon responds.
     node, and you can reuse them with supctl volume adopt.
 
 The node reconnects automatically within 30 seconds once supd is running on it. If it had
-already learned that it was forgotten, it has stopped its members and marked their directories.
-Those members start again with all of their data. Otherwise, its members keep running.
+already learned that it was forgotten, it has stopped its members and marked their directories
+as abandoned. Those members start again with all of their data. If the node never learned
+that it was forgotten, its members keep running.
 
 You can restore a node for 30 days, unless it left with supctl cluster leave or another host
 now uses its name. If several forgotten nodes had the same name, the most recently forgotten

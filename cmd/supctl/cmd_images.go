@@ -28,7 +28,7 @@ Exit status: 0 success, 2 the image has no built-in Program.`,
 		Args:        cobra.MaximumNArgs(1),
 		Annotations: map[string]string{outputs: "json yaml"},
 	}
-	cmd.Flags().StringVar(&name, "name", "", "name for the printed Program. A Program applies to the image with the same name (default IMAGE)")
+	cmd.Flags().StringVar(&name, "name", "", "name for the printed Program. The name must match the image that your sets use (default IMAGE)")
 	cmd.RunE = a.do(func(_ *cobra.Command, args []string) error {
 		switch {
 		case len(args) == 1:

@@ -171,10 +171,10 @@ func (a *app) leaveCommand() *cobra.Command {
 		Use:   "leave [NODE]",
 		Short: "Permanently remove a running node from the cluster",
 		Long: `Permanently remove NODE from the cluster. The default is the node that supctl connects to.
-Another node takes over its vote, its record is deleted, and its daemon exits.
+Another node takes over its vote. The departing node's record is deleted, and its daemon exits.
 
-The node's data directory is kept and marked. supd does not start with that directory again
-unless you provide a new join token, and the host then joins as a new node.
+The node's data directory is kept, with a record that the node has left. supd does not start
+with that directory again unless you provide a new join token. The host then joins as a new node.
 
 The command is refused while the node has members or volumes. Drain the node, scale down and
 release its volumes first. It is also refused for the last node, or if the remaining nodes

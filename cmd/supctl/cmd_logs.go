@@ -29,7 +29,7 @@ before each line. With -f, supctl also picks up members that start later, and ke
 a member that moves to another node.
 
 By default, the log covers the current run of the process. With --since or --since-time, it
-also includes earlier runs, of which five are kept. These options are accurate to about two
+also includes up to five earlier runs. These options are accurate to about two
 seconds, and err on the side of showing more. Times from --timestamps can be up to two seconds
 late, or more in the older part of a long log.
 
@@ -47,7 +47,7 @@ Exit status: 0 success, 2 usage error, 3 not found, 4 refused or access revoked 
 	}
 	cmd.Flags().BoolVarP(&o.Follow, "follow", "f", false, "keep running and print new lines")
 	cmd.Flags().IntVar(&o.Tail, "tail", -1, "number of recent lines to print, or -1 for all")
-	cmd.Flags().DurationVar(&o.Since, "since", 0, "print only lines newer than this duration, such as 10m")
+	cmd.Flags().DurationVar(&o.Since, "since", 0, "print only lines written within this duration, such as 10m")
 	cmd.Flags().StringVar(&sinceTime, "since-time", "", "print only lines written since this time (RFC 3339)")
 	cmd.Flags().BoolVarP(&o.Previous, "previous", "p", false, "print the log of the previous run")
 	cmd.Flags().StringVarP(&o.Process, "process", "c", "", "print the log of this process (default: the main process)")

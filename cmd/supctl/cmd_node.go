@@ -47,7 +47,7 @@ func (a *app) cordonCommands() []*cobra.Command {
 		a.cordonCommand("cordon", "Stop assigning new members to a node",
 			"Members that are already on the node stay there.", "cordoned", (*client.Client).Cordon),
 		a.cordonCommand("uncordon", "Allow new members on a node again",
-			"This also cancels a drain. Members that the drain stopped\nstart again immediately, and the others keep running.", "uncordoned", (*client.Client).Uncordon),
+			"This also cancels a drain. Members that the drain stopped\nstart again immediately, and members that it had not stopped yet keep running.", "uncordoned", (*client.Client).Uncordon),
 	}
 }
 

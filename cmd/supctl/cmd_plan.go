@@ -19,8 +19,8 @@ would be refused, plan is refused too.
 With -o json or -o yaml, the output has one document for each set. Pass its ifVersion value to
 supctl apply --if-version to apply the change only if the set has not changed since the plan.
 
-The command warns if a node is missing a required secret file, or an executable that is
-specified by its path.
+The command warns if a node is missing a required secret file or executable. Only
+executables that are specified by path are checked.
 
 Exit status: 0 success, 2 invalid definition, 4 the change would be refused, 5 no leader.`,
 		Example:     "  supctl plan -f web.hcl",

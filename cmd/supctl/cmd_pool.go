@@ -16,7 +16,7 @@ this range. Each member of a new set then gets a permanent address from the pool
 network namespace. Existing sets do not change until you set network.mode to Pool in their
 definition.
 
-A pool that is in use can only be expanded. To remove an unused pool, specify none.
+A pool that is in use can only be expanded. To remove an unused pool, specify "none".
 
 Exit status: 0 success, 2 invalid range, 4 addresses are in use, 5 no leader.`,
 		Example:     "  supctl cluster address-pool 10.0.5.0/24\n  supctl cluster address-pool 10.0.5.0/24 2001:db8::5:0/112",

@@ -176,7 +176,7 @@ func rolledOut(s *spec.StatefulSet) string {
 	case st.UpdatedReplicas >= desired:
 		return updated
 	case s.Spec.UpdateStrategy.Type == spec.OnDelete:
-		return updated + ". The others are updated when you delete them (OnDelete)"
+		return updated + ". The other members are updated when you delete them (OnDelete)"
 	}
 	return updated + ". Members below the partition stay on " + st.CurrentRevision
 }
@@ -266,7 +266,7 @@ func (a *app) rolloutUndoCommand() *cobra.Command {
 		Use:   "undo NAME",
 		Short: "Roll back to an earlier revision",
 		Long: `Roll a set back to an earlier template. By default, the target is the previous revision.
-During a rollout, it is the last revision that all members ran.
+During a rollout, the target is the last revision that all members ran.
 
 Only members that run a different revision are restarted. A member that never became available
 on its current revision is restarted immediately. The replica count, volume sizes and policies

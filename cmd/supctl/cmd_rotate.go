@@ -17,8 +17,8 @@ import (
 // rotationHelp is appended to the help of both commands that rotate the CA.
 const rotationHelp = `
 
-Every node gets a new key, certificate and gossip key. Members keep running, and accounts keep
-working. All join tokens are revoked. Clients other than supctl need the new pki/ca.pem.
+Every node gets a new private key, certificate and gossip key. Members keep running, and accounts
+keep working. All join tokens are revoked. Clients other than supctl need the new pki/ca.pem.
 
 Every node must take part, so restore, evict or forget any unreachable node. If you interrupt
 this command, the rotation continues. Run the command again to wait for it to complete.

@@ -75,7 +75,7 @@ Exit status: 0 success, 1 failure, 5 no leader (use --stale to save the node's l
 		if a.isData() {
 			return a.writeValue(inspection(counts, meta, b.Len()))
 		}
-		a.printf("snapshot of index %d saved to %s (%d bytes)\n", meta.Index, args[0], b.Len())
+		a.printf("snapshot of Raft index %d saved to %s (%d bytes)\n", meta.Index, args[0], b.Len())
 		return nil
 	})
 	return cmd
@@ -151,8 +151,8 @@ func (a *app) snapshotRestoreCommand() *cobra.Command {
 Programs. Nodes, member assignments, directories and accounts do not change.
 
 Members converge on the restored state under the usual rules. A set that was created after the
-snapshot is stopped, and its volumes are retained. No directory is deleted. A directory that was
-deleted after the snapshot is reported, and is not recreated empty.
+snapshot is stopped, and its volumes are retained. No volume directory is deleted. If one was
+deleted after the snapshot, supd reports it and does not create an empty replacement.
 
 The leader saves the previous state in a new file next to its scheduled snapshots, and the
 output shows the path. To undo the restore, restore that file.
@@ -208,7 +208,7 @@ func (a *app) restore(ctx context.Context, path, confirm string, dry bool) error
 		a.printf("the desired state would not change\n")
 	case dry:
 	default:
-		a.printf("cluster restored to the desired state at index %d (%s)\n", done.Index, done.Time.UTC().Format(time.RFC3339))
+		a.printf("cluster restored to the desired state at Raft index %d (%s)\n", done.Index, done.Time.UTC().Format(time.RFC3339))
 	}
 	if done.Before != "" {
 		a.notef("The previous state is saved on node %s. To undo the restore, run on that node: supctl cluster snapshot restore %s", done.BeforeNode, spec.ShellWord(done.Before))

@@ -27,8 +27,8 @@ cause, with the work that it blocks and suggested commands. The command covers a
 unless you specify -n, and works even if the cluster has no leader.
 
 With a name, show the state of that set, member or node, the problems that affect it, and the
-last lines of the log. For a set, the log comes from the first unhealthy member. With -o, only
-the problems are printed.
+last lines of the member's log. For a set, the log comes from the first unhealthy member. With
+-o, only the problems are printed.
 
 Exit status: 0 success, 1 a critical problem, error or warning is listed (with --exit-code),
 3 not found, 5 daemon unreachable.`,

@@ -28,7 +28,7 @@ Like a scale-down, a stop is refused while another member is unhealthy, and wait
 probes. Both checks are skipped for the members in --accept-unhealthy. Members that you name in
 the same command do not block each other.
 
-While the stop of a set is waiting for mayStop, failed members are recovered as usual, and
+While a set is waiting for its mayStop probes, failed members are recovered as usual, and
 supctl start cancels the stop.
 
 Exit status: 0 stopped, 1 started again in the meantime, 3 not found, 4 refused, 5 no leader,

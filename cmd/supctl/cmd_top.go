@@ -33,8 +33,9 @@ func (a *app) topCommand() *cobra.Command {
 reason if it is unhealthy. supctl top nodes shows a similar table for nodes. The command covers
 all namespaces unless you specify -n. NAME limits the table to one set, member or node.
 
-CPU usage is in millicores (1000m is one CPU). For a node, the disk columns show the volume disk
-or the state disk, whichever is fuller. A "-" means that the value could not be measured.
+CPU usage is in millicores (1000m is one CPU). For a node, the disk columns show the disk that
+holds the volumes or the disk that holds supd's state, whichever is fuller.
+A "-" means that the value could not be measured.
 
 On a terminal, the table refreshes continuously, below a list of the most severe problems:
 

@@ -169,7 +169,7 @@ If the member is running, it is stopped first. Its previous directory is kept, a
 that one again later. Volumes of a member that were abandoned together are adopted together. An
 adoption is refused if it would leave a member with volumes on two nodes.
 
-While such a directory is waiting for your decision, its member does not start with an empty
+While a directory is waiting to be adopted, its member waits instead of starting with an empty
 directory. To start the member without that data, run: supctl volume abandon NAME
 
 Exit status: 0 accepted, 3 not found, 4 refused, 5 no leader.`,
@@ -231,7 +231,7 @@ Exit status: 0 accepted, 3 not found, 4 refused (too late to restore), 5 no lead
 func (a *app) printReturn(v *spec.Volume) {
 	a.printf("volume/%s is being restored from the trash\n", v.Metadata.Name)
 	if claim, _, aside := strings.Cut(v.Metadata.Name, "."); aside {
-		a.printf("%s keeps its newer volume, %s, for now. To switch it to the restored volume, scale down to remove the member, then scale up again\n",
+		a.printf("%s keeps its newer volume, %s, for now. To switch to the restored volume, scale down to remove the member, then scale up again\n",
 			spec.MemberName(v.Spec.Set, v.Spec.Ordinal), claim)
 	}
 }

@@ -32,7 +32,7 @@ func (a *app) waitCommand() *cobra.Command {
   replicas=N       A set has N started members.
   condition=NAME   A set's condition is True. Use condition=NAME=False for the opposite.
   condition=Ready  Same as ready. This also works for members and nodes.
-  jsonpath={.F}=V  Field F in the JSON output has the value V. Without =V, it has any value.
+  jsonpath={.F}=V  Field F in the JSON output has the value V. Without =V, any value matches.
 
 Unlike supctl apply --wait and supctl rollout status, this command keeps waiting while a set is
 stalled, because the cause may still be fixed.

@@ -25,7 +25,7 @@ func (a *app) restrictCommand() *cobra.Command {
 their own, accounts that are limited to namespaces can no longer run anything as root or make
 supd read files on the host.
 
-Existing sets that exceed these rules keep running, and the output lists them. Limited accounts
+Existing sets that violate these rules keep running, and the output lists them. Limited accounts
 cannot change those sets or run commands in their members.`,
 		Example: "  supctl cluster restrict --dry-run\n  supctl cluster restrict",
 	}, (*client.Client).Restrict)
@@ -109,7 +109,7 @@ func namespaceRow(n *spec.Namespace, _ time.Time) (words, wide []string) {
 var rulesDescriptions = map[string]string{
 	spec.RulesOwn:        "the namespace's own rules apply to all users",
 	spec.RulesPrivileged: "sets have full access to the host, including root",
-	spec.RulesDefault:    "the default rules apply to namespace-limited accounts, and to the sets and Programs that they have written",
+	spec.RulesDefault:    "the default rules apply to namespace-limited accounts, and to the sets and Programs that those accounts have written",
 	spec.RulesNone:       "any operator can run anything as root. To prevent this for namespace-limited accounts, run: supctl cluster restrict",
 }
 

@@ -33,7 +33,7 @@ var commandHints = []hint{
 	{"kill", "Use supctl delete member MEMBER to recreate a member immediately, or supctl stop MEMBER to keep it stopped"},
 	{"pause unpause resume undo revert history", "To manage rollouts, see supctl rollout --help"},
 	{"attach debug", "Use supctl exec -it MEMBER -- sh to open a shell in a member, or supctl logs -f MEMBER to follow its output"},
-	{"port port-forward proxy", "Each member has its own address (supctl get members -o wide). To reach it from another network, use ssh -L"},
+	{"port port-forward proxy", "Each member has its own address (supctl get members -o wide). To reach a member from another network, use ssh -L"},
 	{"taint", "To keep new members off a node, run: supctl cordon NODE"},
 	{"cluster-info server info", "To show the state of the cluster, run: supctl cluster status"},
 	{"config context", "Select a cluster with --addr or $SUPCTL_ADDR. To check a definition, run: supctl validate -f FILE"},
@@ -43,7 +43,7 @@ var commandHints = []hint{
 
 // flagHints cover flags of those tools.
 var flagHints = []hint{
-	{"force grace-period", "A member always gets its full stop timeout, and is never replaced while it may still be running. To see what it is waiting for, run: supctl explain NAME"},
+	{"force grace-period", "A member always gets its full stop timeout, and is never replaced while it may still be running. To see what the member is waiting for, run: supctl explain NAME"},
 	{"cascade", "Members are always deleted with their set. Their volumes are retained, unless volumeRetention is Delete"},
 	{"context kubeconfig server", "Select a cluster with --addr or $SUPCTL_ADDR"},
 	{"detach no-block", "To return immediately, use --wait=false"},

@@ -97,7 +97,7 @@ func (a *app) selectionFlags(cmd *cobra.Command, s *selection) {
 	a.filesFlag(cmd, &s.files)
 	cmd.Flags().StringVarP(&s.selector, "selector", "l", "", "select objects by labels, such as app=web,tier!=cache")
 	if !s.kindMeansAll {
-		cmd.Flags().BoolVar(&s.all, "all", false, "select all objects of the kind in the namespace")
+		cmd.Flags().BoolVar(&s.all, "all", false, "select all objects of the given kind in the namespace")
 	}
 }
 

@@ -75,7 +75,7 @@ func readDevNode(dir string, k int) (*devNode, error) {
 		return nil, err
 	}
 	if n.cfg.DataDir != n.dir {
-		return nil, fmt.Errorf("cannot use %s: the node was created in %s, and a cluster's directory cannot be moved", n.dir, n.cfg.DataDir)
+		return nil, fmt.Errorf("cannot use %s: the node was created in %s, and the directory of a supd dev cluster cannot be moved", n.dir, n.cfg.DataDir)
 	}
 	return n, n.connect()
 }

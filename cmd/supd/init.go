@@ -94,7 +94,7 @@ func (h *hostSetup) whyNotForm(now supervisor.Standing) string {
 	case h.cfg.BootstrapExpect > 1:
 		return fmt.Sprintf("bootstrap_expect is %d, so the cluster forms automatically once supd is running on %d hosts with the same bootstrap secret", h.cfg.BootstrapExpect, h.cfg.BootstrapExpect)
 	case h.cfg.Token != "" || h.cfg.TokenFile != "":
-		return "the configuration contains a join token. Remove the token to create a new cluster, or start supd to join the existing one"
+		return "the configuration contains a join token. Remove the token to create a new cluster, or start supd to join the existing cluster"
 	}
 	return ""
 }

@@ -58,7 +58,7 @@ another supd names process is already running, this command passes the state to 
 	}
 	configFlags(cmd.Flags())
 	cmd.Flags().BoolVar(&background, "background", false, "continue in the background once DNS is being served")
-	cmd.Flags().BoolVar(&standby, "standby", false, "run alongside supd and answer queries only while it is down")
+	cmd.Flags().BoolVar(&standby, "standby", false, "run alongside supd and answer queries only while supd is down")
 	return cmd
 }
 

@@ -27,7 +27,7 @@ func (a *app) recoverCommand() *cobra.Command {
 		Use:   "recover",
 		Short: "Inspect a node's Raft store, recover from quorum loss, or rejoin a cluster",
 		Long: `Inspect or repair this node's Raft store. Without options, the command shows the node's ID and
-log position and changes nothing. This also works while supd is running.
+Raft log position, and changes nothing. This also works while supd is running.
 
 For all other operations, stop supd first and pass the node's ID to --confirm. While supd is
 stopped, members with onNodeLoss: Keep continue to run, and fenced members stop when the node's
@@ -36,7 +36,7 @@ lease expires. The supd-names unit continues to serve DNS.
 If a majority of the voters is permanently lost:
   1. Make sure that the lost voters cannot come back. If a majority of the old voters restarts,
      it forms a second cluster.
-  2. Run supd recover on every remaining voter and note its position (TERM:INDEX).
+  2. Run supd recover on every remaining voter and note its Raft log position (TERM:INDEX).
   3. On the voter with the highest position (compare TERM first), stop supd, run this command,
      and start supd. If no other voter remains, use --alone instead of --seen.
          supd recover --seen OTHER_POSITIONS --confirm ID
@@ -205,7 +205,7 @@ func (a *app) recover(o recovery.Options) error {
 	if err != nil {
 		return err
 	}
-	_, err = fmt.Fprintf(a.stdout, "Recovered cluster %s from this node's log, up to position %s.\n"+
+	_, err = fmt.Fprintf(a.stdout, "Recovered cluster %s from this node's Raft log, up to position %s.\n"+
 		"Node %s is now the only Raft server, and the cluster is frozen.\n"+stepsAfterRecovery+
 		"  4. Unfreeze the cluster: supctl cluster unfreeze\n", f.Cluster.ID, f.Position(), f.Node)
 	if f.NoSecret {
@@ -219,7 +219,7 @@ func (a *app) recoverFromFile(o recovery.Options, path string) error {
 	if err != nil {
 		return err
 	}
-	_, err = fmt.Fprintf(a.stdout, "Recovered cluster %s from the snapshot taken at %s (log index %d).\n"+
+	_, err = fmt.Fprintf(a.stdout, "Recovered cluster %s from the snapshot taken at %s (Raft log index %d).\n"+
 		"This node is now the only Raft server, and the cluster is frozen.\n"+stepsAfterRecovery+
 		"  4. Check that supctl events and supctl volume list show nothing unexpected.\n"+
 		"  5. Unfreeze the cluster: supctl cluster unfreeze\n", meta.ClusterID, meta.Time.UTC().Format("2006-01-02 15:04:05 MST"), meta.Index)

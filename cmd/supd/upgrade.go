@@ -36,7 +36,7 @@ func (a *app) upgradeCommand() *cobra.Command {
 		Short: "Switch this host to the installed version without restarting members",
 		Long: `Switch the running keeper and daemon to the installed version. This command upgrades the keeper
 in place and restarts the daemon. If the node was ready before, the command waits until it is
-ready again. Members keep running. The packages run this command automatically. After
+ready again. Members keep running. Package upgrades run this command automatically. After
 make install, run it yourself.
 
 The upgrade is refused, and the current version keeps running, in these cases:
@@ -54,7 +54,7 @@ refused or failed, 2 for invalid usage or configuration.`,
 		Args:    noArgs,
 		RunE:    func(c *cobra.Command, _ []string) error { return a.upgrade(c.Context(), force) },
 	}
-	cmd.Flags().BoolVar(&force, "force", false, "upgrade even if the cluster has no quorum while this node's daemon restarts")
+	cmd.Flags().BoolVar(&force, "force", false, "upgrade even if the cluster would be without a quorum while this node's daemon restarts")
 	return cmd
 }
 

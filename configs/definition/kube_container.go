@@ -210,7 +210,7 @@ func (w *workload) httpGet(n *node) *node {
 			if name == nil || value == nil {
 				w.errorf(h, "name and value are required")
 			} else if headers.get(name.text) != nil {
-				w.errorf(h, "header %s is specified more than once, which is "+notYet, name.text)
+				w.errorf(h, "header %s is specified more than once. Repeated headers are "+notYet, name.text)
 			} else {
 				headers.keys = append(headers.keys, entry{name.text, name, literal(value)})
 			}

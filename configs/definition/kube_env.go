@@ -155,7 +155,7 @@ func (w *workload) omitted(n *node) bool {
 // the earlier one.
 func (w *workload) overridden(name, later *node) {
 	if later.get("value").contains("$(" + name.text + ")") {
-		w.errorf(later, "%s refers to an earlier definition of %s, which is %s. Define the variable only once", name.text, name.text, notYet)
+		w.errorf(later, "%s refers to an earlier definition of %s. Such references are %s. Define the variable only once", name.text, name.text, notYet)
 		return
 	}
 	w.warnf(name, "%s is defined again later, and the later value is used", name.text)

@@ -115,7 +115,7 @@ func serviceSkipReason(n *node, sets namespaceOutline) string {
 	}
 	switch selected {
 	case 0:
-		return "its selector does not match a whole set"
+		return "its selector does not match all members of any set"
 	case 1:
 		return ""
 	}

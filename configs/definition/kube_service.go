@@ -109,7 +109,7 @@ func (x *setIndex) checkServices(services []service) []Diagnostic {
 			if d := s.choose(selected); d != nil {
 				out = append(out, *d)
 			} else if len(selected) == 0 && len(x.byLabel) > 0 {
-				out = append(out, warning(s.diag(s.at, "this service does not select a whole StatefulSet in these files. It lists no members until a set uses it as its serviceName")))
+				out = append(out, warning(s.diag(s.at, "this service does not select all members of any StatefulSet in these files. It lists no members until a set uses it as its serviceName")))
 			}
 		}
 		for _, d := range of {
@@ -135,7 +135,7 @@ func (s service) choose(selected []*Definition) *Diagnostic {
 		return nil
 	case len(selected) > 1:
 		names := xslices.Map(selected, func(d *Definition) string { return d.set().Metadata.Name })
-		return new(s.diag(s.at, "this service selects several sets (%s), which is %s unless each set uses the service as its serviceName", strings.Join(names, ", "), notYet))
+		return new(s.diag(s.at, "this service selects several sets (%s). Selecting more than one is %s unless each set uses the service as its serviceName", strings.Join(names, ", "), notYet))
 	case s.headless:
 		return nil
 	}

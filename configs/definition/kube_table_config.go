@@ -13,7 +13,7 @@ func mapRefFields(f ...kubeField) []kubeField {
 const (
 	itemsAsFiles   = "the files to create. If omitted, each key becomes a file"
 	secretDir      = "the name of a directory in /etc/supd/secrets/NAMESPACE"
-	secretOptional = "optional. The member starts even if the Secret or key is missing"
+	secretOptional = "the optional field. If true, the member starts even if the Secret or key is missing"
 	modeOfFiles    = "files[].mode. Default: 0644"
 )
 
@@ -21,7 +21,7 @@ var kubeConfigTypes = []kubeType{
 	{kindConfigMap, "", "top level", []kubeField{
 		{"apiVersion", supported, ""},
 		{"kind", supported, ""},
-		{"metadata", supported, "name and namespace. Only the values that sets use are stored"},
+		{"metadata", supported, "name and namespace. The cluster stores only the ConfigMap values that sets use"},
 		{"data", supported, "used literally, not as templates"},
 		{"binaryData", supported, "can be mounted as files if the decoded value is text. Other values are rejected"},
 		{"immutable", silent, "a changed value always changes the template and triggers a rollout"},

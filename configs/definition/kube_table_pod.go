@@ -19,7 +19,7 @@ var kubePodTypes = []kubeType{
 		{"spec", supported, ""},
 	}},
 	{"TemplateMeta", "ObjectMeta", "spec.template.metadata", serverMeta(
-		kubeField{"labels", supported, "used by the selector, affinity and fieldRef. Members get these labels in addition to the set's, through the supd/member-labels annotation"},
+		kubeField{"labels", supported, "used by the selector, affinity and fieldRef. Members get these labels (through the supd/member-labels annotation) and the labels of their set"},
 		kubeField{"annotations", supported, "used only by fieldRef"},
 		kubeField{"name", ignored, "members are named after their set"},
 		kubeField{"namespace", ignored, "the set's namespace is used"},
@@ -29,7 +29,7 @@ var kubePodTypes = []kubeType{
 	)},
 	{"PodSpec", "", "spec.template.spec", []kubeField{
 		{"containers", supported, "processes. The first container is the main process"},
-		{"initContainers", supported, "init, with no time limit"},
+		{"initContainers", supported, "init steps, with no time limit"},
 		{"volumes", supported, "scratch directories, either empty (emptyDir) or with files (configMap, secret, projected, downwardAPI). Host paths and named claims are also supported"},
 		{"terminationGracePeriodSeconds", supported, "processes[].stop.timeout"},
 		{"securityContext", supported, ""},
@@ -72,8 +72,8 @@ var kubePodTypes = []kubeType{
 		{"resourceClaims", refused, wholePod},
 	}},
 	{"PodSecurityContext", "", "spec.template.spec.securityContext", []kubeField{
-		{"runAsUser", supported, "user, for each process that does not set its own"},
-		{"runAsGroup", supported, "group, for each process that does not set its own"},
+		{"runAsUser", supported, "the user field of each process that does not set its own"},
+		{"runAsGroup", supported, "the group field of each process that does not set its own"},
 		{"runAsNonRoot", supported, nonRoot},
 		{"supplementalGroups", supported, "supplementaryGroups"},
 		{"fsGroup", supported, "volumes[].owner with mode 2770, and supplementaryGroups"},
@@ -151,8 +151,8 @@ var kubePodTypes = []kubeType{
 func volumeSources() []kubeField {
 	out := []kubeField{
 		{"name", supported, "scratch[].name. A volumeClaimTemplate with the same name replaces the volume"},
-		{"emptyDir", supported, "scratch, accessible to the users of all containers that mount it. A volume without a source is treated as an emptyDir"},
-		{"configMap", supported, "scratch, with files[] added to the first process that mounts it, or else to the main process. A Program's file at the same path takes precedence"},
+		{"emptyDir", supported, "a scratch directory, accessible to the users of all containers that mount it. A volume without a source is treated as an emptyDir"},
+		{"configMap", supported, "a scratch directory and files[] entries. The entries go to the first process that mounts the volume, or else to the main process. A Program's file at the same path takes precedence"},
 		{"projected", supported, "same as configMap"},
 		{"downwardAPI", supported, "same as configMap"},
 		{"secret", supported, "same as configMap, but copied from files on the node"},
@@ -175,7 +175,7 @@ func volumeSources() []kubeField {
 func containerFields(f ...kubeField) []kubeField {
 	return append(f, []kubeField{
 		{"name", supported, "name"},
-		{"image", supported, "image, which is the name of a Program"},
+		{"image", supported, "the image field, which names a Program"},
 		{"command", supported, "command. $(VAR) expands the container's variables"},
 		{"args", supported, "args. $(VAR) expands the container's variables"},
 		{"env", supported, "env"},
@@ -240,7 +240,7 @@ var kubeContainerTypes = []kubeType{
 	}},
 	{"SecretKeySelector", "", "...env[].valueFrom.secretKeyRef", []kubeField{
 		{"name", supported, secretDir},
-		{"key", supported, "the name of a file in that directory"},
+		{"key", supported, "the name of a file in the Secret's directory"},
 		{"optional", supported, secretOptional},
 	}},
 	{"VolumeMount", "", "...volumeMounts[]", []kubeField{
@@ -266,7 +266,7 @@ var kubeContainerTypes = []kubeType{
 		{"runAsUser", supported, "user"},
 		{"runAsGroup", supported, "group"},
 		{"runAsNonRoot", supported, nonRoot},
-		{"allowPrivilegeEscalation", supported, "the inverse of noNewPrivileges. Unlike in Kubernetes, programs cannot gain privileges through setuid if the field is omitted"},
+		{"allowPrivilegeEscalation", supported, "the inverse of noNewPrivileges. If the field is omitted, programs cannot gain privileges through setuid (in Kubernetes, they can)"},
 		{"readOnlyRootFilesystem", supported, "readOnlyPaths: [/]"},
 		{"capabilities", supported, ""},
 		{"seccompProfile", ignored, confinement},
@@ -289,7 +289,7 @@ var kubeContainerTypes = []kubeType{
 		{"exec", supported, "command"},
 		{"httpGet", supported, "http. supd treats a status of 400 or higher as a failure"},
 		{"tcpSocket", refused, "hooks other than exec, httpGet and sleep are " + notYet},
-		{"sleep", supported, "command, which runs /bin/sleep"},
+		{"sleep", supported, "a command hook that runs /bin/sleep"},
 	}},
 	{"SleepAction", "", "...lifecycle.postStart, preStop.sleep", []kubeField{
 		{"seconds", supported, "command"},

@@ -159,7 +159,7 @@ var errUnexpected = errors.New("unexpected message")
 // the message.
 func checkStream(b []byte) error {
 	if len(b) == 0 {
-		return fmt.Errorf("rejected gossip message: %w with no content", errUnexpected)
+		return fmt.Errorf("rejected empty gossip message: %w", errUnexpected)
 	}
 	dec := codec.NewDecoderBytes(b[1:], &codec.MsgpackHandle{})
 	var err error

@@ -255,7 +255,7 @@ func (g *Gossip) update(ctx context.Context, list *memberlist.Memberlist) error 
 		// An error only means that no node got the update in time. All get it with the next exchange of the whole
 		// state.
 		if err := list.UpdateNode(time.Second); err != nil {
-			g.log.Debug("metadata update has not reached any node yet", "err", err)
+			g.log.Debug("gossip metadata update has not reached any node yet", "err", err)
 		}
 	}
 }

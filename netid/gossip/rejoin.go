@@ -35,7 +35,7 @@ func (g *Gossip) rejoin(ctx context.Context, list *memberlist.Memberlist) error 
 				return nil
 			}
 			if _, err := list.Join([]string{addr}); err != nil {
-				g.log.Debug("failed to join node, will retry", "address", addr, "err", err)
+				g.log.Debug("failed to contact node over gossip, will retry", "address", addr, "err", err)
 				continue
 			}
 			joined[addr] = time.Now()
