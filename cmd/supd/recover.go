@@ -44,7 +44,7 @@ If a majority of the voters is permanently lost:
      had not acknowledged may be either kept or lost.
   4. On every other node, stop supd, run this command, and start supd:
          supd recover --rejoin --confirm ID
-  5. When all nodes that run members are back, run: supctl cluster unfreeze
+  5. When all surviving nodes are Ready, run: supctl cluster unfreeze
 
 If one node's Raft store is damaged, missing or older than the last recovery:
   Use --rejoin. It moves the store aside, so that the node rejoins the cluster with an empty
@@ -197,7 +197,8 @@ Next steps:
   2. On every other node, stop supd, run the command below, and start supd again.
      To find a node's ID, run supd recover on that node.
          supd recover --rejoin --confirm ID
-  3. Wait until all nodes that run members are back (supctl get nodes).
+  3. Wait until all surviving nodes are Ready (supctl get nodes). Forget each node that is
+     permanently lost (supctl node forget), and join a replacement host.
 `
 
 func (a *app) recover(o recovery.Options) error {
