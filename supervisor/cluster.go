@@ -147,7 +147,7 @@ func (c *cluster) Lead() explain.NodeReport {
 // discard its log and fetch the cluster's.
 func (c *cluster) trouble() (text string, rejoin bool) {
 	if why := c.forgotten(); why != "" {
-		return "this node was removed from the cluster, and the state it shows is out of date: " + why, false
+		return "this node was removed from the cluster, and its view of the cluster is out of date: " + why, false
 	}
 	if why := c.store.Trouble(); why != "" {
 		return c.tooOld(why), false

@@ -27,7 +27,7 @@ func (a *Agent) noteStale(v *state.View, now time.Time, dirty map[reconcile.Key]
 			delete(a.stale, k)
 		case !known:
 			a.stale[k] = now
-			a.log.Warn("stopping a member that the cluster no longer expects on this node. Other members wait for it before they start",
+			a.log.Warn("stopping a member that the cluster no longer expects on this node. Other members will not start until it has stopped",
 				"namespace", k.Namespace, "member", k.Name())
 		}
 	}

@@ -135,7 +135,7 @@ func creditLostAttempt(items []Applied, before uint64) error {
 			return err
 		case items[i].Error != nil:
 			items[i].Error.Reason = ReasonUnknown
-			items[i].Error.Message += ". The response to an earlier attempt was lost, and that attempt may have applied everything. Check with supctl get"
+			items[i].Error.Message += ". The response to an earlier attempt was lost, so all objects may already have been applied. Check with supctl get"
 		case items[i].Result != Unchanged || m.ResourceVersion <= before:
 		case m.Generation == 1:
 			items[i].Result = Created

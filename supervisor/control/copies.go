@@ -79,7 +79,7 @@ func (r claimants) admit(v *state.View, in state.Registration, heard, now time.T
 	case wait:
 		return stillHeard("node %s is registering after a reboot or from a new address, but it was active at %s moments ago. It will be admitted if no more heartbeats arrive from the previous supd instance", n.Name, old.API)
 	case in.Starts.Lacks(old.LastLife()):
-		return &spec.Error{Code: spec.CodeRefused, Reason: state.OldCopy, Message: fmt.Sprintf("the data directory of node %s (ID %s) is an outdated copy. The leader has recorded a more recent start of this node", n.Name, n.ID)}
+		return &spec.Error{Code: spec.CodeRefused, Reason: state.OldCopy, Message: fmt.Sprintf("the data directory of node %s (ID %s) is an outdated copy. The leader has a record of a later supd start on this node that is missing from this copy", n.Name, n.ID)}
 	case !Elsewhere(old, n):
 		return nil
 	case selfContained(v, old, n):
@@ -88,7 +88,7 @@ func (r claimants) admit(v *state.View, in state.Registration, heard, now time.T
 		r[claimantKey(n)].unconfirmed = true
 		return &spec.Error{Code: spec.CodeRefused, Reason: spec.ReasonNodeMoved, Message: api.Move{Node: n.Name, From: old.API, To: n.API}.Advice()}
 	case old.State != spec.NodeLost && hasMembers(v, old):
-		return stillHeard("node %s has rebooted with a new address, but its fenced members may still be running at %s. It will be admitted when their lease expires", n.Name, old.API)
+		return stillHeard("node %s has rebooted with a new address, but its members with onNodeLoss: Fence may still be running at %s. The node will be admitted when their lease expires", n.Name, old.API)
 	}
 	return nil
 }

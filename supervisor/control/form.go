@@ -55,7 +55,7 @@ func Form(self string, expect int, committed string, peers []Peer) Formation {
 		}
 	}
 	if expect <= 0 {
-		return Formation{Ballot: committed, Waits: "for an existing cluster to join, because bootstrap_expect is not set"}
+		return Formation{Ballot: committed, Waits: "to join an existing cluster, because bootstrap_expect is not set"}
 	}
 	sort.Slice(fresh, func(i, j int) bool { return fresh[i].ID < fresh[j].ID })
 	if len(fresh) != expect {

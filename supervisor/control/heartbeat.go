@@ -45,7 +45,7 @@ func (c *Control) Heartbeat(ctx context.Context, h api.Heartbeat) (api.Heartbeat
 		return none, notLeading(fmt.Sprintf("this node could not verify its leadership (%v)", err))
 	}
 	if !c.pauses.steady(c.o.Staleness) {
-		return none, notLeading("supd on this node was recently stalled and may no longer be the leader")
+		return none, notLeading("supd on this node recently stalled, so this node may no longer be the leader")
 	}
 	if !c.stillLeads(t.number) {
 		return none, notLeading(errDeposed.Error())

@@ -205,7 +205,7 @@ func (l *leases) judge(v *state.View, now time.Time, dead func(name string) bool
 func suspicion(leaving, dead bool, quiet time.Duration) string {
 	switch {
 	case leaving:
-		return fmt.Sprintf("supd announced a restart but has not returned after %s", quiet)
+		return fmt.Sprintf("supd announced a restart but has not reconnected after %s", quiet)
 	case dead:
 		return fmt.Sprintf("no heartbeat for %s, and gossip reports the node as dead", quiet)
 	}

@@ -210,7 +210,7 @@ func mayNotJoin(v *state.View, machine string, p Peer) string {
 	case p.ClusterID != "" && p.ClusterID != v.Cluster.ID:
 		return "the node belongs to cluster " + p.ClusterID
 	case n != nil && n.ID != p.ID:
-		return "the node's name is already used by node ID " + n.ID + ". Choose another name, or restore the old data directory"
+		return "the node's name is already used by node ID " + n.ID + ". Choose another name, or restore the original node's data directory"
 	case v.Cluster.Plan == spec.PlanLoopback && p.Machine != machine:
 		return "the node is on another host, but this cluster assigns loopback addresses to its members"
 	}

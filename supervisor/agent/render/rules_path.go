@@ -33,7 +33,7 @@ func resolveFixed(path string) (string, error) {
 		}
 		pinned := dir.Mode()&fs.ModeSticky != 0 && !missing && ownedByUs(entry)
 		if !ownedByUs(dir) || dir.Mode()&0o022 != 0 && !pinned {
-			return "", fmt.Errorf("%s is writable by users other than root, who could place a symbolic link there. Use a path whose directories only root can write to", at)
+			return "", fmt.Errorf("%s is writable by users other than root, who could place a symbolic link there. Use a path in which every directory is writable only by root", at)
 		}
 		if missing {
 			return filepath.Join(append([]string{next}, rest...)...), nil

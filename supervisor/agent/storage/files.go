@@ -130,7 +130,7 @@ func (mb *Member) pruneVolume(vol *state.Volume, files []render.File, wrote map[
 	}
 	for _, rel := range slices.Sorted(maps.Keys(left)) {
 		if err := removeWritten(dir.Data, rel, left[rel]); err != nil {
-			return failure.Newf(spec.ReasonFileFailed, "cannot remove file %s, which is no longer in the definition: %v", rel, err)
+			return failure.Newf(spec.ReasonFileFailed, "cannot remove obsolete file %s (no longer in the definition): %v", rel, err)
 		}
 	}
 	if maps.Equal(old, now) {

@@ -36,7 +36,7 @@ func (t *trash) findStrays(v *state.View, now time.Time) {
 		if !f.Used || f.Abandoned || f.Place != volumes.PlaceLive || known[f.Marker.UID] || !f.Foreign && v.Cluster.Recovered != "" {
 			continue
 		}
-		t.o.Logger.Warn("found a volume directory with data that the cluster has no record of", "namespace", f.Namespace, "volume", f.Name, "path", f.Path, "cluster", f.Marker.ClusterID)
+		t.o.Logger.Warn("found a volume directory that contains data but is unknown to the cluster", "namespace", f.Namespace, "volume", f.Name, "path", f.Path, "cluster", f.Marker.ClusterID)
 		out = append(out, strayOf(f))
 	}
 	t.o.Reporter.Stray(out)

@@ -29,7 +29,7 @@ func (mb *Member) Refusal(proc spec.Process) string {
 	}
 	text, err := readMemberFile(mb.rd.Scratch(spec.ProgramScratch), name)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		mb.o.Logger.Warn("failed to read why the built-in Program refused to start its server", "member", mb.part.Key.String(), "err", err)
+		mb.o.Logger.Warn("failed to read the built-in Program's reason for refusing to start its server", "member", mb.part.Key.String(), "err", err)
 	}
 	return failure.OneLine(text)
 }

@@ -81,7 +81,7 @@ func (l *Lease) checkOwnView(id string, err error) error {
 	if now-l.forgottenInView < OwnViewGrace {
 		return err
 	}
-	return l.forget("the node's local Raft log shows that it was forgotten at " + f.At.Format(time.RFC3339) + ": " + f.Next())
+	return l.forget("the node's local Raft log shows that the node was forgotten at " + f.At.Format(time.RFC3339) + ": " + f.Next())
 }
 
 // forget records that the cluster has forgotten this node. It returns the error for the failed heartbeat.
@@ -95,7 +95,7 @@ func (l *Lease) forget(why string) error {
 	l.mu.Unlock()
 	if first {
 		l.log.Error("the cluster has forgotten this node. Stopping all members and marking their volumes as abandoned. The data is kept, and no members will start here",
-			"reason", why, "next", "to join as a new node, start supd with an empty data directory, and keep the current directory to preserve its data. If the node was forgotten by mistake, it resumes automatically after you run this on another node: supctl node unforget "+l.o.Node)
+			"reason", why, "next", "to join as a new node, start supd with an empty data directory, and keep the old data directory to preserve its data. If the node was forgotten by mistake, it resumes automatically after you run this on another node: supctl node unforget "+l.o.Node)
 		if err := l.noteForgotten(why); err != nil {
 			l.log.Error("failed to record that this node was forgotten, will check with the cluster at the next start", "err", err)
 		}

@@ -352,7 +352,7 @@ func (l *Lease) logChange(err error) {
 	case errors.As(err, &refused) && refused.Code == spec.CodeRefused:
 		l.log.Error("the cluster rejected this node", "err", err)
 	default:
-		l.log.Info("cannot reach a leader, will retry. Running members keep running unless they are fenced", "err", err)
+		l.log.Info("cannot reach a leader, will retry. Running members keep running unless their set has onNodeLoss: Fence", "err", err)
 	}
 }
 

@@ -70,7 +70,7 @@ func (r *renewal) run(ctx context.Context) error {
 		}
 		if err.Error() != lastErr {
 			lastErr = err.Error()
-			r.log.Warn("failed to renew the keeper's lease, will retry. Fenced members cannot start, and running ones stop when the current lease expires", "err", err)
+			r.log.Warn("failed to renew the keeper's lease, will retry. Members with onNodeLoss: Fence cannot start, and any that are running will stop when the current lease expires", "err", err)
 		}
 		failures++
 		again = time.After(retry.Backoff(failures, 100*time.Millisecond, 2*time.Second))

@@ -128,7 +128,7 @@ func (d *diagnosis) scaleDownCondition() spec.Condition {
 	out := condition(spec.ConditionScaleDownBlocked, false, d.availableSince)
 	switch {
 	case d.set.Deleting:
-		out.Reason, out.Message = spec.ReasonDeleting, "the set is being deleted, which does not require healthy members"
+		out.Reason, out.Message = spec.ReasonDeleting, "the set is being deleted, so its members do not need to be healthy"
 	case len(d.unhealthy) > 0:
 		out = condition(spec.ConditionScaleDownBlocked, true, d.unhealthySince)
 		out.Reason, out.Message = spec.ReasonUnhealthyMembers, "the set cannot be scaled down while members are unhealthy. "+strings.Join(d.describeUnhealthy(), ". ")

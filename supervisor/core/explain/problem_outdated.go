@@ -79,7 +79,7 @@ func (t *setTracer) adviseRestart(p *problem, m *state.Member, c spec.Change, by
 	if p.Severity = api.SeverityWaiting; !m.Seen.ChangesSettled {
 		p.Severity = api.SeverityWarning
 	}
-	p.Next += "supd restarts the members in order once the files have stopped changing and none are missing (" + spec.AnnotationRestartOnChange + ")"
+	p.Next += "supd restarts the members in order once all of the files exist and have stopped changing (" + spec.AnnotationRestartOnChange + ")"
 }
 
 func describeFirstFiles(files []spec.OutdatedFile) string {

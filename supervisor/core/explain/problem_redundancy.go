@@ -60,7 +60,7 @@ func (t *setTracer) addSharedNode() {
 		onNode := xslices.Filter(t.View.SetMembers(m.Namespace, m.Set), func(other *state.Member) bool { return other.Node == m.Node })
 		sharing := xslices.Map(onNode, (*state.Member).Name)
 		p.Severity, p.Title = api.SeverityWarning, listWithVerb(sharing, "shares", "share")+" node "+m.Node
-		p.Message = fmt.Sprintf("if %s fails, %s will lose %d of its %d members at the same time. Node %s has no members of this set and could run one",
+		p.Message = fmt.Sprintf("if %s fails, %s will lose %d of its %d members at the same time. Node %s could run one of them and currently has no members of this set",
 			m.Node, m.Set, len(sharing), t.set.Replicas(), free.Name)
 		risk := "the set runs with fewer members until you scale it up again"
 		p.Next = "supd does not rebalance members. To move " + m.Name() + ", scale the set down until that member is removed, then scale up again"

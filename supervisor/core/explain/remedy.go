@@ -41,7 +41,7 @@ var remedies = []struct{ prefix, effect, risk string }{
 	{"supctl restart", "restarts the set or member and keeps its data", "a member is unavailable while it restarts, and any recovery in progress starts over"},
 	{"supctl delete member", "stops the member immediately. It then starts again with its existing data, unless its node is drained", "this bypasses the mayStop probe and maxUnavailable"},
 	{"supctl scale", "removes the member regardless of its state", "this skips the mayStop probe and the onLeave hook"},
-	{"supctl stop", "continues stopping without waiting for the unhealthy member", "the member may not have time to hand over its work"},
+	{"supctl stop", "continues stopping the set without waiting for the unhealthy member", "the member may not have time to hand over its work"},
 	{"supctl volume adopt", "assigns this volume to the member", "the volume's data may be older than the other members' data"},
 	{"supctl volume release", "moves the volume to the trash", "the data is permanently deleted when the trash retention period ends"},
 	{"supctl volume abandon", "abandons the volume, so that the member starts with an empty one", "the member loses any data that exists only on this volume. If the node is only partitioned, two copies of the member will run (split brain)"},
