@@ -85,7 +85,7 @@ definition, 4 refused or conflict, 5 no leader, 6 timed out.`,
 	w.add(cmd, "every applied set is available")
 	cmd.RunE = a.doWithWait(&w, func(cmd *cobra.Command, _ []string) error {
 		if cmd.Flags().Changed("prune") || cmd.Flags().Changed("selector") {
-			return usagef("apply does not support --prune or -l, so that an accidentally missing file cannot stop a database. " +
+			return usagef("apply does not support --prune or -l, so that leaving out a file by mistake cannot stop a database. " +
 				"Delete sets by name instead. To list them, run: supctl get sts -l LABEL -o name")
 		}
 		dryRun, err := parseDryRun(dryRunWord)
@@ -170,7 +170,7 @@ func parseDryRun(word string) (bool, error) {
 }
 
 func (a *app) forceConflictsFlag(cmd *cobra.Command) {
-	cmd.Flags().BoolVar(&a.forceConflicts, "force-conflicts", false, "ignore the resourceVersion in exported definitions and overwrite later changes")
+	cmd.Flags().BoolVar(&a.forceConflicts, "force-conflicts", false, "ignore the resourceVersion in exported definitions and overwrite changes made since the export")
 }
 
 func (a *app) followApplied(ctx context.Context, c *client.Client, done []applied, timeout time.Duration) error {

@@ -64,7 +64,7 @@ Exit status: 0 success, 2 usage error, 4 refused or the account already exists, 
 	cmd.Flags().StringArrayVarP(&f.namespaces, "namespace", "n", nil, "limit the account to this namespace (can be repeated, default: all namespaces)")
 	cmd.Flags().StringVar(&f.expires, "expires", "", "lifetime of the account, such as 12h or 90d (default: valid until revoked)")
 	cmd.Flags().BoolVar(&f.certificate, "certificate", false, "issue a certificate and key instead of a token")
-	cmd.Flags().StringVar(&f.out, "out", "", "write the token to this file (mode 0600), or use this prefix for the certificate files")
+	cmd.Flags().StringVar(&f.out, "out", "", "file to write the token to (mode 0600) or, with --certificate, prefix for the file names")
 	cmd.RunE = a.do(func(cmd *cobra.Command, args []string) error {
 		in := client.AccountRequest{Role: spec.Role(f.role), Namespaces: f.namespaces}
 		kind := spec.AccountToken

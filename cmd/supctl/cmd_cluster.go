@@ -165,7 +165,7 @@ func (a *app) printCluster(st *spec.ClusterStatus) error {
 		d.field("CA", "rotation in progress (phase %s). To see what it is waiting for, run: supctl cluster rotate-ca", st.CARotation)
 	}
 	if st.SecretOnlyOn != "" {
-		d.field("Warning", "the cluster secret is stored only on node %s. If its disk fails, no other node can recover the cluster. "+
+		d.field("Warning", "the cluster secret is stored only on node %s. If its disk fails, you cannot recover the cluster from another node. "+
 			"Add another node that is not a worker, or back up the data directory of %[1]s", st.SecretOnlyOn)
 	}
 	d.field("DNS", "%s", dash(st.DNS))

@@ -12,7 +12,7 @@ func (d *describer) staleSecrets(set string, members ...spec.Member) {
 			rows = append(rows, []string{m.Metadata.Name, m.Spec.Node, s.Path, s.State})
 		}
 	}
-	d.changedFiles("Outdated secrets", rows, "Members keep the secret values that they were started with. Once the files are correct on every node", set, members)
+	d.changedFiles("Outdated secrets", rows, "Members keep the secret values that they were started with. Once the secret files are correct on every node", set, members)
 }
 
 // outdatedFiles lists the programs and libraries that members of a set run and that have changed on disk, if there are any.
@@ -23,7 +23,7 @@ func (d *describer) outdatedFiles(set string, members ...spec.Member) {
 			rows = append(rows, []string{m.Metadata.Name, m.Spec.Node, f.Path, f.State})
 		}
 	}
-	d.changedFiles("Outdated programs and libraries", rows, "Members keep running the old code. When the upgrade is complete", set, members)
+	d.changedFiles("Outdated programs and libraries", rows, "Members keep running the old versions of these files. When you have finished upgrading them", set, members)
 }
 
 // changedFiles prints a section of files unless it is empty. advice explains when to restart the set.

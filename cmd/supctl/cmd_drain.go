@@ -46,9 +46,9 @@ You cannot scale down a set while one of its members is drained, unless you acce
 as lost:
 supctl scale NAME --replicas N --accept-unhealthy MEMBER
 
-A drain cannot finish if it would keep more members of a set stopped than the budget allows.
-With --wait, such a drain is refused and nothing is stopped, unless you pass --allow-partial.
-Without --wait, the command prints a warning.
+A drain cannot finish if it would keep more members of a set stopped than the set's budget
+(maxUnavailable) allows. With --wait, such a drain is refused and nothing is stopped, unless you
+pass --allow-partial. Without --wait, the command prints a warning.
 
 Exit status: 0 accepted (with --wait, drained), 3 not found, 4 the drain cannot finish (with
 --wait), 5 no leader, 6 timed out (the drain continues).`,

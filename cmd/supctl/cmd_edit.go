@@ -29,8 +29,9 @@ definition is in HCL, or in YAML with -o yaml. The editor is $KUBE_EDITOR, $VISU
 or vi, in that order.
 
 When you close the editor, supctl shows the plan and asks for confirmation. The change is
-refused if the object was modified in the meantime. A change that is not applied is saved in a
-file. Your own definition files are not updated, so applying them again reverts the change.
+refused if the object was modified in the meantime. If your edits are not applied, they are
+saved to a file. Your own definition files are not updated, so applying them again reverts the
+change.
 
 Exit status: 0 applied or unchanged, 1 the editor failed, 2 invalid definition, 3 not found,
 4 refused or not confirmed, 5 no leader, 6 timed out.`,

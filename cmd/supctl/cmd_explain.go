@@ -17,9 +17,9 @@ func (a *app) explainCommand() *cobra.Command {
 		Use:   "explain NAME|FIELD",
 		Short: "Explain the state of an object, or a field of a definition",
 		Long: `Explain why a set, member, volume or node is in its current state. The output shows the
-desired and actual state, the rule that applies and since when, what happens next, and a
-suggested command. A name without a kind is looked up among sets, members, volumes and nodes,
-in that order.
+desired and actual state, which rule applies and how long it has applied, what happens next,
+and a suggested command. A name without a kind is looked up among sets, members, volumes and
+nodes, in that order.
 
 With KIND.FIELD, show the documentation for a field of a definition and list its subfields.
 This does not need a daemon. KIND is statefulset (sts), service (svc), program (prog) or

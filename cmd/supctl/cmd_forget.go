@@ -21,8 +21,8 @@ command, you confirm that the host is dead or will never reconnect. The effects 
   - Members without volumes start on other nodes immediately.
   - Members with volumes wait until you abandon each volume (supctl volume abandon).
   - Members that you accepted as lost in a scale-down (--accept-unhealthy) are removed.
-  - The node's ID can no longer join. A host with an empty data directory can join under the
-    same name.
+  - The node cannot rejoin with its old ID. A host with an empty data directory can join under
+    the same name.
 
 You can undo this for 30 days with supctl node unforget.
 
@@ -176,7 +176,7 @@ If you are replacing a host, join the new host first.
 You can also abandon a volume that is missing from a reachable node (VolumeMissing). Check
 first that its disk is mounted. In this case, supd stops the member, so it cannot run twice.
 The member then starts with an empty directory on the same node or another one. To keep it off
-that node, use supctl node cordon.
+its current node, use supctl node cordon.
 
 Warning: the new directory contains none of the old data. If the old node is only partitioned
 and the set has onNodeLoss: Keep, two copies of the member run until the node reconnects (split

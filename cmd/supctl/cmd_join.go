@@ -176,9 +176,10 @@ Another node takes over its vote. The departing node's record is deleted, and it
 The node's data directory is kept, with a record that the node has left. supd does not start
 with that directory again unless you provide a new join token. The host then joins as a new node.
 
-The command is refused while the node has members or volumes. Drain the node, scale down and
-release its volumes first. It is also refused for the last node, or if the remaining nodes
-would lose quorum. To remove a dead host, use supctl node forget instead.
+The command is refused while the node has members or volumes. First drain the node, scale down
+the sets that have volumes on it, and release those volumes. The command is also refused for the
+last node, or if the remaining nodes would lose quorum. To remove a dead host, use
+supctl node forget instead.
 
 Exit status: 0 success, 3 node not found, 4 refused, 5 no leader.`,
 		Example: `  supctl cluster leave

@@ -60,7 +60,7 @@ Exit status: 0 success, 2 usage error, 3 not found, 4 refused or access revoked 
 		case (len(args) == 1) == (of.selector != ""):
 			return usagef("specify exactly one of MEMBER, SET or -l SELECTOR")
 		case o.Follow && o.Previous:
-			return usagef("-f cannot be combined with --previous, because the log of an earlier run is complete")
+			return usagef("-f cannot be combined with --previous, because the log of an earlier run receives no new lines")
 		case o.Tail < -1:
 			return usagef("--tail must be 0 or greater, or -1 for all lines")
 		case o.Since < 0 || cmd.Flags().Changed("since") && o.Since == 0:

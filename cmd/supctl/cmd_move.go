@@ -12,7 +12,7 @@ func (a *app) nodeConfirmMoveCommand() *cobra.Command {
 		Use:   "confirm-move NODE --to ADDRESS",
 		Short: "Confirm that a host has moved to a new address",
 		Long: `Allow a node to run its members after it has rebooted with a different address. The cluster
-cannot distinguish such a host from a clone of a host that is still running the members.
+cannot distinguish such a host from a clone whose original is still running the members.
 The node starts nothing until you confirm the move. supctl status shows the exact command.
 
 Warning: confirm only if this is the same host, or if the host at the old address is powered

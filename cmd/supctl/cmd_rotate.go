@@ -20,8 +20,9 @@ const rotationHelp = `
 Every node gets a new private key, certificate and gossip key. Members keep running, and accounts
 keep working. All join tokens are revoked. Clients other than supctl need the new pki/ca.pem.
 
-Every node must take part, so restore, evict or forget any unreachable node. If you interrupt
-this command, the rotation continues. Run the command again to wait for it to complete.
+Every node must take part, so bring any unreachable node back online, or evict or forget it. If
+you interrupt this command, the rotation continues. Run the command again to wait for the
+rotation to complete.
 
 Exit status: 0 success, 2 usage error, 4 refused, 5 no leader, 6 timed out.`
 
@@ -122,7 +123,7 @@ func (a *app) awaitRotation(ctx context.Context, c *client.Client, in client.Rot
 			return st, ctx.Err()
 		case <-deadline:
 			return st, spec.Errorf(spec.CodeTimeout, "the CA rotation did not complete within %s, and the old CA is still valid. The cluster keeps retrying. "+
-				"Restore, evict or forget the nodes that it is waiting for, then run this command again", timeout)
+				"Bring the pending nodes back online, or evict or forget them. Then run this command again", timeout)
 		}
 	}
 }

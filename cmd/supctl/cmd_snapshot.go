@@ -50,7 +50,7 @@ Exit status: 0 success, 1 failure, 5 no leader (use --stale to save the node's l
 	cmd.Flags().BoolVar(&stale, "stale", false, "save the connected node's copy of the state, even if there is no leader")
 	cmd.RunE = a.do(func(cmd *cobra.Command, args []string) error {
 		if args[0] == "-" && (a.isData() || isTerminal(a.stdout)) {
-			return usagef("to write a snapshot to standard output, redirect it to a file or a pipe and omit -o")
+			return usagef("to write a snapshot to standard output, redirect the output to a file or a pipe and omit -o")
 		}
 		c, err := a.client()
 		if err != nil {
@@ -151,8 +151,8 @@ func (a *app) snapshotRestoreCommand() *cobra.Command {
 Programs. Nodes, member assignments, directories and accounts do not change.
 
 Members converge on the restored state under the usual rules. A set that was created after the
-snapshot is stopped, and its volumes are retained. No volume directory is deleted. If one was
-deleted after the snapshot, supd reports it and does not create an empty replacement.
+snapshot is stopped, and its volumes are retained. No volume directory is deleted. If a directory
+was deleted after the snapshot, supd reports it and does not create an empty replacement.
 
 The leader saves the previous state in a new file next to its scheduled snapshots, and the
 output shows the path. To undo the restore, restore that file.

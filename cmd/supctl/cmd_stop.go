@@ -25,8 +25,8 @@ volumeRetention, and the set keeps its replica count. They stay stopped across s
 daemon restarts and reboots, until you run supctl start.
 
 Like a scale-down, a stop is refused while another member is unhealthy, and waits for mayStop
-probes. Both checks are skipped for the members in --accept-unhealthy. Members that you name in
-the same command do not block each other.
+probes. Both checks are skipped for the members listed in --accept-unhealthy. Members that you
+name in the same command do not block each other.
 
 While a set is waiting for its mayStop probes, failed members are recovered as usual, and
 supctl start cancels the stop.

@@ -154,20 +154,20 @@ func (a *app) askName(v *spec.Volume) (string, error) {
 func (a *app) volumeAdoptCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "adopt NAME...",
-		Short: "Attach a found or abandoned volume to its member",
+		Short: "Attach a volume in the Found or Abandoned state to its member",
 		Long: `Make a member use an existing directory. You can adopt volumes in two states:
 
   Found      The directory exists on a node, but the cluster had no record of it. This happens
              when you build a new cluster on hosts that have data from an earlier one.
-  Abandoned  The volume was abandoned, but its data still exists. This also happens when a
-             recovery from an old snapshot leaves two directories for one member.
+  Abandoned  The volume was abandoned, but its data still exists. A volume also enters this state
+             when a recovery from an old snapshot leaves two directories for one member.
 
 To see when a volume was last used, run: supctl explain volume/NAME
 
 The member that the volume is named after starts on the volume's node and uses that directory.
 If the member is running, it is stopped first. Its previous directory is kept, and you can adopt
-that one again later. Volumes of a member that were abandoned together are adopted together. An
-adoption is refused if it would leave a member with volumes on two nodes.
+that one again later. If a member's volumes were abandoned together, they are adopted together.
+An adoption is refused if it would leave a member with volumes on two nodes.
 
 While a directory is waiting to be adopted, its member waits instead of starting with an empty
 directory. To start the member without that data, run: supctl volume abandon NAME

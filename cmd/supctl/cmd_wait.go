@@ -24,7 +24,8 @@ func (a *app) waitCommand() *cobra.Command {
 		Long: `Wait until each object meets the condition in --for:
 
   ready            A member is ready. For a set, all desired members are ready and up to date.
-  available        The object has been ready for minReady (during a rollout, 10s by default).
+  available        The object has been ready for minReady. If minReady is not set, only rollouts
+                   and restarts wait, for 10s.
   healthy          A member is ready, is no longer crashing, and its node is reachable. A set
                    is ready and all of its members are healthy, so it can be scaled down.
   delete, deleted  The object no longer exists.
