@@ -101,7 +101,7 @@ func (k *keeperWatch) apiError(what string, err error) error {
 	case errors.Is(err, keeper.ErrBusy):
 		code, next = spec.CodeRefused, ". Nothing was changed. Retry when the keeper is no longer busy"
 	case errors.Is(err, keeper.ErrNotUpgraded):
-		code, next = spec.CodeRefused, ". Nothing was changed. Install a version of supd-keeper that can take over the current state, then retry"
+		code, next = spec.CodeRefused, ". Nothing was changed. Install a version of supd-keeper that can take over the running keeper's state, then retry"
 	case errors.Is(err, keeper.ErrProtocol), errors.Is(err, keeper.ErrInvalid):
 		code = spec.CodeRefused
 	case errors.Is(err, context.DeadlineExceeded):

@@ -53,7 +53,7 @@ func (c dataChange) leaving(was, is *state.Set) []string {
 	if is.Deleting {
 		path = "spec.volumeRetention.whenDeleted"
 	}
-	return []string{fmt.Sprintf("%s: this setting is Delete, so %s will be moved to the trash. You can undo this until %s by running: %s",
+	return []string{fmt.Sprintf("%s: this field is set to Delete, so %s will be moved to the trash. You can undo this until %s by running: %s",
 		path, human.ShortList(names), FormatTime(c.trash), spec.WithNamespace(way, c.ns))}
 }
 

@@ -11,7 +11,7 @@ import (
 func forgetOption(node string) string {
 	return "if the host is permanently lost, power it off and forget the node (supctl node forget " + node + "). " +
 		"Members without volumes then start on other nodes, and members with volumes wait until you abandon each volume. " +
-		"Risk: if the host is only partitioned, members with onNodeLoss: Keep will run twice (split brain) until it reconnects"
+		"Risk: if the host is only partitioned, members with onNodeLoss: Keep will run twice (split brain) until the host reconnects"
 }
 
 // returnOption describes how to restore the forgotten node with this ID. It returns "" if that is not possible.
@@ -61,7 +61,7 @@ func bootstrapOptions(v *state.View, s *state.Set, m *state.Member) (out []strin
 	}
 	out = append(out, "the whole set was down, and this member starts first because it has the newest data. The other members are waiting for it")
 	restart := "restart the set (" + spec.WithNamespace("supctl restart "+s.Meta.Name, m.Namespace) + "). " +
-		"The member with the next newest data then starts first. Risk: any writes that only this member received are lost"
+		"The member with the second-newest data then starts first. Risk: any writes that only this member received are lost"
 	if n := v.Node(m.Node); n == nil || n.State == spec.NodeLost {
 		return append(out, "if this member is permanently lost, abandon its volumes as described below and "+restart)
 	}

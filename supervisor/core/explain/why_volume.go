@@ -59,10 +59,10 @@ func explainVolume(v *state.View, vol *state.Volume) api.Explanation {
 		if own := v.Volume(vol.Namespace, vol.ClaimName()); own != nil {
 			x.Details = append(x.Details, fmt.Sprintf("%s now uses volume %s on node %s", vol.Member(), own.Name(), own.Node))
 		}
-		x.Details = append(x.Details, "to switch "+vol.Member()+" to this volume, adopt it ("+spec.WithNamespace("supctl volume adopt "+name, vol.Namespace)+"). The volume that it replaces is kept and can be adopted again")
+		x.Details = append(x.Details, "to switch "+vol.Member()+" to this volume, adopt it ("+spec.WithNamespace("supctl volume adopt "+name, vol.Namespace)+"). The replaced volume is kept and can be adopted again")
 	}
 	if !vol.Current() && vol.Phase == spec.VolumeRetained {
-		x.Wanted, x.Next = "retained alongside the member's newer volume "+vol.ClaimName(), "if you release the newer volume and add the member back, this volume gets its original name again and the member uses it"
+		x.Wanted, x.Next = "retained alongside the member's newer volume "+vol.ClaimName(), "if you release the newer volume and add the member back, the member uses this older volume again, under the volume's original name"
 		x.Command = "supctl volume describe " + vol.ClaimName()
 	}
 	if option := returnOption(v, vol.Node); option != "" {

@@ -132,7 +132,7 @@ func Clause(d api.Doubt) string {
 	case spec.ReasonKeeperDown:
 		return fmt.Sprintf("the keeper on node %s has not responded since %s", d.Node, clock(d.Since))
 	case spec.ReasonNotReported:
-		return fmt.Sprintf("supd on node %s restarted and has not reported its members since %s", d.Node, clock(d.Since))
+		return fmt.Sprintf("supd on node %s restarted and has not reported the status of its members since %s", d.Node, clock(d.Since))
 	}
 	return fmt.Sprintf("node %s has not responded since %s", d.Node, clock(d.Since))
 }

@@ -92,7 +92,7 @@ var gates = []gate{
 		stopOneMember: "will be stopped once all other members are healthy (%s: %s)",
 	}},
 	{check: (*disruption).earlierStopDone, reason: spec.ReasonStopping, servingOnly: true, waits: map[disruptionKind]string{
-		stopOneMember: "is waiting for %s to stop before its own mayStop probe is checked",
+		stopOneMember: "is waiting for %s to stop. This member's mayStop probe is checked after that",
 	}},
 	{check: (*disruption).canBeAsked, reason: spec.ReasonNodeLost, waits: map[disruptionKind]string{
 		recreateMember: "will have its mayStop probe checked once node %s is reachable again%s",

@@ -46,7 +46,7 @@ func (p *planner) waitNode(w *setPlan, m *state.Member) {
 	case fence && p.v.HasVolumes(w.s, m.Ordinal):
 		p.waitBecause(w.s, m.Name(), spec.ReasonVolumeNodeLost, "its data is on node %s, which is not responding. The member may still be running there, so it cannot be started on another node", m.Node)
 	case fence:
-		p.waitBecause(w.s, m.Name(), spec.ReasonNotFenced, "its node %s is not responding and never confirmed that it would stop the member on lease expiry, so the member cannot be started on another node", m.Node)
+		p.waitBecause(w.s, m.Name(), spec.ReasonNotFenced, "its node %s is not responding and never confirmed that it would stop the member when the node's lease expires. The member therefore cannot be started on another node", m.Node)
 	default:
 		p.waitBecause(w.s, m.Name(), spec.ReasonNodeLost, "its node %s is not responding. The member may still be running there, so it cannot be started on another node", m.Node)
 	}

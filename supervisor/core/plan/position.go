@@ -83,13 +83,13 @@ func (p *planner) waitPosition(w *setPlan, m *state.Member) {
 		}
 		p.waitBecause(w.s, m.Name(), spec.ReasonPositionWaits, "all members are down, and this one may have the newest data. No member can start while its node %s is %s", m.Node, state)
 	case m.Stopped != nil:
-		p.waitBecause(w.s, m.Name(), spec.ReasonStoppedByUser, "all members are down, and this one may have the newest data. No member can start until you start this member (supctl start)")
+		p.waitBecause(w.s, m.Name(), spec.ReasonStoppedByUser, "all members are down, and this one may have the newest data. The other members cannot start until you start this member (supctl start)")
 	case p.draining(m):
 		p.waitBecause(w.s, m.Name(), spec.ReasonPositionWaits, "all members are down, and this one may have the newest data, but its node %s is being drained. To end the drain, run: supctl node uncordon %s", m.Node, m.Node)
 	case m.MayRun() && p.unsettled(m):
-		p.waitBecause(w.s, m.Name(), spec.ReasonPositionWaits, "all other members are down. Waiting for node %s to report whether this one is running", m.Node)
+		p.waitBecause(w.s, m.Name(), spec.ReasonPositionWaits, "all other members are down. Waiting for node %s to report whether this member is running", m.Node)
 	case m.Stopping():
-		p.waitBecause(w.s, m.Name(), spec.ReasonPositionWaits, "all members are down or stopping. Waiting for this one to stop on node %s", m.Node)
+		p.waitBecause(w.s, m.Name(), spec.ReasonPositionWaits, "all members are down or stopping. Waiting for this member to stop on node %s", m.Node)
 	default:
 		reason, message := spec.ReasonPositionWaits, spec.HintsIn(m.Namespace, m.Seen.Message)
 		switch {

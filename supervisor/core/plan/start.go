@@ -171,9 +171,9 @@ func (p *planner) startNew(w *setPlan) {
 		case p.silent(m): // a start ties it to its node, which may be dead
 			p.waitBecause(w.s, m.Name(), spec.ReasonNodeSilent, "its node %s has not responded in the last second", m.Node)
 		case p.unsettled(m) || p.factsOf(m.Node).impaired: // the node may never be able to start it
-			p.wait(w.s, m.Name(), spec.ReasonNotReported, "is waiting for node %s to report its members", m.Node)
+			p.wait(w.s, m.Name(), spec.ReasonNotReported, "is waiting for node %s to report the status of its members", m.Node)
 		case afterLeavePending(w.s, o):
-			p.wait(w.s, m.Name(), spec.ReasonAfterLeaveWaits, "is waiting for the afterLeave hook from its earlier removal to succeed")
+			p.wait(w.s, m.Name(), spec.ReasonAfterLeaveWaits, "is waiting for the afterLeave hook to succeed, because this member was removed earlier")
 		case len(p.v.FoundFor(w.s, o)) > 0:
 			p.wait(w.s, m.Name(), spec.VolumeFound, "%s", foundMessage(p.v.FoundFor(w.s, o)))
 		case p.v.AbandonedVolume(w.s, m) != "": // moveReservations has proposed a new volume, or added a wait

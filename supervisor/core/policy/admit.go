@@ -91,10 +91,10 @@ func admitSet(before, v *state.View, s *state.Set, by Author, t spec.Template) e
 	}
 	problems := append(r.Check(&s.Spec, t), r.CheckShare(&s.Spec, t)...)
 	if s.Spec.Isolation == spec.IsolationHost && !r.Privileged {
-		problems = append(problems, spec.Problem{Path: "spec.isolation", Message: "isolation: Host requires a privileged namespace, because it lets the set see other members"})
+		problems = append(problems, spec.Problem{Path: "spec.isolation", Message: "isolation: Host requires a privileged namespace, because this setting lets the set's processes see other members"})
 	}
 	if OnHostNetwork(v, s) && !hadHostNetwork(before, v, s) {
-		problems = append(problems, spec.Problem{Path: "spec.network.mode", Message: "the set uses the host network, but the namespace requires mode: Pool because its hostNetwork rule is not set"})
+		problems = append(problems, spec.Problem{Path: "spec.network.mode", Message: "the set uses the host network, but the namespace requires mode: Pool because the namespace's hostNetwork rule is not set"})
 	}
 	if len(problems) > 0 {
 		return r.Refusal(s.Meta.Name, problems)

@@ -320,7 +320,7 @@ func (p *process) adoptDead() {
 	default: // the last keeper died before the first start; the caller will ask again
 		p.foundIn(keeper.Stopping)
 		p.want, p.killAt = wantStop, time.Now()
-		p.why = "not started because the keeper exited first"
+		p.why = "not started because the previous keeper exited before starting the process"
 	}
 	p.drain()
 }

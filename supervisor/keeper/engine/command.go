@@ -106,7 +106,7 @@ func haltMain(args []string, stderr io.Writer) int {
 	var o Options
 	h := halt{}
 	fs := flag.NewFlagSet("supd-keeper halt", flag.ContinueOnError)
-	fs.DurationVar(&h.inOrder, "in-order", haltInOrder, "how long to stop members in order before stopping all remaining members in parallel")
+	fs.DurationVar(&h.inOrder, "in-order", haltInOrder, "time limit for stopping members in order, after which the remaining members are stopped in parallel")
 	if code := o.parse(fs, args, stderr); code != 0 {
 		return code
 	}

@@ -56,7 +56,7 @@ func (o *output) checkLocked(now time.Time) (grown int64) {
 	if !o.trimmed {
 		o.trimmed = true
 		if err := memberlog.TrimKept(o.path, o.limit); err != nil {
-			o.warn("cannot trim the logs of earlier starts", err)
+			o.warn("cannot trim the logs from earlier runs of the process", err)
 		}
 	}
 	return grown
@@ -91,7 +91,7 @@ func (o *output) boundLocked(st *unix.Stat_t) string {
 	switch {
 	case errors.Is(err, memberlog.ErrNoHoles):
 		o.noHoles = true
-		o.warn("the log will be truncated whenever it reaches its size limit", err)
+		o.warn("the member's log will be truncated whenever it reaches its size limit", err)
 		return o.emptyLocked()
 	case err != nil:
 		return "cannot enforce the log size limit: " + err.Error()
@@ -135,7 +135,7 @@ func (o *output) emptyLocked() string {
 	if !o.noHoles {
 		return ""
 	}
-	const news = "the log is truncated whenever it reaches its size limit, because its file system does not support hole punching"
+	const news = "the member's log is truncated whenever it reaches its size limit, because its file system does not support hole punching"
 	if o.size-o.head <= o.limit {
 		return news
 	}
@@ -144,7 +144,7 @@ func (o *output) emptyLocked() string {
 
 // onTruncatedLocked starts over after another process has truncated the log.
 func (o *output) onTruncatedLocked(size int64) {
-	o.warn("the log was truncated, possibly by a program that opened /dev/stdout with >. To prevent this, set the output field to pipe", fmt.Errorf("size dropped from %d to %d bytes", o.size, size))
+	o.warn("the member's log was truncated, possibly by a program that opened /dev/stdout with >. To prevent this, set the output field to pipe", fmt.Errorf("size dropped from %d to %d bytes", o.size, size))
 	o.size, o.seen, o.head = size, size, 0
 	o.forgetTimesLocked()
 }

@@ -325,7 +325,7 @@ func (p *process) reportMounts(remount *launch.Remount, err error) {
 	var trouble string
 	if dirs := remount.RestoredDirs; len(dirs) > 0 {
 		trouble = fmt.Sprintf("the keeper remounted %s after the mount point was removed or replaced on the host. "+
-			"Any data written there in the meantime went to the host's own directory", strings.Join(dirs, ", "))
+			"Any data written there in the meantime went to the underlying directory on the host", strings.Join(dirs, ", "))
 	}
 	if err != nil {
 		trouble = "cannot restore a mount that was lost after a change on the host: " + err.Error()

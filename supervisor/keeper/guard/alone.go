@@ -74,7 +74,7 @@ func (g *guard) retire() {
 	g.retired = true
 	g.held.close()
 	g.mu.Unlock()
-	g.log.Warn("a keeper version without a fencing guard process has taken over, so only that keeper enforces fencing now")
+	g.log.Warn("the keeper that took over does not support a fencing guard process, so only the keeper enforces fencing now")
 	_, all := g.copyTargets()
 	for warned := false; ; warned = true {
 		err := disarmTethers(all)
@@ -82,7 +82,7 @@ func (g *guard) retire() {
 			return
 		}
 		if !warned {
-			g.log.Warn("the fencing guard keeps running until these processes exit, because stopping the guard would kill them", "err", err)
+			g.log.Warn("the fencing guard keeps running until the remaining fenced processes exit, because stopping the guard would kill them", "err", err)
 		}
 		time.Sleep(guardPoll)
 	}

@@ -201,7 +201,7 @@ func (g *guard) enforce(now time.Duration) (next time.Duration, done bool) {
 	case len(g.targets) == 0:
 		return 0, g.alone
 	case step.kill:
-		g.log.Warn("lease is expiring and the keeper has not acted, killing fenced processes", "processes", len(g.targets))
+		g.log.Warn("lease is expiring and the keeper has not stopped the fenced processes, killing them", "processes", len(g.targets))
 		g.kill()
 	case step.stop:
 		g.stoppedFor = deadline

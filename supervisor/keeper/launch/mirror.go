@@ -63,7 +63,7 @@ func readEntries(dir int) ([]fs.DirEntry, error) {
 		return nil, err
 	}
 	if len(entries) > maxMirrored {
-		return nil, fmt.Errorf("the directory has more than %d entries. Create the mount point on this node, or choose another path", maxMirrored)
+		return nil, fmt.Errorf("a parent directory of the mount point has more than %d entries. Create the mount point on this node, or choose another path", maxMirrored)
 	}
 	return entries, nil
 }

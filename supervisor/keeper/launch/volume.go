@@ -27,7 +27,7 @@ func checkVolumes(volumes []Volume) error {
 			return fmt.Errorf("%w. If the volume's disk is not mounted, mount it", err)
 		}
 		if got != want {
-			return fmt.Errorf("%s is not on the file system that supd checked, because a disk was mounted or unmounted there. "+
+			return fmt.Errorf("%s is no longer on the file system where supd found it, because a disk was mounted or unmounted there. "+
 				"Mount the volume's disk. If it is already mounted, restart supd on the node (systemctl restart supd) and then restart the member", want.Path)
 		}
 	}

@@ -91,7 +91,7 @@ func (s *subscriptions) failure() error {
 	if s.err == nil {
 		return nil
 	}
-	return advise(because("network repairs may take minutes because the keeper is not receiving all netlink events", s.err), "systemctl restart supd-keeper")
+	return advise(because("repairing the host's network configuration may take minutes because the keeper is not receiving all netlink events", s.err), "systemctl restart supd-keeper")
 }
 
 func (s *subscriptions) close() {

@@ -217,7 +217,7 @@ func (h *Host) guard(a Address, r *repairs) hostState {
 	if forwards {
 		err = restoreRules(a, in, r)
 	}
-	return hostState{flaws: []error{because("this host may be forwarding packets between its networks", err)}}
+	return hostState{flaws: []error{because("this host may be unintentionally routing packets between the networks it is connected to", err)}}
 }
 
 func restoreRules(a Address, in interfaces, r *repairs) error {
