@@ -17,7 +17,7 @@ func (p *Pool) Take(c Claim, epoch uint64, node string) (err error) {
 		case epoch == h.Epoch && h.Node == node:
 			return p.noteMount(cont, h)
 		case epoch == h.Epoch && h.Node != "":
-			return false, refuse(ErrOldEpoch, "", fmt.Sprintf("already claimed by the same epoch (%d) on node %s", epoch, h.Node))
+			return false, refuse(ErrOldEpoch, "", fmt.Sprintf("already claimed by a member with the same epoch (%d) on node %s", epoch, h.Node))
 		}
 		h.Epoch, h.Node = epoch, node
 		_, err = p.noteMount(cont, h)

@@ -29,7 +29,7 @@ func (p *Pool) Life(c Claim) (l Life, err error) {
 // Begin durably records that a member's processes are about to start on the volume, together with the volumes of the
 // given templates. From then on, its directory holds the member's data.
 func (p *Pool) Begin(c Claim, beside []string) (err error) {
-	defer setOp("record the start in the claim file of volume "+c.Name, &err)
+	defer setOp("record the member's start in the claim file of volume "+c.Name, &err)
 	return p.update(c, func(_ *folder, h *claimRecord) (bool, error) {
 		if !h.Fresh && slices.Equal(h.Beside, beside) {
 			return false, nil

@@ -97,7 +97,7 @@ func (m dataMount) wrong(h claimRecord, path string) string {
 	case m.mark != "" && m.mark != h.UID:
 		return "the file system mounted at " + path + " (" + m.own.String() + ") belongs to another volume (uid " + m.mark + "). Mount the correct file system"
 	case m.mark == "" && m.empty && !h.Fresh && h.Epoch > 0:
-		return "an empty file system (" + m.own.String() + ") is mounted at " + path + ", but the member previously wrote data there. Mount the correct file system, or copy the data onto the empty one"
+		return "an empty file system (" + m.own.String() + ") is mounted at " + path + ", but the member previously wrote data there. Mount the correct file system, or copy the member's data onto the empty one"
 	}
 	return ""
 }

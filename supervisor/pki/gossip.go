@@ -86,7 +86,7 @@ func (k GossipKeys) Text() string {
 
 // ParseGossipKeys reads keys as Text writes them.
 func ParseGossipKeys(text string) (GossipKeys, error) {
-	bad := errors.New("invalid gossip keys: expected a generation with one or two keys") // must not reveal the keys
+	bad := errors.New("invalid gossip keys: expected a generation number and one or two keys") // must not reveal the keys
 	var t gossipText
 	if err := json.Unmarshal([]byte(text), &t); err != nil {
 		return GossipKeys{}, bad
@@ -140,7 +140,7 @@ func (s *Store) loadGossip(b []byte) error {
 	}
 	path := filepath.Join(s.dir, fileGossip)
 	if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("the file is damaged and cannot be removed: %w", err)
+		return fmt.Errorf("the gossip key file is damaged and cannot be removed: %w", err)
 	}
 	return nil
 }

@@ -243,7 +243,7 @@ func (s *Server) proposeAll(r *http.Request, puts []*put) error {
 	}
 	results, err := s.o.Store.ProposeAll(r.Context(), entries)
 	if err != nil && len(results) > 0 {
-		e := spec.Errorf(spec.CodeNoLeader, "leadership was lost after %d of %d objects were processed, and more may have been applied. Apply the definitions again", len(results), len(entries))
+		e := spec.Errorf(spec.CodeNoLeader, "leadership was lost after %d of %d objects were processed. Some of the remaining objects may also have been applied. Apply the definitions again", len(results), len(entries))
 		e.Reason, err = api.ReasonUnknown, e
 	}
 	for i, p := range written {

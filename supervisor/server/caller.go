@@ -113,7 +113,7 @@ func mayUse(c Caller, rt Route, ns string) *spec.Error {
 	case c.worker != "" && c.local && rt.Access == Enter: // for its own members and keeper only, because other nodes reject it
 		return nil
 	case c.worker != "" && !workerMay(c, rt):
-		return forbidden("%s %s is not allowed from node %s, because it is a worker and only runs members. Use a node that is not a worker (supctl get nodes)", rt.Method, rt.Pattern, c.worker)
+		return forbidden("%s %s is not allowed from node %s, because that node is a worker and only runs members. Use a node that is not a worker (supctl get nodes)", rt.Method, rt.Pattern, c.worker)
 	case rt.Access == NodeOnly:
 		switch {
 		case c.unregistered && !openToUnregistered(rt.Pattern):

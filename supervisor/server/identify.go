@@ -171,7 +171,7 @@ func (s *Server) node(id, from string, anonymous Caller) (Caller, *spec.Error) {
 	}
 	n := v.Node(name)
 	if n != nil && n.ID != id {
-		return anonymous, unauthenticated("the certificate belongs to node ID %s, but the name %s is already used by node ID %s. Give this host another name, or restore the old data directory. "+
+		return anonymous, unauthenticated("the certificate belongs to node ID %s, but the name %s is already used by node ID %s. Give this host another name, or restore its original data directory. "+
 			"If the old host is permanently gone, run: supctl node forget %s", id, name, n.ID, name)
 	}
 	return Caller{Who: "node:" + name + "@" + from, Node: name, NodeID: id, unregistered: n == nil}, nil

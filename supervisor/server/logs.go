@@ -44,7 +44,7 @@ func logOptions(r *http.Request) (api.LogOptions, error) {
 		return o, spec.Errorf(spec.CodeInvalid, "the since and sinceTime parameters cannot be used together")
 	}
 	if o.Follow && o.Previous {
-		return o, spec.Errorf(spec.CodeInvalid, "cannot follow the log of a previous start, because no more lines are written to it")
+		return o, spec.Errorf(spec.CodeInvalid, "cannot follow the log of a previous start, because that log is no longer being written")
 	}
 	return o, nil
 }

@@ -66,7 +66,7 @@ func (s *Server) restoreSnapshot(w http.ResponseWriter, r *http.Request) error {
 	changes, missed, before := v.RestoreChanges(old), v.MissingAfterRestore(old), ""
 	if !flag(r, "dryRun") && s.o.KeepBefore != nil {
 		if before, err = s.o.KeepBefore(v); err != nil {
-			return refused("NotKept", "cannot restore the snapshot: the leader, node %s, could not back up the current state (%v), so the restore could not be undone. Nothing was changed. "+
+			return refused("NotKept", "cannot restore the snapshot: the leader, node %s, could not back up the current state (%v), so there would be no way to undo the restore. Nothing was changed. "+
 				"Free disk space on that node, or transfer leadership: supctl cluster transfer-leader", s.o.Node, err)
 		}
 	}

@@ -226,7 +226,7 @@ func (v *validator) fence(s *StatefulSetSpec) {
 	for i, p := range s.Processes {
 		if t := p.Stop.Timeout; t != nil && *t > FenceGrace && *t != DefaultStopTimeout {
 			v.warn(fmt.Sprintf("spec.processes[%d].stop.timeout", i),
-				"with onNodeLoss: Fence, a member on a disconnected node does not get the full %s to stop. It gets a third of the node's lease minus 1s (%s with the default lease)",
+				"with onNodeLoss: Fence, a member on a disconnected node does not get the full %s to stop. It gets a third of the node's lease, minus 1s (%s with the default lease)",
 				*t, FenceGrace)
 		}
 	}

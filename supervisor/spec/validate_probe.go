@@ -43,7 +43,7 @@ func (v *validator) probe(at, name string, p *Probe) {
 		}
 	}
 	if p.Notify && strings.HasSuffix(at, ".liveness") && p.FailureThreshold > maxNotifyFailures {
-		v.bad(at+".failureThreshold", "must be at most %d for a notify probe, because supd does not count more missed pings than that", maxNotifyFailures)
+		v.bad(at+".failureThreshold", "must be at most %d for a notify probe, because supd stops counting missed watchdog pings at that number", maxNotifyFailures)
 	}
 	if len(p.Exec) > 0 && strings.TrimSpace(p.Exec[0]) == "" {
 		v.bad(at+".exec[0]", "the program name must not be empty")

@@ -140,7 +140,7 @@ func JudgePoolSupport(s PoolSupport) []Finding {
 
 func judgeObstacle(obstacle error, severity Severity) []Finding {
 	if obstacle == nil {
-		return []Finding{found(Firewall, OK, "No firewall rule blocks all traffic between members that have a pool address.")}
+		return []Finding{found(Firewall, OK, "No firewall rule completely blocks traffic between members that have a pool address.")}
 	}
 	fix := network.CommandFor(obstacle)
 	if fix == "" && errors.Is(obstacle, fs.ErrPermission) { // as in a container
@@ -181,7 +181,7 @@ func judgeForwarding(f forwarding, severity Severity, needsIPv6 bool) (out []Fin
 			fixedBy(writeFile(file, "net.ipv6.conf.all.forwarding=1")+" && sysctl -p "+file))
 	}
 	if len(out) == 0 {
-		out = append(out, found(Forwarding, OK, "Forwarding is on where members need it, or the keeper can turn it on."))
+		out = append(out, found(Forwarding, OK, "IP forwarding is enabled where members need it, or the keeper can enable it."))
 	}
 	return out
 }

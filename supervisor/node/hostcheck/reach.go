@@ -206,7 +206,7 @@ func JudgeMembers(members []ProbedMember) (out []Finding) {
 	for _, g := range groups {
 		f := found(Members, Error, "Members on node %s cannot be reached from this host: %s. The cause is usually that node's firewall or routing.", g.node, human.ShortList(failed[g]))
 		if g.refused {
-			f = found(Members, Warning, "Members on node %s refuse connections: %s. They do not listen on that TCP port, or a firewall rejects it.", g.node, human.ShortList(failed[g]))
+			f = found(Members, Warning, "Members on node %s refuse connections: %s. Either they are not listening on that TCP port, or a firewall is rejecting the connections.", g.node, human.ShortList(failed[g]))
 		}
 		f.Fix, f.FixOn = "supd check", g.node
 		out = append(out, f)

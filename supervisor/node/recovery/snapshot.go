@@ -36,7 +36,7 @@ func FromSnapshot(o Options, path string) (state.SnapshotMeta, error) {
 	case errors.Is(ierr, raftstore.ErrInUse):
 		return meta, ierr
 	case ierr == nil && in.Cluster.ID != "":
-		return meta, fmt.Errorf("cannot recover from a snapshot: this node's Raft store is intact (position %s) and also has the changes made after the snapshot. To recover from the Raft store, run supd recover without --from-snapshot",
+		return meta, fmt.Errorf("cannot recover from a snapshot: this node's Raft store is intact (position %s) and includes changes that the snapshot may lack. To recover from the Raft store, run supd recover without --from-snapshot",
 			Found{Inspection: in}.Position())
 	}
 	if err := mayRecoverFromFile(id.ID, creds, v, o); err != nil {

@@ -102,7 +102,7 @@ func (c *Credentials) RotationStep(in client.RotationStep) (client.RotationNeeds
 	defer c.stepping.Unlock()
 	r := c.store.View().Cluster.Rotation
 	if r == nil || r.CA != in.CA || r.Phase != in.Phase {
-		return none, spec.Errorf(spec.CodeConflict, "the node's Raft log has not reached this phase of the rotation yet")
+		return none, spec.Errorf(spec.CodeConflict, "the node's Raft log has not reached this phase of the CA rotation yet")
 	}
 	if string(c.pki.CA()) == r.CA {
 		return none, nil

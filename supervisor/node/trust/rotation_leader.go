@@ -108,7 +108,7 @@ func (c *Credentials) driveNode(ctx context.Context, n *state.Node, r *state.Rot
 	}
 	if needs.Seed {
 		if n.Worker {
-			return errors.New("the node requested the cluster's secret, which workers are not allowed to have")
+			return errors.New("the node requested the cluster's secret, but it is a worker, and workers are not allowed to have the secret")
 		}
 		step.Seed = seed.Text()
 	}

@@ -41,7 +41,7 @@ func (c *Credentials) fetchSeeds(ctx context.Context) error {
 func (c *Credentials) fetchSeed(ctx context.Context) error {
 	return c.cluster.AskLeader(ctx, func(ctx context.Context, api *client.Client) error {
 		if api == nil {
-			return fmt.Errorf("this node is the leader, so there is no other leader to fetch the secret from")
+			return fmt.Errorf("this node is the leader itself, so it cannot fetch the cluster's secret from the leader")
 		}
 		text, err := api.Seed(ctx)
 		if err != nil {

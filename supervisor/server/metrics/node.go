@@ -40,7 +40,7 @@ func (s sink) api(a API) {
 	s.counter("supd_api_forwarded_total", "Number of API requests forwarded to the leader.", float64(a.Forwarded))
 	s.counter("supd_api_refused_origin_total", "Number of API requests rejected because of their Host or Origin header.", float64(a.RefusedOrigin))
 	s.counter("supd_api_proposals_total", "Number of Raft log entries proposed by API requests to this node.", float64(a.Proposals))
-	s.counter("supd_api_refusals_total", "Number of proposed Raft log entries that were rejected by a rule.", float64(a.Refusals))
+	s.counter("supd_api_refusals_total", "Number of proposed Raft log entries that were rejected by the cluster's validation rules.", float64(a.Refusals))
 	s.gauge("supd_api_watch_streams", "Number of open watch streams.", float64(a.Streams))
 	for why, n := range a.Refused {
 		s.with("why", why).counter("supd_api_refused_total", "Number of API requests and connections rejected by authentication, authorization or a limit.", float64(n))
