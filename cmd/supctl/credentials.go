@@ -49,7 +49,7 @@ func (a *app) useOnlyNamespace(cmd *cobra.Command) {
 func (a *app) access(addr string, o *client.Options) error {
 	if strings.HasPrefix(addr, "unix://") || strings.HasPrefix(addr, "/") {
 		if cmp.Or(a.creds.tokenFile, a.creds.cert, os.Getenv("SUPCTL_TOKEN"), os.Getenv("SUPCTL_CERT")) != "" {
-			a.warnOnce("the token or certificate is ignored on the Unix socket, where you act as your local user. To use the account, add --addr https://HOST:7950")
+			a.warnOnce("the token or certificate is ignored on the Unix socket, where you act as your local user. To authenticate with the token or certificate, add --addr https://HOST:7950")
 		}
 		return nil // the daemon gets the caller's identity from the kernel
 	}
@@ -88,7 +88,7 @@ func (a *app) access(addr string, o *client.Options) error {
 		}
 		o.TLS = pki.Pinned(t.Pin, own)
 	default:
-		return usagef("no token or CA certificate for %s. Set SUPCTL_TOKEN or --token-file, or specify the cluster's CA certificate with SUPCTL_CA or --ca. Every node has the certificate at pki/ca.pem in its data directory", addr)
+		return usagef("no token or CA certificate for %s. Set SUPCTL_TOKEN or --token-file, or specify the cluster's CA certificate with SUPCTL_CA or --ca. Every node has the CA certificate at pki/ca.pem in its data directory", addr)
 	}
 	o.TLS.VerifyConnection = untrusted(addr, o.TLS.VerifyConnection)
 	return nil

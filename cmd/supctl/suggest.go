@@ -22,7 +22,7 @@ type hint struct{ words, text string }
 var commandHints = []hint{
 	{"annotate patch set expose", "Make this change in the definition. Export it (supctl get sts NAME -o hcl), edit the file and apply it (supctl apply -f FILE), or run: supctl edit sts NAME"},
 	{"create replace run up daemon-reload", "To create or update objects from a definition, run: supctl apply -f FILE"},
-	{"down rm", "Use supctl stop NAME to stop a set and keep it, or supctl delete -f FILE to delete it"},
+	{"down rm", "Use supctl stop NAME to stop a set without deleting it, or supctl delete -f FILE to delete it"},
 	{"ls list list-units", "To list sets, members and services, run: supctl get all"},
 	{"job", "The equivalent of a job is a statefulset. Try supctl get sts, supctl apply -f FILE or supctl stop NAME"},
 	{"alloc", "The equivalent of an allocation is a member. Try supctl get members, supctl logs MEMBER or supctl exec MEMBER -- COMMAND"},
@@ -44,7 +44,7 @@ var commandHints = []hint{
 // flagHints cover flags of those tools.
 var flagHints = []hint{
 	{"force grace-period", "A member always gets its full stop timeout, and is never replaced while it may still be running. To see what the member is waiting for, run: supctl explain NAME"},
-	{"cascade", "Members are always deleted with their set. Their volumes are retained, unless volumeRetention is Delete"},
+	{"cascade", "Members are always deleted with their set. Their volumes are retained, unless the set's volumeRetention policy is Delete"},
 	{"context kubeconfig server", "Select a cluster with --addr or $SUPCTL_ADDR"},
 	{"detach no-block", "To return immediately, use --wait=false"},
 	{"record", "To record why you made a change, use --reason TEXT"},

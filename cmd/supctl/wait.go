@@ -224,7 +224,7 @@ func (a *app) followDefinition(ctx context.Context, c *client.Client, s *spec.St
 		// Without probes, a program that exits immediately appears ready for a moment, but it never becomes healthy.
 		if c := conditionOf(now, spec.ConditionScaleDownBlocked); v.done && wrote.Result == client.Created && c != nil && c.Reason == spec.ReasonUnhealthyMembers {
 			v.done = false
-			v = v.withDetail("not all members are stable yet")
+			v = v.withDetail("some members are not healthy yet")
 		}
 		return v, nil
 	})

@@ -23,7 +23,7 @@ func (a *app) wantsPool(dir, plan string) bool {
 	}
 	switch err := network.Possible(); {
 	case err != nil && plan == "":
-		fmt.Fprintf(a.stderr, "supd dev: cannot use an address pool, so members get loopback addresses and share this host's localhost: %v\n", err)
+		fmt.Fprintf(a.stderr, "supd dev: cannot use an address pool, so members get loopback addresses and share this host's network: %v\n", err)
 		return false
 	case err != nil:
 		fmt.Fprintf(a.stderr, "supd dev: members may fail to start or be unable to reach each other: %v\n", err)

@@ -85,7 +85,7 @@ func (h *hostSetup) printAddress(others []netip.Addr, command string) {
 		return
 	}
 	words := xslices.Map(others, netip.Addr.String)
-	fmt.Fprintf(h.a.stdout, "other nodes will connect to this host at %s. To use a different address (%s), run: %s --ip ADDRESS\n", h.ip, strings.Join(words, ", "), command)
+	fmt.Fprintf(h.a.stdout, "other nodes will connect to this host at %s. To use another address of this host (%s), run: %s --ip ADDRESS\n", h.ip, strings.Join(words, ", "), command)
 }
 
 // editForJoin prepares the configuration that the node needs to join a cluster.

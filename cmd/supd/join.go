@@ -180,7 +180,7 @@ func (h *hostSetup) selectSourceAddress(ctx context.Context, addrs []string) err
 			return usageError{fmt.Errorf("invalid node address %q: %w", addr, err)}
 		}
 		if here, err := configs.OnThisHost(host); err != nil || here {
-			errs = append(errs, errors.Join(fmt.Errorf("%s is this host's own address. Run supd init on the cluster's first node to give that node an address that other hosts can reach, then use a new token", addr), err))
+			errs = append(errs, errors.Join(fmt.Errorf("%s is this host's own address. The cluster's first node needs an address that other hosts can reach. Run supd init on that node, then use a new token", addr), err))
 			continue
 		}
 		c, err := (&net.Dialer{Timeout: 5 * time.Second}).DialContext(ctx, "tcp", addr)

@@ -47,7 +47,7 @@ If a majority of the voters is permanently lost:
   5. When all surviving nodes are Ready, run: supctl cluster unfreeze
 
 If one node's Raft store is damaged, missing or older than the last recovery:
-  Use --rejoin. It moves the store aside, so that the node rejoins the cluster with an empty
+  Use --rejoin. It moves the Raft store aside, so that the node rejoins the cluster with an empty
   store. The cluster must have a quorum without this node. Members, their directories and the
   keeper's records are not changed. A missing or damaged node.json is recreated.
 
@@ -70,7 +70,8 @@ If no voter has an intact Raft store, but you have a snapshot file:
   after the snapshot. Later changes to the desired state are lost. Members that are not in the
   snapshot are stopped when their node is back. Their directories are retained, and are reused
   if you recreate a member with the same set name and ordinal. If a member has two directories,
-  supd uses the one that the member last started with. The other is kept and listed as NAME.UID8.
+  supd uses the one that the member last started with. The other is kept and listed as NAME.UID8
+  (UID8 is the first 8 characters of the volume's UID).
 
 Exit status: 0 on success, 1 if the operation was refused or failed, 2 for invalid usage or
 configuration.`,

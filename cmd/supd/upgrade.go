@@ -114,7 +114,7 @@ func (h *hostSetup) retryRefused(ctx context.Context) error {
 	if err != nil || members != "active" {
 		return err
 	}
-	fmt.Fprintln(h.a.stderr, "supd: the daemon previously failed to start, retrying now. To see the result, run: systemctl status supd")
+	fmt.Fprintln(h.a.stderr, "supd: the daemon previously failed to start and is being started again. To see the result, run: systemctl status supd")
 	return execCommand(ctx, "systemctl", "start", "--no-block", "supd")
 }
 
@@ -233,7 +233,7 @@ func (h *hostSetup) restart(ctx context.Context, own string, wasReady bool) erro
 	if other, err := runsOtherBinary(ctx, "supd", own); err != nil {
 		return err
 	} else if other {
-		return fmt.Errorf("the supd unit runs a binary other than %s. Find the override with systemctl cat supd, remove it, and then run: supd upgrade", own)
+		return fmt.Errorf("the supd unit runs a binary other than %s. Find the unit override with systemctl cat supd, remove it, and then run: supd upgrade", own)
 	}
 	// Only now, because the old stand-in answered DNS during the daemon's restart.
 	if err := execCommand(ctx, "systemctl", "try-restart", "supd-names"); err != nil {

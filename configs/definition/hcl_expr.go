@@ -55,7 +55,7 @@ func (h *hclFile) composite(e hclsyntax.Expression, n *node) *node {
 	if v, diags := template.Constant(e, h.work); !diags.HasErrors() {
 		return h.value(v, e.Range(), n)
 	}
-	h.errorf(n, "expected a literal list or object. Only the strings inside it can be templates")
+	h.errorf(n, "expected a literal list or object. Templates are allowed only in the strings inside a list or object")
 	n.kind, n.broken = null, true
 	return n
 }

@@ -227,7 +227,7 @@ func (k *kube) document(n *node, kind string) (f *kubeFields, doc, body *node) {
 
 func (k *kube) meta(doc, n *node) *node {
 	if n == nil {
-		k.errorf(doc, "metadata with a name is required")
+		k.errorf(doc, "metadata.name is required")
 		return doc.derive(object)
 	}
 	if out := k.pass(n, "ObjectMeta"); out != nil {
@@ -269,7 +269,7 @@ func (k *kube) statefulSet(n *node) {
 	}
 	w.claims(claims)
 	if pod == nil {
-		k.errorf(podTemplate, "spec with containers is required")
+		k.errorf(podTemplate, "spec.containers is required")
 	} else {
 		w.pod(pod)
 	}
@@ -362,7 +362,7 @@ func (k *kube) matchExpression(x *node, labels map[string]string) {
 	f.take("values")
 	f.end()
 	if key == nil || op == nil {
-		k.errorf(x, "key and operator are required")
+		k.errorf(x, "the key and operator fields are required")
 		return
 	}
 	switch match, ok := expressionMatches(x, labels); {

@@ -139,7 +139,7 @@ func (b budget) checkAll(sets []budgeted) (out []Diagnostic) {
 func (b budget) check(s budgeted, allowed int) Diagnostic {
 	switch {
 	case !s.sized:
-		return warning(b.diag("cannot check this PodDisruptionBudget against updateStrategy.rollingUpdate.maxUnavailable of %s, because these files do not set its replica count", s.Name))
+		return warning(b.diag("cannot check this PodDisruptionBudget against updateStrategy.rollingUpdate.maxUnavailable of %s, because these files do not specify that set's replica count", s.Name))
 	case s.down <= allowed || s.replicas == 0:
 		return warning(b.diag("this PodDisruptionBudget has no effect because %s already limits unavailable members to %d (updateStrategy.rollingUpdate.maxUnavailable)", s.Name, s.down))
 	case allowed < 1:

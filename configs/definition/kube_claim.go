@@ -51,7 +51,7 @@ func (k *kube) claim(n *node) *node {
 func (k *kube) claimDocument(n *node) {
 	if vol := k.claim(n); vol != nil {
 		k.named.claimSizes[docName{k.namespaceIn(n), nameIn(n)}] = vol.get("size").word()
-		k.warnf(n.get("kind"), "PersistentVolumeClaim %s is not stored in the cluster. It only provides the volume size for a set in these files that refers to it", nameIn(n))
+		k.warnf(n.get("kind"), "PersistentVolumeClaim %s is not stored in the cluster. If a set in these files refers to the claim, only the volume size is used", nameIn(n))
 	}
 }
 
@@ -83,7 +83,7 @@ func (w *workload) namedClaim(podVolume, n *node) {
 	case user != "":
 		w.errorf(claim, "claim %s is already used by %s, and a volume can belong to only one member. Use a different claim, or share a hostPath", claim.text, user)
 	case w.body.get("volumeRetention").mentions(spec.Delete):
-		w.errorf(claim, "with persistentVolumeClaimRetentionPolicy set to Delete, supd would also delete this volume, although Kubernetes would keep it. Use Retain, or change the claim to a volumeClaimTemplate")
+		w.errorf(claim, "with persistentVolumeClaimRetentionPolicy set to Delete, supd would delete this volume, although Kubernetes would keep it. Use Retain, or change the claim to a volumeClaimTemplate")
 	}
 	w.named.claimUsers[key] = w.name
 	vol := n.derive(object)

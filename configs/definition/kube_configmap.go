@@ -53,7 +53,7 @@ func (c *configMaps) unused() []Diagnostic {
 	var out []Diagnostic
 	for _, m := range c.all {
 		if !m.used && !m.broken {
-			out = append(out, warning(m.diag("ConfigMap %q has no effect because no StatefulSet in these files uses it. The cluster does not store ConfigMaps, so apply it together with the sets that use it", m.name)))
+			out = append(out, warning(m.diag("ConfigMap %q has no effect because no StatefulSet in these files uses it. The cluster does not store ConfigMaps, so apply each ConfigMap together with the sets that use it", m.name)))
 		}
 	}
 	return out
@@ -96,7 +96,7 @@ func (k *kube) configMap(n *node) {
 		at := binary.get(key)
 		switch b, err := base64.StdEncoding.DecodeString(text); {
 		case m.has(key):
-			k.errorf(at, "the key is also defined in data")
+			k.errorf(at, "the key is also defined in the ConfigMap's data field")
 		case err != nil:
 			k.errorf(at, "invalid base64: %v", err)
 		case !validText(b):
@@ -204,6 +204,6 @@ func (w *workload) checkSize(d *Definition) {
 	}
 	largest := slices.MaxFunc(w.uses, func(a, b *configMap) int { return cmp.Compare(a.size(), b.size()) })
 	w.diags = append(w.diags, largest.diag(
-		"this ConfigMap (%d KiB) makes StatefulSet %s too large. With its ConfigMaps the definition is %d KiB, and the limit is about %d KiB. Store large files on the hosts and refer to them by path",
+		"this ConfigMap (%d KiB) makes StatefulSet %s too large. Including ConfigMaps, the set's definition is %d KiB, and the limit is about %d KiB. Store large files on the hosts and refer to them by path",
 		largest.size()>>10, set.Metadata.Name, len(b)>>10, (spec.MaxEntry-slack)>>11))
 }

@@ -208,7 +208,7 @@ func (w *workload) httpGet(n *node) *node {
 			name, value := x.take("name"), x.take("value")
 			x.end()
 			if name == nil || value == nil {
-				w.errorf(h, "name and value are required")
+				w.errorf(h, "the name and value fields are required")
 			} else if headers.get(name.text) != nil {
 				w.errorf(h, "header %s is specified more than once. Repeated headers are "+notYet, name.text)
 			} else {

@@ -235,7 +235,7 @@ func (w *workload) mapKey(n, out *node) {
 	text, ok := w.text(m, key, r.optional)
 	switch {
 	case ok && m.binary[key.text]:
-		w.errorf(key, "key %q of ConfigMap %q is in binaryData, which cannot be used for environment variables. Move it to data", key.text, m.name)
+		w.errorf(key, "key %q of ConfigMap %q is in binaryData, which cannot be used for environment variables. Move the key to the data field", key.text, m.name)
 	case ok:
 		out.set("value", n.str(spec.EscapeTemplate(text)))
 	}

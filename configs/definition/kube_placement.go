@@ -159,7 +159,7 @@ func (w *workload) nodeTerm(n *node) *node {
 			rule := w.pass(x, "NodeSelectorRequirement")
 			switch key := rule.get("key"); {
 			case key == nil:
-				w.errorf(x, "key and operator are required")
+				w.errorf(x, "the key and operator fields are required")
 				continue
 			case field == "matchExpressions":
 				rule.set("key", key.str(nodeLabel(key.text)))

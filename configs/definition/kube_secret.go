@@ -166,7 +166,7 @@ func (w *workload) secretFiles(c *configVolume, f *kubeFields, nameField, mode s
 		key, to, mode := x.take("key"), x.take("path"), w.fileMode(x.take("mode"), mode)
 		x.end()
 		if key == nil || to == nil {
-			w.errorf(n, "key and path are required")
+			w.errorf(n, "the key and path fields are required")
 		} else if file := w.file(c, to, w.secretMode(mode), ""); file != nil {
 			w.fromKey(r, key, file)
 		}

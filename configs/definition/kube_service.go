@@ -109,7 +109,7 @@ func (x *setIndex) checkServices(services []service) []Diagnostic {
 			if d := s.choose(selected); d != nil {
 				out = append(out, *d)
 			} else if len(selected) == 0 && len(x.byLabel) > 0 {
-				out = append(out, warning(s.diag(s.at, "this service does not select all members of any StatefulSet in these files. It lists no members until a set uses it as its serviceName")))
+				out = append(out, warning(s.diag(s.at, "no StatefulSet in these files is fully matched by this service's selector. The service lists no members until a set names it in serviceName")))
 			}
 		}
 		for _, d := range of {

@@ -113,7 +113,7 @@ var kubeKinds = []kubeKind{
 	{spec.KubeCoreV1, spec.KindService, supported, "becomes a DNS name for the ready members (see the fields below)"},
 	{spec.KubeCoreV1, kindConfigMap, supported, "becomes files and environment variables of the sets applied with it (see the fields below)"},
 	{kubePolicyV1, kindBudget, supported, "checked against the sets applied with it (see the fields below)"},
-	{spec.KubeCoreV1, kindClaim, supported, "provides the volume size for a set that is applied with it and refers to it"},
+	{spec.KubeCoreV1, kindClaim, supported, "provides the volume size for a set that refers to the claim. Apply the claim and the set together"},
 	{spec.KubeCoreV1, kindSecret, ignored, "the cluster does not store secrets. On each node, write each value (not base64-encoded) to a file owned by root with mode 0600"},
 	{spec.KubeCoreV1, "Namespace", ignored, "a namespace exists automatically as soon as it contains an object"},
 	{spec.KubeCoreV1, "ServiceAccount", ignored, onlyAPIClients},
@@ -124,7 +124,7 @@ var kubeKinds = []kubeKind{
 	{kubeStorageV1, "StorageClass", ignored, localVolumes},
 	{kubeSchedulingV1, "PriorityClass", ignored, noPreemption},
 	{spec.KubeCoreV1, "PersistentVolume", ignored, "each member gets a new, empty directory on its node. To use existing data, mount its path as a hostPath"},
-	{kubeNetworkV1, "NetworkPolicy", refused, "supd does not filter traffic, and ignoring a NetworkPolicy would allow the traffic that it blocks"},
+	{kubeNetworkV1, "NetworkPolicy", refused, "supd does not filter traffic, and ignoring a NetworkPolicy would allow traffic that the policy is meant to block"},
 	{kubeNetworkV1, "Ingress", refused, "supd does not route external traffic. Clients connect to the members by their DNS names"},
 	{kubeScalingV2, "HorizontalPodAutoscaler", refused, "supd does not scale sets automatically. To change the replica count, use supctl scale"},
 	{spec.KubeCoreV1, "Pod", refused, onlyStatefulSets},
@@ -221,7 +221,7 @@ var kubeSetTypes = []kubeType{
 	}},
 	{"RollingUpdateStatefulSetStrategy", "", "spec.updateStrategy.rollingUpdate", []kubeField{
 		{"partition", supported, "partition"},
-		{"maxUnavailable", supported, "maxUnavailable, which limits all voluntary downtime. As in Kubernetes, a percentage is rounded down, to a minimum of 1"},
+		{"maxUnavailable", supported, "maxUnavailable, which limits how many members can be down for any planned disruption. As in Kubernetes, a percentage is rounded down, to a minimum of 1"},
 	}},
 	{"StatefulSetOrdinals", "", "spec.ordinals", []kubeField{
 		{"start", supported, "ordinals.start"},
@@ -257,7 +257,7 @@ var kubeSetTypes = []kubeType{
 	)},
 	{"PersistentVolumeClaimSpec", "", "spec.volumeClaimTemplates[].spec", []kubeField{
 		{"resources", supported, ""},
-		{"accessModes", supported, "regardless of the mode, a volume belongs to one member, which can write to it"},
+		{"accessModes", supported, "regardless of the mode, a volume belongs to one member and is writable"},
 		{"volumeMode", supported, "must be Filesystem. Block is rejected"},
 		{"storageClassName", ignored, localVolumes},
 		{"volumeAttributesClassName", ignored, localVolumes},
@@ -313,7 +313,7 @@ var kubeServiceTypes = []kubeType{
 	{"PodDisruptionBudgetSpec", "", "spec", []kubeField{
 		{"selector", supported, "selects the StatefulSet to check, among those applied with this PodDisruptionBudget. Produces a warning if none matches"},
 		{"maxUnavailable", supported, "rejected if it is lower than the set's updateStrategy.rollingUpdate.maxUnavailable. A budget that allows no disruption produces a warning instead"},
-		{"minAvailable", supported, "rejected if it is higher than the number of members that the set's own budget keeps available"},
+		{"minAvailable", supported, "rejected if it is higher than the set's replica count minus its updateStrategy.rollingUpdate.maxUnavailable"},
 		{"unhealthyPodEvictionPolicy", ignored, "unhealthy members always count against the budget"},
 	}},
 }

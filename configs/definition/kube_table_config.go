@@ -13,7 +13,7 @@ func mapRefFields(f ...kubeField) []kubeField {
 const (
 	itemsAsFiles   = "the files to create. If omitted, each key becomes a file"
 	secretDir      = "the name of a directory in /etc/supd/secrets/NAMESPACE"
-	secretOptional = "the optional field. If true, the member starts even if the Secret or key is missing"
+	secretOptional = "the field named optional. If true, the member starts even if the Secret or key is missing"
 	modeOfFiles    = "files[].mode. Default: 0644"
 )
 
@@ -24,7 +24,7 @@ var kubeConfigTypes = []kubeType{
 		{"metadata", supported, "name and namespace. The cluster stores only the ConfigMap values that sets use"},
 		{"data", supported, "used literally, not as templates"},
 		{"binaryData", supported, "can be mounted as files if the decoded value is text. Other values are rejected"},
-		{"immutable", silent, "a changed value always changes the template and triggers a rollout"},
+		{"immutable", silent, "changing a ConfigMap value always changes the template of the sets that use the value and triggers a rollout"},
 	}},
 	{"ConfigMapVolumeSource", "", "spec.template.spec.volumes[].configMap", mapRefFields(
 		kubeField{"items", supported, itemsAsFiles},

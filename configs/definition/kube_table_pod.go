@@ -8,8 +8,8 @@ const (
 	namesAndResolve = "custom hostname and DNS settings are " + notYet
 	wholePod        = "pod-level resources are " + notYet
 	noWindows       = "Windows is not supported"
-	nonRoot         = "requires a non-root user, from runAsUser or else from the Program (nonRoot)"
-	overwritten     = "Kubernetes also overwrites this field in a StatefulSet. Members are named MEMBER.SERVICE"
+	nonRoot         = "nonRoot. The process must run as a non-root user, set by runAsUser or else by the Program"
+	overwritten     = "as in a Kubernetes StatefulSet, this field is overwritten. The DNS name of each member is MEMBER.SERVICE"
 	noTerminal      = "you cannot attach to a member, and its standard input is empty. For a terminal, use supctl exec -it"
 )
 
@@ -49,7 +49,7 @@ var kubePodTypes = []kubeType{
 		{"schedulerName", ignored, kubernetesOnly},
 		{"schedulingGates", ignored, kubernetesOnly},
 		{"schedulingGroup", ignored, kubernetesOnly},
-		{"tolerations", ignored, "nodes have no taints. Cordon nodes or use nodeSelector instead"},
+		{"tolerations", ignored, "nodes have no taints. To keep members off a node, cordon it or use nodeSelector"},
 		{"priority", ignored, noPreemption},
 		{"priorityClassName", ignored, noPreemption},
 		{"preemptionPolicy", ignored, noPreemption},
@@ -150,7 +150,7 @@ var kubePodTypes = []kubeType{
 // volumeSources returns the fields of a pod's volume.
 func volumeSources() []kubeField {
 	out := []kubeField{
-		{"name", supported, "scratch[].name. A volumeClaimTemplate with the same name replaces the volume"},
+		{"name", supported, "scratch[].name. A volumeClaimTemplate with the same name takes precedence over this volume"},
 		{"emptyDir", supported, "a scratch directory, accessible to the users of all containers that mount it. A volume without a source is treated as an emptyDir"},
 		{"configMap", supported, "a scratch directory and files[] entries. The entries go to the first process that mounts the volume, or else to the main process. A Program's file at the same path takes precedence"},
 		{"projected", supported, "same as configMap"},
@@ -176,8 +176,8 @@ func containerFields(f ...kubeField) []kubeField {
 	return append(f, []kubeField{
 		{"name", supported, "name"},
 		{"image", supported, "the image field, which names a Program"},
-		{"command", supported, "command. $(VAR) expands the container's variables"},
-		{"args", supported, "args. $(VAR) expands the container's variables"},
+		{"command", supported, "command. $(VAR) can refer to the container's environment variables"},
+		{"args", supported, "args. $(VAR) can refer to the container's environment variables"},
 		{"env", supported, "env"},
 		{"envFrom", supported, "env. The container's own env entries take precedence"},
 		{"workingDir", supported, "workingDir"},
@@ -224,7 +224,7 @@ var kubeContainerTypes = []kubeType{
 	}},
 	{"EnvVar", "", "...env[]", []kubeField{
 		{"name", supported, "env[].name"},
-		{"value", supported, "env[].value. $(VAR) expands earlier variables"},
+		{"value", supported, "env[].value. $(VAR) can refer to variables that are defined earlier"},
 		{"valueFrom", supported, ""},
 	}},
 	{"EnvVarSource", "", "...env[].valueFrom", []kubeField{
@@ -306,7 +306,7 @@ var kubeContainerTypes = []kubeType{
 		{"failureThreshold", supported, "failureThreshold"},
 		{"terminationGracePeriodSeconds", supported, "stopTimeout"},
 	}},
-	{"ExecAction", "", "...exec", []kubeField{{"command", supported, "the program and its arguments. In probes, $(VAR) expands the container's variables"}}},
+	{"ExecAction", "", "...exec", []kubeField{{"command", supported, "the program and its arguments. In probes, $(VAR) can refer to the container's environment variables"}}},
 	{"HTTPGetAction", "", "...httpGet", []kubeField{
 		{"path", supported, "http.path"},
 		{"port", supported, "http.port"},
