@@ -162,7 +162,7 @@ func (s *Store) checkStable() error {
 			return fmt.Errorf("%w: key %s is missing", ErrDamaged, key)
 		}
 		if key == keyTerm && n == 0 && s.hadRaft {
-			return fmt.Errorf("%w: it has a log entry or a snapshot but no term, so raft.db does not belong to this store", ErrDamaged)
+			return fmt.Errorf("%w: a Raft log entry or snapshot exists but raft.db records no term, so raft.db does not belong to this store", ErrDamaged)
 		}
 	}
 	_, err = s.stableDB.Get([]byte(keyVoteFor))

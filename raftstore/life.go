@@ -91,7 +91,7 @@ func (s *Store) countStart() error {
 	next := lifeFile{Life: was.Life + 1, Made: birthTime(s.path("raft.db"))}
 	next.Starts = slices.Concat(was.Starts[max(0, len(was.Starts)+1-maxStarts):], state.Starts{{ID: rand.Text()[:12], First: next.Life, Last: next.Life}})
 	if err := s.writeLife(next); err != nil {
-		s.log.Warn("failed to record this start in the Raft store", "err", err)
+		s.log.Warn("failed to record this supd startup in the Raft store", "err", err)
 		next = was
 	}
 	s.life.Store(&next)

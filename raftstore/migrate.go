@@ -151,7 +151,7 @@ func copyEntries(to, from raft.LogStore, indexes []uint64) error {
 	}
 	for _, index := range indexes {
 		if err := (checksummedLog{to}).GetLog(index, new(raft.Log)); err != nil {
-			return fmt.Errorf("cannot read the copy of entry %d: %v", index, err)
+			return fmt.Errorf("cannot read the migrated copy of Raft log entry %d: %v", index, err)
 		}
 	}
 	return nil

@@ -18,7 +18,7 @@ var ErrNotLeader = errors.New("this node is not the leader")
 
 // ErrOutcomeUnknown is returned when leadership was lost or the context ended after an entry was submitted. The entry may
 // be committed already, later or never. Check the View before proposing it again.
-var ErrOutcomeUnknown = errors.New("the commit was not confirmed")
+var ErrOutcomeUnknown = errors.New("the Raft commit was not confirmed")
 
 // ErrTooLarge is returned for an entry of more than MaxEntry bytes.
 var ErrTooLarge = errors.New("the request is too large")

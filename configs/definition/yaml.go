@@ -98,7 +98,7 @@ var yamlLine = regexp.MustCompile(`^yaml: (?:line (\d+): )?(.*)`)
 func (p *parser) document(doc document) {
 	p.work.Spend(documentWork + template.Work(len(doc.text))*60)
 	if tooDense(doc.text) {
-		p.errorf(&node{line: doc.line + 1, col: 1}, "the document has too many values for its size. Split it into several documents, and store large data files on the hosts instead")
+		p.errorf(&node{line: doc.line + 1, col: 1}, "the document contains too many YAML values relative to its length. Split it into several documents, and store large data files on the hosts instead")
 		return
 	}
 	var y yaml.Node

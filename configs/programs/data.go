@@ -151,7 +151,7 @@ func (p *process) dataWarning(index int, texts string) (warning string, refused 
 		if paths := p.volumePaths(); len(paths) > 0 {
 			where = "The volume is mounted at " + strings.Join(paths, ", ") + "."
 		}
-		return fmt.Sprintf("%sA restart would lose that data, so the server will not start. %s Set %s to a path inside the volume, or mount a volume where the data is stored now. "+
+		return fmt.Sprintf("%sA restart would lose that data, so the server will not start. %s Set %s to a path inside the volume, or mount a volume at the current data path. "+
 			"If a member is already running this way, dump its data before you restart or change the set. If the data is disposable, set %s=true",
 			warning, where, pl.setting, ephemeralVariable), true
 	}

@@ -81,7 +81,7 @@ func (c *PutAccount) apply(t *tx) *spec.Error {
 		return refuse("Invalid", "cannot create the account: %v", err)
 	}
 	if c.Hash == "" || (c.Kind == spec.AccountToken) != (c.Token != "") {
-		return refuse("Invalid", "cannot create account %s: a token requires an ID and a hash, and a certificate requires only a hash", c.Name)
+		return refuse("Invalid", "cannot create account %s: a token account requires a token ID and a hash, and a certificate account requires a hash but no token ID", c.Name)
 	}
 	if t.Account(c.Name) != nil {
 		return &spec.Error{

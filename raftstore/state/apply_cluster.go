@@ -59,7 +59,7 @@ func (c *NoteLease) apply(t *tx) *spec.Error {
 	case c.Lease <= 0:
 		return refuse("Invalid", "invalid lease duration %s: it must be positive", c.Lease)
 	case c.IfLease != t.Cluster.Lease:
-		return stale("the maximum lease duration is now %s, not %s", t.Cluster.Lease, c.IfLease)
+		return stale("the maximum lease duration is now %s, but the request expected %s", t.Cluster.Lease, c.IfLease)
 	case c.Lease == t.Cluster.Lease:
 		return nil
 	}

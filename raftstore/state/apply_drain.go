@@ -85,7 +85,7 @@ func (c *LabelNode) apply(t *tx) *spec.Error {
 		return set || !own && !slices.Contains(old.Masked, k)
 	})
 	if len(n.Given)+len(n.Masked) > maxLabels {
-		return refuse("TooMany", "node %s would have %d labels added or removed with supctl, but the limit is %d", c.Name, len(n.Given)+len(n.Masked), maxLabels)
+		return refuse("TooMany", "node %s would have %d label overrides (labels added or removed with supctl), but the limit is %d", c.Name, len(n.Given)+len(n.Masked), maxLabels)
 	}
 	n.Labels = n.Own
 	n.combineLabels()

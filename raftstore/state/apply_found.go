@@ -58,7 +58,7 @@ func (t *tx) foundVolume(node string, f FoundVolume) {
 		t.warn(f.Namespace, object, spec.ReasonFound, "node %s has an abandoned directory for this volume, %s. It is kept as %s", node, f.Path, v.Name())
 		return
 	}
-	t.warn(f.Namespace, object, spec.ReasonFound, "node %s has a second directory for this volume, %s, which may be newer than the recorded one on node %s. The second directory is kept as %s and is not used. "+
+	t.warn(f.Namespace, object, spec.ReasonFound, "node %s has a second directory for this volume (%s). It may be newer than the directory on record, which is on node %s. The second directory is kept as %s and is not used. "+
 		"Inspect both directories before you let member %s start (supctl cluster unfreeze)", node, f.Path, old.Node, v.Name(), v.Member())
 }
 

@@ -227,7 +227,7 @@ func (t *tx) checkForget(n *Node) *spec.Error {
 		return refuse("NodeNotLost", "cannot forget node %s yet: it was evicted, but its lease has not expired. Try again when the node is Lost (supctl get nodes)", n.Name)
 	}
 	if !n.Cordoned {
-		return refuse("NodeNotLost", "cannot forget node %s: it is %s. A node must be either Lost, or cordoned and empty. To cordon it, run: supctl node cordon %s", n.Name, n.State, n.Name)
+		return refuse("NodeNotLost", "cannot forget node %s: it is %s. Only a node that is Lost, or is cordoned and empty, can be forgotten. To cordon it, run: supctl node cordon %s", n.Name, n.State, n.Name)
 	}
 	left := xslices.MapSeq(t.NodeMembers(n.Name), func(m *Member) string { return "member " + m.Name() })
 	for v := range t.Volumes("") {
@@ -238,7 +238,7 @@ func (t *tx) checkForget(n *Node) *spec.Error {
 	if len(left) == 0 {
 		return nil
 	}
-	err := refuse("NodeNotEmpty", "cannot forget node %s: it is %s and still has members or volumes, including %s (%d in total). A node must be either Lost, or cordoned and empty", n.Name, n.State, left[0], len(left))
+	err := refuse("NodeNotEmpty", "cannot forget node %s: it is %s and still has members or volumes, including %s (%d in total). Only a node that is Lost, or is cordoned and empty, can be forgotten", n.Name, n.State, left[0], len(left))
 	err.Details = left
 	return err
 }

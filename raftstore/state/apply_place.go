@@ -185,7 +185,7 @@ func (t *tx) checkSlot(s *Set, slot Slot) *spec.Error {
 		for _, name := range slices.Sorted(maps.Keys(slot.Ports)) {
 			port := slot.Ports[name]
 			if kept, ok := id.Ports[name]; ok && kept != port && !fixedPort(s, t, name) {
-				return stale("member %s has port %d for %s, not %d", spec.MemberName(set, slot.Ordinal), kept, name, port)
+				return stale("member %s already uses port %d for %s, so it cannot be given port %d", spec.MemberName(set, slot.Ordinal), kept, name, port)
 			}
 		}
 	}

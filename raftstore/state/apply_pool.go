@@ -41,7 +41,7 @@ func (c *SetAddressPool) apply(t *tx) *spec.Error {
 		switch {
 		case c.Adopted && pool.Contains(id.IP) && t.fromLostPool(id):
 		case !old.Contains(id.IP) && pool.Contains(id.IP):
-			return refuse(spec.ReasonAddressInUse, "%s contains %s, a node address that is assigned to a member. Specify another range, or free the address. %s",
+			return refuse(spec.ReasonAddressInUse, "%s contains %s, a node's address that a member also uses. Specify another range, or free the address. %s",
 				pool.IPv4, id.IP, t.holderOf(id))
 		case old.Contains(id.IP) && (!pool.Contains(id.IP) || pool.Range().Bits() > old.Range().Bits() || pool.IPv6Of(id.IP) != old.IPv6Of(id.IP)):
 			return refuse(spec.ReasonAddressInUse, "address %s in pool %s is in use. While a pool is in use, its IPv4 range can only grow "+

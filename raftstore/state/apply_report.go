@@ -53,7 +53,7 @@ func (t *tx) raiseEpoch(c *Report) {
 	if c.Epoch <= t.Cluster.Epoch || c.Epoch > lastEpoch {
 		return
 	}
-	t.warn("", "cluster/"+t.Cluster.ID, "EpochRaised", "node %s reported epoch %d, but the highest epoch in the Raft log was %d. Raised the epoch counter so that new epochs exceed both",
+	t.warn("", "cluster/"+t.Cluster.ID, "EpochRaised", "node %s reported epoch %d, but the highest epoch in the Raft log was %d. Raised the epoch counter so that new epochs are higher than both values",
 		c.Node, c.Epoch, t.Cluster.Epoch)
 	if lost := t.Cluster.Lost; lost != nil && t.Cluster.Epoch == lost.UpTo { // no epoch was issued since the recovery
 		t.Cluster.Lost = &Epochs{After: lost.After, UpTo: c.Epoch}

@@ -48,7 +48,7 @@ func (c *RestoreCluster) apply(t *tx) *spec.Error {
 		return refuse("Invalid", "cannot restore the snapshot: %v", err)
 	}
 	if s.Cluster.ID != t.Cluster.ID {
-		return refuse("AnotherCluster", "cannot restore the snapshot: it belongs to cluster %s, but this is cluster %s. The volumes that it refers to belong to the other cluster", s.Cluster.ID, t.Cluster.ID)
+		return refuse("AnotherCluster", "cannot restore the snapshot: it belongs to cluster %s, but this is cluster %s. The volumes in the snapshot belong to the other cluster", s.Cluster.ID, t.Cluster.ID)
 	}
 	if c.Incarnation == "" || c.Incarnation == t.Cluster.Incarnation {
 		return refuse("Invalid", "cannot restore the snapshot: a new incarnation ID is required")

@@ -120,7 +120,7 @@ func (t *tx) adoptAlone(v *Volume) *spec.Error {
 	case own.OnlyReserved() && own.Node == v.Node && (m == nil || m.Node == v.Node):
 		phase = spec.VolumeBound // its member is assigned to that node, and is waiting
 	default:
-		return refuse(spec.ReasonVolumeInUse, "cannot adopt directory %s on node %s: member %s already has volume %s on node %s, and that volume is %s. Scale down or delete the set first. The existing volume will be kept",
+		return refuse(spec.ReasonVolumeInUse, "cannot adopt directory %s on node %s: member %s already has volume %s on node %s, and that volume is in the %s state. Scale down or delete the set first. The existing volume will be kept",
 			v.Path, v.Node, own.Member(), own.Name(), own.Node, own.Phase)
 	}
 	t.makeCurrent(t.revise(v), phase, adopted)

@@ -12,7 +12,7 @@ import (
 )
 
 // ErrUnknownCommand is returned by Decode for an entry of a newer version.
-var ErrUnknownCommand = errors.New("unknown kind of log entry")
+var ErrUnknownCommand = errors.New("unknown kind of Raft log entry")
 
 // wire is the stored form of an entry. It is JSON, so that people can read a log and any later version can decode it.
 type wire struct {
@@ -55,13 +55,13 @@ func kindOf(b []byte) (string, error) {
 	}
 	var w wire
 	if err := strict(b, &w); err != nil {
-		return "", fmt.Errorf("cannot decode log entry: %w", err)
+		return "", fmt.Errorf("cannot decode Raft log entry: %w", err)
 	}
 	if w.V != wireVersion {
-		return "", fmt.Errorf("cannot decode log entry with format version %d (this supd supports version %d): %w", w.V, wireVersion, ErrUnknownCommand)
+		return "", fmt.Errorf("cannot decode Raft log entry with format version %d (this supd supports version %d): %w", w.V, wireVersion, ErrUnknownCommand)
 	}
 	if kinds[w.Kind] == nil {
-		return "", fmt.Errorf("cannot decode log entry of kind %q: %w", w.Kind, ErrUnknownCommand)
+		return "", fmt.Errorf("cannot decode Raft log entry of kind %q: %w", w.Kind, ErrUnknownCommand)
 	}
 	return w.Kind, nil
 }

@@ -38,7 +38,7 @@ func (v *View) Companions(vol *Volume) (companions []*Volume, refusal *spec.Erro
 		case 1:
 			companions = append(companions, fit[0])
 		default:
-			return nil, refuse(spec.ReasonVolumesApart, "cannot adopt volume %s: it must be adopted together with one of several volumes (%s), and supd cannot determine which. Release the ones that you do not need (supctl volume release NAME), then try again",
+			return nil, refuse(spec.ReasonVolumesApart, "cannot adopt volume %s: it must be adopted together with another volume, but there are several candidates (%s). Release the candidates that you do not need (supctl volume release NAME), then try again",
 				vol.Name(), strings.Join(namesOf(fit), ", "))
 		}
 	}

@@ -368,7 +368,7 @@ func tooOld(n *Node, c Command, field string) *spec.Error {
 	if field != "" {
 		what += "." + field
 	}
-	return refuse(spec.ReasonNodeTooOld, "node %s (supd %s) does not support %s and would stop applying the Raft log. Upgrade supd on that node first, "+
+	return refuse(spec.ReasonNodeTooOld, "node %s (supd %s) does not support %s, so this change would stop the node from applying the Raft log. Upgrade supd on that node first, "+
 		"or forget the node if it is permanently gone", n.Name, cmp.Or(n.Version, "version unknown"), what)
 }
 

@@ -186,7 +186,7 @@ func (t *tx) holdVolumes(s *Set, m *Member, revision string) {
 		default:
 			continue
 		}
-		t.event(v.Namespace, "volume/"+v.Name(), v.Phase, "member %s starts with revision %s, so this volume on node %s is now %s", m.Name(), revision, v.Node, v.Phase)
+		t.event(v.Namespace, "volume/"+v.Name(), v.Phase, "member %s starts with revision %s, so this volume on node %s is now in the %s state", m.Name(), revision, v.Node, v.Phase)
 	}
 }
 

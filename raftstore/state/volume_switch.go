@@ -81,7 +81,7 @@ func (t *tx) setAside(old *Volume) {
 		t.event(v.Namespace, "volume/"+old.Name(), "SetAside", "an older volume of member %s was restored under this name. The newer volume is retained as %s", v.Member(), v.Name())
 		return
 	}
-	t.event(v.Namespace, "volume/"+old.Name(), "SetAside", "member %s gets a different volume. The released one is kept as %s until %s. To restore it, run: supctl volume undo-release %s",
+	t.event(v.Namespace, "volume/"+old.Name(), "SetAside", "member %s will use a different volume. The released volume is kept as %s until %s. To restore it, run: supctl volume undo-release %s",
 		v.Member(), v.Name(), v.ReleaseAt.UTC().Format(timeForm), v.Name())
 }
 

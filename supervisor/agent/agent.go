@@ -189,7 +189,7 @@ func (a *Agent) Run(ctx context.Context) error {
 		}
 	}
 	if !a.o.Root {
-		a.log.Info("supd is not running as root, so members see the host's /etc/hosts and resolv.conf. To reach other members, use member.ip or query this node's DNS server")
+		a.log.Info("supd is not running as root, so members see the host's /etc/hosts and resolv.conf. To reach other members, use the member.ip variable or query this node's DNS server")
 	}
 	a.lease.Recall()
 	g, ctx := errgroup.WithContext(ctx)

@@ -302,7 +302,7 @@ func (a *Agent) warnAbove(r *runtime, now time.Time) {
 		return
 	case a.unexplained[r.key]:
 	case reconcile.Orphan(r.part.Cluster, m, r.records(now), r.disowned) != 0:
-		a.log.Info("found a running member whose start entry was lost from the Raft log, reporting the member to the leader", "namespace", r.key.Namespace, "member", r.key.Name())
+		a.log.Info("found a running member whose start is no longer recorded in the Raft log, will report the member to the leader", "namespace", r.key.Namespace, "member", r.key.Name())
 	default:
 		a.log.Error("member is running with a higher epoch than the cluster state shows, leaving it running",
 			"namespace", r.key.Namespace, "member", r.key.Name(), "epoch", m.Epoch)

@@ -82,7 +82,7 @@ func needsRoot(p reconcile.Part, root bool) error {
 	}
 	t := p.Template
 	if t.Pool {
-		return failure.Newf(spec.ReasonNeedsRoot, "a pool address needs a network namespace, which only root can create. Set network.mode to Node, or run supd as root")
+		return failure.Newf(spec.ReasonNeedsRoot, "an address from the pool needs a network namespace, which only root can create. Set network.mode to Node, or run supd as root")
 	}
 	if t.Isolated {
 		return failure.Newf(spec.ReasonNeedsRoot, "the set uses isolation: Private, which requires root. Remove that setting, or run supd as root")
