@@ -128,7 +128,7 @@ var kubePodTypes = []kubeType{
 		{"topologyKey", supported, "kubernetes.io/hostname becomes placement.maxPerNode: 1. Any other key becomes placement.onePer, with topology.kubernetes.io/zone shortened to zone"},
 		{"labelSelector", supported, "must select the set's own members"},
 		{"matchLabelKeys", silent, "only narrows the selector, which must already select the set's own members"},
-		{"mismatchLabelKeys", silent, "normally has no effect. If it lists a label that all members share, the anti-affinity term does not keep the members apart"},
+		{"mismatchLabelKeys", silent, "has no effect unless it lists a label that all members share. In that case, the anti-affinity term no longer keeps the members apart"},
 		{"namespaces", supported, "must be the set's own namespace"},
 		{"namespaceSelector", refused, "selecting other namespaces is " + notYet},
 	}},

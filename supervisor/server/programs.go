@@ -79,7 +79,7 @@ func (im images) withheld(image string) string {
 	case programs.For(image) == nil:
 		return "The built-in Program is based on the official image, but the specified image may use different environment variables and paths. " + capitalize(b.Adapt(image))
 	case im.ranWithout(b), im.ranWithoutBeforeDeletion(b):
-		return "The set has previously run without the built-in Program, and the Program may be incompatible with its data. " + capitalize(b.Adapt(image))
+		return "The set has previously run without the built-in Program, and the Program may be incompatible with the set's existing data. " + capitalize(b.Adapt(image))
 	case im.rootless():
 		return "The built-in Program requires a node on which supd runs as root"
 	case !im.view.KnowsField(state.TemplatePool):

@@ -42,7 +42,7 @@ func (t *setTracer) addOutsidePool() {
 		}
 		p := t.entry(t.ref, reasonOutsidePool, func(p *problem) {
 			p.Severity, p.verb = api.SeverityError, verb{"has an address outside the pool", "have addresses outside the pool"}
-			p.Message = fmt.Sprintf("%s has the address %s. The change that set or enlarged the address pool was lost when the cluster was recovered", m.Name(), m.IP)
+			p.Message = fmt.Sprintf("%s has the address %s, which is outside the address pool. The change that set or enlarged the address pool was lost when the cluster was recovered", m.Name(), m.IP)
 			p.Next = "configure the address pool again and apply your latest definitions before you unfreeze the cluster. Otherwise, the members will get different addresses"
 			p.offer("supctl cluster address-pool RANGE")
 		})
