@@ -93,7 +93,7 @@ func TestNewTagDoesNotFallToBuiltIn(t *testing.T) {
 	n.Do(&state.PutProgram{Namespace: spec.DefaultNS, Name: "mysql:5.7", UID: "a", Spec: *programs.For("mysql").Spec()})
 	n.Put(imaged())
 	_, _, err := api.PutStatefulSet(t.Context(), setOfImage(spec.Exec{Image: "mysql:8"}), client.WriteOptions{})
-	if err == nil || !strings.Contains(err.Error(), "may be incompatible with its data") {
+	if err == nil || !strings.Contains(err.Error(), "may be incompatible with the set's existing data") {
 		t.Errorf("got %v, want a refusal", err)
 	}
 }

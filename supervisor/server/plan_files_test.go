@@ -40,7 +40,7 @@ func TestPlanNamesMissingFiles(t *testing.T) {
 		t.Fatal(err)
 	}
 	got := fmt.Sprint(out[0].Warnings)
-	for _, want := range []string{"secret /etc/key does not exist on node-2.", "program /opt/app does not exist on node-1, node-2.", "older supd: node-3"} {
+	for _, want := range []string{"secret /etc/key does not exist on node-2.", "program /opt/app does not exist on node-1, node-2.", "their supd is too old: node-3"} {
 		if !strings.Contains(got, want) || strings.Contains(got, "optional") {
 			t.Errorf("got %q, want %q", got, want)
 		}

@@ -49,6 +49,9 @@ func Plays(t *testing.T, root string) (plays []Play) {
 			continue
 		}
 		name := strings.TrimSuffix(filepath.Base(page), ".md")
+		if page == filepath.Join(root, "configs/docs/README.md") {
+			name = "index" // the top README has the same base name
+		}
 		file := filepath.Join("supervisor/test/manualtest/testdata", name+".play")
 		text, err := os.ReadFile(filepath.Join(root, file))
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {

@@ -21,6 +21,9 @@ func TestManual(t *testing.T) {
 	lab := labtest.New(t, "the manual's commands and definitions")
 	lab.Lend("curl", "dig", "redis-server", "redis-cli")
 	installStandIns(t, lab.Layer()+"/usr/bin")
+	if err := os.Symlink("/usr/local/bin/redis-server", lab.Layer()+"/usr/bin/redis-server"); err != nil { // as the example names it
+		t.Fatal(err)
+	}
 	if err := os.CopyFS(lab.Layer()+"/root/configs", os.DirFS("../../../configs")); err != nil {
 		t.Fatal(err)
 	}
