@@ -3,7 +3,7 @@
 #
 #   sh configs/flakes.sh [PACKAGE...]     (all packages by default; make flakes runs it)
 #
-# REPEAT is the number of repetitions (20), and RUN selects tests as go test -run does. JOBS test programs run at once
+# REPEAT is the number of repetitions (20), and RUN selects tests as go test -run does. JOBS test programs run in parallel
 # (4), beside LOAD processes that only burn processor time (2). Repetition N runs with SUPD_TEST_SEED=N, so each one
 # has another leader. The logs of failed runs are kept. The exit status is 1 if any test failed.
 set -eu

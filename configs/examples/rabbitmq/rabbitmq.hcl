@@ -95,21 +95,21 @@ statefulset "rabbitmq" {
           rm joining
           ;;
         leave)
-          if ! told=$(rabbitmqctl --quiet eval_file leave.erl); then
+          if ! output=$(rabbitmqctl --quiet eval_file leave.erl); then
             known=$(peer eval "lists:member('$me', rabbit_nodes:all()).")
             [ "$known" = true ] || exit 0     # an earlier attempt already removed this broker
             rabbitmqctl --quiet start_app     # an earlier attempt may have stopped it
             exit 1
           fi
-          [ "$told" = '[]' ] || { echo "$told" >&2; exit 1; }
+          [ "$output" = '[]' ] || { echo "$output" >&2; exit 1; }
           # Leave while the Erlang node is still up. Otherwise, in a cluster of two, the other broker would pause as a
           # minority and could not remove this one.
           rabbitmqctl --quiet stop_app
           peer forget_cluster_node "$me" || { rabbitmqctl --quiet start_app; exit 1; }
           ;;
         forget) # for a broker that was removed without running on_leave
-          told=$(rabbitmqctl --quiet forget_cluster_node "$2" 2>&1) && exit 0
-          case $told in *not_a_cluster_node*) ;; *) echo "$told" >&2; exit 1 ;; esac
+          output=$(rabbitmqctl --quiet forget_cluster_node "$2" 2>&1) && exit 0
+          case $output in *not_a_cluster_node*) ;; *) echo "$output" >&2; exit 1 ;; esac
           ;;
         esac
       EOT

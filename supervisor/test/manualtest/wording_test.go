@@ -31,8 +31,10 @@ var nonstandard = []struct{ pattern, better string }{
 	{`made smaller`, "scaled down"},
 }
 
-// literal matches text that is not prose: code spans, struct tags, and the Unix user nobody.
-var literal = regexp.MustCompile("`[^`\n]+`|json:\"[^\"]*\"|(?i:user|as|=) \"?nobody")
+// literal matches text that is not prose: code spans, template actions, struct tags, and the Unix user nobody.
+var literal = regexp.MustCompile("`[^`\n]+`|{{.*?}}|json:\"[^\"]*\"|(?i:user:?|as|=) \"?nobody")
+
+var scriptString = regexp.MustCompile(`'[^'\n]* [^'\n]*'`)
 
 // storedNames are strings that are part of the storage format.
 var storedNames = []string{"Restart anew"}
@@ -76,12 +78,14 @@ func betterThan(found string) string {
 	return "a standard term"
 }
 
-// userText returns the text of a file that users can read. Of a Go file, these are the strings with several words.
+// userText returns the text of a file that users can read. In Go and JavaScript, these are the strings with several words.
 func userText(t *testing.T, path string) (texts []string) {
 	t.Helper()
 	switch filepath.Ext(path) {
-	case ".md", ".html", ".js", ".sh", ".hcl", ".yaml", ".yml", ".json", ".service":
+	case ".md", ".html", ".sh", ".hcl", ".yaml", ".yml", ".json", ".service":
 		return []string{Page(t, path)}
+	case ".js":
+		return scriptString.FindAllString(Page(t, path), -1)
 	case ".go":
 		if strings.HasSuffix(path, "_test.go") {
 			return nil
