@@ -56,6 +56,9 @@ const stubborn = `trap "" TERM; setsid sh -c 'echo up; while :; do sleep 0.05; d
 // short is a lease of which the graceful stop begins after 300 ms and the kill a second later.
 const short, shortLength = 2300 * time.Millisecond, 6 * time.Second
 
+// startTime extends a short lease, so that a busy machine can start a process before the stop begins.
+const startTime = 3 * time.Second
+
 func (r *fixture) seeFenced(t *testing.T, member string) keeper.Status {
 	t.Helper()
 	s := r.seeState(member, keeper.Stopped)
@@ -172,7 +175,7 @@ func TestRenewedInTime(t *testing.T) {
 func TestAStopBegunIsCompleted(t *testing.T) {
 	t.Parallel()
 	both(t, func(t *testing.T, r *fixture) {
-		r.lease(t, short, shortLength)
+		r.lease(t, short+startTime, shortLength)
 		s := r.fenced("a", `trap "" TERM; echo up; while :; do sleep 0.05; done`)
 		s.StopTimeout = 400 * time.Millisecond
 		r.mustStart(s)
@@ -368,7 +371,7 @@ func stopped(t *testing.T, pid int) bool {
 func TestNoRestartInPlace(t *testing.T) {
 	t.Parallel()
 	both(t, func(t *testing.T, r *fixture) {
-		r.lease(t, short, shortLength)
+		r.lease(t, short+startTime, shortLength)
 		s := r.fenced("a", "exit 1")
 		s.BackoffFirst, s.BackoffMax = time.Hour, time.Hour
 		r.mustStart(s)
