@@ -31,7 +31,7 @@ Exit status: 0 valid (possibly with warnings), 2 invalid, 4 not allowed in the n
 		if err != nil {
 			return err
 		}
-		if err := a.reportDiagnostics(templateDiagnostics(defs, a.inputSize, true)); err != nil {
+		if err := a.reportDiagnostics(a.templateDiagnostics(defs, true)); err != nil {
 			return err
 		}
 		if err := a.checkRules(cmd.Context(), defs); err != nil {
@@ -48,8 +48,9 @@ Exit status: 0 valid (possibly with warnings), 2 invalid, 4 not allowed in the n
 }
 
 // templateDiagnostics renders the templates of all sets, using the Programs in defs. If the definitions have other errors
-// (valid is false), it omits the problems that those errors may have caused. size is the total size of the files.
-func templateDiagnostics(defs []definition.Definition, size int, valid bool) []definition.Diagnostic {
+// (valid is false), it omits the problems that those errors may have caused.
+func (a *app) templateDiagnostics(defs []definition.Definition, valid bool) []definition.Diagnostic {
+	defer a.limitMemory()()
 	programs := map[string]*spec.ProgramSpec{}
 	for _, d := range defs {
 		if p, ok := d.Object.(*spec.Program); ok {
@@ -57,7 +58,7 @@ func templateDiagnostics(defs []definition.Definition, size int, valid bool) []d
 		}
 	}
 	var diags []definition.Diagnostic
-	checker := template.NewChecker(size)
+	checker := template.NewChecker(a.inputSize)
 	for i := 0; i < len(defs) && !checker.Exhausted(); i++ {
 		var of []definition.Diagnostic
 		for _, p := range checkTemplates(checker, defs[i].Object, programs, valid) {

@@ -25,9 +25,7 @@ func (a *app) filesFlag(cmd *cobra.Command, files *[]string) {
 // parse parses definitions according to the flags. It records whether --only-sets would avoid some of their errors.
 func (a *app) parse(sources []definition.Source) ([]definition.Definition, []definition.Diagnostic) {
 	a.inputSize = definition.Size(sources)
-	if a.setMemoryLimit != nil { // parsing creates a lot of garbage, and the heap would grow to twice the live size
-		defer a.setMemoryLimit(a.setMemoryLimit(150 * int64(max(a.inputSize, 1<<20))))
-	}
+	defer a.limitMemory()()
 	o := definition.Options{Namespace: a.namespace, OnlySets: a.onlySets}
 	defs, diags := o.Parse(sources)
 	if !o.OnlySets && definition.HasErrors(diags) && slices.ContainsFunc(sources, func(s definition.Source) bool { return !s.IsHCL() }) && len(defs) > 0 {
@@ -36,6 +34,16 @@ func (a *app) parse(sources []definition.Source) ([]definition.Definition, []def
 		a.onlySetsHelps = len(sets) > 0 && countErrors(fewer) < countErrors(diags)
 	}
 	return defs, diags
+}
+
+// limitMemory sets a soft memory limit that depends on the size of the input, and returns a function that removes it.
+// Parsing and rendering create a lot of garbage, and the heap would otherwise grow to twice the live size.
+func (a *app) limitMemory() (restore func()) {
+	if a.setMemoryLimit == nil {
+		return func() {}
+	}
+	before := a.setMemoryLimit(150 * int64(max(a.inputSize, 1<<20)))
+	return func() { a.setMemoryLimit(before) }
 }
 
 func countErrors(diags []definition.Diagnostic) int {
@@ -62,7 +70,7 @@ func (a *app) load(files []string) ([]definition.Definition, error) {
 	}
 	diags = append(diags, misplacedPrograms(defs)...)
 	if definition.HasErrors(diags) { // the command fails here, so report every error in one pass
-		diags = inOrder(append(diags, templateDiagnostics(defs, a.inputSize, false)...), sources)
+		diags = inOrder(append(diags, a.templateDiagnostics(defs, false)...), sources)
 	}
 	if err := a.reportDiagnostics(diags); err != nil {
 		return nil, err
