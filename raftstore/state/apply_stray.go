@@ -51,6 +51,8 @@ func (v *Volume) LastUse() string {
 		return "last used by a member started at " + v.UsedAt.UTC().Format(timeForm)
 	case v.LastEpoch > 0:
 		return fmt.Sprintf("last used in epoch %d", v.LastEpoch)
+	case v.From == spec.FromImport:
+		return "imported with supd import"
 	}
 	return "last use unknown"
 }

@@ -34,6 +34,9 @@ func VolumeName(template, set string, ordinal int) string {
 	return template + "-" + MemberName(set, ordinal)
 }
 
+// FromImport takes the place of the cluster ID in a directory that supd import has taken over, until it is adopted.
+const FromImport = "imported"
+
 // RevisionName returns a name such as "web-5d8f7c9b4a".
 func RevisionName(set, hash string) string { return set + "-" + hash }
 
