@@ -10,7 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// OpenSession is the client's handle on a command that runs alongside a member's process.
+// OpenSession is the client's handle on a running Session or Tool.
 type OpenSession struct{ cc *clientConn }
 
 // Exec runs a command beside a live process of a member, with its user, view, host name, cgroup, environment and
@@ -21,7 +21,11 @@ type OpenSession struct{ cc *clientConn }
 // running), ErrInvalid or a *ErrExec. The session lasts until the command exits, the member's process exits, or Hangup
 // is called.
 func (c *Client) Exec(ctx context.Context, s Session, files ...*os.File) (*OpenSession, error) {
-	req := &Request{Op: "exec", Session: &s}
+	return c.openSession(ctx, &Request{Op: "exec", Session: &s}, files)
+}
+
+// openSession sends a request with descriptors, and waits until the keeper confirms that its command has started.
+func (c *Client) openSession(ctx context.Context, req *Request, files []*os.File) (*OpenSession, error) {
 	line, err := json.Marshal(req)
 	if err != nil {
 		return nil, Invalid("cannot encode the request: %v", err)

@@ -18,7 +18,7 @@ import (
 // Mount.IfPossible (an older keeper mounts it or refuses).
 // Any other field needs a new version, and the client must not send it to an older keeper.
 const (
-	Protocol    = 3
+	Protocol    = 4
 	MinProtocol = 2
 )
 
@@ -174,7 +174,7 @@ type Session struct {
 	Self    bool      `json:"self,omitempty"` // Argv are arguments for the keeper's own binary
 }
 
-// SessionResult is the outcome of a Session. Code is -1 if a signal killed it. Message explains why the keeper
+// SessionResult is the outcome of a Session or Tool. Code is -1 if a signal killed it. Message explains why the keeper
 // terminated it.
 type SessionResult struct {
 	Code    int    `json:"code"`
@@ -314,6 +314,7 @@ type Request struct {
 	Start    *Start        `json:"start,omitempty"`
 	Run      *Run          `json:"run,omitempty"`
 	Session  *Session      `json:"session,omitempty"`
+	Tool     *WireTool     `json:"tool,omitempty"`
 	Settings *Settings     `json:"settings,omitempty"`
 	Lease    *Lease        `json:"lease,omitempty"`
 	Member   string        `json:"member,omitempty"`
@@ -333,6 +334,8 @@ type Request struct {
 // needs returns the lowest protocol version that supports the request.
 func (q *Request) needs() int {
 	switch {
+	case q.Tool != nil:
+		return 4
 	case q.Start != nil:
 		return ProtocolOf(&q.Start.Exec)
 	case q.Run != nil && q.Run.Limits != nil, q.Session != nil && !q.Session.Argv.IsText():
@@ -351,6 +354,8 @@ func (q *Request) String() string {
 		member, process = q.Start.Member, q.Start.Process
 	case q.Run != nil:
 		member, process = q.Run.Member, q.Run.Process
+	case q.Tool != nil:
+		member, process = q.Tool.Member, q.Tool.Name
 	}
 	return strings.TrimSpace(q.Op + " " + member + " " + process)
 }

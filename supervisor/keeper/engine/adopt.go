@@ -40,7 +40,7 @@ func (k *Keeper) adopt() error {
 		m.mu.Unlock()
 	}
 	// This comes last because it can be slow, and the lease may have expired.
-	if err := k.endAux(); err != nil { // the next start checks again
+	if err := errors.Join(k.endAux(), k.endTools()); err != nil { // the next start checks again
 		k.log.Error("commands started by the previous keeper are still running", "err", err)
 	}
 	return nil

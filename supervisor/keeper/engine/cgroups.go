@@ -39,6 +39,21 @@ func (c *cgroups) aux(k key, n uint64) string {
 	return filepath.Join(c.process(k), "aux", strconv.FormatUint(n, 10))
 }
 
+// destroyCgroup kills the processes in a cgroup and removes it, if it exists.
+func destroyCgroup(dir string) error {
+	full, err := cgroup.Populated(dir)
+	if err == nil && full {
+		err = errors.Join(cgroup.Kill(dir), cgroup.WaitEmpty(dir))
+	}
+	if err == nil {
+		err = cgroup.Remove(dir)
+	}
+	if errors.Is(err, os.ErrNotExist) {
+		return nil
+	}
+	return err
+}
+
 // flushEvery is how many members' cgroups are removed between two flushes.
 const flushEvery = 64
 

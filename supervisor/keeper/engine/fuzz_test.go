@@ -30,7 +30,7 @@ func mayFuzz(line []byte) bool {
 	if json.Unmarshal(line, &q) != nil {
 		return true // the keeper can't read it either
 	}
-	return q.Op != "upgrade" && len(q.Locks) == 0 && (q.Start == nil || len(q.Start.Argv) == 0) && (q.Run == nil || len(q.Run.Argv) == 0) &&
+	return q.Op != "upgrade" && q.Op != "tool" && len(q.Locks) == 0 && (q.Start == nil || len(q.Start.Argv) == 0) && (q.Run == nil || len(q.Run.Argv) == 0) &&
 		(q.Session == nil || len(q.Session.Argv) == 0 && !q.Session.Self)
 }
 

@@ -18,10 +18,8 @@ func (k *Keeper) giveUp(name string, epoch uint64, locks []string) error {
 	if err := (key{name, "main"}).check(); err != nil {
 		return err
 	}
-	for _, path := range locks {
-		if !filepath.IsAbs(path) {
-			return keeper.Invalid("lock path %q must be absolute", path)
-		}
+	if err := checkLockPaths(locks); err != nil {
+		return err
 	}
 	m := k.member(name)
 	m.mu.Lock()

@@ -186,6 +186,14 @@ func (k *Keeper) endPID1(id pid1Key, s proc.Stat) error {
 			return err
 		}
 	}
+	if err := killPID1(s); err != nil {
+		return err
+	}
+	return k.withPID1s(func(by map[pid1Key]proc.Stat) { delete(by, id) })
+}
+
+// killPID1 kills a pid 1, and with it everything in its namespaces. It is not an error if the process has exited.
+func killPID1(s proc.Stat) error {
 	pidfd, err := proc.Open(s)
 	if err == nil {
 		defer unix.Close(pidfd)
@@ -193,10 +201,10 @@ func (k *Keeper) endPID1(id pid1Key, s proc.Stat) error {
 			proc.WaitExited(pidfd, pid1Wait)
 		}
 	}
-	if err != nil && !errors.Is(err, unix.ESRCH) && !errors.Is(err, os.ErrNotExist) {
-		return err
+	if errors.Is(err, unix.ESRCH) || errors.Is(err, os.ErrNotExist) {
+		return nil
 	}
-	return k.withPID1s(func(by map[pid1Key]proc.Stat) { delete(by, id) })
+	return err
 }
 
 // endIdlePID1s ends the pid 1s that an earlier keeper has left without a member. It runs after adoption.

@@ -60,11 +60,22 @@ func lockOpened(fd int, path string) error {
 }
 
 func holderText(path string) string {
-	procs, err := proc.LockHolders(path)
-	if err != nil || len(procs) == 0 {
-		return "a process that is not visible to the keeper"
+	if procs, err := proc.LockHolders(path); err == nil && len(procs) > 0 {
+		return proc.List(procs)
 	}
-	return proc.List(procs)
+	if procs, err := proc.ToolLockHolders(path); err == nil && len(procs) > 0 {
+		return "an exec session or a copy (" + proc.List(procs) + ")"
+	}
+	return "a process that is not visible to the keeper"
+}
+
+func checkLockPaths(locks []string) error {
+	for _, path := range locks {
+		if !filepath.IsAbs(path) {
+			return keeper.Invalid("lock path %q must be absolute", path)
+		}
+	}
+	return nil
 }
 
 // takeOrphanedLock is takeLock for keepers without cgroups. It also looks for holders of a lock file that was removed,

@@ -50,8 +50,10 @@ func (r *fileReader) take() []int {
 }
 
 // drop closes the descriptors that were not taken.
-func (r *fileReader) drop() {
-	for _, fd := range r.take() {
+func (r *fileReader) drop() { closeFDs(r.take()) }
+
+func closeFDs(fds []int) {
+	for _, fd := range fds {
 		unix.Close(fd)
 	}
 }

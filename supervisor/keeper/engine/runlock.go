@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
 	"time"
 
@@ -117,14 +116,7 @@ func (k *Keeper) endAux() error {
 	}
 	var errs []error
 	for _, dir := range dirs {
-		full, err := cgroup.Populated(dir)
-		if err == nil && full {
-			err = errors.Join(cgroup.Kill(dir), cgroup.WaitEmpty(dir))
-		}
-		if err == nil {
-			err = cgroup.Remove(dir)
-		}
-		if err != nil && !errors.Is(err, os.ErrNotExist) {
+		if err := destroyCgroup(dir); err != nil {
 			errs = append(errs, fmt.Errorf("cannot stop a leftover probe, hook or exec session: %w", err))
 		}
 	}

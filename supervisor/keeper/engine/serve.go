@@ -232,6 +232,12 @@ func (k *Keeper) dispatch(ctx context.Context, q *keeper.Request, c *conn) (resp
 			break
 		}
 		resp.Session, err = k.serveSession(ctx, q.Session, c.in.take(), c)
+	case "tool":
+		if q.Tool == nil {
+			err = keeper.Invalid("no command was specified")
+			break
+		}
+		resp.Session, err = k.serveTool(ctx, q.Tool, c.in.take(), c)
 	case "upgrade":
 		err = k.upgrade(ctx, q.Binary, c)
 	default:

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -21,7 +22,7 @@ import (
 // hangUpGrace is the time between SIGHUP and SIGKILL for a session whose client has disconnected.
 const hangUpGrace = time.Second
 
-// session is an open Session. All of them are in Keeper.sessions.
+// session is an open Session or Tool. All of them are in Keeper.sessions.
 type session struct {
 	k      *Keeper
 	key    key
@@ -29,12 +30,17 @@ type session struct {
 	child  *launch.Child
 	stat   proc.Stat
 	exited chan unix.WaitStatus
-	ended  chan struct{} // closed when the member's process has ended
+	ended  chan struct{} // closed by end
 	once   sync.Once     // closes it
+	why    string        // set before ended is closed
+	tool   *tool         // nil for a Session
 }
 
 // sessions is the set of open sessions.
 type sessions struct {
+	// upgrading refuses new tools, because one that starts between the two steps of an upgrade would make it fail.
+	upgrading atomic.Bool
+
 	mu   sync.Mutex // guards open
 	open map[*session]struct{}
 }
@@ -60,7 +66,12 @@ func (ss *sessions) busy() error {
 	defer ss.mu.Unlock()
 	var of []string
 	for s := range ss.open {
-		of = append(of, fmt.Sprintf("PID %d in %s", s.child.PID, s.key.label()))
+		switch {
+		case s.tool == nil:
+			of = append(of, fmt.Sprintf("PID %d in %s", s.child.PID, s.key.label()))
+		case !s.tool.background:
+			of = append(of, fmt.Sprintf("PID %d in %s", s.child.PID, s.key.member))
+		}
 	}
 	if len(of) == 0 {
 		return nil
@@ -74,8 +85,8 @@ func (ss *sessions) end(k key) {
 	ss.mu.Lock()
 	defer ss.mu.Unlock()
 	for s := range ss.open {
-		if s.key == k {
-			s.once.Do(func() { close(s.ended) })
+		if s.tool == nil && s.key == k {
+			s.end(k.label() + " exited")
 		}
 	}
 }
@@ -83,13 +94,18 @@ func (ss *sessions) end(k key) {
 // serveSession is Client.Exec. It confirms that the command has started, and returns its result. It closes files.
 func (k *Keeper) serveSession(ctx context.Context, q *keeper.Session, files []int, c *conn) (*keeper.SessionResult, error) {
 	s, err := k.startSession(q, files)
-	for _, fd := range files {
-		unix.Close(fd)
-	}
+	closeFDs(files)
 	if err != nil {
 		return nil, err
 	}
 	k.log.Info("exec session started", "member", q.Member, "process", q.Process, "pid", s.child.PID)
+	res, err := s.attend(ctx, c)
+	k.log.Info("exec session finished", "member", q.Member, "process", q.Process, "pid", s.child.PID, "code", res.Code, "signal", res.Signal)
+	return &res, err
+}
+
+// attend confirms the start to the client, waits for the session to end, and closes it.
+func (s *session) attend(ctx context.Context, c *conn) (keeper.SessionResult, error) {
 	b, err := json.Marshal(&keeper.Response{Started: true})
 	if err == nil {
 		_, err = c.Write(append(b, '\n'))
@@ -102,18 +118,12 @@ func (k *Keeper) serveSession(ctx context.Context, q *keeper.Session, files []in
 		cancel()
 	}
 	defer s.close()
-	res, err := s.wait(here)
-	k.log.Info("exec session finished", "member", q.Member, "process", q.Process, "pid", s.child.PID, "code", res.Code, "signal", res.Signal)
-	return &res, err
+	return s.wait(here)
 }
 
 // startSession forks the command. It registers the session under the member's lock, so a process that ends later finds
 // the session and ends it.
 func (k *Keeper) startSession(q *keeper.Session, files []int) (*session, error) {
-	stdio, tty, err := sessionFiles(files)
-	if err != nil {
-		return nil, err
-	}
 	p, err := k.lockProcess(q.Member, q.Process)
 	if err != nil {
 		return nil, err
@@ -133,19 +143,15 @@ func (k *Keeper) startSession(q *keeper.Session, files []int) (*session, error) 
 	if err := checkExec(&e); err != nil {
 		return nil, err
 	}
-	join, err := launch.Namespaces(p.k.live(p.main))
+	n, err := sessionProgram(&e, q.Self, files)
 	if err != nil {
+		return nil, err
+	}
+	if n.Join, err = launch.Namespaces(p.k.live(p.main)); err != nil {
 		return nil, &keeper.ErrExec{Step: "namespace", Err: err}
 	}
-	defer launch.CloseNamespaces(join)
-	if tty && e.SetUser { // give the user the terminal, as login does
-		if err := errors.Join(unix.Fchown(stdio[0], int(e.UID), -1), unix.Fchmod(stdio[0], 0o620)); err != nil {
-			return nil, &keeper.ErrExec{Step: "terminal", Err: err}
-		}
-	}
-	s := &session{k: k, key: p.key, exited: make(chan unix.WaitStatus, launchTries), ended: make(chan struct{})}
-	s.child = &launch.Child{Exited: func(ws unix.WaitStatus) { s.exited <- ws }}
-	n := launch.Program{Exec: &e, Stdio: &stdio, Lock: -1, TTY: tty, Self: q.Self, Join: join}
+	defer launch.CloseNamespaces(n.Join)
+	s := k.newSession(p.key)
 	if ex := k.launchAux(&n, p.key, s.child); ex != nil {
 		if n.Cgroup != "" {
 			k.tidyAuxLocked(p.key, n.Cgroup)
@@ -153,11 +159,45 @@ func (k *Keeper) startSession(q *keeper.Session, files []int) (*session, error) 
 		return nil, ex
 	}
 	s.dir = n.Cgroup
+	s.register()
+	return s, nil
+}
+
+func (k *Keeper) newSession(key key) *session {
+	s := &session{k: k, key: key, exited: make(chan unix.WaitStatus, launchTries), ended: make(chan struct{})}
+	s.child = &launch.Child{Exited: func(ws unix.WaitStatus) { s.exited <- ws }}
+	return s
+}
+
+// register adds a session whose command has been forked to the open ones.
+func (s *session) register() {
+	var err error
 	if s.stat, err = proc.Read(s.child.PID); err != nil { // reaped already
 		s.stat = proc.Stat{PID: s.child.PID}
 	}
-	k.sessions.add(s)
-	return s, nil
+	s.k.sessions.add(s)
+}
+
+// end makes wait kill the session.
+func (s *session) end(why string) {
+	s.once.Do(func() {
+		s.why = why
+		close(s.ended)
+	})
+}
+
+// sessionProgram connects a command to the client's descriptors. The user gets a terminal, as after a login.
+func sessionProgram(e *keeper.Exec, self bool, files []int) (launch.Program, error) {
+	stdio, tty, err := sessionFiles(files)
+	if err != nil {
+		return launch.Program{}, err
+	}
+	if tty && e.SetUser {
+		if err := errors.Join(unix.Fchown(stdio[0], int(e.UID), -1), unix.Fchmod(stdio[0], 0o620)); err != nil {
+			return launch.Program{}, &keeper.ErrExec{Step: "terminal", Err: err}
+		}
+	}
+	return launch.Program{Exec: e, Stdio: &stdio, Lock: -1, TTY: tty, Self: self}, nil
 }
 
 // sessionFiles lays out a session's descriptors: a terminal, or input, output and errors.
@@ -179,12 +219,17 @@ func sessionFiles(files []int) (stdio [3]int, tty bool, err error) {
 func sessionExec(process *keeper.Exec, q *keeper.Session) keeper.Exec {
 	e := *process
 	e.Mounts, e.ReadOnlyPaths, e.Volumes, e.Hostname = nil, nil, nil, ""
-	e.Argv = q.Argv
-	if q.Self {
-		e.Argv = append([]string{"supd-keeper"}, q.Argv...)
-	}
+	e.Argv = commandLine(q.Argv, q.Self)
 	e.Env = mergeEnv(process.Env, q.Env)
 	return e
+}
+
+// commandLine returns argv, preceded by the keeper's name if it holds the arguments for the keeper's own binary.
+func commandLine(argv []string, self bool) []string {
+	if self {
+		return append([]string{"supd-keeper"}, argv...)
+	}
+	return argv
 }
 
 // mergeEnv sets variables, in place of those of the same name.
@@ -202,7 +247,7 @@ func (s *session) wait(ctx context.Context) (res keeper.SessionResult, err error
 	select {
 	case ws = <-s.exited:
 	case <-s.ended:
-		res.Message = s.key.label() + " exited"
+		res.Message = s.why
 		ws, err = s.killed()
 	case <-ctx.Done():
 		res.Message = "the client disconnected or the keeper stopped"
@@ -293,6 +338,10 @@ func (s *session) procs() ([]proc.Stat, error) {
 func (s *session) close() {
 	s.k.sessions.remove(s)
 	unix.Close(s.child.PIDFD)
+	if s.tool != nil {
+		s.releaseTool()
+		return
+	}
 	if s.dir == "" {
 		return
 	}

@@ -59,6 +59,8 @@ func (k *Keeper) replace(ctx context.Context, path string, asking *conn) error {
 	if path[0] != '/' {
 		return keeper.Invalid("path %q must be absolute", path)
 	}
+	k.sessions.upgrading.Store(true)
+	defer k.sessions.upgrading.Store(false)
 	if err := k.sessions.busy(); err != nil {
 		return err
 	}

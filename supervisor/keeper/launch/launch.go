@@ -96,6 +96,7 @@ type Program struct {
 	Stdio *[3]int // in place of /dev/null and out
 	TTY   bool    // stdio is a terminal, to be the controlling one
 	Self  bool    // the program is the keeper's own binary
+	Held  []int   // descriptors that the program inherits from proc.ToolFD on
 	// cgroupFD is the cgroup, or 0. It is opened on the host, because it may be read-only in the program's view.
 	cgroupFD int
 	MayFork  func() error // called right before the fork, and can refuse it; may be nil
@@ -166,12 +167,18 @@ func (l *Launcher) files(n Program, more ...int) []uintptr {
 	for _, fd := range more {
 		files = append(files, uintptr(fd))
 	}
+	for _, fd := range n.Held {
+		for len(files) < proc.ToolFD {
+			files = append(files, ^uintptr(0)) // closed
+		}
+		files = append(files, uintptr(fd))
+	}
 	return files
 }
 
 // staged starts the keeper's own binary, which does the setup and then execs the program.
 func (l *Launcher) staged(n Program, env []string, c *Child) *ErrExec {
-	cfg := stageConfig{Exec: *n.Exec, Args: n.Exec.Argv, Lock: n.Lock >= 0, Tether: n.Tether > 0, Self: n.Self}
+	cfg := stageConfig{Exec: *n.Exec, Args: n.Exec.Argv, Lock: n.Lock >= 0, Tether: n.Tether > 0, Self: n.Self, Held: len(n.Held)}
 	cfg.Env, cfg.Secrets = env, nil
 	var more []int
 	if n.cgroupFD > 0 && l.NoCloneInto.Load() {

@@ -17,6 +17,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"supd/supervisor/keeper/proc"
 	"supd/supervisor/sys/argv"
 )
 
@@ -28,6 +29,7 @@ type stageConfig struct {
 	Tether bool      `json:"tether,omitempty"` // TetherFD likewise
 	Cgroup string    `json:"cgroup,omitempty"` // to be entered
 	Self   bool      `json:"self,omitempty"`   // the program is this binary
+	Held   int       `json:"held,omitempty"`   // how many descriptors from proc.ToolFD on are inherited
 }
 
 // maxConfig bounds a stageConfig; an environment of that size could not be exec'ed anyway.
@@ -204,14 +206,25 @@ func stageNoNewPrivs(c *Exec) error {
 }
 
 func stageDescriptors(c *stageConfig) error {
-	if err := InheritNothing(); err != nil || !c.Lock {
+	if err := InheritNothing(); err != nil {
 		return err
 	}
-	_, err := unix.FcntlInt(LockFD, unix.F_SETFD, 0)
-	if err == nil && c.Tether {
-		_, err = unix.FcntlInt(TetherFD, unix.F_SETFD, 0)
+	var keep []int
+	if c.Lock {
+		keep = append(keep, LockFD)
 	}
-	return os.NewSyscallError("fcntl", err)
+	if c.Lock && c.Tether {
+		keep = append(keep, TetherFD)
+	}
+	for i := range c.Held {
+		keep = append(keep, proc.ToolFD+i)
+	}
+	for _, fd := range keep {
+		if _, err := unix.FcntlInt(uintptr(fd), unix.F_SETFD, 0); err != nil {
+			return os.NewSyscallError("fcntl", err)
+		}
+	}
+	return nil
 }
 
 // Check returns an error for an invalid Exec. It has no side effects.

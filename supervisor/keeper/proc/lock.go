@@ -3,7 +3,6 @@ package proc
 import (
 	"errors"
 	"os"
-	"strconv"
 
 	"golang.org/x/sys/unix"
 )
@@ -21,13 +20,13 @@ func HoldsLock(pid int, lock FileID) bool {
 // LockOf returns the file that a process has open as LockFD.
 func LockOf(pid int) (FileID, bool) {
 	var st unix.Stat_t
-	err := unix.Stat("/proc/"+strconv.Itoa(pid)+"/fd/"+strconv.Itoa(LockFD), &st)
+	err := unix.Stat(descriptorPath(pid, LockFD), &st)
 	return FileIDOf(&st), err == nil
 }
 
 // HoldsDeletedLock reports whether a process has, as LockFD, a file that was removed from path.
 func HoldsDeletedLock(pid int, path string) bool {
-	at, err := os.Readlink("/proc/" + strconv.Itoa(pid) + "/fd/" + strconv.Itoa(LockFD))
+	at, err := os.Readlink(descriptorPath(pid, LockFD))
 	return err == nil && at == path+" (deleted)"
 }
 
@@ -37,13 +36,18 @@ func LockHolders(path string) ([]Stat, error) {
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return nil, err
 	}
+	return matching(func(pid int) bool { return HoldsLock(pid, lock) || HoldsDeletedLock(pid, path) })
+}
+
+// matching returns the live processes that match, except this one.
+func matching(match func(pid int) bool) ([]Stat, error) {
 	pids, err := PIDs()
 	if err != nil {
 		return nil, err
 	}
 	var found []Stat
 	for _, pid := range pids {
-		if pid == os.Getpid() || !HoldsLock(pid, lock) && !HoldsDeletedLock(pid, path) {
+		if pid == os.Getpid() || !match(pid) {
 			continue
 		}
 		if s, err := Read(pid); err == nil && !s.Dead() {
