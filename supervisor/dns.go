@@ -41,7 +41,7 @@ func listenDNS(c configs.Daemon, views dns.Views, behind func() bool, log *slog.
 	link, inherited, err := standin.Dial(c.Socket)
 	unresponsive := err != nil && !errors.Is(err, standin.ErrAbsent) // it may still hold the sockets
 	if unresponsive {
-		log.Warn("cannot take over the DNS sockets from the supd names process", "err", err)
+		log.Warn("cannot take over the DNS sockets from the standby DNS server (supd-names)", "err", err)
 	}
 	n := &nameServer{standIn: link, tookOver: len(inherited) > 0}
 	listen := []string{c.DNS}

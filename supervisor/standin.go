@@ -85,7 +85,7 @@ func primeStandIn(c configs.Daemon, views dns.Views, log *slog.Logger, ready fun
 	}
 	switch {
 	case n.standIn == nil:
-		err = errors.New("cannot serve DNS: the running supd names process is not responding. To restart it, run: systemctl restart supd-names")
+		err = errors.New("cannot serve DNS: the standby DNS server is running but not responding. To restart it, run: systemctl restart supd-names")
 	case len(n.Failures()) == len(n.Addrs()):
 		err = fmt.Errorf("cannot serve DNS: %w", n.Failures()[0].Err)
 	default:

@@ -180,7 +180,7 @@ func (h *hostSetup) selectSourceAddress(ctx context.Context, addrs []string) err
 			return usageError{fmt.Errorf("invalid node address %q: %w", addr, err)}
 		}
 		if here, err := configs.OnThisHost(host); err != nil || here {
-			errs = append(errs, errors.Join(fmt.Errorf("%s is this host's own address. The cluster's first node needs an address that other hosts can reach. Run supd init on that node, then use a new token", addr), err))
+			errs = append(errs, errors.Join(fmt.Errorf("node address %s points to this host instead of the cluster. On the cluster's first node, run supd init to configure an address that other hosts can reach. Then join with a new token", addr), err))
 			continue
 		}
 		c, err := (&net.Dialer{Timeout: 5 * time.Second}).DialContext(ctx, "tcp", addr)

@@ -37,7 +37,7 @@ With --standby, the command runs alongside supd, receives state updates from it,
 queries whenever supd is stopped or has crashed. The supd-names unit uses this mode.
 
 Without --standby, supd must be stopped, and the state is read from the data directory. If
-another supd names process is already running, this command passes the state to it and exits.`,
+another instance of this command is running, the new instance passes it the state and exits.`,
 		Example: "  supd names --standby\n  supd names --background",
 		Args:    noArgs,
 		RunE: func(c *cobra.Command, _ []string) error {

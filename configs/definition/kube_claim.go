@@ -83,7 +83,7 @@ func (w *workload) namedClaim(podVolume, n *node) {
 	case user != "":
 		w.errorf(claim, "claim %s is already used by %s, and a volume can belong to only one member. Use a different claim, or share a hostPath", claim.text, user)
 	case w.body.get("volumeRetention").mentions(spec.Delete):
-		w.errorf(claim, "with persistentVolumeClaimRetentionPolicy set to Delete, supd would delete this volume, although Kubernetes would keep it. Use Retain, or change the claim to a volumeClaimTemplate")
+		w.errorf(claim, "this claim cannot be used when persistentVolumeClaimRetentionPolicy is Delete. Kubernetes applies that policy only to volumeClaimTemplates, but supd applies it to all volumes of the set. Set the policy to Retain, or move the claim to volumeClaimTemplates")
 	}
 	w.named.claimUsers[key] = w.name
 	vol := n.derive(object)

@@ -30,7 +30,7 @@ func (b *BuiltIn) Check(set *spec.StatefulSetSpec, use spec.ImageUse) []spec.Pro
 	warn := func(format string, args ...any) {
 		out = append(out, spec.Problem{Path: use.Path, Warning: true, Message: fmt.Sprintf(format, args...)})
 	}
-	warn("%s runs through a built-in Program, which uses the version installed on the node regardless of the image tag (apt-get install %s)", use.Image, b.Packages)
+	warn("supd does not pull %s. Instead, a built-in Program runs the version that is installed on the node, regardless of the image tag. To install the software, run on each node: apt-get install %s", use.Image, b.Packages)
 	texts := textsOf(set)
 	if names := b.unread(use.Env, texts); len(names) > 0 {
 		warn("the built-in Program ignores %s. To see what it supports, run: supctl images %s", strings.Join(names, ", "), b.Name())

@@ -126,9 +126,9 @@ func (c *SetRestricted) apply(t *tx) *spec.Error {
 	}
 	t.Cluster.Restricted = c.Restricted
 	if c.Restricted {
-		t.event("", "cluster/"+t.Cluster.ID, "Configured", "the default rules now apply to namespace-limited accounts in any namespace that has no rules of its own")
+		t.event("", "cluster/"+t.Cluster.ID, "Configured", "the default rules are now enforced for accounts that are limited to specific namespaces. A namespace's own rules take precedence")
 	} else {
-		t.warn("", "cluster/"+t.Cluster.ID, "Configured", "namespace-limited accounts can now run anything in a namespace that has no rules")
+		t.warn("", "cluster/"+t.Cluster.ID, "Configured", "the default rules are no longer enforced, so any operator can run anything in a namespace that has no rules of its own")
 	}
 	return nil
 }

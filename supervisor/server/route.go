@@ -70,8 +70,8 @@ func Routes() []Route {
 
 		{"PUT", "/v1/namespaces/{name}", Admin, true, (*Server).putNamespace, "creates or updates the rules of a namespace from the definition in the body"},
 		{"DELETE", "/v1/namespaces/{name}", Admin, true, (*Server).deleteNamespace, "deletes the rules of a namespace that has no sets"},
-		{"POST", "/v1/cluster/restrict", Admin, true, (*Server).restrict, "applies the default rules to namespace-limited accounts in namespaces that have no rules"},
-		{"POST", "/v1/cluster/unrestrict", Admin, true, (*Server).unrestrict, "allows namespace-limited accounts to run anything in namespaces that have no rules"},
+		{"POST", "/v1/cluster/restrict", Admin, true, (*Server).restrict, "enforces the default rules for accounts that are limited to specific namespaces. A namespace's own rules take precedence"},
+		{"POST", "/v1/cluster/unrestrict", Admin, true, (*Server).unrestrict, "stops enforcing the default rules, so any operator can run anything in a namespace that has no rules of its own"},
 
 		{"POST", client.ApplyPath, Write, true, (*Server).apply, "creates or updates [multiple objects](../guides/scripts.md#many-objects-in-one-request). Each object requires the same permissions as its own route"},
 		{"PUT", ns + "/statefulsets/{name}", Write, true, (*Server).putSet, "creates or updates a set from the definition in the body"},

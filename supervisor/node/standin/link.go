@@ -18,7 +18,7 @@ import (
 )
 
 // ErrAbsent is returned by Dial if no stand-in is running.
-var ErrAbsent = errors.New("the supd names process is not running")
+var ErrAbsent = errors.New("the standby DNS server is not running")
 
 // Link is a daemon's connection to the stand-in, which answers DNS as soon as the Link is closed.
 type Link struct{ conn *net.UnixConn }
@@ -31,7 +31,7 @@ func Dial(apiSocket string) (*Link, dns.Descriptors, error) {
 		return nil, nil, ErrAbsent
 	}
 	if err != nil {
-		return nil, nil, fmt.Errorf("cannot connect to the supd names process: %w", err)
+		return nil, nil, fmt.Errorf("cannot connect to the standby DNS server: %w", err)
 	}
 	var m message
 	if err = errors.Join(checkPeer(conn), conn.SetReadDeadline(time.Now().Add(peerTimeout))); err == nil {
@@ -39,7 +39,7 @@ func Dial(apiSocket string) (*Link, dns.Descriptors, error) {
 	}
 	if err = errors.Join(err, conn.SetReadDeadline(time.Time{})); err != nil {
 		m.sockets.Close()
-		return nil, nil, errors.Join(fmt.Errorf("the supd names process is not responding: %w", err), conn.Close())
+		return nil, nil, errors.Join(fmt.Errorf("the standby DNS server is not responding: %w", err), conn.Close())
 	}
 	return &Link{conn}, m.sockets, nil
 }
@@ -109,7 +109,7 @@ func (f Feed) Run(ctx context.Context, link *Link) {
 	for {
 		if link != nil {
 			if err := f.supply(ctx, link); err != nil && ctx.Err() == nil {
-				f.Logger.Info("lost the connection to the supd names process, reconnecting", "err", err)
+				f.Logger.Info("lost the connection to the standby DNS server (supd-names), reconnecting", "err", err)
 			}
 		}
 		if !retry.Pause(ctx, redialEvery) {

@@ -34,7 +34,7 @@ import (
 )
 
 // ErrRunning is returned by New if the daemon already has a stand-in.
-var ErrRunning = errors.New("another supd names process is already running")
+var ErrRunning = errors.New("another standby DNS server (supd-names) is already running")
 
 // Options of a StandIn.
 type Options struct {

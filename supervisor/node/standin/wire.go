@@ -116,7 +116,7 @@ func checkPeer(c *net.UnixConn) error {
 		return err
 	}
 	if int(peer.Uid) != os.Geteuid() {
-		return fmt.Errorf("process %d runs as user %d, but supd and the supd names process must run as the same user", peer.Pid, peer.Uid)
+		return fmt.Errorf("process %d runs as user %d, but supd and the standby DNS server must run as the same user", peer.Pid, peer.Uid)
 	}
 	return nil
 }
