@@ -1,8 +1,8 @@
 package state
 
 import (
-	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"supd/supervisor/spec"
@@ -221,6 +221,15 @@ func (t *tx) noteGone(s *Set, m *Member) {
 	}
 }
 
+// HookFailure turns the message of a failed hook into the rest of a sentence whose subject is that hook, such as "exited
+// with status 1". Most messages from nodes begin with the hook's name, which the sentence would otherwise repeat.
+func HookFailure(hook, message string) string {
+	if rest, ok := strings.CutPrefix(message, "hook "+hook+" "); ok {
+		return rest
+	}
+	return "failed: " + message
+}
+
 // hookEvents adds an event for each hook that has run since the last report.
 func (t *tx) hookEvents(old, m *Member) {
 	for _, h := range m.Seen.Hooks {
@@ -234,10 +243,9 @@ func (t *tx) hookEvents(old, m *Member) {
 }
 
 func (t *tx) hookEvent(m *Member, h spec.HookStatus) {
-	what := fmt.Sprintf("%s hook of process %s", h.Name, h.Process)
 	if h.State == spec.HookFailed {
-		t.warn(m.Namespace, "member/"+m.Name(), spec.ReasonHookFailed, "%s failed (attempt %d): %s", what, h.Attempts, h.Message)
+		t.warn(m.Namespace, "member/"+m.Name(), spec.ReasonHookFailed, "%s hook of process %s (attempt %d) %s", h.Name, h.Process, h.Attempts, HookFailure(h.Name, h.Message))
 		return
 	}
-	t.event(m.Namespace, "member/"+m.Name(), "HookSucceeded", "%s succeeded (attempt %d)%s", what, h.Attempts, detail(h.Message))
+	t.event(m.Namespace, "member/"+m.Name(), "HookSucceeded", "%s hook of process %s succeeded (attempt %d)%s", h.Name, h.Process, h.Attempts, detail(h.Message))
 }

@@ -139,7 +139,7 @@ func TestPostStartThatFailsRestarts(t *testing.T) {
 		fails.Store(false)
 		settle(2 * time.Minute)
 		w.want(0, spec.MemberRunning, true)
-		if e := w.events("HookFailed"); len(e) < 3 || !strings.Contains(e[0], "exited with status 3: no way") {
+		if e := w.events("HookFailed"); len(e) < 3 || !strings.Contains(e[0], ") exited with status 3: no way") {
 			t.Errorf("events %q", e)
 		}
 		if h := w.told(0, "postStart"); h.State != spec.HookSucceeded || h.Attempts < 4 {

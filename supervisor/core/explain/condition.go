@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"supd/raftstore/state"
 	"supd/supervisor/core/human"
 	"supd/supervisor/spec"
 )
@@ -134,7 +135,7 @@ func (d *diagnosis) scaleDownCondition() spec.Condition {
 		out.Reason, out.Message = spec.ReasonUnhealthyMembers, "the set cannot be scaled down while members are unhealthy. "+strings.Join(d.describeUnhealthy(), ". ")
 	case d.leaver != nil:
 		out = condition(spec.ConditionScaleDownBlocked, true, d.leaver.Asked.Since)
-		out.Reason, out.Message = spec.ReasonOnLeaveFailed, fmt.Sprintf("the onLeave hook of %s failed: %s", d.leaver.Name(), d.leaver.Asked.Message)
+		out.Reason, out.Message = spec.ReasonOnLeaveFailed, fmt.Sprintf("the onLeave hook of %s %s", d.leaver.Name(), state.HookFailure(spec.HookOnLeave, d.leaver.Asked.Message))
 	default:
 		out.Reason, out.Message = spec.ReasonAllHealthy, "all members are healthy"
 	}
