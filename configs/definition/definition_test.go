@@ -3,6 +3,7 @@ package definition
 import (
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -49,6 +50,19 @@ func TestChecksKnowTheCallersNamespace(t *testing.T) {
 		if HasErrors(diags) || !strings.Contains(fmt.Sprint(diags), want) {
 			t.Errorf("got %v, want a warning with %q", diags, want)
 		}
+	}
+}
+
+func TestValidFieldsAreListedOnce(t *testing.T) {
+	t.Parallel()
+	_, diags := Parse([]Source{{Name: "a.hcl", Data: []byte(`statefulset "web" { colour = 1 }`)}})
+	list := regexp.MustCompile(`Valid fields: (\w+(?:, \w+)*)`).FindStringSubmatch(fmt.Sprint(diags))
+	if list == nil {
+		t.Fatalf("got %v, want a list of valid fields", diags)
+	}
+	names := strings.Split(list[1], ", ")
+	if once := slices.Compact(slices.Sorted(slices.Values(names))); len(once) != len(names) || !slices.Contains(names, "init") {
+		t.Errorf("got %q, want every field once, including init", names)
 	}
 }
 

@@ -207,6 +207,7 @@ func (h *hclFile) unknownName(name string, at *node, t reflect.Type, in *node, w
 		names = append(names, metaAttributes...)
 	}
 	slices.Sort(names)
+	names = slices.Compact(names) // a block can have the same name as its field
 	h.errorf(at, "unknown %s %q%s", what, name, suggestFields(name, names))
 	if f, ok := hclField(t, spec.Nearest(name, names)); ok && in.get(f.name) == nil {
 		meant := at.derive(null)
