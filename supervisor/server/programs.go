@@ -77,9 +77,9 @@ func (im images) withheld(image string) string {
 	case b == nil:
 		return ""
 	case programs.For(image) == nil:
-		return "The built-in Program is based on the official image, but the specified image may use different environment variables and paths. " + capitalize(b.Adapt(image))
+		return "The built-in Program is based on the official image, but the specified image may use different environment variables and paths. " + b.Adapt(image)
 	case im.ranWithout(b), im.ranWithoutBeforeDeletion(b):
-		return "The set has previously run without the built-in Program, and the Program may be incompatible with the set's existing data. " + capitalize(b.Adapt(image))
+		return "The set has previously run without the built-in Program, and the Program may be incompatible with the set's existing data. " + b.Adapt(image)
 	case im.rootless():
 		return "The built-in Program requires a node on which supd runs as root"
 	case !im.view.KnowsField(state.TemplatePool):
@@ -87,9 +87,6 @@ func (im images) withheld(image string) string {
 	}
 	return ""
 }
-
-// capitalize turns a non-empty ASCII message into a sentence that can follow another.
-func capitalize(s string) string { return strings.ToUpper(s[:1]) + s[1:] }
 
 // ranWithout reports whether the stored set runs an image of b with its own command or its namespace's Program.
 func (im images) ranWithout(b *programs.BuiltIn) bool {
