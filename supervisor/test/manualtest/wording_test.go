@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 )
@@ -43,8 +44,8 @@ var storedNames = []string{"Restart anew"}
 func TestWording(t *testing.T) {
 	t.Parallel()
 	var patterns []string
-	for _, w := range nonstandard {
-		patterns = append(patterns, strings.ReplaceAll(w.pattern, " ", `\s+`))
+	for i, w := range nonstandard {
+		patterns = append(patterns, "(?P<"+groupOf(i)+">"+strings.ReplaceAll(w.pattern, " ", `\s+`)+")")
 	}
 	words := regexp.MustCompile(`(?i)\b(?:` + strings.Join(patterns, "|") + `)\b`)
 	err := filepath.WalkDir(root, func(path string, d fs.DirEntry, err error) error {
@@ -55,8 +56,12 @@ func TestWording(t *testing.T) {
 			return fs.SkipDir
 		}
 		for _, text := range userText(t, path) {
-			for _, found := range words.FindAllString(literal.ReplaceAllString(text, ""), -1) {
-				t.Errorf("%s: replace %q with: %s", path, found, betterThan(found))
+			for _, found := range words.FindAllStringSubmatch(literal.ReplaceAllString(text, ""), -1) {
+				for i, w := range nonstandard {
+					if found[words.SubexpIndex(groupOf(i))] != "" {
+						t.Errorf("%s: replace %q with: %s", path, found[0], w.better)
+					}
+				}
 			}
 		}
 		return nil
@@ -69,14 +74,8 @@ func TestWording(t *testing.T) {
 // notForUsers are the directories without text for users. The scripts of Programs are part of sets' revisions.
 var notForUsers = []string{".git", ".ci", "bin", "supervisor/test", "configs/programs/scripts"}
 
-func betterThan(found string) string {
-	for _, w := range nonstandard {
-		if regexp.MustCompile(`(?i)^(` + w.pattern + `)$`).MatchString(strings.Join(strings.Fields(found), " ")) {
-			return w.better
-		}
-	}
-	return "a standard term"
-}
+// groupOf names the capture group of nonstandard[i].
+func groupOf(i int) string { return "w" + strconv.Itoa(i) }
 
 // userText returns the text of a file that users can read. In Go and JavaScript, these are the strings with several words.
 func userText(t *testing.T, path string) (texts []string) {
