@@ -101,8 +101,7 @@ func (h *manualHosts) perform(play manualtest.Play) {
 	}
 }
 
-// typeBlock types a block's commands. Each must print the lines below it, and fail only if one of them is an error.
-// What they have printed is then in the file "printed".
+// typeBlock types a block's commands, and saves their output in the file "printed".
 func (h *manualHosts) typeBlock(at *terminal, b manualtest.Block, placeholders string) {
 	b.Text = inLab.Replace(b.Text)
 	for pair := range strings.SplitSeq(placeholders, "; ") {
@@ -115,14 +114,24 @@ func (h *manualHosts) typeBlock(at *terminal, b manualtest.Block, placeholders s
 			at.exports += c.Command + " && "
 			continue
 		}
-		out, err := h.run(at.host, at.exports+confirmed(c.Command))
-		fails := slices.ContainsFunc(c.Output, func(line string) bool { return strings.HasPrefix(line, "supctl: ") })
-		if missing := c.Missing(out); (err != nil) != fails || missing != nil {
-			h.t.Fatalf("%s:%d: %s: error %v, missing lines %q in\n%s", b.Page, b.Line, c.Command, err, missing, out)
-		}
-		printed += out
+		c.Command = at.exports + confirmed(c.Command)
+		printed += h.typeCommand(at.host, b, c, manualtest.Typed.Missing)
 	}
 	h.write(at.host, "printed", printed)
+}
+
+// typeCommand runs a command of block b on host n and returns its output. The command must print the lines below it, as
+// compared by missing, and must fail exactly if one of those lines is an error.
+func (h *manualHosts) typeCommand(n int, b manualtest.Block, c manualtest.Typed, missing func(manualtest.Typed, string) []string) string {
+	h.t.Helper()
+	out, err := h.run(n, c.Command)
+	fails := slices.ContainsFunc(c.Output, func(line string) bool {
+		return strings.HasPrefix(line, "supctl: ") || strings.HasPrefix(line, "supd: ")
+	})
+	if lines := missing(c, out); (err != nil) != fails || lines != nil {
+		h.t.Fatalf("%s:%d: %s: error %v, missing lines %q in\n%s", b.Page, b.Line, c.Command, err, lines, out)
+	}
+	return out
 }
 
 // write puts a file into root's home on a host.

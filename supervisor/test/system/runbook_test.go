@@ -60,12 +60,8 @@ func (r *runbook) enter(n int, b manualtest.Block, replacements ...string) {
 			})
 			continue
 		}
-		out, err := r.h.run(n, command)
-		r.learn(out)
-		fails := slices.ContainsFunc(c.Output, func(line string) bool { return strings.HasPrefix(line, "supd: ") })
-		if missing := missingLines(c, out); (err != nil) != fails || missing != nil {
-			r.h.t.Fatalf("%s:%d: %s: error %v, missing lines %q in\n%s", b.Page, b.Line, command, err, missing, out)
-		}
+		c.Command = command
+		r.learn(r.h.typeCommand(n, b, c, missingLines))
 	}
 }
 
