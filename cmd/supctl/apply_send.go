@@ -93,7 +93,7 @@ func (a *app) send(ctx context.Context, c *client.Client, defs []definition.Defi
 		}
 		e := *it.Error
 		if mode == sendWrite && len(defs) > 1 && (e.Reason != client.ReasonUnknown || len(a.stored) > 0) {
-			e.Message += " (" + a.appliedSoFar() + ")"
+			e.Message = "apply failed (" + a.appliedSoFar() + "): " + e.Message // the message may end with a command
 		}
 		failed = append(failed, a.locateProblems(&defs[i], &e))
 	}

@@ -126,7 +126,7 @@ func TestExportDoesNotOverwrite(t *testing.T) {
 		edited := strings.Replace(old, "infinity", "forever", 1)
 		s.do("apply -f -", edited, exitOK, "configured")
 		s.do("apply -f -", edited, exitOK, "unchanged")
-		s.do("apply -f -", setsNamed("new")+"---\n"+old, exitRefused, "nothing was applied")
+		s.do("apply -f -", setsNamed("new")+"---\n"+old, exitRefused, "apply failed (nothing was applied): ")
 		s.do("get sts new", "", exitNotFound, "")
 		s.do("plan -f -", old, exitRefused, "resourceVersion")
 		s.do("diff -f -", old, exitOK, "+    - infinity")
