@@ -36,6 +36,7 @@ var labelled = map[string]struct{ field, label string }{
 	"mount":   {"mounts", "volume"},
 	"file":    {"files", "path"},
 	"script":  {"scripts", "name"},
+	"backup":  {"backups", "name"},
 	"hook":    {"hooks", ""},
 }
 
@@ -63,6 +64,7 @@ var templated = map[reflect.Type][]string{
 	reflect.TypeFor[spec.TCPDial]():     {"host"},
 	reflect.TypeFor[spec.GRPCCall]():    {"service"},
 	reflect.TypeFor[spec.Hook]():        {"command"},
+	reflect.TypeFor[spec.Backup]():      {"command"},
 }
 
 func isTemplated(f field) bool { return slices.Contains(templated[f.owner], f.name) }

@@ -71,6 +71,9 @@ func (p *process) references() references {
 		for _, hook := range proc.Hooks {
 			refs.add(strings.Join(hook.Command, " "), nil)
 		}
+		for _, backup := range proc.Backups {
+			refs.add(strings.Join(backup.Command, " "), nil)
+		}
 		for i, f := range proc.Files {
 			refs.add(f.Content, &proc.Files[i])
 		}

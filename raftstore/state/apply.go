@@ -153,6 +153,7 @@ func (t *tx) removeMember(m *Member) {
 }
 
 func (t *tx) saveSet(s *Set) {
+	t.followBackups(s)
 	s.Meta.ResourceVersion = t.Index
 	put(t, &t.sets, s.Meta.Key(), s)
 }

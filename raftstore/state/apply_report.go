@@ -73,6 +73,7 @@ func (t *tx) observe(old *Member, seen Observation) {
 	m.Seen = seen
 	t.tryProbes(&m)
 	t.recordHookResult(&m)
+	t.recordBackupResults(&m)
 	if ready := m.Ready(); ready != wasReady {
 		if ready {
 			m.ReadySince = t.now

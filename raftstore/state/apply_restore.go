@@ -114,7 +114,7 @@ func (t *tx) restoreSet(s *View, old *Set) {
 		next.Meta.UID, next.Meta.CreatedAt = now.Meta.UID, now.Meta.CreatedAt
 		next.Meta.Generation = max(now.Meta.Generation, old.Meta.Generation) + 1
 		next.Current, next.Formed = now.Current, now.Formed
-		next.Gone, next.HookFormed = now.Gone, now.HookFormed
+		next.Gone, next.HookFormed, next.Backups = now.Gone, now.HookFormed, now.Backups
 		next.AcceptLost, next.Stopped, next.MemberStops = now.AcceptLost, now.Stopped, now.MemberStops
 		if now.OriginalShape != nil { // it lists all directories that members may have
 			next.OriginalShape = now.OriginalShape

@@ -377,5 +377,8 @@ func Commands() []Command {
 		&SetRestricted{},
 		&SetStopped{},
 		&LabelSet{},
+		&RequestBackup{},
+		&StartBackup{},
+		&FailBackup{},
 	}
 }

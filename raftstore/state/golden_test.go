@@ -214,7 +214,8 @@ func story() []state.Command {
 	)
 	all = append(all, trustStory()...)
 	all = append(all, namespaceStory()...)
-	return append(all, stopStory()...)
+	all = append(all, stopStory()...)
+	return append(all, backupStory(all)...)
 }
 
 // unnumbered is a definition that does not say how many members there are, and that a rollout need not wait.

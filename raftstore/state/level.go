@@ -170,6 +170,9 @@ var addedFields = []addedField{
 	{"RegisterNode standardLabels", droppable},
 	{"Report members.seen.outdatedFiles", droppable},
 	{ReportChanges, droppable},
+	{"PutSet spec.processes.backups", required},
+	{"PutSet template.processes.backups", required},
+	{"Report members.seen.backups", droppable},
 }
 
 // IfAbsent is the last of the fields by which a definition only creates its object.

@@ -77,6 +77,8 @@ func (v *View) usedLimits(ns string) (allCPU, allMemory int64) {
 		}
 		members := v.countedMembers(s)
 		allCPU, allMemory = addTimes(allCPU, members, cpu), addTimes(allMemory, members, memory)
+		cpu, memory = v.backupLimits(s)
+		allCPU, allMemory = addTimes(allCPU, min(members, 1), cpu), addTimes(allMemory, min(members, 1), memory)
 	}
 	return allCPU, allMemory
 }

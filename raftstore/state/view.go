@@ -194,6 +194,8 @@ type Set struct {
 	Gone []Leaver `json:"gone,omitempty"`
 	// HookFormed means that the onFormed hook has succeeded.
 	HookFormed bool `json:"hookFormed,omitempty"`
+	// Backups has a record for each backup in Spec, in the same order.
+	Backups []BackupRecord `json:"backups,omitempty"`
 	// ScaledAt is when Spec.Replicas last changed, UpdatedAt when Revision did.
 	ScaledAt  time.Time `json:"scaledAt"`
 	UpdatedAt time.Time `json:"updatedAt"`
@@ -350,6 +352,8 @@ type Observation struct {
 	Position *int64 `json:"position,omitempty"`
 	// Hooks has the last result of each hook that ran in this epoch.
 	Hooks []spec.HookStatus `json:"hooks,omitempty"`
+	// Backups has the results of the latest backups that ran in this epoch.
+	Backups []BackupResult `json:"backups,omitempty"`
 	// StaleSecrets are the first few secret files that differ from what the member was started with.
 	StaleSecrets []spec.StaleSecret `json:"staleSecrets,omitempty"`
 	// OutdatedFiles are the first few programs and libraries that the member runs, and that have changed on disk.

@@ -67,6 +67,7 @@ func refusedFields() []refusedField {
 		{"ProgramSpec.MountUsers", byProgram(`mount_users = ["games"]`), "users", games},
 		{"ProgramSpec.Capabilities", byProgram(nice), "capabilities", nice},
 		{"InitStep.Limits", app(step(`limits { nice = -1 }`), ""), "capabilities", nice},
+		{"Process.Backups Backup.Limits", app("", "backup \"b\" {\ncommand = [\"dump\"]\nevery = \"1h\"\nlimits { nice = -1 }\n}"), "capabilities", nice},
 		{"Privileges.RootCapabilities", app("", "user = \"root\"\nroot_capabilities = [\"SYS_NICE\"]"), "capabilities", root + "\n" + nice},
 		{"ProgramSpec.Files", byProgram(file), "hostPaths", srv},
 		{"Process.Limits Limits.Nice", app("", `limits { nice = -1 }`), "capabilities", nice},
@@ -116,6 +117,8 @@ func refusedFields() []refusedField {
 
 // otherFields are the fields that no rule refuses in a definition, by the reason why none need to.
 var otherFields = map[string]string{
+	"a backup runs as its process, on a member of its own set": `Backup.Name Backup.Command Backup.Every Backup.At Backup.Role
+		Backup.Timeout`,
 	"they only decide when the set's own members start and stop": `StatefulSetSpec.Ordinals Ordinals.Start StatefulSetSpec.PodManagementPolicy
 		StatefulSetSpec.UpdateStrategy UpdateStrategy.Type UpdateStrategy.RollingUpdate RollingUpdateOptions.Partition
 		RollingUpdateOptions.MaxUnavailable RollingUpdateOptions.RoleLast StatefulSetSpec.MinReady StatefulSetSpec.ProgressDeadline

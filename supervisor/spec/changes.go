@@ -60,7 +60,7 @@ func (t Template) Followed(other Template) map[string][]string {
 
 // liveFields returns the fields of a process whose changes take effect without a restart.
 func (p Process) liveFields() map[string]json.RawMessage {
-	only := Process{Hooks: p.Hooks, Stop: p.Stop, Restart: p.Restart}
+	only := Process{Hooks: p.Hooks, Backups: p.Backups, Stop: p.Stop, Restart: p.Restart}
 	from, to := p.Probes(), only.Probes()
 	for i := range from {
 		*to[i].At = *from[i].At
@@ -77,7 +77,7 @@ func (t Template) restartFields() Template {
 		for _, k := range p.Probes() {
 			*k.At = nil
 		}
-		p.Hooks, p.Stop, p.Restart = nil, Stop{}, Restart{}
+		p.Hooks, p.Backups, p.Stop, p.Restart = nil, nil, Stop{}, Restart{}
 		c.Processes[i] = p
 	}
 	c.Init = slices.Clone(t.Init)

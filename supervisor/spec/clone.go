@@ -76,6 +76,7 @@ func cloneProcess(p Process) Process {
 		h.Command, h.HTTP, h.Timeout = slices.Clone(h.Command), cloneHTTP(h.HTTP), clonePtr(h.Timeout)
 		p.Hooks[name] = h
 	}
+	p.Backups = cloneBackups(p.Backups)
 	p.Stop.Timeout = clonePtr(p.Stop.Timeout)
 	p.Restart.Backoff.First = clonePtr(p.Restart.Backoff.First)
 	p.Restart.Backoff.Max = clonePtr(p.Restart.Backoff.Max)

@@ -99,9 +99,10 @@ func (s *StatefulSetSpec) setDefaults() {
 		defaultPorts(p.Ports)
 		if p.Image == "" {
 			defaultProcess(p)
-		} else { // the Program does not change the process's own probes and hooks
+		} else { // the Program does not change the process's own probes, hooks and backups
 			defaultProbes(p)
 			defaultHooks(p)
+			defaultBackups(p)
 		}
 	}
 }
@@ -121,6 +122,7 @@ func defaultProcess(p *Process) {
 	}
 	defaultProbes(p)
 	defaultHooks(p)
+	defaultBackups(p)
 	if name, ok := SignalName(p.Stop.Signal); ok {
 		p.Stop.Signal = name
 	}

@@ -78,6 +78,8 @@ type StatefulSetStatus struct {
 	WaitsFor []Wait `json:"waitsFor"`
 	// Progress is set while members are started, updated, restarted or removed.
 	Progress *Progress `json:"progress,omitempty"`
+	// Backups has the state of each backup in the definition.
+	Backups []BackupStatus `json:"backups,omitempty"`
 	// Needs is the number of ready members that the set needs to serve, if AnnotationNeeds specifies it.
 	Needs *int `json:"needs,omitempty"`
 	// Failover is filled in on request. It lists the nodes whose loss would start members elsewhere.

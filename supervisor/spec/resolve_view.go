@@ -144,7 +144,7 @@ func (v *view) redirectText(args []string) {
 	}
 }
 
-// redirectChecks redirects the commands of a process's probes and hooks.
+// redirectChecks redirects the commands of a process's probes, hooks and backups.
 func (v *view) redirectChecks(proc *Process) {
 	for _, k := range proc.Probes() {
 		if *k.At != nil {
@@ -153,6 +153,9 @@ func (v *view) redirectChecks(proc *Process) {
 	}
 	for _, h := range proc.Hooks {
 		v.redirect(h.Command)
+	}
+	for _, b := range proc.Backups {
+		v.redirect(b.Command)
 	}
 }
 

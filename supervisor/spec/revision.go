@@ -92,7 +92,7 @@ func (t Template) RestoreFields(s *StatefulSetSpec) {
 }
 
 // Hash identifies the template with ten characters, which change whenever members must be restarted to apply it. Probes,
-// hooks, and stop and restart settings take effect without a restart, so they are not hashed.
+// hooks, backups, and stop and restart settings take effect without a restart, so they are not hashed.
 func (t Template) Hash() string { return shortHash(mustMarshal(t.restartFields()), hashLength) }
 
 func shortHash(b []byte, length int) string {

@@ -327,6 +327,9 @@ type Process struct {
 	MayStop *Probe `json:"mayStop,omitempty"`
 	// Commands or HTTP requests to run at specific points in the member's lifecycle, keyed by hook name.
 	Hooks Hooks `json:"hooks,omitempty"`
+	// Commands that back up the set's data on a schedule, up to 8. Each runs on one healthy member. Only the main process
+	// can have backups. Changing them restarts no member.
+	Backups []Backup `json:"backups,omitempty"`
 	// Controls how the process is stopped.
 	Stop Stop `json:"stop,omitzero"`
 	// Controls how the process is restarted after it exits.

@@ -25,6 +25,7 @@ func (v *validator) processes(at string, ps []Process, raw bool) {
 			v.sidecarHooks(p+".hooks", ps[i].Hooks, ps[0].Name)
 		}
 	}
+	v.backups(at, ps, raw)
 	v.onlyOne(at, ps, ProbeRole)
 	v.onlyOne(at, ps, ProbeMayStop)
 	for i := range ps {

@@ -42,6 +42,10 @@ func (r Rules) Check(set *spec.StatefulSetSpec, t spec.Template) []spec.Problem 
 			}
 		}
 	}
+	for i, b := range t.Backups() {
+		c.at, c.what = fmt.Sprintf("spec.processes[0].backups[%d]", i), "backup "+b.Name
+		c.limits(b.Limits)
+	}
 	return c.problems
 }
 
@@ -61,15 +65,24 @@ func (r Rules) CheckShare(set *spec.StatefulSetSpec, t spec.Template) []spec.Pro
 	}
 	for i, p := range t.Processes {
 		c.at, c.what = fmt.Sprintf("spec.processes[%d]", i), "process "+p.Name
-		l := cmp.Or(p.Limits, &spec.Limits{})
-		if r.Quota.CPU != "" && l.CPU == "" {
-			c.bad("limits.cpu", "has no CPU limit", requiredByQuota("cpu", r.Quota.CPU))
-		}
-		if r.Quota.Memory != "" && l.Memory == "" {
-			c.bad("limits.memory", "has no memory limit", requiredByQuota("memory", string(r.Quota.Memory)))
-		}
+		c.countable(p.Limits)
+	}
+	for i, b := range t.Backups() {
+		c.at, c.what = fmt.Sprintf("spec.processes[0].backups[%d]", i), "backup "+b.Name
+		c.countable(b.Limits)
 	}
 	return c.problems
+}
+
+// countable checks that a program has the limits that the quota counts.
+func (c *checker) countable(l *spec.Limits) {
+	l = cmp.Or(l, &spec.Limits{})
+	if c.Quota.CPU != "" && l.CPU == "" {
+		c.bad("limits.cpu", "has no CPU limit", requiredByQuota("cpu", c.Quota.CPU))
+	}
+	if c.Quota.Memory != "" && l.Memory == "" {
+		c.bad("limits.memory", "has no memory limit", requiredByQuota("memory", string(c.Quota.Memory)))
+	}
 }
 
 func requiredByQuota(resource, limit string) string {

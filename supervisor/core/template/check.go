@@ -126,6 +126,9 @@ func (c *checker) run(member *Facts) {
 			c.tryEach(path+".hooks."+name+".command", p.Hooks[name].Command, seen)
 			c.http(path+".hooks."+name, p.Hooks[name].HTTP, seen)
 		}
+		for j, b := range p.Backups {
+			c.tryEach(fmt.Sprintf("%s.backups[%d].command", path, j), b.Command, facts)
+		}
 	}
 }
 

@@ -1,0 +1,173 @@
+package state
+
+import (
+	"slices"
+	"strings"
+	"time"
+
+	"supd/supervisor/spec"
+	"supd/supervisor/sys/xslices"
+)
+
+// A run of a backup begins with StartBackup and ends exactly once: with the result in its member's report, or with
+// FailBackup if no result can arrive. Only the start of supd that the run names executes it, so it never runs twice.
+
+// BackupResult is the outcome of a run, as its node reports it.
+type BackupResult struct {
+	Run uint64 `json:"run"`
+	// Failure explains why the run failed, without its output. It is "" for a success.
+	Failure string `json:"failure,omitempty"`
+}
+
+// RequestBackup makes a backup due now. If a run is in progress, another one follows it.
+type RequestBackup struct {
+	Namespace string `json:"namespace"`
+	Set       string `json:"set"`
+	Name      string `json:"name"`
+}
+
+func (*RequestBackup) traits() Traits { return backupTraits("RequestBackup") }
+
+// StartBackup asks a member's node to run a backup. Planned.
+type StartBackup struct {
+	Namespace string `json:"namespace"`
+	Set       string `json:"set"`
+	Name      string `json:"name"`
+	Ordinal   int    `json:"ordinal"`
+	IfEpoch   uint64 `json:"ifEpoch"`
+	// IfLatest is the ID of the backup's latest run, or 0.
+	IfLatest uint64 `json:"ifLatest,omitempty"`
+}
+
+func (*StartBackup) traits() Traits { return backupTraits("StartBackup") }
+
+// FailBackup ends a run whose result will not be reported. Planned.
+type FailBackup struct {
+	Namespace string `json:"namespace"`
+	Set       string `json:"set"`
+	Name      string `json:"name"`
+	Run       uint64 `json:"run"`
+	Failure   string `json:"failure"`
+}
+
+func (*FailBackup) traits() Traits { return backupTraits("FailBackup") }
+
+// backupTraits lets backups continue in a frozen cluster: they change no member, and a freeze may last for weeks.
+func backupTraits(kind string) Traits {
+	return Traits{Kind: kind, WhenFrozen: Accepted, Scope: WithinSets}
+}
+
+func (c *RequestBackup) apply(t *tx) *spec.Error {
+	s := t.Set(c.Namespace, c.Set)
+	if err := t.checkRollout(s, c.Namespace, c.Set, 0); err != nil {
+		return err
+	}
+	b, ok := t.Backup(s, c.Name)
+	if !ok {
+		advice := "To define one, see: supctl explain statefulset.process.backup"
+		if len(s.Backups) > 0 {
+			advice = "Valid names: " + strings.Join(xslices.Map(s.Backups, func(r BackupRecord) string { return r.Name }), ", ")
+		}
+		return &spec.Error{Code: spec.CodeNotFound, Reason: spec.ReasonNotFound, Message: "statefulset " + c.Set + " has no backup named " + c.Name + ". " + advice}
+	}
+	if why := t.BackupBlocked(s, b.Definition); why != "" {
+		return refuse("NoBackupMember", "cannot run backup %s of statefulset %s: %s. For details, run: supctl explain %s", c.Name, c.Set, why, spec.WithNamespace(c.Set, c.Namespace))
+	}
+	if !b.Requested.IsZero() {
+		return nil
+	}
+	b.Requested = t.now
+	t.saveBackup(s, b.BackupRecord)
+	t.event(c.Namespace, "statefulset/"+c.Set, "BackupRequested", "backup %s requested", c.Name)
+	return nil
+}
+
+func (c *StartBackup) apply(t *tx) *spec.Error {
+	s := t.Set(c.Namespace, c.Set)
+	if s == nil || s.Deleting {
+		return stale("statefulset %s was modified concurrently", c.Set)
+	}
+	b, ok := t.Backup(s, c.Name)
+	if !ok || b.Running != nil || b.Latest().ID != c.IfLatest {
+		return stale("backup %s of statefulset %s was modified concurrently", c.Name, c.Set)
+	}
+	m := t.Member(c.Namespace, c.Set, c.Ordinal)
+	if m == nil || m.Epoch != c.IfEpoch || !t.CanBackUp(s, m, b.Definition) {
+		return stale("member %s can no longer run backup %s", spec.MemberName(c.Set, c.Ordinal), c.Name)
+	}
+	b.Requested = time.Time{}
+	b.Running = &BackupRun{
+		ID: t.Index, Ordinal: m.Ordinal, Epoch: m.Epoch, NodeRun: t.Node(m.Node).Run, Timeout: spec.Duration(b.Definition.TimeLimit()), StartedAt: t.now,
+	}
+	t.saveBackup(s, b.BackupRecord)
+	return nil
+}
+
+func (c *FailBackup) apply(t *tx) *spec.Error {
+	if c.Failure == "" {
+		return refuse("Invalid", "a failed backup requires a cause")
+	}
+	if !t.endBackup(c.Namespace, c.Set, BackupResult{Run: c.Run, Failure: c.Failure}, func(*BackupRun) bool { return true }) {
+		return stale("run %d of backup %s has already ended", c.Run, c.Name)
+	}
+	return nil
+}
+
+// recordBackupResults ends the member's runs for which its report has a result.
+func (t *tx) recordBackupResults(m *Member) {
+	for _, result := range m.Seen.Backups {
+		t.endBackup(m.Namespace, m.Set, result, func(run *BackupRun) bool { return run.On(m) })
+	}
+}
+
+// endBackup records a result, and reports whether its run was in progress and accepted by mayEnd.
+func (t *tx) endBackup(ns, set string, result BackupResult, mayEnd func(*BackupRun) bool) bool {
+	s := t.Set(ns, set)
+	if s == nil {
+		return false
+	}
+	r, ok := xslices.Find(s.Backups, func(r BackupRecord) bool { return r.Running != nil && r.Running.ID == result.Run })
+	if !ok || !mayEnd(r.Running) {
+		return false
+	}
+	run := *r.Running
+	run.EndedAt, run.Failure, r.Running = t.now, result.Failure, nil
+	member := spec.MemberName(set, run.Ordinal)
+	if run.Failure == "" {
+		r.LastSuccess, r.Failures = &run, 0
+		t.event(ns, "statefulset/"+set, spec.ReasonBackupSucceeded, "backup %s succeeded on %s after %s", r.Name, member, run.EndedAt.Sub(run.StartedAt).Round(time.Second))
+	} else {
+		r.LastFailure, r.Failures = &run, r.Failures+1
+		t.warn(ns, "statefulset/"+set, spec.ReasonBackupFailed, "backup %s failed on %s (attempt %d): %s", r.Name, member, r.Failures, run.Failure)
+	}
+	t.saveBackup(s, r)
+	return true
+}
+
+// saveBackup replaces one of the set's records.
+func (t *tx) saveBackup(old *Set, r BackupRecord) {
+	s := *old
+	s.Backups = slices.Clone(old.Backups)
+	s.Backups[old.backupIndex(r.Name)] = r
+	t.noteSet(&s)
+}
+
+// followBackups gives s one record for each backup of its definition. A backup keeps its record as long as it keeps
+// its name.
+func (t *tx) followBackups(s *Set) {
+	defined := spec.Template{Processes: s.Spec.Processes}
+	for _, r := range s.Backups {
+		if _, kept := defined.Backup(r.Name); !kept {
+			t.warn(s.Meta.Namespace, "statefulset/"+s.Meta.Name, "BackupRemoved", "backup %s will no longer run, because it is not in the set's current definition", r.Name)
+		}
+	}
+	var records []BackupRecord
+	for _, b := range defined.Backups() {
+		r := BackupRecord{Name: b.Name, DefinedAt: t.now}
+		if i := s.backupIndex(b.Name); i >= 0 {
+			r = s.Backups[i]
+		}
+		records = append(records, r)
+	}
+	s.Backups = records
+}

@@ -1,0 +1,156 @@
+package state
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"supd/supervisor/spec"
+	"supd/supervisor/sys/xslices"
+)
+
+// BackupRecord is the history of one of a set's backups.
+type BackupRecord struct {
+	Name      string    `json:"name"`
+	DefinedAt time.Time `json:"definedAt"`
+	// Requested is when a user requested a run that has not started yet, or zero.
+	Requested   time.Time  `json:"requested,omitzero"`
+	Running     *BackupRun `json:"running,omitempty"`
+	LastSuccess *BackupRun `json:"lastSuccess,omitempty"`
+	LastFailure *BackupRun `json:"lastFailure,omitempty"`
+	// Failures counts the failed runs since the last success.
+	Failures int `json:"failures,omitempty"`
+}
+
+// BackupRun is one run of a backup.
+type BackupRun struct {
+	// ID is the index of the entry that started the run.
+	ID      uint64 `json:"id"`
+	Ordinal int    `json:"ordinal"`
+	Epoch   uint64 `json:"epoch"`
+	// NodeRun is the Node.Run of the member's node at the start. It changes when supd restarts there.
+	NodeRun   string        `json:"nodeRun"`
+	Timeout   spec.Duration `json:"timeout"`
+	StartedAt time.Time     `json:"startedAt"`
+	EndedAt   time.Time     `json:"endedAt,omitzero"`
+	// Failure is as in BackupResult.
+	Failure string `json:"failure,omitempty"`
+}
+
+// On reports whether the run belongs to the present epoch of m, which must be a member of the run's set.
+func (r *BackupRun) On(m *Member) bool { return m.Ordinal == r.Ordinal && m.Epoch == r.Epoch }
+
+// backupLeeway is how late a run may start, or report its result, before that counts as a fault.
+const backupLeeway = 5 * time.Minute
+
+// Deadline returns the time by which the run's node must have reported a result.
+func (r *BackupRun) Deadline() time.Time { return r.StartedAt.Add(r.Timeout.D()).Add(backupLeeway) }
+
+// Latest returns the latest run that has ended, or zero.
+func (r *BackupRecord) Latest() BackupRun {
+	if r.Failures > 0 {
+		return *r.LastFailure
+	}
+	return *cmp.Or(r.LastSuccess, &BackupRun{})
+}
+
+func (s *Set) backupIndex(name string) int {
+	return slices.IndexFunc(s.Backups, func(r BackupRecord) bool { return r.Name == name })
+}
+
+// Backup is a backup's definition with its history.
+type Backup struct {
+	BackupRecord
+
+	Definition spec.Backup
+}
+
+// Backups returns the backups of a set. They come from its desired revision, so a change applies to all members
+// immediately, even if the rollout is paused.
+func (v *View) Backups(s *Set) (out []Backup) {
+	if len(s.Backups) == 0 {
+		return nil
+	}
+	wanted := cmp.Or(v.Revision(s.Meta.Namespace, s.Meta.Name, s.Revision), &Revision{})
+	for _, r := range s.Backups {
+		if b, ok := wanted.Template.Backup(r.Name); ok {
+			out = append(out, Backup{r, b})
+		}
+	}
+	return out
+}
+
+// Backup returns the set's backup with this name.
+func (v *View) Backup(s *Set, name string) (Backup, bool) {
+	return xslices.Find(v.Backups(s), func(b Backup) bool { return b.Name == name })
+}
+
+// Scheduled returns when the schedule calls for the next successful run.
+func (b *Backup) Scheduled() time.Time {
+	if b.LastSuccess == nil {
+		return b.Definition.First(b.DefinedAt)
+	}
+	return b.Definition.After(b.LastSuccess.StartedAt)
+}
+
+// The backoff after a failed run. It never exceeds the backup's interval.
+const (
+	minBackupBackoff = 15 * time.Second
+	maxBackupBackoff = time.Hour
+)
+
+// Due returns when the next run should start.
+func (b *Backup) Due() time.Time {
+	switch {
+	case !b.Requested.IsZero():
+		return b.Requested
+	case b.Failures > 0:
+		backoff := minBackupBackoff << min(b.Failures-1, 16)
+		return b.LastFailure.EndedAt.Add(min(backoff, maxBackupBackoff, b.Definition.Every.D()))
+	}
+	return b.Scheduled()
+}
+
+// OverdueAt returns when the backup becomes overdue, unless a run succeeds. A run that started on time may use its
+// whole timeout.
+func (b *Backup) OverdueAt() time.Time {
+	at := b.Scheduled().Add(backupLeeway)
+	if b.Running != nil && b.Running.StartedAt.Before(at) {
+		return spec.Later(at, b.Running.Deadline())
+	}
+	return at
+}
+
+// CanBackUp reports whether m is fit to start a run of b.
+func (v *View) CanBackUp(s *Set, m *Member, b spec.Backup) bool {
+	if v.Cluster.Stopping || !s.Wants(m.Ordinal) || m.Left() || b.Role != "" && m.Seen.Role != b.Role {
+		return false
+	}
+	healthy, _, _ := v.Healthy(m)
+	return healthy
+}
+
+// BackupBlocked returns a clause that says why no member can start a run of b, or "" if one can.
+func (v *View) BackupBlocked(s *Set, b spec.Backup) string {
+	switch {
+	case slices.ContainsFunc(v.SetMembers(s.Meta.Namespace, s.Meta.Name), func(m *Member) bool { return v.CanBackUp(s, m, b) }):
+		return ""
+	case v.Cluster.Stopping:
+		return "the cluster is shutting down"
+	case s.Stopped != nil:
+		return "the set is stopped"
+	case b.Role != "":
+		return "no healthy member has the role " + b.Role
+	}
+	return "no member is healthy"
+}
+
+// backupLimits returns the limits of all backups of a set. Each runs on at most one member at a time.
+func (v *View) backupLimits(s *Set) (cpu, memory int64) {
+	for _, b := range v.Backups(s) {
+		if l := b.Definition.Limits; l != nil {
+			cpu, memory = addTimes(cpu, 1, milliOf(l.CPU)), addTimes(memory, 1, bytesOf(l.Memory))
+		}
+	}
+	return cpu, memory
+}
