@@ -112,7 +112,7 @@ func (c *RegisterNode) apply(t *tx) *spec.Error {
 		}
 		n.State, n.Since, n.Created, n.Generation, n.Cordoned = spec.NodeReady, t.now, t.now, 1, false
 		n.Own, n.Given, n.Masked, n.Draining = nil, nil, nil, false
-		n.DrainSince, n.DrainWho, n.DrainWhy = time.Time{}, "", ""
+		n.DrainSince, n.DrainWho, n.DrainWhy, n.DrainMove = time.Time{}, "", "", DrainMove{}
 		t.created = true
 		t.saveNode(&n)
 		t.event("", "node/"+n.Name, "Joined", "node %s joined with address %s", n.Name, n.HostIP)
@@ -125,7 +125,7 @@ func (c *RegisterNode) apply(t *tx) *spec.Error {
 	n.Life = max(n.Life, old.Life)
 	n.State, n.Since, n.Created, n.Cordoned = old.State, old.Since, old.Created, old.Cordoned
 	n.Generation = old.Generation
-	n.Draining, n.DrainSince, n.DrainWho, n.DrainWhy = old.Draining, old.DrainSince, old.DrainWho, old.DrainWhy
+	n.Draining, n.DrainSince, n.DrainWho, n.DrainWhy, n.DrainMove = old.Draining, old.DrainSince, old.DrainWho, old.DrainWhy, old.DrainMove
 	n.Own, n.Given, n.Masked = n.Labels, old.Given, old.Masked
 	n.combineLabels()
 	if old.Run == n.Run {
@@ -235,7 +235,7 @@ func (c *CordonNode) apply(t *tx) *spec.Error {
 	n := *old
 	n.Cordoned = c.Cordon
 	n.Generation++
-	n.Draining, n.DrainSince, n.DrainWho, n.DrainWhy = false, time.Time{}, "", ""
+	n.Draining, n.DrainSince, n.DrainWho, n.DrainWhy, n.DrainMove = false, time.Time{}, "", "", DrainMove{}
 	t.saveNode(&n)
 	switch {
 	case c.Cordon:

@@ -181,13 +181,12 @@ func (v *View) stepsToEmpty(n *Node) (steps []string) {
 		}
 	}
 	switch {
-	case (movable || tied) && !n.Draining:
+	case tied && !n.DrainMoves():
+		steps = append(steps, "move its members and their volumes to other nodes (supctl node drain "+n.Name+" --move)")
+	case movable && !n.Draining:
 		steps = append(steps, "drain it (supctl node drain "+n.Name+")")
-	case movable:
+	case movable || tied:
 		steps = append(steps, "wait for the drain to move its members (supctl status "+n.Name+")")
-	}
-	if tied {
-		steps = append(steps, "scale down or delete the sets that have volumes there")
 	}
 	if kept != nil {
 		steps = append(steps, "release its volumes (supctl volume release "+spec.WithNamespace(kept.Name(), kept.Namespace)+")")

@@ -262,6 +262,8 @@ func (c *AbandonVolume) apply(t *tx) *spec.Error {
 		return nil
 	case old.Emptying:
 		return refuse("VolumeBusy", "cannot abandon volume %s: it is %s, and its directory is being deleted", c.Name, old.Phase)
+	case old.Copy != nil || old.Snapshot != nil:
+		return refuse("VolumeBusy", "cannot abandon volume %s: it is a copy in phase %s, and no member uses it", c.Name, old.Phase)
 	case !old.AbandonedAt.IsZero():
 		return refuse("VolumeBusy", "cannot abandon volume %s: it was already abandoned and is now %s", c.Name, old.Phase)
 	case c.Missing && (n == nil || n.State == spec.NodeLost || old.Reason != spec.ReasonVolumeMissing):

@@ -59,8 +59,10 @@ func (t *tx) newEpoch(c *StartMember, held bool) *spec.Error {
 		return stale("revision %s no longer exists", c.Revision)
 	case n == nil || n.State != spec.NodeReady:
 		return stale("node %s is not ready", old.Node)
-	case n.Draining:
+	case t.DrainStops(old):
 		return stale("node %s is being drained", old.Node)
+	case old.StoppedForMove():
+		return stale("member %s must stay stopped until its move has ended", old.Name())
 	case !old.MayStart():
 		return refuse(spec.ReasonStillRunning, "member %s may still be running with epoch %d", old.Name(), old.Epoch)
 	case t.unbound(s, old, c.Revision) != nil:
@@ -147,6 +149,7 @@ func (c *StopMember) apply(t *tx) *spec.Error {
 		if err := t.checkDrain(old, c.Budget); err != nil {
 			return err
 		}
+	case c.Why == WhyMove:
 	case !s.NeedsRestart(old):
 		return stale("member %s no longer needs a restart", old.Name())
 	}
@@ -157,6 +160,9 @@ func (c *StopMember) apply(t *tx) *spec.Error {
 		if err := t.checkBudget(s, old, c.Budget); err != nil {
 			return err
 		}
+	}
+	if c.Why == WhyMove {
+		return t.stopForMove(old)
 	}
 	t.requestStop(old, DesiredStop, c.Why)
 	return nil

@@ -17,7 +17,9 @@ func (c *ReleaseVolume) apply(t *tx) *spec.Error {
 		if old.Emptying || !old.Undo && !c.At.Before(old.ReleaseAt) {
 			return nil
 		}
-	case spec.VolumeRetained, spec.VolumeAbandoned, spec.VolumeFound:
+	case spec.VolumeRetained, spec.VolumeAbandoned, spec.VolumeFound, spec.VolumeSnapshot:
+	case spec.VolumeCopying:
+		return refuse(spec.ReasonVolumeInUse, "cannot release volume %s: it is an unfinished copy. To discard it, cancel the operation that creates it. For details, run: supctl explain %s", c.Name, spec.WithNamespace(old.Set, c.Namespace))
 	default:
 		return refuse(spec.ReasonVolumeInUse, "cannot release volume %s: it is %s and in use by member %s. Only a retained volume can be released. Scale down or delete the set first",
 			c.Name, old.Phase, old.Member())
@@ -63,6 +65,9 @@ func (c *UndoRelease) apply(t *tx) *spec.Error {
 	if old.Emptying {
 		return refuse("TooLate", "cannot undo the release of volume %s: its time in the trash ended at %s, and its directory is being deleted", c.Name, old.ReleaseAt)
 	}
+	if old.Copy != nil {
+		return refuse("TooLate", "cannot undo the release of volume %s: it is a copy whose operation was cancelled, and is being deleted", c.Name)
+	}
 	if old.Undo {
 		return nil
 	}
@@ -82,6 +87,10 @@ func (c *UndoRelease) apply(t *tx) *spec.Error {
 func (t *tx) observeVolume(node string, r VolumeReport) {
 	old := t.Volume(r.Namespace, r.Name)
 	if old == nil || old.UID != r.UID || old.Node != node {
+		return
+	}
+	if old.Phase == spec.VolumeCopying {
+		t.observeCopy(old, r)
 		return
 	}
 	v, phase := *old, old.Phase
@@ -113,6 +122,9 @@ func (t *tx) observeVolume(node string, r VolumeReport) {
 			if v.From != "" && !v.Marked {
 				phase = spec.VolumeFound
 			}
+		}
+		if v.Snapshot != nil {
+			phase = spec.VolumeSnapshot
 		}
 		t.event(r.Namespace, object, "Restored", "restored the directory from the trash")
 	case VolumeEmptied:

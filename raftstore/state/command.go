@@ -200,12 +200,12 @@ type VolumeReport struct {
 	Namespace string `json:"namespace"`
 	Name      string `json:"name"`
 	UID       string `json:"uid"`
-	// Event is Made, Trashed, Restored, Emptied, Marked or Trouble.
+	// Event is one of the constants below.
 	Event   string `json:"event"`
 	Path    string `json:"path,omitempty"`
 	Reason  string `json:"reason,omitempty"`
 	Message string `json:"message,omitempty"`
-	// Epoch and UsedAt describe the last start on a directory that is Marked.
+	// Epoch and UsedAt describe the last start on a directory that is Marked. With Copied, Epoch is as in Copy.
 	Epoch  uint64    `json:"epoch,omitempty"`
 	UsedAt time.Time `json:"usedAt,omitzero"`
 }
@@ -218,6 +218,11 @@ const (
 	VolumeEmptied  = "Emptied"
 	VolumeTrouble  = "Trouble"
 	VolumeMarked   = "Marked" // the directory is marked as abandoned on disk
+
+	VolumeCopying    = "Copying"    // a pass has begun or resumed
+	VolumePrimed     = "Primed"     // the first pass has finished
+	VolumeCopied     = "Copied"     // the final pass has finished, and the copy is durable
+	VolumeCopyFailed = "CopyFailed" // unlike Trouble, this cancels the operation
 )
 
 // PutService creates or changes a service.
@@ -380,5 +385,10 @@ func Commands() []Command {
 		&RequestBackup{},
 		&StartBackup{},
 		&FailBackup{},
+		&BeginMove{},
+		&SwitchVolumes{},
+		&CancelCopy{},
+		&BeginSnapshot{},
+		&BeginRestore{},
 	}
 }

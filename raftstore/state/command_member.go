@@ -126,6 +126,7 @@ const (
 	WhyRollout    StopReason = "Rollout"    // the member runs an old revision
 	WhyRestart    StopReason = "Restart"    // a user asked for a restart
 	WhyDrain      StopReason = "Drain"      // the member's node is being drained; the command must have a Budget
+	WhyMove       StopReason = "Move"       // the member is being moved or rebuilt
 	WhyScaleDown  StopReason = "ScaleDown"  // the set no longer needs the member
 	WhySetDeleted StopReason = "SetDeleted" // the set is being deleted
 	WhyRequested  StopReason = "Requested"  // a user stopped the member or its set with SetStopped

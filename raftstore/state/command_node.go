@@ -41,6 +41,8 @@ func (*CordonNode) traits() Traits { return administrative("CordonNode") }
 // undoes both.
 type DrainNode struct {
 	Name string `json:"name"`
+	// Move, if set, moves the members with volumes to other nodes, one at a time. Repeating it retries cancelled moves.
+	Move *MoveLimits `json:"move,omitempty"`
 }
 
 func (*DrainNode) traits() Traits { return administrative("DrainNode") }

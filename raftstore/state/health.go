@@ -68,7 +68,9 @@ func (v *View) Healthy(m *Member) (ok bool, reason, message string) {
 		return false, spec.ReasonStoppedByUser, "the member is " + v.HoldingStop(m).Sentence(m.Namespace)
 	case m.Desired == DesiredReserved:
 		return false, spec.ReasonNotStarted, "the member has not been started yet"
-	case m.Desired == DesiredStop && m.Down() && n.Draining:
+	case m.StoppedForMove() && m.Down():
+		return false, spec.ReasonMovingData, "the member is stopped for its " + m.Move.Noun() + " to node " + m.Move.To
+	case m.Desired == DesiredStop && m.Down() && v.DrainStops(m):
 		return false, spec.ReasonDrained, "node " + n.Name + " is drained, and the member stays stopped until you run: supctl node uncordon " + n.Name
 	case m.Stopping():
 		return false, spec.ReasonStopping, "the member is being stopped (" + string(m.Why) + ")"

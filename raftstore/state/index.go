@@ -4,6 +4,8 @@ import (
 	"iter"
 	"maps"
 	"strconv"
+
+	"supd/supervisor/spec"
 )
 
 // The indexes are derived from the tables, and are in no snapshot or digest.
@@ -15,7 +17,11 @@ func (v *View) index(k string, record any) {
 	case *Identity:
 		v.idsByIP, _, _ = v.idsByIP.Insert([]byte(x.IP+"/"+k), x)
 	case *Volume:
-		v.volumesBySet, _, _ = v.volumesBySet.Insert([]byte(ordinalKey(x.Namespace, x.Set, x.Ordinal)+"/"+k), x)
+		bySet := []byte(ordinalKey(x.Namespace, x.Set, x.Ordinal) + "/" + k)
+		v.volumesBySet, _, _ = v.volumesBySet.Insert(bySet, x)
+		if x.Phase == spec.VolumeCopying {
+			v.copies, _, _ = v.copies.Insert(bySet, x)
+		}
 	}
 }
 
@@ -26,7 +32,11 @@ func (v *View) unindex(k string, record any) {
 	case *Identity:
 		v.idsByIP, _, _ = v.idsByIP.Delete([]byte(x.IP + "/" + k))
 	case *Volume:
-		v.volumesBySet, _, _ = v.volumesBySet.Delete([]byte(ordinalKey(x.Namespace, x.Set, x.Ordinal) + "/" + k))
+		bySet := []byte(ordinalKey(x.Namespace, x.Set, x.Ordinal) + "/" + k)
+		v.volumesBySet, _, _ = v.volumesBySet.Delete(bySet)
+		if x.Phase == spec.VolumeCopying {
+			v.copies, _, _ = v.copies.Delete(bySet)
+		}
 	}
 }
 

@@ -173,6 +173,8 @@ var addedFields = []addedField{
 	{"PutSet spec.processes.backups", required},
 	{"PutSet template.processes.backups", required},
 	{"Report members.seen.backups", droppable},
+	{"RegisterNode node.drainMove", droppable},
+	{"DrainNode move", required},
 }
 
 // IfAbsent is the last of the fields by which a definition only creates its object.

@@ -22,7 +22,7 @@ func New() *View {
 		accounts: iradix.New[*Account](), byToken: iradix.New[*Account](),
 		byNode: iradix.New[*string](), byIP: iradix.New[*string](), byPort: iradix.New[*string](),
 		volumesBySet: iradix.New[*Volume](), idsByIP: iradix.New[*Identity](), rosters: iradix.New[*roster](),
-		events: iradix.New[*eventLog](), stored: iradix.New[*stored](),
+		events: iradix.New[*eventLog](), stored: iradix.New[*stored](), copies: iradix.New[*Volume](),
 	}
 }
 

@@ -2,8 +2,6 @@ package state
 
 import (
 	"cmp"
-	"crypto/sha256"
-	"encoding/hex"
 	"slices"
 
 	"supd/supervisor/spec"
@@ -234,9 +232,8 @@ func (t *tx) addVolume(s *Set, m *Member, vs spec.VolumeSpec, uid string) *spec.
 	case old == nil && uid == "":
 		return refuse("Invalid", "a new volume requires a UID")
 	case old == nil:
-		sum := sha256.Sum256([]byte(uid + "/" + name))
 		t.moveVolume(&Volume{
-			Namespace: m.Namespace, Set: m.Set, Template: vs.Name, Ordinal: m.Ordinal, UID: hex.EncodeToString(sum[:16]), Node: m.Node,
+			Namespace: m.Namespace, Set: m.Set, Template: vs.Name, Ordinal: m.Ordinal, UID: derivedUID(uid, name), Node: m.Node,
 			Size: vs.Size, Mode: vs.Mode, Owner: vs.Owner, Added: m.Epoch != 0, CreatedAt: t.now, Generation: t.Index,
 		}, spec.VolumePending)
 		t.event(m.Namespace, "volume/"+name, "Added", "volume added. Member %s will use it from its next start", m.Name())

@@ -113,9 +113,12 @@ func (v *Volume) claimed() bool {
 	return v.Phase == spec.VolumePending || v.Phase == spec.VolumeBound || v.Phase == spec.VolumeRetained
 }
 
-// claimedOrReturning also includes a volume whose release was undone, and which its node has yet to restore.
+// keptSnapshot reports whether the volume is or will be part of a snapshot, and is not in the trash.
+func (v *Volume) keptSnapshot() bool { return v.Snapshot != nil && !v.InTrash() }
+
+// claimedOrReturning also includes snapshots, and a volume whose release was undone and which its node has yet to restore.
 func (v *Volume) claimedOrReturning() bool {
-	return v.claimed() || v.Phase == spec.VolumeReleasing && v.Undo && v.AbandonedAt.IsZero()
+	return v.claimed() || v.keptSnapshot() || v.Phase == spec.VolumeReleasing && v.Undo && v.AbandonedAt.IsZero()
 }
 
 func (v *View) usedStorage(ns string) int64 { return v.storageOf(ns, (*Volume).claimedOrReturning) }
@@ -139,7 +142,7 @@ func (v *View) storageOf(ns string, counts func(*Volume) bool) (sum int64) {
 	return sum
 }
 
-// usedVolumes counts the volumes of the desired members, plus retained and released ones. Abandoned volumes do not
+// usedVolumes counts the volumes of the desired members, plus retained and released ones and snapshots. Abandoned volumes do not
 // count, so that a quota never blocks the repair after a lost node.
 func (v *View) usedVolumes(ns string) (n int64) {
 	for s := range v.Sets(ns) {
@@ -148,7 +151,7 @@ func (v *View) usedVolumes(ns string) (n int64) {
 	for vol := range v.Volumes(ns) {
 		s := v.Set(ns, vol.Set)
 		desired := s != nil && s.Wants(vol.Ordinal) && !vol.Aside && !vol.InTrash() && hasVolume(s.Spec.Volumes, vol.Template)
-		if !desired && vol.AbandonedAt.IsZero() {
+		if !desired && vol.AbandonedAt.IsZero() || vol.keptSnapshot() {
 			n++
 		}
 	}

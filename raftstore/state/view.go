@@ -38,6 +38,7 @@ type View struct {
 	namespaces   table[Namespace] // "shop"
 	idsByIP      table[Identity]  // "127.64.0.1/ns/set/00007"
 	volumesBySet table[Volume]    // "ns/set/00007/ns/data-set-7"
+	copies       table[Volume]    // the same for volumes in phase Copying
 	stored       table[stored]    // "shop"
 
 	eventCount int
@@ -155,6 +156,8 @@ type Node struct {
 	DrainSince time.Time `json:"drainSince,omitzero"`
 	DrainWho   string    `json:"drainWho,omitempty"`
 	DrainWhy   string    `json:"drainWhy,omitempty"`
+	// DrainMove is set if the drain moves members with volumes instead of stopping them.
+	DrainMove DrainMove `json:"drainMove,omitzero"`
 	// Generation grows with every change of State, address or cordon; planned
 	// SetNode commands carry it.
 	Generation uint64    `json:"generation"`
@@ -268,6 +271,9 @@ type Member struct {
 	Why StopReason `json:"why,omitempty"`
 	// Stopped is an operator's stop of this member alone. See View.StopOf.
 	Stopped *Stop `json:"stopped,omitempty"`
+	// Move is the move or rebuild in progress, and LastMove the latest one that has ended.
+	Move     *Move      `json:"move,omitempty"`
+	LastMove *EndedMove `json:"lastMove,omitempty"`
 	// RestartUpTo means that a start with an epoch up to this one must be replaced.
 	RestartUpTo uint64 `json:"restartUpTo,omitempty"`
 	// Bootstrap means that this start forms the set.
@@ -407,6 +413,10 @@ type Volume struct {
 	// is in use again after being abandoned, so its node must remove the mark.
 	Taken   bool `json:"taken,omitempty"`
 	Revived bool `json:"revived,omitempty"`
+	// Copy is set in phase Copying, and Snapshot for a volume of a snapshot. Such volumes are called NAME.UID8, and
+	// AbandonedAt is when they were created.
+	Copy     *Copy     `json:"copy,omitempty"`
+	Snapshot *Snapshot `json:"snapshot,omitempty"`
 
 	Reason     string    `json:"reason,omitempty"`
 	Message    string    `json:"message,omitempty"`

@@ -11,14 +11,16 @@ import (
 // volumeMoves lists the legal changes of a volume's phase. "" stands for a new record, which is Pending unless a node or
 // a snapshot already has the directory. A record can be deleted in any phase.
 var volumeMoves = map[string][]string{
-	"":                   {spec.VolumePending, spec.VolumeBound, spec.VolumeRetained, spec.VolumeAbandoned, spec.VolumeFound},
+	"":                   {spec.VolumePending, spec.VolumeBound, spec.VolumeRetained, spec.VolumeAbandoned, spec.VolumeFound, spec.VolumeCopying},
+	spec.VolumeCopying:   {spec.VolumeBound, spec.VolumeSnapshot, spec.VolumeReleasing},
+	spec.VolumeSnapshot:  {spec.VolumeReleasing},
 	spec.VolumePending:   {spec.VolumeBound, spec.VolumeRetained, spec.VolumeReleasing, spec.VolumeAbandoned},
 	spec.VolumeBound:     {spec.VolumeRetained, spec.VolumeReleasing, spec.VolumeAbandoned},
 	spec.VolumeRetained:  {spec.VolumePending, spec.VolumeBound, spec.VolumeReleasing, spec.VolumeAbandoned, spec.VolumeFound},
 	spec.VolumeAbandoned: {spec.VolumePending, spec.VolumeBound, spec.VolumeRetained, spec.VolumeReleasing},
 	spec.VolumeFound:     {spec.VolumeBound, spec.VolumeRetained, spec.VolumeReleasing, spec.VolumeAbandoned},
 	// Bound follows Releasing only if a directory is released while an adoption without Together waits for a stop.
-	spec.VolumeReleasing: {spec.VolumeRetained, spec.VolumeAbandoned, spec.VolumeFound, spec.VolumeBound},
+	spec.VolumeReleasing: {spec.VolumeRetained, spec.VolumeAbandoned, spec.VolumeFound, spec.VolumeBound, spec.VolumeSnapshot},
 }
 
 // PanicOnIllegalMove makes Apply panic on a change of phase that volumeMoves does not list. Only tests set it. In
@@ -38,7 +40,7 @@ func (t *tx) moveVolume(v *Volume, to string) {
 	v.Phase = to
 	switch {
 	case from == to || to == spec.VolumeReleasing: // a release can be undone, so it keeps the name and the mark
-	case !v.spare():
+	case !v.spare() && to != spec.VolumeCopying && to != spec.VolumeSnapshot:
 		v.AbandonedAt, v.Marked = time.Time{}, false
 	case v.AbandonedAt.IsZero():
 		v.AbandonedAt = t.now
@@ -103,7 +105,7 @@ func (v *Volume) AwaitsEmptying() bool { return v.Recoverable() && v.Trashed }
 // BeingDeleted reports whether the node may delete the directory. That cannot be undone.
 func (v *Volume) BeingDeleted() bool { return v.Emptying }
 
-// GivenUp reports whether the volume is Abandoned or Found, or was so before its release.
+// GivenUp reports whether the volume is Abandoned, Found, Copying or Snapshot, or was so before its release.
 func (v *Volume) GivenUp() bool { return !v.AbandonedAt.IsZero() }
 
 // DueEvent returns the VolumeReport event whose work the volume's node must do next after an abandonment or a release,
@@ -134,6 +136,14 @@ func (v *Volume) Shows(r VolumeReport) bool {
 		return v.Phase != spec.VolumeReleasing
 	case VolumeMarked:
 		return v.Marked || v.Phase != spec.VolumeAbandoned
+	case VolumeCopying:
+		return v.Phase != spec.VolumeCopying || v.Reason == ""
+	case VolumePrimed:
+		return v.Phase != spec.VolumeCopying || v.Copy.Stage != CopyBegun
+	case VolumeCopied:
+		return v.Phase != spec.VolumeCopying || v.Copy.Stage == CopyComplete && v.Copy.Epoch >= r.Epoch
+	case VolumeCopyFailed:
+		return v.Phase != spec.VolumeCopying || v.Copy.Stage == CopyFailed
 	case VolumeTrouble:
 		return v.Reason == r.Reason && v.Message == r.Message
 	}

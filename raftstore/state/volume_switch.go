@@ -2,6 +2,7 @@ package state
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 
 	"supd/supervisor/spec"
@@ -19,6 +20,7 @@ const (
 	replaced                    // a stopped member switches from the previous directory, which becomes Abandoned
 	outdated                    // a recovered log learns of a newer directory; the previous one becomes Abandoned
 	returned                    // a release was undone; the previous directory keeps its phase
+	switched                    // a move, rebuild or restore has ended; the previous directory becomes Abandoned
 )
 
 // makeCurrent gives v the claim name and a phase, and keeps the directory that had the name. v must be a new record or a
@@ -28,7 +30,7 @@ func (t *tx) makeCurrent(v *Volume, phase string, cause switchCause) {
 		t.keepPrevious(previous, v.Node, cause)
 	}
 	switch cause {
-	case outdated:
+	case outdated, switched:
 		t.moveVolume(v, phase)
 	case returned:
 		t.deleteVolume(v)
@@ -62,12 +64,12 @@ func (t *tx) keepPrevious(old *Volume, next string, cause switchCause) {
 		v.Marked = true
 		t.moveVolume(v, spec.VolumeAbandoned)
 		t.warn(v.Namespace, object, "SetAside", "member %s was started on a newer directory on node %s, but the record of that start was lost from the Raft log. The older directory on node %s is kept as %s. To use it instead, run: supctl volume adopt %s", v.Member(), next, v.Node, v.Name(), v.Name())
-	case cause == replaced:
+	case cause == replaced, cause == switched:
 		m := t.Member(v.Namespace, v.Set, v.Ordinal)
 		v.LastEpoch, v.UsedAt, v.Marked, v.Revived = m.Epoch, m.Seen.StartedAt, false, false
 		t.moveVolume(v, spec.VolumeAbandoned)
-		t.warn(v.Namespace, object, "SetAside", "member %s now uses a different directory on node %s. The previous one on node %s is kept as %s and can be adopted again",
-			v.Member(), next, v.Node, v.Name())
+		t.note(cause == replaced, v.Namespace, object, "SetAside", fmt.Sprintf("member %s now uses a different directory on node %s. The previous one on node %s is kept as %s and can be adopted again",
+			v.Member(), next, v.Node, v.Name()))
 	}
 }
 

@@ -82,7 +82,7 @@ func (s *StatefulSetSpec) setDefaults() {
 	}
 	setZero(&s.VolumeRetention.WhenScaled, Retain)
 	setZero(&s.VolumeRetention.WhenDeleted, Retain)
-	if len(s.Volumes) > 0 || s.writesToHost() {
+	if len(s.Volumes) > 0 || WritableHostPath(s.Processes) != "" {
 		setZero(&s.OnNodeLoss, Keep)
 	}
 	setZero(&s.OnNodeLoss, Fence)

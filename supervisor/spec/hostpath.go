@@ -13,11 +13,15 @@ const (
 	HostBlockDevice       = "BlockDevice"
 )
 
-// writesToHost reports whether a process may keep data in a host path, which a member on another node would lack.
-func (s *StatefulSetSpec) writesToHost() bool {
-	return slices.ContainsFunc(s.Processes, func(p Process) bool {
-		return slices.ContainsFunc(p.Mounts, func(m Mount) bool { return m.HostPath != "" && !m.ReadOnly })
-	})
+// WritableHostPath returns the first host path in which one of the processes may keep data, or "". A member on another
+// node would lack that data.
+func WritableHostPath(processes []Process) string {
+	for _, p := range processes {
+		if i := slices.IndexFunc(p.Mounts, func(m Mount) bool { return m.HostPath != "" && !m.ReadOnly }); i >= 0 {
+			return p.Mounts[i].HostPath
+		}
+	}
+	return ""
 }
 
 func (v *validator) hostPath(at string, m Mount) {

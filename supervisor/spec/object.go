@@ -25,7 +25,9 @@ const (
 	VolumeRetained  = "Retained"
 	VolumeReleasing = "Releasing"
 	VolumeAbandoned = "Abandoned"
-	VolumeFound     = "Found" // exists on its node, but the log had no record of it
+	VolumeFound     = "Found"    // exists on its node, but the log had no record of it
+	VolumeCopying   = "Copying"  // being filled for a move, a snapshot or a restore
+	VolumeSnapshot  = "Snapshot" // part of a snapshot of a stopped set
 )
 
 // States of a node, in the log.

@@ -22,6 +22,7 @@ const (
 	recreateMember                           // Recreate has begun, and stops one of them
 	stopWholeSet                             // a user stops the set
 	stopOneMember                            // a user stops the member
+	moveMember                               // the member is being moved or rebuilt
 )
 
 // gate is a condition that must hold before a member is disrupted.
@@ -60,11 +61,12 @@ var gates = []gate{
 	{check: (*disruption).portsFree, reason: spec.ReasonPortTaken, waits: map[disruptionKind]string{
 		restart: "cannot be restarted: %s",
 	}},
-	{check: (*disruption).findExemption, waits: map[disruptionKind]string{restart: "", changeProbes: "", drainNode: "", stopOneMember: ""}},
+	{check: (*disruption).findExemption, waits: map[disruptionKind]string{restart: "", changeProbes: "", drainNode: "", stopOneMember: "", moveMember: ""}},
 	{check: (*disruption).statusConfirmed, reason: spec.ReasonUnconfirmed, servingOnly: true, holdsRollout: true, firstOnly: true, waits: map[disruptionKind]string{
 		restart:      "will be restarted once its status is confirmed (%s)",
 		changeProbes: "will switch to the updated probes once its status is confirmed (%s)",
 		drainNode:    "will be drained once its status is confirmed (%s)",
+		moveMember:   "will be stopped to switch volumes once its status is confirmed (%s)",
 		recreateSet:  "will be stopped together with all other members once its status is confirmed (%s)",
 	}},
 	{check: (*disruption).nextInRollout, servingOnly: true, waits: map[disruptionKind]string{restart: "", changeProbes: ""}},
@@ -75,6 +77,7 @@ var gates = []gate{
 	{check: (*disruption).withinBudget, reason: spec.ReasonBudget, servingOnly: true, holdsRollout: true, waits: map[disruptionKind]string{
 		restart:      "will be restarted once %[1]s (%[2]s)",
 		changeProbes: "will switch to the updated probes once %[1]s (%[2]s)",
+		moveMember:   "will be stopped to switch volumes once %[1]s (%[2]s)",
 	}},
 	{check: (*disruption).withinBudget, reason: spec.ReasonDrainBudget, servingOnly: true, waits: map[disruptionKind]string{
 		drainNode: "will be drained from node %[3]s once %[1]s (%[2]s). To allow more members to be down at the same time, raise maxUnavailable",
@@ -100,6 +103,7 @@ var gates = []gate{
 	{check: (*disruption).consents, reason: spec.ReasonMayStop, holdsRollout: true, waits: map[disruptionKind]string{
 		restart:       "will be restarted once its mayStop probe allows it (%[1]s)",
 		drainNode:     "will be drained from node %[2]s once its mayStop probe allows it (%[1]s)",
+		moveMember:    "will be stopped to switch volumes once its mayStop probe allows it (%[1]s)",
 		scaleDown:     "will be removed once its mayStop probe allows it (%[1]s)",
 		recreateSet:   "will be stopped together with all other members once its mayStop probe allows it (%[1]s)",
 		stopWholeSet:  "will be stopped together with all other members once its mayStop probe allows it (%[1]s)",

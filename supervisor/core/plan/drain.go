@@ -9,10 +9,7 @@ import (
 
 // draining reports whether a member's node is being drained: it is stopped there, and not started again before the node
 // is uncordoned.
-func (p *planner) draining(m *state.Member) bool {
-	n := p.v.Node(m.Node)
-	return n != nil && n.Draining
-}
+func (p *planner) draining(m *state.Member) bool { return p.v.DrainStops(m) }
 
 // drain stops the members on draining nodes, highest first, within the budget that all voluntary downtime shares.
 // Members that are not ready are stopped immediately. A stopped member without volumes is assigned to another node. The
@@ -41,6 +38,9 @@ func (p *planner) recreates(w *setPlan, m *state.Member) bool {
 
 // moveOffDrained places a stopped member without volumes on another node. A member with volumes waits for its node.
 func (p *planner) moveOffDrained(w *setPlan, m *state.Member) {
+	if m.Move != nil {
+		return // endCopies has added its wait
+	}
 	if !p.v.MayLeave(w.s, m) {
 		p.wait(w.s, m.Name(), spec.ReasonDrained, "is stopped because node %s is drained, and cannot move because its volumes are there. To start it again, run: supctl node uncordon %s", m.Node, m.Node)
 		return

@@ -36,6 +36,8 @@ type planner struct {
 	count map[string]int             // members put on a node by this plan
 	aside bool                       // released volumes get other names by this plan
 
+	leavingNode map[string]*state.Member // see movingOff
+
 	reusable map[string][]*state.Identity // by network mode; see longestFree
 	choices  map[string]*portChoice       // by address
 	full     map[string]string            // by "mode/namespace"; see rangeIsFull
@@ -95,10 +97,12 @@ func (p *planner) steps(w *setPlan) {
 	switch s := w.s; {
 	case p.v.Cluster.Stopping:
 		p.shutdown(w)
+	case p.endCopies(w): // the next plan does the rest
 	case s.Deleting:
 		p.delete(w)
 	case s.Stopped != nil && !p.stopAwaitsConsent(w):
 		p.stopSet(w)
+		p.moveOffDraining(w)
 	case s.Stopped != nil && !p.v.RepairsDespiteStop(s): // an older node would refuse every start
 	case p.stopMember(w): // the next plan does the rest, with that member counted as down
 	default:
@@ -112,10 +116,11 @@ func (p *planner) steps(w *setPlan) {
 		p.afterLeave(w)
 		p.remove(w)
 		p.drain(w)
-		if p.rollBack(w) {
+		if p.rollBack(w) || p.stopForMove(w) {
 			return // the next plan does the rest
 		}
 		p.update(w)
+		p.moveOffDraining(w)
 		p.noteProgress(w)
 	}
 }

@@ -247,7 +247,14 @@ func (p *planner) node(w *setPlan, ordinal int, sofar placed, not string) (n *st
 }
 
 func (p *planner) unfit(w *setPlan, ordinal int, n *state.Node, sofar placed) string {
-	pl := w.s.Spec.Placement
+	if why := p.unavailable(n); why != "" {
+		return why
+	}
+	return p.disallowed(w, ordinal, n, sofar)
+}
+
+// unavailable returns why a node gets no new members of any set now, or "".
+func (p *planner) unavailable(n *state.Node) string {
 	switch {
 	case n.State != spec.NodeReady:
 		return n.State
@@ -258,6 +265,12 @@ func (p *planner) unfit(w *setPlan, ordinal int, n *state.Node, sofar placed) st
 	case p.factsOf(n.Name).impaired:
 		return "not reporting its members"
 	}
+	return ""
+}
+
+// disallowed returns why the set's placement rules or ports keep an ordinal off a node, or "".
+func (p *planner) disallowed(w *setPlan, ordinal int, n *state.Node, sofar placed) string {
+	pl := w.s.Spec.Placement
 	if label := p.v.MissingLabel(w.s, n); label != "" {
 		return "missing label " + label
 	}

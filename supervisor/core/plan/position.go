@@ -35,7 +35,7 @@ func (p *planner) startCold(w *setPlan) {
 		switch {
 		case m.Desired == state.DesiredGone || m.Epoch == 0 || m.Left():
 			continue
-		case m.MayStart() && m.Stopped == nil && p.nodeReady(m) && !p.draining(m) && p.v.HasPosition(w.s, m):
+		case m.MayStart() && m.Stopped == nil && !m.StoppedForMove() && p.nodeReady(m) && !p.draining(m) && p.v.HasPosition(w.s, m):
 			if c := p.startOf(w, m); c != nil {
 				p.propose(&state.StartHeld{
 					Namespace: c.Namespace, Set: c.Set, Ordinal: c.Ordinal, Revision: c.Revision,
@@ -84,6 +84,8 @@ func (p *planner) waitPosition(w *setPlan, m *state.Member) {
 		p.waitBecause(w.s, m.Name(), spec.ReasonPositionWaits, "all members are down, and this one may have the newest data. No member can start while its node %s is %s", m.Node, state)
 	case m.Stopped != nil:
 		p.waitBecause(w.s, m.Name(), spec.ReasonStoppedByUser, "all members are down, and this one may have the newest data. The other members cannot start until you start this member (supctl start)")
+	case m.StoppedForMove():
+		p.waitBecause(w.s, m.Name(), spec.ReasonPositionWaits, "all members are down, and this one may have the newest data. No member can start until its %s has ended", m.Move.Noun())
 	case p.draining(m):
 		p.waitBecause(w.s, m.Name(), spec.ReasonPositionWaits, "all members are down, and this one may have the newest data, but its node %s is being drained. To end the drain, run: supctl node uncordon %s", m.Node, m.Node)
 	case m.MayRun() && p.unsettled(m):

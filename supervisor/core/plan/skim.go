@@ -148,7 +148,7 @@ func (p *planner) classOf(w *setPlan, m *state.Member) memberClass {
 func (p *planner) isQuiet(w *setPlan, m *state.Member) bool {
 	n := p.v.Node(m.Node)
 	if n == nil || n.State != spec.NodeReady || n.Draining || p.factsOf(m.Node) != (nodeFacts{}) ||
-		m.Stopped != nil || m.Held || m.Asked != nil || len(w.s.AcceptLost) > 0 && accepted(w.s, m) {
+		m.Stopped != nil || m.Move != nil || m.Held || m.Asked != nil || len(w.s.AcceptLost) > 0 && accepted(w.s, m) {
 		return false
 	}
 	switch m.Desired {

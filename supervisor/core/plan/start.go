@@ -28,6 +28,7 @@ func (p *planner) repair(w *setPlan) {
 			continue
 		}
 		switch {
+		case m.StoppedForMove(): // endCopies has added its wait
 		case m.Stopped != nil:
 			p.waitStarted(w, m)
 		case cold: // startCold has added its wait

@@ -1,0 +1,284 @@
+package state
+
+import (
+	"crypto/sha256"
+	"encoding/hex"
+	"iter"
+	"slices"
+
+	"supd/supervisor/spec"
+	"supd/supervisor/sys/xslices"
+)
+
+// A move, a snapshot and a restore all begin by recording new volumes in phase Copying. Their nodes fill them and report
+// the progress. A copy counts only if it was completed after the end of its member's latest epoch.
+
+// CopyPurpose says which operation a copy belongs to.
+type CopyPurpose string
+
+// The purposes of a copy.
+const (
+	ForMove     CopyPurpose = "Move"
+	ForSnapshot CopyPurpose = "Snapshot"
+	ForRestore  CopyPurpose = "Restore"
+)
+
+// CopyStage is how far a copy has progressed.
+type CopyStage string
+
+// The stages of a copy.
+const (
+	CopyBegun    CopyStage = ""
+	CopyPrimed   CopyStage = "Primed"   // the first pass, beside the running member, has finished
+	CopyComplete CopyStage = "Complete" // it equals its source as of the end of Copy.Epoch, and is synced
+	CopyFailed   CopyStage = "Failed"   // its node will not retry. The volume's Message says why
+)
+
+// Copy describes a volume that is being filled from another one. A discarded copy keeps it until it is deleted.
+type Copy struct {
+	// Operation identifies the move, snapshot or restore.
+	Operation string      `json:"operation"`
+	Purpose   CopyPurpose `json:"purpose"`
+	// Source is the UID of the volume that is copied.
+	Source string `json:"source"`
+	// Full lets a copy on the same node duplicate the data if the file system cannot clone files.
+	Full  bool      `json:"full,omitempty"`
+	Stage CopyStage `json:"stage,omitempty"`
+	// Epoch is the member's epoch that had ended when a complete copy was made.
+	Epoch uint64 `json:"epoch,omitempty"`
+}
+
+// CopyTask is the pass that a node must run next for a volume in phase Copying.
+type CopyTask struct {
+	Source, Target *Volume
+	Member         *Member
+	// Final means that the member is down and stays down. The pass must compare contents and sync the disk, and is
+	// reported as VolumeCopied with Member.Epoch. Otherwise it is a first pass, reported as VolumePrimed.
+	Final bool
+}
+
+// Copies yields all volumes in phase Copying, by namespace, set and ordinal.
+func (v *View) Copies() iter.Seq[*Volume] { return walk(v.copies, "") }
+
+// CopiesOf returns the volumes in phase Copying that belong to a member.
+func (v *View) CopiesOf(m *Member) []*Volume {
+	return slices.Collect(walk(v.copies, ordinalKey(m.Namespace, m.Set, m.Ordinal)+"/"))
+}
+
+// BeingCopied reports whether a move, a rebuild, a snapshot or a restore is in progress for the member's volumes.
+func (v *View) BeingCopied(m *Member) bool { return m.Move != nil || len(v.CopiesOf(m)) > 0 }
+
+// SourceOf returns the volume that a copy is filled from, or nil if that has been released or removed.
+func (v *View) SourceOf(target *Volume) *Volume {
+	source, _ := xslices.Find(v.ordinalVolumes(target.Namespace, target.Set, target.Ordinal), func(vol *Volume) bool {
+		return vol.UID == target.Copy.Source && vol.Phase != spec.VolumeReleasing
+	})
+	return source
+}
+
+// CopyTaskOf returns the pass that the volume's node must run now. It returns false if there is none.
+func (v *View) CopyTaskOf(target *Volume) (CopyTask, bool) {
+	if target.Phase != spec.VolumeCopying || target.Copy.Stage == CopyFailed {
+		return CopyTask{}, false
+	}
+	task := CopyTask{Source: v.SourceOf(target), Target: target, Member: v.Member(target.Namespace, target.Set, target.Ordinal)}
+	if task.Source == nil || task.Member == nil {
+		return CopyTask{}, false
+	}
+	if task.Final = v.StaysDown(task.Member); task.Final {
+		return task, !target.currentFor(task.Member)
+	}
+	return task, target.Copy.Purpose == ForMove && target.Copy.Stage == CopyBegun
+}
+
+// StaysDown reports whether the member has stopped, and a move, a user or a drain keeps it from starting.
+func (v *View) StaysDown(m *Member) bool {
+	return m.Down() && (m.StoppedForMove() || v.HoldingStop(m) != nil || v.DrainStops(m))
+}
+
+// currentFor reports whether a copy has everything that m has written. Any start after the copy makes it stale.
+func (v *Volume) currentFor(m *Member) bool {
+	return v.Copy.Stage == CopyComplete && v.Copy.Epoch == m.Epoch && m.Down()
+}
+
+// Copied reports whether m is down and each of its copies is complete and up to date.
+func (v *View) Copied(m *Member) bool {
+	return m.Down() && !slices.ContainsFunc(v.CopiesOf(m), func(vol *Volume) bool { return !vol.currentFor(m) })
+}
+
+// copiesObstacle returns a clause that says why m's copies can never be used, or "".
+func (v *View) copiesObstacle(m *Member, copies []*Volume) string {
+	for _, target := range copies {
+		switch {
+		case target.Copy.Stage == CopyFailed:
+			return target.Message
+		case v.Node(target.Node) == nil:
+			return "the node of the new volumes is no longer in the cluster"
+		case v.SourceOf(target) == nil:
+			return "the source of volume " + target.Name() + " was released"
+		}
+	}
+	if len(copies) > 0 && copies[0].Copy.Purpose == ForRestore {
+		return ""
+	}
+	own := v.MemberVolumes(m.Namespace, m.Set, m.Ordinal)
+	uncopied := func(vol *Volume) bool {
+		return !slices.ContainsFunc(copies, func(target *Volume) bool { return target.Copy.Source == vol.UID })
+	}
+	if len(own) != len(copies) || slices.ContainsFunc(own, uncopied) {
+		return "the volumes of member " + m.Name() + " have changed"
+	}
+	return ""
+}
+
+// derivedUID returns the UID of a volume that an entry creates. seed is the entry's own random ID.
+func derivedUID(seed, claim string) string {
+	sum := sha256.Sum256([]byte(seed + "/" + claim))
+	return hex.EncodeToString(sum[:16])
+}
+
+// successor returns the record of a new directory on node that can take the place of old.
+func (t *tx) successor(old *Volume, operation, node string) (*Volume, *spec.Error) {
+	v := &Volume{
+		Namespace: old.Namespace, Set: old.Set, Template: old.Template, Ordinal: old.Ordinal, UID: derivedUID(operation, old.ClaimName()), Node: node,
+		Size: old.Size, Mode: old.Mode, Owner: old.Owner, CreatedAt: t.now, Generation: t.Index,
+	}
+	if operation == "" || v.AsideName() == old.AsideName() || t.Volume(v.Namespace, v.AsideName()) != nil {
+		return nil, refuse("Invalid", "a new directory for volume %s requires an unused ID", old.ClaimName())
+	}
+	return v, nil
+}
+
+// beginCopy records a copy of source on node. snapshot is nil unless the copy will be part of a snapshot.
+func (t *tx) beginCopy(source *Volume, node string, c Copy, snapshot *Snapshot) *spec.Error {
+	v, err := t.successor(source, c.Operation, node)
+	if err != nil {
+		return err
+	}
+	c.Source = source.UID
+	v.Copy, v.Snapshot, v.Added = &c, snapshot, source.Added
+	t.moveVolume(v, spec.VolumeCopying)
+	return nil
+}
+
+// observeCopy records a node's report on a volume in phase Copying.
+func (t *tx) observeCopy(old *Volume, r VolumeReport) {
+	if old.Copy.Stage == CopyFailed || old.Shows(r) {
+		return
+	}
+	v, c := *old, *old.Copy
+	v.Copy, v.Reason, v.Message = &c, "", ""
+	switch r.Event {
+	case VolumeCopying:
+	case VolumePrimed:
+		c.Stage = CopyPrimed
+	case VolumeCopied:
+		c.Stage, c.Epoch, v.Path = CopyComplete, r.Epoch, r.Path
+	case VolumeCopyFailed:
+		c.Stage, v.Reason, v.Message = CopyFailed, r.Reason, r.Message
+	case VolumeTrouble:
+		v.Reason, v.Message = r.Reason, r.Message
+		t.warn(v.Namespace, "volume/"+v.Name(), r.Reason, "%s", r.Message)
+	default:
+		return
+	}
+	t.saveVolume(&v)
+	if c.Purpose == ForSnapshot && c.Stage == CopyComplete {
+		t.completeSnapshot(t.SetCopyOf(v.Namespace, v.Set))
+	}
+}
+
+// discardCopies releases copies that were never used, so that their nodes delete them without delay.
+func (t *tx) discardCopies(copies []*Volume) {
+	for _, old := range copies {
+		if t.Node(old.Node) == nil {
+			t.deleteVolume(old)
+			continue
+		}
+		v := t.revise(old)
+		v.ReleaseAt, v.Snapshot, v.Reason, v.Message = t.now, nil, "", ""
+		t.moveVolume(v, spec.VolumeReleasing)
+	}
+}
+
+// useCopies makes a stopped member's copies its current volumes, and assigns the member to their node.
+func (t *tx) useCopies(old *Member) {
+	copies := t.CopiesOf(old)
+	for _, target := range copies {
+		v := t.revise(target)
+		if own := t.Volume(v.Namespace, v.ClaimName()); own != nil {
+			v.Size = own.Size
+		}
+		v.Copy, v.Made, v.Revived, v.Reason, v.Message = nil, true, true, "", ""
+		t.makeCurrent(v, spec.VolumeBound, switched)
+	}
+	t.moveTo(old, copies[0].Node)
+}
+
+// SwitchVolumes replaces all volumes of a stopped member at the end of its move or rebuild, or of all members of a set at
+// the end of a restore. The previous directories become Abandoned. It is refused unless every copy is complete and its
+// member has not started since. Planned.
+type SwitchVolumes struct {
+	Namespace string `json:"namespace"`
+	Set       string `json:"set"`
+	// Ordinal is the member that moves, or nil for a restore.
+	Ordinal   *int   `json:"ordinal,omitempty"`
+	Operation string `json:"operation"`
+}
+
+func (c *SwitchVolumes) traits() Traits {
+	return Traits{Kind: "SwitchVolumes", WhenFrozen: Refused, Scope: WithinSets, Ordinal: c.Ordinal, Step: stepFor(c.Ordinal, "will switch to its new volumes", "the restore will finish")}
+}
+
+func (c *SwitchVolumes) apply(t *tx) *spec.Error {
+	if c.Ordinal == nil {
+		return t.completeRestore(c)
+	}
+	return t.completeMove(c)
+}
+
+// CancelCopy cancels a move, a rebuild, a snapshot or a restore, and discards its copies. Members keep their volumes.
+type CancelCopy struct {
+	Namespace string `json:"namespace"`
+	Set       string `json:"set"`
+	// Ordinal is the member that moves, or nil for a snapshot or a restore.
+	Ordinal   *int   `json:"ordinal,omitempty"`
+	Operation string `json:"operation"`
+	// Failure is a clause that says why the planner cancels the operation. It is "" if a user does.
+	Failure string `json:"failure,omitempty"`
+}
+
+func (c *CancelCopy) traits() Traits {
+	return Traits{Kind: "CancelCopy", WhenFrozen: refusedIf(c.Failure != ""), Scope: WithinSets, Ordinal: c.Ordinal, Step: stepFor(c.Ordinal, "will have its move cancelled", "the copy will be cancelled")}
+}
+
+func stepFor(ordinal *int, ofMember, ofSet string) string {
+	if ordinal != nil {
+		return ofMember
+	}
+	return ofSet
+}
+
+func (c *CancelCopy) apply(t *tx) *spec.Error {
+	if c.Ordinal != nil {
+		m, err := t.moving(c.Namespace, c.Set, *c.Ordinal, c.Operation)
+		if err == nil {
+			t.cancelMove(m, c.Failure)
+		}
+		return err
+	}
+	op := t.SetCopyOf(c.Namespace, c.Set)
+	if op == nil || op.Operation != c.Operation {
+		return stale("the snapshot or restore of statefulset %s has already ended", c.Set)
+	}
+	t.cancelSetCopy(op, c.Failure)
+	return nil
+}
+
+// dropCopies cancels the operations that involve a member whose record is removed.
+func (t *tx) dropCopies(m *Member) {
+	if op := t.SetCopyOf(m.Namespace, m.Set); op != nil {
+		t.cancelSetCopy(op, "member "+m.Name()+" was removed")
+	}
+	t.discardCopies(t.CopiesOf(m))
+}

@@ -1,0 +1,345 @@
+package state
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"supd/supervisor/spec"
+)
+
+// DefaultMaxDowntime is the MaxDowntime of a move whose request specifies none.
+const DefaultMaxDowntime = 10 * time.Minute
+
+// MoveLimits bound what a move may cost.
+type MoveLimits struct {
+	// BWLimit caps the rate of the first pass, in bytes per second. 0 means no limit.
+	BWLimit int64 `json:"bwLimit,omitempty"`
+	// MaxDowntime is how long the member may stay stopped before the move is cancelled.
+	MaxDowntime spec.Duration `json:"maxDowntime"`
+}
+
+// Move is a member's move or rebuild in progress.
+type Move struct {
+	Operation string `json:"operation"`
+	To        string `json:"to"`
+	// Rebuild means that nothing is copied, and the member gets empty volumes.
+	Rebuild bool       `json:"rebuild,omitempty"`
+	ByDrain bool       `json:"byDrain,omitempty"`
+	Limits  MoveLimits `json:"limits"`
+	Asked   Freeze     `json:"asked"`
+	// StoppedAt is when the member was asked to stop for the move, or zero.
+	StoppedAt time.Time `json:"stoppedAt,omitzero"`
+}
+
+// Noun is "move" or "rebuild".
+func (m *Move) Noun() string {
+	if m.Rebuild {
+		return "rebuild"
+	}
+	return "move"
+}
+
+// Deadline is when the move of a member that was stopped for it is cancelled.
+func (m *Move) Deadline() time.Time { return m.StoppedAt.Add(m.Limits.MaxDowntime.D()) }
+
+// EndedMove is the outcome of a member's latest move or rebuild.
+type EndedMove struct {
+	Move Move      `json:"move"`
+	From string    `json:"from"`
+	At   time.Time `json:"at"`
+	// Cancelled means that the member kept its volumes. Failure is as in CancelCopy.
+	Cancelled bool   `json:"cancelled,omitempty"`
+	Failure   string `json:"failure,omitempty"`
+}
+
+// DrainMove is the request that a drain also moves members with volumes.
+type DrainMove struct {
+	Limits MoveLimits `json:"limits"`
+	// Since is when the drain was last requested. Moves that were cancelled after that are not retried.
+	Since time.Time `json:"since"`
+}
+
+// StoppedForMove reports whether a move has requested the member's stop. It does not start again until the move ends.
+func (m *Member) StoppedForMove() bool { return m.Move != nil && !m.Move.StoppedAt.IsZero() }
+
+// BeginMove starts to move a member and its volumes to another node, or to rebuild it on empty volumes. A user requests
+// it, or the planner does for a drain.
+type BeginMove struct {
+	Namespace string `json:"namespace"`
+	Set       string `json:"set"`
+	Ordinal   int    `json:"ordinal"`
+	// Operation is a new random ID.
+	Operation string `json:"operation"`
+	// To may be the member's own node only for a rebuild.
+	To      string     `json:"to"`
+	Rebuild bool       `json:"rebuild,omitempty"`
+	ByDrain bool       `json:"byDrain,omitempty"`
+	Limits  MoveLimits `json:"limits"`
+}
+
+func (c *BeginMove) traits() Traits {
+	return Traits{Kind: "BeginMove", WhenFrozen: Refused, Scope: WithinSets, Ordinal: &c.Ordinal, Step: "will be moved"}
+}
+
+func (c *BeginMove) apply(t *tx) *spec.Error {
+	old := t.Member(c.Namespace, c.Set, c.Ordinal)
+	if old == nil {
+		return notFound("member", c.Namespace, spec.MemberName(c.Set, c.Ordinal))
+	}
+	move := &Move{
+		Operation: c.Operation, To: c.To, Rebuild: c.Rebuild, ByDrain: c.ByDrain, Limits: c.Limits,
+		Asked: Freeze{Who: t.e.Who, Why: t.e.Why, Since: t.now},
+	}
+	switch why := t.WhyNotMove(old, move); {
+	case c.Operation == "" || c.To == "" || c.Limits.MaxDowntime <= 0 || c.Limits.BWLimit < 0:
+		return refuse("Invalid", "a move requires an ID, a node and a positive downtime limit")
+	case why != "":
+		return refuse(spec.ReasonCannotMove, "cannot %s member %s: %s", move.Noun(), old.Name(), why)
+	case c.ByDrain && t.MovingOff(old.Node) != nil:
+		return stale("another member is already moving off node %s", old.Node)
+	}
+	m := *old
+	m.Move, m.Generation = move, t.Index
+	t.saveMember(&m)
+	if c.Rebuild {
+		t.event(m.Namespace, "member/"+m.Name(), "RebuildRequested", "rebuild requested. The member will restart with empty volumes on node %s, and its current volumes will be kept", c.To)
+		return nil
+	}
+	for _, vol := range t.MemberVolumes(m.Namespace, m.Set, m.Ordinal) {
+		if err := t.beginCopy(vol, c.To, Copy{Operation: c.Operation, Purpose: ForMove}, nil); err != nil {
+			return err
+		}
+	}
+	t.event(m.Namespace, "member/"+m.Name(), "MoveRequested", "moving from node %s to node %s", m.Node, c.To)
+	return nil
+}
+
+// MovingOff returns a member that is being moved or rebuilt away from a node, or nil.
+func (v *View) MovingOff(node string) *Member {
+	for m := range v.NodeMembers(node) {
+		if m.Move != nil && m.Move.To != node {
+			return m
+		}
+	}
+	return nil
+}
+
+// WhyNotMove returns a clause that says why a move of m cannot begin, or "". If move.To is "", it checks everything
+// except the destination.
+func (v *View) WhyNotMove(m *Member, move *Move) string {
+	named := spec.WithNamespace(m.Name(), m.Namespace)
+	from, to := v.Node(m.Node), v.Node(move.To)
+	switch {
+	case m.Move != nil:
+		return fmt.Sprintf("a %s to node %s is already in progress. To cancel it, run: supctl %[1]s --cancel %[3]s", m.Move.Noun(), m.Move.To, named)
+	case v.SetCopyOf(m.Namespace, m.Set) != nil:
+		return "a snapshot or restore of its set is in progress. Try again when that has finished"
+	case from == nil || from.State != spec.NodeReady:
+		return "its node is not responding. If the node is permanently gone, abandon the member's volumes instead. For details, run: supctl explain " + named
+	case len(v.takenVolumes(m)) > 0:
+		return "the member is switching to an adopted volume. Try again when it has restarted"
+	case move.To == "":
+	case to == nil:
+		return "node " + move.To + " is not in the cluster. To list the nodes, run: supctl get nodes"
+	case to.State != spec.NodeReady:
+		return "node " + to.Name + " is " + to.State
+	}
+	if why := v.moveObstacle(m, move); why != "" || move.Rebuild {
+		return why
+	}
+	return v.uncreatedVolume(m)
+}
+
+// uncreatedVolume returns a clause about the first of m's volumes that has no directory to copy, or "".
+func (v *View) uncreatedVolume(m *Member) string {
+	for _, vol := range v.MemberVolumes(m.Namespace, m.Set, m.Ordinal) {
+		switch {
+		case !vol.Made:
+			return fmt.Sprintf("volume %s has no directory yet. The next start of member %s creates it", vol.Name(), m.Name())
+		case vol.Reason == spec.ReasonVolumeMissing:
+			return fmt.Sprintf("the directory of volume %s is missing on node %s", vol.Name(), vol.Node)
+		}
+	}
+	return ""
+}
+
+// MoveObstacle returns a clause that says why m's move must be cancelled, or "".
+func (v *View) MoveObstacle(m *Member) string {
+	if why := v.moveObstacle(m, m.Move); why != "" || m.Move.Rebuild {
+		return why
+	}
+	return v.copiesObstacle(m, v.CopiesOf(m))
+}
+
+// moveObstacle checks the conditions that must hold from the beginning of a move to its end.
+func (v *View) moveObstacle(m *Member, move *Move) string {
+	s, from := v.Set(m.Namespace, m.Set), v.Node(m.Node)
+	switch {
+	case s == nil || !s.Wants(m.Ordinal) || m.Desired == DesiredGone || m.Left():
+		return "the member is being removed from its set"
+	case from == nil:
+		return "the member's node is no longer in the cluster"
+	case move.To == m.Node && !move.Rebuild:
+		return "the member is already on node " + m.Node
+	case move.ByDrain && !from.DrainMoves():
+		return "the drain of node " + from.Name + " has ended"
+	case v.AbandonedVolume(s, m) != "":
+		return "volume " + v.AbandonedVolume(s, m) + " was abandoned"
+	case move.Rebuild && !v.HasVolumes(s, m.Ordinal):
+		return "the member has no volumes. To restart it, run: supctl restart " + spec.WithNamespace(m.Name(), m.Namespace)
+	}
+	if move.Rebuild {
+		if why := v.rebuildObstacle(s, m); why != "" {
+			return why
+		}
+	}
+	if move.To == m.Node {
+		return ""
+	}
+	for _, r := range v.RevisionsInUse(s) {
+		if path := spec.WritableHostPath(r.Template.Processes); path != "" && !move.Rebuild {
+			return "the member can write to the hostPath " + path + ", and that data would stay on node " + m.Node + ". Mount the path read-only, or keep the data in a volume"
+		}
+	}
+	switch to := v.Node(move.To); {
+	case move.To == "":
+		return ""
+	case to == nil:
+		return "node " + move.To + " is no longer in the cluster"
+	case to.Cordoned:
+		return "node " + to.Name + " is cordoned"
+	}
+	return v.arrivalObstacle(s, m, v.Node(move.To), nil)
+}
+
+// primaryRoles are the answers of a role probe that mark a primary in any set.
+var primaryRoles = []string{"primary", "master"}
+
+// rebuildObstacle returns a clause that says why m's data may be the only good copy, or "".
+func (v *View) rebuildObstacle(s *Set, m *Member) string {
+	role, rolling := m.Seen.Role, s.Spec.UpdateStrategy.RollingUpdate
+	if role != "" && (slices.Contains(primaryRoles, role) || rolling != nil && role == rolling.RoleLast) {
+		return "its role is " + role + ", so other members may not have all of its data. Switch that role to another member first, or keep the data: supctl move " + spec.WithNamespace(m.Name(), m.Namespace)
+	}
+	for _, other := range v.SetMembers(m.Namespace, m.Set) {
+		if ok, _, _ := v.Healthy(other); ok && other.Ordinal != m.Ordinal && s.Wants(other.Ordinal) {
+			return ""
+		}
+	}
+	return "no other member of the set is healthy, so there is no member to fetch the data from"
+}
+
+// arrivalObstacle returns a clause that says why m cannot be assigned to the node to, or "". The ports of members for
+// which leaves returns true count as free. leaves may be nil.
+func (v *View) arrivalObstacle(s *Set, m *Member, to *Node, leaves func(*Member) bool) string {
+	if label := v.MissingLabel(s, to); label != "" {
+		return "node " + to.Name + " does not have the label " + label
+	}
+	if v.inPlan(m.IP) {
+		return ""
+	}
+	for _, port := range slices.Sorted(maps.Values(m.Ports)) {
+		if other := v.PortHolder(to.HostIP, port, m.Namespace, m.Set, m.Ordinal); other != nil && (leaves == nil || !leaves(other)) {
+			return fmt.Sprintf("port %d on node %s is in use by %s", port, to.Name, other.NameFrom(m.Namespace))
+		}
+	}
+	return ""
+}
+
+// Primed reports whether m's move has done everything that it can do while the member runs, and has no fault.
+func (v *View) Primed(m *Member) bool {
+	return !slices.ContainsFunc(v.CopiesOf(m), func(vol *Volume) bool { return vol.Copy.Stage == CopyBegun || vol.Reason != "" })
+}
+
+// stopForMove asks m's node to stop it for its move. The caller has checked the budget.
+func (t *tx) stopForMove(old *Member) *spec.Error {
+	if old.Move == nil || !t.Primed(old) || t.MoveObstacle(old) != "" {
+		return stale("member %s is not ready to be moved", old.Name())
+	}
+	m, move := *old, *old.Move
+	move.StoppedAt, m.Move = t.now, &move
+	t.requestStop(&m, DesiredStop, WhyMove)
+	return nil
+}
+
+// moving returns the member whose move is the given operation.
+func (t *tx) moving(ns, set string, ordinal int, operation string) (*Member, *spec.Error) {
+	m := t.Member(ns, set, ordinal)
+	if m == nil || m.Move == nil || m.Move.Operation != operation {
+		return nil, stale("the move of member %s has already ended", spec.MemberName(set, ordinal))
+	}
+	return m, nil
+}
+
+// endMove returns m without its move.
+func (t *tx) endMove(old *Member) *Member {
+	m := *old
+	m.Move, m.LastMove, m.Generation = nil, &EndedMove{Move: *old.Move, From: old.Node, At: t.now}, t.Index
+	return &m
+}
+
+func (t *tx) completeMove(c *SwitchVolumes) *spec.Error {
+	old, err := t.moving(c.Namespace, c.Set, *c.Ordinal, c.Operation)
+	if err != nil {
+		return err
+	}
+	move := old.Move
+	switch why := t.MoveObstacle(old); {
+	case why != "":
+		return stale("the %s of member %s cannot finish: %s", move.Noun(), old.Name(), why)
+	case t.Node(move.To).State != spec.NodeReady:
+		return stale("node %s is not ready", move.To)
+	case !t.Copied(old):
+		return refuse(spec.ReasonStillRunning, "member %s may have written to its volumes since they were copied", old.Name())
+	}
+	m := t.endMove(old)
+	if move.Rebuild {
+		return t.useEmptyVolumes(m, move)
+	}
+	if len(t.CopiesOf(m)) > 0 {
+		t.useCopies(m)
+	} else {
+		t.moveTo(m, move.To)
+	}
+	t.event(m.Namespace, "member/"+m.Name(), "Moved", "reassigned to node %s. The move from node %s is complete", move.To, old.Node)
+	return nil
+}
+
+// useEmptyVolumes ends a rebuild. The member's next start joins the set again, as after the loss of its volumes.
+func (t *tx) useEmptyVolumes(m *Member, move *Move) *spec.Error {
+	for _, old := range t.MemberVolumes(m.Namespace, m.Set, m.Ordinal) {
+		v, err := t.successor(old, move.Operation, move.To)
+		if err != nil {
+			return err
+		}
+		for _, vs := range t.Set(m.Namespace, m.Set).Spec.Volumes {
+			if vs.Name == v.Template {
+				v.Size, v.Mode, v.Owner = vs.Size, vs.Mode, vs.Owner
+			}
+		}
+		t.makeCurrent(v, spec.VolumePending, switched)
+	}
+	m.VolumesState, m.Fresh = "new", true
+	t.moveTo(m, move.To)
+	t.event(m.Namespace, "member/"+m.Name(), "Rebuilt", "assigned to node %s with empty volumes", move.To)
+	return nil
+}
+
+// cancelMove leaves a member where it is. If the move has stopped it, the planner starts it again.
+func (t *tx) cancelMove(old *Member, failure string) {
+	t.discardCopies(t.CopiesOf(old))
+	m := t.endMove(old)
+	m.LastMove.Cancelled, m.LastMove.Failure = true, failure
+	t.saveMember(m)
+	if failure == "" {
+		t.event(m.Namespace, "member/"+m.Name(), "MoveCancelled", "%s cancelled by a user. The member keeps its volumes", old.Move.Noun())
+		return
+	}
+	t.warn(m.Namespace, "member/"+m.Name(), spec.ReasonMoveFailed, "the %s to node %s was cancelled, and the member keeps its volumes. Cause: %s", old.Move.Noun(), old.Move.To, failure)
+}
+
+// Cause returns a clause that says why the move was cancelled.
+func (e *EndedMove) Cause() string { return cmp.Or(e.Failure, "a user cancelled it") }

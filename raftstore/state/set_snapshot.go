@@ -1,0 +1,307 @@
+package state
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"supd/supervisor/spec"
+	"supd/supervisor/sys/xslices"
+)
+
+// A volume snapshot covers all volumes of a stopped set, and a restore replaces all of them. That is equivalent to a
+// cold start, so it is safe for any program.
+
+// Snapshot is stored in each volume of one snapshot of a set.
+type Snapshot struct {
+	Operation string    `json:"operation"`
+	Name      string    `json:"name"`
+	At        time.Time `json:"at"`
+	// Revision is the number of the newest revision that a member had run, or 0 if that is unknown.
+	Revision uint64 `json:"revision,omitempty"`
+	// Volumes is how many volumes the snapshot was taken of.
+	Volumes int `json:"volumes"`
+}
+
+// StoredSnapshot is a snapshot together with those of its volumes that have not been released.
+type StoredSnapshot struct {
+	Snapshot
+	Stored []*Volume
+}
+
+// Snapshots returns the snapshots of a set's volumes, the newest first. The set itself need not exist.
+func (v *View) Snapshots(ns, set string) (out []StoredSnapshot) {
+	for vol := range v.SetVolumes(ns, set) {
+		if vol.Phase != spec.VolumeSnapshot {
+			continue
+		}
+		i := slices.IndexFunc(out, func(s StoredSnapshot) bool { return s.Operation == vol.Snapshot.Operation })
+		if i < 0 {
+			i, out = len(out), append(out, StoredSnapshot{Snapshot: *vol.Snapshot})
+		}
+		out[i].Stored = append(out[i].Stored, vol)
+	}
+	slices.SortStableFunc(out, func(a, b StoredSnapshot) int { return b.At.Compare(a.At) })
+	return out
+}
+
+// SnapshotNamed returns the set's newest snapshot of that name. There are several only if a release was undone.
+func (v *View) SnapshotNamed(ns, set, name string) (StoredSnapshot, bool) {
+	return xslices.Find(v.Snapshots(ns, set), func(s StoredSnapshot) bool { return s.Name == name })
+}
+
+// SetCopy is a snapshot or a restore in progress.
+type SetCopy struct {
+	Namespace, Set, Operation string
+	Purpose                   CopyPurpose
+	Copies                    []*Volume
+}
+
+// Noun is "snapshot" or "restore".
+func (op *SetCopy) Noun() string { return strings.ToLower(string(op.Purpose)) }
+
+// SetCopyOf returns the snapshot or restore that is in progress for a set, or nil.
+func (v *View) SetCopyOf(ns, set string) *SetCopy {
+	copies := slices.Collect(walk(v.copies, key(ns, set)+"/"))
+	if len(copies) == 0 || copies[0].Copy.Purpose == ForMove {
+		return nil
+	}
+	return &SetCopy{Namespace: ns, Set: set, Operation: copies[0].Copy.Operation, Purpose: copies[0].Copy.Purpose, Copies: copies}
+}
+
+// BeginSnapshot starts to copy each volume of a stopped set on its own node. The copies become a snapshot together, with
+// the report of the last one.
+type BeginSnapshot struct {
+	Namespace string `json:"namespace"`
+	Set       string `json:"set"`
+	Name      string `json:"name"`
+	// Operation is a new random ID.
+	Operation string `json:"operation"`
+	// Full is as in Copy.
+	Full bool `json:"full,omitempty"`
+}
+
+func (c *BeginSnapshot) traits() Traits {
+	return Traits{Kind: "BeginSnapshot", WhenFrozen: Refused, Scope: WithinSets, Object: "snapshot " + c.Name}
+}
+
+func (c *BeginSnapshot) apply(t *tx) *spec.Error {
+	s := t.Set(c.Namespace, c.Set)
+	if err := t.checkRollout(s, c.Namespace, c.Set, 0); err != nil {
+		return err
+	}
+	if err := spec.CheckLabel(c.Name); err != nil {
+		return spec.Errorf(spec.CodeInvalid, "invalid snapshot name: %v", err)
+	}
+	if _, exists := t.SnapshotNamed(c.Namespace, c.Set, c.Name); exists {
+		return refuse(spec.ReasonNameTaken, "statefulset %s already has a snapshot named %s. Choose another name, or release that snapshot: supctl volume release --snapshot %[2]s %[3]s", c.Set, c.Name, spec.WithNamespace(c.Set, c.Namespace))
+	}
+	why := t.whyNotCopySet(s)
+	snapshot := &Snapshot{Operation: c.Operation, Name: c.Name, At: t.now}
+	var sources []*Volume
+	for _, m := range t.SetMembers(c.Namespace, c.Set) {
+		why = cmp.Or(why, t.uncreatedVolume(m), t.nodeObstacle(m.Node))
+		if name := t.AbandonedVolume(s, m); name != "" {
+			why = cmp.Or(why, "volume "+name+" was abandoned and has not been replaced yet")
+		}
+		if r := t.Revision(c.Namespace, c.Set, m.Revision); r != nil {
+			snapshot.Revision = max(snapshot.Revision, r.Number)
+		}
+		sources = append(sources, t.MemberVolumes(c.Namespace, c.Set, m.Ordinal)...)
+	}
+	if snapshot.Volumes = len(sources); len(sources) == 0 {
+		why = "the set has no volumes in use"
+	}
+	if why != "" {
+		return refuse(spec.ReasonCannotCopy, "cannot take a snapshot of statefulset %s: %s", c.Set, why)
+	}
+	for _, vol := range sources {
+		if err := t.beginCopy(vol, vol.Node, Copy{Operation: c.Operation, Purpose: ForSnapshot, Full: c.Full}, snapshot); err != nil {
+			return err
+		}
+	}
+	t.event(c.Namespace, "statefulset/"+c.Set, "SnapshotRequested", "taking snapshot %s of the set's volumes", c.Name)
+	return nil
+}
+
+// BeginRestore starts to copy the volumes of a snapshot, which stays as it is. SwitchVolumes then gives the copies to the
+// members of the stopped set.
+type BeginRestore struct {
+	Namespace string `json:"namespace"`
+	Set       string `json:"set"`
+	Snapshot  string `json:"snapshot"`
+	// Operation is a new random ID.
+	Operation string `json:"operation"`
+	// Full is as in Copy.
+	Full bool `json:"full,omitempty"`
+}
+
+func (*BeginRestore) traits() Traits {
+	return Traits{Kind: "BeginRestore", WhenFrozen: Refused, Scope: WithinSets}
+}
+
+func (c *BeginRestore) apply(t *tx) *spec.Error {
+	s := t.Set(c.Namespace, c.Set)
+	if err := t.checkRollout(s, c.Namespace, c.Set, 0); err != nil {
+		return err
+	}
+	snapshot, ok := t.SnapshotNamed(c.Namespace, c.Set, c.Snapshot)
+	if !ok {
+		return notFound("snapshot", c.Namespace, c.Snapshot+" of statefulset "+c.Set)
+	}
+	why := t.whyNotCopySet(s)
+	if len(snapshot.Stored) != snapshot.Volumes {
+		why = fmt.Sprintf("only %d of its %d volumes are left, because the others were released", len(snapshot.Stored), snapshot.Volumes)
+	}
+	for _, vol := range snapshot.Stored {
+		why = cmp.Or(why, t.nodeObstacle(vol.Node))
+	}
+	if why = cmp.Or(why, t.restoreObstacle(s, snapshot.Stored)); why != "" {
+		return refuse(spec.ReasonCannotCopy, "cannot restore snapshot %s of statefulset %s: %s", c.Snapshot, c.Set, why)
+	}
+	for _, vol := range snapshot.Stored {
+		if err := t.beginCopy(vol, vol.Node, Copy{Operation: c.Operation, Purpose: ForRestore, Full: c.Full}, nil); err != nil {
+			return err
+		}
+	}
+	t.event(c.Namespace, "statefulset/"+c.Set, "RestoreRequested", "restoring the set's volumes from snapshot %s", c.Snapshot)
+	return nil
+}
+
+// whyNotCopySet returns a clause that says why no snapshot or restore of s can begin, or "".
+func (v *View) whyNotCopySet(s *Set) string {
+	ns, name := s.Meta.Namespace, s.Meta.Name
+	if op := v.SetCopyOf(ns, name); op != nil {
+		return "a " + op.Noun() + " of the set is in progress. Try again when it has finished"
+	}
+	if s.Stopped == nil {
+		return "the set must be stopped, so that its volumes are consistent with each other. To stop it, run: supctl stop --wait " + spec.WithNamespace(name, ns)
+	}
+	for _, m := range v.SetMembers(ns, name) {
+		switch {
+		case !m.Down():
+			return "member " + m.Name() + " has not stopped yet. For details, run: supctl explain " + spec.WithNamespace(m.Name(), ns)
+		case m.Move != nil:
+			return "a " + m.Move.Noun() + " of member " + m.Name() + " is in progress. Try again when it has finished"
+		}
+	}
+	return ""
+}
+
+// nodeObstacle returns a clause that says why a node cannot copy volumes now, or "".
+func (v *View) nodeObstacle(node string) string {
+	switch n := v.Node(node); {
+	case n == nil:
+		return "one of the volumes is on a node that is no longer in the cluster"
+	case n.State == spec.NodeLost:
+		return "node " + node + " is Lost"
+	}
+	return ""
+}
+
+// restoreObstacle returns a clause that says why the members of s cannot use these volumes in place of theirs, or "".
+func (v *View) restoreObstacle(s *Set, volumes []*Volume) string {
+	ns, name := s.Meta.Namespace, s.Meta.Name
+	have, nodeOf := map[string]bool{}, map[int]string{}
+	for _, vol := range volumes {
+		have[vol.ClaimName()], nodeOf[vol.Ordinal] = true, vol.Node
+		own := v.Volume(ns, vol.ClaimName())
+		switch m := v.Member(ns, name, vol.Ordinal); {
+		case m == nil || m.Desired == DesiredGone || m.Left():
+			return "the snapshot has a volume for member " + vol.Member() + ", which the set no longer has. Scale the set to its earlier size first"
+		case own == nil && !hasVolume(s.Spec.Volumes, vol.Template), own != nil && (own.Member() != vol.Member() || !own.inUse()):
+			return "the snapshot has volume " + vol.ClaimName() + ", which the set no longer uses. Apply the earlier definition first"
+		}
+	}
+	leaves := func(m *Member) bool { return m.Namespace == ns && m.Set == name && nodeOf[m.Ordinal] != m.Node }
+	for _, m := range v.SetMembers(ns, name) {
+		needed := xslices.Map(s.Spec.Volumes, func(vs spec.VolumeSpec) string { return spec.VolumeName(vs.Name, name, m.Ordinal) })
+		for _, claim := range append(needed, namesOf(v.MemberVolumes(ns, name, m.Ordinal))...) {
+			if !have[claim] {
+				return "the snapshot does not include volume " + claim + ". Return the set to its earlier size and volumes first"
+			}
+		}
+		if to := v.Node(nodeOf[m.Ordinal]); to != nil && to.Name != m.Node {
+			if why := v.arrivalObstacle(s, m, to, leaves); why != "" {
+				return "member " + m.Name() + " cannot return to the snapshot's node, because " + why
+			}
+		}
+	}
+	return ""
+}
+
+// SetCopyObstacle returns a clause that says why a snapshot or restore must be cancelled, or "".
+func (v *View) SetCopyObstacle(op *SetCopy) string {
+	s := v.Set(op.Namespace, op.Set)
+	switch {
+	case s == nil || s.Deleting:
+		return "the set is being deleted"
+	case s.Stopped == nil:
+		return "the set was started"
+	}
+	why := ""
+	for _, m := range v.SetMembers(op.Namespace, op.Set) {
+		if !m.Down() {
+			return "member " + m.Name() + " was started"
+		}
+		why = cmp.Or(why, v.copiesObstacle(m, v.CopiesOf(m)))
+	}
+	for _, vol := range op.Copies {
+		why = cmp.Or(why, v.nodeObstacle(vol.Node))
+	}
+	if why == "" && op.Purpose == ForRestore {
+		return v.restoreObstacle(s, op.Copies)
+	}
+	return why
+}
+
+// SetCopied reports whether all copies of a snapshot or restore are complete and up to date.
+func (v *View) SetCopied(op *SetCopy) bool {
+	return !slices.ContainsFunc(op.Copies, func(vol *Volume) bool {
+		m := v.Member(vol.Namespace, vol.Set, vol.Ordinal)
+		return m == nil || !vol.currentFor(m)
+	})
+}
+
+// completeSnapshot turns the copies into a snapshot, if all are complete.
+func (t *tx) completeSnapshot(op *SetCopy) {
+	if !t.SetCopied(op) || t.SetCopyObstacle(op) != "" {
+		return
+	}
+	for _, old := range op.Copies {
+		v := t.revise(old)
+		v.Copy, v.Made, v.Marked, v.LastEpoch, v.Reason, v.Message = nil, true, true, old.Copy.Epoch, "", ""
+		t.moveVolume(v, spec.VolumeSnapshot)
+	}
+	t.event(op.Namespace, "statefulset/"+op.Set, "SnapshotTaken", "snapshot %s is complete", op.Copies[0].Snapshot.Name)
+}
+
+func (t *tx) completeRestore(c *SwitchVolumes) *spec.Error {
+	op := t.SetCopyOf(c.Namespace, c.Set)
+	if op == nil || op.Operation != c.Operation || op.Purpose != ForRestore || t.SetCopyObstacle(op) != "" || !t.SetCopied(op) {
+		return stale("the restore of statefulset %s cannot finish now", c.Set)
+	}
+	snapshot := t.SourceOf(op.Copies[0]).Snapshot
+	for _, old := range t.SetMembers(c.Namespace, c.Set) {
+		if len(t.CopiesOf(old)) == 0 {
+			continue
+		}
+		m := *old
+		m.VolumesState, m.Fresh = "returned", false
+		t.useCopies(&m)
+	}
+	t.event(c.Namespace, "statefulset/"+c.Set, "SnapshotRestored", "restored the set's volumes from snapshot %s. The previous volumes are kept until you release them", snapshot.Name)
+	return nil
+}
+
+// cancelSetCopy ends a snapshot or restore without changing the set's volumes. failure is as in CancelCopy.
+func (t *tx) cancelSetCopy(op *SetCopy, failure string) {
+	t.discardCopies(op.Copies)
+	if failure == "" {
+		t.event(op.Namespace, "statefulset/"+op.Set, "CopyCancelled", "%s cancelled by a user. The set's volumes are unchanged", op.Noun())
+		return
+	}
+	t.warn(op.Namespace, "statefulset/"+op.Set, spec.ReasonCopyFailed, "the %s was cancelled, and the set's volumes are unchanged. Cause: %s", op.Noun(), failure)
+}

@@ -1,0 +1,238 @@
+package plan
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+	"time"
+
+	"supd/raftstore/state"
+	"supd/supervisor/core/human"
+	"supd/supervisor/spec"
+)
+
+// MoveLostLimit is how long a move waits for a Lost node. That leaves time for a reboot, after which the copy resumes.
+const MoveLostLimit = time.Hour
+
+// MoveTarget returns the node to which m can move. It checks move.To, or chooses a node if that is "". If the move cannot
+// begin, it returns a clause that says why.
+func MoveTarget(v *state.View, m *state.Member, move state.Move, f Facts) (node, why string) {
+	s := v.Set(m.Namespace, m.Set)
+	if s == nil {
+		return "", "its set no longer exists"
+	}
+	p := &planner{v: v, f: f}
+	return p.moveTarget(newSetPlan(s, v.SetMembers(m.Namespace, m.Set), nil), m, move)
+}
+
+func (p *planner) moveTarget(w *setPlan, m *state.Member, move state.Move) (node, why string) {
+	if why := p.v.WhyNotMove(m, &move); why != "" {
+		return "", why
+	}
+	if move.To == m.Node {
+		return move.To, ""
+	}
+	var fit []*state.Node
+	var whyNot []string
+	for n := range p.v.Nodes() {
+		if n.Name == m.Node || move.To != "" && n.Name != move.To {
+			continue
+		}
+		there := move
+		there.To = n.Name
+		if why := cmp.Or(p.unavailable(n), p.refusesArrival(w, m, &there), p.v.WhyNotMove(m, &there)); why != "" {
+			whyNot = append(whyNot, n.Name+": "+why)
+			continue
+		}
+		fit = append(fit, n)
+	}
+	switch {
+	case len(fit) > 0:
+		after := w.arriving(m)
+		after[m.Node]--
+		return p.best(w, fit, after).Name, ""
+	case move.To != "":
+		return "", "the destination is not eligible (" + whyNot[0] + ")"
+	case len(whyNot) == 0:
+		return "", "the cluster has no other node"
+	}
+	return "", "no other node is eligible (" + strings.Join(whyNot, ", ") + ")"
+}
+
+// arriving counts the members other than m that are moving to each node.
+func (w *setPlan) arriving(m *state.Member) placed {
+	out := placed{}
+	for _, other := range w.members {
+		if other.Ordinal != m.Ordinal && other.Move != nil && other.Move.To != other.Node {
+			out[other.Move.To]++
+		}
+	}
+	return out
+}
+
+// refusesArrival returns why the set's placement rules keep m off the destination of its move, or "".
+func (p *planner) refusesArrival(w *setPlan, m *state.Member, move *state.Move) string {
+	from, to := p.v.Node(m.Node), p.v.Node(move.To)
+	if from == to {
+		return ""
+	}
+	if a, b := from.Labels[spec.LabelArch], to.Labels[spec.LabelArch]; a != b && a != "" && b != "" && !move.Rebuild && p.v.HasVolumes(w.s, m.Ordinal) {
+		return "architecture is " + b + ", but the data was written on " + a
+	}
+	return p.disallowed(w, m.Ordinal, to, w.arriving(m))
+}
+
+// endCopies proposes the end of the set's moves, snapshot or restore if one is due, and reports whether it did. It adds
+// the waits of those that are copying.
+func (p *planner) endCopies(w *setPlan) bool {
+	if op := p.v.SetCopyOf(w.s.Meta.Namespace, w.s.Meta.Name); op != nil {
+		return p.endSetCopy(w, op)
+	}
+	for _, m := range w.members {
+		if m.Move == nil {
+			continue
+		}
+		switch failure := p.moveFailure(w, m); {
+		case failure != "":
+			p.propose(&state.CancelCopy{Namespace: m.Namespace, Set: m.Set, Ordinal: &m.Ordinal, Operation: m.Move.Operation, Failure: failure})
+			return true
+		case p.v.Copied(m) && p.destinationReady(m):
+			p.propose(&state.SwitchVolumes{Namespace: m.Namespace, Set: m.Set, Ordinal: &m.Ordinal, Operation: m.Move.Operation})
+			return true
+		}
+		p.waitMove(w, m)
+	}
+	return false
+}
+
+// destinationReady reports whether m can be assigned to the destination of its move now. A rebuild in place is allowed on
+// a cordoned node.
+func (p *planner) destinationReady(m *state.Member) bool {
+	if m.Move.To == m.Node {
+		return p.nodeReady(m)
+	}
+	return p.unavailable(p.v.Node(m.Move.To)) == ""
+}
+
+// moveFailure returns a clause that says why m's move must be cancelled now, or "".
+func (p *planner) moveFailure(w *setPlan, m *state.Member) string {
+	if why := p.v.MoveObstacle(m); why != "" {
+		return why
+	}
+	if why := p.refusesArrival(w, m, m.Move); why != "" {
+		return "the destination is no longer eligible (" + m.Move.To + ": " + why + ")"
+	}
+	to := p.v.Node(m.Move.To)
+	if m.StoppedForMove() {
+		switch {
+		case to.State == spec.NodeLost:
+			return "node " + to.Name + " was declared Lost"
+		case p.v.Copied(m) && p.destinationReady(m): // switching is now the faster way to start the member
+		case !p.now.Before(m.Move.Deadline()):
+			return "the member reached its downtime limit of " + human.Duration(m.Move.Limits.MaxDowntime.D()) + ". To allow more time, raise --max-downtime"
+		default:
+			p.planAgainAt(m.Move.Deadline())
+		}
+	}
+	for _, n := range []*state.Node{p.v.Node(m.Node), to} {
+		switch at := n.Since.Add(MoveLostLimit); {
+		case n.State != spec.NodeLost:
+		case p.now.Before(at):
+			p.planAgainAt(at)
+		default:
+			return "node " + n.Name + " has been Lost for " + human.Duration(MoveLostLimit)
+		}
+	}
+	return ""
+}
+
+// waitMove adds the wait of a move that needs its nodes. stopForMove adds the waits of a move that needs the member's stop.
+func (p *planner) waitMove(w *setPlan, m *state.Member) {
+	to, copies := p.v.Node(m.Move.To), p.v.CopiesOf(m)
+	troubled := slices.IndexFunc(copies, func(vol *state.Volume) bool { return vol.Reason != "" })
+	switch {
+	case to.Name != m.Node && p.unavailable(to) != "":
+		p.wait(w.s, m.Name(), spec.ReasonMoveWaits, "is waiting for node %s, the destination of its %s (%s)", to.Name, m.Move.Noun(), p.unavailable(to))
+	case !p.nodeReady(m):
+		p.wait(w.s, m.Name(), spec.ReasonMoveWaits, "will continue its %s once node %s is reachable again", m.Move.Noun(), m.Node)
+	case troubled >= 0:
+		p.waitBecause(w.s, m.Name(), spec.ReasonMoveWaits, "its copy to node %s was interrupted, and supd retries automatically. Cause: %s", to.Name, copies[troubled].Message)
+	case p.v.StaysDown(m):
+		p.wait(w.s, m.Name(), spec.ReasonMovingData, "is stopped while its volumes are copied to node %s", to.Name)
+	case !p.v.Primed(m):
+		p.wait(w.s, m.Name(), spec.ReasonMovingData, "keeps running while its volumes are copied to node %s", to.Name)
+	case m.Down():
+		p.wait(w.s, m.Name(), spec.ReasonMoveWaits, "will be moved after its next start. To move it without starting it, run: supctl stop %s", spec.WithNamespace(m.Name(), m.Namespace))
+	}
+}
+
+// stopForMove proposes the stop of a member whose move is ready for it, and reports whether it did.
+func (p *planner) stopForMove(w *setPlan) bool {
+	for _, m := range w.wanted {
+		if m.Move == nil || m.Desired != state.DesiredRun || m.MayStart() || w.moving[m.Ordinal] || p.draining(m) ||
+			!p.nodeReady(m) || !p.destinationReady(m) || !p.v.Primed(m) {
+			continue
+		}
+		if exemption, ok := p.mayDisrupt(w, m, moveMember); ok {
+			p.propose(p.stop(w, m, state.WhyMove, w.spendBudget(m, exemption)))
+			return true
+		}
+	}
+	return false
+}
+
+// moveOffDraining begins the moves of a drain that moves members with volumes. Each node moves one member at a time.
+func (p *planner) moveOffDraining(w *setPlan) {
+	for _, m := range slices.Backward(w.wanted) {
+		n := p.v.Node(m.Node)
+		if n == nil || !n.DrainMoves() || m.Move != nil || !p.v.HasVolumes(w.s, m.Ordinal) {
+			continue
+		}
+		if last := m.LastMove; last != nil && last.Cancelled && !last.At.Before(n.DrainMove.Since) {
+			p.waitBecause(w.s, m.Name(), spec.ReasonMoveFailed, "its move off node %s was cancelled (%s). To retry, run: supctl node drain %[1]s --move", n.Name, last.Cause())
+			continue
+		}
+		if other := p.movingOff(n.Name); other != nil {
+			p.wait(w.s, m.Name(), spec.ReasonMoveQueued, "will be moved off node %s after the member that is moving now", n.Name)
+			continue
+		}
+		to, why := p.moveTarget(w, m, state.Move{ByDrain: true})
+		if why != "" {
+			p.wait(w.s, m.Name(), spec.ReasonCannotMove, "cannot be moved off node %s: %s", n.Name, why)
+			continue
+		}
+		p.leavingNode[n.Name] = m
+		p.propose(&state.BeginMove{Namespace: m.Namespace, Set: m.Set, Ordinal: m.Ordinal, Operation: p.uid(), To: to, ByDrain: true, Limits: n.DrainMove.Limits})
+	}
+}
+
+// movingOff is View.MovingOff, including the moves that this plan begins.
+func (p *planner) movingOff(node string) *state.Member {
+	m, known := p.leavingNode[node]
+	if !known {
+		if p.leavingNode == nil {
+			p.leavingNode = map[string]*state.Member{}
+		}
+		m = p.v.MovingOff(node)
+		p.leavingNode[node] = m
+	}
+	return m
+}
+
+// endSetCopy is endCopies for a snapshot or a restore. A snapshot needs no command to complete.
+func (p *planner) endSetCopy(w *setPlan, op *state.SetCopy) bool {
+	if failure := p.v.SetCopyObstacle(op); failure != "" {
+		p.propose(&state.CancelCopy{Namespace: op.Namespace, Set: op.Set, Operation: op.Operation, Failure: failure})
+		return true
+	}
+	if op.Purpose == state.ForRestore && p.v.SetCopied(op) {
+		p.propose(&state.SwitchVolumes{Namespace: op.Namespace, Set: op.Set, Operation: op.Operation})
+		return true
+	}
+	if i := slices.IndexFunc(op.Copies, func(vol *state.Volume) bool { return vol.Reason != "" }); i >= 0 {
+		p.waitBecause(w.s, op.Set, spec.ReasonCopying, "the %s was interrupted on node %s, and supd retries automatically. Cause: %s", op.Noun(), op.Copies[i].Node, op.Copies[i].Message)
+		return false
+	}
+	p.waitBecause(w.s, op.Set, spec.ReasonCopying, "a %s of its volumes is in progress. Starting the set cancels the %[1]s", op.Noun())
+	return false
+}
