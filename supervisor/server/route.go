@@ -135,6 +135,8 @@ func Routes() []Route {
 		{"GET", "/v1/internal/probes", NodeOnly, false, (*Server).nodeProbes, ""},
 		{"POST", "/v1/internal/may-stop", NodeOnly, false, (*Server).nodeMayStop, ""},
 		{"POST", "/v1/internal/missing-files", NodeOnly, false, (*Server).nodeMissingFiles, ""},
+		{"POST", "/v1/internal/copy-check", NodeOnly, false, needCopier((*Server).nodeCheckCopy), ""},
+		{"GET", "/v1/internal/copy-progress", NodeOnly, false, needCopier((*Server).nodeCopyProgress), ""},
 		{"GET", "/v1/internal/trouble", NodeOnly, false, (*Server).nodeTrouble, ""},
 		{"GET", "/v1/internal/keeper", NodeOnly, false, (*Server).nodeKeeper, ""},
 		{"POST", "/v1/internal/upgrade-keeper", NodeOnly, false, (*Server).nodeUpgradeKeeper, ""},

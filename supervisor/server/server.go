@@ -105,6 +105,8 @@ type Options struct {
 	Agent   Agent
 	Keeper  Keeper
 	Meter   Meter
+	// Copier copies volumes. If it is nil, copies are not checked and show no progress.
+	Copier Copier
 	// Recorder has the metrics that other parts of the daemon record. The default is an empty one.
 	Recorder *metrics.Recorder
 	// Membership adds and removes nodes.

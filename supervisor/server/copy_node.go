@@ -1,0 +1,135 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"slices"
+	"sync"
+	"time"
+
+	"supd/raftstore/state"
+	"supd/supervisor/api"
+	"supd/supervisor/spec"
+	"supd/supervisor/sys/xslices"
+)
+
+// Copier is the part of this node's agent that copies volumes.
+type Copier interface {
+	// Check checks this node's part of a copy. It changes no volume.
+	Check(ctx context.Context, q api.CopyQuestion) (api.CopyCheck, error)
+	// Progress returns the passes that this node is running.
+	Progress() []api.CopyProgress
+}
+
+// copyCheckTimeout bounds the check on one node. The source walks through its volumes for most of that time.
+const copyCheckTimeout = 4 * time.Second
+
+// checkCopy asks the nodes whether sources, which belong to m, can be copied to node to. Without sources it checks a
+// rebuild. An error means that a node could not be asked.
+func (s *Server) checkCopy(ctx context.Context, v *state.View, m *state.Member, to string, purpose state.CopyPurpose, sources []*state.Volume, full bool) (api.CopyCheck, error) {
+	q := api.CopyQuestion{
+		Namespace: m.Namespace, Set: m.Set, Ordinal: m.Ordinal, From: m.Node, To: to, Full: full,
+		Sources: xslices.Map(sources, (*state.Volume).Name),
+	}
+	if purpose != state.ForMove {
+		q.From = to // a snapshot may be on a node that the member has left
+	}
+	if len(sources) > 0 && q.From != to {
+		source, err := s.checkCopyOn(ctx, v, q.From, q)
+		if err != nil || source.Problem != "" {
+			return source, err
+		}
+		q.Bytes = source.Bytes
+	}
+	return s.checkCopyOn(ctx, v, to, q)
+}
+
+func (s *Server) checkCopyOn(ctx context.Context, v *state.View, node string, q api.CopyQuestion) (api.CopyCheck, error) {
+	ctx, cancel := context.WithTimeout(ctx, copyCheckTimeout)
+	defer cancel()
+	switch {
+	case v.Node(node) == nil:
+		return api.CopyCheck{}, spec.Errorf(spec.CodeNotFound, "node %s not found", node)
+	case s.o.Copier == nil:
+		return api.CopyCheck{}, nil
+	case node == s.o.Node:
+		return s.o.Copier.Check(ctx, q)
+	}
+	c, err := s.nodeClient(node)
+	if err != nil {
+		return api.CopyCheck{}, err
+	}
+	check, err := c.NodeCheckCopy(ctx, q)
+	if err != nil && asError(err).Reason == api.ReasonNoDaemon {
+		return check, refused(api.ReasonNoDaemon, "cannot check the volumes on node %s, because the node is not responding: %s", node, asError(err).Message)
+	}
+	return check, err
+}
+
+// copyProgress fetches the progress of copies from their nodes, in the order of copies. A copy whose node is not running
+// a pass is omitted. If a node does not respond, the result has the others' progress, together with the error.
+func (s *Server) copyProgress(ctx context.Context, v *state.View, copies []*state.Volume) ([]api.CopyProgress, error) {
+	ctx, cancel := context.WithTimeout(ctx, ownerTimeout)
+	defer cancel()
+	var nodes []string
+	for _, vol := range copies {
+		if _, running := v.CopyTaskOf(vol); running && !slices.Contains(nodes, vol.Node) {
+			nodes = append(nodes, vol.Node)
+		}
+	}
+	passes, errs := make([][]api.CopyProgress, len(nodes)), make([]error, len(nodes))
+	var wg sync.WaitGroup
+	for i, node := range nodes {
+		wg.Go(func() { passes[i], errs[i] = s.copyProgressOn(ctx, node) })
+	}
+	wg.Wait()
+	all := slices.Concat(passes...)
+	var out []api.CopyProgress
+	for _, vol := range copies { // the name includes a part of the UID, so it does not recur in another namespace
+		if p, ok := xslices.Find(all, func(p api.CopyProgress) bool { return p.Volume == vol.Name() }); ok {
+			out = append(out, p)
+		}
+	}
+	return out, errors.Join(errs...)
+}
+
+func (s *Server) copyProgressOn(ctx context.Context, node string) ([]api.CopyProgress, error) {
+	switch {
+	case s.o.Copier == nil:
+		return nil, nil
+	case node == s.o.Node:
+		return s.o.Copier.Progress(), nil
+	}
+	c, err := s.nodeClient(node)
+	if err != nil {
+		return nil, err
+	}
+	return c.NodeCopyProgress(ctx)
+}
+
+// needCopier wraps a handler that only a node with a Copier can serve.
+func needCopier(h handlerFunc) handlerFunc {
+	return func(s *Server, w http.ResponseWriter, r *http.Request) error {
+		if s.o.Copier == nil {
+			return spec.Errorf(spec.CodeNotFound, "node %s does not copy volumes", s.o.Node)
+		}
+		return h(s, w, r)
+	}
+}
+
+func (s *Server) nodeCheckCopy(w http.ResponseWriter, r *http.Request) error {
+	var in api.CopyQuestion
+	if err := decodeFromNode(r, &in); err != nil {
+		return err
+	}
+	check, err := s.o.Copier.Check(r.Context(), in)
+	if err != nil {
+		return err
+	}
+	return writeJSON(w, http.StatusOK, check)
+}
+
+func (s *Server) nodeCopyProgress(w http.ResponseWriter, _ *http.Request) error {
+	return writeJSON(w, http.StatusOK, s.o.Copier.Progress())
+}
