@@ -399,7 +399,7 @@ func (c *Restart) apply(t *tx) *spec.Error {
 		t.saveMember(&m)
 		t.event(c.Namespace, "member/"+m.Name(), "RestartAsked", "rolling restart requested")
 	}
-	if c.Anew && len(c.Ordinals) == 0 && t.ReportsPositions(s) && t.allDataLost(s) {
+	if c.Reform && len(c.Ordinals) == 0 && t.ReportsPositions(s) && t.allDataLost(s) {
 		unformed := *s
 		unformed.Formed = false
 		t.noteSet(&unformed)

@@ -155,8 +155,8 @@ type Restart struct {
 	Namespace string `json:"namespace"`
 	Set       string `json:"set"`
 	Ordinals  []int  `json:"ordinals,omitempty"`
-	// Anew marks the set as not formed, if all its members are down and none has its data any more.
-	Anew bool `json:"anew,omitempty"`
+	// Reform marks the set as not formed, if all its members are down and none has its data any more.
+	Reform bool `json:"anew,omitempty"`
 }
 
 func (*Restart) traits() Traits {

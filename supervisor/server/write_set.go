@@ -243,7 +243,7 @@ func (s *Server) restartSet(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	return s.restart(w, r, &state.Restart{
-		Namespace: r.PathValue("ns"), Set: r.PathValue("name"), Ordinals: in.Ordinals, Anew: len(in.Ordinals) == 0 && s.o.Store.View().KnowsField(state.RestartReformField),
+		Namespace: r.PathValue("ns"), Set: r.PathValue("name"), Ordinals: in.Ordinals, Reform: len(in.Ordinals) == 0 && s.o.Store.View().KnowsField(state.RestartReformField),
 	})
 }
 

@@ -275,7 +275,7 @@ func (w *World) mend() {
 			continue
 		}
 		if set.positions() && w.withoutData(o.name) {
-			w.wish(&state.Restart{Namespace: namespace, Set: o.name, Anew: true})
+			w.wish(&state.Restart{Namespace: namespace, Set: o.name, Reform: true})
 		}
 		if !w.simpleRollouts {
 			w.wish(&state.PauseRollout{Namespace: namespace, Name: o.name})
