@@ -24,7 +24,7 @@ func (p *planner) ask(w *setPlan, m *state.Member, c state.AskHook, subject, run
 		return
 	}
 	if mine && a.State == spec.HookFailed {
-		p.waitBecause(w.s, subject, failed, "the %s hook of %s failed (attempt %d): %s", c.Hook, m.Name(), a.Times, spec.HintsIn(m.Namespace, a.Message))
+		p.waitBecause(w.s, subject, failed, "the %s hook of %s (attempt %d) %s", c.Hook, m.Name(), a.Times, state.HookFailure(c.Hook, spec.HintsIn(m.Namespace, a.Message)))
 		pause := minHookBackoff
 		for i := 1; i < a.Times && pause < maxHookBackoff; i++ {
 			pause *= 2

@@ -203,7 +203,7 @@ func TestAHookTakenOutLetsAllGo(t *testing.T) {
 	b.expect("let go [0 1], first 0")
 }
 
-// TestASetWithoutDataBeginsAnew: when all data was given up nobody can go first by it, and somebody has to say so.
+// TestASetWithoutDataBeginsReform: when all data was given up nobody can go first by it, and somebody has to say so.
 func TestASetWithoutDataBeginsAnew(t *testing.T) {
 	t.Parallel()
 	b := hookBench(t, 3, spec.HookPosition)
@@ -218,7 +218,7 @@ func TestASetWithoutDataBeginsAnew(t *testing.T) {
 	if got := b.waits(); !strings.Contains(got, "web PositionWaits") {
 		t.Fatalf("waits %q", got)
 	}
-	b.do(&state.Restart{Namespace: "default", Set: "web", Anew: true})
+	b.do(&state.Restart{Namespace: "default", Set: "web", Reform: true})
 	b.settle()
 	if m := b.member(0); !m.MayRun() || b.v.Set("default", "web").Formed {
 		t.Errorf("the set does not begin anew: %+v", m)
