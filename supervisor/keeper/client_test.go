@@ -15,16 +15,26 @@ import (
 // A keeper below MinProtocol would silently ignore limits and fences, so it gets no request.
 func TestClientRefusesOldKeeper(t *testing.T) {
 	t.Parallel()
-	refusesStart(t, keeper.MinProtocol-1, keeper.Start{})
+	refuses(t, keeper.MinProtocol-1, func(c *keeper.Client) error { return c.Start(t.Context(), keeper.Start{}) })
 }
 
 func TestOldKeeperStartsNothingIsolated(t *testing.T) {
 	t.Parallel()
-	refusesStart(t, 2, keeper.Start{Exec: keeper.Exec{Isolated: true}})
+	refuses(t, 2, func(c *keeper.Client) error {
+		return c.Start(t.Context(), keeper.Start{Exec: keeper.Exec{Isolated: true}})
+	})
 }
 
-// refusesStart checks that a keeper of an old protocol is not asked for s.
-func refusesStart(t *testing.T, protocol int, s keeper.Start) {
+func TestOldKeeperRunsNoTool(t *testing.T) {
+	t.Parallel()
+	refuses(t, 3, func(c *keeper.Client) error {
+		_, err := c.RunTool(t.Context(), keeper.Tool{})
+		return err
+	})
+}
+
+// refuses checks that a keeper of an old protocol does not receive the call.
+func refuses(t *testing.T, protocol int, call func(*keeper.Client) error) {
 	t.Helper()
 	socket := filepath.Join(t.TempDir(), "s")
 	l, err := net.Listen("unix", socket)
@@ -49,12 +59,12 @@ func refusesStart(t *testing.T, protocol int, s keeper.Start) {
 	}()
 	c := keeper.Dial(socket)
 	defer c.Close()
-	if err := c.Start(t.Context(), s); !errors.Is(err, keeper.ErrProtocol) {
+	if err := call(c); !errors.Is(err, keeper.ErrProtocol) {
 		t.Fatalf("got %v, want ErrProtocol", err)
 	}
 	c.Close()
 	l.Close()
-	if b := <-asked; bytes.Contains(b, []byte("start")) {
+	if b := <-asked; bytes.Count(b, []byte(`"op"`)) != bytes.Count(b, []byte(`"op":"hello"`)) {
 		t.Errorf("the keeper was asked for %s", b)
 	}
 }

@@ -19,6 +19,8 @@ type Tool struct {
 	// keeper dies.
 	Locks  []string `json:"locks,omitempty"`
 	Limits *Limits  `json:"limits,omitempty"` // nil = none
+	// PrivateNetwork gives the tool a network namespace with only a loopback interface. It requires root.
+	PrivateNetwork bool `json:"privateNetwork,omitempty"`
 	// Background marks work that the caller can repeat. An upgrade of the keeper kills such a tool instead of being
 	// refused, and the tool is logged only at debug level.
 	Background bool `json:"background,omitempty"`

@@ -45,7 +45,7 @@ func (p *process) beginStopWithHook(timeout time.Duration) {
 	p.killAt, p.killMax = signalBy.Add(grace), now.Add(extendTimes*min(timeout, maxStopCounted))
 	p.grace.set(p.stopSignal())
 	x := p.start.unpack().Exec
-	x.Argv, x.Env = h.Argv, mergeEnv(x.Env, h.Env)
+	x.Argv, x.Env = h.Argv, keeper.MergeEnv(x.Env, h.Env)
 	run := keeper.Run{Member: p.key.member, Process: p.key.process, Exec: x, Timeout: timeout, MaxOutput: 1, Fence: p.start.Fence}
 	if h.Timeout != 0 {
 		run.Timeout = min(timeout, h.Timeout)

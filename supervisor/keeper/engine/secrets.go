@@ -47,7 +47,7 @@ func (s lifeSecrets) giveTo(x *keeper.Exec) {
 		}
 	}
 	if len(vars) > 0 {
-		x.Env = mergeEnv(x.Env, vars)
+		x.Env = keeper.MergeEnv(x.Env, vars)
 	}
 }
 

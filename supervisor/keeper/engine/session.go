@@ -220,7 +220,7 @@ func sessionExec(process *keeper.Exec, q *keeper.Session) keeper.Exec {
 	e := *process
 	e.Mounts, e.ReadOnlyPaths, e.Volumes, e.Hostname = nil, nil, nil, ""
 	e.Argv = commandLine(q.Argv, q.Self)
-	e.Env = mergeEnv(process.Env, q.Env)
+	e.Env = keeper.MergeEnv(process.Env, q.Env)
 	return e
 }
 
@@ -230,15 +230,6 @@ func commandLine(argv []string, self bool) []string {
 		return append([]string{"supd-keeper"}, argv...)
 	}
 	return argv
-}
-
-// mergeEnv sets variables, in place of those of the same name.
-func mergeEnv(env, set []string) []string {
-	out := slices.DeleteFunc(slices.Clone(env), func(kv string) bool {
-		name, _, _ := strings.Cut(kv, "=")
-		return slices.ContainsFunc(set, func(s string) bool { return strings.HasPrefix(s, name+"=") })
-	})
-	return append(out, set...)
 }
 
 // wait returns when the command and its leftovers have exited.

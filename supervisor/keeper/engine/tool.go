@@ -19,6 +19,7 @@ import (
 	"supd/supervisor/keeper"
 	"supd/supervisor/keeper/cgroup"
 	"supd/supervisor/keeper/launch"
+	"supd/supervisor/keeper/network"
 	"supd/supervisor/keeper/proc"
 )
 
@@ -89,6 +90,15 @@ func (k *Keeper) startTool(t *keeper.Tool, files []int) (*session, error) {
 	}
 	if k.sessions.upgrading.Load() {
 		return nil, fmt.Errorf("%w: %v. Retry in a few seconds", keeper.ErrBusy, errQuiesced)
+	}
+	if t.PrivateNetwork {
+		if n.Network, err = network.NewNamespace(); err == nil {
+			defer n.Network.Close()
+			err = network.Inside(n.Network, network.LoopbackUp)
+		}
+		if err != nil {
+			return nil, &keeper.ErrExec{Step: "namespace", Err: err}
+		}
 	}
 	s := k.newSession(key{t.Member, t.Name})
 	id := rand.Text()[:8]

@@ -107,6 +107,12 @@ func (l Link) configureHostEnd(end netlink.Link, mtu int, r *repairs) error {
 	return err
 }
 
+// LoopbackUp enables the loopback interface of this thread's namespace.
+func LoopbackUp() error {
+	const loopbackIndex = 1
+	return netlink.LinkSetUp(&netlink.Device{LinkAttrs: netlink.LinkAttrs{Index: loopbackIndex}})
+}
+
 // configureMemberEnd runs inside the member's namespace.
 func (l Link) configureMemberEnd(mtu int, r *repairs) error {
 	end, err := findLink(memberEnd)
@@ -116,8 +122,7 @@ func (l Link) configureMemberEnd(mtu int, r *repairs) error {
 	if end == nil {
 		return errNoLink
 	}
-	const loopbackIndex = 1
-	err = errors.Join(netlink.LinkSetUp(&netlink.Device{LinkAttrs: netlink.LinkAttrs{Index: loopbackIndex}}), bringUp(end, l.mac(memberSide), mtu, r))
+	err = errors.Join(LoopbackUp(), bringUp(end, l.mac(memberSide), mtu, r))
 	for _, ip := range l.ips() {
 		err = errors.Join(err, r.note("member's address", addAddress(end, ip, unix.RT_SCOPE_UNIVERSE)),
 			pin(end, l.gateway(ip), l.mac(hostSide)), routeByDefault(end, l.gateway(ip), r))

@@ -1,0 +1,15 @@
+package keeper
+
+import (
+	"slices"
+	"strings"
+)
+
+// MergeEnv sets variables, in place of those of the same name.
+func MergeEnv(env, set []string) []string {
+	out := slices.DeleteFunc(slices.Clone(env), func(kv string) bool {
+		name, _, _ := strings.Cut(kv, "=")
+		return slices.ContainsFunc(set, func(s string) bool { return strings.HasPrefix(s, name+"=") })
+	})
+	return append(out, set...)
+}
