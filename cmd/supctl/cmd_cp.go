@@ -27,6 +27,10 @@ func (a *app) cpCommand() *cobra.Command {
 view and permissions of the member's main process, or of the process named by -c. A relative
 PATH is resolved from the working directory of that process.
 
+The member must be running, or must have volumes and have been stopped with supctl stop. A
+stopped member allows one exec or cp session at a time, and does not start until that session
+has ended.
+
 If the destination is an existing directory, the source is copied into it. To copy only the
 contents of a directory, write DIR/. as the source. Write ./NAME for a local file whose name
 contains a colon.
@@ -36,8 +40,8 @@ and holes in sparse files are preserved, but ownership is not. Sockets, pipes an
 skipped. The setuid and setgid bits are preserved only when you copy into a member and the file
 has the same owner and group there.
 
-Exit status: 0 success, 1 copy incomplete, 2 usage error, 3 not found, 4 member not running,
-5 daemon or node unreachable.`,
+Exit status: 0 success, 1 copy incomplete, 2 usage error, 3 not found, 4 member neither running
+nor stopped, or refused, 5 daemon or node unreachable.`,
 		Example: `  supctl cp web.conf web-0:/etc/web/
   supctl cp web-0:data ./data-of-web-0
   supctl cp db-0:/var/lib/db/dump.sql . -c main`,

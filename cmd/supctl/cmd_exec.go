@@ -44,10 +44,14 @@ name, environment and limits as the member's main process, or the process named 
 When the command exits, any processes that it left behind are killed. The command itself is
 killed if you interrupt supctl or if the member's process exits.
 
+If the member was stopped with supctl stop, the command runs on its volumes, for example to
+restore a backup. A stopped member allows one exec or cp session at a time, and does not start
+until that session has ended.
+
 Exit status: the exit status of the command, or 128 plus the signal number if it was killed by
 a signal. If the command could not run: 126 not executable, 127 command not found, 1 failure,
-2 usage error, 3 member or process not found, 4 member not running, refused or access revoked,
-5 daemon or node unreachable.`,
+2 usage error, 3 member or process not found, 4 member neither running nor stopped, refused or
+access revoked, 5 daemon or node unreachable.`,
 		Example: `  supctl exec web-0 ls -l
   supctl exec -it web-0 -- sh
   supctl exec -i db-0 -c main -- psql < dump.sql`,

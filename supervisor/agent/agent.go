@@ -17,6 +17,8 @@
 //	renewal   the leader goroutine, its timer     the keeper's lease deadline  with Run
 //	contact   its timer                           keeper reachability          with Run
 //	reporter  the loop, its timer                 sent and accepted reports    with Run
+//	session   Views.Changed, one per session on   -                            with the session
+//	          a stopped member
 //	trash     Views.Changed, its timer            volumes being released       with Run
 package agent
 
@@ -59,6 +61,7 @@ type Keeper interface {
 	GiveUp(ctx context.Context, member string, epoch uint64, locks ...string) error
 	Forget(ctx context.Context, member, process string) error
 	Exec(ctx context.Context, s keeper.Session, files ...*os.File) (*keeper.OpenSession, error)
+	RunTool(ctx context.Context, t keeper.Tool, files ...*os.File) (*keeper.OpenSession, error)
 	Outdated(ctx context.Context) ([]keeper.OutdatedProcess, error)
 }
 

@@ -3,9 +3,10 @@ package agent
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io/fs"
 	"os"
+	"sync/atomic"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -13,6 +14,7 @@ import (
 	"supd/supervisor/api"
 	"supd/supervisor/keeper"
 	"supd/supervisor/spec"
+	"supd/supervisor/sys/retry"
 )
 
 // Session is a command running in a member on this node. The caller uses and closes its files. With a terminal, Stdin
@@ -21,37 +23,73 @@ type Session struct {
 	Stdin, Stdout, Stderr *os.File
 	tty                   bool
 	open                  *keeper.OpenSession
+	release               func()                     // lets a stopped member start again; may be called more than once
+	ended                 atomic.Pointer[spec.Error] // why the agent has hung up, or nil
 }
 
-// Exec runs a command alongside a running process of a member on this node.
+// execPatience is how long Exec retries after a transient refusal. It covers a View that lags behind the client's, and
+// the second that the previous session has to exit.
+const execPatience = 3 * time.Second
+
+// transient is a refusal that often clears within moments.
+type transient struct{ error }
+
+// Exec runs a command in a member on this node: alongside a running process, or on the volumes of a member that a user
+// has stopped.
 func (a *Agent) Exec(ctx context.Context, namespace, member string, o api.ExecOptions) (*Session, error) {
 	k, err := reconcile.ParseKey(namespace, member)
 	if err != nil {
 		return nil, err
 	}
-	process, err := a.processFor(k, o.Process)
-	if err != nil {
-		return nil, err
-	}
-	if m := a.o.Views.View().Member(namespace, k.Set, k.Ordinal); m != nil && m.Node != a.o.Node {
-		return nil, spec.Errorf(spec.CodeNotFound, "member %s is on node %s, not on %s", member, m.Node, a.o.Node)
-	}
-	s := &Session{tty: o.TTY}
+	s := &Session{tty: o.TTY, release: func() {}}
 	theirs, err := s.files(o)
 	defer closeFiles(theirs)
 	if err != nil {
 		s.Close()
 		return nil, spec.Errorf(spec.CodeInternal, "cannot run a command in member %s: %v", member, err)
 	}
-	q := keeper.Session{Member: k.String(), Process: process, Argv: o.Command, Self: o.Copy}
-	if o.TTY && o.Term != "" {
-		q.Env = []string{"TERM=" + o.Term}
-	}
-	if s.open, err = a.o.Keeper.Exec(ctx, q, theirs...); err != nil {
+	for try, until := 1, time.Now().Add(execPatience); ; try++ {
+		if err = a.openSession(ctx, s, k, o, theirs); err == nil {
+			return s, nil
+		}
+		if t, ok := errors.AsType[transient](err); ok {
+			if err = t.error; time.Now().Before(until) && retry.Pause(ctx, retry.Backoff(try, 20*time.Millisecond, 500*time.Millisecond)) {
+				continue
+			}
+		}
 		s.Close()
-		return nil, execError(member, o, err)
+		return nil, err
 	}
-	return s, nil
+}
+
+// openSession makes one attempt to start the command.
+func (a *Agent) openSession(ctx context.Context, s *Session, k reconcile.Key, o api.ExecOptions, files []*os.File) error {
+	process, err := a.processFor(k, o.Process)
+	if err != nil {
+		return err
+	}
+	v := a.o.Views.View()
+	switch m := v.Member(k.Namespace, k.Set, k.Ordinal); {
+	case m != nil && m.Node != a.o.Node:
+		return spec.Errorf(spec.CodeNotFound, "member %s is on node %s, not on %s", k.Name(), m.Node, a.o.Node)
+	case reconcile.StoppedByUser(v, m):
+		return a.execStopped(ctx, s, k, process, o, files)
+	}
+	q := keeper.Session{Member: k.String(), Process: process, Argv: o.Command, Env: terminalEnv(o), Self: o.Copy}
+	switch s.open, err = a.o.Keeper.Exec(ctx, q, files...); {
+	case err == nil:
+		return nil
+	case errors.Is(err, keeper.ErrBusy), errors.Is(err, keeper.ErrNotFound):
+		return notRunning(v, k, o, err)
+	}
+	return execError(k.Name(), o, err)
+}
+
+func terminalEnv(o api.ExecOptions) []string {
+	if !o.TTY || o.Term == "" {
+		return nil
+	}
+	return []string{"TERM=" + o.Term}
 }
 
 // execError converts the keeper's error into an API error.
@@ -64,11 +102,8 @@ func execError(member string, o api.ExecOptions, err error) error {
 		if errors.Is(err, fs.ErrNotExist) {
 			e.Reason = api.ReasonNoCommand
 		}
-	case errors.Is(err, keeper.ErrBusy), errors.Is(err, keeper.ErrProtocol):
+	case errors.Is(err, keeper.ErrProtocol):
 		e.Code = spec.CodeRefused
-	case errors.Is(err, keeper.ErrNotFound):
-		e.Code = spec.CodeRefused
-		e.Message = fmt.Sprintf("cannot run %s: member %s is not running. For details, run: supctl explain %s", o.Command[0], member, member)
 	case errors.Is(err, keeper.ErrInvalid):
 		e.Code = spec.CodeInvalid
 	case errors.Is(err, keeper.ErrDown):
@@ -138,6 +173,10 @@ func (s *Session) Files() (stdin, stdout, stderr *os.File) { return s.Stdin, s.S
 // Wait returns the command's exit status. It fails if the session was closed or the keeper connection was lost.
 func (s *Session) Wait() (api.ExecResult, error) {
 	res, err := s.open.Wait()
+	s.release()
+	if why := s.ended.Load(); err != nil && why != nil {
+		return api.ExecResult{}, why
+	}
 	if err != nil {
 		return api.ExecResult{}, spec.Errorf(spec.CodeInternal, "cannot get the exit status of the command: %v", err)
 	}
@@ -154,6 +193,7 @@ func (s *Session) Close() {
 	if s.open != nil {
 		s.Hangup()
 	}
+	s.release()
 	closeFiles([]*os.File{s.Stdin, s.Stdout, s.Stderr})
 }
 

@@ -25,6 +25,8 @@ type tools struct {
 	inbox  *inbox
 	starts keeper.Slots
 	stops  keeper.Slots // separate, so that no stop waits for a start
+
+	sessions stoppedSessions
 }
 
 // job carries out one step. It works on copies, because the loop owns the runtime.

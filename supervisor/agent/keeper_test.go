@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -30,6 +31,7 @@ type fakeKeeper struct {
 	// onStart and onRun answer instead, when set.
 	onStart func(keeper.Start) error
 	onRun   func(context.Context, keeper.Run) (keeper.RunResult, error)
+	onTool  func(keeper.Tool) error
 	down    bool
 	// unguarded: an older keeper, whose fence ends with itself.
 	unguarded bool
@@ -367,7 +369,12 @@ func (k *fakeKeeper) Run(ctx context.Context, r keeper.Run) (keeper.RunResult, e
 func (k *fakeKeeper) Exec(context.Context, keeper.Session, ...*os.File) (*keeper.OpenSession, error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	return nil, k.call("exec")
+	return nil, cmp.Or(k.call("exec"), keeper.ErrNotFound)
+}
+
+// RunTool runs nothing, and fails with the error of onTool.
+func (k *fakeKeeper) RunTool(_ context.Context, t keeper.Tool, _ ...*os.File) (*keeper.OpenSession, error) {
+	return nil, k.onTool(t)
 }
 
 func (k *fakeKeeper) Hello(context.Context) (keeper.Info, error) {

@@ -33,6 +33,7 @@ type outcome struct {
 	called       *hooks.Call           // set for the end of a hook, not of a step
 	access       *accessResult         // set for the end of checkAccess, not of a step
 	secrets      *secretsCheck         // set for the end of checkSecrets, not of a step
+	session      bool                  // set for the end of a session on a stopped member, not of a step
 	orphan       *state.RunningMember
 	exec         reconcile.ExecID // the exec that the step applied to
 }
@@ -340,6 +341,10 @@ func (a *Agent) finish(o outcome, now time.Time) {
 	}
 	if o.secrets != nil {
 		a.takeSecrets(r, *o.secrets)
+		return
+	}
+	if o.session { // it may have created the run directory, and a start may be waiting for it
+		r.hasRunDir, r.retry = true, time.Time{}
 		return
 	}
 	current := o.assigned == r.assigned

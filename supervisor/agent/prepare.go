@@ -106,7 +106,7 @@ func (p *prepared) probesCurrent(process string, wanted reconcile.Probes) bool {
 // prepare runs the checks and sets up the volumes, directories and files for a start. If none of the member's processes
 // is running yet, it then runs the start hooks and the init steps.
 func (j job) prepare(ctx context.Context) (p *prepared, results reconcile.HookResults, err error) {
-	r, err := j.disk.Prepare(ctx)
+	r, err := j.prepareDisk(ctx)
 	if err == nil && j.step.Init {
 		results, err = j.hooks.BeforeStart(ctx, r)
 	}
@@ -116,9 +116,16 @@ func (j job) prepare(ctx context.Context) (p *prepared, results reconcile.HookRe
 	return j.prepared(r), results, nil
 }
 
+func (j job) prepareDisk(ctx context.Context) (*render.Rendering, error) {
+	if err := j.sessions.mayPrepare(j.key); err != nil {
+		return nil, err
+	}
+	return j.disk.Prepare(ctx)
+}
+
 // heldHooks prepares the directories and files of a member whose start is held, and runs its hooks on them.
 func (j job) heldHooks(ctx context.Context) (reconcile.HookResults, error) {
-	r, err := j.disk.Prepare(ctx)
+	r, err := j.prepareDisk(ctx)
 	if err != nil {
 		return reconcile.HookResults{}, err
 	}

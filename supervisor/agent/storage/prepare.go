@@ -24,6 +24,9 @@ func (mb *Member) Prepare(ctx context.Context) (*render.Rendering, error) {
 	if err != nil {
 		return nil, err
 	}
+	if err := mb.discardScratch(); err != nil {
+		return nil, err
+	}
 	if err := mb.makeDirs(owner); err != nil {
 		return nil, err
 	}

@@ -11,13 +11,20 @@ import (
 	"supd/supervisor/agent/render"
 )
 
-// makeDirs creates the member's run and log directories, and recreates its scratch directories empty.
-func (mb *Member) makeDirs(owner render.Account) error {
-	if _, err := os.Lstat(mb.rd.Dir()); err == nil {
-		if err := errors.Join(mb.sweep(), mb.discard(mb.rd.TmpDir())); err != nil {
-			return err
-		}
+// discardScratch removes the member's scratch directories and its private /tmp.
+func (mb *Member) discardScratch() error {
+	if _, err := os.Lstat(mb.rd.Dir()); err != nil {
+		return nil //nolint:nilerr // it is missing, or makeDirs reports the problem
 	}
+	err := errors.Join(mb.sweep(), mb.discard(mb.rd.TmpDir()))
+	for _, s := range mb.part.Template.Scratch {
+		err = errors.Join(err, mb.discard(mb.rd.Scratch(s.Name)))
+	}
+	return err
+}
+
+// makeDirs creates those of the member's run, log and scratch directories that are missing.
+func (mb *Member) makeDirs(owner render.Account) error {
 	passable := []string{filepath.Dir(mb.rd.LogDir()), filepath.Dir(mb.rd.Dir()), mb.rd.Dir()}
 	if len(mb.part.Template.Scratch) > 0 {
 		passable = append(passable, mb.rd.Scratch(""))
@@ -30,15 +37,14 @@ func (mb *Member) makeDirs(owner render.Account) error {
 	if err := render.MakeDir(mb.rd.LogDir(), 0o750); err != nil {
 		return err
 	}
-	if err := mb.rd.MakeTmp(); err != nil {
+	if err := mb.rd.MakeTmp(); err != nil && !errors.Is(err, os.ErrExist) {
 		return err
 	}
 	for _, s := range mb.part.Template.Scratch {
 		path := mb.rd.Scratch(s.Name)
-		if err := mb.discard(path); err != nil {
-			return err
-		}
-		if err := os.Mkdir(path, 0o700); err != nil {
+		if err := os.Mkdir(path, 0o700); errors.Is(err, os.ErrExist) {
+			continue
+		} else if err != nil {
 			return fmt.Errorf("cannot create scratch directory %s: %w", s.Name, err)
 		}
 		if owner.Set {
