@@ -172,6 +172,7 @@ func (t *tx) observeCopy(old *Volume, r VolumeReport) {
 	case VolumeCopying:
 	case VolumePrimed:
 		c.Stage = CopyPrimed
+		t.event(v.Namespace, "volume/"+v.Name(), "FirstCopyDone", "finished the first copy. The remaining changes are copied when member %s has stopped", v.Member())
 	case VolumeCopied:
 		c.Stage, c.Epoch, v.Path = CopyComplete, r.Epoch, r.Path
 	case VolumeCopyFailed:

@@ -69,7 +69,7 @@ func (v *View) Healthy(m *Member) (ok bool, reason, message string) {
 	case m.Desired == DesiredReserved:
 		return false, spec.ReasonNotStarted, "the member has not been started yet"
 	case m.StoppedForMove() && m.Down():
-		return false, spec.ReasonMovingData, "the member is stopped for its " + m.Move.Noun() + " to node " + m.Move.To
+		return false, spec.ReasonMovingData, "the member is stopped for its " + m.Move.Noun()
 	case m.Desired == DesiredStop && m.Down() && v.DrainStops(m):
 		return false, spec.ReasonDrained, "node " + n.Name + " is drained, and the member stays stopped until you run: supctl node uncordon " + n.Name
 	case m.Stopping():

@@ -10,7 +10,7 @@ import (
 func (s *Set) ProgressDeadline() time.Duration { return s.Spec.StalledAfter() }
 
 // Moved returns when a set last made progress: its definition changed, or a member was reserved, asked to stop,
-// started, became available or became unhealthy. During a rollout a flapping member is not progress. It counts as newly
+// started, moved, became available or became unhealthy. During a rollout a flapping member is not progress. It counts as newly
 // unhealthy only if it was healthy for a whole deadline, and as available only once it is proven.
 func (v *View) Moved(s *Set, now time.Time) time.Time {
 	at := spec.Later(spec.Later(s.ScaledAt, s.UpdatedAt), s.ResumedAt)
@@ -24,7 +24,13 @@ func (v *View) Moved(s *Set, now time.Time) time.Time {
 }
 
 func (v *View) memberMoved(s *Set, m *Member, now time.Time) time.Time {
+	if m.StoppedForMove() { // the move has its own deadline
+		return now
+	}
 	at := m.CreatedAt
+	if m.LastMove != nil && !m.LastMove.Move.StoppedAt.IsZero() {
+		at = spec.Later(at, m.LastMove.At)
+	}
 	if n := v.Node(m.Node); n != nil && n.State != spec.NodeReady {
 		at = spec.Later(at, n.Since)
 	}

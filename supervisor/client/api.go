@@ -55,6 +55,11 @@ type (
 	Start              = api.Start
 	Move               = api.Move
 	ConfirmMoveRequest = api.ConfirmMoveRequest
+	MoveLimits         = api.MoveLimits
+	MoveRequest        = api.MoveRequest
+	RebuildRequest     = api.RebuildRequest
+	MovePlan           = api.MovePlan
+	DrainPlan          = api.DrainPlan
 	Resource           = api.Resource
 	LogOptions         = api.LogOptions
 	ExecOptions        = api.ExecOptions

@@ -179,6 +179,9 @@ type MemberStatus struct {
 	Log string `json:"log,omitempty"`
 	// Stopped is set from supctl stop, of the member or its set, until supctl start.
 	Stopped *Stopped `json:"stopped,omitempty"`
+	// Move is the move or rebuild in progress, and LastMove the latest one that has ended.
+	Move     *MoveStatus `json:"move,omitempty"`
+	LastMove *MoveStatus `json:"lastMove,omitempty"`
 	// Role is the result of the member's role probe, or "" if it is unknown.
 	Role string `json:"role"`
 	// MayStop is null if no process has a mayStop probe.
@@ -314,7 +317,7 @@ type NodeSpec struct {
 	Address  string            `json:"address"`
 	Labels   map[string]string `json:"labels"`
 	Cordoned bool              `json:"cordoned"`
-	// Draining means that the node's members are stopped, and none are started, until it is uncordoned.
+	// Draining means that the node's members are stopped or moved, and it gets no others until it is uncordoned.
 	Draining bool `json:"draining"`
 }
 
@@ -342,6 +345,8 @@ type NodeStatus struct {
 	Drained    bool   `json:"drained"`
 	Drain      *Asked `json:"drain,omitempty"`
 	DrainWaits []Wait `json:"drainWaits,omitempty"`
+	// DrainMoves means that the drain moves members with volumes to other nodes. It is complete when all have moved.
+	DrainMoves bool `json:"drainMoves,omitempty"`
 	// Progress is set while a drain is under way.
 	Progress *Progress `json:"progress,omitempty"`
 

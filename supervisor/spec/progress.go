@@ -9,6 +9,8 @@ const (
 	WorkScaleDown = "scale-down"
 	WorkDeletion  = "deletion"
 	WorkDrain     = "drain"
+	WorkMove      = "move"
+	WorkRebuild   = "rebuild"
 )
 
 // Progress is the progress of a long-running operation, counted in members.
