@@ -100,7 +100,7 @@ func (t *tx) restoreSet(s *View, old *Set) {
 		return
 	}
 	next := *old
-	next.AcceptLost, next.Gone, next.ScaledAt, next.UpdatedAt = nil, nil, t.now, t.now
+	next.AcceptLost, next.Gone, next.LastCopy, next.ScaledAt, next.UpdatedAt = nil, nil, nil, t.now, t.now
 	next.Meta.Generation++
 	if now := t.Set(ns, name); now != nil {
 		if err := checkFixed(now, old); err != nil {
@@ -113,7 +113,7 @@ func (t *tx) restoreSet(s *View, old *Set) {
 		}
 		next.Meta.UID, next.Meta.CreatedAt = now.Meta.UID, now.Meta.CreatedAt
 		next.Meta.Generation = max(now.Meta.Generation, old.Meta.Generation) + 1
-		next.Current, next.Formed = now.Current, now.Formed
+		next.Current, next.Formed, next.LastCopy = now.Current, now.Formed, now.LastCopy
 		next.Gone, next.HookFormed, next.Backups = now.Gone, now.HookFormed, now.Backups
 		next.AcceptLost, next.Stopped, next.MemberStops = now.AcceptLost, now.Stopped, now.MemberStops
 		if now.OriginalShape != nil { // it lists all directories that members may have

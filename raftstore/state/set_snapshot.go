@@ -19,8 +19,9 @@ type Snapshot struct {
 	Operation string    `json:"operation"`
 	Name      string    `json:"name"`
 	At        time.Time `json:"at"`
-	// Revision is the number of the newest revision that a member had run, or 0 if that is unknown.
-	Revision uint64 `json:"revision,omitempty"`
+	// Revision is the hash of the newest revision that a member had run, or "" if that is unknown. A number would name
+	// another revision after the set was deleted and created again.
+	Revision string `json:"revision,omitempty"`
 	// Volumes is how many volumes the snapshot was taken of.
 	Volumes int `json:"volumes"`
 }
@@ -62,6 +63,35 @@ type SetCopy struct {
 // Noun is "snapshot" or "restore".
 func (op *SetCopy) Noun() string { return strings.ToLower(string(op.Purpose)) }
 
+// CopyRecord is the request for a snapshot or a restore, and its outcome.
+type CopyRecord struct {
+	Operation string      `json:"operation"`
+	Purpose   CopyPurpose `json:"purpose"`
+	Snapshot  string      `json:"snapshot"`
+	Asked     Freeze      `json:"asked"`
+	// EndedAt is zero while the operation is in progress.
+	EndedAt time.Time `json:"endedAt,omitzero"`
+	// Cancelled means that the set's volumes are unchanged. Failure is as in CancelCopy.
+	Cancelled bool   `json:"cancelled,omitempty"`
+	Failure   string `json:"failure,omitempty"`
+}
+
+func (t *tx) recordSetCopy(old *Set, operation string, purpose CopyPurpose, snapshot string) {
+	s := *old
+	s.LastCopy = &CopyRecord{Operation: operation, Purpose: purpose, Snapshot: snapshot, Asked: Freeze{Who: t.e.Who, Why: t.e.Why, Since: t.now}}
+	t.noteSet(&s)
+}
+
+func (t *tx) recordOutcome(op *SetCopy, cancelled bool, failure string) {
+	old := t.Set(op.Namespace, op.Set)
+	if old == nil || old.LastCopy == nil {
+		return
+	}
+	s, r := *old, *old.LastCopy
+	r.EndedAt, r.Cancelled, r.Failure, s.LastCopy = t.now, cancelled, failure, &r
+	t.noteSet(&s)
+}
+
 // SetCopyOf returns the snapshot or restore that is in progress for a set, or nil.
 func (v *View) SetCopyOf(ns, set string) *SetCopy {
 	copies := slices.Collect(walk(v.copies, key(ns, set)+"/"))
@@ -101,13 +131,14 @@ func (c *BeginSnapshot) apply(t *tx) *spec.Error {
 	why := t.whyNotCopySet(s)
 	snapshot := &Snapshot{Operation: c.Operation, Name: c.Name, At: t.now}
 	var sources []*Volume
+	var newest uint64
 	for _, m := range t.SetMembers(c.Namespace, c.Set) {
 		why = cmp.Or(why, t.uncreatedVolume(m), t.nodeObstacle(m.Node))
 		if name := t.AbandonedVolume(s, m); name != "" {
 			why = cmp.Or(why, "volume "+name+" was abandoned and has not been replaced yet")
 		}
-		if r := t.Revision(c.Namespace, c.Set, m.Revision); r != nil {
-			snapshot.Revision = max(snapshot.Revision, r.Number)
+		if r := t.Revision(c.Namespace, c.Set, m.Revision); r != nil && r.Number > newest {
+			newest, snapshot.Revision = r.Number, r.Hash
 		}
 		sources = append(sources, t.MemberVolumes(c.Namespace, c.Set, m.Ordinal)...)
 	}
@@ -122,6 +153,7 @@ func (c *BeginSnapshot) apply(t *tx) *spec.Error {
 			return err
 		}
 	}
+	t.recordSetCopy(s, c.Operation, ForSnapshot, c.Name)
 	t.event(c.Namespace, "statefulset/"+c.Set, "SnapshotRequested", "taking snapshot %s of the set's volumes", c.Name)
 	return nil
 }
@@ -149,11 +181,14 @@ func (c *BeginRestore) apply(t *tx) *spec.Error {
 	}
 	snapshot, ok := t.SnapshotNamed(c.Namespace, c.Set, c.Snapshot)
 	if !ok {
-		return notFound("snapshot", c.Namespace, c.Snapshot+" of statefulset "+c.Set)
+		err := notFound("snapshot", c.Namespace, c.Snapshot+" of statefulset "+c.Set)
+		err.Message += ". To list the set's snapshots, run: supctl volume snapshots " + spec.WithNamespace(c.Set, c.Namespace)
+		return err
 	}
 	why := t.whyNotCopySet(s)
 	if len(snapshot.Stored) != snapshot.Volumes {
-		why = fmt.Sprintf("only %d of its %d volumes are left, because the others were released", len(snapshot.Stored), snapshot.Volumes)
+		why = fmt.Sprintf("the snapshot has only %d of its %d volumes, because the rest were released. If they are still in the trash, run: supctl volume undo-release --snapshot %s %s",
+			len(snapshot.Stored), snapshot.Volumes, c.Snapshot, spec.WithNamespace(c.Set, c.Namespace))
 	}
 	for _, vol := range snapshot.Stored {
 		why = cmp.Or(why, t.nodeObstacle(vol.Node))
@@ -166,6 +201,7 @@ func (c *BeginRestore) apply(t *tx) *spec.Error {
 			return err
 		}
 	}
+	t.recordSetCopy(s, c.Operation, ForRestore, c.Snapshot)
 	t.event(c.Namespace, "statefulset/"+c.Set, "RestoreRequested", "restoring the set's volumes from snapshot %s", c.Snapshot)
 	return nil
 }
@@ -177,7 +213,7 @@ func (v *View) whyNotCopySet(s *Set) string {
 		return "a " + op.Noun() + " of the set is in progress. Try again when it has finished"
 	}
 	if s.Stopped == nil {
-		return "the set must be stopped, so that its volumes are consistent with each other. To stop it, run: supctl stop --wait " + spec.WithNamespace(name, ns)
+		return "the set must be stopped, so that its volumes are consistent with each other. To stop it, run: supctl stop " + spec.WithNamespace(name, ns)
 	}
 	for _, m := range v.SetMembers(ns, name) {
 		switch {
@@ -201,6 +237,9 @@ func (v *View) nodeObstacle(node string) string {
 	return ""
 }
 
+// resizeFirst is the advice for a set whose members differ from a snapshot's. A stopped set neither adds nor removes members.
+const resizeFirst = "Scale the set to the snapshot's size, start it so that the change takes effect, and stop it again"
+
 // restoreObstacle returns a clause that says why the members of s cannot use these volumes in place of theirs, or "".
 func (v *View) restoreObstacle(s *Set, volumes []*Volume) string {
 	ns, name := s.Meta.Namespace, s.Meta.Name
@@ -209,25 +248,45 @@ func (v *View) restoreObstacle(s *Set, volumes []*Volume) string {
 		have[vol.ClaimName()], nodeOf[vol.Ordinal] = true, vol.Node
 		own := v.Volume(ns, vol.ClaimName())
 		switch m := v.Member(ns, name, vol.Ordinal); {
-		case m == nil || m.Desired == DesiredGone || m.Left():
-			return "the snapshot has a volume for member " + vol.Member() + ", which the set no longer has. Scale the set to its earlier size first"
+		case m == nil || !s.Wants(m.Ordinal) || m.Desired == DesiredGone || m.Left():
+			return "the snapshot has a volume for member " + vol.Member() + ", which the set no longer has. " + resizeFirst
 		case own == nil && !hasVolume(s.Spec.Volumes, vol.Template), own != nil && (own.Member() != vol.Member() || !own.inUse()):
-			return "the snapshot has volume " + vol.ClaimName() + ", which the set no longer uses. Apply the earlier definition first"
+			return "the snapshot has volume " + vol.ClaimName() + ", which the set no longer uses. Apply a definition with the snapshot's volumes first"
 		}
+	}
+	if why := v.uncoveredOrdinal(s, nodeOf); why != "" {
+		return why
 	}
 	leaves := func(m *Member) bool { return m.Namespace == ns && m.Set == name && nodeOf[m.Ordinal] != m.Node }
 	for _, m := range v.SetMembers(ns, name) {
 		needed := xslices.Map(s.Spec.Volumes, func(vs spec.VolumeSpec) string { return spec.VolumeName(vs.Name, name, m.Ordinal) })
 		for _, claim := range append(needed, namesOf(v.MemberVolumes(ns, name, m.Ordinal))...) {
 			if !have[claim] {
-				return "the snapshot does not include volume " + claim + ". Return the set to its earlier size and volumes first"
+				return "the snapshot does not include volume " + claim + ". Apply a definition with the snapshot's volumes, start the set, and stop it again"
 			}
 		}
 		if to := v.Node(nodeOf[m.Ordinal]); to != nil && to.Name != m.Node {
-			if why := v.arrivalObstacle(s, m, to, leaves); why != "" {
+			why := v.arrivalObstacle(s, m, to, leaves)
+			if to.Cordoned {
+				why = "node " + to.Name + " is cordoned"
+			}
+			if why != "" {
 				return "member " + m.Name() + " cannot return to the snapshot's node, because " + why
 			}
 		}
+	}
+	return ""
+}
+
+// uncoveredOrdinal returns a clause about the first present or desired member of s that is not in covered, or "". Such a
+// member would start on data from another time than the others.
+func (v *View) uncoveredOrdinal(s *Set, covered map[int]string) string {
+	ordinals := xslices.Map(v.SetMembers(s.Meta.Namespace, s.Meta.Name), func(m *Member) int { return m.Ordinal })
+	for ordinal := s.Start(); s.Wants(ordinal); ordinal++ {
+		ordinals = append(ordinals, ordinal)
+	}
+	if ordinal, ok := xslices.Find(ordinals, func(ordinal int) bool { return covered[ordinal] == "" }); ok {
+		return "the snapshot has no volumes for member " + spec.MemberName(s.Meta.Name, ordinal) + ". " + resizeFirst
 	}
 	return ""
 }
@@ -258,10 +317,13 @@ func (v *View) SetCopyObstacle(op *SetCopy) string {
 }
 
 // SetCopied reports whether all copies of a snapshot or restore are complete and up to date.
-func (v *View) SetCopied(op *SetCopy) bool {
-	return !slices.ContainsFunc(op.Copies, func(vol *Volume) bool {
+func (v *View) SetCopied(op *SetCopy) bool { return v.CompleteCopies(op) == len(op.Copies) }
+
+// CompleteCopies counts the copies of a snapshot or restore that are complete and up to date.
+func (v *View) CompleteCopies(op *SetCopy) int {
+	return xslices.Count(op.Copies, func(vol *Volume) bool {
 		m := v.Member(vol.Namespace, vol.Set, vol.Ordinal)
-		return m == nil || !vol.currentFor(m)
+		return m != nil && vol.currentFor(m)
 	})
 }
 
@@ -275,6 +337,7 @@ func (t *tx) completeSnapshot(op *SetCopy) {
 		v.Copy, v.Made, v.Marked, v.LastEpoch, v.Reason, v.Message = nil, true, true, old.Copy.Epoch, "", ""
 		t.moveVolume(v, spec.VolumeSnapshot)
 	}
+	t.recordOutcome(op, false, "")
 	t.event(op.Namespace, "statefulset/"+op.Set, "SnapshotTaken", "snapshot %s is complete", op.Copies[0].Snapshot.Name)
 }
 
@@ -292,6 +355,7 @@ func (t *tx) completeRestore(c *SwitchVolumes) *spec.Error {
 		m.VolumesState, m.Fresh = "returned", false
 		t.useCopies(&m)
 	}
+	t.recordOutcome(op, false, "")
 	t.event(c.Namespace, "statefulset/"+c.Set, "SnapshotRestored", "restored the set's volumes from snapshot %s. The previous volumes are kept until you release them", snapshot.Name)
 	return nil
 }
@@ -299,6 +363,7 @@ func (t *tx) completeRestore(c *SwitchVolumes) *spec.Error {
 // cancelSetCopy ends a snapshot or restore without changing the set's volumes. failure is as in CancelCopy.
 func (t *tx) cancelSetCopy(op *SetCopy, failure string) {
 	t.discardCopies(op.Copies)
+	t.recordOutcome(op, true, failure)
 	if failure == "" {
 		t.event(op.Namespace, "statefulset/"+op.Set, "CopyCancelled", "%s cancelled by a user. The set's volumes are unchanged", op.Noun())
 		return

@@ -151,7 +151,7 @@ func (v *View) usedVolumes(ns string) (n int64) {
 	for vol := range v.Volumes(ns) {
 		s := v.Set(ns, vol.Set)
 		desired := s != nil && s.Wants(vol.Ordinal) && !vol.Aside && !vol.InTrash() && hasVolume(s.Spec.Volumes, vol.Template)
-		if !desired && vol.AbandonedAt.IsZero() || vol.keptSnapshot() {
+		if !desired && vol.AbandonedAt.IsZero() || vol.Snapshot != nil {
 			n++
 		}
 	}

@@ -199,6 +199,8 @@ type Set struct {
 	HookFormed bool `json:"hookFormed,omitempty"`
 	// Backups has a record for each backup in Spec, in the same order.
 	Backups []BackupRecord `json:"backups,omitempty"`
+	// LastCopy is the latest snapshot or restore of the set's volumes. It may still be in progress.
+	LastCopy *CopyRecord `json:"lastCopy,omitempty"`
 	// ScaledAt is when Spec.Replicas last changed, UpdatedAt when Revision did.
 	ScaledAt  time.Time `json:"scaledAt"`
 	UpdatedAt time.Time `json:"updatedAt"`

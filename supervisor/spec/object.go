@@ -82,6 +82,8 @@ type StatefulSetStatus struct {
 	Progress *Progress `json:"progress,omitempty"`
 	// Backups has the state of each backup in the definition.
 	Backups []BackupStatus `json:"backups,omitempty"`
+	// Copy is the latest snapshot or restore of the set's volumes.
+	Copy *SetCopy `json:"copy,omitempty"`
 	// Needs is the number of ready members that the set needs to serve, if AnnotationNeeds specifies it.
 	Needs *int `json:"needs,omitempty"`
 	// Failover is filled in on request. It lists the nodes whose loss would start members elsewhere.
@@ -301,6 +303,8 @@ type VolumeStatus struct {
 	ReleaseAt       *time.Time `json:"releaseAt,omitempty"`
 	// LastUsed is when a member last started on a volume that is now Found or Abandoned.
 	LastUsed *time.Time `json:"lastUsed,omitempty"`
+	// Snapshot is set for a volume of a snapshot, including one that is being copied or is in the trash.
+	Snapshot *VolumeSnapshotInfo `json:"snapshot,omitempty"`
 }
 
 // Node is the API object of one host.

@@ -221,11 +221,15 @@ func (p *planner) movingOff(node string) *state.Member {
 
 // endSetCopy is endCopies for a snapshot or a restore. A snapshot needs no command to complete.
 func (p *planner) endSetCopy(w *setPlan, op *state.SetCopy) bool {
-	if failure := p.v.SetCopyObstacle(op); failure != "" {
+	failure, copied := p.v.SetCopyObstacle(op), p.v.SetCopied(op)
+	if failure == "" && copied && op.Purpose == state.ForSnapshot { // an obstacle kept the last report from completing it
+		failure = "the set was started or a node was Lost when the last copy finished"
+	}
+	if failure != "" {
 		p.propose(&state.CancelCopy{Namespace: op.Namespace, Set: op.Set, Operation: op.Operation, Failure: failure})
 		return true
 	}
-	if op.Purpose == state.ForRestore && p.v.SetCopied(op) {
+	if copied {
 		p.propose(&state.SwitchVolumes{Namespace: op.Namespace, Set: op.Set, Operation: op.Operation})
 		return true
 	}

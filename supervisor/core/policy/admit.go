@@ -34,6 +34,9 @@ func Admit(v *state.View, e *state.Entry, by Author) error {
 	if err := admitQuota(v, e, by); err != nil {
 		return err
 	}
+	if err := admitReplacement(v, e.Cmd, by); err != nil {
+		return err
+	}
 	return admitRules(v, *e, by)
 }
 
