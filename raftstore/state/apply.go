@@ -145,7 +145,7 @@ func (t *tx) saveMember(m *Member) {
 
 func (t *tx) removeMember(m *Member) {
 	t.vacate(m)
-	t.dropCopies(m)
+	t.cancelOperationOn(m, "member "+m.Name()+" was removed")
 	k := ordinalKey(m.Namespace, m.Set, m.Ordinal)
 	stored := get(t.members, k)
 	t.unindexPlace(k, stored)

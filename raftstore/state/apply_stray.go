@@ -101,6 +101,11 @@ func (c *AdoptVolume) apply(t *tx) *spec.Error {
 		return refuse(spec.ReasonNotFound, "cannot adopt volume %s: it is %s. Only a Found or Abandoned volume can be adopted", c.Name, old.Phase)
 	case n == nil || n.State == spec.NodeLost:
 		return refuse(spec.ReasonNodeLost, "cannot adopt volume %s: node %s is Lost or no longer in the cluster. Try again when the node is reachable", c.Name, old.Node)
+	}
+	if m := t.Member(old.Namespace, old.Set, old.Ordinal); m != nil { // a later switch would replace the adopted directory
+		t.cancelOperationOn(m, "volume "+c.Name+" was adopted")
+	}
+	switch {
 	case c.Together:
 		return t.adoptTogether(old)
 	case old.Taken:

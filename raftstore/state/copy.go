@@ -1,6 +1,7 @@
 package state
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
 	"iter"
@@ -82,14 +83,17 @@ func (v *View) CopyTaskOf(target *Volume) (CopyTask, bool) {
 		return CopyTask{}, false
 	}
 	task := CopyTask{Source: v.SourceOf(target), Target: target, Member: v.Member(target.Namespace, target.Set, target.Ordinal)}
-	if task.Source == nil || task.Member == nil {
+	if task.Source == nil || task.Member == nil || v.Node(task.Source.Node) == nil {
 		return CopyTask{}, false
 	}
 	if task.Final = v.StaysDown(task.Member); task.Final {
 		return task, !target.currentFor(task.Member)
 	}
-	return task, target.Copy.Purpose == ForMove && target.Copy.Stage == CopyBegun
+	return task, target.Copy.Purpose == ForMove && !target.primed()
 }
+
+// primed reports whether a pass of the copy has finished, and none has been interrupted since.
+func (v *Volume) primed() bool { return v.Copy.Stage != CopyBegun && v.Reason == "" }
 
 // StaysDown reports whether the member has stopped, and a move, a user or a drain keeps it from starting.
 func (v *View) StaysDown(m *Member) bool {
@@ -171,7 +175,7 @@ func (t *tx) observeCopy(old *Volume, r VolumeReport) {
 	switch r.Event {
 	case VolumeCopying:
 	case VolumePrimed:
-		c.Stage = CopyPrimed
+		c.Stage = cmp.Or(c.Stage, CopyPrimed)
 		t.event(v.Namespace, "volume/"+v.Name(), "FirstCopyDone", "finished the first copy. The remaining changes are copied when member %s has stopped", v.Member())
 	case VolumeCopied:
 		c.Stage, c.Epoch, v.Path = CopyComplete, r.Epoch, r.Path
@@ -276,10 +280,26 @@ func (c *CancelCopy) apply(t *tx) *spec.Error {
 	return nil
 }
 
-// dropCopies cancels the operations that involve a member whose record is removed.
-func (t *tx) dropCopies(m *Member) {
+// cancelOperationOn cancels the move, rebuild, snapshot or restore that involves m, if there is one. failure is as in
+// CancelCopy.
+func (t *tx) cancelOperationOn(m *Member, failure string) {
 	if op := t.SetCopyOf(m.Namespace, m.Set); op != nil {
-		t.cancelSetCopy(op, "member "+m.Name()+" was removed")
+		t.cancelSetCopy(op, failure)
 	}
-	t.discardCopies(t.CopiesOf(m))
+	if m.Move != nil {
+		t.cancelMove(m, failure)
+	}
+}
+
+// forgetCopies cancels all operations of a recovered log. One of them may have finished in the lost part, and then its
+// copies hold the newest data. So their records are deleted instead of left in the trash, and their nodes report those
+// that are complete as found directories.
+func (t *tx) forgetCopies() {
+	copies := slices.Collect(t.Copies())
+	for _, m := range slices.Collect(t.Members("")) {
+		t.cancelOperationOn(m, "the cluster was recovered manually")
+	}
+	for _, v := range copies {
+		t.deleteVolume(v)
+	}
 }

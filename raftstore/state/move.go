@@ -100,6 +100,8 @@ func (c *BeginMove) apply(t *tx) *spec.Error {
 		return refuse(spec.ReasonCannotMove, "cannot %s member %s: %s", move.Noun(), old.Name(), why)
 	case c.ByDrain && t.MovingOff(old.Node) != nil:
 		return stale("another member is already moving off node %s", old.Node)
+	case c.ByDrain && t.DrainSkips(old):
+		return stale("an earlier move of member %s off node %s was cancelled", old.Name(), old.Node)
 	}
 	m := *old
 	m.Move, m.Generation = move, t.Index
@@ -127,6 +129,12 @@ func (v *View) MovingOff(node string) *Member {
 	return nil
 }
 
+// DrainSkips reports whether a move of m was cancelled since the drain of its node was last requested.
+func (v *View) DrainSkips(m *Member) bool {
+	n := v.Node(m.Node)
+	return n != nil && n.DrainMoves() && m.LastMove != nil && m.LastMove.Cancelled && !m.LastMove.At.Before(n.DrainMove.Since)
+}
+
 // WhyNotMove returns a clause that says why a move of m cannot begin, or "". If move.To is "", it checks everything
 // except the destination.
 func (v *View) WhyNotMove(m *Member, move *Move) string {
@@ -150,17 +158,19 @@ func (v *View) WhyNotMove(m *Member, move *Move) string {
 	if why := v.moveObstacle(m, move); why != "" || move.Rebuild {
 		return why
 	}
-	return v.uncreatedVolume(m)
+	return v.uncopyableVolume(m)
 }
 
-// uncreatedVolume returns a clause about the first of m's volumes that has no directory to copy, or "".
-func (v *View) uncreatedVolume(m *Member) string {
+// uncopyableVolume returns a clause about the first of m's volumes that has no directory on m's node, or "".
+func (v *View) uncopyableVolume(m *Member) string {
 	for _, vol := range v.MemberVolumes(m.Namespace, m.Set, m.Ordinal) {
 		switch {
 		case !vol.Made:
 			return fmt.Sprintf("volume %s has no directory yet. The next start of member %s creates it", vol.Name(), m.Name())
 		case vol.Reason == spec.ReasonVolumeMissing:
 			return fmt.Sprintf("the directory of volume %s is missing on node %s", vol.Name(), vol.Node)
+		case vol.Node != m.Node:
+			return fmt.Sprintf("volume %s is on node %s, but member %s is on node %s", vol.Name(), vol.Node, m.Name(), m.Node)
 		}
 	}
 	return ""
@@ -238,6 +248,11 @@ func (v *View) arrivalObstacle(s *Set, m *Member, to *Node, leaves func(*Member)
 	if label := v.MissingLabel(s, to); label != "" {
 		return "node " + to.Name + " does not have the label " + label
 	}
+	for _, vs := range v.ShapeOf(s, s.NextRevision(m)).Volumes {
+		if vol := v.Volume(m.Namespace, spec.VolumeName(vs.Name, m.Set, m.Ordinal)); vol != nil && v.dropped(vol) && vol.Node != to.Name {
+			return "its next start needs the retained volume " + vol.Name() + ", which would stay on node " + vol.Node
+		}
+	}
 	if v.inPlan(m.IP) {
 		return ""
 	}
@@ -251,7 +266,7 @@ func (v *View) arrivalObstacle(s *Set, m *Member, to *Node, leaves func(*Member)
 
 // Primed reports whether m's move has done everything that it can do while the member runs, and has no fault.
 func (v *View) Primed(m *Member) bool {
-	return !slices.ContainsFunc(v.CopiesOf(m), func(vol *Volume) bool { return vol.Copy.Stage == CopyBegun || vol.Reason != "" })
+	return !slices.ContainsFunc(v.CopiesOf(m), func(vol *Volume) bool { return !vol.primed() })
 }
 
 // stopForMove asks m's node to stop it for its move. The caller has checked the budget.

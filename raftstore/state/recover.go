@@ -49,6 +49,7 @@ func (v *View) recovered(incarnation, who string, now time.Time, what string) *V
 	t.Cluster.Lost = &Epochs{After: v.Cluster.Epoch, UpTo: t.Cluster.Epoch}
 	t.Cluster.Frozen = &Freeze{Who: who, Why: "manual recovery", Since: t.now}
 	t.warn("", "cluster/"+t.Cluster.ID, "Recovered", "%s. The cluster stays frozen until you run: supctl cluster unfreeze", what)
+	t.forgetCopies()
 	next := t.View
 	return &next
 }

@@ -3,6 +3,7 @@ package state
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -133,7 +134,7 @@ func (c *BeginSnapshot) apply(t *tx) *spec.Error {
 	var sources []*Volume
 	var newest uint64
 	for _, m := range t.SetMembers(c.Namespace, c.Set) {
-		why = cmp.Or(why, t.uncreatedVolume(m), t.nodeObstacle(m.Node))
+		why = cmp.Or(why, t.uncopyableVolume(m), t.nodeObstacle(m.Node))
 		if name := t.AbandonedVolume(s, m); name != "" {
 			why = cmp.Or(why, "volume "+name+" was abandoned and has not been replaced yet")
 		}
@@ -258,7 +259,8 @@ func (v *View) restoreObstacle(s *Set, volumes []*Volume) string {
 		return why
 	}
 	leaves := func(m *Member) bool { return m.Namespace == ns && m.Set == name && nodeOf[m.Ordinal] != m.Node }
-	for _, m := range v.SetMembers(ns, name) {
+	members := v.SetMembers(ns, name)
+	for i, m := range members {
 		needed := xslices.Map(s.Spec.Volumes, func(vs spec.VolumeSpec) string { return spec.VolumeName(vs.Name, name, m.Ordinal) })
 		for _, claim := range append(needed, namesOf(v.MemberVolumes(ns, name, m.Ordinal))...) {
 			if !have[claim] {
@@ -269,6 +271,11 @@ func (v *View) restoreObstacle(s *Set, volumes []*Volume) string {
 			why := v.arrivalObstacle(s, m, to, leaves)
 			if to.Cordoned {
 				why = "node " + to.Name + " is cordoned"
+			}
+			for _, other := range members[:i] {
+				if nodeOf[other.Ordinal] == to.Name && !v.inPlan(m.IP) && sharePort(m, other) {
+					why = cmp.Or(why, "member "+other.Name()+" needs the same port on node "+to.Name)
+				}
 			}
 			if why != "" {
 				return "member " + m.Name() + " cannot return to the snapshot's node, because " + why
@@ -289,6 +296,11 @@ func (v *View) uncoveredOrdinal(s *Set, covered map[int]string) string {
 		return "the snapshot has no volumes for member " + spec.MemberName(s.Meta.Name, ordinal) + ". " + resizeFirst
 	}
 	return ""
+}
+
+func sharePort(a, b *Member) bool {
+	ports := slices.Collect(maps.Values(a.Ports))
+	return slices.ContainsFunc(slices.Collect(maps.Values(b.Ports)), func(port int) bool { return slices.Contains(ports, port) })
 }
 
 // SetCopyObstacle returns a clause that says why a snapshot or restore must be cancelled, or "".

@@ -139,7 +139,7 @@ func (v *Volume) Shows(r VolumeReport) bool {
 	case VolumeCopying:
 		return v.Phase != spec.VolumeCopying || v.Reason == ""
 	case VolumePrimed:
-		return v.Phase != spec.VolumeCopying || v.Copy.Stage != CopyBegun
+		return v.Phase != spec.VolumeCopying || v.primed()
 	case VolumeCopied:
 		return v.Phase != spec.VolumeCopying || v.Copy.Stage == CopyComplete && v.Copy.Epoch >= r.Epoch
 	case VolumeCopyFailed:

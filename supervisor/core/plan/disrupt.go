@@ -55,9 +55,10 @@ var gates = []gate{
 		drainNode:    "will be drained once node %s is reachable again%s",
 	}},
 	{check: (*disruption).volumesExist, reason: spec.ReasonVolumeDropped, waits: map[disruptionKind]string{
-		restart: "cannot be restarted with revision %s: %s",
+		restart:    "cannot be restarted with revision %s: %s",
+		moveMember: "cannot be restarted with revision %s: %s",
 	}},
-	{check: (*disruption).addressAvailable, waits: map[disruptionKind]string{restart: ""}},
+	{check: (*disruption).addressAvailable, waits: map[disruptionKind]string{restart: "", moveMember: ""}},
 	{check: (*disruption).portsFree, reason: spec.ReasonPortTaken, waits: map[disruptionKind]string{
 		restart: "cannot be restarted: %s",
 	}},

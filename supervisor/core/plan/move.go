@@ -188,8 +188,8 @@ func (p *planner) moveOffDraining(w *setPlan) {
 		if n == nil || !n.DrainMoves() || m.Move != nil || !p.v.HasVolumes(w.s, m.Ordinal) {
 			continue
 		}
-		if last := m.LastMove; last != nil && last.Cancelled && !last.At.Before(n.DrainMove.Since) {
-			p.waitBecause(w.s, m.Name(), spec.ReasonMoveFailed, "its move off node %s was cancelled (%s). To retry, run: supctl node drain %[1]s --move", n.Name, last.Cause())
+		if p.v.DrainSkips(m) {
+			p.waitBecause(w.s, m.Name(), spec.ReasonMoveFailed, "its move off node %s was cancelled (%s). To retry, run: supctl node drain %[1]s --move", n.Name, m.LastMove.Cause())
 			continue
 		}
 		if other := p.movingOff(n.Name); other != nil {
@@ -203,6 +203,7 @@ func (p *planner) moveOffDraining(w *setPlan) {
 		}
 		p.leavingNode[n.Name] = m
 		p.propose(&state.BeginMove{Namespace: m.Namespace, Set: m.Set, Ordinal: m.Ordinal, Operation: p.uid(), To: to, ByDrain: true, Limits: n.DrainMove.Limits})
+		return // the next plan places the other members, with this one counted on its destination
 	}
 }
 
