@@ -60,7 +60,22 @@ func withoutText(value any) any {
 			m.Before = new(*m.Before)
 			m.Before.Message = ""
 		}
+		if m.LastMove != nil {
+			m.LastMove = new(*m.LastMove)
+			m.LastMove.Failure = ""
+		}
 		return &m
+	case *Set:
+		if x != nil && x.LastCopy != nil {
+			s := *x
+			s.LastCopy = new(*s.LastCopy)
+			s.LastCopy.Failure = ""
+			return &s
+		}
+	case *Deleted:
+		d := *x
+		d.Set = withoutText(d.Set).(*Set)
+		return &d
 	case header:
 		if x.Cluster.Frozen != nil {
 			x.Cluster.Frozen = new(*x.Cluster.Frozen)
@@ -72,7 +87,7 @@ func withoutText(value any) any {
 }
 
 // digestVersion must be raised whenever withoutText changes. Versions that hashed all text had none.
-const digestVersion = 2
+const digestVersion = 3
 
 // short cuts a sum to a length that still detects accidental differences.
 func short(h hash.Hash) string { return hex.EncodeToString(h.Sum(nil)[:8]) }

@@ -94,6 +94,8 @@ func TestDigestIgnoresMessages(t *testing.T) {
 		{"an event", `"message":"`, `"message":"WORDS `},
 		{"an observation", `"seen":{`, `"seen":{"message":"WORDS",`},
 		{"an earlier observation", `"seen":{`, `"before":{"message":"WORDS"},"seen":{`},
+		{"the outcome of a move", `"seen":{`, `"lastMove":{"failure":"WORDS"},"seen":{`},
+		{"the outcome of a snapshot", `"scaledAt":`, `"lastCopy":{"failure":"WORDS"},"scaledAt":`},
 		{"a freeze", `"why":"maintenance"`, `"why":"WORDS"`},
 	} {
 		text := strings.ReplaceAll(file.String(), c.old, c.with)

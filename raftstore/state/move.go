@@ -96,6 +96,8 @@ func (c *BeginMove) apply(t *tx) *spec.Error {
 	switch why := t.WhyNotMove(old, move); {
 	case c.Operation == "" || c.To == "" || c.Limits.MaxDowntime <= 0 || c.Limits.BWLimit < 0:
 		return refuse("Invalid", "a move requires an ID, a node and a positive downtime limit")
+	case old.LastMove != nil && old.LastMove.Move.Operation == c.Operation:
+		return stale("this %s of member %s has already ended", move.Noun(), old.Name())
 	case why != "":
 		return refuse(spec.ReasonCannotMove, "cannot %s member %s: %s", move.Noun(), old.Name(), why)
 	case c.ByDrain && t.MovingOff(old.Node) != nil:
@@ -107,6 +109,11 @@ func (c *BeginMove) apply(t *tx) *spec.Error {
 	m.Move, m.Generation = move, t.Index
 	t.saveMember(&m)
 	if c.Rebuild {
+		for _, vol := range t.MemberVolumes(m.Namespace, m.Set, m.Ordinal) { // or the switch would be refused forever
+			if _, err := t.successor(vol, c.Operation, c.To); err != nil {
+				return err
+			}
+		}
 		t.event(m.Namespace, "member/"+m.Name(), "RebuildRequested", "rebuild requested. The member will restart with empty volumes on node %s, and its current volumes will be kept", c.To)
 		return nil
 	}
