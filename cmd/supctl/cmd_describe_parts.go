@@ -41,6 +41,11 @@ func (d *describer) member(ctx context.Context, name string) error {
 	if c := m.Status.MayStop; c != nil {
 		d.field("May be stopped", "%s, since %s%s", c.Answer, timeWord(c.Since), because(c.Message))
 	}
+	if move := m.Status.Move; move != nil {
+		d.field(human.Capitalize(move.Noun()), "%s", moveWord(move))
+	} else if last := m.Status.LastMove; last != nil {
+		d.field("Last "+last.Noun(), "%s", moveWord(last))
+	}
 	d.field("Restarts", "%d", m.Status.Restarts)
 	d.field("Started", "%s", timeWord(m.Status.StartedAt))
 	processes := grid{head: []string{"NAME", "PID", "STATE", "READY", "RESTARTS", "LAST EXIT", "MESSAGE"}}
@@ -144,6 +149,9 @@ func drainWord(n *spec.Node) string {
 	state := "in progress"
 	if n.Status.Drained {
 		state = "complete (no members are running)"
+	}
+	if n.Status.DrainMoves {
+		state += ", with --move"
 	}
 	return state + ", requested at " + requestWord(n.Status.Drain)
 }

@@ -19,8 +19,8 @@ func (a *app) waitingDrainCommand() *cobra.Command {
 	cmd.Long = `Drain a node and wait until no members are running on it, as kubectl drain does. This is the
 same as supctl node drain --wait. For details, see supctl node drain --help.
 
-Exit status: 0 drained, 3 not found, 4 the drain cannot finish, 5 no leader, 6 timed out (the
-drain continues).`
+Exit status: 0 drained, 1 a move failed, 3 not found, 4 the drain cannot finish, 5 no leader,
+6 timed out (the drain continues).`
 	cmd.Example = "  supctl drain node-3 --reason 'disk replacement'"
 	return cmd
 }
@@ -38,6 +38,11 @@ A member with volumes stays assigned to the node. It remains Stopped, with the r
 until you uncordon the node. A member without volumes is assigned to another node and starts
 there once it has stopped on this one.
 
+With --move, members with volumes move to other nodes together with their data, one at a time,
+as with supctl move. Their old volumes stay on the node until you release them. If a move
+fails, the member keeps running on this node. Fix the cause and run the command again. To
+cancel the drain and its current move, run supctl node uncordon.
+
 The drain is complete when the node's keeper reports that all members have stopped. At that
 point, supctl node list shows the node as Drained. The drain stays in effect across leader
 changes and node restarts, until you run supctl node uncordon.
@@ -47,21 +52,35 @@ as lost:
 supctl scale NAME --replicas N --accept-unhealthy MEMBER
 
 A drain cannot finish if it would keep more members of a set stopped than the set's budget
-(maxUnavailable) allows. With --wait, such a drain is refused and nothing is stopped, unless you
-pass --allow-partial. Without --wait, the command prints a warning.
+(maxUnavailable) allows, or if --move is given and a member cannot be moved. With --wait or
+--move, such a drain is refused and nothing is stopped, unless you pass --allow-partial.
+Otherwise, the command prints a warning.
 
-Exit status: 0 accepted (with --wait, drained), 3 not found, 4 the drain cannot finish (with
---wait), 5 no leader, 6 timed out (the drain continues).`,
+Exit status: 0 accepted (with --wait, drained), 1 a move failed (with --wait), 3 not found,
+4 the drain cannot finish, 5 no leader, 6 timed out (the drain continues).`,
 		Example: `  supctl node drain node-3 --wait --reason 'disk replacement'
-  supctl node uncordon node-3`,
+  supctl node uncordon node-3
+  supctl node drain node-3 --move --wait`,
 		Args:        cobra.ExactArgs(1),
 		Annotations: map[string]string{writes: "yes"},
 	}
-	w.add(cmd, "all members on the node have stopped")
+	w.add(cmd, "all members on the node have stopped or moved")
+	cmd.Flags().Lookup("timeout").Usage += ". With --move, the default is 24h"
+	var f moveFlags
+	move := cmd.Flags().Bool("move", false, "move members with volumes to other nodes, together with their data")
+	f.addLimits(cmd, true)
+	cmd.Flags().BoolVar(&f.dryRun, "dry-run", false, "with --move, check and list the moves without changing anything")
 	allowPartial := cmd.Flags().Bool("allow-partial", false, "start the drain even if it cannot finish")
 	acceptAlwaysOn(cmd, "ignore-daemonsets", "delete-emptydir-data")
 	cmd.RunE = a.doWithWait(w, func(cmd *cobra.Command, args []string) error {
+		limits, err := f.drainLimits(cmd, *move, w)
+		if err != nil {
+			return err
+		}
 		return a.onNamed(nodeKind, args[0], func(c *client.Client, name string) error {
+			if *move {
+				return a.drainMove(cmd.Context(), c, name, limits, *w, f.dryRun, *allowPartial)
+			}
 			return a.drain(cmd.Context(), c, name, *w, *allowPartial)
 		})
 	})

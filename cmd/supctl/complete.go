@@ -36,7 +36,7 @@ func argumentKinds(cmd *cobra.Command) (bare, withKind []client.Resource) {
 		return nil, []client.Resource{client.Members, client.Nodes}
 	case "start", "stop", "restart", "logs":
 		return setsAndMembers, setsAndMembers
-	case "exec":
+	case "exec", "move", "rebuild":
 		return []client.Resource{client.Members}, nil
 	case "cordon", "uncordon", "drain", "cluster leave", "cluster transfer-leader":
 		first = "node"

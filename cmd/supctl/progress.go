@@ -60,6 +60,9 @@ func (p *progress) showVerdict(subject string, object json.RawMessage, v verdict
 	if json.Unmarshal(object, &o) == nil && o.Status.Progress.Total > 0 { // otherwise keep the bar, and let the judge report a bad object
 		l.done, l.total = int64(o.Status.Progress.Done), int64(o.Status.Progress.Total)
 	}
+	if v.transfer != nil {
+		l.done, l.total = v.transfer.DoneBytes, v.transfer.TotalBytes
+	}
 	p.show(l)
 }
 

@@ -1,12 +1,12 @@
 package main
 
 import (
-	"fmt"
 	"io/fs"
 	"path/filepath"
 	"time"
 
 	"supd/supervisor/core/human"
+	"supd/supervisor/spec"
 )
 
 // copyMeter shows the progress of a copy, whose bytes are written to it. A short copy shows nothing.
@@ -35,13 +35,25 @@ func (m *copyMeter) Write(b []byte) (int, error) {
 		return len(b), nil
 	}
 	m.next = now.Add(redrawPause)
-	amount := human.Bytes(m.done)
-	if m.total > 0 { // archive headers make done slightly larger than total
-		amount = human.Bytes(min(m.done, m.total)) + " of " + human.Bytes(m.total)
-	}
-	rate := int64(float64(m.done) / now.Sub(m.began).Seconds())
-	m.shown.show(progressLine{subject: m.subject, done: m.done, total: m.total, note: "copying", detail: fmt.Sprintf("%s, %s/s", amount, human.Bytes(rate))})
+	t := spec.Transfer{DoneBytes: m.done, TotalBytes: m.total, BytesPerSecond: int64(float64(m.done) / now.Sub(m.began).Seconds())}
+	m.shown.show(progressLine{subject: m.subject, done: m.done, total: m.total, note: "copying", detail: transferWord(t)})
 	return len(b), nil
+}
+
+// transferWord describes a copy's amount, rate and remaining time, as far as they are known.
+func transferWord(t spec.Transfer) string {
+	amount := human.Bytes(t.DoneBytes)
+	if t.TotalBytes > 0 { // archive headers and growing files make the amount larger than the total
+		amount = human.Bytes(min(t.DoneBytes, t.TotalBytes)) + " of " + human.Bytes(t.TotalBytes)
+	}
+	if t.BytesPerSecond <= 0 {
+		return amount
+	}
+	text := amount + ", " + human.Bytes(t.BytesPerSecond) + "/s"
+	if left := t.TotalBytes - t.DoneBytes; left > 0 {
+		text += ", " + human.Duration(time.Duration((left-1)/t.BytesPerSecond+1)*time.Second) + " left"
+	}
+	return text
 }
 
 // treeSize adds up the files at and below path. It skips what it cannot read, which the copy itself reports.

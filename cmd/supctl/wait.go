@@ -19,6 +19,8 @@ type verdict struct {
 	done bool
 	// A change of note is always shown. A change of detail, which is optional, is shown less often.
 	note, detail string
+	// transfer, if set, replaces the object's own progress in the bar.
+	transfer *spec.Transfer
 }
 
 // text is the note with its detail.
@@ -44,6 +46,8 @@ type follower struct {
 	judge func(raw json.RawMessage) (verdict, error)
 	// progress displays the object's progress. If it is nil, nothing is shown.
 	progress *progress
+	// polls means that the object is read repeatedly, because a watch omits what only the nodes have.
+	polls bool
 }
 
 // follow returns when the condition is met. A timeout returns CodeTimeout with what was still pending. Ctrl-C stops only
@@ -51,8 +55,12 @@ type follower struct {
 func (a *app) follow(ctx context.Context, c *client.Client, f follower) error {
 	last := ""
 	began, connected := time.Now(), false
+	read := f.once
+	if f.polls {
+		read = f.poll
+	}
 	for {
-		note, done, err := f.once(ctx, c)
+		note, done, err := read(ctx, c)
 		if note != "" {
 			last, connected = note, true
 		}
@@ -87,6 +95,23 @@ func (f *follower) stopped(ctx context.Context, last string) error {
 		return spec.Errorf(spec.CodeTimeout, "timed out after %s waiting for %s: %s. For details, run: supctl explain %s", f.timeout, goal, last, spec.WithNamespace(f.name, f.ns))
 	}
 	return &commandEnd{exitInterrupted, fmt.Sprintf("supctl: interrupted while waiting for %s: %s. Any change in progress continues", goal, last)}
+}
+
+// poll checks the object once. It skips a response from a node that has not applied the awaited change yet.
+func (f *follower) poll(ctx context.Context, c *client.Client) (note string, done bool, err error) {
+	object, index, err := c.GetRaw(ctx, f.kind.resource, f.ns, f.name, client.ReadOptions{})
+	if spec.CodeOf(err) == spec.CodeTimeout { // the follower has its own deadline
+		return "", false, nil
+	}
+	if err != nil || index < f.minIndex {
+		return "", false, err
+	}
+	v, err := f.judge(object)
+	if err != nil || v.done {
+		return v.text(), v.done, err
+	}
+	f.progress.showVerdict(f.kind.word+"/"+f.name, object, v)
+	return fewNames(v.text()), false, nil
 }
 
 // once follows one stream until it closes.

@@ -165,8 +165,8 @@ type Leases struct {
 
 // Step is one action that applying a definition would cause.
 type Step struct {
-	// Verb is reserve, start, stop, probe (switch probes without a restart), keep, remove, release, copy, move or
-	// rebuild. For records it is create or change.
+	// Verb is reserve, start, stop, probe (switch probes without a restart), keep, remove, release, copy, move,
+	// rebuild or restore. For records it is create or change.
 	Verb    string `json:"verb"`
 	Subject string `json:"subject"` // "web-3"
 	Node    string `json:"node,omitempty"`

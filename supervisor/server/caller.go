@@ -68,6 +68,8 @@ const (
 // scopeOf returns the scope of a route.
 func scopeOf(rt Route) scope {
 	switch {
+	case rt.Pattern == movePath:
+		return clusterWide
 	case strings.Contains(rt.Pattern, "{ns}"):
 		return inNamespace
 	case rt.Pattern == "/v1/problems", rt.Pattern == "/v1/stats", rt.Pattern == "/v1/metrics", rt.Pattern == "/v1/prometheus/targets":

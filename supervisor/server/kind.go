@@ -53,7 +53,7 @@ type kind struct {
 func kinds() []kind {
 	return []kind{
 		{api.StatefulSets, spec.KindStatefulSet, "statefulset", allSets, oneSet, nil, explain.WhySet},
-		{api.Members, spec.KindMember, "member", allMembers, oneMember, askProbes, explain.WhyMember},
+		{api.Members, spec.KindMember, "member", allMembers, oneMember, askMember, explain.WhyMember},
 		{api.Volumes, spec.KindVolume, "volume", allVolumes, oneVolume, askUsage, explain.WhyVolume},
 		{api.Services, spec.KindService, "service", allServices, oneService, nil, nil},
 		{api.Programs, spec.KindProgram, "program", allPrograms, oneProgram, nil, nil},
@@ -94,6 +94,9 @@ func oneSet(rd explain.Reading, ns, name string) (object, bool) {
 
 func memberObject(rd explain.Reading, m *state.Member) object {
 	o := explain.Member(rd.View, m, rd.Known)
+	if !rd.AllNamespaces {
+		o.Status.Move, o.Status.LastMove = explain.HideMoveNodes(o.Status.Move), explain.HideMoveNodes(o.Status.LastMove)
+	}
 	return object{ns: m.Namespace, name: m.Name(), labels: o.Metadata.Labels, value: o}
 }
 

@@ -110,7 +110,7 @@ func (s *Server) planNodeAction(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	rd := s.reading()
+	rd := s.readingFor(r)
 	out, refusal := explain.PreviewNodeAction(rd, e, r.PathValue("name"))
 	if refusal != nil {
 		return refusal

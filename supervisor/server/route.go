@@ -94,6 +94,9 @@ func Routes() []Route {
 		{"POST", ns + "/members/{name}/stop", Write, true, (*Server).stopMember, "stops a member and keeps it stopped. Query parameter: `acceptUnhealthy`"},
 		{"POST", ns + "/members/{name}/start", Write, true, (*Server).startMember, "starts a stopped member"},
 		{"POST", ns + "/members/{name}/restart", Write, true, (*Server).restartMember, "restarts one member, respecting `maxUnavailable` and `mayStop`"},
+		{"POST", movePath, Write, true, (*Server).moveMember, `moves a member and its volumes, with body {"to": "n5", "bwLimit": 1048576, "maxDowntime": "10m"}. All fields are optional. Requires access to all namespaces`},
+		{"POST", ns + "/members/{name}/rebuild", Write, true, (*Server).rebuildMember, `restarts a member with empty volumes, with body {"confirm": "NAME"}. Adding "to" requires access to all namespaces`},
+		{"POST", ns + "/members/{name}/cancel-move", Write, true, (*Server).cancelMove, "cancels a member's move or rebuild"},
 		{"GET", ns + "/members/{name}/logs", Read, false, (*Server).logs, "returns a member's log. Query parameters: `process`, `previous`, `follow`, `tail`, `since`, `sinceTime`, `timestamps`"},
 		{"POST", ns + "/members/{name}/exec", Enter, false, (*Server).exec, "runs a command in a member (used by `supctl exec`)"},
 
@@ -114,6 +117,7 @@ func Routes() []Route {
 		{"POST", "/v1/nodes/{name}/confirm-move", Admin, true, (*Server).confirmMove, `lets a node run its members at a new address, with body {"to": "ADDRESS"}`},
 		{"POST", "/v1/nodes/{name}/evict", Admin, true, needMembership((*Server).evictNode), `bans a node from the cluster immediately, with body {"confirm": "NAME"}`},
 		{"POST", "/v1/nodes/{name}/drain", Write, true, (*Server).drain, "stops the node's members, respecting each set's availability budget"},
+		{"POST", "/v1/nodes/{name}/drain-move", Write, true, (*Server).drainMove, "drains the node and moves its members with their volumes. Optional body fields: `bwLimit`, `maxDowntime`"},
 		{"POST", "/v1/nodes/{name}/labels", Write, true, (*Server).labelNode, `sets and removes labels, with body {"set": {"rack": "r1"}, "remove": ["disk"]}`},
 		{"POST", "/v1/nodes/{name}/leave", Admin, true, needMembership((*Server).leave), "permanently removes the node from the cluster"},
 		{"POST", "/v1/nodes/{name}/upgrade-keeper", Enter, false, (*Server).upgradeKeeper, "upgrades the node's keeper to the binary on disk"},

@@ -83,7 +83,7 @@ func (s *Server) watch(w http.ResponseWriter, r *http.Request, k kind, f filter)
 	}
 	st := &stream{k: k, f: f, w: w, rc: http.NewResponseController(w), known: map[string][]byte{}}
 	ch := s.o.Store.Changed()
-	rd := s.reading()
+	rd := s.readingFor(r)
 	s.counts.streams.Add(1)
 	defer s.counts.streams.Add(-1)
 	setReadHeaders(w, rd)
@@ -173,7 +173,7 @@ func (s *Server) follow(r *http.Request, st *stream, ch <-chan struct{}) {
 			<-time.After(rest)
 		}
 		ch = s.o.Store.Changed()
-		rd, began := s.reading(), time.Now()
+		rd, began := s.readingFor(r), time.Now()
 		if err := st.sendChanges(rd); err != nil {
 			return
 		}

@@ -39,6 +39,10 @@ func memberBadge(m *spec.Member) badge {
 		return badge{}
 	case s.Reason == spec.ReasonDrained, s.Reason == spec.ReasonStoppedByUser:
 		return badge{markOff, "stopped"}
+	case s.Move != nil && s.Move.Stage == spec.MoveFinishing && s.Move.Rebuild:
+		return badge{markBusy, "rebuilding"}
+	case s.Move != nil && s.Move.Stage == spec.MoveFinishing:
+		return badge{markBusy, "moving"}
 	case s.Reason == spec.ReasonCrashLoop:
 		return badge{markBad, "crashing"}
 	case s.Phase == spec.MemberFailed:

@@ -26,6 +26,7 @@ type memberView struct {
 	details
 	Probes       []spec.ProbeStatus
 	ProbesReason string
+	Transfer     *spec.Transfer // of the member's move, or nil
 	Starts       []client.Start
 	StartsErr    error
 	Log          logView
@@ -60,7 +61,7 @@ func (s *Server) memberPage(ctx context.Context, c *snapshot, q url.Values) page
 	if c.err == nil {
 		var reads sync.WaitGroup
 		reads.Go(func() { v.Timeline = s.readTimeline(ctx, c, m.Set, m) })
-		reads.Go(func() { v.Probes, v.ProbesReason = s.readProbes(ctx, m) })
+		reads.Go(func() { v.Probes, v.ProbesReason, v.Transfer = s.readLive(ctx, m) })
 		reads.Go(func() { v.Starts, v.StartsErr = s.o.Client.Starts(ctx, r.ns, r.name) })
 		reads.Go(func() { v.Log = s.readLog(ctx, m, q) })
 		reads.Wait()
@@ -68,12 +69,16 @@ func (s *Server) memberPage(ctx context.Context, c *snapshot, q url.Values) page
 	return page{trail: []link{m.Set.Link, m.Link}, parts: []string{"member-head", "why", "probes", "log", "starts", "timeline", "directories"}, data: v}
 }
 
-func (s *Server) readProbes(ctx context.Context, m *member) (probes []spec.ProbeStatus, whyNone string) {
+// readLive returns the details that the member list omits.
+func (s *Server) readLive(ctx context.Context, m *member) (probes []spec.ProbeStatus, whyNone string, transfer *spec.Transfer) {
 	full, _, err := client.Get[spec.Member](ctx, s.o.Client, client.Members, m.Metadata.Namespace, m.Metadata.Name, client.ReadOptions{})
 	if err != nil {
-		return nil, err.Error()
+		return nil, err.Error(), nil
 	}
-	return full.Status.Probes, full.Status.ProbesReason
+	if move := full.Status.Move; move != nil {
+		transfer = move.Transfer
+	}
+	return full.Status.Probes, full.Status.ProbesReason, transfer
 }
 
 func (s *Server) readLog(ctx context.Context, m *member, q url.Values) logView {

@@ -63,6 +63,8 @@ func (v nodeView) Verdict() string {
 		return "Unknown. The node is unreachable, and its members may still be running."
 	case v.Decisive:
 		return "No. The cluster needs this node for quorum."
+	case v.Status.Drained && v.Status.DrainMoves:
+		return "Yes. The node is drained, and its members have moved to other nodes."
 	case v.Status.Drained:
 		return "Yes. The node is drained, and its members start again when you uncordon it."
 	case v.Spec.Draining:

@@ -7,18 +7,28 @@ import (
 	"supd/raftstore/state"
 	"supd/supervisor/core/plan"
 	"supd/supervisor/spec"
+	"supd/supervisor/sys/xslices"
 )
 
 // DrainObstacles describes each set that prevents the drain of a node from ever finishing, because more of its members
-// would stay stopped there than maxUnavailable allows.
+// would stay stopped there than maxUnavailable allows. If the drain moves members with volumes, it also describes each
+// member that cannot be moved.
 func (rd Reading) DrainObstacles(node string) (out []string) {
+	n := rd.View.Node(node)
+	moves := n != nil && n.DrainMoves()
+	if moves {
+		out = rd.moveObstacles(n)
+	}
 	for s, members := range rd.setsOn(node) {
+		if moves {
+			members = xslices.Filter(members, rd.View.DrainStops)
+		}
 		budget := plan.MaxUnavailable(s)
 		if len(members) <= budget || !slices.ContainsFunc(members, (*state.Member).Ready) {
 			continue
 		}
 		if movable, why := plan.Relocate(rd.View, s, members, rd.planFacts()); len(members)-movable > budget {
-			out = append(out, fmt.Sprintf("%d members of %s cannot move off node %s (%s), but only %d may be unavailable at a time. "+
+			out = append(out, fmt.Sprintf("%d members of %s would stay stopped on node %s (%s), but only %d may be unavailable at a time. "+
 				"Raise spec.updateStrategy.rollingUpdate.maxUnavailable to %[1]d, or stop the set first: %[6]s",
 				len(members)-movable, qualified(s.Meta.Namespace, s.Meta.Name), node, why, budget, spec.WithNamespace("supctl stop "+s.Meta.Name, s.Meta.Namespace)))
 		}

@@ -38,7 +38,7 @@ func (rd Reading) Landing(vol *state.Volume, abandon []*state.AbandonVolume) []s
 		}
 	}
 	if len(neighbours) > 0 {
-		text += ", where " + listWithVerb(neighbours, "is", "are") + " already running. " + vol.Member() + " will stay on that node even if another node joins later"
+		text += ", where " + listWithVerb(neighbours, "is", "are") + " already running. " + vol.Member() + " will stay on that node until you move it, even if another node joins later"
 	}
 	return []string{text}
 }

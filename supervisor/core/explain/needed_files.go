@@ -19,6 +19,18 @@ type NeededFile struct {
 	Paths []string
 }
 
+func (f NeededFile) noun() string {
+	if f.Program {
+		return "program"
+	}
+	return "secret"
+}
+
+// missingAmong reports whether all of the file's paths are among those that a node lacks.
+func (f NeededFile) missingAmong(missing []string) bool {
+	return !slices.ContainsFunc(f.Paths, func(p string) bool { return !slices.Contains(missing, p) })
+}
+
 // NeededFiles lists the required secret files of a set's newest revision, and the programs that it names by an absolute
 // path on the host.
 func NeededFiles(v *state.View, s *state.Set) (out []NeededFile) {
@@ -86,16 +98,12 @@ func MissingFileWarnings(v *state.View, s *state.Set, needed []NeededFile, missi
 		var nodes []string
 		for n := range v.Nodes() {
 			eligible := has[n.Name] > 0 || !n.Cordoned && v.MissingLabel(s, n) == "" && s.Spec.Placement.AffinityAllows(n.Labels)
-			if eligible && !slices.ContainsFunc(f.Paths, func(p string) bool { return !slices.Contains(missing[n.Name], p) }) {
+			if eligible && f.missingAmong(missing[n.Name]) {
 				nodes = append(nodes, n.Name)
 			}
 		}
-		what := "secret"
-		if f.Program {
-			what = "program"
-		}
 		if len(nodes) > 0 {
-			out = append(out, "the "+what+" "+f.Paths[0]+" does not exist on "+human.ShortList(nodes)+". Members cannot start there until you install it")
+			out = append(out, "the "+f.noun()+" "+f.Paths[0]+" does not exist on "+human.ShortList(nodes)+". Members cannot start there until you install it")
 		}
 	}
 	return out

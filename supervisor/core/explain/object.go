@@ -61,6 +61,7 @@ func Member(v *state.View, m *state.Member, k known.Facts) spec.Member {
 			Reason: seen.reason, Message: seen.message, Processes: []spec.ProcessStatus{}, ProbesReason: probesNotAsked,
 		},
 	}
+	out.Status.Move, out.Status.LastMove = currentMove(v, m), lastMove(m)
 	if m.Revision != "" {
 		out.Spec.Revision = spec.RevisionName(m.Set, m.Revision)
 	}
@@ -135,7 +136,7 @@ func Node(v *state.View, n *state.Node, rs NodeReport, k known.Facts) spec.Node 
 		out.Status.Members++
 	}
 	if n.Draining {
-		out.Status.Drained, out.Status.Progress = v.Drained(n), drainProgress(v, n)
+		out.Status.Drained, out.Status.DrainMoves, out.Status.Progress = v.Drained(n), n.DrainMoves(), drainProgress(v, n)
 		out.Status.Drain = &spec.Asked{Who: n.DrainWho, Why: n.DrainWhy, Since: timePtr(n.DrainSince)}
 	}
 	out.Status.Voter = slices.Contains(rs.Voters, n.Name)

@@ -75,6 +75,8 @@ type preview struct {
 	now       time.Time
 	ns, set   string
 	uids      int
+	// nameNodes lets waits name the nodes of a move.
+	nameNodes bool
 	// fewestReady is the lowest number of ready members at any point in the preview.
 	fewestReady int
 }
@@ -116,6 +118,9 @@ func (p *preview) run(out *api.Preview, rounds int) {
 // finish records what the set would still wait for, and which members would be removed or restarted.
 func (p *preview) finish(out *api.Preview, last plan.Plan) {
 	for _, w := range last.Waits {
+		if !p.nameNodes {
+			w.Wait = hideWaitNodes(p.v, w)
+		}
 		out.Waits = append(out.Waits, w.Wait)
 	}
 	for _, m := range p.before.SetMembers(p.ns, p.set) {
@@ -203,6 +208,10 @@ func (p *preview) describe(c state.Command) []api.Step {
 		return []api.Step{{Verb: "run", Subject: name(c.Ordinal), Node: node(c.Ordinal), Why: "hook " + spec.HookPosition}}
 	case *state.LetGo:
 		return xslices.Map(slices.Sorted(maps.Keys(c.Epochs)), func(o int) api.Step { return api.Step{Verb: "start", Subject: name(o), Node: node(o)} })
+	case *state.BeginMove:
+		return []api.Step{{Verb: "copy", Subject: name(c.Ordinal), Why: "its volumes, for a move"}}
+	case *state.SwitchVolumes:
+		return p.describeSwitch(c)
 	case *state.AskHook:
 		why := "hook " + c.Hook
 		if c.Hook == spec.HookAfterLeave {
@@ -211,6 +220,19 @@ func (p *preview) describe(c state.Command) []api.Step {
 		return []api.Step{{Verb: "run", Subject: name(c.Ordinal), Node: node(c.Ordinal), Why: why}}
 	}
 	return nil // bookkeeping: nothing that users would call a step
+}
+
+// describeSwitch describes the end of a move, a rebuild or a restore.
+func (p *preview) describeSwitch(c *state.SwitchVolumes) []api.Step {
+	if c.Ordinal == nil {
+		return []api.Step{{Verb: "restore", Subject: p.set, Why: "keeps the current volumes"}}
+	}
+	m := p.v.Member(p.ns, p.set, *c.Ordinal)
+	step := api.Step{Verb: m.Move.Noun(), Subject: m.Name(), Why: "keeps the old volumes"}
+	if p.nameNodes {
+		step.Node = m.Move.To
+	}
+	return []api.Step{step}
 }
 
 // stopWhy describes why a member is stopped. For a rollout, it names what changed in the template.
@@ -243,6 +265,7 @@ var stopReasons = map[state.StopReason]string{
 	state.WhyRestart:    "restart requested",
 	state.WhyScaleDown:  "scale-down",
 	state.WhyDrain:      "node drain",
+	state.WhyMove:       "move or rebuild",
 	state.WhySetDeleted: "set deleted",
 }
 
@@ -297,12 +320,25 @@ func (p *preview) runAgents() bool {
 		if m.Desired == state.DesiredRun && m.Seen.Epoch != m.Epoch { // only a start creates directories
 			r.Volumes = p.volumeReports(m)
 		}
-		next, res := p.v.Apply(p.v.Index+1, state.Entry{At: p.now, Who: "agent:" + r.Node, Cmd: r})
-		if res.Err == nil {
-			p.v, moved = next, true
+		moved = p.report(r) || moved
+	}
+	for target := range p.v.Copies() {
+		if n := p.v.Node(target.Node); target.Namespace == p.ns && target.Set == p.set && n != nil && n.State == spec.NodeReady {
+			if done, acts := ideal.CopyEvent(p.v, target, "preview"); acts {
+				moved = p.report(ideal.Report(n, done)) || moved
+			}
 		}
 	}
 	return moved
+}
+
+// report applies a node's report, and returns whether it was accepted.
+func (p *preview) report(r *state.Report) bool {
+	next, res := p.v.Apply(p.v.Index+1, state.Entry{At: p.now, Who: "agent:" + r.Node, Cmd: r})
+	if res.Err == nil {
+		p.v = next
+	}
+	return res.Err == nil
 }
 
 func (p *preview) volumeReports(m *state.Member) []state.VolumeReport {

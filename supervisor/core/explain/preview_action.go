@@ -43,7 +43,7 @@ func PreviewNodeAction(rd Reading, e state.Entry, node string) (*api.Preview, *s
 		if !concerns(rd, after, s, node) {
 			continue
 		}
-		p := &preview{before: rd.View, v: v, now: spec.Later(e.At, v.Cluster.Now), ns: s.Meta.Namespace, set: s.Meta.Name}
+		p := &preview{before: rd.View, v: v, now: spec.Later(e.At, v.Cluster.Now), ns: s.Meta.Namespace, set: s.Meta.Name, nameNodes: true}
 		part := newPreview(res)
 		p.run(part, p.actionRounds())
 		part.Waits = slices.DeleteFunc(part.Waits, func(w spec.Wait) bool { return drain && w.Reason == spec.ReasonDrained })
@@ -54,6 +54,10 @@ func PreviewNodeAction(rd Reading, e state.Entry, node string) (*api.Preview, *s
 	out.Notes = nodeNotes(v, v.Node(node))
 	if drain {
 		out.Obstacles = rd.DrainObstacles(node)
+		if v.Node(node).DrainMoves() { // each move can use up the destination of a later one, so only the end shows the obstacles
+			after.View = v
+			out.Obstacles = after.DrainObstacles(node)
+		}
 		out.Warnings = append(out.Warnings, rd.RebootWarnings(node)...)
 	}
 	return out, nil
@@ -104,7 +108,7 @@ func nodeNotes(v *state.View, n *state.Node) []string {
 	}
 	var stopped, left []string
 	for m := range v.NodeMembers(n.Name) {
-		if name := qualified(m.Namespace, m.Name()); m.Down() {
+		if name := qualified(m.Namespace, m.Name()); m.Down() && v.DrainStops(m) {
 			stopped = append(stopped, name)
 		} else {
 			left = append(left, name)
@@ -112,7 +116,11 @@ func nodeNotes(v *state.View, n *state.Node) []string {
 	}
 	notes := []string{"no members will be running on " + n.Name + " after the drain"}
 	if len(left) > 0 {
-		notes[0] = "the drain cannot finish yet because " + human.ShortList(left) + " cannot be stopped"
+		step := "stopped"
+		if n.DrainMoves() {
+			step = "moved"
+		}
+		notes[0] = "the drain cannot finish yet because " + human.ShortList(left) + " cannot be " + step
 	}
 	if len(stopped) > 0 {
 		notes = append(notes, human.ShortList(stopped)+" will stay stopped until "+n.Name+" is uncordoned")

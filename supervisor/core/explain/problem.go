@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"supd/raftstore/state"
 	"supd/supervisor/api"
 	"supd/supervisor/core/human"
 	"supd/supervisor/spec"
@@ -129,7 +130,7 @@ func (p *problem) finish(scope Scope, now time.Time) api.Problem {
 	if len(p.unlisted) > 0 {
 		out.Next += fmt.Sprintf(". The suggested commands do not cover %s on that node. For a full list, run: supctl get volumes -A -o wide", human.Count(len(p.unlisted), "more volume"))
 	}
-	if forAdmins := func(r api.Remedy) bool { return isClusterCommand(r.Command) }; scope.Limited && slices.ContainsFunc(out.Remedies, forAdmins) {
+	if forAdmins := func(r api.Remedy) bool { return needsAllNamespaces(r.Command) }; scope.Limited && slices.ContainsFunc(out.Remedies, forAdmins) {
 		out.Remedies, out.Next = slices.DeleteFunc(out.Remedies, forAdmins), out.Next+". "+askAdmin(out.Reason == spec.ReasonNoNode)
 	}
 	slices.SortStableFunc(out.Remedies, func(a, b api.Remedy) int { return falseFirst(a.Risk != "", b.Risk != "") })
@@ -174,6 +175,9 @@ func (l *problemList) addVolumes() {
 	for vol := range l.View.Volumes("") {
 		if !l.scope.has(vol.Namespace) || vol.Phase == spec.VolumeAbandoned || vol.Reason == "" && vol.Phase != spec.VolumeFound {
 			continue
+		}
+		if vol.Phase == spec.VolumeCopying && vol.Copy.Purpose == state.ForMove {
+			continue // the entry of the move reports it
 		}
 		reason := cmp.Or(vol.Reason, spec.ReasonFound)
 		if p := l.byKey[problemKey{setRef(vol.Namespace, vol.Set), reason}]; p != nil && slices.Contains(p.subjects, vol.Member()) {

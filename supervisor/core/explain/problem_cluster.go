@@ -184,17 +184,24 @@ func (l *problemList) drain(n *state.Node) *problem {
 			p.Severity, p.Title, p.Since = api.SeverityHeld, n.Name+" is drained", timePtr(n.DrainSince)
 			p.Message, p.Next = "no members are running on the node"+l.askedOfCluster(n.DrainWho, n.DrainWhy), "members with volumes on the node stay stopped until you uncordon it"
 			p.offer("supctl node uncordon " + n.Name)
+			if n.DrainMoves() {
+				p.Next = "the node gets no members until you uncordon it. To remove it from the cluster, release its old volumes, then run: supctl cluster leave " + n.Name
+			}
 		})
 	}
 	return l.entry(nodeRef(n.Name), spec.ReasonDraining, func(p *problem) {
 		p.Severity, p.Title, p.Since = api.SeverityWaiting, n.Name+" is being drained", timePtr(n.DrainSince)
 		p.Message, p.Next = "supd is stopping the members on the node", "supd stops the remaining members as each set's maxUnavailable allows"
+		pending := " not stopped yet"
+		if n.DrainMoves() {
+			p.Message, p.Next, pending = "supd is moving the members off the node", "supd moves the remaining members to other nodes, one at a time", " not moved yet"
+		}
 		p.offer("supctl node uncordon " + n.Name)
 		if l.scope.Limited {
 			return
 		}
 		left := xslices.Map(l.View.DrainLeft(n.Name), func(m *state.Member) string { return qualified(m.Namespace, m.Name()) })
-		p.Message, p.Progress = listWithVerb(left, "has", "have")+" not stopped yet"+askedBy(n.DrainWho, n.DrainWhy), drainProgress(l.View, n)
+		p.Message, p.Progress = listWithVerb(left, "has", "have")+pending+askedBy(n.DrainWho, n.DrainWhy), drainProgress(l.View, n)
 		if obstacles := l.DrainObstacles(n.Name); len(obstacles) > 0 {
 			p.Severity, p.Title, p.Next = api.SeverityError, "the drain of "+n.Name+" cannot finish", obstacles[0]
 		}

@@ -120,6 +120,9 @@ func (t *setTracer) waiting(w spec.Wait, args map[string]string) *problem {
 		if m := t.View.MemberNamed(t.ref.Namespace, w.Subject); m != nil && t.View.StopOf(m) != nil {
 			p.Since = timePtr(spec.Later(t.moved, t.View.StopOf(m).Asked.Since))
 		}
+		if at := t.moveProgressed(t.View.MemberNamed(t.ref.Namespace, w.Subject)); !at.IsZero() {
+			p.Since = timePtr(spec.Later(t.moved, at))
+		}
 		if t.stalled || reasonNamed(w.Reason).outlook != patient {
 			p.Severity = api.SeverityError
 		}

@@ -2,12 +2,11 @@ package explain
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
-	"supd/raftstore/state"
 	"supd/supervisor/api"
 	"supd/supervisor/core/plan"
-	"supd/supervisor/sys/xslices"
 )
 
 // Reasons for warnings about missing redundancy. They do not apply to a single-node cluster.
@@ -49,7 +48,7 @@ func (l *problemList) addRedundancy() {
 
 // addSharedNode warns if members of the set share a node while another eligible node has none.
 func (t *setTracer) addSharedNode() {
-	if t.set.Deleting || t.set.Stopped != nil || len(t.leaving) > 0 {
+	if t.set.Deleting || t.set.Stopped != nil || len(t.leaving) > 0 || slices.ContainsFunc(t.members, func(ms memberState) bool { return ms.m.Move != nil }) {
 		return
 	}
 	m, free := plan.Crowded(t.View, t.set, t.planFacts())
@@ -57,22 +56,12 @@ func (t *setTracer) addSharedNode() {
 		return
 	}
 	t.entry(t.ref, reasonSharedNode, func(p *problem) {
-		onNode := xslices.Filter(t.View.SetMembers(m.Namespace, m.Set), func(other *state.Member) bool { return other.Node == m.Node })
-		sharing := xslices.Map(onNode, (*state.Member).Name)
+		sharing := setMembersOn(t.View, m.Namespace, m.Set, m.Node)
 		p.Severity, p.Title = api.SeverityWarning, listWithVerb(sharing, "shares", "share")+" node "+m.Node
 		p.Message = fmt.Sprintf("if %s fails, %s will lose %d of its %d members at the same time. Node %s could run one of them and currently has no members of this set",
 			m.Node, m.Set, len(sharing), t.set.Replicas(), free.Name)
-		risk := "the set runs with fewer members until you scale it up again"
-		p.Next = "supd does not rebalance members. To move " + m.Name() + ", scale the set down until that member is removed, then scale up again"
-		if t.View.HasVolumes(t.set, m.Ordinal) {
-			risk += ", and a member whose volumes are released starts empty"
-			p.Next = "supd does not move data. If " + m.Name() + " can be rebuilt from the other members, scale the set down until it is removed, release its volumes, then scale up again"
-		}
+		p.Next = "supd does not rebalance members automatically. To restore the spread, move " + m.Name()
 		p.offer(t.command("get members -o wide -l " + LabelSet + "=" + m.Set))
-		if replicas := t.set.Replicas() - 1; m.Ordinal == t.set.Start()+replicas && !t.set.DeletesVolumes() {
-			p.Remedies = append(p.Remedies, api.Remedy{
-				Command: t.command(fmt.Sprintf("scale %s --replicas %d", m.Set, replicas)), Effect: "removes " + m.Name() + " and keeps its volumes", Risk: risk,
-			})
-		}
+		t.offerMove(p, m, free.Name)
 	})
 }

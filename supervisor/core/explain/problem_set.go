@@ -41,6 +41,7 @@ func (l *problemList) addSet(s *state.Set) {
 	t.addDataAtRisk()
 	t.addOutsidePool()
 	t.addSharedNode()
+	t.addMoves()
 	for _, u := range t.unhealthy {
 		p := t.memberCause(u.Name)
 		p.Members = append(p.Members, memberRef(t.ref.Namespace, u.Name))
@@ -78,8 +79,17 @@ func (t *setTracer) addWait(w spec.Wait) {
 	if p == nil || w.Reason == spec.ReasonFrozen {
 		p = t.waitCause(w)
 	}
-	if n := t.nodeOf(m); n != nil && n.Draining && !m.Down() {
+	switch n := t.nodeOf(m); {
+	case n == nil || !n.Draining:
+	case !t.View.DrainStops(m): // the member's move has its own deadlines
+		if p != t.drain(n) {
+			p.holdUp(spec.WorkDrain, nodeRef(n.Name))
+		}
+	case !m.Down():
 		t.noteDrainWait(n, w, p)
+	}
+	if m != nil && m.Move != nil && p != t.moving(m) {
+		p.holdUp(m.Move.Noun(), memberRef(m.Namespace, m.Name()))
 	}
 	t.holdUpSet(p)
 }
@@ -155,6 +165,9 @@ func (t *setTracer) traceMember(name string) *problem {
 	if p := t.nodeCause(m, w); p != nil {
 		return p
 	}
+	if m != nil && m.StoppedForMove() {
+		return t.moving(m)
+	}
 	if m != nil && !m.Down() {
 		switch ms := stateOf(t.View, m, t.Known); {
 		case ms.healthy, m.Held && ms.reason == spec.ReasonHeld, w.Reason == spec.ReasonBootstrapWaits, w.Reason == spec.ReasonNoNode:
@@ -202,7 +215,7 @@ func (t *setTracer) nodeCause(m *state.Member, w spec.Wait) *problem {
 		t.offerForStranded(p, m.Name())
 		return p
 	}
-	if n.Draining && m.Desired != state.DesiredRun {
+	if t.View.DrainStops(m) && m.Desired != state.DesiredRun {
 		return t.drain(n)
 	}
 	return nil
@@ -220,7 +233,11 @@ func (t *setTracer) waitCause(w spec.Wait) *problem {
 	case w.On != "":
 		return t.memberCause(w.On)
 	}
-	if p := t.nodeCause(t.View.MemberNamed(t.ref.Namespace, w.Subject), w); p != nil {
+	m := t.View.MemberNamed(t.ref.Namespace, w.Subject)
+	if p := t.nodeCause(m, w); p != nil {
+		return p
+	}
+	if p := t.moveCause(m, w); p != nil {
 		return p
 	}
 	if reasonNamed(w.Reason).outlook == passing {

@@ -87,18 +87,23 @@ func shrunkAt(v *state.View, s *state.Set) time.Time {
 	return at
 }
 
-// drainProgress returns the progress of a node's drain, or nil if none is running. A member that has moved to another
-// node no longer counts.
+// drainProgress returns the progress of a node's drain, or nil if none is running. A member without volumes no longer
+// counts once it is on another node.
 func drainProgress(v *state.View, n *state.Node) *spec.Progress {
 	if !n.Draining || v.Drained(n) {
 		return nil
 	}
 	p := &spec.Progress{What: spec.WorkDrain}
-	for m := range v.NodeMembers(n.Name) {
+	for range v.NodeMembers(n.Name) {
 		p.Total++
-		if m.Down() {
-			p.Done++
+	}
+	if n.DrainMoves() {
+		for m := range v.Members("") {
+			if last := m.LastMove; last != nil && last.From == n.Name && m.Node != n.Name && !last.At.Before(n.DrainSince) {
+				p.Total++
+			}
 		}
 	}
+	p.Done = p.Total - len(v.DrainLeft(n.Name))
 	return p
 }

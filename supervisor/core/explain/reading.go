@@ -59,7 +59,8 @@ type Reading struct {
 	Report NodeReport
 	// Known records which parts of the View may be out of date.
 	Known known.Facts
-	// AllNamespaces means that the reader may see all namespaces, so a message about one may name others.
+	// AllNamespaces means that the reader may see all namespaces, so a message about one may name others, and the
+	// nodes of a move.
 	AllNamespaces bool
 }
 
@@ -68,6 +69,9 @@ func (rd Reading) Waits(set *state.Set) []spec.Wait {
 	p := plan.MakeSet(rd.View, set, rd.Known.Now, rd.planFacts())
 	out := make([]spec.Wait, 0, len(p.Waits))
 	for _, w := range p.Waits {
+		if !rd.AllNamespaces {
+			w.Wait = hideWaitNodes(rd.View, w)
+		}
 		out = append(out, w.Wait)
 	}
 	return out
@@ -97,7 +101,7 @@ func (rd Reading) planFacts() plan.Facts {
 	}
 }
 
-// DrainWaits returns what a draining node is waiting for: one wait for each member that is not known to have stopped.
+// DrainWaits returns what a draining node is waiting for: one wait for each member that it has yet to stop or move.
 func (rd Reading) DrainWaits(n *state.Node) (out []spec.Wait) {
 	if !n.Draining {
 		return nil
@@ -113,7 +117,13 @@ func (rd Reading) DrainWaits(n *state.Node) (out []spec.Wait) {
 			waits[k] = rd.Waits(s)
 		}
 		w, ok := waitOf(waits[k], m.Name())
-		if !ok {
+		switch {
+		case ok:
+		case m.Move != nil:
+			w = spec.Wait{Subject: m.Name(), Reason: spec.ReasonMovingData, Message: "is being stopped for its " + movePhrase(currentMove(rd.View, m))}
+		case !rd.View.DrainStops(m):
+			w = spec.Wait{Subject: m.Name(), Reason: spec.ReasonMoveQueued, Message: "will be moved next"}
+		default:
 			w = spec.Wait{Subject: m.Name(), Reason: spec.ReasonDraining, Message: "will be stopped next (currently " + strings.ToLower(stateOf(rd.View, m, rd.Known).phase) + ")"}
 		}
 		w.Namespace = m.Namespace

@@ -36,6 +36,9 @@ var remedies = []struct{ prefix, effect, risk string }{
 	{"supctl node unforget", "lets the node rejoin the cluster with its data", ""},
 	{"supctl node upgrade-keeper", "upgrades the keeper without stopping any members", ""},
 	{"supctl volume undo-release", "restores the volume from the trash", ""},
+	{"supctl move --cancel", "cancels the move. The member keeps its node and volumes", ""},
+	{"supctl rebuild --cancel", "cancels the rebuild. The member keeps its node and volumes", ""},
+	{"supctl move", "moves the member and its volumes to another node, and keeps the old volumes", "the member is unavailable while it is stopped for the move"},
 	{"supctl cluster unfreeze", "resumes normal operation", "all changes that were requested during the freeze take effect"},
 	{"supctl rollout undo", "rolls back to the previous revision", "updated members are restarted, and any changes that the new revision made to their data are not undone"},
 	{"supctl restart", "restarts the set or member and keeps its data", "a member is unavailable while it restarts, and any recovery in progress starts over"},
@@ -65,6 +68,11 @@ func isClusterCommand(command string) bool {
 	return slices.ContainsFunc(prefixes, func(p string) bool { return strings.HasPrefix(command, p) })
 }
 
+// needsAllNamespaces reports whether an account that is limited to namespaces cannot run a command.
+func needsAllNamespaces(command string) bool {
+	return isClusterCommand(command) || strings.HasPrefix(command, "supctl move ")
+}
+
 // askAdmin returns the text that replaces advice which a limited account cannot follow.
 func askAdmin(noNodeFits bool) string {
 	if noNodeFits {
@@ -75,7 +83,7 @@ func askAdmin(noNodeFits bool) string {
 
 // LimitAdvice replaces the command in x if an account that is limited to namespaces cannot run it.
 func LimitAdvice(x *api.Explanation) {
-	if isClusterCommand(x.Command) {
+	if needsAllNamespaces(x.Command) {
 		x.Next, x.Command = x.Next+". "+askAdmin(x.Command == listNodes), ""
 	}
 }

@@ -20,9 +20,11 @@ func WhyMember(rd Reading, ns, name string) (api.Explanation, bool) {
 		waits = rd.Waits(s)
 	}
 	x := explainMember(rd.View, m, rd.Known, waits)
-	if ms := stateOf(rd.View, m, rd.Known); !ms.healthy && ms.unconfirmed == nil {
+	ms := stateOf(rd.View, m, rd.Known)
+	if !ms.healthy && ms.unconfirmed == nil {
 		x.Since = timePtr(ms.troubleSince(rd.View))
 	}
+	rd.explainMoves(&x, ms)
 	return x, true
 }
 
@@ -38,7 +40,7 @@ func explainMember(v *state.View, m *state.Member, k known.Facts, waits []spec.W
 		x.Wanted = "running on node " + m.Node + " (assigned, not started yet)"
 	case m.Desired == state.DesiredStop:
 		x.Wanted = "stopped (" + string(m.Why) + "), then running again"
-		if n := v.Node(m.Node); n != nil && n.Draining {
+		if v.DrainStops(m) {
 			x.Wanted = "stopped while node " + m.Node + " is drained, then running again"
 		}
 	default:

@@ -79,8 +79,19 @@ func explainDrain(x *api.Explanation, v *state.View, n *state.Node) {
 	x.Since = timePtr(n.DrainSince)
 	if len(left) == 0 {
 		x.Actual += ", drained"
-		x.Rule = "a drained node runs no members until it is uncordoned. Members with volumes stay assigned to the node"
+		x.Rule = "a drained node runs no members until it is uncordoned. Members with volumes stay assigned to the node, unless you drain it with --move"
+		if n.DrainMoves() {
+			x.Rule = "a drained node gets no members until it is uncordoned. The old volumes of moved members stay on the node until you release them"
+		}
 		x.Next, x.Command = "the node stays drained until you uncordon it", "supctl node uncordon "+n.Name
+		return
+	}
+	if n.DrainMoves() {
+		x.Actual += ", draining: " + human.Count(len(left), "member") + " left to move"
+		if n.State == spec.NodeReady {
+			x.Rule = "a drain with --move moves the members and their volumes to other nodes, one at a time"
+			x.Next, x.Command = "the drain finishes when the remaining members have moved", spec.WithNamespace("supctl explain "+left[0].Name(), left[0].Namespace)
+		}
 		return
 	}
 	x.Actual += ", draining: " + human.Count(len(left), "member") + " may still be running"

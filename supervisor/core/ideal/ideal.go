@@ -65,3 +65,15 @@ func Report(n *state.Node, volumes ...state.VolumeReport) *state.Report {
 func VolumeEvent(vol *state.Volume, event, path string) state.VolumeReport {
 	return state.VolumeReport{Namespace: vol.Namespace, Name: vol.Name(), UID: vol.UID, Event: event, Path: path}
 }
+
+// CopyEvent returns the report that the pass which is due for a volume in phase Copying has finished at path. It returns
+// false if no pass is due.
+func CopyEvent(v *state.View, target *state.Volume, path string) (state.VolumeReport, bool) {
+	task, due := v.CopyTaskOf(target)
+	if !task.Final {
+		return VolumeEvent(target, state.VolumePrimed, ""), due
+	}
+	r := VolumeEvent(target, state.VolumeCopied, path)
+	r.Epoch = task.Member.Epoch
+	return r, due
+}

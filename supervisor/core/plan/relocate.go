@@ -15,7 +15,7 @@ func Relocate(v *state.View, s *state.Set, members []*state.Member, f Facts) (mo
 	p, w, sofar := &planner{v: v, f: f}, newSetPlan(s, v.SetMembers(s.Meta.Namespace, s.Meta.Name), nil), placed{}
 	for _, m := range members {
 		if v.HasVolumes(s, m.Ordinal) {
-			why = "members with volumes cannot move to another node"
+			why = "a drain moves members with volumes only if you pass --move"
 			continue
 		}
 		n, _, message := p.node(w, m.Ordinal, sofar, m.Node)

@@ -58,6 +58,8 @@ func admitRules(v *state.View, e state.Entry, by Author) error {
 		return admitSet(v, v, &state.Set{Meta: m, Spec: c.Spec, Limited: c.Limited}, by, c.Template)
 	case *state.Restart:
 		return admitRestart(v, v.Set(c.Namespace, c.Set))
+	case *state.BeginMove:
+		return admitRestart(v, v.Set(c.Namespace, c.Set))
 	case *state.SetStopped:
 		if !c.Stopped {
 			return admitRestart(v, v.Set(c.Namespace, c.Set))

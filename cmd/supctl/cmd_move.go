@@ -1,0 +1,279 @@
+package main
+
+import (
+	"context"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"supd/supervisor/client"
+	"supd/supervisor/core/human"
+	"supd/supervisor/spec"
+)
+
+// moveTimeout limits the wait for a move, whose duration depends on the amount of data.
+const moveTimeout = 24 * time.Hour
+
+// minBWLimit is the lowest rate that rsync accepts.
+const minBWLimit = 1 << 10
+
+// moveFlags are the flags that move, rebuild and drain --move share.
+type moveFlags struct {
+	to, bwLimit    string
+	maxDowntime    time.Duration
+	dryRun, cancel bool
+}
+
+func (f *moveFlags) addLimits(cmd *cobra.Command, copies bool) {
+	if copies {
+		cmd.Flags().StringVar(&f.bwLimit, "bwlimit", "", "maximum bytes per second while the member is still running, such as 50Mi")
+	}
+	cmd.Flags().DurationVar(&f.maxDowntime, "max-downtime", 10*time.Minute, "cancel and restart the member on its current node if it has been stopped for this long")
+}
+
+// limits returns only the limits that were given, so that a repeated command matches the move in progress.
+func (f *moveFlags) limits(cmd *cobra.Command) (out client.MoveLimits, err error) {
+	if cmd.Flags().Changed("bwlimit") {
+		if out.BWLimit, err = spec.Quantity(f.bwLimit).Bytes(); err != nil || out.BWLimit < minBWLimit {
+			return out, usagef("invalid value %q for --bwlimit: expected bytes per second, at least 1Ki, such as 50Mi", f.bwLimit)
+		}
+	}
+	if cmd.Flags().Changed("max-downtime") {
+		if out.MaxDowntime = spec.Duration(f.maxDowntime); f.maxDowntime <= 0 {
+			return out, usagef("--max-downtime must be greater than 0")
+		}
+	}
+	return out, nil
+}
+
+// memberMoveCommand completes the command move or rebuild. begin sends its request.
+func (a *app) memberMoveCommand(cmd *cobra.Command, f *moveFlags, begin func(ctx context.Context, c *client.Client, name string, limits client.MoveLimits) (*client.MovePlan, client.Written, error)) *cobra.Command {
+	w := waitFlags{timeout: moveTimeout}
+	cmd.Args, cmd.Annotations = cobra.ExactArgs(1), map[string]string{writes: "yes"}
+	w.add(cmd, "the member is ready again")
+	cmd.Flags().BoolVar(&f.dryRun, "dry-run", false, "check the "+cmd.Name()+" and show the plan without changing anything")
+	cmd.Flags().BoolVar(&f.cancel, "cancel", false, "cancel the "+cmd.Name()+" that is in progress")
+	cmd.RunE = a.doWithWait(&w, func(cmd *cobra.Command, args []string) error {
+		limits, err := f.limits(cmd)
+		if err != nil {
+			return err
+		}
+		if other := firstChanged(cmd, "to", "bwlimit", "max-downtime", "confirm", "dry-run", "wait"); f.cancel && other != "" {
+			return usagef("--cancel cannot be combined with --%s", other)
+		}
+		if f.dryRun && w.wait {
+			return usagef("--dry-run cannot be combined with --wait")
+		}
+		return a.onNamed(memberKind, args[0], func(c *client.Client, name string) error {
+			if f.cancel {
+				return a.cancelMove(cmd.Context(), c, name)
+			}
+			p, res, err := begin(cmd.Context(), c, name, limits)
+			if err != nil {
+				return a.moveError(cmd.Context(), c, name, err)
+			}
+			return a.reportMove(cmd.Context(), c, p, res, f.dryRun, w)
+		})
+	})
+	return cmd
+}
+
+// firstChanged returns the first of the named flags that was given, or "".
+func firstChanged(cmd *cobra.Command, names ...string) string {
+	for _, name := range names {
+		if cmd.Flags().Changed(name) {
+			return name
+		}
+	}
+	return ""
+}
+
+func (a *app) moveOptions(dryRun bool) client.WriteOptions {
+	o := a.writeOptions()
+	o.DryRun = dryRun
+	return o
+}
+
+func (a *app) moveCommand() *cobra.Command {
+	var f moveFlags
+	cmd := &cobra.Command{
+		Use:   "move MEMBER [--to NODE]",
+		Short: "Move a member and its data to another node",
+		Long: `Copy a member's volumes to another node while it runs. supd then stops the member, copies the
+remaining changes, and starts it on the new node. The stop respects maxUnavailable and the
+mayStop probe. Without --to, the set's placement chooses the node. Both nodes need rsync.
+
+The member keeps its name and data. It also keeps its address, unless it uses its node's
+address. The old volumes stay on the old node as NAME.UID8 until you release them with
+supctl volume release.
+
+If the move fails or is cancelled, the member keeps its volumes and runs on its current node.
+To follow a move that is already in progress, run the command again with --wait.
+
+Exit status: 0 accepted (with --wait, moved), 1 the move failed or was cancelled (with --wait),
+3 not found, 4 refused, 5 no leader, 6 timed out (the move continues).`,
+		Example: `  supctl move db-2 --to node-5 --dry-run
+  supctl move db-2 --to node-5 --bwlimit 50Mi --wait
+  supctl move --cancel db-2`,
+	}
+	cmd.Flags().StringVar(&f.to, "to", "", "destination node (default: chosen by the set's placement)")
+	f.addLimits(cmd, true)
+	return a.memberMoveCommand(cmd, &f, func(ctx context.Context, c *client.Client, name string, limits client.MoveLimits) (*client.MovePlan, client.Written, error) {
+		return c.MoveMember(ctx, a.namespace, name, client.MoveRequest{To: f.to, MoveLimits: limits}, a.moveOptions(f.dryRun))
+	})
+}
+
+func (a *app) rebuildCommand() *cobra.Command {
+	var f moveFlags
+	var confirm string
+	cmd := &cobra.Command{
+		Use:   "rebuild MEMBER [--to NODE]",
+		Short: "Restart a replica with empty volumes, so that it fetches its data again",
+		Long: `Stop a member, give it empty volumes, and start it again. supd does not copy anything. The
+member's init steps and hooks, or the program, must fetch the data from the other members.
+The stop respects maxUnavailable and the mayStop probe. The old volumes stay on their node as
+NAME.UID8 until you release them with supctl volume release.
+
+A rebuild is refused for a primary, and if no other member is healthy.
+
+Warning: supd cannot distinguish a replica from a shard. If the other members do not have this
+member's data, use supctl move instead. To confirm, type the member's name at the prompt or
+pass --confirm MEMBER.
+
+Exit status: 0 accepted (with --wait, ready again), 1 the rebuild failed or was cancelled (with
+--wait), 3 not found, 4 refused, 5 no leader, 6 timed out (the rebuild continues).`,
+		Example: `  supctl rebuild db-2 --wait
+  supctl rebuild db-2 --to node-5 --confirm db-2
+  supctl rebuild --cancel db-2`,
+	}
+	cmd.Flags().StringVar(&f.to, "to", "", "node for the empty volumes (default: the member's current node)")
+	cmd.Flags().StringVar(&confirm, "confirm", "", "confirm with the member's name and skip the prompt")
+	f.addLimits(cmd, false)
+	return a.memberMoveCommand(cmd, &f, func(ctx context.Context, c *client.Client, name string, limits client.MoveLimits) (*client.MovePlan, client.Written, error) {
+		return a.rebuild(ctx, c, name, client.RebuildRequest{To: f.to, Confirm: confirm, MaxDowntime: limits.MaxDowntime}, f.dryRun)
+	})
+}
+
+// rebuild asks for confirmation only after a dry run has shown that the rebuild would begin.
+func (a *app) rebuild(ctx context.Context, c *client.Client, name string, req client.RebuildRequest, dryRun bool) (*client.MovePlan, client.Written, error) {
+	if req.Confirm == "" || dryRun {
+		p, res, err := c.RebuildMember(ctx, a.namespace, name, req, a.moveOptions(true))
+		if err != nil || dryRun || res.Result == client.Unchanged {
+			return p, res, err
+		}
+		for _, w := range res.Warnings {
+			a.warnOnce(w)
+		}
+		a.notef("Member %s will restart with empty volumes and must fetch all of its data from the other members. Its current volumes (%s) will be kept.", name, strings.Join(p.Volumes, ", "))
+		if req.Confirm, err = a.typeName("rebuild member "+name, "member", name); err != nil {
+			return nil, res, err
+		}
+	}
+	if req.Confirm != name {
+		return nil, client.Written{}, spec.Errorf(spec.CodeRefused, "member %s was not rebuilt: the confirmation %q does not match its name", name, req.Confirm)
+	}
+	return c.RebuildMember(ctx, a.namespace, name, req, a.writeOptions())
+}
+
+// moveError improves the errors for an older daemon, and for the name of a set where a member is expected.
+func (a *app) moveError(ctx context.Context, c *client.Client, name string, err error) error {
+	if spec.CodeOf(err) != spec.CodeNotFound || lacksMoves(err) {
+		return movesTooOld(err)
+	}
+	if _, _, setErr := c.GetRaw(ctx, client.StatefulSets, a.namespace, name, client.ReadOptions{}); setErr == nil {
+		return usagef("%s is a statefulset, but this command acts on one member. To list the members, run: %s", name, spec.WithNamespace("supctl ps "+name, a.namespace))
+	}
+	return err
+}
+
+// lacksMoves reports whether err is a daemon's response to a route that it does not have.
+func lacksMoves(err error) bool {
+	return spec.CodeOf(err) == spec.CodeNotFound && strings.Contains(err.Error(), " /v1/")
+}
+
+func movesTooOld(err error) error {
+	if !lacksMoves(err) {
+		return err
+	}
+	return &spec.Error{Code: spec.CodeRefused, Reason: spec.ReasonNodeTooOld, Message: "this version of supd cannot move or rebuild members. Upgrade supd on all nodes first. To list their versions, run: supctl get nodes -o wide"}
+}
+
+func (a *app) cancelMove(ctx context.Context, c *client.Client, name string) error {
+	p, res, err := c.CancelMove(ctx, a.namespace, name, a.writeOptions())
+	if err != nil {
+		return a.moveError(ctx, c, name, err)
+	}
+	a.warnings(res)
+	a.printf("the %s of member/%s is cancelled. The member keeps its node and volumes\n", p.Move.Noun(), name)
+	return nil
+}
+
+// reportMove prints the response to a move or rebuild, and waits if w requires it.
+func (a *app) reportMove(ctx context.Context, c *client.Client, p *client.MovePlan, res client.Written, dryRun bool, w waitFlags) error {
+	for _, warning := range res.Warnings {
+		a.warnOnce(warning)
+	}
+	switch {
+	case res.Result == client.Unchanged:
+		a.printf("member/%s is already being %s\n", p.Member, moveAction(&p.Move))
+	case dryRun:
+		a.printf("member/%s would be %s (dry run)\n", p.Member, moveAction(&p.Move))
+		a.printMovePlan(p)
+	default:
+		a.printf("member/%s is being %s\n", p.Member, moveAction(&p.Move))
+	}
+	if !w.wait {
+		return nil
+	}
+	return a.followMove(ctx, c, p, res.Index, w.timeout)
+}
+
+func (a *app) printMovePlan(p *client.MovePlan) {
+	if len(p.Volumes) == 0 {
+		a.statusField("volumes", "none, so the member is only restarted on the new node")
+		return
+	}
+	if p.Move.Rebuild {
+		a.statusField("volumes", strings.Join(p.Volumes, ", ")+" would be kept, and replaced with empty volumes")
+		return
+	}
+	a.statusField("volumes", strings.Join(p.Volumes, ", "))
+	a.statusField("size", human.Bytes(p.Bytes))
+	a.statusField("free", human.Bytes(p.FreeBytes)+" on node "+p.Move.To)
+	a.statusField("downtime", "about "+human.Duration(p.Downtime.D())+" for the final copy, plus the time to stop and start (limit "+human.Duration(p.Move.MaxDowntime.D())+")")
+}
+
+// moveAction continues the sentence "the member is being".
+func moveAction(m *spec.MoveStatus) string {
+	switch {
+	case m.Rebuild && m.To != "":
+		return "rebuilt with empty volumes on node " + m.To
+	case m.Rebuild:
+		return "rebuilt with empty volumes"
+	}
+	return "moved from node " + m.From + " to node " + m.To
+}
+
+// moveWord describes a move or rebuild for supctl describe.
+func moveWord(m *spec.MoveStatus) string {
+	text := string(m.Stage)
+	if m.EndedAt != nil {
+		text += " at " + timeWord(m.EndedAt)
+	}
+	if m.Transfer != nil {
+		text += " (" + transferWord(*m.Transfer) + ")"
+	}
+	if m.From != m.To {
+		text += ", from node " + m.From + " to node " + m.To
+	}
+	if m.ByDrain {
+		text += ", started by a drain at " + timeWord(m.Since)
+	} else {
+		text += ", requested at " + requestWord(&m.Asked)
+	}
+	if m.Failure != "" {
+		text += ". Cause: " + joinLines(m.Failure)
+	}
+	return text
+}

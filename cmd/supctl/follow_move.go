@@ -1,0 +1,117 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"supd/supervisor/client"
+	"supd/supervisor/spec"
+)
+
+// followMove waits until a move or rebuild has ended and the member is ready again, and then names the old volumes.
+func (a *app) followMove(ctx context.Context, c *client.Client, p *client.MovePlan, index uint64, timeout time.Duration) error {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	what := "moved"
+	if p.Move.Rebuild {
+		what = "rebuilt"
+	}
+	var last *spec.Member
+	err := a.follow(ctx, c, follower{
+		kind: memberKind, ns: p.Namespace, name: p.Member, what: what, minIndex: index, timeout: timeout, progress: a.progress(), polls: true,
+		judge: decodeJudge("member", p.Member, func(m *spec.Member) (verdict, error) {
+			last = m
+			if move := m.Status.Move; move != nil && move.ID == p.Move.ID {
+				return movingVerdict(move, plannerWait(ctx, c, m)), nil
+			}
+			return movedVerdict(m, &p.Move)
+		}),
+	})
+	if err != nil {
+		return err
+	}
+	if last.Status.Ready {
+		a.printf("member/%s is ready on node %s\n", p.Member, last.Spec.Node)
+	} else {
+		a.printf("member/%s is on node %s, and stays stopped until you start it\n", p.Member, last.Spec.Node)
+	}
+	return a.printOldVolumes(ctx, c, p.Namespace, func(v *spec.Volume) bool { return v.Spec.Set == last.Spec.Set && v.Spec.Ordinal == last.Spec.Ordinal })
+}
+
+// plannerWait returns what the planner is waiting for with a member, or nil. If the request fails, progress is only less detailed.
+func plannerWait(ctx context.Context, c *client.Client, m *spec.Member) *spec.Wait {
+	s, _, err := client.Get[spec.StatefulSet](ctx, c, client.StatefulSets, m.Metadata.Namespace, m.Spec.Set, client.ReadOptions{})
+	if err != nil || s.Status == nil {
+		return nil
+	}
+	if i := slices.IndexFunc(s.Status.WaitsFor, func(w spec.Wait) bool { return w.Subject == m.Metadata.Name || w.Reason == spec.ReasonFrozen }); i >= 0 {
+		return &s.Status.WaitsFor[i]
+	}
+	return nil
+}
+
+// movingVerdict describes a move in progress. w is the member's wait, or nil.
+func movingVerdict(move *spec.MoveStatus, w *spec.Wait) verdict {
+	v := verdict{note: "stopping", transfer: cmp.Or(move.Transfer, &spec.Transfer{})}
+	switch {
+	case w != nil && w.Reason != spec.ReasonMovingData && w.Reason != spec.ReasonStopping && w.Reason != spec.ReasonStoppedByUser:
+		v.note, v.detail = "waiting", w.Sentence()
+		return v
+	case move.Stage == spec.MoveCopying:
+		v.note = "copying"
+	case move.Stage == spec.MoveFinishing && !move.Rebuild && w != nil && w.Reason != spec.ReasonStopping:
+		v.note = "stopped, copying the remaining changes"
+	}
+	if move.Transfer != nil {
+		v.detail = transferWord(*move.Transfer)
+	}
+	return v
+}
+
+// movedVerdict checks a member whose move has ended.
+func movedVerdict(m *spec.Member, move *spec.MoveStatus) (verdict, error) {
+	name, last := m.Metadata.Name, m.Status.LastMove
+	switch {
+	case last == nil || last.ID != move.ID:
+		return verdict{}, spec.Errorf(spec.CodeInternal, "the %s of member %s has ended, but its outcome was replaced by a later change. For details, run: supctl events --for member/%s",
+			move.Noun(), name, spec.WithNamespace(name, m.Metadata.Namespace))
+	case last.Stage == spec.MoveCancelled:
+		return verdict{}, spec.Errorf(spec.CodeInternal, "the %s of member %s was cancelled by a user. The member keeps its node and volumes", move.Noun(), name)
+	case last.Stage == spec.MoveFailed:
+		return verdict{}, spec.Errorf(spec.CodeInternal, "the %s of member %s failed, and the member keeps its node and volumes. Cause: %s", move.Noun(), name, last.Failure)
+	case m.Status.Ready || m.Status.Reason == spec.ReasonStoppedByUser:
+		return verdict{done: true}, nil
+	case m.Status.Reason == spec.ReasonCrashLoop || m.Status.Reason == spec.ReasonExitedForGood:
+		return verdict{}, spec.Errorf(spec.CodeInternal, "the %s of member %s is complete, but the member fails on node %s: %s. The old volumes are kept. For your options, run: supctl explain %s",
+			move.Noun(), name, m.Spec.Node, m.Status.Message, spec.WithNamespace(name, m.Metadata.Namespace))
+	}
+	v := verdict{note: "starting on node " + m.Spec.Node, transfer: &spec.Transfer{}}
+	if m.Status.Phase != spec.MemberStopped && m.Status.Reason != spec.ReasonStarting {
+		v.detail = m.Status.Message
+	}
+	return v, nil
+}
+
+// printOldVolumes lists the abandoned volumes that match, with the commands that release them. ns is "" for all namespaces.
+func (a *app) printOldVolumes(ctx context.Context, c *client.Client, ns string, match func(*spec.Volume) bool) error {
+	volumes, _, err := client.List[spec.Volume](ctx, c, client.Volumes, client.ReadOptions{Namespace: ns})
+	if err != nil {
+		return fmt.Errorf("the operation is complete, but its old volumes could not be listed: %w", err)
+	}
+	var commands []string
+	for _, v := range volumes {
+		if v.Status.Phase == spec.VolumeAbandoned && match(&v) {
+			commands = append(commands, spec.WithNamespace("supctl volume release "+v.Metadata.Name, v.Metadata.Namespace))
+		}
+	}
+	if len(commands) > 0 {
+		a.printf("The old volumes are kept. When you no longer need their data, run:\n")
+		for _, command := range commands {
+			a.printf("  %s\n", command)
+		}
+	}
+	return nil
+}

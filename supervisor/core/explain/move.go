@@ -1,0 +1,253 @@
+package explain
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"supd/raftstore/state"
+	"supd/supervisor/api"
+	"supd/supervisor/core/human"
+	"supd/supervisor/core/plan"
+	"supd/supervisor/spec"
+	"supd/supervisor/sys/xslices"
+)
+
+func moveStatus(move *state.Move, from string, stage spec.MoveStage) *spec.MoveStatus {
+	return &spec.MoveStatus{
+		Asked: spec.Asked{Who: move.Asked.Who, Why: move.Asked.Why, Since: timePtr(move.Asked.Since)},
+		ID:    move.Operation, Stage: stage, Rebuild: move.Rebuild, ByDrain: move.ByDrain, From: from, To: move.To,
+		BWLimit: move.Limits.BWLimit, MaxDowntime: move.Limits.MaxDowntime, StoppedAt: timePtr(move.StoppedAt),
+	}
+}
+
+// currentMove returns the status of m's move or rebuild in progress, or nil.
+func currentMove(v *state.View, m *state.Member) *spec.MoveStatus {
+	switch {
+	case m.Move == nil:
+		return nil
+	case m.StoppedForMove() || v.StaysDown(m):
+		return moveStatus(m.Move, m.Node, spec.MoveFinishing)
+	case v.Primed(m):
+		return moveStatus(m.Move, m.Node, spec.MoveWaiting)
+	}
+	return moveStatus(m.Move, m.Node, spec.MoveCopying)
+}
+
+// lastMove returns the outcome of m's latest move or rebuild, or nil.
+func lastMove(m *state.Member) *spec.MoveStatus {
+	last := m.LastMove
+	if last == nil {
+		return nil
+	}
+	out := moveStatus(&last.Move, last.From, spec.MoveCompleted)
+	out.EndedAt, out.Failure = timePtr(last.At), spec.HintsIn(m.Namespace, last.Failure)
+	if last.Failure != "" {
+		out.Stage = spec.MoveFailed
+	} else if last.Cancelled {
+		out.Stage = spec.MoveCancelled
+	}
+	return out
+}
+
+// An account that is limited to namespaces cannot list nodes, so moves do not reveal other nodes to it. A rebuild in
+// place involves only the member's own node, and keeps its messages.
+
+const askAdminForCause = "Ask a cluster administrator for the cause"
+
+// HideMoveNodes returns a move as a limited account sees it. move may be nil.
+func HideMoveNodes(move *spec.MoveStatus) *spec.MoveStatus {
+	if move == nil {
+		return nil
+	}
+	out := *move
+	if out.From, out.To = "", ""; move.Failure != "" && move.From != move.To {
+		out.Failure = "supd cancelled the " + move.Noun() + ". " + askAdminForCause
+	}
+	return &out
+}
+
+// limitedWaits replaces the messages of the waits that can name other nodes.
+var limitedWaits = map[string]string{
+	spec.ReasonMovingData: "is being moved to another node",
+	spec.ReasonMoveWaits:  "is being moved to another node, but cannot continue yet. " + askAdminForCause,
+	spec.ReasonMoveFailed: "is still on its draining node, because its move was cancelled. " + askAdminForCause,
+	spec.ReasonCannotMove: "cannot be moved off its draining node. " + askAdminForCause,
+}
+
+// hideWaitNodes returns a wait as a limited account sees it.
+func hideWaitNodes(v *state.View, w plan.Wait) spec.Wait {
+	if text, namesNodes := limitedWaits[w.Reason]; namesNodes {
+		if m := v.MemberNamed(w.Namespace, w.Subject); m == nil || m.Move == nil || m.Move.To != m.Node {
+			w.Message, w.Standalone = text, false
+		}
+	}
+	return w.Wait
+}
+
+// visibleMove returns move as the reader may see it.
+func (rd Reading) visibleMove(move *spec.MoveStatus) *spec.MoveStatus {
+	if rd.AllNamespaces {
+		return move
+	}
+	return HideMoveNodes(move)
+}
+
+// MoveTarget is plan.MoveTarget with the facts of this reading.
+func (rd Reading) MoveTarget(m *state.Member, move state.Move) (node, why string) {
+	return plan.MoveTarget(rd.View, m, move, rd.planFacts())
+}
+
+// MovePlan describes the move or rebuild of m, which must be in progress. It has no measurements.
+func (rd Reading) MovePlan(m *state.Member) api.MovePlan {
+	volumes := rd.View.MemberVolumes(m.Namespace, m.Set, m.Ordinal)
+	return api.MovePlan{
+		Namespace: m.Namespace, Member: m.Name(), Move: *rd.visibleMove(currentMove(rd.View, m)),
+		Volumes: append([]string{}, xslices.Map(volumes, (*state.Volume).Name)...),
+	}
+}
+
+// finalPassRate is a cautious figure for the final pass, which reads all data on both nodes, in bytes per second.
+const finalPassRate = 64 << 20
+
+// EstimateDowntime returns how long the final pass over the given amount of data takes, in whole seconds.
+func EstimateDowntime(bytes int64) spec.Duration {
+	return spec.Duration(time.Duration(bytes/finalPassRate+1) * time.Second)
+}
+
+// MoveWarnings names the side effects of a planned move of m.
+func MoveWarnings(v *state.View, m *state.Member, p api.MovePlan) (out []string) {
+	name, move := qualified(m.Namespace, m.Name()), p.Move
+	from, to := v.Node(move.From), v.Node(move.To)
+	if from == nil || to == nil || from == to {
+		return nil
+	}
+	if m.IP == from.HostIP && m.IP != to.HostIP {
+		out = append(out, fmt.Sprintf("the address of %s will change from %s to %s, because the member uses its node's address (network mode Node). "+
+			"Its DNS name stays the same. If its peers store IP addresses, as etcd can, update them after the %s", name, m.IP, to.HostIP, move.Noun()))
+	}
+	if neighbours := setMembersOn(v, m.Namespace, m.Set, to.Name); len(neighbours) > 0 {
+		out = append(out, fmt.Sprintf("%s will share node %s with %s, so a failure of that node would affect %d members of the set",
+			name, to.Name, human.ShortList(neighbours), len(neighbours)+1))
+	}
+	if p.Downtime > move.MaxDowntime {
+		out = append(out, fmt.Sprintf("the final copy of %s may take about %s, but the move is cancelled if the member is down for %s. To allow more time, raise --max-downtime",
+			name, human.Duration(p.Downtime.D()), human.Duration(move.MaxDowntime.D())))
+	}
+	return out
+}
+
+// setMembersOn names the members of a set that are assigned to a node.
+func setMembersOn(v *state.View, ns, set, node string) []string {
+	return xslices.Map(xslices.Filter(v.SetMembers(ns, set), func(m *state.Member) bool { return m.Node == node }), (*state.Member).Name)
+}
+
+// MissingOnDestination returns a clause that names a needed file which the destination of a move lacks, or "". missing
+// holds the paths that the destination reported as missing.
+func MissingOnDestination(node string, needed []NeededFile, missing []string) string {
+	for _, f := range needed {
+		if f.missingAmong(missing) {
+			return "the " + f.noun() + " " + f.Paths[0] + " does not exist on node " + node + ". Install it there first"
+		}
+	}
+	return ""
+}
+
+// oldVolumes returns the abandoned volumes of a member that has been moved or rebuilt, the most recently used first.
+func oldVolumes(v *state.View, m *state.Member) []*state.Volume {
+	if m.LastMove == nil {
+		return nil
+	}
+	old := xslices.Filter(slices.Collect(v.SetVolumes(m.Namespace, m.Set)), func(vol *state.Volume) bool {
+		return vol.Ordinal == m.Ordinal && vol.Phase == spec.VolumeAbandoned
+	})
+	slices.SortStableFunc(old, func(a, b *state.Volume) int { return b.AbandonedAt.Compare(a.AbandonedAt) })
+	return old
+}
+
+// movePhrase is "move to node n5" or "rebuild", followed by the node only if move shows that it changes.
+func movePhrase(move *spec.MoveStatus) string {
+	switch {
+	case move.From == move.To:
+		return move.Noun()
+	case move.Rebuild:
+		return "rebuild on node " + move.To
+	}
+	return "move to node " + move.To
+}
+
+func cancelCommand(m *state.Member) string {
+	return spec.WithNamespace("supctl "+m.Move.Noun()+" --cancel "+m.Name(), m.Namespace)
+}
+
+// explainMoves adds m's current or failed move and its old volumes to its explanation.
+func (rd Reading) explainMoves(x *api.Explanation, ms memberState) {
+	m := ms.m
+	if move := rd.visibleMove(currentMove(rd.View, m)); move != nil {
+		detail := "a " + movePhrase(move) + " is in progress" + moveAskedBy(move)
+		if rd.AllNamespaces || m.Move.To == m.Node {
+			detail += ". To cancel it, run: " + cancelCommand(m)
+		}
+		x.Details = append(x.Details, detail)
+		if m.StoppedForMove() && rd.View.HoldingStop(m) == nil {
+			x.Wanted = "stopped for its " + movePhrase(move) + ", then running again"
+		}
+		return
+	}
+	if last := rd.visibleMove(lastMove(m)); last != nil && last.Stage == spec.MoveFailed {
+		x.Details = append(x.Details, "the "+movePhrase(last)+" failed at "+FormatTime(*last.EndedAt)+", and the member kept its volumes. Cause: "+last.Failure)
+	}
+	for _, vol := range oldVolumes(rd.View, m) {
+		kept := "the old volume " + vol.Name() + " has not been used for " + human.Duration(rd.Now.Sub(vol.AbandonedAt))
+		if ms.healthy {
+			x.Details = append(x.Details, kept+". If you no longer need its data, run: "+spec.WithNamespace("supctl volume release "+vol.Name(), m.Namespace))
+		} else {
+			x.Details = append(x.Details, kept+". To go back to it without the member's later writes, run: "+spec.WithNamespace("supctl volume adopt "+vol.Name(), m.Namespace))
+		}
+	}
+}
+
+func moveAskedBy(move *spec.MoveStatus) string {
+	if move.ByDrain {
+		return " (started by the drain of the member's node)"
+	}
+	return askedBy(move.Who, move.Why)
+}
+
+// moveObstacles describes each member that a drain with moves cannot move off its node.
+func (rd Reading) moveObstacles(n *state.Node) (out []string) {
+	for _, m := range rd.View.DrainLeft(n.Name) {
+		if m.Move != nil || rd.View.DrainStops(m) || m.Desired == state.DesiredGone {
+			continue
+		}
+		name := qualified(m.Namespace, m.Name())
+		if last := m.LastMove; last != nil && last.Cancelled && !last.At.Before(n.DrainMove.Since) {
+			out = append(out, fmt.Sprintf("the move of %s was cancelled (%s). To retry, run: supctl node drain %s --move", name, last.Cause(), n.Name))
+		} else if _, why := rd.MoveTarget(m, state.Move{ByDrain: true}); why != "" {
+			out = append(out, CannotMove(m.Namespace, m.Name(), why))
+		}
+	}
+	return out
+}
+
+// CannotMove is the obstacle of a drain that cannot move a member.
+func CannotMove(ns, member, why string) string {
+	return qualified(ns, member) + " cannot be moved: " + why
+}
+
+// DrainMoves lists the moves of members with volumes in the preview of a drain. They have no measurements.
+func DrainMoves(rd Reading, preview *api.Preview, limits state.MoveLimits) (out []api.MovePlan) {
+	for _, step := range preview.Steps {
+		m := rd.View.MemberNamed(step.Namespace, step.Subject)
+		if step.Verb != spec.WorkMove || m == nil {
+			continue
+		}
+		if m.Move == nil {
+			planned := *m
+			planned.Move = &state.Move{To: step.Node, ByDrain: true, Limits: limits}
+			m = &planned
+		}
+		out = append(out, rd.MovePlan(m))
+	}
+	return out
+}

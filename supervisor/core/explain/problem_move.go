@@ -1,0 +1,145 @@
+package explain
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"supd/raftstore/state"
+	"supd/supervisor/api"
+	"supd/supervisor/spec"
+	"supd/supervisor/sys/xslices"
+)
+
+const reasonOldVolumes = "OldVolumes"
+
+// failedMoveShown is how long a failed move is listed. The member's description and explanation keep it for longer.
+const failedMoveShown = time.Hour
+
+// addMoves lists the set's moves and rebuilds, the volumes that they left behind, and the members that need a move.
+func (t *setTracer) addMoves() {
+	for _, ms := range t.members {
+		if ms.m.Move != nil {
+			t.moving(ms.m)
+			continue
+		}
+		t.addFailedMove(ms.m)
+		t.addMisplacedData(ms.m)
+		if ms.healthy {
+			t.addOldVolumes(ms.m)
+		}
+	}
+}
+
+// moving returns the entry for m's move or rebuild in progress. A copy that is running has no deadline.
+func (t *setTracer) moving(m *state.Member) *problem {
+	return t.entry(memberRef(m.Namespace, m.Name()), spec.ReasonMovingData, func(p *problem) {
+		move := t.visibleMove(currentMove(t.View, m))
+		p.Severity, p.Title, p.Since = api.SeverityWaiting, m.Name()+" is being moved", move.Since
+		p.Next = reasonNamed(spec.ReasonMovingData).Next
+		if move.Rebuild {
+			p.Title, p.Next = m.Name()+" is being rebuilt", "the member starts with empty volumes once it has stopped. The previous volumes are kept until you release them"
+		}
+		p.Message = m.Name() + " is being stopped for its " + movePhrase(move)
+		w, waiting := waitOf(t.waits, m.Name())
+		if waiting {
+			p.Message = w.Sentence()
+		}
+		p.Message += moveAskedBy(move)
+		if waiting && (w.Reason == spec.ReasonMoveWaits || w.Reason == spec.ReasonBudget) && t.View.Cluster.Frozen == nil {
+			p.waitAtMost(t.set.ProgressDeadline(), spec.Later(t.moved, t.moveProgressed(m)))
+		}
+		p.offer(t.command("describe member " + m.Name()))
+		if !t.scope.Limited || m.Move.To == m.Node {
+			p.offer(cancelCommand(m))
+		}
+	})
+}
+
+// moveProgressed returns when m's move began or last changed its state. It returns the zero time if m is nil or not moving.
+func (t *setTracer) moveProgressed(m *state.Member) (at time.Time) {
+	if m == nil || m.Move == nil {
+		return at
+	}
+	at = spec.Later(m.Move.Asked.Since, m.Move.StoppedAt)
+	if to := t.View.Node(m.Move.To); to != nil {
+		at = spec.Later(at, to.Since)
+	}
+	copies := xslices.Map(t.View.CopiesOf(m), func(vol *state.Volume) string { return "volume/" + vol.Name() })
+	for e := range t.View.EventsOf(m.Namespace) {
+		if slices.Contains(copies, e.Object) {
+			at = spec.Later(at, e.At)
+		}
+	}
+	return at
+}
+
+// moveCause returns the entry for the move or the drain that explains a wait of m, or nil.
+func (t *setTracer) moveCause(m *state.Member, w spec.Wait) *problem {
+	switch w.Reason {
+	case spec.ReasonMovingData, spec.ReasonMoveWaits, spec.ReasonBudget:
+		if m != nil && m.Move != nil {
+			return t.moving(m)
+		}
+	case spec.ReasonMoveQueued, spec.ReasonMoveFailed, spec.ReasonCannotMove:
+		if n := t.nodeOf(m); n != nil && n.Draining {
+			return t.drain(n)
+		}
+	}
+	return nil
+}
+
+// addFailedMove lists a move that supd cancelled recently, unless the entry of a drain reports it.
+func (t *setTracer) addFailedMove(m *state.Member) {
+	last := t.visibleMove(lastMove(m))
+	if n := t.nodeOf(m); last == nil || last.Stage != spec.MoveFailed || t.Known.Now.Sub(*last.EndedAt) > failedMoveShown || n != nil && n.DrainMoves() {
+		return
+	}
+	t.entry(memberRef(m.Namespace, m.Name()), spec.ReasonMoveFailed, func(p *problem) {
+		p.Severity, p.Title, p.Since, p.Message = api.SeverityWarning, "the "+last.Noun()+" of "+m.Name()+" failed", last.EndedAt, last.Failure
+		p.Next = "the member stays on its node with its volumes. Fix the cause, then request the " + last.Noun() + " again. This warning is shown for an hour"
+		p.offer(t.command("describe member " + m.Name()))
+	})
+}
+
+// addOldVolumes lists the volumes that a move or rebuild of m has left behind.
+func (t *setTracer) addOldVolumes(m *state.Member) {
+	for _, vol := range oldVolumes(t.View, m) {
+		p := t.entry(t.ref, reasonOldVolumes, func(p *problem) {
+			p.Severity, p.verb, p.Since = api.SeverityHeld, verb{"is an old volume that can be released", "are old volumes that can be released"}, timePtr(vol.AbandonedAt)
+			p.Message = "a move or rebuild keeps the member's previous volumes, and they still use disk space"
+			p.Next = "supd does not delete them automatically. Release them after you have checked the member's data"
+		})
+		if p.subjects = append(p.subjects, vol.Name()); len(p.Remedies) < maxRemedies {
+			p.offer(t.command("volume release " + vol.Name()))
+		}
+	}
+}
+
+// addMisplacedData lists a member whose volumes keep it on a node that the definition no longer allows.
+func (t *setTracer) addMisplacedData(m *state.Member) {
+	reason, why := misplacedReason(t.View, t.set, m)
+	if reason != spec.ReasonMisplacedData || m.Epoch == 0 || t.set.Deleting || !t.set.Wants(m.Ordinal) {
+		return
+	}
+	p := t.entry(t.ref, reason, func(p *problem) {
+		p.Severity, p.verb = api.SeverityWarning, verb{"is on a node that its placement does not allow", "are on nodes that their placement does not allow"}
+		p.Message, p.Next = why, "a member with volumes stays on its node until you move it, or change the node's labels or spec.placement"
+	})
+	if p.subjects = append(p.subjects, m.Name()); len(p.subjects) <= maxRemedies {
+		t.offerMove(p, m, "")
+	}
+}
+
+// offerMove adds the command that moves m, or the reason why that would be refused. If to is "", placement chooses the node.
+func (t *setTracer) offerMove(p *problem, m *state.Member, to string) {
+	to, why := t.MoveTarget(m, state.Move{To: to})
+	switch {
+	case t.scope.Limited: // finish replaces the command with advice
+		p.offer(t.command("move " + m.Name()))
+	case why == "":
+		p.offer(t.command(fmt.Sprintf("move %s --to %s", m.Name(), to)))
+	default:
+		p.Next += ". " + m.Name() + " cannot be moved now: " + why
+	}
+}

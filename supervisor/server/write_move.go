@@ -1,0 +1,297 @@
+package server
+
+import (
+	"cmp"
+	"context"
+	"net/http"
+	"slices"
+	"sync"
+
+	"supd/raftstore/state"
+	"supd/supervisor/api"
+	"supd/supervisor/core/explain"
+	"supd/supervisor/core/human"
+	"supd/supervisor/core/policy"
+	"supd/supervisor/spec"
+	"supd/supervisor/sys/xslices"
+)
+
+// movePath is in a namespace, but chooses among the nodes, so it requires access to all namespaces.
+const movePath = "/v1/namespaces/{ns}/members/{name}/move"
+
+func (s *Server) moveMember(w http.ResponseWriter, r *http.Request) error {
+	var in api.MoveRequest
+	if err := decodeOptional(r, &in); err != nil {
+		return err
+	}
+	return s.beginMove(w, r, in, false)
+}
+
+func (s *Server) rebuildMember(w http.ResponseWriter, r *http.Request) error {
+	var in api.RebuildRequest
+	if err := decodeOptional(r, &in); err != nil {
+		return err
+	}
+	if c := callerOf(r); in.To != "" && len(c.Namespaces) > 0 {
+		return forbidden("%s is limited to %s and cannot choose a node. To rebuild the member on its current node, omit --to", c.Who, namespaceList(c.Namespaces))
+	}
+	if name := r.PathValue("name"); in.Confirm != name && !flag(r, "dryRun") {
+		return refused("NotConfirmed", "cannot rebuild member %s without confirmation. Make sure that it can fetch all of its data from the other members, then add --confirm %[1]s", name)
+	}
+	return s.beginMove(w, r, api.MoveRequest{To: in.To, MoveLimits: api.MoveLimits{MaxDowntime: in.MaxDowntime}}, true)
+}
+
+// moveLimits validates the limits of a request, and fills in the default.
+func moveLimits(in api.MoveLimits) (state.MoveLimits, error) {
+	if in.BWLimit < 0 || in.MaxDowntime < 0 {
+		return state.MoveLimits{}, spec.Errorf(spec.CodeInvalid, "invalid request body: bwLimit and maxDowntime must not be negative")
+	}
+	return state.MoveLimits{BWLimit: in.BWLimit, MaxDowntime: cmp.Or(in.MaxDowntime, spec.Duration(state.DefaultMaxDowntime))}, nil
+}
+
+// movingMember returns the member in the path. It refuses a limited account while the member is moving to another node.
+func (s *Server) movingMember(r *http.Request, rd explain.Reading) (*state.Member, error) {
+	if err := s.refuseIfMatch(r); err != nil {
+		return nil, err
+	}
+	m := rd.View.MemberNamed(r.PathValue("ns"), r.PathValue("name"))
+	switch {
+	case m == nil:
+		return nil, noMember(r)
+	case !rd.AllNamespaces && m.Move != nil && m.Move.To != m.Node:
+		return nil, forbidden("member %s is being moved to another node, and only an account with access to all namespaces can change that", m.Name())
+	}
+	return m, nil
+}
+
+// beginMove proposes a move or rebuild, after everything that could refuse it has been checked.
+func (s *Server) beginMove(w http.ResponseWriter, r *http.Request, in api.MoveRequest, rebuild bool) error {
+	rd := s.readingFor(r)
+	m, err := s.movingMember(r, rd)
+	if err != nil {
+		return err
+	}
+	move := state.Move{To: in.To, Rebuild: rebuild}
+	if move.Limits, err = moveLimits(in.MoveLimits); err != nil {
+		return err
+	}
+	if rebuild {
+		move.To = cmp.Or(move.To, m.Node)
+	}
+	if repeats(m.Move, move, in.MoveLimits) {
+		return answer(w, state.Result{Index: rd.View.Index}, rd.MovePlan(m))
+	}
+	cmd := &state.BeginMove{Namespace: m.Namespace, Set: m.Set, Ordinal: m.Ordinal, Operation: newUID(), Rebuild: rebuild, Limits: move.Limits}
+	if _, tooOld := rd.View.Fit(cmd); tooOld != nil {
+		return tooOld
+	}
+	var why string
+	if cmd.To, why = rd.MoveTarget(m, move); why != "" {
+		return cannotMove(m, &move, why)
+	}
+	out, warnings, err := s.previewMove(r, rd, m, cmd)
+	if err != nil {
+		return err
+	}
+	if why, err = s.checkMove(r.Context(), rd, m, cmd.To, &out); err != nil {
+		return err
+	} else if why != "" {
+		return cannotMove(m, &move, why)
+	}
+	_, res, err := s.propose(r, cmd)
+	if err != nil {
+		return err
+	}
+	warn(w, append(warnings, explain.MoveWarnings(rd.View, m, out)...)...)
+	return answer(w, res, out)
+}
+
+// repeats reports whether a request describes the move that is already in progress. given holds its explicit limits.
+func repeats(current *state.Move, asked state.Move, given api.MoveLimits) bool {
+	return current != nil && current.Rebuild == asked.Rebuild && current.To == cmp.Or(asked.To, current.To) &&
+		(given == api.MoveLimits{} || current.Limits == asked.Limits)
+}
+
+func cannotMove(m *state.Member, move *state.Move, why string) error {
+	return refused(spec.ReasonCannotMove, "cannot %s member %s: %s", move.Noun(), m.Name(), why)
+}
+
+// previewMove tries cmd on the View. It returns the move without measurements, and warnings about an outage or a wait.
+func (s *Server) previewMove(r *http.Request, rd explain.Reading, m *state.Member, cmd *state.BeginMove) (api.MovePlan, []string, error) {
+	e, err := s.entry(r, cmd)
+	if err != nil {
+		return api.MovePlan{}, nil, err
+	}
+	if err := policy.Admit(rd.View, &e, authorOf(r)); err != nil {
+		return api.MovePlan{}, nil, err
+	}
+	preview, refusal := explain.PreviewSetAction(rd.View, e, rd.View.Set(m.Namespace, m.Set))
+	if refusal != nil {
+		return api.MovePlan{}, nil, refusal
+	}
+	if w, waits := xslices.Find(preview.Waits, func(w spec.Wait) bool { return w.Subject == m.Name() && w.Reason != spec.ReasonStoppedByUser }); waits {
+		preview.Warnings = append(preview.Warnings, w.Sentence())
+	}
+	rd.View, _ = rd.View.Apply(rd.View.Index+1, e) // the preview has shown that it is accepted
+	return rd.MovePlan(rd.View.Member(m.Namespace, m.Set, m.Ordinal)), preview.Warnings, nil
+}
+
+// checkMove asks the nodes whether m can move to the node to, and adds their measurements to out. If it cannot, the
+// result is a clause that says why.
+func (s *Server) checkMove(ctx context.Context, rd explain.Reading, m *state.Member, to string, out *api.MovePlan) (why string, err error) {
+	if to != m.Node {
+		if why, err = s.missingOnDestination(ctx, rd.View, m, to); why != "" || err != nil {
+			return why, err
+		}
+	}
+	sources := rd.View.MemberVolumes(m.Namespace, m.Set, m.Ordinal)
+	if len(sources) == 0 {
+		return "", nil
+	}
+	if out.Move.Rebuild {
+		sources = nil
+	}
+	check, err := s.checkCopy(ctx, rd.View, m, to, state.ForMove, sources, false)
+	if err == nil && !out.Move.Rebuild {
+		out.Bytes, out.FreeBytes, out.Downtime = check.Bytes, check.Free, explain.EstimateDowntime(check.Bytes)
+	}
+	return check.Problem, err
+}
+
+// missingOnDestination returns a clause that names a program or secret of m that a node lacks, or "".
+func (s *Server) missingOnDestination(ctx context.Context, v *state.View, m *state.Member, node string) (string, error) {
+	needed := explain.NeededFiles(v, v.Set(m.Namespace, m.Set))
+	var paths []string
+	for _, f := range needed {
+		paths = append(paths, f.Paths...)
+	}
+	if len(paths) == 0 || s.o.FileIsMissing == nil {
+		return "", nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, ownerTimeout)
+	defer cancel()
+	var missing []string
+	for part := range slices.Chunk(paths, maxFilesChecked) {
+		got, err := s.missingFilesOn(ctx, node, part)
+		if err != nil {
+			return "", refused(spec.ReasonCannotMove, "cannot check the programs and secrets of member %s on node %s: %s", m.Name(), node, asError(err).Message)
+		}
+		missing = append(missing, got...)
+	}
+	return explain.MissingOnDestination(node, needed, missing), nil
+}
+
+func (s *Server) cancelMove(w http.ResponseWriter, r *http.Request) error {
+	rd := s.readingFor(r)
+	m, err := s.movingMember(r, rd)
+	if err != nil {
+		return err
+	}
+	if m.Move == nil {
+		return refused("NoMove", "cannot cancel: member %s has no move or rebuild in progress. To see how the last one ended, run: supctl describe member %s",
+			m.Name(), spec.WithNamespace(m.Name(), m.Namespace))
+	}
+	v, res, err := s.propose(r, &state.CancelCopy{Namespace: m.Namespace, Set: m.Set, Ordinal: &m.Ordinal, Operation: m.Move.Operation})
+	if err != nil {
+		return err
+	}
+	if m.Move.ByDrain {
+		warn(w, "the drain of node "+m.Node+" cannot finish without this move. To end the drain, run: supctl node uncordon "+m.Node)
+	}
+	if m.StoppedForMove() {
+		warnFrozen(w, v, nil)
+	}
+	out := rd.MovePlan(m)
+	out.Move.Stage = spec.MoveCancelled
+	return answer(w, res, out)
+}
+
+// drainMove begins a drain that moves members with volumes. It has its own route, because an older leader would ignore a
+// field of the drain route and stop those members.
+func (s *Server) drainMove(w http.ResponseWriter, r *http.Request) error {
+	var in api.MoveLimits
+	if err := decodeOptional(r, &in); err != nil {
+		return err
+	}
+	limits, err := moveLimits(in)
+	if err != nil {
+		return err
+	}
+	rd, cmd := s.readingFor(r), &state.DrainNode{Name: r.PathValue("name"), Move: &limits}
+	if _, tooOld := rd.View.Fit(cmd); tooOld != nil {
+		return tooOld
+	}
+	e, err := s.entry(r, cmd)
+	if err != nil {
+		return err
+	}
+	preview, refusal := explain.PreviewNodeAction(rd, e, cmd.Name)
+	if refusal != nil {
+		return refusal
+	}
+	out := s.checkDrainMoves(r.Context(), rd, explain.DrainMoves(rd, preview, limits))
+	out.Obstacles = append(out.Obstacles, preview.Obstacles...)
+	v, res, err := s.propose(r, cmd)
+	if err != nil {
+		return err
+	}
+	warn(w, preview.Warnings...)
+	for _, p := range out.Moves {
+		warn(w, explain.MoveWarnings(rd.View, rd.View.MemberNamed(p.Namespace, p.Member), p)...)
+	}
+	warnFrozen(w, v, cmd)
+	return answer(w, res, out)
+}
+
+// checkDrainMoves asks the nodes about all moves of a drain concurrently. A move that fails its check becomes an obstacle.
+func (s *Server) checkDrainMoves(ctx context.Context, rd explain.Reading, moves []api.MovePlan) api.DrainPlan {
+	problems := make([]string, len(moves))
+	var wg sync.WaitGroup
+	for i := range moves {
+		p := &moves[i]
+		if m := rd.View.MemberNamed(p.Namespace, p.Member); m.Move == nil { // a move in progress has passed its checks, and already uses space
+			wg.Go(func() {
+				var err error
+				if problems[i], err = s.checkMove(ctx, rd, m, p.Move.To, p); err != nil {
+					problems[i] = asError(err).Message
+				}
+			})
+		}
+	}
+	wg.Wait()
+	out, arriving := api.DrainPlan{Moves: []api.MovePlan{}, Obstacles: []string{}}, map[string]int64{}
+	for i, p := range moves {
+		if total := arriving[p.Move.To] + p.Bytes; problems[i] == "" && p.FreeBytes > 0 && total > p.FreeBytes {
+			problems[i] = "the members that move to node " + p.Move.To + " need " + human.Bytes(total) + " together, but only " + human.Bytes(p.FreeBytes) + " is free there"
+		}
+		if problems[i] != "" {
+			out.Obstacles = append(out.Obstacles, explain.CannotMove(p.Namespace, p.Member, problems[i]))
+			continue
+		}
+		arriving[p.Move.To] += p.Bytes
+		out.Moves = append(out.Moves, p)
+	}
+	return out
+}
+
+// askMember fills in the parts of a single member that only nodes have.
+func askMember(s *Server, r *http.Request, objects []object) {
+	askProbes(s, r, objects)
+	v := s.o.Store.View()
+	for _, o := range objects {
+		shown, ok := o.value.(spec.Member)
+		m := v.MemberNamed(o.ns, o.name)
+		if !ok || shown.Status.Move == nil || m == nil {
+			continue
+		}
+		passes, err := s.copyProgress(r.Context(), v, v.CopiesOf(m))
+		if err != nil || len(passes) == 0 { // the member's wait reports a node that does not respond
+			continue
+		}
+		var sum spec.Transfer
+		for _, p := range passes {
+			sum.DoneBytes, sum.TotalBytes, sum.BytesPerSecond = sum.DoneBytes+p.Done, sum.TotalBytes+p.Total, sum.BytesPerSecond+p.Rate
+		}
+		shown.Status.Move.Transfer = &sum
+	}
+}
