@@ -180,6 +180,9 @@ func (d *describer) set(ctx context.Context, name string) error {
 	d.field("Revision", "current %s, update %s", dash(st.CurrentRevision), st.UpdateRevision)
 	d.field("Volumes kept", "when scaled: %s, when deleted: %s", s.Spec.VolumeRetention.WhenScaled, s.Spec.VolumeRetention.WhenDeleted)
 	d.field("On node loss", "%s", s.Spec.OnNodeLoss)
+	if c := st.Copy; c != nil {
+		d.field("Last "+c.Operation, "%s, by %s: %s", timeWord(c.Since), c.Who, c.Summary())
+	}
 	conditions := grid{head: []string{"TYPE", "STATUS", "REASON", "SINCE", "MESSAGE"}}
 	for _, c := range st.Conditions {
 		conditions.rows = append(conditions.rows, []string{c.Type, c.Status, c.Reason, age(c.Since, d.a.now()), joinLines(c.Message)})
@@ -224,6 +227,9 @@ func (d *describer) setObjects(ctx context.Context, name string) error {
 	d.staleSecrets(name, own...)
 	d.outdatedFiles(name, own...)
 	if err := d.objects("Volumes", volumeKind, volumes); err != nil {
+		return err
+	}
+	if err := d.snapshots(ctx, name); err != nil {
 		return err
 	}
 	return d.events(ctx, about...)

@@ -130,6 +130,9 @@ func (d *describer) volume(ctx context.Context, name string) error {
 	}
 	d.field("Used", "%s", used)
 	d.field("Phase", "%s", v.Status.Phase)
+	if s := v.Status.Snapshot; s != nil {
+		d.field("Snapshot", "%s, taken at %s with revision %s", s.Name, timeWord(&s.TakenAt), snapshotRevision(*s))
+	}
 	d.field("Path", "%s", dash(v.Status.Path))
 	d.field("Member", "%s", dash(v.Status.Member))
 	d.field("Reason", "%s", dash(strings.TrimPrefix(v.Status.Reason+", "+v.Status.Message, ", ")))

@@ -8,6 +8,7 @@ import (
 
 	"supd/supervisor/client"
 	"supd/supervisor/spec"
+	"supd/supervisor/sys/xslices"
 )
 
 func (a *app) nodeForgetCommand() *cobra.Command {
@@ -90,7 +91,7 @@ func forgetSummary(ctx context.Context, c *client.Client, node string) (out []st
 	if err != nil {
 		return nil, err
 	}
-	var move, wait, kept []string
+	var move, wait, kept, snapshots []string
 	for _, m := range members {
 		if m.Spec.Node != node {
 			continue
@@ -105,6 +106,9 @@ func forgetSummary(ctx context.Context, c *client.Client, node string) (out []st
 		if v.Spec.Node == node {
 			kept = append(kept, v.Metadata.Namespace+"/"+v.Metadata.Name)
 		}
+		if v.Spec.Node == node && v.Status.Phase == spec.VolumeSnapshot {
+			snapshots = xslices.AppendNew(snapshots, v.Status.Snapshot.Name+" of "+v.Metadata.Namespace+"/"+v.Spec.Set)
+		}
 	}
 	for _, l := range []struct {
 		names []string
@@ -113,6 +117,7 @@ func forgetSummary(ctx context.Context, c *client.Client, node string) (out []st
 		{move, "These members will start on other nodes: "},
 		{wait, "These members will stay down until you abandon their volumes, and will then start with empty volumes: "},
 		{kept, "These volumes will remain on the host: "},
+		{snapshots, "These snapshots can no longer be restored: "},
 	} {
 		if len(l.names) > 0 {
 			out = append(out, l.what+strings.Join(l.names, ", "))

@@ -178,7 +178,7 @@ func (a *app) rebuild(ctx context.Context, c *client.Client, name string, req cl
 
 // moveError improves the errors for an older daemon, and for the name of a set where a member is expected.
 func (a *app) moveError(ctx context.Context, c *client.Client, name string, err error) error {
-	if spec.CodeOf(err) != spec.CodeNotFound || lacksMoves(err) {
+	if spec.CodeOf(err) != spec.CodeNotFound || lacksRoute(err) {
 		return movesTooOld(err)
 	}
 	if _, _, setErr := c.GetRaw(ctx, client.StatefulSets, a.namespace, name, client.ReadOptions{}); setErr == nil {
@@ -187,16 +187,19 @@ func (a *app) moveError(ctx context.Context, c *client.Client, name string, err 
 	return err
 }
 
-// lacksMoves reports whether err is a daemon's response to a route that it does not have.
-func lacksMoves(err error) bool {
+// lacksRoute reports whether err is a daemon's response to a route that it does not have.
+func lacksRoute(err error) bool {
 	return spec.CodeOf(err) == spec.CodeNotFound && strings.Contains(err.Error(), " /v1/")
 }
 
-func movesTooOld(err error) error {
-	if !lacksMoves(err) {
+func movesTooOld(err error) error { return tooOldTo("move or rebuild members", err) }
+
+// tooOldTo replaces the error for a missing route with one that names the action and asks for an upgrade.
+func tooOldTo(action string, err error) error {
+	if !lacksRoute(err) {
 		return err
 	}
-	return &spec.Error{Code: spec.CodeRefused, Reason: spec.ReasonNodeTooOld, Message: "this version of supd cannot move or rebuild members. Upgrade supd on all nodes first. To list their versions, run: supctl get nodes -o wide"}
+	return &spec.Error{Code: spec.CodeRefused, Reason: spec.ReasonNodeTooOld, Message: "this version of supd cannot " + action + ". Upgrade supd on all nodes first. To list their versions, run: supctl get nodes -o wide"}
 }
 
 func (a *app) cancelMove(ctx context.Context, c *client.Client, name string) error {

@@ -19,7 +19,8 @@ func (a *app) startCommand() *cobra.Command {
 
 The members of a set all start at the same time, as they do after a power outage. They use the
 latest definition, including changes that were applied while the set was stopped. A member that
-you stopped individually stays stopped until you start it by name.
+you stopped individually stays stopped until you start it by name. Starting a set cancels a
+snapshot or restore of its volumes that is still in progress.
 
 Exit status: 0 ready, 1 the set stalled or another stop is still in effect, 3 not found,
 4 refused, 5 no leader, 6 timed out (the start continues).`,

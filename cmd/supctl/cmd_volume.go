@@ -14,10 +14,11 @@ func (a *app) volumeCommand() *cobra.Command {
 	cmd := group(&cobra.Command{
 		Use:     "volume",
 		Aliases: []string{"vol", "volumes"},
-		Short:   "List, release and recover volumes",
+		Short:   "List, snapshot, release and recover volumes",
 		Example: "  supctl volume list\n  supctl volume release data-web-2",
 	})
-	cmd.AddCommand(a.volumeListCommand(), a.volumeDescribeCommand(), a.volumeReleaseCommand(), a.volumeUndoCommand(), a.volumeAdoptCommand(), a.volumeAbandonCommand())
+	cmd.AddCommand(a.volumeListCommand(), a.volumeDescribeCommand(), a.volumeReleaseCommand(), a.volumeUndoCommand(), a.volumeAdoptCommand(), a.volumeAbandonCommand(),
+		a.volumeSnapshotCommand(), a.volumeSnapshotsCommand(), a.volumeRestoreCommand())
 	return cmd
 }
 
@@ -67,28 +68,36 @@ func (a *app) volumeDescribeCommand() *cobra.Command {
 
 func (a *app) volumeReleaseCommand() *cobra.Command {
 	var now bool
-	var confirm string
+	var confirm, snapshot string
 	cmd := &cobra.Command{
-		Use:   "release NAME",
-		Short: "Move a retained volume to the trash, to be deleted later",
-		Long: `Release a retained volume. This is the only way to delete one. The directory is moved to the
-trash on its node, and is deleted when its time in the trash expires. Until then, you can
-restore it with supctl volume undo-release. A volume that a member uses cannot be released.
+		Use:   "release NAME | --snapshot NAME SET",
+		Short: "Move an unused volume or a snapshot to the trash, to be deleted later",
+		Long: `Release a volume that no member uses. This is the only way to delete one. The directory is moved
+to the trash on its node, and is deleted when its time in the trash expires. Until then, you can
+restore it with supctl volume undo-release. With --snapshot, release all volumes of one snapshot
+of a set.
 
-With --now, the data is deleted immediately and permanently. To confirm this, type the volume's
-name at the prompt or pass --confirm NAME.
+With --now, the data is deleted immediately and permanently. To confirm this, type the name of
+the volume or snapshot at the prompt, or pass --confirm NAME.
 
 Exit status: 0 accepted, 3 not found, 4 refused, 5 no leader.`,
 		Example: `  supctl volume release data-web-2
-  supctl volume release data-web-2 --now --confirm data-web-2`,
+  supctl volume release data-web-2 --now --confirm data-web-2
+  supctl volume release --snapshot before-upgrade db`,
 		Args:        cobra.ExactArgs(1),
 		Annotations: map[string]string{outputs: objectForms, writes: "yes", versioned: "yes"},
 	}
 	cmd.Flags().BoolVar(&now, "now", false, "delete the data immediately instead of moving it to the trash")
-	cmd.Flags().StringVar(&confirm, "confirm", "", "confirm --now with the volume's name and skip the prompt")
+	cmd.Flags().StringVar(&confirm, "confirm", "", "confirm --now with the name of the volume or snapshot, and skip the prompt")
+	cmd.Flags().StringVar(&snapshot, "snapshot", "", "release the set's snapshot of this name")
 	cmd.RunE = a.do(func(cmd *cobra.Command, args []string) error {
 		if cmd.Flags().Changed("confirm") && !now {
 			return usagef("--confirm requires --now")
+		}
+		if snapshot != "" {
+			return a.onSnapshot(args, func(c *client.Client, set string) error {
+				return a.releaseSnapshot(cmd.Context(), c, set, snapshot, now, confirm)
+			})
 		}
 		return a.withClient(func(c *client.Client) error { return a.release(cmd.Context(), c, args[0], now, confirm) })
 	})
@@ -114,6 +123,9 @@ func (a *app) release(ctx context.Context, c *client.Client, name string, now bo
 	v, res, err := c.ReleaseVolume(ctx, a.namespace, name, client.ReleaseRequest{Now: now, Confirm: confirm}, a.writeOptions())
 	if err != nil {
 		return err
+	}
+	if s := v.Status.Snapshot; s != nil && s.Volumes > 1 {
+		a.notef("warning: snapshot %s cannot be restored without this volume. To release the rest of it, run: %s", s.Name, spec.WithNamespace("supctl volume release --snapshot "+s.Name+" "+v.Spec.Set, a.namespace))
 	}
 	return a.printVolume(v, res, func() {
 		if v.Metadata.Name == "" { // nothing is left to be done
@@ -195,8 +207,9 @@ Exit status: 0 accepted, 3 not found, 4 refused, 5 no leader.`,
 }
 
 func (a *app) volumeUndoCommand() *cobra.Command {
+	var snapshot string
 	cmd := &cobra.Command{
-		Use:   "undo-release NAME...",
+		Use:   "undo-release NAME... | --snapshot NAME SET",
 		Short: "Restore released volumes from the trash",
 		Long: `Restore a volume that is still in the trash. This works for volumes that you released with
 supctl volume release, and for those that a scale-down or deletion moved to the trash because
@@ -206,31 +219,43 @@ The volume becomes Retained. Its member uses it again when that member comes bac
 after a scale-up. If a newer volume has the same name, the released one is named NAME.UID8 (UID8
 is the first 8 characters of its UID).
 
+With --snapshot, bring back all volumes of a released snapshot. The set's members are not affected.
+
 Exit status: 0 accepted, 3 not found, 4 refused (too late to restore), 5 no leader.`,
 		Example: `  supctl volume undo-release data-web-2
   supctl scale web --replicas 2 --wait && supctl volume undo-release data-web-2.1c858d39`,
 		Args:        cobra.MinimumNArgs(1),
 		Annotations: map[string]string{outputs: objectForms, writes: "yes"},
 	}
-	cmd.RunE = a.doWithClient(func(cmd *cobra.Command, c *client.Client, args []string) error {
-		for _, name := range args {
-			v, res, err := c.UndoRelease(cmd.Context(), a.namespace, name, a.writeOptions())
-			if err != nil {
-				return err
-			}
-			if err := a.printVolume(v, res, func() { a.printReturn(v) }); err != nil {
-				return err
-			}
+	cmd.Flags().StringVar(&snapshot, "snapshot", "", "undo the release of the set's snapshot of this name")
+	cmd.RunE = a.do(func(cmd *cobra.Command, args []string) error {
+		if snapshot != "" {
+			return a.onSnapshot(args, func(c *client.Client, set string) error {
+				return a.undoSnapshotRelease(cmd.Context(), c, set, snapshot)
+			})
 		}
-		return nil
+		return a.withClient(func(c *client.Client) error { return a.undoReleases(cmd.Context(), c, args) })
 	})
 	return cmd
+}
+
+func (a *app) undoReleases(ctx context.Context, c *client.Client, names []string) error {
+	for _, name := range names {
+		v, res, err := c.UndoRelease(ctx, a.namespace, name, a.writeOptions())
+		if err != nil {
+			return err
+		}
+		if err := a.printVolume(v, res, func() { a.printReturn(v) }); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // printReturn reports that a volume is being restored, and when its member will use it.
 func (a *app) printReturn(v *spec.Volume) {
 	a.printf("volume/%s is being restored from the trash\n", v.Metadata.Name)
-	if claim, _, aside := strings.Cut(v.Metadata.Name, "."); aside {
+	if claim, _, aside := strings.Cut(v.Metadata.Name, "."); aside && v.Status.Snapshot == nil {
 		a.printf("%s keeps its newer volume, %s, for now. To switch to the restored volume, scale down to remove the member, then scale up again\n",
 			spec.MemberName(v.Spec.Set, v.Spec.Ordinal), claim)
 	}

@@ -36,6 +36,8 @@ func argumentKinds(cmd *cobra.Command) (bare, withKind []client.Resource) {
 		return nil, []client.Resource{client.Members, client.Nodes}
 	case "start", "stop", "restart", "logs":
 		return setsAndMembers, setsAndMembers
+	case "volume snapshot", "volume snapshots", "volume restore":
+		return sets, nil
 	case "exec", "move", "rebuild":
 		return []client.Resource{client.Members}, nil
 	case "cordon", "uncordon", "drain", "cluster leave", "cluster transfer-leader":

@@ -13,7 +13,7 @@ import (
 // asks are the commands that change nothing that the cluster records: they read, or work without a cluster, or act on
 // one host's processes.
 var asks = strings.Fields(`plan diff validate convert get describe explain logs events wait version completion-bash completion-fish completion-powershell
-	completion-zsh help status top rollout-status rollout-history ps volume-list volume-describe node-list cluster-status cluster-snapshot-save cluster-snapshot-inspect
+	completion-zsh help status top rollout-status rollout-history ps volume-list volume-describe volume-snapshots node-list cluster-status cluster-snapshot-save cluster-snapshot-inspect
 	cluster-join-token-list auth-list auth-whoami ui exec cp node-upgrade-keeper cluster-init man images`)
 
 // changes are a use of every command that changes something, in this order, on the story of servertest. Those that end
@@ -30,6 +30,7 @@ var changes = []string{
 	"node confirm-move node-3 !", "node evict node-3 !", "cluster rotate-ca !", "cluster rotate-secret FILE !",
 	"move web-9 !", "rebuild web-9 !",
 	"cluster snapshot restore FILE !", "node forget node-3 !", "node unforget node-3 !", "volume abandon data-web-2 !", "volume adopt data-web-2 !",
+	"volume snapshot web --name before !", "volume restore web --snapshot before !",
 }
 
 // TestReasons: every command that changes something takes --reason, no other does, and what was given stands in the

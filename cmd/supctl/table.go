@@ -233,7 +233,7 @@ func volumeRow(v *spec.Volume, now time.Time) (words, wide []string) {
 		used = human.Bytes(*v.Status.UsedBytes)
 	}
 	return []string{v.Metadata.Name, v.Status.Phase, dash(v.Status.Member), v.Spec.Node, size, age(v.Metadata.CreatedAt, now)},
-		[]string{used, dash(v.Status.Path), dash(v.Status.Message)}
+		[]string{used, dash(v.Status.Path), dash(volumeNote(v))}
 }
 
 func serviceRow(s *spec.Service, now time.Time) (words, wide []string) {

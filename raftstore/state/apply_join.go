@@ -170,13 +170,15 @@ func (v *View) stepsToEmpty(n *Node) (steps []string) {
 			movable = true
 		}
 	}
-	var kept, trashed *Volume // the first of each
+	var kept, trashed, snapshot *Volume // the first of each
 	for vol := range v.Volumes("") {
 		switch {
 		case vol.Node != n.Name || vol.Emptying:
 		case vol.Phase == spec.VolumeReleasing:
 			trashed = cmp.Or(trashed, vol)
-		default:
+		case vol.Phase == spec.VolumeSnapshot:
+			snapshot = cmp.Or(snapshot, vol)
+		case vol.Phase != spec.VolumeCopying: // a copy cannot be released
 			kept = cmp.Or(kept, vol)
 		}
 	}
@@ -191,11 +193,14 @@ func (v *View) stepsToEmpty(n *Node) (steps []string) {
 	if kept != nil {
 		steps = append(steps, "release its volumes (supctl volume release "+spec.WithNamespace(kept.Name(), kept.Namespace)+")")
 	}
-	if vol := cmp.Or(trashed, kept); vol != nil {
+	if snapshot != nil {
+		steps = append(steps, "release its snapshots, which cannot be restored without this node (supctl volume release --snapshot "+snapshot.Snapshot.Name+" "+spec.WithNamespace(snapshot.Set, snapshot.Namespace)+")")
+	}
+	if vol := cmp.Or(trashed, kept, snapshot); vol != nil {
 		steps = append(steps, "wait until the released volumes leave the trash, or delete each one permanently (supctl volume release "+spec.WithNamespace(vol.Name()+" --now", vol.Namespace)+")")
 	}
 	if len(steps) == 0 {
-		return []string{"wait until the node has deleted its released volumes"}
+		return []string{"wait until the node has finished copying or deleting volumes"}
 	}
 	return steps
 }

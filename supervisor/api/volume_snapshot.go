@@ -21,12 +21,3 @@ type SetCopyBegun struct {
 	// Bytes is the disk space that the source volumes use.
 	Bytes int64 `json:"bytes"`
 }
-
-// SetCopyProgress is the state of a set's latest snapshot or restore.
-type SetCopyProgress struct {
-	spec.SetCopy
-
-	// Passes are the copies that are running now. PassesReason explains why some may be missing.
-	Passes       []CopyProgress `json:"passes,omitempty"`
-	PassesReason string         `json:"passesReason,omitempty"`
-}

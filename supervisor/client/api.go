@@ -60,6 +60,8 @@ type (
 	RebuildRequest     = api.RebuildRequest
 	MovePlan           = api.MovePlan
 	DrainPlan          = api.DrainPlan
+	SetCopyRequest     = api.SetCopyRequest
+	SetCopyBegun       = api.SetCopyBegun
 	Resource           = api.Resource
 	LogOptions         = api.LogOptions
 	ExecOptions        = api.ExecOptions

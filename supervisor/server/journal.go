@@ -14,7 +14,7 @@ import (
 // hash or key ever gets there.
 var journaledFields = []string{
 	"Namespace", "Kind", "Name", "Node", "ID", "Set", "Remove", "Ordinal", "Ordinals", "Replicas", "Revision", "Role", "Namespaces",
-	"Stopped", "Stopping", "Paused", "Cordon", "Frozen", "Restricted", "Worker", "Pool", "To", "Rebuild", "Move",
+	"Stopped", "Stopping", "Paused", "Cordon", "Frozen", "Restricted", "Worker", "Pool", "To", "Rebuild", "Move", "Snapshot",
 }
 
 // journal logs the change that a user's entry made. err is the error from proposing it. An unknown outcome is

@@ -52,7 +52,7 @@ type kind struct {
 
 func kinds() []kind {
 	return []kind{
-		{api.StatefulSets, spec.KindStatefulSet, "statefulset", allSets, oneSet, nil, explain.WhySet},
+		{api.StatefulSets, spec.KindStatefulSet, "statefulset", allSets, oneSet, askSetCopy, explain.WhySet},
 		{api.Members, spec.KindMember, "member", allMembers, oneMember, askMember, explain.WhyMember},
 		{api.Volumes, spec.KindVolume, "volume", allVolumes, oneVolume, askUsage, explain.WhyVolume},
 		{api.Services, spec.KindService, "service", allServices, oneService, nil, nil},

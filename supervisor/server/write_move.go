@@ -284,14 +284,20 @@ func askMember(s *Server, r *http.Request, objects []object) {
 		if !ok || shown.Status.Move == nil || m == nil {
 			continue
 		}
-		passes, err := s.copyProgress(r.Context(), v, v.CopiesOf(m))
-		if err != nil || len(passes) == 0 { // the member's wait reports a node that does not respond
-			continue
-		}
-		var sum spec.Transfer
-		for _, p := range passes {
-			sum.DoneBytes, sum.TotalBytes, sum.BytesPerSecond = sum.DoneBytes+p.Done, sum.TotalBytes+p.Total, sum.BytesPerSecond+p.Rate
-		}
-		shown.Status.Move.Transfer = &sum
+		shown.Status.Move.Transfer = s.transfer(r.Context(), v, v.CopiesOf(m))
 	}
+}
+
+// transfer adds up the progress of copies. It returns nil if none is running, or if a node does not respond, which the
+// cluster's problems report.
+func (s *Server) transfer(ctx context.Context, v *state.View, copies []*state.Volume) *spec.Transfer {
+	passes, err := s.copyProgress(ctx, v, copies)
+	if err != nil || len(passes) == 0 {
+		return nil
+	}
+	var sum spec.Transfer
+	for _, p := range passes {
+		sum.DoneBytes, sum.TotalBytes, sum.BytesPerSecond = sum.DoneBytes+p.Done, sum.TotalBytes+p.Total, sum.BytesPerSecond+p.Rate
+	}
+	return &sum
 }

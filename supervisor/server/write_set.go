@@ -228,6 +228,7 @@ func (s *Server) deleteSet(w http.ResponseWriter, r *http.Request) error {
 	}
 	warnFrozen(w, after, cmd)
 	s.warnData(w, before, after, ns, name)
+	warn(w, explain.KeptSnapshotsWarnings(after, ns, name)...)
 	if set := after.Set(ns, name); set == nil || set.Deletion != nil {
 		s.noteUndelete(w, "sts", ns, name)
 	}

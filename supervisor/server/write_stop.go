@@ -4,6 +4,7 @@ import (
 	"net/http"
 
 	"supd/raftstore/state"
+	"supd/supervisor/core/explain"
 	"supd/supervisor/spec"
 )
 
@@ -46,6 +47,7 @@ func (s *Server) setStopped(w http.ResponseWriter, r *http.Request, cmd *state.S
 			}
 		}
 	}
+	before := s.o.Store.View()
 	v, res, err := s.propose(r, cmd)
 	if err != nil {
 		return err
@@ -53,6 +55,9 @@ func (s *Server) setStopped(w http.ResponseWriter, r *http.Request, cmd *state.S
 	warnFrozen(w, v, cmd)
 	if !cmd.Stopped {
 		warnStopped(w, v, cmd.Namespace, cmd.Set)
+	}
+	if !cmd.Stopped && cmd.Ordinal == nil {
+		warn(w, explain.StartWarnings(before, v, cmd.Namespace, cmd.Set)...)
 	}
 	return answer(w, res, nil)
 }

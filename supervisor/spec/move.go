@@ -50,7 +50,7 @@ func (m *MoveStatus) Noun() string {
 	return WorkMove
 }
 
-// Transfer is the progress of the current pass over a member's volumes.
+// Transfer is the progress of the copies that are running now.
 type Transfer struct {
 	DoneBytes int64 `json:"doneBytes"`
 	// TotalBytes is 0 until the source has been measured.

@@ -1,6 +1,9 @@
 package spec
 
-import "time"
+import (
+	"fmt"
+	"time"
+)
 
 // VolumeSnapshotInfo describes the snapshot that a volume belongs to.
 type VolumeSnapshotInfo struct {
@@ -45,4 +48,31 @@ type SetCopy struct {
 	// Copied is how many of the Volumes are complete. Both are omitted after the operation has ended.
 	Volumes int `json:"volumes,omitempty"`
 	Copied  int `json:"copied,omitempty"`
+	// Transfer adds up the copies that are running now. It is set only if you request a single set.
+	Transfer *Transfer `json:"transfer,omitempty"`
+}
+
+// Subject is "snapshot NAME" or "the restore of snapshot NAME".
+func (c *SetCopy) Subject() string {
+	if c.Operation == OperationRestore {
+		return "the restore of snapshot " + c.Snapshot
+	}
+	return "snapshot " + c.Snapshot
+}
+
+// Summary describes the state of the operation.
+func (c *SetCopy) Summary() string {
+	switch c.State {
+	case SetCopySucceeded:
+		return c.Subject() + " is complete"
+	case SetCopyCancelled:
+		return c.Subject() + " was cancelled by a user, and the set's volumes are unchanged"
+	case SetCopyFailed:
+		return c.Subject() + " failed, and the set's volumes are unchanged. Cause: " + c.Message
+	}
+	text := fmt.Sprintf("%s is in progress (volumes copied: %d of %d)", c.Subject(), c.Copied, c.Volumes)
+	if c.Message != "" {
+		text += ". A copy was interrupted: " + c.Message
+	}
+	return text
 }

@@ -94,7 +94,7 @@ var actions = map[string]action{
 	},
 	"undo-release": {
 		label: "Restore", resource: client.Volumes, title: "Restore %s?", command: "volume undo-release ",
-		text: "The volume is restored from the trash and becomes a retained volume again.",
+		text: "The volume is restored from the trash and kept until you release it again.",
 		write: func(ctx context.Context, c *client.Client, o actionRequest) (client.Written, error) {
 			return written(c.UndoRelease(ctx, o.ns, o.name, o.options))
 		},

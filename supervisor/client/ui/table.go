@@ -1,6 +1,7 @@
 package ui
 
 import (
+	"cmp"
 	"net/url"
 	"slices"
 	"strings"
@@ -62,6 +63,11 @@ func (vs volumes) Unused() int {
 	return xslices.Count(vs, func(v *volume) bool { return v.Status.Phase == spec.VolumeRetained })
 }
 
+// InSnapshots counts the volumes of snapshots.
+func (vs volumes) InSnapshots() int {
+	return xslices.Count(vs, func(v *volume) bool { return v.Status.Phase == spec.VolumeSnapshot })
+}
+
 type volumeTable struct {
 	Rows     []volumeRow
 	Sized    bool
@@ -86,6 +92,10 @@ func (c *snapshot) volumeTable(vs volumes, here link) volumeTable {
 			row.Note, row.Buttons = "retained, not in use", c.buttons(page, "release")
 		case spec.VolumeReleasing:
 			row.Note, row.Buttons = "in the trash", c.buttons(page, "undo-release")
+		case spec.VolumeCopying:
+			row.Note = cmp.Or(row.Note, "being copied")
+		case spec.VolumeSnapshot: // it has no button, because a snapshot is released as a whole
+			row.Note = "snapshot " + v.Status.Snapshot.Name
 		default:
 			row.Note = strings.ToLower(v.Status.Phase)
 		}

@@ -100,6 +100,9 @@ func Volume(v *state.View, vol *state.Volume) spec.Volume {
 			LastUsed: timePtr(vol.UsedAt),
 		},
 	}
+	if vol.Snapshot != nil {
+		out.Status.Snapshot = new(SnapshotInfo(v, vol.Namespace, vol.Set, vol.Snapshot))
+	}
 	if (vol.Phase == spec.VolumeBound || vol.Phase == spec.VolumePending) && v.Member(vol.Namespace, vol.Set, vol.Ordinal) != nil {
 		out.Status.Member = vol.Member()
 	}

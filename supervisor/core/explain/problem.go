@@ -6,7 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"supd/raftstore/state"
 	"supd/supervisor/api"
 	"supd/supervisor/core/human"
 	"supd/supervisor/spec"
@@ -170,14 +169,11 @@ func falseFirst(a, b bool) int {
 }
 
 // addVolumes lists the volumes that have an error or are waiting to be adopted or abandoned. It skips those that an
-// unhealthy member's entry already covers.
+// unhealthy member's entry already covers, and copies, which their operation's entry covers.
 func (l *problemList) addVolumes() {
 	for vol := range l.View.Volumes("") {
-		if !l.scope.has(vol.Namespace) || vol.Phase == spec.VolumeAbandoned || vol.Reason == "" && vol.Phase != spec.VolumeFound {
+		if !l.scope.has(vol.Namespace) || vol.Phase == spec.VolumeAbandoned || vol.Phase == spec.VolumeCopying || vol.Reason == "" && vol.Phase != spec.VolumeFound {
 			continue
-		}
-		if vol.Phase == spec.VolumeCopying && vol.Copy.Purpose == state.ForMove {
-			continue // the entry of the move reports it
 		}
 		reason := cmp.Or(vol.Reason, spec.ReasonFound)
 		if p := l.byKey[problemKey{setRef(vol.Namespace, vol.Set), reason}]; p != nil && slices.Contains(p.subjects, vol.Member()) {

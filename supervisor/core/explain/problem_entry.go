@@ -206,6 +206,11 @@ func (t *setTracer) stopped(stop *state.Stop) *problem {
 			p.Title, p.Progress = stop.Name+" is being stopped", t.progress
 		}
 		p.Message = "stopped members keep their nodes and volumes" + askedBy(stop.Asked.Who, stop.Asked.Why)
+		if op := t.View.SetCopyOf(t.ref.Namespace, t.ref.Name); op != nil {
+			p.Next = "wait for the " + op.Noun() + " to finish. Starting the set now would cancel it"
+			p.offer(t.command("explain " + t.ref.Name))
+			return
+		}
 		p.advise(spec.ReasonStoppedByUser, map[string]string{"ns": t.ref.Namespace, "member": stop.Name})
 		if patience := t.set.ProgressDeadline(); len(t.running) > 0 && t.View.Cluster.Frozen == nil && t.Known.Now.Sub(spec.Later(t.moved, stop.Asked.Since)) > patience {
 			p.Severity, p.Title, p.Next = api.SeverityError, stop.Name+" is taking too long to stop", noProgress(patience)

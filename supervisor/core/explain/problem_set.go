@@ -38,6 +38,7 @@ func (l *problemList) addSet(s *state.Set) {
 	if s.Rollback != nil && s.Rollback.Auto {
 		t.rolledBack()
 	}
+	t.addFailedCopy()
 	t.addDataAtRisk()
 	t.addOutsidePool()
 	t.addSharedNode()
@@ -230,6 +231,8 @@ func (t *setTracer) waitCause(w spec.Wait) *problem {
 		return t.shutdown()
 	case w.Reason == spec.ReasonPaused:
 		return t.paused()
+	case w.Reason == spec.ReasonCopying:
+		return t.copying()
 	case w.On != "":
 		return t.memberCause(w.On)
 	}

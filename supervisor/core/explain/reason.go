@@ -153,7 +153,7 @@ var reasons = []Reason{
 	{spec.ReasonMoveQueued, passing, "a drain moves one member of the node at a time", "supd moves this member when the earlier moves have ended", "supctl describe node {node}"},
 	{spec.ReasonMoveFailed, lasting, "a cancelled move leaves the member on its node with its volumes, and is not retried automatically", "fix the cause, then request the move again", "supctl describe member {member}"},
 	{spec.ReasonCannotMove, lasting, "a member moves only to a node that the set's placement allows, and only if all of its data is in volumes", "supd begins the move as soon as the cause is fixed", "supctl describe member {member}"},
-	{spec.ReasonCopying, passing, "a snapshot or restore copies all volumes of a stopped set, each on its own node", "the operation finishes when all copies are complete", "supctl describe {set}"},
+	{spec.ReasonCopying, passing, "a snapshot or restore copies all volumes of a stopped set, each on its own node", "the operation finishes when all copies are complete", "supctl describe sts {set}"},
 	{spec.ReasonCopyInterrupted, patient, "a copy resumes after a restart of supd or the keeper, and after a lost connection", "supd retries with backoff", "supctl explain {set}"},
 	{spec.ReasonCopyFailed, lasting, "an operation whose copy fails is cancelled, and all members keep their volumes", "fix the cause, then request the operation again", "supctl explain {set}"},
 	{spec.ReasonCannotCopy, lasting, "a snapshot or restore needs a stopped set, all of its nodes, and enough free space", "fix the cause, then request the operation again", "supctl explain {set}"},

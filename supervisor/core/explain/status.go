@@ -13,6 +13,7 @@ func StatefulSet(v *state.View, s *state.Set, k known.Facts, waits []spec.Wait) 
 		ObservedGeneration: s.Meta.Generation, Deleting: s.Deleting, Formed: s.Formed, Stopped: stopAsked(s.Stopped, v.StopPending(s)),
 		UpdateRevision: spec.RevisionName(s.Meta.Name, s.Revision),
 		WaitsFor:       append([]spec.Wait{}, waits...),
+		Copy:           SetCopy(v, s),
 	}
 	if s.Current != "" {
 		st.CurrentRevision = spec.RevisionName(s.Meta.Name, s.Current)

@@ -41,12 +41,19 @@ func explainVolume(v *state.View, vol *state.Volume) api.Explanation {
 	case spec.VolumeReleasing:
 		x.Wanted, x.Next = "deleted", "node "+vol.Node+" deletes the volume after "+vol.ReleaseAt.UTC().Format(time.RFC3339)
 		x.Rule, x.Command = "a released volume stays in the trash and can be restored until the retention period ends", "supctl volume undo-release "+name
+		if vol.Copy != nil {
+			x.Rule, x.Command = "supd deletes the unfinished copies of a cancelled move, snapshot or restore", "supctl describe sts "+vol.Set
+		}
 		if vol.BeingDeleted() {
 			x.Rule, x.Next, x.Command = "a volume cannot be restored once its deletion has started", "the volume is removed when its node has finished deleting the data", "supctl volume describe "+name
 		}
 		if vol.Returning() {
 			x.Wanted, x.Next, x.Command = "restored and retained", "node "+vol.Node+" restores the volume from the trash", "supctl volume describe "+name
 		}
+	case spec.VolumeCopying:
+		explainCopy(&x, v, vol)
+	case spec.VolumeSnapshot:
+		explainSnapshot(&x, vol)
 	case spec.VolumeFound:
 		x.Wanted, x.Next = "either adopted by "+vol.Member()+" or abandoned", "the volume is kept until you adopt or abandon it. Until then, supd does not start "+vol.Member()+" with an empty volume"
 		x.Rule, x.Command = "a directory that is found on a node but is not recorded in the cluster is used only after you adopt it", "supctl volume adopt "+name
@@ -73,20 +80,29 @@ func explainVolume(v *state.View, vol *state.Volume) api.Explanation {
 		x.Next = "operations on the volume cannot complete until node " + vol.Node + " is reachable again"
 	}
 	if vol.Reason != "" {
-		x.Actual += ": " + vol.Reason + ", " + vol.Message
-		x.Rule, x.Next, x.Command = vol.Reason+": an operation on the volume's directory failed, and the node left the directory unchanged", "node "+vol.Node+" retries automatically", "supctl describe volume "+name
-		if vol.BeingDeleted() {
-			x.Rule = vol.Reason + ": the node could delete only part of the directory. Files that were already deleted cannot be restored"
-		}
-	}
-	if vol.Reason == spec.ReasonVolumeMissing && vol.Phase != spec.VolumeAbandoned {
-		x.Rule, x.Command = reasonNamed(spec.ReasonVolumeMissing).Rule, "supctl volume abandon "+name
-		x.Next = "node " + vol.Node + " retries automatically. If the directory is permanently lost, abandon the volume to free its name"
+		explainVolumeError(&x, vol)
 	}
 	if x.Command != "" {
 		x.Command = spec.WithNamespace(x.Command, vol.Namespace)
 	}
 	return x
+}
+
+// explainVolumeError replaces the advice in x for a volume whose node reports an error.
+func explainVolumeError(x *api.Explanation, vol *state.Volume) {
+	x.Actual += ": " + vol.Reason + ", " + vol.Message
+	if vol.Phase == spec.VolumeCopying {
+		x.Rule, x.Next = reasonNamed(vol.Reason).Rule, reasonNamed(vol.Reason).Next
+		return
+	}
+	x.Rule, x.Next, x.Command = vol.Reason+": an operation on the volume's directory failed, and the node left the directory unchanged", "node "+vol.Node+" retries automatically", "supctl describe volume "+vol.Name()
+	if vol.BeingDeleted() {
+		x.Rule = vol.Reason + ": the node could delete only part of the directory. Files that were already deleted cannot be restored"
+	}
+	if vol.Reason == spec.ReasonVolumeMissing && vol.Phase != spec.VolumeAbandoned && vol.Copy == nil && vol.Snapshot == nil {
+		x.Rule, x.Command = reasonNamed(spec.ReasonVolumeMissing).Rule, "supctl volume abandon "+vol.Name()
+		x.Next = "node " + vol.Node + " retries automatically. If the directory is permanently lost, abandon the volume to free its name"
+	}
 }
 
 // explainOrphan describes how to restore a retained volume and its deleted set, because the deletion may have been a

@@ -52,7 +52,7 @@ func (s sink) counts(rd explain.Reading) {
 	for n := range v.Nodes() {
 		nodes[explain.NodeState(n, k)]++
 	}
-	volumes := zeros(spec.VolumePending, spec.VolumeBound, spec.VolumeRetained, spec.VolumeReleasing, spec.VolumeAbandoned, spec.VolumeFound)
+	volumes := zeros(spec.VolumePending, spec.VolumeBound, spec.VolumeRetained, spec.VolumeReleasing, spec.VolumeAbandoned, spec.VolumeFound, spec.VolumeCopying, spec.VolumeSnapshot)
 	for vol := range v.Volumes("") {
 		volumes[vol.Phase]++
 	}

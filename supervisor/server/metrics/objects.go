@@ -72,7 +72,7 @@ func (s sink) volumes(n Node, namespaces []string) {
 		if v.Reason == "" {
 			s.gauge("supd_volume_used_bytes", "Disk space used by the volume's files.", float64(v.UsedBytes))
 		}
-		if v.SizeBytes > 0 {
+		if v.SizeBytes > 0 && vol.Copy == nil && vol.Snapshot == nil { // a copy must not repeat the alert of its source
 			s.gauge("supd_volume_size_bytes", "Size specified in the volume's definition, if any.", float64(v.SizeBytes))
 		}
 		if d := v.Disk; d != nil && d.Reason == "" {

@@ -1,0 +1,160 @@
+package server
+
+import (
+	"context"
+	"net/http"
+	"slices"
+
+	"golang.org/x/sync/errgroup"
+
+	"supd/raftstore/state"
+	"supd/supervisor/api"
+	"supd/supervisor/core/explain"
+	"supd/supervisor/core/policy"
+	"supd/supervisor/spec"
+	"supd/supervisor/sys/xslices"
+)
+
+func (s *Server) snapshotVolumes(w http.ResponseWriter, r *http.Request) error {
+	var in api.SetCopyRequest
+	if err := decode(r, &in); err != nil {
+		return err
+	}
+	return s.beginSetCopy(w, r, state.ForSnapshot, in.Snapshot, &state.BeginSnapshot{Namespace: r.PathValue("ns"), Set: r.PathValue("name"), Name: in.Snapshot, Operation: newUID(), Full: in.Copy})
+}
+
+func (s *Server) restoreVolumes(w http.ResponseWriter, r *http.Request) error {
+	var in api.SetCopyRequest
+	if err := decode(r, &in); err != nil {
+		return err
+	}
+	name := r.PathValue("name")
+	if in.Confirm != name && !flag(r, "dryRun") {
+		return refused("NotConfirmed", "cannot restore statefulset %s without confirmation, because its members would lose all writes since the snapshot. To confirm, add --confirm %[1]s", name)
+	}
+	return s.beginSetCopy(w, r, state.ForRestore, in.Snapshot, &state.BeginRestore{Namespace: r.PathValue("ns"), Set: name, Snapshot: in.Snapshot, Operation: newUID(), Full: in.Copy})
+}
+
+// beginSetCopy proposes a snapshot or a restore once the log and all nodes involved have accepted it in a trial. If the
+// same operation is in progress, it responds with that one, so that a client can resume its wait.
+func (s *Server) beginSetCopy(w http.ResponseWriter, r *http.Request, purpose state.CopyPurpose, snapshot string, cmd state.Command) error {
+	if err := s.refuseIfMatch(r); err != nil {
+		return err
+	}
+	ns, name, v := r.PathValue("ns"), r.PathValue("name"), s.o.Store.View()
+	if op := v.SetCopyOf(ns, name); op != nil && op.Purpose == purpose && v.SetCopyObstacle(op) == "" {
+		if running := begunSetCopy(v, op); running.Snapshot == snapshot {
+			return answer(w, state.Result{Index: v.Index}, running)
+		}
+	}
+	tried, err := s.tryCommand(r, cmd)
+	if err != nil {
+		s.counts.refusals.Add(1)
+		return err
+	}
+	op := tried.SetCopyOf(ns, name)
+	out := begunSetCopy(tried, op)
+	if out.Bytes, err = s.checkSetCopy(r.Context(), tried, op); err != nil {
+		return err
+	}
+	_, res, err := s.propose(r, cmd)
+	if err != nil {
+		return err
+	}
+	warn(w, explain.SetCopyWarnings(tried, op)...)
+	return answer(w, res, out)
+}
+
+// begunSetCopy describes an operation that has no obstacle.
+func begunSetCopy(v *state.View, op *state.SetCopy) api.SetCopyBegun {
+	snapshot := op.Copies[0].Snapshot
+	if op.Purpose == state.ForRestore {
+		snapshot = v.SourceOf(op.Copies[0]).Snapshot
+	}
+	return api.SetCopyBegun{SetCopy: *explain.SetCopy(v, v.Set(op.Namespace, op.Set)), Of: explain.SnapshotInfo(v, op.Namespace, op.Set, snapshot)}
+}
+
+// tryCommand returns the View that cmd would produce, or the refusal that proposing it would get.
+func (s *Server) tryCommand(r *http.Request, cmd state.Command) (*state.View, error) {
+	v := s.o.Store.View()
+	e, err := s.entry(r, cmd)
+	if err != nil {
+		return nil, err
+	}
+	if _, err := v.Fit(cmd); err != nil {
+		return nil, err
+	}
+	if err := policy.Admit(v, &e, authorOf(r)); err != nil {
+		return nil, err
+	}
+	after, res := v.Apply(v.Index+1, e)
+	if res.Err != nil {
+		return nil, res.Err
+	}
+	return after, nil
+}
+
+// concurrentChecks is how many members' volumes are checked at a time.
+const concurrentChecks = 32
+
+// checkSetCopy asks the nodes whether they can make the copies of op, and returns the size of the data.
+func (s *Server) checkSetCopy(ctx context.Context, v *state.View, op *state.SetCopy) (bytes int64, err error) {
+	members := xslices.Filter(v.SetMembers(op.Namespace, op.Set), func(m *state.Member) bool { return len(v.CopiesOf(m)) > 0 })
+	checks := make([]api.CopyCheck, len(members))
+	g, ctx := errgroup.WithContext(ctx)
+	g.SetLimit(concurrentChecks)
+	for i, m := range members {
+		g.Go(func() (err error) {
+			copies := v.CopiesOf(m)
+			checks[i], err = s.checkCopy(ctx, v, m, copies[0].Node, op.Purpose, xslices.Map(copies, v.SourceOf), copies[0].Copy.Full)
+			return err
+		})
+	}
+	if err := g.Wait(); err != nil {
+		return 0, err
+	}
+	if i := slices.IndexFunc(checks, func(c api.CopyCheck) bool { return c.Problem != "" }); i >= 0 {
+		return 0, refused(spec.ReasonCannotCopy, "cannot copy the volumes of member %s for the %s: %s", members[i].Name(), op.Noun(), checks[i].Problem)
+	}
+	for _, c := range checks {
+		bytes += c.Bytes
+	}
+	return bytes, nil
+}
+
+// cancelSetCopy returns the handler that cancels a set's snapshot, or the one for its restore.
+func cancelSetCopy(operation string) handlerFunc {
+	return func(s *Server, w http.ResponseWriter, r *http.Request) error {
+		if err := s.refuseIfMatch(r); err != nil {
+			return err
+		}
+		v := s.o.Store.View()
+		set := v.Set(r.PathValue("ns"), r.PathValue("name"))
+		if set == nil {
+			return noSet(r)
+		}
+		switch c := explain.SetCopy(v, set); {
+		case c == nil:
+			return refused("NotCopying", "statefulset %s has no %s in progress", set.Meta.Name, operation)
+		case c.State != spec.SetCopyRunning || c.Operation != operation:
+			return refused("NotCopying", "statefulset %s has no %s in progress: %s", set.Meta.Name, operation, c.Summary())
+		default:
+			_, res, err := s.propose(r, &state.CancelCopy{Namespace: set.Meta.Namespace, Set: set.Meta.Name, Operation: c.ID})
+			if err != nil {
+				return err
+			}
+			return answer(w, res, nil)
+		}
+	}
+}
+
+// askSetCopy adds the progress of a set's snapshot or restore.
+func askSetCopy(s *Server, r *http.Request, objects []object) {
+	v := s.o.Store.View()
+	for _, o := range objects {
+		shown, ok := o.value.(spec.StatefulSet)
+		if op := v.SetCopyOf(o.ns, o.name); ok && op != nil && shown.Status.Copy != nil && shown.Status.Copy.ID == op.Operation {
+			shown.Status.Copy.Transfer = s.transfer(r.Context(), v, op.Copies)
+		}
+	}
+}
