@@ -5,7 +5,7 @@
 #   sh configs/demo.sh [--keep] [--dir DIR]     (or run make demo, which builds the binaries first)
 #
 # --keep leaves the cluster running. The demo requires only a shell and the three binaries in bin/. It does not require
-# root.
+# root. It shows a move only if rsync is installed.
 set -eu
 
 here=$(cd "$(dirname "$0")/.." && pwd)
@@ -168,6 +168,20 @@ say "Scale up. web-2 returns with the same address and data"
 run supctl scale web --replicas 3 --wait --timeout 60s
 [ "$(path data-web-2)" = "$two" ] || die "web-2 did not get its previous directory"
 run cat "$two/row" "$two/starts"
+
+if command -v rsync >/dev/null 2>&1; then
+  say "Move web-1 to another node. It keeps its name, address and data, and its old directory is kept until you release it"
+  run sh -c "echo precious >$one/row"
+  run supctl wait sts/web --for=healthy --timeout 120s
+  run supctl move web-1 --dry-run
+  run supctl move web-1 --wait --timeout 120s
+  run supctl get members -o wide
+  moved=$(path data-web-1)
+  [ "$moved" != "$one" ] || die "web-1 still uses its old directory"
+  run cat "$moved/row" "$moved/starts"
+else
+  say "Skipping the move of a member, because rsync is not installed"
+fi
 
 say "To delete a volume, release it explicitly. This works only if no member is using it"
 shrink

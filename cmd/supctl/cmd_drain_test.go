@@ -15,7 +15,7 @@ func TestDrainThatCannotFinishStopsNothing(t *testing.T) {
 	n.Settle()
 	args := []string{"node", "drain", "node-1", "--addr", serve(t, n), "--request-timeout", "1m"}
 	r := call(t, t.Context(), n, "", append(args, "--wait")...)
-	if r.status != exitRefused || !strings.Contains(r.stderr, "2 members of web cannot move off node node-1") || n.View().Node("node-1").Cordoned {
+	if r.status != exitRefused || !strings.Contains(r.stderr, "2 members of web would stay stopped on node node-1") || n.View().Node("node-1").Cordoned {
 		t.Errorf("exit status %d, cordoned %t: %s", r.status, n.View().Node("node-1").Cordoned, r.stderr)
 	}
 	r = call(t, t.Context(), n, "", args...)

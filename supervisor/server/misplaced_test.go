@@ -20,7 +20,7 @@ func TestForbiddenNodes(t *testing.T) {
 		note, rule, advice string
 	}{
 		{"without data", false, "web-0, web-1 will move to an allowed node when restarted (supctl restart web)", "a running member stays on its node", "supctl restart web-1"},
-		{"with data", true, "stay on the nodes that hold their data (supctl explain web-0)", "supd never moves data", "supctl describe node node-2"},
+		{"with data", true, "stay on the nodes that hold their data until you move them (supctl move web-0)", "supd moves data only on request", "supctl move web-1"},
 	} {
 		n := servertest.New("node-1")
 		n.Form(3)

@@ -284,17 +284,14 @@ func replaceMajorityByManual(h *manualHosts) {
 	h.well()
 }
 
-// retireByManual replaces h3, which has a volume, with h4. It then retires a new h3 that has none.
+// retireByManual replaces h3, which has a volume, with h4.
 func retireByManual(h *manualHosts) {
 	r := h.runbook("guides/retire-host.md")
 	h.joinNewHost(4)
-	r.follow("Drain the node", 1, 1)
-	r.follow("Remove a node with volumes", 3, 1, 1, 1)
+	r.follow("Move the members", 1, 1)
+	r.follow("Release the old volumes", 1)
+	r.follow("Remove the node", 1)
 	r.follow("Verify the result", 1)
-
-	h.joinNewHost(3)
-	r.enter(1, r.blocks("Drain the node", 2)[0])
-	r.follow("Remove a node without volumes", 1)
 	h.until(1, "! supctl get node h3")
 	h.wellOn(1, 2, 4)
 }
