@@ -111,7 +111,7 @@ func judgeDrainMove(ctx context.Context, c *client.Client, n *spec.Node) (verdic
 	v.detail = w.Sentence()
 	// If the request fails, the wait describes the member.
 	if m, _, err := client.Get[spec.Member](ctx, c, client.Members, w.Namespace, w.Subject, client.ReadOptions{}); err == nil && m.Status.Move != nil {
-		moving := movingVerdict(m.Status.Move, &w)
+		moving := movingVerdict(m, &w)
 		v = verdict{note: v.note + ", " + w.Subject + " to " + m.Status.Move.To + ": " + moving.note, detail: moving.detail, transfer: m.Status.Move.Transfer}
 	}
 	return v, nil

@@ -111,8 +111,8 @@ supctl volume release.
 If the move fails or is cancelled, the member keeps its volumes and runs on its current node.
 To follow a move that is already in progress, run the command again with --wait.
 
-Exit status: 0 accepted (with --wait, moved), 1 the move failed or was cancelled (with --wait),
-3 not found, 4 refused, 5 no leader, 6 timed out (the move continues).`,
+Exit status: 0 accepted (with --wait, moved), 1 the move did not complete or the member crashes
+afterwards (with --wait), 3 not found, 4 refused, 5 no leader, 6 timed out (the move continues).`,
 		Example: `  supctl move db-2 --to node-5 --dry-run
   supctl move db-2 --to node-5 --bwlimit 50Mi --wait
   supctl move --cancel db-2`,
@@ -141,8 +141,9 @@ Warning: supd cannot distinguish a replica from a shard. If the other members do
 member's data, use supctl move instead. To confirm, type the member's name at the prompt or
 pass --confirm MEMBER.
 
-Exit status: 0 accepted (with --wait, ready again), 1 the rebuild failed or was cancelled (with
---wait), 3 not found, 4 refused, 5 no leader, 6 timed out (the rebuild continues).`,
+Exit status: 0 accepted (with --wait, ready again), 1 the rebuild did not complete or the member
+crashes afterwards (with --wait), 3 not found, 4 refused, 5 no leader, 6 timed out (the rebuild
+continues).`,
 		Example: `  supctl rebuild db-2 --wait
   supctl rebuild db-2 --to node-5 --confirm db-2
   supctl rebuild --cancel db-2`,

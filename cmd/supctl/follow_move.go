@@ -25,7 +25,7 @@ func (a *app) followMove(ctx context.Context, c *client.Client, p *client.MovePl
 		judge: decodeJudge("member", p.Member, func(m *spec.Member) (verdict, error) {
 			last = m
 			if move := m.Status.Move; move != nil && move.ID == p.Move.ID {
-				return movingVerdict(move, plannerWait(ctx, c, m)), nil
+				return movingVerdict(m, plannerWait(ctx, c, m)), nil
 			}
 			return movedVerdict(m, &p.Move)
 		}),
@@ -53,8 +53,9 @@ func plannerWait(ctx context.Context, c *client.Client, m *spec.Member) *spec.Wa
 	return nil
 }
 
-// movingVerdict describes a move in progress. w is the member's wait, or nil.
-func movingVerdict(move *spec.MoveStatus, w *spec.Wait) verdict {
+// movingVerdict describes m's move in progress. w is the member's wait, or nil.
+func movingVerdict(m *spec.Member, w *spec.Wait) verdict {
+	move := m.Status.Move
 	v := verdict{note: "stopping", transfer: cmp.Or(move.Transfer, &spec.Transfer{})}
 	switch {
 	case w != nil && w.Reason != spec.ReasonMovingData && w.Reason != spec.ReasonStopping && w.Reason != spec.ReasonStoppedByUser:
@@ -62,7 +63,7 @@ func movingVerdict(move *spec.MoveStatus, w *spec.Wait) verdict {
 		return v
 	case move.Stage == spec.MoveCopying:
 		v.note = "copying"
-	case move.Stage == spec.MoveFinishing && !move.Rebuild && w != nil && w.Reason != spec.ReasonStopping:
+	case move.Stage == spec.MoveFinishing && !move.Rebuild && m.Status.Phase == spec.MemberStopped:
 		v.note = "stopped, copying the remaining changes"
 	}
 	if move.Transfer != nil {

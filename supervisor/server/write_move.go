@@ -229,7 +229,7 @@ func (s *Server) drainMove(w http.ResponseWriter, r *http.Request) error {
 	if refusal != nil {
 		return refusal
 	}
-	out := s.checkDrainMoves(r.Context(), rd, explain.DrainMoves(rd, preview, limits))
+	out := s.checkDrainMoves(r.Context(), rd, explain.DrainMoves(rd, cmd.Name, preview, limits))
 	out.Obstacles = append(out.Obstacles, preview.Obstacles...)
 	v, res, err := s.propose(r, cmd)
 	if err != nil {

@@ -21,7 +21,7 @@ func (rd Reading) DrainObstacles(node string) (out []string) {
 	}
 	for s, members := range rd.setsOn(node) {
 		if moves {
-			members = xslices.Filter(members, rd.View.DrainStops)
+			members = xslices.Filter(members, func(m *state.Member) bool { return !rd.View.HasVolumes(s, m.Ordinal) })
 		}
 		budget := plan.MaxUnavailable(s)
 		if len(members) <= budget || !slices.ContainsFunc(members, (*state.Member).Ready) {

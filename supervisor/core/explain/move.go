@@ -165,7 +165,7 @@ func oldVolumes(v *state.View, m *state.Member) []*state.Volume {
 	return old
 }
 
-// movePhrase is "move to node n5" or "rebuild", followed by the node only if move shows that it changes.
+// movePhrase is "move to node n5", or only the noun if the node is hidden or does not change.
 func movePhrase(move *spec.MoveStatus) string {
 	switch {
 	case move.From == move.To:
@@ -217,7 +217,7 @@ func moveAskedBy(move *spec.MoveStatus) string {
 // moveObstacles describes each member that a drain with moves cannot move off its node.
 func (rd Reading) moveObstacles(n *state.Node) (out []string) {
 	for _, m := range rd.View.DrainLeft(n.Name) {
-		if m.Move != nil || rd.View.DrainStops(m) || m.Desired == state.DesiredGone {
+		if s := rd.View.Set(m.Namespace, m.Set); m.Move != nil || s == nil || !s.Wants(m.Ordinal) || !rd.View.HasVolumes(s, m.Ordinal) {
 			continue
 		}
 		name := qualified(m.Namespace, m.Name())
@@ -236,10 +236,10 @@ func CannotMove(ns, member, why string) string {
 }
 
 // DrainMoves lists the moves of members with volumes in the preview of a drain. They have no measurements.
-func DrainMoves(rd Reading, preview *api.Preview, limits state.MoveLimits) (out []api.MovePlan) {
+func DrainMoves(rd Reading, node string, preview *api.Preview, limits state.MoveLimits) (out []api.MovePlan) {
 	for _, step := range preview.Steps {
 		m := rd.View.MemberNamed(step.Namespace, step.Subject)
-		if step.Verb != spec.WorkMove || m == nil {
+		if step.Verb != spec.WorkMove || m == nil || m.Node != node {
 			continue
 		}
 		if m.Move == nil {

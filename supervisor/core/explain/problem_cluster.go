@@ -186,6 +186,8 @@ func (l *problemList) drain(n *state.Node) *problem {
 			p.offer("supctl node uncordon " + n.Name)
 			if n.DrainMoves() {
 				p.Next = "the node gets no members until you uncordon it. To remove it from the cluster, release its old volumes, then run: supctl cluster leave " + n.Name
+			} else if !l.scope.Limited && len(l.setsOn(n.Name)) > 0 {
+				p.offer("supctl node drain " + n.Name + " --move")
 			}
 		})
 	}

@@ -40,7 +40,7 @@ func (t *setTracer) moving(m *state.Member) *problem {
 		if move.Rebuild {
 			p.Title, p.Next = m.Name()+" is being rebuilt", "the member starts with empty volumes once it has stopped. The previous volumes are kept until you release them"
 		}
-		p.Message = m.Name() + " is being stopped for its " + movePhrase(move)
+		p.Message = "a " + movePhrase(move) + " is in progress"
 		w, waiting := waitOf(t.waits, m.Name())
 		if waiting {
 			p.Message = w.Sentence()

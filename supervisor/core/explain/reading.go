@@ -120,7 +120,7 @@ func (rd Reading) DrainWaits(n *state.Node) (out []spec.Wait) {
 		switch {
 		case ok:
 		case m.Move != nil:
-			w = spec.Wait{Subject: m.Name(), Reason: spec.ReasonMovingData, Message: "is being stopped for its " + movePhrase(currentMove(rd.View, m))}
+			w = spec.Wait{Subject: m.Name(), Reason: spec.ReasonMovingData, Message: "has a " + movePhrase(currentMove(rd.View, m)) + " in progress"}
 		case !rd.View.DrainStops(m):
 			w = spec.Wait{Subject: m.Name(), Reason: spec.ReasonMoveQueued, Message: "will be moved next"}
 		default:

@@ -36,6 +36,7 @@ var remedies = []struct{ prefix, effect, risk string }{
 	{"supctl rollout resume", "resumes the rollout", ""},
 	{"supctl start", "starts the stopped set or member with its existing data", ""},
 	{"supctl node uncordon", "allows members to run on the node again and cancels any drain", ""},
+	{"supctl node drain", "moves the node's members to other nodes together with their volumes, and keeps the old volumes", ""},
 	{"supctl node unforget", "lets the node rejoin the cluster with its data", ""},
 	{"supctl node upgrade-keeper", "upgrades the keeper without stopping any members", ""},
 	{"supctl volume undo-release", "restores the volume from the trash", ""},

@@ -42,8 +42,8 @@ func (p *planner) moveOffDrained(w *setPlan, m *state.Member) {
 		return // endCopies has added its wait
 	}
 	if !p.v.MayLeave(w.s, m) {
-		p.wait(w.s, m.Name(), spec.ReasonDrained, "is stopped because node %s is drained and its volumes are there. To move it together with its volumes, drain the node with --move. "+
-			"To start it again on that node, run: supctl node uncordon %[1]s", m.Node)
+		p.wait(w.s, m.Name(), spec.ReasonDrained, "is stopped because node %s is drained and its volumes are there. Move it together with its volumes (supctl node drain %[1]s --move), "+
+			"or start it again on that node: supctl node uncordon %[1]s", m.Node)
 		return
 	}
 	if slot, ok := p.slot(w, m.Ordinal, nil, m.Node); ok {
