@@ -193,6 +193,7 @@ func (d *describer) set(ctx context.Context, name string) error {
 		waits.rows = append(waits.rows, []string{w.Subject, w.Reason, joinLines(w.Message)})
 	}
 	d.section("Waits", waits)
+	d.backups(st.Backups)
 	return d.setObjects(ctx, name)
 }
 

@@ -211,7 +211,7 @@ func conditionJudge(name, status string) func(*spec.StatefulSet) (verdict, error
 	return func(s *spec.StatefulSet) (verdict, error) {
 		c := conditionOf(s, name)
 		if c == nil {
-			return verdict{}, usagef("unknown statefulset condition %q: expected Available, Progressing, ScaleDownBlocked or Stalled", name)
+			return verdict{}, usagef("unknown statefulset condition %q: expected Available, Progressing, ScaleDownBlocked or Stalled. Only a set with backups has BackedUp", name)
 		}
 		return verdict{done: strings.EqualFold(c.Status, status), note: c.Type + " is " + c.Status + ": " + c.Message}, nil
 	}

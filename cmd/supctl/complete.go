@@ -36,7 +36,7 @@ func argumentKinds(cmd *cobra.Command) (bare, withKind []client.Resource) {
 		return nil, []client.Resource{client.Members, client.Nodes}
 	case "start", "stop", "restart", "logs":
 		return setsAndMembers, setsAndMembers
-	case "volume snapshot", "volume snapshots", "volume restore":
+	case "backup", "volume snapshot", "volume snapshots", "volume restore":
 		return sets, nil
 	case "exec", "move", "rebuild":
 		return []client.Resource{client.Members}, nil

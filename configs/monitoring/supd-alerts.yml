@@ -42,6 +42,20 @@ groups:
           summary: The scale-down of set {{ $labels.statefulset }} is blocked by an unhealthy member or a failing hook.
           command: supctl explain sts/{{ $labels.statefulset }} -n {{ $labels.namespace }}
 
+      # Does not fire while the set is stopped, or if a retry succeeds within ten minutes.
+      - alert: SupdBackupFailing
+        expr: |
+          max by (job, namespace, statefulset) (
+            last_over_time(supd_statefulset_condition{type="BackedUp", reason=~"BackupFailed|BackupOverdue"}[1m])
+          )
+          unless on (job, namespace, statefulset)
+          last_over_time(supd_statefulset_condition{type="Progressing", reason="StoppedByUser"}[1m])
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: A backup of set {{ $labels.statefulset }} has failed or is overdue.
+          command: supctl explain sts/{{ $labels.statefulset }} -n {{ $labels.namespace }}
+
       - alert: SupdMemberRestarting
         expr: sum by (job, namespace, statefulset, member) (increase(supd_member_restarts_total[15m])) > 2.5
         for: 1m

@@ -85,6 +85,15 @@ func (v *View) Backup(s *Set, name string) (Backup, bool) {
 	return xslices.Find(v.Backups(s), func(b Backup) bool { return b.Name == name })
 }
 
+// LogNames returns the names of the logs of a member that runs the template t. Its backups may be newer than t.
+func (v *View) LogNames(m *Member, t spec.Template) []string {
+	names := t.LogNames()
+	for _, r := range cmp.Or(v.Set(m.Namespace, m.Set), &Set{}).Backups {
+		names = xslices.AppendNew(names, spec.BackupLog(r.Name))
+	}
+	return names
+}
+
 // Scheduled returns when the schedule calls for the next successful run.
 func (b *Backup) Scheduled() time.Time {
 	if b.LastSuccess == nil {

@@ -75,7 +75,7 @@ func (a *Agent) processFor(k reconcile.Key, process string) (string, error) {
 	if process == "" {
 		return rev.Template.Processes[0].Name, nil
 	}
-	names := rev.Template.LogNames()
+	names := v.LogNames(m, rev.Template)
 	if slices.Contains(names, process) {
 		return process, nil
 	}

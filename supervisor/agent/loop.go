@@ -34,6 +34,7 @@ type outcome struct {
 	access       *accessResult         // set for the end of checkAccess, not of a step
 	secrets      *secretsCheck         // set for the end of checkSecrets, not of a step
 	session      bool                  // set for the end of a session on a stopped member, not of a step
+	backup       *backupEnd            // set for the end of a backup, not of a step
 	orphan       *state.RunningMember
 	exec         reconcile.ExecID // the exec that the step applied to
 }
@@ -234,6 +235,7 @@ func (a *Agent) visit(ctx context.Context, r *runtime, v *state.View, now time.T
 		// old View may not have yet.
 		a.follow(ctx, r, now)
 		a.callHooks(ctx, r, set.facts, now)
+		a.runBackups(ctx, r, set.facts)
 		a.checkSecrets(ctx, r, now)
 	}
 	if r.busy == nil {
@@ -345,6 +347,10 @@ func (a *Agent) finish(o outcome, now time.Time) {
 	}
 	if o.session { // it may have created the run directory, and a start may be waiting for it
 		r.hasRunDir, r.retry = true, time.Time{}
+		return
+	}
+	if o.backup != nil {
+		a.backupEnded(r, *o.backup)
 		return
 	}
 	current := o.assigned == r.assigned

@@ -33,7 +33,8 @@ type runtime struct {
 
 	assigned        assignment
 	busy            *busy
-	calling         *calling // a hook
+	calling         *calling               // a hook
+	backups         map[string]*backupCall // by name
 	results         reconcile.HookResults
 	peers           map[string]storage.PeersKnown
 	saving          *sync.Mutex // guards the member's saved state

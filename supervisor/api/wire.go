@@ -72,6 +72,11 @@ type RestartRequest struct {
 	Ordinals []int `json:"ordinals,omitempty"`
 }
 
+// BackupRequest is the body of POST .../backup. Name is one of the set's backups.
+type BackupRequest struct {
+	Name string `json:"name"`
+}
+
 // UndoRequest is the body of POST .../rollout/undo. A ToRevision of 0 means the previous revision.
 type UndoRequest struct {
 	ToRevision uint64 `json:"toRevision,omitempty"`

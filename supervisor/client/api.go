@@ -10,6 +10,7 @@ type (
 	ScaleRequest       = api.ScaleRequest
 	Scale              = api.Scale
 	RestartRequest     = api.RestartRequest
+	BackupRequest      = api.BackupRequest
 	UndoRequest        = api.UndoRequest
 	Rollout            = api.Rollout
 	RolloutRevision    = api.RolloutRevision

@@ -180,6 +180,11 @@ func (c *Client) RestartSet(ctx context.Context, ns, name string, req RestartReq
 	return c.write(ctx, call{method: http.MethodPost, path: StatefulSets.ObjectPath(ns, name) + "/restart", body: req}, o, nil)
 }
 
+// RequestBackup runs one of a set's backups now. The run gets an ID that is greater than the returned index.
+func (c *Client) RequestBackup(ctx context.Context, ns, set string, req BackupRequest, o WriteOptions) (Written, error) {
+	return c.write(ctx, call{method: http.MethodPost, path: StatefulSets.ObjectPath(ns, set) + "/backup", body: req, idempotent: true}, o, nil)
+}
+
 // Rollout returns the progress of a set's rollout and its revisions.
 func (c *Client) Rollout(ctx context.Context, ns, name string) (*Rollout, error) {
 	out, err := getJSON[Rollout](ctx, c, StatefulSets.ObjectPath(ns, name)+"/rollout", nil)

@@ -144,8 +144,11 @@ type Run struct {
 	Log string `json:"log,omitempty"`
 	// Grace is the time between SIGTERM and SIGKILL after a timeout or after the client disconnects; 0 = none.
 	Grace time.Duration `json:"grace,omitempty"`
-	// Limits apply to an init step; nil = none. They require protocol 3.
+	// Limits apply to an init step or to Cgroup; nil = none. They require protocol 3.
 	Limits *Limits `json:"limits,omitempty"`
+	// Cgroup gives a Run without an Epoch its own cgroup next to those of the member's processes, so that it shares no
+	// limits with them. It must not be the name of a process, and requires protocol 4.
+	Cgroup string `json:"cgroup,omitempty"`
 }
 
 // Defaults of Run.
@@ -334,7 +337,7 @@ type Request struct {
 // needs returns the lowest protocol version that supports the request.
 func (q *Request) needs() int {
 	switch {
-	case q.Tool != nil:
+	case q.Tool != nil, q.Run != nil && q.Run.Cgroup != "":
 		return 4
 	case q.Start != nil:
 		return ProtocolOf(&q.Start.Exec)

@@ -145,7 +145,7 @@ func (s *Server) memberOf(ns, name string, process *string) (*state.Member, erro
 	return m, err
 }
 
-// processOf validates a process name. An empty name means the main process. Init steps and hooks have logs too.
+// processOf validates a process name. An empty name means the main process. Init steps, hooks and backups have logs too.
 func processOf(v *state.View, m *state.Member, process string) (string, error) {
 	rev := v.Revision(m.Namespace, m.Set, m.Revision)
 	if rev == nil || len(rev.Template.Processes) == 0 {
@@ -154,7 +154,7 @@ func processOf(v *state.View, m *state.Member, process string) (string, error) {
 	if process == "" {
 		return rev.Template.Processes[0].Name, nil
 	}
-	names := rev.Template.LogNames()
+	names := v.LogNames(m, rev.Template)
 	if !slices.Contains(names, process) {
 		return "", spec.Errorf(spec.CodeNotFound, "member %s has no process named %s (available: %s)", m.Name(), process, strings.Join(names, ", "))
 	}

@@ -55,8 +55,6 @@ type BackupStatus struct {
 	// Reason is BackupSucceeded, BackupPending (it has never run), BackupFailed (the latest run failed) or BackupOverdue.
 	Reason  string `json:"reason"`
 	Message string `json:"message"`
-	// Overdue means that the scheduled time has passed without a successful run, whatever the Reason.
-	Overdue bool `json:"overdue"`
 	// Next is when the next run is due. It is null while a run is in progress.
 	Next *time.Time `json:"next"`
 	// Blocked explains why a run that is due cannot start.
@@ -88,11 +86,6 @@ func (t Template) Backups() []Backup {
 		return nil
 	}
 	return t.Processes[0].Backups
-}
-
-// BackupLogs returns the names of the logs of all backups.
-func (t Template) BackupLogs() []string {
-	return xslices.Map(t.Backups(), func(b Backup) string { return BackupLog(b.Name) })
 }
 
 // Backup returns the backup with this name.

@@ -102,7 +102,7 @@ func (t Template) HookLog(process, hook string) string {
 	return "hook-" + hook + "-" + process
 }
 
-// LogNames returns the names of all logs of a member: its processes, init steps and hooks.
+// LogNames returns the names of all logs of a member: its processes, init steps, hooks and backups.
 func (t Template) LogNames() []string {
 	var names []string
 	for _, p := range t.Processes {
@@ -117,6 +117,9 @@ func (t Template) LogNames() []string {
 				names = append(names, t.HookLog(p.Name, hook))
 			}
 		}
+	}
+	for _, b := range t.Backups() {
+		names = append(names, BackupLog(b.Name))
 	}
 	return names
 }

@@ -27,16 +27,17 @@ const maxInitOutput = 64 << 10
 // then killed with its process.
 const hookGrace = 5 * time.Second
 
-// commandRun is one attempt to run a hook or init step.
+// commandRun is one attempt to run a hook, init step or backup.
 type commandRun struct {
-	what    string // "init step x"
-	log     string // where its output goes, for `logs -c`
-	reason  string // of its failure
-	attempt int
-	secret  bool     // no message may show its output
-	volumes []string // templates of the volumes that it works in
-	run     keeper.Run
-	output  *[]byte // also receives the output, if not nil
+	what     string // "init step x"
+	log      string // where its output goes, for `logs -c`
+	reason   string // of its failure
+	attempt  int
+	secret   bool     // no message may show its output
+	unquoted bool     // no message shows or mentions its output
+	volumes  []string // templates of the volumes that it works in
+	run      keeper.Run
+	output   *[]byte // also receives the output, if not nil
 }
 
 // failf returns a Failure that names the command's log.
@@ -77,6 +78,12 @@ func (hr *Runner) try(ctx context.Context, t commandRun) error {
 	if res.TimedOut || res.Signal != "" || res.Code != 0 {
 		problem, fix := hr.Disk.UnwritableVolume(t.run.Exec, t.volumes)
 		note = problem + fix
+	}
+	if l := t.run.Limits; res.Signal == "SIGKILL" && !res.TimedOut && l != nil && l.MemoryMax > 0 {
+		note += ". The command may have exceeded its memory limit"
+	}
+	if t.unquoted {
+		lastOutput = ""
 	}
 	if lastOutput != "" && t.secret {
 		note += fmt.Sprintf(". The output may contain secrets, so it appears only in the log (supctl logs %s -c %s)", hr.Part.Key.Name(), t.log)

@@ -17,16 +17,18 @@ type HookResults struct {
 	Statuses []spec.HookStatus
 	// Position is the value that the position hook printed, or nil.
 	Position *int64
+	// Backups are the results of the backups that ran most recently.
+	Backups []state.BackupResult
 }
 
 // ResultsOf returns the results that an observation shows.
 func ResultsOf(obs state.Observation) HookResults {
-	return HookResults{Statuses: obs.Hooks, Position: obs.Position}
+	return HookResults{Statuses: obs.Hooks, Position: obs.Position, Backups: obs.Backups}
 }
 
 // addTo is the reverse of ResultsOf.
 func (r HookResults) addTo(obs *state.Observation) {
-	obs.Hooks, obs.Position = slices.Clone(r.Statuses), r.Position
+	obs.Hooks, obs.Position, obs.Backups = slices.Clone(r.Statuses), r.Position, r.Backups
 }
 
 // With returns r updated with the statuses and values that newer has.
@@ -35,11 +37,14 @@ func (r HookResults) With(newer HookResults) HookResults {
 		r = r.WithStatus(s)
 	}
 	r.Position = cmp.Or(newer.Position, r.Position)
+	if newer.Backups != nil {
+		r.Backups = newer.Backups
+	}
 	return r
 }
 
 func (r HookResults) equal(o HookResults) bool {
-	return slices.EqualFunc(r.Statuses, o.Statuses, sameHook) && sameValue(r.Position, o.Position)
+	return slices.EqualFunc(r.Statuses, o.Statuses, sameHook) && sameValue(r.Position, o.Position) && slices.Equal(r.Backups, o.Backups)
 }
 
 // WithStatus returns r with s as the latest outcome of its hook. It ignores a status without a name.

@@ -1,6 +1,8 @@
 package render
 
 import (
+	"cmp"
+
 	"supd/raftstore/state"
 	"supd/supervisor/agent/failure"
 	"supd/supervisor/agent/probe"
@@ -20,11 +22,29 @@ func HookResolve(f *template.Facts) probe.Resolve {
 
 // HookExec returns the process's exec with the command replaced by the hook's.
 func HookExec(h spec.Hook, x keeper.Exec, f *template.Facts) (keeper.Exec, error) {
+	x, err := withCommand(x, h.Command, f)
+	if err != nil {
+		return x, failure.Newf(spec.ReasonHookFailed, "the hook command cannot be rendered: %v", err)
+	}
+	return x, nil
+}
+
+// BackupExec returns the process's exec with the command and the limits replaced by the backup's.
+func BackupExec(b spec.Backup, x keeper.Exec, f *template.Facts) (keeper.Exec, error) {
+	x, err := withCommand(x, b.Command, f)
+	if err != nil {
+		return x, failure.Newf(spec.ReasonBackupFailed, "the command cannot be rendered: %v", err)
+	}
+	err = applyLimits(&x, "backup "+b.Name, cmp.Or(b.Limits, &spec.Limits{}))
+	return x, err
+}
+
+func withCommand(x keeper.Exec, command []string, f *template.Facts) (keeper.Exec, error) {
 	x.Argv = nil
-	for _, src := range h.Command {
+	for _, src := range command {
 		s, err := template.Render(src, f)
 		if err != nil {
-			return x, failure.Newf(spec.ReasonHookFailed, "the hook command cannot be rendered: %v", err)
+			return x, err
 		}
 		x.Argv = append(x.Argv, s)
 	}

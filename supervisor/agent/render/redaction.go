@@ -149,12 +149,15 @@ func (rd Renderer) hideTemplates(what string, env spec.Env, definition any, f *t
 	rd.Redactor.Set("templates of "+what, hidden)
 }
 
-// hideProcessTemplates is hideTemplates for the files, probes and hooks of a process.
+// hideProcessTemplates is hideTemplates for the files, probes, hooks and backups of a process.
 func (rd Renderer) hideProcessTemplates(proc spec.Process, f *template.Facts) {
 	env := proc.Env
 	proc.Exec = spec.Exec{} // renderer.exec covers it
 	if name, ask := rd.Part.MayStopProbe(); name == proc.Name {
 		proc.MayStop = ask
+	}
+	if newest := rd.Part.Newest; newest != nil && proc.Name == rd.Part.Template.Processes[0].Name {
+		proc.Backups = newest.Backups()
 	}
 	rd.hideTemplates(processTitle(proc.Name), env, proc, f)
 }
@@ -244,7 +247,7 @@ func Redacted(r *redact.Redactor, obs state.Observation) state.Observation {
 		consent.Message = RedactMessage(r, consent.Message)
 		obs.MayStop = &consent
 	}
-	obs.Processes, obs.Hooks = slices.Clone(obs.Processes), slices.Clone(obs.Hooks)
+	obs.Processes, obs.Hooks, obs.Backups = slices.Clone(obs.Processes), slices.Clone(obs.Hooks), slices.Clone(obs.Backups)
 	for i := range obs.Processes {
 		p := &obs.Processes[i]
 		p.Message = RedactMessage(r, p.Message)
@@ -256,6 +259,9 @@ func Redacted(r *redact.Redactor, obs state.Observation) state.Observation {
 	}
 	for i := range obs.Hooks {
 		obs.Hooks[i].Message = RedactMessage(r, obs.Hooks[i].Message)
+	}
+	for i := range obs.Backups {
+		obs.Backups[i].Failure = RedactMessage(r, obs.Backups[i].Failure)
 	}
 	return obs
 }

@@ -146,6 +146,12 @@ func (l *Lease) current() (run string, ok bool) {
 	return l.run, l.registered != nil
 }
 
+// RunID returns the run that this node registers, which is state.Node.Run once the log has it.
+func (l *Lease) RunID() string {
+	run, _ := l.current()
+	return run
+}
+
 // refused begins a new run, because the log rejected a report from this one.
 func (l *Lease) refused(run string) {
 	l.mu.Lock()

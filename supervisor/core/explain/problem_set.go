@@ -58,6 +58,7 @@ func (l *problemList) addSet(s *state.Set) {
 		t.underWay()
 	}
 	t.addOutdated()
+	t.addBackups()
 }
 
 // addOwnMembers lists the failures that this node observes directly. Without a leader, nothing else is known.

@@ -43,6 +43,7 @@ var remedies = []struct{ prefix, effect, risk string }{
 	{"supctl move --cancel", "cancels the move. The member keeps its node and volumes", ""},
 	{"supctl rebuild --cancel", "cancels the rebuild. The member keeps its node and volumes", ""},
 	{"supctl move", "moves the member and its volumes to another node, and keeps the old volumes", "the member is unavailable while it is stopped for the move"},
+	{"supctl backup", "runs the backup now and waits for the result", ""},
 	{"supctl cluster unfreeze", "resumes normal operation", "all changes that were requested during the freeze take effect"},
 	{"supctl rollout undo", "rolls back to the previous revision", "updated members are restarted, and any changes that the new revision made to their data are not undone"},
 	{"supctl restart", "restarts the set or member and keeps its data", "a member is unavailable while it restarts, and any recovery in progress starts over"},

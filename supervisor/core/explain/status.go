@@ -29,6 +29,9 @@ func StatefulSet(v *state.View, s *state.Set, k known.Facts, waits []spec.Wait) 
 	d := diagnose(v, s, k, waits)
 	st.Replicas, st.ReadyReplicas, st.AvailableReplicas, st.UpdatedReplicas = d.started, d.ready, d.available, d.updated
 	st.Progress, st.Conditions = d.progress, d.conditions()
+	for _, b := range d.backups() {
+		st.Backups = append(st.Backups, b.BackupStatus)
+	}
 	if needs, ok := spec.Needs(s.Meta.Annotations, s.Replicas()); ok {
 		st.Needs = &needs
 	}

@@ -78,6 +78,7 @@ func (d *diagnosis) explanation() api.Explanation {
 	if s.Stopped != nil && !s.Deleting {
 		explainStop(&x, s.Stopped, s.Meta.Namespace, len(waits) > 0)
 	}
+	d.explainBackups(&x, progressing.Status == "False" && len(waits)+len(d.unhealthy) == 0 && s.Stopped == nil && !v.Cluster.Stopping)
 	d.explainSetCopy(&x)
 	d.explainRollout(&x)
 	explainStaleView(&x, d.facts, false)

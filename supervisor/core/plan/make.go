@@ -14,7 +14,7 @@ import (
 // so keeps a Memory.
 func Make(v *state.View, now time.Time, f Facts) Plan { return new(Memory).Make(v, now, f) }
 
-// MakeSet plans a single set. The result has no waits of other sets.
+// MakeSet plans a single set. The result has no waits of other sets, and no commands for backups.
 func MakeSet(v *state.View, s *state.Set, now time.Time, f Facts) Plan {
 	p := &planner{v: v, now: now, f: f}
 	p.set(s)

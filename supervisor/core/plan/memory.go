@@ -60,7 +60,10 @@ func (m *Memory) Make(v *state.View, now time.Time, f Facts) Plan {
 			continue
 		}
 		invalid := false
-		at := p.dueAfter(func() { invalid = !m.planSet(p, s) })
+		at := p.dueAfter(func() {
+			invalid = !m.planSet(p, s)
+			p.backups(s)
+		})
 		if invalid { // the sets before this one stay due if they had anything to do
 			return m.Make(v, now, f)
 		}

@@ -67,13 +67,16 @@ func (c *cgroups) noteRemoval() {
 
 // limitRun writes an init step's limits to the cgroup of its process, which has not started yet. They cannot go on the
 // step's own cgroup below it, because a cgroup that delegates controllers cannot contain processes. Both cgroups are
-// removed when the step exits.
+// removed when the step exits. A Run.Cgroup takes the place of the process's cgroup.
 func (k *Keeper) limitRun(key key, run *keeper.Run) error {
+	if run.Cgroup != "" && k.cg != nil {
+		_ = os.Remove(k.cg.process(key)) // a keeper that died may have left it behind, with other limits
+	}
 	switch err := run.Limits.Check(); {
 	case err != nil || run.Limits == nil:
 		return err
-	case run.Epoch == 0:
-		return errors.New("only init steps can have their own resource limits")
+	case run.Epoch == 0 && run.Cgroup == "":
+		return errors.New("only init steps and backups can have their own resource limits")
 	case k.cg == nil:
 		return k.refuseLimits(run.Limits)
 	}

@@ -24,9 +24,12 @@ const drainOutput = 200 * time.Millisecond
 // serveRun runs a command to completion and then kills its leftovers. On timeout, or when the client disconnects, it
 // kills the command too. If c is nil, the Run is canceled with ctx and is never handed over.
 func (k *Keeper) serveRun(ctx context.Context, run keeper.Run, c *conn) (*keeper.RunResult, error) {
-	key := key{run.Member, run.Process}
+	key := key{run.Member, cmp.Or(run.Cgroup, run.Process)}
 	if err := key.check(); err != nil {
 		return nil, err
+	}
+	if run.Cgroup != "" && (run.Epoch != 0 || run.Cgroup == run.Process) {
+		return nil, keeper.Invalid("cgroup %s cannot be used for an init step or shared with a process", run.Cgroup)
 	}
 	if err := checkExec(&run.Exec); err != nil {
 		return nil, err

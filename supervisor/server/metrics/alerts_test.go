@@ -134,6 +134,7 @@ const (
 	available   = `supd_statefulset_condition{type="Available"}`
 	blocked     = `supd_statefulset_condition{type="ScaleDownBlocked"}`
 	progressing = `supd_statefulset_condition{type="Progressing",reason=`
+	backedUp    = `supd_statefulset_condition{type="BackedUp",reason=`
 )
 
 // incidents are what makes each alert fire, and what must make none fire.
@@ -152,6 +153,10 @@ var incidents = []struct {
 	{"SupdSetStalled", series{`supd_statefulset_condition{type="Stalled"}`: spell("0", "1")}},
 	{"SupdScaleDownHeld", series{blocked: spell("0", "1"), progressing + `"ScalingDown"}`: spell("_", "1")}},
 	{"", series{blocked: spell("0", "1")}}, // nobody scales down
+	{"SupdBackupFailing", series{backedUp + `"BackupSucceeded"}`: spell("1", "_"), backedUp + `"BackupFailed"}`: spell("_", "0")}},
+	{"SupdBackupFailing", series{backedUp + `"BackupOverdue"}`: spell("_", "0")}},
+	{"", series{backedUp + `"BackupPending"}`: spell("0", "0")}},
+	{"", series{backedUp + `"BackupOverdue"}`: spell("_", "0"), progressing + `"StoppedByUser"}`: spell("_", "0")}},
 	{"SupdMemberRestarting", series{"supd_member_restarts_total": "0x139 1 2 3x57"}},
 	{"", series{"supd_member_restarts_total": "0x139 1 2x58"}},
 	{"SupdProgramOutdated", series{"supd_member_program_outdated": spell("0", "1")}},

@@ -39,6 +39,7 @@ func newStory() story {
 	for _, ns := range []string{"default", "blog"} {
 		set := servertest.Web(3)
 		set.Metadata.Namespace = ns
+		set.Spec.Processes[0].Backups = []spec.Backup{{Name: "nightly", Command: []string{"dump"}, Every: spec.Duration(time.Hour)}}
 		n.Put(set)
 		n.Settle()
 	}
@@ -107,10 +108,11 @@ func TestSeriesNameThings(t *testing.T) {
 	t.Parallel()
 	got := newStory().get(t, "/v1/metrics")
 	for text, want := range map[string]bool{
-		`supd_statefulset_replicas_ready{namespace="default",statefulset="web"} 2`:                         true,
-		`supd_statefulset_replicas_ready{namespace="blog",statefulset="web"} 3`:                            true,
-		`supd_member_restarts_total{member="web-0",namespace="default",node="node-1",statefulset="web"} 4`: true,
-		`supd_node_state{node="node-3",state="Ready"} 1`:                                                   true,
+		`supd_statefulset_replicas_ready{namespace="default",statefulset="web"} 2`:                                      true,
+		`supd_statefulset_replicas_ready{namespace="blog",statefulset="web"} 3`:                                         true,
+		`supd_member_restarts_total{member="web-0",namespace="default",node="node-1",statefulset="web"} 4`:              true,
+		`supd_backup_last_success_timestamp_seconds{backup="nightly",kind="data",namespace="blog",statefulset="web"} 0`: true,
+		`supd_node_state{node="node-3",state="Ready"} 1`:                                                                true,
 		`supd_raft_voters_spare 1`:                                 true,
 		`supd_member_ready{member="web-0",namespace="blog"`:        true,
 		`supd_member_memory_bytes{member="web-0",namespace="blog"`: false, // not measured

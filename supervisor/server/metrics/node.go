@@ -2,6 +2,7 @@ package metrics
 
 import (
 	"slices"
+	"time"
 
 	"supd/supervisor/api"
 	"supd/supervisor/core/explain"
@@ -64,8 +65,13 @@ func (s sink) deadlines(n Node) {
 		s.gauge("supd_certificate_expiry_timestamp_seconds", "Unix time at which this node's certificate expires.", timestamp(r.CertificateUntil))
 	}
 	if !r.Snapshot.IsZero() && slices.Contains(r.Voters, n.Name) {
-		s := s.with("kind", "snapshot")
-		s.gauge("supd_backup_last_success_timestamp_seconds", "Unix time at which this voter last wrote a scheduled snapshot. Snapshots do not contain member data.", timestamp(r.Snapshot))
-		s.gauge("supd_backup_interval_seconds", "Configured interval between this voter's scheduled snapshots.", r.SnapshotEvery.Seconds())
+		s.with("kind", "snapshot").backup(r.Snapshot, r.SnapshotEvery)
 	}
+}
+
+// backup sends the series that a voter's snapshots and a set's backups share.
+func (s sink) backup(succeeded time.Time, every time.Duration) {
+	s.gauge("supd_backup_last_success_timestamp_seconds",
+		"Unix time of the last success, or 0 if there is none. Kind data is a set's backup, which only the leader reports. Kind snapshot is this voter's scheduled snapshot, which contains no member data.", timestamp(succeeded))
+	s.gauge("supd_backup_interval_seconds", "Configured interval between the runs of a set's backup, or between this voter's scheduled snapshots.", every.Seconds())
 }

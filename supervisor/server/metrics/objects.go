@@ -1,8 +1,10 @@
 package metrics
 
 import (
+	"cmp"
 	"slices"
 
+	"supd/raftstore/state"
 	"supd/supervisor/core/explain"
 	"supd/supervisor/spec"
 )
@@ -27,6 +29,9 @@ func (s sink) sets(rd explain.Reading, namespaces []string) {
 		s.gauge("supd_statefulset_replicas_updated", "Number of members on the latest revision.", float64(st.UpdatedReplicas))
 		for _, c := range st.Conditions {
 			s.with("type", c.Type).with("reason", c.Reason).gauge("supd_statefulset_condition", "1 if the condition is True, 0 if it is False or Unknown.", oneIf(c.Status == "True"))
+		}
+		for _, b := range rd.View.Backups(set) {
+			s.with("kind", "data").with("backup", b.Name).backup(cmp.Or(b.LastSuccess, &state.BackupRun{}).EndedAt, b.Definition.Every.D())
 		}
 	}
 }

@@ -1,0 +1,71 @@
+package plan
+
+import (
+	"fmt"
+	"slices"
+
+	"supd/raftstore/state"
+	"supd/supervisor/spec"
+	"supd/supervisor/sys/xslices"
+)
+
+// backups starts the set's backups that are due, and ends the runs that can no longer report a result. It adds no
+// waits, and no other rule reads a backup's state, so a backup never delays anything.
+func (p *planner) backups(s *state.Set) {
+	ns, set := s.Meta.Namespace, s.Meta.Name
+	for _, b := range p.v.Backups(s) {
+		switch {
+		case b.Running != nil:
+			if why := p.interrupted(s, b.Running); why != "" {
+				p.propose(&state.FailBackup{Namespace: ns, Set: set, Name: b.Name, Run: b.Running.ID, Failure: why})
+			} else {
+				p.planAgainAt(b.Running.Deadline())
+			}
+		case p.now.Before(b.Due()):
+			p.planAgainAt(b.Due())
+		default:
+			if m := p.backupMember(s, b); m != nil {
+				p.propose(&state.StartBackup{Namespace: ns, Set: set, Name: b.Name, Ordinal: m.Ordinal, IfEpoch: m.Epoch, IfLatest: b.Latest().ID})
+			}
+		}
+	}
+}
+
+// interrupted returns why a run's node will not report its result, or "".
+func (p *planner) interrupted(s *state.Set, run *state.BackupRun) string {
+	m := p.v.Member(s.Meta.Namespace, s.Meta.Name, run.Ordinal)
+	if m == nil || !run.On(m) || m.Stopping() {
+		return "the member was stopped during the backup"
+	}
+	switch n := p.v.Node(m.Node); {
+	case n == nil || n.State == spec.NodeLost:
+		return "the member's node was lost during the backup"
+	case n.Run != run.NodeRun:
+		return "supd on the member's node restarted during the backup"
+	case !p.now.Before(run.Deadline()):
+		return fmt.Sprintf("the member's node reported no result within the timeout of %s", run.Timeout)
+	}
+	return ""
+}
+
+// backupMember chooses the member for the next run, or returns nil if none can start it. A backup stays on the member
+// of its last success. After a failure the other members take turns. A member that is about to be stopped is avoided.
+func (p *planner) backupMember(s *state.Set, b state.Backup) *state.Member {
+	fit := xslices.Filter(p.v.SetMembers(s.Meta.Namespace, s.Meta.Name), func(m *state.Member) bool {
+		return p.v.CanBackUp(s, m, b.Definition) && p.factsOf(m.Node) == nodeFacts{}
+	})
+	if len(fit) == 0 {
+		return nil
+	}
+	last := b.Latest().Ordinal
+	for _, avoid := range []func(*state.Member) bool{
+		func(m *state.Member) bool { return b.Failures > 0 && m.Ordinal == last },
+		func(m *state.Member) bool { return s.NeedsRestart(m) || p.v.Node(m.Node).Draining },
+		func(m *state.Member) bool { return m.Ordinal < last },
+	} {
+		if xslices.Count(fit, avoid) < len(fit) {
+			fit = slices.DeleteFunc(fit, avoid)
+		}
+	}
+	return fit[0]
+}
