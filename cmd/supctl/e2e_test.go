@@ -49,6 +49,7 @@ func TestEndToEnd(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(examples, "mysql/backup.sh"), []byte(strings.ReplaceAll(backup, "/srv/backup/", "")), 0o644); err != nil {
 		t.Fatal(err)
 	}
+	writeRecipes(t, filepath.Join(examples, "backups"))
 	manifests, err := filepath.Abs("../../configs/definition/testdata/manifests")
 	if err != nil {
 		t.Fatal(err)
@@ -66,6 +67,19 @@ func TestEndToEnd(t *testing.T) {
 		t.Parallel()
 		linearizable(t, bin, root)
 	})
+}
+
+// writeRecipes writes each block of the guide to backups into dir, as HEADING.0, HEADING.1 and so on.
+func writeRecipes(t *testing.T, dir string) {
+	t.Helper()
+	err, count := os.Mkdir(dir, 0o755), map[string]int{}
+	for _, b := range manualtest.Blocks(t, "../../configs/docs/guides/backups.md") {
+		err = errors.Join(err, os.WriteFile(filepath.Join(dir, b.Heading+"."+strconv.Itoa(count[b.Heading])), []byte(b.Text), 0o644))
+		count[b.Heading]++
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
 }
 
 // scripts are those of a directory, with the commands that they have beside testscript's.

@@ -112,6 +112,14 @@ var problemStories = []struct {
 }{
 	{"all is well", func(webShop) {}},
 	{"a rollout has just begun", webShop.rollBroken},
+	{"a failed backup", func(s webShop) { s.putBackup(); s.endBackup("the command exited with status 1") }},
+	{"the backup of a stopped set is overdue", func(s webShop) {
+		s.putBackup()
+		s.endBackup("")
+		s.Do(&state.SetStopped{Namespace: "shop", Set: "web", Stopped: true})
+		s.rest()
+		s.Advance(2 * time.Hour)
+	}},
 	{"a broken revision holds up a drain", func(s webShop) { s.rollBroken(); s.Do(&state.DrainNode{Name: "node-2"}); s.rest() }},
 	{"two of three are sick", func(s webShop) { s.Sicken("shop", "web-0", "no"); s.Sicken("shop", "web-2", "no") }},
 	{"a lost node holds up a rollout", func(s webShop) { s.lose("node-2"); s.roll(); s.rest() }},

@@ -34,7 +34,7 @@ func (p *planner) backups(s *state.Set) {
 // interrupted returns why a run's node will not report its result, or "".
 func (p *planner) interrupted(s *state.Set, run *state.BackupRun) string {
 	m := p.v.Member(s.Meta.Namespace, s.Meta.Name, run.Ordinal)
-	if m == nil || !run.On(m) || m.Stopping() {
+	if m == nil || !run.On(m) || m.Stopping() || !m.MayRun() {
 		return "the member was stopped during the backup"
 	}
 	switch n := p.v.Node(m.Node); {

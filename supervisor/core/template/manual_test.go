@@ -51,7 +51,7 @@ var environment = []Var{
 	{"SUP_VOLUME_DATA", "the path of the volume named `data`. Each volume and scratch directory has a variable like this"},
 	{"SUP_PORT_CLIENT", "the number of the port named `client`. Each port has a variable like this"},
 	{"HOSTNAME", "the member's name"},
-	{"SUP_ATTEMPT", "the attempt number, starting at 1. Set only for init steps and hooks"},
+	{"SUP_ATTEMPT", "the attempt number, starting at 1. Set only for init steps, hooks and backups"},
 	{"PATH", "`" + DefaultPath + "`"},
 	{"HOME", "the user's home directory"},
 	{"USER", "the user's name"},

@@ -324,3 +324,35 @@ func TestLimitsOfAnInitStep(t *testing.T) {
 		t.Errorf("the next step: %q, %v", res.Output, err)
 	}
 }
+
+// A Run with a Cgroup is outside the cgroup of its process, and runs under its own limits or not at all.
+func TestLimitsOfARunInItsOwnCgroup(t *testing.T) {
+	t.Parallel()
+	r := newLimitRig(t)
+	info, err := r.Hello(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	s := r.shell("default/web-0", "cat /proc/self/cgroup")
+	run := keeper.Run{Member: s.Member, Process: s.Process, Exec: s.Exec, Cgroup: "backup.b"}
+	if res, err := r.Run(t.Context(), run); err != nil || !strings.Contains(string(res.Output), "/default_web-0/backup.b/aux/") {
+		t.Errorf("its cgroups are %q, %v", res.Output, err)
+	}
+	dir := filepath.Join(info.Cgroup, keeper.FileName(s.Member), run.Cgroup)
+	run.Argv, run.Limits = []string{"/bin/cat", filepath.Join(dir, "memory.max")}, &keeper.Limits{MemoryMax: 64 << 20}
+	res, err := r.Run(t.Context(), run)
+	if !slices.Contains(info.Controllers, "memory") {
+		if ex, ok := errors.AsType[*keeper.ErrExec](err); !ok || ex.Step != "limits" {
+			t.Errorf("without the controller: %v", err)
+		}
+	} else if err != nil || string(res.Output) != "67108864\n" {
+		t.Errorf("its limit is %q, %v", res.Output, err)
+	}
+	if _, err := os.Stat(dir); !errors.Is(err, os.ErrNotExist) {
+		t.Errorf("its cgroup is left behind: %v", err)
+	}
+	run.Cgroup = run.Process
+	if _, err := r.Run(t.Context(), run); !errors.Is(err, keeper.ErrInvalid) {
+		t.Errorf("in the cgroup of its process: %v", err)
+	}
+}

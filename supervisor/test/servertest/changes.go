@@ -137,6 +137,7 @@ func Changes(word string) []Change {
 		of("processes.role", asked, role),
 		of("processes.mayStop", ``, `{"exec": ["true"]}`),
 		of("processes.hooks", ``, `{"preStop": {"command": ["true"]}}`),
+		noted("processes.backups", ``, `[{"name": "nightly", "command": ["true"], "every": "24h"}]`, "Applies to the next run. Removing a backup cancels its current run."),
 		noted("processes.stop.signal", `"SIGTERM"`, `"SIGINT"`, "Applies to the next stop."),
 		noted("processes.stop.timeout", `"5s"`, `"6s"`, "Applies to the next stop, unless that stop is caused by the node's lease expiring."),
 		of("processes.restart.backoff.first", `"1s"`, `"2s"`),
@@ -156,7 +157,7 @@ func Changes(word string) []Change {
 // leaves are structures that change as a whole: one line says it for all that is in them.
 var leaves = []reflect.Type{
 	reflect.TypeFor[spec.Probe](), reflect.TypeFor[spec.Limits](), reflect.TypeFor[spec.Port](), reflect.TypeFor[spec.File](),
-	reflect.TypeFor[spec.Mount](), reflect.TypeFor[spec.EnvVar](), reflect.TypeFor[spec.NodeTerm](),
+	reflect.TypeFor[spec.Mount](), reflect.TypeFor[spec.EnvVar](), reflect.TypeFor[spec.NodeTerm](), reflect.TypeFor[spec.Backup](),
 }
 
 // ChangedFields are the fields of a set's definition in the order of their declaration.

@@ -219,6 +219,7 @@ func (c *checker) commit(b []byte, stray bool) state.Result {
 		}
 	}
 	c.take(e, res, stray)
+	c.checkBackups()
 	return res
 }
 
@@ -383,7 +384,7 @@ func (c *checker) arrived() bool { return c.missing() == "" }
 
 // missing says what is not as wished, or "".
 func (c *checker) missing() string {
-	var out []string
+	out := c.unfinishedBackups()
 	running := map[string]*process{}
 	for _, h := range c.w.hosts {
 		maps.Copy(running, h.procs)

@@ -108,6 +108,7 @@ func (a *agent) match(fresh reconcile.Fresh) {
 			}
 		}
 		h.runRequested(r)
+		a.runBackups(r)
 	}
 }
 

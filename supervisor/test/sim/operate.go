@@ -216,6 +216,7 @@ func (w *World) put(o *operated, s *spec.StatefulSetSpec, kind string, version i
 	if version%4 == 2 || w.hasMayStop {
 		main.MayStop = &spec.Probe{Exec: []string{"may-stop"}}
 	}
+	main.Backups = w.backupsOf(version)
 	s.Processes = []spec.Process{main}
 	return &state.PutSet{
 		Namespace: namespace, Name: o.name, UID: w.uid("set"), Spec: *s, Template: spec.Template{Processes: s.Processes},

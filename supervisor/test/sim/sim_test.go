@@ -43,7 +43,7 @@ func real() Machine {
 func TestWalk(t *testing.T) {
 	t.Parallel()
 	if *seedFlag != 0 {
-		if v := NewWorld(*seedFlag, withMemory(t, *seedFlag, real())).Walk(walkSteps); v != nil {
+		if v := worldOf(t, *seedFlag).Walk(walkSteps); v != nil {
 			t.Fatal(v)
 		}
 		return
@@ -63,7 +63,7 @@ func TestWalk(t *testing.T) {
 	for range runtime.GOMAXPROCS(0) {
 		wg.Go(func() {
 			for seed := next.Add(1); seed <= uint64(seeds); seed = next.Add(1) {
-				w := NewWorld(seed, withMemory(t, seed, real()))
+				w := worldOf(t, seed)
 				if v := w.Walk(walkSteps); v != nil {
 					t.Errorf("seed %d: %v", seed, v)
 				}

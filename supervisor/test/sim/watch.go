@@ -160,9 +160,9 @@ func (c *checker) planned(h *host, out plan.Plan) {
 		if _, timed := cmd.(*state.EmptyVolume); c.idle && !timed {
 			c.fail("S6", "%s plans %s though there is nothing to do", h.name, name(cmd))
 		}
-	}
-	if c.frozen && !c.stopping && len(out.Commands) > 0 {
-		c.fail("freeze", "%s plans %s while the cluster is frozen", h.name, name(out.Commands[0]))
+		if c.frozen && !c.stopping && !isBackupCommand(cmd) {
+			c.fail("freeze", "%s plans %s while the cluster is frozen", h.name, name(cmd))
+		}
 	}
 	now := c.now()
 	acts := map[string]bool{} // sets with a command

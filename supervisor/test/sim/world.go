@@ -87,13 +87,15 @@ type World struct {
 	probing *rand.Rand
 	// interventions draws stops, starts, undeletes and adoptions, in three of seven worlds.
 	interventions *rand.Rand
-	saved         []*saved          // snapshots that operators keep
-	asked         map[string]*saved // those that were to be restored, by the incarnation
-	uids          int
-	check         *checker
-	trace         trace
-	waits         []plan.Wait
-	booted        bool
+	// backups is nil unless EnableBackups was called.
+	backups *backupWorld
+	saved   []*saved          // snapshots that operators keep
+	asked   map[string]*saved // those that were to be restored, by the incarnation
+	uids    int
+	check   *checker
+	trace   trace
+	waits   []plan.Wait
+	booted  bool
 }
 
 // birth is the wall clock's time when the world begins.
@@ -222,6 +224,7 @@ func (w *World) turn() {
 		}
 		w.snapshots()
 		w.intervene()
+		w.requestBackup()
 	}
 	for _, h := range w.hosts {
 		h.tickProcesses()

@@ -1,0 +1,181 @@
+package plan_test
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"supd/raftstore/state"
+	"supd/supervisor/spec"
+)
+
+func withBackup(role string) func(*spec.StatefulSetSpec) {
+	return func(s *spec.StatefulSetSpec) {
+		s.Processes[0].Backups = []spec.Backup{{Name: "nightly", Command: []string{"dump"}, Every: spec.Duration(24 * time.Hour), Role: role}}
+	}
+}
+
+// backingUp returns three healthy members. The first run of their backup is in progress on web-0.
+func backingUp(t *testing.T) *fixture {
+	t.Helper()
+	b := newFixture(t, "n1", "n2", "n3")
+	b.running(3)
+	b.mustSet(3, "a", withBackup(""))
+	b.startsBackupOn(0)
+	return b
+}
+
+func (b *fixture) backup() state.BackupRecord { return b.v.Set("default", "web").Backups[0] }
+
+func (b *fixture) startsBackupOn(ordinal int) {
+	b.t.Helper()
+	b.expect("StartBackup")
+	if got := b.backup().Running.Ordinal; got != ordinal {
+		b.t.Fatalf("the backup runs on web-%d, want web-%d", got, ordinal)
+	}
+}
+
+// endBackup reports the result of the run in progress.
+func (b *fixture) endBackup(failure string) {
+	b.t.Helper()
+	run := b.backup().Running
+	m := b.member(run.Ordinal)
+	seen := m.Seen
+	seen.Backups = []state.BackupResult{{Run: run.ID, Failure: failure}}
+	b.see(m, seen)
+}
+
+// sleeps checks that the planner has nothing to do for d, and lets that time pass.
+func (b *fixture) sleeps(d time.Duration) {
+	b.t.Helper()
+	b.expect()
+	if got := b.plan().Next.Sub(b.now); got != d {
+		b.t.Fatalf("the next plan is due in %s, want %s", got, d)
+	}
+	b.now = b.now.Add(d)
+}
+
+func TestFailedBackupsBackOffAndTakeTurns(t *testing.T) {
+	t.Parallel()
+	b := backingUp(t)
+	for i, next := range []int{1, 2, 0, 1} {
+		b.endBackup("exit status 1")
+		b.sleeps(15 * time.Second << i)
+		b.startsBackupOn(next)
+	}
+	b.now = b.now.Add(time.Hour)
+	b.endBackup("")
+	b.sleeps(23 * time.Hour)
+	b.startsBackupOn(1)
+	b.rests()
+}
+
+func TestInterruptedBackupsFail(t *testing.T) {
+	t.Parallel()
+	for why, interrupt := range map[string]func(*fixture){
+		"member was stopped": func(b *fixture) { b.do(&state.DeleteMember{Namespace: "default", Set: "web"}) },
+		"stopped during":     func(b *fixture) { b.say(spec.MemberStopped, 0) },
+		"node was lost":      func(b *fixture) { b.lose(b.member(0).Node) },
+		"reported no result": func(b *fixture) { b.sleeps(4*time.Hour + 5*time.Minute) },
+		"restarted": func(b *fixture) {
+			n := *b.v.Node(b.member(0).Node)
+			n.Run = "next"
+			b.do(&state.RegisterNode{Node: n})
+		},
+	} {
+		b := backingUp(t)
+		interrupt(b)
+		b.settle()
+		if got := b.backup(); got.Running != nil || got.Failures != 1 || !strings.Contains(got.LastFailure.Failure, why) {
+			t.Fatalf("%s: the record is %+v, with failure %+v", why, got, got.LastFailure)
+		}
+		b.now = b.now.Add(15 * time.Second)
+		b.startsBackupOn(1)
+	}
+}
+
+func TestABackupWaitsForAHealthyMemberWithItsRole(t *testing.T) {
+	t.Parallel()
+	b := newFixture(t, "n1", "n2", "n3")
+	b.running(3)
+	b.mustSet(3, "a", withBackup("primary"))
+	b.expect()
+	if err := b.apply(&state.RequestBackup{Namespace: "default", Set: "web", Name: "nightly"}); err == nil || !strings.Contains(err.Message, "no healthy member has the role primary") {
+		t.Errorf("a request without a primary: %v", err)
+	}
+	m := b.member(2)
+	seen := m.Seen
+	seen.Role = "primary"
+	b.see(m, seen)
+	b.silent[m.Node] = true
+	b.expect()
+	b.silent[m.Node] = false
+	b.do(&state.SetFrozen{Frozen: true})
+	b.startsBackupOn(2)
+}
+
+func TestABackupDelaysNoRollout(t *testing.T) {
+	t.Parallel()
+	b := backingUp(t)
+	b.mustSet(3, "b", withBackup(""))
+	b.restarts(2, "Rollout")
+	b.restarts(1, "Rollout")
+	b.expect("stop 0 Rollout", "FailBackup")
+}
+
+func TestABackupAvoidsMembersThatARolloutWillRestart(t *testing.T) {
+	t.Parallel()
+	b := backingUp(t)
+	b.endBackup("")
+	b.mustSet(3, "b", withBackup(""))
+	b.restarts(2, "Rollout")
+	b.do(&state.PauseRollout{Namespace: "default", Name: "web", Paused: true})
+	b.do(&state.RequestBackup{Namespace: "default", Set: "web", Name: "nightly"})
+	b.startsBackupOn(2)
+}
+
+func TestARequestDuringARunStartsAnother(t *testing.T) {
+	t.Parallel()
+	b := backingUp(t)
+	b.do(&state.RequestBackup{Namespace: "default", Set: "web", Name: "nightly"})
+	b.expect()
+	b.endBackup("")
+	b.startsBackupOn(0)
+	b.endBackup("")
+	b.sleeps(24 * time.Hour)
+}
+
+func TestTheHistoryOfABackupSurvives(t *testing.T) {
+	t.Parallel()
+	for name, change := range map[string]func(b *fixture, earlier *state.View){
+		"a changed backup": func(b *fixture, _ *state.View) { b.mustSet(3, "a", withBackup("primary")) },
+		"a restore": func(b *fixture, earlier *state.View) {
+			b.mustSet(3, "a", withBackup("primary"))
+			c, err := state.NewRestore(earlier, "next", "")
+			if err != nil {
+				t.Fatal(err)
+			}
+			b.do(c)
+		},
+		"an undelete": func(b *fixture, _ *state.View) {
+			b.do(&state.DeleteSet{Namespace: "default", Name: "web", Retention: state.Retention{Keep: spec.Duration(time.Hour)}})
+			for _, ordinal := range []int{2, 1, 0} {
+				b.settle()
+				b.say(spec.MemberStopped, ordinal)
+			}
+			if did := b.settle(); !slices.Contains(did, "DropSet") {
+				t.Fatalf("the set was not dropped: %v", did)
+			}
+			b.do(&state.Undelete{Kind: spec.KindStatefulSet, Namespace: "default", Name: "web"})
+		},
+	} {
+		b := backingUp(t)
+		earlier := b.v
+		b.endBackup("")
+		want := b.backup()
+		if change(b, earlier); b.backup() != want {
+			t.Errorf("after %s the record is %+v, want %+v", name, b.backup(), want)
+		}
+	}
+}

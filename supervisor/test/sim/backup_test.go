@@ -1,0 +1,42 @@
+package sim
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"supd/raftstore/state"
+	"supd/supervisor/core/plan"
+)
+
+// worldOf returns the world that TestWalk checks for a seed. Every fifth one has backups.
+func worldOf(t *testing.T, seed uint64) *World {
+	t.Helper()
+	w := NewWorld(seed, withMemory(t, seed, real()))
+	if seed%5 == 0 {
+		w.EnableBackups()
+	}
+	return w
+}
+
+func TestAnInterruptedBackupThatNeverFailsIsFound(t *testing.T) {
+	t.Parallel()
+	m := Real()
+	m.Plan = func(v *state.View, now time.Time, f plan.Facts) plan.Plan {
+		p := plan.Make(v, now, f)
+		p.Commands = slices.DeleteFunc(p.Commands, func(c state.Command) bool { return state.Kind(c) == "FailBackup" })
+		return p
+	}
+	for seed := range uint64(plantSeeds) {
+		w := NewWorld(seed+1, m)
+		w.EnableBackups()
+		if v := w.Walk(walkSteps); v != nil {
+			if !strings.Contains(v.Message, "unfinished backup") {
+				t.Errorf("seed %d: %v", seed+1, v)
+			}
+			return
+		}
+	}
+	t.Errorf("not found in %d walks", plantSeeds)
+}
