@@ -78,6 +78,20 @@ func TestPages(t *testing.T) {
 	}
 }
 
+func TestBackupsOfASet(t *testing.T) {
+	t.Parallel()
+	n := servertest.New("node-1")
+	n.Form(1)
+	set := servertest.Web(1)
+	set.Spec.Processes[0].Backups = []spec.Backup{
+		{Name: "hourly", Command: []string{"dump"}, Every: spec.Duration(time.Hour)},
+		{Name: "nightly", Command: []string{"dump"}, Every: spec.Duration(24 * time.Hour), At: "02:00"},
+	}
+	n.Put(set)
+	n.Settle()
+	serveCluster(t, n).enter().shows("set?name=web", "running on web-0", "02:00 UTC", "Backup nightly has not completed its first run yet.")
+}
+
 var markupPages = []string{"", "set?name=set000", "node?name=n000", "find?name=", "member?ask=restart-member&name=" + url.QueryEscape(markup)}
 
 func TestTextStaysText(t *testing.T) {

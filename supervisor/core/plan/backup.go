@@ -60,7 +60,7 @@ func (p *planner) backupMember(s *state.Set, b state.Backup) *state.Member {
 	last := b.Latest().Ordinal
 	for _, avoid := range []func(*state.Member) bool{
 		func(m *state.Member) bool { return b.Failures > 0 && m.Ordinal == last },
-		func(m *state.Member) bool { return s.NeedsRestart(m) || p.v.Node(m.Node).Draining },
+		func(m *state.Member) bool { return s.NeedsRestart(m) || m.Move != nil || p.v.Node(m.Node).Draining },
 		func(m *state.Member) bool { return m.Ordinal < last },
 	} {
 		if xslices.Count(fit, avoid) < len(fit) {
