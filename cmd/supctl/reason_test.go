@@ -26,7 +26,7 @@ var changes = []string{
 	"volume release data-web-2", "volume undo-release data-web-2",
 	"cluster address-pool 198.18.0.0/24", "node cordon node-1", "node uncordon node-1", "node drain node-2", "node label node-1 disk=fast",
 	"cluster freeze", "cluster unfreeze", "cluster rotate-gossip-key",
-	"cluster transfer-leader node-2 !", "cluster join-token !", "cluster join-token revoke 0123456789ab !", "cluster leave node-3 !",
+	"backup db nightly !", "cluster transfer-leader node-2 !", "cluster join-token !", "cluster join-token revoke 0123456789ab !", "cluster leave node-3 !",
 	"node confirm-move node-3 !", "node evict node-3 !", "cluster rotate-ca !", "cluster rotate-secret FILE !",
 	"move web-9 !", "rebuild web-9 !",
 	"cluster snapshot restore FILE !", "node forget node-3 !", "node unforget node-3 !", "volume abandon data-web-2 !", "volume adopt data-web-2 !",
