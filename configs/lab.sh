@@ -10,7 +10,7 @@
 #   lab.sh boot I           boot it again, with its disk      lab.sh new I     another machine with an empty disk takes its place
 #   lab.sh new I installed  such a machine with nothing configured
 #   lab.sh unplug I         pull its network cable            lab.sh plug I     put it back
-#   lab.sh disk I NAME DIR  give it a disk of its own: at its next boot DIR is on that, with all that is there now
+#   lab.sh disk I NAME DIR [SIZE]  give it a second disk (64M). From its next boot, that disk holds DIR and its current contents
 #   lab.sh hide I NAME      the disk is missing from the next boot on          lab.sh show I NAME      it is back
 #   lab.sh down             end all hosts and remove them
 #
@@ -32,7 +32,7 @@ case $variant in
   managed) extra=firewalld,libpam-systemd,netbase,nftables${LAB_PACKAGES:+,$LAB_PACKAGES} ;;
   *) die "LAB_VARIANT is $variant, but must be plain or managed" ;;
 esac
-packages=systemd,systemd-sysv,dbus,iproute2,procps${extra:+,$extra}
+packages=systemd,systemd-sysv,dbus,iproute2,procps,rsync${extra:+,$extra}
 
 # image names the hosts' common root directory. It is made once and kept for all laboratories. Its name depends
 # on the packages and on the text of this function, so a change to either makes a new one.
@@ -240,7 +240,8 @@ cut_power() {
 disk() {
   ! pid "$1" >/dev/null || die "h$1 runs: shut it down first"
   at=$lab/h$1/disks/$2
-  truncate -s 64M "$at.img"
+  mkdir -p "$lab/h$1/disks" "$lab/h$1/disk$3" "$lab/h$1/root" # the host may never have booted
+  truncate -s "${4:-64M}" "$at.img"
   mkfs.ext4 -q -m 0 -d "$lab/h$1/disk$3" "$at.img"
   chmod --reference="$lab/h$1/disk$3" "$lab/h$1/root"
   find "$lab/h$1/disk$3" -mindepth 1 -delete
