@@ -48,9 +48,7 @@ func (s sink) members(n Node, namespaces []string) {
 		s.counter("supd_member_restarts_total", "Number of in-place restarts in the member's current epoch.", float64(st.Restarts))
 		s.gauge("supd_member_secrets_outdated", "1 if a secret file has been changed or removed since the member started.", oneIf(len(st.StaleSecrets) > 0))
 		s.gauge("supd_member_moving", "1 while the member is being moved or rebuilt.", oneIf(st.Move != nil))
-		if last := st.LastMove; last != nil && last.Stage == spec.MoveFailed && st.Move == nil {
-			s.gauge("supd_member_move_failed_timestamp_seconds", "Time at which the member's latest move or rebuild failed, if it did.", float64(last.EndedAt.Unix()))
-		}
+		s.gauge("supd_member_move_failed", "1 if the member's latest move or rebuild failed.", oneIf(st.Move == nil && st.LastMove != nil && st.LastMove.Stage == spec.MoveFailed))
 		if st.Role != "" {
 			s.with("role", st.Role).gauge("supd_member_role", "1 for the role reported by the member's role probe.", 1)
 		}
