@@ -221,8 +221,8 @@ func (rd Reading) moveObstacles(n *state.Node) (out []string) {
 			continue
 		}
 		name := qualified(m.Namespace, m.Name())
-		if last := m.LastMove; last != nil && last.Cancelled && !last.At.Before(n.DrainMove.Since) {
-			out = append(out, fmt.Sprintf("the move of %s was cancelled (%s). To retry, run: supctl node drain %s --move", name, last.Cause(), n.Name))
+		if rd.View.DrainSkips(m) {
+			out = append(out, fmt.Sprintf("the move of %s was cancelled (%s). To retry, run: supctl node drain %s --move", name, m.LastMove.Cause(), n.Name))
 		} else if _, why := rd.MoveTarget(m, state.Move{ByDrain: true}); why != "" {
 			out = append(out, CannotMove(m.Namespace, m.Name(), why))
 		}
