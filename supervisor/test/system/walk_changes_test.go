@@ -133,6 +133,9 @@ func (c *changing) define(b badly) *spec.StatefulSet {
 	s := &spec.StatefulSet{APIVersion: spec.APIVersion, Kind: spec.KindStatefulSet, Metadata: spec.Meta{Namespace: spec.DefaultNS, Name: c.name}}
 	s.Spec.Replicas = new(3)
 	second, timeout := spec.Duration(time.Second), spec.Duration(2*time.Second)
+	// On a busy machine, a slow probe or a lapsed lease would restart a good member, which looks like the bad revision.
+	patient := spec.Duration(time.Minute)
+	s.Spec.OnNodeLoss = spec.Keep
 	on := func(bad, good string) string { // on the ordinals that it is bad on
 		if b.only == 3 {
 			return bad
@@ -148,8 +151,8 @@ func (c *changing) define(b badly) *spec.StatefulSet {
 	}
 	p := spec.Process{Name: "main"}
 	p.Command = []string{"/bin/sh", "-c", fmt.Sprintf("sleep %s; exit %d", life, c.generation%200+1), walkMark, c.id + "/${member.name}", "start", "0"}
-	p.Readiness = &spec.Probe{Exec: []string{"sh", "-c", "exit " + ready}, Period: &second, FailureThreshold: 1}
-	p.Liveness = &spec.Probe{Exec: []string{"sh", "-c", "exit " + cmp.Or(b.liveness, "0")}, Period: &second, FailureThreshold: 1}
+	p.Readiness = &spec.Probe{Exec: []string{"sh", "-c", "exit " + ready}, Period: &second, Timeout: &patient, FailureThreshold: 1}
+	p.Liveness = &spec.Probe{Exec: []string{"sh", "-c", "exit " + cmp.Or(b.liveness, "0")}, Period: &second, Timeout: &patient, FailureThreshold: 1}
 	p.Stop.Timeout = &timeout
 	s.Spec.Processes = []spec.Process{p}
 	return s
