@@ -52,6 +52,12 @@ func (p *Pool) revive(cont *folder, c Claim) error {
 	if !c.Revived {
 		return nil
 	}
+	if err := notIncomplete(cont); err != nil {
+		return err
+	}
+	if err := p.disk.discard(cont, copiedName); err != nil { // from now on, no pass may reopen it
+		return err
+	}
 	if err := p.disk.unlink(cont, abandonName); err != nil {
 		return ignoreMissing(err)
 	}
@@ -70,11 +76,7 @@ func (p *Pool) AbandonAll(why string) error {
 		if f.Foreign || f.Place != PlaceLive {
 			continue
 		}
-		m := f.Marker
-		errs = append(errs, p.Abandon(Claim{
-			ClusterID: m.ClusterID, Namespace: m.Namespace, Set: m.Set, Template: m.Template,
-			Ordinal: m.Ordinal, Name: m.Name, UID: m.UID, Made: true,
-		}, why))
+		errs = append(errs, p.Abandon(f.Claim(), why))
 	}
 	return errors.Join(errs...)
 }

@@ -85,7 +85,7 @@ func (p *Pool) removeGone(ctx context.Context, gone *folder, v place) error {
 		if err := p.checkContainer(cont, v); err != nil {
 			return err
 		}
-		if err := p.clear(ctx, cont); err != nil {
+		if err := p.clear(ctx, cont, func(name string) bool { return name != markName }); err != nil {
 			return err
 		}
 		if err := p.disk.sync(cont); err != nil {
@@ -105,8 +105,8 @@ func (p *Pool) removeGone(ctx context.Context, gone *folder, v place) error {
 	return nil
 }
 
-// clear removes everything in an open container except its marker.
-func (p *Pool) clear(ctx context.Context, cont *folder) error {
+// clear removes the entries of an open container for which remove is true. That must include those that begin with deepStart.
+func (p *Pool) clear(ctx context.Context, cont *folder, remove func(name string) bool) error {
 	mount, err := mountOf(cont)
 	if err != nil {
 		return err
@@ -117,7 +117,7 @@ func (p *Pool) clear(ctx context.Context, cont *folder) error {
 		if err != nil {
 			return err
 		}
-		names = slices.DeleteFunc(names, func(n string) bool { return n == markName })
+		names = slices.DeleteFunc(names, func(n string) bool { return !remove(n) })
 		if len(names) == 0 {
 			return nil
 		}
@@ -142,6 +142,9 @@ type remover struct {
 // maxDepth limits the descriptors that a remover holds. A tree can be arbitrarily deep, so deeper directories are moved
 // up first.
 const maxDepth = 100
+
+// deepStart begins the names of the directories that were moved up.
+const deepStart = ".deep-"
 
 func (r *remover) remove(in *folder, name string, depth int) error {
 	if err := r.ctx.Err(); err != nil {
@@ -186,7 +189,7 @@ func (r *remover) remove(in *folder, name string, depth int) error {
 func (r *remover) moveUp(in *folder, name string) error {
 	for {
 		r.moved++
-		err := r.disk.rename(in, name, r.top, ".deep-"+strconv.Itoa(r.moved))
+		err := r.disk.rename(in, name, r.top, deepStart+strconv.Itoa(r.moved))
 		if !errors.Is(err, ErrInTheWay) {
 			return err
 		}

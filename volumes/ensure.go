@@ -61,7 +61,7 @@ func (p *Pool) Ensure(ctx context.Context, c Claim) (dir Dir, err error) {
 	if err := p.notInTrash(v); err != nil {
 		return Dir{}, err
 	}
-	if err := p.create(v); err != nil {
+	if err := p.create(v, nil); err != nil {
 		return Dir{}, err
 	}
 	p.log.Info("created volume", "namespace", c.Namespace, "volume", c.Name, "path", v.path)
@@ -218,8 +218,9 @@ func (p *Pool) syncParents() error {
 	return nil
 }
 
-// create builds the container under a temporary name and renames it when it is complete.
-func (p *Pool) create(v place) (err error) {
+// create builds the container under a temporary name and renames it when it is complete. mark may be nil, or adds
+// files to the container before the rename.
+func (p *Pool) create(v place, mark func(*folder, Claim) error) (err error) {
 	base, ns, err := p.namespace(v)
 	if err != nil {
 		return err
@@ -232,7 +233,7 @@ func (p *Pool) create(v place) (err error) {
 	if err := p.discardHalf(ns, v.temp()); err != nil {
 		return err
 	}
-	if err := p.fill(ns, v); err != nil {
+	if err := p.fill(ns, v, mark); err != nil {
 		return errors.Join(err, p.discardHalf(ns, v.temp()))
 	}
 	if err := p.disk.rename(ns, v.temp(), ns, v.dir); err != nil {
@@ -241,7 +242,7 @@ func (p *Pool) create(v place) (err error) {
 	return p.disk.sync(ns)
 }
 
-func (p *Pool) fill(ns *folder, v place) error {
+func (p *Pool) fill(ns *folder, v place, mark func(*folder, Claim) error) error {
 	if err := p.disk.mkdir(ns, v.temp(), 0o700); err != nil {
 		return err
 	}
@@ -255,6 +256,11 @@ func (p *Pool) fill(ns *folder, v place) error {
 	}
 	if err := p.disk.writeRecord(cont, claimName, claimRecord{Version: recordVersion, UID: v.claim.UID, Fresh: true}); err != nil {
 		return err
+	}
+	if mark != nil {
+		if err := mark(cont, v.claim); err != nil {
+			return err
+		}
 	}
 	if err := p.disk.writeRecord(cont, markName, v.marker); err != nil {
 		return err
@@ -310,8 +316,8 @@ func (p *Pool) discardHalf(ns *folder, name string) error {
 		return ignoreMissing(err)
 	}
 	defer cont.close()
-	for _, f := range []string{markName, claimName, "." + markName + ".tmp", "." + claimName + ".tmp"} {
-		if err := p.disk.unlink(cont, f); err != nil && !isMissing(err) {
+	for _, f := range []string{markName, claimName, abandonName, incompleteName} {
+		if err := errors.Join(p.disk.discard(cont, f), p.disk.discard(cont, "."+f+".tmp")); err != nil {
 			return err
 		}
 	}

@@ -51,5 +51,5 @@ func (p *Pool) emptyData(cont *folder) (bool, error) {
 
 func (d *folder) empty() (bool, error) {
 	names, err := d.names()
-	return !slices.ContainsFunc(names, func(n string) bool { return n != "lost+found" }), err
+	return !slices.ContainsFunc(names, func(n string) bool { return n != lostFound }), err
 }

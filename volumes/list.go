@@ -32,12 +32,20 @@ type Found struct {
 	UsedAt time.Time
 	// Abandoned means that it is marked as abandoned.
 	Abandoned bool
+	// Incomplete means that it is a copy that was never finished. Such a container is also Abandoned.
+	Incomplete bool
 	// Used: its member has run on it. Set for another cluster's container too, if its marker is intact.
 	Used bool
 }
 
 // Data returns the path of the container's data directory.
 func (f Found) Data() string { return filepath.Join(f.Path, dataName) }
+
+// Claim returns the claim that the container's marker describes.
+func (f Found) Claim() Claim {
+	m := f.Marker
+	return Claim{ClusterID: m.ClusterID, Namespace: m.Namespace, Set: m.Set, Template: m.Template, Ordinal: m.Ordinal, Name: m.Name, UID: m.UID, Made: true}
+}
 
 // Places of a container.
 const (
@@ -168,6 +176,7 @@ func (p *Pool) identify(dir *folder, name string, f *Found) {
 		}
 	}
 	f.Abandoned = errors.Is(p.notAbandoned(cont), ErrAbandoned)
+	f.Incomplete = errors.Is(notIncomplete(cont), ErrDamaged)
 	if h, err := p.disk.readClaim(cont, f.Marker.UID); err == nil {
 		f.Epoch, f.Node = h.Epoch, h.Node
 		if f.Epoch > 0 {

@@ -54,6 +54,10 @@ type meter struct {
 	mount mountID
 	seen  map[uint64]bool // inodes with several names
 	bytes int64
+
+	// If set, visit is called for each file and directory, and skipped for each mount point.
+	visit   func(in *folder, name string, st *unix.Stat_t)
+	skipped func(mountPoint string)
 }
 
 // maxMeasured bounds the descriptors a meter holds.
@@ -87,6 +91,9 @@ func (m *meter) add(ctx context.Context, dir *folder, depth int) error {
 			m.seen[st.Ino] = true
 		}
 		m.bytes += st.Blocks * 512
+		if m.visit != nil {
+			m.visit(dir, n, &st)
+		}
 		if isDir {
 			if err := m.enter(ctx, dir, n, depth); err != nil {
 				return err
@@ -103,8 +110,13 @@ func (m *meter) enter(ctx context.Context, in *folder, name string, depth int) e
 	}
 	defer sub.close()
 	mount, err := mountOf(sub)
-	if err != nil || mount != m.mount {
+	switch {
+	case err != nil:
 		return err
+	case mount == m.mount:
+		return m.add(ctx, sub, depth+1)
+	case m.skipped != nil:
+		m.skipped(sub.path)
 	}
-	return m.add(ctx, sub, depth+1)
+	return nil
 }

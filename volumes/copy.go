@@ -1,0 +1,237 @@
+package volumes
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"strings"
+
+	"golang.org/x/sys/unix"
+)
+
+// A copy is a container that a tool fills from another volume. It is marked as abandoned from its creation until the log
+// switches a member to it, so no version of supd starts a member on it by mistake.
+const (
+	incompleteName = "incomplete" // present while data may differ from the source
+	copiedName     = "copied"     // the epoch for which the copy was last completed
+	// copyLock is the process name in the lock that the tool holds.
+	copyLock = "copy"
+)
+
+// copyRecord is the content of those two files.
+type copyRecord struct {
+	Version int    `json:"version"`
+	UID     string `json:"uid"`
+	Epoch   uint64 `json:"epoch,omitempty"`
+}
+
+// CopyLock is the path of the lock file that a tool must hold while it fills the copy.
+func (d Dir) CopyLock() string { return d.Lock(copyLock) }
+
+// Pass describes one run of a tool over a copy.
+type Pass struct {
+	// Epoch is the member's latest epoch.
+	Epoch uint64
+	// Empty removes what earlier passes have written.
+	Empty bool
+}
+
+// BeginCopy creates the container of a copy, or opens it for another pass, and durably marks it as incomplete.
+//
+// If the copy is complete for pass.Epoch, the log may switch to it at any moment. BeginCopy then changes nothing and
+// returns complete. It refuses a container that a member has been switched to.
+func (p *Pool) BeginCopy(ctx context.Context, c Claim, pass Pass) (dir Dir, complete bool, err error) {
+	defer setOp("prepare a copy of volume "+c.Name, &err)
+	v, err := p.place(c)
+	if err != nil {
+		return Dir{}, false, err
+	}
+	defer p.lock(v.key())()
+	cont, err := p.inPlace(v)
+	if isMissing(err) {
+		if err := p.notInTrash(v); err != nil {
+			return Dir{}, false, err
+		}
+		return v.where(), false, p.create(v, p.markAsCopy)
+	}
+	if err != nil {
+		return Dir{}, false, err
+	}
+	defer cont.close()
+	if complete, err = p.completeFor(cont, pass.Epoch); err != nil {
+		return Dir{}, false, err
+	}
+	if !complete {
+		err = p.reopen(ctx, cont, c, pass.Empty)
+	}
+	if err != nil {
+		return Dir{}, false, err
+	}
+	return v.where(), complete, errors.Join(p.disk.sync(cont), p.syncInPlace(v)) // an earlier call may have been killed before syncing
+}
+
+// markAsCopy marks a container that is being created.
+func (p *Pool) markAsCopy(cont *folder, c Claim) error {
+	if err := p.writeAbandoned(cont, c.UID, "it is a copy that no member has used"); err != nil {
+		return err
+	}
+	return p.disk.writeRecord(cont, incompleteName, copyRecord{Version: recordVersion, UID: c.UID})
+}
+
+// completeFor reports whether a copy is complete for epoch. It refuses a container that no pass may change.
+func (p *Pool) completeFor(cont *folder, epoch uint64) (bool, error) {
+	abandoned, err := cont.has(abandonName)
+	if err != nil {
+		return false, err
+	}
+	incomplete, err := cont.has(incompleteName)
+	if err != nil || abandoned && incomplete {
+		return false, err
+	}
+	var done copyRecord
+	switch err := p.disk.readRecord(cont, copiedName, &done); {
+	case !abandoned || isMissing(err):
+		return false, refuse(ErrInTheWay, cont.path, cont.path+" has been given to a member, so supd does not overwrite it")
+	case err != nil:
+		return false, err
+	case done.Epoch > epoch:
+		return false, refuse(ErrOldEpoch, cont.path, fmt.Sprintf("%s has the data of epoch %d, which is newer than the member's epoch (%d)", cont.path, done.Epoch, epoch))
+	}
+	return done.Epoch == epoch, nil
+}
+
+// reopen marks a copy as incomplete again, and gives it a data directory that the tool's user owns.
+func (p *Pool) reopen(ctx context.Context, cont *folder, c Claim, empty bool) error {
+	free, err := p.takeLocks(cont) // the tool of an earlier pass may still be running
+	if err != nil {
+		return err
+	}
+	defer free()
+	if err := p.disk.writeRecord(cont, incompleteName, copyRecord{Version: recordVersion, UID: c.UID}); err != nil {
+		return err
+	}
+	owner := p.euid
+	if c.HasOwner {
+		owner = c.OwnerUID
+	}
+	var st unix.Stat_t
+	if !empty && unix.Fstatat(cont.fd(), dataName, &st, unix.AT_SYMLINK_NOFOLLOW) == nil && int(st.Uid) == owner {
+		return nil
+	}
+	isData := func(name string) bool { return name == dataName || strings.HasPrefix(name, deepStart) }
+	if err := p.clear(ctx, cont, isData); err != nil {
+		return err
+	}
+	return p.makeData(cont, c)
+}
+
+// FinishCopy makes a copy durable and records that it equals its source as of the end of epoch. h is the source's history.
+func (p *Pool) FinishCopy(c Claim, epoch uint64, h History) (err error) {
+	defer setOp("complete the copy of volume "+c.Name, &err)
+	return p.withIncomplete(c, func(cont *folder) error {
+		if err := p.unmark(cont); err != nil {
+			return err
+		}
+		if err := p.syncFileSystem(cont); err != nil {
+			return err
+		}
+		if err := p.disk.discard(cont, lockStart+copyLock); err != nil {
+			return err
+		}
+		claim := claimRecord{Version: recordVersion, UID: c.UID, Epoch: h.Epoch, Once: h.Once, Fresh: h.Fresh, Beside: h.Beside}
+		for _, r := range []struct {
+			name    string
+			content any
+		}{
+			{claimName, claim},
+			{filesName, written{recordVersion, h.Files}},
+			{copiedName, copyRecord{recordVersion, c.UID, epoch}},
+		} {
+			if err := p.disk.writeRecord(cont, r.name, r.content); err != nil {
+				return err
+			}
+		}
+		if err := p.disk.unlink(cont, incompleteName); err != nil {
+			return err
+		}
+		return p.disk.sync(cont)
+	})
+}
+
+// SyncCopy writes the data of an incomplete copy to disk, so that FinishCopy has little left to write.
+func (p *Pool) SyncCopy(c Claim) (err error) {
+	defer setOp("sync the copy of volume "+c.Name, &err)
+	return p.withIncomplete(c, p.syncFileSystem)
+}
+
+// withIncomplete calls f with an incomplete copy that no tool is writing to.
+func (p *Pool) withIncomplete(c Claim, f func(*folder) error) error {
+	v, err := p.place(c)
+	if err != nil {
+		return err
+	}
+	defer p.lock(v.key())()
+	cont, err := p.inPlace(v)
+	if err != nil {
+		return err
+	}
+	defer cont.close()
+	if incomplete, err := cont.has(incompleteName); err != nil {
+		return err
+	} else if !incomplete {
+		return refuse(ErrInTheWay, cont.path, cont.path+" is not an unfinished copy")
+	}
+	free, err := p.takeLocks(cont)
+	if err != nil {
+		return err
+	}
+	defer free()
+	return f(cont)
+}
+
+// BeingFilled reports whether a tool is still writing to an incomplete copy.
+func (p *Pool) BeingFilled(c Claim) bool {
+	return errors.Is(p.withIncomplete(c, func(*folder) error { return nil }), ErrInUse)
+}
+
+func (p *Pool) syncFileSystem(cont *folder) error {
+	return p.disk.do("sync the file system of", cont.path, func() error { return unix.Syncfs(cont.fd()) })
+}
+
+// unmark removes the tag of the source's own disk, which the tool has copied with the other extended attributes.
+func (p *Pool) unmark(cont *folder) error {
+	data, err := p.disk.open(cont, dataName)
+	if err != nil {
+		return err
+	}
+	defer data.close()
+	for _, name := range markNames {
+		if _, err := unix.Fgetxattr(data.fd(), name, nil); err != nil {
+			continue // the directory has no such tag
+		}
+		if err := p.disk.do("removexattr", data.path, func() error { return unix.Fremovexattr(data.fd(), name) }); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// notIncomplete refuses a copy that was never finished.
+func notIncomplete(cont *folder) error {
+	incomplete, err := cont.has(incompleteName)
+	if incomplete {
+		return refuse(ErrDamaged, cont.path, cont.path+" is an unfinished copy, so no member can use it")
+	}
+	return err
+}
+
+// has reports whether a directory has an entry of that name.
+func (d *folder) has(name string) (bool, error) {
+	var st unix.Stat_t
+	err := retryEINTR(func() error { return unix.Fstatat(d.fd(), name, &st, unix.AT_SYMLINK_NOFOLLOW) })
+	if err != nil && !errors.Is(err, os.ErrNotExist) {
+		return false, failed("stat", d.at(name), err)
+	}
+	return err == nil, nil
+}

@@ -1,0 +1,203 @@
+package volumes
+
+import (
+	"context"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"golang.org/x/sys/unix"
+)
+
+// Source describes a volume that is about to be copied.
+type Source struct {
+	Dir
+	// UID and GID own the data directory. Groups are the other groups of that user's files.
+	UID, GID uint32
+	Groups   []uint32
+	// Bytes is the disk space that the data uses. Length is the total length of its files, including holes.
+	Bytes, Length int64
+	// OwnDisk means that a file system is mounted at the data directory.
+	OwnDisk bool
+	// SkipLostFound means that the root of that file system has an empty lost+found, which is not the member's.
+	SkipLostFound bool
+	// Foreign are the files of other owners, and Special the devices and mount points.
+	Foreign, Special Paths
+	// Processes are the names in the container's lock files.
+	Processes []string
+}
+
+// Paths counts files, and holds the first few of their paths below the data directory.
+type Paths struct {
+	Count int
+	First []string
+}
+
+func (p *Paths) add(path string) {
+	const most = 3
+	if p.Count++; p.Count <= most {
+		p.First = append(p.First, path)
+	}
+}
+
+// Inspect walks through a volume that is to be copied. If ctx ends first, it returns what it has seen with ctx's error.
+// An abandoned container is refused unless c.Revived is set.
+func (p *Pool) Inspect(ctx context.Context, c Claim) (s Source, err error) {
+	defer setOp("read volume "+c.Name, &err)
+	var data *folder
+	err = p.withSource(c, func(cont *folder, v place) error {
+		names, err := cont.all()
+		if err != nil {
+			return err
+		}
+		for _, name := range names {
+			if process, ok := strings.CutPrefix(name, lockStart); ok {
+				s.Processes = append(s.Processes, process)
+			}
+		}
+		m, err := p.dataMount(cont)
+		if err != nil {
+			return err
+		}
+		s.Dir, s.OwnDisk = v.where(), m.own != nil
+		data, err = p.disk.open(cont, dataName)
+		return err
+	})
+	if err != nil {
+		return s, err
+	}
+	defer data.close()
+	st, err := data.stat()
+	if err != nil {
+		return s, err
+	}
+	s.UID, s.GID = st.Uid, st.Gid
+	m := meter{disk: p.disk, seen: map[uint64]bool{}}
+	m.visit = func(in *folder, name string, st *unix.Stat_t) {
+		if s.OwnDisk && in == data && name == lostFound && st.Uid != s.UID && p.isEmptyDir(in, name) {
+			s.SkipLostFound = true
+			return
+		}
+		s.note(in.at(name), st)
+	}
+	m.skipped = func(mountPoint string) { s.Special.add(s.below(mountPoint)) }
+	if m.mount, err = mountOf(data); err != nil {
+		return s, err
+	}
+	err = m.add(ctx, data, 0)
+	s.Bytes = m.bytes
+	return s, err
+}
+
+const lostFound = "lost+found"
+
+func (p *Pool) isEmptyDir(in *folder, name string) bool {
+	dir, err := p.disk.open(in, name)
+	if err != nil {
+		return false
+	}
+	defer dir.close()
+	names, err := dir.names()
+	return err == nil && len(names) == 0
+}
+
+// note records one file. What the keeper has created as a mount point belongs to root but has no content, so its copy
+// may belong to the volume's owner.
+func (s *Source) note(path string, st *unix.Stat_t) {
+	kind := st.Mode & unix.S_IFMT
+	if kind == unix.S_IFREG {
+		s.Length += st.Size
+	}
+	mountPoint := st.Uid == 0 && (kind == unix.S_IFDIR && st.Mode&0o005 == 0o005 || kind == unix.S_IFREG && st.Size == 0 && st.Mode&0o004 != 0)
+	switch {
+	case kind == unix.S_IFBLK || kind == unix.S_IFCHR:
+		s.Special.add(s.below(path))
+	case st.Uid != s.UID && !mountPoint:
+		s.Foreign.add(s.below(path))
+	case st.Uid == s.UID && st.Gid != s.GID && !slices.Contains(s.Groups, st.Gid):
+		s.Groups = append(s.Groups, st.Gid)
+	}
+}
+
+func (s *Source) below(path string) string {
+	return strings.TrimPrefix(path, s.Data+string(filepath.Separator))
+}
+
+// History is what a copy inherits from its source's container. The fields are as in the claim file and in Pool.Files.
+type History struct {
+	Epoch  uint64            `json:"epoch"`
+	Once   []string          `json:"once,omitempty"`
+	Fresh  bool              `json:"fresh,omitempty"`
+	Beside []string          `json:"beside,omitempty"`
+	Files  map[string]string `json:"files,omitempty"`
+}
+
+// History reads what a copy of the volume inherits. c.Revived is as for Inspect.
+func (p *Pool) History(c Claim) (h History, err error) {
+	defer setOp("read the claim file of volume "+c.Name, &err)
+	err = p.withSource(c, func(cont *folder, v place) error {
+		if err := p.adopt(cont, v); err != nil { // another cluster's epochs must not be inherited
+			return err
+		}
+		r, err := p.disk.readClaim(cont, c.UID)
+		if err != nil {
+			return err
+		}
+		var w written
+		err = p.disk.readRecord(cont, filesName, &w)
+		h = History{Epoch: r.Epoch, Once: r.Once, Fresh: r.Fresh, Beside: r.Beside, Files: w.Files}
+		return ignoreMissing(err)
+	})
+	return h, err
+}
+
+// withSource calls f with a container whose data directory holds the member's data, and not a bare mount point.
+func (p *Pool) withSource(c Claim, f func(*folder, place) error) error {
+	v, err := p.place(c)
+	if err != nil {
+		return err
+	}
+	defer p.lock(v.key())()
+	cont, err := p.inPlace(v)
+	if isMissing(err) {
+		return p.missing(v)
+	}
+	if err != nil {
+		return err
+	}
+	defer cont.close()
+	if err := notIncomplete(cont); err != nil {
+		return err
+	}
+	if !c.Revived {
+		if err := p.notAbandoned(cont); err != nil {
+			return err
+		}
+	}
+	if _, err := p.disk.readClaim(cont, c.UID); err != nil { // checkMount relies on it
+		return err
+	}
+	if err := p.checkMount(cont, v); err != nil {
+		return err
+	}
+	return f(cont, v)
+}
+
+// HasOwnDisk reports whether a separate file system is, or should be, mounted at a volume's data directory.
+func (p *Pool) HasOwnDisk(c Claim) (own bool, err error) {
+	defer setOp("check the disk of volume "+c.Name, &err)
+	v, err := p.place(c)
+	if err != nil {
+		return false, err
+	}
+	cont, err := p.inPlace(v)
+	if err != nil {
+		return false, ignoreMissing(err)
+	}
+	defer cont.close()
+	if h, err := p.disk.readClaim(cont, c.UID); err == nil && h.Mount != nil {
+		return true, nil
+	}
+	m, err := p.dataMount(cont)
+	return m.own != nil, ignoreMissing(err)
+}
