@@ -28,7 +28,7 @@ func (a *app) checkCommand() *cobra.Command {
 		Short: "Check this host for problems and show how to fix them",
 		Long: `Check this host for problems, before or after installation, without changing anything. The
 checks cover the kernel, cgroups, noexec mounts, logind's RemoveIPC setting, network managers,
-the firewall, IP forwarding and the clock. If supd is running, this command also tests the
+rsync, the firewall, IP forwarding and the clock. If supd is running, this command also tests the
 connection to the other nodes and to their ready members. If the host has not joined a cluster
 yet, use --at to specify a node to test.
 

@@ -32,8 +32,8 @@ scripts:
   preremove: preremove.sh
   postremove: postremove.sh
 overrides:
-  deb: {depends: ["systemd (>= 249)"]}
-  rpm: {depends: ["systemd >= 249"]}
+  deb: {depends: ["systemd (>= 249)", "rsync (>= 3.2)"]}
+  rpm: {depends: ["systemd >= 249", "rsync >= 3.2", findutils]}
 rpm:
   group: System Environment/Daemons
   buildhost: localhost

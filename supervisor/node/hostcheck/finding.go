@@ -32,6 +32,7 @@ const (
 	NoExec         Check = "noexec"
 	RemoveIPC      Check = "remove-ipc"
 	NetworkManager Check = "network-manager"
+	Rsync          Check = "rsync"
 	Firewall       Check = "firewall"
 	Forwarding     Check = "forwarding"
 	Links          Check = "links"

@@ -63,6 +63,7 @@ type Host struct {
 
 	systemd bool // it is the host's init
 	debian  bool
+	rsync   bool
 	runDir  string
 	members []Member
 }
@@ -91,10 +92,11 @@ func ReadHost(s Subject) Host {
 	h.cgroups = observe(readControllers(s.Root, h.mounts))
 	h.logind = observe(readLogind(s, h.mounts.value, h.systemd))
 	h.managers = observe(readNetworkManagers(s.Root))
+	h.rsync = hasRsync(s.Root)
 	return h
 }
 
-// JudgeHost returns the findings about a host's kernel, cgroups, mounts, login manager and network managers.
+// JudgeHost returns the findings about a host's kernel, cgroups, mounts, login manager, network managers and rsync.
 func JudgeHost(h Host) []Finding {
 	return slices.Concat(
 		h.kernel.judge(Kernel, h.judgeKernel),
@@ -102,6 +104,7 @@ func JudgeHost(h Host) []Finding {
 		h.mounts.judge(NoExec, h.judgeNoExec),
 		h.logind.judge(RemoveIPC, judgeLogind),
 		h.managers.judge(NetworkManager, judgeNetworkManagers),
+		h.judgeRsync(),
 	)
 }
 

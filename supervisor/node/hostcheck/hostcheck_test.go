@@ -34,6 +34,7 @@ func hostWith(changed files) Subject {
 		"proc/sys/kernel/osrelease":        "6.1.0-18-amd64\n",
 		"proc/self/mountinfo":              healthyMounts,
 		"sys/fs/cgroup/cgroup.controllers": "cpuset cpu io memory pids\n",
+		"usr/bin/rsync":                    "",
 		"run/systemd/system/x":             "",
 		"etc/passwd":                       "postgres:x:104:104\nann:x:1000:1000\n",
 		"proc/7/status":                    "Name:\tdb\nUid:\t1000\t1000\t1000\t1000\n",
@@ -117,6 +118,15 @@ func TestHost(t *testing.T) {
 		if got := summary(t, JudgeHost(ReadHost(hostWith(x.changed)))); got != x.want {
 			t.Errorf("%s: got %q, want %q", name, got, x.want)
 		}
+	}
+}
+
+func TestMissingRsync(t *testing.T) {
+	t.Parallel()
+	host := hostWith(nil)
+	delete(host.Root.(fstest.MapFS), "usr/bin/rsync")
+	if got := summary(t, JudgeHost(ReadHost(host))); got != "warning rsync" {
+		t.Errorf("got %q", got)
 	}
 }
 
