@@ -57,7 +57,8 @@ var imports = map[string]string{
 	"server":         "/configs/programs /raftstore/state api client core/explain core/known core/policy core/template pki server/metrics spec",
 	"server/metrics": "/raftstore/state api core/explain spec",
 
-	"agent":           "/raftstore/state /volumes agent/failure agent/hooks agent/probe agent/reconcile agent/redact agent/render agent/storage agent/uplink api keeper spec",
+	"agent":           "/raftstore/state /volumes agent/copier agent/failure agent/hooks agent/probe agent/reconcile agent/redact agent/render agent/storage agent/uplink api keeper spec",
+	"agent/copier":    "/raftstore/state /volumes agent/failure agent/reconcile agent/render agent/storage agent/uplink api core/explain core/human keeper spec",
 	"agent/failure":   "/volumes keeper spec",
 	"agent/reconcile": "/raftstore/state /volumes agent/failure agent/probe core/policy keeper spec",
 	"agent/render":    "/configs/programs /netid /raftstore/state /volumes agent/failure agent/probe agent/reconcile agent/redact core/policy core/template keeper spec",

@@ -21,14 +21,19 @@ import (
 	"supd/netid"
 	"supd/supervisor"
 	"supd/supervisor/client"
+	"supd/supervisor/keeper/engine"
 	"supd/supervisor/spec"
 	"supd/supervisor/test/waittest"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) {
+	if len(os.Args) > 1 && slices.Contains([]string{"run", "stage", "pid1", "guard", "halt"}, os.Args[1]) { // see runKeeper
+		os.Exit(engine.Main(os.Args[1:], os.Stdout, os.Stderr))
+	}
+	goleak.VerifyTestMain(m)
+}
 
-// node is one daemon in this process. It has no keeper: what is tested here is the
-// cluster.
+// node is one daemon in this process. It has no keeper unless the test calls runKeeper.
 type node struct {
 	cfg configs.Daemon
 	api *client.Client

@@ -20,6 +20,7 @@
 //	session   Views.Changed, one per session on   -                            with the session
 //	          a stopped member
 //	trash     Views.Changed, its timer            volumes being released       with Run
+//	copier    Views.Changed, its timer            the jobs that fill copies    with Run
 package agent
 
 import (
@@ -39,6 +40,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"supd/raftstore/state"
+	"supd/supervisor/agent/copier"
 	"supd/supervisor/agent/hooks"
 	"supd/supervisor/agent/reconcile"
 	"supd/supervisor/agent/render"
@@ -81,6 +83,8 @@ type Options struct {
 	Leader uplink.Leader
 	Keeper Keeper
 	Pool   *volumes.Pool
+	// DialCopy connects to the source of a move. It is required if a member moves to this node.
+	DialCopy copier.Dial
 
 	// DataDir contains run/, logs/ and made/.
 	DataDir string
@@ -114,6 +118,7 @@ type Agent struct {
 	contact  *uplink.KeeperContact
 	table    *table
 	storage  *storage.Node
+	copier   *copier.Copier
 	host     render.Host
 	// watches are the running probes, for callers outside the loop.
 	watches *watches
@@ -173,13 +178,17 @@ func New(o Options) (*Agent, error) {
 	a.lease = uplink.NewLease(up, a.contact)
 	a.table = &table{keeper: o.Keeper, log: o.Logger, inbox: a.inbox, contact: a.contact}
 	a.reporter = uplink.NewReporter(up, a.lease)
-	a.storage = storage.NewNode(storage.Options{
-		Node: o.Node, DataDir: o.DataDir, Pool: o.Pool, Views: o.Views, Lease: a.lease, Reporter: a.reporter, Keeper: o.Keeper, Logger: o.Logger,
-	})
 	a.host = render.Host{
 		Node: o.Node, DataDir: o.DataDir, Root: o.Root, Hidden: o.HiddenPaths,
 		MemberDNS: o.MemberDNS, HostResolv: o.HostResolv, HostNSS: o.HostNSS, LogMax: o.LogMax,
 	}
+	a.copier = copier.New(copier.Options{
+		Host: a.host, Pool: o.Pool, Views: o.Views, Keeper: o.Keeper, Dial: o.DialCopy, Fresh: a.lease.Fresh, Report: a.reporter.Volume, Logger: o.Logger,
+	})
+	a.storage = storage.NewNode(storage.Options{
+		Node: o.Node, DataDir: o.DataDir, Pool: o.Pool, Views: o.Views, Lease: a.lease, Reporter: a.reporter, Keeper: o.Keeper, Logger: o.Logger,
+		Copying: a.copier.Busy,
+	})
 	a.tools = &tools{keeper: o.Keeper, inbox: a.inbox, starts: make(keeper.Slots, reconcile.MaxConcurrentSteps), stops: make(keeper.Slots, reconcile.MaxConcurrentSteps)}
 	return a, nil
 }
@@ -204,8 +213,12 @@ func (a *Agent) Run(ctx context.Context) error {
 	g.Go(func() error { return a.lease.RunRenewal(ctx) })
 	g.Go(func() error { return a.reporter.Run(ctx) })
 	g.Go(func() error { return a.storage.Run(ctx) })
+	g.Go(func() error { return a.copier.Run(ctx) })
 	return g.Wait()
 }
+
+// Copier returns the part of the agent that copies volumes.
+func (a *Agent) Copier() *copier.Copier { return a.copier }
 
 // Forgotten returns why the cluster has forgotten this node, or "".
 func (a *Agent) Forgotten() string { return a.lease.WhyForgotten() }

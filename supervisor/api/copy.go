@@ -15,7 +15,8 @@ type CopyProgress struct {
 	Volume string `json:"volume"`
 	// Final is true for the pass that runs while the member is stopped.
 	Final bool `json:"final,omitempty"`
-	// Done and Total are bytes, and Rate is bytes per second. Total is 0 until the source has been measured.
+	// Done and Total are bytes, and Rate is bytes per second. Total is 0 until the source has been measured, and in the
+	// final pass of a move, which sends only the changes.
 	Done  int64 `json:"done"`
 	Total int64 `json:"total"`
 	Rate  int64 `json:"rate"`
@@ -34,4 +35,16 @@ type CopyQuestion struct {
 	Full bool `json:"full,omitempty"`
 	// Bytes is the size of the sources, as node From has reported it.
 	Bytes int64 `json:"bytes,omitempty"`
+}
+
+// CopyRequest names the pass of a move for which its destination requests the source's data.
+type CopyRequest struct {
+	Namespace string `json:"namespace"`
+	// Volume is the name of the volume that is being filled.
+	Volume string `json:"volume"`
+	// Final is as in CopyProgress. Epoch is then the member's epoch that has ended.
+	Final bool   `json:"final,omitempty"`
+	Epoch uint64 `json:"epoch,omitempty"`
+	// Index is the log index at which the destination saw that the pass is due.
+	Index uint64 `json:"index,omitempty"`
 }

@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"io"
 	"net/http"
 
 	"supd/supervisor/api"
@@ -15,4 +16,9 @@ func (c *Client) NodeCheckCopy(ctx context.Context, q api.CopyQuestion) (api.Cop
 // NodeCopyProgress returns the passes that the called node is running.
 func (c *Client) NodeCopyProgress(ctx context.Context) ([]api.CopyProgress, error) {
 	return doOnce[[]api.CopyProgress](ctx, c, call{method: http.MethodGet, path: "/v1/internal/copy-progress"})
+}
+
+// NodeCopy opens the connection over which the called node sends a volume for a move. ctx limits only the opening.
+func (c *Client) NodeCopy(ctx context.Context, req api.CopyRequest) (io.ReadWriteCloser, error) {
+	return c.upgrade(ctx, call{method: http.MethodPost, path: "/v1/internal/copy", body: req, readOnly: true})
 }

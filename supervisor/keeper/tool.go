@@ -7,6 +7,9 @@ import (
 	"supd/supervisor/sys/argv"
 )
 
+// ToolProtocol is the lowest protocol version that supports tools.
+const ToolProtocol = 4
+
 // Tool is a command for a member that need not be running, or even be known to the keeper: a copy of its volumes, or a
 // user's command on a stopped member. It has its own cgroup and namespaces, so the member's processes and the tool do
 // not affect each other except through Locks. It requires protocol 4.

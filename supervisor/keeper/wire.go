@@ -337,7 +337,9 @@ type Request struct {
 // needs returns the lowest protocol version that supports the request.
 func (q *Request) needs() int {
 	switch {
-	case q.Tool != nil, q.Run != nil && q.Run.Cgroup != "":
+	case q.Tool != nil:
+		return ToolProtocol
+	case q.Run != nil && q.Run.Cgroup != "":
 		return 4
 	case q.Start != nil:
 		return ProtocolOf(&q.Start.Exec)

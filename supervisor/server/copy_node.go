@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 	"errors"
+	"io"
 	"net/http"
 	"slices"
 	"sync"
@@ -20,7 +21,14 @@ type Copier interface {
 	Check(ctx context.Context, q api.CopyQuestion) (api.CopyCheck, error)
 	// Progress returns the passes that this node is running.
 	Progress() []api.CopyProgress
+	// Admit refuses a request for a volume unless the log shows that node peer must copy it now.
+	Admit(ctx context.Context, peer string, req api.CopyRequest) error
+	// Send serves a request that Admit has accepted, and closes conn.
+	Send(ctx context.Context, peer string, req api.CopyRequest, conn io.ReadWriteCloser)
 }
+
+// copyPath is the route over which a node sends a volume.
+const copyPath = internalPath + "copy"
 
 // copyCheckTimeout bounds the check on one node. The source walks through its volumes for most of that time.
 const copyCheckTimeout = 4 * time.Second
@@ -132,4 +140,51 @@ func (s *Server) nodeCheckCopy(w http.ResponseWriter, r *http.Request) error {
 
 func (s *Server) nodeCopyProgress(w http.ResponseWriter, _ *http.Request) error {
 	return writeJSON(w, http.StatusOK, s.o.Copier.Progress())
+}
+
+// OpenCopy opens the connection over which another node sends a volume to this one.
+func (s *Server) OpenCopy(ctx context.Context, node string, req api.CopyRequest) (io.ReadWriteCloser, error) {
+	c, err := s.nodeClient(node)
+	if err != nil {
+		return nil, err
+	}
+	return c.NodeCopy(ctx, req)
+}
+
+// nodeCopy sends a volume to the destination of its move. Workers may call it, so the Copier decides by the node in the
+// caller's certificate.
+func (s *Server) nodeCopy(w http.ResponseWriter, r *http.Request) error {
+	var in api.CopyRequest
+	if err := decodeFromNode(r, &in); err != nil {
+		return err
+	}
+	peer := callerOf(r).Node
+	if err := s.o.Copier.Admit(r.Context(), peer, in); err != nil {
+		return err
+	}
+	leave, err := s.sessions.enter()
+	if err != nil {
+		return err
+	}
+	defer leave()
+	conn, from, err := s.hijack(w)
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithCancel(r.Context())
+	var ending sync.WaitGroup
+	defer ending.Wait()
+	defer cancel()
+	ending.Go(func() {
+		select {
+		case <-s.ending:
+			cancel()
+		case <-ctx.Done():
+		}
+	})
+	s.o.Copier.Send(ctx, peer, in, struct {
+		io.Reader
+		io.WriteCloser
+	}{from, conn})
+	return nil
 }

@@ -144,6 +144,7 @@ func Routes() []Route {
 		{"GET", "/v1/internal/probes", NodeOnly, false, (*Server).nodeProbes, ""},
 		{"POST", "/v1/internal/may-stop", NodeOnly, false, (*Server).nodeMayStop, ""},
 		{"POST", "/v1/internal/missing-files", NodeOnly, false, (*Server).nodeMissingFiles, ""},
+		{"POST", copyPath, NodeOnly, false, needCopier((*Server).nodeCopy), ""},
 		{"POST", "/v1/internal/copy-check", NodeOnly, false, needCopier((*Server).nodeCheckCopy), ""},
 		{"GET", "/v1/internal/copy-progress", NodeOnly, false, needCopier((*Server).nodeCopyProgress), ""},
 		{"GET", "/v1/internal/trouble", NodeOnly, false, (*Server).nodeTrouble, ""},

@@ -51,16 +51,7 @@ func (rd Renderer) isolationMounts(dirs map[string]volumes.Dir) ([]keeper.Mount,
 	if err != nil {
 		return nil, err
 	}
-	// Parts of the data directory may be links to other disks.
-	paths := []string{data, filepath.Join(data, "volumes"), filepath.Join(data, "logs"), RunDir(data), secretsDir}
-	for _, pattern := range rd.Hidden {
-		found, err := filepath.Glob(pattern)
-		if err != nil {
-			return nil, err
-		}
-		paths = append(paths, found...)
-	}
-	hidden, err := outermostDirs(paths)
+	hidden, err := rd.HiddenDirs()
 	if err != nil {
 		return nil, err
 	}
@@ -78,6 +69,21 @@ func (rd Renderer) isolationMounts(dirs map[string]volumes.Dir) ([]keeper.Mount,
 		}
 	}
 	return out, nil
+}
+
+// HiddenDirs returns the directories to cover so that an isolated program sees neither the node's data and secrets nor
+// the paths in more.
+func (h Host) HiddenDirs(more ...string) ([]string, error) {
+	// Parts of the data directory may be links to other disks.
+	paths := append([]string{h.DataDir, filepath.Join(h.DataDir, "volumes"), filepath.Join(h.DataDir, "logs"), RunDir(h.DataDir), secretsDir}, more...)
+	for _, pattern := range h.Hidden {
+		found, err := filepath.Glob(pattern)
+		if err != nil {
+			return nil, err
+		}
+		paths = append(paths, found...)
+	}
+	return outermostDirs(paths)
 }
 
 // outermostDirs resolves the links in paths, and returns the existing directories that are not below another of them.

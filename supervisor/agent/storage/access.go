@@ -19,7 +19,7 @@ func (mb *Member) UnwritableVolume(x keeper.Exec, templates []string) (problem, 
 		if !slices.Contains(templates, vol.Template) {
 			continue
 		}
-		d, err := mb.o.Pool.Where(claimOf(mb.part.Cluster, vol))
+		d, err := mb.o.Pool.Where(ClaimOf(mb.part.Cluster, vol))
 		if err != nil {
 			continue // as below
 		}

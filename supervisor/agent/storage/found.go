@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"context"
 	"time"
 
 	"supd/raftstore/state"
@@ -11,7 +12,7 @@ import (
 
 // findStrays reports directories with data that this cluster never had a record of: they are left from another cluster,
 // or the node was forgotten and rejoined. For directories from a lost part of the log, see findUnknown.
-func (t *trash) findStrays(v *state.View, now time.Time) {
+func (t *trash) findStrays(ctx context.Context, v *state.View, now time.Time) {
 	of := v.Cluster.ID + " " + v.Cluster.Recovered
 	if t.o.Pool.Trouble() != "" {
 		t.strayed = "" // search again when the disk is back
@@ -31,6 +32,9 @@ func (t *trash) findStrays(v *state.View, now time.Time) {
 	for vol := range t.o.Views.View().Volumes("") { // newer than the list
 		known[vol.UID] = true
 	}
+	if !t.deleteUnfinished(ctx, list, known) {
+		t.strayed, t.strayAt = "", now.Add(findAgain)
+	}
 	var out []state.StrayVolume
 	for _, f := range list {
 		if !f.Used || f.Abandoned || f.Place != volumes.PlaceLive || known[f.Marker.UID] || !f.Foreign && v.Cluster.Recovered != "" {
@@ -40,6 +44,35 @@ func (t *trash) findStrays(v *state.View, now time.Time) {
 		out = append(out, strayOf(f))
 	}
 	t.o.Reporter.Stray(out)
+}
+
+// deleteUnfinished deletes this cluster's incomplete copies that have no record, as after a recovery of the log. It also
+// finishes such a deletion after a crash. It returns false if any of them is left.
+func (t *trash) deleteUnfinished(ctx context.Context, list []volumes.Found, known map[string]bool) bool {
+	ctx, cancel := context.WithTimeout(ctx, diskTimeout)
+	defer cancel()
+	all := true
+	for _, f := range list {
+		if f.Foreign || known[f.Marker.UID] || !f.Incomplete && f.Place != volumes.PlaceGone {
+			continue
+		}
+		if t.o.Copying(f.Marker.UID) {
+			all = false
+			continue
+		}
+		var err error
+		if f.Place != volumes.PlaceGone {
+			err = t.o.Pool.Trash(f.Claim())
+		}
+		if err == nil {
+			err = t.o.Pool.Empty(ctx, f.Claim())
+		}
+		if err != nil {
+			all = false
+			t.o.Logger.Warn("failed to delete an unfinished copy of a volume, will retry", "namespace", f.Namespace, "volume", f.Name, "path", f.Path, "err", err)
+		}
+	}
+	return all
 }
 
 func strayOf(f volumes.Found) state.StrayVolume {
@@ -101,7 +134,7 @@ func (t *trash) findUnknown(v *state.View, now time.Time) {
 			t.o.Reporter.Epoch(f.Epoch)
 		}
 		used := f.Epoch > 0 || f.Why != "" || f.Abandoned
-		if f.Foreign || f.Place != volumes.PlaceLive || known[f.Marker.UID] || !used {
+		if f.Foreign || f.Incomplete || f.Place != volumes.PlaceLive || known[f.Marker.UID] || !used {
 			continue
 		}
 		t.o.Logger.Warn("found a volume directory that the recovered cluster has no record of", "namespace", f.Namespace, "volume", f.Name, "path", f.Path)

@@ -80,7 +80,7 @@ func (mb *Member) Adopt(ctx context.Context) (*render.Rendering, *SavedState, er
 func (mb *Member) RenderAgain() (*render.Rendering, error) {
 	dirs := map[string]volumes.Dir{}
 	for _, vol := range mb.part.Volumes {
-		d, err := mb.o.Pool.Where(claimOf(mb.part.Cluster, vol))
+		d, err := mb.o.Pool.Where(ClaimOf(mb.part.Cluster, vol))
 		if err != nil {
 			return nil, err
 		}

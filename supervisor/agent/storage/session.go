@@ -44,7 +44,7 @@ func (mb *Member) PrepareSession(ctx context.Context) (*render.Rendering, error)
 func (mb *Member) existingVolumes(ctx context.Context) (map[string]volumes.Dir, error) {
 	dirs := map[string]volumes.Dir{}
 	for _, vol := range mb.part.Volumes {
-		c := claimOf(mb.part.Cluster, vol)
+		c := ClaimOf(mb.part.Cluster, vol)
 		c.Made, c.From = true, "" // only a start creates a directory, or takes over another cluster's
 		d, err := mb.o.Pool.Ensure(ctx, c)
 		if err != nil {

@@ -31,7 +31,9 @@ type Options struct {
 	Lease         *uplink.Lease
 	Reporter      *uplink.Reporter
 	Keeper        Keeper
-	Logger        *slog.Logger
+	// Copying reports whether a copy job may still write to the volume with this UID.
+	Copying func(uid string) bool
+	Logger  *slog.Logger
 }
 
 // diskTimeout bounds one operation on a volume.
@@ -54,7 +56,7 @@ func (n *Node) Run(ctx context.Context) error {
 
 // Usage returns how many bytes a volume of this node takes up.
 func (n *Node) Usage(ctx context.Context, c *state.Cluster, vol *state.Volume) (int64, error) {
-	return n.o.Pool.Usage(ctx, claimOf(c, vol))
+	return n.o.Pool.Usage(ctx, ClaimOf(c, vol))
 }
 
 // Member is the storage of one member, as one step sees it.

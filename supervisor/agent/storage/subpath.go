@@ -14,7 +14,7 @@ import (
 func (mb *Member) makeSubPaths(files []render.File) error {
 	dirs := map[string]volumes.Dir{}
 	for _, vol := range mb.part.Volumes {
-		d, err := mb.o.Pool.Where(claimOf(mb.part.Cluster, vol))
+		d, err := mb.o.Pool.Where(ClaimOf(mb.part.Cluster, vol))
 		if err != nil {
 			return err
 		}

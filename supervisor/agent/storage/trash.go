@@ -35,6 +35,9 @@ const (
 	poolRetryPeriod = 5 * time.Second
 )
 
+// copyEndPoll is how often a discarded copy is checked while its job is ending.
+const copyEndPoll = 100 * time.Millisecond
+
 // checkPool checks, when due, whether the pool is available, and returns the time until the next check.
 func (t *trash) checkPool(now time.Time) time.Duration {
 	if !now.Before(t.checkAt) {
@@ -51,6 +54,7 @@ func (t *trash) run(ctx context.Context) error {
 	for ctx.Err() == nil {
 		if t.o.Lease.WhyForgotten() != "" {
 			t.markAll(ctx)
+			t.strayed = "" // the log has dropped this node's unfinished copies
 			for t.o.Lease.WhyForgotten() != "" && retry.Pause(ctx, time.Second) {
 			}
 			continue
@@ -62,7 +66,7 @@ func (t *trash) run(ctx context.Context) error {
 		fresh := ready.Caught && !ready.Forgotten
 		if fresh {
 			t.findUnknown(v, now)
-			t.findStrays(v, now)
+			t.findStrays(ctx, v, now)
 		} else {
 			sleep = 100 * time.Millisecond
 		}
@@ -73,6 +77,10 @@ func (t *trash) run(ctx context.Context) error {
 			}
 			step := reconcile.DiffVolume(vol)
 			seen[vol.UID] = true
+			if t.o.Copying(vol.UID) {
+				sleep = min(sleep, copyEndPoll)
+				continue
+			}
 			if wait := t.busyUntil[vol.UID].Sub(now); wait > 0 {
 				sleep = min(sleep, wait)
 				continue
@@ -120,7 +128,7 @@ func (t *trash) withWork(v *state.View) (out []*state.Volume) {
 func (t *trash) do(ctx context.Context, v *state.View, s reconcile.VolumeStep) error {
 	ctx, cancel := context.WithTimeout(ctx, diskTimeout)
 	defer cancel()
-	c := claimOf(&v.Cluster, s.Volume)
+	c := ClaimOf(&v.Cluster, s.Volume)
 	switch s.Do {
 	case state.VolumeTrashed:
 		return t.o.Pool.Trash(c)

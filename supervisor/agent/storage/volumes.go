@@ -39,7 +39,7 @@ func (mb *Member) claim(ctx context.Context) (map[string]volumes.Dir, error) {
 }
 
 func (mb *Member) claimOne(ctx context.Context, vol *state.Volume) (volumes.Dir, error) {
-	c := claimOf(mb.part.Cluster, vol)
+	c := ClaimOf(mb.part.Cluster, vol)
 	owner, err := mb.rd.VolumeOwner(vol)
 	if err != nil {
 		return volumes.Dir{}, err
@@ -118,7 +118,8 @@ func (o *OvertakenError) Error() string { return o.err.Error() }
 
 func (o *OvertakenError) Unwrap() error { return o.err }
 
-func claimOf(c *state.Cluster, vol *state.Volume) volumes.Claim {
+// ClaimOf identifies a volume of the log to the pool.
+func ClaimOf(c *state.Cluster, vol *state.Volume) volumes.Claim {
 	return volumes.Claim{
 		ClusterID: c.ID, Namespace: vol.Namespace, Set: vol.Set, Template: vol.Template,
 		Ordinal: vol.Ordinal, Name: vol.ClaimName(), UID: vol.UID, Made: vol.Made, From: vol.From,
@@ -130,7 +131,7 @@ func claimOf(c *state.Cluster, vol *state.Volume) volumes.Claim {
 func claimMade(p reconcile.Part, name string) volumes.Claim {
 	for _, vol := range p.Volumes {
 		if vol.Template == name {
-			c := claimOf(p.Cluster, vol)
+			c := ClaimOf(p.Cluster, vol)
 			c.Made = true
 			return c
 		}
@@ -149,7 +150,7 @@ func volumeReport(vol *state.Volume, event, path string, f *failure.Error) state
 // movedAway reports whether a volume has left the path that the member was started with, as when supd's data directory
 // was moved.
 func (mb *Member) movedAway(vol *state.Volume) bool {
-	d, err := mb.o.Pool.Where(claimOf(mb.part.Cluster, vol))
+	d, err := mb.o.Pool.Where(ClaimOf(mb.part.Cluster, vol))
 	if err != nil || !vol.Made || vol.Path == "" || vol.Path == d.Data {
 		return false
 	}
@@ -176,7 +177,7 @@ func (mb *Member) reportMade(ctx context.Context, vol *state.Volume) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, diskTimeout)
 	defer cancel()
-	c := claimOf(mb.part.Cluster, vol)
+	c := ClaimOf(mb.part.Cluster, vol)
 	c.Made = true
 	d, err := mb.o.Pool.Ensure(ctx, c)
 	if err != nil {
@@ -194,7 +195,7 @@ func (mb *Member) Locks() []string {
 	}
 	var paths []string
 	for _, vol := range mb.part.Volumes { // which volume has them depends on those that existed at the start
-		dir, err := mb.o.Pool.Where(claimOf(mb.part.Cluster, vol))
+		dir, err := mb.o.Pool.Where(ClaimOf(mb.part.Cluster, vol))
 		if err != nil { // the volume has no valid path, so nothing was started in it
 			continue
 		}
@@ -212,7 +213,7 @@ func (mb *Member) RunningMember() *state.RunningMember {
 		Namespace: m.Namespace, Set: m.Set, Ordinal: m.Ordinal, Epoch: m.Epoch, UID: m.UID, Revision: m.Revision, IP: m.IP, Ports: m.Ports,
 	}
 	for _, vol := range mb.part.Volumes {
-		dir, err := mb.o.Pool.Where(claimOf(mb.part.Cluster, vol))
+		dir, err := mb.o.Pool.Where(ClaimOf(mb.part.Cluster, vol))
 		if err != nil || vol.Phase != spec.VolumeBound && vol.Phase != spec.VolumePending {
 			continue // the start did not use it
 		}

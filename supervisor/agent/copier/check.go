@@ -1,0 +1,292 @@
+package copier
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os/exec"
+	"slices"
+	"strconv"
+	"time"
+
+	"supd/raftstore/state"
+	"supd/supervisor/agent/reconcile"
+	"supd/supervisor/agent/render"
+	"supd/supervisor/agent/storage"
+	"supd/supervisor/api"
+	"supd/supervisor/core/explain"
+	"supd/supervisor/core/human"
+	"supd/supervisor/keeper"
+	"supd/supervisor/spec"
+	"supd/volumes"
+)
+
+// A request is checked before anything is proposed. Each pass repeats the checks, because a drain's moves have no request.
+
+const (
+	// checkWalk limits the walk through the sources in Check. The pass then checks the files that Check has not reached.
+	checkWalk     = 2 * time.Second
+	keeperTimeout = 10 * time.Second
+	// keepFree is the percentage of the destination's disk that a copy must leave free.
+	keepFree = 10
+)
+
+// Check checks this node's part of a copy or a rebuild.
+func (c *Copier) Check(ctx context.Context, q api.CopyQuestion) (api.CopyCheck, error) {
+	v := c.o.Views.View()
+	m := v.Member(q.Namespace, q.Set, q.Ordinal)
+	if m == nil {
+		return api.CopyCheck{}, spec.Errorf(spec.CodeNotFound, "member %s not found on node %s. Try again", spec.MemberName(q.Set, q.Ordinal), c.o.Host.Node)
+	}
+	out := api.CopyCheck{Bytes: q.Bytes}
+	var err error
+	switch {
+	case len(q.Sources) == 0:
+		out.Free, err = c.checkRebuild(v, m)
+	case q.From == q.To:
+		if out.Bytes, err = c.checkSources(ctx, v, m, q); err == nil {
+			out.Free, err = c.checkLocal(ctx, v, m, q.Full, out.Bytes)
+		}
+	case q.From == c.o.Host.Node:
+		if err = c.checkTool(ctx, rsyncName); err == nil {
+			out.Bytes, err = c.checkSources(ctx, v, m, q)
+		}
+	default:
+		out.Free, err = c.checkArrival(ctx, v, m, q.Bytes)
+	}
+	if err != nil {
+		out.Problem = c.faultOf(err).Message
+	}
+	return out, nil
+}
+
+// checkSources returns the disk space that the sources use, or a lower bound if there are too many files.
+func (c *Copier) checkSources(ctx context.Context, v *state.View, m *state.Member, q api.CopyQuestion) (bytes int64, err error) {
+	ctx, cancel := context.WithTimeout(ctx, checkWalk)
+	defer cancel()
+	for _, name := range q.Sources {
+		vol := v.Volume(q.Namespace, name)
+		if vol == nil || vol.Node != c.o.Host.Node {
+			return 0, newFault(permanent, "volume %s is not on node %s", name, c.o.Host.Node)
+		}
+		s, err := c.o.Pool.Inspect(ctx, sourceClaim(v, vol))
+		if err == nil || errors.Is(err, context.DeadlineExceeded) {
+			err = c.checkFiles(vol, s)
+		}
+		if err == nil && q.From != q.To {
+			_, err = c.ownerName(v, m, vol, s)
+		}
+		if bytes += s.Bytes; err != nil {
+			return bytes, err
+		}
+	}
+	return bytes, nil
+}
+
+// sourceClaim returns the claim of a volume that is read. A snapshot is always marked as abandoned.
+func sourceClaim(v *state.View, vol *state.Volume) volumes.Claim {
+	c := storage.ClaimOf(&v.Cluster, vol)
+	c.Revived = c.Revived || vol.Phase == spec.VolumeSnapshot
+	return c
+}
+
+// inspect is Pool.Inspect for a pass, and checks the files.
+func (c *Copier) inspect(ctx context.Context, v *state.View, vol *state.Volume) (volumes.Source, error) {
+	s, err := c.o.Pool.Inspect(ctx, sourceClaim(v, vol))
+	if err != nil {
+		return s, err
+	}
+	return s, c.checkFiles(vol, s)
+}
+
+// checkFiles refuses a volume that its owner cannot copy completely.
+func (c *Copier) checkFiles(vol *state.Volume, s volumes.Source) error {
+	switch {
+	case s.Foreign.Count > 0:
+		return newFault(permanent, "volume %s is copied as its owner (UID %d), but has files that belong to other users (%s). If the member can work with one owner, run on node %s: chown -hR %d %s",
+			vol.Name(), s.UID, listPaths(s.Foreign), c.o.Host.Node, s.UID, spec.ShellWord(s.Data))
+	case s.Special.Count > 0:
+		return newFault(permanent, "volume %s contains devices or mount points, which cannot be copied (%s). Remove them from %s on node %s",
+			vol.Name(), listPaths(s.Special), s.Data, c.o.Host.Node)
+	}
+	return nil
+}
+
+func listPaths(p volumes.Paths) string {
+	var names []string
+	for _, path := range p.First {
+		names = append(names, fmt.Sprintf("%.60q", path))
+	}
+	if more := p.Count - len(p.First); more > 0 {
+		names = append(names, strconv.Itoa(more)+" more")
+	}
+	return human.List(names)
+}
+
+// checkTool checks that this node can run a program for a copy.
+func (c *Copier) checkTool(ctx context.Context, program string) error {
+	if _, err := exec.LookPath(program); err != nil {
+		return newFault(permanent, "%s is not installed on node %s. Install it there, then try again", program, c.o.Host.Node)
+	}
+	ctx, cancel := context.WithTimeout(ctx, keeperTimeout)
+	defer cancel()
+	info, err := c.o.Keeper.Hello(ctx)
+	if err == nil && info.Protocol < keeper.ToolProtocol {
+		return newFault(permanent, "the keeper on node %s is too old to copy volumes. To upgrade it without restarting members, run: supctl node upgrade-keeper %[1]s", c.o.Host.Node)
+	}
+	return err
+}
+
+// checkSpace checks that the disk has room for bytes more, and returns its free space.
+func (c *Copier) checkSpace(bytes int64) (free int64, err error) {
+	s, err := c.o.Pool.Space()
+	if err != nil {
+		return 0, err
+	}
+	return s.Free, roomFor(c.o.Host.Node, s, bytes)
+}
+
+func roomFor(node string, s volumes.Space, bytes int64) error {
+	reserve := s.Size / 100 * keepFree
+	switch {
+	case s.Free < reserve:
+		return newFault(permanent, "a copy must leave %d%% of the disk on node %s free, but only %s of %s is free. Free up space on that node", keepFree, node, human.Bytes(s.Free), human.Bytes(s.Size))
+	case s.Free-bytes < reserve:
+		return newFault(permanent, "the copy needs %s on node %s, but only %s is available, because %d%% of the disk must stay free. Free up space on that node", human.Bytes(bytes), node, human.Bytes(s.Free-reserve), keepFree)
+	}
+	return nil
+}
+
+// checkArrival checks the destination of a move that has bytes left to copy.
+func (c *Copier) checkArrival(ctx context.Context, v *state.View, m *state.Member, bytes int64) (free int64, err error) {
+	if err := cmp.Or(c.checkTool(ctx, rsyncName), c.checkStart(v, m)); err != nil {
+		return 0, err
+	}
+	return c.checkSpace(bytes)
+}
+
+// checkLocal checks a snapshot or a restore that has bytes left to copy.
+func (c *Copier) checkLocal(ctx context.Context, v *state.View, m *state.Member, full bool, bytes int64) (free int64, err error) {
+	if err := cmp.Or(c.checkTool(ctx, cpName), c.checkOwnDisk(v, m)); err != nil {
+		return 0, err
+	}
+	switch clones, err := c.o.Pool.CanClone(); {
+	case err != nil:
+		return 0, err
+	case clones:
+		bytes = 0
+	case !full:
+		return 0, newFault(permanent, "the file system on node %s cannot clone files. To copy all data instead, which takes more time and space, add --copy", c.o.Host.Node)
+	}
+	return c.checkSpace(bytes)
+}
+
+func (c *Copier) checkRebuild(v *state.View, m *state.Member) (free int64, err error) {
+	if err := cmp.Or(c.checkStart(v, m), c.checkOwnDisk(v, m)); err != nil {
+		return 0, err
+	}
+	s, err := c.o.Pool.Space()
+	return s.Free, err
+}
+
+// checkOwnDisk refuses a second directory on this node for a volume that has its own disk here.
+func (c *Copier) checkOwnDisk(v *state.View, m *state.Member) error {
+	for _, vol := range v.MemberVolumes(m.Namespace, m.Set, m.Ordinal) {
+		if vol.Node != c.o.Host.Node {
+			continue
+		}
+		if own, err := c.o.Pool.HasOwnDisk(storage.ClaimOf(&v.Cluster, vol)); err != nil {
+			return err
+		} else if own {
+			return newFault(permanent, "volume %s has its own disk on node %s, and a second directory on that node would not be on that disk", vol.Name(), vol.Node)
+		}
+	}
+	return nil
+}
+
+// checkStart checks that this node has the users, programs and secrets for the member's next start.
+func (c *Copier) checkStart(v *state.View, m *state.Member) error {
+	rd, err := c.renderer(v, m)
+	if err != nil {
+		return err
+	}
+	set := rd.Part.Set
+	next := v.Revision(m.Namespace, m.Set, set.NextRevision(m))
+	if next != nil {
+		rd.Part.Template = &next.Template
+	}
+	err = rd.CheckStart()
+	for _, e := range rd.Part.Template.Execs() {
+		_, missing := rd.FindAccount(e.User, e.Group, e.SupplementaryGroups)
+		err = cmp.Or(err, missing)
+	}
+	for _, vol := range rd.Part.Volumes {
+		_, missing := rd.VolumeOwner(vol)
+		err = cmp.Or(err, missing)
+	}
+	if m.Node != c.o.Host.Node && set.NextRevision(m) == set.Revision { // NeededFiles reads that revision
+		for _, f := range explain.NeededFiles(v, set) {
+			if err == nil && !slices.ContainsFunc(f.Paths, func(path string) bool { return !render.IsMissing(path) }) {
+				err = errors.New(f.Paths[0] + " does not exist there")
+			}
+		}
+	}
+	if err != nil {
+		return newFault(permanent, "member %s could not start on node %s: %v", m.Name(), c.o.Host.Node, err)
+	}
+	return nil
+}
+
+// renderer resolves the users of a member's definition on this node, wherever the member is assigned.
+func (c *Copier) renderer(v *state.View, m *state.Member) (render.Renderer, error) {
+	k := reconcile.Key{Namespace: m.Namespace, Set: m.Set, Ordinal: m.Ordinal}
+	part := reconcile.PartOf(v, &v.Cluster, m.Node, k, v.Set(m.Namespace, m.Set))
+	if part.Template = cmp.Or(part.Template, part.Newest); part.Set == nil || part.Template == nil {
+		return render.Renderer{}, newFault(permanent, "the set of member %s no longer exists", m.Name())
+	}
+	return render.Renderer{Host: c.o.Host, Part: part}, nil
+}
+
+// User IDs may differ between hosts, so a move identifies a volume's owner by a name in the member's definition. "" is the
+// volume's configured owner. The others are needed because a program that starts as root may give its data to another user.
+
+func ownerNames(t *spec.Template) []string {
+	names := []string{""}
+	for _, e := range t.Execs() {
+		names = append(names, cmp.Or(e.User, "root"))
+	}
+	for _, p := range t.Processes {
+		names = append(names, p.MountUsers...)
+	}
+	return names
+}
+
+// ownerNamed returns the account that one of ownerNames has on this node.
+func (c *Copier) ownerNamed(v *state.View, m *state.Member, vol *state.Volume, name string) (render.Account, error) {
+	rd, err := c.renderer(v, m)
+	switch {
+	case err != nil:
+		return render.Account{}, err
+	case name == "":
+		return rd.VolumeOwner(vol)
+	case !slices.Contains(ownerNames(rd.Part.Template), name):
+		return render.Account{}, newFault(permanent, "the source belongs to user %.60q, but member %s does not run as that user", name, m.Name())
+	}
+	return rd.FindAccount(name, "", nil)
+}
+
+// ownerName returns the first of ownerNames that owns a source.
+func (c *Copier) ownerName(v *state.View, m *state.Member, vol *state.Volume, s volumes.Source) (string, error) {
+	rd, err := c.renderer(v, m)
+	if err != nil {
+		return "", err
+	}
+	for _, name := range ownerNames(rd.Part.Template) {
+		if acc, err := c.ownerNamed(v, m, vol, name); err == nil && acc.UID == s.UID {
+			return name, nil
+		}
+	}
+	return "", newFault(permanent, "%s on node %s belongs to UID %d, but the definition of member %s names no such user. Specify that user in the definition, or change the directory's owner",
+		s.Data, c.o.Host.Node, s.UID, m.Name())
+}

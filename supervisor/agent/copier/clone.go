@@ -1,0 +1,70 @@
+package copier
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"supd/supervisor/agent/render"
+	"supd/supervisor/sys/retry"
+	"supd/volumes"
+)
+
+const cpName = "cp"
+
+// clone runs the only pass of a snapshot or a restore. cp cannot resume, so each attempt starts from an empty directory.
+func (a attempt) clone(ctx context.Context) error {
+	s, err := a.inspect(ctx, a.v, a.Source)
+	if err != nil {
+		return err
+	}
+	copied, err := a.copied(ctx)
+	if err != nil {
+		return err
+	}
+	if _, err := a.checkLocal(ctx, a.v, a.Member, a.Target.Copy.Full, max(s.Bytes-copied, 0)); err != nil {
+		return err
+	}
+	reflink := "--reflink=always"
+	if a.Target.Copy.Full {
+		reflink = "--reflink=auto"
+	}
+	owner := render.Account{UID: s.UID, GID: s.GID, Groups: s.Groups}
+	return a.fill(ctx, owner, true, func(ctx context.Context, dir volumes.Dir) (volumes.History, error) {
+		cp, err := a.start(ctx, tool{
+			program: cpName, task: a.CopyTask, user: owner, source: &s, target: &dir,
+			argv: func(source, target string) []string { return []string{cpName, "-aT", reflink, source, target} },
+		})
+		if err != nil {
+			return volumes.History{}, err
+		}
+		defer cp.stream.Close()
+		defer a.measure(ctx, s.Bytes)()
+		if err := cp.wait(); err != nil {
+			return volumes.History{}, err
+		}
+		return a.o.Pool.History(sourceClaim(a.v, a.Source))
+	})
+}
+
+// measure follows the progress of cp by walking through its destination, for at most a tenth of the time.
+func (a attempt) measure(ctx context.Context, total int64) (stop func()) {
+	a.progress.begin(time.Now(), 0, total)
+	ctx, cancel := context.WithCancel(ctx)
+	var walker sync.WaitGroup
+	walker.Go(func() {
+		var last int64
+		for pause := time.Second; retry.Pause(ctx, pause); {
+			began := time.Now()
+			if n, err := a.copied(ctx); err == nil { // an error does not affect the copy
+				a.progress.add(n - last)
+				last = n
+			}
+			pause = max(time.Second, 9*time.Since(began))
+		}
+	})
+	return func() {
+		cancel()
+		walker.Wait()
+	}
+}

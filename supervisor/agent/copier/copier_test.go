@@ -1,0 +1,111 @@
+package copier
+
+import (
+	"bytes"
+	"cmp"
+	"io"
+	"net"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"supd/raftstore/state"
+	"supd/supervisor/keeper"
+	"supd/volumes"
+)
+
+func TestQuietLinkCarriesDataAndMessages(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		a, b := net.Pipe()
+		source, target := openLink(t.Context(), a, "target", stallLimit), openLink(t.Context(), b, "source", stallLimit)
+		defer source.close()
+		defer target.close()
+		sent := bytes.Repeat([]byte("0123456789"), maxData/4)
+		go source.receive(io.Discard, new(struct{}))
+		go func() {
+			time.Sleep(10 * stallLimit) // rsync computes checksums
+			source.relay(bytes.NewReader(sent))
+			source.send(verdict{History: volumes.History{Epoch: 7}})
+		}()
+		var got bytes.Buffer
+		var end verdict
+		if err := target.receive(&got, &end); err != nil || end.History.Epoch != 7 || !bytes.Equal(got.Bytes(), sent) {
+			t.Errorf("got %d of %d bytes and %+v, %v", got.Len(), len(sent), end, err)
+		}
+	})
+}
+
+func TestBrokenLinkIsAnInterruption(t *testing.T) {
+	t.Parallel()
+	for want, sent := range map[string]string{
+		"node source has sent nothing for 20s": "\x01\x00\x00\x00\x09half",
+		"invalid frame":                        "\x01\xff\xff\xff\xff",
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			a, b := net.Pipe()
+			l := openLink(t.Context(), b, "source", stallLimit)
+			defer l.close()
+			go io.WriteString(a, sent)
+			f := new(Copier).faultOf(l.receive(io.Discard, new(verdict)))
+			if f == nil || f.Kind != interrupted || !strings.Contains(f.Message, want) {
+				t.Errorf("got %+v, want %q", f, want)
+			}
+		})
+	}
+}
+
+func TestOnlyStatusZeroEndsAFinalPass(t *testing.T) {
+	t.Parallel()
+	const ok faultKind = "ok"
+	for _, x := range []struct {
+		res          keeper.SessionResult
+		first, final faultKind
+	}{
+		{keeper.SessionResult{}, ok, ok},
+		{keeper.SessionResult{Code: rsyncVanished}, ok, permanent},
+		{keeper.SessionResult{Code: rsyncPartial}, toolFailed, permanent},
+		{keeper.SessionResult{Code: 12}, toolFailed, toolFailed},
+		{keeper.SessionResult{Signal: "KILL"}, interrupted, interrupted},
+		{keeper.SessionResult{Message: "the keeper is being upgraded"}, interrupted, interrupted},
+	} {
+		for final, want := range map[bool]faultKind{false: x.first, true: x.final} {
+			err := tool{program: rsyncName, task: state.CopyTask{Final: final}}.outcome("n1", x.res, "")
+			if got := cmp.Or(new(Copier).faultOf(err), &fault{Kind: ok}); got.Kind != want {
+				t.Errorf("%+v with final=%t: got %+v, want %q", x.res, final, got, want)
+			}
+		}
+	}
+}
+
+func TestCopyLeavesATenthFree(t *testing.T) {
+	t.Parallel()
+	for _, x := range []struct {
+		free, bytes int64
+		fits        bool
+	}{{300, 200, true}, {300, 201, false}, {100, 0, true}, {99, 0, false}} {
+		if err := roomFor("n1", volumes.Space{Size: 1000, Free: x.free}, x.bytes); (err == nil) != x.fits {
+			t.Errorf("%+v: got %v", x, err)
+		}
+	}
+}
+
+func TestMissingToolIsRefused(t *testing.T) {
+	t.Setenv("PATH", t.TempDir())
+	c := New(Options{})
+	if f := c.faultOf(c.checkTool(t.Context(), rsyncName)); f == nil || f.Kind != permanent || !strings.Contains(f.Message, "rsync is not installed") {
+		t.Errorf("got %+v", f)
+	}
+}
+
+func TestRateIgnoresEarlierAttempts(t *testing.T) {
+	t.Parallel()
+	var p progress
+	began := time.Now()
+	p.begin(began, 500, 1000)
+	p.add(600)
+	if got := p.read(began.Add(2 * time.Second)); got.Done != 1000 || got.Total != 1000 || got.Rate != 300 {
+		t.Errorf("got %+v", got)
+	}
+}

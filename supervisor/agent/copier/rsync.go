@@ -1,0 +1,76 @@
+package copier
+
+import (
+	"strconv"
+
+	"supd/raftstore/state"
+	"supd/volumes"
+)
+
+// Each node builds the arguments of its own rsync from its own View. The destination runs the client, and the source runs
+// what that client would have started over ssh. The two lists must agree in every option that affects rsync's protocol.
+
+const rsyncName = "rsync"
+
+// offer is the source's first message. rsync's stream follows, unless the offer has a Fault.
+type offer struct {
+	Fault *fault `json:"fault,omitempty"`
+	// Bytes and Length are as in volumes.Source.
+	Bytes  int64 `json:"bytes"`
+	Length int64 `json:"length"`
+	// Owner is one of ownerNames.
+	Owner string `json:"owner,omitempty"`
+}
+
+// verdict is the source's last message. Without a Fault, its rsync has succeeded and the pass was still due after that.
+type verdict struct {
+	Fault *fault `json:"fault,omitempty"`
+	// History is set after a final pass.
+	History volumes.History `json:"history,omitzero"`
+}
+
+// senderArgs returns the source's command line. bwLimit is in bytes per second, and 0 means no limit.
+func senderArgs(dir string, final, skipLostFound bool, bwLimit int64) []string {
+	options := "-lHgDtpAXr"
+	if final {
+		options += "c"
+	}
+	// The letters after "e." are the client's features. These are the ones of rsync 3.2.0, so any later client has them.
+	args := []string{rsyncName, "--server", "--sender", options + "e.iLsfxCIv", "--inplace"}
+	if skipLostFound {
+		args = append(args, "--exclude=/lost+found")
+	}
+	if bwLimit > 0 {
+		args = append(args, "--bwlimit="+strconv.FormatInt(max(bwLimit>>10, 1), 10))
+	}
+	return append(args, ".", dir+"/")
+}
+
+// bwLimit returns a volume's share of its move's limit. The final pass has no limit, because the member is down.
+func bwLimit(v *state.View, task state.CopyTask) int64 {
+	move := task.Member.Move
+	if task.Final || move == nil || move.Limits.BWLimit == 0 {
+		return 0
+	}
+	return max(move.Limits.BWLimit/int64(len(v.CopiesOf(task.Member))), 1)
+}
+
+// receiverScript runs its arguments in the directory $0, with the link as descriptor 3. It first undoes two things that
+// --inplace cannot handle after an earlier pass: files that their owner may not write to, and hard links that the source
+// may no longer have. rsync restores both from the source.
+const receiverScript = `cd "$0" && chmod -R u+rwX . && find . ! -type d -links +1 -delete && exec "$@" 3<&0 </dev/null >&2`
+
+// remoteShell takes the place of ssh. It ignores its arguments and connects rsync to descriptor 3.
+const remoteShell = `sh -c 'exec 4<&0; cat <&4 >&3 & exec cat <&3' link`
+
+// receiverArgs returns the destination's command line. Files belong to the user that runs it, even if that is root.
+func receiverArgs(dir string, final bool, o offer) []string {
+	args := []string{"sh", "-c", receiverScript, dir, rsyncName, "-aHAX", "--no-owner", "--no-super", "--inplace", "--delete", "--blocking-io", "--rsh", remoteShell}
+	if final {
+		args = append(args, "--checksum") // a write through mmap may change neither the size nor the times of a file
+	}
+	if o.Length-o.Bytes > o.Bytes/100 { // the option slows rsync down, so it is used only if the source has holes
+		args = append(args, "--sparse", "--no-whole-file") // before 3.2.4, --sparse corrupts data unless the default is repeated
+	}
+	return append(args, "source:.", ".")
+}

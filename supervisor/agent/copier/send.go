@@ -1,0 +1,159 @@
+package copier
+
+import (
+	"context"
+	"io"
+	"time"
+
+	"supd/raftstore/state"
+	"supd/supervisor/agent/render"
+	"supd/supervisor/api"
+	"supd/supervisor/spec"
+	"supd/volumes"
+)
+
+// catchUpWait is how long a source waits for its View to become as new as the destination's.
+const catchUpWait = 2 * time.Second
+
+// served returns the pass for which node self may send a volume to node peer. That is the only one that v shows as due, so
+// a final pass is served only while the member is down in the epoch that the request names.
+func served(v *state.View, self, peer string, req api.CopyRequest) (state.CopyTask, bool) {
+	task, ok := taskOf(v, req)
+	return task, ok && task.Target.Copy.Purpose == state.ForMove && task.Target.Node == peer && task.Source.Node == self
+}
+
+// serves is served for this node's latest View.
+func (c *Copier) serves(peer string, req api.CopyRequest) (*state.View, state.CopyTask, error) {
+	v := c.o.Views.View()
+	if !c.fresh(v) {
+		return v, state.CopyTask{}, spec.Errorf(spec.CodeNoLeader, "node %s has not caught up with the leader", c.o.Host.Node)
+	}
+	task, ok := served(v, c.o.Host.Node, peer, req)
+	if !ok {
+		err := spec.Errorf(spec.CodeRefused, "no move requires node %s to send that volume to node %s now", c.o.Host.Node, peer)
+		err.Reason = spec.ReasonForbidden
+		return v, task, err
+	}
+	return v, task, nil
+}
+
+// Admit refuses a request for a volume unless the log shows that node peer must copy it now.
+func (c *Copier) Admit(ctx context.Context, peer string, req api.CopyRequest) error {
+	ctx, cancel := context.WithTimeout(ctx, catchUpWait)
+	defer cancel()
+	for {
+		changed := c.o.Views.Changed()
+		v, _, err := c.serves(peer, req)
+		if err == nil || v.Index >= req.Index {
+			return err
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return err
+		}
+	}
+}
+
+// Send serves a request that Admit has accepted, and closes conn. It returns when the pass has ended or is no longer due,
+// or when a newer request has replaced this one.
+func (c *Copier) Send(ctx context.Context, peer string, req api.CopyRequest, conn io.ReadWriteCloser) {
+	l := openLink(ctx, conn, peer, stallLimit)
+	defer l.close()
+	v, task, err := c.serves(peer, req)
+	if err == nil {
+		defer c.register(task.Target.UID, l)()
+		l.tasks.Go(func() { c.whileServed(l, req) })
+		err = c.send(l, v, task, req)
+	}
+	if err != nil {
+		c.o.Logger.Debug("stopped sending a volume", "namespace", req.Namespace, "volume", req.Volume, "err", err)
+	}
+}
+
+// register ends an earlier request for the same copy, whose link may be dead without this node having noticed.
+func (c *Copier) register(uid string, l *link) (unregister func()) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if old := c.sending[uid]; old != nil {
+		old.fail(nil)
+	}
+	c.sending[uid] = l
+	return func() {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		if c.sending[uid] == l {
+			delete(c.sending, uid)
+		}
+	}
+}
+
+// whileServed ends a link as soon as its pass is no longer due. That frees the locks for a member that starts again.
+func (c *Copier) whileServed(l *link, req api.CopyRequest) {
+	for l.ctx.Err() == nil {
+		changed := c.o.Views.Changed()
+		if _, _, err := c.serves(l.peer, req); err != nil {
+			l.fail(err)
+		}
+		select {
+		case <-changed:
+		case <-l.ctx.Done():
+		}
+	}
+}
+
+// send sends the offer, rsync's stream and the verdict. It then waits for the peer to close the link, because closing it
+// with unread data could lose the last message.
+func (c *Copier) send(l *link, v *state.View, task state.CopyTask, req api.CopyRequest) error {
+	rsync, o, err := c.startSender(l.ctx, v, task)
+	if err != nil {
+		if l.send(offer{Fault: c.faultOf(err)}) == nil {
+			_ = l.receive(io.Discard, new(struct{})) // ends with the link
+		}
+		return err
+	}
+	defer rsync.stream.Close()
+	relayed := make(chan struct{})
+	l.tasks.Go(func() {
+		defer close(relayed)
+		if l.send(o) == nil {
+			l.relay(rsync.stream)
+		}
+	})
+	l.tasks.Go(func() { l.fail(l.receive(rsync.stream, new(struct{}))) }) // the peer sends no messages
+	err = rsync.wait()
+	<-relayed
+	var h volumes.History
+	if err == nil && task.Final {
+		h, err = c.o.Pool.History(sourceClaim(v, task.Source))
+	}
+	if err == nil {
+		_, _, err = c.serves(l.peer, req)
+	}
+	if l.send(verdict{Fault: c.faultOf(err), History: h}) == nil {
+		<-l.ctx.Done()
+	}
+	return err
+}
+
+// startSender checks the source and starts its rsync.
+func (c *Copier) startSender(ctx context.Context, v *state.View, task state.CopyTask) (*process, offer, error) {
+	if err := c.checkTool(ctx, rsyncName); err != nil {
+		return nil, offer{}, err
+	}
+	s, err := c.inspect(ctx, v, task.Source)
+	if err != nil {
+		return nil, offer{}, err
+	}
+	o := offer{Bytes: s.Bytes, Length: s.Length}
+	if o.Owner, err = c.ownerName(v, task.Member, task.Source, s); err != nil {
+		return nil, o, err
+	}
+	rsync, err := c.start(ctx, tool{
+		program: rsyncName, task: task, user: render.Account{UID: s.UID, GID: s.GID}, source: &s,
+		argv: func(source, _ string) []string {
+			return senderArgs(source, task.Final, s.SkipLostFound, bwLimit(v, task))
+		},
+	})
+	return rsync, o, err
+}
