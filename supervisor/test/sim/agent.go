@@ -26,9 +26,10 @@ type agent struct {
 	index      uint64        // the leader's, in the newest answer
 	synced     bool
 
-	view      *state.View // that members were taken from
-	forgotten bool        // whether the host was forgotten then
-	members   []*tracked  // sorted by id
+	view      *state.View      // that members were taken from
+	forgotten bool             // whether the host was forgotten then
+	members   []*tracked       // sorted by id
+	passes    map[string]*pass // by the uid of the copy
 
 	acked   map[string]any // what the leader is known to have of each subject
 	waiting *state.Report
@@ -91,6 +92,7 @@ func (h *host) tickAgent() {
 			h.tidy(v)
 		}
 	}
+	a.runCopies()
 	a.report()
 }
 
@@ -157,6 +159,9 @@ func (a *agent) report() {
 				x.Path, x.Reason, x.Message = "", spec.ReasonVolumeMissing, "it is not there"
 			}
 			r.Volumes = append(r.Volumes, x)
+		}
+		if x, ok := a.copyReport(v); ok && a.acked[v.UID] != any(x) {
+			say[v.UID], r.Volumes = x, append(r.Volumes, x)
 		}
 	}
 	if len(say) == 0 {

@@ -36,6 +36,7 @@ type checker struct {
 
 	startedUpTo map[string]uint64  // the highest epoch that ran, by identity
 	homes       map[string]homeDir // by identity + template, once used
+	lastWrite   map[string]uint64  // the write that each directory must hold, by uid
 	idle        bool
 	accepted    map[string]int // entries by kind, to know what walks reach
 	forgotten   map[string]bool
@@ -48,12 +49,13 @@ type checker struct {
 }
 
 type nodeRecord struct {
-	id, boot string
-	state    string
-	cordoned bool
-	draining bool
-	run      string
-	seq      uint64
+	id, boot   string
+	state      string
+	cordoned   bool
+	draining   bool
+	drainMoves bool // the drain moves members with volumes
+	run        string
+	seq        uint64
 }
 
 type setRecord struct {
@@ -109,23 +111,25 @@ func (s *setRecord) budget() int {
 }
 
 type memberRecord struct {
-	set         string
-	ordinal     int
-	node        string
-	wish        state.Desired
-	epoch       uint64
-	revision    string
-	restartUpTo uint64
-	seen        state.Observation
-	readySince  time.Time
-	asked       *askRecord
-	held        bool
-	fresh       bool   // new volumes since it ran
-	probes      uint64 // the entry that gave it others while it runs
-	trying      bool   // they have not passed yet
-	left        bool   // by its onLeave hook, as the log has it
-	stop        *stopRecord
-	requested   bool // its present epoch was stopped for an operator
+	set            string
+	ordinal        int
+	node           string
+	wish           state.Desired
+	epoch          uint64
+	revision       string
+	restartUpTo    uint64
+	seen           state.Observation
+	readySince     time.Time
+	asked          *askRecord
+	held           bool
+	fresh          bool   // new volumes since it ran
+	probes         uint64 // the entry that gave it others while it runs
+	trying         bool   // they have not passed yet
+	left           bool   // by its onLeave hook, as the log has it
+	stop           *stopRecord
+	requested      bool             // its present epoch was stopped for an operator
+	move           *state.BeginMove // the move or rebuild in progress
+	stoppedForMove bool
 }
 
 func (m *memberRecord) name() string { return spec.MemberName(m.set, m.ordinal) }
@@ -159,9 +163,11 @@ type volumeRecord struct {
 	aside               bool   // a newer one has its name
 	released            bool   // before that: a host that lags may still put it into the trash, where it is kept
 	trashed             bool
-	made                bool // reported
-	back                bool // by a restore, without its directory
-	missing             bool // as its node last reported
+	made                bool   // reported
+	back                bool   // by a restore, without its directory
+	missing             bool   // as its node last reported
+	source              string // the uid of the directory that it was copied from
+	snapshot            bool
 }
 
 type homeDir struct{ host, uid string }
@@ -172,7 +178,7 @@ func newChecker(w *World) *checker {
 		members: map[string]*memberRecord{}, volumes: map[string]*volumeRecord{}, ips: map[string]string{},
 		epochs: map[uint64]string{}, startedUpTo: map[string]uint64{}, homes: map[string]homeDir{},
 		accepted: map[string]int{}, forgotten: map[string]bool{}, kept: map[string]*keptNode{}, vouched: map[string]uint64{},
-		deleted: map[string]*setRecord{}, adopting: map[string]string{},
+		deleted: map[string]*setRecord{}, adopting: map[string]string{}, lastWrite: map[string]uint64{},
 	}
 }
 
@@ -220,6 +226,10 @@ func (c *checker) commit(b []byte, stray bool) state.Result {
 	}
 	c.take(e, res, stray)
 	c.checkBackups()
+	if c.w.copies != nil && res.Changed {
+		c.followCopies(e.Cmd)
+		c.checkLive()
+	}
 	return res
 }
 
@@ -384,7 +394,7 @@ func (c *checker) arrived() bool { return c.missing() == "" }
 
 // missing says what is not as wished, or "".
 func (c *checker) missing() string {
-	out := c.unfinishedBackups()
+	out := append(c.unfinishedBackups(), c.unended()...)
 	running := map[string]*process{}
 	for _, h := range c.w.hosts {
 		maps.Copy(running, h.procs)

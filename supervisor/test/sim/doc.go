@@ -15,14 +15,19 @@
 // operators change the liveness probes of running sets, to correct and to wrong ones. In three of seven
 // (stop.go) they also stop and start sets and members, undelete sets, and abandon and adopt directories.
 //
+// In two of seven (copy.go) they move and rebuild members, drain nodes with their volumes, and snapshot and restore sets.
+// A directory holds the number of its last write. Hosts run each pass of a copy in several steps, and lose unsynced data
+// with their power.
+//
 // [World.Late] is a second scenario: with default settings it rolls out a revision whose program dies after up to a
 // minute, on one member or on all.
 //
 // # The checker
 //
-// The checker judges every step by [Properties], S1 to S15 among them. It keeps a record of its own, made from accepted
+// The checker judges every step by [Properties], S1 to S15, D1 and D2 among them. It keeps a record of its own, made from accepted
 // entries (take.go) and from what processes and directories did (watch.go). It asks the state under test only whether
-// an entry is accepted, for hashes and published names to compare, and which directories an adoption has chosen.
+// an entry is accepted, for hashes and published names to compare, which directories an adoption has chosen, and which
+// copies exist.
 //
 // S1, that no member runs twice, rests on three rules:
 //   - A process may run only while its epoch was neither given up nor taken over, so no other node may start it.

@@ -49,6 +49,8 @@ type host struct {
 type dir struct {
 	uid, identity, template string
 	claim                   uint64
+	write                   uint64 // the number of the last write that it holds, or torn
+	unsynced                bool   // a copy has written data that a power cut would lose
 	trashed                 bool
 	used                    bool // a process has run on it
 	marked                  bool // says on disk that it was abandoned
@@ -160,6 +162,7 @@ func (w *World) powerOff(h *host) {
 	}
 	h.up, h.until, h.orphaned = false, -1, true
 	h.boots++
+	h.loseUnsynced()
 }
 
 func (w *World) powerOn(h *host) {

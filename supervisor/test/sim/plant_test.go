@@ -44,7 +44,7 @@ func TestPlantedBugsAreFound(t *testing.T) {
 				for _, o := range w.ops {
 					o.hooked = p.hooks
 				}
-				w.simpleRollouts, w.probing, w.interventions = !p.wide, nil, nil // bugs of probes and of stops have their own worlds
+				w.simpleRollouts, w.probing, w.interventions, w.copies = !p.wide, nil, nil, nil // bugs of probes, stops and copies have their own worlds
 				if p.world != nil {
 					p.world(w)
 				}
@@ -77,5 +77,5 @@ func (p plant) machine() Machine {
 }
 
 func plants() []plant {
-	return slices.Concat(plantsInApply(), plantsInPlan(), plantsInInterventions())
+	return slices.Concat(plantsInApply(), plantsInPlan(), plantsInInterventions(), plantsInCopies())
 }

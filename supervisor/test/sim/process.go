@@ -115,6 +115,7 @@ func (h *host) tickProcesses() {
 	w := h.w
 	for _, id := range slices.Sorted(maps.Keys(h.procs)) {
 		p := h.procs[id]
+		w.write(p)
 		p.changeConsent(w)
 		switch {
 		case p.fence && w.now >= h.until-killBefore && !w.planted.KeeperEndsNothing && !(w.planted.FenceNeedsKeeper && h.orphaned):

@@ -58,13 +58,18 @@ func (c *checker) reshape(k string, s *setRecord, was []spec.VolumeSpec, uid str
 				continue
 			}
 			name := spec.VolumeName(vs.Name, m.set, m.ordinal)
-			sum := sha256.Sum256([]byte(uid + "/" + name))
-			c.bind(id, name, state.Slot{Node: m.node, VolumeUIDs: map[string]string{vs.Name: hex.EncodeToString(sum[:16])}}, vs.Name)
+			c.bind(id, name, state.Slot{Node: m.node, VolumeUIDs: map[string]string{vs.Name: derivedUID(uid, name)}}, vs.Name)
 		}
 		if m.epoch == 0 {
 			c.settle(id, s, s.next(m))
 		}
 	}
+}
+
+// derivedUID is the uid of a volume that an entry creates. seed is the entry's own ID.
+func derivedUID(seed, volume string) string {
+	sum := sha256.Sum256([]byte(seed + "/" + volume))
+	return hex.EncodeToString(sum[:16])
 }
 
 // hold checks that a start has the volumes of its revision (S4), and retains those that the definition does not name

@@ -21,7 +21,7 @@ func (w *World) intervene() {
 	o := w.ops[r.IntN(len(w.ops))]
 	switch n := r.IntN(20); {
 	case n < 4:
-		w.wish(w.stop(o.name))
+		w.wish(w.stop(o.name, r))
 	case n < 6:
 		if starts := w.starts(); len(starts) > 0 {
 			w.wish(starts[r.IntN(len(starts))])
@@ -38,8 +38,7 @@ func (w *World) intervene() {
 }
 
 // stop returns the stop of a set or of one of its members. It often accepts the unhealthy members.
-func (w *World) stop(set string) state.Command {
-	r := w.interventions
+func (w *World) stop(set string, r *rand.Rand) state.Command {
 	c := &state.SetStopped{Namespace: namespace, Set: set, Stopped: true, Unconfirmed: w.silentMembers()}
 	if r.IntN(2) == 0 {
 		c.Ordinal = new(r.IntN(3))
@@ -53,7 +52,7 @@ func (w *World) stop(set string) state.Command {
 	return c
 }
 
-// starts returns the commands that end every stop.
+// starts returns the commands that end every stop. A snapshot or restore must end without that help.
 func (w *World) starts() (out []state.Command) {
 	for _, o := range w.ops {
 		k := namespace + "/" + o.name
@@ -61,7 +60,7 @@ func (w *World) starts() (out []state.Command) {
 		if s == nil || s.deleting {
 			continue
 		}
-		if s.stop != nil {
+		if s.stop != nil && (!w.faultsOver || w.check.ref.SetCopyOf(namespace, o.name) == nil) {
 			out = append(out, &state.SetStopped{Namespace: namespace, Set: o.name})
 		}
 		ordinals := slices.Sorted(maps.Keys(s.keptStops))

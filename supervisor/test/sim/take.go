@@ -39,11 +39,15 @@ func (c *checker) take(e state.Entry, res state.Result, stray bool) {
 		c.nodes[x.Name].state = x.State
 	case *state.CordonNode:
 		if n := c.nodes[x.Name]; n.cordoned != x.Cordon {
-			n.cordoned, n.draining = x.Cordon, false
+			n.cordoned, n.draining, n.drainMoves = x.Cordon, false, false
 		}
 	case *state.DrainNode:
 		n := c.nodes[x.Name]
-		n.cordoned, n.draining = true, true
+		n.cordoned, n.draining, n.drainMoves = true, true, n.drainMoves || x.Move != nil
+	case *state.BeginMove:
+		c.members[key(x.Namespace, x.Set, x.Ordinal)].move = x
+	case *state.SwitchVolumes:
+		c.takeSwitch(x)
 	case *state.SetFrozen:
 		c.frozen = x.Frozen
 	case *state.PutSet:
@@ -156,7 +160,8 @@ func (c *checker) checkFrozen(cmd state.Command) {
 			return
 		}
 	case *state.StartMember, *state.Reserve, *state.Place, *state.KeepMember, *state.DropMember, *state.DropSet,
-		*state.EmptyVolume, *state.DeleteMember, *state.ReleaseVolume, *state.AskHook, *state.StartHeld, *state.LetGo, *state.FollowRevision:
+		*state.EmptyVolume, *state.DeleteMember, *state.ReleaseVolume, *state.AskHook, *state.StartHeld, *state.LetGo, *state.FollowRevision,
+		*state.BeginMove, *state.BeginSnapshot, *state.BeginRestore, *state.SwitchVolumes:
 	default:
 		return
 	}
@@ -346,7 +351,7 @@ func (c *checker) takeStart(x *state.StartMember) {
 	c.epochs[c.lastEp] = id
 	c.gone(id, "may be started anew")
 	c.checkNotStopped(x.Namespace+"/"+x.Set, m)
-	if c.draining(m.node) {
+	if c.drainStops(m) {
 		c.fail("drain", "%s may be started on %s, which is being drained", id, m.node)
 	}
 	if !m.down() || m.wish == state.DesiredGone {
@@ -389,8 +394,13 @@ func (c *checker) takeStop(x *state.StopMember, stray bool) {
 	case x.Why == state.WhyRequested:
 		c.takeRequested(s, m, x)
 	case x.Why == state.WhyDrain:
-		if !c.draining(m.node) {
+		if !c.drainStops(m) {
 			c.fail("drain", "%s is stopped for a drain of %s, which nobody wants", id, m.node)
+		}
+		c.checkBudget(k, s, m)
+	case x.Why == state.WhyMove:
+		if m.stoppedForMove = true; m.move == nil {
+			c.fail("S6", "%s is stopped for a move that is not in progress", id)
 		}
 		c.checkBudget(k, s, m)
 	case s.paused:
@@ -539,6 +549,9 @@ func (c *checker) takeReport(x *state.Report) {
 			v.phase, v.undo, v.trashed = spec.VolumeRetained, false, false
 			if v.given {
 				v.phase = spec.VolumeAbandoned
+			}
+			if v.snapshot {
+				v.phase = spec.VolumeSnapshot
 			}
 		case r.Event == state.VolumeEmptied && v.emptying:
 			delete(c.volumes, k)

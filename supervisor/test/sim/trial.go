@@ -13,7 +13,7 @@ import (
 func (c *checker) checkTrial(x *state.StopMember, now time.Time) {
 	k := x.Namespace + "/" + x.Set
 	s, m := c.sets[k], c.members[key(x.Namespace, x.Set, x.Ordinal)]
-	if s == nil || m == nil || x.Gone || x.Flapping || x.Budget <= 0 || x.Why == state.WhyDrain || !m.ready() {
+	if s == nil || m == nil || x.Gone || x.Flapping || x.Budget <= 0 || x.Why == state.WhyDrain || x.Why == state.WhyMove || !m.ready() {
 		return
 	}
 	var doubted []string

@@ -72,6 +72,7 @@ func (c *checker) use(h *host, p *process, d *dir) {
 	if d.identity != p.identity {
 		c.fail("S3", "%s starts on the directory of %s", p.identity, d.identity)
 	}
+	c.checkContent(p, d)
 	k := p.identity + " " + d.template
 	if home, ok := c.homes[k]; ok && home != (homeDir{h.name, d.uid}) {
 		c.fail("S4", "%s had its %s in %v and starts with %s on %s", p.identity, d.template, home, d.uid, h.name)
@@ -131,6 +132,7 @@ func (c *checker) emptied(h *host, d *dir) {
 		c.fail("S3", "%s empties %s of %s, which the log has not given up", h.name, d.uid, d.identity)
 	}
 	c.unhome(d.uid)
+	delete(c.lastWrite, d.uid)
 }
 
 // unheard reports whether a directory was abandoned as missing, and its host, which has it again, has not applied that
@@ -168,7 +170,7 @@ func (c *checker) planned(h *host, out plan.Plan) {
 	acts := map[string]bool{} // sets with a command
 	starts := map[string]bool{}
 	keeps := map[string]bool{}
-	stops := map[string]bool{} // sets whose plan is a stop for an operator, after which they are planned again
+	stops := map[string]bool{} // sets whose plan is a stop for an operator or the end of a copy, after which they are planned again
 	for _, cmd := range out.Commands {
 		switch x := cmd.(type) {
 		case *state.StartMember:
@@ -180,6 +182,12 @@ func (c *checker) planned(h *host, out plan.Plan) {
 			c.allAgreed(x)
 			stops[x.Namespace+"/"+x.Set] = stops[x.Namespace+"/"+x.Set] || x.Why == state.WhyRequested
 			c.checkTrial(x, now)
+		case *state.SwitchVolumes:
+			acts[x.Namespace+"/"+x.Set], stops[x.Namespace+"/"+x.Set] = true, true
+		case *state.CancelCopy:
+			acts[x.Namespace+"/"+x.Set], stops[x.Namespace+"/"+x.Set] = true, true
+		case *state.BeginMove:
+			acts[x.Namespace+"/"+x.Set] = true
 		case *state.KeepMember:
 			acts[x.Namespace+"/"+x.Set], keeps[key(x.Namespace, x.Set, x.Ordinal)] = true, true
 		case *state.AskHook:
@@ -271,10 +279,10 @@ func (c *checker) repairs(k string, starts, keeps map[string]bool) {
 			}
 		case c.awaitsFailover(s, m) && !starts[id]:
 			c.fail("S9", "%s has ended with the lease of %s, which is Lost, and is not taken over", id, m.node)
-		case m.stop != nil, lastStops:
+		case m.stop != nil, m.stoppedForMove, lastStops:
 		case s.positions(): // all may have to wait for one
 		case c.unbound(s, m): // what it would start with needs a directory that was given up
-		case m.epoch != 0 && m.down() && c.nodeReady(m) && !c.draining(m.node) && !starts[id]:
+		case m.epoch != 0 && m.down() && c.nodeReady(m) && !c.drainStops(m) && !starts[id]:
 			c.fail("S9", "%s ran before, is down on a ready node and is not started", id)
 		}
 	}
@@ -309,6 +317,8 @@ func (c *checker) unfinished(k string) string {
 		}
 		have++
 		switch {
+		case m.move != nil:
+			return m.name() + " is to be moved"
 		case m.epoch == 0:
 			return m.name() + " was never started"
 		case m.wish != state.DesiredRun || m.down():

@@ -48,6 +48,7 @@ type Planted struct {
 	KeeperRevivesDead  bool // a new keeper restarts members that died while none ran
 	LeaderUsesOwnLease bool // leaders ignore that an earlier leader's leases may be longer
 	UsesOldConsent     bool // leaders plan with old mayStop answers, and agents report no change
+	SkipsSync          bool // agents report a copy as complete without syncing it
 }
 
 // World is a whole cluster and its operators. It is not for concurrent use.
@@ -87,6 +88,9 @@ type World struct {
 	probing *rand.Rand
 	// interventions draws stops, starts, undeletes and adoptions, in three of seven worlds.
 	interventions *rand.Rand
+	// copies draws moves, rebuilds, snapshots and restores, in two of seven worlds.
+	copies *rand.Rand
+	writes uint64 // the number of the latest write of any process
 	// backups is nil unless EnableBackups was called.
 	backups *backupWorld
 	saved   []*saved          // snapshots that operators keep
@@ -115,6 +119,9 @@ func NewWorld(seed uint64, m Machine) *World {
 	}
 	if seed%7 < 3 {
 		w.enableInterventions()
+	}
+	if seed%7 == 2 || seed%7 == 3 {
+		w.enableCopies()
 	}
 	w.check = newChecker(w)
 	w.faultRate = []float64{0.1, 0.5, 1, 1, 2}[w.rng.IntN(5)]
@@ -225,6 +232,7 @@ func (w *World) turn() {
 		w.snapshots()
 		w.intervene()
 		w.requestBackup()
+		w.requestCopies()
 	}
 	for _, h := range w.hosts {
 		h.tickProcesses()

@@ -1,0 +1,207 @@
+package sim
+
+import (
+	"fmt"
+	"math"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"supd/raftstore/state"
+	"supd/supervisor/spec"
+)
+
+// enableCopies lets operators move, rebuild, snapshot and restore in this world.
+func (w *World) enableCopies() { w.copies = rand.New(rand.NewPCG(w.seed, 7)) }
+
+// requestCopies sometimes requests or cancels one of those operations, or stops or starts what they act on.
+func (w *World) requestCopies() {
+	r := w.copies
+	if r == nil || r.Float64() > 0.35 {
+		return
+	}
+	set := w.ops[r.IntN(len(w.ops))].name
+	members := w.check.ref.SetMembers(namespace, set)
+	if len(members) == 0 {
+		return
+	}
+	m, node := members[r.IntN(len(members))], w.hosts[r.IntN(len(w.hosts))].name
+	limits := state.MoveLimits{MaxDowntime: spec.Duration(time.Duration(2+r.IntN(30)) * time.Second)}
+	move := &state.BeginMove{Namespace: namespace, Set: set, Ordinal: m.Ordinal, Operation: w.uid("op"), To: node, Limits: limits}
+	switch n := r.IntN(20); {
+	case w.check.ref.BeingCopied(m):
+		w.disturbCopy(m)
+	case w.check.stopHolds(namespace+"/"+set) && n < 10:
+		w.wish(w.snapshotOrRestore(set))
+	case w.check.ref.StopOf(m) != nil && n >= 16:
+		w.start(m)
+	case n < 3:
+		w.wish(w.stop(set, r))
+	case n < 7:
+		if move.Rebuild = true; r.IntN(2) == 0 {
+			move.To = m.Node
+		}
+		w.wish(move)
+	case n < 8:
+		w.wish(&state.DrainNode{Name: m.Node, Move: &limits})
+	case n < 9:
+		w.wish(&state.CordonNode{Name: node})
+	case n < 10:
+		phase := []string{spec.VolumeAbandoned, spec.VolumeSnapshot}[r.IntN(2)]
+		w.wish(&state.ReleaseVolume{Namespace: namespace, Name: w.volume(phase), At: birth.Add(w.now + trashKeep)})
+	default:
+		w.wish(move)
+	}
+}
+
+// snapshotOrRestore picks a snapshot's name, and restores it if it exists.
+func (w *World) snapshotOrRestore(set string) state.Command {
+	name := fmt.Sprint("snapshot-", w.copies.IntN(4)/3)
+	if _, exists := w.check.ref.SnapshotNamed(namespace, set, name); exists {
+		return &state.BeginRestore{Namespace: namespace, Set: set, Snapshot: name, Operation: w.uid("op")}
+	}
+	return &state.BeginSnapshot{Namespace: namespace, Set: set, Name: name, Operation: w.uid("op")}
+}
+
+// disturbCopy sometimes cancels the operation that involves m, or starts m in the middle of it.
+func (w *World) disturbCopy(m *state.Member) {
+	switch n, op := w.copies.IntN(10), w.check.ref.SetCopyOf(namespace, m.Set); {
+	case n == 0 && op != nil:
+		w.wish(&state.CancelCopy{Namespace: namespace, Set: m.Set, Operation: op.Operation})
+	case n == 0:
+		w.wish(&state.CancelCopy{Namespace: namespace, Set: m.Set, Ordinal: &m.Ordinal, Operation: m.Move.Operation})
+	case n == 1 || n < 6 && op == nil:
+		w.start(m)
+	}
+}
+
+// start ends the stop that applies to m, if there is one.
+func (w *World) start(m *state.Member) {
+	switch stop := w.check.ref.StopOf(m); {
+	case stop == nil:
+	case stop == m.Stopped:
+		w.wish(&state.SetStopped{Namespace: namespace, Set: m.Set, Ordinal: &m.Ordinal})
+	default:
+		w.wish(&state.SetStopped{Namespace: namespace, Set: m.Set})
+	}
+}
+
+// torn is the content of a directory that is partly copied, or that lost unsynced data with its host's power.
+const torn = math.MaxUint64
+
+// pass is one run of the copy tool. It ends with the agent that runs it.
+type pass struct {
+	final  bool
+	epoch  uint64 // the member's when the pass began
+	next   passStep
+	report state.VolumeReport
+}
+
+// passStep is a step of a pass. A host can die between any two.
+type passStep int
+
+const (
+	createTarget passStep = iota
+	beginTransfer
+	endTransfer
+	syncTarget
+	reportCopy
+	passEnded
+)
+
+// runCopies takes one step of each pass that the View requires of this host, and drops the others.
+func (a *agent) runCopies() {
+	h, old := a.h, a.passes
+	a.passes = map[string]*pass{}
+	for v := range h.view.Copies() {
+		task, due := h.view.CopyTaskOf(v)
+		if v.Node != h.name || !due {
+			continue
+		}
+		p := old[v.UID]
+		if p == nil || p.final != task.Final || p.final && p.epoch != task.Member.Epoch {
+			p = &pass{final: task.Final, epoch: task.Member.Epoch, report: state.VolumeReport{Namespace: v.Namespace, Name: v.Name(), UID: v.UID}}
+		}
+		if a.passes[v.UID] = p; p.next != passEnded {
+			h.advance(p, task)
+		}
+	}
+}
+
+// advance takes the next step of a pass. A pass that is interrupted begins again.
+func (h *host) advance(p *pass, task state.CopyTask) {
+	w, target := h.w, h.dirs[task.Target.UID]
+	source, reachable := h.sourceOf(task)
+	switch {
+	case !reachable || target != nil && target.away:
+		p.end(createTarget, state.VolumeTrouble, spec.ReasonCopyInterrupted)
+		return
+	case source == nil || source.trashed || !w.faultsOver && w.copies.IntN(100) == 0:
+		p.end(passEnded, state.VolumeCopyFailed, spec.ReasonCopyFailed)
+		return
+	}
+	step := p.next
+	p.end(step+1, state.VolumeCopying, "")
+	switch {
+	case step == createTarget && target == nil:
+		h.dirs[task.Target.UID] = &dir{uid: task.Target.UID, identity: source.identity, template: source.template, marked: true, write: torn}
+	case step == beginTransfer && target.write != source.write: // the tool leaves equal content alone
+		target.write, target.unsynced = torn, true
+	case step == endTransfer:
+		target.unsynced = target.unsynced || target.write != source.write
+		target.write, target.claim, target.used = source.write, source.claim, source.used
+		if w.say("%s has copied write %d from %s to %s (final=%v)", h.name, source.write, source.uid, target.uid, p.final); !p.final {
+			p.end(passEnded, state.VolumePrimed, "")
+		}
+	case step == syncTarget:
+		target.unsynced = target.unsynced && w.planted.SkipsSync
+	case step == reportCopy:
+		p.end(passEnded, state.VolumeCopied, "")
+		p.report.Epoch, p.report.Path = p.epoch, "/"+target.uid
+	}
+}
+
+// end notes the outcome of a step.
+func (p *pass) end(next passStep, event, reason string) {
+	p.next, p.report.Event, p.report.Reason, p.report.Message = next, event, reason, reason
+}
+
+// sourceOf returns the directory that a pass reads, or nil if its host does not have it. reachable is false if that host
+// does not respond or cannot serve the directory yet.
+func (h *host) sourceOf(task state.CopyTask) (source *dir, reachable bool) {
+	from := h.w.hosts[slices.IndexFunc(h.w.hosts, func(o *host) bool { return o.name == task.Source.Node })]
+	if from != h && (!from.talks() || h.cut) {
+		return nil, false
+	}
+	source = from.dirs[task.Source.UID]
+	if p := from.procs[identity(task.Member)]; p != nil && task.Final && h.w.check.excused(from, p) {
+		return nil, false // the log has it as stopped only because an operator vouched for that
+	}
+	return source, source == nil || !source.away
+}
+
+// copyReport returns what the View does not know yet about a pass of this host.
+func (a *agent) copyReport(v *state.Volume) (state.VolumeReport, bool) {
+	if p := a.passes[v.UID]; p != nil && !v.Shows(p.report) {
+		return p.report, true
+	}
+	return state.VolumeReport{}, false
+}
+
+// write has a process write to each of its directories. It syncs its own writes, but not what was copied there before.
+func (w *World) write(p *process) {
+	w.writes++
+	for _, d := range p.dirs {
+		w.check.lastWrite[d.uid] = w.writes
+		d.write = w.writes
+	}
+}
+
+// loseUnsynced damages the directories whose data had not reached the disk when the host lost power.
+func (h *host) loseUnsynced() {
+	for _, d := range h.dirs {
+		if d.unsynced {
+			d.write, d.unsynced = torn, false
+		}
+	}
+}
