@@ -215,7 +215,8 @@ func story() []state.Command {
 	all = append(all, trustStory()...)
 	all = append(all, namespaceStory()...)
 	all = append(all, stopStory()...)
-	return append(all, backupStory(all)...)
+	all = append(all, backupStory(all)...)
+	return append(all, copyStory(all)...)
 }
 
 // unnumbered is a definition that does not say how many members there are, and that a rollout need not wait.

@@ -61,7 +61,7 @@ func (w *largeWalk) try(err *spec.Error) {
 func (w *largeWalk) disturb() {
 	s, members := w.v.Set("default", "web"), w.v.SetMembers("default", "web")
 	m := members[w.random.IntN(len(members))]
-	switch w.random.IntN(11) {
+	switch w.random.IntN(14) {
 	case 0, 1:
 		w.define(s.Replicas(), fmt.Sprint("p", w.random.IntN(3)))
 	case 2, 3:
@@ -82,6 +82,10 @@ func (w *largeWalk) disturb() {
 		w.try(w.apply(&state.DrainNode{Name: m.Node}))
 	case 10:
 		w.try(w.apply(&state.AbandonVolume{Namespace: "default", Name: "data-" + m.Name(), Missing: true}))
+	case 11, 12:
+		w.try(w.apply(w.moveOf(m.Ordinal, fmt.Sprint("n", 1+w.random.IntN(3)))))
+	case 13:
+		w.try(w.apply(&state.DrainNode{Name: m.Node, Move: &oneMinuteDown}))
 	}
 }
 
@@ -117,6 +121,14 @@ func (w *largeWalk) step() bool {
 			if busy = true; w.random.IntN(8) > 0 {
 				w.say(phase, m.Ordinal)
 			}
+		}
+	}
+	for vol := range w.v.Copies() {
+		task, due := w.v.CopyTaskOf(vol)
+		if busy = busy || due; due && task.Final {
+			w.seeCopies(vol.Ordinal, state.VolumeCopied, "")
+		} else if due {
+			w.seeCopies(vol.Ordinal, state.VolumePrimed, "")
 		}
 	}
 	return busy
