@@ -29,15 +29,16 @@ func TestEveryCommandHasItsTraits(t *testing.T) {
 func TestCommandsThatAFrozenClusterRefuses(t *testing.T) {
 	t.Parallel()
 	var got []string
-	for _, c := range append(state.Commands(), &state.StopMember{Why: state.WhyShutdown}, &state.UndoRollout{Auto: true}) {
+	for _, c := range append(state.Commands(), &state.StopMember{Why: state.WhyShutdown}, &state.UndoRollout{Auto: true}, &state.CancelCopy{Failure: "the disk is full"}) {
 		if state.TraitsOf(c).WhenFrozen == state.Refused {
 			got = append(got, state.Kind(c))
 		}
 	}
 	slices.Sort(got)
 	want := []string{
-		"AskHook", "DeleteMember", "DropMember", "DropSet", "EmptyVolume", "FollowRevision", "KeepMember", "LetGo", "MarkFormed",
-		"Place", "ReleaseVolume", "Reserve", "SetCurrent", "StartHeld", "StartMember", "StopMember", "TakeOver", "UndoRollout",
+		"AskHook", "BeginMove", "BeginRestore", "BeginSnapshot", "CancelCopy", "DeleteMember", "DropMember", "DropSet", "EmptyVolume",
+		"FollowRevision", "KeepMember", "LetGo", "MarkFormed", "Place", "ReleaseVolume", "Reserve", "SetCurrent", "StartHeld",
+		"StartMember", "StopMember", "SwitchVolumes", "TakeOver", "UndoRollout",
 	}
 	if !slices.Equal(got, want) {
 		t.Errorf("a frozen cluster refuses %q, want %q", got, want)
