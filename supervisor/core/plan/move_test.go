@@ -150,7 +150,7 @@ func TestWhatCancelsAMove(t *testing.T) {
 		then    []string
 	}{
 		{name: "nearly the downtime limit", stopped: true, happens: func(b *fixture) { b.now = b.now.Add(time.Minute - 1) }},
-		{name: "the downtime limit", stopped: true, happens: func(b *fixture) { b.now = b.now.Add(time.Minute) }, failure: "downtime limit of 1m", then: []string{"start 1"}},
+		{name: "the downtime limit", stopped: true, happens: func(b *fixture) { b.now = b.now.Add(time.Minute) }, failure: "downtime limit of 60s", then: []string{"start 1"}},
 		{name: "a long first pass", happens: func(b *fixture) { b.now = b.now.Add(24 * time.Hour) }},
 		{name: "a failed copy", stopped: true, happens: func(b *fixture) { b.seeCopies(1, state.VolumeCopyFailed, "DiskFull") }, failure: "DiskFull", then: []string{"start 1"}},
 		{name: "a lost destination during the stop", stopped: true, happens: lostFor("n3", 0), failure: "n3 was declared Lost", then: []string{"start 1"}},
