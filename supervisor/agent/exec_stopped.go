@@ -102,7 +102,7 @@ func (a *Agent) runLocked(ctx context.Context, part reconcile.Part, t keeper.Too
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 	for _, p := range part.Template.Processes {
-		if err := a.o.Keeper.Forget(ctx, t.Member, p.Name); err != nil {
+		if err := a.o.Keeper.Forget(ctx, t.Member, p.Name); err != nil && !errors.Is(err, keeper.ErrNotFound) {
 			return nil, err
 		}
 	}
