@@ -35,7 +35,11 @@ func TestEveryHookValueIsCarried(t *testing.T) {
 			continue
 		}
 		var results HookResults
-		reflect.ValueOf(&results).Elem().FieldByIndex(field.Index).Set(reflect.New(field.Type.Elem()))
+		value := reflect.New(field.Type.Elem())
+		if field.Type.Kind() == reflect.Slice {
+			value = reflect.MakeSlice(field.Type, 1, 1)
+		}
+		reflect.ValueOf(&results).Elem().FieldByIndex(field.Index).Set(value)
 		var obs state.Observation
 		HookResults{}.With(results).With(HookResults{}).addTo(&obs)
 		if !reflect.DeepEqual(ResultsOf(obs), results) {
