@@ -239,7 +239,7 @@ func (a *app) printMovePlan(p *client.MovePlan) {
 		return
 	}
 	if p.Move.Rebuild {
-		a.statusField("volumes", strings.Join(p.Volumes, ", ")+" would be kept, and replaced with empty volumes")
+		a.statusField("volumes", strings.Join(p.Volumes, ", ")+" (kept until released)")
 		return
 	}
 	a.statusField("volumes", strings.Join(p.Volumes, ", "))

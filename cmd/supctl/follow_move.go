@@ -66,8 +66,8 @@ func movingVerdict(m *spec.Member, w *spec.Wait) verdict {
 	case move.Stage == spec.MoveFinishing && !move.Rebuild && m.Status.Phase == spec.MemberStopped:
 		v.note = "stopped, copying the remaining changes"
 	}
-	if move.Transfer != nil {
-		v.detail = transferWord(*move.Transfer)
+	if v.transfer.DoneBytes > 0 {
+		v.detail = transferWord(*v.transfer)
 	}
 	return v
 }

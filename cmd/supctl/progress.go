@@ -29,6 +29,8 @@ type progressLine struct {
 	done, total int64
 	// Without a terminal, a change of note is always printed, and a change of detail only after plainPause.
 	note, detail string
+	// transfer means that a narrow terminal omits the subject, to leave room for the rate.
+	transfer bool
 }
 
 func (l progressLine) text() string {
@@ -61,7 +63,7 @@ func (p *progress) showVerdict(subject string, object json.RawMessage, v verdict
 		l.done, l.total = int64(o.Status.Progress.Done), int64(o.Status.Progress.Total)
 	}
 	if v.transfer != nil {
-		l.done, l.total = v.transfer.DoneBytes, v.transfer.TotalBytes
+		l.done, l.total, l.transfer = v.transfer.DoneBytes, v.transfer.TotalBytes, v.transfer.TotalBytes > 0
 	}
 	p.show(l)
 }
@@ -83,7 +85,10 @@ func (p *progress) show(l progressLine) {
 		text = bar(l.done, l.total) + " " + text
 	}
 	width, _, _ := terminalSize(p.w)
-	fmt.Fprintf(p.w, "\r\x1b[K%s", fit(printable(l.subject+": "+text), width-1))
+	if full := l.subject + ": " + text; !l.transfer || len(full) < width {
+		text = full
+	}
+	fmt.Fprintf(p.w, "\r\x1b[K%s", fit(printable(text), width-1))
 	p.open = true
 }
 

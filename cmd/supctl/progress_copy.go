@@ -40,7 +40,8 @@ func (m *copyMeter) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// transferWord describes a copy's amount, rate and remaining time, as far as they are known.
+// transferWord describes a copy's remaining time, amount and rate, as far as they are known. A narrow terminal cuts off
+// the end, so the time comes first.
 func transferWord(t spec.Transfer) string {
 	amount := human.Bytes(t.DoneBytes)
 	if t.TotalBytes > 0 { // archive headers and growing files make the amount larger than the total
@@ -51,7 +52,7 @@ func transferWord(t spec.Transfer) string {
 	}
 	text := amount + ", " + human.Bytes(t.BytesPerSecond) + "/s"
 	if left := t.TotalBytes - t.DoneBytes; left > 0 {
-		text += ", " + human.Duration(time.Duration((left-1)/t.BytesPerSecond+1)*time.Second) + " left"
+		text = human.Duration(time.Duration((left-1)/t.BytesPerSecond+1)*time.Second) + " left, " + text
 	}
 	return text
 }

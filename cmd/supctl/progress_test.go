@@ -63,7 +63,7 @@ func TestOnlyLongCopiesShowProgress(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if want := "dump: copying (10.0 KiB of 20.0 KiB, 1.0 KiB/s, 10s left)\n"; out.String() != want {
+	if want := "dump: copying (10s left, 10.0 KiB of 20.0 KiB, 1.0 KiB/s)\n"; out.String() != want {
 		t.Errorf("got %q, want %q", out.String(), want)
 	}
 }
