@@ -14,65 +14,106 @@ import (
 // enableCopies lets operators move, rebuild, snapshot and restore in this world.
 func (w *World) enableCopies() { w.copies = rand.New(rand.NewPCG(w.seed, 7)) }
 
-// requestCopies sometimes requests or cancels one of those operations, or stops or starts what they act on.
-func (w *World) requestCopies() {
-	r := w.copies
-	if r == nil || r.Float64() > 0.35 {
-		return
-	}
-	set := w.ops[r.IntN(len(w.ops))].name
-	members := w.check.ref.SetMembers(namespace, set)
-	if len(members) == 0 {
-		return
-	}
-	m, node := members[r.IntN(len(members))], w.hosts[r.IntN(len(w.hosts))].name
-	limits := state.MoveLimits{MaxDowntime: spec.Duration(time.Duration(2+r.IntN(30)) * time.Second)}
-	move := &state.BeginMove{Namespace: namespace, Set: set, Ordinal: m.Ordinal, Operation: w.uid("op"), To: node, Limits: limits}
-	switch n := r.IntN(20); {
-	case w.check.ref.BeingCopied(m):
-		w.disturbCopy(m)
-	case w.check.stopHolds(namespace+"/"+set) && n < 10:
-		w.wish(w.snapshotOrRestore(set))
-	case w.check.ref.StopOf(m) != nil && n >= 16:
-		w.start(m)
-	case n < 3:
-		w.wish(w.stop(set, r))
-	case n < 7:
-		if move.Rebuild = true; r.IntN(2) == 0 {
-			move.To = m.Node
+// populate brings up two sets with two volumes before the faults begin, because few sets of a walk become healthy enough
+// to be copied. It reports whether all properties held.
+func (w *World) populate() bool {
+	w.endFaults()
+	define := func(o *operated) *state.PutSet {
+		o.fixed = &spec.StatefulSetSpec{
+			ServiceName: o.name, Network: spec.Network{Mode: spec.NetworkMember, Resolve: spec.ResolvePrivate},
+			Volumes: []spec.VolumeSpec{{Name: "data"}, {Name: "logs"}},
 		}
-		w.wish(move)
-	case n < 8:
-		w.wish(&state.DrainNode{Name: m.Node, Move: &limits})
-	case n < 9:
-		w.wish(&state.CordonNode{Name: node})
-	case n < 10:
-		phase := []string{spec.VolumeAbandoned, spec.VolumeSnapshot}[r.IntN(2)]
-		w.wish(&state.ReleaseVolume{Namespace: namespace, Name: w.volume(phase), At: birth.Add(w.now + trashKeep)})
-	default:
-		w.wish(move)
+		s := *o.fixed
+		s.Replicas, s.PodManagementPolicy, s.MinReady, s.OnNodeLoss = new(2), spec.Parallel, new(spec.Duration), spec.Keep
+		s.VolumeRetention = spec.VolumeRetention{WhenScaled: spec.Retain, WhenDeleted: spec.Retain}
+		s.UpdateStrategy = spec.UpdateStrategy{Type: spec.RollingUpdate, RollingUpdate: &spec.RollingUpdateOptions{MaxUnavailable: "1"}}
+		o.version++
+		return w.put(o, &s, kindGood, o.version)
 	}
+	w.wish(define(w.ops[0]))
+	ok := w.reach(define(w.ops[1]))
+	w.say("the faults begin")
+	w.faultsOver = false
+	return ok
+}
+
+// requestCopies sometimes requests or disturbs an operation, or stops or starts what it acts on. The first set is
+// stopped most of the time, for snapshots and restores.
+func (w *World) requestCopies() {
+	r, v := w.copies, w.check.ref
+	if r == nil {
+		return
+	}
+	for vol := range v.Copies() { // only a start at this moment leaves a complete copy that is stale
+		if vol.Copy.Purpose == state.ForMove && vol.Copy.Stage == state.CopyComplete && r.IntN(2) == 0 {
+			w.start(v.Member(namespace, vol.Set, vol.Ordinal))
+		}
+	}
+	o := w.ops[r.IntN(len(w.ops))]
+	members := v.SetMembers(namespace, o.name)
+	if len(members) == 0 || r.IntN(2) == 0 {
+		return
+	}
+	m := members[r.IntN(len(members))]
+	switch n, held := r.IntN(20), w.check.stopHolds(namespace+"/"+o.name); {
+	case v.BeingCopied(m) && n == 0:
+		w.cancelCopy(m)
+	case n == 1 || n < 4 && !v.BeingCopied(m) && m.Down():
+		w.start(m)
+	case v.BeingCopied(m):
+	case held && n < 19:
+		w.wish(w.snapshotOrRestore(o.name))
+	case o == w.ops[0] && n < 15:
+		stop := w.stop(o.name, r)
+		stop.Ordinal = nil
+		w.wish(stop)
+	case n < 6 && m.Stopped == nil:
+		stop := w.stop(o.name, r)
+		stop.Ordinal = &m.Ordinal
+		w.wish(stop)
+	default:
+		w.wish(w.relocation(m))
+	}
+}
+
+// relocation returns a move or rebuild of m, the beginning or end of a drain, or the release of what they leave behind.
+func (w *World) relocation(m *state.Member) state.Command {
+	r := w.copies
+	node := w.hosts[r.IntN(len(w.hosts))].name
+	limits := state.MoveLimits{MaxDowntime: spec.Duration(time.Duration(2+r.IntN(40)) * time.Second)}
+	move := &state.BeginMove{Namespace: namespace, Set: m.Set, Ordinal: m.Ordinal, Operation: w.uid("op"), To: node, Limits: limits}
+	switch r.IntN(12) {
+	case 0:
+		return &state.DrainNode{Name: m.Node, Move: &limits}
+	case 1:
+		return &state.CordonNode{Name: node}
+	case 2:
+		phase := []string{spec.VolumeAbandoned, spec.VolumeSnapshot}[r.IntN(2)]
+		return &state.ReleaseVolume{Namespace: namespace, Name: w.volume(phase), At: birth.Add(w.now + trashKeep)}
+	case 3:
+		move.Rebuild = true
+	case 4:
+		move.Rebuild, move.To = true, m.Node
+	}
+	return move
 }
 
 // snapshotOrRestore picks a snapshot's name, and restores it if it exists.
 func (w *World) snapshotOrRestore(set string) state.Command {
-	name := fmt.Sprint("snapshot-", w.copies.IntN(4)/3)
+	name := fmt.Sprint("snapshot-", w.copies.IntN(8)/7)
 	if _, exists := w.check.ref.SnapshotNamed(namespace, set, name); exists {
 		return &state.BeginRestore{Namespace: namespace, Set: set, Snapshot: name, Operation: w.uid("op")}
 	}
 	return &state.BeginSnapshot{Namespace: namespace, Set: set, Name: name, Operation: w.uid("op")}
 }
 
-// disturbCopy sometimes cancels the operation that involves m, or starts m in the middle of it.
-func (w *World) disturbCopy(m *state.Member) {
-	switch n, op := w.copies.IntN(10), w.check.ref.SetCopyOf(namespace, m.Set); {
-	case n == 0 && op != nil:
+// cancelCopy cancels the operation that involves m.
+func (w *World) cancelCopy(m *state.Member) {
+	if op := w.check.ref.SetCopyOf(namespace, m.Set); op != nil {
 		w.wish(&state.CancelCopy{Namespace: namespace, Set: m.Set, Operation: op.Operation})
-	case n == 0:
-		w.wish(&state.CancelCopy{Namespace: namespace, Set: m.Set, Ordinal: &m.Ordinal, Operation: m.Move.Operation})
-	case n == 1 || n < 6 && op == nil:
-		w.start(m)
+		return
 	}
+	w.wish(&state.CancelCopy{Namespace: namespace, Set: m.Set, Ordinal: &m.Ordinal, Operation: m.Move.Operation})
 }
 
 // start ends the stop that applies to m, if there is one.
@@ -109,7 +150,7 @@ const (
 	passEnded
 )
 
-// runCopies takes one step of each pass that the View requires of this host, and drops the others.
+// runCopies takes up to one step of each pass that the View requires of this host, and drops the others.
 func (a *agent) runCopies() {
 	h, old := a.h, a.passes
 	a.passes = map[string]*pass{}
@@ -122,7 +163,7 @@ func (a *agent) runCopies() {
 		if p == nil || p.final != task.Final || p.final && p.epoch != task.Member.Epoch {
 			p = &pass{final: task.Final, epoch: task.Member.Epoch, report: state.VolumeReport{Namespace: v.Namespace, Name: v.Name(), UID: v.UID}}
 		}
-		if a.passes[v.UID] = p; p.next != passEnded {
+		if a.passes[v.UID] = p; p.next != passEnded && (h.w.faultsOver || h.w.copies.IntN(3) > 0) {
 			h.advance(p, task)
 		}
 	}
@@ -136,7 +177,7 @@ func (h *host) advance(p *pass, task state.CopyTask) {
 	case !reachable || target != nil && target.away:
 		p.end(createTarget, state.VolumeTrouble, spec.ReasonCopyInterrupted)
 		return
-	case source == nil || source.trashed || !w.faultsOver && w.copies.IntN(100) == 0:
+	case source == nil || source.trashed || !w.faultsOver && w.copies.IntN(200) == 0:
 		p.end(passEnded, state.VolumeCopyFailed, spec.ReasonCopyFailed)
 		return
 	}

@@ -17,14 +17,14 @@
 //
 // In two of seven (copy.go) they move and rebuild members, drain nodes with their volumes, and snapshot and restore sets.
 // A directory holds the number of its last write. Hosts run each pass of a copy in several steps, and lose unsynced data
-// with their power.
+// with their power. These worlds begin with two healthy sets.
 //
 // [World.Late] is a second scenario: with default settings it rolls out a revision whose program dies after up to a
 // minute, on one member or on all.
 //
 // # The checker
 //
-// The checker judges every step by [Properties], S1 to S15, D1 and D2 among them. It keeps a record of its own, made from accepted
+// The checker judges every step by [Properties], such as S1 and D1. It keeps a record of its own, made from accepted
 // entries (take.go) and from what processes and directories did (watch.go). It asks the state under test only whether
 // an entry is accepted, for hashes and published names to compare, which directories an adoption has chosen, and which
 // copies exist.

@@ -13,8 +13,8 @@ func plantsInCopies() []plant {
 	calm := func(w *World) { w.enableCopies(); w.faultRate, w.wishRate = 0.1, 0.05 }
 	return []plant{
 		{name: "a switch ignores the epoch of the copy", by: []string{"D2"}, world: calm, apply: ignoresCopyEpoch},
-		{name: "a switch comes before the sync", by: []string{"D2"}, world: func(w *World) { w.enableCopies(); w.planted.SkipsSync = true }},
-		{name: "a restore leaves out a member", by: []string{"D1"}, world: calm, apply: afterSwitch(func(c *state.SwitchVolumes, previous *state.Volume) state.Command {
+		{name: "a switch comes before the sync", by: []string{"D2"}, world: func(w *World) { calm(w); w.faultRate, w.planted.SkipsSync = 1, true }},
+		{name: "a restore leaves out a member", by: []string{"D1"}, from: 7, world: calm, apply: afterSwitch(func(c *state.SwitchVolumes, previous *state.Volume) state.Command {
 			if c.Ordinal != nil || previous.Ordinal != 1 {
 				return nil
 			}

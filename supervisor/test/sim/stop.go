@@ -38,7 +38,7 @@ func (w *World) intervene() {
 }
 
 // stop returns the stop of a set or of one of its members. It often accepts the unhealthy members.
-func (w *World) stop(set string, r *rand.Rand) state.Command {
+func (w *World) stop(set string, r *rand.Rand) *state.SetStopped {
 	c := &state.SetStopped{Namespace: namespace, Set: set, Stopped: true, Unconfirmed: w.silentMembers()}
 	if r.IntN(2) == 0 {
 		c.Ordinal = new(r.IntN(3))

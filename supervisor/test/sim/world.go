@@ -154,6 +154,9 @@ func (w *World) say(format string, args ...any) { w.trace.add(w, format, args...
 // Walk runs steps of chaos, then calm until all is as wished, then checks that
 // nothing moves any more. It returns the first violation, or nil.
 func (w *World) Walk(steps int) *Violation {
+	if w.copies != nil && !w.populate() {
+		return w.check.broken
+	}
 	for range steps {
 		w.turn()
 		if v := w.check.broken; v != nil {
