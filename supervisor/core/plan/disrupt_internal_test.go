@@ -33,12 +33,12 @@ func TestSkimmingConsidersEveryMemberField(t *testing.T) {
 		// isQuiet or classOf reads these, directly or through a method of the View.
 		[]string{
 			"Ordinal", "Node", "IP", "Ports", "Revision", "Epoch", "Desired", "Stopped", "RestartUpTo", "Held", "Asked", "Trying",
-			"WasAvailable", "Seen", "ReadySince",
+			"WasAvailable", "Seen", "ReadySince", "Move",
 		},
 		// These never make the planner act on a member that is otherwise quiet.
 		[]string{
 			"Namespace", "Set", "UID", "Why", "Bootstrap", "Joining", "VolumesState", "Fence", "Isolated", "Fresh", "Probes",
-			"Before", "UnreadySince", "CreatedAt", "Index", "Generation",
+			"Before", "UnreadySince", "CreatedAt", "Index", "Generation", "LastMove",
 		},
 	)
 	for _, f := range reflect.VisibleFields(reflect.TypeFor[state.Member]()) {
