@@ -11,6 +11,7 @@ PREFIX  ?= /usr/local
 BIN     ?= bin
 CHAOS   ?= 1h
 DATABASES ?= all
+MOVES   ?= 100
 LAB     ?= /tmp/supd-lab
 LAB_VARIANT ?= plain
 SYSTEM  := ./supervisor/test/system
@@ -30,7 +31,7 @@ MAINTAINER ?= $(or $(call git,log -1 --format='%an <%ae>'),supd <root@localhost>
 LDFLAGS  = -s -w -X supd/supervisor/sys/build.version=$(VERSION) -X supd/supervisor/sys/build.commit=$(COMMIT)
 
 .DEFAULT_GOAL := help
-.PHONY: help build install packages test test-long test-vm test-databases test-kubernetes test-hosts test-inputs test-releases test-rest test-walks test-sim test-ui test-monitoring test-chaos test-sabotage test-packages chaos databases lab flakes race sim powercut fuzz lint check e2e bench demo golden kept cover tidy
+.PHONY: help build install packages test test-long test-vm test-databases test-kubernetes test-hosts test-inputs test-releases test-rest test-walks test-sim test-ui test-monitoring test-chaos test-sabotage test-packages test-moves chaos databases moves lab flakes race sim powercut fuzz lint check e2e bench demo golden kept cover tidy
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z0-9]+:.*## / { printf "  make %-8s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -57,7 +58,7 @@ test: ## run the tests (a few minutes)
 # Two jobs at a time, each one's words kept together. The emulated machine needs a core for itself. The schedules of walks and faults
 # are always the same ones: make chaos looks for others.
 test-long: ## run the slow tests: databases, random walks, faults, upgrades and a virtual machine (half an hour, root)
-	@$(MAKE) --no-print-directory -j2 -k --output-sync=target test-databases test-walks test-kubernetes test-hosts test-sabotage test-packages test-sim test-ui test-monitoring test-releases test-inputs test-rest
+	@$(MAKE) --no-print-directory -j2 -k --output-sync=target test-databases test-walks test-kubernetes test-hosts test-sabotage test-packages test-moves test-sim test-ui test-monitoring test-releases test-inputs test-rest
 	@$(MAKE) --no-print-directory -j2 -k --output-sync=target test-vm test-chaos
 
 test-databases: ## test the databases in configs/examples with Debian's packages (root)
@@ -97,6 +98,10 @@ test-sim:
 test-packages: ## install, upgrade and remove the packages on three hosts (root, debootstrap)
 	@$(LONG) -run '^TestPackages$$' $(SYSTEM)
 
+# With this seed, the primary's host loses power during the downtime, and a disk fills up during a first pass.
+test-moves:
+	@SUPD_MOVES_SEED=3657 $(LONG) -run '^TestMoves$$' $(SYSTEM)
+
 test-chaos:
 	@SUPD_CHAOS_FOR=3m SUPD_CHAOS_SEED=1 SUPD_WALK_SEED=1 $(LONG) -run '^Test(Chaos|WalkHosts)$$' $(SYSTEM)
 
@@ -110,6 +115,9 @@ chaos: ## inject faults into five hosts for CHAOS (1h), then run the random walk
 
 databases: ## run DATABASES (a,b or all) on three hosts through reboots, partitions and power cuts while clients write (root)
 	SUPD_DATABASES=$(DATABASES) $(LONG) -run '^TestDatabases$$' $(SYSTEM)
+
+moves: ## move members of PostgreSQL and etcd MOVES times (100) while clients write, with one fault in each move (root, debootstrap)
+	SUPD_MOVES=$(MOVES) $(LONG) -run '^TestMoves$$' $(SYSTEM)
 
 lab: ## boot a cluster of three systemd hosts in network namespaces. LAB_VARIANT=managed adds systemd-networkd and firewalld (root, debootstrap)
 	@$(MAKE) --no-print-directory install DESTDIR=$(LAB)/layer

@@ -29,26 +29,37 @@ func TestDatabases(t *testing.T) {
 	}
 	chosen := os.Getenv("SUPD_DATABASES")
 	var all []*database
-	var packages, table []string
+	var table []string
 	for _, file := range files {
 		name := strings.TrimSuffix(filepath.Base(file), ".sh")
 		if name != "client" && (chosen == "all" || slices.Contains(strings.Split(cmp.Or(chosen, "redis"), ","), name)) {
-			d, needs := readDatabase(t, name)
-			all, packages = append(all, d), append(packages, needs...)
+			all = append(all, readDatabase(t, name))
 		}
 	}
 	if len(all) == 0 {
 		t.Fatalf("SUPD_DATABASES=%s: testdata/hosts has none of these", chosen)
 	}
-	slices.Sort(packages) // the laboratory builds one image for each list, and all databases share this one
-	t.Setenv("LAB_PACKAGES", strings.Join(slices.Compact(packages), ","))
+	useDatabaseImage(t, all...)
 	for _, d := range all {
 		t.Run(d.name, func(t *testing.T) {
-			d.boot(t)
+			d.t, d.lab = t, newDatabaseLab(t, d.name+" on hosts with systemd")
+			d.do("up")
+			defer d.stopWriters()
 			table = append(table, d.run(chosen == ""))
 		})
 	}
 	t.Log("\n" + strings.Join(table, "\n"))
+}
+
+// useDatabaseImage gives the test's hosts the packages of the databases. The lab builds one image for each list of packages,
+// so the list always includes what TestMoves and BenchmarkMove need.
+func useDatabaseImage(t testing.TB, databases ...*database) {
+	packages := []string{"etcd-client", "etcd-server", "openssh-server", "openssl", "postgresql", "redis-server"}
+	for _, d := range databases {
+		packages = append(packages, d.packages...)
+	}
+	slices.Sort(packages)
+	t.Setenv("LAB_PACKAGES", strings.Join(slices.Compact(packages), ","))
 }
 
 // databaseCells are what happens to a database, in this order.
@@ -80,12 +91,16 @@ type database struct {
 	most    int // hosts, that many members need
 	hosts   int // that there are
 	writers []*databaseWriter
+
+	packages []string // that its hosts need
+	clients  []int    // the hosts on which a client writes
+	pool     string   // the members' addresses, if they come from an address pool
 }
 
-// readDatabase reads the settings of a database, and returns the Debian packages that its hosts need.
-func readDatabase(t *testing.T, name string) (d *database, packages []string) {
+// readDatabase reads the settings of a database.
+func readDatabase(t *testing.T, name string) *database {
 	t.Helper()
-	d = &database{t: t, name: name, hosts: 3}
+	d := &database{t: t, name: name, hosts: 3, clients: []int{1, 2, 3}}
 	out, err := exec.Command("sh", "testdata/hosts/client.sh", name, "eval", `echo "$example $set $more ${hosts:-$more} $client"`).Output()
 	settings := strings.Fields(string(out))
 	if err != nil || len(settings) < 4 {
@@ -99,32 +114,31 @@ func readDatabase(t *testing.T, name string) (d *database, packages []string) {
 		t.Fatal(err)
 	}
 	for _, list := range settings[4:] {
-		packages = append(packages, strings.Split(list, ",")...)
+		d.packages = append(d.packages, strings.Split(list, ",")...)
 	}
 	for _, command := range d.readme() {
 		if names, ok := strings.CutPrefix(command, "apt-get install "); ok {
-			packages = append(packages, strings.Fields(names)...)
+			d.packages = append(d.packages, strings.Fields(names)...)
 		}
 	}
-	return d, packages
+	return d
 }
 
-// boot starts the hosts.
-func (d *database) boot(t *testing.T) {
+// newDatabaseLab returns a lab whose hosts will have the examples and their clients.
+func newDatabaseLab(t *testing.T, what string) *labtest.Lab {
 	t.Helper()
-	d.t, d.lab = t, labtest.New(t, d.name+" on hosts with systemd")
-	labtest.Examples(t, "../../../configs/examples", d.lab.Layer()+"/root/configs/examples")
-	err := errors.Join(
-		os.CopyFS(d.lab.Layer()+"/root/hosts", os.DirFS("testdata/hosts")),
-		d.lab.Do("up"))
-	if err != nil {
+	l := labtest.New(t, what)
+	labtest.Examples(t, "../../../configs/examples", l.Layer()+"/root/configs/examples")
+	if err := os.CopyFS(l.Layer()+"/root/hosts", os.DirFS("testdata/hosts")); err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() {
-		for _, w := range d.writers {
-			w.stop()
-		}
-	})
+	return l
+}
+
+func (d *database) stopWriters() {
+	for _, w := range d.writers {
+		w.stop()
+	}
 }
 
 // readme is the commands of the example's README.
@@ -193,9 +207,14 @@ func (d *database) form() {
 		}
 		d.must(1, command)
 	}
-	d.secrets(2, 3) // with those of clients
+	d.secrets(d.clients...) // with those of clients
+	if members := d.members(); !slices.Contains(strings.Fields(labAddresses), members[0].ip) {
+		for _, m := range members {
+			d.pool += m.ip + " "
+		}
+	}
 	d.must(1, d.client("setup"))
-	for host := 1; host <= 3; host++ {
+	for _, host := range d.clients {
 		d.writers = append(d.writers, startDatabaseWriter(d, host))
 	}
 	// A client that lies is found: number 0 was never written.
@@ -374,9 +393,12 @@ func (d *database) missing(m databaseMember) (missing []int, err error) {
 	return missing, nil
 }
 
+const labAddresses = "10.77.0.1 10.77.0.2 10.77.0.3"
+
 // client is a command of testdata/hosts/client.sh.
 func (d *database) client(args ...string) string {
-	return `HOSTS="10.77.0.1 10.77.0.2 10.77.0.3" HERE=$(hostname -I | cut -d" " -f1) exec sh /root/hosts/client.sh ` + d.name + " " + strings.Join(args, " ")
+	return fmt.Sprintf(`HOSTS="%s" HERE="%s" exec sh /root/hosts/client.sh %s %s`,
+		cmp.Or(d.pool, labAddresses), cmp.Or(d.pool, `$(hostname -I | cut -d" " -f1)`), d.name, strings.Join(args, " "))
 }
 
 // do gives commands to lab.sh.

@@ -21,9 +21,9 @@ import (
 // observer looks at all processes of this machine, over and over, and judges by their arguments alone which lives of a
 // member there are. It asks neither supd nor the keeper.
 type observer struct {
-	mark string        // of the processes it is interested in
-	pace time.Duration // between two looks
-	rest int           // any other process is looked at again in every so many looks
+	identify func(pid int) (lifeProcess, bool) // false for a process that belongs to no member
+	pace     time.Duration                     // between two looks
+	rest     int                               // any other process is looked at again in every so many looks
 
 	strangers map[int]bool // of the one that looks
 
@@ -46,8 +46,13 @@ var theObserver = sync.OnceValue(func() *observer {
 	return o
 })
 
+// newObserver observes the processes that have mark in their arguments.
 func newObserver(mark string, rest int) *observer {
-	return &observer{mark: mark, rest: rest, pace: 2 * time.Millisecond, strangers: map[int]bool{}}
+	return newObserverOf(func(pid int) (lifeProcess, bool) { return lifeOf(pid, mark) }, rest)
+}
+
+func newObserverOf(identify func(pid int) (lifeProcess, bool), rest int) *observer {
+	return &observer{identify: identify, rest: rest, pace: 2 * time.Millisecond, strangers: map[int]bool{}}
 }
 
 func (o *observer) run(ctx context.Context) {
@@ -83,7 +88,7 @@ func (o *observer) look() {
 			strangers[pid] = true
 			continue
 		}
-		p, ok := lifeOf(pid, o.mark)
+		p, ok := o.identify(pid)
 		if !ok {
 			strangers[pid] = true
 			continue
@@ -118,7 +123,7 @@ func (o *observer) twoAtOnce(word string, l map[string][]lifeProcess) string {
 	still := map[string]string{}
 	for life, ps := range l {
 		for _, seen := range ps {
-			if p, ok := lifeOf(seen.pid, o.mark); ok && p.word == word && p.life == life {
+			if p, ok := o.identify(seen.pid); ok && p.word == word && p.life == life {
 				still[life] = fmt.Sprintf("process %d (%s) of life %s", p.pid, p.role, life)
 			}
 		}

@@ -31,7 +31,7 @@ const (
 // the cluster says, and reads /proc and the disks only, judges:
 //
 //   - never two lives of a member at one instant;
-//   - no row that a member has synced is gone, or left behind in a directory that nobody gave up;
+//   - no row that a member has synced is gone, left behind in a directory that nobody gave up, or missing after a move;
 //   - nobody is shown as running and healthy for long who is not;
 //   - a stopped member stays stopped, a set is repaired while its stop is pending, and directories are adopted together;
 //   - all is well again some time after the last disturbance.
@@ -275,7 +275,11 @@ func (w *walk) relet(n int, lease time.Duration) error {
 
 // ask calls a node's API.
 func (w *walk) ask(n int, f func(context.Context, *client.Client) error) error {
-	at := w.world.socket(n)
+	return askDaemon(w.world, n, f)
+}
+
+func askDaemon(world walkWorld, n int, f func(context.Context, *client.Client) error) error {
+	at := world.socket(n)
 	if at == "" {
 		return fmt.Errorf("node %d is off", n)
 	}
@@ -365,6 +369,9 @@ func (w *walk) well(ctx context.Context, api *client.Client) error {
 	}
 	lives := w.lives()
 	for _, m := range members {
+		if err := moveEnded(&m); err != nil {
+			return err
+		}
 		if !m.Status.Ready || len(lives[m.Metadata.Name]) != 1 {
 			return fmt.Errorf("member %s is %s (%s); seen are %v", m.Metadata.Name, m.Status.Phase, m.Status.Message, lives[m.Metadata.Name])
 		}

@@ -16,6 +16,7 @@
 #   writes FIRST      only where write is slow to start: FIRST and on, each printed when it is acknowledged; for ever
 #
 # HERE is the host's own address, HOSTS has those of the first three hosts. A definition with fixed ports has one member on each.
+# In TestMoves the members have addresses from a pool, and both variables list all of them.
 set -u
 
 setup() { :; }

@@ -6,6 +6,6 @@ client=
 
 export ETCDCTL_API=3 ETCDCTL_CACERT=/etc/supd/secrets/etcd/ca.pem ETCDCTL_CERT=/etc/supd/secrets/etcd/app.pem ETCDCTL_KEY=/etc/supd/secrets/etcd/app.key
 
-write() { etcdctl --endpoints="https://$HERE:2379" --command-timeout=3s put "n$1" "$1"; }
+write() { etcdctl --endpoints="$(printf 'https://%s:2379\n' $HERE | paste -sd,)" --command-timeout=3s put "n$1" "$1"; }
 
 numbers() { etcdctl --endpoints="https://$2:2379" --command-timeout=10s --consistency=s get n --prefix --keys-only | sed -n 's/^n//p'; }
