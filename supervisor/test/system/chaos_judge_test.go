@@ -20,10 +20,28 @@ type ledger struct {
 	released map[string]bool              // NAME.UID8: a release was accepted, or may have been, and was not taken back
 	parted   map[string]bool              // NAME.UID8: it was released once, so that its member may have got a newer one since
 	seen     map[string]map[string]string // host to NAME.UID8 to what was in it
+	moved    map[string]bool              // NAME: a move was requested, so a directory that no member has used may be a copy that supd discards
+	used     map[string]bool              // NAME.UID8: a member has run in it
 }
 
 func newLedger() *ledger {
-	return &ledger{released: map[string]bool{}, parted: map[string]bool{}, seen: map[string]map[string]string{}}
+	return &ledger{
+		released: map[string]bool{}, parted: map[string]bool{}, seen: map[string]map[string]string{}, moved: map[string]bool{}, used: map[string]bool{},
+	}
+}
+
+func (l *ledger) setMoved(claim string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.moved[claim] = true
+}
+
+func (l *ledger) setUsed(lives []lifeRecord) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, r := range lives {
+		l.used[r.Volume] = true
+	}
 }
 
 func (l *ledger) setReleased(volume string, yes bool) {
@@ -64,7 +82,7 @@ func (l *ledger) compare(h string, now map[string]string) []string {
 	for _, v := range slices.Sorted(maps.Keys(l.seen[h])) {
 		got, there := now[v]
 		switch was := l.seen[h][v]; {
-		case l.released[v]:
+		case l.released[v], l.moved[claimOf(v)] && !l.used[v]:
 		case !there:
 			missing = append(missing, fmt.Sprintf("directory %s on %s is gone, and nobody released it", v, h))
 		case was != "" && got != was:
@@ -141,7 +159,9 @@ func judgeLives(lives map[string][]lifeRecord, released func(volume string) bool
 			if r.Dir == "" {
 				continue
 			}
-			if housed != nil && housed.Volume != r.Volume && !released(housed.Volume) {
+			_, usedBefore := dirs[r.Volume]
+			moved := housed != nil && housed.Dir == r.Dir && !usedBefore
+			if housed != nil && housed.Volume != r.Volume && !released(housed.Volume) && !moved {
 				say("%s: %v has directory %s; %s, of %v, was not released", m, *r, r.Volume, housed.Volume, *housed)
 			}
 			housed = r
@@ -173,17 +193,19 @@ func TestChaosJudge(t *testing.T) {
 		lives []lifeRecord
 		want  string
 	}{
-		"well":           {[]lifeRecord{change(life(1, 5, 3), func(r *lifeRecord) { r.Fresh = true }), life(6, 9, 3), life(12, 13, 7)}, ""},
-		"released":       {[]lifeRecord{change(life(1, 5, 3), func(r *lifeRecord) { r.Volume, r.Dir = "data-a-0.0", "a-0 y" }), life(6, 9, 3)}, ""},
-		"no disk":        {[]lifeRecord{life(1, 5, 3), change(life(6, 6, 4), func(r *lifeRecord) { r.Dir, r.Trouble = "", "disk full" }), life(7, 9, 4)}, ""},
-		"overlap":        {[]lifeRecord{life(1, 5, 3), life(5, 9, 4)}, "began while"},
-		"overlap of two": {[]lifeRecord{life(1, 9, 3), life(10, 20, 4), life(15, 16, 4)}, "began while"},
-		"lock":           {[]lifeRecord{life(1, 5, 3), change(life(4, 4, 4), func(r *lifeRecord) { r.Twice, r.Dir = true, "" })}, "found another alive"},
-		"epoch":          {[]lifeRecord{life(1, 5, 3), life(6, 9, 2)}, "lower epoch"},
-		"another volume": {[]lifeRecord{change(life(1, 5, 3), func(r *lifeRecord) { r.Volume = "data-a-0.2" }), life(6, 9, 3)}, "was not released"},
-		"emptied":        {[]lifeRecord{life(1, 5, 3), change(life(6, 9, 3), func(r *lifeRecord) { r.Fresh = true })}, "empty"},
-		"changed":        {[]lifeRecord{life(1, 5, 3), change(life(6, 9, 3), func(r *lifeRecord) { r.Dir = "a-0 z" })}, "found \"a-0 z\""},
-		"another's":      {[]lifeRecord{change(life(1, 5, 3), func(r *lifeRecord) { r.Dir = "b-0 x" })}, "found \"b-0 x\""},
+		"well":               {[]lifeRecord{change(life(1, 5, 3), func(r *lifeRecord) { r.Fresh = true }), life(6, 9, 3), life(12, 13, 7)}, ""},
+		"released":           {[]lifeRecord{change(life(1, 5, 3), func(r *lifeRecord) { r.Volume, r.Dir = "data-a-0.0", "a-0 y" }), life(6, 9, 3)}, ""},
+		"no disk":            {[]lifeRecord{life(1, 5, 3), change(life(6, 6, 4), func(r *lifeRecord) { r.Dir, r.Trouble = "", "disk full" }), life(7, 9, 4)}, ""},
+		"overlap":            {[]lifeRecord{life(1, 5, 3), life(5, 9, 4)}, "began while"},
+		"overlap of two":     {[]lifeRecord{life(1, 9, 3), life(10, 20, 4), life(15, 16, 4)}, "began while"},
+		"lock":               {[]lifeRecord{life(1, 5, 3), change(life(4, 4, 4), func(r *lifeRecord) { r.Twice, r.Dir = true, "" })}, "found another alive"},
+		"epoch":              {[]lifeRecord{life(1, 5, 3), life(6, 9, 2)}, "lower epoch"},
+		"another volume":     {[]lifeRecord{change(life(1, 5, 3), func(r *lifeRecord) { r.Volume, r.Dir = "data-a-0.2", "a-0 y" }), life(6, 9, 3)}, "was not released"},
+		"moved":              {[]lifeRecord{change(life(1, 5, 3), func(r *lifeRecord) { r.Volume = "data-a-0.2" }), life(6, 9, 4)}, ""},
+		"back before a move": {[]lifeRecord{life(1, 5, 3), change(life(6, 9, 4), func(r *lifeRecord) { r.Volume = "data-a-0.2" }), life(10, 12, 5)}, "was not released"},
+		"emptied":            {[]lifeRecord{life(1, 5, 3), change(life(6, 9, 3), func(r *lifeRecord) { r.Fresh = true })}, "empty"},
+		"changed":            {[]lifeRecord{life(1, 5, 3), change(life(6, 9, 3), func(r *lifeRecord) { r.Dir = "a-0 z" })}, "found \"a-0 z\""},
+		"another's":          {[]lifeRecord{change(life(1, 5, 3), func(r *lifeRecord) { r.Dir = "b-0 x" })}, "found \"b-0 x\""},
 	} {
 		got := judgeLives(map[string][]lifeRecord{"a-0": c.lives}, released)
 		if c.want == "" && len(got) > 0 || c.want != "" && (len(got) == 0 || !strings.Contains(got[0], c.want)) {
@@ -198,5 +220,11 @@ func TestChaosJudge(t *testing.T) {
 	}
 	if got := l.compare("h1", map[string]string{"c": "3"}); len(got) != 2 {
 		t.Errorf("got %v", got)
+	}
+	l.setMoved("d")
+	l.setUsed([]lifeRecord{{Volume: "d.1"}})
+	l.compare("h2", map[string]string{"d.1": "5", "d.2": "5"})
+	if got := l.compare("h2", map[string]string{}); len(got) != 1 || !strings.Contains(got[0], "d.1 on h2") {
+		t.Errorf("only an unused copy may disappear, but got %v", got)
 	}
 }

@@ -31,8 +31,8 @@ const (
 
 // TestChaos runs a cluster of five hosts, each in namespaces of its own on this machine, and for SUPD_CHAOS_FOR (a minute)
 // cuts and heals links, kills, stops and restarts daemons and keepers, takes power, fills and breaks disks, clones hosts and
-// restores backups in place, while sets are scaled, rolled, deleted, their directories released, and some clients write
-// conditionally. What is judged:
+// restores backups in place, while sets are scaled, rolled, deleted, their members moved and rebuilt, their directories
+// released, and some clients write conditionally. What is judged:
 //
 //   - at every instant at most one live copy of a member and one user of a directory, over all hosts: each member
 //     holds two locks that are the same for all hosts and keeps a record of its beats; an observer looks at all processes;
@@ -234,6 +234,7 @@ func (c *chaos) judgeLives() int {
 	n := 0
 	for _, rs := range lives {
 		n += len(rs)
+		c.work.ledger.setUsed(rs)
 	}
 	return n
 }
@@ -320,6 +321,9 @@ func (c *chaos) well(ctx context.Context) error {
 	}
 	lives := c.lab.watch.now()
 	for _, m := range members {
+		if err := moveEnded(&m); err != nil {
+			return err
+		}
 		l := lives[c.lab.id+"/"+m.Metadata.Name]
 		if !m.Status.Ready || len(m.Status.Processes) != 1 || len(l) != 1 || len(l[strconv.Itoa(m.Status.Processes[0].PID)]) == 0 {
 			return fmt.Errorf("member %s is %s (%s), processes %+v; seen are %v", m.Metadata.Name, m.Status.Phase, m.Status.Message, m.Status.Processes, l)

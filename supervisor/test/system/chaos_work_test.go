@@ -263,7 +263,8 @@ func (w *labour) roll(ctx context.Context, api *client.Client, s *chaosSet, r *r
 	w.note("roll", err)
 }
 
-// keeperOfVolumes is the one user who releases directories and brings them back, so that the ledger knows.
+// keeperOfVolumes is the one user who releases directories, brings them back, and moves and rebuilds members, so that the
+// ledger knows.
 func (w *labour) keeperOfVolumes(ctx context.Context, r *rand.Rand) {
 	for pause(ctx, 300*time.Millisecond+time.Duration(r.Int64N(int64(2*time.Second)))) {
 		api := w.lab.anyAPI(r)
@@ -279,14 +280,21 @@ func (w *labour) keeperOfVolumes(ctx context.Context, r *rand.Rand) {
 		at := containerOf(&v)
 		// This very volume: there may be another of its name by now.
 		o := client.WriteOptions{IfVersion: v.Metadata.ResourceVersion}
-		switch v.Status.Phase {
-		case spec.VolumeReleasing:
+		switch phase := v.Status.Phase; {
+		case phase == spec.VolumeBound && r.IntN(4) > 0:
+			w.move(ctx, api, &v, r)
+		case phase == spec.VolumeReleasing:
 			back, _, err := api.UndoRelease(ctx, spec.DefaultNS, v.Metadata.Name, client.WriteOptions{})
 			w.note("undo-release", err)
 			if err == nil {
 				w.ledger.setReleased(containerOf(back), false)
 			}
 		default: // one that is in use must be refused
+			for _, old := range vs { // the member may have moved to this directory from one of those, and not run since
+				if phase == spec.VolumeRetained && old.Status.Phase == spec.VolumeAbandoned && claimOf(old.Metadata.Name) == claimOf(at) {
+					w.ledger.setParted(containerOf(&old))
+				}
+			}
 			was := w.ledger.isReleased(at)
 			w.ledger.setReleased(at, true)
 			req := client.ReleaseRequest{}
@@ -295,7 +303,7 @@ func (w *labour) keeperOfVolumes(ctx context.Context, r *rand.Rand) {
 			}
 			_, _, err := api.ReleaseVolume(ctx, spec.DefaultNS, v.Metadata.Name, req, o)
 			w.note("release-"+strings.ToLower(v.Status.Phase), err)
-			if err == nil && v.Status.Phase == spec.VolumeBound {
+			if err == nil && (phase == spec.VolumeBound || phase == spec.VolumeCopying) {
 				w.lab.t.Errorf("the release of %s was accepted while it was in use", at)
 			}
 			if c := spec.CodeOf(err); err != nil && (c == spec.CodeRefused || c == spec.CodeConflict || c == spec.CodeNotFound || c == spec.CodeInvalid) {
@@ -307,8 +315,41 @@ func (w *labour) keeperOfVolumes(ctx context.Context, r *rand.Rand) {
 	}
 }
 
+// move moves or rebuilds the member of a volume, and sometimes cancels that a moment later.
+func (w *labour) move(ctx context.Context, api *client.Client, v *spec.Volume, r *rand.Rand) {
+	member, to := spec.MemberName(v.Spec.Set, v.Spec.Ordinal), ""
+	if r.IntN(2) == 0 {
+		to = w.lab.hosts[r.IntN(chaosHosts)].name
+	}
+	if r.IntN(4) == 0 {
+		w.note("rebuild", w.rebuild(ctx, api, v, client.RebuildRequest{To: to, Confirm: member}))
+	} else {
+		w.ledger.setMoved(claimOf(v.Metadata.Name))
+		_, _, err := api.MoveMember(ctx, spec.DefaultNS, member, client.MoveRequest{To: to}, client.WriteOptions{})
+		w.note("move", err)
+	}
+	if r.IntN(3) == 0 && pause(ctx, time.Duration(r.IntN(400))*time.Millisecond) {
+		_, _, err := api.CancelMove(ctx, spec.DefaultNS, member, client.WriteOptions{})
+		w.note("cancel-move", err)
+	}
+}
+
+// rebuild gives up every directory that the volume's member has had, because a move may be switching between them.
+func (w *labour) rebuild(ctx context.Context, api *client.Client, v *spec.Volume, req client.RebuildRequest) error {
+	all, _, err := client.List[spec.Volume](ctx, api, client.Volumes, client.ReadOptions{Namespace: spec.DefaultNS, Consistent: true})
+	if err != nil {
+		return err
+	}
+	for _, other := range all {
+		if claimOf(other.Metadata.Name) == claimOf(v.Metadata.Name) {
+			w.ledger.setParted(containerOf(&other))
+		}
+	}
+	_, _, err = api.RebuildMember(ctx, spec.DefaultNS, req.Confirm, req, client.WriteOptions{})
+	return err
+}
+
 // containerOf is the name of a volume's container on disk.
 func containerOf(v *spec.Volume) string {
-	name, _, _ := strings.Cut(v.Metadata.Name, ".") // one that gave its name to a newer one is called NAME.UID8
-	return name + "." + v.Metadata.UID[:8]
+	return claimOf(v.Metadata.Name) + "." + v.Metadata.UID[:8] // one that gave its name to a newer one is called NAME.UID8
 }

@@ -2,6 +2,7 @@ package system
 
 import (
 	"bufio"
+	"errors"
 	"fmt"
 	"io/fs"
 	"maps"
@@ -13,23 +14,26 @@ import (
 	"testing"
 )
 
-// walkBooks is the observer's own record of rows. All rows of one directory are a book, known by its first row: wherever
-// that is found on a node's disk, all rows seen before must follow it.
+// walkBooks is the observer's own record of rows. All rows of one directory are a book, known by its container and its first
+// row. Wherever that is found on a node's disk, all rows seen before must follow it. A copy becomes a book when the member
+// writes to it, and must then continue the book that it was copied from.
 type walkBooks struct {
 	mu    sync.Mutex           // guards what follows
-	known map[string]*book     // by first row
+	known map[string]*book     // by container and first row
 	given map[string]walkGiven // by container
-	used  map[string]string    // MEMBER VOLUME to the first row of the book that it writes
+	used  map[string]string    // a volume's name to the key of the book that its member writes
 }
 
 // book is what was seen of one.
 type book struct {
 	node      int
 	container string // NAME.UID8, its directory's name in the pool
+	first     string // the first row, which copies share
 	end       int64  // of the rows seen
 	last      string // the newest of them
 	missed    int    // looks in a row that did not find it
 	told      bool
+	parted    bool // it was given up at some time, so it may differ from its copies
 }
 
 // walkGiven is what an operator has given up of a directory.
@@ -50,7 +54,30 @@ func (w *walkBooks) give(container string, g walkGiven) (before walkGiven) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	before, w.given[container] = w.given[container], g
+	if g == givenNothing {
+		return before
+	}
+	written := false
+	for _, b := range w.known {
+		if b.container == container {
+			written, b.parted = true, true
+		}
+	}
+	// The member may have moved to this directory without writing to it yet. Then its latest book is given up with it.
+	if b := w.known[w.used[claimOf(container)]]; !written && b != nil {
+		w.giveUpLocked(b)
+	}
 	return before
+}
+
+func (w *walkBooks) giveUpLocked(b *book) {
+	w.given[b.container], b.parted = max(givenUp, w.given[b.container]), true
+}
+
+// claimOf returns NAME of NAME.UID8.
+func claimOf(container string) string {
+	name, _, _ := strings.Cut(container, ".")
+	return name
 }
 
 // giveUpAll notes that every member may go on with another directory.
@@ -58,7 +85,7 @@ func (w *walkBooks) giveUpAll() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for _, b := range w.known {
-		w.given[b.container] = max(givenUp, w.given[b.container])
+		w.giveUpLocked(b)
 	}
 }
 
@@ -73,6 +100,7 @@ func (w *walkBooks) lose(node int) {
 type found struct {
 	container string
 	path      string
+	first     string
 	end       int64
 	last      string
 }
@@ -87,8 +115,8 @@ func (w *walkBooks) look(node int, data string, whole bool) []string {
 			panic(err) // a bad pattern
 		}
 		for _, p := range paths {
-			if first, f, err := readBook(p); err == nil && first != "" {
-				now[first] = f
+			if f, err := readBook(p); err == nil && strings.HasSuffix(f.last, " "+f.container) {
+				now[f.container+" "+f.first] = f
 			}
 		}
 	}
@@ -107,12 +135,12 @@ func (w *walkBooks) look(node int, data string, whole bool) []string {
 // missingLocked tells of rows that were seen on the node and are gone.
 func (w *walkBooks) missingLocked(node int, now map[string]found) []string {
 	var wrong []string
-	for _, first := range slices.Sorted(maps.Keys(w.known)) {
-		b := w.known[first]
+	for _, key := range slices.Sorted(maps.Keys(w.known)) {
+		b := w.known[key]
 		if b.node != node || b.told || w.given[b.container] == givenRows {
 			continue
 		}
-		f, ok := now[first]
+		f, ok := now[key]
 		switch {
 		case !ok:
 			b.missed++
@@ -133,12 +161,12 @@ func (w *walkBooks) missingLocked(node int, now map[string]found) []string {
 // newLocked notes what was written, and tells of members that began another book while nobody had given up theirs.
 func (w *walkBooks) newLocked(node int, now map[string]found, whole bool) []string {
 	var wrong []string
-	for _, first := range slices.Sorted(maps.Keys(now)) {
-		f, b := now[first], w.known[first]
+	for _, key := range slices.Sorted(maps.Keys(now)) {
+		f, b := now[key], w.known[key]
 		grown := b == nil || f.end > b.end
 		if b == nil {
-			b = &book{}
-			w.known[first] = b
+			b = &book{first: f.first, parted: w.given[f.container] != givenNothing}
+			w.known[key] = b
 		}
 		if b.told {
 			continue
@@ -146,12 +174,17 @@ func (w *walkBooks) newLocked(node int, now map[string]found, whole bool) []stri
 		if b.node, b.container = node, f.container; f.end >= b.end {
 			b.end, b.last = f.end, f.last
 		}
-		if !grown {
-			continue
+		if source := w.divergedLocked(b, f); source != nil {
+			b.told = true
+			wrong = append(wrong, fmt.Sprintf("rows are not copied: %s on node %d lacks the row %q of %s on node %d, although one is a copy of the other",
+				b.container, node, source.last, source.container, source.node))
 		}
-		whose, _, _ := strings.Cut(f.container, ".")
+		whose := claimOf(f.container)
 		before := w.known[w.used[whose]]
-		if w.used[whose] = first; before == nil || before == b || before.told || w.given[before.container] != givenNothing {
+		if !grown || before != nil && before.first == b.first && before.end > b.end && !before.parted {
+			continue // the last rows in a source can be seen later than the first rows in its copy
+		}
+		if w.used[whose] = key; before == nil || before.first == b.first || before.told || w.given[before.container] != givenNothing {
 			continue
 		}
 		if whole && before.container == b.container {
@@ -164,33 +197,43 @@ func (w *walkBooks) newLocked(node int, now map[string]found, whole bool) []stri
 	return wrong
 }
 
-// readBook gives the first row of a file and what is known by its end. A row that is not whole does not count.
-func readBook(path string) (first string, f found, err error) {
+// divergedLocked returns a shorter book that has the same origin as b and whose last row b lacks, or nil.
+func (w *walkBooks) divergedLocked(b *book, f found) *book {
+	for _, other := range w.known {
+		if other != b && other.first == b.first && !other.parted && !b.parted && other.end <= f.end && !rowAt(f.path, other.end, other.last) {
+			return other
+		}
+	}
+	return nil
+}
+
+// readBook reads the first and the last row of a file. A row that is not whole does not count.
+func readBook(path string) (f found, err error) {
 	file, err := os.Open(path)
 	if err != nil {
-		return "", f, err
+		return f, err
 	}
 	defer file.Close()
 	r := bufio.NewReader(file)
-	if first, err = r.ReadString('\n'); err != nil {
-		return "", f, nil //nolint:nilerr // no whole row yet
+	if f.first, err = r.ReadString('\n'); err != nil {
+		return f, err
 	}
 	info, err := file.Stat()
 	if err != nil {
-		return "", f, err
+		return f, err
 	}
 	tail := make([]byte, min(200, info.Size()))
 	n, _ := file.ReadAt(tail, info.Size()-int64(len(tail))) // it may have become shorter
 	text := string(tail[:n])
 	whole := strings.LastIndexByte(text, '\n') + 1
 	if whole == 0 {
-		return "", f, fs.ErrInvalid
+		return f, fs.ErrInvalid
 	}
 	last := text[:whole-1]
 	f.last = last[strings.LastIndexByte(last, '\n')+1:]
 	f.end, f.path = info.Size()-int64(n-whole), path
 	f.container = filepath.Base(filepath.Dir(filepath.Dir(path)))
-	return strings.TrimSpace(first), f, nil
+	return f, nil
 }
 
 // rowAt reports whether a row still ends where it did.
@@ -228,7 +271,13 @@ func TestWalkBooks(t *testing.T) {
 			return os.Rename(dir+"/volumes/default/"+a, dir+"/volumes/.trash/default/"+a)
 		}, ""},
 		"another directory": {givenNothing, func(dir string) error { return putRows(dir, b, "1 y") }, "left behind"},
-		"given up":          {givenUp, func(dir string) error { return putRows(dir, b, "1 y") }, ""},
+		"partial copy":      {givenNothing, func(dir string) error { return putRows(dir, b, "1 x "+a) }, ""},
+		"moved":             {givenNothing, func(dir string) error { return putRows(dir, b, "1 x "+a, "2 x "+a, "3 y") }, ""},
+		"moved too early":   {givenNothing, func(dir string) error { return putRows(dir, b, "1 x "+a, "2 y") }, "rows are not copied"},
+		"both written": {givenNothing, func(dir string) error {
+			return errors.Join(putRows(dir, b, "1 x "+a, "2 x "+a, "3 y"), putRows(dir, a, "1 x", "2 x", "3 z", "4 z"))
+		}, "rows are not copied"},
+		"given up": {givenUp, func(dir string) error { return putRows(dir, b, "1 y") }, ""},
 	} {
 		w, dir := newWalkBooks(), t.TempDir()
 		if err := putRows(dir, a, "1 x", "2 x"); err != nil {
@@ -248,6 +297,7 @@ func TestWalkBooks(t *testing.T) {
 	}
 }
 
+// putRows writes a directory's rows. It adds the container to each row that names none.
 func putRows(dir, container string, rows ...string) error {
 	at := filepath.Join(dir, "volumes", "default", container, "data")
 	if err := os.MkdirAll(at, 0o700); err != nil {
@@ -255,6 +305,9 @@ func putRows(dir, container string, rows ...string) error {
 	}
 	text := ""
 	for _, r := range rows {
+		if len(strings.Fields(r)) == 2 {
+			r += " " + container
+		}
 		text += r + "\n"
 	}
 	return os.WriteFile(filepath.Join(at, rowsFile), []byte(text), 0o600)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"os"
+	"os/signal"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -18,8 +19,8 @@ import (
 // takes no lock: a second life must be seen by the observer, not prevented by the member.
 const walkMark = "supd-walk"
 
-// rowsFile is where a member keeps its rows, in each of its volumes: "NUMBER LIFE VOLUME", each synced before the
-// next. The volume keeps apart the first rows of directories that one life began, by which the observer knows them.
+// rowsFile is where a member keeps its rows, in each of its volumes: "NUMBER LIFE CONTAINER", each synced before the
+// next. The container is NAME.UID8. It shows in which directory a row was written, even after the row is copied.
 const rowsFile = "rows"
 
 // rowPace is the time between two rows.
@@ -45,8 +46,11 @@ func walkMember(args []string) int {
 	return 0
 }
 
-// writeRows appends rows to every volume until the process is ended.
+// writeRows appends rows to every volume until the process is ended. Like a database, it writes once more when it is asked
+// to stop, so a copy that was made while it ran is always incomplete.
 func writeRows(life string) error {
+	stop := make(chan os.Signal, 1)
+	signal.Notify(stop, syscall.SIGTERM)
 	type table struct {
 		f    *os.File
 		name string
@@ -66,7 +70,7 @@ func writeRows(life string) error {
 		if err != nil {
 			return err
 		}
-		t := &table{f: f, name: name}
+		t := &table{f: f, name: filepath.Base(filepath.Dir(dir))}
 		if whole := bytes.LastIndexByte(b, '\n') + 1; whole < len(b) { // killed, or without power, within a row
 			if err := f.Truncate(int64(whole)); err != nil {
 				return err
@@ -80,7 +84,7 @@ func writeRows(life string) error {
 		}
 		tables = append(tables, t)
 	}
-	for {
+	for stopping := false; ; {
 		for _, t := range tables {
 			t.last++
 			_, err := fmt.Fprintf(t.f, "%d %s %s\n", t.last, life, t.name)
@@ -88,6 +92,13 @@ func writeRows(life string) error {
 				return err
 			}
 		}
-		<-time.After(rowPace)
+		if stopping {
+			return nil
+		}
+		select {
+		case <-time.After(rowPace):
+		case <-stop:
+			stopping = true
+		}
 	}
 }

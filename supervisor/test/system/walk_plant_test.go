@@ -100,6 +100,14 @@ var walkPlants = []walkPlant{
 		want:  "does not have its old directories",
 	},
 	{
+		name:  "the final pass skips what the first has copied",
+		edits: []edit{{"supervisor/agent/copier/rsync.go", `append(args, "--checksum")`, `append(args, "--checksum", "--ignore-existing")`}},
+		meets: func(s []walkStep) bool {
+			return s[0].is() && len(s[0].first) == 1 && s[0].first[0].do == "move" && s[0].first[0].pick%5 > 0 && s[0].first[0].pick%2 == 0 && s[0].while == nil
+		},
+		want: "rows are not copied",
+	},
+	{
 		name:     "a lost route is not restored",
 		edits:    []edit{{"supervisor/keeper/network/reconcile.go", "return a.restoreRoutes(end, r.state.source, fixed)", "return nil"}},
 		sabotage: "delete routes",

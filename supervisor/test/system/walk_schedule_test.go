@@ -117,6 +117,10 @@ var walkDeeds = []struct {
 	{1, "freeze"},
 	{4, "abandon"},
 	{3, "kill-supd"},
+	{7, "move"},
+	{3, "rebuild"},
+	{3, "cancel-move"},
+	{1, "drain-move"},
 }
 
 // walkSchedule gives the first n steps of a seed's walk.

@@ -15,6 +15,7 @@ import (
 
 	"supd/supervisor/client"
 	"supd/supervisor/spec"
+	"supd/supervisor/sys/xslices"
 )
 
 // walkUsers types what operators type, each command on one of the nodes.
@@ -154,6 +155,10 @@ func (u *walkUsers) do(d walkDeed, at, struck int) {
 		u.abandon(at, struck)
 	case "drain", "cordon":
 		u.try(at, "node", d.do, other)
+	case "drain-move":
+		u.try(at, "node", "drain", other, "--move")
+	case "move", "rebuild", "cancel-move":
+		u.move(at, d)
 	case "restore":
 		u.restore(at)
 	case "transfer-leader":
@@ -180,6 +185,51 @@ func (u *walkUsers) remake(at, pick int) {
 	}
 	s.volumes = [][]string{{"data"}, {"data", "log"}, {"data", "log", "more"}}[pick%3]
 	_ = u.apply(at, s)
+}
+
+// move begins to move or rebuild a member, and does not wait, so that the step's failure can interrupt it.
+func (u *walkUsers) move(at int, d walkDeed) {
+	set, ordinal := u.sets[min(d.pick%5, 1)].name, d.pick%3 // mostly the set with volumes
+	member, verb := spec.MemberName(set, ordinal), "move"
+	if d.do == "rebuild" || d.do == "cancel-move" && d.pick%4 == 0 {
+		verb = "rebuild"
+	}
+	args := []string{verb, member}
+	if d.pick%2 == 1 {
+		args = append(args, "--to", u.w.world.name(1+d.pick/6%3))
+	}
+	if verb == "move" {
+		u.try(at, args...)
+	} else {
+		undo := u.giveUp(u.volumes(at, func(v *spec.Volume) bool {
+			return v.Spec.Set == set && v.Spec.Ordinal == ordinal && v.Status.Phase != spec.VolumeAbandoned && v.Status.Phase != spec.VolumeReleasing
+		}))
+		if isRefusal(u.supctl(at, append(args, "--confirm", member)...)) {
+			undo()
+		}
+	}
+	if d.do == "cancel-move" {
+		u.try(at, verb, "--cancel", member)
+	}
+}
+
+// giveUp notes in the books that the members of these volumes may begin other directories.
+func (u *walkUsers) giveUp(volumes []spec.Volume) (undo func()) {
+	before := map[string]walkGiven{}
+	for _, v := range volumes {
+		before[containerOf(&v)] = u.w.books.give(containerOf(&v), givenUp)
+	}
+	return func() {
+		for container, g := range before {
+			u.w.books.give(container, g)
+		}
+	}
+}
+
+// isRefusal reports whether a command is known to have changed nothing.
+func isRefusal(err error) bool {
+	var exit *exec.ExitError
+	return errors.As(err, &exit) && exit.ExitCode() == 4
 }
 
 // volumes lists those that f takes.
@@ -218,8 +268,7 @@ func (u *walkUsers) release(at int, d walkDeed) {
 		return
 	}
 	before := u.w.books.give(containerOf(&v), givenRows)
-	var exit *exec.ExitError
-	if err := u.supctl(at, "volume", "release", v.Metadata.Name); errors.As(err, &exit) && exit.ExitCode() == 4 {
+	if isRefusal(u.supctl(at, "volume", "release", v.Metadata.Name)) {
 		u.w.books.give(containerOf(&v), before)
 	}
 }
@@ -230,25 +279,17 @@ func (u *walkUsers) abandon(at, lost int) {
 	lives := u.w.lives()
 	vs := u.volumes(at, func(v *spec.Volume) bool {
 		node, _, forgotten := strings.Cut(v.Spec.Node, ".") // NAME.ID: its members wait for retained ones too, once they are wanted
-		return node == u.w.world.name(lost) && (v.Status.Member != "" || forgotten && v.Status.Phase == spec.VolumeRetained) && len(lives[v.Status.Member]) == 0
+		return node == u.w.world.name(lost) && v.Status.Phase != spec.VolumeCopying &&
+			(v.Status.Member != "" || forgotten && v.Status.Phase == spec.VolumeRetained) && len(lives[v.Status.Member]) == 0
 	})
 	// One command gives up all directories of a member, so the books must know of all before it.
-	var names []string
-	var undo []func()
+	vs = xslices.Filter(vs, func(v spec.Volume) bool { return v.Spec.Ordinal == vs[0].Spec.Ordinal })
+	undo, refused := u.giveUp(vs), true
 	for _, v := range vs {
-		if v.Spec.Ordinal == vs[0].Spec.Ordinal {
-			before := u.w.books.give(containerOf(&v), givenUp)
-			names, undo = append(names, v.Metadata.Name), append(undo, func() { u.w.books.give(containerOf(&v), before) })
-		}
+		refused = isRefusal(u.supctl(at, "volume", "abandon", v.Metadata.Name, "--confirm", v.Metadata.Name)) && refused
 	}
-	for _, name := range names {
-		var exit *exec.ExitError
-		if err := u.supctl(at, "volume", "abandon", name, "--confirm", name); !errors.As(err, &exit) || exit.ExitCode() != 4 {
-			undo = nil
-		}
-	}
-	for _, f := range undo { // all were refused
-		f()
+	if refused {
+		undo()
 	}
 }
 
