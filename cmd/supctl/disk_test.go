@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/rogpeppe/go-internal/testscript"
@@ -18,15 +19,29 @@ func mayMount() bool {
 	return os.Getuid() == 0 && loop == nil && mkfs == nil
 }
 
-// disk DIR SIZE: a disk of its own is mounted at DIR until the script's end; disk DIR: mounted
+// makeFileSystem has the command that creates each kind of file system.
+var makeFileSystem = map[string][]string{"ext4": {"mkfs.ext4", "-q", "-F", "-m", "0"}, "xfs": {"mkfs.xfs", "-q", "-m", "reflink=1"}}
+
+// mayMountXFS reports whether scripts can also have XFS disks.
+func mayMountXFS() bool {
+	_, mkfs := exec.LookPath("mkfs.xfs")
+	supported := func() bool {
+		kinds, err := os.ReadFile("/proc/filesystems")
+		return err == nil && strings.Contains(string(kinds), "\txfs\n")
+	}
+	return mayMount() && mkfs == nil && (supported() || exec.Command("modprobe", "--dry-run", "xfs").Run() == nil)
+}
+
+// disk DIR SIZE [ext4|xfs]: a disk of its own is mounted at DIR until the script's end; disk DIR: mounted
 // anew, checked, after it was taken off.
 func cmdDisk(ts *testscript.TestScript, neg bool, args []string) {
-	if neg || len(args) == 0 || len(args) > 2 {
-		ts.Fatalf("usage: disk DIR [SIZE]")
+	if neg || len(args) == 0 || len(args) > 3 {
+		ts.Fatalf("usage: disk DIR [SIZE [ext4|xfs]]")
 	}
 	image := filepath.Join(ts.Getenv("WORK"), "disk-"+filepath.Base(filepath.Dir(args[0])))
 	steps := [][]string{{"e2fsck", "-fy", image}}
-	if len(args) == 2 {
+	if len(args) >= 2 {
+		kind := append(args, "ext4")[2]
 		ts.Check(os.MkdirAll(args[0], 0o700))
 		// Members have their own view of the host's mounts: only what is shared is taken off in theirs too.
 		at := filepath.Dir(args[0])
@@ -34,7 +49,7 @@ func cmdDisk(ts *testscript.TestScript, neg bool, args []string) {
 			{"mount", "--bind", at, at},
 			{"mount", "--make-shared", at},
 			{"truncate", "-s", args[1], image},
-			{"mkfs.ext4", "-q", "-F", "-m", "0", image},
+			slices.Concat(makeFileSystem[kind], []string{image}),
 		}
 		ts.Defer(func() {
 			if err := unmount(args[0], at); err != nil {

@@ -108,6 +108,8 @@ func scripts(dir, root, bin, examples, manifests string) testscript.Params {
 				return os.Getuid() == 0, nil
 			case "disks":
 				return mayMount(), nil
+			case "xfs":
+				return mayMountXFS(), nil
 			}
 			if path, ok := strings.CutPrefix(cond, "file:"); ok {
 				_, err := os.Stat(path)

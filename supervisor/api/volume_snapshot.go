@@ -18,6 +18,6 @@ type SetCopyBegun struct {
 
 	// Of describes the snapshot that is taken or restored.
 	Of spec.VolumeSnapshotInfo `json:"of"`
-	// Bytes is the disk space that the source volumes use.
+	// Bytes is the disk space that the source volumes use. It is too low if they have too many files to count quickly.
 	Bytes int64 `json:"bytes"`
 }

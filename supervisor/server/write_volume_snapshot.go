@@ -10,6 +10,7 @@ import (
 	"supd/raftstore/state"
 	"supd/supervisor/api"
 	"supd/supervisor/core/explain"
+	"supd/supervisor/core/human"
 	"supd/supervisor/core/policy"
 	"supd/supervisor/spec"
 	"supd/supervisor/sys/xslices"
@@ -137,7 +138,7 @@ func cancelSetCopy(operation string) handlerFunc {
 		case c == nil:
 			return refused("NotCopying", "statefulset %s has no %s in progress", set.Meta.Name, operation)
 		case c.State != spec.SetCopyRunning || c.Operation != operation:
-			return refused("NotCopying", "statefulset %s has no %s in progress: %s", set.Meta.Name, operation, c.Summary())
+			return refused("NotCopying", "statefulset %s has no %s in progress. %s", set.Meta.Name, operation, human.Capitalize(c.Summary()))
 		default:
 			_, res, err := s.propose(r, &state.CancelCopy{Namespace: set.Meta.Namespace, Set: set.Meta.Name, Operation: c.ID})
 			if err != nil {

@@ -138,7 +138,8 @@ func (d *diagnosis) failedCopy() *spec.SetCopy {
 // explainSetCopy adds a snapshot or restore that is in progress or has failed.
 func (d *diagnosis) explainSetCopy(x *api.Explanation) {
 	if op := d.view.SetCopyOf(d.set.Meta.Namespace, d.set.Meta.Name); op != nil {
-		x.Details = append(x.Details, SetCopy(d.view, d.set).Summary(), "to cancel the "+op.Noun()+", run: "+cancelCopyCommand(op))
+		c := SetCopy(d.view, d.set)
+		x.Details = append(x.Details, c.Summary(), "to cancel the "+op.Noun()+askedBy(c.Who, c.Why)+", run: "+cancelCopyCommand(op))
 	} else if c := d.failedCopy(); c != nil {
 		x.Details = append(x.Details, c.Summary())
 	}
@@ -149,7 +150,7 @@ func (t *setTracer) copying() *problem {
 	return t.entry(t.ref, spec.ReasonCopying, func(p *problem) {
 		c := SetCopy(t.View, t.set)
 		p.Severity, p.Title, p.Since = api.SeverityWaiting, "a "+c.Operation+" of "+t.ref.Name+" is in progress", c.Since
-		p.Message, p.Next = c.Summary()+askedBy(c.Who, c.Why), reasonNamed(spec.ReasonCopying).Next
+		p.Message, p.Next = c.Summary(), reasonNamed(spec.ReasonCopying).Next
 		if c.Message != "" {
 			p.Severity, p.Title, p.Next = api.SeverityWarning, "the "+c.Operation+" of "+t.ref.Name+" was interrupted", reasonNamed(spec.ReasonCopyInterrupted).Next
 		}
