@@ -232,11 +232,13 @@ func TestVolumeCopies(t *testing.T) {
 	// A restore brings back a snapshot, and the member starts on it without repeating its once step.
 	_, err = c.first.api.Stop(ctx, client.StatefulSets, spec.DefaultNS, "db", none)
 	must(t, err)
-	req := client.SetCopyRequest{Snapshot: "before", Copy: true}
+	req := client.SetCopyRequest{Snapshot: "before"}
 	eventually(t, "a snapshot begins", func(ctx context.Context) error {
 		_, _, err := c.first.api.SnapshotVolumes(ctx, spec.DefaultNS, "db", req, none)
+		req.Copy = req.Copy || saying(err, "add --copy") == nil // depending on the file system
 		return err
 	})
+	t.Logf("full copies: %t", req.Copy)
 	snapshot, before := c.volume(spec.VolumeSnapshot).Status.Path, describeTree(t, moved)
 	c.sameTree(snapshot, before)
 	must(t, os.Remove(filepath.Join(moved, "one")))

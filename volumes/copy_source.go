@@ -17,9 +17,7 @@ type Source struct {
 	Groups   []uint32
 	// Bytes is the disk space that the data uses. Length is the total length of its files, including holes.
 	Bytes, Length int64
-	// OwnDisk means that a file system is mounted at the data directory.
-	OwnDisk bool
-	// SkipLostFound means that the root of that file system has an empty lost+found, which is not the member's.
+	// SkipLostFound means that the data directory is a mount point with an empty lost+found, which is not the member's.
 	SkipLostFound bool
 	// Foreign are the files of other owners, and Special the devices and mount points.
 	Foreign, Special Paths
@@ -45,6 +43,7 @@ func (p *Paths) add(path string) {
 func (p *Pool) Inspect(ctx context.Context, c Claim) (s Source, err error) {
 	defer setOp("read volume "+c.Name, &err)
 	var data *folder
+	var ownDisk bool
 	err = p.withSource(c, func(cont *folder, v place) error {
 		names, err := cont.all()
 		if err != nil {
@@ -59,7 +58,7 @@ func (p *Pool) Inspect(ctx context.Context, c Claim) (s Source, err error) {
 		if err != nil {
 			return err
 		}
-		s.Dir, s.OwnDisk = v.where(), m.own != nil
+		s.Dir, ownDisk = v.where(), m.own != nil
 		data, err = p.disk.open(cont, dataName)
 		return err
 	})
@@ -74,7 +73,7 @@ func (p *Pool) Inspect(ctx context.Context, c Claim) (s Source, err error) {
 	s.UID, s.GID = st.Uid, st.Gid
 	m := meter{disk: p.disk, seen: map[uint64]bool{}}
 	m.visit = func(in *folder, name string, st *unix.Stat_t) {
-		if s.OwnDisk && in == data && name == lostFound && st.Uid != s.UID && p.isEmptyDir(in, name) {
+		if ownDisk && in == data && name == lostFound && st.Uid != s.UID && p.isEmptyDir(in, name) {
 			s.SkipLostFound = true
 			return
 		}

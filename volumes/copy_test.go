@@ -167,3 +167,25 @@ func TestInspect(t *testing.T) {
 	_, err = p.Inspect(t.Context(), made(sample))
 	wants(t, err, volumes.ErrAbandoned)
 }
+
+func TestSourceOnItsOwnDisk(t *testing.T) {
+	t.Parallel()
+	p, _ := newPool(t)
+	data := ensure(t, p, sample).Data
+	t.Run("mounted", func(t *testing.T) {
+		mount(t, "tmpfs", data, "tmpfs", 0, "uid=54321")
+		must(t, os.Mkdir(data+"/lost+found", 0o700))
+		must(t, p.Take(sample, 1, "n1"))
+		if s, err := p.Inspect(t.Context(), made(sample)); err != nil || !s.SkipLostFound || s.Foreign.Count > 0 {
+			t.Errorf("got %+v, %v", s, err)
+		}
+	})
+	if listed(t, p)[0].Epoch == 0 {
+		t.Skip("nothing could be mounted")
+	}
+	_, err := p.Inspect(t.Context(), made(sample))
+	wants(t, err, volumes.ErrMissing) // a copy of the bare mount point would be an empty database
+	if own, err := p.HasOwnDisk(made(sample)); err != nil || !own {
+		t.Errorf("got %t, %v", own, err)
+	}
+}
