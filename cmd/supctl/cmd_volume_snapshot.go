@@ -144,7 +144,7 @@ func (a *app) runSetCopy(ctx context.Context, c *client.Client, set string, f *s
 	case res.Result == client.Unchanged:
 		a.printf("statefulset/%s: %s is already in progress\n", set, begun.Subject())
 	case f.dryRun:
-		a.printf("statefulset/%s: %s would copy %s with about %s of data (dry run)\n", set, begun.Subject(), human.Count(begun.Volumes, "volume"), human.Bytes(begun.Bytes))
+		a.printf("statefulset/%s: %s would copy %s with about %s of data (dry run)\n", set, begun.Subject(), human.Count(begun.Volumes, "volume"), human.RoughBytes(begun.Bytes))
 	case !f.wait:
 		a.printf("statefulset/%s: %s has begun. Do not start the set until it is complete. To check, run: %s\n", set, begun.Subject(), spec.WithNamespace("supctl status "+set, a.namespace))
 	}
@@ -252,7 +252,7 @@ func setCopyVerdict(s *spec.StatefulSet, op *spec.SetCopy) (verdict, error) {
 	switch {
 	case now.Message != "":
 		v.note, v.detail = v.note+", retrying", now.Message
-	case now.Transfer != nil:
+	case now.Transfer != nil && now.Transfer.TotalBytes > 0:
 		v.transfer, v.detail = now.Transfer, transferWord(*now.Transfer)
 	case held:
 		v.note, v.detail = v.note+", waiting", w.Sentence()
