@@ -368,15 +368,19 @@ func (d *Daemon) openControl() (err error) {
 	return err
 }
 
+// PoolOptions locates the volumes of the node with this data directory.
+func PoolOptions(dataDir string) volumes.Options {
+	return volumes.Options{
+		Dir: filepath.Join(dataDir, "volumes"), Home: dataDir,
+		Made: func() ([]string, error) { return storage.MadeVolumes(dataDir) },
+	}
+}
+
 func (d *Daemon) openAgent() (err error) {
 	c := d.o.Config
-	if d.pool, err = volumes.Open(volumes.Options{
-		Dir:       filepath.Join(c.DataDir, "volumes"),
-		ClusterID: func() string { return d.store.View().Cluster.ID },
-		Home:      c.DataDir,
-		Made:      func() ([]string, error) { return storage.MadeVolumes(c.DataDir) },
-		Logger:    d.log,
-	}); err != nil {
+	pool := PoolOptions(c.DataDir)
+	pool.ClusterID, pool.Logger = func() string { return d.store.View().Cluster.ID }, d.log
+	if d.pool, err = volumes.Open(pool); err != nil {
 		return err
 	}
 	kc := keeper.Dial(c.KeeperSocket())

@@ -61,6 +61,9 @@ func (p *Pool) Ensure(ctx context.Context, c Claim) (dir Dir, err error) {
 	if err := p.notInTrash(v); err != nil {
 		return Dir{}, err
 	}
+	if err := p.notImporting(v); err != nil {
+		return Dir{}, err
+	}
 	if err := p.create(v, nil); err != nil {
 		return Dir{}, err
 	}

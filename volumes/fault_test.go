@@ -69,6 +69,7 @@ func rowSomewhere(t *testing.T, _ *volumes.Pool, dir string) {
 }
 
 var operations = map[string]operation{
+	"Import": importing("pgdata"),
 	"Ensure": {
 		do: func(t *testing.T, p *volumes.Pool) error {
 			_, err := p.Ensure(t.Context(), sample)

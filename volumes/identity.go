@@ -62,6 +62,13 @@ func (p *Pool) checkIdentity(base *folder) error {
 	}
 	p.identity.Lock()
 	defer p.identity.Unlock()
+	if p.known == "" { // supd import may be giving the pool an ID too
+		unlock, err := base.lockDir()
+		if err != nil {
+			return err
+		}
+		defer unlock()
+	}
 	known, err := p.remembered()
 	if err != nil {
 		return err

@@ -170,7 +170,8 @@ func (a *app) volumeAdoptCommand() *cobra.Command {
 		Long: `Make a member use an existing directory. You can adopt volumes in two states:
 
   Found      The directory exists on a node, but the cluster had no record of it. This happens
-             when you build a new cluster on hosts that have data from an earlier one.
+             when you build a new cluster on hosts that have data from an earlier one, and
+             when you import a directory with supd import.
   Abandoned  The volume was abandoned, but its data still exists. A volume also enters this state
              when a recovery from an old snapshot leaves two directories for one member.
 

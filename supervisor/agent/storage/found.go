@@ -11,9 +11,9 @@ import (
 )
 
 // findStrays reports directories with data that this cluster never had a record of: they are left from another cluster,
-// or the node was forgotten and rejoined. For directories from a lost part of the log, see findUnknown.
+// they were imported, or the node was forgotten and rejoined. For directories from a lost part of the log, see findUnknown.
 func (t *trash) findStrays(ctx context.Context, v *state.View, now time.Time) {
-	of := v.Cluster.ID + " " + v.Cluster.Recovered
+	of := v.Cluster.ID + " " + v.Cluster.Recovered + " " + t.o.Pool.LastImport()
 	if t.o.Pool.Trouble() != "" {
 		t.strayed = "" // search again when the disk is back
 		return

@@ -25,7 +25,7 @@ type trash struct {
 	findAt  time.Time // earliest retry of findUnknown
 	checkAt time.Time // next check of the pool
 
-	strayed string    // the cluster that findStrays last ran for
+	strayed string    // the cluster and the import that findStrays last ran for
 	strayAt time.Time // earliest retry of findStrays
 }
 
@@ -37,6 +37,9 @@ const (
 
 // copyEndPoll is how often a discarded copy is checked while its job is ending.
 const copyEndPoll = 100 * time.Millisecond
+
+// importCheckPeriod is how soon findStrays notices an import, which another process carries out.
+const importCheckPeriod = time.Second
 
 // checkPool checks, when due, whether the pool is available, and returns the time until the next check.
 func (t *trash) checkPool(now time.Time) time.Duration {
@@ -61,7 +64,7 @@ func (t *trash) run(ctx context.Context) error {
 		}
 		changed := t.o.Views.Changed()
 		v, now := t.o.Views.View(), time.Now()
-		sleep := t.checkPool(now)
+		sleep := min(t.checkPool(now), importCheckPeriod)
 		ready := t.o.Lease.Fresh(v)
 		fresh := ready.Caught && !ready.Forgotten
 		if fresh {

@@ -185,6 +185,9 @@ func (l *problemList) addVolumes() {
 			if vol.Reason == "" {
 				p.Severity, p.Title, p.Message, p.Since = api.SeverityWarning, vol.Name()+" was found on node "+vol.Node, x.Rule, x.Since
 			}
+			if vol.Reason == "" && vol.From == spec.FromImport {
+				p.Title = vol.Name() + " was imported on node " + vol.Node
+			}
 			p.offer(spec.WithNamespace("supctl explain volume/"+vol.Name(), vol.Namespace), x.Command)
 		})
 	}

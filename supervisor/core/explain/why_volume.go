@@ -57,7 +57,13 @@ func explainVolume(v *state.View, vol *state.Volume) api.Explanation {
 	case spec.VolumeFound:
 		x.Wanted, x.Next = "either adopted by "+vol.Member()+" or abandoned", "the volume is kept until you adopt or abandon it. Until then, supd does not start "+vol.Member()+" with an empty volume"
 		x.Rule, x.Command = "a directory that is found on a node but is not recorded in the cluster is used only after you adopt it", "supctl volume adopt "+name
-		x.Details = append(x.Details, vol.LastUse()+" (from cluster "+vol.From+")",
+		origin := vol.LastUse()
+		if vol.From == spec.FromImport {
+			x.Rule = "an imported directory is used only after you adopt it"
+		} else {
+			origin += " (from cluster " + vol.From + ")"
+		}
+		x.Details = append(x.Details, origin,
 			"to keep the data on disk without using it, run: "+spec.WithNamespace("supctl volume abandon "+name, vol.Namespace))
 	case spec.VolumeAbandoned:
 		x.Wanted, x.Next = "abandoned", "the volume stays on its node, and no member uses it"
@@ -109,6 +115,11 @@ func explainVolumeError(x *api.Explanation, vol *state.Volume) {
 // mistake.
 func explainOrphan(x *api.Explanation, v *state.View, vol *state.Volume) {
 	if s := v.Set(vol.Namespace, vol.Set); s != nil && !s.Deleting {
+		return
+	}
+	if vol.From == spec.FromImport && v.Set(vol.Namespace, vol.Set) == nil && v.LastDeleted(spec.KindStatefulSet, vol.Namespace, vol.Set, "", v.Cluster.Now) == nil {
+		x.Wanted, x.Command = "retained until set "+vol.Set+" is created", "supctl apply -f FILE"
+		x.Next = "when you apply a set named " + vol.Set + " with a volume named " + vol.Template + ", member " + vol.Member() + " starts on node " + vol.Node + " with the imported data"
 		return
 	}
 	x.Wanted = "retained until the deleted set " + vol.Set + " is recreated"

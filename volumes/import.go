@@ -1,0 +1,441 @@
+package volumes
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"unicode/utf8"
+
+	"golang.org/x/sys/unix"
+
+	"supd/supervisor/spec"
+)
+
+// An import renames a directory of the host into a new container. It runs in another process than the daemon, so it
+// builds the container in stageName and changes no other. The marker names the cluster spec.FromImport, so the agent
+// treats the result like a directory of an earlier cluster.
+
+const (
+	stageName  = ".import"   // in the pool: the container of the import that is in progress
+	stampName  = ".imported" // in the pool: the UID of the last import
+	importName = "import"    // in a container: its importRecord
+)
+
+// Import describes a directory to take over.
+type Import struct {
+	// Source is the directory's absolute path.
+	Source string
+	// Subdir is the directory's name inside the volume. If it is empty, the directory becomes the volume's root.
+	Subdir string
+	// Claim has the names of the new volume, and its UID unless an earlier attempt has chosen one.
+	Claim Claim
+	// DryRun makes the checks and moves nothing.
+	DryRun bool
+}
+
+// Imported is the result of an import.
+type Imported struct {
+	Name string // "data-web-0.1a2b3c4d"
+	UID  string
+	// Path is where the directory is afterwards.
+	Path string
+	// Contents is nil if an earlier call had already imported the directory.
+	Contents *Contents
+}
+
+// importRecord says where a container's data came from. It is durable before the data is moved.
+type importRecord struct {
+	Version int    `json:"version"`
+	Source  string `json:"source"`
+	Subdir  string `json:"subdir,omitempty"`
+	Marker  Marker `json:"marker"`
+}
+
+// repeats reports whether both records come from the same command line.
+func (r importRecord) repeats(other importRecord) bool {
+	r.Marker.UID = other.Marker.UID
+	return r == other
+}
+
+// command returns the command line that finishes the import.
+func (r importRecord) command() string {
+	m := r.Marker
+	c := "supd import " + spec.ShellWord(r.Source) + " --member " + spec.MemberName(m.Set, m.Ordinal) + " --volume " + m.Template
+	if r.Subdir != "" {
+		c += " --subdir " + spec.ShellWord(r.Subdir)
+	}
+	return spec.WithNamespace(c, m.Namespace)
+}
+
+func (r importRecord) claim() Claim { return Found{Marker: r.Marker}.Claim() }
+
+// in returns the path of the imported directory in a container.
+func (r importRecord) in(container string) string {
+	return filepath.Join(container, dataName, r.Subdir)
+}
+
+// Import turns a directory that no process uses into a volume that holds its member's data. Nothing is copied. After an
+// error or a crash the directory is at its old path or in the pool, and the same call finishes the import.
+func (p *Pool) Import(im Import) (out Imported, err error) {
+	defer setOp("import "+im.Source, &err)
+	r, err := p.recordOf(im)
+	if err != nil {
+		return out, err
+	}
+	unlock, err := p.lockImports()
+	if err != nil {
+		return out, err
+	}
+	defer unlock()
+	staged, resume, err := p.staged()
+	if err != nil {
+		return out, err
+	}
+	switch {
+	case resume && !r.repeats(staged):
+		return out, refuse(ErrInUse, staged.Source, "an earlier import was interrupted. Finish it first by running: "+staged.command())
+	case resume:
+		r = staged
+	default:
+		// A directory that is in use is not renamed even briefly, because that could crash its program.
+		out.Contents, err = p.checkSource(r.Source)
+		if isMissing(err) {
+			return p.importedBefore(r, im.DryRun)
+		}
+		if err != nil {
+			return out, err
+		}
+	}
+	v, err := p.place(r.claim())
+	if err != nil {
+		return out, err
+	}
+	out.Name, out.UID, out.Path = v.dir, v.claim.UID, r.in(v.path)
+	switch {
+	case !im.DryRun:
+		out.Contents, err = p.takeOver(v, r, resume)
+	case resume:
+		out.Contents, err = p.survey(r.in(p.stagePath()))
+	}
+	return out, err
+}
+
+func (p *Pool) stagePath() string { return filepath.Join(p.o.Dir, stageName) }
+
+// recordOf validates im.
+func (p *Pool) recordOf(im Import) (importRecord, error) {
+	im.Claim.ClusterID = spec.FromImport
+	v, err := p.place(im.Claim)
+	if err != nil {
+		return importRecord{}, err
+	}
+	source := filepath.Clean(im.Source)
+	source = filepath.Join(resolved(filepath.Dir(source)), filepath.Base(source))
+	switch {
+	case !filepath.IsAbs(source) || !utf8.ValidString(source+im.Subdir): // JSON could not hold it
+		err = refuse(ErrInvalid, source, "the path must be absolute and valid UTF-8")
+	case im.Subdir != "" && (im.Subdir != filepath.Base(im.Subdir) || im.Subdir == "." || !filepath.IsLocal(im.Subdir)):
+		err = refuse(ErrInvalid, source, "the subdirectory must be a single name, such as pgdata")
+	}
+	return importRecord{Version: recordVersion, Source: source, Subdir: im.Subdir, Marker: v.marker}, err
+}
+
+// lockImports allows one import at a time. It locks the pool's parent, because the pool may not exist yet.
+func (p *Pool) lockImports() (unlock func(), err error) {
+	parent, err := p.disk.openBase(resolved(filepath.Dir(p.o.Dir)))
+	if err != nil {
+		return nil, err
+	}
+	free, err := parent.lockDir()
+	if err != nil {
+		parent.close()
+		if errors.Is(err, unix.EWOULDBLOCK) {
+			err = refuse(ErrInUse, parent.path, "another import is running on this node. Try again when it has finished")
+		}
+		return nil, err
+	}
+	return func() { free(); parent.close() }, nil
+}
+
+// stageRecord reads the record of the import that is in progress.
+func (p *Pool) stageRecord() (r importRecord, err error) {
+	stage, err := p.disk.openBase(p.stagePath())
+	if err != nil {
+		return r, err
+	}
+	defer stage.close()
+	err = p.disk.readRecord(stage, importName, &r)
+	return r, err
+}
+
+// staged returns the import that has moved its directory and has not finished. ok is false if there is none.
+func (p *Pool) staged() (r importRecord, ok bool, err error) {
+	if r, err = p.stageRecord(); err != nil {
+		return r, false, ignoreMissing(err)
+	}
+	if _, err := os.Lstat(r.in(p.stagePath())); err != nil {
+		return r, false, ignoreMissing(failed("stat", r.in(p.stagePath()), err))
+	}
+	return r, true, nil
+}
+
+// notImporting refuses to create an empty volume while an unfinished import holds data for it.
+func (p *Pool) notImporting(v place) error {
+	r, ok, err := p.staged()
+	if !ok || r.Marker.Namespace != v.claim.Namespace || r.Marker.Name != v.claim.Name {
+		return err
+	}
+	return refuse(ErrInUse, p.stagePath(), "an import into this volume has not finished. If it was interrupted, run this command on the node: "+r.command())
+}
+
+// takeOver moves the directory into the stage, unless it is there, and makes the stage v's container.
+func (p *Pool) takeOver(v place, r importRecord, resume bool) (*Contents, error) {
+	base, ns, err := p.namespace(v)
+	if err != nil {
+		return nil, err
+	}
+	defer base.close()
+	defer ns.close()
+	if !resume {
+		if err := p.moveIn(base, r); err != nil {
+			return nil, err
+		}
+	}
+	// A process may have opened a file since the first check. From now on, none can find one by its old path.
+	contents, err := p.survey(r.in(p.stagePath()))
+	if err != nil {
+		return nil, errors.Join(err, p.moveBack(base, r))
+	}
+	if err := p.publish(base, ns, v, r, contents); err != nil {
+		return nil, refuseUnfinished(err, r)
+	}
+	return contents, nil
+}
+
+// refuseUnfinished adds the remedy to an error that has left the directory in the pool.
+func refuseUnfinished(err error, r importRecord) error {
+	if e, ok := errors.AsType[*Error](err); ok {
+		e.Detail += ". The directory has already been moved, and its data is intact. Fix the problem, then run: " + r.command()
+	}
+	return err
+}
+
+// moveIn creates the stage and renames the source into it.
+func (p *Pool) moveIn(base *folder, r importRecord) error {
+	if err := p.syncParents(); err != nil {
+		return err
+	}
+	if err := p.discardStage(base); err != nil {
+		return err
+	}
+	err := p.makeStage(base, r)
+	if err == nil {
+		err = p.renameSource(r, false)
+	}
+	if err != nil {
+		return errors.Join(err, p.discardStage(base))
+	}
+	return nil
+}
+
+func (p *Pool) makeStage(base *folder, r importRecord) error {
+	stage, err := p.disk.openOrMake(base, stageName, 0o700)
+	if err != nil {
+		return err
+	}
+	defer stage.close()
+	if r.Subdir != "" {
+		if err := p.disk.mkdir(stage, dataName, 0o700); err != nil {
+			return err
+		}
+	}
+	// The claim is not Fresh, so once steps treat the directory as existing data.
+	used := claimRecord{Version: recordVersion, UID: r.Marker.UID, Beside: []string{r.Marker.Template}}
+	if err := p.disk.writeRecord(stage, claimName, used); err != nil {
+		return err
+	}
+	if err := p.disk.writeRecord(stage, markName, r.Marker); err != nil {
+		return err
+	}
+	return p.disk.writeRecord(stage, importName, r)
+}
+
+// renameSource renames the directory from its old path into the stage, or back.
+func (p *Pool) renameSource(r importRecord, back bool) error {
+	from, to := r.Source, r.in(p.stagePath())
+	if back {
+		from, to = to, from
+	}
+	fromDir, err := p.disk.openBase(filepath.Dir(from))
+	if err != nil {
+		return err
+	}
+	defer fromDir.close()
+	toDir, err := p.disk.openBase(filepath.Dir(to))
+	if err != nil {
+		return err
+	}
+	defer toDir.close()
+	return p.disk.rename(fromDir, filepath.Base(from), toDir, filepath.Base(to))
+}
+
+// syncRename makes either direction of renameSource durable.
+func (p *Pool) syncRename(r importRecord) error {
+	for _, path := range []string{r.in(p.stagePath()), r.Source} {
+		dir, err := p.disk.openBase(filepath.Dir(path))
+		if isMissing(err) {
+			continue // removed since an earlier attempt
+		}
+		if err != nil {
+			return err
+		}
+		err = p.disk.sync(dir)
+		dir.close()
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// moveBack undoes moveIn.
+func (p *Pool) moveBack(base *folder, r importRecord) error {
+	if err := p.renameSource(r, true); err != nil {
+		setOp("move the directory back from "+r.in(p.stagePath()), &err)
+		return refuseUnfinished(err, r)
+	}
+	return p.discardStage(base)
+}
+
+// discardStage removes a stage that holds no data. It cannot remove data, because it uses rmdir.
+func (p *Pool) discardStage(base *folder) error {
+	stage, err := p.disk.open(base, stageName)
+	if err != nil {
+		return ignoreMissing(err)
+	}
+	defer stage.close()
+	// The directory may have been moved back just now. A power cut must not return it to a stage without a record.
+	r, err := p.stageRecord()
+	if err == nil {
+		err = p.syncRename(r)
+	}
+	if err := ignoreMissing(err); err != nil {
+		return err
+	}
+	if err := ignoreMissing(p.disk.rmdir(stage, dataName)); err != nil {
+		return err
+	}
+	if err := errors.Join(p.disk.discard(stage, importName), p.disk.discard(stage, "."+importName+".tmp")); err != nil {
+		return err
+	}
+	return p.discardHalf(base, stageName)
+}
+
+// publish gives the stage its name as a container.
+func (p *Pool) publish(base, ns *folder, v place, r importRecord, c *Contents) error {
+	if err := p.syncRename(r); err != nil {
+		return err
+	}
+	stage, err := p.disk.open(base, stageName)
+	if err != nil {
+		return err
+	}
+	defer stage.close()
+	data, err := p.disk.open(stage, dataName)
+	if err != nil {
+		return err
+	}
+	defer data.close()
+	if r.Subdir != "" {
+		if err := p.disk.chown(data, c.UID, c.GID); err != nil {
+			return err
+		}
+	}
+	// Every user can reach a container, whereas the old path may have led through a private directory.
+	if err := p.disk.chmod(data, c.mode&^unix.S_IRWXO); err != nil {
+		return err
+	}
+	if err := p.disk.chmod(stage, 0o711); err != nil {
+		return err
+	}
+	if err := errors.Join(p.disk.sync(data), p.disk.sync(stage)); err != nil {
+		return err
+	}
+	if err := p.disk.rename(base, stageName, ns, v.dir); err != nil {
+		return err
+	}
+	return p.announce(base, ns, v)
+}
+
+// announce makes the new container durable, and changes LastImport.
+func (p *Pool) announce(base, ns *folder, v place) error {
+	if err := errors.Join(p.disk.sync(ns), p.disk.sync(base)); err != nil {
+		return err
+	}
+	return p.disk.write(base, stampName, []byte(v.claim.UID+"\n"), 0o644)
+}
+
+// LastImport returns a value that changes when an import finishes. It is cheap enough to poll.
+func (p *Pool) LastImport() string {
+	b, err := os.ReadFile(filepath.Join(p.o.Dir, stampName))
+	if err != nil {
+		return "" // there was no import, or the pool is unavailable, which Trouble reports
+	}
+	return string(b)
+}
+
+// importedBefore returns the volume that the missing source has become. The call that imported it may have been
+// interrupted at the very end. Of several such volumes, it returns the newest.
+func (p *Pool) importedBefore(want importRecord, dryRun bool) (Imported, error) {
+	found, err := p.List()
+	if err != nil {
+		return Imported{}, err
+	}
+	var newest importRecord
+	var at int64
+	for _, f := range found {
+		if f.Place != PlaceLive || f.Namespace != want.Marker.Namespace || f.Name != want.Marker.Name {
+			continue
+		}
+		r, written, err := p.importOf(f)
+		if err := ignoreMissing(err); err != nil {
+			return Imported{}, err
+		}
+		if r.repeats(want) && written > at {
+			newest, at = r, written
+		}
+	}
+	if at == 0 {
+		return Imported{}, refuse(ErrMissing, want.Source, "the directory does not exist")
+	}
+	v, err := p.place(newest.claim())
+	if err != nil {
+		return Imported{}, err
+	}
+	out := Imported{Name: v.dir, UID: v.claim.UID, Path: newest.in(v.path)}
+	if dryRun {
+		return out, nil
+	}
+	base, ns, err := p.namespace(v)
+	if err != nil {
+		return out, err
+	}
+	defer base.close()
+	defer ns.close()
+	return out, p.announce(base, ns, v)
+}
+
+// importOf reads a container's import record, and when it was written.
+func (p *Pool) importOf(f Found) (r importRecord, unixNano int64, err error) {
+	cont, err := p.disk.openBase(f.Path)
+	if err != nil {
+		return r, 0, err
+	}
+	defer cont.close()
+	info, err := os.Lstat(cont.at(importName))
+	if err != nil {
+		return r, 0, failed("stat", cont.at(importName), err)
+	}
+	err = p.disk.readRecord(cont, importName, &r)
+	return r, info.ModTime().UnixNano(), err
+}

@@ -1,0 +1,209 @@
+package volumes
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+
+	"golang.org/x/sys/unix"
+)
+
+// Contents describes a directory that is imported.
+type Contents struct {
+	Files int
+	Bytes int64
+	// UID and GID own the directory itself.
+	UID, GID int
+	// OtherOwners are the entries that another user owns. LinksOut are the symbolic links whose targets are absolute or
+	// outside the directory.
+	OtherOwners, LinksOut Paths
+
+	mode uint32
+}
+
+// resolved returns path without symbolic links. If that fails it returns path, and opening it reports the error.
+func resolved(path string) string {
+	if real, err := filepath.EvalSymlinks(path); err == nil {
+		return real
+	}
+	return path
+}
+
+// systemDirs are never a program's data directory, and the host would not survive their import.
+var systemDirs = []string{"/", "/bin", "/boot", "/etc", "/home", "/lib", "/opt", "/root", "/sbin", "/tmp", "/usr", "/usr/local", "/var", "/var/lib", "/var/log"}
+
+// checkLocation refuses a source that is part of the system, or overlaps one of supd's own directories.
+func checkLocation(source string, own ...string) error {
+	if slices.Contains(systemDirs, source) {
+		return refuse(ErrInvalid, source, "it is a system directory. Specify the data directory of one program, such as /var/lib/mysql")
+	}
+	for _, dir := range own {
+		switch {
+		case strings.HasPrefix(source+"/", dir+"/"):
+			return refuse(ErrInvalid, source, "it is part of supd's own directory "+dir+". To assign an existing volume to its member, use: supctl volume adopt")
+		case strings.HasPrefix(dir, source+"/"):
+			return refuse(ErrInvalid, source, "it contains supd's own directory "+dir)
+		}
+	}
+	return nil
+}
+
+// checkSource verifies that a directory can be renamed into the pool, and that it is unused.
+func (p *Pool) checkSource(source string) (*Contents, error) {
+	own := []string{resolved(p.o.Dir)}
+	if p.o.Home != "" {
+		own = []string{resolved(p.o.Home), own[0]}
+	}
+	if err := checkLocation(source, own...); err != nil {
+		return nil, err
+	}
+	dir, err := p.disk.openBase(source)
+	if errors.Is(err, ErrSymlink) {
+		return nil, refuse(ErrSymlink, source, "it is a symbolic link. Specify the directory that it points to, and remove the link so that the old service cannot follow it")
+	}
+	if err != nil {
+		return nil, err
+	}
+	defer dir.close()
+	if err := p.checkSameMount(dir); err != nil {
+		return nil, err
+	}
+	if empty, err := dir.empty(); err != nil {
+		return nil, err
+	} else if empty {
+		return nil, refuse(ErrInvalid, source, "the directory is empty")
+	}
+	return p.survey(source)
+}
+
+// checkSameMount refuses a directory that the kernel cannot rename into the pool.
+func (p *Pool) checkSameMount(dir *folder) error {
+	pool, err := p.base()
+	if isMissing(err) {
+		if err := p.mayMake(); err != nil {
+			return err
+		}
+		pool, err = p.disk.openBase(resolved(filepath.Dir(p.o.Dir)))
+	}
+	if err != nil {
+		return err
+	}
+	defer pool.close()
+	parent, err := p.disk.open(dir, "..")
+	if err != nil {
+		return err
+	}
+	defer parent.close()
+	var mounts [3]mountID
+	for i, f := range []*folder{dir, parent, pool} {
+		if mounts[i], err = mountOf(f); err != nil {
+			return err
+		}
+	}
+	remedy := ". An import renames the directory and never copies it. Copy it to the file system of " + p.o.Dir + ", and import the copy"
+	switch {
+	case mounts[0] != mounts[1]:
+		return refuse(ErrInTheWay, dir.path, "it is a mount point ("+describeMount(mounts[0]).String()+")"+remedy)
+	case mounts[0] != mounts[2]:
+		return refuse(ErrInTheWay, dir.path, "it is on a different file system or mount ("+describeMount(mounts[0]).String()+") from supd's volumes ("+describeMount(mounts[2]).String()+")"+remedy)
+	}
+	return nil
+}
+
+// surveyor walks a directory that is imported.
+type surveyor struct {
+	Contents
+
+	disk  disk
+	mount mountID
+	dirs  map[fileID]bool
+}
+
+// survey describes a directory. It fails if a process uses the directory, or something is mounted in it.
+func (p *Pool) survey(path string) (*Contents, error) {
+	root, err := p.disk.openBase(path)
+	if err != nil {
+		return nil, err
+	}
+	defer root.close()
+	st, err := root.stat()
+	if err != nil {
+		return nil, err
+	}
+	s := surveyor{Contents: Contents{UID: int(st.Uid), GID: int(st.Gid), mode: st.Mode & 0o7777}, disk: p.disk, dirs: map[fileID]bool{idOf(&st): true}}
+	if s.mount, err = mountOf(root); err != nil {
+		return nil, err
+	}
+	if err := s.walk(root, "."); err != nil {
+		return nil, err
+	}
+	// Some programs, such as Redis, keep no file open between saves.
+	if who := findProcess("cwd", s.dirs); who != "" {
+		return nil, refuse(ErrInUse, path, "it is in use as the working directory of "+who+". If that is a shell, change to another directory. Otherwise stop and disable the service, then try again")
+	}
+	return &s.Contents, nil
+}
+
+func (s *surveyor) walk(dir *folder, rel string) error {
+	if strings.Count(rel, "/") > maxMeasured {
+		return refuse(ErrDisk, dir.path, "directories are nested more than "+strconv.Itoa(maxMeasured)+" levels deep")
+	}
+	names, err := dir.all()
+	if err != nil {
+		return err
+	}
+	for _, name := range names {
+		// An entry vanishes only if a process is at work, and the other checks name that process.
+		if err := ignoreMissing(s.visit(dir, name, filepath.Join(rel, name))); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (s *surveyor) visit(dir *folder, name, rel string) error {
+	var st unix.Stat_t
+	if err := retryEINTR(func() error { return unix.Fstatat(dir.fd(), name, &st, unix.AT_SYMLINK_NOFOLLOW) }); err != nil {
+		return failed("stat", dir.at(name), err)
+	}
+	if int(st.Uid) != s.UID {
+		s.OtherOwners.add(rel)
+	}
+	switch st.Mode & unix.S_IFMT {
+	case unix.S_IFREG:
+		s.Files, s.Bytes = s.Files+1, s.Bytes+st.Size
+		return s.disk.checkUnused(dir, name, rel, idOf(&st))
+	case unix.S_IFLNK:
+		target, err := os.Readlink(dir.at(name))
+		if err != nil {
+			return failed("read", dir.at(name), err)
+		}
+		if filepath.IsAbs(target) || !filepath.IsLocal(filepath.Join(filepath.Dir(rel), target)) {
+			s.LinksOut.add(rel)
+		}
+	case unix.S_IFDIR:
+		s.dirs[idOf(&st)] = true
+		return s.enter(dir, name, rel)
+	}
+	return nil
+}
+
+func (s *surveyor) enter(dir *folder, name, rel string) error {
+	sub, err := s.disk.open(dir, name)
+	if err != nil {
+		return err
+	}
+	defer sub.close()
+	mount, err := mountOf(sub)
+	if err != nil {
+		return err
+	}
+	if mount != s.mount {
+		return refuse(ErrInUse, sub.path, fmt.Sprintf("a file system (%s) is mounted at its subdirectory %q. Move that data into the directory, and unmount the file system", describeMount(mount), rel))
+	}
+	return s.walk(sub, rel)
+}
