@@ -144,7 +144,7 @@ func (a *app) releaseSnapshot(ctx context.Context, c *client.Client, set, name s
 		req := client.ReleaseRequest{Now: now, Confirm: old.Metadata.Name}
 		v, _, err := c.ReleaseVolume(ctx, a.namespace, old.Metadata.Name, req, a.writeOptions())
 		if err != nil && spec.CodeOf(err) != spec.CodeNotFound { // a volume that was already in the trash may be gone by now
-			return fmt.Errorf("%w. To release the rest of the snapshot, repeat the command", err)
+			return fmt.Errorf("%w. To release the snapshot's remaining volumes, repeat the command", err)
 		}
 		if until == "" && v.Status.ReleaseAt != nil {
 			until = timeWord(v.Status.ReleaseAt)

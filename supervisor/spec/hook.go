@@ -38,7 +38,7 @@ const (
 	// Runs before the first start of a member that joins a formed set, whether its volumes are new or reused. The hook is
 	// retried until it succeeds, and then the member starts.
 	HookOnJoin = "onJoin"
-	// Runs on every member before any member starts, when all members of a formed set are down. It must print an integer,
+	// After all members of an initialized set were down, runs on every member before any of them starts. It must print an integer,
 	// where a higher value means newer data. The member with the highest value starts first, and member.bootstrap is true
 	// only for that member.
 	HookPosition = "position"
@@ -49,7 +49,7 @@ const (
 	// once the hook succeeds. The hook does not run on the last member or when the set is deleted.
 	HookOnLeave = "onLeave"
 	// Runs on the healthy member with the lowest ordinal after another member has been removed and has stopped. Templates
-	// refer to the removed member as leaver. The next removal waits for this hook.
+	// have the removed member in the variable `leaver`. The next removal waits for this hook.
 	HookAfterLeave = "afterLeave"
 )
 

@@ -283,11 +283,11 @@ func Rollout(v *state.View, s *state.Set, o spec.StatefulSet) api.Rollout {
 
 // Reasons why a field is null: only another node has the value, and that node was not queried.
 const (
-	usageNotAsked   = "NotAsked: reported only when you request a single volume or add ?usage=1"
-	leaseNotAsked   = "NotAsked: reported only when you request nodes"
-	keeperNotAsked  = "NotAsked: reported only when you request a single node"
-	probesNotAsked  = "NotAsked: reported only when you request a single member"
-	troubleNotAsked = "NotAsked: reported only when you request a single node or the cluster status"
+	usageNotAsked   = "NotAsked: to get this value, request a single volume or add ?usage=1"
+	leaseNotAsked   = "NotAsked: to get this value, request nodes"
+	keeperNotAsked  = "NotAsked: to get this value, request a single node"
+	probesNotAsked  = "NotAsked: to get this value, request a single member"
+	troubleNotAsked = "NotAsked: to get this value, request a single node or the cluster status"
 )
 
 // Deleted is the API object of d.

@@ -73,7 +73,7 @@ var gates = []gate{
 	{check: (*disruption).nextInRollout, servingOnly: true, waits: map[disruptionKind]string{restart: "", changeProbes: ""}},
 	{check: (*disruption).roleOrder, reason: spec.ReasonRoleLast, servingOnly: true, holdsRollout: true, waits: map[disruptionKind]string{
 		restart:      "will be restarted last because its role is %s (%s is next)",
-		changeProbes: "will switch to the updated probes last because its role is %s (%s is next)",
+		changeProbes: "will be the last to get the updated probes, because its role is %s (%s is next)",
 	}},
 	{check: (*disruption).withinBudget, reason: spec.ReasonBudget, servingOnly: true, holdsRollout: true, waits: map[disruptionKind]string{
 		restart:      "will be restarted once %[1]s (%[2]s)",

@@ -247,7 +247,7 @@ func (p *planner) whyUnavailable(w *setPlan, m *state.Member) string {
 		return "the member is being restarted"
 	}
 	if need > w.s.Spec.ProvenAfter() {
-		return fmt.Sprintf("the member has crashed since it started and must stay ready for %s", need)
+		return fmt.Sprintf("the member crashed after its last start, so it must stay ready for %s", need)
 	}
 	return fmt.Sprintf("the member has not yet been ready for the minReady period of %s", need)
 }

@@ -127,7 +127,7 @@ func TestOneEarlyDeathIsForgiven(t *testing.T) {
 	}
 	b.dies(2)
 	b.now = b.now.Add(59 * time.Second)
-	if p := b.plan(); len(p.Commands) > 0 || !strings.Contains(p.Waits[0].Message, "web-2: the member has crashed since it started and must stay ready for 1m0s") {
+	if p := b.plan(); len(p.Commands) > 0 || !strings.Contains(p.Waits[0].Message, "web-2: the member crashed after its last start, so it must stay ready for 1m0s") {
 		t.Errorf("after another death: %d commands, waits %+v", len(p.Commands), p.Waits)
 	}
 }

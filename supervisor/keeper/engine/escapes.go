@@ -76,7 +76,7 @@ func (k *Keeper) scheduleEscapes(pause time.Duration) {
 // searchEscapes searches now, and schedules the next search if anything is fenced. It takes no member's lock.
 func (k *Keeper) searchEscapes() {
 	if _, err := k.escapes.search.Do(func() (struct{}, error) { return struct{}{}, k.updateEscapes() }); err != nil {
-		k.log.Error("failed to track some fenced processes that left their process group", "err", err)
+		k.log.Error("some fenced processes left their process group and could not be found, so they may outlive the lease", "err", err)
 	}
 }
 

@@ -44,7 +44,7 @@ func (g *guard) copyTargets() (names []string, all []Target) {
 func (g *guard) searchEscapes(finder *Finder) int {
 	names, all := g.copyTargets()
 	found, err := finder.Find(all)
-	g.check("failed to track some fenced processes that left their process group", err)
+	g.check("some fenced processes left their process group and could not be found, so they may outlive the lease", err)
 	for i, t := range all {
 		if escaped := finder.EscapedFrom(t, found[i]); len(escaped) > 0 {
 			g.mu.Lock()
