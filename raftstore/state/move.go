@@ -217,7 +217,7 @@ func (v *View) moveObstacle(m *Member, move *Move) string {
 		return ""
 	}
 	for _, r := range v.RevisionsInUse(s) {
-		if path := spec.WritableHostPath(r.Template.Processes); path != "" && !move.Rebuild {
+		if path := spec.WritableHostPath(r.Template.Execs()...); path != "" && !move.Rebuild {
 			return "the member can write to the hostPath " + path + ", and that data would stay on node " + m.Node + ". Mount the path read-only, or keep the data in a volume"
 		}
 	}
@@ -232,21 +232,31 @@ func (v *View) moveObstacle(m *Member, move *Move) string {
 	return v.arrivalObstacle(s, m, v.Node(move.To), nil)
 }
 
-// primaryRoles are the answers of a role probe that mark a primary in any set.
-var primaryRoles = []string{"primary", "master"}
+// isPrimary reports whether a role marks the member whose data the others follow.
+func (s *Set) isPrimary(role string) bool {
+	rolling := s.Spec.UpdateStrategy.RollingUpdate
+	return slices.Contains([]string{"primary", "master", "leader"}, role) || role != "" && rolling != nil && role == rolling.RoleLast
+}
 
 // rebuildObstacle returns a clause that says why m's data may be the only good copy, or "".
 func (v *View) rebuildObstacle(s *Set, m *Member) string {
-	role, rolling := m.Seen.Role, s.Spec.UpdateStrategy.RollingUpdate
-	if role != "" && (slices.Contains(primaryRoles, role) || rolling != nil && role == rolling.RoleLast) {
-		return "its role is " + role + ", so other members may not have all of its data. Switch that role to another member first, or keep the data: supctl move " + spec.WithNamespace(m.Name(), m.Namespace)
+	keepData := "keep the data: supctl move " + spec.WithNamespace(m.Name(), m.Namespace)
+	if s.isPrimary(m.Seen.Role) {
+		return "its role is " + m.Seen.Role + ", so other members may not have all of its data. Switch that role to another member first, or " + keepData
 	}
+	var roles []string // of the other healthy members
 	for _, other := range v.SetMembers(m.Namespace, m.Set) {
 		if ok, _, _ := v.Healthy(other); ok && other.Ordinal != m.Ordinal && s.Wants(other.Ordinal) {
-			return ""
+			roles = append(roles, other.Seen.Role)
 		}
 	}
-	return "no other member of the set is healthy, so there is no member to fetch the data from"
+	switch {
+	case len(roles) == 0:
+		return "no other member of the set is healthy, so there is no member to fetch the data from"
+	case m.Seen.Role == "" && !m.StoppedForMove() && slices.Max(roles) != "" && !slices.ContainsFunc(roles, s.isPrimary): // a member that is down reports no role
+		return "its role is unknown and no healthy member is the primary, so it may have the newest data. Promote another member first, or " + keepData
+	}
+	return ""
 }
 
 // arrivalObstacle returns a clause that says why m cannot be assigned to the node to, or "". The ports of members for

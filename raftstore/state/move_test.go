@@ -39,6 +39,11 @@ func TestWhatAMoveOrRebuildRequires(t *testing.T) {
 		{name: "a port in use", begin: move, to: "na", refusal: "port 5432 on node na is in use by pg-0", change: func(s *spec.StatefulSetSpec) { s.Network.Mode = spec.NetworkNode }},
 		{name: "a writable hostPath", begin: move, to: "nc", refusal: "hostPath /srv", change: mountsHostPath(false)},
 		{name: "a read-only hostPath", begin: move, to: "nc", change: mountsHostPath(true)},
+		{name: "an init step's writable hostPath", begin: move, to: "nc", refusal: "hostPath /srv", change: func(s *spec.StatefulSetSpec) {
+			step := spec.InitStep{Name: "keys"}
+			step.Command, step.Mounts = []string{"true"}, []spec.Mount{{Volume: "keys", MountPath: "/keys", HostPath: "/srv"}}
+			s.Init = append(s.Init, step)
+		}},
 		{name: "a second move", begin: move, to: "na", refusal: "already in progress", prepare: func(b *moveBench) { b.do(b.move(1, "nc")) }},
 		{name: "a frozen cluster", begin: move, to: "nc", refusal: "frozen", prepare: func(b *moveBench) { b.do(&state.SetFrozen{Frozen: true}) }},
 		{name: "a scale-down", begin: move, to: "nc", refusal: "being removed", prepare: func(b *moveBench) { b.do(&state.ScaleSet{Namespace: "default", Name: "pg", Replicas: 1}) }},
@@ -63,8 +68,16 @@ func TestWhatAMoveOrRebuildRequires(t *testing.T) {
 		{name: "a rebuild of a failed replica", begin: rebuild, to: "nc", prepare: func(b *moveBench) { b.see(1, state.Observation{Phase: spec.MemberFailed}) }},
 		{name: "a rebuild without volumes", begin: rebuild, to: "nb", refusal: "has no volumes", change: func(s *spec.StatefulSetSpec) { s.Volumes = nil }},
 		{name: "a rebuild of a primary", begin: rebuild, to: "nb", refusal: "its role is primary", prepare: func(b *moveBench) { b.healthy(1, "primary") }},
-		{name: "a rebuild of the role that goes last", begin: rebuild, to: "nb", refusal: "its role is leader", prepare: func(b *moveBench) { b.healthy(1, "leader") }, change: func(s *spec.StatefulSetSpec) {
-			s.UpdateStrategy.RollingUpdate = &spec.RollingUpdateOptions{RoleLast: "leader"}
+		{name: "a rebuild of the role that goes last", begin: rebuild, to: "nb", refusal: "its role is writer", prepare: func(b *moveBench) { b.healthy(1, "writer") }, change: func(s *spec.StatefulSetSpec) {
+			s.UpdateStrategy.RollingUpdate = &spec.RollingUpdateOptions{RoleLast: "writer"}
+		}},
+		{name: "a rebuild of a member that may be the primary", begin: rebuild, to: "nb", refusal: "its role is unknown", prepare: func(b *moveBench) {
+			b.healthy(0, "replica")
+			b.stopped(1)
+		}},
+		{name: "a rebuild of a stopped member beside the primary", begin: rebuild, to: "nb", prepare: func(b *moveBench) {
+			b.healthy(0, "primary")
+			b.stopped(1)
 		}},
 		{name: "a rebuild of the last healthy member", begin: rebuild, to: "nb", refusal: "no other member", prepare: func(b *moveBench) { b.stopped(0) }},
 	} {

@@ -1,6 +1,7 @@
 package spec
 
 import (
+	"slices"
 	"strconv"
 	"time"
 )
@@ -82,7 +83,7 @@ func (s *StatefulSetSpec) setDefaults() {
 	}
 	setZero(&s.VolumeRetention.WhenScaled, Retain)
 	setZero(&s.VolumeRetention.WhenDeleted, Retain)
-	if len(s.Volumes) > 0 || WritableHostPath(s.Processes) != "" {
+	if len(s.Volumes) > 0 || slices.ContainsFunc(s.Processes, func(p Process) bool { return WritableHostPath(p.Exec) != "" }) {
 		setZero(&s.OnNodeLoss, Keep)
 	}
 	setZero(&s.OnNodeLoss, Fence)

@@ -13,12 +13,12 @@ const (
 	HostBlockDevice       = "BlockDevice"
 )
 
-// WritableHostPath returns the first host path in which one of the processes may keep data, or "". A member on another
+// WritableHostPath returns the first host path in which one of the programs may keep data, or "". A member on another
 // node would lack that data.
-func WritableHostPath(processes []Process) string {
-	for _, p := range processes {
-		if i := slices.IndexFunc(p.Mounts, func(m Mount) bool { return m.HostPath != "" && !m.ReadOnly }); i >= 0 {
-			return p.Mounts[i].HostPath
+func WritableHostPath(programs ...Exec) string {
+	for _, e := range programs {
+		if i := slices.IndexFunc(e.Mounts, func(m Mount) bool { return m.HostPath != "" && !m.ReadOnly }); i >= 0 {
+			return e.Mounts[i].HostPath
 		}
 	}
 	return ""
