@@ -111,9 +111,10 @@ func (a *Agent) runLocked(ctx context.Context, part reconcile.Part, t keeper.Too
 
 // watchSession ends a session when it may no longer use the volumes, or returns when over is closed.
 func (a *Agent) watchSession(s *Session, was reconcile.Part, over <-chan struct{}) {
-	for {
+	// The first check repeats that of the opening, because a copy may have finished before the session got its lock.
+	for check := reconcile.WhyNoSession; ; check = reconcile.WhyEndSession {
 		changed := a.o.Views.Changed()
-		why := reconcile.WhyNoSession(a.o.Views.View(), a.o.Node, was)
+		why := check(a.o.Views.View(), a.o.Node, was)
 		if a.Forgotten() != "" {
 			why = "the cluster has forgotten node " + a.o.Node
 		}

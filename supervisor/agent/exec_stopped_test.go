@@ -133,5 +133,8 @@ func TestSessionOnStoppedMemberEndsWithItsVolumes(t *testing.T) {
 		if why := reconcile.WhyNoSession(w.View(), "n1", was); !strings.Contains(why, "being copied") {
 			t.Errorf("during a snapshot: %q", why)
 		}
+		if why := reconcile.WhyEndSession(w.View(), "n1", was); why != "" {
+			t.Errorf("a snapshot ends an open session: %q", why)
+		}
 	})
 }

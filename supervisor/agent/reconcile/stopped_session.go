@@ -27,17 +27,24 @@ func SessionPart(v *state.View, node string, k Key) Part {
 	return p
 }
 
-// WhyNoSession returns why no session may use the volumes of a stopped member, or "". was is the SessionPart that the
-// session began with, which may come from v. A start of the member is no reason, because it waits for the session.
+// WhyNoSession returns why no session may begin on the volumes of a stopped member, or "". was is the session's
+// SessionPart, which may come from v.
 func WhyNoSession(v *state.View, node string, was Part) string {
+	if m := v.Member(was.Key.Namespace, was.Key.Set, was.Key.Ordinal); m != nil && v.BeingCopied(m) {
+		return "the member's volumes are being copied"
+	}
+	return WhyEndSession(v, node, was)
+}
+
+// WhyEndSession returns why a session that holds the member's lock must be terminated, or "". A start of the member or a
+// copy of its volumes is no reason, because both wait for that lock.
+func WhyEndSession(v *state.View, node string, was Part) string {
 	p := SessionPart(v, node, was.Key)
 	switch m := p.Member; {
 	case m == nil || m.UID != was.Member.UID:
 		return "the member is no longer assigned to node " + node
 	case p.Set == nil || p.Set.Deleting || m.Desired == state.DesiredGone:
 		return "the member is being removed"
-	case v.BeingCopied(m):
-		return "the member's volumes are being copied"
 	case !slices.EqualFunc(p.Volumes, was.Volumes, func(a, b *state.Volume) bool { return a.UID == b.UID }):
 		return "the member's volumes have changed"
 	case len(p.Volumes) == 0:
