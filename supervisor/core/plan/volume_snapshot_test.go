@@ -333,10 +333,16 @@ func TestSnapshotsAndRestoresRespectTheQuota(t *testing.T) {
 	}
 	expect(b.snapshotOf("second"), policy.Limited, "quota.storage is 5Gi, but the sets request 6Gi")
 	restore(policy.Limited)
-	expect(b.restoreOf("before"), policy.Limited, "must release a member's old volumes first")
+	const leftovers = "must delete old volumes first"
+	expect(b.restoreOf("before"), policy.Limited, leftovers)
 	restore(policy.Operator)
-	for _, vol := range b.inPhase(spec.VolumeAbandoned) {
+	old := b.inPhase(spec.VolumeAbandoned)
+	for _, vol := range old {
 		b.do(b.releaseOf(vol))
+	}
+	expect(b.restoreOf("before"), policy.Limited, leftovers)
+	for _, vol := range old {
+		b.do(&state.ReleaseVolume{Namespace: "default", Name: vol.Name(), At: b.now})
 	}
 	restore(policy.Limited)
 
@@ -344,7 +350,8 @@ func TestSnapshotsAndRestoresRespectTheQuota(t *testing.T) {
 	for _, vol := range first {
 		b.do(b.releaseOf(vol))
 	}
-	expect(b.snapshotOf("second"), policy.Limited, "")
+	expect(b.snapshotOf("second"), policy.Limited, leftovers)
+	expect(b.snapshotOf("second"), policy.Operator, "")
 	expect(&state.UndoRelease{Namespace: "default", Name: first[0].Name()}, policy.Limited, "")
 	expect(&state.UndoRelease{Namespace: "default", Name: first[1].Name()}, policy.Limited, "quota.storage")
 }

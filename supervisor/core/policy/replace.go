@@ -5,8 +5,8 @@ import (
 	"supd/supervisor/spec"
 )
 
-// admitReplacement refuses a limited account's rebuild or restore while an affected member has an abandoned volume. Each
-// of them abandons the current volumes, which no quota counts, so repeating it could fill the disk.
+// admitReplacement refuses a limited account's rebuild, restore or snapshot while the directories from an earlier one
+// still use the disk. No quota counts abandoned volumes or released snapshots, so repeating it could fill the disk.
 func admitReplacement(v *state.View, cmd state.Command, by Author) error {
 	if by != Limited {
 		return nil
@@ -14,26 +14,25 @@ func admitReplacement(v *state.View, cmd state.Command, by Author) error {
 	switch c := cmd.(type) {
 	case *state.BeginMove:
 		if c.Rebuild {
-			return refuseAbandoned(v, c.Namespace, c.Set, &c.Ordinal, "rebuild member "+spec.MemberName(c.Set, c.Ordinal))
+			return refuseLeftovers(v, c.Namespace, c.Set, "rebuild member "+spec.MemberName(c.Set, c.Ordinal), func(vol *state.Volume) bool {
+				return vol.Ordinal == c.Ordinal && vol.Snapshot == nil
+			})
 		}
 	case *state.BeginRestore:
-		return refuseAbandoned(v, c.Namespace, c.Set, nil, "restore a snapshot of statefulset "+c.Set)
+		return refuseLeftovers(v, c.Namespace, c.Set, "restore a snapshot of statefulset "+c.Set, func(vol *state.Volume) bool { return vol.Snapshot == nil })
+	case *state.BeginSnapshot:
+		return refuseLeftovers(v, c.Namespace, c.Set, "take a snapshot of statefulset "+c.Set, func(vol *state.Volume) bool { return vol.Snapshot != nil })
 	}
 	return nil
 }
 
-// refuseAbandoned checks one ordinal of a set, or all of them if ordinal is nil.
-func refuseAbandoned(v *state.View, ns, set string, ordinal *int, action string) error {
+// refuseLeftovers checks those volumes of a set for which matters returns true.
+func refuseLeftovers(v *state.View, ns, set, action string, matters func(*state.Volume) bool) error {
 	for vol := range v.SetVolumes(ns, set) {
-		name := spec.WithNamespace(vol.Name(), ns)
-		switch {
-		case ordinal != nil && vol.Ordinal != *ordinal:
-		case vol.Phase == spec.VolumeAbandoned:
-			return notAllowed("cannot %s: member %s still has the abandoned volume %s, and a namespace-limited account must delete a member's old volumes first. If you no longer need its data, run: supctl volume release --now %s",
-				action, vol.Member(), vol.Name(), name)
-		case vol.Phase == spec.VolumeReleasing && vol.GivenUp() && vol.Copy == nil && !vol.BeingDeleted() && vol.ReleaseAt.After(v.Cluster.Now), vol.Returning() && vol.GivenUp():
-			return notAllowed("cannot %s: the old volume %s of member %s is still in the trash, and a namespace-limited account must delete a member's old volumes first. To delete it permanently, run: supctl volume release --now %s",
-				action, vol.Name(), vol.Member(), name)
+		inTrash := vol.Returning() || vol.Recoverable() && vol.ReleaseAt.After(v.Cluster.Now)
+		if matters(vol) && (vol.Phase == spec.VolumeAbandoned || vol.GivenUp() && inTrash) {
+			return notAllowed("cannot %s: the old volume %s still uses disk space, and a namespace-limited account must delete old volumes first. If you no longer need its data, delete it permanently: supctl volume release %s",
+				action, vol.Name(), spec.WithNamespace(vol.Name()+" --now", ns))
 		}
 	}
 	return nil
