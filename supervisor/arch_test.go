@@ -32,7 +32,7 @@ var imports = map[string]string{
 	"/volumes":            "spec",
 	"/netid":              "spec",
 	"/netid/dns":          "/netid /raftstore/state spec",
-	"/netid/gossip":       "spec",
+	"/netid/gossip":       "",
 	"/configs":            "spec",
 	"/configs/programs":   "spec",
 	"/configs/definition": "spec core/template",
@@ -48,13 +48,13 @@ var imports = map[string]string{
 	"core/ideal":    "/raftstore/state spec",
 	"core/known":    "/raftstore/state api spec",
 	"core/lease":    "",
-	"core/plan":     "/raftstore/state spec",
+	"core/plan":     "/raftstore/state core/human spec",
 	"core/policy":   "/raftstore/state spec",
 	"core/template": "spec",
 
 	"control": "/raftstore/state api core/known core/lease core/plan spec",
 
-	"server":         "/configs/programs /raftstore/state api client core/explain core/known core/policy core/template pki server/metrics spec",
+	"server":         "/configs/programs /raftstore/state api client core/explain core/human core/known core/policy core/template pki server/metrics spec",
 	"server/metrics": "/raftstore/state api core/explain spec",
 
 	"agent":           "/raftstore/state /volumes agent/copier agent/failure agent/hooks agent/probe agent/reconcile agent/redact agent/render agent/storage agent/uplink api keeper spec",
@@ -86,7 +86,7 @@ var imports = map[string]string{
 	"node/trust":     "/configs /netid/gossip /raftstore/state client pki spec",
 
 	// The simulation decides with the product's own pure code.
-	"test/sim": "/netid/dns /raftstore/state agent/failure agent/reconcile core/lease core/plan keeper spec",
+	"test/sim": "/raftstore/state agent/failure agent/reconcile core/lease core/plan keeper spec",
 }
 
 // heavy names the packages that may use a heavy library; each library has one home.
