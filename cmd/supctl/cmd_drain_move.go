@@ -29,7 +29,7 @@ func (f *moveFlags) drainLimits(cmd *cobra.Command, move bool, w *waitFlags) (cl
 
 // drainMove drains a node with --move. It refuses a drain that cannot finish, before anything is stopped.
 func (a *app) drainMove(ctx context.Context, c *client.Client, name string, limits client.MoveLimits, w waitFlags, dryRun, allowPartial bool) error {
-	p, res, err := c.DrainMove(ctx, name, limits, a.moveOptions(true))
+	p, res, err := c.DrainMove(ctx, name, limits, a.dryRunOptions(true))
 	if err != nil {
 		return movesTooOld(err)
 	}

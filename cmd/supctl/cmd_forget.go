@@ -66,7 +66,7 @@ func (a *app) forgetNode(ctx context.Context, c *client.Client, name, confirm st
 		}
 	}
 	if confirm != name {
-		return spec.Errorf(spec.CodeRefused, "node %s was not forgotten: the confirmation %q does not match its name", name, confirm)
+		return wrongConfirmation("node", name, "forgotten", confirm)
 	}
 	res, err := c.ForgetNode(ctx, name, client.ConfirmRequest{Confirm: confirm}, a.writeOptions())
 	if err != nil {
@@ -212,29 +212,23 @@ func (a *app) abandonVolume(ctx context.Context, c *client.Client, name, confirm
 			return err
 		}
 		a.notef("The data of volume %s will remain on node %s (%s). Its member will start with an empty directory.", name, v.Spec.Node, dash(v.Status.Path))
-		dryRun := a.writeOptions()
-		dryRun.DryRun = true
-		_, planned, err := c.AbandonVolume(ctx, a.namespace, name, client.ConfirmRequest{Confirm: name}, dryRun)
+		_, planned, err := c.AbandonVolume(ctx, a.namespace, name, client.ConfirmRequest{Confirm: name}, a.dryRunOptions(true))
 		if err != nil {
 			return err
 		}
-		for _, w := range planned.Warnings {
-			a.warnOnce(w)
-		}
+		a.warningsOnce(planned)
 		if confirm, err = a.typeName("abandon volume "+name, "volume", name); err != nil {
 			return err
 		}
 	}
 	if confirm != name {
-		return spec.Errorf(spec.CodeRefused, "volume %s was not abandoned: the confirmation %q does not match its name", name, confirm)
+		return wrongConfirmation("volume", name, "abandoned", confirm)
 	}
 	v, res, err := c.AbandonVolume(ctx, a.namespace, name, client.ConfirmRequest{Confirm: confirm}, a.writeOptions())
 	if err != nil {
 		return err
 	}
-	for _, w := range res.Warnings {
-		a.warnOnce(w)
-	}
+	a.warningsOnce(res)
 	return a.printVolume(v, res, func() {
 		a.printf("volume/%s is abandoned. Its data is kept on node %s as %s\n", name, v.Spec.Node, v.Metadata.Name)
 	})
@@ -246,6 +240,11 @@ func (a *app) typeName(what, kind, name string) (string, error) {
 		return "", needsConfirmation(what, name)
 	}
 	return a.ask("Type the name of the " + kind + " to confirm: ")
+}
+
+// wrongConfirmation is the error for a confirmation that differs from the object's name. done is a participle: "released".
+func wrongConfirmation(kind, name, done, confirm string) error {
+	return spec.Errorf(spec.CodeRefused, "%s %s was not %s: the confirmation %q does not match its name", kind, name, done, confirm)
 }
 
 // needsConfirmation is the error for an action that must be confirmed with value when there is no terminal.

@@ -89,12 +89,6 @@ func firstChanged(cmd *cobra.Command, names ...string) string {
 	return ""
 }
 
-func (a *app) moveOptions(dryRun bool) client.WriteOptions {
-	o := a.writeOptions()
-	o.DryRun = dryRun
-	return o
-}
-
 func (a *app) moveCommand() *cobra.Command {
 	var f moveFlags
 	cmd := &cobra.Command{
@@ -120,7 +114,7 @@ afterwards (with --wait), 3 not found, 4 refused, 5 no leader, 6 timed out (the 
 	cmd.Flags().StringVar(&f.to, "to", "", "destination node (default: chosen by the set's placement)")
 	f.addLimits(cmd, true)
 	return a.memberMoveCommand(cmd, &f, func(ctx context.Context, c *client.Client, name string, limits client.MoveLimits) (*client.MovePlan, client.Written, error) {
-		return c.MoveMember(ctx, a.namespace, name, client.MoveRequest{To: f.to, MoveLimits: limits}, a.moveOptions(f.dryRun))
+		return c.MoveMember(ctx, a.namespace, name, client.MoveRequest{To: f.to, MoveLimits: limits}, a.dryRunOptions(f.dryRun))
 	})
 }
 
@@ -159,20 +153,18 @@ continues).`,
 // rebuild asks for confirmation only after a dry run has shown that the rebuild would begin.
 func (a *app) rebuild(ctx context.Context, c *client.Client, name string, req client.RebuildRequest, dryRun bool) (*client.MovePlan, client.Written, error) {
 	if req.Confirm == "" || dryRun {
-		p, res, err := c.RebuildMember(ctx, a.namespace, name, req, a.moveOptions(true))
+		p, res, err := c.RebuildMember(ctx, a.namespace, name, req, a.dryRunOptions(true))
 		if err != nil || dryRun || res.Result == client.Unchanged {
 			return p, res, err
 		}
-		for _, w := range res.Warnings {
-			a.warnOnce(w)
-		}
+		a.warningsOnce(res)
 		a.notef("Member %s will restart with empty volumes and must fetch all of its data from the other members. Its current volumes (%s) will be kept.", name, strings.Join(p.Volumes, ", "))
 		if req.Confirm, err = a.typeName("rebuild member "+name, "member", name); err != nil {
 			return nil, res, err
 		}
 	}
 	if req.Confirm != name {
-		return nil, client.Written{}, spec.Errorf(spec.CodeRefused, "member %s was not rebuilt: the confirmation %q does not match its name", name, req.Confirm)
+		return nil, client.Written{}, wrongConfirmation("member", name, "rebuilt", req.Confirm)
 	}
 	return c.RebuildMember(ctx, a.namespace, name, req, a.writeOptions())
 }
@@ -215,9 +207,7 @@ func (a *app) cancelMove(ctx context.Context, c *client.Client, name string) err
 
 // reportMove prints the response to a move or rebuild, and waits if w requires it.
 func (a *app) reportMove(ctx context.Context, c *client.Client, p *client.MovePlan, res client.Written, dryRun bool, w waitFlags) error {
-	for _, warning := range res.Warnings {
-		a.warnOnce(warning)
-	}
+	a.warningsOnce(res)
 	switch {
 	case res.Result == client.Unchanged:
 		a.printf("member/%s is already being %s\n", p.Member, moveAction(&p.Move))

@@ -117,7 +117,7 @@ func (a *app) release(ctx context.Context, c *client.Client, name string, now bo
 			}
 		}
 		if confirm != name {
-			return spec.Errorf(spec.CodeRefused, "volume %s was not released: the confirmation %q does not match its name", name, confirm)
+			return wrongConfirmation("volume", name, "released", confirm)
 		}
 	}
 	v, res, err := c.ReleaseVolume(ctx, a.namespace, name, client.ReleaseRequest{Now: now, Confirm: confirm}, a.writeOptions())

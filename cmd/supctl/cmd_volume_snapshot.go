@@ -123,15 +123,12 @@ func snapshotsTooOld(err error) error { return tooOldTo("take or restore volume 
 
 // beginSetCopy sends the request for a snapshot or a restore, and prints its warnings.
 func (a *app) beginSetCopy(ctx context.Context, c *client.Client, set string, f *setCopyFlags, dryRun bool) (*client.SetCopyBegun, client.Written, error) {
-	begin, o := c.SnapshotVolumes, a.writeOptions()
+	begin := c.SnapshotVolumes
 	if f.operation == spec.OperationRestore {
 		begin = c.RestoreVolumes
 	}
-	o.DryRun = dryRun
-	begun, res, err := begin(ctx, a.namespace, set, f.req, o)
-	for _, w := range res.Warnings {
-		a.warnOnce(w)
-	}
+	begun, res, err := begin(ctx, a.namespace, set, f.req, a.dryRunOptions(dryRun))
+	a.warningsOnce(res)
 	return begun, res, snapshotsTooOld(err)
 }
 
@@ -170,7 +167,7 @@ func (a *app) restoreVolumes(ctx context.Context, c *client.Client, set string, 
 		}
 	}
 	if f.req.Confirm != set && !f.dryRun {
-		return spec.Errorf(spec.CodeRefused, "statefulset %s was not restored: the confirmation %q does not match its name", set, f.req.Confirm)
+		return wrongConfirmation("statefulset", set, "restored", f.req.Confirm)
 	}
 	begun, complete, err := a.runSetCopy(ctx, c, set, f)
 	if err == nil && f.dryRun {

@@ -170,7 +170,7 @@ func (a *app) confirmSnapshotDeletion(s client.VolumeSnapshot, confirm string) (
 		}
 	}
 	if confirm != s.Name {
-		return spec.Errorf(spec.CodeRefused, "snapshot %s was not released: the confirmation %q does not match its name", s.Name, confirm)
+		return wrongConfirmation("snapshot", s.Name, "released", confirm)
 	}
 	return nil
 }

@@ -4,11 +4,11 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"slices"
 	"time"
 
 	"supd/supervisor/client"
 	"supd/supervisor/spec"
+	"supd/supervisor/sys/xslices"
 )
 
 // followMove waits until a move or rebuild has ended and the member is ready again, and then names the old volumes.
@@ -47,8 +47,8 @@ func plannerWait(ctx context.Context, c *client.Client, m *spec.Member) *spec.Wa
 	if err != nil || s.Status == nil {
 		return nil
 	}
-	if i := slices.IndexFunc(s.Status.WaitsFor, func(w spec.Wait) bool { return w.Subject == m.Metadata.Name || w.Reason == spec.ReasonFrozen }); i >= 0 {
-		return &s.Status.WaitsFor[i]
+	if w, ok := xslices.Find(s.Status.WaitsFor, func(w spec.Wait) bool { return w.Subject == m.Metadata.Name || w.Reason == spec.ReasonFrozen }); ok {
+		return &w
 	}
 	return nil
 }

@@ -301,8 +301,22 @@ func (a *app) warnOnce(text string) {
 	}
 }
 
+// warningsOnce prints those warnings of a response that were not printed yet, for example after a dry run.
+func (a *app) warningsOnce(res client.Written) {
+	for _, w := range res.Warnings {
+		a.warnOnce(w)
+	}
+}
+
 func (a *app) writeOptions() client.WriteOptions {
 	return client.WriteOptions{IfVersion: a.ifVersion, Reason: a.reason}
+}
+
+// dryRunOptions is writeOptions for a request that may be a dry run.
+func (a *app) dryRunOptions(dryRun bool) client.WriteOptions {
+	o := a.writeOptions()
+	o.DryRun = dryRun
+	return o
 }
 
 // hintsIn adds -n to the commands that an error suggests. Agents and older daemons send them without it.
