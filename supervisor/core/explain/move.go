@@ -15,7 +15,7 @@ import (
 
 func moveStatus(move *state.Move, from string, stage spec.MoveStage) *spec.MoveStatus {
 	return &spec.MoveStatus{
-		Asked: spec.Asked{Who: move.Asked.Who, Why: move.Asked.Why, Since: timePtr(move.Asked.Since)},
+		Asked: askedOf(move.Asked),
 		ID:    move.Operation, Stage: stage, Rebuild: move.Rebuild, ByDrain: move.ByDrain, From: from, To: move.To,
 		BWLimit: move.Limits.BWLimit, MaxDowntime: move.Limits.MaxDowntime, StoppedAt: timePtr(move.StoppedAt),
 	}

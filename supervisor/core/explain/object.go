@@ -193,7 +193,7 @@ func ClusterStatus(v *state.View, rs NodeReport, k known.Facts) spec.ClusterStat
 		out.Nodes = append(out.Nodes, Node(v, n, rs, k))
 	}
 	if f := v.Cluster.Frozen; f != nil {
-		out.Freeze = &spec.Asked{Who: f.Who, Why: f.Why, Since: timePtr(f.Since)}
+		out.Freeze = new(askedOf(*f))
 	}
 	if r := v.Cluster.Rotation; r != nil {
 		out.CARotation = r.Phase
@@ -315,4 +315,9 @@ func Deleted(v *state.View, d *state.Deleted) api.Deleted {
 	slices.Sort(out.Retained)
 	slices.Sort(out.InTrash)
 	return out
+}
+
+// askedOf returns the API form of who requested something, why and when.
+func askedOf(f state.Freeze) spec.Asked {
+	return spec.Asked{Who: f.Who, Why: f.Why, Since: timePtr(f.Since)}
 }

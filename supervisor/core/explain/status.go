@@ -19,7 +19,7 @@ func StatefulSet(v *state.View, s *state.Set, k known.Facts, waits []spec.Wait) 
 		st.CurrentRevision = spec.RevisionName(s.Meta.Name, s.Current)
 	}
 	if f := s.Paused; f != nil {
-		st.Paused, st.Pause = true, &spec.Asked{Who: f.Who, Why: f.Why, Since: timePtr(f.Since)}
+		st.Paused, st.Pause = true, new(askedOf(*f))
 	}
 	if r := s.Rollback; r != nil {
 		st.Rollback = &spec.Rollback{

@@ -26,7 +26,7 @@ func stopAsked(stop *state.Stop, pending bool) *spec.Stopped {
 	if stop == nil {
 		return nil
 	}
-	return &spec.Stopped{Name: stop.Name, Pending: pending, Asked: spec.Asked{Who: stop.Asked.Who, Why: stop.Asked.Why, Since: timePtr(stop.Asked.Since)}}
+	return &spec.Stopped{Name: stop.Name, Pending: pending, Asked: askedOf(stop.Asked)}
 }
 
 // stoppedCondition returns the Progressing condition for a set that is incomplete only because an operator stopped it

@@ -28,7 +28,7 @@ func SetCopy(v *state.View, s *state.Set) *spec.SetCopy {
 		return nil
 	}
 	out := &spec.SetCopy{
-		Asked: spec.Asked{Who: r.Asked.Who, Why: r.Asked.Why, Since: timePtr(r.Asked.Since)},
+		Asked: askedOf(r.Asked),
 		ID:    r.Operation, Operation: spec.OperationSnapshot, Snapshot: r.Snapshot, State: spec.SetCopySucceeded,
 		Message: spec.HintsIn(s.Meta.Namespace, r.Failure), EndedAt: timePtr(r.EndedAt),
 	}
