@@ -82,8 +82,8 @@ func (s *Server) copyProgress(ctx context.Context, v *state.View, copies []*stat
 	defer cancel()
 	var nodes []string
 	for _, vol := range copies {
-		if _, running := v.CopyTaskOf(vol); running && !slices.Contains(nodes, vol.Node) {
-			nodes = append(nodes, vol.Node)
+		if _, running := v.CopyTaskOf(vol); running {
+			nodes = xslices.AppendNew(nodes, vol.Node)
 		}
 	}
 	passes, errs := make([][]api.CopyProgress, len(nodes)), make([]error, len(nodes))

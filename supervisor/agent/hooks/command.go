@@ -7,7 +7,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 	"time"
 
 	"supd/supervisor/agent/failure"
@@ -17,7 +16,6 @@ import (
 	"supd/supervisor/core/template"
 	"supd/supervisor/keeper"
 	"supd/supervisor/spec"
-	"supd/supervisor/sys/xslices"
 )
 
 // maxInitOutput is how many trailing bytes of the output of an init step or hook are captured.
@@ -145,8 +143,7 @@ func lastLine(b []byte) string {
 }
 
 func withVar(env []string, name, value string) []string {
-	others := xslices.Filter(env, func(kv string) bool { return !strings.HasPrefix(kv, name+"=") })
-	return append(others, name+"="+value)
+	return keeper.MergeEnv(env, []string{name + "=" + value})
 }
 
 // action is a rendered hook: a command that runs like its process, or an HTTP request.
