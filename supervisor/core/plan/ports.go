@@ -1,0 +1,209 @@
+package plan
+
+import (
+	"maps"
+	"slices"
+	"strconv"
+	"time"
+
+	"supd/raftstore/state"
+	"supd/supervisor/spec"
+)
+
+// Ports for "port: 0" are chosen from this range. It is below Linux's ephemeral range, which starts at 32768 (ip(7),
+// ip_local_port_range).
+const (
+	firstPort = 20000
+	lastPort  = 32000
+)
+
+// address returns the member's own address, or its node's, and its ports.
+func (p *planner) address(w *setPlan, ordinal int, n *state.Node) (string, map[string]int, bool) {
+	p.indexAddresses()
+	id := p.v.Identity(w.s.Meta.Namespace, w.s.Meta.Name, ordinal)
+	was := p.v.FreedIdentity(w.s.Meta.Namespace, w.s.Meta.Name, ordinal)
+	ip := n.HostIP
+	if mode := p.modeOf(w, ordinal); mode != spec.NetworkNode {
+		var ok bool
+		if ip, ok = p.ownIP(mode, id, was); !ok {
+			return "", nil, false
+		}
+	}
+	ports := map[string]int{}
+	for _, port := range p.wantedPorts(w.s) {
+		switch {
+		case port.Port != 0:
+			ports[port.Name] = port.Port
+		case id != nil && id.Ports[port.Name] != 0:
+			ports[port.Name] = id.Ports[port.Name]
+		default:
+			ports[port.Name] = p.freePort(ip, ports, p.formerPort(was, ip, port.Name))
+		}
+	}
+	return ip, ports, true
+}
+
+// nextPorts returns the ports of m's next start, or nil if they do not change. Automatic ports are kept where they are
+// free. If another member has one of the ports, taken describes the conflict.
+func (p *planner) nextPorts(w *setPlan, m *state.Member) (ports map[string]int, taken string) {
+	wanted, ip := p.revisionPorts(w.s, w.s.NextRevision(m)), m.IP
+	same := hasPorts(m, wanted)
+	if moved := p.newAddress(w, m); moved != "" {
+		ip, same = moved, false
+	}
+	if same || len(wanted) == 0 {
+		return nil, ""
+	}
+	p.indexAddresses()
+	ports = map[string]int{}
+	for _, port := range wanted {
+		switch {
+		case port.Port != 0:
+			ports[port.Name] = port.Port
+		case m.Ports[port.Name] != 0 && (ip == m.IP || p.holder(m, ip, m.Ports[port.Name]) == nil):
+			ports[port.Name] = m.Ports[port.Name]
+		}
+	}
+	for _, port := range wanted {
+		if ports[port.Name] == 0 {
+			ports[port.Name] = p.freePort(ip, ports, 0)
+		}
+		at := addrPort(ip, ports[port.Name])
+		if other := p.holder(m, ip, ports[port.Name]); other != nil {
+			return nil, "port " + port.Name + " (" + at + ") of its revision is in use by " + other.NameFrom(m.Namespace)
+		}
+		p.ports[at] = true
+	}
+	return ports, ""
+}
+
+// hasPorts reports whether m has exactly these ports.
+func hasPorts(m *state.Member, wanted []spec.Port) bool {
+	return len(wanted) == len(m.Ports) && !slices.ContainsFunc(wanted, func(port spec.Port) bool {
+		return m.Ports[port.Name] == 0 || port.Port != 0 && port.Port != m.Ports[port.Name]
+	})
+}
+
+// holder returns a member other than m that has this address and port, or nil.
+func (p *planner) holder(m *state.Member, ip string, port int) *state.Member {
+	return p.v.PortHolder(ip, port, m.Namespace, m.Set, m.Ordinal)
+}
+
+// holds reports whether other has a port, and is not m itself.
+func holds(other, m *state.Member, port int) bool {
+	if other.Set == m.Set && other.Ordinal == m.Ordinal && other.Namespace == m.Namespace {
+		return false
+	}
+	return slices.Contains(slices.Collect(maps.Values(other.Ports)), port)
+}
+
+func (p *planner) wantedPorts(s *state.Set) []spec.Port { return p.revisionPorts(s, s.Revision) }
+
+func (p *planner) revisionPorts(s *state.Set, revision string) (ports []spec.Port) {
+	r := p.v.Revision(s.Meta.Namespace, s.Meta.Name, revision)
+	if r == nil {
+		return nil
+	}
+	for _, proc := range r.Template.Processes {
+		ports = append(ports, proc.Ports...)
+	}
+	return ports
+}
+
+// formerPort returns the port that an ordinal had at ip if no other has had it since, else 0.
+func (p *planner) formerPort(was *state.Identity, ip, name string) int {
+	if was == nil || was.IP != ip || was.Ports[name] == 0 || p.freed[addrPort(ip, was.Ports[name])] != was {
+		return 0
+	}
+	return was.Ports[name]
+}
+
+// freePort returns preferred if that is free and not 0, else the port that has been free the longest.
+func (p *planner) freePort(ip string, own map[string]int, preferred int) int {
+	taken := func(port int) bool {
+		return p.ports[addrPort(ip, port)] || p.holder(new(state.Member), ip, port) != nil
+	}
+	mine := slices.Collect(maps.Values(own))
+	if preferred != 0 && !taken(preferred) && !slices.Contains(mine, preferred) {
+		return preferred
+	}
+	c := p.choices[ip]
+	if c == nil {
+		c = &portChoice{next: firstPort}
+		p.choices[ip] = c
+	}
+	for i := 0; i < len(c.ports) || p.findPorts(c, ip); {
+		switch port := c.ports[i]; {
+		case i == 0 && taken(port):
+			c.ports = c.ports[1:]
+		case taken(port) || slices.Contains(mine, port):
+			i++
+		default:
+			return port
+		}
+	}
+	return lastPort
+}
+
+// portChoice is how far a plan has searched the ports of one address.
+type portChoice struct {
+	ports []int // the candidates found so far, best first
+	next  int   // the lowest port that the search has not reached
+}
+
+// findPorts adds candidates, and reports whether there were any left. Unused ports come first, one at a time.
+func (p *planner) findPorts(c *portChoice, ip string) bool {
+	had := len(c.ports)
+	for ; c.next <= lastPort && len(c.ports) == had; c.next++ {
+		if c.next == lastPort {
+			c.ports = append(c.ports, p.freedPorts(ip)...)
+		} else if p.freed[addrPort(ip, c.next)] == nil {
+			c.ports = append(c.ports, c.next)
+		}
+	}
+	return len(c.ports) > had
+}
+
+// freedPorts returns the ports that have had a holder, the longest free first.
+func (p *planner) freedPorts(ip string) (ports []int) {
+	since := map[int]time.Time{}
+	for port := firstPort; port < lastPort; port++ {
+		if last := p.freed[addrPort(ip, port)]; last != nil {
+			ports, since[port] = append(ports, port), last.Freed
+		}
+	}
+	slices.SortStableFunc(ports, func(a, b int) int { return since[a].Compare(since[b]) })
+	return ports
+}
+
+// portConflict describes a fixed (or kept) port of an ordinal that is in use on a node's address, or returns "".
+func (p *planner) portConflict(w *setPlan, ordinal int, n *state.Node) string {
+	if p.modeOf(w, ordinal) != spec.NetworkNode {
+		return ""
+	}
+	id := p.v.Identity(w.s.Meta.Namespace, w.s.Meta.Name, ordinal)
+	for _, port := range p.wantedPorts(w.s) {
+		number := port.Port
+		if number == 0 && id != nil {
+			number = id.Ports[port.Name]
+		}
+		if number == 0 {
+			continue
+		}
+		if p.ports[addrPort(n.HostIP, number)] {
+			return "port " + strconv.Itoa(number) + " on " + n.HostIP + " is in use"
+		}
+		own := &state.Member{Namespace: w.s.Meta.Namespace, Set: w.s.Meta.Name, Ordinal: ordinal}
+		other := p.holder(own, n.HostIP, number)
+		for m := range p.v.NodeMembers(n.Name) { // members with the node's old address will get the new one too
+			s := p.v.Set(m.Namespace, m.Set)
+			if other == nil && m.IP != n.HostIP && s != nil && p.modeAt(s, s.NextRevision(m)) == spec.NetworkNode && holds(m, own, number) {
+				other = m
+			}
+		}
+		if other != nil {
+			return "port " + strconv.Itoa(number) + " on " + n.HostIP + " is in use by " + other.NameFrom(own.Namespace)
+		}
+	}
+	return ""
+}
