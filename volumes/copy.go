@@ -19,7 +19,7 @@ const (
 	copyLock = "copy"
 )
 
-// copyRecord is the content of those two files.
+// copyRecord is the content of the files incompleteName and copiedName.
 type copyRecord struct {
 	Version int    `json:"version"`
 	UID     string `json:"uid"`

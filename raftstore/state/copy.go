@@ -35,7 +35,7 @@ const (
 	CopyFailed   CopyStage = "Failed"   // its node will not retry. The volume's Message says why
 )
 
-// Copy describes a volume that is being filled from another one. A discarded copy keeps it until it is deleted.
+// Copy describes a volume that is being filled from another one. A discarded volume keeps its Copy until it is deleted.
 type Copy struct {
 	// Operation identifies the move, snapshot or restore.
 	Operation string      `json:"operation"`
@@ -257,6 +257,7 @@ func (c *CancelCopy) traits() Traits {
 	return Traits{Kind: "CancelCopy", WhenFrozen: refusedIf(c.Failure != ""), Scope: WithinSets, Ordinal: c.Ordinal, Step: stepFor(c.Ordinal, "will have its move cancelled", "the copy will be cancelled")}
 }
 
+// stepFor returns the Traits.Step of a command that applies to one member, or to the whole set if ordinal is nil.
 func stepFor(ordinal *int, ofMember, ofSet string) string {
 	if ordinal != nil {
 		return ofMember

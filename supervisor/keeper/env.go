@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// MergeEnv sets variables, in place of those of the same name.
+// MergeEnv returns a copy of env with the variables in set, which replace those of the same name.
 func MergeEnv(env, set []string) []string {
 	out := slices.DeleteFunc(slices.Clone(env), func(kv string) bool {
 		name, _, _ := strings.Cut(kv, "=")

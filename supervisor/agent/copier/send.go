@@ -22,7 +22,7 @@ func served(v *state.View, self, peer string, req api.CopyRequest) (state.CopyTa
 	return task, ok && task.Target.Copy.Purpose == state.ForMove && task.Target.Node == peer && task.Source.Node == self
 }
 
-// serves is served for this node's latest View.
+// serves returns this node's latest View and the pass that it may send to peer, or the reason why it may not.
 func (c *Copier) serves(peer string, req api.CopyRequest) (*state.View, state.CopyTask, error) {
 	v := c.o.Views.View()
 	if !c.fresh(v) {

@@ -7,8 +7,8 @@ import (
 	"supd/supervisor/spec"
 )
 
-// draining reports whether a member's node is being drained: it is stopped there, and not started again before the node
-// is uncordoned.
+// draining reports whether a drain stops m and keeps it from starting on its node. That excludes a member that the drain
+// will move with its volumes.
 func (p *planner) draining(m *state.Member) bool { return p.v.DrainStops(m) }
 
 // drain stops the members on draining nodes, highest first, within the budget that all voluntary downtime shares.

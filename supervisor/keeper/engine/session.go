@@ -169,7 +169,7 @@ func (k *Keeper) newSession(key key) *session {
 	return s
 }
 
-// register adds a session whose command has been forked to the open ones.
+// register adds s to the open sessions, after its command has been forked.
 func (s *session) register() {
 	var err error
 	if s.stat, err = proc.Read(s.child.PID); err != nil { // reaped already
@@ -186,7 +186,7 @@ func (s *session) end(why string) {
 	})
 }
 
-// sessionProgram connects a command to the client's descriptors. The user gets a terminal, as after a login.
+// sessionProgram connects a command to the client's descriptors. A terminal is chowned to the command's user, as after a login.
 func sessionProgram(e *keeper.Exec, self bool, files []int) (launch.Program, error) {
 	stdio, tty, err := sessionFiles(files)
 	if err != nil {

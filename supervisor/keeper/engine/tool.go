@@ -26,7 +26,7 @@ import (
 // maxToolLocks keeps a tool's descriptors below the usual limit of 1024 open files.
 const maxToolLocks = 128
 
-// tool is what a session has in addition if it runs a keeper.Tool.
+// tool is the additional state of a session that runs a keeper.Tool.
 type tool struct {
 	background bool
 	mark       string    // see proc.ToolFD

@@ -96,7 +96,7 @@ type Program struct {
 	Stdio *[3]int // in place of /dev/null and out
 	TTY   bool    // stdio is a terminal, to be the controlling one
 	Self  bool    // the program is the keeper's own binary
-	Held  []int   // descriptors that the program inherits from proc.ToolFD on
+	Held  []int   // descriptors that the program inherits, numbered consecutively from proc.ToolFD
 	// cgroupFD is the cgroup, or 0. It is opened on the host, because it may be read-only in the program's view.
 	cgroupFD int
 	MayFork  func() error // called right before the fork, and can refuse it; may be nil

@@ -29,7 +29,7 @@ type stageConfig struct {
 	Tether bool      `json:"tether,omitempty"` // TetherFD likewise
 	Cgroup string    `json:"cgroup,omitempty"` // to be entered
 	Self   bool      `json:"self,omitempty"`   // the program is this binary
-	Held   int       `json:"held,omitempty"`   // how many descriptors from proc.ToolFD on are inherited
+	Held   int       `json:"held,omitempty"`   // the length of Program.Held
 }
 
 // maxConfig bounds a stageConfig; an environment of that size could not be exec'ed anyway.
