@@ -36,14 +36,7 @@ func (p *Pool) baseOrParent() (*folder, error) {
 	if err := p.mayMake(); err != nil {
 		return nil, err
 	}
-	return p.disk.openBase(resolvedParent(p.o.Dir))
-}
-
-func resolvedParent(path string) string {
-	if parent, err := filepath.EvalSymlinks(filepath.Dir(path)); err == nil {
-		return parent
-	}
-	return filepath.Dir(path) // opening it reports the error
+	return p.disk.openBase(resolved(filepath.Dir(p.o.Dir)))
 }
 
 // CanClone reports whether files in the pool can share their blocks. It tries that with two files that have no names.
