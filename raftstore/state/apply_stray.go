@@ -3,6 +3,7 @@ package state
 import (
 	"fmt"
 	"iter"
+	"slices"
 	"time"
 
 	"supd/supervisor/spec"
@@ -123,6 +124,9 @@ func (t *tx) adoptAlone(v *Volume) *spec.Error {
 		return refuse(spec.ReasonNameTaken, "cannot adopt volume %s: the name %s is in use by a volume of member %s", v.UID, own.Name(), own.Member())
 	case own.Phase == spec.VolumeBound && m != nil && m.Desired != DesiredGone && !m.Left():
 		return t.replaceVolume(v, own, m)
+	case own.Phase == spec.VolumeReleasing && !slices.Contains(t.MemberVolumes(v.Namespace, v.Set, v.Ordinal), own) && t.KnowsField(drainMoveField):
+		return refuse(spec.ReasonVolumeReleasing, "cannot adopt volume %s: the released volume %s still has its name. Try again when that volume has been deleted, or restore it first: supctl volume undo-release %s",
+			v.Name(), own.Name(), spec.WithNamespace(own.Name(), own.Namespace))
 	case own.Phase == spec.VolumeRetained || t.unreserve(own):
 	case own.OnlyReserved() && own.Node == v.Node && (m == nil || m.Node == v.Node):
 		phase = spec.VolumeBound // its member is assigned to that node, and is waiting

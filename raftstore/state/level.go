@@ -174,7 +174,7 @@ var addedFields = []addedField{
 	{"PutSet template.processes.backups", required},
 	{"Report members.seen.backups", droppable},
 	{"RegisterNode node.drainMove", droppable},
-	{"DrainNode move", required},
+	{drainMoveField, required},
 }
 
 // IfAbsent is the last of the fields by which a definition only creates its object.
@@ -229,6 +229,10 @@ const KeepStopField = "DropMember keepStop"
 // AdoptTogetherField is the field that adopts the directories of a member as a group. Once all nodes know it, an
 // adoption that can no longer be completed as a whole is cancelled.
 const AdoptTogetherField = "AdoptVolume together"
+
+// drainMoveField is the field of a drain that moves members. Once all nodes know it, an adoption no longer overwrites the
+// record of a released volume.
+const drainMoveField = "DrainNode move"
 
 // orFirst raises l to the Level of the first release.
 func (l Level) orFirst() Level {

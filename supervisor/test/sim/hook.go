@@ -93,8 +93,9 @@ func (c *checker) mayGoFirst(x *state.LetGo, m *memberRecord, id string, listed 
 	if c.forgotten[m.node] || m.epoch == 0 || m.wish == state.DesiredGone || m.left || m.fresh {
 		return
 	}
-	if v := c.volumes[namespace+"/data-"+m.name()]; v == nil {
-		return // abandoned
+	abandoned := func(vs spec.VolumeSpec) bool { return c.volumes[namespace+"/"+vs.Name+"-"+m.name()] == nil }
+	if c.volumes[namespace+"/data-"+m.name()] == nil || slices.ContainsFunc(c.sets[namespace+"/"+m.set].spec.Volumes, abandoned) {
+		return
 	}
 	first := c.members[fmt.Sprintf("%s/%s-%d", namespace, x.Set, *x.Bootstrap)]
 	switch {
