@@ -181,8 +181,8 @@ func (w *walkBooks) newLocked(node int, now map[string]found, whole bool) []stri
 		}
 		whose := claimOf(f.container)
 		before := w.known[w.used[whose]]
-		if !grown || before != nil && before.first == b.first && before.end > b.end && !before.parted {
-			continue // the last rows in a source can be seen later than the first rows in its copy
+		if !grown || before != nil && epochOf(b.last) < epochOf(before.last) {
+			continue // the last rows in a directory can be seen later than the first rows in its successor
 		}
 		if w.used[whose] = key; before == nil || before.first == b.first || before.told || w.given[before.container] != givenNothing {
 			continue
@@ -195,6 +195,14 @@ func (w *walkBooks) newLocked(node int, now map[string]found, whole bool) []stri
 			whose, b.last, b.container, b.node, before.last, before.container, before.node))
 	}
 	return wrong
+}
+
+// epochOf returns the epoch in which a row was written, or 0 if the row names none.
+func epochOf(row string) (epoch uint64) {
+	if _, err := fmt.Sscanf(row, "%d %d.", new(int), &epoch); err != nil {
+		return 0
+	}
+	return epoch
 }
 
 // divergedLocked returns a shorter book that has the same origin as b and whose last row b lacks, or nil.
@@ -277,6 +285,9 @@ func TestWalkBooks(t *testing.T) {
 		"both written": {givenNothing, func(dir string) error {
 			return errors.Join(putRows(dir, b, "1 x "+a, "2 x "+a, "3 y"), putRows(dir, a, "1 x", "2 x", "3 z", "4 z"))
 		}, "rows are not copied"},
+		"rebuilt between two looks": {givenUp, func(dir string) error {
+			return errors.Join(putRows(dir, "data-keep-0.0", "1 8.y"), putRows(dir, a, "1 x", "2 x", "3 7.x"))
+		}, ""},
 		"given up": {givenUp, func(dir string) error { return putRows(dir, b, "1 y") }, ""},
 	} {
 		w, dir := newWalkBooks(), t.TempDir()
