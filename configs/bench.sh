@@ -1,7 +1,7 @@
 #!/bin/sh
 # bench.sh benchmarks supd against other systems and at three sizes, and writes the results to configs/docs/reference/size.md.
 # It requires root, an idle host, and the Debian packages etcd-server, runit, s6 and debootstrap. Missing systems are skipped.
-# Pass "peers" or "growth" to update only that table.
+# Pass "peers", "move" or "growth" to update only that table.
 set -eu
 cd "$(dirname "$0")/.."
 page=configs/docs/reference/size.md
@@ -14,8 +14,15 @@ export TMPDIR="$tables" SUPD_BENCH_TABLES="$tables" SUPD_BENCH_MEMBERS="${SUPD_B
 
 version() { dpkg-query -W -f '${source:Upstream-Version}' "$1" 2>/dev/null || printf '(unknown version)'; }
 
+host="Host: $(nproc) cores of $(sed -n '/^model name/ { s/.*: //p; q; }' /proc/cpuinfo), Linux $(uname -r | cut -d. -f1,2), $(findmnt -no FSTYPE -T "$tables" | tail -n 1), $(go env GOVERSION)."
+cat >"$tables/move" <<EOF
+$host
+
+| Measurement | supd | Ratio to other systems |
+|---|---|---|
+EOF
 cat >"$tables/peers" <<EOF
-Host: $(nproc) cores of $(sed -n '/^model name/ { s/.*: //p; q; }' /proc/cpuinfo), Linux $(uname -r | cut -d. -f1,2), $(findmnt -no FSTYPE -T "$tables" | tail -n 1), $(go env GOVERSION).
+$host
 Compared with: etcd $(version etcd-server), runit $(version runit), s6 $(version s6), systemd from Debian 12.
 
 | Measurement | supd | Ratio to other systems |
@@ -28,13 +35,15 @@ EOF
 
 measure() { go test -vet=off -v -timeout 3h -run '^$' -bench "^Benchmark($2)\$" -benchtime "${3:-1x}" "$1"; }
 only=${1:-}
-if [ "$only" != growth ]; then
+selected() { [ "${only:-$1}" = "$1" ]; }
+if selected peers; then
   measure ./supervisor/test/system 'Thousand|Crash'
   measure ./supervisor/test/system 'Ordered|Roll|Writes|LeaderEnds|NodeLost|Idle|IdlePool'
   measure ./netid/dns Server
   measure ./supervisor/core/plan Make 1s
 fi
-[ "$only" = peers ] || measure ./supervisor/test/system Growth
+if selected move; then measure ./supervisor/test/system Move; fi
+if selected growth; then measure ./supervisor/test/system Growth; fi
 
 awk -v only="$only" -v tables="$tables" '
   /^<!-- end -->/ { old = 0 }

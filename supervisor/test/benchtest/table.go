@@ -25,6 +25,12 @@ func Median(values []float64) float64 { return slices.Sorted(slices.Values(value
 // values are left out.
 func Compare(b *testing.B, what, unit string, ours []float64, peers ...Series) {
 	b.Helper()
+	CompareIn(b, "peers", what, unit, ours, peers...)
+}
+
+// CompareIn is Compare for another table.
+func CompareIn(b *testing.B, table, what, unit string, ours []float64, peers ...Series) {
+	b.Helper()
 	var beside []string
 	for _, p := range peers {
 		if len(p.Values) == 0 {
@@ -36,7 +42,7 @@ func Compare(b *testing.B, what, unit string, ours []float64, peers ...Series) {
 		}
 		beside = append(beside, p.Name+" "+spread(ratios))
 	}
-	Row(b, "peers", what+", "+unit, spread(ours), strings.Join(beside, "; "))
+	Row(b, table, what+", "+unit, spread(ours), strings.Join(beside, "; "))
 }
 
 // spread is the median, with the least and the greatest value.
