@@ -45,9 +45,9 @@ func runKeeper(t *testing.T, n *node) {
 		if out, err := command("halt").CombinedOutput(); err != nil {
 			t.Errorf("halt: %v: %s", err, out)
 		}
-		k.Process.Signal(syscall.SIGTERM)
-		k.Wait()
-		exec.Command("chmod", "-R", "u+w", n.cfg.DataDir).Run()
+		_ = k.Process.Signal(syscall.SIGTERM)
+		_ = k.Wait()
+		_ = exec.Command("chmod", "-R", "u+w", n.cfg.DataDir).Run()
 	})
 }
 

@@ -163,7 +163,7 @@ func hold(t *testing.T, dir, file string) string {
 		c.Stdin = f
 	}
 	must(t, c.Start())
-	t.Cleanup(func() { c.Process.Kill(); c.Wait() })
+	t.Cleanup(func() { _, _ = c.Process.Kill(), c.Wait() })
 	return fmt.Sprintf(`"sleep" (PID %d)`, c.Process.Pid)
 }
 

@@ -19,15 +19,15 @@ func TestQuietLinkCarriesDataAndMessages(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		a, b := net.Pipe()
-		source, target := openLink(t.Context(), a, "target", stallLimit), openLink(t.Context(), b, "source", stallLimit)
+		source, target := openLink(t.Context(), a, "target"), openLink(t.Context(), b, "source")
 		defer source.close()
 		defer target.close()
 		sent := bytes.Repeat([]byte("0123456789"), maxData/4)
-		go source.receive(io.Discard, new(struct{}))
+		go func() { _ = source.receive(io.Discard, new(struct{})) }() // ends with the link
 		go func() {
 			time.Sleep(10 * stallLimit) // rsync computes checksums
 			source.relay(bytes.NewReader(sent))
-			source.send(verdict{History: volumes.History{Epoch: 7}})
+			_ = source.send(verdict{History: volumes.History{Epoch: 7}})
 		}()
 		var got bytes.Buffer
 		var end verdict
@@ -45,9 +45,9 @@ func TestBrokenLinkIsAnInterruption(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			a, b := net.Pipe()
-			l := openLink(t.Context(), b, "source", stallLimit)
+			l := openLink(t.Context(), b, "source")
 			defer l.close()
-			go io.WriteString(a, sent)
+			go func() { _, _ = io.WriteString(a, sent) }() // the link may close first
 			f := new(Copier).faultOf(l.receive(io.Discard, new(verdict)))
 			if f == nil || f.Kind != interrupted || !strings.Contains(f.Message, want) {
 				t.Errorf("got %+v, want %q", f, want)

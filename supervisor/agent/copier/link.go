@@ -29,9 +29,8 @@ const stallLimit = 20 * time.Second
 
 // link is the connection between the two nodes of a move. One goroutine may receive while others send.
 type link struct {
-	conn  io.ReadWriteCloser
-	peer  string
-	limit time.Duration
+	conn io.ReadWriteCloser
+	peer string
 	// ctx ends when the link has failed or is closed. Its cause is the first error.
 	ctx    context.Context
 	fail   context.CancelCauseFunc
@@ -41,18 +40,20 @@ type link struct {
 	mu sync.Mutex // guards writing
 }
 
-// openLink takes over conn. The link fails when ctx ends, or when a read gets nothing for limit.
-func openLink(ctx context.Context, conn io.ReadWriteCloser, peer string, limit time.Duration) *link {
-	l := &link{conn: conn, peer: peer, limit: limit}
+// openLink takes over conn. The link fails when ctx ends, or when a read gets nothing for stallLimit.
+func openLink(ctx context.Context, conn io.ReadWriteCloser, peer string) *link {
+	l := &link{conn: conn, peer: peer}
 	l.ctx, l.fail = context.WithCancelCause(ctx)
-	l.silent = time.AfterFunc(limit, func() { l.fail(newFault(interrupted, "node %s has sent nothing for %s", peer, human.Duration(limit))) })
+	l.silent = time.AfterFunc(stallLimit, func() {
+		l.fail(newFault(interrupted, "node %s has sent nothing for %s", peer, human.Duration(stallLimit)))
+	})
 	l.silent.Stop()
 	l.tasks.Go(func() {
 		<-l.ctx.Done()
 		_ = conn.Close() // ends pending reads and writes
 	})
 	l.tasks.Go(func() {
-		for retry.Pause(l.ctx, limit/4) && l.write(frameData, make([]byte, frameHead)) == nil {
+		for retry.Pause(l.ctx, stallLimit/4) && l.write(frameData, make([]byte, frameHead)) == nil {
 		}
 	})
 	return l
@@ -101,9 +102,9 @@ func (l *link) relay(from io.Reader) {
 	}
 }
 
-// Read reads from the connection within the link's limit.
+// Read reads from the connection within stallLimit.
 func (l *link) Read(b []byte) (int, error) {
-	l.silent.Reset(l.limit)
+	l.silent.Reset(stallLimit)
 	defer l.silent.Stop()
 	return l.conn.Read(b)
 }

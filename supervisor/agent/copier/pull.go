@@ -1,6 +1,7 @@
 package copier
 
 import (
+	"cmp"
 	"context"
 	"io"
 	"time"
@@ -60,7 +61,7 @@ func (a attempt) connect(ctx context.Context) (*link, error) {
 	if err != nil {
 		return nil, newFault(interrupted, "cannot read the volume from node %s: %v", a.Source.Node, err)
 	}
-	return openLink(ctx, conn, a.Source.Node, stallLimit), nil
+	return openLink(ctx, conn, a.Source.Node), nil
 }
 
 // receive runs rsync over a link. It succeeds only if the rsyncs on both nodes have.
@@ -84,8 +85,7 @@ func (a attempt) receive(l *link, owner render.Account, dir volumes.Dir, o offer
 	})
 	var end verdict
 	if err := l.receive(io.MultiWriter(rsync.stream, &a.progress), &end); err != nil {
-		<-exited
-		return volumes.History{}, err
+		return volumes.History{}, cmp.Or(err, <-exited) // waits for rsync, but the link has the first error
 	}
 	_ = rsync.stream.CloseWrite() // fails only if the tool was aborted, which wait reports
 	// The client prints the errors of both sides, but cannot know why the source's rsync was stopped.

@@ -58,7 +58,7 @@ func (c *Copier) Admit(ctx context.Context, peer string, req api.CopyRequest) er
 // Send serves a request that Admit has accepted, and closes conn. It returns when the pass has ended or is no longer due,
 // or when a newer request has replaced this one.
 func (c *Copier) Send(ctx context.Context, peer string, req api.CopyRequest, conn io.ReadWriteCloser) {
-	l := openLink(ctx, conn, peer, stallLimit)
+	l := openLink(ctx, conn, peer)
 	defer l.close()
 	v, task, err := c.serves(peer, req)
 	if err == nil {
