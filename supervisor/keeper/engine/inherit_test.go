@@ -50,12 +50,11 @@ func TestNothingOfTheKeeperIsInherited(t *testing.T) {
 	r.hostile()
 	const script = `for f in SigBlk SigIgn; do grep ^$f: /proc/self/status; done; grep -E "^Max open" /proc/self/limits | tr -s " " | cut -d" " -f4
 		cat /proc/self/oom_score_adj; nice; echo "leak=$LEAK"; umask; pwd; set -- $(cat /proc/$$/stat); test $6 = $$ && echo leader; ls /proc/$$/fd`
+	logs := r.logs
 	for _, p := range paths {
 		for _, member := range []bool{true, false} {
 			t.Run(fmt.Sprintf("%s member=%v", p.name, member), func(t *testing.T) {
-				if err := os.RemoveAll(r.logs); err != nil {
-					t.Fatal(err)
-				}
+				r.logs = logs + "-" + p.name // earlier members still write to theirs
 				x := r.shell("default/"+p.name, script+"; echo done; exec sleep 1000")
 				p.change(&x.Exec)
 				x.Umask = 0o022
