@@ -73,7 +73,7 @@ func (b *moveBench) define(change func(*spec.StatefulSetSpec)) {
 	if change != nil {
 		change(&s)
 	}
-	b.do(&state.PutSet{Namespace: "default", Name: "pg", UID: "pg", Rules: state.RulesNow, Spec: s, Template: spec.Template{Processes: s.Processes}})
+	b.do(&state.PutSet{Namespace: "default", Name: "pg", UID: "pg", Rules: state.RulesNow, Spec: s, Template: spec.Template{Processes: s.Processes, Init: s.Init}})
 }
 
 func (b *moveBench) member(o int) *state.Member { return b.v.Member("default", "pg", o) }

@@ -128,6 +128,7 @@ func TestSessionOnStoppedMemberEndsWithItsVolumes(t *testing.T) {
 		if why := reconcile.WhyNoSession(v, "n1", was); !strings.Contains(why, "volumes have changed") {
 			t.Errorf("after a switch of volumes: %q", why)
 		}
+		was = reconcile.SessionPart(v, "n1", was.Key)
 		w.apply(&state.SetStopped{Namespace: "default", Set: "web", Stopped: true, AcceptUnhealthy: []string{"web-1", "web-2"}})
 		w.apply(&state.BeginSnapshot{Namespace: "default", Set: "web", Name: "before", Operation: "o1"})
 		if why := reconcile.WhyNoSession(w.View(), "n1", was); !strings.Contains(why, "being copied") {

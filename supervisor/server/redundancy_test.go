@@ -138,7 +138,7 @@ func TestLeaveNamesOnlyTheStepsThatRemain(t *testing.T) {
 		s.rest()
 		refusal := s.View().MayRemove(s.View().Node("node-3")).Message
 		var got []string
-		for _, step := range []string{"drain it", "scale down", "release its volumes", "data-web-2 --now -n shop"} {
+		for _, step := range []string{"node-3 --move", "release its volumes", "data-web-2 --now -n shop"} {
 			if strings.Contains(refusal, step) {
 				got = append(got, step)
 			}
@@ -147,7 +147,7 @@ func TestLeaveNamesOnlyTheStepsThatRemain(t *testing.T) {
 			t.Errorf("got %q, want the steps %q", refusal, want)
 		}
 	}
-	remains("drain it", "scale down", "release its volumes", "data-web-2 --now -n shop")
+	remains("node-3 --move", "release its volumes", "data-web-2 --now -n shop")
 	s.Do(&state.ScaleSet{Namespace: "shop", Name: "web", Replicas: 2})
 	remains("release its volumes", "data-web-2 --now -n shop")
 	s.Do(&state.ReleaseVolume{Namespace: "shop", Name: "data-web-2", At: s.Now().Add(time.Hour)})

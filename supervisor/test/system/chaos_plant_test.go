@@ -55,7 +55,7 @@ var plants = []plant{
 	},
 	{
 		name:  "a directory in use may be released",
-		edits: []edit{{"raftstore/state/apply_volume.go", "\tcase spec.VolumeRetained, spec.VolumeAbandoned, spec.VolumeFound:\n\tdefault:", "\tcase spec.VolumeRetained, spec.VolumeAbandoned, spec.VolumeFound, spec.VolumeBound:\n\tdefault:"}},
+		edits: []edit{{"raftstore/state/apply_volume.go", "spec.VolumeFound, spec.VolumeSnapshot:", "spec.VolumeFound, spec.VolumeSnapshot, spec.VolumeBound:"}},
 		want:  "accepted while it was in use",
 	},
 	{
