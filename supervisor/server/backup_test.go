@@ -96,3 +96,20 @@ func TestABackupCountsOnceTowardTheQuota(t *testing.T) {
 	g.refused(g.apply(g.team, set(`limits { memory = "2Gi" }`)), "quota.memory is 3Gi, but the sets request 4Gi")
 	g.taken(g.apply(g.team, set(`limits { memory = "1Gi" }`)))
 }
+
+// A released supctl edit decodes a set without its backups and writes the rest back.
+func TestOnlyACurrentClientRemovesBackups(t *testing.T) {
+	t.Parallel()
+	s := newShop()
+	_, hs := serve(t, s.Node)
+	url := hs.URL + "/v1/namespaces/shop/statefulsets/web"
+	_, withoutBackups := httpGet(t, url)
+	s.putBackup()
+	_, b := request(t, "PUT", url, nil, string(withoutBackups))
+	if !strings.Contains(string(b), "ClientTooOld") || len(s.View().Backups(s.View().Set("shop", "web"))) != 1 {
+		t.Errorf("an earlier client got %s, and the set has the backups %v", b, s.View().Backups(s.View().Set("shop", "web")))
+	}
+	if _, b := request(t, "PUT", url, map[string]string{"User-Agent": client.UserAgent}, string(withoutBackups)); strings.Contains(string(b), "ClientTooOld") {
+		t.Errorf("a current client got %s", b)
+	}
+}

@@ -116,6 +116,9 @@ func TestDrainWithMovesWaitsForItsCopies(t *testing.T) {
 	if p := onlyProblem(t, c, client.SeverityError, spec.ReasonDraining); !strings.Contains(p.Next, "supctl node drain node-3 --move") {
 		t.Errorf("next = %q", p.Next)
 	}
+	if _, err := c.Drain(t.Context(), "node-3", client.WriteOptions{}); spec.CodeOf(err) != spec.CodeRefused {
+		t.Errorf("a plain drain, which would stop nothing, returned %v", err)
+	}
 }
 
 func TestMovesNeedUpgradedNodes(t *testing.T) {
