@@ -40,7 +40,7 @@ member can run the backup, 5 no leader, 6 timed out (the backup continues).`,
 func (a *app) backup(ctx context.Context, c *client.Client, set, name string, w waitFlags) error {
 	res, err := c.RequestBackup(ctx, a.namespace, set, client.BackupRequest{Name: name}, a.writeOptions())
 	if err != nil {
-		return err
+		return tooOldTo("run backups", err)
 	}
 	a.warnings(res)
 	a.printf("backup %s of statefulset/%s %s\n", name, set, byResult(res, "requested", "was already requested"))

@@ -130,7 +130,7 @@ func (a *app) drain(ctx context.Context, c *client.Client, name string, w waitFl
 // judgeDrained reports the progress of a drain, and fails if the drain was canceled.
 func judgeDrained(n *spec.Node) (verdict, error) {
 	if !n.Spec.Draining {
-		return verdict{}, spec.Errorf(spec.CodeConflict, "the drain of node %s was canceled because the node was uncordoned", n.Metadata.Name)
+		return verdict{}, spec.Errorf(spec.CodeRefused, "the drain of node %s was cancelled because the node was uncordoned", n.Metadata.Name)
 	}
 	if n.Status.Drained {
 		return verdict{done: true}, nil

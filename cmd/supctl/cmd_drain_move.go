@@ -95,6 +95,9 @@ func judgeDrainMove(ctx context.Context, c *client.Client, n *spec.Node) (verdic
 	if err != nil {
 		return v, err
 	}
+	if !n.Status.DrainMoves {
+		return verdict{}, spec.Errorf(spec.CodeRefused, "the drain of node %s was replaced by one that does not move members. To move them, run: supctl node drain %[1]s --move", n.Metadata.Name)
+	}
 	if v.done {
 		return judgeArrivals(ctx, c, n)
 	}

@@ -80,13 +80,13 @@ func movedVerdict(m *spec.Member, move *spec.MoveStatus) (verdict, error) {
 		return verdict{}, spec.Errorf(spec.CodeInternal, "the %s of member %s has ended, but its outcome was replaced by a later change. For details, run: supctl events --for member/%s",
 			move.Noun(), name, spec.WithNamespace(name, m.Metadata.Namespace))
 	case last.Stage == spec.MoveCancelled:
-		return verdict{}, spec.Errorf(spec.CodeInternal, "the %s of member %s was cancelled by a user. The member keeps its node and volumes", move.Noun(), name)
+		return verdict{}, spec.Errorf(spec.CodeInternal, "the %s of member %s was cancelled by a user. The member stays on its current node with its volumes", move.Noun(), name)
 	case last.Stage == spec.MoveFailed:
-		return verdict{}, spec.Errorf(spec.CodeInternal, "the %s of member %s failed, and the member keeps its node and volumes. Cause: %s", move.Noun(), name, last.Failure)
+		return verdict{}, spec.Errorf(spec.CodeInternal, "the %s of member %s failed. The member stays on its current node with its volumes. Cause: %s", move.Noun(), name, last.Failure)
 	case m.Status.Ready || m.Status.Reason == spec.ReasonStoppedByUser:
 		return verdict{done: true}, nil
 	case m.Status.Reason == spec.ReasonCrashLoop || m.Status.Reason == spec.ReasonExitedForGood:
-		return verdict{}, spec.Errorf(spec.CodeInternal, "the %s of member %s is complete, but the member fails on node %s: %s. The old volumes are kept. For your options, run: supctl explain %s",
+		return verdict{}, spec.Errorf(spec.CodeInternal, "the %s of member %s finished, but the member is now failing on node %s: %s. The old volumes are kept. For your options, run: supctl explain %s",
 			move.Noun(), name, m.Spec.Node, m.Status.Message, spec.WithNamespace(name, m.Metadata.Namespace))
 	}
 	v := verdict{note: "starting on node " + m.Spec.Node, transfer: &spec.Transfer{}}
