@@ -33,12 +33,18 @@ func resolved(path string) string {
 	return path
 }
 
-// systemDirs are never a program's data directory, and the host would not survive their import.
-var systemDirs = []string{"/", "/bin", "/boot", "/etc", "/home", "/lib", "/opt", "/root", "/sbin", "/tmp", "/usr", "/usr/local", "/var", "/var/lib", "/var/log"}
+// The host would not survive the import of one of systemDirs, or of anything in systemTrees.
+var (
+	systemDirs  = []string{"/", "/home", "/opt", "/root", "/tmp", "/usr", "/usr/local", "/var", "/var/lib", "/var/log"}
+	systemTrees = []string{
+		"/bin", "/boot", "/etc", "/lib", "/lib64", "/sbin", "/usr/bin", "/usr/lib", "/usr/lib64", "/usr/libexec", "/usr/sbin", "/usr/share",
+		"/usr/local/bin", "/usr/local/lib", "/usr/local/sbin", "/var/lib/dpkg", "/var/lib/rpm", "/var/lib/systemd",
+	}
+)
 
 // checkLocation refuses a source that is part of the system, or overlaps one of supd's own directories.
 func checkLocation(source string, own ...string) error {
-	if slices.Contains(systemDirs, source) {
+	if slices.Contains(systemDirs, source) || slices.ContainsFunc(systemTrees, func(dir string) bool { return strings.HasPrefix(source+"/", dir+"/") }) {
 		return refuse(ErrInvalid, source, "it is a system directory. Specify the data directory of one program, such as /var/lib/mysql")
 	}
 	for _, dir := range own {

@@ -10,6 +10,9 @@ func TestImportLocation(t *testing.T) {
 	for source, want := range map[string]string{
 		"/":                     "system directory",
 		"/etc":                  "system directory",
+		"/etc/supd/secrets":     "system directory",
+		"/var/lib/dpkg":         "system directory",
+		"/usr/local/pgsql/data": "",
 		"/srv":                  "contains supd's own directory",
 		"/srv/supd":             "part of supd's own directory",
 		"/srv/supd/volumes/a/b": "part of supd's own directory",
