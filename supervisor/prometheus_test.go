@@ -63,6 +63,7 @@ func TestPrometheus(t *testing.T) {
 	w.startPrometheus()
 	w.writeProgram()
 	w.failMembers()
+	w.failBackup()
 	w.failNodes()
 	w.fillPool()
 	w.holds("count(supd_disk_sync_duration_seconds_sum > 0) == 3")
@@ -105,6 +106,28 @@ func (w *watched) failMembers() {
 	w.quiet()
 }
 
+const unsavedSet = `
+statefulset "unsaved" {
+  process "main" {
+    command = ["sleep", "100000"]
+    backup "nightly" {
+      command = ["false"]
+      every   = "24h"
+    }
+  }
+}
+`
+
+func (w *watched) failBackup() {
+	w.write("unsaved.hcl", unsavedSet)
+	w.sh("supctl apply -f unsaved.hcl")
+	w.fires("SupdBackupFailing")
+	w.sh("sed -i s/false/true/ unsaved.hcl && supctl apply -f unsaved.hcl && supctl backup unsaved nightly --wait")
+	w.holds(`time() - supd_backup_last_success_timestamp_seconds{kind="data"} < 3600`)
+	w.quiet()
+	w.sh("supctl delete sts unsaved --ignore-not-found --wait")
+}
+
 func (w *watched) failNodes() {
 	t, second, third := w.t, w.nodes[1].cfg, w.nodes[2].cfg
 	thirdID := nodeID(t, w.nodes[0], third.Name)
@@ -132,7 +155,7 @@ func (w *watched) failNodes() {
 	second.APIHosts = []string{"newer-name.test"}
 	w.start(1, supervisor.Options{Config: second})
 	w.start(2, supervisor.Options{Config: third})
-	w.holds("time() - supd_backup_last_success_timestamp_seconds < 3600")
+	w.holds(`time() - supd_backup_last_success_timestamp_seconds{kind="snapshot"} < 3600`)
 }
 
 // poolSeries is a test for promtool: a pool of 100 addresses, of which two teams hold 90, then 91, then 90 again.
