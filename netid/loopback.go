@@ -20,6 +20,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"supd/supervisor/sys/flock"
 	"supd/supervisor/sys/retry"
 )
 
@@ -40,7 +41,7 @@ type Hold struct {
 }
 
 // Close releases this process's lock.
-func (h *Hold) Close() error { return h.file.Close() }
+func (h *Hold) Close() error { return flock.Release(h.file) }
 
 // LoopbackOptions are the options of AllocateLoopback and HoldLoopback.
 type LoopbackOptions struct {
@@ -165,7 +166,7 @@ func tryHold(path, id string, takeStale bool) (_ *os.File, err error) {
 	}
 	defer func() {
 		if err != nil {
-			err = errors.Join(err, f.Close())
+			err = errors.Join(err, flock.Release(f))
 		}
 	}()
 	owner, err := share(f, path)
@@ -178,7 +179,7 @@ func tryHold(path, id string, takeStale bool) (_ *os.File, err error) {
 	case owner != "" && !takeStale:
 		return nil, fmt.Errorf("%w: %s belongs to cluster %s", ErrPlanTaken, path, owner)
 	}
-	switch err := flock(f, unix.LOCK_EX); {
+	switch err := tryLock(f, unix.LOCK_EX); {
 	case errors.Is(err, errAgain) && owner != "":
 		return nil, fmt.Errorf("%w: %s is %w by cluster %s (%w)", ErrPlanTaken, path, errHeld, owner, errAgain)
 	case err != nil:
@@ -194,7 +195,7 @@ func tryHold(path, id string, takeStale bool) (_ *os.File, err error) {
 	if err := setOwner(f, id); err != nil {
 		return nil, err
 	}
-	if err := flock(f, unix.LOCK_SH); err != nil {
+	if err := tryLock(f, unix.LOCK_SH); err != nil {
 		return nil, err
 	}
 	if now, err := readOwner(f); err != nil || now != id {
@@ -205,7 +206,7 @@ func tryHold(path, id string, takeStale bool) (_ *os.File, err error) {
 
 // share takes a shared lock and returns the cluster that the file names.
 func share(f *os.File, path string) (owner string, err error) {
-	if err := flock(f, unix.LOCK_SH); err != nil {
+	if err := tryLock(f, unix.LOCK_SH); err != nil {
 		return "", err
 	}
 	// The file may have been removed since it was opened. A lock on it would then exclude no other process.
@@ -239,7 +240,7 @@ func openLock(path string) (f *os.File, writable bool, err error) {
 	return f, true, err
 }
 
-func flock(f *os.File, how int) error {
+func tryLock(f *os.File, how int) error {
 	err := unix.Flock(int(f.Fd()), how|unix.LOCK_NB)
 	if errors.Is(err, unix.EWOULDBLOCK) || errors.Is(err, unix.EINTR) {
 		return errAgain

@@ -14,6 +14,7 @@ import (
 	"go.etcd.io/bbolt"
 
 	"supd/supervisor/sys/durable"
+	"supd/supervisor/sys/flock"
 )
 
 // A file's name becomes durable only when its directory is synced. Neither bbolt nor Raft's snapshot store syncs every
@@ -26,7 +27,7 @@ func createBolt(path string, options *bbolt.Options) (err error) {
 	if err != nil {
 		return err
 	}
-	defer dir.Close()
+	defer func() { err = errors.Join(err, flock.Release(dir)) }()
 	err = syscall.Flock(int(dir.Fd()), syscall.LOCK_EX|syscall.LOCK_NB)
 	if errors.Is(err, syscall.EWOULDBLOCK) {
 		return ErrInUse

@@ -132,6 +132,7 @@ var frugal = map[string][]string{
 	"supervisor/keeper/archive": {},
 	"supervisor/sys/build":      {},
 	"supervisor/sys/durable":    {},
+	"supervisor/sys/flock":      {},
 	"supervisor/spec":           {},
 	"supervisor/pki":            {},
 	"supervisor/core/plan":      {},

@@ -5,6 +5,8 @@ import (
 	"strings"
 
 	"golang.org/x/sys/unix"
+
+	"supd/supervisor/sys/flock"
 )
 
 // openTrash holds the trash directories that exist, opened.
@@ -241,7 +243,7 @@ func (p *Pool) takeLocks(cont *folder) (free func(), err error) {
 			free()
 			return nil, err
 		}
-		held = append(held, func() { _ = f.Close() })
+		held = append(held, func() { _ = flock.Release(f) })
 		err = retryEINTR(func() error { return unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB) })
 		if errors.Is(err, unix.EWOULDBLOCK) {
 			err = refuse(ErrInUse, cont.at(name), "the member's process "+process+" still holds the lock "+cont.at(name))

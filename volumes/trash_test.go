@@ -5,6 +5,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"syscall"
 	"testing"
@@ -224,4 +225,33 @@ func TestUsage(t *testing.T) {
 	}
 	_, err = p.Usage(t.Context(), claim(1, "bbbbbbbb"))
 	wants(t, err, volumes.ErrMissing)
+}
+
+// A child that is forked while the pool holds a member's lock inherits the descriptor until it calls exec.
+func TestForkDuringAChangeKeepsNoLock(t *testing.T) {
+	t.Parallel()
+	var lock string
+	inherited := 0
+	p := open(t, volumes.Options{Dir: t.TempDir(), Fault: func(string, string) error {
+		fds, err := os.ReadDir("/proc/self/fd")
+		for _, entry := range fds {
+			if path, _ := os.Readlink("/proc/self/fd/" + entry.Name()); path != "" && path == lock {
+				fd, err := strconv.Atoi(entry.Name())
+				must(t, err)
+				fd, err = unix.FcntlInt(uintptr(fd), unix.F_DUPFD_CLOEXEC, 0)
+				must(t, err)
+				t.Cleanup(func() { must(t, unix.Close(fd)) })
+				inherited++
+			}
+		}
+		return err
+	}})
+	c := claim(0, "aaaaaaaa")
+	lock = ensure(t, p, c).Lock("main")
+	write(t, lock, "")
+	must(t, p.Trash(c))
+	if inherited == 0 {
+		t.Fatal("the pool changed the disk without the lock")
+	}
+	must(t, p.Empty(t.Context(), c))
 }

@@ -30,6 +30,7 @@ import (
 
 	"supd/netid/dns"
 	"supd/raftstore/state"
+	"supd/supervisor/sys/flock"
 	"supd/supervisor/sys/unixsock"
 )
 
@@ -70,7 +71,7 @@ func New(o Options) (*StandIn, error) {
 		return nil, err
 	}
 	if s.listener, err = listen(path); err != nil {
-		return nil, errors.Join(fmt.Errorf("cannot listen on %s: %w", path, err), s.lock.Close())
+		return nil, errors.Join(fmt.Errorf("cannot listen on %s: %w", path, err), flock.Release(s.lock))
 	}
 	return s, nil
 }
@@ -116,7 +117,7 @@ func listen(path string) (*net.UnixListener, error) {
 // Run follows one daemon after another, and answers DNS in between, until ctx ends or a daemon starts that does
 // not connect.
 func (s *StandIn) Run(ctx context.Context) error {
-	defer s.lock.Close()
+	defer func() { _ = flock.Release(s.lock) }()
 	ctx, cancel := context.WithCancel(ctx)
 	g, ctx := errgroup.WithContext(ctx)
 	conns := make(chan *net.UnixConn)
