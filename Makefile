@@ -2,7 +2,7 @@
 
 LINT    := github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.0
 NFPM    ?= go run github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.43.4
-FUZZ    ?= 10s
+FUZZ    ?= 10000x
 SEEDS   ?= 5000
 CUTS    ?= 5000
 TIMEOUT ?= 1h
@@ -165,7 +165,8 @@ powercut: ## simulate CUTS power cuts (5000) for each component that writes to d
 	SUPD_POWER_CUTS=$(CUTS) go test -count=1 -timeout 2h -run 'TestPowerCut' -v ./raftstore ./supervisor ./supervisor/keeper/engine ./supervisor/test/powertest
 	SUPD_POWER_CUTS=$(CUTS) $(LONG) -run 'PowerCut$$' ./volumes
 
-fuzz: ## run every fuzz target for FUZZ (10s)
+# The default is a count, because Go's fuzzer sometimes reports the end of a duration as a failure ("context deadline exceeded").
+fuzz: ## run every fuzz target with FUZZ inputs (10000x), or for a duration such as FUZZ=1m
 	@set -eu; for pkg in $$(go list $(PKGS)); do \
 		for target in $$(go test -list '^Fuzz' $$pkg | grep '^Fuzz' || true); do \
 			echo "fuzz $$pkg $$target"; \
