@@ -30,6 +30,7 @@ func BenchmarkFailover(b *testing.B) {
 	defer w.stop()
 	f.measure(w, failoverSystem{
 		name: "supd", primary: f.supdPrimary, pid: ownMemberPID, reset: recreateSet("pg", example),
+		settle: 10 * time.Second, period: time.Second,
 		switchover: func(int) string { return "supctl switchover pg --wait" },
 	})
 	f.must(1, "supctl stop pg")
@@ -39,6 +40,7 @@ func BenchmarkFailover(b *testing.B) {
 	}
 	patroni := failoverSystem{
 		name: "Patroni, default timing", primary: f.patroniPrimary, pid: "head -n 1 /var/lib/bench-patroni/data/postmaster.pid",
+		settle: 2 * time.Second, period: 10 * time.Second,
 		switchover: func(from int) string {
 			return fmt.Sprintf("%s switchover bench --leader h%d --force", patronictl, from)
 		},
@@ -46,7 +48,7 @@ func BenchmarkFailover(b *testing.B) {
 	f.must(f.await(patroni), `psql -h /tmp -U postgres -c "CREATE TABLE numbers (n bigint PRIMARY KEY); CREATE ROLE app LOGIN PASSWORD 'app'; GRANT ALL ON numbers TO app"`)
 	f.measure(w, patroni)
 	f.must(1, patronictl+" edit-config bench --force -s ttl=20 -s loop_wait=1 -s retry_timeout=3")
-	patroni.name = "Patroni, fastest timing"
+	patroni.name, patroni.period = "Patroni, fastest timing", time.Second
 	f.measure(w, patroni)
 }
 
@@ -67,6 +69,9 @@ type failoverSystem struct {
 	pid string
 	// reset is a command to run after a host has died, or "".
 	reset string
+	// settle is how long a recovered system needs to count as stable, and period is how often it checks the servers.
+	// The rounds are spread evenly over one period.
+	settle, period time.Duration
 }
 
 func (f *failoverBench) do(args ...string) {
@@ -171,15 +176,14 @@ func (f *failoverBench) measure(w *databaseWriter, s failoverSystem) {
 		var gaps []float64
 		for round := range rounds {
 			f.await(s)
-			// Patroni acts every ten seconds by default, so the rounds are spread over that period. The first ten seconds let a
-			// restarted server count as stable.
-			pause(f.b.Context(), time.Duration(10+round)*time.Second)
+			pause(f.b.Context(), s.settle+s.period*time.Duration(round)/rounds)
 			host := f.await(s)
 			w.awaitMore(f.b)
 			began := time.Now()
 			repair := event.cause(host)
 			w.awaitMore(f.b)
 			gaps = append(gaps, w.longestGap(began).Seconds())
+			f.b.Logf("%s, %s (h%d): %.1f s", s.name, event.name, host, gaps[round])
 			repair()
 		}
 		benchtest.Row(f.b, "failover", event.name, s.name, fmt.Sprintf("%.1f", benchtest.Median(gaps)), fmt.Sprintf("%.1f", slices.Max(gaps)))
