@@ -147,7 +147,7 @@ statefulset "replicated" {
       follow  = ["true"]
       detach  = ["true"]
       promote = ["test", "-e", "DIR/may-promote"]
-      status  = ["echo", "position=1 replicas=1 streaming=true"]
+      status  = ["sh", "-c", "n=1; test -e DIR/write-$SUP_ROLE && n=$(date +%s); echo position=$n replicas=1 streaming=true"]
     }
   }
 }
@@ -160,6 +160,8 @@ func (w *watched) failPromotion() {
 	w.sh("touch may-promote")
 	w.holds(`supd_replica_lag{member="replicated-1"} == 0`)
 	w.quiet()
+	w.sh("touch write-primary")
+	w.fires("SupdReplicaFallingBehind")
 	w.sh("supctl delete sts replicated --ignore-not-found --wait")
 }
 
@@ -287,7 +289,7 @@ func (w *watched) startPrometheus() {
 		w.t.Fatalf("an address of the sample is left:\n%s", config)
 	}
 	w.write("prometheus.yml", config)
-	rules := strings.NewReplacer("[1m]", "[3s]", "[15m]", "[30s]").Replace(w.shipped("supd-alerts.yml"))
+	rules := strings.NewReplacer("[1m]", "[3s]", "[15m]", "[30s]", "[4m]", "[3s]", "offset 10m", "offset 9s").Replace(w.shipped("supd-alerts.yml"))
 	w.write("supd-alerts.yml", regexp.MustCompile(`for: \w+`).ReplaceAllString(rules, "for: 0s"))
 	w.web = freeAddrs(w.t, 1)[0]
 	w.background(w.prometheus, "--config.file="+w.dir+"/prometheus.yml", "--storage.tsdb.path="+w.dir+"/tsdb", "--web.listen-address="+w.web, "--log.level=warn")

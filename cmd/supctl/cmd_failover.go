@@ -189,3 +189,25 @@ func replicationWords(r *spec.ReplicationStatus) (primary, lags string) {
 	}
 	return cmp.Or(r.Primary, "none"), dash(strings.Join(xslices.Map(r.Replicas, lagWord), ","))
 }
+
+// printFailoverSets prints a table of the sets that have failover, if there are any.
+func (a *app) printFailoverSets(sets []spec.StatefulSet, withNamespace bool) {
+	g := grid{head: []string{"SET", "PRIMARY", "LAG", "FAILOVER"}}
+	for _, s := range sets {
+		if s.Status == nil || s.Status.Replication == nil {
+			continue
+		}
+		name, possible := s.Metadata.Name, "not possible"
+		if withNamespace {
+			name = s.Metadata.Namespace + "/" + name
+		}
+		if s.Status.Replication.Possible {
+			possible = "possible"
+		}
+		primary, lags := replicationWords(s.Status.Replication)
+		g.rows = append(g.rows, []string{name, primary, lags, possible})
+	}
+	if len(g.rows) > 0 {
+		a.printf("\n%s", g)
+	}
+}

@@ -25,6 +25,10 @@ func TestSwitchoverAndFailover(t *testing.T) {
 	const primary = "get sts web -o jsonpath={.status.replication.primary}"
 	expect("describe sts web", exitOK, `Primary: +web-0 on node-\d.*\nFailover: +possible \(web-1.* web-2 are streaming\)`)
 	expect("get sts", exitOK, `AGE +PRIMARY +LAG\nweb .* web-0 +0,0\n`)
+	for _, command := range []string{"status", "status web --lines 0"} {
+		expect(command, exitOK, `SET +PRIMARY +LAG +FAILOVER\n(default/)?web +web-0 +0,0 +possible\n`)
+	}
+	expect("explain web", exitOK, "web-1 has a lag of 0, web-2 has a lag of 0")
 	expect("switchover db", exitNotFound, "db")
 	expect("switchover web --to web-0", exitRefused, "already the primary")
 	expect("switchover web --to web-2", exitOK, "switchover of statefulset/web requested")
@@ -66,5 +70,19 @@ func TestWaitingForAnotherPrimary(t *testing.T) {
 		if got := fmt.Sprintf("%t %s %v", v.done, v.note, err); !strings.Contains(got, c.want) {
 			t.Errorf("%+v with --to %q: got %q, want %q", c.now, c.to, got, c.want)
 		}
+	}
+}
+
+func TestDescribeWarnsThatTheLastReplicaCouldNotCommit(t *testing.T) {
+	t.Parallel()
+	n := servertest.Protected()
+	addr := serve(t, n)
+	if r := call(t, t.Context(), n, "", "--addr", addr, "stop", "web-2", "--wait=false"); r.status != exitOK {
+		t.Fatalf("%+v", r)
+	}
+	n.Settle()
+	const want = "only web-1 is streaming, so after a failover, commits would wait for another member"
+	if r := call(t, t.Context(), n, "", "--addr", addr, "describe", "sts", "web"); !strings.Contains(r.stdout, want) {
+		t.Errorf("got %+v, want %q", r, want)
 	}
 }

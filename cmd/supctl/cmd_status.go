@@ -24,7 +24,8 @@ func (a *app) statusCommand() *cobra.Command {
 		Short: "Show current problems, their causes and suggested fixes",
 		Long: `List everything that is failing or waiting, most severe first. There is one entry for each
 cause, with the work that it blocks and suggested commands. The command covers all namespaces
-unless you specify -n, and works even if the cluster has no leader.
+unless you specify -n, and works even if the cluster has no leader. For each set with failover,
+it also shows the primary, the replicas' lag, and whether a failover is possible.
 
 With a name, show the state of that set, member or node, the problems that affect it, and the
 last lines of the member's log. For a set, the log comes from the first unhealthy member. With
@@ -103,6 +104,7 @@ func (a *app) overallStatus(ctx context.Context, c *client.Client, ns string) ([
 		ready, desired = ready+s.Status.ReadyReplicas, desired+desiredReplicas(&s)
 	}
 	a.printf("%s; %s, %s\n", a.paint(inkBold, headline(problems)), human.Count(len(sets), "set"), readyCount(ready, desired, "member", problems))
+	a.printFailoverSets(sets, ns == "")
 	a.printProblems(problems.Items)
 	return problems.Items, nil
 }
@@ -151,6 +153,14 @@ func (a *app) objectStatus(ctx context.Context, c *client.Client, args []string,
 		table.compact = true
 		a.printf("\n")
 		a.printLines(table.lines())
+	}
+	if ref.Kind == client.RefSet {
+		set, _, err := client.Get[spec.StatefulSet](ctx, c, client.StatefulSets, ref.Namespace, ref.Name, client.ReadOptions{})
+		if err == nil {
+			a.printFailoverSets([]spec.StatefulSet{*set}, false)
+		} else if spec.CodeOf(err) != spec.CodeNotFound { // it may have just been deleted
+			return nil, err
+		}
 	}
 	a.printProblems(problems.Items)
 	started := slices.DeleteFunc(members, func(m spec.Member) bool { return m.Spec.Epoch == 0 })

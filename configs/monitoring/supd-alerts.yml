@@ -60,6 +60,17 @@ groups:
           summary: No replica of set {{ $labels.statefulset }} could take over if its primary failed.
           command: supctl explain sts/{{ $labels.statefulset }} -n {{ $labels.namespace }}
 
+      # The unit of the lag depends on the database, so this fires on steady growth instead of a threshold.
+      - alert: SupdReplicaFallingBehind
+        expr: |
+          min by (job, namespace, statefulset, member) (min_over_time(supd_replica_lag[4m]))
+            > max by (job, namespace, statefulset, member) (max_over_time(supd_replica_lag[4m] offset 10m))
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: Replica {{ $labels.member }} is falling further behind its primary.
+          command: supctl describe sts {{ $labels.statefulset }} -n {{ $labels.namespace }}
+
       # Does not fire while the set is stopped, or if a retry succeeds within ten minutes.
       - alert: SupdBackupFailing
         expr: |

@@ -305,9 +305,9 @@ func (c *RequestPrimary) apply(t *tx) *spec.Error {
 	if err := t.checkRollout(s, c.Namespace, c.Set, 0); err != nil {
 		return err
 	}
-	verb := "fail over"
+	verb, noun := "fail over", "failover"
 	if c.Switchover {
-		verb = "switch over"
+		verb, noun = "switch over", "switchover"
 	}
 	if why := t.whyNotRequest(s, c); why != "" {
 		return refuse(spec.ReasonNoFailover, "cannot %s statefulset %s: %s", verb, c.Set, why)
@@ -315,7 +315,7 @@ func (c *RequestPrimary) apply(t *tx) *spec.Error {
 	r, request := t.editReplication(s), c.PrimaryRequest
 	request.At, r.Request = t.now, &request
 	r.save()
-	t.event(c.Namespace, "statefulset/"+c.Set, "PrimaryRequested", "a user requested to %s", verb)
+	t.event(c.Namespace, "statefulset/"+c.Set, "PrimaryRequested", "a user requested a %s", noun)
 	return nil
 }
 

@@ -76,7 +76,7 @@ func (t *tx) followReplication(m *Member) {
 	}
 	if r.Primary != nil && r.Protection == CatchingUp && slices.ContainsFunc(r.Replicas, r.reachedMark) {
 		r.Protection = Protected
-		t.event(m.Namespace, "statefulset/"+m.Set, "Protected", "a replica has caught up with the primary, so a failover loses no acknowledged commit")
+		t.event(m.Namespace, "statefulset/"+m.Set, "Protected", "a replica has caught up with the primary, so a failover is possible")
 	}
 	if !same(old, r.Replication) {
 		r.save()

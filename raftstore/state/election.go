@@ -122,7 +122,7 @@ func (v *View) Origin(s *Set) (ordinal int, why string, pending bool) {
 	for _, o := range withData {
 		m := v.Member(ns, set, o)
 		if (m != nil || s.Wants(o)) && !v.RoleOf(s, o).Diverged && (m == nil || !m.Report().Surveyed) {
-			return 0, "the role that the volumes of " + spec.MemberName(set, o) + " last had has not been reported yet", true
+			return 0, spec.MemberName(set, o) + " has not reported its last role yet", true
 		}
 	}
 	newest := slices.MaxFunc(withData, func(a, b int) int { return compareRoles(v.RoleOf(s, a), v.RoleOf(s, b)) })
@@ -136,7 +136,7 @@ func (v *View) Origin(s *Set) (ordinal int, why string, pending bool) {
 	case alone && v.RoleOf(s, s.Start()).Term == 0 && !role.Primary: // an existing or adopted database
 		return s.Start(), "", false
 	case role.Term == 0 && !only:
-		return 0, "no directory with data is known to have been the primary's (" + v.listMembers(s, withData) + ")", false
+		return 0, "none of the members with data (" + v.listMembers(s, withData) + ") is known to have been the primary", false
 	case role.Term != 0 && (!role.Primary || role.Term < lastTerm):
 		return 0, "the last primary's directory is missing, and the remaining ones may lack commits", false
 	case len(unseen) > 0:

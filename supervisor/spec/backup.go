@@ -20,7 +20,7 @@ type Backup struct {
 	// The time of day in UTC, such as 02:00, to which the schedule is aligned. The interval must then divide 24h evenly,
 	// or be a multiple of 24h. If omitted, the first backup runs as soon as a member is healthy.
 	At string `json:"at,omitempty"`
-	// A role, such as primary. Only a member with this role runs the backup. Requires a process with a role probe.
+	// A role, such as primary. Only a member with this role runs the backup. Requires a role probe or failover.
 	// Default: any healthy member.
 	Role string `json:"role,omitempty"`
 	// The time limit for one run. Default: 4h.

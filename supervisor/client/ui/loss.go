@@ -65,6 +65,8 @@ func lossOf(s *set, n *node) loss {
 	case left == 0:
 	case r != nil && r.Node == n.Metadata.Name:
 		l.primaryLost(r, n)
+	case r != nil && r.Primary != "" && l.lacksReplicas(r, n, 1):
+		l.Text, l.Fatal = l.Text+", commits wait because no replica is left", true
 	default:
 		for _, role := range rolesOnlyIn(here, ready) {
 			l.Text += ", no " + role
@@ -91,9 +93,17 @@ func (l *loss) primaryLost(r *spec.ReplicationStatus, n *node) {
 		l.Text, l.Fatal = l.Text+", no replica can take over from the primary", true
 	case !l.Set.Spec.Failover.IsAutomatic():
 		l.Text, l.Fatal = l.Text+", no primary until you run supctl failover", true
+	case l.lacksReplicas(r, n, 2):
+		l.Text, l.Fatal = l.Text+", a replica takes over, but commits wait because no other replica is left", true
 	default:
 		l.Text += ", a replica takes over from the primary"
 	}
+}
+
+// lacksReplicas reports whether the set's commits require a replica, and fewer than needed would stream without n.
+func (l *loss) lacksReplicas(r *spec.ReplicationStatus, n *node, needed int) bool {
+	left := xslices.Count(r.Replicas, func(x spec.ReplicaStatus) bool { return x.Streaming && x.Node != n.Metadata.Name })
+	return left < needed && !l.Set.Spec.Failover.AllowsAsync(l.Set.Wanted())
 }
 
 // rolesOnlyIn returns the roles that members of part have and no other member of all has.

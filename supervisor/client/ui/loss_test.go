@@ -70,3 +70,38 @@ func TestLosingThePrimary(t *testing.T) {
 		}
 	}
 }
+
+func TestLosingTheReplicaThatCommitsNeed(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		synchronous string
+		nodes       string // of the primary and its streaming replicas
+		want        string // if a fails
+	}{
+		{"", "abc", "2 of 3 left, a replica takes over from the primary false"},
+		{"", "bac", "2 of 3 left false"},
+		{"", "ab", "1 of 3 left, a replica takes over, but commits wait because no other replica is left true"},
+		{"", "ba", "1 of 3 left, commits wait because no replica is left true"},
+		{spec.SyncPreferred, "ab", "1 of 3 left, a replica takes over from the primary false"},
+		{spec.SyncPreferred, "ba", "1 of 3 left false"},
+	} {
+		r := &spec.ReplicationStatus{Primary: "db-0", Node: c.nodes[:1], Possible: true}
+		a := answers{
+			Status: spec.ClusterStatus{CanLose: 1, Nodes: []spec.Node{{Metadata: spec.Meta{Name: "a"}}}},
+			sets: []spec.StatefulSet{{
+				Spec:   spec.StatefulSetSpec{Replicas: new(3), Failover: &spec.FailoverSpec{Synchronous: c.synchronous}},
+				Status: &spec.StatefulSetStatus{Replication: r},
+			}},
+		}
+		for i, node := range c.nodes {
+			a.members = append(a.members, spec.Member{Spec: spec.MemberSpec{Node: string(node)}, Status: spec.MemberStatus{Ready: true}})
+			if i > 0 {
+				r.Replicas = append(r.Replicas, spec.ReplicaStatus{Node: string(node), Streaming: true})
+			}
+		}
+		l := newSnapshot(a, &measurement{}).node["a"].Losses[0]
+		if got := fmt.Sprint(l.Text, " ", l.Fatal); got != c.want {
+			t.Errorf("%+v: got %q", c, got)
+		}
+	}
+}

@@ -1,6 +1,7 @@
 package explain
 
 import (
+	"fmt"
 	"strings"
 
 	"supd/raftstore/state"
@@ -45,7 +46,9 @@ func (d *diagnosis) replication() *spec.ReplicationStatus {
 	case v.Cluster.Frozen != nil:
 		out.Message = "the cluster is frozen"
 	case len(streaming) == 0:
-		out.Possible, out.Message = true, "a replica has every acknowledged commit, but none is streaming, so new commits wait"
+		out.Possible, out.Message = true, "a replica has caught up, but none is streaming, so the primary cannot commit"
+	case len(streaming) == 1 && !s.Spec.Failover.AllowsAsync(s.Replicas()):
+		out.Possible, out.Message = true, "only "+streaming[0]+" is streaming, so after a failover, commits would wait for another member"
 	default:
 		out.Possible, out.Message = true, listWithVerb(streaming, "is streaming", "are streaming")
 	}
@@ -98,12 +101,22 @@ func (d *diagnosis) explainReplication(x *api.Explanation) {
 	if !d.shouldServe() {
 		return
 	}
-	switch r := d.replication(); {
+	r := d.replication()
+	switch {
 	case r.Primary == "": // a wait explains it
 	case r.Possible:
 		x.Details = append(x.Details, r.Primary+" is the primary, and a failover is possible: "+r.Message)
 	default:
 		x.Details = append(x.Details, r.Primary+" is the primary, and a failover is not possible: "+r.Message)
+	}
+	var lags []string
+	for _, replica := range r.Replicas {
+		if replica.Lag != nil {
+			lags = append(lags, fmt.Sprintf("%s has a lag of %d", replica.Name, *replica.Lag))
+		}
+	}
+	if len(lags) > 0 {
+		x.Details = append(x.Details, strings.Join(lags, ", "))
 	}
 }
 

@@ -192,7 +192,7 @@ func (p *planner) forceAdvice(w *setPlan, r *state.Replication) string {
 	best := slices.MaxFunc(fit, func(a, b *state.Member) int {
 		return cmp.Compare(a.Report().Status.Position, b.Report().Status.Position)
 	})
-	return ", or accept the loss of commits: supctl failover " + w.named() + " --to " + best.Name() + " --accept-data-loss"
+	return ", or force a failover, which can lose commits: supctl failover " + w.named() + " --to " + best.Name() + " --accept-data-loss"
 }
 
 func (p *planner) promote(w *setPlan, m *state.Member) {

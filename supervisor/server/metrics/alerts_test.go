@@ -159,6 +159,8 @@ var incidents = []struct {
 	{"", series{backedUp + `"BackupOverdue"}`: spell("_", "0"), progressing + `"StoppedByUser"}`: spell("_", "0")}},
 	{"SupdNoPrimary", series{`supd_statefulset_condition{type="HasPrimary"}`: spell("1", "0")}},
 	{"SupdCannotFailOver", series{`supd_statefulset_condition{type="FailoverPossible"}`: spell("1", "0")}},
+	{"SupdReplicaFallingBehind", series{"supd_replica_lag": "0x19 0+100x139 0x39"}},
+	{"", series{"supd_replica_lag": "0x129 5000x69"}}, // it has not grown further
 	{"SupdMemberRestarting", series{"supd_member_restarts_total": "0x139 1 2 3x57"}},
 	{"", series{"supd_member_restarts_total": "0x139 1 2x58"}},
 	{"SupdProgramOutdated", series{"supd_member_program_outdated": spell("0", "1")}},

@@ -55,7 +55,7 @@ func (s sink) members(n Node, namespaces []string) {
 		s.gauge("supd_member_moving", "1 while the member is being moved or rebuilt.", oneIf(st.Move != nil))
 		s.gauge("supd_member_move_failed", "1 if the member's latest move or rebuild failed.", oneIf(st.Move == nil && st.LastMove != nil && st.LastMove.Stage == spec.MoveFailed))
 		if st.Role != "" {
-			s.with("role", st.Role).gauge("supd_member_role", "1 for the role reported by the member's role probe.", 1)
+			s.with("role", st.Role).gauge("supd_member_role", "1 for the member's current role, which comes from its role probe or from failover.", 1)
 		}
 		used := explain.MemberStats(n.View, m, n.Measured)
 		if used.Reason != "" {
