@@ -22,11 +22,11 @@ import (
 )
 
 // stop stops the members in order, then the daemons, then the keepers, including those that another process started.
-// With detach, or after a failed start, members are left running. When hurry ends, stop no longer waits for members.
+// With detach, members and keepers are left running. After a failed start, only members and their keepers are.
+// When hurry ends, stop no longer waits for members.
 func (c *devCluster) stop(hurry context.Context, failed bool) error {
 	var errs []error
-	leave := c.detach || failed
-	if !leave {
+	if !c.detach && !failed {
 		if err := c.stopMembers(hurry); err != nil {
 			fmt.Fprintf(c.app.stderr, "supd dev: failed to stop the members in order: %v\n", err)
 		}
@@ -40,8 +40,8 @@ func (c *devCluster) stop(hurry context.Context, failed bool) error {
 	}
 	c.wg.Wait()
 	for _, n := range c.nodes {
-		if !leave {
-			errs = append(errs, c.stopKeeper(hurry, n))
+		if !c.detach {
+			errs = append(errs, c.stopKeeper(hurry, n, failed))
 		}
 		errs = append(errs, n.keeper.Close())
 		n.api.Close()
@@ -201,8 +201,8 @@ func (c *devCluster) awaitDaemon(n *devNode, deadline time.Time) error {
 }
 
 // stopKeeper stops a keeper's remaining processes, newest first, and then the keeper. Processes remain if their
-// daemon was down or if the ordered shutdown failed.
-func (c *devCluster) stopKeeper(hurry context.Context, n *devNode) error {
+// daemon was down or if the ordered shutdown failed. With onlyIdle, a keeper that has processes is left alone.
+func (c *devCluster) stopKeeper(hurry context.Context, n *devNode, onlyIdle bool) error {
 	ctx, cancel := context.WithTimeout(context.Background(), devDaemonStop)
 	defer cancel()
 	info, err := n.awaitKeeper(ctx)
@@ -211,6 +211,17 @@ func (c *devCluster) stopKeeper(hurry context.Context, n *devNode) error {
 	}
 	if err != nil {
 		return fmt.Errorf("keeper of %s: %w", n.name, err)
+	}
+	if onlyIdle {
+		t, err := n.keeper.List(ctx, 0)
+		if err != nil {
+			return fmt.Errorf("keeper of %s: %w", n.name, err)
+		}
+		for _, p := range t.Processes {
+			if !p.Gone() {
+				return nil
+			}
+		}
 	}
 	fd, err := unix.PidfdOpen(info.PID, 0)
 	if err != nil {

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -17,6 +18,7 @@ import (
 	"testing"
 	"time"
 
+	"supd/configs"
 	"supd/supervisor/client"
 	"supd/supervisor/keeper"
 	"supd/supervisor/spec"
@@ -348,6 +350,35 @@ func TestDevStopsMembersWithoutQuorum(t *testing.T) {
 	for _, pid := range pids {
 		if alive(pid) {
 			t.Errorf("member %d still runs", pid)
+		}
+	}
+}
+
+func TestDevThatFailsToStartLeavesNoKeeper(t *testing.T) {
+	t.Parallel()
+	p := startDev(t, t.TempDir(), "--nodes", "2")
+	p.end(t)
+	t.Cleanup(func() {
+		if t.Failed() {
+			startDev(t, p.dir).end(t)
+		}
+	})
+	cfg, err := configs.LoadDaemon(configs.DaemonSources{File: filepath.Join(p.dir, "node-2", "supd.yaml")})
+	if err != nil {
+		t.Fatal(err)
+	}
+	taken, err := net.Listen("tcp", cfg.API)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer taken.Close()
+	out, err := exec.Command(p.cmd.Path, "dev", "--dir", p.dir).CombinedOutput()
+	if err == nil || !strings.Contains(string(out), "node-2 exited during startup") {
+		t.Fatalf("got %v: %s", err, out)
+	}
+	for k := 1; k <= 2; k++ {
+		if pid := p.pid(t, k, "keeper.pid"); alive(pid) {
+			t.Errorf("the keeper of node %d (PID %d) is still running", k, pid)
 		}
 	}
 }
