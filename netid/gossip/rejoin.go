@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/memberlist"
+
+	"supd/supervisor/sys/retry"
 )
 
 // The delay between join attempts is short while nodes start together, and grows while a node remains unreachable.
@@ -20,30 +22,40 @@ const (
 
 // rejoin joins expected nodes that are missing. memberlist itself forgets a dead node after 30 seconds and never
 // contacts it again.
+//
+// A join exchanges the whole member list, so it is far more expensive than a probe. If every node joined every missing
+// one immediately, a cluster that is short of CPU would miss more probes as a result, and then join even more often.
 func (g *Gossip) rejoin(ctx context.Context, list *memberlist.Memberlist) error {
 	pause := firstPause
 	joined := map[string]time.Time{}
-	_, gone := g.nodes.alive()
 	for {
-		alive, left := g.nodes.alive()
-		if left != gone {
-			gone, pause = left, firstPause
-			clear(joined)
-		}
+		alive, gone := g.nodes.alive()
 		for _, addr := range missing(g.expected(), alive, g.advertise.String(), joined, time.Now()) {
 			if ctx.Err() != nil {
 				return nil
+			}
+			if alive[addr] { // an earlier join has found it
+				continue
 			}
 			if _, err := list.Join([]string{addr}); err != nil {
 				g.log.Debug("failed to contact node over gossip, will retry", "address", addr, "err", err)
 				continue
 			}
 			joined[addr] = time.Now()
+			alive, _ = g.nodes.alive()
 		}
-		if !g.wait(ctx, pause, gone) {
+		departed := g.awaitDeparture(ctx, gone, pause+rand.N(pause))
+		pause = min(2*pause, lastPause)
+		if departed {
+			clear(joined)
+			// A node that was wrongly declared dead refutes that in the meantime. Otherwise, the cluster as a whole
+			// contacts it at the same rate, whatever its size.
+			pause = min(firstPause*time.Duration(len(alive)), lastPause)
+			retry.Pause(ctx, pause+rand.N(pause))
+		}
+		if ctx.Err() != nil {
 			return nil
 		}
-		pause = min(2*pause, lastPause)
 	}
 }
 
@@ -68,20 +80,18 @@ func missing(want []string, alive map[string]bool, self string, joined map[strin
 	return out
 }
 
-// wait sleeps for pause plus jitter, or until another node leaves. It returns false when ctx has ended.
-func (g *Gossip) wait(ctx context.Context, pause time.Duration, gone uint64) bool {
-	timer := time.NewTimer(pause + rand.N(pause))
-	defer timer.Stop()
+// awaitDeparture reports whether the number of departures differs from gone within the timeout.
+func (g *Gossip) awaitDeparture(ctx context.Context, gone uint64, timeout time.Duration) bool {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
 	for {
 		changed := g.nodes.whenChanged()
 		if _, left := g.nodes.alive(); left != gone {
-			return ctx.Err() == nil
+			return true
 		}
 		select {
 		case <-ctx.Done():
 			return false
-		case <-timer.C:
-			return true
 		case <-changed:
 		}
 	}
