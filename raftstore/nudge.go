@@ -96,7 +96,7 @@ func (s *Store) sendCommit(c commit) (behind bool) {
 	}
 	var resp raft.AppendEntriesResponse
 	if err := s.trans.AppendEntries(c.to.ID, c.to.Address, req, &resp); err != nil {
-		s.log.Debug("failed to notify follower of a commit", "node", string(c.to.ID), "err", err)
+		s.log.Debug("failed to notify follower of a commit", "peer", string(c.to.ID), "err", err)
 		return false
 	}
 	return !resp.Success && resp.Term == c.term && resp.LastLog < c.at.Index

@@ -143,7 +143,7 @@ func (t *table) NotifyAlive(n *memberlist.Node) error {
 	if mine != theirs && final(mine) && final(theirs) {
 		if !t.foreign[n.Name] && len(t.foreign) < maxNodes {
 			t.foreign[n.Name] = true
-			t.log.Warn("ignoring node from another cluster", "node", n.Name, "address", node.Gossip, "cluster", theirs)
+			t.log.Warn("ignoring node from another cluster", "peer", n.Name, "address", node.Gossip, "cluster", theirs)
 		}
 		return fmt.Errorf("the node belongs to cluster %s", theirs)
 	}
@@ -176,9 +176,9 @@ func (t *table) note(n *memberlist.Node, alive bool) {
 	was, ok := t.known[node.ID]
 	switch {
 	case alive && (!ok || !was.Alive):
-		t.log.Info("discovered node", "node", node.Name, "address", node.Gossip)
+		t.log.Info("discovered node", "peer", node.Name, "address", node.Gossip)
 	case !alive && ok && was.Alive:
-		t.log.Info("node left or became unreachable", "node", node.Name, "address", node.Gossip)
+		t.log.Info("node left or became unreachable", "peer", node.Name, "address", node.Gossip)
 	}
 	if !alive {
 		t.left++

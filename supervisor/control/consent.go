@@ -192,7 +192,7 @@ func (c *Control) ask(ctx context.Context, asked *consents, q plan.Ask) {
 		if result, err = c.o.MayStop(ctx, q); err != nil {
 			result.Yes = false
 			c.log.Warn("failed to run the mayStop probe, will retry",
-				"namespace", q.Namespace, "set", q.Set, "member", spec.MemberName(q.Set, q.Ordinal), "node", q.Node, "err", err)
+				"namespace", q.Namespace, "set", q.Set, "member", spec.MemberName(q.Set, q.Ordinal), "peer", q.Node, "err", err)
 		}
 	}
 	asked.answer(q, result, err)

@@ -176,7 +176,7 @@ func (c *Control) Admit(in state.Registration) error {
 	err := t.claimants.admit(v, in, t.leases.since(in.Name), time.Now())
 	t.mu.Unlock()
 	if e, ok := errors.AsType[*spec.Error](err); ok && e.Reason == state.NodeCopied {
-		c.log.Error("rejected a second host that claims to be an existing node", "node", in.Name, "id", in.ID, "at", in.API, "known", v.Node(in.Name).API)
+		c.log.Error("rejected a second host that claims to be an existing node", "peer", in.Name, "id", in.ID, "at", in.API, "known", v.Node(in.Name).API)
 	}
 	return err
 }

@@ -64,11 +64,11 @@ func (c *Control) proposeVerdict(ctx context.Context, t *term, d verdict) error 
 	case err != nil:
 		return err
 	case res.Err != nil:
-		c.log.Debug("node state change rejected", "node", d.Node, "state", d.State, "err", res.Err)
+		c.log.Debug("node state change rejected", "peer", d.Node, "state", d.State, "err", res.Err)
 	case d.State == spec.NodeReady:
-		c.log.Info("node is ready", "node", d.Node, "reason", d.Reason)
+		c.log.Info("node is ready", "peer", d.Node, "reason", d.Reason)
 	default:
-		c.log.Warn("node is not ready", "node", d.Node, "state", d.State, "reason", d.Reason)
+		c.log.Warn("node is not ready", "peer", d.Node, "state", d.State, "reason", d.Reason)
 	}
 	return nil
 }

@@ -45,7 +45,7 @@ func (c *Control) members(ctx context.Context, t *term) error {
 		for _, p := range peers {
 			if why := mayNotJoin(v, c.o.Machine, p); why != "" && !isServer(servers, p.ID) && !warned[p.ID+why] {
 				warned[p.ID+why] = true
-				c.log.Warn("node not admitted to the cluster", "node", p.Name, "id", p.ID, "reason", why)
+				c.log.Warn("node not admitted to the cluster", "peer", p.Name, "id", p.ID, "reason", why)
 			}
 		}
 		standings := c.standings(t, v, servers, time.Now())

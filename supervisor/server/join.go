@@ -147,7 +147,7 @@ func (s *Server) joinNode(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	s.log.Info("node admitted", "node", in.ID, "from", r.RemoteAddr, "token", cmd.Token)
+	s.log.Info("node admitted", "peer", in.ID, "from", r.RemoteAddr, "token", cmd.Token)
 	return writeJSON(w, http.StatusOK, out)
 }
 
