@@ -31,6 +31,7 @@ const (
 )
 
 // story is a leader that has every series. Set web is in the namespaces default and blog, with a member on each node.
+// Set db has failover.
 type story struct{ *servertest.Node }
 
 func newStory() story {
@@ -43,6 +44,10 @@ func newStory() story {
 		n.Put(set)
 		n.Settle()
 	}
+	replicated := servertest.Replicated()
+	replicated.Metadata.Name, replicated.Spec.ServiceName = "db", "db"
+	n.Put(replicated)
+	n.Settle()
 	m := n.View().MemberNamed("default", "web-0")
 	seen := m.Seen
 	seen.Role, seen.Restarts = "primary", 4
