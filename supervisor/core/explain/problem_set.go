@@ -150,6 +150,9 @@ func (t *setTracer) memberCause(name string) *problem {
 		t.causes[name] = p
 	}
 	if p == nil {
+		p = t.noPrimary()
+	}
+	if p == nil {
 		return t.underWay()
 	}
 	return p

@@ -2,6 +2,7 @@ package explain
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"supd/raftstore/state"
@@ -120,9 +121,21 @@ func (d *diagnosis) explainReplication(x *api.Explanation) {
 	}
 }
 
+// noPrimary returns the entry for a primary that is down and will not be replaced, or nil.
+func (t *setTracer) noPrimary() *problem {
+	i := slices.IndexFunc(t.waits, func(w spec.Wait) bool { return w.Reason == spec.ReasonNoPrimary && w.On != "" })
+	if i < 0 {
+		return nil
+	}
+	return t.entry(t.ref, spec.ReasonNoPrimary, func(p *problem) {
+		p.Severity, p.Title, p.Message = api.SeverityError, t.ref.Name+" has no working primary", t.waits[i].Sentence()
+		p.advise(spec.ReasonNoPrimary, t.waitArgs(t.waits[i]))
+	})
+}
+
 // addNoFailover warns of a primary that could not be replaced, and reports one whose commits cannot complete.
 func (t *setTracer) addNoFailover() {
-	if !t.shouldServe() || t.wanted == 1 {
+	if !t.shouldServe() || t.wanted == 1 || t.noPrimary() != nil {
 		return
 	}
 	r, record := t.replication(), state.ReplicationOf(t.set)

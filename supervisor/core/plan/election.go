@@ -78,8 +78,12 @@ func (p *planner) electionCause(w *setPlan, r *state.Replication, primary *state
 		return state.PrimaryFailed
 	}
 	if len(w.members) > 1 {
-		p.waitOn(w.s, primary.Name(), primary.Name(), spec.ReasonNoPrimary, "is the primary and is down, but cannot be replaced: %s",
-			cmp.Or(why, "automatic failover is disabled. To replace it, run: supctl failover "+w.named()))
+		if why == "" {
+			why = "automatic failover is disabled. To replace it, run: supctl failover " + w.named()
+		} else {
+			why += ". Bring the missing members back" + p.forceAdvice(w, r)
+		}
+		p.waitOn(w.s, primary.Name(), primary.Name(), spec.ReasonNoPrimary, "is the primary and is down, but cannot be replaced: %s", why)
 	}
 	return ""
 }
@@ -96,7 +100,7 @@ func (p *planner) downSince(w *setPlan, r *state.Replication, m *state.Member) (
 	switch {
 	case n == nil:
 		return r.Since, true
-	case (n.State != spec.NodeReady || p.unconfirmed(m) != "") && slices.ContainsFunc(w.members, r.Streams):
+	case (n.State != spec.NodeReady || p.unconfirmed(m) != "") && slices.ContainsFunc(p.witnesses(w), r.Streams):
 		return since, false
 	case n.State != spec.NodeReady:
 		since = p.silentSince(n)
@@ -110,6 +114,18 @@ func (p *planner) downSince(w *setPlan, r *state.Replication, m *state.Member) (
 		return m.UnreadySince.Add(p.stopTimeout(m)), true
 	}
 	return spec.Later(m.UnreadySince, r.Since), !m.Ready()
+}
+
+// witnesses returns the members whose reports show whether the primary is running. The last report of an unreachable
+// replica counts only if no replica is reachable.
+func (p *planner) witnesses(w *setPlan) []*state.Member {
+	reachable := xslices.Filter(w.members, func(m *state.Member) bool {
+		return p.v.IsReplica(w.s, m.Ordinal) && p.nodeReady(m) && p.unconfirmed(m) == ""
+	})
+	if len(reachable) == 0 {
+		return w.members
+	}
+	return reachable
 }
 
 // silentSince estimates when a node that is Suspect or Lost last sent a heartbeat.

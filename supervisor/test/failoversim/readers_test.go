@@ -2,6 +2,7 @@ package failoversim
 
 import (
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -62,4 +63,28 @@ func TestTheStatusSaysWhetherAFailoverIsPossible(t *testing.T) {
 	if got := status(); got.Possible {
 		t.Errorf("without a replica, the status is %+v", got)
 	}
+}
+
+// wantForceAdvice checks that supctl status names the forced failover, and does not claim that supd continues alone.
+func (w *world) wantForceAdvice(t *testing.T) {
+	t.Helper()
+	advised := false
+	for _, p := range explain.Problems(explain.Reading{View: w.view(), Now: w.now, Known: known.Facts{Now: w.now}}, explain.Scope{}, explain.Checkup{}).Items {
+		advised = advised || p.Reason == spec.ReasonNoPrimary && strings.Contains(p.Message, "--accept-data-loss")
+		if strings.Contains(p.Next, "continues automatically") {
+			t.Errorf("%s: %s", p.Title, p.Next)
+		}
+	}
+	if !advised {
+		t.Errorf("no problem names the forced failover: %s", w.describe())
+	}
+}
+
+func TestTheLossOfThePrimaryAndAReplicaNamesTheForcedFailover(t *testing.T) {
+	t.Parallel()
+	w := formed(t, setup{members: 3})
+	w.powerOff(w.hostOf(0))
+	w.powerOff(w.hostOf(1))
+	w.until(t, "the set waits for an operator", func() bool { return w.waitsFor(spec.ReasonNoPrimary) })
+	w.wantForceAdvice(t)
 }

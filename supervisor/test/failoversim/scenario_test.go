@@ -183,6 +183,7 @@ func TestAColdStartWithOneHostMissing(t *testing.T) {
 		}
 		if c.primary < 0 {
 			w.until(t, "the set waits for an operator", func() bool { return w.waitsFor(spec.ReasonNoPrimary) })
+			w.wantForceAdvice(t)
 			continue
 		}
 		w.untilWrites(t)
