@@ -188,4 +188,5 @@ func (f *failoverBench) measure(w *databaseWriter, s failoverSystem) {
 		}
 		benchtest.Row(f.b, "failover", event.name, s.name, fmt.Sprintf("%.1f", benchtest.Median(gaps)), fmt.Sprintf("%.1f", slices.Max(gaps)))
 	}
+	f.await(s)
 }
