@@ -70,7 +70,7 @@ func (k *keeperWatch) compare(ctx context.Context, i keeper.Info) {
 	case u.OnDisk == nil:
 		k.log.Warn("cannot determine the version of the installed keeper binary", "binary", u.Binary, "err", u.OnDiskReason)
 	case u.Possible:
-		k.log.Info("a different keeper version is installed. To switch to it, run: supctl node upgrade-keeper "+k.node,
+		k.log.Info("a different keeper version is installed. To switch to it, run: supctl node upgrade-keeper NODE",
 			"version", i.Version, "binary", u.Binary, "onDisk", *u.OnDisk)
 	}
 }
