@@ -44,7 +44,7 @@ only=${1:-}
 selected() { [ "${only:-$1}" = "$1" ]; }
 if selected peers; then
   measure ./supervisor/test/system 'Thousand|Crash'
-  measure ./supervisor/test/system 'Ordered|Roll|Writes|LeaderEnds|NodeLost|Idle|IdlePool'
+  measure ./supervisor/test/system 'Ordered|Roll|Writes|LeaderEnds|NodeLost|Idle|IdlePool|Probe|Typical|Fifty'
   measure ./netid/dns Server
   measure ./supervisor/core/plan Make 1s
 fi

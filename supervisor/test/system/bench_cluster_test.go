@@ -149,6 +149,28 @@ func BenchmarkIdle(b *testing.B) {
 	}
 }
 
+// BenchmarkFifty starts a cluster of fifty nodes twenty times. A start that fails ends the benchmark.
+func BenchmarkFifty(b *testing.B) {
+	var took, alarms []float64
+	for range 20 {
+		began := time.Now()
+		p, count := startDev(b, b.TempDir(), "--nodes", "50"), 0
+		took = append(took, time.Since(began).Seconds())
+		for k := 1; k <= 50; k++ {
+			log, err := os.ReadFile(filepath.Join(p.dir, nodeName(k), "supd.log"))
+			if err != nil {
+				b.Fatal(err)
+			}
+			count += strings.Count(string(log), "node left or became unreachable")
+		}
+		alarms = append(alarms, float64(count))
+		b.Logf("ready after %.1f s, with %d false alarms", took[len(took)-1], count)
+		p.end(b)
+	}
+	benchtest.Compare(b, "Time to form a 50-node cluster on one host", "s", took)
+	benchtest.Compare(b, "False reports of a dead node meanwhile", "on all nodes together", alarms)
+}
+
 // settleTime is enough for what follows a change: members turn steady, the state is compared, memory is given back.
 const settleTime = 15 * time.Second
 
