@@ -43,7 +43,9 @@ guard() {
   plain_guard "$@"
   log=$data/${conf[appenddirname]:-appendonlydir}
   if [[ ! -e $log/appendonly.aof.manifest && ! -e $data/appendonly.aof ]]; then
-    for file in "$log"/*.manifest "$data"/*.aof; do die "failover requires the default appendfilename, but found $file"; done
+    for file in "$log"/*.manifest "$data"/*.aof; do # a crash can leave temporary files
+      [[ ${file##*/} = temp-* ]] || die "failover requires the default appendfilename, but found $file"
+    done
     if [ -e "$data/dump.rdb" ]; then
       convert_snapshot "$log"
     elif [ ! -e "$run/rejoined" ]; then

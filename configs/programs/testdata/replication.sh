@@ -299,6 +299,7 @@ redis)
   client 2 SAVE >/dev/null
   stop 2
   rm -r 2/data/appendonlydir
+  touch 2/data/temp-rewriteaof-bg-1.aof # as after a crash
   prepare 2
   launch 2
   complete 2
