@@ -31,7 +31,7 @@ const (
 )
 
 // story is a leader that has every series. Set web is in the namespaces default and blog, with a member on each node.
-// Set db has failover.
+// Set db in blog has failover.
 type story struct{ *servertest.Node }
 
 func newStory() story {
@@ -45,7 +45,7 @@ func newStory() story {
 		n.Settle()
 	}
 	replicated := servertest.Replicated()
-	replicated.Metadata.Name, replicated.Spec.ServiceName = "db", "db"
+	replicated.Metadata.Namespace, replicated.Metadata.Name, replicated.Spec.ServiceName = "blog", "db", "db"
 	n.Put(replicated)
 	n.Settle()
 	m := n.View().MemberNamed("default", "web-0")
