@@ -226,13 +226,12 @@ func TestStatesAreCompared(t *testing.T) {
 		}
 		return nil
 	})
-	if err := nodes[2].api.Ready(t.Context()); err == nil || !strings.Contains(err.Error(), "this node's state differs") {
-		t.Errorf("the node astray is ready: %v", err)
-	}
+	// A node is also not ready during an election, which a busy host can cause at any time.
+	eventually(t, "node-3 is not ready", func(ctx context.Context) error {
+		return saying(nodes[2].api.Ready(ctx), "this node's state differs")
+	})
 	for _, n := range nodes[:2] {
-		if err := n.api.Ready(t.Context()); err != nil {
-			t.Errorf("%s: %v", n.cfg.Name, err)
-		}
+		eventually(t, n.cfg.Name+" is ready", n.api.Ready)
 	}
 	if body, err := nodes[2].metrics(t.Context()); err != nil || !strings.Contains(body, "\nsupd_state_differs 1\n") || !strings.Contains(body, "\nsupd_raft_trouble 1\n") {
 		t.Errorf("metrics of the node astray: %v\n%s", err, body)
