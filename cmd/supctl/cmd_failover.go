@@ -110,7 +110,7 @@ func (a *app) primaryCommand(cmd *cobra.Command, to *string, request func(contex
 			ctx, cancel := context.WithTimeout(cmd.Context(), w.timeout)
 			defer cancel()
 			return a.follow(ctx, c, follower{
-				kind: setKind, ns: a.namespace, name: set, what: "served by a new primary", minIndex: res.Index, timeout: w.timeout, progress: a.progress(), polls: true,
+				kind: setKind, ns: a.namespace, name: set, what: "served by a new primary", minIndex: res.Index, timeout: w.timeout, progress: a.progress(), polls: true, reports: true,
 				judge: decodeJudge("statefulset", set, func(s *spec.StatefulSet) (verdict, error) { return primaryChanged(replicationOf(before), s, *to) }),
 			})
 		})

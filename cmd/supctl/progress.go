@@ -92,6 +92,13 @@ func (p *progress) show(l progressLine) {
 	p.open = true
 }
 
+// about makes finish print its line even if no progress was shown.
+func (p *progress) about(subject string) {
+	if p != nil {
+		p.last.subject = subject
+	}
+}
+
 // finish prints the final state of a completed operation, so that the last line does not show it as pending.
 func (p *progress) finish(note string) {
 	repeated := p != nil && !p.terminal && p.last.text() == fewNames(note)

@@ -81,3 +81,14 @@ func TestStopProgressNeedsNoSummary(t *testing.T) {
 		}
 	}
 }
+
+func TestAResultIsShownWithoutEarlierProgress(t *testing.T) {
+	t.Parallel()
+	var out strings.Builder
+	p := &progress{w: &out, now: time.Now}
+	p.about("statefulset/db")
+	p.finish("backup nightly succeeded on db-0")
+	if got := out.String(); got != "statefulset/db: backup nightly succeeded on db-0\n" {
+		t.Errorf("got %q", got)
+	}
+}

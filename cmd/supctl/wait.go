@@ -48,6 +48,8 @@ type follower struct {
 	progress *progress
 	// polls means that the object is read repeatedly, because a watch omits what only the nodes have.
 	polls bool
+	// reports means that the final note is a result, which is shown even if there was nothing to wait for.
+	reports bool
 }
 
 // follow returns when the condition is met. A timeout returns CodeTimeout with what was still pending. Ctrl-C stops only
@@ -65,6 +67,9 @@ func (a *app) follow(ctx context.Context, c *client.Client, f follower) error {
 			last, connected = note, true
 		}
 		if done {
+			if f.reports {
+				f.progress.about(f.kind.word + "/" + f.name)
+			}
 			f.progress.finish(cmp.Or(note, f.what))
 			return nil
 		}
