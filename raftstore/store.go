@@ -141,6 +141,8 @@ type Store struct {
 	transfers   transfers
 	batcher     batcher
 	acks        acks
+	verifying   verifications
+	opening     time.Time // when the Store was created
 
 	clock          clock
 	checkpoints    *checkpoints
@@ -165,7 +167,7 @@ type position struct {
 // newStore returns a Store whose files are not open yet. o must have its defaults applied.
 func newStore(o Options) *Store {
 	return &Store{
-		o: o, log: o.Logger,
+		o: o, log: o.Logger, opening: time.Now(),
 		started: make(chan struct{}), stopped: make(chan struct{}), refused: make(chan struct{}), unapplied: map[string]loggedLife{},
 		changed: make(chan struct{}), leaderChanged: make(chan struct{}), acks: acks{latest: map[string]ack{}},
 		nudges: make(chan struct{}, 1), hangups: make(chan struct{}, 1), troubled: make(chan struct{}, 1),
@@ -292,7 +294,7 @@ func (s *Store) config() *raft.Config {
 	c.LocalID = raft.ServerID(s.o.ID)
 	c.HeartbeatTimeout, c.ElectionTimeout = s.o.Heartbeat, s.o.Heartbeat
 	c.LeaderLeaseTimeout = s.o.Heartbeat
-	c.CommitTimeout = s.o.Heartbeat // nudge notifies followers of commits sooner
+	c.CommitTimeout = 3 * s.o.Heartbeat // nudge notifies followers of commits sooner
 	c.MaxAppendEntries = 512
 	c.BatchApplyCh = true
 	c.SnapshotThreshold, c.TrailingLogs = s.o.SnapshotThreshold, s.o.TrailingLogs

@@ -11,9 +11,11 @@ import (
 // Verify asks a quorum of the voters whether this node is still the leader. Only heartbeats that were sent after the
 // call began count.
 func (s *Store) Verify(ctx context.Context) error {
-	began := time.Now()
 	term, _ := s.Leading()
-	if err := s.await(ctx, func(r *raft.Raft) raft.Future { return r.VerifyLeader() }); err != nil {
+	began := s.verifying.begin()
+	err := s.await(ctx, func(r *raft.Raft) raft.Future { return r.VerifyLeader() })
+	s.verifying.end()
+	if err != nil {
 		return err
 	}
 	// Raft has sent heartbeats to all servers, but it also counts responses from non-voters.
@@ -37,6 +39,10 @@ func (s *Store) Verify(ctx context.Context) error {
 	}
 }
 
+// LastResponse returns when this node, as the leader, sent the latest heartbeat that a server has acknowledged. It is
+// zero if there is none.
+func (s *Store) LastResponse(id string) time.Time { return s.acks.of(id).sent }
+
 // acks has the latest heartbeat that each server has acknowledged.
 type acks struct {
 	mu     sync.Mutex // guards the fields below
@@ -47,6 +53,12 @@ type acks struct {
 type ack struct {
 	term uint64
 	sent time.Time
+}
+
+func (a *acks) of(id string) ack {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.latest[id]
 }
 
 func (a *acks) note(id string, latest ack) {
