@@ -30,7 +30,7 @@ func TestMain(m *testing.M) {
 	if len(os.Args) > 1 && slices.Contains([]string{"run", "stage", "pid1", "guard", "halt"}, os.Args[1]) { // see runKeeper
 		os.Exit(engine.Main(os.Args[1:], os.Stdout, os.Stderr))
 	}
-	goleak.VerifyTestMain(m)
+	goleak.VerifyTestMain(m, goleak.IgnoreAnyFunction("github.com/hashicorp/memberlist.(*Memberlist).probeNode")) // it lasts until its timeout
 }
 
 // node is one daemon in this process. It has no keeper unless the test calls runKeeper.

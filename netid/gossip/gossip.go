@@ -1,5 +1,5 @@
-// Package gossip discovers the other nodes and detects their failure early. Its results are only hints. They wake the
-// leader, which decides based on heartbeats.
+// Package gossip discovers the other nodes and their addresses. Whether it considers a node alive is only a hint for
+// choosing among them. The leader detects failures from heartbeats.
 //
 // All traffic is encrypted with the cluster's keys (SetKeys). Without a key, nothing is sent or read. A message that no
 // key decrypts is dropped, counted, and logged at most once a minute for each address.
@@ -11,7 +11,7 @@
 //	packets   reads the UDP socket and drops unauthenticated or malformed packets. It exits when the socket is closed
 //	streams   accepts TCP connections. It exits when the socket is closed
 //	library   memberlist's own, driven by the two above and by its timers. They are signalled to stop when ctx ends.
-//	          Run then waits for one probe interval, and ignores any later callbacks
+//	          A probe in progress lasts until its timeout, and its callbacks are ignored
 package gossip
 
 import (
@@ -200,27 +200,26 @@ func (g *Gossip) Run(ctx context.Context) error {
 	return grp.Wait()
 }
 
-// shutdown stops memberlist. Closing the sockets aborts a Join, but a probe runs until its timeout and cannot be waited
-// for, so shutdown waits that long.
+// shutdown stops memberlist. Closing the sockets aborts a Join.
 func (g *Gossip) shutdown(list *memberlist.Memberlist) error {
 	g.running.Lock()
 	defer g.running.Unlock()
 	g.list = nil
-	probe := probeInterval * time.Duration(1+list.GetHealthScore())
 	if err := list.Shutdown(); err != nil {
 		return fmt.Errorf("cannot stop gossip: %w", err)
-	}
-	if len(g.nodes.all()) > 1 {
-		<-time.After(probe)
 	}
 	return nil
 }
 
-// probeInterval is how often this node probes one of the other nodes.
-const probeInterval = 200 * time.Millisecond
+const (
+	gossipInterval = 200 * time.Millisecond
+	// probeInterval is how often this node probes one of the others. As a multiple of gossipInterval, it needs no wakeup
+	// of its own.
+	probeInterval = 3 * gossipInterval
+)
 
-// config is tuned for tens of nodes at one site. A dead node is detected in about a second, compared with five for
-// memberlist's own profiles.
+// config is tuned for tens of nodes at one site. A node has at least 1.8 s to refute a suspicion, and more in a cluster
+// of more than ten, so a short lack of CPU time does not get it declared dead.
 func (g *Gossip) config(log *lines) *memberlist.Config {
 	c := memberlist.DefaultLANConfig()
 	c.Name = g.o.Meta.ID
@@ -231,8 +230,8 @@ func (g *Gossip) config(log *lines) *memberlist.Config {
 	c.ProbeInterval, c.ProbeTimeout = probeInterval, probeInterval/2
 	c.SuspicionMult, c.SuspicionMaxTimeoutMult = 3, 3
 	c.AwarenessMaxMultiplier = 4
-	c.GossipInterval = probeInterval // one wakeup for both
-	c.PushPullInterval = 3 * time.Second
+	c.GossipInterval = gossipInterval
+	c.PushPullInterval = 5 * time.Second
 	// A node that restarts at another address can reclaim its name as soon as the others have marked it dead.
 	c.DeadNodeReclaimTime = time.Millisecond
 	// The transport's filter requires uncompressed messages. Packets are small anyway.

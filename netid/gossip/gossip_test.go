@@ -17,7 +17,9 @@ import (
 	"supd/supervisor/test/waittest"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) {
+	goleak.VerifyTestMain(m, goleak.IgnoreAnyFunction("github.com/hashicorp/memberlist.(*Memberlist).probeNode")) // it lasts until its timeout
+}
 
 // node is a running Gossip.
 type node struct {

@@ -48,6 +48,8 @@ type Store interface {
 	Leading() (term uint64, ok bool)
 	LeaderChanged() <-chan struct{}
 	Servers() []Server
+	// LastResponse returns the time of the latest Raft heartbeat that a server has acknowledged, or zero.
+	LastResponse(id string) time.Time
 	AddVoter(ctx context.Context, id, addr string) error
 	AddNonvoter(ctx context.Context, id, addr string) error
 	Demote(ctx context.Context, id string) error
@@ -75,10 +77,12 @@ type Peers interface {
 	Changed() <-chan struct{}
 }
 
-// SuspectAfter is how long a node must be silent to become Suspect. HintAfter is enough if gossip reports it as dead.
+// SuspectAfter is how long a node must be silent to become Suspect. HintAfter is enough if it has not responded to Raft
+// for unresponsiveAfter either.
 const (
-	SuspectAfter = 2 * time.Second
-	HintAfter    = time.Second
+	SuspectAfter      = 2 * time.Second
+	HintAfter         = time.Second
+	unresponsiveAfter = 900 * time.Millisecond
 )
 
 // Options configure a Control. Node, ID, Store and Peers are required.

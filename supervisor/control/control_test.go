@@ -34,6 +34,8 @@ func newFakeStore() *fakeStore {
 	return &fakeStore{view: state.New(), changed: make(chan struct{}), leaderCh: make(chan struct{})}
 }
 
+func (f *fakeStore) LastResponse(string) time.Time { return time.Now() }
+
 func (f *fakeStore) Now() time.Time { return time.Now() }
 
 func (f *fakeStore) View() *state.View {
@@ -265,6 +267,25 @@ func TestNoAnswerAfterAPause(t *testing.T) {
 	})
 }
 
+func TestHeartbeatsShareRounds(t *testing.T) {
+	withFixture(t, func(t *testing.T, l *fixture) {
+		l.begin(t)
+		var beats sync.WaitGroup
+		for range 100 {
+			beats.Go(func() {
+				if _, err := l.beat(t); err != nil {
+					t.Error(err)
+				}
+			})
+			time.Sleep(10 * time.Millisecond)
+		}
+		beats.Wait()
+		if most := int(time.Second/roundPause) + 1; l.f.verified > most {
+			t.Errorf("100 heartbeats in a second took %d rounds, want at most %d", l.f.verified, most)
+		}
+	})
+}
+
 func TestSuspectLostAndBack(t *testing.T) {
 	withFixture(t, func(t *testing.T, l *fixture) {
 		l.begin(t)
@@ -273,11 +294,11 @@ func TestSuspectLostAndBack(t *testing.T) {
 			t.Fatal(err)
 		}
 		synctest.Wait()
+		heard := time.Now()
 		if _, err := l.beat(t); err != nil {
 			t.Fatal(err)
 		}
-		heard := time.Now()
-		time.Sleep(1999 * time.Millisecond)
+		time.Sleep(time.Until(heard.Add(1999 * time.Millisecond)))
 		if got := l.stateOf("a"); got != spec.NodeReady {
 			t.Errorf("%s before 2 s of silence", got)
 		}

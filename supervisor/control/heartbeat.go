@@ -9,11 +9,15 @@ import (
 	"supd/raftstore/state"
 	"supd/supervisor/api"
 	"supd/supervisor/spec"
+	"supd/supervisor/sys/retry"
 	"supd/supervisor/sys/wake"
 )
 
 // verifyTimeout bounds one round of verification.
 const verifyTimeout = time.Second
+
+// roundPause follows each round, so that the heartbeats of a large cluster share few rounds.
+const roundPause = 50 * time.Millisecond
 
 // Heartbeat handles an agent's heartbeat and renews the node's lease. Any error means no lease. It succeeds only if:
 //   - This node is the leader and has passed its term's barrier.
@@ -189,9 +193,13 @@ func (r *rounds) run(ctx context.Context, verify func(context.Context) error) er
 		r.next = nil
 		return now
 	}
+	var rested time.Time
 	for {
 		select {
 		case <-r.wake:
+			if d := time.Until(rested); d > 0 {
+				retry.Pause(ctx, d)
+			}
 		case <-ctx.Done():
 			// A caller that arrives later returns when its own context ends.
 			if now := take(); now != nil {
@@ -205,6 +213,7 @@ func (r *rounds) run(ctx context.Context, verify func(context.Context) error) er
 			now.err = verify(vctx)
 			cancel()
 			close(now.done)
+			rested = time.Now().Add(roundPause)
 		}
 	}
 }

@@ -11,10 +11,9 @@ import (
 // judge proposes node state changes as heartbeats arrive or time out.
 func (c *Control) judge(ctx context.Context, t *term) error {
 	for {
-		viewChanged, gossipChanged := c.o.Store.Changed(), c.o.Peers.Changed()
-		dead := c.deadPeers()
+		viewChanged, responded := c.o.Store.Changed(), c.raftResponses()
 		t.mu.Lock()
-		verdicts, next := t.leases.judge(c.o.Store.View(), time.Now(), dead)
+		verdicts, next := t.leases.judge(c.o.Store.View(), time.Now(), responded)
 		for _, d := range verdicts {
 			if d.State == spec.NodeLost {
 				t.leases.node(d.Node).losing = true
@@ -35,7 +34,6 @@ func (c *Control) judge(ctx context.Context, t *term) error {
 		}
 		select {
 		case <-viewChanged:
-		case <-gossipChanged:
 		case <-t.heard:
 		case <-wait.C:
 		case <-ctx.Done():
@@ -73,12 +71,19 @@ func (c *Control) proposeVerdict(ctx context.Context, t *term, d verdict) error 
 	return nil
 }
 
-// deadPeers returns a function that reports whether gossip considers the named node dead.
-func (c *Control) deadPeers() func(name string) bool {
-	alive, known := map[string]bool{}, map[string]bool{}
-	for _, p := range c.o.Peers.Peers() {
-		known[p.Name] = true
-		alive[p.Name] = alive[p.Name] || p.Alive
+// raftResponses returns a function that tells when the node with an ID last responded to Raft. This node, and any that
+// is not a Raft server, counts as responding until it would become Suspect anyway.
+func (c *Control) raftResponses() func(id string) time.Time {
+	last, unknown := map[string]time.Time{}, time.Now().Add(SuspectAfter)
+	for _, s := range c.o.Store.Servers() {
+		if s.ID != c.o.ID {
+			last[s.ID] = c.o.Store.LastResponse(ServerID(s.ID, s.Store))
+		}
 	}
-	return func(name string) bool { return known[name] && !alive[name] }
+	return func(id string) time.Time {
+		if at, isServer := last[id]; isServer {
+			return at
+		}
+		return unknown
+	}
 }

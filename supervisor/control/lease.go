@@ -141,16 +141,13 @@ func (l *leases) lostAt(name string, v *state.View) time.Time {
 	return from.Add(lease.Over(l.Longest(v.Cluster.Lease.D())))
 }
 
-// suspectAt returns when a node that stays silent becomes Suspect.
-func (l *leases) suspectAt(name string, dead bool) time.Time {
-	n := l.nodes[name]
-	switch {
-	case n != nil && n.leaving:
+// suspectAt returns when a node that stays silent becomes Suspect. responded is its last response to Raft.
+func (l *leases) suspectAt(name string, responded time.Time) time.Time {
+	if n := l.nodes[name]; n != nil && n.leaving {
 		return n.heard.Add(cmp.Or(n.granted, l.Own))
-	case dead:
-		return l.since(name).Add(HintAfter)
 	}
-	return l.since(name).Add(SuspectAfter)
+	since := l.since(name)
+	return earlier(since.Add(SuspectAfter), spec.Later(since.Add(HintAfter), responded.Add(unresponsiveAfter)))
 }
 
 // verdict is a change of a node's state to propose.
@@ -159,9 +156,9 @@ type verdict struct {
 	Generation          uint64
 }
 
-// judge returns the node state changes that are due at now, and when to check again. dead reports whether gossip
-// considers a node dead. Nodes that are being marked Lost are skipped.
-func (l *leases) judge(v *state.View, now time.Time, dead func(name string) bool) (out []verdict, next time.Time) {
+// judge returns the node state changes that are due at now, and when to check again. responded returns when the node
+// with an ID last responded to Raft. Nodes that are being marked Lost are skipped.
+func (l *leases) judge(v *state.View, now time.Time, responded func(id string) time.Time) (out []verdict, next time.Time) {
 	soon := func(t time.Time) {
 		if t.After(now) && (next.IsZero() || t.Before(next)) {
 			next = t
@@ -181,19 +178,16 @@ func (l *leases) judge(v *state.View, now time.Time, dead func(name string) bool
 		}
 		quiet := l.quiet(n.Name, now).Round(100 * time.Millisecond)
 		heard := !nl.heard.IsZero() && !nl.leaving && now.Sub(nl.heard) < HintAfter
-		suspect := l.suspectAt(n.Name, dead(n.Name))
+		suspect := l.suspectAt(n.Name, responded(n.ID))
 		switch {
 		case n.State != spec.NodeReady && heard && !n.Evicted():
 			setState(spec.NodeReady, "heartbeats have resumed")
 		case n.State == spec.NodeReady && !now.Before(suspect):
-			setState(spec.NodeSuspect, suspicion(nl.leaving, dead(n.Name), quiet))
+			setState(spec.NodeSuspect, suspicion(nl.leaving, now.Sub(responded(n.ID)) >= unresponsiveAfter, quiet))
 		case n.State == spec.NodeSuspect && !now.Before(l.lostAt(n.Name, v)):
 			setState(spec.NodeLost, fmt.Sprintf("no heartbeat for %s, which exceeds the longest lease (%s) plus a safety margin", quiet, l.Longest(v.Cluster.Lease.D())))
 		case n.State == spec.NodeReady:
 			soon(suspect)
-			if !nl.leaving {
-				soon(l.since(n.Name).Add(HintAfter)) // gossip may report the node as dead by then
-			}
 		case n.State == spec.NodeSuspect:
 			soon(l.lostAt(n.Name, v))
 		}
@@ -202,12 +196,12 @@ func (l *leases) judge(v *state.View, now time.Time, dead func(name string) bool
 	return out, next
 }
 
-func suspicion(leaving, dead bool, quiet time.Duration) string {
+func suspicion(leaving, unresponsive bool, quiet time.Duration) string {
 	switch {
 	case leaving:
 		return fmt.Sprintf("supd announced a restart but has not reconnected after %s", quiet)
-	case dead:
-		return fmt.Sprintf("no heartbeat for %s, and gossip reports the node as dead", quiet)
+	case unresponsive:
+		return fmt.Sprintf("no heartbeat for %s, and the node does not respond to Raft", quiet)
 	}
 	return fmt.Sprintf("no heartbeat for %s", quiet)
 }

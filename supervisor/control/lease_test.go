@@ -40,13 +40,18 @@ func view(t *testing.T, states ...string) *state.View {
 	return v
 }
 
-func nobodyDead(string) bool { return false }
-func allDead(string) bool    { return true }
+// respondedAt returns the last response to Raft of every node.
+func respondedAt(seconds float64) func(string) time.Time {
+	return func(string) time.Time { return at(seconds) }
+}
+
+func responding(string) time.Time   { return at(1e6) }
+func unresponsive(string) time.Time { return time.Time{} }
 
 // verdictAt is what is said of node a at a time: a state, or "".
-func verdictAt(t *testing.T, l *leases, v *state.View, now time.Time, dead func(string) bool) string {
+func verdictAt(t *testing.T, l *leases, v *state.View, now time.Time, responded func(string) time.Time) string {
 	t.Helper()
-	out, _ := l.judge(v, now, dead)
+	out, _ := l.judge(v, now, responded)
 	if len(out) == 0 {
 		return ""
 	}
@@ -60,31 +65,33 @@ func TestJudge(t *testing.T) {
 	t.Parallel()
 	ready, suspect, lost := view(t), view(t, spec.NodeSuspect), view(t, spec.NodeSuspect, spec.NodeLost)
 	cases := map[string]struct {
-		v       *state.View
-		heard   float64 // seconds after the barrier; < 0: never
-		leaving bool
-		dead    func(string) bool
-		now     float64
-		want    string
+		v         *state.View
+		heard     float64 // seconds after the barrier; < 0: never
+		leaving   bool
+		responded func(string) time.Time
+		now       float64
+		want      string
 	}{
-		"heard a moment ago":                    {ready, 20, false, nobodyDead, 21.9, ""},
-		"silent for 2 s":                        {ready, 20, false, nobodyDead, 22, spec.NodeSuspect},
-		"gossip's word after 1 s":               {ready, 20, false, allDead, 21, spec.NodeSuspect},
-		"gossip's word against a fresh beat":    {ready, 20, false, allDead, 20.9, ""},
-		"never heard since the barrier":         {ready, -1, false, nobodyDead, 1.9, ""},
-		"never heard, 2 s after the barrier":    {ready, -1, false, nobodyDead, 2, spec.NodeSuspect},
-		"leaving is not suspected":              {ready, 20, true, allDead, 29.9, ""},
-		"leaving and not back by its lease":     {ready, 20, true, allDead, 30, spec.NodeSuspect},
-		"suspect is not lost before its time":   {suspect, 20, false, allDead, 32.09, ""},
-		"lost after lease x 1.01 and margin":    {suspect, 20, false, nobodyDead, 32.1, spec.NodeLost},
-		"a new leader counts from its barrier":  {suspect, -1, false, allDead, 14.09, ""},
-		"lost, lease and margin after settling": {suspect, -1, false, allDead, 14.1, spec.NodeLost},
-		"heard before settling counts as then":  {suspect, 0.5, false, allDead, 14.09, ""},
-		"ready is never lost at once":           {ready, -1, false, allDead, 100, spec.NodeSuspect},
-		"suspect answers":                       {suspect, 20, false, nobodyDead, 20.1, spec.NodeReady},
-		"lost answers":                          {lost, 20, false, nobodyDead, 20.1, spec.NodeReady},
-		"lost stays lost":                       {lost, -1, false, allDead, 100, ""},
-		"suspect that takes leave stays so":     {suspect, 20, true, nobodyDead, 20.1, ""},
+		"heard a moment ago":                    {ready, 20, false, responding, 21.9, ""},
+		"silent for 2 s":                        {ready, 20, false, responding, 22, spec.NodeSuspect},
+		"no Raft response, after 1 s":           {ready, 20, false, unresponsive, 21, spec.NodeSuspect},
+		"no Raft response, but a fresh beat":    {ready, 20, false, unresponsive, 20.9, ""},
+		"a late Raft response delays suspicion": {ready, 20, false, respondedAt(20.5), 21.39, ""},
+		"0.9 s after the last Raft response":    {ready, 20, false, respondedAt(20.5), 21.4, spec.NodeSuspect},
+		"never heard since the barrier":         {ready, -1, false, responding, 1.9, ""},
+		"never heard, 2 s after the barrier":    {ready, -1, false, responding, 2, spec.NodeSuspect},
+		"leaving is not suspected":              {ready, 20, true, unresponsive, 29.9, ""},
+		"leaving and not back by its lease":     {ready, 20, true, unresponsive, 30, spec.NodeSuspect},
+		"suspect is not lost before its time":   {suspect, 20, false, unresponsive, 32.09, ""},
+		"lost after lease x 1.01 and margin":    {suspect, 20, false, responding, 32.1, spec.NodeLost},
+		"a new leader counts from its barrier":  {suspect, -1, false, unresponsive, 14.09, ""},
+		"lost, lease and margin after settling": {suspect, -1, false, unresponsive, 14.1, spec.NodeLost},
+		"heard before settling counts as then":  {suspect, 0.5, false, unresponsive, 14.09, ""},
+		"ready is never lost at once":           {ready, -1, false, unresponsive, 100, spec.NodeSuspect},
+		"suspect answers":                       {suspect, 20, false, responding, 20.1, spec.NodeReady},
+		"lost answers":                          {lost, 20, false, responding, 20.1, spec.NodeReady},
+		"lost stays lost":                       {lost, -1, false, unresponsive, 100, ""},
+		"suspect that takes leave stays so":     {suspect, 20, true, responding, 20.1, ""},
 	}
 	for name, c := range cases {
 		t.Run(name, func(t *testing.T) {
@@ -95,7 +102,7 @@ func TestJudge(t *testing.T) {
 					t.Fatal(why)
 				}
 			}
-			if got := verdictAt(t, &l, c.v, at(c.now), c.dead); got != c.want {
+			if got := verdictAt(t, &l, c.v, at(c.now), c.responded); got != c.want {
 				t.Errorf("got %q, want %q", got, c.want)
 			}
 		})
@@ -107,12 +114,15 @@ func TestJudgeSaysWhenToLookAgain(t *testing.T) {
 	l := newLeases(10*time.Second, stale, t0)
 	l.hear(api.Heartbeat{Node: "a"}, at(20))
 	v := view(t)
-	for now, want := range map[float64]float64{20.2: 21, 21: 22} {
-		if out, next := l.judge(v, at(now), nobodyDead); len(out) > 0 || !next.Equal(at(want)) {
+	for now, want := range map[float64]float64{20.2: 22, 21: 22} {
+		if out, next := l.judge(v, at(now), responding); len(out) > 0 || !next.Equal(at(want)) {
 			t.Errorf("at %v: verdicts %v, next %v, want %v", now, out, next, at(want))
 		}
 	}
-	if out, next := l.judge(view(t, spec.NodeSuspect), at(22), nobodyDead); len(out) > 0 || !next.Equal(at(32.1)) {
+	if out, next := l.judge(v, at(21), respondedAt(20.5)); len(out) > 0 || !next.Equal(at(21.4)) {
+		t.Errorf("after a Raft response: verdicts %v, next %v, want %v", out, next, at(21.4))
+	}
+	if out, next := l.judge(view(t, spec.NodeSuspect), at(22), responding); len(out) > 0 || !next.Equal(at(32.1)) {
 		t.Errorf("suspect: verdicts %v, next %v, want %v", out, next, at(32.1))
 	}
 }
@@ -134,7 +144,7 @@ func TestNoLeaseOutlivesLost(t *testing.T) {
 		}
 		// With a node's clock one hundredth slow, and the kill's second.
 		ends := until.Add(100*time.Millisecond + time.Second)
-		if got := verdictAt(t, &l, v, ends, allDead); got == spec.NodeLost {
+		if got := verdictAt(t, &l, v, ends, unresponsive); got == spec.NodeLost {
 			t.Errorf("heard at %v: lost at %v although a lease may last until %v", heard, ends, until)
 		}
 	}
@@ -147,7 +157,7 @@ func TestNoAnswerWhileLosing(t *testing.T) {
 	if l.hear(api.Heartbeat{Node: "a"}, at(30)) == "" {
 		t.Error("a heartbeat is answered while Lost is under way")
 	}
-	if out, _ := l.judge(view(t, spec.NodeSuspect), at(31), nobodyDead); len(out) > 0 {
+	if out, _ := l.judge(view(t, spec.NodeSuspect), at(31), responding); len(out) > 0 {
 		t.Errorf("judged while Lost is under way: %v", out)
 	}
 	l.node("a").losing = false
@@ -249,15 +259,15 @@ func TestDoubt(t *testing.T) {
 func TestSilenceCountsFromTheJoin(t *testing.T) {
 	t.Parallel()
 	l := newLeases(10*time.Second, stale, t0)
-	l.judge(state.New(), at(0), nobodyDead)
+	l.judge(state.New(), at(0), responding)
 	v := view(t)
-	if got := verdictAt(t, &l, v, at(50), nobodyDead); got != "" {
+	if got := verdictAt(t, &l, v, at(50), responding); got != "" {
 		t.Errorf("a node that has just joined is %s", got)
 	}
-	if out, _ := l.judge(v, at(52), nobodyDead); len(out) != 1 || out[0].Reason != "no heartbeat for 2s" {
+	if out, _ := l.judge(v, at(52), responding); len(out) != 1 || out[0].Reason != "no heartbeat for 2s" {
 		t.Errorf("two seconds after its join: %+v", out)
 	}
-	if got := verdictAt(t, &l, view(t, spec.NodeSuspect), at(53), nobodyDead); got != "" {
+	if got := verdictAt(t, &l, view(t, spec.NodeSuspect), at(53), responding); got != "" {
 		t.Errorf("three seconds after its join it is %s", got)
 	}
 }
