@@ -30,6 +30,7 @@ type prepared struct {
 	hooked     map[string]reconcile.ExecID   // the execs whose postStart has succeeded
 	runs       map[string]spec.HookStatus    // of hooks that the log requested
 	peersKnown map[string]storage.PeersKnown // the member list that each process was given
+	status     *render.Rendering             // for the status command of a set with failover, which runs every second
 	moved      bool                          // see Facts.Moved
 }
 
@@ -152,6 +153,9 @@ func (j job) adopt(ctx context.Context) (*prepared, map[string]keeper.Settings, 
 // prepared returns the parts of a rendering that the loop keeps.
 func (j job) prepared(r *render.Rendering) *prepared {
 	p := &prepared{epoch: j.step.Epoch, hash: j.hash, peers: j.part.Peers, revision: j.part.Revision, probes: r.Probes}
+	if j.part.Template.Replication() != nil {
+		p.status = &render.Rendering{Starts: r.Starts, Facts: r.Facts}
+	}
 	for name, s := range r.Starts {
 		if s.PreStop != nil {
 			if p.preStop == nil {

@@ -8,6 +8,7 @@ import (
 	"supd/raftstore/state"
 	"supd/supervisor/agent/reconcile"
 	"supd/supervisor/agent/render"
+	"supd/supervisor/spec"
 )
 
 // A member's replication commands run one at a time, in their own queue, so that no hook or step delays an
@@ -47,9 +48,13 @@ func (a *Agent) replicate(ctx context.Context, r *runtime, set *render.SetFacts,
 	if task.Command == task.Order.Command && !task.Survey {
 		a.log.Info("running replication command", "namespace", r.key.Namespace, "member", r.key.Name(), "command", task.Command, "term", task.Order.Term)
 	}
+	var rendered *render.Rendering
+	if task.Command == spec.CommandStatus && r.prepared != nil && r.prepared.epoch == m.Epoch {
+		rendered = r.prepared.status
+	}
 	a.steps.Go(func() {
 		defer cancel()
-		c.result = j.hooks.Replicate(ctx, task)
+		c.result = j.hooks.Replicate(ctx, task, rendered)
 		a.inbox.finished(outcome{key: j.key, replicated: &c})
 	})
 	return time.Time{}

@@ -43,13 +43,13 @@ func (hr *Runner) Rejoin(ctx context.Context, r *render.Rendering) (reconcile.Re
 	return reconcile.Rejoin{Term: d.Term}, nil
 }
 
-// Replicate carries out a task of the member's replication queue.
-func (hr *Runner) Replicate(ctx context.Context, t reconcile.Task) (result reconcile.TaskResult) {
+// Replicate carries out a task of the member's replication queue. If r is nil, it renders the member first.
+func (hr *Runner) Replicate(ctx context.Context, t reconcile.Task, r *render.Rendering) (result reconcile.TaskResult) {
 	var err error
 	if t.Survey {
 		result.Claim, err = hr.Disk.Role(ctx)
 	} else {
-		result.Status, err = hr.runTask(ctx, t)
+		result.Status, err = hr.runTask(ctx, t, r)
 	}
 	if err != nil {
 		f, ok := errors.AsType[*failure.Error](err)
@@ -58,15 +58,16 @@ func (hr *Runner) Replicate(ctx context.Context, t reconcile.Task) (result recon
 	return result
 }
 
-func (hr *Runner) runTask(ctx context.Context, t reconcile.Task) (status state.DatabaseStatus, err error) {
+func (hr *Runner) runTask(ctx context.Context, t reconcile.Task, r *render.Rendering) (status state.DatabaseStatus, err error) {
 	if t.Command == spec.CommandPromote || t.Command == spec.CommandFollow {
 		if err := hr.Disk.NoteRole(t.Order.Term, t.Command == spec.CommandPromote); err != nil {
 			return status, err
 		}
 	}
-	r, err := hr.Disk.RenderAgain()
-	if err != nil {
-		return status, err
+	if r == nil {
+		if r, err = hr.Disk.RenderAgain(); err != nil {
+			return status, err
+		}
 	}
 	c, err := hr.replicationRun(r, t.Command, t.Order)
 	if err != nil {
