@@ -42,7 +42,7 @@ func (c *execCheck) Check(ctx context.Context) Result {
 type tcpCheck struct{ addr string }
 
 func (c *tcpCheck) Check(ctx context.Context) Result {
-	conn, err := (&net.Dialer{}).DialContext(ctx, "tcp", c.addr)
+	conn, err := dialer.DialContext(ctx, "tcp", c.addr)
 	if err == nil {
 		err = conn.Close() // close gracefully, because a reset crashes some servers
 	}

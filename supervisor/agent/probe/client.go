@@ -3,8 +3,12 @@ package probe
 import (
 	"crypto/tls"
 	"errors"
+	"net"
 	"net/http"
 )
+
+// dialer opens the connections of probes, which are too short to need TCP keepalive.
+var dialer = net.Dialer{KeepAlive: -1}
 
 var errRedirects = errors.New("stopped after 10 redirects")
 
@@ -17,6 +21,7 @@ func newClient(host string) *http.Client {
 	return &http.Client{
 		Transport: &http.Transport{
 			Proxy:             nil,
+			DialContext:       dialer.DialContext,
 			DisableKeepAlives: true,
 			TLSClientConfig:   &tls.Config{InsecureSkipVerify: true},
 		},

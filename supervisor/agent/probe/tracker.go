@@ -253,6 +253,17 @@ func (t *Tracker) Note(kind Kind, now time.Time, res Result) (changed bool) {
 	return changed
 }
 
+// alignTo is the spacing of the moments at which passing probes run.
+const alignTo = 100 * time.Millisecond
+
+// Align moves the next run of a passing probe forward to a moment that it shares with the probes of other processes, because
+// waking up costs more CPU time than a probe over the network. It shortens one period by at most a tenth.
+func (t *Tracker) Align(kind Kind) {
+	if r := t.counter(kind); r != nil && r.passing && r.ok && r.timing.Period >= 10*alignTo {
+		r.next = r.next.Add(-time.Duration(r.next.UnixNano()) % alignTo) // Truncate would drop the monotonic clock
+	}
+}
+
 // Contest takes a hash of the other members that claim the process's role, 0 for none, and reports whether anything
 // changed. A new claim makes the role probe due immediately. While others claim the role, the process loses it on the
 // first failure: a leader that hangs must not be shown beside its successor.

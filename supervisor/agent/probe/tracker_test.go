@@ -24,6 +24,27 @@ func feed(tr *Tracker, kind Kind, results string) {
 	}
 }
 
+func TestOnlyPassingProbesAreAligned(t *testing.T) {
+	t.Parallel()
+	const late = 130 * time.Millisecond
+	for name, c := range map[string]struct {
+		period, want time.Duration
+		ok           bool
+	}{
+		"passing":        {time.Second, 1100 * time.Millisecond, true},
+		"failing":        {time.Second, time.Second + late, false},
+		"a short period": {500 * time.Millisecond, 500*time.Millisecond + late, true},
+	} {
+		tr := NewTracker(Probes{Liveness: {Period: c.period, Timeout: time.Second, Success: 1, Failure: 3}}, t0, t0, nil, 0)
+		tr.Begin(Liveness, t0.Add(late))
+		tr.Note(Liveness, t0.Add(late), Result{OK: c.ok})
+		tr.Align(Liveness)
+		if at, _ := tr.Next(Liveness); at.Sub(t0) != c.want {
+			t.Errorf("%s: due after %s, want %s", name, at.Sub(t0), c.want)
+		}
+	}
+}
+
 func TestReadinessThresholds(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {

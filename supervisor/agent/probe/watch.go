@@ -247,4 +247,7 @@ func (w *Watch) once(ctx context.Context, c timedCheck) {
 		res = notified.poll(w.notify)
 	}
 	w.noteLocked(c.kind, res)
+	if !isNotify {
+		w.tracker.Align(c.kind)
+	}
 }
