@@ -70,7 +70,7 @@ func (m *member) connect(k *Keeper, a keeper.Address) (*os.File, *keeper.ErrExec
 		// A link of that name may still lead to a namespace that closing sockets keep alive.
 		if err = errors.Join(m.disconnect(k), network.Remove(link)); err == nil {
 			m.net.link = link
-			m.net.ns, err = network.NewNamespace()
+			m.net.ns, err = k.network.NewNamespace()
 		}
 	}
 	if err == nil {

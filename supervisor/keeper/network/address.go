@@ -17,6 +17,7 @@ import (
 	"errors"
 	"net"
 	"net/netip"
+	"slices"
 )
 
 // Address is a member's network configuration. The zero value means that the member shares the host's network.
@@ -56,6 +57,11 @@ func (a Address) pools() []netip.Prefix {
 		return []netip.Prefix{a.Pool, netip.PrefixFrom(a.IPv6, 96+a.Pool.Bits()).Masked()}
 	}
 	return []netip.Prefix{a.Pool}
+}
+
+// samePool reports whether two addresses need the same setup of the host.
+func (a Address) samePool(b Address) bool {
+	return a.Local == b.Local && a.Gateway == b.Gateway && slices.Equal(a.pools(), b.pools())
 }
 
 // gateway returns the member's next hop in the family of ip.

@@ -26,7 +26,7 @@ func (r *reconciler) checkUplink(links []*attachment) {
 		r.witnesses.silent = time.Time{}
 		return
 	}
-	fixed := &repairs{dirs: r.dirs}
+	fixed := r.newRepairs()
 	if r.state.err == nil {
 		r.state.err, r.state.ipv6 = r.state.forward(fixed), r.state.forwardIPv6(r.pool, fixed)
 	}
@@ -107,7 +107,7 @@ func (r *reconciler) restoreUnlessFenced(a *attachment) error {
 // restore takes a link's addresses, which were found to be free. The caller holds a.mu.
 func (r *reconciler) restore(a *attachment) error {
 	if a.missing {
-		if err := a.create(a.ns, r.state.mtu()); err != nil {
+		if err := a.create(a.ns, r.state.mtu(), r.newRepairs()); err != nil {
 			return errors.Join(err, Remove(a.Link))
 		}
 		a.missing, a.unanswered = false, !a.Local

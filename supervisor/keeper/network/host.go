@@ -27,7 +27,19 @@ type Host struct {
 	changed changes
 
 	preparing sync.Mutex // held by prepare
+	dirs      sysctlDirs // until Run ends
+
+	tuned    recent[map[string]string]
+	prepared recent[preparedPool]
 }
+
+// preparedPool is the result of prepare for an address.
+type preparedPool struct {
+	Address
+	hostState
+}
+
+func (h *Host) newRepairs() *repairs { return &repairs{dirs: &h.dirs} }
 
 // attachment is a link that Run maintains.
 type attachment struct {
@@ -102,7 +114,7 @@ func (h *Host) connect(l Link, ns *os.File) error {
 	pool := widest(append(slices.Clone(h.links), &attachment{Link: l}))
 	h.mu.Unlock()
 	pool.IP = l.IP
-	host := h.prepare(pool, new(repairs))
+	host := h.prepareOnce(pool)
 	if err := cmp.Or(host.err, host.ipv6); err != nil {
 		return err
 	}
@@ -110,12 +122,12 @@ func (h *Host) connect(l Link, ns *os.File) error {
 		return fmt.Errorf("%s is assigned to this host: %w", l.IP, unix.EADDRINUSE)
 	}
 	if !host.hasCarrier() { // Run probes and announces once the carrier is up
-		return l.create(ns, host.mtu())
+		return l.create(ns, host.mtu(), h.newRepairs())
 	}
 	if err := l.mustBeFree(host.uplink); err != nil {
 		return err
 	}
-	if err := l.create(ns, host.mtu()); err != nil {
+	if err := l.create(ns, host.mtu(), h.newRepairs()); err != nil {
 		return err
 	}
 	if err := l.publish(host.uplink); err != nil {
@@ -200,6 +212,16 @@ func (h *Host) prepare(a Address, r *repairs) (s hostState) {
 	}
 	s.flaws = append(s.flaws, because("members can send packets with spoofed source addresses", err))
 	return s
+}
+
+// prepareOnce is prepare, unless that has just succeeded for the same pool. Run checks the host after each new link anyway.
+func (h *Host) prepareOnce(a Address) hostState {
+	fits := func(p preparedPool) bool { return p.samePool(a) && p.covers(a.IP) }
+	p, _ := h.prepared.get(fits, func() (preparedPool, error) { // the state has the error too
+		s := h.prepare(a, h.newRepairs())
+		return preparedPool{a, s}, cmp.Or(s.err, s.ipv6)
+	})
+	return p.hostState
 }
 
 // guard is prepare for a host whose last link is gone. Forwarding stays on, so the rules that limit it must stay too.

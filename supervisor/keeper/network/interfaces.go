@@ -14,6 +14,7 @@ import (
 // interfaces are the host's network interfaces, classified for one pool.
 type interfaces struct {
 	uplink *netlink.LinkAttrs // in the pool's network; nil if the pool is local
+	subnet *net.IPNet         // of source
 	source netip.Addr         // the host's address on the uplink
 	others []string           // lead to networks without a route to the pool
 	own    []netip.Addr       // the host's addresses
@@ -38,7 +39,7 @@ func interfacesFor(a Address) (interfaces, error) {
 		switch at := link.Attrs(); {
 		case at.Flags&net.FlagLoopback != 0:
 		case !a.Local && in.uplink == nil && at.EncapType == "ether" && have.Contains(a.IP.AsSlice()):
-			in.uplink, in.source = at, addrOf(have.IP)
+			in.uplink, in.subnet, in.source = at, have.IPNet, addrOf(have.IP)
 		case !slices.Contains(in.others, at.Name):
 			in.others = append(in.others, at.Name)
 		}
@@ -51,6 +52,11 @@ func interfacesFor(a Address) (interfaces, error) {
 	}
 	in.others = slices.DeleteFunc(in.others, func(name string) bool { return name == in.uplink.Name })
 	return in, nil
+}
+
+// covers reports whether the classification also holds for another address of the pool.
+func (in interfaces) covers(ip netip.Addr) bool {
+	return in.subnet == nil || in.subnet.Contains(ip.AsSlice())
 }
 
 // names returns the uplink and the others.

@@ -46,7 +46,7 @@ func (l Link) find() (netlink.Link, error) { return findLink(l.Name) }
 
 // create connects ns to the host, replacing any remains of an earlier pair. The route is added last, because it makes
 // the member reachable.
-func (l Link) create(ns *os.File, mtu int) error {
+func (l Link) create(ns *os.File, mtu int, r *repairs) error {
 	if err := errors.Join(deleteLink(l.Name), Inside(ns, func() error { return deleteLink(memberEnd) })); err != nil {
 		return fmt.Errorf("cannot remove stale link %s: %w", l.Name, err)
 	}
@@ -58,7 +58,13 @@ func (l Link) create(ns *os.File, mtu int) error {
 	if err := netlink.LinkAdd(end); err != nil {
 		return fmt.Errorf("cannot create the veth pair %s: %w", l.Name, err)
 	}
-	if err := l.configure(end, ns, mtu, new(repairs)); err != nil {
+	// Otherwise Linux adds IPv6 routes for the link, and walks those of all links for each of the member's multicasts.
+	if !l.IPv6.IsValid() {
+		if err := r.dirs.write("ipv6/conf/"+l.Name+"/disable_ipv6", "1"); err != nil && !errors.Is(err, os.ErrNotExist) {
+			return err
+		}
+	}
+	if err := l.configure(end, ns, mtu, r); err != nil {
 		return err
 	}
 	for _, ip := range l.ips() {

@@ -6,7 +6,6 @@ import (
 	"os"
 	"runtime"
 	"strconv"
-	"strings"
 
 	"golang.org/x/sys/unix"
 )
@@ -15,11 +14,26 @@ import (
 const ownNamespace = "/proc/thread-self/ns/net"
 
 // NewNamespace creates a network namespace without a link. It lasts while the file is open or a process is in it.
-func NewNamespace() (ns *os.File, err error) {
-	tuned, err := tunedSettings()
+func NewNamespace() (*os.File, error) {
+	var dirs sysctlDirs
+	defer dirs.close()
+	tuned, err := tunedSettings(&dirs)
 	if err != nil {
 		return nil, err
 	}
+	return namespaceWith(tuned)
+}
+
+// NewNamespace is the function of that name, for a member.
+func (h *Host) NewNamespace() (*os.File, error) {
+	tuned, err := h.tuned.get(func(map[string]string) bool { return true }, func() (map[string]string, error) { return tunedSettings(&h.dirs) })
+	if err != nil {
+		return nil, err
+	}
+	return namespaceWith(tuned)
+}
+
+func namespaceWith(tuned map[string]string) (ns *os.File, err error) {
 	err = inNewNamespace(func() error {
 		if err := applySettings(tuned); err != nil {
 			return err
@@ -87,12 +101,3 @@ func onThread(f func() error) error {
 	}()
 	return <-done
 }
-
-// sysctl reads a setting below net. of the calling thread's namespace.
-func sysctl(name string) (string, error) {
-	b, err := os.ReadFile("/proc/sys/net/" + name)
-	return strings.TrimSpace(string(b)), err
-}
-
-// setSysctl changes a setting below net., unless it has the value.
-func setSysctl(name, value string) error { return new(repairs).sysctl(name, value) }

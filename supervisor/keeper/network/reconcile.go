@@ -65,7 +65,6 @@ type health struct {
 type reconciler struct {
 	*Host
 	owner  Owner
-	dirs   sysctlDirs
 	events *subscriptions // nil before the host has had a link
 
 	pool      Address // zero before the host has had a link
@@ -84,7 +83,7 @@ type reconciler struct {
 
 // Run repairs the host's setup and reports what it cannot repair, until ctx ends. It sleeps until the host has a link.
 func (h *Host) Run(ctx context.Context, owner Owner) {
-	r := &reconciler{Host: h, owner: owner, dirs: sysctlDirs{}, ages: faultAges{}}
+	r := &reconciler{Host: h, owner: owner, ages: faultAges{}}
 	defer func() {
 		r.dirs.close()
 		if r.events != nil {
@@ -209,7 +208,7 @@ func (r *reconciler) takeChanges(patrol bool) (links []*attachment, changed chan
 
 // checkHost repairs what all links share. It reports whether the uplink has changed in a way that concerns each link.
 func (r *reconciler) checkHost(links []*attachment) bool {
-	fixed := &repairs{dirs: r.dirs}
+	fixed := r.newRepairs()
 	before := r.state
 	if len(links) == 0 {
 		r.state = r.guard(r.pool, fixed)
@@ -237,7 +236,7 @@ func (r *reconciler) checkHost(links []*attachment) bool {
 
 // checkLink repairs both ends of a link, and the host's routes to it.
 func (r *reconciler) checkLink(a *attachment) {
-	fixed := &repairs{dirs: r.dirs}
+	fixed := r.newRepairs()
 	err := a.ifAttached(func() error {
 		end, err := a.find()
 		if end != nil && r.identify(a, end.Attrs().Index, end.Attrs().NetNsID) {

@@ -363,7 +363,7 @@ func BenchmarkIdleHost(b *testing.B) {
 					if err != nil {
 						return err
 					}
-					return errors.Join(l.create(ns, 0), l.publish(uplink.Attrs()))
+					return errors.Join(l.create(ns, 0, new(repairs)), l.publish(uplink.Attrs()))
 				})
 				h.Adopt(l, ns)
 			}

@@ -3,6 +3,7 @@ package network
 import (
 	"errors"
 	"io/fs"
+	"maps"
 	"os"
 	"regexp"
 	"sync/atomic"
@@ -51,13 +52,12 @@ func defaultSettings() (map[string]string, error) {
 }
 
 // tunedSettings returns the inherited settings in which the calling thread's namespace differs from a new one.
-func tunedSettings() (map[string]string, error) {
+func tunedSettings(dirs *sysctlDirs) (map[string]string, error) {
 	defaults, err := defaultSettings()
 	if err != nil {
 		return nil, err
 	}
-	dirs, tuned := sysctlDirs{}, map[string]string{}
-	defer dirs.close()
+	tuned := map[string]string{}
 	for name, usual := range defaults {
 		switch value, err := dirs.read(name); {
 		case errors.Is(err, fs.ErrNotExist):
@@ -72,13 +72,16 @@ func tunedSettings() (map[string]string, error) {
 
 // applySettings sets up the calling thread's new namespace. As in a container, every user may bind any port and use ping.
 func applySettings(tuned map[string]string) error {
-	if err := setSysctl("ipv4/ip_unprivileged_port_start", "0"); err != nil {
+	var dirs sysctlDirs
+	defer dirs.close()
+	if err := dirs.write("ipv4/ip_unprivileged_port_start", "0"); err != nil {
 		return err
 	}
-	tuned["ipv4/ping_group_range"] = "0\t2147483647"
-	for name, value := range tuned {
+	all := map[string]string{"ipv4/ping_group_range": "0\t2147483647"}
+	maps.Copy(all, tuned)
+	for name, value := range all {
 		// The kernel allows some values only on the host, and a user namespace lacks most groups. The default is then kept.
-		if err := setSysctl(name, value); err != nil && !errors.Is(err, unix.EINVAL) && !errors.Is(err, unix.EPERM) {
+		if err := dirs.write(name, value); err != nil && !errors.Is(err, unix.EINVAL) && !errors.Is(err, unix.EPERM) {
 			return err
 		}
 	}
