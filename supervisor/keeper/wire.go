@@ -304,6 +304,7 @@ type Info struct {
 	Controllers []string `json:"controllers,omitempty"` // which of memory, cpu, pids and io Limits may use
 	Lease       *Lease   `json:"lease,omitempty"`       // nil if the keeper has received none in this boot
 	Binary      string   `json:"binary,omitempty"`      // the path that it checks for a newer version
+	Goroutines  int      `json:"goroutines,omitempty"`
 
 	Upgrades Upgrades `json:"upgrades,omitzero"`
 }

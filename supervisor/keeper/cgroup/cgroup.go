@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
@@ -178,13 +177,7 @@ func Procs(dir string) ([]proc.Stat, error) {
 
 // ProcsBelow lists the processes in the cgroup and below.
 func ProcsBelow(dir string) (all []proc.Stat, err error) {
-	err = filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
-		if gone(err) { // removed meanwhile
-			return nil
-		}
-		if err != nil || !d.IsDir() {
-			return err
-		}
+	err = eachCgroup(dir, func(path string) error {
 		procs, err := Procs(path)
 		all = append(all, procs...)
 		return err
@@ -244,6 +237,10 @@ func Remove(dir string) error {
 
 // eachCgroup calls f for a cgroup and all below it, the deepest first.
 func eachCgroup(dir string, f func(string) error) error {
+	// A directory without subdirectories has two links. Checking that is far cheaper than listing dozens of control files.
+	if st := new(unix.Stat_t); unix.Stat(dir, st) == nil && st.Nlink == 2 {
+		return f(dir)
+	}
 	entries, err := os.ReadDir(dir)
 	if gone(err) {
 		return nil

@@ -252,7 +252,7 @@ func (p *process) restart() {
 	if err == nil {
 		p.status.Restarts++
 		p.become(keeper.Starting)
-		ex := p.spawn(lock)
+		ex := p.spawn(p.start.unpack().Exec, lock)
 		if ex == nil {
 			p.k.log.Info("restarted in place", "member", p.key.member, "process", p.key.process,
 				"epoch", p.start.Epoch, "pid", p.status.PID, "restarts", p.status.Restarts)

@@ -9,6 +9,7 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 	"sync"
@@ -404,6 +405,7 @@ func (k *Keeper) info() keeper.Info {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	i := keeper.Info{Version: k.opts.Version, Protocol: keeper.Protocol, PID: os.Getpid(), Boot: k.boot, Binary: k.opts.Binary, Upgrades: k.upgrades}
+	i.Goroutines = runtime.NumGoroutine()
 	if w := k.lease.current(); w.Deadline != 0 {
 		i.Lease = &w
 	}

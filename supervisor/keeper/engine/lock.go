@@ -12,6 +12,7 @@ import (
 
 	"supd/supervisor/keeper"
 	"supd/supervisor/keeper/proc"
+	"supd/supervisor/sys/flock"
 )
 
 // takeLock opens or creates a lock file and locks it, or fails with ErrLocked. The lock belongs to the open file, which
@@ -114,8 +115,7 @@ func lockFree(path string) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	// Closing is not enough: a child that is being forked has a copy of fd, and the next check would find it locked.
-	return true, errors.Join(unix.Flock(fd, unix.LOCK_UN), unix.Close(fd))
+	return true, flock.Release(os.NewFile(uintptr(fd), path))
 }
 
 // dirLockWait is how long to wait for the directory's lock. A child that a keeper forked just before it died holds the

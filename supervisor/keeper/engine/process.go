@@ -172,8 +172,11 @@ func (p *process) saveLife() {
 }
 
 // saveRecord writes the record durably.
-func (p *process) saveRecord() error {
-	r := record{Version: recordVersionOf(&p.start.Exec), Boot: p.k.boot, Want: p.want, Fenced: p.status.Fenced, Start: p.start.unpack()}
+func (p *process) saveRecord() error { return p.saveRecordOf(p.start.unpack()) }
+
+// saveRecordOf is saveRecord for a caller that has p.start unpacked.
+func (p *process) saveRecordOf(s keeper.Start) error {
+	r := record{Version: recordVersionOf(&s.Exec), Boot: p.k.boot, Want: p.want, Fenced: p.status.Fenced, Start: s}
 	if err := p.k.journal.put(p.k.files.record(p.key), &r); err != nil {
 		return fmt.Errorf("cannot write the record of %s: %w", p.key.label(), err)
 	}
@@ -218,9 +221,9 @@ func (p *process) locked(seq uint64, f func()) {
 	}
 }
 
-// spawn starts the program of a process that is Starting. It passes lock to the child and closes it. After a failure
-// the caller sets the next state.
-func (p *process) spawn(lock int) *keeper.ErrExec {
+// spawn starts the program of a process that is Starting. x is p.start unpacked. It passes lock to the child and closes
+// it. After a failure the caller sets the next state.
+func (p *process) spawn(x keeper.Exec, lock int) *keeper.ErrExec {
 	defer unix.Close(lock)
 	p.m.keepPID1Until = time.Time{}              // the process holds it from here on
 	if err := p.k.lease.mayFork(p); err != nil { // no address is announced without a lease
@@ -247,7 +250,6 @@ func (p *process) spawn(lock int) *keeper.ErrExec {
 	}()
 	p.saveLife()
 	secretsTrouble := p.saveSecrets()
-	x := p.start.unpack().Exec
 	p.secrets.giveTo(&x)
 	x.Env = withNotifyEnv(x.Env, env)
 	x.Mounts = slices.Concat(x.Mounts, p.notifyMounts())

@@ -156,7 +156,7 @@ func (p *process) begin(s keeper.Start) error {
 	delete(p.m.runs, p.lockPath()) // the lock is this process's now
 	damaged := p.recordErr != nil
 	p.want, p.recordErr, p.status.Fenced = wantRun, nil, false
-	if err := p.saveRecord(); err != nil {
+	if err := p.saveRecordOf(s); err != nil {
 		p.unfence()
 		p.start, p.want = was, wantStop
 		p.discardNew()
@@ -171,7 +171,7 @@ func (p *process) begin(s keeper.Start) error {
 	p.status = keeper.Status{Member: s.Member, Process: s.Process, Epoch: s.Epoch, State: p.status.State}
 	p.become(keeper.Starting)
 	p.publish()
-	if ex := p.spawn(lock); ex != nil {
+	if ex := p.spawn(s.Exec, lock); ex != nil {
 		p.saveWant(wantStop)
 		p.why = ex.Error()
 		p.finish(keeper.Stopped)

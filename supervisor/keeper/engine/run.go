@@ -409,12 +409,17 @@ func (r *activeRun) tidy() {
 	m := r.k.member(r.key.member)
 	m.mu.Lock() // keeps a concurrent start from losing the cgroup it has just created
 	defer m.mu.Unlock()
-	r.k.tidyAuxLocked(r.key, r.dir)
+	r.k.tidyAuxLocked(m, r.key, r.dir)
 }
 
-// tidyAuxLocked removes an aux cgroup, and its parents if they are unused. The member's lock is held.
-func (k *Keeper) tidyAuxLocked(key key, dir string) {
-	for _, d := range []string{dir, filepath.Dir(dir), k.cg.process(key), k.cg.member(key.member)} {
+// tidyAuxLocked removes an aux cgroup of m, and its parents if they are unused. While the process runs, they stay for its
+// next probe. The member's lock is held.
+func (k *Keeper) tidyAuxLocked(m *member, key key, dir string) {
+	dirs := []string{dir, filepath.Dir(dir), k.cg.process(key), k.cg.member(key.member)}
+	if p := m.procs[key.process]; p != nil && p.main != nil && p.adoptedCgroup == "" {
+		dirs = dirs[:1]
+	}
+	for _, d := range dirs {
 		if os.Remove(d) != nil { // in use
 			return
 		}

@@ -154,7 +154,7 @@ func (k *Keeper) startSession(q *keeper.Session, files []int) (*session, error) 
 	s := k.newSession(p.key)
 	if ex := k.launchAux(&n, p.key, s.child); ex != nil {
 		if n.Cgroup != "" {
-			k.tidyAuxLocked(p.key, n.Cgroup)
+			k.tidyAuxLocked(p.m, p.key, n.Cgroup)
 		}
 		return nil, ex
 	}
@@ -339,5 +339,5 @@ func (s *session) close() {
 	m := s.k.member(s.key.member)
 	m.mu.Lock() // keeps a concurrent start from losing the cgroup it has just created
 	defer m.mu.Unlock()
-	s.k.tidyAuxLocked(s.key, s.dir)
+	s.k.tidyAuxLocked(m, s.key, s.dir)
 }

@@ -109,11 +109,14 @@ func (h *heldEnds) enqueue(fd int) error {
 
 // dropDead replaces the queues with ones that hold only the live groups. After an error the old ones stay.
 func (h *heldEnds) dropDead(pipe int) error {
+	h.compact = 2 * len(h.groups)
+	if !h.hasDead() { // as during a burst of starts. Each new end costs time in proportion to the number of ends
+		return nil
+	}
 	var live heldEnds
 	for w := range h.groups {
 		if err := live.add(pipe, w); err != nil {
 			live.close()
-			h.compact = 2 * len(h.groups)
 			return err
 		}
 	}
@@ -121,6 +124,16 @@ func (h *heldEnds) dropDead(pipe int) error {
 	*h = live
 	h.compact = 2 * len(h.groups)
 	return nil
+}
+
+// hasDead reports whether the process ID of any witness is free.
+func (h *heldEnds) hasDead() bool {
+	for w := range h.groups {
+		if errors.Is(unix.Kill(w.PID, 0), unix.ESRCH) {
+			return true
+		}
+	}
+	return false
 }
 
 // close releases all ends. It signals no process.
