@@ -127,6 +127,7 @@ var frugal = map[string][]string{
 	"supervisor/keeper/proc":      {"golang.org/x/sys"},
 	"supervisor/sys/boottime":     {"golang.org/x/sys"},
 	"supervisor/sys/quota":        {"golang.org/x/sys"},
+	"supervisor/sys/timerslack":   {"golang.org/x/sys"},
 	"supervisor/sys/sdnotify":     {},
 	// It is part of the keeper's binary.
 	"supervisor/keeper/archive": {},

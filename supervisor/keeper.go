@@ -19,6 +19,7 @@ import (
 	"supd/supervisor/keeper"
 	"supd/supervisor/sys/durable"
 	"supd/supervisor/sys/retry"
+	"supd/supervisor/sys/timerslack"
 )
 
 // keeperWatch starts a keeper when none answers on the socket, and writes its pid file.
@@ -106,7 +107,7 @@ func (k *keeperWatch) start(ctx context.Context) (keeper.Info, error) {
 	var stderr capture
 	cmd.Stderr = stderr.file(k.dir)
 	defer stderr.close()
-	if err := cmd.Start(); err != nil {
+	if err := timerslack.Without(cmd.Start); err != nil {
 		return keeper.Info{}, fmt.Errorf("cannot start the keeper: %w", err)
 	}
 	k.log.Info("keeper started", "pid", cmd.Process.Pid)

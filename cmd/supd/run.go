@@ -18,6 +18,7 @@ import (
 	"supd/supervisor/node/identity"
 	"supd/supervisor/sys/build"
 	"supd/supervisor/sys/sdnotify"
+	"supd/supervisor/sys/timerslack"
 )
 
 // configFlags adds --config and one flag for each key of the configuration.
@@ -119,6 +120,9 @@ func (a *app) runDaemon(ctx context.Context, cfg configs.Daemon) error {
 		if err := sdnotify.FromEnv().Send(what); err != nil {
 			log.Warn("failed to notify systemd", "err", err)
 		}
+	}
+	if err := timerslack.Relax(); err != nil {
+		log.Debug("failed to raise the timer slack, so the idle daemon uses more CPU time", "err", err)
 	}
 	d, err := supervisor.New(supervisor.Options{
 		Config: cfg, Version: build.Version(), Logger: log, Ready: func() { notify("READY=1") },
