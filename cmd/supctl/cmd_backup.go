@@ -50,7 +50,7 @@ func (a *app) backup(ctx context.Context, c *client.Client, set, name string, w 
 	ctx, cancel := context.WithTimeout(ctx, w.timeout)
 	defer cancel()
 	return a.follow(ctx, c, follower{
-		kind: setKind, ns: a.namespace, name: set, what: "backed up", minIndex: res.Index, timeout: w.timeout, progress: a.progress(), reports: true,
+		kind: setKind, ns: a.namespace, name: set, what: "backed up", minIndex: res.Index, timeout: w.timeout, progress: a.progress(), subject: setKind.word + "/" + set,
 		judge: decodeJudge("statefulset", set, func(s *spec.StatefulSet) (verdict, error) { return backedUpAfter(s, name, res.Index) }),
 	})
 }

@@ -110,7 +110,7 @@ func (a *app) primaryCommand(cmd *cobra.Command, to *string, request func(contex
 			ctx, cancel := context.WithTimeout(cmd.Context(), w.timeout)
 			defer cancel()
 			return a.follow(ctx, c, follower{
-				kind: setKind, ns: a.namespace, name: set, what: "served by a new primary", minIndex: res.Index, timeout: w.timeout, progress: a.progress(), polls: true, reports: true,
+				kind: setKind, ns: a.namespace, name: set, what: "served by a new primary", minIndex: res.Index, timeout: w.timeout, progress: a.progress(), polls: true, subject: setKind.word + "/" + set,
 				judge: decodeJudge("statefulset", set, func(s *spec.StatefulSet) (verdict, error) { return primaryChanged(replicationOf(before), s, *to) }),
 			})
 		})
@@ -156,11 +156,15 @@ func (d *describer) primary(r *spec.ReplicationStatus) {
 	} else {
 		d.field("Primary", "%s on %s, for %s", r.Primary, r.Node, age(r.Since, d.a.now()))
 	}
+	d.field("Failover", "%s (%s)", possibleWord(r), r.Message)
+}
+
+// possibleWord says whether a set could fail over now.
+func possibleWord(r *spec.ReplicationStatus) string {
 	if r.Possible {
-		d.field("Failover", "possible (%s)", r.Message)
-	} else {
-		d.field("Failover", "not possible (%s)", r.Message)
+		return "possible"
 	}
+	return "not possible"
 }
 
 // replicas writes the section on the replicas of a set with failover.
@@ -197,15 +201,12 @@ func (a *app) printFailoverSets(sets []spec.StatefulSet, withNamespace bool) {
 		if s.Status == nil || s.Status.Replication == nil {
 			continue
 		}
-		name, possible := s.Metadata.Name, "not possible"
+		name := s.Metadata.Name
 		if withNamespace {
 			name = s.Metadata.Namespace + "/" + name
 		}
-		if s.Status.Replication.Possible {
-			possible = "possible"
-		}
 		primary, lags := replicationWords(s.Status.Replication)
-		g.rows = append(g.rows, []string{name, primary, lags, possible})
+		g.rows = append(g.rows, []string{name, primary, lags, possibleWord(s.Status.Replication)})
 	}
 	if len(g.rows) > 0 {
 		a.printf("\n%s", g)

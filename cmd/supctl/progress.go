@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -92,19 +93,16 @@ func (p *progress) show(l progressLine) {
 	p.open = true
 }
 
-// about makes finish print its line even if no progress was shown.
-func (p *progress) about(subject string) {
-	if p != nil {
-		p.last.subject = subject
+// finish prints the final state of a completed operation, so that the last line does not show it as pending. If subject
+// is "", it prints nothing unless progress was shown.
+func (p *progress) finish(subject, note string) {
+	if p == nil {
+		return
 	}
-}
-
-// finish prints the final state of a completed operation, so that the last line does not show it as pending.
-func (p *progress) finish(note string) {
-	repeated := p != nil && !p.terminal && p.last.text() == fewNames(note)
-	if p != nil && p.last.subject != "" && !repeated {
+	repeated := !p.terminal && p.last.text() == fewNames(note)
+	if subject = cmp.Or(subject, p.last.subject); subject != "" && !repeated {
 		p.last.note = ""
-		p.show(progressLine{subject: p.last.subject, done: p.last.total, total: p.last.total, note: note})
+		p.show(progressLine{subject: subject, done: p.last.total, total: p.last.total, note: note})
 	}
 	p.end()
 }

@@ -33,7 +33,7 @@ func TestPlainProgressDoesNotRepeatItsLastLine(t *testing.T) {
 		var out strings.Builder
 		p := &progress{w: &out, now: time.Now}
 		p.showVerdict("web", nil, verdict{note: "3 ready", detail: detail})
-		p.finish("3 ready")
+		p.finish("", "3 ready")
 		if out.String() != want {
 			t.Errorf("got %q, want %q", out.String(), want)
 		}
@@ -45,7 +45,7 @@ func TestProgressOnATerminalIsOneLine(t *testing.T) {
 	var out strings.Builder
 	p := &progress{w: &out, now: time.Now, terminal: true}
 	p.showVerdict("web", []byte(`{"status": {"progress": {"done": 1, "total": 4}}}`), verdict{note: "1 ready", detail: strings.Repeat("界", 40)})
-	p.finish("4 ready")
+	p.finish("", "4 ready")
 	want := "\r\x1b[Kweb: [####------------] 1 ready (" + strings.Repeat("界", 21) + "...\r\x1b[Kweb: [################] 4 ready\n"
 	if out.String() != want {
 		t.Errorf("got %q, want %q", out.String(), want)
@@ -86,8 +86,7 @@ func TestAResultIsShownWithoutEarlierProgress(t *testing.T) {
 	t.Parallel()
 	var out strings.Builder
 	p := &progress{w: &out, now: time.Now}
-	p.about("statefulset/db")
-	p.finish("backup nightly succeeded on db-0")
+	p.finish("statefulset/db", "backup nightly succeeded on db-0")
 	if got := out.String(); got != "statefulset/db: backup nightly succeeded on db-0\n" {
 		t.Errorf("got %q", got)
 	}

@@ -48,8 +48,8 @@ type follower struct {
 	progress *progress
 	// polls means that the object is read repeatedly, because a watch omits what only the nodes have.
 	polls bool
-	// reports means that the final note is a result, which is shown even if there was nothing to wait for.
-	reports bool
+	// subject is set if the final note is a result, which is shown under that name even if there was nothing to wait for.
+	subject string
 }
 
 // follow returns when the condition is met. A timeout returns CodeTimeout with what was still pending. Ctrl-C stops only
@@ -67,10 +67,7 @@ func (a *app) follow(ctx context.Context, c *client.Client, f follower) error {
 			last, connected = note, true
 		}
 		if done {
-			if f.reports {
-				f.progress.about(f.kind.word + "/" + f.name)
-			}
-			f.progress.finish(cmp.Or(note, f.what))
+			f.progress.finish(f.subject, cmp.Or(note, f.what))
 			return nil
 		}
 		if ctx.Err() != nil {
