@@ -25,7 +25,7 @@ func TestKeeperOnDisk(t *testing.T) {
 		}
 	}
 	var log bytes.Buffer
-	k := &keeperWatch{node: "n1", binary: binary, log: slog.New(slog.NewTextHandler(&log, nil))}
+	k := &keeperWatch{node: "n1", binary: binary, log: slog.New(slog.NewTextHandler(&log, nil)).With("node", "n1")}
 	put("v1")
 	for range 3 {
 		k.compare(t.Context(), keeper.Info{Version: "v1"})
@@ -38,7 +38,7 @@ func TestKeeperOnDisk(t *testing.T) {
 	if u := k.status(t.Context(), keeper.Info{Version: "v1"}).Upgrade; !u.Possible || u.OnDisk == nil || *u.OnDisk != "v20" || u.Binary != binary {
 		t.Errorf("got %+v", u)
 	}
-	if got := log.String(); !strings.Contains(got, "To switch to it, run: supctl node upgrade-keeper NODE") {
+	if got := log.String(); !strings.Contains(got, "To switch to it, run: supctl node upgrade-keeper NODE") || strings.Count(got, " node=n1") != strings.Count(got, "\n") {
 		t.Errorf("the log says %s", got)
 	}
 	if b, err := os.ReadFile(binary + ".asked"); err != nil || string(b) != "x\nx\n" {
