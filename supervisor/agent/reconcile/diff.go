@@ -283,7 +283,8 @@ func maintain(p Part, f Facts) []Step {
 				steps = append(steps, Step{Do: DoUpdate, Process: name})
 			}
 		}
-		if f.Stale {
+		aboutToStop := p.Set != nil && p.Set.Deleting && p.Set.Spec.PodManagementPolicy == spec.Parallel
+		if f.Stale && !aboutToStop {
 			steps = append(steps, Step{Do: DoRefresh, Epoch: p.Member.Epoch})
 		}
 	} else if len(f.Records) > 0 {

@@ -21,6 +21,9 @@ type Memory struct {
 	due      map[setName]time.Time
 	trashDue time.Time // the same for the trash; zero: never
 	skims    map[setName]*skim
+	// ending holds the waits of deleted sets that only wait for their own members. They hold until the set changes.
+	ending map[setName][]Wait
+	waits  int // in the last plan
 }
 
 type setName struct{ namespace, name string }
@@ -38,6 +41,7 @@ func (m *Memory) Make(v *state.View, now time.Time, f Facts) Plan {
 		return p.out
 	}
 	m.takeChanges(p)
+	p.out.Waits = slices.Grow(p.out.Waits, m.waits)
 	var next time.Time
 	var sets []setName
 	for name, at := range m.due {
@@ -54,6 +58,10 @@ func (m *Memory) Make(v *state.View, now time.Time, f Facts) Plan {
 		return cmp.Compare(a.name, b.name)
 	})
 	for _, name := range sets {
+		if waits, ok := m.ending[name]; ok {
+			p.out.Waits = append(p.out.Waits, waits...)
+			continue
+		}
 		s := v.Set(name.namespace, name.name)
 		if s == nil {
 			delete(m.due, name)
@@ -61,8 +69,12 @@ func (m *Memory) Make(v *state.View, now time.Time, f Facts) Plan {
 		}
 		invalid := false
 		at := p.dueAfter(func() {
+			before := p.out
 			invalid = !m.planSet(p, s)
 			p.backups(s)
+			if !invalid && p.onlyAwaitsEnd(s, before) {
+				m.ending[name] = slices.Clone(p.out.Waits[len(before.Waits):])
+			}
 		})
 		if invalid { // the sets before this one stay due if they had anything to do
 			return m.Make(v, now, f)
@@ -79,7 +91,19 @@ func (m *Memory) Make(v *state.View, now time.Time, f Facts) Plan {
 		m.trashDue = p.dueAfter(p.emptyTrash)
 	}
 	p.out.Next = spec.Earlier(p.out.Next, next)
+	if m.waits = len(p.out.Waits); m.waits == 0 {
+		p.out.Waits = nil
+	}
 	return p.out
+}
+
+// onlyAwaitsEnd reports whether s is a deleted set whose part of the plan, which follows before, only waits for members
+// that are stopping.
+func (p *planner) onlyAwaitsEnd(s *state.Set, before Plan) bool {
+	waits := p.out.Waits[len(before.Waits):]
+	return s.Deleting && !p.v.Cluster.Stopping && len(waits) > 0 && p.out.Next.IsZero() &&
+		len(p.out.Commands) == len(before.Commands) && len(p.out.Asks) == len(before.Asks) &&
+		!slices.ContainsFunc(waits, func(w Wait) bool { return w.Reason != spec.ReasonStopping })
 }
 
 // planSet reports false if the plan must be made again: see skimSet.
@@ -105,12 +129,14 @@ func (m *Memory) takeChanges(p *planner) {
 	changes, known := p.v.Since(m.mark)
 	if !known || !maps.Equal(nodes, m.nodes) || p.now.Before(m.now) || !p.f.Since.Equal(m.since) {
 		m.due, m.trashDue, m.skims = map[setName]time.Time{}, p.now, map[setName]*skim{}
+		m.ending = map[setName][]Wait{}
 		for s := range p.v.Sets("") {
 			m.due[setName{s.Meta.Namespace, s.Meta.Name}] = p.now
 		}
 	}
 	for _, c := range changes {
 		name := setName{c.Namespace, c.Set}
+		delete(m.ending, name)
 		if m.due[name] = p.now; c.Ordinal < 0 {
 			delete(m.skims, name)
 		} else if k := m.skims[name]; k != nil {
