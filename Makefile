@@ -31,7 +31,7 @@ MAINTAINER ?= $(or $(call git,log -1 --format='%an <%ae>'),supd <root@localhost>
 LDFLAGS  = -s -w -X supd/supervisor/sys/build.version=$(VERSION) -X supd/supervisor/sys/build.commit=$(COMMIT)
 
 .DEFAULT_GOAL := help
-.PHONY: help build client install packages test test-long test-vm test-databases test-examples test-failover test-scripts test-kubernetes test-hosts test-inputs test-releases test-rest test-walks test-sim test-ui test-monitoring test-chaos test-sabotage test-packages test-moves chaos databases moves lab flakes race sim powercut fuzz lint check e2e bench demo golden kept cover tidy
+.PHONY: help build client install packages test test-long test-vm test-databases test-examples test-failover test-scripts test-kubernetes test-hosts test-inputs test-releases test-rest test-walks test-sim test-ui test-monitoring test-chaos test-sabotage test-packages test-moves chaos databases moves lab flakes race sim powercut fuzz lint check e2e bench soak demo golden kept cover tidy
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z0-9]+:.*## / { printf "  make %-8s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -188,8 +188,11 @@ tidy:
 e2e: build ## run only the end-to-end tests, with real binaries on loopback
 	$(LONG) -run '^TestEndToEnd$$' -skip '/^(database|examples)$$' ./cmd/supctl
 
-bench: ## compare supd with its peers at three SIZES (300,900,3000) and update configs/docs/reference/size.md (15 minutes, root)
+bench: ## compare supd with its peers at three SIZES (1000,3000,10000) and update configs/docs/reference/size.md (50 minutes, root)
 	@SUPD_BENCH_MEMBERS=$(SIZES) sh configs/bench.sh
+
+soak: ## change a typical cluster for SOAK (1h), check that its use of resources levels off, and update configs/docs/reference/size.md (root)
+	@SUPD_SOAK_FOR=$(SOAK) sh configs/bench.sh soak
 
 demo: build ## run a two-minute demonstration (KEEP=1 leaves the cluster running)
 	@sh configs/demo.sh $(if $(KEEP),--keep)

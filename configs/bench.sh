@@ -1,7 +1,8 @@
 #!/bin/sh
 # bench.sh benchmarks supd against other systems and at three sizes, and writes the results to configs/docs/reference/size.md.
-# It requires root, an idle host, and the Debian packages etcd-server, runit, s6 and debootstrap. Missing systems are skipped.
-# Pass "peers", "move", "failover" or "growth" to update only that table.
+# It requires root, an idle host, and the Debian packages etcd-server, runit, s6, postgresql, prometheus and debootstrap.
+# Missing systems are skipped. The arguments name the tables to update: peers, growth, move, failover or soak. The default is
+# the first two.
 set -eu
 cd "$(dirname "$0")/.."
 page=configs/docs/reference/size.md
@@ -10,7 +11,7 @@ trap 'rm -rf "$tables"' EXIT
 # Without a journal, ext4 is slow to create files where others were just deleted, so each round uses a new area of the disk.
 chmod 755 "$tables"
 chattr +T "$tables" 2>/dev/null || true
-export TMPDIR="$tables" SUPD_BENCH_TABLES="$tables" SUPD_BENCH_MEMBERS="${SUPD_BENCH_MEMBERS:-300,900,3000}"
+export TMPDIR="$tables" SUPD_BENCH_TABLES="$tables" SUPD_BENCH_MEMBERS="${SUPD_BENCH_MEMBERS:-1000,3000,10000}"
 
 version() { dpkg-query -W -f '${source:Upstream-Version}' "$1" 2>/dev/null || printf '(unknown version)'; }
 
@@ -27,6 +28,10 @@ $host
 | Event | System | Median gap in writes, s | Longest gap, s |
 |---|---|---|---|
 EOF
+cat >"$tables/soak" <<EOF
+| Sum over the three nodes | First quarter | Second | Third | Fourth |
+|---|---|---|---|---|
+EOF
 cat >"$tables/peers" <<EOF
 $host
 Compared with: etcd $(version etcd-server), runit $(version runit), s6 $(version s6), systemd from Debian 12.
@@ -40,22 +45,23 @@ cat >"$tables/growth" <<EOF
 EOF
 
 measure() { go test -vet=off -v -timeout 3h -run '^$' -bench "^Benchmark($2)\$" -benchtime "${3:-1x}" "$1"; }
-only=${1:-}
-selected() { [ "${only:-$1}" = "$1" ]; }
+wanted=" ${*:-peers growth} "
+selected() { case $wanted in *" $1 "*) ;; *) return 1 ;; esac; }
 if selected peers; then
-  measure ./supervisor/test/system 'Thousand|Crash'
-  measure ./supervisor/test/system 'Ordered|Roll|Writes|LeaderEnds|NodeLost|Idle|IdlePool|Probe|Typical|Fifty'
+  measure ./supervisor/test/system 'Thousand|PoolGrowth|Crash'
+  measure ./supervisor/test/system 'Ordered|Roll|Writes|LeaderEnds|NodeLost|Idle|Probe|Typical|Fifty'
   measure ./netid/dns Server
   measure ./supervisor/core/plan Make 1s
 fi
 if selected move; then measure ./supervisor/test/system Move; fi
 if selected failover; then measure ./supervisor/test/system Failover; fi
 if selected growth; then measure ./supervisor/test/system Growth; fi
+if selected soak; then measure ./supervisor/test/system Soak; fi
 
-awk -v only="$only" -v tables="$tables" '
+awk -v wanted="$wanted" -v tables="$tables" '
   /^<!-- end -->/ { old = 0 }
   !old
-  /^<!-- make bench: / && (only == "" || only == $4) { old = 1; print ""; while ((getline row <(tables "/" $4)) > 0) print row; print "" }
+  /^<!-- make bench: / && index(wanted, " " $4 " ") { old = 1; print ""; while ((getline row <(tables "/" $4)) > 0) print row; print "" }
 ' $page >"$tables/page"
 cp "$tables/page" $page
 echo "updated $page"

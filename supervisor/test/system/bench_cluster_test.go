@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -118,8 +119,10 @@ func BenchmarkOrdered(b *testing.B) {
 
 // BenchmarkIdle reports the processor time of idle nodes: of three beside three etcd, and of larger clusters.
 func BenchmarkIdle(b *testing.B) {
+	var etcd []benchtest.Series
 	b.Run("nodes=3", func(b *testing.B) {
 		stores := startStores(b)
+		<-time.After(settleTime)
 		used := seriesOf(stores)
 		for range 3 {
 			for i, s := range stores {
@@ -127,6 +130,9 @@ func BenchmarkIdle(b *testing.B) {
 			}
 		}
 		benchtest.Compare(b, "Idle node in a 3-node cluster", "ms of CPU time each second", used[0].Values, used[1:]...)
+		if last := used[len(used)-1]; last.Name == "etcd" {
+			etcd = []benchtest.Series{{Name: "a node of three etcd", Values: last.Values}}
+		}
 	})
 	for _, nodes := range []int{5, 15, 50} {
 		b.Run(fmt.Sprintf("nodes=%d", nodes), func(b *testing.B) {
@@ -143,40 +149,54 @@ func BenchmarkIdle(b *testing.B) {
 			for range 3 {
 				used, leads = append(used, idleCPU(b, others)/float64(len(others))), append(leads, idleCPU(b, leader))
 			}
-			benchtest.Compare(b, fmt.Sprintf("Idle follower in a %d-node cluster", nodes), "ms of CPU time each second", used)
-			benchtest.Compare(b, fmt.Sprintf("Idle leader in a %d-node cluster", nodes), "ms of CPU time each second", leads)
+			benchtest.Compare(b, fmt.Sprintf("Idle follower in a %d-node cluster", nodes), "ms of CPU time each second", used, etcd...)
+			benchtest.Compare(b, fmt.Sprintf("Idle leader in a %d-node cluster", nodes), "ms of CPU time each second", leads, etcd...)
 		})
 	}
 }
 
-// BenchmarkFifty starts a cluster of fifty nodes twenty times. A start that fails ends the benchmark.
+// BenchmarkFifty starts a cluster of fifty nodes twenty times. A start that fails ends the benchmark. Every fourth cluster
+// then competes with busy processes for five seconds.
 func BenchmarkFifty(b *testing.B) {
-	var took, alarms []float64
-	for range 20 {
+	const nodes = 50
+	var took, atStart, underLoad []float64
+	for i := range 20 {
 		began := time.Now()
-		p, count := startDev(b, b.TempDir(), "--nodes", "50"), 0
-		took = append(took, time.Since(began).Seconds())
-		for k := 1; k <= 50; k++ {
-			log, err := os.ReadFile(filepath.Join(p.dir, nodeName(k), "supd.log"))
-			if err != nil {
-				b.Fatal(err)
-			}
-			count += strings.Count(string(log), "node left or became unreachable")
+		p := startDev(b, b.TempDir(), "--nodes", strconv.Itoa(nodes))
+		took, atStart = append(took, time.Since(began).Seconds()), append(atStart, p.gossipDeaths(b, nodes))
+		if i%4 == 0 {
+			burnCPUs(b, 5*time.Second)
+			<-time.After(5 * time.Second) // until suspicions have expired
+			underLoad = append(underLoad, p.gossipDeaths(b, nodes)-atStart[i])
 		}
-		alarms = append(alarms, float64(count))
-		b.Logf("ready after %.1f s, with %d false alarms", took[len(took)-1], count)
 		p.end(b)
 	}
-	benchtest.Compare(b, "Time to form a 50-node cluster on one host", "s", took)
-	benchtest.Compare(b, "False reports of a dead node meanwhile", "on all nodes together", alarms)
+	benchtest.Compare(b, "Time to form a 50-node cluster on one host, 20 times", "s", took)
+	benchtest.Compare(b, "False reports of a dead node while that cluster forms", "on all nodes together", atStart)
+	benchtest.Compare(b, "False reports of a dead node in that cluster, with four busy processes per core for 5 s", "on all nodes together", underLoad)
+}
+
+// gossipDeaths counts how often the nodes have logged that gossip declared another one dead.
+func (p *devProcess) gossipDeaths(b *testing.B, nodes int) float64 {
+	count := 0
+	for k := 1; k <= nodes; k++ {
+		log, err := os.ReadFile(filepath.Join(p.dir, nodeName(k), "supd.log"))
+		if err != nil {
+			b.Fatal(err)
+		}
+		count += strings.Count(string(log), "node left or became unreachable")
+	}
+	return float64(count)
 }
 
 // settleTime is enough for what follows a change: members turn steady, the state is compared, memory is given back.
 const settleTime = 15 * time.Second
 
 // idleCPU is the processor time that processes use from now on, in ms a second.
-func idleCPU(b *testing.B, pids []int) float64 {
-	const span = 2 * time.Second
+func idleCPU(b *testing.B, pids []int) float64 { return cpuDuring(b, pids, 5*time.Second) }
+
+// cpuDuring is idleCPU over another span.
+func cpuDuring(b *testing.B, pids []int, span time.Duration) float64 {
 	before := cpuOf(b, pids)
 	<-time.After(span)
 	return ms(cpuOf(b, pids)-before) / span.Seconds()

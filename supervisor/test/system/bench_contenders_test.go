@@ -24,9 +24,32 @@ type contender struct {
 	supd, keeper int    // pids; 0 for a peer
 }
 
+// parallelSet returns a set without volumes whose members all start at once.
+func parallelSet(members int, program string) *spec.StatefulSet {
+	s := set(members)
+	s.Spec.PodManagementPolicy, s.Spec.Volumes, s.Spec.Processes[0].Command = spec.Parallel, nil, []string{program}
+	return s
+}
+
 func underSupd(b *testing.B, members int) contender {
-	c, w, s := startCluster(b, 1), newWitness(b, "/", b.TempDir()), set(members)
-	s.Spec.PodManagementPolicy, s.Spec.Volumes, s.Spec.Processes[0].Command = spec.Parallel, nil, []string{w.program}
+	return underCluster(b, startCluster(b, 1), members, false)
+}
+
+func underSupdWithPool(b *testing.B, members int) contender {
+	return underCluster(b, startPool(b, 1), members, false)
+}
+
+func underSupdWithMounts(b *testing.B, members int) contender {
+	return underCluster(b, startPool(b, 1), members, true)
+}
+
+// underCluster runs the members on the first node of c. With mounts, each has a mounted volume.
+func underCluster(b *testing.B, c *cluster, members int, mounts bool) contender {
+	w := newWitness(b, "/", b.TempDir())
+	s := parallelSet(members, w.program)
+	if mounts {
+		s.Spec.Volumes = []spec.VolumeSpec{{Name: "data", MountPath: b.TempDir()}}
+	}
 	return contender{witness: w, supd: c.pid(b, 1, "supd.pid"), keeper: c.pid(b, 1, "keeper.pid"), start: func() {
 		if _, _, err := c.apis[0].PutStatefulSet(b.Context(), s, client.WriteOptions{}); err != nil {
 			b.Fatal(err)
@@ -51,11 +74,17 @@ func underKernel(b *testing.B, members int) contender {
 }
 
 func underFloor(b *testing.B, members int, args ...string) contender {
-	w, floor := newWitness(b, "/", b.TempDir()), filepath.Join(b.TempDir(), "floor")
-	if out, err := exec.Command("go", "build", "-o", floor, "./testdata/floor").CombinedOutput(); err != nil {
+	w := newWitness(b, "/", b.TempDir())
+	return underCommand(b, w, buildFloor(b, "floor"), append([]string{strconv.Itoa(members), w.program}, args...)...)
+}
+
+// buildFloor builds a program of testdata, and returns its path.
+func buildFloor(b *testing.B, name string) string {
+	floor := filepath.Join(b.TempDir(), name)
+	if out, err := exec.Command("go", "build", "-o", floor, "./testdata/"+name).CombinedOutput(); err != nil {
 		b.Fatalf("%v: %s", err, out)
 	}
-	return underCommand(b, w, floor, append([]string{strconv.Itoa(members), w.program}, args...)...)
+	return floor
 }
 
 func underRunit(b *testing.B, members int) contender {

@@ -129,7 +129,7 @@ func (e *etcdCluster) leaderEnds(b *testing.B, sig syscall.Signal) time.Duration
 	return took
 }
 
-// BenchmarkElectionsUnderLoad burns all CPUs, twice over, for twenty seconds beside three idle nodes and counts the
+// BenchmarkElectionsUnderLoad burns all CPUs for twenty seconds beside three idle nodes and counts the
 // elections in that time. None is needed.
 func BenchmarkElectionsUnderLoad(b *testing.B) {
 	const load = 20 * time.Second
@@ -143,6 +143,15 @@ func BenchmarkElectionsUnderLoad(b *testing.B) {
 		return st.Term
 	}
 	before := term()
+	burnCPUs(b, load)
+	elections := term() - before
+	b.ReportMetric(0, "ns/op")
+	b.ReportMetric(float64(elections), "elections")
+	b.Logf("%d elections in %s with %d burners on %d CPUs", elections, load, 4*runtime.NumCPU(), runtime.NumCPU())
+}
+
+// burnCPUs runs four busy processes for each CPU.
+func burnCPUs(b *testing.B, load time.Duration) {
 	ctx, cancel := context.WithTimeout(b.Context(), load)
 	defer cancel()
 	var wg sync.WaitGroup
@@ -152,8 +161,4 @@ func BenchmarkElectionsUnderLoad(b *testing.B) {
 		})
 	}
 	wg.Wait()
-	elections := term() - before
-	b.ReportMetric(0, "ns/op")
-	b.ReportMetric(float64(elections), "elections")
-	b.Logf("%d elections in %s with %d burners on %d CPUs", elections, load, 4*runtime.NumCPU(), runtime.NumCPU())
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net"
 	"path/filepath"
+	"strconv"
 	"testing"
 	"time"
 
@@ -16,61 +17,91 @@ import (
 // peerRounds is how often each supervisor has its turn.
 const peerRounds = 3
 
-// byTurns runs measure for supd and each of its peers in turn, and returns a series of each, supd's first.
-func byTurns(b *testing.B, members int, measure func(*testing.B, contender) float64) (series []benchtest.Series) {
-	all := []struct {
-		name    string
-		prepare func(*testing.B, int) contender
-	}{{"supd", underSupd}, {"Go baseline", underNothing}, {"full baseline", underKernel}, {"runit", underRunit}, {"s6", underS6}, {"systemd", underSystemd}}
+// supervisorKind is a way to run members.
+type supervisorKind struct {
+	name    string
+	prepare func(*testing.B, int) contender
+}
+
+// plainSupd and withPool are supd with loopback addresses and with pool addresses.
+var (
+	plainSupd = supervisorKind{"supd without a pool", underSupd}
+	withPool  = supervisorKind{"supd with a pool", underSupdWithPool}
+	peerKinds = []supervisorKind{{"Go baseline", underNothing}, {"full baseline", underKernel}, {"runit", underRunit}, {"s6", underS6}, {"systemd", underSystemd}}
+)
+
+// byTurns runs measure for each kind in turn, and returns a series of each. The first two kinds are supd.
+func byTurns(b *testing.B, all []supervisorKind, members int, measure func(*testing.B, string, contender) float64) (series []benchtest.Series) {
 	series = make([]benchtest.Series, len(all))
 	for range peerRounds {
 		for i, s := range all {
 			b.Run(s.name, func(b *testing.B) {
 				b.ReportMetric(0, "ns/op")
-				value := measure(b, s.prepare(b, members))
+				value := measure(b, s.name, s.prepare(b, members))
 				b.Log(benchtest.Short(value))
 				series[i] = benchtest.Series{Name: s.name, Values: append(series[i].Values, value)}
 			})
 		}
 	}
-	if len(series[0].Values) == 0 || b.Failed() {
+	if len(series[0].Values) == 0 || len(series[1].Values) == 0 || b.Failed() {
 		b.Skip("there is nothing to compare")
 	}
 	return series
 }
 
-// BenchmarkThousand measures from the command to the first instruction of the last of a thousand members.
+// startAll returns the seconds from the command to the first instruction of the last member.
+func (c contender) startAll(b *testing.B, members int) float64 {
+	unix.Sync() // what the preparation has written
+	began := time.Now()
+	c.start()
+	c.witness.await(b, members)
+	return time.Since(began).Seconds()
+}
+
+// BenchmarkThousand measures the start of a thousand members, and what they cost afterwards.
 func BenchmarkThousand(b *testing.B) {
 	const members = 1000
-	var keeper, supd, idle []float64
-	took := byTurns(b, members, func(b *testing.B, c contender) float64 {
-		var empty memory
-		if c.keeper != 0 {
-			empty = memoryOf(b, c.keeper)
+	var keeper, supd []float64
+	idle := map[string][]float64{}
+	took := byTurns(b, append([]supervisorKind{plainSupd, withPool}, peerKinds...), members, func(b *testing.B, kind string, c contender) float64 {
+		if c.keeper == 0 {
+			return c.startAll(b, members)
 		}
-		unix.Sync() // what the preparation has written
-		began := time.Now()
-		c.start()
-		c.witness.await(b, members)
-		took := time.Since(began)
-		if c.keeper != 0 {
-			<-time.After(settleTime)
-			idle = append(idle, idleCPU(b, []int{c.supd}))
+		empty := memoryOf(b, c.keeper)
+		took := c.startAll(b, members)
+		<-time.After(settleTime)
+		if kind == plainSupd.name {
 			keeper, supd = append(keeper, (memoryOf(b, c.keeper).anonymous-empty.anonymous)*1024/members), append(supd, memoryOf(b, c.supd).pss)
 		}
-		return took.Seconds()
+		idle[kind] = append(idle[kind], cpuDuring(b, []int{c.supd, c.keeper}, 15*time.Second)) // long enough for the slow checks
+		return took
 	})
-	benchtest.Compare(b, fmt.Sprintf("Time to start %d members", members), "s", took[0].Values, took[1:]...)
+	benchtest.Compare(b, fmt.Sprintf("Time to start %d members", members), "s", took[0].Values, took[2:]...)
+	benchtest.Compare(b, fmt.Sprintf("Time to start %d members with pool addresses", members), "s", took[1].Values, took[0])
 	benchtest.Compare(b, fmt.Sprintf("Keeper memory per member with %d members", members), "KiB", keeper)
 	benchtest.Compare(b, fmt.Sprintf("Daemon memory with %d members", members), "MiB", supd)
-	benchtest.Compare(b, fmt.Sprintf("Idle daemon with %d members", members), "ms of CPU time each second", idle)
+	benchtest.Compare(b, fmt.Sprintf("Idle daemon and keeper with %d members that have pool addresses", members), "ms of CPU time each second",
+		idle[withPool.name], benchtest.Series{Name: plainSupd.name, Values: idle[plainSupd.name]})
+}
+
+// BenchmarkPoolGrowth compares the time per member of starting 3000 and 1000 members with pool addresses.
+func BenchmarkPoolGrowth(b *testing.B) {
+	each := map[int][]float64{}
+	for _, members := range []int{1000, 3000} {
+		b.Run(strconv.Itoa(members), func(b *testing.B) {
+			each[members] = []float64{1000 * underSupdWithPool(b, members).startAll(b, members) / float64(members)}
+		})
+	}
+	if len(each) == 2 {
+		benchtest.Compare(b, "Time to start 3000 members with pool addresses", "ms per member", each[3000], benchtest.Series{Name: "1000 members", Values: each[1000]})
+	}
 }
 
 // BenchmarkCrash measures from kill -9 to the first instruction of the process that follows. Each has lived for more
 // than a second: runit makes others wait for one.
 func BenchmarkCrash(b *testing.B) {
 	const members, enough = 20, 2 * time.Second
-	took := byTurns(b, members, func(b *testing.B, c contender) float64 {
+	took := byTurns(b, append([]supervisorKind{plainSupd, {"supd with mounts", underSupdWithMounts}}, peerKinds...), members, func(b *testing.B, _ string, c contender) float64 {
 		c.start()
 		pids := c.witness.await(b, members)
 		<-time.After(1500 * time.Millisecond)
@@ -86,7 +117,8 @@ func BenchmarkCrash(b *testing.B) {
 		}
 		return benchtest.Median(took)
 	})
-	benchtest.Compare(b, "Time to restart a killed member", "ms", took[0].Values, took[1:]...)
+	benchtest.Compare(b, "Time to restart a killed member", "ms", took[0].Values, took[2:]...)
+	benchtest.Compare(b, "Time to restart a killed member with a pool address and a mounted volume", "ms", took[1].Values, took[2:]...)
 }
 
 // witness is called by its program at each start, so no supervisor's own word is needed.
