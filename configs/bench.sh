@@ -45,8 +45,8 @@ cat >"$tables/growth" <<EOF
 EOF
 
 measure() { go test -vet=off -v -timeout 3h -run '^$' -bench "^Benchmark($2)\$" -benchtime "${3:-1x}" "$1"; }
-wanted=" ${*:-peers growth} "
-selected() { case $wanted in *" $1 "*) ;; *) return 1 ;; esac; }
+chosen=" ${*:-peers growth} "
+selected() { case $chosen in *" $1 "*) ;; *) return 1 ;; esac; }
 if selected peers; then
   measure ./supervisor/test/system 'Thousand|PoolGrowth|Crash'
   measure ./supervisor/test/system 'Ordered|Roll|Writes|LeaderEnds|NodeLost|Idle|Probe|Typical|Fifty'
@@ -58,10 +58,10 @@ if selected failover; then measure ./supervisor/test/system Failover; fi
 if selected growth; then measure ./supervisor/test/system Growth; fi
 if selected soak; then measure ./supervisor/test/system Soak; fi
 
-awk -v wanted="$wanted" -v tables="$tables" '
+awk -v chosen="$chosen" -v tables="$tables" '
   /^<!-- end -->/ { old = 0 }
   !old
-  /^<!-- make bench: / && index(wanted, " " $4 " ") { old = 1; print ""; while ((getline row <(tables "/" $4)) > 0) print row; print "" }
+  /^<!-- make bench: / && index(chosen, " " $4 " ") { old = 1; print ""; while ((getline row <(tables "/" $4)) > 0) print row; print "" }
 ' $page >"$tables/page"
 cp "$tables/page" $page
 echo "updated $page"

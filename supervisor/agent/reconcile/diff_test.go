@@ -26,6 +26,20 @@ func TestAnEpochOfALostLogIsStopped(t *testing.T) {
 	}
 }
 
+// The members of an ordered set may run for long after it is deleted, so they still get their new peers.
+func TestMembersThatAreAboutToStopAreNotRenderedAgain(t *testing.T) {
+	t.Parallel()
+	m := &state.Member{Namespace: "default", Set: "web", Node: "n1", Desired: state.DesiredRun, Epoch: 5}
+	f := Facts{Fresh: true, Prepared: 5, Stale: true, Records: []keeper.Status{{Member: "default/web-0", Process: "a", Epoch: 5, State: keeper.Running, PID: 7}}}
+	for policy, want := range map[string]string{spec.Parallel: "[]", spec.OrderedReady: "[refresh epoch 5]"} {
+		p := Part{Member: m, Template: &spec.Template{Processes: []spec.Process{{Name: "a"}}}, Cluster: &state.Cluster{Epoch: 5}, Set: &state.Set{Deleting: true}}
+		p.Set.Spec.PodManagementPolicy = policy
+		if got := fmt.Sprint(Diff(p, f)); got != want {
+			t.Errorf("%s: %s, want %s", policy, got, want)
+		}
+	}
+}
+
 func TestDiff(t *testing.T) {
 	t.Parallel()
 	now := time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)

@@ -126,10 +126,10 @@ func (h *heldEnds) dropDead(pipe int) error {
 	return nil
 }
 
-// hasDead reports whether the process ID of any witness is free.
+// hasDead reports whether any witness has exited.
 func (h *heldEnds) hasDead() bool {
 	for w := range h.groups {
-		if errors.Is(unix.Kill(w.PID, 0), unix.ESRCH) {
+		if _, alive := w.Current(); !alive {
 			return true
 		}
 	}
