@@ -294,7 +294,7 @@ func (s *Store) config() *raft.Config {
 	c.LocalID = raft.ServerID(s.o.ID)
 	c.HeartbeatTimeout, c.ElectionTimeout = s.o.Heartbeat, s.o.Heartbeat
 	c.LeaderLeaseTimeout = s.o.Heartbeat
-	c.CommitTimeout = 3 * s.o.Heartbeat // nudge notifies followers of commits sooner
+	c.CommitTimeout = s.o.Heartbeat // also the delay before failed replication is retried. nudge announces commits sooner
 	c.MaxAppendEntries = 512
 	c.BatchApplyCh = true
 	c.SnapshotThreshold, c.TrailingLogs = s.o.SnapshotThreshold, s.o.TrailingLogs

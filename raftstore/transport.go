@@ -49,11 +49,12 @@ func (s *Store) awaitHeartbeat(id raft.ServerID, term uint64) {
 	}
 }
 
-// heartbeatDue returns when the heartbeat after the one at last is due. Voters get three within the timeout. Non-voters
-// get two, all at the same moments counted from origin, so that the leader wakes up once for all of them.
+// heartbeatDue returns when the heartbeat after the one at last is due. Voters get four within the timeout, which leaves
+// time for TCP to resend a lost one after 200 ms. Non-voters get two, all at the same moments counted from origin, so that
+// the leader wakes up once for all of them.
 func heartbeatDue(origin, last time.Time, timeout time.Duration, voter bool) time.Time {
 	if voter {
-		return last.Add(timeout / 3)
+		return last.Add(timeout / 4)
 	}
 	every := timeout / 2
 	return origin.Add(last.Sub(origin).Truncate(every) + every)

@@ -12,7 +12,7 @@ func TestHeartbeatDue(t *testing.T) {
 	for _, c := range []struct {
 		voter      bool
 		last, want time.Duration
-	}{{true, 7 * ms, 107 * ms}, {false, 0, 150 * ms}, {false, 149 * ms, 150 * ms}, {false, 151 * ms, 300 * ms}} {
+	}{{true, 7 * ms, 82 * ms}, {false, 0, 150 * ms}, {false, 149 * ms, 150 * ms}, {false, 151 * ms, 300 * ms}} {
 		if got := heartbeatDue(origin, origin.Add(c.last), timeout, c.voter).Sub(origin); got != c.want {
 			t.Errorf("voter %v, last heartbeat at %s: the next is due at %s, want %s", c.voter, c.last, got, c.want)
 		}

@@ -19,7 +19,8 @@ import (
 )
 
 // prepared records that an epoch is ready to start, and from which input. It does not keep the rendered starts: each
-// environment names all members of the set, too much to hold for a thousand of them.
+// environment names all members of the set, too much to hold for a thousand of them. Sets with failover,
+// which are small, are the exception.
 type prepared struct {
 	epoch      uint64
 	hash       uint64

@@ -8,7 +8,7 @@
 //	verifier  driven by heartbeats, verifies leadership in shared rounds
 //	planner   driven by new Views, Plan.Next and mayStop results, backs off from rejected commands
 //	asker     started by the planner, one for each mayStop request
-//	judge     driven by time, heartbeats and gossip, proposes SetNode
+//	judge     driven by time, heartbeats and new Views, proposes SetNode
 //	members   driven by gossip and new Views, changes the Raft membership
 //	compare   driven by a ticker and heartbeats, compares the nodes' state digests
 //	noter     driven by a ticker, records the maximum lease length in the log

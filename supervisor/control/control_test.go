@@ -267,6 +267,20 @@ func TestNoAnswerAfterAPause(t *testing.T) {
 	})
 }
 
+func TestAPausedLeaderDoesNotBlameOthersForItsSilence(t *testing.T) {
+	withFixture(t, func(t *testing.T, l *fixture) {
+		l.f.others = []Server{{ID: "b.1"}}
+		l.begin(t)
+		if at := l.raftResponses()("b.1"); !at.Equal(time.Now()) {
+			t.Errorf("the last response counts from %s, want the store's", at)
+		}
+		l.pause += time.Second
+		if at := l.raftResponses()("b.1"); !at.After(time.Now()) {
+			t.Errorf("after a pause, the last response counts from %s, want it ignored", at)
+		}
+	})
+}
+
 func TestHeartbeatsShareRounds(t *testing.T) {
 	withFixture(t, func(t *testing.T, l *fixture) {
 		l.begin(t)

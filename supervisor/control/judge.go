@@ -72,11 +72,13 @@ func (c *Control) proposeVerdict(ctx context.Context, t *term, d verdict) error 
 }
 
 // raftResponses returns a function that tells when the node with an ID last responded to Raft. This node, and any that
-// is not a Raft server, counts as responding until it would become Suspect anyway.
+// is not a Raft server, counts as responding until it would become Suspect anyway. So do all nodes after this process was
+// paused, because it sent them nothing meanwhile.
 func (c *Control) raftResponses() func(id string) time.Time {
 	last, unknown := map[string]time.Time{}, time.Now().Add(SuspectAfter)
+	steady := c.pauses.steady(SuspectAfter)
 	for _, s := range c.o.Store.Servers() {
-		if s.ID != c.o.ID {
+		if steady && s.ID != c.o.ID {
 			last[s.ID] = c.o.Store.LastResponse(ServerID(s.ID, s.Store))
 		}
 	}

@@ -109,7 +109,10 @@ func (hr *Runner) replicationRun(r *render.Rendering, name spec.ReplicationComma
 	if d.PrimaryIP != "" {
 		port = strconv.Itoa(d.PrimaryPort)
 	}
-	x.Env = keeper.MergeEnv(x.Env, []string{"SUP_PRIMARY_IP=" + d.PrimaryIP, "SUP_PRIMARY_PORT=" + port, "SUP_SYNC=" + strconv.FormatBool(o.Sync), "SUP_ROLE=" + role})
+	x.Env = keeper.MergeEnv(x.Env, []string{
+		"SUP_PRIMARY_IP=" + d.PrimaryIP, "SUP_PRIMARY_PORT=" + port, "SUP_SYNC=" + strconv.FormatBool(o.Sync), "SUP_ROLE=" + role,
+		"SUP_INITIALIZE=" + strconv.FormatBool(d.Initialize), // r may be older than the election
+	})
 	return commandRun{
 		what: "the " + string(name) + " command", log: spec.ReplicationLog, reason: spec.ReasonReplicationFailed, attempt: 1,
 		secret: secretProcess(t, main.Name), volumes: hr.Part.VolumesWritten(main),

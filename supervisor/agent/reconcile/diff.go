@@ -283,7 +283,7 @@ func maintain(p Part, f Facts) []Step {
 				steps = append(steps, Step{Do: DoUpdate, Process: name})
 			}
 		}
-		aboutToStop := p.Set != nil && p.Set.Deleting && p.Set.Spec.PodManagementPolicy == spec.Parallel
+		aboutToStop := p.Set != nil && p.Set.Deleting && p.Set.Spec.PodManagementPolicy == spec.Parallel && p.Cluster.Frozen == nil
 		if f.Stale && !aboutToStop {
 			steps = append(steps, Step{Do: DoRefresh, Epoch: p.Member.Epoch})
 		}

@@ -5,8 +5,7 @@ import (
 	"time"
 )
 
-// recentFor is how long a reading of the host serves further starts. It is shorter than the check for an address
-// conflict, which follows each reading.
+// recentFor is how long a reading of the host serves further starts. Run repairs whatever changes in that time.
 const recentFor = 100 * time.Millisecond
 
 // recent lets members that start in a burst share a reading of the host. Reading it for each would make the cost of a
