@@ -216,8 +216,17 @@ func (c *changing) leave(good uint64) error {
 	if c.rand.IntN(2) == 0 {
 		return c.good()
 	}
-	err := waitFor(waittest.Patience, func() error { // the daemon that is asked may be away
+	bad, err := c.revision()
+	if err != nil {
+		return err
+	}
+	err = waitFor(waittest.Patience, func() error { // the daemon that is asked may be away
 		_, _, err := c.api.UndoRollout(c.t.Context(), spec.DefaultNS, c.name, client.UndoRequest{ToRevision: good}, client.WriteOptions{})
+		if err != nil { // an undo whose response was lost has given the revision a new number
+			if now, nowErr := c.revision(); nowErr == nil && now > bad {
+				return nil
+			}
+		}
 		return err
 	})
 	return errors.Join(err, c.well())
