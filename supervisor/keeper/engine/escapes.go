@@ -134,6 +134,7 @@ type targetEntry struct {
 func (l *lease) targets() (entries []targetEntry) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	entries = make([]targetEntry, 0, len(l.fences)+len(l.runs))
 	for p, f := range l.fences {
 		entries = append(entries, targetEntry{p.key.String(), &f.Target, f.Target, true})
 	}
