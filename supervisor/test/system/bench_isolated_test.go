@@ -1,13 +1,17 @@
 package system
 
 import (
+	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"path/filepath"
 	"strconv"
 	"testing"
 	"time"
+
+	"golang.org/x/sync/errgroup"
 
 	"supd/supervisor/client"
 	"supd/supervisor/spec"
@@ -58,16 +62,8 @@ func BenchmarkNodeLost(b *testing.B) {
 		gone := l.leader(b)%3 + 1 // not the leader
 		watcher := l.hosts[gone%3]
 		waittest.Until(b, "the host is well to all", func() error { return l.nodeIs(b, watcher, gone, spec.NodeReady) })
-		began := time.Now()
-		if err := l.hosts[gone-1].powerOff(); err != nil {
-			b.Fatal(err)
-		}
-		seen := func(phase string) time.Duration {
-			waittest.Until(b, phase, func() error { return l.nodeIs(b, watcher, gone, phase) })
-			return time.Since(began)
-		}
-		suspect = append(suspect, seen(spec.NodeSuspect))
-		lost = append(lost, seen(spec.NodeLost))
+		toSuspect, toLost := timeLoss(b, watcher, l.hosts[gone-1])
+		suspect, lost = append(suspect, toSuspect), append(lost, toLost)
 		if err := l.hosts[gone-1].boot(time.Minute); err != nil {
 			b.Fatal(err)
 		}
@@ -75,6 +71,48 @@ func BenchmarkNodeLost(b *testing.B) {
 	}
 	benchtest.Compare(b, "Time from power failure until the node is Suspect", "s", seconds(suspect))
 	benchtest.Compare(b, fmt.Sprintf("Time from power failure until the node is Lost (%s lease)", chaosLease), "s", seconds(lost))
+}
+
+// timeLoss cuts a host's power and returns how long the watcher takes to report it as Suspect and as Lost. It uses a watch,
+// because each list of nodes waits for the silent voter and would round the times up.
+func timeLoss(b *testing.B, watcher, gone *host) (suspect, lost time.Duration) {
+	b.Helper()
+	ctx, cancel := context.WithTimeout(b.Context(), waittest.Patience)
+	defer cancel()
+	w, err := watcher.api().Watch(ctx, client.Nodes, gone.name, 0, client.ReadOptions{})
+	if err != nil {
+		b.Fatal(err)
+	}
+	defer w.Close()
+	var off errgroup.Group
+	began := time.Now()
+	off.Go(gone.powerOff) // also waits for the kernel to clean up
+	for lost == 0 {
+		ev, err := w.Next()
+		if err != nil {
+			b.Fatal(err, off.Wait())
+		}
+		if ev.Type != client.WatchModified {
+			continue
+		}
+		var node spec.Node
+		if err := json.Unmarshal(ev.Object, &node); err != nil {
+			b.Fatal(err, off.Wait())
+		}
+		switch node.Status.State {
+		case spec.NodeSuspect:
+			suspect = cmp.Or(suspect, time.Since(began))
+		case spec.NodeLost:
+			lost = time.Since(began)
+		}
+	}
+	if err := off.Wait(); err != nil {
+		b.Fatal(err)
+	}
+	if suspect == 0 {
+		b.Fatalf("%s became Lost without being reported as Suspect", gone.name)
+	}
+	return suspect, lost
 }
 
 // startRoom gives three hosts power and waits for their cluster.
@@ -128,8 +166,7 @@ func (l *lab) nodeIs(b *testing.B, seenBy *host, n int, phase string) error {
 		return err
 	}
 	for _, node := range nodes {
-		past := phase == spec.NodeSuspect && node.Status.State == spec.NodeLost // too busy to see it in between
-		if node.Metadata.Name == l.hosts[n-1].name && node.Status.State != phase && !past {
+		if node.Metadata.Name == l.hosts[n-1].name && node.Status.State != phase {
 			return fmt.Errorf("%s is %s", node.Metadata.Name, node.Status.State)
 		}
 	}
