@@ -69,11 +69,11 @@ test-databases: ## test the databases in configs/examples with Debian's packages
 	@$(LONG) -parallel 2 -run '^TestEndToEnd$$/^database$$' ./cmd/supctl
 
 test-examples: ## test the replication commands, and the steps in the guides to failover and the examples' READMEs (root)
-	@$(LONG) -parallel 3 -run '^TestReplicationCommands$$' ./configs/programs
+	@$(LONG) -parallel 3 -run '^TestLongReplicationCommands$$' ./configs/programs
 	@$(LONG) -parallel 2 -run '^TestEndToEnd$$/^examples$$' ./cmd/supctl
 
 test-failover: ## run PostgreSQL with failover through two minutes of faults (root, debootstrap)
-	@$(LONG) -run '^TestDatabases$$/^postgres-ha$$' $(SYSTEM)
+	@$(LONG) -run '^TestLabDatabases$$/^postgres-ha$$' $(SYSTEM)
 
 test-scripts:
 	@$(LONG) -parallel 4 -run '^TestEndToEnd$$/^(slow|linearizable)$$' ./cmd/supctl
@@ -86,10 +86,10 @@ test-hosts: ## test the units and the runbooks on hosts with systemd (root, debo
 
 test-inputs:
 	@$(LONG) -run '^Test(CostlyDefinitions|Demo)$$' ./cmd/supctl
-	@$(LONG) -run '^TestClientBuildsForMacOS$$' ./supervisor
+	@$(LONG) -run '^TestLongClientBuildsForMacOS$$' ./supervisor
 
 test-walks:
-	@SUPD_WALK_SEED=1 $(LONG) -run '^Test(Changes|Walk|WalkChanges|CrashMatrix|RollingUpgrade|Databases|AddressPool|Manual)$$' -skip '^TestDatabases$$/^postgres-ha$$' $(SYSTEM)
+	@SUPD_WALK_SEED=1 $(LONG) -run '^Test(Changes|Walk|WalkChanges|CrashMatrix|RollingUpgrade|Databases|AddressPool|Manual)$$' -skip '^TestLabDatabases$$/^postgres-ha$$' $(SYSTEM)
 
 test-releases: ## test the clients, API calls and examples of the released commits against this source (root, git history)
 	@$(LONG) -run '^TestReleased(Clients|Examples)$$' $(SYSTEM)
@@ -103,7 +103,7 @@ test-rest:
 
 # The build tag spares make test the compilation of the browser's driver.
 test-ui: ## test the web interface in a browser (chromium)
-	@$(LONG) -tags browser -run '^TestBrowser$$' ./supervisor/client/ui
+	@$(LONG) -tags browser -run '^TestLongUI$$' ./supervisor/client/ui
 
 test-monitoring: ## test configs/monitoring with Prometheus and rsyslog, firing and resolving each alert (root)
 	@$(LONG) -run '^Test(Prometheus|RsyslogFollowsRestarts)$$' ./supervisor ./supervisor/keeper/memberlog
@@ -122,16 +122,16 @@ test-chaos:
 	@SUPD_CHAOS_FOR=3m SUPD_CHAOS_SEED=1 SUPD_WALK_SEED=1 $(LONG) -run '^Test(Chaos|WalkHosts)$$' $(SYSTEM)
 
 test-sabotage: ## change firewalls, routes, users and packages under running members (root, debootstrap)
-	@$(LONG) -run '^TestSabotage$$' $(SYSTEM)
+	@$(LONG) -run '^TestLabSabotage$$' $(SYSTEM)
 
 chaos: ## inject faults into five hosts for CHAOS (1h), then run the random walks and the host sabotage for as long (root)
 	$(LONG) -run '^Test(ManyWalks|PlantedBugsAreFound)$$' ./supervisor/test/failoversim
-	SUPD_CHAOS_FOR=$(CHAOS) SUPD_CHAOS_CLOCKS=1 $(LONG) -run '^TestChaos$$' $(SYSTEM)
+	SUPD_CHAOS_FOR=$(CHAOS) SUPD_CHAOS_CLOCKS=1 $(LONG) -run '^TestLabChaos$$' $(SYSTEM)
 	SUPD_WALK_FOR=$(CHAOS) $(LONG) -run '^TestWalk(Hosts|Changes)?$$' $(SYSTEM)
-	SUPD_WALK_FOR=$(CHAOS) $(LONG) -run '^TestSabotage(Managed)?$$' $(SYSTEM)
+	SUPD_WALK_FOR=$(CHAOS) $(LONG) -run '^TestLabSabotage(Managed)?$$' $(SYSTEM)
 
 databases: ## run DATABASES (a,b or all) on three hosts through reboots, partitions and power cuts while clients write (root)
-	SUPD_DATABASES=$(DATABASES) $(LONG) -run '^TestDatabases$$' $(SYSTEM)
+	SUPD_DATABASES=$(DATABASES) $(LONG) -run '^TestLabDatabases$$' $(SYSTEM)
 	$(if $(filter all,$(DATABASES)),@$(MAKE) --no-print-directory test-examples)
 
 moves: ## move members of PostgreSQL and etcd MOVES times (100) while clients write, with one fault in each move (root, debootstrap)
@@ -146,7 +146,7 @@ lab: ## boot a cluster of three systemd hosts in network namespaces. LAB_VARIANT
 
 # STAGES selects stages, as in STAGES='install|sizes'.
 test-vm: ## test units, volume sizes, limits, shutdown and a power cut on Debian in QEMU (root, debootstrap, qemu-system-x86)
-	@$(LONG) -run '^TestVirtualMachine$$/($(STAGES))' ./cmd/supd-keeper
+	@$(LONG) -run '^TestLabVM$$/($(STAGES))' ./cmd/supd-keeper
 
 flakes: ## run the tests of PKGS (all) REPEAT times (20) under load, and list those that fail with their failure rates
 	@sh configs/flakes.sh $(PKGS)

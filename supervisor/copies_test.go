@@ -100,9 +100,9 @@ func threeVoters(t *testing.T, raftLog string, lifeEvery time.Duration) []*node 
 	return nodes
 }
 
-// TestRestoredNodeLosesNoWrite: node-2 acknowledges a write that node-3 misses, and is then restored from a backup. The
+// TestLongRestoredNodeLosesNoWrite: node-2 acknowledges a write that node-3 misses, and is then restored from a backup. The
 // two must not elect a leader.
-func TestRestoredNodeLosesNoWrite(t *testing.T) {
+func TestLongRestoredNodeLosesNoWrite(t *testing.T) {
 	waittest.Long(t)
 	t.Parallel()
 	for _, raftLog := range []string{"bolt", "wal"} {
@@ -157,9 +157,9 @@ func TestRestoredNodeLosesNoWrite(t *testing.T) {
 	}
 }
 
-// TestRollbackWithinOneStartIsFound: the snapshot of a disk is taken while supd runs, and supd is not restarted before the
+// TestLongRollbackWithinOneStartIsFound: the snapshot of a disk is taken while supd runs, and supd is not restarted before the
 // rollback.
-func TestRollbackWithinOneStartIsFound(t *testing.T) {
+func TestLongRollbackWithinOneStartIsFound(t *testing.T) {
 	waittest.Long(t)
 	t.Parallel()
 	nodes, backup := threeVoters(t, "bolt", 100*time.Millisecond), t.TempDir()
@@ -255,7 +255,7 @@ func lastIndex(t *testing.T, c configs.Daemon) uint64 {
 	return f.LastIndex
 }
 
-func TestCloneGetsNoLeaseWhileTheOriginalIsSilent(t *testing.T) {
+func TestLongCloneGetsNoLeaseWhileTheOriginalIsSilent(t *testing.T) {
 	waittest.Long(t)
 	t.Parallel()
 	nodes := together(t, 3)
@@ -282,7 +282,7 @@ func TestCloneGetsNoLeaseWhileTheOriginalIsSilent(t *testing.T) {
 	writeEverywhere(t, 1, back)
 }
 
-func TestAllHostsMoveAndAreConfirmed(t *testing.T) {
+func TestLongAllHostsMoveAndAreConfirmed(t *testing.T) {
 	waittest.Long(t)
 	t.Parallel()
 	nodes := together(t, 3)

@@ -26,9 +26,9 @@ func (c checkedPackages) Import(path string) (*types.Package, error) {
 	return c["vendor/"+path], nil // as the standard library imports golang.org/x
 }
 
-// TestClientBuildsForMacOS type-checks supctl with the files that a build for macOS selects. A real build would first have
+// TestLongClientBuildsForMacOS type-checks supctl with the files that a build for macOS selects. A real build would first have
 // to compile the standard library for that system, which takes minutes.
-func TestClientBuildsForMacOS(t *testing.T) {
+func TestLongClientBuildsForMacOS(t *testing.T) {
 	waittest.Long(t)
 	t.Parallel()
 	cmd := exec.CommandContext(t.Context(), "go", "list", "-deps", "-json=ImportPath,Dir,GoFiles", "supd/cmd/supctl")

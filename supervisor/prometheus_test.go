@@ -50,9 +50,9 @@ statefulset "exporter" {
   }
 }`
 
-// TestPrometheus has Prometheus scrape three daemons with the files of configs/monitoring, in which only addresses and
+// TestLongMonitoringWithPrometheus has Prometheus scrape three daemons with the files of configs/monitoring, in which only addresses and
 // durations are changed. Each alert is provoked, its command is run, and it ends when the fault is mended.
-func TestPrometheus(t *testing.T) {
+func TestLongMonitoringWithPrometheus(t *testing.T) {
 	waittest.Long(t)
 	program, err := exec.LookPath("prometheus")
 	if err != nil {

@@ -66,7 +66,7 @@ func recoverAlone(t *testing.T, n *node) (*node, recovery.Found) {
 	return n, f
 }
 
-func TestNodeThatNeverVotedRecoversTheCluster(t *testing.T) {
+func TestLongNodeThatNeverVotedRecoversTheCluster(t *testing.T) {
 	waittest.Long(t)
 	t.Parallel()
 	n, found := recoverAlone(t, lastOfTwo(t))
@@ -77,7 +77,7 @@ func TestNodeThatNeverVotedRecoversTheCluster(t *testing.T) {
 }
 
 // Earlier versions gave the secret to voters only.
-func TestClusterRecoveredWithoutItsSecretGetsANewOne(t *testing.T) {
+func TestLongClusterRecoveredWithoutItsSecretGetsANewOne(t *testing.T) {
 	waittest.Long(t)
 	t.Parallel()
 	n := lastOfTwo(t)
@@ -108,7 +108,7 @@ func TestClusterRecoveredWithoutItsSecretGetsANewOne(t *testing.T) {
 	joinByToken(t, start(t, n.cfg), "node-3")
 }
 
-func TestSecretOnOneDiskIsShown(t *testing.T) {
+func TestLongSecretOnOneDiskIsShown(t *testing.T) {
 	waittest.Long(t)
 	t.Parallel()
 	n := together(t, 1)[0]

@@ -108,7 +108,7 @@ func (n *node) savedSnapshot(t *testing.T) (path string, content []byte) {
 }
 
 // A known value is found only on the worker whose member uses it: not in a Raft directory, a snapshot, a log or a response.
-func TestASecretIsOnlyWhereItIsUsed(t *testing.T) {
+func TestLongASecretIsOnlyWhereItIsUsed(t *testing.T) {
 	waittest.Long(t)
 	t.Parallel()
 	log, err := os.Create(filepath.Join(t.TempDir(), "log"))
@@ -207,7 +207,7 @@ func TestASecretIsOnlyWhereItIsUsed(t *testing.T) {
 	search(next)
 }
 
-func TestSecretsSurviveRotationsAndRecoveries(t *testing.T) {
+func TestLongSecretsSurviveRotationsAndRecoveries(t *testing.T) {
 	waittest.Long(t)
 	t.Parallel()
 	// A leader reports a write of the same value as unchanged only if it can decrypt the stored one.

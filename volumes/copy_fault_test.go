@@ -257,7 +257,7 @@ func init() {
 	operations["cancel an interrupted first pass"] = op
 }
 
-// stepsDone reads the file that represents the Raft log in TestCopyPowerCut. It counts the steps that have finished.
+// stepsDone reads the file that represents the Raft log in TestLongCopyPowerCut. It counts the steps that have finished.
 // Each repetition of everyCopy has a new ordinal.
 func stepsDone(t *testing.T, dir string) (done int) {
 	t.Helper()
@@ -283,9 +283,9 @@ func TestCopyPowerChild(t *testing.T) {
 	}
 }
 
-// TestCopyPowerCut: after a cut at any point, each complete directory that was not released has its rows and its
+// TestLongCopyPowerCut: after a cut at any point, each complete directory that was not released has its rows and its
 // marks, and the interrupted step can be repeated.
-func TestCopyPowerCut(t *testing.T) {
+func TestLongCopyPowerCut(t *testing.T) {
 	waittest.Long(t)
 	t.Parallel()
 	powertest.Lives(t, powertest.Life{

@@ -199,11 +199,22 @@ func listed(t *testing.T, p *volumes.Pool) []volumes.Found {
 // it again and does the same once more.
 func TestCrashAnywhere(t *testing.T) {
 	t.Parallel()
+	crashAnywhere(t, false)
+}
+
+// TestLongCrashAnywhere covers the operations that make many changes.
+func TestLongCrashAnywhere(t *testing.T) {
+	waittest.Long(t)
+	t.Parallel()
+	crashAnywhere(t, true)
+}
+
+func crashAnywhere(t *testing.T, slow bool) {
 	for name, op := range operations {
+		if op.slow != slow {
+			continue
+		}
 		t.Run(name, func(t *testing.T) {
-			if op.slow {
-				waittest.Long(t)
-			}
 			t.Parallel()
 			sweep(t, op, func(at int64) *faults { return &faults{err: errCrash, crash: true, at: at} },
 				func(t *testing.T, err error) {

@@ -55,8 +55,8 @@ func TestImportPowerChild(t *testing.T) {
 	}
 }
 
-// TestImportPowerCut: after a cut at any point, a finished import stays finished, and any other can be finished.
-func TestImportPowerCut(t *testing.T) {
+// TestLongImportPowerCut: after a cut at any point, a finished import stays finished, and any other can be finished.
+func TestLongImportPowerCut(t *testing.T) {
 	waittest.Long(t)
 	t.Parallel()
 	powertest.Lives(t, powertest.Life{

@@ -19,9 +19,9 @@ import (
 // mostMemory is what a MiB of definitions may take in supctl or in the daemon, in KiB.
 const mostMemory = 200 << 10
 
-// TestCostlyDefinitions checks that every definition is accepted or refused in bounded memory. It prints the processor
+// TestLongCostlyDefinitions checks that every definition is accepted or refused in bounded memory. It prints the processor
 // time of each, which depends on the machine and is not judged.
-func TestCostlyDefinitions(t *testing.T) {
+func TestLongCostlyDefinitions(t *testing.T) {
 	waittest.Long(t)
 	bin := build(t)
 	for status, definitions := range map[int]map[string]string{0: largeDefinitions(), 2: costlyDefinitions()} {

@@ -12,8 +12,8 @@ import (
 	"supd/supervisor/test/waittest"
 )
 
-// TestDemo runs the demo with a supctl that records its calls, and compares those with the commands that the demo prints.
-func TestDemo(t *testing.T) {
+// TestLongDemo runs the demo with a supctl that records its calls, and compares those with the commands that the demo prints.
+func TestLongDemo(t *testing.T) {
 	waittest.Long(t)
 	bin, root := build(t), workRoot(t)
 	calls, supctl := filepath.Join(root, "calls"), filepath.Join(bin, "supctl")

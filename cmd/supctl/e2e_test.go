@@ -35,14 +35,46 @@ const (
 	poll         = 50 * time.Millisecond
 )
 
-// TestEndToEnd runs the real binaries through the scripts in testdata, and with clients that write while leaders are killed.
-// make test runs the scripts in testdata/script, make test-examples those in testdata/examples, and make test-long the rest.
+// TestEndToEnd runs the real binaries through the scripts in testdata/script.
 func TestEndToEnd(t *testing.T) {
 	if testing.Short() {
 		t.Skip("end-to-end tests take minutes: skipped by -short")
 	}
-	bin := build(t)
-	root := workRoot(t)
+	runScripts(t, "script", build(t), workRoot(t))
+}
+
+// TestLongEndToEnd runs the scripts in testdata/slow, and clients that write while leaders are killed.
+func TestLongEndToEnd(t *testing.T) {
+	waittest.Long(t)
+	bin, root := build(t), workRoot(t)
+	runScripts(t, "slow", bin, root)
+	t.Run("linearizable", func(t *testing.T) {
+		t.Parallel()
+		linearizable(t, bin, root)
+	})
+}
+
+// TestLongKubernetes runs the scenarios of Kubernetes' own StatefulSet tests.
+func TestLongKubernetes(t *testing.T) {
+	waittest.Long(t)
+	runScripts(t, "kubernetes", build(t), workRoot(t))
+}
+
+// TestLongDatabaseScripts runs the scripts that start real databases.
+func TestLongDatabaseScripts(t *testing.T) {
+	waittest.Long(t)
+	runScripts(t, "database", build(t), workRoot(t))
+}
+
+// TestSoakExamples follows the guides to failover and the examples' READMEs.
+func TestSoakExamples(t *testing.T) {
+	waittest.Long(t)
+	runScripts(t, "examples", build(t), workRoot(t))
+}
+
+// runScripts runs the scripts in testdata/dir as a parallel subtest.
+func runScripts(t *testing.T, dir, bin, root string) {
+	t.Helper()
 	examples := filepath.Join(root, "examples")
 	labtest.Examples(t, "../../configs/examples", examples)
 	backup := strings.Join(manualtest.Commands(t, "../../configs/docs/guides/production.md", "Backups"), "\n")
@@ -55,19 +87,10 @@ func TestEndToEnd(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, dir := range []string{"script", "slow", "kubernetes", "database", "examples"} {
-		t.Run(dir, func(t *testing.T) {
-			if dir != "script" {
-				waittest.Long(t)
-			}
-			t.Parallel()
-			testscript.Run(t, scripts("testdata/"+dir, root, bin, examples, manifests))
-		})
-	}
-	t.Run("linearizable", func(t *testing.T) {
-		waittest.Long(t)
+
+	t.Run(dir, func(t *testing.T) {
 		t.Parallel()
-		linearizable(t, bin, root)
+		testscript.Run(t, scripts("testdata/"+dir, root, bin, examples, manifests))
 	})
 }
 

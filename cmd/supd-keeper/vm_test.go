@@ -40,8 +40,8 @@ func (m *machine) through(t *testing.T, parts []part) {
 	}
 }
 
-// TestHost installs supd on a host as the manual says and does to it what happens to hosts.
-func TestHost(t *testing.T) {
+// TestLabHost installs supd on a host as the manual says and does to it what happens to hosts.
+func TestLabHost(t *testing.T) {
 	waittest.Long(t)
 	m := &machine{computer: newLabHost(t)}
 	m.through(t, []part{
@@ -56,8 +56,8 @@ func TestHost(t *testing.T) {
 	})
 }
 
-// TestVirtualMachine shows what takes a kernel of its own: project quotas, limits, and a disk whose power is cut.
-func TestVirtualMachine(t *testing.T) {
+// TestLabVM shows what takes a kernel of its own: project quotas, limits, and a disk whose power is cut.
+func TestLabVM(t *testing.T) {
 	needMachine(t)
 	q := newQEMU(t)
 	t.Cleanup(func() { q.keepLogs(t) })

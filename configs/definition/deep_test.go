@@ -25,7 +25,7 @@ func TestDeepFiles(t *testing.T) {
 }
 
 // A long file is parsed in parts. Wherever a part ends, all blocks are read, with their lines.
-func TestLongFilesAreReadWhole(t *testing.T) {
+func TestLargeFilesAreReadWhole(t *testing.T) {
 	t.Parallel()
 	const block = "/* not a block:\n}\n}\nservice \"x\" {}\n*/\nprogram \"p%d\" {\n  command = [<<E\n}\n${member.name}\nE\n  ] /* }\n*/\n} # end\n"
 	var src strings.Builder

@@ -49,8 +49,19 @@ func start(t *testing.T, script, commands string) (out, refusal string, code int
 	return strings.ReplaceAll(out, dir, "$D"), strings.ReplaceAll(string(text), dir, "$D"), code
 }
 
+// All Programs share the code that the cases of Redis test.
 func TestServerDoesNotStartOutsideItsVolume(t *testing.T) {
 	t.Parallel()
+	checkDataGuard(t, func(script string) bool { return script == "redis" })
+}
+
+func TestLongServerDoesNotStartOutsideItsVolume(t *testing.T) {
+	waittest.Long(t)
+	t.Parallel()
+	checkDataGuard(t, func(script string) bool { return script != "redis" })
+}
+
+func checkDataGuard(t *testing.T, selected func(script string) bool) {
 	const (
 		postgres = `dir=$(dirname /usr/lib/postgresql/*/bin/postgres | tail -1); export PGDATA=$PWD; `
 		mariadb  = `mariadbd=(/usr/sbin/mariadbd --defaults-file=$PWD/my.cnf); printf '%s\n' '[mysqld]' datadir=$PWD >my.cnf; `
@@ -118,10 +129,10 @@ func TestServerDoesNotStartOutsideItsVolume(t *testing.T) {
 		"mariadb":     {"mariadb", mariadb + `echo log-bin >>my.cnf; guard check_data`, ""},
 		"mariadb log": {"mariadb", mariadb + `echo innodb_log_group_home_dir=../redo >>my.cnf; guard check_data`, "$D/own/redo,"},
 	} {
+		if !selected(c.script) {
+			continue
+		}
 		t.Run(name, func(t *testing.T) {
-			if c.script != "redis" { // all Programs share what the cases of Redis test
-				waittest.Long(t)
-			}
 			t.Parallel()
 			if found, err := filepath.Glob(needs[c.script]); needs[c.script] != "" && (err != nil || found == nil) {
 				t.Skipf("%s is not installed", c.script)

@@ -55,9 +55,9 @@ func TestOnlySetsWithFailoverGetReplication(t *testing.T) {
 // escaped matches what spec.EscapeTemplate writes, and captures the original text.
 var escaped = regexp.MustCompile(`\$(\$\{)|%(%\{)|\$\{"([$%]+)"\}`)
 
-// TestReplicationCommands runs the scripts of a set with failover against the installed servers. testdata/replication.sh
+// TestLongReplicationCommands runs the scripts of a set with failover against the installed servers. testdata/replication.sh
 // has the steps.
-func TestReplicationCommands(t *testing.T) {
+func TestLongReplicationCommands(t *testing.T) {
 	waittest.Long(t)
 	t.Parallel()
 	for image, server := range map[string]string{

@@ -106,6 +106,17 @@ spec:
 
 func TestRows(t *testing.T) {
 	t.Parallel()
+	checkRows(t, func(c *rowCase) bool { return c.needs == "" })
+}
+
+// TestLongRows runs the scripts that start a server.
+func TestLongRows(t *testing.T) {
+	waittest.Long(t)
+	t.Parallel()
+	checkRows(t, func(c *rowCase) bool { return c.needs != "" })
+}
+
+func checkRows(t *testing.T, runsScript func(*rowCase) bool) {
 	tables := map[string][]programs.Row{"all": programs.CommonRows()}
 	for _, b := range programs.All() {
 		tables[b.Name()] = b.Rows()
@@ -137,7 +148,7 @@ func TestRows(t *testing.T) {
 				set := c.set(t)
 				checkProblems(t, &set.Spec, row, always)
 				checkTemplate(t, &set.Spec, c, row)
-				if c.check != "" && !sharesScript {
+				if c.check != "" && !sharesScript && runsScript(c) {
 					t.Run("script", func(t *testing.T) { runCheck(t, set.Spec.Processes[0].Exec, c) })
 				}
 			})
@@ -196,7 +207,6 @@ func checkTemplate(t *testing.T, set *spec.StatefulSetSpec, c *rowCase, row prog
 func runCheck(t *testing.T, e spec.Exec, c *rowCase) {
 	t.Helper()
 	if c.needs != "" {
-		waittest.Long(t)
 		if found, err := filepath.Glob(c.needs); err != nil || found == nil {
 			t.Skipf("%s is not installed", c.needs)
 		}

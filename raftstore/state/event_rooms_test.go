@@ -95,7 +95,7 @@ func TestEventsShareOneRoomBesideAnOlderNode(t *testing.T) {
 	}
 }
 
-func TestAllRoomsTogetherAreBounded(t *testing.T) {
+func TestLongAllRoomsTogetherAreBounded(t *testing.T) {
 	waittest.Long(t)
 	t.Parallel()
 	v := flood(t, current(t), "blog", 3)

@@ -38,8 +38,8 @@ func open(t *testing.T, addr string, o client.Options) *client.Client {
 	return c
 }
 
-// TestLongSocketPath reaches a socket whose path is longer than an address may be.
-func TestLongSocketPath(t *testing.T) {
+// TestSocketPathMayBeLong reaches a socket whose path is longer than an address may be.
+func TestSocketPathMayBeLong(t *testing.T) {
 	t.Parallel()
 	dir := filepath.Join(t.TempDir(), strings.Repeat("d", 100), strings.Repeat("e", 100))
 	if err := os.MkdirAll(dir, 0o755); err != nil {

@@ -126,7 +126,7 @@ func TestATeamsObjectsAreBounded(t *testing.T) {
 	g.taken(g.applyServices(g.admin, "default", 2100))
 }
 
-func TestATeamsBytesAreBounded(t *testing.T) {
+func TestLongATeamsBytesAreBounded(t *testing.T) {
 	waittest.Long(t)
 	t.Parallel()
 	g := newTeams(t)

@@ -56,7 +56,7 @@ func onlyProblem(t *testing.T, c *client.Client, severity, reason string) client
 	return got.Items[0]
 }
 
-func TestLongMoveIsNeitherAnErrorNorAStall(t *testing.T) {
+func TestSlowMoveIsNeitherAnErrorNorAStall(t *testing.T) {
 	t.Parallel()
 	n, c := movable(t)
 	moveWeb2(t, c, client.MoveRequest{MoveLimits: client.MoveLimits{MaxDowntime: spec.Duration(3 * time.Hour)}})

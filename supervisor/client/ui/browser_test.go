@@ -15,8 +15,8 @@ import (
 	"supd/supervisor/test/servertest"
 )
 
-// TestBrowser has one tab open at a time, since only one can have the focus.
-func TestBrowser(t *testing.T) {
+// TestLongUI has one tab open at a time, since only one can have the focus.
+func TestLongUI(t *testing.T) {
 	b := chromium(t)
 	t.Run("pages", func(t *testing.T) { visit(t, b, serveCluster(t, servertest.Story()), eachPage) })
 	t.Run("markup", func(t *testing.T) { visit(t, b, serve(t, simulated(3, 2, markup, markup), time.Now), markupStaysText) })

@@ -341,7 +341,7 @@ func TestOneKeeperPerDirectory(t *testing.T) {
 	}
 }
 
-func TestLongSocketPath(t *testing.T) {
+func TestSocketPathMayBeLong(t *testing.T) {
 	t.Parallel()
 	dir := filepath.Join(t.TempDir(), strings.Repeat("d", 120))
 	r := &fixture{t: t, dir: dir, logs: t.TempDir(), out: new(bytes.Buffer), Client: keeper.Dial(filepath.Join(dir, "keeper.sock"))}

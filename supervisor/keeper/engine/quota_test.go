@@ -8,7 +8,7 @@ import (
 	"supd/supervisor/sys/quota"
 )
 
-// Valid requests need a kernel with quotas, so TestVirtualMachine covers them.
+// Valid requests need a kernel with quotas, so TestLabVM covers them.
 func TestInvalidQuotasAreRefused(t *testing.T) {
 	t.Parallel()
 	for _, q := range []*keeper.Quota{nil, {}, {Project: quota.FirstID - 1}, {Project: quota.FirstID + quota.IDs}, {Project: quota.FirstID, Limit: new(int64(-1))}} {

@@ -56,7 +56,7 @@ func TestShippersFindThePresentLog(t *testing.T) {
 	}
 }
 
-func TestRsyslogFollowsRestarts(t *testing.T) {
+func TestLongMonitoringWithRsyslog(t *testing.T) {
 	waittest.Long(t)
 	if _, err := exec.LookPath("rsyslogd"); err != nil {
 		t.Skip("needs the package rsyslog")

@@ -12,9 +12,9 @@ import (
 	"supd/supervisor/test/waittest"
 )
 
-// TestFirewallVerdicts loads rules with the real programs. It compares each verdict with a real connection, and runs
+// TestLongFirewallVerdicts loads rules with the real programs. It compares each verdict with a real connection, and runs
 // the command that a fault recommends.
-func TestFirewallVerdicts(t *testing.T) {
+func TestLongFirewallVerdicts(t *testing.T) {
 	waittest.Long(t)
 	t.Parallel()
 	nft := func(hook, policy, rules, rest string) string {

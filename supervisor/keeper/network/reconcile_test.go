@@ -120,7 +120,7 @@ func sabotaged(t *testing.T, p pace) (h *testHost, members []testMember, awaitRe
 	}
 }
 
-func TestEventsLeadToRepairs(t *testing.T) {
+func TestLongEventsLeadToRepairs(t *testing.T) {
 	waittest.Long(t)
 	t.Parallel()
 	h, members, awaitRestored := sabotaged(t, byEvents())

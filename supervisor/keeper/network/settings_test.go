@@ -39,7 +39,7 @@ func TestOnlyLinksWithIPv6AddressesHaveIPv6(t *testing.T) {
 }
 
 // The value is longer than the first buffer.
-func TestLongSettingsAreReadWhole(t *testing.T) {
+func TestLargeSettingsAreReadWhole(t *testing.T) {
 	t.Parallel()
 	const name = "ipv4/ip_local_reserved_ports"
 	n := newLAN(t)

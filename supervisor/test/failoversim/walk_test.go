@@ -211,13 +211,13 @@ func TestWalks(t *testing.T) {
 	checkWalks(t, 0, 16)
 }
 
-func TestManyWalks(t *testing.T) {
+func TestSoakManyWalks(t *testing.T) {
 	waittest.Long(t)
 	t.Parallel()
 	checkWalks(t, 16, 400)
 }
 
-func TestPlantedBugsAreFound(t *testing.T) {
+func TestSoakSimulationFindsPlants(t *testing.T) {
 	waittest.Long(t)
 	t.Parallel()
 	for _, b := range bugs {

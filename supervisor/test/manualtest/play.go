@@ -11,7 +11,7 @@ import (
 	"testing"
 )
 
-// Play says how the blocks of a page are run. It is the file testdata/PAGE.play, which TestManual in package system performs
+// Play says how the blocks of a page are run. It is the file testdata/PAGE.play, which TestLabManual in package system performs
 // as root on the first of three hosts. There the set web runs, and its definition is ./web.hcl.
 //
 // Below "## HEADING", each block of that section has one of these lines, in the page's order:

@@ -15,13 +15,15 @@ import (
 
 	"supd/netid/dns"
 	"supd/raftstore/state"
+	"supd/supervisor/test/waittest"
 )
 
 var seedFlag = flag.Uint64("seed", 0, "walk this seed only")
 
 const (
-	walkSteps    = 240
-	defaultSeeds = 200
+	walkSteps  = 240
+	quickSeeds = 20
+	longSeeds  = 200 // enough to reach every command
 )
 
 // real is the machine as it ships, with the answers of its DNS server.
@@ -42,13 +44,23 @@ func real() Machine {
 // TestWalk checks the properties of random walks. SUPD_SIM_SEEDS sets how many.
 func TestWalk(t *testing.T) {
 	t.Parallel()
+	walkSeeds(t, quickSeeds)
+}
+
+// TestLongSimulation also checks that the walks reach every command.
+func TestLongSimulation(t *testing.T) {
+	waittest.Long(t)
+	t.Parallel()
+	walkSeeds(t, longSeeds)
+}
+
+func walkSeeds(t *testing.T, seeds int) {
 	if *seedFlag != 0 {
 		if v := worldOf(t, *seedFlag).Walk(walkSteps); v != nil {
 			t.Fatal(v)
 		}
 		return
 	}
-	seeds := defaultSeeds
 	if s := os.Getenv("SUPD_SIM_SEEDS"); s != "" {
 		n, err := strconv.Atoi(s)
 		if err != nil {
@@ -76,7 +88,7 @@ func TestWalk(t *testing.T) {
 		})
 	}
 	wg.Wait()
-	if seeds < defaultSeeds {
+	if seeds < longSeeds {
 		return
 	}
 	for _, k := range slices.Sorted(maps.Keys(reached)) {

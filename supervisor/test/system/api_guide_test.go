@@ -12,8 +12,8 @@ import (
 	"supd/supervisor/test/waittest"
 )
 
-// TestAPIGuide runs all blocks of the guide in one shell, against a daemon's TLS address.
-func TestAPIGuide(t *testing.T) {
+// TestLongAPIGuide runs all blocks of the guide in one shell, against a daemon's TLS address.
+func TestLongAPIGuide(t *testing.T) {
 	waittest.Long(t)
 	for _, program := range []string{"curl", "python3"} {
 		if _, err := exec.LookPath(program); err != nil {

@@ -18,9 +18,9 @@ import (
 	"supd/supervisor/test/waittest"
 )
 
-// TestChanges changes every field of a definition on a set of three that runs, and sees by /proc alone whether that did what the
+// TestLongChanges changes every field of a definition on a set of three that runs, and sees by /proc alone whether that did what the
 // plan had said: which members were restarted, in which order, and that never more than one was away.
-func TestChanges(t *testing.T) {
+func TestLongChanges(t *testing.T) {
 	waittest.Long(t)
 	if os.Geteuid() != 0 {
 		t.Skip("NOT TESTED: a change of every field: not root")

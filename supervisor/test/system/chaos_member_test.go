@@ -18,7 +18,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// The members of TestChaos are this test binary. Each process of one has in its arguments, for anybody to see, whose it is
+// The members of TestLabChaos are this test binary. Each process of one has in its arguments, for anybody to see, whose it is
 // and of which life: chaosMark, the member's word (LAB/SET-ORDINAL), its role and the pid of the life's main process.
 const chaosMark = "supd-chaos"
 
@@ -45,7 +45,7 @@ type lifeRecord struct {
 
 const beatLen = 20
 
-// How members of TestChaos stop.
+// How members of TestLabChaos stop.
 const (
 	stopsAtOnce = "prompt"
 	stopsSlowly = "slow"

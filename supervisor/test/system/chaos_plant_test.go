@@ -1,6 +1,7 @@
 package system
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -10,19 +11,21 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"supd/supervisor/test/waittest"
 )
 
-// plant is a mistake put into the daemons on purpose, to see that TestChaos finds it.
+// plant is a mistake put into the daemons on purpose, to see that TestLabChaos finds it.
 type plant struct {
 	name  string
 	edits []edit
-	want  string // what TestChaos must say
+	want  string // what TestLabChaos must say
 }
 
 // edit changes a file of this module for one build, by an overlay.
 type edit struct{ file, old, new string }
 
-// plants are the mistakes. TestChaosFindsPlants tries those named by SUPD_CHAOS_PLANT, or all of them.
+// plants are the mistakes. TestSoakChaosFindsPlants tries those named by SUPD_CHAOS_PLANT, or all of them.
 var plants = []plant{
 	{
 		name:  "the keeper looks away when the lease ends",
@@ -86,7 +89,7 @@ var plants = []plant{
 	{name: "one of two directories is adopted", edits: adoptionTakesOne, want: "does not have its old directories"},
 }
 
-// These mistakes are planted for TestWalk too.
+// These mistakes are planted for TestLongWalk too.
 var (
 	pendingStopSuspendsRepair = []edit{{"supervisor/core/plan/make.go", "case s.Stopped != nil && !p.v.RepairsDespiteStop(s):", "case s.Stopped != nil:"}}
 	undeleteForgetsStop       = []edit{{"supervisor/core/plan/remove.go", "KeepStop: m.Stopped != nil &&", "KeepStop: false &&"}}
@@ -103,13 +106,11 @@ func TestChaosPlantsFit(t *testing.T) {
 	}
 }
 
-// TestChaosFindsPlants builds daemons with one mistake after the other and expects TestChaos to fail for it. A mistake
+// TestSoakChaosFindsPlants builds daemons with one mistake after the other and expects TestLabChaos to fail for it. A mistake
 // may need luck to show: it has several runs, each with a seed of its own.
-func TestChaosFindsPlants(t *testing.T) {
-	which := os.Getenv("SUPD_CHAOS_PLANT")
-	if which == "" {
-		t.Skip("takes many minutes; SUPD_CHAOS_PLANT=all, or the name of one, runs it")
-	}
+func TestSoakChaosFindsPlants(t *testing.T) {
+	waittest.Long(t)
+	which := cmp.Or(os.Getenv("SUPD_CHAOS_PLANT"), "all")
 	if why := chaosSkip(); why != "" {
 		t.Skip("NOT run: " + why)
 	}
@@ -126,8 +127,8 @@ func TestChaosFindsPlants(t *testing.T) {
 				t.Fatal(err)
 			}
 			for range 5 {
-				c := exec.Command("/proc/self/exe", "-test.run=^TestChaos$", "-test.v", "-test.timeout=20m")
-				c.Env = append(os.Environ(), "SUPD_CHAOS_BIN="+bin, "SUPD_CHAOS_FOR=2m")
+				c := exec.Command("/proc/self/exe", "-test.run=^TestLabChaos$", "-test.v", "-test.timeout=20m")
+				c.Env = append(os.Environ(), "SUPD_CHAOS_BIN="+bin, "SUPD_CHAOS_FOR=2m", "SUPD_TEST_LONG=1")
 				out, err := c.CombinedOutput()
 				if err != nil && strings.Contains(string(out), p.want) {
 					for line := range strings.Lines(string(out)) {
@@ -139,7 +140,7 @@ func TestChaosFindsPlants(t *testing.T) {
 				}
 				t.Logf("not found, wanted %q: %v: %s", p.want, err, out[max(0, len(out)-3000):])
 			}
-			t.Errorf("TestChaos does not find it")
+			t.Errorf("TestLabChaos does not find it")
 		})
 	}
 }

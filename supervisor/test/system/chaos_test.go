@@ -21,7 +21,7 @@ import (
 )
 
 const (
-	chaosLength  = time.Minute     // without SUPD_CHAOS_FOR
+	chaosLength  = 3 * time.Minute // without SUPD_CHAOS_FOR
 	chaosSettle  = 5 * time.Minute // afterwards, for all to be well; a busy machine takes long
 	chaosUsers   = 3
 	chaosWriters = 4
@@ -29,7 +29,7 @@ const (
 	registerTime = 20 * time.Second
 )
 
-// TestChaos runs a cluster of five hosts, each in namespaces of its own on this machine, and for SUPD_CHAOS_FOR (a minute)
+// TestLabChaos runs a cluster of five hosts, each in namespaces of its own on this machine, and for SUPD_CHAOS_FOR (three minutes)
 // cuts and heals links, kills, stops and restarts daemons and keepers, takes power, fills and breaks disks, clones hosts and
 // restores backups in place, while sets are scaled, rolled, deleted, their members moved and rebuilt, their directories
 // released, and some clients write conditionally. What is judged:
@@ -52,25 +52,13 @@ const (
 // allows it to; all hosts have one kernel, and so one process table.
 //
 // Mistakes put into the daemons on purpose are in chaos_plant_test.go: each must be found.
-func TestChaos(t *testing.T) {
+func TestLabChaos(t *testing.T) {
 	waittest.Long(t)
 	if why := chaosSkip(); why != "" {
-		t.Skip("TestChaos is NOT run: " + why)
+		t.Skip("TestLabChaos is NOT run: " + why)
 	}
-	length := chaosLength
-	if s := os.Getenv("SUPD_CHAOS_FOR"); s != "" {
-		var err error
-		if length, err = time.ParseDuration(s); err != nil {
-			t.Fatal(err)
-		}
-	}
-	seed := uint64(time.Now().UnixNano())
-	if s := os.Getenv("SUPD_CHAOS_SEED"); s != "" {
-		var err error
-		if seed, err = strconv.ParseUint(s, 10, 64); err != nil {
-			t.Fatal(err)
-		}
-	}
+	length := durationFrom(t, "SUPD_CHAOS_FOR", chaosLength)
+	seed := seedFrom(t, "SUPD_CHAOS_SEED", "SUPD_CHAOS_FOR", 1)
 	t.Parallel()
 	t.Logf("SUPD_CHAOS_SEED=%d SUPD_CHAOS_FOR=%s", seed, length)
 	bin, err := chaosDaemons(t)

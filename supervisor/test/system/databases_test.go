@@ -18,11 +18,11 @@ import (
 	"supd/supervisor/test/waittest"
 )
 
-// TestDatabases runs each database of testdata/hosts on three hosts with systemd, as its example's README says, while a client on
+// TestLabDatabases runs each database of testdata/hosts on three hosts with systemd, as its example's README says, while a client on
 // each host writes numbers. Whatever happens to the hosts and to the set, all that was acknowledged is read back from each member.
 // SUPD_DATABASES names them (a,b; all). Without it, redis and postgres-ha go through the brief cells. The examples with failover have
 // their own cells (see failoverCells).
-func TestDatabases(t *testing.T) {
+func TestLabDatabases(t *testing.T) {
 	waittest.Long(t)
 	files, err := filepath.Glob("testdata/hosts/*.sh")
 	if err != nil {
@@ -59,7 +59,7 @@ func TestDatabases(t *testing.T) {
 }
 
 // useDatabaseImage gives the test's hosts the packages of the databases. The lab builds one image for each list of packages,
-// so the list always includes what TestMoves and BenchmarkMove need.
+// so the list always includes what TestLabMoves and BenchmarkMove need.
 func useDatabaseImage(t testing.TB, databases ...*database) {
 	packages := []string{"etcd-client", "etcd-server", "openssh-server", "openssl", "postgresql", "redis-server"}
 	for _, d := range databases {
@@ -150,7 +150,7 @@ func (d *database) stopWriters() {
 	}
 }
 
-// readme returns the indented commands of the example's README. TestEndToEnd runs its fenced blocks.
+// readme returns the indented commands of the example's README. TestSoakExamples runs its fenced blocks.
 func (d *database) readme() (commands []string) {
 	b, err := os.ReadFile(filepath.Join("../../../configs/examples", filepath.Dir(d.example), "README.md"))
 	if err != nil {

@@ -7,7 +7,7 @@ import (
 	"supd/supervisor/test/manualtest"
 )
 
-// The cells of TestDatabases that follow trust.md.
+// The cells of TestLabDatabases that follow trust.md.
 
 // byManual types the commands of a section of trust.md on the first host, and returns the last one's output.
 func (d *database) byManual(heading string) (out string) {

@@ -11,9 +11,9 @@ import (
 	"supd/supervisor/test/waittest"
 )
 
-// TestAddressPool has members with addresses of their own on h1 and h2, and calls them from h3. What it believes comes
+// TestLabAddressPool has members with addresses of their own on h1 and h2, and calls them from h3. What it believes comes
 // from their answers and from the hosts' kernels.
-func TestAddressPool(t *testing.T) {
+func TestLabAddressPool(t *testing.T) {
 	waittest.Long(t)
 	h := &manualHosts{t: t, lab: labtest.New(t, "addresses of a pool")}
 	set, err := os.ReadFile("testdata/hosts/pool.hcl")

@@ -23,9 +23,9 @@ type importHost struct {
 	config string // the node's configuration file
 }
 
-// TestImportGuide follows the guide with Debian's PostgreSQL and MariaDB. Each is refused while it runs, and has its rows
+// TestLongImportGuide follows the guide with Debian's PostgreSQL and MariaDB. Each is refused while it runs, and has its rows
 // afterwards.
-func TestImportGuide(t *testing.T) {
+func TestLongImportGuide(t *testing.T) {
 	waittest.Long(t)
 	t.Parallel()
 	if os.Geteuid() != 0 {

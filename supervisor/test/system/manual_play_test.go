@@ -14,9 +14,9 @@ import (
 	"supd/supervisor/test/waittest"
 )
 
-// TestManual runs the manual's commands and definitions on one cluster of three hosts, as each page's manualtest.Play
-// says. A page also runs alone: -run 'TestManual$/rollouts'.
-func TestManual(t *testing.T) {
+// TestLabManual runs the manual's commands and definitions on one cluster of three hosts, as each page's manualtest.Play
+// says. A page also runs alone: -run 'TestLabManual$/rollouts'.
+func TestLabManual(t *testing.T) {
 	waittest.Long(t)
 	lab := labtest.New(t, "the manual's commands and definitions")
 	lab.Lend("curl", "dig", "redis-server", "redis-cli")

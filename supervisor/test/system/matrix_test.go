@@ -21,10 +21,10 @@ import (
 	"supd/supervisor/test/waittest"
 )
 
-// TestCrashMatrix strikes members, supd and the keeper in every combination, in every way and at every moment of five
+// TestLongCrashMatrix strikes members, supd and the keeper in every combination, in every way and at every moment of five
 // kinds of members' lives. An outside observer judges: never two lives of one member at once, none lost, no line of a log
 // lost or torn, and members that were not struck themselves don't notice.
-func TestCrashMatrix(t *testing.T) {
+func TestLongCrashMatrix(t *testing.T) {
 	waittest.Long(t)
 	t.Parallel()
 	seed := uint64(time.Now().UnixNano())

@@ -28,7 +28,7 @@ func (p movePhase) reached(host, destination string) bool {
 	return p == inFirstPass || p == inDowntime && host == "" || host == destination
 }
 
-// faultyMove is one move of TestMoves and its fault.
+// faultyMove is one move of TestLabMoves and its fault.
 type faultyMove struct {
 	member   string
 	hop      int // chooses between the two other hosts

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -20,7 +19,7 @@ import (
 	"supd/supervisor/test/waittest"
 )
 
-// TestMoves moves members of the PostgreSQL and etcd examples between three systemd hosts, while a client on a fourth host
+// TestLabMoves moves members of the PostgreSQL and etcd examples between three systemd hosts, while a client on a fourth host
 // writes to them and to Redis. One fault interrupts each move. An observer that reads only /proc, the disks and the databases checks that:
 //
 //   - two copies of a member never run at the same time
@@ -30,16 +29,14 @@ import (
 //
 // The test then retires a host that runs members of all three sets. SUPD_MOVES is the number of moves (2), and SUPD_MOVES_SEED
 // repeats a schedule.
-func TestMoves(t *testing.T) {
+func TestLabMoves(t *testing.T) {
 	waittest.Long(t)
 	count, err := strconv.Atoi(cmp.Or(os.Getenv("SUPD_MOVES"), "2"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	seed, err := strconv.ParseUint(cmp.Or(os.Getenv("SUPD_MOVES_SEED"), fmt.Sprint(rand.Uint32())), 10, 64)
-	if err != nil {
-		t.Fatal(err)
-	}
+	// With the fixed seed, the primary's host loses power during the downtime, and a disk fills up during a first pass.
+	seed := seedFrom(t, "SUPD_MOVES_SEED", "SUPD_MOVES", 3657)
 	t.Logf("SUPD_MOVES_SEED=%d SUPD_MOVES=%d", seed, count)
 	l := newMoveLab(t)
 	defer goOn(t.Context(), l.watch.run)()
@@ -72,7 +69,7 @@ const (
 	fillPool   = `for size in 256M 16M 1M 64K 4K; do while fallocate -o "$(stat -c %s ` + poolFiller + ` || echo 0)" -l $size ` + poolFiller + `; do :; done; done`
 )
 
-// moveLab is the cluster of TestMoves. Members have addresses from a pool, so that they can share a host.
+// moveLab is the cluster of TestLabMoves. Members have addresses from a pool, so that they can share a host.
 type moveLab struct {
 	t     *testing.T
 	hosts *walkHosts

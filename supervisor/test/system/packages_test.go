@@ -42,10 +42,10 @@ statefulset "fenced" {
   process "main" { command = ["sleep", "infinity"] }
 }`
 
-// TestPackages has three hosts with a database under load go from make install to a package, and from that to the next: no process
+// TestLabPackages has three hosts with a database under load go from make install to a package, and from that to the next: no process
 // ends and no write fails. Then one host goes the whole way of a package, an rpm and the archive. SUPD_UPGRADE_FROM names a commit
 // whose make install is to be the first.
-func TestPackages(t *testing.T) {
+func TestLabPackages(t *testing.T) {
 	waittest.Long(t)
 	t.Setenv("LAB_PACKAGES", packageHosts)
 	h := &manualHosts{t: t, lab: labtest.New(t, "packages")}

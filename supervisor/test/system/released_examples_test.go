@@ -42,9 +42,9 @@ var quickExamples = map[string]string{
 	"mysql": "/usr/sbin/mariadbd", "postgres": "/usr/lib/postgresql",
 }
 
-// TestReleasedExamples applies the quick examples of each release with its supctl to today's supd dev, which gives
-// members an address pool, and waits until they are ready. TestReleasedClients plans all examples.
-func TestReleasedExamples(t *testing.T) {
+// TestLongReleasedExamples applies the quick examples of each release with its supctl to today's supd dev, which gives
+// members an address pool, and waits until they are ready. TestLongReleasedClients plans all examples.
+func TestLongReleasedExamples(t *testing.T) {
 	waittest.Long(t)
 	t.Parallel()
 	if err := network.Possible(); err != nil {

@@ -21,10 +21,10 @@ import (
 // releasedIn holds the sessions and the definitions that they apply. common.txt describes their format.
 var releasedIn = filepath.Join("testdata", "released")
 
-// TestReleasedClients plays the commands and API calls of each release three times: with the release's programs, with
+// TestLongReleasedClients plays the commands and API calls of each release three times: with the release's programs, with
 // its supctl against today's daemon, and with today's programs. The statuses must be the recorded ones, and the JSON of
 // the later runs must have everything that the release's has.
-func TestReleasedClients(t *testing.T) {
+func TestLongReleasedClients(t *testing.T) {
 	waittest.Long(t)
 	t.Parallel()
 	bin, err := binaries()

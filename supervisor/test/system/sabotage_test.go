@@ -35,39 +35,33 @@ const (
 	shortSabotageLength = 2 * time.Minute
 )
 
-// TestSabotage does to the hosts of a cluster what administrators and other software do, while a client on a fourth host
+// TestLabSabotage does to the hosts of a cluster what administrators and other software do, while a client on a fourth host
 // calls each member at its pool address. Within 30 s, either the client succeeds, or supctl status names the member or its
 // node and the real cause. After the operator's repair, the client must succeed and the cause must leave the status.
 //
-// SUPD_WALK_FOR makes it a long walk with a random seed. SUPD_WALK_SEED and SUPD_WALK_BIN are as for TestWalk.
-func TestSabotage(t *testing.T) {
+// SUPD_WALK_FOR makes it a long walk with a random seed. SUPD_WALK_SEED and SUPD_WALK_BIN are as for TestLongWalk.
+func TestLabSabotage(t *testing.T) {
 	waittest.Long(t)
 	t.Setenv("LAB_VARIANT", "plain")
 	t.Setenv("LAB_PACKAGES", "firewalld,libpam-systemd,netbase,nftables") // those of the managed variant, so that one image serves both
 	walkSabotage(t, false)
 }
 
-// TestSabotageManaged is TestSabotage on hosts that run systemd-networkd and firewalld.
-func TestSabotageManaged(t *testing.T) {
+// TestSoakSabotageManaged is TestLabSabotage on hosts that run systemd-networkd and firewalld.
+func TestSoakSabotageManaged(t *testing.T) {
 	waittest.Long(t)
 	t.Setenv("LAB_VARIANT", "managed")
 	walkSabotage(t, true)
 }
 
 func walkSabotage(t *testing.T, managed bool) {
-	seed, steps, length := uint64(shortSabotageSeed), shortSabotageSteps, shortSabotageLength
-	var err error
-	if s := os.Getenv("SUPD_WALK_FOR"); s != "" {
-		if length, err = time.ParseDuration(s); err != nil {
-			t.Fatal(err)
-		}
-		seed, steps = uint64(time.Now().UnixNano()), int(length/sabotagePace)
+	length := durationFrom(t, "SUPD_WALK_FOR", shortSabotageLength)
+	seed := seedFrom(t, "SUPD_WALK_SEED", "SUPD_WALK_FOR", shortSabotageSeed)
+	steps := shortSabotageSteps
+	if os.Getenv("SUPD_WALK_FOR") != "" {
+		steps = int(length / sabotagePace)
 	}
-	if s := os.Getenv("SUPD_WALK_SEED"); s != "" {
-		if seed, err = strconv.ParseUint(s, 10, 64); err != nil {
-			t.Fatal(err)
-		}
-	}
+
 	t.Logf("SUPD_WALK_SEED=%d, for at most %s", seed, length)
 	w := newSabotageWalk(t, managed)
 	began := time.Now()

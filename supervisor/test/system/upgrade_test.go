@@ -22,11 +22,11 @@ import (
 // longestSilence is how long writes may fail at a stretch: one change of leaders, on a machine with much else to do.
 const longestSilence = time.Minute
 
-// TestRollingUpgrade replaces the programs of three nodes, one node after the other, by
+// TestLongRollingUpgrade replaces the programs of three nodes, one node after the other, by
 // those of another build: keeper in place, then supd. Members keep their processes,
 // writes go on. Then back again, as long as the log has nothing that the earlier build
 // does not know; if it has, that is said, and nothing is lost.
-func TestRollingUpgrade(t *testing.T) {
+func TestLongRollingUpgrade(t *testing.T) {
 	waittest.Long(t)
 	t.Parallel()
 	for _, commit := range releases() {

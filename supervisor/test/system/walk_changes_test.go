@@ -19,30 +19,26 @@ import (
 	"supd/supervisor/test/waittest"
 )
 
-// TestWalkChanges gives sets of three, with default settings, one random definition after the other, most of them bad: programs that
+// TestLongWalkChanges gives sets of three, with default settings, one random definition after the other, most of them bad: programs that
 // die after a while, on all ordinals or one, or that never get ready, and wrong probes. Daemons are killed meanwhile, and members. An observer
 // that reads /proc alone judges:
 //
 //   - a bad revision costs one member, or as many as could be ready for 10 s one after the other before the first died;
 //   - undo, or a good revision, has all three run again with no hand on them.
 //
-// SUPD_WALK_SEED and SUPD_WALK_FOR are those of TestWalk.
-func TestWalkChanges(t *testing.T) {
+// SUPD_WALK_SEED and SUPD_WALK_FOR are those of TestLongWalk.
+func TestLongWalkChanges(t *testing.T) {
 	waittest.Long(t)
 	if os.Geteuid() != 0 {
 		t.Skip("NOT TESTED: random changes of definitions: not root")
 	}
 	t.Parallel()
-	length, seed := walkLength, uint64(time.Now().UnixNano())
+	length := durationFrom(t, "SUPD_WALK_FOR", walkLength)
+	seed := seedFrom(t, "SUPD_WALK_SEED", "SUPD_WALK_FOR", 1)
+
 	var err error
-	if s := os.Getenv("SUPD_WALK_FOR"); s != "" {
-		length, err = time.ParseDuration(s)
-	}
-	if s := os.Getenv("SUPD_WALK_SEED"); s != "" && err == nil {
-		seed, err = strconv.ParseUint(s, 10, 64)
-	}
 	bin := os.Getenv("SUPD_WALK_BIN")
-	if bin == "" && err == nil {
+	if bin == "" {
 		bin, err = binaries()
 	}
 	if err != nil {

@@ -17,9 +17,9 @@ import (
 	"supd/supervisor/test/waittest"
 )
 
-// TestWalkHosts is TestWalk on three hosts that boot systemd, with addresses of their own and what make install installs. There
+// TestLabWalkHosts is TestLongWalk on three hosts that boot systemd, with addresses of their own and what make install installs. There
 // also links are cut, hosts shut down and without power, and disks missing at a boot.
-func TestWalkHosts(t *testing.T) {
+func TestLabWalkHosts(t *testing.T) {
 	waittest.Long(t)
 	w := newWalk(t)
 	w.world = newWalkHosts(t, w)

@@ -1,12 +1,15 @@
 package system
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"os/exec"
 	"slices"
 	"strings"
 	"testing"
+
+	"supd/supervisor/test/waittest"
 )
 
 // walkPlant is a mistake that a walk must find. A walk that has not met what brings it out proves nothing, so each has the
@@ -19,13 +22,13 @@ type walkPlant struct {
 	want  string                      // what the walk must say
 	// intervention is that of the first step, or "" for none.
 	intervention string
-	// sabotage is set for a mistake that TestSabotage must find. It names the sabotage that brings the mistake out.
+	// sabotage is set for a mistake that TestLabSabotage must find. It names the sabotage that brings the mistake out.
 	sabotage string
 	// opening is set for a mistake that the opening of every short walk must find.
 	opening bool
 }
 
-// walkPlants are mistakes that supd once had. TestWalkFindsPlants tries those named by SUPD_WALK_PLANT, or all of them.
+// walkPlants are mistakes that supd once had. TestSoakWalkFindsPlants tries those named by SUPD_WALK_PLANT, or all of them.
 var walkPlants = []walkPlant{
 	{
 		name:  "without keeper no fence",
@@ -187,13 +190,11 @@ func TestWalkPlantsFit(t *testing.T) {
 	}
 }
 
-// TestWalkFindsPlants builds daemons with one mistake after the other and expects a walk to fail for it. With SUPD_WALK_BIN it
+// TestSoakWalkFindsPlants builds daemons with one mistake after the other and expects a walk to fail for it. With SUPD_WALK_BIN it
 // tries that build instead.
-func TestWalkFindsPlants(t *testing.T) {
-	which := os.Getenv("SUPD_WALK_PLANT")
-	if which == "" {
-		t.Skip("takes some minutes; SUPD_WALK_PLANT=all, or the name of one, runs it")
-	}
+func TestSoakWalkFindsPlants(t *testing.T) {
+	waittest.Long(t)
+	which := cmp.Or(os.Getenv("SUPD_WALK_PLANT"), "all")
 	if i := slices.IndexFunc(walkPlants, func(p walkPlant) bool { return p.name == which }); which != "all" && i < 0 {
 		t.Fatalf("there is no mistake called %s", which)
 	}
@@ -216,14 +217,14 @@ func (p *walkPlant) find(t *testing.T) {
 			t.Fatalf("%v: %s", err, out)
 		}
 	}
-	test := "^TestWalk$"
+	test := "^TestLongWalk$"
 	switch {
 	case p.sabotage != "":
-		test = "^TestSabotage$"
+		test = "^TestLabSabotage$"
 	case p.hosts:
-		test = "^TestWalkHosts$"
+		test = "^TestLabWalkHosts$"
 	case p.meets == nil && !p.opening:
-		test = "^TestWalkChanges$"
+		test = "^TestLongWalkChanges$"
 	}
 	c := exec.Command("/proc/self/exe", "-test.run="+test, "-test.v", "-test.timeout=20m")
 	c.Env = append(os.Environ(), "SUPD_WALK_BIN="+bin, "SUPD_TEST_LONG=1", fmt.Sprintf("SUPD_WALK_SEED=%d", p.seed()))

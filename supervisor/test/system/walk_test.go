@@ -26,7 +26,7 @@ const (
 	walkHeal   = 4 * time.Minute // for all to be well; a busy machine takes long
 )
 
-// TestWalk walks at random over all that an operator can do with a cluster of three processes, while one, two or three
+// TestLongWalk walks at random over all that an operator can do with a cluster of three processes, while one, two or three
 // parts of a node are away, mostly for longer than a lease: so members are taken over. An observer that believes nothing
 // the cluster says, and reads /proc and the disks only, judges:
 //
@@ -40,7 +40,7 @@ const (
 //
 // SUPD_WALK_SEED repeats a schedule: it is a pure function of the seed, what it hits at that moment is not. SUPD_WALK_FOR is how
 // long it goes on. SUPD_WALK_BIN names a directory with other builds of supd, supctl and supd-keeper.
-func TestWalk(t *testing.T) {
+func TestLongWalk(t *testing.T) {
 	waittest.Long(t)
 	if os.Geteuid() != 0 {
 		t.Skip("NOT TESTED: a random walk: not root")
@@ -90,19 +90,11 @@ func (u *untrue) forLong() bool { return time.Since(u.since) > 12*time.Second &&
 // newWalk reads what is asked for.
 func newWalk(t *testing.T) *walk {
 	t.Helper()
-	w := &walk{t: t, length: walkLength, lease: walkLease, seed: uint64(time.Now().UnixNano()), shown: map[string]*untrue{}, books: newWalkBooks()}
-	if s := os.Getenv("SUPD_WALK_FOR"); s != "" {
-		var err error
-		if w.length, err = time.ParseDuration(s); err != nil {
-			t.Fatal(err)
-		}
+	w := &walk{t: t, lease: walkLease, shown: map[string]*untrue{}, books: newWalkBooks()}
+	w.length = durationFrom(t, "SUPD_WALK_FOR", walkLength)
+	w.seed = seedFrom(t, "SUPD_WALK_SEED", "SUPD_WALK_FOR", 1)
+	if os.Getenv("SUPD_WALK_FOR") != "" {
 		w.lease = 10 * time.Second
-	}
-	if s := os.Getenv("SUPD_WALK_SEED"); s != "" {
-		var err error
-		if w.seed, err = strconv.ParseUint(s, 10, 64); err != nil {
-			t.Fatal(err)
-		}
 	}
 	w.longest = w.lease
 	t.Logf("SUPD_WALK_SEED=%d SUPD_WALK_FOR=%s, lease %s", w.seed, w.length, w.lease)

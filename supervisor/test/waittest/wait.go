@@ -4,7 +4,6 @@ package waittest
 
 import (
 	"context"
-	"os"
 	"testing"
 	"time"
 )
@@ -36,13 +35,5 @@ func Until(t testing.TB, what string, f func() error) {
 		case <-late:
 			t.Fatalf("%s: %v", what, err)
 		}
-	}
-}
-
-// Long leaves a test to make test-long: it takes minutes, and what it shows is mostly shown by shorter ones too.
-func Long(t testing.TB) {
-	t.Helper()
-	if os.Getenv("SUPD_TEST_LONG") == "" {
-		t.Skip("make test-long runs it (SUPD_TEST_LONG=1)")
 	}
 }

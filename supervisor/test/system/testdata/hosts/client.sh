@@ -1,5 +1,5 @@
 #!/bin/sh
-# client.sh DATABASE COMMAND: what TestDatabases does to a database, typed on one of the laboratory's hosts. DATABASE.sh beside it
+# client.sh DATABASE COMMAND: what TestLabDatabases does to a database, typed on one of the laboratory's hosts. DATABASE.sh beside it
 # says how; to add a database, write one. It sets
 #
 #   example   its definition below configs/examples; the README beside that is followed, command for command
@@ -18,7 +18,7 @@
 # The name of an example with failover ends in -ha. Its file reads shared/failover.sh, which provides write.
 #
 # HERE is the host's own address, HOSTS has those of the first three hosts. A definition with fixed ports has one member on each.
-# In TestMoves the members have addresses from a pool, and both variables list all of them.
+# In TestLabMoves the members have addresses from a pool, and both variables list all of them.
 set -u
 
 setup() { :; }
