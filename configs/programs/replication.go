@@ -26,7 +26,7 @@ var databases = map[string]database{
 }
 
 // replication returns what the Program adds to sets with failover, or nil. The commands that start the server also read
-// replication.sh, which redefines some functions of program.sh.
+// replication.sh, which replaces the hooks of program.sh.
 func (b *BuiltIn) replication() *spec.ProgramReplication {
 	db, ok := databases[b.script]
 	if !ok {

@@ -1,5 +1,4 @@
 # Replication for MariaDB 10.11 and later, with GTIDs and semi-synchronous commits.
-extend create server
 
 # The commands log in as this local account, so they do not depend on root's password.
 admin=supd_admin
@@ -58,10 +57,7 @@ required=(
   --rpl-semi-sync-slave-kill-conn-timeout=1
 )
 
-create() {
-  may_create "$data"
-  plain_create "$@"
-}
+before_create() { may_create "$data"; }
 
 # default_data sets data to the data directory that the configuration files specify. The commands cannot see the server's arguments.
 default_data() {
@@ -90,9 +86,8 @@ first_start() {
   echo "$data" >"$run/configured"
 }
 
-server() {
+before_server() {
   local more
-  ! has '--version|-V|--help|-\?|--print-defaults|--bootstrap' "$@" || plain_server "$@"
   need_password
   [ -e "$run/configured" ] || first_start "$@"
   mapfile -t more <"$run/defaults"
@@ -103,14 +98,14 @@ server() {
   primary) more+=(--read-only=0 "--rpl-semi-sync-master-enabled=$(<"$run/synchronous")") ;;
   replica) more+=(--skip-slave-start=0 --rpl-semi-sync-slave-enabled=1) ;;
   esac
-  supervise "$@" "${required[@]}" "${more[@]}" "--port=$SUP_PORT_MYSQL" "--socket=$socket"
+  overrides+=("${required[@]}" "${more[@]}" "--port=$SUP_PORT_MYSQL" "--socket=$socket")
 }
 
-# supervise ARG... runs the server as a child, so that a primary can finish its commits before it shuts down. A shutdown
+# run_server COMMAND... runs the server as a child, so that a primary can finish its commits before it shuts down. A shutdown
 # would complete them without a replica, and the member would then need a rebuild.
-supervise() {
+run_server() {
   local child code
-  (echo $BASHPID >"$run/server"; plain_server "$@") &
+  (echo $BASHPID >"$run/server"; exec "$@") &
   child=$!
   trap 'stop_writes; kill -TERM $child' TERM INT
   trap 'kill -HUP $child' HUP

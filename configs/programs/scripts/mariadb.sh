@@ -1,5 +1,10 @@
 place_options=(innodb-data-home-dir innodb-log-group-home-dir innodb-undo-directory aria-log-dir-path rocksdb-datadir rocksdb-wal-dir)
 
+# In a set with failover, replication.sh replaces these hooks.
+before_create() { :; }
+before_server() { :; }      # gets the user's arguments, and may add to overrides, which follow them
+run_server() { exec "$@"; } # gets the complete command, and does not return
+
 # configure writes the one file that the server reads: defaults, then what the definition mounts, and nothing of the host's.
 configure() {
   local path
@@ -60,10 +65,17 @@ check_data() {
 }
 
 server() {
-  options "$@"
-  has '--version|-V|--help|-\?|--print-defaults|--bootstrap' "$@" || guard check_data
+  local overrides=()
+  if has '--version|-V|--help|-\?|--print-defaults|--bootstrap' "$@"; then
+    options "$@"
+    exec "${mariadbd[@]}"
+  fi
+
+  before_server "$@"
+  options "$@" "${overrides[@]}"
+  guard check_data
   if shared; then mariadbd+=("--bind-address=$PROGRAM_LISTEN"); fi
-  exec "${mariadbd[@]}"
+  run_server "${mariadbd[@]}"
 }
 
 client() {
@@ -170,6 +182,7 @@ first_log() {
 
 create() {
   local pid file place log deadline=$((SECONDS + 600))
+  before_create
   log=$(first_log)
   local alone=("--datadir=$1" "${shape[@]}" ${log:+"$log"} --loose-rpl-semi-sync-master-enabled=OFF --skip-slave-start --loose-wsrep-on=OFF --default-time-zone=SYSTEM)
   local -x MYSQL_PWD=

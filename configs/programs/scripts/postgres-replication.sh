@@ -1,5 +1,4 @@
 # Replication for PostgreSQL 15 and later. The server reads a generated configuration that includes the user's.
-extend create server
 
 # All replicas connect under this name, so scaling changes no setting, and a backup never counts as a replica.
 standby=supd_replica
@@ -130,22 +129,23 @@ first_start() {
   touch "$run/configured"
 }
 
-create() {
+before_create() {
   may_create "$PGDATA"
-  POSTGRES_INITDB_ARGS="--data-checksums $POSTGRES_INITDB_ARGS" plain_create "$@"
+  initdb_defaults+=(--data-checksums)
 }
 
-server() {
-  serves "$@" || plain_server "$@"
+before_server() {
   need_password
   dir=$(tools)
   unset PGPASSWORD # the WAL receiver would prefer it to the password file
   remove_stale_lock
   [ -e "$run/configured" ] || first_start "$@"
-  set -- "$@" "${required[@]}" -p "$SUP_PORT_POSTGRES"
-  limits=()
-  [ ! -e "$PGDATA/standby.signal" ] || find_limits "$@"
-  plain_server "$@" "${limits[@]}"
+
+  overrides+=("${required[@]}" -p "$SUP_PORT_POSTGRES")
+  if [ -e "$PGDATA/standby.signal" ]; then
+    find_limits "$@" "${overrides[@]}"
+    overrides+=("${limits[@]}")
+  fi
 }
 
 # applied sets position, and succeeds if a detached standby has applied all of its WAL. Recovery also pauses briefly when

@@ -2,6 +2,10 @@ sockets=/run/postgresql
 # unfinished is a file in PGDATA until the init files have run. It holds the database's ID, and the entries that were there before.
 unfinished=supd-first-start
 
+# In a set with failover, replication.sh replaces these hooks.
+before_create() { :; } # may add to initdb_defaults, which precede the user's arguments
+before_server() { :; } # gets the user's arguments, and may add to overrides, which follow them
+
 # find_data BASE points PGDATA at the database that is in another of the image's layouts, if PGDATA is a default and has none.
 find_data() {
   local file found=()
@@ -121,6 +125,10 @@ client() {
 }
 
 server() {
+  local overrides=()
+  if serves "$@"; then before_server "$@"; fi
+  set -- "$@" "${overrides[@]}"
+
   if shared && ! has '--single|--version|-V|--help|--describe-config' "$1"; then set -- "$@" -c "listen_addresses=$PROGRAM_LISTEN"; fi
   tool postgres "$@"
 }
@@ -164,7 +172,8 @@ find_wal() {
 system_id() { LC_ALL=C "$dir/pg_controldata" "$1" | awk '/^Database system identifier:/ { print $NF }'; }
 
 create() {
-  local method=${POSTGRES_HOST_AUTH_METHOD:-md5} loopback=trust options file kept=() PATH=$PATH
+  local method=${POSTGRES_HOST_AUTH_METHOD:-md5} loopback=trust options file kept=() initdb_defaults=() PATH=$PATH
+  before_create
   [[ -n $POSTGRES_PASSWORD || $method = trust ]] ||
     die "cannot make a database without a password: set POSTGRES_PASSWORD, or POSTGRES_HOST_AUTH_METHOD=trust to let everybody in"
   for file in "$PGDATA"/* "$PGDATA"/.[!.]*; do
@@ -184,7 +193,7 @@ create() {
     PATH=$run/locale:$PATH
   fi
   PGDATA=$1 named "$dir/initdb" -U "$POSTGRES_USER" --pwfile=<(printf '%s\n' "$POSTGRES_PASSWORD") --auth-local=trust \
-    --auth-host="${loopback/md5/scram-sha-256}" "${options[@]}"
+    --auth-host="${loopback/md5/scram-sha-256}" "${initdb_defaults[@]}" "${options[@]}"
   [ -z "$wal" ] || ln -sfT "$wal" "$1/pg_wal"
   echo "host all all all $method" >>"$1/pg_hba.conf" # md5 means SCRAM for passwords that are stored so
   echo "listen_addresses = '*'" >>"$1/postgresql.conf"

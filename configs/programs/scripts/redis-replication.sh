@@ -1,5 +1,4 @@
 # Replication for Redis 7 and later. It is asynchronous, so a failover can lose the latest writes.
-extend guard server
 
 # A detached server replicates from a port that cannot exist. That keeps it read-only, and preserves its offset.
 nowhere=("$SUP_IP" 0)
@@ -36,11 +35,10 @@ convert_snapshot() {
   sync "$data"
 }
 
-# guard runs when server has read the user's configuration. Redis starts empty if it finds no append-only file, and its
+# before_load makes sure that the server finds its data. Redis starts empty if it finds no append-only file, and its
 # replicas would then copy the empty data set.
-guard() {
+before_load() {
   local data=${conf[dir]:-$PWD} log file
-  plain_guard "$@"
   log=$data/${conf[appenddirname]:-appendonlydir}
   if [[ ! -e $log/appendonly.aof.manifest && ! -e $data/appendonly.aof ]]; then
     for file in "$log"/*.manifest "$data"/*.aof; do # a crash can leave temporary files
@@ -55,9 +53,8 @@ guard() {
   echo "$data" >"$run/configured"
 }
 
-server() {
+before_server() {
   local hash
-  ! has '-v|--version|-h|--help|--test-memory|--check-system' "$1" || plain_server "$@"
   need_password
   [ -e "$run/role.conf" ] || save_role detached "replicaof ${nowhere[*]}"
   hash=$(printf %s "$REPLICATION_PASSWORD" | sha256sum)
@@ -66,7 +63,7 @@ server() {
     "user $account on #${hash%% *} +psync +replconf +ping +info +replicaof +config|set" "masteruser $account" \
     "masterauth \"$(printf %s "$REPLICATION_PASSWORD" | od -An -v -tx1 | tr -d '\n' | sed 's/ /\\x/g')\"" \
     "include $run/role.conf" | save "$run/redis.conf"
-  plain_server "$@" --include "$run/redis.conf"
+  overrides+=(--include "$run/redis.conf")
 }
 
 # rejoin leaves the copy to Redis, which replaces the data when the member follows the primary.

@@ -1,5 +1,9 @@
 declare -A conf # the last value of each directive that matters here; unread is set if a file could not be read ahead
 
+# In a set with failover, replication.sh replaces these hooks.
+before_server() { :; } # may add to overrides, which follow the user's arguments
+before_load() { :; }   # runs when conf holds the complete configuration
+
 # directives reads configuration lines. As in Redis, dir changes the directory for the relative paths that follow.
 directives() {
   local name value file IFS=$' \t\r\n'
@@ -34,9 +38,12 @@ check_data() {
 }
 
 server() {
-  local bind input word words= more=()
+  local bind input word words= more=() overrides=()
   program=$(system redis-server)
   if has '-v|--version|-h|--help|--test-memory|--check-system' "$1"; then exec "$program" "$@"; fi
+  before_server
+  set -- "$@" "${overrides[@]}"
+
   [[ $# = 0 || $1 = -* ]] || include "$1"
   if has - "$@"; then
     input=$(cat)
@@ -47,7 +54,11 @@ server() {
     if [[ $word = --* ]]; then words+=$'\n'${word#--}; elif [[ -n $words && $word != - ]]; then words+=" $word"; fi
   done
   directives <<<"$words"
-  has --sentinel "$@" || guard check_data
+  if ! has --sentinel "$@"; then
+    guard check_data
+    before_load
+  fi
+
   [ -n "${conf[protected-mode]}" ] || more+=(--protected-mode no) # as the image is built
   if shared; then
     bind=${conf[bind]}

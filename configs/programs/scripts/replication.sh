@@ -4,12 +4,6 @@
 # starts read-only and detached, and a server that crashes resumes its role without supd.
 account=supd_replication
 
-# extend FUNCTION... keeps each function of program.sh as plain_FUNCTION, so that it can be redefined.
-extend() {
-  local name
-  for name; do eval "plain_$(declare -f "$name")"; done
-}
-
 # save FILE replaces a file with standard input. Only the member's user can read it.
 save() {
   (umask 077 && cat >"$1.$$")
