@@ -26,12 +26,19 @@ const (
 
 // dashLike is bash with the habits of dash that scripts rely on, above all an echo that interprets backslashes. It does
 // not call bash by the name sh, because that echo would then print options such as -n.
-const dashLike = "#!" + hostBash + "\nexec -a bash " + hostBash + " --norc -O xpg_echo -O expand_aliases -O inherit_errexit \"$@\"\n"
+const dashLike = "#!" + hostBash + "\nexec -a bash " + bashCommand
+
+// unreserved is dashLike for scripts that assign to UID, EUID or GROUPS. Bash allows that if it inherits the variables.
+const unreserved = "#!" + hostBash + "\nexec /usr/bin/env UID=\"$UID\" EUID=\"$EUID\" GROUPS=\"$GROUPS\" " + bashCommand
+
+const bashCommand = hostBash + " --norc -O xpg_echo -O expand_aliases -O inherit_errexit \"$@\"\n"
 
 // busyBoxImage matches the images whose echo prints backslashes unchanged, as that of bash does.
 var busyBoxImage = regexp.MustCompile(`alpine|busybox`)
 
 func (rd Renderer) shellScript() string { return filepath.Join(rd.Dir(), "sh") }
+
+func (rd Renderer) unreservedShellScript() string { return filepath.Join(rd.Dir(), "sh-unreserved") }
 
 func (rd Renderer) accountFiles() string { return filepath.Join(rd.Dir(), "serviceaccount") }
 
@@ -88,11 +95,18 @@ func (rd Renderer) writeContainerFiles() error {
 	if err := overwrite(filepath.Join(rd.accountFiles(), "namespace"), []byte(rd.Part.Key.Namespace), 0o644); err != nil {
 		return WriteFailure(accountDir+"/namespace", err)
 	}
+	if err := writeShell(rd.shellScript(), dashLike); err != nil {
+		return err
+	}
+	return writeShell(rd.unreservedShellScript(), unreserved)
+}
+
+func writeShell(path, script string) error {
 	// The script cannot be executed while it is open for writing, so it is not opened that way unless it differs.
-	if old, err := os.ReadFile(rd.shellScript()); err == nil && string(old) == dashLike {
+	if old, err := os.ReadFile(path); err == nil && string(old) == script {
 		return nil
 	}
-	if err := (File{Base: rd.Dir(), Rel: "sh", Content: []byte(dashLike), Mode: 0o755, UID: -1, GID: -1}).Write(); err != nil {
+	if err := (File{Base: filepath.Dir(path), Rel: filepath.Base(path), Content: []byte(script), Mode: 0o755, UID: -1, GID: -1}).Write(); err != nil {
 		return WriteFailure(hostShell, err)
 	}
 	return nil

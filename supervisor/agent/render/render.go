@@ -160,6 +160,7 @@ func (rd Renderer) Render(epoch uint64, dirs map[string]volumes.Dir) (*Rendering
 		x.Mounts = slices.Concat(x.Mounts, mainFiles, r.Hiding)
 		r.Init = append(r.Init, InitStep{Spec: s, Exec: x})
 	}
+	rd.chooseShells(r)
 	return r, nil
 }
 

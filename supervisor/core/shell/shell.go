@@ -1,0 +1,63 @@
+// Package shell decides which shell runs the sh scripts of a container. It parses the scripts and never executes them.
+package shell
+
+import (
+	"path"
+	"regexp"
+	"slices"
+	"strings"
+
+	"supd/supervisor/spec"
+)
+
+// Needs describes what a member's scripts require of sh.
+type Needs struct {
+	// Bash means that a script uses a feature that dash lacks.
+	Bash bool
+	// Dash means that a script does something that bash rejects, such as assigning to UID.
+	Dash bool
+	// MaybeBash means that a script cannot be inspected, or that it is valid in dash but was probably written for bash.
+	MaybeBash bool
+}
+
+// Shell is a program that can serve as sh.
+type Shell string
+
+// The shells that Choose selects from.
+const (
+	Dash Shell = "dash"
+	Bash Shell = "bash"
+	// UnreservedBash is bash with UID, EUID and GROUPS as ordinary variables.
+	UnreservedBash Shell = "unreserved bash"
+)
+
+// Choose returns the shell for a container with the given image.
+func (n Needs) Choose(image string) Shell {
+	switch {
+	case n.Bash && n.Dash:
+		return UnreservedBash
+	case n.Dash:
+		return Dash
+	case n.Bash || n.MaybeBash || !hasDash(image):
+		return Bash
+	default:
+		return Dash
+	}
+}
+
+var (
+	otherBase  = regexp.MustCompile(`alpine|busybox|oracle|\bubi\d*\b`)
+	debianBase = regexp.MustCompile(`\b(debian|ubuntu|bitnami(legacy)?|slim|jessie|stretch|buster|bullseye|bookworm|trixie|forky|xenial|bionic|focal|jammy|noble)\d*\b`)
+	// debianImages are based on Debian or Ubuntu unless their tag names another base.
+	debianImages = strings.Fields(`buildpack-deps cassandra couchdb eclipse-temurin elixir erlang gcc golang haproxy httpd influxdb
+		kubernetes-zookeeper mariadb memcached mongo neo4j nginx node perl pgvector php postgis postgres python rabbitmq redis ruby rust solr
+		tomcat valkey wordpress zookeeper`)
+)
+
+// hasDash reports whether the name of an image shows that its sh is dash.
+func hasDash(image string) bool {
+	if otherBase.MatchString(image) {
+		return false
+	}
+	return debianBase.MatchString(image) || slices.Contains(debianImages, path.Base(spec.Repository(image)))
+}

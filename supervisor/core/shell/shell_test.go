@@ -1,0 +1,64 @@
+package shell
+
+import (
+	"strings"
+	"testing"
+)
+
+func choose(image string, command ...string) Shell {
+	var needs Needs
+	needs.Add(Container{
+		Commands: [][]string{command},
+		Env:      map[string]string{"SCRIPT": "[[ a ]]", "HOSTNAME": "app-0"},
+		Files:    map[string]string{"/s/library": "a=(1)", "/s/tool": "#!/bin/bash\n[[ a ]]", "/s/app.toml": "[[ servers ]]", "/s/loop": ". /s/loop"},
+	})
+	return needs.Choose(image)
+}
+
+func TestScriptsChooseTheShellOfADebianImage(t *testing.T) {
+	t.Parallel()
+	for want, scripts := range map[Shell][]string{
+		Dash: {
+			`GROUPS=ops; echo $GROUPS {a,b}; UID=$(id -u); exec sleep 1000`, `echo {a,b}`, `export UID=1; mkdir /{a,b}`, `read -r UID; echo $UID`,
+			`grep '[[:digit:]]' f # [[ a ]]`, `awk '$1 == 2'`, `echo $((a == 1)) ${HOSTNAME##*-} ${a:-b} >&2`, `f() { local a=1; }; set -eu; set -- -E`,
+			`bash -c '[[ a ]]'`, `/s/tool`, `app /s/app.toml`, `. /s/loop`, "cat <<E\n[[ a ]]\nE", `echo ${BASH_VERSION:-dash}`, `trap 'exit 0' TERM`,
+		},
+		Bash: {
+			`[[ a ]]`, `[ a == a ]`, `echo ${a//b/c}`, `echo ${a:1}`, `echo ${a^^}`, `echo ${!a}`, `a=(1 2)`, `a+=b`, `source f`, `echo -e a`, `echo $'a'`,
+			`set -euo pipefail`, `x &>/dev/null`, `cat <<<a`, `cat <(a)`, `a |& b`, `function f { a; }`, `a-b() { c; }`, `((i++))`, `echo $((i++))`,
+			`echo $((RANDOM % 3))`, `echo $((10#$a))`, `echo $UID`, `SECONDS=0; echo $SECONDS`, `for i in {1..3}; do a; done`, `mkdir "$d"/{a,b}`,
+			`: >/dev/tcp/$h/1`, `trap a SIGTERM`, `read -t 1 a`, `wait -n`, `local -r a=1`, `declare a`, `exec 200>f`, `trap '[[ a ]]' 0`,
+			`eval "$SCRIPT"`, `timeout 1 sh -ec "$SCRIPT"`, `. $dir/library`, `sh /s/tool`, `bash -c 'sh /s/library'`, `sh /downloaded`,
+			"cat >f <<'E'\n#!/bin/sh\n[[ a ]]\nE", `sh -o pipefail -c a`, strings.Repeat("(", MaxText),
+		},
+		UnreservedBash: {`UID=1; [[ a ]]`},
+	} {
+		for _, script := range scripts {
+			if got := choose("debian:12", "/bin/sh", "-c", script); got != want {
+				t.Errorf("%.80s: got %s, want %s", script, got, want)
+			}
+		}
+	}
+}
+
+func TestImagesChooseTheShellOfAPortableScript(t *testing.T) {
+	t.Parallel()
+	for image, want := range map[string]Shell{
+		"ubuntu": Dash, "docker.io/library/postgres:16": Dash, "mysql:8.0-debian": Dash, "example.org/app:1-bookworm": Dash,
+		"redis:7-alpine": Bash, "busybox": Bash, "mysql:8": Bash, "mariadb:11-ubi9": Bash, "example.org/app": Bash,
+	} {
+		if got := choose(image, "sh", "-c", "echo a"); got != want {
+			t.Errorf("%s: got %s, want %s", image, got, want)
+		}
+		if got := choose(image, "sh", "-c", "UID=1"); got != Dash {
+			t.Errorf("%s with a script that bash rejects: got %s, want dash", image, got)
+		}
+	}
+}
+
+func FuzzScan(f *testing.F) {
+	for _, script := range []string{"", "echo $(()) ${} ${#}", "sh -o", "cat <<E\nE", "export $a; for i; do :; done", "a=([1]=)"} {
+		f.Add(script)
+	}
+	f.Fuzz(func(_ *testing.T, script string) { choose("debian", "sh", "-c", script) })
+}
