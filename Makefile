@@ -15,7 +15,11 @@ MOVES   ?= 100
 LAB     ?= /tmp/supd-lab
 LAB_VARIANT ?= plain
 SYSTEM  := ./supervisor/test/system
-LONG    := SUPD_TEST_LONG=1 go test -vet=off -count=1 -v -timeout 3h
+
+# With ALLOWED_SKIPS=FILE, which CI sets, a skipped test fails the run unless the file lists it. SLOW takes patterns of whole test
+# names, and fails if one matches no test. supervisor/test/DESIGN.md describes the suites.
+SUITE   := go run ./supervisor/test/suite $(if $(ALLOWED_SKIPS),-allowed-skips $(ALLOWED_SKIPS))
+SLOW     = $(SUITE) -v -subtests '$(SUBTESTS)' slow
 
 # Tests, lint and releases compile alike, so that each package is compiled once. go vet is part of lint.
 export CGO_ENABLED := 0
@@ -31,10 +35,10 @@ MAINTAINER ?= $(or $(call git,log -1 --format='%an <%ae>'),supd <root@localhost>
 LDFLAGS  = -s -w -X supd/supervisor/sys/build.version=$(VERSION) -X supd/supervisor/sys/build.commit=$(COMMIT)
 
 .DEFAULT_GOAL := help
-.PHONY: help build client install packages test test-long test-vm test-databases test-examples test-failover test-scripts test-kubernetes test-hosts test-inputs test-releases test-rest test-walks test-sim test-ui test-monitoring test-chaos test-sabotage test-packages test-moves chaos databases moves lab flakes race sim powercut fuzz lint check e2e bench soak demo golden kept cover tidy
+.PHONY: help build client install packages test test-long chaos plants databases moves lab flakes race sim powercut fuzz lint check e2e bench soak demo golden kept cover tidy
 
 help: ## list the targets
-	@awk -F ':.*## ' '/^[a-z0-9]+:.*## / { printf "  make %-8s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
+	@awk -F ':.*## ' '/^[a-z0-9%-]+:.*## / { sub("%", "TOPIC", $$1); printf "  make %-16s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
 build: ## build static supd, supctl and supd-keeper binaries in bin/
 	@mkdir -p $(BIN)
@@ -56,86 +60,57 @@ packages: ## build a deb, an rpm and an archive of supd and of supctl alone, for
 	@NFPM='$(NFPM)' OUT=$(BIN)/packages sh configs/packages/build.sh
 
 # Tests wait more than they work, so more of them run at once than there are cores.
-test: ## run the tests (a few minutes)
-	SUPD_SIM_SEEDS=20 go test -vet=off -p 4 -parallel 4 -timeout $(TIMEOUT) $(PKGS)
+test: ## run the quick tests, and list those that were skipped (a few minutes)
+	$(SUITE) quick -p 4 -parallel 4 -timeout $(TIMEOUT) $(PKGS)
 
-# Two jobs at a time, each one's words kept together. The emulated machine needs a core for itself. The schedules of walks and faults
-# are always the same ones: make chaos looks for others.
+# The emulated machine needs a core for itself, so it runs last, beside tests that need little processor time.
+LAST := TestLabVM|TestLabChaos|TestLabWalkHosts
+
 test-long: ## run the slow tests: databases, random walks, faults, upgrades and a virtual machine (half an hour, root)
-	@$(MAKE) --no-print-directory -j2 -k --output-sync=target test-databases test-walks test-failover test-scripts test-kubernetes test-hosts test-sabotage test-packages test-moves test-sim test-ui test-monitoring test-releases test-inputs test-rest
-	@$(MAKE) --no-print-directory -j2 -k --output-sync=target test-vm test-chaos
+	$(SUITE) -jobs 2 -except '$(LAST)' slow 'Test(Long|Lab)[A-Z].*'
+	$(SUITE) -jobs 2 slow '$(LAST)'
+
+test-%: ## run the slow tests whose names start with TOPIC after the suite's prefix, as in make test-walk
+	@$(SLOW) $(or $(TESTS_$*),'Test(Long|Lab)(?i:$*).*')
 
 test-databases: ## test the databases in configs/examples with Debian's packages (root)
-	@$(LONG) -parallel 2 -run '^TestEndToEnd$$/^database$$' ./cmd/supctl
-
 test-examples: ## test the replication commands, and the steps in the guides to failover and the examples' READMEs (root)
-	@$(LONG) -parallel 3 -run '^TestLongReplicationCommands$$' ./configs/programs
-	@$(LONG) -parallel 2 -run '^TestEndToEnd$$/^examples$$' ./cmd/supctl
-
 test-failover: ## run PostgreSQL with failover through two minutes of faults (root, debootstrap)
-	@$(LONG) -run '^TestLabDatabases$$/^postgres-ha$$' $(SYSTEM)
-
-test-scripts:
-	@$(LONG) -parallel 4 -run '^TestEndToEnd$$/^(slow|linearizable)$$' ./cmd/supctl
-
-test-kubernetes: ## run the scenarios of Kubernetes' own StatefulSet tests
-	@$(LONG) -run '^TestEndToEnd$$/^kubernetes$$' ./cmd/supctl
-
 test-hosts: ## test the units and the runbooks on hosts with systemd (root, debootstrap)
-	@$(LONG) -run '^Test(Host|ManualHosts|RemoteOperator)$$' ./cmd/supd-keeper $(SYSTEM)
-
-test-inputs:
-	@$(LONG) -run '^Test(CostlyDefinitions|Demo)$$' ./cmd/supctl
-	@$(LONG) -run '^TestLongClientBuildsForMacOS$$' ./supervisor
-
-test-walks:
-	@SUPD_WALK_SEED=1 $(LONG) -run '^Test(Changes|Walk|WalkChanges|CrashMatrix|RollingUpgrade|Databases|AddressPool|Manual)$$' -skip '^TestLabDatabases$$/^postgres-ha$$' $(SYSTEM)
-
-test-releases: ## test the clients, API calls and examples of the released commits against this source (root, git history)
-	@$(LONG) -run '^TestReleased(Clients|Examples)$$' $(SYSTEM)
-
-# The long tests of packages whose other tests are quick.
-test-rest:
-	@$(LONG) -parallel 4 -run '^Test(RestoredNodeLosesNoWrite|RollbackWithinOneStartIsFound|CloneGetsNoLeaseWhileTheOriginalIsSilent|AllHostsMoveAndAreConfirmed|NodeThatNeverVotedRecoversTheCluster|ClusterRecoveredWithoutItsSecretGetsANewOne|SecretOnOneDiskIsShown|ASecretIsOnlyWhereItIsUsed|SecretsSurviveRotationsAndRecoveries)$$' ./supervisor
-	@$(LONG) -run '^Test(AllRoomsTogetherAreBounded|ATeamsBytesAreBounded|ServerDoesNotStartOutsideItsVolume|Rows)$$' ./raftstore/state ./supervisor/server ./configs/programs
-	@$(LONG) -run '^Test(EventsLeadToRepairs|FirewallVerdicts)$$' ./supervisor/keeper/network
-	@$(LONG) -run '^Test(Import(PowerCut|Guide)|CopyPowerCut|CrashAnywhere|APIGuide)$$' ./volumes $(SYSTEM)
-
-# The build tag spares make test the compilation of the browser's driver.
-test-ui: ## test the web interface in a browser (chromium)
-	@$(LONG) -tags browser -run '^TestLongUI$$' ./supervisor/client/ui
-
+test-kubernetes: ## run the scenarios of Kubernetes' own StatefulSet tests
 test-monitoring: ## test configs/monitoring with Prometheus and rsyslog, firing and resolving each alert (root)
-	@$(LONG) -run '^Test(Prometheus|RsyslogFollowsRestarts)$$' ./supervisor ./supervisor/keeper/memberlog
-
-test-sim:
-	@$(LONG) -run '^TestWalk$$' ./supervisor/test/sim
-
 test-packages: ## install, upgrade and remove the packages on three hosts, manually and with Ansible (root, debootstrap)
-	@$(LONG) -run '^Test(Packages|Ansible)$$' $(SYSTEM)
-
-# With this seed, the primary's host loses power during the downtime, and a disk fills up during a first pass.
-test-moves:
-	@SUPD_MOVES_SEED=3657 $(LONG) -run '^TestMoves$$' $(SYSTEM)
-
-test-chaos:
-	@SUPD_CHAOS_FOR=3m SUPD_CHAOS_SEED=1 SUPD_WALK_SEED=1 $(LONG) -run '^Test(Chaos|WalkHosts)$$' $(SYSTEM)
-
+test-releases: ## test the clients, API calls, definitions and upgrades of the released commits against this source (root, git history)
 test-sabotage: ## change firewalls, routes, users and packages under running members (root, debootstrap)
-	@$(LONG) -run '^TestLabSabotage$$' $(SYSTEM)
+test-ui: ## test the web interface in a browser (chromium)
+test-vm: ## test units, volume sizes, limits, shutdown and a power cut on Debian in QEMU (root, debootstrap, qemu-system-x86)
 
+# These topics are not the start of their tests' names.
+TESTS_databases := TestLongDatabaseScripts
+TESTS_examples  := 'TestLongReplication.*' TestSoakExamples
+TESTS_failover  := TestLabDatabases
+TESTS_hosts     := TestLabHost TestLabManualHosts TestLabRemoteOperator
+TESTS_releases  := 'TestLongReleased.*' TestLongRollingUpgrade
+
+test-failover: SUBTESTS = postgres-ha
+# STAGES selects stages, as in STAGES='install|sizes'.
+test-vm: SUBTESTS = $(STAGES)
+
+chaos: export SUPD_CHAOS_CLOCKS := 1
+chaos: export SUPD_CHAOS_FOR := $(CHAOS)
+chaos: export SUPD_WALK_FOR := $(CHAOS)
 chaos: ## inject faults into five hosts for CHAOS (1h), then run the random walks and the host sabotage for as long (root)
-	$(LONG) -run '^Test(ManyWalks|PlantedBugsAreFound)$$' ./supervisor/test/failoversim
-	SUPD_CHAOS_FOR=$(CHAOS) SUPD_CHAOS_CLOCKS=1 $(LONG) -run '^TestLabChaos$$' $(SYSTEM)
-	SUPD_WALK_FOR=$(CHAOS) $(LONG) -run '^TestWalk(Hosts|Changes)?$$' $(SYSTEM)
-	SUPD_WALK_FOR=$(CHAOS) $(LONG) -run '^TestLabSabotage(Managed)?$$' $(SYSTEM)
+	$(SLOW) TestLabChaos 'TestLongWalk.*' TestLabWalkHosts TestLabSabotage TestSoakSabotageManaged TestSoakManyWalks
 
-databases: ## run DATABASES (a,b or all) on three hosts through reboots, partitions and power cuts while clients write (root)
-	SUPD_DATABASES=$(DATABASES) $(LONG) -run '^TestLabDatabases$$' $(SYSTEM)
+plants: ## plant known bugs in the daemons, and check that the walks and fault tests find each (hours, root, debootstrap)
+	$(SLOW) 'TestSoak.*FindsPlants'
+
+databases: ## run DATABASES (a,b or all) through reboots, partitions, power cuts, restores and moves, and check their data (root)
+	SUPD_DATABASES=$(DATABASES) $(SLOW) 'TestLab(Databases|ExampleLife)'
 	$(if $(filter all,$(DATABASES)),@$(MAKE) --no-print-directory test-examples)
 
 moves: ## move members of PostgreSQL and etcd MOVES times (100) while clients write, with one fault in each move (root, debootstrap)
-	SUPD_MOVES=$(MOVES) $(LONG) -run '^TestMoves$$' $(SYSTEM)
+	SUPD_MOVES=$(MOVES) $(MAKE) --no-print-directory test-moves
 
 lab: ## boot a cluster of three systemd hosts in network namespaces. LAB_VARIANT=managed adds systemd-networkd and firewalld (root, debootstrap)
 	@$(MAKE) --no-print-directory install DESTDIR=$(LAB)/layer
@@ -144,26 +119,21 @@ lab: ## boot a cluster of three systemd hosts in network namespaces. LAB_VARIANT
 	@echo "To remove the lab:          LAB=$(LAB) sh configs/lab.sh down"
 	@echo "To list all lab commands:   sh configs/lab.sh"
 
-# STAGES selects stages, as in STAGES='install|sizes'.
-test-vm: ## test units, volume sizes, limits, shutdown and a power cut on Debian in QEMU (root, debootstrap, qemu-system-x86)
-	@$(LONG) -run '^TestLabVM$$/($(STAGES))' ./cmd/supd-keeper
-
 flakes: ## run the tests of PKGS (all) REPEAT times (20) under load, and list those that fail with their failure rates
 	@sh configs/flakes.sh $(PKGS)
 
 # When a server's address changes, hashicorp/raft rewrites the server's ID with the same value while another goroutine
-# reads it without the lock (updateLastAppended). The detector cannot be told to ignore that, so only make test runs these.
-ADDRESS_CHANGES := ^Test(AllAddressesChange|AllHostsMoveAndAreConfirmed)$$
+# reads it without the lock (updateLastAppended). The detector cannot be told to ignore that, so make race leaves these out.
+ADDRESS_CHANGES := ^Test(AllAddressesChange|LongAllHostsMoveAndAreConfirmed)$$
 
 race: ## run all but the end-to-end tests under the race detector
 	CGO_ENABLED=1 GORACE=halt_on_error=1 SUPD_SIM_SEEDS=10 go test -vet=off -race -short -skip '$(ADDRESS_CHANGES)' -timeout $(TIMEOUT) $(PKGS)
 
 sim: ## run the simulation with SEEDS seeds (5000)
-	SUPD_SIM_SEEDS=$(SEEDS) go test -count=1 -timeout 2h -run 'TestWalk$$' ./supervisor/test/sim
+	SUPD_SIM_SEEDS=$(SEEDS) $(MAKE) --no-print-directory test-simulation
 
 powercut: ## simulate CUTS power cuts (5000) for each component that writes to disk (root, FUSE)
-	SUPD_POWER_CUTS=$(CUTS) go test -count=1 -timeout 2h -run 'TestPowerCut' -v ./raftstore ./supervisor ./supervisor/keeper/engine ./supervisor/test/powertest
-	SUPD_POWER_CUTS=$(CUTS) $(LONG) -run 'PowerCut$$' ./volumes
+	SUPD_POWER_CUTS=$(CUTS) $(SLOW) 'TestPowerCut.*' 'TestLong.*PowerCut'
 
 # The default is a count, because Go's fuzzer sometimes reports the end of a duration as a failure ("context deadline exceeded").
 fuzz: ## run every fuzz target with FUZZ inputs (10000x), or for a duration such as FUZZ=1m
@@ -174,7 +144,8 @@ fuzz: ## run every fuzz target with FUZZ inputs (10000x), or for a duration such
 		done; \
 	done
 
-lint: ## run the pinned version of golangci-lint
+lint: ## run the pinned version of golangci-lint, and shellcheck
+	.ci/shellcheck
 	go run $(LINT) run --allow-parallel-runners
 
 check: lint race ## run what a change must pass: lint, race, 200 simulation seeds, fuzzing and go mod tidy
@@ -186,7 +157,7 @@ tidy:
 	go mod tidy -diff
 
 e2e: build ## run only the end-to-end tests, with real binaries on loopback
-	$(LONG) -run '^TestEndToEnd$$' -skip '/^(database|examples)$$' ./cmd/supctl
+	$(SLOW) TestEndToEnd TestLongEndToEnd TestLongKubernetes
 
 bench: ## compare supd with its peers at three SIZES (1000,3000,10000) and update configs/docs/reference/size.md (50 minutes, root)
 	@SUPD_BENCH_MEMBERS=$(SIZES) sh configs/bench.sh
