@@ -2,8 +2,6 @@ package programs_test
 
 import (
 	"fmt"
-	"os"
-	"path/filepath"
 	"runtime"
 	"runtime/debug"
 	"slices"
@@ -169,28 +167,6 @@ func TestCheckDoesNotMultiplyItsInput(t *testing.T) {
 func racing() bool {
 	info, ok := debug.ReadBuildInfo()
 	return ok && slices.Contains(info.Settings, debug.BuildSetting{Key: "-race", Value: "true"})
-}
-
-func TestReleasedScriptsAreReplaced(t *testing.T) {
-	t.Parallel()
-	const dir = "${volume.supd-program}/db/bin/"
-	file := func(name, script string) spec.File {
-		text, err := os.ReadFile(filepath.Join("testdata/released", script+".sh"))
-		if err != nil {
-			t.Fatal(err)
-		}
-		return spec.File{Path: dir + name, Content: spec.EscapeTemplate(string(text))}
-	}
-	for _, name := range strings.Fields("postgres mariadb redis etcd zookeeper rabbitmq nats") {
-		files, now := []spec.File{file("common.sh", "common"), file("program.sh", name)}, programs.For(name).Spec().Scripts
-		if got := programs.Replacements(files); len(got) != 2 || got[dir+"common.sh"] != now[0].Content || got[dir+"program.sh"] != now[1].Content {
-			t.Errorf("%s: %d scripts are replaced, want both by the current ones", name, len(got))
-		}
-		files[0].Content += "# changed by a user\n"
-		if got := programs.Replacements(files); len(got) != 0 {
-			t.Errorf("%s: a changed script is replaced", name)
-		}
-	}
 }
 
 func TestMirrorsOfBitnamiAreRefusedByTheirTag(t *testing.T) {

@@ -64,12 +64,6 @@ func (b *BuiltIn) Name() string { return b.Images[0] }
 // HasDirectory reports whether the Program mounts a directory of its software at that path.
 func (b *BuiltIn) HasDirectory(dir string) bool { return slices.Contains(b.base.Directories, dir) }
 
-// IsBaseOf reports whether p begins with the built-in Program's own scripts, unedited. SpecFor may add further ones.
-func (b *BuiltIn) IsBaseOf(p *spec.ProgramSpec) bool {
-	own := b.Spec().Scripts
-	return len(p.Scripts) >= len(own) && slices.Equal(p.Scripts[:len(own)], own)
-}
-
 // For returns the built-in Program that serves an image, or nil.
 func For(image string) *BuiltIn {
 	b := ByBaseName(image)

@@ -2,44 +2,195 @@ package programs
 
 import (
 	"crypto/sha256"
+	_ "embed" // for released.sum
 	"fmt"
+	"path"
+	"slices"
 	"strings"
+	"sync"
 
 	"supd/supervisor/spec"
 )
 
-// A revision holds the text of its Programs, so that an upgrade of supd restarts nothing. The scripts of earlier releases
-// could lose data or ignore a mounted configuration. A node therefore runs the current text in their place, from a
-// member's next start on. Scripts that a user has changed are left alone.
+// A revision holds the text of its Programs, so that an upgrade of supd restarts nothing. To deliver fixes, a node runs
+// the current scripts in place of a release's, from a member's next start on. The current scripts must therefore work
+// with the variables, directories and commands of every release. testdata/released/README.md explains how to add one.
 
-// released maps the checksum of a released script, as a template, to the script that replaces it.
-var released = map[string]string{
-	"1946ae8b20f9605fe7beb76fe1647eff609be34354870f10ba0d3b32a89e57f4": "common.sh",
-	"1143c75c125e707aa785e731c1149f988db133ae2c7f9ef3c700acb52ce31374": "etcd.sh",
-	"4d8a59f0a36504eca63e46697dd095e742065574840df4cd3bf2091a86b1fdef": "mariadb.sh",
-	"ae74bc74334a447d25f7cddf94f3efb146916ecdfd0592cd8cd0930ce85004ba": "nats.sh",
-	"c8f9a504b4529921356ba5ee4e53db0fa857bde50cf3e76c143a9f3dba4b1dc3": "postgres.sh",
-	"7fae163dfc9a4a48cd552c2f114d18b5bd79e7e60ac285b41db219a58138c710": "rabbitmq.sh",
-	"8ebad737bfe3cd128ddbd7a738f1e61042690e3c668eec5c6a63ea17b9025660": "redis.sh",
-	"b096a21ca17c7c5ccbf47e1583156971dae158fa2e273cc97bd26daf7b34ab96": "zookeeper.sh",
+// releasedSums has one line for each released script: the release, the variant, the script's name and its checksum.
+//
+//go:embed released.sum
+var releasedSums string
+
+const (
+	// uncheckedRelease started servers without checking that their data is in a volume.
+	uncheckedRelease = "9afc05b"
+	// failoverVariant follows a Program's name to identify the scripts that it has in a set with failover.
+	failoverVariant = "+failover"
+)
+
+// libraries are the scripts that define functions. They call each other, so they are replaced together or not at all.
+var libraries = []string{"common.sh", "program.sh", "replication.sh"}
+
+// edition identifies the scripts that one release had for one variant of a Program.
+type edition struct {
+	release string
+	variant string
+	// sums holds the checksums of the scripts, as templates, by name.
+	sums map[string]string
 }
 
-// Replacements returns the current content of those files that are scripts of an earlier release, by path. A Program's
-// two scripts are replaced together or not at all.
-func Replacements(files []spec.File) map[string]string {
-	found := map[string]string{}
+var editions = sync.OnceValue(func() []edition {
+	var all []edition
+	for line := range strings.Lines(releasedSums) {
+		fields := strings.Fields(line)
+		release, variant := fields[0], fields[1]
+		if last := len(all) - 1; last < 0 || all[last].release != release || all[last].variant != variant {
+			all = append(all, edition{release: release, variant: variant, sums: map[string]string{}})
+		}
+		all[len(all)-1].sums[fields[2]] = fields[3]
+	}
+	return all
+})
+
+// currentScripts returns the text of this version's scripts, by variant and name.
+var currentScripts = sync.OnceValue(func() map[string]map[string]string {
+	byName := func(scripts []spec.Script) map[string]string {
+		texts := map[string]string{}
+		for _, script := range scripts {
+			texts[script.Name] = script.Content
+		}
+		return texts
+	}
+
+	variants := map[string]map[string]string{}
+	for _, b := range All() {
+		p := b.SpecFor(b.Name()+":alpine", &spec.StatefulSetSpec{}, nil) // this tag has every script
+		variants[b.Name()] = byName(p.Scripts)
+		if p.Replication != nil {
+			variants[b.Name()+failoverVariant] = byName(slices.Concat(p.Scripts, p.Replication.Scripts))
+		}
+	}
+	return variants
+})
+
+func checksum(text string) string { return fmt.Sprintf("%x", sha256.Sum256([]byte(text))) }
+
+// replaceable reports whether the current scripts can run every definition that this edition ran. The first nginx Program
+// resolved relative includes from /etc/nginx, even for a configuration file in another directory.
+func (e edition) replaceable() bool { return e.release != uncheckedRelease || e.variant != "nginx" }
+
+// scriptsByDirectory returns the texts of the Programs' scripts among a process's files, by directory and name. Each init
+// step has its own directory.
+func scriptsByDirectory(files []spec.File) map[string]map[string]string {
+	dirs := map[string]map[string]string{}
 	for _, f := range files {
-		if strings.HasPrefix(f.Path, "${volume."+spec.ProgramScratch+"}/") && (strings.HasSuffix(f.Path, "/common.sh") || strings.HasSuffix(f.Path, "/program.sh")) {
-			found[f.Path] = released[fmt.Sprintf("%x", sha256.Sum256([]byte(f.Content)))]
+		if !strings.HasPrefix(f.Path, "${volume."+spec.ProgramScratch+"}/") {
+			continue
+		}
+		dir, name := path.Split(f.Path)
+		if dirs[dir] == nil {
+			dirs[dir] = map[string]string{}
+		}
+		dirs[dir][name] = f.Content
+	}
+	return dirs
+}
+
+// editionOf returns the edition that has the same libraries as scripts, and the names of the scripts that are unedited.
+// Some Programs share their libraries, so the edition with the most matches wins. Without a match, there are no names.
+func editionOf(scripts map[string]string) (best edition, unedited []string) {
+	sums := map[string]string{}
+	for name, text := range scripts {
+		sums[name] = checksum(text)
+	}
+
+	for _, e := range editions() {
+		if slices.ContainsFunc(libraries, func(name string) bool { return sums[name] != e.sums[name] }) {
+			continue
+		}
+		var matches []string
+		for name, sum := range sums {
+			if e.sums[name] == sum {
+				matches = append(matches, name)
+			}
+		}
+		if len(matches) > len(unedited) {
+			best, unedited = e, matches
 		}
 	}
-	current := map[string]string{}
-	for name, script := range found {
-		if dir, ok := strings.CutSuffix(name, "/program.sh"); ok && script != "" && found[dir+"/common.sh"] == "common.sh" {
-			current[name], current[dir+"/common.sh"] = text(script), text("common.sh")
+	return best, unedited
+}
+
+// Replacements returns the current text of those files that are unedited scripts of a release, by path. If a user has
+// edited one of a Program's libraries, none of its scripts is replaced.
+func Replacements(files []spec.File) map[string]string {
+	replacements := map[string]string{}
+	for dir, scripts := range scriptsByDirectory(files) {
+		e, unedited := editionOf(scripts)
+		if !e.replaceable() {
+			continue
+		}
+		for _, name := range unedited {
+			if text, exists := currentScripts()[e.variant][name]; exists {
+				replacements[dir+name] = text
+			}
 		}
 	}
-	return current
+	return replacements
+}
+
+// KeepStoredScripts returns next with the released scripts of stored, if that avoids a rollout. The members get the
+// current scripts at their next start either way.
+func KeepStoredScripts(next, stored spec.Template) spec.Template {
+	if len(next.Processes) != len(stored.Processes) {
+		return next
+	}
+
+	kept := next
+	kept.Processes = slices.Clone(next.Processes)
+	for i, proc := range stored.Processes {
+		files := slices.Clone(next.Processes[i].Files)
+		if len(files) != len(proc.Files) {
+			return next
+		}
+		replacements := Replacements(proc.Files)
+		for j, old := range proc.Files {
+			if text, replaced := replacements[old.Path]; replaced && files[j].Path == old.Path && files[j].Content == text {
+				files[j].Content = old.Content
+			}
+		}
+		kept.Processes[i].Files = files
+	}
+
+	if kept.Hash() != stored.Hash() {
+		return next
+	}
+	return kept
+}
+
+// IsBaseOf reports whether p begins with the built-in Program's own scripts, unedited. They may come from a release that
+// had this function, so that its result for a saved copy does not change with an upgrade.
+func (b *BuiltIn) IsBaseOf(p *spec.ProgramSpec) bool {
+	own := b.Spec().Scripts
+	if len(p.Scripts) < len(own) {
+		return false
+	}
+	first := p.Scripts[:len(own)]
+
+	return slices.Equal(first, own) || slices.ContainsFunc(editions(), func(e edition) bool {
+		edited := func(s spec.Script) bool { return checksum(s.Content) != e.sums[s.Name] }
+		return e.variant == b.Name() && e.release != uncheckedRelease && !slices.ContainsFunc(first, edited)
+	})
+}
+
+// startedUnchecked reports whether a process has the scripts of uncheckedRelease.
+func startedUnchecked(proc spec.Process) bool {
+	for _, scripts := range scriptsByDirectory(proc.Files) {
+		if e, _ := editionOf(scripts); e.release == uncheckedRelease {
+			return true
+		}
+	}
+	return false
 }
 
 // DataAtRisk describes the data that a set would lose at a restart, if its template t comes from a release that started
@@ -49,7 +200,7 @@ func DataAtRisk(set *spec.StatefulSetSpec, t spec.Template) string {
 		return ""
 	}
 	for i, proc := range t.Processes {
-		if len(Replacements(proc.Files)) == 0 {
+		if !startedUnchecked(proc) {
 			continue
 		}
 		if b, texts := For(proc.Image), textsOf(set); b != nil && !tooLarge(set, texts) {

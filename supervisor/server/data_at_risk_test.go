@@ -17,7 +17,7 @@ func TestStatusNamesDataThatARestartWouldLose(t *testing.T) {
 	t.Parallel()
 	released := programs.For("redis").Spec()
 	for i, name := range []string{"common.sh", "redis.sh"} {
-		text, err := os.ReadFile("../../configs/programs/testdata/released/" + name)
+		text, err := os.ReadFile("../../configs/programs/testdata/released/9afc05b/" + name)
 		if err != nil {
 			t.Fatal(err)
 		}

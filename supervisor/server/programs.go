@@ -235,6 +235,12 @@ func (im images) settle(tpl spec.Template) (spec.Template, []string) {
 		kept.Shape = nil
 		return kept, nil
 	}
+	if im.revision != nil {
+		tpl = programs.KeepStoredScripts(tpl, im.revision.Template)
+		if kept := im.revision.Template; sameJSON(tpl.Processes, kept.Processes) && tpl.Hash() == kept.Hash() {
+			return tpl, nil
+		}
+	}
 	return tpl, explain.ChangedProgramWarnings(im.view, im.set.Metadata.Namespace, im.set.Metadata.Name, im.program)
 }
 
@@ -245,7 +251,11 @@ func (im images) unchanged(tpl spec.Template) bool {
 		return false
 	}
 	before, _ := im.template(im.old.Spec)
-	a, errA := json.Marshal(before)
-	b, errB := json.Marshal(tpl)
+	return sameJSON(before, tpl)
+}
+
+func sameJSON(x, y any) bool {
+	a, errA := json.Marshal(x)
+	b, errB := json.Marshal(y)
 	return errA == nil && errB == nil && bytes.Equal(a, b)
 }
