@@ -14,6 +14,11 @@ var redisRows = []Row{
 			"Like the image, the Program does not read REDIS_PASSWORD",
 	},
 	{
+		ID: "password", Effect: Supported, Variables: "PROGRAM_PASSWORD PROGRAM_PASSWORD_FILE",
+		Text: "unlike the image, the Program can read a password from a variable. The server or Sentinel requires it, and uses it to connect to its primary. " +
+			"redis-cli uses it unless REDISCLI_AUTH is set. The password may contain any character, and does not appear in a command line",
+	},
+	{
 		ID: "modules", Effect: Warning,
 		Text: "the image of Redis 8 includes modules for search, JSON, time series and probabilistic types. The built-in Program loads only the modules that your configuration names",
 		when: func(p *process) bool { return p.serves && majorVersion(p.exec.Image) >= 8 },

@@ -63,13 +63,21 @@ redirect() {
   done
 }
 
+# matches ARG... is grep -q for a condition, where bash ignores errexit. It exits if grep fails, which is not an answer.
+matches() {
+  local status=0
+  grep -q "$@" || status=$?
+  [ $status -le 1 ] || die "cannot search ${*: -1}"
+  return $status
+}
+
 # private DIR succeeds if the directory is the Program's, and no volume of the definition.
-private() { grep -q "/supd-program/[^ ]* $1 " "$mountinfo"; }
+private() { matches "/supd-program/[^ ]* $1 " "$mountinfo"; }
 
 # mounted PATH... succeeds if one of the paths is a mount point.
 mounted() {
   local path
-  for path; do ! grep -qE "^([^ ]+ ){4}$path " "$mountinfo" || return 0; done
+  for path; do ! matches -E "^([^ ]+ ){4}$path " "$mountinfo" || return 0; done
   return 1
 }
 
@@ -82,7 +90,9 @@ mount_table() {
 # storage PATH prints where a path is stored, as TYPE:DEVICE:PATH/. It follows symbolic links and descends the tree of
 # mounts as the kernel does, so every name of a directory gives the same result.
 storage() {
-  mount_table | path=$(realpath -m -- "$1")/ awk -F '\t' '
+  local resolved
+  resolved=$(realpath -m -- "$1") || die "cannot resolve the path $1"
+  mount_table | path=$resolved/ awk -F '\t' '
     { parent[$1] = $2; source[$1] = $3; point[$1] = $4 }
     END {
       for (id in point) if (point[id] == "/" && (!(parent[id] in point) || parent[id] == id)) child = id
@@ -190,7 +200,7 @@ run_as() {
 # leave_root USER DIR... -- COMMAND...: root hands over those directories that are its own, and runs the command as USER.
 leave_root() {
   [ "$EUID" = 0 ] || return 0
-  local user=${PROGRAM_OWNER:-$1} top
+  local user=${PROGRAM_OWNER:-$1} top access
   [ -n "$PROGRAM_OWNER" ] || id "$user" &>/dev/null || missing "the package with user $user"
   chown -R "$user" "$run"
   while true; do
@@ -199,7 +209,8 @@ leave_root() {
     mkdir -p "$1"
     [ ! -O "$1" ] || chown "$user" "$1"
     top=$(findmnt -no TARGET -T "$1" | tail -1) # of a volume, which is closed to other users than its owner
-    [ "$(stat -c %u:%a "$top")" != 0:700 ] || chown "$user" "$top"
+    access=$(stat -c %u:%a "$top")
+    [ "$access" != 0:700 ] || chown "$user" "$top"
   done
   become "$user" "${@:2}"
 }

@@ -36,9 +36,12 @@ setting() {
 
 # check_data ARG... checks the data directory and the write-ahead log. A proxy has neither.
 check_data() {
-  local name data wal
-  ! has 'on|readonly' "$(setting proxy ETCD_PROXY "$@")" || return 0
-  name=$(setting name ETCD_NAME "$@") data=$(setting data-dir ETCD_DATA_DIR "$@") wal=$(setting wal-dir ETCD_WAL_DIR "$@")
+  local proxy name data wal
+  proxy=$(setting proxy ETCD_PROXY "$@")
+  ! has 'on|readonly' "$proxy" || return 0
+  name=$(setting name ETCD_NAME "$@")
+  data=$(setting data-dir ETCD_DATA_DIR "$@")
+  wal=$(setting wal-dir ETCD_WAL_DIR "$@")
   data=${data:-${name:-default}.etcd}
   durable data "$data/member/snap" "--data-dir or ETCD_DATA_DIR"
   durable "write-ahead log" "${wal:-$data/member/wal}" "--wal-dir or ETCD_WAL_DIR"

@@ -11,7 +11,8 @@ configure() {
   {
     printf '%s\n' '[client]' user=root '[mysqld]' datadir=/var/lib/mysql pid-file=/run/mysqld/mysqld.pid \
       skip-name-resolve character-set-server=utf8mb4
-    if mountpoint -q /etc/my.cnf; then echo '!include /etc/my.cnf'; fi
+    path=$(realpath -m /etc/my.cnf)
+    if mounted "$path"; then echo '!include /etc/my.cnf'; fi
     if [ -f /etc/mysql/my.cnf ]; then
       echo '!include /etc/mysql/my.cnf'
     elif private /etc/mysql && [ -f /etc/mysql/mariadb.cnf ]; then # the image's my.cnf is a link to this file

@@ -153,7 +153,9 @@ configure() {
   output=$(LC_ALL=C etc=$etc prefix=${1%/*} file=$file new=$new conf=$conf/.copies address=$address mountinfo=$mountinfo awk "$adapter") || exit
   mapfile -t facts <<<"$output"
   for fact in stream mail; do # the image has these modules built in
-    has $fact "${facts[@]}" && [[ $("$program" -V 2>&1) = *--with-$fact=dynamic* ]] || continue
+    has $fact "${facts[@]}" || continue
+    output=$("$program" -V 2>&1) || die "cannot list the modules of nginx: $output"
+    [[ $output = *--with-$fact=dynamic* ]] || continue
     [ -e $modules/ngx_${fact}_module.so ] || missing "nginx's $fact module" libnginx-mod-$fact
     echo "load_module $modules/ngx_${fact}_module.so;"
   done >"$new/.wrapper"
@@ -161,6 +163,13 @@ configure() {
   for file in "$new"/*; do mv "$file" "$conf/.copies"; done
   mv "$new/.wrapper" "$wrapper"
   rmdir "$new"
+}
+
+# reload FILE PID has the server reload its configuration, unless adapting it fails. A condition would turn off errexit.
+reload() {
+  set +e
+  (set -e; configure "$1"; kill -HUP "$2")
+  set -e
 }
 
 # supervise FILE COMMAND... runs the server and forwards signals to it. Before a reload, it adapts the configuration again.
@@ -171,7 +180,7 @@ supervise() {
   pid=$!
   [ "$(cat "$run/server" 2>/dev/null)" != $$ ] || echo $pid >"$run/server"
   for signal in INT QUIT TERM USR1 USR2 WINCH; do trap "kill -$signal $pid || true" $signal; done
-  trap "if (configure ${1@Q}); then kill -HUP $pid || true; fi" HUP
+  trap "reload ${1@Q} $pid" HUP
   while kill -0 $pid 2>/dev/null; do wait $pid || true; done
   wait $pid
 }

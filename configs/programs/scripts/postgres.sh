@@ -50,7 +50,7 @@ supply_locale() {
 tools() {
   local version= all=(/usr/lib/postgresql/*/bin/postgres)
   if [ -s "$PGDATA/PG_VERSION" ]; then
-    version=$(<"$PGDATA/PG_VERSION")
+    version=$(<"$PGDATA/PG_VERSION") || die "cannot read $PGDATA/PG_VERSION"
   elif [[ ${PROGRAM_IMAGE##*/} =~ ^[^:@]*:([0-9]+) ]]; then
     version=${BASH_REMATCH[1]}
   fi
@@ -114,8 +114,21 @@ tool() {
   exec "$dir/$1" "${@:2}"
 }
 
+# client_path NAME prints the path of a client. It avoids Debian's wrappers in /usr/bin, which start Perl. A client can
+# run without the server's package, and without access to the data.
+client_path() {
+  local dir all=(/usr/lib/postgresql/*/bin/"$1")
+  if dir=$(tools 2>/dev/null) && [ -x "$dir/$1" ]; then
+    echo "$dir/$1"
+  elif [ ${#all[@]} != 0 ]; then
+    printf '%s\n' "${all[@]}" | sort -V | tail -1
+  else
+    system "$1"
+  fi
+}
+
 client() {
-  program=$(system "$1")
+  program=$(client_path "$1")
   if [[ $PGUSER = postgres && -r $PGDATA/supd-superuser ]] && ! has '-U.*|--username.*' "${@:2}"; then
     mapfile -t args <"$PGDATA/supd-superuser"
     export PGUSER=${args[0]} PGDATABASE=${PGDATABASE:-${args[1]}}
@@ -172,7 +185,7 @@ find_wal() {
 system_id() { LC_ALL=C "$dir/pg_controldata" "$1" | awk '/^Database system identifier:/ { print $NF }'; }
 
 create() {
-  local method=${POSTGRES_HOST_AUTH_METHOD:-md5} loopback=trust options file kept=() initdb_defaults=() PATH=$PATH
+  local method=${POSTGRES_HOST_AUTH_METHOD:-md5} loopback=trust options file id kept=() initdb_defaults=() PATH=$PATH
   before_create
   [[ -n $POSTGRES_PASSWORD || $method = trust ]] ||
     die "cannot make a database without a password: set POSTGRES_PASSWORD, or POSTGRES_HOST_AUTH_METHOD=trust to let everybody in"
@@ -200,7 +213,8 @@ create() {
   for file in /usr/{,local/}share/postgresql/postgresql.conf.sample; do # the image's initdb copies this file
     if mounted "$file"; then cat "$file" >>"$1/postgresql.conf"; fi
   done
-  printf '%s\n' "$(system_id "$1")" "${kept[@]}" >"$1/$unfinished"
+  id=$(system_id "$1") || die "cannot read the control file of the new database"
+  printf '%s\n' "$id" "${kept[@]}" >"$1/$unfinished"
 }
 
 # populate ARG... creates POSTGRES_DB and runs the init files, with the database at its final path.
@@ -225,10 +239,15 @@ populate() {
 # discard removes the database of a first start that did not finish. It refuses if the database is another one, or if a
 # server that clients could reach has run on it. A crash leaves its record, so the next start continues.
 discard() {
-  local record file
+  local record file id
   mapfile -t record <"$PGDATA/$unfinished"
-  if [[ -e $PGDATA/global/pg_control && $(system_id "$PGDATA") != "${record[0]}" ]] ||
-    { [ -s "$PGDATA/postmaster.opts" ] && ! grep -qF '"listen_addresses="' "$PGDATA/postmaster.opts"; }; then
+  id=${record[0]}
+  if [ -e "$PGDATA/global/pg_control" ]; then
+    id=$(system_id "$PGDATA") ||
+      die "the first start did not finish, and the control file cannot be read. To keep the database, remove $PGDATA/$unfinished. To start over, empty $PGDATA"
+  fi
+  if [ "$id" != "${record[0]}" ] ||
+    { [ -s "$PGDATA/postmaster.opts" ] && ! matches -F '"listen_addresses="' "$PGDATA/postmaster.opts"; }; then
     die "the first start did not finish, and the database has been started or replaced since. To keep the database, remove $PGDATA/$unfinished. To start over, empty $PGDATA"
   fi
   say "the first start did not finish, creating the database again"

@@ -33,11 +33,17 @@ tool() {
   exec "$tools/$1" "${@:2}"
 }
 
-# default KEY VALUE prints a setting, unless the definition's own files have the key.
-default() {
-  local main=${RABBITMQ_CONFIG_FILE:-/etc/rabbitmq/rabbitmq}
-  grep -qs "^ *$1" "${main%.conf}.conf" "${own[@]}" || echo "$1 = $2"
+# configured ARG... searches the definition's own files. The main file is optional.
+configured() {
+  local file main=${RABBITMQ_CONFIG_FILE:-/etc/rabbitmq/rabbitmq}
+  for file in "${main%.conf}.conf" "${own[@]}"; do
+    if [ -f "$file" ] && matches "$@" "$file"; then return 0; fi
+  done
+  return 1
 }
+
+# default KEY VALUE prints a setting, unless the definition's own files have the key.
+default() { configured "^ *$1" || echo "$1 = $2"; }
 
 # given DIR... succeeds if the definition mounts one of the directories.
 given() {
@@ -48,8 +54,8 @@ given() {
 
 # peers prints settings that list the set's members, in place of peer discovery through the Kubernetes API.
 peers() {
-  local main=${RABBITMQ_CONFIG_FILE:-/etc/rabbitmq/rabbitmq} peer count=0
-  grep -qsE '^\s*cluster_formation\.peer_discovery_backend\s*=\s*(rabbit_peer_discovery_k8s|k8s|kubernetes)\b' "${main%.conf}.conf" "${own[@]}" || return 0
+  local peer count=0
+  configured -E '^\s*cluster_formation\.peer_discovery_backend\s*=\s*(rabbit_peer_discovery_k8s|k8s|kubernetes)\b' || return 0
   [[ $RABBITMQ_NODENAME = *@"$SUP_MEMBER"* || -z $SUP_PEERS ]] || return 0
   echo 'cluster_formation.peer_discovery_backend = classic_config'
   [ -n "$SUP_PEERS" ] || return 0 # a single member can have any node name

@@ -1,0 +1,75 @@
+package programs_test
+
+import (
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"supd/supervisor/test/waittest"
+)
+
+// Bash ignores errexit in conditions and command substitutions, so each of these failures could pass for an answer.
+func TestFailedCommandIsNotAnAnswer(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct{ script, commands string }{
+		"private without a mount table": {"redis", `rm $mountinfo; if private /data; then :; fi`},
+		"mounted without a mount table": {"redis", `rm $mountinfo; if mounted /data; then :; fi`},
+		"guard without realpath":        {"redis", `realpath() { false; }; server --dir $D/tmp`},
+		"RabbitMQ default without grep": {"rabbitmq", `touch a.conf; own=(a.conf); grep() { return 2; }; default loopback_users none`},
+		"PostgreSQL discard without a readable control file": {
+			"postgres", `PGDATA=$PWD; mkdir global; touch global/pg_control; echo >$unfinished; system_id() { false; }; discard`,
+		},
+	} {
+		if out, _, code := start(t, c.script, c.commands); code != 1 || !strings.Contains(out, "cannot") {
+			t.Errorf("%s: got exit status %d and %q, want an error", name, code, out)
+		}
+	}
+}
+
+func TestLongPostgresClientsDoNotStartPerl(t *testing.T) {
+	waittest.Long(t)
+	t.Parallel()
+	if found, err := filepath.Glob("/usr/lib/postgresql/*/bin/psql"); err != nil || found == nil {
+		t.Skip("postgres is not installed")
+	}
+	for _, commands := range []string{"client pg_isready", "client pg_dump", "PGDATA=$PWD; echo 7 >PG_VERSION; client psql"} {
+		if out, _, _ := start(t, "postgres", `exec() { echo "$1"; }; `+commands); !strings.HasPrefix(out, "/usr/lib/postgresql/") {
+			t.Errorf("%s runs %q, want a program in /usr/lib/postgresql", commands, out)
+		}
+	}
+}
+
+func TestLongRedisRequiresAnyPassword(t *testing.T) {
+	waittest.Long(t)
+	t.Parallel()
+	if _, err := exec.LookPath("redis-server"); err != nil {
+		t.Skip("redis is not installed")
+	}
+	const prelude = `system() { type -P "$1"; }
+		export PROGRAM_PASSWORD=$'correct "horse\' \\ #\n\xc3\xa9' REPLICATION_PASSWORD=other SUP_INITIALIZE=true SUP_IP=127.0.0.1 SUP_PORT_REDIS=0
+		printf '%s\n' 'port 0' 'unixsocket s' >r.conf
+		ask() { (client -e -s s "$@"); }
+		up() {
+			"$@" >log 2>&1 & pid=$!
+			trap 'kill -KILL $pid; cat log' EXIT
+			until [ "$(ask PING 2>&1)" = PONG ]; do kill -0 $pid; ((SECONDS < 60)); sleep 0.05; done
+			[[ $(redis-cli -s s PING) = NOAUTH* && $(<log) != *horse* ]]
+		}
+		down() { kill $pid; wait $pid; trap - EXIT; }
+		`
+	for name, commands := range map[string]string{
+		"server":   `up server r.conf; [[ $(ask CONFIG GET masterauth) = *"$PROGRAM_PASSWORD" ]]`,
+		"file":     `echo 'a b' >p; unset PROGRAM_PASSWORD; PROGRAM_PASSWORD_FILE=$PWD/p; up server r.conf; redis-cli -e -s s -a 'a b' PING`,
+		"rotation": `up server r.conf; ask CONFIG REWRITE; down; PROGRAM_PASSWORD=new; up server r.conf`,
+		"sentinel": `up sentinel r.conf; down; PROGRAM_PASSWORD=new; up sentinel r.conf`,
+		"sentinel with a primary": `echo 'sentinel monitor a b 1 1' | { directives; write_password p; }
+			grep -q '^sentinel auth-pass a "' p; exit`,
+		"failover": `. ${source%/*}/replication.sh; . ${source%.sh}-replication.sh; touch $run/role.conf
+			up server r.conf; [[ $(ask CONFIG GET masterauth) = *other ]]`,
+	} {
+		if out, _, code := start(t, "redis", prelude+commands+"; down"); code != 0 {
+			t.Errorf("%s: got exit status %d, want 0: %s", name, code, out)
+		}
+	}
+}
