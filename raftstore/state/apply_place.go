@@ -12,7 +12,7 @@ import (
 
 func (c *Reserve) apply(t *tx) *spec.Error {
 	s := t.Set(c.Namespace, c.Set)
-	if s == nil || s.Deleting || s.Meta.Generation != c.IfGeneration {
+	if !s.isAsPlanned(c.IfSetUID, c.IfGeneration) || s.Deleting {
 		return stale("statefulset %s was modified concurrently", c.Set)
 	}
 	t.forgetFreed()

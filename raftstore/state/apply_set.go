@@ -313,9 +313,15 @@ func (c *DropSet) apply(t *tx) *spec.Error {
 	return nil
 }
 
+// isAsPlanned reports whether s, which may be nil, is the set that a command was planned for and has not changed since. A recreated
+// set counts its generations from 1 again, so the UID must match too. Commands have none while a node runs c4f07b1 or earlier.
+func (s *Set) isAsPlanned(uid string, generation uint64) bool {
+	return s != nil && s.Meta.Generation == generation && (uid == "" || uid == s.Meta.UID)
+}
+
 func (c *MarkFormed) apply(t *tx) *spec.Error {
 	old := t.Set(c.Namespace, c.Name)
-	if old == nil || old.Meta.Generation != c.IfGeneration {
+	if !old.isAsPlanned(c.IfSetUID, c.IfGeneration) {
 		return stale("statefulset %s was modified concurrently", c.Name)
 	}
 	if old.Formed {
@@ -335,7 +341,7 @@ func (c *MarkFormed) apply(t *tx) *spec.Error {
 
 func (c *SetCurrent) apply(t *tx) *spec.Error {
 	old := t.Set(c.Namespace, c.Name)
-	if old == nil || old.Meta.Generation != c.IfGeneration || old.Revision != c.Revision {
+	if !old.isAsPlanned(c.IfSetUID, c.IfGeneration) || old.Revision != c.Revision {
 		return stale("statefulset %s was modified concurrently", c.Name)
 	}
 	used := map[string]bool{old.Revision: true}

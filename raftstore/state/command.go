@@ -131,6 +131,7 @@ type MarkFormed struct {
 	Namespace    string `json:"namespace"`
 	Name         string `json:"name"`
 	IfGeneration uint64 `json:"ifGeneration"`
+	IfSetUID     string `json:"ifSetUid,omitempty"`
 }
 
 func (*MarkFormed) traits() Traits {
@@ -143,6 +144,7 @@ type SetCurrent struct {
 	Name         string `json:"name"`
 	Revision     string `json:"revision"`
 	IfGeneration uint64 `json:"ifGeneration"`
+	IfSetUID     string `json:"ifSetUid,omitempty"`
 }
 
 func (*SetCurrent) traits() Traits {

@@ -22,6 +22,7 @@ type Reserve struct {
 	Namespace    string `json:"namespace"`
 	Set          string `json:"set"`
 	IfGeneration uint64 `json:"ifGeneration"` // the set's
+	IfSetUID     string `json:"ifSetUid,omitempty"`
 	Slots        []Slot `json:"slots"`
 	// Aside renames the released volumes of the ordinals, so that new ones can be created.
 	Aside bool `json:"aside,omitempty"`

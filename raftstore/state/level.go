@@ -209,6 +209,10 @@ var addedFields = []addedField{
 	{"PutSet template.processes.replication", required},
 	{"PutProgram spec.replication", required},
 	{"Report members.seen.replication", droppable},
+	{"MarkFormed ifSetUid", droppable},
+	{"SetCurrent ifSetUid", droppable},
+	{"Reserve ifSetUid", droppable},
+	{"UndoRollout ifSetUid", droppable},
 }
 
 // SubPathExprField is the last of the fields of a mount's subPathExpr. Versions that know it also have member.uid in

@@ -30,6 +30,7 @@ type UndoRollout struct {
 	// the set has autoRollback and the revision is the last that all members ran.
 	Auto         bool   `json:"auto,omitempty"`
 	IfGeneration uint64 `json:"ifGeneration,omitempty"` // the set's, for Auto
+	IfSetUID     string `json:"ifSetUid,omitempty"`
 	Message      string `json:"message,omitempty"`
 	// UID seeds the uids of volumes that the revision names and that no longer exist.
 	UID string `json:"uid,omitempty"`
@@ -199,7 +200,7 @@ func (c *UndoRollout) apply(t *tx) *spec.Error {
 	if err := t.checkRollout(old, c.Namespace, c.Name, c.IfVersion); err != nil {
 		return err
 	}
-	if c.Auto && (old.Meta.Generation != c.IfGeneration || !old.Spec.AutoRollback || old.Paused != nil || !old.Formed || old.Current != c.Revision) {
+	if c.Auto && (!old.isAsPlanned(c.IfSetUID, c.IfGeneration) || !old.Spec.AutoRollback || old.Paused != nil || !old.Formed || old.Current != c.Revision) {
 		return stale("statefulset %s was modified concurrently", c.Name)
 	}
 	r := t.Revision(c.Namespace, c.Name, c.Revision)

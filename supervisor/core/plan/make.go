@@ -277,10 +277,13 @@ func (p *planner) noteProgress(w *setPlan) {
 		formed = false
 	}
 	if formed && !w.s.Formed {
-		p.propose(&state.MarkFormed{Namespace: w.s.Meta.Namespace, Name: w.s.Meta.Name, IfGeneration: w.s.Meta.Generation})
+		p.propose(&state.MarkFormed{Namespace: w.s.Meta.Namespace, Name: w.s.Meta.Name, IfGeneration: w.s.Meta.Generation, IfSetUID: w.s.Meta.UID})
 	}
 	if current && w.s.Current != w.s.Revision {
-		p.propose(&state.SetCurrent{Namespace: w.s.Meta.Namespace, Name: w.s.Meta.Name, Revision: w.s.Revision, IfGeneration: w.s.Meta.Generation})
+		p.propose(&state.SetCurrent{
+			Namespace: w.s.Meta.Namespace, Name: w.s.Meta.Name, Revision: w.s.Revision,
+			IfGeneration: w.s.Meta.Generation, IfSetUID: w.s.Meta.UID,
+		})
 	}
 }
 

@@ -40,7 +40,7 @@ func (p *planner) reserve(w *setPlan) {
 		p.aside = p.aside || aside
 		w.placing = p.v.Cluster.Frozen == nil
 		c := &state.Reserve{
-			Namespace: w.s.Meta.Namespace, Set: w.s.Meta.Name, IfGeneration: w.s.Meta.Generation, Slots: slots, Aside: aside,
+			Namespace: w.s.Meta.Namespace, Set: w.s.Meta.Name, IfGeneration: w.s.Meta.Generation, IfSetUID: w.s.Meta.UID, Slots: slots, Aside: aside,
 		}
 		if p.v.KnowsField(state.ReserveRest) {
 			c.Rest = spec.Duration(state.AddressRest)

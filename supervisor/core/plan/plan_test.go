@@ -30,6 +30,8 @@ type fixture struct {
 	since time.Time
 	// rollBack: definitions ask for autoRollback
 	rollBack bool
+
+	setUIDSuffix string // distinguishes the set from that of another fixture
 }
 
 func newFixture(t *testing.T, nodes ...string) *fixture {
@@ -138,7 +140,7 @@ func (b *fixture) set(replicas int, program string, change func(*spec.StatefulSe
 		change(&s)
 	}
 	tpl := spec.Template{Processes: s.Processes, Pool: s.Network.Mode == spec.NetworkPool, Artifacts: s.Artifacts}
-	return b.apply(&state.PutSet{Namespace: "default", Name: "web", UID: "w", Spec: s, Template: tpl, Rules: state.RulesNow, ProbeRevisions: true})
+	return b.apply(&state.PutSet{Namespace: "default", Name: "web", UID: "w" + b.setUIDSuffix, Spec: s, Template: tpl, Rules: state.RulesNow, ProbeRevisions: true})
 }
 
 // mustSet is set where it must be accepted.

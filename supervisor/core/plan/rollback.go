@@ -33,7 +33,7 @@ func (p *planner) rollBack(w *setPlan) bool {
 		cause = p.why(w, bad)
 	}
 	p.propose(&state.UndoRollout{
-		Namespace: s.Meta.Namespace, Name: s.Meta.Name, Revision: s.Current, Auto: true, IfGeneration: s.Meta.Generation, UID: p.uid(),
+		Namespace: s.Meta.Namespace, Name: s.Meta.Name, Revision: s.Current, Auto: true, IfGeneration: s.Meta.Generation, IfSetUID: s.Meta.UID, UID: p.uid(),
 		Message: fmt.Sprintf("no progress for %s (%s)", s.ProgressDeadline(), cause),
 	})
 	return true

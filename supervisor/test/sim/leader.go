@@ -132,16 +132,6 @@ func (w *World) mayComeLate(e state.Entry) {
 	}
 }
 
-// voidLateFormation makes the late MarkFormed commands of a deleted set stale. They name only a generation, so Apply
-// would accept them for a new set of the same name.
-func (w *World) voidLateFormation(set string) {
-	for i, c := range w.late {
-		if x, ok := c.(*state.MarkFormed); ok && x.Namespace+"/"+x.Name == set {
-			w.late[i] = &state.MarkFormed{Namespace: x.Namespace, Name: x.Name}
-		}
-	}
-}
-
 func (w *World) entry(who string, c state.Command) state.Entry {
 	at := birth.Add(w.now)
 	if w.lead != nil {

@@ -262,7 +262,6 @@ func (c *checker) dropSet(k string) {
 		c.deleted[s.uid] = s
 	}
 	delete(c.sets, k)
-	c.w.voidLateFormation(k)
 	for _, id := range slices.Sorted(maps.Keys(c.ips)) {
 		c.forgetIP(id)
 	}
