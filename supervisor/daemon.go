@@ -371,7 +371,7 @@ func (d *Daemon) openControl() (err error) {
 // PoolOptions locates the volumes of the node with this data directory.
 func PoolOptions(dataDir string) volumes.Options {
 	return volumes.Options{
-		Dir: filepath.Join(dataDir, "volumes"), Home: dataDir,
+		Dir: filepath.Join(dataDir, volumes.PoolName), Home: dataDir,
 		Made: func() ([]string, error) { return storage.MadeVolumes(dataDir) },
 	}
 }

@@ -95,3 +95,21 @@ func (p *Pool) notAbandoned(cont *folder) error {
 	}
 	return err
 }
+
+// AbandonedAt returns when a container in place was marked as abandoned, by this host's clock.
+func (p *Pool) AbandonedAt(c Claim) (at time.Time, err error) {
+	defer setOp("read the mark of abandoned volume "+c.Name, &err)
+	v, err := p.place(c)
+	if err != nil {
+		return at, err
+	}
+	cont, err := p.inPlace(v)
+	if err != nil {
+		return at, err
+	}
+	defer cont.close()
+
+	var mark abandonment
+	err = p.disk.readRecord(cont, abandonName, &mark)
+	return mark.At, err
+}

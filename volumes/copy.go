@@ -146,6 +146,7 @@ func (p *Pool) FinishCopy(c Claim, epoch uint64, h History) (err error) {
 		}{
 			{claimName, claim},
 			{filesName, written{recordVersion, h.Files}},
+			{pathsName, pathsRecord{recordVersion, h.Paths}},
 			{copiedName, copyRecord{recordVersion, c.UID, epoch}},
 		} {
 			if err := p.disk.writeRecord(cont, r.name, r.content); err != nil {

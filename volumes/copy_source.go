@@ -122,7 +122,7 @@ func (s *Source) below(path string) string {
 	return strings.TrimPrefix(path, s.Data+string(filepath.Separator))
 }
 
-// History is what a copy inherits from its source's container. The fields are as in the claim file and in Pool.Files.
+// History is what a copy inherits from its source's container. The fields are as in the claim file, Pool.Files and Pool.Paths.
 type History struct {
 	Epoch  uint64            `json:"epoch"`
 	Once   []string          `json:"once,omitempty"`
@@ -130,6 +130,7 @@ type History struct {
 	Beside []string          `json:"beside,omitempty"`
 	Files  map[string]string `json:"files,omitempty"`
 	Role   Role              `json:"role,omitzero"`
+	Paths  []string          `json:"paths,omitempty"`
 }
 
 // History reads what a copy of the volume inherits. c.Revived is as for Inspect.
@@ -143,9 +144,13 @@ func (p *Pool) History(c Claim) (h History, err error) {
 		if err != nil {
 			return err
 		}
+		paths, err := p.inheritedPaths(cont)
+		if err != nil {
+			return err
+		}
 		var w written
 		err = p.disk.readRecord(cont, filesName, &w)
-		h = History{Epoch: r.Epoch, Once: r.Once, Fresh: r.Fresh, Beside: r.Beside, Role: r.Role, Files: w.Files}
+		h = History{Epoch: r.Epoch, Once: r.Once, Fresh: r.Fresh, Beside: r.Beside, Role: r.Role, Files: w.Files, Paths: paths}
 		return ignoreMissing(err)
 	})
 	return h, err

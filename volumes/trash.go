@@ -2,6 +2,7 @@ package volumes
 
 import (
 	"errors"
+	"path/filepath"
 	"strings"
 
 	"golang.org/x/sys/unix"
@@ -256,4 +257,10 @@ func (p *Pool) takeLocks(cont *folder) (free func(), err error) {
 		}
 	}
 	return free, nil
+}
+
+// TrashPath returns the path that a volume's container has while it is in the trash.
+func (p *Pool) TrashPath(c Claim) (string, error) {
+	v, err := p.place(c)
+	return filepath.Join(p.o.Dir, trashName, c.Namespace, v.dir), err
 }

@@ -137,6 +137,9 @@ func (d *describer) volume(ctx context.Context, name string) error {
 		d.field("Snapshot", "%s, taken at %s with revision %s", s.Name, timeWord(&s.TakenAt), snapshotRevision(*s))
 	}
 	d.field("Path", "%s", dash(v.Status.Path))
+	if path := v.Status.MemberPath; path != "" && path != v.Status.Path {
+		d.field("Member path", "%s", path)
+	}
 	d.field("Member", "%s", dash(v.Status.Member))
 	d.field("Reason", "%s", dash(strings.TrimPrefix(v.Status.Reason+", "+v.Status.Message, ", ")))
 	if v.Status.LastUsed != nil {

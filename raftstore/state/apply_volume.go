@@ -102,10 +102,13 @@ func (t *tx) observeVolume(node string, r VolumeReport) {
 	object := "volume/" + r.Name
 	switch r.Event {
 	case VolumeMade:
-		if v.Made && v.Path == r.Path && old.Reason == "" {
+		if old.Shows(r) {
 			return
 		}
 		v.Made, v.Path = true, r.Path
+		if r.MemberPath != "" {
+			v.MemberPath = r.MemberPath
+		}
 		if v.Phase == spec.VolumePending {
 			phase = spec.VolumeBound
 			t.event(r.Namespace, object, "Bound", "bound to directory %s on node %s", r.Path, node)

@@ -212,6 +212,8 @@ type VolumeReport struct {
 	// Epoch and UsedAt describe the last start on a directory that is Marked. With Copied, Epoch is as in Copy.
 	Epoch  uint64    `json:"epoch,omitempty"`
 	UsedAt time.Time `json:"usedAt,omitzero"`
+	// MemberPath belongs to the event Made. If it is empty, the volume's MemberPath stays as it is.
+	MemberPath string `json:"memberPath,omitempty"`
 	// Limit belongs to the event Limited.
 	Limit SizeLimit `json:"limit,omitzero"`
 }

@@ -213,6 +213,8 @@ var addedFields = []addedField{
 	{"SetCurrent ifSetUid", droppable},
 	{"Reserve ifSetUid", droppable},
 	{"UndoRollout ifSetUid", droppable},
+	{"RegisterNode node.noMounts", droppable},
+	{ReportMemberPath, droppable},
 }
 
 // SubPathExprField is the last of the fields of a mount's subPathExpr. Versions that know it also have member.uid in

@@ -170,6 +170,8 @@ type Node struct {
 	Index   uint64    `json:"index"`
 	// Fences is the agent's promise to run a member with Fence only under the lease, for the whole epoch.
 	Fences bool `json:"fences,omitempty"`
+	// NoMounts means that the node's keeper may not create mounts, as in most containers.
+	NoMounts bool `json:"noMounts,omitempty"`
 	// Boot is the host's boot id.
 	Boot string `json:"boot,omitempty"`
 	// Life grows with each start of the node's supd, and on voters while the log grows. A registration with a lower count

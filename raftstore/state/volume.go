@@ -21,6 +21,8 @@ type Volume struct {
 	// Made means that the directory exists on its node. Path is the host path of its data.
 	Made bool   `json:"made,omitempty"`
 	Path string `json:"path,omitempty"`
+	// MemberPath is the path at which the member sees the data. It is empty while that has always been Path.
+	MemberPath string `json:"memberPath,omitempty"`
 	// ReleaseAt is when a Releasing volume may be deleted from the trash. Trashed means that its node has moved it
 	// there, and Undo that it must be restored.
 	ReleaseAt time.Time `json:"releaseAt,omitzero"`

@@ -129,7 +129,8 @@ func (v *Volume) DueEvent() string {
 func (v *Volume) Shows(r VolumeReport) bool {
 	switch r.Event {
 	case VolumeMade:
-		return v.Made && v.Path == r.Path && v.Reason == ""
+		samePaths := v.Path == r.Path && (r.MemberPath == "" || r.MemberPath == v.MemberPath)
+		return v.Made && samePaths && v.Reason == ""
 	case VolumeTrashed:
 		return v.Trashed || v.Phase != spec.VolumeReleasing
 	case VolumeRestored:

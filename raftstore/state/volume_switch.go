@@ -27,6 +27,7 @@ const (
 // copy.
 func (t *tx) makeCurrent(v *Volume, phase string, cause switchCause) {
 	if previous := t.Volume(v.Namespace, v.ClaimName()); previous != nil && (cause != outdated || previous.UID != v.UID) {
+		t.inheritPath(v, previous, cause)
 		t.keepPrevious(previous, v.Node, cause)
 	}
 	switch cause {

@@ -24,6 +24,7 @@ func (a *Agent) takeTable(t keeper.Table, dirty map[reconcile.Key]bool) {
 			byMember[k] = nil
 		}
 	}
+	a.lease.KeeperMounts(!t.NoMounts)
 	a.lease.KeeperGuards(t.Guarded)
 	a.keeperTrouble.Store(new(describeFaults(&t)))
 	highest := t.GivenUp

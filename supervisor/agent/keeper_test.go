@@ -304,6 +304,10 @@ func (k *fakeKeeper) givesUpWith(err error) {
 	k.giveUpErr = err
 }
 
+func (k *fakeKeeper) DirUsers(context.Context, []string) (map[string]keeper.DirUser, error) {
+	return nil, nil
+}
+
 func (k *fakeKeeper) RemovePlaceholder(context.Context, string) error { return nil }
 
 func (k *fakeKeeper) Quota(context.Context, keeper.Quota) (quota.Usage, error) {

@@ -273,6 +273,8 @@ type Table struct {
 	// Version: grows with every change; also larger than any of an earlier keeper's.
 	Version uint64 `json:"version"`
 	Hooks   bool   `json:"hooks,omitempty"` // always true; without it an older supd assumes no Settings.PreStop
+	// NoMounts means that the keeper may not create mount namespaces. The keeper of c4f07b1 omits this.
+	NoMounts bool `json:"noMounts,omitempty"`
 	// Guarded: fenced processes are killed at lease expiry even if the keeper dies. An older keeper omits this.
 	Guarded   bool     `json:"guarded,omitempty"`
 	Processes []Status `json:"processes"`
@@ -340,6 +342,8 @@ type Request struct {
 	Path     string        `json:"path,omitempty"`
 	Hook     bool          `json:"hook,omitempty"`    // of a stop: with the preStop hook
 	Changes  bool          `json:"changes,omitempty"` // of a list: see Table.Only
+	Dirs     []string      `json:"dirs,omitempty"`
+	Caller   int           `json:"caller,omitempty"` // the PID that does not count as a user of Dirs
 }
 
 // needs returns the lowest protocol version that supports the request.
@@ -379,15 +383,16 @@ func (q *Request) String() string {
 
 // Response is the answer to a Request: one line of JSON.
 type Response struct {
-	Error    *WireError        `json:"error,omitempty"`
-	Info     *Info             `json:"info,omitempty"`
-	Table    *Table            `json:"table,omitempty"`
-	Outdated []OutdatedProcess `json:"outdated,omitempty"`
-	Result   *RunResult        `json:"result,omitempty"`
-	Started  bool              `json:"started,omitempty"` // the Session has started; a second response reports its exit
-	Session  *SessionResult    `json:"session,omitempty"`
-	Secrets  []SecretStatus    `json:"secrets,omitempty"`
-	Quota    *quota.Usage      `json:"quota,omitempty"`
+	Error    *WireError         `json:"error,omitempty"`
+	Info     *Info              `json:"info,omitempty"`
+	Table    *Table             `json:"table,omitempty"`
+	Outdated []OutdatedProcess  `json:"outdated,omitempty"`
+	Result   *RunResult         `json:"result,omitempty"`
+	Started  bool               `json:"started,omitempty"` // the Session has started; a second response reports its exit
+	Session  *SessionResult     `json:"session,omitempty"`
+	Secrets  []SecretStatus     `json:"secrets,omitempty"`
+	Quota    *quota.Usage       `json:"quota,omitempty"`
+	Users    map[string]DirUser `json:"users,omitempty"`
 }
 
 // MaxLine bounds a request; an environment of that size could not be exec'ed anyway.

@@ -27,6 +27,12 @@ func (s *Server) releaseVolume(w http.ResponseWriter, r *http.Request) error {
 		}
 		at = s.o.Now().UTC()
 	}
+	if vol := s.o.Store.View().Volume(ns, name); vol != nil && vol.Reason == spec.ReasonOldVolumeWritten {
+		if in.Now {
+			return refused(vol.Reason, "cannot delete volume %s immediately: %s. To move it to the trash first, omit --now", name, vol.Message)
+		}
+		warn(w, vol.Message)
+	}
 	v, res, err := s.propose(r, &state.ReleaseVolume{Namespace: ns, Name: name, At: at, IfVersion: version})
 	if err != nil {
 		return err

@@ -305,6 +305,8 @@ type VolumeStatus struct {
 	Reason          string     `json:"reason"`
 	Message         string     `json:"message"`
 	ReleaseAt       *time.Time `json:"releaseAt,omitempty"`
+	// MemberPath is the path at which the member sees a volume that has replaced another directory. Path is on the host.
+	MemberPath string `json:"memberPath,omitempty"`
 	// LastUsed is when a member last started on a volume that is now Found or Abandoned.
 	LastUsed *time.Time `json:"lastUsed,omitempty"`
 	// Snapshot is set for a volume of a snapshot, including one that is being copied or is in the trash.

@@ -117,6 +117,7 @@ const (
 	ReasonVolumeDamaged     = "VolumeDamaged"
 	ReasonVolumeDropped     = "VolumeDropped"
 	ReasonVolumeElsewhere   = "VolumeElsewhere"
+	ReasonOldVolumeWritten  = "OldVolumeWritten"
 	ReasonVolumeInUse       = "VolumeInUse"
 	ReasonVolumeMissing     = "VolumeMissing"
 	ReasonVolumeNodeLost    = "VolumeNodeLost"

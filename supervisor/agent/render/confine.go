@@ -46,7 +46,9 @@ func (rd Renderer) confine(x *keeper.Exec, p spec.Privileges, dirs map[string]vo
 func (rd Renderer) ownDirs(dirs map[string]volumes.Dir) []string {
 	own := make([]string, 0, len(dirs))
 	for _, name := range slices.Sorted(maps.Keys(dirs)) {
-		own = append(own, dirs[name].Data)
+		if rd.Paths[name] == nil { // otherwise planPaths mounts it
+			own = append(own, dirs[name].Data)
+		}
 	}
 	for _, s := range rd.Part.Template.Scratch {
 		own = append(own, rd.Scratch(s.Name))

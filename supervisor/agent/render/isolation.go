@@ -110,8 +110,13 @@ func outermostDirs(paths []string) ([]string, error) {
 	return out, nil
 }
 
-// MakeCovers creates the source directories of an isolated member's covers.
-func (rd Renderer) MakeCovers() error {
+// MakeCovers creates the source directories of the member's covers.
+func (rd Renderer) MakeCovers(r *Rendering) error {
+	for target, cover := range r.covers {
+		if err := cover.make(target); err != nil {
+			return WriteFailure(cover.source, err)
+		}
+	}
 	if !rd.isolated() {
 		return nil
 	}

@@ -102,6 +102,9 @@ func (rd Renderer) ownPlace(path string, dirs map[string]volumes.Dir, mounts []k
 	}
 	for _, name := range slices.Sorted(maps.Keys(dirs)) {
 		try(dirs[name].Data, dirs[name].Data)
+		for _, path := range rd.Paths[name] {
+			try(dirs[name].Data, path)
+		}
 	}
 	for _, s := range rd.Part.Template.Scratch {
 		try(rd.Scratch(s.Name), rd.Scratch(s.Name))

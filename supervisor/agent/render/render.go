@@ -29,7 +29,8 @@ type Rendering struct {
 	base   *template.Facts
 	Init   []InitStep
 	Files  []File
-	Hiding []keeper.Mount // see isolationMounts
+	Hiding []keeper.Mount // see isolationMounts and planPaths
+	covers map[string]*pathCover
 	// Execs are the template's, with each subPathExpr turned into a subPath.
 	Execs []spec.Exec
 	// volumes identify the data directories. They are nil if the member already runs.
@@ -79,7 +80,7 @@ func (rd Renderer) factsOf(dirs map[string]volumes.Dir) *template.Facts {
 	f.Member = memberFacts(p.Service, p.Cluster.Zone, m)
 	f.Member.OwnNetwork, f.Member.IPv6 = p.OwnNetwork(), p.Cluster.Pool.IPv6Of(m.IP)
 	for name, d := range dirs {
-		f.Volumes[name] = d.Data
+		f.Volumes[name] = rd.pathInMember(name, d)
 	}
 	for _, s := range p.Template.Scratch {
 		f.Volumes[s.Name] = rd.Scratch(s.Name)
@@ -107,6 +108,11 @@ func (rd Renderer) Render(epoch uint64, dirs map[string]volumes.Dir) (*Rendering
 	if r.Hiding, err = rd.isolationMounts(dirs); err != nil {
 		return nil, failure.Newf(spec.ReasonCannotStart, "cannot hide the directories of other members: %v", err)
 	}
+	var pathMounts []keeper.Mount
+	if r.covers, pathMounts, err = rd.planPaths(dirs); err != nil {
+		return nil, failure.Newf(spec.ReasonCannotStart, "cannot show the member's volumes at their former paths: %v", err)
+	}
+	r.Hiding = append(r.Hiding, pathMounts...)
 	if !rd.running {
 		if r.volumes, err = identifyVolumes(dirs); err != nil {
 			return nil, err

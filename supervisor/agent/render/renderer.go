@@ -43,6 +43,8 @@ type Renderer struct {
 	Host
 	Part reconcile.Part
 	Set  *SetFacts
+	// Paths says where the member sees its volumes.
+	Paths VolumePaths
 	// given holds the secrets that the member was started with. Any others are looked up on the node. If running is set,
 	// an empty secret directory is not an error.
 	given   SecretSources

@@ -35,7 +35,7 @@ func (mb *Member) writeAll(r *render.Rendering, start bool) error {
 		return err
 	}
 	changed = changed || !r.Sources.Empty() && (start || saved.Secrets.Epoch != r.Sources.Epoch)
-	if err := errors.Join(mb.notePlaceholders(r, saved.Placeholders), mb.rd.MakeCovers()); err != nil {
+	if err := errors.Join(mb.notePlaceholders(r, saved.Placeholders), mb.rd.MakeCovers(r)); err != nil {
 		return err
 	}
 	if start {

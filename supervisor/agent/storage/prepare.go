@@ -36,6 +36,9 @@ func (mb *Member) Prepare(ctx context.Context) (*render.Rendering, error) {
 	if err := mb.provideSecrets(ctx); err != nil {
 		return nil, err
 	}
+	if err := mb.providePaths(dirs); err != nil {
+		return nil, err
+	}
 	r, err := mb.rd.Render(mb.step.Epoch, dirs)
 	if err != nil {
 		return nil, err
@@ -101,7 +104,11 @@ func (mb *Member) RenderAgain() (*render.Rendering, error) {
 	if err != nil {
 		return nil, err
 	}
-	return mb.rd.RenderAgain(mb.step, dirs, given)
+	rd := mb.rd
+	if rd.Paths, err = mb.givenPaths(dirs); err != nil {
+		return nil, err
+	}
+	return rd.RenderAgain(mb.step, dirs, given)
 }
 
 // Moved reports whether one of the member's volumes has left the path that the member was started with.

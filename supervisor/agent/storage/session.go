@@ -30,6 +30,9 @@ func (mb *Member) PrepareSession(ctx context.Context) (*render.Rendering, error)
 	if _, err := mb.copySecrets(ctx); err != nil { // a missing secret may belong to another process
 		return nil, err
 	}
+	if mb.rd.Paths, err = mb.choosePaths(dirs); err != nil {
+		return nil, err
+	}
 	r, err := mb.rd.Render(mb.part.Member.Epoch, dirs)
 	if err != nil {
 		return nil, err
@@ -68,7 +71,7 @@ func (mb *Member) writeRunDir(r *render.Rendering) error {
 		return err
 	}
 	files := filepath.Join(mb.rd.Dir(), "files")
-	if err := errors.Join(mb.notePlaceholders(r, saved.Placeholders), mb.rd.MakeCovers(), mb.makeSubPaths(r), render.MakeDir(files, 0o711)); err != nil {
+	if err := errors.Join(mb.notePlaceholders(r, saved.Placeholders), mb.rd.MakeCovers(r), mb.makeSubPaths(r), render.MakeDir(files, 0o711)); err != nil {
 		return err
 	}
 	inVolume := func(f render.File) bool { return f.Base != files && filepath.Dir(f.Base) != mb.rd.Scratch("") }

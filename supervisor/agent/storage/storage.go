@@ -20,8 +20,9 @@ import (
 	"supd/volumes"
 )
 
-// Keeper is the part of the keeper that removes placeholders and sets quotas.
+// Keeper is the part of the keeper that finds the users of directories, removes placeholders and sets quotas.
 type Keeper interface {
+	DirUsers(ctx context.Context, dirs []string) (map[string]keeper.DirUser, error)
 	Quota(ctx context.Context, q keeper.Quota) (quota.Usage, error)
 	RemovePlaceholder(ctx context.Context, path string) error
 }

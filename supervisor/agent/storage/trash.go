@@ -28,6 +28,8 @@ type trash struct {
 
 	strayed string    // the cluster and the import that findStrays last ran for
 	strayAt time.Time // earliest retry of findStrays
+
+	oldWritesAt time.Time // next run of findOldWrites
 }
 
 // The pool's disk may be mounted, or lost, at any time.
@@ -71,11 +73,13 @@ func (t *trash) run(ctx context.Context) error {
 		if fresh {
 			t.findUnknown(v, now)
 			t.findStrays(ctx, v, now)
+			t.findOldWrites(v, time.Now())
 		} else {
 			sleep = 100 * time.Millisecond
 		}
 		seen := map[string]bool{}
-		for _, vol := range t.withWork(v) {
+		work, users := t.withWork(v), userSearch{o: &t.o, view: v}
+		for i, vol := range work {
 			if !fresh {
 				break
 			}
@@ -89,7 +93,13 @@ func (t *trash) run(ctx context.Context) error {
 				sleep = min(sleep, wait)
 				continue
 			}
-			err := t.do(ctx, v, *step)
+			err := checkUnshared(vol, v.SharingDirectory(vol))
+			if err == nil {
+				err = users.checkUnused(ctx, work[i:])
+			}
+			if err == nil {
+				err = t.do(ctx, v, *step)
+			}
 			if ctx.Err() != nil {
 				return nil
 			}

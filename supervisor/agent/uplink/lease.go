@@ -57,6 +57,8 @@ type Lease struct {
 	forgotten  string // why the node was forgotten; "": it is not
 	// unguarded: if the keeper dies, it cannot guarantee that fenced processes stop when the lease expires.
 	unguarded bool
+	// noMounts means that the keeper may not create mounts.
+	noMounts bool
 	// level is what all nodes understood when this one registered; newer fields were left out.
 	level   state.Level
 	wake    chan struct{} // holds one: send the next heartbeat now
@@ -134,6 +136,20 @@ func (l *Lease) KeeperGuards(yes bool) {
 	if changed {
 		l.beatNow()
 	}
+}
+
+// KeeperMounts records whether the keeper may create mounts. The node registers a change with its next heartbeat.
+func (l *Lease) KeeperMounts(yes bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.noMounts = !yes
+}
+
+// KeeperMayMount returns what KeeperMounts has recorded.
+func (l *Lease) KeeperMayMount() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return !l.noMounts
 }
 
 // beatNow triggers the next heartbeat immediately.
@@ -214,7 +230,7 @@ func (l *Lease) beat(ctx context.Context) error {
 	self := l.o.Self()
 	self.Boot = cmp.Or(self.Boot, l.boot)
 	l.mu.Lock()
-	self.Fences = !l.unguarded
+	self.Fences, self.NoMounts = !l.unguarded, l.noMounts
 	l.mu.Unlock()
 	return l.checkOwnView(self.ID, l.renew(ctx, self))
 }
@@ -367,7 +383,7 @@ func sameNode(a, b state.Node) bool {
 	return maps.Equal(a.Labels, b.Labels) &&
 		a.Name == b.Name && a.ID == b.ID && a.API == b.API && a.Raft == b.Raft && a.Gossip == b.Gossip &&
 		a.DNS == b.DNS && a.HostIP == b.HostIP && a.Machine == b.Machine && a.Root == b.Root &&
-		a.Version == b.Version && a.Level == b.Level && a.Run == b.Run && a.Fences == b.Fences && a.Boot == b.Boot
+		a.Version == b.Version && a.Level == b.Level && a.Run == b.Run && a.Fences == b.Fences && a.NoMounts == b.NoMounts && a.Boot == b.Boot
 }
 
 // next returns the sequence number for the next report of run.

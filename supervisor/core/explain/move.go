@@ -119,8 +119,9 @@ func EstimateDowntime(bytes int64) spec.Duration {
 func MoveWarnings(v *state.View, m *state.Member, p api.MovePlan) (out []string) {
 	name, move := qualified(m.Namespace, m.Name()), p.Move
 	from, to := v.Node(move.From), v.Node(move.To)
+	out = PathWarnings(v, m.Namespace, m.Set, m.Ordinal, move.To)
 	if from == nil || to == nil || from == to {
-		return nil
+		return out
 	}
 	if m.IP == from.HostIP && m.IP != to.HostIP {
 		out = append(out, fmt.Sprintf("the address of %s will change from %s to %s, because the member uses its node's address (network mode Node). "+

@@ -96,7 +96,7 @@ func Volume(v *state.View, vol *state.Volume) spec.Volume {
 			Set: vol.Set, Template: vol.Template, Ordinal: vol.Ordinal, Node: vol.Node, Size: vol.Size,
 		},
 		Status: spec.VolumeStatus{
-			Phase: vol.Phase, Path: vol.Path, UsedBytesReason: usageNotAsked,
+			Phase: vol.Phase, Path: vol.Path, MemberPath: vol.MemberPath, UsedBytesReason: usageNotAsked,
 			Reason: vol.Reason, Message: spec.HintsIn(vol.Namespace, vol.Message), ReleaseAt: timePtr(vol.ReleaseAt),
 			LastUsed: timePtr(vol.UsedAt),
 		},

@@ -173,7 +173,9 @@ func falseFirst(a, b bool) int {
 // unhealthy member's entry already covers, and copies, which their operation's entry covers.
 func (l *problemList) addVolumes() {
 	for vol := range l.View.Volumes("") {
-		if !l.scope.has(vol.Namespace) || vol.Phase == spec.VolumeAbandoned || vol.Phase == spec.VolumeCopying || vol.Reason == "" && vol.Phase != spec.VolumeFound {
+		unneeded := vol.Phase == spec.VolumeAbandoned && vol.Reason != spec.ReasonOldVolumeWritten
+		healthy := vol.Reason == "" && vol.Phase != spec.VolumeFound
+		if !l.scope.has(vol.Namespace) || vol.Phase == spec.VolumeCopying || unneeded || healthy {
 			continue
 		}
 		reason := cmp.Or(vol.Reason, spec.ReasonFound)

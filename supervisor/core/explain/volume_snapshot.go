@@ -57,6 +57,11 @@ func cancelCopyCommand(op *state.SetCopy) string {
 // SetCopyWarnings names the members that a restore, which has just begun, returns to an earlier node.
 func SetCopyWarnings(v *state.View, op *state.SetCopy) (out []string) {
 	for _, vol := range op.Copies {
+		if op.Purpose == state.ForRestore {
+			for _, warning := range PathWarnings(v, vol.Namespace, vol.Set, vol.Ordinal, vol.Node) {
+				out = xslices.AppendNew(out, warning)
+			}
+		}
 		m := v.Member(vol.Namespace, vol.Set, vol.Ordinal)
 		if m.Node == vol.Node {
 			continue

@@ -79,6 +79,11 @@ func explainVolume(v *state.View, vol *state.Volume) api.Explanation {
 		x.Wanted, x.Next = "retained alongside the member's newer volume "+vol.ClaimName(), "if you release the newer volume and add the member back, the member uses this older volume again, under the volume's original name"
 		x.Command = "supctl volume describe " + vol.ClaimName()
 	}
+	if vol.Phase == spec.VolumeAbandoned || vol.Phase == spec.VolumeFound {
+		for _, warning := range PathWarnings(v, vol.Namespace, vol.Set, vol.Ordinal, vol.Node) {
+			x.Details = append(x.Details, "after an adoption, "+warning)
+		}
+	}
 	if option := returnOption(v, vol.Node); option != "" {
 		x.Details = append(x.Details, option)
 	}
@@ -98,6 +103,10 @@ func explainVolume(v *state.View, vol *state.Volume) api.Explanation {
 // explainVolumeError replaces the advice in x for a volume whose node reports an error.
 func explainVolumeError(x *api.Explanation, vol *state.Volume) {
 	x.Actual += ": " + vol.Reason + ", " + vol.Message
+	if vol.Reason == spec.ReasonOldVolumeWritten && vol.Phase == spec.VolumeAbandoned {
+		explainWritten(x, vol)
+		return
+	}
 	if vol.Phase == spec.VolumeCopying {
 		x.Rule, x.Next = reasonNamed(vol.Reason).Rule, reasonNamed(vol.Reason).Next
 		return

@@ -268,6 +268,7 @@ func (k *Keeper) prepare(null int) (err error) {
 	}
 	k.lease.attach(link)
 	k.table = newTable(time.Now())
+	k.table.noMounts = k.launch.NoNamespaces
 	k.logGuard = newLogGuardLink(k.opts, k.launch, k.task, k.table.setOwnFault)
 	k.prepareEscapes()
 	highest, err := k.files.highestEpoch()

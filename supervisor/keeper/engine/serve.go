@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"supd/supervisor/keeper"
+	"supd/supervisor/keeper/proc"
 	"supd/supervisor/sys/retry"
 )
 
@@ -212,6 +213,8 @@ func (k *Keeper) dispatch(ctx context.Context, q *keeper.Request, c *conn) (resp
 		err = k.forget(q.Member, q.Process)
 	case "remove-placeholder":
 		err = removePlaceholder(q.Path)
+	case "dir-users":
+		resp.Users, err = proc.DirUsers(q.Dirs, q.Caller, os.Getpid())
 	case "quota":
 		resp.Quota, err = serveQuota(q.Quota)
 	case "outdated-files":

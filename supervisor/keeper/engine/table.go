@@ -14,6 +14,8 @@ import (
 
 // table is what List shows: a copy of every process's status, so that List never waits for a member's lock.
 type table struct {
+	noMounts bool // set before the table is used
+
 	mu      sync.Mutex // guards what follows
 	version uint64
 	rows    map[string][]keeper.Status // by member, each sorted by process
@@ -122,7 +124,7 @@ func (t *table) after(v uint64, changes bool) (*keeper.Table, <-chan struct{}) {
 	if v == t.version {
 		return nil, t.changed
 	}
-	out := &keeper.Table{Version: t.version, Hooks: true, Guarded: true, GivenUp: t.givenUp, Fault: t.ownFault}
+	out := &keeper.Table{Version: t.version, Hooks: true, Guarded: true, NoMounts: t.noMounts, GivenUp: t.givenUp, Fault: t.ownFault}
 	out.NetworkFaults, out.FaultDetails = xslices.Map(t.faults, network.Fault.String), t.faults
 	if changes {
 		out.Only = t.changedLocked(v)

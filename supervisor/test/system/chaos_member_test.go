@@ -99,7 +99,9 @@ func (l *chaosLife) begin() error {
 	}
 	trouble := l.lock(filepath.Join(lab, "locks", member), "the member")
 	if dir := os.Getenv("SUP_VOLUME_DATA"); dir != "" && trouble == nil {
-		l.rec.Volume = filepath.Base(filepath.Dir(dir))
+		if l.rec.Volume, err = directoryName(dir); err != nil {
+			return err
+		}
 		if trouble = l.lock(filepath.Join(lab, "locks", l.rec.Volume), "the directory"); trouble == nil {
 			trouble = l.know(dir)
 		}

@@ -72,7 +72,10 @@ func writeRows(life string) error {
 		if err != nil {
 			return err
 		}
-		t := &table{f: f, name: filepath.Base(filepath.Dir(dir))}
+		t := &table{f: f}
+		if t.name, err = directoryName(dir); err != nil {
+			return err
+		}
 		if whole := bytes.LastIndexByte(b, '\n') + 1; whole < len(b) { // killed, or without power, within a row
 			if err := f.Truncate(int64(whole)); err != nil {
 				return err
@@ -103,4 +106,21 @@ func writeRows(life string) error {
 			stopping = true
 		}
 	}
+}
+
+// directoryName returns the NAME.UID8 that a member's data directory has on the host. The member's path keeps the name
+// of its first directory, and the present one is mounted there.
+func directoryName(dir string) (string, error) {
+	mounts, err := os.ReadFile("/proc/self/mountinfo")
+	name := filepath.Base(filepath.Dir(dir))
+	claim, _, _ := strings.Cut(name, ".")
+
+	for line := range strings.Lines(string(mounts)) {
+		fields := strings.Fields(line)
+		source, point := filepath.Base(strings.TrimSuffix(fields[3], "/data")), strings.TrimSuffix(fields[4], "/data")
+		if point == filepath.Dir(dir) && strings.HasPrefix(source, claim+".") {
+			name = source
+		}
+	}
+	return name, err
 }
