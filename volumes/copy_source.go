@@ -19,10 +19,18 @@ type Source struct {
 	Bytes, Length int64
 	// SkipLostFound means that the data directory is a mount point with an empty lost+found, which is not the member's.
 	SkipLostFound bool
-	// Foreign are the files of other owners, and Special the devices and mount points.
+	// Foreign are the files of other owners, and Special the devices.
 	Foreign, Special Paths
+	// SetID are the setuid and setgid files.
+	SetID Paths
+	// Links are the symbolic links that may lead out of the data directory, and Mounts the mount points in it.
+	Links, Mounts []string
 	// Processes are the names in the container's lock files.
 	Processes []string
+
+	// See Allocations.
+	dense  []Allocation
+	sparse []string
 }
 
 // Paths counts files, and holds the first few of their paths below the data directory.
@@ -78,14 +86,40 @@ func (p *Pool) Inspect(ctx context.Context, c Claim) (s Source, err error) {
 			return
 		}
 		s.note(in.at(name), st)
+		switch kind := st.Mode & unix.S_IFMT; {
+		case kind == unix.S_IFLNK && mayLeadOut(in, name):
+			s.Links = append(s.Links, s.below(in.at(name)))
+		case kind == unix.S_IFREG && isMountedFile(in, name):
+			m.skipped(in.at(name))
+		case kind == unix.S_IFREG:
+			s.noteAllocation(s.below(in.at(name)), st)
+		}
 	}
-	m.skipped = func(mountPoint string) { s.Special.add(s.below(mountPoint)) }
+	m.skipped = func(mountPoint string) { s.Mounts = append(s.Mounts, s.below(mountPoint)) }
 	if m.mount, err = mountOf(data); err != nil {
 		return s, err
 	}
 	err = m.add(ctx, data, 0)
 	s.Bytes = m.bytes
 	return s, err
+}
+
+// mayLeadOut reports whether a symbolic link can lead out of its directory without the help of another link.
+func mayLeadOut(in *folder, name string) bool {
+	var buffer [unix.PathMax]byte
+	n, err := unix.Readlinkat(in.fd(), name, buffer[:])
+	if err != nil {
+		return true
+	}
+	target := string(buffer[:n])
+	return filepath.IsAbs(target) || strings.Contains(target, "..")
+}
+
+// isMountedFile reports whether another file is mounted over a file. Kernels before 5.8 do not report that.
+func isMountedFile(in *folder, name string) bool {
+	var st unix.Statx_t
+	err := retryEINTR(func() error { return unix.Statx(in.fd(), name, unix.AT_SYMLINK_NOFOLLOW, 0, &st) })
+	return err == nil && st.Attributes&unix.STATX_ATTR_MOUNT_ROOT != 0
 }
 
 const lostFound = "lost+found"
@@ -106,6 +140,9 @@ func (s *Source) note(path string, st *unix.Stat_t) {
 	kind := st.Mode & unix.S_IFMT
 	if kind == unix.S_IFREG {
 		s.Length += st.Size
+	}
+	if kind == unix.S_IFREG && st.Mode&(unix.S_ISUID|unix.S_ISGID) != 0 {
+		s.SetID.add(s.below(path))
 	}
 	mountPoint := st.Uid == 0 && (kind == unix.S_IFDIR && st.Mode&0o005 == 0o005 || kind == unix.S_IFREG && st.Size == 0 && st.Mode&0o004 != 0)
 	switch {

@@ -189,3 +189,22 @@ func TestSourceOnItsOwnDisk(t *testing.T) {
 		t.Errorf("got %t, %v", own, err)
 	}
 }
+
+func TestInspectListsMountsAndLinks(t *testing.T) {
+	t.Parallel()
+	p, _ := newPool(t)
+	withRow(t, p)
+	dir := ensure(t, p, sample)
+	mount(t, "tmpfs", dir.Data+"/disk", "tmpfs", 0, "")
+	write(t, dir.Data+"/disk/file", "outside")
+	must(t, unix.Mount(dir.Data+"/disk/file", dir.Data+"/row", "", unix.MS_BIND, ""))
+	t.Cleanup(func() { must(t, unix.Unmount(dir.Data+"/row", unix.MNT_DETACH)) })
+	must(t, os.Symlink("row", dir.Data+"/inside"))
+	must(t, os.Symlink("../..", dir.Data+"/outside"))
+
+	s, err := p.Inspect(t.Context(), made(sample))
+	slices.Sort(s.Mounts)
+	if err != nil || !slices.Equal(s.Mounts, []string{"disk", "row"}) || !slices.Equal(s.Links, []string{"outside"}) {
+		t.Errorf("got the mounts %q, the links %q and %v, want disk, row and outside", s.Mounts, s.Links, err)
+	}
+}

@@ -9,7 +9,11 @@ import (
 )
 
 // Space describes the file system that holds the pool, in bytes. As in df, blocks that are reserved for root do not count.
-type Space struct{ Size, Free int64 }
+type Space struct {
+	Size, Free int64
+	// Device distinguishes the file systems of one host.
+	Device uint64
+}
 
 // Space measures the file system on which a new volume would be created.
 func (p *Pool) Space() (s Space, err error) {
@@ -23,8 +27,12 @@ func (p *Pool) Space() (s Space, err error) {
 	if err := retryEINTR(func() error { return unix.Fstatfs(dir.fd(), &st) }); err != nil {
 		return s, failed("statfs", dir.path, err)
 	}
+	mount, err := mountOf(dir)
+	if err != nil {
+		return s, err
+	}
 	unit := int64(st.Frsize)
-	return Space{Size: int64(st.Blocks-st.Bfree+st.Bavail) * unit, Free: int64(st.Bavail) * unit}, nil
+	return Space{Size: int64(st.Blocks-st.Bfree+st.Bavail) * unit, Free: int64(st.Bavail) * unit, Device: mount.dev}, nil
 }
 
 // baseOrParent opens the pool's directory, or its parent if the first volume has yet to create it.

@@ -15,7 +15,7 @@ import (
 
 // drainLimits checks the flags of a drain that concern moves, and gives w the default timeout for moves.
 func (f *moveFlags) drainLimits(cmd *cobra.Command, move bool, w *waitFlags) (client.MoveLimits, error) {
-	if flag := firstChanged(cmd, "bwlimit", "max-downtime", "dry-run"); flag != "" && !move {
+	if flag := firstChanged(cmd, "bwlimit", "max-downtime", "accept-outside", "dry-run"); flag != "" && !move {
 		return client.MoveLimits{}, usagef("--%s requires --move", flag)
 	}
 	if f.dryRun && w.wait && cmd.Flags().Changed("wait") {

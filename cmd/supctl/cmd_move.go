@@ -24,10 +24,27 @@ type moveFlags struct {
 	to, bwLimit    string
 	maxDowntime    time.Duration
 	dryRun, cancel bool
+	outside        outsideFlag
+}
+
+// outsideFlag holds the values of --accept-outside.
+type outsideFlag struct{ paths []string }
+
+func (f *outsideFlag) add(cmd *cobra.Command) {
+	cmd.Flags().StringArrayVar(&f.paths, "accept-outside", nil, "continue although writable data at or below this `path` is outside the volumes and is not copied (can be repeated)")
+}
+
+// acceptance returns nil without the flag, so that an older supd understands the request.
+func (f *outsideFlag) acceptance() *client.CopyAcceptance {
+	if len(f.paths) == 0 {
+		return nil
+	}
+	return &client.CopyAcceptance{Outside: f.paths}
 }
 
 func (f *moveFlags) addLimits(cmd *cobra.Command, copies bool) {
 	if copies {
+		f.outside.add(cmd)
 		cmd.Flags().StringVar(&f.bwLimit, "bwlimit", "", "maximum bytes per second while the member is still running, such as 50Mi")
 	}
 	cmd.Flags().DurationVar(&f.maxDowntime, "max-downtime", spec.DefaultMaxDowntime, "cancel and restart the member on its current node if it has been stopped for this long")
@@ -45,6 +62,7 @@ func (f *moveFlags) limits(cmd *cobra.Command) (out client.MoveLimits, err error
 			return out, usagef("--max-downtime must be greater than 0")
 		}
 	}
+	out.Accept = f.outside.acceptance()
 	return out, nil
 }
 
@@ -60,7 +78,7 @@ func (a *app) memberMoveCommand(cmd *cobra.Command, f *moveFlags, begin func(ctx
 		if err != nil {
 			return err
 		}
-		if other := firstChanged(cmd, "to", "bwlimit", "max-downtime", "confirm", "dry-run", "wait"); f.cancel && other != "" {
+		if other := firstChanged(cmd, "to", "bwlimit", "max-downtime", "accept-outside", "confirm", "dry-run", "wait"); f.cancel && other != "" {
 			return usagef("--cancel cannot be combined with --%s", other)
 		}
 		if f.dryRun && w.wait {

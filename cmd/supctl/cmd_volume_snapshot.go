@@ -23,6 +23,7 @@ type setCopyFlags struct {
 	nameFlag       string // the flag that names the snapshot
 	req            client.SetCopyRequest
 	dryRun, cancel bool
+	outside        outsideFlag
 }
 
 // setCopyTimeout leaves time for a full copy of a large volume.
@@ -97,7 +98,9 @@ func (a *app) setCopyCommand(cmd *cobra.Command, f *setCopyFlags, run func(ctx c
 	cmd.Flags().BoolVar(&f.cancel, "cancel", false, "cancel the "+f.operation+" that is in progress")
 	f.add(cmd, "the "+f.operation+" is complete")
 	f.waitsByDefault(cmd)
+	f.outside.add(cmd)
 	cmd.RunE = a.doWithWait(&f.waitFlags, func(cmd *cobra.Command, args []string) error {
+		f.req.Accept = f.outside.acceptance()
 		switch {
 		case f.cancel && (f.dryRun || f.req != client.SetCopyRequest{}):
 			return usagef("--cancel takes only the name of the set: supctl volume %s --cancel %s", f.operation, args[0])

@@ -47,6 +47,9 @@ type Copy struct {
 	Stage CopyStage `json:"stage,omitempty"`
 	// Epoch is the member's epoch that had ended when a complete copy was made.
 	Epoch uint64 `json:"epoch,omitempty"`
+	// AcceptOutside are the paths whose data a user has agreed to leave out. Other writable data outside the volumes
+	// fails the copy.
+	AcceptOutside OutsidePaths `json:"acceptOutside,omitempty"`
 }
 
 // CopyTask is the pass that a node must run next for a volume in phase Copying.

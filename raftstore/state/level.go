@@ -215,6 +215,11 @@ var addedFields = []addedField{
 	{"UndoRollout ifSetUid", droppable},
 	{"RegisterNode node.noMounts", droppable},
 	{ReportMemberPath, droppable},
+	{"BeginMove limits.acceptOutside", required},
+	{"DrainNode move.acceptOutside", required},
+	{"RegisterNode node.drainMove.limits.acceptOutside", droppable},
+	{"BeginSnapshot acceptOutside", required},
+	{"BeginRestore acceptOutside", required},
 }
 
 // SubPathExprField is the last of the fields of a mount's subPathExpr. Versions that know it also have member.uid in

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"supd/supervisor/spec"
@@ -16,6 +17,8 @@ type MoveLimits struct {
 	BWLimit int64 `json:"bwLimit,omitempty"`
 	// MaxDowntime is how long the member may stay stopped before the move is cancelled.
 	MaxDowntime spec.Duration `json:"maxDowntime"`
+	// AcceptOutside is as in Copy.
+	AcceptOutside OutsidePaths `json:"acceptOutside,omitempty"`
 }
 
 // Move is a member's move or rebuild in progress.
@@ -110,7 +113,7 @@ func (c *BeginMove) apply(t *tx) *spec.Error {
 		return nil
 	}
 	for _, vol := range t.MemberVolumes(m.Namespace, m.Set, m.Ordinal) {
-		if err := t.beginCopy(vol, c.To, Copy{Operation: c.Operation, Purpose: ForMove}, nil); err != nil {
+		if err := t.beginCopy(vol, c.To, Copy{Operation: c.Operation, Purpose: ForMove, AcceptOutside: c.Limits.AcceptOutside}, nil); err != nil {
 			return err
 		}
 	}
@@ -208,10 +211,9 @@ func (v *View) moveObstacle(m *Member, move *Move) string {
 	if move.To == m.Node {
 		return ""
 	}
-	for _, r := range v.RevisionsInUse(s) {
-		if path := spec.WritableHostPath(r.Template.Execs()...); path != "" && !move.Rebuild {
-			return "the member can write to the hostPath " + path + ", and that data would stay on node " + m.Node + ". Mount the path read-only, or keep the data in a volume"
-		}
+	if paths := v.unacceptedHostPaths(s, move.Limits.AcceptOutside); len(paths) > 0 && !move.Rebuild {
+		return "the member can write to the hostPath " + strings.Join(paths, " and ") + ", and that data would stay on node " + m.Node +
+			". Mount the path read-only, keep the data in a volume, or leave it out by adding " + paths.Flags()
 	}
 	switch to := v.Node(move.To); {
 	case move.To == "":

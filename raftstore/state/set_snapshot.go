@@ -112,6 +112,8 @@ type BeginSnapshot struct {
 	Operation string `json:"operation"`
 	// Full is as in Copy.
 	Full bool `json:"full,omitempty"`
+	// AcceptOutside is as in Copy.
+	AcceptOutside OutsidePaths `json:"acceptOutside,omitempty"`
 }
 
 func (c *BeginSnapshot) traits() Traits {
@@ -150,7 +152,7 @@ func (c *BeginSnapshot) apply(t *tx) *spec.Error {
 		return refuse(spec.ReasonCannotCopy, "cannot take a snapshot of statefulset %s: %s", c.Set, why)
 	}
 	for _, vol := range sources {
-		if err := t.beginCopy(vol, vol.Node, Copy{Operation: c.Operation, Purpose: ForSnapshot, Full: c.Full}, snapshot); err != nil {
+		if err := t.beginCopy(vol, vol.Node, Copy{Operation: c.Operation, Purpose: ForSnapshot, Full: c.Full, AcceptOutside: c.AcceptOutside}, snapshot); err != nil {
 			return err
 		}
 	}
@@ -169,6 +171,8 @@ type BeginRestore struct {
 	Operation string `json:"operation"`
 	// Full is as in Copy.
 	Full bool `json:"full,omitempty"`
+	// AcceptOutside is as in Copy.
+	AcceptOutside OutsidePaths `json:"acceptOutside,omitempty"`
 }
 
 func (*BeginRestore) traits() Traits {
@@ -198,7 +202,7 @@ func (c *BeginRestore) apply(t *tx) *spec.Error {
 		return refuse(spec.ReasonCannotCopy, "cannot restore snapshot %s of statefulset %s: %s", c.Snapshot, c.Set, why)
 	}
 	for _, vol := range snapshot.Stored {
-		if err := t.beginCopy(vol, vol.Node, Copy{Operation: c.Operation, Purpose: ForRestore, Full: c.Full}, nil); err != nil {
+		if err := t.beginCopy(vol, vol.Node, Copy{Operation: c.Operation, Purpose: ForRestore, Full: c.Full, AcceptOutside: c.AcceptOutside}, nil); err != nil {
 			return err
 		}
 	}

@@ -7,6 +7,48 @@ type CopyCheck struct {
 	Free  int64 `json:"free"`
 	// Problem is a clause that says why the copy cannot work, or "".
 	Problem string `json:"problem,omitempty"`
+	// Coverage is how much of the sources was checked.
+	Coverage CopyCoverage `json:"coverage,omitempty"`
+	// LeftOut are the accepted paths outside the volumes at which the member has writable data.
+	LeftOut []string `json:"leftOut,omitempty"`
+	// Owners describes the sources of a move, by their names.
+	Owners map[string]Ownership `json:"owners,omitempty"`
+	// Disk is the destination's disk. An older node omits it.
+	Disk CopyDisk `json:"disk,omitzero"`
+}
+
+// CopyCoverage is how much of a copy's sources a node has checked.
+type CopyCoverage string
+
+// The values of CopyCheck.Coverage.
+const (
+	CheckedAll         CopyCoverage = "All"
+	CheckedSome        CopyCoverage = "Some" // the time ran out, so the first pass checks the rest
+	CheckedByOlderNode CopyCoverage = ""     // the node does not look for data outside the volumes
+)
+
+// CopyDisk is the space that a copy needs on a disk, and the space that all copies together may use there.
+type CopyDisk struct {
+	// ID is the same for nodes that share the disk.
+	ID        string `json:"id"`
+	Needed    int64  `json:"needed"`
+	Available int64  `json:"available"`
+}
+
+// Ownership names the user and the groups of a volume's files, whose IDs may differ between nodes.
+type Ownership struct {
+	// Owner is a user of the member's definition, or "" for the volume's configured owner.
+	Owner string `json:"owner,omitempty"`
+	// Groups omits the owner's primary group.
+	Groups []string `json:"groups,omitempty"`
+	// SetID names some of the setuid and setgid files, or is "" if there are none.
+	SetID string `json:"setID,omitempty"`
+}
+
+// CopyAcceptance lists what a user agrees to leave out of a move, a snapshot or a restore.
+type CopyAcceptance struct {
+	// Outside are absolute paths on the nodes. Writable data at or below them does not prevent the copy.
+	Outside []string `json:"outside,omitempty"`
 }
 
 // CopyProgress is the state of a pass that is running now.
@@ -35,6 +77,10 @@ type CopyQuestion struct {
 	Full bool `json:"full,omitempty"`
 	// Bytes is the size of the sources, as node From has reported it.
 	Bytes int64 `json:"bytes,omitempty"`
+	// Owners is as node From has reported it.
+	Owners map[string]Ownership `json:"owners,omitempty"`
+	// AcceptOutside is as in CopyAcceptance.
+	AcceptOutside []string `json:"acceptOutside,omitempty"`
 	// Index is the log index that the node must have applied before it answers.
 	Index uint64 `json:"index,omitempty"`
 }

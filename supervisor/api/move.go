@@ -8,6 +8,8 @@ type MoveLimits struct {
 	BWLimit int64 `json:"bwLimit,omitempty"`
 	// MaxDowntime is how long the member may stay stopped before its move is cancelled. 0 means 10 minutes.
 	MaxDowntime spec.Duration `json:"maxDowntime,omitempty"`
+	// Accept allows a copy that leaves out data.
+	Accept *CopyAcceptance `json:"accept,omitempty"`
 }
 
 // MoveRequest is the body of POST .../members/NAME/move. Without To, the set's placement chooses the node.

@@ -10,6 +10,8 @@ type SetCopyRequest struct {
 	Copy bool `json:"copy,omitempty"`
 	// Confirm must be the set's name for a restore, except in a dry run.
 	Confirm string `json:"confirm,omitempty"`
+	// Accept allows a copy that leaves out data.
+	Accept *CopyAcceptance `json:"accept,omitempty"`
 }
 
 // SetCopyBegun is the response to a SetCopyRequest.

@@ -60,6 +60,7 @@ type (
 	Start              = api.Start
 	Move               = api.Move
 	ConfirmMoveRequest = api.ConfirmMoveRequest
+	CopyAcceptance     = api.CopyAcceptance
 	MoveLimits         = api.MoveLimits
 	MoveRequest        = api.MoveRequest
 	RebuildRequest     = api.RebuildRequest

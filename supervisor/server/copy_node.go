@@ -33,25 +33,31 @@ const copyPath = internalPath + "copy"
 // copyCheckTimeout bounds the check on one node. The source walks through its volumes for most of that time.
 const copyCheckTimeout = 4 * time.Second
 
-// checkCopy asks the nodes whether sources, which belong to m, can be copied to node to. Without sources it checks a
-// rebuild. An error means that a node could not be asked.
-func (s *Server) checkCopy(ctx context.Context, v *state.View, m *state.Member, to string, purpose state.CopyPurpose, sources []*state.Volume, full bool) (api.CopyCheck, error) {
-	q := api.CopyQuestion{
-		Namespace: m.Namespace, Set: m.Set, Ordinal: m.Ordinal, From: m.Node, To: to, Full: full,
-		Sources: xslices.Map(sources, (*state.Volume).Name),
-		Index:   s.o.Store.View().Index, // v may include a command that is not proposed yet
+// copyQuestion asks whether sources, which belong to one member and are on one node, can be copied to node to.
+func copyQuestion(sources []*state.Volume, to string, accepted state.OutsidePaths) api.CopyQuestion {
+	first := sources[0]
+	return api.CopyQuestion{
+		Namespace: first.Namespace, Set: first.Set, Ordinal: first.Ordinal, From: first.Node, To: to,
+		Sources: xslices.Map(sources, (*state.Volume).Name), AcceptOutside: accepted,
 	}
-	if purpose != state.ForMove {
-		q.From = to // a snapshot may be on a node that the member has left
+}
+
+// checkCopy asks the source and then the destination of a copy. An error means that a node could not be asked.
+func (s *Server) checkCopy(ctx context.Context, v *state.View, q api.CopyQuestion) (api.CopyCheck, error) {
+	q.Index = s.o.Store.View().Index // v may include a command that is not proposed yet
+	if len(q.Sources) == 0 || q.From == q.To {
+		return s.checkCopyOn(ctx, v, q.To, q)
 	}
-	if len(sources) > 0 && q.From != to {
-		source, err := s.checkCopyOn(ctx, v, q.From, q)
-		if err != nil || source.Problem != "" {
-			return source, err
-		}
-		q.Bytes = source.Bytes
+
+	source, err := s.checkCopyOn(ctx, v, q.From, q)
+	if err != nil || source.Problem != "" {
+		return source, err
 	}
-	return s.checkCopyOn(ctx, v, to, q)
+
+	q.Bytes, q.Owners = source.Bytes, source.Owners
+	check, err := s.checkCopyOn(ctx, v, q.To, q)
+	check.Coverage, check.LeftOut = source.Coverage, source.LeftOut
+	return check, err
 }
 
 func (s *Server) checkCopyOn(ctx context.Context, v *state.View, node string, q api.CopyQuestion) (api.CopyCheck, error) {
@@ -61,7 +67,7 @@ func (s *Server) checkCopyOn(ctx context.Context, v *state.View, node string, q 
 	case v.Node(node) == nil:
 		return api.CopyCheck{}, spec.Errorf(spec.CodeNotFound, "node %s not found", node)
 	case s.o.Copier == nil:
-		return api.CopyCheck{}, nil
+		return api.CopyCheck{Coverage: api.CheckedAll}, nil
 	case node == s.o.Node:
 		return s.o.Copier.Check(ctx, q)
 	}

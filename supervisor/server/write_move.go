@@ -4,12 +4,12 @@ import (
 	"cmp"
 	"context"
 	"net/http"
+	"reflect"
 	"sync"
 
 	"supd/raftstore/state"
 	"supd/supervisor/api"
 	"supd/supervisor/core/explain"
-	"supd/supervisor/core/human"
 	"supd/supervisor/spec"
 	"supd/supervisor/sys/xslices"
 )
@@ -44,7 +44,8 @@ func moveLimits(in api.MoveLimits) (state.MoveLimits, error) {
 	if in.BWLimit < 0 || in.MaxDowntime < 0 {
 		return state.MoveLimits{}, spec.Errorf(spec.CodeInvalid, "invalid request body: bwLimit and maxDowntime must not be negative")
 	}
-	return state.MoveLimits{BWLimit: in.BWLimit, MaxDowntime: cmp.Or(in.MaxDowntime, spec.Duration(spec.DefaultMaxDowntime))}, nil
+	accepted, err := acceptedPaths(in.Accept)
+	return state.MoveLimits{BWLimit: in.BWLimit, MaxDowntime: cmp.Or(in.MaxDowntime, spec.Duration(spec.DefaultMaxDowntime)), AcceptOutside: accepted}, err
 }
 
 // movingMember returns the member in the path. It refuses a limited account while the member is moving to another node.
@@ -91,11 +92,14 @@ func (s *Server) beginMove(w http.ResponseWriter, r *http.Request, in api.MoveRe
 	if err != nil {
 		return err
 	}
-	if why, err = s.checkMove(r.Context(), rd, m, cmd.To, &out); err != nil {
+	check, err := s.checkMove(r.Context(), rd.View, moveQuestion(rd.View, m, cmd.To, move), &out)
+	if err != nil {
 		return err
-	} else if why != "" {
-		return cannotMove(m, &move, why)
 	}
+	if check.Problem != "" {
+		return cannotMove(m, &move, check.Problem)
+	}
+	warnings = append(warnings, checkWarnings(m.Name(), check)...)
 	_, res, err := s.propose(r, cmd)
 	if err != nil {
 		return err
@@ -107,7 +111,7 @@ func (s *Server) beginMove(w http.ResponseWriter, r *http.Request, in api.MoveRe
 // repeats reports whether a request describes the move that is already in progress. given holds its explicit limits.
 func repeats(current *state.Move, asked state.Move, given api.MoveLimits) bool {
 	return current != nil && current.Rebuild == asked.Rebuild && current.To == cmp.Or(asked.To, current.To) &&
-		(given == api.MoveLimits{} || current.Limits == asked.Limits)
+		(given == api.MoveLimits{} || reflect.DeepEqual(current.Limits, asked.Limits))
 }
 
 func cannotMove(m *state.Member, move *state.Move, why string) error {
@@ -131,18 +135,24 @@ func (s *Server) previewMove(r *http.Request, rd explain.Reading, m *state.Membe
 	return rd.MovePlan(after.Member(m.Namespace, m.Set, m.Ordinal)), preview.Warnings, nil
 }
 
-// checkMove asks the nodes whether m can move to the node to, and adds their measurements to out. If it cannot, the
-// result is a clause that says why.
-func (s *Server) checkMove(ctx context.Context, rd explain.Reading, m *state.Member, to string, out *api.MovePlan) (why string, err error) {
-	var sources []*state.Volume
-	if !out.Move.Rebuild {
-		sources = rd.View.MemberVolumes(m.Namespace, m.Set, m.Ordinal)
+// moveQuestion asks whether m can move to the node to, or can be rebuilt there.
+func moveQuestion(v *state.View, m *state.Member, to string, move state.Move) api.CopyQuestion {
+	sources := v.MemberVolumes(m.Namespace, m.Set, m.Ordinal)
+	if move.Rebuild || len(sources) == 0 {
+		return api.CopyQuestion{Namespace: m.Namespace, Set: m.Set, Ordinal: m.Ordinal, From: m.Node, To: to}
 	}
-	check, err := s.checkCopy(ctx, rd.View, m, to, state.ForMove, sources, false)
-	if err == nil && len(sources) > 0 {
-		out.Bytes, out.FreeBytes, out.Downtime = check.Bytes, check.Free, explain.EstimateDowntime(check.Bytes)
+	return copyQuestion(sources, to, move.Limits.AcceptOutside)
+}
+
+// checkMove asks the nodes about a move, and adds their measurements to out.
+func (s *Server) checkMove(ctx context.Context, v *state.View, q api.CopyQuestion, out *api.MovePlan) (api.CopyCheck, error) {
+	check, err := s.checkCopy(ctx, v, q)
+	if err != nil || len(q.Sources) == 0 {
+		return api.CopyCheck{Problem: check.Problem, Coverage: api.CheckedAll}, err
 	}
-	return check.Problem, err
+	out.Bytes, out.FreeBytes = check.Bytes, check.Free
+	out.Downtime = explain.EstimateDowntime(check.Bytes)
+	return check, nil
 }
 
 func (s *Server) cancelMove(w http.ResponseWriter, r *http.Request) error {
@@ -193,13 +203,13 @@ func (s *Server) drainMove(w http.ResponseWriter, r *http.Request) error {
 	if refusal != nil {
 		return refusal
 	}
-	out := s.checkDrainMoves(r.Context(), rd, explain.DrainMoves(rd, cmd.Name, preview, limits))
+	out, warnings := s.checkDrainMoves(r.Context(), rd, explain.DrainMoves(rd, cmd.Name, preview, limits), limits)
 	out.Obstacles = append(out.Obstacles, preview.Obstacles...)
 	v, res, err := s.propose(r, cmd)
 	if err != nil {
 		return err
 	}
-	warn(w, preview.Warnings...)
+	warn(w, append(preview.Warnings, warnings...)...)
 	for _, p := range out.Moves {
 		warn(w, explain.MoveWarnings(rd.View, rd.View.MemberNamed(p.Namespace, p.Member), p)...)
 	}
@@ -208,34 +218,40 @@ func (s *Server) drainMove(w http.ResponseWriter, r *http.Request) error {
 }
 
 // checkDrainMoves asks the nodes about all moves of a drain concurrently. A move that fails its check becomes an obstacle.
-func (s *Server) checkDrainMoves(ctx context.Context, rd explain.Reading, moves []api.MovePlan) api.DrainPlan {
-	problems := make([]string, len(moves))
+func (s *Server) checkDrainMoves(ctx context.Context, rd explain.Reading, moves []api.MovePlan, limits state.MoveLimits) (out api.DrainPlan, warnings []string) {
+	checks := make([]api.CopyCheck, len(moves))
 	var wg sync.WaitGroup
 	for i := range moves {
 		p := &moves[i]
-		if m := rd.View.MemberNamed(p.Namespace, p.Member); m.Move == nil { // a move in progress has passed its checks, and already uses space
-			wg.Go(func() {
-				var err error
-				if problems[i], err = s.checkMove(ctx, rd, m, p.Move.To, p); err != nil {
-					problems[i] = asError(err).Message
-				}
-			})
-		}
-	}
-	wg.Wait()
-	out, arriving := api.DrainPlan{Moves: []api.MovePlan{}, Obstacles: []string{}}, map[string]int64{}
-	for i, p := range moves {
-		if total := arriving[p.Move.To] + p.Bytes; problems[i] == "" && p.FreeBytes > 0 && total > p.FreeBytes {
-			problems[i] = "the members that move to node " + p.Move.To + " need " + human.Bytes(total) + " together, but only " + human.Bytes(p.FreeBytes) + " is free there"
-		}
-		if problems[i] != "" {
-			out.Obstacles = append(out.Obstacles, explain.CannotMove(p.Namespace, p.Member, problems[i]))
+		if p.Move.ID != "" { // a move in progress has passed its checks, and already uses space
+			checks[i].Coverage = api.CheckedAll
 			continue
 		}
-		arriving[p.Move.To] += p.Bytes
-		out.Moves = append(out.Moves, p)
+		q := moveQuestion(rd.View, rd.View.MemberNamed(p.Namespace, p.Member), p.Move.To, state.Move{Limits: limits})
+		wg.Go(func() {
+			var err error
+			if checks[i], err = s.checkMove(ctx, rd.View, q, p); err != nil {
+				checks[i].Problem = asError(err).Message
+			}
+		})
 	}
-	return out
+	wg.Wait()
+
+	out = api.DrainPlan{Moves: []api.MovePlan{}, Obstacles: []string{}}
+	loads := diskLoads{}
+	for i, p := range moves {
+		problem := checks[i].Problem
+		if problem == "" {
+			problem = loads.add(p.Move.To, checks[i])
+		}
+		if problem != "" {
+			out.Obstacles = append(out.Obstacles, explain.CannotMove(p.Namespace, p.Member, problem))
+			continue
+		}
+		out.Moves = append(out.Moves, p)
+		warnings = append(warnings, checkWarnings(p.Member, checks[i])...)
+	}
+	return out, warnings
 }
 
 // askMember fills in the parts of a single member that only nodes have.

@@ -2,8 +2,10 @@ package server
 
 import (
 	"context"
+	"maps"
 	"net/http"
 	"slices"
+	"strings"
 
 	"golang.org/x/sync/errgroup"
 
@@ -21,7 +23,13 @@ func (s *Server) snapshotVolumes(w http.ResponseWriter, r *http.Request) error {
 	if err := decode(r, &in); err != nil {
 		return err
 	}
-	return s.beginSetCopy(w, r, state.ForSnapshot, in.Snapshot, &state.BeginSnapshot{Namespace: r.PathValue("ns"), Set: r.PathValue("name"), Name: in.Snapshot, Operation: newUID(), Full: in.Copy})
+	accepted, err := acceptedPaths(in.Accept)
+	if err != nil {
+		return err
+	}
+	return s.beginSetCopy(w, r, state.Copy{Purpose: state.ForSnapshot, Full: in.Copy, AcceptOutside: accepted}, in.Snapshot, &state.BeginSnapshot{
+		Namespace: r.PathValue("ns"), Set: r.PathValue("name"), Name: in.Snapshot, Operation: newUID(), Full: in.Copy, AcceptOutside: accepted,
+	})
 }
 
 func (s *Server) restoreVolumes(w http.ResponseWriter, r *http.Request) error {
@@ -33,17 +41,23 @@ func (s *Server) restoreVolumes(w http.ResponseWriter, r *http.Request) error {
 	if in.Confirm != name && !flag(r, "dryRun") {
 		return refused("NotConfirmed", "cannot restore statefulset %s without confirmation, because its members would lose all writes since the snapshot. To confirm, add --confirm %[1]s", name)
 	}
-	return s.beginSetCopy(w, r, state.ForRestore, in.Snapshot, &state.BeginRestore{Namespace: r.PathValue("ns"), Set: name, Snapshot: in.Snapshot, Operation: newUID(), Full: in.Copy})
+	accepted, err := acceptedPaths(in.Accept)
+	if err != nil {
+		return err
+	}
+	return s.beginSetCopy(w, r, state.Copy{Purpose: state.ForRestore, Full: in.Copy, AcceptOutside: accepted}, in.Snapshot, &state.BeginRestore{
+		Namespace: r.PathValue("ns"), Set: name, Snapshot: in.Snapshot, Operation: newUID(), Full: in.Copy, AcceptOutside: accepted,
+	})
 }
 
 // beginSetCopy proposes a snapshot or a restore once the log and all nodes involved have accepted it in a trial. If the
 // same operation is in progress, it responds with that one, so that a client can resume its wait.
-func (s *Server) beginSetCopy(w http.ResponseWriter, r *http.Request, purpose state.CopyPurpose, snapshot string, cmd state.Command) error {
+func (s *Server) beginSetCopy(w http.ResponseWriter, r *http.Request, asked state.Copy, snapshot string, cmd state.Command) error {
 	if err := s.refuseIfMatch(r); err != nil {
 		return err
 	}
 	ns, name, v := r.PathValue("ns"), r.PathValue("name"), s.o.Store.View()
-	if op := v.SetCopyOf(ns, name); op != nil && op.Purpose == purpose && v.SetCopyObstacle(op) == "" {
+	if op := v.SetCopyOf(ns, name); op != nil && op.Purpose == asked.Purpose && v.SetCopyObstacle(op) == "" {
 		if running := begunSetCopy(v, op); running.Snapshot == snapshot {
 			return answer(w, state.Result{Index: v.Index}, running)
 		}
@@ -51,17 +65,19 @@ func (s *Server) beginSetCopy(w http.ResponseWriter, r *http.Request, purpose st
 	_, tried, err := s.tryCommand(r, v, cmd)
 	if err != nil {
 		s.counts.refusals.Add(1)
-		return err
+		return s.withLaterRefusal(r.Context(), v, v.Set(ns, name), asked, snapshot, err)
 	}
 	op := tried.SetCopyOf(ns, name)
 	out := begunSetCopy(tried, op)
-	if out.Bytes, err = s.checkSetCopy(r.Context(), tried, op); err != nil {
+	var warnings []string
+	if out.Bytes, warnings, err = s.checkSetCopy(r.Context(), tried, xslices.Map(op.Copies, tried.SourceOf), asked); err != nil {
 		return err
 	}
 	_, res, err := s.propose(r, cmd)
 	if err != nil {
 		return err
 	}
+	warn(w, warnings...)
 	warn(w, explain.SetCopyWarnings(tried, op)...)
 	return answer(w, res, out)
 }
@@ -97,29 +113,63 @@ func (s *Server) tryCommand(r *http.Request, v *state.View, cmd state.Command) (
 // concurrentChecks is how many members' volumes are checked at a time.
 const concurrentChecks = 32
 
-// checkSetCopy asks the nodes whether they can make the copies of op, and returns the size of the data.
-func (s *Server) checkSetCopy(ctx context.Context, v *state.View, op *state.SetCopy) (bytes int64, err error) {
-	members := xslices.Filter(v.SetMembers(op.Namespace, op.Set), func(m *state.Member) bool { return len(v.CopiesOf(m)) > 0 })
-	checks := make([]api.CopyCheck, len(members))
+// checkSetCopy asks the nodes whether they can copy the sources of a snapshot or restore, and returns the size of the data.
+func (s *Server) checkSetCopy(ctx context.Context, v *state.View, sources []*state.Volume, asked state.Copy) (bytes int64, warnings []string, err error) {
+	byOrdinal := map[int][]*state.Volume{}
+	for _, vol := range sources {
+		byOrdinal[vol.Ordinal] = append(byOrdinal[vol.Ordinal], vol)
+	}
+	ordinals := slices.Sorted(maps.Keys(byOrdinal))
+
+	checks := make([]api.CopyCheck, len(ordinals))
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(concurrentChecks)
-	for i, m := range members {
+	for i, ordinal := range ordinals {
+		q := copyQuestion(byOrdinal[ordinal], byOrdinal[ordinal][0].Node, asked.AcceptOutside)
+		q.Full = asked.Full
 		g.Go(func() (err error) {
-			copies := v.CopiesOf(m)
-			checks[i], err = s.checkCopy(ctx, v, m, copies[0].Node, op.Purpose, xslices.Map(copies, v.SourceOf), copies[0].Copy.Full)
+			checks[i], err = s.checkCopy(ctx, v, q)
 			return err
 		})
 	}
 	if err := g.Wait(); err != nil {
-		return 0, err
+		return 0, nil, err
 	}
-	if i := slices.IndexFunc(checks, func(c api.CopyCheck) bool { return c.Problem != "" }); i >= 0 {
-		return 0, refused(spec.ReasonCannotCopy, "cannot copy the volumes of member %s for the %s: %s", members[i].Name(), op.Noun(), checks[i].Problem)
+
+	loads := diskLoads{}
+	for i, check := range checks {
+		first := byOrdinal[ordinals[i]][0]
+		if check.Problem == "" && asked.Full { // clones need no space
+			check.Problem = loads.add(first.Node, check)
+		}
+		if check.Problem != "" {
+			noun := strings.ToLower(string(asked.Purpose))
+			return 0, nil, refused(spec.ReasonCannotCopy, "cannot copy the volumes of member %s for the %s: %s", first.Member(), noun, check.Problem)
+		}
+		bytes += check.Bytes
+		warnings = append(warnings, checkWarnings(first.Member(), check)...)
 	}
-	for _, c := range checks {
-		bytes += c.Bytes
+	return bytes, warnings, nil
+}
+
+// withLaterRefusal adds to the refusal for a running set what the nodes would refuse next, so that the user does not stop
+// the set in vain. It returns any other refusal unchanged. set may be nil.
+func (s *Server) withLaterRefusal(ctx context.Context, v *state.View, set *state.Set, asked state.Copy, snapshot string, refusal error) error {
+	if set == nil || set.Stopped != nil || asError(refusal).Reason != spec.ReasonCannotCopy {
+		return refusal
 	}
-	return bytes, nil
+
+	volumes := slices.Collect(v.SetVolumes(set.Meta.Namespace, set.Meta.Name))
+	sources := xslices.Filter(volumes, func(vol *state.Volume) bool { return vol.Phase == spec.VolumeBound })
+	if stored, ok := v.SnapshotNamed(set.Meta.Namespace, set.Meta.Name, snapshot); ok {
+		sources = stored.Stored
+	}
+
+	_, _, later := s.checkSetCopy(ctx, v, sources, asked)
+	if later == nil || asError(later).Reason != spec.ReasonCannotCopy {
+		return refusal
+	}
+	return refused(spec.ReasonCannotCopy, "%s. In addition, supd %s", asError(later).Message, asError(refusal).Message)
 }
 
 // cancelSetCopy returns the handler that cancels a set's snapshot, or the one for its restore.

@@ -26,7 +26,9 @@ import (
 
 const (
 	// checkWalk limits the walk through the sources in Check. The pass then checks the files that Check has not reached.
-	checkWalk     = 2 * time.Second
+	checkWalk = 2 * time.Second
+	// checkLinks is the additional time for following the symbolic links that the walk has found.
+	checkLinks    = 500 * time.Millisecond
 	keeperTimeout = 10 * time.Second
 	// keepFree is the percentage of the destination's disk that a copy must leave free.
 	keepFree = 10
@@ -42,20 +44,30 @@ func (c *Copier) Check(ctx context.Context, q api.CopyQuestion) (api.CopyCheck, 
 	if m == nil {
 		return api.CopyCheck{}, spec.Errorf(spec.CodeNotFound, "member %s not found on node %s. Try again", spec.MemberName(q.Set, q.Ordinal), c.o.Host.Node)
 	}
-	out := api.CopyCheck{Bytes: q.Bytes}
+
+	var out api.CopyCheck
+	var room room
 	switch {
 	case len(q.Sources) == 0:
-		out.Free, err = c.checkRebuild(v, m)
+		room.Free, err = c.checkRebuild(v, m)
 	case q.From == q.To:
-		if out.Bytes, err = c.checkSources(ctx, v, m, q); err == nil {
-			out.Free, err = c.checkLocal(ctx, v, m, q.Full, out.Bytes)
+		if out, err = c.checkSources(ctx, v, m, q); err == nil {
+			room, err = c.checkLocal(ctx, v, m, q.Full, out.Bytes)
 		}
 	case q.From == c.o.Host.Node:
 		if err = c.checkTool(ctx, rsyncName); err == nil {
-			out.Bytes, err = c.checkSources(ctx, v, m, q)
+			out, err = c.checkSources(ctx, v, m, q)
 		}
 	default:
-		out.Free, err = c.checkArrival(ctx, v, m, q.Bytes)
+		out.Bytes = q.Bytes
+		if room, err = c.checkArrival(ctx, v, m, q.Bytes); err == nil {
+			err = c.checkOwners(v, m, q.Owners)
+		}
+	}
+
+	out.Free = room.Free
+	if self := v.Node(c.o.Host.Node); self != nil {
+		out.Disk = room.disk(self)
 	}
 	if err != nil {
 		out.Problem = c.faultOf(err).Message
@@ -80,27 +92,58 @@ func (c *Copier) viewAt(ctx context.Context, index uint64) (*state.View, error) 
 	}
 }
 
-// checkSources returns the disk space that the sources use, or a lower bound if there are too many files.
-func (c *Copier) checkSources(ctx context.Context, v *state.View, m *state.Member, q api.CopyQuestion) (bytes int64, err error) {
-	ctx, cancel := context.WithTimeout(ctx, checkWalk)
+// checkSources measures and checks the sources for as long as a request can wait.
+func (c *Copier) checkSources(ctx context.Context, v *state.View, m *state.Member, q api.CopyQuestion) (api.CopyCheck, error) {
+	ctx, cancel := context.WithTimeout(ctx, checkWalk+checkLinks)
 	defer cancel()
+	walk, cancelWalk := context.WithTimeout(ctx, checkWalk)
+	defer cancelWalk()
+
+	out := api.CopyCheck{Coverage: api.CheckedAll, Owners: map[string]api.Ownership{}}
+	var found []finding
+	var refusal error
 	for _, name := range q.Sources {
 		vol := v.Volume(q.Namespace, name)
 		if vol == nil || vol.Node != c.o.Host.Node {
-			return 0, newFault(permanent, "volume %s is not on node %s", name, c.o.Host.Node)
+			return out, newFault(permanent, "volume %s is not on node %s", name, c.o.Host.Node)
 		}
-		s, err := c.o.Pool.Inspect(ctx, sourceClaim(v, vol))
-		if err == nil || errors.Is(err, context.DeadlineExceeded) {
-			err = c.checkFiles(vol, s)
+
+		s, walkErr := c.o.Pool.Inspect(walk, sourceClaim(v, vol))
+		if walkErr != nil && !errors.Is(walkErr, context.DeadlineExceeded) {
+			return out, walkErr
 		}
-		if err == nil && q.From != q.To {
-			_, err = c.ownerName(v, m, vol, s)
+		outside, err := c.outsideData(ctx, v, m, vol, s)
+		if err != nil && !errors.Is(err, context.DeadlineExceeded) {
+			return out, err
 		}
-		if bytes += s.Bytes; err != nil {
-			return bytes, err
+		if walkErr != nil || err != nil {
+			out.Coverage = api.CheckedSome
+		}
+		out.Bytes += s.Bytes
+		found = append(found, outside...)
+
+		if q.From == q.To {
+			err = c.checkGroups(groupIDs(s))
+		} else {
+			out.Owners[name], err = c.ownership(v, m, vol, s)
+		}
+		refusal = cmp.Or(refusal, c.checkFiles(vol, s), err)
+	}
+
+	out.LeftOut = leftOut(found, q.AcceptOutside)
+	return out, cmp.Or(refuseOutside(c.o.Host.Node, found, q.AcceptOutside), refusal)
+}
+
+// checkOwners checks that this node has the users and groups of the sources of a move.
+func (c *Copier) checkOwners(v *state.View, m *state.Member, owners map[string]api.Ownership) error {
+	for vol := range v.SetVolumes(m.Namespace, m.Set) {
+		if ownership, isSource := owners[vol.Name()]; isSource {
+			if _, err := c.receiverFor(v, m, vol, ownership); err != nil {
+				return err
+			}
 		}
 	}
-	return bytes, nil
+	return nil
 }
 
 // sourceClaim returns the claim of a volume that is read. A snapshot is always marked as abandoned.
@@ -110,13 +153,17 @@ func sourceClaim(v *state.View, vol *state.Volume) volumes.Claim {
 	return c
 }
 
-// inspect is Pool.Inspect for a pass, and checks the files.
-func (c *Copier) inspect(ctx context.Context, v *state.View, vol *state.Volume) (volumes.Source, error) {
-	s, err := c.o.Pool.Inspect(ctx, sourceClaim(v, vol))
+// inspect checks all files of the source of a pass, however long that takes.
+func (c *Copier) inspect(ctx context.Context, v *state.View, task state.CopyTask) (volumes.Source, error) {
+	s, err := c.o.Pool.Inspect(ctx, sourceClaim(v, task.Source))
 	if err != nil {
 		return s, err
 	}
-	return s, c.checkFiles(vol, s)
+	found, err := c.outsideData(ctx, v, task.Member, task.Source, s)
+	if err != nil {
+		return s, err
+	}
+	return s, cmp.Or(refuseOutside(c.o.Host.Node, found, task.Target.Copy.AcceptOutside), c.checkFiles(task.Source, s))
 }
 
 // checkFiles refuses a volume that its owner cannot copy completely.
@@ -126,7 +173,7 @@ func (c *Copier) checkFiles(vol *state.Volume, s volumes.Source) error {
 		return newFault(permanent, "volume %s is copied as its owner (UID %d), but has files that belong to other users (%s). If the member can work with one owner, run on node %s: chown -hR %d %s",
 			vol.Name(), s.UID, listPaths(s.Foreign), c.o.Host.Node, s.UID, spec.ShellWord(s.Data))
 	case s.Special.Count > 0:
-		return newFault(permanent, "volume %s contains devices or mount points, which cannot be copied (%s). Remove them from %s on node %s",
+		return newFault(permanent, "volume %s contains devices, which cannot be copied (%s). Remove them from %s on node %s",
 			vol.Name(), listPaths(s.Special), s.Data, c.o.Host.Node)
 	}
 	return nil
@@ -157,17 +204,31 @@ func (c *Copier) checkTool(ctx context.Context, program string) error {
 	return err
 }
 
-// checkSpace checks that the disk has room for bytes more, and returns its free space.
-func (c *Copier) checkSpace(bytes int64) (free int64, err error) {
+// room is the destination's disk, and the space that a copy needs on it.
+type room struct {
+	volumes.Space
+	needed int64
+}
+
+// disk describes the room on node n. The nodes of a development cluster share one disk.
+func (r room) disk(n *state.Node) api.CopyDisk {
+	id := fmt.Sprintf("%s/%d", cmp.Or(n.Boot, n.Name), r.Device)
+	return api.CopyDisk{ID: id, Needed: r.needed, Available: r.Free - reserveOf(r.Space)}
+}
+
+func reserveOf(s volumes.Space) int64 { return s.Size / 100 * keepFree }
+
+// checkSpace checks that the disk has room for bytes more.
+func (c *Copier) checkSpace(bytes int64) (room, error) {
 	s, err := c.o.Pool.Space()
 	if err != nil {
-		return 0, err
+		return room{}, err
 	}
-	return s.Free, roomFor(c.o.Host.Node, s, bytes)
+	return room{Space: s, needed: bytes}, roomFor(c.o.Host.Node, s, bytes)
 }
 
 func roomFor(node string, s volumes.Space, bytes int64) error {
-	reserve := s.Size / 100 * keepFree
+	reserve := reserveOf(s)
 	switch {
 	case s.Free < reserve:
 		return newFault(permanent, "a copy must leave %d%% of the disk on node %s free, but only %s of %s is free. Free up space on that node", keepFree, node, human.Bytes(s.Free), human.Bytes(s.Size))
@@ -178,25 +239,25 @@ func roomFor(node string, s volumes.Space, bytes int64) error {
 }
 
 // checkArrival checks the destination of a move that has bytes left to copy.
-func (c *Copier) checkArrival(ctx context.Context, v *state.View, m *state.Member, bytes int64) (free int64, err error) {
+func (c *Copier) checkArrival(ctx context.Context, v *state.View, m *state.Member, bytes int64) (room, error) {
 	if err := cmp.Or(c.checkTool(ctx, rsyncName), c.checkStart(v, m)); err != nil {
-		return 0, err
+		return room{}, err
 	}
 	return c.checkSpace(bytes)
 }
 
 // checkLocal checks a snapshot or a restore that has bytes left to copy.
-func (c *Copier) checkLocal(ctx context.Context, v *state.View, m *state.Member, full bool, bytes int64) (free int64, err error) {
+func (c *Copier) checkLocal(ctx context.Context, v *state.View, m *state.Member, full bool, bytes int64) (room, error) {
 	if err := cmp.Or(c.checkTool(ctx, cpName), c.checkOwnDisk(v, m)); err != nil {
-		return 0, err
+		return room{}, err
 	}
 	switch clones, err := c.o.Pool.CanClone(); {
 	case err != nil:
-		return 0, err
+		return room{}, err
 	case clones:
 		bytes = 0
 	case !full:
-		return 0, newFault(permanent, "the file system on node %s cannot clone files. To copy all data instead, which takes more time and space, add --copy", c.o.Host.Node)
+		return room{}, newFault(permanent, "the file system on node %s cannot clone files. To copy all data instead, which takes more time and space, add --copy", c.o.Host.Node)
 	}
 	return c.checkSpace(bytes)
 }
@@ -265,47 +326,4 @@ func (c *Copier) renderer(v *state.View, m *state.Member) (render.Renderer, erro
 		return render.Renderer{}, newFault(permanent, "the set of member %s no longer exists", m.Name())
 	}
 	return render.Renderer{Host: c.o.Host, Part: part}, nil
-}
-
-// User IDs may differ between hosts, so a move identifies a volume's owner by a name in the member's definition. "" is the
-// volume's configured owner. The others are needed because a program that starts as root may give its data to another user.
-
-func ownerNames(t *spec.Template) []string {
-	names := []string{""}
-	for _, e := range t.Execs() {
-		names = append(names, cmp.Or(e.User, "root"))
-	}
-	for _, p := range t.Processes {
-		names = append(names, p.MountUsers...)
-	}
-	return names
-}
-
-// ownerNamed returns the account that one of ownerNames has on this node.
-func (c *Copier) ownerNamed(v *state.View, m *state.Member, vol *state.Volume, name string) (render.Account, error) {
-	rd, err := c.renderer(v, m)
-	switch {
-	case err != nil:
-		return render.Account{}, err
-	case name == "":
-		return rd.VolumeOwner(vol)
-	case !slices.Contains(ownerNames(rd.Part.Template), name):
-		return render.Account{}, newFault(permanent, "the source belongs to user %.60q, but member %s does not run as that user", name, m.Name())
-	}
-	return rd.FindAccount(name, "", nil)
-}
-
-// ownerName returns the first of ownerNames that owns a source.
-func (c *Copier) ownerName(v *state.View, m *state.Member, vol *state.Volume, s volumes.Source) (string, error) {
-	rd, err := c.renderer(v, m)
-	if err != nil {
-		return "", err
-	}
-	for _, name := range ownerNames(rd.Part.Template) {
-		if acc, err := c.ownerNamed(v, m, vol, name); err == nil && acc.UID == s.UID {
-			return name, nil
-		}
-	}
-	return "", newFault(permanent, "%s on node %s belongs to UID %d, but the definition of member %s names no such user. Specify that user in the definition, or change the directory's owner",
-		s.Data, c.o.Host.Node, s.UID, m.Name())
 }

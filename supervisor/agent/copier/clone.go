@@ -14,8 +14,11 @@ const cpName = "cp"
 
 // clone runs the only pass of a snapshot or a restore. cp cannot resume, so each attempt starts from an empty directory.
 func (a attempt) clone(ctx context.Context) error {
-	s, err := a.inspect(ctx, a.v, a.Source)
+	s, err := a.inspect(ctx, a.v, a.CopyTask)
 	if err != nil {
+		return err
+	}
+	if err := a.checkGroups(groupIDs(s)); err != nil {
 		return err
 	}
 	copied, err := a.copied(ctx)
@@ -29,11 +32,15 @@ func (a attempt) clone(ctx context.Context) error {
 	if a.Target.Copy.Full {
 		reflink = "--reflink=auto"
 	}
+	options := "-aT"
+	if len(s.Mounts) > 0 { // the user has agreed to leave them out
+		options += "x"
+	}
 	owner := render.Account{UID: s.UID, GID: s.GID, Groups: s.Groups}
 	return a.fill(ctx, owner, true, func(ctx context.Context, dir volumes.Dir) (volumes.History, error) {
 		cp, err := a.start(ctx, tool{
 			program: cpName, task: a.CopyTask, user: owner, source: &s, target: &dir,
-			argv: func(source, target string) []string { return []string{cpName, "-aT", reflink, source, target} },
+			argv: func(source, target string) []string { return []string{cpName, options, reflink, source, target} },
 		})
 		if err != nil {
 			return volumes.History{}, err

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"supd/raftstore/state"
+	"supd/supervisor/agent/failure"
 	"supd/supervisor/agent/render"
 	"supd/supervisor/agent/storage"
 	"supd/supervisor/api"
@@ -78,7 +79,7 @@ func (a attempt) retries(f *fault) bool {
 	log := a.o.Logger.With("namespace", a.Target.Namespace, "volume", a.Target.Name(), "err", f)
 	if f.Kind == permanent || a.toolFailures == maxToolFailures {
 		log.Warn("failed to copy volume")
-		a.report(state.VolumeReport{Event: state.VolumeCopyFailed, Reason: spec.ReasonCopyFailed, Message: f.Message})
+		a.report(state.VolumeReport{Event: state.VolumeCopyFailed, Reason: spec.ReasonCopyFailed, Message: failure.OneLine(f.Message)})
 		return false
 	}
 	if a.failures > 1 && time.Since(a.troubleAt) > troublePeriod {

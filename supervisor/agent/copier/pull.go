@@ -6,7 +6,6 @@ import (
 	"io"
 	"time"
 
-	"supd/supervisor/agent/render"
 	"supd/volumes"
 )
 
@@ -28,7 +27,8 @@ func (a attempt) pull(ctx context.Context) error {
 	}
 	defer l.close()
 	var o offer
-	if err := l.receive(io.Discard, &o); err != nil {
+	var list allocationList
+	if err := l.receive(&list, &o); err != nil {
 		return err
 	}
 	if o.Fault != nil {
@@ -37,7 +37,11 @@ func (a attempt) pull(ctx context.Context) error {
 	if _, err := a.checkSpace(max(o.Bytes-copied, 0)); err != nil {
 		return err
 	}
-	owner, err := a.ownerNamed(a.v, a.Member, a.Source, o.Owner)
+	allocations, err := list.decode()
+	if err != nil {
+		return err
+	}
+	owner, err := a.receiverFor(a.v, a.Member, a.Source, o.Ownership)
 	if err != nil {
 		return err
 	}
@@ -46,9 +50,13 @@ func (a attempt) pull(ctx context.Context) error {
 	} else {
 		a.progress.begin(time.Now(), copied, o.Length)
 	}
-	return a.fill(ctx, owner, false, func(ctx context.Context, dir volumes.Dir) (volumes.History, error) {
+	return a.fill(ctx, owner.Account, false, func(ctx context.Context, dir volumes.Dir) (volumes.History, error) {
 		defer context.AfterFunc(ctx, func() { l.fail(context.Cause(ctx)) })()
-		return a.receive(l, owner, dir, o)
+		history, err := a.receive(l, owner, dir, o)
+		if err != nil {
+			return history, err
+		}
+		return history, dir.Allocate(ctx, allocations)
 	})
 }
 
@@ -65,10 +73,10 @@ func (a attempt) connect(ctx context.Context) (*link, error) {
 }
 
 // receive runs rsync over a link. It succeeds only if the rsyncs on both nodes have.
-func (a attempt) receive(l *link, owner render.Account, dir volumes.Dir, o offer) (volumes.History, error) {
+func (a attempt) receive(l *link, owner receiver, dir volumes.Dir, o offer) (volumes.History, error) {
 	rsync, err := a.start(l.ctx, tool{
-		program: rsyncName, task: a.CopyTask, user: owner, target: &dir,
-		argv: func(_, target string) []string { return receiverArgs(target, a.Final, o) },
+		program: rsyncName, task: a.CopyTask, user: owner.Account, target: &dir,
+		argv: func(_, target string) []string { return receiverArgs(target, a.Final, o, owner) },
 	})
 	if err != nil {
 		return volumes.History{}, err

@@ -4,6 +4,7 @@ import (
 	"strconv"
 
 	"supd/raftstore/state"
+	"supd/supervisor/api"
 	"supd/volumes"
 )
 
@@ -18,8 +19,7 @@ type offer struct {
 	// Bytes and Length are as in volumes.Source.
 	Bytes  int64 `json:"bytes"`
 	Length int64 `json:"length"`
-	// Owner is one of ownerNames.
-	Owner string `json:"owner,omitempty"`
+	api.Ownership
 }
 
 // verdict is the source's last message. Without a Fault, its rsync has succeeded and the pass was still due after that.
@@ -30,14 +30,17 @@ type verdict struct {
 }
 
 // senderArgs returns the source's command line. bwLimit is in bytes per second, and 0 means no limit.
-func senderArgs(dir string, final, skipLostFound bool, bwLimit int64) []string {
+func senderArgs(dir string, final bool, s volumes.Source, bwLimit int64) []string {
 	options := "-lHgDtpAXr"
 	if final {
 		options += "c"
 	}
 	// The letters after "e." are the client's features. These are the ones of rsync 3.2.0, so any later client has them.
 	args := []string{rsyncName, "--server", "--sender", options + "e.iLsfxCIv", "--inplace"}
-	if skipLostFound {
+	if len(s.Mounts) > 0 { // the user has agreed to leave them out
+		args = append(args, "--one-file-system")
+	}
+	if s.SkipLostFound {
 		args = append(args, "--exclude=/lost+found")
 	}
 	if bwLimit > 0 {
@@ -64,10 +67,13 @@ const receiverScript = `cd "$0" && chmod -R u+rwX . && find . ! -type d -links +
 const remoteShell = `sh -c 'exec 4<&0; cat <&4 >&3 & exec cat <&3' link`
 
 // receiverArgs returns the destination's command line. Files belong to the user that runs it, even if that is root.
-func receiverArgs(dir string, final bool, o offer) []string {
+func receiverArgs(dir string, final bool, o offer, user receiver) []string {
 	args := []string{"sh", "-c", receiverScript, dir, rsyncName, "-aHAX", "--no-owner", "--no-super", "--inplace", "--delete", "--blocking-io", "--rsh", remoteShell}
 	if final {
 		args = append(args, "--checksum") // a write through mmap may change neither the size nor the times of a file
+	}
+	if user.borrowed {
+		args = append(args, "--chmod=Fug-s")
 	}
 	if o.Length-o.Bytes > o.Bytes/100 { // the option slows rsync down, so it is used only if the source has holes
 		args = append(args, "--sparse", "--no-whole-file") // before 3.2.4, --sparse corrupts data unless the default is repeated

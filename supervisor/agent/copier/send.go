@@ -105,7 +105,7 @@ func (c *Copier) whileServed(l *link, req api.CopyRequest) {
 // send sends the offer, rsync's stream and the verdict. It then waits for the peer to close the link, because closing it
 // with unread data could lose the last message.
 func (c *Copier) send(l *link, v *state.View, task state.CopyTask, req api.CopyRequest) error {
-	rsync, o, err := c.startSender(l.ctx, v, task)
+	rsync, o, err := c.startSender(l, v, task)
 	if err != nil {
 		if l.send(offer{Fault: c.faultOf(err)}) == nil {
 			_ = l.receive(io.Discard, new(struct{})) // ends with the link
@@ -127,6 +127,9 @@ func (c *Copier) send(l *link, v *state.View, task state.CopyTask, req api.CopyR
 	if err == nil && task.Final {
 		h, err = c.o.Pool.History(sourceClaim(v, task.Source))
 	}
+	if err == nil && !task.Final { // the member is stopped next, and may have created a link during the pass
+		_, err = c.inspect(l.ctx, v, task)
+	}
 	if err == nil {
 		_, _, err = c.serves(l.peer, req)
 	}
@@ -137,22 +140,28 @@ func (c *Copier) send(l *link, v *state.View, task state.CopyTask, req api.CopyR
 }
 
 // startSender checks the source and starts its rsync.
-func (c *Copier) startSender(ctx context.Context, v *state.View, task state.CopyTask) (*process, offer, error) {
+func (c *Copier) startSender(l *link, v *state.View, task state.CopyTask) (*process, offer, error) {
+	ctx := l.ctx
 	if err := c.checkTool(ctx, rsyncName); err != nil {
 		return nil, offer{}, err
 	}
-	s, err := c.inspect(ctx, v, task.Source)
+	s, err := c.inspect(ctx, v, task)
 	if err != nil {
 		return nil, offer{}, err
 	}
 	o := offer{Bytes: s.Bytes, Length: s.Length}
-	if o.Owner, err = c.ownerName(v, task.Member, task.Source, s); err != nil {
+	if o.Ownership, err = c.ownership(v, task.Member, task.Source, s); err != nil {
 		return nil, o, err
+	}
+	if task.Final {
+		if err := sendAllocations(l, s); err != nil {
+			return nil, o, err
+		}
 	}
 	rsync, err := c.start(ctx, tool{
 		program: rsyncName, task: task, user: render.Account{UID: s.UID, GID: s.GID}, source: &s,
 		argv: func(source, _ string) []string {
-			return senderArgs(source, task.Final, s.SkipLostFound, bwLimit(v, task))
+			return senderArgs(source, task.Final, s, bwLimit(v, task))
 		},
 	})
 	return rsync, o, err

@@ -213,7 +213,7 @@ func (rd Reading) moveObstacles(n *state.Node) (out []string) {
 		name := qualified(m.Namespace, m.Name())
 		if rd.View.DrainSkips(m) {
 			out = append(out, fmt.Sprintf("the move of %s was cancelled (%s). To retry, run: supctl node drain %s --move", name, m.LastMove.Cause(), n.Name))
-		} else if _, why := rd.MoveTarget(m, state.Move{ByDrain: true}); why != "" {
+		} else if _, why := rd.MoveTarget(m, state.Move{ByDrain: true, Limits: n.DrainMove.Limits}); why != "" {
 			out = append(out, CannotMove(m.Namespace, m.Name(), why))
 		}
 	}

@@ -196,7 +196,7 @@ func (p *planner) moveOffDraining(w *setPlan) {
 			p.wait(w.s, m.Name(), spec.ReasonMoveQueued, "will be moved off node %s after the member that is moving now", n.Name)
 			continue
 		}
-		to, why := p.moveTarget(w, m, state.Move{ByDrain: true})
+		to, why := p.moveTarget(w, m, state.Move{ByDrain: true, Limits: n.DrainMove.Limits})
 		if why != "" {
 			p.wait(w.s, m.Name(), spec.ReasonCannotMove, "cannot be moved off node %s: %s", n.Name, why)
 			continue

@@ -1,0 +1,37 @@
+package state
+
+import (
+	"slices"
+	"strings"
+
+	"supd/supervisor/spec"
+	"supd/supervisor/sys/xslices"
+)
+
+// OutsidePaths are host paths outside a member's volumes. Each stands for everything below it too.
+type OutsidePaths []string
+
+// Cover reports whether path is one of the paths, or is below one.
+func (paths OutsidePaths) Cover(path string) bool {
+	return slices.ContainsFunc(paths, func(dir string) bool { return dir == "/" || spec.Covers(dir, path) })
+}
+
+// Flags returns the flags of supctl that accept a copy without the data in the paths.
+func (paths OutsidePaths) Flags() string {
+	flags := xslices.Map(paths, func(path string) string { return "--accept-outside " + spec.ShellWord(path) })
+	return strings.Join(flags, " ")
+}
+
+// unacceptedHostPaths returns the hostPath mounts that members of s can write to, except those that accepted covers.
+func (v *View) unacceptedHostPaths(s *Set, accepted OutsidePaths) (paths OutsidePaths) {
+	for _, revision := range v.RevisionsInUse(s) {
+		for _, program := range revision.Template.Execs() {
+			for _, mount := range program.Mounts {
+				if mount.HostPath != "" && !mount.ReadOnly && !accepted.Cover(mount.HostPath) {
+					paths = xslices.AppendNew(paths, mount.HostPath)
+				}
+			}
+		}
+	}
+	return paths
+}

@@ -1,0 +1,118 @@
+package copier
+
+import (
+	"context"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"supd/raftstore/state"
+	"supd/supervisor/spec"
+	"supd/supervisor/sys/xslices"
+	"supd/volumes"
+)
+
+// A copy is complete or refused: if a member has writable data that the copy would not include, the user must accept each
+// such path. The request, the beginning of every pass, and the end of a first pass all check that.
+
+// finding is writable data that a copy would not include.
+type finding struct {
+	// path is the value of --accept-outside that accepts the finding.
+	path string
+	// clause says how the member reaches the data.
+	clause string
+}
+
+// outsideData returns the findings for one source of member m. If ctx ends first, it returns some of them and ctx's error.
+func (c *Copier) outsideData(ctx context.Context, v *state.View, m *state.Member, vol *state.Volume, s volumes.Source) ([]finding, error) {
+	rd, err := c.renderer(v, m)
+	if err != nil {
+		return nil, err
+	}
+
+	found := hostPathFindings(rd.Part.Template)
+	for _, mountPoint := range s.Mounts {
+		clause := fmt.Sprintf("another file system is mounted at %q in volume %s", mountPoint, vol.Name())
+		found = append(found, finding{path: filepath.Join(s.Data, mountPoint), clause: clause})
+	}
+
+	links, err := linkFindings(ctx, programViews(rd, vol, s), vol, s)
+	return append(found, links...), err
+}
+
+// hostPathFindings returns the writable hostPath mounts, except sockets and other files that store nothing.
+func hostPathFindings(t *spec.Template) (found []finding) {
+	for _, program := range t.Execs() {
+		for _, mount := range program.Mounts {
+			if mount.HostPath == "" || mount.ReadOnly {
+				continue
+			}
+			if info, err := os.Stat(mount.HostPath); err != nil || storesData(info.Mode()) {
+				found = append(found, finding{path: mount.HostPath, clause: "the member can write to the hostPath " + mount.HostPath})
+			}
+		}
+	}
+	return found
+}
+
+// storesData reports whether a file is a regular file, a directory or a block device.
+func storesData(mode fs.FileMode) bool {
+	return mode.IsRegular() || mode.IsDir() || mode.Type() == fs.ModeDevice
+}
+
+// linkFindings returns the symbolic links of a source through which a program can write outside its volumes.
+func linkFindings(ctx context.Context, views []*programView, vol *state.Volume, s volumes.Source) (found []finding, err error) {
+	data := canonical(s.Data)
+	for _, link := range s.Links {
+		for _, view := range views {
+			for _, path := range view.pathsOf(filepath.Join(data, link)) {
+				target, err := view.outsideTarget(ctx, path)
+				if err != nil {
+					return found, err
+				}
+				if target != "" {
+					clause := fmt.Sprintf("the symbolic link %q in volume %s leads to %s", link, vol.Name(), target)
+					found = append(found, finding{path: target, clause: clause})
+				}
+			}
+		}
+	}
+	return found, nil
+}
+
+// maxNamed is how many paths a refusal names.
+const maxNamed = 10
+
+// refuseOutside returns a fault that names the findings which the user has not accepted, or nil if there are none.
+func refuseOutside(node string, found []finding, accepted state.OutsidePaths) error {
+	var paths state.OutsidePaths
+	var clauses []string
+	for _, f := range found {
+		switch {
+		case accepted.Cover(f.path) || paths.Cover(f.path):
+		case len(paths) == maxNamed:
+			clauses = xslices.AppendNew(clauses, "there are more such paths")
+		default:
+			paths = append(paths, f.path)
+			clauses = append(clauses, f.clause)
+		}
+	}
+	if len(paths) == 0 {
+		return nil
+	}
+
+	// The flags precede the details, because the message of a failed pass is shortened.
+	message := fmt.Sprintf("writable data outside the volumes on node %s would not be copied. Keep that data in a volume, or leave it out by adding %s (%s)",
+		node, paths.Flags(), strings.Join(clauses, "; "))
+	return &fault{Kind: permanent, Message: spec.Plain(message)}
+}
+
+// leftOut returns the accepted paths that have findings.
+func leftOut(found []finding, accepted []string) []string {
+	return xslices.Filter(accepted, func(path string) bool {
+		return slices.ContainsFunc(found, func(f finding) bool { return state.OutsidePaths{path}.Cover(f.path) })
+	})
+}

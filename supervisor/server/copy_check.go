@@ -1,0 +1,72 @@
+package server
+
+import (
+	"fmt"
+	"path"
+
+	"supd/raftstore/state"
+	"supd/supervisor/api"
+	"supd/supervisor/core/human"
+	"supd/supervisor/spec"
+	"supd/supervisor/sys/xslices"
+)
+
+// The accepted paths are stored with each copy, so their size is limited.
+const (
+	maxAcceptedPaths  = 64
+	maxAcceptedLength = 1024
+)
+
+// acceptedPaths validates the paths that a request accepts to leave out. in may be nil.
+func acceptedPaths(in *api.CopyAcceptance) (paths state.OutsidePaths, err error) {
+	if in == nil {
+		return nil, nil
+	}
+	if len(in.Outside) > maxAcceptedPaths {
+		return nil, spec.Errorf(spec.CodeInvalid, "--accept-outside takes at most %d paths. Specify a directory that contains several of them", maxAcceptedPaths)
+	}
+
+	for _, p := range in.Outside {
+		if !path.IsAbs(p) || len(p) > maxAcceptedLength {
+			return nil, spec.Errorf(spec.CodeInvalid, "invalid value %.60q for --accept-outside: expected an absolute path of at most %d bytes", p, maxAcceptedLength)
+		}
+		paths = xslices.AppendNew(paths, path.Clean(p))
+	}
+	return paths, nil
+}
+
+// checkWarnings names what the check of a member's volumes has not examined, and what the copy leaves out.
+func checkWarnings(member string, check api.CopyCheck) (warnings []string) {
+	switch check.Coverage {
+	case api.CheckedAll:
+	case api.CheckedSome:
+		warnings = append(warnings, "the volumes of "+member+" have too many files to check now, so their size may be larger than shown. "+
+			"supd checks all files before it copies or stops anything, and cancels the operation if the copy would be incomplete")
+	case api.CheckedByOlderNode:
+		warnings = append(warnings, "the node of "+member+" runs an older supd, which does not look for data outside the volumes. "+
+			"Data behind symbolic links is not copied. To have that checked, upgrade the node first")
+	}
+	if len(check.LeftOut) > 0 {
+		warnings = append(warnings, "the copy of "+member+" does not include "+human.ShortList(check.LeftOut)+". You must copy or restore that data yourself")
+	}
+	return warnings
+}
+
+// diskLoads adds up the space that the copies of one operation need on each disk.
+type diskLoads map[string]int64
+
+// add counts a copy to a node. If it does not fit beside the earlier ones, add returns a clause that says so instead.
+func (loads diskLoads) add(node string, check api.CopyCheck) string {
+	disk := check.Disk
+	if disk.ID == "" { // an older node reports only its free space
+		disk = api.CopyDisk{ID: node, Needed: check.Bytes, Available: check.Free}
+	}
+
+	total := loads[disk.ID] + disk.Needed
+	if check.Free > 0 && total > disk.Available {
+		return fmt.Sprintf("the copies on the disk of node %s need %s together, but only %s is available there. Free up space on that node",
+			node, human.Bytes(total), human.Bytes(disk.Available))
+	}
+	loads[disk.ID] = total
+	return ""
+}
