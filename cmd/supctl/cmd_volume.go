@@ -171,11 +171,15 @@ func (a *app) release(ctx context.Context, c *client.Client, name string, now bo
 			a.printf("volume/%s is released. Its node was forgotten, so the data on that host will not be deleted\n", name)
 			return
 		}
+		if v.Metadata.Name != name {
+			a.notef("warning: the name %s now belongs to an older volume of %s. The released volume is now named %s", name, spec.MemberName(v.Spec.Set, v.Spec.Ordinal), v.Metadata.Name)
+		}
 		if now || v.Status.ReleaseAt == nil {
-			a.printf("volume/%s is being deleted\n", name)
+			a.printf("volume/%s is being deleted\n", v.Metadata.Name)
 			return
 		}
-		a.printf("volume/%s is released and will be deleted after %s. To restore it, run: %s\n", name, timeWord(v.Status.ReleaseAt), spec.WithNamespace("supctl volume undo-release "+name, a.namespace))
+		a.printf("volume/%s is released and will be deleted after %s. To restore it, run: %s\n",
+			v.Metadata.Name, timeWord(v.Status.ReleaseAt), spec.WithNamespace("supctl volume undo-release "+v.Metadata.Name, a.namespace))
 	})
 }
 
@@ -210,14 +214,15 @@ func (a *app) confirmRelease(v *spec.Volume, all []string) error {
 func (a *app) volumeAdoptCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "adopt NAME...",
-		Short: "Attach a volume in the Found or Abandoned state to its member",
-		Long: `Make a member use an existing directory. You can adopt volumes in two states:
+		Short: "Switch a member to a Found, Abandoned or older Retained volume",
+		Long: `Make a member use an existing directory. You can adopt volumes in three states:
 
   Found      The directory exists on a node, but the cluster had no record of it. This happens
              when you build a new cluster on hosts that have data from an earlier one, and
              when you import a directory with supd import.
   Abandoned  The volume was abandoned, but its data still exists. A volume also enters this state
              when a recovery from an old snapshot leaves two directories for one member.
+  Retained   The volume was restored from the trash after its member had received a newer one.
 
 To see when a volume was last used, run: supctl explain volume/NAME
 
@@ -260,15 +265,16 @@ func (a *app) volumeUndoCommand() *cobra.Command {
 supctl volume release, and for those that a scale-down or deletion moved to the trash because
 of volumeRetention.
 
-The volume becomes Retained. Its member uses it again when that member comes back, for example
-after a scale-up. If a newer volume has the same name, the released one is named NAME.UID8 (UID8
-is the first 8 characters of its UID).
+A volume that was Retained or in use becomes Retained. Its member uses it again when that member
+comes back, for example after a scale-up. If the member has a newer volume, the restored one is
+named NAME.UID8 (UID8 is the first 8 characters of its UID). To switch the member to it, use
+supctl volume adopt.
 
 With --snapshot, bring back all volumes of a released snapshot. The set's members are not affected.
 
 Exit status: 0 accepted, 3 not found, 4 refused (too late to restore), 5 no leader.`,
 		Example: `  supctl volume undo-release data-web-2
-  supctl scale web --replicas 2 --wait && supctl volume undo-release data-web-2.1c858d39`,
+  supctl volume undo-release data-web-2.1c858d39 && supctl volume adopt data-web-2.1c858d39`,
 		Args:        cobra.MinimumNArgs(1),
 		Annotations: map[string]string{outputs: objectForms, writes: "yes"},
 	}
@@ -300,8 +306,8 @@ func (a *app) undoReleases(ctx context.Context, c *client.Client, names []string
 // printReturn reports that a volume is being restored, and when its member will use it.
 func (a *app) printReturn(v *spec.Volume) {
 	a.printf("volume/%s is being restored from the trash\n", v.Metadata.Name)
-	if claim, _, aside := strings.Cut(v.Metadata.Name, "."); aside && v.Status.Snapshot == nil {
-		a.printf("%s keeps its newer volume, %s, for now. To switch to the restored volume, scale down to remove the member, then scale up again\n",
-			spec.MemberName(v.Spec.Set, v.Spec.Ordinal), claim)
+	if strings.Contains(v.Metadata.Name, ".") && v.Status.Snapshot == nil {
+		a.printf("%s does not use this volume. To switch to it, and keep the member's current volume on disk, run: %s\n",
+			spec.MemberName(v.Spec.Set, v.Spec.Ordinal), spec.WithNamespace("supctl volume adopt "+v.Metadata.Name, a.namespace))
 	}
 }

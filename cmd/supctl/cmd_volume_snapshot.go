@@ -66,16 +66,17 @@ func (a *app) volumeRestoreCommand() *cobra.Command {
 The members lose all writes since the snapshot was taken. The snapshot is kept, so you can
 restore it again. The replaced volumes are listed as Abandoned until you release them.
 
-The set must have the same members and volumes as when the snapshot was taken, and all of the
-snapshot's nodes must be reachable. A member that has moved since then returns to its earlier
-node. On a file system that cannot clone files, such as ext4, add --copy.
+The set returns to the size that it had when the snapshot was taken. Volumes that were added since
+then become Abandoned too. A member that has moved returns to its earlier node, so all of the
+snapshot's nodes must be reachable. On a file system that cannot clone files, such as ext4, add
+--copy.
 
 All members switch together. If you start the set before that, or if a node fails, the restore
 is cancelled and the members keep their current volumes. If you interrupt the command, the
 restore continues. To wait for it again, repeat the command.
 
-A restore does not change the set's definition or the packages on its hosts, and the set stays
-stopped. To return to an earlier definition, use supctl rollout undo.
+A restore changes neither the rest of the definition nor the packages on the hosts, and the set
+stays stopped. To return to an earlier definition, use supctl rollout undo.
 
 To confirm, type the set's name at the prompt or pass --confirm SET.
 
@@ -103,11 +104,11 @@ func (a *app) setCopyCommand(cmd *cobra.Command, f *setCopyFlags, run func(ctx c
 		f.req.Accept = f.outside.acceptance()
 		switch {
 		case f.cancel && (f.dryRun || f.req != client.SetCopyRequest{}):
-			return usagef("--cancel takes only the name of the set: supctl volume %s --cancel %s", f.operation, args[0])
+			return usagef("--cancel takes only the name of the set: supctl volume %s --cancel %s", f.operation, spec.WithNamespace(args[0], a.namespace))
 		case f.cancel:
 			run = a.cancelSetCopy
 		case f.req.Snapshot == "":
-			return usagef("the name of the snapshot is required: specify --%s NAME. To list the set's snapshots, run: supctl volume snapshots %s", f.nameFlag, args[0])
+			return usagef("the name of the snapshot is required: specify --%s NAME. To list the set's snapshots, run: supctl volume snapshots %s", f.nameFlag, spec.WithNamespace(args[0], a.namespace))
 		}
 		return a.onNamed(setKind, args[0], func(c *client.Client, set string) error { return run(cmd.Context(), c, set, f) })
 	})

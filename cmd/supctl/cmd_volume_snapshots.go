@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -113,7 +114,8 @@ func (a *app) findSnapshot(ctx context.Context, c *client.Client, set, name, pha
 	}
 	list = xslices.Filter(list, func(s client.VolumeSnapshot) bool { return s.Name == name })
 	if len(list) == 0 {
-		return client.VolumeSnapshot{}, spec.Errorf(spec.CodeNotFound, "snapshot %s of statefulset %s not found in namespace %s. To list the set's snapshots, run: supctl volume snapshots %[2]s", name, set, a.namespace)
+		return client.VolumeSnapshot{}, spec.Errorf(spec.CodeNotFound, "snapshot %s of statefulset %s not found in namespace %s. To list the set's snapshots, run: supctl volume snapshots %s",
+			name, set, a.namespace, spec.WithNamespace(set, a.namespace))
 	}
 	return list[max(0, slices.IndexFunc(list, func(s client.VolumeSnapshot) bool { return len(volumesIn(s, phase)) > 0 }))], nil
 }
@@ -126,30 +128,23 @@ func (a *app) onSnapshot(args []string, f func(c *client.Client, set string) err
 	return a.onNamed(setKind, args[0], f)
 }
 
-// releaseSnapshot releases each volume of a snapshot. If it is interrupted, repeating it releases the rest.
+// releaseSnapshot releases all volumes of a snapshot.
 func (a *app) releaseSnapshot(ctx context.Context, c *client.Client, set, name string, now bool, confirm string) error {
 	s, err := a.findSnapshot(ctx, c, set, name, spec.VolumeSnapshot)
 	if err != nil {
 		return err
 	}
 	if s.State == client.SnapshotCopying {
-		return spec.Errorf(spec.CodeRefused, "cannot release snapshot %s: it is not complete yet. To cancel it, run: supctl volume snapshot --cancel %s", name, set)
+		return spec.Errorf(spec.CodeRefused, "cannot release snapshot %s: it is not complete yet. To cancel it, run: supctl volume snapshot --cancel %s", name, spec.WithNamespace(set, a.namespace))
 	}
 	if now {
 		if err := a.confirmSnapshotDeletion(s, confirm); err != nil {
 			return err
 		}
 	}
-	until := ""
-	for _, old := range s.Stored {
-		req := client.ReleaseRequest{Now: now, Confirm: old.Metadata.Name}
-		v, _, err := c.ReleaseVolume(ctx, a.namespace, old.Metadata.Name, req, a.writeOptions())
-		if err != nil && spec.CodeOf(err) != spec.CodeNotFound { // a volume that was already in the trash may be gone by now
-			return fmt.Errorf("%w. To release the snapshot's remaining volumes, repeat the command", err)
-		}
-		if until == "" && v.Status.ReleaseAt != nil {
-			until = timeWord(v.Status.ReleaseAt)
-		}
+	until, err := a.releaseSnapshotVolumes(ctx, c, s, now)
+	if err != nil {
+		return err
 	}
 	switch {
 	case now:
@@ -161,6 +156,59 @@ func (a *app) releaseSnapshot(ctx context.Context, c *client.Client, set, name s
 			spec.WithNamespace("supctl volume undo-release --snapshot "+name+" "+set, a.namespace))
 	}
 	return nil
+}
+
+// releaseSnapshotVolumes returns when the snapshot will be deleted, or "" if all of its nodes were forgotten.
+func (a *app) releaseSnapshotVolumes(ctx context.Context, c *client.Client, s client.VolumeSnapshot, now bool) (until string, _ error) {
+	// The response describes the named volume, so prefer one whose record outlasts the release.
+	named := s.Stored[0].Metadata.Name
+	for _, v := range volumesIn(s, spec.VolumeSnapshot) {
+		if forgotten := spec.NodeName(v.Spec.Node) != v.Spec.Node; !forgotten {
+			named = v.Metadata.Name
+		}
+	}
+
+	v, _, err := c.ReleaseSnapshot(ctx, a.namespace, named, client.ReleaseRequest{Now: now, Confirm: named}, a.writeOptions())
+	switch {
+	case needsNewerNodes(err):
+		return a.releaseOneByOne(ctx, c, s, now)
+	case err != nil || v.Status.ReleaseAt == nil:
+		return "", err
+	}
+	return timeWord(v.Status.ReleaseAt), nil
+}
+
+// releaseOneByOne is releaseSnapshotVolumes for a cluster with older nodes.
+func (a *app) releaseOneByOne(ctx context.Context, c *client.Client, s client.VolumeSnapshot, now bool) (until string, _ error) {
+	for _, old := range s.Stored {
+		req := client.ReleaseRequest{Now: now, Confirm: old.Metadata.Name}
+		v, _, err := c.ReleaseVolume(ctx, a.namespace, old.Metadata.Name, req, a.writeOptions())
+		if err != nil && spec.CodeOf(err) != spec.CodeNotFound { // a volume that was already in the trash may be gone by now
+			return "", fmt.Errorf("%w. To release the snapshot's remaining volumes, repeat the command", err)
+		}
+		if err == nil && until == "" && v.Status.ReleaseAt != nil {
+			until = timeWord(v.Status.ReleaseAt)
+		}
+	}
+	return until, nil
+}
+
+// returnSnapshotVolumes undoes the release of a snapshot's volumes. A cluster with older nodes needs a request for each.
+func (a *app) returnSnapshotVolumes(ctx context.Context, c *client.Client, released []spec.Volume) error {
+	if _, _, err := c.UndoSnapshotRelease(ctx, a.namespace, released[0].Metadata.Name, a.writeOptions()); !needsNewerNodes(err) {
+		return err
+	}
+	for _, v := range released {
+		if _, _, err := c.UndoRelease(ctx, a.namespace, v.Metadata.Name, a.writeOptions()); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func needsNewerNodes(err error) bool {
+	refusal, ok := errors.AsType[*spec.Error](err)
+	return lacksRoute(err) || ok && refusal.Reason == spec.ReasonNodeTooOld
 }
 
 func (a *app) confirmSnapshotDeletion(s client.VolumeSnapshot, confirm string) (err error) {
@@ -188,10 +236,8 @@ func (a *app) undoSnapshotRelease(ctx context.Context, c *client.Client, set, na
 	case len(released) == 0:
 		return spec.Errorf(spec.CodeRefused, "cannot undo the release of snapshot %s: it has not been released", name)
 	}
-	for _, v := range released {
-		if _, _, err := c.UndoRelease(ctx, a.namespace, v.Metadata.Name, a.writeOptions()); err != nil {
-			return err
-		}
+	if err := a.returnSnapshotVolumes(ctx, c, released); err != nil {
+		return err
 	}
 	a.printf("statefulset/%s: snapshot %s is being brought back from the trash\n", set, name)
 	return nil

@@ -28,6 +28,9 @@ func (v *View) Apply(index uint64, e Entry) (*View, Result) {
 	}
 	t.noteCommand()
 	if e.Cmd.traits().Scope != WithinSets {
+		if !v.StrictRecords() && t.StrictRecords() {
+			t.repairVolumes()
+		}
 		t.history.forget()
 	}
 	next := t.View

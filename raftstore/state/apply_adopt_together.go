@@ -56,7 +56,7 @@ func (t *tx) replaceVolumes(m *Member, group []*Volume) *spec.Error {
 		return nil // already in progress
 	}
 	for _, earlier := range t.takenVolumes(m) {
-		if earlier.Node != group[0].Node || !earlier.spare() || hasTemplate(group, earlier.Template) {
+		if earlier.Node != group[0].Node || !t.Adoptable(earlier) || hasTemplate(group, earlier.Template) {
 			t.markTaken(earlier, false)
 		}
 	}
@@ -64,8 +64,10 @@ func (t *tx) replaceVolumes(m *Member, group []*Volume) *spec.Error {
 		t.markTaken(v, true)
 	}
 	if obstacle := t.adoptionObstacle(m); obstacle != "" {
-		return refuse(spec.ReasonVolumesApart, "cannot adopt volume %s: %s. To start %s without the conflicting volume, scale the set down, release that volume (supctl volume release NAME), retry the adoption, and scale back up",
-			group[0].Name(), obstacle, m.Name())
+		if node := group[0].Node; node != m.Node {
+			obstacle += ". Move the member to that node (supctl move " + spec.WithNamespace(m.Name()+" --to "+node, m.Namespace) + "), then try again"
+		}
+		return refuse(spec.ReasonVolumesApart, "cannot adopt volume %s: %s", group[0].Name(), obstacle)
 	}
 	if m.ended() {
 		t.completeAdoption(m)
@@ -104,7 +106,7 @@ func (t *tx) adoptionObstacle(m *Member) string {
 	}
 	for _, v := range taken {
 		switch own := t.Volume(v.Namespace, v.ClaimName()); {
-		case !v.spare():
+		case !t.Adoptable(v):
 			return "volume " + v.Name() + " was released"
 		case v.Node != node:
 			return "the adopted volumes are on different nodes"

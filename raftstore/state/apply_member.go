@@ -84,7 +84,7 @@ func (t *tx) newEpoch(c *StartMember, held bool) *spec.Error {
 		t.keepIdentity(&m)
 	}
 	t.Cluster.Epoch++
-	m.Joining = s.Formed && (m.Epoch == 0 || m.Fresh || t.stillJoins(old, c.Revision))
+	m.Joining = s.Formed && !t.ReturnsFromSnapshot(old) && (m.Epoch == 0 || m.Fresh || t.stillJoins(old, c.Revision))
 	m.Fence, m.Fresh, m.Held, m.Probes, m.Trying = c.Fence, false, held, 0, false
 	m.Isolated, m.Promoted = t.isolates(s), false
 	if spec.OtherProbes(c.Revision) && c.Revision != s.Current { // a restart does not skip the trial of new probes
@@ -346,6 +346,7 @@ func (t *tx) retainVolumes(s *Set, m *Member, releaseAt time.Time) {
 			continue
 		}
 		v, phase := t.revise(old), spec.VolumeRetained
+		v.Restored = false
 		if s.DeletesVolumes() && hasVolume(s.Spec.Volumes, v.Template) {
 			phase, v.ReleaseAt = spec.VolumeReleasing, releaseAt
 			if t.Node(v.Node) == nil {

@@ -239,7 +239,7 @@ func (t *tx) bindVolume(s *Set, vs spec.VolumeSpec, slot Slot) (returned bool, e
 		return false, stale("volume %s is on node %s, not %s", name, old.Node, slot.Node)
 	}
 	v := t.revise(old)
-	v.Size = vs.Size
+	v.Size = t.SizeOnReturn(old, vs.Size)
 	t.rebind(v)
 	t.event(ns, "volume/"+name, "Bound", "retained volume bound to member %s again", v.Member())
 	return v.Made, nil

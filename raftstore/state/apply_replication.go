@@ -171,7 +171,7 @@ func (t *tx) followRestore(s *Set) {
 		return
 	}
 	for _, o := range t.ordinalsWithData(s) {
-		if t.Member(s.Meta.Namespace, s.Meta.Name, o) == nil {
+		if t.Member(s.Meta.Namespace, s.Meta.Name, o) == nil && !s.Wants(o) {
 			t.setRole(s, o, VolumeRole{Diverged: true})
 		}
 	}
@@ -191,6 +191,12 @@ func (t *tx) checkFailoverChange(old, s *Set) *spec.Error {
 	ns, name, has := s.Meta.Namespace, s.Meta.Name, s.Spec.Failover != nil
 	if has != (old.Spec.Failover != nil) && max(old.Replicas(), s.Replicas(), t.SetSize(ns, name)) > 1 {
 		return refuse("FixedField", "failover can be added to or removed from statefulset %s only while the set has one member. Scale it down to one member first, and keep replicas at 1 for this change", name)
+	}
+	keepsMembers := old.Spec.Failover == nil && s.Start() == old.Start() && s.Replicas() <= old.Replicas()
+	if !keepsMembers {
+		if err := t.checkRetainedRoles(s); err != nil {
+			return err
+		}
 	}
 	if s.Replicas() <= max(old.Replicas(), 1) || t.SetSize(ns, name) != 1 {
 		return nil

@@ -132,6 +132,10 @@ func (t *tx) restoreSet(s *View, old *Set) {
 			next.UpdatedAt = now.UpdatedAt
 		}
 	} else {
+		if err := t.checkRetainedRoles(&next); err != nil {
+			t.warn(ns, "statefulset/"+name, "NotRestored", "not restored: %s", err.Message)
+			return
+		}
 		t.created = true
 	}
 	for _, m := range t.SetMembers(ns, name) {
@@ -216,6 +220,12 @@ func (v *View) fateOf(old *Volume) (now *Volume, f fate) {
 	now = v.Volume(old.Namespace, old.Name())
 	if newer := v.Volume(old.Namespace, old.AsideName()); newer != nil && newer.AbandonedAt.IsZero() {
 		now = newer // another one has its name
+	}
+	if old.Aside && v.StrictRecords() {
+		now = v.RecordOf(old) // it may have regained its claim name
+		if now == nil {
+			return nil, fateSame // no member was going to use it
+		}
 	}
 	switch {
 	case now != nil && now.UID == old.UID && now.Recoverable():

@@ -89,6 +89,9 @@ func (t *tx) createSet(c *PutSet) *spec.Error {
 	if c.KeepReplicas {
 		s.Spec.Replicas = new(1)
 	}
+	if err := t.checkRetainedRoles(s); err != nil {
+		return err
+	}
 	s.Current = s.Revision
 	t.putRevision(s, c.Template)
 	t.requestRevision(s, true, t.e.Why)

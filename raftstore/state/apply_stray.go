@@ -97,9 +97,12 @@ func (c *AdoptVolume) apply(t *tx) *spec.Error {
 	if err := checkVersion("volume", c.Name, c.IfVersion, old.Index); err != nil {
 		return err
 	}
+	if returning := t.AdoptionAwaits(old); returning != nil && t.StrictRecords() {
+		return refuse(spec.ReasonVolumeReturning, "cannot adopt volume %s yet: node %s has not restored %s from the trash. Try again when it has", c.Name, returning.Node, returning.Name())
+	}
 	switch n := t.Node(old.Node); {
-	case !old.spare():
-		return refuse(spec.ReasonNotFound, "cannot adopt volume %s: it is %s. Only a Found or Abandoned volume can be adopted", c.Name, old.Phase)
+	case !t.Adoptable(old):
+		return refuse(spec.ReasonNotFound, "cannot adopt volume %s: it is %s. %s", c.Name, old.Phase, insteadOfAdoption(old))
 	case n == nil || n.State == spec.NodeLost:
 		return refuse(spec.ReasonNodeLost, "cannot adopt volume %s: node %s is Lost or no longer in the cluster. Try again when the node is reachable", c.Name, old.Node)
 	}
@@ -115,6 +118,21 @@ func (c *AdoptVolume) apply(t *tx) *spec.Error {
 	return t.adoptAlone(old)
 }
 
+// insteadOfAdoption returns the advice for a volume that cannot be adopted.
+func insteadOfAdoption(vol *Volume) string {
+	switch {
+	case vol.Snapshot != nil || vol.Copy != nil:
+		return "A snapshot or an unfinished copy cannot be given to a single member"
+	case vol.Emptying:
+		return "Its directory is being deleted"
+	case vol.Phase == spec.VolumeReleasing:
+		return "Restore it from the trash first: supctl volume undo-release " + spec.WithNamespace(vol.Name(), vol.Namespace)
+	case vol.Current():
+		return "It already belongs to member " + vol.Member() + ", which uses it whenever the set includes that member"
+	}
+	return "Upgrade supd on all nodes first"
+}
+
 // adoptAlone adopts one directory, without regard to the ordinal's other ones.
 func (t *tx) adoptAlone(v *Volume) *spec.Error {
 	phase := spec.VolumeRetained
@@ -124,6 +142,7 @@ func (t *tx) adoptAlone(v *Volume) *spec.Error {
 		return refuse(spec.ReasonNameTaken, "cannot adopt volume %s: the name %s is in use by a volume of member %s", v.UID, own.Name(), own.Member())
 	case own.Phase == spec.VolumeBound && m != nil && m.Desired != DesiredGone && !m.Left():
 		return t.replaceVolume(v, own, m)
+	case own.Phase == spec.VolumeReleasing && t.StrictRecords(): // it is set aside, and stays in the trash
 	case own.Phase == spec.VolumeReleasing && !slices.Contains(t.MemberVolumes(v.Namespace, v.Set, v.Ordinal), own) && t.KnowsField(drainMoveField):
 		return refuse(spec.ReasonVolumeReleasing, "cannot adopt volume %s: the released volume %s still has its name. Try again when that volume has been deleted, or restore it first: supctl volume undo-release %s",
 			v.Name(), own.Name(), spec.WithNamespace(own.Name(), own.Namespace))
@@ -156,7 +175,7 @@ func (t *tx) replaceVolume(v, own *Volume, m *Member) *spec.Error {
 func (t *tx) checkReplaceable(v, own *Volume, m *Member) *spec.Error {
 	if n := t.Node(m.Node); n == nil || n.State == spec.NodeLost {
 		return refuse(spec.ReasonNodeLost, "cannot adopt volume %s: member %s may still be running on node %s, which is Lost or no longer in the cluster. First abandon its volume on that node: supctl volume abandon %s",
-			v.Name(), m.Name(), m.Node, own.Name())
+			v.Name(), m.Name(), m.Node, spec.WithNamespace(own.Name(), own.Namespace))
 	}
 	return nil
 }

@@ -202,6 +202,13 @@ func (c *Undelete) apply(t *tx) *spec.Error {
 	if now := t.definition(c.Kind, c.Namespace, c.Name); now != nil && (now.Service == nil || !now.Service.Auto) {
 		return refuse("Exists", "cannot undelete %s %s: another one with that name exists. Delete it first", kindName(c.Kind), c.Name)
 	}
+	if d.Set != nil && d.Set != t.predecessor(c.Namespace, c.Name) { // a later set has used the volumes
+		earlier := *d.Set
+		earlier.Deleting = false
+		if err := t.checkRetainedRoles(&earlier); err != nil {
+			return err
+		}
+	}
 	del(t, &t.deleted, d.key())
 	t.created = true
 	switch {

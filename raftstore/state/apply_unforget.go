@@ -139,6 +139,9 @@ func (t *tx) returnVolumes(f *ForgottenNode) {
 		t.saveVolume(&v)
 	}
 	for _, old := range f.Released {
+		if t.RecordOf(old) != nil && t.StrictRecords() { // a cluster restore has recorded it again
+			continue
+		}
 		v := *old
 		v.Generation, v.Revived = t.Index, true
 		v.Aside = v.Aside || t.Volume(v.Namespace, v.Name()) != nil

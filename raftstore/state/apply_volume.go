@@ -12,6 +12,12 @@ func (c *ReleaseVolume) apply(t *tx) *spec.Error {
 	if err := checkVersion("volume", c.Name, c.IfVersion, old.Index); err != nil {
 		return err
 	}
+	if c.WholeSnapshot {
+		return t.releaseSnapshot(old, c)
+	}
+	if err := t.checkSingleRecord(old); err != nil {
+		return err
+	}
 	switch old.Phase {
 	case spec.VolumeReleasing:
 		if old.Emptying || !old.Undo && !c.At.Before(old.ReleaseAt) {
@@ -58,6 +64,9 @@ func (c *UndoRelease) apply(t *tx) *spec.Error {
 	old := t.Volume(c.Namespace, c.Name)
 	if old == nil {
 		return notFound("volume", c.Namespace, c.Name)
+	}
+	if c.WholeSnapshot {
+		return t.undoSnapshotRelease(old)
 	}
 	if old.Phase != spec.VolumeReleasing {
 		return refuse("NotReleased", "cannot undo the release of volume %s: it is %s and has not been released", c.Name, old.Phase)
@@ -160,6 +169,9 @@ func (t *tx) observeVolume(node string, r VolumeReport) {
 		return
 	}
 	t.moveVolume(&v, phase)
+	if r.Event == VolumeRestored && t.StrictRecords() {
+		t.mergeRecords(&v)
+	}
 }
 
 // dropVolume deletes the record of a volume whose directory no longer needs to be tracked.

@@ -8,6 +8,8 @@ type ReleaseVolume struct {
 	Name      string    `json:"name"`
 	At        time.Time `json:"at"` // when it may be deleted; immediately if not in the future
 	IfVersion uint64    `json:"ifVersion,omitempty"`
+	// WholeSnapshot also releases the other volumes of the snapshot that this one belongs to.
+	WholeSnapshot bool `json:"wholeSnapshot,omitempty"`
 }
 
 func (*ReleaseVolume) traits() Traits {
@@ -30,6 +32,8 @@ func (*EmptyVolume) traits() Traits {
 type UndoRelease struct {
 	Namespace string `json:"namespace"`
 	Name      string `json:"name"`
+	// WholeSnapshot also brings back the other volumes of the snapshot that this one belongs to.
+	WholeSnapshot bool `json:"wholeSnapshot,omitempty"`
 }
 
 func (c *UndoRelease) traits() Traits {
@@ -52,7 +56,7 @@ func (*AbandonVolume) traits() Traits {
 	return Traits{Kind: "AbandonVolume", WhenFrozen: Accepted, Scope: ClusterWide}
 }
 
-// AdoptVolume gives a directory that was found or abandoned to the member whose name it has.
+// AdoptVolume gives a directory that was found, abandoned or set aside to the member whose name it has.
 type AdoptVolume struct {
 	Namespace string `json:"namespace"`
 	Name      string `json:"name"`

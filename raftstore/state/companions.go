@@ -12,7 +12,14 @@ import (
 func (v *View) AdoptedAs(ns, name string) *Volume {
 	claim, uid, _ := strings.Cut(name, ".")
 	vol := v.Volume(ns, claim)
-	if vol == nil || !vol.Revived && vol.From == "" || vol.UID[:min(8, len(vol.UID))] != uid {
+	if vol == nil || vol.UID[:min(8, len(vol.UID))] != uid {
+		return nil
+	}
+	adopted := vol.Revived || vol.From != ""
+	if v.StrictRecords() { // a volume that returns from the trash may regain its name without an adoption
+		adopted = !vol.InTrash()
+	}
+	if !adopted {
 		return nil
 	}
 	return vol
@@ -26,7 +33,7 @@ func (v *View) Companions(vol *Volume) (companions []*Volume, refusal *spec.Erro
 	spare := map[string][]*Volume{} // by template
 	var templates []string
 	for _, other := range all {
-		if other.spare() && other.Node == vol.Node && other.Template != vol.Template && v.inDefinition(vol) && v.inDefinition(other) {
+		if v.Adoptable(other) && other.Node == vol.Node && other.Template != vol.Template && v.inDefinition(vol) && v.inDefinition(other) {
 			templates, spare[other.Template] = append(templates, other.Template), append(spare[other.Template], other)
 		}
 	}
@@ -68,6 +75,9 @@ func usedTogether(a, b *Volume, all []*Volume) bool {
 	if a.Phase != b.Phase {
 		return false
 	}
+	if a.Phase == spec.VolumeRetained {
+		return !replacedBefore(a, b, all) && !replacedBefore(b, a, all)
+	}
 	if a.LastEpoch != 0 && b.LastEpoch != 0 {
 		return a.LastEpoch == b.LastEpoch
 	}
@@ -77,6 +87,24 @@ func usedTogether(a, b *Volume, all []*Volume) bool {
 	return !slices.ContainsFunc(all, func(other *Volume) bool {
 		return other.CreatedAt.After(a.AbandonedAt) && other.CreatedAt.Before(b.AbandonedAt)
 	})
+}
+
+// replacedBefore reports whether a newer directory had taken the place of a by the time that b was created.
+func replacedBefore(a, b *Volume, all []*Volume) bool {
+	return slices.ContainsFunc(all, func(other *Volume) bool {
+		successor := other.Template == a.Template && other.Snapshot == nil && other.CreatedAt.After(a.CreatedAt)
+		return successor && !other.CreatedAt.After(b.CreatedAt)
+	})
+}
+
+// AdoptionAwaits returns a volume that must be back from the trash before vol can be adopted, or nil. That is vol
+// itself, or one that may belong with it.
+func (v *View) AdoptionAwaits(vol *Volume) *Volume {
+	returning, _ := xslices.Find(v.ordinalVolumes(vol.Namespace, vol.Set, vol.Ordinal), func(other *Volume) bool {
+		related := other.UID == vol.UID || other.Template != vol.Template && other.Node == vol.Node
+		return related && other.Returning() && other.Snapshot == nil
+	})
+	return returning
 }
 
 // inDefinition reports whether vol's ordinal needs a volume of its template. Without a set, any volume may be needed.

@@ -86,6 +86,9 @@ func (v *View) CopyTaskOf(target *Volume) (CopyTask, bool) {
 		return CopyTask{}, false
 	}
 	task := CopyTask{Source: v.SourceOf(target), Target: target, Member: v.Member(target.Namespace, target.Set, target.Ordinal)}
+	if target.Copy.Purpose == ForRestore {
+		task.Member = v.RestoredMember(target.Namespace, target.Set, target.Ordinal, target.Node)
+	}
 	if task.Source == nil || task.Member == nil || v.Node(task.Source.Node) == nil {
 		return CopyTask{}, false
 	}

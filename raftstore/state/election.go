@@ -125,7 +125,7 @@ func (v *View) Origin(s *Set) (ordinal int, why string, pending bool) {
 			return 0, spec.MemberName(set, o) + " has not reported its last role yet", true
 		}
 	}
-	newest := slices.MaxFunc(withData, func(a, b int) int { return compareRoles(v.RoleOf(s, a), v.RoleOf(s, b)) })
+	newest := v.newestOf(s, withData)
 	role, lastTerm := v.RoleOf(s, newest), ReplicationOf(s).LastTerm
 	only := len(withData) == 1 && lastTerm == 0
 	for vol := range v.SetVolumes(ns, set) { // an abandoned one may have been the primary's
@@ -140,9 +140,9 @@ func (v *View) Origin(s *Set) (ordinal int, why string, pending bool) {
 	case role.Term != 0 && (!role.Primary || role.Term < lastTerm):
 		return 0, "the last primary's directory is missing, and the remaining ones may lack commits", false
 	case len(unseen) > 0:
-		return 0, "retained volumes (" + v.listMembers(s, unseen) + ") were used in the lost part of the Raft log, and may have the newest data. Scaling the set up to include them lets supd compare them", false
+		return 0, "retained volumes (" + v.listMembers(s, unseen) + ") were used in the lost part of the Raft log, and may have the newest data. " + includeAdvice(s, unseen...), false
 	case !s.Wants(newest):
-		return 0, "the newest data is in the retained volumes of " + spec.MemberName(set, newest) + ", which the set does not include at its current size", false
+		return 0, "the newest data is in the retained volumes of " + spec.MemberName(set, newest) + ", which the set does not include at its current size. " + includeAdvice(s, newest), false
 	}
 	return newest, "", false
 }

@@ -220,6 +220,9 @@ var addedFields = []addedField{
 	{"RegisterNode node.drainMove.limits.acceptOutside", droppable},
 	{"BeginSnapshot acceptOutside", required},
 	{"BeginRestore acceptOutside", required},
+	{"ReleaseVolume wholeSnapshot", required},
+	{"UndoRelease wholeSnapshot", required},
+	{strictRecordsField, required},
 }
 
 // SubPathExprField is the last of the fields of a mount's subPathExpr. Versions that know it also have member.uid in
@@ -288,6 +291,9 @@ const AdoptTogetherField = "AdoptVolume together"
 // drainMoveField is the field of a drain that moves members. Once all nodes know it, an adoption no longer overwrites the
 // record of a released volume.
 const drainMoveField = "DrainNode move"
+
+// strictRecordsField is the field of a restore that resizes its set. See View.StrictRecords for the rules that came with it.
+const strictRecordsField = "BeginRestore resize"
 
 // orFirst raises l to the Level of the first release.
 func (l Level) orFirst() Level {

@@ -70,6 +70,8 @@ type CopyRecord struct {
 	Purpose   CopyPurpose `json:"purpose"`
 	Snapshot  string      `json:"snapshot"`
 	Asked     Freeze      `json:"asked"`
+	// Resize is as in BeginRestore.
+	Resize bool `json:"resize,omitempty"`
 	// EndedAt is zero while the operation is in progress.
 	EndedAt time.Time `json:"endedAt,omitzero"`
 	// Cancelled means that the set's volumes are unchanged. Failure is as in CancelCopy.
@@ -77,9 +79,10 @@ type CopyRecord struct {
 	Failure   string `json:"failure,omitempty"`
 }
 
-func (t *tx) recordSetCopy(old *Set, operation string, purpose CopyPurpose, snapshot string) {
+func (t *tx) recordSetCopy(old *Set, record CopyRecord) {
+	record.Asked = Freeze{Who: t.e.Who, Why: t.e.Why, Since: t.now}
 	s := *old
-	s.LastCopy = &CopyRecord{Operation: operation, Purpose: purpose, Snapshot: snapshot, Asked: Freeze{Who: t.e.Who, Why: t.e.Why, Since: t.now}}
+	s.LastCopy = &record
 	t.noteSet(&s)
 }
 
@@ -156,7 +159,7 @@ func (c *BeginSnapshot) apply(t *tx) *spec.Error {
 			return err
 		}
 	}
-	t.recordSetCopy(s, c.Operation, ForSnapshot, c.Name)
+	t.recordSetCopy(s, CopyRecord{Operation: c.Operation, Purpose: ForSnapshot, Snapshot: c.Name})
 	t.event(c.Namespace, "statefulset/"+c.Set, "SnapshotRequested", "taking snapshot %s of the set's volumes", c.Name)
 	return nil
 }
@@ -173,6 +176,9 @@ type BeginRestore struct {
 	Full bool `json:"full,omitempty"`
 	// AcceptOutside is as in Copy.
 	AcceptOutside OutsidePaths `json:"acceptOutside,omitempty"`
+	// Resize returns the set to the snapshot's size, and abandons the volumes that were added since. Without it, the set
+	// must have the same members and volumes as the snapshot.
+	Resize bool `json:"resize,omitempty"`
 }
 
 func (*BeginRestore) traits() Traits {
@@ -198,7 +204,12 @@ func (c *BeginRestore) apply(t *tx) *spec.Error {
 	for _, vol := range snapshot.Stored {
 		why = cmp.Or(why, t.nodeObstacle(vol.Node))
 	}
-	if why = cmp.Or(why, t.restoreObstacle(s, snapshot.Stored)); why != "" {
+	if c.Resize {
+		why = cmp.Or(why, t.resizeObstacle(s, &snapshot.Snapshot, snapshot.Stored, t.e.DefaultQuota))
+	} else {
+		why = cmp.Or(why, t.restoreObstacle(s, snapshot.Stored))
+	}
+	if why != "" {
 		return refuse(spec.ReasonCannotCopy, "cannot restore snapshot %s of statefulset %s: %s", c.Snapshot, c.Set, why)
 	}
 	for _, vol := range snapshot.Stored {
@@ -206,7 +217,7 @@ func (c *BeginRestore) apply(t *tx) *spec.Error {
 			return err
 		}
 	}
-	t.recordSetCopy(s, c.Operation, ForRestore, c.Snapshot)
+	t.recordSetCopy(s, CopyRecord{Operation: c.Operation, Purpose: ForRestore, Snapshot: c.Snapshot, Resize: c.Resize})
 	t.event(c.Namespace, "statefulset/"+c.Set, "RestoreRequested", "restoring the set's volumes from snapshot %s", c.Snapshot)
 	return nil
 }
@@ -242,8 +253,8 @@ func (v *View) nodeObstacle(node string) string {
 	return ""
 }
 
-// resizeFirst is the advice for a set whose members differ from a snapshot's. A stopped set neither adds nor removes members.
-const resizeFirst = "Scale the set to the snapshot's size, start it so that the change takes effect, and stop it again"
+// resizeFirst is the advice for a set whose members differ from a snapshot's, while a node is too old to resize it.
+const resizeFirst = "Upgrade supd on all nodes, so that the restore can resize the set. Alternatively, start the set, scale it to the snapshot's size, and stop it again"
 
 // restoreObstacle returns a clause that says why the members of s cannot use these volumes in place of theirs, or "".
 func (v *View) restoreObstacle(s *Set, volumes []*Volume) string {
@@ -262,15 +273,23 @@ func (v *View) restoreObstacle(s *Set, volumes []*Volume) string {
 	if why := v.uncoveredOrdinal(s, nodeOf); why != "" {
 		return why
 	}
-	leaves := func(m *Member) bool { return m.Namespace == ns && m.Set == name && nodeOf[m.Ordinal] != m.Node }
-	members := v.SetMembers(ns, name)
-	for i, m := range members {
+	for _, m := range v.SetMembers(ns, name) {
 		needed := xslices.Map(s.Spec.Volumes, func(vs spec.VolumeSpec) string { return spec.VolumeName(vs.Name, name, m.Ordinal) })
 		for _, claim := range append(needed, namesOf(v.MemberVolumes(ns, name, m.Ordinal))...) {
 			if !have[claim] {
 				return "the snapshot does not include volume " + claim + ". Apply a definition with the snapshot's volumes, start the set, and stop it again"
 			}
 		}
+	}
+	return v.returnObstacle(s, nodeOf)
+}
+
+// returnObstacle returns a clause that says why a member of s cannot return to the node of its snapshot, or "".
+func (v *View) returnObstacle(s *Set, nodeOf map[int]string) string {
+	ns, name := s.Meta.Namespace, s.Meta.Name
+	leaves := func(m *Member) bool { return m.Namespace == ns && m.Set == name && nodeOf[m.Ordinal] != m.Node }
+	members := v.SetMembers(ns, name)
+	for i, m := range members {
 		if to := v.Node(nodeOf[m.Ordinal]); to != nil && to.Name != m.Node {
 			why := v.arrivalObstacle(s, m, to, leaves)
 			if to.Cordoned {
@@ -316,20 +335,29 @@ func (v *View) SetCopyObstacle(op *SetCopy) string {
 	case s.Stopped == nil:
 		return "the set was started"
 	}
-	why := ""
-	for _, m := range v.SetMembers(op.Namespace, op.Set) {
+	members := v.SetMembers(op.Namespace, op.Set)
+	for _, m := range members {
 		if !m.Down() {
 			return "member " + m.Name() + " was started"
 		}
+	}
+	if s.resizes() {
+		members = v.copiedMembers(op)
+	}
+	why := ""
+	for _, m := range members {
 		why = cmp.Or(why, v.copiesObstacle(m, v.CopiesOf(m)))
 	}
 	for _, vol := range op.Copies {
 		why = cmp.Or(why, v.nodeObstacle(vol.Node))
 	}
-	if why == "" && op.Purpose == ForRestore {
-		return v.restoreObstacle(s, op.Copies)
+	switch {
+	case why != "" || op.Purpose != ForRestore:
+		return why
+	case s.resizes():
+		return v.resizeObstacle(s, v.SourceOf(op.Copies[0]).Snapshot, op.Copies, nil)
 	}
-	return why
+	return v.restoreObstacle(s, op.Copies)
 }
 
 // SetCopied reports whether all copies of a snapshot or restore are complete and up to date.
@@ -338,7 +366,7 @@ func (v *View) SetCopied(op *SetCopy) bool { return v.CompleteCopies(op) == len(
 // CompleteCopies counts the copies of a snapshot or restore that are complete and up to date.
 func (v *View) CompleteCopies(op *SetCopy) int {
 	return xslices.Count(op.Copies, func(vol *Volume) bool {
-		m := v.Member(vol.Namespace, vol.Set, vol.Ordinal)
+		m := v.RestoredMember(vol.Namespace, vol.Set, vol.Ordinal, vol.Node)
 		return m != nil && vol.currentFor(m)
 	})
 }
@@ -363,6 +391,7 @@ func (t *tx) completeRestore(c *SwitchVolumes) *spec.Error {
 		return stale("the restore of statefulset %s cannot finish now", c.Set)
 	}
 	snapshot := t.SourceOf(op.Copies[0]).Snapshot
+	later := t.LaterVolumes(op)
 	for _, old := range t.SetMembers(c.Namespace, c.Set) {
 		if len(t.CopiesOf(old)) == 0 {
 			continue
@@ -370,6 +399,11 @@ func (t *tx) completeRestore(c *SwitchVolumes) *spec.Error {
 		m := *old
 		m.VolumesState, m.Fresh = "returned", false
 		t.useCopies(&m)
+	}
+	if t.Set(c.Namespace, c.Set).resizes() {
+		if err := t.resizeForRestore(op, later); err != nil {
+			return err
+		}
 	}
 	t.followRestore(t.Set(c.Namespace, c.Set))
 	t.recordOutcome(op, false, "")

@@ -244,9 +244,10 @@ func (t *tx) addVolume(s *Set, m *Member, vs spec.VolumeSpec, uid string) *spec.
 		return refuse(spec.ReasonVolumeReleasing, "cannot add volume %s to statefulset %s: volume %s was released but has not been deleted yet. Restore it (supctl volume undo-release %s), or wait until it is deleted",
 			vs.Name, s.Meta.Name, name, name)
 	case old.Node != m.Node:
-		return refuse(spec.ReasonVolumeElsewhere, "cannot add volume %s to statefulset %s: the existing volume %s is on node %s, but member %s is on node %s. To reuse its data, delete the set and apply it again. The volumes are retained, and each member starts on the node that has its volumes. "+
-			"To discard the data instead, run: supctl volume release %s",
-			vs.Name, s.Meta.Name, name, old.Node, m.Name(), m.Node, name)
+		return refuse(spec.ReasonVolumeElsewhere, "cannot add volume %s to statefulset %s: the existing volume %s is on node %s, but member %s is on node %s. "+
+			"To reuse its data, move the member to that node first (supctl move %s). To delete the data permanently instead, run: supctl volume release %s",
+			vs.Name, s.Meta.Name, name, old.Node, m.Name(), m.Node,
+			spec.WithNamespace(m.Name()+" --to "+old.Node, m.Namespace), spec.WithNamespace(name+" --now", m.Namespace))
 	}
 	if old.Phase == spec.VolumeRetained {
 		v := t.revise(old)

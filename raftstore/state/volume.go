@@ -57,6 +57,8 @@ type Volume struct {
 	// AbandonedAt is when they were created.
 	Copy     *Copy     `json:"copy,omitempty"`
 	Snapshot *Snapshot `json:"snapshot,omitempty"`
+	// Restored means that a restore created the volume for an ordinal without a member (see View.ReturnsFromSnapshot).
+	Restored bool `json:"restored,omitempty"`
 	// Limit is the node's last report on the enforcement of Size.
 	Limit SizeLimit `json:"limit,omitzero"`
 	// Role is set for the directories of a set with failover.

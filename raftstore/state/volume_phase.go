@@ -12,7 +12,7 @@ import (
 // a snapshot already has the directory. A record can be deleted in any phase.
 var volumeMoves = map[string][]string{
 	"":                   {spec.VolumePending, spec.VolumeBound, spec.VolumeRetained, spec.VolumeAbandoned, spec.VolumeFound, spec.VolumeCopying},
-	spec.VolumeCopying:   {spec.VolumeBound, spec.VolumeSnapshot, spec.VolumeReleasing},
+	spec.VolumeCopying:   {spec.VolumeBound, spec.VolumeRetained, spec.VolumeSnapshot, spec.VolumeReleasing},
 	spec.VolumeSnapshot:  {spec.VolumeReleasing},
 	spec.VolumePending:   {spec.VolumeBound, spec.VolumeRetained, spec.VolumeReleasing, spec.VolumeAbandoned},
 	spec.VolumeBound:     {spec.VolumeRetained, spec.VolumeReleasing, spec.VolumeAbandoned},
@@ -44,6 +44,9 @@ func (t *tx) moveVolume(v *Volume, to string) {
 		v.AbandonedAt, v.Marked = time.Time{}, false
 	case v.AbandonedAt.IsZero():
 		v.AbandonedAt = t.now
+	}
+	if v.Aside && v.GivenUp() && t.StrictRecords() {
+		v.Aside = false // otherwise an adoption would not return the claim name
 	}
 	if from != "" && old.Name() != v.Name() {
 		t.deleteVolume(old)
@@ -84,7 +87,12 @@ func (v *Volume) phaseInUse() string {
 // inUse reports whether a member holds the volume.
 func (v *Volume) inUse() bool { return v.Phase == spec.VolumeBound || v.Phase == spec.VolumePending }
 
-// spare reports whether the directory can be adopted.
+// Adoptable reports whether an operator can give the directory to its member.
+func (v *View) Adoptable(vol *Volume) bool {
+	return vol.spare() || vol.Phase == spec.VolumeRetained && vol.Aside && v.StrictRecords()
+}
+
+// spare reports whether the directory is kept, and only an adoption would bring it into use.
 func (v *Volume) spare() bool { return v.Phase == spec.VolumeFound || v.Phase == spec.VolumeAbandoned }
 
 // OnlyReserved reports whether the volume is new, and no node has reported its directory yet.

@@ -30,6 +30,10 @@ func (t *tx) makeCurrent(v *Volume, phase string, cause switchCause) {
 		t.inheritPath(v, previous, cause)
 		t.keepPrevious(previous, v.Node, cause)
 	}
+	if v.Aside && t.StrictRecords() {
+		t.deleteVolume(v)
+		v.Aside, v.Taken = false, false
+	}
 	switch cause {
 	case outdated, switched:
 		t.moveVolume(v, phase)
@@ -55,13 +59,13 @@ func (t *tx) makeCurrent(v *Volume, phase string, cause switchCause) {
 func (t *tx) keepPrevious(old *Volume, next string, cause switchCause) {
 	v, object := t.revise(old), "volume/"+old.Name()
 	switch {
-	case cause == returned:
+	case cause == returned, old.Phase == spec.VolumeReleasing && t.StrictRecords():
 		t.setAside(old)
 	case cause == adopted && v.Phase == spec.VolumeRetained:
 		v.From = cmp.Or(v.From, t.Cluster.ID)
 		t.moveVolume(v, spec.VolumeFound)
 		t.event(v.Namespace, "volume/"+v.Name(), spec.VolumeFound, "replaced by an adopted volume. This volume is kept and can be adopted again")
-	case cause == adopted: // the adopted record overwrites this one
+	case cause == adopted: // the adopted record overwrites this reservation
 	case !v.Made:
 		t.deleteVolume(old)
 	case cause == outdated:

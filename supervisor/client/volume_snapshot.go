@@ -25,6 +25,16 @@ func (c *Client) CancelSetCopy(ctx context.Context, ns, set, operation string, o
 	return c.write(ctx, call{method: http.MethodPost, path: StatefulSets.ObjectPath(ns, set) + "/cancel-" + seg(operation)}, o, nil)
 }
 
+// ReleaseSnapshot releases all volumes of the snapshot that the named volume belongs to, or none. It returns that volume.
+func (c *Client) ReleaseSnapshot(ctx context.Context, ns, volume string, req ReleaseRequest, o WriteOptions) (*spec.Volume, Written, error) {
+	return writeObject[spec.Volume](ctx, c, call{method: http.MethodPost, path: Volumes.ObjectPath(ns, volume) + "/release-snapshot", body: req}, o)
+}
+
+// UndoSnapshotRelease restores all volumes of the snapshot that the named volume belongs to from the trash, or none.
+func (c *Client) UndoSnapshotRelease(ctx context.Context, ns, volume string, o WriteOptions) (*spec.Volume, Written, error) {
+	return writeObject[spec.Volume](ctx, c, call{method: http.MethodPost, path: Volumes.ObjectPath(ns, volume) + "/undo-release-snapshot"}, o)
+}
+
 // States of a VolumeSnapshot.
 const (
 	SnapshotCopying    = "Copying"

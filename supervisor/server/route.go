@@ -111,7 +111,9 @@ func Routes() []Route {
 
 		{"POST", ns + "/volumes/{name}/release", Write, true, (*Server).releaseVolume, "moves a volume directory that no member uses to the trash"},
 		{"POST", ns + "/volumes/{name}/undo-release", Write, true, (*Server).undoRelease, "restores a released volume directory from the trash"},
-		{"POST", ns + "/volumes/{name}/adopt", Write, true, (*Server).adoptVolume, "reattaches a Found or Abandoned volume directory to its member"},
+		{"POST", ns + "/volumes/{name}/release-snapshot", Write, true, (*Server).releaseSnapshot, "releases all volumes of the snapshot that this volume belongs to, or none"},
+		{"POST", ns + "/volumes/{name}/undo-release-snapshot", Write, true, (*Server).undoSnapshotRelease, "restores all volumes of that snapshot from the trash, or none"},
+		{"POST", ns + "/volumes/{name}/adopt", Write, true, (*Server).adoptVolume, "reattaches a Found, Abandoned or older Retained volume directory to its member"},
 		{"POST", ns + "/volumes/{name}/abandon", Write, true, (*Server).abandonVolume, `abandons a volume, with body {"confirm": "NAME"}`},
 
 		{"PUT", ns + "/services/{name}", Write, true, (*Server).putService, "creates or updates a service from the definition in the body"},

@@ -117,6 +117,9 @@ func routeShapes() map[string]shape {
 		"POST " + member + "/rebuild":     {optionalIn: typeOf[api.RebuildRequest](), out: returns[api.MovePlan]()},
 		"POST " + member + "/cancel-move": {out: returns[api.MovePlan]()},
 
+		"POST " + volume + "/release-snapshot":      {optionalIn: typeOf[api.ReleaseRequest](), out: returnsStored[spec.Volume](), parameters: "If-Match"},
+		"POST " + volume + "/undo-release-snapshot": {out: returnsStored[spec.Volume]()},
+
 		"POST " + volume + "/release":      {optionalIn: typeOf[api.ReleaseRequest](), out: returnsStored[spec.Volume](), parameters: "If-Match"},
 		"POST " + volume + "/undo-release": {out: returnsStored[spec.Volume]()},
 		"POST " + volume + "/adopt":        {out: returnsStored[spec.Volume](), parameters: "If-Match"},

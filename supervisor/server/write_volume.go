@@ -1,8 +1,10 @@
 package server
 
 import (
+	"context"
 	"net/http"
 	"strings"
+	"time"
 
 	"supd/raftstore/state"
 	"supd/supervisor/api"
@@ -11,6 +13,15 @@ import (
 )
 
 func (s *Server) releaseVolume(w http.ResponseWriter, r *http.Request) error {
+	return s.proposeRelease(w, r, &state.ReleaseVolume{})
+}
+
+func (s *Server) releaseSnapshot(w http.ResponseWriter, r *http.Request) error {
+	return s.proposeRelease(w, r, &state.ReleaseVolume{WholeSnapshot: true})
+}
+
+// proposeRelease completes cmd from the request.
+func (s *Server) proposeRelease(w http.ResponseWriter, r *http.Request, cmd *state.ReleaseVolume) error {
 	var in api.ReleaseRequest
 	if err := decodeOptional(r, &in); err != nil {
 		return err
@@ -33,11 +44,27 @@ func (s *Server) releaseVolume(w http.ResponseWriter, r *http.Request) error {
 		}
 		warn(w, vol.Message)
 	}
-	v, res, err := s.propose(r, &state.ReleaseVolume{Namespace: ns, Name: name, At: at, IfVersion: version})
+
+	cmd.Namespace, cmd.Name, cmd.At, cmd.IfVersion = ns, name, at, version
+	return s.changeVolume(w, r, name, cmd)
+}
+
+// changeVolume proposes cmd, and responds with the record of the directory that had the name before. The command may
+// have passed the name to another directory.
+func (s *Server) changeVolume(w http.ResponseWriter, r *http.Request, name string, cmd state.Command) error {
+	ns := r.PathValue("ns")
+	before := s.o.Store.View().Volume(ns, name)
+	v, res, err := s.propose(r, cmd)
 	if err != nil {
 		return err
 	}
-	return answerVolume(w, v, res, ns, name)
+	if before == nil {
+		return answerVolume(w, v, res, ns, name)
+	}
+	if after := v.RecordOf(before); after != nil {
+		return answerVolume(w, v, res, ns, after.Name())
+	}
+	return answer(w, res, nil)
 }
 
 func (s *Server) undoRelease(w http.ResponseWriter, r *http.Request) error {
@@ -46,24 +73,25 @@ func (s *Server) undoRelease(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	name := releasedVolume(s.o.Store.View(), ns, r.PathValue("name"))
-	v, res, err := s.propose(r, &state.UndoRelease{Namespace: ns, Name: name})
-	if err != nil {
-		return err
-	}
-	if v.Volume(ns, name) == nil { // the volume has its original name again
-		name, _, _ = strings.Cut(name, ".")
-	}
-	return answerVolume(w, v, res, ns, name)
+	return s.changeVolume(w, r, name, &state.UndoRelease{Namespace: ns, Name: name})
 }
 
-// adoptVolume assigns a found or abandoned directory, and those that belong with it, to their member.
+func (s *Server) undoSnapshotRelease(w http.ResponseWriter, r *http.Request) error {
+	if err := s.refuseIfMatch(r); err != nil {
+		return err
+	}
+	name := r.PathValue("name")
+	return s.changeVolume(w, r, name, &state.UndoRelease{Namespace: r.PathValue("ns"), Name: name, WholeSnapshot: true})
+}
+
+// adoptVolume assigns an unused directory, and those that belong with it, to their member.
 func (s *Server) adoptVolume(w http.ResponseWriter, r *http.Request) error {
 	ns, name := r.PathValue("ns"), r.PathValue("name")
 	version, err := ifVersion(r)
 	if err != nil {
 		return err
 	}
-	before := s.o.Store.View()
+	before := s.awaitReturn(r.Context(), ns, name)
 	v, res, err := s.propose(r, &state.AdoptVolume{Namespace: ns, Name: name, IfVersion: version, Together: before.KnowsField(state.AdoptTogetherField)})
 	if err != nil {
 		return err
@@ -73,6 +101,27 @@ func (s *Server) adoptVolume(w http.ResponseWriter, r *http.Request) error {
 	}
 	own, _, _ := strings.Cut(name, ".")
 	return answerVolume(w, v, res, ns, own)
+}
+
+// returnWait is how long an adoption waits for a node to restore a directory from the trash.
+const returnWait = 5 * time.Second
+
+// awaitReturn lets an adoption directly follow an undo-release. It returns the latest View, even if the wait has timed out.
+func (s *Server) awaitReturn(ctx context.Context, ns, name string) *state.View {
+	ctx, cancel := context.WithTimeout(ctx, returnWait)
+	defer cancel()
+	for {
+		changed := s.o.Store.Changed()
+		v := s.o.Store.View()
+		if vol := v.Volume(ns, name); vol == nil || v.AdoptionAwaits(vol) == nil {
+			return v
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return v
+		}
+	}
 }
 
 func answerVolume(w http.ResponseWriter, v *state.View, res state.Result, ns, name string) error {

@@ -45,9 +45,30 @@ func (s *Server) restoreVolumes(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	return s.beginSetCopy(w, r, state.Copy{Purpose: state.ForRestore, Full: in.Copy, AcceptOutside: accepted}, in.Snapshot, &state.BeginRestore{
+
+	v := s.o.Store.View()
+	cmd := &state.BeginRestore{
 		Namespace: r.PathValue("ns"), Set: name, Snapshot: in.Snapshot, Operation: newUID(), Full: in.Copy, AcceptOutside: accepted,
-	})
+		Resize: v.StrictRecords(),
+	}
+	if err := checkRestoredSize(v, cmd); err != nil {
+		return err
+	}
+	return s.beginSetCopy(w, r, state.Copy{Purpose: state.ForRestore, Full: in.Copy, AcceptOutside: accepted}, in.Snapshot, cmd)
+}
+
+// checkRestoredSize checks that the set's definition is valid at the size to which a restore returns it.
+func checkRestoredSize(v *state.View, cmd *state.BeginRestore) error {
+	set := v.Set(cmd.Namespace, cmd.Set)
+	snapshot, found := v.SnapshotNamed(cmd.Namespace, cmd.Set, cmd.Snapshot)
+	if set == nil || !found || !cmd.Resize {
+		return nil // Apply decides
+	}
+	sized := set.SizedFor(snapshot.Stored)
+	if sized.Replicas() == set.Replicas() && sized.Start() == set.Start() {
+		return nil
+	}
+	return checkScaled(v, sized, sized.Replicas())
 }
 
 // beginSetCopy proposes a snapshot or a restore once the log and all nodes involved have accepted it in a trial. If the

@@ -40,7 +40,7 @@ func (c *Copier) Check(ctx context.Context, q api.CopyQuestion) (api.CopyCheck, 
 	if err != nil {
 		return api.CopyCheck{}, err
 	}
-	m := v.Member(q.Namespace, q.Set, q.Ordinal)
+	m := v.RestoredMember(q.Namespace, q.Set, q.Ordinal, q.From)
 	if m == nil {
 		return api.CopyCheck{}, spec.Errorf(spec.CodeNotFound, "member %s not found on node %s. Try again", spec.MemberName(q.Set, q.Ordinal), c.o.Host.Node)
 	}

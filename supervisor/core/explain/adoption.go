@@ -24,5 +24,8 @@ func AdoptionWarnings(before *state.View, ns, name string) (warnings []string) {
 			warnings = append(warnings, text+". Also run: "+spec.WithNamespace("supctl volume adopt "+other.Name(), ns))
 		}
 	}
+	if s := before.Set(ns, vol.Set); state.ReplicationOf(s) != nil && s.Replicas() > 1 {
+		warnings = append(warnings, "the set has failover, so "+vol.Member()+" stays down with the adopted data until you rebuild it or force a failover to it")
+	}
 	return warnings
 }

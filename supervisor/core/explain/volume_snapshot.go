@@ -5,6 +5,7 @@ import (
 
 	"supd/raftstore/state"
 	"supd/supervisor/api"
+	"supd/supervisor/core/human"
 	"supd/supervisor/spec"
 	"supd/supervisor/sys/xslices"
 )
@@ -54,8 +55,9 @@ func cancelCopyCommand(op *state.SetCopy) string {
 	return spec.WithNamespace("supctl volume "+op.Noun()+" --cancel "+op.Set, op.Namespace)
 }
 
-// SetCopyWarnings names the members that a restore, which has just begun, returns to an earlier node.
-func SetCopyWarnings(v *state.View, op *state.SetCopy) (out []string) {
+// SetCopyWarnings describes how a restore, which has just begun, changes the set's size, its volumes and its members' nodes.
+func SetCopyWarnings(v *state.View, op *state.SetCopy) []string {
+	out := resizeWarnings(v, op)
 	for _, vol := range op.Copies {
 		if op.Purpose == state.ForRestore {
 			for _, warning := range PathWarnings(v, vol.Namespace, vol.Set, vol.Ordinal, vol.Node) {
@@ -63,7 +65,7 @@ func SetCopyWarnings(v *state.View, op *state.SetCopy) (out []string) {
 			}
 		}
 		m := v.Member(vol.Namespace, vol.Set, vol.Ordinal)
-		if m.Node == vol.Node {
+		if m == nil || m.Node == vol.Node {
 			continue
 		}
 		text := fmt.Sprintf("member %s returns from node %s to node %s, which has its part of the snapshot", m.Name(), spec.NodeName(m.Node), vol.Node)
@@ -71,6 +73,25 @@ func SetCopyWarnings(v *state.View, op *state.SetCopy) (out []string) {
 			text += ". Its address changes, so update any peers that store the address"
 		}
 		out = xslices.AppendNew(out, text)
+	}
+	return out
+}
+
+func resizeWarnings(v *state.View, op *state.SetCopy) (out []string) {
+	if op.Purpose != state.ForRestore {
+		return nil
+	}
+	s := v.Set(op.Namespace, op.Set)
+	sized := s.SizedFor(op.Copies)
+	if sized.Replicas() != s.Replicas() {
+		out = append(out, fmt.Sprintf("the restore changes replicas from %d to %d, as in the snapshot", s.Replicas(), sized.Replicas()))
+	}
+	if sized.Start() != s.Start() {
+		out = append(out, fmt.Sprintf("the restore changes ordinals.start from %d to %d, as in the snapshot", s.Start(), sized.Start()))
+	}
+	if later := v.LaterVolumes(op); len(later) > 0 {
+		out = append(out, "the snapshot does not include "+human.ShortList(xslices.Map(later, (*state.Volume).Name))+
+			". The restore keeps that data as Abandoned, and a member that needs such a volume starts with an empty one")
 	}
 	return out
 }

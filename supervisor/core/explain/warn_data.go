@@ -29,9 +29,9 @@ func DataWarnings(before, after *state.View, ns, set string, trashUntil time.Tim
 		return nil
 	}
 	if was == nil {
-		return c.returning(is, func(int) bool { return false }, 0)
+		return slices.Concat(c.recreated(is), c.returning(is, func(int) bool { return false }))
 	}
-	return slices.Concat(c.leaving(was, is), c.renamed(was, is), c.ownerChanged(was, is), c.returning(is, was.Wants, was.Replicas()))
+	return slices.Concat(c.leaving(was, is), c.renamed(was, is), c.ownerChanged(before.Revision(ns, set, was.Revision), is), c.returning(is, was.Wants))
 }
 
 // leaving warns about the volumes of removed members, if the definition specifies that they are deleted.
@@ -105,8 +105,8 @@ func renamedFrom(v spec.VolumeSpec, lost []spec.VolumeSpec, fresh int) string {
 }
 
 // ownerChanged warns about a process whose user changes while its directories keep their owner.
-func (c dataChange) ownerChanged(was, is *state.Set) (out []string) {
-	old, now := c.before.Revision(c.ns, c.set, was.Revision), c.after.Revision(c.ns, c.set, is.Revision)
+func (c dataChange) ownerChanged(old *state.Revision, is *state.Set) (out []string) {
+	now := c.after.Revision(c.ns, c.set, is.Revision)
 	if is.Deleting || old == nil || now == nil {
 		return nil
 	}
@@ -142,7 +142,7 @@ func ownerOf(vol *state.Volume, main spec.Process) string {
 }
 
 // returning warns about ordinals that are added back with empty volumes while their previous ones are in the trash.
-func (c dataChange) returning(is *state.Set, wanted func(int) bool, back int) []string {
+func (c dataChange) returning(is *state.Set, wanted func(int) bool) []string {
 	if !c.after.KnowsField(state.ReserveAside) {
 		return nil // the members wait until the trash is emptied
 	}
@@ -164,13 +164,22 @@ func (c dataChange) returning(is *state.Set, wanted func(int) bool, back int) []
 	if len(names) == 0 {
 		return nil
 	}
-	return []string{fmt.Sprintf("spec.replicas: %s will start with new, EMPTY volumes. The previously released volumes are in the trash until %s. To use them instead, scale down (%s), restore them (%s), then scale up again",
-		human.ShortList(members), FormatTime(until), spec.WithNamespace(fmt.Sprintf("supctl scale %s --replicas %d --wait", c.set, back), c.ns),
-		spec.WithNamespace("supctl volume undo-release "+strings.Join(names, " "), c.ns))}
+
+	volumes := spec.WithNamespace(strings.Join(names, " "), c.ns)
+	advice := "To use them instead, restore them (supctl volume undo-release " + volumes + "), then adopt them (supctl volume adopt " + volumes + ")"
+	if c.after.PrimaryOf(is) != nil {
+		advice = "New members copy their data from the primary"
+	}
+	return []string{fmt.Sprintf("spec.replicas: %s will start with new, EMPTY volumes. The previously released volumes are in the trash until %s. %s",
+		human.ShortList(members), FormatTime(until), advice)}
 }
 
-// names lists the volumes of one template that desired, started members have after the change, filtered by fit.
+// names lists the volumes of one template that desired, started members have after the change, filtered by fit. For a
+// new set, it lists the retained ones.
 func (c dataChange) names(s *state.Set, template string, fit func(*state.Volume) bool) (out []string) {
+	if c.before.Set(c.ns, c.set) == nil {
+		return c.retainedNames(s, func(vol *state.Volume) bool { return vol.Template == template && fit(vol) })
+	}
 	for _, m := range c.before.SetMembers(c.ns, c.set) {
 		name := spec.VolumeName(template, c.set, m.Ordinal)
 		if s.Wants(m.Ordinal) && m.Epoch != 0 && fit(c.after.Volume(c.ns, name)) {

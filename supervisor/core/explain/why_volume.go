@@ -42,6 +42,9 @@ func explainVolume(v *state.View, vol *state.Volume) api.Explanation {
 	case spec.VolumeReleasing:
 		x.Wanted, x.Next = "deleted", "node "+vol.Node+" deletes the volume after "+vol.ReleaseAt.UTC().Format(time.RFC3339)
 		x.Rule, x.Command = "a released volume stays in the trash and can be restored until the retention period ends", "supctl volume undo-release "+name
+		if vol.Snapshot != nil {
+			x.Command = "supctl volume undo-release --snapshot " + vol.Snapshot.Name + " " + vol.Set
+		}
 		if vol.Copy != nil {
 			x.Rule, x.Command = "supd deletes the unfinished copies of a cancelled move, snapshot or restore", "supctl describe sts "+vol.Set
 		}
@@ -76,8 +79,8 @@ func explainVolume(v *state.View, vol *state.Volume) api.Explanation {
 		x.Details = append(x.Details, "to switch "+vol.Member()+" to this volume, adopt it ("+spec.WithNamespace("supctl volume adopt "+name, vol.Namespace)+"). The replaced volume is kept and can be adopted again")
 	}
 	if !vol.Current() && vol.Phase == spec.VolumeRetained {
-		x.Wanted, x.Next = "retained alongside the member's newer volume "+vol.ClaimName(), "if you release the newer volume and add the member back, the member uses this older volume again, under the volume's original name"
-		x.Command = "supctl volume describe " + vol.ClaimName()
+		x.Wanted, x.Next = "retained alongside the member's newer volume "+vol.ClaimName(), "if you adopt this volume, the member switches to it, and the newer volume is kept"
+		x.Command = "supctl volume adopt " + name
 	}
 	if vol.Phase == spec.VolumeAbandoned || vol.Phase == spec.VolumeFound {
 		for _, warning := range PathWarnings(v, vol.Namespace, vol.Set, vol.Ordinal, vol.Node) {

@@ -263,7 +263,7 @@ func (p *planner) chooseOrigin(w *setPlan) {
 	case pending:
 		p.waitBecause(w.s, w.s.Meta.Name, spec.ReasonElecting, "the set has no primary yet, because %s", why)
 	case why != "":
-		p.waitBecause(w.s, w.s.Meta.Name, spec.ReasonNoPrimary, "the set has no primary, because %s. To choose one, run: supctl failover %s --to MEMBER --accept-data-loss", why, w.named())
+		p.waitBecause(w.s, w.s.Meta.Name, spec.ReasonNoPrimary, "the set has no primary, because %s. To choose a primary yourself, which can lose commits, run: supctl failover %s --to MEMBER --accept-data-loss", why, w.named())
 	case m != nil && p.v.AbandonedVolume(w.s, m) == "": // otherwise it is still being assigned
 		p.propose(&state.ChooseOrigin{InTerm: inTerm(w.s), Ordinal: ordinal})
 	}

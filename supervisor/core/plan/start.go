@@ -160,7 +160,7 @@ func (p *planner) startNew(w *setPlan) {
 			p.waitStarted(w, m)
 			continue
 		}
-		if ordered {
+		if ordered && !p.v.ReturnsFromSnapshot(m) { // the lower members may need it for their quorum
 			if lower := p.waitsForLower(w, o); lower != nil {
 				p.waitOn(w.s, m.Name(), lower.Name(), spec.ReasonOrder, "is waiting for %s to %s (%s)", lower.Name(), orderCondition(w.s), p.why(w, lower))
 				return

@@ -20,17 +20,21 @@ func (w *World) abandonTogether() {
 	}
 }
 
-// adopt names one abandoned directory on a node that answers.
+// adopt names one abandoned or set-aside directory on a node that answers.
 func (w *World) adopt() {
 	var names []string
 	for _, k := range slices.Sorted(maps.Keys(w.check.volumes)) {
-		if v := w.check.volumes[k]; v.phase == spec.VolumeAbandoned && !w.check.away(v.node) {
+		if v := w.check.volumes[k]; v.adoptable() && !w.check.away(v.node) {
 			names = append(names, strings.TrimPrefix(k, namespace+"/"))
 		}
 	}
 	if len(names) > 0 {
 		w.wish(&state.AdoptVolume{Namespace: namespace, Name: names[w.interventions.IntN(len(names))], Together: true})
 	}
+}
+
+func (v *volumeRecord) adoptable() bool {
+	return v.phase == spec.VolumeAbandoned || v.phase == spec.VolumeRetained && v.aside
 }
 
 // abandonFound does without the directories that an adoption has displaced, where a member waits for that choice.
@@ -48,7 +52,7 @@ func (c *checker) takeAdopt(x *state.AdoptVolume) {
 	if v == nil {
 		return // it was adopted before
 	}
-	if !v.given || c.away(v.node) {
+	if !v.adoptable() || c.away(v.node) {
 		c.fail("adoption", "%s is adopted while it is %s on %s", x.Name, v.phase, v.node)
 	}
 	c.adopting[v.identity] = v.node
@@ -81,7 +85,7 @@ func (c *checker) followAdoption(id string) {
 	renamed := map[string]*volumeRecord{}
 	for _, k := range slices.Sorted(maps.Keys(c.volumes)) {
 		v := c.volumes[k]
-		if v.identity != id || now[v.uid] != nil && v.given == !now[v.uid].AbandonedAt.IsZero() {
+		if v.identity != id || now[v.uid] != nil && v.given == now[v.uid].GivenUp() && v.aside == now[v.uid].Aside {
 			continue
 		}
 		delete(c.volumes, k)
@@ -90,7 +94,7 @@ func (c *checker) followAdoption(id string) {
 			c.checkUnused(v)
 			continue
 		}
-		if v.exchange(now[v.uid], c.ref.Index); !v.given {
+		if v.exchange(now[v.uid], c.ref.Index); now[v.uid].Current() {
 			adopted = append(adopted, v)
 		}
 		renamed[namespace+"/"+now[v.uid].Name()] = v
@@ -104,8 +108,9 @@ func (c *checker) followAdoption(id string) {
 
 // exchange records that a directory was adopted or has made way.
 func (v *volumeRecord) exchange(now *state.Volume, index uint64) {
-	v.given, v.gaveAt, v.aside = !v.given, index, false
+	v.given, v.gaveAt, v.aside = now.GivenUp(), index, now.Aside
 	switch {
+	case v.aside: // it stays in the trash
 	case v.given:
 		v.phase = spec.VolumeAbandoned
 	case now.Phase == spec.VolumeRetained:

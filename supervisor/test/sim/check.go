@@ -46,6 +46,8 @@ type checker struct {
 	// vouched holds, by host id and identity, the epochs that an operator has declared over. Only they may run beside a
 	// newer one (S1).
 	vouched map[string]uint64
+	// writesAtSnapshot holds, by uid, the number of the last write anywhere before a snapshot's directory was complete.
+	writesAtSnapshot map[string]uint64
 }
 
 type nodeRecord struct {
@@ -167,7 +169,7 @@ type volumeRecord struct {
 	back                bool   // by a restore, without its directory
 	missing             bool   // as its node last reported
 	source              string // the uid of the directory that it was copied from
-	snapshot            bool
+	snapshot            string // the operation of the snapshot that it belongs to
 }
 
 type homeDir struct{ host, uid string }
@@ -178,7 +180,7 @@ func newChecker(w *World) *checker {
 		members: map[string]*memberRecord{}, volumes: map[string]*volumeRecord{}, ips: map[string]string{},
 		epochs: map[uint64]string{}, startedUpTo: map[string]uint64{}, homes: map[string]homeDir{},
 		accepted: map[string]int{}, forgotten: map[string]bool{}, kept: map[string]*keptNode{}, vouched: map[string]uint64{},
-		deleted: map[string]*setRecord{}, adopting: map[string]string{}, lastWrite: map[string]uint64{},
+		deleted: map[string]*setRecord{}, adopting: map[string]string{}, lastWrite: map[string]uint64{}, writesAtSnapshot: map[string]uint64{},
 	}
 }
 
@@ -223,6 +225,9 @@ func (c *checker) commit(b []byte, stray bool) state.Result {
 		default:
 			c.fail("S6", "%s reached the log though there is nothing to do", name(e.Cmd))
 		}
+	}
+	if res.Changed {
+		c.checkRecords()
 	}
 	c.take(e, res, stray)
 	c.checkBackups()

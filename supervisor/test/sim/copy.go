@@ -89,7 +89,8 @@ func (w *World) relocation(m *state.Member) state.Command {
 		return &state.CordonNode{Name: node}
 	case 2:
 		phase := []string{spec.VolumeAbandoned, spec.VolumeSnapshot}[r.IntN(2)]
-		return &state.ReleaseVolume{Namespace: namespace, Name: w.volume(phase), At: birth.Add(w.now + trashKeep)}
+		whole := phase == spec.VolumeSnapshot && w.step%2 == 0
+		return &state.ReleaseVolume{Namespace: namespace, Name: w.volume(phase), At: birth.Add(w.now + trashKeep), WholeSnapshot: whole}
 	case 3:
 		move.Rebuild = true
 	case 4:
@@ -102,7 +103,7 @@ func (w *World) relocation(m *state.Member) state.Command {
 func (w *World) snapshotOrRestore(set string) state.Command {
 	name := fmt.Sprint("snapshot-", w.copies.IntN(8)/7)
 	if _, exists := w.check.ref.SnapshotNamed(namespace, set, name); exists {
-		return &state.BeginRestore{Namespace: namespace, Set: set, Snapshot: name, Operation: w.uid("op")}
+		return &state.BeginRestore{Namespace: namespace, Set: set, Snapshot: name, Operation: w.uid("op"), Resize: true}
 	}
 	return &state.BeginSnapshot{Namespace: namespace, Set: set, Name: name, Operation: w.uid("op")}
 }

@@ -87,7 +87,9 @@ func (w *World) operate() {
 		at := birth.Add(w.now + w.among(-time.Second, 20*time.Second))
 		c = &state.ReleaseVolume{Namespace: namespace, Name: w.volume(spec.VolumeRetained), At: at}
 	case n < 88:
-		c = &state.UndoRelease{Namespace: namespace, Name: w.volume(spec.VolumeReleasing)}
+		name := w.volume(spec.VolumeReleasing)
+		v := w.check.volumes[namespace+"/"+name]
+		c = &state.UndoRelease{Namespace: namespace, Name: name, WholeSnapshot: v != nil && v.snapshot != "" && w.step%2 == 0}
 	case n < 89:
 		c = w.forget()
 	case n < 92:

@@ -14,7 +14,7 @@ func plantsInApply() []plant {
 		{name: "a stop asked for counts as a stop", by: []string{"S1", "S11"}, apply: believesStop(false)},
 		{name: "a record goes before its process", by: []string{"S1"}, from: 8, apply: believesStop(true)},
 		{name: "scale-down without a gate", by: []string{"S5"}, apply: ungated},
-		{name: "two ordinals get one directory", by: []string{"S2", "S3"}, apply: sharesVolumes},
+		{name: "two ordinals get one directory", by: []string{"records"}, apply: sharesVolumes},
 		{name: "a held volume may be released", by: []string{"S3"}, apply: releasesHeld},
 		{name: "a release cannot be taken back", by: []string{"S3"}, from: 15, apply: forgetsUndo},
 		{name: "a volume comes back elsewhere", by: []string{"S4"}, from: 8, apply: movesVolumes},

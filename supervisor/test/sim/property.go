@@ -25,6 +25,8 @@ var Properties = map[string]string{
 	"D1":            "each volume has exactly one live directory at every index of the log, and a switch replaces all of a member's or a set's",
 	"D2":            "a member starts on older or empty data only after a restore, a rebuild, an adoption or an abandonment",
 	"D6":            "a run of a backup is executed at most once, and is recorded as a success only if it succeeded",
+	"records":       "the log has one record for each directory's UID, and a volume in use has its claim name",
+	"in use":        "no directory is moved to the trash or deleted while a process uses it or a record that was not released names it",
 	"start order":   "an ordinal starts for the first time only after the lower ones, as its policy says",
 	"removal order": "members are removed one at a time, the highest first",
 	"placement":     "members are placed only on nodes that are Ready and not cordoned",

@@ -552,7 +552,7 @@ func (c *checker) takeReport(x *state.Report) {
 			if v.given {
 				v.phase = spec.VolumeAbandoned
 			}
-			if v.snapshot {
+			if v.snapshot != "" {
 				v.phase = spec.VolumeSnapshot
 			}
 		case r.Event == state.VolumeEmptied && v.emptying:

@@ -40,6 +40,7 @@ func (c *checker) followCopies(cmd state.Command) {
 		case now != nil && now.Phase == spec.VolumeReleasing && cancels:
 			v.phase, v.at = spec.VolumeReleasing, c.logNow
 		case now != nil && now.Phase == spec.VolumeSnapshot:
+			v.snapshot = now.Snapshot.Operation
 			c.takeSnapshotOf(claim(k), v)
 		default:
 			c.fail("D1", "%s has ended the copy %s, which is now %+v", name(cmd), k, now)
@@ -62,17 +63,15 @@ func (c *checker) takeSnapshotOf(k string, v *volumeRecord) {
 	for _, other := range c.setMembers(namespace + "/" + m.set) {
 		c.gone(key(namespace, other.set, other.ordinal), "is in a snapshot")
 	}
-	v.phase, v.snapshot, v.made = spec.VolumeSnapshot, true, true
+	v.phase, v.made = spec.VolumeSnapshot, true
 	c.lastWrite[v.uid] = c.lastWrite[live.uid]
+	c.writesAtSnapshot[v.uid] = c.w.writes
 }
 
 // takeSwitch gives a member that moves, or every member of a set that is restored, its new directories.
 func (c *checker) takeSwitch(x *state.SwitchVolumes) {
 	if x.Ordinal == nil {
-		for _, m := range c.setMembers(x.Namespace + "/" + x.Set) {
-			c.switchToCopies(m, func(copied, _ *volumeRecord) uint64 { return c.lastWrite[copied.source] })
-			m.fresh = false
-		}
+		c.takeSnapshotRestore(x)
 		return
 	}
 	m := c.members[key(x.Namespace, x.Set, *x.Ordinal)]
@@ -86,20 +85,20 @@ func (c *checker) takeSwitch(x *state.SwitchVolumes) {
 	if m.move.Rebuild {
 		c.switchToEmpty(m)
 	} else {
-		c.switchToCopies(m, func(_, live *volumeRecord) uint64 { return c.lastWrite[live.uid] })
+		c.switchToCopies(m)
 	}
 	m.node = m.move.To
 }
 
-// switchToCopies replaces each of m's directories with its copy. content returns the write that the copy must hold.
-func (c *checker) switchToCopies(m *memberRecord, content func(copied, live *volumeRecord) uint64) {
+// switchToCopies replaces each of m's directories with its copy, which must hold the latest write.
+func (c *checker) switchToCopies(m *memberRecord) {
 	id := key(namespace, m.set, m.ordinal)
 	c.gone(id, "switches to copies")
 	uncopied := c.volumesOf(id, spec.VolumeBound)
 	for _, k := range c.volumesOf(id, spec.VolumeCopying) {
 		v := c.volumes[k]
 		delete(c.volumes, k)
-		c.lastWrite[v.uid] = content(v, c.volumes[claim(k)])
+		c.lastWrite[v.uid] = c.lastWrite[c.volumes[claim(k)].uid]
 		v.phase, v.given, v.made, m.node = spec.VolumeBound, false, true, v.node
 		c.replace(claim(k), v)
 		uncopied = slices.DeleteFunc(uncopied, func(live string) bool { return live == claim(k) })

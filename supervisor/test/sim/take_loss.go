@@ -143,7 +143,8 @@ func (c *checker) takeAbandon(x *state.AbandonVolume) {
 	v.released = v.phase == spec.VolumeReleasing
 	v.phase, v.given, v.gaveAt, v.undo, v.at = spec.VolumeAbandoned, true, c.ref.Index, false, time.Time{}
 	delete(c.volumes, k)
-	c.volumes[k+"."+v.uid[:min(8, len(v.uid))]] = v
+	v.aside = false
+	c.volumes[v.asideName(claim(k))] = v
 	c.unhome(v.uid)
 	c.forgetIP(v.identity)
 }

@@ -153,11 +153,14 @@ func (c *checker) restoreVolume(k string, old volumeRecord) {
 	if aside := c.volumes[old.asideName(k)]; aside != nil && aside.aside && !aside.given {
 		now = aside
 	}
+	if holder := c.volumes[claim(k)]; holder != nil && holder.uid == old.uid {
+		now = holder
+	}
 	switch {
 	case now != nil && now.uid == old.uid && now.phase == spec.VolumeReleasing && !now.emptying:
 		now.undo = true
 		c.nameBack(claim(k))
-	case now != nil, !old.made, c.nodes[old.node] == nil, c.abandoned(old.uid):
+	case now != nil, old.aside, !old.made, c.nodes[old.node] == nil, c.abandoned(old.uid):
 	default:
 		old.phase, old.back = spec.VolumeRetained, true
 		c.volumes[k] = &old

@@ -74,6 +74,9 @@ func (c *checker) takeUnforget(x *state.UnforgetNode) {
 	}
 	for _, name := range slices.Sorted(maps.Keys(k.released)) {
 		v := *k.released[name]
+		if c.volumeOf(&dir{uid: v.uid}) != nil {
+			continue // a cluster restore has recorded it again
+		}
 		if c.volumes[name] != nil {
 			v.aside = true
 			name = v.asideName(claim(name))

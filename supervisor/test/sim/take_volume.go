@@ -1,6 +1,10 @@
 package sim
 
 import (
+	"maps"
+	"slices"
+	"strings"
+
 	"supd/raftstore/state"
 	"supd/supervisor/spec"
 )
@@ -12,6 +16,12 @@ func (c *checker) takeVolume(cmd state.Command) {
 		v := c.volumes[x.Namespace+"/"+x.Name]
 		if v == nil {
 			c.fail("S4", "%s was released, which is no volume", x.Name)
+			return
+		}
+		if x.WholeSnapshot {
+			for _, name := range c.partsOf(v.snapshot) {
+				c.takeVolume(&state.ReleaseVolume{Namespace: x.Namespace, Name: name, At: x.At})
+			}
 			return
 		}
 		if c.forgotten[v.node] {
@@ -35,12 +45,20 @@ func (c *checker) takeVolume(cmd state.Command) {
 			c.fail("S4", "%s was brought back, which is no volume", x.Name)
 			return
 		}
+		if x.WholeSnapshot {
+			for _, name := range c.partsOf(v.snapshot) {
+				if c.volumes[x.Namespace+"/"+name].phase == spec.VolumeReleasing {
+					c.takeVolume(&state.UndoRelease{Namespace: x.Namespace, Name: name})
+				}
+			}
+			return
+		}
 		if v.emptying {
 			c.fail("S3", "the release of %s was taken back too late", x.Name)
 		}
 		v.undo = true
 		k := claim(x.Namespace + "/" + x.Name)
-		if holder := c.volumes[k]; v.aside && (holder == nil || holder.inTrash() || holder.phase == spec.VolumeRetained) {
+		if holder := c.volumes[k]; v.aside && (holder == nil || holder.inTrash() || holder.phase == spec.VolumeRetained && !holder.made) {
 			c.takeName(k, v)
 		}
 	case *state.EmptyVolume:
@@ -54,4 +72,14 @@ func (c *checker) takeVolume(cmd state.Command) {
 		}
 		v.emptying = true
 	}
+}
+
+// partsOf returns the names of a snapshot's volumes.
+func (c *checker) partsOf(snapshot string) (names []string) {
+	for _, k := range slices.Sorted(maps.Keys(c.volumes)) {
+		if c.volumes[k].snapshot == snapshot {
+			names = append(names, strings.TrimPrefix(k, namespace+"/"))
+		}
+	}
+	return names
 }

@@ -19,7 +19,7 @@ func (h *host) tidy(v *state.Volume) {
 		return
 	}
 	for _, p := range h.procs {
-		if slices.Contains(p.dirs, d) {
+		if slices.Contains(p.dirs, d) && !h.w.planted.IgnoresLocks {
 			return // its locks are held
 		}
 	}

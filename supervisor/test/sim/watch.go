@@ -119,11 +119,7 @@ func (c *checker) trashed(h *host, d *dir) {
 	if v := c.volumeOf(d); v == nil || v.phase != spec.VolumeReleasing && !v.released {
 		c.fail("S3", "%s puts %s of %s into the trash, which was not released", h.name, d.uid, d.identity)
 	}
-	for _, p := range h.procs {
-		if slices.Contains(p.dirs, d) {
-			c.fail("S3", "%s puts %s into the trash while %s writes it", h.name, d.uid, p.identity)
-		}
-	}
+	c.checkNotInUse(h, d)
 }
 
 func (c *checker) emptied(h *host, d *dir) {
@@ -131,6 +127,7 @@ func (c *checker) emptied(h *host, d *dir) {
 	if v := c.volumeOf(d); v == nil || !v.emptying {
 		c.fail("S3", "%s empties %s of %s, which the log has not given up", h.name, d.uid, d.identity)
 	}
+	c.checkNotInUse(h, d)
 	c.unhome(d.uid)
 	delete(c.lastWrite, d.uid)
 }
@@ -247,6 +244,9 @@ func (c *checker) checkStartOrder(x *state.StartMember, now time.Time) {
 	s, m := c.sets[k], c.members[key(x.Namespace, x.Set, x.Ordinal)]
 	if s == nil || m == nil || m.epoch != 0 || s.spec.PodManagementPolicy == spec.Parallel {
 		return
+	}
+	if now := c.ref.Member(namespace, x.Set, x.Ordinal); now != nil && c.ref.ReturnsFromSnapshot(now) {
+		return // it had run before the snapshot
 	}
 	for o := s.start; o < x.Ordinal; o++ {
 		lower := c.members[fmt.Sprintf("%s-%d", k, o)]

@@ -48,6 +48,7 @@ type Planted struct {
 	KeeperRevivesDead  bool // a new keeper restarts members that died while none ran
 	LeaderUsesOwnLease bool // leaders ignore that an earlier leader's leases may be longer
 	UsesOldConsent     bool // leaders plan with old mayStop answers, and agents report no change
+	IgnoresLocks       bool // agents remove a released directory although a process uses it
 	SkipsSync          bool // agents report a copy as complete without syncing it
 }
 

@@ -1,0 +1,201 @@
+package state
+
+import (
+	"fmt"
+	"slices"
+
+	"supd/supervisor/spec"
+	"supd/supervisor/sys/xslices"
+)
+
+// A restore with BeginRestore.Resize also undoes the changes to the set's size, so that no member starts on data from
+// after the snapshot. All of that happens in the entry that switches the volumes, so a cancelled restore changes nothing.
+
+// resizes reports whether the set's latest restore may change its size.
+func (s *Set) resizes() bool { return s.LastCopy != nil && s.LastCopy.Resize }
+
+// SizedFor returns a copy of s whose ordinals span those of volumes, which must not be empty.
+func (s *Set) SizedFor(volumes []*Volume) *Set {
+	ordinals := xslices.Map(volumes, func(vol *Volume) int { return vol.Ordinal })
+	first, last := slices.Min(ordinals), slices.Max(ordinals)
+
+	sized := *s
+	sized.Spec.Replicas = new(last - first + 1)
+	if first != s.Start() {
+		sized.Spec.Ordinals = &spec.Ordinals{Start: first}
+	}
+	return &sized
+}
+
+// RestoredMember returns the member whose volumes a restore copies on node. If the ordinal has been removed since the
+// snapshot, it returns a stand-in that has never run. It returns nil if the set does not exist.
+func (v *View) RestoredMember(ns, set string, ordinal int, node string) *Member {
+	s, m := v.Set(ns, set), v.Member(ns, set, ordinal)
+	if m != nil || s == nil {
+		return m
+	}
+	return &Member{Namespace: ns, Set: set, Ordinal: ordinal, Node: node, Revision: s.Revision, Desired: DesiredReserved, Isolated: v.isolates(s)}
+}
+
+// copiedMembers returns the members, or their stand-ins, whose volumes op copies.
+func (v *View) copiedMembers(op *SetCopy) []*Member {
+	members := xslices.Map(op.Copies, func(vol *Volume) *Member { return v.RestoredMember(vol.Namespace, vol.Set, vol.Ordinal, vol.Node) })
+	return slices.CompactFunc(members, func(a, b *Member) bool { return a.Ordinal == b.Ordinal })
+}
+
+// resizeObstacle returns a clause that says why s cannot return to the size of a snapshot, or "". volumes are the
+// snapshot's, or their copies. defaults is as in Entry.DefaultQuota.
+func (v *View) resizeObstacle(s *Set, snapshot *Snapshot, volumes []*Volume, defaults *spec.Quota) string {
+	ns, name, sized := s.Meta.Namespace, s.Meta.Name, s.SizedFor(volumes)
+
+	nodeOf := map[int]string{}
+	for _, vol := range volumes {
+		nodeOf[vol.Ordinal] = vol.Node
+		if own := v.Volume(ns, vol.ClaimName()); own != nil && own.Member() != vol.Member() {
+			return "the name " + own.Name() + " is in use by a volume of member " + own.Member()
+		}
+		if !v.inDefinition(vol) {
+			return "the snapshot has volume " + vol.ClaimName() + ", which the set no longer uses. " + v.redefineAdvice(s, snapshot)
+		}
+	}
+	for ordinal := sized.Start(); sized.Wants(ordinal); ordinal++ {
+		if nodeOf[ordinal] == "" {
+			return "the snapshot has no volumes for member " + spec.MemberName(name, ordinal) + ", which had not started when the snapshot was taken"
+		}
+	}
+
+	revision := v.Revision(ns, name, snapshot.Revision)
+	if revision != nil && revision.Template.Replication() != nil && s.Spec.Failover == nil && sized.Replicas() > 1 {
+		return "the snapshot has a primary and its replicas, but the set no longer has failover. Apply a definition with the failover block and one member first"
+	}
+
+	if sized.Replicas() > s.Replicas() {
+		scaled := tx{View: *v.withSet(sized), e: Entry{Cmd: &ScaleSet{Namespace: ns, Name: name}, DefaultQuota: defaults}, changed: true}
+		if err := scaled.checkQuota(v); err != nil {
+			return "at the snapshot's size, " + err.Message
+		}
+	}
+	return v.returnObstacle(s, nodeOf)
+}
+
+// redefineAdvice returns a sentence that says how to give s the volumes that it had at the time of a snapshot.
+func (v *View) redefineAdvice(s *Set, snapshot *Snapshot) string {
+	revision := v.Revision(s.Meta.Namespace, s.Meta.Name, snapshot.Revision)
+	if revision == nil || revision.Hash == s.Revision {
+		return "Apply a definition with the snapshot's volumes first"
+	}
+	command := fmt.Sprintf("supctl rollout undo %s --to-revision %d", s.Meta.Name, revision.Number)
+	return "Return to the snapshot's definition first: " + spec.WithNamespace(command, s.Meta.Namespace)
+}
+
+// LaterVolumes returns the volumes that a restore abandons without a copy to replace them: those that are not in the
+// snapshot, and may have been written since.
+func (v *View) LaterVolumes(op *SetCopy) (later []*Volume) {
+	if !v.Set(op.Namespace, op.Set).resizes() {
+		return nil
+	}
+	restored := map[string]bool{}
+	for _, target := range op.Copies {
+		restored[target.ClaimName()] = true
+	}
+
+	// A snapshot's generation is the index of its completion, unless it was released or its node was forgotten since.
+	var takenAt uint64
+	if source := v.SourceOf(op.Copies[0]); source.ReleaseAt.IsZero() && !source.Revived {
+		takenAt = source.Generation
+	}
+	for vol := range v.SetVolumes(op.Namespace, op.Set) {
+		retainedSince := vol.Phase == spec.VolumeRetained && vol.Generation > takenAt
+		if !restored[vol.ClaimName()] && (vol.inUse() || retainedSince) {
+			later = append(later, vol)
+		}
+	}
+	return later
+}
+
+// resizeForRestore finishes a restore whose present members have switched to their copies. later is View.LaterVolumes.
+func (t *tx) resizeForRestore(op *SetCopy, later []*Volume) *spec.Error {
+	old := t.Set(op.Namespace, op.Set)
+	s := old.SizedFor(op.Copies)
+
+	for _, target := range op.Copies {
+		if t.Member(target.Namespace, target.Set, target.Ordinal) == nil {
+			t.retainRestored(target)
+		}
+	}
+	for _, vol := range later {
+		if err := t.abandonLater(s, vol, op.Operation); err != nil {
+			return err
+		}
+	}
+	for _, m := range t.SetMembers(op.Namespace, op.Set) {
+		if !s.Wants(m.Ordinal) || m.Desired == DesiredGone || m.Left() {
+			t.removeForRestore(m)
+		}
+	}
+
+	s.AcceptLost, s.Gone = nil, nil // the restored data predates those removals
+	if s.Replicas() == old.Replicas() && s.Start() == old.Start() {
+		t.noteSet(s)
+		return nil
+	}
+	s.ScaledAt = t.now
+	s.Meta.Generation++
+	t.saveSet(s)
+	t.event(op.Namespace, "statefulset/"+op.Set, "Scaled", "scaled replicas from %d to %d, as in the snapshot", old.Replicas(), s.Replicas())
+	return nil
+}
+
+// retainRestored keeps a copy for an ordinal that has no member. The ordinal is reserved when the set starts.
+func (t *tx) retainRestored(target *Volume) {
+	vol := t.revise(target)
+	if own := t.Volume(target.Namespace, target.ClaimName()); own != nil && own.Phase == spec.VolumeRetained {
+		t.inheritPath(vol, own, switched)
+		t.abandonUnused(own)
+	}
+	vol.Copy, vol.Reason, vol.Message = nil, "", ""
+	vol.Made, vol.Revived, vol.Restored = true, true, true
+	t.makeCurrent(vol, spec.VolumeRetained, switched)
+}
+
+// abandonLater abandons a volume that is not in the snapshot. A member that still needs it gets an empty one, as it did
+// when the volume was added.
+func (t *tx) abandonLater(s *Set, vol *Volume, operation string) *spec.Error {
+	if !vol.inUse() || !s.Wants(vol.Ordinal) {
+		t.abandonUnused(vol)
+		return nil
+	}
+	empty, err := t.successor(vol, operation, t.Member(vol.Namespace, vol.Set, vol.Ordinal).Node)
+	if err != nil {
+		return err
+	}
+	empty.Added = true
+	t.makeCurrent(empty, spec.VolumePending, switched)
+	return nil
+}
+
+// abandonUnused abandons a directory on which no member is running.
+func (t *tx) abandonUnused(old *Volume) {
+	vol := t.revise(old)
+	vol.Marked, vol.Revived = false, false
+	t.moveVolume(vol, spec.VolumeAbandoned)
+	t.event(vol.Namespace, "volume/"+old.Name(), spec.VolumeAbandoned, "abandoned by the restore of a snapshot. The directory is kept on node %s as %s", vol.Node, vol.Name())
+}
+
+// removeForRestore removes a stopped member without hooks and without regard to the retention policy. A member that is
+// in the snapshot, and whose removal had begun, returns with its restored volumes when the set starts.
+func (t *tx) removeForRestore(m *Member) {
+	for _, own := range xslices.Filter(t.MemberVolumes(m.Namespace, m.Set, m.Ordinal), (*Volume).inUse) {
+		vol := t.revise(own)
+		vol.Restored = true
+		t.moveVolume(vol, spec.VolumeRetained)
+	}
+	t.removeMember(m)
+	t.event(m.Namespace, "member/"+m.Name(), "Removed", "member removed by the restore of a snapshot")
+}
+
+// ReturnsFromSnapshot reports whether a restore has brought m back, and m has not started since. Its peers' restored
+// data already includes it, so it does not join as a new member.
+func (v *View) ReturnsFromSnapshot(m *Member) bool {
+	return m.Epoch == 0 && slices.ContainsFunc(v.MemberVolumes(m.Namespace, m.Set, m.Ordinal), func(vol *Volume) bool { return vol.Restored })
+}

@@ -1,0 +1,98 @@
+package sim
+
+import (
+	"maps"
+	"slices"
+	"strings"
+
+	"supd/raftstore/state"
+	"supd/supervisor/spec"
+)
+
+// takeSnapshotRestore returns a set to the members and directories of its snapshot. No directory that was written
+// after the snapshot may remain where a member would get it.
+func (c *checker) takeSnapshotRestore(x *state.SwitchVolumes) {
+	setKey := x.Namespace + "/" + x.Set
+	nodeOf, restored := c.useRestoredCopies(x.Set)
+
+	s, ordinals := c.sets[setKey], slices.Sorted(maps.Keys(nodeOf))
+	s.start, s.replicas, s.accept, s.gone = ordinals[0], len(ordinals), nil, nil
+	s.spec.Replicas, s.spec.Ordinals = &s.replicas, c.ref.Set(x.Namespace, x.Set).Spec.Ordinals
+
+	var snapshotWrites uint64
+	for _, v := range restored {
+		snapshotWrites = c.writesAtSnapshot[v.source]
+	}
+	for _, k := range slices.Sorted(maps.Keys(c.volumes)) {
+		v := c.volumes[k]
+		set, ordinal := v.member()
+		if set != x.Set || restored[claim(k)] != nil || v.given || v.phase == spec.VolumeReleasing {
+			continue
+		}
+		name := strings.TrimPrefix(k, namespace+"/")
+		now := c.ref.Volume(namespace, name)
+		switch {
+		case v.phase == spec.VolumeBound && s.wants(ordinal):
+			c.replace(k, &volumeRecord{uid: derivedUID(x.Operation, name), node: nodeOf[ordinal], identity: v.identity, phase: spec.VolumeBound})
+		case v.phase == spec.VolumeBound || now == nil || now.GivenUp():
+			c.abandonForRestore(k)
+		case c.lastWrite[v.uid] > snapshotWrites:
+			c.fail("D1", "a restore leaves %s, which was written after the snapshot", k)
+		}
+	}
+
+	for _, m := range c.setMembers(setKey) {
+		id := key(namespace, m.set, m.ordinal)
+		c.gone(id, "is restored")
+		m.node, m.fresh = nodeOf[m.ordinal], false
+		if s.wants(m.ordinal) && m.wish != state.DesiredGone && !m.left {
+			continue
+		}
+		delete(c.members, id)
+		for _, k := range c.volumesOf(id, spec.VolumeBound) {
+			c.volumes[k].phase = spec.VolumeRetained
+		}
+	}
+}
+
+// useRestoredCopies gives the claim names to a set's copies. It returns their nodes by ordinal, and the copies by claim.
+func (c *checker) useRestoredCopies(set string) (nodeOf map[int]string, restored map[string]*volumeRecord) {
+	nodeOf, restored = map[int]string{}, map[string]*volumeRecord{}
+	for k, v := range c.volumes {
+		if of, ordinal := v.member(); of == set && v.phase == spec.VolumeCopying {
+			nodeOf[ordinal], restored[claim(k)] = v.node, v
+			delete(c.volumes, k)
+		}
+	}
+
+	for k, v := range restored {
+		c.lastWrite[v.uid] = c.lastWrite[v.source]
+		v.phase, v.given, v.made = spec.VolumeBound, false, true
+		if c.members[v.identity] == nil {
+			v.phase = spec.VolumeRetained
+		}
+		switch old := c.volumes[k]; {
+		case old == nil:
+		case old.phase == spec.VolumeReleasing:
+			c.setAside(k)
+		case old.phase == spec.VolumeRetained:
+			c.abandonForRestore(k)
+		}
+		c.replace(k, v)
+	}
+	return nodeOf, restored
+}
+
+func (c *checker) abandonForRestore(k string) {
+	v := c.volumes[k]
+	delete(c.volumes, k)
+	c.unhome(v.uid)
+	v.phase, v.given, v.gaveAt, v.aside = spec.VolumeAbandoned, true, c.ref.Index, false
+	c.volumes[v.asideName(claim(k))] = v
+}
+
+// member returns the set and the ordinal that the directory belongs to.
+func (v *volumeRecord) member() (set string, ordinal int) {
+	set, ordinal, _ = spec.SplitMember(strings.TrimPrefix(v.identity, namespace+"/"))
+	return set, ordinal
+}
