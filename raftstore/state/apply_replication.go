@@ -53,7 +53,7 @@ func (v *View) MayUnlist(s *Set, ordinal int) bool {
 
 // followReplication draws the conclusions from a member's new report. They are part of the report's own entry, so no
 // command can use a position before the log knows of the restart that preceded it.
-func (t *tx) followReplication(m *Member) {
+func (t *tx) followReplication(m *Member, before Findings) {
 	s := t.Set(m.Namespace, m.Set)
 	old, report := ReplicationOf(s), m.Report()
 	if old == nil {
@@ -66,6 +66,7 @@ func (t *tx) followReplication(m *Member) {
 		return
 	}
 	r := t.editReplication(s)
+	r.followFindings(m, before)
 	switch standing := t.DutyOf(s, m).Standing; {
 	case standing == IsPrimary:
 		r.followPrimary(report)
@@ -100,6 +101,7 @@ func (r replicated) followPrimary(report ReplicationReport) {
 	switch {
 	case r.Mark != nil && status.History != r.Mark.History:
 		r.unprotect()
+	case status.Findings.Weakened != "": // later commits may not wait either, so this position is no mark
 	case r.Mark == nil && r.Protection == CatchingUp && report.Done == r.order(spec.CommandPromote) && status.HasPosition:
 		r.Mark = &CommitMark{Position: status.Position, History: status.History}
 	}

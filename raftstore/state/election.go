@@ -80,6 +80,9 @@ func (v *View) WhyNoFailover(s *Set, unconfirmed func(*Member) bool) string {
 		if m.Desired != DesiredRun || m.Report().Process == "" {
 			return "replica " + name + " is not running, and an election needs every replica"
 		}
+		if status := m.Report().Status; !status.HasPosition && status.Findings.Predicate() != "" {
+			return "replica " + name + " " + status.Findings.Predicate() + ", and an election needs every replica"
+		}
 	}
 	return ""
 }

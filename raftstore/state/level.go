@@ -223,6 +223,7 @@ var addedFields = []addedField{
 	{"ReleaseVolume wholeSnapshot", required},
 	{"UndoRelease wholeSnapshot", required},
 	{strictRecordsField, required},
+	{ReportFindings, droppable},
 }
 
 // SubPathExprField is the last of the fields of a mount's subPathExpr. Versions that know it also have member.uid in

@@ -51,6 +51,8 @@ type Replica struct {
 	Epoch   uint64    `json:"epoch"`
 	Process string    `json:"process"`
 	Since   time.Time `json:"since"`
+	// SyncedAt is when it last stopped reporting Findings.Syncing, or zero.
+	SyncedAt time.Time `json:"syncedAt,omitzero"`
 }
 
 // Protection says whether every acknowledged commit is known to be on a replica.
@@ -105,6 +107,8 @@ type DatabaseStatus struct {
 	History     string `json:"history,omitempty"`
 	Replicas    int    `json:"replicas,omitempty"`
 	Streaming   bool   `json:"streaming,omitempty"`
+
+	Findings Findings `json:"findings,omitzero"`
 }
 
 // ReplicationReport is the part of an Observation that concerns failover.
@@ -260,6 +264,8 @@ type Duty struct {
 	Survey bool
 	// Protected means that the log is not waiting for a replica to catch up.
 	Protected bool
+	// OmitFindings means that a node of release c4f07b1 or earlier keeps Findings out of the log. The agent sets it.
+	OmitFindings bool
 }
 
 // DutyOf returns the duty of a member. s may be nil.

@@ -196,6 +196,7 @@ func (s *Server) warnEffects(p *put, before, after *state.View) {
 		s.warnData(p, before, after, ns, name)
 		warn(p, explain.PlacementWarnings(after, ns, name)...)
 		warn(p, explain.FailoverWarnings(after, ns, name)...)
+		warn(p, explain.AddedFailoverWarnings(before, after, ns, name)...)
 		warn(p, explain.NodeLossWarnings(before, after, ns, name)...)
 		warnStopped(p, after, ns, name)
 		if set := after.Set(ns, name); set != nil && p.res.Changed && p.plan == nil {

@@ -12,7 +12,9 @@ func dutyOf(v *state.View, p Part) state.Duty {
 	if p.Template == nil || p.Template.Replication() == nil {
 		return state.Duty{}
 	}
-	return v.DutyOf(p.Set, p.Member)
+	d := v.DutyOf(p.Set, p.Member)
+	d.OmitFindings = !v.KnowsField(state.ReportFindings)
+	return d
 }
 
 // whyKilled returns why a primary must be killed, or "".
@@ -53,6 +55,11 @@ func observeReplication(d state.Duty, s Observed, obs *state.Observation) {
 	r := s.Replicator
 	done, serves := r.Report.Done, false
 	obs.Replication = r.Report
+	if d.OmitFindings {
+		obs.Replication.Status.Findings = state.Findings{}
+	}
+
+	found := r.Report.Status.Findings
 	switch {
 	case d.Standing == state.IsPrimary && done.Command == spec.CommandPromote:
 		obs.Role, serves = spec.RolePrimary, true
@@ -65,7 +72,11 @@ func observeReplication(d state.Duty, s Observed, obs *state.Observation) {
 		obs.Reason, obs.Message, obs.Log = spec.ReasonReplicationFailed, failed, spec.ReplicationLog
 	case reason != "" && (obs.Ready || len(s.Records) == 0):
 		obs.Reason, obs.Message = reason, message
+	case found.Broken != "" && obs.Ready:
+		obs.Reason, obs.Message = spec.ReasonReplicationFailed, "the member "+found.Predicate()+", and must rejoin"
 	case !obs.Ready || serves:
+	case found.Syncing != "":
+		obs.Reason, obs.Message = spec.ReasonNotStreaming, "the member "+found.Predicate()
 	case d.Order.Command == spec.CommandFollow || d.Standing == state.MustRejoin:
 		obs.Reason, obs.Message = spec.ReasonNotStreaming, "the member is not streaming from the primary"
 	default:

@@ -3,6 +3,7 @@ package reconcile
 import (
 	"errors"
 	"fmt"
+	"regexp"
 	"strconv"
 	"strings"
 	"time"
@@ -34,6 +35,8 @@ type Replicator struct {
 	failures                             int
 	retryAt, statusAt, doneAt, publishAt time.Time
 	aloneSince                           time.Time
+	// loggedWeakened is the weakened setting in the log's copy of the report.
+	loggedWeakened string
 }
 
 // Task is the next job of a member's replication queue.
@@ -80,6 +83,7 @@ func (r *Replicator) Follow(d state.Duty, process string, logged state.Replicati
 			r.Failure = ""
 		}
 	}
+	r.loggedWeakened = logged.Status.Findings.Weakened
 	if process == r.Report.Process {
 		return
 	}
@@ -143,6 +147,12 @@ func (r *Replicator) finishStatus(d state.Duty, result TaskResult, now time.Time
 	if result.Inconclusive {
 		return
 	}
+
+	// A command that restores a setting names it only once, and the log must not miss that.
+	if pending := r.Report.Status.Findings.Weakened; pending != "" && pending != r.loggedWeakened {
+		status.Findings.Weakened = pending
+	}
+
 	unmoved, hasStatus := status, result.Failure == ""
 	unmoved.Position = r.Report.Status.Position
 	if awaited || unmoved != r.Report.Status || hasStatus != r.Report.HasStatus || !now.Before(r.publishAt) {
@@ -166,6 +176,20 @@ func (r *Replicator) CheckIsolation(hasLease bool, after time.Duration, now time
 // maxHistory bounds what a status command can put into the log.
 const maxHistory = 64
 
+// findingWord matches the findings that messages may quote.
+var findingWord = regexp.MustCompile(`^[\w.:%-]{1,64}$`)
+
+// finding returns the value of a key of state.Findings, or "" if the value denies the finding.
+func finding(value string) string {
+	switch {
+	case value == "" || value == "false" || value == "no" || value == "0":
+		return ""
+	case !findingWord.MatchString(value):
+		return "unknown"
+	}
+	return value
+}
+
 // ParseStatus parses the last line that the status command printed after an order. An error quotes none of it.
 func ParseStatus(line string, after spec.ReplicationCommand) (s state.DatabaseStatus, _ error) {
 	seen := map[string]bool{}
@@ -182,6 +206,12 @@ func ParseStatus(line string, after spec.ReplicationCommand) (s state.DatabaseSt
 			s.Streaming, err = strconv.ParseBool(value)
 		case "history":
 			s.History = value
+		case "weakened":
+			s.Findings.Weakened = finding(value)
+		case "broken":
+			s.Findings.Broken = finding(value)
+		case "syncing":
+			s.Findings.Syncing = finding(value)
 		}
 		if !ok {
 			return state.DatabaseStatus{}, errors.New("the last line of its output does not consist of KEY=VALUE words")

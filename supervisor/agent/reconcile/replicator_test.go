@@ -59,3 +59,38 @@ func TestAnAdvancingPositionIsReportedRarely(t *testing.T) {
 		t.Errorf("reported the positions %v, want one in ten seconds", reported)
 	}
 }
+
+func TestParseStatusFindings(t *testing.T) {
+	t.Parallel()
+	for line, want := range map[string]state.Findings{
+		"weakened=sync_binlog broken=error-1 syncing=40%": {Weakened: "sync_binlog", Broken: "error-1", Syncing: "40%"},
+		"weakened= broken=false syncing=0":                {},
+		"broken=\x1b[2J":                                  {Broken: "unknown"},
+	} {
+		if got, err := reconcile.ParseStatus(line, spec.CommandFollow); err != nil || got.Findings != want {
+			t.Errorf("%q: got %+v and %v, want %+v", line, got.Findings, err, want)
+		}
+	}
+}
+
+func TestAWeakenedSettingIsReportedUntilTheLogHasIt(t *testing.T) {
+	t.Parallel()
+	d := state.Duty{Standing: state.IsPrimary, Term: 5, Order: state.Order{Command: spec.CommandPromote, Term: 5}}
+	logged := state.ReplicationReport{Process: "p", Done: d.Order}
+	var r reconcile.Replicator
+	reportAfter := func(printed string) string {
+		r.Follow(d, "p", logged)
+		result := reconcile.TaskResult{Status: state.DatabaseStatus{Findings: state.Findings{Weakened: printed}}}
+		r.Finish(d, reconcile.Task{Command: spec.CommandStatus, Process: "p"}, result, time.Unix(1000, 0))
+		return r.Report.Status.Findings.Weakened
+	}
+
+	reportAfter("fsync")
+	if got := reportAfter(""); got != "fsync" {
+		t.Errorf("before the log has the setting: got %q, want fsync", got)
+	}
+	logged = r.Report
+	if got := reportAfter(""); got != "" {
+		t.Errorf("after the log has the setting: got %q, want none", got)
+	}
+}

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"supd/configs/programs"
 	"supd/raftstore/state"
 	"supd/supervisor/api"
 	"supd/supervisor/core/human"
@@ -42,12 +43,16 @@ func (d *diagnosis) replication() *spec.ReplicationStatus {
 		out.Message = "this node has no contact with a leader"
 	case primary == nil:
 		out.Message = "the set has no primary"
+	case own.Findings.Weakened != "":
+		out.Message = "the primary has reported an unsafe value for " + own.Findings.Weakened
 	case why != "":
 		out.Message = why
 	case v.Cluster.Frozen != nil:
 		out.Message = "the cluster is frozen"
+	case len(streaming) == 0 && primary.Ready() && d.stateOf(primary).unconfirmed == nil:
+		out.Message = "no replica is streaming, although the primary is running"
 	case len(streaming) == 0:
-		out.Possible, out.Message = true, "a replica has caught up, but none is streaming, so the primary cannot commit"
+		out.Possible, out.Message = true, "a replica had caught up before the primary became unavailable"
 	case len(streaming) == 1 && !s.Spec.Failover.AllowsAsync(s.Replicas()):
 		out.Possible, out.Message = true, "only "+streaming[0]+" is streaming, so after a failover, commits would wait for another member"
 	default:
@@ -145,12 +150,12 @@ func (t *setTracer) addNoFailover() {
 	alone := record.Primary.AloneSince
 	switch blocked := record.Protection != state.Async && !alone.IsZero() && t.Known.Now.Sub(alone) > t.set.Spec.Failover.Wait(); {
 	case blocked:
-		t.entry(t.ref, spec.ReasonNotStreaming, func(p *problem) {
-			p.Severity, p.Title, p.Since = api.SeverityError, t.ref.Name+" cannot commit", timePtr(alone)
-			p.Message = "commits on the primary " + r.Primary + " are waiting for a replica, but no replica is streaming from it"
-			p.Next = "commits continue when a replica is streaming. To let the primary commit alone, set failover.synchronous to Preferred"
-			p.offer(t.command("describe sts " + t.ref.Name))
-		})
+		p := t.entry(t.ref, spec.ReasonNotStreaming, func(*problem) {}) // replaces the text of the replicas' own entry
+		p.Object, p.subjects = t.ref, nil
+		p.Severity, p.Title, p.Since = api.SeverityCritical, t.ref.Name+" cannot commit", timePtr(alone)
+		p.Message = "commits on the primary " + r.Primary + " are waiting for a replica, but no replica is streaming from it"
+		p.Next = "commits continue when a replica is streaming. To let the primary commit alone, set failover.synchronous to Preferred"
+		p.offer(t.command("describe sts " + t.ref.Name))
 	case !r.Possible && t.progress == nil:
 		t.entry(t.ref, spec.ReasonNoFailover, func(p *problem) {
 			p.Severity, p.Title = api.SeverityWarning, t.ref.Name+" cannot fail over"
@@ -178,4 +183,17 @@ func FailoverWarnings(v *state.View, ns, name string) []string {
 	}
 	return []string{"spec.failover: a failover needs a quorum, and the cluster has fewer than three voters. If " + strings.Join(holders, " or ") +
 		" fails, no replica can be promoted. To add a node, run: supctl cluster join-token"}
+}
+
+// AddedFailoverWarnings warns of data that an existing database can lose once it has failover.
+func AddedFailoverWarnings(before, after *state.View, ns, name string) []string {
+	old, s := before.Set(ns, name), after.Set(ns, name)
+	if old == nil || old.Spec.Failover != nil || state.ReplicationOf(s) == nil {
+		return nil
+	}
+	if program := programs.For(s.Spec.Processes[0].Image); program == nil || program.Name() != "postgres" {
+		return nil
+	}
+	return []string{"spec.failover: PostgreSQL does not replicate unlogged tables, so each change of primary empties them. " +
+		"If one of them has a GiST index, so does each restart. To keep a table's rows, first run: ALTER TABLE NAME SET LOGGED"}
 }

@@ -149,6 +149,10 @@ func (p *planner) stopTimeout(m *state.Member) (longest time.Duration) {
 // elect ends an election if it has a winner, and otherwise says what it waits for.
 func (p *planner) elect(w *setPlan, r *state.Replication) {
 	winners, why := p.v.Winners(w.s)
+	if len(winners) > 0 && r.Mark != nil && !r.Mark.Reached(winners[0].Report().Status) {
+		winners, why = nil, "every replica is behind a position that one of them had already reached"
+	}
+
 	if p.force(w, r, winners) {
 		return
 	}

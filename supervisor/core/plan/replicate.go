@@ -11,6 +11,9 @@ import (
 // healAfter is how long a replica may fail to stream before it is stopped and rejoins.
 const healAfter = time.Minute
 
+// repairInterval is the least time between a rejoin and the next one, for a replica that keeps breaking.
+const repairInterval = 10 * time.Second
+
 // rebuildDowntime is the downtime limit of an automatic rebuild, which copies nothing.
 const rebuildDowntime = spec.Duration(10 * time.Minute)
 
@@ -24,11 +27,38 @@ func (p *planner) replicate(w *setPlan, r *state.Replication, primary *state.Mem
 	if next := p.nextProtection(w, r, primary); next != "" {
 		p.propose(&state.SetReplication{InTerm: inTerm(w.s), Protection: next})
 	}
+
+	repairing := slices.ContainsFunc(w.members, func(m *state.Member) bool { return p.beingRepaired(w, m) })
 	for _, m := range w.members {
-		if m != primary && m.Desired == state.DesiredRun && !m.Ended() && p.nodeReady(m) && p.unconfirmed(m) == "" {
-			p.heal(w, r, primary, m)
+		running := m.Desired == state.DesiredRun && !m.Ended()
+		if m == primary || !running || !p.nodeReady(m) || p.unconfirmed(m) != "" {
+			continue
 		}
+		if x, listed := r.Replica(m.Ordinal); !repairing && listed && r.Broken(m) && p.reached(x.Since.Add(repairInterval)) {
+			p.propose(stop(w.s, m, state.WhyRejoin, 0))
+			repairing = true
+			continue
+		}
+		p.heal(w, r, primary, m)
 	}
+}
+
+// beingRepaired reports whether a member is on its way through a rejoin or a rebuild. Broken replicas take turns, so that
+// one of them still has its data if the primary fails. A repair that is failing does not hold up the next one.
+func (p *planner) beingRepaired(w *setPlan, m *state.Member) bool {
+	switch {
+	case !p.nodeReady(m) || p.draining(m) || m.Stopped != nil:
+		return false
+	case m.Move != nil && m.Move.Rebuild:
+		return true
+	case m.Desired != state.DesiredRun:
+		return m.Why == state.WhyRejoin
+	case m.Report().NeedsRebuild:
+		return p.whyNoRebuild(w, m) == ""
+	}
+
+	failing := m.Seen.Epoch == m.Epoch && (m.Seen.Phase == spec.MemberFailed || m.Seen.Reason == spec.ReasonRejoinFailed || m.Seen.Restarts > 0)
+	return !failing && p.v.DutyOf(w.s, m).Standing == state.MustRejoin
 }
 
 // switchOver proposes the stop of the primary for an operator's switchover, and reports whether it did.
@@ -92,14 +122,19 @@ func (p *planner) stuck(w *setPlan, r *state.Replication, primary, m *state.Memb
 	if r.Streams(m) || m.Ready() || r.Protection != state.Async && !slices.ContainsFunc(w.members, r.Streams) {
 		return false
 	}
+
+	if m.Report().Status.Findings.Syncing != "" { // a stop would make it start over
+		return false
+	}
+
 	x, _ := r.Replica(m.Ordinal)
-	since := slices.MaxFunc([]time.Time{m.UnreadySince, m.Seen.StartedAt, x.Since, primary.ReadySince}, time.Time.Compare)
+	since := slices.MaxFunc([]time.Time{m.UnreadySince, m.Seen.StartedAt, x.Since, x.SyncedAt, primary.ReadySince}, time.Time.Compare)
 	return p.reached(since.Add(healAfter))
 }
 
-// rebuild gives a member empty volumes. It does not while an earlier rebuild has left a directory behind, so that a
-// fault that repeats cannot fill the disk.
-func (p *planner) rebuild(w *setPlan, m *state.Member) {
+// whyNoRebuild returns why a member is not rebuilt automatically, or "". A directory that an earlier rebuild has left
+// behind prevents the next one, so that a fault that repeats cannot fill the disk.
+func (p *planner) whyNoRebuild(w *setPlan, m *state.Member) string {
 	_, why := p.moveTarget(w, m, state.Move{To: m.Node, Rebuild: true})
 	if last := m.LastMove; last != nil && last.Move.Rebuild {
 		if last.Cancelled {
@@ -111,7 +146,12 @@ func (p *planner) rebuild(w *setPlan, m *state.Member) {
 			}
 		}
 	}
-	if why != "" {
+	return why
+}
+
+// rebuild gives a member empty volumes.
+func (p *planner) rebuild(w *setPlan, m *state.Member) {
+	if why := p.whyNoRebuild(w, m); why != "" {
 		p.wait(w.s, m.Name(), spec.ReasonNeedsRebuild, "cannot reuse its data, and is not rebuilt automatically: %s", why)
 		return
 	}

@@ -1,6 +1,7 @@
 package failoversim
 
 import (
+	"math"
 	"slices"
 
 	"supd/raftstore/state"
@@ -24,6 +25,7 @@ type database struct {
 	source, lastSource string // addresses
 	waiting            []int  // writes that are not acknowledged yet
 	lateSync           bool   // see earlyMark
+	found              state.Findings
 }
 
 func isPrefix(part, whole []int) bool {
@@ -43,7 +45,7 @@ func (w *world) reach(from *host, ip string) *database {
 // sourceOf returns the database that the host's replica streams from, or nil.
 func (w *world) sourceOf(h *host) *database {
 	db := h.database()
-	if db == nil {
+	if db == nil || db.found.Predicate() != "" {
 		return nil
 	}
 	if source := w.reach(h, db.source); source != nil && isPrefix(db.data, source.data) {
@@ -149,13 +151,17 @@ func (w *world) command(h *host, db *database, t reconcile.Task, duty state.Duty
 
 func (w *world) status(h *host, db *database, after state.Order) state.DatabaseStatus {
 	s := state.DatabaseStatus{Position: int64(len(db.data)), HasPosition: true, Streaming: w.sourceOf(h) != nil}
+	s.Findings = db.found
+	if db.found.Predicate() != "" {
+		s.Position, s.HasPosition = 0, false
+	}
 	for _, other := range w.hosts {
 		if w.sourceOf(other) == db {
 			s.Replicas++
 		}
 	}
 	if w.bug == anyCandidate && after.Command == spec.CommandDetach {
-		s.Position = 0
+		s.Position = math.MaxInt32
 	}
 	return s
 }

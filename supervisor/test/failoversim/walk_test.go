@@ -128,6 +128,11 @@ var moves = []move{
 		}
 	}},
 	{0.05, true, func(w *world, _ *host, _ int) { w.recoverLog() }},
+	{0.05, true, func(_ *world, h *host, _ int) {
+		if db := h.database(); db != nil && db.source != "" {
+			db.found.Broken = "error"
+		}
+	}},
 }
 
 // overtakeRejoin lets a member copy a write that no replica has, and holds an election before the member can report.

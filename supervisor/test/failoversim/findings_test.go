@@ -1,0 +1,107 @@
+package failoversim
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"supd/raftstore/state"
+	"supd/supervisor/api"
+	"supd/supervisor/core/explain"
+	"supd/supervisor/core/known"
+	"supd/supervisor/spec"
+)
+
+func (w *world) wantNoFailover(t *testing.T, cause string) {
+	t.Helper()
+	got := explain.StatefulSet(w.view(), w.set(), known.Facts{Now: w.now}, nil).Status.Replication
+	if got.Possible || !strings.Contains(got.Message, cause) {
+		t.Errorf("got the status %+v, want no failover because of %q", got, cause)
+	}
+}
+
+func TestAWeakenedPrimaryIsNotProtected(t *testing.T) {
+	t.Parallel()
+	w := formed(t, setup{members: 3})
+	db, round := w.hostOf(0).database(), w.record().Round
+
+	db.found.Weakened = "fsync"
+	w.wait(t, 5*time.Second)
+	w.wantNoFailover(t, "fsync")
+	if r := w.record(); r.Protection != state.CatchingUp || r.Round != round+1 {
+		t.Errorf("got %s in round %d, want CatchingUp in round %d", r.Protection, r.Round, round+1)
+	}
+
+	db.found.Weakened = ""
+	w.until(t, "the set is protected again", w.protected)
+}
+
+func TestBrokenReplicasAreRepairedOneAtATime(t *testing.T) {
+	t.Parallel()
+	for _, needsRebuild := range []bool{false, true} {
+		w := formed(t, setup{members: 3})
+		for _, ordinal := range []int{1, 2} {
+			w.hostOf(ordinal).database().found.Broken = "error-1032"
+			w.diskOf(ordinal).broken = needsRebuild
+		}
+		w.wait(t, 2*time.Second)
+		w.wantNoFailover(t, "cannot replicate (error-1032)")
+
+		w.until(t, "both replicas are repaired", func() bool {
+			if len(w.record().Replicas) == 0 {
+				t.Fatalf("both replicas are being repaired: %s", w.describe())
+			}
+			return w.protected()
+		})
+		w.untilWrites(t)
+		w.wantPrimary(t, 0)
+	}
+}
+
+func TestASynchronizingReplicaIsNotInterrupted(t *testing.T) {
+	t.Parallel()
+	w := formed(t, setup{members: 3})
+	db, epoch := w.hostOf(1).database(), w.member(1).Epoch
+
+	db.source, db.found.Syncing = "", "copying"
+	w.wait(t, 70*time.Second)
+	w.wantNoFailover(t, "is still synchronizing (copying)")
+	db.found.Syncing = ""
+	w.wait(t, 10*time.Second)
+	if w.member(1).Epoch != epoch {
+		t.Fatalf("the replica was restarted: %s", w.describe())
+	}
+
+	w.until(t, "the idle replica has rejoined", w.protected)
+}
+
+func TestReplicasThatWentBackwardAreNotPromoted(t *testing.T) {
+	t.Parallel()
+	w := formed(t, setup{members: 3})
+	w.switchTo(t, 1) // sets the mark after some commits
+	primary := w.hostOf(1)
+
+	w.powerOff(primary)
+	w.diskOf(0).data, w.diskOf(2).data = nil, nil
+	w.until(t, "the set waits for its primary", func() bool { return w.waitsFor(spec.ReasonNoPrimary) })
+
+	primary.off = false
+	w.untilWrites(t)
+	w.wantPrimary(t, 1)
+}
+
+func TestBlockedCommitsAreCritical(t *testing.T) {
+	t.Parallel()
+	w := formed(t, setup{members: 3})
+	w.hostOf(1).database().source, w.hostOf(2).database().source = "", ""
+	w.wait(t, 15*time.Second)
+
+	w.wantNoFailover(t, "no replica is streaming")
+	got := explain.Problems(explain.Reading{View: w.view(), Now: w.now, Known: known.Facts{Now: w.now}}, explain.Scope{}, explain.Checkup{}).Items
+	if !slices.ContainsFunc(got, func(p api.Problem) bool {
+		return p.Severity == api.SeverityCritical && strings.Contains(p.Title, "cannot commit")
+	}) {
+		t.Errorf("got the problems %+v, want a critical one about commits", got)
+	}
+}
