@@ -1,6 +1,7 @@
 package programs_test
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -55,11 +56,18 @@ func TestOnlySetsWithFailoverGetReplication(t *testing.T) {
 // escaped matches what spec.EscapeTemplate writes, and captures the original text.
 var escaped = regexp.MustCompile(`\$(\$\{)|%(%\{)|\$\{"([$%]+)"\}`)
 
-// TestLongReplicationCommands runs the scripts of a set with failover against the installed servers. testdata/replication.sh
-// has the steps.
+// scenarios holds the harness, and scripts named IMAGE-SUBJECT.sh or all-SUBJECT.sh.
+const scenarios = "testdata/replication"
+
+// TestLongReplicationCommands runs the scripts of a set with failover against the installed servers.
 func TestLongReplicationCommands(t *testing.T) {
 	waittest.Long(t)
 	t.Parallel()
+	files, err := os.ReadDir(scenarios)
+	if err != nil {
+		t.Fatal(err)
+	}
+
 	for image, server := range map[string]string{
 		"postgres": "/usr/lib/postgresql/*/bin/postgres", "mariadb": "/usr/sbin/mariadbd", "redis": "/usr/bin/redis-server",
 	} {
@@ -68,36 +76,46 @@ func TestLongReplicationCommands(t *testing.T) {
 			if found, err := filepath.Glob(server); err != nil || found == nil {
 				t.Skipf("%s is not installed", image)
 			}
-			steps, err := os.ReadFile("testdata/replication.sh")
-			if err != nil {
-				t.Fatal(err)
-			}
-			// The servers' socket paths would be too long in t.TempDir.
-			dir, err := os.MkdirTemp("", "repl")
-			if err != nil {
-				t.Fatal(err)
-			}
-			t.Cleanup(func() { os.RemoveAll(dir) })
-			err = errors.Join(os.Mkdir(dir+"/bin", 0o755), os.WriteFile(dir+"/steps.sh", steps, 0o644))
-			for _, s := range programs.For(image).Spec().WithFailover().Scripts {
-				err = errors.Join(err, os.WriteFile(dir+"/bin/"+s.Name, []byte(escaped.ReplaceAllString(s.Content, "$1$2$3")), 0o644))
-			}
-			network := fmt.Sprintf("127.%d.%d", 200+rand.IntN(50), rand.IntN(256))
-			cmd := exec.CommandContext(waittest.Context(t), "bash", "steps.sh", image, freePort(t, network+".1"), network)
-			cmd.Dir, cmd.Env, cmd.Stdout, cmd.Stderr = dir, []string{"PATH=/usr/bin:/bin"}, t.Output(), t.Output()
-			cmd.Cancel, cmd.WaitDelay = func() error { return cmd.Process.Signal(syscall.SIGTERM) }, waittest.Patience
-			if os.Geteuid() == 0 { // PostgreSQL refuses root, and other users cannot touch the host's databases
-				const nobody = 65534
-				cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: nobody, Gid: nobody}}
-				err = errors.Join(err, os.Chown(dir, nobody, nobody))
-			}
-			if err != nil {
-				t.Fatal(err)
-			}
-			if err := cmd.Run(); err != nil {
-				t.Fatal(err)
+			for _, file := range files {
+				if prefix, subject, _ := strings.Cut(file.Name(), "-"); prefix == image || prefix == "all" {
+					t.Run(strings.TrimSuffix(subject, ".sh"), func(t *testing.T) {
+						t.Parallel()
+						runScenario(t, image, file.Name())
+					})
+				}
 			}
 		})
+	}
+}
+
+func runScenario(t *testing.T, image, scenario string) {
+	t.Helper()
+	// The servers' socket paths would be too long in t.TempDir.
+	dir, err := os.MkdirTemp("", "repl")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { os.RemoveAll(dir) })
+	err = errors.Join(os.Mkdir(dir+"/bin", 0o755), os.CopyFS(dir, os.DirFS(scenarios)), os.Symlink(scenario, dir+"/scenario.sh"))
+	for _, s := range programs.For(image).Spec().WithFailover().Scripts {
+		err = errors.Join(err, os.WriteFile(dir+"/bin/"+s.Name, []byte(escaped.ReplaceAllString(s.Content, "$1$2$3")), 0o644))
+	}
+	network := fmt.Sprintf("127.%d.%d", 200+rand.IntN(50), rand.IntN(256))
+	ctx, cancel := context.WithTimeout(t.Context(), 3*waittest.Patience) // each step has a shorter deadline
+	defer cancel()
+	cmd := exec.CommandContext(ctx, "bash", "harness.sh", image, freePort(t, network+".1"), network)
+	cmd.Dir, cmd.Env, cmd.Stdout, cmd.Stderr = dir, []string{"PATH=/usr/bin:/bin"}, t.Output(), t.Output()
+	cmd.Cancel, cmd.WaitDelay = func() error { return cmd.Process.Signal(syscall.SIGTERM) }, waittest.Patience
+	if os.Geteuid() == 0 { // PostgreSQL refuses root, and other users cannot touch the host's databases
+		const nobody = 65534
+		cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: nobody, Gid: nobody}}
+		err = errors.Join(err, os.Chown(dir, nobody, nobody))
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := cmd.Run(); err != nil {
+		t.Fatal(err)
 	}
 }
 

@@ -1,5 +1,7 @@
 # Replication for MariaDB 10.11 and later, with GTIDs and semi-synchronous commits.
 
+diverged_or_purged=1236 # an error of the IO thread
+
 # The commands log in as this local account, so they do not depend on root's password.
 admin=supd_admin
 socket=$MYSQL_UNIX_PORT
@@ -10,7 +12,8 @@ prepare() { leave_root mysql /run/mysqld -- "$0" "$@"; }
 connect() { MYSQL_HOST= MYSQL_PWD=$REPLICATION_PASSWORD "$(system "$1")" --no-defaults --default-character-set=utf8mb4 "${@:2}"; }
 load() { connect mariadb --protocol=socket "--socket=$socket" --user=$admin --connect-timeout=5 --binary-mode --loose-skip-print-query-on-error "$@"; }
 query() { load -NB "${@:2}" <<<"SET sql_mode = ''; $1"; }
-query_primary() { connect mariadb --protocol=tcp "--host=$SUP_PRIMARY_IP" "--port=$SUP_PRIMARY_PORT" --user=$account --connect-timeout=3 -NBe "$1"; }
+on_primary() { connect "$1" --protocol=tcp "--host=$SUP_PRIMARY_IP" "--port=$SUP_PRIMARY_PORT" --user=$account --max-allowed-packet=1G "${@:2}"; }
+query_primary() { on_primary mariadb --connect-timeout=3 -NBe "$1"; }
 
 # read_link fills the array link with the columns of SHOW SLAVE STATUS. It stays empty on a primary.
 declare -A link
@@ -31,7 +34,7 @@ number() {
 }
 
 # save_accounts writes the statements that each server runs when it starts. They are not replicated. The table identifies
-# the database, because the GTIDs of unrelated databases can match.
+# the database, because the GTIDs of unrelated databases can match. Dumping a view that calls a function requires EXECUTE.
 save_accounts() {
   local password
   password=$(text "$REPLICATION_PASSWORD")
@@ -40,7 +43,7 @@ SET sql_log_bin = 0, sql_mode = '';
 CREATE OR REPLACE USER $admin@localhost IDENTIFIED BY $password;
 GRANT ALL ON *.* TO $admin@localhost WITH GRANT OPTION;
 CREATE OR REPLACE USER $account@'%' IDENTIFIED BY $password;
-GRANT SELECT, SHOW VIEW, EVENT, TRIGGER, RELOAD, REPLICATION SLAVE, BINLOG MONITOR ON *.* TO $account@'%';
+GRANT SELECT, SHOW VIEW, EXECUTE, EVENT, TRIGGER, RELOAD, REPLICATION SLAVE, BINLOG MONITOR ON *.* TO $account@'%';
 CREATE TABLE IF NOT EXISTS mysql.supd_database ENGINE = InnoDB SELECT CAST(UUID() AS CHAR(36)) id;
 SQL
 }
@@ -49,11 +52,13 @@ SQL
 # back. Each start therefore has a new ID. A set has at most 32 members.
 server_id=$(((SUP_EPOCH * 32 + SUP_ORDINAL % 32) % 4294967295 + 1))
 
+forever=1000000000000 # milliseconds
+
 # required lists the options that replication depends on. They override the user's.
 required=(
   "--server-id=$server_id" --log-bin=binlog --relay-log=relay --log-slave-updates --binlog-format=ROW --gtid-strict-mode
   --sync-binlog=1 --innodb-flush-log-at-trx-commit=1 "--init-file=$run/accounts.sql" --slave-net-timeout=5
-  --rpl-semi-sync-master-wait-point=AFTER_SYNC --rpl-semi-sync-master-wait-no-slave --rpl-semi-sync-master-timeout=1000000000000
+  --rpl-semi-sync-master-wait-point=AFTER_SYNC --rpl-semi-sync-master-wait-no-slave "--rpl-semi-sync-master-timeout=$forever"
   --rpl-semi-sync-slave-kill-conn-timeout=1
 )
 
@@ -87,17 +92,20 @@ first_start() {
 }
 
 before_server() {
-  local more
+  local more wait
   need_password
   [ -e "$run/configured" ] || first_start "$@"
   mapfile -t more <"$run/defaults"
   # Crash recovery can truncate acknowledged commits if the server starts as a semi-synchronous replica. The role selects that,
   # and in earlier 10.11 releases the second option does. Any server but a following replica may have the only copy.
   more+=(--init-rpl-role=MASTER --rpl-semi-sync-slave-enabled=0 --skip-slave-start --read-only --rpl-semi-sync-master-enabled=0)
-  case $(role) in
-  primary) more+=(--read-only=0 "--rpl-semi-sync-master-enabled=$(<"$run/synchronous")") ;;
-  replica) more+=(--skip-slave-start=0 --rpl-semi-sync-slave-enabled=1) ;;
-  esac
+  if has_role primary; then
+    wait=$(<"$run/synchronous")
+    more+=(--read-only=0 "--rpl-semi-sync-master-enabled=$wait")
+  elif has_role replica; then
+    more+=(--skip-slave-start=0 --rpl-semi-sync-slave-enabled=1)
+  fi
+  rm -f "$run/received" # supd knows that a restart loses the relay log
   overrides+=("${required[@]}" "${more[@]}" "--port=$SUP_PORT_MYSQL" "--socket=$socket")
 }
 
@@ -115,22 +123,55 @@ run_server() {
 }
 
 stop_writes() {
-  [ "$(role)" != primary ] || query 'SET lock_wait_timeout = 10; SET GLOBAL read_only = 1' || say "shutting down with writes in progress"
+  ! has_role primary || query 'SET lock_wait_timeout = 10; SET GLOBAL read_only = 1' || say "shutting down with writes in progress"
 }
 
-# drained succeeds when the relay log has been applied.
-drained() {
+# A replica acknowledges a transaction when it is in the relay log. If both replication threads have stopped, MariaDB
+# discards that log at the next start of either. A member therefore remembers how much it has received.
+
+# read_received calls read_link, and sets received to the highest position that has been seen in this server's relay log.
+read_received() {
+  local latest
   read_link
-  [ ${#link[@]} != 0 ] || return 0
-  [ "$(query "SELECT MASTER_GTID_WAIT('${link[Gtid_IO_Pos]}', 0.5)")" != 0 ] || return 0
-  [ "${link[Slave_SQL_Running]}" = Yes ] || die "cannot apply the received transactions, because the SQL thread has stopped (error ${link[Last_SQL_Errno]})"
-  return 1
+  received=0
+  [ ! -e "$run/received" ] || read -r received <"$run/received" || die "cannot read $run/received"
+
+  latest=$(number "${link[Gtid_IO_Pos]}")
+  ((latest > received)) || return 0
+  received=$latest
+  save "$run/received" <<<"$received"
 }
 
-# disconnect stops receiving, and applies what the primary may have acknowledged. Any other change of the link discards the relay log.
+# read_applied sets applied. On a replica, it ignores what root has written directly, which would make the replica look
+# more recent. It must follow read_received.
+read_applied() {
+  local gtids
+  gtids=$(query "SELECT IF(${#link[@]} OR $received, @@gtid_slave_pos, @@gtid_binlog_pos)") || die "cannot read the applied position"
+  applied=$(number "$gtids")
+}
+
+# settled succeeds when the server has applied its relay log, or cannot apply any more of it.
+settled() {
+  read_received
+  read_applied
+  [ "${link[Slave_SQL_Running]}" != Yes ] || ((applied >= $(number "${link[Gtid_IO_Pos]}")))
+}
+
+# disconnect stops receiving. The server then acknowledges nothing, even after a user's START SLAVE.
 disconnect() {
-  query 'STOP SLAVE IO_THREAD'
-  await 50 "the relay log to be applied" drained
+  read_received
+  if [[ ${link[Slave_SQL_Running]} = No && ${link[Slave_IO_Running]} != No ]]; then query 'START SLAVE SQL_THREAD'; fi
+  query 'STOP SLAVE IO_THREAD; SET GLOBAL rpl_semi_sync_slave_enabled = 0'
+  read_received
+}
+
+# drain applies as much of the relay log as possible, before a change of the link discards it. If something remains, the
+# member reports no position in an election, so only a forced failover can promote it.
+drain() {
+  set_role detached
+  disconnect
+  await 50 "the relay log to be applied" settled
+  ((applied >= received)) || say "cannot apply $((received - applied)) of the received transactions"
 }
 
 change_primary() {
@@ -139,30 +180,29 @@ change_primary() {
 }
 
 follow() {
-  [ "$(role)" != primary ] || die "cannot follow the primary: this server has been promoted"
+  ! has_role primary || die "cannot follow the primary: this server has been promoted"
   read_link
-  if [[ $(role) = replica && ${link[Master_Host]}:${link[Master_Port]} = "$SUP_PRIMARY_IP:$SUP_PRIMARY_PORT" ]] && streaming; then return; fi
-  set_role detached
-  disconnect
+  if has_role replica && [[ ${link[Master_Host]}:${link[Master_Port]} = "$SUP_PRIMARY_IP:$SUP_PRIMARY_PORT" ]] && streaming; then return; fi
+  drain
   query 'SET GLOBAL rpl_semi_sync_slave_enabled = 1'
   change_primary
   set_role replica
 }
 
 detach() {
-  [ "$(role)" != primary ] || die "cannot detach: this server has been promoted"
+  ! has_role primary || die "cannot detach: this server has been promoted"
   set_role detached
-  query 'STOP SLAVE IO_THREAD'
+  disconnect
 }
 
 promote() {
   local wait=0
   if synchronous; then wait=1; fi
-  if [ "$(role)" != primary ]; then
-    set_role detached
-    disconnect
+  if ! has_role primary; then
+    drain
     query 'STOP SLAVE; RESET SLAVE ALL'
   fi
+  restore_settings
   save "$run/synchronous" <<<$wait
   set_role primary
   query "SET GLOBAL rpl_semi_sync_master_enabled = $wait; SET GLOBAL read_only = 0"
@@ -198,27 +238,80 @@ release_commit() {
   fi
 }
 
-# On a replica, the position ignores what root has written directly, which would make the replica look more recent.
-status() {
-  local position replicas linked=false
-  if [ "$(role)" = primary ]; then
-    position=$(query 'SELECT @@gtid_binlog_pos')
-    replicas=$(count_replicas)
-    [ "$replicas" != 0 ] || release_commit
-    echo "position=$(number "$position") replicas=$replicas"
-  elif [ "$(role)" = replica ] || retry 2 drained; then
-    read_link
-    if streaming; then linked=true; fi
-    position=$(query "SELECT IF(${#link[@]}, @@gtid_slave_pos, @@gtid_binlog_pos)")
-    echo "position=$(number "$position") streaming=$linked"
+# restore_settings undoes each SET GLOBAL that suspends a guarantee, unless the member is a primary that commits alone anyway.
+restore_settings() {
+  local wait setting changed tests=''
+  local settings=(sync_binlog=1 innodb_flush_log_at_trx_commit=1 gtid_strict_mode=1 "binlog_format='ROW'"
+    "rpl_semi_sync_master_timeout=$forever" "rpl_semi_sync_master_wait_point='AFTER_SYNC'" rpl_semi_sync_master_wait_no_slave=1)
+  if has_role primary; then
+    wait=$(<"$run/synchronous")
+    [ "$wait" = 1 ] || return 0
+    settings+=(rpl_semi_sync_master_enabled=1)
   else
-    echo streaming=false
+    settings+=(read_only=1)
+  fi
+
+  for setting in "${settings[@]}"; do tests+=", IF(@@global.$setting, NULL, \"$setting\")"; done
+  changed=$(query "SELECT CONCAT_WS(' ' $tests)")
+  for setting in $changed; do
+    note_weakened "${setting%=*}"
+    query "SET lock_wait_timeout = 2; SET GLOBAL $setting"
+  done
+}
+
+primary_status() {
+  local row gtids timed_out replicas
+  row=$(query "SELECT @@rpl_semi_sync_master_enabled AND variable_value = 'OFF', @@gtid_binlog_pos
+    FROM information_schema.GLOBAL_STATUS WHERE variable_name = 'RPL_SEMI_SYNC_MASTER_STATUS'")
+  read -r timed_out gtids <<<"$row"
+  if [ "$timed_out" = 1 ]; then # commits have stopped waiting, and a longer timeout alone does not change that
+    note_weakened rpl_semi_sync_master_timeout
+    query 'SET GLOBAL rpl_semi_sync_master_enabled = 0; SET GLOBAL rpl_semi_sync_master_enabled = 1'
+  fi
+
+  replicas=$(count_replicas)
+  [ "$replicas" != 0 ] || release_commit
+  report "position=$(number "$gtids")" "replicas=$replicas"
+}
+
+replica_status() {
+  local linked=false
+  read_received
+  if [ ${#link[@]} = 0 ]; then
+    report streaming=false broken=replication-reset
+  elif [[ ${link[Slave_SQL_Running]} = No && ${link[Last_SQL_Errno]} != 0 ]]; then
+    query 'STOP SLAVE IO_THREAD' # the replica must not acknowledge what it cannot apply
+    report streaming=false "broken=sql-error-${link[Last_SQL_Errno]}"
+    read_received
+  elif [[ ${link[Slave_IO_Running]} = No && ${link[Last_IO_Errno]} = "$diverged_or_purged" ]]; then
+    report streaming=false "broken=io-error-$diverged_or_purged"
+  else
+    if streaming; then linked=true; fi
+    read_applied
+    report "position=$applied" "streaming=$linked"
+  fi
+}
+
+status() {
+  restore_settings
+  if has_role primary; then
+    primary_status
+  elif has_role replica; then
+    replica_status
+  elif ! retry 2 settled; then
+    report streaming=false
+  elif ((applied < received)); then
+    report streaming=false broken=transactions-not-applied
+  else
+    report "position=$applied" streaming=false
   fi
 }
 
 ready() {
-  query 'SELECT 1' >/dev/null
-  probe_disk "$(<"$run/configured")"
+  local full='1040|1203|1226' denied='1045|1698|1820|1862|4150|4151'
+  probe_server "ERROR ($full|$denied)|Too many connections" query 'SELECT 1'
+  data=$(<"$run/configured")
+  probe_disk "$data"
 }
 
 responds() { alive && query 'SELECT 1' &>/dev/null; }
@@ -232,23 +325,107 @@ start_temporary() {
   query 'SET GLOBAL rpl_semi_sync_slave_enabled = 0'
 }
 
-# clone DIR loads a dump of the primary. mariadb-backup would have to run on the primary's host.
+# dump ARG... runs mariadb-dump on the primary. Its own status after a lost connection can be 3, which would request a rebuild.
+dump() {
+  on_primary mariadb-dump --single-transaction --hex-blob "$@" ||
+    die "failed to dump the primary. If the error above names an invalid view, fix or drop that view on the primary"
+}
+
+load_copy() { load --max-allowed-packet=1G --init-command='SET sql_log_bin = 0, wait_timeout = 86400'; }
+
+# read_snapshot prints the GTID position of a consistent snapshot of the primary. For each table, it then prints the
+# beginning of an INSERT statement, and the rows. Each value is a flag for NULL and a literal, because the client prints
+# NULL like an empty string. mariadb-dump would round FLOAT values, and would convert text to another character set.
+read_snapshot() {
+  on_primary mariadb -NB --raw --quick --unbuffered --binary-as-hex --skip-reconnect <<'SQL'
+SET sql_mode = '', time_zone = '+00:00', max_statement_time = 0, net_write_timeout = 86400, group_concat_max_len = 1048576,
+  sql_select_limit = 18446744073709551615, sql_big_selects = 1, system_versioning_asof = DEFAULT;
+SET SESSION TRANSACTION ISOLATION LEVEL REPEATABLE READ;
+START TRANSACTION WITH CONSISTENT SNAPSHOT;
+SELECT CONVERT(BINLOG_GTID_POS(SUBSTRING_INDEX(f.variable_value, '/', -1), p.variable_value) USING ascii)
+  FROM information_schema.SESSION_STATUS f, information_schema.SESSION_STATUS p
+  WHERE f.variable_name = 'BINLOG_SNAPSHOT_FILE' AND p.variable_name = 'BINLOG_SNAPSHOT_POSITION';
+DELIMITER //
+FOR t IN (
+  SELECT table_schema db, table_name name, table_type = 'SYSTEM VERSIONED' versioned FROM information_schema.TABLES
+  WHERE table_type IN ('BASE TABLE', 'SYSTEM VERSIONED', 'SEQUENCE')
+    AND BINARY table_schema NOT IN ('mysql', 'sys', 'performance_schema')
+    AND IFNULL(engine, '') NOT IN ('MRG_MyISAM', 'FEDERATED', 'CONNECT', 'OQGRAPH', 'SPIDER', 'SPHINX', 'S3') -- their rows are elsewhere
+) DO
+  SET @db = t.db, @name = t.name, @period = '';
+  SET @table = CONCAT('`', REPLACE(@db, '`', '``'), '`.`', REPLACE(@name, '`', '``'), '`');
+
+  SELECT GROUP_CONCAT(IF(is_copied, quoted, NULL) ORDER BY n), GROUP_CONCAT(IF(is_copied, CONCAT(quoted, ' <=> NULL,', CASE
+      WHEN data_type IN ('float', 'double') THEN CONCAT('CAST(', quoted, ' AS DOUBLE)')
+      WHEN data_type IN ('bit', 'enum', 'set') THEN CONCAT('CAST(', quoted, ' AS UNSIGNED)')
+      WHEN data_type IN ('date', 'time', 'datetime', 'timestamp', 'inet4', 'inet6', 'uuid') THEN CONCAT('CAST(', quoted, ' AS BINARY)')
+      ELSE quoted END), NULL) ORDER BY n), MAX(IF(is_period, data_type, NULL))
+    INTO @columns, @values, @period_type
+    FROM (SELECT ordinal_position n, data_type, CONCAT('`', REPLACE(column_name, '`', '``'), '`') quoted,
+        generation_expression IN ('ROW START', 'ROW END') is_period,
+        is_generated = 'NEVER' OR (generation_expression IN ('ROW START', 'ROW END') AND data_type = 'timestamp') is_copied
+      FROM information_schema.COLUMNS WHERE table_schema = @db AND table_name = @name) c;
+
+  IF t.versioned AND @period_type IS NULL THEN
+    SET @columns = CONCAT(@columns, ',row_start,row_end'), @period_type = 'timestamp';
+    SET @values = CONCAT(@values, ',0,CAST(row_start AS BINARY),0,CAST(row_end AS BINARY)');
+  END IF;
+  IF @period_type = 'timestamp' THEN -- a history by transaction ID is meaningful only on its own server
+    SET @period = ' FOR SYSTEM_TIME ALL';
+  END IF;
+
+  SET character_set_results = utf8mb4;
+  SELECT CONCAT('INSERT INTO ', @table, ' (', @columns, ') VALUES');
+  SET character_set_results = binary; -- makes the client print the stored bytes of all strings in hexadecimal
+  EXECUTE IMMEDIATE CONCAT('SELECT ', @values, ' FROM ', @table, @period);
+END FOR//
+SQL
+}
+
+# insert_statements turns the tables of read_snapshot into statements of about a megabyte.
+insert_statements() {
+  echo "SET sql_mode = 'NO_AUTO_VALUE_ON_ZERO,ALLOW_INVALID_DATES', time_zone = '+00:00', max_statement_time = 0,
+    foreign_key_checks = 0, check_constraint_checks = 0, system_versioning_insert_history = 1;"
+  LC_ALL=C awk -F '\t' -v empty="''" '
+    function finish() { if (size) print ";"; size = 0 }
+    /^INSERT/ { finish(); insert = ""; in_header = 1 }
+    in_header { insert = insert $0 "\n"; in_header = $0 !~ /`(,row_start,row_end)?\) VALUES$/; next } # a name can contain a newline
+    /[^-+.0-9A-FexNUL\t]/ { print "cannot copy a value of an unknown type in: " insert >"/dev/stderr"; exit 1 }
+    {
+      printf "%s(", (size ? "," : insert)
+      for (i = 2; i <= NF; i += 2) printf "%s%s", ($(i - 1) ? "NULL" : $i == "0x" ? empty : $i), (i < NF ? "," : ")\n")
+      size += length($0) + 3
+      if (size > 1000000) finish()
+    }
+    END { finish() }'
+}
+
+# load_snapshot loads the output of read_snapshot. It reads the definitions when the snapshot has begun, and creates the
+# triggers last, so that they do not fire.
+load_snapshot() {
+  local position triggers databases=(--all-databases --ignore-database=mysql --no-data)
+  read -r position
+  has '[-0-9,]*' "$position" || die "the primary did not report the position of its snapshot"
+
+  triggers=$(dump "${databases[@]}" --no-create-db --no-create-info)
+  dump --databases mysql --routines --events --ignore-table-data=mysql.gtid_slave_pos | load_copy
+  dump "${databases[@]}" --routines --events --skip-triggers | load_copy
+  insert_statements | load_copy
+  load_copy <<<"$triggers"
+  query "RESET MASTER; SET GLOBAL gtid_slave_pos = '$position'; SET GLOBAL gtid_binlog_state = '$position'"
+}
+
+# clone DIR copies the primary through SQL. mariadb-backup would have to run on the primary's host.
 clone() {
   mariadb-install-db --no-defaults "--datadir=$1" --skip-test-db --skip-name-resolve "${layout[@]}" >/dev/null
-  start_temporary "$1" --innodb-flush-log-at-trx-commit=0
-  {
-    connect mariadb-dump --protocol=tcp "--host=$SUP_PRIMARY_IP" "--port=$SUP_PRIMARY_PORT" --user=$account --max-allowed-packet=1G \
-      --all-databases --single-transaction --routines --events --hex-blob --gtid --master-data=1 --ignore-table-data=mysql.gtid_slave_pos ||
-      die "failed to dump the primary" # its status after a lost connection can be 3, which would request a rebuild
-    echo 'RESET MASTER; SET @position = @@gtid_slave_pos; SET GLOBAL gtid_binlog_state = @position;'
-  } | load --max-allowed-packet=1G --init-command='SET sql_log_bin = 0'
+  start_temporary "$1" --innodb-flush-log-at-trx-commit=0 --secure-timestamp=NO
+  read_snapshot | load_snapshot
   finish TERM
 }
 
 # accepted TARGET DEADLINE succeeds when the primary has accepted this member's position, and the member has caught up or
 # has replicated without an error until the deadline.
 accepted() {
-  local diverged_or_purged=1236
   read_link
   [ "${link[Last_IO_Errno]}" != $diverged_or_purged ] || rebuild "it has transactions that the primary lacks, or needs binary logs that the primary has purged"
   [ "${link[Last_SQL_Errno]}" = 0 ] || rebuild "a transaction of the primary failed with error ${link[Last_SQL_Errno]}"
@@ -257,7 +434,7 @@ accepted() {
 }
 
 rejoin() {
-  local row id target page files lower
+  local row id own_id target page files lower
   row=$(query_primary "SELECT CONCAT_WS('|', id, @@gtid_binlog_pos, @@innodb_page_size, @@innodb_data_file_path, @@lower_case_table_names)
     FROM mysql.supd_database")
   IFS='|' read -r id target page files lower <<<"$row"
@@ -270,7 +447,8 @@ rejoin() {
   # After a crash, these options roll back the transactions that were still waiting for a replica. They can also roll back
   # the last acknowledged one, so they are safe only here, where the primary has it.
   start_temporary "$data" --init-rpl-role=SLAVE --rpl-semi-sync-slave-enabled
-  [ "$(query 'SELECT id FROM mysql.supd_database')" = "$id" ] || rebuild "it is not a copy of the primary's database"
+  own_id=$(query 'SELECT id FROM mysql.supd_database')
+  [ "$own_id" = "$id" ] || rebuild "it is not a copy of the primary's database"
   query 'RESET SLAVE ALL; SET @position = @@gtid_binlog_pos; SET GLOBAL gtid_slave_pos = @position'
   change_primary
   await 60 "the primary to accept this replica" accepted "$target" $((SECONDS + 5))

@@ -10,13 +10,44 @@ query() {
   REDISCLI_AUTH=$REPLICATION_PASSWORD "$(system redis-cli)" -e --no-auth-warning -h "$self" -p "$SUP_PORT_REDIS" --user $account "$@"
 }
 
-# read_info fills the array info with the fields of INFO. It fails while the server loads data, when the offset means nothing.
+# read_info fills the array info with the fields of INFO.
 declare -A info
 read_info() {
   local rows name value
-  rows=$(query INFO replication persistence)
+  rows=$(query INFO replication persistence 2>&1) || die "cannot read the server's status: $rows"
+  info=()
   while IFS=$':\r' read -r name value; do [ -z "$name" ] || info[$name]=${value%$'\r'}; done <<<"$rows"
-  [ "${info[loading]}" = 0 ] || die "the server is loading its data"
+  [ -n "${info[loading]}" ] || die "cannot read the server's status: $rows"
+}
+
+loading() { [ "${info[loading]}" != 0 ]; }
+
+# After a full synchronization, and after appendonly was off, the append-only file is outdated until a rewrite succeeds.
+# During such a rewrite, and no other, Redis appends to this file.
+first_rewrite=temp-appendonly.aof.incr
+
+# saved succeeds if a restart would bring back the server's data. It must follow read_info.
+saved() {
+  local log
+  read -r log <"$run/log" || die "cannot read $run/log"
+  [[ ${info[aof_enabled]} = 1 && ${info[aof_rewrite_scheduled]} = 0 && ! -e $log/$first_rewrite ]]
+}
+
+# A primary whose replicas have newer data than its disk keeps a copy of the manifest under this name. A successful
+# rewrite changes the manifest.
+outdated=supd-outdated
+
+# check_outdated DIR exits if the server would overwrite its replicas with the outdated append-only file in DIR.
+check_outdated() {
+  local noted current
+  [ -e "$1/$outdated" ] || return 0
+  noted=$(<"$1/$outdated")
+  current=$(<"$1/appendonly.aof.manifest")
+  if [ "$noted" = "$current" ] && { has_role primary || [ ! -e "$run/rejoined" ]; }; then
+    die "the server stopped before it had saved its data, so a replica must take over. For details, run: supctl explain $SUP_SET." \
+      "To start from the outdated data instead, remove ${1##*/}/$outdated from the member's volume"
+  fi
+  rm "$1/$outdated"
 }
 
 # save_role ROLE DIRECTIVE... writes the settings with which a restart in place resumes a role.
@@ -50,6 +81,10 @@ before_load() {
       may_create "$data"
     fi
   fi
+
+  check_outdated "$log"
+  rm -f "$log/$first_rewrite"
+  echo "$log" >"$run/log"
   echo "$data" >"$run/configured"
 }
 
@@ -69,9 +104,19 @@ before_server() {
 # rejoin leaves the copy to Redis, which replaces the data when the member follows the primary.
 rejoin() { touch "$run/rejoined"; }
 
+# connect_to_primary points the server to the primary that follow has recorded. It must follow read_info.
+connect_to_primary() {
+  local ip port
+  read -r _ ip port <"$run/role.conf"
+  [ "${info[master_host]}:${info[master_port]}" != "$ip:$port" ] || return 0
+  query REPLICAOF "$ip" "$port" >/dev/null
+  read_info
+}
+
 follow() {
   save_role replica "replicaof $SUP_PRIMARY_IP $SUP_PRIMARY_PORT"
-  query REPLICAOF "$SUP_PRIMARY_IP" "$SUP_PRIMARY_PORT" >/dev/null
+  read_info
+  loading || connect_to_primary # otherwise Redis refuses the command, and status runs it later
 }
 
 detach() {
@@ -87,15 +132,81 @@ promote() {
   query REPLICAOF NO ONE >/dev/null
 }
 
-status() {
-  local name replicas=0 linked=false
-  read_info
+# restore SETTING VALUE... undoes a user's CONFIG SET.
+restore() {
+  note_weakened "$1"
+  query CONFIG SET "$@" >/dev/null
+}
+
+primary_status() {
+  local name log required replicas=0 words
+  read -r log <"$run/log"
+  read -r _ required <"$run/role.conf"
   for name in "${!info[@]}"; do [[ $name != slave[0-9]* || ${info[$name]} != *state=online* ]] || replicas=$((replicas + 1)); done
+  words="position=${info[master_repl_offset]} history=${info[master_replid]} replicas=$replicas"
+
+  if [ "$required" = 0 ] || saved; then
+    [ ! -e "$log/$outdated" ] || rm "$log/$outdated"
+  else
+    save "$log/$outdated" <"$log/appendonly.aof.manifest"
+    sync "$log"
+  fi
+
+  if [ "$required" != 0 ]; then
+    [ "${info[aof_enabled]}" = 1 ] || restore appendonly yes
+    [ -n "${info[min_slaves_good_slaves]}" ] || restore min-replicas-to-write "$required" min-replicas-max-lag 5
+  fi
+
+  # A weakened setting briefly prevents a failover, so its report waits while only a failover could save the data.
+  if [ -e "$log/$outdated" ]; then echo "$words"; else report "$words"; fi
+}
+
+# A replica has no position until it has saved its data, so it neither protects the primary nor wins an election.
+replica_status() {
+  local linked=false
+  if [ "${info[role]}" = master ]; then
+    report streaming=false broken=promoted
+    return
+  fi
+
+  connect_to_primary
+  [ "${info[slave_read_only]}" = 1 ] || restore replica-read-only yes
   [ "${info[master_link_status]}" != up ] || linked=true
-  echo "position=${info[master_repl_offset]} history=${info[master_replid]} replicas=$replicas streaming=$linked"
+
+  if [ "${info[master_sync_in_progress]}" = 1 ]; then
+    report streaming=false syncing=copying
+  elif saved; then
+    report "position=${info[master_repl_offset]}" "history=${info[master_replid]}" "streaming=$linked"
+  else
+    [ "${info[aof_enabled]}" = 1 ] || restore appendonly yes
+    if [[ ${info[aof_last_bgrewrite_status]} = ok || ${info[aof_rewrite_in_progress]} = 1 ]]; then
+      report streaming=false syncing=saving
+    else
+      die "the server cannot write its append-only file. For the reason, run: supctl logs $SUP_MEMBER"
+    fi
+  fi
+}
+
+status() {
+  read_info
+  if has_role primary; then
+    ! loading || die "the server is loading its data"
+    primary_status
+  elif loading; then
+    report streaming=false syncing=loading
+  else
+    replica_status
+  fi
+}
+
+check_loaded() {
+  read_info
+  ! loading || die "the server is loading its data"
 }
 
 ready() {
-  read_info
-  probe_disk "$(<"$run/configured")"
+  local data
+  data=$(<"$run/configured")
+  probe_server 'max number of clients|WRONGPASS|NOAUTH|NOPERM' check_loaded
+  probe_disk "$data"
 }

@@ -6,16 +6,44 @@ account=supd_replication
 
 # save FILE replaces a file with standard input. Only the member's user can read it.
 save() {
-  (umask 077 && cat >"$1.$$")
-  sync "$1.$$"
-  mv "$1.$$" "$1"
+  (umask 077 && cat >"$1.$$" && sync "$1.$$" && mv "$1.$$" "$1") || die "cannot write $1"
 }
 
-# role prints detached, replica or primary.
-role() { if [ -e "$run/role" ]; then echo "$(<"$run/role")"; else echo detached; fi; }
+# has_role ROLE succeeds if the member has that role: detached, replica or primary. Bash ignores errexit in conditions, so
+# this predicate, like all others, exits explicitly if it cannot find the answer.
+has_role() {
+  local role=detached
+  [ ! -e "$run/role" ] || read -r role <"$run/role" || die "cannot read the member's role from $run/role"
+  [ "$role" = "$1" ]
+}
+
 set_role() { save "$run/role" <<<"$1"; }
 
 synchronous() { [ "$SUP_SYNC" = true ]; }
+
+# note_weakened SETTING precedes the repair of a setting that a guarantee depends on. The next report names the setting.
+note_weakened() {
+  say "restoring $1, which failover depends on"
+  save "$run/weakened" <<<"$1"
+}
+
+# report WORD... prints the output of the status command.
+report() {
+  local setting
+  if [ -e "$run/weakened" ]; then
+    read -r setting <"$run/weakened"
+    set -- "$@" "weakened=$setting"
+    rm "$run/weakened"
+  fi
+  echo "$*"
+}
+
+# probe_server REFUSAL COMMAND... runs a client. An error that matches the regular expression counts as success, because a
+# server that refuses a new session still serves its other sessions. The status command reports the refusal.
+probe_server() {
+  local output
+  output=$("${@:2}" 2>&1) || [[ $output =~ $1 ]] || die "$output"
+}
 
 # retry SECONDS COMMAND... repeats a command until it succeeds. Bash ignores errexit inside that command.
 retry() {
@@ -70,10 +98,10 @@ need_password() {
   [[ -n $REPLICATION_PASSWORD && $REPLICATION_PASSWORD != *[$'\r\n']* ]] || die "REPLICATION_PASSWORD must be one line of text"
 }
 
-# replication COMMAND runs one of the five commands, or the readiness probe.
+# replication COMMAND ARG... runs one of the five commands, the readiness probe, or one of the server's callbacks.
 replication() {
-  has 'rejoin|follow|detach|promote|status|ready' "$1" || die "unknown replication command: $1"
+  has "rejoin|follow|detach|promote|status|ready${callbacks:+|$callbacks}" "$1" || die "unknown replication command: $1"
   need_password
   prepare "$@"
-  "$1"
+  "$@"
 }

@@ -1,5 +1,6 @@
 #!/bin/bash
-# replication.sh IMAGE PORT NETWORK takes supd's place for three members of a built-in Program, on the addresses NETWORK.1
+# harness.sh IMAGE PORT NETWORK runs scenario.sh.
+# It takes supd's place for three members of a built-in Program, on the addresses NETWORK.1
 # to NETWORK.3. It runs as an ordinary user, in a directory whose subdirectory bin holds the Program's scripts. Each member
 # gets a copy of them in which the image's paths lead into the member's own directory.
 set -euo pipefail
@@ -18,6 +19,7 @@ cleanup() {
   [ $status = 0 ] || tail -n 30 "$top"/*/log
 }
 trap cleanup EXIT
+trap 'echo "FAIL: line $LINENO: $BASH_COMMAND" >&2' ERR
 trap 'exit 143' TERM INT
 
 eventually() {
@@ -74,9 +76,14 @@ signal() {
   kill -STOP "${pids[$2]}"
   kill "-$1" $(pgrep -P "${pids[$2]}") "${pids[$2]}" || true # a child may just have exited
 }
+exited() { ! ps -L -o stat= -p "$1" | grep -v Z; }
 crash() {
+  local child children
+  kill -STOP "${pids[$1]}" 2>/dev/null || true
+  children=$(pgrep -P "${pids[$1]}") || true
   signal KILL "$1" 2>/dev/null || true
   wait "${pids[$1]}" 2>/dev/null || true
+  for child in $children; do eventually exited "$child"; done # they hold the port and the locks
   unset "pids[$1]"
 }
 stop() {
@@ -145,165 +152,37 @@ refuses() { ! limit=1 insert "$1" 999 2>/dev/null || fail "member $1 acknowledge
 holds() { diff <(seq $acknowledged) <(numbers "$1"); }
 complete() { for n; do eventually holds "$n"; done; }
 
-step "only the first member creates a database, and it starts read-only"
-prepare 1
-! (become 1 timeout 60 docker-entrypoint.sh "${options[@]//MEMBER/$top/1}") &>"$top/1/log" && grep -q 'contains no database' "$top/1/log" ||
-  fail "member 1 did not refuse to create a database"
-prepare 0
-initialize=true launch 0
-eventually run 0 status
-! create 0 2>/dev/null || fail "a member that was not promoted accepts writes"
-promote 0
-create 0
-write
+fails() { ! "$@"; }
+prints() { [ "$("${@:2}")" = "$1" ]; }
+lacks() { run "$1" status >"$top/status" && ! grep -w "$2" "$top/status"; }
+as_root() { timeout 120 mariadb --no-defaults --default-character-set=utf8mb4 -S "$top/$1/run/mysqld/mysqld.sock" -u root -proot -NBe "$2" app; }
 
-step "replicas copy the primary"
-join 1
-write
-join 2
-sync=true
-promote 0
-eventually reports 0 replicas=2
-write
-complete 1 2
-refuses 1
-
-step "a restart in place keeps the roles"
-crash 0
-launch 0
-write
-crash 2
-launch 2
-write
-complete 1 2
-
-step "replicas detach from a frozen primary, and then it acknowledges nothing"
-run 2 detach
-write
-complete 1
-signal STOP 0
-eventually reports 1 streaming=false
-run 1 detach
-run 1 detach
-signal CONT 0
-(($(position 1) > $(position 2))) || fail "member 1 has more data than member 2, but no higher position"
-crash 2
-launch 2
-eventually run 2 status
-eventually reports 0 replicas=0
-refuses 0
-reports 2 streaming=false >/dev/null || fail "a restart in place has undone detach"
-
-step "failover, and the old primary loses only what it did not acknowledge"
-crash 0
-promote 1
-follow 2
-write
-join 0
-complete 0 1 2
-
-step "switchover, and the old primary keeps its data"
-stop 1
-run 0 detach
-run 2 detach
-[ "$(position 0)" = "$(position 2)" ] || fail "the replicas have different positions after a clean shutdown"
-promote 0
-follow 2
-write
-join 1
-complete 0 1 2
-
-step "a replica crashes, the primary crashes immediately after a commit, and both return with it"
-crash 1
-write
-[ "$image" != redis ] || complete 2
-crash 0
-run 2 detach
-eventually reports 2 position
-promote 2
-join 0
-join 1
-write
-complete 0 1 2
-
-step "after a power failure, the last primary is promoted again"
-for n in 0 1 2; do crash $n; done
-[ "$image" != postgres ] || arguments=(-c max_connections=50) # a standby refuses a lower value than its primary had
-for n in 0 2; do
-  prepare $n
-  launch $n
-done
-eventually run 2 status
-refuses 2
-promote 2
-follow 0
-write
-complete 0 2
-
-if [ "$image" = mariadb ]; then
-  step "a commit that the only replica has received during rejoin does not block the primary permanently"
-  stop 0
-  ! limit=1 insert 2 $((acknowledged + 1)) || fail "a commit did not wait for a replica"
-  acknowledged=$((acknowledged + 1))
-  join 0
-  kills_server() { run 2 status 2>&1 | grep 'killed the server' || [ "${PIPESTATUS[1]}" = 0 ]; }
-  eventually kills_server
-  wait "${pids[2]}" || true
-  launch 2
-  write
-  complete 0 2
-fi
-
-step "a frozen replica stops counting, and turning synchronous commit off releases the waiting commit"
-sync=false
-promote 2
-sync=true
-promote 2
-signal STOP 0
-if [ "$image" != redis ]; then # which refuses writes instead of waiting
-  insert 2 $((acknowledged + 1)) &
-  waiting=$!
-  acknowledged=$((acknowledged + 1))
-fi
-eventually reports 2 replicas=0
-[ "$image" = redis ] || kill -0 $waiting || fail "a commit did not wait for the frozen replica"
-crash 0
-sync=false
-promote 2
-[ "$image" = redis ] || wait $waiting
-write
-complete 2
-
-case $image in
-postgres)
-  [ "$(client 2 'SHOW max_connections')" = 50 ] || fail "max_connections was not lowered"
-  step "a replica is rebuilt after an interrupted rewind, or if the primary has removed its WAL"
-  chmod +t 0/var/lib/postgresql/data/global
-  needs_rebuild 0 interrupted
-  client 2 'ALTER SYSTEM SET wal_keep_size = 0'
-  client 2 'SELECT pg_reload_conf()' >/dev/null
-  for n in 1 2 3; do client 2 'SELECT pg_switch_wal(); CHECKPOINT' >/dev/null; done
-  needs_rebuild 1 'no longer has the WAL'
-  ;;
-mariadb)
-  step "a member with a transaction that the primary lacks is rebuilt"
+# start_set creates the database on member 0.
+start_set() {
   prepare 0
-  launch 0
-  eventually run 0 ready
-  mariadb --no-defaults -S 0/run/mysqld/mysqld.sock -u root -proot -e 'INSERT INTO app.t VALUES (999)'
-  stop 0
-  needs_rebuild 0 'transactions that the primary lacks'
-  ;;
-redis)
-  step "a server that has only a snapshot starts with its data"
-  client 2 SAVE >/dev/null
-  stop 2
-  rm -r 2/data/appendonlydir
-  touch 2/data/temp-rewriteaof-bg-1.aof # as after a crash
-  prepare 2
-  launch 2
-  complete 2
-  ;;
-esac
+  initialize=true launch 0
+  promote 0
+  create 0
+  write
+}
+
+# protect N adds a replica, and turns synchronous commit on.
+protect() {
+  join "$1"
+  sync=true
+  promote $primary
+  write
+  complete "$1"
+}
+
+# start_primary N starts a stopped member, and promotes it.
+start_primary() {
+  prepare "$1"
+  launch "$1"
+  promote "$1"
+}
+
+# shellcheck source=/dev/null
+. ./scenario.sh
 ! grep -F secret "$top"/*/log || fail "a log contains the replication password"
 step done

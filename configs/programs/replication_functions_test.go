@@ -1,0 +1,63 @@
+package programs_test
+
+import (
+	"os/exec"
+	"strings"
+	"testing"
+)
+
+// callReplication runs bash code after the replication scripts of a database, without a server.
+func callReplication(t *testing.T, database, code string) (string, error) {
+	t.Helper()
+	const load = `. scripts/common.sh; run=$PGDATA; . "scripts/$0.sh"; . scripts/replication.sh; . "scripts/$0-replication.sh"; `
+	cmd := exec.CommandContext(t.Context(), "bash", "-c", load+code, database)
+	cmd.Env = []string{"PATH=/usr/bin:/bin", "PGDATA=" + t.TempDir()}
+	out, err := cmd.CombinedOutput()
+	return strings.TrimSpace(string(out)), err
+}
+
+func TestPostgresRejoinAction(t *testing.T) {
+	t.Parallel()
+	// Timeline 2 ended at 0x500. The primary does not descend from timeline 3.
+	const primary = `primary_timeline=4 primary_start=0x200 primary_end=0x900 primary_history=$'1\t0/100\treason\n\n2\t0/500\treason' former_role=replica `
+	for _, c := range []struct{ name, member, want string }{
+		{"replica behind the primary", "timeline=4 end=0x800", "keep"},
+		{"replica level with the primary", "timeline=4 end=0x900", "keep"},
+		{"replica ahead of the primary", "timeline=4 end=0x901", "rebuild it has changes"},
+		{"former primary on the current timeline", "timeline=4 end=0x800 former_role=primary", "rebuild it has changes"},
+		{"former primary that ends at the fork", "timeline=2 end=0x500 former_role=primary", "keep"},
+		{"former primary past the fork", "timeline=2 end=0x501 former_role=primary", "rewind"},
+		{"replica past the fork", "timeline=2 end=0x1000", "rewind"},
+		{"fork above 4 GiB", "timeline=2 end=0x1000 primary_history='2 1/0'", "keep"},
+		{"abandoned timeline", "timeline=3 end=0x600", "rebuild the primary does not descend"},
+		{"later timeline", "timeline=5 end=0x600", "rebuild the primary does not descend"},
+		{"same number with another history", "timeline=2 end=0x400 own_history=a shared_history=b", "rebuild its timeline 2 differs"},
+		{"history that the primary lacks", "timeline=2 end=0x400 own_history=a", "keep"},
+		{"end at the oldest WAL", "timeline=2 end=0x200", "keep"},
+		{"end before the oldest WAL", "timeline=2 end=0x1ff", "rebuild the primary no longer has"},
+		{"fork before the oldest WAL", "timeline=1 end=0x300", "rebuild the primary no longer has"},
+	} {
+		got, err := callReplication(t, "postgres", primary+c.member+"; rejoin_action")
+		if err != nil || !strings.HasPrefix(got, c.want) {
+			t.Errorf("%s: got %q and error %v, want %q", c.name, got, err, c.want)
+		}
+	}
+}
+
+func TestReplicationPredicatesExitWhenTheyCannotAnswer(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct{ name, database, setup, predicate string }{
+		{"pg_controldata fails", "postgres", `dir=$run`, "was_primary"},
+		{"pg_controldata prints nothing", "postgres", `dir=$run; ln -s /bin/true "$dir/pg_controldata"`, "was_primary"},
+		{"the role is unreadable", "postgres", `mkdir "$run/role"`, "has_role primary"},
+		{"a file cannot be written", "postgres", `run=$run/missing`, "set_role primary"},
+		{"the link is unknown", "mariadb", `query() { false; }`, "settled"},
+		{"the applied position is unknown", "mariadb", `query() { [[ $1 = SHOW* ]]; }`, "settled"},
+		{"INFO prints an error", "redis", `query() { echo ERR; }`, "check_loaded"},
+	} {
+		got, err := callReplication(t, c.database, c.setup+"; if "+c.predicate+"; then echo yes; else echo no; fi")
+		if err == nil || !strings.Contains(got, ": cannot ") {
+			t.Errorf("%s: got %q and error %v, want an exit with the reason", c.name, got, err)
+		}
+	}
+}
