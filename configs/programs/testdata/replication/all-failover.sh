@@ -3,8 +3,8 @@
 
 step "only the first member creates a database, and it starts read-only"
 prepare 1
-! (become 1 timeout 60 docker-entrypoint.sh "${options[@]//MEMBER/$top/1}") &>"$top/1/log" && grep -q 'contains no database' "$top/1/log" ||
-  fail "member 1 did not refuse to create a database"
+! (become 1 timeout 60 docker-entrypoint.sh "${options[@]//MEMBER/$top/1}") &>"$top/1/log" || fail "member 1 started without a database"
+grep -q 'contains no database' "$top/1/log" || fail "member 1 did not refuse to create a database"
 prepare 0
 initialize=true launch 0
 eventually run 0 status
@@ -123,11 +123,11 @@ if [ "$image" != redis ]; then # which refuses writes instead of waiting
   acknowledged=$((acknowledged + 1))
 fi
 eventually reports 2 replicas=0
-[ "$image" = redis ] || kill -0 $waiting || fail "a commit did not wait for the frozen replica"
+[ "$image" = redis ] || kill -0 "$waiting" || fail "a commit did not wait for the frozen replica"
 crash 0
 sync=false
 promote 2
-[ "$image" = redis ] || wait $waiting
+[ "$image" = redis ] || wait "$waiting"
 write
 complete 2
 

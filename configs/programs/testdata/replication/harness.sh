@@ -116,7 +116,8 @@ needs_rebuild() {
   local status=0
   prepare "$1"
   quietly "$1" rejoin || status=$?
-  [ $status = 3 ] && grep -q "cannot reuse .*$2" "$top/$1/log" || fail "rejoin of member $1 exited with status $status, want 3 and: $2"
+  [ $status = 3 ] || fail "rejoin of member $1 exited with status $status, want 3"
+  grep -q "cannot reuse .*$2" "$top/$1/log" || fail "rejoin of member $1 did not give the reason: $2"
 }
 
 # Each database provides client N STATEMENT, insert N NUMBER and numbers N.
@@ -137,6 +138,7 @@ postgres | mariadb)
   ;;
 redis)
   options=(--requirepass app --appendfsync always) stop_signal=TERM
+  # shellcheck disable=SC2086 # the statement is split into words
   client() { REDISCLI_AUTH=app timeout "${limit:-60}" redis-cli -e -h "$(ip "$1")" -p "$port" $2; }
   create() { client "$1" 'SET created yes' >/dev/null; }
   insert() { client "$1" "ZADD t $2 $2" >/dev/null; }
@@ -145,11 +147,11 @@ redis)
 esac
 
 write() {
-  eventually insert $primary $((acknowledged + 1))
+  eventually insert "$primary" $((acknowledged + 1))
   acknowledged=$((acknowledged + 1))
 }
 refuses() { ! limit=1 insert "$1" 999 2>/dev/null || fail "member $1 acknowledged a write"; }
-holds() { diff <(seq $acknowledged) <(numbers "$1"); }
+holds() { diff <(seq "$acknowledged") <(numbers "$1"); }
 complete() { for n; do eventually holds "$n"; done; }
 
 fails() { ! "$@"; }
@@ -170,7 +172,7 @@ start_set() {
 protect() {
   join "$1"
   sync=true
-  promote $primary
+  promote "$primary"
   write
   complete "$1"
 }
@@ -185,4 +187,4 @@ start_primary() {
 # shellcheck source=/dev/null
 . ./scenario.sh
 ! grep -F secret "$top"/*/log || fail "a log contains the replication password"
-step done
+step "done"
