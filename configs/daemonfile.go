@@ -6,11 +6,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"path/filepath"
 	"reflect"
-	"regexp"
-	"sort"
-	"strconv"
+	"slices"
 	"strings"
 
 	"github.com/hashicorp/hcl/v2/hclparse"
@@ -56,7 +55,7 @@ func decodeYAMLMap(b []byte, into *map[string]any) (more bool, _ error) {
 	if err := dec.Decode(into); errors.Is(err, io.EOF) { // only comments
 		return false, nil
 	} else if err != nil {
-		return false, withYAMLCause(err, b)
+		return false, filetext.WithYAMLCause(err, b)
 	}
 	for {
 		var next any
@@ -64,20 +63,6 @@ func decodeYAMLMap(b []byte, into *map[string]any) (more bool, _ error) {
 			return !errors.Is(err, io.EOF), nil
 		}
 	}
-}
-
-var yamlLine = regexp.MustCompile(`\bline (\d+):`)
-
-// withYAMLCause replaces the parser's error if its line shows a common mistake.
-func withYAMLCause(err error, src []byte) error {
-	line := 1 // the parser omits the number of the first line
-	if m := yamlLine.FindStringSubmatch(err.Error()); m != nil {
-		line, _ = strconv.Atoi(m[1]) // the parser printed it from an int
-	}
-	if c, ok := filetext.FindCause(src, line, filetext.YAMLCauses); ok && !json.Valid(src) {
-		return fmt.Errorf("line %d: %s", c.Line, c.Message)
-	}
-	return err
 }
 
 // decodeHCLMap reads attributes. Blocks are not allowed.
@@ -127,14 +112,19 @@ func flattenLabels(raw map[string]any) error {
 		return nil
 	}
 	list := []string{}
-	for k, v := range obj {
-		s, ok := v.(string)
-		if !ok {
-			return fmt.Errorf("labels: the value of %s must be a string. Put %v in quotes", k, v)
+	for _, key := range slices.Sorted(maps.Keys(obj)) {
+		switch value := obj[key].(type) {
+		case string:
+			list = append(list, key+"="+value)
+		case nil:
+			return fmt.Errorf(`labels: %s has no value. Add a value in quotes, or write "" for an empty one`, key)
+		case []any, map[string]any, map[any]any:
+			return fmt.Errorf("labels: the value of %s must be a single string, not a list or an object", key)
+		default: // the decoded value may differ from its text, as with 1.10 or a date
+			return fmt.Errorf("labels: the value of %s must be a string. Put the value in quotes", key)
 		}
-		list = append(list, k+"="+s)
 	}
-	sort.Strings(list)
+	slices.Sort(list)
 	raw["labels"] = list
 	return nil
 }

@@ -11,6 +11,8 @@ import (
 	"reflect"
 	"slices"
 	"strings"
+
+	"supd/supervisor/sys/filetext"
 )
 
 // DefaultDropInDir holds the files that override DefaultDaemonFile.
@@ -96,7 +98,7 @@ func (s DaemonSources) files() (files []daemonFile, err error) {
 	for _, path := range paths {
 		text, pending := s.Pending[path]
 		if !pending {
-			if text, err = os.ReadFile(path); err != nil {
+			if text, err = filetext.Read(path); err != nil {
 				return nil, fmt.Errorf("cannot read the configuration: %w", err)
 			}
 		}

@@ -19,6 +19,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"supd/supervisor/sys/durable"
+	"supd/supervisor/sys/filetext"
 	"supd/supervisor/sys/retry"
 )
 
@@ -79,14 +80,15 @@ func (c Context) Resolve(configPath string) Context {
 func Load(path string) (*Config, error) {
 	c := &Config{}
 	if _, err := os.Stat(path); err == nil {
-		text, err := os.ReadFile(path)
+		text, err := filetext.Read(path)
 		if err != nil {
 			return nil, fmt.Errorf("cannot read the contexts: %w", err)
 		}
+		text = filetext.PlainYAML(text)
 		dec := yaml.NewDecoder(bytes.NewReader(text))
 		dec.KnownFields(true)
 		if err := dec.Decode(c); err != nil && !errors.Is(err, io.EOF) {
-			return nil, fmt.Errorf("cannot read the contexts in %s: %w. Fix or remove the file", path, err)
+			return nil, fmt.Errorf("cannot read the contexts in %s: %w. Fix or remove the file", path, filetext.WithYAMLCause(err, text))
 		}
 	}
 	if c.Contexts == nil {

@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
+	"strings"
 	"sync"
 	"testing"
 )
@@ -70,5 +71,24 @@ func TestUpdateKeepsLinksAndBrokenFiles(t *testing.T) {
 	}
 	if text, err := os.ReadFile(broken); err != nil || string(text) != typo {
 		t.Errorf("the broken file is now %q, %v", text, err)
+	}
+}
+
+func TestLoadExplainsCommonMistakes(t *testing.T) {
+	t.Parallel()
+	path := filepath.Join(t.TempDir(), "config.yaml")
+	for want, text := range map[string]string{
+		"line 2: found a tab character":       "contexts:\n\tprod: {}\n",
+		"line 1: found a non-breaking space":  "current_context:\u00a0prod\n",
+		"line 2: found a non-breaking space":  "contexts:\n\u00a0\u00a0prod: {}\n",
+		"line 1: found a Markdown code fence": "```yaml\ncontexts: {}\n```\n",
+		"larger than the limit of 1 MiB":      strings.Repeat("#", 2<<20),
+	} {
+		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := Load(path); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("got %v, want %q", err, want)
+		}
 	}
 }

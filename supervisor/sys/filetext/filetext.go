@@ -3,7 +3,13 @@ package filetext
 
 import (
 	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"os"
 	"regexp"
+	"strconv"
 )
 
 // A Cause is a common mistake that is hard to see in an editor and that a parser's message does not explain.
@@ -52,6 +58,40 @@ func FindCause(src []byte, reported int, causes []Cause) (_ Found, ok bool) {
 		}
 	}
 	return Found{}, false
+}
+
+var yamlLine = regexp.MustCompile(`\bline (\d+):`)
+
+// WithYAMLCause replaces the YAML parser's error if its line shows a common mistake.
+func WithYAMLCause(err error, src []byte) error {
+	line := 1 // the parser omits the number of the first line
+	if m := yamlLine.FindStringSubmatch(err.Error()); m != nil {
+		line, _ = strconv.Atoi(m[1]) // the parser printed it from an int
+	}
+	if c, ok := FindCause(src, line, YAMLCauses); ok && !json.Valid(src) {
+		return fmt.Errorf("line %d: %s", c.Line, c.Message)
+	}
+	return err
+}
+
+// MaxBytes is the size limit of a configuration file.
+const MaxBytes = 1 << 20
+
+// Read returns the content of a configuration file, unless it exceeds MaxBytes.
+func Read(path string) ([]byte, error) {
+	file, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	text, err := io.ReadAll(io.LimitReader(file, MaxBytes+1))
+	if err := errors.Join(err, file.Close()); err != nil {
+		return nil, err
+	}
+
+	if len(text) > MaxBytes {
+		return nil, fmt.Errorf("%s is larger than the limit of %d MiB. Check that it is a configuration file", path, MaxBytes>>20)
+	}
+	return text, nil
 }
 
 var versionDirective = regexp.MustCompile(`^%YAML[ \t]+1\.[12]([ \t]+#.*)?\s*$`)
