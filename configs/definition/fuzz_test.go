@@ -112,7 +112,7 @@ func FuzzTemplateEscape(f *testing.F) {
 // renders to.
 func TestKubeStringsKeepTheirMeaning(t *testing.T) {
 	t.Parallel()
-	known := vars{"A": {kind: plainVar}, "B.C": {kind: plainVar}, "S": {kind: secretVar}, "L": {literalVar, "${l}$"}}
+	known := vars{"A": {kind: plainVar}, "B.C": {kind: plainVar}, "S": {kind: secretVar}, "L": {kind: literalVar, text: "${l}$"}}
 	for in, want := range map[string]string{
 		"plain":             "plain",
 		"$(A)":              "${env.A}",

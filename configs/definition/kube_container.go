@@ -68,9 +68,9 @@ func (w *workload) exec(f *kubeFields, out *node) vars {
 		out.set("env", at.list(env...))
 	}
 	command, args := f.take("command"), f.take("args")
-	w.allowInArgs(command, args, env, all)
-	out.set("command", w.expand(command, all))
-	out.set("args", w.expand(args, all))
+	forArgs := w.allowInArgs(command, args, env, all)
+	out.set("command", w.expand(command, forArgs))
+	out.set("args", w.expand(args, forArgs))
 	out.set("workingDir", literal(f.take("workingDir")))
 	var mounts []*node
 	for _, m := range f.items("volumeMounts") {
@@ -284,6 +284,18 @@ func literal(n *node) *node {
 func expandVars(n *node, known vars) (text, secret string) {
 	const longestName = 1024
 	var b, lit strings.Builder
+	// flush writes the pending text. Its final dollar signs get their own interpolation, so that they neither escape a
+	// following interpolation nor begin a reference to a secret.
+	flush := func() {
+		plain := strings.TrimRight(lit.String(), "$")
+		dollars := lit.String()[len(plain):]
+		lit.Reset()
+		b.WriteString(spec.EscapeTemplate(plain))
+		if dollars != "" {
+			b.WriteString(`${"` + dollars + `"}`)
+		}
+	}
+
 	s := n.text
 	for i := 0; i < len(s); i++ {
 		if s[i] != '$' || i+1 == len(s) {
@@ -293,6 +305,11 @@ func expandVars(n *node, known vars) (text, secret string) {
 		if s[i+1] == '$' {
 			lit.WriteByte('$')
 			i++
+			if rest, opens := strings.CutPrefix(s[i+1:min(len(s), i+longestName)], "("); opens {
+				if name, _, closes := strings.Cut(rest, ")"); closes && known[name].inArgs {
+					flush()
+				}
+			}
 			continue
 		}
 		if end := strings.IndexByte(s[i:min(len(s), i+longestName)], ')'); s[i+1] == '(' && end > 0 && known[s[i+2:i+end]].kind != unknownVar {
@@ -309,13 +326,7 @@ func expandVars(n *node, known vars) (text, secret string) {
 				i += end
 				continue
 			}
-			plain := strings.TrimRight(lit.String(), "$")
-			dollars := lit.String()[len(plain):]
-			lit.Reset()
-			b.WriteString(spec.EscapeTemplate(plain))
-			if dollars != "" { // directly before an interpolation, they would escape it
-				b.WriteString(`${"` + dollars + `"}`)
-			}
+			flush()
 			b.WriteString(templateRef("env", name))
 			i += end
 			continue

@@ -26,6 +26,8 @@ type vars map[string]known
 type known struct {
 	kind varKind
 	text string // of a literalVar
+	// inArgs means that the node may replace $(VAR) in arguments, so an escaped reference must stay escaped.
+	inArgs bool
 }
 
 type varKind int
@@ -60,7 +62,7 @@ func (w *workload) env(f *kubeFields) (out []*node, all vars) {
 			continue
 		}
 		if _, again := last[v.name]; again {
-			all[v.name] = known{literalVar, v.value}
+			all[v.name] = known{kind: literalVar, text: v.value}
 			continue
 		}
 		x := v.at.derive(object)

@@ -1,17 +1,20 @@
 package definition
 
 import (
+	"maps"
 	"regexp"
 	"slices"
 	"strings"
 
+	"supd/supervisor/core/template"
 	"supd/supervisor/spec"
 )
 
 var anyVariableUse = regexp.MustCompile(`(\$+)\(([^$()]+)\)`)
 
-// allowInArgs marks the entries of env whose secrets a container's command and args refer to as $(NAME).
-func (w *workload) allowInArgs(command, args *node, env []*node, all vars) {
+// allowInArgs marks the entries of env whose secrets a container's command and args refer to as $(NAME). It returns
+// the variables with which to expand the command and args.
+func (w *workload) allowInArgs(command, args *node, env []*node, all vars) vars {
 	var words []*node
 	for _, n := range []*node{command, args} {
 		if n != nil {
@@ -32,17 +35,24 @@ func (w *workload) allowInArgs(command, args *node, env []*node, all vars) {
 			}
 		}
 	}
+	if len(used) == 0 {
+		return all
+	}
+
+	all = maps.Clone(all)
 	for _, word := range words {
+		script := strings.ContainsAny(word.word(), " \t\n")
 		for _, m := range anyVariableUse.FindAllStringSubmatch(word.word(), -1) {
-			switch name := m[2]; {
-			case !used[name] || len(m[1])%2 == 1:
-			case all[name].kind == secretVar:
-				w.errorf(word, "$$(%s) cannot be used as literal text, because the container also expands the secret $(%[1]s)", name)
-			default: // released versions accept this
-				w.warnf(word, "$$(%s) is also expanded if a Secret in envFrom provides that variable", name)
+			name := m[2]
+			variable := all[name]
+			mayBeSecret := variable.kind == secretVar || (variable.kind == unknownVar && mayBeKey(name, script))
+			if mayBeSecret && len(m[1])%2 == 0 {
+				variable.inArgs = slices.ContainsFunc(w.providersOf(env, name), func(p provider) bool { return p.entry.get("inArgs") != nil })
+				all[name] = variable
 			}
 		}
 	}
+	return all
 }
 
 // mayBeKey reports whether an undefined $(name) is likely to mean a key of a Secret. In a script, $(hostname) runs a
@@ -51,25 +61,40 @@ func mayBeKey(name string, inScript bool) bool {
 	return spec.IsVarName(name) && (!inScript || name == strings.ToUpper(name))
 }
 
-// markInArgs marks the last entry of env that is known to provide a variable, and the later ones that may provide it:
-// whole Secrets whose keys are not in the files. It reports whether it marked any.
-func (w *workload) markInArgs(env []*node, name string) (marked bool) {
+// provider is an entry of env that provides a variable. assumed marks a whole Secret whose keys are not in the files.
+type provider struct {
+	entry   *node
+	assumed bool
+}
+
+// providersOf returns the last entry of env that is known to provide a variable, and the later ones that may provide it.
+func (w *workload) providersOf(env []*node, name string) (providers []provider) {
+	w.work.Spend(template.Work(len(env)) * nodeWork / 2)
 	for _, v := range slices.Backward(env) {
-		dir := v.get("fromDir").word()
-		secret, isDir := strings.CutPrefix(dir, spec.SecretDir(w.namespace, "")+"/")
+		secret, isDir := strings.CutPrefix(v.get("fromDir").word(), spec.SecretDir(w.namespace, "")+"/")
 		key, prefixed := strings.CutPrefix(name, v.get("prefix").word())
 		keys := w.named.secretKeys[docName{w.namespace, secret}]
 		_, has := slices.BinarySearch(keys, key)
 		switch {
 		case v.get("name").word() == name, isDir && prefixed && has:
-			v.set("inArgs", v.bool(true))
-			return true
+			return append(providers, provider{entry: v})
 		case isDir && prefixed && len(keys) == 0:
-			v.set("inArgs", v.bool(true))
-			w.assumedInArgs[dir], marked = true, true
+			providers = append(providers, provider{entry: v, assumed: true})
 		}
 	}
-	return marked
+	return providers
+}
+
+// markInArgs sets inArgs on the providers of a variable, and reports whether there are any.
+func (w *workload) markInArgs(env []*node, name string) bool {
+	providers := w.providersOf(env, name)
+	for _, p := range providers {
+		p.entry.set("inArgs", p.entry.bool(true))
+		if p.assumed {
+			w.assumedInArgs[p.entry.get("fromDir").word()] = true
+		}
+	}
+	return len(providers) > 0
 }
 
 // DropAssumedInArgs clears inArgs where a manifest only may need it, because the Secret's keys are not in the files.

@@ -7,7 +7,6 @@ import (
 	goruntime "runtime"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"supd/configs/programs"
@@ -179,6 +178,7 @@ func (rd Renderer) exec(what string, e spec.Exec, p spec.Privileges, r *Renderin
 	if err != nil {
 		return bad(err)
 	}
+	defined := e
 	if e.Env, err = rd.varsOf(what, e, r); err != nil {
 		return bad(failure.Newf(spec.ReasonSecretMissing, "cannot load the secret environment variables of %s: %v", what, err))
 	}
@@ -193,22 +193,16 @@ func (rd Renderer) exec(what string, e spec.Exec, p spec.Privileges, r *Renderin
 	for _, v := range env {
 		x.Env = append(x.Env, v.Name+"="+v.Value)
 	}
-	var inArgs []string
 	for _, v := range e.Env {
 		if v.FromFile != "" && f.Secret[v.Name] {
 			x.Secrets = append(x.Secrets, keeper.SecretEnv{Name: v.Name, File: v.FromFile, Text: true})
 		}
-		if v.InArgs && f.Secret[v.Name] {
-			inArgs = append(inArgs, "$("+v.Name+")", keeper.SecretArg(v.Name))
-		}
 	}
+	args := newSecretArgs(defined, e.Env, f)
 	for i, src := range slices.Concat(e.Command, e.Args) {
-		s, err := template.Render(src, f)
+		s, err := args.render(i, src, f)
 		if err != nil {
 			return bad(failure.Newf(spec.ReasonTemplateFailed, "cannot render the command of %s: %v", what, err))
-		}
-		if i > 0 && len(inArgs) > 0 {
-			s = strings.NewReplacer(inArgs...).Replace(s)
 		}
 		x.Argv = append(x.Argv, s)
 	}
