@@ -59,6 +59,9 @@ func (a *app) applyRequest(defs []definition.Definition) client.ApplyRequest {
 // send sends definitions to the cluster and prints its warnings. It returns the objects that succeeded, even if it also
 // returns an error.
 func (a *app) send(ctx context.Context, c *client.Client, defs []definition.Definition, mode sendMode) ([]applied, error) {
+	if err := a.refuseSkippedUpdates(ctx, c); err != nil {
+		return nil, err
+	}
 	defs, err := a.fitSecrets(ctx, c, defs)
 	if err != nil {
 		return nil, err

@@ -94,6 +94,7 @@ func (a *app) load(files []string) ([]definition.Definition, error) {
 		}
 	}
 	defs = slices.DeleteFunc(defs, func(d definition.Definition) bool { return isSecret(d) && a.inOtherNamespace(d) })
+	a.noteUnusableSecrets(diags)
 	diags = append(diags, misplacedPrograms(defs)...)
 	if definition.HasErrors(diags) { // the command fails here, so report every error in one pass
 		diags = inOrder(append(diags, a.templateDiagnostics(defs, false)...), sources)

@@ -82,6 +82,7 @@ type app struct {
 	ifVersion                  uint64
 	createOnly, forceConflicts bool
 	onlySets, recursive        bool
+	unusableSecrets            []spec.Meta       // the Secret documents that were skipped because of their values
 	withSecrets                bool              // the command reads the Secret documents in its files
 	setMemoryLimit             func(int64) int64 // nil if supctl is not the whole process, as in tests
 	inputSize                  int               // total size of the definition files, in bytes

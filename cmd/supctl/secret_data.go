@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"io"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -63,6 +64,12 @@ func (a *app) secretData(f secretFlags) (map[string][]byte, error) {
 			return nil, err
 		}
 	}
+
+	for _, key := range slices.Sorted(maps.Keys(data)) {
+		if len(spec.VariableValue(data[key])) == 0 {
+			a.warnOnce("the value of key " + key + " is empty. Some programs accept all clients if their password is empty")
+		}
+	}
 	return data, nil
 }
 
@@ -110,6 +117,34 @@ func (data secretValues) read(key, from string, r io.Reader) error {
 		return usagef("cannot set key %s: standard input is empty", key)
 	}
 	return data.add("--from-file", key, value)
+}
+
+// noteUnusableSecrets records the Secret documents that would be applied if their values were valid.
+func (a *app) noteUnusableSecrets(diags []definition.Diagnostic) {
+	for _, d := range diags {
+		ns, name, unusable := d.UnusableSecret()
+		inOtherNamespace := a.namespaceGiven && ns != a.namespace
+		if unusable && !inOtherNamespace && spec.CheckLabel(ns) == nil {
+			a.unusableSecrets = append(a.unusableSecrets, spec.Meta{Namespace: ns, Name: name})
+		}
+	}
+}
+
+// refuseSkippedUpdates fails if the cluster stores one of the unusable Secrets, which would silently keep its old values.
+func (a *app) refuseSkippedUpdates(ctx context.Context, c *client.Client) error {
+	for _, m := range a.unusableSecrets {
+		_, _, err := client.Get[spec.Secret](ctx, c, client.Secrets, m.Namespace, m.Name, client.ReadOptions{})
+		if err == nil {
+			return usagef("cannot update secret %s: its Secret document is invalid, so the cluster would keep the old values (%s). Correct the document, or remove it from the files", m.Name, a.appliedSoFar())
+		}
+
+		e, answered := errors.AsType[*spec.Error](err)
+		notOurs := answered && (e.Code == spec.CodeNotFound || e.Reason == spec.ReasonForbidden)
+		if !notOurs {
+			return err
+		}
+	}
+	return nil
 }
 
 // fitSecrets adapts definitions to a cluster with a node that is too old for secrets. It skips Secret documents, as

@@ -28,6 +28,7 @@ type Diagnostic struct {
 	Warning bool `json:"warning,omitempty"`
 
 	onlyWithoutPool bool
+	unusableSecret  docName
 }
 
 // String returns "FILE:LINE:COLUMN: PATH: MESSAGE".

@@ -45,9 +45,17 @@ func (p *parser) secretDocument(n *node) {
 	if problems := spec.ValidateSecret(s); why == "" && len(problems) > 0 {
 		why = problems[0].Message
 	}
+	if p.options.Secrets {
+		p.checkSecretValues(n)
+	}
+
 	switch {
 	case why != "":
-		p.warnf(at, "Secret %s is skipped: %s", name.name, why)
+		skipped := warning(p.at(at, "Secret %s is skipped: %s", name.name, why))
+		if len(s.Data) > 0 && spec.CheckSecretName(name.name) == nil {
+			skipped.unusableSecret = name
+		}
+		p.diags = append(p.diags, skipped)
 	case twice:
 		p.warnf(at, "Secret %s is skipped because it is already defined in these files", name.name)
 	case !p.options.Secrets:
@@ -55,6 +63,11 @@ func (p *parser) secretDocument(n *node) {
 	default:
 		p.defs = append(p.defs, Definition{Object: s, File: p.file, Line: n.line, positions: positions{}})
 	}
+}
+
+// UnusableSecret returns the Secret that the diagnostic reports as skipped because its values cannot be stored.
+func (d Diagnostic) UnusableSecret() (namespace, name string, ok bool) {
+	return d.unusableSecret.namespace, d.unusableSecret.name, d.unusableSecret.name != ""
 }
 
 // secretData decodes the values of a Secret, where stringData overrides data. why explains the first unusable value.

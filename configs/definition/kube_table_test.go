@@ -222,7 +222,7 @@ and an unused ConfigMap produces a warning. A set and its ConfigMap values can t
 
 **Secrets** are [stored in the cluster](../guides/secrets.md) by ` + "`supctl apply`" + `, and ` + "`secretKeyRef`" + `, ` + "`envFrom`" + ` and volumes find them there. A file at
 ` + "`/etc/supd/secrets/NAMESPACE/NAME/KEY`" + ` on a node takes precedence. While a required key exists in neither place, the member waits with the reason ` + "`SecretMissing`" + `.
-A Secret document with an invalid name, key or value is skipped with a warning. ` + "`supctl delete -f FILE`" + ` and ` + "`supctl convert`" + ` skip all Secret documents.
+A Secret document with an invalid name, key or value is skipped with a warning, or refused if the cluster already stores that Secret. ` + "`supctl delete -f FILE`" + ` and ` + "`supctl convert`" + ` skip all Secret documents.
 ` + "`$(VAR)`" + ` in ` + "`command`" + ` or ` + "`args`" + ` can refer to a secret, with a warning that process listings show the value. If a Secret in ` + "`envFrom`" + ` is not in the same files,
 its keys are looked up when the member starts, and a name that it lacks stays as literal text. In that case, an argument that contains spaces can refer only to
 uppercase names, because ` + "`$(hostname)`" + ` in a script is a command. A variable's ` + "`value`" + ` cannot refer to a secret. Store the whole value in the Secret instead.

@@ -238,7 +238,9 @@ func (p *parser) yamlMap(n *node, y *yaml.Node, lines, depth int) {
 		case n.get(k.Value) != nil:
 			p.errorf(at, "duplicate key")
 		default:
-			n.keys = append(n.keys, entry{key: k.Value, at: at, val: p.fromYAML(v, lines, at.path, depth+1)})
+			value := p.fromYAML(v, lines, at.path, depth+1)
+			value.reading = readingOf(y, k, v)
+			n.keys = append(n.keys, entry{key: k.Value, at: at, val: value})
 		}
 	}
 	for _, m := range merged {

@@ -224,6 +224,7 @@ var addedFields = []addedField{
 	{"UndoRelease wholeSnapshot", required},
 	{strictRecordsField, required},
 	{ReportFindings, droppable},
+	{ReportSecretComparisons, droppable},
 }
 
 // SubPathExprField is the last of the fields of a mount's subPathExpr. Versions that know it also have member.uid in
@@ -252,6 +253,15 @@ const ReportStaleSecrets = "Report members.seen.staleSecrets"
 
 // ReportSecretOverrides is the field by which a node reports its files that take precedence over the cluster's secrets.
 const ReportSecretOverrides = "Report members.seen.secretOverrides"
+
+// ReportSecretComparisons is the field by which a node reports whether those files differ from the cluster's values.
+const ReportSecretComparisons = "Report members.seen.secretComparisons"
+
+// These features have no field of their own. They arrived in the same version as the field that stands for them.
+const (
+	artifactChecksField   = ReportSecretComparisons
+	rescheduleBackupField = ReportSecretComparisons
+)
 
 // ReportChanges is the last of the fields by which a node reports that a member's programs have changed on disk.
 // Versions that know it also follow spec.AnnotationRestartOnChange, and match a nodeSelector by any name of the zone.

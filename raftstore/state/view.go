@@ -382,6 +382,9 @@ type Observation struct {
 	ChangesSettled bool `json:"changesSettled,omitempty"`
 	// SecretOverrides are the first few paths on the node that take precedence over values that the cluster holds.
 	SecretOverrides []string `json:"secretOverrides,omitempty"`
+	// SecretComparisons cover the first few keys of those secrets, with the differences first. They are empty if the node
+	// could not compare the values.
+	SecretComparisons []spec.SecretComparison `json:"secretComparisons,omitempty"`
 	// Replication is set for the members of a set with failover.
 	Replication ReplicationReport `json:"replication,omitzero"`
 }

@@ -9,6 +9,7 @@ import (
 	"supd/raftstore/state"
 	"supd/supervisor/agent/reconcile"
 	"supd/supervisor/agent/render"
+	"supd/supervisor/agent/storage"
 	"supd/supervisor/keeper"
 	"supd/supervisor/spec"
 )
@@ -23,7 +24,12 @@ type secretsCheck struct {
 	stale []spec.StaleSecret
 	// overrides are the paths on the node that take precedence over the cluster's values.
 	overrides []string
-	err       error
+	// comparisons say whether those files differ from the fetched values. They are empty if compareErr is set.
+	comparisons []spec.SecretComparison
+	fetched     storage.FetchedSecrets
+	compareErr  error
+
+	err error
 }
 
 // secretsWatch is the loop's state for those comparisons.
@@ -52,8 +58,12 @@ func (a *Agent) checkSecrets(ctx context.Context, r *runtime, now time.Time) {
 	}
 	w.busy, w.next = true, now.Add(secretsPeriod)
 	j := a.job(r, reconcile.Step{}, nil)
+	fetched := w.last.fetched
 	a.steps.Go(func() {
 		c := secretsCheck{epoch: j.part.Member.Epoch, execs: execs, overrides: j.disk.SecretOverrides()}
+		if len(c.overrides) > 0 {
+			c.comparisons, c.fetched, c.compareErr = j.disk.CompareSecrets(ctx, fetched)
+		}
 		var given render.SecretSources
 		if given, c.err = j.disk.SecretSources(); c.err == nil {
 			c.stale, c.err = j.disk.StaleCopies()
@@ -70,6 +80,9 @@ func (a *Agent) takeSecrets(r *runtime, c secretsCheck) {
 	w := &r.secrets
 	switch {
 	case c.err == nil:
+		if c.compareErr != nil && w.last.compareErr == nil {
+			a.log.Warn("failed to compare the node's secret files with the cluster's values", "namespace", r.key.Namespace, "member", r.key.Name(), "err", c.compareErr)
+		}
 		w.last = c
 	case errors.Is(c.err, keeper.ErrNotFound): // a process has just exited
 	case !w.failing && !errors.Is(c.err, keeper.ErrDown) && !errors.Is(c.err, context.Canceled):
@@ -88,6 +101,7 @@ func (r *runtime) observeSecrets(v *state.View, obs *state.Observation) {
 		c = r.secrets.last
 	case seen.Epoch == obs.Epoch: // as an earlier agent has reported
 		c.stale, c.overrides = seen.StaleSecrets, seen.SecretOverrides
+		c.comparisons = seen.SecretComparisons
 	}
 	obs.StaleSecrets, obs.SecretOverrides = nil, nil
 	if len(c.stale) > 0 && v.KnowsField(state.ReportStaleSecrets) {
@@ -95,5 +109,9 @@ func (r *runtime) observeSecrets(v *state.View, obs *state.Observation) {
 	}
 	if len(c.overrides) > 0 && v.KnowsField(state.ReportSecretOverrides) {
 		obs.SecretOverrides = c.overrides
+	}
+	obs.SecretComparisons = nil
+	if len(c.comparisons) > 0 && v.KnowsField(state.ReportSecretComparisons) {
+		obs.SecretComparisons = c.comparisons
 	}
 }

@@ -203,6 +203,9 @@ func (s *Server) checkAll(r *http.Request, before *state.View, puts []*put, plan
 	var claims explain.Claims
 	for _, p := range puts {
 		err := s.prepare(r, before, after, p)
+		if err == nil {
+			err = s.checkSecretVariables(r, after, p, puts)
+		}
 		if err == nil && p.entry.Cmd != nil && (len(puts) > 1 || flag(r, "dryRun")) { // the log itself checks a single write
 			after, err = p.try(after, &claims, plan)
 		}

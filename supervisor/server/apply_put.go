@@ -188,7 +188,7 @@ func (s *Server) warnEffects(p *put, before, after *state.View) {
 	case p.Program != nil && p.res.Changed:
 		warn(p, explain.ProgramInUseWarnings(after, ns, name)...)
 	case p.Secret != nil && p.res.Changed && !p.res.Created:
-		warn(p, explain.SecretChangedWarnings(after, ns, name)...)
+		warn(p, explain.SecretChangedWarnings(before, after, ns, name)...)
 	case p.StatefulSet != nil:
 		if p.plan == nil { // a plan already shows what it waits for
 			warnFrozen(p, after, p.entry.Cmd)

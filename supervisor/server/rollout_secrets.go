@@ -15,9 +15,15 @@ import (
 	"supd/supervisor/sys/xslices"
 )
 
-// checkUndoSecrets refuses to go back to a revision if a member would stop and then lack a secret. Only revisions in use
+// checkUndoSecrets refuses to go back to a revision if a member would stop and then lack a usable secret. Only revisions in use
 // protect a secret from deletion. A node that cannot be asked causes a warning, because it may have the secret as a file.
 func (s *Server) checkUndoSecrets(w warningSink, r *http.Request, v *state.View, set *state.Set, rev *state.Revision) error {
+	if rev.Hash != set.Revision {
+		if err := s.refuseVariables(w, r, v, s.badVariables(set.Meta, rev.Template, storedValues(v, set.Meta.Namespace))); err != nil {
+			return err
+		}
+	}
+
 	var nodes []string
 	for _, m := range v.SetMembers(set.Meta.Namespace, set.Meta.Name) {
 		if m.Node != "" && m.Revision != rev.Hash {

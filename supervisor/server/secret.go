@@ -122,6 +122,7 @@ func (s *Server) secretCommand(r *http.Request, v *state.View, p *put) (state.Co
 		if err := s.keepRequiredKeys(v, p, stored); err != nil {
 			return nil, err
 		}
+		s.omitPlaceholders(r.Context(), v, p)
 	}
 	for key, value := range in.Data {
 		label, sealed := state.SecretLabel(m.Namespace, m.Name, key), stored[key].Sealed

@@ -119,11 +119,13 @@ type SecretSource struct {
 	Optional          bool
 	// Container marks a variable of a program with an image, which may also use the paths without a namespace.
 	Container bool
+	// Variable is true for the source of a variable, and false for that of a file.
+	Variable bool
 }
 
 // SourceOf returns the source of one of the program's variables.
 func (e Exec) SourceOf(v EnvVar) SecretSource {
-	return SecretSource{File: v.FromFile, Dir: v.FromDir, Secret: v.FromSecret, Optional: v.Optional, Container: e.Image != ""}
+	return SecretSource{File: v.FromFile, Dir: v.FromDir, Secret: v.FromSecret, Optional: v.Optional, Container: e.Image != "", Variable: true}
 }
 
 // Source returns the source of the file.

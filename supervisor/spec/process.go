@@ -42,7 +42,7 @@ type EnvVar struct {
 	// If true, the member starts without the variable when its secret, file or directory is missing. Default: false.
 	Optional bool `json:"optional,omitempty"`
 	// If true, $(NAME) in command and args is replaced by the secret value when the program starts. Process listings then
-	// show the value. Default: false.
+	// show the value. $$(NAME) produces the literal text $(NAME). Default: false.
 	InArgs bool `json:"inArgs,omitempty"`
 }
 

@@ -98,6 +98,7 @@ const (
 	ReasonRevisionUnknown   = "RevisionUnknown"
 	ReasonRoleLast          = "RoleLast"
 	ReasonScaleDownBlocked  = "ScaleDownBlocked"
+	ReasonSecretInvalid     = "SecretInvalid"
 	ReasonSecretMissing     = "SecretMissing"
 	ReasonShutdown          = "Shutdown"
 	ReasonStarting          = "Starting"

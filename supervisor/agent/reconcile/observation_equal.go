@@ -18,6 +18,7 @@ func SameObservation(a, b state.Observation) bool {
 	if a.Fenced != b.Fenced || a.Phase != b.Phase || a.Started != b.Started || a.Ready != b.Ready || a.Steady != b.Steady || a.ExitedEarly != b.ExitedEarly || a.Crashing != b.Crashing || a.Probes != b.Probes ||
 		a.Restarts != b.Restarts || a.Reason != b.Reason || a.Role != b.Role || MayStopAnswer(a) != MayStopAnswer(b) || !sameTime(a.StartedAt, b.StartedAt) ||
 		!ResultsOf(a).equal(ResultsOf(b)) || !slices.Equal(a.StaleSecrets, b.StaleSecrets) || !slices.Equal(a.SecretOverrides, b.SecretOverrides) ||
+		!slices.Equal(a.SecretComparisons, b.SecretComparisons) ||
 		!slices.Equal(a.OutdatedFiles, b.OutdatedFiles) || a.ChangesSettled != b.ChangesSettled || a.Replication != b.Replication {
 		return false
 	}

@@ -43,6 +43,9 @@ func (mb *Member) Prepare(ctx context.Context) (*render.Rendering, error) {
 	if err != nil {
 		return nil, err
 	}
+	if err := mb.rd.CheckSecretVariables(r); err != nil {
+		return nil, err
+	}
 	if err := mb.rd.CheckMountPoints(r); err != nil {
 		return nil, err
 	}

@@ -8,6 +8,7 @@ import (
 
 	"supd/raftstore/state"
 	"supd/supervisor/core/human"
+	"supd/supervisor/spec"
 	"supd/supervisor/sys/xslices"
 )
 
@@ -73,13 +74,18 @@ func overridesOf(v *state.View, s *state.Set) (out []NeededFile) {
 		if len(v.SecretValues(ns, use.SecretRef)) == 0 {
 			continue
 		}
-		f := NeededFile{Secret: use.SecretRef, Paths: []string{use.Source.NodePath(ns)}}
-		if use.Source.Container && use.Key != "" && v.Rules(ns, s.Limited) == nil {
-			f.Paths = secretPaths(ns, f.Paths[0])
-		}
-		out = append(out, f)
+		out = append(out, NeededFile{Secret: use.SecretRef, Paths: overridePaths(v, s, use)})
 	}
 	return out
+}
+
+// overridePaths returns the places on a node that take precedence over the cluster's values for one use.
+func overridePaths(v *state.View, s *state.Set, use spec.SecretUse) []string {
+	ns := s.Meta.Namespace
+	if use.Source.Container && use.Key != "" && v.Rules(ns, s.Limited) == nil {
+		return secretPaths(ns, use.Source.NodePath(ns))
+	}
+	return []string{use.Source.NodePath(ns)}
 }
 
 // Warnings names everything that is missing, and every overriding file, on the nodes that have or could get a member.
@@ -113,7 +119,8 @@ func (n Needs) Warnings(v *state.View, found map[string]Findings) (out []string)
 		addNode(overriding, files, node)
 	}
 	for _, things := range slices.Sorted(maps.Keys(overriding)) {
-		out = append(out, "members on "+human.ShortList(overriding[things])+" will read "+things+" instead of the cluster's secret, because files on a node take precedence. To use the cluster's values, remove the files")
+		out = append(out, "members on "+human.ShortList(overriding[things])+" will read "+things+" instead of the cluster's secret, because files on a node take precedence. "+
+			"The files may hold the only copy of their values. Before you remove them, check whether supctl status reports that the values differ")
 	}
 	for _, things := range slices.Sorted(maps.Keys(lacking)) {
 		out = append(out, "members cannot start on "+human.ShortList(lacking[things])+" until you provide "+things)

@@ -3,7 +3,6 @@ package explain
 import (
 	"supd/raftstore/state"
 	"supd/supervisor/api"
-	"supd/supervisor/core/human"
 	"supd/supervisor/spec"
 )
 
@@ -15,19 +14,16 @@ const (
 	reasonProgramRemoved = "ProgramRemoved"
 )
 
-// reasonSecretOverridden is for members whose node has a file that takes precedence over the cluster's secret.
-const reasonSecretOverridden = "SecretOverridden"
-
 // maxFilesNamed limits how many outdated programs and libraries an entry names. supctl describe shows more.
 const maxFilesNamed = 2
 
 // addOutdated lists the members whose secret files, programs or libraries have changed on disk. They may be healthy.
 func (t *setTracer) addOutdated() {
+	t.addOverrides()
 	for _, m := range t.View.SetMembers(t.ref.Namespace, t.ref.Name) {
 		if m.Desired != state.DesiredRun || m.Seen.Epoch != m.Epoch {
 			continue
 		}
-		t.addOverrides(m)
 		switch secrets := m.Seen.StaleSecrets; {
 		case spec.AnySecretMissing(secrets):
 			t.addOutdatedMember(m, reasonSecretRemoved, func(p *problem) {
@@ -75,19 +71,6 @@ func (t *setTracer) addOutdated() {
 			})
 		}
 	}
-}
-
-// addOverrides warns that changes to the cluster's secret do not reach a member.
-func (t *setTracer) addOverrides(m *state.Member) {
-	if len(m.Seen.SecretOverrides) == 0 {
-		return
-	}
-	t.addOutdatedMember(m, reasonSecretOverridden, func(p *problem) {
-		p.Message = "the cluster's values are overridden by " + human.List(m.Seen.SecretOverrides)
-		p.Severity, p.verb = api.SeverityWarning, verb{"uses a secret that is overridden by a local file", "use secrets that are overridden by local files"}
-		p.Next = "files on a node take precedence, so changes to the cluster's secret do not reach these members. " +
-			"To use the cluster's values, remove the files from each node, then restart the set"
-	})
 }
 
 // addOutdatedMember adds m to the set's entry for a reason. describe fills in a new entry.
