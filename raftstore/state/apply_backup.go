@@ -167,7 +167,28 @@ func (t *tx) followBackups(s *Set) {
 		if i := s.backupIndex(b.Name); i >= 0 {
 			r = s.Backups[i]
 		}
+		if t.reschedules(s, r, b) {
+			r.RescheduledAt = t.now
+		}
 		records = append(records, r)
 	}
 	s.Backups = records
+}
+
+// reschedules reports whether next changes the schedule of a stored backup that has not missed a run. Changing the
+// schedule must not hide that a backup is overdue.
+func (t *tx) reschedules(s *Set, r BackupRecord, next spec.Backup) bool {
+	stored := t.Set(s.Meta.Namespace, s.Meta.Name)
+	if stored == nil {
+		return false
+	}
+	previous, existed := spec.Template{Processes: stored.Spec.Processes}.Backup(r.Name)
+	sameSchedule := previous.At == next.At && previous.Every == next.Every
+	if !existed || sameSchedule {
+		return false
+	}
+
+	before := Backup{BackupRecord: r, Definition: previous}
+	missed := r.Running == nil && !before.Scheduled().After(t.now)
+	return !missed && t.KnowsField(rescheduleBackupField)
 }

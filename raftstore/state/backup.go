@@ -13,6 +13,8 @@ import (
 type BackupRecord struct {
 	Name      string    `json:"name"`
 	DefinedAt time.Time `json:"definedAt"`
+	// RescheduledAt is when the schedule last changed, or zero. The new schedule's earlier times are not missed runs.
+	RescheduledAt time.Time `json:"rescheduledAt,omitzero"`
 	// Requested is when a user requested a run that has not started yet, or zero.
 	Requested   time.Time  `json:"requested,omitzero"`
 	Running     *BackupRun `json:"running,omitempty"`
@@ -96,10 +98,15 @@ func (v *View) LogNames(m *Member, t spec.Template) []string {
 
 // Scheduled returns when the schedule calls for the next successful run.
 func (b *Backup) Scheduled() time.Time {
-	if b.LastSuccess == nil {
-		return b.Definition.First(b.DefinedAt)
+	next := b.Definition.First(b.DefinedAt)
+	if b.LastSuccess != nil {
+		next = b.Definition.After(b.LastSuccess.StartedAt)
 	}
-	return b.Definition.After(b.LastSuccess.StartedAt)
+
+	if b.RescheduledAt.IsZero() {
+		return next
+	}
+	return spec.Later(next, b.Definition.First(b.RescheduledAt))
 }
 
 // The backoff after a failed run. It never exceeds the backup's interval.

@@ -179,3 +179,38 @@ func TestTheHistoryOfABackupSurvives(t *testing.T) {
 		}
 	}
 }
+
+func TestAChangedScheduleDoesNotStartABackupForThePast(t *testing.T) {
+	t.Parallel()
+	b := newFixture(t, "n1", "n2", "n3")
+	b.running(3)
+	b.now = b.now.Truncate(24 * time.Hour).Add(25 * time.Hour) // 01:00
+	schedule := func(at string, every time.Duration) {
+		b.mustSet(3, "a", func(s *spec.StatefulSetSpec) {
+			s.Processes[0].Backups = []spec.Backup{{Name: "nightly", Command: []string{"dump"}, Every: spec.Duration(every), At: at}}
+		})
+	}
+	runsIn := func(d time.Duration) {
+		t.Helper()
+		b.sleeps(d)
+		b.startsBackupOn(0)
+		b.endBackup("")
+	}
+
+	schedule("23:00", 24*time.Hour)
+	b.now = b.now.Add(9 * time.Hour) // 10:00, before the first run
+	schedule("02:00", 24*time.Hour)
+	runsIn(16 * time.Hour)
+
+	b.now = b.now.Add(8 * time.Hour) // 10:00
+	schedule("03:00", 24*time.Hour)
+	runsIn(17 * time.Hour)
+
+	b.now = b.now.Add(7 * time.Hour) // 10:00
+	schedule("03:00", 6*time.Hour)
+	runsIn(5 * time.Hour)
+
+	b.now = b.now.Add(48 * time.Hour) // a missed run stays due
+	schedule("04:00", 6*time.Hour)
+	b.startsBackupOn(0)
+}
