@@ -101,6 +101,8 @@ var heavy = map[string][]string{
 	"github.com/hashicorp/raft-wal":              {"raftstore"},
 	"go.etcd.io/bbolt":                           {"raftstore"},
 	"github.com/hashicorp/memberlist":            {"netid/gossip"},
+	"github.com/klauspost/compress":              {"supervisor/agent/artifact"},
+	"github.com/mikelolasagasti/xz":              {"supervisor/agent/artifact"},
 	"github.com/miekg/dns":                       {"netid/dns"},
 	"github.com/spf13/viper":                     {"configs"},
 	"github.com/spf13/cobra":                     {"cmd/supd", "cmd/supctl", "supervisor/sys/manpage"},

@@ -29,7 +29,7 @@ func TestArtifactsAreRolledOutAndBack(t *testing.T) {
 	defer files.Close()
 	n, out := together(t, 1)[0], filepath.Join(t.TempDir(), "version")
 	runKeeper(t, n)
-	apply := func(version, content string) {
+	apply := func(version, content, program string) {
 		t.Helper()
 		defs, diags := definition.Parse([]definition.Source{{Name: "app.hcl", Data: fmt.Appendf(nil, `statefulset "app" {
   namespace = "default"
@@ -38,8 +38,8 @@ func TestArtifactsAreRolledOutAndBack(t *testing.T) {
     url    = "%s/%s/run"
     sha256 = "%x"
   }
-  process "main" { command = ["${artifact.app}/run", %q] }
-}`, files.URL, version, sha256.Sum256([]byte(content)), out)}})
+  process "main" { command = ["${artifact.app}/%s", %q] }
+}`, files.URL, version, sha256.Sum256([]byte(content)), program, out)}})
 		if definition.HasErrors(diags) {
 			t.Fatal(diags)
 		}
@@ -69,24 +69,30 @@ func TestArtifactsAreRolledOutAndBack(t *testing.T) {
 		return epoch
 	}
 
-	apply("v1", versionedScript("v1"))
+	apply("v1", versionedScript("v1"), "run")
 	first := runs("v1")
-	apply("v2", "another program")
-	eventually(t, "the rollout reports the checksum", func(ctx context.Context) error {
-		s, _, err := client.Get[spec.StatefulSet](ctx, n.api, client.StatefulSets, spec.DefaultNS, "app", client.ReadOptions{})
-		if err != nil {
-			return err
+	for _, c := range []struct{ version, content, program, cause string }{
+		{"v2", "another program", "run", "the checksum does not match"},
+		{"v2", versionedScript("v2"), "v2/run", "cannot use artifact app: the program v2/run is not in the artifact"},
+		{"v1", versionedScript("v1"), "start", "the program start is not in the artifact"},
+	} {
+		apply(c.version, c.content, c.program)
+		eventually(t, "the rollout reports that "+c.cause, func(ctx context.Context) error {
+			s, _, err := client.Get[spec.StatefulSet](ctx, n.api, client.StatefulSets, spec.DefaultNS, "app", client.ReadOptions{})
+			if err != nil {
+				return err
+			}
+			if w := s.Status.WaitsFor; len(w) != 1 || w[0].Reason != spec.ReasonArtifactFailed || !strings.Contains(w[0].Message, c.cause) {
+				return fmt.Errorf("%+v", w)
+			}
+			return nil
+		})
+		undo()
+		if epoch := runs("v1"); epoch != first {
+			t.Errorf("the member has epoch %d although %s, want %d", epoch, c.cause, first)
 		}
-		if w := s.Status.WaitsFor; len(w) != 1 || w[0].Reason != spec.ReasonArtifactFailed || !strings.Contains(w[0].Message, "the checksum does not match") {
-			return fmt.Errorf("%+v", w)
-		}
-		return nil
-	})
-	undo()
-	if epoch := runs("v1"); epoch != first {
-		t.Errorf("the member has epoch %d after a failed download, want %d", epoch, first)
 	}
-	apply("v2", versionedScript("v2"))
+	apply("v2", versionedScript("v2"), "run")
 	runs("v2")
 	files.Close()
 	undo()

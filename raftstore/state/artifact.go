@@ -1,6 +1,7 @@
 package state
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 
@@ -8,7 +9,7 @@ import (
 	"supd/supervisor/sys/xslices"
 )
 
-// Download is the outcome of a node's download of an artifact.
+// Download is the outcome of a node's download of an artifact, or of an ArtifactCheck.
 type Download struct {
 	// Failure is a clause that says why the latest attempt failed. It is "" if the artifact is verified and on disk.
 	Failure string `json:"failure,omitempty"`
@@ -50,12 +51,17 @@ func withReports(old map[string]Download, reports []ArtifactReport) map[string]D
 func (t *tx) noteFailedDownloads(before, after *Node) {
 	for s := range t.Sets("") {
 		if slices.ContainsFunc(s.Spec.Artifacts, func(a spec.Artifact) bool {
-			key := a.Key(s.Meta.Namespace)
-			return before.Artifacts[key].Failure != after.Artifacts[key].Failure
+			return before.artifactFailure(s, a) != after.artifactFailure(s, a)
 		}) {
 			t.noteChange(s)
 		}
 	}
+}
+
+// artifactFailure returns why the node cannot provide an artifact of the set's newest revision, or "".
+func (n *Node) artifactFailure(s *Set, a spec.Artifact) string {
+	ns := s.Meta.Namespace
+	return cmp.Or(n.Artifacts[a.Key(ns)].Failure, n.Artifacts[a.CheckKey(ns, s.Revision)].Failure)
 }
 
 // markFailedDownload sets DownloadFailed, if it applies, on the revision that s is about to replace. The nodes withdraw
@@ -66,7 +72,7 @@ func (t *tx) markFailedDownload(s *Set) {
 	for _, a := range t.Artifacts(s, s.Revision) {
 		for node := range t.SetNodes(ns, name) {
 			n := t.Node(node)
-			failed = failed || n != nil && n.Artifacts[a.Key(ns)].Failure != ""
+			failed = failed || n != nil && n.artifactFailure(s, a) != ""
 		}
 	}
 	if !failed || s.Formed && s.Current == s.Revision ||
@@ -117,11 +123,54 @@ func (v *View) ArtifactSets() (out []*Set) {
 	return out
 }
 
-// NeededArtifacts returns the artifacts that a node must have for a set, by key. If a member is on that node or is moving
-// there, or a drain may send it there, these are the artifacts of the set's newest revision, and of the member's present
-// and next revisions.
+// NeededArtifacts returns the artifacts that a node must have for a set, by key.
 func (v *View) NeededArtifacts(s *Set, node string) map[string]spec.Artifact {
-	var revisions []string
+	needed := map[string]spec.Artifact{}
+	for _, revision := range v.neededRevisions(s, node) {
+		for _, a := range v.Artifacts(s, revision) {
+			needed[a.Key(s.Meta.Namespace)] = a
+		}
+	}
+	return needed
+}
+
+// ArtifactCheck asks a node whether a downloaded artifact has the paths that a revision needs. The node reports the
+// outcome in Node.Artifacts, under Key.
+type ArtifactCheck struct {
+	Key      string
+	Artifact spec.Artifact
+	Paths    []spec.ArtifactPath
+}
+
+// ChecksArtifacts reports whether all nodes perform an ArtifactCheck. Such nodes also unpack all tar formats.
+func (v *View) ChecksArtifacts() bool { return v.KnowsField(artifactChecksField) }
+
+// ArtifactChecks returns the checks that must pass on a node before a member is stopped in order to run a revision there.
+func (v *View) ArtifactChecks(s *Set, revision string) (checks []ArtifactCheck) {
+	r := v.Revision(s.Meta.Namespace, s.Meta.Name, revision)
+	if r == nil || len(r.Template.Artifacts) == 0 || !v.ChecksArtifacts() {
+		return nil
+	}
+
+	for _, a := range r.Template.Artifacts {
+		if paths := r.Template.ArtifactPaths(a); len(paths) > 0 {
+			checks = append(checks, ArtifactCheck{Key: a.CheckKey(r.Namespace, revision), Artifact: a, Paths: paths})
+		}
+	}
+	return checks
+}
+
+// NeededArtifactChecks returns the checks of the NeededArtifacts.
+func (v *View) NeededArtifactChecks(s *Set, node string) (checks []ArtifactCheck) {
+	for _, revision := range v.neededRevisions(s, node) {
+		checks = append(checks, v.ArtifactChecks(s, revision)...)
+	}
+	return checks
+}
+
+// neededRevisions returns the revisions of a set that a node must be able to run. If a member is on that node or is moving
+// there, or a drain may send it there, these are the set's newest revision, and the member's present and next revisions.
+func (v *View) neededRevisions(s *Set, node string) (revisions []string) {
 	n := v.Node(node)
 	eligible := n != nil && !n.Cordoned && v.MissingLabel(s, n) == "" && s.Spec.Placement.AffinityAllows(n.Labels)
 	for _, m := range v.SetMembers(s.Meta.Namespace, s.Meta.Name) {
@@ -134,13 +183,7 @@ func (v *View) NeededArtifacts(s *Set, node string) map[string]spec.Artifact {
 			revisions = xslices.AppendNew(revisions, m.Revision)
 		}
 	}
-	needed := map[string]spec.Artifact{}
-	for _, revision := range revisions {
-		for _, a := range v.Artifacts(s, revision) {
-			needed[a.Key(s.Meta.Namespace)] = a
-		}
-	}
-	return needed
+	return revisions
 }
 
 // DrainReassigns reports whether a drain assigns m to another node once it has stopped.

@@ -94,6 +94,7 @@ func prepareSetOf(by policy.Author, checker *template.Checker, v *state.View, in
 	if hasErrors(more) {
 		return tpl, problems
 	}
+	problems = append(problems, chooseArtifactFormats(v, in, &tpl)...)
 	problems = append(problems, spec.Blame(checker.CheckSet(ns, in.Metadata.Name, in.Spec, tpl, v.Cluster.Zone), in.Spec, tpl, im.program)...)
 	problems = slices.Concat(problems, im.lowPortWarnings(tpl), im.containerWarnings(tpl), memberUIDProblems(v, tpl))
 	return tpl, append(problems, missingLabels(v, in.Spec.Placement.NodeSelector, tpl)...)

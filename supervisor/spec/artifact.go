@@ -18,9 +18,10 @@ type Artifact struct {
 	URL string `json:"url"`
 	// The SHA-256 checksum of the downloaded file, as printed by sha256sum.
 	SHA256 string `json:"sha256"`
-	// How the download is stored. With tar.gz or zip, it is unpacked into the directory. With file, it is stored as an
-	// executable file, named after the last part of the URL's path. Default: tar.gz if the path ends in .tar.gz or .tgz, zip
-	// if it ends in .zip, otherwise file.
+	// How the download is stored. With tar, tar.gz, tar.bz2, tar.xz, tar.zst or zip, it is unpacked into the directory. With
+	// file, it is stored as an executable file, named after the last part of the URL's path. Default: tar.gz if the path ends
+	// in .tar.gz or .tgz, and zip if it ends in .zip. Other tar archives are unpacked if the definition refers to a path inside
+	// them. Everything else is a file.
 	Format string `json:"format,omitempty"`
 }
 
@@ -29,6 +30,11 @@ const (
 	FormatFile  = "file"
 	FormatTarGz = "tar.gz"
 	FormatZip   = "zip"
+
+	FormatTar    = "tar"
+	FormatTarBz2 = "tar.bz2"
+	FormatTarXz  = "tar.xz"
+	FormatTarZst = "tar.zst"
 )
 
 // Bounds on the artifacts of a definition.
@@ -51,7 +57,8 @@ func (a Artifact) FileName() string {
 	return name
 }
 
-// StoredAs returns the artifact's format, or the default for its URL.
+// StoredAs returns the artifact's format, or the default for its URL. Key depends on the defaults, so they must never
+// change. The server writes any other format that it infers into the definition.
 func (a Artifact) StoredAs() string {
 	switch name := strings.ToLower(a.FileName()); {
 	case a.Format != "":
@@ -69,6 +76,11 @@ func (a Artifact) StoredAs() string {
 // team the download of another.
 func (a Artifact) Key(namespace string) string {
 	return namespace + "/" + a.Name + "-" + shortHash([]byte(a.SHA256+" "+a.StoredAs()+" "+a.URL), 26)
+}
+
+// CheckKey identifies a node's check that the artifact has the Template.ArtifactPaths of a revision.
+func (a Artifact) CheckKey(namespace, revision string) string {
+	return a.Key(namespace) + "/" + revision
 }
 
 var (
@@ -106,13 +118,13 @@ func (v *validator) artifacts(s *StatefulSetSpec) {
 		if err := checkDownloadURL(a.URL); err != nil {
 			v.err(at+".url", err)
 		} else if a.StoredAs() == FormatFile && a.FileName() == "" {
-			v.bad(at+".url", "the URL's path must end in a file name. If the download is an archive, set format to %s or %s", FormatTarGz, FormatZip)
+			v.bad(at+".url", "the URL's path must end in a file name. If the download is an archive, set its format, such as %s or %s", FormatTarGz, FormatZip)
 		}
 		if !sha256Sum.MatchString(a.SHA256) {
 			v.bad(at+".sha256", "a SHA-256 checksum of 64 hexadecimal digits is required. To compute it, run: sha256sum FILE")
 		}
 		if a.Format != "" {
-			v.oneOf(at+".format", a.Format, FormatFile, FormatTarGz, FormatZip)
+			v.oneOf(at+".format", a.Format, FormatFile, FormatTar, FormatTarGz, FormatTarBz2, FormatTarXz, FormatTarZst, FormatZip)
 		}
 	}
 	for i, p := range s.Processes {

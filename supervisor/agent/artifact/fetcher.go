@@ -110,7 +110,9 @@ func (f *Fetcher) Run(ctx context.Context) error {
 			sets = v.ArtifactSets()
 		}
 		mark = v.Mark()
-		f.o.Report(f.follow(ctx, needsOf(v, sets, f.o.Node), &jobs))
+		outcomes := f.follow(ctx, needsOf(v, sets, f.o.Node), &jobs)
+		f.addChecks(v, sets, outcomes)
+		f.o.Report(outcomes)
 		select {
 		case <-ctx.Done():
 		case <-changed:

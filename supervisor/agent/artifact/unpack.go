@@ -4,17 +4,21 @@ import (
 	"archive/tar"
 	"archive/zip"
 	"cmp"
-	"compress/gzip"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
+	"maps"
 	"os"
 	"path"
 	"path/filepath"
+	"slices"
+	"strings"
 
+	"supd/supervisor/core/policy"
 	"supd/supervisor/spec"
+	"supd/supervisor/sys/xslices"
 )
 
 // These bounds keep an archive's names and headers from using much memory or time.
@@ -25,17 +29,15 @@ const (
 )
 
 // unpacker fills an empty directory from an archive. It creates symbolic links last, so nothing is written through one.
-// Owners, times and all mode bits except "executable" are dropped.
+// Owners, times and all mode bits except "executable" are dropped. As with tar, the last entry for a path wins.
 type unpacker struct {
 	root      *os.Root
 	allowance *allowance
 	maxFiles  int
 	files     int
 	dirs      map[string]bool
-	links     []link
+	links     map[string]string // the targets of the symbolic links, by name
 }
-
-type link struct{ name, target string }
 
 // unpack extracts a verified archive into dir.
 func (f *Fetcher) unpack(ctx context.Context, format string, archive *io.SectionReader, dir string) error {
@@ -46,12 +48,12 @@ func (f *Fetcher) unpack(ctx context.Context, format string, archive *io.Section
 	defer root.Close()
 	u := &unpacker{
 		root: root, allowance: &allowance{store: f.store, what: "the unpacked content", limit: f.limits.unpacked},
-		maxFiles: f.limits.files, dirs: map[string]bool{".": true},
+		maxFiles: f.limits.files, dirs: map[string]bool{".": true}, links: map[string]string{},
 	}
 	if format == spec.FormatZip {
 		err = u.zip(ctx, archive)
 	} else {
-		err = u.tarGz(ctx, archive)
+		err = u.tar(ctx, format, archive)
 	}
 	if err == nil {
 		err = u.createLinks(ctx)
@@ -83,11 +85,13 @@ func (b *boundedReader) ReadAt(p []byte, offset int64) (int, error) {
 	return n, err
 }
 
-func (u *unpacker) tarGz(ctx context.Context, archive *io.SectionReader) error {
-	plain, err := gzip.NewReader(io.NewSectionReader(&boundedReader{ctx, archive, archive.Size()}, 0, archive.Size()))
+func (u *unpacker) tar(ctx context.Context, format string, archive *io.SectionReader) error {
+	plain, err := decompress(format, io.NewSectionReader(&boundedReader{ctx, archive, archive.Size()}, 0, archive.Size()))
 	if err != nil {
 		return err
 	}
+	defer plain.Close()
+
 	limited := &io.LimitedReader{R: plain, N: u.allowance.limit + int64(u.maxFiles+1)*entryOverhead}
 	r := tar.NewReader(limited)
 	for {
@@ -189,7 +193,7 @@ func entryError(name string, err error) error {
 		return nil
 	}
 	if errors.Is(err, fs.ErrExist) {
-		err = errors.New("the archive contains this path more than once")
+		err = errors.New("the archive contains this path more than once, both as a directory and as a file or link")
 	}
 	return fmt.Errorf("entry %q: %w", name, err)
 }
@@ -217,8 +221,20 @@ func (u *unpacker) dir(name string) error {
 	return u.root.Mkdir(name, 0o700)
 }
 
+// claim charges a file or link, and removes an earlier one with the same name.
+func (u *unpacker) claim(name string) error {
+	if u.dirs[name] {
+		return fs.ErrExist
+	}
+	delete(u.links, name)
+	if err := u.root.Remove(name); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return u.count()
+}
+
 func (u *unpacker) file(name string, mode fs.FileMode, content io.Reader) error {
-	if err := u.count(); err != nil {
+	if err := u.claim(name); err != nil {
 		return err
 	}
 	f, err := u.root.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
@@ -237,38 +253,67 @@ func (u *unpacker) hardLink(name, target string) error {
 	if !filepath.IsLocal(target) {
 		return errLinkOutside
 	}
-	if err := u.count(); err != nil {
+	target = path.Clean(target)
+	if target == name { // GNU tar stores a repeated path this way
+		return nil
+	}
+	if destination, isSymlink := u.links[target]; isSymlink {
+		return u.symlink(name, destination)
+	}
+
+	if err := u.claim(name); err != nil {
 		return err
 	}
 	return u.root.Link(target, name)
 }
 
+// hostDirs are the directories that an absolute link may point into, as a virtual environment's link to its interpreter
+// does. A member follows such a link with its own permissions and mounts.
+var hostDirs = []string{"/bin", "/dev", "/etc", "/lib", "/lib64", "/opt", "/sbin", "/usr"}
+
 // symlink notes a symbolic link for createLinks.
 func (u *unpacker) symlink(name, target string) error {
-	switch {
+	switch absolute := path.IsAbs(target); {
 	case len(target) > maxPathLength:
 		return fmt.Errorf("the link's target is longer than %d bytes", maxPathLength)
-	case path.IsAbs(target) || !filepath.IsLocal(path.Join(path.Dir(name), target)):
+	case absolute && !policy.Below(path.Clean(target), hostDirs...):
+		return fmt.Errorf("%w. An absolute link must point into one of %s", errLinkOutside, strings.Join(hostDirs, ", "))
+	case !absolute && !filepath.IsLocal(path.Join(path.Dir(name), target)):
 		return errLinkOutside
 	}
-	u.links = append(u.links, link{name, target})
-	return u.count()
+
+	if err := u.claim(name); err != nil {
+		return err
+	}
+	u.links[name] = target
+	return nil
 }
 
-// createLinks creates the symbolic links, and then resolves each of them. Links that each look harmless can lead out of
-// the directory together.
+// createLinks creates the relative links, and then resolves each of them. Links that each look harmless can lead out of
+// the directory together. The absolute links follow, because a relative link may lead to one of them.
 func (u *unpacker) createLinks(ctx context.Context) error {
-	for _, l := range u.links {
-		if err := cmp.Or(context.Cause(ctx), u.root.Symlink(l.target, l.name)); err != nil {
-			return entryError(l.name, err)
-		}
+	names := slices.Sorted(maps.Keys(u.links))
+	relative := xslices.Filter(names, func(name string) bool { return !path.IsAbs(u.links[name]) })
+	absolute := xslices.Filter(names, func(name string) bool { return path.IsAbs(u.links[name]) })
+
+	if err := u.writeLinks(ctx, relative); err != nil {
+		return err
 	}
-	for _, l := range u.links {
+	for _, name := range relative {
 		if err := context.Cause(ctx); err != nil {
 			return err
 		}
-		if _, err := u.root.Stat(l.name); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return entryError(l.name, errors.New("the link cannot be resolved inside the artifact's directory"))
+		if _, err := u.root.Stat(name); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return entryError(name, errors.New("the link cannot be resolved inside the artifact's directory"))
+		}
+	}
+	return u.writeLinks(ctx, absolute)
+}
+
+func (u *unpacker) writeLinks(ctx context.Context, names []string) error {
+	for _, name := range names {
+		if err := cmp.Or(context.Cause(ctx), u.root.Symlink(u.links[name], name)); err != nil {
+			return entryError(name, err)
 		}
 	}
 	return nil

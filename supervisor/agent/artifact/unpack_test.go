@@ -1,10 +1,16 @@
 package artifact
 
 import (
+	"bytes"
+	"compress/bzip2"
+	"io"
 	"io/fs"
+	"os"
 	"slices"
 	"strings"
 	"testing"
+
+	"supd/supervisor/spec"
 )
 
 var archivers = map[string]func(*testing.T, ...item) []byte{"app.tar.gz": tarGzOf, "app.zip": zipOf}
@@ -56,7 +62,9 @@ func TestUnsafeArchivesAreRefused(t *testing.T) {
 		{"the link points outside", []item{symlink("a", t.TempDir())}},
 		{"cannot be resolved inside", []item{symlink("here", "."), symlink("up", "here/..")}},
 		{"more than once", []item{symlink("a", "b"), {name: "a/file"}}},
-		{"more than once", []item{{name: "a"}, {name: "a"}}},
+		{"more than once", []item{{name: "a/file"}, {name: "a"}}},
+		{"more than once", []item{symlink("a", "/usr/not-installed"), {name: "a/file"}}},
+		{"the link points outside", []item{symlink("a", "/usr/../var")}},
 		{"only regular files", []item{{name: "pipe", mode: fs.ModeNamedPipe}}},
 		{"the unpacked content exceeds the size limit", []item{{name: "a", content: large}, {name: "b", content: large}}},
 		{"the limit of 20 files", []item{{name: strings.Repeat("d/", 20) + "file"}}},
@@ -80,5 +88,44 @@ func TestATarWithTooManyHeadersIsNotCutShort(t *testing.T) {
 	content := tarGzOf(t, append(slices.Repeat([]item{{name: "d/", mode: fs.ModeDir}}, 1000), item{name: "d/app"})...)
 	if got, err := fetched(t, newFetcher(t), published(t, "app.tgz", content), nil); err == nil || !strings.Contains(err.Error(), "headers are too large") {
 		t.Errorf("got %v and\n%s", err, got)
+	}
+}
+
+// The archives come from "find app | tar -caf FILE -T -", which stores each file several times.
+func TestArchivesOfGNUTarAreUnpacked(t *testing.T) {
+	t.Parallel()
+	archives := map[string][]byte{}
+	var err error
+	for _, format := range []string{spec.FormatTarBz2, spec.FormatTarXz, spec.FormatTarZst} {
+		archives[format], err = os.ReadFile("testdata/app." + format)
+		must(t, err)
+	}
+	archives[spec.FormatTar], err = io.ReadAll(bzip2.NewReader(bytes.NewReader(archives[spec.FormatTarBz2])))
+	must(t, err)
+
+	const want = "./app/bin/run -r-xr-xr-x program\n./app/bin/start Lrwxrwxrwx run\n"
+	for format, content := range archives {
+		whole, truncated := published(t, "app", content), published(t, "app", content[:40])
+		whole.Format, truncated.Format = format, format
+		if got, err := fetched(t, newFetcher(t), whole, nil); !strings.HasSuffix(got, want) {
+			t.Errorf("%s: got %v and\n%s\nwant\n%s", format, err, got, want)
+		}
+		if _, err := fetched(t, newFetcher(t), truncated, nil); err == nil || !strings.Contains(err.Error(), "cannot unpack") {
+			t.Errorf("truncated %s: got %v, want it to be refused", format, err)
+		}
+	}
+}
+
+func TestTheLastEntryForAPathWins(t *testing.T) {
+	t.Parallel()
+	const want = ". dr-xr-xr-x\n./a -r--r--r-- new\n./b -r--r--r-- file\n./c Lrwxrwxrwx a\n"
+	for name, pack := range archivers {
+		content := pack(t,
+			item{name: "a", content: "old"}, item{name: "a", content: "new"},
+			symlink("b", "a"), item{name: "b", content: "file"},
+			item{name: "c"}, symlink("c", "a"))
+		if got, err := fetched(t, newFetcher(t), published(t, name, content), nil); got != want {
+			t.Errorf("%s: got %v and\n%s\nwant\n%s", name, err, got, want)
+		}
 	}
 }

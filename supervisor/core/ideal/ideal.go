@@ -87,7 +87,11 @@ func Downloads(v *state.View, s *state.Set) (out []*state.Report) {
 	}
 	for n := range v.Nodes() {
 		r := Report(n)
-		for _, key := range slices.Sorted(maps.Keys(v.NeededArtifacts(s, n.Name))) {
+		keys := slices.Sorted(maps.Keys(v.NeededArtifacts(s, n.Name)))
+		for _, check := range v.NeededArtifactChecks(s, n.Name) {
+			keys = append(keys, check.Key)
+		}
+		for _, key := range keys {
 			if _, reported := n.Artifacts[key]; !reported {
 				r.Artifacts = append(r.Artifacts, state.ArtifactReport{Key: key, Download: &state.Download{}})
 			}

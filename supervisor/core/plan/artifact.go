@@ -12,6 +12,16 @@ import (
 type missingArtifact struct {
 	name, node string
 	failure    string // "" if the node has no outcome yet
+	// downloaded means that only the artifact's state.ArtifactCheck has failed or is pending.
+	downloaded bool
+}
+
+// cause describes the failure, as a clause that follows the name of the node.
+func (a *missingArtifact) cause() string {
+	if a.downloaded {
+		return "cannot use artifact " + a.name + ": " + a.failure
+	}
+	return "failed to download artifact " + a.name + ": " + a.failure
 }
 
 // artifactQuery asks for the artifacts of a revision on a node. A node of "" means all nodes that run the set.
@@ -20,7 +30,7 @@ type artifactQuery struct {
 	revision, node string
 }
 
-// missing returns an artifact of a revision that a node lacks, or nil. It prefers one whose download has failed.
+// missing returns an artifact of a revision that a node lacks, or nil. It prefers one whose download or check has failed.
 func (p *planner) missing(s *state.Set, revision, node string) *missingArtifact {
 	artifacts := p.v.Artifacts(s, revision)
 	if len(artifacts) == 0 {
@@ -31,16 +41,26 @@ func (p *planner) missing(s *state.Set, revision, node string) *missingArtifact 
 	if known {
 		return found
 	}
+
 	nodes := p.downloaders(s, node)
-	for _, a := range artifacts {
-		key := a.Key(s.Meta.Namespace)
+	require := func(key string, candidate missingArtifact) {
 		for _, n := range nodes {
 			d, reported := n.Artifacts[key]
-			if !reported && found == nil || d.Failure != "" && (found == nil || found.failure == "") {
-				found = &missingArtifact{a.Name, n.Name, d.Failure}
+			firstPending := !reported && found == nil
+			firstFailure := d.Failure != "" && (found == nil || found.failure == "")
+			if firstPending || firstFailure {
+				candidate.node, candidate.failure = n.Name, d.Failure
+				found = new(candidate)
 			}
 		}
 	}
+	for _, a := range artifacts {
+		require(a.Key(s.Meta.Namespace), missingArtifact{name: a.Name})
+	}
+	for _, check := range p.v.ArtifactChecks(s, revision) {
+		require(check.Key, missingArtifact{name: check.Artifact.Name, downloaded: true})
+	}
+
 	if p.artifacts == nil {
 		p.artifacts = map[artifactQuery]*missingArtifact{}
 	}
@@ -100,7 +120,7 @@ func (d *disruption) missingForDrain(revision string) (found *missingArtifact) {
 
 func (d *disruption) noDownloadFailed() *objection {
 	if a := d.missingArtifact(); a != nil && a.failure != "" {
-		return object(a.name, a.node, a.failure)
+		return object(a.node, a.cause())
 	}
 	return nil
 }
@@ -132,7 +152,7 @@ func (p *planner) awaitsArtifacts(w *setPlan, m *state.Member, allNodes bool) bo
 	switch {
 	case a == nil:
 	case a.failure != "":
-		p.wait(w.s, m.Name(), spec.ReasonArtifactFailed, "cannot start because node %s failed to download artifact %s: %s", a.node, a.name, a.failure)
+		p.wait(w.s, m.Name(), spec.ReasonArtifactFailed, "cannot start because node %s %s", a.node, a.cause())
 	default:
 		p.wait(w.s, m.Name(), spec.ReasonArtifactDownloading, "will start once node %s has downloaded artifact %s", a.node, a.name)
 	}
@@ -163,10 +183,10 @@ func (p *planner) recreateAwaitsArtifacts(w *setPlan, stopping bool) bool {
 	return stopping || !slices.ContainsFunc(w.wanted, func(m *state.Member) bool { return m.Epoch != 0 && (!w.s.Behind(m) || startedByUser(m)) })
 }
 
-// failedDownload returns a clause about an artifact of the newest revision that a node has failed to download, or "".
+// failedDownload returns a clause about an artifact of the newest revision that a node has failed to download or cannot use, or "".
 func (p *planner) failedDownload(s *state.Set) string {
 	if a := p.missing(s, s.Revision, ""); a != nil && a.failure != "" {
-		return "node " + a.node + " failed to download artifact " + a.name + ": " + a.failure
+		return "node " + a.node + " " + a.cause()
 	}
 	return ""
 }

@@ -80,11 +80,11 @@ var gates = []gate{
 	}},
 	{check: (*disruption).nextInRollout, servingOnly: true, waits: map[disruptionKind]string{restart: "", changeProbes: ""}},
 	{check: (*disruption).noDownloadFailed, reason: spec.ReasonArtifactFailed, holdsRollout: true, firstOnly: true, waits: map[disruptionKind]string{
-		restart:        "cannot be restarted because node %[2]s failed to download artifact %[1]s: %[3]s",
-		recreateSet:    "cannot be restarted because node %[2]s failed to download artifact %[1]s: %[3]s",
-		recreateMember: "cannot be restarted because node %[2]s failed to download artifact %[1]s: %[3]s",
-		drainNode:      "cannot be drained because node %[2]s, which could receive it, failed to download artifact %[1]s: %[3]s. Fix the download, or cordon that node",
-		moveMember:     "cannot be stopped to switch volumes because the destination node failed to download artifact %[1]s: %[3]s",
+		restart:        "cannot be restarted because node %[1]s %[2]s",
+		recreateSet:    "cannot be restarted because node %[1]s %[2]s",
+		recreateMember: "cannot be restarted because node %[1]s %[2]s",
+		drainNode:      "cannot be drained because node %[1]s, which could receive it, %[2]s. Fix the download, or cordon that node",
+		moveMember:     "cannot be stopped to switch volumes because the destination node %[2]s",
 	}},
 	{check: (*disruption).artifactsDownloaded, reason: spec.ReasonArtifactDownloading, holdsRollout: true, firstOnly: true, waits: map[disruptionKind]string{
 		restart:        "will be restarted once node %[2]s has downloaded artifact %[1]s",
