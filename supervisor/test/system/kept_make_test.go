@@ -23,7 +23,7 @@ import (
 
 // A kept data directory is one that an earlier build left behind: see TestKeptData.
 var (
-	makeKept = flag.String("make-kept", "", "make testdata/kept/NAME.tar.gz and NAME-wal.tar.gz with the build of SUPD_KEPT_SOURCE (default: this source)")
+	makeKept = flag.String("make-kept", "", "make testdata/kept/NAME*.tar.gz from SUPD_KEPT_SOURCE and its programs in SUPD_KEPT_BIN (default: this source)")
 	keptIn   = filepath.Join("testdata", "kept")
 )
 
@@ -72,7 +72,7 @@ func buildKept(t *testing.T, source string) string {
 	return bin
 }
 
-// makeKeptData has a build create two data directories with every kind of object, one for each format of the Raft log.
+// makeKeptData has a build create a data directory for each format of the Raft log, and one with keptFeatures.
 func makeKeptData(t *testing.T, name string) {
 	source := os.Getenv("SUPD_KEPT_SOURCE")
 	if source == "" {
@@ -81,9 +81,10 @@ func makeKeptData(t *testing.T, name string) {
 	bin := buildKept(t, source)
 	t.Run("create bolt", func(t *testing.T) { makeKeptNode(t, bin, name, configs.RaftLogBolt) })
 	t.Run("create wal", func(t *testing.T) { makeKeptNode(t, bin, name+keptWAL, configs.RaftLogWAL) })
+	t.Run("create features", func(t *testing.T) { makeKeptFeatures(t, name) })
 }
 
-func makeKeptNode(t *testing.T, bin, name, raftLog string) {
+func makeKeptHome(t *testing.T) {
 	if err := os.Mkdir(keptHome, 0o755); err != nil {
 		t.Fatalf("%v; remove it if nobody uses it", err)
 	}
@@ -95,6 +96,10 @@ func makeKeptNode(t *testing.T, bin, name, raftLog string) {
 	if err := os.Chown(keptHome, keptUID, keptUID); err != nil {
 		t.Fatal(err)
 	}
+}
+
+func makeKeptNode(t *testing.T, bin, name, raftLog string) {
+	makeKeptHome(t)
 	dev := startDevOf(t, bin, keptUID, keptHome, "--nodes", "1", "--address-plan", "none", "--raft-log", raftLog)
 	fillKept(t, dial(t, dev.ready), filepath.Join(keptHome, nodeName(1), "raft", "snapshots"))
 	dev.end(t)
@@ -226,7 +231,7 @@ func unpack(archive, dir string) error {
 		}
 		path := filepath.Join(dir, h.Name)
 		if h.Typeflag == tar.TypeDir {
-			err = errors.Join(os.MkdirAll(path, 0o755), os.Chmod(path, fs.FileMode(h.Mode)))
+			err = errors.Join(os.MkdirAll(path, 0o755), os.Chmod(path, fs.FileMode(h.Mode)|0o200)) // artifacts are read-only
 		} else {
 			var b []byte
 			if b, err = io.ReadAll(r); err == nil {

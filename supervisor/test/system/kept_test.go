@@ -47,6 +47,11 @@ func TestKeptData(t *testing.T) {
 		t.Run(strings.TrimSuffix(filepath.Base(a), ".tar.gz"), func(t *testing.T) {
 			t.Parallel()
 			k := startKept(t, a)
+			if strings.HasSuffix(a, keptFeatures+".tar.gz") {
+				k.features()
+				return
+			}
+
 			k.objects()
 			k.poolAndRules()
 			k.membersAgain()

@@ -27,14 +27,8 @@ var releasedIn = filepath.Join("testdata", "released")
 func TestLongReleasedClients(t *testing.T) {
 	waittest.Long(t)
 	t.Parallel()
-	bin, err := binaries()
-	if err != nil {
-		t.Fatal(err)
-	}
-	supctl := filepath.Join(t.TempDir(), "supctl")
-	if out, err := exec.Command("go", "build", "-o", supctl, "supd/cmd/supctl").CombinedOutput(); err != nil {
-		t.Fatalf("%v: %s", err, out)
-	}
+	bin := currentBuild(t)
+	supctl := filepath.Join(bin, "supctl")
 	for _, commit := range releases() {
 		t.Run(commit, func(t *testing.T) {
 			t.Parallel()

@@ -22,10 +22,9 @@ import (
 // longestSilence is how long writes may fail at a stretch: one change of leaders, on a machine with much else to do.
 const longestSilence = time.Minute
 
-// TestLongRollingUpgrade replaces the programs of three nodes, one node after the other, by
-// those of another build: keeper in place, then supd. Members keep their processes,
-// writes go on. Then back again, as long as the log has nothing that the earlier build
-// does not know; if it has, that is said, and nothing is lost.
+// TestLongRollingUpgrade upgrades three nodes from each release, one at a time. Members must keep their processes, and writes must
+// continue. The test then restarts every member and downgrades the nodes. If the log has entries that the release does not know, the
+// release must report that, and nothing may be lost.
 func TestLongRollingUpgrade(t *testing.T) {
 	waittest.Long(t)
 	t.Parallel()
@@ -37,11 +36,9 @@ func TestLongRollingUpgrade(t *testing.T) {
 	}
 }
 
-func upgradeFrom(t *testing.T, from earlier) {
-	newer, err := binaries()
-	if err != nil {
-		t.Fatal(err)
-	}
+// startRolling starts three nodes with the programs of a release.
+func startRolling(t *testing.T, from earlier) *rolling {
+	t.Helper()
 	u := &rolling{T: t, bin: openDir(t), dir: openDir(t)}
 	u.install(from.bin)
 	u.dev = startDevOf(t, u.bin, 0, u.dir, "--nodes", "3")
@@ -49,6 +46,12 @@ func upgradeFrom(t *testing.T, from earlier) {
 	for k := range 3 {
 		u.apis = append(u.apis, dial(t, "unix://"+filepath.Join(u.dir, nodeName(k+1), "supd.sock")))
 	}
+	return u
+}
+
+func upgradeFrom(t *testing.T, from earlier) {
+	newer := currentBuild(t)
+	u := startRolling(t, from)
 	for _, s := range []*spec.StatefulSet{set(3), keptSet("plain", false)} {
 		s.Spec.OnNodeLoss = spec.Keep // a machine with much to do may take longer than a lease to start a daemon
 		if _, _, err := u.apis[0].PutStatefulSet(t.Context(), s, client.WriteOptions{}); err != nil {
@@ -71,6 +74,12 @@ func upgradeFrom(t *testing.T, from earlier) {
 	u.teamGoesOn(team)
 	u.same()
 	t.Logf("up from %.7s in %s", from.commit, time.Since(began).Round(time.Millisecond))
+
+	c := console{t, newer, u.dev.ready}
+	c.restartAll(spec.DefaultNS, "web")
+	c.restartAll(spec.DefaultNS, "plain")
+	c.restartAll("shop", "theirs")
+	u.before = u.members()
 
 	began = time.Now()
 	u.install(from.bin)
@@ -139,9 +148,19 @@ func (u *rolling) install(from string) {
 // errTooOld: a build is too old for what the cluster's log or the keeper's state has.
 var errTooOld = errors.New("too old")
 
-// replace has a node run what is installed: its keeper becomes it in place, its supd is
-// ended and started.
+// replace switches a node's programs, and checks that writes continue and that no member has restarted.
 func (u *rolling) replace(k int) error {
+	u.Helper()
+	if err := u.switchPrograms(k); err != nil {
+		return err
+	}
+	u.writes.moves(5)
+	u.same()
+	return nil
+}
+
+// switchPrograms makes a node run the installed programs. It upgrades the keeper in place, and then restarts supd.
+func (u *rolling) switchPrograms(k int) error {
 	u.Helper()
 	keeper := u.dev.pid(u, k+1, "keeper.pid")
 	var up client.KeeperUpgrade
@@ -159,12 +178,7 @@ func (u *rolling) replace(k int) error {
 	if up.PID != keeper || u.dev.pid(u, k+1, "keeper.pid") != keeper {
 		return fmt.Errorf("the keeper had pid %d and has %d", keeper, up.PID)
 	}
-	if err := u.restart(k); err != nil {
-		return err
-	}
-	u.writes.moves(5)
-	u.same()
-	return nil
+	return u.restart(k)
 }
 
 // restart ends a node's supd, and starts the one that is installed.

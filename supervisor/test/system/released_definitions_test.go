@@ -1,0 +1,176 @@
+package system
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"supd/supervisor/spec"
+	"supd/supervisor/test/waittest"
+)
+
+// upgradeCase is a set that a release creates, and that must still work after an upgrade and a restart.
+type upgradeCase struct {
+	set      string
+	file     string   // in testdata/upgraded, with NAME for the set's name
+	releases []string // those that could run it
+	// before runs with the release's programs, and after with the current ones.
+	before, after func(c console, set string)
+}
+
+var upgradeCases = []upgradeCase{
+	{"dash", "dash-script.yaml", []string{"9afc05b"}, scriptWrote("ops {a,b}"), scriptWrote("ops {a,b}")},
+	{"bash", "bash-script.yaml", []string{"c4f07b1"}, scriptWrote("primary a b"), scriptWrote("primary a b")},
+	{"failover", "failover.yaml", []string{"c4f07b1"}, writeKey, checkFailover},
+	{"saved", "saved-path.yaml", releases(), savePaths, checkSavedPaths},
+	{"moved", "saved-path.yaml", []string{"c4f07b1"}, savePathsAroundMove, checkSavedPaths},
+	{"restored", "saved-path.yaml", []string{"c4f07b1"}, savePathsAroundRestore, checkSavedPaths},
+}
+
+// TestLongReleasedDefinitions runs definitions other than the examples on each release, upgrades the cluster, and restarts every
+// member. An upgrade restarts nothing, so users would find such a break only weeks later.
+func TestLongReleasedDefinitions(t *testing.T) {
+	waittest.Long(t)
+	t.Parallel()
+	if os.Geteuid() != 0 {
+		t.Skip("the definitions need root for their mounts")
+	}
+	for _, program := range []string{"mariadbd", "redis-server", "rsync"} {
+		if _, err := exec.LookPath(program); err != nil {
+			t.Skip(err)
+		}
+	}
+
+	for _, commit := range releases() {
+		t.Run(commit, func(t *testing.T) {
+			t.Parallel()
+			upgradeDefinitions(t, buildEarlier(t, commit))
+		})
+	}
+}
+
+func upgradeDefinitions(t *testing.T, from earlier) {
+	current := currentBuild(t)
+	cluster := startRolling(t, from)
+	cases := slices.DeleteFunc(slices.Clone(upgradeCases), func(c upgradeCase) bool { return !slices.Contains(c.releases, from.commit) })
+
+	old := console{t, from.bin, cluster.dev.ready}
+	for _, each := range cases {
+		old.run("apply -f", each.writeDefinition(t))
+	}
+	revisions := map[string]string{}
+	for _, each := range cases {
+		old.run("wait --for=ready sts/" + each.set)
+		each.before(old, each.set)
+		revisions[each.set] = old.field("member "+each.set+"-0", ".spec.revision")
+	}
+
+	cluster.install(current)
+	for node := range cluster.apis {
+		if err := cluster.switchPrograms(node); err != nil {
+			t.Fatalf("upgrade of %s: %v", nodeName(node+1), err)
+		}
+	}
+
+	for _, each := range cases {
+		t.Run(each.set, func(t *testing.T) {
+			c := console{t, current, cluster.dev.ready}
+			c.awaitHealthy(each.set)
+			c.restartAll(spec.DefaultNS, each.set)
+			each.after(c, each.set)
+
+			if got := c.field("member "+each.set+"-0", ".spec.revision"); got == "" || got != revisions[each.set] {
+				t.Errorf("got revision %q, want %q as before the upgrade", got, revisions[each.set])
+			}
+		})
+	}
+}
+
+func (u upgradeCase) writeDefinition(t *testing.T) string {
+	t.Helper()
+	text, err := os.ReadFile(filepath.Join("testdata", "upgraded", u.file))
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	file := filepath.Join(t.TempDir(), u.file)
+	if err := os.WriteFile(file, []byte(strings.ReplaceAll(string(text), ": NAME", ": "+u.set)), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	return file
+}
+
+// scriptWrote checks the output of the member's script, and overwrites it so that the next start must write it again.
+func scriptWrote(want string) func(console, string) {
+	return func(c console, set string) {
+		c.insist("exec " + set + "-0 -- grep -v checked /data/value")
+		c.expectInMember(set+"-0", "cat /data/value; echo checked >/data/value", want)
+	}
+}
+
+func writeKey(c console, set string) {
+	c.awaitHealthy(set)
+	c.insist("exec " + c.primaryOf(set) + " -- redis-cli -e SET key kept")
+}
+
+// checkFailover expects the current replication scripts in each member, and uses them for a switchover.
+func checkFailover(c console, set string) {
+	for _, member := range []string{set + "-0", set + "-1"} {
+		installed := c.inMember(member, `find "$SUP_VOLUME_SUPD_PROGRAM/" -name replication.sh -exec cat {} +`)
+		for _, name := range []string{"replication.sh", "redis-replication.sh"} {
+			current, err := os.ReadFile(filepath.Join(repository, "configs", "programs", "scripts", name))
+			if err != nil {
+				c.Fatal(err)
+			}
+			if !strings.Contains(installed, strings.TrimSpace(string(current))) {
+				c.Errorf("%s does not run the current %s, but:\n%s", member, name, installed)
+			}
+		}
+	}
+
+	c.insist("switchover --wait", set)
+	c.expectInMember(c.primaryOf(set), "redis-cli GET key", "kept")
+}
+
+// savePaths stores the volume's path as the environment has it, and as getcwd returns it.
+func savePaths(c console, set string) {
+	c.inMember(set+"-0", writeValue("old")+`; cd "$SUP_VOLUME_DATA"; { echo "$SUP_VOLUME_DATA"; pwd -P; } >>paths`)
+}
+
+func savePathsAroundMove(c console, set string) {
+	savePaths(c, set)
+	c.awaitHealthy(set)
+	c.run("move --wait", set+"-0")
+	savePaths(c, set)
+}
+
+func savePathsAroundRestore(c console, set string) {
+	savePaths(c, set)
+	c.snapshot(set, "old")
+	c.restore(set, "old")
+	savePaths(c, set)
+}
+
+// checkSavedPaths expects every saved path to lead to the current data, also after a restore has replaced the directory.
+func checkSavedPaths(c console, set string) {
+	const readBySavedPaths = `while read -r path; do cat "$path/value" 2>&1 || true; done <"$SUP_VOLUME_DATA/paths" | sort -u`
+	member := set + "-0"
+
+	c.inMember(member, writeValue("good"))
+	c.expectInMember(member, readBySavedPaths, "good")
+
+	c.snapshot(set, "upgraded")
+	c.inMember(member, writeValue("bad"))
+	c.restore(set, "upgraded")
+	c.expectInMember(member, `cat "$SUP_VOLUME_RUN/seen"`, "good")
+
+	c.inMember(member, `echo final >"$(head -n 1 "$SUP_VOLUME_DATA/paths")/value"`)
+	c.expectInMember(member, readBySavedPaths, "final")
+	onNode := filepath.Join(c.field("volume data-"+member, ".status.path"), "value")
+	if got, err := os.ReadFile(onNode); err != nil || string(got) != "final\n" {
+		c.Errorf("the bound volume has %q (%v), want what the member wrote to its oldest path", got, err)
+	}
+}
