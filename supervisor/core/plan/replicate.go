@@ -123,13 +123,21 @@ func (p *planner) stuck(w *setPlan, r *state.Replication, primary, m *state.Memb
 		return false
 	}
 
-	if m.Report().Status.Findings.Syncing != "" { // a stop would make it start over
+	if startingUp(m) || m.Report().Status.Findings.Syncing != "" { // a stop would make it start over
 		return false
 	}
 
 	x, _ := r.Replica(m.Ordinal)
-	since := slices.MaxFunc([]time.Time{m.UnreadySince, m.Seen.StartedAt, x.Since, x.SyncedAt, primary.ReadySince}, time.Time.Compare)
+	since := slices.MaxFunc([]time.Time{m.UnreadySince, m.Seen.StartedAt, m.Seen.StartedOK, x.Since, x.SyncedAt, primary.ReadySince}, time.Time.Compare)
 	return p.reached(since.Add(healAfter))
+}
+
+// startingUp reports whether a process is running for the first time and has not passed its startup probe, for example
+// during crash recovery. That probe has its own time limit.
+func startingUp(m *state.Member) bool {
+	return m.Seen.Epoch == m.Epoch && slices.ContainsFunc(m.Seen.Processes, func(p spec.ProcessStatus) bool {
+		return p.PID != 0 && !p.Started && p.Restarts == 0
+	})
 }
 
 // whyNoRebuild returns why a member is not rebuilt automatically, or "". A directory that an earlier rebuild has left

@@ -3,6 +3,7 @@ package failoversim
 import (
 	"math"
 	"slices"
+	"time"
 
 	"supd/raftstore/state"
 	"supd/supervisor/agent/reconcile"
@@ -16,6 +17,8 @@ type disk struct {
 	claim   state.VolumeRole
 	// broken means that rejoin cannot reuse the data. diverged means that the log has marked it so at some time.
 	broken, diverged bool
+	// recovering means that a server on this directory does not pass its startup probe yet.
+	recovering bool
 }
 
 // database is a running server. It starts read-only and detached.
@@ -26,6 +29,7 @@ type database struct {
 	waiting            []int  // writes that are not acknowledged yet
 	lateSync           bool   // see earlyMark
 	found              state.Findings
+	recoveredAt        time.Time
 }
 
 func isPrefix(part, whole []int) bool {

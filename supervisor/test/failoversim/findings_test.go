@@ -76,6 +76,24 @@ func TestASynchronizingReplicaIsNotInterrupted(t *testing.T) {
 	w.until(t, "the idle replica has rejoined", w.protected)
 }
 
+func TestCrashRecoveryIsNotInterrupted(t *testing.T) {
+	t.Parallel()
+	w := formed(t, setup{members: 3})
+	h := w.hostOf(1)
+
+	w.powerOff(h)
+	h.off, w.diskOf(1).recovering = false, true
+	w.until(t, "the replica is recovering", func() bool { return h.database() != nil })
+	db := h.database()
+	w.wait(t, 70*time.Second)
+
+	db.recovering = false
+	w.until(t, "the replica is streaming", w.protected)
+	if h.database() != db {
+		t.Errorf("the replica was restarted: %s", w.describe())
+	}
+}
+
 func TestReplicasThatWentBackwardAreNotPromoted(t *testing.T) {
 	t.Parallel()
 	w := formed(t, setup{members: 3})

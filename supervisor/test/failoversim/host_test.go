@@ -119,13 +119,18 @@ func (w *world) visit(h *host, s *slot, p reconcile.Part) {
 	}
 	runs := s.db != nil && s.record.Epoch == m.Epoch
 	if m.Desired == state.DesiredRun && !m.Ended() {
-		w.runTask(h, s, p, runs)
+		w.runTask(h, s, p, runs && !s.db.recovering)
 	}
 	observed := reconcile.Observed{Now: w.now, Records: s.records(), GivenUp: s.givenUp, Replicator: s.replicator}
 	if runs {
 		process := reconcile.ObservedProcess{Steady: true}
-		process.Started, process.Ready = true, true
+		process.Started, process.Ready = !s.db.recovering, !s.db.recovering
 		observed.Processes, observed.StartedAt, observed.StartedOK = map[string]reconcile.ObservedProcess{mainProcess: process}, s.startedAt, s.startedAt
+		if s.db.recovering {
+			s.db.recoveredAt, observed.StartedOK = w.now, time.Time{}
+		} else if !s.db.recoveredAt.IsZero() {
+			observed.StartedOK = s.db.recoveredAt
+		}
 	}
 	if seen, _, ok := reconcile.Observe(p, observed); ok {
 		if s.seen = seen; w.bug == staleRejoin && seen.Replication.Rejoined != 0 {
