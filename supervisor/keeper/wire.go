@@ -344,6 +344,8 @@ type Request struct {
 	Changes  bool          `json:"changes,omitempty"` // of a list: see Table.Only
 	Dirs     []string      `json:"dirs,omitempty"`
 	Caller   int           `json:"caller,omitempty"` // the PID that does not count as a user of Dirs
+
+	Endpoints map[string]network.Endpoint `json:"endpoints,omitempty"`
 }
 
 // needs returns the lowest protocol version that supports the request.
@@ -393,6 +395,8 @@ type Response struct {
 	Secrets  []SecretStatus     `json:"secrets,omitempty"`
 	Quota    *quota.Usage       `json:"quota,omitempty"`
 	Users    map[string]DirUser `json:"users,omitempty"`
+
+	Blocked map[string]network.Fault `json:"blocked,omitempty"`
 }
 
 // MaxLine bounds a request; an environment of that size could not be exec'ed anyway.

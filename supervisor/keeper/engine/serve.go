@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"supd/supervisor/keeper"
+	"supd/supervisor/keeper/network"
 	"supd/supervisor/keeper/proc"
 	"supd/supervisor/sys/retry"
 )
@@ -219,6 +220,8 @@ func (k *Keeper) dispatch(ctx context.Context, q *keeper.Request, c *conn) (resp
 		resp.Quota, err = serveQuota(q.Quota)
 	case "outdated-files":
 		resp.Outdated, err = k.outdated()
+	case "blocked-ports":
+		resp.Blocked, err = network.BlockedPorts(q.Endpoints)
 	case "secrets":
 		resp.Secrets, err = k.compareSecrets(q.Member, q.Process)
 	case "signal":

@@ -251,12 +251,44 @@ func (p packet) extension(m *expr.Match) truth {
 		if p.port != 0 && info.InvFlags == 0 {
 			return truthOf(within(clientPort, info.SrcPorts) && within(p.port, info.DstPorts))
 		}
+	case *xt.Unknown:
+		if m.Name == "multiport" && m.Rev == 1 && p.port != 0 {
+			return multiport(*info, p.port)
+		}
 	case *xt.Tcp:
 		if p.port != 0 && info.InvFlags == 0 && !within(p.port, info.DstPorts) {
 			return no
 		}
+		onlyDestination := info.InvFlags == 0 && info.FlagsMask == 0 && info.Option == 0 && info.SrcPorts == [2]uint16{0, 0xffff}
+		if p.port != 0 && onlyDestination {
+			return yes
+		}
 	}
 	return maybe
+}
+
+// multiport evaluates a struct xt_multiport_v1 for a destination port.
+func multiport(data []byte, port uint16) truth {
+	const byDestination, maxPorts = 1, 15
+	var info struct {
+		Direction, Count uint8
+		Ports            [maxPorts]uint16
+		BeginsRange      [maxPorts]bool
+		Invert           bool
+	}
+	if _, err := binary.Decode(data, binary.NativeEndian, &info); err != nil || info.Direction != byDestination {
+		return maybe
+	}
+
+	listed := false
+	for i := range min(info.Count, maxPorts) {
+		first := info.Ports[i]
+		if i > 0 && info.BeginsRange[i-1] {
+			first = info.Ports[i-1]
+		}
+		listed = listed || within(port, [2]uint16{first, info.Ports[i]})
+	}
+	return truthOf(listed != info.Invert)
 }
 
 func within(port uint16, ports [2]uint16) bool { return ports[0] <= port && port <= ports[1] }

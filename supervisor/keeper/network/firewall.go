@@ -174,16 +174,24 @@ func (f *firewall) blocks(what string, p packet) error {
 	if p.protocol == 0 {
 		tcp.protocol, udp.protocol = unix.IPPROTO_TCP, unix.IPPROTO_UDP
 	}
-	family := nftables.TableFamilyIPv4
 	if p.isIPv6() {
-		family, what = nftables.TableFamilyIPv6, what+" over IPv6"
+		what += " over IPv6"
 	}
 	for _, c := range f.hooked {
-		if c.hook == p.hook && (c.table.Family == family || c.table.Family == nftables.TableFamilyINet) && f.drops(c, tcp) && f.drops(c, udp) {
+		if c.sees(p) && f.drops(c, tcp) && f.drops(c, udp) {
 			return advise(fmt.Errorf("the firewall drops %s in chain %s of table %s %s", what, c.name, c.table.familyName(), c.table.Name), c.remedy())
 		}
 	}
 	return nil
+}
+
+// sees reports whether the packet passes through the chain.
+func (c baseChain) sees(p packet) bool {
+	family := nftables.TableFamilyIPv4
+	if p.isIPv6() {
+		family = nftables.TableFamilyIPv6
+	}
+	return c.hook == p.hook && (c.table.Family == family || c.table.Family == nftables.TableFamilyINet)
 }
 
 func (t *ruleTable) familyName() string {

@@ -169,7 +169,7 @@ func (e legacyEntry) rule() (rule []expr.Any) {
 	for matches := []byte(e.extensions[:e.matchesSize()]); len(matches) >= extensionHeader; {
 		name, revision, data, rest := cutExtension(matches)
 		info, _ := xt.Unmarshal(name, unix.NFPROTO_IPV4, revision, data) // a match that cannot be read may match
-		rule, matches = append(rule, &expr.Match{Name: name, Info: info}), rest
+		rule, matches = append(rule, &expr.Match{Name: name, Rev: revision, Info: info}), rest
 	}
 	name, data := e.target()
 	const dropCode, returnCode = -1, -5

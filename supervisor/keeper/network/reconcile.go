@@ -75,6 +75,9 @@ type reconciler struct {
 	witnesses witnesses
 	next      int // the link at which the next patrol begins
 
+	refused    refusals
+	refusedErr error
+
 	patrolled, announced, hostChecked, filterRead time.Time
 
 	ages     faultAges
@@ -157,6 +160,7 @@ func (r *reconciler) pass(now time.Time) time.Duration {
 	if len(links) > 0 {
 		if hostDue || patrol {
 			r.checkUplink(links)
+			r.checkRefusals(now)
 		}
 		r.claim(links, now)
 		if patrol {
@@ -297,6 +301,9 @@ func (r *reconciler) report(links []*attachment, now time.Time) {
 	present := faultList{}
 	for _, err := range append([]error{r.events.failure(), r.filterErr, r.filter.failure(), r.state.ipv6}, r.state.flaws...) {
 		present.add(err)
+	}
+	if len(links) > 0 {
+		r.addRefusals(present, now)
 	}
 	shared := r.state.err
 	if up := r.state.uplink; shared == nil && up != nil && !r.state.hasCarrier() {

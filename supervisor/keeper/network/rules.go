@@ -26,7 +26,7 @@ func (r rules) table() table {
 	if len(r.in.others) > 0 {
 		t.chains = []chain{
 			{masqueradeChain, nftables.ChainTypeNAT, nftables.ChainHookPostrouting, nftables.ChainPriorityNATSource, r.masquerade()},
-			{"forward", nftables.ChainTypeFilter, nftables.ChainHookForward, nftables.ChainPriorityFilter, r.filter()},
+			{forwardChain, nftables.ChainTypeFilter, nftables.ChainHookForward, nftables.ChainPriorityFilter, r.filter()},
 		}
 	}
 	return t
@@ -34,6 +34,7 @@ func (r rules) table() table {
 
 const (
 	poolTable       = "supd"
+	forwardChain    = "forward"
 	masqueradeChain = "postrouting"
 )
 
@@ -81,10 +82,15 @@ func (r rules) filter() (out [][]expr.Any) {
 		&expr.Bitwise{SourceRegister: 1, DestRegister: 1, Len: 4, Mask: replies, Xor: make([]byte, 4)},
 		&expr.Cmp{Register: 1, Data: make([]byte, 4)},
 	}
+	var count []expr.Any // see checkRefusals
+	if !r.address.Local {
+		count = []expr.Any{&expr.Counter{}}
+	}
+
 	for _, name := range r.in.names() {
 		from := named(expr.MetaKeyIIFNAME, name)
 		if r.address.Local || !r.router && name != r.in.uplink.Name {
-			out = append(out, slices.Concat(from, r.inPool(destination), noReply, drop))
+			out = append(out, slices.Concat(from, r.inPool(destination), noReply, count, drop))
 		}
 		for _, to := range r.in.names() {
 			if to != name && !r.router {

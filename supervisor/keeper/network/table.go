@@ -64,7 +64,7 @@ func (t table) installed() (bool, error) {
 			return false, nil
 		}
 		rules, err := listRules(c.Table, c.Name)
-		if err != nil || !reflect.DeepEqual(rules, want.rules) {
+		if err != nil || !reflect.DeepEqual(withoutCounts(rules), want.rules) {
 			return false, err
 		}
 	}
