@@ -39,6 +39,8 @@ type hostSetup struct {
 	out io.Writer
 	// reconfigured is set if the configuration was rewritten, and changed if the command changed anything at all.
 	reconfigured, changed bool
+	// fenced lists the members that stopped during an upgrade.
+	fenced []string
 }
 
 // thisHost reads the configuration. It fails if supd is not installed as a service.

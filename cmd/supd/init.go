@@ -38,7 +38,7 @@ cluster, and prints the command that joins other hosts to it. It also runs supd 
 any warnings and errors to standard error.
 
 You can safely run this command again. It keeps the existing cluster, and updates the node to the
-host's current address. To get another join token, run supctl cluster join-token.
+host's current address. Each run prints a join command with a new token.
 
 With -o json, the command reports whether it changed anything, and creates no join token.
 
@@ -93,13 +93,10 @@ func (a *app) init(ctx context.Context, ip string, output outputFormat) error {
 		return h.printResult(st.ClusterID)
 	case configs.IsLoopback(h.cfg.MemberIP()):
 		return nil
-	case !now.Member, h.reconfigured && len(st.Nodes) == 1: // no earlier token has this address
-		return h.invite(ctx)
 	case !h.changed:
-		fmt.Fprintln(h.out, "nothing was changed")
+		fmt.Fprintln(h.out, "nothing was changed on this host")
 	}
-	fmt.Fprintln(h.out, "to add another host, create a join token with: supctl cluster join-token")
-	return nil
+	return h.invite(ctx)
 }
 
 // whyNotForm returns the reason why this node must not form a cluster, or "".

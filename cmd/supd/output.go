@@ -36,6 +36,8 @@ type hostResult struct {
 	Changed   bool   `json:"changed"`
 	Node      string `json:"node"`
 	ClusterID string `json:"clusterID,omitempty"`
+	// Fenced lists the members that stopped during an upgrade, as NAMESPACE/NAME.
+	Fenced []string `json:"fenced,omitempty"`
 }
 
 // printResult prints the result if the output format is JSON.
@@ -43,5 +45,5 @@ func (h *hostSetup) printResult(clusterID string) error {
 	if !h.output.isJSON() {
 		return nil
 	}
-	return printJSON(h.a.stdout, hostResult{Changed: h.changed, Node: h.cfg.Name, ClusterID: clusterID})
+	return printJSON(h.a.stdout, hostResult{Changed: h.changed, Node: h.cfg.Name, ClusterID: clusterID, Fenced: h.fenced})
 }

@@ -34,11 +34,15 @@ func (a *app) upgradeCommand() *cobra.Command {
 	var output outputFormat
 	cmd := &cobra.Command{
 		Use:   "upgrade",
-		Short: "Switch this host to the installed version without restarting members",
+		Short: "Switch this host to the installed version",
 		Long: `Switch the running keeper and daemon to the installed version. This command upgrades the keeper
 in place and restarts the daemon. If the node was ready before, the command waits until it is
-ready again. Members keep running. Package upgrades run this command automatically. After
-make install, run it yourself.
+ready again. Package upgrades run this command automatically. After make install, run it
+yourself.
+
+Members keep running, with one exception: if the daemon is down for longer than the node's lease,
+as can happen on an overloaded host, fenced members stop and are started again. By default, these
+are the members without volumes. The command names any that stopped.
 
 The upgrade is refused, and the current version keeps running, in these cases:
   - The cluster has no leader. Use --force to upgrade anyway.
@@ -103,6 +107,8 @@ func (h *hostSetup) upgrade(ctx context.Context, force bool) error {
 			return err
 		}
 	}
+	reportFenced := h.watchFencing(ctx)
+	defer reportFenced()
 	if oldKeeper {
 		if err := h.upgradeKeeper(ctx, keeperBinary); err != nil {
 			return err
@@ -219,7 +225,7 @@ func (h *hostSetup) upgradeKeeper(ctx context.Context, path string) error {
 	for printed := false; ; printed = true {
 		now, err := c.Upgrade(ctx, path)
 		if err == nil {
-			fmt.Fprintf(h.out, "upgraded the keeper to version %s (PID %d) without restarting any members\n", now.Version, now.PID)
+			fmt.Fprintf(h.out, "upgraded the keeper to version %s (PID %d)\n", now.Version, now.PID)
 			return nil
 		}
 		if errors.Is(err, keeper.ErrNotUpgraded) { // its message is complete
@@ -239,6 +245,10 @@ func (h *hostSetup) upgradeKeeper(ctx context.Context, path string) error {
 
 // restart restarts the daemon's unit, and checks that it runs the binary own.
 func (h *hostSetup) restart(ctx context.Context, own string, wasReady bool) error {
+	// Otherwise systemd would start this unit while the daemon is down, which uses up the lease.
+	if err := execCommand(ctx, "systemctl", "start", "supd-names"); err != nil {
+		fmt.Fprintf(h.a.stderr, "warning: failed to start supd-names, so DNS may be interrupted while supd restarts: %v\n", err)
+	}
 	if err := execCommand(ctx, "systemctl", "restart", "supd"); err != nil {
 		return notStarted(ctx, err)
 	}

@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"supd/supervisor/keeper"
 	"supd/supervisor/spec"
 )
 
@@ -27,6 +28,27 @@ func TestUpgradeWaitsForTheOthers(t *testing.T) {
 	} {
 		if got := restartBlocker(&c.st, c.node); (got == "") != (c.want == "") || !strings.Contains(got, c.want) {
 			t.Errorf("%s: got %q, want %q in it", c.what, got, c.want)
+		}
+	}
+}
+
+func TestUpgradeReportsFencedMembers(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		change func(*keeper.Status)
+		want   int
+	}{
+		"still running":         {func(*keeper.Status) {}, 0},
+		"crashed":               {func(p *keeper.Status) { p.PID, p.Restarts = 8, 1 }, 0},
+		"being stopped":         {func(p *keeper.Status) { p.Fenced = true }, 1},
+		"already started again": {func(p *keeper.Status) { p.PID = 8 }, 1},
+		"moved to another node": {func(p *keeper.Status) { *p = keeper.Status{} }, 1},
+	} {
+		process := keeper.Status{Member: "default/web-0", Epoch: 1, PID: 7, State: keeper.Running, Fence: true}
+		before := []keeper.Status{process, {Member: "default/db-0", PID: 9, State: keeper.Running}}
+		c.change(&process)
+		if got := fencedBetween(before, []keeper.Status{process}); len(got) != c.want {
+			t.Errorf("%s: got %v, want %d members", name, got, c.want)
 		}
 	}
 }

@@ -39,8 +39,8 @@ func TestLabManualHosts(t *testing.T) {
 	for _, changed := range []string{"true", "false"} {
 		h.must(3, join[1]+` -o json | grep '"changed": `+changed+"'")
 	}
-	if out := h.must(1, commands[0]); !strings.Contains(out, "nothing was changed") || printedToken.MatchString(out) {
-		t.Errorf("a repeated %s changed something or printed a token:\n%s", commands[0], out)
+	if out := h.must(1, commands[0]); !strings.Contains(out, "nothing was changed") || !printedToken.MatchString(out) {
+		t.Errorf("a repeated %s changed something or printed no token:\n%s", commands[0], out)
 	}
 	h.must(1, "cmp /etc/supd/supd.yaml /usr/local/share/supd/supd.yaml")
 	for _, command := range commands[2:] {
