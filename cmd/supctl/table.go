@@ -210,9 +210,9 @@ func conditionOf(s *spec.StatefulSet, typ string) *spec.Condition {
 
 func memberRow(m *spec.Member, now time.Time) (words, wide []string) {
 	ready := xslices.Count(m.Status.Processes, func(p spec.ProcessStatus) bool { return p.Ready && m.Status.Ready })
-	total := max(1, len(m.Status.Processes))
+	total := max(1+m.Spec.Sidecars, len(m.Status.Processes))
 	if m.Status.Ready && len(m.Status.Processes) == 0 {
-		ready = 1
+		ready = total
 	}
 	healthy := "yes"
 	if !m.Status.Healthy {

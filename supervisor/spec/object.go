@@ -167,6 +167,8 @@ type MemberSpec struct {
 	FQDN     string         `json:"fqdn"`
 	Ports    map[string]int `json:"ports"`
 	Volumes  []string       `json:"volumes"`
+	// Sidecars is the number of processes besides the main one, whether or not they have started.
+	Sidecars int `json:"sidecars,omitempty"`
 }
 
 // MemberStatus is the member's last reported state, and the values derived from it.

@@ -65,6 +65,7 @@ func Member(v *state.View, m *state.Member, k known.Facts) spec.Member {
 	if m.Revision != "" {
 		out.Spec.Revision = spec.RevisionName(m.Set, m.Revision)
 	}
+	out.Spec.Sidecars = sidecarsOf(v, m)
 	maps.Copy(out.Spec.Ports, m.Ports)
 	for _, vol := range v.MemberVolumes(m.Namespace, m.Set, m.Ordinal) {
 		out.Spec.Volumes = append(out.Spec.Volumes, vol.Name())
@@ -81,6 +82,17 @@ func Member(v *state.View, m *state.Member, k known.Facts) spec.Member {
 		out.Status.SecretOverrides = m.Seen.SecretOverrides
 	}
 	return out
+}
+
+// sidecarsOf counts a member's processes other than the main one. A member that has never started has no revision yet.
+func sidecarsOf(v *state.View, m *state.Member) int {
+	var processes []spec.Process
+	if r := v.Revision(m.Namespace, m.Set, m.Revision); r != nil {
+		processes = r.Template.Processes
+	} else if s := v.Set(m.Namespace, m.Set); s != nil {
+		processes = s.Spec.Processes
+	}
+	return max(0, len(processes)-1)
 }
 
 // Volume returns the API object for vol. UsedBytes stays null, because only the volume's node can measure it.
