@@ -102,6 +102,7 @@ func scripts(dir, root, bin, examples, manifests string) testscript.Params {
 		Setup: func(env *testscript.Env) error {
 			env.Setenv("PATH", bin+":"+os.Getenv("PATH"))
 			env.Setenv("EXAMPLES", examples)
+			env.Setenv("PASSWORD", "mandrake"+specialCharacters)
 			env.Setenv("MANIFESTS", manifests)
 			env.Setenv("BIN", bin)
 			t, ok := env.T().(interface {

@@ -4,12 +4,14 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strconv"
 	"strings"
 	"testing"
 
 	"github.com/rogpeppe/go-internal/testscript"
 
+	"supd/supervisor/spec"
 	"supd/supervisor/test/manualtest"
 )
 
@@ -46,12 +48,27 @@ func writeBlocks(t *testing.T, page, dir string) {
 	err := os.MkdirAll(dir, 0o755)
 	count := map[string]int{}
 	for _, b := range manualtest.Blocks(t, page) {
-		err = errors.Join(err, os.WriteFile(filepath.Join(dir, b.Heading+"."+strconv.Itoa(count[b.Heading])), []byte(b.Text), 0o644))
+		err = errors.Join(err, os.WriteFile(filepath.Join(dir, b.Heading+"."+strconv.Itoa(count[b.Heading])), []byte(withSpecialPasswords(b.Heading, b.Text)), 0o644))
 		count[b.Heading]++
 	}
 	if err != nil {
 		t.Fatal(err)
 	}
+}
+
+// specialCharacters end the passwords in the tests of examples. They break any configuration, shell or SQL text that
+// includes them unescaped.
+const specialCharacters = ` "a" 'b \n$c\`
+
+var randomPassword = regexp.MustCompile(`openssl rand -hex \d+|head -c 24 /dev/urandom \| base64`)
+
+// withSpecialPasswords makes the steps of a page use passwords with special characters in place of random ones.
+func withSpecialPasswords(heading, steps string) string {
+	password := "$$" + spec.ShellWord(specialCharacters)
+	if heading == "Connect" || heading == "Change a password" {
+		steps = randomPassword.ReplaceAllLiteralString(steps, `printf '%s\n' `+password)
+	}
+	return strings.ReplaceAll(steps, "--generate password", "--from-literal password="+password)
 }
 
 // backupdir sets BACKUPS to a temporary directory that every user can write to. It is below /var/tmp, because a member

@@ -46,6 +46,7 @@ spec:
             echo "the volume already contains a database, skipping initialization"
             exit 0
           fi
+          escaped=$(printf %s "$REPLICATION_PASSWORD" | sed -z -e "s/[\\']/&&/g" -e 's/\n/\\n/g')
           here() { /usr/bin/mariadb --no-defaults --socket=/run/mysqld/seed.sock -NB "$@"; }
           # copy HOST SQL: load a full dump of HOST, then run SQL.
           copy() {
@@ -55,7 +56,7 @@ spec:
             /usr/bin/mariadb-admin --no-defaults --socket=/run/mysqld/seed.sock --wait=60 --connect-timeout=60 ping
             MYSQL_PWD=$REPLICATION_PASSWORD /usr/bin/mariadb-dump --no-defaults --host="$1" --user=replication --all-databases \
               --single-transaction --routines --events --triggers --gtid --master-data=1 | here --init-command='SET sql_log_bin = 0'
-            here --execute="SET sql_log_bin = 0; FLUSH PRIVILEGES; $2"
+            printf '%s\n' "SET sql_log_bin = 0; FLUSH PRIVILEGES; $2" | here
             /usr/bin/mariadb-admin --no-defaults --socket=/run/mysqld/seed.sock shutdown
             wait $!
             trap - EXIT
@@ -67,7 +68,7 @@ spec:
               --auth-root-authentication-method=socket --auth-root-socket-user=mysql
             %{ if member.ordinal > members[0].ordinal ~}
             copy ${members[0].fqdn} "CHANGE MASTER TO MASTER_HOST = '${members[0].fqdn}', MASTER_USER = 'replication',
-              MASTER_PASSWORD = '$REPLICATION_PASSWORD', MASTER_CONNECT_RETRY = 1, MASTER_USE_GTID = slave_pos"
+              MASTER_PASSWORD = '$escaped', MASTER_CONNECT_RETRY = 1, MASTER_USE_GTID = slave_pos"
             %{ else ~}
             if [ -n "$RESTORE_FROM" ]; then
               # Copy the replica and continue from its GTID position as the primary. MariaDB hangs if one of these
@@ -79,7 +80,7 @@ spec:
             else
               {
                 echo "FLUSH PRIVILEGES;"
-                echo "CREATE USER replication@'%' IDENTIFIED BY '$REPLICATION_PASSWORD';"
+                printf '%s\n' "CREATE USER replication@'%' IDENTIFIED BY '$escaped';"
                 echo "GRANT SELECT, RELOAD, PROCESS, LOCK TABLES, SHOW VIEW, EVENT, TRIGGER, REPLICATION SLAVE, BINLOG MONITOR, SLAVE MONITOR ON *.* TO replication@'%';"
               } | /usr/sbin/mariadbd --no-defaults --datadir="$PWD/.init" --tmpdir=/tmp --bootstrap --skip-networking
             fi

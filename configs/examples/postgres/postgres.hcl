@@ -57,7 +57,8 @@ statefulset "postgres" {
       else
         "$BIN/initdb" --pgdata=pgdata.new --username=postgres --auth-local=peer --auth-host=scram-sha-256 \
           --data-checksums --encoding=UTF8 --locale=C.UTF-8
-        echo "CREATE ROLE replication REPLICATION LOGIN PASSWORD '$PGPASSWORD'" |
+        escaped=$(printf %s "$PGPASSWORD" | sed -z -e "s/[\\']/&&/g" -e 's/\n/\\n/g')
+        printf '%s\n' "CREATE ROLE replication REPLICATION LOGIN PASSWORD E'$escaped'" |
           "$BIN/postgres" --single -D pgdata.new postgres
       fi
       %{ endif ~}

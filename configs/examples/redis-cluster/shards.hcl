@@ -19,12 +19,13 @@ statefulset "shards" {
     # The password is passed on standard input, because any user on the host can read a command line.
     # Replica migration is disabled, because the ordinals determine which members form a shard.
     command = ["/bin/sh", "-euc", <<-EOT
+      escaped=$(printf %s "$REDISCLI_AUTH" | sed -z 's/[\\"]/\\&/g; s/\n/\\n/g')
       exec /usr/bin/redis-server --bind ${member.ip} --port ${port.redis} --dir '${volume.data}' \
         --appendonly yes --appendfsync always --maxmemory-policy noeviction --repl-diskless-sync-delay 0 \
         --cluster-enabled yes --cluster-config-file nodes.conf --cluster-port ${port.bus} --cluster-node-timeout 5000 \
         --cluster-announce-ip ${member.ip} --cluster-allow-replica-migration no - <<CONF
-      requirepass $REDISCLI_AUTH
-      masterauth $REDISCLI_AUTH
+      requirepass "$escaped"
+      masterauth "$escaped"
       CONF
     EOT
     ]

@@ -4,8 +4,7 @@ statefulset "cache" {
   failover {}
   volume "data" { mount_path = "/data" }
   process "redis" {
-    image   = "redis"
-    command = ["bash", "-c", "exec redis-server - <<<\"requirepass $REDISCLI_AUTH\""]
-    env     = [{ name = "REDISCLI_AUTH", from_secret = "cache/password" }]
+    image = "redis"
+    env   = [{ name = "PROGRAM_PASSWORD", from_secret = "cache/password" }]
   }
 }

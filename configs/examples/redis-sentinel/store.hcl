@@ -51,11 +51,12 @@ statefulset "store" {
       # Redis also saves the password there, which would override a new one.
       sed -i -E '/^(requirepass|masterauth|user default) /d' redis.conf
       # The password is passed on standard input, because any user on the host can read a command line.
+      escaped=$(printf %s "$REDISCLI_AUTH" | sed -z 's/[\\"]/\\&/g; s/\n/\\n/g')
       exec /usr/bin/redis-server redis.conf --bind ${member.ip} --port ${port.redis} --dir . \
         --appendonly yes --appendfsync always --replica-announce-ip ${member.ip} \
         --min-replicas-to-write 1 --min-replicas-max-lag 5 --maxmemory-policy noeviction - <<CONF
-      requirepass $REDISCLI_AUTH
-      masterauth $REDISCLI_AUTH
+      requirepass "$escaped"
+      masterauth "$escaped"
       CONF
     EOT
     ]
@@ -121,11 +122,13 @@ statefulset "store" {
         } > sentinel.conf.new
         mv sentinel.conf.new sentinel.conf
       fi
-      sed -i -E '/^(requirepass|sentinel auth-pass|user default) /d' sentinel.conf
+      # Sentinel saves auth-pass without quotes, and turns that line into a comment if it cannot parse it.
+      sed -i -E '/^(requirepass|.*sentinel auth-pass|user default) /d' sentinel.conf
+      escaped=$(printf %s "$REDISCLI_AUTH" | sed -z 's/[\\"]/\\&/g; s/\n/\\n/g')
       exec /usr/bin/redis-server sentinel.conf --sentinel --bind ${member.ip} --port ${port.sentinel} \
         --dir '${volume.bin}' --sentinel announce-ip ${member.ip} - <<CONF
-      requirepass $REDISCLI_AUTH
-      sentinel auth-pass store $REDISCLI_AUTH
+      requirepass "$escaped"
+      sentinel auth-pass store "$escaped"
       CONF
     EOT
     ]

@@ -16,11 +16,12 @@ statefulset "redis" {
     # Every write is synced to disk. Otherwise the primary could restart empty, and its replicas would then copy the
     # empty data set.
     command = ["/bin/sh", "-euc", <<-EOT
+      escaped=$(printf %s "$REDISCLI_AUTH" | sed -z 's/[\\"]/\\&/g; s/\n/\\n/g')
       exec /usr/bin/redis-server --bind ${member.ip} --port ${port.redis} --dir '${volume.data}' \
         --appendonly yes --appendfsync always --maxmemory-policy noeviction --replica-announce-ip ${member.ip} \
         --replicaof %{ if member.ordinal == members[0].ordinal }no one%{ else }${members[0].ip} ${members[0].port.redis}%{ endif } - <<CONF
-      requirepass $REDISCLI_AUTH
-      masterauth $REDISCLI_AUTH
+      requirepass "$escaped"
+      masterauth "$escaped"
       CONF
     EOT
     ]

@@ -65,14 +65,17 @@ statefulset "zookeeper" {
         peers='${join(" ", [for m in peers : "${m.ip}:${m.port.client}"])}'
         all="$peers ${member.ip}:${port.client}"
 
-        login() { echo "$1 { org.apache.zookeeper.server.auth.DigestLoginModule required $2; };"; }
+        login() { printf '%s { org.apache.zookeeper.server.auth.DigestLoginModule required %s; };\n' "$1" "$2"; }
+        escape() { printf %s "$1" | sed -z 's/[\\"]/\\&/g; s/\n/\\n/g'; }
         (
           umask 077
+          super=$(escape "$SUPER_PASSWORD")
+          app=$(escape "$APP_PASSWORD")
           {
-            login Server "user_super=\"$SUPER_PASSWORD\" user_app=\"$APP_PASSWORD\""
-            login Client "username=\"super\" password=\"$SUPER_PASSWORD\""
-            login QuorumServer "user_server=\"$SUPER_PASSWORD\""
-            login QuorumLearner "username=\"server\" password=\"$SUPER_PASSWORD\""
+            login Server "user_super=\"$super\" user_app=\"$app\""
+            login Client "username=\"super\" password=\"$super\""
+            login QuorumServer "user_server=\"$super\""
+            login QuorumLearner "username=\"server\" password=\"$super\""
           } >jaas.conf.$$
           mv jaas.conf.$$ jaas.conf
         )

@@ -6,7 +6,7 @@ set=cache
 # The test copies this directory to the clients' hosts.
 password=/etc/supd/secrets/client-password
 
-setup() { (umask 077 && on_primary printenv REDISCLI_AUTH >$password); }
+setup() { (umask 077 && on_primary printenv PROGRAM_PASSWORD >$password); }
 
 insert() { limited env "REDISCLI_AUTH=$(cat $password)" redis-cli -e -h "$1" SADD numbers "$2"; }
 
