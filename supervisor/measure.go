@@ -1,10 +1,12 @@
 package supervisor
 
 import (
+	"os"
 	"path/filepath"
 
 	"supd/supervisor/agent/meter"
 	"supd/supervisor/keeper"
+	"supd/supervisor/node/obstacle"
 )
 
 // newMeter creates this node's meter. The agent must be open.
@@ -12,8 +14,10 @@ func (d *Daemon) newMeter() *meter.Meter {
 	c := d.o.Config
 	kc := keeper.Dial(c.KeeperSocket())
 	d.keepers = append(d.keepers, kc)
+	finder := &obstacle.Finder{Node: d.id.Name, View: d.store.View, Keeper: kc, Root: os.DirFS("/"), Log: d.log}
 	return meter.New(meter.Options{
 		Keeper: kc, DataDir: c.DataDir, VolumesDir: filepath.Join(c.DataDir, "volumes"), Volumes: d.ownVolumes, Usage: d.agent.Usage,
+		Obstacles: finder.Find,
 	})
 }
 

@@ -87,4 +87,6 @@ type Measured struct {
 	Volumes map[string]VolumeStats `json:"volumes"`
 	// MembersReason explains why no member was measured.
 	MembersReason string `json:"membersReason,omitempty"`
+	// Obstacles have the same keys as Members. Nodes of c4f07b1 and earlier report none.
+	Obstacles map[string][]Obstacle `json:"obstacles,omitempty"`
 }

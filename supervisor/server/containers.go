@@ -2,6 +2,7 @@ package server
 
 import (
 	"fmt"
+	"net/netip"
 	"slices"
 	"strings"
 	"time"
@@ -66,7 +67,7 @@ func (im images) serverProbe(s *spec.StatefulSetSpec) *spec.Probe {
 	}
 	script := listening
 	if mayWait && s.PodManagementPolicy != spec.Parallel { // it could wait for members that start only when it is ready
-		script = "%{ if set.replicas > 1 }exit 0; %{ endif }" + script
+		script = explain.SkipWithPeers + script
 	}
 	return &spec.Probe{
 		Exec: []string{"/bin/sh", "-c", script}, Period: new(spec.Duration(time.Second)), Timeout: new(spec.Duration(10 * time.Second)),
@@ -88,11 +89,39 @@ func (im images) containerWarnings(t spec.Template) (out []spec.Problem) {
 	for i, s := range own {
 		check(fmt.Sprintf("spec.init[%d]", i), s.Exec, s.Privileges)
 	}
-	if !t.Pool && slices.ContainsFunc(t.Execs(), func(e spec.Exec) bool { return !e.AsRoot() }) && explain.CallsTool(&im.set.Spec, "ping") {
+	if explain.NeedsPingPermission(&im.set.Spec, t) {
 		out = append(out, spec.Problem{Path: "spec", Warning: true, Message: "the members share their node's network, so ping works only for root " +
-			"unless the node allows it. To allow it, run on each node: sysctl net.ipv4.ping_group_range='0 2147483647'"})
+			"unless the node allows it. To allow it, run on each node: " + explain.AllowPing})
+	}
+	return append(out, im.openServerWarnings()...)
+}
+
+// openServerWarnings warns about built-in servers that will listen on a host's address without authentication.
+func (im images) openServerWarnings() (out []spec.Problem) {
+	if im.set.Spec.Network.Mode != spec.NetworkNode || !im.hasReachableNode() {
+		return nil
+	}
+	for i, p := range im.set.Spec.Processes {
+		b := im.builtIn(p.Image)
+		if b == nil {
+			continue
+		}
+		if remedy, open := b.OpenServer(&im.set.Spec, i); open {
+			out = append(out, spec.Problem{Path: fmt.Sprintf("spec.processes[%d]", i), Warning: true, Message: fmt.Sprintf(
+				"%s will listen on its host's address without authentication, so anyone who can reach the host can read and change its data. To prevent that, %s",
+				b.Name(), remedy)})
+		}
 	}
 	return out
+}
+
+func (im images) hasReachableNode() bool {
+	for n := range im.view.Nodes() {
+		if ip, err := netip.ParseAddr(n.HostIP); err != nil || !ip.IsLoopback() {
+			return true
+		}
+	}
+	return false
 }
 
 // withoutProgram describes how a container runs whose image has no Program.

@@ -91,3 +91,18 @@ func TestEtcdProbesWorkWithOlderPackages(t *testing.T) {
 	n.Do(&state.PutSet{Namespace: spec.DefaultNS, Name: "db", UID: "a", Spec: old.Spec, Template: tpl, Rules: state.RulesNow})
 	check("etcd", "/readyz", "/readyz")
 }
+
+func TestOpenServerOnAHostAddressGetsAWarning(t *testing.T) {
+	t.Parallel()
+	n := servertest.New("node-1")
+	n.Form(1)
+	n.Do(&state.RegisterNode{Node: state.Node{Name: "far", ID: "far.00000009", Run: "r", Machine: "m", HostIP: "192.0.2.1", Root: true, Level: state.OwnLevel()}})
+	for mode, want := range map[string]bool{spec.NetworkNode: true, spec.NetworkMember: false} {
+		set := setOfImage(spec.Exec{Image: "redis"})
+		set.Spec.Network.Mode = mode
+		_, problems := server.PrepareSet(n.View(), set, noPrograms)
+		if strings.Contains(fmt.Sprint(problems), "without authentication") != want {
+			t.Errorf("mode %s: got %v, want a warning = %t", mode, problems, want)
+		}
+	}
+}

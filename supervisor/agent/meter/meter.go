@@ -1,7 +1,7 @@
 // Package meter measures the resource usage of a host, its members and its volumes. It measures on demand and changes
 // nothing.
 //
-// Goroutines, all started and awaited by Meter.Run: one sampler each for the host, the members, the volumes, their
+// Goroutines, all started and awaited by Meter.Run: one sampler each for the host, the members, their obstacles, the volumes, their
 // dedicated disks and each disk of the node. Measure triggers them, and each owns its last result, so a stuck keeper or
 // disk does not delay the other measurements.
 package meter
@@ -31,7 +31,7 @@ type Volume struct {
 
 func (v Volume) key() string { return v.Namespace + "/" + v.Name }
 
-// Options configure a Meter. All are required.
+// Options configure a Meter. All but Obstacles are required.
 type Options struct {
 	Keeper              Keeper
 	DataDir, VolumesDir string
@@ -39,6 +39,15 @@ type Options struct {
 	Volumes func() []Volume
 	// Usage adds up a volume's files.
 	Usage func(ctx context.Context, namespace, volume string) (int64, error)
+	// Obstacles examines the members. Calls do not overlap.
+	Obstacles func(ctx context.Context) map[string][]api.Obstacle
+}
+
+func (o Options) findObstacles(ctx context.Context) (found map[string][]api.Obstacle, _ error) {
+	if o.Obstacles != nil {
+		found = o.Obstacles(ctx)
+	}
+	return found, ctx.Err()
 }
 
 // Meter measures one node.
@@ -48,17 +57,19 @@ type Meter struct {
 	volumes *sampler[map[string]api.VolumeStats]
 	disks   []disk
 	// ownDisks are the disks that are mounted for single volumes, and the volumes' quotas.
-	ownDisks *sampler[map[string]api.VolumeStats]
+	ownDisks  *sampler[map[string]api.VolumeStats]
+	obstacles *sampler[map[string][]api.Obstacle]
 }
 
 // New returns a Meter. It measures only while Run is running.
 func New(o Options) *Meter {
 	return &Meter{
-		host:     newSampler(cheap, withBaseline(new(host).measure)),
-		members:  newSampler(cheap, withBaseline((&members{keeper: o.Keeper}).measure)),
-		volumes:  newSampler(costly, o.measureVolumes),
-		ownDisks: newSampler(cheap, o.measureOwnDisks),
-		disks:    []disk{newDisk(api.DiskVolumes, o.VolumesDir), newDisk(api.DiskState, o.DataDir)},
+		host:      newSampler(cheap, withBaseline(new(host).measure)),
+		members:   newSampler(cheap, withBaseline((&members{keeper: o.Keeper}).measure)),
+		volumes:   newSampler(costly, o.measureVolumes),
+		ownDisks:  newSampler(cheap, o.measureOwnDisks),
+		obstacles: newSampler(moderate, o.findObstacles),
+		disks:     []disk{newDisk(api.DiskVolumes, o.VolumesDir), newDisk(api.DiskState, o.DataDir)},
 	}
 }
 
@@ -69,7 +80,7 @@ type worker interface {
 }
 
 func (m *Meter) workers() []worker {
-	all := []worker{m.host, m.members, m.volumes, m.ownDisks}
+	all := []worker{m.host, m.members, m.volumes, m.ownDisks, m.obstacles}
 	for _, d := range m.disks {
 		all = append(all, d)
 	}
@@ -104,6 +115,9 @@ func (m *Meter) Measure(ctx context.Context) api.Measured {
 	}
 	for _, d := range m.disks {
 		out.Node.Disks = append(out.Node.Disks, d.stats(ctx))
+	}
+	if obstacles, err := m.obstacles.result(ctx); err == nil {
+		out.Obstacles = obstacles
 	}
 	out.Volumes = m.volumeStats(ctx)
 	return out

@@ -16,8 +16,9 @@ type pace struct {
 }
 
 var (
-	cheap  = pace{rest: time.Second, keep: time.Minute}
-	costly = pace{rest: 5 * time.Second, restFactor: 50, keep: 24 * time.Hour}
+	cheap    = pace{rest: time.Second, keep: time.Minute}
+	moderate = pace{rest: time.Second, restFactor: 20, keep: 24 * time.Hour}
+	costly   = pace{rest: 5 * time.Second, restFactor: 50, keep: 24 * time.Hour}
 )
 
 var errLate = errors.New("measurement in progress")

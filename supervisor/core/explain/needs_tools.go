@@ -28,6 +28,40 @@ func CallsTool(s *spec.StatefulSetSpec, name string) bool {
 	return slices.ContainsFunc(toolsOf(s), func(t NeededFile) bool { return t.Name == name })
 }
 
+// AllowPing is the command that lets every user of a node run ping.
+const AllowPing = "sysctl net.ipv4.ping_group_range='0 2147483647'"
+
+// NeedsPingPermission reports whether a set may call ping on its node's network as a user other than root.
+func NeedsPingPermission(s *spec.StatefulSetSpec, t spec.Template) bool {
+	return !t.Pool && slices.ContainsFunc(t.Execs(), func(e spec.Exec) bool { return !e.AsRoot() }) && CallsTool(s, "ping")
+}
+
+// MissingTools returns the tools that a set calls and that a node lacks, and their packages. It omits those that the
+// set may bring along, and those whose presence a script tests.
+func MissingTools(s *spec.StatefulSetSpec, isMissing func(path string) bool) (names, packages []string) {
+	for _, tool := range toolsOf(s) {
+		paths, provided := tool.Paths, false
+		for _, use := range s.Images() {
+			dirs := searchPath(use.Env)
+			own := pathsIn(dirs, tool.Name)
+			isMounted := func(m spec.Mount) bool {
+				return slices.ContainsFunc(own, func(path string) bool { return spec.Covers(m.MountPath, path) })
+			}
+			provided = provided || dirs == nil || slices.ContainsFunc(use.Mounts, isMounted)
+			paths = append(paths, own...)
+		}
+		if provided || xslices.Count(paths, isMissing) < len(paths) {
+			continue
+		}
+
+		tested := regexp.MustCompile(`\b(command -v|which|type|hash) ` + tool.Name + `\b`)
+		if !slices.ContainsFunc(scriptsOf(s), tested.MatchString) {
+			names, packages = append(names, tool.Name), xslices.AppendNew(packages, toolPackages[tool.Name])
+		}
+	}
+	return names, packages
+}
+
 // toolsOf returns the tools that the containers of a definition visibly call, sorted by name.
 func toolsOf(s *spec.StatefulSetSpec) (tools []NeededFile) {
 	called, left := map[string]bool{}, maxScanned

@@ -59,6 +59,7 @@ func (l *problemList) addSet(s *state.Set) {
 	}
 	t.addOutdated()
 	t.addBackups()
+	t.addObstacles()
 	t.addNoFailover()
 }
 
