@@ -39,9 +39,9 @@ until you uncordon the node. A member without volumes is assigned to another nod
 there once it has stopped on this one.
 
 With --move, members with volumes move to other nodes together with their data, one at a time,
-as with supctl move. Their old volumes stay on the node until you release them. If a move
-fails, the member keeps running on this node. Fix the cause and run the command again. To
-cancel the drain and its current move, run supctl node uncordon.
+as with supctl move. Retained volumes move too. Snapshots and the old volumes stay on the node
+until you release them. If a move fails, the member keeps running on this node. Fix the cause
+and run the command again. To cancel the drain and its current move, run supctl node uncordon.
 
 The drain is complete when the node's keeper reports that all members have stopped. At that
 point, supctl node list shows the node as Drained. The drain stays in effect across leader

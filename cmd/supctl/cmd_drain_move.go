@@ -51,11 +51,27 @@ func (a *app) drainMove(ctx context.Context, c *client.Client, name string, limi
 		a.printDrainMoves(p.Moves)
 		return nil
 	}
-	a.printf("node/%s is cordoned and being drained, with %s to move\n", name, human.Count(len(p.Moves), "member"))
+	a.printf("node/%s is cordoned and being drained, with %s to move\n", name, countMoves(p.Moves))
 	if !w.wait {
 		return nil
 	}
 	return a.followDrainMove(ctx, c, name, res.Index, w)
+}
+
+// countMoves returns "2 members" or "2 members and 1 retained volume".
+func countMoves(moves []client.MovePlan) string {
+	var members, retained int
+	for _, p := range moves {
+		if p.Retained {
+			retained += len(p.Volumes)
+		} else {
+			members++
+		}
+	}
+	if retained == 0 {
+		return human.Count(members, "member")
+	}
+	return human.Count(members, "member") + " and " + human.Count(retained, "retained volume")
 }
 
 func (a *app) printDrainMoves(moves []client.MovePlan) {
@@ -68,6 +84,9 @@ func (a *app) printDrainMoves(moves []client.MovePlan) {
 		row := []string{p.Namespace, p.Member, p.Move.To, "-", "-", "-"}
 		if p.Downtime > 0 { // a move that is already in progress is not measured again
 			row = append(row[:3], human.Bytes(p.Bytes), human.Bytes(p.FreeBytes), "about "+human.Duration(p.Downtime.D()))
+		}
+		if p.Retained && p.FreeBytes > 0 {
+			row = append(row[:3], human.Bytes(p.Bytes), human.Bytes(p.FreeBytes), "none (retained: "+strings.Join(p.Volumes, ", ")+")")
 		}
 		g.rows = append(g.rows, row)
 	}

@@ -25,6 +25,8 @@ type moveFlags struct {
 	maxDowntime    time.Duration
 	dryRun, cancel bool
 	outside        outsideFlag
+	// retained means that the command also accepts retained volumes.
+	retained bool
 }
 
 // outsideFlag holds the values of --accept-outside.
@@ -84,7 +86,21 @@ func (a *app) memberMoveCommand(cmd *cobra.Command, f *moveFlags, begin func(ctx
 		if f.dryRun && w.wait {
 			return usagef("--dry-run cannot be combined with --wait")
 		}
-		return a.onNamed(memberKind, args[0], func(c *client.Client, name string) error {
+		return a.withClient(func(c *client.Client) error {
+			if f.retained {
+				volume, err := a.volumeToMove(cmd.Context(), c, args[0])
+				if err != nil {
+					return err
+				}
+				if volume != "" {
+					return a.moveVolume(cmd.Context(), c, volume, f, limits, w)
+				}
+			}
+
+			name, err := memberKind.parseName(args[0])
+			if err != nil {
+				return err
+			}
 			if f.cancel {
 				return a.cancelMove(cmd.Context(), c, name)
 			}
@@ -109,7 +125,7 @@ func firstChanged(cmd *cobra.Command, names ...string) string {
 }
 
 func (a *app) moveCommand() *cobra.Command {
-	var f moveFlags
+	f := moveFlags{retained: true}
 	cmd := &cobra.Command{
 		Use:   "move MEMBER [--to NODE]",
 		Short: "Move a member and its data to another node",
@@ -121,6 +137,9 @@ The member keeps its name and data. It also keeps its address, unless it uses it
 address. The old volumes stay on the old node as NAME.UID8 until you release them with
 supctl volume release.
 
+If the member was removed by a scale-down or a deletion, the command moves its retained volumes.
+You can also name one of them as volume/NAME.
+
 If the move fails or is cancelled, the member keeps its volumes and runs on its current node.
 To follow a move that is already in progress, run the command again with --wait.
 
@@ -128,6 +147,7 @@ Exit status: 0 accepted (with --wait, moved), 1 the move did not complete or the
 afterwards (with --wait), 3 not found, 4 refused, 5 no leader, 6 timed out (the move continues).`,
 		Example: `  supctl move db-2 --to node-5 --dry-run
   supctl move db-2 --to node-5 --bwlimit 50Mi --wait
+  supctl move volume/data-db-3 --wait
   supctl move --cancel db-2`,
 	}
 	cmd.Flags().StringVar(&f.to, "to", "", "destination node (default: chosen by the set's placement)")

@@ -163,6 +163,7 @@ func (a *app) release(ctx context.Context, c *client.Client, name string, now bo
 	if err != nil {
 		return err
 	}
+	a.noteOtherCopy(v)
 	if s := v.Status.Snapshot; s != nil && s.Volumes > 1 {
 		a.notef("warning: snapshot %s cannot be restored without this volume. To release the rest of it, run: %s", s.Name, spec.WithNamespace("supctl volume release --snapshot "+s.Name+" "+v.Spec.Set, a.namespace))
 	}
@@ -200,6 +201,7 @@ func (a *app) printVolume(v *spec.Volume, res client.Written, printChange func()
 // confirmRelease asks the user to type the name of v, which is one of all. It fails if standard input is not a terminal.
 func (a *app) confirmRelease(v *spec.Volume, all []string) error {
 	name := v.Metadata.Name
+	a.noteOtherCopy(v)
 	if !a.canAsk() {
 		return needsConfirmation("permanently delete volume "+name, strings.Join(all, ","))
 	}

@@ -106,10 +106,13 @@ func (a *app) printOldVolumes(ctx context.Context, c *client.Client, ns string, 
 	if err != nil {
 		return fmt.Errorf("the operation is complete, but its old volumes could not be listed: %w", err)
 	}
-	var commands []string
+	var commands, notes []string
 	for _, v := range volumes {
 		if v.Status.Phase == spec.VolumeAbandoned && match(&v) {
 			commands = append(commands, spec.WithNamespace("supctl volume release "+v.Metadata.Name, v.Metadata.Namespace))
+			if v.Status.CopyNote != "" { // an older supd omits it
+				notes = append(notes, v.Status.CopyNote)
+			}
 		}
 	}
 	if len(commands) > 0 {
@@ -117,6 +120,18 @@ func (a *app) printOldVolumes(ctx context.Context, c *client.Client, ns string, 
 		for _, command := range commands {
 			a.printf("  %s\n", command)
 		}
+		for _, note := range notes {
+			a.printf("Volume %s.\n", note)
+		}
 	}
 	return nil
+}
+
+// noteOtherCopy tells a user who releases v whether another volume has its data.
+func (a *app) noteOtherCopy(v *spec.Volume) {
+	if v.Status.OnlyCopy {
+		a.notef("warning: %s", v.Status.CopyNote)
+	} else if v.Status.CopyNote != "" {
+		a.notef("Volume %s.", v.Status.CopyNote)
+	}
 }

@@ -52,7 +52,11 @@ func (t *tx) apply() *spec.Error {
 	if err := t.checkFrozen(); err != nil {
 		return err
 	}
-	return t.e.Cmd.apply(t)
+	if err := t.e.Cmd.apply(t); err != nil {
+		return err
+	}
+	t.settleRetainedMoves()
+	return nil
 }
 
 // timeForm is the time format used in events.

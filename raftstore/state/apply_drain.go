@@ -63,8 +63,10 @@ func (v *View) DrainLeft(node string) []*Member {
 	return xslices.Filter(slices.Collect(v.NodeMembers(node)), func(m *Member) bool { return !m.Down() || n != nil && v.drainMoves(n, m) })
 }
 
-// Drained reports whether a node is being drained and each of its members was reported gone by its keeper.
-func (v *View) Drained(n *Node) bool { return n.Draining && len(v.DrainLeft(n.Name)) == 0 }
+// Drained reports whether a node is being drained, its keeper has reported each member gone, and nothing is left to move.
+func (v *View) Drained(n *Node) bool {
+	return n.Draining && len(v.DrainLeft(n.Name)) == 0 && len(v.RetainedLeft(n)) == 0
+}
 
 // MayLeave reports whether a member that has run may be placed elsewhere: its node is draining and has reported it
 // stopped, and its set has no volumes. Any volume forbids it, because the node may have created a directory and not

@@ -1,7 +1,6 @@
 package state
 
 import (
-	"cmp"
 	"slices"
 	"strings"
 	"time"
@@ -154,55 +153,10 @@ func (v *View) MayRemove(n *Node) *spec.Error {
 	if len(left) > 5 {
 		shown += ", ..."
 	}
-	err := refuse("NodeNotEmpty", "node %s cannot leave the cluster: it still has %s (%d in total). First %s. If the host is permanently gone, run: supctl node forget %s",
-		n.Name, shown, len(left), strings.Join(v.stepsToEmpty(n), ", then "), n.Name)
+	err := refuse("NodeNotEmpty", "node %s cannot leave the cluster: it still has %s (%d in total). First %s.%s If the host is permanently gone, run: supctl node forget %s",
+		n.Name, shown, len(left), strings.Join(v.stepsToEmpty(n), ", then "), v.copyNotes(n), n.Name)
 	err.Details = left
 	return err
-}
-
-// stepsToEmpty lists what remains to be done before a node can leave.
-func (v *View) stepsToEmpty(n *Node) (steps []string) {
-	var movable, tied bool
-	for m := range v.NodeMembers(n.Name) {
-		if s := v.Set(m.Namespace, m.Set); s != nil && v.HasVolumes(s, m.Ordinal) {
-			tied = true
-		} else {
-			movable = true
-		}
-	}
-	var kept, trashed, snapshot *Volume // the first of each
-	for vol := range v.Volumes("") {
-		switch {
-		case vol.Node != n.Name || vol.Emptying:
-		case vol.Phase == spec.VolumeReleasing:
-			trashed = cmp.Or(trashed, vol)
-		case vol.Phase == spec.VolumeSnapshot:
-			snapshot = cmp.Or(snapshot, vol)
-		case vol.Phase != spec.VolumeCopying: // a copy cannot be released
-			kept = cmp.Or(kept, vol)
-		}
-	}
-	switch {
-	case tied && !n.DrainMoves():
-		steps = append(steps, "move its members and their volumes to other nodes (supctl node drain "+n.Name+" --move)")
-	case movable && !n.Draining:
-		steps = append(steps, "drain it (supctl node drain "+n.Name+")")
-	case movable || tied:
-		steps = append(steps, "wait for the drain to move its members (supctl status "+n.Name+")")
-	}
-	if kept != nil {
-		steps = append(steps, "release its volumes (supctl volume release "+spec.WithNamespace(kept.Name(), kept.Namespace)+")")
-	}
-	if snapshot != nil {
-		steps = append(steps, "release its snapshots, which cannot be restored without this node (supctl volume release --snapshot "+snapshot.Snapshot.Name+" "+spec.WithNamespace(snapshot.Set, snapshot.Namespace)+")")
-	}
-	if vol := cmp.Or(trashed, kept, snapshot); vol != nil {
-		steps = append(steps, "wait until the released volumes leave the trash, or delete each one permanently (supctl volume release "+spec.WithNamespace(vol.Name()+" --now", vol.Namespace)+")")
-	}
-	if len(steps) == 0 {
-		return []string{"wait until the node has finished copying or deleting volumes"}
-	}
-	return steps
 }
 
 func (c *RemoveNode) apply(t *tx) *spec.Error {

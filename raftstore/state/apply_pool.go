@@ -92,7 +92,7 @@ func (t *tx) holderOf(id *Identity) string {
 			commands = append(commands, fmt.Sprintf("supctl volume release %s -n %s --now", vol.Name(), id.Namespace))
 		}
 	}
-	return fmt.Sprintf("StatefulSet %s/%s was deleted, but the retained volumes of member %s still reserve the address. To delete their data permanently and free the address, run: %s",
+	return fmt.Sprintf("StatefulSet %s/%s was deleted, but the retained volumes of member %s still reserve the address. They are the only copy of its data. To delete their data permanently and free the address, run: %s",
 		id.Namespace, id.Set, name, strings.Join(commands, "; "))
 }
 

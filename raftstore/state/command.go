@@ -406,5 +406,7 @@ func Commands() []Command {
 		&SetReplication{},
 		&ChooseOrigin{},
 		&RequestPrimary{},
+		&BeginRetainedMove{},
+		&CancelRetainedMove{},
 	}
 }

@@ -50,6 +50,8 @@ type Copy struct {
 	// AcceptOutside are the paths whose data a user has agreed to leave out. Other writable data outside the volumes
 	// fails the copy.
 	AcceptOutside OutsidePaths `json:"acceptOutside,omitempty"`
+	// Retained is set for the move of a retained volume, which has no member to store it.
+	Retained *Move `json:"retained,omitempty"`
 }
 
 // CopyTask is the pass that a node must run next for a volume in phase Copying.
@@ -64,9 +66,9 @@ type CopyTask struct {
 // Copies yields all volumes in phase Copying, by namespace, set and ordinal.
 func (v *View) Copies() iter.Seq[*Volume] { return walk(v.copies, "") }
 
-// CopiesOf returns the volumes in phase Copying that belong to a member.
+// CopiesOf returns the volumes in phase Copying that belong to a member, except the copies of its retained volumes.
 func (v *View) CopiesOf(m *Member) []*Volume {
-	return slices.Collect(walk(v.copies, ordinalKey(m.Namespace, m.Set, m.Ordinal)+"/"))
+	return slices.DeleteFunc(slices.Collect(walk(v.copies, ordinalKey(m.Namespace, m.Set, m.Ordinal)+"/")), (*Volume).copiesRetained)
 }
 
 // BeingCopied reports whether a move, a rebuild, a snapshot or a restore is in progress for the member's volumes.
@@ -84,6 +86,9 @@ func (v *View) SourceOf(target *Volume) *Volume {
 func (v *View) CopyTaskOf(target *Volume) (CopyTask, bool) {
 	if target.Phase != spec.VolumeCopying || target.Copy.Stage == CopyFailed {
 		return CopyTask{}, false
+	}
+	if source := v.SourceOf(target); source != nil && target.copiesRetained() {
+		return CopyTask{Source: source, Target: target, Member: source.FormerMember(), Final: true}, target.Copy.Stage != CopyComplete
 	}
 	task := CopyTask{Source: v.SourceOf(target), Target: target, Member: v.Member(target.Namespace, target.Set, target.Ordinal)}
 	if target.Copy.Purpose == ForRestore {
@@ -225,6 +230,9 @@ func (t *tx) useCopies(old *Member) {
 		}
 		v.Copy, v.Made, v.Revived, v.Reason, v.Message = nil, true, true, "", ""
 		t.makeCurrent(v, spec.VolumeBound, switched)
+		if target.Copy.Purpose == ForMove {
+			t.recordMovedTo(target)
+		}
 	}
 	t.moveTo(old, copies[0].Node)
 }

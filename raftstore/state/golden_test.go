@@ -219,7 +219,8 @@ func story() []state.Command {
 	all = append(all, backupStory(all)...)
 	all = append(all, copyStory(all)...)
 	all = append(all, secretStory()...)
-	return append(all, failoverStory(all)...)
+	all = append(all, failoverStory(all)...)
+	return append(all, retainedMoveStory(all)...)
 }
 
 // unnumbered is a definition that does not say how many members there are, and that a rollout need not wait.

@@ -98,7 +98,7 @@ func (t *tx) recordOutcome(op *SetCopy, cancelled bool, failure string) {
 
 // SetCopyOf returns the snapshot or restore that is in progress for a set, or nil.
 func (v *View) SetCopyOf(ns, set string) *SetCopy {
-	copies := slices.Collect(walk(v.copies, key(ns, set)+"/"))
+	copies := slices.DeleteFunc(slices.Collect(walk(v.copies, key(ns, set)+"/")), (*Volume).copiesRetained)
 	if len(copies) == 0 || copies[0].Copy.Purpose == ForMove {
 		return nil
 	}

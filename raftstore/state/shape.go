@@ -245,7 +245,7 @@ func (t *tx) addVolume(s *Set, m *Member, vs spec.VolumeSpec, uid string) *spec.
 			vs.Name, s.Meta.Name, name, name)
 	case old.Node != m.Node:
 		return refuse(spec.ReasonVolumeElsewhere, "cannot add volume %s to statefulset %s: the existing volume %s is on node %s, but member %s is on node %s. "+
-			"To reuse its data, move the member to that node first (supctl move %s). To delete the data permanently instead, run: supctl volume release %s",
+			"That volume is the only copy. To reuse its data, move the member to that node first (supctl move %s). To delete the data permanently instead, run: supctl volume release %s",
 			vs.Name, s.Meta.Name, name, old.Node, m.Name(), m.Node,
 			spec.WithNamespace(m.Name()+" --to "+old.Node, m.Namespace), spec.WithNamespace(name+" --now", m.Namespace))
 	}

@@ -36,7 +36,7 @@ func TestCommandsThatAFrozenClusterRefuses(t *testing.T) {
 	}
 	slices.Sort(got)
 	want := []string{
-		"AskHook", "BeginMove", "BeginRestore", "BeginSnapshot", "CancelCopy", "ChooseOrigin", "DeleteMember", "DropMember", "DropSet", "EmptyVolume",
+		"AskHook", "BeginMove", "BeginRestore", "BeginRetainedMove", "BeginSnapshot", "CancelCopy", "ChooseOrigin", "DeleteMember", "DropMember", "DropSet", "EmptyVolume",
 		"FollowRevision", "KeepMember", "LetGo", "MarkFormed", "Place", "Promote", "ReleaseVolume", "RequestPrimary", "Reserve", "SetCurrent",
 		"SetReplication", "StartElection", "StartHeld", "StartMember", "StopMember", "SwitchVolumes", "TakeOver", "UndoRollout",
 	}

@@ -63,6 +63,10 @@ type Volume struct {
 	Limit SizeLimit `json:"limit,omitzero"`
 	// Role is set for the directories of a set with failover.
 	Role VolumeRole `json:"role,omitzero"`
+	// LastMove is the outcome of the latest move of a retained volume.
+	LastMove *EndedMove `json:"lastMove,omitempty"`
+	// MovedTo is the UID of the volume that has this one's data after one or more moves.
+	MovedTo string `json:"movedTo,omitempty"`
 
 	Reason     string    `json:"reason,omitempty"`
 	Message    string    `json:"message,omitempty"`

@@ -42,6 +42,7 @@ func (t *tx) moveVolume(v *Volume, to string) {
 	case from == to || to == spec.VolumeReleasing: // a release can be undone, so it keeps the name and the mark
 	case !v.spare() && to != spec.VolumeCopying && to != spec.VolumeSnapshot:
 		v.AbandonedAt, v.Marked = time.Time{}, false
+		v.MovedTo = ""
 	case v.AbandonedAt.IsZero():
 		v.AbandonedAt = t.now
 	}

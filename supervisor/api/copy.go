@@ -37,7 +37,8 @@ type CopyDisk struct {
 
 // Ownership names the user and the groups of a volume's files, whose IDs may differ between nodes.
 type Ownership struct {
-	// Owner is a user of the member's definition, or "" for the volume's configured owner.
+	// Owner is a user of the member's definition, or "" for the volume's configured owner. For a retained volume, it is
+	// a user of the host, or "" for supd's own.
 	Owner string `json:"owner,omitempty"`
 	// Groups omits the owner's primary group.
 	Groups []string `json:"groups,omitempty"`

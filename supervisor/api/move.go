@@ -12,7 +12,7 @@ type MoveLimits struct {
 	Accept *CopyAcceptance `json:"accept,omitempty"`
 }
 
-// MoveRequest is the body of POST .../members/NAME/move. Without To, the set's placement chooses the node.
+// MoveRequest is the body of POST .../members/NAME/move and .../volumes/NAME/move. Without To, the set's placement chooses the node.
 type MoveRequest struct {
 	MoveLimits
 
@@ -35,6 +35,8 @@ type MovePlan struct {
 	Move      spec.MoveStatus `json:"move"`
 	// Volumes are the member's current volumes. Their directories are kept on the old node.
 	Volumes []string `json:"volumes"`
+	// Retained means that only retained volumes move. The member need not exist, and is not stopped.
+	Retained bool `json:"retained,omitempty"`
 	// Bytes is the size of the data to copy, and FreeBytes the space available on the destination. Both are omitted if
 	// they were not measured, as for a rebuild.
 	Bytes     int64 `json:"bytes,omitempty"`

@@ -31,3 +31,14 @@ func (c *Client) CancelMove(ctx context.Context, ns, name string, o WriteOptions
 func (c *Client) DrainMove(ctx context.Context, node string, limits MoveLimits, o WriteOptions) (*DrainPlan, Written, error) {
 	return writeObject[DrainPlan](ctx, c, call{method: http.MethodPost, path: Nodes.ObjectPath("", node) + "/drain-move", body: limits, idempotent: true, longer: copyCheckTime}, o)
 }
+
+// MoveVolume begins to move a retained volume, and its member's other retained volumes on that node, to another node. The
+// result is Unchanged if that move is already in progress.
+func (c *Client) MoveVolume(ctx context.Context, ns, name string, req MoveRequest, o WriteOptions) (*MovePlan, Written, error) {
+	return writeObject[MovePlan](ctx, c, call{method: http.MethodPost, path: Volumes.ObjectPath(ns, name) + "/move", body: req, longer: copyCheckTime}, o)
+}
+
+// CancelVolumeMove cancels a move that MoveVolume or a drain has begun. The volumes stay on their node.
+func (c *Client) CancelVolumeMove(ctx context.Context, ns, name string, o WriteOptions) (*MovePlan, Written, error) {
+	return writeObject[MovePlan](ctx, c, call{method: http.MethodPost, path: Volumes.ObjectPath(ns, name) + "/cancel-move"}, o)
+}

@@ -68,7 +68,7 @@ const (
 // scopeOf returns the scope of a route.
 func scopeOf(rt Route) scope {
 	switch {
-	case rt.Pattern == movePath:
+	case rt.Pattern == movePath, rt.Pattern == moveVolumePath, rt.Pattern == cancelVolumeMovePath:
 		return clusterWide
 	case strings.Contains(rt.Pattern, "{ns}"):
 		return inNamespace

@@ -54,7 +54,7 @@ func kinds() []kind {
 	return []kind{
 		{api.StatefulSets, spec.KindStatefulSet, "statefulset", allSets, oneSet, askSetCopy, explain.WhySet},
 		{api.Members, spec.KindMember, "member", allMembers, oneMember, askMember, explain.WhyMember},
-		{api.Volumes, spec.KindVolume, "volume", allVolumes, oneVolume, askUsage, explain.WhyVolume},
+		{api.Volumes, spec.KindVolume, "volume", allVolumes, oneVolume, askVolume, explain.WhyVolume},
 		{api.Services, spec.KindService, "service", allServices, oneService, nil, nil},
 		{api.Programs, spec.KindProgram, "program", allPrograms, oneProgram, nil, nil},
 		{api.Secrets, spec.KindSecret, "secret", allSecrets, oneSecret, nil, nil},
@@ -111,6 +111,9 @@ func oneMember(rd explain.Reading, ns, name string) (object, bool) {
 
 func volumeObject(rd explain.Reading, vol *state.Volume) object {
 	o := explain.Volume(rd.View, vol)
+	if !rd.AllNamespaces {
+		o.Status.Move, o.Status.LastMove = explain.HideMoveNodes(o.Status.Move), explain.HideMoveNodes(o.Status.LastMove)
+	}
 	return object{ns: vol.Namespace, name: o.Metadata.Name, labels: o.Metadata.Labels, value: o}
 }
 

@@ -147,9 +147,9 @@ func TestLeaveNamesOnlyTheStepsThatRemain(t *testing.T) {
 			t.Errorf("got %q, want the steps %q", refusal, want)
 		}
 	}
-	remains("node-3 --move", "release its volumes", "data-web-2 --now -n shop")
+	remains("node-3 --move", "release its volumes")
 	s.Do(&state.ScaleSet{Namespace: "shop", Name: "web", Replicas: 2})
-	remains("release its volumes", "data-web-2 --now -n shop")
+	remains("node-3 --move", "release its volumes") // the name data-web-2 will belong to the moved copy
 	s.Do(&state.ReleaseVolume{Namespace: "shop", Name: "data-web-2", At: s.Now().Add(time.Hour)})
 	remains("data-web-2 --now -n shop")
 }

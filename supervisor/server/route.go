@@ -106,6 +106,8 @@ func Routes() []Route {
 		{"POST", movePath, Write, true, (*Server).moveMember, `moves a member and its volumes, with body {"to": "n5", "bwLimit": 1048576, "maxDowntime": "10m"}. All fields are optional. Requires access to all namespaces`},
 		{"POST", ns + "/members/{name}/rebuild", Write, true, (*Server).rebuildMember, `restarts a member with empty volumes, with body {"confirm": "NAME"}. The optional field "to" selects the node, and requires access to all namespaces`},
 		{"POST", ns + "/members/{name}/cancel-move", Write, true, (*Server).cancelMove, "cancels a member's move or rebuild"},
+		{"POST", moveVolumePath, Write, true, (*Server).moveVolume, "moves a member's retained volumes, with the same body as the move of a member. Requires access to all namespaces"},
+		{"POST", cancelVolumeMovePath, Write, true, (*Server).cancelVolumeMove, "cancels a move of retained volumes. Requires access to all namespaces"},
 		{"GET", ns + "/members/{name}/logs", Read, false, (*Server).logs, "returns a member's log. Query parameters: `process`, `previous`, `follow`, `tail`, `since`, `sinceTime`, `timestamps`"},
 		{"POST", ns + "/members/{name}/exec", Enter, false, (*Server).exec, "runs a command in a member (used by `supctl exec`)"},
 

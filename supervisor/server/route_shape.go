@@ -114,6 +114,8 @@ func routeShapes() map[string]shape {
 		"POST " + member + "/exec":        {in: typeOf[api.ExecOptions](), upgrade: api.ExecProtocol},
 		"POST " + member + "/stop":        {parameters: "acceptUnhealthy"},
 		"POST " + movePath:                {optionalIn: typeOf[api.MoveRequest](), out: returns[api.MovePlan]()},
+		"POST " + moveVolumePath:          {optionalIn: typeOf[api.MoveRequest](), out: returns[api.MovePlan]()},
+		"POST " + cancelVolumeMovePath:    {out: returns[api.MovePlan]()},
 		"POST " + member + "/rebuild":     {optionalIn: typeOf[api.RebuildRequest](), out: returns[api.MovePlan]()},
 		"POST " + member + "/cancel-move": {out: returns[api.MovePlan]()},
 

@@ -151,7 +151,9 @@ func (s *Server) checkMove(ctx context.Context, v *state.View, q api.CopyQuestio
 		return api.CopyCheck{Problem: check.Problem, Coverage: api.CheckedAll}, err
 	}
 	out.Bytes, out.FreeBytes = check.Bytes, check.Free
-	out.Downtime = explain.EstimateDowntime(check.Bytes)
+	if !out.Retained {
+		out.Downtime = explain.EstimateDowntime(check.Bytes)
+	}
 	return check, nil
 }
 
@@ -170,7 +172,7 @@ func (s *Server) cancelMove(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	if m.Move.ByDrain {
-		warn(w, "the drain of node "+m.Node+" cannot finish without this move. To end the drain, run: supctl node uncordon "+m.Node)
+		warnDrainBlocked(w, m.Node)
 	}
 	if m.StoppedForMove() {
 		warnFrozen(w, v, nil)
@@ -203,14 +205,24 @@ func (s *Server) drainMove(w http.ResponseWriter, r *http.Request) error {
 	if refusal != nil {
 		return refusal
 	}
-	out, warnings := s.checkDrainMoves(r.Context(), rd, explain.DrainMoves(rd, cmd.Name, preview, limits), limits)
+
+	draining := rd
+	draining.View, _ = rd.View.Apply(rd.View.Index+1, e) // the preview has shown that it is accepted
+	moves := explain.DrainMoves(rd, cmd.Name, preview, limits)
+	moves = append(moves, explain.RetainedDrainMoves(draining, cmd.Name, moves)...)
+	out, warnings := s.checkDrainMoves(r.Context(), rd, moves, limits)
 	out.Obstacles = append(out.Obstacles, preview.Obstacles...)
 	v, res, err := s.propose(r, cmd)
 	if err != nil {
 		return err
 	}
 	warn(w, append(preview.Warnings, warnings...)...)
+	warn(w, explain.StayingWarnings(rd.View, cmd.Name)...)
 	for _, p := range out.Moves {
+		if p.Retained {
+			warn(w, explain.RetainedMoveWarnings(rd.View, p)...)
+			continue
+		}
 		warn(w, explain.MoveWarnings(rd.View, rd.View.MemberNamed(p.Namespace, p.Member), p)...)
 	}
 	warnFrozen(w, v, cmd)
@@ -227,7 +239,7 @@ func (s *Server) checkDrainMoves(ctx context.Context, rd explain.Reading, moves 
 			checks[i].Coverage = api.CheckedAll
 			continue
 		}
-		q := moveQuestion(rd.View, rd.View.MemberNamed(p.Namespace, p.Member), p.Move.To, state.Move{Limits: limits})
+		q := plannedQuestion(rd.View, *p, limits)
 		wg.Go(func() {
 			var err error
 			if checks[i], err = s.checkMove(ctx, rd.View, q, p); err != nil {

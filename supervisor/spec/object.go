@@ -318,6 +318,13 @@ type VolumeStatus struct {
 	LimitBytes  int64  `json:"limitBytes,omitempty"`
 	SizeReason  string `json:"sizeReason,omitempty"`
 	SizeMessage string `json:"sizeMessage,omitempty"`
+	// OnlyCopy means that no other volume is known to have the data of this unused volume. CopyNote is a clause that says
+	// whether that is so.
+	OnlyCopy bool   `json:"onlyCopy,omitempty"`
+	CopyNote string `json:"copyNote,omitempty"`
+	// Move is the move in progress of a retained volume, and LastMove the outcome of its latest one.
+	Move     *MoveStatus `json:"move,omitempty"`
+	LastMove *MoveStatus `json:"lastMove,omitempty"`
 }
 
 // Revision is the API object of a past or current template.

@@ -41,6 +41,10 @@ func (c *Copier) Check(ctx context.Context, q api.CopyQuestion) (api.CopyCheck, 
 		return api.CopyCheck{}, err
 	}
 	m := v.RestoredMember(q.Namespace, q.Set, q.Ordinal, q.From)
+	retained := retainedSource(v, q)
+	if retained != nil {
+		m = retained.FormerMember()
+	}
 	if m == nil {
 		return api.CopyCheck{}, spec.Errorf(spec.CodeNotFound, "member %s not found on node %s. Try again", spec.MemberName(q.Set, q.Ordinal), c.o.Host.Node)
 	}
@@ -60,7 +64,7 @@ func (c *Copier) Check(ctx context.Context, q api.CopyQuestion) (api.CopyCheck, 
 		}
 	default:
 		out.Bytes = q.Bytes
-		if room, err = c.checkArrival(ctx, v, m, q.Bytes); err == nil {
+		if room, err = c.checkArrival(ctx, v, m, retained, q.Bytes); err == nil {
 			err = c.checkOwners(v, m, q.Owners)
 		}
 	}
@@ -238,9 +242,13 @@ func roomFor(node string, s volumes.Space, bytes int64) error {
 	return nil
 }
 
-// checkArrival checks the destination of a move that has bytes left to copy.
-func (c *Copier) checkArrival(ctx context.Context, v *state.View, m *state.Member, bytes int64) (room, error) {
-	if err := cmp.Or(c.checkTool(ctx, rsyncName), c.checkStart(v, m)); err != nil {
+// checkArrival checks the destination of a move that has bytes left to copy. source may be nil unless it is retained.
+func (c *Copier) checkArrival(ctx context.Context, v *state.View, m *state.Member, source *state.Volume, bytes int64) (room, error) {
+	err := c.checkTool(ctx, rsyncName)
+	if memberMoves := source == nil || source.Phase != spec.VolumeRetained; memberMoves {
+		err = cmp.Or(err, c.checkStart(v, m))
+	}
+	if err != nil {
 		return room{}, err
 	}
 	return c.checkSpace(bytes)

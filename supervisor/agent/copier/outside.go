@@ -28,12 +28,12 @@ type finding struct {
 
 // outsideData returns the findings for one source of member m. If ctx ends first, it returns some of them and ctx's error.
 func (c *Copier) outsideData(ctx context.Context, v *state.View, m *state.Member, vol *state.Volume, s volumes.Source) ([]finding, error) {
-	rd, err := c.renderer(v, m)
-	if err != nil {
-		return nil, err
-	}
+	rd := c.lastRenderer(v, m)
 
-	found := hostPathFindings(rd.Part.Template)
+	var found []finding
+	if memberStays := vol.Phase == spec.VolumeRetained && rd.Part.Member != nil; !memberStays {
+		found = hostPathFindings(rd.Part.Template)
+	}
 	for _, mountPoint := range s.Mounts {
 		clause := fmt.Sprintf("another file system is mounted at %q in volume %s", mountPoint, vol.Name())
 		found = append(found, finding{path: filepath.Join(s.Data, mountPoint), clause: clause})

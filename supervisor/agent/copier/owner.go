@@ -2,6 +2,7 @@ package copier
 
 import (
 	"cmp"
+	"os"
 	"slices"
 	"strconv"
 
@@ -58,7 +59,7 @@ func (c *Copier) receiverFor(v *state.View, m *state.Member, vol *state.Volume, 
 
 	extra := extraGroups(owner, groups)
 	owner.Groups = append(owner.Groups, extra...)
-	borrowed := len(extra) > 0
+	borrowed := len(extra) > 0 || vol.Phase == spec.VolumeRetained
 	if borrowed && o.SetID != "" {
 		return receiver{}, newFault(permanent, "volume %s has setuid or setgid files (%s), and uses a user or group that no member's definition grants. "+
 			"supd does not create such files on another node. Remove those bits with chmod ug-s, and set them again after the move", vol.Name(), o.SetID)
@@ -82,6 +83,9 @@ func ownerNames(t *spec.Template) []string {
 
 // ownerNamed returns the account that one of ownerNames has on this node.
 func (c *Copier) ownerNamed(v *state.View, m *state.Member, vol *state.Volume, name string) (render.Account, error) {
+	if vol.Phase == spec.VolumeRetained {
+		return c.o.Host.FindAccount(name, "", nil)
+	}
 	rd, err := c.renderer(v, m)
 	switch {
 	case err != nil:
@@ -96,6 +100,9 @@ func (c *Copier) ownerNamed(v *state.View, m *state.Member, vol *state.Volume, n
 
 // ownerName returns the first of ownerNames that owns a source.
 func (c *Copier) ownerName(v *state.View, m *state.Member, vol *state.Volume, s volumes.Source) (string, error) {
+	if vol.Phase == spec.VolumeRetained {
+		return c.hostUser(s)
+	}
 	rd, err := c.renderer(v, m)
 	if err != nil {
 		return "", err
@@ -107,4 +114,13 @@ func (c *Copier) ownerName(v *state.View, m *state.Member, vol *state.Volume, s 
 	}
 	return "", newFault(permanent, "%s on node %s belongs to UID %d, but the definition of member %s names no such user. Specify that user in the definition, or change the directory's owner",
 		s.Data, c.o.Host.Node, s.UID, m.Name())
+}
+
+// hostUser names the owner of a retained volume, which may have no definition. It returns "" for supd's own user.
+func (c *Copier) hostUser(s volumes.Source) (string, error) {
+	if int(s.UID) == os.Geteuid() {
+		return "", nil
+	}
+	account, err := c.o.Host.FindAccount(strconv.FormatUint(uint64(s.UID), 10), "", nil)
+	return account.Name, err
 }

@@ -63,6 +63,9 @@ func programViews(rd render.Renderer, vol *state.Volume, s volumes.Source) (view
 	for _, step := range rd.Part.Template.Init { // many run as root only to prepare the volumes for their owner
 		add(owner, mountsOf(rd, step.Exec, step.Privileges, dirs))
 	}
+	if len(views) == 0 { // a retained volume whose definition is unknown
+		add(owner, mountsOf(rd, spec.Exec{}, spec.Privileges{}, dirs))
+	}
 	return views
 }
 

@@ -14,7 +14,7 @@ const dialTimeout = 10 * time.Second
 
 // pull runs a pass of a move on its destination.
 func (a attempt) pull(ctx context.Context) error {
-	if _, err := a.checkArrival(ctx, a.v, a.Member, 0); err != nil {
+	if _, err := a.checkArrival(ctx, a.v, a.Member, a.Source, 0); err != nil {
 		return err
 	}
 	copied, err := a.copied(ctx)
@@ -45,7 +45,7 @@ func (a attempt) pull(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if a.Final {
+	if a.Final && a.Target.Copy.Retained == nil {
 		a.progress.begin(time.Now(), 0, 0) // the size of the changes is not known in advance
 	} else {
 		a.progress.begin(time.Now(), copied, o.Length)

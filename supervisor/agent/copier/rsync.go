@@ -49,13 +49,17 @@ func senderArgs(dir string, final bool, s volumes.Source, bwLimit int64) []strin
 	return append(args, ".", dir+"/")
 }
 
-// bwLimit returns a volume's share of its move's limit. The final pass has no limit, because the member is down.
+// bwLimit returns a volume's share of its move's limit. There is no limit while a member waits for the copy.
 func bwLimit(v *state.View, task state.CopyTask) int64 {
-	move := task.Member.Move
-	if task.Final || move == nil || move.Limits.BWLimit == 0 {
+	m := task.Member
+	move, copies := task.Target.Copy.Retained, v.RetainedCopies(m.Namespace, m.Set, m.Ordinal)
+	if !task.Final {
+		move, copies = m.Move, v.CopiesOf(m)
+	}
+	if move == nil || move.Limits.BWLimit == 0 {
 		return 0
 	}
-	return max(move.Limits.BWLimit/int64(len(v.CopiesOf(task.Member))), 1)
+	return max(move.Limits.BWLimit/int64(len(copies)), 1)
 }
 
 // receiverScript runs its arguments in the directory $0, with the link as descriptor 3. It first undoes two things that

@@ -102,7 +102,7 @@ func (c *Copier) launch(ctx context.Context, t tool, files ...*os.File) (*keeper
 	if err != nil {
 		return nil, err
 	}
-	if t.holdsSource() {
+	if t.holdsSource() && t.task.Source.Phase != spec.VolumeRetained { // the member may be running on its other volumes
 		// A stop is reported just before the agent drops the keeper's records, which the keeper refuses while the locks are
 		// held. Dropping them here also fails if a process is still running.
 		for _, name := range t.source.Processes {
@@ -127,8 +127,10 @@ func (c *Copier) launch(ctx context.Context, t tool, files ...*os.File) (*keeper
 
 // isolated reports whether a member's programs must not see the node's other data.
 func (c *Copier) isolated(m *state.Member) bool {
-	rd, err := c.renderer(c.o.Views.View(), m)
-	return err != nil || m.Isolated || rd.Part.Template.Isolated || rd.Part.Ruled()
+	v := c.o.Views.View()
+	part := c.lastRenderer(v, m).Part
+	rules := v.Rules(m.Namespace, part.Set.Limited)
+	return m.Isolated || part.Template.Isolated || (rules != nil && !rules.Privileged)
 }
 
 // holdsSource reports whether the tool must keep the member's processes from running on its source.

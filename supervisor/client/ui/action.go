@@ -87,7 +87,7 @@ var actions = map[string]action{
 	},
 	"release": {
 		label: "Release", resource: client.Volumes, title: "Release %s?", command: "volume release ", conditional: true, destructive: true,
-		text: "The volume is moved to the trash on its node and is permanently deleted when the retention period ends (one day by default). You can restore it until then.",
+		text: "A retained volume is the only copy of its data. The volume is moved to the trash on its node and is permanently deleted when the retention period ends (one day by default). You can restore it until then.",
 		write: func(ctx context.Context, c *client.Client, o actionRequest) (client.Written, error) {
 			return written(c.ReleaseVolume(ctx, o.ns, o.name, client.ReleaseRequest{}, o.options))
 		},

@@ -17,7 +17,7 @@ func (rd Reading) DrainObstacles(node string) (out []string) {
 	n := rd.View.Node(node)
 	moves := n != nil && n.DrainMoves()
 	if moves {
-		out = rd.moveObstacles(n)
+		out = append(rd.moveObstacles(n), rd.retainedObstacles(n)...)
 	}
 	for s, members := range rd.setsOn(node) {
 		if moves {

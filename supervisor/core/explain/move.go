@@ -35,13 +35,15 @@ func currentMove(v *state.View, m *state.Member) *spec.MoveStatus {
 }
 
 // lastMove returns the outcome of m's latest move or rebuild, or nil.
-func lastMove(m *state.Member) *spec.MoveStatus {
-	last := m.LastMove
+func lastMove(m *state.Member) *spec.MoveStatus { return endedMove(m.Namespace, m.LastMove) }
+
+// endedMove returns the status of a move that has ended, or nil for nil.
+func endedMove(ns string, last *state.EndedMove) *spec.MoveStatus {
 	if last == nil {
 		return nil
 	}
 	out := moveStatus(&last.Move, last.From, spec.MoveCompleted)
-	out.EndedAt, out.Failure = timePtr(last.At), spec.HintsIn(m.Namespace, last.Failure)
+	out.EndedAt, out.Failure = timePtr(last.At), spec.HintsIn(ns, last.Failure)
 	if last.Failure != "" {
 		out.Stage = spec.MoveFailed
 	} else if last.Cancelled {
@@ -143,16 +145,24 @@ func setMembersOn(v *state.View, ns, set, node string) []string {
 	return xslices.Map(xslices.Filter(v.SetMembers(ns, set), func(m *state.Member) bool { return m.Node == node }), (*state.Member).Name)
 }
 
-// oldVolumes returns the abandoned volumes of a member that has been moved or rebuilt, the most recently used first.
+// oldVolumes returns the abandoned volumes that moves, rebuilds and restores of a member have left, the most recently used first.
 func oldVolumes(v *state.View, m *state.Member) []*state.Volume {
-	if m.LastMove == nil {
-		return nil
-	}
 	old := xslices.Filter(slices.Collect(v.SetVolumes(m.Namespace, m.Set)), func(vol *state.Volume) bool {
-		return vol.Ordinal == m.Ordinal && vol.Phase == spec.VolumeAbandoned
+		return vol.Ordinal == m.Ordinal && isOldVolume(v, vol)
 	})
 	slices.SortStableFunc(old, func(a, b *state.Volume) int { return b.AbandonedAt.Compare(a.AbandonedAt) })
 	return old
+}
+
+// isOldVolume reports whether a move, a rebuild or a restore may have left vol behind.
+func isOldVolume(v *state.View, vol *state.Volume) bool {
+	if vol.Phase != spec.VolumeAbandoned {
+		return false
+	}
+	m, s := v.Member(vol.Namespace, vol.Set, vol.Ordinal), v.Set(vol.Namespace, vol.Set)
+	moved := vol.MovedTo != "" || (m != nil && m.LastMove != nil)
+	restored := s != nil && s.LastCopy != nil // a later snapshot replaces the record of a restore
+	return moved || restored
 }
 
 // movePhrase is "move to node n5", or only the noun if the node is hidden or does not change.
@@ -190,7 +200,7 @@ func (rd Reading) explainMoves(x *api.Explanation, ms memberState) {
 	for _, vol := range oldVolumes(rd.View, m) {
 		kept := "the old volume " + vol.Name() + " has not been used for " + human.Duration(rd.Now.Sub(vol.AbandonedAt))
 		if ms.healthy {
-			x.Details = append(x.Details, kept+". If you no longer need its data, run: "+spec.WithNamespace("supctl volume release "+vol.Name(), m.Namespace))
+			x.Details = append(x.Details, kept+". Volume "+rd.View.CopyNote(vol)+". If you no longer need its data, run: "+spec.WithNamespace("supctl volume release "+vol.Name(), m.Namespace))
 		} else {
 			x.Details = append(x.Details, kept+". To go back to it without the member's later writes, run: "+spec.WithNamespace("supctl volume adopt "+vol.Name(), m.Namespace))
 		}

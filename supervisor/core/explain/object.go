@@ -113,6 +113,8 @@ func Volume(v *state.View, vol *state.Volume) spec.Volume {
 			LastUsed: timePtr(vol.UsedAt),
 		},
 	}
+	out.Status.OnlyCopy, out.Status.CopyNote = v.OnlyCopy(vol)
+	out.Status.Move, out.Status.LastMove = volumeMove(v, vol), endedMove(vol.Namespace, vol.LastMove)
 	limit := Limit(v, vol)
 	out.Status.SizeEnforced, out.Status.LimitBytes, out.Status.SizeReason, out.Status.SizeMessage = limit.Enforced(), limit.Bytes, limit.Reason, limit.Message
 	if vol.Snapshot != nil {

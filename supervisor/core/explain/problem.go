@@ -45,6 +45,8 @@ func Problems(rd Reading, scope Scope, checkup Checkup) api.Problems {
 	}
 	if stale == nil {
 		l.addVolumes()
+		l.addRetainedMoves()
+		l.addOldVolumes()
 		l.addAdvisorySizes()
 	}
 	l.addOwnDownMembers()

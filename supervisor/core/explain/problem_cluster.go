@@ -186,6 +186,9 @@ func (l *problemList) drain(n *state.Node) *problem {
 			p.offer("supctl node uncordon " + n.Name)
 			if n.DrainMoves() {
 				p.Next = "the node gets no members until you uncordon it. To remove it from the cluster, release its old volumes, then run: supctl cluster leave " + n.Name
+				if staying := StayingWarnings(l.View, n.Name); len(staying) > 0 && !l.scope.Limited {
+					p.Message += ". " + human.Capitalize(staying[0])
+				}
 			} else if !l.scope.Limited && len(l.setsOn(n.Name)) > 0 {
 				p.offer("supctl node drain " + n.Name + " --move")
 			}
@@ -203,6 +206,9 @@ func (l *problemList) drain(n *state.Node) *problem {
 			return
 		}
 		left := xslices.Map(l.View.DrainLeft(n.Name), func(m *state.Member) string { return qualified(m.Namespace, m.Name()) })
+		for _, g := range l.View.RetainedLeft(n) {
+			left = append(left, qualified(g.Namespace, g.Name()))
+		}
 		p.Message, p.Progress = listWithVerb(left, "has", "have")+pending+askedBy(n.DrainWho, n.DrainWhy), drainProgress(l.View, n)
 		if obstacles := l.DrainObstacles(n.Name); len(obstacles) > 0 {
 			p.Severity, p.Title, p.Next = api.SeverityError, "the drain of "+n.Name+" cannot finish", obstacles[0]

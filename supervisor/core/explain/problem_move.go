@@ -16,7 +16,7 @@ const reasonOldVolumes = "OldVolumes"
 // failedMoveShown is how long a failed move is listed. The member's description and explanation keep it for longer.
 const failedMoveShown = time.Hour
 
-// addMoves lists the set's moves and rebuilds, the volumes that they left behind, and the members that need a move.
+// addMoves lists the set's moves and rebuilds, and the members that need a move.
 func (t *setTracer) addMoves() {
 	for _, ms := range t.members {
 		if ms.m.Move != nil {
@@ -25,9 +25,6 @@ func (t *setTracer) addMoves() {
 		}
 		t.addFailedMove(ms.m)
 		t.addMisplacedData(ms.m)
-		if ms.healthy {
-			t.addOldVolumes(ms.m)
-		}
 	}
 }
 
@@ -102,17 +99,59 @@ func (t *setTracer) addFailedMove(m *state.Member) {
 	})
 }
 
-// addOldVolumes lists the volumes that a move or rebuild of m has left behind.
-func (t *setTracer) addOldVolumes(m *state.Member) {
-	for _, vol := range oldVolumes(t.View, m) {
-		p := t.entry(t.ref, reasonOldVolumes, func(p *problem) {
-			p.Severity, p.verb, p.Since = api.SeverityHeld, verb{"is an old volume that can be released", "are old volumes that can be released"}, timePtr(vol.AbandonedAt)
-			p.Message = "a move or rebuild keeps the member's previous volumes, and they still use disk space"
-			p.Next = "supd does not delete them automatically. Release them after you have checked the member's data"
-		})
-		if p.subjects = append(p.subjects, vol.Name()); len(p.Remedies) < maxRemedies {
-			p.offer(t.command("volume release " + vol.Name()))
+// addOldVolumes lists the volumes that moves, rebuilds and restores have left behind, with one entry for each set.
+func (l *problemList) addOldVolumes() {
+	var sets []api.Ref
+	old := map[api.Ref][]*state.Volume{}
+	for vol := range l.View.Volumes("") {
+		if l.scope.has(vol.Namespace) && isOldVolume(l.View, vol) && !l.mayStillNeed(vol) {
+			set := setRef(vol.Namespace, vol.Set)
+			sets, old[set] = xslices.AppendNew(sets, set), append(old[set], vol)
 		}
+	}
+	for _, set := range sets {
+		l.entry(set, reasonOldVolumes, func(p *problem) { l.describeOldVolumes(p, old[set]) })
+	}
+}
+
+// mayStillNeed reports whether the member of an old volume might have to return to it, so that a release is bad advice.
+func (l *problemList) mayStillNeed(vol *state.Volume) bool {
+	m := l.View.Member(vol.Namespace, vol.Set, vol.Ordinal)
+	switch {
+	case vol.Reason == spec.ReasonOldVolumeWritten:
+		return true
+	case m == nil:
+		return false
+	}
+	failing := !stateOf(l.View, m, l.Known).healthy && l.View.HoldingStop(m) == nil
+	return failing || m.Move != nil
+}
+
+func (l *problemList) describeOldVolumes(p *problem, old []*state.Volume) {
+	slices.SortStableFunc(old, func(a, b *state.Volume) int { return b.AbandonedAt.Compare(a.AbandonedAt) })
+	p.Severity, p.Since = api.SeverityHeld, timePtr(old[0].AbandonedAt)
+	p.verb = verb{"is an old volume that can be released", "are old volumes that can be released"}
+	p.Message = "a move, rebuild or restore keeps the previous volumes, and they still use disk space"
+	p.Next = "supd does not delete them automatically. Release them after you have checked the member's data"
+
+	var only, moved []string
+	for _, vol := range old {
+		p.subjects = append(p.subjects, vol.Name())
+		if isOnly, _ := l.View.OnlyCopy(vol); isOnly {
+			only = append(only, vol.Name())
+		} else {
+			moved = append(moved, vol.Name())
+		}
+		if len(p.Remedies) < maxRemedies {
+			p.offer(spec.WithNamespace("supctl volume release "+vol.Name(), vol.Namespace))
+		}
+	}
+
+	if len(only) > 0 {
+		p.Message += ". " + listWithVerb(only, "is the only copy", "are the only copies") + " of that earlier data"
+	}
+	if len(moved) > 0 {
+		p.Message += ". " + listWithVerb(moved, "is not the only copy", "are not the only copies") + ", because the data was moved"
 	}
 }
 

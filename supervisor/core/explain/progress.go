@@ -105,5 +105,6 @@ func drainProgress(v *state.View, n *state.Node) *spec.Progress {
 		}
 	}
 	p.Done = p.Total - len(v.DrainLeft(n.Name))
+	p.Total += len(v.RetainedLeft(n))
 	return p
 }

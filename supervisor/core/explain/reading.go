@@ -101,7 +101,8 @@ func (rd Reading) planFacts() plan.Facts {
 	}
 }
 
-// DrainWaits returns what a draining node is waiting for: one wait for each member that it has yet to stop or move.
+// DrainWaits returns what a draining node is waiting for: one wait for each member that it has yet to stop or move, and
+// for the retained volumes that it has yet to move.
 func (rd Reading) DrainWaits(n *state.Node) (out []spec.Wait) {
 	if !n.Draining {
 		return nil
@@ -129,6 +130,7 @@ func (rd Reading) DrainWaits(n *state.Node) (out []spec.Wait) {
 		w.Namespace = m.Namespace
 		out = append(out, w)
 	}
+	out = append(out, rd.retainedWaits(n)...)
 	slices.SortFunc(out, func(a, b spec.Wait) int { return strings.Compare(a.Subject, b.Subject) })
 	return out
 }

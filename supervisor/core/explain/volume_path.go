@@ -10,16 +10,19 @@ import (
 
 // PathWarnings warns if a member that gets other directories on a node will see them at new paths.
 func PathWarnings(v *state.View, namespace, set string, ordinal int, node string) []string {
-	n := v.Node(node)
+	return pathWarnings(v.Node(node), v.MemberVolumes(namespace, set, ordinal))
+}
+
+func pathWarnings(n *state.Node, volumes []*state.Volume) []string {
 	if n == nil || n.WhyPathsChange() == "" {
 		return nil
 	}
 
-	for _, vol := range v.MemberVolumes(namespace, set, ordinal) {
+	for _, vol := range volumes {
 		if vol.Made {
 			return []string{fmt.Sprintf("member %s will see its volumes at new paths, because %s. "+
 				"If its program has saved a path such as %s, that path will not lead to the current data. Correct the saved path before you release the old volumes",
-				qualified(namespace, vol.Member()), n.WhyPathsChange(), vol.PathInMember())}
+				qualified(vol.Namespace, vol.Member()), n.WhyPathsChange(), vol.PathInMember())}
 		}
 	}
 	return nil

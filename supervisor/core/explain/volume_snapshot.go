@@ -131,6 +131,10 @@ func explainCopy(x *api.Explanation, v *state.View, vol *state.Volume) {
 	case state.ForMove:
 		x.Wanted, x.Next = "bound to member "+vol.Member()+" at the end of its move", "the member switches to this volume when it has stopped and the copy is complete"
 		x.Command = "supctl explain " + vol.Member()
+		if vol.Copy.Retained != nil {
+			x.Wanted, x.Next = "retained for member "+vol.Member(), "this volume replaces its source when the copy is complete"
+			x.Command = "supctl status"
+		}
 	case state.ForSnapshot:
 		x.Wanted, x.Next = "part of snapshot "+vol.Snapshot.Name, "the snapshot is complete when all of the set's volumes are copied"
 	case state.ForRestore:

@@ -77,6 +77,12 @@ func explainDrain(x *api.Explanation, v *state.View, n *state.Node) {
 		x.Wanted += " (" + n.DrainWhy + ")"
 	}
 	x.Since = timePtr(n.DrainSince)
+	if retained := v.RetainedLeft(n); len(left) == 0 && len(retained) > 0 {
+		x.Actual += ", draining: the retained volumes of " + human.Count(len(retained), "member") + " are left to move"
+		x.Rule = "a drain with --move also moves retained volumes, because they are the only copies of their data"
+		x.Next, x.Command = "the drain finishes when those volumes have moved", "supctl status "+n.Name
+		return
+	}
 	if len(left) == 0 {
 		x.Actual += ", drained"
 		x.Rule = "a drained node runs no members until it is uncordoned. Members with volumes stay assigned to the node, unless you drain it with --move"

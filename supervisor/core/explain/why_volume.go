@@ -87,6 +87,12 @@ func explainVolume(v *state.View, vol *state.Volume) api.Explanation {
 			x.Details = append(x.Details, "after an adoption, "+warning)
 		}
 	}
+	if note := v.CopyNote(vol); note != "" {
+		x.Details = append(x.Details, note)
+	}
+	if v.MoveOf(vol) != nil {
+		x.Next, x.Command = "the volume is being moved to another node", "supctl status"
+	}
 	if option := returnOption(v, vol.Node); option != "" {
 		x.Details = append(x.Details, option)
 	}

@@ -90,6 +90,7 @@ func (m *Memory) Make(v *state.View, now time.Time, f Facts) Plan {
 	default:
 		m.trashDue = p.dueAfter(p.emptyTrash)
 	}
+	p.moveRetained()
 	p.out.Next = spec.Earlier(p.out.Next, next)
 	if m.waits = len(p.out.Waits); m.waits == 0 {
 		p.out.Waits = nil

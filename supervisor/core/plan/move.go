@@ -3,7 +3,6 @@ package plan
 import (
 	"cmp"
 	"slices"
-	"strings"
 	"time"
 
 	"supd/raftstore/state"
@@ -46,17 +45,12 @@ func (p *planner) moveTarget(w *setPlan, m *state.Member, move state.Move) (node
 		}
 		fit = append(fit, n)
 	}
-	switch {
-	case len(fit) > 0:
-		after := w.arriving(m)
-		after[m.Node]--
-		return p.best(w, fit, after).Name, ""
-	case move.To != "":
-		return "", "the destination is not eligible (" + whyNot[0] + ")"
-	case len(whyNot) == 0:
-		return "", "the cluster has no other node"
+	if len(fit) == 0 {
+		return "", noDestination(move, whyNot)
 	}
-	return "", "no other node is eligible (" + strings.Join(whyNot, ", ") + ")"
+	after := w.arriving(m)
+	after[m.Node]--
+	return p.best(w, fit, after).Name, ""
 }
 
 // arriving counts the members other than m that are moving to each node.
@@ -76,8 +70,8 @@ func (p *planner) refusesArrival(w *setPlan, m *state.Member, move *state.Move) 
 	if from == to {
 		return ""
 	}
-	if a, b := from.Labels[spec.LabelArch], to.Labels[spec.LabelArch]; a != b && a != "" && b != "" && !move.Rebuild && p.v.HasVolumes(w.s, m.Ordinal) {
-		return "architecture is " + b + ", but the data was written on " + a
+	if why := otherArchitecture(from, to); why != "" && !move.Rebuild && p.v.HasVolumes(w.s, m.Ordinal) {
+		return why
 	}
 	return p.disallowed(w, m.Ordinal, to, w.arriving(m))
 }

@@ -31,8 +31,8 @@ func refuseLeftovers(v *state.View, ns, set, action string, matters func(*state.
 	for vol := range v.SetVolumes(ns, set) {
 		inTrash := vol.Returning() || vol.Recoverable() && vol.ReleaseAt.After(v.Cluster.Now)
 		if matters(vol) && (vol.Phase == spec.VolumeAbandoned || vol.GivenUp() && inTrash) {
-			return notAllowed("cannot %s: the old volume %s still uses disk space, and a namespace-limited account must delete old volumes first. If you no longer need its data, delete it permanently: supctl volume release %s",
-				action, vol.Name(), spec.WithNamespace(vol.Name()+" --now", ns))
+			return notAllowed("cannot %s: the old volume %s still uses disk space, and a namespace-limited account must delete old volumes first. Volume %s. If you no longer need its data, delete it permanently: supctl volume release %s",
+				action, vol.Name(), v.CopyNote(vol), spec.WithNamespace(vol.Name()+" --now", ns))
 		}
 	}
 	return nil

@@ -169,6 +169,7 @@ type volumeRecord struct {
 	back                bool   // by a restore, without its directory
 	missing             bool   // as its node last reported
 	source              string // the uid of the directory that it was copied from
+	ofRetained          bool   // that directory was retained
 	snapshot            string // the operation of the snapshot that it belongs to
 }
 

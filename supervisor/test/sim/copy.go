@@ -44,8 +44,9 @@ func (w *World) requestCopies() {
 	if r == nil {
 		return
 	}
+	w.requestRetainedMoves()
 	for vol := range v.Copies() { // only a start at this moment leaves a complete copy that is stale
-		if vol.Copy.Purpose == state.ForMove && vol.Copy.Stage == state.CopyComplete && r.IntN(2) == 0 {
+		if vol.Copy.Purpose == state.ForMove && vol.Copy.Retained == nil && vol.Copy.Stage == state.CopyComplete && r.IntN(2) == 0 {
 			w.start(v.Member(namespace, vol.Set, vol.Ordinal))
 		}
 	}

@@ -31,7 +31,7 @@ func ignoresCopyEpoch(v *state.View, i uint64, e state.Entry) (*state.View, stat
 	next, res := v.Apply(i, e)
 	for _, vol := range slices.Collect(next.Copies()) {
 		m, n := next.Member(vol.Namespace, vol.Set, vol.Ordinal), next.Node(vol.Node)
-		if m != nil && vol.Copy.Stage == state.CopyComplete && vol.Copy.Epoch != m.Epoch && n != nil {
+		if m != nil && vol.Copy.Retained == nil && vol.Copy.Stage == state.CopyComplete && vol.Copy.Epoch != m.Epoch && n != nil {
 			r := ideal.VolumeEvent(vol, state.VolumeCopied, vol.Path)
 			r.Epoch = m.Epoch
 			next, _ = next.Apply(i, state.Entry{At: e.At, Cmd: ideal.Report(n, r)})

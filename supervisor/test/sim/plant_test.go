@@ -44,6 +44,7 @@ func TestPlantedBugsAreFound(t *testing.T) {
 				for _, o := range w.ops {
 					o.hooked = p.hooks
 				}
+				w.retainedMoves = nil
 				w.simpleRollouts, w.probing, w.interventions, w.copies = !p.wide, nil, nil, nil // bugs of probes, stops and copies have their own worlds
 				if p.world != nil {
 					p.world(w)

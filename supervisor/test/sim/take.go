@@ -163,7 +163,7 @@ func (c *checker) checkFrozen(cmd state.Command) {
 		}
 	case *state.StartMember, *state.Reserve, *state.Place, *state.KeepMember, *state.DropMember, *state.DropSet,
 		*state.EmptyVolume, *state.DeleteMember, *state.ReleaseVolume, *state.AskHook, *state.StartHeld, *state.LetGo, *state.FollowRevision,
-		*state.BeginMove, *state.BeginSnapshot, *state.BeginRestore, *state.SwitchVolumes:
+		*state.BeginMove, *state.BeginRetainedMove, *state.BeginSnapshot, *state.BeginRestore, *state.SwitchVolumes:
 	default:
 		return
 	}

@@ -19,7 +19,7 @@ func (c *checker) followCopies(cmd state.Command) {
 		if k := v.Namespace + "/" + v.Name(); c.volumes[k] == nil {
 			c.volumes[k] = &volumeRecord{
 				uid: v.UID, node: v.Node, identity: key(v.Namespace, v.Set, v.Ordinal), phase: spec.VolumeCopying,
-				given: true, gaveAt: c.ref.Index, source: v.Copy.Source,
+				given: true, gaveAt: c.ref.Index, source: v.Copy.Source, ofRetained: v.Copy.Retained != nil,
 			}
 		}
 	}
@@ -31,6 +31,10 @@ func (c *checker) followCopies(cmd state.Command) {
 	for _, k := range slices.Sorted(maps.Keys(c.volumes)) {
 		v := c.volumes[k]
 		if v.phase != spec.VolumeCopying {
+			continue
+		}
+		if v.ofRetained {
+			c.followRetainedCopy(k, v)
 			continue
 		}
 		switch now := c.ref.Volume(namespace, strings.TrimPrefix(k, namespace+"/")); {
@@ -135,7 +139,7 @@ func (c *checker) replace(k string, v *volumeRecord) {
 // volumesOf returns the keys of an identity's volumes in one phase.
 func (c *checker) volumesOf(id, phase string) (keys []string) {
 	for k, v := range c.volumes {
-		if v.identity == id && v.phase == phase {
+		if movesAlone := v.phase == spec.VolumeCopying && v.ofRetained; v.identity == id && v.phase == phase && !movesAlone {
 			keys = append(keys, k)
 		}
 	}

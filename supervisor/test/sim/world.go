@@ -105,6 +105,8 @@ type World struct {
 	trace   trace
 	waits   []plan.Wait
 	booted  bool
+
+	retainedMoves *rand.Rand // see enableRetainedMoves
 }
 
 // birth is the wall clock's time when the world begins.
@@ -127,6 +129,9 @@ func NewWorld(seed uint64, m Machine) *World {
 	}
 	if seed%7 == 2 || seed%7 == 3 {
 		w.enableCopies()
+	}
+	if seed%7 == 3 {
+		w.enableRetainedMoves()
 	}
 	w.check = newChecker(w)
 	w.faultRate = []float64{0.1, 0.5, 1, 1, 2}[w.rng.IntN(5)]

@@ -222,7 +222,7 @@ func (u *walkUsers) move(at int, d walkDeed) {
 		args = append(args, "--to", u.w.world.name(1+d.pick/6%3))
 	}
 	if verb == "move" {
-		u.try(at, args...)
+		u.try(at, args...) // for a member that was scaled down, this moves its retained volumes
 	} else {
 		undo := u.giveUp(u.volumes(at, func(v *spec.Volume) bool {
 			return v.Spec.Set == set && v.Spec.Ordinal == ordinal && v.Status.Phase != spec.VolumeAbandoned && v.Status.Phase != spec.VolumeReleasing

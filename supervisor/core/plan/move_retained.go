@@ -1,0 +1,134 @@
+package plan
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"supd/raftstore/state"
+	"supd/supervisor/spec"
+)
+
+// RetainedTarget is MoveTarget for a retained volume and the rest of its group.
+func RetainedTarget(v *state.View, vol *state.Volume, move state.Move, f Facts) (node, why string) {
+	p := &planner{v: v, f: f}
+	return p.retainedTarget(vol, move)
+}
+
+func (p *planner) retainedTarget(vol *state.Volume, move state.Move) (node, why string) {
+	if why := p.v.WhyNotMoveRetained(vol, &move); why != "" {
+		return "", why
+	}
+
+	var fit []*state.Node
+	var whyNot []string
+	for n := range p.v.Nodes() {
+		if n.Name == vol.Node || n.Name != cmp.Or(move.To, n.Name) {
+			continue
+		}
+		if why := cmp.Or(p.unavailable(n), p.refusesRetained(vol, n, move)); why != "" {
+			whyNot = append(whyNot, n.Name+": "+why)
+			continue
+		}
+		fit = append(fit, n)
+	}
+
+	if len(fit) == 0 {
+		return "", noDestination(move, whyNot)
+	}
+	return p.bestForRetained(vol, fit).Name, ""
+}
+
+// noDestination returns the clause for a move that no node can receive. whyNot has the reason of each node.
+func noDestination(move state.Move, whyNot []string) string {
+	switch {
+	case move.To != "":
+		return "the destination is not eligible (" + whyNot[0] + ")"
+	case len(whyNot) == 0:
+		return "the cluster has no other node"
+	}
+	return "no other node is eligible (" + strings.Join(whyNot, ", ") + ")"
+}
+
+// refusesRetained returns why a node must not store vol, or "". Ports and maxPerNode do not count, because the member
+// may never return.
+func (p *planner) refusesRetained(vol *state.Volume, to *state.Node, move state.Move) string {
+	from := p.v.Node(vol.Node)
+	if why := otherArchitecture(from, to); why != "" {
+		return why
+	}
+
+	set, template := p.v.LastDefinition(vol.Namespace, vol.Set)
+	if label := p.v.MissingLabel(set, to); label != "" {
+		return "missing label " + label
+	}
+	if !set.Spec.Placement.AffinityAllows(to.Labels) {
+		return "its labels do not match the set's nodeAffinity"
+	}
+	if lessTrusted := to.Worker && !from.Worker; lessTrusted && template == nil && move.To == "" {
+		return "a worker gets volumes without a set only if you name it with --to"
+	}
+	return ""
+}
+
+// otherArchitecture returns a clause if data that was written on one node may not be readable on the other, or "".
+func otherArchitecture(from, to *state.Node) string {
+	written, read := from.Labels[spec.LabelArch], to.Labels[spec.LabelArch]
+	if written == read || written == "" || read == "" {
+		return ""
+	}
+	return "architecture is " + read + ", but the data was written on " + written
+}
+
+// bestForRetained prefers the node that has the member or its other volumes, because a member needs them all on one node.
+// Otherwise it spreads the volumes of the set.
+func (p *planner) bestForRetained(vol *state.Volume, fit []*state.Node) *state.Node {
+	own, others := map[string]int{}, map[string]int{}
+	if m := p.v.Member(vol.Namespace, vol.Set, vol.Ordinal); m != nil {
+		own[m.Node]++
+	}
+	for other := range p.v.SetVolumes(vol.Namespace, vol.Set) {
+		switch {
+		case other.InTrash(), !other.Current() && other.Phase != spec.VolumeCopying:
+		case other.Ordinal == vol.Ordinal:
+			own[other.Node]++
+		default:
+			others[other.Node]++
+		}
+	}
+
+	return slices.MinFunc(fit, func(a, b *state.Node) int {
+		return cmp.Or(own[b.Name]-own[a.Name], others[a.Name]-others[b.Name], p.load(a)-p.load(b))
+	})
+}
+
+// moveRetained begins the next move of retained volumes off each draining node. They need not belong to any set.
+func (p *planner) moveRetained() {
+	if p.v.Cluster.Frozen != nil || p.v.Cluster.Stopping {
+		return
+	}
+	for n := range p.v.Nodes() {
+		groups := p.v.RetainedLeft(n)
+		moving := slices.ContainsFunc(groups, func(g state.RetainedGroup) bool { return p.v.MoveOf(g.Volumes[0]) != nil })
+		if len(groups) > 0 && !moving && p.movingOff(n.Name) == nil {
+			p.moveNextRetained(n, groups)
+		}
+	}
+}
+
+func (p *planner) moveNextRetained(n *state.Node, groups []state.RetainedGroup) {
+	for _, g := range groups {
+		if p.v.CancelledInDrain(g) != nil || FollowsMember(p.v, g) {
+			continue
+		}
+		if to, why := p.retainedTarget(g.Volumes[0], state.Move{ByDrain: true}); why == "" {
+			p.propose(&state.BeginRetainedMove{Namespace: g.Namespace, Volume: g.Name(), Operation: p.uid(), To: to, ByDrain: true, Limits: n.DrainMove.Limits})
+			return
+		}
+	}
+}
+
+// FollowsMember reports whether a drain must first move or stop g's member, so that g can follow it to its new node.
+func FollowsMember(v *state.View, g state.RetainedGroup) bool {
+	return slices.Contains(v.DrainLeft(g.Node), v.Member(g.Namespace, g.Set, g.Ordinal))
+}

@@ -1,0 +1,22 @@
+package sim
+
+import "testing"
+
+// Few walks of TestWalk are calm enough to complete the move of a retained volume.
+func TestRetainedVolumesMoveWithTheirData(t *testing.T) {
+	t.Parallel()
+	switched := 0
+	for seed := uint64(1); seed <= 6; seed++ {
+		w := worldOf(t, seed)
+		w.enableCopies()
+		w.enableRetainedMoves()
+		w.faultRate, w.wishRate = 0.1, 0.05
+		if v := w.Walk(walkSteps); v != nil {
+			t.Errorf("seed %d: %v", seed, v)
+		}
+		switched += w.check.accepted["the switch of a retained volume"]
+	}
+	if switched == 0 {
+		t.Error("no walk has moved a retained volume")
+	}
+}
