@@ -56,6 +56,17 @@ func TestAPrimaryThatWaitsForReplicasIsNotServedWithoutFailover(t *testing.T) {
 	o.wantText(o.refused(o.applying(webWith(1, "data"))), "the newest data is in data-web-0")
 }
 
+func TestRestoredReplicasAreNotServedWithoutFailover(t *testing.T) {
+	t.Parallel()
+	o := newOperator(t, withFailover(2))
+	o.run(stopWeb, snapshotWeb, restoreWeb, "delete sts web")
+	single, restored := o.applying(webWith(1, "data")), o.volume("data-web-0")
+
+	o.follow(o.refused(single), "volume release")
+	o.run(single)
+	o.wantPhase(restored, spec.VolumeReleasing)
+}
+
 func TestAdviceScalesUpToTheNewestDataBeforeItAcceptsLoss(t *testing.T) {
 	t.Parallel()
 	o := deletedAfterSwitchover(t)

@@ -1,10 +1,13 @@
 package main
 
 import (
+	"net/http"
+	"strings"
 	"testing"
 
 	"supd/raftstore/state"
 	"supd/supervisor/spec"
+	"supd/supervisor/test/servertest"
 )
 
 const (
@@ -137,5 +140,26 @@ func TestASnapshotIsReleasedAndBroughtBackAsAWhole(t *testing.T) {
 	o.refused("volume undo-release --snapshot before web")
 	for _, part := range parts {
 		o.wantPhase(part, spec.VolumeReleasing)
+	}
+}
+
+func TestASnapshotIsReleasedThroughAnOlderDaemon(t *testing.T) {
+	t.Parallel()
+	o, _ := afterSnapshot(t, webWith(2, "data"))
+	o.addr = serveThrough(t, o.n, func(daemon http.Handler) http.Handler {
+		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			r.URL.Path = strings.Replace(r.URL.Path, "release-snapshot", "unknown", 1)
+			servertest.Trusting(daemon).ServeHTTP(w, r)
+		})
+	})
+
+	parts := o.n.View().Snapshots(shop, "web")[0].Stored
+	released := o.run("volume release --snapshot before web")
+	for _, part := range parts {
+		o.wantPhase(part, spec.VolumeReleasing)
+	}
+	o.follow(released, "volume undo-release")
+	for _, part := range parts {
+		o.wantPhase(part, spec.VolumeSnapshot)
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"flag"
 	"net"
+	"net/http"
 	"net/http/httptest"
 	"os"
 	"path/filepath"
@@ -40,11 +41,17 @@ func TestMain(m *testing.M) {
 // serve starts a server on a pretended node and returns its address.
 func serve(t *testing.T, n *servertest.Node) string {
 	t.Helper()
+	return serveThrough(t, n, servertest.Trusting)
+}
+
+// serveThrough is serve with a wrapper around the daemon's handler.
+func serveThrough(t *testing.T, n *servertest.Node, wrap func(http.Handler) http.Handler) string {
+	t.Helper()
 	s := server.New(n.Options())
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)
 	go func() { done <- s.Run(ctx) }()
-	hs := httptest.NewUnstartedServer(servertest.Trusting(s.Handler()))
+	hs := httptest.NewUnstartedServer(wrap(s.Handler()))
 	path := filepath.Join(t.TempDir(), "supd.sock")
 	short, named, err := client.ShortSocketPath(path)
 	if err != nil {

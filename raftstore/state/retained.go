@@ -33,12 +33,14 @@ func (v *View) predecessor(ns, name string) *Set {
 // primary's unused. s must not be stored yet.
 func (t *tx) checkRetainedRoles(s *Set) *spec.Error {
 	ns, name := s.Meta.Namespace, s.Meta.Name
-	if s.Spec.Failover != nil || !t.hasRoles(ns, name) || !t.StrictRecords() {
+	previous := t.predecessor(ns, name)
+	unreported := previous != nil && previous.rolesUnreported()
+	if s.Spec.Failover != nil || !unreported && !t.hasRoles(ns, name) || !t.StrictRecords() {
 		return nil
 	}
 
-	after, previous := t.withSet(s), t.predecessor(ns, name)
-	replicated := xslices.Filter(after.ordinalsWithData(s), func(ordinal int) bool { return after.RoleOf(s, ordinal).Term != 0 })
+	after := t.withSet(s)
+	replicated := xslices.Filter(after.ordinalsWithData(s), func(ordinal int) bool { return unreported || after.RoleOf(s, ordinal).Term != 0 })
 	if len(replicated) == 0 {
 		return nil
 	}
@@ -47,8 +49,7 @@ func (t *tx) checkRetainedRoles(s *Set) *spec.Error {
 	// A primary waits for its replicas until a scale-down has turned synchronous commit off.
 	hadFailover, hadReplicas := after.RoleOf(s, newest).Primary, len(replicated) > 1
 	if previous != nil {
-		defined := Set{Spec: previous.Spec} // a deleted set wants no members
-		hadFailover, hadReplicas = defined.Spec.Failover != nil, defined.Replicas() > 1
+		hadFailover, hadReplicas = previous.Spec.Failover != nil, previous.definesSeveral()
 	}
 	omitsPrimary := after.RoleOf(s, newest).Primary && s.Replicas() > 0 && !s.Wants(newest)
 	if omitsPrimary || hadFailover && hadReplicas {
@@ -71,12 +72,28 @@ func (t *tx) checkRetainedRoles(s *Set) *spec.Error {
 }
 
 func (v *View) refuseWithoutFailover(s *Set, newest int, replicated []int) *spec.Error {
+	ns, name := s.Meta.Namespace, s.Meta.Name
 	size := max(slices.Max(replicated)-s.Start()+1, 1)
-	return refuse("FixedField", "statefulset %s cannot run without failover yet: its volumes are set up for replication, and the newest data is in %s. "+
+	where := "the primary's volumes are unknown"
+	if v.RoleOf(s, newest).Primary {
+		where = "the newest data is in " + v.listVolumes(s, newest)
+	}
+	return refuse("FixedField", "statefulset %s cannot run without failover yet: its volumes are set up for replication, and %s. "+
 		"First apply the definition with its failover block and replicas = %d, and wait until the set is healthy. "+
-		"Then scale it down to one member (supctl scale %s), and remove the block",
-		s.Meta.Name, v.listVolumes(s, newest), size, spec.WithNamespace(s.Meta.Name+" --replicas 1", s.Meta.Namespace))
+		"Then scale it down to one member (supctl scale %s), and remove the block. "+
+		"To discard all data of a deleted set instead, run: supctl volume release %s",
+		name, where, size, spec.WithNamespace(name+" --replicas 1", ns), spec.WithNamespace(v.listVolumes(s, replicated...), ns))
 }
+
+// rolesUnreported reports whether several members with failover were restored from a snapshot, and have not chosen a
+// primary since. Only their directories record their roles.
+func (s *Set) rolesUnreported() bool {
+	restored := s.LastCopy != nil && s.LastCopy.Purpose == ForRestore && !s.LastCopy.Cancelled
+	return restored && s.Spec.Failover != nil && s.Replication == nil && s.definesSeveral()
+}
+
+// definesSeveral reports whether the definition has more than one member, even if the set has been deleted.
+func (s *Set) definesSeveral() bool { return s.Spec.Replicas != nil && *s.Spec.Replicas > 1 }
 
 // hasRoles reports whether any volume of a set has taken part in replication.
 func (v *View) hasRoles(ns, set string) bool {
