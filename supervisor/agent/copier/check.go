@@ -328,8 +328,7 @@ func (c *Copier) checkStart(v *state.View, m *state.Member) error {
 
 // renderer resolves the users of a member's definition on this node, wherever the member is assigned.
 func (c *Copier) renderer(v *state.View, m *state.Member) (render.Renderer, error) {
-	k := reconcile.Key{Namespace: m.Namespace, Set: m.Set, Ordinal: m.Ordinal}
-	part := reconcile.PartOf(v, &v.Cluster, m.Node, k, v.Set(m.Namespace, m.Set))
+	part := reconcile.PartOfMember(v, &v.Cluster, m, v.Set(m.Namespace, m.Set))
 	if part.Template = cmp.Or(part.Template, part.Newest); part.Set == nil || part.Template == nil {
 		return render.Renderer{}, newFault(permanent, "the set of member %s no longer exists", m.Name())
 	}

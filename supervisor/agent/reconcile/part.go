@@ -41,11 +41,17 @@ type Part struct {
 // PartOf cuts a member's part out of the View. The loop keeps it, so it must not refer to the rest of the View.
 // The caller fills in Bound and Peers.
 func PartOf(v *state.View, c *state.Cluster, node string, k Key, set *state.Set) Part {
-	p := Part{Key: k, Set: set, Cluster: c, Node: v.Node(node)}
 	m := v.Member(k.Namespace, k.Set, k.Ordinal)
 	if m == nil || m.Node != node {
-		return p
+		return Part{Key: k, Set: set, Cluster: c, Node: v.Node(node)}
 	}
+	return PartOfMember(v, c, m, set)
+}
+
+// PartOfMember is PartOf on the member's own node. m may be a stand-in that is not in the View.
+func PartOfMember(v *state.View, c *state.Cluster, m *state.Member, set *state.Set) Part {
+	k := Key{Namespace: m.Namespace, Set: m.Set, Ordinal: m.Ordinal}
+	p := Part{Key: k, Set: set, Cluster: c, Node: v.Node(m.Node)}
 	p.Member, p.Volumes = m, v.MemberVolumes(k.Namespace, k.Set, k.Ordinal)
 	p.Revision = v.Revision(k.Namespace, k.Set, m.Revision)
 	if p.Revision != nil {
