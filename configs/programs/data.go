@@ -65,6 +65,8 @@ type location struct {
 	path, sub string
 	// cache is true if the definition neither enables this data nor specifies its location.
 	cache bool
+	// dispensable is true if the tables or keys survive the loss of these files.
+	dispensable bool
 }
 
 // storage is the kind of directory that holds a path.
@@ -135,6 +137,7 @@ func (p *process) dataWarning() (warning string, refused bool) {
 		}
 		return fmt.Sprintf("%s stores its data in %s by default, but no volume is mounted there. That data is lost when the member restarts", b.Name(), b.Data), false
 	}
+	var minor string // a location that loses tables takes precedence
 	for _, pl := range p.places {
 		kind := p.storageOf(path.Join(pl.path, pl.sub))
 		if kind == inVolume {
@@ -147,6 +150,10 @@ func (p *process) dataWarning() (warning string, refused bool) {
 				"The server does not start if its user cannot write there. Mount a volume at that path, or an emptyDir if the data is disposable", false
 		case len(p.set.Volumes) == 0, (kind == inScratch || pl.cache) && p.sidecar():
 			return warning + "That data is lost when the member restarts", false
+		case pl.dispensable:
+			minor = warning + "A restart discards those files. An existing database starts with a warning, but a new set will not start. " +
+				"Set " + pl.setting + " to a path inside the volume"
+			continue
 		}
 		where := "Volume " + p.set.Volumes[0].Name + " is not mounted in this process."
 		if paths := p.volumePaths(); len(paths) > 0 {
@@ -156,7 +163,7 @@ func (p *process) dataWarning() (warning string, refused bool) {
 			"If a member is already running this way, dump its data before you restart or change the set. If the data is disposable, set %s=true",
 			warning, where, pl.setting, ephemeralVariable), true
 	}
-	return "", false
+	return minor, false
 }
 
 // mayUseVolume guesses whether a server's data is in a volume or hostPath when its settings are only visible on the node.

@@ -93,6 +93,9 @@ func checkDataGuard(t *testing.T, selected func(script string) bool) {
 		"standard input":   {"redis", `server - <<<"dir $D/tmp"`, "$D/tmp,"},
 		"corrected":        {"redis", `echo old >$run/refusal; server`, ""},
 
+		"new cluster node":      {"redis", `server --cluster-enabled yes --cluster-config-file $D/tmp/n`, "$D/tmp/n,"},
+		"existing cluster node": {"redis", `touch dump.rdb; server --cluster-enabled yes --cluster-config-file $D/tmp/n`, ""},
+
 		"etcd default":  {"etcd", `server --name a`, ""},
 		"etcd variable": {"etcd", `export ETCD_DATA_DIR=$D/tmp/e; server`, "$D/tmp/e/"},
 		"etcd log":      {"etcd", `server --wal-dir=$D/own/wal`, "$D/own/wal,"},
@@ -124,10 +127,15 @@ func checkDataGuard(t *testing.T, selected func(script string) bool) {
 		"postgres old log":    {"postgres", postgres + `touch PG_VERSION; ln -s $D/own/wal pg_wal; guard check_data`, "$D/own/wal,"},
 		"postgres unused log": {"postgres", postgres + `touch PG_VERSION; POSTGRES_INITDB_WALDIR=$D/own/wal; guard check_data`, ""},
 		"postgres tablespace": {"postgres", postgres + `mkdir pg_tblspc; ln -s $D/tmp pg_tblspc/1; guard check_data`, "$D/tmp,"},
+		"postgres old set":    {"postgres", postgres + `touch PG_VERSION; mkdir pg_tblspc; ln -s $D/tmp pg_tblspc/1; guard check_data`, ""},
 		"pg_ctl":              {"postgres", postgres + `guard check_pg_ctl start --pgdata=$D/tmp`, "$D/tmp,"},
 
-		"mariadb":     {"mariadb", mariadb + `echo log-bin >>my.cnf; guard check_data`, ""},
-		"mariadb log": {"mariadb", mariadb + `echo innodb_log_group_home_dir=../redo >>my.cnf; guard check_data`, "$D/own/redo,"},
+		"mariadb":                          {"mariadb", mariadb + `echo log-bin >>my.cnf; guard check_data`, ""},
+		"mariadb new binary log":           {"mariadb", mariadb + `PROGRAM_INIT=as-image; echo log-bin=$D/tmp/b >>my.cnf; guard check_data`, "$D/tmp/b,"},
+		"mariadb binary log of an old set": {"mariadb", mariadb + `echo log-bin=$D/tmp/b >>my.cnf; guard check_data; test -s $run/supd-warning`, ""},
+		"mariadb existing Aria log":        {"mariadb", mariadb + `mkdir mysql; echo aria-log-dir-path=$D/tmp >>my.cnf; guard check_data`, ""},
+		"mariadb lost table":               {"mariadb", mariadb + `mkdir d; echo $D/tmp/t.ibd >d/t.isl; guard check_data; test -s $run/supd-warning`, ""},
+		"mariadb log":                      {"mariadb", mariadb + `echo innodb_log_group_home_dir=../redo >>my.cnf; guard check_data`, "$D/own/redo,"},
 	} {
 		if !selected(c.script) {
 			continue

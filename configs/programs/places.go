@@ -24,7 +24,7 @@ func redisPlaces(p *process) []location {
 	dir := cmp.Or(conf["dir"], p.dir)
 	places := []location{{what: "data", setting: "dir", path: dir, cache: !appends && !configured && conf["dir"] == ""}}
 	if strings.EqualFold(conf["cluster-enabled"], "yes") {
-		places = append(places, location{what: "cluster state", setting: "cluster-config-file", path: absolute(dir, conf["cluster-config-file"])})
+		places = append(places, location{what: "cluster state", setting: "cluster-config-file", path: absolute(dir, conf["cluster-config-file"]), dispensable: true})
 	}
 	return places
 }

@@ -94,7 +94,8 @@ func mariadbPlaces(p *process) []location {
 	places := []location{{what: "data", setting: "datadir", path: data}}
 	for _, name := range mariadbOptions {
 		if values[name] != "" {
-			places = append(places, location{what: name + " files", setting: name, path: absolute(data, values[name])})
+			dispensable := name == "log-bin" || name == "aria-log-dir-path"
+			places = append(places, location{what: name + " files", setting: name, path: absolute(data, values[name]), dispensable: dispensable})
 		}
 	}
 	return places

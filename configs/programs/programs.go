@@ -136,12 +136,15 @@ func (b *BuiltIn) Spec() *spec.ProgramSpec {
 	return &p
 }
 
-func text(script string) string {
+// text returns an embedded script as a template.
+func text(script string) string { return spec.EscapeTemplate(source(script)) }
+
+func source(script string) string {
 	b, err := scripts.ReadFile("scripts/" + script)
 	if err != nil {
 		panic("programs: script is not embedded: " + err.Error())
 	}
-	return spec.EscapeTemplate(string(b))
+	return string(b)
 }
 
 func env(pairs ...string) (out spec.Env) {

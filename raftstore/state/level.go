@@ -225,6 +225,7 @@ var addedFields = []addedField{
 	{strictRecordsField, required},
 	{ReportFindings, droppable},
 	{ReportSecretComparisons, droppable},
+	{ReportProgram, droppable},
 }
 
 // SubPathExprField is the last of the fields of a mount's subPathExpr. Versions that know it also have member.uid in

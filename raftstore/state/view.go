@@ -387,6 +387,8 @@ type Observation struct {
 	SecretComparisons []spec.SecretComparison `json:"secretComparisons,omitempty"`
 	// Replication is set for the members of a set with failover.
 	Replication ReplicationReport `json:"replication,omitzero"`
+	// Program is set for the members that run a built-in Program.
+	Program ProgramReport `json:"program,omitzero"`
 }
 
 // Identity is the address and ports that an ordinal keeps even while it does not run. It lives as long as its set or

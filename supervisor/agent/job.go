@@ -45,6 +45,7 @@ type job struct {
 	decided  time.Duration // when the step was decided, on Options.Clock
 	record   keeper.Status // of the step's process
 	peers    uint64        // hash of the list that the member was prepared with
+	programs []render.Program
 	// For a stop: when the whole member's stop timeout ends, and when the next process's turn begins. Both are zero if
 	// there is no other process.
 	stopBy, hookBy time.Time
@@ -175,6 +176,7 @@ func (a *Agent) job(r *runtime, s reconcile.Step, c *render.SetFacts) job {
 	j.hooks = &hooks.Runner{Keeper: j.keeper, Part: r.part, Renderer: rd, Disk: j.disk, Step: s, Decided: a.decided, Record: rec, Progress: j.progress}
 	if r.prepared != nil {
 		j.peers = r.prepared.peers
+		j.programs = r.prepared.programs
 	}
 	if s.Do == reconcile.DoStop {
 		j.stopBy, j.hookBy = reconcile.StopEnds(r.part, r.records(time.Now()), s.Process, r.stopBegan)

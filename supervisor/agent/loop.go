@@ -33,6 +33,7 @@ type outcome struct {
 	called       *hooks.Call           // set for the end of a hook, not of a step
 	access       *accessResult         // set for the end of checkAccess, not of a step
 	secrets      *secretsCheck         // set for the end of checkSecrets, not of a step
+	program      *programCheck         // set for the end of a check of the built-in Programs, not of a step
 	session      bool                  // set for the end of a session on a stopped member, not of a step
 	backup       *backupEnd            // set for the end of a backup, not of a step
 	replicated   *replicationCall      // set for the end of a replication task, not of a step
@@ -242,6 +243,7 @@ func (a *Agent) visit(ctx context.Context, r *runtime, v *state.View, now time.T
 		a.runBackups(ctx, r, set.facts)
 		replicateAt = a.replicate(ctx, r, set.facts, now, fresh)
 		a.checkSecrets(ctx, r, now)
+		a.watchPrograms(ctx, r, now)
 	}
 	if r.busy == nil {
 		facts := r.facts(now, fresh)
@@ -263,6 +265,7 @@ func (a *Agent) visit(ctx context.Context, r *runtime, v *state.View, now time.T
 	r.wake(now, r.callRetry)
 	r.wake(now, replicateAt)
 	r.wake(now, r.secrets.next)
+	r.wake(now, r.program.next)
 	for _, p := range r.procs {
 		r.wake(now, p.post.restartAt)
 		r.wake(now, p.peers.at)
@@ -286,6 +289,7 @@ func (a *Agent) visit(ctx context.Context, r *runtime, v *state.View, now time.T
 	obs, next, ok := reconcile.Observe(r.part, r.observed(now))
 	if ok {
 		a.observeChanges(r, v, &obs, now)
+		obs.Program = r.programReport(v, obs.Epoch)
 		a.reporter.Member(r.key, render.Redacted(r.redactor, obs), now)
 		r.wake(now, next)
 	} else if r.part.Member == nil || r.part.Member.Epoch == 0 {
@@ -349,6 +353,10 @@ func (a *Agent) finish(o outcome, now time.Time) {
 	}
 	if o.secrets != nil {
 		a.takeSecrets(r, *o.secrets)
+		return
+	}
+	if o.program != nil {
+		a.takeProgramCheck(r, *o.program)
 		return
 	}
 	if o.session { // it may have created the run directory, and a start may be waiting for it

@@ -32,7 +32,8 @@ type prepared struct {
 	runs       map[string]spec.HookStatus    // of hooks that the log requested
 	peersKnown map[string]storage.PeersKnown // the member list that each process was given
 	status     *render.Rendering             // for the status command of a set with failover, which runs every second
-	moved      bool                          // see Facts.Moved
+	programs   []render.Program
+	moved      bool // see Facts.Moved
 }
 
 // freePorts fails if another program is listening on one of the process's ports. The status then names the port instead
@@ -153,7 +154,7 @@ func (j job) adopt(ctx context.Context) (*prepared, map[string]keeper.Settings, 
 
 // prepared returns the parts of a rendering that the loop keeps.
 func (j job) prepared(r *render.Rendering) *prepared {
-	p := &prepared{epoch: j.step.Epoch, hash: j.hash, peers: j.part.Peers, revision: j.part.Revision, probes: r.Probes}
+	p := &prepared{epoch: j.step.Epoch, hash: j.hash, peers: j.part.Peers, revision: j.part.Revision, probes: r.Probes, programs: r.Programs}
 	if j.part.Template.Replication() != nil {
 		p.status = &render.Rendering{Starts: r.Starts, Facts: r.Facts}
 	}

@@ -104,12 +104,15 @@ func TestReleasedScriptsAreReplacedAtTheNextStart(t *testing.T) {
 		if w.want(0, spec.MemberRunning, true); guarded() || w.keeper.pidOf("default/web-0", "main") != pid {
 			t.Error("the upgrade changed a running member")
 		}
+		if !w.member(0).Seen.Program.OldScripts {
+			t.Error("the member does not report that it runs the released script")
+		}
 		w.stop(0)
 		settle(time.Second)
 		w.start(0)
 		settle(2 * time.Second)
-		if !guarded() {
-			t.Error("the start after the upgrade runs the released script")
+		if !guarded() || w.member(0).Seen.Program.OldScripts {
+			t.Error("the start after the upgrade runs or reports the released script")
 		}
 	})
 }

@@ -63,6 +63,7 @@ type runtime struct {
 	hasRunDir    bool
 
 	secrets  secretsWatch
+	program  programWatch
 	changed  *changedFiles // nil: nothing has changed on disk
 	redactor *redact.Redactor
 

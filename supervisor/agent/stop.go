@@ -18,6 +18,7 @@ func (j job) stop(ctx context.Context) (reconcile.HookResults, error) {
 	if j.step.Kills() {
 		return reconcile.HookResults{}, j.kill(ctx)
 	}
+	j.checkBeforeStop(ctx)
 	results, left, err := j.hooks.BeforeStop(ctx, j.hookBy)
 	if err != nil {
 		return results, err

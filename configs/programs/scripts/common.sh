@@ -105,11 +105,41 @@ storage() {
     }'
 }
 
-# guard FUNCTION ARG... calls a function that passes each place of the server's data to durable. It does nothing in a
-# set without volumes, or in an init step or hook, whose servers have no clients.
+# The data guard and supd exchange the files $run/supd-*, which guard.go describes.
+supctl=supctl
+[ "${SUP_NAMESPACE:-default}" = default ] || supctl+=" -n $SUP_NAMESPACE"
+
+# guard FUNCTION ARG... calls a function that checks each location of the server's data, and exits if one is unsafe. It
+# does nothing in an init step or hook, whose servers have no clients.
 guard() {
-  local name place places=() names=() points= sidecar member_dir
-  [[ -z $SUP_ATTEMPT && $PROGRAM_EPHEMERAL_DATA != true ]] || return 0
+  [ -z "$SUP_ATTEMPT" ] || return 0
+  with_volumes "$@"
+  [ -w "$run" ] || return 0
+  rm -f "$run/refusal"
+  record_start $$
+}
+
+# record_start PID records that a server has used the member's directories. The record must survive a power failure.
+record_start() {
+  echo "$1" >"$run/supd-checked"
+  sync "$run"
+}
+
+# note FILE LINE adds a line to a file in $run, unless the file has it.
+note() {
+  [ -w "$run" ] || return 0
+  if [ ! -e "$1" ] || ! matches -xF -- "$2" "$1"; then printf '%s\n' "$2" >>"$1"; fi
+}
+
+# record_data DIR saves the data directory for program-data.
+record_data() { [ ! -w "$run" ] || realpath -m -- "$1" >"$run/data-directory"; }
+
+# with_volumes FUNCTION ARG... calls a function that uses classify. It does nothing if the set has no volumes, or if the data is disposable.
+with_volumes() {
+  local name place places=() names=() points= sidecar member_dir process
+  local protected=$run/supd-protected kept_dirs=${SUP_VOLUME_SUPD_PROGRAM%/scratch/*}/kept
+  local -A directories=()
+  [ "$PROGRAM_EPHEMERAL_DATA" != true ] || return 0
   for name in "${!SUP_VOLUME_@}"; do
     [[ ${!name} != "${SUP_VOLUME_SUPD_PROGRAM%/*}"/* ]] || continue # a scratch directory
     place=$(storage "${!name}")
@@ -120,31 +150,104 @@ guard() {
   done
   [ ${#places[@]} != 0 ] || return 0
   sidecar=${PROGRAM_SIDECAR:-$([ -n "$points" ] || echo true)} # an older supd does not set the variable
-  member_dir=$(storage "$bin") member_dir=${member_dir%/scratch/supd-program/*}
+  place=$(storage "$bin")
+  member_dir=${place%/scratch/supd-program/*}
+  process=${place##*/scratch/supd-program/} process=${process%%/*}
   "$@"
-  [ ! -w "$run" ] || rm -f "$run/refusal"
 }
 
-# durable WHAT PATH SETTING exits unless the path survives a restart of the member. supd shows the message from the file
-# refusal in the member's status.
-durable() {
-  local at place why where="The volume is mounted at ${points#, }." message
-  at=$(storage "$2")
+# classify PATH sets lifetime to volume, scratch, memory, node or disposable. For scratch, below is the path relative to
+# the member's run directory.
+classify() {
+  local at place
+  at=$(storage "$1") || exit
+  lifetime=volume below=${at#"$member_dir"/} below=${below%/}
   for place in "${places[@]}"; do [[ $at != "$place"* ]] || return 0; done
+
   case $at in
-  "$member_dir"/scratch/supd-program/* | "$member_dir"/private/*) why="is emptied when the member restarts" ;;
+  "$member_dir"/scratch/supd-program/* | "$member_dir"/private/* | "$member_dir"/kept/*) lifetime=scratch ;;
   "$member_dir"/scratch/*) # a sidecar's own emptyDir is a deliberate choice
-    [ "$sidecar" != true ] || return 0
-    why="is emptied when the member restarts" ;;
-  tmpfs:* | ramfs:* | devtmpfs:*) why="is in memory" ;;
-  *) return 0 ;;
+    if [ "$sidecar" = true ]; then lifetime=disposable; else lifetime=scratch; fi ;;
+  tmpfs:* | ramfs:* | devtmpfs:*) lifetime=memory ;;
+  *) lifetime=node ;;
   esac
-  [ -n "$points" ] || where="The volume ${names[0]} is not mounted in this process."
-  message="The server was not started because its $1 would be in $(realpath -m -- "$2"), which $why. $where"
-  message+=" Point $3 into the volume, or mount a volume at that path. If the data is disposable, set PROGRAM_EPHEMERAL_DATA=true."
+}
+
+# classify_file PATH is classify for one of many files in a directory.
+classify_file() {
+  local dir=${1%/*}/
+  if [ -z "${directories[$dir]}" ]; then
+    classify "$dir"
+    directories[$dir]="$lifetime $below"
+  fi
+  lifetime=${directories[$dir]%% *} below=${directories[$dir]#* }/${1##*/}
+}
+
+# protect PATH asks supd not to delete the data at the path that was just classified.
+protect() { [ "$lifetime" != scratch ] || note "$protected" "$below"$'\t'"$1"; }
+
+# holds PATH [PATTERN] succeeds if the path exists. With a pattern, it must be a directory with a matching entry.
+holds() {
+  local found=("$1"${2:+/}$2)
+  [ -e "${found[0]}" ]
+}
+
+# find_kept [PATTERN] sets kept_at to where supd has kept the data of the path that was just classified, or to nothing. A
+# server that root has started cannot enter those directories, so it also reads supd's lists of their contents.
+find_kept() {
+  local dir
+  kept_at=
+  [ "$lifetime" = scratch ] || return 0
+  for dir in "$kept_dirs"/*; do
+    if holds "$dir/$below" "$1" || { [ -e "$dir/needed.$process" ] && matches -F -- "$below"$'\t' "$dir/needed.$process"; }; then
+      kept_at=$dir/$below
+    fi
+  done
+}
+
+# refuse REASON exits. supd shows the message from the file refusal in the member's status.
+refuse() {
+  local message="The server was not started because $1"
   say "$message"
   [ ! -w "$run" ] || echo "$message" >"$run/refusal"
   exit 78
+}
+
+# refuse_until_rescued WHAT PATH exits with the commands that move the data of a previous start into the volume.
+refuse_until_rescued() {
+  local steps="$supctl stop $SUP_MEMBER --wait && $supctl exec $SUP_MEMBER -c $process -- program-data rescue && $supctl start $SUP_MEMBER"
+  refuse "it has stored its $1 in $2, outside the volume. To move the data into the volume, run: $steps. The data is now in $kept_at."
+}
+
+# warn MESSAGE writes a message to the log and to the member's status.
+warn() {
+  say "$1"
+  note "$run/supd-warning" "$1"
+}
+
+# durable WHAT PATH SETTING exits unless the path survives a restart of the member.
+durable() {
+  local lifetime below path why where="The volume is mounted at ${points#, }."
+  classify "$2"
+  case $lifetime in
+  scratch) why="is emptied when the member restarts" ;;
+  memory) why="is in memory" ;;
+  *) return 0 ;;
+  esac
+
+  path=$(realpath -m -- "$2")
+  protect "$path"
+  [ -n "$points" ] || where="The volume ${names[0]} is not mounted in this process."
+  where+=" Point $3 into the volume, or mount a volume at that path. If the data is disposable, set PROGRAM_EPHEMERAL_DATA=true."
+  refuse "its $1 would be in $path, which $why. $where"
+}
+
+# dispensable WHAT PATH SETTING is durable for files whose loss leaves the tables or keys intact. It only warns.
+dispensable() {
+  local lifetime below
+  classify "$2"
+  [[ $lifetime = scratch || $lifetime = memory ]] || return 0
+  warn "a restart discards the $1 in $2. The other data is in the volume. To keep the $1, point $3 into the volume"
 }
 
 # writable DIR makes the directory, or says why the server could not use it.

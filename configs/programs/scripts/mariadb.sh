@@ -44,16 +44,47 @@ read_settings() {
 # setting NAME prints the value of an option, if it has one.
 setting() { sed -n "/(No default value)\$/d; s/^$1  *//p" <<<"$settings"; }
 
+# remote_tables DATADIR prints LINK, a tab and PATH for each file that DATA DIRECTORY or INDEX DIRECTORY has placed elsewhere.
+remote_tables() {
+  local link
+  for link in "$1"/*/*.isl; do printf '%s\t%s\n' "$link" "$(<"$link")"; done
+  for link in "$1"/*/*.M[YA][DI]; do [ ! -L "$link" ] || printf '%s\t%s\n' "$link" "$(realpath -m -- "$link")"; done
+}
+
+# check_tables DATADIR exits if a table's file is in the directories of a previous start. If the file is lost, the server
+# can still serve its other tables.
+check_tables() {
+  local tables path lifetime below kept_at stray=()
+  tables=$(remote_tables "$1")
+  while IFS=$'\t' read -r _ path; do
+    [ -n "$path" ] || continue
+    classify_file "$path"
+    protect "$path"
+    [[ ! -e $path && $lifetime != volume ]] || continue
+
+    find_kept
+    if [ -n "$kept_at" ]; then stray=("$path" "$kept_at"); else warn "the table file $path was outside the volume, and is missing. Restore or drop the table"; fi
+  done <<<"$tables"
+
+  [ ${#stray[@]} = 0 ] || kept_at=${stray[1]} refuse_until_rescued table "${stray[0]}"
+}
+
 # check_data checks the data directory, and the files that options or symbolic links place outside it.
 check_data() {
   local data key path files home
   [ -n "$settings" ] || read_settings
   data=$(setting datadir) data=${data%/}
   durable data "$data" datadir
+  record_data "$data"
   for key in "${place_options[@]}" log-bin; do
     path=$(setting $key)
     [[ $path = /* ]] || path=$data/$path
-    durable "$key files" "$path" "$key"
+    # Only a new database in a new set is refused for these logs.
+    if has 'log-bin|aria-log-dir-path' "$key" && [[ -e $data/mysql || $PROGRAM_INIT != as-image ]]; then
+      dispensable "$key files" "$path" "$key"
+    else
+      durable "$key files" "$path" "$key"
+    fi
   done
   home=$(setting innodb-data-home-dir)
   IFS=';' read -ra files <<<"$(setting innodb-data-file-path)"
@@ -63,6 +94,7 @@ check_data() {
   for path in "$data"/*; do
     if [[ -L $path && ( -d $path || ${path##*/} = ib* ) ]]; then durable data "$path" "the link $path"; fi
   done
+  check_tables "$data"
 }
 
 server() {

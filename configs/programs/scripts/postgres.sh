@@ -83,19 +83,56 @@ data_directory() {
 
 # check_data ARG... checks the data directory, the write-ahead log and the tablespaces.
 check_data() {
-  local data link wal setting=PGDATA
+  local data link wal temporary setting=PGDATA
   data=$(data_directory "$@")
   [ "$(realpath -m -- "$data")" = "$(realpath -m -- "$PGDATA")" ] || setting="-D or data_directory"
   durable data "$data" "$setting"
+  record_data "$data"
   if [ -e "$data/PG_VERSION" ]; then
     durable "write-ahead log" "$data/pg_wal" "the link $data/pg_wal"
   elif [ "$setting" = PGDATA ]; then
     find_wal
     durable "write-ahead log" "${wal:-$data/pg_wal}" "POSTGRES_INITDB_WALDIR or --waldir"
   fi
-  for link in "$data"/pg_tblspc/*; do # temporary tablespaces hold nothing that lasts
-    [ -n "$("$dir/postgres" -C temp_tablespaces "$@" 2>/dev/null)" ] || durable tablespace "$link" "the link $link"
+  for link in "$data"/pg_tblspc/*; do
+    temporary=$("$dir/postgres" -C temp_tablespaces "$@" 2>/dev/null) || temporary= # if in doubt, every tablespace counts
+    check_tablespace "$link" "$temporary"
   done
+}
+
+# check_tablespace LINK TEMPORARY checks a tablespace. If the server has temporary tablespaces, only one with tables counts.
+check_tablespace() {
+  local lifetime below kept_at location content='PG_*'
+  classify "$1"
+  [[ $lifetime = scratch || $lifetime = memory ]] || return 0
+  location=$(realpath -m -- "$1")
+  [ -z "$2" ] || content='PG_*/[0-9]*/[0-9]*'
+
+  find_kept "$content"
+  if [[ -n $2 && -n $kept_at && -x $kept_at ]] && ! has_logged_tables "$kept_at"; then kept_at=; fi
+  if [ -n "$kept_at" ]; then
+    protect "$location"
+    refuse_until_rescued tablespace "$location"
+  fi
+  [ -z "$2" ] || return 0
+
+  if holds "$location" "$content"; then # the data is still in place, and program-data reports it
+    protect "$location"
+  elif [[ $PROGRAM_INIT != as-image && -e $data/PG_VERSION ]]; then # the set is older than this check
+    protect "$location"
+    warn "the tablespace in $location is outside the volume, and a restart has emptied it. Drop its tables and the tablespace"
+  else
+    durable tablespace "$1" "the link $1"
+  fi
+}
+
+# has_logged_tables DIR succeeds if a tablespace holds a table or index that is neither temporary nor unlogged.
+has_logged_tables() {
+  local file
+  for file in "$1"/PG_*/[0-9]*/[0-9]*; do
+    [[ ${file##*/} = *[._]* || -e ${file}_init ]] || return 0
+  done
+  return 1
 }
 
 # check_pg_ctl ARG... is check_data for a server that pg_ctl starts.

@@ -32,18 +32,53 @@ include() {
   if [[ -f $1 && -r $1 && ${#FUNCNAME[@]} -lt 40 ]]; then directives <"$1"; else conf[unread]=1; fi
 }
 
+# misplaced_files NAME [NAME] prints the paths outside the volume at which a server may have saved data after CONFIG SET dir.
+misplaced_files() {
+  local list
+  for list in "$kept_dirs"/*/"needed.$process" "$protected"; do [ ! -e "$list" ] || cut -f2 "$list"; done |
+    awk -F/ -v snapshot="$1" -v appends="$2" '$NF ~ /\.rdb$/ || $NF == snapshot || $NF == appends' | sort -u
+}
+
+# check_misplaced NAME exits if an earlier server has saved the file that this one loads in another directory. This server
+# would otherwise start with outdated data.
+check_misplaced() {
+  local files path lifetime below kept_at
+  files=$(misplaced_files "$1")
+  while read -r path; do
+    [ "${path##*/}" = "$1" ] || continue
+    classify "$path"
+    find_kept
+    [ ! -e "$path" ] || kept_at=$path
+    [ -z "$kept_at" ] || refuse_until_rescued data "$path"
+  done <<<"$files"
+}
+
 # check_data checks the directory of the snapshot and the append-only file, unless the server writes neither.
 check_data() {
   local dir=${conf[dir]:-$PWD} nodes=${conf[cluster-config-file]:-nodes.conf} appends=${conf[appendonly],,}
+  local snapshot=${conf[dbfilename]:-dump.rdb} log=${conf[appenddirname]:-appendonlydir}
   [ -z "${conf[unread]}" ] || return 0
+  [ ! -w "$run" ] || printf '%s\n' "$snapshot" "$log" >"$run/data-files"
   if [ "$appends" != yes ]; then
     [ -n "${conf[save]-default}" ] || return 0
     [[ $sidecar != true || -n ${conf[dir]}${conf[save]} ]] || return 0 # a cache beside the process that owns the volume
   fi
   durable data "$dir" dir
-  [ "$appends" != yes ] || durable "append-only file" "$dir/${conf[appenddirname]:-appendonlydir}" appenddirname
+  record_data "$dir"
+  if [ "$appends" = yes ]; then
+    durable "append-only file" "$dir/$log" appenddirname
+    check_misplaced "$log"
+  else
+    check_misplaced "$snapshot"
+  fi
+
+  [ "${conf[cluster-enabled],,}" = yes ] || return 0
   [[ $nodes = /* ]] || nodes=$dir/$nodes
-  [ "${conf[cluster-enabled],,}" != yes ] || durable "cluster state" "$nodes" cluster-config-file
+  if [[ -e $dir/$snapshot || -e $dir/$log ]]; then
+    dispensable "cluster state" "$nodes" cluster-config-file
+  else
+    durable "cluster state" "$nodes" cluster-config-file
+  fi
 }
 
 # password_hash prints the password as an ACL rule.

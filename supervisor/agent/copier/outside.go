@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"supd/raftstore/state"
+	"supd/supervisor/agent/storage"
 	"supd/supervisor/spec"
 	"supd/supervisor/sys/xslices"
 	"supd/volumes"
@@ -39,8 +40,25 @@ func (c *Copier) outsideData(ctx context.Context, v *state.View, m *state.Member
 		found = append(found, finding{path: filepath.Join(s.Data, mountPoint), clause: clause})
 	}
 
+	serverData, err := storage.DataOutsideVolumes(rd)
+	if err != nil {
+		return nil, err
+	}
+	found = append(found, serverFindings(rd.Part.Template, serverData)...)
+
 	links, err := linkFindings(ctx, programViews(rd, vol, s), vol, s)
 	return append(found, links...), err
+}
+
+// serverFindings returns the paths that a built-in Program has reported, except those that hostPathFindings covers.
+func serverFindings(t *spec.Template, paths []string) (found []finding) {
+	for _, path := range paths {
+		inHostPath := func(mount spec.Mount) bool { return mount.HostPath != "" && spec.Covers(mount.MountPath, path) }
+		if !slices.ContainsFunc(t.Processes, func(p spec.Process) bool { return slices.ContainsFunc(p.Mounts, inHostPath) }) {
+			found = append(found, finding{path: path, clause: "the server has data in " + path})
+		}
+	}
+	return found
 }
 
 // hostPathFindings returns the writable hostPath mounts, except sockets and other files that store nothing.

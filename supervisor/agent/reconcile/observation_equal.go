@@ -22,6 +22,9 @@ func SameObservation(a, b state.Observation) bool {
 		!slices.Equal(a.OutdatedFiles, b.OutdatedFiles) || a.ChangesSettled != b.ChangesSettled || a.Replication != b.Replication {
 		return false
 	}
+	if a.Program != b.Program {
+		return false
+	}
 	if a.Message != b.Message && (a.Phase == spec.MemberFailed || a.Message != "" && b.HasCause && !a.HasCause) {
 		return false
 	}

@@ -52,6 +52,9 @@ func (rd Renderer) ownDirs(dirs map[string]volumes.Dir) []string {
 	}
 	for _, s := range rd.Part.Template.Scratch {
 		own = append(own, rd.Scratch(s.Name))
+		if s.Name == spec.ProgramScratch && !IsMissing(rd.KeptDir()) {
+			own = append(own, rd.KeptDir())
+		}
 	}
 	return own
 }

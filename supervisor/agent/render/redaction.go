@@ -242,6 +242,9 @@ func Redacted(r *redact.Redactor, obs state.Observation) state.Observation {
 		return obs
 	}
 	obs.Message = RedactMessage(r, obs.Message)
+	for _, text := range []*string{&obs.Program.AtRisk, &obs.Program.Kept, &obs.Program.Warning} {
+		*text = RedactMessage(r, *text)
+	}
 	if obs.MayStop != nil {
 		consent := *obs.MayStop
 		consent.Message = RedactMessage(r, consent.Message)

@@ -22,6 +22,9 @@ import (
 
 // Rendering is a member's definition with all templates resolved. It holds only values, and nothing is written yet.
 type Rendering struct {
+	// Programs describes the processes that run a built-in Program.
+	Programs []Program
+
 	Starts map[string]keeper.Start
 	Probes map[string]*Probing // by process
 	Facts  map[string]*template.Facts
@@ -152,6 +155,7 @@ func (rd Renderer) Render(epoch uint64, dirs map[string]volumes.Dir) (*Rendering
 		}
 		start.PreStop = keeperPreStop(proc, f)
 		r.Starts[proc.Name] = start
+		rd.addProgram(r, proc, files, start)
 		r.Probes[proc.Name], r.Facts[proc.Name] = rd.probing(proc, f, start), f
 	}
 	for _, s := range t.Init {

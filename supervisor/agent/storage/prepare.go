@@ -27,10 +27,16 @@ func (mb *Member) Prepare(ctx context.Context) (*render.Rendering, error) {
 	if err := mb.limitSizes(ctx); err != nil {
 		return nil, err
 	}
+	if err := mb.keepScratch(); err != nil {
+		return nil, err
+	}
 	if err := mb.discardScratch(); err != nil {
 		return nil, err
 	}
 	if err := mb.makeDirs(owner); err != nil {
+		return nil, err
+	}
+	if err := mb.markUnused(); err != nil {
 		return nil, err
 	}
 	if err := mb.provideSecrets(ctx); err != nil {

@@ -27,7 +27,7 @@ func (mb *Member) Refusal(proc spec.Process) string {
 	if name == "" {
 		return ""
 	}
-	text, err := readMemberFile(mb.rd.Scratch(spec.ProgramScratch), name)
+	text, err := readMemberFile(mb.rd.Scratch(spec.ProgramScratch), name, maxRefusal)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		mb.o.Logger.Warn("failed to read the built-in Program's reason for refusing to start its server", "member", mb.part.Key.String(), "err", err)
 	}
@@ -35,7 +35,7 @@ func (mb *Member) Refusal(proc spec.Process) string {
 }
 
 // readMemberFile reads the beginning of a file below a directory that the member controls.
-func readMemberFile(base, name string) (string, error) {
+func readMemberFile(base, name string, limit int64) (string, error) {
 	root, err := os.OpenRoot(base)
 	if err != nil {
 		return "", err
@@ -53,6 +53,6 @@ func readMemberFile(base, name string) (string, error) {
 	if st, ok := info.Sys().(*syscall.Stat_t); !ok || !info.Mode().IsRegular() || st.Nlink > 1 {
 		return "", fmt.Errorf("%s is not a regular file, or has more than one hard link", name)
 	}
-	text, err := io.ReadAll(io.LimitReader(file, maxRefusal))
+	text, err := io.ReadAll(io.LimitReader(file, limit))
 	return string(text), err
 }

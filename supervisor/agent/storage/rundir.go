@@ -97,7 +97,7 @@ func (mb *Member) Clean(ctx context.Context) error {
 	if saved, err := mb.Load(); err == nil { // without the saved state they stay
 		defer mb.removePlaceholders(ctx, saved.Placeholders)
 	}
-	if err := removeVia(render.RunDir(mb.o.DataDir), mb.rd.Dir()); err != nil {
+	if err := mb.removeRunDir(); err != nil {
 		return fmt.Errorf("cannot remove the run directory of member %s: %w", mb.part.Key, err)
 	}
 	return nil

@@ -58,6 +58,7 @@ func (l *problemList) addSet(s *state.Set) {
 		t.underWay()
 	}
 	t.addOutdated()
+	t.addProgramReports()
 	t.addBackups()
 	t.addObstacles()
 	t.addNoFailover()

@@ -1,0 +1,121 @@
+# shellcheck shell=bash disable=SC2034,SC2154 # it shares variables with common.sh and program.sh
+# The command program-data finds the data that a running server has placed outside its volumes, and moves it back.
+#
+# NAME-data.sh sets server_name to the name of the server's process, and defines two functions:
+#   - locations prints KIND, a tab and PATH for each location that the server uses.
+#   - rescue moves the data of the movable locations into the volume.
+
+# is_server PID succeeds if the process is a server of this kind. The data guard runs the same program to read its settings.
+is_server() {
+  local name words
+  { read -r name <"/proc/$1/comm" && mapfile -d '' words <"/proc/$1/cmdline"; } 2>/dev/null || return 1 # it has exited
+  [ "$name" = "$server_name" ] && ! has '-C|--help|--version' "${words[@]}"
+}
+
+# find_server sets pid to this process's server, or to nothing. Older scripts and pg_ctl do not record the server's ID.
+find_server() {
+  local file
+  for file in "$run/supd-checked" "$run/server"; do
+    [ -s "$file" ] || continue
+    pid=$(<"$file")
+    if is_server "$pid" && [[ /proc/$pid/root$run -ef $run || ! -e /proc/$pid/root ]]; then return; fi
+  done
+
+  for file in /proc/[0-9]*; do
+    pid=${file##*/}
+    if [[ $file/root$run -ef $run ]] && is_server "$pid"; then return; fi
+  done
+  pid=
+}
+
+# report_locations LIST replaces the files from which supd learns about the locations outside the volumes.
+report_locations() {
+  local kind path lifetime below protected=$protected.$$
+  : >"$protected"
+  while IFS=$'\t' read -r kind path; do
+    [ -n "$path" ] || continue
+    if [ "$kind" = table ]; then classify_file "$path"; else classify "$path"; fi
+    [ "$kind" = directory ] || protect "$path" # its files are listed separately
+    [[ $kind != future && -e $path ]] || continue
+
+    case $lifetime:$kind in
+    node:*) echo "node $path" ;;
+    scratch:fixed | memory:*) echo "fixed $path" ;;
+    scratch:*) echo "movable $path" ;;
+    esac
+  done <<<"$1" >"$run/supd-outside.$$"
+
+  sync "$protected"
+  mv "$protected" "${protected%.*}"
+  mv "$run/supd-outside.$$" "$run/supd-outside"
+  sync "$run"
+}
+
+# check runs every few seconds, so it reads the mount table only when the locations have changed.
+check() {
+  local pid working list
+  if [[ $EUID = 0 && ! -O $run ]]; then # only the server's user may inspect its process
+    become "$(stat -c %u "$run")" bash "$0" check
+  fi
+  find_server
+  [ -n "$pid" ] || return 0
+
+  working=$(readlink "/proc/$pid/cwd") || working=$data
+  [ -n "$working" ] || die "cannot read the working directory of process $pid"
+  list=$(locations)
+  [ -n "$list" ] || return 0
+  [[ ! -e $run/locations || $(<"$run/locations") != "$pid $list" ]] || return 0
+
+  with_volumes report_locations "$list"
+  [ -e "$run/supd-checked" ] || record_start "$pid"
+  echo "$pid $list" >"$run/locations"
+}
+
+# find_source PATH [PATTERN] sets source to the newest data of a location that does not survive a restart, or to nothing.
+# With a pattern, the location is a directory, and must have a matching entry.
+find_source() {
+  local lifetime below copy
+  source=
+  classify "$1"
+  [[ $lifetime = scratch || $lifetime = memory ]] || return 0
+  if [ "$lifetime" = scratch ]; then
+    for copy in "$kept_dirs"/*; do
+      if holds "$copy/$below" "$2"; then source=$copy/$below; fi
+    done
+  fi
+  if holds "$1" "$2"; then source=$1; fi
+}
+
+# copy_into_volume SOURCE TARGET copies a file or directory. Earlier data at the target gets a numbered name.
+copy_into_volume() {
+  local lifetime below
+  classify "${2%/*}"
+  [[ $lifetime = volume || $lifetime = node ]] || die "cannot move $1, because ${2%/*} is not in a volume either. Correct the definition first"
+
+  rm -rf "$2.supd-new"
+  cp -aT "$1" "$2.supd-new"
+  sync -f "$2.supd-new"
+  if [ -L "$2" ]; then mv -T "$2.supd-new" "$2"; else mv -T --backup=numbered "$2.supd-new" "$2"; fi
+  sync "${2%/*}"
+  echo "moved $1 to $2"
+  moved=true
+}
+
+program_data() {
+  local pid source data='' moved=false
+  shopt -s inherit_errexit
+  [ ! -e "$run/data-directory" ] || data=$(<"$run/data-directory")
+
+  case $* in
+  check) check ;;
+  rescue)
+    find_server
+    [ -z "$pid" ] || die "cannot move the data of a running server. First run: $supctl stop $SUP_MEMBER --wait"
+    [ -n "$data" ] || die "the data directory is not known yet. Start the member, and follow the advice of: $supctl status"
+    with_volumes rescue
+    [ "$moved" = true ] || say "found no data to move into $data"
+    [ ! -e "$run/supd-outside" ] || sed -i '/^movable /d' "$run/supd-outside"
+    ;;
+  *) die "usage: program-data check|rescue" ;;
+  esac
+}

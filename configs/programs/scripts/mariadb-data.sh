@@ -1,0 +1,27 @@
+# shellcheck shell=bash disable=SC2034,SC2154 # it shares variables with data.sh
+server_name=mariadbd
+
+locations() {
+  [ -d "$working/mysql" ] || return 0 # the server has not entered its data directory yet
+  [ -n "$data" ] || echo "$working" >"$run/data-directory"
+
+  printf 'fixed\t%s\n' "$working"
+  find "$working" -ignore_readdir_race -maxdepth 1 -type l -xtype d -printf 'fixed\t%p\n'
+  remote_tables "$working" | sed 's/^[^\t]*/table/'
+}
+
+# rescue puts each file where it would be without DATA DIRECTORY or INDEX DIRECTORY.
+rescue() {
+  local tables link path
+  tables=$(remote_tables "$data")
+  while IFS=$'\t' read -r link path; do
+    [ -n "$path" ] || continue
+    find_source "$path"
+    [ -n "$source" ] || continue
+
+    copy_into_volume "$source" "${link/%.isl/.ibd}"
+    [[ $link != *.isl ]] || rm "$link"
+    sync "${link%/*}"
+    rm "$source"
+  done <<<"$tables"
+}

@@ -1,0 +1,316 @@
+package storage
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"syscall"
+
+	"golang.org/x/sys/unix"
+
+	"supd/configs/programs"
+	"supd/supervisor/agent/render"
+	"supd/supervisor/spec"
+)
+
+// A built-in Program checks its server's locations only after the start has emptied the scratch directories. The agent
+// therefore moves the previous directories to kept/NUMBER, and deletes them when the check has passed. It never deletes
+// directories that hold a path from programs.ProtectedFile.
+
+const (
+	// scratchDirs is the parent of the scratch directories, in the run directory and in a kept start.
+	scratchDirs = "scratch"
+	// unusedMarker is a file in scratchDirs. It means that no server has run unless there is a programs.CheckedFile.
+	unusedMarker = ".guarded"
+	// neededPrefix and a process's name form a file in a kept start. It has the protected paths that exist there.
+	neededPrefix = "needed."
+	// minFreeToKeep is the free space below which only protected data is kept, so that a restart can still free a full disk.
+	minFreeToKeep = 16 << 20
+)
+
+// keptStart holds the scratch directories and the private /tmp of one earlier start.
+type keptStart struct {
+	dir string
+	// data is the first protected path that exists in dir, or "".
+	data string
+}
+
+func isAbsent(err error) bool { return errors.Is(err, fs.ErrNotExist) || errors.Is(err, unix.ENOTDIR) }
+
+// guarded reports whether the member's next start runs the data guard.
+func (mb *Member) guarded() bool {
+	return len(mb.part.Volumes) > 0 && slices.ContainsFunc(mb.part.Template.Processes, func(proc spec.Process) bool {
+		guarded, _ := programs.Guard(proc)
+		return guarded
+	})
+}
+
+// keepScratch sets the directories of the previous start aside, if they may hold a server's data.
+func (mb *Member) keepScratch() error {
+	if err := mb.ReleaseKept(false); err != nil {
+		return err
+	}
+	mb.saving.Lock()
+	defer mb.saving.Unlock()
+
+	if err := mb.setAside(mb.guarded()); err != nil {
+		return fmt.Errorf("cannot keep the directories of the previous start: %w", err)
+	}
+	return nil
+}
+
+// markUnused marks the new scratch directories, so that a series of failed starts does not keep each of them.
+func (mb *Member) markUnused() error {
+	if mb.guarded() {
+		return os.WriteFile(mb.rd.Scratch(unusedMarker), nil, 0o600)
+	}
+	return os.RemoveAll(mb.rd.Scratch(unusedMarker))
+}
+
+// worthKeeping reports whether the current directories hold protected data, or must wait for the next start's check.
+func (mb *Member) worthKeeping(checkFollows bool) (bool, error) {
+	checked, checkedErr := programFiles(mb.rd.Dir(), programs.CheckedFile)
+	protected, protectedErr := programFiles(mb.rd.Dir(), programs.ProtectedFile)
+	var disk unix.Statfs_t
+	if err := errors.Join(checkedErr, protectedErr, unix.Statfs(mb.rd.Dir(), &disk)); err != nil {
+		return false, err
+	}
+
+	if len(checked) == 0 && !render.IsMissing(mb.rd.Scratch(unusedMarker)) {
+		return false, nil
+	}
+	for _, lines := range protected {
+		if len(linesWithData(mb.rd.Dir(), lines)) > 0 {
+			return true, nil
+		}
+	}
+	diskFull := disk.Bavail*uint64(disk.Bsize) < minFreeToKeep
+	return checkFollows && (len(checked) == 0 || !diskFull), nil
+}
+
+// setAside moves the current directories into a new kept start, if they are worth keeping.
+func (mb *Member) setAside(checkFollows bool) error {
+	scratch, err := os.Lstat(mb.rd.Scratch(spec.ProgramScratch))
+	if isAbsent(err) {
+		return nil
+	} else if err != nil {
+		return err
+	}
+	starts, err := mb.keptStarts()
+	if err != nil {
+		return err
+	}
+	if keep, err := mb.worthKeeping(checkFollows); err != nil || !keep {
+		return err
+	}
+
+	newest := 0
+	if len(starts) > 0 {
+		if newest, err = strconv.Atoi(filepath.Base(starts[0].dir)); err != nil {
+			return err
+		}
+	}
+	dir := filepath.Join(mb.rd.KeptDir(), fmt.Sprintf("%06d", newest+1))
+	if err := cmp.Or(render.MakeDir(mb.rd.KeptDir(), 0o755), render.MakeDir(dir, 0o755)); err != nil {
+		return err
+	}
+
+	// The scratch directories move last, so that the next attempt continues after a crash. The member gets its /tmp,
+	// because no mount leads there any more.
+	if owner, ok := scratch.Sys().(*syscall.Stat_t); ok && !render.IsMissing(mb.rd.TmpDir()) {
+		if err := os.Lchown(mb.rd.TmpDir(), int(owner.Uid), int(owner.Gid)); err != nil {
+			return err
+		}
+		if err := os.Rename(mb.rd.TmpDir(), filepath.Join(dir, filepath.Base(mb.rd.TmpDir()))); err != nil {
+			return err
+		}
+	}
+	if err := os.Rename(mb.rd.Scratch(""), filepath.Join(dir, scratchDirs)); err != nil {
+		return err
+	}
+
+	_, err = mb.keptStarts() // the scripts read the lists that it writes
+	return errors.Join(err, syncPaths(dir, mb.rd.KeptDir(), mb.rd.Dir()))
+}
+
+// keptStarts returns the kept starts, newest first, and updates their lists of needed paths. A start protects paths in
+// its own directories and in all earlier ones.
+func (mb *Member) keptStarts() ([]keptStart, error) {
+	entries, err := os.ReadDir(mb.rd.KeptDir())
+	if err != nil && !isAbsent(err) {
+		return nil, err
+	}
+	if len(entries) == 0 {
+		return nil, nil
+	}
+	protected, err := programFiles(mb.rd.Dir(), programs.ProtectedFile)
+	if err != nil {
+		return nil, err
+	}
+
+	var starts []keptStart
+	for _, entry := range slices.Backward(entries) {
+		if !entry.IsDir() || strings.Trim(entry.Name(), "0123456789") != "" {
+			continue
+		}
+		start := keptStart{dir: filepath.Join(mb.rd.KeptDir(), entry.Name())}
+		own, err := programFiles(start.dir, programs.ProtectedFile)
+		if err != nil {
+			return nil, err
+		}
+		for process, lines := range own {
+			protected[process] += "\n" + lines
+		}
+		if start.data, err = updateNeeded(start.dir, protected); err != nil {
+			return nil, err
+		}
+		starts = append(starts, start)
+	}
+	return starts, nil
+}
+
+// updateNeeded adds protected paths to the lists of a kept start, and drops those without data. It returns the first path.
+func updateNeeded(dir string, protected map[string]string) (first string, err error) {
+	lists, err := fs.Glob(os.DirFS(dir), neededPrefix+"*")
+	if err != nil {
+		return "", err
+	}
+	for _, process := range slices.Sorted(maps.Keys(protected)) {
+		lists = append(lists, neededPrefix+process)
+	}
+	slices.Sort(lists)
+
+	for _, list := range slices.Compact(lists) {
+		before, err := os.ReadFile(filepath.Join(dir, list))
+		if err != nil && !isAbsent(err) {
+			return "", err
+		}
+		lines := linesWithData(dir, string(before)+"\n"+protected[strings.TrimPrefix(list, neededPrefix)])
+		if len(lines) > 0 {
+			path, _, _ := strings.Cut(lines[0], "\t")
+			first = cmp.Or(first, filepath.Join(dir, path))
+		}
+
+		if now := strings.Join(lines, "\n"); now != string(before) {
+			file := render.File{Base: dir, Rel: list, Content: []byte(now), Mode: 0o644, UID: -1, GID: -1}
+			if err := cmp.Or(file.Write(), syncPaths(filepath.Join(dir, list), dir)); err != nil {
+				return "", err
+			}
+		}
+	}
+	return first, nil
+}
+
+// linesWithData returns those lines of a programs.ProtectedFile whose paths hold data in dir.
+func linesWithData(dir, text string) []string {
+	lines := slices.Compact(slices.Sorted(strings.SplitSeq(text, "\n")))
+	return slices.DeleteFunc(lines, func(line string) bool {
+		path, _, _ := strings.Cut(line, "\t")
+		return !filepath.IsLocal(path) || !holdsData(dir, path)
+	})
+}
+
+// holdsData reports whether a path in dir is anything other than missing or an empty directory. In doubt, it is.
+func holdsData(dir, path string) bool {
+	root, err := os.OpenRoot(dir)
+	if err != nil {
+		return !isAbsent(err)
+	}
+	defer root.Close()
+
+	if info, err := root.Lstat(path); err != nil || !info.IsDir() {
+		return !isAbsent(err)
+	}
+	entries, err := root.OpenFile(path, unix.O_DIRECTORY|unix.O_NOFOLLOW, 0)
+	if err != nil {
+		return true
+	}
+	defer entries.Close()
+	_, err = entries.Readdirnames(1)
+	return !errors.Is(err, io.EOF)
+}
+
+// ReleaseKept deletes the kept starts without protected data, once the current start has passed the check. Unless the
+// member is ready, every process that ran a server in a kept start must have passed.
+func (mb *Member) ReleaseKept(ready bool) error {
+	if render.IsMissing(mb.rd.KeptDir()) {
+		return nil
+	}
+	mb.saving.Lock()
+	defer mb.saving.Unlock()
+
+	// The scripts protect paths before they pass, so the results are read in the opposite order.
+	passed, passedErr := programFiles(mb.rd.Dir(), programs.CheckedFile)
+	starts, keptErr := mb.keptStarts()
+	if err := errors.Join(passedErr, keptErr); err != nil || len(passed) == 0 {
+		return err
+	}
+
+	for _, start := range starts {
+		awaited, err := programFiles(start.dir, programs.CheckedFile)
+		if err != nil {
+			return err
+		}
+		serversKnown := len(awaited) > 0 || len(mb.part.Template.Processes) == 1
+		for process := range passed {
+			delete(awaited, process)
+		}
+		allPassed := ready || (serversKnown && len(awaited) == 0)
+		if start.data != "" || !allPassed {
+			continue
+		}
+		if err := mb.discard(start.dir); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// removeRunDir removes the run directory, except for protected data. The member finds that again if it returns.
+func (mb *Member) removeRunDir() error {
+	mb.saving.Lock()
+	defer mb.saving.Unlock()
+
+	if err := mb.setAside(false); err != nil {
+		return err
+	}
+	starts, err := mb.keptStarts()
+	if err != nil {
+		return err
+	}
+	needed := slices.IndexFunc(starts, func(start keptStart) bool { return start.data != "" })
+	if needed < 0 {
+		return removeVia(render.RunDir(mb.o.DataDir), mb.rd.Dir())
+	}
+
+	mb.o.Logger.Warn("keeping data that a removed member stored outside its volumes. Delete it if it is no longer needed",
+		"member", mb.part.Key.String(), "path", starts[needed].data)
+	entries, err := os.ReadDir(mb.rd.Dir())
+	for _, entry := range entries {
+		if path := filepath.Join(mb.rd.Dir(), entry.Name()); path != mb.rd.KeptDir() {
+			err = errors.Join(err, mb.discard(path))
+		}
+	}
+	return err
+}
+
+func syncPaths(paths ...string) error {
+	for _, path := range paths {
+		file, err := os.Open(path)
+		if err != nil {
+			return err
+		}
+		if err := errors.Join(file.Sync(), file.Close()); err != nil {
+			return err
+		}
+	}
+	return nil
+}

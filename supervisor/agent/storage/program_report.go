@@ -1,0 +1,128 @@
+package storage
+
+import (
+	"cmp"
+	"errors"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"supd/configs/programs"
+	"supd/raftstore/state"
+	"supd/supervisor/agent/failure"
+	"supd/supervisor/agent/render"
+	"supd/supervisor/spec"
+)
+
+// maxProgramFile bounds what is read of a script, or of a file that the scripts have written.
+const maxProgramFile = 1 << 20
+
+// ProgramReport collects what the member's built-in Programs have recorded.
+func (mb *Member) ProgramReport(watched []render.Program) (report state.ProgramReport, err error) {
+	mb.saving.Lock()
+	defer mb.saving.Unlock()
+
+	outside, outsideErr := programFiles(mb.rd.Dir(), programs.OutsideFile)
+	warnings, warningsErr := programFiles(mb.rd.Dir(), programs.WarningFile)
+	starts, keptErr := mb.keptStarts()
+	if err := errors.Join(outsideErr, warningsErr, keptErr); err != nil {
+		return report, err
+	}
+
+	for _, start := range starts {
+		report.Kept = cmp.Or(report.Kept, failure.OneLine(start.data))
+	}
+	for _, program := range watched {
+		addOutside(&report, program.Process, outside[program.Process])
+		warning, _, _ := strings.Cut(warnings[program.Process], "\n")
+		report.Warning = cmp.Or(report.Warning, failure.OneLine(warning))
+		report.OldScripts = report.OldScripts || mb.runsOldScripts(program)
+	}
+	return report, nil
+}
+
+// addOutside adds the lines of a process's programs.OutsideFile to a report.
+func addOutside(report *state.ProgramReport, process, lines string) {
+	for line := range strings.Lines(lines) {
+		kind, path, _ := strings.Cut(failure.OneLine(line), " ")
+		switch {
+		case kind == programs.OutsideFixed: // it takes precedence, because the user must export it before a stop
+			report.AtRisk, report.RescueIn = path, ""
+		case kind == programs.OutsideMovable && report.AtRisk == "":
+			report.AtRisk, report.RescueIn = path, process
+		}
+	}
+}
+
+// DataOutsideVolumes returns the paths at which the member's built-in Programs have found data outside its volumes. They
+// are the paths that the member sees. It reads the disk, because the report of a stopped member does not change.
+func DataOutsideVolumes(rd render.Renderer) (paths []string, err error) {
+	outside, err := programFiles(rd.Dir(), programs.OutsideFile)
+	if err != nil {
+		return nil, err
+	}
+	for _, process := range slices.Sorted(maps.Keys(outside)) {
+		for line := range strings.Lines(outside[process]) {
+			_, path, _ := strings.Cut(strings.TrimSuffix(line, "\n"), " ")
+			paths = append(paths, path)
+		}
+	}
+
+	lists, err := fs.Glob(os.DirFS(rd.KeptDir()), "*/"+neededPrefix+"*")
+	if err != nil {
+		return nil, err
+	}
+	for _, list := range lists {
+		dir := filepath.Join(rd.KeptDir(), filepath.Dir(list))
+		needed, err := os.ReadFile(filepath.Join(rd.KeptDir(), list))
+		if err != nil && !isAbsent(err) {
+			return nil, err
+		}
+		if len(linesWithData(dir, string(needed))) > 0 {
+			paths = append(paths, dir)
+		}
+	}
+	return paths, nil
+}
+
+// runsOldScripts reports whether the next start will change one of the process's scripts.
+func (mb *Member) runsOldScripts(program render.Program) bool {
+	return slices.ContainsFunc(slices.Sorted(maps.Keys(program.Replaced)), func(name string) bool {
+		text, err := readMemberFile(mb.rd.Scratch(spec.ProgramScratch), name, maxProgramFile)
+		return err != nil || (render.File{Content: []byte(text)}).Sum() != program.Replaced[name]
+	})
+}
+
+// programFiles reads the files of one name that the scripts have written, by process. dir is the run directory or a kept
+// start. The files may belong to an earlier revision, so their paths do not follow from the template.
+func programFiles(dir, name string) (map[string]string, error) {
+	base := filepath.Join(dir, scratchDirs, spec.ProgramScratch)
+	root, err := os.OpenRoot(base)
+	if errors.Is(err, fs.ErrNotExist) {
+		return map[string]string{}, nil
+	} else if err != nil {
+		return nil, err
+	}
+	defer root.Close()
+
+	mounts, err := fs.Glob(root.FS(), "*/[0-9]*")
+	if err != nil {
+		return nil, err
+	}
+	texts := map[string]string{}
+	for _, mount := range mounts {
+		file := filepath.Join(mount, name)
+		if info, err := root.Lstat(file); isAbsent(err) || (err == nil && !info.Mode().IsRegular()) {
+			continue
+		}
+		text, err := readMemberFile(base, file, maxProgramFile)
+		if err != nil && !isAbsent(err) {
+			return nil, err
+		}
+		texts[filepath.Dir(mount)] = text
+	}
+	return texts, nil
+}
