@@ -22,6 +22,7 @@ type upgradeCase struct {
 }
 
 var upgradeCases = []upgradeCase{
+	{"binary-log", "binary-log.yaml", []string{"9afc05b"}, createTable, checkTable},
 	{"dash", "dash-script.yaml", []string{"9afc05b"}, scriptWrote("ops {a,b}"), scriptWrote("ops {a,b}")},
 	{"bash", "bash-script.yaml", []string{"c4f07b1"}, scriptWrote("primary a b"), scriptWrote("primary a b")},
 	{"failover", "failover.yaml", []string{"c4f07b1"}, writeKey, checkFailover},
@@ -109,6 +110,14 @@ func scriptWrote(want string) func(console, string) {
 		c.insist("exec " + set + "-0 -- grep -v checked /data/value")
 		c.expectInMember(set+"-0", "cat /data/value; echo checked >/data/value", want)
 	}
+}
+
+func createTable(c console, set string) {
+	c.inMember(set+"-0", `mariadb -u root -e 'CREATE DATABASE shop; CREATE TABLE shop.orders AS SELECT 42 AS id'`)
+}
+
+func checkTable(c console, set string) {
+	c.expectInMember(set+"-0", `mariadb -u root -Ne 'SELECT id, @@log_bin FROM shop.orders'`, "42\t1")
 }
 
 func writeKey(c console, set string) {
