@@ -85,6 +85,13 @@ func makeKeptData(t *testing.T, name string) {
 }
 
 func makeKeptHome(t *testing.T) {
+	// TestKeptData leaves an empty mount point at the former path of the moved volume, because a concurrent run may be using it.
+	for dir := filepath.Join(keptHome, nodeName(1), "volumes", spec.DefaultNS); strings.HasPrefix(dir, keptHome); dir = filepath.Dir(dir) {
+		if err := os.Remove(dir); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			t.Fatalf("%v. Remove %s unless another test is using it", err, keptHome)
+		}
+	}
+
 	if err := os.Mkdir(keptHome, 0o755); err != nil {
 		t.Fatalf("%v; remove it if nobody uses it", err)
 	}
