@@ -34,7 +34,7 @@ func TestLongPostgresClientsDoNotStartPerl(t *testing.T) {
 		t.Skip("postgres is not installed")
 	}
 	for _, commands := range []string{"client pg_isready", "client pg_dump", "PGDATA=$PWD; echo 7 >PG_VERSION; client psql"} {
-		if out, _, _ := start(t, "postgres", `exec() { echo "$1"; }; `+commands); !strings.HasPrefix(out, "/usr/lib/postgresql/") {
+		if out, _, _ := start(t, "postgres", `system() { type -P "$1"; }; exec() { echo "$1"; }; `+commands); !strings.HasPrefix(out, "/usr/lib/postgresql/") {
 			t.Errorf("%s runs %q, want a program in /usr/lib/postgresql", commands, out)
 		}
 	}

@@ -154,13 +154,14 @@ tool() {
 # client_path NAME prints the path of a client. It avoids Debian's wrappers in /usr/bin, which start Perl. A client can
 # run without the server's package, and without access to the data.
 client_path() {
-  local dir all=(/usr/lib/postgresql/*/bin/"$1")
-  if dir=$(tools 2>/dev/null) && [ -x "$dir/$1" ]; then
+  local found dir all=(/usr/lib/postgresql/*/bin/"$1")
+  found=$(system "$1") || exit
+  if [[ ! $found -ef /usr/share/postgresql-common/pg_wrapper || ${#all[@]} = 0 ]]; then
+    echo "$found"
+  elif dir=$(tools 2>/dev/null) && [ -x "$dir/$1" ]; then
     echo "$dir/$1"
-  elif [ ${#all[@]} != 0 ]; then
-    printf '%s\n' "${all[@]}" | sort -V | tail -1
   else
-    system "$1"
+    printf '%s\n' "${all[@]}" | sort -V | tail -1
   fi
 }
 
