@@ -24,38 +24,54 @@ import (
 // their own cells (see failoverCells).
 func TestLabDatabases(t *testing.T) {
 	waittest.Long(t)
+	chosen := os.Getenv("SUPD_DATABASES")
+	all := chooseDatabases(t, cmp.Or(chosen, "postgres-ha,redis"))
+	useDatabaseImage(t, all...)
+
+	var table []string
+	for _, d := range all {
+		t.Run(d.name, func(t *testing.T) {
+			d.boot(t)
+			defer d.stopWriters()
+
+			cells := databaseCells
+			if d.failsOver() {
+				cells = failoverCells(chosen == "")
+			}
+			table = append(table, d.run(cells, chosen == ""))
+		})
+	}
+	t.Log("\n" + strings.Join(table, "\n"))
+}
+
+// chooseDatabases returns the databases of testdata/hosts that chosen names (a,b or all).
+func chooseDatabases(t *testing.T, chosen string) (all []*database) {
+	t.Helper()
 	files, err := filepath.Glob("testdata/hosts/*.sh")
 	if err != nil {
 		t.Fatal(err)
 	}
-	chosen := os.Getenv("SUPD_DATABASES")
-	var all []*database
-	var table []string
+
 	for _, file := range files {
 		name := strings.TrimSuffix(filepath.Base(file), ".sh")
-		if name != "client" && (chosen == "all" || slices.Contains(strings.Split(cmp.Or(chosen, "postgres-ha,redis"), ","), name)) {
+		if name != "client" && (chosen == "all" || slices.Contains(strings.Split(chosen, ","), name)) {
 			all = append(all, readDatabase(t, name))
 		}
 	}
 	if len(all) == 0 {
 		t.Fatalf("SUPD_DATABASES=%s: testdata/hosts has none of these", chosen)
 	}
-	useDatabaseImage(t, all...)
-	for _, d := range all {
-		t.Run(d.name, func(t *testing.T) {
-			d.t, d.lab = t, newDatabaseLab(t, d.name+" on hosts with systemd")
-			cells := databaseCells
-			if d.failsOver() {
-				cells = failoverCells(chosen == "")
-				d.bootForFailover()
-			} else {
-				d.do("up")
-			}
-			defer d.stopWriters()
-			table = append(table, d.run(cells, chosen == ""))
-		})
+	return all
+}
+
+// boot starts the hosts of the database.
+func (d *database) boot(t *testing.T) {
+	d.t, d.lab = t, newDatabaseLab(t, d.name+" on hosts with systemd")
+	if d.failsOver() {
+		d.bootForFailover()
+	} else {
+		d.do("up")
 	}
-	t.Log("\n" + strings.Join(table, "\n"))
 }
 
 // useDatabaseImage gives the test's hosts the packages of the databases. The lab builds one image for each list of packages,

@@ -19,6 +19,7 @@ import (
 type databaseWriter struct {
 	host  int
 	first int // its numbers are from here on, and no other's
+	next  int // the first number that it has not tried
 	stop  func()
 
 	mu     sync.Mutex // guards what follows
@@ -29,8 +30,15 @@ type databaseWriter struct {
 }
 
 func startDatabaseWriter(d *database, host int) *databaseWriter {
-	ctx, cancel := context.WithCancel(context.Background()) // until stop: the test's own ends before its laboratory does
 	w := &databaseWriter{host: host, first: host * 10_000_000, more: make(chan struct{})}
+	w.next = w.first
+	w.start(d)
+	return w
+}
+
+// start runs the client until stop is called. A stopped client can be started again.
+func (w *databaseWriter) start(d *database) {
+	ctx, cancel := context.WithCancel(context.Background()) // the test's own context ends before its lab does
 	over := make(chan struct{})
 	w.stop = func() {
 		cancel()
@@ -38,14 +46,13 @@ func startDatabaseWriter(d *database, host int) *databaseWriter {
 	}
 	go func() {
 		defer close(over)
-		for next := w.first; ctx.Err() == nil; next = w.write(ctx, d, next) {
+		for ; ctx.Err() == nil; w.next = w.write(ctx, d, w.next) {
 			select {
 			case <-time.After(200 * time.Millisecond):
 			case <-ctx.Done():
 			}
 		}
 	}()
-	return w
 }
 
 // write runs a client from a number on until it ends. It gives the first number that it has not tried.

@@ -13,6 +13,7 @@
 #   setup             once, when the set is ready for the first time: make the table
 #   write N           write the number N; it ends well only when the database has acknowledged it
 #   numbers MEMBER IP all numbers that this member has, one a line
+#   change_leader     make another member the primary or leader. By default, a rolling restart forces an election
 #   writes FIRST      only where write is slow to start: FIRST and on, each printed when it is acknowledged; for ever
 #
 # The name of an example with failover ends in -ha. Its file reads shared/failover.sh, which provides write.
@@ -22,6 +23,8 @@
 set -u
 
 setup() { :; }
+
+change_leader() { supctl restart "$set" --wait --timeout 5m; }
 
 writes() {
   n=$1

@@ -16,3 +16,13 @@ write() {
 }
 
 numbers() { timeout 10 redis-cli -e -h "$2" SMEMBERS numbers; }
+
+# After a failover, every server has saved its absolute directory in redis.conf.
+change_leader() {
+  redis-cli -e -h "$HERE" -p 26379 SENTINEL FAILOVER store || return
+  for _ in $(seq 120); do
+    supctl exec store-0 -- redis-cli -h store-0 INFO replication | grep -q master_link_status:up && return
+    sleep 0.5
+  done
+  return 1
+}

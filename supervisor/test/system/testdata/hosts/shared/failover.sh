@@ -24,3 +24,5 @@ write() {
 }
 
 on_primary() { supctl exec "$(supctl get sts "$set" -o 'jsonpath={.status.replication.primary}')" -- "$@"; }
+
+change_leader() { supctl switchover "$set" --wait --timeout 5m; }
