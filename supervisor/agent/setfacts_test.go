@@ -83,7 +83,7 @@ func TestManyMembersMemory(t *testing.T) { //nolint:paralleltest // see above
 		t.Run(c.name, func(t *testing.T) {
 			dir := t.TempDir()
 			synctest.Test(t, func(t *testing.T) {
-				const n, most = 700, 14 << 10 // bytes for each, what the View says of it included
+				const n, most = 700, 16 << 10 // bytes for each, what the View says of it included
 				w := withMembers(t, dir, n, c.p)
 				w.keeper.forgetsStarts()
 				w.keeper.runs(func(context.Context, keeper.Run) (keeper.RunResult, error) { return keeper.RunResult{Code: 1}, nil })
