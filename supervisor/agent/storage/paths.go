@@ -34,6 +34,13 @@ func (e pathEvidence) paths() []string {
 	// A new volume takes the path of the abandoned one that it replaces.
 	candidates := slices.Concat([]string{e.volume.MemberPath}, e.recorded, []string{e.volume.Path}, former, []string{e.host}, e.saved)
 
+	// A snapshot can be restored into a recreated set. Its data then keeps its own path, because programs such as MariaDB
+	// compare saved paths as text.
+	fromAnotherSet := !slices.Contains(e.recorded, e.volume.MemberPath) && !slices.Contains(e.recorded, e.host)
+	if fromAnotherSet {
+		candidates = slices.Concat(e.recorded, candidates)
+	}
+
 	// The paths come from other nodes and from the member's data, so none is trusted to be a safe mount point.
 	var paths []string
 	for _, path := range candidates {
