@@ -63,7 +63,7 @@ func TestDirUsersFindsProcesses(t *testing.T) {
 			if err := cmd.Start(); err != nil {
 				t.Fatal(err)
 			}
-			defer cmd.Wait()
+			defer func() { _ = cmd.Wait() }() // the shell fails when its input ends
 			defer stdin.Close()
 			if _, err := bufio.NewReader(stdout).ReadString('\n'); err != nil {
 				t.Fatal(err)
@@ -85,7 +85,7 @@ func TestDirUsersFindsAMappingWithoutADescriptor(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer unix.Munmap(memory)
+	defer func() { _ = unix.Munmap(memory) }()
 
 	wantOnlyUser(t, used, unused, os.Getpid(), "mapped")
 }
