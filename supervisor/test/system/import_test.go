@@ -211,7 +211,11 @@ func (h *importHost) follow(heading, set string, stop func()) {
 				uid = m[1]
 			}
 			shown := strings.NewReplacer(uid, sampleUID, h.root, "").Replace(out)
-			if missing := c.Missing(shown); missing != nil || strings.Contains(out, "warning") {
+			expectedWarnings := 0
+			if strings.HasPrefix(line, "supctl volume release ") { // the guide shows the warning about the only copy
+				expectedWarnings = 1
+			}
+			if missing := c.Missing(shown); missing != nil || strings.Count(out, "warning") != expectedWarnings {
 				h.t.Fatalf("%s: a warning, or missing lines %q, in\n%s", c.Command, missing, out)
 			}
 		}
