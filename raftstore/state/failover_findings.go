@@ -9,6 +9,10 @@ import (
 // ReportFindings is the field of DatabaseStatus.Findings.
 const ReportFindings = "Report members.seen.replication.status.findings"
 
+// ReportReceived is the last of the fields by which a member reports what it observes in its database. Versions that know
+// it also know all keys of Findings, and DatabaseStatus.Progress.
+const ReportReceived = "Report members.seen.replication.status.hasReceived"
+
 // Findings are the ways in which a database differs from what its last order intended. Each is one word, or "".
 type Findings struct {
 	// Weakened names a setting that a guarantee depends on, and that had another value since the previous status.
@@ -17,6 +21,21 @@ type Findings struct {
 	Broken string `json:"broken,omitempty"`
 	// Syncing names the work that a replica must finish before it streams.
 	Syncing string `json:"syncing,omitempty"`
+	// Role is spec.RolePrimary or spec.RoleReplica, according to the server itself.
+	Role string `json:"role,omitempty"`
+	// Unsaved means that a restart would not bring back the member's data.
+	Unsaved bool `json:"unsaved,omitempty"`
+	// Refusing says why a running server refuses new sessions.
+	Refusing string `json:"refusing,omitempty"`
+	// Blocked says why applications cannot commit on the primary.
+	Blocked string `json:"blocked,omitempty"`
+	// Notice names a condition that users should know about, and that does not affect the protection of commits.
+	Notice string `json:"notice,omitempty"`
+}
+
+// Unobserved reports whether the server refused the status command, which therefore knows only that the server is alive.
+func (s DatabaseStatus) Unobserved() bool {
+	return s.Findings.Refusing != "" && s == DatabaseStatus{Findings: Findings{Refusing: s.Findings.Refusing}}
 }
 
 // Predicate describes a replica that is broken or syncing, in words that follow its name. It returns "" for other members.

@@ -226,6 +226,9 @@ var addedFields = []addedField{
 	{ReportFindings, droppable},
 	{ReportSecretComparisons, droppable},
 	{ReportProgram, droppable},
+	{"Report members.seen.replication.status.progress", droppable},
+	{"Report members.seen.replication.status.received", droppable},
+	{ReportReceived, droppable},
 }
 
 // SubPathExprField is the last of the fields of a mount's subPathExpr. Versions that know it also have member.uid in

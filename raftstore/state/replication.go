@@ -108,7 +108,13 @@ type DatabaseStatus struct {
 	Replicas    int    `json:"replicas,omitempty"`
 	Streaming   bool   `json:"streaming,omitempty"`
 
+	// Received is the highest position that a replica has stored, whether or not it has applied it.
+	Received    int64 `json:"received,omitempty"`
+	HasReceived bool  `json:"hasReceived,omitempty"`
+
 	Findings Findings `json:"findings,omitzero"`
+	// Progress belongs to the work that Findings.Syncing names, or to the log that a detached replica is applying.
+	Progress spec.ByteProgress `json:"progress,omitzero"`
 }
 
 // ReplicationReport is the part of an Observation that concerns failover.
@@ -264,7 +270,7 @@ type Duty struct {
 	Survey bool
 	// Protected means that the log is not waiting for a replica to catch up.
 	Protected bool
-	// OmitFindings means that a node of release c4f07b1 or earlier keeps Findings out of the log. The agent sets it.
+	// OmitFindings means that a node of release c4f07b1 or earlier keeps Findings, Received and Progress out of the log. The agent sets it.
 	OmitFindings bool
 }
 

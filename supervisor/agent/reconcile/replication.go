@@ -13,7 +13,7 @@ func dutyOf(v *state.View, p Part) state.Duty {
 		return state.Duty{}
 	}
 	d := v.DutyOf(p.Set, p.Member)
-	d.OmitFindings = !v.KnowsField(state.ReportFindings)
+	d.OmitFindings = !v.KnowsField(state.ReportReceived)
 	return d
 }
 
@@ -56,7 +56,7 @@ func observeReplication(d state.Duty, s Observed, obs *state.Observation) {
 	done, serves := r.Report.Done, false
 	obs.Replication = r.Report
 	if d.OmitFindings {
-		obs.Replication.Status.Findings = state.Findings{}
+		obs.Replication.Status = releasedFields(r.Report.Status)
 	}
 
 	found := r.Report.Status.Findings
@@ -83,4 +83,9 @@ func observeReplication(d state.Duty, s Observed, obs *state.Observation) {
 		obs.Reason, obs.Message = spec.ReasonElecting, "the member is waiting for a change of primary to complete"
 	}
 	obs.Ready, obs.Steady = obs.Ready && serves, obs.Steady && serves
+}
+
+// releasedFields returns the part of a status that release c4f07b1 knows.
+func releasedFields(s state.DatabaseStatus) state.DatabaseStatus {
+	return state.DatabaseStatus{Position: s.Position, HasPosition: s.HasPosition, History: s.History, Replicas: s.Replicas, Streaming: s.Streaming}
 }

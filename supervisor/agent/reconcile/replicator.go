@@ -1,11 +1,6 @@
 package reconcile
 
 import (
-	"errors"
-	"fmt"
-	"regexp"
-	"strconv"
-	"strings"
 	"time"
 
 	"supd/raftstore/state"
@@ -155,6 +150,8 @@ func (r *Replicator) finishStatus(d state.Duty, result TaskResult, now time.Time
 
 	unmoved, hasStatus := status, result.Failure == ""
 	unmoved.Position = r.Report.Status.Position
+	unmoved.Received = r.Report.Status.Received
+	unmoved.Progress = r.Report.Status.Progress
 	if awaited || unmoved != r.Report.Status || hasStatus != r.Report.HasStatus || !now.Before(r.publishAt) {
 		r.Report.Status, r.Report.HasStatus, r.publishAt = status, hasStatus, now.Truncate(positionInterval).Add(positionInterval)
 	}
@@ -163,66 +160,16 @@ func (r *Replicator) finishStatus(d state.Duty, result TaskResult, now time.Time
 // CheckIsolation sets Isolated once a primary whose commits wait for a replica has had neither a replica nor a lease
 // for the given time. It could not commit anyway, and the kill ends stale reads and frees its blocked clients.
 func (r *Replicator) CheckIsolation(hasLease bool, after time.Duration, now time.Time) {
-	switch report := r.Report; {
-	case hasLease || !report.Done.Sync || !report.HasStatus || r.StatusFailure != "" || report.Status.Replicas > 0:
+	report := r.Report
+	observed := report.HasStatus && r.StatusFailure == "" && !report.Status.Unobserved()
+	alone := observed && report.Done.Sync && report.Status.Replicas == 0
+
+	switch {
+	case hasLease || !alone:
 		r.aloneSince = time.Time{}
 	case r.aloneSince.IsZero():
 		r.aloneSince = now
 	case now.Sub(r.aloneSince) >= after:
 		r.Isolated = true
 	}
-}
-
-// maxHistory bounds what a status command can put into the log.
-const maxHistory = 64
-
-// findingWord matches the findings that messages may quote.
-var findingWord = regexp.MustCompile(`^[\w.:%-]{1,64}$`)
-
-// finding returns the value of a key of state.Findings, or "" if the value denies the finding.
-func finding(value string) string {
-	switch {
-	case value == "" || value == "false" || value == "no" || value == "0":
-		return ""
-	case !findingWord.MatchString(value):
-		return "unknown"
-	}
-	return value
-}
-
-// ParseStatus parses the last line that the status command printed after an order. An error quotes none of it.
-func ParseStatus(line string, after spec.ReplicationCommand) (s state.DatabaseStatus, _ error) {
-	seen := map[string]bool{}
-	for word := range strings.FieldsSeq(line) {
-		key, value, ok := strings.Cut(word, "=")
-		var err error
-		switch key {
-		case "position":
-			s.Position, err = strconv.ParseInt(value, 10, 64)
-			s.HasPosition = true
-		case "replicas":
-			s.Replicas, err = strconv.Atoi(value)
-		case "streaming":
-			s.Streaming, err = strconv.ParseBool(value)
-		case "history":
-			s.History = value
-		case "weakened":
-			s.Findings.Weakened = finding(value)
-		case "broken":
-			s.Findings.Broken = finding(value)
-		case "syncing":
-			s.Findings.Syncing = finding(value)
-		}
-		if !ok {
-			return state.DatabaseStatus{}, errors.New("the last line of its output does not consist of KEY=VALUE words")
-		}
-		if err != nil || s.Position < 0 || s.Replicas < 0 || len(s.History) > maxHistory {
-			return state.DatabaseStatus{}, fmt.Errorf("the value of %s is invalid", key)
-		}
-		seen[key] = true
-	}
-	if after == spec.CommandPromote && !seen["replicas"] {
-		return state.DatabaseStatus{}, errors.New("the primary did not print replicas=N")
-	}
-	return s, nil
 }

@@ -65,7 +65,10 @@ func TestParseStatusFindings(t *testing.T) {
 	for line, want := range map[string]state.Findings{
 		"weakened=sync_binlog broken=error-1 syncing=40%": {Weakened: "sync_binlog", Broken: "error-1", Syncing: "40%"},
 		"weakened= broken=false syncing=0":                {},
-		"broken=\x1b[2J":                                  {Broken: "unknown"},
+		"role=replica durable=false refusing=password":    {Role: "replica", Unsaved: true, Refusing: "password"},
+		"role=primary blocked=disk notice=slots":          {Role: "primary", Blocked: "disk", Notice: "slots"},
+		"role=master durable=true received=x progress=/":  {},
+		"broken=\x1b[2J": {Broken: "unknown"},
 	} {
 		if got, err := reconcile.ParseStatus(line, spec.CommandFollow); err != nil || got.Findings != want {
 			t.Errorf("%q: got %+v and %v, want %+v", line, got.Findings, err, want)
@@ -92,5 +95,29 @@ func TestAWeakenedSettingIsReportedUntilTheLogHasIt(t *testing.T) {
 	logged = r.Report
 	if got := reportAfter(""); got != "" {
 		t.Errorf("after the log has the setting: got %q, want none", got)
+	}
+}
+
+func TestParseStatusReadsReceivedAndProgress(t *testing.T) {
+	t.Parallel()
+	got, err := reconcile.ParseStatus("received=40 progress=10/30", spec.CommandDetach)
+	want := state.DatabaseStatus{Received: 40, HasReceived: true, Progress: spec.ByteProgress{Done: 10, Total: 30}}
+	if err != nil || got != want {
+		t.Errorf("got %+v and %v, want %+v", got, err, want)
+	}
+}
+
+func TestAPrimaryThatRefusesTheStatusCommandIsNotIsolated(t *testing.T) {
+	t.Parallel()
+	status, err := reconcile.ParseStatus("refusing=connections", spec.CommandPromote)
+	if err != nil {
+		t.Fatal(err)
+	}
+	r := reconcile.Replicator{Report: state.ReplicationReport{Done: state.Order{Command: spec.CommandPromote, Sync: true}, Status: status, HasStatus: true}}
+
+	r.CheckIsolation(false, time.Second, time.Unix(1000, 0))
+	r.CheckIsolation(false, time.Second, time.Unix(2000, 0))
+	if r.Isolated {
+		t.Error("the primary counts as isolated, although its number of replicas is unknown")
 	}
 }
