@@ -39,6 +39,7 @@ import (
 
 	"supd/configs"
 	"supd/netid"
+	"supd/netid/dns"
 	"supd/netid/gossip"
 	"supd/raftstore"
 	"supd/raftstore/state"
@@ -274,7 +275,8 @@ func (d *Daemon) advertised(bound net.Addr) (string, error) {
 // openDNS must precede openListeners: the stand-in closes its sockets when a daemon that has not asked for them opens
 // the API's socket.
 func (d *Daemon) openDNS() (err error) {
-	if d.dns, err = listenDNS(d.o.Config, d.store, d.namesBehind, d.log); err != nil {
+	names := dns.Options{Views: d.store, Behind: d.namesBehind, PrimaryInDoubt: d.primaryInDoubt}
+	if d.dns, err = listenDNS(d.o.Config, names, d.log); err != nil {
 		return err
 	}
 	d.onClose(d.dns.close)

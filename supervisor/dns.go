@@ -33,11 +33,12 @@ type nameServer struct {
 	// standInErr is the result of the latest attempt to reach the stand-in.
 	standInErr atomic.Pointer[error]
 	started    time.Time // set before Run
+	hosts      hostChecks
 }
 
 // listenDNS binds the DNS server at its configured address and, as root, at port 53 of the addresses for members. It
-// shares the sockets of a stand-in, so that no query is lost.
-func listenDNS(c configs.Daemon, views dns.Views, behind func() bool, log *slog.Logger) (*nameServer, error) {
+// shares the sockets of a stand-in, so that no query is lost. o provides the View and what is known about its age.
+func listenDNS(c configs.Daemon, o dns.Options, log *slog.Logger) (*nameServer, error) {
 	link, inherited, err := standin.Dial(c.Socket)
 	unresponsive := err != nil && !errors.Is(err, standin.ErrAbsent) // it may still hold the sockets
 	if unresponsive {
@@ -56,9 +57,9 @@ func listenDNS(c configs.Daemon, views dns.Views, behind func() bool, log *slog.
 	if len(host.Upstreams()) == 0 {
 		log.Warn("no name servers in /etc/resolv.conf, so only cluster names will resolve until one is added")
 	}
-	n.Server, err = dns.New(dns.Options{
-		Listen: listen, Inherited: inherited, Views: views, Behind: behind, Patience: queryHoldTimeout, Upstreams: host.Upstreams, Logger: log,
-	})
+	o.Listen, o.Inherited = listen, inherited
+	o.Patience, o.Upstreams, o.Logger = queryHoldTimeout, host.Upstreams, log
+	n.Server, err = dns.New(o)
 	if err != nil {
 		link.Close()
 		return nil, err

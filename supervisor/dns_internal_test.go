@@ -1,6 +1,7 @@
 package supervisor
 
 import (
+	"net"
 	"testing"
 	"time"
 
@@ -40,5 +41,28 @@ func TestAnOldViewIsUsedOnlyWithoutALeader(t *testing.T) {
 		if got := c.viewIsOld(); got != want {
 			t.Errorf("%+v: questions wait: %v, want %v", c, got, want)
 		}
+	}
+}
+
+func TestAHostRespondsWhetherOrNotItsDaemonRuns(t *testing.T) {
+	t.Parallel()
+	daemon, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	var hosts hostChecks
+	now, address := time.Now(), daemon.Addr().String()
+	if !hosts.responds(address, now) {
+		t.Error("a host that accepts the connection counts as unreachable")
+	}
+
+	if err := daemon.Close(); err != nil {
+		t.Fatal(err)
+	}
+	if !hosts.responds(address, now.Add(hostCheckAge)) {
+		t.Error("a host that refuses the connection counts as unreachable")
+	}
+	if hosts.responds("127.0.0.1:invalid", now) {
+		t.Error("a failed attempt counts as a response")
 	}
 }

@@ -79,7 +79,7 @@ func ServeDNS(ctx context.Context, c configs.Daemon, log *slog.Logger, ready fun
 
 // primeStandIn gives the running stand-in sockets and a View, as a daemon does before it exits.
 func primeStandIn(c configs.Daemon, views dns.Views, log *slog.Logger, ready func(addresses []string)) error {
-	n, err := listenDNS(c, views, nil, log)
+	n, err := listenDNS(c, dns.Options{Views: views}, log)
 	if err != nil {
 		return err
 	}

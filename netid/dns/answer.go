@@ -34,13 +34,16 @@ type Reply struct {
 //   - such a name followed by another domain
 //   - the reverse name of a member's address, or of another address in the address plan
 func Answer(v *state.View, q dns.Question) (r Reply, ours bool) {
-	return answer(v, q, v.Governs)
+	return answer(v, q, v.Governs, nil)
 }
 
 // governs finds the sets of a service.
 type governs func(namespace, service string) []*state.Set
 
-func answer(v *state.View, q dns.Question, g governs) (r Reply, ours bool) {
+// inDoubt is Options.PrimaryInDoubt.
+type inDoubt func(*state.View, *state.Set) bool
+
+func answer(v *state.View, q dns.Question, g governs, doubt inDoubt) (r Reply, ours bool) {
 	name := strings.ToLower(q.Name)
 	zone := cmp.Or(v.Cluster.Zone, spec.ClusterZone)
 	if host, ok := under(name, zone); ok {
@@ -48,7 +51,7 @@ func answer(v *state.View, q dns.Question, g governs) (r Reply, ours bool) {
 			// No cluster is formed yet: answer "try again", not "no such name".
 			return Reply{Rcode: dns.RcodeServerFailure}, true
 		}
-		a := query{view: v, governs: g, name: q.Name, qtype: q.Qtype, zone: zone}
+		a := query{view: v, governs: g, inDoubt: doubt, name: q.Name, qtype: q.Qtype, zone: zone}
 		return a.reply(a.forward(host), zone), true
 	}
 	for _, arpa := range []string{"in-addr.arpa", "ip6.arpa"} {
@@ -82,14 +85,19 @@ func under(name, zone string) (host string, ok bool) {
 type query struct {
 	view *state.View
 	governs
+	inDoubt
 	name  string // as in the question, so that records preserve its case
 	qtype uint16
 	zone  string
 }
 
-// found is the result of a lookup. exists is false if neither the name nor any name below it exists.
+// found is the result of a lookup.
+//
+// A name that has no records for the time being must not exist. c-ares 1.31 and later cache an empty NOERROR response for
+// an hour, whatever its SOA says, but they honor the SOA of NXDOMAIN.
 type found struct {
 	exists bool
+	unsure bool // this node cannot know the answer
 	brief  bool // the result, even a negative one, has briefTTL
 	answer []dns.RR
 	extra  []dns.RR
@@ -97,6 +105,10 @@ type found struct {
 
 // reply converts a lookup result to a Reply. A negative reply includes the SOA.
 func (a query) reply(f found, zone string) Reply {
+	if f.unsure {
+		return Reply{Rcode: dns.RcodeServerFailure}
+	}
+
 	r := Reply{Answer: f.answer, Extra: f.extra}
 	if !f.exists {
 		r.Rcode = dns.RcodeNameError
@@ -188,8 +200,8 @@ func (a query) hasNamespace(ns string) bool {
 	return false
 }
 
-// member looks up a name such as "web-0" below its governing service. The name exists while the member is reserved. Any
-// other name is looked up as a role.
+// member looks up a name such as "web-0" below its governing service. The name exists while the member is reserved and
+// has an address. Any other name is looked up as a role.
 func (a query) member(namespace, service, name string) found {
 	m := a.view.MemberNamed(namespace, name)
 	if m == nil || m.Name() != name {
@@ -198,7 +210,7 @@ func (a query) member(namespace, service, name string) found {
 	if s := a.view.Set(namespace, m.Set); s == nil || !slices.Contains(a.view.ServicesOf(s), service) {
 		return a.role(namespace, service, name)
 	}
-	return found{exists: true, answer: a.addresses(nil, a.name, m.IP)}
+	return a.addressesOf([]*state.Member{m})
 }
 
 // reverse looks up the name of an address.

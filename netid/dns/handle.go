@@ -51,7 +51,7 @@ func (h handler) respond(req *dns.Msg, from net.Addr) *dns.Msg {
 		m.Rcode = dns.RcodeServerFailure
 		return m
 	}
-	r, ours := answer(v, req.Question[0], h.index(v).governs)
+	r, ours := answer(v, req.Question[0], h.index(v).governs, h.inDoubt)
 	if !ours {
 		if !isMemberOrHost(v, from) { // an open resolver can be used to flood others
 			servers, m.RecursionAvailable = nil, false

@@ -33,6 +33,9 @@ type Options struct {
 	// up to Patience for the View to catch up, and otherwise gets SERVFAIL. Nil means never.
 	Behind   func() bool
 	Patience time.Duration
+	// PrimaryInDoubt reports whether the primary that v names for a set with failover may be dead or replaced. The names
+	// of the set's roles then get SERVFAIL, so that clients query another node. Nil means never.
+	PrimaryInDoubt func(v *state.View, s *state.Set) bool
 	// Upstreams returns the servers (host:port) for names outside the cluster, in the order to try. It is called for
 	// each such query. This server's own addresses are skipped. Nil means none.
 	Upstreams func() []string
@@ -43,6 +46,7 @@ type Options struct {
 type Server struct {
 	views    Views
 	behind   func() bool
+	inDoubt  inDoubt
 	patience time.Duration
 	waiting  chan struct{} // one element for each question that waits for the View
 	log      *slog.Logger
@@ -73,7 +77,7 @@ func New(o Options) (*Server, error) {
 		return nil, errors.New("cannot create a DNS server: a listen address and a View are required")
 	}
 	s := &Server{
-		views: o.Views, behind: o.Behind, patience: o.Patience, log: o.Logger,
+		views: o.Views, behind: o.Behind, inDoubt: o.PrimaryInDoubt, patience: o.Patience, log: o.Logger,
 		waiting: make(chan struct{}, maxWaiting), rebound: make(chan struct{}, 1),
 	}
 	if s.behind == nil {

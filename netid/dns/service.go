@@ -39,14 +39,15 @@ func (a query) headless(namespace, name string) (headless, bool) {
 	return h, true
 }
 
-// service looks up a service's own name. It returns the addresses and all ports of the serving members.
+// service looks up a service's own name. It returns the addresses and all ports of the serving members. As in
+// Kubernetes, the name does not exist while no member serves, although the members' own names below it do.
 func (a query) service(namespace, name string) found {
 	h, ok := a.headless(namespace, name)
 	if !ok {
 		return found{}
 	}
 	members := a.serving(h)
-	f := found{exists: true, answer: a.distinct(members)}
+	f := a.addressesOf(members)
 	if a.wants(dns.TypeSRV) {
 		a.addPorts(&f, h, members, func(spec.Port) bool { return true })
 	}
@@ -54,7 +55,7 @@ func (a query) service(namespace, name string) found {
 }
 
 // role answers for a role, such as "leader", below a service. It returns the addresses of the best members with that
-// role. The name exists while any member reports the role, ready or not.
+// role. The name exists while there is such a member.
 func (a query) role(namespace, service, role string) found {
 	h, ok := a.headless(namespace, service)
 	if !ok {
@@ -66,35 +67,51 @@ func (a query) role(namespace, service, role string) found {
 	holders := slices.DeleteFunc(a.members(h), func(m *state.Member) bool {
 		return m.Seen.Role != role || m.Seen.Epoch != m.Epoch
 	})
-	return found{exists: len(holders) > 0, answer: a.distinct(a.best(holders))}
+	return a.addressesOf(a.best(holders))
 }
 
 // assignedRole answers for the primary or the replicas of sets with failover, whose roles come from the log. The
 // primary's name ignores the state of its node, because the database keeps serving while supd is down.
 func (a query) assignedRole(h headless, role string) found {
-	var holders []*state.Member
-	for _, m := range a.members(h) {
-		standing := a.view.DutyOf(a.view.Set(m.Namespace, m.Set), m).Standing
-		if role == spec.RolePrimary && standing == state.IsPrimary || role == spec.RoleReplica && standing == state.IsListed {
-			holders = append(holders, m)
+	for _, s := range h.sets {
+		if s.Spec.Failover != nil && a.inDoubt != nil && a.inDoubt(a.view, s) {
+			return found{unsure: true}
 		}
 	}
+
+	holders := slices.DeleteFunc(a.members(h), func(m *state.Member) bool { return a.roleInLog(m) != role })
 	if role == spec.RoleReplica {
 		holders = a.best(holders)
 	}
-	return found{exists: true, brief: true, answer: a.distinct(holders)}
+
+	f := a.addressesOf(holders)
+	f.brief = true
+	return f
 }
 
-// distinct returns the members' addresses without duplicates. Members in Node mode share their host's address.
-func (a query) distinct(members []*state.Member) (out []dns.RR) {
+// roleInLog returns the role under which clients may connect to m, or "". A primary is read-only until its promotion has finished.
+func (a query) roleInLog(m *state.Member) string {
+	s := a.view.Set(m.Namespace, m.Set)
+	switch standing := a.view.DutyOf(s, m).Standing; {
+	case standing == state.IsPrimary && state.ReplicationOf(s).Primary.Serving:
+		return spec.RolePrimary
+	case standing == state.IsListed:
+		return spec.RoleReplica
+	}
+	return ""
+}
+
+// addressesOf returns the members' addresses without duplicates, because members in Node mode share their host's address.
+// The name exists if any member has an address, whatever the type of the query.
+func (a query) addressesOf(members []*state.Member) (f found) {
 	seen := map[string]bool{}
 	for _, m := range members {
-		if !seen[m.IP] {
-			seen[m.IP] = true
-			out = a.addresses(out, a.name, m.IP)
+		if m.IP != "" && !seen[m.IP] {
+			seen[m.IP], f.exists = true, true
+			f.answer = a.addresses(f.answer, a.name, m.IP)
 		}
 	}
-	return out
+	return f
 }
 
 // ports looks up a name such as "_client._tcp". The name "_tcp" alone exists but has no records.
@@ -112,9 +129,16 @@ func (a query) ports(namespace, service, port, proto string) found {
 			f.exists = f.exists || match(p)
 		}
 	}
-	if f.exists && port != "" && a.wants(dns.TypeSRV) {
-		a.addPorts(&f, h, a.serving(h), match)
+	if !f.exists || port == "" {
+		return f
 	}
+
+	var targets found
+	a.addPorts(&targets, h, a.serving(h), match)
+	if a.wants(dns.TypeSRV) {
+		f = targets
+	}
+	f.exists = len(targets.answer) > 0
 	return f
 }
 

@@ -19,6 +19,9 @@ import (
 func (w *world) resolve(t *testing.T, role string) (addresses []string) {
 	t.Helper()
 	reply, _ := dns.Answer(w.view(), miekg.Question{Name: role + "." + spec.ServiceFQDN(name, ns, spec.ClusterZone) + ".", Qtype: miekg.TypeA, Qclass: miekg.ClassINET})
+	if len(reply.Answer) == 0 && reply.Rcode != miekg.RcodeNameError {
+		t.Errorf("the empty answer for %s is %s, want NXDOMAIN", role, miekg.RcodeToString[reply.Rcode])
+	}
 	for _, rr := range slices.Concat(reply.Answer, reply.Ns) {
 		if rr.Header().Ttl != 1 {
 			t.Errorf("%s has a TTL other than 1", rr)
@@ -45,8 +48,65 @@ func TestNamesFollowTheLog(t *testing.T) {
 	want(spec.RolePrimary, w.hostOf(0).ip)
 	w.must(t, &state.StartElection{InTerm: w.inTerm(), Cause: state.Requested})
 	want(spec.RolePrimary)
-	w.until(t, "a replica is promoted", func() bool { return w.record().Primary != nil })
+	w.until(t, "a replica is chosen", func() bool {
+		w.lead() // before its node can run the promote command
+		return w.record().Primary != nil
+	})
+	want(spec.RolePrimary)
+	want(spec.RoleReplica)
+	w.until(t, "the promotion has finished", func() bool { return w.record().Primary.Serving })
 	want(spec.RolePrimary, w.hostOf(w.record().Last).ip)
+}
+
+// doubtsPrimary reports whether a host that last heard from a leader a minute ago would refuse to name the primary.
+func (w *world) doubtsPrimary(h *host, last *state.View) bool {
+	facts := known.Facts{Self: h.name, Now: w.now, Confirmed: w.now.Add(-time.Minute), Own: map[string]state.Observation{}}
+	for ordinal, s := range h.slots {
+		facts.Own[ns+"/"+spec.MemberName(name, ordinal)] = s.seen
+	}
+	return facts.PrimaryInDoubt(last, last.Set(ns, name), func(node string) bool {
+		other := w.hosts[slices.IndexFunc(w.hosts, func(other *host) bool { return other.name == node })]
+		return !other.off && other.cut == h.cut
+	})
+}
+
+func TestAnIsolatedNodeDoubtsThePrimary(t *testing.T) {
+	t.Parallel()
+	const spare = 3
+	for title, isolated := range map[string][]int{
+		"the primary's host":                          {0},
+		"a replica's host":                            {1},
+		"a host without a member":                     {spare},
+		"the primary's host and one without a member": {0, spare},
+	} {
+		w := formed(t, setup{members: 3})
+		last := w.view()
+		for _, i := range isolated {
+			w.hosts[i].cut = true
+		}
+		w.wait(t, 20*time.Second)
+
+		for _, i := range isolated {
+			if !w.doubtsPrimary(w.hosts[i], last) {
+				t.Errorf("after isolating %s, node %s still names the primary: %s", title, w.hosts[i].name, w.describe())
+			}
+		}
+	}
+}
+
+func TestALossOfQuorumAloneCastsNoDoubtOnThePrimary(t *testing.T) {
+	t.Parallel()
+	for _, members := range []int{1, 2, 3} {
+		w := newWorld(t, 1, "", setup{members: members})
+		w.untilWrites(t)
+		w.wait(t, 20*time.Second)
+
+		for _, h := range w.hosts {
+			if w.doubtsPrimary(h, w.view()) {
+				t.Errorf("with %d members, node %s doubts a working primary", members, h.name)
+			}
+		}
+	}
 }
 
 func TestTheStatusSaysWhetherAFailoverIsPossible(t *testing.T) {
