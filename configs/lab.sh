@@ -19,6 +19,7 @@
 # packages LAB_PACKAGES (a,b) too; their services are not started. Root; packages debootstrap, iproute2 and e2fsprogs; cgroup v2.
 #
 # With LAB_VARIANT=managed, up makes hosts on which systemd-networkd configures the network and firewalld filters it.
+# The hosts run Debian 12, or Debian 13 with LAB_RELEASE=trixie.
 set -eu
 
 lab=${LAB:-/tmp/supd-lab}
@@ -26,12 +27,17 @@ net=lab-$(printf %s "$lab" | cksum | cut -d' ' -f1)
 
 die() { printf 'lab.sh: %s\n' "$*" >&2; exit 1; }
 
-# A lab keeps the variant that it was made with.
+# A lab keeps the variant and the release that it was made with.
 variant=$(cat "$lab/variant" 2>/dev/null || echo "${LAB_VARIANT:-plain}")
 case $variant in
   plain) extra=${LAB_PACKAGES:-} ;;
   managed) extra=firewalld,libpam-systemd,netbase,nftables${LAB_PACKAGES:+,$LAB_PACKAGES} ;;
   *) die "LAB_VARIANT is $variant, but must be plain or managed" ;;
+esac
+release=$(cat "$lab/release" 2>/dev/null || echo "${LAB_RELEASE:-bookworm}")
+case $release in
+  bookworm | trixie) ;;
+  *) die "LAB_RELEASE is $release, but must be bookworm or trixie" ;;
 esac
 packages=systemd,systemd-sysv,dbus,iproute2,procps,rsync${extra:+,$extra}
 
@@ -39,14 +45,14 @@ packages=systemd,systemd-sysv,dbus,iproute2,procps,rsync${extra:+,$extra}
 # on the packages and on the text of this function, so a change to either makes a new one.
 image() {
   cache=${XDG_CACHE_HOME:-${HOME:-/var/cache}/.cache}/supd-lab
-  root=$cache/bookworm-$({ echo "$packages"; sed -n '/^image() {$/,/^}$/p' "$0"; } | cksum | cut -d' ' -f1)
+  root=$cache/$release-$({ echo "$packages"; sed -n '/^image() {$/,/^}$/p' "$0"; } | cksum | cut -d' ' -f1)
   [ ! -e "$root" ] || return 0 # complete as soon as it has this name
   mkdir -p "$cache"
   exec 9>"$root.lock"
   flock 9
   if [ ! -e "$root" ]; then
     rm -rf "$root.new"
-    debootstrap --variant=minbase --include="$packages" bookworm "$root.new" >"$root.log" 2>&1 || die "$(tail -n 3 "$root.log")"
+    debootstrap --variant=minbase --include="$packages" "$release" "$root.new" >"$root.log" 2>&1 || die "$(tail -n 3 "$root.log")"
     rm -rf "$root.new"/var/cache/apt/* "$root.new"/var/lib/apt/* "$root.new"/usr/share/doc "$root.new"/usr/share/man
     : >"$root.new/etc/machine-id"
     # What only slows a boot down, or is the machine's own business.
@@ -259,7 +265,7 @@ down() {
     rm -rf "$h"
   done
   ip netns del "$net" 2>/dev/null || true
-  rm -rf "$lab/layer" "$lab/secret" "$lab/settings" "$lab/variant" "$lab/edits"
+  rm -rf "$lab/layer" "$lab/secret" "$lab/settings" "$lab/variant" "$lab/release" "$lab/edits"
   rmdir "$lab" 2>/dev/null || true
   c=$(cgroups)/$net
   [ ! -d "$c" ] || find "$c" -depth -type d -exec rmdir {} + 2>/dev/null || true
@@ -273,6 +279,7 @@ case $verb in
     mkdir -p "$lab/layer"
     echo "$*" >"$lab/settings"
     echo "$variant" >"$lab/variant"
+    echo "$release" >"$lab/release"
     for i in 1 2 3; do
       configure $i
       boot $i
