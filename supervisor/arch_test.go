@@ -64,7 +64,7 @@ var imports = map[string]string{
 	"agent/artifact":  "/raftstore/state agent/failure agent/render agent/uplink core/human core/policy spec",
 	"agent/copier":    "/raftstore/state /volumes agent/failure agent/reconcile agent/render agent/storage agent/uplink api core/explain core/human keeper spec",
 	"agent/failure":   "/volumes keeper spec",
-	"agent/reconcile": "/raftstore/state /volumes agent/failure agent/probe core/policy keeper spec",
+	"agent/reconcile": "/raftstore/state /volumes agent/failure agent/probe core/human core/policy keeper spec",
 	"agent/render":    "/configs/programs /netid /raftstore/state /volumes agent/failure agent/probe agent/reconcile agent/redact core/policy core/shell core/template keeper spec",
 	"agent/uplink":    "/raftstore/state agent/reconcile api keeper spec",
 	"agent/storage":   "/configs/programs /raftstore/state /volumes agent/failure agent/reconcile agent/render agent/uplink api keeper spec",

@@ -173,7 +173,10 @@ func (a *Agent) job(r *runtime, s reconcile.Step, c *render.SetFacts) job {
 		tools: a.tools, key: r.key, part: r.part, rd: rd, disk: a.storage.Member(rd, s, r.saving),
 		hash: r.hash, step: s, assigned: r.assigned, decided: a.decided, record: rec,
 	}
-	j.hooks = &hooks.Runner{Keeper: j.keeper, Part: r.part, Renderer: rd, Disk: j.disk, Step: s, Decided: a.decided, Record: rec, Progress: j.progress}
+	j.hooks = &hooks.Runner{
+		Keeper: j.keeper, Part: r.part, Renderer: rd, Disk: j.disk, Step: s, Decided: a.decided, Record: rec,
+		Progress: j.progress, Advanced: j.advanced,
+	}
 	if r.prepared != nil {
 		j.peers = r.prepared.peers
 		j.programs = r.prepared.programs

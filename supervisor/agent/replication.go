@@ -20,6 +20,8 @@ type replicationCall struct {
 	epoch  uint64
 	cancel context.CancelFunc
 	result reconcile.TaskResult // set when it has finished
+	// progress is set instead of result while a long command is still running.
+	progress *spec.ByteProgress
 }
 
 // replicate follows the member's main process, and begins the replication task that is due. It returns when the member
@@ -72,8 +74,20 @@ func (r *runtime) startedProcess() string {
 	return fmt.Sprintf("%d/%d/%d", p.exec.Epoch, p.exec.PID, p.exec.Since.UnixNano())
 }
 
-// replicated records the outcome of a task.
+// advanced notifies the loop that a replication command has reported progress.
+func (j job) advanced(task reconcile.Task, p spec.ByteProgress) {
+	j.inbox.finished(outcome{key: j.key, replicated: &replicationCall{task: task, epoch: j.step.Epoch, progress: &p}})
+}
+
+// replicated records the progress or the outcome of a task.
 func (r *runtime) replicated(c replicationCall, now time.Time) {
+	if c.progress != nil {
+		if c.epoch == r.assigned.epoch {
+			r.replicator.NoteProgress(c.task, *c.progress)
+		}
+		return
+	}
+
 	r.replicating = nil
 	if c.epoch == r.assigned.epoch {
 		r.replicator.Finish(r.part.Duty, c.task, c.result, now)

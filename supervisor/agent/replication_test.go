@@ -2,6 +2,9 @@ package agent
 
 import (
 	"context"
+	"errors"
+	"fmt"
+	"os"
 	"slices"
 	"sync"
 	"testing"
@@ -17,9 +20,37 @@ type fakeDatabase struct {
 	mu         sync.Mutex
 	last       map[string]keeper.Run
 	rejoinCode int
+	// slow is the path of a command that reports progress for an hour.
+	slow string
 }
 
-func (d *fakeDatabase) run(_ context.Context, r keeper.Run) (keeper.RunResult, error) {
+// reportProgressForAnHour appends a figure to the command's log every ten seconds, as the keeper would.
+func reportProgressForAnHour(ctx context.Context, r keeper.Run) error {
+	if !r.Renewable {
+		return errors.New("the keeper would enforce a fixed time limit")
+	}
+	log, err := os.OpenFile(r.Log, os.O_APPEND|os.O_CREATE|os.O_WRONLY, 0o600)
+	if err != nil {
+		return err
+	}
+	defer log.Close()
+
+	for done := range 360 {
+		fmt.Fprintf(log, "progress=%d/360\n", done)
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-time.After(10 * time.Second):
+		}
+	}
+	return nil
+}
+
+func (d *fakeDatabase) run(ctx context.Context, r keeper.Run) (keeper.RunResult, error) {
+	if r.Argv[0] == d.slow {
+		return keeper.RunResult{}, reportProgressForAnHour(ctx, r)
+	}
+
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.last[r.Argv[0]] = r
@@ -144,4 +175,24 @@ func TestRejoinCanRequestARebuild(t *testing.T) {
 			t.Errorf("reported %+v after %v", w.member(1).Report(), did)
 		}
 	})
+}
+
+func TestACommandThatMakesProgressIsShownAndNotInterrupted(t *testing.T) {
+	t.Parallel()
+	for command, reason := range map[string]string{"rejoin": spec.ReasonInit, "follow": spec.ReasonElecting} {
+		t.Run(command, func(t *testing.T) {
+			t.Parallel()
+			inBubble(t, func(t *testing.T, w *fixture) {
+				defer w.withPrimary(&fakeDatabase{slow: "/hook/" + command})()
+				settle(10*time.Minute + 4*time.Second)
+				w.wantReason(1, reason, "60 B of 360 B")
+
+				settle(time.Hour)
+				w.want(1, spec.MemberRunning, true)
+				if runs := runsOf(w.keeper.did(), "/hook/"+command); runs != 1 {
+					t.Errorf("the command ran %d times, want once", runs)
+				}
+			})
+		})
+	}
 }

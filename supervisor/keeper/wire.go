@@ -139,6 +139,9 @@ type Run struct {
 	Exec
 	Lock    string        `json:"lock,omitempty"`    // as in Start; used only with an Epoch
 	Timeout time.Duration `json:"timeout,omitempty"` // 0 = DefaultRunTimeout
+	// Renewable means that Timeout starts again whenever the output reports progress (see ProgressScanner). The keepers of
+	// release c4f07b1 and earlier ignore it.
+	Renewable bool `json:"renewable,omitempty"`
 	// MaxOutput: bytes of stdout and stderr kept, from the start; 0 = DefaultMaxOutput.
 	MaxOutput int `json:"maxOutput,omitempty"`
 	// Fence: as in Settings; with an Epoch it is killed as soon as the lease lapses.

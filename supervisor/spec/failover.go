@@ -83,9 +83,9 @@ type Replication struct {
 	Volatile bool `json:"volatile,omitempty"`
 	// The name of the port that replicas connect to. Default: the first port of the process.
 	Port string `json:"port,omitempty"`
-	// The time limit for one attempt of follow, detach or promote. Default: 1m.
+	// The time limit for one attempt of follow, detach or promote. It starts again whenever the command prints new progress. Default: 1m.
 	Timeout *Duration `json:"timeout,omitempty"`
-	// The time limit for one attempt of rejoin. Default: 24h.
+	// The time limit for one attempt of rejoin. It starts again whenever the command prints new progress. Default: 24h.
 	RejoinTimeout *Duration `json:"rejoinTimeout,omitempty"`
 }
 

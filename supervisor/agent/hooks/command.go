@@ -11,7 +11,6 @@ import (
 
 	"supd/supervisor/agent/failure"
 	"supd/supervisor/agent/probe"
-	"supd/supervisor/agent/reconcile"
 	"supd/supervisor/agent/render"
 	"supd/supervisor/core/template"
 	"supd/supervisor/keeper"
@@ -38,6 +37,9 @@ type commandRun struct {
 	output   *[]byte // also receives the output, if not nil
 	code     *int    // receives the exit status, if not nil
 	quiet    bool    // its output goes to the log only if it fails
+	// progress receives the figures that the command prints. If it is set, the time limit applies only while the figure
+	// does not change.
+	progress func(spec.ByteProgress)
 }
 
 // failf returns a Failure that names the command's log.
@@ -49,12 +51,10 @@ func (t commandRun) failf(reason, format string, args ...any) *failure.Error {
 
 // try runs a command to completion. A Failure with t.reason means that the command itself failed.
 func (hr *Runner) try(ctx context.Context, t commandRun) error {
-	rctx, cancel := context.WithTimeout(ctx, t.run.Timeout+t.run.Grace+reconcile.KeeperTimeout)
-	defer cancel()
 	if !t.quiet {
 		t.run.Log = keeper.LogPath(hr.Renderer.LogDir(), t.log)
 	}
-	res, err := hr.Keeper.Run(rctx, t.run)
+	res, err := hr.runWithDeadline(ctx, t)
 	if err != nil {
 		if ctx.Err() != nil {
 			return ctx.Err()

@@ -35,6 +35,7 @@ func (hr *Runner) Rejoin(ctx context.Context, r *render.Rendering) (reconcile.Re
 	}
 	code := 0
 	c.reason, c.code = spec.ReasonRejoinFailed, &code
+	c.progress = func(p spec.ByteProgress) { hr.Advanced(reconcile.Task{Command: spec.CommandRejoin}, p) }
 	c.run.Epoch, c.run.Lock, c.run.Decided = hr.Step.Epoch, r.Starts[c.run.Process].Lock, hr.Decided
 	c.run.Timeout, c.run.Grace = hr.Part.Template.Replication().RejoinTimeout.D(), hookGrace
 	if err := hr.try(ctx, c); err != nil {
@@ -76,6 +77,8 @@ func (hr *Runner) runTask(ctx context.Context, t reconcile.Task, r *render.Rende
 	var output []byte
 	if t.Command == spec.CommandStatus {
 		c.run.Timeout, c.output, c.quiet = statusTimeout, &output, true
+	} else {
+		c.progress = func(p spec.ByteProgress) { hr.Advanced(t, p) }
 	}
 	if err := hr.try(ctx, c); err != nil {
 		return status, err

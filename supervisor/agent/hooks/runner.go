@@ -42,6 +42,8 @@ type Runner struct {
 	Record keeper.Status
 	// Progress is called when a start reaches its n-th part, which writes to the named log.
 	Progress func(n int, log, format string, args ...any)
+	// Advanced is called when a replication command reports progress.
+	Advanced func(reconcile.Task, spec.ByteProgress)
 }
 
 // Call is a hook that is due.

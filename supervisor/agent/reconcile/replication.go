@@ -4,6 +4,7 @@ import (
 	"cmp"
 
 	"supd/raftstore/state"
+	"supd/supervisor/core/human"
 	"supd/supervisor/spec"
 )
 
@@ -72,11 +73,16 @@ func observeReplication(d state.Duty, s Observed, obs *state.Observation) {
 		obs.Reason, obs.Message, obs.Log = spec.ReasonReplicationFailed, failed, spec.ReplicationLog
 	case reason != "" && (obs.Ready || len(s.Records) == 0):
 		obs.Reason, obs.Message = reason, message
+	case r.Advancing == spec.CommandRejoin && obs.Reason == spec.ReasonInit:
+		obs.Message += progressNote(r.Report.Status.Progress)
 	case found.Broken != "" && obs.Ready:
 		obs.Reason, obs.Message = spec.ReasonReplicationFailed, "the member "+found.Predicate()+", and must rejoin"
 	case !obs.Ready || serves:
+	case r.Advancing != "":
+		obs.Reason, obs.Log = spec.ReasonElecting, spec.ReplicationLog
+		obs.Message = "the " + string(r.Advancing) + " command is running" + progressNote(r.Report.Status.Progress)
 	case found.Syncing != "":
-		obs.Reason, obs.Message = spec.ReasonNotStreaming, "the member "+found.Predicate()
+		obs.Reason, obs.Message = spec.ReasonNotStreaming, "the member "+found.Predicate()+progressNote(r.Report.Status.Progress)
 	case d.Order.Command == spec.CommandFollow || d.Standing == state.MustRejoin:
 		obs.Reason, obs.Message = spec.ReasonNotStreaming, "the member is not streaming from the primary"
 	default:
@@ -88,4 +94,12 @@ func observeReplication(d state.Duty, s Observed, obs *state.Observation) {
 // releasedFields returns the part of a status that release c4f07b1 knows.
 func releasedFields(s state.DatabaseStatus) state.DatabaseStatus {
 	return state.DatabaseStatus{Position: s.Position, HasPosition: s.HasPosition, History: s.History, Replicas: s.Replicas, Streaming: s.Streaming}
+}
+
+// progressNote ends a message with the progress, if any was reported.
+func progressNote(p spec.ByteProgress) string {
+	if p == (spec.ByteProgress{}) {
+		return ""
+	}
+	return ": " + human.Progress(p.Done, p.Total)
 }

@@ -24,6 +24,8 @@ type Replicator struct {
 	Report state.ReplicationReport
 	// Failure says why the last order or survey failed, and StatusFailure why the last status command did.
 	Failure, StatusFailure string
+	// Advancing is the command that is running, once it has reported progress.
+	Advancing spec.ReplicationCommand
 	// Isolated means that the primary must be killed, because it can reach neither the leader nor a replica.
 	Isolated bool
 
@@ -66,6 +68,7 @@ func ResumeReplicator(logged state.ReplicationReport) Replicator {
 
 // NoteRejoin records the outcome of rejoin.
 func (r *Replicator) NoteRejoin(result Rejoin) {
+	r.endProgress()
 	r.Report.Rejoined, r.Report.NeedsRebuild = result.Term, result.NeedsRebuild
 }
 
@@ -113,8 +116,24 @@ func (r *Replicator) Next(d state.Duty, current bool, now time.Time) (t Task, du
 	return Task{Command: spec.CommandStatus, Process: r.Report.Process, Order: r.Report.Done}, true, again
 }
 
+// NoteProgress records the progress of a command that is still running. The failure of an earlier attempt no longer applies.
+func (r *Replicator) NoteProgress(t Task, progress spec.ByteProgress) {
+	if t.Process == r.Report.Process {
+		r.Advancing, r.Failure = t.Command, ""
+		r.Report.Status.Progress = progress
+	}
+}
+
+func (r *Replicator) endProgress() {
+	if r.Advancing != "" {
+		r.Advancing, r.Report.Status.Progress = "", spec.ByteProgress{}
+	}
+}
+
 // Finish records the outcome of a task, unless its process has exited since.
 func (r *Replicator) Finish(d state.Duty, t Task, result TaskResult, now time.Time) {
+	r.endProgress()
+
 	switch {
 	case !t.Survey && t.Process != r.Report.Process:
 	case t.Command == spec.CommandStatus:

@@ -18,6 +18,14 @@ func Bytes(n int64) string {
 	return fmt.Sprintf("%.1f %s", value, unit)
 }
 
+// Progress formats how many bytes are done, such as "1.5 GiB of 12.0 GiB". A total of 0 is unknown.
+func Progress(done, total int64) string {
+	if total == 0 {
+		return Bytes(done) + " so far"
+	}
+	return Bytes(done) + " of " + Bytes(total)
+}
+
 // ShortBytes is like Bytes, but uses the compact notation of definitions: "12.5Gi".
 func ShortBytes(n int64) string {
 	return strings.TrimSuffix(strings.ReplaceAll(Bytes(n), " ", ""), "B")

@@ -133,6 +133,7 @@ type handedRun struct {
 	Fence     *handedFence     `json:"fence,omitempty"`
 	Log       string           `json:"log,omitempty"`
 	Grace     time.Duration    `json:"grace,omitempty"`
+	Renewal   time.Duration    `json:"renewal,omitempty"`
 }
 
 // handOver describes the keeper and conns. The keeper must be quiesced.
@@ -282,9 +283,9 @@ func (c *handedConn) handOver(h *handover) error {
 	}
 	c.Run = &handedRun{
 		Member: b.key.member, Process: b.key.process, Dir: b.dir, Lock: b.lock, Number: b.number,
-		Left: time.Until(b.until), PID: b.child.PID, Pidfd: h.keep(b.child.PIDFD), Output: h.keep(out),
+		Left: b.limit.left(), PID: b.child.PID, Pidfd: h.keep(b.child.PIDFD), Output: h.keep(out),
 		Got: b.have.data, Truncated: b.have.truncated, Most: b.maxOutput, Fence: b.k.lease.handRun(b.fence),
-		Log: b.log, Grace: b.grace,
+		Log: b.log, Grace: b.grace, Renewal: b.limit.renewal,
 	}
 	select {
 	case ws := <-b.exited:

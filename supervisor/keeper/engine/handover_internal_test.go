@@ -59,7 +59,7 @@ var handedFields = map[reflect.Type]map[string]string{
 	},
 	reflect.TypeFor[runFence](): {"Target": "- computed", "name": "- for another guard", "since": "Since", "start": "Start", "stopped": "- done again", "cancel": "- made anew"},
 	reflect.TypeFor[activeRun](): {
-		"k": "-", "key": "Member Process", "dir": "Dir", "lock": "Lock", "number": "Number", "until": "Left", "isolated": "- assumed", "fence": "Fence",
+		"k": "-", "key": "Member Process", "dir": "Dir", "lock": "Lock", "number": "Number", "limit": "Left Renewal", "isolated": "- assumed", "fence": "Fence",
 		"child": "PID Pidfd", "exited": "Ended", "output": "Output", "maxOutput": "Most", "have": "Got Truncated", "got": "- read anew", "log": "Log", "grace": "Grace",
 	},
 	reflect.TypeFor[Keeper](): {
@@ -130,7 +130,7 @@ func goldenHandover() *handover {
 		}}}},
 		Conns: []handedConn{{FD: 10, Unread: []byte("x"), Files: []int{11}, Upgrade: true, Run: &handedRun{
 			Member: "d/web-0", Process: "main", Dir: "/c/x", Lock: "/d/lock", Number: 2, Left: time.Second, PID: 13, Pidfd: 12, Ended: &ws,
-			Output: 13, Got: []byte("got"), Truncated: true, Most: 100, Fence: fence, Log: "/l/init-x", Grace: time.Second,
+			Output: 13, Got: []byte("got"), Truncated: true, Most: 100, Fence: fence, Log: "/l/init-x", Grace: time.Second, Renewal: time.Minute,
 		}}},
 		Keep: []int{5, 6, 7, 8, 9, 10, 11, 12, 13},
 	}

@@ -100,7 +100,8 @@ func (k *Keeper) takeRun(h *handover, r *handedRun) *activeRun {
 	b := k.newRun(key{r.Member, r.Process}, r.Most)
 	b.holdPID1() // in case it is isolated
 	b.log, b.grace = r.Log, r.Grace
-	b.dir, b.lock, b.number, b.until = r.Dir, r.Lock, r.Number, time.Now().Add(r.Left)
+	b.dir, b.lock, b.number = r.Dir, r.Lock, r.Number
+	b.limit = &runLimit{until: time.Now().Add(r.Left), renewal: r.Renewal}
 	b.have, b.fence = capture{data: r.Got, truncated: r.Truncated}, k.lease.inheritRun(r.Fence, k.runTarget(b.key, b.dir, r.Lock, r.Lock != ""))
 	b.output = os.NewFile(uintptr(h.take(r.Output)), "output")
 	if k.cg == nil {

@@ -43,7 +43,7 @@ func (k *Keeper) serveRun(ctx context.Context, run keeper.Run, c *conn) (*keeper
 	k.followProcess(&run)
 	run.Timeout = cmp.Or(run.Timeout, keeper.DefaultRunTimeout)
 	run.MaxOutput = cmp.Or(run.MaxOutput, keeper.DefaultMaxOutput)
-	until := time.Now().Add(run.Timeout)
+	limit := newRunLimit(&run)
 	var fence *runFence
 	if run.Fence {
 		var err error
@@ -64,12 +64,11 @@ func (k *Keeper) serveRun(ctx context.Context, run keeper.Run, c *conn) (*keeper
 		return nil, err
 	}
 	defer done()
-	r, err := k.startRun(key, &run, fence, ns)
+	r, err := k.startRun(key, &run, limit, fence, ns)
 	if err != nil {
 		k.lease.leaveRun(fence)
 		return nil, err
 	}
-	r.until = until
 	return k.finishRun(ctx, r, c)
 }
 
@@ -90,7 +89,7 @@ func (k *Keeper) followProcess(run *keeper.Run) {
 func (k *Keeper) finishRun(ctx context.Context, r *activeRun, c *conn) (*keeper.RunResult, error) {
 	defer r.close()
 	keeperCtx := ctx
-	ctx, cancel := context.WithDeadlineCause(ctx, r.until, errTimedOut)
+	ctx, cancel := r.limit.context(ctx)
 	defer cancel()
 	ctx, lapse := context.WithCancelCause(ctx)
 	defer lapse(nil)
@@ -136,7 +135,7 @@ type activeRun struct {
 	lock      string // the lock that its processes hold; "" = none
 	number    uint64 // its entry in member.runs, if it has a lock
 	isolated  bool   // it counts in member.isolatedRuns
-	until     time.Time
+	limit     *runLimit
 	fence     *runFence // nil: not fenced
 	child     *launch.Child
 	exited    chan unix.WaitStatus
@@ -154,9 +153,10 @@ type capture struct {
 	logged    bool
 }
 
-func (k *Keeper) startRun(key key, run *keeper.Run, fence *runFence, ns *os.File) (*activeRun, error) {
+func (k *Keeper) startRun(key key, run *keeper.Run, limit *runLimit, fence *runFence, ns *os.File) (*activeRun, error) {
 	r := k.newRun(key, run.MaxOutput)
 	r.fence, r.log, r.grace = fence, run.Log, run.Grace
+	r.limit = limit
 	lock := -1
 	if run.Epoch != 0 {
 		var err error
@@ -205,7 +205,7 @@ func (k *Keeper) newRun(key key, limit int) *activeRun {
 func (r *activeRun) read() {
 	have := r.have
 	// ends at EOF or a read deadline
-	go func() { r.got <- readBounded(r.output, r.maxOutput, have, openStepLog(r.log)) }()
+	go func() { r.got <- readBounded(io.TeeReader(r.output, r.limit), r.maxOutput, have, openStepLog(r.log)) }()
 }
 
 // stopReading pauses reading until the next call of read.
