@@ -1,4 +1,4 @@
-# A PostgreSQL primary with streaming replicas, using Debian's PostgreSQL 15 (apt-get install postgresql). The member
+# A PostgreSQL primary with streaming replicas, using Debian's PostgreSQL (apt-get install postgresql). The member
 # with the lowest ordinal is always the primary. There is no automatic failover. supd must run as root.
 statefulset "postgres" {
   replicas = 3
@@ -16,7 +16,8 @@ statefulset "postgres" {
     timeout = "1h"
     user    = "postgres"
     env = [
-      { name = "BIN", value = "/usr/lib/postgresql/15/bin" },
+      # The major version of a new database. "*" selects the newest one that is installed. Existing data keeps its version.
+      { name = "VERSION", value = "*" },
       { name = "PRIMARY", value = "${members[0].fqdn}" },
       { name = "PGPASSWORD", from_file = "/etc/supd/secrets/postgres/replication" },
       { name = "PGCONNECT_TIMEOUT", value = "3" },
@@ -28,6 +29,7 @@ statefulset "postgres" {
       umask 0077
       [ ! -e pgdata ] || exit 0
       rm -rf pgdata.new
+      BIN=$(dirname "$(printf '%s\n' /usr/lib/postgresql/$VERSION/bin/initdb | sort -V | tail -n 1)")
       # If the source member is down, the copy fails and supd retries the step.
       copy() {
         "$BIN/pg_basebackup" --dbname="host=$1 user=replication application_name=${member.name}" \
@@ -75,7 +77,8 @@ statefulset "postgres" {
     # starting. Removing the file is safe, because supd starts a member only after all of its earlier processes have
     # exited, and never runs two members in one directory.
     command = [
-      "/bin/sh", "-euc", "rm -f \"$1/postmaster.pid\"; exec /usr/lib/postgresql/15/bin/postgres -D \"$@\"", "sh", "${volume.data}/pgdata",
+      "/bin/sh", "-euc", "rm -f \"$1/postmaster.pid\"; read -r v <\"$1/PG_VERSION\"; exec /usr/lib/postgresql/$v/bin/postgres -D \"$@\"",
+      "sh", "${volume.data}/pgdata",
       "-c", "listen_addresses=${member.ip}",
       "-c", "port=${port.sql}",
       "-c", "unix_socket_directories=/run/postgresql",
@@ -119,7 +122,8 @@ statefulset "postgres" {
     # The probe bypasses /usr/bin/psql, a wrapper script that would use a sixth of a CPU core when run twice a second.
     readiness {
       exec = ["/bin/sh", "-euc", <<-EOT
-        PATH=/usr/lib/postgresql/15/bin:$PATH
+        read -r version <'${volume.data}/pgdata/PG_VERSION'
+        PATH=/usr/lib/postgresql/$version/bin:$PATH
         state=$(psql --no-psqlrc --host=/run/postgresql --port=${port.sql} --username=postgres -Atqc \
           "SELECT CASE WHEN pg_is_in_recovery() THEN (SELECT status FROM pg_stat_wal_receiver) ELSE 'primary' END" postgres)
         case $state in primary | streaming) exit 0 ;; esac
@@ -135,8 +139,12 @@ statefulset "postgres" {
 
     # Clients write to primary.postgres and can read from replica.postgres.
     role {
-      exec = ["/usr/lib/postgresql/15/bin/psql", "--no-psqlrc", "--host=/run/postgresql", "--port=${port.sql}", "--username=postgres", "-Atqc",
-        "SELECT CASE WHEN pg_is_in_recovery() THEN 'replica' ELSE 'primary' END", "postgres"]
+      exec = ["/bin/sh", "-euc", <<-EOT
+        read -r version <'${volume.data}/pgdata/PG_VERSION'
+        exec /usr/lib/postgresql/$version/bin/psql --no-psqlrc --host=/run/postgresql --port=${port.sql} --username=postgres -Atqc \
+          "SELECT CASE WHEN pg_is_in_recovery() THEN 'replica' ELSE 'primary' END" postgres
+      EOT
+      ]
       period  = "5s"
       timeout = "2s"
     }

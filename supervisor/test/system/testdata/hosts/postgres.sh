@@ -7,6 +7,8 @@ client=
 # As root of a host, who may enter members.
 setup() { supctl exec postgres-0 -- psql -qc 'CREATE TABLE numbers (n bigint PRIMARY KEY)' -c "CREATE ROLE app LOGIN PASSWORD 'app'" -c 'GRANT ALL ON numbers TO app'; }
 
-write() { PGPASSWORD=app PGCONNECT_TIMEOUT=3 /usr/lib/postgresql/15/bin/psql -Xqc "INSERT INTO numbers VALUES ($1)" "host=$(echo $HOSTS | tr ' ' ,) user=app dbname=postgres target_session_attrs=read-write tcp_user_timeout=5000"; }
+psql=$(printf "%s\n" /usr/lib/postgresql/*/bin/psql | tail -n 1)
 
-numbers() { PGPASSWORD=app PGCONNECT_TIMEOUT=3 /usr/lib/postgresql/15/bin/psql -XAtqc 'SELECT n FROM numbers' "host=$2 user=app dbname=postgres"; }
+write() { PGPASSWORD=app PGCONNECT_TIMEOUT=3 $psql -Xqc "INSERT INTO numbers VALUES ($1)" "host=$(echo $HOSTS | tr ' ' ,) user=app dbname=postgres target_session_attrs=read-write tcp_user_timeout=5000"; }
+
+numbers() { PGPASSWORD=app PGCONNECT_TIMEOUT=3 $psql -XAtqc 'SELECT n FROM numbers' "host=$2 user=app dbname=postgres"; }
