@@ -10,7 +10,7 @@ supd_config: {}
 # The address of this host that other nodes connect to. By default, supd detects it.
 supd_ip: ""
 
-# When to reboot the host: never, if_required (if /run/reboot-required exists) or always.
+# When to reboot the host: never, if_required (if /run/reboot-required exists, or dnf says so) or always.
 supd_reboot: never
 
 # The time limit in seconds for each drain, reboot and wait for the cluster.

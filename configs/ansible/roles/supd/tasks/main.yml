@@ -26,6 +26,25 @@
   register: supd_reboot_flag
   when: supd_reboot == 'if_required'
 
+- name: Look for dnf, which does not create that file
+  ansible.builtin.stat:
+    path: /usr/bin/dnf
+  register: supd_dnf
+  when: supd_reboot == 'if_required'
+
+- name: Ask dnf whether the host requires a reboot
+  ansible.builtin.command: /usr/bin/dnf needs-restarting -r
+  register: supd_dnf_answer
+  environment:
+    LC_ALL: C
+  changed_when: false
+  check_mode: false
+  # dnf also exits with status 1 if it lacks the plugin.
+  failed_when: supd_dnf_answer.rc != 0 and 'Reboot is required' not in supd_dnf_answer.stdout
+  when: supd_reboot == 'if_required' and supd_dnf.stat.exists
+
 - name: Drain and reboot the host
   ansible.builtin.include_tasks: reboot.yml
-  when: supd_reboot == 'always' or (supd_reboot == 'if_required' and supd_reboot_flag.stat.exists)
+  when: >-
+    supd_reboot == 'always' or
+    (supd_reboot == 'if_required' and (supd_reboot_flag.stat.exists or supd_dnf_answer.rc | default(0) != 0))
