@@ -85,8 +85,9 @@ var imports = map[string]string{
 
 	"node/hostcheck": "core/human keeper keeper/network spec",
 	"node/identity":  "control",
-	"node/obstacle":  "/raftstore/state api core/explain core/human keeper/network spec",
+	"node/obstacle":  "/configs/programs /raftstore/state api core/explain core/human keeper/network spec",
 	"node/recovery":  "/raftstore /raftstore/state control node/identity pki spec",
+	"node/software":  "",
 	"node/standin":   "/netid/dns /raftstore/state",
 	"node/trust":     "/configs /netid/gossip /raftstore/state client pki spec",
 

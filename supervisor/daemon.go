@@ -38,6 +38,7 @@ import (
 	"time"
 
 	"supd/configs"
+	"supd/configs/programs"
 	"supd/netid"
 	"supd/netid/dns"
 	"supd/netid/gossip"
@@ -53,6 +54,7 @@ import (
 	"supd/supervisor/control"
 	"supd/supervisor/keeper"
 	"supd/supervisor/node/identity"
+	"supd/supervisor/node/software"
 	"supd/supervisor/node/trust"
 	"supd/supervisor/pki"
 	"supd/supervisor/server"
@@ -448,6 +450,7 @@ func (d *Daemon) openServer() error {
 		SocketGroup: d.socketGroup, SocketRead: d.o.Config.SocketRead, Limits: d.limits(), Hosts: d.o.Config.APIHosts,
 		Certificates: d.creds, Issue: d.creds.Issue, Authority: d.creds, Rotator: d.creds,
 		Sealer: d.creds, UserIsMissing: render.UserIsMissing, HasSecretFile: render.HasSecretFile, OptionalLimits: d.o.Config.OptionalLimits,
+		InstalledVersions: software.Host{Root: "/"}.Versions, Installer: programs.InstallerOf(os.DirFS("/")),
 		KeepBefore: d.keepBefore, FileIsMissing: render.IsMissing, Meter: d.meter, Copier: d.agent.Copier(), Recorder: d.recorder,
 		TransportTo: d.creds.TransportTo, TrashKeep: d.o.Config.TrashKeep.D(), Version: d.o.Version, Commit: build.Commit(), Now: d.store.Now, HostNow: time.Now, Logger: d.log,
 	})

@@ -30,8 +30,6 @@ func (b *BuiltIn) Check(set *spec.StatefulSetSpec, use spec.ImageUse) []spec.Pro
 	warn := func(format string, args ...any) {
 		out = append(out, spec.Problem{Path: use.Path, Warning: true, Message: fmt.Sprintf(format, args...)})
 	}
-	warn("supd does not pull %s. Instead, a built-in Program runs the version that is installed on the node, regardless of the image tag. "+
-		"Its commands do not run as root by default. To install the software, run on each node: apt-get install %s", use.Image, b.Packages)
 	texts := textsOf(set)
 	if names := b.unread(use.Env, texts); len(names) > 0 {
 		warn("the built-in Program ignores %s. To see what it supports, run: supctl images %s", strings.Join(names, ", "), b.Name())

@@ -35,7 +35,7 @@ spec:
 	var all []string
 	for _, use := range set.Spec.Images() {
 		if b := programs.For(use.Image); b != nil {
-			for _, p := range b.Check(&set.Spec, use)[1:] {
+			for _, p := range b.Check(&set.Spec, use) {
 				all = append(all, p.Message)
 			}
 		}

@@ -156,11 +156,11 @@ func checkRows(t *testing.T, runsScript func(*rowCase) bool) {
 	}
 }
 
-// checkProblems expects the row's own problem, and no other besides the warning about the tag and the text always.
+// checkProblems expects the row's own problem, and no other besides the text always.
 func checkProblems(t *testing.T, set *spec.StatefulSetSpec, row programs.Row, always string) {
 	t.Helper()
 	use, got := set.Images()[0], programs.Supported
-	for _, p := range programs.For(use.Image).Check(set, use)[1:] {
+	for _, p := range programs.For(use.Image).Check(set, use) {
 		switch {
 		case p.Message == row.Text && p.Warning:
 			got = programs.Warning

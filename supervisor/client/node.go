@@ -105,6 +105,11 @@ type Paths struct {
 	// node starts members without them.
 	Controllers    []string `json:"controllers,omitempty"`
 	OptionalLimits bool     `json:"optionalLimits,omitempty"`
+	// Servers are the servers of built-in Programs whose Versions a response includes. Installer is the node's command for
+	// installing packages. Release c4f07b1 and earlier ignore all three.
+	Servers   []string            `json:"servers,omitempty"`
+	Versions  map[string][]string `json:"versions,omitempty"`
+	Installer string              `json:"installer,omitempty"`
 }
 
 // NodeCheckPaths returns the paths, users and controllers that do not exist on the called node, and the overrides that do.

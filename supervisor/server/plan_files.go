@@ -7,6 +7,7 @@ import (
 	"strings"
 	"sync"
 
+	"supd/configs/programs"
 	"supd/raftstore/state"
 	"supd/supervisor/client"
 	"supd/supervisor/core/explain"
@@ -42,7 +43,7 @@ func (s *Server) warnMissingFiles(r *http.Request, puts []*put, after *state.Vie
 	var first *put
 	for _, p := range puts {
 		needs := needsOf(r, p, after)
-		if len(needs.Files)+len(needs.Users)+len(needs.Overrides)+len(needs.Controllers)+len(needs.Tools) == 0 {
+		if len(needs.Files)+len(needs.Users)+len(needs.Overrides)+len(needs.Controllers)+len(needs.Tools)+len(needs.Versions) == 0 {
 			continue
 		}
 		if needed[p] = needs; first == nil {
@@ -52,12 +53,18 @@ func (s *Server) warnMissingFiles(r *http.Request, puts []*put, after *state.Vie
 		ask.Overrides = append(ask.Overrides, pathsOf(needs.Overrides)...)
 		ask.Controllers = append(ask.Controllers, needs.Controllers...)
 		ask.Paths = append(ask.Paths, pathsOf(needs.Tools)...)
+		for _, version := range needs.Versions {
+			ask.Servers = append(ask.Servers, version.Server)
+		}
 	}
 	if first == nil {
 		return
 	}
 	distinct := func(all []string) []string { return slices.Compact(slices.Sorted(slices.Values(all))) }
-	ask = client.Paths{Paths: distinct(ask.Paths), Users: distinct(ask.Users), Overrides: distinct(ask.Overrides), Controllers: distinct(ask.Controllers)}
+	ask = client.Paths{
+		Paths: distinct(ask.Paths), Users: distinct(ask.Users), Overrides: distinct(ask.Overrides),
+		Controllers: distinct(ask.Controllers), Servers: distinct(ask.Servers),
+	}
 	if countOf(ask) > maxFilesChecked {
 		if plan {
 			warn(first, "skipped checking that secrets and programs exist on the nodes, because the definitions refer to too many files")
@@ -80,7 +87,9 @@ func pathsOf(files []explain.NeededFile) (paths []string) {
 	return paths
 }
 
-func countOf(ask client.Paths) int { return len(ask.Paths) + len(ask.Users) + len(ask.Overrides) }
+func countOf(ask client.Paths) int {
+	return len(ask.Paths) + len(ask.Users) + len(ask.Overrides) + len(ask.Servers)
+}
 
 // askMissingFiles queries all ready nodes concurrently. It returns their findings by node, and the nodes that failed.
 func (s *Server) askMissingFiles(ctx context.Context, v *state.View, ask client.Paths) (found map[string]explain.Findings, unchecked []string) {
@@ -99,6 +108,7 @@ func (s *Server) askMissingFiles(ctx context.Context, v *state.View, ask client.
 			defer mu.Unlock()
 			found[n.Name] = explain.Findings{
 				Missing: got.Paths, MissingUsers: got.Users, Overriding: got.Overrides, MissingControllers: got.Controllers, OptionalLimits: got.OptionalLimits,
+				Versions: got.Versions, Installer: programs.Installer(got.Installer),
 			}
 			if err != nil {
 				unchecked = append(unchecked, n.Name)
@@ -127,6 +137,7 @@ func (s *Server) ownMissingFiles(ctx context.Context, ask client.Paths) client.P
 	}
 	found := client.Paths{
 		Paths: matching(ask.Paths, s.o.FileIsMissing), Users: matching(ask.Users, s.o.UserIsMissing), Overrides: matching(ask.Overrides, s.o.HasSecretFile),
+		Versions: s.ownVersions(ctx, ask.Servers), Installer: string(s.o.Installer),
 	}
 	if len(ask.Controllers) == 0 {
 		return found
@@ -136,6 +147,17 @@ func (s *Server) ownMissingFiles(ctx context.Context, ask client.Paths) client.P
 		found.OptionalLimits = s.o.OptionalLimits
 	}
 	return found
+}
+
+func (s *Server) ownVersions(ctx context.Context, servers []string) map[string][]string {
+	if s.o.InstalledVersions == nil {
+		return nil
+	}
+	versions := map[string][]string{}
+	for _, server := range servers {
+		versions[server] = s.o.InstalledVersions(ctx, server)
+	}
+	return versions
 }
 
 // nodeMissingFiles responds with the given paths and users that do not exist on this node, and the overrides that do.

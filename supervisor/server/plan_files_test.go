@@ -1,12 +1,14 @@
 package server_test
 
 import (
+	"context"
 	"fmt"
 	"net/http/httptest"
 	"strings"
 	"testing"
 	"time"
 
+	"supd/configs/programs"
 	"supd/raftstore/state"
 	"supd/supervisor/client"
 	"supd/supervisor/server"
@@ -91,6 +93,44 @@ func TestApplyNamesMissingControllersAndTools(t *testing.T) {
 		got := fmt.Sprint(out[0].Warnings)
 		if !strings.Contains(got, want) || !strings.Contains(got, "not installed on node-1: nc. To install them, run on each node: apt-get install netcat-openbsd") {
 			t.Errorf("optional limits %t: got %s", optional, got)
+		}
+	}
+}
+
+func TestApplyWarnsAboutAVersionOnlyIfItDiffersFromTheTag(t *testing.T) {
+	t.Parallel()
+	n := servertest.New("node-1")
+	n.Form(1)
+	installed := map[string][]string{"postgres": {"15", "17"}, "mariadbd": {"11.8.3"}}
+	o := n.Options()
+	o.FileIsMissing = func(path string) bool { return strings.HasSuffix(path, "/memcached") }
+	o.InstalledVersions = func(_ context.Context, server string) []string { return installed[server] }
+	o.Installer = programs.DNF
+	hs := httptest.NewServer(servertest.Trusting(server.New(o).Handler()))
+	defer hs.Close()
+	api, err := client.New(hs.URL, client.Options{RequestTimeout: time.Minute})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer api.Close()
+
+	for image, want := range map[string]string{
+		"postgres":      "",
+		"postgres:17.2": "",
+		"mariadb:11":    "",
+		"redis:7":       "", // the installed version is unknown
+		"postgres:16":   "the image postgres:16 asks for version 16, but node-1 has 15 and 17",
+		"mariadb:11.4":  "the image mariadb:11.4 asks for version 11.4, but node-1 has 11.8.3",
+		"memcached:1.6": "until you provide program memcached. To install the software, run on each node: dnf install memcached",
+	} {
+		request := client.ApplyRequest{Plan: true, Items: []client.ApplyItem{{StatefulSet: setOfImage(spec.Exec{Image: image})}}}
+		out, err := api.Apply(t.Context(), request, client.WriteOptions{DryRun: true})
+		if err != nil {
+			t.Fatal(err)
+		}
+		got := fmt.Sprint(out[0].Warnings)
+		if !strings.Contains(got, want) || strings.Contains(got, "install") != (want != "") {
+			t.Errorf("%s: got %s, want %q", image, got, want)
 		}
 	}
 }

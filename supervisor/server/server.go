@@ -24,6 +24,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"supd/configs/programs"
 	"supd/raftstore/state"
 	"supd/supervisor/api"
 	"supd/supervisor/client"
@@ -137,6 +138,10 @@ type Options struct {
 	Limits Limits
 	// FileIsMissing reports whether a path certainly does not exist on this node. If nil, plans check no files.
 	FileIsMissing func(path string) bool
+	// InstalledVersions returns the versions of a built-in Program's server on this node. If nil, they are unknown.
+	InstalledVersions func(ctx context.Context, server string) []string
+	// Installer is the command with which this node installs packages.
+	Installer programs.Installer
 	// UserIsMissing is FileIsMissing for a user. HasSecretFile reports whether a path would take precedence over a secret
 	// of the cluster. Both may be nil.
 	UserIsMissing, HasSecretFile func(string) bool

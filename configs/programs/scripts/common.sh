@@ -8,7 +8,14 @@ init_dir=/docker-entrypoint-initdb.d
 
 say() { echo "$PROGRAM_IMAGE: $*" >&2; }
 die() { say "$@"; exit 1; }
-missing() { say "$1 is not installed on node $SUP_NODE; there, run: apt-get install ${2:-$PROGRAM_PACKAGES}"; exit 127; }
+
+# missing WHAT [PACKAGES] exits with the advice to install software. PACKAGES are Debian's names.
+missing() {
+  local advice="run: apt-get install ${2:-$PROGRAM_PACKAGES}"
+  if [[ ! -e /usr/bin/apt-get && -e /usr/bin/dnf ]]; then advice="install it with dnf. Its Debian package is ${2:-$PROGRAM_PACKAGES}"; fi
+  say "$1 is not installed on node $SUP_NODE; there, $advice"
+  exit 127
+}
 
 # system NAME prints the path of the host's own program of that name.
 system() { PATH=${PATH//$bin:/}:/usr/sbin:/usr/bin type -P "$1" || missing "$1"; }

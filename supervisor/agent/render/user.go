@@ -222,7 +222,8 @@ func missingPackage(t *spec.Template, lookup func(name string) (Account, error))
 			continue
 		}
 		if _, err := lookup(use.User); err != nil {
-			return failure.Newf(spec.ReasonUserUnknown, "%v. Image %s needs a package that creates this user. To install the package, run: apt-get install %s", err, use.Image, b.Packages)
+			install := programs.InstallerOf(os.DirFS("/")).Command(b.Packages)
+			return failure.Newf(spec.ReasonUserUnknown, "%v. Image %s needs a package that creates this user. To install the package, run: %s", err, use.Image, install)
 		}
 	}
 	return nil

@@ -16,6 +16,8 @@ type NeededFile struct {
 	Program bool // false for a secret
 	// Name is what messages call a program instead of its first path, or "".
 	Name string
+	// Packages are the Debian packages of a built-in Program's server, or "".
+	Packages string
 	// Paths holds the path from the definition, followed by acceptable alternatives.
 	Paths []string
 	// Secret names the keys in the cluster that could take the file's place, or is zero.

@@ -32,7 +32,11 @@ func otherPrograms(t spec.Template) (out []NeededFile) {
 			return policy.Below(at, own...) || slices.ContainsFunc(own, func(o string) bool { return policy.Below(o, at) })
 		}
 		if len(paths) > 0 && !slices.ContainsFunc(paths, mounted) {
-			out = append(out, NeededFile{Program: true, Name: name, Paths: paths})
+			needed := NeededFile{Program: true, Name: name, Paths: paths}
+			if _, builtIn := programs.ServerOf(p); builtIn {
+				needed.Packages = programs.For(p.Image).Packages
+			}
+			out = append(out, needed)
 		}
 	}
 	return out

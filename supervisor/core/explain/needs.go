@@ -5,7 +5,9 @@ import (
 	"maps"
 	"slices"
 	"strconv"
+	"strings"
 
+	"supd/configs/programs"
 	"supd/raftstore/state"
 	"supd/supervisor/core/human"
 	"supd/supervisor/spec"
@@ -24,6 +26,8 @@ type Needs struct {
 	Controllers []string
 	// Tools are the common commands that containers call.
 	Tools []NeededFile
+	// Versions are the release series that the tags of built-in images ask for.
+	Versions []NeededVersion
 }
 
 // Findings are the results of checking Needs on one node.
@@ -31,6 +35,9 @@ type Findings struct {
 	Missing, MissingUsers, Overriding, MissingControllers []string
 	// OptionalLimits means that the node starts members without the limits that it cannot enforce.
 	OptionalLimits bool
+	// Versions has the installed versions, by server. A server is missing if they are unknown.
+	Versions  map[string][]string
+	Installer programs.Installer
 }
 
 // SetNeeds returns the needs of a set's newest revision. Programs and users are included only if ofHost is true.
@@ -44,6 +51,7 @@ func SetNeeds(v *state.View, s *state.Set, ofHost bool) Needs {
 	n.Controllers = controllersOf(r.Template)
 	if ofHost {
 		n.Files, n.Tools = append(n.Files, otherPrograms(r.Template)...), toolsOf(&s.Spec)
+		n.Versions = versionsOf(r.Template)
 		for _, e := range r.Template.Execs() {
 			if _, err := strconv.ParseUint(e.User, 10, 32); err != nil && e.User != "" { // a number needs no entry in passwd
 				n.Users = xslices.AppendNew(n.Users, e.User)
@@ -92,15 +100,19 @@ func overridePaths(v *state.View, s *state.Set, use spec.SecretUse) []string {
 // Nodes with the same findings share a warning.
 func (n Needs) Warnings(v *state.View, found map[string]Findings) (out []string) {
 	lacking, overriding := map[string][]string{}, map[string][]string{} // nodes, by the list of things
+	install := map[string]string{}                                      // the advice for a list of missing things
 	advice := ""
 	nodes := n.eligibleNodes(v)
 	for _, node := range nodes {
-		var missing, files []string
+		var missing, files, packages []string
 		for _, f := range n.Files {
 			if !f.missingAmong(found[node].Missing) {
 				continue
 			}
 			missing = xslices.AppendNew(missing, f.Noun()+" "+cmp.Or(f.Secret.String(), f.Name, f.Paths[0]))
+			if f.Packages != "" {
+				packages = xslices.AppendNew(packages, f.Packages)
+			}
 			if f.Secret.Name != "" && advice == "" {
 				advice = ". To store a secret in the cluster, run: " + secretCommand(v, n.sets[0].Meta.Namespace, f.Secret)
 			}
@@ -115,6 +127,9 @@ func (n Needs) Warnings(v *state.View, found map[string]Findings) (out []string)
 				files = xslices.AppendNew(files, path)
 			}
 		}
+		if len(packages) > 0 {
+			install[human.List(missing)] = ". To install the software, run on each node: " + found[node].Installer.Command(strings.Join(packages, " "))
+		}
 		addNode(lacking, missing, node)
 		addNode(overriding, files, node)
 	}
@@ -123,12 +138,12 @@ func (n Needs) Warnings(v *state.View, found map[string]Findings) (out []string)
 			"The files may hold the only copy of their values. Before you remove them, check whether supctl status reports that the values differ")
 	}
 	for _, things := range slices.Sorted(maps.Keys(lacking)) {
-		out = append(out, "members cannot start on "+human.ShortList(lacking[things])+" until you provide "+things)
+		out = append(out, "members cannot start on "+human.ShortList(lacking[things])+" until you provide "+things+install[things])
 	}
 	if advice != "" {
 		out[len(out)-1] += advice
 	}
-	return slices.Concat(out, n.limitWarnings(nodes, found), n.toolWarnings(nodes, found))
+	return slices.Concat(out, n.limitWarnings(nodes, found), n.toolWarnings(nodes, found), n.versionWarnings(nodes, found))
 }
 
 func addNode(groups map[string][]string, things []string, node string) {

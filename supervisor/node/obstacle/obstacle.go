@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"supd/configs/programs"
 	"supd/raftstore/state"
 	"supd/supervisor/api"
 	"supd/supervisor/core/explain"
@@ -133,7 +134,8 @@ func (f *Finder) toolObstacles(set *spec.StatefulSetSpec, t spec.Template) (out 
 	})
 	if len(names) > 0 {
 		out = append(out, api.Obstacle{
-			Reason: api.CommandMissing, Message: "the containers cannot find " + human.List(names), Command: "apt-get install " + strings.Join(packages, " "),
+			Reason: api.CommandMissing, Message: "the containers cannot find " + human.List(names),
+			Command: programs.InstallerOf(f.Root).Command(strings.Join(packages, " ")),
 		})
 	}
 

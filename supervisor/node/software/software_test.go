@@ -1,0 +1,46 @@
+package software_test
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+
+	"supd/supervisor/node/software"
+	"supd/supervisor/test/waittest"
+)
+
+func TestVersions(t *testing.T) {
+	host := software.Host{Root: t.TempDir()}
+	for path, script := range map[string]string{
+		"usr/lib/postgresql/15/bin/postgres":   "",
+		"usr/lib/postgresql/16/bin/psql":       "",
+		"usr/pgsql-17/bin/postgres":            "",
+		"usr/share/java/zookeeper-3.8.0.jar":   "",
+		"usr/share/java/zookeeper-jute.jar":    "",
+		"usr/sbin/mariadbd":                    `echo "$0  Ver 11.8.3-MariaDB-0+deb13u1 for debian-linux-gnu"`,
+		"usr/bin/redis-server":                 "echo 'cannot load libssl.so.3.0'; exit 127",
+		"usr/bin/a-program-that-is-not-listed": "echo 1.0",
+	} {
+		path = filepath.Join(host.Root, path)
+		if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
+			t.Fatal(err)
+		}
+		if err := os.WriteFile(path, []byte("#!/bin/sh\n"+script+"\n"), 0o755); err != nil {
+			t.Fatal(err)
+		}
+	}
+
+	for server, want := range map[string][]string{
+		"postgres": {"15", "17"}, "zookeeper": {"3.8.0"}, "mariadbd": {"11.8.3"}, "redis-server": nil, "etcd": nil, "a-program-that-is-not-listed": nil,
+	} {
+		// On a busy machine, the program can miss its time limit.
+		waittest.Until(t, "the versions of "+server, func() error {
+			if got := host.Versions(t.Context(), server); !slices.Equal(got, want) {
+				return fmt.Errorf("got %v, want %v", got, want)
+			}
+			return nil
+		})
+	}
+}
