@@ -32,7 +32,8 @@ func ParseStatus(line string, after spec.ReplicationCommand) (s state.DatabaseSt
 		hasReplicas = hasReplicas || key == "replicas"
 	}
 
-	if after == spec.CommandPromote && !hasReplicas && !s.Unobserved() {
+	actsAsPrimary := after == spec.CommandPromote && s.Findings.Role != spec.RoleReplica
+	if actsAsPrimary && !hasReplicas && !s.Unobserved() {
 		return state.DatabaseStatus{}, errors.New("the primary did not print replicas=N")
 	}
 	return s, nil

@@ -65,7 +65,8 @@ func observeReplication(d state.Duty, s Observed, obs *state.Observation) {
 	case d.Standing == state.IsPrimary && done.Command == spec.CommandPromote:
 		obs.Role, serves = spec.RolePrimary, true
 	case d.Standing == state.IsListed:
-		obs.Role, serves = spec.RoleReplica, done == d.Order && done.Command == spec.CommandFollow && r.Report.Status.Streaming
+		follows := done == d.Order && done.Command == spec.CommandFollow && r.Report.Status.Streaming
+		obs.Role, serves = spec.RoleReplica, follows && !found.Unsaved && found.Role != spec.RolePrimary
 	}
 	reason, message := whyNotStarted(d, r.Report.NeedsRebuild)
 	switch failed := cmp.Or(r.Failure, r.StatusFailure); {

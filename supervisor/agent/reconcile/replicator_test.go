@@ -121,3 +121,10 @@ func TestAPrimaryThatRefusesTheStatusCommandIsNotIsolated(t *testing.T) {
 		t.Error("the primary counts as isolated, although its number of replicas is unknown")
 	}
 }
+
+func TestADemotedPrimaryNeedNotPrintItsReplicas(t *testing.T) {
+	t.Parallel()
+	if got, err := reconcile.ParseStatus("role=replica", spec.CommandPromote); err != nil || got.Findings.Role != spec.RoleReplica {
+		t.Errorf("got %+v and %v, want the role replica", got, err)
+	}
+}
