@@ -174,8 +174,26 @@ func fillReplication(p *Process, prog *ProgramSpec, f *FailoverSpec) *ProgramSpe
 		return prog
 	}
 	merged := prog.WithFailover()
+	if own := p.Replication; own.onlySetsLimits() {
+		p.Replication = cloneReplication(&merged.Replication.Replication)
+		p.Replication.Timeout = cmp.Or(own.Timeout, p.Replication.Timeout)
+		p.Replication.RejoinTimeout = cmp.Or(own.RejoinTimeout, p.Replication.RejoinTimeout)
+	}
 	setNil(&p.Replication, merged.Replication.Replication)
 	return &merged
+}
+
+// onlySetsLimits reports whether a block has nothing but time limits, and so takes the rest from its Program. r may be nil.
+func (r *Replication) onlySetsLimits() bool {
+	if r == nil || r.Volatile || r.Port != "" {
+		return false
+	}
+	for _, command := range r.Commands() {
+		if len(command) > 0 {
+			return false
+		}
+	}
+	return true
 }
 
 // restoreFailover adds failover to a definition or removes it, to match the template.

@@ -49,6 +49,28 @@ func TestAProgramsReplicationIsMergedOnlyWithFailover(t *testing.T) {
 	}
 }
 
+func TestAReplicationBlockCanChangeOnlyTheTimeLimits(t *testing.T) {
+	t.Parallel()
+	week := Duration(7 * 24 * time.Hour)
+	raise := func(s *StatefulSetSpec) { s.Processes[0].Replication = &Replication{RejoinTimeout: &week} }
+
+	got, problems := resolveDatabase(databaseProgram(), raise)
+	if len(problems) > 0 {
+		t.Fatal(problems)
+	}
+	want, _ := resolveDatabase(databaseProgram(), func(*StatefulSetSpec) {})
+	want.Replication().RejoinTimeout = &week
+	if got.Hash() != want.Hash() {
+		t.Errorf("got %+v, want %+v", got.Replication(), want.Replication())
+	}
+
+	plain := databaseProgram()
+	plain.Replication = nil
+	if _, problems := resolveDatabase(plain, raise); len(problems) == 0 {
+		t.Error("a block without commands is accepted although the Program has none either")
+	}
+}
+
 func TestInvalidFailover(t *testing.T) {
 	t.Parallel()
 	own := func(s *StatefulSetSpec) *Replication {

@@ -73,6 +73,10 @@ func (v *validator) replication(at string, r *Replication) {
 		}
 		v.arguments(at, command)
 	}
+	v.replicationLimits(at, r)
+}
+
+func (v *validator) replicationLimits(at string, r *Replication) {
 	v.positive(at+".timeout", r.Timeout)
 	v.positive(at+".rejoinTimeout", r.RejoinTimeout)
 }
@@ -84,6 +88,8 @@ func (v *validator) mergedFailover(t Template) {
 	switch r := t.Replication(); {
 	case r == nil:
 		v.bad("spec.failover", "failover requires replication commands, but neither the main process nor its Program defines them. Add a replication block to the main process")
+	case len(r.Rejoin) == 0 && t.Processes[0].Image != "":
+		v.bad(at+".rejoin", "a command is required, because Program %q has no replication commands", t.Processes[0].Image)
 	case r.Port == "":
 		v.bad(at+".port", "the main process must have a port for replicas to connect to")
 	case !slices.ContainsFunc(t.Ports(), func(p Port) bool { return p.Name == r.Port }):

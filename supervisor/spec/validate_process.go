@@ -47,7 +47,11 @@ func (v *validator) process(at string, p *Process, open bool, portNames, portNum
 		v.probe(at+"."+k.Name, k.Name, *k.At)
 	}
 	v.hooks(at+".hooks", p)
-	v.replication(at+".replication", p.Replication)
+	if p.Image != "" && p.Replication.onlySetsLimits() {
+		v.replicationLimits(at+".replication", p.Replication)
+	} else {
+		v.replication(at+".replication", p.Replication)
+	}
 	v.stop(at, p)
 	for i, user := range p.MountUsers {
 		v.err(fmt.Sprintf("%s.mountUsers[%d]", at, i), checkAccount(user))
