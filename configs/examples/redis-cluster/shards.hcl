@@ -79,15 +79,18 @@ statefulset "shards" {
           return 1
         }
         # "partner" is the other member of this shard. "friend" is any other member that is already in the cluster.
-        ordinal=0 partner='' friend=''
-        for at in "$@"; do
-          [ $ordinal != $((${member.ordinal} ^ 1)) ] || partner=$at
-          ordinal=$((ordinal + 1))
-        done
-        for at in "$@"; do
-          [ "$at" = "$me" ] || [ "$(info "$at" known_nodes)" = 1 ] || [ "$(info "$at" state)" != ok ] || { friend=$at; break; }
-        done
-        [ -n "$friend" ] && cli "$friend" CLUSTER NODES | grep -qF " $partner@" || partner=''
+        # Each query of a member that has not started waits for a timeout, so call this only when the answer is needed.
+        find_peers() {
+          ordinal=0 partner='' friend=''
+          for at in "$@"; do
+            [ $ordinal != $((${member.ordinal} ^ 1)) ] || partner=$at
+            ordinal=$((ordinal + 1))
+          done
+          for at in "$@"; do
+            [ "$at" = "$me" ] || [ "$(info "$at" state)" != ok ] || [ "$(info "$at" known_nodes)" = 1 ] || { friend=$at; break; }
+          done
+          [ -n "$friend" ] && cli "$friend" CLUSTER NODES | grep -qF " $partner@" || partner=''
+        }
 
         case $what in
         form)
@@ -115,6 +118,7 @@ statefulset "shards" {
             fi
             [ "$(slots "$me")" = 0 ] || exit 0
           fi
+          find_peers "$@"
           [ -n "$friend" ] || { echo 'cannot join the cluster: no other member reports a healthy cluster' >&2; exit 1; }
           # If this member has lost its volume, remove its previous node ID from the cluster.
           for id in $(cli "$friend" CLUSTER NODES | awk -v me="$me" -v id="$(cli "$me" CLUSTER MYID)" 'index($2, me "@") == 1 && $1 != id { print $1 }'); do
@@ -133,12 +137,14 @@ statefulset "shards" {
           ;;
         yield) # fail over to the other member of the shard
           copies "$me" && exit 0
+          find_peers "$@"
           [ -n "$partner" ] && copies "$partner" || exit 0
           cli "$partner" CLUSTER FAILOVER
           within 50 copies "$me"
           ;;
         leave)
           [ "$(info "$me" known_nodes)" != 1 ] || exit 0
+          find_peers "$@"
           id=$(cli "$me" CLUSTER MYID)
           if [ -n "$partner" ]; then
             sh -eu "$0" yield $all
