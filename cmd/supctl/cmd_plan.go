@@ -76,7 +76,11 @@ func (a *app) printPlan(p applied) error {
 	for i, s := range p.preview.Steps {
 		a.printf("%4d  %s\n", i+1, s)
 	}
-	if len(p.preview.Steps) == 0 {
+	switch {
+	case len(p.preview.Steps) > 0:
+	case len(p.preview.Waits) > 0:
+		a.printf("      no step is possible yet\n")
+	default:
 		a.printf("      no steps are needed\n")
 	}
 	if p.preview.Truncated {

@@ -11,6 +11,11 @@ import (
 // replicationCommand is the script that runs the replication commands and the readiness probe.
 const replicationCommand = "program-replication"
 
+// IsReplicationProbe reports whether p is the resolved readiness probe of a built-in Program in a set with failover.
+func IsReplicationProbe(p *spec.Probe) bool {
+	return p != nil && slices.Equal(p.Exec, []string{spec.ScriptDir + "/" + replicationCommand, "ready"})
+}
+
 // database describes how the software of a script file replicates.
 type database struct {
 	// port is the port for clients and replicas. The scripts read its number from SUP_PORT_NAME.

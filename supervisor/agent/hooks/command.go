@@ -92,7 +92,7 @@ func (hr *Runner) try(ctx context.Context, t commandRun) error {
 		lastOutput = ""
 	}
 	if lastOutput != "" && t.secret {
-		note += fmt.Sprintf(". The output may contain secrets, so it appears only in the log (supctl logs %s -c %s)", hr.Part.Key.Name(), t.log)
+		note += fmt.Sprintf(". Its output is in the log (supctl logs %s -c %s)", hr.Part.Key.Name(), t.log)
 		lastOutput = ""
 	}
 	tail := failure.Details(note, lastOutput)

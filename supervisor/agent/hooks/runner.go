@@ -82,7 +82,7 @@ func (hr *Runner) run(ctx context.Context, c Call, r *render.Rendering) (results
 	}
 	status.State, status.Message = spec.HookFailed, failure.OneLine("hook "+c.Hook+" must print a "+v.kind+" on its last line, but printed "+strconv.Quote(hr.quotedLine(output)))
 	if secretProcess(hr.Part.Template, c.Process) {
-		status.Message = "hook " + c.Hook + " did not print a " + v.kind + " on its last line. The output may contain secrets, so it appears only in the log"
+		status.Message = "hook " + c.Hook + " did not print a " + v.kind + " on its last line. Its output is in the log"
 	}
 	return results.WithStatus(status), nil
 }

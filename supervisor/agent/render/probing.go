@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"supd/configs/programs"
 	"supd/supervisor/agent/probe"
 	"supd/supervisor/agent/reconcile"
 	"supd/supervisor/core/template"
@@ -72,10 +73,11 @@ func (p *Probing) Check(kind probe.Kind, k Keeper) (probe.Check, error) {
 	}
 	run := p.runner
 	run.keeper = k
+	hidden := p.secret && !programs.IsReplicationProbe(p.Of[kind]) // that script prints no secrets
 	return probe.New(p.Of[kind], probe.Resolve{
 		Text: func(src string) (string, error) { return p.texts[src], nil },
 		Port: func(v spec.IntOrString) (int, error) { return p.ports[v], nil },
-		Host: p.host, OwnNetwork: p.ownNetwork, Kind: kind, Secret: p.secret, Runner: run,
+		Host: p.host, OwnNetwork: p.ownNetwork, Kind: kind, Secret: hidden, Runner: run,
 	})
 }
 

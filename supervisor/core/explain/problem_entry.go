@@ -2,6 +2,7 @@ package explain
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 	"time"
 
@@ -38,7 +39,7 @@ func (t *setTracer) unhealthyEntry(ms memberState) *problem {
 		return p
 	}
 	p := t.shared(m.Name(), ms.reason, func(p *problem) {
-		p.verb, p.Message, p.Since = verbOf(ms), ms.message+t.recovery(ms), timePtr(ms.troubleSince(t.View))
+		p.verb, p.Message, p.Since = verbOf(ms), ms.message+t.recovery(ms)+t.portHolders(ms), timePtr(ms.troubleSince(t.View))
 		if t.nodeOf(m) == nil {
 			p.Message, p.Next = "node "+m.Node+" was removed from the cluster (forgotten)", "abandon the member's volumes. supd then starts the member on another node with empty volumes"
 			return
@@ -82,6 +83,26 @@ func (t *setTracer) recovery(ms memberState) string {
 		return ". The member counts as healthy once it has stayed ready for the length of its last restart backoff"
 	}
 	return ". If the member stays ready, it will count as healthy in " + left.String() + " at the earliest"
+}
+
+// portHolders returns an extra sentence that names the members that could be using a port that ms needs. A definition does
+// not have to declare its ports, so any running member at the same address could. Other namespaces are not revealed.
+func (t *setTracer) portHolders(ms memberState) string {
+	if ms.reason != spec.ReasonPortInUse {
+		return ""
+	}
+
+	var names []string
+	for other := range t.View.NodeMembers(ms.m.Node) {
+		sharesAddress := other.IP == ms.m.IP && other.Namespace == ms.m.Namespace && other.Name() != ms.m.Name()
+		if sharesAddress && other.Seen.Phase == spec.MemberRunning {
+			names = append(names, other.Name())
+		}
+	}
+	if len(names) == 0 {
+		return ""
+	}
+	return ". That program may be another member, because " + listWithVerb(names, "runs", "run") + " at the same address"
 }
 
 func verbOf(ms memberState) verb {
@@ -142,6 +163,15 @@ var workTitles = map[string]string{
 	spec.WorkScaleDown: "is being scaled down", spec.WorkDeletion: "is being deleted",
 }
 
+// workTitle names the operation in progress. A set that already serves is not starting, even if some of its members are.
+func (t *setTracer) workTitle() string {
+	serves := t.set.Formed && t.ready > 0 && t.ready >= needsOf(t.set)
+	if t.progress.What == spec.WorkStart && serves {
+		return fmt.Sprintf("has %d of %d members ready", t.ready, t.wanted)
+	}
+	return workTitles[t.progress.What]
+}
+
 // underWay returns the entry for a set whose current operation is progressing normally.
 func (t *setTracer) underWay() *problem {
 	if t.set.Stopped != nil && !t.set.Deleting {
@@ -151,7 +181,7 @@ func (t *setTracer) underWay() *problem {
 		p.Severity, p.Title, p.Since, p.Progress = api.SeverityWaiting, t.ref.Name+" is being updated", t.progressing.Since, t.progress
 		p.Message, p.Next = "the next step is in progress", "supd continues automatically"
 		if t.progress != nil {
-			p.Title = t.ref.Name + " " + workTitles[t.progress.What]
+			p.Title = t.ref.Name + " " + t.workTitle()
 		}
 		if t.set.Deleting {
 			p.Since = timePtr(shrunkAt(t.View, t.set))
