@@ -49,7 +49,7 @@ var imports = map[string]string{
 	"core/ideal":    "/raftstore/state spec",
 	"core/known":    "/raftstore/state api spec",
 	"core/lease":    "",
-	"core/plan":     "/raftstore/state core/human core/lease spec",
+	"core/plan":     "/raftstore/state core/human spec",
 	"core/policy":   "/raftstore/state spec",
 	"core/shell":    "spec",
 	"core/template": "spec",

@@ -89,7 +89,7 @@ func (t *tx) setRole(s *Set, ordinal int, role VolumeRole) {
 }
 
 // StartElection ends the primary's term. Every listed replica then detaches and reports its position. It is safe at any
-// time, so Apply does not check the cause. Planned.
+// time, so Apply checks only the cause PromotionFailed. Planned.
 type StartElection struct {
 	InTerm
 	Cause ElectionCause `json:"cause"`
@@ -106,6 +106,9 @@ func (c *StartElection) apply(t *tx) *spec.Error {
 	}
 	if r.Primary == nil {
 		return stale("statefulset %s has no primary", c.Set)
+	}
+	if c.Cause == PromotionFailed {
+		return r.revertPromotion()
 	}
 	r.beginElection(c.Cause)
 	r.save()
@@ -156,9 +159,20 @@ func (c *Promote) apply(t *tx) *spec.Error {
 	if !returns && (r.Cause == PrimaryFailed || r.Cause == PrimaryEnded) {
 		r.Failovers = append(r.RecentFailovers(t.now), t.now)
 	}
+
+	var primary Primary
+	if t.observesDatabases() {
+		primary = r.tentativePrimary(old, returns)
+	}
+	primary.IP, primary.Port = old.IP, old.Ports[revision.Template.Replication().Port]
+
+	// The detached replicas can still replace a returning primary that turns out to be behind.
+	staysProtected := primary.Tentative && returns && r.Protection == Protected
+	if !staysProtected {
+		r.unprotect()
+	}
 	r.makeLast(c.Ordinal)
-	r.unprotect()
-	r.Primary = &Primary{IP: old.IP, Port: old.Ports[revision.Template.Replication().Port]}
+	r.Primary = &primary
 	r.Since, r.Initialize, r.Request = t.now, false, nil
 	r.save()
 	m := *old
@@ -227,6 +241,7 @@ func (r replicated) continueFrom(ordinal int, related func(int) bool) (diverged 
 	}
 	r.beginElection(PrimaryEnded)
 	r.makeLast(ordinal)
+	r.forgetFloor()
 	r.Initialize, r.Request = !r.t.HasData(r.s, ordinal), nil
 	return diverged
 }

@@ -31,7 +31,7 @@ func (c *SetReplication) apply(t *tx) *spec.Error {
 		r.unlist(*c.Unlist)
 		r.unprotect()
 		t.event(c.Namespace, object, "ReplicaRemoved", "member %s is no longer a replica", r.name(*c.Unlist))
-	case c.Protection == Async && r.Primary != nil && r.Protection != Async && r.s.Spec.Failover.AllowsAsync(r.s.Replicas()):
+	case c.Protection == Async && !r.Detaches() && r.Protection != Async && r.s.Spec.Failover.AllowsAsync(r.s.Replicas()):
 		r.enter(Async)
 		t.note(r.s.Replicas() > 1, c.Namespace, object, "Asynchronous", "no replica is streaming, so commits no longer wait for one. A failover is not possible")
 	case c.Protection == CatchingUp && r.Primary != nil && r.Protection == Async && len(r.Replicas) > 0:
@@ -53,7 +53,7 @@ func (v *View) MayUnlist(s *Set, ordinal int) bool {
 
 // followReplication draws the conclusions from a member's new report. They are part of the report's own entry, so no
 // command can use a position before the log knows of the restart that preceded it.
-func (t *tx) followReplication(m *Member, before Findings) {
+func (t *tx) followReplication(m *Member, before DatabaseStatus) {
 	s := t.Set(m.Namespace, m.Set)
 	old, report := ReplicationOf(s), m.Report()
 	if old == nil {
@@ -65,15 +65,29 @@ func (t *tx) followReplication(m *Member, before Findings) {
 	if report.Process == "" {
 		return
 	}
+
 	r := t.editReplication(s)
+	keepsFloor := r.keepsFloor()
+	if !keepsFloor {
+		r.forgetFloor()
+	}
 	r.followFindings(m, before)
 	switch standing := t.DutyOf(s, m).Standing; {
+	case standing == IsPrimary && r.wentBackward(report):
+		r.deposeForLostData()
 	case standing == IsPrimary:
-		r.followPrimary(report)
+		r.followPrimary(m, before)
 	case standing == IsListed:
 		r.followReplica(m, report)
 	case standing == MustRejoin && report.Rejoined == r.Term && m.Desired == DesiredRun:
 		r.list(m, report)
+	}
+
+	if keepsFloor {
+		for _, replica := range t.replicasOf(r.s) {
+			r.raiseFloor(replica)
+		}
+		r.followBacklogs()
 	}
 	if r.Primary != nil && r.Protection == CatchingUp && slices.ContainsFunc(r.Replicas, r.reachedMark) {
 		r.Protection = Protected
@@ -84,20 +98,56 @@ func (t *tx) followReplication(m *Member, before Findings) {
 	}
 }
 
-func (r replicated) followPrimary(report ReplicationReport) {
+func (r replicated) followPrimary(m *Member, before DatabaseStatus) {
+	report := m.Report()
 	if report.Done.Command != spec.CommandPromote || report.Done.Term != r.Term {
 		return
 	}
-	p, status := *r.Primary, report.Status
-	p.Serving, r.Primary = true, &p
-	if !report.HasStatus {
+	r.Primary = new(*r.Primary)
+	status := report.Status
+	observed := report.HasStatus && !status.Unobserved()
+
+	if report.HasStatus && status.Findings.obstacle() != r.Primary.Obstacle {
+		r.Primary.Obstacle, r.Primary.ObstacleSince = status.Findings.obstacle(), r.t.now
+	}
+	if status.Findings.Role == spec.RoleReplica {
+		r.promoteAgain(m, before)
 		return
 	}
+
+	checked := observed || r.Floor == nil || report.Process == r.Primary.Process
+	if !checked {
+		return
+	}
+	r.confirmPromotion(m)
+	if r.t.observesDatabases() {
+		r.Primary.Process = report.Process
+		r.Primary.Followed = r.Primary.Followed || status.Replicas > 0
+	}
+
+	if observed {
+		r.followPrimaryData(status)
+		r.followPrimaryStatus(report)
+	}
+}
+
+// promoteAgain repeats the order for a primary that somebody has turned into a replica.
+func (r replicated) promoteAgain(m *Member, before DatabaseStatus) {
+	if before.Findings.Role == spec.RoleReplica || m.Report().Done != r.order(spec.CommandPromote) {
+		return
+	}
+	r.Round++
+	r.t.warn(m.Namespace, "statefulset/"+m.Set, "PrimaryDemoted", "primary %s reports that it is a replica. Running its promote command again", m.Name())
+}
+
+func (r replicated) followPrimaryStatus(report ReplicationReport) {
+	p, status := r.Primary, report.Status
 	if status.Replicas > 0 {
 		p.AloneSince = time.Time{}
 	} else if p.AloneSince.IsZero() {
 		p.AloneSince = r.t.now
 	}
+
 	switch {
 	case r.Mark != nil && status.History != r.Mark.History:
 		r.unprotect()
@@ -115,15 +165,15 @@ func (r replicated) followReplica(m *Member, report ReplicationReport) {
 	}
 	r.Replicas = slices.Clone(r.Replicas)
 	r.Replicas[i].Epoch, r.Replicas[i].Process = m.Epoch, report.Process
-	if r.t.volatile(r.s) {
+	if r.t.IsVolatile(r.s) {
 		r.unprotect()
 	}
 }
 
-// volatile reports whether any kept revision of the set is volatile. The process that has exited may have run another
+// IsVolatile reports whether any kept revision of the set is volatile. The process that has exited may have run another
 // revision than the member has now.
-func (t *tx) volatile(s *Set) bool {
-	for revision := range t.Revisions(s.Meta.Namespace, s.Meta.Name) {
+func (v *View) IsVolatile(s *Set) bool {
+	for revision := range v.Revisions(s.Meta.Namespace, s.Meta.Name) {
 		if commands := revision.Template.Replication(); commands != nil && commands.Volatile {
 			return true
 		}
@@ -145,7 +195,13 @@ func (r replicated) list(m *Member, report ReplicationReport) {
 
 func (r replicated) reachedMark(x Replica) bool {
 	m := r.member(x.Ordinal)
-	return m != nil && r.t.IsReplica(r.s, x.Ordinal) && m.Report().Done == r.order(spec.CommandFollow) && r.Mark.Reached(m.Report().Status)
+	if m == nil || !r.t.IsReplica(r.s, x.Ordinal) {
+		return false
+	}
+
+	report := m.Report()
+	keepsData := !report.Status.Findings.Unsaved && report.Status.Findings.Fault() == ""
+	return keepsData && report.Done == r.order(spec.CommandFollow) && r.Mark.Reached(report.Status)
 }
 
 // forgetPrimary discards a set's record, after which its directories decide who the primary is (see View.Origin).

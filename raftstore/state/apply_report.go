@@ -89,7 +89,7 @@ func (t *tx) observe(old *Member, seen Observation) {
 	t.saveMember(&m)
 	t.observationEvents(old, &m)
 	t.trimEvents(old, &m)
-	t.followReplication(&m, old.Report().Status.Findings)
+	t.followReplication(&m, old.Report().Status)
 	if seen.Phase == spec.MemberStopped && len(t.takenVolumes(&m)) > 0 && !t.KnowsField(AdoptTogetherField) {
 		t.useTakenVolumes(&m) // as an older node does; otherwise adoptAfterStops does it
 	}

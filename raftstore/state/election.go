@@ -12,37 +12,68 @@ import (
 
 // The functions of this file decide who may become primary. Apply and the planner both use them.
 
-// DetachedAt returns the position that a listed replica has reported in the present election.
-func (v *View) DetachedAt(s *Set, ordinal int) (position int64, ok bool) {
+// detachedStatus returns the status that a listed replica has reported in the present election, or zero.
+func (v *View) detachedStatus(s *Set, ordinal int) DatabaseStatus {
 	r, m := ReplicationOf(s), v.Member(s.Meta.Namespace, s.Meta.Name, ordinal)
 	if m == nil || r.Primary != nil || !v.IsReplica(s, ordinal) {
-		return 0, false
+		return DatabaseStatus{}
 	}
+
 	report := m.Report()
-	ok = report.Done == r.order(spec.CommandDetach) && report.Status.HasPosition && (r.Mark == nil || report.Status.History == r.Mark.History)
-	return report.Status.Position, ok
+	sharesHistory := (r.Mark == nil || report.Status.History == r.Mark.History) && report.Status.Findings.Role != spec.RolePrimary
+	if report.Done != r.order(spec.CommandDetach) || !sharesHistory {
+		return DatabaseStatus{}
+	}
+	return report.Status
 }
 
-// Winners returns the replicas that may be promoted now, which are those with the highest position. If there is none, it
-// returns a clause that says why.
-func (v *View) Winners(s *Set) (winners []*Member, why string) {
-	r := ReplicationOf(s)
+// DetachedAt returns the position of a listed replica that has applied its whole log in the present election.
+func (v *View) DetachedAt(s *Set, ordinal int) (position int64, ok bool) {
+	status := v.detachedStatus(s, ordinal)
+	return status.Position, status.HasPosition
+}
+
+// Candidates returns the replicas that have received the most, whether or not they have applied it. If they are not
+// known, it returns a clause that says why.
+func (v *View) Candidates(s *Set) (candidates []*Member, why string) {
 	if why := v.whyUnprotected(s); why != "" {
 		return nil, why
 	}
+
 	best := int64(-1)
-	for _, x := range r.Replicas {
-		position, ok := v.DetachedAt(s, x.Ordinal)
-		if !ok {
-			return nil, fmt.Sprintf("replica %s has not reported its position, and may have commits that the others lack", spec.MemberName(s.Meta.Name, x.Ordinal))
+	for _, x := range ReplicationOf(s).Replicas {
+		position, known := v.detachedStatus(s, x.Ordinal).Stored()
+		if !known {
+			return nil, "replica " + spec.MemberName(s.Meta.Name, x.Ordinal) + " has not reported its position, and may have commits that the others lack"
 		}
 		if position > best {
-			best, winners = position, nil
+			best, candidates = position, nil
 		}
 		if position == best {
-			winners = append(winners, v.Member(s.Meta.Namespace, s.Meta.Name, x.Ordinal))
+			candidates = append(candidates, v.Member(s.Meta.Namespace, s.Meta.Name, x.Ordinal))
 		}
 	}
+	return candidates, ""
+}
+
+// Winners returns the candidates that may be promoted now. If there is none, it returns a clause that says why.
+func (v *View) Winners(s *Set) (winners []*Member, why string) {
+	r := ReplicationOf(s)
+	candidates, why := v.Candidates(s)
+	for _, m := range candidates {
+		switch status := m.Report().Status; {
+		case !status.HasPosition || status.Findings.Unsaved:
+			why = "replica " + m.Name() + " has the newest data, but " + cmp.Or(status.Findings.Predicate(), "is still applying its log")
+		case r.Floor.Above(status):
+			why = WhyReplicasBehind
+		default:
+			winners = append(winners, m)
+		}
+	}
+	if len(winners) == 0 {
+		return nil, why
+	}
+
 	if last := v.Member(s.Meta.Namespace, s.Meta.Name, r.Last); last != nil && last.Promoted && !last.ended() && last.Fenced() {
 		if n := v.Node(last.Node); n != nil && n.State != spec.NodeLost {
 			return nil, fmt.Sprintf("the set has onNodeLoss: Fence, and the last primary %s may still be running", last.Name())
@@ -50,6 +81,9 @@ func (v *View) Winners(s *Set) (winners []*Member, why string) {
 	}
 	return winners, ""
 }
+
+// WhyReplicasBehind is the clause for an election in which no replica has reached the floor.
+const WhyReplicasBehind = "every replica is behind a position that one of them had already reached"
 
 func (v *View) whyUnprotected(s *Set) string {
 	switch r := ReplicationOf(s); {
@@ -80,16 +114,47 @@ func (v *View) WhyNoFailover(s *Set, unconfirmed func(*Member) bool) string {
 		if m.Desired != DesiredRun || m.Report().Process == "" {
 			return "replica " + name + " is not running, and an election needs every replica"
 		}
-		if status := m.Report().Status; !status.HasPosition && status.Findings.Predicate() != "" {
-			return "replica " + name + " " + status.Findings.Predicate() + ", and an election needs every replica"
+		if predicate := v.holdsUpElection(s, m); predicate != "" {
+			return "replica " + name + " " + predicate + ", and an election needs every replica"
 		}
 	}
 	return ""
 }
 
+// holdsUpElection describes what would keep a running replica from taking part in an election, or returns "".
+func (v *View) holdsUpElection(s *Set, m *Member) string {
+	report := m.Report()
+	status, found := report.Status, report.Status.Findings
+	statusFails := report.Done.Command == spec.CommandFollow && !report.HasStatus && m.Seen.Reason == spec.ReasonReplicationFailed
+	canWin := status.HasPosition && !found.Unsaved
+
+	switch {
+	case status.Unobserved():
+		return "refuses new sessions (" + found.Refusing + ")"
+	case statusFails && !ReplicationOf(s).Detaches() && v.observesDatabases():
+		return "cannot run its status command"
+	case found.Role == spec.RolePrimary:
+		return found.Predicate()
+	case canWin || v.isSurpassed(s, m):
+		return ""
+	}
+	return found.Predicate()
+}
+
+// isSurpassed reports whether a working replica has everything that m has received, so that m need not win.
+func (v *View) isSurpassed(s *Set, m *Member) bool {
+	own, known := m.Report().Status.Stored()
+	return known && slices.ContainsFunc(v.replicasOf(s), func(other *Member) bool {
+		status := other.Report().Status
+		position, known := status.Stored()
+		return known && position >= own && status.Findings.Predicate() == ""
+	})
+}
+
 // LastMayReturn reports whether m is the last primary, restarted with its data.
 func (v *View) LastMayReturn(s *Set, m *Member) bool {
-	return v.DutyOf(s, m).Standing == IsLast && m.Desired == DesiredRun && m.Report().Process != ""
+	runs := m.Desired == DesiredRun && m.Report().Process != ""
+	return runs && v.DutyOf(s, m).Standing == IsLast && !ReplicationOf(s).LastIsBehind()
 }
 
 // NeedsOrigin reports whether the log has neither a last primary nor a replica with data. That is so for a new set, and
@@ -143,9 +208,9 @@ func (v *View) Origin(s *Set) (ordinal int, why string, pending bool) {
 	case role.Term != 0 && (!role.Primary || role.Term < lastTerm):
 		return 0, "the last primary's directory is missing, and the remaining ones may lack commits", false
 	case len(unseen) > 0:
-		return 0, "retained volumes (" + v.listMembers(s, unseen) + ") were used in the lost part of the Raft log, and may have the newest data. " + includeAdvice(s, unseen...), false
+		return 0, "retained volumes (" + v.listMembers(s, unseen) + ") were used in the lost part of the Raft log, and may have the newest data. " + IncludeAdvice(s, unseen...), false
 	case !s.Wants(newest):
-		return 0, "the newest data is in the retained volumes of " + spec.MemberName(set, newest) + ", which the set does not include at its current size. " + includeAdvice(s, newest), false
+		return 0, "the newest data is in the retained volumes of " + spec.MemberName(set, newest) + ", which the set does not include at its current size. " + IncludeAdvice(s, newest), false
 	}
 	return newest, "", false
 }

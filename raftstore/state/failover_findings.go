@@ -1,6 +1,7 @@
 package state
 
 import (
+	"cmp"
 	"slices"
 
 	"supd/supervisor/spec"
@@ -38,31 +39,51 @@ func (s DatabaseStatus) Unobserved() bool {
 	return s.Findings.Refusing != "" && s == DatabaseStatus{Findings: Findings{Refusing: s.Findings.Refusing}}
 }
 
-// Predicate describes a replica that is broken or syncing, in words that follow its name. It returns "" for other members.
+// Fault returns why a replica cannot continue without a rejoin, or "".
+func (f Findings) Fault() string {
+	if f.Broken == "" && f.Role == spec.RolePrimary {
+		return "promoted"
+	}
+	return f.Broken
+}
+
+// Predicate describes a replica that is broken, syncing or unsaved, in words that follow its name. It returns "" for
+// other replicas, and has no meaning for a primary.
 func (f Findings) Predicate() string {
 	switch {
-	case f.Broken != "":
-		return "cannot replicate (" + f.Broken + ")"
+	case f.Fault() != "":
+		return "cannot replicate (" + f.Fault() + ")"
 	case f.Syncing != "":
 		return "is still synchronizing (" + f.Syncing + ")"
+	case f.Unsaved:
+		return "has not saved its data yet"
 	}
 	return ""
+}
+
+// obstacle returns the finding that keeps applications from writing to a primary, or "".
+func (f Findings) obstacle() string {
+	if f.Role == spec.RoleReplica {
+		return CauseDemoted
+	}
+	return cmp.Or(f.Blocked, f.Refusing)
 }
 
 // Broken reports whether m cannot follow the present primary without a rejoin.
 func (r *Replication) Broken(m *Member) bool {
 	report := m.Report()
-	return report.Done == r.order(spec.CommandFollow) && report.Status.Findings.Broken != ""
+	return report.Done == r.order(spec.CommandFollow) && report.Status.Findings.Fault() != ""
 }
 
-// followFindings draws the conclusions from a member's findings. before holds those of its previous report.
-func (r replicated) followFindings(m *Member, before Findings) {
-	found, object := m.Report().Status.Findings, "statefulset/"+m.Set
+// followFindings draws the conclusions from a member's findings. before is the status in its previous report.
+func (r replicated) followFindings(m *Member, before DatabaseStatus) {
+	status, object := m.Report().Status, "statefulset/"+m.Set
+	found := status.Findings
 
-	if found.Weakened != "" && found.Weakened != before.Weakened {
+	if found.Weakened != "" && found.Weakened != before.Findings.Weakened {
 		r.t.warn(m.Namespace, object, "SettingWeakened", "member %s had an unsafe value for %s, which failover depends on", m.Name(), found.Weakened)
 	}
-	if found.Broken != "" && found.Broken != before.Broken {
+	if !m.Promoted && found.Fault() != "" && found.Fault() != before.Findings.Fault() {
 		r.t.warn(m.Namespace, object, "ReplicaBroken", "member %s %s", m.Name(), found.Predicate())
 	}
 
@@ -72,8 +93,14 @@ func (r replicated) followFindings(m *Member, before Findings) {
 	}
 
 	i := slices.IndexFunc(r.Replicas, func(x Replica) bool { return x.Ordinal == m.Ordinal })
-	if i >= 0 && before.Syncing != "" && found.Syncing == "" {
+	if i >= 0 && progressed(before, status) && r.t.observesDatabases() {
 		r.Replicas = slices.Clone(r.Replicas)
-		r.Replicas[i].SyncedAt = r.t.now
+		r.Replicas[i].ProgressAt = r.t.now
 	}
+}
+
+// progressed reports whether a replica has done some of the work that precedes streaming or a promotion.
+func progressed(before, now DatabaseStatus) bool {
+	replays := !before.Streaming && !now.Streaming && before.HasPosition && now.Position > before.Position
+	return replays || now.Findings.Syncing != before.Findings.Syncing || now.Progress.Done != before.Progress.Done
 }

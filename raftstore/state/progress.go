@@ -61,5 +61,8 @@ func (v *View) Stalls(s *Set, now time.Time) (at time.Time, ever bool) {
 	if s.Paused != nil || s.Stopped != nil && !s.Deleting && !v.RepairsDespiteStop(s) || v.Cluster.Frozen != nil {
 		return time.Time{}, false
 	}
+	if halt := s.Halted(); halt != nil && !s.Deleting {
+		return halt.At, true
+	}
 	return v.Moved(s, now).Add(s.ProgressDeadline()), true
 }

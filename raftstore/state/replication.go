@@ -28,6 +28,13 @@ type Replication struct {
 	// Round grows whenever the primary must apply its settings again. Mark belongs to the present round.
 	Round uint64      `json:"round,omitempty"`
 	Mark  *CommitMark `json:"mark,omitempty"`
+	// Floor is the highest position that is known to be acknowledged, or nil.
+	Floor *CommitMark `json:"floor,omitempty"`
+	// Unsaved means that Last would lose data in a restart, and Behind that it has restarted below the floor.
+	Unsaved bool `json:"unsaved,omitempty"`
+	Behind  bool `json:"behind,omitempty"`
+	// Halt is read through Set.Halted.
+	Halt *Halt `json:"halt,omitempty"`
 	// Failovers are the times of the automatic failovers in the hour before the latest one.
 	Failovers []time.Time `json:"failovers,omitempty"`
 	// Request is an operator's request for another primary.
@@ -40,6 +47,16 @@ type Primary struct {
 	Port int    `json:"port"`
 	// Serving means that its promote command has succeeded in this term.
 	Serving bool `json:"serving,omitempty"`
+	// Tentative means that the replicas stay detached until it is Serving. Predecessor can get the role back until then.
+	Tentative   bool         `json:"tentative,omitempty"`
+	Predecessor *Predecessor `json:"predecessor,omitempty"`
+	// Process is its last process that is known not to be behind the floor.
+	Process string `json:"process,omitempty"`
+	// Followed means that a replica has streamed from it in this term.
+	Followed bool `json:"followed,omitempty"`
+	// Obstacle is the finding that has kept applications from writing since ObstacleSince, or "".
+	Obstacle      string    `json:"obstacle,omitempty"`
+	ObstacleSince time.Time `json:"obstacleSince,omitzero"`
 	// AloneSince is when it began to report that no replica streams from it, or zero.
 	AloneSince time.Time `json:"aloneSince,omitzero"`
 }
@@ -51,8 +68,9 @@ type Replica struct {
 	Epoch   uint64    `json:"epoch"`
 	Process string    `json:"process"`
 	Since   time.Time `json:"since"`
-	// SyncedAt is when it last stopped reporting Findings.Syncing, or zero.
-	SyncedAt time.Time `json:"syncedAt,omitzero"`
+	// ProgressAt is when it last got closer to streaming, or to having applied its log.
+	ProgressAt time.Time `json:"progressAt,omitzero"`
+	Backlog    Backlog   `json:"backlog,omitzero"`
 }
 
 // Protection says whether every acknowledged commit is known to be on a replica.
@@ -80,6 +98,8 @@ const (
 	PrimaryFailed  ElectionCause = "PrimaryFailed"  // it was unhealthy or unreachable for too long
 	PrimaryStopped ElectionCause = "PrimaryStopped" // it was stopped on purpose
 	Requested      ElectionCause = "Requested"      // an operator requested a failover
+	// PromotionFailed returns the role to the Predecessor of a tentative primary.
+	PromotionFailed ElectionCause = "PromotionFailed"
 )
 
 // VolumeRole records the part of a directory in the replication of its set.
@@ -117,6 +137,11 @@ type DatabaseStatus struct {
 	Progress spec.ByteProgress `json:"progress,omitzero"`
 }
 
+// Stored returns the highest position that a replica holds, whether or not it has applied it.
+func (s DatabaseStatus) Stored() (position int64, known bool) {
+	return max(s.Position, s.Received), s.HasPosition || s.HasReceived
+}
+
 // ReplicationReport is the part of an Observation that concerns failover.
 type ReplicationReport struct {
 	// Claim is the role that the member's claim files record, if Surveyed is set.
@@ -152,7 +177,7 @@ func (r *Replication) Replica(ordinal int) (Replica, bool) {
 // Streams reports whether m was last reported as streaming from the present primary.
 func (r *Replication) Streams(m *Member) bool {
 	report := m.Report()
-	return report.Done == r.order(spec.CommandFollow) && report.Status.Streaming
+	return report.Done == r.order(spec.CommandFollow) && report.Status.Streaming && report.Status.Findings.Role != spec.RolePrimary
 }
 
 // Reached reports whether a replica with this status has every commit from before the mark.
@@ -179,6 +204,19 @@ func ReplicationOf(s *Set) *Replication {
 	}
 	return s.Replication
 }
+
+// replicasOf returns the members for which IsReplica holds.
+func (v *View) replicasOf(s *Set) (replicas []*Member) {
+	for _, x := range ReplicationOf(s).Replicas {
+		if m := v.Member(s.Meta.Namespace, s.Meta.Name, x.Ordinal); m != nil && v.IsReplica(s, x.Ordinal) {
+			replicas = append(replicas, m)
+		}
+	}
+	return replicas
+}
+
+// Detaches reports whether the replicas must be detached, because no primary is ready for them.
+func (r *Replication) Detaches() bool { return r.Primary == nil || r.Primary.Tentative }
 
 // dataOf returns the directories that an ordinal uses or would get back.
 func (v *View) dataOf(s *Set, ordinal int) []*Volume {
@@ -261,6 +299,8 @@ type Duty struct {
 	Term     uint64
 	// Order is the command to run on the main process, or zero.
 	Order Order
+	// OnlyProcess, if set, is the only process that may get the order, because a restart loses the member's data.
+	OnlyProcess string
 	// PrimaryIP and PrimaryPort are zero while there is no primary.
 	PrimaryIP   string
 	PrimaryPort int
@@ -287,12 +327,16 @@ func (v *View) DutyOf(s *Set, m *Member) Duty {
 	switch {
 	case s.IsPrimary(m):
 		d.Standing, d.Order = IsPrimary, r.order(spec.CommandPromote)
+		if r.Unsaved {
+			d.OnlyProcess = r.Primary.Process
+		}
 	case m.Promoted:
 		d.Standing = IsDeposed
 	case m.Ordinal == r.Last && v.LastHasData(s):
 		d.Standing, d.Initialize = IsLast, r.Initialize
-	case v.IsReplica(s, m.Ordinal) && r.Primary == nil:
+	case v.IsReplica(s, m.Ordinal) && r.Detaches():
 		d.Standing, d.Order = IsListed, r.order(spec.CommandDetach)
+		d.PrimaryIP, d.PrimaryPort = "", 0
 	case v.IsReplica(s, m.Ordinal):
 		d.Standing, d.Order = IsListed, r.order(spec.CommandFollow)
 	case v.RoleOf(s, m.Ordinal).Diverged:

@@ -119,8 +119,8 @@ func (v *View) newestOf(s *Set, ordinals []int) int {
 	return slices.MaxFunc(ordinals, func(a, b int) int { return compareRoles(v.RoleOf(s, a), v.RoleOf(s, b)) })
 }
 
-// includeAdvice returns a sentence that says how to make the retained volumes of these ordinals part of s again.
-func includeAdvice(s *Set, ordinals ...int) string {
+// IncludeAdvice returns a sentence that says how to make the retained volumes of these ordinals part of s again.
+func IncludeAdvice(s *Set, ordinals ...int) string {
 	if lowest := slices.Min(ordinals); lowest < s.Start() {
 		end := max(s.Start()+s.Replicas(), slices.Max(ordinals)+1)
 		return fmt.Sprintf("To continue without losing data, apply the definition with ordinals.start = %d and replicas = %d", lowest, end-lowest)

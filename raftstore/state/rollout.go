@@ -126,10 +126,12 @@ func (v *View) Previous(s *Set) *Revision {
 }
 
 // NextRevision returns the revision of a member's next start. A member keeps its revision while the rollout is paused,
-// or if it is leaving.
+// if it is leaving, or if it is the primary of a halted rollout.
 func (s *Set) NextRevision(m *Member) string {
 	switch {
 	case m.Epoch != 0 && (s.Paused != nil || !s.Wants(m.Ordinal)):
+		return m.Revision
+	case s.Halted() != nil && m.Epoch != 0 && m.Ordinal == s.Replication.Last:
 		return m.Revision
 	case s.Paused != nil && s.Current != "":
 		return s.Current

@@ -138,6 +138,7 @@ const (
 	ReasonIsolated          = "Isolated"
 	ReasonNeedsRebuild      = "NeedsRebuild"
 	ReasonNoFailover        = "NoFailover"
+	ReasonPromotionFailed   = "PromotionFailed"
 	ReasonNoPrimary         = "NoPrimary"
 	ReasonNotStreaming      = "NotStreaming"
 	ReasonRejoinFailed      = "RejoinFailed"

@@ -97,7 +97,8 @@ func (r *Replicator) Follow(d state.Duty, process string, logged state.Replicati
 // unless current is true, which means that the node has a lease and the newest View.
 func (r *Replicator) Next(d state.Duty, current bool, now time.Time) (t Task, due bool, again time.Time) {
 	survey := d.Survey && !r.Report.Surveyed
-	order := r.Report.Process != "" && d.Order.Command != "" && d.Order != r.Report.Done
+	mayGetOrder := r.Report.Process != "" && (d.OnlyProcess == "" || d.OnlyProcess == r.Report.Process)
+	order := mayGetOrder && d.Order.Command != "" && d.Order != r.Report.Done
 	switch {
 	case !current || !survey && !order:
 	case now.Before(r.retryAt):

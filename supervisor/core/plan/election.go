@@ -1,24 +1,16 @@
 package plan
 
 import (
-	"cmp"
 	"slices"
 	"time"
 
 	"supd/raftstore/state"
-	"supd/supervisor/core/lease"
 	"supd/supervisor/spec"
 	"supd/supervisor/sys/xslices"
 )
 
 // This file decides when an election begins, and which of its possible winners is preferred. No choice here can lose a
 // commit, because Apply accepts only a member that has all of them.
-
-// maxDoublings bounds how often automatic failovers double the time that a primary may be down.
-const maxDoublings = 6
-
-// suspectAfter is how long the leader waits for a heartbeat before it marks a node as Suspect.
-const suspectAfter = 2 * time.Second
 
 // failover plans the roles of a set with failover. Its commands precede the set's starts, which would otherwise erase
 // the reason for which a member was stopped.
@@ -31,12 +23,17 @@ func (p *planner) failover(w *setPlan) {
 		p.elect(w, r)
 		return
 	}
-	primary := p.v.PrimaryOf(w.s)
-	if cause := p.electionCause(w, r, primary); cause != "" {
+
+	a := p.assess(w.s)
+	primary := a.Primary
+	switch cause := p.electionCause(w, r, a); {
+	case cause != "":
 		p.propose(&state.StartElection{InTerm: inTerm(w.s), Cause: cause})
-		return
-	}
-	if primary.Ready() && p.nodeReady(primary) && p.unconfirmed(primary) == "" {
+	case r.Primary.Tentative:
+		if a.DownSince.IsZero() || p.now.Before(a.DownSince.Add(a.After)) {
+			p.waitBecause(w.s, w.s.Meta.Name, spec.ReasonElecting, "the set is waiting for the promotion of %s to complete", primary.Name())
+		}
+	case primary.Ready() && p.nodeReady(primary) && p.unconfirmed(primary) == "":
 		p.replicate(w, r, primary)
 	}
 }
@@ -54,38 +51,55 @@ func (p *planner) reached(at time.Time) bool {
 	return true
 }
 
-func (p *planner) whyNoFailover(s *state.Set) string {
-	return p.v.WhyNoFailover(s, func(m *state.Member) bool { return p.unconfirmed(m) != "" })
+func (p *planner) assess(s *state.Set) state.Assessment {
+	return p.v.Assess(s, state.Circumstances{Now: p.now, Unconfirmed: func(m *state.Member) bool { return p.unconfirmed(m) != "" }})
 }
 
-// electionCause returns why the term must end now, or "". primary is nil if its epoch has ended.
-func (p *planner) electionCause(w *setPlan, r *state.Replication, primary *state.Member) state.ElectionCause {
-	if primary == nil {
+// electionCause returns why the term must end now, or "".
+func (p *planner) electionCause(w *setPlan, r *state.Replication, a state.Assessment) state.ElectionCause {
+	if a.Primary == nil { // its epoch has ended
 		if m := p.v.Member(w.s.Meta.Namespace, w.s.Meta.Name, r.Last); m != nil && stoppedOnPurpose(m) {
 			return state.PrimaryStopped
 		}
 		return state.PrimaryEnded
 	}
-	why := p.whyNoFailover(w.s)
-	if asked := r.Request; asked.Open(p.now) && !asked.Switchover && (why == "" || asked.AcceptDataLoss) {
+
+	asked := r.Request
+	failoverRequested := asked.Open(p.now) && !asked.Switchover
+	switch {
+	case failoverRequested && (a.WhyNoElection == "" || asked.AcceptDataLoss):
 		return state.Requested
-	}
-	since, down := p.downSince(w, r, primary)
-	if !down || !p.reached(since.Add(w.s.Spec.Failover.Wait()<<min(len(r.RecentFailovers(p.now)), maxDoublings))) {
+	case a.DownSince.IsZero():
 		return ""
-	}
-	if why == "" && w.s.Spec.Failover.IsAutomatic() {
+	case p.canFallBack(w):
+		if p.reached(a.DownSince.Add(w.s.Spec.Failover.Wait())) {
+			return state.PromotionFailed
+		}
+		return ""
+	case !p.reached(a.DownSince.Add(a.After)):
+		return ""
+	case !a.FailoverAt.IsZero():
 		return state.PrimaryFailed
 	}
+
 	if len(w.members) > 1 {
-		if why == "" {
-			why = "automatic failover is disabled. To replace it, run: supctl failover " + w.named()
-		} else {
-			why += ". Bring the missing members back" + p.forceAdvice(w, r)
+		why := "automatic failover is disabled. To replace it, run: supctl failover " + w.named()
+		if a.WhyNoElection != "" {
+			why = a.WhyNoElection + ". " + p.waysOut(w, r)
 		}
-		p.waitOn(w.s, primary.Name(), primary.Name(), spec.ReasonNoPrimary, "is the primary and is down, but cannot be replaced: %s", why)
+		p.waitOn(w.s, a.Primary.Name(), a.Primary.Name(), spec.ReasonNoPrimary, "is the primary and is down, but cannot be replaced: %s", why)
 	}
 	return ""
+}
+
+// canFallBack reports whether the former primary could start again, if the promotion of its successor fails.
+func (p *planner) canFallBack(w *setPlan) bool {
+	former := p.v.Fallback(w.s)
+	return former != nil && p.isFreeToStart(former)
+}
+
+func (p *planner) isFreeToStart(m *state.Member) bool {
+	return p.nodeReady(m) && m.Desired != state.DesiredGone && m.Stopped == nil && !p.draining(m)
 }
 
 // stoppedOnPurpose reports whether m alone was stopped, so that a replica should take over from it.
@@ -93,64 +107,11 @@ func stoppedOnPurpose(m *state.Member) bool {
 	return m.Stopping() && m.Why != state.WhyShutdown && (m.Why != state.WhyRequested || m.Stopped != nil)
 }
 
-// downSince returns since when the primary has been down. While the log may be out of date about it, one streaming
-// replica proves that it is up, so a failure of supd alone causes no failover.
-func (p *planner) downSince(w *setPlan, r *state.Replication, m *state.Member) (since time.Time, down bool) {
-	n := p.v.Node(m.Node)
-	switch {
-	case n == nil:
-		return r.Since, true
-	case (n.State != spec.NodeReady || p.unconfirmed(m) != "") && slices.ContainsFunc(p.witnesses(w), r.Streams):
-		return since, false
-	case n.State != spec.NodeReady:
-		since = p.silentSince(n)
-		for _, other := range w.members { // a replica that has just started may not have connected yet
-			if other != m && p.v.IsReplica(w.s, other.Ordinal) {
-				since = spec.Later(since, other.Seen.StartedAt)
-			}
-		}
-		return since, true
-	case m.Stopping():
-		return m.UnreadySince.Add(p.stopTimeout(m)), true
-	}
-	return spec.Later(m.UnreadySince, r.Since), !m.Ready()
-}
-
-// witnesses returns the members whose reports show whether the primary is running. The last report of an unreachable
-// replica counts only if no replica is reachable.
-func (p *planner) witnesses(w *setPlan) []*state.Member {
-	reachable := xslices.Filter(w.members, func(m *state.Member) bool {
-		return p.v.IsReplica(w.s, m.Ordinal) && p.nodeReady(m) && p.unconfirmed(m) == ""
-	})
-	if len(reachable) == 0 {
-		return w.members
-	}
-	return reachable
-}
-
-// silentSince estimates when a node that is Suspect or Lost last sent a heartbeat.
-func (p *planner) silentSince(n *state.Node) time.Time {
-	if n.State == spec.NodeLost {
-		return n.Since.Add(-cmp.Or(p.v.Cluster.Lease.D(), lease.Default))
-	}
-	return n.Since.Add(-suspectAfter)
-}
-
-// stopTimeout returns how long a clean stop of m may take.
-func (p *planner) stopTimeout(m *state.Member) (longest time.Duration) {
-	if r := p.v.Revision(m.Namespace, m.Set, m.Revision); r != nil {
-		for _, proc := range r.Template.Processes {
-			longest = max(longest, cmp.Or(proc.Stop.Timeout, new(spec.DefaultStopTimeout)).D())
-		}
-	}
-	return longest
-}
-
 // elect ends an election if it has a winner, and otherwise says what it waits for.
 func (p *planner) elect(w *setPlan, r *state.Replication) {
 	winners, why := p.v.Winners(w.s)
-	if len(winners) > 0 && r.Mark != nil && !r.Mark.Reached(winners[0].Report().Status) {
-		winners, why = nil, "every replica is behind a position that one of them had already reached"
+	if len(winners) > 0 && r.Mark != nil && !r.Mark.Reached(winners[0].Report().Status) { // there is no floor while a node is too old for it
+		winners, why = nil, state.WhyReplicasBehind
 	}
 
 	if p.force(w, r, winners) {
@@ -160,34 +121,83 @@ func (p *planner) elect(w *setPlan, r *state.Replication) {
 		p.chooseOrigin(w)
 		return
 	}
+
 	f, last := w.s.Spec.Failover, p.v.Member(w.s.Meta.Namespace, w.s.Meta.Name, r.Last)
-	winner, wantsReplica := p.bestWinner(w, r, winners), r.Cause != state.PrimaryEnded || r.Request.Open(p.now)
+	winner, wantsReplica := p.bestWinner(w, r, winners), p.wantsReplica(w, r)
 	lastReturns := last != nil && p.v.LastMayReturn(w.s, last) && p.nodeReady(last)
-	replicaSoon := p.whyNoFailover(w.s) == "" && !p.reached(r.Since.Add(f.Wait()))
+	replicaSoon := p.assess(w.s).WhyNoElection == "" && !p.reached(r.Since.Add(f.Wait()))
+	if replicaSoon && p.requestedIsApplying(w, r, winners) {
+		winner = nil
+	}
+
 	switch {
 	case winner != nil && wantsReplica:
 		p.promote(w, winner)
 	case lastReturns && (!wantsReplica || !replicaSoon):
 		p.promote(w, last)
-	case winner != nil && f.IsAutomatic() && (!p.v.LastHasData(w.s) || p.reached(spec.Later(r.Since, winner.Seen.StartedAt).Add(f.Wait()))):
+	case winner != nil && f.IsAutomatic() && !p.awaitsLast(w, r, last, winner):
 		p.promote(w, winner)
 	case winner != nil && !f.IsAutomatic():
-		p.waitBecause(w.s, w.s.Meta.Name, spec.ReasonNoPrimary, "the last primary %s is down, and automatic failover is disabled. To promote a replica, run: supctl failover %s",
-			spec.MemberName(w.s.Meta.Name, r.Last), w.named())
-	case winner != nil || replicaSoon || p.lastIsComing(w, last):
-		p.waitBecause(w.s, w.s.Meta.Name, spec.ReasonElecting, "the set is waiting for its next primary. The last one was %s", spec.MemberName(w.s.Meta.Name, r.Last))
+		p.waitBecause(w.s, w.s.Meta.Name, spec.ReasonNoPrimary, "the last primary %s %s, and automatic failover is disabled. To promote a replica, run: supctl failover %s",
+			spec.MemberName(w.s.Meta.Name, r.Last), describeLast(r), w.named())
 	default:
-		p.waitBecause(w.s, w.s.Meta.Name, spec.ReasonNoPrimary, "the last primary %s is down, and no replica can be promoted: %s. Bring the missing members back%s",
-			spec.MemberName(w.s.Meta.Name, r.Last), cmp.Or(why, "the replica with the newest data is stopping or unreachable"), p.forceAdvice(w, r))
+		p.waitForPrimary(w, r, winner != nil || replicaSoon || p.lastIsComing(w, last), why)
 	}
 }
 
-// yields reports whether m is the last primary, and a replica is about to replace it. If m started now, it would have to
-// be stopped again for rejoin.
+// wantsReplica reports whether a replica is preferred to the last primary.
+func (p *planner) wantsReplica(w *setPlan, r *state.Replication) bool {
+	if r.Request.Open(p.now) {
+		return true
+	}
+	if r.Cause != state.PrimaryEnded {
+		return r.Cause != state.PromotionFailed
+	}
+
+	// Such a database begins a new history when it restarts, so the floor cannot show whether it has lost its latest writes.
+	cannotBeChecked := r.Floor != nil && r.Floor.History != "" && p.v.IsVolatile(w.s)
+	return cannotBeChecked && w.s.Spec.Failover.IsAutomatic()
+}
+
+// requestedIsApplying reports whether the member that a user has asked for will be a winner once it has applied its log.
+func (p *planner) requestedIsApplying(w *setPlan, r *state.Replication, winners []*state.Member) bool {
+	requested := func(m *state.Member) bool { return r.Request.Names(m.Ordinal) }
+	candidates, _ := p.v.Candidates(w.s)
+	return slices.ContainsFunc(candidates, requested) && !slices.ContainsFunc(winners, requested)
+}
+
+// startLimit is how long a cold start waits for the last primary while none of its processes is starting up.
+const startLimit = 5 * time.Minute
+
+// awaitsLast reports whether the last primary still has time to return before the winner replaces it.
+func (p *planner) awaitsLast(w *setPlan, r *state.Replication, last, winner *state.Member) bool {
+	if !p.v.LastHasData(w.s) || r.LastIsBehind() {
+		return false
+	}
+	since := spec.Later(r.Since, winner.Seen.StartedAt)
+	if !p.reached(since.Add(w.s.Spec.Failover.Wait())) {
+		return true
+	}
+
+	// If the whole set is starting, a slow primary has not failed. Replacing it would lose data that is not replicated.
+	coldStart := !winner.WasAvailable
+	if !coldStart || !p.lastIsComing(w, last) {
+		return false
+	}
+	failing := last.Seen.Phase == spec.MemberFailed || last.Seen.Restarts > 0
+	return !failing && (startingUp(last) || !p.reached(since.Add(startLimit)))
+}
+
+// yields reports whether m was the primary, and a replica is about to replace it. If m started now, it would have to
+// be stopped again for rejoin. It would also get the revision with which the promotion may yet fail.
 func (p *planner) yields(w *setPlan, m *state.Member) bool {
 	r := state.ReplicationOf(w.s)
 	switch {
-	case r == nil || r.Last != m.Ordinal || !m.Promoted || p.whyNoFailover(w.s) != "":
+	case r == nil || !m.Promoted:
+		return false
+	case p.v.Fallback(w.s) == m:
+		return true
+	case r.Last != m.Ordinal || p.assess(w.s).WhyNoElection != "":
 		return false
 	case r.Primary != nil: // this plan begins the election
 		return stoppedOnPurpose(m)
@@ -195,24 +205,9 @@ func (p *planner) yields(w *setPlan, m *state.Member) bool {
 	return r.Cause != state.PrimaryEnded && !p.reached(r.Since.Add(w.s.Spec.Failover.Wait()))
 }
 
-// lastIsComing reports whether the last primary is on its way to a start.
+// lastIsComing reports whether the last primary is on its way to a start, and could then be promoted.
 func (p *planner) lastIsComing(w *setPlan, last *state.Member) bool {
-	return last != nil && p.v.LastHasData(w.s) && p.nodeReady(last) && last.Desired != state.DesiredGone && last.Stopped == nil && !p.draining(last)
-}
-
-// forceAdvice continues a sentence with the command for a forced failover, if any member could be its target. It
-// suggests the one with the highest reported position.
-func (p *planner) forceAdvice(w *setPlan, r *state.Replication) string {
-	fit := xslices.Filter(w.wanted, func(m *state.Member) bool {
-		return p.nodeReady(m) && p.v.HasData(w.s, m.Ordinal) && (m.Ordinal != r.Last || !p.v.LastHasData(w.s))
-	})
-	if len(fit) == 0 {
-		return ""
-	}
-	best := slices.MaxFunc(fit, func(a, b *state.Member) int {
-		return cmp.Compare(a.Report().Status.Position, b.Report().Status.Position)
-	})
-	return ", or force a failover, which can lose commits: supctl failover " + w.named() + " --to " + best.Name() + " --accept-data-loss"
+	return last != nil && p.v.LastHasData(w.s) && !state.ReplicationOf(w.s).LastIsBehind() && p.isFreeToStart(last)
 }
 
 func (p *planner) promote(w *setPlan, m *state.Member) {
@@ -246,7 +241,7 @@ func (p *planner) force(w *setPlan, r *state.Replication, winners []*state.Membe
 		return false
 	}
 	to := w.member(*r.Request.To)
-	if to == nil || slices.Contains(winners, to) || to.Ordinal == r.Last && p.v.LastHasData(w.s) {
+	if to == nil || slices.Contains(winners, to) || p.mayReturn(w, r, to) {
 		return false
 	}
 	unreported := slices.ContainsFunc(w.members, func(m *state.Member) bool {
@@ -259,6 +254,11 @@ func (p *planner) force(w *setPlan, r *state.Replication, winners []*state.Membe
 	}
 	p.propose(&state.ChooseOrigin{InTerm: inTerm(w.s), Ordinal: to.Ordinal, Forced: true})
 	return true
+}
+
+// mayReturn reports whether m is the last primary, and needs no force to be promoted again.
+func (p *planner) mayReturn(w *setPlan, r *state.Replication, m *state.Member) bool {
+	return m.Ordinal == r.Last && p.v.LastHasData(w.s) && !r.LastIsBehind()
 }
 
 func (p *planner) chooseOrigin(w *setPlan) {

@@ -11,6 +11,9 @@ import (
 // healAfter is how long a replica may fail to stream before it is stopped and rejoins.
 const healAfter = time.Minute
 
+// stallLimit is how long a synchronizing replica may report the same progress before it is repaired.
+const stallLimit = 10 * time.Minute
+
 // repairInterval is the least time between a rejoin and the next one, for a replica that keeps breaking.
 const repairInterval = 10 * time.Second
 
@@ -34,13 +37,30 @@ func (p *planner) replicate(w *setPlan, r *state.Replication, primary *state.Mem
 		if m == primary || !running || !p.nodeReady(m) || p.unconfirmed(m) != "" {
 			continue
 		}
-		if x, listed := r.Replica(m.Ordinal); !repairing && listed && r.Broken(m) && p.reached(x.Since.Add(repairInterval)) {
+		if !repairing && p.needsRepair(r, m) {
 			p.propose(stop(w.s, m, state.WhyRejoin, 0))
 			repairing = true
 			continue
 		}
 		p.heal(w, r, primary, m)
 	}
+}
+
+// needsRepair reports whether a replica is broken, or its synchronization has stalled. Work without a figure of its
+// progress never counts as stalled.
+func (p *planner) needsRepair(r *state.Replication, m *state.Member) bool {
+	x, listed := r.Replica(m.Ordinal)
+	status := m.Report().Status
+
+	switch {
+	case !listed:
+		return false
+	case r.Broken(m):
+		return p.reached(x.Since.Add(repairInterval))
+	case status.Findings.Syncing != "" && status.Progress.Done > 0:
+		return p.reached(spec.Later(x.Since, x.ProgressAt).Add(stallLimit))
+	}
+	return false
 }
 
 // beingRepaired reports whether a member is on its way through a rejoin or a rebuild. Broken replicas take turns, so that
@@ -123,12 +143,16 @@ func (p *planner) stuck(w *setPlan, r *state.Replication, primary, m *state.Memb
 		return false
 	}
 
-	if startingUp(m) || m.Report().Status.Findings.Syncing != "" { // a stop would make it start over
+	status := m.Report().Status
+	if startingUp(m) || status.Findings.Syncing != "" { // a stop would make it start over
+		return false
+	}
+	if status.Unobserved() { // it may well be streaming
 		return false
 	}
 
 	x, _ := r.Replica(m.Ordinal)
-	since := slices.MaxFunc([]time.Time{m.UnreadySince, m.Seen.StartedAt, m.Seen.StartedOK, x.Since, x.SyncedAt, primary.ReadySince}, time.Time.Compare)
+	since := slices.MaxFunc([]time.Time{m.UnreadySince, m.Seen.StartedAt, m.Seen.StartedOK, x.Since, x.ProgressAt, primary.ReadySince}, time.Time.Compare)
 	return p.reached(since.Add(healAfter))
 }
 
@@ -189,8 +213,13 @@ func (d *disruption) hasSuccessor() *objection {
 	if !d.w.s.IsPrimary(d.m) || waived || len(d.w.members) == 1 {
 		return nil
 	}
-	if why := d.p.whyNoFailover(d.w.s); why != "" {
-		return object(why)
+
+	why := d.p.assess(d.w.s).WhyNoSuccessor
+	if why == "" {
+		return nil
 	}
-	return nil
+	if d.kind == restart && d.m.Report().Status.Findings.Weakened != "" { // the restart may be what corrects the setting
+		why += ". To restart it without a switchover, run: supctl delete member " + spec.WithNamespace(d.m.Name(), d.m.Namespace)
+	}
+	return object(why)
 }

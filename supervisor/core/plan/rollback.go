@@ -4,10 +4,11 @@ import (
 	"fmt"
 
 	"supd/raftstore/state"
+	"supd/supervisor/spec"
 )
 
 // rollBack proposes the last revision that all members ran if a rollout has stalled and the set has autoRollback. It
-// reports whether it did. Only an unhealthy member or a failed download of the new revision is a reason: a rollout that
+// reports whether it did. Only an unhealthy member, a failed download or a failed promotion is a reason: a rollout that
 // waits for a lost node or an old member would do no better with the old revision.
 func (p *planner) rollBack(w *setPlan) bool {
 	s := w.s
@@ -15,6 +16,9 @@ func (p *planner) rollBack(w *setPlan) bool {
 		return false
 	}
 	bad, cause := p.broken(w), p.failedDownload(s)
+	if s.Halted() != nil {
+		bad, cause = nil, describeHalt(s)
+	}
 	if bad == nil && cause == "" {
 		return false
 	}
@@ -22,8 +26,8 @@ func (p *planner) rollBack(w *setPlan) bool {
 	if !ever {
 		return false
 	}
-	if first := p.f.Since.Add(s.ProgressDeadline()); !p.f.Since.IsZero() && at.Before(first) {
-		at = first
+	if !p.f.Since.IsZero() && s.Halted() == nil {
+		at = spec.Later(at, p.f.Since.Add(s.ProgressDeadline()))
 	}
 	if p.now.Before(at) {
 		p.planAgainAt(at)
@@ -32,9 +36,12 @@ func (p *planner) rollBack(w *setPlan) bool {
 	if bad != nil {
 		cause = p.why(w, bad)
 	}
+	if s.Halted() == nil {
+		cause = fmt.Sprintf("no progress for %s (%s)", s.ProgressDeadline(), cause)
+	}
 	p.propose(&state.UndoRollout{
 		Namespace: s.Meta.Namespace, Name: s.Meta.Name, Revision: s.Current, Auto: true, IfGeneration: s.Meta.Generation, IfSetUID: s.Meta.UID, UID: p.uid(),
-		Message: fmt.Sprintf("no progress for %s (%s)", s.ProgressDeadline(), cause),
+		Message: cause,
 	})
 	return true
 }

@@ -35,6 +35,10 @@ func (p *planner) update(w *setPlan) {
 			w.s.Paused.Sentence(), names(due), w.named())
 		return
 	}
+	if w.s.Halted() != nil {
+		p.waitHalted(w)
+		return
+	}
 	if w.s.Spec.UpdateStrategy.Type == spec.Recreate && slices.ContainsFunc(due, w.s.Behind) {
 		p.recreate(w, due)
 		return

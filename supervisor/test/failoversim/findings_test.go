@@ -111,7 +111,7 @@ func TestReplicasThatWentBackwardAreNotPromoted(t *testing.T) {
 
 func TestBlockedCommitsAreCritical(t *testing.T) {
 	t.Parallel()
-	w := formed(t, setup{members: 3})
+	w := formed(t, setup{members: 3, failover: spec.FailoverSpec{Automatic: new(false)}})
 	w.hostOf(1).database().source, w.hostOf(2).database().source = "", ""
 	w.wait(t, 15*time.Second)
 

@@ -1,0 +1,215 @@
+package state
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"supd/supervisor/spec"
+)
+
+// maxDoublings bounds how often automatic failovers double the time that a primary may be down.
+const maxDoublings = 2
+
+// Circumstances are the facts that an assessment needs beyond the log.
+type Circumstances struct {
+	Now time.Time
+	// Unconfirmed reports whether the log may be out of date about a member. Nil means never.
+	Unconfirmed func(*Member) bool
+	// Voters are node names. If there are none, the quorum is not checked.
+	Voters []string
+}
+
+// Assessment is what the members' reports and the quorum show about a set with failover. Each field whose name begins
+// with Why holds a clause, or "" if there is no obstacle.
+type Assessment struct {
+	// Primary is nil during an election.
+	Primary *Member
+
+	// WhyUnprotected says why an acknowledged commit might exist only on the primary.
+	WhyUnprotected string
+	// WhyNoElection says why an election could not finish now.
+	WhyNoElection string
+	// WhyNoSuccessor says why a working primary must not be stopped.
+	WhyNoSuccessor string
+	// WhyNoFailover says why writes might not resume after the loss of the primary or its host. OnlyHostLoss means that
+	// they would resume if the host kept running.
+	WhyNoFailover string
+	OnlyHostLoss  bool
+
+	// Streaming names the replicas that are confirmed to stream, and Lagging those of them that are far behind in applying.
+	Streaming, Lagging []string
+
+	Writes Writability
+
+	// After is how long the primary may be down. Recent failovers have doubled it Doublings times.
+	After     time.Duration
+	Doublings int
+	// DownSince is zero while the primary works. FailoverAt is zero unless an automatic failover is pending.
+	DownSince, FailoverAt time.Time
+}
+
+// Protected reports whether every acknowledged commit is known to be on a replica.
+func (a Assessment) Protected() bool { return a.WhyUnprotected == "" }
+
+// Possible reports whether the set would accept writes again after the loss of the primary's host.
+func (a Assessment) Possible() bool { return a.WhyNoFailover == "" }
+
+// assessor holds the inputs of Assess.
+type assessor struct {
+	Circumstances
+	v       *View
+	s       *Set
+	r       *Replication
+	primary *Member
+}
+
+// Assess judges a set with failover. The planner acts on the result, and the status shows it.
+func (v *View) Assess(s *Set, c Circumstances) Assessment {
+	if c.Unconfirmed == nil {
+		c.Unconfirmed = func(*Member) bool { return false }
+	}
+	x := assessor{Circumstances: c, v: v, s: s, r: ReplicationOf(s), primary: v.PrimaryOf(s)}
+
+	a := Assessment{Primary: x.primary, WhyUnprotected: x.whyUnprotected(), WhyNoElection: v.WhyNoFailover(s, c.Unconfirmed), Writes: x.writes()}
+	a.Streaming, a.Lagging = x.streamingReplicas()
+	a.Doublings = min(len(x.r.RecentFailovers(c.Now)), maxDoublings)
+	a.After = s.Spec.Failover.Wait() << a.Doublings
+	if x.primary == nil {
+		a.WhyNoSuccessor, a.WhyNoFailover = whyNoPrimary, whyNoPrimary
+		return a
+	}
+
+	whyUnfit := cmp.Or(x.whyWeakened(), a.WhyNoElection, x.whyReplicaUnfit())
+	a.WhyNoSuccessor = cmp.Or(whyUnfit, x.whyNoneStreams(a.Streaming), x.whyTooFarBehind(a))
+	a.WhyNoFailover = cmp.Or(whyUnfit, x.whyFrozen(), x.whyNoneStreams(a.Streaming), x.whyCommitsWouldWait())
+	if a.WhyNoFailover == "" {
+		a.WhyNoFailover = x.whyHostIsNeeded()
+		a.OnlyHostLoss = a.WhyNoFailover != ""
+	}
+
+	automatic := s.Spec.Failover.IsAutomatic()
+	a.DownSince = x.downSince()
+	if a.DownSince.IsZero() && automatic && whyUnfit == "" {
+		a.DownSince = x.cutOffSince()
+	}
+	if !a.DownSince.IsZero() && automatic && a.WhyNoElection == "" {
+		a.FailoverAt = a.DownSince.Add(a.After)
+	}
+	return a
+}
+
+const whyNoPrimary = "the set has no primary"
+
+// confirmed reports whether the log is known to be current about m.
+func (x assessor) confirmed(m *Member) bool {
+	n := x.v.Node(m.Node)
+	return n != nil && n.State == spec.NodeReady && !x.Unconfirmed(m)
+}
+
+func (x assessor) whyUnprotected() string {
+	if why := cmp.Or(x.whyWeakened(), x.v.whyUnprotected(x.s)); why != "" {
+		return why
+	}
+	if x.primary != nil && x.primary.Report().Status.Unobserved() {
+		return "the primary refuses new sessions (" + x.primary.Report().Status.Findings.Refusing + "), so its settings cannot be checked"
+	}
+
+	for _, m := range x.v.replicasOf(x.s) {
+		if found := m.Report().Status.Findings; !found.Unsaved && found.Fault() == "" {
+			return ""
+		}
+	}
+	return "every replica is broken, or has not saved its data"
+}
+
+func (x assessor) whyWeakened() string {
+	if x.primary == nil || x.primary.Report().Status.Findings.Weakened == "" {
+		return ""
+	}
+	return "the primary has reported an unsafe value for " + x.primary.Report().Status.Findings.Weakened
+}
+
+func (x assessor) whyFrozen() string {
+	if x.v.Cluster.Frozen != nil {
+		return "the cluster is frozen"
+	}
+	return ""
+}
+
+// whyReplicaUnfit describes the first replica that is not in working order, even if an election might still finish.
+func (x assessor) whyReplicaUnfit() string {
+	for _, m := range x.v.replicasOf(x.s) {
+		if predicate := m.Report().Status.Findings.Predicate(); predicate != "" {
+			return "replica " + m.Name() + " " + predicate
+		}
+		if m.Seen.Reason == spec.ReasonReplicationFailed {
+			return "a replication command is failing on replica " + m.Name()
+		}
+	}
+	return ""
+}
+
+func (x assessor) streamingReplicas() (streaming, lagging []string) {
+	for _, m := range x.v.replicasOf(x.s) {
+		if !x.confirmed(m) || !x.r.Streams(m) {
+			continue
+		}
+		streaming = append(streaming, m.Name())
+		if entry, _ := x.r.Replica(m.Ordinal); entry.Backlog.Overdue(x.Now) {
+			lagging = append(lagging, m.Name())
+		}
+	}
+	return streaming, lagging
+}
+
+// whyNoneStreams has no objection once the primary is down, because no replica can stream from it then.
+func (x assessor) whyNoneStreams(streaming []string) string {
+	if len(streaming) == 0 && x.primary.Ready() && x.confirmed(x.primary) {
+		return "no replica is streaming, although the primary is running"
+	}
+	return ""
+}
+
+func (x assessor) whyTooFarBehind(a Assessment) string {
+	if asked := x.r.Request; asked.Open(x.Now) && asked.To != nil {
+		if name := spec.MemberName(x.s.Meta.Name, *asked.To); slices.Contains(a.Lagging, name) {
+			return fmt.Sprintf("replica %s is more than %s behind in applying its log", name, maxApplyLag)
+		}
+	}
+	if len(a.Lagging) > 0 && len(a.Lagging) == len(a.Streaming) {
+		return fmt.Sprintf("every streaming replica is more than %s behind in applying its log", maxApplyLag)
+	}
+	return ""
+}
+
+// whyCommitsWouldWait concerns a set that has lost its spare replica. A set of two never has one, which its owner has chosen.
+func (x assessor) whyCommitsWouldWait() string {
+	lacksSpare := x.s.Replicas() > 2 && len(x.r.Replicas) == 1
+	if lacksSpare && !x.s.Spec.Failover.AllowsAsync(x.s.Replicas()) {
+		return "only " + spec.MemberName(x.s.Meta.Name, x.r.Replicas[0].Ordinal) + " is a replica, so after a failover, commits would wait for another member"
+	}
+	return ""
+}
+
+// whyHostIsNeeded says what an election would lack if the primary's host failed.
+func (x assessor) whyHostIsNeeded() string {
+	host := x.primary.Node
+	for _, m := range x.v.replicasOf(x.s) {
+		if m.Node == host {
+			return "replica " + m.Name() + " is on the primary's node " + host + ", and an election needs every replica"
+		}
+	}
+
+	remaining := 0
+	for _, name := range x.Voters {
+		if n := x.v.Node(name); name != host && n != nil && n.State == spec.NodeReady {
+			remaining++
+		}
+	}
+	if slices.Contains(x.Voters, host) && remaining <= len(x.Voters)/2 {
+		return "the cluster would lose its quorum if the primary's node " + host + " failed"
+	}
+	return ""
+}

@@ -1,0 +1,200 @@
+package state
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"supd/supervisor/spec"
+	"supd/supervisor/sys/xslices"
+)
+
+// The functions of this file judge whether the primary works.
+
+// Writability says whether applications can commit.
+type Writability struct {
+	Accepted WriteVerdict
+	// Cause is one word, and Message is a clause. Both are "" if writes are accepted. Since is zero if it is unknown.
+	Cause, Message string
+	Since          time.Time
+}
+
+// WriteVerdict is the answer of a Writability.
+type WriteVerdict string
+
+// The verdicts.
+const (
+	WritesYes     WriteVerdict = "Yes"
+	WritesNo      WriteVerdict = "No"
+	WritesUnknown WriteVerdict = "Unknown"
+)
+
+// The causes that supd itself determines. The other causes are the words of Findings.Blocked and Findings.Refusing.
+const (
+	CauseNoPrimary   = "no-primary"
+	CausePromoting   = "promoting"
+	CauseNotReady    = "not-ready"
+	CauseUnreachable = "unreachable"
+	CauseUnobserved  = "unobserved"
+	CauseDemoted     = "demoted"
+	CauseReplicas    = "replicas"
+)
+
+// blockedPredicates explains the known words of Findings.Blocked.
+var blockedPredicates = map[string]string{
+	CauseReplicas: "is waiting for a replica to acknowledge its commits",
+	"read-only":   "is read-only",
+	"lock":        "is blocked by a lock",
+	"disk":        "cannot write to its disk",
+	"memory":      "has reached its memory limit",
+	"persistence": "refuses writes because it cannot save its data",
+}
+
+func (x assessor) writes() Writability {
+	m := x.primary
+	if m == nil {
+		return Writability{WritesNo, CauseNoPrimary, whyNoPrimary, x.r.Since}
+	}
+	p, report := x.r.Primary, m.Report()
+	found, subject := report.Status.Findings, "the primary "+m.Name()
+	alone := x.r.Protection != Async && !p.AloneSince.IsZero()
+
+	switch {
+	case !x.confirmed(m):
+		return x.writesOfSilentPrimary()
+	case !p.Serving:
+		return Writability{WritesNo, CausePromoting, "the promotion of " + m.Name() + " is not complete", x.r.Since}
+	case found.Role == spec.RoleReplica:
+		return Writability{WritesNo, CauseDemoted, subject + " was turned into a replica", p.ObstacleSince}
+	case found.Blocked != "":
+		predicate := cmp.Or(blockedPredicates[found.Blocked], "cannot commit ("+found.Blocked+")")
+		return Writability{WritesNo, found.Blocked, subject + " " + predicate, p.ObstacleSince}
+	case alone && m.Ready() && report.HasStatus && !report.Status.Unobserved():
+		return Writability{WritesNo, CauseReplicas, "commits on " + subject + " are waiting for a replica, but no replica is streaming from it", p.AloneSince}
+	case found.Refusing != "": // sessions that are already open may still commit
+		return Writability{WritesUnknown, found.Refusing, subject + " refuses new sessions (" + found.Refusing + ")", p.ObstacleSince}
+	case !m.Ready():
+		return Writability{WritesNo, CauseNotReady, subject + " is not ready", spec.Later(m.UnreadySince, x.r.Since)}
+	case !report.HasStatus:
+		return Writability{Accepted: WritesUnknown, Cause: CauseUnobserved, Message: subject + " has not reported its status"}
+	}
+	return Writability{Accepted: WritesYes}
+}
+
+// writesOfSilentPrimary relies on the replicas. Without them, a primary whose commits wait for a replica cannot commit.
+func (x assessor) writesOfSilentPrimary() Writability {
+	w := Writability{Accepted: WritesUnknown, Cause: CauseUnreachable, Message: "the node of the primary " + x.primary.Name() + " is not responding"}
+	if n := x.v.Node(x.primary.Node); n != nil && n.State != spec.NodeReady {
+		w.Since = x.v.silentSince(n)
+	}
+
+	replicas := x.v.replicasOf(x.s)
+	mayAcknowledge := slices.ContainsFunc(replicas, func(m *Member) bool { return x.r.Streams(m) || m.Report().Status.Unobserved() })
+	if x.r.Protection != Async && !mayAcknowledge {
+		w.Accepted, w.Message = WritesNo, w.Message+", and no replica is streaming from it"
+	}
+	return w
+}
+
+// downSince returns since when the primary has been down, or zero. While the log may be out of date about it, one
+// streaming replica proves that it is up, so a failure of supd alone causes no failover.
+func (x assessor) downSince() time.Time {
+	m, n := x.primary, x.v.Node(x.primary.Node)
+	found := m.Report().Status.Findings
+	onlyRefuses := found.Refusing != "" && found.Blocked == ""
+
+	switch {
+	case n == nil:
+		return x.r.Since
+	case !x.confirmed(m) && slices.ContainsFunc(x.witnesses(), x.r.Streams):
+		return time.Time{}
+	case n.State != spec.NodeReady:
+		return spec.Later(x.v.silentSince(n), x.lastReplicaStart())
+	case m.Stopping():
+		return m.UnreadySince.Add(x.v.stopTimeout(m))
+	case x.r.Primary.Tentative && promotionFails(m):
+		return x.r.Since.Add(promotionGrace)
+	case x.r.Primary.Tentative:
+		return time.Time{}
+	case found.Role == spec.RoleReplica:
+		return x.r.Primary.ObstacleSince
+	case m.Ready() || onlyRefuses:
+		return time.Time{}
+	}
+	return spec.Later(m.UnreadySince, x.r.Since)
+}
+
+// promotionGrace is how long the promote command may fail before the primary counts as down.
+const promotionGrace = 5 * time.Second
+
+// promotionFails tells a promotion that goes wrong from one that is merely slow.
+func promotionFails(m *Member) bool {
+	status := m.Report().Status
+	commandFails := m.Seen.Reason == spec.ReasonReplicationFailed || status.Findings.Role == spec.RoleReplica
+	if commandFails || m.Seen.Phase == spec.MemberFailed || m.Seen.Dying() {
+		return true
+	}
+
+	probeFails := slices.ContainsFunc(m.Seen.Processes, func(p spec.ProcessStatus) bool { return !p.Ready })
+	return probeFails && status.Progress.Done == 0
+}
+
+// cutOffSince returns since when commits have been blocked because no replica reaches the primary, or zero. It is also zero
+// if no replica has ever reached this primary, because the next one would probably fare no better.
+func (x assessor) cutOffSince() time.Time {
+	p, report := x.r.Primary, x.primary.Report()
+	mayCommitAlone := x.s.Spec.Failover.AllowsAsync(x.s.Replicas())
+	observed := x.confirmed(x.primary) && report.HasStatus && !report.Status.Unobserved()
+	alone := !p.AloneSince.IsZero() && !slices.ContainsFunc(x.v.replicasOf(x.s), x.r.Streams)
+	if mayCommitAlone || !observed || !alone || !p.Followed {
+		return time.Time{}
+	}
+
+	since := spec.Later(spec.Later(p.AloneSince, x.primary.ReadySince), x.lastReplicaStart())
+	for _, m := range x.v.replicasOf(x.s) {
+		entry, _ := x.r.Replica(m.Ordinal)
+		since = spec.Later(since, spec.Later(m.Seen.StartedOK, entry.ProgressAt))
+	}
+	return since
+}
+
+// lastReplicaStart returns when the latest replica started. One that has just started may not have connected yet.
+func (x assessor) lastReplicaStart() (at time.Time) {
+	for _, m := range x.v.replicasOf(x.s) {
+		at = spec.Later(at, m.Seen.StartedAt)
+	}
+	return at
+}
+
+// witnesses returns the replicas whose reports show whether the primary is running. The last report of an unreachable
+// replica counts only if no replica is reachable.
+func (x assessor) witnesses() []*Member {
+	if reachable := xslices.Filter(x.v.replicasOf(x.s), x.confirmed); len(reachable) > 0 {
+		return reachable
+	}
+	return x.v.SetMembers(x.s.Meta.Namespace, x.s.Meta.Name)
+}
+
+// The leader marks a silent node as Suspect after suspectAfter, and as Lost after its lease.
+const (
+	suspectAfter = 2 * time.Second
+	defaultLease = 10 * time.Second
+)
+
+// silentSince estimates when a node that is Suspect or Lost last sent a heartbeat.
+func (v *View) silentSince(n *Node) time.Time {
+	if n.State == spec.NodeLost {
+		return n.Since.Add(-cmp.Or(v.Cluster.Lease.D(), defaultLease))
+	}
+	return n.Since.Add(-suspectAfter)
+}
+
+// stopTimeout returns how long a clean stop of m may take.
+func (v *View) stopTimeout(m *Member) (longest time.Duration) {
+	if r := v.Revision(m.Namespace, m.Set, m.Revision); r != nil {
+		for _, process := range r.Template.Processes {
+			longest = max(longest, cmp.Or(process.Stop.Timeout, new(spec.DefaultStopTimeout)).D())
+		}
+	}
+	return longest
+}

@@ -1,0 +1,101 @@
+package state
+
+import "supd/supervisor/spec"
+
+// The functions of this file keep a set from going backward. raftstore/DESIGN.md explains the floor.
+
+// observesDatabases reports whether all nodes apply the rules that came with ReportReceived: the floor, tentative
+// promotions, and the records of progress.
+func (v *View) observesDatabases() bool { return v.KnowsField(ReportReceived) }
+
+// Above reports whether a status is known to be behind the mark, which may be nil. Positions of different histories
+// cannot be compared.
+func (k *CommitMark) Above(s DatabaseStatus) bool {
+	return k != nil && s.HasPosition && s.History == k.History && s.Position < k.Position
+}
+
+// LastIsBehind reports whether the last primary has lost acknowledged data, so that only a user can promote it again.
+func (r *Replication) LastIsBehind() bool { return r.Behind || r.Unsaved && r.Primary == nil }
+
+// keepsFloor reports whether the floor applies. A set of one has no member that its primary could overwrite.
+func (r replicated) keepsFloor() bool {
+	return r.t.SetSize(r.s.Meta.Namespace, r.s.Meta.Name) > 1 && r.t.observesDatabases()
+}
+
+func (r replicated) forgetFloor() { r.Floor, r.Unsaved, r.Behind = nil, false, false }
+
+// raiseFloor takes the position of a listed replica into account.
+func (r replicated) raiseFloor(m *Member) {
+	report := m.Report()
+	status := report.Status
+	if status.Findings.Role == spec.RolePrimary {
+		return
+	}
+
+	// A volatile database can discard a log that it has not applied. In other databases, that log may end in half a record.
+	position, known := status.Position, status.HasPosition
+	if r.t.IsVolatile(r.s) {
+		position, known = status.Stored()
+	}
+	if !known {
+		return
+	}
+
+	serving := r.Primary != nil && r.Primary.Serving
+	switch {
+	case report.Done == r.order(spec.CommandFollow):
+		r.raiseFloorToShared(CommitMark{Position: position, History: status.History})
+	case report.Done == r.order(spec.CommandDetach) && !serving:
+		if r.Floor != nil && r.Floor.History == status.History && r.Floor.Position < position {
+			r.Floor = &CommitMark{Position: position, History: status.History}
+		}
+	}
+}
+
+// raiseFloorToShared raises the floor to what both a following replica and the primary have reported. Reports overtake
+// each other, so a higher floor could make a healthy primary seem to be behind.
+func (r replicated) raiseFloorToShared(held CommitMark) {
+	primary := r.t.PrimaryOf(r.s)
+	if primary == nil || primary.Report().Process != r.Primary.Process {
+		return
+	}
+	own := primary.Report().Status
+	if !own.HasPosition || own.History != held.History {
+		return
+	}
+
+	held.Position = min(held.Position, own.Position)
+	if r.Floor == nil || r.Floor.History != held.History || r.Floor.Position < held.Position {
+		r.Floor = &held
+	}
+}
+
+// wentBackward reports whether a process of the primary that has not been checked yet lacks acknowledged data.
+func (r replicated) wentBackward(report ReplicationReport) bool {
+	if report.Process == r.Primary.Process {
+		return false
+	}
+
+	// The commands of a volatile database may count from zero after a restart, unless they report the newer keys.
+	continues := !r.t.IsVolatile(r.s) || report.Status.Findings.Role != ""
+	return r.Unsaved || continues && r.Floor.Above(report.Status)
+}
+
+// deposeForLostData ends the term in the entry of the report, so that the replicas detach before they copy the primary.
+func (r replicated) deposeForLostData() {
+	r.Behind = true
+	r.beginElection(PrimaryEnded)
+	r.t.warn(r.s.Meta.Namespace, "statefulset/"+r.s.Meta.Name, "PrimaryBehind",
+		"primary %s has restarted without some acknowledged commits, so it cannot keep its role. Electing a new primary in term %d", r.name(r.Last), r.Term)
+}
+
+// followPrimaryData records the status of a primary that has passed the check of wentBackward.
+func (r replicated) followPrimaryData(status DatabaseStatus) {
+	if r.Floor.Above(status) { // its process has not changed, so only the numbering of its log has
+		r.Floor = nil
+		if r.Mark != nil {
+			r.unprotect()
+		}
+	}
+	r.Unsaved = status.Findings.Unsaved && r.Floor != nil
+}

@@ -1,0 +1,164 @@
+package plan
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"supd/raftstore/state"
+	"supd/supervisor/spec"
+	"supd/supervisor/sys/xslices"
+)
+
+// This file explains why a set has no primary, and what a user can do about it.
+
+// waitForPrimary adds the wait of an election. soon means that it is expected to end without a user, and why is the
+// reason for which no replica has won.
+func (p *planner) waitForPrimary(w *setPlan, r *state.Replication, soon bool, why string) {
+	name, last := w.s.Meta.Name, spec.MemberName(w.s.Meta.Name, r.Last)
+	applying := p.applyingReplica(w, r)
+	neverRan := r.Initialize || !w.s.Formed && len(r.Replicas) == 0
+
+	switch {
+	case soon && neverRan:
+		p.waitBecause(w.s, name, spec.ReasonElecting, "the set is waiting for %s to start and become its primary", last)
+	case soon:
+		p.waitBecause(w.s, name, spec.ReasonElecting, "the set is waiting for its next primary. The last one was %s", last)
+	case neverRan:
+		p.waitBecause(w.s, name, spec.ReasonNoPrimary, "the set has no primary, because %s cannot start. %s", last, p.waysOut(w, r))
+	case applying != nil && p.isProgressing(r, applying):
+		p.waitBecause(w.s, name, spec.ReasonElecting, "the set is waiting for replica %s to apply its log", applying.Name())
+	default:
+		p.waitBecause(w.s, name, spec.ReasonNoPrimary, "the last primary %s %s, and no replica can be promoted: %s. %s",
+			last, describeLast(r), cmp.Or(why, "the replica with the newest data is stopping or unreachable"), p.waysOut(w, r))
+	}
+}
+
+// describeLast continues a sentence about a last primary that is not returning.
+func describeLast(r *state.Replication) string {
+	if r.LastIsBehind() {
+		return "has lost acknowledged commits in a restart"
+	}
+	return "is down"
+}
+
+// applyingReplica returns a replica that only has to finish its work for the election to end, or nil.
+func (p *planner) applyingReplica(w *setPlan, r *state.Replication) *state.Member {
+	if r.Primary != nil || r.Protection != state.Protected || p.assess(w.s).WhyNoElection != "" {
+		return nil
+	}
+
+	awaited, _ := p.v.Candidates(w.s)
+	if len(awaited) == 0 {
+		awaited = w.members
+	}
+	m, _ := xslices.Find(awaited, func(m *state.Member) bool {
+		report := m.Report()
+		detached := report.Done.Command == spec.CommandDetach && report.HasStatus
+		return detached && !report.Status.HasPosition && report.Status.Findings.Fault() == ""
+	})
+	return m
+}
+
+// isProgressing reports whether a detached replica has recently reported progress.
+func (p *planner) isProgressing(r *state.Replication, m *state.Member) bool {
+	x, _ := r.Replica(m.Ordinal)
+	return x.ProgressAt.After(r.Since) && !p.reached(x.ProgressAt.Add(healAfter))
+}
+
+// waysOut returns the sentences that tell a user how to get a primary. The safe way comes first.
+func (p *planner) waysOut(w *setPlan, r *state.Replication) string {
+	safe, force := p.safeWayOut(w, r), p.forceCommand(w, r)
+	switch {
+	case force == "":
+		return cmp.Or(safe, "Bring the missing members back")
+	case safe != "":
+		return safe + ". As a last resort, force a failover, which can lose commits: " + force
+	case r.LastIsBehind() && !slices.ContainsFunc(w.members, func(m *state.Member) bool { return !p.nodeReady(m) }):
+		return "To continue, force a failover, which can lose commits: " + force
+	}
+	return "Bring the missing members back, or force a failover, which can lose commits: " + force
+}
+
+// safeWayOut returns a sentence with a step that leads to a primary without a loss, or "" if supd knows none.
+func (p *planner) safeWayOut(w *setPlan, r *state.Replication) string {
+	if m := p.applyingReplica(w, r); m != nil {
+		return "Wait until replica " + m.Name() + " has applied its log"
+	}
+
+	// Either the last primary or the missing replicas would end the wait.
+	var needed []int
+	if p.v.LastHasData(w.s) && !r.LastIsBehind() {
+		needed = append(needed, r.Last)
+	}
+	if former := p.v.Fallback(w.s); former != nil {
+		needed = append(needed, former.Ordinal)
+	}
+	if r.Protection == state.Protected {
+		needed = append(needed, xslices.Map(r.Replicas, func(x state.Replica) int { return x.Ordinal })...)
+	}
+	for _, ordinal := range needed {
+		if step := p.howToBringBack(w, ordinal); step != "" {
+			return step
+		}
+	}
+	return ""
+}
+
+// howToBringBack returns a sentence with the command that would let an ordinal run again, or "".
+func (p *planner) howToBringBack(w *setPlan, ordinal int) string {
+	m := p.v.Member(w.s.Meta.Namespace, w.s.Meta.Name, ordinal)
+	excluded := !w.s.Wants(ordinal) && (m == nil || m.Desired == state.DesiredGone)
+	switch {
+	case excluded && p.v.HasData(w.s, ordinal):
+		return state.IncludeAdvice(w.s, ordinal)
+	case m == nil || !p.nodeReady(m):
+		return ""
+	case m.Stopped != nil:
+		return fmt.Sprintf("To continue without losing data, start %s (supctl start %s)", m.Name(), spec.WithNamespace(m.Name(), m.Namespace))
+	case p.draining(m):
+		return fmt.Sprintf("To continue without losing data, end the drain of its node (supctl node uncordon %s)", m.Node)
+	case p.failsOnNewRevision(w, m):
+		return fmt.Sprintf("To continue without losing data, undo the rollout (supctl rollout undo %s)", w.named())
+	}
+	return ""
+}
+
+// failsOnNewRevision reports whether m runs the revision of an unfinished rollout, and has a fault that this may explain.
+func (p *planner) failsOnNewRevision(w *setPlan, m *state.Member) bool {
+	updated := w.s.Current != "" && w.s.Current != w.s.Revision && m.Revision == w.s.Revision
+	failing := m.Seen.Reason == spec.ReasonReplicationFailed || m.Report().Process == "" || w.s.IsPrimary(m)
+	return updated && failing
+}
+
+// forceCommand returns the command for a forced failover to the member with the newest data, or "" if no member could be its target.
+func (p *planner) forceCommand(w *setPlan, r *state.Replication) string {
+	fit := xslices.Filter(w.wanted, func(m *state.Member) bool {
+		return p.nodeReady(m) && p.v.HasData(w.s, m.Ordinal) && !p.mayReturn(w, r, m)
+	})
+	if len(fit) == 0 {
+		return ""
+	}
+
+	rank := func(m *state.Member) int64 {
+		if m.Ordinal == r.Last {
+			return -1
+		}
+		position, _ := m.Report().Status.Stored()
+		return position
+	}
+	best := slices.MaxFunc(fit, func(a, b *state.Member) int { return cmp.Compare(rank(a), rank(b)) })
+	return "supctl failover " + w.named() + " --to " + best.Name() + " --accept-data-loss"
+}
+
+// describeHalt returns a clause that says why a rollout has halted.
+func describeHalt(s *state.Set) string {
+	return "the promotion of " + spec.MemberName(s.Meta.Name, s.Halted().Ordinal) + " failed with the new revision"
+}
+
+// waitHalted adds the wait of a rollout that a failed promotion has halted.
+func (p *planner) waitHalted(w *setPlan) {
+	p.waitBecause(w.s, w.s.Meta.Name, spec.ReasonPromotionFailed,
+		"the rollout is halted, because %s. Correct the definition, or undo the rollout (supctl rollout undo %s). To try again, run: supctl switchover %[2]s",
+		describeHalt(w.s), w.named())
+}
