@@ -93,11 +93,7 @@ func (c *cluster) Status() explain.NodeReport {
 	rs.GossipDropped = c.gossip.Dropped()
 	rs.Applied, rs.Commit, rs.Last = c.store.Indexes()
 	rs.Position = c.store.Position()
-	for _, s := range c.store.Servers() {
-		if s.Voter {
-			rs.Voters = append(rs.Voters, spec.NodeName(s.ID))
-		}
-	}
+	rs.Voters = c.voters()
 	rs.Trouble, rs.Rejoin = c.trouble()
 	rs.NoVote = c.forgotten() != "" || c.store.DiskTrouble() != ""
 	unsaved := c.snapshots.trouble()
@@ -120,9 +116,20 @@ func (c *cluster) Status() explain.NodeReport {
 	return rs
 }
 
+// voters returns the names of the nodes that vote.
+func (c *cluster) voters() (names []string) {
+	for _, s := range c.store.Servers() {
+		if s.Voter {
+			names = append(names, spec.NodeName(s.ID))
+		}
+	}
+	return names
+}
+
 // Known returns which parts of v have been confirmed recently.
 func (c *cluster) Known(v *state.View, now time.Time) known.Facts {
 	f := c.confirmations.facts(c.self, now, v.Index)
+	f.Voters = c.voters()
 	if f.View() != nil {
 		f.Own, f.Refused = c.observations(), c.forgotten()
 	}

@@ -147,7 +147,7 @@ statefulset "replicated" {
       follow  = ["true"]
       detach  = ["true"]
       promote = ["test", "-e", "DIR/may-promote"]
-      status  = ["sh", "-c", "n=1; test -e DIR/write-$SUP_ROLE && n=$(date +%s); echo position=$n replicas=1 streaming=true"]
+      status  = ["sh", "-c", "n=1; test -e DIR/write-$SUP_ROLE && n=$(date +%s); echo position=$n replicas=1 streaming=true $(cat DIR/findings-$SUP_ROLE 2>/dev/null)"]
     }
   }
 }
@@ -160,7 +160,9 @@ func (w *watched) failPromotion() {
 	w.sh("touch may-promote")
 	w.holds(`supd_replica_lag{member="replicated-1"} == 0`)
 	w.quiet()
-	w.sh("touch write-primary")
+	w.sh("echo blocked=lock > findings-primary")
+	w.fires("SupdWritesBlocked")
+	w.sh("rm findings-primary && touch write-primary")
 	w.fires("SupdReplicaFallingBehind")
 	w.sh("supctl delete sts replicated --ignore-not-found --wait")
 }

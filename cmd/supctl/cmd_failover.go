@@ -157,14 +157,36 @@ func (d *describer) primary(r *spec.ReplicationStatus) {
 		d.field("Primary", "%s on %s, for %s", r.Primary, r.Node, age(r.Since, d.a.now()))
 	}
 	d.field("Failover", "%s (%s)", possibleWord(r), r.Message)
+	if r.WriteProblem != "" {
+		d.field("Writes", "%s (%s)", writesWord(r), r.WriteProblem)
+	} else {
+		d.field("Writes", "%s", writesWord(r))
+	}
+	for _, note := range r.Notes {
+		d.field("Note", "%s", note)
+	}
 }
 
 // possibleWord says whether a set could fail over now.
 func possibleWord(r *spec.ReplicationStatus) string {
-	if r.Possible {
-		return "possible"
+	switch {
+	case !r.Possible:
+		return "not possible"
+	case r.NeedsPrimaryHost:
+		return "not after a host failure"
 	}
-	return "not possible"
+	return "possible"
+}
+
+// writesWord says whether a set accepts writes.
+func writesWord(r *spec.ReplicationStatus) string {
+	switch {
+	case r.Writable == nil:
+		return "unknown"
+	case *r.Writable:
+		return "accepted"
+	}
+	return "not accepted"
 }
 
 // replicas writes the section on the replicas of a set with failover.
@@ -174,41 +196,47 @@ func (d *describer) replicas(r *spec.ReplicationStatus) {
 	}
 	g := grid{head: []string{"NAME", "NODE", "STREAMING", "LAG"}}
 	for _, replica := range r.Replicas {
-		g.rows = append(g.rows, []string{replica.Name, dash(replica.Node), strconv.FormatBool(replica.Streaming), lagWord(replica)})
+		g.rows = append(g.rows, []string{replica.Name, dash(replica.Node), strconv.FormatBool(replica.Streaming), r.LagText(replica)})
 	}
 	d.section("Replication", g)
 }
 
-func lagWord(r spec.ReplicaStatus) string {
-	if r.Lag == nil {
-		return "-"
-	}
-	return strconv.FormatInt(*r.Lag, 10)
-}
-
-// replicationWords returns the cells PRIMARY and LAG of a set. LAG lists each replica's, in the order of their ordinals.
+// replicationWords returns the cells PRIMARY and LAG of a set. LAG names each replica, as in db-1=42B,db-2=0B.
 func replicationWords(r *spec.ReplicationStatus) (primary, lags string) {
 	if r == nil {
 		return "-", "-"
 	}
-	return cmp.Or(r.Primary, "none"), dash(strings.Join(xslices.Map(r.Replicas, lagWord), ","))
+	named := xslices.Map(r.Replicas, func(replica spec.ReplicaStatus) string { return replica.Name + "=" + r.LagText(replica) })
+	return cmp.Or(r.Primary, "none"), dash(strings.Join(named, ","))
 }
 
-// printFailoverSets prints a table of the sets that have failover, if there are any.
+// printFailoverSets prints a table of the sets that have failover, if there are any, and their notes.
 func (a *app) printFailoverSets(sets []spec.StatefulSet, withNamespace bool) {
-	g := grid{head: []string{"SET", "PRIMARY", "LAG", "FAILOVER"}}
+	g := grid{head: []string{"SET", "PRIMARY", "WRITES", "LAG", "FAILOVER"}}
+	var notes []string
 	for _, s := range sets {
 		if s.Status == nil || s.Status.Replication == nil {
 			continue
 		}
-		name := s.Metadata.Name
+		r, name := s.Status.Replication, s.Metadata.Name
 		if withNamespace {
 			name = s.Metadata.Namespace + "/" + name
 		}
-		primary, lags := replicationWords(s.Status.Replication)
-		g.rows = append(g.rows, []string{name, primary, lags, possibleWord(s.Status.Replication)})
+
+		primary, lags := replicationWords(r)
+		g.rows = append(g.rows, []string{name, primary, writesWord(r), lags, possibleWord(r)})
+		if r.Writable == nil && r.WriteProblem != "" { // a certain outage has its own entry
+			notes = append(notes, name+": "+r.WritesText())
+		}
+		for _, note := range r.Notes {
+			notes = append(notes, name+": "+note)
+		}
 	}
+
 	if len(g.rows) > 0 {
 		a.printf("\n%s", g)
+	}
+	for _, note := range notes {
+		a.printf("%s\n", note)
 	}
 }

@@ -24,9 +24,9 @@ func TestSwitchoverAndFailover(t *testing.T) {
 	}
 	const primary = "get sts web -o jsonpath={.status.replication.primary}"
 	expect("describe sts web", exitOK, `Primary: +web-0 on node-\d.*\nFailover: +possible \(web-1.* web-2 are streaming\)`)
-	expect("get sts", exitOK, `AGE +PRIMARY +LAG\nweb .* web-0 +0,0\n`)
+	expect("get sts", exitOK, `AGE +PRIMARY +LAG\nweb .* web-0 +web-1=0,web-2=0\n`)
 	for _, command := range []string{"status", "status web --lines 0"} {
-		expect(command, exitOK, `SET +PRIMARY +LAG +FAILOVER\n(default/)?web +web-0 +0,0 +possible\n`)
+		expect(command, exitOK, `SET +PRIMARY +WRITES +LAG +FAILOVER\n(default/)?web +web-0 +accepted +web-1=0,web-2=0 +possible\n`)
 	}
 	expect("explain web", exitOK, "web-1 has a lag of 0, web-2 has a lag of 0")
 	expect("switchover db", exitNotFound, "db")
@@ -81,7 +81,7 @@ func TestDescribeWarnsThatTheLastReplicaCouldNotCommit(t *testing.T) {
 		t.Fatalf("%+v", r)
 	}
 	n.Settle()
-	const want = "only web-1 is streaming, so after a failover, commits would wait for another member"
+	const want = "only web-1 is a replica, so after a failover, commits would wait for another member"
 	if r := call(t, t.Context(), n, "", "--addr", addr, "describe", "sts", "web"); !strings.Contains(r.stdout, want) {
 		t.Errorf("got %+v, want %q", r, want)
 	}

@@ -25,7 +25,7 @@ func (a *app) statusCommand() *cobra.Command {
 		Long: `List everything that is failing or waiting, most severe first. There is one entry for each
 cause, with the work that it blocks and suggested commands. The command covers all namespaces
 unless you specify -n, and works even if the cluster has no leader. For each set with failover,
-it also shows the primary, the replicas' lag, and whether a failover is possible.
+it also shows the primary, the replicas' lag, and whether writes and a failover are possible.
 
 With a name, show the state of that set, member or node, the problems that affect it, and the
 last lines of the member's log. For a set, the log comes from the first unhealthy member. With

@@ -181,7 +181,7 @@ func setReady(s *spec.StatefulSet, generation uint64) verdict {
 	if desired > 0 && st.AvailableReplicas == desired && !noted {
 		busy = true
 	}
-	if r := st.Replication; r != nil && desired > 1 && !r.Possible {
+	if r := st.Replication; r != nil && desired > 1 && !r.Possible && !r.NeedsPrimaryHost {
 		busy, v.detail = true, cmp.Or(v.detail, "a failover is not possible yet: "+r.Message)
 	}
 	v.done = st.Replicas == desired && st.ReadyReplicas == desired && st.UpdatedReplicas >= desiredUpdated(s, desired) && !busy

@@ -51,6 +51,18 @@ groups:
           summary: Set {{ $labels.statefulset }} has no primary and accepts no writes.
           command: supctl explain sts/{{ $labels.statefulset }} -n {{ $labels.namespace }}
 
+      # The delay excludes the moment after each promotion in which the replicas reconnect.
+      - alert: SupdWritesBlocked
+        expr: |
+          max by (job, namespace, statefulset) (last_over_time(supd_statefulset_writable[1m])) == 0
+          and on (job, namespace, statefulset)
+          last_over_time(supd_statefulset_condition{type="HasPrimary"}[1m]) == 1
+        for: 30s
+        labels: {severity: critical}
+        annotations:
+          summary: The primary of set {{ $labels.statefulset }} is running but cannot commit.
+          command: supctl explain sts/{{ $labels.statefulset }} -n {{ $labels.namespace }}
+
       - alert: SupdCannotFailOver
         expr: |
           max by (job, namespace, statefulset) (last_over_time(supd_statefulset_condition{type="FailoverPossible"}[1m])) == 0

@@ -7,6 +7,7 @@ import (
 
 	"supd/raftstore/state"
 	"supd/supervisor/api"
+	"supd/supervisor/core/explain"
 	"supd/supervisor/spec"
 )
 
@@ -41,7 +42,10 @@ func (s *Server) requestPrimary(w http.ResponseWriter, r *http.Request, to strin
 		}
 		asked.To = &ordinal
 	}
-	return s.proposeAndAnswer(w, r, &state.RequestPrimary{Namespace: ns, Set: name, PrimaryRequest: asked, Silent: s.silentMembers(s.o.Store.View(), ns, name)})
+
+	v := s.o.Store.View()
+	warn(w, explain.SlotWarnings(v, ns, name)...)
+	return s.proposeAndAnswer(w, r, &state.RequestPrimary{Namespace: ns, Set: name, PrimaryRequest: asked, Silent: s.silentMembers(v, ns, name)})
 }
 
 // generatePasswords creates the default replication password of each stored set that uses it, unless that secret exists.

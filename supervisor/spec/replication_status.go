@@ -1,6 +1,9 @@
 package spec
 
-import "time"
+import (
+	"strconv"
+	"time"
+)
 
 // Conditions that only sets with failover have, and only while they are supposed to run. FailoverPossible also needs
 // more than one desired member.
@@ -19,14 +22,56 @@ type ReplicationStatus struct {
 	Since   *time.Time `json:"since,omitempty"`
 	// PrimaryReady means that the primary was last reported as ready.
 	PrimaryReady bool `json:"primaryReady"`
+	// Writable says whether applications can commit, and is absent if that is unknown. Unless it is true, WriteProblem
+	// describes the cause, and WriteCause names it in one word.
+	Writable     *bool  `json:"writable,omitempty"`
+	WriteProblem string `json:"writeProblem,omitempty"`
+	WriteCause   string `json:"writeCause,omitempty"`
 	// Protection is Async, CatchingUp or Protected. It is empty until the first primary has been chosen.
 	Protection string `json:"protection,omitempty"`
 	// Possible means that a replica could take over now without losing an acknowledged commit. Message says why or why not.
 	Possible bool   `json:"possible"`
 	Message  string `json:"message"`
+	// NeedsPrimaryHost means that a replica could take over only if the primary's host kept running. Possible is then true
+	// if that is by design, because the cluster has fewer than three voters or a replica shares the primary's node.
+	NeedsPrimaryHost bool `json:"needsPrimaryHost,omitempty"`
+	// FailoverAt is when supd will replace a primary that is down. RecentFailovers counts the automatic failovers of the last hour.
+	FailoverAt      *time.Time `json:"failoverAt,omitempty"`
+	RecentFailovers int        `json:"recentFailovers,omitempty"`
+	// LagUnit is bytes or transactions. It is empty if the set has its own status command.
+	LagUnit string `json:"lagUnit,omitempty"`
+	// Notes are sentences about a coming failover, the progress of members, and the database's notices.
+	Notes []string `json:"notes,omitempty"`
 	// Requested means that a switchover or failover was requested, and has neither completed nor expired.
 	Requested bool            `json:"requested,omitempty"`
 	Replicas  []ReplicaStatus `json:"replicas"`
+}
+
+// The units of a replica's lag.
+const (
+	LagBytes        = "bytes"
+	LagTransactions = "transactions"
+)
+
+// WritesText says whether the set accepts writes, and if not, why. It is "" for the status from an earlier release.
+func (r *ReplicationStatus) WritesText() string {
+	switch {
+	case r.Writable == nil && r.WriteProblem == "":
+		return ""
+	case r.Writable == nil:
+		return "it is unknown whether the set accepts writes, because " + r.WriteProblem
+	case *r.Writable:
+		return "the set accepts writes"
+	}
+	return "the set accepts no writes, because " + r.WriteProblem
+}
+
+// LagText formats a replica's lag with its unit, such as "42B" or "3tx". It is "-" if the lag is unknown.
+func (r *ReplicationStatus) LagText(replica ReplicaStatus) string {
+	if replica.Lag == nil {
+		return "-"
+	}
+	return strconv.FormatInt(*replica.Lag, 10) + map[string]string{LagBytes: "B", LagTransactions: "tx"}[r.LagUnit]
 }
 
 // ReplicaStatus is the state of a member that may replicate from the primary.

@@ -89,7 +89,7 @@ func lossOf(s *set, n *node) loss {
 // primaryLost adds what would happen to a set with failover whose primary is on n.
 func (l *loss) primaryLost(r *spec.ReplicationStatus, n *node) {
 	switch {
-	case !r.Possible || n.Decisive:
+	case !r.Possible || r.NeedsPrimaryHost || n.Decisive:
 		l.Text, l.Fatal = l.Text+", no replica can take over from the primary", true
 	case !l.Set.Spec.Failover.IsAutomatic():
 		l.Text, l.Fatal = l.Text+", no primary until you run supctl failover", true

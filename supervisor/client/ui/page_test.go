@@ -94,7 +94,7 @@ func TestBackupsOfASet(t *testing.T) {
 
 func TestReplicationOfASet(t *testing.T) {
 	t.Parallel()
-	serveCluster(t, servertest.Protected()).enter().shows("set?name=web", "The primary is web-0", "A failover is possible")
+	serveCluster(t, servertest.Protected()).enter().shows("set?name=web", "The primary is web-0", "A failover is possible", "The set accepts writes")
 }
 
 var markupPages = []string{"", "set?name=set000", "node?name=n000", "find?name=", "member?ask=restart-member&name=" + url.QueryEscape(markup)}

@@ -46,7 +46,7 @@ func Preview(v *state.View, e state.Entry, cmd *state.PutSet) (*api.Preview, *sp
 	if set != nil {
 		notes := slices.Concat(replicaNotes(v.Set(cmd.Namespace, cmd.Name), set), restartNotes(set, out, p.members((*state.Set).NeedsRestart), p.members((*state.Set).Follows),
 			NodeLossWarnings(v, next, cmd.Namespace, cmd.Name)),
-			unreadyNotes(v, set, out), followNotes(v, next, set), onceNotes(v, next, set), ownerNotes(v, set))
+			unreadyNotes(v, set, out), followNotes(v, next, set), onceNotes(v, next, set), ownerNotes(v, set), p.slotWarnings())
 		out.Notes = append(out.Notes, notes...) // an empty list, never null
 	}
 	return out, nil
@@ -79,6 +79,8 @@ type preview struct {
 	nameNodes bool
 	// fewestReady is the lowest number of ready members at any point in the preview.
 	fewestReady int
+	// primaryChanged means that another member was promoted at some point.
+	primaryChanged bool
 }
 
 func (p *preview) run(out *api.Preview, rounds int) {
@@ -102,6 +104,7 @@ func (p *preview) run(out *api.Preview, rounds int) {
 			}
 		}
 		p.fewestReady = min(p.fewestReady, p.ready(p.v))
+		p.notePrimary()
 		if p.runAgents() || moved {
 			continue
 		}

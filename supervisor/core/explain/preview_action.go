@@ -26,7 +26,7 @@ func PreviewSetAction(v *state.View, e state.Entry, s *state.Set) (*api.Preview,
 	if state.TraitsOf(e.Cmd).AffectsRollout {
 		out.Notes = restartNotes(next.Set(p.ns, p.set), out, p.members((*state.Set).NeedsRestart), p.members((*state.Set).Follows), nil)
 	}
-	out.Warnings = append(out.Warnings, p.outageWarnings()...)
+	out.Warnings = append(out.Warnings, slices.Concat(p.outageWarnings(), p.slotWarnings())...)
 	return out, nil
 }
 
@@ -47,7 +47,7 @@ func PreviewNodeAction(rd Reading, e state.Entry, node string) (*api.Preview, *s
 		part := newPreview(res)
 		p.run(part, p.actionRounds())
 		part.Waits = slices.DeleteFunc(part.Waits, func(w spec.Wait) bool { return drain && w.Reason == spec.ReasonDrained })
-		part.Warnings = p.outageWarnings()
+		part.Warnings = slices.Concat(p.outageWarnings(), p.slotWarnings())
 		merge(out, part, p.ns)
 		v = p.v
 	}

@@ -294,7 +294,7 @@ func (t *setTracer) offerForStranded(p *problem, member string) {
 		if returnOption(t.View, vol.Node) != "" {
 			p.offer("supctl node unforget " + spec.NodeName(vol.Node))
 		}
-		if stranded {
+		if stranded && (n == nil || !t.mayBeReplacedByReplica(ordinal)) {
 			p.offer(abandonCommand(vol))
 		}
 	}

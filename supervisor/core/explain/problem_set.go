@@ -61,7 +61,7 @@ func (l *problemList) addSet(s *state.Set) {
 	t.addProgramReports()
 	t.addBackups()
 	t.addObstacles()
-	t.addNoFailover()
+	t.addFailover()
 }
 
 // addOwnMembers lists the failures that this node observes directly. Without a leader, nothing else is known.

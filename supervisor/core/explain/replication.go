@@ -1,64 +1,90 @@
 package explain
 
 import (
-	"fmt"
-	"slices"
 	"strings"
 
-	"supd/configs/programs"
 	"supd/raftstore/state"
 	"supd/supervisor/api"
-	"supd/supervisor/core/human"
 	"supd/supervisor/spec"
 )
 
+// assess judges the set, which must have failover.
+func (d *diagnosis) assess() state.Assessment {
+	unconfirmed := func(m *state.Member) bool { return d.stateOf(m).unconfirmed != nil }
+	return d.view.Assess(d.set, state.Circumstances{Now: d.facts.Now, Unconfirmed: unconfirmed, Voters: d.facts.Voters})
+}
+
 // replication returns the state of a set with failover, or nil for other sets.
 func (d *diagnosis) replication() *spec.ReplicationStatus {
-	v, s, r := d.view, d.set, state.ReplicationOf(d.set)
+	r := state.ReplicationOf(d.set)
 	if r == nil {
 		return nil
 	}
-	out := &spec.ReplicationStatus{Term: r.Term, Protection: string(r.Protection), Requested: r.Request.Open(d.facts.Now), Replicas: []spec.ReplicaStatus{}}
-	primary, own := v.PrimaryOf(s), state.DatabaseStatus{}
-	if primary != nil {
-		out.Primary, out.Node, out.Since, out.PrimaryReady = primary.Name(), primary.Node, timePtr(r.Since), primary.Ready()
-		own = primary.Report().Status
+	a := d.assess()
+
+	out := &spec.ReplicationStatus{
+		Term: r.Term, Protection: string(r.Protection), Requested: r.Request.Open(d.facts.Now),
+		RecentFailovers: len(r.RecentFailovers(d.facts.Now)), LagUnit: lagUnit(d.set), Replicas: d.replicaStatuses(a),
 	}
-	var streaming []string
+	if a.Primary != nil {
+		out.Primary, out.Node = a.Primary.Name(), a.Primary.Node
+		out.Since, out.PrimaryReady = timePtr(r.Since), a.Primary.Ready()
+	}
+	if d.facts.View() != nil {
+		out.Message = "this node has no contact with a leader"
+		out.WriteProblem, out.WriteCause = out.Message, state.CauseUnobserved
+		return out
+	}
+
+	if r.Protection == state.Protected && !a.Protected() {
+		out.Protection = string(state.CatchingUp)
+	}
+	if a.Writes.Accepted != state.WritesUnknown {
+		out.Writable = new(a.Writes.Accepted == state.WritesYes)
+	}
+	out.WriteProblem, out.WriteCause = a.Writes.Message, a.Writes.Cause
+
+	// Clients wait for Possible, so it must be able to become true in a cluster that never survives the loss of a host.
+	byDesign := len(d.facts.Voters) < fewestSafeVoters || sharesNodeWithPrimary(out)
+	out.Possible = a.Possible() || (a.OnlyHostLoss && byDesign)
+	out.NeedsPrimaryHost, out.Message = a.OnlyHostLoss, d.failoverMessage(a)
+	out.FailoverAt, out.Notes = timePtr(a.FailoverAt), d.replicationNotes(a)
+	return out
+}
+
+// replicaStatuses describes the listed replicas.
+func (d *diagnosis) replicaStatuses(a state.Assessment) []spec.ReplicaStatus {
+	var own state.DatabaseStatus
+	if a.Primary != nil {
+		own = a.Primary.Report().Status
+	}
+
+	s, r, out := d.set, state.ReplicationOf(d.set), []spec.ReplicaStatus{}
 	for _, x := range r.Replicas {
 		one := spec.ReplicaStatus{Name: spec.MemberName(s.Meta.Name, x.Ordinal)}
-		if m := v.Member(s.Meta.Namespace, s.Meta.Name, x.Ordinal); m != nil {
+		if m := d.view.Member(s.Meta.Namespace, s.Meta.Name, x.Ordinal); m != nil {
 			confirmed, status := d.stateOf(m).unconfirmed == nil, m.Report().Status
 			one.Node, one.Streaming = m.Node, confirmed && r.Streams(m)
 			if confirmed && own.HasPosition && status.HasPosition && own.History == status.History {
 				one.Lag = new(max(own.Position-status.Position, 0))
 			}
 		}
-		if out.Replicas = append(out.Replicas, one); one.Streaming {
-			streaming = append(streaming, one.Name)
-		}
-	}
-	switch why := v.WhyNoFailover(s, func(m *state.Member) bool { return d.stateOf(m).unconfirmed != nil }); {
-	case d.facts.View() != nil:
-		out.Message = "this node has no contact with a leader"
-	case primary == nil:
-		out.Message = "the set has no primary"
-	case own.Findings.Weakened != "":
-		out.Message = "the primary has reported an unsafe value for " + own.Findings.Weakened
-	case why != "":
-		out.Message = why
-	case v.Cluster.Frozen != nil:
-		out.Message = "the cluster is frozen"
-	case len(streaming) == 0 && primary.Ready() && d.stateOf(primary).unconfirmed == nil:
-		out.Message = "no replica is streaming, although the primary is running"
-	case len(streaming) == 0:
-		out.Possible, out.Message = true, "a replica had caught up before the primary became unavailable"
-	case len(streaming) == 1 && !s.Spec.Failover.AllowsAsync(s.Replicas()):
-		out.Possible, out.Message = true, "only "+streaming[0]+" is streaming, so after a failover, commits would wait for another member"
-	default:
-		out.Possible, out.Message = true, listWithVerb(streaming, "is streaming", "are streaming")
+		out = append(out, one)
 	}
 	return out
+}
+
+// failoverMessage says why a failover is possible, or why not.
+func (d *diagnosis) failoverMessage(a state.Assessment) string {
+	switch {
+	case !a.Possible():
+		return a.WhyNoFailover
+	case len(a.Streaming) == 0:
+		return "a replica had caught up before the primary became unavailable"
+	case len(a.Streaming) == 1 && !d.set.Spec.Failover.AllowsAsync(d.set.Replicas()):
+		return "only " + a.Streaming[0] + " is streaming, so after a failover, commits would wait for another member"
+	}
+	return listWithVerb(a.Streaming, "is streaming", "are streaming")
 }
 
 // shouldServe reports whether the set is supposed to have a primary.
@@ -108,61 +134,31 @@ func (d *diagnosis) explainReplication(x *api.Explanation) {
 		return
 	}
 	r := d.replication()
+	x.Details = append(x.Details, r.WritesText())
 	switch {
 	case r.Primary == "": // a wait explains it
+	case r.Possible && r.NeedsPrimaryHost:
+		x.Details = append(x.Details, r.Primary+" is the primary, and a failover is possible only while its host runs: "+r.Message)
 	case r.Possible:
 		x.Details = append(x.Details, r.Primary+" is the primary, and a failover is possible: "+r.Message)
 	default:
 		x.Details = append(x.Details, r.Primary+" is the primary, and a failover is not possible: "+r.Message)
 	}
+
 	var lags []string
 	for _, replica := range r.Replicas {
 		if replica.Lag != nil {
-			lags = append(lags, fmt.Sprintf("%s has a lag of %d", replica.Name, *replica.Lag))
+			lags = append(lags, replica.Name+" has a lag of "+r.LagText(replica))
 		}
 	}
 	if len(lags) > 0 {
 		x.Details = append(x.Details, strings.Join(lags, ", "))
 	}
-}
+	x.Details = append(x.Details, r.Notes...)
 
-// noPrimary returns the entry for a primary that is down and will not be replaced, or nil.
-func (t *setTracer) noPrimary() *problem {
-	i := slices.IndexFunc(t.waits, func(w spec.Wait) bool { return w.Reason == spec.ReasonNoPrimary && w.On != "" })
-	if i < 0 {
-		return nil
-	}
-	return t.entry(t.ref, spec.ReasonNoPrimary, func(p *problem) {
-		p.Severity, p.Title, p.Message = api.SeverityError, t.ref.Name+" has no working primary", t.waits[i].Sentence()
-		p.advise(spec.ReasonNoPrimary, t.waitArgs(t.waits[i]))
-	})
-}
-
-// addNoFailover warns of a primary that could not be replaced, and reports one whose commits cannot complete.
-func (t *setTracer) addNoFailover() {
-	if !t.shouldServe() || t.wanted == 1 || t.noPrimary() != nil {
-		return
-	}
-	r, record := t.replication(), state.ReplicationOf(t.set)
-	if r.Primary == "" {
-		return
-	}
-	alone := record.Primary.AloneSince
-	switch blocked := record.Protection != state.Async && !alone.IsZero() && t.Known.Now.Sub(alone) > t.set.Spec.Failover.Wait(); {
-	case blocked:
-		p := t.entry(t.ref, spec.ReasonNotStreaming, func(*problem) {}) // replaces the text of the replicas' own entry
-		p.Object, p.subjects = t.ref, nil
-		p.Severity, p.Title, p.Since = api.SeverityCritical, t.ref.Name+" cannot commit", timePtr(alone)
-		p.Message = "commits on the primary " + r.Primary + " are waiting for a replica, but no replica is streaming from it"
-		p.Next = "commits continue when a replica is streaming. To let the primary commit alone, set failover.synchronous to Preferred"
-		p.offer(t.command("describe sts " + t.ref.Name))
-	case !r.Possible && t.progress == nil:
-		t.entry(t.ref, spec.ReasonNoFailover, func(p *problem) {
-			p.Severity, p.Title = api.SeverityWarning, t.ref.Name+" cannot fail over"
-			p.Message = "if the primary " + r.Primary + " fails, the set accepts no writes until the primary is back. " + human.Capitalize(r.Message)
-			p.Next = "a failover becomes possible when all replicas are running and one of them has caught up"
-			p.offer(t.command("describe sts " + t.ref.Name))
-		})
+	if r.WriteProblem != "" && x.Command == "" {
+		x.Rule, x.Next = "applications can commit only while the primary is writable", "writes continue when the cause is removed"
+		x.Command = spec.WithNamespace("supctl status "+d.set.Meta.Name, d.set.Meta.Namespace)
 	}
 }
 
@@ -191,7 +187,7 @@ func AddedFailoverWarnings(before, after *state.View, ns, name string) []string 
 	if old == nil || old.Spec.Failover != nil || state.ReplicationOf(s) == nil {
 		return nil
 	}
-	if program := programs.For(s.Spec.Processes[0].Image); program == nil || program.Name() != "postgres" {
+	if programName(s) != "postgres" {
 		return nil
 	}
 	return []string{"spec.failover: PostgreSQL does not replicate unlogged tables, so each change of primary empties them. " +

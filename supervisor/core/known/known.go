@@ -30,6 +30,8 @@ type Facts struct {
 	Refused string
 	// Lease is the duration that the leader grants, or 0 if unknown.
 	Lease time.Duration
+	// Voters are node names.
+	Voters []string
 	// Doubts are the nodes that the leader last reported as unconfirmed.
 	Doubts []api.Doubt
 	// Own are this node's members as its agent sees them, by "NAMESPACE/NAME". It is nil until the agent has checked,

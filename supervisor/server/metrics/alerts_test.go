@@ -158,6 +158,8 @@ var incidents = []struct {
 	{"", series{backedUp + `"BackupPending"}`: spell("0", "0")}},
 	{"", series{backedUp + `"BackupOverdue"}`: spell("_", "0"), progressing + `"StoppedByUser"}`: spell("_", "0")}},
 	{"SupdNoPrimary", series{`supd_statefulset_condition{type="HasPrimary"}`: spell("1", "0")}},
+	{"SupdWritesBlocked", series{"supd_statefulset_writable": spell("1", "0"), `supd_statefulset_condition{type="HasPrimary"}`: spell("1", "1")}},
+	{"", series{"supd_statefulset_writable": spell("1", "0")}}, // the set is stopped
 	{"SupdCannotFailOver", series{`supd_statefulset_condition{type="FailoverPossible"}`: spell("1", "0")}},
 	{"SupdReplicaFallingBehind", series{"supd_replica_lag": "0x19 0+100x139 0x39"}},
 	{"", series{"supd_replica_lag": "0x129 5000x69"}}, // it has not grown further

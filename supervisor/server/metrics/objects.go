@@ -30,6 +30,9 @@ func (s sink) sets(rd explain.Reading, namespaces []string) {
 		for _, c := range st.Conditions {
 			s.with("type", c.Type).with("reason", c.Reason).gauge("supd_statefulset_condition", "1 if the condition is True, 0 if it is False or Unknown.", oneIf(c.Status == "True"))
 		}
+		if r := st.Replication; r != nil && r.Writable != nil {
+			s.gauge("supd_statefulset_writable", "1 if a set with failover accepts writes, 0 if it does not. Absent while that is unknown.", oneIf(*r.Writable))
+		}
 		for _, r := range cmp.Or(st.Replication, &spec.ReplicationStatus{}).Replicas {
 			if r.Lag != nil {
 				s.with("member", r.Name).gauge("supd_replica_lag", "How far a replica is behind the primary, in the unit of the database's positions. Updated about every 10 seconds.", float64(*r.Lag))

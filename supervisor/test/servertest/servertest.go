@@ -256,10 +256,11 @@ func (n *Node) SetKnown(f known.Facts) {
 
 // Known is what SetKnown said.
 func (n *Node) Known(_ *state.View, now time.Time) known.Facts {
+	voters := n.Status().Voters
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	f := n.known
-	f.Self, f.Now = n.Name, now
+	f.Self, f.Now, f.Voters = n.Name, now, voters
 	return f
 }
 

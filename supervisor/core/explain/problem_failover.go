@@ -1,0 +1,202 @@
+package explain
+
+import (
+	"slices"
+	"time"
+
+	"supd/raftstore/state"
+	"supd/supervisor/api"
+	"supd/supervisor/core/human"
+	"supd/supervisor/spec"
+)
+
+// The reasons of entries about what a database reports.
+const (
+	reasonWritesBlocked   = "WritesBlocked"
+	reasonSessionsRefused = "SessionsRefused"
+	reasonSettingWeakened = "SettingWeakened"
+	reasonDataUnsaved     = "DataUnsaved"
+)
+
+// plannedPause is how long a start or a planned change of primary may interrupt writes before that counts as an outage.
+const plannedPause = 10 * time.Second
+
+// blockedAdvice says what ends each known cause of blocked writes.
+var blockedAdvice = map[string]string{
+	state.CauseReplicas: "commits continue when a replica is streaming. To let the primary commit alone, set failover.synchronous to Preferred",
+	state.CauseDemoted:  "writes continue when the set has a working primary again",
+	"read-only":         "writes continue when you make the server writable again",
+	"lock":              "writes continue when the session that holds the lock releases it or ends",
+	"disk":              "writes continue when the primary's disk has free space and works",
+	"memory":            "writes continue when you delete data or raise the server's memory limit",
+	"persistence":       "writes continue when the server can save its data. Check the free space on its disk",
+}
+
+// noPrimary returns the entry for a primary that is down and will not be replaced, or nil.
+func (t *setTracer) noPrimary() *problem {
+	i := slices.IndexFunc(t.waits, func(w spec.Wait) bool { return w.Reason == spec.ReasonNoPrimary && w.On != "" })
+	if i < 0 {
+		return nil
+	}
+	return t.entry(t.ref, spec.ReasonNoPrimary, func(p *problem) {
+		p.Severity, p.Title, p.Message = api.SeverityError, t.ref.Name+" has no working primary", t.waits[i].Sentence()
+		p.advise(spec.ReasonNoPrimary, t.waitArgs(t.waits[i]))
+	})
+}
+
+// addFailover lists the problems of a set with failover. It runs last, because it completes earlier entries.
+func (t *setTracer) addFailover() {
+	if !t.shouldServe() {
+		return
+	}
+	a := t.assess()
+	for _, ms := range t.members {
+		if ms.unconfirmed == nil {
+			t.addFindings(ms.m, ms.m == a.Primary)
+		}
+	}
+
+	irreplaceable := t.noPrimary() != nil // adds the planner's advice
+	switch {
+	case a.Writes.Accepted == state.WritesNo:
+		t.addOutage(a)
+	case !irreplaceable:
+		t.addNoFailover()
+	}
+}
+
+// addOutage reports that the set accepts no writes.
+func (t *setTracer) addOutage(a state.Assessment) {
+	var p *problem
+	switch a.Writes.Cause {
+	case state.CauseNoPrimary, state.CausePromoting, state.CauseNotReady, state.CauseUnreachable:
+		if !t.set.Formed { // the entries about its first start cover that
+			return
+		}
+		p = t.missingPrimary(a)
+	default:
+		p = t.blockedWrites(a)
+	}
+
+	p.Object, p.subjects, p.down = t.ref, nil, nil
+	p.Since = timePtr(a.Writes.Since)
+	if !a.FailoverAt.IsZero() {
+		p.Next = comingFailover(a)
+	}
+	if p.Severity == api.SeverityError || !t.pausesBriefly(a) {
+		p.Severity = api.SeverityCritical
+	}
+}
+
+// pausesBriefly reports whether the outage is the ordinary part of a start or of a planned change of primary.
+func (t *setTracer) pausesBriefly(a state.Assessment) bool {
+	r := state.ReplicationOf(t.set)
+	began := r.Since
+	switch a.Writes.Cause {
+	case state.CauseNoPrimary, state.CausePromoting:
+		began = spec.Later(began, t.moved)
+	case state.CauseNotReady, state.CauseReplicas:
+		if a.Primary.Stopping() {
+			return t.Known.Now.Sub(a.Writes.Since) < plannedPause
+		}
+	default:
+		return false
+	}
+	return r.Cause != state.PrimaryFailed && t.Known.Now.Sub(began) < plannedPause
+}
+
+// missingPrimary completes the entry of the planner's wait for a primary, or creates one.
+func (t *setTracer) missingPrimary(a state.Assessment) *problem {
+	p := t.entry(t.ref, spec.ReasonNoPrimary, func(p *problem) {
+		p.Severity, p.Message = api.SeverityWaiting, a.Writes.Message
+		p.Next = "writes continue when the set has a primary that is ready"
+		p.offer(t.command("explain " + t.ref.Name))
+	})
+	p.Title = t.ref.Name + " accepts no writes"
+	return p
+}
+
+// blockedWrites returns the entry for a running primary that cannot commit. If it lacks replicas, that replaces their own entry.
+func (t *setTracer) blockedWrites(a state.Assessment) *problem {
+	reason := reasonWritesBlocked
+	if a.Writes.Cause == state.CauseReplicas {
+		reason = spec.ReasonNotStreaming
+	}
+	p := t.entry(t.ref, reason, func(p *problem) { p.Severity = api.SeverityWaiting })
+
+	p.Title, p.Message, p.Next = t.ref.Name+" cannot commit", a.Writes.Message, "writes continue when you have removed the cause"
+	if advice, known := blockedAdvice[a.Writes.Cause]; known {
+		p.Next = advice
+	}
+	p.offer(t.command("describe sts "+t.ref.Name), t.command("logs "+a.Primary.Name()))
+	return p
+}
+
+// addFindings lists what a member has observed in its database.
+func (t *setTracer) addFindings(m *state.Member, isPrimary bool) {
+	found := m.Report().Status.Findings
+	add := func(reason, severity, predicate, message, next string) {
+		t.entry(memberRef(m.Namespace, m.Name()), reason, func(p *problem) {
+			p.Severity, p.Title, p.Message, p.Next = severity, m.Name()+" "+predicate, message, next
+			p.offer(t.command("logs " + m.Name()))
+		})
+	}
+
+	if found.Refusing != "" {
+		add(reasonSessionsRefused, api.SeverityError, "refuses new sessions ("+found.Refusing+")",
+			"the server is running, and sessions that are already open may still work",
+			"supd does not restart or replace a server that refuses sessions. Close unused connections, or correct the login settings")
+	}
+	if found.Weakened != "" {
+		add(reasonSettingWeakened, api.SeverityWarning, "has an unsafe value for "+found.Weakened,
+			"the guarantees of failover depend on this setting", "supd restores the setting if it can. If this entry remains, restore the setting yourself")
+	}
+	if found.Unsaved && isPrimary {
+		add(reasonDataUnsaved, api.SeverityWarning, "has not saved its data",
+			"a restart would not bring back the primary's data", "this entry ends when the server has saved its data. Do not restart the member until then")
+	}
+	if !isPrimary && state.ReplicationOf(t.set).Broken(m) {
+		t.addBrokenReplica(m)
+	}
+}
+
+func (t *setTracer) addBrokenReplica(m *state.Member) {
+	p := t.shared(m.Name(), spec.ReasonReplicationFailed, func(p *problem) {
+		p.Message = m.Name() + " " + m.Report().Status.Findings.Predicate()
+		p.offer(t.command("logs " + m.Name()))
+	})
+	p.Severity, p.verb = api.SeverityError, verb{"cannot replicate", "cannot replicate"}
+	p.Next = "while the primary is healthy, supd rejoins or rebuilds broken replicas one at a time"
+	p.offer(t.command("rebuild " + m.Name()))
+}
+
+// addNoFailover warns of a primary that could not be replaced.
+func (t *setTracer) addNoFailover() {
+	if t.wanted == 1 || t.progress != nil {
+		return
+	}
+	r := t.replication()
+	if r.Possible {
+		return
+	}
+
+	t.entry(t.ref, spec.ReasonNoFailover, func(p *problem) {
+		p.Severity, p.Title = api.SeverityWarning, t.ref.Name+" cannot fail over"
+		p.Message = "if the primary " + r.Primary + " fails, the set accepts no writes until the primary is back. " + human.Capitalize(r.Message)
+		p.Next = "a failover becomes possible when all replicas are running and one of them has caught up"
+		if r.NeedsPrimaryHost {
+			p.Next = "a failover becomes possible when the missing voters are back"
+		}
+		p.offer(t.command("describe sts " + t.ref.Name))
+	})
+}
+
+// mayBeReplacedByReplica reports whether an ordinal is the last primary of a set that still has replicas. Abandoning its
+// volumes would not speed up an election, and would rule out the primary's return.
+func (t *setTracer) mayBeReplacedByReplica(ordinal int) bool {
+	r := state.ReplicationOf(t.set)
+	if r == nil || r.Last != ordinal || len(r.Replicas) == 0 {
+		return false
+	}
+	return !slices.ContainsFunc(t.waits, func(w spec.Wait) bool { return w.Reason == spec.ReasonNoPrimary })
+}

@@ -1,0 +1,117 @@
+package explain
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"supd/configs/programs"
+	"supd/raftstore/state"
+	"supd/supervisor/core/human"
+	"supd/supervisor/spec"
+)
+
+// noticeSlots is the notice of a primary that has replication slots of its users.
+const noticeSlots = "slots"
+
+// noticePredicates explains the known words of Findings.Notice, in words that follow a member's name.
+var noticePredicates = map[string]string{
+	noticeSlots: "has replication slots, which a change of primary drops. Their consumers must then create them again",
+	"logical-copy": "was copied through SQL, or a new replica would be, which does not preserve all data exactly. " +
+		"Install mariadb-backup on every host, and rebuild the replicas that were copied without it",
+	"session-commits": "has a role or database with a weakened synchronous_commit, whose commits a failover can lose",
+	"acl":             "has users that exist only in its memory, which a restart or a change of primary drops. Define them with user directives",
+}
+
+// replicationNotes returns the sentences that add to the state of a set with failover.
+func (d *diagnosis) replicationNotes(a state.Assessment) (notes []string) {
+	if !a.FailoverAt.IsZero() {
+		notes = append(notes, comingFailover(a))
+	}
+	if n := len(state.ReplicationOf(d.set).RecentFailovers(d.facts.Now)); n > 0 {
+		const format = "the set has had %s in the last hour, so the primary can now be down for %s before it is replaced"
+		notes = append(notes, fmt.Sprintf(format, human.Count(n, "automatic failover"), a.After))
+	}
+
+	for _, ms := range d.members {
+		if ms.unconfirmed != nil {
+			continue
+		}
+		if activity := activityOf(ms.m, ms.m == a.Primary); activity != "" {
+			notes = append(notes, ms.m.Name()+" "+activity)
+		}
+		if word := ms.m.Report().Status.Findings.Notice; word != "" {
+			notes = append(notes, ms.m.Name()+" "+cmp.Or(noticePredicates[word], "reports a notice ("+word+")"))
+		}
+	}
+	return notes
+}
+
+func comingFailover(a state.Assessment) string {
+	return "supd promotes a replica at " + a.FailoverAt.UTC().Format(time.TimeOnly) + " UTC, unless the primary recovers before then"
+}
+
+// activityOf describes what keeps a member from its role, and how far it has come, in words that follow its name.
+func activityOf(m *state.Member, isPrimary bool) string {
+	status, activity := m.Report().Status, ""
+	if !isPrimary {
+		activity = status.Findings.Predicate()
+	}
+	if status.Progress.Done == 0 {
+		return activity
+	}
+	return cmp.Or(activity, "is copying data or applying its log") + ": " + human.Progress(status.Progress.Done, status.Progress.Total)
+}
+
+// programName returns the name of the built-in Program of a set's main process, or "".
+func programName(s *state.Set) string {
+	if program := programs.For(s.Spec.Processes[0].Image); program != nil {
+		return program.Name()
+	}
+	return ""
+}
+
+// lagUnit returns the unit of a set's positions, or "" if they come from the user's own commands.
+func lagUnit(s *state.Set) string {
+	if own := s.Spec.Processes[0].Replication; own != nil && len(own.Status) > 0 {
+		return ""
+	}
+	switch programName(s) {
+	case "postgres", "redis", "valkey":
+		return spec.LagBytes
+	case "mariadb", "mysql":
+		return spec.LagTransactions
+	}
+	return ""
+}
+
+// SlotWarnings warns of the replication slots that a change of a set's primary would drop.
+func SlotWarnings(v *state.View, ns, name string) []string {
+	primary := v.PrimaryOf(v.Set(ns, name))
+	if primary == nil || primary.Report().Status.Findings.Notice != noticeSlots {
+		return nil
+	}
+	return []string{"the primary " + primary.Name() + " " + noticePredicates[noticeSlots]}
+}
+
+// slotWarnings is SlotWarnings if another member is promoted at any point of the preview.
+func (p *preview) slotWarnings() []string {
+	if !p.primaryChanged {
+		return nil
+	}
+	return SlotWarnings(p.before, p.ns, p.set)
+}
+
+// notePrimary records whether the preview has given the role of primary to another member.
+func (p *preview) notePrimary() {
+	before, now := state.ReplicationOf(p.before.Set(p.ns, p.set)), state.ReplicationOf(p.v.Set(p.ns, p.set))
+	if before != nil && now != nil && before.Last != now.Last {
+		p.primaryChanged = true
+	}
+}
+
+// sharesNodeWithPrimary reports whether a replica runs on the primary's node.
+func sharesNodeWithPrimary(r *spec.ReplicationStatus) bool {
+	return slices.ContainsFunc(r.Replicas, func(x spec.ReplicaStatus) bool { return x.Node == r.Node })
+}
