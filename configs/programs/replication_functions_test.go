@@ -53,7 +53,7 @@ func TestReplicationPredicatesExitWhenTheyCannotAnswer(t *testing.T) {
 		{"a file cannot be written", "postgres", `run=$run/missing`, "set_role primary"},
 		{"the link is unknown", "mariadb", `query() { false; }`, "settled"},
 		{"the applied position is unknown", "mariadb", `query() { [[ $1 = SHOW* ]]; }`, "settled"},
-		{"INFO prints an error", "redis", `query() { echo ERR; }`, "check_loaded"},
+		{"INFO prints an error", "redis", `ask() { reply=ERR; }`, "loaded"},
 	} {
 		got, err := callReplication(t, c.database, c.setup+"; if "+c.predicate+"; then echo yes; else echo no; fi")
 		if err == nil || !strings.Contains(got, ": cannot ") {

@@ -7,6 +7,7 @@ import (
 
 // fakeSession starts a session whose client runs shell commands. The file full refuses new connections.
 const fakeSession = `
+	every_second() { :; }
 	session_marker() { echo "echo $1"; }
 	session_client() {
 		[ ! -e "$run/full" ] || { echo "too many connections"; exit 1; }

@@ -1,5 +1,12 @@
 declare -A conf # the last value of each directive that matters here; unread is set if a file could not be read ahead
 declare -A monitored # the primaries that a Sentinel monitors as the default user
+declare -A renamed # the new names of commands, which are empty for those that the configuration removes
+
+installed() { PATH=${PATH//$bin:/}:/usr/sbin:/usr/bin type -P "$1" >/dev/null; }
+
+# software begins the names of the programs and of their user. Some distributions have Valkey instead of Redis.
+software=redis
+if [[ $PROGRAM_PACKAGES = valkey* ]] || { ! installed redis-server && installed valkey-server; }; then software=valkey; fi
 
 # In a set with failover, replication.sh replaces these hooks.
 before_server() { :; } # may add to overrides, which follow the user's arguments
@@ -15,8 +22,16 @@ directives() {
     dir | include) [[ $value = /* ]] || value=${conf[dir]:-$PWD}/$value ;;&
     include) while IFS= read -r file; do include "$file"; done < <(compgen -G "$value" | LC_ALL=C sort) ;;
     dir | save | bind | protected-mode | appendonly | appenddirname | cluster-enabled | cluster-config-file) conf[$name]=$value ;;
-    aclfile | masteruser | dbfilename) conf[$name]=$value ;;
-    user) [[ $value != default[[:space:]]* ]] || conf[default-user]=$value ;;
+    aclfile | masteruser | dbfilename | appendfsync | repl-timeout) conf[$name]=$value ;;
+    primaryuser) conf[masteruser]=$value ;;
+    client-output-buffer-limit) [[ ! ${value,,} =~ replica|slave ]] || conf[replica-buffer-limit]=$value ;;
+    user)
+      [[ $value != default[[:space:]]* ]] || conf[default-user]=$value
+      read -r name _ <<<"${value//[\"\']/}"
+      conf[users]+=" $name" ;;
+    rename-command)
+      read -r name value <<<"${value//[\"\']/}"
+      [ -z "$name" ] || renamed[${name^^}]=$value ;;
     sentinel)
       read -r name value _ <<<"$value"
       case ${name,,} in
@@ -115,7 +130,7 @@ write_password() {
 
 server() {
   local bind version input word words= more=() overrides=()
-  program=$(system redis-server)
+  program=$(system $software-server)
   if has '-v|--version|-h|--help|--test-memory|--check-system' "$1"; then exec "$program" "$@"; fi
   before_server
   set -- "$@" "${overrides[@]}"
@@ -158,8 +173,8 @@ server() {
 sentinel() { server "$@" --sentinel; }
 
 client() {
-  program=$(system redis-cli)
-  if [ -z "${REDISCLI_AUTH+set}" ]; then
+  program=$(system $software-cli)
+  if [ -z "${REDISCLI_AUTH+set}${VALKEYCLI_AUTH+set}" ]; then
     from_file PROGRAM_PASSWORD
     [ -z "$PROGRAM_PASSWORD" ] || export REDISCLI_AUTH=$PROGRAM_PASSWORD
   fi
@@ -168,9 +183,11 @@ client() {
 }
 
 entrypoint() {
-  [[ $1 != *.conf ]] || set -- redis-server "$@"
-  enter 'redis-server|redis-sentinel' "$@"
+  local servers='redis-server|redis-sentinel'
+  [[ $PROGRAM_PACKAGES != valkey* ]] || servers="valkey-server|valkey-sentinel|$servers"
+  [[ $1 != *.conf ]] || set -- "${servers%%|*}" "$@"
+  enter "$servers" "$@"
   from_file PROGRAM_PASSWORD
-  leave_root redis /data -- "$0" "$@"
+  leave_root "$software" /data -- "$0" "$@"
   exec "${args[@]}"
 }

@@ -115,6 +115,7 @@ input_stays_open() {
 #                        failed request, and exits when it has lost the connection. It must exec any program that it runs.
 #   session_marker WORD  prints a request that makes the client print WORD on a line of its own.
 
+every_second() { :; } # a hook that runs beside the session, even while supd is down
 no_answer=124 # the status of ask if the server is silent
 session_patience=2 # seconds
 
@@ -139,6 +140,8 @@ keep_session() {
     elif [ -e "$run/session.stuck" ]; then
       kill -KILL "$client" || say "the monitoring session has already ended"
       rm "$run/session.stuck"
+    else
+      every_second
     fi
   done
 }

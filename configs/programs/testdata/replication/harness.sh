@@ -57,7 +57,7 @@ prepare() {
   mkdir -p "$m"/{opt/supd-program/{bin,run},run/{postgresql,mysqld},var/lib/{postgresql/data,mysql},etc/mysql/conf.d,data}
   for file in bin/*; do
     sed -E "s#(/opt/supd-program|/var/lib/(postgresql|mysql)|/run/(postgresql|mysqld)|/etc/(mysql|my\.cnf)|/docker-entrypoint-initdb)#$m&#g
-      s#^(  )?(.*leave_root redis )/data#\1\2$m/data#" "$file" >"$m/opt/supd-program/$file"
+      s#^(  )?(.*leave_root [^ ]*software[^ ]* )/data#\1\2$m/data#" "$file" >"$m/opt/supd-program/$file"
   done
   chmod +x "$m"/opt/supd-program/bin/*
   printf '%s\n' '[mysqld]' innodb-log-file-size=4M innodb-buffer-pool-size=16M >"$m/etc/mysql/conf.d/small.cnf"

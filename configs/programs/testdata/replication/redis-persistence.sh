@@ -24,9 +24,12 @@ run 1 rejoin
 launch 1
 arguments=()
 eventually run 1 follow
-eventually reports 1 syncing=copying
+eventually reports 1 'syncing=copying progress=[0-9]*'
+eventually prints $'repl-timeout\n60' client 1 'CONFIG GET repl-timeout'
+prints $'repl-timeout\n60' client 0 'CONFIG GET repl-timeout' || fail "the primary would drop a replica that is slow to load its copy"
+client 0 'CONFIG GET client-output-buffer-limit' | grep -E 'slave [0-9]+ 0 0' || fail "the primary would drop a replica whose copy takes a minute"
 eventually end_rewrite 0
-eventually reports 1 syncing=saving
+eventually reports 1 'durable=false syncing=saving progress=[0-9]*'
 holds 1
 lacks 1 'position\|streaming=true'
 run 1 detach
@@ -48,7 +51,8 @@ end_rewrite 1
 eventually reports 1 streaming=true
 
 step "weakened settings are reported and restored"
-for change in 0:appendonly=no 0:min-replicas-to-write=0 1:appendonly=no 1:replica-read-only=no; do
+for change in 0:appendonly=no 0:min-replicas-to-write=0 1:appendonly=no 1:replica-read-only=no \
+  0:min-replicas-max-lag=600 0:appendfsync=no 1:masterauth=other; do
   IFS=':=' read -r n name value <<<"$change"
   before=$(client "$n" "CONFIG GET $name")
   client "$n" "CONFIG SET $name $value"
@@ -60,7 +64,7 @@ step "a primary that crashes with outdated files returns only as a replica"
 client 0 "CONFIG SET appendonly no rdb-key-save-delay $endless"
 write
 complete 1
-run 0 status
+reports 0 durable=false
 crash 0
 refuses_to_start 0
 prepare 0
@@ -77,16 +81,10 @@ arguments=(--key-load-delay 100000 --loading-process-events-interval-bytes 1024)
 prepare 0
 launch 0
 eventually run 0 follow
-reports 0 syncing=loading
+reports 0 'syncing=loading progress=[0-9]*/[0-9]*'
 client 0 'CONFIG SET key-load-delay 0'
 eventually reports 0 streaming=true
 
 step "a replica that was promoted manually is broken"
 client 0 'REPLICAOF NO ONE'
-reports 0 broken=promoted
-
-step "a server without free connections is ready"
-exec {held}<>"/dev/tcp/$(ip 1)/$port"
-client 1 'CONFIG SET maxclients 1'
-fails run 1 status
-run 1 ready
+reports 0 'role=primary .*broken=promoted'

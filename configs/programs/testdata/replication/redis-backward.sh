@@ -1,0 +1,66 @@
+# shellcheck shell=bash disable=SC2034,SC2154 # harness.sh shares its variables
+# A primary that restarts in place with less data than its replica does not overwrite it.
+files=0/data/appendonlydir
+
+serves() { (become 0 timeout 20 docker-entrypoint.sh "${options[@]}") &>>0/log; }
+
+# refuses_to_start expects member 0 to refuse, and to keep refusing.
+refuses_to_start() {
+  for _ in 1 2; do
+    fails serves
+    tail -n 1 0/log | grep -q 'a replica must take over' || fail "the primary has started with outdated files"
+  done
+  holds 1
+}
+
+# put_back restores the complete files, and with them removes the mark.
+put_back() {
+  rm -r "$files"
+  cp -a complete "$files"
+}
+
+start_set
+cp -a "$files" older
+client 0 SAVE
+client 0 BGREWRITEAOF
+eventually test -e "$files/appendonly.aof.2.base.rdb"
+protect 1
+run 0 status
+crash 0
+cp -a "$files" complete
+cp -a 0/opt run-before
+
+for damage in truncated older missing; do
+  step "the files are $damage"
+  case $damage in
+  truncated) truncate -s -10 "$files"/appendonly.aof.2.incr.aof ;;
+  older) rm -r "$files" && cp -a older "$files" ;;
+  missing) rm -r "$files" ;;
+  esac
+  refuses_to_start
+  put_back
+  cp -a run-before/. 0/opt
+done
+
+step "the complete files are accepted"
+launch 0
+write
+complete 0 1
+
+step "files that disappear while the server runs are written again"
+eventually reports 0 replicas=1
+rm -r "$files"
+run 0 status
+eventually lacks 0 durable=false
+crash 0
+launch 0
+write
+complete 0 1
+
+step "appendonly is turned off while supd is down, and the server is killed during the rewrite"
+client 0 'CONFIG SET appendonly no rdb-key-save-delay 600000000'
+write
+complete 1
+eventually test -e "$files/temp-appendonly.aof.incr"
+crash 0
+refuses_to_start
