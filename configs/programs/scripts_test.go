@@ -49,24 +49,24 @@ func TestLongRedisRequiresAnyPassword(t *testing.T) {
 	const prelude = `system() { type -P "$1"; }
 		export PROGRAM_PASSWORD=$'correct "horse\' \\ #\n\xc3\xa9' REPLICATION_PASSWORD=other SUP_INITIALIZE=true SUP_IP=127.0.0.1 SUP_PORT_REDIS=0
 		printf '%s\n' 'port 0' 'unixsocket s' >r.conf
-		ask() { (client -e -s s "$@"); }
+		cli() { (client -e -s s "$@"); }
 		up() {
 			"$@" >log 2>&1 & pid=$!
 			trap 'kill -KILL $pid; cat log' EXIT
-			until [ "$(ask PING 2>&1)" = PONG ]; do kill -0 $pid; ((SECONDS < 60)); sleep 0.05; done
+			until [ "$(cli PING 2>&1)" = PONG ]; do kill -0 $pid; ((SECONDS < 60)); sleep 0.05; done
 			[[ $(redis-cli -s s PING) = NOAUTH* && $(<log) != *horse* ]]
 		}
 		down() { kill $pid; wait $pid; trap - EXIT; }
 		`
 	for name, commands := range map[string]string{
-		"server":   `up server r.conf; [[ $(ask CONFIG GET masterauth) = *"$PROGRAM_PASSWORD" ]]`,
+		"server":   `up server r.conf; [[ $(cli CONFIG GET masterauth) = *"$PROGRAM_PASSWORD" ]]`,
 		"file":     `echo 'a b' >p; unset PROGRAM_PASSWORD; PROGRAM_PASSWORD_FILE=$PWD/p; up server r.conf; redis-cli -e -s s -a 'a b' PING`,
-		"rotation": `up server r.conf; ask CONFIG REWRITE; down; PROGRAM_PASSWORD=new; up server r.conf`,
+		"rotation": `up server r.conf; cli CONFIG REWRITE; down; PROGRAM_PASSWORD=new; up server r.conf`,
 		"sentinel": `up sentinel r.conf; down; PROGRAM_PASSWORD=new; up sentinel r.conf`,
 		"sentinel with a primary": `echo 'sentinel monitor a b 1 1' | { directives; write_password p; }
 			grep -q '^sentinel auth-pass a "' p; exit`,
 		"failover": `. ${source%/*}/replication.sh; . ${source%.sh}-replication.sh; touch $run/role.conf
-			up server r.conf; [[ $(ask CONFIG GET masterauth) = *other ]]`,
+			up server r.conf; [[ $(cli CONFIG GET masterauth) = *other ]]`,
 	} {
 		if out, _, code := start(t, "redis", prelude+commands+"; down"); code != 0 {
 			t.Errorf("%s: got exit status %d, want 0: %s", name, code, out)
