@@ -4,7 +4,25 @@ unfinished=supd-first-start
 
 # In a set with failover, replication.sh replaces these hooks.
 before_create() { :; } # may add to initdb_defaults, which precede the user's arguments
-before_server() { :; } # gets the user's arguments, and may add to overrides, which follow them
+before_server() { drop_member_slots; } # gets the user's arguments, and may add to overrides, which follow them
+
+# member_slots is the prefix of the replication slots that a set with failover has for its members.
+member_slots=supd_member_
+
+# remove_slot DIR removes a replication slot of a stopped server. The server itself would finish removing a renamed one.
+remove_slot() {
+  mv -T "$1" "${1%.tmp}.dropped.tmp"
+  sync "${1%/*}"
+  rm -r "${1%.tmp}.dropped.tmp"
+}
+
+# drop_member_slots cleans up a database that comes from a set with failover. The slots would keep all WAL from now on.
+drop_member_slots() {
+  local slot pid=''
+  [ ! -s "$PGDATA/postmaster.pid" ] || read -r pid <"$PGDATA/postmaster.pid"
+  [[ -z $pid || ! /proc/${pid#-}/cwd -ef $PGDATA ]] || return 0
+  for slot in "$PGDATA/pg_replslot/$member_slots"*; do remove_slot "$slot"; done
+}
 
 # find_data BASE points PGDATA at the database that is in another of the image's layouts, if PGDATA is a default and has none.
 find_data() {
@@ -46,22 +64,39 @@ supply_locale() {
   export LOCPATH=$run/locale
 }
 
+# installed NAME prints the paths of a program in the versioned directories of Debian's packages and of PostgreSQL's own
+# rpms, from the oldest version to the newest.
+installed() {
+  local path
+  for path in /usr/lib/postgresql/*/bin/"$1" /usr/pgsql-*/bin/"$1"; do
+    [[ -x $path && $path =~ ([0-9.]+)/bin/[^/]*$ ]] || continue
+    echo "${BASH_REMATCH[1]} $path"
+  done | sort -V | cut -d ' ' -f 2-
+}
+
 # tools prints the directory of the version that wrote the data, else that of the image's tag, else the newest.
 tools() {
-  local version= all=(/usr/lib/postgresql/*/bin/postgres)
+  local version= directory all unversioned
   if [ -s "$PGDATA/PG_VERSION" ]; then
     version=$(<"$PGDATA/PG_VERSION") || die "cannot read $PGDATA/PG_VERSION"
   elif [[ ${PROGRAM_IMAGE##*/} =~ ^[^:@]*:([0-9]+) ]]; then
     version=${BASH_REMATCH[1]}
   fi
-  if [ -x "/usr/lib/postgresql/$version/bin/postgres" ]; then
-    echo "/usr/lib/postgresql/$version/bin"
-  elif [ ${#all[@]} = 0 ]; then
-    version=$(system postgres) && dirname "$version"
+  for directory in "/usr/lib/postgresql/$version/bin" "/usr/pgsql-$version/bin"; do
+    [ -x "$directory/postgres" ] || continue
+    echo "$directory"
+    return
+  done
+
+  all=$(installed postgres)
+  if [ -z "$all" ]; then
+    unversioned=$(system postgres) && dirname "$unversioned"
+  elif unversioned=$(system postgres 2>/dev/null) && [[ $("$unversioned" --version) = *") $version."* ]]; then
+    dirname "$unversioned"
   elif [ -s "$PGDATA/PG_VERSION" ]; then
     missing "PostgreSQL $version, which wrote $PGDATA," "postgresql-$version"
   else
-    dirname "${all[@]}" | sort -V | tail -1
+    dirname "${all##*$'\n'}"
   fi
 }
 
@@ -151,17 +186,18 @@ tool() {
   exec "$dir/$1" "${@:2}"
 }
 
-# client_path NAME prints the path of a client. It avoids Debian's wrappers in /usr/bin, which start Perl. A client can
-# run without the server's package, and without access to the data.
+# client_path NAME prints the path of a client. It avoids Debian's wrappers in /usr/bin, which start Perl. PostgreSQL's
+# rpms put only some clients there. A client can run without the server's package, and without access to the data.
 client_path() {
-  local found dir all=(/usr/lib/postgresql/*/bin/"$1")
-  found=$(system "$1") || exit
-  if [[ ! $found -ef /usr/share/postgresql-common/pg_wrapper || ${#all[@]} = 0 ]]; then
+  local found dir all
+  if found=$(system "$1" 2>/dev/null) && [[ ! $found -ef /usr/share/postgresql-common/pg_wrapper ]]; then
     echo "$found"
   elif dir=$(tools 2>/dev/null) && [ -x "$dir/$1" ]; then
     echo "$dir/$1"
+  elif all=$(installed "$1") && [ -n "$all" ]; then
+    echo "${all##*$'\n'}"
   else
-    printf '%s\n' "${all[@]}" | sort -V | tail -1
+    system "$1"
   fi
 }
 

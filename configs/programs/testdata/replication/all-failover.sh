@@ -138,6 +138,7 @@ postgres)
   chmod +t 0/var/lib/postgresql/data/global
   needs_rebuild 0 interrupted
   client 2 'ALTER SYSTEM SET wal_keep_size = 0'
+  client 2 'ALTER SYSTEM SET max_slot_wal_keep_size = 0'
   client 2 'SELECT pg_reload_conf()' >/dev/null
   for n in 1 2 3; do client 2 'SELECT pg_switch_wal(); CHECKPOINT' >/dev/null; done
   needs_rebuild 1 'no longer has the WAL'

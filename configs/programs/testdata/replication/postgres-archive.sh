@@ -60,6 +60,7 @@ complete 1
 fall_behind() {
   run 1 detach
   client 0 'ALTER SYSTEM SET wal_keep_size = 0'
+  client 0 'ALTER SYSTEM SET max_slot_wal_keep_size = 0'
   client 0 'SELECT pg_reload_conf()' >/dev/null
   for n in 1 2 3; do
     write
