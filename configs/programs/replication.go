@@ -21,13 +21,30 @@ type database struct {
 	// port is the port for clients and replicas. The scripts read its number from SUP_PORT_NAME.
 	port     spec.Port
 	volatile bool
+	// checkpoints is true if the scripts can write the server's dirty buffers before a stop.
+	checkpoints bool
 }
 
 // databases lists the software that supports failover, by script file. The functions for NAME.sh are in NAME-replication.sh.
 var databases = map[string]database{
-	"postgres.sh": {port: spec.Port{Name: "postgres", Port: 5432}},
+	"postgres.sh": {port: spec.Port{Name: "postgres", Port: 5432}, checkpoints: true},
 	"mariadb.sh":  {port: spec.Port{Name: "mysql", Port: 3306}, volatile: true},
 	"redis.sh":    {port: spec.Port{Name: "redis", Port: 6379}, volatile: true},
+}
+
+// CheckpointCommand returns the command that shortens the shutdown of a primary, or nil if the process has none. A
+// revision does not list this command, so that sets from older releases get it too.
+func CheckpointCommand(proc spec.Process) []string {
+	b := For(proc.Image)
+	if b == nil || !databases[b.script].checkpoints || proc.Replication == nil {
+		return nil
+	}
+
+	script := spec.ScriptDir + "/" + replicationCommand
+	if !slices.Equal(proc.Replication.Promote, []string{script, "promote"}) {
+		return nil
+	}
+	return []string{script, "checkpoint"}
 }
 
 // replication returns what the Program adds to sets with failover, or nil. The commands that start the server also read

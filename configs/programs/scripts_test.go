@@ -27,6 +27,37 @@ func TestFailedCommandIsNotAnAnswer(t *testing.T) {
 	}
 }
 
+func TestPostgresIsFoundInEachLayout(t *testing.T) {
+	t.Parallel()
+	// The functions are reloaded with their paths below the test's directory. PATH has only version 13.
+	const layout = `eval "$(declare -f installed tools | sed "s#/usr/#$PWD/usr/#g")"
+		system() { [ -x "$PWD/usr/bin/$1" ] && echo "$PWD/usr/bin/$1"; }
+		for path in {lib/postgresql/{9.6,15},pgsql-{16,17},.}/bin/postgres pgsql-{16,17}/bin/pg_isready; do
+			install -D <(echo 'echo "postgres (PostgreSQL) 13.4"') "usr/$path"
+		done
+		PGDATA=$PWD PROGRAM_IMAGE=postgres
+		`
+	for commands, want := range map[string]string{
+		"tools":                                       "/usr/pgsql-17/bin",
+		"PROGRAM_IMAGE=postgres:16; tools":            "/usr/pgsql-16/bin",
+		"echo 15 >PG_VERSION; tools":                  "/usr/lib/postgresql/15/bin",
+		"echo 13 >PG_VERSION; tools":                  "/usr/bin",
+		"echo 16 >PG_VERSION; client_path pg_isready": "/usr/pgsql-16/bin/pg_isready",
+	} {
+		if out, _, _ := start(t, "postgres", layout+commands); !strings.HasSuffix(strings.TrimSpace(out), want) {
+			t.Errorf("%s: got %q, want a path that ends in %s", commands, out, want)
+		}
+	}
+}
+
+func TestPostgresWithoutFailoverDropsTheMembersSlots(t *testing.T) {
+	t.Parallel()
+	out, _, _ := start(t, "postgres", `PGDATA=$PWD; mkdir -p pg_replslot/{supd_member_1,supd_member_2,mine}; before_server; ls pg_replslot`)
+	if strings.TrimSpace(out) != "mine" {
+		t.Errorf("got the slots %q, want only the user's", out)
+	}
+}
+
 func TestLongPostgresClientsDoNotStartPerl(t *testing.T) {
 	waittest.Long(t)
 	t.Parallel()

@@ -3,6 +3,7 @@ package programs
 import (
 	"path"
 	"slices"
+	"strconv"
 	"strings"
 
 	"supd/supervisor/spec"
@@ -15,6 +16,17 @@ type Server struct {
 	OnPath bool
 	// Path is a file or directory that the server's package installs outside the PATH, or "".
 	Path string
+	// OtherPaths replace Path in the packages of other distributions.
+	OtherPaths []string
+}
+
+// postgresRPMs returns the directories of PostgreSQL's own rpms. A node checks only exact paths, so the list includes future versions.
+func postgresRPMs() (dirs []string) {
+	const oldest, newest = 10, 30
+	for version := oldest; version <= newest; version++ {
+		dirs = append(dirs, "/usr/pgsql-"+strconv.Itoa(version))
+	}
+	return dirs
 }
 
 // ServerOf returns the server that a process of a revision starts. It reports false unless the process starts one

@@ -14,7 +14,7 @@ func postgres() *BuiltIn {
 	return &BuiltIn{
 		Images: []string{"postgres"}, Packages: "postgresql", User: "postgres", Data: postgresData,
 		script: "postgres.sh",
-		server: Server{Name: "postgres", OnPath: true, Path: "/usr/lib/postgresql"},
+		server: Server{Name: "postgres", OnPath: true, Path: "/usr/lib/postgresql", OtherPaths: postgresRPMs()},
 		commands: map[string]string{
 			"postgres": "server", "psql": "client psql", "pg_isready": "client pg_isready", "pg_dump": "client pg_dump",
 			"pg_dumpall": "client pg_dumpall", "pg_restore": "client pg_restore", "createdb": "client createdb",

@@ -52,19 +52,20 @@ type job struct {
 }
 
 func (j job) do(ctx context.Context) outcome {
+	o := outcome{key: j.key, step: j.step, assigned: j.assigned, exec: reconcile.ExecOf(j.record)}
 	switch j.step.Do {
 	case reconcile.DoPrepare, reconcile.DoHeldHooks, reconcile.DoAdopt, reconcile.DoRefresh, reconcile.DoStart:
 		defer j.starts.Take(ctx)()
 	case reconcile.DoGiveUp, reconcile.DoForget, reconcile.DoUpdate, reconcile.DoClean:
 		defer j.stops.Take(ctx)()
 	case reconcile.DoStop: // takes no slot for a slow hook, or once the member's stop timeout is running
+		o.checkpoint = j.checkpoint(ctx)
 		proc, _ := j.part.Process(j.step.Process)
 		if !spec.BeforeStop.In(proc) && j.stopBy.IsZero() {
 			defer j.stops.Take(ctx)()
 		}
 	case reconcile.DoRestart, reconcile.DoResume, reconcile.DoReportOrphan:
 	}
-	o := outcome{key: j.key, step: j.step, assigned: j.assigned, exec: reconcile.ExecOf(j.record)}
 	k, member, process := j.keeper, j.key.String(), j.step.Process
 	short, cancel := context.WithTimeout(ctx, reconcile.KeeperTimeout)
 	defer cancel()

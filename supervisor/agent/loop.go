@@ -38,6 +38,7 @@ type outcome struct {
 	backup       *backupEnd            // set for the end of a backup, not of a step
 	replicated   *replicationCall      // set for the end of a replication task, not of a step
 	rejoin       reconcile.Rejoin      // of a prepare step
+	checkpoint   checkpointResult      // of a stop step
 	orphan       *state.RunningMember
 	exec         reconcile.ExecID // the exec that the step applied to
 }
@@ -382,6 +383,7 @@ func (a *Agent) finish(o outcome, now time.Time) {
 		return
 	}
 	r.busy = nil
+	a.takeCheckpoint(r, o.checkpoint)
 	if o.assigned.epoch == r.assigned.epoch {
 		r.results = r.results.With(o.results)
 		if o.step.Init {

@@ -20,7 +20,7 @@ type fakeDatabase struct {
 	mu         sync.Mutex
 	last       map[string]keeper.Run
 	rejoinCode int
-	// slow is the path of a command that reports progress for an hour.
+	// slow is the last word of a command that reports progress for an hour.
 	slow string
 }
 
@@ -47,7 +47,7 @@ func reportProgressForAnHour(ctx context.Context, r keeper.Run) error {
 }
 
 func (d *fakeDatabase) run(ctx context.Context, r keeper.Run) (keeper.RunResult, error) {
-	if r.Argv[0] == d.slow {
+	if r.Argv[len(r.Argv)-1] == d.slow {
 		return keeper.RunResult{}, reportProgressForAnHour(ctx, r)
 	}
 
@@ -76,7 +76,7 @@ func (w *fixture) inTerm() state.InTerm {
 }
 
 // withPrimary starts web-0 and web-1, and promotes web-0. The function returned ends the agent.
-func (w *fixture) withPrimary(d *fakeDatabase) (end func()) {
+func (w *fixture) withPrimary(d *fakeDatabase, changes ...func(*spec.Process)) (end func()) {
 	w.t.Helper()
 	d.last = map[string]keeper.Run{}
 	w.hookRuns(d.run)
@@ -88,6 +88,9 @@ func (w *fixture) withPrimary(d *fakeDatabase) (end func()) {
 	w.put(func(s *spec.StatefulSetSpec, t *spec.Template) {
 		withVolume(s, t)
 		s.Failover, s.OnNodeLoss = &spec.FailoverSpec{}, spec.Keep
+		for _, change := range changes {
+			change(&t.Processes[0])
+		}
 	}, p)
 	w.reserve(2)
 	w.apply(&state.ChooseOrigin{InTerm: w.inTerm()})
@@ -112,7 +115,7 @@ func TestAReplicaRejoinsFollowsAndDetaches(t *testing.T) {
 		}
 		d.wantEnv(t, "promote", "SUP_SYNC=false", "SUP_ROLE=primary")
 		d.wantEnv(t, "rejoin", "SUP_PRIMARY_IP=127.0.0.1", "SUP_INITIALIZE=false")
-		d.wantEnv(t, "follow", "SUP_PRIMARY_IP=127.0.0.1", "SUP_ROLE=replica")
+		d.wantEnv(t, "follow", "SUP_PRIMARY_IP=127.0.0.1", "SUP_ROLE=replica", "SUP_ORDINALS=0 1 2")
 		w.apply(&state.SetReplication{InTerm: w.inTerm(), Protection: state.CatchingUp})
 		settle(2 * time.Second)
 		d.wantEnv(t, "promote", "SUP_SYNC=true")
@@ -126,6 +129,42 @@ func TestAReplicaRejoinsFollowsAndDetaches(t *testing.T) {
 			t.Errorf("the deposed primary got time to stop: %v", did)
 		}
 		w.apply(&state.Promote{InTerm: w.inTerm(), Ordinal: 1, IfEpoch: w.member(1).Epoch})
+	})
+}
+
+// asPostgres makes a process look like one that the built-in Program controls.
+func asPostgres(p *spec.Process) {
+	p.Image, p.Replication.Promote = "postgres", []string{spec.ScriptDir + "/program-replication", "promote"}
+}
+
+func TestOnlyThePrimaryWritesACheckpointBeforeItStops(t *testing.T) {
+	t.Parallel()
+	inBubble(t, func(t *testing.T, w *fixture) {
+		defer w.withPrimary(&fakeDatabase{slow: "checkpoint"}, asPostgres)()
+		w.stop(1)
+		w.stop(0)
+		settle(30 * time.Minute)
+		w.want(1, spec.MemberStopped, false)
+		if w.member(0).Ended() {
+			t.Error("the primary stopped before its checkpoint had finished")
+		}
+
+		settle(31 * time.Minute)
+		w.want(0, spec.MemberStopped, false)
+	})
+}
+
+func TestACheckpointDoesNotDelayTheKillOfADeposedPrimary(t *testing.T) {
+	t.Parallel()
+	inBubble(t, func(t *testing.T, w *fixture) {
+		defer w.withPrimary(&fakeDatabase{slow: "checkpoint"}, asPostgres)()
+		w.apply(&state.SetReplication{InTerm: w.inTerm(), Protection: state.CatchingUp})
+		settle(2 * time.Second)
+		w.stop(0)
+		settle(time.Second)
+		w.apply(&state.StartElection{InTerm: w.inTerm(), Cause: state.Requested})
+		settle(2 * time.Second)
+		w.want(0, spec.MemberStopped, false)
 	})
 }
 

@@ -162,6 +162,10 @@ func (r *runtime) assign(p reconcile.Part, hash uint64) {
 		if r.busy != nil && r.busy.step.Do == reconcile.DoStop && reconcile.StopTimeout(p, r.busy.step.Process) < reconcile.StopTimeout(old, r.busy.step.Process) {
 			r.busy.cancel() // interrupts the preStop hook, and the stop is retried with the remaining time
 		}
+		deposed := old.Duty.Standing == state.IsPrimary && p.Duty.Standing == state.IsDeposed
+		if deposed && r.busy != nil && r.busy.step.Do == reconcile.DoStop {
+			r.busy.cancel() // a checkpoint or hook must not delay the kill
+		}
 		if r.busy != nil && r.busy.step.Init && old.Duty.Standing == state.MustRejoin && old.Duty.Term != p.Duty.Term {
 			r.busy.cancel() // rejoin may be waiting for a primary that is gone
 		}

@@ -42,6 +42,32 @@ func (j job) stop(ctx context.Context) (reconcile.HookResults, error) {
 	return results, k.Stop(ctx, member, process)
 }
 
+// checkpointResult is the outcome of the checkpoint that precedes the stop of a primary.
+type checkpointResult struct {
+	took time.Duration
+	err  error
+}
+
+// checkpoint prepares a primary for its stop. The time that this takes does not count toward the member's stop timeout.
+func (j *job) checkpoint(ctx context.Context) checkpointResult {
+	began := time.Now()
+	err := j.hooks.Checkpoint(ctx)
+	took := time.Since(began)
+	if !j.stopBy.IsZero() {
+		j.stopBy, j.hookBy = j.stopBy.Add(took), j.hookBy.Add(took)
+	}
+	return checkpointResult{took: took, err: err}
+}
+
+// takeCheckpoint postpones the end of the member's stop timeout. A failed checkpoint only makes the shutdown slower.
+func (a *Agent) takeCheckpoint(r *runtime, result checkpointResult) {
+	r.stopBegan = r.stopBegan.Add(result.took)
+	if result.err != nil && !errors.Is(result.err, context.Canceled) {
+		a.log.Warn("failed to write a checkpoint before stopping the primary",
+			"namespace", r.key.Namespace, "member", r.key.Name(), "err", r.redactor.Apply(result.err.Error()))
+	}
+}
+
 // kill stops a process with SIGKILL. A signal alone would make the keeper restart it in place.
 func (j job) kill(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, reconcile.KeeperTimeout)

@@ -5,8 +5,10 @@ import (
 	"context"
 	"errors"
 	"strconv"
+	"strings"
 	"time"
 
+	"supd/configs/programs"
 	"supd/raftstore/state"
 	"supd/supervisor/agent/failure"
 	"supd/supervisor/agent/reconcile"
@@ -99,12 +101,50 @@ func (hr *Runner) runTask(ctx context.Context, t reconcile.Task, r *render.Rende
 	return status, nil
 }
 
-// replicationRun renders a replication command. It gets no grace period, so that it cannot outlive supd and overlap
-// with a command of the next daemon.
+// Checkpoint has a primary write its dirty buffers while it still serves clients, if its Program has a command for that.
+// The shutdown that follows is then short.
+func (hr *Runner) Checkpoint(ctx context.Context) error {
+	if hr.Part.Duty.Standing != state.IsPrimary || hr.Step.Kills() || hr.Record.State != keeper.Running {
+		return nil
+	}
+	main := hr.Part.Template.Processes[0]
+	command := programs.CheckpointCommand(main)
+	if command == nil || main.Name != hr.Step.Process {
+		return nil
+	}
+
+	r, err := hr.Disk.RenderAgain()
+	if err != nil {
+		return err
+	}
+	c, err := hr.databaseRun(r, "checkpoint", command, hr.Part.Duty.Order)
+	if err != nil {
+		return err
+	}
+	c.progress = func(spec.ByteProgress) {} // extends the time limit, although a stopping member reports nothing
+	return hr.try(ctx, c)
+}
+
+// ordinalsOf returns the set's desired ordinals, separated by spaces.
+func ordinalsOf(s *state.Set) string {
+	ordinals := make([]string, s.Replicas())
+	for i := range ordinals {
+		ordinals[i] = strconv.Itoa(s.Start() + i)
+	}
+	return strings.Join(ordinals, " ")
+}
+
+// replicationRun renders one of the five replication commands.
 func (hr *Runner) replicationRun(r *render.Rendering, name spec.ReplicationCommand, o state.Order) (commandRun, error) {
+	return hr.databaseRun(r, string(name), hr.Part.Template.Replication().Commands()[name], o)
+}
+
+// databaseRun renders a command that controls the database. It gets no grace period, so that it cannot outlive supd and
+// overlap with a command of the next daemon.
+func (hr *Runner) databaseRun(r *render.Rendering, name string, command []string, o state.Order) (commandRun, error) {
 	t, d := hr.Part.Template, hr.Part.Duty
 	main := t.Processes[0]
-	x, err := render.HookExec(spec.Hook{Command: main.Replication.Commands()[name]}, r.Starts[main.Name].Exec, r.Facts[main.Name])
+	x, err := render.HookExec(spec.Hook{Command: command}, r.Starts[main.Name].Exec, r.Facts[main.Name])
 	if err != nil {
 		return commandRun{}, err
 	}
@@ -114,10 +154,11 @@ func (hr *Runner) replicationRun(r *render.Rendering, name spec.ReplicationComma
 	}
 	x.Env = keeper.MergeEnv(x.Env, []string{
 		"SUP_PRIMARY_IP=" + d.PrimaryIP, "SUP_PRIMARY_PORT=" + port, "SUP_SYNC=" + strconv.FormatBool(o.Sync), "SUP_ROLE=" + role,
+		"SUP_ORDINALS=" + ordinalsOf(hr.Part.Set),
 		"SUP_INITIALIZE=" + strconv.FormatBool(d.Initialize), // r may be older than the election
 	})
 	return commandRun{
-		what: "the " + string(name) + " command", log: spec.ReplicationLog, reason: spec.ReasonReplicationFailed, attempt: 1,
+		what: "the " + name + " command", log: spec.ReplicationLog, reason: spec.ReasonReplicationFailed, attempt: 1,
 		secret: secretProcess(t, main.Name), volumes: hr.Part.VolumesWritten(main),
 		run: keeper.Run{
 			Member: hr.Part.Key.String(), Process: main.Name, Exec: x, Timeout: main.Replication.Timeout.D(), MaxOutput: maxInitOutput, Fence: hr.Part.Fenced(),

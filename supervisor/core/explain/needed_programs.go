@@ -56,7 +56,7 @@ func programPaths(p spec.Process) (name string, paths []string) {
 		if server.Path != "" {
 			paths = append(paths, server.Path)
 		}
-		return server.Name, paths
+		return server.Name, append(paths, server.OtherPaths...)
 	}
 	if len(p.Command) == 0 {
 		return "", nil

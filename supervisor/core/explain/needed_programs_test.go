@@ -35,6 +35,7 @@ func TestOtherPrograms(t *testing.T) {
 		"init step":           {exec: spec.Exec{Command: app}, init: []spec.InitStep{install}, want: "fetch", at: "/usr/bin/fetch"},
 		"init step with once": {exec: spec.Exec{Command: app}, init: []spec.InitStep{once}},
 		"image":               {exec: spec.Exec{Image: "postgres:16"}, want: "postgres", at: "/usr/lib/postgresql"},
+		"image from an rpm":   {exec: spec.Exec{Image: "postgres:16"}, want: "postgres", at: "/usr/pgsql-16"},
 		"image with options":  {exec: spec.Exec{Image: "mysql", Args: []string{"--port=1"}}, want: "mariadbd", at: "/usr/sbin/mariadbd"},
 		"image with command":  {exec: spec.Exec{Image: "redis", Command: []string{"redis-server"}}, want: "redis-server", at: "/usr/bin/redis-server"},
 		"image as a client":   {exec: spec.Exec{Image: "redis", Args: []string{"redis-cli"}}},

@@ -2,27 +2,24 @@
 # A copy is exact, shows its progress, and can be interrupted.
 data=var/lib/postgresql/data
 
-# The members share one file system, so the tablespace has a path that depends on the working directory. For the commands,
-# that is N/data. The server's own directory has a link to the same place.
-link_tablespace() { ln -s "$top/$1/data/space" "$1/$data/space"; }
-
 run_file() { PGPASSWORD=app "${psql[-1]}" -XAtq -v ON_ERROR_STOP=1 -h "$(ip "$1")" -p "$port" -U postgres -f "realistic/$2"; }
 agrees() { diff <(run_file 0 postgres-checksum.sql) <(run_file "$1" postgres-checksum.sql); }
 
-start_set
+# The members share one file system, so the path of the tablespace leads through file descriptor 9, which each member inherits.
+mkdir -p disk{0/space,1,2}
+start_set 9<disk0
 run_file 0 postgres.sql >/dev/null
-mkdir 0/data/space
-link_tablespace 0
-client 0 "CREATE TABLESPACE space LOCATION '/proc/self/cwd/space'"
+client 0 "CREATE TABLESPACE space LOCATION '/proc/self/fd/9/space'"
 client 0 'ALTER TABLE t SET TABLESPACE space'
 
 step "a copy with a tablespace succeeds after an interruption"
 install -m 0 /dev/null 0/$data/unreadable # the primary sends its tablespaces first
+exec 9<disk1
 prepare 1
 fails quietly 1 rejoin
 rm -f 0/$data/unreadable
-run 1 rejoin | grep -E '^progress=[0-9]+/[0-9]+$' || fail "the copy printed no progress"
-link_tablespace 1
+run 1 rejoin >output
+grep -E '^progress=[0-9]+/[0-9]+$' output || fail "the copy printed no progress"
 launch 1
 follow 1
 write
@@ -30,8 +27,8 @@ complete 1
 eventually agrees 1
 
 step "a copy does not mix with a tablespace that an earlier database has left"
-prepare 2
-cp -a 1/data/space 2/data
+exec 9<disk2
+cp -a disk1/space disk2
 needs_rebuild 2 'contains a tablespace'
 
 step "a checkpoint before a stop writes the dirty buffers"

@@ -48,17 +48,19 @@ write
 client 1 'SELECT pg_wal_replay_pause()' >/dev/null
 eventually waits_for 1 RecoveryPause
 catches_up 1
-
-step "the received position survives a restart in place"
 received=$(key 1 received)
-crash 1
-launch 1
-eventually reports 1 "received=$received"
 
 step "a replica does not report a position that it received from an earlier primary"
 stop 0
 run 1 follow
 lacks 1 received
+
+step "the received position survives a restart in place"
+run 1 detach
+crash 1
+launch 1
+eventually reports 1 received
+(($(key 1 received) >= received)) || fail "the received position has decreased"
 
 step "a commit that waits too long for a connected replica counts as blocked"
 start_primary 0
