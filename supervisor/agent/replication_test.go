@@ -79,7 +79,7 @@ func (w *fixture) inTerm() state.InTerm {
 func (w *fixture) withPrimary(d *fakeDatabase, changes ...func(*spec.Process)) (end func()) {
 	w.t.Helper()
 	d.last = map[string]keeper.Run{}
-	w.hookRuns(d.run)
+	w.keeper.runs(d.run)
 	p := sleeper("main")
 	p.Replication = &spec.Replication{
 		Rejoin: []string{"/hook/rejoin"}, Follow: []string{"/hook/follow"}, Detach: []string{"/hook/detach"},
