@@ -62,7 +62,7 @@ func saveCurrentScripts(t *testing.T, release string) {
 		saved := maps.Clone(current)
 		maps.Copy(saved, map[string]string{"common.sh": "@common.sh", "program.sh": "@" + script, "grep": "@grep.sh"})
 		if failover {
-			saved["replication.sh"] = "@replication.sh " + strings.TrimSuffix(script, ".sh") + "-replication.sh"
+			saved["replication.sh"] = "@replication.sh " + strings.Join(databases[script].files, " ")
 		}
 		variants[variant] = saved
 	}

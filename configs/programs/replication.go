@@ -23,13 +23,15 @@ type database struct {
 	volatile bool
 	// checkpoints is true if the scripts can write the server's dirty buffers before a stop.
 	checkpoints bool
+	// files hold the database's functions, which are appended to replication.sh.
+	files []string
 }
 
-// databases lists the software that supports failover, by script file. The functions for NAME.sh are in NAME-replication.sh.
+// databases lists the software that supports failover, by script file.
 var databases = map[string]database{
-	"postgres.sh": {port: spec.Port{Name: "postgres", Port: 5432}, checkpoints: true},
-	"mariadb.sh":  {port: spec.Port{Name: "mysql", Port: 3306}, volatile: true},
-	"redis.sh":    {port: spec.Port{Name: "redis", Port: 6379}, volatile: true},
+	"postgres.sh": {port: spec.Port{Name: "postgres", Port: 5432}, checkpoints: true, files: []string{"postgres-replication.sh"}},
+	"mariadb.sh":  {port: spec.Port{Name: "mysql", Port: 3306}, volatile: true, files: []string{"mariadb-replication.sh", "mariadb-rejoin.sh"}},
+	"redis.sh":    {port: spec.Port{Name: "redis", Port: 6379}, volatile: true, files: []string{"redis-replication.sh"}},
 }
 
 // CheckpointCommand returns the command that shortens the shutdown of a primary, or nil if the process has none. A
@@ -61,8 +63,13 @@ func (b *BuiltIn) replication() *spec.ProgramReplication {
 			Content: "#!/bin/bash\n. " + spec.ScriptDir + "/common.sh\n. $bin/program.sh\n. $bin/replication.sh\n" + function + " \"$@\"\n",
 		}
 	}
+
+	library := text("replication.sh")
+	for _, file := range db.files {
+		library += "\n" + text(file)
+	}
 	scripts := []spec.Script{
-		{Name: "replication.sh", Content: text("replication.sh") + "\n" + text(strings.TrimSuffix(b.script, ".sh")+"-replication.sh")},
+		{Name: "replication.sh", Content: library},
 		script(entrypoint, "entrypoint"), script(replicationCommand, "replication"),
 	}
 	for name, function := range b.commands {

@@ -1,6 +1,8 @@
-# Replication for MariaDB 10.11 and later, with GTIDs and semi-synchronous commits.
+# Replication for MariaDB 10.11 and later, with GTIDs and semi-synchronous commits. mariadb-rejoin.sh has the rest.
 
 diverged_or_purged=1236 # an error of the IO thread
+server_full='ERROR (1040|1203|1226)|Too many connections'
+login_denied='ERROR (1045|1698|1820|1862|4150|4151)'
 
 # The commands log in as this local account, so they do not depend on root's password.
 admin=supd_admin
@@ -8,20 +10,50 @@ socket=$MYSQL_UNIX_PORT
 
 prepare() { leave_root mysql /run/mysqld -- "$0" "$@"; }
 
-# connect CLIENT ARG... runs a client with the replication password. Errors omit the statement, which may contain it.
-connect() { MYSQL_HOST= MYSQL_PWD=$REPLICATION_PASSWORD "$(system "$1")" --no-defaults --default-character-set=utf8mb4 "${@:2}"; }
-load() { connect mariadb --protocol=socket "--socket=$socket" --user=$admin --connect-timeout=5 --binary-mode --loose-skip-print-query-on-error "$@"; }
-query() { load -NB "${@:2}" <<<"SET sql_mode = ''; $1"; }
-on_primary() { connect "$1" --protocol=tcp "--host=$SUP_PRIMARY_IP" "--port=$SUP_PRIMARY_PORT" --user=$account --max-allowed-packet=1G "${@:2}"; }
-query_primary() { on_primary mariadb --connect-timeout=3 -NBe "$1"; }
+# become_client CLIENT ARG... replaces the shell with a client that has the replication password.
+become_client() {
+  local program
+  program=$(system "$1")
+  MYSQL_HOST= MYSQL_PWD=$REPLICATION_PASSWORD exec "$program" --no-defaults --default-character-set=utf8mb4 "${@:2}"
+}
+
+# become_admin ARG... connects to this member's server. Errors omit the statement, which may contain the password.
+become_admin() {
+  become_client mariadb --protocol=socket "--socket=$socket" --user=$admin --connect-timeout=5 --binary-mode --loose-skip-print-query-on-error "$@"
+}
+
+load() { (become_admin "$@"); }
+
+session_client() {
+  become_admin --force --unbuffered --reconnect --vertical "--init-command=SET sql_mode = '', sql_log_bin = 0, autocommit = 1, tx_read_only = 0,
+    sql_safe_updates = 0, sql_select_limit = 1000, max_statement_time = 0, lock_wait_timeout = 2, wait_timeout = 86400, group_concat_max_len = 1048576"
+}
+
+session_marker() { printf '%s\n' "SELECT '\\n$1' AS '';"; }
+
+# query SQL runs statements, and stores the columns of their results in the array row. A statement runs even if an earlier
+# one has failed. Callers can set patience to a longer or shorter limit.
+declare -A row
+patience=50 # seconds
+query() {
+  local name value error=$'(^|\n)(ERROR [0-9]+ \\([0-9A-Z]{5}\\)[^\n]*)'
+  row=()
+  ask "$patience" "$1;" || { say "cannot query the server: ${reply:-it does not answer}" && return 1; }
+  [[ ! $reply =~ $error ]] || { say "${BASH_REMATCH[2]}" && return 1; }
+
+  while read -r name value; do [[ $name != ?*: ]] || row[${name%:}]=$value; done <<<"$reply"
+}
+
+# counter NAME prints the SQL expression for a status variable.
+counter() { echo "(SELECT variable_value FROM information_schema.GLOBAL_STATUS WHERE variable_name = '$1')"; }
 
 # read_link fills the array link with the columns of SHOW SLAVE STATUS. It stays empty on a primary.
 declare -A link
 read_link() {
-  local rows name value
+  local name
   link=()
-  rows=$(query 'SHOW SLAVE STATUS' --vertical --column-names) || die "cannot read the replication status"
-  while read -r name value; do [[ $name != ?*: ]] || link[${name%:}]=$value; done <<<"$rows"
+  query 'SHOW SLAVE STATUS' || die "cannot read the replication status"
+  for name in "${!row[@]}"; do link[$name]=${row[$name]}; done
 }
 
 streaming() { [[ ${link[Slave_IO_Running]} = Yes && ${link[Slave_SQL_Running]} = Yes ]]; }
@@ -33,17 +65,36 @@ number() {
   echo $sum
 }
 
-# save_accounts writes the statements that each server runs when it starts. They are not replicated. The table identifies
-# the database, because the GTIDs of unrelated databases can match. Dumping a view that calls a function requires EXECUTE.
-save_accounts() {
+# lasted NAME VALUE SECONDS succeeds if each call with this name has had the same value for that long, unless it is empty.
+lasted() {
+  local since earlier=''
+  [ ! -e "$run/since.$1" ] || read -r since earlier <"$run/since.$1" || earlier=''
+  if [ "$2" != "$earlier" ]; then
+    since=$EPOCHSECONDS
+    echo "$since $2" >"$run/since.$1" || die "cannot write $run/since.$1"
+  fi
+  [ -n "$2" ] && ((EPOCHSECONDS - since >= $3))
+}
+
+# own_accounts prints the statements that create supd's accounts. Dumping a view that calls a function requires EXECUTE.
+# CONNECTION ADMIN lets a replica connect when applications have used up max_connections.
+own_accounts() {
   local password
   password=$(text "$REPLICATION_PASSWORD")
-  save "$run/accounts.sql" <<SQL
-SET sql_log_bin = 0, sql_mode = '';
+  cat <<SQL
 CREATE OR REPLACE USER $admin@localhost IDENTIFIED BY $password;
 GRANT ALL ON *.* TO $admin@localhost WITH GRANT OPTION;
 CREATE OR REPLACE USER $account@'%' IDENTIFIED BY $password;
-GRANT SELECT, SHOW VIEW, EXECUTE, EVENT, TRIGGER, RELOAD, REPLICATION SLAVE, BINLOG MONITOR ON *.* TO $account@'%';
+GRANT SELECT, SHOW VIEW, EXECUTE, EVENT, TRIGGER, RELOAD, REPLICATION SLAVE, BINLOG MONITOR, CONNECTION ADMIN ON *.* TO $account@'%';
+SQL
+}
+
+# save_accounts writes the statements that each server runs when it starts. They are not replicated. The table identifies
+# the database, because the GTIDs of unrelated databases can match.
+save_accounts() {
+  save "$run/accounts.sql" <<SQL
+SET sql_log_bin = 0, sql_mode = '';
+$(own_accounts)
 CREATE TABLE IF NOT EXISTS mysql.supd_database ENGINE = InnoDB SELECT CAST(UUID() AS CHAR(36)) id;
 SQL
 }
@@ -53,13 +104,14 @@ SQL
 server_id=$(((SUP_EPOCH * 32 + SUP_ORDINAL % 32) % 4294967295 + 1))
 
 forever=1000000000000 # milliseconds
+never_block_hosts=4294967295 # for max_connect_errors, because a replica can share its address with a failing application
 
 # required lists the options that replication depends on. They override the user's.
 required=(
   "--server-id=$server_id" --log-bin=binlog --relay-log=relay --log-slave-updates --binlog-format=ROW --gtid-strict-mode
   --sync-binlog=1 --innodb-flush-log-at-trx-commit=1 "--init-file=$run/accounts.sql" --slave-net-timeout=5
   --rpl-semi-sync-master-wait-point=AFTER_SYNC --rpl-semi-sync-master-wait-no-slave "--rpl-semi-sync-master-timeout=$forever"
-  --rpl-semi-sync-slave-kill-conn-timeout=1
+  --rpl-semi-sync-slave-kill-conn-timeout=1 "--max-connect-errors=$never_block_hosts"
 )
 
 before_create() { may_create "$data"; }
@@ -85,6 +137,7 @@ first_start() {
   file=$(setting log-bin)
   [[ -z $file || $file = binlog ]] || die "failover manages the binary log. Remove the option log-bin"
   save_accounts
+  prepare_outbox
   file=$(setting init-file)
   [ -z "$file" ] || cat "$file" >>"$run/accounts.sql"
   if [[ $(setting binlog-expire-logs-seconds) = 0 ]]; then echo --binlog-expire-logs-seconds=864000; fi >"$run/defaults"
@@ -106,13 +159,16 @@ before_server() {
     more+=(--skip-slave-start=0 --rpl-semi-sync-slave-enabled=1)
   fi
   rm -f "$run/received" # supd knows that a restart loses the relay log
-  overrides+=("${required[@]}" "${more[@]}" "--port=$SUP_PORT_MYSQL" "--socket=$socket")
+  rm -f "$run"/since.* "$run/max-connections" "$run/denied"
+  overrides+=("${required[@]}" "${more[@]}" "--port=$SUP_PORT_MYSQL" "--socket=$socket" "--report-host=$SUP_IP")
 }
 
 # run_server COMMAND... runs the server as a child, so that a primary can finish its commits before it shuts down. A shutdown
 # would complete them without a replica, and the member would then need a rebuild.
 run_server() {
   local child code
+  start_session
+  start_donor
   (echo $BASHPID >"$run/server"; exec "$@") &
   child=$!
   trap 'stop_writes; kill -TERM $child' TERM INT
@@ -145,53 +201,195 @@ read_received() {
 # read_applied sets applied. On a replica, it ignores what root has written directly, which would make the replica look
 # more recent. It must follow read_received.
 read_applied() {
-  local gtids
-  gtids=$(query "SELECT IF(${#link[@]} OR $received, @@gtid_slave_pos, @@gtid_binlog_pos)") || die "cannot read the applied position"
-  applied=$(number "$gtids")
+  query "SELECT IF(${#link[@]} OR $received, @@gtid_slave_pos, @@gtid_binlog_pos) AS gtids" || die "cannot read the applied position"
+  applied=$(number "${row[gtids]}")
 }
+
+# has_backlog succeeds if the relay log contains transactions that have not been applied. RESET SLAVE clears the file name.
+has_backlog() { [ -n "${link[Master_Log_File]}" ] && ((applied < $(number "${link[Gtid_IO_Pos]}"))); }
 
 # settled succeeds when the server has applied its relay log, or cannot apply any more of it.
 settled() {
   read_received
   read_applied
-  [ "${link[Slave_SQL_Running]}" != Yes ] || ((applied >= $(number "${link[Gtid_IO_Pos]}")))
+  [ "${link[Slave_SQL_Running]}" != Yes ] || ! has_backlog
+}
+
+# apply_backlog makes the SQL thread apply the relay log without a delay. MariaDB keeps that log for a link that uses file
+# positions instead of GTIDs, even if both threads have stopped. Such a link must not connect, because that would advance
+# gtid_slave_pos without applying anything, so it gets a user that does not exist. change_primary undoes both changes.
+apply_backlog() {
+  read_received
+  read_applied
+  has_backlog || return 0
+
+  if [ "${link[SQL_Delay]}" != 0 ]; then
+    query 'STOP SLAVE'
+    read_received
+  fi
+  [ "${link[Slave_SQL_Running]}" = No ] || return 0
+
+  if [ "${link[Slave_IO_Running]}" = No ]; then
+    query "CHANGE MASTER TO master_use_gtid = no, master_user = 'supd_disconnected', master_delay = 0,
+      relay_log_file = $(text "${link[Relay_Log_File]}"), relay_log_pos = ${link[Relay_Log_Pos]}" || return 0 # the log is gone
+  fi
+  query 'START SLAVE SQL_THREAD'
+}
+
+# writes_locked succeeds if a session holds a global lock, such as FLUSH TABLES WITH READ LOCK.
+writes_locked() {
+  ask "$patience" 'SET STATEMENT lock_wait_timeout = 0 FOR UPDATE mysql.supd_database SET id = id WHERE FALSE;' || die "cannot query the server: $reply"
+  [[ $reply = *'ERROR 1205 '* ]]
+}
+
+# end_sessions disconnects all users, because MariaDB does not show which session holds a table lock.
+end_sessions() {
+  query "SELECT IFNULL(GROUP_CONCAT('KILL ', id, ';' SEPARATOR ' '), '') AS statements FROM information_schema.PROCESSLIST
+    WHERE user NOT IN ('$admin', 'system user', 'event_scheduler')" || die "cannot list the sessions"
+  [ -n "${row[statements]}" ] || return 0
+
+  say "ending all client sessions, because a lock holds up the change of primary"
+  ask "$patience" "${row[statements]}" || die "cannot end the sessions: $reply" # a KILL fails if its session has just ended
+}
+
+# unblock ends the sessions whose locks keep the server from applying its relay log.
+unblock() {
+  query "SELECT EXISTS (SELECT 1 FROM information_schema.INNODB_LOCK_WAITS) OR EXISTS (SELECT 1 FROM information_schema.PROCESSLIST
+    WHERE user = 'system user' AND state RLIKE '^Waiting for .*(lock|flush)') AS waits" || die "cannot read the state of the SQL thread"
+  [ "${row[waits]}" = 0 ] || end_sessions
+}
+
+drained() { settled || { unblock && false; }; }
+
+# innodb_bytes prints a figure that grows while the server applies changes, even within one large transaction.
+innodb_bytes() {
+  query "SELECT CAST(SUM(variable_value) AS UNSIGNED) AS bytes FROM information_schema.GLOBAL_STATUS
+    WHERE variable_name IN ('INNODB_LSN_CURRENT', 'INNODB_DATA_READ', 'INNODB_DATA_WRITTEN')" && echo "${row[bytes]}"
+}
+
+# backlog_progress prints how far innodb_bytes has grown since the member was detached.
+backlog_progress() {
+  local start=0 now
+  now=$(innodb_bytes) || return 0
+  [ ! -e "$run/detached-at" ] || read -r start <"$run/detached-at"
+  echo $((now > start ? now - start : 0))
+}
+
+# A statement that root runs on a replica gets a GTID of its own, which collides with the primary's next transaction.
+# FLUSH, ANALYZE and OPTIMIZE change no data, so the replica can simply remove them from its binary log.
+
+# only_maintenance FILE succeeds if this server's own events, from the last clean position to the end of FILE, change no data.
+only_maintenance() {
+  local first=$1 position=4 n
+  [ ! -e "$run/clean" ] || read -r first position <"$run/clean"
+
+  for ((n = 10#${first##*.}; n <= 10#${1##*.}; n++)); do
+    printf "SHOW BINLOG EVENTS IN 'binlog.%06d' FROM %d;\n" $n "$position"
+    position=4
+  done | load -NB | LC_ALL=C awk -F '\t' -v own="$server_id" '
+    $4 != own || $3 ~ /^(Gtid|Gtid_list|Format_desc|Start_encryption|Binlog_checkpoint|Rotate|Stop)$/ { next }
+    { statement = tolower($6); sub(/^use `[^`]*`; /, "", statement); sub(/^\/\*[^!M][^*]*\*\/ */, "", statement) }
+    $3 == "Query" && statement ~ /^(flush|analyze +table|optimize)[^a-z]|generated by server for memory table/ { found = 1; next }
+    { changed = 1 }
+    END { exit changed || !found }'
+}
+
+# restart_binlog empties the binary log of a replica, and makes it continue from the applied position. That takes a few
+# seconds, so the next command may have to finish the work.
+restart_binlog() {
+  local patience=50
+  say "restarting the binary log, because a local statement has changed it"
+  : >"$run/restarting-binlog"
+  query 'STOP SLAVE SQL_THREAD; SELECT @@gtid_slave_pos AS applied'
+  query "RESET MASTER; SET GLOBAL gtid_binlog_state = '${row[applied]}'" # the variable in place of its value would deadlock the server
+  finish_restart
+}
+
+finish_restart() {
+  apply_backlog
+  [ "${link[Slave_IO_Running]}" = No ] || query 'START SLAVE SQL_THREAD'
+  rm -f "$run/clean" "$run/restarting-binlog"
+}
+
+# check_binlog repairs a replica's binary log after a maintenance statement or RESET MASTER. It sets written to true if a
+# local statement has changed data. It must follow read_link.
+check_binlog() {
+  written=false
+  [ ${#link[@]} != 0 ] || return 0
+  query "SELECT $(counter BINLOG_SNAPSHOT_FILE) AS file, $(counter BINLOG_SNAPSHOT_POSITION) AS position;
+    SELECT @@gtid_slave_pos AS applied; SELECT @@gtid_binlog_state AS logged"
+
+  if [[ ${row[logged]} = *-"$server_id"-* ]]; then
+    if only_maintenance "${row[file]}"; then restart_binlog; else written=true; fi
+  elif [[ -z ${row[logged]} && -n ${row[applied]} ]]; then
+    restart_binlog
+  elif [ -e "$run/restarting-binlog" ]; then
+    finish_restart
+  else
+    echo "${row[file]} ${row[position]}" >"$run/clean"
+  fi
 }
 
 # disconnect stops receiving. The server then acknowledges nothing, even after a user's START SLAVE.
 disconnect() {
+  set_role detached
   read_received
-  if [[ ${link[Slave_SQL_Running]} = No && ${link[Slave_IO_Running]} != No ]]; then query 'START SLAVE SQL_THREAD'; fi
   query 'STOP SLAVE IO_THREAD; SET GLOBAL rpl_semi_sync_slave_enabled = 0'
+  innodb_bytes >"$run/detached-at"
+
   read_received
+  unblock
+  check_binlog
+  apply_backlog
 }
 
 # drain applies as much of the relay log as possible, before a change of the link discards it. If something remains, the
 # member reports no position in an election, so only a forced failover can promote it.
 drain() {
-  set_role detached
   disconnect
-  await 50 "the relay log to be applied" settled
+  await_progress 50 "the relay log to be applied" backlog_progress drained
   ((applied >= received)) || say "cannot apply $((received - applied)) of the received transactions"
 }
 
+# change_primary points the link at the primary, and leaves it stopped.
 change_primary() {
   query "STOP SLAVE; CHANGE MASTER TO master_host = $(text "$SUP_PRIMARY_IP"), master_port = $SUP_PRIMARY_PORT, master_user = '$account',
-    master_password = $(text "$REPLICATION_PASSWORD"), master_use_gtid = slave_pos, master_connect_retry = 1, master_heartbeat_period = 1; START SLAVE"
+    master_password = $(text "$REPLICATION_PASSWORD"), master_use_gtid = slave_pos, master_connect_retry = 1, master_heartbeat_period = 1,
+    master_delay = 0"
+}
+
+start_streaming() {
+  change_primary
+  query 'SET GLOBAL rpl_semi_sync_slave_enabled = 1; START SLAVE'
+}
+
+source_of_link() { echo "${link[Master_Host]}:${link[Master_Port]}"; }
+
+# filters_of_link prints the settings that make a replica leave out changes.
+filters_of_link() {
+  local name
+  for name in Replicate_{{Do,Ignore}_{DB,Table,Domain_Ids},Wild_{Do,Ignore}_Table,Ignore_Server_Ids,Rewrite_DB} Skip_Counter; do
+    printf '%s;' "${link[$name]}"
+  done
 }
 
 follow() {
+  local primary=$SUP_PRIMARY_IP:$SUP_PRIMARY_PORT
   ! has_role primary || die "cannot follow the primary: this server has been promoted"
   read_link
-  if has_role replica && [[ ${link[Master_Host]}:${link[Master_Port]} = "$SUP_PRIMARY_IP:$SUP_PRIMARY_PORT" ]] && streaming; then return; fi
+  if has_role replica && [ "$(source_of_link)" = "$primary" ] && streaming; then return; fi
+
   drain
-  query 'SET GLOBAL rpl_semi_sync_slave_enabled = 1'
-  change_primary
+  start_streaming
+
+  read_link
+  save "$run/source" <<<"$primary"
+  [ -e "$run/filters" ] || filters_of_link | save "$run/filters"
   set_role replica
 }
 
 detach() {
   ! has_role primary || die "cannot detach: this server has been promoted"
-  set_role detached
   disconnect
 }
 
@@ -200,258 +398,310 @@ promote() {
   if synchronous; then wait=1; fi
   if ! has_role primary; then
     drain
-    query 'STOP SLAVE; RESET SLAVE ALL'
+    if writes_locked; then end_sessions; fi
   fi
+  read_link
+  [ ${#link[@]} = 0 ] || query 'STOP SLAVE; RESET SLAVE ALL'
+
   restore_settings
   save "$run/synchronous" <<<$wait
   set_role primary
-  query "SET GLOBAL rpl_semi_sync_master_enabled = $wait; SET GLOBAL read_only = 0"
+  query "SET GLOBAL rpl_semi_sync_master_enabled = $wait"
+  query 'SET GLOBAL read_only = 0'
 }
 
-# count_replicas prints how many replicas stream from this primary. MariaDB keeps the connection of an unreachable replica
-# for many minutes, so one does not count while TCP keeps retransmitting to it, and none does while a commit is stuck.
-count_replicas() {
-  local ports
-  ports=$(query "SELECT LPAD(HEX(0 + SUBSTRING_INDEX(host, ':', -1)), 4, '0') FROM information_schema.PROCESSLIST
-    WHERE user = '$account' AND command = 'Binlog Dump' AND NOT EXISTS (SELECT 1 FROM information_schema.PROCESSLIST
-      WHERE state LIKE 'Waiting for semi-sync ACK%' AND time >= 5)") || return
-  cat /proc/net/tcp* | awk -v own="$(printf ':%04X$' "$SUP_PORT_MYSQL")" -v peers=":(${ports//$'\n'/|})\$" '
-    $2 ~ own && $3 ~ peers && $4 == "01" && $7 ~ /^0000000[0-3]$/ { n++ }
-    END { print n + 0 }'
-}
-
-# release_commit kills a primary whose commit waits for an acknowledgement that will never arrive. A replica that connects
-# does not acknowledge the transactions that it already has, and the waiting commit blocks all later ones. Any gentler way
-# to end the wait could report success to a client. The server is restarted in place.
-release_commit() {
-  local waiting earlier since
-  waiting=$(query "SELECT w.query_id FROM information_schema.PROCESSLIST w, information_schema.PROCESSLIST d
-    WHERE w.state LIKE 'Waiting for semi-sync ACK%' AND d.user = '$account' AND d.state LIKE 'Master has sent all binlog%'
-      AND d.time_ms < w.time_ms AND d.time >= 6 LIMIT 1")
-  [ ! -e "$run/waiting" ] || read -r since earlier <"$run/waiting"
-  if [[ -z $waiting || $waiting != "$earlier" ]]; then
-    [ -z "$waiting$earlier" ] || echo "$EPOCHSECONDS $waiting" >"$run/waiting"
-  elif ((EPOCHSECONDS - since >= 4)); then
-    rm "$run/waiting"
-    kill -KILL "$(<"$run/server")"
-    die "killed the server, because a commit was still waiting for a replica that had reconnected and received everything"
-  fi
-}
+waits_for_replicas() { [ "$(<"$run/synchronous")" = 1 ]; }
 
 # restore_settings undoes each SET GLOBAL that suspends a guarantee, unless the member is a primary that commits alone anyway.
 restore_settings() {
-  local wait setting changed tests=''
+  local setting tests=''
   local settings=(sync_binlog=1 innodb_flush_log_at_trx_commit=1 gtid_strict_mode=1 "binlog_format='ROW'"
     "rpl_semi_sync_master_timeout=$forever" "rpl_semi_sync_master_wait_point='AFTER_SYNC'" rpl_semi_sync_master_wait_no_slave=1)
   if has_role primary; then
-    wait=$(<"$run/synchronous")
-    [ "$wait" = 1 ] || return 0
+    waits_for_replicas || return 0
     settings+=(rpl_semi_sync_master_enabled=1)
   else
-    settings+=(read_only=1)
+    settings+=(read_only=1 rpl_semi_sync_master_enabled=0)
   fi
+  if has_role replica; then settings+=(rpl_semi_sync_slave_enabled=1); fi
 
   for setting in "${settings[@]}"; do tests+=", IF(@@global.$setting, NULL, \"$setting\")"; done
-  changed=$(query "SELECT CONCAT_WS(' ' $tests)")
-  for setting in $changed; do
+  query "SELECT CONCAT_WS(' ' $tests) AS changed"
+  for setting in ${row[changed]}; do
     note_weakened "${setting%=*}"
-    query "SET lock_wait_timeout = 2; SET GLOBAL $setting"
+    query "SET GLOBAL $setting" || continue # the next report names the setting again
+    [ "$setting" != rpl_semi_sync_slave_enabled=1 ] || reconnect
   done
 }
 
+# reconnect makes a running link use the current semi-synchronous setting.
+reconnect() {
+  read_link
+  ! streaming || query 'STOP SLAVE IO_THREAD; START SLAVE IO_THREAD'
+}
+
+# waiting_commit is the SQL expression for the query ID of the commit that waits for a replica, or the empty string. Later
+# commits queue behind that one.
+waiting_commit="(SELECT IFNULL(MIN(query_id), '') FROM information_schema.PROCESSLIST WHERE state LIKE 'Waiting for semi-sync ACK%')"
+
+# count_replicas prints how many replicas stream from this primary. MariaDB keeps the connection of an unreachable replica
+# for many minutes, so one does not count while TCP keeps retransmitting to it.
+count_replicas() {
+  query "SELECT GROUP_CONCAT(LPAD(HEX(0 + SUBSTRING_INDEX(host, ':', -1)), 4, '0') SEPARATOR '|') AS ports FROM information_schema.PROCESSLIST
+    WHERE user = '$account' AND command = 'Binlog Dump'" || return
+  awk -v own="$(printf ':%04X$' "$SUP_PORT_MYSQL")" -v peers=":(${row[ports]})\$" '
+    $2 ~ own && $3 ~ peers && $4 == "01" && $7 ~ /^0000000[0-3]$/ { n++ }
+    END { print n + 0 }' /proc/net/tcp*
+}
+
+# replica_has GTIDS succeeds if a replica that acknowledges commits has applied exactly these transactions. It asks all
+# replicas at once, and does not wait for slow ones.
+replica_has() {
+  local gtid name value host answers condition=@@rpl_semi_sync_slave_enabled
+  for gtid in ${1//,/ }; do condition+=" AND FIND_IN_SET('$gtid', @@gtid_slave_pos)"; done
+  query 'SHOW SLAVE HOSTS' || die "cannot list the replicas"
+
+  answers=$(while read -r name value; do
+    case $name in
+    Host:) host=$value ;;
+    Port:) MYSQL_PWD=$REPLICATION_PASSWORD timeout 2 "$(system mariadb)" --no-defaults --protocol=tcp "--host=$host" "--port=$value" \
+      --user=$account -NBe "SELECT $condition" </dev/null & ;;
+    esac
+  done <<<"$reply")
+  [[ $answers = *1* ]]
+}
+
+# release_commit ID ends the wait of a commit whose acknowledgement was lost with a connection. A replica that reconnects
+# does not acknowledge what it already has, so that commit would block all later ones forever.
+release_commit() {
+  query 'SELECT @@gtid_binlog_pos AS logged'
+  replica_has "${row[logged]}" || return 0
+
+  say "completing a commit that a replica has applied, but whose acknowledgement was lost"
+  query "KILL QUERY ID $1" || say "the commit had already ended"
+}
+
+# make_room REPLICAS raises max_connections while commits wait for a replica that cannot connect, and restores it afterward.
+# The waiting clients would never release their connections. Only clients with root's privileges can take the last one.
+make_room() {
+  local step=4 most=64 original
+  query "SELECT @@max_connections AS allowed, $(counter THREADS_CONNECTED) AS connected"
+  original=${row[allowed]}
+  [ ! -e "$run/max-connections" ] || read -r original <"$run/max-connections"
+
+  if [ "$1" != 0 ] || ! waits_for_replicas; then
+    [ -e "$run/max-connections" ] || return 0
+    query "SET GLOBAL max_connections = $original"
+    rm "$run/max-connections"
+  elif ((row[connected] > row[allowed] && row[allowed] < original + most)); then
+    say "raising max_connections until a replica has connected"
+    save "$run/max-connections" <<<"$original"
+    query "SET GLOBAL max_connections = $((row[connected] + step))"
+  fi
+}
+
+# keep_ahead POSITION makes the primary's position jump forward after RESET MASTER. Otherwise, a replica from before the reset
+# would look more recent than one that was copied afterward. The statement continues in the server until it is acknowledged.
+keep_ahead() {
+  local client highest=0 gap=1000000
+  [ ! -e "$run/highest" ] || read -r highest <"$run/highest" || highest=0
+
+  if (($1 < highest)); then
+    note_weakened gtid_binlog_state
+    become_admin -e "SET gtid_seq_no = $((highest + gap)); FLUSH QUERY CACHE" &>/dev/null &
+    client=$!
+    retry 2 jumped "$highest" || say "the position will jump forward when the waiting commits have completed"
+    kill $client 2>/dev/null || say "a replica has acknowledged the jump"
+  fi
+  echo "$1" >"$run/highest"
+}
+
+jumped() { query 'SELECT @@gtid_binlog_pos AS logged' && (($(number "${row[logged]}") > $1)); }
+
+disk_full() {
+  local blocks size megabyte=1048576
+  read -r blocks size < <(stat -f -c '%a %S' "$(<"$run/configured")") || die "cannot read the free space of the data directory"
+  ((blocks * size < megabyte))
+}
+
+# read_locked sets locked to true if a global lock has been blocking writes for longer than a backup usually holds it.
+read_locked() {
+  local seen=''
+  query "SELECT EXISTS (SELECT 1 FROM information_schema.PROCESSLIST WHERE state = 'Waiting for backup lock' AND user != '$admin') AS waits"
+  if [ "${row[waits]}" = 1 ] || writes_locked; then seen=yes; fi
+
+  locked=false
+  if lasted lock "$seen" 2; then locked=true; fi
+}
+
 primary_status() {
-  local row gtids timed_out replicas
-  row=$(query "SELECT @@rpl_semi_sync_master_enabled AND variable_value = 'OFF', @@gtid_binlog_pos
-    FROM information_schema.GLOBAL_STATUS WHERE variable_name = 'RPL_SEMI_SYNC_MASTER_STATUS'")
-  read -r timed_out gtids <<<"$row"
-  if [ "$timed_out" = 1 ]; then # commits have stopped waiting, and a longer timeout alone does not change that
+  local position waiting read_only replicas locked
+  query "SELECT @@gtid_binlog_pos AS logged, $waiting_commit AS waiting, @@read_only OR @@global.tx_read_only AS read_only,
+    @@rpl_semi_sync_master_enabled AND $(counter RPL_SEMI_SYNC_MASTER_STATUS) = 'OFF' AS timed_out"
+  position=$(number "${row[logged]}") waiting=${row[waiting]} read_only=${row[read_only]}
+  if [ "${row[timed_out]}" = 1 ]; then # commits have stopped waiting, and a longer timeout alone does not change that
     note_weakened rpl_semi_sync_master_timeout
     query 'SET GLOBAL rpl_semi_sync_master_enabled = 0; SET GLOBAL rpl_semi_sync_master_enabled = 1'
   fi
+  keep_ahead "$position"
 
   replicas=$(count_replicas)
-  [ "$replicas" != 0 ] || release_commit
-  report "position=$(number "$gtids")" "replicas=$replicas"
+  if lasted commit "$waiting" 2 && [ "$replicas" != 0 ]; then release_commit "$waiting"; fi
+  make_room "$replicas"
+  if lasted commit "$waiting" 5; then replicas=0; fi
+  keys+=("position=$position" "replicas=$replicas")
+
+  read_locked
+  if [ "$read_only" = 1 ]; then
+    keys+=(blocked=read-only)
+  elif disk_full; then
+    keys+=(blocked=disk)
+  elif [ "$replicas" = 0 ] && waits_for_replicas; then
+    keys+=(blocked=replicas)
+  elif $locked; then
+    keys+=(blocked=lock)
+  fi
+}
+
+# why_broken prints why a following replica needs a rejoin, if it does.
+why_broken() {
+  if [ ${#link[@]} = 0 ]; then
+    echo replication-reset
+  elif has_skipped; then
+    echo replication-filter
+  elif [ "$(source_of_link)" != "$(<"$run/source")" ]; then
+    echo other-primary
+  elif $written; then
+    echo local-write
+  elif [[ ${link[Slave_SQL_Running]} = No && ${link[Last_SQL_Errno]} != 0 ]]; then
+    echo "sql-error-${link[Last_SQL_Errno]}"
+  elif [[ ${link[Slave_IO_Running]} = No && ${link[Last_IO_Errno]} = "$diverged_or_purged" ]]; then
+    echo "io-error-$diverged_or_purged"
+  fi
+}
+
+# has_skipped succeeds if a user has ever made this replica leave out changes. Its position does not show that, so a file in
+# the data directory tells rejoin.
+has_skipped() {
+  local mark
+  mark=$(<"$run/configured")/$skipped_mark
+  if [[ ${#link[@]} != 0 && -e $run/filters && $(filters_of_link) != "$(<"$run/filters")" ]]; then save "$mark" </dev/null; fi
+  [ -e "$mark" ]
+}
+
+# resume undoes STOP SLAVE and RESET SLAVE. START SLAVE would discard the relay log, so the replica applies that log first.
+resume() {
+  note_weakened replication
+  apply_backlog
+  if [ "${link[Slave_IO_Running]}" != No ]; then
+    query 'START SLAVE SQL_THREAD'
+  elif settled; then
+    start_streaming
+  fi
+  read_received
 }
 
 replica_status() {
-  local linked=false
+  local broken written stopped='' linked=false
   read_received
-  if [ ${#link[@]} = 0 ]; then
-    report streaming=false broken=replication-reset
-  elif [[ ${link[Slave_SQL_Running]} = No && ${link[Last_SQL_Errno]} != 0 ]]; then
+  check_binlog
+  read_received
+
+  broken=$(why_broken)
+  if [ -n "$broken" ]; then
     query 'STOP SLAVE IO_THREAD' # the replica must not acknowledge what it cannot apply
-    report streaming=false "broken=sql-error-${link[Last_SQL_Errno]}"
     read_received
-  elif [[ ${link[Slave_IO_Running]} = No && ${link[Last_IO_Errno]} = "$diverged_or_purged" ]]; then
-    report streaming=false "broken=io-error-$diverged_or_purged"
+    keys+=(streaming=false "broken=$broken" "received=$received")
+    return
+  fi
+
+  if has No "${link[Slave_IO_Running]}" "${link[Slave_SQL_Running]}"; then stopped=yes; fi
+  if lasted stop "$stopped" 5; then resume; fi
+
+  if streaming; then linked=true; fi
+  read_applied
+  keys+=("position=$applied" "streaming=$linked" "received=$((applied > received ? applied : received))")
+}
+
+detached_status() {
+  local written
+  read_received
+  if [[ ${#link[@]} != 0 && ${link[Slave_IO_Running]} != No ]]; then disconnect; fi # a user has run START SLAVE
+  check_binlog
+  [[ ${link[Last_SQL_Errno]} != 0 ]] || apply_backlog
+  keys+=(streaming=false)
+
+  if ! retry 1 drained; then
+    keys+=("$(figure "$(backlog_progress)")")
+  elif has_skipped; then
+    keys+=(broken=replication-filter)
+  elif ((applied < received)); then
+    keys+=(broken=transactions-not-applied)
   else
-    if streaming; then linked=true; fi
-    read_applied
-    report "position=$applied" "streaming=$linked"
+    keys+=("position=$applied")
+  fi
+  keys+=("received=$((applied > received ? applied : received))")
+}
+
+# observe_server adds the keys that do not depend on the member's role. It restores supd's accounts if the probe was denied.
+observe_server() {
+  read_link
+  query "SELECT @@read_only AS read_only, $(counter THREADS_CONNECTED) >= @@max_connections AS is_full,
+    @@max_connect_errors < $never_block_hosts AS blocks_hosts"
+
+  if [ ${#link[@]} != 0 ]; then
+    keys+=(role=replica)
+  elif [ "${row[read_only]}" = 0 ] || has_role primary; then
+    keys+=(role=primary)
+  else
+    keys+=(role=replica)
+  fi
+
+  if [ -e "$run/denied" ]; then
+    keys+=(refusing=password)
+  elif [ "${row[is_full]}" = 1 ]; then
+    keys+=(refusing=connections)
+  fi
+  if [ -e "$(<"$run/configured")/$logical_mark" ] || ! can_back_up; then keys+=(notice=logical-copy); fi
+
+  [ "${row[blocks_hosts]}" = 0 ] || query "SET GLOBAL max_connect_errors = $never_block_hosts"
+  if [ -e "$run/denied" ]; then
+    rm "$run/denied"
+    query "$(own_accounts) DO 0" || say "cannot restore the account $admin. To restore it, run: $supctl restart $SUP_MEMBER"
   fi
 }
 
 status() {
+  local keys=() patience=4
+  if ! ask $patience 'DO 0;'; then
+    if [[ $reply =~ $server_full ]]; then report refusing=connections; return; fi
+    if [[ $reply =~ $login_denied ]]; then report refusing=password; return; fi
+    die "cannot query the server: ${reply:-it does not answer}"
+  fi
+
+  observe_server
   restore_settings
   if has_role primary; then
     primary_status
   elif has_role replica; then
     replica_status
-  elif ! retry 2 settled; then
-    report streaming=false
-  elif ((applied < received)); then
-    report streaming=false broken=transactions-not-applied
   else
-    report "position=$applied" streaming=false
+    detached_status
   fi
+  report "${keys[@]}"
+}
+
+# log_in opens a new session, and tells the status command if the server denies it.
+log_in() {
+  local output
+  output=$(load -e 'DO 0' 2>&1) && return
+  [[ ! $output =~ $login_denied ]] || : >"$run/denied"
+  echo "$output"
+  return 1
 }
 
 ready() {
-  local full='1040|1203|1226' denied='1045|1698|1820|1862|4150|4151'
-  probe_server "ERROR ($full|$denied)|Too many connections" query 'SELECT 1'
+  probe_server "$server_full|$login_denied" log_in
   data=$(<"$run/configured")
   probe_disk "$data"
-}
-
-responds() { alive && query 'SELECT 1' &>/dev/null; }
-
-# start_temporary DIR ARG... starts a server that has only a Unix socket, and acknowledges nothing to the primary.
-start_temporary() {
-  socket=$run/rejoin.sock
-  background "${mariadbd[@]}" "${layout[@]}" "${required[@]}" "--datadir=$1" "--socket=$socket" "--pid-file=$run/rejoin.pid" --skip-networking \
-    --skip-slave-start --read-only --event-scheduler=OFF --rpl-semi-sync-master-enabled=0 --default-time-zone=SYSTEM --max-allowed-packet=1G "${@:2}"
-  await 86400 "the temporary server to start" responds
-  query 'SET GLOBAL rpl_semi_sync_slave_enabled = 0'
-}
-
-# dump ARG... runs mariadb-dump on the primary. Its own status after a lost connection can be 3, which would request a rebuild.
-dump() {
-  on_primary mariadb-dump --single-transaction --hex-blob "$@" ||
-    die "failed to dump the primary. If the error above names an invalid view, fix or drop that view on the primary"
-}
-
-load_copy() { load --max-allowed-packet=1G --init-command='SET sql_log_bin = 0, wait_timeout = 86400'; }
-
-# read_snapshot prints the GTID position of a consistent snapshot of the primary. For each table, it then prints the
-# beginning of an INSERT statement, and the rows. Each value is a flag for NULL and a literal, because the client prints
-# NULL like an empty string. mariadb-dump would round FLOAT values, and would convert text to another character set.
-read_snapshot() {
-  on_primary mariadb -NB --raw --quick --unbuffered --binary-as-hex --skip-reconnect <<'SQL'
-SET sql_mode = '', time_zone = '+00:00', max_statement_time = 0, net_write_timeout = 86400, group_concat_max_len = 1048576,
-  sql_select_limit = 18446744073709551615, sql_big_selects = 1, system_versioning_asof = DEFAULT;
-SET SESSION TRANSACTION ISOLATION LEVEL REPEATABLE READ;
-START TRANSACTION WITH CONSISTENT SNAPSHOT;
-SELECT CONVERT(BINLOG_GTID_POS(SUBSTRING_INDEX(f.variable_value, '/', -1), p.variable_value) USING ascii)
-  FROM information_schema.SESSION_STATUS f, information_schema.SESSION_STATUS p
-  WHERE f.variable_name = 'BINLOG_SNAPSHOT_FILE' AND p.variable_name = 'BINLOG_SNAPSHOT_POSITION';
-DELIMITER //
-FOR t IN (
-  SELECT table_schema db, table_name name, table_type = 'SYSTEM VERSIONED' versioned FROM information_schema.TABLES
-  WHERE table_type IN ('BASE TABLE', 'SYSTEM VERSIONED', 'SEQUENCE')
-    AND BINARY table_schema NOT IN ('mysql', 'sys', 'performance_schema')
-    AND IFNULL(engine, '') NOT IN ('MRG_MyISAM', 'FEDERATED', 'CONNECT', 'OQGRAPH', 'SPIDER', 'SPHINX', 'S3') -- their rows are elsewhere
-) DO
-  SET @db = t.db, @name = t.name, @period = '';
-  SET @table = CONCAT('`', REPLACE(@db, '`', '``'), '`.`', REPLACE(@name, '`', '``'), '`');
-
-  SELECT GROUP_CONCAT(IF(is_copied, quoted, NULL) ORDER BY n), GROUP_CONCAT(IF(is_copied, CONCAT(quoted, ' <=> NULL,', CASE
-      WHEN data_type IN ('float', 'double') THEN CONCAT('CAST(', quoted, ' AS DOUBLE)')
-      WHEN data_type IN ('bit', 'enum', 'set') THEN CONCAT('CAST(', quoted, ' AS UNSIGNED)')
-      WHEN data_type IN ('date', 'time', 'datetime', 'timestamp', 'inet4', 'inet6', 'uuid') THEN CONCAT('CAST(', quoted, ' AS BINARY)')
-      ELSE quoted END), NULL) ORDER BY n), MAX(IF(is_period, data_type, NULL))
-    INTO @columns, @values, @period_type
-    FROM (SELECT ordinal_position n, data_type, CONCAT('`', REPLACE(column_name, '`', '``'), '`') quoted,
-        generation_expression IN ('ROW START', 'ROW END') is_period,
-        is_generated = 'NEVER' OR (generation_expression IN ('ROW START', 'ROW END') AND data_type = 'timestamp') is_copied
-      FROM information_schema.COLUMNS WHERE table_schema = @db AND table_name = @name) c;
-
-  IF t.versioned AND @period_type IS NULL THEN
-    SET @columns = CONCAT(@columns, ',row_start,row_end'), @period_type = 'timestamp';
-    SET @values = CONCAT(@values, ',0,CAST(row_start AS BINARY),0,CAST(row_end AS BINARY)');
-  END IF;
-  IF @period_type = 'timestamp' THEN -- a history by transaction ID is meaningful only on its own server
-    SET @period = ' FOR SYSTEM_TIME ALL';
-  END IF;
-
-  SET character_set_results = utf8mb4;
-  SELECT CONCAT('INSERT INTO ', @table, ' (', @columns, ') VALUES');
-  SET character_set_results = binary; -- makes the client print the stored bytes of all strings in hexadecimal
-  EXECUTE IMMEDIATE CONCAT('SELECT ', @values, ' FROM ', @table, @period);
-END FOR//
-SQL
-}
-
-# insert_statements turns the tables of read_snapshot into statements of about a megabyte.
-insert_statements() {
-  echo "SET sql_mode = 'NO_AUTO_VALUE_ON_ZERO,ALLOW_INVALID_DATES', time_zone = '+00:00', max_statement_time = 0,
-    foreign_key_checks = 0, check_constraint_checks = 0, system_versioning_insert_history = 1;"
-  LC_ALL=C awk -F '\t' -v empty="''" '
-    function finish() { if (size) print ";"; size = 0 }
-    /^INSERT/ { finish(); insert = ""; in_header = 1 }
-    in_header { insert = insert $0 "\n"; in_header = $0 !~ /`(,row_start,row_end)?\) VALUES$/; next } # a name can contain a newline
-    /[^-+.0-9A-FexNUL\t]/ { print "cannot copy a value of an unknown type in: " insert >"/dev/stderr"; exit 1 }
-    {
-      printf "%s(", (size ? "," : insert)
-      for (i = 2; i <= NF; i += 2) printf "%s%s", ($(i - 1) ? "NULL" : $i == "0x" ? empty : $i), (i < NF ? "," : ")\n")
-      size += length($0) + 3
-      if (size > 1000000) finish()
-    }
-    END { finish() }'
-}
-
-# load_snapshot loads the output of read_snapshot. It reads the definitions when the snapshot has begun, and creates the
-# triggers last, so that they do not fire.
-load_snapshot() {
-  local position triggers databases=(--all-databases --ignore-database=mysql --no-data)
-  read -r position
-  has '[-0-9,]*' "$position" || die "the primary did not report the position of its snapshot"
-
-  triggers=$(dump "${databases[@]}" --no-create-db --no-create-info)
-  dump --databases mysql --routines --events --ignore-table-data=mysql.gtid_slave_pos | load_copy
-  dump "${databases[@]}" --routines --events --skip-triggers | load_copy
-  insert_statements | load_copy
-  load_copy <<<"$triggers"
-  query "RESET MASTER; SET GLOBAL gtid_slave_pos = '$position'; SET GLOBAL gtid_binlog_state = '$position'"
-}
-
-# clone DIR copies the primary through SQL. mariadb-backup would have to run on the primary's host.
-clone() {
-  mariadb-install-db --no-defaults "--datadir=$1" --skip-test-db --skip-name-resolve "${layout[@]}" >/dev/null
-  start_temporary "$1" --innodb-flush-log-at-trx-commit=0 --secure-timestamp=NO
-  read_snapshot | load_snapshot
-  finish TERM
-}
-
-# accepted TARGET DEADLINE succeeds when the primary has accepted this member's position, and the member has caught up or
-# has replicated without an error until the deadline.
-accepted() {
-  read_link
-  [ "${link[Last_IO_Errno]}" != $diverged_or_purged ] || rebuild "it has transactions that the primary lacks, or needs binary logs that the primary has purged"
-  [ "${link[Last_SQL_Errno]}" = 0 ] || rebuild "a transaction of the primary failed with error ${link[Last_SQL_Errno]}"
-  streaming && [ -n "${link[Master_Log_File]}" ] || return 1
-  ((SECONDS > $2)) || [ "$(query "SELECT MASTER_GTID_WAIT('$1', 0.2)")" = 0 ]
-}
-
-rejoin() {
-  local row id own_id target page files lower
-  row=$(query_primary "SELECT CONCAT_WS('|', id, @@gtid_binlog_pos, @@innodb_page_size, @@innodb_data_file_path, @@lower_case_table_names)
-    FROM mysql.supd_database")
-  IFS='|' read -r id target page files lower <<<"$row"
-  layout=("--innodb-page-size=$page" "--innodb-data-file-path=$files" "--lower-case-table-names=$lower")
-  default_data
-  writable "$data"
-  save_accounts
-  [[ -e $data/mysql || -e $data/.supd-made || ! -e $data/ibdata1 ]] || rebuild "$data contains tables but no mysql database"
-  seed "$data" mysql clone
-  # After a crash, these options roll back the transactions that were still waiting for a replica. They can also roll back
-  # the last acknowledged one, so they are safe only here, where the primary has it.
-  start_temporary "$data" --init-rpl-role=SLAVE --rpl-semi-sync-slave-enabled
-  own_id=$(query 'SELECT id FROM mysql.supd_database')
-  [ "$own_id" = "$id" ] || rebuild "it is not a copy of the primary's database"
-  query 'RESET SLAVE ALL; SET @position = @@gtid_binlog_pos; SET GLOBAL gtid_slave_pos = @position'
-  change_primary
-  await 60 "the primary to accept this replica" accepted "$target" $((SECONDS + 5))
-  query 'STOP SLAVE'
-  finish TERM
 }

@@ -4,7 +4,7 @@ SET NAMES utf8mb4;
 DELIMITER //
 BEGIN NOT ATOMIC
   FOR t IN (
-    SELECT CONCAT('`', table_schema, '`.`', table_name, '`') AS name FROM information_schema.TABLES
+    SELECT CONCAT('`', table_schema, '`.`', REPLACE(table_name, '`', '``'), '`') AS name FROM information_schema.TABLES
     WHERE table_type IN ('BASE TABLE', 'SYSTEM VERSIONED', 'SEQUENCE')
       AND table_schema NOT IN ('mysql', 'sys', 'information_schema', 'performance_schema')
     ORDER BY 1

@@ -96,21 +96,6 @@ follow 0
 write
 complete 0 2
 
-if [ "$image" = mariadb ]; then
-  step "a commit that the only replica has received during rejoin does not block the primary permanently"
-  stop 0
-  limit=600 insert 2 $((acknowledged + 1)) &
-  eventually prints 1 as_root 2 "SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE state LIKE 'Waiting for semi-sync ACK%'"
-  acknowledged=$((acknowledged + 1))
-  join 0
-  kills_server() { run 2 status 2>&1 | grep 'killed the server' || [ "${PIPESTATUS[1]}" = 0 ]; }
-  eventually kills_server
-  wait "${pids[2]}" || true
-  launch 2
-  write
-  complete 0 2
-fi
-
 step "a frozen replica stops counting, and turning synchronous commit off releases the waiting commit"
 sync=false
 promote 2

@@ -1,0 +1,84 @@
+# shellcheck shell=bash disable=SC2034,SC2154 # harness.sh shares its variables
+# Commits and the commands survive lost and refused connections.
+
+waiting_commits() { prints "$1" as_root "$primary" "SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE info LIKE 'INSERT%' AND time >= 1"; }
+
+# queue_commits starts two commits. Both reach the binary log, but no later one can until the first is acknowledged.
+queue_commits() {
+  commits=()
+  for n in 1 2; do
+    acknowledged=$((acknowledged + 1))
+    limit=600 insert "$primary" $acknowledged &
+    commits+=($!)
+    eventually waiting_commits $n
+  done
+}
+
+commits_succeed() { for commit in "${commits[@]}"; do wait "$commit"; done; }
+
+# fill N opens sessions as root until the server refuses one.
+fill() {
+  as_root "$1" 'SET GLOBAL max_connections = 10'
+  for n in {1..11}; do as_root "$1" 'DO SLEEP(119)' &>/dev/null & done
+  eventually fails as_root "$1" 'DO 0'
+}
+
+start_set
+protect 1
+
+step "a replica that rejoins acknowledges the commits that were waiting for it"
+stop 1
+queue_commits
+join 1
+eventually waiting_commits 0
+commits_succeed
+
+step "commits whose acknowledgements were lost complete without a restart"
+run 1 detach
+queue_commits
+as_root 1 'START SLAVE' # it receives the commits, but does not acknowledge them
+complete 1
+follow 1
+is_released() { run 0 status && waiting_commits 0; }
+eventually is_released
+commits_succeed
+write
+
+step "the commands do not depend on root's password, and restore their own account and settings"
+as_root 0 "SET sql_log_bin = 0; SET GLOBAL max_connect_errors = 1; ALTER USER supd_admin@localhost ACCOUNT LOCK; ALTER USER root@localhost IDENTIFIED BY 'new'"
+run 0 ready
+reports 0 'refusing=password.*replicas=1'
+run 0 ready
+lacks 0 refusing
+mariadb --no-defaults -S 0/run/mysqld/mysqld.sock -u root -pnew -e "SET sql_log_bin = 0; ALTER USER root@localhost IDENTIFIED BY 'root'"
+prints 4294967295 as_root 0 'SELECT @@max_connect_errors' || fail "max_connect_errors can still block a replica's host"
+
+step "a replica connects to a primary whose connections root has used up"
+run 1 detach
+as_root 0 'KILL USER supd_replication'
+fill 0
+run 0 ready
+reports 0 'refusing=connections.*position'
+follow 1
+eventually reports 0 replicas=1
+
+step "a replica whose connections root has used up can be promoted"
+fill 1
+crash 0
+fails run 0 ready
+run 1 detach
+reports 1 'refusing=connections.*position'
+sync=false
+promote 1
+reports 1 role=primary
+crash 1
+launch 1
+complete 1
+
+step "a replica that a filter has made incomplete is rebuilt"
+join 0
+as_root 0 "STOP SLAVE; SET GLOBAL replicate_ignore_db = 'app'; START SLAVE"
+write
+reports 0 broken=replication-filter
+crash 0
+needs_rebuild 0 'leave out changes'
