@@ -16,6 +16,12 @@ const (
 	// ProtectedFile lists the data that the node must not delete. Each line has a path relative to the member's run
 	// directory, a tab, and the path that the process sees.
 	ProtectedFile = "supd-protected"
+	// CheckedUntilFile has the time up to which the checks have found every location of the latest server, in
+	// microseconds since 1970. It exists only if that server has data to protect.
+	CheckedUntilFile = "supd-checked-until"
+	// UncheckedFile has a line for each earlier server in these directories, with the last content of CheckedUntilFile, a
+	// space, and the time at which the next server started.
+	UncheckedFile = "supd-unchecked"
 	// OutsideFile lists the running server's data outside the volumes. Each line has a kind, a space and a path.
 	OutsideFile = "supd-outside"
 	// WarningFile has one line for each problem that did not prevent the start.

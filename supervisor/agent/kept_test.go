@@ -117,3 +117,57 @@ func TestFailingDataCheckIsReported(t *testing.T) {
 		}
 	})
 }
+
+// crashAfterWriting writes a file that no check has seen. Redis's snapshots are recognized by their first bytes.
+func (g guardedMember) crashAfterWriting(path, content string) {
+	g.record(programs.CheckedUntilFile, "1\n")
+	if err := os.WriteFile(filepath.Join(g.runDir, path), []byte(content), 0o600); err != nil {
+		g.t.Fatal(err)
+	}
+}
+
+func TestUncheckedDataOutlivesTheNextStart(t *testing.T) {
+	t.Parallel()
+	withGuardedMember(t, func(t *testing.T, g guardedMember) {
+		g.crashAfterWriting("private/tmp/keys", "REDIS0011")
+		g.restart()
+		g.record(programs.CheckedFile, "1")
+		settle(2 * programPeriod)
+		g.wantKept("*/private/tmp/keys", 1)
+		if got, want := g.member(0).Seen.Program.Kept, "/kept/000001/private/tmp/keys"; !strings.HasSuffix(got, want) {
+			t.Errorf("the member reports kept data in %q, want %s", got, want)
+		}
+	})
+}
+
+func TestUncheckedDataOutlivesTheMember(t *testing.T) {
+	t.Parallel()
+	for file, want := range map[string]int{"appendonly.aof": 1, "notes.txt": 0} {
+		withGuardedMember(t, func(_ *testing.T, g guardedMember) {
+			g.crashAfterWriting("private/var-tmp/"+file, "*2")
+			g.drop()
+			settle(time.Minute)
+			g.wantKept("*/private/var-tmp/"+file, want)
+		})
+	}
+}
+
+func TestDataOfAServerThatRestartedInPlaceIsReported(t *testing.T) {
+	t.Parallel()
+	withGuardedMember(t, func(t *testing.T, g guardedMember) {
+		g.crashAfterWriting("private/tmp/keys", "REDIS0011")
+		g.record(programs.UncheckedFile, "1 9000000000000000\n")
+		settle(2 * programPeriod)
+		if got, want := g.member(0).Seen.Program.Kept, g.runDir+"/private/tmp/keys"; got != want {
+			t.Errorf("the member reports kept data in %q, want %s", got, want)
+		}
+
+		if err := os.Remove(g.runDir + "/private/tmp/keys"); err != nil {
+			t.Fatal(err)
+		}
+		settle(2 * programPeriod)
+		if got := g.member(0).Seen.Program.Kept; got != "" {
+			t.Errorf("the member reports kept data in %q after its deletion, want none", got)
+		}
+	})
+}

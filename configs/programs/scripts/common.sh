@@ -138,8 +138,26 @@ note() {
   if [ ! -e "$1" ] || ! matches -xF -- "$2" "$1"; then printf '%s\n' "$2" >>"$1"; fi
 }
 
-# record_data DIR saves the data directory for program-data.
-record_data() { [ ! -w "$run" ] || realpath -m -- "$1" >"$run/data-directory"; }
+# record_data DIR saves the data directory for program-data, and begins the period in which the server can choose locations.
+record_data() {
+  local lifetime below now=${EPOCHREALTIME//[!0-9]/}
+  [ -w "$run" ] || return 0
+  realpath -m -- "$1" >"$run/data-directory"
+  classify "$1"
+  [ "$lifetime" != disposable ] || return 0
+
+  if [ -e "$run/supd-checked-until" ]; then # the previous server may have chosen a location after its last check
+    echo "$(<"$run/supd-checked-until") $now" >>"$run/supd-unchecked"
+    sync "$run/supd-unchecked"
+  fi
+  record_checked "$now"
+}
+
+# record_checked TIME records that supd knows every location that the server had chosen by that time.
+record_checked() {
+  echo "$1" >"$run/checked-until.$$"
+  mv -f "$run/checked-until.$$" "$run/supd-checked-until"
+}
 
 # with_volumes FUNCTION ARG... calls a function that uses classify. It does nothing if the set has no volumes, or if the data is disposable.
 with_volumes() {

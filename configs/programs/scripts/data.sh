@@ -9,7 +9,7 @@
 is_server() {
   local name words
   { read -r name <"/proc/$1/comm" && mapfile -d '' words <"/proc/$1/cmdline"; } 2>/dev/null || return 1 # it has exited
-  [ "$name" = "$server_name" ] && ! has '-C|--help|--version' "${words[@]}"
+  [[ $name = "$server_name" && ${#words[@]} != 0 ]] && ! has '-C|--help|--version' "${words[@]}"
 }
 
 # find_server sets pid to this process's server, or to nothing. Older scripts and pg_ctl do not record the server's ID.
@@ -48,12 +48,15 @@ report_locations() {
   sync "$protected"
   mv "$protected" "${protected%.*}"
   mv "$run/supd-outside.$$" "$run/supd-outside"
+  if [[ -e $run/data-directory && ! -e $run/supd-checked-until ]]; then # the scripts of an earlier release have started the server
+    record_data "$(<"$run/data-directory")"
+  fi
   sync "$run"
 }
 
 # check runs every few seconds, so it reads the mount table only when the locations have changed.
 check() {
-  local pid working list
+  local pid working list began=${EPOCHREALTIME//[!0-9]/}
   if [[ $EUID = 0 && ! -O $run ]]; then # only the server's user may inspect its process
     become "$(stat -c %u "$run")" bash "$0" check
   fi
@@ -64,11 +67,16 @@ check() {
   [ -n "$working" ] || die "cannot read the working directory of process $pid"
   list=$(locations)
   [ -n "$list" ] || return 0
-  [[ ! -e $run/locations || $(<"$run/locations") != "$pid $list" ]] || return 0
+  if [[ ! -e $run/locations || $(<"$run/locations") != "$pid $list" ]]; then
+    with_volumes report_locations "$list"
+    [ -e "$run/supd-checked" ] || record_start "$pid"
+    echo "$pid $list" >"$run/locations"
+  fi
 
-  with_volumes report_locations "$list"
-  [ -e "$run/supd-checked" ] || record_start "$pid"
-  echo "$pid $list" >"$run/locations"
+  # The list is incomplete if the server has exited meanwhile. In a misplaced directory, it may write files of any name.
+  [ -e "$run/supd-checked-until" ] || return 0
+  if [ -s "$run/supd-outside" ] && matches '^movable ' "$run/supd-outside"; then return 0; fi
+  if is_server "$pid"; then record_checked "$began"; fi
 }
 
 # find_source PATH [PATTERN] sets source to the newest data of a location that does not survive a restart, or to nothing.

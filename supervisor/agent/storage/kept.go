@@ -23,11 +23,13 @@ import (
 
 // A built-in Program checks its server's locations only after the start has emptied the scratch directories. The agent
 // therefore moves the previous directories to kept/NUMBER, and deletes them when the check has passed. It never deletes
-// directories that hold a path from programs.ProtectedFile.
+// directories that hold a path from programs.ProtectedFile, or data that no check has seen (see unchecked.go).
 
 const (
 	// scratchDirs is the parent of the scratch directories, in the run directory and in a kept start.
 	scratchDirs = "scratch"
+	// privateDirs is the parent of the private /tmp and /var/tmp, in the same places.
+	privateDirs = "private"
 	// unusedMarker is a file in scratchDirs. It means that no server has run unless there is a programs.CheckedFile.
 	unusedMarker = ".guarded"
 	// neededPrefix and a process's name form a file in a kept start. It has the protected paths that exist there.
@@ -108,7 +110,12 @@ func (mb *Member) setAside(checkFollows bool) error {
 	if err != nil {
 		return err
 	}
-	if keep, err := mb.worthKeeping(checkFollows); err != nil || !keep {
+	unchecked, err := uncheckedData(mb.rd)
+	if err != nil {
+		return err
+	}
+	keep, err := mb.worthKeeping(checkFollows)
+	if keep = keep || len(unchecked) > 0; err != nil || !keep {
 		return err
 	}
 
@@ -123,13 +130,19 @@ func (mb *Member) setAside(checkFollows bool) error {
 		return err
 	}
 
+	for process, lines := range unchecked {
+		if err := writeNeeded(dir, neededPrefix+process, lines); err != nil {
+			return err
+		}
+	}
+
 	// The scratch directories move last, so that the next attempt continues after a crash. The member gets its /tmp,
 	// because no mount leads there any more.
 	if owner, ok := scratch.Sys().(*syscall.Stat_t); ok && !render.IsMissing(mb.rd.TmpDir()) {
 		if err := os.Lchown(mb.rd.TmpDir(), int(owner.Uid), int(owner.Gid)); err != nil {
 			return err
 		}
-		if err := os.Rename(mb.rd.TmpDir(), filepath.Join(dir, filepath.Base(mb.rd.TmpDir()))); err != nil {
+		if err := os.Rename(mb.rd.TmpDir(), filepath.Join(dir, privateDirs)); err != nil {
 			return err
 		}
 	}
@@ -195,13 +208,11 @@ func updateNeeded(dir string, protected map[string]string) (first string, err er
 		}
 		lines := linesWithData(dir, string(before)+"\n"+protected[strings.TrimPrefix(list, neededPrefix)])
 		if len(lines) > 0 {
-			path, _, _ := strings.Cut(lines[0], "\t")
-			first = cmp.Or(first, filepath.Join(dir, path))
+			first = cmp.Or(first, filepath.Join(dir, pathOfLine(lines[0])))
 		}
 
 		if now := strings.Join(lines, "\n"); now != string(before) {
-			file := render.File{Base: dir, Rel: list, Content: []byte(now), Mode: 0o644, UID: -1, GID: -1}
-			if err := cmp.Or(file.Write(), syncPaths(filepath.Join(dir, list), dir)); err != nil {
+			if err := writeNeeded(dir, list, now); err != nil {
 				return "", err
 			}
 		}
@@ -209,11 +220,23 @@ func updateNeeded(dir string, protected map[string]string) (first string, err er
 	return first, nil
 }
 
+// writeNeeded durably replaces one list of a kept start.
+func writeNeeded(dir, list, lines string) error {
+	file := render.File{Base: dir, Rel: list, Content: []byte(lines), Mode: 0o644, UID: -1, GID: -1}
+	return cmp.Or(file.Write(), syncPaths(filepath.Join(dir, list), dir))
+}
+
+// pathOfLine returns the path relative to the run directory from a line of a programs.ProtectedFile.
+func pathOfLine(line string) string {
+	path, _, _ := strings.Cut(line, "\t")
+	return path
+}
+
 // linesWithData returns those lines of a programs.ProtectedFile whose paths hold data in dir.
 func linesWithData(dir, text string) []string {
 	lines := slices.Compact(slices.Sorted(strings.SplitSeq(text, "\n")))
 	return slices.DeleteFunc(lines, func(line string) bool {
-		path, _, _ := strings.Cut(line, "\t")
+		path := pathOfLine(line)
 		return !filepath.IsLocal(path) || !holdsData(dir, path)
 	})
 }

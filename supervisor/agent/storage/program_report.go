@@ -28,10 +28,12 @@ func (mb *Member) ProgramReport(watched []render.Program) (report state.ProgramR
 	outside, outsideErr := programFiles(mb.rd.Dir(), programs.OutsideFile)
 	warnings, warningsErr := programFiles(mb.rd.Dir(), programs.WarningFile)
 	starts, keptErr := mb.keptStarts()
-	if err := errors.Join(outsideErr, warningsErr, keptErr); err != nil {
+	left, leftErr := mb.leftByEarlierServer()
+	if err := errors.Join(outsideErr, warningsErr, keptErr, leftErr); err != nil {
 		return report, err
 	}
 
+	report.Kept = failure.OneLine(left)
 	for _, start := range starts {
 		report.Kept = cmp.Or(report.Kept, failure.OneLine(start.data))
 	}
@@ -58,7 +60,8 @@ func addOutside(report *state.ProgramReport, process, lines string) {
 }
 
 // DataOutsideVolumes returns the paths at which the member's built-in Programs have found data outside its volumes. They
-// are the paths that the member sees. It reads the disk, because the report of a stopped member does not change.
+// are the paths that the member sees, or the host's for data that no check has seen and for kept starts. It reads the
+// disk, because the report of a stopped member does not change.
 func DataOutsideVolumes(rd render.Renderer) (paths []string, err error) {
 	outside, err := programFiles(rd.Dir(), programs.OutsideFile)
 	if err != nil {
@@ -68,6 +71,16 @@ func DataOutsideVolumes(rd render.Renderer) (paths []string, err error) {
 		for line := range strings.Lines(outside[process]) {
 			_, path, _ := strings.Cut(strings.TrimSuffix(line, "\n"), " ")
 			paths = append(paths, path)
+		}
+	}
+
+	unchecked, err := uncheckedData(rd)
+	if err != nil {
+		return nil, err
+	}
+	for _, process := range slices.Sorted(maps.Keys(unchecked)) {
+		for line := range strings.Lines(unchecked[process]) {
+			paths = append(paths, filepath.Join(rd.Dir(), pathOfLine(line)))
 		}
 	}
 
