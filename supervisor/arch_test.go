@@ -140,6 +140,7 @@ var frugal = map[string][]string{
 	"supervisor/sys/build":      {},
 	"supervisor/sys/durable":    {},
 	"supervisor/sys/flock":      {},
+	"supervisor/sys/mountinfo":  {},
 	"supervisor/spec":           {},
 	"supervisor/pki":            {},
 	"supervisor/core/plan":      {},

@@ -25,6 +25,8 @@ type Source struct {
 	SetID Paths
 	// Links are the symbolic links that may lead out of the data directory, and Mounts the mount points in it.
 	Links, Mounts []string
+	// LinkFiles are the regular files that serve as links, with their absolute targets.
+	LinkFiles []LinkFile
 	// Processes are the names in the container's lock files.
 	Processes []string
 
@@ -32,6 +34,9 @@ type Source struct {
 	dense  []Allocation
 	sparse []string
 }
+
+// LinkFile is an InnoDB link (.isl), which MariaDB creates for a table with a DATA DIRECTORY. Path is below the data directory.
+type LinkFile struct{ Path, Target string }
 
 // Paths counts files, and holds the first few of their paths below the data directory.
 type Paths struct {
@@ -93,6 +98,9 @@ func (p *Pool) Inspect(ctx context.Context, c Claim) (s Source, err error) {
 			m.skipped(in.at(name))
 		case kind == unix.S_IFREG:
 			s.noteAllocation(s.below(in.at(name)), st)
+			if target := p.linkFileTarget(in, name, st); target != "" {
+				s.LinkFiles = append(s.LinkFiles, LinkFile{Path: s.below(in.at(name)), Target: target})
+			}
 		}
 	}
 	m.skipped = func(mountPoint string) { s.Mounts = append(s.Mounts, s.below(mountPoint)) }
@@ -113,6 +121,19 @@ func mayLeadOut(in *folder, name string) bool {
 	}
 	target := string(buffer[:n])
 	return filepath.IsAbs(target) || strings.Contains(target, "..")
+}
+
+// linkFileTarget returns the target of a regular file that is a LinkFile, and otherwise "".
+func (p *Pool) linkFileTarget(in *folder, name string, st *unix.Stat_t) string {
+	if filepath.Ext(name) != ".isl" || st.Size >= unix.PathMax {
+		return ""
+	}
+	content, err := p.readEntry(in, name, st)
+	target := strings.TrimRight(string(content), "\r\n")
+	if err != nil || !filepath.IsAbs(target) || strings.Contains(target, "\x00") { // an unreadable file fails the copy itself
+		return ""
+	}
+	return target
 }
 
 // isMountedFile reports whether another file is mounted over a file. Kernels before 5.8 do not report that.

@@ -12,10 +12,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Databases preallocate files so that a full disk cannot fail a later write. rsync cannot distinguish that space from a
-// hole, so the destination of a move allocates it again.
+// Databases preallocate files so that a full disk cannot fail a later write. rsync and cp cannot distinguish that space
+// from a hole, so it is allocated again in the copy.
 
-// minPreallocated is the length of the smallest file whose allocation a move preserves.
+// minPreallocated is the length of the smallest file whose allocation a copy preserves.
 const minPreallocated = 16 << 10
 
 // Allocation lists the parts of a file that occupy disk space. Path is relative to the data directory.

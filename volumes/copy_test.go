@@ -190,6 +190,20 @@ func TestSourceOnItsOwnDisk(t *testing.T) {
 	}
 }
 
+func TestInspectListsLinkFiles(t *testing.T) {
+	t.Parallel()
+	p, _ := newPool(t)
+	dir := ensure(t, p, sample)
+	write(t, dir.Data+"/table.isl", "/srv/fast/db/table.ibd\n")
+	write(t, dir.Data+"/Icelandic.isl", "[Messages]")
+	write(t, dir.Data+"/path.txt", "/srv/fast")
+
+	s, err := p.Inspect(t.Context(), made(sample))
+	if want := []volumes.LinkFile{{Path: "table.isl", Target: "/srv/fast/db/table.ibd"}}; err != nil || !slices.Equal(s.LinkFiles, want) {
+		t.Errorf("got %+v and error %v, want %+v", s.LinkFiles, err, want)
+	}
+}
+
 func TestInspectListsMountsAndLinks(t *testing.T) {
 	t.Parallel()
 	p, _ := newPool(t)

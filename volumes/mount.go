@@ -1,13 +1,13 @@
 package volumes
 
 import (
-	"bufio"
 	"errors"
 	"os"
 	"strconv"
-	"strings"
 
 	"golang.org/x/sys/unix"
+
+	"supd/supervisor/sys/mountinfo"
 )
 
 // A member may have its own disk mounted at its data directory, and the bare mount point must not be mistaken for its
@@ -189,16 +189,13 @@ func (p *Pool) mark(cont *folder, uid string) error {
 // describeMount looks a mount up in the kernel's list, and falls back on its device.
 func describeMount(id mountID) *ownMount {
 	m := &ownMount{Type: "a file system", Source: "device " + strconv.FormatUint(id.dev>>32, 10) + ":" + strconv.FormatUint(id.dev&0xffffffff, 10)}
-	f, err := os.Open("/proc/self/mountinfo")
+	text, err := os.ReadFile("/proc/self/mountinfo")
 	if err != nil {
 		return m
 	}
-	defer f.Close()
-	for s := bufio.NewScanner(f); s.Scan(); {
-		before, after, ok := strings.Cut(s.Text(), " - ")
-		number, _, _ := strings.Cut(before, " ")
-		if fields := strings.Fields(after); ok && number == strconv.FormatUint(id.mount, 10) && len(fields) >= 2 {
-			m.Type, m.Source = fields[0], fields[1]
+	for _, mount := range mountinfo.Parse(string(text)) {
+		if mount.ID == strconv.FormatUint(id.mount, 10) {
+			m.Type, m.Source = mount.Type, mount.Source
 		}
 	}
 	return m

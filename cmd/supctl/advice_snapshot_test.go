@@ -69,6 +69,24 @@ func TestRestoreBringsBackRemovedMembers(t *testing.T) {
 	}
 }
 
+func TestSnapshotKeepsItsPathInARecreatedSet(t *testing.T) {
+	t.Parallel()
+	for _, replicas := range []int{2, 1} {
+		o, data := afterSnapshot(t, webWith(2, "data"))
+		first := o.volume("data-web-1").Path
+		o.run("delete sts web --wait=false", "volume release data-web-0", "volume release data-web-1", o.applying(webWith(2, "data")))
+		if o.volume("data-web-1").Path == first {
+			t.Fatalf("the recreated set has the path %s, want a new one", first)
+		}
+
+		o.run(o.applying(webWith(replicas, "data")), stopWeb, restoreWeb, startWeb)
+		o.wantServed(data)
+		if got := o.volume("data-web-1").PathInMember(); got != first {
+			t.Errorf("after a restore at %d replicas, web-1 sees its volume at %s, want %s", replicas, got, first)
+		}
+	}
+}
+
 func TestRestoreReturnsToTheFirstOrdinalOfTheSnapshot(t *testing.T) {
 	t.Parallel()
 	o, data := afterSnapshot(t, webWith(2, "data"))

@@ -64,10 +64,11 @@ func (v *View) ReportsPositions(s *Set) bool {
 	return s.Formed && r != nil && r.Template.Hooked(spec.HookPosition)
 }
 
-// HasPosition reports whether a member counts when positions are compared: it has run, and has the data that it wrote
-// on a node that is not forgotten.
+// HasPosition reports whether a member counts when positions are compared: it has run or returns from a snapshot,
+// and has the data that it wrote on a node that is not forgotten.
 func (v *View) HasPosition(s *Set, m *Member) bool {
-	return m.Epoch != 0 && m.Desired != DesiredGone && !m.Left() && !m.Fresh && v.Node(m.Node) != nil && v.AbandonedVolume(s, m) == ""
+	hasRun := m.Epoch != 0 || (s.Wants(m.Ordinal) && v.ReturnsFromSnapshot(m))
+	return hasRun && m.Desired != DesiredGone && !m.Left() && !m.Fresh && v.Node(m.Node) != nil && v.AbandonedVolume(s, m) == ""
 }
 
 // Position returns the position that a held member has reported.

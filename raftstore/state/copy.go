@@ -172,6 +172,7 @@ func (t *tx) beginCopy(source *Volume, node string, c Copy, snapshot *Snapshot) 
 	}
 	c.Source = source.UID
 	v.Copy, v.Snapshot, v.Added = &c, snapshot, source.Added
+	v.MemberPath = t.pathOfCopy(source, c.Purpose)
 	t.moveVolume(v, spec.VolumeCopying)
 	return nil
 }

@@ -337,7 +337,12 @@ func (v *View) Level() (least Level, commands, fields *Node) {
 // KnowsField reports whether all nodes of the View know a field of Fields, so that a command with it may be proposed.
 func (v *View) KnowsField(field string) bool {
 	least, _, _ := v.Level()
-	return least.Fields > FirstFields+slices.IndexFunc(addedFields, func(f addedField) bool { return f.name == field })
+	return least.knows(field)
+}
+
+// knows reports whether a version of this Level knows a field of Fields.
+func (l Level) knows(field string) bool {
+	return l.Fields > FirstFields+slices.IndexFunc(addedFields, func(f addedField) bool { return f.name == field })
 }
 
 // commandNumber maps a kind to its position in Commands, counted from 1.

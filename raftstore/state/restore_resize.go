@@ -199,3 +199,14 @@ func (t *tx) removeForRestore(m *Member) {
 func (v *View) ReturnsFromSnapshot(m *Member) bool {
 	return m.Epoch == 0 && slices.ContainsFunc(v.MemberVolumes(m.Namespace, m.Set, m.Ordinal), func(vol *Volume) bool { return vol.Restored })
 }
+
+// AwaitedFromSnapshot returns the name of a desired member that has restored volumes but is not reserved yet, or "".
+func (v *View) AwaitedFromSnapshot(s *Set) string {
+	for vol := range v.SetVolumes(s.Meta.Namespace, s.Meta.Name) {
+		restored := vol.Restored && vol.Phase == spec.VolumeRetained && vol.Current()
+		if restored && s.Wants(vol.Ordinal) && v.Member(vol.Namespace, vol.Set, vol.Ordinal) == nil {
+			return vol.Member()
+		}
+	}
+	return ""
+}

@@ -21,9 +21,24 @@ func (v *Volume) PathInMember() string { return cmp.Or(v.MemberPath, v.Path) }
 func (t *tx) inheritPath(next, previous *Volume, cause switchCause) {
 	// With the other causes, next is not a replacement but resumes its own history.
 	replaces := cause == adopted || cause == replaced || cause == switched
-	if replaces && t.KnowsField(ReportMemberPath) {
+	// Restored data keeps the path that it had in the snapshot, which differs if the set has been recreated since.
+	// Programs such as MariaDB compare saved paths as text.
+	hasSnapshotPath := cause == switched && next.MemberPath != ""
+
+	if replaces && !hasSnapshotPath && t.KnowsField(ReportMemberPath) {
 		next.MemberPath = cmp.Or(previous.PathInMember(), next.MemberPath)
 	}
+}
+
+// pathOfCopy returns the MemberPath with which a copy of source begins. A move has none until it replaces its source.
+func (v *View) pathOfCopy(source *Volume, purpose CopyPurpose) string {
+	switch {
+	case purpose == ForSnapshot && v.KnowsField(ReportMemberPath):
+		return source.PathInMember()
+	case purpose == ForRestore: // no member has seen the snapshot's own directory
+		return source.MemberPath
+	}
+	return ""
 }
 
 // Predecessors returns the abandoned directories that a current volume has replaced, the most recent first. It includes
@@ -51,7 +66,7 @@ func (n *Node) WhyPathsChange() string {
 		return "supd does not run as root on node " + n.Name
 	case n.NoMounts:
 		return "the keeper on node " + n.Name + " may not create mounts (it lacks CAP_SYS_ADMIN)"
-	case n.Level.Fields <= FirstFields+slices.Index(Fields(), ReportMemberPath):
+	case !n.Level.knows(ReportMemberPath):
 		return "node " + n.Name + " runs an older version of supd"
 	}
 	return ""

@@ -2,6 +2,7 @@ package copier
 
 import (
 	"bytes"
+	"context"
 	"encoding/gob"
 
 	"supd/volumes"
@@ -25,6 +26,15 @@ func sendAllocations(l *link, s volumes.Source) error {
 	}
 	l.relay(&list)
 	return nil
+}
+
+// allocateLike preallocates the space of a source on the same node in its copy. cp turns that space into holes too.
+func allocateLike(ctx context.Context, dir volumes.Dir, s volumes.Source) error {
+	files, err := s.Allocations()
+	if err != nil {
+		return err
+	}
+	return dir.Allocate(ctx, files)
 }
 
 // allocationList receives the data of sendAllocations.

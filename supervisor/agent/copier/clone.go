@@ -50,6 +50,9 @@ func (a attempt) clone(ctx context.Context) error {
 		if err := cp.wait(); err != nil {
 			return volumes.History{}, err
 		}
+		if err := allocateLike(ctx, dir, s); err != nil {
+			return volumes.History{}, err
+		}
 		return a.o.Pool.History(sourceClaim(a.v, a.Source))
 	})
 }

@@ -1,6 +1,7 @@
 package copier
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io/fs"
@@ -46,8 +47,11 @@ func (c *Copier) outsideData(ctx context.Context, v *state.View, m *state.Member
 	}
 	found = append(found, serverFindings(rd.Part.Template, serverData)...)
 
-	links, err := linkFindings(ctx, programViews(rd, vol, s), vol, s)
-	return append(found, links...), err
+	views := programViews(rd, vol, s)
+	links, err := linkFindings(ctx, views, vol, s)
+	unreported := xslices.Filter(s.LinkFiles, func(file volumes.LinkFile) bool { return !slices.Contains(serverData, file.Target) })
+	tables, tablesErr := linkFileFindings(ctx, views, vol, unreported)
+	return slices.Concat(found, links, tables), cmp.Or(err, tablesErr)
 }
 
 // serverFindings returns the paths that a built-in Program has reported, except those that hostPathFindings covers.
@@ -95,6 +99,23 @@ func linkFindings(ctx context.Context, views []*programView, vol *state.Volume, 
 					clause := fmt.Sprintf("the symbolic link %q in volume %s leads to %s", link, vol.Name(), target)
 					found = append(found, finding{path: target, clause: clause})
 				}
+			}
+		}
+	}
+	return found, nil
+}
+
+// linkFileFindings is linkFindings for link files. It also covers a server that no built-in Program has started.
+func linkFileFindings(ctx context.Context, views []*programView, vol *state.Volume, files []volumes.LinkFile) (found []finding, err error) {
+	for _, file := range files {
+		for _, view := range views {
+			target, err := view.outsideTarget(ctx, file.Target)
+			if err != nil {
+				return found, err
+			}
+			if target != "" {
+				clause := fmt.Sprintf("the link file %q in volume %s leads to %s", file.Path, vol.Name(), target)
+				found = append(found, finding{path: target, clause: clause})
 			}
 		}
 	}

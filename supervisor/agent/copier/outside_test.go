@@ -37,11 +37,14 @@ func findLinkTo(ctx context.Context, t *testing.T, target string) ([]string, err
 		Processes: []spec.Process{{Exec: spec.Exec{User: "54321", Mounts: []spec.Mount{
 			{HostPath: root + "/fast", MountPath: "/in-member/fast"},
 			{HostPath: root + "/fast", MountPath: "/in-member/read-only", ReadOnly: true},
+			{HostPath: root + "/ns", MountPath: "/in-member/named", SubPathExpr: "${member.name}"},
+			{HostPath: root, MountPath: "/in-member/nested", SubPathExpr: "${env.DIR}"},
 		}}}},
 	}
+	rd.Part.Template.Processes[0].Env = spec.Env{{Name: "DIR", Value: "ns/${member.name}"}}
 
 	writable := []string{data.Path, wal.Path, rd.Scratch("cache")}
-	for _, dir := range []string{"fast", "covered", "parent/child", "ns/data-db-0.old/data", "ns/data-db-1.3/data"} {
+	for _, dir := range []string{"fast", "covered", "parent/child", "ns/db-0/tables", "ns/data-db-0.old/data", "ns/data-db-1.3/data"} {
 		writable = append(writable, filepath.Join(root, dir))
 	}
 	for _, dir := range writable {
@@ -73,6 +76,8 @@ func TestLinksAreFollowedAsTheMemberSeesThem(t *testing.T) {
 		"a scratch directory":               {"/in-member/cache", "scratch"},
 		"a target relative to a mount path": {"../cache", "scratch"},
 		"a hostPath":                        {"/in-member/fast", "@/fast"},
+		"a mount with a subPathExpr":        {"/in-member/named/tables", "@/ns/db-0/tables"},
+		"a subPathExpr with a variable":     {"/in-member/nested/tables", "@/ns/db-0/tables"},
 		"a read-only mount":                 {"/in-member/read-only", ""},
 		"a read-only directory":             {"@/shared", ""},
 		"a dangling link":                   {"@/fast/missing", ""},
@@ -89,6 +94,24 @@ func TestLinksAreFollowedAsTheMemberSeesThem(t *testing.T) {
 				t.Errorf("a link to %s: got %q, %v, want %q", c.target, got, err, c.want)
 			}
 		})
+	}
+}
+
+func TestRelativeLinkBelowASubPathExpr(t *testing.T) {
+	t.Parallel()
+	root := canonical(t.TempDir())
+	rd := render.Renderer{Host: render.Host{DataDir: root, Root: true}}
+	data := &state.Volume{Namespace: "ns", Set: "db", Template: "data", Path: root + "/ns/data-db-0.1/data"}
+	rd.Part.Volumes = []*state.Volume{data}
+	mounts := []spec.Mount{{Volume: "data", MountPath: "/in-member/data", SubPathExpr: "${member.name}"}, {HostPath: root + "/fast", MountPath: "/in-member/fast"}}
+	rd.Part.Template = &spec.Template{Processes: []spec.Process{{Exec: spec.Exec{User: "54321", Mounts: mounts}}}}
+	must(t, errors.Join(os.MkdirAll(data.Path+"/db-0", 0o755), os.Mkdir(root+"/fast", 0o755), os.Chmod(root+"/fast", 0o777)))
+	must(t, os.Symlink("../fast", data.Path+"/db-0/link"))
+
+	source := volumes.Source{Dir: volumes.Dir{Data: data.Path}, Links: []string{"db-0/link"}}
+	found, err := linkFindings(t.Context(), programViews(rd, data, source), data, source)
+	if err != nil || len(found) != 1 || found[0].path != root+"/fast" {
+		t.Errorf("got %+v and error %v, want %s/fast", found, err, root)
 	}
 }
 

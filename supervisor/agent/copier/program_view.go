@@ -94,8 +94,12 @@ func mountsOf(rd render.Renderer, program spec.Exec, privileges spec.Privileges,
 		add(keeper.Mount{Source: rd.Scratch(scratch.Name), Target: scratch.MountPath})
 	}
 	for _, m := range program.Mounts {
-		if root, ok := rd.MountSource(m, dirs); ok {
-			add(keeper.Mount{Source: filepath.Join(root, m.SubPath), Target: m.MountPath, ReadOnly: m.ReadOnly})
+		root, ok := rd.MountSource(m, dirs)
+		if !ok {
+			continue
+		}
+		for _, subPath := range possibleSubPaths(root, m, program.Env) {
+			add(keeper.Mount{Source: filepath.Join(root, subPath), Target: m.MountPath, ReadOnly: m.ReadOnly})
 		}
 	}
 	return mounts
@@ -123,15 +127,21 @@ func (p *programView) pathsOf(hostPath string) (paths []string) {
 	return paths
 }
 
-// onHost returns the host's path for a path of the program that has no symbolic links.
+// onHost returns the host's path for a path of the program that has no symbolic links. If a mount has several possible
+// sources, it prefers one in which the path exists.
 func (p *programView) onHost(path string) (hostPath string, readOnly bool) {
+	through := func(m keeper.Mount) string { return filepath.Join(m.Source, strings.TrimPrefix(path, m.Target)) }
+
 	var innermost keeper.Mount
 	for _, m := range p.mounts {
-		if within(m.Target, path) && len(m.Target) >= len(innermost.Target) {
+		if !within(m.Target, path) || len(m.Target) < len(innermost.Target) {
+			continue
+		}
+		if m.Target != innermost.Target || !render.IsMissing(through(m)) {
 			innermost = m
 		}
 	}
-	return filepath.Join(innermost.Source, strings.TrimPrefix(path, innermost.Target)), innermost.ReadOnly
+	return through(innermost), innermost.ReadOnly
 }
 
 // maxLinks is how many symbolic links the kernel follows in one path.

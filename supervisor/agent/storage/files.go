@@ -94,10 +94,17 @@ func (mb *Member) SecretSources() (render.SecretSources, error) {
 		return render.SecretSources{}, nil
 	}
 	saved, err := mb.Load()
-	if err != nil || saved.Secrets.Epoch != mb.part.Member.Epoch {
+	if err != nil {
 		return render.SecretSources{}, err
 	}
-	return saved.Secrets, nil
+	return saved.givenSecrets(mb.part.Member.Epoch), nil
+}
+
+func (s *SavedState) givenSecrets(epoch uint64) render.SecretSources {
+	if s.Secrets.Epoch != epoch {
+		return render.SecretSources{}
+	}
+	return s.Secrets
 }
 
 // pruneVolume removes the files that supd wrote to a volume and that the definition no longer has, unless they have

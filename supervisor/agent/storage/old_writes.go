@@ -24,10 +24,10 @@ func (t *trash) findOldWrites(v *state.View, now time.Time) {
 		return
 	}
 
-	for vol := range v.Volumes("") {
-		if vol.Node != t.o.Node || vol.Phase != spec.VolumeAbandoned || vol.Reason != "" {
-			continue
-		}
+	unreported := func(vol *state.Volume) bool {
+		return vol.Node == t.o.Node && vol.Phase == spec.VolumeAbandoned && vol.Reason == ""
+	}
+	for _, vol := range t.abandoned.find(v, unreported) {
 		if err := t.checkOldWrites(v, vol); err != nil {
 			// The directory may have been abandoned because it is missing or damaged.
 			t.o.Logger.Debug("failed to check an abandoned volume for writes", "namespace", vol.Namespace, "volume", vol.Name(), "err", err)

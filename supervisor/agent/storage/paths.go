@@ -34,13 +34,6 @@ func (e pathEvidence) paths() []string {
 	// A new volume takes the path of the abandoned one that it replaces.
 	candidates := slices.Concat([]string{e.volume.MemberPath}, e.recorded, []string{e.volume.Path}, former, []string{e.host}, e.saved)
 
-	// A snapshot can be restored into a recreated set. Its data then keeps its own path, because programs such as MariaDB
-	// compare saved paths as text.
-	fromAnotherSet := !slices.Contains(e.recorded, e.volume.MemberPath) && !slices.Contains(e.recorded, e.host)
-	if fromAnotherSet {
-		candidates = slices.Concat(e.recorded, candidates)
-	}
-
 	// The paths come from other nodes and from the member's data, so none is trusted to be a safe mount point.
 	var paths []string
 	for _, path := range candidates {
@@ -150,17 +143,12 @@ func (mb *Member) providePaths(dirs map[string]volumes.Dir) (err error) {
 	return mb.Save(func(s *SavedState) { s.Paths = GivenPaths{Epoch: mb.step.Epoch, Paths: mb.rd.Paths} })
 }
 
-// givenPaths returns the paths that the member was started with. If the saved state is lost, the result is nil. The
-// host's paths then apply, which lead to the same data.
-func (mb *Member) givenPaths(dirs map[string]volumes.Dir) (render.VolumePaths, error) {
-	if len(dirs) == 0 {
-		return nil, nil
+// givenPaths returns the paths that an epoch was started with. If the saved state is lost, the result is nil. The host's
+// paths then apply, which lead to the same data.
+func (s *SavedState) givenPaths(epoch uint64, dirs map[string]volumes.Dir) render.VolumePaths {
+	if len(dirs) == 0 || s.Paths.Epoch != epoch {
+		return nil
 	}
-	saved, err := mb.Load()
-	if err != nil || saved.Paths.Epoch != mb.part.Member.Epoch {
-		return nil, err
-	}
-
-	maps.DeleteFunc(saved.Paths.Paths, func(template string, paths []string) bool { return len(paths) == 0 || dirs[template].Data == "" })
-	return saved.Paths.Paths, nil
+	maps.DeleteFunc(s.Paths.Paths, func(template string, paths []string) bool { return len(paths) == 0 || dirs[template].Data == "" })
+	return s.Paths.Paths
 }

@@ -25,8 +25,8 @@ func TestPathsOfAVolume(t *testing.T) {
 		"an adopted volume takes the member's path and keeps its own": {
 			pathEvidence{volume: &state.Volume{MemberPath: first, Path: host}, recorded: []string{second, host}}, []string{first, second, host},
 		},
-		"a snapshot keeps its path in a recreated set": {
-			pathEvidence{volume: &state.Volume{MemberPath: second, Path: host}, recorded: []string{first}}, []string{first, second, host},
+		"a snapshot keeps its path in a recreated set, whose path leads to it too": {
+			pathEvidence{volume: &state.Volume{MemberPath: first}, predecessors: []*state.Volume{{Path: second}}}, []string{first, second, host},
 		},
 		"a new cluster uses the container's record": {
 			pathEvidence{volume: &state.Volume{Path: host}, recorded: []string{first, host}}, []string{first, host},

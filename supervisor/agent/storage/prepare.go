@@ -109,15 +109,18 @@ func (mb *Member) RenderAgain() (*render.Rendering, error) {
 		}
 		dirs[vol.Template] = d
 	}
-	given, err := mb.SecretSources()
-	if err != nil {
-		return nil, err
+
+	saved := &SavedState{}
+	if len(dirs) > 0 || render.HasSecrets(mb.part.Template) {
+		var err error
+		if saved, err = mb.Load(); err != nil {
+			return nil, err
+		}
 	}
+
 	rd := mb.rd
-	if rd.Paths, err = mb.givenPaths(dirs); err != nil {
-		return nil, err
-	}
-	return rd.RenderAgain(mb.step, dirs, given)
+	rd.Paths = saved.givenPaths(mb.part.Member.Epoch, dirs)
+	return rd.RenderAgain(mb.step, dirs, saved.givenSecrets(mb.part.Member.Epoch))
 }
 
 // Moved reports whether one of the member's volumes has left the path that the member was started with.

@@ -2,7 +2,6 @@ package storage
 
 import (
 	"context"
-	"slices"
 	"time"
 
 	"supd/raftstore/state"
@@ -14,7 +13,7 @@ import (
 
 // trash releases volumes, one at a time.
 type trash struct {
-	idle  state.Mark // of the last View, if no volume of it had a step
+	due   volumeFilter // the volumes of withWork
 	o     Options
 	sizes *sizes
 
@@ -29,7 +28,8 @@ type trash struct {
 	strayed string    // the cluster and the import that findStrays last ran for
 	strayAt time.Time // earliest retry of findStrays
 
-	oldWritesAt time.Time // next run of findOldWrites
+	oldWritesAt time.Time    // next run of findOldWrites
+	abandoned   volumeFilter // the volumes that it checks
 }
 
 // The pool's disk may be mounted, or lost, at any time.
@@ -120,23 +120,9 @@ func (t *trash) run(ctx context.Context) error {
 	return nil
 }
 
-// withWork returns this node's volumes for which DiffVolume has a step. It searches only if there may be any.
-func (t *trash) withWork(v *state.View) (out []*state.Volume) {
-	hasWork := func(vol *state.Volume) bool {
-		return vol != nil && vol.Node == t.o.Node && reconcile.DiffVolume(vol) != nil
-	}
-	changes, known := v.Since(t.idle)
-	if !known || slices.ContainsFunc(changes, func(c state.Change) bool { return hasWork(v.Volume(c.Namespace, c.Volume)) }) {
-		for vol := range v.Volumes("") {
-			if hasWork(vol) {
-				out = append(out, vol)
-			}
-		}
-	}
-	if t.idle = v.Mark(); len(out) > 0 {
-		t.idle = state.Mark{}
-	}
-	return out
+// withWork returns this node's volumes for which DiffVolume has a step.
+func (t *trash) withWork(v *state.View) []*state.Volume {
+	return t.due.find(v, func(vol *state.Volume) bool { return vol.Node == t.o.Node && reconcile.DiffVolume(vol) != nil })
 }
 
 func (t *trash) do(ctx context.Context, v *state.View, s reconcile.VolumeStep) error {

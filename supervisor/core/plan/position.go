@@ -22,9 +22,14 @@ func (p *planner) needsColdStart(w *setPlan) bool {
 		if m.Desired == state.DesiredRun && m.MayRun() && p.nodeReady(m) && !p.unsettled(m) {
 			return false
 		}
-		down = down || m.Epoch != 0 && !m.MayRun()
+		down = down || (p.hasRun(w, m) && !m.MayRun())
 	}
 	return down
+}
+
+// hasRun reports whether m has run, perhaps under an earlier record that a restored snapshot has outlived.
+func (p *planner) hasRun(w *setPlan, m *state.Member) bool {
+	return m.Epoch != 0 || p.v.HasPosition(w.s, m)
 }
 
 // startCold asks the stopped members for their positions. When all have reported, it releases them, and the one with
@@ -33,7 +38,7 @@ func (p *planner) startCold(w *setPlan) {
 	var waits *state.Member
 	for _, m := range w.members {
 		switch {
-		case m.Desired == state.DesiredGone || m.Epoch == 0 || m.Left():
+		case m.Desired == state.DesiredGone || !p.hasRun(w, m) || m.Left():
 			continue
 		case m.MayStart() && m.Stopped == nil && !m.StoppedForMove() && p.nodeReady(m) && !p.draining(m) && p.v.HasPosition(w.s, m):
 			if c := p.startOf(w, m); c != nil {
@@ -51,6 +56,11 @@ func (p *planner) startCold(w *setPlan) {
 		p.waitPosition(w, waits)
 		return
 	}
+	if name := p.v.AwaitedFromSnapshot(w.s); name != "" {
+		p.waitOn(w.s, w.s.Meta.Name, name, spec.ReasonPositionWaits, "is waiting for %s to return to its restored volumes, which may have the newest data", name)
+		return
+	}
+
 	c := &state.LetGo{Namespace: w.s.Meta.Namespace, Set: w.s.Meta.Name, Epochs: map[int]uint64{}, StopPending: w.s.Stopped != nil}
 	high := int64(0)
 	for _, m := range w.members {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"supd/raftstore/state"
+	"supd/supervisor/core/ideal"
 	"supd/supervisor/core/plan"
 	"supd/supervisor/spec"
 )
@@ -59,6 +60,67 @@ func TestTheNewestDataGoesFirst(t *testing.T) {
 	}
 	b.say(spec.MemberRunning, 0, 1, 2)
 	b.expect()
+}
+
+// restoredAt returns a stopped set that had size members when its snapshot of three members was restored.
+func restoredAt(t *testing.T, size int) *fixture {
+	t.Helper()
+	b := hookBench(t, 3, spec.HookPosition)
+	b.stopAll()
+	b.do(b.snapshotOf("before"))
+	b.finishCopiesOf(0, 1, 2)
+
+	b.do(startOf("web"))
+	b.holds("hold 0", "hold 1", "hold 2")
+	for ordinal := range 3 {
+		b.position(ordinal, 1)
+	}
+	b.followPlans()
+	b.scale(size)
+	b.followPlans()
+	b.stopAll()
+
+	restore := b.restoreOf("before")
+	restore.Resize = true
+	b.do(restore)
+	for _, vol := range slices.Collect(b.v.Copies()) {
+		report, _ := ideal.CopyEvent(b.v, vol, "/copy")
+		b.do(ideal.Report(b.v.Node(vol.Node), report))
+	}
+	b.settle()
+	b.lastCopyEnded("")
+	return b
+}
+
+func TestMembersThatARestoreBringsBackReportTheirPositions(t *testing.T) {
+	t.Parallel()
+	for _, size := range []int{2, 1, 0} {
+		b := restoredAt(t, size)
+		b.do(startOf("web"))
+		b.settle()
+		for ordinal := range 3 {
+			if m := b.member(ordinal); m == nil || !m.Held || m.Joining {
+				t.Fatalf("after a restore at %d replicas, member %d is %+v, want it held and not joining", size, ordinal, m)
+			}
+			b.position(ordinal, int64(ordinal))
+		}
+		b.expect("let go [0 1 2], first 2")
+	}
+}
+
+func TestAColdStartWaitsForARestoredMemberThatCannotReturn(t *testing.T) {
+	t.Parallel()
+	b := restoredAt(t, 2)
+	b.lose(b.v.Volume("default", "data-web-2").Node)
+	b.do(startOf("web"))
+	b.settle()
+	b.position(0, 1)
+	b.position(1, 1)
+
+	b.expect()
+	if got := b.waits(); !strings.Contains(got, "PositionWaits") {
+		t.Errorf("the waits are %q, want PositionWaits", got)
+	}
 }
 
 // A cold start waits for a silent member until it is back or given up.

@@ -156,6 +156,9 @@ func (p *planner) startNew(w *setPlan) {
 		if m.Epoch != 0 || m.Desired != state.DesiredReserved {
 			continue
 		}
+		if p.hasRun(w, m) && p.needsColdStart(w) { // startCold asks for its position
+			continue
+		}
 		if p.passedOver(w, m) {
 			p.waitStarted(w, m)
 			continue

@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"supd/supervisor/keeper/proc"
+	"supd/supervisor/sys/mountinfo"
 )
 
 // Tree is the keeper's part of the cgroup v2 tree.
@@ -72,35 +73,17 @@ func (c *Tree) Controllers() []string {
 }
 
 // cgroup2Mount finds the v2 hierarchy, including on a host that also mounts v1.
-func cgroup2Mount(mountinfo string) (string, error) {
-	b, err := os.ReadFile(mountinfo)
+func cgroup2Mount(list string) (string, error) {
+	b, err := os.ReadFile(list)
 	if err != nil {
 		return "", err
 	}
-	for line := range strings.Lines(string(b)) {
-		before, after, ok := strings.Cut(line, " - ")
-		f := strings.Fields(before)
-		if ok && len(f) >= 6 && strings.HasPrefix(after, "cgroup2 ") && !slices.Contains(strings.Split(f[5], ","), "ro") {
-			return unescapeMount(f[4]), nil
+	for _, mount := range mountinfo.Parse(string(b)) {
+		if mount.Type == "cgroup2" && !mount.Has("ro") {
+			return mount.Point, nil
 		}
 	}
 	return "", errors.New("no writable cgroup v2 hierarchy is mounted")
-}
-
-// unescapeMount undoes the \040 of mountinfo.
-func unescapeMount(s string) string {
-	var b strings.Builder
-	for i := 0; i < len(s); i++ {
-		if s[i] == '\\' && i+3 < len(s) {
-			if v, err := strconv.ParseUint(s[i+1:i+4], 8, 8); err == nil {
-				b.WriteByte(byte(v))
-				i += 3
-				continue
-			}
-		}
-		b.WriteByte(s[i])
-	}
-	return b.String()
 }
 
 // Contains reports whether a process is in a cgroup or below.

@@ -8,6 +8,8 @@ import (
 	"strings"
 
 	"golang.org/x/sys/unix"
+
+	"supd/supervisor/sys/mountinfo"
 )
 
 // DirUser is a process that uses a directory.
@@ -89,8 +91,6 @@ func (s *userSearch) mappings() {
 	}
 }
 
-var mountEscapes = strings.NewReplacer(`\040`, " ", `\011`, "\t", `\012`, "\n", `\134`, `\`)
-
 // mounts finds bind mounts, through which a process uses a directory under another name.
 func (s *userSearch) mounts() {
 	namespace, err := os.Readlink(s.proc + "/ns/mnt")
@@ -100,13 +100,8 @@ func (s *userSearch) mounts() {
 	text, err := os.ReadFile(s.proc + "/mountinfo")
 	s.namespaces[namespace] = err == nil
 
-	for line := range strings.Lines(string(text)) {
-		fields := strings.SplitN(line, " ", 6) // ID, parent, device, source, mount point and the rest
-		if len(fields) < 6 {
-			continue
-		}
-		source, point := mountEscapes.Replace(fields[3]), mountEscapes.Replace(fields[4])
-		s.match(source, "has it mounted at "+point, func(id FileID) bool { return leadsTo(s.proc+"/root"+point, id) })
+	for _, mount := range mountinfo.Parse(string(text)) {
+		s.match(mount.Root, "has it mounted at "+mount.Point, func(id FileID) bool { return leadsTo(s.proc+"/root"+mount.Point, id) })
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"supd/supervisor/spec"
+	"supd/supervisor/sys/mountinfo"
 )
 
 // Member is a member of this node, as far as the checks need it.
@@ -56,7 +57,7 @@ func resolveLinks(name string) string {
 // Host holds the facts read from a host's files.
 type Host struct {
 	kernel   observed[string]
-	mounts   observed[[]mount]
+	mounts   observed[[]mountinfo.Mount]
 	cgroups  observed[[]string] // the controllers of cgroup v2
 	logind   observed[logind]
 	managers observed[[]networkManager]

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"supd/supervisor/core/human"
+	"supd/supervisor/sys/mountinfo"
 )
 
 func (h Host) judgeKernel(release string) []Finding {
@@ -29,17 +30,17 @@ func (h Host) judgeKernel(release string) []Finding {
 const unifiedCgroups = "/sys/fs/cgroup"
 
 // cgroup2Mount returns where cgroup v2 is mounted, or "".
-func cgroup2Mount(mounts []mount) string {
-	if m := mountOf(mounts, unifiedCgroups); m.fsType == "cgroup2" {
-		return m.point
+func cgroup2Mount(mounts []mountinfo.Mount) string {
+	if m := mountOf(mounts, unifiedCgroups); m.Type == "cgroup2" {
+		return m.Point
 	}
-	if i := slices.IndexFunc(mounts, func(m mount) bool { return m.fsType == "cgroup2" }); i >= 0 {
-		return mounts[i].point
+	if i := slices.IndexFunc(mounts, func(m mountinfo.Mount) bool { return m.Type == "cgroup2" }); i >= 0 {
+		return mounts[i].Point
 	}
 	return ""
 }
 
-func readControllers(root fs.FS, mounts observed[[]mount]) ([]string, error) {
+func readControllers(root fs.FS, mounts observed[[]mountinfo.Mount]) ([]string, error) {
 	at := cgroup2Mount(mounts.value)
 	if at == "" {
 		return nil, mounts.err
@@ -58,7 +59,7 @@ func (h Host) judgeCgroups(controllers []string) []Finding {
 		f = found(Cgroups, Error, "cgroup v2 is not mounted at %s, so supd's systemd units cannot start.", unifiedCgroups).fixedBy(unified)
 	case at == "":
 		f = found(Cgroups, Warning, "cgroup v2 is not mounted, so members cannot have resource limits.").fixedBy("mount -t cgroup2 cgroup2 " + unifiedCgroups)
-	case mountOf(h.mounts.value, at).has("ro"):
+	case mountOf(h.mounts.value, at).Has("ro"):
 		f = found(Cgroups, Warning, "cgroup v2 is read-only, so members cannot have resource limits.").fixedBy("mount -o remount,rw " + at)
 	case len(missing) > 0:
 		f = found(Cgroups, Warning, "Members with resource limits may not start, because cgroup v2 lacks these controllers: %s.", human.ShortList(missing)).fixedBy(unified)

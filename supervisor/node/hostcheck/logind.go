@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"supd/supervisor/core/human"
+	"supd/supervisor/sys/mountinfo"
 )
 
 // configDirs are where systemd looks for configuration, in order of precedence.
@@ -47,7 +48,7 @@ func membersOf(processes iter.Seq[process]) (names []string) {
 	return slices.Compact(names)
 }
 
-func readLogind(s Subject, mounts []mount, systemd bool) (l logind, err error) {
+func readLogind(s Subject, mounts []mountinfo.Mount, systemd bool) (l logind, err error) {
 	if target, err := fs.ReadLink(s.Root, "etc/systemd/system/systemd-logind.service"); err == nil && target == "/dev/null" {
 		return l, nil // masked
 	}
@@ -62,7 +63,7 @@ func readLogind(s Subject, mounts []mount, systemd bool) (l logind, err error) {
 	runs := systemd && (exists(s.Root, "usr/lib/systemd/systemd-logind") || exists(s.Root, "lib/systemd/systemd-logind"))
 	if l.removesIPC = removesIPC(texts, runs); l.removesIPC && len(s.Members) > 0 {
 		if l.objects, err = readIPCObjects(s.Root); err == nil {
-			l.exposed, err = exposedProcesses(s, l.objects, mountOf(mounts, "/dev/shm").device)
+			l.exposed, err = exposedProcesses(s, l.objects, mountOf(mounts, "/dev/shm").Device)
 		}
 		if users, err := fs.Stat(s.Root, "run/systemd/users"); err == nil { // logind creates it when it starts
 			l.usersChanged = users.ModTime()
@@ -121,7 +122,7 @@ func exposedProcesses(s Subject, objects ipcObjects, hostShm string) (map[proces
 			if err != nil || !users[realUID(status)] { // the process may have ended
 				continue
 			}
-			if mounts, err := readMounts(s.Root, pid); err == nil && mountOf(mounts, "/dev/shm").device == hostShm {
+			if mounts, err := readMounts(s.Root, pid); err == nil && mountOf(mounts, "/dev/shm").Device == hostShm {
 				exposed[process{m.Name, p.PID}] = realUID(status)
 			}
 		}

@@ -5,19 +5,20 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"supd/supervisor/sys/mountinfo"
 	"supd/supervisor/sys/quota"
 )
 
 // Quotas holds the facts about project quotas on the file system of the volumes.
 type Quotas struct {
-	mount  mount
+	mount  mountinfo.Mount
 	device string
 	state  quota.State
 	err    error
 }
 
 // supported reports whether the file system is of a type that can have project quotas.
-func (q Quotas) supported() bool { return q.mount.fsType == "xfs" || q.mount.fsType == "ext4" }
+func (q Quotas) supported() bool { return q.mount.Type == "xfs" || q.mount.Type == "ext4" }
 
 // ReadQuotas examines the file system that holds dir, which need not exist.
 func ReadQuotas(s Subject, dir string) (q Quotas) {
@@ -26,7 +27,7 @@ func ReadQuotas(s Subject, dir string) (q Quotas) {
 		return q
 	}
 	var major, minor uint32
-	if _, q.err = fmt.Sscanf(q.mount.device, "%d:%d", &major, &minor); q.err != nil {
+	if _, q.err = fmt.Sscanf(q.mount.Device, "%d:%d", &major, &minor); q.err != nil {
 		return q
 	}
 	dev := unix.Mkdev(major, minor)
@@ -46,15 +47,15 @@ func JudgeQuotas(q Quotas) []Finding {
 	case q.err != nil:
 		return []Finding{NotChecked(ProjectQuota, q.err)}
 	case q.state == quota.Enforced:
-		return []Finding{found(ProjectQuota, OK, "%s enforces project quotas.", m.point)}
+		return []Finding{found(ProjectQuota, OK, "%s enforces project quotas.", m.Point)}
 	case !q.supported():
-		return warn(edit+"/etc/supd/supd.yaml", "%s is a %s file system. Put the volumes on XFS or ext4, or disable enforce_sizes.", m.point, m.fsType)
-	case m.fsType == "ext4" && q.state == quota.Off:
+		return warn(edit+"/etc/supd/supd.yaml", "%s is a %s file system. Put the volumes on XFS or ext4, or disable enforce_sizes.", m.Point, m.Type)
+	case m.Type == "ext4" && q.state == quota.Off:
 		return warn("tune2fs -O project,quota -Q prjquota "+q.device,
-			"project quotas are not enabled on %s. Enable them while the file system is unmounted, and add prjquota to its options in /etc/fstab.", m.point)
-	case m.point == "/":
+			"project quotas are not enabled on %s. Enable them while the file system is unmounted, and add prjquota to its options in /etc/fstab.", m.Point)
+	case m.Point == "/":
 		return warn(edit+"/etc/default/grub", "/ was not mounted with prjquota. Add rootflags=prjquota to the kernel's command line, and reboot.")
 	default:
-		return warn(edit+"/etc/fstab", "%s was not mounted with prjquota. Add that option in /etc/fstab, and reboot. A remount is not enough.", m.point)
+		return warn(edit+"/etc/fstab", "%s was not mounted with prjquota. Add that option in /etc/fstab, and reboot. A remount is not enough.", m.Point)
 	}
 }

@@ -5,13 +5,14 @@ import (
 	"strings"
 	"testing"
 
+	"supd/supervisor/sys/mountinfo"
 	"supd/supervisor/sys/quota"
 )
 
 func TestProjectQuotas(t *testing.T) {
 	t.Parallel()
 	on := func(fsType, point string, state quota.State) Quotas {
-		return Quotas{mount: mount{fsType: fsType, point: point}, device: "/dev/sdb1", state: state}
+		return Quotas{mount: mountinfo.Mount{Type: fsType, Point: point}, device: "/dev/sdb1", state: state}
 	}
 	const warning = "warning project-quota"
 	for _, c := range []struct {

@@ -90,7 +90,10 @@ func (c *checker) mayGoFirst(x *state.LetGo, m *memberRecord, id string, listed 
 			c.fail("position", "%s-%d is to go first while %s runs on %s", x.Set, *x.Bootstrap, id, h.name)
 		}
 	}
-	if c.forgotten[m.node] || m.epoch == 0 || m.wish == state.DesiredGone || m.left || m.fresh {
+	now := c.ref.Member(namespace, m.set, m.ordinal)
+	returns := now != nil && c.ref.ReturnsFromSnapshot(now) && c.ref.Set(namespace, m.set).Wants(m.ordinal)
+	neverRan := m.epoch == 0 && !returns
+	if c.forgotten[m.node] || neverRan || m.wish == state.DesiredGone || m.left || m.fresh {
 		return
 	}
 	abandoned := func(vs spec.VolumeSpec) bool { return c.volumes[namespace+"/"+vs.Name+"-"+m.name()] == nil }
