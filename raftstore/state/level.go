@@ -219,7 +219,7 @@ var addedFields = []addedField{
 	{"DrainNode move.acceptOutside", required},
 	{"RegisterNode node.drainMove.limits.acceptOutside", droppable},
 	{"BeginSnapshot acceptOutside", required},
-	{"BeginRestore acceptOutside", required},
+	{restoreAcceptanceField, required},
 	{"ReleaseVolume wholeSnapshot", required},
 	{"UndoRelease wholeSnapshot", required},
 	{strictRecordsField, required},
@@ -234,6 +234,9 @@ var addedFields = []addedField{
 // SubPathExprField is the last of the fields of a mount's subPathExpr. Versions that know it also have member.uid in
 // templates, and resolve services that use spec.SelectMember.
 const SubPathExprField = "PutSet template.processes.mounts.subPathExpr"
+
+// restoreAcceptanceField is the last of the fields by which a copy leaves out data outside the volumes.
+const restoreAcceptanceField = "BeginRestore acceptOutside"
 
 // IfAbsent is the last of the fields by which a definition only creates its object.
 const IfAbsent = "PutProgram ifAbsent"

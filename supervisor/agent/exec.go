@@ -5,12 +5,16 @@ import (
 	"errors"
 	"io/fs"
 	"os"
+	"sync"
 	"sync/atomic"
 	"time"
 
 	"golang.org/x/sys/unix"
 
+	"supd/raftstore/state"
 	"supd/supervisor/agent/reconcile"
+	"supd/supervisor/agent/redact"
+	"supd/supervisor/agent/render"
 	"supd/supervisor/api"
 	"supd/supervisor/keeper"
 	"supd/supervisor/spec"
@@ -76,6 +80,7 @@ func (a *Agent) openSession(ctx context.Context, s *Session, k reconcile.Key, o 
 		return a.execStopped(ctx, s, k, process, o, files)
 	}
 	q := keeper.Session{Member: k.String(), Process: process, Argv: o.Command, Env: terminalEnv(o), Self: o.Copy}
+	q.Mounts = a.sessionMounts(v, k, process, o)
 	switch s.open, err = a.o.Keeper.Exec(ctx, q, files...); {
 	case err == nil:
 		return nil
@@ -83,6 +88,29 @@ func (a *Agent) openSession(ctx context.Context, s *Session, k reconcile.Key, o 
 		return notRunning(v, k, o, err)
 	}
 	return execError(k.Name(), o, err)
+}
+
+// sessionMounts returns the mounts that give a command in a running container the sh that it needs. If the member cannot
+// be rendered, the command still runs, with the sh of its process.
+func (a *Agent) sessionMounts(v *state.View, k reconcile.Key, process string, o api.ExecOptions) []keeper.Mount {
+	part := reconcile.PartOf(v, new(v.Cluster), a.o.Node, k, v.Set(k.Namespace, k.Set))
+	isContainer := part.Member != nil && part.Template != nil && render.HasImage(part.Template)
+	if o.Copy || !a.host.Root || !isContainer {
+		return nil
+	}
+
+	rd := a.sessionRenderer(v, part)
+	r, err := a.storage.Member(rd, reconcile.Step{}, &sync.Mutex{}).RenderAgain()
+	if err != nil {
+		a.log.Warn("failed to choose the shell of an exec session", "namespace", k.Namespace, "member", k.Name(), "err", rd.Redactor.Apply(err.Error()))
+		return nil
+	}
+	return rd.SessionMounts(r, process, o.Command)
+}
+
+func (a *Agent) sessionRenderer(v *state.View, part reconcile.Part) render.Renderer {
+	set := a.setViewOf(v, setKey{part.Key.Namespace, part.Key.Set}, setView{}, true)
+	return render.Renderer{Host: a.host, Part: part, Set: set.facts, Redactor: &redact.Redactor{}}
 }
 
 func terminalEnv(o api.ExecOptions) []string {

@@ -11,8 +11,6 @@ import (
 	"supd/raftstore/state"
 	"supd/supervisor/agent/failure"
 	"supd/supervisor/agent/reconcile"
-	"supd/supervisor/agent/redact"
-	"supd/supervisor/agent/render"
 	"supd/supervisor/api"
 	"supd/supervisor/keeper"
 	"supd/supervisor/spec"
@@ -79,8 +77,7 @@ func (a *Agent) execStopped(ctx context.Context, s *Session, k reconcile.Key, pr
 // sessionTool prepares the member's directories, and returns the command with everything that the process would get.
 func (a *Agent) sessionTool(ctx context.Context, v *state.View, part reconcile.Part, process string, o api.ExecOptions) (keeper.Tool, error) {
 	k := part.Key
-	set := a.setViewOf(v, setKey{k.Namespace, k.Set}, setView{}, true)
-	rd := render.Renderer{Host: a.host, Part: part, Set: set.facts, Redactor: &redact.Redactor{}}
+	rd := a.sessionRenderer(v, part)
 	disk := a.storage.Member(rd, reconcile.Step{}, &sync.Mutex{}) // no step saves the state of a stopped member
 	if err := a.tools.artifacts.Check(k.Namespace, part.Template); err != nil {
 		return keeper.Tool{}, cannotRun(k, o, err.Error())
@@ -95,6 +92,9 @@ func (a *Agent) sessionTool(ctx context.Context, v *state.View, part reconcile.P
 	}
 	t := keeper.Tool{Member: k.String(), Name: "exec", Exec: start.Exec, Self: o.Copy, Locks: disk.Locks(), Limits: start.Limits}
 	t.Argv, t.Env = o.Command, keeper.MergeEnv(t.Env, terminalEnv(o))
+	if !o.Copy {
+		t.Mounts = append(t.Mounts, rd.SessionMounts(r, process, o.Command)...)
+	}
 	t.PrivateNetwork, t.Address = !t.Address.IsZero(), keeper.Address{}
 	return t, nil
 }

@@ -15,8 +15,8 @@ import (
 // Protocol is the version of the socket's protocol; keeper and client each refuse a peer below MinProtocol.
 //
 // A keeper silently ignores fields that it does not know. Where that is harmless, a field is added within a version:
-// Run.Log, Run.Grace, Settings.Place, Request.Changes, Exec.Confined, Exec.PrivateIPC, Exec.Volumes, SecretEnv.Text and
-// Mount.IfPossible (an older keeper mounts it or refuses).
+// Run.Log, Run.Grace, Settings.Place, Request.Changes, Exec.Confined, Exec.PrivateIPC, Exec.Volumes, SecretEnv.Text,
+// Session.Mounts and Mount.IfPossible (an older keeper mounts it or refuses).
 // Any other field needs a new version, and the client must not send it to an older keeper.
 const (
 	Protocol    = 5
@@ -182,6 +182,8 @@ type Session struct {
 	Argv    argv.List `json:"argv"`
 	Env     []string  `json:"env,omitempty"`  // K=V; adds to or overrides the process's own
 	Self    bool      `json:"self,omitempty"` // Argv are arguments for the keeper's own binary
+	// Mounts are added in a copy of the process's view. Their sources are paths in that view.
+	Mounts []Mount `json:"mounts,omitempty"`
 }
 
 // SessionResult is the outcome of a Session or Tool. Code is -1 if a signal killed it. Message explains why the keeper

@@ -35,6 +35,36 @@ func acceptedPaths(in *api.CopyAcceptance) (paths state.OutsidePaths, err error)
 	return paths, nil
 }
 
+// recordedPaths returns the accepted paths for the command of a snapshot or restore. Older nodes could not apply them.
+func recordedPaths(v *state.View, accepted state.OutsidePaths) state.OutsidePaths {
+	if !v.RecordsAcceptance() {
+		return nil
+	}
+	return accepted
+}
+
+// unacceptedProblem returns a clause about the paths that a node would leave out although the user has not accepted that, or "".
+func unacceptedProblem(node string, check api.CopyCheck, accepted state.OutsidePaths) string {
+	paths := xslices.Filter(check.LeftOut, func(path string) bool { return !accepted.Cover(path) })
+	if len(paths) == 0 {
+		return ""
+	}
+
+	flags := state.OutsidePaths(paths[:min(len(paths), maxAcceptedPaths)]).Flags()
+	return "writable data outside the volumes on node " + node + " would not be copied. Keep that data in a volume, or leave it out by adding " + flags
+}
+
+// setCopyCheckWarnings is checkWarnings for a snapshot or restore, whose check the nodes may be unable to repeat.
+func setCopyCheckWarnings(v *state.View, member string, check api.CopyCheck) []string {
+	if check.Coverage != api.CheckedSome || v.RecordsAcceptance() {
+		return checkWarnings(member, check)
+	}
+
+	check.Coverage = api.CheckedAll
+	return append(checkWarnings(member, check), "the volumes of "+member+" have too many files to check now, so their size may be larger than shown, "+
+		"and the copy may omit data behind symbolic links. To have all files checked, upgrade supd on all nodes first")
+}
+
 // checkWarnings names what the check of a member's volumes has not examined, and what the copy leaves out.
 func checkWarnings(member string, check api.CopyCheck) (warnings []string) {
 	switch check.Coverage {

@@ -2,7 +2,9 @@ package server_test
 
 import (
 	"context"
+	"fmt"
 	"net/http/httptest"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -25,8 +27,8 @@ func (f fixedCopier) Check(context.Context, api.CopyQuestion) (api.CopyCheck, er
 	return f.check, nil
 }
 
-// dryRunCopies tries a snapshot and a restore of two members that share a node.
-func dryRunCopies(t *testing.T, check api.CopyCheck, judge func(client.Written, error)) {
+// stoppedWithSnapshot returns a cluster in which two stopped members share a node, which answers every check with check.
+func stoppedWithSnapshot(t *testing.T, check api.CopyCheck) (*servertest.Node, *client.Client) {
 	t.Helper()
 	n := servertest.New("node-1")
 	n.Form(1)
@@ -42,12 +44,19 @@ func dryRunCopies(t *testing.T, check api.CopyCheck, judge func(client.Written, 
 	options := n.Options()
 	options.Copier = fixedCopier{check: check}
 	listener := httptest.NewServer(servertest.Trusting(server.New(options).Handler()))
-	defer listener.Close()
+	t.Cleanup(listener.Close)
 	c, err := client.New(listener.URL, client.Options{RequestTimeout: time.Minute})
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer c.Close()
+	t.Cleanup(c.Close)
+	return n, c
+}
+
+// dryRunCopies tries a snapshot and a restore of two members that share a node.
+func dryRunCopies(t *testing.T, check api.CopyCheck, judge func(client.Written, error)) {
+	t.Helper()
+	_, c := stoppedWithSnapshot(t, check)
 
 	dry := client.WriteOptions{DryRun: true}
 	_, res, err := c.SnapshotVolumes(t.Context(), spec.DefaultNS, "web", client.SetCopyRequest{Snapshot: "new", Copy: true}, dry)
@@ -76,5 +85,34 @@ func TestIncompleteCheckOfACopyIsReported(t *testing.T) {
 				t.Errorf("got the warnings %q and %v, want %q", res.Warnings, err, want)
 			}
 		})
+	}
+}
+
+func TestOutsideDataIsAcceptedBesideAnOlderNode(t *testing.T) {
+	t.Parallel()
+	n, c := stoppedWithSnapshot(t, api.CopyCheck{Coverage: api.CheckedAll, LeftOut: []string{"/srv/logs"}})
+	older := state.Node{Name: "older", ID: "older.1", HostIP: "127.0.0.1", Machine: "m", Run: "r", Level: state.OwnLevel()}
+	older.Level.Fields = state.FirstFields + slices.Index(state.Fields(), "BeginSnapshot acceptOutside")
+	n.Do(&state.RegisterNode{Node: older})
+
+	begin := func(request client.SetCopyRequest) (res client.Written, err error) {
+		if request.Confirm == "" {
+			_, res, err = c.SnapshotVolumes(t.Context(), spec.DefaultNS, "web", request, client.WriteOptions{})
+		} else {
+			_, res, err = c.RestoreVolumes(t.Context(), spec.DefaultNS, "web", request, client.WriteOptions{})
+		}
+		return res, err
+	}
+	for _, request := range []client.SetCopyRequest{{Snapshot: "new"}, {Snapshot: "old", Confirm: "web"}} {
+		_, err := begin(request)
+		wantText(t, fmt.Sprint(err), "--accept-outside /srv/logs")
+
+		request.Accept = &client.CopyAcceptance{Outside: []string{"/srv"}}
+		res, err := begin(request)
+		if err != nil {
+			t.Fatal(err)
+		}
+		wantText(t, strings.Join(res.Warnings, "\n"), "does not include /srv/logs")
+		finishPass(n)
 	}
 }

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"net/http"
@@ -28,7 +29,8 @@ func (s *Server) snapshotVolumes(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	return s.beginSetCopy(w, r, state.Copy{Purpose: state.ForSnapshot, Full: in.Copy, AcceptOutside: accepted}, in.Snapshot, &state.BeginSnapshot{
-		Namespace: r.PathValue("ns"), Set: r.PathValue("name"), Name: in.Snapshot, Operation: newUID(), Full: in.Copy, AcceptOutside: accepted,
+		Namespace: r.PathValue("ns"), Set: r.PathValue("name"), Name: in.Snapshot, Operation: newUID(), Full: in.Copy,
+		AcceptOutside: recordedPaths(s.o.Store.View(), accepted),
 	})
 }
 
@@ -48,8 +50,8 @@ func (s *Server) restoreVolumes(w http.ResponseWriter, r *http.Request) error {
 
 	v := s.o.Store.View()
 	cmd := &state.BeginRestore{
-		Namespace: r.PathValue("ns"), Set: name, Snapshot: in.Snapshot, Operation: newUID(), Full: in.Copy, AcceptOutside: accepted,
-		Resize: v.StrictRecords(),
+		Namespace: r.PathValue("ns"), Set: name, Snapshot: in.Snapshot, Operation: newUID(), Full: in.Copy,
+		AcceptOutside: recordedPaths(v, accepted), Resize: v.StrictRecords(),
 	}
 	if err := checkRestoredSize(v, cmd); err != nil {
 		return err
@@ -160,6 +162,7 @@ func (s *Server) checkSetCopy(ctx context.Context, v *state.View, sources []*sta
 	loads := diskLoads{}
 	for i, check := range checks {
 		first := byOrdinal[ordinals[i]][0]
+		check.Problem = cmp.Or(check.Problem, unacceptedProblem(first.Node, check, asked.AcceptOutside))
 		if check.Problem == "" && asked.Full { // clones need no space
 			check.Problem = loads.add(first.Node, check)
 		}
@@ -168,7 +171,7 @@ func (s *Server) checkSetCopy(ctx context.Context, v *state.View, sources []*sta
 			return 0, nil, refused(spec.ReasonCannotCopy, "cannot copy the volumes of member %s for the %s: %s", first.Member(), noun, check.Problem)
 		}
 		bytes += check.Bytes
-		warnings = append(warnings, checkWarnings(first.Member(), check)...)
+		warnings = append(warnings, setCopyCheckWarnings(v, first.Member(), check)...)
 	}
 	return bytes, warnings, nil
 }

@@ -134,6 +134,10 @@ func (c *Copier) checkSources(ctx context.Context, v *state.View, m *state.Membe
 		refusal = cmp.Or(refusal, c.checkFiles(vol, s), err)
 	}
 
+	if q.From == q.To && !v.RecordsAcceptance() {
+		out.LeftOut = pathsOf(found)
+		return out, refusal
+	}
 	out.LeftOut = leftOut(found, q.AcceptOutside)
 	return out, cmp.Or(refuseOutside(c.o.Host.Node, found, q.AcceptOutside), refusal)
 }
@@ -163,6 +167,10 @@ func (c *Copier) inspect(ctx context.Context, v *state.View, task state.CopyTask
 	if err != nil {
 		return s, err
 	}
+	if task.Target.Copy.Purpose != state.ForMove && !v.RecordsAcceptance() {
+		return s, c.checkFiles(task.Source, s)
+	}
+
 	found, err := c.outsideData(ctx, v, task.Member, task.Source, s)
 	if err != nil {
 		return s, err

@@ -155,3 +155,13 @@ func leftOut(found []finding, accepted []string) []string {
 		return slices.ContainsFunc(found, func(f finding) bool { return state.OutsidePaths{path}.Cover(f.path) })
 	})
 }
+
+// pathsOf returns the paths that accept all findings.
+func pathsOf(found []finding) (paths state.OutsidePaths) {
+	for _, f := range found {
+		if !paths.Cover(f.path) {
+			paths = append(paths, f.path)
+		}
+	}
+	return paths
+}

@@ -86,7 +86,7 @@ func isNoExec(dir string) bool {
 
 // writeContainerFiles creates the sources of containerMounts.
 func (rd Renderer) writeContainerFiles() error {
-	if !rd.Root || !hasImage(rd.Part.Template) {
+	if !rd.Root || !HasImage(rd.Part.Template) {
 		return nil
 	}
 	if err := MakeDir(rd.accountFiles(), 0o755); err != nil {
@@ -112,6 +112,7 @@ func writeShell(path, script string) error {
 	return nil
 }
 
-func hasImage(t *spec.Template) bool {
+// HasImage reports whether a template has a container.
+func HasImage(t *spec.Template) bool {
 	return slices.ContainsFunc(t.Execs(), func(e spec.Exec) bool { return e.Image != "" })
 }

@@ -26,7 +26,7 @@ func (rd Renderer) isolated() bool {
 // logind removes those of a user who logs out. A member that mounts the host's by a hostPath keeps using them.
 func (rd Renderer) privateIPC() bool {
 	execs := rd.Part.Template.Execs()
-	return rd.Root && hasImage(rd.Part.Template) &&
+	return rd.Root && HasImage(rd.Part.Template) &&
 		!slices.ContainsFunc(execs, func(e spec.Exec) bool { return slices.ContainsFunc(e.Mounts, mountsHostIPC) })
 }
 

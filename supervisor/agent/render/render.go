@@ -33,6 +33,7 @@ type Rendering struct {
 	Files  []File
 	Hiding []keeper.Mount // see isolationMounts and planPaths
 	covers map[string]*pathCover
+	shells map[string]chosenShell // by process
 	// Execs are the template's, with each subPathExpr turned into a subPath.
 	Execs []spec.Exec
 	// volumes identify the data directories. They are nil if the member already runs.

@@ -21,14 +21,20 @@ import (
 // chooseShells adapts the sh that containerMounts gave each container to the member's scripts. A member that c4f07b1
 // started lacks the second wrapper, and keeps bash until its next start.
 func (rd Renderer) chooseShells(r *Rendering) {
-	if !rd.Root || !hasImage(rd.Part.Template) || (rd.prepared && IsMissing(rd.unreservedShellScript())) {
+	if !rd.Root || !HasImage(rd.Part.Template) || (rd.prepared && IsMissing(rd.unreservedShellScript())) {
 		return
 	}
 	needs := rd.shellNeeds(r)
+	r.shells = map[string]chosenShell{}
 
 	for _, proc := range rd.Part.Template.Processes {
 		start := r.Starts[proc.Name]
-		start.Mounts = rd.withShell(start.Mounts, needs.Choose(proc.Image))
+		choice := needs.Choose(proc.Image)
+		if i := rd.shellMount(start.Mounts); i >= 0 {
+			r.shells[proc.Name] = chosenShell{choice: choice, target: start.Mounts[i].Target}
+		}
+
+		start.Mounts = rd.withShell(start.Mounts, choice)
 		r.Starts[proc.Name] = start
 		if probes := r.Probes[proc.Name]; probes != nil && probes.runner.run.Mounts != nil {
 			probes.runner.run.Mounts = start.Mounts
@@ -39,11 +45,41 @@ func (rd Renderer) chooseShells(r *Rendering) {
 	}
 }
 
-func (rd Renderer) withShell(mounts []keeper.Mount, choice shell.Shell) []keeper.Mount {
-	i := slices.IndexFunc(mounts, func(m keeper.Mount) bool {
+// chosenShell is the sh of a process. target is the file that a mount must cover to replace it.
+type chosenShell struct {
+	choice shell.Shell
+	target string
+}
+
+// SessionMounts returns the mounts that give a user's command another sh than its process has, if it needs one.
+func (rd Renderer) SessionMounts(r *Rendering, process string, command []string) []keeper.Mount {
+	own, replaceable := r.shells[process]
+	if !replaceable {
+		return nil
+	}
+
+	var needs shell.Needs
+	needs.Add(containerOf(r.Starts[process].Exec, [][]string{command}, nil))
+	if needs.ChooseForSession(own.choice) == own.choice {
+		return nil
+	}
+
+	source := rd.unreservedShellScript()
+	if isNoExec(RunDir(rd.DataDir)) {
+		source = hostBash
+	}
+	return []keeper.Mount{{Source: source, Target: own.target, ReadOnly: true, IfPossible: true}}
+}
+
+// shellMount returns the index of the mount by which containerMounts has replaced sh, or -1.
+func (rd Renderer) shellMount(mounts []keeper.Mount) int {
+	return slices.IndexFunc(mounts, func(m keeper.Mount) bool {
 		return m.IfPossible && (m.Source == hostBash || m.Source == rd.shellScript())
 	})
-	switch {
+}
+
+func (rd Renderer) withShell(mounts []keeper.Mount, choice shell.Shell) []keeper.Mount {
+	switch i := rd.shellMount(mounts); {
 	case i < 0:
 	case choice == shell.Dash:
 		return slices.Delete(mounts, i, i+1)
@@ -57,13 +93,7 @@ func (rd Renderer) withShell(mounts []keeper.Mount, choice shell.Shell) []keeper
 func (rd Renderer) shellNeeds(r *Rendering) (needs shell.Needs) {
 	files := scriptFiles(r.Files)
 	add := func(x keeper.Exec, commands [][]string) {
-		env := map[string]string{}
-		for _, entry := range x.Env {
-			name, value, _ := strings.Cut(entry, "=")
-			env[name] = value
-		}
-		read := func(path string) (string, bool) { return readMounted(x, path) }
-		needs.Add(shell.Container{Commands: append(commands, x.Argv), Env: env, Files: files, Read: read})
+		needs.Add(containerOf(x, append(commands, x.Argv), files))
 	}
 
 	for i, proc := range rd.Part.Template.Processes {
@@ -80,6 +110,18 @@ func (rd Renderer) shellNeeds(r *Rendering) (needs shell.Needs) {
 		}
 	}
 	return needs
+}
+
+// containerOf describes commands that run with the environment and the mounts of x.
+func containerOf(x keeper.Exec, commands [][]string, files map[string]string) shell.Container {
+	env := map[string]string{}
+	for _, entry := range x.Env {
+		name, value, _ := strings.Cut(entry, "=")
+		env[name] = value
+	}
+
+	read := func(path string) (string, bool) { return readMounted(x, path) }
+	return shell.Container{Commands: commands, Env: env, Files: files, Read: read}
 }
 
 // scriptFiles returns the contents of the member's files by path. It omits the long bash libraries of built-in Programs.

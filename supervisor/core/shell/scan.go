@@ -15,6 +15,7 @@ const (
 	MaxText     = 256 << 10
 	maxBrackets = 10_000 // bounds the parser's recursion
 	maxReads    = 256
+	maxSearched = 16 // directories of PATH
 )
 
 // unknown stands for the part of a word that is known only when the script runs.
@@ -182,7 +183,12 @@ func (s *scanner) follow(words []string, caller interpreter) {
 		if !isCommand && !isScript {
 			continue
 		}
-		for _, text := range s.contents(word) {
+		texts := s.contents(word)
+		isElsewhere := strings.Contains(word, unknown) || (strings.Contains(word, "/") && !path.IsAbs(word))
+		if len(texts) == 0 && (isScript || isElsewhere) {
+			s.needs.Unread = true
+		}
+		for _, text := range texts {
 			s.scan(text, interpreterOf(text, caller))
 		}
 	}
@@ -229,6 +235,7 @@ func (s *scanner) scanFile(name string, by interpreter) {
 
 // uninspected records that a shell runs an unidentified script, which could be any of the member's script files.
 func (s *scanner) uninspected(by interpreter) {
+	s.needs.Unread = true
 	if by != bySh {
 		return
 	}
@@ -252,11 +259,32 @@ func (s *scanner) contents(word string) (texts []string) {
 
 	if len(texts) == 0 && s.Read != nil && s.readsLeft > 0 {
 		s.readsLeft--
-		if text, ok := s.Read(word); ok {
-			texts = append(texts, text)
+		for _, name := range s.locations(word) {
+			if text, ok := s.Read(name); ok {
+				texts = append(texts, text)
+			}
 		}
 	}
 	return slices.DeleteFunc(texts, func(text string) bool { return strings.ContainsRune(text, 0) })
+}
+
+// packageDirs hold the distribution's scripts, which work with the node's own sh.
+var packageDirs = []string{"/bin", "/sbin", "/usr/bin", "/usr/sbin"}
+
+// locations returns the paths at which a word may name a script: the word itself, and the directories of PATH.
+func (s *scanner) locations(word string) []string {
+	names := []string{word}
+	if strings.Contains(word, "/") {
+		return names
+	}
+
+	dirs := strings.Split(s.Env["PATH"], ":")
+	for _, dir := range dirs[:min(len(dirs), maxSearched)] {
+		if dir != "" && !slices.Contains(packageDirs, path.Clean(dir)) {
+			names = append(names, path.Join(dir, word))
+		}
+	}
+	return names
 }
 
 func (s *scanner) words(words []*syntax.Word) []string {

@@ -18,6 +18,8 @@ type Needs struct {
 	Dash bool
 	// MaybeBash means that a script cannot be inspected, or that it is valid in dash but was probably written for bash.
 	MaybeBash bool
+	// Unread means that a command may run a script that was not found, such as one on standard input.
+	Unread bool
 }
 
 // Shell is a program that can serve as sh.
@@ -42,6 +44,19 @@ func (n Needs) Choose(image string) Shell {
 		return Bash
 	default:
 		return Dash
+	}
+}
+
+// ChooseForSession returns the shell for a user's command with these needs, in a container whose own scripts get member.
+func (n Needs) ChooseForSession(member Shell) Shell {
+	mayNeedBash := (n.MaybeBash || n.Unread) && !n.Dash
+	switch {
+	case member == Dash && (n.Bash || mayNeedBash):
+		return UnreservedBash
+	case member == Bash && n.Dash:
+		return UnreservedBash
+	default:
+		return member
 	}
 }
 

@@ -62,3 +62,37 @@ func FuzzScan(f *testing.F) {
 	}
 	f.Fuzz(func(_ *testing.T, script string) { choose("debian", "sh", "-c", script) })
 }
+
+func TestCommandsChooseTheShellOfTheirSession(t *testing.T) {
+	t.Parallel()
+	files := map[string]string{
+		"/opt/bin/repair": "#!/bin/sh\n[[ a ]]", "/opt/bin/portable": "#!/bin/sh\necho {a,b}", "/usr/bin/packaged": "#!/bin/sh\nsh \"$1\"",
+	}
+	read := func(path string) (string, bool) {
+		text, found := files[path]
+		return text, found
+	}
+
+	for _, c := range []struct {
+		command      []string
+		member, want Shell
+	}{
+		{[]string{"sh", "-c", "[[ a ]]"}, Dash, UnreservedBash},
+		{[]string{"sh"}, Dash, UnreservedBash},
+		{[]string{"bash", "-s"}, Dash, UnreservedBash},
+		{[]string{"repair"}, Dash, UnreservedBash},
+		{[]string{"sh", "-c", "cd /data && ./fix"}, Dash, UnreservedBash},
+		{[]string{"sh", "-c", "echo {a,b}"}, Dash, Dash},
+		{[]string{"portable"}, Dash, Dash},
+		{[]string{"packaged"}, Dash, Dash},
+		{[]string{"sh", "-c", "UID=1"}, Dash, Dash},
+		{[]string{"sh", "-c", "UID=1"}, Bash, UnreservedBash},
+		{[]string{"sh", "-c", "[[ a ]]"}, Bash, Bash},
+	} {
+		var needs Needs
+		needs.Add(Container{Commands: [][]string{c.command}, Env: map[string]string{"PATH": "/usr/bin:/opt/bin"}, Read: read})
+		if got := needs.ChooseForSession(c.member); got != c.want {
+			t.Errorf("%q in a container with %s: got %s, want %s", c.command, c.member, got, c.want)
+		}
+	}
+}

@@ -214,11 +214,11 @@ func sessionFiles(files []int) (stdio [3]int, tty bool, err error) {
 	return stdio, false, keeper.Invalid("an exec session requires one terminal or three file descriptors, got %d", len(files))
 }
 
-// sessionExec returns the process's Exec with the session's command. It has no mounts or host name, because the session
-// enters the process's namespaces.
+// sessionExec returns the process's Exec with the session's command. It lacks the process's mounts and host name,
+// because the session enters the process's namespaces.
 func sessionExec(process *keeper.Exec, q *keeper.Session) keeper.Exec {
 	e := *process
-	e.Mounts, e.ReadOnlyPaths, e.Volumes, e.Hostname = nil, nil, nil, ""
+	e.Mounts, e.ReadOnlyPaths, e.Volumes, e.Hostname = q.Mounts, nil, nil, ""
 	e.Argv = commandLine(q.Argv, q.Self)
 	e.Env = keeper.MergeEnv(process.Env, q.Env)
 	return e
