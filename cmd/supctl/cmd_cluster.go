@@ -210,7 +210,7 @@ func (d *describer) addresses(st *spec.ClusterStatus) {
 			d.field("Holder", "%d more. To list all, run: supctl cluster status -o wide", len(use.Holders)-i)
 			return
 		case h.Next != "":
-			d.field("Holder", "%s. If the set and its data are no longer needed, run: %s", h.String(), h.Next)
+			d.field("Holder", "%s. %s", h.String(), h.Advice())
 		default:
 			d.field("Holder", "%s", h.String())
 		}

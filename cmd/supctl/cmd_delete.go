@@ -72,7 +72,7 @@ var deletionOrder = []client.Resource{client.Members, client.StatefulSets, clien
 func (a *app) deleteAll(ctx context.Context, c *client.Client, targets []target, w waitFlags, ignoreMissing bool) error {
 	for _, t := range targets {
 		if t.kind.resource == client.Volumes {
-			return usagef("volumes must be released instead of deleted. Run: supctl volume release %s", t.name)
+			return usagef("volumes must be released instead of deleted, because a volume may be the only copy of its data. Run: supctl volume release %s", t.name)
 		}
 		if !slices.Contains(deletionOrder, t.kind.resource) {
 			return usagef("%s cannot be deleted", t.kind.resource)

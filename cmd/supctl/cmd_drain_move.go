@@ -37,12 +37,13 @@ func (a *app) drainMove(ctx context.Context, c *client.Client, name string, limi
 		return spec.Errorf(spec.CodeRefused, "the drain of node %s cannot finish, so nothing was changed. To move only the members that can be moved, pass --allow-partial. Details: %s",
 			name, strings.Join(p.Obstacles, "\n"))
 	}
+	a.warningsOnce(res)
 	if !dryRun {
 		if p, res, err = c.DrainMove(ctx, name, limits, a.writeOptions()); err != nil {
 			return err
 		}
 	}
-	a.warnings(res)
+	a.warningsOnce(res)
 	for _, obstacle := range p.Obstacles {
 		a.notef("warning: the drain cannot finish: %s", obstacle)
 	}

@@ -153,8 +153,18 @@ afterwards (with --wait), 3 not found, 4 refused, 5 no leader, 6 timed out (the 
 	cmd.Flags().StringVar(&f.to, "to", "", "destination node (default: chosen by the set's placement)")
 	f.addLimits(cmd, true)
 	return a.memberMoveCommand(cmd, &f, func(ctx context.Context, c *client.Client, name string, limits client.MoveLimits) (*client.MovePlan, client.Written, error) {
-		return c.MoveMember(ctx, a.namespace, name, client.MoveRequest{To: f.to, MoveLimits: limits}, a.dryRunOptions(f.dryRun))
+		return a.move(ctx, c, name, client.MoveRequest{To: f.to, MoveLimits: limits}, f.dryRun)
 	})
+}
+
+// move prints the warnings of a dry run before the move begins.
+func (a *app) move(ctx context.Context, c *client.Client, name string, req client.MoveRequest, dryRun bool) (*client.MovePlan, client.Written, error) {
+	p, res, err := c.MoveMember(ctx, a.namespace, name, req, a.dryRunOptions(true))
+	if err != nil || dryRun {
+		return p, res, err
+	}
+	a.warningsOnce(res)
+	return c.MoveMember(ctx, a.namespace, name, req, a.writeOptions())
 }
 
 func (a *app) rebuildCommand() *cobra.Command {
@@ -191,12 +201,16 @@ continues).`,
 
 // rebuild asks for confirmation only after a dry run has shown that the rebuild would begin.
 func (a *app) rebuild(ctx context.Context, c *client.Client, name string, req client.RebuildRequest, dryRun bool) (*client.MovePlan, client.Written, error) {
-	if req.Confirm == "" || dryRun {
-		p, res, err := c.RebuildMember(ctx, a.namespace, name, req, a.dryRunOptions(true))
-		if err != nil || dryRun || res.Result == client.Unchanged {
-			return p, res, err
-		}
-		a.warningsOnce(res)
+	if req.Confirm != "" && req.Confirm != name && !dryRun {
+		return nil, client.Written{}, wrongConfirmation("member", name, "rebuilt", req.Confirm)
+	}
+	p, res, err := c.RebuildMember(ctx, a.namespace, name, req, a.dryRunOptions(true))
+	if err != nil || dryRun || res.Result == client.Unchanged {
+		return p, res, err
+	}
+	a.warningsOnce(res)
+
+	if req.Confirm == "" {
 		a.notef("Member %s will restart with empty volumes and must fetch all of its data from the other members. Its current volumes (%s) will be kept.", name, strings.Join(p.Volumes, ", "))
 		if req.Confirm, err = a.typeName("rebuild member "+name, "member", name); err != nil {
 			return nil, res, err

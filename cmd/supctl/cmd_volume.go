@@ -214,7 +214,8 @@ func (a *app) confirmRelease(v *spec.Volume, all []string) error {
 }
 
 func (a *app) volumeAdoptCommand() *cobra.Command {
-	return &cobra.Command{
+	var dryRun bool
+	cmd := &cobra.Command{
 		Use:   "adopt NAME...",
 		Short: "Switch a member to a Found, Abandoned or older Retained volume",
 		Long: `Make a member use an existing directory. You can adopt volumes in three states:
@@ -237,25 +238,42 @@ While a directory is waiting to be adopted, its member waits instead of starting
 directory. To start the member without that data, run: supctl volume abandon NAME
 
 Exit status: 0 accepted, 3 not found, 4 refused, 5 no leader.`,
-		Example:     "  supctl volume adopt data-web-0.1a2b3c4d",
+		Example:     "  supctl volume adopt data-web-0.1a2b3c4d --dry-run\n  supctl volume adopt data-web-0.1a2b3c4d",
 		Args:        cobra.MinimumNArgs(1),
 		Annotations: map[string]string{outputs: objectForms, writes: "yes"},
 		RunE: a.doWithClient(func(cmd *cobra.Command, c *client.Client, args []string) error {
 			for _, name := range args {
-				v, res, err := c.AdoptVolume(cmd.Context(), a.namespace, name, a.writeOptions())
-				if err != nil {
-					return err
-				}
-				a.warnings(res)
-				if err := a.printVolume(v, res, func() {
-					a.printf("volume/%s is adopted by %s. If the member is running with another directory, it will be stopped first\n", name, spec.MemberName(v.Spec.Set, v.Spec.Ordinal))
-				}); err != nil {
+				if err := a.adopt(cmd.Context(), c, name, dryRun); err != nil {
 					return err
 				}
 			}
 			return nil
 		}),
 	}
+	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "check each adoption and show its warnings without changing anything")
+	return cmd
+}
+
+// adopt prints the warnings of an adoption before it requests it, because the request stops the member.
+func (a *app) adopt(ctx context.Context, c *client.Client, name string, dryRun bool) error {
+	v, res, err := c.AdoptVolume(ctx, a.namespace, name, a.dryRunOptions(true))
+	if err != nil {
+		return err
+	}
+	a.warningsOnce(res)
+
+	member := spec.MemberName(v.Spec.Set, v.Spec.Ordinal)
+	if dryRun {
+		return a.printVolume(v, res, func() { a.printf("volume/%s would be adopted by %s (dry run)\n", name, member) })
+	}
+
+	if v, res, err = c.AdoptVolume(ctx, a.namespace, name, a.writeOptions()); err != nil {
+		return err
+	}
+	a.warningsOnce(res)
+	return a.printVolume(v, res, func() {
+		a.printf("volume/%s is adopted by %s. If the member is running with another directory, it will be stopped first\n", name, member)
+	})
 }
 
 func (a *app) volumeUndoCommand() *cobra.Command {

@@ -165,11 +165,17 @@ func (a *app) snapshotVolumes(ctx context.Context, c *client.Client, set string,
 }
 
 func (a *app) restoreVolumes(ctx context.Context, c *client.Client, set string, f *setCopyFlags) (err error) {
-	if f.req.Confirm == "" && !f.dryRun {
-		if f.req.Confirm, err = a.confirmRestore(ctx, c, set, f); err != nil {
-			return err
-		}
+	switch {
+	case f.dryRun:
+	case f.req.Confirm == "":
+		f.req.Confirm, err = a.confirmRestore(ctx, c, set, f)
+	case f.req.Confirm == set: // the warnings of a dry run precede the restore
+		_, _, err = a.beginSetCopy(ctx, c, set, f, true)
 	}
+	if err != nil {
+		return err
+	}
+
 	if f.req.Confirm != set && !f.dryRun {
 		return wrongConfirmation("statefulset", set, "restored", f.req.Confirm)
 	}
@@ -181,6 +187,7 @@ func (a *app) restoreVolumes(ctx context.Context, c *client.Client, set string, 
 		return err
 	}
 	a.printf("statefulset/%s is restored from snapshot %s. Its previous volumes are listed as Abandoned until you release them\n", set, begun.Snapshot)
+	a.notef("The previous volumes are the only copy of the writes since the snapshot.")
 	a.printAfterRestore(ctx, c, set, begun.Of)
 	return nil
 }

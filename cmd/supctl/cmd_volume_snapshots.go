@@ -137,6 +137,7 @@ func (a *app) releaseSnapshot(ctx context.Context, c *client.Client, set, name s
 	if s.State == client.SnapshotCopying {
 		return spec.Errorf(spec.CodeRefused, "cannot release snapshot %s: it is not complete yet. To cancel it, run: supctl volume snapshot --cancel %s", name, spec.WithNamespace(set, a.namespace))
 	}
+	a.notef("warning: snapshot %s is the only copy of the data that statefulset %s had at %s", name, set, timeWord(&s.TakenAt))
 	if now {
 		if err := a.confirmSnapshotDeletion(s, confirm); err != nil {
 			return err

@@ -131,7 +131,7 @@ func (h *hclFile) root(b *hclsyntax.Block) {
 	doc.set("metadata", meta)
 	doc.set("spec", body)
 	h.body(b.Body, t.spec, body, meta)
-	h.define(t.kind, doc)
+	h.defineNative(t.kind, doc)
 }
 
 // label returns the single label of a block.

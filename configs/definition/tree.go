@@ -275,7 +275,7 @@ func (p *parser) at(n *node, format string, args ...any) Diagnostic {
 	return d
 }
 
-// define decodes a native document and checks it.
+// define decodes a document in the native format and checks it.
 func (p *parser) define(kind string, n *node) {
 	def := Definition{File: p.file, Line: n.line, positions: positions{}}
 	p.work.Spend(documentWork)

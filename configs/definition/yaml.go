@@ -313,7 +313,7 @@ var (
 func (p *parser) native(n, kind *node) {
 	switch {
 	case slices.Contains(appliedKinds, kind.text):
-		p.define(kind.text, n)
+		p.defineNative(kind.text, n)
 	case slices.Contains(generatedKinds, kind.text):
 		p.errorf(kind, "%s objects are created by the cluster and cannot be applied", kind.text)
 	default:

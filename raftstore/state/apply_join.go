@@ -154,7 +154,7 @@ func (v *View) MayRemove(n *Node) *spec.Error {
 		shown += ", ..."
 	}
 	err := refuse("NodeNotEmpty", "node %s cannot leave the cluster: it still has %s (%d in total). First %s.%s If the host is permanently gone, run: supctl node forget %s",
-		n.Name, shown, len(left), strings.Join(v.stepsToEmpty(n), ", then "), v.copyNotes(n), n.Name)
+		n.Name, shown, len(left), strings.Join(v.stepsToEmpty(n), ", then "), v.copyNotes(v.volumesOn(n)), n.Name)
 	err.Details = left
 	return err
 }

@@ -269,8 +269,9 @@ func (c *AbandonVolume) apply(t *tx) *spec.Error {
 	case c.Missing && (n == nil || n.State == spec.NodeLost || old.Reason != spec.ReasonVolumeMissing):
 		return stale("volume %s is no longer reported as missing, or its node is Lost or no longer in the cluster", c.Name)
 	case !c.Missing && n != nil && n.State != spec.NodeLost:
-		return refuse("NodeNotLost", "cannot abandon volume %s: node %s is %s, not Lost. Only an unreachable volume can be abandoned. To delete a retained volume, run: supctl volume release %s",
-			c.Name, n.Name, n.State, c.Name)
+		return refuse("NodeNotLost", "cannot abandon volume %s: node %s is %s, not Lost. Only an unreachable volume can be abandoned.%s "+
+			"To delete a retained volume, run: supctl volume release %s",
+			c.Name, n.Name, n.State, t.copyNotes([]*Volume{old}), c.Name)
 	}
 	v := t.revise(old)
 	v.Undo, v.ReleaseAt, v.Marked, v.Revived = false, time.Time{}, false, false

@@ -83,7 +83,8 @@ func (t *tx) holderOf(id *Identity) string {
 	case t.Member(id.Namespace, id.Set, id.Ordinal) != nil:
 		return fmt.Sprintf("Member %s/%s uses the address. To list the members' addresses, run: supctl get members -A -o wide", id.Namespace, name)
 	case t.Set(id.Namespace, id.Set) != nil:
-		return fmt.Sprintf("StatefulSet %s/%s is scaled down and reserves the address for member %s. To free it, delete the set and release its volumes",
+		return fmt.Sprintf("StatefulSet %s/%s is scaled down and reserves the address for member %s. "+
+			"To free it, delete the set and release its volumes, which are the only copy of its data",
 			id.Namespace, id.Set, name)
 	}
 	var commands []string

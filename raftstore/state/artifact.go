@@ -152,12 +152,25 @@ func (v *View) ArtifactChecks(s *Set, revision string) (checks []ArtifactCheck) 
 		return nil
 	}
 
-	for _, a := range r.Template.Artifacts {
-		if paths := r.Template.ArtifactPaths(a); len(paths) > 0 {
+	template := r.Template
+	if current := v.Revision(s.Meta.Namespace, s.Meta.Name, s.Current); current != nil {
+		template.Init = stepsAfter(current.Template.Init, template.Init)
+	}
+
+	for _, a := range template.Artifacts {
+		if paths := template.ArtifactPaths(a); len(paths) > 0 {
 			checks = append(checks, ArtifactCheck{Key: a.CheckKey(r.Namespace, revision), Artifact: a, Paths: paths})
 		}
 	}
 	return checks
+}
+
+// stepsAfter returns steps with Once cleared on those that previous lacks, because the next start certainly runs them.
+func stepsAfter(previous, steps []spec.InitStep) []spec.InitStep {
+	return xslices.Map(steps, func(step spec.InitStep) spec.InitStep {
+		step.Once = step.Once && slices.ContainsFunc(previous, func(old spec.InitStep) bool { return old.Name == step.Name })
+		return step
+	})
 }
 
 // NeededArtifactChecks returns the checks of the NeededArtifacts.

@@ -45,8 +45,9 @@ func (v *View) Companions(vol *Volume) (companions []*Volume, refusal *spec.Erro
 		case 1:
 			companions = append(companions, fit[0])
 		default:
-			return nil, refuse(spec.ReasonVolumesApart, "cannot adopt volume %s: it must be adopted together with another volume, but there are several candidates (%s). Release the candidates that you do not need (supctl volume release NAME), then try again",
-				vol.Name(), strings.Join(namesOf(fit), ", "))
+			return nil, refuse(spec.ReasonVolumesApart, "cannot adopt volume %s: it must be adopted together with another volume, but there are several candidates (%s).%s "+
+				"Release the candidates that you do not need (%s), then try again",
+				vol.Name(), strings.Join(namesOf(fit), ", "), v.copyNotes(fit), spec.WithNamespace("supctl volume release NAME", vol.Namespace))
 		}
 	}
 	return companions, nil

@@ -2,9 +2,7 @@ package state
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
-	"strings"
 
 	"supd/supervisor/spec"
 	"supd/supervisor/sys/xslices"
@@ -84,28 +82,4 @@ func (v *View) nameAfterDrain(vol *Volume) string {
 		return vol.AsideName()
 	}
 	return vol.Name()
-}
-
-// copyNotes returns a sentence, with a leading space, that says which unused volumes of a node are the only copies of
-// their data. It returns "" if the node has no unused volumes.
-func (v *View) copyNotes(n *Node) string {
-	var only, others []string
-	for _, vol := range v.volumesOn(n) {
-		if isOnly, clause := v.OnlyCopy(vol); isOnly {
-			only = append(only, clause)
-		} else if clause != "" {
-			others = append(others, clause)
-		}
-	}
-
-	const most = 3
-	clauses := slices.Concat(only, others)
-	clauses = clauses[:min(most, len(clauses))]
-	if len(only) > most {
-		clauses = append(clauses, fmt.Sprintf("in total, %d volumes have no other copy", len(only)))
-	}
-	if len(clauses) == 0 {
-		return ""
-	}
-	return " At present, " + strings.Join(clauses, "; ") + "."
 }

@@ -206,8 +206,8 @@ func (v *View) unsettledVolume(g RetainedGroup) string {
 		case vol.Reason == spec.ReasonVolumeMissing:
 			return "the directory of volume " + vol.Name() + " is missing on node " + vol.Node
 		case !vol.Made && !v.dropped(vol):
-			return "volume " + vol.Name() + " would stay behind, because its node has never reported a directory for it. Release it first: supctl volume release " +
-				spec.WithNamespace(vol.Name(), vol.Namespace)
+			return "volume " + vol.Name() + " would stay behind, because its node has never reported a directory for it. " +
+				"If that directory exists, it is the only copy of its data. Release the volume first: supctl volume release " + spec.WithNamespace(vol.Name(), vol.Namespace)
 		}
 	}
 	return ""

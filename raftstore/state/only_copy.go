@@ -1,6 +1,10 @@
 package state
 
 import (
+	"fmt"
+	"slices"
+	"strings"
+
 	"supd/supervisor/spec"
 	"supd/supervisor/sys/xslices"
 )
@@ -66,4 +70,28 @@ func (v *View) OnlyCopy(vol *Volume) (only bool, clause string) {
 func (v *View) CopyNote(vol *Volume) string {
 	_, clause := v.OnlyCopy(vol)
 	return clause
+}
+
+// copyNotes returns a sentence, with a leading space, that says which of the volumes are the only copies of their
+// data. It returns "" if all of them are in use.
+func (v *View) copyNotes(volumes []*Volume) string {
+	var only, others []string
+	for _, vol := range volumes {
+		if isOnly, clause := v.OnlyCopy(vol); isOnly {
+			only = append(only, clause)
+		} else if clause != "" {
+			others = append(others, clause)
+		}
+	}
+
+	const most = 3
+	clauses := slices.Concat(only, others)
+	clauses = clauses[:min(most, len(clauses))]
+	if len(only) > most {
+		clauses = append(clauses, fmt.Sprintf("in total, %d volumes have no other copy", len(only)))
+	}
+	if len(clauses) == 0 {
+		return ""
+	}
+	return " At present, " + strings.Join(clauses, "; ") + "."
 }

@@ -67,6 +67,7 @@ func (t *tx) checkRetainedRoles(s *Set) *spec.Error {
 		return after.refuseWithoutFailover(s, newest, replicated)
 	}
 	return refuse("FixedField", "statefulset %s has no failover block, but the retained volumes of %s hold a replica's data, which is read-only and may be outdated. "+
+		"They are the only copy of any changes that the other members lack. "+
 		"Add failover while the set has one member, or release those volumes to start with empty ones: supctl volume release %s",
 		name, after.listMembers(s, replicas), spec.WithNamespace(after.listVolumes(s, replicas...), ns))
 }
@@ -81,7 +82,7 @@ func (v *View) refuseWithoutFailover(s *Set, newest int, replicated []int) *spec
 	return refuse("FixedField", "statefulset %s cannot run without failover yet: its volumes are set up for replication, and %s. "+
 		"First apply the definition with its failover block and replicas = %d, and wait until the set is healthy. "+
 		"Then scale it down to one member (supctl scale %s), and remove the block. "+
-		"To discard all data of a deleted set instead, run: supctl volume release %s",
+		"The set's volumes are the only copy of its data. To discard all data of a deleted set instead, run: supctl volume release %s",
 		name, where, size, spec.WithNamespace(name+" --replicas 1", ns), spec.WithNamespace(v.listVolumes(s, replicated...), ns))
 }
 

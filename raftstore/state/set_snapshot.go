@@ -132,7 +132,9 @@ func (c *BeginSnapshot) apply(t *tx) *spec.Error {
 		return spec.Errorf(spec.CodeInvalid, "invalid snapshot name: %v", err)
 	}
 	if _, exists := t.SnapshotNamed(c.Namespace, c.Set, c.Name); exists {
-		return refuse(spec.ReasonNameTaken, "statefulset %s already has a snapshot named %s. Choose another name, or release that snapshot: supctl volume release --snapshot %[2]s %[3]s", c.Set, c.Name, spec.WithNamespace(c.Set, c.Namespace))
+		return refuse(spec.ReasonNameTaken, "statefulset %s already has a snapshot named %s. Choose another name, or release that snapshot, "+
+			"which is the only copy of the data from its time: supctl volume release --snapshot %[2]s %[3]s",
+			c.Set, c.Name, spec.WithNamespace(c.Set, c.Namespace))
 	}
 	why := t.whyNotCopySet(s)
 	snapshot := &Snapshot{Operation: c.Operation, Name: c.Name, At: t.now}

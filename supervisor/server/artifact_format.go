@@ -88,7 +88,8 @@ var firstElement = regexp.MustCompile(`^(?:\\")?/(?:\./)?([\w.+-]*)(?:\\")?([/ :
 // useOfArchive infers the use of an archive from a template, whose programs are also given as JSON text.
 func useOfArchive(a spec.Artifact, tpl spec.Template, text string) archiveUse {
 	download := a.FileName()
-	if slices.ContainsFunc(tpl.ArtifactPaths(a), func(p spec.ArtifactPath) bool { return p.Path != "." && p.Path != download }) {
+	isContent := func(p spec.ArtifactPath) bool { return p.Path != "." && p.Path != download && p.Use != spec.UseCommand }
+	if slices.ContainsFunc(tpl.ArtifactPaths(a), isContent) {
 		return usesContent
 	}
 	if strings.Contains(text, download) {

@@ -220,7 +220,7 @@ func (s *Server) drainMove(w http.ResponseWriter, r *http.Request) error {
 	warn(w, explain.StayingWarnings(rd.View, cmd.Name)...)
 	for _, p := range out.Moves {
 		if p.Retained {
-			warn(w, explain.RetainedMoveWarnings(rd.View, p)...)
+			warn(w, explain.RetainedMoveWarnings(rd.View, p, out.Moves)...)
 			continue
 		}
 		warn(w, explain.MoveWarnings(rd.View, rd.View.MemberNamed(p.Namespace, p.Member), p)...)

@@ -76,7 +76,7 @@ func (s *Server) beginRetainedMove(w http.ResponseWriter, r *http.Request, v *st
 	if err != nil {
 		return err
 	}
-	warn(w, explain.RetainedMoveWarnings(v, out)...)
+	warn(w, explain.RetainedMoveWarnings(v, out, nil)...)
 	warn(w, checkWarnings(out.Member, check)...)
 	return answer(w, res, out)
 }

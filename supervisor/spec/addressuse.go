@@ -38,6 +38,11 @@ func (h AddressHolder) String() string {
 	return text
 }
 
+// Advice returns the sentences that recommend Next, which must not be "". They have no final period.
+func (h AddressHolder) Advice() string {
+	return "If " + h.Set + " has retained volumes, they are the only copy of its data. If the set and its data are no longer needed, run: " + h.Next
+}
+
 // In returns u with the holders of one namespace only.
 func (u AddressUse) In(ns string) AddressUse {
 	u.Holders = slices.DeleteFunc(slices.Clone(u.Holders), func(h AddressHolder) bool { return h.Namespace != ns })
@@ -58,7 +63,7 @@ func (u AddressUse) Advice() string {
 	}
 	text := ". Addresses by set: " + strings.Join(names, ", ") + ". A member's address is freed when its set and its volumes are deleted"
 	if i := slices.IndexFunc(u.Holders, func(h AddressHolder) bool { return h.Next != "" }); i >= 0 {
-		text += ". If " + u.Holders[i].Set + " and its data are no longer needed, run: " + u.Holders[i].Next
+		text += ". " + u.Holders[i].Advice()
 	}
 	return text
 }

@@ -1,6 +1,7 @@
 package spec
 
 import (
+	"maps"
 	"path"
 	"regexp"
 	"slices"
@@ -15,28 +16,34 @@ const (
 	UseProgram    PathUse = "program"
 	UseScript     PathUse = "script"
 	UseWorkingDir PathUse = "working directory"
+	// UseCommand is a program that is found through PATH.
+	UseCommand PathUse = "command"
 )
 
 // ArtifactPath is a path without which a member cannot run. It is relative to the artifact's directory.
 type ArtifactPath struct {
 	Path string
 	Use  PathUse
+	// Alternatives are the other places in which PATH may find a command. Absolute paths are on the host.
+	Alternatives []string
 }
 
 // ArtifactPaths returns the paths in an artifact that the template's processes, init steps and probes certainly need.
 // It omits computed paths, ordinary arguments, which may name optional files, and init steps that may never run again.
 func (t Template) ArtifactPaths(a Artifact) []ArtifactPath {
-	finder := pathFinder{artifact: a}
+	finder := pathFinder{artifact: a, changesHost: t.mayChangeHostPrograms()}
 	t.Init = slices.DeleteFunc(slices.Clone(t.Init), func(step InitStep) bool { return step.Once })
 	for _, e := range t.Execs() {
 		finder.add(e.WorkingDir, UseWorkingDir)
 		finder.command(slices.Concat(e.Command, e.Args), e.WorkingDir)
+		finder.search(slices.Concat(e.Command, e.Args), e)
 	}
 
 	for _, p := range t.Processes {
 		for _, probe := range []*Probe{p.Startup, p.Readiness, p.Liveness} {
 			if probe != nil {
 				finder.command(probe.Exec, p.WorkingDir)
+				finder.search(probe.Exec, p.Exec)
 			}
 		}
 	}
@@ -53,6 +60,8 @@ func (a Artifact) References() []string {
 type pathFinder struct {
 	artifact Artifact
 	found    []ArtifactPath
+	// changesHost means that a member may see other programs in the host's directories than supd does.
+	changesHost bool
 }
 
 var (
@@ -125,11 +134,81 @@ var literalPath = regexp.MustCompile(`^(/[\pL\pN_./+@=,:~ -]*)$`)
 
 // add notes a path if it is literal and inside the artifact.
 func (f *pathFinder) add(text string, use PathUse) {
+	if inside, ok := f.relative(text); ok {
+		f.found = append(f.found, ArtifactPath{Path: inside, Use: use})
+	}
+}
+
+// relative returns a path relative to the artifact's directory, and reports whether it is literal and inside the artifact.
+func (f *pathFinder) relative(text string) (string, bool) {
 	for _, reference := range f.artifact.References() {
 		rest, inside := strings.CutPrefix(text, reference)
-		if !inside || !literalPath.MatchString(rest) || strings.Contains(rest, "..") {
+		if inside && literalPath.MatchString(rest) && !strings.Contains(rest, "..") {
+			return path.Clean("." + rest), true
+		}
+	}
+	return "", false
+}
+
+// hostProgramDirs are the directories of the default PATH.
+var hostProgramDirs = strings.Split(DefaultPath, ":")
+
+// search notes a program that e finds through a PATH that includes the artifact. It skips a PATH with directories that
+// the node cannot inspect, and a container, whose Program may provide the command.
+func (f *pathFinder) search(words []string, e Exec) {
+	if len(words) == 0 || strings.Contains(words[0], "/") || !literalPath.MatchString("/"+words[0]) || e.Image != "" {
+		return
+	}
+
+	var inArtifact, onHost []string
+	for dir := range strings.SplitSeq(definedPath(e.Env), ":") {
+		program := dir + "/" + words[0]
+		if inside, ok := f.relative(program); ok {
+			inArtifact = append(inArtifact, inside)
 			continue
 		}
-		f.found = append(f.found, ArtifactPath{Path: path.Clean("." + rest), Use: use})
+		if f.changesHost || !slices.Contains(hostProgramDirs, dir) {
+			return
+		}
+		onHost = append(onHost, program)
 	}
+
+	if len(inArtifact) > 0 {
+		f.found = append(f.found, ArtifactPath{Path: inArtifact[0], Use: UseCommand, Alternatives: slices.Concat(inArtifact[1:], onHost)})
+	}
+}
+
+// definedPath returns the template of the PATH that env defines, or "" if a secret may define it.
+func definedPath(env Env) string {
+	value := DefaultPath
+	for _, v := range env {
+		switch {
+		case v.FromDir != "" && strings.HasPrefix("PATH", v.Prefix):
+			return ""
+		case v.Name == "PATH":
+			value = strings.Replace(v.Value, "${env.PATH}", value, 1)
+		}
+	}
+	return value
+}
+
+// mayChangeHostPrograms reports whether an init step could install a program, or a mount or file could provide one.
+func (t Template) mayChangeHostPrograms() bool {
+	targets := slices.Collect(maps.Values(t.VolumeMounts))
+	for _, scratch := range t.Scratch {
+		targets = append(targets, scratch.MountPath)
+	}
+	for _, p := range t.Processes {
+		for _, mount := range p.Mounts {
+			targets = append(targets, mount.MountPath)
+		}
+		for _, file := range p.Files {
+			targets = append(targets, file.Path)
+		}
+	}
+
+	holdsPrograms := func(target string) bool {
+		return Covers("/usr", target) || Covers("/bin", target) || Covers("/sbin", target)
+	}
+	return len(t.Init) > 0 || slices.ContainsFunc(targets, holdsPrograms)
 }

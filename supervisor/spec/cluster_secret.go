@@ -222,3 +222,12 @@ func (v *validator) inArgs(at string, e EnvVar) {
 		v.warn(at, "this secret is inserted into the program's arguments, where other users of the host can see it in process listings. If the program can read a variable or a file, use that instead")
 	}
 }
+
+// ResemblesManifest reports whether e could be the translation of a manifest's container. The translation has reduced
+// each $$ to $, so in such a program a $ before a reference to a secret is ordinary text.
+func (e Exec) ResemblesManifest() bool {
+	isNative := func(v EnvVar) bool {
+		return v.FromSecret != "" || (v.InArgs && !Covers(SecretsRoot, v.FromFile+v.FromDir))
+	}
+	return e.Image != "" && !slices.ContainsFunc(e.Env, isNative)
+}

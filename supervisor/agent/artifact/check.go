@@ -7,6 +7,7 @@ import (
 	"os"
 	"path"
 	"path/filepath"
+	"slices"
 	"syscall"
 
 	"supd/raftstore/state"
@@ -44,6 +45,9 @@ func checkPaths(dir string, paths []spec.ArtifactPath) error {
 	defer root.Close()
 
 	for _, p := range paths {
+		if slices.ContainsFunc(p.Alternatives, func(name string) bool { return mayRun(root, name) }) {
+			continue
+		}
 		if err := checkPath(root, p); err != nil {
 			return fmt.Errorf("the %s %s %w", p.Use, p.Path, err)
 		}
@@ -51,9 +55,19 @@ func checkPaths(dir string, paths []spec.ArtifactPath) error {
 	return nil
 }
 
+// mayRun reports whether a search of PATH may find a program in the artifact, or at an absolute path on the host.
+func mayRun(root *os.Root, name string) bool {
+	if !path.IsAbs(name) {
+		return checkPath(root, spec.ArtifactPath{Path: name, Use: spec.UseCommand}) == nil
+	}
+	_, err := os.Stat(name)
+	return !errors.Is(err, fs.ErrNotExist)
+}
+
 // checkPath returns an error whose text continues a sentence about the path.
 func checkPath(root *os.Root, p spec.ArtifactPath) error {
 	info, err := root.Stat(p.Path)
+	isRun := p.Use == spec.UseProgram || p.Use == spec.UseCommand
 	switch {
 	case errors.Is(err, fs.ErrNotExist), errors.Is(err, syscall.ENOTDIR):
 		return fmt.Errorf("is not in the artifact (%s). Correct the path, or the artifact's URL or format", nearestContent(root, p.Path))
@@ -61,9 +75,9 @@ func checkPath(root *os.Root, p spec.ArtifactPath) error {
 		return checkHostLink(filepath.Join(root.Name(), p.Path))
 	case p.Use == spec.UseWorkingDir && !info.IsDir():
 		return errors.New("is not a directory. Correct the path")
-	case p.Use == spec.UseProgram && info.IsDir():
+	case isRun && info.IsDir():
 		return errors.New("is a directory. Correct the command")
-	case p.Use == spec.UseProgram && info.Mode()&0o111 == 0:
+	case isRun && info.Mode()&0o111 == 0:
 		return errors.New("is not executable. Run chmod +x on the file before you create the archive")
 	}
 	return nil

@@ -49,3 +49,28 @@ func TestCommandsAreCheckedAgainstTheArtifact(t *testing.T) {
 		}
 	}
 }
+
+func TestCommandsAreSearchedInPath(t *testing.T) {
+	t.Parallel()
+	f := newFetcher(t)
+	a := published(t, "app.tgz", tarGzOf(t, item{name: "v2/serve-shop", mode: 0o755}))
+	_, err := fetched(t, f, a, nil)
+	must(t, err)
+
+	const app, passes, fails = "${artifact.app}", "<nil>", "the command v1/serve-shop is not in the artifact"
+	for _, c := range []struct{ path, program, want string }{
+		{app + "/v2:${env.PATH}", "serve-shop", passes},
+		{app + "/v1:" + app + "/v2", "serve-shop", passes},
+		{app + "/v1:${env.PATH}", "sh", passes},
+		{app + "/v1:${volume.data}/bin", "serve-shop", passes},
+		{"/usr/bin", "serve-shop", passes},
+		{app + "/v1", "serve-shop", fails},
+		{"/usr/bin:" + app + "/v1:${env.PATH}", "serve-shop", fails},
+	} {
+		exec := spec.Exec{Command: []string{c.program}, Env: spec.Env{{Name: "PATH", Value: c.path}}}
+		template := spec.Template{Processes: []spec.Process{{Exec: exec}}}
+		if got := fmt.Sprint(checkPaths(f.store.path(a.Key("shop")), template.ArtifactPaths(a))); !strings.Contains(got, c.want) {
+			t.Errorf("%s in %s: got %s, want %s", c.program, c.path, got, c.want)
+		}
+	}
+}

@@ -1,7 +1,6 @@
 package render
 
 import (
-	"slices"
 	"strings"
 
 	"supd/supervisor/core/template"
@@ -18,8 +17,7 @@ type secretArgs struct{ inSource, inResult *strings.Replacer }
 
 // newSecretArgs takes a program as it is defined, and the variables that it has on this node.
 func newSecretArgs(defined spec.Exec, env spec.Env, f *template.Facts) secretArgs {
-	// The translation of a manifest has already reduced each $$ to $, so a $ that remains before a reference is text.
-	native := defined.Image == "" || slices.ContainsFunc(defined.Env, func(v spec.EnvVar) bool { return v.FromSecret != "" })
+	native := !defined.ResemblesManifest()
 
 	var inSource, inResult []string
 	for _, v := range env {

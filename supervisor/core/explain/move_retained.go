@@ -123,9 +123,26 @@ func (l *problemList) addRetainedMoves() {
 	}
 }
 
-// RetainedMoveWarnings names the side effects of a planned move of retained volumes.
-func RetainedMoveWarnings(v *state.View, p api.MovePlan) []string {
-	return pathWarnings(v.Node(p.Move.To), []*state.Volume{v.Volume(p.Namespace, p.Volumes[0])})
+// RetainedMoveWarnings names the side effects of a planned move of retained volumes. others are the moves that are planned with it.
+func RetainedMoveWarnings(v *state.View, p api.MovePlan, others []api.MovePlan) []string {
+	vol, to := v.Volume(p.Namespace, p.Volumes[0]), v.Node(p.Move.To)
+	if to == nil {
+		return nil
+	}
+
+	planned := map[string]string{}
+	for _, other := range others {
+		if set, _, _ := spec.SplitMember(other.Member); other.Namespace == p.Namespace && set == vol.Set {
+			planned[other.Member] = other.Move.To
+		}
+	}
+
+	warnings := pathWarnings(to, []*state.Volume{vol})
+	if conflict := plan.RetainedConflict(v, vol, to, planned); conflict != "" {
+		warnings = append(warnings, "if member "+qualified(p.Namespace, p.Member)+" returns, it will "+conflict+". "+
+			"To avoid that, move its volumes to another node first: "+spec.WithNamespace("supctl move "+p.Member+" --to NODE", p.Namespace))
+	}
+	return warnings
 }
 
 // addRetainedMove lists the move of a retained volume that is in progress, or that supd cancelled recently.

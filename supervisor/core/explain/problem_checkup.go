@@ -104,7 +104,8 @@ func (l *problemList) disk(owner api.Ref, node string, d api.DiskStats) *problem
 		if l.scope.Limited && owner.Kind == api.RefNode {
 			p.Message = "the disk that holds the volumes on node " + node + " has little or no free space"
 		}
-		p.Next = "writes fail when the disk is full. Delete files, release unused volumes or enlarge the disk"
+		p.Next = "writes fail when the disk is full. Delete files, release unused volumes or enlarge the disk. " +
+			"Before you release a volume, check in its explanation whether it is the only copy"
 		p.offer("supctl top members "+node+" --sort-by disk", "supctl get volumes -A -o wide")
 	})
 }

@@ -2,15 +2,24 @@ package explain
 
 import (
 	"fmt"
+	"slices"
 
 	"supd/raftstore/state"
 	"supd/supervisor/api"
 	"supd/supervisor/spec"
+	"supd/supervisor/sys/xslices"
 )
 
 // PathWarnings warns if a member that gets other directories on a node will see them at new paths.
 func PathWarnings(v *state.View, namespace, set string, ordinal int, node string) []string {
-	return pathWarnings(v.Node(node), v.MemberVolumes(namespace, set, ordinal))
+	if n := v.Node(node); n == nil || n.WhyPathsChange() == "" {
+		return nil
+	}
+
+	current := xslices.Filter(slices.Collect(v.SetVolumes(namespace, set)), func(vol *state.Volume) bool { // the set may be deleted
+		return vol.Ordinal == ordinal && vol.Current()
+	})
+	return pathWarnings(v.Node(node), current)
 }
 
 func pathWarnings(n *state.Node, volumes []*state.Volume) []string {

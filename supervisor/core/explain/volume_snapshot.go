@@ -116,7 +116,8 @@ func StartWarnings(before, after *state.View, ns, set string) []string {
 // KeptSnapshotsWarnings notes that the snapshots of a deleted set still use disk space.
 func KeptSnapshotsWarnings(v *state.View, ns, set string) []string {
 	return xslices.Map(v.Snapshots(ns, set), func(s state.StoredSnapshot) string {
-		return "snapshot " + s.Name + " of the set's volumes is kept. To delete it, run: " + releaseSnapshotCommand(ns, set, s.Name)
+		return "snapshot " + s.Name + " of the set's volumes is kept, and is the only copy of the data from its time. To delete it, run: " +
+			releaseSnapshotCommand(ns, set, s.Name)
 	})
 }
 

@@ -82,7 +82,7 @@ func explainVolume(v *state.View, vol *state.Volume) api.Explanation {
 		x.Wanted, x.Next = "retained alongside the member's newer volume "+vol.ClaimName(), "if you adopt this volume, the member switches to it, and the newer volume is kept"
 		x.Command = "supctl volume adopt " + name
 	}
-	if vol.Phase == spec.VolumeAbandoned || vol.Phase == spec.VolumeFound {
+	if v.Adoptable(vol) {
 		for _, warning := range PathWarnings(v, vol.Namespace, vol.Set, vol.Ordinal, vol.Node) {
 			x.Details = append(x.Details, "after an adoption, "+warning)
 		}

@@ -249,3 +249,24 @@ func TestAFailedDownloadIsRolledBackAtTheDeadline(t *testing.T) {
 		t.Errorf("the rollback's reason is %q", why)
 	}
 }
+
+func TestOnlyNewOnceStepsAreCheckedAgainstAnArtifact(t *testing.T) {
+	t.Parallel()
+	withSteps := func(names ...string) func(*spec.StatefulSetSpec) {
+		return func(s *spec.StatefulSetSpec) {
+			withArtifact(s)
+			for _, name := range names {
+				s.Init = append(s.Init, spec.InitStep{Name: name, Once: true, Exec: spec.Exec{Command: []string{"${artifact.app}/" + name}}})
+			}
+		}
+	}
+	b := newFixture(t, "n1")
+	b.mustSet(1, "a", withSteps("create"))
+	b.mustSet(1, "b", withSteps("create", "migrate"))
+
+	s := b.v.Set("default", "web")
+	checks := b.v.ArtifactChecks(s, s.Revision)
+	if len(checks) != 1 || len(checks[0].Paths) != 1 || checks[0].Paths[0].Path != "migrate" {
+		t.Errorf("got the checks %+v, want one of the path migrate", checks)
+	}
+}

@@ -2,10 +2,13 @@ package plan
 
 import (
 	"cmp"
+	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
 	"supd/raftstore/state"
+	"supd/supervisor/core/human"
 	"supd/supervisor/spec"
 )
 
@@ -50,8 +53,8 @@ func noDestination(move state.Move, whyNot []string) string {
 	return "no other node is eligible (" + strings.Join(whyNot, ", ") + ")"
 }
 
-// refusesRetained returns why a node must not store vol, or "". Ports and maxPerNode do not count, because the member
-// may never return.
+// refusesRetained returns why a node must not store vol, or "". Ports, maxPerNode and onePer do not count, because
+// the member may never return, and the host of its only copy must still be retired. See RetainedConflict.
 func (p *planner) refusesRetained(vol *state.Volume, to *state.Node, move state.Move) string {
 	from := p.v.Node(vol.Node)
 	if why := otherArchitecture(from, to); why != "" {
@@ -81,7 +84,7 @@ func otherArchitecture(from, to *state.Node) string {
 }
 
 // bestForRetained prefers the node that has the member or its other volumes, because a member needs them all on one node.
-// Otherwise it spreads the volumes of the set.
+// Otherwise it follows the set's placement rules where it can, and spreads the volumes of the set.
 func (p *planner) bestForRetained(vol *state.Volume, fit []*state.Node) *state.Node {
 	own, others := map[string]int{}, map[string]int{}
 	if m := p.v.Member(vol.Namespace, vol.Set, vol.Ordinal); m != nil {
@@ -97,9 +100,73 @@ func (p *planner) bestForRetained(vol *state.Volume, fit []*state.Node) *state.N
 		}
 	}
 
+	conflicts := map[string]int{}
+	for _, n := range fit {
+		if RetainedConflict(p.v, vol, n, nil) != "" {
+			conflicts[n.Name] = 1
+		}
+	}
+
 	return slices.MinFunc(fit, func(a, b *state.Node) int {
-		return cmp.Or(own[b.Name]-own[a.Name], others[a.Name]-others[b.Name], p.load(a)-p.load(b))
+		return cmp.Or(own[b.Name]-own[a.Name], conflicts[a.Name]-conflicts[b.Name], others[a.Name]-others[b.Name], p.load(a)-p.load(b))
 	})
+}
+
+// RetainedConflict returns a clause about the placement rule that vol's member would break if it returned on node to, or "".
+// planned has the destinations of the set's other moves that have not begun, by member.
+func RetainedConflict(v *state.View, vol *state.Volume, to *state.Node, planned map[string]string) string {
+	set, _ := v.LastDefinition(vol.Namespace, vol.Set)
+	rules := set.Spec.Placement
+	isPlaced := v.Member(vol.Namespace, vol.Set, vol.Ordinal) != nil
+	if isPlaced || (rules.MaxPerNode == 0 && rules.OnePer == "") {
+		return ""
+	}
+
+	nodes := nodesOfOrdinals(v, vol.Namespace, vol.Set)
+	maps.Copy(nodes, planned)
+	delete(nodes, vol.Member())
+
+	domain := to.Domain(rules.OnePer)
+	var onNode, inDomain []string
+	for _, member := range slices.Sorted(maps.Keys(nodes)) {
+		n := v.Node(nodes[member])
+		if n == to {
+			onNode = append(onNode, member)
+		}
+		if n != nil && domain != "" && n.Domain(rules.OnePer) == domain {
+			inDomain = append(inDomain, member)
+		}
+	}
+
+	switch {
+	case rules.MaxPerNode > 0 && len(onNode) >= rules.MaxPerNode:
+		return fmt.Sprintf("share node %s with %s, although maxPerNode is %d", to.Name, human.ShortList(onNode), rules.MaxPerNode)
+	case len(inDomain) > 0:
+		return fmt.Sprintf("share %s %s with %s, although onePer forbids that", rules.OnePer, domain, human.ShortList(inDomain))
+	}
+	return ""
+}
+
+// nodesOfOrdinals returns the node on which each member of a set runs or would return, once the moves in progress have finished.
+func nodesOfOrdinals(v *state.View, namespace, set string) map[string]string {
+	nodes := map[string]string{}
+	for vol := range v.SetVolumes(namespace, set) {
+		if !vol.Current() || vol.Phase != spec.VolumeRetained {
+			continue
+		}
+		nodes[vol.Member()] = vol.Node
+		if move := v.MoveOf(vol); move != nil {
+			nodes[vol.Member()] = move.To
+		}
+	}
+
+	for _, m := range v.SetMembers(namespace, set) {
+		nodes[m.Name()] = m.Node
+		if m.Move != nil {
+			nodes[m.Name()] = m.Move.To
+		}
+	}
+	return nodes
 }
 
 // moveRetained begins the next move of retained volumes off each draining node. They need not belong to any set.

@@ -129,7 +129,9 @@ func (p *planner) slot(w *setPlan, ordinal int, sofar placed, not string) (state
 			p.wait(w.s, name, spec.ReasonVolumeReturning, "is waiting for volume %s to be restored from the trash on node %s", vn, v.Node)
 			return state.Slot{}, false
 		case v.Phase == spec.VolumeReleasing:
-			p.wait(w.s, name, spec.ReasonVolumeReleasing, "is waiting for its released volume %s to be deleted. You can delete it immediately (supctl volume release %[2]s --now) or restore it (supctl volume undo-release %[2]s)", vn, spec.WithNamespace(vn, v.Namespace))
+			p.wait(w.s, name, spec.ReasonVolumeReleasing, "is waiting for its released volume %[1]s to be deleted. Volume %[3]s. "+
+				"You can delete it immediately (supctl volume release %[2]s --now) or restore it (supctl volume undo-release %[2]s)",
+				vn, spec.WithNamespace(vn, v.Namespace), p.v.CopyNote(v))
 			return state.Slot{}, false
 		}
 	}
