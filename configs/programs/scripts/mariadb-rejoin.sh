@@ -6,7 +6,7 @@ logical_mark=.supd-logical-copy
 skipped_mark=.supd-skipped-changes
 
 on_primary() {
-  (become_client "$1" --protocol=tcp "--host=$SUP_PRIMARY_IP" "--port=$SUP_PRIMARY_PORT" --user=$account --max-allowed-packet=1G "${@:2}")
+  (become_client "$1" --protocol=tcp "--host=$SUP_PRIMARY_IP" "--port=$SUP_PRIMARY_PORT" "--user=$account" --max-allowed-packet=1G "${@:2}")
 }
 query_primary() { on_primary mariadb --connect-timeout=3 -NBe "$1"; }
 
@@ -113,7 +113,9 @@ serve_backups() {
 
 # end_backup PREFIX OUTCOME publishes the outcome, and removes the backup's files when the caller has gone.
 end_backup() {
-  printf %s "$2" >"$1new" && mv "$1new" "$1end" || say "cannot tell the new replica that the backup has ended"
+  if ! { printf %s "$2" >"$1new" && mv "$1new" "$1end"; }; then
+    say "cannot tell the new replica that the backup has ended"
+  fi
   while read_backup_state "$1" && [ "${row[wanted]}" = 1 ] && input_stays_open 0.2; do :; done
   rm -rf "$1"*
 }
@@ -141,7 +143,7 @@ send_backup() {
   [ -z "$stall" ] || options=(--no-lock --binlog-info=OFF) outcome="stalled $committed"
 
   mkfifo "$1stream"
-  MYSQL_PWD=$REPLICATION_PASSWORD "$(system mariadb-backup)" --no-defaults --backup --stream=mbstream "--socket=$socket" --user=$admin \
+  MYSQL_PWD=$REPLICATION_PASSWORD "$(system mariadb-backup)" --no-defaults --backup --stream=mbstream "--socket=$socket" "--user=$admin" \
     "--datadir=$(<"$run/configured")" "--target-dir=$1work" --databases-exclude=lost+found "${options[@]}" </dev/null >"$1stream" 2>"$1log" &
   backup=$!
   split_backup "$1" $((row[packet] < 8388608 ? row[packet] / 2 : 4194304)) <"$1stream" &
@@ -224,7 +226,7 @@ read_parts() {
 receive_backup() {
   local backup client unpacked=true
   rm -f "$run/outcome"
-  exec {backup}< <(become_client mariadb --protocol=tcp "--host=$SUP_PRIMARY_IP" "--port=$SUP_PRIMARY_PORT" --user=$account --connect-timeout=3 \
+  exec {backup}< <(become_client mariadb --protocol=tcp "--host=$SUP_PRIMARY_IP" "--port=$SUP_PRIMARY_PORT" "--user=$account" --connect-timeout=3 \
     --max-allowed-packet=1G -NB --raw --unbuffered --skip-reconnect -e 'SET max_statement_time = 0, net_write_timeout = 30; CALL mysql.supd_backup()')
   client=$!
   { read_parts "$2" <&"$backup" 3>&1 >&4 | "$(system mbstream)" -x -C "$1" || unpacked=false; } 4>&1
@@ -406,7 +408,7 @@ clone() {
 # target or has sent its log without an error until the deadline.
 accepted() {
   read_link
-  [ "${link[Last_IO_Errno]}" != $diverged_or_purged ] || rebuild "it has transactions that the primary lacks, or needs binary logs that the primary has purged"
+  [ "${link[Last_IO_Errno]}" != "$diverged_or_purged" ] || rebuild "it has transactions that the primary lacks, or needs binary logs that the primary has purged"
   [[ ${link[Slave_IO_Running]} = Yes && -n ${link[Master_Log_File]} ]] || return 1
   ((SECONDS > $2)) || has_reached "${link[Gtid_IO_Pos]}" "$1"
 }
