@@ -453,7 +453,7 @@ rejoin() {
   writable "$data"
   save_accounts
   [[ -e $data/mysql || -e $data/.supd-made || ! -e $data/ibdata1 ]] || rebuild "$data contains tables but no mysql database"
-  [ ! -e "$data/$skipped_mark" ] || rebuild "a replication filter or sql_slave_skip_counter has made it leave out changes"
+  [ ! -e "$data/$skipped_mark" ] || rebuild "a replication filter or a change of its position has made it leave out changes"
   seed "$data" mysql clone
 
   # After a crash, these options roll back the transactions that were still waiting for a replica. They can also roll back

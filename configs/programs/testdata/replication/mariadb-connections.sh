@@ -79,6 +79,6 @@ step "a replica that a filter has made incomplete is rebuilt"
 join 0
 as_root 0 "STOP SLAVE; SET GLOBAL replicate_ignore_db = 'app'; START SLAVE"
 write
-reports 0 broken=replication-filter
+reports 0 broken=skipped-changes
 crash 0
 needs_rebuild 0 'leave out changes'
