@@ -33,6 +33,8 @@ type BuiltIn struct {
 	// Data is where it keeps data by default, or "".
 	Data string `json:"data,omitempty"`
 
+	// failoverPackages are the packages that only sets with failover use.
+	failoverPackages string
 	// script is its file of shell functions. commands maps each command on the PATH to a call of one of them.
 	script   string
 	commands map[string]string
@@ -60,6 +62,14 @@ type BuiltIn struct {
 
 // Name returns the image name that identifies the Program.
 func (b *BuiltIn) Name() string { return b.Images[0] }
+
+// PackagesFor returns the packages that a host should install for the members of a revision.
+func (b *BuiltIn) PackagesFor(t *spec.Template) string {
+	if t.Replication() == nil || b.failoverPackages == "" {
+		return b.Packages
+	}
+	return b.Packages + " " + b.failoverPackages
+}
 
 // HasDirectory reports whether the Program mounts a directory of its software at that path.
 func (b *BuiltIn) HasDirectory(dir string) bool { return slices.Contains(b.base.Directories, dir) }

@@ -19,6 +19,7 @@ func TestFor(t *testing.T) {
 	for image, want := range map[string]string{
 		"postgres": "postgres", "postgres:16-alpine@sha256:00": "postgres", "library/redis:7": "redis", "coreos/etcd:v3": "etcd",
 		"localhost:5000/mysql": "mysql", "example.org/mirror/of/nats:2": "nats", "example.org/nginx-slim:0.8": "nginx",
+		"valkey/valkey:8-alpine": "valkey", "example.io/valkey/valkey": "valkey", "bitnami/valkey": "",
 		"bitnami/redis": "", "example.org/bitnamilegacy/redis:7": "", "somebody/postgres": "", "redis-exporter": "", "redis/redis-stack": "", "": "",
 	} {
 		got := ""

@@ -157,6 +157,9 @@ func TestSavedCopyOfAReleaseCountsAsUnedited(t *testing.T) {
 	t.Parallel()
 	released := releasedScripts(t, "c4f07b1")
 	for _, b := range All() {
+		if b.Name() == "valkey" { // it is newer than that release
+			continue
+		}
 		saved := b.Spec()
 		for i, script := range saved.Scripts {
 			saved.Scripts[i].Content = released[b.Name()][script.Name]

@@ -11,6 +11,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -40,7 +41,7 @@ func resolve(t *testing.T, image string, program *spec.ProgramSpec, failover *sp
 
 func TestOnlySetsWithFailoverGetReplication(t *testing.T) {
 	t.Parallel()
-	for _, image := range []string{"postgres", "mariadb", "mysql", "redis"} {
+	for _, image := range []string{"postgres", "mariadb", "mysql", "redis", "valkey/valkey"} {
 		with, without := programs.For(image).Spec(), programs.For(image).Spec()
 		without.Replication = nil
 		if diff := cmp.Diff(resolve(t, image, without, nil), resolve(t, image, with, nil)); diff != "" {
@@ -68,12 +69,12 @@ func TestLongReplicationCommands(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	for image, server := range map[string]string{
-		"postgres": "/usr/lib/postgresql/*/bin/postgres", "mariadb": "/usr/sbin/mariadbd", "redis": "/usr/bin/redis-server",
+	for image, servers := range map[string][]string{
+		"postgres": {"/usr/lib/postgresql/*/bin/postgres"}, "mariadb": {"/usr/sbin/mariadbd"}, "redis": {"/usr/bin/redis-server", "/usr/bin/valkey-server"},
 	} {
 		t.Run(image, func(t *testing.T) {
 			t.Parallel()
-			if found, err := filepath.Glob(server); err != nil || found == nil {
+			if !slices.ContainsFunc(servers, isInstalled) {
 				t.Skipf("%s is not installed", image)
 			}
 			for _, file := range files {
@@ -86,6 +87,11 @@ func TestLongReplicationCommands(t *testing.T) {
 			}
 		})
 	}
+}
+
+func isInstalled(pattern string) bool {
+	found, err := filepath.Glob(pattern)
+	return err == nil && len(found) > 0
 }
 
 func runScenario(t *testing.T, image, scenario string) {

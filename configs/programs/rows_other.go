@@ -25,6 +25,18 @@ var redisRows = []Row{
 	},
 }
 
+var valkeyRows = []Row{
+	{
+		ID: "arguments", Effect: Supported,
+		Text: "the server works in /data, and reads only the file that its arguments name. Protected mode is off unless the configuration enables it. " +
+			"The commands redis-server, redis-sentinel and redis-cli run Valkey's programs. Put the options of VALKEY_EXTRA_FLAGS in the arguments instead",
+	},
+	{
+		ID: "password", Effect: Supported, Variables: "PROGRAM_PASSWORD PROGRAM_PASSWORD_FILE",
+		Text: "unlike the image, the Program can read a password from a variable, as for Redis. valkey-cli uses it unless REDISCLI_AUTH or VALKEYCLI_AUTH is set",
+	},
+}
+
 var etcdRows = []Row{
 	{ID: "variables", Effect: Supported, Variables: "ETCD_* ETCDCTL_*", Text: "the server and etcdctl read their own variables. The working directory is /var/lib/etcd"},
 	{

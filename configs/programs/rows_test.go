@@ -211,11 +211,13 @@ func runCheck(t *testing.T, e spec.Exec, c *rowCase) {
 			t.Skipf("%s is not installed", c.needs)
 		}
 	}
-	dir := checkDirectory(t, strings.TrimPrefix(programs.For(e.Image).Name(), "kubernetes-"), c)
+	program := programs.For(e.Image)
+	dir := checkDirectory(t, strings.NewReplacer("kubernetes-", "", "valkey", "redis").Replace(program.Name()), c)
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, "env", "--default-signal", "bash", dir+"/run.sh")
 	cmd.Env = []string{"D=" + dir, "PATH=/usr/sbin:/usr/bin:/sbin:/bin", "PROGRAM_LISTEN=0.0.0.0", "PROGRAM_IMAGE=" + e.Image, "RABBITMQ_CONF_ENV_FILE=none"}
+	cmd.Env = append(cmd.Env, "PROGRAM_PACKAGES="+program.Packages)
 	for _, v := range e.Env {
 		cmd.Env = append(cmd.Env, v.Name+"="+v.Value)
 	}

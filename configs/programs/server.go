@@ -12,6 +12,8 @@ import (
 // Server describes where the scripts of a built-in Program look for their server on a node.
 type Server struct {
 	Name string
+	// Substitute is the server that the scripts run if Name is not installed, or "".
+	Substitute string
 	// OnPath is true if the scripts search the PATH for Name, followed by /usr/sbin and /usr/bin.
 	OnPath bool
 	// Path is a file or directory that the server's package installs outside the PATH, or "".

@@ -1,12 +1,17 @@
 package programs
 
-import "supd/supervisor/spec"
+import (
+	"maps"
+
+	"supd/supervisor/spec"
+)
 
 // All returns the built-in Programs, sorted by name. Their directories include those where the host's own service keeps
 // its data and sockets, which hides them from members.
 func All() []*BuiltIn {
 	return []*BuiltIn{
-		etcd(), tutorialZooKeeper(), mariadb("mariadb", mariadbRows), memcached(), mariadb("mysql", mysqlRows), nats(), nginx(), postgres(), rabbitmq(), redis(), zookeeper(),
+		etcd(), tutorialZooKeeper(), mariadb("mariadb", mariadbRows), memcached(), mariadb("mysql", mysqlRows), nats(), nginx(), postgres(), rabbitmq(),
+		redis(), valkey(), zookeeper(),
 	}
 }
 
@@ -34,7 +39,7 @@ func postgres() *BuiltIn {
 func mariadb(image string, rows []Row) *BuiltIn {
 	return &BuiltIn{
 		Images: []string{image}, Packages: "mariadb-server", User: "mysql", Data: "/var/lib/mysql",
-		script: "mariadb.sh",
+		script: "mariadb.sh", failoverPackages: "mariadb-backup",
 		server: Server{Name: "mariadbd", OnPath: true},
 		commands: map[string]string{
 			"mysqld": "server", "mysql": "client mariadb", "mysqladmin": "client mariadb-admin", "mysqldump": "client mariadb-dump",
@@ -56,12 +61,31 @@ func redis() *BuiltIn {
 	return &BuiltIn{
 		Images: []string{"redis"}, Packages: "redis-server", User: "redis", Data: "/data",
 		script:   "redis.sh",
-		server:   Server{Name: "redis-server", OnPath: true},
+		server:   Server{Name: "redis-server", Substitute: "valkey-server", OnPath: true},
 		commands: map[string]string{"redis-server": "server", "redis-sentinel": "sentinel", "redis-cli": "client"},
 		family:   "REDIS_.*", rows: redisRows, ids: []string{"999"},
 		places: redisPlaces,
 		base:   spec.ProgramSpec{WorkingDir: "/data", Directories: []string{"/data", "/var/lib/redis", "/var/log/redis", "/etc/redis"}},
 	}
+}
+
+// valkey has the scripts of Redis, which choose their programs by PROGRAM_PACKAGES. The image also has Redis's commands.
+func valkey() *BuiltIn {
+	b := redis()
+	b.Images, b.Packages, b.User = []string{"valkey", "valkey/valkey"}, "valkey-server", "valkey"
+	b.server = Server{Name: "valkey-server", OnPath: true}
+	maps.Copy(b.commands, map[string]string{"valkey-server": "server", "valkey-sentinel": "sentinel", "valkey-cli": "client"})
+	b.family, b.rows = "(VALKEY|REDIS)_.*", valkeyRows
+	b.base.Directories = []string{"/data", "/var/lib/valkey", "/var/log/valkey", "/etc/valkey"}
+	return b
+}
+
+// SubstituteUser returns the account that stands in for a package's user on a host that lacks it, or "".
+func SubstituteUser(name string) string {
+	if name == redis().User {
+		return valkey().User
+	}
+	return ""
 }
 
 func etcd() *BuiltIn {

@@ -289,12 +289,13 @@ become() {
 }
 
 # map_user PATTERN NAME sets user to the local user for a name. The image's own names and IDs, which match the pattern,
-# stand for the server's user. The first of them is the package's.
+# stand for the server's user. The first of them is the package's, unless the Program has set package_user.
+package_user=''
 map_user() {
   user=$2
   has "$1" "$2" || return 0
   user=$EUID
-  [ "$EUID" != 0 ] || user=${PROGRAM_OWNER:-${1%%|*}}
+  [ "$EUID" != 0 ] || user=${PROGRAM_OWNER:-${package_user:-${1%%|*}}}
 }
 
 group_of() { if [ "$1" = "$EUID" ]; then id -g; else id -g "$1" 2>/dev/null || echo "$1"; fi; }

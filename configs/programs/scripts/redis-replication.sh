@@ -9,7 +9,7 @@ probe_key=$account:probe
 
 # prepare also reads what the server's start has learned from the configuration.
 prepare() {
-  leave_root "$software" /data -- "$0" "$@"
+  leave_root "$package_user" /data -- "$0" "$@"
   [ ! -e "$run/setup" ] || . "$run/setup"
 }
 
@@ -154,6 +154,9 @@ first_rewrite=temp-appendonly.aof.incr
 # rewrite changes the manifest.
 outdated=supd-outdated
 
+# $run/extent does not survive a reboot or a stop, so a primary that has had replicas also keeps it in its volume.
+synced_extent=supd-extent
+
 # measure_files sets base to the number of the base file, and size to the bytes that a start would load.
 measure_files() {
   local name number type files=() sizes
@@ -168,16 +171,33 @@ measure_files() {
   size=$((${sizes//$'\n'/+}))
 }
 
+# files_reach RECORD calls measure_files, and fails if the files hold less than the record says.
+files_reach() {
+  local known_base=0 known_size=-1
+  [ ! -s "$1" ] || read -r known_base known_size <"$1" || die "cannot read $1"
+  measure_files || measure_files || size=-1 # a rewrite may just have replaced them
+  ((base > known_base || (base == known_base && size >= known_size)))
+}
+
 # files_intact fails if the files hold less than they did. Otherwise it records how much they hold.
 files_intact() {
-  local base size known_base=0 known_size=-1
-  [ ! -s "$run/extent" ] || read -r known_base known_size <"$run/extent" || die "cannot read $run/extent"
-  measure_files || measure_files || size=-1 # a rewrite may just have replaced them
-  ((base > known_base || (base == known_base && size >= known_size))) || return 1
+  local base size
+  files_reach "$run/extent" || return 1
 
   # Replicas also have the writes that the server has failed to append.
   [ "${info[aof_last_write_status]}" != err ] || size=$((size + ${info[aof_buffer_length]:-0}))
   printf '%20d %20d\n' "$base" "$size" 1<>"$run/extent" || die "cannot write $run/extent"
+}
+
+# sync_extent updates the record in the volume. It syncs the files first, so that a power failure cannot make them seem damaged.
+sync_extent() {
+  local extent record=$data/$synced_extent
+  has_role primary && [[ -s $run/extent && (-e $run/replicated || -e $record) ]] || return 0
+  extent=$(<"$run/extent")
+  [[ ! -e $record || $(<"$record") != "$extent" ]] || return 0
+
+  sync --data "$log/$manifest" "$log"/*.aof || return
+  printf '%s\n' "$extent" 1<>"$record" # in place, which also works on a full disk
 }
 
 # rewrite_was_interrupted succeeds if the rewrite that read_info saw must begin again. Its failure removes first_rewrite.
@@ -228,16 +248,22 @@ guard_replicas() {
   [[ $required = 0 || ${info[aof_enabled]} = 1 ]] || restore appendonly yes
 }
 
+may_be_primary() { has_role primary || [ ! -e "$run/rejoined" ]; }
+
 # check_outdated exits if the server would overwrite its replicas with an outdated append-only file.
 check_outdated() {
-  local noted current
-  if has_role primary && [ -e "$run/replicated" ] && ! files_intact; then mark_outdated; fi
+  local noted current base size record=$data/$synced_extent
+  if ! may_be_primary || [ "$SUP_REPLICAS" = 1 ]; then rm -f "$record"; fi # it could not overwrite a replica
+  if ! files_reach "$record" || { has_role primary && [ -e "$run/replicated" ] && ! files_intact; }; then
+    mark_outdated
+    rm -f "$record" # so that removing the mark is enough to start
+  fi
   rm -f "$run/extent" # the server may cut off an incomplete write
 
   [ -e "$log/$outdated" ] || return 0
   noted=$(<"$log/$outdated")
   current=$(manifest_text)
-  if [ "$noted" = "$current" ] && { has_role primary || [ ! -e "$run/rejoined" ]; }; then
+  if [ "$noted" = "$current" ] && may_be_primary; then
     die "the server stopped before it had saved its data, or its files have lost data, so a replica must take over." \
       "For details, run: supctl explain $SUP_SET. To start from the outdated data instead, remove ${log##*/}/$outdated from the member's volume"
   fi
@@ -577,6 +603,7 @@ status() {
 # every_second protects the data and a running copy while supd is down.
 every_second() {
   local observed=0
+  (sync_extent) || say "cannot record the size of the append-only file"
   [ ! -s "$run/observed" ] || read -r observed <"$run/observed" || return 0 # status is writing it
   ((EPOCHSECONDS < observed || EPOCHSECONDS > observed + 1)) || return 0
   (watch_unattended) || say "cannot check the server"

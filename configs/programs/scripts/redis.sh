@@ -4,9 +4,13 @@ declare -A renamed # the new names of commands, which are empty for those that t
 
 installed() { PATH=${PATH//$bin:/}:/usr/sbin:/usr/bin type -P "$1" >/dev/null; }
 
-# software begins the names of the programs and of their user. Some distributions have Valkey instead of Redis.
+# software begins the names of the programs. Some distributions have Valkey instead of Redis.
 software=redis
 if [[ $PROGRAM_PACKAGES = valkey* ]] || { ! installed redis-server && installed valkey-server; }; then software=valkey; fi
+
+# As in the node's choice of a user, the account decides. Valkey's packages can provide redis-server without the user redis.
+package_user=redis
+if [[ $PROGRAM_PACKAGES = valkey* ]] || { [ "$EUID" = 0 ] && ! id redis &>/dev/null && id valkey &>/dev/null; }; then package_user=valkey; fi
 
 # In a set with failover, replication.sh replaces these hooks.
 before_server() { :; } # may add to overrides, which follow the user's arguments
@@ -188,6 +192,6 @@ entrypoint() {
   [[ $1 != *.conf ]] || set -- "${servers%%|*}" "$@"
   enter "$servers" "$@"
   from_file PROGRAM_PASSWORD
-  leave_root "$software" /data -- "$0" "$@"
+  leave_root "$package_user" /data -- "$0" "$@"
   exec "${args[@]}"
 }

@@ -79,8 +79,18 @@ func daemonAccount() (Account, error) {
 	return acc, nil
 }
 
+// findUser is lookup, except that it accepts the substitute for a package's user that the node lacks.
+func findUser(name string, lookup func(string) (*user.User, error)) (*user.User, error) {
+	u, err := lookup(name)
+	_, unknown := errors.AsType[user.UnknownUserError](err)
+	if substitute := programs.SubstituteUser(name); unknown && substitute != "" {
+		return lookup(substitute)
+	}
+	return u, err
+}
+
 func lookupUser(name string) (Account, error) {
-	u, err := user.Lookup(name)
+	u, err := findUser(name, user.Lookup)
 	number, numErr := strconv.ParseUint(name, 10, 32)
 	if err != nil && numErr == nil {
 		u, err = user.LookupId(name)
@@ -121,7 +131,7 @@ func lookupUser(name string) (Account, error) {
 
 // UserIsMissing reports whether this node definitely has no user of that name.
 func UserIsMissing(name string) bool {
-	_, err := user.Lookup(name)
+	_, err := findUser(name, user.Lookup)
 	_, unknown := errors.AsType[user.UnknownUserError](err)
 	return unknown
 }
@@ -222,7 +232,7 @@ func missingPackage(t *spec.Template, lookup func(name string) (Account, error))
 			continue
 		}
 		if _, err := lookup(use.User); err != nil {
-			install := programs.InstallerOf(os.DirFS("/")).Command(b.Packages)
+			install := programs.InstallerOf(os.DirFS("/")).Command(b.PackagesFor(t))
 			return failure.Newf(spec.ReasonUserUnknown, "%v. Image %s needs a package that creates this user. To install the package, run: %s", err, use.Image, install)
 		}
 	}

@@ -34,7 +34,7 @@ func otherPrograms(t spec.Template) (out []NeededFile) {
 		if len(paths) > 0 && !slices.ContainsFunc(paths, mounted) {
 			needed := NeededFile{Program: true, Name: name, Paths: paths}
 			if _, builtIn := programs.ServerOf(p); builtIn {
-				needed.Packages = programs.For(p.Image).Packages
+				needed.Packages = programs.For(p.Image).PackagesFor(&t)
 			}
 			out = append(out, needed)
 		}
@@ -51,7 +51,11 @@ func programPaths(p spec.Process) (name string, paths []string) {
 			return "", nil
 		}
 		if server.OnPath {
-			paths = pathsIn(append(xslices.Filter(dirs, func(dir string) bool { return dir != spec.ScriptDir }), "/usr/sbin", "/usr/bin"), server.Name)
+			dirs = append(withoutScriptDir(dirs), "/usr/sbin", "/usr/bin")
+			paths = pathsIn(dirs, server.Name)
+		}
+		if server.Substitute != "" {
+			paths = append(paths, pathsIn(dirs, server.Substitute)...)
 		}
 		if server.Path != "" {
 			paths = append(paths, server.Path)

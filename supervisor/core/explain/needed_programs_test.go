@@ -38,6 +38,8 @@ func TestOtherPrograms(t *testing.T) {
 		"image from an rpm":   {exec: spec.Exec{Image: "postgres:16"}, want: "postgres", at: "/usr/pgsql-16"},
 		"image with options":  {exec: spec.Exec{Image: "mysql", Args: []string{"--port=1"}}, want: "mariadbd", at: "/usr/sbin/mariadbd"},
 		"image with command":  {exec: spec.Exec{Image: "redis", Command: []string{"redis-server"}}, want: "redis-server", at: "/usr/bin/redis-server"},
+		"Valkey for Redis":    {exec: spec.Exec{Image: "redis"}, want: "redis-server", at: "/usr/bin/valkey-server"},
+		"Valkey":              {exec: spec.Exec{Image: "valkey/valkey"}, want: "valkey-server", at: "/usr/bin/valkey-server"},
 		"image as a client":   {exec: spec.Exec{Image: "redis", Args: []string{"redis-cli"}}},
 		"modified Program":    {exec: spec.Exec{Image: "redis"}, modified: true},
 	} {

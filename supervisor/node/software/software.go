@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"supd/supervisor/sys/xslices"
 )
 
 // askTimeout limits a server's answer to the question about its version. An apply is waiting for that answer.
@@ -20,13 +22,15 @@ type source struct {
 	patterns []string
 	// flag makes the server print its version and exit, or is "".
 	flag string
+	// substitute is the server that the Program runs if this one is not installed, or "".
+	substitute string
 }
 
 // sources lists the servers by name. No other program is ever run, whatever a request names.
 var sources = map[string]source{
 	"postgres":        {patterns: []string{"usr/lib/postgresql/*/bin/postgres", "usr/pgsql-*/bin/postgres"}, flag: "--version"},
 	"mariadbd":        {flag: "--version"},
-	"redis-server":    {flag: "--version"},
+	"redis-server":    {flag: "--version", substitute: "valkey-server"},
 	"valkey-server":   {flag: "--version"},
 	"etcd":            {flag: "--version"},
 	"memcached":       {flag: "-V"},
@@ -47,7 +51,8 @@ var (
 // Host is a host with its root directory.
 type Host struct{ Root string }
 
-// Versions returns the installed versions of a server. It returns none if they are unknown.
+// Versions returns the installed versions of a server. It returns none if they are unknown. The versions of a substitute
+// follow its name.
 func (h Host) Versions(ctx context.Context, server string) []string {
 	source := sources[server]
 	if versions := h.inPaths(source.patterns); len(versions) > 0 || source.flag == "" {
@@ -59,7 +64,11 @@ func (h Host) Versions(ctx context.Context, server string) []string {
 			return ask(ctx, program, source.flag)
 		}
 	}
-	return nil
+
+	if source.substitute == "" {
+		return nil
+	}
+	return xslices.Map(h.Versions(ctx, source.substitute), func(version string) string { return source.substitute + " " + version })
 }
 
 func (h Host) inPaths(patterns []string) (versions []string) {

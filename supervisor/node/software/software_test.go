@@ -44,3 +44,21 @@ func TestVersions(t *testing.T) {
 		})
 	}
 }
+
+func TestValkeyStandsInForRedis(t *testing.T) {
+	host := software.Host{Root: t.TempDir()}
+	dir := filepath.Join(host.Root, "usr/bin")
+	if err := os.MkdirAll(dir, 0o755); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.WriteFile(dir+"/valkey-server", []byte("#!/bin/sh\necho Valkey server v=8.1.1\n"), 0o755); err != nil {
+		t.Fatal(err)
+	}
+
+	waittest.Until(t, "the version of Valkey", func() error {
+		if got := host.Versions(t.Context(), "redis-server"); !slices.Equal(got, []string{"valkey-server 8.1.1"}) {
+			return fmt.Errorf("got %v", got)
+		}
+		return nil
+	})
+}

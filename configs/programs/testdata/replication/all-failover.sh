@@ -11,6 +11,7 @@ eventually run 0 status
 ! create 0 2>/dev/null || fail "a member that was not promoted accepts writes"
 promote 0
 create 0
+load_realistic 0
 write
 
 step "replicas copy the primary"
@@ -21,7 +22,7 @@ sync=true
 promote 0
 eventually reports 0 replicas=2
 write
-complete 1 2
+identical 1 2
 refuses 1
 
 step "a restart in place keeps the roles"
@@ -56,7 +57,7 @@ promote 1
 follow 2
 write
 join 0
-complete 0 1 2
+identical 0 1 2
 
 step "switchover, and the old primary keeps its data"
 stop 1
@@ -67,7 +68,7 @@ promote 0
 follow 2
 write
 join 1
-complete 0 1 2
+identical 0 1 2
 
 step "a replica crashes, the primary crashes immediately after a commit, and both return with it"
 crash 1
@@ -80,7 +81,7 @@ promote 2
 join 0
 join 1
 write
-complete 0 1 2
+identical 0 1 2
 
 step "after a power failure, the last primary is promoted again"
 for n in 0 1 2; do crash $n; done
@@ -94,7 +95,7 @@ refuses 2
 promote 2
 follow 0
 write
-complete 0 2
+identical 0 2
 
 step "a frozen replica stops counting, and turning synchronous commit off releases the waiting commit"
 sync=false
@@ -140,11 +141,13 @@ mariadb)
 redis)
   step "a server that has only a snapshot starts with its data"
   client 2 SAVE >/dev/null
+  checksums 2 >checksums.saved
   stop 2
-  rm -r 2/data/appendonlydir
+  rm -r 2/data/appendonlydir 2/data/supd-extent
   touch 2/data/temp-rewriteaof-bg-1.aof # as after a crash
   prepare 2
   launch 2
   complete 2
+  checksums 2 | diff checksums.saved -
   ;;
 esac

@@ -57,7 +57,7 @@ prepare() {
   mkdir -p "$m"/{opt/supd-program/{bin,run},run/{postgresql,mysqld},var/lib/{postgresql/data,mysql},etc/mysql/conf.d,data}
   for file in bin/*; do
     sed -E "s#(/opt/supd-program|/var/lib/(postgresql|mysql)|/run/(postgresql|mysqld)|/etc/(mysql|my\.cnf)|/docker-entrypoint-initdb)#$m&#g
-      s#^(  )?(.*leave_root [^ ]*software[^ ]* )/data#\1\2$m/data#" "$file" >"$m/opt/supd-program/$file"
+      s#^(  )?(.*leave_root [^ ]*package_user[^ ]* )/data#\1\2$m/data#" "$file" >"$m/opt/supd-program/$file"
   done
   chmod +x "$m"/opt/supd-program/bin/*
   printf '%s\n' '[mysqld]' innodb-log-file-size=4M innodb-buffer-pool-size=16M >"$m/etc/mysql/conf.d/small.cnf"
@@ -120,26 +120,34 @@ needs_rebuild() {
   grep -q "cannot reuse .*$2" "$top/$1/log" || fail "rejoin of member $1 did not give the reason: $2"
 }
 
-# Each database provides client N STATEMENT, insert N NUMBER and numbers N.
+# Each database provides client N STATEMENT, insert N NUMBER, numbers N, load_realistic N and checksums N.
 case $image in
 postgres)
   options=(-k MEMBER/run/postgresql -c shared_buffers=16MB) stop_signal=INT
   psql=(/usr/lib/postgresql/*/bin/psql)
   client() { PGPASSWORD=app timeout "${limit:-60}" "${psql[-1]}" -XAtq -h "$(ip "$1")" -p "$port" -U postgres -c "$2"; }
+  run_file() { PGPASSWORD=app timeout 120 "${psql[-1]}" -XAtq -v ON_ERROR_STOP=1 -h "$(ip "$1")" -p "$port" -U postgres <"realistic/$2"; }
   ;;&
 mariadb)
   options=() stop_signal=TERM
   client() { timeout "${limit:-60}" mariadb --no-defaults -h "$(ip "$1")" -P "$port" -u app -papp -NBe "$2" app; }
+  run_file() { timeout 120 mariadb --no-defaults -S "$top/$1/run/mysqld/mysqld.sock" -u root -proot -NB <"realistic/$2"; }
   ;;&
 postgres | mariadb)
   create() { client "$1" 'CREATE TABLE t (n int PRIMARY KEY)'; }
   insert() { client "$1" "INSERT INTO t VALUES ($2)"; }
   numbers() { client "$1" 'SELECT n FROM t ORDER BY n'; }
+  load_realistic() { run_file "$1" "$image.sql" >/dev/null; }
+  checksums() { run_file "$1" "$image-checksum.sql" | sort; }
   ;;
 redis)
   options=(--requirepass app --appendfsync always) stop_signal=TERM
+  redis_cli=$(type -P redis-cli || type -P valkey-cli)
+  cli() { REDISCLI_AUTH=app timeout "${limit:-60}" "$redis_cli" -e -h "$(ip "$1")" -p "$port" "${@:2}"; }
   # shellcheck disable=SC2086 # the statement is split into words
-  client() { REDISCLI_AUTH=app timeout "${limit:-60}" redis-cli -e -h "$(ip "$1")" -p "$port" $2; }
+  client() { cli "$1" $2; }
+  load_realistic() { cli "$1" --no-raw <realistic/redis.txt >loaded && ! grep -F '(error)' loaded; }
+  checksums() { cli "$1" EVAL_RO "$(<realistic/redis-checksum.lua)" 0; }
   create() { client "$1" 'SET created yes' >/dev/null; }
   insert() { client "$1" "ZADD t $2 $2" >/dev/null; }
   numbers() { client "$1" 'ZRANGE t 0 -1'; }
@@ -153,6 +161,15 @@ write() {
 refuses() { ! limit=1 insert "$1" 999 2>/dev/null || fail "member $1 acknowledged a write"; }
 holds() { diff <(seq "$acknowledged") <(numbers "$1"); }
 complete() { for n; do eventually holds "$n"; done; }
+
+# identical N... expects the members to have every acknowledged write, and all other data of the primary.
+identical() {
+  local n
+  complete "$@"
+  checksums "$primary" >checksums.primary
+  [ -s checksums.primary ] || fail "the primary has printed no checksums"
+  for n; do [ "$n" = "$primary" ] || checksums "$n" | diff checksums.primary - || fail "member $n differs from the primary"; done
+}
 
 fails() { ! "$@"; }
 prints() { [ "$("${@:2}")" = "$1" ]; }

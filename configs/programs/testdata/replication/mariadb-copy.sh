@@ -2,10 +2,9 @@
 # A new replica is an exact copy, whichever way it is made.
 
 waiting_commits() { prints "$1" as_root "$primary" "SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE info LIKE 'INSERT%' AND time >= 1"; }
-run_file() { mariadb --no-defaults -S "$top/$1/run/mysqld/mysqld.sock" -u root -proot -NB <"realistic/$2"; }
 
 start_set
-run_file 0 mariadb.sql
+load_realistic 0
 as_root 0 "SET sql_mode = 'NO_AUTO_VALUE_ON_ZERO';
   CREATE TABLE numbers (id INT AUTO_INCREMENT PRIMARY KEY, f FLOAT, g FLOAT(9,4), d DOUBLE, n DECIMAL(40,20), b BIT(64), u BIGINT ZEROFILL,
     twice DOUBLE AS (f * 2) STORED, hidden FLOAT INVISIBLE DEFAULT 7654321);
@@ -32,7 +31,7 @@ as_root 0 "SET sql_mode = 'NO_AUTO_VALUE_ON_ZERO';
 contents="CHECKSUM TABLE strings, times, prices, Prices, periods, \`o'd\`\`d é\` EXTENDED;
   SELECT id, f + 0e0, g + 0e0, d, n, b + 0, u, twice, hidden + 0e0 FROM numbers; SELECT p, row_start, row_end FROM prices FOR SYSTEM_TIME ALL;
   SELECT p FROM by_id; SELECT * FROM counter, ones; SELECT trigger_name FROM information_schema.TRIGGERS; SELECT name FROM mysql.event"
-contents() { as_root "$1" "$contents" && run_file "$1" mariadb-checksum.sql | sort; }
+contents() { as_root "$1" "$contents" && checksums "$1"; }
 is_exact() { diff <(contents 0) <(contents "$1"); }
 
 step "without a donor on the primary, a new replica copies the rows and says so"

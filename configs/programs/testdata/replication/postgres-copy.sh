@@ -2,13 +2,10 @@
 # A copy is exact, shows its progress, and can be interrupted.
 data=var/lib/postgresql/data
 
-run_file() { PGPASSWORD=app "${psql[-1]}" -XAtq -v ON_ERROR_STOP=1 -h "$(ip "$1")" -p "$port" -U postgres -f "realistic/$2"; }
-agrees() { diff <(run_file 0 postgres-checksum.sql) <(run_file "$1" postgres-checksum.sql); }
-
 # The members share one file system, so the path of the tablespace leads through file descriptor 9, which each member inherits.
 mkdir -p disk{0/space,1,2}
 start_set 9<disk0
-run_file 0 postgres.sql >/dev/null
+load_realistic 0
 client 0 "CREATE TABLESPACE space LOCATION '/proc/self/fd/9/space'"
 client 0 'ALTER TABLE t SET TABLESPACE space'
 
@@ -23,8 +20,7 @@ grep -E '^progress=[0-9]+/[0-9]+$' output || fail "the copy printed no progress"
 launch 1
 follow 1
 write
-complete 1
-eventually agrees 1
+identical 1
 
 step "a copy does not mix with a tablespace that an earlier database has left"
 exec 9<disk2

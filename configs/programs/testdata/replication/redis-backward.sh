@@ -1,5 +1,5 @@
 # shellcheck shell=bash disable=SC2034,SC2154 # harness.sh shares its variables
-# A primary that restarts in place with less data than its replica does not overwrite it.
+# A primary that restarts with less data than its replica does not overwrite it.
 files=0/data/appendonlydir
 
 serves() { (become 0 timeout 20 docker-entrypoint.sh "${options[@]}") &>>0/log; }
@@ -15,8 +15,8 @@ refuses_to_start() {
 
 # put_back restores the complete files, and with them removes the mark.
 put_back() {
-  rm -r "$files"
-  cp -a complete "$files"
+  rm -r 0/data
+  cp -a complete 0/data
 }
 
 start_set
@@ -26,13 +26,15 @@ client 0 BGREWRITEAOF
 eventually test -e "$files/appendonly.aof.2.base.rdb"
 protect 1
 run 0 status
+eventually cmp 0/opt/supd-program/run/extent 0/data/supd-extent
 crash 0
-cp -a "$files" complete
+cp -a 0/data complete
 cp -a 0/opt run-before
 
-for damage in truncated older missing; do
-  step "the files are $damage"
-  case $damage in
+for trial in {restart,reboot}:{truncated,older,missing}; do
+  step "the files are ${trial#*:} after a ${trial%:*}"
+  [[ $trial != reboot:* ]] || prepare 0
+  case ${trial#*:} in
   truncated) truncate -s -10 "$files"/appendonly.aof.2.incr.aof ;;
   older) rm -r "$files" && cp -a older "$files" ;;
   missing) rm -r "$files" ;;
@@ -42,8 +44,17 @@ for damage in truncated older missing; do
   cp -a run-before/. 0/opt
 done
 
-step "the complete files are accepted"
+step "a user can accept the loss"
+rm -r "$files"
+prepare 0
+fails serves
+rm "$files/supd-outdated"
 launch 0
+crash 0
+put_back
+
+step "the complete files are accepted"
+start_primary 0
 write
 complete 0 1
 

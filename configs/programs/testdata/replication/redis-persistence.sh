@@ -18,7 +18,7 @@ client 0 "MSET $(head -c 300000 /dev/urandom | base64 -w 100)" # enough keys for
 
 step "a replica reports a slow copy, and has no position until it has saved the copy"
 client 0 "CONFIG SET rdb-key-save-delay $endless"
-arguments=(--rdb-key-save-delay "$endless")
+arguments=(--rdb-key-save-delay "$endless" --aof-use-rdb-preamble no) # newer servers would otherwise reuse the copy as their file
 prepare 1
 run 1 rejoin
 launch 1
