@@ -32,8 +32,8 @@ scripts:
   preremove: preremove.sh
   postremove: postremove.sh
 overrides:
-  deb: {depends: ["systemd (>= 249)", "rsync (>= 3.2)"], replaces: [supctl]}
-  rpm: {depends: ["systemd >= 249", "rsync >= 3.2", findutils]}
+  deb: {depends: ["systemd (>= 249)", "rsync (>= 3.2)"], suggests: [mariadb-backup], replaces: [supctl]}
+  rpm: {depends: ["systemd >= 249", "rsync >= 3.2", findutils], suggests: [mariadb-backup]}
 rpm:
   group: System Environment/Daemons
   buildhost: localhost

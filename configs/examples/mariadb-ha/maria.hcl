@@ -1,4 +1,4 @@
-# MariaDB with automatic failover, using the built-in Program (apt-get install mariadb-server).
+# MariaDB with automatic failover, using the built-in Program (apt-get install mariadb-server mariadb-backup).
 statefulset "maria" {
   replicas = 3
   failover {}
