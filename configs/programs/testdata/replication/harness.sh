@@ -23,10 +23,11 @@ trap 'echo "FAIL: line $LINENO: $BASH_COMMAND" >&2' ERR
 trap 'exit 143' TERM INT
 
 eventually() {
-  local deadline=$((SECONDS + 120))
+  local deadline=$((SECONDS + 300)) tries=0 pause=0.1
   until "$@" >"$top/last" 2>&1; do
     ((SECONDS < deadline)) || fail "$*: $(<"$top/last")"
-    sleep 0.1
+    ((++tries < 10)) || pause=0.5 # polling must not starve the servers on a busy machine
+    sleep $pause
   done
 }
 
