@@ -68,7 +68,7 @@ var imports = map[string]string{
 	"agent/render":    "/configs/programs /netid /raftstore/state /volumes agent/failure agent/probe agent/reconcile agent/redact core/policy core/shell core/template keeper spec",
 	"agent/uplink":    "/raftstore/state agent/reconcile api keeper spec",
 	"agent/storage":   "/configs/programs /raftstore/state /volumes agent/failure agent/reconcile agent/render agent/uplink api keeper spec",
-	"agent/hooks":     "/raftstore/state agent/failure agent/probe agent/reconcile agent/render agent/storage core/template keeper spec",
+	"agent/hooks":     "/configs/programs /raftstore/state agent/failure agent/probe agent/reconcile agent/render agent/storage core/template keeper spec",
 	"agent/meter":     "api keeper keeper/cgroup keeper/proc",
 	"agent/probe":     "spec",
 	"agent/redact":    "",

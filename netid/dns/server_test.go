@@ -121,7 +121,7 @@ func TestFollowsTheView(t *testing.T) {
 		t.Errorf("without a View: %v", r)
 	}
 	v.Store(w.view)
-	if r := ask(t, "udp", s.Addr(), q()); r.Rcode != miekg.RcodeSuccess || len(r.Answer) != 0 || len(r.Ns) != 1 {
+	if r := ask(t, "udp", s.Addr(), q()); r.Rcode != miekg.RcodeNameError || len(r.Answer) != 0 || len(r.Ns) != 1 {
 		t.Errorf("nobody ready: %v", r)
 	}
 	w.ready("web", 0, true)
