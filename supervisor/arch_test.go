@@ -48,7 +48,7 @@ var imports = map[string]string{
 	"core/human":    "",
 	"core/ideal":    "/raftstore/state spec",
 	"core/known":    "/raftstore/state api spec",
-	"core/lease":    "",
+	"core/lease":    "/raftstore/state",
 	"core/plan":     "/raftstore/state core/human spec",
 	"core/policy":   "/raftstore/state spec",
 	"core/shell":    "spec",

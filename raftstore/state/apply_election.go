@@ -107,9 +107,17 @@ func (c *StartElection) apply(t *tx) *spec.Error {
 	if r.Primary == nil {
 		return stale("statefulset %s has no primary", c.Set)
 	}
+
 	if c.Cause == PromotionFailed {
-		return r.revertPromotion()
+		former, failed := t.Fallback(r.s), r.member(r.Last)
+		if former == nil || failed == nil {
+			return stale("the promotion of member %s can no longer be reverted", r.name(r.Last))
+		}
+		r.revertPromotion(former, failed)
+		r.save()
+		return nil
 	}
+
 	r.beginElection(c.Cause)
 	r.save()
 	if c.Cause == PrimaryFailed {
@@ -360,7 +368,7 @@ func (t *tx) whyNotRequest(s *Set, c *RequestPrimary) string {
 		case asked.AcceptDataLoss && !t.HasData(s, to.Ordinal):
 			return "member " + name + " has no data"
 		case asked.AcceptDataLoss && primary != nil && primary.Ready() && t.Phase(primary) != spec.MemberLost:
-			return "its primary " + primary.Name() + " is running, so there is no need to accept data loss. Use supctl switchover instead"
+			return t.whyForceIsPremature(primary)
 		case asked.AcceptDataLoss && primary != nil && t.Phase(primary) == spec.MemberLost && t.hasStreamingReplica(s, c.Silent):
 			return "a replica is still streaming from its primary " + primary.Name() + ", so two members could accept writes. Power off node " + primary.Node + " first"
 		case asked.AcceptDataLoss:
@@ -373,6 +381,14 @@ func (t *tx) whyNotRequest(s *Set, c *RequestPrimary) string {
 		return why + explain
 	}
 	return ""
+}
+
+// whyForceIsPremature returns the refusal of a forced failover for a primary that was last reported as ready.
+func (t *tx) whyForceIsPremature(primary *Member) string {
+	if n := t.Node(primary.Node); n != nil && n.State == spec.NodeSuspect {
+		return "node " + n.Name + " is not responding, but its primary " + primary.Name() + " may still be running. Try again once the node is marked Lost"
+	}
+	return "its primary " + primary.Name() + " is running, so there is no need to accept data loss. Use supctl switchover instead"
 }
 
 // hasStreamingReplica reports whether a replica on a reachable node confirms that the primary is running.

@@ -285,14 +285,19 @@ func (c *KeepMember) apply(t *tx) *spec.Error {
 	if s == nil || s.Deleting || !s.Wants(c.Ordinal) || old.Desired != DesiredGone || old.Left() {
 		return stale("the removal of member %s can no longer be cancelled", old.Name())
 	}
+	t.cancelRemoval(old)
+	t.event(c.Namespace, "member/"+old.Name(), "Kept", "removal cancelled because the set was scaled up again")
+	return nil
+}
+
+// cancelRemoval lets a member that was being removed start again.
+func (t *tx) cancelRemoval(old *Member) {
 	m := *old
 	m.Desired, m.Why, m.Generation = DesiredStop, WhyKept, t.Index
 	if m.Epoch == 0 {
 		m.Desired, m.Why = DesiredReserved, ""
 	}
 	t.saveMember(&m)
-	t.event(c.Namespace, "member/"+m.Name(), "Kept", "removal cancelled because the set was scaled up again")
-	return nil
 }
 
 func (c *DropMember) apply(t *tx) *spec.Error {

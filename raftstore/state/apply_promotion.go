@@ -15,20 +15,26 @@ type Predecessor struct {
 	Term    uint64 `json:"term"`
 }
 
-// Halt records that a member with the set's new revision could not be promoted.
+// Halt records a failed promotion that a rollout or a scale-down would otherwise repeat.
 type Halt struct {
 	Revision string    `json:"revision"`
 	Ordinal  int       `json:"ordinal"`
 	At       time.Time `json:"at"`
+	// Removal is the ordinal of the primary that a scale-down was removing, or nil for a rollout.
+	Removal *int `json:"removal,omitempty"`
 }
 
-// Halted returns what has halted the rollout of s, or nil. Another revision ends the halt, and so does the successful
-// promotion of a member with this one.
+// Halted returns what has halted the rollout or the scale-down of s, or nil. Another revision ends any halt. A rollout also
+// continues once a member with its revision has been promoted, and a scale-down once the primary or the set's size changes.
 func (s *Set) Halted() *Halt {
-	if r := s.Replication; r != nil && r.Halt != nil && r.Halt.Revision == s.Revision {
-		return r.Halt
+	r := s.Replication
+	if r == nil || r.Halt == nil || r.Halt.Revision != s.Revision {
+		return nil
 	}
-	return nil
+	if removal := r.Halt.Removal; removal != nil && (*removal != r.Last || s.ScaledAt.After(r.Halt.At)) {
+		return nil
+	}
+	return r.Halt
 }
 
 // tentativePrimary returns the record for a member that is about to be promoted, and moves the floor to a winner's position.
@@ -55,7 +61,7 @@ func (r replicated) confirmPromotion(m *Member) {
 	if r.Primary.Tentative && r.Protection == Protected {
 		r.unprotect()
 	}
-	if r.Halt != nil && (m.Revision == r.Halt.Revision || r.s.Halted() == nil) {
+	if r.Halt != nil && r.Halt.Removal == nil && m.Revision == r.Halt.Revision {
 		r.Halt = nil
 	}
 	r.Primary.Serving, r.Primary.Tentative, r.Primary.Predecessor = true, false, nil
@@ -67,25 +73,30 @@ func (v *View) Fallback(s *Set) *Member {
 	if p == nil || p.Predecessor == nil || v.RoleOf(s, p.Predecessor.Ordinal) != (VolumeRole{Term: p.Predecessor.Term}) {
 		return nil
 	}
-	return v.Member(s.Meta.Namespace, s.Meta.Name, p.Predecessor.Ordinal)
+	if m := v.Member(s.Meta.Namespace, s.Meta.Name, p.Predecessor.Ordinal); m != nil && !m.Left() {
+		return m
+	}
+	return nil
 }
 
 // revertPromotion makes the former primary the last one again. The member that failed may have begun a history of its
 // own, so it must rejoin.
-func (r replicated) revertPromotion() *spec.Error {
-	former, failed := r.t.Fallback(r.s), r.member(r.Last)
-	if former == nil || failed == nil {
-		return stale("the promotion of member %s can no longer be reverted", r.name(r.Last))
-	}
-
+func (r replicated) revertPromotion(former, failed *Member) {
 	r.beginElection(PromotionFailed)
 	r.makeLast(former.Ordinal)
-	if r.s.Outdated(former) && failed.Revision == r.s.Revision {
-		r.Halt = &Halt{Revision: r.s.Revision, Ordinal: failed.Ordinal, At: r.t.now}
+
+	halt := &Halt{Revision: r.s.Revision, Ordinal: failed.Ordinal, At: r.t.now}
+	switch {
+	case !r.s.Wants(former.Ordinal):
+		halt.Removal = new(former.Ordinal)
+		r.Halt = halt
+	case r.s.Outdated(former) && failed.Revision == r.s.Revision:
+		r.Halt = halt
 	}
-	r.save()
+	if former.Desired == DesiredGone && !r.s.Deleting {
+		r.t.cancelRemoval(former)
+	}
 
 	r.t.warn(failed.Namespace, "statefulset/"+failed.Set, spec.ReasonPromotionFailed,
 		"member %s could not be promoted%s. Returning the role of primary to %s", failed.Name(), detail(failed.Seen.Message), former.Name())
-	return nil
 }

@@ -71,10 +71,14 @@ func (t *tx) followReplication(m *Member, before DatabaseStatus) {
 	if !keepsFloor {
 		r.forgetFloor()
 	}
+	if r.s.Halted() == nil { // so that the same revision can be tried again
+		r.Halt = nil
+	}
+
 	r.followFindings(m, before)
 	switch standing := t.DutyOf(s, m).Standing; {
 	case standing == IsPrimary && r.wentBackward(report):
-		r.deposeForLostData()
+		r.deposeForLostData(m)
 	case standing == IsPrimary:
 		r.followPrimary(m, before)
 	case standing == IsListed:
@@ -267,8 +271,14 @@ func (t *tx) checkFailoverChange(old, s *Set) *spec.Error {
 }
 
 // AwaitsSuccessor reports whether m is the last primary of a set that continues without it. Its record and its volumes
-// are kept until another member has been promoted.
+// are kept until another member has been promoted, and that promotion can no longer be reverted.
 func (v *View) AwaitsSuccessor(s *Set, m *Member) bool {
 	r := ReplicationOf(s)
-	return r != nil && !s.Deleting && r.Last == m.Ordinal && v.LastHasData(s) && v.SetSize(m.Namespace, m.Set) > 1
+	if r == nil || s.Deleting {
+		return false
+	}
+	if former := v.Fallback(s); former != nil && former.Ordinal == m.Ordinal {
+		return true
+	}
+	return r.Last == m.Ordinal && v.LastHasData(s) && v.SetSize(m.Namespace, m.Set) > 1
 }

@@ -83,7 +83,7 @@ func (v *View) Assess(s *Set, c Circumstances) Assessment {
 
 	whyUnfit := cmp.Or(x.whyWeakened(), a.WhyNoElection, x.whyReplicaUnfit())
 	a.WhyNoSuccessor = cmp.Or(whyUnfit, x.whyNoneStreams(a.Streaming), x.whyTooFarBehind(a))
-	a.WhyNoFailover = cmp.Or(whyUnfit, x.whyFrozen(), x.whyNoneStreams(a.Streaming), x.whyCommitsWouldWait())
+	a.WhyNoFailover = cmp.Or(whyUnfit, x.whyFrozen(), x.whyNoneStreams(a.Streaming), x.whyCommitsWouldWait(a.Streaming))
 	if a.WhyNoFailover == "" {
 		a.WhyNoFailover = x.whyHostIsNeeded()
 		a.OnlyHostLoss = a.WhyNoFailover != ""
@@ -185,10 +185,15 @@ func (x assessor) whyTooFarBehind(a Assessment) string {
 }
 
 // whyCommitsWouldWait concerns a set that has lost its spare replica. A set of two never has one, which its owner has chosen.
-func (x assessor) whyCommitsWouldWait() string {
-	lacksSpare := x.s.Replicas() > 2 && len(x.r.Replicas) == 1
-	if lacksSpare && !x.s.Spec.Failover.AllowsAsync(x.s.Replicas()) {
-		return "only " + spec.MemberName(x.s.Meta.Name, x.r.Replicas[0].Ordinal) + " is a replica, so after a failover, commits would wait for another member"
+func (x assessor) whyCommitsWouldWait(streaming []string) string {
+	const consequence = ", so after a failover, commits would wait for another member"
+	switch {
+	case x.s.Replicas() <= 2 || x.s.Spec.Failover.AllowsAsync(x.s.Replicas()):
+		return ""
+	case len(x.r.Replicas) == 1:
+		return "only " + spec.MemberName(x.s.Meta.Name, x.r.Replicas[0].Ordinal) + " is a replica" + consequence
+	case len(streaming) == 1 && x.primary.Ready() && x.confirmed(x.primary):
+		return "only " + streaming[0] + " is streaming" + consequence
 	}
 	return ""
 }

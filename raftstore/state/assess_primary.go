@@ -64,7 +64,7 @@ func (x assessor) writes() Writability {
 		return x.writesOfSilentPrimary()
 	case !p.Serving:
 		return Writability{WritesNo, CausePromoting, "the promotion of " + m.Name() + " is not complete", x.r.Since}
-	case found.Role == spec.RoleReplica:
+	case p.Obstacle == CauseDemoted: // the report has no status just after each new promote command
 		return Writability{WritesNo, CauseDemoted, subject + " was turned into a replica", p.ObstacleSince}
 	case found.Blocked != "":
 		predicate := cmp.Or(blockedPredicates[found.Blocked], "cannot commit ("+found.Blocked+")")
@@ -112,11 +112,11 @@ func (x assessor) downSince() time.Time {
 		return spec.Later(x.v.silentSince(n), x.lastReplicaStart())
 	case m.Stopping():
 		return m.UnreadySince.Add(x.v.stopTimeout(m))
-	case x.r.Primary.Tentative && promotionFails(m):
+	case x.r.Primary.Tentative && x.promotionFails():
 		return x.r.Since.Add(promotionGrace)
 	case x.r.Primary.Tentative:
 		return time.Time{}
-	case found.Role == spec.RoleReplica:
+	case x.r.Primary.Obstacle == CauseDemoted:
 		return x.r.Primary.ObstacleSince
 	case m.Ready() || onlyRefuses:
 		return time.Time{}
@@ -127,11 +127,16 @@ func (x assessor) downSince() time.Time {
 // promotionGrace is how long the promote command may fail before the primary counts as down.
 const promotionGrace = 5 * time.Second
 
-// promotionFails tells a promotion that goes wrong from one that is merely slow.
-func promotionFails(m *Member) bool {
+// promotionFails tells a promotion that goes wrong from one that is merely slow. Until the command has ended, the member's
+// status is still that of a replica.
+func (x assessor) promotionFails() bool {
+	m := x.primary
 	status := m.Report().Status
-	commandFails := m.Seen.Reason == spec.ReasonReplicationFailed || status.Findings.Role == spec.RoleReplica
-	if commandFails || m.Seen.Phase == spec.MemberFailed || m.Seen.Dying() {
+	commandFails := m.Seen.Reason == spec.ReasonReplicationFailed || x.r.Primary.Obstacle == CauseDemoted
+
+	// Sessions that wait for a detached replica do not end, so a full connection table would never empty.
+	cannotBeChecked := m.Report().Done.Command == spec.CommandPromote && status.Unobserved()
+	if commandFails || cannotBeChecked || m.Seen.Phase == spec.MemberFailed || m.Seen.Dying() {
 		return true
 	}
 
@@ -175,18 +180,19 @@ func (x assessor) witnesses() []*Member {
 	return x.v.SetMembers(x.s.Meta.Namespace, x.s.Meta.Name)
 }
 
-// The leader marks a silent node as Suspect after suspectAfter, and as Lost after its lease.
+// The leader marks a silent node as Suspect after SuspectAfter, and as Lost after its lease. DefaultLease applies while
+// Cluster.Lease is zero.
 const (
-	suspectAfter = 2 * time.Second
-	defaultLease = 10 * time.Second
+	SuspectAfter = 2 * time.Second
+	DefaultLease = 10 * time.Second
 )
 
 // silentSince estimates when a node that is Suspect or Lost last sent a heartbeat.
 func (v *View) silentSince(n *Node) time.Time {
 	if n.State == spec.NodeLost {
-		return n.Since.Add(-cmp.Or(v.Cluster.Lease.D(), defaultLease))
+		return n.Since.Add(-cmp.Or(v.Cluster.Lease.D(), DefaultLease))
 	}
-	return n.Since.Add(-suspectAfter)
+	return n.Since.Add(-SuspectAfter)
 }
 
 // stopTimeout returns how long a clean stop of m may take.

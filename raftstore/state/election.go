@@ -206,7 +206,7 @@ func (v *View) Origin(s *Set) (ordinal int, why string, pending bool) {
 	case role.Term == 0 && !only:
 		return 0, "none of the members with data (" + v.listMembers(s, withData) + ") is known to have been the primary", false
 	case role.Term != 0 && (!role.Primary || role.Term < lastTerm):
-		return 0, "the last primary's directory is missing, and the remaining ones may lack commits", false
+		return 0, "the last primary's directory is missing, and the remaining ones may lack commits. If that directory still exists, bring it back", false
 	case len(unseen) > 0:
 		return 0, "retained volumes (" + v.listMembers(s, unseen) + ") were used in the lost part of the Raft log, and may have the newest data. " + IncludeAdvice(s, unseen...), false
 	case !s.Wants(newest):

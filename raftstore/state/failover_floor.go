@@ -82,7 +82,12 @@ func (r replicated) wentBackward(report ReplicationReport) bool {
 }
 
 // deposeForLostData ends the term in the entry of the report, so that the replicas detach before they copy the primary.
-func (r replicated) deposeForLostData() {
+func (r replicated) deposeForLostData(m *Member) {
+	if former := r.t.Fallback(r.s); former != nil {
+		r.revertPromotion(former, m)
+		return
+	}
+
 	r.Behind = true
 	r.beginElection(PrimaryEnded)
 	r.t.warn(r.s.Meta.Namespace, "statefulset/"+r.s.Meta.Name, "PrimaryBehind",

@@ -80,7 +80,7 @@ type Peers interface {
 // SuspectAfter is how long a node must be silent to become Suspect. HintAfter is enough if it has not responded to Raft
 // for unresponsiveAfter either.
 const (
-	SuspectAfter      = 2 * time.Second
+	SuspectAfter      = state.SuspectAfter
 	HintAfter         = time.Second
 	unresponsiveAfter = 900 * time.Millisecond
 )

@@ -9,6 +9,7 @@ import (
 	"supd/raftstore/state"
 	"supd/supervisor/core/human"
 	"supd/supervisor/spec"
+	"supd/supervisor/sys/xslices"
 )
 
 func condition(typ string, is bool, since time.Time) spec.Condition {
@@ -156,6 +157,9 @@ func (d *diagnosis) stalledCondition(progressing spec.Condition) spec.Condition 
 		}
 		if len(d.waits) > 0 {
 			out.Reason = d.waits[0].Reason
+		}
+		if halt, ok := xslices.Find(d.waits, func(w spec.Wait) bool { return w.Reason == spec.ReasonPromotionFailed }); ok {
+			out.Reason, out.Message = halt.Reason, halt.Sentence()
 		}
 		return out
 	}

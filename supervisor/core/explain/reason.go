@@ -50,8 +50,8 @@ var reasons = []Reason{
 	{spec.ReasonNoPrimary, lasting, "supd promotes a member only if that member is known to have every acknowledged commit", "the set gets a primary when the last primary or the missing replicas are back, or after you force a failover", "supctl describe sts {set}"},
 	{spec.ReasonNoFailover, patient, "a replica can take over from the primary only while one replica has caught up and all replicas are running", "a planned stop of the primary continues when a replica can take over", "supctl describe sts {set}"},
 	{
-		spec.ReasonPromotionFailed, lasting, "if a member with the new revision cannot be promoted, the former primary gets its role back on its old revision",
-		"the rollout continues when you apply another definition, undo the rollout, or complete a switchover", "supctl rollout undo {set}",
+		spec.ReasonPromotionFailed, lasting, "if a promotion fails during a rollout or a scale-down, the former primary gets its role back on its old revision",
+		"the change continues when you apply another definition, undo the change, or complete a switchover", "supctl rollout undo {set}",
 	},
 	{spec.ReasonWaitsForPrimary, passing, "a new member or a former primary copies data from the current primary before it starts", "the member starts when the set has a primary", "supctl explain {set}"},
 	{spec.ReasonNotStreaming, passing, "a replica is ready only while it streams from the primary", "if the replica neither streams nor synchronizes for a minute while the primary can commit without it, supd restarts it and runs the rejoin command", "supctl logs {member}"},

@@ -9,11 +9,13 @@ package lease
 import (
 	"cmp"
 	"time"
+
+	"supd/raftstore/state"
 )
 
 const (
 	// Default is the longest lease that may run while the log has none.
-	Default = 10 * time.Second
+	Default = state.DefaultLease
 	// Margin is added to a lease before its node is declared lost. It covers clock drift, scheduling delays, and the
 	// time to kill a fenced member.
 	Margin = 2 * time.Second

@@ -58,7 +58,11 @@ func (p *planner) assess(s *state.Set) state.Assessment {
 // electionCause returns why the term must end now, or "".
 func (p *planner) electionCause(w *setPlan, r *state.Replication, a state.Assessment) state.ElectionCause {
 	if a.Primary == nil { // its epoch has ended
-		if m := p.v.Member(w.s.Meta.Namespace, w.s.Meta.Name, r.Last); m != nil && stoppedOnPurpose(m) {
+		last := p.v.Member(w.s.Meta.Namespace, w.s.Meta.Name, r.Last)
+		switch {
+		case last != nil && p.canFallBack(w):
+			return state.PromotionFailed
+		case last != nil && stoppedOnPurpose(last):
 			return state.PrimaryStopped
 		}
 		return state.PrimaryEnded
@@ -95,11 +99,11 @@ func (p *planner) electionCause(w *setPlan, r *state.Replication, a state.Assess
 // canFallBack reports whether the former primary could start again, if the promotion of its successor fails.
 func (p *planner) canFallBack(w *setPlan) bool {
 	former := p.v.Fallback(w.s)
-	return former != nil && p.isFreeToStart(former)
+	return former != nil && p.isFreeToStart(former) // the revert cancels its removal
 }
 
 func (p *planner) isFreeToStart(m *state.Member) bool {
-	return p.nodeReady(m) && m.Desired != state.DesiredGone && m.Stopped == nil && !p.draining(m)
+	return p.nodeReady(m) && m.Stopped == nil && !p.draining(m)
 }
 
 // stoppedOnPurpose reports whether m alone was stopped, so that a replica should take over from it.
@@ -207,7 +211,7 @@ func (p *planner) yields(w *setPlan, m *state.Member) bool {
 
 // lastIsComing reports whether the last primary is on its way to a start, and could then be promoted.
 func (p *planner) lastIsComing(w *setPlan, last *state.Member) bool {
-	return last != nil && p.v.LastHasData(w.s) && !state.ReplicationOf(w.s).LastIsBehind() && p.isFreeToStart(last)
+	return last != nil && last.Desired != state.DesiredGone && p.mayReturn(w, state.ReplicationOf(w.s), last) && p.isFreeToStart(last)
 }
 
 func (p *planner) promote(w *setPlan, m *state.Member) {

@@ -74,10 +74,15 @@ func (p *planner) waysOut(w *setPlan, r *state.Replication) string {
 		return cmp.Or(safe, "Bring the missing members back")
 	case safe != "":
 		return safe + ". As a last resort, force a failover, which can lose commits: " + force
-	case r.LastIsBehind() && !slices.ContainsFunc(w.members, func(m *state.Member) bool { return !p.nodeReady(m) }):
+	case r.LastIsBehind() && !slices.ContainsFunc(w.members, func(m *state.Member) bool { return p.isMissing(w, m) }):
 		return "To continue, force a failover, which can lose commits: " + force
 	}
 	return "Bring the missing members back, or force a failover, which can lose commits: " + force
+}
+
+// isMissing reports whether m is unreachable, or is a replica that is not running.
+func (p *planner) isMissing(w *setPlan, m *state.Member) bool {
+	return !p.nodeReady(m) || p.v.IsReplica(w.s, m.Ordinal) && m.Report().Process == ""
 }
 
 // safeWayOut returns a sentence with a step that leads to a primary without a loss, or "" if supd knows none.
@@ -102,7 +107,26 @@ func (p *planner) safeWayOut(w *setPlan, r *state.Replication) string {
 			return step
 		}
 	}
+
+	if m := p.v.PrimaryOf(w.s); m != nil && r.Primary.Tentative && p.nodeReady(m) {
+		logs := spec.WithNamespace("supctl logs "+m.Name()+" -c "+spec.ReplicationLog, m.Namespace)
+		return "Correct what keeps " + m.Name() + " from being promoted (" + logs + ")"
+	}
+	if m := p.startingReplica(w, r); m != nil {
+		return "Wait until replica " + m.Name() + " has reported its position"
+	}
 	return ""
+}
+
+// startingReplica returns a replica that an election is waiting for, if all replicas are reachable and that one is still starting.
+func (p *planner) startingReplica(w *setPlan, r *state.Replication) *state.Member {
+	reachable := xslices.Filter(w.members, func(m *state.Member) bool { return p.v.IsReplica(w.s, m.Ordinal) && p.nodeReady(m) })
+	if r.Protection != state.Protected || len(reachable) < len(r.Replicas) {
+		return nil
+	}
+
+	m, _ := xslices.Find(reachable, startingUp)
+	return m
 }
 
 // howToBringBack returns a sentence with the command that would let an ordinal run again, or "".
@@ -156,8 +180,15 @@ func describeHalt(s *state.Set) string {
 	return "the promotion of " + spec.MemberName(s.Meta.Name, s.Halted().Ordinal) + " failed with the new revision"
 }
 
-// waitHalted adds the wait of a rollout that a failed promotion has halted.
+// waitHalted adds the wait of a rollout or a scale-down that a failed promotion has halted.
 func (p *planner) waitHalted(w *setPlan) {
+	if halt := w.s.Halted(); halt.Removal != nil {
+		p.waitBecause(w.s, w.s.Meta.Name, spec.ReasonPromotionFailed,
+			"the scale-down is halted, because the promotion of %s failed. %s. To try again, run: supctl switchover %s",
+			spec.MemberName(w.s.Meta.Name, halt.Ordinal), state.IncludeAdvice(w.s, *halt.Removal), w.named())
+		return
+	}
+
 	p.waitBecause(w.s, w.s.Meta.Name, spec.ReasonPromotionFailed,
 		"the rollout is halted, because %s. Correct the definition, or undo the rollout (supctl rollout undo %s). To try again, run: supctl switchover %[2]s",
 		describeHalt(w.s), w.named())

@@ -81,6 +81,11 @@ func (p *planner) cancelRemovals(w *setPlan) {
 // remove removes surplus members one at a time, highest first. Each waits until the previous one is completely gone and
 // the rest are healthy.
 func (p *planner) remove(w *setPlan) {
+	if halt := w.s.Halted(); halt != nil && halt.Removal != nil {
+		p.waitHalted(w)
+		return
+	}
+
 	for _, m := range slices.Backward(w.leaving) {
 		if m.Desired != state.DesiredGone {
 			p.removeNext(w, m)

@@ -203,7 +203,26 @@ func (d *disruption) rolesSettled() *objection {
 	if leaving || !d.p.reached(r.Since.Add(d.w.s.Spec.Failover.Wait())) {
 		return object()
 	}
+	if d.kind == restart && d.p.onlyLacksPrimary(d.w, d.m) {
+		return object()
+	}
 	return nil
+}
+
+// onlyLacksPrimary reports whether m is a working replica that has had no primary to stream from. A restart would not help
+// it, and could give a faulty revision to the last good replica.
+func (p *planner) onlyLacksPrimary(w *setPlan, m *state.Member) bool {
+	passesProbes := m.Seen.Reason == spec.ReasonNotStreaming || m.Seen.Reason == spec.ReasonElecting
+	if !passesProbes || !p.v.IsReplica(w.s, m.Ordinal) {
+		return false
+	}
+
+	primary := p.v.PrimaryOf(w.s)
+	if primary == nil || !primary.Ready() || !p.nodeReady(primary) || p.unconfirmed(primary) != "" {
+		return true
+	}
+	backSince := spec.Later(primary.ReadySince, p.v.Node(primary.Node).Since)
+	return !p.reached(backSince.Add(brokenAfter))
 }
 
 // hasSuccessor keeps a primary running until a replica could take over, unless it is the only member or the operator has

@@ -35,8 +35,10 @@ func (p *planner) update(w *setPlan) {
 			w.s.Paused.Sentence(), names(due), w.named())
 		return
 	}
-	if w.s.Halted() != nil {
-		p.waitHalted(w)
+	if halt := w.s.Halted(); halt != nil {
+		if halt.Removal == nil { // otherwise remove has added the wait
+			p.waitHalted(w)
+		}
 		return
 	}
 	if w.s.Spec.UpdateStrategy.Type == spec.Recreate && slices.ContainsFunc(due, w.s.Behind) {

@@ -19,6 +19,12 @@ type disk struct {
 	broken, diverged bool
 	// recovering means that a server on this directory does not pass its startup probe yet.
 	recovering bool
+	// These describe a server on this directory. Slow work lasts until its field is cleared.
+	failsPromote, promotesSlowly, stopsSlowly bool
+	// discarded is the position that a replica had received when it lost the end of its log, or 0.
+	discarded int
+	// behind means that a primary has lost acknowledged data in a restart.
+	behind bool
 }
 
 // database is a running server. It starts read-only and detached.
@@ -30,6 +36,30 @@ type database struct {
 	lateSync           bool   // see earlyMark
 	found              state.Findings
 	recoveredAt        time.Time
+	// stalled means that a replica applies nothing beyond the position stalledAt. It still receives and acknowledges.
+	stalled   bool
+	stalledAt int
+	copied    int64 // by the work that found.Syncing names
+}
+
+func (db *database) applied() int {
+	if db.stalled {
+		return min(db.stalledAt, len(db.data))
+	}
+	return len(db.data)
+}
+
+func (db *database) stall() { db.stalled, db.stalledAt = true, db.applied() }
+
+// discardBacklog makes a running replica lose what it has received but not applied.
+func (w *world) discardBacklog(db *database) {
+	if db.applied() == len(db.data) {
+		return
+	}
+	if w.bug != forgetReceived {
+		db.discarded = len(db.data)
+	}
+	db.data = db.data[:db.applied()]
 }
 
 func isPrefix(part, whole []int) bool {
@@ -49,7 +79,7 @@ func (w *world) reach(from *host, ip string) *database {
 // sourceOf returns the database that the host's replica streams from, or nil.
 func (w *world) sourceOf(h *host) *database {
 	db := h.database()
-	if db == nil || db.found.Predicate() != "" {
+	if db == nil || db.found.Predicate() != "" || db.discarded > 0 {
 		return nil
 	}
 	if source := w.reach(h, db.source); source != nil && isPrefix(db.data, source.data) {
@@ -98,9 +128,27 @@ func (w *world) acknowledge(primary *database, held []int) {
 
 func (w *world) loseMemory(db *database) {
 	db.waiting = nil
+	if db.found.Unsaved && w.knowsUnsaved(db) {
+		db.data, db.behind, db.writable = nil, true, false
+	}
+	db.found.Unsaved = false
+
 	if kept := min(db.durable, len(db.data)); w.volatile {
 		db.data = db.data[:kept+w.rand.IntN(len(db.data)-kept+1)]
 	}
+}
+
+// knowsUnsaved reports whether the log and the primary's node know that db is unsaved. Until then, only the database's own
+// commands can prevent a loss.
+func (w *world) knowsUnsaved(db *database) bool {
+	last := w.record().Last
+	if db.disk != w.diskOf(last) {
+		return false
+	}
+	if w.bug == forgetUnsaved {
+		return w.member(last).Report().Status.Findings.Unsaved
+	}
+	return w.record().Unsaved && state.ReplicationOf(w.views[w.hostOf(last).view].Set(ns, name)).Unsaved
 }
 
 func (w *world) restartInPlace(db *database) {
@@ -128,8 +176,23 @@ func (w *world) rejoin(h *host, d *disk, duty state.Duty) reconcile.Rejoin {
 			d.data = d.data[:len(d.data)-1]
 		}
 	}
-	d.durable = len(d.data)
+	d.durable, d.discarded, d.behind = len(d.data), 0, false
 	return reconcile.Rejoin{Term: duty.Term}
+}
+
+// run carries out a task of member m. A promotion that fails may still have made the server writable.
+func (w *world) run(h *host, db *database, m *state.Member, t reconcile.Task, duty state.Duty) reconcile.TaskResult {
+	failsPromote := db.failsPromote || m.Revision == w.badRevision
+	switch {
+	case db.found.Refusing != "" && t.Command != spec.CommandStatus:
+		return reconcile.TaskResult{Failure: "the server refused the session"}
+	case failsPromote && t.Command == spec.CommandPromote:
+		if w.chance(0.5) {
+			w.command(h, db, t, duty)
+		}
+		return reconcile.TaskResult{Failure: "the promote command failed"}
+	}
+	return reconcile.TaskResult{Status: w.command(h, db, t, duty)}
 }
 
 // command runs follow, detach, promote or status.
@@ -143,6 +206,7 @@ func (w *world) command(h *host, db *database, t reconcile.Task, duty state.Duty
 		}
 	case spec.CommandPromote:
 		db.claim, db.source, db.writable, db.durable = state.VolumeRole{Term: t.Order.Term, Primary: true}, "", true, len(db.data)
+		db.stalled = false
 		db.lateSync = w.bug == earlyMark && t.Order.Sync && !db.sync
 		if db.sync = t.Order.Sync && !db.lateSync; !db.sync {
 			w.acknowledge(db, db.data)
@@ -154,11 +218,26 @@ func (w *world) command(h *host, db *database, t reconcile.Task, duty state.Duty
 }
 
 func (w *world) status(h *host, db *database, after state.Order) state.DatabaseStatus {
-	s := state.DatabaseStatus{Position: int64(len(db.data)), HasPosition: true, Streaming: w.sourceOf(h) != nil}
-	s.Findings = db.found
-	if db.found.Predicate() != "" {
-		s.Position, s.HasPosition = 0, false
+	if db.found.Refusing != "" {
+		return state.DatabaseStatus{Findings: state.Findings{Refusing: db.found.Refusing}}
 	}
+
+	s := state.DatabaseStatus{Findings: db.found, History: w.history, Streaming: w.sourceOf(h) != nil}
+	s.Progress.Done = db.copied
+	if db.discarded > 0 {
+		s.Findings.Broken = "discarded"
+	}
+	if !db.writable && db.found.Predicate() == "" {
+		s.Received, s.HasReceived = int64(max(len(db.data), db.discarded)), true
+	}
+
+	applying := after.Command == spec.CommandDetach && db.applied() < len(db.data)
+	if applying {
+		s.Progress.Done = int64(db.applied())
+	} else if db.writable || s.Findings.Predicate() == "" {
+		s.Position, s.HasPosition = int64(db.applied()), true
+	}
+
 	for _, other := range w.hosts {
 		if w.sourceOf(other) == db {
 			s.Replicas++
@@ -166,6 +245,9 @@ func (w *world) status(h *host, db *database, after state.Order) state.DatabaseS
 	}
 	if w.bug == anyCandidate && after.Command == spec.CommandDetach {
 		s.Position = math.MaxInt32
+	}
+	if w.bug == compareApplied {
+		s.Received, s.HasReceived = int64(db.applied()), true
 	}
 	return s
 }

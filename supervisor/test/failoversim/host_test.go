@@ -102,6 +102,9 @@ func (s *slot) records() []keeper.Status {
 	return []keeper.Status{*s.record}
 }
 
+// process identifies the running process.
+func (s *slot) process() string { return fmt.Sprint(s.record.Epoch, "/", s.record.PID) }
+
 func (w *world) visit(h *host, s *slot, p reconcile.Part) {
 	m := p.Member
 	if m != nil && m.Epoch != s.epoch {
@@ -155,7 +158,9 @@ func (w *world) step(h *host, s *slot, p reconcile.Part, step reconcile.Step) {
 			s.db.source = p.Duty.PrimaryIP
 		}
 	case reconcile.DoStop:
-		w.stopProcess(s)
+		if s.db == nil || !s.db.stopsSlowly || step.Kills() {
+			w.stopProcess(s)
+		}
 	case reconcile.DoGiveUp:
 		s.givenUp = max(s.givenUp, step.Epoch)
 	case reconcile.DoForget:
@@ -193,7 +198,7 @@ func (w *world) runTask(h *host, s *slot, p reconcile.Part, runs bool) {
 	case runs && w.bug == silentRestart:
 		process = fmt.Sprint(s.record.Epoch)
 	case runs:
-		process = fmt.Sprint(s.record.Epoch, "/", s.record.PID)
+		process = s.process()
 	}
 	r := &s.replicator
 	r.Follow(p.Duty, process, p.Member.Report())
@@ -202,8 +207,10 @@ func (w *world) runTask(h *host, s *slot, p reconcile.Part, runs bool) {
 	case !due:
 	case task.Survey:
 		r.Finish(p.Duty, task, reconcile.TaskResult{Claim: w.disks[p.Volumes[0].UID].claim}, w.now)
+	case task.Command == spec.CommandPromote && s.db.promotesSlowly:
+		r.NoteProgress(task, spec.ByteProgress{Done: w.now.Unix()})
 	default:
-		r.Finish(p.Duty, task, reconcile.TaskResult{Status: w.command(h, s.db, task, p.Duty)}, w.now)
+		r.Finish(p.Duty, task, w.run(h, s.db, p.Member, task, p.Duty), w.now)
 	}
 }
 

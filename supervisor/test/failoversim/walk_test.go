@@ -29,11 +29,15 @@ const (
 	earlyMark      bug = "the mark is read before synchronous commit is on"
 	earlyAsync     bug = "the primary stops waiting before the log says Async"
 	emptyPrimary   bug = "the last primary is promoted on a new directory"
+	forgetReceived bug = "a replica that has discarded its backlog reports the lower position"
+	compareApplied bug = "an election compares the applied positions"
+	followEarly    bug = "the replicas follow a primary whose promotion can still be reverted"
+	forgetUnsaved  bug = "a primary that has not saved its data keeps its role after a restart"
 )
 
 var bugs = []bug{
 	noDetach, forgetDetach, forgetSync, oneMissing, anyCandidate, noRejoin, staleRejoin, followUnlisted, stayProtected, silentLeave,
-	silentRestart, earlyMark, earlyAsync, emptyPrimary,
+	silentRestart, earlyMark, earlyAsync, emptyPrimary, forgetReceived, compareApplied, followEarly, forgetUnsaved,
 }
 
 // plantInLog changes the record that c has just written, as a bug in Apply would. No other View has that record yet.
@@ -47,6 +51,13 @@ func (w *world) plantInLog(c state.Command, was *state.Replication) {
 		if r := w.record(); w.bug == stayProtected {
 			r.Protection = was.Protection
 		}
+		if w.bug == followEarly {
+			w.record().Primary.Tentative = false
+		}
+	case *state.Report:
+		if w.bug == forgetUnsaved {
+			w.record().Unsaved = false
+		}
 	case *state.SetReplication:
 		if r := w.record(); w.bug == silentLeave && c.Unlist != nil {
 			r.Protection = was.Protection
@@ -58,81 +69,119 @@ func (w *world) plantInLog(c state.Command, was *state.Replication) {
 	}
 }
 
+// severity selects the moves of a walk. Every walk has the mild ones. The others can leave a set that needs an operator.
+type severity int
+
+const (
+	mild severity = iota
+	rough
+	// lossy moves make a primary lose data. Rough moves would erase the log's record of that.
+	lossy
+)
+
 // move is one kind of step of a walk. It gets a random ordinal and a random host, which is usually that ordinal's.
 type move struct {
-	weight float64
-	// rough moves can leave a set that needs an operator.
-	rough bool
-	do    func(w *world, h *host, ordinal int)
+	weight   float64
+	severity severity
+	do       func(w *world, h *host, ordinal int)
 }
 
 var moves = []move{
-	{10, false, func(w *world, h *host, _ int) { w.write(h) }},
-	{10, false, func(w *world, h *host, _ int) { w.replicate(h, w.rand.IntN(4)) }},
-	{30, false, func(w *world, h *host, _ int) {
+	{10, mild, func(w *world, h *host, _ int) { w.write(h) }},
+	{10, mild, func(w *world, h *host, _ int) { w.replicate(h, w.rand.IntN(4)) }},
+	{30, mild, func(w *world, h *host, _ int) {
 		w.act(h, len(w.views)-1-w.rand.IntN(2)*w.rand.IntN(len(w.views)-h.view))
 	}},
-	{16, false, func(w *world, h *host, _ int) { w.report(h) }},
-	{6, false, func(w *world, _ *host, _ int) { w.lead() }},
-	{5, false, func(w *world, _ *host, _ int) { w.pass(time.Duration(w.rand.IntN(1500)) * time.Millisecond) }},
-	{1, false, func(w *world, _ *host, _ int) { w.round(200 * time.Millisecond) }},
+	{16, mild, func(w *world, h *host, _ int) { w.report(h) }},
+	{6, mild, func(w *world, _ *host, _ int) { w.lead() }},
+	{5, mild, func(w *world, _ *host, _ int) { w.pass(time.Duration(w.rand.IntN(1500)) * time.Millisecond) }},
+	{1, mild, func(w *world, _ *host, _ int) { w.round(200 * time.Millisecond) }},
 
 	// Faults.
-	{0.8, false, func(w *world, h *host, _ int) { w.crash(h) }},
-	{0.1, false, func(w *world, h *host, _ int) { w.powerOff(h) }},
-	{0.1, false, func(_ *world, h *host, _ int) { h.cut = true }},
-	{0.4, false, func(_ *world, h *host, _ int) { h.supdDown = true; h.forget() }},
-	{2, false, func(_ *world, h *host, _ int) { h.off, h.cut, h.supdDown = false, false, false }},
-	{2, false, (*world).overtakeRejoin},
+	{0.8, mild, func(w *world, h *host, _ int) { w.crash(h) }},
+	{0.1, mild, func(w *world, h *host, _ int) { w.powerOff(h) }},
+	{0.1, mild, func(_ *world, h *host, _ int) { h.cut = true }},
+	{0.4, mild, func(_ *world, h *host, _ int) { h.supdDown = true; h.forget() }},
+	{2, mild, func(_ *world, h *host, _ int) { h.off, h.cut, h.supdDown = false, false, false }},
+	{2, mild, (*world).overtakeRejoin},
+
+	// Faults of the database.
+	{0.5, mild, onDatabase(func(_ *world, db *database) {
+		if !db.writable {
+			db.stall()
+		}
+	})},
+	{0.3, mild, onDatabase((*world).discardBacklog)},
+	{0.3, mild, onDatabase(func(_ *world, db *database) { db.failsPromote = true })},
+	{0.1, mild, onDatabase(func(_ *world, db *database) { db.found.Refusing = "connections" })},
+	{1.5, mild, onDatabase(func(_ *world, db *database) { db.stalled, db.failsPromote, db.found.Refusing = false, false, "" })},
+	{0.2, lossy, onDatabase(func(_ *world, db *database) { db.found.Unsaved = db.writable })},
 
 	// A leader that proposes anything at any time.
-	{0.5, false, func(w *world, _ *host, _ int) {
+	{0.5, mild, func(w *world, _ *host, _ int) {
+		w.attempt(&state.StartElection{InTerm: w.inTerm(), Cause: state.PromotionFailed})
+	}},
+	{0.5, mild, func(w *world, _ *host, _ int) {
 		w.attempt(&state.StartElection{InTerm: w.inTerm(), Cause: state.Requested})
 	}},
-	{4, false, func(w *world, _ *host, ordinal int) {
+	{4, mild, func(w *world, _ *host, ordinal int) {
 		if m := w.member(ordinal); m != nil && (ordinal != w.record().Last || w.chance(0.2)) {
 			w.attempt(&state.Promote{InTerm: w.inTerm(), Ordinal: ordinal, IfEpoch: m.Epoch})
 		}
 	}},
-	{2, false, func(w *world, _ *host, ordinal int) {
+	{2, mild, func(w *world, _ *host, ordinal int) {
 		w.attempt(&state.SetReplication{InTerm: w.inTerm(), Unlist: &ordinal})
 	}},
-	{0.2, false, func(w *world, _ *host, _ int) {
+	{0.2, mild, func(w *world, _ *host, _ int) {
 		w.attempt(&state.SetReplication{InTerm: w.inTerm(), Protection: state.Async})
 	}},
-	{2, false, func(w *world, _ *host, _ int) {
+	{2, mild, func(w *world, _ *host, _ int) {
 		w.attempt(&state.SetReplication{InTerm: w.inTerm(), Protection: state.CatchingUp})
 	}},
 
 	// Operators.
-	{0.5, false, func(w *world, _ *host, ordinal int) {
+	{0.5, mild, func(w *world, h *host, _ int) {
+		if h.connected() && w.view().Node(h.name).Level != state.OwnLevel() {
+			w.attempt(h.registration(state.OwnLevel()))
+		}
+	}},
+	{0.5, mild, func(w *world, _ *host, ordinal int) {
 		w.attempt(&state.DeleteMember{Namespace: ns, Set: name, Ordinal: ordinal})
 	}},
-	{0.05, false, func(w *world, _ *host, _ int) { w.attempt(&state.Restart{Namespace: ns, Set: name}) }},
-	{0.1, false, func(w *world, _ *host, ordinal int) {
+	{0.05, mild, func(w *world, _ *host, _ int) { w.attempt(&state.Restart{Namespace: ns, Set: name}) }},
+	{0.1, mild, func(w *world, _ *host, ordinal int) {
 		w.attempt(&state.RequestPrimary{Namespace: ns, Set: name, PrimaryRequest: state.PrimaryRequest{To: &ordinal, Switchover: w.chance(0.5)}})
 	}},
-	{0.1, false, func(w *world, h *host, _ int) { w.attempt(&state.DrainNode{Name: h.name}) }},
-	{1, false, func(w *world, h *host, _ int) { w.attempt(&state.CordonNode{Name: h.name}) }},
-	{0.1, true, func(w *world, _ *host, _ int) {
+	{0.1, mild, func(w *world, h *host, _ int) { w.attempt(&state.DrainNode{Name: h.name}) }},
+	{1, mild, func(w *world, h *host, _ int) { w.attempt(&state.CordonNode{Name: h.name}) }},
+	{0.1, rough, func(w *world, _ *host, _ int) {
 		w.attempt(&state.ScaleSet{Namespace: ns, Name: name, Replicas: 1 + w.rand.IntN(w.size)})
 	}},
-	{0.05, true, func(w *world, _ *host, ordinal int) {
+	{0.05, rough, func(w *world, _ *host, ordinal int) {
 		if d := w.diskOf(ordinal); d != nil {
 			d.broken = true
 		}
 	}},
-	{0.5, true, func(w *world, _ *host, ordinal int) {
+	{0.5, rough, func(w *world, _ *host, ordinal int) {
 		if h := w.hostOf(ordinal); h != nil && h.off {
 			w.attempt(&state.AbandonVolume{Namespace: ns, Name: spec.VolumeName("data", name, ordinal)})
 		}
 	}},
-	{0.05, true, func(w *world, _ *host, _ int) { w.recoverLog() }},
-	{0.05, true, func(_ *world, h *host, _ int) {
+	{0.05, rough, func(w *world, _ *host, _ int) { w.recoverLog() }},
+	{0.05, rough, func(_ *world, h *host, _ int) {
 		if db := h.database(); db != nil && db.source != "" {
 			db.found.Broken = "error"
 		}
 	}},
+}
+
+// onDatabase returns a step that applies to the host's database, if one is running.
+func onDatabase(do func(*world, *database)) func(*world, *host, int) {
+	return func(w *world, h *host, _ int) {
+		if db := h.database(); db != nil {
+			do(w, db)
+		}
+	}
 }
 
 // overtakeRejoin lets a member copy a write that no replica has, and holds an election before the member can report.
@@ -155,17 +204,20 @@ func (w *world) request(r state.PrimaryRequest) *spec.Error {
 	return w.propose(&state.RequestPrimary{Namespace: ns, Set: name, PrimaryRequest: r})
 }
 
-// walk returns the world after a random walk, or after its first violation. Every fourth walk is rough.
-func walk(t *testing.T, seed uint64, b bug) (w *world, rough bool) {
+// walk returns the world after a random walk, or after its first violation.
+func walk(t *testing.T, seed uint64, b bug) (*world, severity) {
 	t.Helper()
 	r := rand.New(rand.NewPCG(seed, 2))
 	s := setup{members: []int{1, 2, 2, 3, 3, 3, 3, 3, 4, 5}[r.IntN(10)], volatile: r.IntN(5) < 2}
 	s.failover.Synchronous = []string{"", spec.SyncRequired, spec.SyncPreferred}[r.IntN(3)]
-	w, rough = newWorld(t, seed, b, s), seed%4 == 0
+	s.oldNodes = r.IntN(6) == 0 || b == stayProtected // the floor makes that bug harmless
+
+	w := newWorld(t, seed, b, s)
+	kind := []severity{rough, mild, mild, lossy, rough, mild, mild, mild}[seed%8]
 	for i := 0; i < 100 && !w.protected(); i++ {
 		w.round(200 * time.Millisecond)
 	}
-	allowed := slices.DeleteFunc(slices.Clone(moves), func(m move) bool { return m.rough && !rough })
+	allowed := slices.DeleteFunc(slices.Clone(moves), func(m move) bool { return m.severity != mild && m.severity != kind })
 	total := 0.0
 	for _, m := range allowed {
 		total += m.weight
@@ -183,25 +235,36 @@ func walk(t *testing.T, seed uint64, b bug) (w *world, rough bool) {
 			}
 		}
 	}
-	return w, rough
+	return w, kind
 }
 
-// checkWalks also checks that the set recovers without an operator, once the faults of an ordinary walk have ended.
+// endFaults repairs everything that the mild moves have broken, except for lost data.
+func (w *world) endFaults() {
+	for _, d := range w.disks {
+		d.failsPromote = false
+	}
+	for _, h := range w.hosts {
+		h.off, h.cut, h.supdDown = false, false, false
+		w.attempt(&state.CordonNode{Name: h.name})
+		if db := h.database(); db != nil {
+			db.stalled, db.found.Refusing = false, ""
+		}
+	}
+}
+
+// checkWalks also checks that the set recovers without an operator, once the faults of a mild walk have ended.
 func checkWalks(t *testing.T, from, to uint64) {
 	t.Helper()
 	failovers, acked := 0, 0
 	for seed := from; seed < to; seed++ {
-		w, rough := walk(t, seed, "")
-		for _, h := range w.hosts {
-			h.off, h.cut, h.supdDown = false, false, false
-			w.attempt(&state.CordonNode{Name: h.name})
-		}
-		for i := 0; i < 300 && !rough && (i < 3 || !w.protected()); i++ {
+		w, kind := walk(t, seed, "")
+		w.endFaults()
+		for i := 0; i < 300 && kind == mild && (i < 3 || !w.protected()); i++ {
 			w.round(time.Second)
 		}
 		if w.failure != "" {
 			t.Errorf("seed %d: %s", seed, w.failure)
-		} else if !rough && !w.protected() {
+		} else if kind == mild && !w.protected() {
 			t.Errorf("seed %d: the set did not recover: %s", seed, w.describe())
 		}
 		failovers, acked = failovers+w.failovers, acked+len(w.acked)

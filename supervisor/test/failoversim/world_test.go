@@ -33,26 +33,38 @@ type world struct {
 	forced   bool  // an operator has accepted the loss of commits since then
 	// failovers counts the promotions of replicas.
 	failovers int
+
+	history     string // that every database reports
+	badRevision string // with which the promote command fails
 }
 
 type setup struct {
 	members  int
 	volatile bool
 	failover spec.FailoverSpec
+	history  string
+	// oldNodes means that the nodes have a version without the floor and tentative promotions, until they are upgraded.
+	oldNodes bool
 }
 
 func newWorld(t *testing.T, seed uint64, b bug, s setup) *world {
 	t.Helper()
 	w := &world{
 		rand: rand.New(rand.NewPCG(seed, 1)), bug: b, now: time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC), views: []*state.View{state.New()},
-		size: s.members, volatile: s.volatile, disks: map[string]*disk{}, acked: map[int]bool{},
+		size: s.members, volatile: s.volatile, history: s.history, disks: map[string]*disk{}, acked: map[int]bool{},
 	}
 	w.must(t, &state.InitCluster{ID: "c", Incarnation: "i", Plan: "none", Zone: spec.ClusterZone})
+
+	level := state.OwnLevel()
+	if s.oldNodes {
+		level.Fields = state.FirstFields + slices.Index(state.Fields(), state.ReportReceived)
+	}
 	for i := range s.members + 1 {
 		h := &host{name: fmt.Sprint("n", i), ip: fmt.Sprint("192.0.2.", i+1), heard: w.now, slots: make([]slot, s.members)}
 		w.hosts = append(w.hosts, h)
-		w.must(t, &state.RegisterNode{Node: state.Node{Name: h.name, ID: h.name + ".1", Run: "r", Machine: h.name, HostIP: h.ip, Level: state.OwnLevel()}})
+		w.must(t, h.registration(level))
 	}
+
 	command := []string{"/bin/db"}
 	set := spec.StatefulSet{Metadata: spec.Meta{Name: name}, Spec: spec.StatefulSetSpec{
 		Replicas: &s.members, MinReady: new(spec.Duration), Failover: &s.failover, Network: spec.Network{Mode: spec.NetworkNode},
@@ -69,6 +81,10 @@ func newWorld(t *testing.T, seed uint64, b bug, s setup) *world {
 	}
 	w.must(t, &state.PutSet{Namespace: ns, Name: name, UID: w.uid(), Spec: set.Spec, Template: template, Rules: state.RulesNow})
 	return w
+}
+
+func (h *host) registration(level state.Level) *state.RegisterNode {
+	return &state.RegisterNode{Node: state.Node{Name: h.name, ID: h.name + ".1", Run: "r", Machine: h.name, HostIP: h.ip, Level: level}}
 }
 
 func (w *world) uid() string {
@@ -142,9 +158,14 @@ func (w *world) propose(c state.Command) *spec.Error {
 	return nil
 }
 
-// checkPromotion checks that the new primary has every acknowledged write.
+// checkPromotion checks that the new primary has every acknowledged write. The log cannot know yet whether a returning
+// primary is behind, so checkHistories covers that.
 func (w *world) checkPromotion(ordinal int) {
 	w.promoted = w.diskOf(ordinal)
+	if w.promoted.behind {
+		return
+	}
+
 	for write := 1; write <= w.writes; write++ {
 		switch {
 		case !w.acked[write] || slices.Contains(w.promoted.data, write):
@@ -157,12 +178,19 @@ func (w *world) checkPromotion(ordinal int) {
 	w.forced = false
 }
 
-// checkHistories checks that each replica has a prefix of the primary's data.
+// checkHistories checks that each replica has a prefix of the primary's data, and that a primary that is behind is not accepted.
 func (w *world) checkHistories() {
 	v, s, r := w.view(), w.set(), w.record()
 	if r.Primary == nil || !v.LastHasData(s) {
 		return
 	}
+	if w.diskOf(r.Last).behind {
+		if own := &w.hostOf(r.Last).slots[r.Last]; own.db != nil && own.process() == r.Primary.Process {
+			w.violate("%s serves as the primary after it has lost data", spec.MemberName(name, r.Last))
+		}
+		return
+	}
+
 	for _, x := range r.Replicas {
 		if v.IsReplica(s, x.Ordinal) && !isPrefix(w.diskOf(x.Ordinal).data, w.diskOf(r.Last).data) {
 			w.violate("replica %s has diverged from the primary", spec.MemberName(name, x.Ordinal))
