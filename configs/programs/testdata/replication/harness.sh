@@ -175,7 +175,7 @@ identical() {
 fails() { ! "$@"; }
 prints() { [ "$("${@:2}")" = "$1" ]; }
 lacks() { run "$1" status >"$top/status" && ! grep -w "$2" "$top/status"; }
-as_root() { timeout 120 mariadb --no-defaults --default-character-set=utf8mb4 -S "$top/$1/run/mysqld/mysqld.sock" -u root -proot -NBe "$2" app; }
+as_root() { timeout "${limit:-120}" mariadb --no-defaults --default-character-set=utf8mb4 -S "$top/$1/run/mysqld/mysqld.sock" -u root -proot -NBe "$2" app; }
 
 # start_set creates the database on member 0.
 start_set() {

@@ -19,9 +19,14 @@ commits_succeed() { for commit in "${commits[@]}"; do wait "$commit"; done; }
 # fill N opens sessions as root until the server refuses one.
 fill() {
   as_root "$1" 'SET GLOBAL max_connections = 10'
-  for n in {1..11}; do as_root "$1" 'DO SLEEP(119)' &>/dev/null & done
-  eventually fails as_root "$1" 'DO 0'
+  for _ in {1..10}; do occupy "$1"; done
+  eventually is_full "$1"
 }
+
+occupy() { limit=900 as_root "$1" 'DO SLEEP(900)' &>/dev/null & }
+
+# is_full N adds a session, because its own connection may have kept an earlier one out.
+is_full() { occupy "$1" && fails as_root "$1" 'DO 0'; }
 
 start_set
 protect 1
