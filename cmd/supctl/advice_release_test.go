@@ -121,6 +121,10 @@ func TestChangedPathsAreAnnouncedBeforeAnOperationBegins(t *testing.T) {
 		"move":    func(*operator) string { return "move web-1 --to node-3" },
 		"rebuild": func(*operator) string { return "rebuild web-1 --confirm web-1" },
 		"drain":   func(o *operator) string { return "node drain " + o.volume("data-web-1").Node + " --move --wait=false" },
+		"retained": func(o *operator) string {
+			o.run("scale web --replicas 1")
+			return "move volume/data-web-1 --to node-3"
+		},
 		"restore": func(o *operator) string { o.run(stopWeb, snapshotWeb); return restoreWeb },
 		"adoption": func(o *operator) string {
 			old := o.volume("data-web-1")

@@ -55,11 +55,17 @@ func (a *app) moveVolume(ctx context.Context, c *client.Client, name string, f *
 		return nil
 	}
 
-	p, res, err := c.MoveVolume(ctx, a.namespace, name, client.MoveRequest{To: f.to, MoveLimits: limits}, a.dryRunOptions(f.dryRun))
+	req := client.MoveRequest{To: f.to, MoveLimits: limits}
+	p, res, err := c.MoveVolume(ctx, a.namespace, name, req, a.dryRunOptions(true))
+	if err == nil && !f.dryRun { // the warnings of a dry run precede the move
+		a.warningsOnce(res)
+		p, res, err = c.MoveVolume(ctx, a.namespace, name, req, a.writeOptions())
+	}
 	if err != nil {
 		return tooOldTo("move retained volumes", err)
 	}
-	a.warnings(res)
+
+	a.warningsOnce(res)
 	switch {
 	case res.Result == client.Unchanged:
 		a.printVolumes(p, "is already being "+moveAction(&p.Move))
