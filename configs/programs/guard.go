@@ -22,11 +22,17 @@ const (
 	// UncheckedFile has a line for each earlier server in these directories, with the last content of CheckedUntilFile, a
 	// space, and the time at which the next server started.
 	UncheckedFile = "supd-unchecked"
+	// KeepingFile has the argument of DataCommand's "keep", once that command waits for the server to exit.
+	KeepingFile = "supd-keeping"
 	// OutsideFile lists the running server's data outside the volumes. Each line has a kind, a space and a path.
 	OutsideFile = "supd-outside"
 	// WarningFile has one line for each problem that did not prevent the start.
 	WarningFile = "supd-warning"
 )
+
+// KeptSharedMemory is part of each path in ProtectedFile that stands for data in /dev/shm. DataCommand's "keep" copies
+// the data to that path.
+const KeptSharedMemory = "/kept_memory/dev/shm"
 
 // The kinds in OutsideFile whose data is at risk. Data of the kind "node" survives a restart, but stays on the node.
 const (

@@ -204,7 +204,10 @@ func New(o Options) (*Agent, error) {
 		Node: o.Node, DataDir: o.DataDir, Pool: o.Pool, Views: o.Views, Lease: a.lease, Reporter: a.reporter, Keeper: o.Keeper, Logger: o.Logger,
 		Copying: a.copier.Busy, EnforceSizes: o.EnforceSizes, FetchSecret: o.FetchSecret,
 	})
-	a.tools = &tools{keeper: o.Keeper, inbox: a.inbox, starts: make(keeper.Slots, reconcile.MaxConcurrentSteps), stops: make(keeper.Slots, reconcile.MaxConcurrentSteps)}
+	a.tools = &tools{
+		keeper: o.Keeper, log: o.Logger, inbox: a.inbox,
+		starts: make(keeper.Slots, reconcile.MaxConcurrentSteps), stops: make(keeper.Slots, reconcile.MaxConcurrentSteps),
+	}
 	a.tools.artifacts = artifact.New(artifact.Options{
 		Node: o.Node, Dir: render.ArtifactsDir(o.DataDir), Views: o.Views, Report: a.reporter.Artifacts, Logger: o.Logger,
 		Current: func(v *state.View) bool {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"syscall"
 	"time"
 
@@ -23,6 +24,7 @@ const startTimeout = time.Minute
 // tools are shared by all jobs. Each is safe for concurrent use.
 type tools struct {
 	keeper Keeper
+	log    *slog.Logger
 	inbox  *inbox
 	starts keeper.Slots
 	stops  keeper.Slots // separate, so that no stop waits for a start

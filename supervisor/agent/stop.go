@@ -14,7 +14,6 @@ import (
 // stop runs the preStop hook of a process, if it has one. It then has the keeper stop the process within the remaining
 // stop timeout of both the process and the member.
 func (j job) stop(ctx context.Context) (reconcile.HookResults, error) {
-	k, member, process := j.keeper, j.key.String(), j.step.Process
 	if j.step.Kills() {
 		return reconcile.HookResults{}, j.kill(ctx)
 	}
@@ -23,8 +22,17 @@ func (j job) stop(ctx context.Context) (reconcile.HookResults, error) {
 	if err != nil {
 		return results, err
 	}
+
+	err = j.keepingSharedMemory(ctx, func() error { return j.requestStop(ctx, left) })
+	return results, err
+}
+
+// requestStop has the keeper stop the process. left is the time that its preStop hook has left, or negative without a hook.
+func (j job) requestStop(ctx context.Context, left time.Duration) error {
+	k, member, process := j.keeper, j.key.String(), j.step.Process
 	ctx, cancel := context.WithTimeout(ctx, reconcile.KeeperTimeout)
 	defer cancel()
+
 	if proc, ok := j.part.Process(j.step.Process); ok {
 		s := reconcile.SettingsOf(j.part, proc, j.rd.LogMax)
 		hooked := left >= 0
@@ -35,11 +43,11 @@ func (j job) stop(ctx context.Context) (reconcile.HookResults, error) {
 		if hooked || left+time.Second <= s.StopTimeout { // a smaller difference is not worth a write
 			s.StopTimeout = left
 			if err := k.Update(ctx, member, process, s); err != nil {
-				return results, err
+				return err
 			}
 		}
 	}
-	return results, k.Stop(ctx, member, process)
+	return k.Stop(ctx, member, process)
 }
 
 // checkpointResult is the outcome of the checkpoint that precedes the stop of a primary.

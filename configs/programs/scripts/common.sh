@@ -182,7 +182,7 @@ with_volumes() {
 }
 
 # classify PATH sets lifetime to volume, scratch, memory, node or disposable. For scratch, below is the path relative to
-# the member's run directory.
+# the member's run directory. For memory, it is the path of the copy that program-data makes when the member stops.
 classify() {
   local at place
   at=$(storage "$1") || exit
@@ -193,7 +193,9 @@ classify() {
   "$member_dir"/scratch/supd-program/* | "$member_dir"/private/* | "$member_dir"/kept/*) lifetime=scratch ;;
   "$member_dir"/scratch/*) # a sidecar's own emptyDir is a deliberate choice
     if [ "$sidecar" = true ]; then lifetime=disposable; else lifetime=scratch; fi ;;
-  tmpfs:* | ramfs:* | devtmpfs:*) lifetime=memory ;;
+  tmpfs:* | ramfs:* | devtmpfs:*)
+    place=$(storage "$run") || exit
+    lifetime=memory below=${place#"$member_dir"/}kept_memory$(realpath -m -- "$1") ;;
   *) lifetime=node ;;
   esac
 }
@@ -208,8 +210,11 @@ classify_file() {
   lifetime=${directories[$dir]%% *} below=${directories[$dir]#* }/${1##*/}
 }
 
+# is_transient succeeds if the path that was just classified does not survive a restart.
+is_transient() { [[ $lifetime = scratch || $lifetime = memory ]]; }
+
 # protect PATH asks supd not to delete the data at the path that was just classified.
-protect() { [ "$lifetime" != scratch ] || note "$protected" "$below"$'\t'"$1"; }
+protect() { ! is_transient || note "$protected" "$below"$'\t'"$1"; }
 
 # holds PATH [PATTERN] succeeds if the path exists. With a pattern, it must be a directory with a matching entry.
 holds() {
@@ -222,7 +227,7 @@ holds() {
 find_kept() {
   local dir
   kept_at=
-  [ "$lifetime" = scratch ] || return 0
+  is_transient || return 0
   for dir in "$kept_dirs"/*; do
     if holds "$dir/$below" "$1" || { [ -e "$dir/needed.$process" ] && matches -F -- "$below"$'\t' "$dir/needed.$process"; }; then
       kept_at=$dir/$below
@@ -271,7 +276,7 @@ durable() {
 dispensable() {
   local lifetime below
   classify "$2"
-  [[ $lifetime = scratch || $lifetime = memory ]] || return 0
+  is_transient || return 0
   warn "a restart discards the $1 in $2. The other data is in the volume. To keep the $1, point $3 into the volume"
 }
 

@@ -54,12 +54,15 @@ report_locations() {
   sync "$run"
 }
 
+# as_server ARG... runs program-data again as the server's user, because no other user may inspect its process.
+as_server() {
+  if [[ $EUID = 0 && ! -O $run ]]; then become "$(stat -c %u "$run")" bash "$0" "$@"; fi
+}
+
 # check runs every few seconds, so it reads the mount table only when the locations have changed.
 check() {
   local pid working list began=${EPOCHREALTIME//[!0-9]/}
-  if [[ $EUID = 0 && ! -O $run ]]; then # only the server's user may inspect its process
-    become "$(stat -c %u "$run")" bash "$0" check
-  fi
+  as_server check
   find_server
   [ -n "$pid" ] || return 0
 
@@ -79,18 +82,39 @@ check() {
   if is_server "$pid"; then record_checked "$began"; fi
 }
 
+# keep TOKEN waits until the server has exited, and then copies its data from /dev/shm to disk. The member's /dev/shm exists
+# for as long as this command runs, so supd stops the server only after it has found the token.
+keep() {
+  local pid below path copy
+  as_server keep "$1"
+  find_server
+  echo "$1" >"$run/supd-keeping"
+  while [ -n "$pid" ] && is_server "$pid"; do sleep 0.1; done
+
+  while IFS=$'\t' read -r below _; do
+    path=${below#*/kept_memory}
+    copy=$run/kept_memory$path
+    [[ $path/ = /dev/shm/* && -e $path ]] || continue
+
+    mkdir -p "${copy%/*}"
+    cp -aT "$path" "$copy.supd-new"
+    sync -f "$copy.supd-new"
+    rm -rf "$copy"
+    mv -T "$copy.supd-new" "$copy"
+    sync -f "$copy"
+  done <"$run/supd-protected"
+}
+
 # find_source PATH [PATTERN] sets source to the newest data of a location that does not survive a restart, or to nothing.
 # With a pattern, the location is a directory, and must have a matching entry.
 find_source() {
   local lifetime below copy
   source=
   classify "$1"
-  [[ $lifetime = scratch || $lifetime = memory ]] || return 0
-  if [ "$lifetime" = scratch ]; then
-    for copy in "$kept_dirs"/*; do
-      if holds "$copy/$below" "$2"; then source=$copy/$below; fi
-    done
-  fi
+  is_transient || return 0
+  for copy in "$kept_dirs"/* "${kept_dirs%/*}"; do
+    if holds "$copy/$below" "$2"; then source=$copy/$below; fi
+  done
   if holds "$1" "$2"; then source=$1; fi
 }
 
@@ -116,6 +140,7 @@ program_data() {
 
   case $* in
   check) check ;;
+  keep\ *) keep "$2" ;;
   rescue)
     find_server
     [ -z "$pid" ] || die "cannot move the data of a running server. First run: $supctl stop $SUP_MEMBER --wait"

@@ -139,7 +139,7 @@ check_data() {
 check_tablespace() {
   local lifetime below kept_at location content='PG_*'
   classify "$1"
-  [[ $lifetime = scratch || $lifetime = memory ]] || return 0
+  is_transient || return 0
   location=$(realpath -m -- "$1")
   [ -z "$2" ] || content='PG_*/[0-9]*/[0-9]*'
 

@@ -59,12 +59,28 @@ func (p Program) CheckData(ctx context.Context, k Keeper, timeout time.Duration)
 	if p.check == nil {
 		return nil
 	}
+	return p.check.runDataCommand(ctx, k, timeout, "check")
+}
+
+// HasOwnSharedMemory reports whether the server can choose a location in a /dev/shm that disappears when the member stops.
+func (p Program) HasOwnSharedMemory() bool {
+	return p.check != nil && (p.check.run.PrivateIPC || p.check.run.Isolated)
+}
+
+// KeepSharedMemory waits until the server has exited, and then copies its protected data from /dev/shm to disk. It first
+// writes token to programs.KeepingFile. It requires HasOwnSharedMemory.
+func (p Program) KeepSharedMemory(ctx context.Context, k Keeper, token string, timeout time.Duration) error {
+	keep := *p.check
+	keep.run.Cgroup = "keep." + p.Process // the cgroup of the process is emptied when the process exits
+	return keep.runDataCommand(ctx, k, timeout, "keep", token)
+}
+
+func (r runner) runDataCommand(ctx context.Context, k Keeper, timeout time.Duration, args ...string) error {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 
-	run := *p.check
-	run.keeper = k
-	exit, err := run.RunProbe(ctx, []string{spec.ScriptDir + "/" + programs.DataCommand, "check"}, timeout)
+	r.keeper = k
+	exit, err := r.RunProbe(ctx, append([]string{spec.ScriptDir + "/" + programs.DataCommand}, args...), timeout)
 	switch {
 	case err != nil:
 		return err

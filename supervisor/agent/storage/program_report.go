@@ -101,6 +101,18 @@ func DataOutsideVolumes(rd render.Renderer) (paths []string, err error) {
 	return paths, nil
 }
 
+// HasDataInSharedMemory reports whether the server of a process has stored data in /dev/shm.
+func (mb *Member) HasDataInSharedMemory(process string) (bool, error) {
+	protected, err := programFiles(mb.rd.Dir(), programs.ProtectedFile)
+	return strings.Contains(protected[process], programs.KeptSharedMemory), err
+}
+
+// IsKeeping reports whether a process's programs.KeepingFile has the token.
+func (mb *Member) IsKeeping(process, token string) (bool, error) {
+	tokens, err := programFiles(mb.rd.Dir(), programs.KeepingFile)
+	return strings.TrimSpace(tokens[process]) == token, err
+}
+
 // runsOldScripts reports whether the next start will change one of the process's scripts.
 func (mb *Member) runsOldScripts(program render.Program) bool {
 	return slices.ContainsFunc(slices.Sorted(maps.Keys(program.Replaced)), func(name string) bool {
