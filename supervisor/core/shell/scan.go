@@ -52,6 +52,7 @@ type scanner struct {
 	seen                map[script]bool
 	assigned, expanded  map[string]bool // names of variables
 	textLeft, readsLeft int
+	searched            []string // the directories that PATH has had so far
 }
 
 // Add includes the needs of a container's scripts, and of the scripts that those run.
@@ -60,6 +61,8 @@ func (n *Needs) Add(c Container) {
 		Container: c, needs: n, textLeft: MaxText, readsLeft: maxReads,
 		seen: map[script]bool{}, assigned: map[string]bool{}, expanded: map[string]bool{},
 	}
+	s.addToPath(c.Env["PATH"])
+
 	for _, command := range c.Commands {
 		s.follow(command, byOther)
 	}
@@ -107,8 +110,11 @@ func (s *scanner) scan(text string, by interpreter) {
 		if by == bySh {
 			s.checkFeature(node)
 		}
-		if statement, ok := node.(*syntax.Stmt); ok {
-			s.followStatement(statement, by)
+		switch node := node.(type) {
+		case *syntax.Stmt:
+			s.followStatement(node, by)
+		case *syntax.Assign:
+			s.followAssignment(node)
 		}
 		return true
 	})
@@ -145,6 +151,9 @@ func (s *scanner) followStatement(statement *syntax.Stmt, by interpreter) {
 	if !ok || len(call.Args) == 0 {
 		return
 	}
+	for _, assignment := range call.Assigns {
+		s.followAssignment(assignment)
+	}
 	words := s.words(call.Args)
 	s.follow(words, by)
 
@@ -154,6 +163,18 @@ func (s *scanner) followStatement(statement *syntax.Stmt, by interpreter) {
 			s.scan(text, interpreterOf(text, interpreterNamed(words[0])))
 		}
 	}
+}
+
+func (s *scanner) followAssignment(assignment *syntax.Assign) {
+	if assignment.Name != nil && assignment.Name.Value == "PATH" && assignment.Value != nil {
+		s.addToPath(s.value(assignment.Value.Parts))
+	}
+}
+
+// wrappers run a command that is among their arguments.
+var wrappers = []string{
+	"chrt", "command", "dumb-init", "env", "find", "flock", "gosu", "ionice", "nice", "nohup", "runuser", "setpriv", "setsid",
+	"stdbuf", "su-exec", "sudo", "taskset", "time", "timeout", "tini", "watch", "xargs",
 }
 
 // follow scans the scripts that a command runs. Any word can name one, because of wrappers such as exec and timeout.
@@ -172,24 +193,37 @@ func (s *scanner) follow(words []string, caller interpreter) {
 		}
 	}
 
+	wrapped := false
 	for i, word := range words {
 		if by := interpreterNamed(word); by != byOther {
 			s.followShell(words[i+1:], by)
 			return
 		}
+		if dirs, setsPath := strings.CutPrefix(word, "PATH="); setsPath && wrapped {
+			s.addToPath(dirs)
+			continue
+		}
 
 		isCommand := i == 0 || words[i-1] == "exec"
 		isScript := strings.HasSuffix(word, ".sh")
-		if !isCommand && !isScript {
+		fallback := caller
+		switch {
+		case isCommand:
+			wrapped = wrapped || slices.Contains(wrappers, path.Base(word))
+		case isScript:
+		case wrapped && !strings.HasPrefix(word, "-"): // it may also be a data file, so only its first line decides
+			fallback = byOther
+		default:
 			continue
 		}
+
 		texts := s.contents(word)
 		isElsewhere := strings.Contains(word, unknown) || (strings.Contains(word, "/") && !path.IsAbs(word))
 		if len(texts) == 0 && (isScript || isElsewhere) {
 			s.needs.Unread = true
 		}
 		for _, text := range texts {
-			s.scan(text, interpreterOf(text, caller))
+			s.scan(text, interpreterOf(text, fallback))
 		}
 	}
 }
@@ -278,13 +312,23 @@ func (s *scanner) locations(word string) []string {
 		return names
 	}
 
-	dirs := strings.Split(s.Env["PATH"], ":")
-	for _, dir := range dirs[:min(len(dirs), maxSearched)] {
-		if dir != "" && !slices.Contains(packageDirs, path.Clean(dir)) {
-			names = append(names, path.Join(dir, word))
-		}
+	for _, dir := range s.searched {
+		names = append(names, path.Join(dir, word))
 	}
 	return names
+}
+
+// addToPath adds the directories of a value of PATH to those in which commands are looked up.
+func (s *scanner) addToPath(value string) {
+	for dir := range strings.SplitSeq(value, ":") {
+		switch {
+		case dir == "" || slices.Contains(packageDirs, path.Clean(dir)) || slices.Contains(s.searched, dir):
+		case !path.IsAbs(dir) || strings.Contains(dir, unknown) || len(s.searched) == maxSearched:
+			s.needs.Unread = true
+		default:
+			s.searched = append(s.searched, dir)
+		}
+	}
 }
 
 func (s *scanner) words(words []*syntax.Word) []string {

@@ -67,6 +67,7 @@ func TestCommandsChooseTheShellOfTheirSession(t *testing.T) {
 	t.Parallel()
 	files := map[string]string{
 		"/opt/bin/repair": "#!/bin/sh\n[[ a ]]", "/opt/bin/portable": "#!/bin/sh\necho {a,b}", "/usr/bin/packaged": "#!/bin/sh\nsh \"$1\"",
+		"/tmp/tool": "#!/bin/sh\n[[ a ]]", "/tmp/app.toml": "[[ servers ]]",
 	}
 	read := func(path string) (string, bool) {
 		text, found := files[path]
@@ -82,6 +83,14 @@ func TestCommandsChooseTheShellOfTheirSession(t *testing.T) {
 		{[]string{"bash", "-s"}, Dash, UnreservedBash},
 		{[]string{"repair"}, Dash, UnreservedBash},
 		{[]string{"sh", "-c", "cd /data && ./fix"}, Dash, UnreservedBash},
+		{[]string{"timeout", "5", "/tmp/tool"}, Dash, UnreservedBash},
+		{[]string{"sh", "-c", "exec gosu app repair"}, Dash, UnreservedBash},
+		{[]string{"env", "PATH=/tmp", "tool"}, Dash, UnreservedBash},
+		{[]string{"sh", "-c", "PATH=/tmp:$PATH tool"}, Dash, UnreservedBash},
+		{[]string{"sh", "-c", "export PATH=/tmp; tool"}, Dash, UnreservedBash},
+		{[]string{"sh", "-c", "PATH=$PWD; tool"}, Dash, UnreservedBash},
+		{[]string{"sh", "-c", "nice app /tmp/app.toml"}, Dash, Dash},
+		{[]string{"cat", "/tmp/tool"}, Dash, Dash},
 		{[]string{"sh", "-c", "echo {a,b}"}, Dash, Dash},
 		{[]string{"portable"}, Dash, Dash},
 		{[]string{"packaged"}, Dash, Dash},
