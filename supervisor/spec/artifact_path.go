@@ -98,9 +98,39 @@ func (f *pathFinder) command(words []string, workingDir string) {
 		if strings.Contains(args[0], "/") || !shellName.MatchString(name) { // bash also searches PATH
 			f.add(inDirectory(workingDir, args[0]), UseScript)
 		}
+	case slices.Contains(wrappers, name):
+		f.command(wrappedCommand(name, args), workingDir)
 	case name == "java" && jar >= 0 && jar+1 < len(args) && strings.HasSuffix(args[jar+1], ".jar"):
 		f.add(inDirectory(workingDir, args[jar+1]), UseScript)
 	}
+}
+
+// wrappers run the command that follows their own arguments.
+var wrappers = []string{"dumb-init", "env", "gosu", "nice", "nohup", "setsid", "su-exec", "timeout", "tini"}
+
+var variableAssignment = regexp.MustCompile(`^\w+=`)
+
+// wrappedCommand returns the command among the arguments of one of the wrappers, or nil if an unknown option precedes it.
+func wrappedCommand(wrapper string, args []string) []string {
+	switch wrapper {
+	case "gosu", "su-exec", "timeout": // the user or the duration comes first
+		if strings.HasPrefix(args[0], "-") {
+			return nil
+		}
+		args = args[1:]
+	case "nice":
+		if args[0] == "-n" && len(args) > 1 {
+			args = args[2:]
+		}
+	}
+
+	for len(args) > 0 && (args[0] == "--" || variableAssignment.MatchString(args[0])) {
+		args = args[1:]
+	}
+	if len(args) > 0 && strings.HasPrefix(args[0], "-") {
+		return nil
+	}
+	return args
 }
 
 // certainCommand returns the leading words of the command that a shell script always ends with, or nil.
