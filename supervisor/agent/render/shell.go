@@ -64,8 +64,10 @@ func (rd Renderer) SessionMounts(r *Rendering, process string, command []string)
 		return nil
 	}
 
+	// A session finds the source in the view of its process, which may hide the run directory.
 	source := rd.unreservedShellScript()
-	if isNoExec(RunDir(rd.DataDir)) {
+	hidesSource := func(m keeper.Mount) bool { return spec.Covers(m.Target, source) }
+	if rd.isolated() || slices.ContainsFunc(r.Starts[process].Mounts, hidesSource) || isNoExec(RunDir(rd.DataDir)) {
 		source = hostBash
 	}
 	return []keeper.Mount{{Source: source, Target: own.target, ReadOnly: true, IfPossible: true}}
