@@ -176,6 +176,8 @@ func (u *walkUsers) do(d walkDeed, at, struck int) {
 		u.try(at, "node", "drain", other, "--move")
 	case "move", "rebuild", "cancel-move":
 		u.move(at, d)
+	case "move-retained":
+		u.moveRetained(at, d)
 	case "snapshot-volumes", "restore-volumes":
 		u.setCopy(at, d)
 	case "backup":
@@ -234,6 +236,23 @@ func (u *walkUsers) move(at int, d walkDeed) {
 	if d.do == "cancel-move" {
 		u.try(at, verb, "--cancel", member)
 	}
+}
+
+// moveRetained scales the set with volumes down by one member, and moves that member's retained volumes. With an odd pick
+// it does not wait, so that the step's failure or the member's return can interrupt the move.
+func (u *walkUsers) moveRetained(at int, d walkDeed) {
+	s := u.sets[1]
+	timeout := u.w.lost().String()
+	s.replicas = max(s.replicas-1, 0)
+	if u.supctl(at, "scale", s.name, "--replicas", fmt.Sprint(s.replicas), "--wait", "--timeout", timeout) != nil {
+		return
+	}
+
+	args := []string{"move", "volume/" + s.volumes[0] + "-" + spec.MemberName(s.name, s.replicas)}
+	if d.pick%2 == 0 {
+		args = append(args, "--wait", "--timeout", timeout)
+	}
+	u.try(at, args...)
 }
 
 // giveUp notes in the books that the members of these volumes may begin other directories.
