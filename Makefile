@@ -73,7 +73,7 @@ test-long: ## run the slow tests: databases, random walks, faults, upgrades and 
 test-%: ## run the slow tests whose names start with TOPIC after the suite's prefix, as in make test-walk
 	@$(SLOW) $(or $(TESTS_$*),'Test(Long|Lab)(?i:$*).*')
 
-test-databases: ## test the databases in configs/examples with Debian's packages (root)
+test-databases: ## test the databases in configs/examples with Debian's packages (root, debootstrap)
 test-examples: ## test the replication commands, and the steps in the guides to failover and the examples' READMEs (root)
 test-failover: ## run PostgreSQL with failover through two minutes of faults (root, debootstrap)
 test-hosts: ## test the units and the runbooks on hosts with systemd (root, debootstrap)
@@ -86,10 +86,8 @@ test-ui: ## test the web interface in a browser (chromium)
 test-vm: ## test units, volume sizes, limits, shutdown and a power cut on Debian in QEMU (root, debootstrap, qemu-system-x86)
 
 # These topics are not the start of their tests' names.
-TESTS_databases := TestLongDatabaseScripts
 TESTS_examples  := 'TestLongReplication.*' TestSoakExamples
 TESTS_failover  := TestLabDatabases
-TESTS_hosts     := TestLabHost TestLabManualHosts TestLabRemoteOperator
 TESTS_releases  := 'TestLongReleased.*' TestLongRollingUpgrade
 
 test-failover: SUBTESTS = postgres-ha
@@ -122,12 +120,8 @@ lab: ## boot a cluster of three systemd hosts in network namespaces. LAB_VARIANT
 flakes: ## run the tests of PKGS (all) REPEAT times (20) under load, and list those that fail with their failure rates
 	@sh configs/flakes.sh $(PKGS)
 
-# When a server's address changes, hashicorp/raft rewrites the server's ID with the same value while another goroutine
-# reads it without the lock (updateLastAppended). The detector cannot be told to ignore that, so make race leaves these out.
-ADDRESS_CHANGES := ^Test(AllAddressesChange|LongAllHostsMoveAndAreConfirmed)$$
-
 race: ## run all but the end-to-end tests under the race detector
-	CGO_ENABLED=1 GORACE=halt_on_error=1 SUPD_SIM_SEEDS=10 go test -vet=off -race -short -skip '$(ADDRESS_CHANGES)' -timeout $(TIMEOUT) $(PKGS)
+	CGO_ENABLED=1 GORACE=halt_on_error=1 SUPD_SIM_SEEDS=10 go test -vet=off -race -short -timeout $(TIMEOUT) $(PKGS)
 
 sim: ## run the simulation with SEEDS seeds (5000)
 	SUPD_SIM_SEEDS=$(SEEDS) $(MAKE) --no-print-directory test-simulation

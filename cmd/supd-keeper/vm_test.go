@@ -40,8 +40,8 @@ func (m *machine) through(t *testing.T, parts []part) {
 	}
 }
 
-// TestLabHost installs supd on a host as the manual says and does to it what happens to hosts.
-func TestLabHost(t *testing.T) {
+// TestLabHostsUnits installs supd on a host as the manual says and does to it what happens to hosts.
+func TestLabHostsUnits(t *testing.T) {
 	waittest.Long(t)
 	m := &machine{computer: newLabHost(t)}
 	m.through(t, []part{

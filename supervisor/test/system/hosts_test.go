@@ -15,9 +15,9 @@ import (
 	"supd/supervisor/test/waittest"
 )
 
-// TestLabManualHosts installs supd on three systemd hosts and forms a cluster using only the commands in the manual. It then
+// TestLabHostsManual installs supd on three systemd hosts and forms a cluster using only the commands in the manual. It then
 // follows the runbooks and the guides for host maintenance. Each part starts with one member of web on each node.
-func TestLabManualHosts(t *testing.T) {
+func TestLabHostsManual(t *testing.T) {
 	waittest.Long(t)
 	h := newManualHosts(t)
 	commands := manualtest.Commands(t, "../../../configs/docs/guides/cluster.md", "A cluster of several machines")

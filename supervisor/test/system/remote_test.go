@@ -37,9 +37,9 @@ const shopSet = `statefulset "shop" {
 }
 `
 
-// TestLabRemoteOperator deploys, updates and rolls back a program, and rotates its password, from a host that is not a node.
+// TestLabHostsRemote deploys, updates and rolls back a program, and rotates its password, from a host that is not a node.
 // No command runs on a node after the operator has received a token.
-func TestLabRemoteOperator(t *testing.T) {
+func TestLabHostsRemote(t *testing.T) {
 	waittest.Long(t)
 	l := newLaptop(t)
 	l.must("systemd-run --unit file-server /usr/bin/file-server 10.77.0.4:8099 /root/files")
