@@ -211,11 +211,11 @@ func accepted(names []string) string {
 	return ". Accepted as lost: " + strings.Join(names, ", ")
 }
 
-// CheckAccepted refuses names that are not members of s.
-func (v *View) CheckAccepted(s *Set, accept []string) *spec.Error {
+// checkAccepted refuses names that are not members of s.
+func (t *tx) checkAccepted(s *Set, accept []string) *spec.Error {
 	ns, name := s.Meta.Namespace, s.Meta.Name
 	for _, a := range accept {
-		if set, ordinal, ok := spec.SplitMember(a); !ok || set != name || v.Member(ns, set, ordinal) == nil && !s.Wants(ordinal) {
+		if set, ordinal, ok := spec.SplitMember(a); !ok || set != name || t.Member(ns, set, ordinal) == nil && !s.Wants(ordinal) {
 			return &spec.Error{Code: spec.CodeInvalid, Reason: "Invalid", Message: fmt.Sprintf("cannot accept %s as lost: statefulset %s has no such member", a, name)}
 		}
 	}
@@ -229,7 +229,7 @@ func (t *tx) checkScaleDown(s *Set, replicas int, accept, silent []string, what 
 	if s.Stopped != nil {
 		return refuse(spec.ReasonStoppedByUser, "cannot scale down: %s is %s", s.Stopped.Name, s.Stopped.Sentence(ns))
 	}
-	if err := t.CheckAccepted(s, accept); err != nil {
+	if err := t.checkAccepted(s, accept); err != nil {
 		return err
 	}
 	suspects := t.suspects(s)

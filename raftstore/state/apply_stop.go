@@ -108,7 +108,7 @@ func (c *SetStopped) apply(t *tx) *spec.Error {
 	if err := t.checkRollout(s, c.Namespace, c.Set, 0); err != nil {
 		return err
 	}
-	if err := t.CheckAccepted(s, c.AcceptUnhealthy); err != nil {
+	if err := t.checkAccepted(s, c.AcceptUnhealthy); err != nil {
 		return err
 	}
 	if m != nil {

@@ -52,7 +52,7 @@ func setAction(r *http.Request, v *state.View, set *state.Set) (state.Command, e
 		if err != nil {
 			return nil, spec.Errorf(spec.CodeInvalid, "cannot plan the scale operation: replicas must be a number")
 		}
-		if err := checkScaled(v, set, replicas, acceptUnhealthy(r)); err != nil {
+		if err := checkScaled(v, set, replicas); err != nil {
 			return nil, err
 		}
 		return &state.ScaleSet{Namespace: ns, Name: name, Replicas: replicas, AcceptUnhealthy: acceptUnhealthy(r)}, nil

@@ -159,19 +159,19 @@ func (s *Server) scaleSet(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	view, accept := s.o.Store.View(), append(in.AcceptUnhealthy, acceptUnhealthy(r)...)
+	view := s.o.Store.View()
 	if set := view.Set(ns, name); set != nil {
-		if err := checkScaled(view, set, *in.Replicas, accept); err != nil {
+		if err := checkScaled(view, set, *in.Replicas); err != nil {
 			return err
 		}
 		s.settle(r, ns, name, set.Start(), *in.Replicas)
-		if err := s.refuseUnconfirmed(ns, name, set.Start(), *in.Replicas, accept); err != nil {
+		if err := s.refuseUnconfirmed(ns, name, set.Start(), *in.Replicas, append(in.AcceptUnhealthy, acceptUnhealthy(r)...)); err != nil {
 			return err
 		}
 	}
 	cmd := &state.ScaleSet{
 		Namespace: ns, Name: name, Replicas: *in.Replicas, IfReplicas: in.CurrentReplicas, IfVersion: version,
-		AcceptUnhealthy: accept, Silent: s.silentMembers(s.o.Store.View(), ns, name),
+		AcceptUnhealthy: append(in.AcceptUnhealthy, acceptUnhealthy(r)...), Silent: s.silentMembers(s.o.Store.View(), ns, name),
 	}
 	v, res, err := s.propose(r, cmd)
 	if err != nil {
@@ -193,13 +193,7 @@ func (s *Server) answerSet(w http.ResponseWriter, r *http.Request, v *state.View
 }
 
 // checkScaled tries the set's templates and names with another number of replicas.
-func checkScaled(v *state.View, set *state.Set, replicas int, accept []string) error {
-	if replicas > set.Replicas() { // Apply checks the names only in a scale-down, and must replay old logs unchanged
-		if err := v.CheckAccepted(set, accept); err != nil {
-			return err
-		}
-	}
-
+func checkScaled(v *state.View, set *state.Set, replicas int) error {
 	rev := v.Revision(set.Meta.Namespace, set.Meta.Name, set.Revision)
 	if rev == nil || set.Deleting {
 		return nil // Apply decides

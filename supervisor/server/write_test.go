@@ -111,12 +111,6 @@ func TestScaleDownRefused(t *testing.T) {
 	if e := asSpec(t, err); e.Code != spec.CodeConflict {
 		t.Errorf("scale from another number = %v, want a conflict", e)
 	}
-	for _, stranger := range []string{"web-7", "other-0"} {
-		_, _, err = c.Scale(ctx, "default", "web", client.ScaleRequest{Replicas: &three, AcceptUnhealthy: []string{stranger}}, client.WriteOptions{})
-		if e := asSpec(t, err); e.Code != spec.CodeInvalid {
-			t.Errorf("scale up with %s accepted = %v, want an invalid request", stranger, e)
-		}
-	}
 	n.Sicken("default", "web-1", "still")
 	set, w, err := c.Scale(ctx, "default", "web", client.ScaleRequest{Replicas: &one, AcceptUnhealthy: []string{"web-1"}}, client.WriteOptions{})
 	if err != nil || w.Result != client.Configured || *set.Spec.Replicas != 1 {

@@ -70,7 +70,7 @@ func checkRestoredSize(v *state.View, cmd *state.BeginRestore) error {
 	if sized.Replicas() == set.Replicas() && sized.Start() == set.Start() {
 		return nil
 	}
-	return checkScaled(v, sized, sized.Replicas(), nil)
+	return checkScaled(v, sized, sized.Replicas())
 }
 
 // beginSetCopy proposes a snapshot or a restore once the log and all nodes involved have accepted it in a trial. If the
