@@ -75,36 +75,36 @@ test-%: ## run the slow tests whose names start with TOPIC after the suite's pre
 
 test-databases: ## test the databases in configs/examples with Debian's packages (root, debootstrap)
 test-examples: ## test the replication commands, and the steps in the guides to failover and the examples' READMEs (root)
-test-failover: ## run PostgreSQL with failover through two minutes of faults (root, debootstrap)
+test-failover: ## run PostgreSQL, MariaDB and Redis through a short walk of host faults and administrators' actions (root, debootstrap)
 test-hosts: ## test the units and the runbooks on hosts with systemd (root, debootstrap)
 test-kubernetes: ## run the scenarios of Kubernetes' own StatefulSet tests
 test-monitoring: ## test configs/monitoring with Prometheus and rsyslog, firing and resolving each alert (root)
 test-packages: ## install, upgrade and remove the packages on three hosts, manually and with Ansible (root, debootstrap)
-test-releases: ## test the clients, API calls, definitions and upgrades of the released commits against this source (root, git history)
+test-releases: ## test the clients, API calls, definitions and upgrades of the released commits against this source (root, debootstrap, git history)
 test-sabotage: ## change firewalls, routes, users and packages under running members (root, debootstrap)
 test-ui: ## test the web interface in a browser (chromium)
 test-vm: ## test units, volume sizes, limits, shutdown and a power cut on Debian in QEMU (root, debootstrap, qemu-system-x86)
 
 # These topics are not the start of their tests' names.
 TESTS_examples  := 'TestLongReplication.*' TestSoakExamples
-TESTS_failover  := TestLabDatabases
-TESTS_releases  := 'TestLongReleased.*' TestLongRollingUpgrade
+TESTS_releases  := 'TestLongReleased.*' TestLongRollingUpgrade TestSoakFailoverUpgrade
 
-test-failover: SUBTESTS = postgres-ha
 # STAGES selects stages, as in STAGES='install|sizes'.
 test-vm: SUBTESTS = $(STAGES)
 
 chaos: export SUPD_CHAOS_CLOCKS := 1
 chaos: export SUPD_CHAOS_FOR := $(CHAOS)
 chaos: export SUPD_WALK_FOR := $(CHAOS)
+chaos: export SUPD_DATABASES_FOR := $(CHAOS)
 chaos: ## inject faults into five hosts for CHAOS (1h), then run the random walks and the host sabotage for as long (root)
-	$(SLOW) TestLabChaos 'TestLongWalk.*' TestLabWalkHosts TestLabSabotage TestSoakSabotageManaged TestSoakManyWalks
+	$(SLOW) TestLabChaos 'TestLongWalk.*' TestLabWalkHosts TestLabFailoverWalk TestLabSabotage TestSoakSabotageManaged TestSoakManyWalks
 
 plants: ## plant known bugs in the daemons, and check that the walks and fault tests find each (hours, root, debootstrap)
 	$(SLOW) 'TestSoak.*FindsPlants'
 
 databases: ## run DATABASES (a,b or all) through reboots, partitions, power cuts, restores and moves, and check their data (root)
 	SUPD_DATABASES=$(DATABASES) $(SLOW) 'TestLab(Databases|ExampleLife)'
+	$(if $(filter all,$(DATABASES))$(findstring -ha,$(DATABASES)),SUPD_DATABASES=$(DATABASES) SUPD_DATABASES_FOR=10m $(SLOW) TestLabFailoverWalk)
 	$(if $(filter all,$(DATABASES)),@$(MAKE) --no-print-directory test-examples)
 
 moves: ## move members of PostgreSQL and etcd MOVES times (100) while clients write, with one fault in each move (root, debootstrap)

@@ -1,37 +1,27 @@
 package system
 
 import (
-	"cmp"
+	"errors"
 	"fmt"
-	"math/rand/v2"
-	"os"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"supd/supervisor/sys/xslices"
+	"supd/supervisor/test/waittest"
 )
 
 // outsideHost runs no supd. Its client writes through the name primary.
 const outsideHost = 9
 
-// failoverCells returns what happens to an example with failover, in this order. DESIGN.md says what each cell shows.
-func failoverCells(brief bool) []databaseCell {
-	length, seed := "10m", strconv.FormatUint(rand.Uint64(), 10)
-	if brief {
-		length, seed = "2m", "1"
-	}
-	return []databaseCell{
-		{"formed", (*database).form, true},
-		{"faults", func(d *database) {
-			d.randomFaults(cmp.Or(os.Getenv("SUPD_DATABASES_SEED"), seed), cmp.Or(os.Getenv("SUPD_DATABASES_FOR"), length))
-		}, true},
-		{"supd", (*database).stopSupd, false},
-		{"cold", (*database).coldStarts, false},
-		{"forced", (*database).force, false},
-		{"sizes", (*database).sizes, false},
-	}
+// failoverCells are what happens to an example with failover, in this order. DESIGN.md says what each cell shows.
+var failoverCells = []databaseCell{
+	{"formed", (*database).form, true},
+	{"supd", (*database).stopSupd, false},
+	{"cold", (*database).coldStarts, false},
+	{"forced", (*database).force, false},
+	{"sizes", (*database).sizes, false},
 }
 
 func (d *database) failsOver() bool { return strings.HasSuffix(d.name, "-ha") }
@@ -83,6 +73,25 @@ func (d *database) awaitProtection() {
 	}
 }
 
+// compareChecksums checks that all members have the same realistic database. The clients do not write to it.
+func (d *database) compareChecksums() {
+	d.t.Helper()
+	members := d.members()
+	err := waitFor(waittest.Patience, func() error {
+		want, err := d.sh(1, d.client("checksums", members[0].name))
+		for _, m := range members[1:] {
+			got, readErr := d.sh(1, d.client("checksums", m.name))
+			if err = errors.Join(err, readErr); err == nil && got != want {
+				err = fmt.Errorf("%s has the checksums:\n%s\n%s has:\n%s", m.name, got, members[0].name, want)
+			}
+		}
+		return err
+	})
+	if err != nil {
+		d.t.Error(err)
+	}
+}
+
 // acceptLoss reports the acknowledged numbers that the primary lacks, and stops expecting them.
 func (d *database) acceptLoss() {
 	d.t.Helper()
@@ -111,14 +120,6 @@ func (d *database) recreate() {
 	d.well()
 }
 
-// failoverFault is something that happens to one host. strike returns its repair.
-type failoverFault struct {
-	name   string
-	strike func(d *database, host int) (repair func())
-	// survivable means that writes must resume before the repair.
-	survivable bool
-}
-
 // labFault returns a fault that consists of verbs of lab.sh.
 func labFault(repair string, verbs ...string) func(*database, int) func() {
 	return func(d *database, host int) func() {
@@ -129,76 +130,13 @@ func labFault(repair string, verbs ...string) func(*database, int) func() {
 	}
 }
 
-// commandFault returns a fault that is a command on the host.
-func commandFault(strike, repair string) func(*database, int) func() {
-	return func(d *database, host int) func() {
-		d.must(host, strike)
-		return func() { d.must(host, repair) }
-	}
-}
-
 // loseHost unplugs the host first, because a host that has lost power resets no connection.
 func loseHost(d *database, host int) (repair func()) {
 	return labFault("boot", "unplug", "cut")(d, host)
 }
 
-// ownMemberPID is a command that prints the PID of the only member on the host where it runs.
+// ownMemberPID is a command that prints the PID of each member on the host where it runs.
 const ownMemberPID = `supctl get members -o "jsonpath={.items[?(@.spec.node==\"$(hostname)\")].status.processes[0].pid}"`
-
-var failoverFaults = []failoverFault{
-	{"the host is cut off", labFault("plug", "unplug"), true},
-	{"the host loses power", loseHost, true},
-	{"the host is frozen", labFault("thaw", "freeze"), true},
-	{"the host reboots", labFault("boot", "off"), true},
-	{"the disk is full", commandFault(fillPool, "rm "+poolFiller), false}, // a database can continue in the files that it has
-	{"supd is killed", commandFault("systemctl kill -s KILL supd", "systemctl start supd"), true},
-	{"the database is killed", commandFault("kill -KILL $("+ownMemberPID+")", "true"), true},
-	{"the leader's host loses power", func(d *database, host int) func() {
-		d.until("the host leads", host, fmt.Sprintf("supctl cluster transfer-leader h%d", host))
-		return loseHost(d, host)
-	}, true},
-}
-
-// randomFaults strikes one host at a time, usually the primary's. Half of the faults last until writes have resumed. The others are
-// repaired after a random time, which can be in the middle of an election.
-func (d *database) randomFaults(seed, duration string) {
-	n, err := strconv.ParseUint(seed, 10, 64)
-	if err != nil {
-		d.t.Fatalf("SUPD_DATABASES_SEED: %v", err)
-	}
-	length, err := time.ParseDuration(duration)
-	if err != nil {
-		d.t.Fatalf("SUPD_DATABASES_FOR: %v", err)
-	}
-	d.t.Logf("SUPD_DATABASES_SEED=%s", seed)
-	r, outside, changes := rand.New(rand.NewPCG(n, 1)), d.writerOn(outsideHost), 0
-	var order []int
-	for end := time.Now().Add(length); time.Now().Before(end) && !d.t.Failed(); order = order[1:] {
-		if len(order) == 0 {
-			order = r.Perm(len(failoverFaults))
-		}
-		fault, began := failoverFaults[order[0]], time.Now()
-		before, host := d.primary()
-		if r.IntN(4) == 0 {
-			host = host%d.hosts + 1
-		}
-		repair := fault.strike(d, host)
-		if lasts := time.Duration(r.Float64() * float64(30*time.Second)); lasts > 15*time.Second && fault.survivable {
-			outside.awaitMore(d.t)
-		} else {
-			pause(d.t.Context(), lasts)
-		}
-		repair()
-		d.well()
-		after, _ := d.primary()
-		d.t.Logf("%s (h%d): the primary was %s and is %s, and writes paused for %.1f s", fault.name, host, before, after, outside.longestGap(began).Seconds())
-		if after != before {
-			if changes++; changes%2 == 0 {
-				d.recreate()
-			}
-		}
-	}
-}
 
 // stopSupd stops supd for a minute on the primary's host, and then on all hosts. The outside client cannot resolve names then, so
 // the writes of the client on the primary's own host are checked.

@@ -20,12 +20,12 @@ import (
 
 // TestLabDatabases runs each database of testdata/hosts on three hosts with systemd, as its example's README says, while a client on
 // each host writes numbers. Whatever happens to the hosts and to the set, all that was acknowledged is read back from each member.
-// SUPD_DATABASES names them (a,b; all). Without it, redis and postgres-ha go through the brief cells. The examples with failover have
+// SUPD_DATABASES names them (a,b; all). Without it, redis goes through the brief cells. The examples with failover have
 // their own cells (see failoverCells).
 func TestLabDatabases(t *testing.T) {
 	waittest.Long(t)
 	chosen := os.Getenv("SUPD_DATABASES")
-	all := chooseDatabases(t, cmp.Or(chosen, "postgres-ha,redis"))
+	all := chooseDatabases(t, cmp.Or(chosen, "redis"))
 	useDatabaseImage(t, all...)
 
 	var table []string
@@ -36,7 +36,7 @@ func TestLabDatabases(t *testing.T) {
 
 			cells := databaseCells
 			if d.failsOver() {
-				cells = failoverCells(chosen == "")
+				cells = failoverCells
 			}
 			table = append(table, d.run(cells, chosen == ""))
 		})
@@ -75,9 +75,11 @@ func (d *database) boot(t *testing.T) {
 }
 
 // useDatabaseImage gives the test's hosts the packages of the databases. The lab builds one image for each list of packages,
-// so the list always includes what TestLabMoves and BenchmarkMove need.
+// so the list always includes what TestLabFailoverWalk, TestLabMoves and BenchmarkMove need.
 func useDatabaseImage(t testing.TB, databases ...*database) {
-	packages := []string{"etcd-client", "etcd-server", "openssh-server", "openssl", "postgresql", "redis-server"}
+	packages := []string{
+		"etcd-client", "etcd-server", "mariadb-backup", "mariadb-server", "openssh-server", "openssl", "postgresql", "redis-server", "socat",
+	}
 	for _, d := range databases {
 		packages = append(packages, d.packages...)
 	}
@@ -153,11 +155,19 @@ func readDatabase(t *testing.T, name string) *database {
 func newDatabaseLab(t testing.TB, what string) *labtest.Lab {
 	t.Helper()
 	l := labtest.New(t, what)
+	addExamples(t, l)
+	return l
+}
+
+func addExamples(t testing.TB, l *labtest.Lab) {
+	t.Helper()
 	labtest.Examples(t, "../../../configs/examples", l.Layer()+"/root/configs/examples")
-	if err := os.CopyFS(l.Layer()+"/root/hosts", os.DirFS("testdata/hosts")); err != nil {
+
+	clientsErr := os.CopyFS(l.Layer()+"/root/hosts", os.DirFS("testdata/hosts"))
+	dataErr := os.CopyFS(l.Layer()+"/root/realistic", os.DirFS(realisticData))
+	if err := errors.Join(clientsErr, dataErr); err != nil {
 		t.Fatal(err)
 	}
-	return l
 }
 
 func (d *database) stopWriters() {
@@ -381,6 +391,7 @@ func (d *database) well() {
 	d.t.Helper()
 	if d.failsOver() {
 		d.awaitProtection()
+		d.compareChecksums()
 	} else {
 		d.until("ready", 1, "supctl wait sts/"+d.set+" --for=ready --timeout 5m")
 		for _, w := range d.writers {

@@ -20,10 +20,11 @@ INSERT INTO every_type (single, twice, words, day, hidden) VALUES (51.507351, 1.
 INSERT INTO every_type () VALUES ();
 INSERT INTO every_type (words) VALUES (REPEAT(MD5('stored off the page'), 5000));
 
+-- The inserts call NEXTVAL themselves. MariaDB does not replicate a sequence that is the default of a table with a trigger.
 CREATE SEQUENCE invoice_number START WITH 1000 INCREMENT BY 10;
 CREATE TABLE customer (id INT AUTO_INCREMENT PRIMARY KEY, name VARCHAR(40) NOT NULL UNIQUE, remark TEXT, FULLTEXT (remark));
 CREATE TABLE invoice (
-  number BIGINT PRIMARY KEY DEFAULT NEXTVAL(invoice_number),
+  number BIGINT PRIMARY KEY,
   customer INT NOT NULL,
   total DECIMAL(12, 2) NOT NULL,
   FOREIGN KEY (customer) REFERENCES customer (id) ON DELETE CASCADE
@@ -37,7 +38,7 @@ CREATE TRIGGER record_insert AFTER INSERT ON invoice FOR EACH ROW INSERT INTO au
 CREATE TRIGGER record_update AFTER UPDATE ON invoice FOR EACH ROW INSERT INTO audit (invoice, action) VALUES (NEW.number, 'UPDATE');
 
 INSERT INTO customer (name, remark) SELECT CONCAT('customer ', seq), CONCAT('member of group', seq % 7) FROM seq_1_to_200;
-INSERT INTO invoice (customer, total) SELECT seq % 200 + 1, seq * 1.37 FROM seq_1_to_1000;
+INSERT INTO invoice SELECT NEXTVAL(invoice_number), seq % 200 + 1, seq * 1.37 FROM seq_1_to_1000;
 UPDATE invoice SET total = total + 1 WHERE customer % 10 = 0;
 INSERT INTO reading SELECT seq DIV 2, 1234567 + seq DIV 2 FROM seq_0_to_1999;
 
@@ -51,7 +52,7 @@ CREATE TABLE country (code CHAR(2) PRIMARY KEY, name VARCHAR(40)) ENGINE = Aria;
 INSERT INTO country VALUES ('IS', 'Ísland'), ('JP', '日本');
 
 CREATE FUNCTION with_tax(total DECIMAL(12, 2)) RETURNS DECIMAL(12, 2) DETERMINISTIC RETURN total * 1.2;
-CREATE PROCEDURE bill(who INT, amount DECIMAL(12, 2)) INSERT INTO invoice (customer, total) VALUES (who, amount);
+CREATE PROCEDURE bill(who INT, amount DECIMAL(12, 2)) INSERT INTO invoice VALUES (NEXTVAL(invoice_number), who, amount);
 CREATE VIEW balance AS SELECT name, with_tax(SUM(total)) AS total FROM customer JOIN invoice ON invoice.customer = customer.id GROUP BY name;
 
 CREATE ROLE shop_reader;

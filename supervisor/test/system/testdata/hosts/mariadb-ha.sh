@@ -5,7 +5,12 @@ set=maria
 
 mariadb="mariadb --no-defaults --user=writer --password=writer --database=app --connect-timeout=3 -NB"
 
-setup() { on_primary mariadb -e "CREATE TABLE app.numbers (n BIGINT PRIMARY KEY); CREATE USER writer@'%' IDENTIFIED BY 'writer'; GRANT ALL ON app.* TO writer@'%'"; }
+setup() {
+  on_primary mariadb <$realistic/mariadb.sql &&
+    on_primary mariadb -e "CREATE TABLE app.numbers (n BIGINT PRIMARY KEY); CREATE USER writer@'%' IDENTIFIED BY 'writer'; GRANT ALL ON app.* TO writer@'%'"
+}
+
+checksums() { supctl exec -i "$1" -- mariadb -NB <$realistic/mariadb-checksum.sql | grep -v numbers; }
 
 insert() { limited $mariadb --host="$1" -e "INSERT INTO numbers VALUES ($2)"; }
 

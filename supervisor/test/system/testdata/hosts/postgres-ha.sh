@@ -4,9 +4,14 @@ set=pg
 . "$(dirname "$0")/shared/failover.sh"
 
 export PGUSER=app PGPASSWORD=app PGDATABASE=postgres PGCONNECT_TIMEOUT=3
-psql=/usr/lib/postgresql/15/bin/psql
+psql=$(echo /usr/lib/postgresql/*/bin/psql)
 
-setup() { on_primary psql -v ON_ERROR_STOP=1 -qc "CREATE TABLE numbers (n bigint PRIMARY KEY); CREATE ROLE app LOGIN PASSWORD 'app'; GRANT ALL ON numbers TO app"; }
+setup() {
+  on_primary psql -Xq <$realistic/postgres.sql &&
+    on_primary psql -qc "CREATE TABLE numbers (n bigint PRIMARY KEY); CREATE ROLE app LOGIN PASSWORD 'app'; GRANT ALL ON numbers TO app"
+}
+
+checksums() { supctl exec -i "$1" -- psql -XAtq <$realistic/postgres-checksum.sql | grep -v numbers; }
 
 insert() { limited $psql -h "$1" -Xqc "INSERT INTO numbers VALUES ($2)"; }
 

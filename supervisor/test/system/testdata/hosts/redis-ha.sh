@@ -6,7 +6,14 @@ set=cache
 # The test copies this directory to the clients' hosts.
 password=/etc/supd/secrets/client-password
 
-setup() { (umask 077 && on_primary printenv PROGRAM_PASSWORD >$password); }
+setup() {
+  mkdir -p "${password%/*}"
+  (umask 077 && on_primary printenv PROGRAM_PASSWORD >$password) &&
+    replies=$(on_primary redis-cli --no-raw <$realistic/redis.txt) &&
+    ! echo "$replies" | grep -F '(error)'
+}
+
+checksums() { supctl exec "$1" -- redis-cli -e EVAL_RO "$(cat $realistic/redis-checksum.lua)" 0 | grep -v numbers; }
 
 insert() { limited env "REDISCLI_AUTH=$(cat $password)" redis-cli -e -h "$1" SADD numbers "$2"; }
 

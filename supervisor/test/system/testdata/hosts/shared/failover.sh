@@ -1,6 +1,8 @@
-# What the clients of the examples with failover share. Each defines insert ADDRESS N.
+# What the clients of the examples with failover share. Each defines insert ADDRESS N, and checksums MEMBER for the
+# realistic database that its setup loads.
 more=5
 client=
+realistic=/root/realistic
 
 # limited COMMAND... kills a client that takes too long. A gentler signal could cancel a waiting commit, which then reports success.
 limited() { timeout -s KILL 3 "$@"; }
@@ -23,6 +25,6 @@ write() {
   insert "$at" "$1" 2>/dev/null
 }
 
-on_primary() { supctl exec "$(supctl get sts "$set" -o 'jsonpath={.status.replication.primary}')" -- "$@"; }
+on_primary() { supctl exec -i "$(supctl get sts "$set" -o 'jsonpath={.status.replication.primary}')" -- "$@"; }
 
 change_leader() { supctl switchover "$set" --wait --timeout 5m; }

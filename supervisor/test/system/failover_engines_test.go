@@ -1,0 +1,199 @@
+package system
+
+import (
+	"os"
+	"path/filepath"
+	"strconv"
+	"testing"
+)
+
+// realisticData has the databases that the failover tests load, and their checksums.
+const realisticData = "../../../configs/programs/testdata/realistic"
+
+// databaseEngine is what the failover walk types into one kind of database.
+type databaseEngine struct {
+	name string // of its file in testdata/hosts
+	port int
+
+	// arguments are the server's arguments. A rollout adds harmlessArguments or harmfulArguments.
+	arguments, harmlessArguments, harmfulArguments []string
+	// createAdministrator is a command for a member of the new set. It creates the account dba.
+	createAdministrator []string
+	// prepare is what dba runs before the writer starts.
+	prepare string
+
+	// client is a shell command that sends its input to the server at $HOST, as $ACCOUNT with $PASSWORD.
+	client string
+	// login precedes the first statement. sayDone makes the client print the line "done".
+	login, sayDone string
+	// errorPrefix begins the lines that report an error, if the client does not exit instead.
+	errorPrefix string
+
+	writerAccount, writerPassword string
+	// write stores the number that replaces NUMBER. If unreplicated is its last line of output, no replica has confirmed it.
+	write, unreplicated string
+	numbers, checksum   string
+
+	// maintain runs on replicas, and bulkLoad on the primary.
+	maintain, bulkLoad string
+	// promote makes a replica writable without supd.
+	promote string
+	// startReport begins something on a replica that delays replication for as long as its session lasts. conflict then runs on
+	// the primary, and endReport on the replica.
+	startReport, conflict, endReport string
+	// requirePassword is a shell command for each member. It makes local logins depend on the superuser's password.
+	requirePassword string
+	// setPassword gives the superuser the password that replaces NEW.
+	setPassword string
+	// lowerLimit and raiseLimit change the limit on connections, which sessionsToExhaust sessions then exceed.
+	lowerLimit, raiseLimit string
+	sessionsToExhaust      int
+
+	weakenings []weakening
+}
+
+// weakening is a change of a setting that a guarantee depends on.
+type weakening struct {
+	setting, change string
+	// query ends with the line unsafe for as long as the change is in effect.
+	query, unsafe string
+	onReplica     bool
+}
+
+func readRealistic(t *testing.T, name string) string {
+	t.Helper()
+	text, err := os.ReadFile(filepath.Join(realisticData, name))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(text)
+}
+
+func databaseEngines(t *testing.T) []*databaseEngine {
+	return []*databaseEngine{postgresEngine(t), mariaDBEngine(t), redisEngine(t)}
+}
+
+func postgresEngine(t *testing.T) *databaseEngine {
+	alterSystem := func(setting, value string) weakening {
+		change := "ALTER SYSTEM SET " + setting + " = '" + value + "'; SELECT pg_reload_conf();"
+		return weakening{setting: setting, change: change, query: "SHOW " + setting + ";", unsafe: value}
+	}
+
+	return &databaseEngine{
+		name: "postgres-ha",
+		port: 5432,
+
+		arguments:           []string{"-c", "max_standby_streaming_delay=15min"},
+		harmlessArguments:   []string{"-c", "work_mem=8MB"},
+		harmfulArguments:    []string{"-c", "shared_preload_libraries=missing"},
+		createAdministrator: []string{"psql", "-c", "CREATE ROLE dba SUPERUSER LOGIN PASSWORD 'dba'"},
+		prepare:             "GRANT ALL ON numbers TO shop_clerk;",
+
+		client:  `PGPASSWORD=$PASSWORD exec /usr/lib/postgresql/*/bin/psql -XAtq -v ON_ERROR_STOP=1 -h "$HOST" -U "$ACCOUNT" postgres`,
+		sayDone: `\echo done`,
+
+		writerAccount:  "shop_clerk",
+		writerPassword: "clerk",
+		write: `BEGIN; INSERT INTO public.numbers VALUES (NUMBER); INSERT INTO invoice (customer, total) VALUES (NUMBER % 200 + 1, 9.99);
+			UPDATE reading SET value = value + 1 WHERE at = NUMBER % 1000; COMMIT;`,
+		numbers:  "SELECT n FROM numbers;",
+		checksum: readRealistic(t, "postgres-checksum.sql"),
+
+		maintain: "CHECKPOINT; SELECT pg_stat_reset(), pg_reload_conf(), pg_wal_replay_pause(); SELECT pg_sleep(3); SELECT pg_wal_replay_resume();",
+		bulkLoad: `DROP TABLE IF EXISTS bulk; CREATE TABLE bulk AS SELECT n, md5(n::text) FROM generate_series(1, 300000) n;
+			CREATE INDEX ON bulk (n);`,
+		promote:           "SELECT pg_promote();",
+		startReport:       "BEGIN; SELECT count(*) FROM shop.invoice;",
+		conflict:          "VACUUM FULL shop.invoice;",
+		requirePassword:   `sed -i "/^local  *all  *all /s/trust/scram-sha-256/" "$PGDATA/pg_hba.conf" && kill -HUP "$(head -n 1 "$PGDATA/postmaster.pid")"`,
+		setPassword:       "ALTER ROLE postgres PASSWORD 'NEW';",
+		sessionsToExhaust: 105,
+
+		weakenings: []weakening{alterSystem("synchronous_standby_names", ""), alterSystem("synchronous_commit", "off"), alterSystem("fsync", "off")},
+	}
+}
+
+func mariaDBEngine(t *testing.T) *databaseEngine {
+	setGlobal := func(setting, value string) weakening {
+		return weakening{setting: setting, change: "SET GLOBAL " + setting + " = " + value + ";", query: "SELECT @@" + setting + " + 0;", unsafe: value}
+	}
+	writableReplica := setGlobal("read_only", "0")
+	writableReplica.onReplica = true
+
+	return &databaseEngine{
+		name: "mariadb-ha",
+		port: 3306,
+
+		harmlessArguments:   []string{"--sort-buffer-size=4M"},
+		harmfulArguments:    []string{"--default-storage-engine=missing"},
+		createAdministrator: []string{"mariadb", "-e", "CREATE USER dba IDENTIFIED BY 'dba'; GRANT ALL ON *.* TO dba WITH GRANT OPTION"},
+		prepare:             "GRANT INSERT ON app.* TO shop_clerk;",
+
+		client:  `MYSQL_PWD=$PASSWORD exec mariadb --no-defaults --skip-ssl --skip-reconnect --unbuffered -NB -h "$HOST" -u "$ACCOUNT" shop`,
+		sayDone: "SELECT 'done';",
+
+		writerAccount:  "shop_clerk",
+		writerPassword: "clerk",
+		write: `BEGIN; INSERT INTO app.numbers VALUES (NUMBER); CALL bill(NUMBER % 200 + 1, 9.99);
+			UPDATE reading SET value = value + 1 WHERE at = NUMBER % 1000; COMMIT;`,
+		numbers:  "SELECT n FROM app.numbers;",
+		checksum: readRealistic(t, "mariadb-checksum.sql"),
+
+		maintain:          "FLUSH PRIVILEGES; ANALYZE TABLE customer;",
+		bulkLoad:          "CREATE OR REPLACE TABLE bulk (n INT PRIMARY KEY, digest CHAR(32)); INSERT INTO bulk SELECT seq, MD5(seq) FROM seq_1_to_200000;",
+		promote:           "STOP SLAVE; RESET SLAVE ALL; SET GLOBAL read_only = 0;",
+		startReport:       "BEGIN; SELECT COUNT(*) FROM audit;",
+		conflict:          "ALTER TABLE audit FORCE;",
+		setPassword:       "ALTER USER root@localhost IDENTIFIED VIA unix_socket OR mysql_native_password USING PASSWORD('NEW');",
+		lowerLimit:        "SET GLOBAL max_connections = 20;",
+		raiseLimit:        "SET GLOBAL max_connections = DEFAULT;",
+		sessionsToExhaust: 25,
+
+		weakenings: []weakening{
+			setGlobal("rpl_semi_sync_master_enabled", "0"), setGlobal("rpl_semi_sync_master_timeout", "100"), setGlobal("sync_binlog", "0"), writableReplica,
+		},
+	}
+}
+
+// redisEngine uses no redis-cli, because that reconnects silently, and WAIT confirms only the writes of its own connection.
+func redisEngine(t *testing.T) *databaseEngine {
+	configSet := func(setting, value string) weakening {
+		return weakening{setting: setting, change: "CONFIG SET " + setting + " " + value, query: "CONFIG GET " + setting, unsafe: value}
+	}
+	writableReplica := configSet("replica-read-only", "no")
+	writableReplica.onReplica = true
+
+	return &databaseEngine{
+		name: "redis-ha",
+		port: 6379,
+
+		arguments:         []string{"--user", "dba", "on", ">dba", "~*", "&*", "+@all"},
+		harmlessArguments: []string{"--slowlog-max-len", "256"},
+		harmfulArguments:  []string{"--rename-command", "CONFIG", "ADMINCONFIG"},
+		// These 12 MB make a copy slow at slowCopyRate.
+		prepare: `EVAL "for n = 1, 1200 do local p = {} for i = 1, 250 do p[i] = redis.sha1hex(n .. ':' .. i) end ` +
+			`redis.call('SET', 'ballast:' .. n, table.concat(p)) end" 0`,
+
+		client:      `exec socat -t 0.1 - "TCP:$HOST:6379"`,
+		login:       "AUTH dba dba",
+		sayDone:     "ECHO done",
+		errorPrefix: "-",
+
+		write:        "SADD numbers NUMBER\nWAIT 1 1000",
+		unreplicated: ":0",
+		numbers:      "SMEMBERS numbers",
+		checksum:     "EVAL_RO " + strconv.Quote(readRealistic(t, "redis-checksum.lua")) + " 0",
+
+		maintain:          "MEMORY PURGE\nCONFIG RESETSTAT\nSCRIPT FLUSH\nCLIENT KILL TYPE master\nBGREWRITEAOF",
+		bulkLoad:          `EVAL "redis.call('DEL', KEYS[1]) for n = 1, 100000 do redis.call('RPUSH', KEYS[1], redis.sha1hex(n)) end" 1 bulk`,
+		promote:           "REPLICAOF NO ONE",
+		startReport:       "CLIENT PAUSE 30000 WRITE",
+		endReport:         "CLIENT UNPAUSE",
+		setPassword:       "CONFIG SET requirepass NEW",
+		lowerLimit:        "CONFIG SET maxclients 20",
+		raiseLimit:        "CONFIG SET maxclients 1000",
+		sessionsToExhaust: 25,
+
+		weakenings: []weakening{configSet("appendonly", "no"), configSet("min-replicas-to-write", "0"), writableReplica},
+	}
+}

@@ -1,0 +1,101 @@
+package system
+
+import (
+	"context"
+	"errors"
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+
+	"supd/supervisor/test/labtest"
+	"supd/supervisor/test/waittest"
+)
+
+const (
+	// firstFailoverRelease trusted its last orders, instead of observing the databases.
+	firstFailoverRelease = "c4f07b1"
+	// currentInstallation is where hosts that run a release have what make install puts into /usr/local.
+	currentInstallation = "/opt/current"
+)
+
+// installRelease replaces the lab's installation with that of a release.
+func installRelease(t *testing.T, lab *labtest.Lab, commit string) {
+	t.Helper()
+	if _, err := git("cat-file", "-e", commit+"^{commit}"); err != nil {
+		t.Skipf("NOT TESTED: %s is not in the history (a shallow clone?): %v", commit, err)
+	}
+
+	current, destination := filepath.Join(t.TempDir(), "current"), lab.Layer()+currentInstallation
+	if err := os.Rename(lab.Layer()+"/usr/local", current); err != nil {
+		t.Fatal(err)
+	}
+	installCommit(t, commit, lab.Layer())
+	if err := errors.Join(os.MkdirAll(filepath.Dir(destination), 0o755), os.Rename(current, destination)); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// failoverPlants are rounds in which firstFailoverRelease violates an invariant with each database.
+var failoverPlants = []struct {
+	name  string
+	deeds []string
+	want  []invariant
+}{
+	{
+		"settings",
+		[]string{"weaken a setting", "maintain the replicas", "weaken a setting"},
+		[]invariant{weakeningIgnored, promiseBroken, weakeningIgnored},
+	},
+	{
+		"sessions",
+		[]string{"run a long query on a replica", "exhaust the connections", "block the replication port"},
+		[]invariant{promiseBroken, primaryHarmed, outageConcealed},
+	},
+}
+
+// TestSoakFailoverWalkFindsPlants shows that the failover walk finds the faults of an earlier release.
+func TestSoakFailoverWalkFindsPlants(t *testing.T) {
+	waittest.Long(t)
+	t.Setenv("SUPD_DATABASES", "all")
+
+	for _, plant := range failoverPlants {
+		t.Run(plant.name, func(t *testing.T) {
+			w := newFailoverWalk(t, firstFailoverRelease)
+			w.play(directedRound(t, "loses power", plant.deeds...))
+
+			for i, s := range w.sets {
+				isWanted := func(f walkFinding) bool { return f.database == s.engine.name && f.invariant == plant.want[i] }
+				if !slices.ContainsFunc(w.findings(), isWanted) {
+					t.Errorf("%s, %s: got the findings %v, want that %s", s.engine.name, plant.deeds[i], w.findings(), plant.want[i])
+				}
+			}
+		})
+	}
+}
+
+// TestSoakFailoverUpgrade lets an earlier release create the sets. After an upgrade and one rolling restart under writes, they
+// must pass the rounds in which that release fails.
+func TestSoakFailoverUpgrade(t *testing.T) {
+	waittest.Long(t)
+	t.Setenv("SUPD_DATABASES", "all")
+	w := newFailoverWalk(t, firstFailoverRelease)
+
+	before := w.assign(directedRound(t, "loses power", "restart", "restart", "restart"))
+	for host := 1; host <= consoleHost; host++ {
+		w.shell.must(host, "cp -a --remove-destination "+currentInstallation+"/. /usr/local && supd upgrade")
+	}
+
+	w.eachSet(func(ctx context.Context, s *walkedSet) {
+		s.settle(ctx)
+		before[s].checkUnharmed(ctx)
+		s.report(deedFailed, s.supctl(ctx, "restart SET --wait"))
+		s.settle(ctx)
+	})
+	w.expectNoFindings()
+
+	for _, plant := range failoverPlants {
+		w.play(directedRound(t, "loses power", plant.deeds...))
+		w.expectNoFindings()
+	}
+}

@@ -1,0 +1,227 @@
+package system
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"supd/supervisor/sys/xslices"
+)
+
+// failoverFault is something that happens to one host. strike returns its repair.
+type failoverFault struct {
+	name   string
+	strike func(d *database, host int) (repair func())
+	// fatal means that the primary's host is gone, so that writes resume only through a failover.
+	fatal bool
+}
+
+var failoverFaults = []failoverFault{
+	{"loses power", loseHost, true},
+	{"is cut off from the other nodes", partitionHost, true},
+	{"is unplugged", labFault("plug", "unplug"), true},
+	{"is frozen", labFault("thaw", "freeze"), true},
+	{"shuts down", labFault("boot", "off"), true},
+	{"leads the cluster and loses power", loseLeader, true},
+	{"has a full disk", commandFault(fillPool, "rm "+poolFiller), false},
+	{"loses supd", commandFault("systemctl kill -s KILL supd", "systemctl start supd"), false},
+	{"loses its databases' processes", commandFault("for pid in $("+ownMemberPID+"); do kill -KILL $pid; done; true", "true"), false},
+	{"is drained", commandFault("supctl node drain $(hostname)", "supctl node uncordon $(hostname)"), false},
+	{"restarts supd and its keeper", commandFault("systemctl restart supd", "supctl node upgrade-keeper $(hostname)"), false},
+	{"freezes the cluster", commandFault("supctl cluster freeze", "supctl cluster unfreeze"), false},
+	{"rotates the cluster's CA", commandFault("supctl cluster rotate-ca", "true"), false},
+}
+
+// commandFault returns a fault that is a command on the host.
+func commandFault(strike, repair string) func(*database, int) func() {
+	return func(d *database, host int) func() {
+		d.until("struck", host, strike)
+		return func() { d.until("repaired", host, repair) }
+	}
+}
+
+// partitionHost leaves the client its connection to the host, and makes that host the client's first name server.
+func partitionHost(d *database, host int) (repair func()) {
+	route := func(verb string) {
+		others := ""
+		for other := 1; other <= consoleHost; other++ {
+			if other != host {
+				others += fmt.Sprint(" ", other)
+			}
+		}
+		d.must(host, fmt.Sprintf("for n in%s; do ip route %s blackhole 10.77.0.$n; done", others, verb))
+		for other := 1; other <= consoleHost; other++ {
+			if other != host {
+				d.must(other, fmt.Sprintf("ip route %s blackhole 10.77.0.%d", verb, host))
+			}
+		}
+	}
+
+	useNameServers(d, host, consoleHost)
+	route("add")
+	return func() {
+		route("delete")
+		useNameServers(d, consoleHost)
+	}
+}
+
+// useNameServers makes the outside host ask these nodes, in this order.
+func useNameServers(d *database, hosts ...int) {
+	lines := xslices.Map(hosts, func(host int) string { return fmt.Sprintf("'nameserver 10.77.0.%d'", host) })
+	d.must(outsideHost, `printf '%s\n' 'options timeout:1 attempts:1' `+strings.Join(lines, " ")+" >/etc/resolv.new && mv /etc/resolv.new /etc/resolv.conf")
+}
+
+func loseLeader(d *database, host int) (repair func()) {
+	if _, err := d.sh(host, fmt.Sprintf("supctl cluster transfer-leader h%d", host)); err != nil {
+		d.t.Logf("h%d does not lead, for example because it is no voter: %v", host, err)
+	}
+	return loseHost(d, host)
+}
+
+// failoverRound is one host fault, and one deed for each set.
+type failoverRound struct {
+	deeds  []adminDeed
+	choice int
+	fault  failoverFault
+	// The fault strikes the host of the primary of the set with the index focus, or the next host if sparesPrimary is set.
+	focus         int
+	sparesPrimary bool
+	// A round with a promise strikes when the deeds are done, and repairs the host only when writes have resumed. Other rounds
+	// strike after delay, and repair the host after duration.
+	promise         bool
+	delay, duration time.Duration
+}
+
+func (r failoverRound) String() string {
+	deeds := strings.Join(xslices.Map(r.deeds, func(deed adminDeed) string { return deed.name }), ", ")
+	host := fmt.Sprintf("the host of primary %d", r.focus)
+	if r.sparesPrimary {
+		host = "the host after " + host
+	}
+	if r.promise {
+		return fmt.Sprintf("%s (choice %d). Then %s %s until writes resume", deeds, r.choice, host, r.fault.name)
+	}
+	return fmt.Sprintf("%s (choice %d). After %v, %s %s for %v", deeds, r.choice, r.delay, host, r.fault.name, r.duration)
+}
+
+// directedRound returns a round with a promise. Its deeds are for PostgreSQL, MariaDB and Redis, and take their first choice.
+func directedRound(t *testing.T, fault string, deeds ...string) failoverRound {
+	t.Helper()
+	round := failoverRound{promise: true}
+
+	var found bool
+	if round.fault, found = xslices.Find(failoverFaults, func(f failoverFault) bool { return f.name == fault }); !found {
+		t.Fatalf("there is no fault %q", fault)
+	}
+	for _, name := range deeds {
+		deed, found := xslices.Find(adminDeeds, func(d adminDeed) bool { return d.name == name })
+		if !found {
+			t.Fatalf("there is no deed %q", name)
+		}
+		round.deeds = append(round.deeds, deed)
+	}
+	return round
+}
+
+// shortFailoverWalk returns the rounds that CI plays: two in which an earlier release fails, and one in which a host fails
+// during changes of primary.
+func shortFailoverWalk(t *testing.T) (rounds []failoverRound) {
+	t.Helper()
+	overlapping := directedRound(t, "is unplugged", "switch over", "restart", "fail over")
+	overlapping.promise, overlapping.delay, overlapping.duration = false, time.Second, 5*time.Second
+
+	for _, plant := range failoverPlants {
+		rounds = append(rounds, directedRound(t, "loses power", plant.deeds...))
+	}
+	return append(rounds, overlapping)
+}
+
+// failoverSchedule deals deeds and faults like cards, so that each comes up once before any comes up again.
+type failoverSchedule struct {
+	random    *rand.Rand
+	databases []string
+	long      bool
+
+	dealt         int
+	deeds         [][]adminDeed // the remaining ones of each database
+	fatal, others []failoverFault
+}
+
+func newFailoverSchedule(seed uint64, databases []string, long bool) *failoverSchedule {
+	return &failoverSchedule{random: rand.New(rand.NewPCG(seed, 1)), databases: databases, long: long, deeds: make([][]adminDeed, len(databases))}
+}
+
+// next returns the next round. Every second round has a promise, beginning with the first.
+func (s *failoverSchedule) next() failoverRound {
+	round := failoverRound{choice: s.random.IntN(1000), focus: s.random.IntN(len(s.databases)), promise: s.dealt%2 == 0}
+	s.dealt++
+
+	for i, database := range s.databases {
+		if len(s.deeds[i]) == 0 {
+			s.deeds[i] = s.shuffleDeeds(database)
+		}
+		round.deeds = append(round.deeds, s.deeds[i][0])
+		s.deeds[i] = s.deeds[i][1:]
+	}
+
+	if round.promise {
+		round.fault = dealFault(s.random, &s.fatal, func(f failoverFault) bool { return f.fatal })
+		return round
+	}
+	round.fault = dealFault(s.random, &s.others, func(failoverFault) bool { return true })
+	round.sparesPrimary = s.random.IntN(3) == 0
+	round.delay = time.Duration(s.random.IntN(80)) * 100 * time.Millisecond
+	round.duration = time.Duration(1+s.random.IntN(25)) * time.Second
+	return round
+}
+
+// shuffleDeeds returns a database's deeds in random order. In a long walk, the slow ones take the third, fifth and seventh
+// place. The sets then wait for them together, and no fault cuts them short the first time.
+func (s *failoverSchedule) shuffleDeeds(database string) []adminDeed {
+	deeds := xslices.Filter(adminDeeds, func(deed adminDeed) bool { return deed.only == "" || deed.only == database })
+	slow := xslices.Filter(deeds, func(deed adminDeed) bool { return deed.slow && s.long })
+	deeds = slices.DeleteFunc(deeds, func(deed adminDeed) bool { return deed.slow })
+
+	s.random.Shuffle(len(deeds), func(i, j int) { deeds[i], deeds[j] = deeds[j], deeds[i] })
+	for i, deed := range slow {
+		deeds = slices.Insert(deeds, 2+2*i, deed)
+	}
+	return deeds
+}
+
+func dealFault(random *rand.Rand, remaining *[]failoverFault, fits func(failoverFault) bool) failoverFault {
+	if len(*remaining) == 0 {
+		*remaining = xslices.Filter(failoverFaults, fits)
+	}
+	i := random.IntN(len(*remaining))
+	fault := (*remaining)[i]
+	*remaining = slices.Delete(*remaining, i, i+1)
+	return fault
+}
+
+func TestFailoverScheduleIsCompleteAndOfItsSeed(t *testing.T) {
+	t.Parallel()
+	deal := func(seed uint64) (rounds string) {
+		schedule := newFailoverSchedule(seed, []string{"redis-ha"}, true)
+		for range max(len(adminDeeds), 2*len(failoverFaults)) {
+			rounds += schedule.next().String() + "\n"
+		}
+		return rounds
+	}
+
+	rounds := deal(1)
+	if rounds != deal(1) || rounds == deal(2) {
+		t.Errorf("the seed does not determine the schedule:\n%s", rounds)
+	}
+
+	deeds := xslices.Map(adminDeeds, func(deed adminDeed) string { return deed.name })
+	faults := xslices.Map(failoverFaults, func(fault failoverFault) string { return fault.name })
+	for _, name := range append(deeds, faults...) {
+		if !strings.Contains(rounds, name) {
+			t.Errorf("the schedule lacks %q:\n%s", name, rounds)
+		}
+	}
+}
