@@ -64,13 +64,29 @@ func (rd Renderer) SessionMounts(r *Rendering, process string, command []string)
 		return nil
 	}
 
-	// A session finds the source in the view of its process, which may hide the run directory.
-	source := rd.unreservedShellScript()
-	hidesSource := func(m keeper.Mount) bool { return spec.Covers(m.Target, source) }
-	if rd.isolated() || slices.ContainsFunc(r.Starts[process].Mounts, hidesSource) || isNoExec(RunDir(rd.DataDir)) {
-		source = hostBash
+	source := hostBash
+	wrapper, visible := visiblePath(rd.unreservedShellScript(), r.Starts[process].Mounts)
+	if visible && !rd.isolated() && !isNoExec(RunDir(rd.DataDir)) {
+		source = wrapper
 	}
 	return []keeper.Mount{{Source: source, Target: own.target, ReadOnly: true, IfPossible: true}}
+}
+
+// visiblePath resolves the links in the path of a file on the host. It returns false if the file is missing, or if one
+// of a process's mounts hides it.
+func visiblePath(path string, mounts []keeper.Mount) (string, bool) {
+	resolved, err := filepath.EvalSymlinks(path)
+	if err != nil {
+		return "", false
+	}
+
+	for _, m := range mounts {
+		target, err := filepath.EvalSymlinks(m.Target)
+		if err == nil && spec.Covers(target, resolved) {
+			return "", false
+		}
+	}
+	return resolved, true
 }
 
 // shellMount returns the index of the mount by which containerMounts has replaced sh, or -1.
