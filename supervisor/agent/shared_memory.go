@@ -42,12 +42,16 @@ func (j job) keepingSharedMemory(ctx context.Context, stop func() error) error {
 	}()
 
 	waitErr := j.awaitKeeping(keeping, token)
-	if err := stop(); err != nil {
-		end()
-		<-copied
-		return err
+	stopErr := stop()
+	if stopErr != nil {
+		end() // the retry of the stop starts another copy
 	}
-	j.reportLostMemory(errors.Join(waitErr, <-copied))
+	copyErr := <-copied
+	if stopErr != nil {
+		return stopErr
+	}
+
+	j.reportLostMemory(errors.Join(waitErr, copyErr))
 	return nil
 }
 
