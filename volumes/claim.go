@@ -9,7 +9,7 @@ import (
 // equal epoch of the same node is accepted, a lower one is ErrOldEpoch.
 func (p *Pool) Take(c Claim, epoch uint64, node string) (err error) {
 	defer setOp("claim volume "+c.Name, &err)
-	return p.update(c, func(cont *folder, h *claimRecord) (changed bool, err error) {
+	return p.record(c, func(cont *folder, h *claimRecord) (changed bool, err error) {
 		switch {
 		case epoch < h.Epoch:
 			return false, refuse(ErrOldEpoch, "", fmt.Sprintf("already claimed by epoch %d on node %s, and this member's epoch (%d) is older",
@@ -31,7 +31,7 @@ func (p *Pool) OnceDone(c Claim, step string) (err error) {
 	if step == "" {
 		return refuse(ErrInvalid, "", "the init step has no name")
 	}
-	return p.update(c, func(_ *folder, h *claimRecord) (bool, error) {
+	return p.record(c, func(_ *folder, h *claimRecord) (bool, error) {
 		if slices.Contains(h.Once, step) {
 			return false, nil
 		}
@@ -49,10 +49,22 @@ type Role struct {
 // NoteRole durably records a volume's role.
 func (p *Pool) NoteRole(c Claim, role Role) (err error) {
 	defer setOp("record the member's role in the claim file of volume "+c.Name, &err)
-	return p.update(c, func(_ *folder, h *claimRecord) (bool, error) {
+	return p.record(c, func(_ *folder, h *claimRecord) (bool, error) {
 		changed := h.Role != role
 		h.Role = role
 		return changed, nil
+	})
+}
+
+// record is update for a fact that must be durable when the call returns. If the claim file already has the fact, an
+// earlier call may have been killed between its rename and its sync.
+func (p *Pool) record(c Claim, f func(*folder, *claimRecord) (changed bool, err error)) error {
+	return p.update(c, func(cont *folder, h *claimRecord) (bool, error) {
+		changed, err := f(cont, h)
+		if err != nil || changed {
+			return changed, err
+		}
+		return false, p.disk.sync(cont)
 	})
 }
 

@@ -31,7 +31,7 @@ func (p *Pool) Life(c Claim) (l Life, err error) {
 // given templates. From then on, its directory holds the member's data.
 func (p *Pool) Begin(c Claim, beside []string) (err error) {
 	defer setOp("record the member's start in the claim file of volume "+c.Name, &err)
-	return p.update(c, func(_ *folder, h *claimRecord) (bool, error) {
+	return p.record(c, func(_ *folder, h *claimRecord) (bool, error) {
 		if !h.Fresh && slices.Equal(h.Beside, beside) {
 			return false, nil
 		}
