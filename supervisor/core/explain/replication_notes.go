@@ -38,7 +38,7 @@ func (d *diagnosis) replicationNotes(a state.Assessment) (notes []string) {
 		if ms.unconfirmed != nil {
 			continue
 		}
-		if activity := activityOf(ms.m, ms.m == a.Primary); activity != "" {
+		if activity := activityOf(ms.m, ms.m == a.Primary || ms.m.Promoted); activity != "" {
 			notes = append(notes, ms.m.Name()+" "+activity)
 		}
 		if word := ms.m.Report().Status.Findings.Notice; word != "" {

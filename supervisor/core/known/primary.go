@@ -20,7 +20,7 @@ func (f Facts) PrimaryInDoubt(v *state.View, s *state.Set, reaches func(node str
 	}
 	if logged.Node == f.Self {
 		primary, _ := f.Member(v, logged)
-		return !mayRun(primary.Seen)
+		return !mayRun(primary.Seen) || hasLostReplicas(primary.Report())
 	}
 
 	r := state.ReplicationOf(s)
@@ -47,4 +47,11 @@ func (f Facts) PrimaryInDoubt(v *state.View, s *state.Set, reaches func(node str
 func mayRun(seen state.Observation) bool {
 	ended := seen.Phase == spec.MemberStopping || seen.Phase == spec.MemberStopped || seen.Phase == spec.MemberFailed
 	return !ended && seen.Reason != spec.ReasonIsolated && seen.Reason != spec.ReasonHostRebooted
+}
+
+// hasLostReplicas reports whether a primary's commits are waiting, because no replica streams from it. The replicas may be
+// electing its successor.
+func hasLostReplicas(report state.ReplicationReport) bool {
+	observed := report.HasStatus && !report.Status.Unobserved()
+	return observed && report.Done.Sync && report.Status.Replicas == 0
 }

@@ -94,6 +94,19 @@ func TestAnIsolatedNodeDoubtsThePrimary(t *testing.T) {
 	}
 }
 
+// The majority can promote a replica before the isolated node kills its primary.
+func TestThePrimarysOwnNodeDoubtsItBeforeItIsReplaced(t *testing.T) {
+	t.Parallel()
+	w := formed(t, setup{members: 3})
+	last, isolated := w.view(), w.hostOf(0)
+
+	isolated.cut = true
+	w.until(t, "a replica is promoted", func() bool { return w.record().Primary != nil && w.record().Last != 0 })
+	if !w.doubtsPrimary(isolated, last) {
+		t.Errorf("node %s still names the primary that has been replaced: %s", isolated.name, w.describe())
+	}
+}
+
 func TestALossOfQuorumAloneCastsNoDoubtOnThePrimary(t *testing.T) {
 	t.Parallel()
 	for _, members := range []int{1, 2, 3} {
