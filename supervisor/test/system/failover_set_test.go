@@ -227,11 +227,12 @@ func (s *walkedSet) admitsOutage(ctx context.Context, status *spec.StatefulSetSt
 		return !*r.Writable && r.WriteProblem != ""
 	}
 
-	// The node does not know, or runs a release without that field.
+	// The node does not know, or runs a release without that field. A primary that refuses new sessions still serves the open ones.
 	problems, err := s.api.Problems(ctx, spec.DefaultNS)
 	return err == nil && slices.ContainsFunc(problems.Items, func(p api.Problem) bool {
 		concernsSet := strings.HasPrefix(p.Object.Name, s.name) || slices.ContainsFunc(p.Members, func(m api.Ref) bool { return m.Name == r.Primary })
-		return concernsSet && p.Severity == api.SeverityCritical
+		refusesSessions := p.Reason == "SessionsRefused" && p.Object.Name == r.Primary
+		return refusesSessions || concernsSet && p.Severity == api.SeverityCritical
 	})
 }
 
