@@ -32,8 +32,10 @@ prepare() {
 
 # connect CONNINFO PSQL_ARG... runs psql for at most time_limit seconds, if that is set. On failure, it sets error to the
 # reason. If the server is full, it connects as a WAL sender, which can run SQL but does not count toward max_connections.
+# The options override the user's defaults. A standby, for example, refuses every serializable transaction.
 connect() {
-  local replication options='-c statement_timeout=0 -c lock_timeout=0 -c search_path=pg_catalog'
+  local replication options='-c statement_timeout=0 -c lock_timeout=0 -c search_path=pg_catalog -c role=none'
+  options+=' -c default_transaction_isolation=read\\ committed'
   for replication in false database; do
     { error=$(${time_limit:+timeout --foreground "$time_limit"} "$dir/psql" -XAtqw -v ON_ERROR_STOP=1 \
       -d "$1 dbname=postgres application_name=supd options='$options' replication=$replication" "${@:2}" 2>&1 >&3); } 3>&1 && return

@@ -59,6 +59,15 @@ join 0
 write
 complete 0
 
+step "the commands ignore the defaults of the user's sessions"
+client 1 'CREATE ROLE owner; ALTER DATABASE postgres SET default_transaction_isolation = serializable; ALTER DATABASE postgres SET role = owner'
+eventually fails client 0 'SELECT 1'
+run 0 ready
+reports 0 streaming=true
+reports 1 replicas=1
+client 1 'SET role = none; ALTER DATABASE postgres RESET ALL'
+complete 0
+
 step "the commands need neither the superuser's password nor the user's rules"
 sed -i '/^local/s/trust/scram-sha-256/' {0,1}/$data/pg_hba.conf
 client 0 'SELECT pg_reload_conf()' >/dev/null
