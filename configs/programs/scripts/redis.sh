@@ -13,7 +13,7 @@ package_user=redis
 if [[ $PROGRAM_PACKAGES = valkey* ]] || { [ "$EUID" = 0 ] && ! id redis &>/dev/null && id valkey &>/dev/null; }; then package_user=valkey; fi
 
 # In a set with failover, replication.sh replaces these hooks.
-before_server() { :; } # may add to overrides, which follow the user's arguments
+before_server() { :; } # gets the user's arguments, and may add to overrides, which follow them
 before_load() { :; }   # runs when conf holds the complete configuration
 
 # directives reads configuration lines. As in Redis, dir changes the directory for the relative paths that follow.
@@ -136,7 +136,7 @@ server() {
   local bind version input word words= more=() overrides=()
   program=$(system $software-server)
   if has '-v|--version|-h|--help|--test-memory|--check-system' "$1"; then exec "$program" "$@"; fi
-  before_server
+  before_server "$@"
   set -- "$@" "${overrides[@]}"
 
   from_file PROGRAM_PASSWORD
