@@ -102,7 +102,7 @@ save_accounts() {
   save "$run/accounts.sql" <<SQL
 SET sql_log_bin = 0, sql_mode = '';
 $(own_accounts)
-CREATE TABLE IF NOT EXISTS mysql.supd_database ENGINE = InnoDB SELECT CAST(UUID() AS CHAR(36)) id;
+CREATE TABLE IF NOT EXISTS mysql.supd_database (id CHAR(36) PRIMARY KEY) ENGINE = InnoDB SELECT CAST(UUID() AS CHAR(36)) id;
 SQL
 }
 
@@ -130,6 +130,13 @@ default_data() {
   data=$(setting datadir) data=${data%/}
 }
 
+# has_filters succeeds if the server's files or arguments keep some changes from the replicas. It must follow options.
+has_filters() {
+  local given filter='--(loose[-_])?((binlog|replicate)[-_](wild[-_])?(do|ignore|rewrite)[-_]|slave[-_]skip[-_]errors)'
+  given=$("${mariadbd[@]:0:2}" --print-defaults) || die "cannot read the options in the configuration files"
+  [[ "$given ${mariadbd[*]}" =~ $filter ]]
+}
+
 # first_start ARG... checks the user's settings, and writes what the server needs.
 first_start() {
   local file key
@@ -143,6 +150,7 @@ first_start() {
   done
   file=$(setting log-bin)
   [[ -z $file || $file = binlog ]] || die "failover manages the binary log. Remove the option log-bin"
+  if has_filters; then : >"$run/filtered"; fi
   save_accounts
   prepare_outbox
   file=$(setting init-file)
@@ -721,6 +729,32 @@ detached_status() {
   keys+=("received=$((applied > received ? applied : received))")
 }
 
+# has_memory_tables looks only once a minute and never for long, because the query reads the definition of every table.
+has_memory_tables() {
+  local since=0 found=false
+  [ ! -s "$run/since.memory" ] || read -r since found <"$run/since.memory" || die "cannot read $run/since.memory"
+
+  if ((EPOCHSECONDS - since >= 60)); then
+    found=false
+    ask "$patience" "SET STATEMENT max_statement_time = 0.3 FOR SELECT 1 AS found FROM information_schema.TABLES
+      WHERE engine = 'MEMORY' AND table_schema NOT IN ('information_schema', 'performance_schema', 'sys') LIMIT 1;" || die "cannot query the server: $reply"
+    if [[ $reply = *'found: 1'* ]]; then found=true; fi
+    echo "$EPOCHSECONDS $found" >"$run/since.memory"
+  fi
+  $found
+}
+
+# add_notice adds the most serious reason for which a replica can differ from its primary.
+add_notice() {
+  if [ -e "$run/filtered" ]; then
+    keys+=(notice=filters)
+  elif has_role primary && has_memory_tables; then
+    keys+=(notice=memory-tables)
+  elif [ -e "$(<"$run/configured")/$logical_mark" ] || ! can_back_up; then
+    keys+=(notice=logical-copy)
+  fi
+}
+
 # observe_server adds the keys that do not depend on the member's role. It restores supd's accounts if the probe was denied.
 observe_server() {
   read_link
@@ -740,7 +774,7 @@ observe_server() {
   elif [ "${row[is_full]}" = 1 ]; then
     keys+=(refusing=connections)
   fi
-  if [ -e "$(<"$run/configured")/$logical_mark" ] || ! can_back_up; then keys+=(notice=logical-copy); fi
+  add_notice
 
   [ "${row[blocks_hosts]}" = 0 ] || query "SET GLOBAL max_connect_errors = $never_block_hosts"
   if [ -e "$run/denied" ]; then
