@@ -20,6 +20,10 @@ var noticePredicates = map[string]string{
 	noticeSlots: "has replication slots, which a change of primary drops. Their consumers must then create them again",
 	"logical-copy": "was copied through SQL, or a new replica would be, which does not preserve all data exactly. " +
 		"Install mariadb-backup on every host, and rebuild the replicas that were copied without it",
+	"filters": "has an option that leaves changes out of replication, such as binlog_ignore_db. A change of primary loses those changes. " +
+		"Remove the option, and rebuild the replicas",
+	"memory-tables": "has MEMORY tables, which are empty on a new or restarted replica. " +
+		"An update of an older row breaks that replica, and can block all commits. Empty the tables, and convert them to InnoDB",
 	"session-commits": "has a role or database with a weakened synchronous_commit, whose commits a failover can lose",
 	"acl":             "has users that exist only in its memory, which a restart or a change of primary drops. Define them with user directives",
 }
