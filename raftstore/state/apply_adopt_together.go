@@ -87,7 +87,7 @@ func (t *tx) adoptAfterStops(c *Report) {
 		m := t.Member(r.Namespace, r.Set, r.Ordinal)
 		switch {
 		case m == nil || m.Node != c.Node || m.Epoch != r.Seen.Epoch || !m.ended():
-		case len(t.takenVolumes(m)) == 0 || !t.KnowsField(AdoptTogetherField):
+		case len(t.takenVolumes(m)) == 0 || !t.Supports(GroupAdoption):
 		case t.adoptionObstacle(m) != "":
 			t.cancelAdoption(m, t.adoptionObstacle(m))
 		default:
@@ -140,7 +140,7 @@ func (t *tx) completeAdoption(old *Member) {
 // cancelAdoption leaves m on its present directories, if others are Taken for it. why is a clause.
 func (t *tx) cancelAdoption(m *Member, why string) {
 	taken := t.takenVolumes(m)
-	if len(taken) == 0 || !t.KnowsField(AdoptTogetherField) {
+	if len(taken) == 0 || !t.Supports(GroupAdoption) {
 		return
 	}
 	for _, v := range taken {

@@ -190,5 +190,5 @@ func (t *tx) reschedules(s *Set, r BackupRecord, next spec.Backup) bool {
 
 	before := Backup{BackupRecord: r, Definition: previous}
 	missed := r.Running == nil && !before.Scheduled().After(t.now)
-	return !missed && t.KnowsField(rescheduleBackupField)
+	return !missed && t.Supports(BackupRescheduling)
 }

@@ -63,9 +63,6 @@ func (v *View) fitEviction(c *EvictNode) (Command, *spec.Error) {
 	return c, nil
 }
 
-// workerField marks a registration as a worker's. Fit must not drop it from a node's first registration.
-const workerField = "RegisterNode node.worker"
-
 // requireWorkerSupport keeps versions from registering that would give a worker the rights of any node. Those are the
 // versions without EvictNode.
 func (t *tx) requireWorkerSupport() {

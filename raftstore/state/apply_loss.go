@@ -34,12 +34,12 @@ func (m *Member) Fenced() bool {
 //
 // A fence lasts as long as its epoch, so it counts even if the set has changed to Keep since, once all nodes agree.
 func (v *View) Over(s *Set, m *Member) bool {
-	return v.over(s, m, false) || v.over(s, m, true) && v.KnowsField(StillFencedField)
+	return v.over(s, m, false) || v.over(s, m, true) && v.Supports(LastingFences)
 }
 
 // OverIfLost reports whether the loss of the member's node would end its present epoch, so that it could be taken over.
 func (v *View) OverIfLost(s *Set, m *Member) bool {
-	return m.Fenced() && (s.Spec.OnNodeLoss == spec.Fence || v.KnowsField(StillFencedField)) && !v.HasVolumes(s, m.Ordinal)
+	return m.Fenced() && (s.Spec.OnNodeLoss == spec.Fence || v.Supports(LastingFences)) && !v.HasVolumes(s, m.Ordinal)
 }
 
 // over is Over for Apply, which takes stillFenced from the command.

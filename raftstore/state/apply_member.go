@@ -90,7 +90,7 @@ func (t *tx) newEpoch(c *StartMember, held bool) *spec.Error {
 	if spec.OtherProbes(c.Revision) && c.Revision != s.Current { // a restart does not skip the trial of new probes
 		m.Probes, m.Trying = t.Index, true
 	}
-	if old.WasAvailable && !old.Fresh && t.HasVolumes(s, m.Ordinal) && t.KnowsField(RestartReformField) { // older nodes leave it unchanged
+	if old.WasAvailable && !old.Fresh && t.HasVolumes(s, m.Ordinal) && t.Supports(Reforming) { // older nodes leave it unchanged
 		m.VolumesState = "returned"
 	}
 	m.Epoch, m.Revision, m.Desired, m.Why, m.Bootstrap = t.Cluster.Epoch, c.Revision, DesiredRun, "", c.Bootstrap
@@ -413,7 +413,7 @@ func (t *tx) freeIdentity(ns, set string, ordinal int) {
 	id := t.Identity(ns, set, ordinal)
 	switch {
 	case id == nil:
-	case t.KnowsField(ReserveRest):
+	case t.Supports(FreedAddresses):
 		freed := *id
 		freed.Freed = t.now
 		put(t, &t.ids, ordinalKey(ns, set, ordinal), &freed)

@@ -133,7 +133,7 @@ func (n *Node) Domain(key string) string {
 
 // UnmatchedLabel returns the first label of a set's nodeSelector that the node lacks, as KEY=VALUE, or "".
 func (v *View) UnmatchedLabel(selector map[string]string, n *Node) string {
-	if exact := n.MissingLabel(selector); exact == "" || !v.KnowsField(ReportChanges) {
+	if exact := n.MissingLabel(selector); exact == "" || !v.Supports(ZoneAliases) {
 		return exact
 	}
 	return firstMissing(selector, n.Domain)

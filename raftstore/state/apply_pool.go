@@ -18,9 +18,6 @@ type SetAddressPool struct {
 
 func (*SetAddressPool) traits() Traits { return administrative("SetAddressPool") }
 
-// PoolAdopted is the field that lets a recovered cluster get its address pool back.
-const PoolAdopted = "SetAddressPool adopted"
-
 func (c *SetAddressPool) apply(t *tx) *spec.Error {
 	old, pool := t.Cluster.Pool, c.Pool
 	if pool == old {

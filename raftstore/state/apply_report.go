@@ -90,7 +90,7 @@ func (t *tx) observe(old *Member, seen Observation) {
 	t.observationEvents(old, &m)
 	t.trimEvents(old, &m)
 	t.followReplication(&m, old.Report().Status)
-	if seen.Phase == spec.MemberStopped && len(t.takenVolumes(&m)) > 0 && !t.KnowsField(AdoptTogetherField) {
+	if seen.Phase == spec.MemberStopped && len(t.takenVolumes(&m)) > 0 && !t.Supports(GroupAdoption) {
 		t.useTakenVolumes(&m) // as an older node does; otherwise adoptAfterStops does it
 	}
 }

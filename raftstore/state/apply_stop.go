@@ -60,7 +60,7 @@ func (v *View) StopPending(s *Set) bool {
 
 // RepairsDespiteStop reports whether the stop of s is pending and every node accepts starts during that time.
 func (v *View) RepairsDespiteStop(s *Set) bool {
-	return v.StopPending(s) && v.KnowsField(StopPendingField)
+	return v.StopPending(s) && v.Supports(RepairDuringStop)
 }
 
 // stopForbidsStart reports whether the stop of s forbids a start. allowPending is the command's StopPending.

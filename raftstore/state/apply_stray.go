@@ -143,7 +143,7 @@ func (t *tx) adoptAlone(v *Volume) *spec.Error {
 	case own.Phase == spec.VolumeBound && m != nil && m.Desired != DesiredGone && !m.Left():
 		return t.replaceVolume(v, own, m)
 	case own.Phase == spec.VolumeReleasing && t.StrictRecords(): // it is set aside, and stays in the trash
-	case own.Phase == spec.VolumeReleasing && !slices.Contains(t.MemberVolumes(v.Namespace, v.Set, v.Ordinal), own) && t.KnowsField(drainMoveField):
+	case own.Phase == spec.VolumeReleasing && !slices.Contains(t.MemberVolumes(v.Namespace, v.Set, v.Ordinal), own) && t.Supports(TrashSurvivesAdoption):
 		return refuse(spec.ReasonVolumeReleasing, "cannot adopt volume %s: the released volume %s still has its name. Try again when that volume has been deleted, or restore it first: supctl volume undo-release %s",
 			v.Name(), own.Name(), spec.WithNamespace(own.Name(), own.Namespace))
 	case own.Phase == spec.VolumeRetained || t.unreserve(own):

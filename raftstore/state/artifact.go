@@ -143,7 +143,7 @@ type ArtifactCheck struct {
 }
 
 // ChecksArtifacts reports whether all nodes perform an ArtifactCheck. Such nodes also unpack all tar formats.
-func (v *View) ChecksArtifacts() bool { return v.KnowsField(artifactChecksField) }
+func (v *View) ChecksArtifacts() bool { return v.Supports(ArtifactChecking) }
 
 // ArtifactChecks returns the checks that must pass on a node before a member is stopped in order to run a revision there.
 func (v *View) ArtifactChecks(s *Set, revision string) (checks []ArtifactCheck) {

@@ -18,7 +18,7 @@ const (
 
 // limitsPerNamespace reports whether each namespace has its own limit for events and for deleted definitions. Earlier versions
 // share one limit among all namespaces, so this version does the same while the cluster has such a node.
-func (v *View) limitsPerNamespace() bool { return v.nodes.Len() > 0 && v.KnowsField(QuotaFields) }
+func (v *View) limitsPerNamespace() bool { return v.nodes.Len() > 0 && v.Supports(LimitsPerNamespace) }
 
 func (v *View) eventLogOf(ns string) eventLog {
 	if l := get(v.events, nsKey(ns)); l != nil {

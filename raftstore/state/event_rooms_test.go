@@ -83,7 +83,7 @@ func TestClusterEventsDisplaceNoNamespacesEvents(t *testing.T) {
 // An older node keeps the newest events of the whole cluster, and all nodes must have the same state.
 func TestEventsShareOneRoomBesideAnOlderNode(t *testing.T) {
 	t.Parallel()
-	older := state.Level{Commands: state.OwnLevel().Commands, Fields: state.FirstFields + slices.Index(state.Fields(), state.QuotaFields)}
+	older := state.LevelWithout(state.LimitsPerNamespace)
 	v := leveled(t, map[string]state.Level{"a": state.OwnLevel(), "b": older})
 	v = flood(t, flood(t, v, "blog", 30), "shop", state.MaxEvents-10)
 	if got, want := eventsByNamespace(t, v), (map[string]int{"blog": 10, "shop": state.MaxEvents - 10}); !reflect.DeepEqual(got, want) {

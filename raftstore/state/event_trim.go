@@ -14,7 +14,7 @@ const (
 // push out those of other objects. It waits until all nodes are past the first release, which keeps them all.
 func (t *tx) trimEvents(old, m *Member) {
 	failed := m.Seen.Restarts > old.Seen.Restarts || old.Ready() && !m.Ready() || m.Seen.Phase == spec.MemberFailed
-	if !failed || t.eventCount < MaxEvents/2 || !t.KnowsField(ReserveRest) {
+	if !failed || t.eventCount < MaxEvents/2 || !t.Supports(EventTrimming) {
 		return
 	}
 	object := "member/" + m.Name()

@@ -7,13 +7,6 @@ import (
 	"supd/supervisor/spec"
 )
 
-// ReportFindings is the field of DatabaseStatus.Findings.
-const ReportFindings = "Report members.seen.replication.status.findings"
-
-// ReportReceived is the last of the fields by which a member reports what it observes in its database. Versions that know
-// it also know all keys of Findings, and DatabaseStatus.Progress.
-const ReportReceived = "Report members.seen.replication.status.hasReceived"
-
 // Findings are the ways in which a database differs from what its last order intended. Each is one word, or "".
 type Findings struct {
 	// Weakened names a setting that a guarantee depends on, and that had another value since the previous status.

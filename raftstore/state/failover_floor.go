@@ -4,9 +4,9 @@ import "supd/supervisor/spec"
 
 // The functions of this file keep a set from going backward. raftstore/DESIGN.md explains the floor.
 
-// observesDatabases reports whether all nodes apply the rules that came with ReportReceived: the floor, tentative
+// observesDatabases reports whether all nodes apply the rules of DatabaseObservation: the floor, tentative
 // promotions, and the records of progress.
-func (v *View) observesDatabases() bool { return v.KnowsField(ReportReceived) }
+func (v *View) observesDatabases() bool { return v.Supports(DatabaseObservation) }
 
 // Above reports whether a status is known to be behind the mark, which may be nil. Positions of different histories
 // cannot be compared.

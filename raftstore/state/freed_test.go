@@ -14,7 +14,7 @@ import (
 func TestAddressesOfTheGoneRest(t *testing.T) {
 	t.Parallel()
 	older := state.OwnLevel()
-	older.Fields = state.FirstFields + slices.Index(state.Fields(), state.ReserveRest)
+	older.Fields = state.LevelWithout(state.FreedAddresses).Fields
 	for _, level := range []state.Level{state.OwnLevel(), older} {
 		now, v := at(0), state.New()
 		try := func(c state.Command) *spec.Error {

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"encoding/json"
 	"reflect"
-	"slices"
 	"strings"
 
 	"supd/supervisor/spec"
@@ -50,11 +49,11 @@ func Fields() []string { return xslices.Map(addedFields, func(f addedField) stri
 // addedFields is counted by Level, so new fields go at the end. A test finds any that are missing.
 var addedFields = []addedField{
 	{"Report epoch", droppable},
-	{StopFlapping, required},
+	{"StopMember shaky", required},
 	{"Report members.seen.crashing", droppable},
 	{"Report running", droppable},
 	{"Report found.epoch", droppable},
-	{ReserveAside, required},
+	{"Reserve aside", required},
 	{"DeleteSet keep", droppable},
 	{"DeleteSet bytes", droppable},
 	{"DeleteService keep", droppable},
@@ -66,15 +65,15 @@ var addedFields = []addedField{
 	{"Report volumes.usedAt", droppable},
 	{"Report found.usedAt", droppable},
 	{"RegisterNode node.life", droppable},
-	{keepReplicas, droppable},
+	{"PutSet keepReplicas", droppable},
 	{"ForgetNode keep", droppable},
 	{"PutSet probeRevisions", droppable},
-	{RestartReformField, required},
+	{"Restart anew", required},
 	{"Report members.seen.probes", droppable},
 	{"StartMember ip", droppable},
-	{StartAddress, required},
-	{ReserveRest, required},
-	{TakeOverMisplaced, required},
+	{"StartHeld ip", required},
+	{"Reserve rest", required},
+	{"TakeOver misplaced", required},
 	{"DeleteProgram ifUnused", droppable},
 	{"PutSet spec.placement.nodeAffinity", required},
 	{"PutSet spec.placement.onePer", required},
@@ -130,13 +129,13 @@ var addedFields = []addedField{
 	{"PutProgram spec.files.fromDir", required},
 	{"PutProgram spec.files.optional", required},
 	{"PutProgram spec.mountUsers", required},
-	{TemplatePool, required},
+	{"PutSet template.pool", required},
 	{"PutProgram spec.overrideCommand", required},
 	{"PutProgram spec.scripts", required},
 	{"PutProgram spec.directories", required},
 	{"PutProgram spec.privateTmp", required},
 	{"PutProgram spec.capabilities", required},
-	{workerField, droppable},
+	{"RegisterNode node.worker", droppable},
 	{"RegisterNode node.evictedAt", droppable},
 	{"AddJoinToken worker", required},
 	{"PutSet spec.isolation", droppable}, // an older node always uses Host, and Private is also in the template
@@ -146,13 +145,13 @@ var addedFields = []addedField{
 	{"PutProgram limited", required},
 	{"PutSet ifAbsent", required},
 	{"PutService ifAbsent", required},
-	{IfAbsent, required},
+	{"PutProgram ifAbsent", required},
 	{"Report members.seen.log", droppable},
 	{"Report members.seen.hasCause", droppable},
 	{"StartMember stopPending", droppable},
 	{"StartHeld stopPending", required},
 	{"LetGo stopPending", required},
-	{StopPendingField, required},
+	{"StopMember stopPending", required},
 	{"PutNamespace spec.quota.addresses", required},
 	{"PutNamespace spec.quota.ports", required},
 	{"PutNamespace spec.quota.volumes", required},
@@ -160,22 +159,22 @@ var addedFields = []addedField{
 	{"PutNamespace spec.quota.revisions", required},
 	{"PutNamespace spec.quota.definitions", required},
 	{"PutNamespace spec.quota.deleted", required},
-	{QuotaFields, required},
+	{"PutNamespace spec.quota.events", required},
 	{"TakeOver stillFenced", required},
-	{StillFencedField, required},
-	{KeepStopField, required},
-	{AdoptTogetherField, required},
-	{ReportStaleSecrets, droppable},
-	{PoolAdopted, required},
+	{"DropMember stillFenced", required},
+	{"DropMember keepStop", required},
+	{"AdoptVolume together", required},
+	{"Report members.seen.staleSecrets", droppable},
+	{"SetAddressPool adopted", required},
 	{"RegisterNode standardLabels", droppable},
 	{"Report members.seen.outdatedFiles", droppable},
-	{ReportChanges, droppable},
+	{"Report members.seen.changesSettled", droppable},
 	{"PutSet spec.processes.backups", required},
 	{"PutSet template.processes.backups", required},
 	{"Report members.seen.backups", droppable},
 	{"RegisterNode node.drainMove", droppable},
-	{drainMoveField, required},
-	{ReportLimit, droppable},
+	{"DrainNode move", required},
+	{"Report volumes.limit", droppable},
 	{"Report members.seen.missingUser", droppable},
 	{"Report members.seen.missingGroup", droppable},
 	{"PutSet spec.init.env.fromSecret", required},
@@ -193,7 +192,7 @@ var addedFields = []addedField{
 	{"PutProgram spec.env.fromSecret", required},
 	{"PutProgram spec.env.inArgs", required},
 	{"PutProgram spec.files.fromSecret", required},
-	{ReportSecretOverrides, droppable},
+	{"Report members.seen.secretOverrides", droppable},
 	{"RegisterNode node.artifacts", droppable},
 	{"Report artifacts", droppable},
 	{"PutNamespace spec.artifactSources", required},
@@ -203,7 +202,7 @@ var addedFields = []addedField{
 	{"PutSet template.init.mounts.subPathExpr", required},
 	{"PutProgram spec.init.mounts.subPathExpr", required},
 	{"PutSet spec.processes.mounts.subPathExpr", required},
-	{SubPathExprField, required},
+	{"PutSet template.processes.mounts.subPathExpr", required},
 	{"PutSet spec.failover", required},
 	{"PutSet spec.processes.replication", required},
 	{"PutSet template.processes.replication", required},
@@ -214,104 +213,22 @@ var addedFields = []addedField{
 	{"Reserve ifSetUid", droppable},
 	{"UndoRollout ifSetUid", droppable},
 	{"RegisterNode node.noMounts", droppable},
-	{ReportMemberPath, droppable},
+	{"Report volumes.memberPath", droppable},
 	{"BeginMove limits.acceptOutside", required},
 	{"DrainNode move.acceptOutside", required},
 	{"RegisterNode node.drainMove.limits.acceptOutside", droppable},
 	{"BeginSnapshot acceptOutside", required},
-	{restoreAcceptanceField, required},
+	{"BeginRestore acceptOutside", required},
 	{"ReleaseVolume wholeSnapshot", required},
 	{"UndoRelease wholeSnapshot", required},
-	{strictRecordsField, required},
-	{ReportFindings, droppable},
-	{ReportSecretComparisons, droppable},
-	{ReportProgram, droppable},
+	{"BeginRestore resize", required},
+	{"Report members.seen.replication.status.findings", droppable},
+	{"Report members.seen.secretComparisons", droppable},
+	{"Report members.seen.program", droppable},
 	{"Report members.seen.replication.status.progress", droppable},
 	{"Report members.seen.replication.status.received", droppable},
-	{ReportReceived, droppable},
+	{"Report members.seen.replication.status.hasReceived", droppable},
 }
-
-// SubPathExprField is the last of the fields of a mount's subPathExpr. Versions that know it also have member.uid in
-// templates, and resolve services that use spec.SelectMember.
-const SubPathExprField = "PutSet template.processes.mounts.subPathExpr"
-
-// restoreAcceptanceField is the last of the fields by which a copy leaves out data outside the volumes.
-const restoreAcceptanceField = "BeginRestore acceptOutside"
-
-// IfAbsent is the last of the fields by which a definition only creates its object.
-const IfAbsent = "PutProgram ifAbsent"
-
-// QuotaFields is the last of the fields that bound shared resources. Versions that know it also know
-// Entry.DefaultQuota and the role metrics, and keep events and deleted definitions for each namespace separately.
-const QuotaFields = "PutNamespace spec.quota.events"
-
-// keepReplicas is the field for a definition without a number of members. Versions that know it also distinguish a
-// minReady of 0s from none.
-const keepReplicas = "PutSet keepReplicas"
-
-// TemplatePool is the field of network mode Pool. Versions that know it also have member.listen in templates.
-const TemplatePool = "PutSet template.pool"
-
-// StopFlapping is the field that stops a member in a crash loop without regard to the budget.
-const StopFlapping = "StopMember shaky"
-
-// ReportStaleSecrets is the field by which a node reports that a member's secret files have changed.
-const ReportStaleSecrets = "Report members.seen.staleSecrets"
-
-// ReportSecretOverrides is the field by which a node reports its files that take precedence over the cluster's secrets.
-const ReportSecretOverrides = "Report members.seen.secretOverrides"
-
-// ReportSecretComparisons is the field by which a node reports whether those files differ from the cluster's values.
-const ReportSecretComparisons = "Report members.seen.secretComparisons"
-
-// These features have no field of their own. They arrived in the same version as the field that stands for them.
-const (
-	artifactChecksField   = ReportSecretComparisons
-	rescheduleBackupField = ReportSecretComparisons
-)
-
-// ReportChanges is the last of the fields by which a node reports that a member's programs have changed on disk.
-// Versions that know it also follow spec.AnnotationRestartOnChange, and match a nodeSelector by any name of the zone.
-const ReportChanges = "Report members.seen.changesSettled"
-
-// ReportLimit is the field by which a node reports whether it enforces a volume's size.
-const ReportLimit = "Report volumes.limit"
-
-// RestartReformField is the field that lets a set form again after all its data was lost.
-const RestartReformField = "Restart anew"
-
-// StartAddress is the last of the fields that give a starting member its node's new address.
-const StartAddress = "StartHeld ip"
-
-// TakeOverMisplaced is the field that moves a member off a node that its definition no longer allows.
-const TakeOverMisplaced = "TakeOver misplaced"
-
-// ReserveAside is the field that lets a reservation go ahead while a released volume is in the trash.
-const ReserveAside = "Reserve aside"
-
-// ReserveRest is the field that withholds a freed address for a while. Once all nodes know it, the View remembers the
-// last holder of each address.
-const ReserveRest = "Reserve rest"
-
-// StopPendingField is the last of the fields that keep a set under repair while its stop waits for consent.
-const StopPendingField = "StopMember stopPending"
-
-// StillFencedField is the last of the fields by which a fence counts after its set has changed to onNodeLoss Keep.
-const StillFencedField = "DropMember stillFenced"
-
-// KeepStopField is the field that keeps a member's stop for the time after an Undelete.
-const KeepStopField = "DropMember keepStop"
-
-// AdoptTogetherField is the field that adopts the directories of a member as a group. Once all nodes know it, an
-// adoption that can no longer be completed as a whole is cancelled.
-const AdoptTogetherField = "AdoptVolume together"
-
-// drainMoveField is the field of a drain that moves members. Once all nodes know it, an adoption no longer overwrites the
-// record of a released volume.
-const drainMoveField = "DrainNode move"
-
-// strictRecordsField is the field of a restore that resizes its set. See View.StrictRecords for the rules that came with it.
-const strictRecordsField = "BeginRestore resize"
 
 // orFirst raises l to the Level of the first release.
 func (l Level) orFirst() Level {
@@ -337,17 +254,6 @@ func (v *View) Level() (least Level, commands, fields *Node) {
 	return least, commands, fields
 }
 
-// KnowsField reports whether all nodes of the View know a field of Fields, so that a command with it may be proposed.
-func (v *View) KnowsField(field string) bool {
-	least, _, _ := v.Level()
-	return least.knows(field)
-}
-
-// knows reports whether a version of this Level knows a field of Fields.
-func (l Level) knows(field string) bool {
-	return l.Fields > FirstFields+slices.IndexFunc(addedFields, func(f addedField) bool { return f.name == field })
-}
-
 // commandNumber maps a kind to its position in Commands, counted from 1.
 var commandNumber = func() map[string]int {
 	m := map[string]int{}
@@ -371,13 +277,13 @@ func (v *View) Fit(c Command) (Command, *spec.Error) {
 	if fields == nil {
 		return c, nil
 	}
-	if r, ok := c.(*RegisterNode); ok && r.Node.Worker && v.Node(r.Node.Name) == nil && !v.KnowsField(workerField) {
+	if r, ok := c.(*RegisterNode); ok && r.Node.Worker && v.Node(r.Node.Name) == nil && !v.Supports(Workers) {
 		return nil, tooOld(fields, c, "node.worker")
 	}
-	if a, ok := c.(*PutAccount); ok && a.Role == spec.RoleMetrics && !v.KnowsField(QuotaFields) {
+	if a, ok := c.(*PutAccount); ok && a.Role == spec.RoleMetrics && !v.Supports(MetricsRole) {
 		return nil, tooOld(fields, c, "role=metrics") // an older node would refuse the entry, and lack the account
 	}
-	if p, ok := c.(*PutSet); ok && !v.KnowsField(keepReplicas) && p.Spec.MinReady != nil && *p.Spec.MinReady == 0 {
+	if p, ok := c.(*PutSet); ok && !v.Supports(ZeroMinReady) && p.Spec.MinReady != nil && *p.Spec.MinReady == 0 {
 		compatible := *p // an older node would drop the 0, and differ from the others after its upgrade
 		compatible.Spec.MinReady = nil
 		c = &compatible
@@ -387,7 +293,7 @@ func (v *View) Fit(c Command) (Command, *spec.Error) {
 
 // FitEntry is Fit for a whole entry.
 func (v *View) FitEntry(e Entry) (_ Entry, refusal *spec.Error) {
-	if e.DefaultQuota != nil && !v.KnowsField(QuotaFields) {
+	if e.DefaultQuota != nil && !v.Supports(SharedResourceQuotas) {
 		e.DefaultQuota = nil
 	}
 	e.Cmd, refusal = v.Fit(e.Cmd)

@@ -142,8 +142,8 @@ func TestADefinitionIsCutDownForTheFirstRelease(t *testing.T) {
 	if c, ok := got.(*state.PutSet); err != nil || !ok || c.Rules != 1 || c.ProbeRevisions || len(c.Spec.Processes[0].Hooks) != 1 {
 		t.Errorf("got %+v, %v", got, err)
 	}
-	if first := state.Fields()[0]; v.KnowsField(first) {
-		t.Errorf("the first release is said to know %q", first)
+	if least, _, _ := v.Level(); least.Fields != state.FirstFields || v.Supports(state.FlappingStops) {
+		t.Errorf("got the level %+v, want that of the first release, which has no feature", least)
 	}
 }
 

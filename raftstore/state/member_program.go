@@ -1,8 +1,5 @@
 package state
 
-// ReportProgram is the field by which a node reports on a member's built-in Programs.
-const ReportProgram = "Report members.seen.program"
-
 // ProgramReport is what a node has observed about a member's built-in Programs. Each path is the first of its kind. A
 // stopped member keeps its last report.
 type ProgramReport struct {

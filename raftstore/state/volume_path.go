@@ -10,10 +10,6 @@ import (
 // Programs save absolute paths, so a member sees a volume at one path for its whole life, although every copy is a new
 // directory on the host. The log passes that path on from each directory to its replacement.
 
-// ReportMemberPath is the field by which a node reports where a member sees a volume. Versions that know it also mount
-// the volume at that path.
-const ReportMemberPath = "Report volumes.memberPath"
-
 // PathInMember returns the path at which the member sees the volume, or "" if that is not known yet.
 func (v *Volume) PathInMember() string { return cmp.Or(v.MemberPath, v.Path) }
 
@@ -25,7 +21,7 @@ func (t *tx) inheritPath(next, previous *Volume, cause switchCause) {
 	// Programs such as MariaDB compare saved paths as text.
 	hasSnapshotPath := cause == switched && next.MemberPath != ""
 
-	if replaces && !hasSnapshotPath && t.KnowsField(ReportMemberPath) {
+	if replaces && !hasSnapshotPath && t.Supports(MemberPaths) {
 		next.MemberPath = cmp.Or(previous.PathInMember(), next.MemberPath)
 	}
 }
@@ -33,7 +29,7 @@ func (t *tx) inheritPath(next, previous *Volume, cause switchCause) {
 // pathOfCopy returns the MemberPath with which a copy of source begins. A move has none until it replaces its source.
 func (v *View) pathOfCopy(source *Volume, purpose CopyPurpose) string {
 	switch {
-	case purpose == ForSnapshot && v.KnowsField(ReportMemberPath):
+	case purpose == ForSnapshot && v.Supports(MemberPaths):
 		return source.PathInMember()
 	case purpose == ForRestore: // no member has seen the snapshot's own directory
 		return source.MemberPath
@@ -66,7 +62,7 @@ func (n *Node) WhyPathsChange() string {
 		return "supd does not run as root on node " + n.Name
 	case n.NoMounts:
 		return "the keeper on node " + n.Name + " may not create mounts (it lacks CAP_SYS_ADMIN)"
-	case !n.Level.knows(ReportMemberPath):
+	case !n.Level.Supports(MemberPaths):
 		return "node " + n.Name + " runs an older version of supd"
 	}
 	return ""

@@ -14,7 +14,7 @@ import (
 
 // StrictRecords reports whether all nodes match volume records by UID, can adopt a retained volume, and check a
 // definition against retained volumes.
-func (v *View) StrictRecords() bool { return v.KnowsField(strictRecordsField) }
+func (v *View) StrictRecords() bool { return v.Supports(StrictVolumeRecords) }
 
 // RecordOf returns the present record of the directory that vol describes, under any name, or nil. vol may come from
 // another View.

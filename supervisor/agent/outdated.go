@@ -113,7 +113,7 @@ func (a *Agent) observeChanges(r *runtime, v *state.View, obs *state.Observation
 		programs = seen.OutdatedFiles // as reported before
 	}
 	// The log drops fields that some node does not support, so the View would never show the report.
-	if len(programs)+len(obs.StaleSecrets) == 0 || obs.Phase == spec.MemberStopped || !v.KnowsField(state.ReportChanges) {
+	if len(programs)+len(obs.StaleSecrets) == 0 || obs.Phase == spec.MemberStopped || !v.Supports(state.ChangeReports) {
 		r.changed = nil
 		return
 	}

@@ -144,7 +144,7 @@ func (r *runtime) programReport(v *state.View, epoch uint64) (report state.Progr
 	}
 	report.Unchecked = r.program.failures >= maxProgramFailures && r.prepared != nil && len(r.prepared.programs) > 0
 
-	if report == (state.ProgramReport{}) || !v.KnowsField(state.ReportProgram) {
+	if report == (state.ProgramReport{}) || !v.Supports(state.ProgramReports) {
 		return state.ProgramReport{}
 	}
 	return report

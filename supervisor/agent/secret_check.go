@@ -104,14 +104,14 @@ func (r *runtime) observeSecrets(v *state.View, obs *state.Observation) {
 		c.comparisons = seen.SecretComparisons
 	}
 	obs.StaleSecrets, obs.SecretOverrides = nil, nil
-	if len(c.stale) > 0 && v.KnowsField(state.ReportStaleSecrets) {
+	if len(c.stale) > 0 && v.Supports(state.StaleSecretReports) {
 		obs.StaleSecrets = c.stale
 	}
-	if len(c.overrides) > 0 && v.KnowsField(state.ReportSecretOverrides) {
+	if len(c.overrides) > 0 && v.Supports(state.SecretOverrideReports) {
 		obs.SecretOverrides = c.overrides
 	}
 	obs.SecretComparisons = nil
-	if len(c.comparisons) > 0 && v.KnowsField(state.ReportSecretComparisons) {
+	if len(c.comparisons) > 0 && v.Supports(state.SecretComparisonReports) {
 		obs.SecretComparisons = c.comparisons
 	}
 }

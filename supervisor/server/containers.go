@@ -147,7 +147,7 @@ func hostResolverWarnings(v *state.View, in *spec.StatefulSet) []spec.Problem {
 
 // memberUIDProblems refuses a template that nodes of an earlier version could not render.
 func memberUIDProblems(v *state.View, t spec.Template) []spec.Problem {
-	if v.KnowsField(state.SubPathExprField) || !t.Mentions("${member.uid}") {
+	if v.Supports(state.MemberUIDInTemplates) || !t.Mentions("${member.uid}") {
 		return nil
 	}
 	return []spec.Problem{{Path: "spec", Message: "member.uid (metadata.uid in a Kubernetes manifest) requires this version of supd on every node. To check their versions, run: supctl get nodes"}}

@@ -45,7 +45,7 @@ func (s *Server) forward(w http.ResponseWriter, r *http.Request, rs explain.Node
 	if rs.Leader == "" || rs.LeaderAPI == "" {
 		return s.noLeaderBecause(what)
 	}
-	if r.Method == http.MethodPut && r.Header.Get("If-None-Match") != "" && !s.o.Store.View().KnowsField(state.IfAbsent) {
+	if r.Method == http.MethodPut && r.Header.Get("If-None-Match") != "" && !s.o.Store.View().Supports(state.CreateOnly) {
 		return refused(spec.ReasonNodeTooOld, "%s: a leader running an older version of supd would ignore If-None-Match. Upgrade supd on all nodes first", what)
 	}
 	s.counts.forwarded.Add(1)

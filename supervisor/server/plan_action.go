@@ -34,7 +34,7 @@ func setAction(r *http.Request, v *state.View, set *state.Set) (state.Command, e
 	ns, name, q := set.Meta.Namespace, set.Meta.Name, r.URL.Query()
 	switch action := q.Get("action"); action {
 	case client.ActionRestart:
-		return &state.Restart{Namespace: ns, Set: name, Reform: v.KnowsField(state.RestartReformField)}, nil
+		return &state.Restart{Namespace: ns, Set: name, Reform: v.Supports(state.Reforming)}, nil
 	case client.ActionPause, client.ActionResume:
 		return &state.PauseRollout{Namespace: ns, Name: name, Paused: action == client.ActionPause}, nil
 	case client.ActionUndo:

@@ -121,7 +121,7 @@ func (im images) withheld(image string) string {
 		return "The set has previously run without the built-in Program, and the Program may be incompatible with the set's existing data. " + b.Adapt(image)
 	case im.rootless():
 		return "The built-in Program requires a node on which supd runs as root"
-	case !im.view.KnowsField(state.TemplatePool):
+	case !im.view.Supports(state.ListenInTemplates):
 		return "The built-in Program requires this version of supd on every node (supctl get nodes)"
 	}
 	return ""

@@ -24,7 +24,7 @@ func (s *Server) setAddressPool(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return spec.Errorf(spec.CodeInvalid, "cannot set the address pool: %v", err)
 	}
-	return s.proposeAndAnswer(w, r, &state.SetAddressPool{Pool: pool, Adopted: s.o.Store.View().KnowsField(state.PoolAdopted)})
+	return s.proposeAndAnswer(w, r, &state.SetAddressPool{Pool: pool, Adopted: s.o.Store.View().Supports(state.PoolRecovery)})
 }
 
 func (s *Server) removeAddressPool(w http.ResponseWriter, r *http.Request) error {

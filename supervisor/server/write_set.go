@@ -42,7 +42,7 @@ func (s *Server) checkSet(w warningSink, r *http.Request, v *state.View, p *put,
 		Namespace: in.Metadata.Namespace, Name: in.Metadata.Name, UID: newUID(),
 		Labels: in.Metadata.Labels, Annotations: in.Metadata.Annotations,
 		Spec: in.Spec, Template: tpl, AcceptUnhealthy: acceptUnhealthy(r), Rules: state.RulesNow, KeepReplicas: keep,
-		ProbeRevisions: v.KnowsField("PutSet probeRevisions"),
+		ProbeRevisions: v.Supports(state.ProbeRevisions),
 	}
 	if err := s.refuseUnconfirmed(cmd.Namespace, cmd.Name, (&state.Set{Spec: cmd.Spec}).Start(), *cmd.Spec.Replicas, cmd.AcceptUnhealthy); err != nil {
 		return nil, err
@@ -251,7 +251,7 @@ func (s *Server) restartSet(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	return s.restart(w, r, &state.Restart{
-		Namespace: r.PathValue("ns"), Set: r.PathValue("name"), Ordinals: in.Ordinals, Reform: len(in.Ordinals) == 0 && s.o.Store.View().KnowsField(state.RestartReformField),
+		Namespace: r.PathValue("ns"), Set: r.PathValue("name"), Ordinals: in.Ordinals, Reform: len(in.Ordinals) == 0 && s.o.Store.View().Supports(state.Reforming),
 	})
 }
 

@@ -92,7 +92,7 @@ func (s *Server) adoptVolume(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	before := s.awaitReturn(r.Context(), ns, name)
-	v, res, err := s.propose(r, &state.AdoptVolume{Namespace: ns, Name: name, IfVersion: version, Together: before.KnowsField(state.AdoptTogetherField)})
+	v, res, err := s.propose(r, &state.AdoptVolume{Namespace: ns, Name: name, IfVersion: version, Together: before.Supports(state.GroupAdoption)})
 	if err != nil {
 		return err
 	}

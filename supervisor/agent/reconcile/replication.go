@@ -14,7 +14,7 @@ func dutyOf(v *state.View, p Part) state.Duty {
 		return state.Duty{}
 	}
 	d := v.DutyOf(p.Set, p.Member)
-	d.OmitFindings = !v.KnowsField(state.ReportReceived)
+	d.OmitFindings = !v.Supports(state.DatabaseObservation)
 	return d
 }
 

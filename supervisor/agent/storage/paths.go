@@ -122,7 +122,7 @@ func (mb *Member) choosePaths(dirs map[string]volumes.Dir) (render.VolumePaths, 
 }
 
 func (mb *Member) reportPath(e pathEvidence, path string) {
-	if mb.o.Views.View().KnowsField(state.ReportMemberPath) {
+	if mb.o.Views.View().Supports(state.MemberPaths) {
 		report := volumeReport(e.volume, state.VolumeMade, e.host, nil)
 		report.MemberPath = path
 		mb.o.Reporter.Volume(report)

@@ -156,7 +156,7 @@ func (s *sizes) runLocked(ctx context.Context, r *sizeRecord, old *state.Volume,
 		r.due = time.Now().Add(limitRetryPeriod)
 	}
 	r.bytes.Store(outcome.Bytes)
-	if (outcome != vol.Limit || outcome != t.last) && v.KnowsField(state.ReportLimit) { // t.last may still be on its way to the log
+	if (outcome != vol.Limit || outcome != t.last) && v.Supports(state.SizeLimitReports) { // t.last may still be on its way to the log
 		report := volumeReport(vol, state.VolumeLimited, "", nil)
 		report.Limit = outcome
 		s.o.Reporter.Volume(report)

@@ -18,7 +18,7 @@ func AdoptionWarnings(before *state.View, ns, name string) (warnings []string) {
 	}
 	for _, other := range companions {
 		text := "the volumes of " + vol.Member() + " must be used together"
-		if before.KnowsField(state.AdoptTogetherField) {
+		if before.Supports(state.GroupAdoption) {
 			warnings = append(warnings, text+", so volume "+other.Name()+" is also adopted")
 		} else {
 			warnings = append(warnings, text+". Also run: "+spec.WithNamespace("supctl volume adopt "+other.Name(), ns))

@@ -86,7 +86,7 @@ func (t *setTracer) addOutdatedMember(m *state.Member, reason string, describe f
 
 // adviseRestart sets the severity of an entry about changed files, and appends to Next how the members get restarted.
 func (t *setTracer) adviseRestart(p *problem, m *state.Member, c spec.Change, byHand string) {
-	if !spec.RestartsOn(t.set.Meta.Annotations, c) || !t.View.KnowsField(state.ReportChanges) {
+	if !spec.RestartsOn(t.set.Meta.Annotations, c) || !t.View.Supports(state.ChangeReports) {
 		p.Severity, p.Next = api.SeverityWarning, p.Next+byHand
 		return
 	}

@@ -24,7 +24,7 @@ func Limit(v *state.View, vol *state.Volume) state.SizeLimit {
 		return vol.Limit
 	case reported:
 		out.Bytes, out.Reason, out.Message = vol.Limit.Bytes, spec.SizeNotReported, "node "+vol.Node+" has not applied the new size yet"
-	case !v.KnowsField(state.ReportLimit):
+	case !v.Supports(state.SizeLimitReports):
 		out.Reason, out.Message = spec.SizeNotReported, "limits are not reported until all nodes are upgraded"
 	default:
 		out.Reason, out.Message = spec.SizeDisabled, "enforce_sizes is not enabled on node "+vol.Node

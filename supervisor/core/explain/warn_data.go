@@ -143,7 +143,7 @@ func ownerOf(vol *state.Volume, main spec.Process) string {
 
 // returning warns about ordinals that are added back with empty volumes while their previous ones are in the trash.
 func (c dataChange) returning(is *state.Set, wanted func(int) bool) []string {
-	if !c.after.KnowsField(state.ReserveAside) {
+	if !c.after.Supports(state.ReservationsBesideTrash) {
 		return nil // the members wait until the trash is emptied
 	}
 	var members, names []string

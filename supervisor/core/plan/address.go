@@ -76,7 +76,7 @@ func (p *planner) newAddress(w *setPlan, m *state.Member) string {
 		return p.drawAddress(m)
 	}
 	n := p.v.Node(m.Node)
-	if n == nil || n.HostIP == m.IP || p.modeAt(w.s, w.s.NextRevision(m)) != spec.NetworkNode || !p.v.KnowsField(state.StartAddress) {
+	if n == nil || n.HostIP == m.IP || p.modeAt(w.s, w.s.NextRevision(m)) != spec.NetworkNode || !p.v.Supports(state.AddressAtStart) {
 		return ""
 	}
 	return n.HostIP

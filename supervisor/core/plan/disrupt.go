@@ -266,7 +266,7 @@ func (d *disruption) findExemption() *objection {
 	switch rollout := d.kind == restart || d.kind == changeProbes; {
 	case rollout && d.p.mayReplace(d.w, d.m), !rollout && !d.m.Ready():
 		d.exemption = exemptUnready
-	case rollout && d.m.Flapping() && (d.kind == changeProbes || d.p.v.KnowsField(state.StopFlapping)):
+	case rollout && d.m.Flapping() && (d.kind == changeProbes || d.p.v.Supports(state.FlappingStops)):
 		d.exemption = exemptFlapping
 	}
 	return nil

@@ -18,7 +18,7 @@ func (p *planner) takeOver(w *setPlan) {
 			continue
 		}
 		misplaced := !p.v.NeedsReassignment(w.s, m)
-		if misplaced && (p.draining(m) || !p.v.MayLeaveMisplaced(w.s, m) || !p.v.KnowsField(state.TakeOverMisplaced)) {
+		if misplaced && (p.draining(m) || !p.v.MayLeaveMisplaced(w.s, m) || !p.v.Supports(state.MisplacedTakeOver)) {
 			continue
 		}
 		w.move(m.Ordinal)
@@ -39,7 +39,7 @@ func (p *planner) takeOver(w *setPlan) {
 // waitNode adds the wait of a member that may be running on a node that does not answer.
 func (p *planner) waitNode(w *setPlan, m *state.Member) {
 	n := p.v.Node(m.Node)
-	fence := w.s.Spec.OnNodeLoss == spec.Fence || m.Fenced() && p.v.KnowsField(state.StillFencedField)
+	fence := w.s.Spec.OnNodeLoss == spec.Fence || m.Fenced() && p.v.Supports(state.LastingFences)
 	switch {
 	case n != nil && n.State == spec.NodeSuspect && fence && !p.v.HasVolumes(w.s, m.Ordinal) && m.Fenced():
 		p.waitBecause(w.s, m.Name(), spec.ReasonNodeSuspect, "its node %s is not responding. The member will fail over once the node's lease has expired and the node is declared Lost", m.Node)

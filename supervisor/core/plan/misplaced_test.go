@@ -1,7 +1,6 @@
 package plan_test
 
 import (
-	"slices"
 	"strings"
 	"testing"
 
@@ -110,7 +109,7 @@ func TestNobodyObeysWhileAnOlderNodeIsThere(t *testing.T) {
 	t.Parallel()
 	b := crowd(t, 1, noVolumes)
 	old := state.OwnLevel()
-	old.Fields = state.FirstFields + slices.Index(state.Fields(), state.TakeOverMisplaced)
+	old.Fields = state.LevelWithout(state.MisplacedTakeOver).Fields
 	b.do(&state.RegisterNode{Node: state.Node{Name: "n2", ID: "n2.1", HostIP: "127.0.0.1", Machine: "m", Run: "r", Level: old, Labels: map[string]string{"disk": "ssd"}}})
 	b.mustSet(1, "a", func(s *spec.StatefulSetSpec) {
 		noVolumes(s)

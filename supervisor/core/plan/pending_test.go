@@ -24,18 +24,6 @@ func (b *fixture) registerAt(name string, level state.Level) {
 	b.do(&state.RegisterNode{Node: state.Node{Name: name, ID: name + ".1", HostIP: "127.0.0.1", Machine: "m", Run: "r", Fences: true, Level: level}})
 }
 
-// levelBefore returns the level of the last version that lacks a field.
-func levelBefore(t *testing.T, field string) state.Level {
-	t.Helper()
-	for i, f := range state.Fields() {
-		if f == field {
-			return state.Level{Commands: state.OwnLevel().Commands, Fields: state.FirstFields + i}
-		}
-	}
-	t.Fatalf("there is no field %q", field)
-	return state.Level{}
-}
-
 // movable defines fenced members without volumes that are asked before they stop.
 func movable(s *spec.StatefulSetSpec) {
 	asking(s)
@@ -183,7 +171,7 @@ func TestNoRepairDuringAStopBesideAnOlderNode(t *testing.T) {
 	if !ok {
 		t.Fatal("the plan does not start web-1")
 	}
-	b.registerAt("n1", levelBefore(t, state.StopPendingField))
+	b.registerAt("n1", state.LevelWithout(state.RepairDuringStop))
 	b.expect()
 	start.StopPending = false
 	b.refusesWith(start, "stay stopped")

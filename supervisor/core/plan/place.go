@@ -42,7 +42,7 @@ func (p *planner) reserve(w *setPlan) {
 		c := &state.Reserve{
 			Namespace: w.s.Meta.Namespace, Set: w.s.Meta.Name, IfGeneration: w.s.Meta.Generation, IfSetUID: w.s.Meta.UID, Slots: slots, Aside: aside,
 		}
-		if p.v.KnowsField(state.ReserveRest) {
+		if p.v.Supports(state.FreedAddresses) {
 			c.Rest = spec.Duration(state.AddressRest)
 		}
 		p.propose(c)
@@ -52,7 +52,7 @@ func (p *planner) reserve(w *setPlan) {
 // skipsTrash reports whether v is in the trash and a new volume may take its name. A scale-up then need not wait, and v
 // can still be brought back.
 func (p *planner) skipsTrash(v *state.Volume) bool {
-	return v.InTrash() && p.v.KnowsField(state.ReserveAside)
+	return v.InTrash() && p.v.Supports(state.ReservationsBesideTrash)
 }
 
 // setsAside reports whether reserving an ordinal sets a released volume aside.

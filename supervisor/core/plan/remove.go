@@ -65,7 +65,7 @@ func (p *planner) drop(w *setPlan, m *state.Member) *state.DropMember {
 	return &state.DropMember{
 		Namespace: m.Namespace, Set: m.Set, Ordinal: m.Ordinal,
 		IfEpoch: m.Epoch, IfGeneration: m.Generation, ReleaseAt: p.now.Add(cmp.Or(p.f.TrashKeep, DefaultTrashKeep)),
-		StillFenced: p.v.NeedsStillFenced(w.s, m), KeepStop: m.Stopped != nil && p.v.KnowsField(state.KeepStopField),
+		StillFenced: p.v.NeedsStillFenced(w.s, m), KeepStop: m.Stopped != nil && p.v.Supports(state.StopsSurviveUndelete),
 	}
 }
 

@@ -58,7 +58,7 @@ func TestAFenceUnderKeepCountsOnlyIfAllNodesAgree(t *testing.T) {
 	}
 	takeOver.StillFenced = false
 	b.refusesWith(takeOver, "may still be running")
-	b.registerAt("n1", levelBefore(t, state.StillFencedField))
+	b.registerAt("n1", state.LevelWithout(state.LastingFences))
 	b.expect()
 }
 

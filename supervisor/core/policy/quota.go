@@ -40,7 +40,7 @@ func admitQuota(v *state.View, e *state.Entry, by Author) error {
 		return nil
 	}
 	e.DefaultQuota = &defaults
-	if v.KnowsField(state.QuotaFields) {
+	if v.Supports(state.SharedResourceQuotas) {
 		return nil
 	}
 	if _, res := v.Apply(v.Index+1, *e); res.Err != nil && res.Err.Reason == spec.ReasonQuotaExceeded {

@@ -57,7 +57,7 @@ func newWorld(t *testing.T, seed uint64, b bug, s setup) *world {
 
 	level := state.OwnLevel()
 	if s.oldNodes {
-		level.Fields = state.FirstFields + slices.Index(state.Fields(), state.ReportReceived)
+		level.Fields = state.LevelWithout(state.DatabaseObservation).Fields
 	}
 	for i := range s.members + 1 {
 		h := &host{name: fmt.Sprint("n", i), ip: fmt.Sprint("192.0.2.", i+1), heard: w.now, slots: make([]slot, s.members)}

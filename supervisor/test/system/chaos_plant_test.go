@@ -93,7 +93,7 @@ var plants = []plant{
 var (
 	pendingStopSuspendsRepair = []edit{{"supervisor/core/plan/make.go", "case s.Stopped != nil && !p.v.RepairsDespiteStop(s):", "case s.Stopped != nil:"}}
 	undeleteForgetsStop       = []edit{{"supervisor/core/plan/remove.go", "KeepStop: m.Stopped != nil &&", "KeepStop: false &&"}}
-	adoptionTakesOne          = []edit{{"supervisor/server/write_volume.go", "Together: before.KnowsField(state.AdoptTogetherField)", "Together: false"}}
+	adoptionTakesOne          = []edit{{"supervisor/server/write_volume.go", "Together: before.Supports(state.GroupAdoption)", "Together: false"}}
 )
 
 // TestChaosPlantsFit sees to it that each mistake can still be made.

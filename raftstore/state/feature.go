@@ -1,0 +1,167 @@
+package state
+
+import (
+	"fmt"
+	"slices"
+)
+
+// Feature is behavior that all nodes must support before any node uses it. See View.Supports.
+type Feature int
+
+// The features, oldest first. They are never stored, so their numbers may change.
+const (
+	// FlappingStops lets a rollout stop a member in a crash loop without regard to the budget.
+	FlappingStops Feature = iota
+	// ReservationsBesideTrash lets a reservation go ahead while a released volume is in the trash.
+	ReservationsBesideTrash
+	// ZeroMinReady distinguishes a minReady of 0s from none.
+	ZeroMinReady
+	// ProbeRevisions gives a change of only the probes a revision of its own.
+	ProbeRevisions
+	// Reforming lets a set form again after all its data was lost.
+	Reforming
+	// AddressAtStart gives a starting member its node's new address.
+	AddressAtStart
+	// FreedAddresses withholds a freed address for a while, and remembers its last holder.
+	FreedAddresses
+	// VacatedPorts records the ports that members recently stopped using.
+	VacatedPorts
+	// EventTrimming trims the events of members that fail repeatedly.
+	EventTrimming
+	// MisplacedTakeOver moves a member off a node that its definition no longer allows.
+	MisplacedTakeOver
+	// ListenInTemplates provides member.listen in templates, which the built-in Programs need.
+	ListenInTemplates
+	// Workers marks a registration as a worker's. Fit must not drop that mark from a node's first registration.
+	Workers
+	// CreateOnly lets a definition only create its object.
+	CreateOnly
+	// RepairDuringStop keeps a set under repair while its stop waits for consent.
+	RepairDuringStop
+	// SharedResourceQuotas bounds shared resources, also through Entry.DefaultQuota.
+	SharedResourceQuotas
+	// MetricsRole allows accounts with the role metrics.
+	MetricsRole
+	// LimitsPerNamespace keeps events and deleted definitions for each namespace separately.
+	LimitsPerNamespace
+	// LastingFences lets a fence count after its set has changed to onNodeLoss Keep.
+	LastingFences
+	// StopsSurviveUndelete keeps a member's stop for the time after an Undelete.
+	StopsSurviveUndelete
+	// GroupAdoption adopts the directories of a member as a group, and cancels an adoption that cannot be completed as a whole.
+	GroupAdoption
+	// StaleSecretReports lets a node report that a member's secret files have changed.
+	StaleSecretReports
+	// PoolRecovery lets a recovered cluster get its address pool back.
+	PoolRecovery
+	// ChangeReports lets a node report that a member's programs have changed on disk, and follow spec.AnnotationRestartOnChange.
+	ChangeReports
+	// ZoneAliases matches a nodeSelector by any name of the zone.
+	ZoneAliases
+	// TrashSurvivesAdoption keeps an adoption from overwriting the record of a released volume.
+	TrashSurvivesAdoption
+	// SizeLimitReports lets a node report whether it enforces a volume's size.
+	SizeLimitReports
+	// SecretOverrideReports lets a node report its files that take precedence over the cluster's secrets.
+	SecretOverrideReports
+	// MemberUIDInTemplates provides member.uid in templates. The same release resolves services that use spec.SelectMember.
+	MemberUIDInTemplates
+	// MemberPaths lets a node report where a member sees a volume, and mount every later copy at that path.
+	MemberPaths
+	// OutsideDataAcceptance records which data outside the volumes a copy may leave out.
+	OutsideDataAcceptance
+	// StrictVolumeRecords is described at View.StrictRecords.
+	StrictVolumeRecords
+	// SecretComparisonReports lets a node report whether its secret files differ from the cluster's values.
+	SecretComparisonReports
+	// ArtifactChecking makes nodes perform an ArtifactCheck, and unpack all tar formats.
+	ArtifactChecking
+	// BackupRescheduling keeps a backup's record when its schedule changes.
+	BackupRescheduling
+	// ProgramReports lets a node report on a member's built-in Programs.
+	ProgramReports
+	// DatabaseObservation lets a member report all of Findings and DatabaseStatus.Progress, and enables the rules that use them.
+	DatabaseObservation
+
+	featureCount
+)
+
+// release names the first released commit that has a feature.
+type release string
+
+const (
+	withAddressPool release = "9afc05b"
+	withFailover    release = "c4f07b1"
+	unreleased      release = ""
+)
+
+// features gives each Feature its threshold: a node supports the feature if it knows that row of addedFields. A feature
+// without a field of its own uses a field that was added at the same time. Apply consults some features, so a released
+// threshold never changes.
+var features = [featureCount]struct {
+	field string
+	since release
+}{
+	FlappingStops:           {"StopMember shaky", withAddressPool},
+	ReservationsBesideTrash: {"Reserve aside", withAddressPool},
+	ZeroMinReady:            {"PutSet keepReplicas", withAddressPool},
+	ProbeRevisions:          {"PutSet probeRevisions", withAddressPool},
+	Reforming:               {"Restart anew", withAddressPool},
+	AddressAtStart:          {"StartHeld ip", withAddressPool},
+	FreedAddresses:          {"Reserve rest", withAddressPool},
+	VacatedPorts:            {"Reserve rest", withAddressPool},
+	EventTrimming:           {"Reserve rest", withAddressPool},
+	MisplacedTakeOver:       {"TakeOver misplaced", withAddressPool},
+	ListenInTemplates:       {"PutSet template.pool", withAddressPool},
+	Workers:                 {"RegisterNode node.worker", withAddressPool},
+	CreateOnly:              {"PutProgram ifAbsent", withAddressPool},
+	RepairDuringStop:        {"StopMember stopPending", withFailover},
+	SharedResourceQuotas:    {"PutNamespace spec.quota.events", withFailover},
+	MetricsRole:             {"PutNamespace spec.quota.events", withFailover},
+	LimitsPerNamespace:      {"PutNamespace spec.quota.events", withFailover},
+	LastingFences:           {"DropMember stillFenced", withFailover},
+	StopsSurviveUndelete:    {"DropMember keepStop", withFailover},
+	GroupAdoption:           {"AdoptVolume together", withFailover},
+	StaleSecretReports:      {"Report members.seen.staleSecrets", withFailover},
+	PoolRecovery:            {"SetAddressPool adopted", withFailover},
+	ChangeReports:           {"Report members.seen.changesSettled", withFailover},
+	ZoneAliases:             {"Report members.seen.changesSettled", withFailover},
+	TrashSurvivesAdoption:   {"DrainNode move", withFailover},
+	SizeLimitReports:        {"Report volumes.limit", withFailover},
+	SecretOverrideReports:   {"Report members.seen.secretOverrides", withFailover},
+	MemberUIDInTemplates:    {"PutSet template.processes.mounts.subPathExpr", withFailover},
+	MemberPaths:             {"Report volumes.memberPath", unreleased},
+	OutsideDataAcceptance:   {"BeginRestore acceptOutside", unreleased},
+	StrictVolumeRecords:     {"BeginRestore resize", unreleased},
+	SecretComparisonReports: {"Report members.seen.secretComparisons", unreleased},
+	ArtifactChecking:        {"Report members.seen.secretComparisons", unreleased},
+	BackupRescheduling:      {"Report members.seen.secretComparisons", unreleased},
+	ProgramReports:          {"Report members.seen.program", unreleased},
+	DatabaseObservation:     {"Report members.seen.replication.status.hasReceived", unreleased},
+}
+
+// featureFields has the least Level.Fields for each Feature. It is computed once, because the planner asks often.
+var featureFields = func() (least [featureCount]int) {
+	for feature, row := range features {
+		position := slices.Index(Fields(), row.field)
+		if position < 0 {
+			panic(fmt.Sprintf("feature %d needs the field %q, which is not in addedFields. Correct the table in feature.go", feature, row.field))
+		}
+		least[feature] = FirstFields + position + 1
+	}
+	return least
+}()
+
+// Supports reports whether a version of this Level supports a feature.
+func (l Level) Supports(feature Feature) bool { return l.Fields >= featureFields[feature] }
+
+// Supports reports whether all nodes of the View support a feature.
+func (v *View) Supports(feature Feature) bool {
+	least, _, _ := v.Level()
+	return least.Supports(feature)
+}
+
+// LevelWithout returns the highest Level that lacks a feature. Tests use it to register an older node.
+func LevelWithout(feature Feature) Level {
+	return Level{Commands: ownLevel.Commands, Fields: featureFields[feature] - 1}
+}
