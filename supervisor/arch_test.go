@@ -35,7 +35,7 @@ var imports = map[string]string{
 	"/netid/gossip":       "",
 	"/configs":            "spec",
 	"/configs/contexts":   "",
-	"/configs/programs":   "spec",
+	"core/programs":       "spec",
 	"/configs/definition": "spec core/template",
 
 	"spec":      "",
@@ -44,7 +44,7 @@ var imports = map[string]string{
 	"client":    "api spec",
 	"client/ui": "client core/human spec",
 
-	"core/explain":  "/configs/programs /raftstore/state api core/human core/ideal core/known core/plan core/policy spec",
+	"core/explain":  "/raftstore/state api core/human core/ideal core/known core/plan core/policy core/programs spec",
 	"core/human":    "",
 	"core/ideal":    "/raftstore/state spec",
 	"core/known":    "/raftstore/state api spec",
@@ -56,7 +56,7 @@ var imports = map[string]string{
 
 	"control": "/raftstore/state api core/known core/lease core/plan spec",
 
-	"server":         "/configs/programs /raftstore/state api client core/explain core/human core/known core/policy core/template pki server/metrics server/openapi spec",
+	"server":         "/raftstore/state api client core/explain core/human core/known core/policy core/template pki server/metrics server/openapi core/programs spec",
 	"server/metrics": "/raftstore/state api core/explain spec",
 	"server/openapi": "api spec",
 
@@ -65,10 +65,10 @@ var imports = map[string]string{
 	"agent/copier":    "/raftstore/state /volumes agent/failure agent/reconcile agent/render agent/storage agent/uplink api core/explain core/human keeper spec",
 	"agent/failure":   "/volumes keeper spec",
 	"agent/reconcile": "/raftstore/state /volumes agent/failure agent/probe core/human core/policy keeper spec",
-	"agent/render":    "/configs/programs /netid /raftstore/state /volumes agent/failure agent/probe agent/reconcile agent/redact core/policy core/shell core/template keeper spec",
+	"agent/render":    "/netid /raftstore/state /volumes agent/failure agent/probe agent/reconcile agent/redact core/policy core/shell core/template keeper core/programs spec",
 	"agent/uplink":    "/raftstore/state agent/reconcile api keeper spec",
-	"agent/storage":   "/configs/programs /raftstore/state /volumes agent/failure agent/reconcile agent/render agent/uplink api keeper spec",
-	"agent/hooks":     "/configs/programs /raftstore/state agent/failure agent/probe agent/reconcile agent/render agent/storage core/template keeper spec",
+	"agent/storage":   "/raftstore/state /volumes agent/failure agent/reconcile agent/render agent/uplink api keeper core/programs spec",
+	"agent/hooks":     "/raftstore/state agent/failure agent/probe agent/reconcile agent/render agent/storage core/template keeper core/programs spec",
 	"agent/meter":     "api keeper keeper/cgroup keeper/proc",
 	"agent/probe":     "spec",
 	"agent/redact":    "",
@@ -85,7 +85,7 @@ var imports = map[string]string{
 
 	"node/hostcheck": "core/human keeper keeper/network spec",
 	"node/identity":  "control",
-	"node/obstacle":  "/configs/programs /raftstore/state api core/explain core/human keeper/network spec",
+	"node/obstacle":  "/raftstore/state api core/explain core/human keeper/network core/programs spec",
 	"node/recovery":  "/raftstore /raftstore/state control node/identity pki spec",
 	"node/software":  "",
 	"node/standin":   "/netid/dns /raftstore/state",

@@ -38,7 +38,6 @@ import (
 	"time"
 
 	"supd/configs"
-	"supd/configs/programs"
 	"supd/netid"
 	"supd/netid/dns"
 	"supd/netid/gossip"
@@ -52,6 +51,7 @@ import (
 	"supd/supervisor/api"
 	"supd/supervisor/client"
 	"supd/supervisor/control"
+	"supd/supervisor/core/programs"
 	"supd/supervisor/keeper"
 	"supd/supervisor/node/identity"
 	"supd/supervisor/node/software"

@@ -16,8 +16,8 @@ var layers = []struct {
 	{"the keeper imports only its own packages and sys", func(from, to string) bool {
 		return within(from, "keeper") && !within(to, "keeper", "sys")
 	}},
-	{"core imports only core, spec, api, the state, the table of built-in Programs and xslices", func(from, to string) bool {
-		return within(from, "core") && !within(to, "core", "spec", "api", "/raftstore/state", "/configs/programs", "sys/xslices")
+	{"core imports only core, spec, api, the state and xslices", func(from, to string) bool {
+		return within(from, "core") && !within(to, "core", "spec", "api", "/raftstore/state", "sys/xslices")
 	}},
 	{"agent, control and server never import each other", func(from, to string) bool {
 		return slices.ContainsFunc([]string{"agent", "control", "server"}, func(part string) bool {

@@ -8,7 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"supd/configs/definition"
-	"supd/configs/programs"
+	"supd/supervisor/core/programs"
 	"supd/supervisor/spec"
 )
 

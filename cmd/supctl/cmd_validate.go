@@ -4,7 +4,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"supd/configs/definition"
-	"supd/configs/programs"
+	"supd/supervisor/core/programs"
 	"supd/supervisor/core/template"
 	"supd/supervisor/spec"
 )

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"supd/configs/programs"
+	"supd/supervisor/core/programs"
 	"supd/supervisor/spec"
 )
 

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"supd/configs/programs"
+	"supd/supervisor/core/programs"
 	"supd/supervisor/keeper"
 	"supd/supervisor/spec"
 )

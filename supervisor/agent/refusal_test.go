@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"supd/configs/programs"
+	"supd/supervisor/core/programs"
 	"supd/supervisor/spec"
 )
 
@@ -70,7 +70,7 @@ func TestReleasedScriptsAreReplacedAtTheNextStart(t *testing.T) {
 	var oldText []byte
 	for i, name := range []string{"common.sh", "redis.sh"} {
 		var err error
-		if oldText, err = os.ReadFile("../../configs/programs/testdata/released/9afc05b/" + name); err != nil {
+		if oldText, err = os.ReadFile("../core/programs/testdata/released/9afc05b/" + name); err != nil {
 			t.Fatal(err)
 		}
 		released.Scripts[i].Content = spec.EscapeTemplate(string(oldText))

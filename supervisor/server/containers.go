@@ -7,9 +7,9 @@ import (
 	"strings"
 	"time"
 
-	"supd/configs/programs"
 	"supd/raftstore/state"
 	"supd/supervisor/core/explain"
+	"supd/supervisor/core/programs"
 	"supd/supervisor/spec"
 )
 

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"supd/configs/programs"
 	"supd/raftstore/state"
+	"supd/supervisor/core/programs"
 	"supd/supervisor/spec"
 	"supd/supervisor/test/servertest"
 )
@@ -17,7 +17,7 @@ func TestStatusNamesDataThatARestartWouldLose(t *testing.T) {
 	t.Parallel()
 	released := programs.For("redis").Spec()
 	for i, name := range []string{"common.sh", "redis.sh"} {
-		text, err := os.ReadFile("../../configs/programs/testdata/released/9afc05b/" + name)
+		text, err := os.ReadFile("../core/programs/testdata/released/9afc05b/" + name)
 		if err != nil {
 			t.Fatal(err)
 		}

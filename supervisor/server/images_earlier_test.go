@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"supd/configs/programs"
 	"supd/raftstore/state"
+	"supd/supervisor/core/programs"
 	"supd/supervisor/server"
 	"supd/supervisor/spec"
 	"supd/supervisor/test/servertest"

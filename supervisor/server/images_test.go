@@ -5,9 +5,9 @@ import (
 	"strings"
 	"testing"
 
-	"supd/configs/programs"
 	"supd/raftstore/state"
 	"supd/supervisor/client"
+	"supd/supervisor/core/programs"
 	"supd/supervisor/server"
 	"supd/supervisor/spec"
 	"supd/supervisor/test/servertest"

@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
-	"supd/configs/programs"
 	"supd/raftstore/state"
+	"supd/supervisor/core/programs"
 	"supd/supervisor/spec"
 )
 

@@ -7,10 +7,10 @@ import (
 	"strings"
 	"sync"
 
-	"supd/configs/programs"
 	"supd/raftstore/state"
 	"supd/supervisor/client"
 	"supd/supervisor/core/explain"
+	"supd/supervisor/core/programs"
 	"supd/supervisor/spec"
 	"supd/supervisor/sys/xslices"
 )

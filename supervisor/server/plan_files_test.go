@@ -8,9 +8,9 @@ import (
 	"testing"
 	"time"
 
-	"supd/configs/programs"
 	"supd/raftstore/state"
 	"supd/supervisor/client"
+	"supd/supervisor/core/programs"
 	"supd/supervisor/server"
 	"supd/supervisor/spec"
 	"supd/supervisor/test/servertest"

@@ -8,10 +8,10 @@ import (
 	"strings"
 	"sync"
 
-	"supd/configs/programs"
 	"supd/raftstore/state"
 	"supd/supervisor/core/explain"
 	"supd/supervisor/core/policy"
+	"supd/supervisor/core/programs"
 	"supd/supervisor/spec"
 )
 

@@ -24,12 +24,12 @@ import (
 	"sync/atomic"
 	"time"
 
-	"supd/configs/programs"
 	"supd/raftstore/state"
 	"supd/supervisor/api"
 	"supd/supervisor/client"
 	"supd/supervisor/core/explain"
 	"supd/supervisor/core/known"
+	"supd/supervisor/core/programs"
 	"supd/supervisor/server/metrics"
 	"supd/supervisor/spec"
 )

@@ -8,11 +8,11 @@ import (
 	"strings"
 	"time"
 
-	"supd/configs/programs"
 	"supd/raftstore/state"
 	"supd/supervisor/agent/failure"
 	"supd/supervisor/agent/reconcile"
 	"supd/supervisor/agent/render"
+	"supd/supervisor/core/programs"
 	"supd/supervisor/keeper"
 	"supd/supervisor/spec"
 )

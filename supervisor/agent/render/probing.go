@@ -5,9 +5,9 @@ import (
 	"errors"
 	"time"
 
-	"supd/configs/programs"
 	"supd/supervisor/agent/probe"
 	"supd/supervisor/agent/reconcile"
+	"supd/supervisor/core/programs"
 	"supd/supervisor/core/template"
 	"supd/supervisor/keeper"
 	"supd/supervisor/spec"

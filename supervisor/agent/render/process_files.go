@@ -11,8 +11,8 @@ import (
 	"slices"
 	"strconv"
 
-	"supd/configs/programs"
 	"supd/supervisor/agent/failure"
+	"supd/supervisor/core/programs"
 	"supd/supervisor/core/template"
 	"supd/supervisor/keeper"
 	"supd/supervisor/spec"

@@ -7,9 +7,9 @@ import (
 	"slices"
 	"time"
 
-	"supd/configs/programs"
 	"supd/supervisor/agent/failure"
 	"supd/supervisor/agent/probe"
+	"supd/supervisor/core/programs"
 	"supd/supervisor/keeper"
 	"supd/supervisor/spec"
 )

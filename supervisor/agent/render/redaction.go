@@ -8,10 +8,10 @@ import (
 	"slices"
 	"strings"
 
-	"supd/configs/programs"
 	"supd/raftstore/state"
 	"supd/supervisor/agent/failure"
 	"supd/supervisor/agent/redact"
+	"supd/supervisor/core/programs"
 	"supd/supervisor/core/template"
 	"supd/supervisor/keeper"
 	"supd/supervisor/spec"

@@ -9,11 +9,11 @@ import (
 	"strconv"
 	"time"
 
-	"supd/configs/programs"
 	"supd/raftstore/state"
 	"supd/supervisor/agent/failure"
 	"supd/supervisor/agent/probe"
 	"supd/supervisor/agent/reconcile"
+	"supd/supervisor/core/programs"
 	"supd/supervisor/core/template"
 	"supd/supervisor/keeper"
 	"supd/supervisor/spec"

@@ -5,9 +5,9 @@ import (
 	"slices"
 	"strings"
 
-	"supd/configs/programs"
 	"supd/supervisor/agent/failure"
 	"supd/supervisor/core/policy"
+	"supd/supervisor/core/programs"
 	"supd/supervisor/keeper"
 	"supd/supervisor/spec"
 )

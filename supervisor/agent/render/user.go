@@ -12,9 +12,9 @@ import (
 	"strings"
 	"syscall"
 
-	"supd/configs/programs"
 	"supd/raftstore/state"
 	"supd/supervisor/agent/failure"
+	"supd/supervisor/core/programs"
 	"supd/supervisor/keeper"
 	"supd/supervisor/spec"
 )

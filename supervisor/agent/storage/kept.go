@@ -16,8 +16,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"supd/configs/programs"
 	"supd/supervisor/agent/render"
+	"supd/supervisor/core/programs"
 	"supd/supervisor/spec"
 )
 

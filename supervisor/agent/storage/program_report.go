@@ -10,10 +10,10 @@ import (
 	"slices"
 	"strings"
 
-	"supd/configs/programs"
 	"supd/raftstore/state"
 	"supd/supervisor/agent/failure"
 	"supd/supervisor/agent/render"
+	"supd/supervisor/core/programs"
 	"supd/supervisor/spec"
 )
 

@@ -10,8 +10,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"supd/configs/programs"
 	"supd/supervisor/agent/failure"
+	"supd/supervisor/core/programs"
 	"supd/supervisor/spec"
 )
 

@@ -17,8 +17,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"supd/configs/programs"
 	"supd/supervisor/agent/render"
+	"supd/supervisor/core/programs"
 	"supd/supervisor/spec"
 )
 
@@ -173,7 +173,7 @@ func (s dataSearch) run(process string) (paths []string, err error) {
 	own := filepath.Join(shared, process)
 	s.skipped = append(slices.Clip(s.skipped), shared)
 
-	for _, format := range programs.DataFormats() {
+	for _, format := range dataFormats() {
 		if _, err := root.Lstat(filepath.Join(own, "bin", format.Command)); isAbsent(err) {
 			continue
 		}
@@ -185,7 +185,7 @@ func (s dataSearch) run(process string) (paths []string, err error) {
 }
 
 // walk returns the data below one directory. In doubt, a path counts as data.
-func (s dataSearch) walk(root *os.Root, top string, format programs.DataFormat) (paths []string) {
+func (s dataSearch) walk(root *os.Root, top string, format dataFormat) (paths []string) {
 	relative := func(path string) string { return strings.TrimPrefix(path, s.dir+"/") }
 	add := func(path string) {
 		for strings.ContainsAny(path, "\t\n") { // the lists cannot hold such a name

@@ -10,9 +10,9 @@ import (
 	"testing"
 	"time"
 
-	"supd/configs/programs"
 	"supd/supervisor/agent/reconcile"
 	"supd/supervisor/agent/render"
+	"supd/supervisor/core/programs"
 	"supd/supervisor/spec"
 )
 

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
-	"supd/configs/programs"
 	"supd/supervisor/core/policy"
+	"supd/supervisor/core/programs"
 	"supd/supervisor/spec"
 	"supd/supervisor/sys/xslices"
 )

@@ -7,9 +7,9 @@ import (
 	"strconv"
 	"strings"
 
-	"supd/configs/programs"
 	"supd/raftstore/state"
 	"supd/supervisor/core/human"
+	"supd/supervisor/core/programs"
 	"supd/supervisor/spec"
 	"supd/supervisor/sys/xslices"
 )

@@ -5,8 +5,8 @@ import (
 	"maps"
 	"slices"
 
-	"supd/configs/programs"
 	"supd/supervisor/core/human"
+	"supd/supervisor/core/programs"
 	"supd/supervisor/spec"
 )
 

@@ -3,9 +3,9 @@ package explain
 import (
 	"fmt"
 
-	"supd/configs/programs"
 	"supd/raftstore/state"
 	"supd/supervisor/api"
+	"supd/supervisor/core/programs"
 	"supd/supervisor/sys/xslices"
 )
 

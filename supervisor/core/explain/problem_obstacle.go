@@ -5,9 +5,9 @@ import (
 	"strings"
 	"time"
 
-	"supd/configs/programs"
 	"supd/raftstore/state"
 	"supd/supervisor/api"
+	"supd/supervisor/core/programs"
 	"supd/supervisor/spec"
 )
 

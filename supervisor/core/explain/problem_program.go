@@ -4,9 +4,9 @@ import (
 	"slices"
 	"strings"
 
-	"supd/configs/programs"
 	"supd/raftstore/state"
 	"supd/supervisor/api"
+	"supd/supervisor/core/programs"
 )
 
 // Reasons for what nodes observe about built-in Programs.

@@ -6,9 +6,9 @@ import (
 	"slices"
 	"time"
 
-	"supd/configs/programs"
 	"supd/raftstore/state"
 	"supd/supervisor/core/human"
+	"supd/supervisor/core/programs"
 	"supd/supervisor/spec"
 )
 

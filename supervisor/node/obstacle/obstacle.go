@@ -12,11 +12,11 @@ import (
 	"strings"
 	"time"
 
-	"supd/configs/programs"
 	"supd/raftstore/state"
 	"supd/supervisor/api"
 	"supd/supervisor/core/explain"
 	"supd/supervisor/core/human"
+	"supd/supervisor/core/programs"
 	"supd/supervisor/keeper/network"
 	"supd/supervisor/spec"
 )

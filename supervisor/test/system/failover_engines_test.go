@@ -8,7 +8,7 @@ import (
 )
 
 // realisticData has the databases that the failover tests load, and their checksums.
-const realisticData = "../../../configs/programs/testdata/realistic"
+const realisticData = "../../core/programs/testdata/realistic"
 
 // databaseEngine is what the failover walk types into one kind of database.
 type databaseEngine struct {

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"testing/fstest"
 
-	"supd/configs/programs"
+	"supd/supervisor/core/programs"
 )
 
 func TestTaggedVersion(t *testing.T) {

@@ -3,7 +3,7 @@ package programs_test
 import (
 	"testing"
 
-	"supd/configs/programs"
+	"supd/supervisor/core/programs"
 	"supd/supervisor/spec"
 )
 

@@ -10,7 +10,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"supd/configs/definition"
-	"supd/configs/programs"
+	"supd/supervisor/core/programs"
 	"supd/supervisor/spec"
 )
 

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"supd/configs/definition"
-	"supd/configs/programs"
+	"supd/supervisor/core/programs"
 	"supd/supervisor/spec"
 )
 

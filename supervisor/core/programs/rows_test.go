@@ -18,7 +18,7 @@ import (
 
 	"github.com/rogpeppe/go-internal/txtar"
 
-	"supd/configs/programs"
+	"supd/supervisor/core/programs"
 	"supd/supervisor/spec"
 	"supd/supervisor/test/manualtest"
 	"supd/supervisor/test/waittest"
@@ -194,7 +194,7 @@ func checkTemplate(t *testing.T, set *spec.StatefulSetSpec, c *rowCase, row prog
 		}
 	}
 	for _, file := range by {
-		if _, err := os.Stat("../../cmd/supctl/testdata/database/" + file); err != nil {
+		if _, err := os.Stat("../../../cmd/supctl/testdata/database/" + file); err != nil {
 			t.Error(err)
 		}
 	}
@@ -289,7 +289,7 @@ func TestImagesPage(t *testing.T) {
 	for _, p := range programs.All() {
 		printRows(&b, p.Name(), p.Rows())
 	}
-	manualtest.Printed(t, *update, "../docs/reference/image-differences.md", "rows", b.String())
+	manualtest.Printed(t, *update, "../../../configs/docs/reference/image-differences.md", "rows", b.String())
 }
 
 func printRows(b *strings.Builder, heading string, rows []programs.Row) {

@@ -1,4 +1,4 @@
-package programs
+package storage
 
 import (
 	"os"
@@ -8,11 +8,11 @@ import (
 	"strings"
 )
 
-// DataCommand can ask only a running server where its data is. After the server has exited, the node recognizes the
+// programs.DataCommand can ask only a running server where its data is. After the server has exited, the node recognizes the
 // files that it may have written since the last check by their names or their contents.
 
-// DataFormat describes the data files of a server that can choose locations while it runs.
-type DataFormat struct {
+// dataFormat describes the data files of a server that can choose locations while it runs.
+type dataFormat struct {
 	// Command is a script that only this server's Program has.
 	Command string
 	// DataAt returns the path to protect if the regular file at path is a data file, and otherwise "". head returns the
@@ -20,9 +20,9 @@ type DataFormat struct {
 	DataAt func(path string, head func() string) string
 }
 
-// DataFormats returns the formats of all servers that have a DataCommand.
-func DataFormats() []DataFormat {
-	return []DataFormat{{"postgres", postgresDataAt}, {"mariadbd", mariadbDataAt}, {"redis-server", redisDataAt}}
+// dataFormats returns the formats of all servers that have a programs.DataCommand.
+func dataFormats() []dataFormat {
+	return []dataFormat{{"postgres", postgresDataAt}, {"mariadbd", mariadbDataAt}, {"redis-server", redisDataAt}}
 }
 
 // relationFile matches a table or index in a tablespace. The groups are the path of its first segment, and
