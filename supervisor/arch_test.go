@@ -26,7 +26,8 @@ var imports = map[string]string{
 	"/cmd/supd":           "*",
 	"/cmd/supctl":         "*",
 	"/cmd/supd-keeper":    "*",
-	"/supervisor":         "*",
+	"/supervisor":         "/configs /volumes daemon node/standin",
+	"daemon":              "*",
 	"/raftstore":          "/raftstore/state spec",
 	"/raftstore/state":    "spec",
 	"/volumes":            "spec",
@@ -96,7 +97,7 @@ var imports = map[string]string{
 }
 
 // heavy names the packages that may use a heavy library; each library has one home.
-// The wiring in cmd and supervisor is no home.
+// The wiring in cmd and daemon is no home.
 var heavy = map[string][]string{
 	"github.com/hashicorp/raft":                  {"raftstore"},
 	"github.com/hashicorp/raft-boltdb":           {"raftstore"},

@@ -26,7 +26,7 @@ var layers = []struct {
 	}},
 	{"no package below agent imports agent", func(from, to string) bool { return within(from, "agent") && to == "agent" }},
 	{"only the commands, the daemon, server, ui and trust import client", func(from, to string) bool {
-		return to == "client" && !within(from, "/cmd", "/supervisor", "server", "client/ui", "node/trust", "test")
+		return to == "client" && !within(from, "/cmd", "daemon", "server", "client/ui", "node/trust", "test")
 	}},
 	{"only tests import test", func(from, to string) bool { return within(to, "test") && !within(from, "test") }},
 	{"no package imports a command", func(_, to string) bool { return within(to, "/cmd") }},
@@ -52,7 +52,7 @@ func TestSupervisorHasFewFolders(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if folders := slices.DeleteFunc(entries, func(e os.DirEntry) bool { return !e.IsDir() }); len(folders) > 12 {
-		t.Errorf("supervisor has %d folders. Put a new package below one of the twelve: %v", len(folders), folders)
+	if folders := slices.DeleteFunc(entries, func(e os.DirEntry) bool { return !e.IsDir() }); len(folders) > 13 {
+		t.Errorf("supervisor has %d folders. Put a new package below one of the thirteen: %v", len(folders), folders)
 	}
 }

@@ -83,7 +83,7 @@ var (
 	// slowestPackages start first, so that short jobs fill the end of a run.
 	slowestPackages = []string{"cmd/supctl", "cmd/supd-keeper", "supervisor/test/system"}
 	// mostlyWaiting are the packages and tests that need little processor time, and so run more subtests in parallel.
-	mostlyWaiting = []string{"supervisor", "TestLongEndToEnd"}
+	mostlyWaiting = []string{"supervisor/daemon", "TestLongEndToEnd"}
 )
 
 // job is one go test command.

@@ -1,0 +1,482 @@
+// Package daemon assembles a Daemon from the Raft store, gossip, control, the agent and its keeper, volumes, DNS
+// and the API.
+//
+// Run starts these goroutines and waits for all of them. The agent stops first, while the others can still notify the
+// leader that the shutdown is intentional:
+//
+//	agent     runs this node's agent
+//	raft      runs the Raft store
+//	gossip    runs gossip
+//	control   does the leader's work
+//	joiner    waits for a certificate, or requests one with a token
+//	formation follows the joiner, and forms or joins the cluster based on gossip and Views
+//	left      watches Views, and stops the daemon when its node has left the cluster
+//	copied    watches registrations, and stops the daemon when another host has this node's identity
+//	trust     keeps the certificate, the seed and the gossip keys current
+//	digests   hashes this node's state for heartbeats, at checkpoints and on a ticker
+//	snapshots writes a voter's scheduled snapshots
+//	keeper    ensures that a keeper is running
+//	dns       serves DNS
+//	stand-in  sends Views and DNS sockets to supd names, which serves DNS when this daemon is down
+//	server    serves the API's watch streams, with one more goroutine per listener
+//	host      periodically repeats the checks of supd check
+//	memory    returns memory to the system after a burst of work
+//	watchdog  checks the API and pings systemd's watchdog, if that is enabled
+package daemon
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"net"
+	"os"
+	"path/filepath"
+	"time"
+
+	"supd/configs"
+	"supd/netid"
+	"supd/netid/dns"
+	"supd/netid/gossip"
+	"supd/raftstore"
+	"supd/raftstore/state"
+	"supd/supervisor/agent"
+	"supd/supervisor/agent/meter"
+	"supd/supervisor/agent/render"
+	"supd/supervisor/agent/storage"
+	"supd/supervisor/agent/uplink"
+	"supd/supervisor/api"
+	"supd/supervisor/client"
+	"supd/supervisor/control"
+	"supd/supervisor/core/programs"
+	"supd/supervisor/keeper"
+	"supd/supervisor/node/identity"
+	"supd/supervisor/node/software"
+	"supd/supervisor/node/trust"
+	"supd/supervisor/pki"
+	"supd/supervisor/server"
+	"supd/supervisor/server/metrics"
+	"supd/supervisor/sys/build"
+	"supd/supervisor/sys/xslices"
+	"supd/volumes"
+)
+
+// Options of a Daemon.
+type Options struct {
+	Config  configs.Daemon
+	Version string
+	Logger  *slog.Logger
+	// Ready is called once the API answers. It may be nil.
+	Ready func()
+	// CertificateLifetime is for tests; 0 means pki.NodeLifetime.
+	CertificateLifetime time.Duration
+	// GossipKeyPause is for tests; 0 means pki.RotationPause.
+	GossipKeyPause time.Duration
+	// SnapshotThreshold and TrailingLogs are for tests; see raftstore.Options.
+	SnapshotThreshold, TrailingLogs uint64
+	// CompareEvery and CompareRest are for tests. With 0, the nodes' states are compared once per minute of log time,
+	// and when the log has been idle for 10 s.
+	CompareEvery, CompareRest time.Duration
+	// LifeEvery is for tests; see raftstore.Options.
+	LifeEvery time.Duration
+	// Boot is for tests; "" means the host's boot id.
+	Boot string
+	// AbstainFor is for tests; 0 means abstainFor.
+	AbstainFor time.Duration
+}
+
+// Daemon is one supd.
+type Daemon struct {
+	o     Options
+	log   *slog.Logger
+	id    *identity.Node
+	creds *trust.Credentials
+
+	store     store
+	gossip    *gossip.Gossip
+	meta      gossip.Node
+	cluster   *cluster
+	snapshots *snapshots
+	digests   *digests
+	control   *control.Control
+	leader    *leader
+	keeper    *keeperWatch
+	keepers   []*keeper.Client
+	pool      *volumes.Pool
+	dns       *nameServer
+	agent     *agent.Agent
+	meter     *meter.Meter
+	recorder  *metrics.Recorder
+	server    *server.Server
+
+	socket, tcp net.Listener
+	socketGroup uint32
+	machine     string
+
+	loopback loopbackLock
+	closers  []func() error
+}
+
+// New opens the data directory, restores the state and binds all addresses. It
+// starts nothing; after an error nothing stays open.
+func New(o Options) (*Daemon, error) {
+	if err := o.Config.Check(); err != nil {
+		return nil, refuse(err)
+	}
+	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
+	d := &Daemon{o: o, log: o.Logger.With("node", o.Config.Name), recorder: metrics.NewRecorder()}
+	d.loopback.log = d.log
+	for _, step := range []func() error{
+		d.openDir, d.openCredentials, d.openStore, d.checkAddresses, d.prepareCredentials,
+		d.openDNS, d.openListeners, d.openGossip, d.openControl, d.openAgent, d.openServer,
+	} {
+		if err := step(); err != nil {
+			return nil, errors.Join(err, d.Close())
+		}
+	}
+	return d, nil
+}
+
+// onClose registers a function for Close, which undoes New if Run is never called.
+func (d *Daemon) onClose(f func() error) { d.closers = append(d.closers, f) }
+
+func (d *Daemon) openDir() (err error) {
+	if d.id, err = openDataDir(d.o.Config, d.log); err != nil {
+		return refuse(err)
+	}
+	d.machine, err = netid.MachineID()
+	return err
+}
+
+func (d *Daemon) openCredentials() (err error) {
+	d.creds, err = trust.Open(trust.Options{
+		Config: d.o.Config, ID: d.id.ID, Logger: d.log,
+		CertificateLifetime: d.o.CertificateLifetime, GossipKeyPause: d.o.GossipKeyPause,
+	})
+	return refuse(err)
+}
+
+func (d *Daemon) prepareCredentials() error { return refuse(d.creds.Prepare(d.id.Member)) }
+
+// raftTLS secures Raft connections, and verifies that each one reaches the intended node. Workers may not open
+// connections, because Raft obeys any caller that claims to be the leader.
+func (d *Daemon) raftTLS() raftstore.TLS {
+	return raftstore.TLS{
+		Server:  pki.NoWorkers(d.creds.Files().NodeServer(d.creds.Check)),
+		Recheck: d.recheckRaftPeer,
+		Client: func(id string) *tls.Config {
+			node, _ := control.SplitServer(id)
+			return d.creds.Files().Client(pki.Is(node))
+		},
+	}
+}
+
+// recheckRaftPeer ends an open connection when its CA is retired or its node evicted. A node that is catching up ignores
+// evictions, because a later entry from that very peer may undo them. A node that abstains ends all connections.
+func (d *Daemon) recheckRaftPeer(cs tls.ConnectionState) error {
+	if _, abstains := d.cluster.abstention.active(time.Now()); abstains {
+		return errAbstains
+	}
+	p, err := d.creds.Files().Recheck(cs)
+	if err != nil {
+		return err
+	}
+	v := d.store.View()
+	f := v.Cluster.Forgot(p.Node)
+	if (v.CheckEvicted(p.Node) != nil || f != nil && f.Node.Evicted()) && !d.behind() {
+		return fmt.Errorf("node %s was evicted", p.Node)
+	}
+	return nil
+}
+
+func (d *Daemon) openStore() error {
+	advertise, err := d.o.Config.AdvertiseFor(d.o.Config.Raft)
+	if err != nil {
+		return fmt.Errorf("raft: %w", err)
+	}
+	stream, err := listenRetry(func() (*raftstore.TCP, error) { return raftstore.Listen(d.o.Config.Raft, advertise) })
+	if err != nil {
+		return err
+	}
+	s, err := raftstore.Open(raftstore.Options{
+		Dir: filepath.Join(d.o.Config.DataDir, "raft"), ID: d.id.ServerID(), Life: d.id.Life, LifeEvery: d.o.LifeEvery, Stream: stream, TLS: d.raftTLS(), Resolve: d.raftOf, Answers: d.answers,
+		Backend: raftstore.Backend(d.o.Config.RaftLog), SnapshotThreshold: d.o.SnapshotThreshold, TrailingLogs: d.o.TrailingLogs, CheckpointEvery: d.o.CompareEvery, Observer: d.recorder, Logger: d.log,
+	})
+	if errors.Is(err, raftstore.ErrDamaged) || errors.Is(err, raftstore.ErrForeign) {
+		err = refuse(fmt.Errorf("%w. %s", err, howToRejoin))
+	}
+	if errors.Is(err, raftstore.ErrOtherBackend) {
+		err = refuse(fmt.Errorf("%w. Change raft_log back to the existing format, or convert the Raft log with: supd migrate-raft-log", err))
+	}
+	if err != nil {
+		return errors.Join(adviseOnCopy(err), stream.Close())
+	}
+	d.id.SetLife(s.Life().Count, d.log)
+	d.store = store{s}
+	d.creds.Attach(d.store, d.otherAPIs)
+	d.onClose(s.Close)
+	d.meta.Raft = stream.Addr().String()
+	if d.id.Member && !s.HasState() {
+		return refuse(fmt.Errorf("cannot start: node %s was part of a cluster, but its Raft store is empty, so its votes and acknowledged writes are lost. "+
+			"If you can, restore %s exactly as it was when supd stopped (an older copy is not safe). %s",
+			d.id.ID, filepath.Join(d.o.Config.DataDir, "raft"), howToRejoin))
+	}
+	return nil
+}
+
+// adviseOnCopy adds advice to an error that rejects a Raft store as a copy.
+func adviseOnCopy(err error) error {
+	if !errors.Is(err, raftstore.ErrCopied) {
+		return err
+	}
+	err = fmt.Errorf("%w. An older copy lacks this node's latest votes and acknowledged writes, so using it could make the cluster lose data. "+
+		"If this host is a clone, give it a new node name and an empty data directory. %s", err, howToRejoin)
+	if errors.Is(err, raftstore.ErrMoved) {
+		err = fmt.Errorf("%w. If the data directory was only moved and has not changed since supd stopped, run: supd recover --moved", err)
+	}
+	return refuse(err)
+}
+
+// howToRejoin is the advice for a node that cannot use its Raft store.
+const howToRejoin = "If a majority of the other voters is running, run supd recover --rejoin to rejoin with an empty Raft store. This node keeps its members and their volume directories. " +
+	"If no voter has an intact store, recover from a snapshot (supd recover --from-snapshot FILE)"
+
+func (d *Daemon) openListeners() error {
+	tcp, err := listenRetry(func() (net.Listener, error) { return net.Listen("tcp", d.o.Config.API) })
+	if err != nil {
+		return fmt.Errorf("cannot listen: %w", err)
+	}
+	d.tcp = tcp
+	d.onClose(tcp.Close)
+	if d.meta.API, err = d.advertised(tcp.Addr()); err != nil {
+		return fmt.Errorf("api: %w", err)
+	}
+	socket, err := d.listenSocket(d.o.Config.Socket, d.o.Config.SocketGroup)
+	if err != nil {
+		return err
+	}
+	d.socket = socket
+	d.onClose(socket.Close)
+	d.socketGroup, err = groupOf(d.o.Config.Socket)
+	return err
+}
+
+// advertised returns the address at which other nodes reach a local listener.
+func (d *Daemon) advertised(bound net.Addr) (string, error) {
+	ip, err := d.o.Config.AdvertiseFor(bound.String())
+	if err != nil {
+		return "", err
+	}
+	_, port, err := net.SplitHostPort(bound.String())
+	return net.JoinHostPort(ip, port), err
+}
+
+// openDNS must precede openListeners: the stand-in closes its sockets when a daemon that has not asked for them opens
+// the API's socket.
+func (d *Daemon) openDNS() (err error) {
+	names := dns.Options{Views: d.store, Behind: d.namesBehind, PrimaryInDoubt: d.primaryInDoubt}
+	if d.dns, err = listenDNS(d.o.Config, names, d.log); err != nil {
+		return err
+	}
+	d.onClose(d.dns.close)
+	d.meta.DNS, err = reachedDNS(d.o.Config, d.dns.Addr())
+	return err
+}
+
+// behind reports whether this node has not caught up with the leader since it started.
+func (d *Daemon) behind() bool { return !d.agent.CaughtUp() }
+
+func (d *Daemon) openGossip() error {
+	c := d.o.Config
+	d.meta.ID, d.meta.Name, d.meta.Machine, d.meta.Expect, d.meta.Store = d.id.ID, d.id.Name, d.machine, c.BootstrapExpect, d.id.Store
+	d.meta.HostIP = c.MemberIP()
+	advertise, err := c.AdvertiseFor(c.Gossip)
+	if err != nil {
+		return fmt.Errorf("gossip: %w", err)
+	}
+	g, err := listenRetry(func() (*gossip.Gossip, error) {
+		return gossip.New(gossip.Options{Bind: c.Gossip, Advertise: net.JoinHostPort(advertise, "0"), Meta: d.metaNow(), Join: d.gossipJoin(), Want: d.gossipPeers, Logger: d.log})
+	})
+	if err != nil {
+		return err
+	}
+	d.gossip = g
+	d.onClose(g.Close)
+	d.snapshots = &snapshots{
+		dir: c.SnapshotsDir(), every: c.SnapshotEvery.D(), keep: c.SnapshotKeep, node: d.id.Name, view: d.toSnapshot, log: d.log,
+	}
+	d.digests = &digests{store: d.store, rest: cmp.Or(d.o.CompareRest, compareRest), log: d.log}
+	d.cluster = &cluster{
+		host:        &hostWatch{node: d.id.Name, dataDir: c.DataDir, view: d.store.View, log: d.log},
+		certificate: d.creds.Files().Certificate, holdsSeed: d.creds.HasSeed,
+		store: d.store, gossip: g, dns: d.meta.DNS, snapshots: d.snapshots, digests: d.digests,
+		confirmations: newConfirmations(filepath.Join(c.DataDir, "heard"), d.store.Now(), d.log), self: d.id.Name, observations: func() map[string]state.Observation { return d.agent.Observed() },
+		forgotten: func() string { return d.agent.Forgotten() },
+		volumes:   func() string { return d.pool.Trouble() },
+		keeper:    func() string { return d.agent.KeeperTrouble() },
+		stale:     d.behind,
+		names:     d.dns.trouble,
+		copies:    func() []string { return d.control.Copies() }, copyRefused: make(chan string, 1),
+		moves: func() []api.Move { return d.control.Moves() },
+	}
+	return nil
+}
+
+// compareRest is how long the log must be idle before the state at its last index is compared.
+const compareRest = 10 * time.Second
+
+// metaNow returns what this node gossips about itself now.
+func (d *Daemon) metaNow() gossip.Node {
+	meta := d.meta
+	meta.ClusterID = cmp.Or(d.store.View().Cluster.ID, d.id.Ballot)
+	meta.Pin = d.creds.Files().Pin()
+	return meta
+}
+
+// gossipPeers returns the gossip addresses of the other nodes of the cluster.
+func (d *Daemon) gossipPeers() []string {
+	var out []string
+	for n := range d.store.View().Nodes() {
+		if n.ID != d.id.ID && n.Gossip != "" {
+			out = append(out, n.Gossip)
+		}
+	}
+	return append(out, d.id.Peers...)
+}
+
+// gossipJoin returns the configured join addresses for gossip. With a token there are none, because join then names API
+// addresses.
+func (d *Daemon) gossipJoin() []string {
+	if hasToken(d.o.Config) {
+		return nil
+	}
+	return xslices.Map(d.o.Config.Join, func(addr string) string { return withPort(addr, gossipPort) })
+}
+
+func (d *Daemon) openControl() (err error) {
+	c := d.o.Config
+	d.control, err = control.New(control.Options{
+		Node: d.id.Name, ID: d.id.ID, Machine: d.machine, Store: d.store, Peers: peers{d.gossip},
+		Init: d.initCluster, Lease: c.Lease.D(), Heartbeat: c.Heartbeat.D(), Staleness: raftstore.Staleness,
+		VoterSpread: c.VoterSpread, VoterReplaceAfter: c.VoterReplaceAfter.D(),
+		TrashKeep: c.TrashKeep.D(), UID: identity.Random, MayStop: d.mayStop, Confirmed: d.cluster.confirmations.of, Logger: d.log,
+	})
+	d.leader = &leader{
+		node:    d.id.Name,
+		cluster: d.cluster, control: d.control, tlsWith: d.creds.TLSWith, clients: map[string]*client.Client{},
+		wantSeed: d.creds.WantSeed,
+	}
+	return err
+}
+
+// PoolOptions locates the volumes of the node with this data directory.
+func PoolOptions(dataDir string) volumes.Options {
+	return volumes.Options{
+		Dir: filepath.Join(dataDir, volumes.PoolName), Home: dataDir,
+		Made: func() ([]string, error) { return storage.MadeVolumes(dataDir) },
+	}
+}
+
+func (d *Daemon) openAgent() (err error) {
+	c := d.o.Config
+	pool := PoolOptions(c.DataDir)
+	pool.ClusterID, pool.Logger = func() string { return d.store.View().Cluster.ID }, d.log
+	if d.pool, err = volumes.Open(pool); err != nil {
+		return err
+	}
+	kc := keeper.Dial(c.KeeperSocket())
+	d.keepers = append(d.keepers, kc)
+	d.keeper = &keeperWatch{
+		node: d.id.Name, client: keeper.Dial(c.KeeperSocket()), dir: filepath.Join(c.DataDir, "keeper"), binary: c.KeeperBinary, cgroup: d.id.ID,
+		pidFile: filepath.Join(c.DataDir, "keeper.pid"), managed: c.KeeperManaged == configs.KeeperBySystemd, log: d.log,
+	}
+	d.keepers = append(d.keepers, d.keeper.client)
+	logMax, err := c.LogMaxBytes()
+	if err != nil {
+		return err
+	}
+	d.agent, err = agent.New(agent.Options{
+		Node: d.id.Name, Start: d.store.Life().Start, Self: d.self, Views: d.store, Leader: d.leader, Keeper: kc, Pool: d.pool,
+		DataDir: c.DataDir, MemberDNS: d.dns.members, Root: os.Geteuid() == 0,
+		Heartbeat: c.Heartbeat.D(), LogMax: logMax, HiddenPaths: c.HiddenPaths, EnforceSizes: c.EnforceSizes, FetchSecret: d.fetchSecret, Logger: d.log,
+		OptionalLimits: c.OptionalLimits,
+		DialCopy: func(ctx context.Context, node string, req api.CopyRequest) (io.ReadWriteCloser, error) {
+			return d.server.OpenCopy(ctx, node, req) // the server is created after the agent
+		},
+	})
+	return err
+}
+
+// self returns the record that this node registers.
+func (d *Daemon) self() state.Node {
+	return state.Node{
+		Name: d.id.Name, ID: d.id.ID, API: d.meta.API, Raft: d.meta.Raft, Gossip: d.gossip.Advertised(), DNS: d.meta.DNS,
+		HostIP: d.o.Config.MemberIP(), Machine: d.machine, Root: os.Geteuid() == 0, Version: d.o.Version,
+		Level: state.OwnLevel(), Labels: nodeLabels(d.id.Name, d.o.Config.LabelMap()), Life: d.store.Life().Count, Boot: d.o.Boot,
+	}
+}
+
+// abstainIfMoved begins the abstention if this node's own log records it on another host.
+func (d *Daemon) abstainIfMoved() {
+	self := d.self()
+	self.Boot = cmp.Or(self.Boot, uplink.BootID())
+	if old := d.store.View().NodeByID(self.ID); old != nil && control.Elsewhere(old, &self) {
+		d.cluster.abstention.begin(time.Now(), cmp.Or(d.o.AbstainFor, abstainFor))
+	}
+}
+
+// sessionAgent adapts the agent to the server's interface.
+type sessionAgent struct{ *agent.Agent }
+
+func (a sessionAgent) Exec(ctx context.Context, namespace, member string, o api.ExecOptions) (server.Session, error) {
+	s, err := a.Agent.Exec(ctx, namespace, member, o)
+	if err != nil {
+		return nil, err // a nil *agent.Session would be a non-nil Session
+	}
+	return s, nil
+}
+
+func (d *Daemon) openServer() error {
+	d.meter = d.newMeter()
+	d.server = server.New(server.Options{
+		Membership: &membership{
+			Credentials: d.creds, config: d.o.Config, id: d.id, store: d.store, gossip: d.gossip,
+			cluster: d.cluster, control: d.control, peers: d.gossipPeers, log: d.log,
+		},
+		Node: d.id.Name, Store: d.store, Cluster: d.cluster, Control: d.control, Agent: sessionAgent{d.agent}, Keeper: d.keeper,
+		SocketGroup: d.socketGroup, SocketRead: d.o.Config.SocketRead, Limits: d.limits(), Hosts: d.o.Config.APIHosts,
+		Certificates: d.creds, Issue: d.creds.Issue, Authority: d.creds, Rotator: d.creds,
+		Sealer: d.creds, UserIsMissing: render.UserIsMissing, HasSecretFile: render.HasSecretFile, OptionalLimits: d.o.Config.OptionalLimits,
+		InstalledVersions: software.Host{Root: "/"}.Versions, Installer: programs.InstallerOf(os.DirFS("/")),
+		KeepBefore: d.keepBefore, FileIsMissing: render.IsMissing, Meter: d.meter, Copier: d.agent.Copier(), Recorder: d.recorder,
+		TransportTo: d.creds.TransportTo, TrashKeep: d.o.Config.TrashKeep.D(), Version: d.o.Version, Commit: build.Commit(), Now: d.store.Now, HostNow: time.Now, Logger: d.log,
+	})
+	return nil
+}
+
+// Close releases the resources acquired by New, if Run was never called.
+func (d *Daemon) Close() error {
+	var errs []error
+	for i := len(d.closers) - 1; i >= 0; i-- {
+		errs = append(errs, d.closers[i]())
+	}
+	d.closers = nil
+	errs = append(errs, d.closeShared())
+	return errors.Join(errs...)
+}
+
+// closeShared closes the resources that no single goroutine owns.
+func (d *Daemon) closeShared() error {
+	errs := xslices.Map(d.keepers, (*keeper.Client).Close)
+	d.loopback.replace(nil)
+	if d.leader != nil {
+		d.leader.close()
+	}
+	if d.creds != nil {
+		d.creds.CloseIdleConnections()
+	}
+	return errors.Join(errs...)
+}

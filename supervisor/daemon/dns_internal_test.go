@@ -1,0 +1,68 @@
+package daemon
+
+import (
+	"net"
+	"testing"
+	"time"
+
+	"supd/configs"
+)
+
+// TestReachedDNS: nobody can ask at an address that stands for all.
+func TestReachedDNS(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		config      configs.Daemon
+		bound, want string
+	}{
+		{configs.Daemon{Advertise: "10.0.0.1"}, "127.0.0.1:7953", "127.0.0.1:7953"},
+		{configs.Daemon{Advertise: "10.0.0.1"}, "[::]:7953", "10.0.0.1:7953"},
+		{configs.Daemon{HostIP: "10.0.0.2"}, "0.0.0.0:7953", "10.0.0.2:7953"},
+		{configs.Daemon{HostIP: "127.0.0.1"}, "[::]:7953", "127.0.0.1:7953"},
+		{configs.Daemon{Advertise: "fd00::1"}, "[::]:7953", "[fd00::1]:7953"},
+	} {
+		if got, err := reachedDNS(c.config, c.bound); err != nil || got != c.want {
+			t.Errorf("bound to %s: asked at %s, %v, want %s", c.bound, got, err, c.want)
+		}
+	}
+}
+
+func TestAnOldViewIsUsedOnlyWithoutALeader(t *testing.T) {
+	t.Parallel()
+	for c, want := range map[catchUp]bool{
+		{}:                                  true,
+		{age: leaderWait}:                   false,
+		{continues: true}:                   false,
+		{continues: true, leader: true}:     true,
+		{age: time.Hour, leader: true}:      true,
+		{age: leaderWait, majority: true}:   true,
+		{age: electionWait, majority: true}: false,
+	} {
+		if got := c.viewIsOld(); got != want {
+			t.Errorf("%+v: questions wait: %v, want %v", c, got, want)
+		}
+	}
+}
+
+func TestAHostRespondsWhetherOrNotItsDaemonRuns(t *testing.T) {
+	t.Parallel()
+	daemon, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	var hosts hostChecks
+	now, address := time.Now(), daemon.Addr().String()
+	if !hosts.responds(address, now) {
+		t.Error("a host that accepts the connection counts as unreachable")
+	}
+
+	if err := daemon.Close(); err != nil {
+		t.Fatal(err)
+	}
+	if !hosts.responds(address, now.Add(hostCheckAge)) {
+		t.Error("a host that refuses the connection counts as unreachable")
+	}
+	if hosts.responds("127.0.0.1:invalid", now) {
+		t.Error("a failed attempt counts as a response")
+	}
+}

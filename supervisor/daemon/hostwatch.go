@@ -1,0 +1,74 @@
+package daemon
+
+import (
+	"cmp"
+	"context"
+	"log/slog"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"supd/raftstore/state"
+	"supd/supervisor/node/hostcheck"
+	"supd/supervisor/spec"
+	"supd/supervisor/sys/retry"
+)
+
+// checkHostEvery is how often the daemon repeats the host checks.
+const checkHostEvery = 5 * time.Second
+
+// hostWatch repeats the checks of supd check, and remembers the findings that harm this node's members.
+type hostWatch struct {
+	node, dataDir string
+	view          func() *state.View
+	log           *slog.Logger
+
+	logouts  hostcheck.LogoutWatch // only check uses it
+	troubles atomic.Pointer[string]
+}
+
+// trouble describes what the last check has found, or is "".
+func (w *hostWatch) trouble() string { return *cmp.Or(w.troubles.Load(), new("")) }
+
+// run checks the host until ctx ends.
+func (w *hostWatch) run(ctx context.Context) error {
+	var listed *state.View
+	var members []hostcheck.Member
+	for {
+		if v := w.view(); v != listed {
+			listed, members = v, membersToCheck(v, w.node)
+		}
+		s := hostcheck.NewSubject(w.dataDir)
+		s.Members = members
+		w.check(s)
+		if !retry.Pause(ctx, checkHostEvery) {
+			return nil
+		}
+	}
+}
+
+func (w *hostWatch) check(s hostcheck.Subject) {
+	var now string
+	if len(s.Members) > 0 {
+		host := hostcheck.ReadHost(s)
+		now = joinClauses(hostcheck.Troubles(append(w.logouts.Judge(host), hostcheck.JudgeHost(host)...))...)
+	}
+	if now != "" && now != w.trouble() {
+		w.log.Warn("a host setting is affecting members", "reason", now)
+	}
+	w.troubles.Store(&now)
+}
+
+func membersToCheck(v *state.View, node string) (out []hostcheck.Member) {
+	hasScripts := func(p spec.Process) bool {
+		return slices.ContainsFunc(p.Mounts, func(m spec.Mount) bool { return m.MountPath == spec.ScriptDir })
+	}
+	for m := range v.NodeMembers(node) {
+		r := v.Revision(m.Namespace, m.Set, m.Revision)
+		out = append(out, hostcheck.Member{
+			Name: m.Namespace + "/" + m.Name(), Processes: m.Seen.Processes,
+			HasScripts: r != nil && slices.ContainsFunc(r.Template.Processes, hasScripts),
+		})
+	}
+	return out
+}

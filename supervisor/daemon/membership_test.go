@@ -1,0 +1,114 @@
+package daemon_test
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"supd/configs"
+	"supd/supervisor/client"
+	"supd/supervisor/daemon"
+	"supd/supervisor/spec"
+)
+
+// TestJoinOneThatListensEverywhere: a node whose gossip and DNS listen on all addresses hands out the one that
+// others reach; and a token that is made as soon as the cluster is there names an address to ask at.
+func TestJoinOneThatListensEverywhere(t *testing.T) {
+	t.Parallel()
+	c := conf(t, "node-1", 0)
+	dns := c.DNS
+	for _, at := range []*string{&c.Gossip, &c.DNS} {
+		_, port, err := net.SplitHostPort(*at)
+		if err != nil {
+			t.Fatal(err)
+		}
+		*at = "0.0.0.0:" + port
+	}
+	c.BootstrapSecret, c.Advertise = "", "127.0.0.1"
+	first := start(t, c)
+	st, err := first.api.ClusterInit(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	if st.DNS != dns {
+		t.Errorf("DNS answers at %s; want %s", st.DNS, dns)
+	}
+	token, err := first.api.CreateJoinToken(t.Context(), client.NewJoinToken{Uses: 1, Expires: spec.Duration(time.Hour)}, client.WriteOptions{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if !slices.Equal(token.Join, []string{c.API}) {
+		t.Errorf("the token's addresses are %q; want %s", token.Join, c.API)
+	}
+	other := conf(t, "node-2", 0)
+	other.BootstrapSecret, other.Token, other.Join = "", configs.Secret(token.Token), []string{c.API}
+	second := start(t, other)
+	eventually(t, "the second node is in", func(ctx context.Context) error { return allReady(ctx, second, 2) })
+	if err := reads(t.Context(), other, "localhost"); err != nil {
+		t.Errorf("its certificate, which the first signed: %v", err)
+	}
+}
+
+// TestLoopbackJoinsNobodyElse: other machines can reach neither a node nor its members by a loopback address.
+func TestLoopbackJoinsNobodyElse(t *testing.T) {
+	t.Parallel()
+	for want, change := range map[string]func(*configs.Daemon){
+		"host_ip: 10.0.0.2": func(c *configs.Daemon) {
+			c.API, c.Raft, c.Gossip, c.HostIP = "10.0.0.2:1", "10.0.0.2:2", "10.0.0.2:3", "127.0.0.1"
+		},
+		"api: ADDRESS:1, raft: ADDRESS:2, gossip: ADDRESS:3, host_ip: ADDRESS": func(c *configs.Daemon) {
+			c.API, c.Raft, c.Gossip, c.HostIP = "127.0.0.1:1", "127.0.0.1:2", "127.0.0.1:3", "127.0.0.1"
+		},
+	} {
+		c := conf(t, "node-2", 0)
+		c.Join = []string{"node-1.example.org"}
+		change(&c)
+		d, err := daemon.New(daemon.Options{Config: c})
+		if err == nil {
+			err = d.Close()
+		}
+		if err == nil || !strings.HasSuffix(err.Error(), "set these keys in the configuration: "+want) {
+			t.Errorf("New: %v; want %s", err, want)
+		}
+	}
+}
+
+// TestDeadVoterIsReplaced: a node without a vote gets that of one that is lost.
+func TestDeadVoterIsReplaced(t *testing.T) {
+	t.Parallel()
+	nodes := togetherWith(t, 4, func(o *daemon.Options) {
+		shortLease(o)
+		o.Config.VoterReplaceAfter = spec.Duration(200 * time.Millisecond)
+	})
+	st, err := nodes[0].api.Cluster(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	if len(st.Voters) != 3 {
+		t.Fatalf("voters of four nodes: %v", st.Voters)
+	}
+	gone := slices.IndexFunc(nodes, func(n *node) bool { return slices.Contains(st.Voters, n.cfg.Name) })
+	spare := slices.IndexFunc(nodes, func(n *node) bool { return !slices.Contains(st.Voters, n.cfg.Name) })
+	nodes[gone].end()
+	eventually(t, "the fourth node votes, the dead one does not", func(ctx context.Context) error {
+		st, err := nodes[spare].api.Cluster(ctx)
+		if err != nil {
+			return err
+		}
+		if len(st.Voters) != 3 || st.CanLose != 1 || !slices.Contains(st.Voters, nodes[spare].cfg.Name) ||
+			slices.Contains(st.Voters, nodes[gone].cfg.Name) {
+			return fmt.Errorf("voters %v, can lose %d", st.Voters, st.CanLose)
+		}
+		return nil
+	})
+	// It comes back without a vote, and stays so.
+	back := start(t, nodes[gone].cfg)
+	eventually(t, "the dead node is back", func(ctx context.Context) error { return allReady(ctx, back, 4) })
+	if st, err = back.api.Cluster(t.Context()); err != nil || len(st.Voters) != 3 {
+		t.Errorf("voters %v: %v", st.Voters, err)
+	}
+}
