@@ -118,7 +118,7 @@ lab: ## boot a cluster of three systemd hosts in network namespaces. LAB_VARIANT
 	@echo "To list all lab commands:   sh configs/lab.sh"
 
 flakes: ## run the tests of PKGS (all) REPEAT times (20) under load, and list those that fail with their failure rates
-	@sh configs/flakes.sh $(PKGS)
+	@sh supervisor/test/scripts/flakes.sh $(PKGS)
 
 race: ## run all but the end-to-end tests under the race detector
 	CGO_ENABLED=1 GORACE=halt_on_error=1 SUPD_SIM_SEEDS=10 go test -vet=off -race -short -timeout $(TIMEOUT) $(PKGS)
@@ -154,10 +154,10 @@ e2e: build ## run only the end-to-end tests, with real binaries on loopback
 	$(SLOW) TestEndToEnd TestLongEndToEnd TestLongKubernetes
 
 bench: ## compare supd with its peers at three SIZES (1000,3000,10000) and update configs/docs/reference/size.md (50 minutes, root)
-	@SUPD_BENCH_MEMBERS=$(SIZES) sh configs/bench.sh
+	@SUPD_BENCH_MEMBERS=$(SIZES) sh supervisor/test/scripts/bench.sh
 
 soak: ## change a typical cluster for SOAK (1h), check that its use of resources levels off, and update configs/docs/reference/size.md (root)
-	@SUPD_SOAK_FOR=$(SOAK) sh configs/bench.sh soak
+	@SUPD_SOAK_FOR=$(SOAK) sh supervisor/test/scripts/bench.sh soak
 
 demo: build ## run a two-minute demonstration (KEEP=1 leaves the cluster running)
 	@sh configs/demo.sh $(if $(KEEP),--keep)

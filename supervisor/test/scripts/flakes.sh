@@ -1,14 +1,14 @@
 #!/bin/sh
 # flakes.sh repeats the tests of make test on a busy machine, and lists those that ever fail, with their rates.
 #
-#   sh configs/flakes.sh [PACKAGE...]     (all packages by default; make flakes runs it)
+#   sh supervisor/test/scripts/flakes.sh [PACKAGE...]     (all packages by default; make flakes runs it)
 #
 # REPEAT is the number of repetitions (20), and RUN selects tests as go test -run does. JOBS test programs run in parallel
 # (4), beside LOAD processes that only burn processor time (2). Repetition N runs with SUPD_TEST_SEED=N, so each one
 # has another leader. The logs of failed runs are kept. The exit status is 1 if any test failed.
 set -eu
 
-cd "$(dirname "$0")/.."
+cd "$(dirname "$0")/../../.."
 repeat=${REPEAT:-20}
 out=$(mktemp -d "${TMPDIR:-/tmp}/supd-flakes.XXXXXX")
 chmod 755 "$out" # some tests start their own program as another user

@@ -4,7 +4,7 @@
 # Missing systems are skipped. The arguments name the tables to update: peers, growth, move, failover or soak. The default is
 # the first two.
 set -eu
-cd "$(dirname "$0")/.."
+cd "$(dirname "$0")/../../.."
 page=configs/docs/reference/size.md
 tables=$(mktemp -d)
 trap 'rm -rf "$tables"' EXIT
