@@ -30,7 +30,7 @@ type introduction struct {
 	Recovered string       `json:"recovered,omitempty"`
 	Starts    state.Starts `json:"starts"`
 	// Knows is the receiver's newest Life that the sender's log holds.
-	Knows state.Life `json:"knows"`
+	Knows state.StoreGeneration `json:"knows"`
 }
 
 func (s *Store) introductionFor(server string) introduction {
@@ -74,7 +74,7 @@ func (s *Store) introduceTo(c net.Conn, server string) error {
 	}
 	other.Server = server
 	if n := s.View().NodeByID(nodeID(server)); n == nil || n.Worker { // a worker must not be able to stop another server
-		other.Knows = state.Life{}
+		other.Knows = state.StoreGeneration{}
 	}
 	return s.compareLives(own, other, c.RemoteAddr())
 }

@@ -57,7 +57,7 @@ func inherited(t *testing.T, p *volumes.Pool, dir string) {
 	t.Helper()
 	ensure(t, p, switchedTo())
 	rowSomewhere(t, p, dir)
-	life, err := p.Life(sampleCopy)
+	life, err := p.UseRecord(sampleCopy)
 	must(t, err)
 	files, err := p.Files(sampleCopy)
 	if err != nil || !life.Used || life.Epoch != 3 || !slices.Equal(life.Once, sampleHistory.Once) || !maps.Equal(files, sampleHistory.Files) {

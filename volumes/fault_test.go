@@ -107,12 +107,12 @@ var operations = map[string]operation{
 		before: withRow,
 		do:     func(t *testing.T, p *volumes.Pool) error { return p.OnceDone(sample, "second") },
 		held: func(t *testing.T, p *volumes.Pool, dir string) {
-			if l, err := p.Life(sample); err != nil || len(l.Once) == 0 || l.Once[0] != "first" {
+			if l, err := p.UseRecord(sample); err != nil || len(l.Once) == 0 || l.Once[0] != "first" {
 				t.Fatalf("steps %q, %v", l.Once, err)
 			}
 		},
 		after: func(t *testing.T, p *volumes.Pool, dir string) {
-			if l, err := p.Life(sample); err != nil || len(l.Once) != 2 {
+			if l, err := p.UseRecord(sample); err != nil || len(l.Once) != 2 {
 				t.Fatalf("steps %q, %v", l.Once, err)
 			}
 		},
@@ -121,12 +121,12 @@ var operations = map[string]operation{
 		before: withRow,
 		do:     func(t *testing.T, p *volumes.Pool) error { return p.Begin(sample, []string{"data", "log"}) },
 		held: func(t *testing.T, p *volumes.Pool, dir string) {
-			if l, err := p.Life(sample); err != nil || l.Used != (len(l.Beside) == 2) || len(l.Once) != 1 {
+			if l, err := p.UseRecord(sample); err != nil || l.Used != (len(l.Beside) == 2) || len(l.Once) != 1 {
 				t.Fatalf("life %+v, %v", l, err)
 			}
 		},
 		after: func(t *testing.T, p *volumes.Pool, dir string) {
-			if l, err := p.Life(sample); err != nil || !l.Used {
+			if l, err := p.UseRecord(sample); err != nil || !l.Used {
 				t.Fatalf("life %+v, %v", l, err)
 			}
 		},
@@ -150,7 +150,7 @@ var operations = map[string]operation{
 		},
 		after: func(t *testing.T, p *volumes.Pool, dir string) {
 			must(t, p.Take(sample, 1, "n1"))
-			if l, err := p.Life(sample); err != nil || !l.Used || len(l.Once) != 1 {
+			if l, err := p.UseRecord(sample); err != nil || !l.Used || len(l.Once) != 1 {
 				t.Fatalf("life %+v, %v", l, err)
 			}
 			rowSomewhere(t, p, dir)

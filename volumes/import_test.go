@@ -114,7 +114,7 @@ func TestImportedDirectoryIsAdopted(t *testing.T) {
 	c.From = spec.FromImport
 	ensure(t, p, c)
 	must(t, p.Take(c, 1, "n1"))
-	if l, err := p.Life(made(sample)); err != nil || !l.Used {
+	if l, err := p.UseRecord(made(sample)); err != nil || !l.Used {
 		t.Errorf("life %+v, %v", l, err)
 	}
 	again, err := p.Import(volumes.Import{Source: old, Claim: claim(0, "cccccccc")})

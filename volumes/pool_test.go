@@ -342,7 +342,7 @@ func TestOnceTravelsWithTheVolume(t *testing.T) {
 	must(t, p.OnceDone(c, "initdb"))
 	must(t, p.Trash(c))
 	must(t, p.Restore(c))
-	l, err := p.Life(made(c))
+	l, err := p.UseRecord(made(c))
 	must(t, err)
 	if steps := l.Once; len(steps) != 2 || steps[0] != "initdb" || steps[1] != "load" {
 		t.Errorf("steps %q", steps)

@@ -225,7 +225,7 @@ func (v *past) goOn(t *testing.T, p *volumes.Pool, at string) error {
 	if _, err := os.Stat(d.Data); err != nil {
 		return err
 	}
-	l, err := p.Life(c)
+	l, err := p.UseRecord(c)
 	for _, s := range v.once {
 		if !slices.Contains(l.Once, s) {
 			return fmt.Errorf("once step %s is forgotten: %+v, %v", s, l, err)

@@ -158,7 +158,7 @@ func (c *SetFrozen) apply(t *tx) *spec.Error {
 	}
 	t.Cluster.Frozen = nil
 	if c.Frozen {
-		t.Cluster.Frozen = &Freeze{Who: t.e.Who, Why: t.e.Why, Since: t.now}
+		t.Cluster.Frozen = &Request{Who: t.e.Who, Why: t.e.Why, Since: t.now}
 		t.warn("", "cluster/"+t.Cluster.ID, spec.ReasonFrozen, "cluster frozen. Members keep running, but none is started, stopped or assigned to a node until the cluster is unfrozen")
 		return nil
 	}
@@ -176,7 +176,7 @@ func (t *tx) checkFrozen() *spec.Error {
 }
 
 // Sentence returns "(since TIME, by USER, reason: TEXT)", to follow a word such as "frozen" or "paused".
-func (f *Freeze) Sentence() string {
+func (f *Request) Sentence() string {
 	out := "(since " + f.Since.UTC().Format(time.RFC3339)
 	if f.Who != "" {
 		out += ", by " + f.Who

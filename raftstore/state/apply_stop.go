@@ -28,7 +28,7 @@ func (*SetStopped) traits() Traits {
 
 // Stop is an operator's request that a set or a member does not run.
 type Stop struct {
-	Asked Freeze `json:"asked"`
+	Asked Request `json:"asked"`
 	// Name is the set's or the member's.
 	Name string `json:"name"`
 	// Accepted is SetStopped.AcceptUnhealthy.
@@ -170,7 +170,7 @@ func (t *tx) nextStop(old *Stop, c *SetStopped, kind, name string) *Stop {
 		}
 		return nil
 	}
-	next := Stop{Asked: Freeze{Who: t.e.Who, Why: t.e.Why, Since: t.now}, Name: name}
+	next := Stop{Asked: Request{Who: t.e.Who, Why: t.e.Why, Since: t.now}, Name: name}
 	if old != nil {
 		next = *old
 	}

@@ -29,7 +29,7 @@ type Move struct {
 	Rebuild bool       `json:"rebuild,omitempty"`
 	ByDrain bool       `json:"byDrain,omitempty"`
 	Limits  MoveLimits `json:"limits"`
-	Asked   Freeze     `json:"asked"`
+	Asked   Request    `json:"asked"`
 	// StoppedAt is when the member was asked to stop for the move, or zero.
 	StoppedAt time.Time `json:"stoppedAt,omitzero"`
 }
@@ -86,7 +86,7 @@ func (c *BeginMove) apply(t *tx) *spec.Error {
 	}
 	move := &Move{
 		Operation: c.Operation, To: c.To, Rebuild: c.Rebuild, ByDrain: c.ByDrain, Limits: c.Limits,
-		Asked: Freeze{Who: t.e.Who, Why: t.e.Why, Since: t.now},
+		Asked: Request{Who: t.e.Who, Why: t.e.Why, Since: t.now},
 	}
 	switch why := t.WhyNotMove(old, move); {
 	case c.Operation == "" || c.To == "" || c.Limits.MaxDowntime <= 0 || c.Limits.BWLimit < 0:
@@ -226,8 +226,8 @@ func (v *View) moveObstacle(m *Member, move *Move) string {
 	return v.arrivalObstacle(s, m, v.Node(move.To), nil)
 }
 
-// isPrimary reports whether a role marks the member whose data the others follow.
-func (s *Set) isPrimary(role string) bool {
+// isPrimaryRole reports whether a role marks the member whose data the others follow.
+func (s *Set) isPrimaryRole(role string) bool {
 	rolling := s.Spec.UpdateStrategy.RollingUpdate
 	return slices.Contains([]string{"primary", "master", "leader"}, role) || role != "" && rolling != nil && role == rolling.RoleLast
 }
@@ -235,7 +235,7 @@ func (s *Set) isPrimary(role string) bool {
 // rebuildObstacle returns a clause that says why m's data may be the only good copy, or "".
 func (v *View) rebuildObstacle(s *Set, m *Member) string {
 	keepData := "keep the data: supctl move " + spec.WithNamespace(m.Name(), m.Namespace)
-	if s.isPrimary(m.Seen.Role) {
+	if s.isPrimaryRole(m.Seen.Role) {
 		return "its role is " + m.Seen.Role + ", so other members may not have all of its data. Switch that role to another member first, or " + keepData
 	}
 	var roles []string // of the other healthy members
@@ -247,7 +247,7 @@ func (v *View) rebuildObstacle(s *Set, m *Member) string {
 	switch {
 	case len(roles) == 0:
 		return "no other member of the set is healthy, so there is no member to fetch the data from"
-	case m.Seen.Role == "" && !m.StoppedForMove() && slices.Max(roles) != "" && !slices.ContainsFunc(roles, s.isPrimary): // a member that is down reports no role
+	case m.Seen.Role == "" && !m.StoppedForMove() && slices.Max(roles) != "" && !slices.ContainsFunc(roles, s.isPrimaryRole): // a member that is down reports no role
 		return "its role is unknown and no healthy member is the primary, so it may have the newest data. Promote another member first, or " + keepData
 	}
 	return ""

@@ -47,7 +47,7 @@ func (v *View) recovered(incarnation, who string, now time.Time, what string) *V
 	t.Cluster.Incarnation, t.Cluster.Recovered = incarnation, incarnation
 	t.Cluster.Epoch = leap(t.Cluster.Epoch, EpochLeap, incarnation, t.now)
 	t.Cluster.Lost = &Epochs{After: v.Cluster.Epoch, UpTo: t.Cluster.Epoch}
-	t.Cluster.Frozen = &Freeze{Who: who, Why: "manual recovery", Since: t.now}
+	t.Cluster.Frozen = &Request{Who: who, Why: "manual recovery", Since: t.now}
 	t.warn("", "cluster/"+t.Cluster.ID, "Recovered", "%s. The cluster stays frozen until you run: supctl cluster unfreeze", what)
 	t.forgetCopies()
 	for s := range v.Sets("") { // the lost part of the log may have another primary

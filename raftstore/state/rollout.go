@@ -173,7 +173,7 @@ func (c *PauseRollout) apply(t *tx) *spec.Error {
 	s := *old
 	s.Meta.Generation++ // so that stops planned earlier are refused
 	if c.Paused {
-		s.Paused = &Freeze{Who: t.e.Who, Why: t.e.Why, Since: t.now}
+		s.Paused = &Request{Who: t.e.Who, Why: t.e.Why, Since: t.now}
 		t.event(c.Namespace, "statefulset/"+c.Name, spec.ReasonPaused, "rollout paused. No member is updated until the rollout is resumed, but failed members are still restarted")
 	} else {
 		s.Paused, s.ResumedAt = nil, t.now

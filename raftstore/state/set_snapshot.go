@@ -69,7 +69,7 @@ type CopyRecord struct {
 	Operation string      `json:"operation"`
 	Purpose   CopyPurpose `json:"purpose"`
 	Snapshot  string      `json:"snapshot"`
-	Asked     Freeze      `json:"asked"`
+	Asked     Request     `json:"asked"`
 	// Resize is as in BeginRestore.
 	Resize bool `json:"resize,omitempty"`
 	// EndedAt is zero while the operation is in progress.
@@ -80,7 +80,7 @@ type CopyRecord struct {
 }
 
 func (t *tx) recordSetCopy(old *Set, record CopyRecord) {
-	record.Asked = Freeze{Who: t.e.Who, Why: t.e.Why, Since: t.now}
+	record.Asked = Request{Who: t.e.Who, Why: t.e.Why, Since: t.now}
 	s := *old
 	s.LastCopy = &record
 	t.noteSet(&s)

@@ -73,7 +73,7 @@ type Cluster struct {
 	// clears it.
 	Stopping bool `json:"stopping,omitempty"`
 	// Frozen, while not nil, means that nothing is started, stopped, assigned or deleted from the trash.
-	Frozen *Freeze `json:"frozen,omitempty"`
+	Frozen *Request `json:"frozen,omitempty"`
 	// Restricted means that accounts that are limited to namespaces get the default rules where there is no Namespace.
 	Restricted bool `json:"restricted,omitempty"`
 	// Commands is the position in Commands of the newest kind of entry in use, or 0 up to unnotedCommands. A node that
@@ -103,8 +103,8 @@ type Cluster struct {
 	Now time.Time `json:"now"`
 }
 
-// Freeze records which operator froze the cluster or paused a rollout, why and when.
-type Freeze struct {
+// Request records who requested a stop, move, pause or freeze, why and when.
+type Request struct {
 	Who   string    `json:"who,omitempty"`
 	Why   string    `json:"why,omitempty"`
 	Since time.Time `json:"since"`
@@ -211,7 +211,7 @@ type Set struct {
 	UpdatedAt time.Time `json:"updatedAt"`
 	// Paused means that no member is restarted for a rollout or a requested restart. ResumedAt is when the last pause
 	// ended.
-	Paused    *Freeze   `json:"paused,omitempty"`
+	Paused    *Request  `json:"paused,omitempty"`
 	ResumedAt time.Time `json:"resumedAt,omitzero"`
 	// Stopped is an operator's stop of the whole set. The end of any stop also sets ResumedAt.
 	Stopped *Stop `json:"stopped,omitempty"`

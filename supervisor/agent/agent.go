@@ -102,8 +102,8 @@ type Options struct {
 	HostNSS string
 	// SecretsPrefix is prepended to the paths of the files that take precedence over the cluster's secrets. Only tests set it.
 	SecretsPrefix string
-	// Root is true if the agent can set users, mounts and host names for members.
-	Root bool
+	// Privileged is true if the agent can set users, mounts and host names for members.
+	Privileged bool
 	// HiddenPaths are glob patterns of directories to hide from isolated members, in addition to DataDir and the secrets.
 	HiddenPaths []string
 	// EnforceSizes limits each volume to its size with a project quota.
@@ -194,7 +194,7 @@ func New(o Options) (*Agent, error) {
 	a.table = &table{keeper: o.Keeper, log: o.Logger, inbox: a.inbox, contact: a.contact}
 	a.reporter = uplink.NewReporter(up, a.lease)
 	a.host = render.Host{
-		Node: o.Node, DataDir: o.DataDir, Root: o.Root, Hidden: o.HiddenPaths, SecretsPrefix: o.SecretsPrefix,
+		Node: o.Node, DataDir: o.DataDir, Privileged: o.Privileged, Hidden: o.HiddenPaths, SecretsPrefix: o.SecretsPrefix,
 		MemberDNS: o.MemberDNS, HostResolv: o.HostResolv, HostNSS: o.HostNSS, LogMax: o.LogMax, OptionalLimits: o.OptionalLimits,
 	}
 	a.copier = copier.New(copier.Options{
@@ -225,7 +225,7 @@ func (a *Agent) Run(ctx context.Context) error {
 			return fmt.Errorf("cannot use the data directory: %w", err)
 		}
 	}
-	if !a.o.Root {
+	if !a.o.Privileged {
 		a.log.Info("supd is not running as root, so members see the host's /etc/hosts and resolv.conf. To reach other members, use the member.ip variable or query this node's DNS server")
 	}
 	a.lease.Recall()

@@ -95,7 +95,7 @@ func (a *Agent) openSession(ctx context.Context, s *Session, k reconcile.Key, o 
 func (a *Agent) sessionMounts(v *state.View, k reconcile.Key, process string, o api.ExecOptions) []keeper.Mount {
 	part := reconcile.PartOf(v, new(v.Cluster), a.o.Node, k, v.Set(k.Namespace, k.Set))
 	isContainer := part.Member != nil && part.Template != nil && render.HasImage(part.Template)
-	if o.Copy || !a.host.Root || !isContainer {
+	if o.Copy || !a.host.Privileged || !isContainer {
 		return nil
 	}
 

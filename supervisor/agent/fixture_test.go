@@ -231,7 +231,7 @@ func (w *fixture) running(change func(*Options)) (end func()) {
 	began := time.Now()
 	o := Options{
 		Node: "n1", Self: func() state.Node { return w.self("") }, Views: w, Leader: w, Keeper: w.keeper, Pool: pool,
-		DataDir: w.dir, Root: true, Clock: func() time.Duration { return time.Since(began) },
+		DataDir: w.dir, Privileged: true, Clock: func() time.Duration { return time.Since(began) },
 		Logger: slog.New(slog.NewTextHandler(testWriter{w.t}, &slog.HandlerOptions{Level: slog.LevelDebug})),
 	}
 	if change != nil {

@@ -327,7 +327,7 @@ func TestNeedsRoot(t *testing.T) {
 		inBubble(t, func(t *testing.T, w *fixture) {
 			w.put(change, sleeper("main"))
 			w.reserve(1)
-			defer w.running(func(o *Options) { o.Root = false })()
+			defer w.running(func(o *Options) { o.Privileged = false })()
 			w.start(0)
 			settle(2 * time.Second)
 			m := w.want(0, spec.MemberFailed, false)

@@ -131,7 +131,7 @@ func TestLargeSet(t *testing.T) {
 		p.Command = []string{"/bin/echo", c.arg}
 		synctest.Test(t, func(t *testing.T) {
 			w := withMembers(t, dir, c.members, p)
-			defer w.running(func(o *Options) { o.Logger, o.Root, o.MemberDNS = nil, os.Geteuid() == 0, "127.0.0.53" })()
+			defer w.running(func(o *Options) { o.Logger, o.Privileged, o.MemberDNS = nil, os.Geteuid() == 0, "127.0.0.53" })()
 			settle(5 * time.Second)
 			start := w.keeper.startOf("default/web-0", "main")
 			if listed := strings.Contains(strings.Join(start.Env, " "), "SUP_PEERS=web-1."); !listed || start.Argv[1] != c.want {
@@ -163,7 +163,7 @@ func TestHostsFollowRemovals(t *testing.T) {
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
 		w := withMembers(t, dir, deferFrom+2, sleeper("main"))
-		defer w.running(func(o *Options) { o.Logger, o.Root = nil, true })()
+		defer w.running(func(o *Options) { o.Logger, o.Privileged = nil, true })()
 		settle(5 * time.Second)
 		w.apply(&state.DeleteSet{Namespace: "default", Name: "web"})
 		for _, i := range []int{deferFrom + 1, deferFrom} {

@@ -400,7 +400,7 @@ func (d *Daemon) openAgent() (err error) {
 	}
 	d.agent, err = agent.New(agent.Options{
 		Node: d.id.Name, Start: d.store.Life().Start, Self: d.self, Views: d.store, Leader: d.leader, Keeper: kc, Pool: d.pool,
-		DataDir: c.DataDir, MemberDNS: d.dns.members, Root: os.Geteuid() == 0,
+		DataDir: c.DataDir, MemberDNS: d.dns.members, Privileged: os.Geteuid() == 0,
 		Heartbeat: c.Heartbeat.D(), LogMax: logMax, HiddenPaths: c.HiddenPaths, EnforceSizes: c.EnforceSizes, FetchSecret: d.fetchSecret, Logger: d.log,
 		OptionalLimits: c.OptionalLimits,
 		DialCopy: func(ctx context.Context, node string, req api.CopyRequest) (io.ReadWriteCloser, error) {

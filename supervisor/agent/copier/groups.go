@@ -41,7 +41,7 @@ func otherGroups(s volumes.Source, owner render.Account) (names []string, err er
 func (c *Copier) localGroups(names []string) (ids []uint32, err error) {
 	for _, name := range names {
 		// Without Root, FindAccount would also refuse the groups that supd's own user belongs to.
-		account, err := render.Host{Root: true}.FindAccount("", name, nil)
+		account, err := render.Host{Privileged: true}.FindAccount("", name, nil)
 		if err != nil {
 			return nil, newFault(permanent, "some files belong to group %.60q, which does not exist on node %s. Create the group there, or change the group of those files", name, c.o.Host.Node)
 		}
@@ -52,7 +52,7 @@ func (c *Copier) localGroups(names []string) (ids []uint32, err error) {
 
 // checkGroups refuses the groups that a tool on this node cannot give to a file.
 func (c *Copier) checkGroups(ids []uint32) error {
-	if c.o.Host.Root {
+	if c.o.Host.Privileged {
 		return nil
 	}
 	own, err := os.Getgroups()

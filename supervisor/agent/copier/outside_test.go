@@ -27,7 +27,7 @@ func must(t *testing.T, err error) {
 func findLinkTo(ctx context.Context, t *testing.T, target string) ([]string, error) {
 	t.Helper()
 	root := canonical(t.TempDir())
-	rd := render.Renderer{Host: render.Host{DataDir: root, Root: true}}
+	rd := render.Renderer{Host: render.Host{DataDir: root, Privileged: true}}
 	data := &state.Volume{Namespace: "ns", Set: "db", Template: "data", Path: root + "/ns/data-db-0.1/data"}
 	wal := &state.Volume{Namespace: "ns", Set: "db", Template: "wal", Path: root + "/ns/wal-db-0.2/data"}
 	rd.Part.Volumes = []*state.Volume{data, wal}
@@ -100,7 +100,7 @@ func TestLinksAreFollowedAsTheMemberSeesThem(t *testing.T) {
 func TestRelativeLinkBelowASubPathExpr(t *testing.T) {
 	t.Parallel()
 	root := canonical(t.TempDir())
-	rd := render.Renderer{Host: render.Host{DataDir: root, Root: true}}
+	rd := render.Renderer{Host: render.Host{DataDir: root, Privileged: true}}
 	data := &state.Volume{Namespace: "ns", Set: "db", Template: "data", Path: root + "/ns/data-db-0.1/data"}
 	rd.Part.Volumes = []*state.Volume{data}
 	mounts := []spec.Mount{{Volume: "data", MountPath: "/in-member/data", SubPathExpr: "${member.name}"}, {HostPath: root + "/fast", MountPath: "/in-member/fast"}}

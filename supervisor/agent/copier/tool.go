@@ -111,7 +111,7 @@ func (c *Copier) launch(ctx context.Context, t tool, files ...*os.File) (*keeper
 			}
 		}
 	}
-	if !c.o.Host.Root {
+	if !c.o.Host.Privileged {
 		return c.o.Keeper.RunTool(ctx, plain, files...)
 	}
 	boxed, err := c.sandboxed(t, plain)
@@ -143,7 +143,7 @@ func (c *Copier) describe(t tool) (keeper.Tool, error) {
 	m := t.task.Member
 	kt := keeper.Tool{Member: m.Namespace + "/" + m.Name(), Name: "copy", Background: true}
 	kt.Env, kt.Umask, kt.NoNewPrivs = []string{"PATH=" + os.Getenv("PATH"), "LC_ALL=C"}, 0o077, true
-	if c.o.Host.Root {
+	if c.o.Host.Privileged {
 		kt.SetUser, kt.UID, kt.GID, kt.Groups, kt.SetCapabilities = true, t.user.UID, t.user.GID, t.user.Groups, true
 	}
 	if t.target != nil {

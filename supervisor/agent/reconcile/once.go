@@ -13,7 +13,7 @@ type VolumeHistory struct {
 	Template, Name string
 	// Added: the volume was added to a member that had run, so the once steps were done before it existed.
 	Added bool
-	Life  volumes.Life
+	Life  volumes.UseRecord
 }
 
 // OnceDue reports whether a once step must run. Every volume that the step refers to (all, if it refers to none) must be

@@ -18,7 +18,7 @@ func (rd Renderer) artifactDir(dataDir string, a spec.Artifact) string {
 // artifactMounts returns read-only mounts of the member's artifacts, for a view that has the data directory at dataDir.
 // All members on a node share these directories, and file modes do not stop a member that runs as root.
 func (rd Renderer) artifactMounts(dataDir string) (out []keeper.Mount) {
-	if !rd.Root {
+	if !rd.Privileged {
 		return nil
 	}
 	for _, a := range rd.Part.Template.Artifacts {

@@ -81,7 +81,7 @@ func (rd Renderer) programNeedsRoot(what string, mounts []spec.Mount, limits *sp
 
 // needsRoot returns a Failure if the template needs root and the daemon is not root.
 func (rd Renderer) needsRoot() error {
-	if rd.Root {
+	if rd.Privileged {
 		return nil
 	}
 	t := rd.Part.Template

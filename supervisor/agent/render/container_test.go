@@ -17,7 +17,7 @@ import (
 func containerRenderer(t *testing.T) Renderer {
 	t.Helper()
 	tpl := &spec.Template{Processes: []spec.Process{{Exec: spec.Exec{Image: "app", Args: []string{accountDir}}}}}
-	return Renderer{Host: Host{Root: true, DataDir: t.TempDir()}, Part: reconcile.Part{Key: reconcile.Key{Namespace: "shop", Set: "a"}, Template: tpl}}
+	return Renderer{Host: Host{Privileged: true, DataDir: t.TempDir()}, Part: reconcile.Part{Key: reconcile.Key{Namespace: "shop", Set: "a"}, Template: tpl}}
 }
 
 func TestContainerShell(t *testing.T) {

@@ -19,14 +19,14 @@ const secretsDir = "/etc/supd/secrets"
 
 // isolated reports whether the member is kept from seeing other members.
 func (rd Renderer) isolated() bool {
-	return rd.Root && (rd.Part.Template.Isolated || rd.Part.Member.Isolated)
+	return rd.Privileged && (rd.Part.Template.Isolated || rd.Part.Member.Isolated)
 }
 
 // privateIPC reports whether the member gets its own shared memory and message queues, as a pod does. On the host,
 // logind removes those of a user who logs out. A member that mounts the host's by a hostPath keeps using them.
 func (rd Renderer) privateIPC() bool {
 	execs := rd.Part.Template.Execs()
-	return rd.Root && HasImage(rd.Part.Template) &&
+	return rd.Privileged && HasImage(rd.Part.Template) &&
 		!slices.ContainsFunc(execs, func(e spec.Exec) bool { return slices.ContainsFunc(e.Mounts, mountsHostIPC) })
 }
 

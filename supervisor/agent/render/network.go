@@ -21,7 +21,7 @@ import (
 // renderEtc renders the member's own hosts, nsswitch.conf and resolv.conf. It renders none if supd is not root, or if
 // the definition selects the host's files.
 func (rd Renderer) renderEtc(r *Rendering) error {
-	if !rd.Root || rd.Part.Template.Resolve == spec.ResolveHost {
+	if !rd.Privileged || rd.Part.Template.Resolve == spec.ResolveHost {
 		return nil
 	}
 	p := rd.Part

@@ -63,7 +63,7 @@ func (rd Renderer) renderFiles(proc spec.Process, defs []givenFile, f *template.
 			if proc.Image != "" && len(proc.SupplementaryGroups) > 0 && filepath.Dir(base) == rd.Scratch("") {
 				rf.GID = int(acc.Groups[len(acc.Groups)-1]) // the pod's fsGroup, which lets its other containers read the file
 			}
-		case rd.Root:
+		case rd.Privileged:
 			rf.Base, rf.Rel, rf.InPlace = filepath.Join(rd.Dir(), "files"), proc.Name+"."+def.ID, true
 			extra = append(extra, keeper.Mount{Source: filepath.Join(rf.Base, rf.Rel), Target: path})
 		default:

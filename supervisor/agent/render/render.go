@@ -224,7 +224,7 @@ func (rd Renderer) exec(what string, e spec.Exec, p spec.Privileges, r *Renderin
 		}
 		x.Umask = int(n)
 	}
-	if rd.Root {
+	if rd.Privileged {
 		x.Hostname = rd.Part.Key.Name()
 	}
 	x.Mounts = append(x.Mounts, shared...)

@@ -26,7 +26,7 @@ func TestMembersWithAnImageGetPrivateIPC(t *testing.T) {
 		"a part of the shm": {true, "postgres:15", "/dev/shm/app/", false},
 	} {
 		side := spec.Process{Exec: spec.Exec{Image: c.image, Mounts: []spec.Mount{{HostPath: c.hostPath}}}}
-		rd := Renderer{Host: Host{Root: c.root}, Part: reconcile.Part{Template: &spec.Template{Processes: []spec.Process{{Name: "main"}, side}}}}
+		rd := Renderer{Host: Host{Privileged: c.root}, Part: reconcile.Part{Template: &spec.Template{Processes: []spec.Process{{Name: "main"}, side}}}}
 		if got := rd.privateIPC(); got != c.want {
 			t.Errorf("%s: got %v, want %v", name, got, c.want)
 		}

@@ -18,7 +18,7 @@ import (
 // Host holds the agent options that rendering needs.
 type Host struct {
 	Node, DataDir                  string
-	Root, OptionalLimits           bool
+	Privileged, OptionalLimits     bool
 	MemberDNS, HostResolv, HostNSS string
 	Hidden                         []string
 	LogMax                         int64

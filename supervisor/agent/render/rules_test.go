@@ -14,7 +14,7 @@ import (
 )
 
 func ruledRenderer(rules spec.NamespaceSpec, p spec.Process) Renderer {
-	return Renderer{Host: Host{Root: true}, Part: reconcile.Part{
+	return Renderer{Host: Host{Privileged: true}, Part: reconcile.Part{
 		Set: &state.Set{}, Template: &spec.Template{Processes: []spec.Process{p}}, Rules: &policy.Rules{Namespace: "shop", NamespaceSpec: rules},
 	}}
 }

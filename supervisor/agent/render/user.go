@@ -58,7 +58,7 @@ func (h Host) FindAccount(userName, groupName string, more []string) (Account, e
 		return acc, nil
 	}
 	acc.Set = true
-	if !h.Root {
+	if !h.Privileged {
 		return Account{}, failure.Newf(spec.ReasonNeedsRoot, "running as user %q and group %q requires root, but supd runs as %s on this node",
 			cmp.Or(userName, own.Name), cmp.Or(groupName, strconv.Itoa(int(acc.GID))), own.Name)
 	}

@@ -15,7 +15,7 @@ func (mb *Member) Histories() ([]reconcile.VolumeHistory, error) {
 	}
 	var all []reconcile.VolumeHistory
 	for _, vol := range mb.part.Volumes {
-		l, err := mb.o.Pool.Life(claimMade(mb.part, vol.Template))
+		l, err := mb.o.Pool.UseRecord(claimMade(mb.part, vol.Template))
 		if err != nil {
 			return nil, err
 		}

@@ -93,7 +93,7 @@ func (mb *Member) choosePaths(dirs map[string]volumes.Dir) (render.VolumePaths, 
 	if err != nil {
 		return nil, err
 	}
-	mayMount := mb.rd.Root && mb.o.Lease.KeeperMayMount()
+	mayMount := mb.rd.Privileged && mb.o.Lease.KeeperMayMount()
 
 	chosen, needsMounts := render.VolumePaths{}, false
 	for _, e := range evidence {

@@ -28,7 +28,7 @@ func (mb *Member) Role(ctx context.Context) (state.VolumeRole, error) {
 	}
 	var role volumes.Role
 	for _, vol := range mb.part.Volumes {
-		l, err := mb.o.Pool.Life(claimMade(mb.part, vol.Template))
+		l, err := mb.o.Pool.UseRecord(claimMade(mb.part, vol.Template))
 		switch {
 		case err != nil:
 			return state.VolumeRole{}, err

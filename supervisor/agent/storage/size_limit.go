@@ -240,7 +240,7 @@ func exemptProcess(template *spec.Template) string {
 			continue
 		}
 		// A process whose user is not found does not start.
-		if acc, err := (render.Host{Root: true}).FindAccount(proc.User, "", nil); err == nil && (limited || acc.UID == 0) {
+		if acc, err := (render.Host{Privileged: true}).FindAccount(proc.User, "", nil); err == nil && (limited || acc.UID == 0) {
 			return proc.Name
 		}
 	}

@@ -335,6 +335,6 @@ func Deleted(v *state.View, d *state.Deleted) api.Deleted {
 }
 
 // askedOf returns the API form of who requested something, why and when.
-func askedOf(f state.Freeze) spec.Asked {
+func askedOf(f state.Request) spec.Asked {
 	return spec.Asked{Who: f.Who, Why: f.Why, Since: timePtr(f.Since)}
 }

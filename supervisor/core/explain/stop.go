@@ -55,7 +55,7 @@ func (d *diagnosis) stoppedCondition() (spec.Condition, bool) {
 }
 
 // requested returns a parenthetical remark about who requested a stop or a pause, when and why.
-func requested(f state.Freeze) string {
+func requested(f state.Request) string {
 	return " (requested by " + cmp.Or(f.Who, "an unknown user") + " at " + FormatTime(f.Since) + because(f.Why) + ")"
 }
 

@@ -77,7 +77,7 @@ func (p *planner) recreateHeldUp(w *setPlan) bool {
 // asPaused returns a copy of w in which the rollout is paused, so that members keep their revisions when they start.
 func (w *setPlan) asPaused() *setPlan {
 	set, paused := *w.s, *w
-	set.Paused, paused.s = new(state.Freeze), &set
+	set.Paused, paused.s = new(state.Request), &set
 	return &paused
 }
 

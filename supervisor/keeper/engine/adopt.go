@@ -50,7 +50,7 @@ func (k *Keeper) adopt() error {
 type recorded struct {
 	p          *process
 	record     record
-	life       life
+	life       execRecord
 	rerr, lerr error
 }
 
@@ -59,7 +59,7 @@ func (p *process) load() recorded {
 	w := recorded{p: p}
 	w.record, w.rerr = p.k.files.readRecord(p.key)
 	if w.life, w.lerr = p.k.files.readLife(p.key); w.lerr != nil {
-		w.life = life{}
+		w.life = execRecord{}
 	}
 	if w.rerr != nil {
 		p.start = packStart(damagedStart(p.key, &w))
@@ -130,7 +130,7 @@ func (p *process) adopt(w *recorded) {
 }
 
 // restoreLife applies the life file.
-func (p *process) restoreLife(l life) {
+func (p *process) restoreLife(l execRecord) {
 	p.foundIn(l.State)
 	p.status.StartedAt, p.status.Restarts = l.Started, l.Restart
 	p.status.LastExit, p.status.OOMKills, p.why = l.Exit, l.OOMKills, l.Message

@@ -65,11 +65,11 @@ func FuzzNames(f *testing.F) {
 
 func TestWriteInPlace(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "life")
-	for _, l := range []life{{Version: 1, Message: "a long one, longer than the next"}, {Version: 1}, {Version: 1, Message: "x"}} {
+	for _, l := range []execRecord{{Version: 1, Message: "a long one, longer than the next"}, {Version: 1}, {Version: 1, Message: "x"}} {
 		if err := writeInPlace(path, &l); err != nil {
 			t.Fatal(err)
 		}
-		var got life
+		var got execRecord
 		if err := readFirstLine(path, &got); err != nil || got.Message != l.Message {
 			t.Errorf("got %+v, %v, want %+v", got, err, l)
 		}

@@ -82,7 +82,7 @@ func withNotifyEnv(env, more []string) []string {
 }
 
 // reopenNotify binds the earlier keeper's socket again for an adopted process. Messages sent in between are lost.
-func (p *process) reopenNotify(l life) {
+func (p *process) reopenNotify(l execRecord) {
 	if !p.start.Notify {
 		return
 	}

@@ -153,7 +153,7 @@ func joinMessages(parts ...string) string {
 
 // saveLife writes the life file. A failure is only logged: a full disk must not end supervision.
 func (p *process) saveLife() {
-	l := life{
+	l := execRecord{
 		Version: firstVersion, Boot: p.k.boot, Epoch: p.start.Epoch, Want: p.want, Lock: p.lockPath(), Cgroup: p.cgroup(), State: p.status.State, OOMKills: p.status.OOMKills,
 		Fence: p.start.Fence, Fenced: p.status.Fenced,
 		PID: p.last.PID, Ticks: p.last.Ticks, Started: p.status.StartedAt, Restart: p.status.Restarts,

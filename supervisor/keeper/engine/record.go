@@ -55,10 +55,10 @@ type record struct {
 	Start   keeper.Start `json:"start"`
 }
 
-// life is the file RECORDS/KEY.life, which describes a process's current execution. It is written in place and not
+// execRecord is the file RECORDS/KEY.life, which describes a process's current execution. It is written in place and not
 // synced, since it is meaningless after a reboot. Epoch, Lock and Fence repeat the record in case that is corrupt.
 // Fenced means that a lapse of the lease stops the process, regardless of the record.
-type life struct {
+type execRecord struct {
 	Version  int          `json:"version"`
 	Boot     string       `json:"boot"`
 	Epoch    uint64       `json:"epoch"`
@@ -220,8 +220,8 @@ func (f files) readRecord(k key) (record, error) {
 	return r, err
 }
 
-func (f files) readLife(k key) (life, error) {
-	var l life
+func (f files) readLife(k key) (execRecord, error) {
+	var l execRecord
 	err := readFirstLine(f.life(k), &l)
 	if err == nil {
 		err = checkVersion(f.life(k), l.Version, firstVersion)

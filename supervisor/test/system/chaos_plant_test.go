@@ -63,14 +63,14 @@ var plants = []plant{
 	},
 	{
 		name:  "a silent daemon is taken for a dead machine",
-		edits: []edit{{"supervisor/control/copies.go", "\tcase !Elsewhere(old, n):", "\tcase n != nil:"}},
+		edits: []edit{{"supervisor/control/clones.go", "\tcase !Elsewhere(old, n):", "\tcase n != nil:"}},
 		want:  "has got a lease",
 	},
 	{
 		name: "a store that was restored in place is used",
 		edits: []edit{
-			{"raftstore/copied.go", "note.Made):", "note.Made*0):"},
-			{"raftstore/life.go", "{ return s.life.Load().Starts }", "{ return nil }"},
+			{"raftstore/restored.go", "note.Made):", "note.Made*0):"},
+			{"raftstore/generation.go", "{ return s.life.Load().Starts }", "{ return nil }"},
 		},
 		want: "runs on a restored store",
 	},

@@ -16,15 +16,15 @@ type Start struct {
 // Starts is the history of a data directory, oldest first. It is empty for versions that keep none.
 type Starts []Start
 
-// Life is a point in a node's history. Start is "" for versions that keep no history.
-type Life struct {
+// StoreGeneration is a point in a node's history. Start is "" for versions that keep no history.
+type StoreGeneration struct {
 	Start string `json:"start,omitempty"`
 	Count uint64 `json:"count,omitempty"`
 }
 
 // Lacks reports whether l proves that the node reached a point that is missing from this history. A point before the
 // oldest start proves nothing.
-func (h Starts) Lacks(l Life) bool {
+func (h Starts) Lacks(l StoreGeneration) bool {
 	if len(h) == 0 {
 		return false
 	}
@@ -49,12 +49,12 @@ func RunOf(start, run string) string {
 }
 
 // LastLife returns the newest point in its history that the node has registered.
-func (n *Node) LastLife() Life {
+func (n *Node) LastLife() StoreGeneration {
 	start, _, found := strings.Cut(n.Run, "/")
 	if !found {
 		start = ""
 	}
-	return Life{Start: start, Count: n.Life}
+	return StoreGeneration{Start: start, Count: n.Life}
 }
 
 // Registration is what a node sends to register. Only Node enters the log.

@@ -2,8 +2,8 @@ package volumes
 
 import "slices"
 
-// Life is a volume's history, as recorded in its claim file.
-type Life struct {
+// UseRecord is a volume's history, as recorded in its claim file.
+type UseRecord struct {
 	Epoch uint64 // of the last start on it
 	Node  string
 	// Once are the once steps that have succeeded, in the order they were done.
@@ -16,11 +16,11 @@ type Life struct {
 	Role   Role
 }
 
-// Life reads the history of a volume in place.
-func (p *Pool) Life(c Claim) (l Life, err error) {
+// UseRecord reads the history of a volume in place.
+func (p *Pool) UseRecord(c Claim) (l UseRecord, err error) {
 	defer setOp("read the claim file of volume "+c.Name, &err)
 	err = p.update(c, func(cont *folder, h *claimRecord) (bool, error) {
-		l = Life{Epoch: h.Epoch, Node: h.Node, Once: h.Once, Beside: h.Beside, Role: h.Role}
+		l = UseRecord{Epoch: h.Epoch, Node: h.Node, Once: h.Once, Beside: h.Beside, Role: h.Role}
 		l.Used, err = p.used(cont, *h)
 		return false, err
 	})

@@ -67,12 +67,12 @@ func (s *Store) writeLife(l lifeFile) error {
 }
 
 // Life returns the node's current Life. Its count is above Options.Life, unless the disk was full at startup.
-func (s *Store) Life() state.Life {
+func (s *Store) Life() state.StoreGeneration {
 	l := s.life.Load()
 	if len(l.Starts) == 0 {
-		return state.Life{Count: l.Life}
+		return state.StoreGeneration{Count: l.Life}
 	}
-	return state.Life{Start: l.Starts[len(l.Starts)-1].ID, Count: l.Life}
+	return state.StoreGeneration{Start: l.Starts[len(l.Starts)-1].ID, Count: l.Life}
 }
 
 // Starts returns the store's history. Callers must not modify it.
@@ -106,7 +106,7 @@ func nodeID(server string) string {
 
 // loggedLife is a Life that the log entry at index registers.
 type loggedLife struct {
-	state.Life
+	state.StoreGeneration
 	index uint64
 }
 
@@ -127,13 +127,13 @@ func (s *Store) noteUnapplied(l *raft.Log) {
 }
 
 // knownLife returns the newest Life that this store holds for a server's node.
-func (s *Store) knownLife(server string) (l state.Life) {
+func (s *Store) knownLife(server string) (l state.StoreGeneration) {
 	v := s.View()
 	if n := v.NodeByID(nodeID(server)); n != nil {
 		l = n.LastLife()
 	}
 	if u := s.unapplied[nodeID(server)]; u.index > v.Index && u.Count > l.Count {
-		return u.Life
+		return u.StoreGeneration
 	}
 	return l
 }

@@ -18,7 +18,7 @@ func TestLife(t *testing.T) {
 	p, _ := newPool(t)
 	used := func(what string, c volumes.Claim, want bool) {
 		t.Helper()
-		if l, err := p.Life(c); err != nil || l.Used != want {
+		if l, err := p.UseRecord(c); err != nil || l.Used != want {
 			t.Errorf("%s: %+v, %v; want used %v", what, l, err, want)
 		}
 	}
@@ -33,7 +33,7 @@ func TestLife(t *testing.T) {
 	used("ran", c, true)
 	must(t, os.Remove(d.Data+"/row"))
 	used("ran, and was emptied", c, true)
-	if l, err := p.Life(c); err != nil || l.Epoch != 3 || !slices.Equal(l.Once, []string{"create"}) || !slices.Equal(l.Beside, []string{"data"}) {
+	if l, err := p.UseRecord(c); err != nil || l.Epoch != 3 || !slices.Equal(l.Once, []string{"create"}) || !slices.Equal(l.Beside, []string{"data"}) {
 		t.Errorf("it knows %+v, %v", l, err)
 	}
 
@@ -79,7 +79,7 @@ func TestOwnDisk(t *testing.T) {
 	missing()
 	write(t, d.Container+"/accept", "")
 	ensure(t, p, made(c))
-	if l, err := p.Life(c); err != nil || l.Used || exists(t, d.Container+"/accept") {
+	if l, err := p.UseRecord(c); err != nil || l.Used || exists(t, d.Container+"/accept") {
 		t.Errorf("on an empty disk all begins anew, and is asked once: %+v, %v", l, err)
 	}
 	off()
