@@ -121,10 +121,10 @@ const (
 // forget what it voted for and acknowledged.
 func (s *Store) checkOwner() error {
 	switch b, err := s.stableDB.Get([]byte(keyOwner)); {
-	case err == nil && string(b) == s.o.ID:
+	case err == nil && string(b) == s.opts.ID:
 		return nil
 	case err == nil:
-		return fmt.Errorf("%w (%s), not to this server (%s). Restore this server's own Raft store if you still have it", ErrForeign, b, s.o.ID)
+		return fmt.Errorf("%w (%s), not to this server (%s). Restore this server's own Raft store if you still have it", ErrForeign, b, s.opts.ID)
 	case !errors.Is(err, raftboltdb.ErrKeyNotFound):
 		return err
 	}
@@ -142,7 +142,7 @@ func (s *Store) checkOwner() error {
 			return err
 		}
 	}
-	return s.stableDB.Set([]byte(keyOwner), []byte(s.o.ID))
+	return s.stableDB.Set([]byte(keyOwner), []byte(s.opts.ID))
 }
 
 // checkStable verifies that the terms and the vote exist and are readable.

@@ -8,7 +8,7 @@ import (
 // Now returns the cluster's time, which is this host's time but never earlier than the newest entry. If a leader's clock
 // was ahead, Now continues from the log's time at 90% of normal speed until the host catches up. Waits that are measured
 // by entry timestamps then take about 10% longer, instead of lasting until the incorrect date arrives.
-func (s *Store) Now() time.Time { return s.clock.now(s.o.Now(), s.View().Cluster.Now) }
+func (s *Store) Now() time.Time { return s.clock.now(s.opts.Now(), s.View().Cluster.Now) }
 
 // clock holds the state for Store.Now.
 type clock struct {

@@ -36,7 +36,7 @@ func (s *Store) watchLeader(ctx context.Context) error {
 		id, addr := s.Leader()
 		term := s.Term()
 		turn := s.candidateRank(id)
-		if id == "" || id == s.o.ID || turn < 0 || term == asked || !refused(ctx, addr) {
+		if id == "" || id == s.opts.ID || turn < 0 || term == asked || !refused(ctx, addr) {
 			continue
 		}
 		if !s.stillFollows(ctx, id, term, time.Duration(turn)*candidateStep) {
@@ -45,7 +45,7 @@ func (s *Store) watchLeader(ctx context.Context) error {
 		asked = term
 		s.log.Info("leader process has exited, starting an election", "leader", id, "term", term)
 		var resp raft.TimeoutNowResponse
-		if err := s.trans.TimeoutNow(raft.ServerID(s.o.ID), s.ownAddr(), &raft.TimeoutNowRequest{RPCHeader: s.header()}, &resp); err != nil {
+		if err := s.trans.TimeoutNow(raft.ServerID(s.opts.ID), s.ownAddr(), &raft.TimeoutNowRequest{RPCHeader: s.header()}, &resp); err != nil {
 			s.log.Debug("failed to start an early election, waiting for the election timeout", "err", err)
 		}
 	}
@@ -60,7 +60,7 @@ func (s *Store) candidateRank(leader string) int {
 		}
 	}
 	slices.Sort(ids)
-	return slices.Index(ids, s.o.ID)
+	return slices.Index(ids, s.opts.ID)
 }
 
 // stillFollows waits, and reports whether leader and term are still the same.
@@ -98,7 +98,7 @@ func refused(ctx context.Context, addr string) bool {
 // ownAddr is this server's address in the membership.
 func (s *Store) ownAddr() raft.ServerAddress {
 	for _, srv := range s.Servers() {
-		if srv.ID == s.o.ID {
+		if srv.ID == s.opts.ID {
 			return raft.ServerAddress(srv.Addr)
 		}
 	}
@@ -108,8 +108,8 @@ func (s *Store) ownAddr() raft.ServerAddress {
 // header returns the RPC header that identifies this server.
 func (s *Store) header() raft.RPCHeader {
 	return raft.RPCHeader{
-		ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(s.o.ID),
-		Addr: s.trans.EncodePeer(raft.ServerID(s.o.ID), s.trans.LocalAddr()),
+		ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(s.opts.ID),
+		Addr: s.trans.EncodePeer(raft.ServerID(s.opts.ID), s.trans.LocalAddr()),
 	}
 }
 

@@ -36,7 +36,7 @@ const lockWait = 2 * time.Second
 
 // openFiles opens and checks the log and the snapshots, and restores the View.
 func (s *Store) openFiles() (err error) {
-	if err := durable.MkdirAll(s.o.Dir, 0o700); err != nil {
+	if err := durable.MkdirAll(s.opts.Dir, 0o700); err != nil {
 		return err
 	}
 	defer func() {
@@ -76,12 +76,12 @@ func (s *Store) openAll() error {
 		return err
 	}
 	s.stable = &retryingStore{StableStore: s.stableDB, retrier: s.retrier, disk: s.disk}
-	snaps, err := raft.NewFileSnapshotStoreWithLogger(s.o.Dir, 2, adaptLogger(s.log))
+	snaps, err := raft.NewFileSnapshotStoreWithLogger(s.opts.Dir, 2, adaptLogger(s.log))
 	if err != nil {
 		return err
 	}
 	s.snaps = &snapshotStore{snaps, s.path("snapshots")}
-	if err := durable.SyncDir(s.o.Dir); err != nil { // persists the directory entries of the log and the snapshots
+	if err := durable.SyncDir(s.opts.Dir); err != nil { // persists the directory entries of the log and the snapshots
 		return err
 	}
 	if s.hadRaft, err = raft.HasExistingState(s.entries(), unfinishedBootstrap{s.stableDB, s.entries()}, s.snaps); err != nil {

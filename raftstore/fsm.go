@@ -12,7 +12,7 @@ import (
 )
 
 // fsm passes committed entries to state.Apply. Raft calls it from one goroutine.
-type fsm struct{ s *Store }
+type fsm struct{ store *Store }
 
 var (
 	_ raft.FSM         = (*fsm)(nil)
@@ -25,7 +25,7 @@ func (f *fsm) Apply(l *raft.Log) any { return f.ApplyBatch([]*raft.Log{l})[0] }
 // ApplyBatch applies entries in order and publishes the last View once. Entries
 // at or before the View's index were applied before this process started.
 func (f *fsm) ApplyBatch(logs []*raft.Log) []any {
-	old := f.s.View()
+	old := f.store.View()
 	v, out := old, make([]any, len(logs))
 	var at position
 	for i, l := range logs {
@@ -36,14 +36,14 @@ func (f *fsm) ApplyBatch(logs []*raft.Log) []any {
 			out[i] = state.Result{Index: l.Index}
 			continue
 		}
-		next, res := f.s.apply(v, l)
+		next, res := f.store.apply(v, l)
 		out[i] = res
 		if next != v {
 			v, at = next, position{Index: l.Index, Term: l.Term}
 		}
 	}
 	if v != old {
-		f.s.publish(v, at)
+		f.store.publish(v, at)
 	}
 	return out
 }
@@ -77,10 +77,10 @@ func (s *Store) setTrouble(why *string) {
 // Snapshot captures the current View, which is immutable, so nothing blocks. It fails if the View has stopped, because the
 // snapshot would replace entries that were never applied.
 func (f *fsm) Snapshot() (raft.FSMSnapshot, error) {
-	if why := f.s.Trouble(); why != "" {
+	if why := f.store.Trouble(); why != "" {
 		return nil, notUnderstood(why)
 	}
-	return snapshot{f.s.View()}, nil
+	return snapshot{f.store.View()}, nil
 }
 
 // Restore replaces the View with a snapshot from the leader.
@@ -89,17 +89,17 @@ func (f *fsm) Restore(r io.ReadCloser) error {
 	if err != nil {
 		return err
 	}
-	f.s.setTrouble(nil) // the snapshot covers the entries that could not be decoded
-	f.s.checkpoints.resetPeriod()
-	f.s.publish(v, position{})
+	f.store.setTrouble(nil) // the snapshot covers the entries that could not be decoded
+	f.store.checkpoints.resetPeriod()
+	f.store.publish(v, position{})
 	return nil
 }
 
-type snapshot struct{ v *state.View }
+type snapshot struct{ view *state.View }
 
 // Persist writes the View.
 func (s snapshot) Persist(sink raft.SnapshotSink) error {
-	if err := s.v.WriteSnapshot(sink); err != nil {
+	if err := s.view.WriteSnapshot(sink); err != nil {
 		if cerr := sink.Cancel(); cerr != nil {
 			return fmt.Errorf("%w (also failed to remove the incomplete snapshot: %v)", err, cerr)
 		}

@@ -85,8 +85,8 @@ func (s *Store) countStart() error {
 	if err := s.checkCopy(was); err != nil {
 		return err
 	}
-	if was.Life == 0 || was.Life < s.o.Life { // the file is lost, or belongs to no log
-		was = lifeFile{Life: max(s.o.Life, s.knownLife(s.o.ID).Count)}
+	if was.Life == 0 || was.Life < s.opts.Life { // the file is lost, or belongs to no log
+		was = lifeFile{Life: max(s.opts.Life, s.knownLife(s.opts.ID).Count)}
 	}
 	next := lifeFile{Life: was.Life + 1, Made: birthTime(s.path("raft.db"))}
 	next.Starts = slices.Concat(was.Starts[max(0, len(was.Starts)+1-maxStarts):], state.Starts{{ID: rand.Text()[:12], First: next.Life, Last: next.Life}})
@@ -148,7 +148,7 @@ func (s *Store) Refuse(why string) {
 // keepLife increments the life counter while the log grows, so that the other servers also recognize a copy that was
 // taken after the last start. It returns ErrCopied after Refuse.
 func (s *Store) keepLife(ctx context.Context) error {
-	tick := time.NewTicker(cmp.Or(s.o.LifeEvery, time.Minute))
+	tick := time.NewTicker(cmp.Or(s.opts.LifeEvery, time.Minute))
 	defer tick.Stop()
 	counted := s.raft.LastIndex()
 	for {
@@ -156,7 +156,7 @@ func (s *Store) keepLife(ctx context.Context) error {
 		case <-tick.C:
 			// Each voter's increment is itself a log entry. Those entries alone must not cause more increments.
 			voters := slices.DeleteFunc(s.Servers(), func(srv Server) bool { return !srv.Voter })
-			votes := slices.ContainsFunc(voters, func(srv Server) bool { return srv.ID == s.o.ID })
+			votes := slices.ContainsFunc(voters, func(srv Server) bool { return srv.ID == s.opts.ID })
 			if last := s.raft.LastIndex(); votes && len(voters) > 1 && last > counted+uint64(len(voters)) {
 				counted = last
 				s.countLife()

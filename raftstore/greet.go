@@ -31,7 +31,7 @@ var errWrongServer = errors.New("the connection is intended for another server")
 // greeter adds TLS to connections. It sends the greeting when dialing, and requires it when accepting.
 type greeter struct {
 	raft.StreamLayer
-	s       *Store
+	store   *Store
 	limiter *handshakeLimiter
 }
 
@@ -40,12 +40,12 @@ func (g greeter) Dial(addr raft.ServerAddress, timeout time.Duration) (net.Conn,
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	select {
-	case <-g.s.started: // Raft may dial before NewRaft has returned
+	case <-g.store.started: // Raft may dial before NewRaft has returned
 	case <-ctx.Done():
 		return nil, fmt.Errorf("cannot connect to %s: Raft has not started", addr)
 	}
 	id := raft.ServerID("")
-	for _, srv := range g.s.raft.GetConfiguration().Configuration().Servers {
+	for _, srv := range g.store.raft.GetConfiguration().Configuration().Servers {
 		if srv.Address == addr {
 			id = srv.ID
 		}
@@ -53,8 +53,8 @@ func (g greeter) Dial(addr raft.ServerAddress, timeout time.Duration) (net.Conn,
 	if id == "" {
 		return nil, fmt.Errorf("cannot connect to %s: no server in the Raft membership has this address", addr)
 	}
-	if g.s.o.Resolve != nil {
-		if now := g.s.o.Resolve(string(id)); now != "" {
+	if g.store.opts.Resolve != nil {
+		if now := g.store.opts.Resolve(string(id)); now != "" {
 			addr = raft.ServerAddress(now)
 		}
 	}
@@ -71,17 +71,17 @@ func (g greeter) greet(ctx context.Context, addr raft.ServerAddress, id raft.Ser
 	if err != nil {
 		return nil, err
 	}
-	c, err := g.s.secure(ctx, raw, string(id))
+	c, err := g.store.secure(ctx, raw, string(id))
 	if err != nil {
 		return nil, err
 	}
 	deadline, _ := ctx.Deadline()
 	err = c.SetDeadline(deadline)
 	if err == nil {
-		_, err = fmt.Fprintf(c, "%s %s %s %s\n", greetWord, id, g.s.View().Cluster.ID, g.s.View().Cluster.Recovered)
+		_, err = fmt.Fprintf(c, "%s %s %s %s\n", greetWord, id, g.store.View().Cluster.ID, g.store.View().Cluster.Recovered)
 	}
 	if err == nil && c.introduced() {
-		err = g.s.introduceTo(c, string(id))
+		err = g.store.introduceTo(c, string(id))
 	}
 	if err == nil {
 		err = c.SetDeadline(time.Time{})
@@ -106,9 +106,9 @@ func (g greeter) Accept() (net.Conn, error) {
 			_ = c.Close() // nothing was written to it
 			continue
 		}
-		tc := tls.Server(c, withIntroduction(g.s.o.TLS.Server))
-		sc := &secured{tc, c, g.s.recheck}
-		return &greeted{Conn: sc, raw: c, checkPeer: sc.checkPeer, handshake: tc.HandshakeContext, s: g.s, limiter: g.limiter, leave: leave, in: bufio.NewReaderSize(tc, maxGreeting)}, nil
+		tc := tls.Server(c, withIntroduction(g.store.opts.TLS.Server))
+		sc := &secured{tc, c, g.store.recheck}
+		return &greeted{Conn: sc, raw: c, checkPeer: sc.checkPeer, handshake: tc.HandshakeContext, store: g.store, limiter: g.limiter, leave: leave, in: bufio.NewReaderSize(tc, maxGreeting)}, nil
 	}
 }
 
@@ -118,7 +118,7 @@ type greeted struct {
 	raw       net.Conn
 	handshake func(context.Context) error
 	checkPeer func() error
-	s         *Store
+	store     *Store
 	limiter   *handshakeLimiter
 	leave     func()
 	in        *bufio.Reader
@@ -138,22 +138,22 @@ func (g *greeted) Close() error {
 func (g *greeted) Read(b []byte) (int, error) {
 	if !g.read {
 		if err := g.enter(); err != nil {
-			if !isClosed(g.s.stopped) && !errors.Is(err, io.EOF) { // a peer that sent nothing only probed the port
+			if !isClosed(g.store.stopped) && !errors.Is(err, io.EOF) { // a peer that sent nothing only probed the port
 				g.limiter.refused(g.RemoteAddr(), err)
 			}
 			return 0, err
 		}
 		g.read = true
 	}
-	if own := g.s.View().Cluster.ID; own != "" && g.cluster != "" && own != g.cluster {
-		g.s.log.Warn("rejected Raft messages from a server in another cluster", "cluster", g.cluster)
+	if own := g.store.View().Cluster.ID; own != "" && g.cluster != "" && own != g.cluster {
+		g.store.log.Warn("rejected Raft messages from a server in another cluster", "cluster", g.cluster)
 		return 0, errWrongServer
 	}
 	// A log that still has the cluster's first entry has seen no recovery, even if a crash has left the View empty.
-	if own := g.s.View().Cluster; g.cluster != "" && g.cluster == cmp.Or(own.ID, g.s.founded) && g.recovered != own.Recovered {
-		g.s.divergedAt.Store(new(time.Now()))
-		if _, logged := g.s.divergedLogged.LoadOrStore(g.recovered, true); !logged {
-			g.s.log.Error("rejected Raft messages from a node whose log has diverged from this node's Raft log because of a manual recovery. "+
+	if own := g.store.View().Cluster; g.cluster != "" && g.cluster == cmp.Or(own.ID, g.store.founded) && g.recovered != own.Recovered {
+		g.store.divergedAt.Store(new(time.Now()))
+		if _, logged := g.store.divergedLogged.LoadOrStore(g.recovered, true); !logged {
+			g.store.log.Error("rejected Raft messages from a node whose log has diverged from this node's Raft log because of a manual recovery. "+
 				"On the node whose log you want to discard, stop supd, run supd recover --rejoin, and start supd again", "own", own.Recovered, "other", g.recovered)
 		}
 		return 0, errWrongServer
@@ -196,13 +196,13 @@ func (g *greeted) enter() error {
 	if err != nil {
 		return err
 	}
-	if f.id != g.s.o.ID {
+	if f.id != g.store.opts.ID {
 		return fmt.Errorf("%w (%s in cluster %q). "+
 			"This node's address previously belonged to another node, or two nodes are using it", errWrongServer, f.id, f.cluster)
 	}
 	g.cluster, g.recovered = f.cluster, f.recovered
 	if c, ok := g.Conn.(*secured); ok && c.introduced() {
-		if err := g.s.answerIntroduction(c, g.in); err != nil {
+		if err := g.store.answerIntroduction(c, g.in); err != nil {
 			return err
 		}
 	}

@@ -18,9 +18,9 @@ import (
 )
 
 func greetedBy(c net.Conn) *greeted {
-	s := &Store{o: Options{ID: "a"}, log: slog.New(slog.DiscardHandler)}
+	s := &Store{opts: Options{ID: "a"}, log: slog.New(slog.DiscardHandler)}
 	s.view.Store(state.New())
-	return &greeted{Conn: c, raw: c, checkPeer: func() error { return nil }, handshake: func(context.Context) error { return nil }, leave: func() {}, limiter: newHandshakeLimiter(s.log), s: s, in: bufio.NewReaderSize(c, maxGreeting)}
+	return &greeted{Conn: c, raw: c, checkPeer: func() error { return nil }, handshake: func(context.Context) error { return nil }, leave: func() {}, limiter: newHandshakeLimiter(s.log), store: s, in: bufio.NewReaderSize(c, maxGreeting)}
 }
 
 // scripted is a connection on which just this comes.

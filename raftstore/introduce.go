@@ -35,7 +35,7 @@ type introduction struct {
 
 func (s *Store) introductionFor(server string) introduction {
 	c := s.View().Cluster
-	return introduction{Server: s.o.ID, Cluster: c.ID, Recovered: c.Recovered, Starts: s.Starts(), Knows: s.knownLife(server)}
+	return introduction{Server: s.opts.ID, Cluster: c.ID, Recovered: c.Recovered, Starts: s.Starts(), Knows: s.knownLife(server)}
 }
 
 // write sends the introduction as JSON with a two-byte length prefix.

@@ -73,7 +73,7 @@ func (s *Store) observe(ctx context.Context, seen <-chan raft.Observation) error
 		}
 		if id, _ := s.Leader(); id != "" {
 			if last != "" && id != last {
-				s.o.Observer.LeaderChanged()
+				s.opts.Observer.LeaderChanged()
 			}
 			last = id
 		}

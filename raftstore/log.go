@@ -17,11 +17,11 @@ import (
 
 // adaptLogger forwards Raft's log messages to slog. Raft's info messages are logged at debug level.
 func adaptLogger(l *slog.Logger) hclog.Logger {
-	return &hcLogger{l: l.With("part", "raft"), repeats: &repeats{at: map[string]time.Time{}}}
+	return &hcLogger{logger: l.With("part", "raft"), repeats: &repeats{at: map[string]time.Time{}}}
 }
 
 type hcLogger struct {
-	l       *slog.Logger
+	logger  *slog.Logger
 	repeats *repeats
 	name    string
 	args    []any
@@ -42,7 +42,7 @@ func (h *hcLogger) Log(level hclog.Level, msg string, args ...any) {
 		to = slog.LevelDebug // harmless: a nudge arrived before the entry itself
 	}
 	ctx := context.Background() // hclog has none to pass on
-	if !h.l.Enabled(ctx, to) {
+	if !h.logger.Enabled(ctx, to) {
 		return
 	}
 	out := make([]any, 0, len(args))
@@ -61,7 +61,7 @@ func (h *hcLogger) Log(level hclog.Level, msg string, args ...any) {
 	if to >= slog.LevelWarn && h.repeats.again(msg) {
 		to = slog.LevelDebug
 	}
-	h.l.Log(ctx, to, msg, out...)
+	h.logger.Log(ctx, to, msg, out...)
 }
 
 // repeats keeps Raft from logging the same message several times a second, for hours, when a disk is full or a node is
@@ -95,13 +95,13 @@ func (h *hcLogger) IsInfo() bool  { return h.enabled(slog.LevelDebug) }
 func (h *hcLogger) IsWarn() bool  { return h.enabled(slog.LevelWarn) }
 func (h *hcLogger) IsError() bool { return h.enabled(slog.LevelError) }
 
-func (h *hcLogger) enabled(l slog.Level) bool { return h.l.Enabled(context.Background(), l) }
+func (h *hcLogger) enabled(l slog.Level) bool { return h.logger.Enabled(context.Background(), l) }
 
 func (h *hcLogger) ImpliedArgs() []any { return h.args }
 func (h *hcLogger) Name() string       { return h.name }
 
 func (h *hcLogger) With(args ...any) hclog.Logger {
-	return &hcLogger{l: h.l.With(args...), repeats: h.repeats, name: h.name, args: append(h.args[:len(h.args):len(h.args)], args...)}
+	return &hcLogger{logger: h.logger.With(args...), repeats: h.repeats, name: h.name, args: append(h.args[:len(h.args):len(h.args)], args...)}
 }
 
 func (h *hcLogger) Named(name string) hclog.Logger {
@@ -109,7 +109,7 @@ func (h *hcLogger) Named(name string) hclog.Logger {
 }
 
 func (h *hcLogger) ResetNamed(name string) hclog.Logger {
-	return &hcLogger{l: h.l, repeats: h.repeats, name: name, args: h.args}
+	return &hcLogger{logger: h.logger, repeats: h.repeats, name: name, args: h.args}
 }
 
 // SetLevel does nothing, because the slog handler sets the level.
@@ -122,9 +122,9 @@ func (h *hcLogger) StandardLogger(o *hclog.StandardLoggerOptions) *log.Logger {
 
 func (h *hcLogger) StandardWriter(*hclog.StandardLoggerOptions) io.Writer { return lineWriter{h} }
 
-type lineWriter struct{ h *hcLogger }
+type lineWriter struct{ logger *hcLogger }
 
 func (w lineWriter) Write(b []byte) (int, error) {
-	w.h.Debug(strings.TrimSpace(string(b)))
+	w.logger.Debug(strings.TrimSpace(string(b)))
 	return len(b), nil
 }

@@ -24,7 +24,7 @@ var ErrOtherBackend = errors.New("the Raft log is not in the configured format")
 const entrySize = 512
 
 func (s *Store) walOptions() walOptions {
-	return walOptions{dir: s.o.Dir, stable: s.stableDB, segmentSize: entrySize * int(s.o.TrailingLogs), log: s.log}
+	return walOptions{dir: s.opts.Dir, stable: s.stableDB, segmentSize: entrySize * int(s.opts.TrailingLogs), log: s.log}
 }
 
 // openEntries opens the backend that raft.db names, and returns the indexes of its entries. inBolt lists the entries in
@@ -62,10 +62,10 @@ func (s *Store) backend() Backend {
 // segments, because they may belong to a raft.db that is missing.
 func (s *Store) useBackend() error {
 	switch {
-	case s.backend() == s.o.Backend:
+	case s.backend() == s.opts.Backend:
 		return nil
 	case len(s.opened) > 0:
-		return fmt.Errorf("%w: found %s, expected %s", ErrOtherBackend, s.backend(), s.o.Backend)
+		return fmt.Errorf("%w: found %s, expected %s", ErrOtherBackend, s.backend(), s.opts.Backend)
 	}
 	return s.migrate()
 }
@@ -85,13 +85,13 @@ func Migrate(o Options) (from Backend, entries int, err error) {
 		err = s.walOptions().removeUnused()
 	}
 	if err != nil {
-		return from, 0, fmt.Errorf("cannot migrate the Raft log in %s to %s: %w", o.Dir, s.o.Backend, err)
+		return from, 0, fmt.Errorf("cannot migrate the Raft log in %s to %s: %w", o.Dir, s.opts.Backend, err)
 	}
 	return from, len(s.opened), nil
 }
 
 func (s *Store) migrate() error {
-	if s.o.Backend == WAL {
+	if s.opts.Backend == WAL {
 		return s.toWAL()
 	}
 	return s.toBolt()

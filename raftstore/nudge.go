@@ -33,7 +33,7 @@ func (s *Store) nudge(ctx context.Context) error {
 			continue
 		}
 		for _, srv := range s.raft.GetConfiguration().Configuration().Servers {
-			if string(srv.ID) == s.o.ID {
+			if string(srv.ID) == s.opts.ID {
 				continue
 			}
 			ch := followers[srv.ID]

@@ -18,7 +18,7 @@ import (
 // guardedLog detects when a leader removes entries that this node has already applied.
 type guardedLog struct {
 	raft.LogStore
-	s *Store
+	store *Store
 }
 
 // DeleteRange removes entries. Compaction removes them from the start. Removal from the end means that the leader has
@@ -32,11 +32,11 @@ func (g guardedLog) DeleteRange(low, high uint64) error {
 	if err != nil {
 		return err
 	}
-	g.s.mu.Lock()
-	applied := g.s.applied.Index
-	g.s.mu.Unlock()
+	g.store.mu.Lock()
+	applied := g.store.applied.Index
+	g.store.mu.Unlock()
 	if low > first && high >= last && low <= applied {
-		g.s.noteOverwritten(low)
+		g.store.noteOverwritten(low)
 	}
 	return g.LogStore.DeleteRange(low, high)
 }

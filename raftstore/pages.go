@@ -36,7 +36,7 @@ const (
 
 // pages checks the pages of a bbolt file.
 type pages struct {
-	f    io.ReaderAt
+	file io.ReaderAt
 	size int64 // of a page
 	high uint64
 	seen map[uint64]bool
@@ -49,7 +49,7 @@ func checkPages(path string, pageSize int) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, f.Close()) }()
-	p := pages{f: f, size: int64(pageSize), seen: map[uint64]bool{0: true, 1: true}}
+	p := pages{file: f, size: int64(pageSize), seen: map[uint64]bool{0: true, 1: true}}
 	var root, newest uint64
 	for page := range int64(2) {
 		var meta [metaSum + 8]byte
@@ -75,7 +75,7 @@ func (p *pages) walk(id uint64, least, most []byte) (last []byte, err error) {
 	if id >= p.high || p.seen[id] {
 		return nil, fmt.Errorf("page %d is referenced twice or is not allocated", id)
 	}
-	if _, err := p.f.ReadAt(head[:], int64(id)*p.size); err != nil {
+	if _, err := p.file.ReadAt(head[:], int64(id)*p.size); err != nil {
 		return nil, fmt.Errorf("page %d: %w", id, err)
 	}
 	more := uint64(binary.NativeEndian.Uint32(head[12:]))
@@ -89,7 +89,7 @@ func (p *pages) walk(id uint64, least, most []byte) (last []byte, err error) {
 		p.seen[i] = true
 	}
 	b := make([]byte, int64(1+more)*p.size)
-	if _, err := p.f.ReadAt(b, int64(id)*p.size); err != nil {
+	if _, err := p.file.ReadAt(b, int64(id)*p.size); err != nil {
 		return nil, fmt.Errorf("page %d: %w", id, err)
 	}
 	if last, err = p.elements(b, least, most); err != nil {

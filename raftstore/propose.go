@@ -91,7 +91,7 @@ func (s *Store) ProposeAll(ctx context.Context, entries []state.Entry) ([]state.
 	})()
 	results, err := s.collect(ctx, futures)
 	if len(results) > 0 {
-		s.o.Observer.Committed(time.Since(began))
+		s.opts.Observer.Committed(time.Since(began))
 	}
 	return interleave(results, refused), err
 }

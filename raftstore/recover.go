@@ -119,7 +119,7 @@ func Recover(o Options, addr string, change func(*state.View) *state.View) error
 	defer s.closeFiles()
 	_, trans := raft.NewInmemTransport("")
 	f := &recovery{fsm: &fsm{s}, change: change}
-	if err := raft.RecoverCluster(s.config(), f, s.entries(), s.stableDB, s.snaps, trans, alone(s.o.ID, addr)); err != nil {
+	if err := raft.RecoverCluster(s.config(), f, s.entries(), s.stableDB, s.snaps, trans, alone(s.opts.ID, addr)); err != nil {
 		return fmt.Errorf("cannot recover: %w", errors.Join(f.err, err))
 	}
 	return s.accept()
@@ -141,7 +141,7 @@ func CreateFrom(o Options, addr string, v *state.View, term uint64) (err error) 
 		return fmt.Errorf("cannot create a Raft store in %s: %w", o.Dir, err)
 	}
 	_, trans := raft.NewInmemTransport("")
-	sink, err := s.snaps.Create(raft.SnapshotVersionMax, v.Index, term, alone(s.o.ID, addr), 1, trans)
+	sink, err := s.snaps.Create(raft.SnapshotVersionMax, v.Index, term, alone(s.opts.ID, addr), 1, trans)
 	if err == nil {
 		err = snapshot{v}.Persist(sink)
 	}
@@ -177,8 +177,8 @@ func (r *recovery) Snapshot() (raft.FSMSnapshot, error) {
 	if r.err != nil {
 		return nil, r.err
 	}
-	if why := r.s.Trouble(); why != "" {
+	if why := r.store.Trouble(); why != "" {
 		return nil, notUnderstood(why)
 	}
-	return snapshot{r.change(r.s.View())}, nil
+	return snapshot{r.change(r.store.View())}, nil
 }

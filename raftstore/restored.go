@@ -24,8 +24,8 @@ func (s *Store) checkCopy(was lifeFile) error {
 	switch {
 	case !s.hadRaft:
 		return nil
-	case was.Life > 0 && was.Life < s.o.Life:
-		return fmt.Errorf("%w: its start counter is %d, but the node has recorded %d", ErrCopied, was.Life, s.o.Life)
+	case was.Life > 0 && was.Life < s.opts.Life:
+		return fmt.Errorf("%w: its start counter is %d, but the node has recorded %d", ErrCopied, was.Life, s.opts.Life)
 	case was.Refused != "":
 		return fmt.Errorf("%w: %s", ErrCopied, was.Refused)
 	case birthTimeDiffers(s.path("raft.db"), was.Made):
@@ -73,7 +73,7 @@ func (s *Store) accept() error {
 	l := s.readLife()
 	l.Made, l.Refused = birthTime(s.path("raft.db")), ""
 	if err := errors.Join(s.noteApplied(s.readApplied()), s.writeLife(l)); err != nil {
-		return fmt.Errorf("cannot accept the Raft store in %s: %w", s.o.Dir, err)
+		return fmt.Errorf("cannot accept the Raft store in %s: %w", s.opts.Dir, err)
 	}
 	return nil
 }

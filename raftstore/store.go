@@ -106,7 +106,7 @@ const Staleness = 2 * rpcTimeout
 // Store is one node's copy of the log and of the View. All methods may be called
 // from any goroutine.
 type Store struct {
-	o        Options
+	opts     Options
 	log      *slog.Logger
 	bolt     *raftboltdb.BoltStore
 	wal      *walLog     // nil if the entries are in bolt
@@ -167,7 +167,7 @@ type position struct {
 // newStore returns a Store whose files are not open yet. o must have its defaults applied.
 func newStore(o Options) *Store {
 	return &Store{
-		o: o, log: o.Logger, opening: time.Now(),
+		opts: o, log: o.Logger, opening: time.Now(),
 		started: make(chan struct{}), stopped: make(chan struct{}), refused: make(chan struct{}), unapplied: map[string]loggedLife{},
 		changed: make(chan struct{}), leaderChanged: make(chan struct{}), acks: acks{latest: map[string]ack{}},
 		nudges: make(chan struct{}, 1), hangups: make(chan struct{}, 1), troubled: make(chan struct{}, 1),
@@ -214,11 +214,11 @@ func (s *Store) HasState() bool {
 // if another server shows that the store is an older copy.
 func (s *Store) Run(ctx context.Context) error {
 	defer s.closeFiles()
-	cache, err := raft.NewLogCache(1024, &replacingLog{LogStore: guardedLog{watchedLog{timedLog{s.entries(), s.o.Observer}, s.disk}, s}, retrier: s.retrier})
+	cache, err := raft.NewLogCache(1024, &replacingLog{LogStore: guardedLog{watchedLog{timedLog{s.entries(), s.opts.Observer}, s.disk}, s}, retrier: s.retrier})
 	if err != nil {
 		return fmt.Errorf("cannot start Raft: %w", err)
 	}
-	conns := &tracked{StreamLayer: greeter{s.o.Stream, s, newHandshakeLimiter(s.log)}, open: map[net.Conn]bool{}, hungUp: s.hungUp}
+	conns := &tracked{StreamLayer: greeter{s.opts.Stream, s, newHandshakeLimiter(s.log)}, open: map[net.Conn]bool{}, hungUp: s.hungUp}
 	s.trans = raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
 		Stream: conns, MaxPool: 3, Timeout: rpcTimeout, Logger: adaptLogger(s.log),
 		MaxRPCsInFlight: 1, // no pipeline: it sends a backlog only at each CommitTimeout, and can hang when the term ends
@@ -263,7 +263,7 @@ func (s *Store) stop(r *raft.Raft) error {
 	go func() { s.waits.Wait(); close(answered) }() // exits when the last call completes
 	select {
 	case <-answered:
-	case <-time.After(3 * s.o.Heartbeat):
+	case <-time.After(3 * s.opts.Heartbeat):
 	}
 	close(s.stopped)
 	return r.Shutdown().Error()
@@ -284,28 +284,28 @@ func (s *Store) Close() error {
 		return nil // Run closes what it used
 	}
 	s.closeFiles()
-	return s.o.Stream.Close()
+	return s.opts.Stream.Close()
 }
 
 func (s *Store) running() bool { return isClosed(s.started) }
 
 func (s *Store) config() *raft.Config {
 	c := raft.DefaultConfig()
-	c.LocalID = raft.ServerID(s.o.ID)
-	c.HeartbeatTimeout, c.ElectionTimeout = s.o.Heartbeat, s.o.Heartbeat
-	c.LeaderLeaseTimeout = s.o.Heartbeat
-	c.CommitTimeout = s.o.Heartbeat // also the delay before failed replication is retried. nudge announces commits sooner
+	c.LocalID = raft.ServerID(s.opts.ID)
+	c.HeartbeatTimeout, c.ElectionTimeout = s.opts.Heartbeat, s.opts.Heartbeat
+	c.LeaderLeaseTimeout = s.opts.Heartbeat
+	c.CommitTimeout = s.opts.Heartbeat // also the delay before failed replication is retried. nudge announces commits sooner
 	c.MaxAppendEntries = 512
 	c.BatchApplyCh = true
-	c.SnapshotThreshold, c.TrailingLogs = s.o.SnapshotThreshold, s.o.TrailingLogs
-	c.SnapshotInterval = s.o.SnapshotInterval
+	c.SnapshotThreshold, c.TrailingLogs = s.opts.SnapshotThreshold, s.opts.TrailingLogs
+	c.SnapshotInterval = s.opts.SnapshotInterval
 	c.NoSnapshotRestoreOnStart = true // Open has restored it
 	c.NoLegacyTelemetry = true
 	c.Logger = adaptLogger(s.log)
 	return c
 }
 
-func (s *Store) path(name string) string { return filepath.Join(s.o.Dir, name) }
+func (s *Store) path(name string) string { return filepath.Join(s.opts.Dir, name) }
 
 // View returns the newest View this node has applied.
 func (s *Store) View() *state.View { return s.view.Load() }

@@ -143,19 +143,19 @@ func (t *tracked) end(timeout time.Duration) {
 // trackedConn removes itself from tracked when it is closed.
 type trackedConn struct {
 	net.Conn
-	t     *tracked
-	ended func()
+	tracked *tracked
+	ended   func()
 }
 
 func (c *trackedConn) Close() error {
-	c.t.mu.Lock()
-	if c.t.open[c.Conn] {
-		delete(c.t.open, c.Conn)
-		if len(c.t.open) == 0 && c.t.gone != nil {
-			close(c.t.gone)
+	c.tracked.mu.Lock()
+	if c.tracked.open[c.Conn] {
+		delete(c.tracked.open, c.Conn)
+		if len(c.tracked.open) == 0 && c.tracked.gone != nil {
+			close(c.tracked.gone)
 		}
 	}
-	c.t.mu.Unlock()
+	c.tracked.mu.Unlock()
 	defer c.ended()
 	return c.Conn.Close()
 }

@@ -36,7 +36,7 @@ const (
 
 // secure performs the TLS handshake on raw with the server that has this ID, within ctx.
 func (s *Store) secure(ctx context.Context, raw net.Conn, id string) (*secured, error) {
-	c := &secured{Conn: tls.Client(raw, withIntroduction(s.o.TLS.Client(id))), raw: raw, recheck: s.recheck}
+	c := &secured{Conn: tls.Client(raw, withIntroduction(s.opts.TLS.Client(id))), raw: raw, recheck: s.recheck}
 	if err := c.HandshakeContext(ctx); err != nil {
 		return nil, errors.Join(err, c.Close())
 	}
@@ -56,10 +56,10 @@ func (s *Store) recheck(cs tls.ConnectionState) error {
 	switch {
 	case isClosed(s.refused):
 		return ErrCopied
-	case s.o.TLS.Recheck == nil:
+	case s.opts.TLS.Recheck == nil:
 		return nil
 	}
-	return s.o.TLS.Recheck(cs)
+	return s.opts.TLS.Recheck(cs)
 }
 
 // secured is a TLS connection whose Close closes the TCP connection directly, so that a peer that does not read cannot

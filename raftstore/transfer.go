@@ -80,7 +80,7 @@ func (t *transfers) answered(err error, now time.Time) {
 // there is no such voter.
 func (s *Store) Transfer(ctx context.Context) error {
 	err := errors.New("cannot transfer leadership: no other voter is reachable")
-	self := raft.ServerID(s.o.ID)
+	self := raft.ServerID(s.opts.ID)
 	for _, srv := range s.Servers() {
 		if id := raft.ServerID(srv.ID); srv.Voter && id != self && s.answers(srv.ID) {
 			if err = s.transfer(ctx, id, raft.ServerAddress(srv.Addr)); err == nil || ctx.Err() != nil || errors.Is(err, ErrNotLeader) {
@@ -98,13 +98,13 @@ func (s *Store) TransferTo(ctx context.Context, id string) error {
 	if !ok {
 		return fmt.Errorf("cannot transfer leadership to %s: the node is not a voter", id)
 	}
-	if id != s.o.ID && !s.answers(id) {
+	if id != s.opts.ID && !s.answers(id) {
 		return fmt.Errorf("cannot transfer leadership to %s: the node is unreachable", id)
 	}
 	return s.transfer(ctx, raft.ServerID(id), raft.ServerAddress(srv.Addr))
 }
 
-func (s *Store) answers(id string) bool { return s.o.Answers == nil || s.o.Answers(id) }
+func (s *Store) answers(id string) bool { return s.opts.Answers == nil || s.opts.Answers(id) }
 
 func (s *Store) transfer(ctx context.Context, id raft.ServerID, addr raft.ServerAddress) error {
 	if err := s.transfers.begin(id, time.Now()); err != nil {

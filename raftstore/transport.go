@@ -43,7 +43,7 @@ func (s *Store) awaitHeartbeat(id raft.ServerID, term uint64) {
 		needed = s.verifying.after(last.sent)
 	}
 	select {
-	case <-time.After(time.Until(heartbeatDue(s.opening, last.sent, s.o.Heartbeat, voter))):
+	case <-time.After(time.Until(heartbeatDue(s.opening, last.sent, s.opts.Heartbeat, voter))):
 	case <-needed:
 	case <-s.stopped:
 	}

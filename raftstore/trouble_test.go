@@ -39,7 +39,7 @@ func TestEntryOfANewerVersion(t *testing.T) {
 		}
 	}
 	s, end := open()
-	if err := s.Bootstrap(ctx, []Server{{ID: "a", Addr: s.o.Stream.Addr().String(), Voter: true}}); err != nil {
+	if err := s.Bootstrap(ctx, []Server{{ID: "a", Addr: s.opts.Stream.Addr().String(), Voter: true}}); err != nil {
 		t.Fatal(err)
 	}
 	for s.Barrier(ctx) != nil {

@@ -24,7 +24,7 @@ func (s *Store) Verify(ctx context.Context) error {
 		if now, leads := s.Leading(); !leads || now != term {
 			return ErrNotLeader
 		}
-		enough, more := s.acks.quorum(s.Servers(), s.o.ID, term, began)
+		enough, more := s.acks.quorum(s.Servers(), s.opts.ID, term, began)
 		if enough {
 			return nil
 		}

@@ -15,14 +15,15 @@ type disk struct{ fault Fault }
 
 // folder is an open directory.
 type folder struct {
-	f    *os.File
+	file *os.File
 	path string
 }
 
-func (d *folder) fd() int                { return int(d.f.Fd()) }
-func (d *folder) at(name string) string  { return filepath.Join(d.path, name) }
-func (d *folder) close()                 { _ = d.f.Close() } // opened for reading: nothing can be lost
-func newFolder(fd int, p string) *folder { return &folder{f: os.NewFile(uintptr(fd), p), path: p} }
+func (d *folder) fd() int               { return int(d.file.Fd()) }
+func (d *folder) at(name string) string { return filepath.Join(d.path, name) }
+func (d *folder) close()                { _ = d.file.Close() } // opened for reading: nothing can be lost
+func newFolder(fd int, p string) *folder { return &folder{file: os.NewFile(uintptr(fd), p), path: p} }
+
 func (d *folder) stat() (unix.Stat_t, error) {
 	var st unix.Stat_t
 	err := retryEINTR(func() error { return unix.Fstat(d.fd(), &st) })

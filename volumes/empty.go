@@ -31,7 +31,7 @@ func (p *Pool) Empty(ctx context.Context, c Claim) (err error) {
 		if !c.Made {
 			return nil
 		}
-		return refuse(ErrMissing, v.path, "the trash directory is missing from "+p.o.Dir+". Check that the disk is mounted")
+		return refuse(ErrMissing, v.path, "the trash directory is missing from "+p.opts.Dir+". Check that the disk is mounted")
 	}
 	if err != nil {
 		return err
@@ -53,7 +53,7 @@ func (p *Pool) Empty(ctx context.Context, c Claim) (err error) {
 
 // moveToGone renames the container out of the trash, if it is there.
 func (p *Pool) moveToGone(b *openTrash, v place) error {
-	cont, err := p.container(b.ns, v.dir, v)
+	cont, err := p.container(b.namespace, v.dir, v)
 	if err != nil {
 		return ignoreMissing(err)
 	}
@@ -63,10 +63,10 @@ func (p *Pool) moveToGone(b *openTrash, v place) error {
 		return err
 	}
 	defer free()
-	if err := p.disk.rename(b.ns, v.dir, b.gone, v.gone()); err != nil {
+	if err := p.disk.rename(b.namespace, v.dir, b.gone, v.gone()); err != nil {
 		return err
 	}
-	return errors.Join(p.disk.sync(b.gone), p.disk.sync(b.ns))
+	return errors.Join(p.disk.sync(b.gone), p.disk.sync(b.namespace))
 }
 
 // removeGone removes a container that was taken out of the trash, if there is one.
@@ -273,10 +273,10 @@ const maxNames = 4096
 
 // names reads up to maxNames entries from the start of a directory.
 func (d *folder) names() ([]string, error) {
-	if _, err := d.f.Seek(0, io.SeekStart); err != nil {
+	if _, err := d.file.Seek(0, io.SeekStart); err != nil {
 		return nil, failed("read", d.path, err)
 	}
-	names, err := d.f.Readdirnames(maxNames)
+	names, err := d.file.Readdirnames(maxNames)
 	if err != nil && !errors.Is(err, io.EOF) {
 		return nil, failed("read", d.path, err)
 	}

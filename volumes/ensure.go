@@ -121,7 +121,7 @@ func (p *Pool) notInTrash(v place) error {
 	for _, at := range []struct {
 		in   *folder
 		name string
-	}{{t.ns, v.dir}, {t.gone, v.gone()}} {
+	}{{t.namespace, v.dir}, {t.gone, v.gone()}} {
 		if at.in == nil {
 			continue
 		}
@@ -161,7 +161,7 @@ func (p *Pool) namespace(v place) (base, ns *folder, err error) {
 }
 
 func (p *Pool) makeBase() error {
-	parent := filepath.Dir(p.o.Dir)
+	parent := filepath.Dir(p.opts.Dir)
 	err := p.disk.do("create directory", parent, func() error { return os.MkdirAll(parent, 0o711) })
 	if err != nil {
 		return err
@@ -176,7 +176,7 @@ func (p *Pool) makeBase() error {
 		return err
 	}
 	defer in.close()
-	b, err := p.disk.openOrMake(in, filepath.Base(p.o.Dir), 0o711)
+	b, err := p.disk.openOrMake(in, filepath.Base(p.opts.Dir), 0o711)
 	if err != nil {
 		return err
 	}
@@ -196,9 +196,9 @@ func (p *Pool) syncParents() error {
 	if done {
 		return nil
 	}
-	at, err := filepath.EvalSymlinks(p.o.Dir)
+	at, err := filepath.EvalSymlinks(p.opts.Dir)
 	if err != nil {
-		return failed("open", p.o.Dir, err)
+		return failed("open", p.opts.Dir, err)
 	}
 	for at != "/" {
 		at = filepath.Dir(at)

@@ -52,12 +52,12 @@ func (p *Pool) setTrouble(err error) {
 		p.log.Warn("the volumes directory is unavailable, so volumes cannot be created or deleted", "err", err)
 		return
 	}
-	p.log.Info("the volumes directory is available again", "path", p.o.Dir)
+	p.log.Info("the volumes directory is available again", "path", p.opts.Dir)
 }
 
 // checkIdentity verifies that base is this node's pool. A pool without an id gets one, if it may be this node's.
 func (p *Pool) checkIdentity(base *folder) error {
-	if p.o.Home == "" {
+	if p.opts.Home == "" {
 		return nil
 	}
 	p.identity.Lock()
@@ -129,7 +129,7 @@ func (p *Pool) remembered() (string, error) {
 	if p.known != "" {
 		return p.known, nil
 	}
-	home, err := p.disk.openBase(p.o.Home)
+	home, err := p.disk.openBase(p.opts.Home)
 	if err != nil {
 		return "", err
 	}
@@ -148,7 +148,7 @@ func (p *Pool) remember(base *folder, id string) error {
 	if err := errors.Join(p.disk.sync(base), p.syncParents()); err != nil {
 		return err
 	}
-	home, err := p.disk.openBase(p.o.Home)
+	home, err := p.disk.openBase(p.opts.Home)
 	if err != nil {
 		return err
 	}
@@ -162,7 +162,7 @@ func (p *Pool) remember(base *folder, id string) error {
 
 // mayMake refuses to create a pool if the node already has one that is missing.
 func (p *Pool) mayMake() error {
-	if p.o.Home == "" {
+	if p.opts.Home == "" {
 		return nil
 	}
 	p.identity.Lock()
@@ -180,10 +180,10 @@ func (p *Pool) mayMake() error {
 // holdsMade refuses a pool without an ID, as older versions create, if it holds none of the volumes created on this
 // node. base is nil if the directory does not exist.
 func (p *Pool) holdsMade(base *folder) error {
-	if p.o.Made == nil {
+	if p.opts.Made == nil {
 		return nil
 	}
-	uids, err := p.o.Made()
+	uids, err := p.opts.Made()
 	if err != nil {
 		return failed("read", "the node's volume records", err)
 	}
@@ -210,6 +210,6 @@ func (p *Pool) wrongPool(id string) error {
 	if id != "" {
 		what = "contains a different volume pool from the one this node uses"
 	}
-	return refuse(ErrMissing, p.o.Dir, p.o.Dir+" "+what+", so supd will not create or delete volumes there. Check that the correct disk is mounted. "+
-		"If that disk is permanently lost, accept the directory's current contents by running: install -D /dev/null "+filepath.Join(p.o.Dir, poolName))
+	return refuse(ErrMissing, p.opts.Dir, p.opts.Dir+" "+what+", so supd will not create or delete volumes there. Check that the correct disk is mounted. "+
+		"If that disk is permanently lost, accept the directory's current contents by running: install -D /dev/null "+filepath.Join(p.opts.Dir, poolName))
 }

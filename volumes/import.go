@@ -120,7 +120,7 @@ func (p *Pool) Import(im Import) (out Imported, err error) {
 	return out, err
 }
 
-func (p *Pool) stagePath() string { return filepath.Join(p.o.Dir, stageName) }
+func (p *Pool) stagePath() string { return filepath.Join(p.opts.Dir, stageName) }
 
 // recordOf validates im.
 func (p *Pool) recordOf(im Import) (importRecord, error) {
@@ -142,7 +142,7 @@ func (p *Pool) recordOf(im Import) (importRecord, error) {
 
 // lockImports allows one import at a time. It locks the pool's parent, because the pool may not exist yet.
 func (p *Pool) lockImports() (unlock func(), err error) {
-	parent, err := p.disk.openBase(resolved(filepath.Dir(p.o.Dir)))
+	parent, err := p.disk.openBase(resolved(filepath.Dir(p.opts.Dir)))
 	if err != nil {
 		return nil, err
 	}
@@ -377,7 +377,7 @@ func (p *Pool) announce(base, ns *folder, v place) error {
 
 // LastImport returns a value that changes when an import finishes. It is cheap enough to poll.
 func (p *Pool) LastImport() string {
-	b, err := os.ReadFile(filepath.Join(p.o.Dir, stampName))
+	b, err := os.ReadFile(filepath.Join(p.opts.Dir, stampName))
 	if err != nil {
 		return "" // there was no import, or the pool is unavailable, which Trouble reports
 	}

@@ -60,9 +60,9 @@ func checkLocation(source string, own ...string) error {
 
 // checkSource verifies that a directory can be renamed into the pool, and that it is unused.
 func (p *Pool) checkSource(source string) (*Contents, error) {
-	own := []string{resolved(p.o.Dir)}
-	if p.o.Home != "" {
-		own = []string{resolved(p.o.Home), own[0]}
+	own := []string{resolved(p.opts.Dir)}
+	if p.opts.Home != "" {
+		own = []string{resolved(p.opts.Home), own[0]}
 	}
 	if err := checkLocation(source, own...); err != nil {
 		return nil, err
@@ -93,7 +93,7 @@ func (p *Pool) checkSameMount(dir *folder) error {
 		if err := p.mayMake(); err != nil {
 			return err
 		}
-		pool, err = p.disk.openBase(resolved(filepath.Dir(p.o.Dir)))
+		pool, err = p.disk.openBase(resolved(filepath.Dir(p.opts.Dir)))
 	}
 	if err != nil {
 		return err
@@ -110,7 +110,7 @@ func (p *Pool) checkSameMount(dir *folder) error {
 			return err
 		}
 	}
-	remedy := ". An import renames the directory and never copies it. Copy it to the file system of " + p.o.Dir + ", and import the copy"
+	remedy := ". An import renames the directory and never copies it. Copy it to the file system of " + p.opts.Dir + ", and import the copy"
 	switch {
 	case mounts[0] != mounts[1]:
 		return refuse(ErrInTheWay, dir.path, "it is a mount point ("+describeMount(mounts[0]).String()+")"+remedy)

@@ -168,9 +168,9 @@ func (p *Pool) identify(dir *folder, name string, f *Found) {
 		foreign("the marker file has uid " + strconv.Quote(f.Marker.UID) + ", which does not match the directory name")
 		return
 	}
-	if p.o.ClusterID != nil {
+	if p.opts.ClusterID != nil {
 		// While the cluster's id is unknown, no container is called foreign.
-		want.ClusterID = cmp.Or(p.o.ClusterID(), want.ClusterID)
+		want.ClusterID = cmp.Or(p.opts.ClusterID(), want.ClusterID)
 		if why := f.Marker.differs(want); why != "" {
 			foreign(why)
 		}
@@ -219,10 +219,10 @@ func gonePrefix(f *Found) string {
 
 // all reads every name of a directory, sorted.
 func (d *folder) all() ([]string, error) {
-	if _, err := d.f.Seek(0, io.SeekStart); err != nil {
+	if _, err := d.file.Seek(0, io.SeekStart); err != nil {
 		return nil, failed("read", d.path, err)
 	}
-	names, err := d.f.Readdirnames(-1)
+	names, err := d.file.Readdirnames(-1)
 	if err != nil {
 		return nil, failed("read", d.path, err)
 	}

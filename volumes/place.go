@@ -31,8 +31,8 @@ func (p *Pool) place(c Claim) (place, error) {
 		return place{}, err
 	}
 	cluster := c.ClusterID
-	if cluster == "" && p.o.ClusterID != nil {
-		cluster = p.o.ClusterID()
+	if cluster == "" && p.opts.ClusterID != nil {
+		cluster = p.opts.ClusterID()
 	}
 	if cluster == "" {
 		return place{}, refuse(ErrInvalid, "", "the cluster ID is not known yet")
@@ -45,7 +45,7 @@ func (p *Pool) place(c Claim) (place, error) {
 			Name: c.Name, Set: c.Set, Template: c.Template, Ordinal: c.Ordinal,
 		},
 		dir:  dir,
-		path: filepath.Join(p.o.Dir, c.Namespace, dir),
+		path: filepath.Join(p.opts.Dir, c.Namespace, dir),
 	}, nil
 }
 

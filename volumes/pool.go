@@ -16,7 +16,7 @@ import (
 // Pool manages the volumes under one directory. Operations on different volumes run concurrently, and operations on the
 // same volume are serialized. Only one process may use a pool, except that another may call Import.
 type Pool struct {
-	o    Options
+	opts Options
 	log  *slog.Logger
 	disk disk
 	euid int
@@ -48,7 +48,7 @@ func Open(o Options) (*Pool, error) {
 	}
 	o.Dir = filepath.Clean(o.Dir)
 	log := cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
-	return &Pool{o: o, log: log, disk: disk{o.Fault}, euid: os.Geteuid(), busy: map[string]*volumeLock{}}, nil
+	return &Pool{opts: o, log: log, disk: disk{o.Fault}, euid: os.Geteuid(), busy: map[string]*volumeLock{}}, nil
 }
 
 // lock locks one volume and returns the function that unlocks it.
@@ -74,7 +74,7 @@ func (p *Pool) lock(key string) (unlock func()) {
 
 // base opens the pool's directory.
 func (p *Pool) base() (*folder, error) {
-	b, err := p.disk.openBase(p.o.Dir)
+	b, err := p.disk.openBase(p.opts.Dir)
 	if isMissing(err) {
 		p.setTrouble(p.mayMake())
 		return nil, err

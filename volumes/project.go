@@ -150,11 +150,11 @@ func (t tagger) walk(ctx context.Context, dir *folder, depth int) error {
 	if depth > maxMeasured {
 		return refuse(ErrDisk, dir.path, "directories are nested more than "+strconv.Itoa(maxMeasured)+" levels deep")
 	}
-	if _, err := dir.f.Seek(0, io.SeekStart); err != nil {
+	if _, err := dir.file.Seek(0, io.SeekStart); err != nil {
 		return failed("read", dir.path, err)
 	}
 	for {
-		entries, err := dir.f.ReadDir(maxNames)
+		entries, err := dir.file.ReadDir(maxNames)
 		if errors.Is(err, io.EOF) {
 			return nil
 		}
@@ -179,7 +179,7 @@ func (t tagger) visit(ctx context.Context, in *folder, e fs.DirEntry, depth int)
 	case e.IsDir():
 		entry, err = t.disk.open(in, e.Name())
 	case t.files && e.Type().IsRegular():
-		entry.f, err = t.disk.openFile(in, e.Name())
+		entry.file, err = t.disk.openFile(in, e.Name())
 	default:
 		return nil
 	}

@@ -44,7 +44,7 @@ func (p *Pool) baseOrParent() (*folder, error) {
 	if err := p.mayMake(); err != nil {
 		return nil, err
 	}
-	return p.disk.openBase(resolved(filepath.Dir(p.o.Dir)))
+	return p.disk.openBase(resolved(filepath.Dir(p.opts.Dir)))
 }
 
 // CanClone reports whether files in the pool can share their blocks. It tries that with two files that have no names.

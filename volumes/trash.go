@@ -12,14 +12,14 @@ import (
 
 // openTrash holds the trash directories that exist, opened.
 type openTrash struct {
-	base  *folder
-	trash *folder
-	ns    *folder // of the volume's namespace
-	gone  *folder // nil: nothing is being removed
+	base      *folder
+	trash     *folder
+	namespace *folder // of the volume's namespace
+	gone      *folder // nil: nothing is being removed
 }
 
 func (b *openTrash) close() {
-	for _, f := range []*folder{b.base, b.trash, b.ns, b.gone} {
+	for _, f := range []*folder{b.base, b.trash, b.namespace, b.gone} {
 		if f != nil {
 			f.close()
 		}
@@ -45,7 +45,7 @@ func (p *Pool) trash(v place, create bool) (b *openTrash, err error) {
 	if b.trash, err = open(b.base, trashName); err != nil {
 		return b, err
 	}
-	if b.ns, err = open(b.trash, v.claim.Namespace); err != nil {
+	if b.namespace, err = open(b.trash, v.claim.Namespace); err != nil {
 		return b, err
 	}
 	if b.gone, err = open(b.trash, goneName); err != nil && !isMissing(err) {
@@ -92,7 +92,7 @@ func (p *Pool) Trash(c Claim) (err error) {
 		return err
 	}
 	defer ns.close()
-	return p.move(ns, b.ns, v)
+	return p.move(ns, b.namespace, v)
 }
 
 // discardUnfinished removes what a crash has left of a container's creation. No later call would, because a released
@@ -135,7 +135,7 @@ func (p *Pool) trashed(v place) error {
 	if err == nil {
 		defer b.close()
 		var cont *folder
-		if cont, err = p.container(b.ns, v.dir, v); err == nil {
+		if cont, err = p.container(b.namespace, v.dir, v); err == nil {
 			cont.close()
 			return p.syncTrashed(b, v)
 		}
@@ -152,7 +152,7 @@ func (p *Pool) trashed(v place) error {
 // syncTrashed makes a container's move to the trash durable. The process that moved it may have been killed before
 // syncing.
 func (p *Pool) syncTrashed(b *openTrash, v place) error {
-	err := errors.Join(p.disk.sync(b.ns), p.disk.sync(b.trash), p.disk.sync(b.base))
+	err := errors.Join(p.disk.sync(b.namespace), p.disk.sync(b.trash), p.disk.sync(b.base))
 	ns, oerr := p.disk.open(b.base, v.claim.Namespace)
 	if oerr != nil {
 		return errors.Join(err, ignoreMissing(oerr))
@@ -183,7 +183,7 @@ func (p *Pool) Restore(c Claim) (err error) {
 		return err
 	}
 	defer b.close()
-	cont, err := p.container(b.ns, v.dir, v)
+	cont, err := p.container(b.namespace, v.dir, v)
 	if isMissing(err) {
 		return v.notInTrash()
 	}
@@ -197,7 +197,7 @@ func (p *Pool) Restore(c Claim) (err error) {
 	}
 	defer base.close()
 	defer ns.close()
-	return p.move(b.ns, ns, v)
+	return p.move(b.namespace, ns, v)
 }
 
 // syncRestored makes a container's move out of the trash durable.
@@ -210,7 +210,7 @@ func (p *Pool) syncRestored(v place) error {
 		return ignoreMissing(err)
 	}
 	defer b.close()
-	return p.disk.sync(b.ns)
+	return p.disk.sync(b.namespace)
 }
 
 // notInTrash returns the result of Restore for a missing container: an error, unless the volume was never created.
@@ -262,5 +262,5 @@ func (p *Pool) takeLocks(cont *folder) (free func(), err error) {
 // TrashPath returns the path that a volume's container has while it is in the trash.
 func (p *Pool) TrashPath(c Claim) (string, error) {
 	v, err := p.place(c)
-	return filepath.Join(p.o.Dir, trashName, c.Namespace, v.dir), err
+	return filepath.Join(p.opts.Dir, trashName, c.Namespace, v.dir), err
 }

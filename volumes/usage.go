@@ -26,7 +26,7 @@ func (p *Pool) Usage(ctx context.Context, c Claim) (bytes int64, err error) {
 			return 0, terr
 		}
 		defer b.close()
-		cont, err = p.container(b.ns, v.dir, v)
+		cont, err = p.container(b.namespace, v.dir, v)
 	}
 	if isMissing(err) {
 		return 0, refuse(ErrMissing, v.path, v.path+" does not exist")

@@ -266,7 +266,7 @@ func (a *app) authWhoamiCommand() *cobra.Command {
 		if a.isData() {
 			return a.writeValue(who)
 		}
-		d := &describer{a: a}
+		d := &describer{app: a}
 		d.field("Who", "%s", who.Who)
 		d.field("Role", "%s", who.Role)
 		d.field("Namespaces", "%s", namespacesWord(who.Namespaces))

@@ -50,7 +50,7 @@ func (a *app) backup(ctx context.Context, c *client.Client, set, name string, w 
 	ctx, cancel := context.WithTimeout(ctx, w.timeout)
 	defer cancel()
 	return a.follow(ctx, c, follower{
-		kind: setKind, ns: a.namespace, name: set, what: "backed up", minIndex: res.Index, timeout: w.timeout, progress: a.progress(), subject: setKind.word + "/" + set,
+		kind: setKind, namespace: a.namespace, name: set, what: "backed up", minIndex: res.Index, timeout: w.timeout, progress: a.progress(), subject: setKind.word + "/" + set,
 		judge: decodeJudge("statefulset", set, func(s *spec.StatefulSet) (verdict, error) { return backedUpAfter(s, name, res.Index) }),
 	})
 }
@@ -84,13 +84,13 @@ func (d *describer) backups(all []spec.BackupStatus) {
 		if run == nil {
 			return "-"
 		}
-		return age(&run.EndedAt, d.a.now()) + " ago on " + run.Member
+		return age(&run.EndedAt, d.app.now()) + " ago on " + run.Member
 	}
 	g := grid{head: []string{"NAME", "STATE", "LAST SUCCESS", "LAST FAILURE", "FAILURES", "NEXT RUN"}}
 	for _, b := range all {
 		next := timeWord(b.Next)
 		if b.Running != nil {
-			next = "running on " + b.Running.Member + " for " + age(&b.Running.StartedAt, d.a.now())
+			next = "running on " + b.Running.Member + " for " + age(&b.Running.StartedAt, d.app.now())
 		} else if b.Blocked != "" {
 			next = "blocked" + because(b.Blocked)
 		}

@@ -149,7 +149,7 @@ Exit status: 0 success, 4 refused (for example, too soon after the last rotation
 }
 
 func (a *app) printCluster(st *spec.ClusterStatus) error {
-	d := &describer{a: a}
+	d := &describer{app: a}
 	leader := cmp.Or(st.Leader, "none")
 	d.field("Cluster", "%s", dash(st.ClusterID))
 	if st.Waits != "" {
@@ -195,7 +195,7 @@ const shownHolders = 10
 
 // addresses shows how full the address pool is. It lists the holders once half of the addresses are held.
 func (d *describer) addresses(st *spec.ClusterStatus) {
-	use, wide := st.Addresses, d.a.output == "wide"
+	use, wide := st.Addresses, d.app.output == "wide"
 	crowded := 2*use.Held >= use.Size
 	if use.Size == 0 || st.AddressPool.IPv4 == "" && !crowded && !wide {
 		return

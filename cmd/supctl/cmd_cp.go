@@ -195,26 +195,26 @@ func (a *app) copied(ctx context.Context, member string, o client.ExecOptions, r
 var errInputClosed = errors.New("the member stopped accepting data")
 
 // inputWriter writes to the command's input.
-type inputWriter struct{ s *client.Session }
+type inputWriter struct{ session *client.Session }
 
 func (w inputWriter) Write(b []byte) (int, error) {
-	if err := w.s.Stdin(b); err != nil {
+	if err := w.session.Stdin(b); err != nil {
 		return 0, fmt.Errorf("%w: %v", errInputClosed, err)
 	}
 	return len(b), nil
 }
 
 // tail keeps the last tailSize bytes that were written to it.
-type tail struct{ b []byte }
+type tail struct{ bytes []byte }
 
 const tailSize = 8 << 10
 
 func (t *tail) Write(b []byte) (int, error) {
-	t.b = append(t.b, b...)
-	if len(t.b) > tailSize {
-		t.b = append([]byte("..."), t.b[len(t.b)-tailSize:]...)
+	t.bytes = append(t.bytes, b...)
+	if len(t.bytes) > tailSize {
+		t.bytes = append([]byte("..."), t.bytes[len(t.bytes)-tailSize:]...)
 	}
 	return len(b), nil
 }
 
-func (t *tail) String() string { return string(t.b) }
+func (t *tail) String() string { return string(t.bytes) }

@@ -131,7 +131,7 @@ func (a *app) delete(ctx context.Context, c *client.Client, k kindOf, name strin
 		a.printf("%s/%s deleted\n", k.word, name)
 	}
 	a.printUndo(res)
-	f := follower{kind: k, ns: a.namespace, name: name, what: "deleted", minIndex: res.Index, timeout: w.timeout, judge: judgeGone, progress: a.progress()}
+	f := follower{kind: k, namespace: a.namespace, name: name, what: "deleted", minIndex: res.Index, timeout: w.timeout, judge: judgeGone, progress: a.progress()}
 	if k.resource == client.Members {
 		f.what, f.judge = "ready again", readyAfter(name, epoch)
 	}

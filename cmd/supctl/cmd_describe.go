@@ -41,7 +41,7 @@ Exit status: 0 success, 2 usage error, 3 not found, 5 daemon unreachable.`,
 }
 
 func (a *app) describe(ctx context.Context, c *client.Client, k kindOf, name string) error {
-	d := &describer{a: a, c: c}
+	d := &describer{app: a, client: c}
 	switch k.resource {
 	case client.StatefulSets:
 		return d.set(ctx, name)
@@ -71,12 +71,12 @@ func (a *app) describe(ctx context.Context, c *client.Client, k kindOf, name str
 
 // describer writes the sections of a description.
 type describer struct {
-	a *app
-	c *client.Client
+	app    *app
+	client *client.Client
 }
 
 func (d *describer) field(name, format string, args ...any) {
-	d.a.printf("%-16s"+format+"\n", append([]any{name + ":"}, args...)...)
+	d.app.printf("%-16s"+format+"\n", append([]any{name + ":"}, args...)...)
 }
 
 func (d *describer) meta(m spec.Meta) {
@@ -95,25 +95,25 @@ func (d *describer) meta(m spec.Meta) {
 // unconfirmed prints a warning field if the status may be stale.
 func (d *describer) unconfirmed(old *spec.Unconfirmed) {
 	if old != nil {
-		d.field("Unconfirmed", "since %s (%s ago): %s", timeWord(&old.Since), age(&old.Since, d.a.now()), old.Message)
+		d.field("Unconfirmed", "since %s (%s ago): %s", timeWord(&old.Since), age(&old.Since, d.app.now()), old.Message)
 	}
 }
 
 // section writes a table below a title, or "none".
 func (d *describer) section(title string, g grid) {
-	d.a.printf("\n%s:\n", title)
+	d.app.printf("\n%s:\n", title)
 	if len(g.rows) == 0 {
-		d.a.printf("  none\n")
+		d.app.printf("  none\n")
 		return
 	}
 	for _, line := range strings.Split(strings.TrimSuffix(g.String(), "\n"), "\n") {
-		d.a.printf("  %s\n", line)
+		d.app.printf("  %s\n", line)
 	}
 }
 
 // objects writes a section with the table for a kind.
 func (d *describer) objects(title string, k kindOf, items []json.RawMessage) error {
-	g, err := d.a.grid(k, items, false)
+	g, err := d.app.grid(k, items, false)
 	if err != nil {
 		return err
 	}
@@ -123,7 +123,7 @@ func (d *describer) objects(title string, k kindOf, items []json.RawMessage) err
 
 // list returns the objects for which keep returns true.
 func list[T any](ctx context.Context, d *describer, r client.Resource, o client.ReadOptions, keep func(*T) bool) ([]json.RawMessage, error) {
-	doc, _, err := d.c.ListRaw(ctx, r, o)
+	doc, _, err := d.client.ListRaw(ctx, r, o)
 	if err != nil {
 		return nil, err
 	}
@@ -151,7 +151,7 @@ func (d *describer) events(ctx context.Context, objects ...string) error {
 	for _, o := range objects {
 		about[o] = true
 	}
-	items, err := list(ctx, d, client.Events, client.ReadOptions{Namespace: d.a.namespace}, func(e *spec.Event) bool { return about[e.Object] })
+	items, err := list(ctx, d, client.Events, client.ReadOptions{Namespace: d.app.namespace}, func(e *spec.Event) bool { return about[e.Object] })
 	if err != nil {
 		return err
 	}
@@ -159,17 +159,17 @@ func (d *describer) events(ctx context.Context, objects ...string) error {
 }
 
 func (d *describer) explanation(ctx context.Context, r client.Resource, name string) error {
-	x, err := d.c.Explain(ctx, r, d.a.namespace, name)
+	x, err := d.client.Explain(ctx, r, d.app.namespace, name)
 	if err != nil {
 		return err
 	}
-	d.a.printf("\nWhy:\n")
-	d.a.printf("  rule:     %s\n  next:     %s\n  command:  %s\n", x.Rule, x.Next, dash(x.Command))
+	d.app.printf("\nWhy:\n")
+	d.app.printf("  rule:     %s\n  next:     %s\n  command:  %s\n", x.Rule, x.Next, dash(x.Command))
 	return nil
 }
 
 func (d *describer) set(ctx context.Context, name string) error {
-	s, _, err := client.Get[spec.StatefulSet](ctx, d.c, client.StatefulSets, d.a.namespace, name, client.ReadOptions{})
+	s, _, err := client.Get[spec.StatefulSet](ctx, d.client, client.StatefulSets, d.app.namespace, name, client.ReadOptions{})
 	if err != nil {
 		return err
 	}
@@ -191,7 +191,7 @@ func (d *describer) set(ctx context.Context, name string) error {
 	}
 	conditions := grid{head: []string{"TYPE", "STATUS", "REASON", "SINCE", "MESSAGE"}}
 	for _, c := range st.Conditions {
-		conditions.rows = append(conditions.rows, []string{c.Type, c.Status, c.Reason, age(c.Since, d.a.now()), joinLines(c.Message)})
+		conditions.rows = append(conditions.rows, []string{c.Type, c.Status, c.Reason, age(c.Since, d.app.now()), joinLines(c.Message)})
 	}
 	d.section("Conditions", conditions)
 	waits := grid{head: []string{"WHO", "REASON", "WHY"}}
@@ -209,7 +209,7 @@ func (d *describer) setObjects(ctx context.Context, name string) error {
 		return err
 	}
 	about := []string{"statefulset/" + name}
-	here := client.ReadOptions{Namespace: d.a.namespace}
+	here := client.ReadOptions{Namespace: d.app.namespace}
 	var own []spec.Member
 	members, err := list(ctx, d, client.Members, here, func(m *spec.Member) bool {
 		if m.Spec.Set == name {

@@ -36,5 +36,5 @@ func (d *describer) changedFiles(title string, rows [][]string, advice, set stri
 		return
 	}
 	d.section(title, grid{head: []string{"MEMBER", "NODE", "FILE", "STATE"}, rows: rows})
-	d.a.printf("  %s, run: %s\n", advice, spec.WithNamespace("supctl restart "+set, members[0].Metadata.Namespace))
+	d.app.printf("  %s, run: %s\n", advice, spec.WithNamespace("supctl restart "+set, members[0].Metadata.Namespace))
 }

@@ -16,7 +16,7 @@ import (
 )
 
 func (d *describer) member(ctx context.Context, name string) error {
-	m, _, err := client.Get[spec.Member](ctx, d.c, client.Members, d.a.namespace, name, client.ReadOptions{})
+	m, _, err := client.Get[spec.Member](ctx, d.client, client.Members, d.app.namespace, name, client.ReadOptions{})
 	if err != nil {
 		return err
 	}
@@ -58,7 +58,7 @@ func (d *describer) member(ctx context.Context, name string) error {
 	if len(m.Status.Hooks) > 0 {
 		hooks := grid{head: []string{"HOOK", "PROCESS", "STATE", "ATTEMPTS", "AGE", "MESSAGE"}}
 		for _, h := range m.Status.Hooks {
-			hooks.rows = append(hooks.rows, []string{h.Name, h.Process, h.State, strconv.Itoa(h.Attempts), age(&h.At, d.a.now()), dash(joinLines(h.Message))})
+			hooks.rows = append(hooks.rows, []string{h.Name, h.Process, h.State, strconv.Itoa(h.Attempts), age(&h.At, d.app.now()), dash(joinLines(h.Message))})
 		}
 		d.section("Hooks", hooks)
 	}
@@ -68,7 +68,7 @@ func (d *describer) member(ctx context.Context, name string) error {
 	if err := d.explanation(ctx, client.Members, name); err != nil {
 		return err
 	}
-	volumes, err := list(ctx, d, client.Volumes, client.ReadOptions{Namespace: d.a.namespace}, func(v *spec.Volume) bool {
+	volumes, err := list(ctx, d, client.Volumes, client.ReadOptions{Namespace: d.app.namespace}, func(v *spec.Volume) bool {
 		return slices.Contains(m.Spec.Volumes, v.Metadata.Name)
 	})
 	if err != nil {
@@ -83,13 +83,13 @@ func (d *describer) member(ctx context.Context, name string) error {
 // probes writes a member's probes with the latest results from its node.
 func (d *describer) probes(st spec.MemberStatus) {
 	if st.Probes == nil {
-		d.a.printf("\nProbes:\n  unknown: %s\n", st.ProbesReason)
+		d.app.printf("\nProbes:\n  unknown: %s\n", st.ProbesReason)
 		return
 	}
 	g := grid{head: []string{"PROCESS", "PROBE", "PASSING", "LAST", "IN A ROW", "AGE", "TOOK", "OUTPUT"}}
 	for _, p := range st.Probes {
 		g.rows = append(g.rows, []string{
-			p.Process, p.Probe, strconv.FormatBool(p.Passing), dash(p.Result), strconv.Itoa(p.InARow), age(p.At, d.a.now()), p.Took.String(),
+			p.Process, p.Probe, strconv.FormatBool(p.Passing), dash(p.Result), strconv.Itoa(p.InARow), age(p.At, d.app.now()), p.Took.String(),
 			dash(cut(joinLines(cmp.Or(p.Message, p.Output)), 200)),
 		})
 	}
@@ -111,7 +111,7 @@ func exitWord(e *spec.Exit) string {
 }
 
 func (d *describer) volume(ctx context.Context, name string) error {
-	v, _, err := client.Get[spec.Volume](ctx, d.c, client.Volumes, d.a.namespace, name, client.ReadOptions{})
+	v, _, err := client.Get[spec.Volume](ctx, d.client, client.Volumes, d.app.namespace, name, client.ReadOptions{})
 	if err != nil {
 		return err
 	}
@@ -178,7 +178,7 @@ func requestWord(r *spec.Asked) string {
 }
 
 func (d *describer) node(ctx context.Context, name string) error {
-	n, _, err := client.Get[spec.Node](ctx, d.c, client.Nodes, "", name, client.ReadOptions{})
+	n, _, err := client.Get[spec.Node](ctx, d.client, client.Nodes, "", name, client.ReadOptions{})
 	if err != nil {
 		return err
 	}

@@ -56,7 +56,7 @@ Exit status: 0 applied or unchanged, 1 the editor failed, 2 invalid definition, 
 }
 
 func (a *app) edit(ctx context.Context, c *client.Client, t target, yes bool, w waitFlags) error {
-	raw, _, err := c.GetRaw(ctx, t.kind.resource, t.ns, t.name, client.ReadOptions{Consistent: true})
+	raw, _, err := c.GetRaw(ctx, t.kind.resource, t.namespace, t.name, client.ReadOptions{Consistent: true})
 	if err != nil {
 		return err
 	}
@@ -121,7 +121,7 @@ func (a *app) applyEdited(ctx context.Context, c *client.Client, t target, file 
 	if err != nil {
 		return nil, err
 	}
-	if m, word := metaPtr(defs[0].Object); len(defs) > 1 || word != t.kind.word || m.Name != t.name || cmp.Or(m.Namespace, t.ns) != t.ns {
+	if m, word := metaPtr(defs[0].Object); len(defs) > 1 || word != t.kind.word || m.Name != t.name || cmp.Or(m.Namespace, t.namespace) != t.namespace {
 		return nil, usagef("cannot edit %s: the edited file defines a different object", t)
 	}
 	planned, err := a.send(ctx, c, defs, sendPlan)

@@ -110,7 +110,7 @@ func (a *app) primaryCommand(cmd *cobra.Command, to *string, request func(contex
 			ctx, cancel := context.WithTimeout(cmd.Context(), w.timeout)
 			defer cancel()
 			return a.follow(ctx, c, follower{
-				kind: setKind, ns: a.namespace, name: set, what: "served by a new primary", minIndex: res.Index, timeout: w.timeout, progress: a.progress(), polls: true, subject: setKind.word + "/" + set,
+				kind: setKind, namespace: a.namespace, name: set, what: "served by a new primary", minIndex: res.Index, timeout: w.timeout, progress: a.progress(), polls: true, subject: setKind.word + "/" + set,
 				judge: decodeJudge("statefulset", set, func(s *spec.StatefulSet) (verdict, error) { return primaryChanged(replicationOf(before), s, *to) }),
 			})
 		})
@@ -154,7 +154,7 @@ func (d *describer) primary(r *spec.ReplicationStatus) {
 	if r.Primary == "" {
 		d.field("Primary", "none")
 	} else {
-		d.field("Primary", "%s on %s, for %s", r.Primary, r.Node, age(r.Since, d.a.now()))
+		d.field("Primary", "%s on %s, for %s", r.Primary, r.Node, age(r.Since, d.app.now()))
 	}
 	d.field("Failover", "%s (%s)", possibleWord(r), r.Message)
 	if r.WriteProblem != "" {

@@ -139,7 +139,7 @@ func (a *app) get(ctx context.Context, targets []target, g getFlags) error {
 	case a.isData() && a.output != "name" && a.output != "hcl":
 		return a.writeFound(found, len(targets) == 1 && !a.listing.rearranges())
 	}
-	g.all = g.all || slices.ContainsFunc(targets, func(t target) bool { return t.ns != "" && t.ns != a.namespace })
+	g.all = g.all || slices.ContainsFunc(targets, func(t target) bool { return t.namespace != "" && t.namespace != a.namespace })
 	if err := a.writeTables(found, g); err != nil {
 		return err
 	}
@@ -188,7 +188,7 @@ func (a *app) readTargets(ctx context.Context, c *client.Client, targets []targe
 
 func readTarget(ctx context.Context, c *client.Client, t target, o client.ReadOptions) (doc json.RawMessage, items []json.RawMessage, err error) {
 	if t.name != "" {
-		doc, _, err = c.GetRaw(ctx, t.kind.resource, t.ns, t.name, o)
+		doc, _, err = c.GetRaw(ctx, t.kind.resource, t.namespace, t.name, o)
 		return doc, []json.RawMessage{doc}, err
 	}
 	if doc, _, err = c.ListRaw(ctx, t.kind.resource, o); err == nil {
@@ -299,7 +299,7 @@ func (a *app) watch(ctx context.Context, c *client.Client, k kindOf, names []str
 			return err
 		}
 	}
-	v := &watchView{a: a, k: k, all: o.Namespace == "", table: &liveTable{w: a.stdout}}
+	v := &watchView{app: a, kind: k, all: o.Namespace == "", table: &liveTable{out: a.stdout}}
 	connected := false
 	for ctx.Err() == nil {
 		index, err := v.stream(ctx, c, name, o)
@@ -319,8 +319,8 @@ func (a *app) watch(ctx context.Context, c *client.Client, k kindOf, names []str
 
 // watchView prints a watch stream in the selected output format.
 type watchView struct {
-	a     *app
-	k     kindOf
+	app   *app
+	kind  kindOf
 	all   bool
 	table *liveTable
 	shape shape
@@ -330,13 +330,13 @@ type watchView struct {
 }
 
 func (v *watchView) stream(ctx context.Context, c *client.Client, name string, o client.ReadOptions) (uint64, error) {
-	w, err := c.Watch(ctx, v.k.resource, name, 0, o)
+	w, err := c.Watch(ctx, v.kind.resource, name, 0, o)
 	if err != nil {
 		return 0, err
 	}
 	defer w.Close()
 	if !v.begun {
-		v.first, v.seen = nil, resumed{events: v.k.resource == client.Events}
+		v.first, v.seen = nil, resumed{events: v.kind.resource == client.Events}
 	}
 	v.seen.begin()
 	var index uint64
@@ -379,13 +379,13 @@ func (v *watchView) show(ev client.WatchEvent) error {
 // showFirst writes the initial objects, and sizes the columns to fit them.
 func (v *watchView) showFirst() error {
 	var err error
-	if v.first, err = v.a.listing.arrange(v.first); err != nil {
+	if v.first, err = v.app.listing.arrange(v.first); err != nil {
 		return err
 	}
-	if v.a.listing.watchOnly {
+	if v.app.listing.watchOnly {
 		v.first = nil
 	}
-	if v.a.isData() {
+	if v.app.isData() {
 		for _, o := range v.first {
 			if err := v.showOne(o, false); err != nil {
 				return err
@@ -393,7 +393,7 @@ func (v *watchView) showFirst() error {
 		}
 		return nil
 	}
-	g, err := v.a.grid(v.k, v.first, v.all)
+	g, err := v.app.grid(v.kind, v.first, v.all)
 	if err != nil {
 		return err
 	}
@@ -415,7 +415,7 @@ func (v *watchView) showFirst() error {
 }
 
 func (v *watchView) showOne(raw json.RawMessage, deleted bool) error {
-	a := v.a
+	a := v.app
 	if selected, err := a.listing.arrange([]json.RawMessage{raw}); err != nil || len(selected) == 0 {
 		return err
 	}
@@ -425,7 +425,7 @@ func (v *watchView) showOne(raw json.RawMessage, deleted bool) error {
 	}
 	switch {
 	case a.output == "name":
-		a.printf("%s/%s\n", v.k.word, m.Name)
+		a.printf("%s/%s\n", v.kind.word, m.Name)
 		return a.written()
 	case a.output == "json":
 		a.printJSON(raw)
@@ -436,10 +436,10 @@ func (v *watchView) showOne(raw json.RawMessage, deleted bool) error {
 	case a.isData():
 		return a.writeDoc(raw)
 	case deleted:
-		a.printf("%s/%s deleted\n", v.k.word, m.Name)
+		a.printf("%s/%s deleted\n", v.kind.word, m.Name)
 		return a.written()
 	}
-	row, err := a.row(v.k, raw, v.shape)
+	row, err := a.row(v.kind, raw, v.shape)
 	if err != nil {
 		return err
 	}

@@ -58,7 +58,7 @@ func (a *app) label(ctx context.Context, c *client.Client, t target, labels clie
 	if t.kind.resource == client.Nodes {
 		res, err = c.LabelNode(ctx, t.name, labels, a.writeOptions())
 	} else {
-		res, err = c.LabelSet(ctx, t.ns, t.name, labels, a.writeOptions())
+		res, err = c.LabelSet(ctx, t.namespace, t.name, labels, a.writeOptions())
 	}
 	if err != nil {
 		return err

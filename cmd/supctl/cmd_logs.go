@@ -93,7 +93,7 @@ func (a *app) logs(ctx context.Context, c *client.Client, args []string, of logs
 	case err != nil:
 		return err
 	case member != "":
-		err = (&logWriter{w: a.stdout}).copy(ctx, c, a.namespace, member, of.prefix, o)
+		err = (&logWriter{out: a.stdout}).copy(ctx, c, a.namespace, member, of.prefix, o)
 		if err == nil || spec.CodeOf(err) != spec.CodeNotFound || member != args[0] || !a.onlySetHas(ctx, c, member) {
 			return err
 		}
@@ -150,7 +150,7 @@ func (a *app) logsOfMany(ctx context.Context, c *client.Client, of logsOf, o cli
 	if err != nil {
 		return err
 	}
-	l := &logWriter{w: a.stdout}
+	l := &logWriter{out: a.stdout}
 	var errs []error
 	for _, m := range members { // sequentially, so that the logs are not interleaved
 		if of.has(m) && m.Spec.Epoch != 0 {
@@ -165,8 +165,8 @@ func (a *app) logsOfMany(ctx context.Context, c *client.Client, of logsOf, o cli
 
 // logWriter writes whole lines from several logs.
 type logWriter struct {
-	mu sync.Mutex
-	w  io.Writer // guarded by mu
+	mu  sync.Mutex
+	out io.Writer // guarded by mu
 }
 
 func (l *logWriter) copy(ctx context.Context, c *client.Client, ns, member string, prefix bool, o client.LogOptions) error {
@@ -208,10 +208,10 @@ func (l *logWriter) line(member string, line []byte, prefix bool) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if prefix {
-		if _, err := fmt.Fprintf(l.w, "[%s] ", member); err != nil {
+		if _, err := fmt.Fprintf(l.out, "[%s] ", member); err != nil {
 			return err
 		}
 	}
-	_, err := l.w.Write(line)
+	_, err := l.out.Write(line)
 	return err
 }

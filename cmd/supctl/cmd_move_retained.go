@@ -94,7 +94,7 @@ func (a *app) followVolumeMove(ctx context.Context, c *client.Client, p *client.
 	ctx, cancel := context.WithTimeout(ctx, w.timeout)
 	defer cancel()
 	err := a.follow(ctx, c, follower{
-		kind: volumeKind, ns: p.Namespace, name: p.Volumes[0], what: "moved", minIndex: index, timeout: w.timeout, progress: a.progress(), polls: true,
+		kind: volumeKind, namespace: p.Namespace, name: p.Volumes[0], what: "moved", minIndex: index, timeout: w.timeout, progress: a.progress(), polls: true,
 		judge: decodeJudge("volume", p.Volumes[0], func(v *spec.Volume) (verdict, error) { return volumeMoveVerdict(v, p) }),
 	})
 	if err != nil {

@@ -49,7 +49,7 @@ func (a *app) restartMember(ctx context.Context, c *client.Client, t target, w w
 	if err != nil {
 		return nil, err
 	}
-	res, err := c.RestartMember(ctx, t.ns, t.name, a.writeOptions())
+	res, err := c.RestartMember(ctx, t.namespace, t.name, a.writeOptions())
 	if err != nil {
 		return nil, err
 	}
@@ -57,7 +57,7 @@ func (a *app) restartMember(ctx context.Context, c *client.Client, t target, w w
 	a.printf("%s is scheduled for restart\n", t)
 	return func(ctx context.Context) error {
 		return a.follow(ctx, c, follower{
-			kind: t.kind, ns: t.ns, name: t.name, what: "ready again", minIndex: res.Index, timeout: w.timeout,
+			kind: t.kind, namespace: t.namespace, name: t.name, what: "ready again", minIndex: res.Index, timeout: w.timeout,
 			judge: a.withWait(ctx, c, t.name, readyAfter(t.name, epoch)), progress: a.progress(),
 		})
 	}, nil

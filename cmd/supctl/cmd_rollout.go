@@ -93,7 +93,7 @@ func (a *app) followRollout(ctx context.Context, c *client.Client, name, revisio
 	var last *spec.StatefulSet
 	var w stall
 	err := a.follow(ctx, c, follower{
-		kind: setKind, ns: a.namespace, name: name, what: "rolled out", minIndex: index, timeout: timeout, progress: a.progress(),
+		kind: setKind, namespace: a.namespace, name: name, what: "rolled out", minIndex: index, timeout: timeout, progress: a.progress(),
 		judge: decodeJudge("statefulset", name, func(s *spec.StatefulSet) (verdict, error) {
 			last = s
 			if revision == "" && s.Status != nil {

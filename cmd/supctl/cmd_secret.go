@@ -197,7 +197,7 @@ Exit status: 0 success, 3 not found, 4 in use, 5 no leader.`,
 }
 
 func (d *describer) secret(ctx context.Context, name string) error {
-	s, _, err := client.Get[spec.Secret](ctx, d.c, client.Secrets, d.a.namespace, name, client.ReadOptions{})
+	s, _, err := client.Get[spec.Secret](ctx, d.client, client.Secrets, d.app.namespace, name, client.ReadOptions{})
 	if err != nil {
 		return err
 	}

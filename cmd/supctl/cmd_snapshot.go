@@ -126,7 +126,7 @@ Exit status: 0 the file is intact, 1 it cannot be read, 2 it is corrupt or not a
 		if a.isData() {
 			return a.writeValue(info)
 		}
-		d := &describer{a: a}
+		d := &describer{app: a}
 		d.field("Cluster", "%s", meta.ClusterID)
 		d.field("Incarnation", "%s", meta.Incarnation)
 		d.field("Index", "%d (term %d)", meta.Index, meta.Term)

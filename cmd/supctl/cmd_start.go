@@ -41,7 +41,7 @@ Exit status: 0 ready, 1 the set stalled or another stop is still in effect, 3 no
 }
 
 func (a *app) start(ctx context.Context, c *client.Client, t target, w waitFlags) (awaited, error) {
-	res, err := c.Start(ctx, t.kind.resource, t.ns, t.name, a.writeOptions())
+	res, err := c.Start(ctx, t.kind.resource, t.namespace, t.name, a.writeOptions())
 	if err != nil {
 		return nil, err
 	}
@@ -49,10 +49,10 @@ func (a *app) start(ctx context.Context, c *client.Client, t target, w waitFlags
 	a.printf("%s %s\n", t, byResult(res, "is starting", "unchanged (it was not stopped)"))
 	return func(ctx context.Context) error {
 		if t.kind.resource == client.StatefulSets {
-			return a.followSet(ctx, c, &spec.StatefulSet{Metadata: spec.Meta{Namespace: t.ns, Name: t.name}}, res, w.timeout)
+			return a.followSet(ctx, c, &spec.StatefulSet{Metadata: spec.Meta{Namespace: t.namespace, Name: t.name}}, res, w.timeout)
 		}
 		return a.follow(ctx, c, follower{
-			kind: t.kind, ns: t.ns, name: t.name, what: "ready", minIndex: res.Index, timeout: w.timeout,
+			kind: t.kind, namespace: t.namespace, name: t.name, what: "ready", minIndex: res.Index, timeout: w.timeout,
 			judge: a.withWait(ctx, c, t.name, readyAfter(t.name, 0)), progress: a.progress(),
 		})
 	}, nil

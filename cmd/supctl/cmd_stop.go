@@ -93,7 +93,9 @@ func kindFirst(targets []target, kind client.Resource) []target {
 	return append(first, rest...)
 }
 
-func (t target) sameSet(other target) bool { return t.ns == other.ns && t.set() == other.set() }
+func (t target) sameSet(other target) bool {
+	return t.namespace == other.namespace && t.set() == other.set()
+}
 
 // set is the name of a set, or of a member's set.
 func (t target) set() string {
@@ -106,13 +108,13 @@ func (t target) set() string {
 func (a *app) stop(ctx context.Context, c *client.Client, t target, accept []string, w waitFlags) (awaited, error) {
 	o := a.writeOptions()
 	o.AcceptUnhealthy = accept
-	res, err := c.Stop(ctx, t.kind.resource, t.ns, t.name, o)
+	res, err := c.Stop(ctx, t.kind.resource, t.namespace, t.name, o)
 	if err != nil {
 		return nil, err
 	}
 	a.warnings(res)
 	if !w.wait {
-		a.printf("%s is being stopped. To start it again, run: %s\n", t, startHint(t.ns, t.name))
+		a.printf("%s is being stopped. To start it again, run: %s\n", t, startHint(t.namespace, t.name))
 	}
 	return func(ctx context.Context) error {
 		judge := stoppedJudge(t)
@@ -120,10 +122,10 @@ func (a *app) stop(ctx context.Context, c *client.Client, t target, accept []str
 			judge = a.withWait(ctx, c, t.name, judge)
 		}
 		err := a.follow(ctx, c, follower{
-			kind: t.kind, ns: t.ns, name: t.name, what: "stopped", minIndex: res.Index, timeout: w.timeout, judge: judge, progress: a.progress(),
+			kind: t.kind, namespace: t.namespace, name: t.name, what: "stopped", minIndex: res.Index, timeout: w.timeout, judge: judge, progress: a.progress(),
 		})
 		if err == nil {
-			a.printf("%s stopped. To start it again, run: %s\n", t, startHint(t.ns, t.name))
+			a.printf("%s stopped. To start it again, run: %s\n", t, startHint(t.namespace, t.name))
 		}
 		return err
 	}, nil
@@ -133,7 +135,7 @@ func startHint(ns, name string) string { return spec.WithNamespace("supctl start
 
 // stoppedJudge returns the condition that a set or a member has stopped.
 func stoppedJudge(t target) func(json.RawMessage) (verdict, error) {
-	started := spec.Errorf(spec.CodeInternal, "%s was started again before the stop completed. To see who started it, run: supctl events --for %s -o wide", t, spec.WithNamespace(t.String(), t.ns))
+	started := spec.Errorf(spec.CodeInternal, "%s was started again before the stop completed. To see who started it, run: supctl events --for %s -o wide", t, spec.WithNamespace(t.String(), t.namespace))
 	if t.kind.resource == client.Members {
 		return decodeJudge(t.kind.word, t.name, func(m *spec.Member) (verdict, error) {
 			if m.Status.Stopped == nil {

@@ -239,7 +239,7 @@ func (a *app) followSetCopy(ctx context.Context, c *client.Client, set string, o
 		what = "restored"
 	}
 	return a.follow(ctx, c, follower{
-		kind: setKind, ns: a.namespace, name: set, what: what, minIndex: index, timeout: timeout, progress: a.progress(), polls: true,
+		kind: setKind, namespace: a.namespace, name: set, what: what, minIndex: index, timeout: timeout, progress: a.progress(), polls: true,
 		judge: decodeJudge(setKind.word, set, func(s *spec.StatefulSet) (verdict, error) { return setCopyVerdict(s, op) }),
 	})
 }

@@ -98,9 +98,9 @@ func volumesIn(s client.VolumeSnapshot, phase string) []spec.Volume {
 
 // snapshots writes a section about a set's snapshots, if it has any.
 func (d *describer) snapshots(ctx context.Context, set string) error {
-	list, err := volumeSnapshots(ctx, d.c, d.a.namespace, set)
+	list, err := volumeSnapshots(ctx, d.client, d.app.namespace, set)
 	if len(list) > 0 {
-		d.section("Snapshots", d.a.snapshotGrid(list, false))
+		d.section("Snapshots", d.app.snapshotGrid(list, false))
 	}
 	return err
 }

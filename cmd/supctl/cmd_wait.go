@@ -73,7 +73,7 @@ func (a *app) waitFor(c *client.Client, t target, what string, timeout time.Dura
 	judge, err := judgeOf(t.kind, t.name, what)
 	return func(ctx context.Context) error {
 		err := a.follow(ctx, c, follower{
-			kind: t.kind, ns: t.ns, name: t.name, what: what, timeout: timeout, judge: judge, progress: a.progress(),
+			kind: t.kind, namespace: t.namespace, name: t.name, what: what, timeout: timeout, judge: judge, progress: a.progress(),
 		})
 		switch {
 		case err != nil:

@@ -22,7 +22,7 @@ func (a *app) followMove(ctx context.Context, c *client.Client, p *client.MovePl
 	}
 	var last *spec.Member
 	err := a.follow(ctx, c, follower{
-		kind: memberKind, ns: p.Namespace, name: p.Member, what: what, minIndex: index, timeout: timeout, progress: a.progress(), polls: true,
+		kind: memberKind, namespace: p.Namespace, name: p.Member, what: what, minIndex: index, timeout: timeout, progress: a.progress(), polls: true,
 		judge: decodeJudge("member", p.Member, func(m *spec.Member) (verdict, error) {
 			last = m
 			if move := m.Status.Move; move != nil && move.ID == p.Move.ID {

@@ -18,10 +18,10 @@ import (
 // setFollower follows the logs of a set's members, including members that start later, until the set is deleted. With
 // a selector instead of a set, it runs until it is canceled.
 type setFollower struct {
-	a   *app
-	c   *client.Client
-	of  logsOf
-	out *logWriter
+	app    *app
+	client *client.Client
+	of     logsOf
+	out    *logWriter
 
 	mu    sync.Mutex // guards what follows
 	logs  map[string]*memberLog
@@ -42,7 +42,7 @@ type memberLog struct {
 var errSetGone = errors.New("the set was deleted")
 
 func (a *app) followSetLogs(ctx context.Context, c *client.Client, of logsOf, o client.LogOptions) error {
-	f := &setFollower{a: a, c: c, of: of, out: &logWriter{w: a.stdout}, logs: map[string]*memberLog{}}
+	f := &setFollower{app: a, client: c, of: of, out: &logWriter{out: a.stdout}, logs: map[string]*memberLog{}}
 	f.none = sync.NewCond(&f.mu)
 	g, gctx := errgroup.WithContext(ctx)
 	g.Go(func() error { return f.members(gctx, g, o) })
@@ -50,7 +50,7 @@ func (a *app) followSetLogs(ctx context.Context, c *client.Client, of logsOf, o 
 		if of.set == "" {
 			return nil
 		}
-		err := a.follow(gctx, c, follower{kind: setKind, ns: a.namespace, name: of.set, what: "deleted", judge: judgeGone})
+		err := a.follow(gctx, c, follower{kind: setKind, namespace: a.namespace, name: of.set, what: "deleted", judge: judgeGone})
 		if err != nil {
 			return err
 		}
@@ -74,7 +74,7 @@ func (a *app) followSetLogs(ctx context.Context, c *client.Client, of logsOf, o 
 // members follows the log of each member of the set. The options o apply to the members that exist at first. The log of
 // a later member is shown from its beginning.
 func (f *setFollower) members(ctx context.Context, g *errgroup.Group, o client.LogOptions) error {
-	w, err := f.c.Watch(ctx, client.Members, "", 0, client.ReadOptions{Namespace: f.a.namespace, Selector: f.of.selector})
+	w, err := f.client.Watch(ctx, client.Members, "", 0, client.ReadOptions{Namespace: f.app.namespace, Selector: f.of.selector})
 	if err != nil {
 		return err
 	}
@@ -83,7 +83,7 @@ func (f *setFollower) members(ctx context.Context, g *errgroup.Group, o client.L
 		ev, err := w.Next()
 		switch {
 		case errors.Is(err, io.EOF):
-			return spec.Errorf(spec.CodeNoLeader, "cannot continue following the members of %s: supd at %s closed the connection", f.of.set+f.of.selector, f.c.Addr())
+			return spec.Errorf(spec.CodeNoLeader, "cannot continue following the members of %s: supd at %s closed the connection", f.of.set+f.of.selector, f.client.Addr())
 		case err != nil:
 			return err
 		case ev.Type == client.WatchBookmark:
@@ -104,7 +104,7 @@ func (f *setFollower) members(ctx context.Context, g *errgroup.Group, o client.L
 		}
 		lines := o // a copy, because o changes at the bookmark
 		g.Go(func() error {
-			return f.end(m.Metadata.Name, f.out.copy(ctx, f.c, f.a.namespace, m.Metadata.Name, f.of.prefix, lines))
+			return f.end(m.Metadata.Name, f.out.copy(ctx, f.client, f.app.namespace, m.Metadata.Name, f.of.prefix, lines))
 		})
 	}
 }
@@ -149,7 +149,7 @@ func (f *setFollower) end(member string, err error) error {
 		if f.begun && f.open == 0 {
 			return f.lostLocked()
 		}
-		f.a.notef("supctl: %s (this log resumes when the member next starts, and the other logs continue)", err.Error())
+		f.app.notef("supctl: %s (this log resumes when the member next starts, and the other logs continue)", err.Error())
 		return nil
 	}
 	return err

@@ -114,7 +114,7 @@ var rulesDescriptions = map[string]string{
 }
 
 func (d *describer) namespace(ctx context.Context, name string) error {
-	n, _, err := client.Get[spec.Namespace](ctx, d.c, client.Namespaces, "", name, client.ReadOptions{})
+	n, _, err := client.Get[spec.Namespace](ctx, d.client, client.Namespaces, "", name, client.ReadOptions{})
 	if err != nil {
 		return err
 	}
@@ -141,7 +141,7 @@ func (d *describer) namespace(ctx context.Context, name string) error {
 	for _, line := range n.Status.Beyond {
 		d.field("Exceeds rules", "%s", line)
 	}
-	d.a.namespace = name // a namespace's events are stored in that namespace
+	d.app.namespace = name // a namespace's events are stored in that namespace
 	return d.events(ctx, "namespace/"+name)
 }
 

@@ -190,7 +190,7 @@ func itemsOf(doc []byte) ([]json.RawMessage, error) {
 
 // liveTable writes rows as they arrive. Columns only grow, so rows stay mostly aligned without being redrawn.
 type liveTable struct {
-	w      io.Writer
+	out    io.Writer
 	widths []int
 }
 
@@ -210,7 +210,7 @@ func (t *liveTable) write(row []string) error {
 			b.WriteString(strings.Repeat(" ", t.widths[i]-len([]rune(c))+3))
 		}
 	}
-	_, err := io.WriteString(t.w, strings.TrimRight(b.String(), " ")+"\n")
+	_, err := io.WriteString(t.out, strings.TrimRight(b.String(), " ")+"\n")
 	return err
 }
 

@@ -106,14 +106,14 @@ func (a *app) written() error {
 }
 
 // output writes to standard output until the first error, which it records.
-type output struct{ a *app }
+type output struct{ app *app }
 
 func (o output) Write(p []byte) (int, error) {
-	if o.a.unwritten != nil {
-		return 0, o.a.unwritten
+	if o.app.unwritten != nil {
+		return 0, o.app.unwritten
 	}
-	n, err := o.a.stdout.Write(p)
-	o.a.unwritten = err
+	n, err := o.app.stdout.Write(p)
+	o.app.unwritten = err
 	return n, err
 }
 

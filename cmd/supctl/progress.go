@@ -16,7 +16,7 @@ import (
 // progress reports progress on standard error: as one redrawn line with a bar on a terminal, and otherwise as a few plain
 // lines. A nil progress prints nothing.
 type progress struct {
-	w        io.Writer
+	out      io.Writer
 	now      func() time.Time
 	terminal bool
 	open     bool // the terminal line has no newline yet
@@ -48,7 +48,7 @@ const (
 
 func (a *app) progress() *progress {
 	_, _, terminal := terminalSize(a.stderr)
-	return &progress{w: a.stderr, now: a.now, terminal: terminal}
+	return &progress{out: a.stderr, now: a.now, terminal: terminal}
 }
 
 // showVerdict displays a verdict on an API object, which may be nil.
@@ -79,17 +79,17 @@ func (p *progress) show(l progressLine) {
 	p.last, p.at = l, p.now()
 	text := l.text()
 	if !p.terminal {
-		fmt.Fprintln(p.w, printable(l.subject+": "+text))
+		fmt.Fprintln(p.out, printable(l.subject+": "+text))
 		return
 	}
 	if l.total > 0 {
 		text = bar(l.done, l.total) + " " + text
 	}
-	width, _, _ := terminalSize(p.w)
+	width, _, _ := terminalSize(p.out)
 	if full := l.subject + ": " + text; !l.transfer || len(full) < width {
 		text = full
 	}
-	fmt.Fprintf(p.w, "\r\x1b[K%s", fit(printable(text), width-1))
+	fmt.Fprintf(p.out, "\r\x1b[K%s", fit(printable(text), width-1))
 	p.open = true
 }
 
@@ -110,7 +110,7 @@ func (p *progress) finish(subject, note string) {
 // clear erases the terminal line.
 func (p *progress) clear() {
 	if p != nil && p.open {
-		fmt.Fprint(p.w, "\r\x1b[K")
+		fmt.Fprint(p.out, "\r\x1b[K")
 		p.open = false
 	}
 }
@@ -118,7 +118,7 @@ func (p *progress) clear() {
 // end finishes the terminal line and leaves it visible.
 func (p *progress) end() {
 	if p != nil && p.open {
-		fmt.Fprintln(p.w)
+		fmt.Fprintln(p.out)
 		p.open = false
 	}
 }

@@ -31,7 +31,7 @@ func TestPlainProgressDoesNotRepeatItsLastLine(t *testing.T) {
 		"not noted": "web: 3 ready (not noted)\nweb: 3 ready\n",
 	} {
 		var out strings.Builder
-		p := &progress{w: &out, now: time.Now}
+		p := &progress{out: &out, now: time.Now}
 		p.showVerdict("web", nil, verdict{note: "3 ready", detail: detail})
 		p.finish("", "3 ready")
 		if out.String() != want {
@@ -43,7 +43,7 @@ func TestPlainProgressDoesNotRepeatItsLastLine(t *testing.T) {
 func TestProgressOnATerminalIsOneLine(t *testing.T) {
 	t.Parallel()
 	var out strings.Builder
-	p := &progress{w: &out, now: time.Now, terminal: true}
+	p := &progress{out: &out, now: time.Now, terminal: true}
 	p.showVerdict("web", []byte(`{"status": {"progress": {"done": 1, "total": 4}}}`), verdict{note: "1 ready", detail: strings.Repeat("界", 40)})
 	p.finish("", "4 ready")
 	want := "\r\x1b[Kweb: [####------------] 1 ready (" + strings.Repeat("界", 21) + "...\r\x1b[Kweb: [################] 4 ready\n"
@@ -85,7 +85,7 @@ func TestStopProgressNeedsNoSummary(t *testing.T) {
 func TestAResultIsShownWithoutEarlierProgress(t *testing.T) {
 	t.Parallel()
 	var out strings.Builder
-	p := &progress{w: &out, now: time.Now}
+	p := &progress{out: &out, now: time.Now}
 	p.finish("statefulset/db", "backup nightly succeeded on db-0")
 	if got := out.String(); got != "statefulset/db: backup nightly succeeded on db-0\n" {
 		t.Errorf("got %q", got)

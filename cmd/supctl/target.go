@@ -15,8 +15,8 @@ import (
 // target is an object that a command line names. Without a name, it means all objects of its kind. Without a kind, it is
 // the bare name of a set or a member.
 type target struct {
-	kind     kindOf
-	ns, name string
+	kind            kindOf
+	namespace, name string
 }
 
 func (t target) String() string { return t.kind.word + "/" + t.name }
@@ -71,7 +71,7 @@ func parseTargets(args []string, ns string) (out []target, err error) {
 // parseBare parses names of sets and members, each with or without "KIND/".
 func parseBare(args []string, ns string) (out []target, err error) {
 	for _, arg := range args {
-		t := target{ns: ns, name: arg}
+		t := target{namespace: ns, name: arg}
 		if strings.Contains(arg, "/") {
 			if t.kind, t.name, err = parseTarget([]string{arg}); err != nil {
 				return nil, err
@@ -173,7 +173,7 @@ func (a *app) onTargets(ctx context.Context, args []string, s selection, f func(
 			return err
 		}
 		for _, t := range found {
-			if key := t.ns + "/" + t.String(); !seen[key] {
+			if key := t.namespace + "/" + t.String(); !seen[key] {
 				all, seen[key] = append(all, t), true
 			}
 		}
@@ -198,9 +198,9 @@ func (a *app) resolve(ctx context.Context, c *client.Client, t target, s selecti
 		words := xslices.Map(s.bare, func(r client.Resource) string { return strings.TrimSuffix(string(r), "s") })
 		err = usagef("expected a %s, got %s", strings.Join(words, " or a "), t)
 	case t.name == "":
-		names, err := namesOf(ctx, c, t.kind.resource, client.ReadOptions{Namespace: t.ns, Selector: s.selector})
+		names, err := namesOf(ctx, c, t.kind.resource, client.ReadOptions{Namespace: t.namespace, Selector: s.selector})
 		for _, name := range names {
-			out = append(out, target{t.kind, t.ns, name})
+			out = append(out, target{t.kind, t.namespace, name})
 		}
 		return out, err
 	}
@@ -218,8 +218,8 @@ func namesOf(ctx context.Context, c *client.Client, r client.Resource, o client.
 // inNamespaceOf runs f as if -n had named the target's namespace. A file may define objects in several namespaces.
 func (a *app) inNamespaceOf(t target, f func() error) error {
 	defer func(was string) { a.namespace = was }(a.namespace)
-	if t.ns != "" {
-		a.namespace = t.ns
+	if t.namespace != "" {
+		a.namespace = t.namespace
 	}
 	return f()
 }

@@ -37,11 +37,11 @@ func (v verdict) withDetail(clause string) verdict {
 
 // follower waits for a condition on one object. It reopens its watch stream whenever the stream closes.
 type follower struct {
-	kind     kindOf
-	ns, name string
-	what     string // "ready": for messages
-	minIndex uint64
-	timeout  time.Duration
+	kind            kindOf
+	namespace, name string
+	what            string // "ready": for messages
+	minIndex        uint64
+	timeout         time.Duration
 	// judge checks the object. raw is nil if the object does not exist.
 	judge func(raw json.RawMessage) (verdict, error)
 	// progress displays the object's progress. If it is nil, nothing is shown.
@@ -94,14 +94,14 @@ func (f *follower) stopped(ctx context.Context, last string) error {
 		goal = f.kind.word + "/" + f.name + " to reach " + f.what
 	}
 	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
-		return spec.Errorf(spec.CodeTimeout, "timed out after %s waiting for %s: %s. For details, run: supctl explain %s", f.timeout, goal, last, spec.WithNamespace(f.name, f.ns))
+		return spec.Errorf(spec.CodeTimeout, "timed out after %s waiting for %s: %s. For details, run: supctl explain %s", f.timeout, goal, last, spec.WithNamespace(f.name, f.namespace))
 	}
 	return &commandEnd{exitInterrupted, fmt.Sprintf("supctl: interrupted while waiting for %s: %s. Any change in progress continues", goal, last)}
 }
 
 // poll checks the object once. It skips a response from a node that has not applied the awaited change yet.
 func (f *follower) poll(ctx context.Context, c *client.Client) (note string, done bool, err error) {
-	object, index, err := c.GetRaw(ctx, f.kind.resource, f.ns, f.name, client.ReadOptions{})
+	object, index, err := c.GetRaw(ctx, f.kind.resource, f.namespace, f.name, client.ReadOptions{})
 	if spec.CodeOf(err) == spec.CodeTimeout { // the follower has its own deadline
 		return "", false, nil
 	}
@@ -118,7 +118,7 @@ func (f *follower) poll(ctx context.Context, c *client.Client) (note string, don
 
 // once follows one stream until it closes.
 func (f *follower) once(ctx context.Context, c *client.Client) (note string, done bool, err error) {
-	w, err := c.Watch(ctx, f.kind.resource, f.name, 0, client.ReadOptions{Namespace: f.ns, MinIndex: f.minIndex})
+	w, err := c.Watch(ctx, f.kind.resource, f.name, 0, client.ReadOptions{Namespace: f.namespace, MinIndex: f.minIndex})
 	if err != nil {
 		return "", false, err
 	}
@@ -264,7 +264,7 @@ func (a *app) followWrite(ctx context.Context, c *client.Client, s *spec.Statefu
 	name := s.Metadata.Name
 	w := stallBefore(s, wrote.Result != client.Unchanged)
 	return a.follow(ctx, c, follower{
-		kind: setKind, ns: s.Metadata.Namespace, name: name, what: "ready", minIndex: wrote.Index, timeout: timeout, progress: a.progress(),
+		kind: setKind, namespace: s.Metadata.Namespace, name: name, what: "ready", minIndex: wrote.Index, timeout: timeout, progress: a.progress(),
 		judge: decodeJudge("statefulset", name, func(now *spec.StatefulSet) (verdict, error) {
 			v, err := judge(now)
 			if err != nil {

@@ -177,7 +177,7 @@ func printFindings(w io.Writer, all []hostcheck.Finding) error {
 // warnOfFindings runs the checks for init and join. The findings go to standard error, and never fail the command.
 func (h *hostSetup) warnOfFindings(ctx context.Context, at []string) {
 	if findings := checkHost(ctx, h.cfg, at).Findings; len(findings) > 0 {
-		fmt.Fprintln(h.a.stderr, "supd check found these problems on this host:")
-		_ = printFindings(h.a.stderr, findings) // there is nowhere else to report that standard error is closed
+		fmt.Fprintln(h.app.stderr, "supd check found these problems on this host:")
+		_ = printFindings(h.app.stderr, findings) // there is nowhere else to report that standard error is closed
 	}
 }

@@ -28,7 +28,7 @@ var hostUnits = []string{"supd-members", "supd-keeper", "supd"}
 
 // hostSetup is a systemd host that init, join or upgrade works on. Its configuration is in the default files.
 type hostSetup struct {
-	a   *app
+	app *app
 	cfg configs.Daemon // the current content of the files
 	ip  netip.Addr     // the address that other nodes connect to
 	// chosen is set if the user specified ip.
@@ -48,7 +48,7 @@ func (a *app) thisHost(ctx context.Context, ip string, output outputFormat) (*ho
 	if err := output.check(); err != nil {
 		return nil, err
 	}
-	h := &hostSetup{a: a, output: output, out: a.stdout}
+	h := &hostSetup{app: a, output: output, out: a.stdout}
 	if output.isJSON() {
 		h.out = a.stderr
 	}

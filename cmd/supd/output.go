@@ -45,5 +45,5 @@ func (h *hostSetup) printResult(clusterID string) error {
 	if !h.output.isJSON() {
 		return nil
 	}
-	return printJSON(h.a.stdout, hostResult{Changed: h.changed, Node: h.cfg.Name, ClusterID: clusterID, Fenced: h.fenced})
+	return printJSON(h.app.stdout, hostResult{Changed: h.changed, Node: h.cfg.Name, ClusterID: clusterID, Fenced: h.fenced})
 }

@@ -131,7 +131,7 @@ func (h *hostSetup) retryRefused(ctx context.Context) error {
 	if err != nil || members != "active" {
 		return err
 	}
-	fmt.Fprintln(h.a.stderr, "supd: the daemon previously failed to start and is being started again. To see the result, run: systemctl status supd")
+	fmt.Fprintln(h.app.stderr, "supd: the daemon previously failed to start and is being started again. To see the result, run: systemctl status supd")
 	h.changed = true
 	return execCommand(ctx, "systemctl", "start", "--no-block", "supd")
 }
@@ -183,7 +183,7 @@ func (h *hostSetup) awaitSafeRestart(ctx context.Context, force bool) (ready boo
 	for lastReason := ""; ; {
 		st, err := h.api.Cluster(ctx)
 		if err != nil && lastReason == "" {
-			fmt.Fprintf(h.a.stderr, "supd: the daemon is not responding, so it will be restarted without checking the cluster's quorum: %v\n", err)
+			fmt.Fprintf(h.app.stderr, "supd: the daemon is not responding, so it will be restarted without checking the cluster's quorum: %v\n", err)
 			return false, nil
 		}
 		if err == nil {
@@ -247,7 +247,7 @@ func (h *hostSetup) upgradeKeeper(ctx context.Context, path string) error {
 func (h *hostSetup) restart(ctx context.Context, own string, wasReady bool) error {
 	// Otherwise systemd would start this unit while the daemon is down, which uses up the lease.
 	if err := execCommand(ctx, "systemctl", "start", "supd-names"); err != nil {
-		fmt.Fprintf(h.a.stderr, "warning: failed to start supd-names, so DNS may be interrupted while supd restarts: %v\n", err)
+		fmt.Fprintf(h.app.stderr, "warning: failed to start supd-names, so DNS may be interrupted while supd restarts: %v\n", err)
 	}
 	if err := execCommand(ctx, "systemctl", "restart", "supd"); err != nil {
 		return notStarted(ctx, err)
@@ -259,7 +259,7 @@ func (h *hostSetup) restart(ctx context.Context, own string, wasReady bool) erro
 	}
 	// Only now, because the old stand-in answered DNS during the daemon's restart.
 	if err := execCommand(ctx, "systemctl", "try-restart", "supd-names"); err != nil {
-		fmt.Fprintf(h.a.stderr, "warning: failed to restart supd-names, so DNS may be interrupted the next time supd restarts: %v\n", err)
+		fmt.Fprintf(h.app.stderr, "warning: failed to restart supd-names, so DNS may be interrupted the next time supd restarts: %v\n", err)
 	}
 	if !wasReady {
 		fmt.Fprintf(h.out, "supd %s is running\n", build.Version())

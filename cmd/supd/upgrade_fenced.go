@@ -21,13 +21,13 @@ func (h *hostSetup) watchFencing(ctx context.Context) (report func()) {
 			after, err = h.listProcesses(ctx)
 		}
 		if err != nil {
-			fmt.Fprintf(h.a.stderr, "warning: cannot check whether members were fenced during the upgrade: %v\n", err)
+			fmt.Fprintf(h.app.stderr, "warning: cannot check whether members were fenced during the upgrade: %v\n", err)
 			return
 		}
 
 		h.fenced = fencedBetween(before, after)
 		if len(h.fenced) > 0 {
-			fmt.Fprintf(h.a.stderr, "warning: %s stopped during the upgrade. Fenced members stop if the daemon is down for longer than the node's lease, "+
+			fmt.Fprintf(h.app.stderr, "warning: %s stopped during the upgrade. Fenced members stop if the daemon is down for longer than the node's lease, "+
 				"and supd then starts them again. To check them, run: supctl status\n", human.ShortList(h.fenced))
 		}
 	}

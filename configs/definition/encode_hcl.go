@@ -35,19 +35,19 @@ func EncodeHCL(o Object) ([]byte, error) {
 	if w.err != nil {
 		return nil, fmt.Errorf("cannot write HCL: %w", w.err)
 	}
-	return []byte(w.b.String()), nil
+	return []byte(w.text.String()), nil
 }
 
 type hclWriter struct {
-	b      strings.Builder
+	text   strings.Builder
 	indent int
 	err    error
 }
 
 func (w *hclWriter) line(format string, args ...any) {
-	w.b.WriteString(strings.Repeat("  ", w.indent))
-	fmt.Fprintf(&w.b, format, args...)
-	w.b.WriteByte('\n')
+	w.text.WriteString(strings.Repeat("  ", w.indent))
+	fmt.Fprintf(&w.text, format, args...)
+	w.text.WriteByte('\n')
 }
 
 func (w *hclWriter) fail(format string, args ...any) {
@@ -171,19 +171,19 @@ func (w *hclWriter) blocks(f field, v reflect.Value) {
 }
 
 func (w *hclWriter) block(head string, v reflect.Value) {
-	start := w.b.Len()
+	start := w.text.Len()
 	w.line("%s {", head)
 	w.indent++
-	body := w.b.Len()
+	body := w.text.Len()
 	w.body(v)
 	w.indent--
-	if w.b.Len() > body {
+	if w.text.Len() > body {
 		w.line("}")
 		return
 	}
-	whole := w.b.String()[:start]
-	w.b.Reset()
-	w.b.WriteString(whole)
+	whole := w.text.String()[:start]
+	w.text.Reset()
+	w.text.WriteString(whole)
 	w.line("%s {}", head)
 }
 

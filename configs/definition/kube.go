@@ -76,18 +76,18 @@ func (p *parser) otherKind(version, kind *node) {
 
 // kubeFields reads the fields of one object by its type in the table, and remembers which were read.
 type kubeFields struct {
-	k  *kube
-	n  *node
-	of *kubeType
+	kube *kube
+	node *node
+	of   *kubeType
 	// consumed lists the fields that were read.
 	consumed []string
 }
 
 // in opens an object for reading. Any other value is reported as an error and reads as empty.
 func (k *kube) in(n *node, of string) *kubeFields {
-	f := &kubeFields{k: k, n: n, of: typeOf(of)}
+	f := &kubeFields{kube: k, node: n, of: typeOf(of)}
 	if n.missing() || !k.want(n, object) {
-		f.n = nil
+		f.node = nil
 	}
 	return f
 }
@@ -98,15 +98,15 @@ func (f *kubeFields) take(name string) *node {
 		panic(fmt.Sprintf("definition: %s.%s is not marked as supported in the Kubernetes field table", f.of.name, name))
 	}
 	f.consumed = append(f.consumed, name)
-	if f.n == nil {
+	if f.node == nil {
 		return nil
 	}
-	v := f.n.get(name)
+	v := f.node.get(name)
 	if v.missing() {
 		return nil
 	}
 	if name != "mode" && name != "defaultMode" {
-		f.k.decimal(v)
+		f.kube.decimal(v)
 	}
 	return v
 }
@@ -128,7 +128,7 @@ func (k *kube) decimal(n *node) {
 // items returns the items of a list field.
 func (f *kubeFields) items(name string) []*node {
 	v := f.take(name)
-	if v == nil || !f.k.want(v, list) {
+	if v == nil || !f.kube.want(v, list) {
 		return nil
 	}
 	return v.items
@@ -142,7 +142,7 @@ func (f *kubeFields) boolean(name string) *node {
 	}
 	b, ok := v.asBool()
 	if !ok {
-		f.k.errorf(v, "expected true or false")
+		f.kube.errorf(v, "expected true or false")
 		return nil
 	}
 	return v.bool(b)
@@ -171,22 +171,22 @@ func isFalse(n *node) bool {
 
 // end ignores or rejects the fields that were not read, according to the table, and reports unknown ones.
 func (f *kubeFields) end() {
-	if f.n == nil {
+	if f.node == nil {
 		return
 	}
-	for _, e := range f.n.keys {
+	for _, e := range f.node.keys {
 		x := f.of.field(e.key)
 		switch {
 		case x == nil:
-			f.k.errorf(e.at, "unknown field %q%s Supported fields: %s", e.key, cmp.Or(spec.DidYouMean(e.key, f.of.names()), "."), strings.Join(f.of.supported(), ", "))
+			f.kube.errorf(e.at, "unknown field %q%s Supported fields: %s", e.key, cmp.Or(spec.DidYouMean(e.key, f.of.names()), "."), strings.Join(f.of.supported(), ", "))
 		case x.is == ignored && !e.val.missing():
-			f.k.ignored = append(f.k.ignored, e.val.path)
-		case x.is == refused && !isFalse(e.val) && f.k.inService:
-			f.k.diags = append(f.k.diags, f.k.unsupported(e.val, "%s", x.note))
+			f.kube.ignored = append(f.kube.ignored, e.val.path)
+		case x.is == refused && !isFalse(e.val) && f.kube.inService:
+			f.kube.diags = append(f.kube.diags, f.kube.unsupported(e.val, "%s", x.note))
 		case x.is == refused && !isFalse(e.val):
-			f.k.errorf(e.val, "%s", x.note)
+			f.kube.errorf(e.val, "%s", x.note)
 		case x.is == supported && !slices.Contains(f.consumed, e.key):
-			f.k.errorf(e.at, "internal error: field %q was not processed. Please report this as a bug in supd", e.key)
+			f.kube.errorf(e.at, "internal error: field %q was not processed. Please report this as a bug in supd", e.key)
 		}
 	}
 }
@@ -194,7 +194,7 @@ func (f *kubeFields) end() {
 // pass copies an object whose fields have the same names and meaning in the native form.
 func (k *kube) pass(n *node, of string) *node {
 	f := k.in(n, of)
-	if f.n == nil {
+	if f.node == nil {
 		return nil
 	}
 	out := n.derive(object)
@@ -216,7 +216,7 @@ func (k *kube) document(n *node, kind string) (f *kubeFields, doc, body *node) {
 	doc.set("apiVersion", doc.str(spec.APIVersion))
 	doc.set("kind", doc.str(kind))
 	doc.set("metadata", k.meta(n, f.take("metadata")))
-	if s := f.n.get("spec"); s != nil {
+	if s := f.node.get("spec"); s != nil {
 		body.line, body.col, body.path = s.line, s.col, s.path
 	}
 	doc.set("spec", body)
@@ -238,7 +238,7 @@ func (k *kube) statefulSet(n *node) {
 	f, doc, body := k.document(n, spec.KindStatefulSet)
 	s := k.in(f.take("spec"), "StatefulSetSpec")
 	f.end()
-	if s.n == nil {
+	if s.node == nil {
 		k.errorf(n, "spec is required")
 		return
 	}
@@ -253,14 +253,14 @@ func (k *kube) statefulSet(n *node) {
 	claims := s.items("volumeClaimTemplates")
 	s.end()
 	if podTemplate == nil {
-		k.errorf(s.n, "template is required")
+		k.errorf(s.node, "template is required")
 		return
 	}
 	t := k.in(podTemplate, "PodTemplateSpec")
 	meta := k.podMeta(t.take("metadata"))
 	pod := t.take("spec")
 	t.end()
-	k.selector(s.n, selector, meta.labels)
+	k.selector(s.node, selector, meta.labels)
 	w := &workload{
 		kube: k, body: body, labels: meta.labels, annotations: meta.annotations, refused: map[string]bool{}, assumedInArgs: map[string]bool{},
 		name: nameIn(n), namespace: k.namespaceIn(n), podSpec: pod, mountAs: map[string]*node{}, portNumbers: map[string]int{},

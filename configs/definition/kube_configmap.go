@@ -124,10 +124,10 @@ type mapRef struct {
 }
 
 func (w *workload) mapRef(f *kubeFields) mapRef {
-	r := mapRef{at: f.n, name: f.take("name")}
+	r := mapRef{at: f.node, name: f.take("name")}
 	r.optional = f.boolean("optional").word() == "true"
-	if r.name == nil && f.n != nil {
-		w.errorf(f.n, "name is required")
+	if r.name == nil && f.node != nil {
+		w.errorf(f.node, "name is required")
 	}
 	return r
 }

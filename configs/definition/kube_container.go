@@ -51,20 +51,20 @@ func (w *workload) initContainer(n *node) *node {
 
 // exec reads the fields that containers and init containers share. It returns the variables that $(VAR) can refer to.
 func (w *workload) exec(f *kubeFields, out *node) vars {
-	w.current = f.n
+	w.current = f.node
 	name := f.take("name")
-	if name == nil && f.n != nil {
-		w.errorf(f.n, "name is required")
+	if name == nil && f.node != nil {
+		w.errorf(f.node, "name is required")
 	}
 	out.set("name", name)
 	image := f.take("image")
-	if image == nil && f.n != nil {
-		w.errorf(f.n, "image is required")
+	if image == nil && f.node != nil {
+		w.errorf(f.node, "image is required")
 	}
 	out.set("image", image)
 	env, all := w.env(f)
 	if len(env) > 0 {
-		at := cmp.Or(f.n.get("env"), f.n.get("envFrom"))
+		at := cmp.Or(f.node.get("env"), f.node.get("envFrom"))
 		out.set("env", at.list(env...))
 	}
 	command, args := f.take("command"), f.take("args")
@@ -79,7 +79,7 @@ func (w *workload) exec(f *kubeFields, out *node) vars {
 		}
 	}
 	if len(mounts) > 0 {
-		out.set("mounts", f.n.get("volumeMounts").list(mounts...))
+		out.set("mounts", f.node.get("volumeMounts").list(mounts...))
 	}
 	w.security(f.take("securityContext"), out)
 	return all

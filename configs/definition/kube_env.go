@@ -88,7 +88,7 @@ func (w *workload) env(f *kubeFields) (out []*node, all vars) {
 		}
 	}
 	if slices.ContainsFunc(from, func(v mapVar) bool { return v.dir != nil && len(v.secrets) == 0 }) {
-		for _, e := range keysOf(f.n) {
+		for _, e := range keysOf(f.node) {
 			if e.key != "command" && e.key != "args" { // see allowInArgs
 				w.warnOfUnknownKeys(e.val, all)
 			}
@@ -172,7 +172,7 @@ func (w *workload) variable(n *node, all vars) *node {
 	name, value, from := f.take("name"), f.take("value"), f.take("valueFrom")
 	f.end()
 	if name == nil {
-		if f.n != nil {
+		if f.node != nil {
 			w.errorf(n, "name is required")
 		}
 		return nil
@@ -229,7 +229,7 @@ func (w *workload) mapKey(n, out *node) {
 	r, key := w.mapRef(f), f.take("key")
 	f.end()
 	if key == nil {
-		if f.n != nil {
+		if f.node != nil {
 			w.errorf(n, "key is required")
 		}
 		return

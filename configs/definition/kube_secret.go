@@ -109,9 +109,9 @@ func (w *workload) secretRef(f *kubeFields, nameField string) secretRef {
 		r.optional = v
 	}
 	switch {
-	case f.n == nil: // reported already
+	case f.node == nil: // reported already
 	case name == nil:
-		w.errorf(f.n, "%s is required", nameField)
+		w.errorf(f.node, "%s is required", nameField)
 	case spec.CheckSecretName(name.text) != nil:
 		w.errorf(name, "%v", spec.CheckSecretName(name.text))
 	}
@@ -217,13 +217,13 @@ func (w *workload) secretFiles(c *configVolume, f *kubeFields, nameField, mode s
 			w.fromKey(r, key, file)
 		}
 	}
-	if len(items) > 0 || f.n == nil {
+	if len(items) > 0 || f.node == nil {
 		return
 	}
-	all := f.n.derive(object)
-	all.set("path", f.n.str(templateRef("volume", c.name)+"/"+configDir))
-	all.set("mode", f.n.str(w.secretMode(mode)))
-	all.set("fromDir", f.n.str(r.dir))
+	all := f.node.derive(object)
+	all.set("path", f.node.str(templateRef("volume", c.name)+"/"+configDir))
+	all.set("mode", f.node.str(w.secretMode(mode)))
+	all.set("fromDir", f.node.str(r.dir))
 	all.set("optional", r.optional)
 	c.files = append(c.files, all)
 }

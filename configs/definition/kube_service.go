@@ -30,12 +30,12 @@ func (k *kube) service(n *node) {
 	f, doc, body := k.document(n, spec.KindService)
 	s := k.in(f.take("spec"), "ServiceSpec")
 	f.end()
-	if s.n == nil {
+	if s.node == nil {
 		k.errorf(n, "spec is required")
 		return
 	}
 	ip, t := s.take("clusterIP"), s.take("type")
-	svc := service{at: s.n, headless: ip != nil && ip.text == "None", diag: k.at, unsupported: k.unsupported}
+	svc := service{at: s.node, headless: ip != nil && ip.text == "None", diag: k.at, unsupported: k.unsupported}
 	known := true
 	if svc.external = t.word() == "NodePort" || t.word() == "LoadBalancer"; svc.external {
 		k.warnf(t, "supd opens no node ports and has no load balancer, so this %s service is only a DNS name. Clients must connect directly to the members' addresses", t.text)
@@ -62,7 +62,7 @@ func (k *kube) service(n *node) {
 		ports, svc.ports = append(ports, out), append(svc.ports, target)
 	}
 	if len(ports) > 0 {
-		body.set("ports", s.n.get("ports").list(ports...))
+		body.set("ports", s.node.get("ports").list(ports...))
 	}
 	s.end()
 	k.define(spec.KindService, doc)

@@ -51,7 +51,7 @@ func (w *workload) podVolume(n *node) {
 		}
 	}
 	v.end()
-	if v.n == nil {
+	if v.node == nil {
 		return
 	}
 	scratch := n.derive(object)
@@ -100,7 +100,7 @@ func (w *workload) hostPath(name, n *node) {
 // sources returns the fields that specify a volume's source. emptyDir counts even if it is null.
 func (f *kubeFields) sources() []string {
 	var out []string
-	for _, e := range f.n.keys {
+	for _, e := range f.node.keys {
 		if e.key != "name" && f.of.field(e.key) != nil && (!e.val.missing() || e.key == "emptyDir") {
 			out = append(out, e.key)
 		}

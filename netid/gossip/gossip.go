@@ -67,7 +67,7 @@ type Options struct {
 
 // Gossip is this node's gossip endpoint.
 type Gossip struct {
-	o           Options
+	opts        Options
 	log         *slog.Logger
 	transport   *transport
 	advertise   netip.AddrPort
@@ -85,7 +85,7 @@ func New(o Options) (*Gossip, error) {
 	if err != nil {
 		return nil, err
 	}
-	g := &Gossip{o: o, log: log, transport: t, advertise: t.addr, metaChanged: make(chan struct{}, 1)}
+	g := &Gossip{opts: o, log: log, transport: t, advertise: t.addr, metaChanged: make(chan struct{}, 1)}
 	if err := g.setUp(); err != nil {
 		return nil, errors.Join(err, t.Shutdown())
 	}
@@ -93,7 +93,7 @@ func New(o Options) (*Gossip, error) {
 }
 
 func (g *Gossip) setUp() error {
-	if a := g.o.Advertise; a != "" {
+	if a := g.opts.Advertise; a != "" {
 		addr, err := netip.ParseAddrPort(a)
 		if err != nil {
 			return fmt.Errorf("invalid gossip advertise address %q: expected IP:port: %w", a, err)
@@ -106,7 +106,7 @@ func (g *Gossip) setUp() error {
 	if g.advertise.Addr().IsUnspecified() {
 		return fmt.Errorf("cannot advertise the wildcard address %v for gossip. Set the advertise key to an address that other nodes can reach", g.advertise)
 	}
-	self := g.o.Meta
+	self := g.opts.Meta
 	if self.ID == "" || len(self.ID) > maxName {
 		return fmt.Errorf("cannot start gossip: the node ID has %d characters, but must have 1 to %d", len(self.ID), maxName)
 	}
@@ -222,7 +222,7 @@ const (
 // of more than ten, so a short lack of CPU time does not get it declared dead.
 func (g *Gossip) config(log *lines) *memberlist.Config {
 	c := memberlist.DefaultLANConfig()
-	c.Name = g.o.Meta.ID
+	c.Name = g.opts.Meta.ID
 	c.Transport = g.transport
 	c.BindAddr, c.BindPort = g.transport.addr.Addr().String(), int(g.transport.addr.Port())
 	c.AdvertiseAddr, c.AdvertisePort = g.advertise.Addr().String(), int(g.advertise.Port())

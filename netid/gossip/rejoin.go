@@ -60,9 +60,9 @@ func (g *Gossip) rejoin(ctx context.Context, list *memberlist.Memberlist) error 
 }
 
 func (g *Gossip) expected() []string {
-	want := slices.Clone(g.o.Join)
-	if g.o.Want != nil {
-		want = append(want, g.o.Want()...)
+	want := slices.Clone(g.opts.Join)
+	if g.opts.Want != nil {
+		want = append(want, g.opts.Want()...)
 	}
 	return want
 }

@@ -97,7 +97,7 @@ func (c *PutAccount) apply(t *tx) *spec.Error {
 	}
 	t.indexAccount(&Account{
 		Name: c.Name, UID: c.UID, Role: c.Role, Namespaces: c.Namespaces, Kind: c.Kind, Token: c.Token, Hash: c.Hash,
-		Expires: c.Expires.UTC(), CreatedAt: t.now, CreatedBy: t.e.Who, Index: t.Index,
+		Expires: c.Expires.UTC(), CreatedAt: t.now, CreatedBy: t.entry.Who, Index: t.Index,
 	})
 	t.changed, t.created = true, true
 	until := "never expires"

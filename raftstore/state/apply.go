@@ -11,7 +11,7 @@ import (
 // Apply computes the next View from a log entry. It never fails: an entry whose conditions no longer hold leaves the
 // View unchanged, except for its Index, and Result.Err has the reason. index must be greater than v.Index.
 func (v *View) Apply(index uint64, e Entry) (*View, Result) {
-	t := &tx{View: *v, e: e, now: e.At.UTC()}
+	t := &tx{View: *v, entry: e, now: e.At.UTC()}
 	if t.now.Before(v.Cluster.Now) {
 		t.now = v.Cluster.Now
 	}
@@ -40,19 +40,19 @@ func (v *View) Apply(index uint64, e Entry) (*View, Result) {
 // tx is a View being changed by one entry.
 type tx struct {
 	View
-	e                Entry
+	entry            Entry
 	now              time.Time // never before any earlier entry's
 	changed, created bool
 }
 
 func (t *tx) apply() *spec.Error {
-	if _, first := t.e.Cmd.(*InitCluster); !first && t.Cluster.ID == "" {
+	if _, first := t.entry.Cmd.(*InitCluster); !first && t.Cluster.ID == "" {
 		return refuse(spec.ReasonNoCluster, "the cluster has not been initialized yet")
 	}
 	if err := t.checkFrozen(); err != nil {
 		return err
 	}
-	if err := t.e.Cmd.apply(t); err != nil {
+	if err := t.entry.Cmd.apply(t); err != nil {
 		return err
 	}
 	t.settleRetainedMoves()

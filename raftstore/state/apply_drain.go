@@ -21,7 +21,7 @@ func (c *DrainNode) apply(t *tx) *spec.Error {
 	n := *old
 	if !old.Draining {
 		n.Cordoned, n.Draining, n.DrainSince = true, true, t.now
-		n.DrainWho, n.DrainWhy = t.e.Who, t.e.Why
+		n.DrainWho, n.DrainWhy = t.entry.Who, t.entry.Why
 	}
 	n.Generation++
 	if c.Move == nil {
@@ -158,7 +158,7 @@ func (c *SetFrozen) apply(t *tx) *spec.Error {
 	}
 	t.Cluster.Frozen = nil
 	if c.Frozen {
-		t.Cluster.Frozen = &Request{Who: t.e.Who, Why: t.e.Why, Since: t.now}
+		t.Cluster.Frozen = &Request{Who: t.entry.Who, Why: t.entry.Why, Since: t.now}
 		t.warn("", "cluster/"+t.Cluster.ID, spec.ReasonFrozen, "cluster frozen. Members keep running, but none is started, stopped or assigned to a node until the cluster is unfrozen")
 		return nil
 	}
@@ -169,7 +169,7 @@ func (c *SetFrozen) apply(t *tx) *spec.Error {
 // checkFrozen refuses commands that would immediately change members or directories while the cluster is frozen.
 func (t *tx) checkFrozen() *spec.Error {
 	f := t.Cluster.Frozen
-	if f == nil || t.e.Cmd.traits().WhenFrozen == Accepted {
+	if f == nil || t.entry.Cmd.traits().WhenFrozen == Accepted {
 		return nil
 	}
 	return refuse(spec.ReasonFrozen, "the cluster is frozen %s. To unfreeze it, run: supctl cluster unfreeze", f.Sentence())

@@ -18,8 +18,8 @@ type InTerm struct {
 // replicated is a copy of a set and its Replication, to be changed and saved.
 type replicated struct {
 	*Replication
-	t *tx
-	s *Set
+	tx  *tx
+	set *Set
 }
 
 // editReplication returns a copy of a set with failover. Its slices and pointers are still shared with the View.
@@ -37,13 +37,13 @@ func (t *tx) inTerm(c InTerm) (replicated, *spec.Error) {
 	return t.editReplication(s), nil
 }
 
-func (r replicated) save() { r.t.noteSet(r.s) }
+func (r replicated) save() { r.tx.noteSet(r.set) }
 
 func (r replicated) member(ordinal int) *Member {
-	return r.t.Member(r.s.Meta.Namespace, r.s.Meta.Name, ordinal)
+	return r.tx.Member(r.set.Meta.Namespace, r.set.Meta.Name, ordinal)
 }
 
-func (r replicated) name(ordinal int) string { return spec.MemberName(r.s.Meta.Name, ordinal) }
+func (r replicated) name(ordinal int) string { return spec.MemberName(r.set.Meta.Name, ordinal) }
 
 // enter begins a new round, which needs a new mark.
 func (r replicated) enter(p Protection) { r.Protection, r.Round, r.Mark = p, r.Round+1, nil }
@@ -60,20 +60,20 @@ func (r replicated) unlist(ordinal int) {
 }
 
 func (r replicated) beginElection(cause ElectionCause) {
-	r.t.Cluster.Epoch++
-	r.Term, r.Primary, r.Cause, r.Since = r.t.Cluster.Epoch, nil, cause, r.t.now
+	r.tx.Cluster.Epoch++
+	r.Term, r.Primary, r.Cause, r.Since = r.tx.Cluster.Epoch, nil, cause, r.tx.now
 }
 
 // makeLast records an ordinal as the last primary, in the set and in the roles of the directories.
 func (r replicated) makeLast(ordinal int) {
-	replicas := xslices.Filter(r.Replicas, func(x Replica) bool { return r.t.IsReplica(r.s, x.Ordinal) })
-	if r.t.LastHasData(r.s) {
-		r.t.setRole(r.s, r.Last, VolumeRole{Term: r.LastTerm})
+	replicas := xslices.Filter(r.Replicas, func(x Replica) bool { return r.tx.IsReplica(r.set, x.Ordinal) })
+	if r.tx.LastHasData(r.set) {
+		r.tx.setRole(r.set, r.Last, VolumeRole{Term: r.LastTerm})
 	}
 	for _, x := range replicas {
-		r.t.setRole(r.s, x.Ordinal, VolumeRole{Term: r.Term})
+		r.tx.setRole(r.set, x.Ordinal, VolumeRole{Term: r.Term})
 	}
-	r.t.setRole(r.s, ordinal, VolumeRole{Term: r.Term, Primary: true})
+	r.tx.setRole(r.set, ordinal, VolumeRole{Term: r.Term, Primary: true})
 	r.Last, r.LastTerm = ordinal, r.Term
 	r.unlist(ordinal)
 }
@@ -109,7 +109,7 @@ func (c *StartElection) apply(t *tx) *spec.Error {
 	}
 
 	if c.Cause == PromotionFailed {
-		former, failed := t.Fallback(r.s), r.member(r.Last)
+		former, failed := t.Fallback(r.set), r.member(r.Last)
 		if former == nil || failed == nil {
 			return stale("the promotion of member %s can no longer be reverted", r.name(r.Last))
 		}
@@ -156,8 +156,8 @@ func (c *Promote) apply(t *tx) *spec.Error {
 	if r.Primary != nil || old == nil || old.Epoch != c.IfEpoch || old.Desired != DesiredRun {
 		return stale("member %s can no longer be promoted in term %d", r.name(c.Ordinal), c.IfTerm)
 	}
-	returns := t.LastMayReturn(r.s, old)
-	if winners, _ := t.Winners(r.s); !returns && !slices.Contains(winners, old) {
+	returns := t.LastMayReturn(r.set, old)
+	if winners, _ := t.Winners(r.set); !returns && !slices.Contains(winners, old) {
 		return refuse("MayLackCommits", "cannot promote member %s: it may lack acknowledged commits", old.Name())
 	}
 	revision := t.Revision(c.Namespace, c.Set, old.Revision)
@@ -207,19 +207,19 @@ func (c *ChooseOrigin) apply(t *tx) *spec.Error {
 	if err != nil {
 		return err
 	}
-	if r.Primary != nil || r.member(c.Ordinal) == nil || len(t.dataOf(r.s, c.Ordinal)) < len(r.s.Spec.Volumes) {
+	if r.Primary != nil || r.member(c.Ordinal) == nil || len(t.dataOf(r.set, c.Ordinal)) < len(r.set.Spec.Volumes) {
 		return stale("member %s can no longer become the primary in term %d", r.name(c.Ordinal), c.IfTerm)
 	}
 	if c.Forced {
 		return r.force(c.Ordinal)
 	}
-	if origin, why, _ := t.Origin(r.s); !t.NeedsOrigin(r.s) || why != "" || origin != c.Ordinal {
+	if origin, why, _ := t.Origin(r.set); !t.NeedsOrigin(r.set) || why != "" || origin != c.Ordinal {
 		return stale("member %s is not known to have the newest data", r.name(c.Ordinal))
 	}
-	foreign := t.RoleOf(r.s, c.Ordinal).Term == 0 // so no other directory shares its history
-	r.continueFrom(c.Ordinal, func(o int) bool { return !foreign && t.RoleOf(r.s, o).Term != 0 })
+	foreign := t.RoleOf(r.set, c.Ordinal).Term == 0 // so no other directory shares its history
+	r.continueFrom(c.Ordinal, func(o int) bool { return !foreign && t.RoleOf(r.set, o).Term != 0 })
 	r.listStragglers()
-	if foreign || r.s.Spec.Failover.AllowsAsync(r.s.Replicas()) {
+	if foreign || r.set.Spec.Failover.AllowsAsync(r.set.Replicas()) {
 		r.enter(Async)
 	} else {
 		r.enter(CatchingUp)
@@ -233,9 +233,9 @@ func (c *ChooseOrigin) apply(t *tx) *spec.Error {
 // replicas, since their directories lack the present term. So they block elections until they have stopped.
 func (r replicated) listStragglers() {
 	r.Replicas = nil
-	for _, m := range r.t.SetMembers(r.s.Meta.Namespace, r.s.Meta.Name) {
-		if m.Ordinal != r.Last && !m.ended() && (m.Seen.Epoch != m.Epoch && r.t.HasData(r.s, m.Ordinal) || !m.Seen.StartedAt.IsZero()) {
-			r.Replicas = append(r.Replicas, Replica{Ordinal: m.Ordinal, Epoch: m.Epoch, Since: r.t.now})
+	for _, m := range r.tx.SetMembers(r.set.Meta.Namespace, r.set.Meta.Name) {
+		if m.Ordinal != r.Last && !m.ended() && (m.Seen.Epoch != m.Epoch && r.tx.HasData(r.set, m.Ordinal) || !m.Seen.StartedAt.IsZero()) {
+			r.Replicas = append(r.Replicas, Replica{Ordinal: m.Ordinal, Epoch: m.Epoch, Since: r.tx.now})
 		}
 	}
 }
@@ -243,38 +243,38 @@ func (r replicated) listStragglers() {
 // continueFrom makes an ordinal the last primary in a new term. It marks the other ordinals with data as
 // diverged, unless related reports that they can be rewound without a loss. It returns the marked ones.
 func (r replicated) continueFrom(ordinal int, related func(int) bool) (diverged []int) {
-	diverged = xslices.Filter(r.t.ordinalsWithData(r.s), func(o int) bool { return o != ordinal && !related(o) })
+	diverged = xslices.Filter(r.tx.ordinalsWithData(r.set), func(o int) bool { return o != ordinal && !related(o) })
 	for _, o := range diverged {
-		r.t.setRole(r.s, o, VolumeRole{Diverged: true})
+		r.tx.setRole(r.set, o, VolumeRole{Diverged: true})
 	}
 	r.beginElection(PrimaryEnded)
 	r.makeLast(ordinal)
 	r.forgetFloor()
-	r.Initialize, r.Request = !r.t.HasData(r.s, ordinal), nil
+	r.Initialize, r.Request = !r.tx.HasData(r.set, ordinal), nil
 	return diverged
 }
 
 // force carries out a forced failover. Only the replicas that are known not to be ahead of the member remain replicas.
 func (r replicated) force(ordinal int) *spec.Error {
-	t, asked := r.t, r.Request
-	if asked == nil || !asked.AcceptDataLoss || !asked.Names(ordinal) || !t.HasData(r.s, ordinal) {
+	t, asked := r.tx, r.Request
+	if asked == nil || !asked.AcceptDataLoss || !asked.Names(ordinal) || !t.HasData(r.set, ordinal) {
 		return stale("no forced failover to member %s is requested", r.name(ordinal))
 	}
-	own, known := t.DetachedAt(r.s, ordinal)
+	own, known := t.DetachedAt(r.set, ordinal)
 	diverged := r.continueFrom(ordinal, func(o int) bool {
-		position, ok := t.DetachedAt(r.s, o)
+		position, ok := t.DetachedAt(r.set, o)
 		return known && ok && position <= own && r.Mark != nil
 	})
-	for _, old := range slices.Collect(t.Volumes(r.s.Meta.Namespace)) { // node unforget can return these to their members
-		if old.Set == r.s.Meta.Name && old.Phase == spec.VolumeAbandoned && old.Role.Term != 0 {
+	for _, old := range slices.Collect(t.Volumes(r.set.Meta.Namespace)) { // node unforget can return these to their members
+		if old.Set == r.set.Meta.Name && old.Phase == spec.VolumeAbandoned && old.Role.Term != 0 {
 			v := *old
 			v.Role = VolumeRole{Diverged: true}
 			t.saveVolume(&v)
 		}
 	}
-	if !slices.ContainsFunc(r.Replicas, func(x Replica) bool { return t.IsReplica(r.s, x.Ordinal) }) {
+	if !slices.ContainsFunc(r.Replicas, func(x Replica) bool { return t.IsReplica(r.set, x.Ordinal) }) {
 		r.listStragglers()
-		if r.s.Spec.Failover.AllowsAsync(r.s.Replicas()) {
+		if r.set.Spec.Failover.AllowsAsync(r.set.Replicas()) {
 			r.enter(Async)
 		}
 	}
@@ -282,9 +282,9 @@ func (r replicated) force(ordinal int) *spec.Error {
 	r.save()
 	kept := "none"
 	if len(diverged) > 0 {
-		kept = t.listMembers(r.s, diverged)
+		kept = t.listMembers(r.set, diverged)
 	}
-	t.warn(r.s.Meta.Namespace, "statefulset/"+r.s.Meta.Name, "FailoverForced",
+	t.warn(r.set.Meta.Namespace, "statefulset/"+r.set.Meta.Name, "FailoverForced",
 		"forced failover to member %s, which may lack acknowledged commits. Members that keep their data and stay down until they are rebuilt: %s", r.name(ordinal), kept)
 	return nil
 }

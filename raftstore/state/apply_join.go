@@ -68,7 +68,7 @@ func (c *AddJoinToken) apply(t *tx) *spec.Error {
 		return refuse("TooMany", "the cluster has reached the limit of %d unexpired join tokens. Revoke one first: supctl cluster join-token revoke ID", len(list))
 	}
 	t.Cluster.JoinTokens = append(list, JoinToken{
-		ID: c.ID, Hash: c.Hash, Uses: c.Uses, Expires: c.Expires.UTC(), Created: t.now, Who: t.e.Who, Worker: c.Worker,
+		ID: c.ID, Hash: c.Hash, Uses: c.Uses, Expires: c.Expires.UTC(), Created: t.now, Who: t.entry.Who, Worker: c.Worker,
 	})
 	t.changed, t.created = true, true
 	t.event("", "cluster/"+t.Cluster.ID, "JoinTokenAdded", "join token %s created (uses: %d, expires: %s)", c.ID, c.Uses, c.Expires.UTC().Format(time.RFC3339))

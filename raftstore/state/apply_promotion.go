@@ -45,7 +45,7 @@ func (r replicated) tentativePrimary(m *Member, returns bool) Primary {
 	}
 
 	planned := r.Cause == PrimaryStopped || r.Cause == Requested
-	if planned && r.t.LastHasData(r.s) && !r.LastIsBehind() {
+	if planned && r.tx.LastHasData(r.set) && !r.LastIsBehind() {
 		p.Predecessor = &Predecessor{Ordinal: r.Last, Term: r.LastTerm}
 	}
 
@@ -85,18 +85,18 @@ func (r replicated) revertPromotion(former, failed *Member) {
 	r.beginElection(PromotionFailed)
 	r.makeLast(former.Ordinal)
 
-	halt := &Halt{Revision: r.s.Revision, Ordinal: failed.Ordinal, At: r.t.now}
+	halt := &Halt{Revision: r.set.Revision, Ordinal: failed.Ordinal, At: r.tx.now}
 	switch {
-	case !r.s.Wants(former.Ordinal):
+	case !r.set.Wants(former.Ordinal):
 		halt.Removal = new(former.Ordinal)
 		r.Halt = halt
-	case r.s.Outdated(former) && failed.Revision == r.s.Revision:
+	case r.set.Outdated(former) && failed.Revision == r.set.Revision:
 		r.Halt = halt
 	}
-	if former.Desired == DesiredGone && !r.s.Deleting {
-		r.t.cancelRemoval(former)
+	if former.Desired == DesiredGone && !r.set.Deleting {
+		r.tx.cancelRemoval(former)
 	}
 
-	r.t.warn(failed.Namespace, "statefulset/"+failed.Set, spec.ReasonPromotionFailed,
+	r.tx.warn(failed.Namespace, "statefulset/"+failed.Set, spec.ReasonPromotionFailed,
 		"member %s could not be promoted%s. Returning the role of primary to %s", failed.Name(), detail(failed.Seen.Message), former.Name())
 }

@@ -27,13 +27,13 @@ func (c *SetReplication) apply(t *tx) *spec.Error {
 	}
 	object := "statefulset/" + c.Set
 	switch {
-	case c.Unlist != nil && t.MayUnlist(r.s, *c.Unlist):
+	case c.Unlist != nil && t.MayUnlist(r.set, *c.Unlist):
 		r.unlist(*c.Unlist)
 		r.unprotect()
 		t.event(c.Namespace, object, "ReplicaRemoved", "member %s is no longer a replica", r.name(*c.Unlist))
-	case c.Protection == Async && !r.Detaches() && r.Protection != Async && r.s.Spec.Failover.AllowsAsync(r.s.Replicas()):
+	case c.Protection == Async && !r.Detaches() && r.Protection != Async && r.set.Spec.Failover.AllowsAsync(r.set.Replicas()):
 		r.enter(Async)
-		t.note(r.s.Replicas() > 1, c.Namespace, object, "Asynchronous", "no replica is streaming, so commits no longer wait for one. A failover is not possible")
+		t.note(r.set.Replicas() > 1, c.Namespace, object, "Asynchronous", "no replica is streaming, so commits no longer wait for one. A failover is not possible")
 	case c.Protection == CatchingUp && r.Primary != nil && r.Protection == Async && len(r.Replicas) > 0:
 		r.enter(CatchingUp)
 		t.event(c.Namespace, object, "Synchronous", "commits now wait for one replica")
@@ -71,7 +71,7 @@ func (t *tx) followReplication(m *Member, before DatabaseStatus) {
 	if !keepsFloor {
 		r.forgetFloor()
 	}
-	if r.s.Halted() == nil { // so that the same revision can be tried again
+	if r.set.Halted() == nil { // so that the same revision can be tried again
 		r.Halt = nil
 	}
 
@@ -88,7 +88,7 @@ func (t *tx) followReplication(m *Member, before DatabaseStatus) {
 	}
 
 	if keepsFloor {
-		for _, replica := range t.replicasOf(r.s) {
+		for _, replica := range t.replicasOf(r.set) {
 			r.raiseFloor(replica)
 		}
 		r.followBacklogs()
@@ -112,7 +112,7 @@ func (r replicated) followPrimary(m *Member, before DatabaseStatus) {
 	observed := report.HasStatus && !status.Unobserved()
 
 	if report.HasStatus && status.Findings.obstacle() != r.Primary.Obstacle {
-		r.Primary.Obstacle, r.Primary.ObstacleSince = status.Findings.obstacle(), r.t.now
+		r.Primary.Obstacle, r.Primary.ObstacleSince = status.Findings.obstacle(), r.tx.now
 	}
 	if status.Findings.Role == spec.RoleReplica {
 		r.promoteAgain(m, before)
@@ -124,7 +124,7 @@ func (r replicated) followPrimary(m *Member, before DatabaseStatus) {
 		return
 	}
 	r.confirmPromotion(m)
-	if r.t.observesDatabases() {
+	if r.tx.observesDatabases() {
 		r.Primary.Process = report.Process
 		r.Primary.Followed = r.Primary.Followed || status.Replicas > 0
 	}
@@ -141,7 +141,7 @@ func (r replicated) promoteAgain(m *Member, before DatabaseStatus) {
 		return
 	}
 	r.Round++
-	r.t.warn(m.Namespace, "statefulset/"+m.Set, "PrimaryDemoted", "primary %s reports that it is a replica. Running its promote command again", m.Name())
+	r.tx.warn(m.Namespace, "statefulset/"+m.Set, "PrimaryDemoted", "primary %s reports that it is a replica. Running its promote command again", m.Name())
 }
 
 func (r replicated) followPrimaryStatus(report ReplicationReport) {
@@ -149,7 +149,7 @@ func (r replicated) followPrimaryStatus(report ReplicationReport) {
 	if status.Replicas > 0 {
 		p.AloneSince = time.Time{}
 	} else if p.AloneSince.IsZero() {
-		p.AloneSince = r.t.now
+		p.AloneSince = r.tx.now
 	}
 
 	switch {
@@ -169,7 +169,7 @@ func (r replicated) followReplica(m *Member, report ReplicationReport) {
 	}
 	r.Replicas = slices.Clone(r.Replicas)
 	r.Replicas[i].Epoch, r.Replicas[i].Process = m.Epoch, report.Process
-	if r.t.IsVolatile(r.s) {
+	if r.tx.IsVolatile(r.set) {
 		r.unprotect()
 	}
 }
@@ -191,15 +191,15 @@ func (r replicated) list(m *Member, report ReplicationReport) {
 		r.unlist(m.Ordinal)
 		r.unprotect()
 	}
-	r.Replicas = append(slices.Clone(r.Replicas), Replica{Ordinal: m.Ordinal, Epoch: m.Epoch, Process: report.Process, Since: r.t.now})
+	r.Replicas = append(slices.Clone(r.Replicas), Replica{Ordinal: m.Ordinal, Epoch: m.Epoch, Process: report.Process, Since: r.tx.now})
 	slices.SortFunc(r.Replicas, func(a, b Replica) int { return a.Ordinal - b.Ordinal })
-	r.t.setRole(r.s, m.Ordinal, VolumeRole{Term: r.LastTerm})
-	r.t.event(m.Namespace, "statefulset/"+m.Set, "ReplicaAdded", "member %s is now a replica of %s", m.Name(), r.name(r.Last))
+	r.tx.setRole(r.set, m.Ordinal, VolumeRole{Term: r.LastTerm})
+	r.tx.event(m.Namespace, "statefulset/"+m.Set, "ReplicaAdded", "member %s is now a replica of %s", m.Name(), r.name(r.Last))
 }
 
 func (r replicated) reachedMark(x Replica) bool {
 	m := r.member(x.Ordinal)
-	if m == nil || !r.t.IsReplica(r.s, x.Ordinal) {
+	if m == nil || !r.tx.IsReplica(r.set, x.Ordinal) {
 		return false
 	}
 

@@ -55,7 +55,7 @@ func (c *PutSet) apply(t *tx) *spec.Error {
 	if err := t.reshape(old, &s, c.UID); err != nil {
 		return err
 	}
-	t.requestRevision(&s, s.Revision != old.Revision, t.e.Why)
+	t.requestRevision(&s, s.Revision != old.Revision, t.entry.Why)
 	s.Meta.Generation++
 	if !c.Template.Hooked(spec.HookAfterLeave) {
 		s.Gone = nil
@@ -94,7 +94,7 @@ func (t *tx) createSet(c *PutSet) *spec.Error {
 	}
 	s.Current = s.Revision
 	t.putRevision(s, c.Template)
-	t.requestRevision(s, true, t.e.Why)
+	t.requestRevision(s, true, t.entry.Why)
 	t.ensureService(s)
 	t.saveSet(s)
 	t.created = true

@@ -170,7 +170,7 @@ func (t *tx) nextStop(old *Stop, c *SetStopped, kind, name string) *Stop {
 		}
 		return nil
 	}
-	next := Stop{Asked: Request{Who: t.e.Who, Why: t.e.Why, Since: t.now}, Name: name}
+	next := Stop{Asked: Request{Who: t.entry.Who, Why: t.entry.Why, Since: t.now}, Name: name}
 	if old != nil {
 		next = *old
 	}

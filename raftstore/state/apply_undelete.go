@@ -158,7 +158,7 @@ func (t *tx) deletion(k Retention) *Deletion {
 	if k.Keep <= 0 || k.Bytes > MaxDeletedBytes {
 		return nil
 	}
-	return &Deletion{At: t.now, Who: t.e.Who, Why: t.e.Why, Keep: k.Keep, Bytes: k.Bytes, Index: t.Index}
+	return &Deletion{At: t.now, Who: t.entry.Who, Why: t.entry.Why, Keep: k.Keep, Bytes: k.Bytes, Index: t.Index}
 }
 
 // keepDeleted stores a definition that this entry deletes, and drops the oldest ones beyond the limits.

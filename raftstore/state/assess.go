@@ -59,10 +59,10 @@ func (a Assessment) Possible() bool { return a.WhyNoFailover == "" }
 // assessor holds the inputs of Assess.
 type assessor struct {
 	Circumstances
-	v       *View
-	s       *Set
-	r       *Replication
-	primary *Member
+	view        *View
+	set         *Set
+	replication *Replication
+	primary     *Member
 }
 
 // Assess judges a set with failover. The planner acts on the result, and the status shows it.
@@ -70,11 +70,11 @@ func (v *View) Assess(s *Set, c Circumstances) Assessment {
 	if c.Unconfirmed == nil {
 		c.Unconfirmed = func(*Member) bool { return false }
 	}
-	x := assessor{Circumstances: c, v: v, s: s, r: ReplicationOf(s), primary: v.PrimaryOf(s)}
+	x := assessor{Circumstances: c, view: v, set: s, replication: ReplicationOf(s), primary: v.PrimaryOf(s)}
 
 	a := Assessment{Primary: x.primary, WhyUnprotected: x.whyUnprotected(), WhyNoElection: v.WhyNoFailover(s, c.Unconfirmed), Writes: x.writes()}
 	a.Streaming, a.Lagging = x.streamingReplicas()
-	a.Doublings = min(len(x.r.RecentFailovers(c.Now)), maxDoublings)
+	a.Doublings = min(len(x.replication.RecentFailovers(c.Now)), maxDoublings)
 	a.After = s.Spec.Failover.Wait() << a.Doublings
 	if x.primary == nil {
 		a.WhyNoSuccessor, a.WhyNoFailover = whyNoPrimary, whyNoPrimary
@@ -104,19 +104,19 @@ const whyNoPrimary = "the set has no primary"
 
 // confirmed reports whether the log is known to be current about m.
 func (x assessor) confirmed(m *Member) bool {
-	n := x.v.Node(m.Node)
+	n := x.view.Node(m.Node)
 	return n != nil && n.State == spec.NodeReady && !x.Unconfirmed(m)
 }
 
 func (x assessor) whyUnprotected() string {
-	if why := cmp.Or(x.whyWeakened(), x.v.whyUnprotected(x.s)); why != "" {
+	if why := cmp.Or(x.whyWeakened(), x.view.whyUnprotected(x.set)); why != "" {
 		return why
 	}
 	if x.primary != nil && x.primary.Report().Status.Unobserved() {
 		return "the primary refuses new sessions (" + x.primary.Report().Status.Findings.Refusing + "), so its settings cannot be checked"
 	}
 
-	for _, m := range x.v.replicasOf(x.s) {
+	for _, m := range x.view.replicasOf(x.set) {
 		if found := m.Report().Status.Findings; !found.Unsaved && found.Fault() == "" {
 			return ""
 		}
@@ -132,7 +132,7 @@ func (x assessor) whyWeakened() string {
 }
 
 func (x assessor) whyFrozen() string {
-	if x.v.Cluster.Frozen != nil {
+	if x.view.Cluster.Frozen != nil {
 		return "the cluster is frozen"
 	}
 	return ""
@@ -140,7 +140,7 @@ func (x assessor) whyFrozen() string {
 
 // whyReplicaUnfit describes the first replica that is not in working order, even if an election might still finish.
 func (x assessor) whyReplicaUnfit() string {
-	for _, m := range x.v.replicasOf(x.s) {
+	for _, m := range x.view.replicasOf(x.set) {
 		if predicate := m.Report().Status.Findings.Predicate(); predicate != "" {
 			return "replica " + m.Name() + " " + predicate
 		}
@@ -152,12 +152,12 @@ func (x assessor) whyReplicaUnfit() string {
 }
 
 func (x assessor) streamingReplicas() (streaming, lagging []string) {
-	for _, m := range x.v.replicasOf(x.s) {
-		if !x.confirmed(m) || !x.r.Streams(m) {
+	for _, m := range x.view.replicasOf(x.set) {
+		if !x.confirmed(m) || !x.replication.Streams(m) {
 			continue
 		}
 		streaming = append(streaming, m.Name())
-		if entry, _ := x.r.Replica(m.Ordinal); entry.Backlog.Overdue(x.Now) {
+		if entry, _ := x.replication.Replica(m.Ordinal); entry.Backlog.Overdue(x.Now) {
 			lagging = append(lagging, m.Name())
 		}
 	}
@@ -173,8 +173,8 @@ func (x assessor) whyNoneStreams(streaming []string) string {
 }
 
 func (x assessor) whyTooFarBehind(a Assessment) string {
-	if asked := x.r.Request; asked.Open(x.Now) && asked.To != nil {
-		if name := spec.MemberName(x.s.Meta.Name, *asked.To); slices.Contains(a.Lagging, name) {
+	if asked := x.replication.Request; asked.Open(x.Now) && asked.To != nil {
+		if name := spec.MemberName(x.set.Meta.Name, *asked.To); slices.Contains(a.Lagging, name) {
 			return fmt.Sprintf("replica %s is more than %s behind in applying its log", name, maxApplyLag)
 		}
 	}
@@ -188,10 +188,10 @@ func (x assessor) whyTooFarBehind(a Assessment) string {
 func (x assessor) whyCommitsWouldWait(streaming []string) string {
 	const consequence = ", so after a failover, commits would wait for another member"
 	switch {
-	case x.s.Replicas() <= 2 || x.s.Spec.Failover.AllowsAsync(x.s.Replicas()):
+	case x.set.Replicas() <= 2 || x.set.Spec.Failover.AllowsAsync(x.set.Replicas()):
 		return ""
-	case len(x.r.Replicas) == 1:
-		return "only " + spec.MemberName(x.s.Meta.Name, x.r.Replicas[0].Ordinal) + " is a replica" + consequence
+	case len(x.replication.Replicas) == 1:
+		return "only " + spec.MemberName(x.set.Meta.Name, x.replication.Replicas[0].Ordinal) + " is a replica" + consequence
 	case len(streaming) == 1 && x.primary.Ready() && x.confirmed(x.primary):
 		return "only " + streaming[0] + " is streaming" + consequence
 	}
@@ -201,7 +201,7 @@ func (x assessor) whyCommitsWouldWait(streaming []string) string {
 // whyHostIsNeeded says what an election would lack if the primary's host failed.
 func (x assessor) whyHostIsNeeded() string {
 	host := x.primary.Node
-	for _, m := range x.v.replicasOf(x.s) {
+	for _, m := range x.view.replicasOf(x.set) {
 		if m.Node == host {
 			return "replica " + m.Name() + " is on the primary's node " + host + ", and an election needs every replica"
 		}
@@ -209,7 +209,7 @@ func (x assessor) whyHostIsNeeded() string {
 
 	remaining := 0
 	for _, name := range x.Voters {
-		if n := x.v.Node(name); name != host && n != nil && n.State == spec.NodeReady {
+		if n := x.view.Node(name); name != host && n != nil && n.State == spec.NodeReady {
 			remaining++
 		}
 	}

@@ -53,17 +53,17 @@ var blockedPredicates = map[string]string{
 func (x assessor) writes() Writability {
 	m := x.primary
 	if m == nil {
-		return Writability{WritesNo, CauseNoPrimary, whyNoPrimary, x.r.Since}
+		return Writability{WritesNo, CauseNoPrimary, whyNoPrimary, x.replication.Since}
 	}
-	p, report := x.r.Primary, m.Report()
+	p, report := x.replication.Primary, m.Report()
 	found, subject := report.Status.Findings, "the primary "+m.Name()
-	alone := x.r.Protection != Async && !p.AloneSince.IsZero()
+	alone := x.replication.Protection != Async && !p.AloneSince.IsZero()
 
 	switch {
 	case !x.confirmed(m):
 		return x.writesOfSilentPrimary()
 	case !p.Serving:
-		return Writability{WritesNo, CausePromoting, "the promotion of " + m.Name() + " is not complete", x.r.Since}
+		return Writability{WritesNo, CausePromoting, "the promotion of " + m.Name() + " is not complete", x.replication.Since}
 	case p.Obstacle == CauseDemoted: // the report has no status just after each new promote command
 		return Writability{WritesNo, CauseDemoted, subject + " was turned into a replica", p.ObstacleSince}
 	case found.Blocked != "":
@@ -74,7 +74,7 @@ func (x assessor) writes() Writability {
 	case found.Refusing != "": // sessions that are already open may still commit
 		return Writability{WritesUnknown, found.Refusing, subject + " refuses new sessions (" + found.Refusing + ")", p.ObstacleSince}
 	case !m.Ready():
-		return Writability{WritesNo, CauseNotReady, subject + " is not ready", spec.Later(m.UnreadySince, x.r.Since)}
+		return Writability{WritesNo, CauseNotReady, subject + " is not ready", spec.Later(m.UnreadySince, x.replication.Since)}
 	case !report.HasStatus:
 		return Writability{Accepted: WritesUnknown, Cause: CauseUnobserved, Message: subject + " has not reported its status"}
 	}
@@ -84,13 +84,13 @@ func (x assessor) writes() Writability {
 // writesOfSilentPrimary relies on the replicas. Without them, a primary whose commits wait for a replica cannot commit.
 func (x assessor) writesOfSilentPrimary() Writability {
 	w := Writability{Accepted: WritesUnknown, Cause: CauseUnreachable, Message: "the node of the primary " + x.primary.Name() + " is not responding"}
-	if n := x.v.Node(x.primary.Node); n != nil && n.State != spec.NodeReady {
-		w.Since = x.v.silentSince(n)
+	if n := x.view.Node(x.primary.Node); n != nil && n.State != spec.NodeReady {
+		w.Since = x.view.silentSince(n)
 	}
 
-	replicas := x.v.replicasOf(x.s)
-	mayAcknowledge := slices.ContainsFunc(replicas, func(m *Member) bool { return x.r.Streams(m) || m.Report().Status.Unobserved() })
-	if x.r.Protection != Async && !mayAcknowledge {
+	replicas := x.view.replicasOf(x.set)
+	mayAcknowledge := slices.ContainsFunc(replicas, func(m *Member) bool { return x.replication.Streams(m) || m.Report().Status.Unobserved() })
+	if x.replication.Protection != Async && !mayAcknowledge {
 		w.Accepted, w.Message = WritesNo, w.Message+", and no replica is streaming from it"
 	}
 	return w
@@ -99,29 +99,29 @@ func (x assessor) writesOfSilentPrimary() Writability {
 // downSince returns since when the primary has been down, or zero. While the log may be out of date about it, one
 // streaming replica proves that it is up, so a failure of supd alone causes no failover.
 func (x assessor) downSince() time.Time {
-	m, n := x.primary, x.v.Node(x.primary.Node)
+	m, n := x.primary, x.view.Node(x.primary.Node)
 	found := m.Report().Status.Findings
 	onlyRefuses := found.Refusing != "" && found.Blocked == ""
 
 	switch {
 	case n == nil:
-		return x.r.Since
-	case !x.confirmed(m) && slices.ContainsFunc(x.witnesses(), x.r.Streams):
+		return x.replication.Since
+	case !x.confirmed(m) && slices.ContainsFunc(x.witnesses(), x.replication.Streams):
 		return time.Time{}
 	case n.State != spec.NodeReady:
-		return spec.Later(x.v.silentSince(n), x.lastReplicaStart())
+		return spec.Later(x.view.silentSince(n), x.lastReplicaStart())
 	case m.Stopping():
-		return m.UnreadySince.Add(x.v.stopTimeout(m))
-	case x.r.Primary.Tentative && x.promotionFails():
-		return x.r.Since.Add(promotionGrace)
-	case x.r.Primary.Tentative:
+		return m.UnreadySince.Add(x.view.stopTimeout(m))
+	case x.replication.Primary.Tentative && x.promotionFails():
+		return x.replication.Since.Add(promotionGrace)
+	case x.replication.Primary.Tentative:
 		return time.Time{}
-	case x.r.Primary.Obstacle == CauseDemoted:
-		return x.r.Primary.ObstacleSince
+	case x.replication.Primary.Obstacle == CauseDemoted:
+		return x.replication.Primary.ObstacleSince
 	case m.Ready() || onlyRefuses:
 		return time.Time{}
 	}
-	return spec.Later(m.UnreadySince, x.r.Since)
+	return spec.Later(m.UnreadySince, x.replication.Since)
 }
 
 // promotionGrace is how long the promote command may fail before the primary counts as down.
@@ -132,7 +132,7 @@ const promotionGrace = 5 * time.Second
 func (x assessor) promotionFails() bool {
 	m := x.primary
 	status := m.Report().Status
-	commandFails := m.Seen.Reason == spec.ReasonReplicationFailed || x.r.Primary.Obstacle == CauseDemoted
+	commandFails := m.Seen.Reason == spec.ReasonReplicationFailed || x.replication.Primary.Obstacle == CauseDemoted
 
 	// Sessions that wait for a detached replica do not end, so a full connection table would never empty.
 	cannotBeChecked := m.Report().Done.Command == spec.CommandPromote && status.Unobserved()
@@ -147,17 +147,17 @@ func (x assessor) promotionFails() bool {
 // cutOffSince returns since when commits have been blocked because no replica reaches the primary, or zero. It is also zero
 // if no replica has ever reached this primary, because the next one would probably fare no better.
 func (x assessor) cutOffSince() time.Time {
-	p, report := x.r.Primary, x.primary.Report()
-	mayCommitAlone := x.s.Spec.Failover.AllowsAsync(x.s.Replicas())
+	p, report := x.replication.Primary, x.primary.Report()
+	mayCommitAlone := x.set.Spec.Failover.AllowsAsync(x.set.Replicas())
 	observed := x.confirmed(x.primary) && report.HasStatus && !report.Status.Unobserved()
-	alone := !p.AloneSince.IsZero() && !slices.ContainsFunc(x.v.replicasOf(x.s), x.r.Streams)
+	alone := !p.AloneSince.IsZero() && !slices.ContainsFunc(x.view.replicasOf(x.set), x.replication.Streams)
 	if mayCommitAlone || !observed || !alone || !p.Followed {
 		return time.Time{}
 	}
 
 	since := spec.Later(spec.Later(p.AloneSince, x.primary.ReadySince), x.lastReplicaStart())
-	for _, m := range x.v.replicasOf(x.s) {
-		entry, _ := x.r.Replica(m.Ordinal)
+	for _, m := range x.view.replicasOf(x.set) {
+		entry, _ := x.replication.Replica(m.Ordinal)
 		since = spec.Later(since, spec.Later(m.Seen.StartedOK, entry.ProgressAt))
 	}
 	return since
@@ -165,7 +165,7 @@ func (x assessor) cutOffSince() time.Time {
 
 // lastReplicaStart returns when the latest replica started. One that has just started may not have connected yet.
 func (x assessor) lastReplicaStart() (at time.Time) {
-	for _, m := range x.v.replicasOf(x.s) {
+	for _, m := range x.view.replicasOf(x.set) {
 		at = spec.Later(at, m.Seen.StartedAt)
 	}
 	return at
@@ -174,10 +174,10 @@ func (x assessor) lastReplicaStart() (at time.Time) {
 // witnesses returns the replicas whose reports show whether the primary is running. The last report of an unreachable
 // replica counts only if no replica is reachable.
 func (x assessor) witnesses() []*Member {
-	if reachable := xslices.Filter(x.v.replicasOf(x.s), x.confirmed); len(reachable) > 0 {
+	if reachable := xslices.Filter(x.view.replicasOf(x.set), x.confirmed); len(reachable) > 0 {
 		return reachable
 	}
-	return x.v.SetMembers(x.s.Meta.Namespace, x.s.Meta.Name)
+	return x.view.SetMembers(x.set.Meta.Namespace, x.set.Meta.Name)
 }
 
 // The leader marks a silent node as Suspect after SuspectAfter, and as Lost after its lease. DefaultLease applies while

@@ -73,13 +73,13 @@ func (t *tx) warn(ns, object, reason, format string, args ...any) *Event {
 
 func (t *tx) note(warning bool, ns, object, reason, message string) *Event {
 	t.Cluster.Sequence++
-	if t.e.Why != "" {
-		message += " (" + t.e.Why + ")"
+	if t.entry.Why != "" {
+		message += " (" + t.entry.Why + ")"
 	}
 	t.changed = true
 	e := &Event{
 		Seq: t.Cluster.Sequence, Index: t.Index, At: t.now, Namespace: ns, Object: object,
-		Warning: warning, Reason: reason, Message: message, Who: t.e.Who,
+		Warning: warning, Reason: reason, Message: message, Who: t.entry.Who,
 	}
 	t.addEvent(e)
 	return e

@@ -20,7 +20,7 @@ func (t *tx) trimEvents(old, m *Member) {
 	object := "member/" + m.Name()
 	var reported []uint64
 	for e := range t.EventsOf(m.Namespace) {
-		if e.Object == object && e.Who == t.e.Who && e.Reason != spec.MemberStopped {
+		if e.Object == object && e.Who == t.entry.Who && e.Reason != spec.MemberStopped {
 			reported = append(reported, e.Seq)
 		}
 	}

@@ -39,7 +39,7 @@ func (b Backlog) next(applied, newest int64, now time.Time) Backlog {
 
 // followBacklogs updates all replicas, because one that is stuck has nothing to report.
 func (r replicated) followBacklogs() {
-	primary := r.t.PrimaryOf(r.s)
+	primary := r.tx.PrimaryOf(r.set)
 	if primary == nil {
 		return
 	}
@@ -56,6 +56,6 @@ func (r replicated) followBacklogs() {
 		if own.History == status.History {
 			newest = max(newest, own.Position)
 		}
-		r.Replicas[i].Backlog = x.Backlog.next(status.Position, newest, r.t.now)
+		r.Replicas[i].Backlog = x.Backlog.next(status.Position, newest, r.tx.now)
 	}
 }

@@ -74,10 +74,10 @@ func (r replicated) followFindings(m *Member, before DatabaseStatus) {
 	found := status.Findings
 
 	if found.Weakened != "" && found.Weakened != before.Findings.Weakened {
-		r.t.warn(m.Namespace, object, "SettingWeakened", "member %s had an unsafe value for %s, which failover depends on", m.Name(), found.Weakened)
+		r.tx.warn(m.Namespace, object, "SettingWeakened", "member %s had an unsafe value for %s, which failover depends on", m.Name(), found.Weakened)
 	}
 	if !m.Promoted && found.Fault() != "" && found.Fault() != before.Findings.Fault() {
-		r.t.warn(m.Namespace, object, "ReplicaBroken", "member %s %s", m.Name(), found.Predicate())
+		r.tx.warn(m.Namespace, object, "ReplicaBroken", "member %s %s", m.Name(), found.Predicate())
 	}
 
 	mayHaveCommittedAlone := found.Weakened != "" && m.Promoted && m.Ordinal == r.Last
@@ -86,9 +86,9 @@ func (r replicated) followFindings(m *Member, before DatabaseStatus) {
 	}
 
 	i := slices.IndexFunc(r.Replicas, func(x Replica) bool { return x.Ordinal == m.Ordinal })
-	if i >= 0 && progressed(before, status) && r.t.observesDatabases() {
+	if i >= 0 && progressed(before, status) && r.tx.observesDatabases() {
 		r.Replicas = slices.Clone(r.Replicas)
-		r.Replicas[i].ProgressAt = r.t.now
+		r.Replicas[i].ProgressAt = r.tx.now
 	}
 }
 

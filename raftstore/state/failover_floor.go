@@ -19,7 +19,7 @@ func (r *Replication) LastIsBehind() bool { return r.Behind || r.Unsaved && r.Pr
 
 // keepsFloor reports whether the floor applies. A set of one has no member that its primary could overwrite.
 func (r replicated) keepsFloor() bool {
-	return r.t.SetSize(r.s.Meta.Namespace, r.s.Meta.Name) > 1 && r.t.observesDatabases()
+	return r.tx.SetSize(r.set.Meta.Namespace, r.set.Meta.Name) > 1 && r.tx.observesDatabases()
 }
 
 func (r replicated) forgetFloor() { r.Floor, r.Unsaved, r.Behind = nil, false, false }
@@ -34,7 +34,7 @@ func (r replicated) raiseFloor(m *Member) {
 
 	// A volatile database can discard a log that it has not applied. In other databases, that log may end in half a record.
 	position, known := status.Position, status.HasPosition
-	if r.t.IsVolatile(r.s) {
+	if r.tx.IsVolatile(r.set) {
 		position, known = status.Stored()
 	}
 	if !known {
@@ -55,7 +55,7 @@ func (r replicated) raiseFloor(m *Member) {
 // raiseFloorToShared raises the floor to what both a following replica and the primary have reported. Reports overtake
 // each other, so a higher floor could make a healthy primary seem to be behind.
 func (r replicated) raiseFloorToShared(held CommitMark) {
-	primary := r.t.PrimaryOf(r.s)
+	primary := r.tx.PrimaryOf(r.set)
 	if primary == nil || primary.Report().Process != r.Primary.Process {
 		return
 	}
@@ -77,20 +77,20 @@ func (r replicated) wentBackward(report ReplicationReport) bool {
 	}
 
 	// The commands of a volatile database may count from zero after a restart, unless they report the newer keys.
-	continues := !r.t.IsVolatile(r.s) || report.Status.Findings.Role != ""
+	continues := !r.tx.IsVolatile(r.set) || report.Status.Findings.Role != ""
 	return r.Unsaved || continues && r.Floor.Above(report.Status)
 }
 
 // deposeForLostData ends the term in the entry of the report, so that the replicas detach before they copy the primary.
 func (r replicated) deposeForLostData(m *Member) {
-	if former := r.t.Fallback(r.s); former != nil {
+	if former := r.tx.Fallback(r.set); former != nil {
 		r.revertPromotion(former, m)
 		return
 	}
 
 	r.Behind = true
 	r.beginElection(PrimaryEnded)
-	r.t.warn(r.s.Meta.Namespace, "statefulset/"+r.s.Meta.Name, "PrimaryBehind",
+	r.tx.warn(r.set.Meta.Namespace, "statefulset/"+r.set.Meta.Name, "PrimaryBehind",
 		"primary %s has restarted without some acknowledged commits, so it cannot keep its role. Electing a new primary in term %d", r.name(r.Last), r.Term)
 }
 

@@ -387,7 +387,7 @@ const unnotedCommands = 27
 
 // noteCommand notes the newest kind of command in use.
 func (t *tx) noteCommand() {
-	if p := commandNumber[Kind(t.e.Cmd)]; p > unnotedCommands && p > t.Cluster.Commands {
+	if p := commandNumber[Kind(t.entry.Cmd)]; p > unnotedCommands && p > t.Cluster.Commands {
 		t.Cluster.Commands = p
 	}
 }

@@ -86,7 +86,7 @@ func (c *BeginMove) apply(t *tx) *spec.Error {
 	}
 	move := &Move{
 		Operation: c.Operation, To: c.To, Rebuild: c.Rebuild, ByDrain: c.ByDrain, Limits: c.Limits,
-		Asked: Request{Who: t.e.Who, Why: t.e.Why, Since: t.now},
+		Asked: Request{Who: t.entry.Who, Why: t.entry.Why, Since: t.now},
 	}
 	switch why := t.WhyNotMove(old, move); {
 	case c.Operation == "" || c.To == "" || c.Limits.MaxDowntime <= 0 || c.Limits.BWLimit < 0:

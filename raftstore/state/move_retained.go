@@ -127,7 +127,7 @@ func (c *BeginRetainedMove) apply(t *tx) *spec.Error {
 	}
 
 	group := t.GroupOf(vol)
-	move := &Move{Operation: c.Operation, To: c.To, ByDrain: c.ByDrain, Limits: c.Limits, Asked: Request{Who: t.e.Who, Why: t.e.Why, Since: t.now}}
+	move := &Move{Operation: c.Operation, To: c.To, ByDrain: c.ByDrain, Limits: c.Limits, Asked: Request{Who: t.entry.Who, Why: t.entry.Why, Since: t.now}}
 	switch why := t.WhyNotMoveRetained(vol, move); {
 	case c.Operation == "" || c.To == "" || c.Limits.BWLimit < 0:
 		return refuse("Invalid", "a move requires an ID and a node")

@@ -132,12 +132,12 @@ func RedefinedSet(c Command) (ns, name string, ok bool) {
 
 // checkQuota refuses an entry that has taken its namespace above the quota, or further above it.
 func (t *tx) checkQuota(before *View) *spec.Error {
-	checked, defaults := resources, t.e.DefaultQuota
-	traits := t.e.Cmd.traits()
+	checked, defaults := resources, t.entry.DefaultQuota
+	traits := t.entry.Cmd.traits()
 	if defaults == nil && traits.Redefines {
 		checked, defaults = firstResources(), &spec.Quota{}
 	}
-	ns := NamespaceOf(t.e.Cmd)
+	ns := NamespaceOf(t.entry.Cmd)
 	if defaults == nil || ns == "" || !t.changed {
 		return nil
 	}

@@ -42,7 +42,7 @@ func leap(n, least uint64, incarnation string, now time.Time) uint64 {
 }
 
 func (v *View) recovered(incarnation, who string, now time.Time, what string) *View {
-	t := &tx{View: *v, e: Entry{Who: who}, now: spec.Later(now, v.Cluster.Now).UTC()}
+	t := &tx{View: *v, entry: Entry{Who: who}, now: spec.Later(now, v.Cluster.Now).UTC()}
 	t.Cluster.Now = t.now
 	t.Cluster.Incarnation, t.Cluster.Recovered = incarnation, incarnation
 	t.Cluster.Epoch = leap(t.Cluster.Epoch, EpochLeap, incarnation, t.now)

@@ -70,7 +70,7 @@ func (v *View) resizeObstacle(s *Set, snapshot *Snapshot, volumes []*Volume, def
 	}
 
 	if sized.Replicas() > s.Replicas() {
-		scaled := tx{View: *v.withSet(sized), e: Entry{Cmd: &ScaleSet{Namespace: ns, Name: name}, DefaultQuota: defaults}, changed: true}
+		scaled := tx{View: *v.withSet(sized), entry: Entry{Cmd: &ScaleSet{Namespace: ns, Name: name}, DefaultQuota: defaults}, changed: true}
 		if err := scaled.checkQuota(v); err != nil {
 			return "at the snapshot's size, " + err.Message
 		}

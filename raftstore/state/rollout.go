@@ -147,7 +147,7 @@ func (t *tx) requestRevision(s *Set, changed bool, why string) {
 		if old := t.Set(r.Namespace, r.Set); old != nil {
 			t.markFailedDownload(old)
 		}
-		r.At, r.Who, r.Why, r.DownloadFailed = t.now, t.e.Who, why, false
+		r.At, r.Who, r.Why, r.DownloadFailed = t.now, t.entry.Who, why, false
 		for other := range t.Revisions(r.Namespace, r.Set) {
 			if other.Hash != r.Hash && other.Number >= r.Number {
 				r.Number = other.Number + 1
@@ -173,7 +173,7 @@ func (c *PauseRollout) apply(t *tx) *spec.Error {
 	s := *old
 	s.Meta.Generation++ // so that stops planned earlier are refused
 	if c.Paused {
-		s.Paused = &Request{Who: t.e.Who, Why: t.e.Why, Since: t.now}
+		s.Paused = &Request{Who: t.entry.Who, Why: t.entry.Why, Since: t.now}
 		t.event(c.Namespace, "statefulset/"+c.Name, spec.ReasonPaused, "rollout paused. No member is updated until the rollout is resumed, but failed members are still restarted")
 	} else {
 		s.Paused, s.ResumedAt = nil, t.now
@@ -221,11 +221,11 @@ func (c *UndoRollout) apply(t *tx) *spec.Error {
 	if err := t.checkFailoverChange(old, &s); err != nil {
 		return err
 	}
-	why := t.e.Why
+	why := t.entry.Why
 	if c.Auto {
 		why = c.Message
 	}
-	s.Rollback = &Rollback{From: old.Revision, At: t.now, Auto: c.Auto, Who: t.e.Who, Why: why}
+	s.Rollback = &Rollback{From: old.Revision, At: t.now, Auto: c.Auto, Who: t.entry.Who, Why: why}
 	s.Meta.Generation++
 	if err := t.reshape(old, &s, c.UID); err != nil {
 		return err

@@ -80,7 +80,7 @@ type CopyRecord struct {
 }
 
 func (t *tx) recordSetCopy(old *Set, record CopyRecord) {
-	record.Asked = Request{Who: t.e.Who, Why: t.e.Why, Since: t.now}
+	record.Asked = Request{Who: t.entry.Who, Why: t.entry.Why, Since: t.now}
 	s := *old
 	s.LastCopy = &record
 	t.noteSet(&s)
@@ -207,7 +207,7 @@ func (c *BeginRestore) apply(t *tx) *spec.Error {
 		why = cmp.Or(why, t.nodeObstacle(vol.Node))
 	}
 	if c.Resize {
-		why = cmp.Or(why, t.resizeObstacle(s, &snapshot.Snapshot, snapshot.Stored, t.e.DefaultQuota))
+		why = cmp.Or(why, t.resizeObstacle(s, &snapshot.Snapshot, snapshot.Stored, t.entry.DefaultQuota))
 	} else {
 		why = cmp.Or(why, t.restoreObstacle(s, snapshot.Stored))
 	}

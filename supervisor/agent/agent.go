@@ -121,7 +121,7 @@ type Options struct {
 
 // Agent runs this node's members.
 type Agent struct {
-	o        Options
+	opts     Options
 	log      *slog.Logger
 	inbox    *inbox
 	lease    *uplink.Lease
@@ -183,7 +183,7 @@ func New(o Options) (*Agent, error) {
 	if o.OptionalLimits {
 		o.Keeper = optionalLimits{o.Keeper, o.Logger}
 	}
-	a := &Agent{o: o, log: o.Logger, inbox: newInbox(), members: map[reconcile.Key]*runtime{}, stale: map[reconcile.Key]time.Time{}, unexplained: map[reconcile.Key]bool{}}
+	a := &Agent{opts: o, log: o.Logger, inbox: newInbox(), members: map[reconcile.Key]*runtime{}, stale: map[reconcile.Key]time.Time{}, unexplained: map[reconcile.Key]bool{}}
 	a.watches = newWatches()
 	up := uplink.Options{
 		Node: o.Node, Self: o.Self, Start: o.Start, Views: o.Views, Leader: o.Leader, Keeper: o.Keeper, DataDir: o.DataDir,
@@ -221,18 +221,18 @@ func New(o Options) (*Agent, error) {
 // Run runs the agent until ctx is done, and leaves members running. It fails only if the data directory is unusable.
 func (a *Agent) Run(ctx context.Context) error {
 	for _, d := range []string{"run", "logs"} {
-		if err := os.MkdirAll(filepath.Join(a.o.DataDir, d), 0o711); err != nil {
+		if err := os.MkdirAll(filepath.Join(a.opts.DataDir, d), 0o711); err != nil {
 			return fmt.Errorf("cannot use the data directory: %w", err)
 		}
 	}
-	if !a.o.Privileged {
+	if !a.opts.Privileged {
 		a.log.Info("supd is not running as root, so members see the host's /etc/hosts and resolv.conf. To reach other members, use the member.ip variable or query this node's DNS server")
 	}
 	a.lease.Recall()
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error { return a.loop(ctx) })
 	g.Go(func() error { return a.table.run(ctx) })
-	g.Go(func() error { return pollOutdated(ctx, a.o.Keeper, a.inbox, a.log) })
+	g.Go(func() error { return pollOutdated(ctx, a.opts.Keeper, a.inbox, a.log) })
 	g.Go(func() error { return a.contact.Run(ctx) })
 	g.Go(func() error { return a.lease.Run(ctx) })
 	g.Go(func() error { return a.lease.RunRenewal(ctx) })

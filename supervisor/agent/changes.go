@@ -119,7 +119,7 @@ func (a *Agent) deferredDue(now time.Time) bool {
 // takeWholeView is the fallback of takeView when the list of changes is not available.
 func (a *Agent) takeWholeView(v *state.View, dirty map[reconcile.Key]bool) {
 	a.sets, a.deferred = map[setKey]setView{}, nil
-	for m := range v.NodeMembers(a.o.Node) {
+	for m := range v.NodeMembers(a.opts.Node) {
 		a.runtime(reconcile.KeyOfMember(m))
 	}
 	for k := range a.members {
@@ -129,7 +129,7 @@ func (a *Agent) takeWholeView(v *state.View, dirty map[reconcile.Key]bool) {
 
 // takeMember marks one member if its part has changed. m is the View's record, of any node, or nil.
 func (a *Agent) takeMember(v *state.View, k reconcile.Key, m *state.Member, dirty map[reconcile.Key]bool) {
-	if m == nil || m.Node != a.o.Node {
+	if m == nil || m.Node != a.opts.Node {
 		if r := a.members[k]; r != nil && (r.part.Member != nil || len(r.table) == 0) {
 			dirty[k] = true
 		}

@@ -72,16 +72,16 @@ func (a *Agent) openSession(ctx context.Context, s *Session, k reconcile.Key, o 
 	if err != nil {
 		return err
 	}
-	v := a.o.Views.View()
+	v := a.opts.Views.View()
 	switch m := v.Member(k.Namespace, k.Set, k.Ordinal); {
-	case m != nil && m.Node != a.o.Node:
-		return spec.Errorf(spec.CodeNotFound, "member %s is on node %s, not on %s", k.Name(), m.Node, a.o.Node)
+	case m != nil && m.Node != a.opts.Node:
+		return spec.Errorf(spec.CodeNotFound, "member %s is on node %s, not on %s", k.Name(), m.Node, a.opts.Node)
 	case reconcile.StoppedByUser(v, m):
 		return a.execStopped(ctx, s, k, process, o, files)
 	}
 	q := keeper.Session{Member: k.String(), Process: process, Argv: o.Command, Env: terminalEnv(o), Self: o.Copy}
 	q.Mounts = a.sessionMounts(v, k, process, o)
-	switch s.open, err = a.o.Keeper.Exec(ctx, q, files...); {
+	switch s.open, err = a.opts.Keeper.Exec(ctx, q, files...); {
 	case err == nil:
 		return nil
 	case errors.Is(err, keeper.ErrBusy), errors.Is(err, keeper.ErrNotFound):
@@ -93,7 +93,7 @@ func (a *Agent) openSession(ctx context.Context, s *Session, k reconcile.Key, o 
 // sessionMounts returns the mounts that give a command in a running container the sh that it needs. If the member cannot
 // be rendered, the command still runs, with the sh of its process.
 func (a *Agent) sessionMounts(v *state.View, k reconcile.Key, process string, o api.ExecOptions) []keeper.Mount {
-	part := reconcile.PartOf(v, new(v.Cluster), a.o.Node, k, v.Set(k.Namespace, k.Set))
+	part := reconcile.PartOf(v, new(v.Cluster), a.opts.Node, k, v.Set(k.Namespace, k.Set))
 	isContainer := part.Member != nil && part.Template != nil && render.HasImage(part.Template)
 	if o.Copy || !a.host.Privileged || !isContainer {
 		return nil

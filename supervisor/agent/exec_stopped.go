@@ -43,15 +43,15 @@ func (a *Agent) execStopped(ctx context.Context, s *Session, k reconcile.Key, pr
 			release()
 		}
 	}()
-	v := a.o.Views.View()
-	part := reconcile.SessionPart(v, a.o.Node, k)
+	v := a.opts.Views.View()
+	part := reconcile.SessionPart(v, a.opts.Node, k)
 	switch {
 	case !a.lease.Fresh(v).Start:
-		return transient{cannotRun(k, o, "node "+a.o.Node+" cannot confirm with the leader that the member is still stopped. For details, run: supctl status")}
+		return transient{cannotRun(k, o, "node "+a.opts.Node+" cannot confirm with the leader that the member is still stopped. For details, run: supctl status")}
 	case !reconcile.StoppedByUser(v, part.Member) || part.Template == nil:
 		return transient{cannotRun(k, o, "the member was started or changed while the session was being opened")}
 	}
-	if why := reconcile.WhyNoSession(v, a.o.Node, part); why != "" {
+	if why := reconcile.WhyNoSession(v, a.opts.Node, part); why != "" {
 		return cannotRun(k, o, why)
 	}
 	t, err := a.sessionTool(ctx, v, part, process, o)
@@ -105,21 +105,21 @@ func (a *Agent) runLocked(ctx context.Context, part reconcile.Part, t keeper.Too
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 	for _, p := range part.Template.Processes {
-		if err := a.o.Keeper.Forget(ctx, t.Member, p.Name); err != nil && !errors.Is(err, keeper.ErrNotFound) {
+		if err := a.opts.Keeper.Forget(ctx, t.Member, p.Name); err != nil && !errors.Is(err, keeper.ErrNotFound) {
 			return nil, err
 		}
 	}
-	return a.o.Keeper.RunTool(ctx, t, files...)
+	return a.opts.Keeper.RunTool(ctx, t, files...)
 }
 
 // watchSession ends a session when it may no longer use the volumes, or returns when over is closed.
 func (a *Agent) watchSession(s *Session, was reconcile.Part, over <-chan struct{}) {
 	// The first check repeats that of the opening, because a copy may have finished before the session got its lock.
 	for check := reconcile.WhyNoSession; ; check = reconcile.WhyEndSession {
-		changed := a.o.Views.Changed()
-		why := check(a.o.Views.View(), a.o.Node, was)
+		changed := a.opts.Views.Changed()
+		why := check(a.opts.Views.View(), a.opts.Node, was)
 		if a.Forgotten() != "" {
-			why = "the cluster has forgotten node " + a.o.Node
+			why = "the cluster has forgotten node " + a.opts.Node
 		}
 		if why != "" {
 			s.ended.Store(spec.Errorf(spec.CodeRefused, "the command in member %s was terminated because %s", was.Key.Name(), why))

@@ -38,7 +38,7 @@ type job struct {
 	*tools
 	key      reconcile.Key
 	part     reconcile.Part
-	rd       render.Renderer
+	renderer render.Renderer
 	disk     *storage.Member
 	hooks    *hooks.Runner
 	hash     uint64
@@ -148,7 +148,7 @@ func (j job) update(ctx context.Context) (map[string]keeper.Settings, error) {
 	if !ok {
 		return nil, nil
 	}
-	s := reconcile.SettingsOf(j.part, proc, j.rd.LogMax)
+	s := reconcile.SettingsOf(j.part, proc, j.renderer.LogMax)
 	if spec.BeforeStop.In(proc) {
 		r, err := j.disk.RenderAgain()
 		if err != nil {
@@ -173,7 +173,7 @@ func (a *Agent) job(r *runtime, s reconcile.Step, c *render.SetFacts) job {
 	rec, _ := reconcile.RecordOf(r.records(time.Now()), s.Process)
 	rd := render.Renderer{Host: a.host, Part: r.part, Set: c, Redactor: r.redactor}
 	j := job{
-		tools: a.tools, key: r.key, part: r.part, rd: rd, disk: a.storage.Member(rd, s, r.saving),
+		tools: a.tools, key: r.key, part: r.part, renderer: rd, disk: a.storage.Member(rd, s, r.saving),
 		hash: r.hash, step: s, assigned: r.assigned, decided: a.decided, record: rec,
 	}
 	j.hooks = &hooks.Runner{

@@ -34,7 +34,7 @@ func (a *Agent) Logs(_ context.Context, namespace, member string, o api.LogOptio
 	case tail == 0:
 		tail = -1
 	}
-	r, err := keeper.OpenLog(render.LogDir(a.o.DataDir, k), name, keeper.LogOptions{
+	r, err := keeper.OpenLog(render.LogDir(a.opts.DataDir, k), name, keeper.LogOptions{
 		Previous: o.Previous, Tail: tail, Follow: o.Follow, Since: o.From(time.Now()), Timestamps: o.Timestamps,
 	})
 	switch {
@@ -42,11 +42,11 @@ func (a *Agent) Logs(_ context.Context, namespace, member string, o api.LogOptio
 		return nil, spec.Errorf(spec.CodeNotFound, "process %s of member %s has no previous log. Either the process was never restarted or its logs were deleted", name, member)
 	case errors.Is(err, fs.ErrNotExist) && a.wasStarted(k, name):
 		e := spec.Errorf(spec.CodeNotFound, "the log file of process %s of member %s was deleted or moved on node %s. "+
-			"Output will be available again after the process restarts", name, member, a.o.Node)
+			"Output will be available again after the process restarts", name, member, a.opts.Node)
 		e.Reason = api.ReasonLogRemoved
 		return nil, e
 	case errors.Is(err, fs.ErrNotExist):
-		return nil, spec.Errorf(spec.CodeNotFound, "process %s of member %s has no log on node %s yet", name, member, a.o.Node)
+		return nil, spec.Errorf(spec.CodeNotFound, "process %s of member %s has no log on node %s yet", name, member, a.opts.Node)
 	case err != nil:
 		return nil, spec.Errorf(spec.CodeInternal, "cannot open the log of process %s of member %s: %v", name, member, err)
 	}
@@ -55,7 +55,7 @@ func (a *Agent) Logs(_ context.Context, namespace, member string, o api.LogOptio
 
 // wasStarted reports whether the View shows that a process has run in the member's current epoch, and so had a log.
 func (a *Agent) wasStarted(k reconcile.Key, process string) bool {
-	m := a.o.Views.View().Member(k.Namespace, k.Set, k.Ordinal)
+	m := a.opts.Views.View().Member(k.Namespace, k.Set, k.Ordinal)
 	return m != nil && m.Seen.Epoch == m.Epoch && slices.ContainsFunc(m.Seen.Processes, func(p spec.ProcessStatus) bool {
 		return p.Name == process && p.StartedAt != nil
 	})
@@ -63,7 +63,7 @@ func (a *Agent) wasStarted(k reconcile.Key, process string) bool {
 
 // processFor validates a process name. If the name is empty, it returns the main process.
 func (a *Agent) processFor(k reconcile.Key, process string) (string, error) {
-	v := a.o.Views.View()
+	v := a.opts.Views.View()
 	m := v.Member(k.Namespace, k.Set, k.Ordinal)
 	if m == nil {
 		return "", spec.Errorf(spec.CodeNotFound, "member %s not found in namespace %s", k.Name(), k.Namespace)
@@ -84,13 +84,13 @@ func (a *Agent) processFor(k reconcile.Key, process string) (string, error) {
 
 // Usage returns the disk usage of a volume on this node, in bytes.
 func (a *Agent) Usage(ctx context.Context, namespace, volume string) (int64, error) {
-	v := a.o.Views.View()
+	v := a.opts.Views.View()
 	vol := v.Volume(namespace, volume)
 	switch {
 	case vol == nil:
 		return 0, spec.Errorf(spec.CodeNotFound, "volume %s not found in namespace %s", volume, namespace)
-	case vol.Node != a.o.Node:
-		return 0, spec.Errorf(spec.CodeNotFound, "volume %s is on node %s, not on %s", volume, vol.Node, a.o.Node)
+	case vol.Node != a.opts.Node:
+		return 0, spec.Errorf(spec.CodeNotFound, "volume %s is on node %s, not on %s", volume, vol.Node, a.opts.Node)
 	case !vol.Made:
 		return 0, nil
 	}

@@ -34,7 +34,7 @@ func TestMissingLogSaysWhy(t *testing.T) {
 		missing(api.LogOptions{}, "has no log on node n1 yet")
 		w.start(0)
 		settle(time.Second)
-		path := keeper.LogPath(render.LogDir(a.o.DataDir, reconcile.Key{Namespace: "default", Set: "web", Ordinal: 0}), "main")
+		path := keeper.LogPath(render.LogDir(a.opts.DataDir, reconcile.Key{Namespace: "default", Set: "web", Ordinal: 0}), "main")
 		if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 			t.Fatal(err)
 		}

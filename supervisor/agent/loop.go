@@ -45,9 +45,9 @@ type outcome struct {
 
 // progress describes the part of a long step that is running.
 type progress struct {
-	n    int
-	text string
-	log  string // of its init step or hook
+	count int
+	text  string
+	log   string // of its init step or hook
 }
 
 // loop reads the latest View, acts on it, and sleeps until something changes.
@@ -58,8 +58,8 @@ func (a *Agent) loop(ctx context.Context) error {
 	a.findRunDirs()
 	tableKnown := false
 	for {
-		changed := a.o.Views.Changed()
-		v, now := a.o.Views.View(), time.Now()
+		changed := a.opts.Views.Changed()
+		v, now := a.opts.Views.View(), time.Now()
 		post := a.inbox.take()
 		tableKnown = tableKnown || len(post.tables) > 0
 		next := a.pass(ctx, v, now, post, tableKnown)
@@ -75,9 +75,9 @@ func (a *Agent) loop(ctx context.Context) error {
 
 // findRunDirs tracks every member that has a directory under run/, so that it is cleaned up once the member is gone.
 func (a *Agent) findRunDirs() {
-	spaces, err := os.ReadDir(render.RunDir(a.o.DataDir))
+	spaces, err := os.ReadDir(render.RunDir(a.opts.DataDir))
 	for _, ns := range spaces {
-		members, err := os.ReadDir(filepath.Join(render.RunDir(a.o.DataDir), ns.Name()))
+		members, err := os.ReadDir(filepath.Join(render.RunDir(a.opts.DataDir), ns.Name()))
 		if err != nil {
 			a.log.Warn("failed to list the run directories of members", "err", err)
 		}
@@ -96,7 +96,7 @@ func (a *Agent) runtime(k reconcile.Key) *runtime {
 	r := a.members[k]
 	if r == nil {
 		r = newRuntime(k)
-		r.logMax = a.o.LogMax
+		r.logMax = a.opts.LogMax
 		a.members[k] = r
 	}
 	return r
@@ -104,7 +104,7 @@ func (a *Agent) runtime(k reconcile.Key) *runtime {
 
 // pass visits every member for which something may have changed, and returns how long the loop may sleep.
 func (a *Agent) pass(ctx context.Context, v *state.View, now time.Time, post mail, tableKnown bool) time.Duration {
-	a.decided = a.o.Clock()
+	a.decided = a.opts.Clock()
 	fresh := a.lease.Fresh(v)
 	a.hasLease = fresh.Start
 	fresh.Caught = fresh.Caught && tableKnown
@@ -223,7 +223,7 @@ func (a *Agent) visit(ctx context.Context, r *runtime, v *state.View, now time.T
 	if !ok {
 		set = a.setViewOf(v, sk, setView{}, true)
 	}
-	part := reconcile.PartOf(v, a.cluster, a.o.Node, r.key, set.set)
+	part := reconcile.PartOf(v, a.cluster, a.opts.Node, r.key, set.set)
 	part.Peers = set.peers
 	if fresh.Forgotten {
 		part.Member, part.Volumes = nil, nil
@@ -376,7 +376,7 @@ func (a *Agent) finish(o outcome, now time.Time) {
 	if o.progress != nil {
 		if current {
 			r.progress = *o.progress
-			if r.failure != nil && r.progress.n > r.failedAt {
+			if r.failure != nil && r.progress.count > r.failedAt {
 				r.failure = nil // the part that failed before has now succeeded
 			}
 		}
@@ -492,8 +492,8 @@ func (a *Agent) failed(r *runtime, o outcome, now time.Time) {
 		a.log.Warn("member operation failed, will retry", "namespace", r.key.Namespace, "set", r.key.Set,
 			"member", r.key.Name(), "step", o.step.String(), "reason", f.Reason, "err", r.redactor.Apply(o.err.Error()))
 	}
-	if r.progress.n > 0 {
-		r.failedAt = r.progress.n
+	if r.progress.count > 0 {
+		r.failedAt = r.progress.count
 	}
 	r.progress = progress{}
 	if o.step.Optional() {

@@ -348,7 +348,7 @@ func (a *Agent) watch(ctx context.Context, r *runtime, proc spec.Process, p *pro
 		if want[kind] == nil {
 			continue
 		}
-		check, err := r.prepared.probes[proc.Name].Check(kind, a.o.Keeper)
+		check, err := r.prepared.probes[proc.Name].Check(kind, a.opts.Keeper)
 		if err != nil {
 			check = probe.InvalidCheck(err)
 			if kind != probe.MayStop { // mayStop reports the error in its answer

@@ -69,7 +69,7 @@ func (a *Agent) checkSecrets(ctx context.Context, r *runtime, now time.Time) {
 			c.stale, c.err = j.disk.StaleCopies()
 		}
 		if c.err == nil {
-			c.stale, c.err = j.rd.StaleSecrets(ctx, j.keeper, given, execs, c.stale)
+			c.stale, c.err = j.renderer.StaleSecrets(ctx, j.keeper, given, execs, c.stale)
 		}
 		a.inbox.finished(outcome{key: j.key, secrets: &c})
 	})

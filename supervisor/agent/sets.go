@@ -50,7 +50,7 @@ func (a *Agent) setViewOf(v *state.View, k setKey, old setView, reload bool) set
 		return old
 	}
 	unlisted := s.set != nil && !v.ListsPeers(s.set)
-	needsHosts := a.o.Privileged && a.o.MemberDNS == "" // see renderEtc
+	needsHosts := a.opts.Privileged && a.opts.MemberDNS == "" // see renderEtc
 	if s.alone = unlisted && !needsHosts && !v.Mentions(s.set, aboutOthers...); !s.alone {
 		s.members = v.SetMembers(k.namespace, k.set)
 	}

@@ -31,7 +31,7 @@ func (j job) keepingSharedMemory(ctx context.Context, stop func() error) error {
 	}
 
 	proc, _ := j.part.Process(j.step.Process)
-	timeout := reconcile.SettingsOf(j.part, proc, j.rd.LogMax).StopTimeout + memoryCopyTimeout
+	timeout := reconcile.SettingsOf(j.part, proc, j.renderer.LogMax).StopTimeout + memoryCopyTimeout
 	token := rand.Text()
 	keeping, end := context.WithCancel(ctx)
 	defer end()
@@ -76,6 +76,6 @@ func (j job) awaitKeeping(ctx context.Context, token string) error {
 func (j job) reportLostMemory(err error) {
 	if err != nil {
 		j.log.Error("failed to keep the data that the member's server has stored in /dev/shm",
-			"namespace", j.key.Namespace, "member", j.key.Name(), "err", j.rd.Redactor.Apply(err.Error()))
+			"namespace", j.key.Namespace, "member", j.key.Name(), "err", j.renderer.Redactor.Apply(err.Error()))
 	}
 }

@@ -22,7 +22,7 @@ func (a *Agent) noteStale(v *state.View, now time.Time, dirty map[reconcile.Key]
 			m = nil
 		}
 		switch _, known := a.stale[k]; {
-		case r == nil || len(r.table) == 0 || !reconcile.HasStale(m, a.o.Node, r.table),
+		case r == nil || len(r.table) == 0 || !reconcile.HasStale(m, a.opts.Node, r.table),
 			!fresh.Forgotten && reconcile.Orphan(&v.Cluster, m, r.table, r.disowned) != 0:
 			delete(a.stale, k)
 		case !known:

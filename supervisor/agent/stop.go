@@ -34,7 +34,7 @@ func (j job) requestStop(ctx context.Context, left time.Duration) error {
 	defer cancel()
 
 	if proc, ok := j.part.Process(j.step.Process); ok {
-		s := reconcile.SettingsOf(j.part, proc, j.rd.LogMax)
+		s := reconcile.SettingsOf(j.part, proc, j.renderer.LogMax)
 		hooked := left >= 0
 		if !hooked {
 			left = s.StopTimeout
@@ -81,7 +81,7 @@ func (j job) kill(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, reconcile.KeeperTimeout)
 	defer cancel()
 	proc, _ := j.part.Process(j.step.Process)
-	s := reconcile.SettingsOf(j.part, proc, j.rd.LogMax)
+	s := reconcile.SettingsOf(j.part, proc, j.renderer.LogMax)
 	s.StopSignal, s.StopTimeout = "SIGKILL", 0
 	// The stop must be requested even if a full disk keeps the keeper from saving the settings.
 	err := j.keeper.Update(ctx, j.key.String(), j.step.Process, s)

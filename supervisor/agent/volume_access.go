@@ -20,7 +20,7 @@ type accessResult struct {
 // its data is outside them. It accesses disks, so it runs outside the loop.
 func (a *Agent) checkAccess(r *runtime, proc spec.Process, p *procRuntime) {
 	now := execCycle{pid: p.pid, restarts: p.restarts}
-	if !a.o.Privileged || len(r.part.Volumes) == 0 || p.cycle == now || p.checkingAccess {
+	if !a.opts.Privileged || len(r.part.Volumes) == 0 || p.cycle == now || p.checkingAccess {
 		return
 	}
 	p.cycle, p.checkingAccess = now, true

@@ -122,8 +122,8 @@ func (a *Agent) localKey(namespace, member string) (reconcile.Key, error) {
 	if err != nil {
 		return reconcile.Key{}, err
 	}
-	if m := a.o.Views.View().Member(namespace, k.Set, k.Ordinal); m != nil && m.Node != a.o.Node {
-		return reconcile.Key{}, spec.Errorf(spec.CodeNotFound, "member %s is on node %s, not on %s", member, m.Node, a.o.Node)
+	if m := a.opts.Views.View().Member(namespace, k.Set, k.Ordinal); m != nil && m.Node != a.opts.Node {
+		return reconcile.Key{}, spec.Errorf(spec.CodeNotFound, "member %s is on node %s, not on %s", member, m.Node, a.opts.Node)
 	}
 	return k, nil
 }

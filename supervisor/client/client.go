@@ -44,7 +44,7 @@ type Options struct {
 type Client struct {
 	addr string
 	base string
-	hc   *http.Client
+	http *http.Client
 	opts Options
 }
 
@@ -68,7 +68,7 @@ func New(addr string, o Options) (*Client, error) {
 	} else if rt == nil {
 		rt = NewTransport(o.TLS)
 	}
-	return &Client{addr: addr, base: base, hc: &http.Client{Transport: rt, CheckRedirect: noRedirect}, opts: o}, nil
+	return &Client{addr: addr, base: base, http: &http.Client{Transport: rt, CheckRedirect: noRedirect}, opts: o}, nil
 }
 
 // noRedirect disables redirects. The API never sends one, and a token must not leak to another server.
@@ -78,7 +78,7 @@ func noRedirect(*http.Request, []*http.Request) error { return http.ErrUseLastRe
 func (c *Client) Addr() string { return c.addr }
 
 // Close closes idle connections.
-func (c *Client) Close() { c.hc.CloseIdleConnections() }
+func (c *Client) Close() { c.http.CloseIdleConnections() }
 
 // call is one request. Path segments are already escaped.
 type call struct {
@@ -275,7 +275,7 @@ func (c *Client) send(ctx context.Context, k call) (*http.Response, error) {
 	}
 	req.Header.Set("User-Agent", UserAgent)
 	c.authorize(req)
-	resp, err := c.hc.Do(req)
+	resp, err := c.http.Do(req)
 	if err != nil {
 		return nil, c.transportError(k, err)
 	}

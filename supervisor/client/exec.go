@@ -17,8 +17,8 @@ import (
 
 // Session is a command that is running in a member. Several goroutines may send input, but only one may call Copy.
 type Session struct {
-	conn io.ReadWriteCloser
-	r    *bufio.Reader
+	conn   io.ReadWriteCloser
+	reader *bufio.Reader
 
 	mu sync.Mutex // guards writing
 }
@@ -33,7 +33,7 @@ func (c *Client) Exec(ctx context.Context, ns, member string, o ExecOptions) (*S
 	if err != nil {
 		return nil, err
 	}
-	return &Session{conn: conn, r: bufio.NewReader(conn)}, nil
+	return &Session{conn: conn, reader: bufio.NewReader(conn)}, nil
 }
 
 // NodeExec runs a command on the member's node on behalf of the user who, and returns the raw connection.
@@ -84,7 +84,7 @@ func (c *Client) upgrade(ctx context.Context, k call) (io.ReadWriteCloser, error
 	req.Header.Set("Connection", "Upgrade")
 	req.Header.Set("Upgrade", ExecProtocol)
 	c.authorize(req)
-	resp, err := c.hc.Do(req)
+	resp, err := c.http.Do(req)
 	if err != nil {
 		return nil, c.transportError(k, err)
 	}
@@ -129,7 +129,7 @@ func (s *Session) send(f Frame) error {
 // Copy copies the command's output until the command exits, and returns its result.
 func (s *Session) Copy(stdout, stderr io.Writer) (ExecResult, error) {
 	for {
-		f, err := ReadFrame(s.r)
+		f, err := ReadFrame(s.reader)
 		if err != nil {
 			if errors.Is(err, io.EOF) {
 				err = errors.New("the connection was closed")

@@ -72,8 +72,8 @@ func (b *streamBody) Read(p []byte) (int, error) {
 
 // Watcher is an open watch stream.
 type Watcher struct {
-	body io.ReadCloser
-	r    *bufio.Reader
+	body   io.ReadCloser
+	reader *bufio.Reader
 }
 
 // Watch streams the changes to a collection after the given index. If after is 0, the stream starts with the existing
@@ -90,14 +90,14 @@ func (c *Client) Watch(ctx context.Context, r Resource, name string, after uint6
 	if err != nil {
 		return nil, err
 	}
-	return &Watcher{body: body, r: bufio.NewReader(body)}, nil
+	return &Watcher{body: body, reader: bufio.NewReader(body)}, nil
 }
 
 // Next waits for the next event. After io.EOF, open a new stream from the last index seen. A *spec.Error means that
 // reopening would not help.
 func (w *Watcher) Next() (WatchEvent, error) {
 	var ev WatchEvent
-	line, err := w.r.ReadBytes('\n')
+	line, err := w.reader.ReadBytes('\n')
 	if err != nil {
 		if errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, syscall.ECONNRESET) {
 			err = io.EOF

@@ -168,7 +168,7 @@ func (c *Control) Admit(in state.Registration) error {
 	if t == nil {
 		return notLeading(notLeader)
 	}
-	v := c.o.Store.View()
+	v := c.opts.Store.View()
 	if err := v.CheckNodeLimit(in.Name); err != nil {
 		return err
 	}
@@ -190,7 +190,7 @@ func (c *Control) Claims() (out []state.Node) {
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	for _, r := range t.claimants.unconfirmed(c.o.Store.View(), t.leases.since, time.Now()) {
+	for _, r := range t.claimants.unconfirmed(c.opts.Store.View(), t.leases.since, time.Now()) {
 		out = append(out, r.node)
 	}
 	return out
@@ -199,7 +199,7 @@ func (c *Control) Claims() (out []state.Node) {
 // Moves describes the Claims for operators.
 func (c *Control) Moves() (out []api.Move) {
 	for _, n := range c.Claims() {
-		if old := c.o.Store.View().Node(n.Name); old != nil {
+		if old := c.opts.Store.View().Node(n.Name); old != nil {
 			out = append(out, api.Move{Node: n.Name, From: old.API, To: n.API})
 		}
 	}
@@ -209,7 +209,7 @@ func (c *Control) Moves() (out []api.Move) {
 // mustYield reports whether this leader's own move is unconfirmed and another voter can lead. The original host
 // could not register with its own copy.
 func (c *Control) mustYield(standings []Standing) bool {
-	return slices.ContainsFunc(c.Claims(), func(n state.Node) bool { return n.Name == c.o.Node }) &&
+	return slices.ContainsFunc(c.Claims(), func(n state.Node) bool { return n.Name == c.opts.Node }) &&
 		slices.ContainsFunc(standings, func(s Standing) bool { return s.Voter && s.Fit && !s.Self })
 }
 

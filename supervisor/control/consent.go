@@ -188,8 +188,8 @@ func (c *Control) ask(ctx context.Context, asked *consents, q plan.Ask) {
 	defer cancel()
 	var result Answer
 	var err error
-	if c.o.MayStop != nil {
-		if result, err = c.o.MayStop(ctx, q); err != nil {
+	if c.opts.MayStop != nil {
+		if result, err = c.opts.MayStop(ctx, q); err != nil {
 			result.Yes = false
 			c.log.Warn("failed to run the mayStop probe, will retry",
 				"namespace", q.Namespace, "set", q.Set, "member", spec.MemberName(q.Set, q.Ordinal), "peer", q.Node, "err", err)

@@ -85,7 +85,7 @@ func TestWhoCannotBeAskedSaysNo(t *testing.T) {
 		nil,
 		func(context.Context, plan.Ask) (Answer, error) { return Answer{Yes: true}, errors.New("no such node") },
 	} {
-		c := &Control{o: Options{MayStop: ask}, log: slog.New(slog.DiscardHandler)}
+		c := &Control{opts: Options{MayStop: ask}, log: slog.New(slog.DiscardHandler)}
 		asked := newConsents()
 		asked.due([]plan.Ask{q})
 		c.ask(t.Context(), asked, q)

@@ -121,7 +121,7 @@ type Options struct {
 // Control runs the leader's duties on one node. Run does the work. The other methods may be called
 // at any time from any goroutine.
 type Control struct {
-	o      Options
+	opts   Options
 	log    *slog.Logger
 	pauses *pauseDetector
 
@@ -166,14 +166,14 @@ func New(o Options) (*Control, error) {
 	if o.Boottime == nil {
 		o.Boottime = boottime.Now
 	}
-	return &Control{o: o, log: o.Logger, pauses: newPauseDetector(o.Boottime)}, nil
+	return &Control{opts: o, log: o.Logger, pauses: newPauseDetector(o.Boottime)}, nil
 }
 
 // Run starts and ends terms as this node gains and loses leadership. It returns nil when ctx ends.
 func (c *Control) Run(ctx context.Context) error {
 	for ctx.Err() == nil {
-		changed := c.o.Store.LeaderChanged()
-		if number, ok := c.o.Store.Leading(); ok {
+		changed := c.opts.Store.LeaderChanged()
+		if number, ok := c.opts.Store.Leading(); ok {
 			err := c.lead(ctx, number)
 			switch {
 			case err == nil, ctx.Err() != nil:
@@ -194,7 +194,7 @@ func (c *Control) Run(ctx context.Context) error {
 }
 
 func (c *Control) stillLeads(number uint64) bool {
-	n, ok := c.o.Store.Leading()
+	n, ok := c.opts.Store.Leading()
 	return ok && n == number
 }
 
@@ -210,20 +210,20 @@ func (c *Control) lead(ctx context.Context, number uint64) error {
 	c.pauses.resume()
 	g.Go(func() error { return c.pauses.run(ctx) })
 	g.Go(func() error {
-		if err := c.o.Store.Barrier(ctx); err != nil {
+		if err := c.opts.Store.Barrier(ctx); err != nil {
 			return fmt.Errorf("the Raft barrier failed: %w", err)
 		}
 		if err := c.form(ctx); err != nil {
 			return err
 		}
 		t := &term{number: number, rounds: newRounds(), heard: make(chan struct{}, 1), states: newStates(), asked: newConsents(), doubts: map[string]api.Doubt{}, claimants: claimants{}}
-		t.leases = newLeases(c.o.Lease, c.o.Staleness, time.Now())
+		t.leases = newLeases(c.opts.Lease, c.opts.Staleness, time.Now())
 		if err := c.noteLease(ctx, t); err != nil {
 			return err
 		}
 		c.setTerm(t)
-		c.log.Info("leadership acquired", "term", number, "index", c.o.Store.View().Index)
-		g.Go(func() error { return t.rounds.run(ctx, c.o.Store.Verify) })
+		c.log.Info("leadership acquired", "term", number, "index", c.opts.Store.View().Index)
+		g.Go(func() error { return t.rounds.run(ctx, c.opts.Store.Verify) })
 		g.Go(func() error { return c.plan(ctx, g, t.asked) })
 		g.Go(func() error { return c.judge(ctx, t) })
 		g.Go(func() error { return c.members(ctx, t) })
@@ -257,7 +257,7 @@ func (c *Control) current() *term {
 // untilDeposed returns errDeposed when this node is no longer the leader of the term.
 func (c *Control) untilDeposed(ctx context.Context, number uint64) error {
 	for {
-		changed := c.o.Store.LeaderChanged()
+		changed := c.opts.Store.LeaderChanged()
 		if !c.stillLeads(number) {
 			return errDeposed
 		}
@@ -271,14 +271,14 @@ func (c *Control) untilDeposed(ctx context.Context, number uint64) error {
 
 // form proposes the first command of a new cluster.
 func (c *Control) form(ctx context.Context) error {
-	if c.o.Store.View().Cluster.ID != "" {
+	if c.opts.Store.View().Cluster.ID != "" {
 		return nil
 	}
-	cmd, err := c.o.Init(ctx)
+	cmd, err := c.opts.Init(ctx)
 	if err != nil {
 		return fmt.Errorf("cannot form the cluster: %w", err)
 	}
-	res, err := c.o.Store.Propose(ctx, state.Entry{At: time.Now(), Who: planner, Cmd: cmd})
+	res, err := c.opts.Store.Propose(ctx, state.Entry{At: time.Now(), Who: planner, Cmd: cmd})
 	if err != nil {
 		return fmt.Errorf("cannot form the cluster: %w", err)
 	}

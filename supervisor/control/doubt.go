@@ -52,7 +52,7 @@ func (c *Control) impaired(node string) bool {
 
 // Doubts lists the nodes whose members are unconfirmed, by name. It is empty while this node does not lead.
 func (c *Control) Doubts() (out []api.Doubt) {
-	for n := range c.o.Store.View().Nodes() {
+	for n := range c.opts.Store.View().Nodes() {
 		if d, ok := c.doubt(n.Name); ok {
 			out = append(out, d)
 		}
@@ -78,7 +78,7 @@ func (c *Control) doubt(node string) (api.Doubt, bool) {
 	if t == nil {
 		return api.Doubt{}, false
 	}
-	now, cluster := time.Now(), c.o.Store.Now()
+	now, cluster := time.Now(), c.opts.Store.Now()
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	reason, since := t.leases.doubt(node, now)
@@ -89,11 +89,11 @@ func (c *Control) doubt(node string) (api.Doubt, bool) {
 	d, lasts := t.doubts[node]
 	if !lasts {
 		d = api.Doubt{Node: node, Since: cluster.Add(-now.Sub(since)).Round(0).UTC()}
-		if c.o.Confirmed != nil && t.leases.node(node).confirmed.IsZero() {
-			d.Since = earlier(d.Since, c.o.Confirmed(node))
+		if c.opts.Confirmed != nil && t.leases.node(node).confirmed.IsZero() {
+			d.Since = earlier(d.Since, c.opts.Confirmed(node))
 		}
 	}
-	if n := c.o.Store.View().Node(node); n != nil { // a new host does not inherit the silence of the one that it replaces
+	if n := c.opts.Store.View().Node(node); n != nil { // a new host does not inherit the silence of the one that it replaces
 		d.Since = spec.Later(d.Since, n.Created)
 	}
 	d.Reason = reason

@@ -40,7 +40,7 @@ func (c *Control) Heartbeat(ctx context.Context, h api.Heartbeat) (api.Heartbeat
 	if refusal != "" {
 		return none, noLease(h.Node, refusal)
 	}
-	if n := c.o.Store.View().Node(h.Node); n != nil && n.State != spec.NodeReady {
+	if n := c.opts.Store.View().Node(h.Node); n != nil && n.State != spec.NodeReady {
 		wake.Up(t.heard) // wake judge, which proposes that the node is ready
 	}
 	ctx, cancel := context.WithTimeout(ctx, 2*verifyTimeout)
@@ -48,26 +48,26 @@ func (c *Control) Heartbeat(ctx context.Context, h api.Heartbeat) (api.Heartbeat
 	if err := t.rounds.verify(ctx); err != nil {
 		return none, notLeading(fmt.Sprintf("this node could not verify its leadership (%v)", err))
 	}
-	if !c.pauses.steady(c.o.Staleness) {
+	if !c.pauses.steady(c.opts.Staleness) {
 		return none, notLeading("supd on this node recently stalled, so this node may no longer be the leader")
 	}
 	if !c.stillLeads(t.number) {
 		return none, notLeading(errDeposed.Error())
 	}
-	v := c.o.Store.View()
+	v := c.opts.Store.View()
 	if n := v.Node(h.Node); n == nil || n.State == spec.NodeLost {
 		return none, noLease(h.Node, "the node is marked Lost. It will get a lease as soon as it is marked Ready again")
 	}
 	t.mu.Lock()
-	seed := !h.Seed && t.leases.node(c.o.Node).seed && v.MayHoldSecret(h.ID) && v.Cluster.Rotation == nil
+	seed := !h.Seed && t.leases.node(c.opts.Node).seed && v.MayHoldSecret(h.ID) && v.Cluster.Rotation == nil
 	check, length := t.states.checks[h.Node], t.leases.grant(h.Node, v, time.Now())
 	t.mu.Unlock()
-	return api.HeartbeatAnswer{Leader: c.o.Node, Term: t.number, Index: v.Index, Lease: length, Seed: seed, State: check, Unreachable: t.asked.unreachable(time.Now()), Doubts: c.Doubts(), Moves: c.Moves()}, nil
+	return api.HeartbeatAnswer{Leader: c.opts.Node, Term: t.number, Index: v.Index, Lease: length, Seed: seed, State: check, Unreachable: t.asked.unreachable(time.Now()), Doubts: c.Doubts(), Moves: c.Moves()}, nil
 }
 
 // known returns an error unless a heartbeat matches the node and the run recorded in the log.
 func (c *Control) known(h api.Heartbeat) error {
-	v := c.o.Store.View()
+	v := c.opts.Store.View()
 	if err := v.CheckEvicted(h.ID); err != nil {
 		return err
 	}

@@ -11,9 +11,9 @@ import (
 // judge proposes node state changes as heartbeats arrive or time out.
 func (c *Control) judge(ctx context.Context, t *term) error {
 	for {
-		viewChanged, responded := c.o.Store.Changed(), c.raftResponses()
+		viewChanged, responded := c.opts.Store.Changed(), c.raftResponses()
 		t.mu.Lock()
-		verdicts, next := t.leases.judge(c.o.Store.View(), time.Now(), responded)
+		verdicts, next := t.leases.judge(c.opts.Store.View(), time.Now(), responded)
 		for _, d := range verdicts {
 			if d.State == spec.NodeLost {
 				t.leases.node(d.Node).losing = true
@@ -48,10 +48,10 @@ func (c *Control) judge(ctx context.Context, t *term) error {
 // of that entry is known.
 func (c *Control) proposeVerdict(ctx context.Context, t *term, d verdict) error {
 	cmd := &state.SetNode{Name: d.Node, State: d.State, Reason: d.Reason, IfGeneration: d.Generation}
-	res, err := c.o.Store.Propose(ctx, state.Entry{At: time.Now(), Who: planner, Cmd: cmd})
+	res, err := c.opts.Store.Propose(ctx, state.Entry{At: time.Now(), Who: planner, Cmd: cmd})
 	if err != nil && outcomeUnknown(err) {
 		// After a barrier in this term the entry is applied, or never will be.
-		if berr := c.o.Store.Barrier(ctx); berr != nil {
+		if berr := c.opts.Store.Barrier(ctx); berr != nil {
 			return berr
 		}
 	}
@@ -77,9 +77,9 @@ func (c *Control) proposeVerdict(ctx context.Context, t *term, d verdict) error 
 func (c *Control) raftResponses() func(id string) time.Time {
 	last, unknown := map[string]time.Time{}, time.Now().Add(SuspectAfter)
 	steady := c.pauses.steady(SuspectAfter)
-	for _, s := range c.o.Store.Servers() {
-		if steady && s.ID != c.o.ID {
-			last[s.ID] = c.o.Store.LastResponse(ServerID(s.ID, s.Store))
+	for _, s := range c.opts.Store.Servers() {
+		if steady && s.ID != c.opts.ID {
+			last[s.ID] = c.opts.Store.LastResponse(ServerID(s.ID, s.Store))
 		}
 	}
 	return func(id string) time.Time {

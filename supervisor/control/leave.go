@@ -19,12 +19,12 @@ const leaveGrace = 3 * time.Second
 // MayLeave returns an error if a node cannot be removed from the cluster now. It works on the leader only.
 func (c *Control) MayLeave(node string) error {
 	t := c.current()
-	v := c.o.Store.View()
+	v := c.opts.Store.View()
 	n := v.Node(node)
 	if t == nil || n == nil {
 		return notLeading(notLeader)
 	}
-	servers := c.standings(t, v, c.o.Store.Servers(), time.Now())
+	servers := c.standings(t, v, c.opts.Store.Servers(), time.Now())
 	if why := mayLeave(servers, n.ID); why != "" {
 		return t.refuseForQuorum(fmt.Sprintf("node %s cannot leave: %s", node, why))
 	}
@@ -37,7 +37,7 @@ func (c *Control) MayEvict(id string) error {
 	if t == nil {
 		return notLeading(notLeader)
 	}
-	why := mayEvict(c.standings(t, c.o.Store.View(), c.o.Store.Servers(), time.Now()), id)
+	why := mayEvict(c.standings(t, c.opts.Store.View(), c.opts.Store.Servers(), time.Now()), id)
 	if why == "" {
 		return nil
 	}
@@ -105,7 +105,7 @@ func (c *Control) Yield(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
-	e := newElectorate(c.standings(t, c.o.Store.View(), c.o.Store.Servers(), time.Now()))
+	e := newElectorate(c.standings(t, c.opts.Store.View(), c.opts.Store.Servers(), time.Now()))
 	if len(e.voters) == 1 {
 		if len(e.fit) == 0 {
 			return t.refuseForQuorum("cannot transfer leadership: no other node is ready to become a voter. For details, run: supctl cluster status")
@@ -115,11 +115,11 @@ func (c *Control) Yield(ctx context.Context) error {
 		}
 	}
 	for {
-		changed := c.o.Store.LeaderChanged()
+		changed := c.opts.Store.LeaderChanged()
 		if !c.stillLeads(t.number) {
 			return nil
 		}
-		if err := c.o.Store.Transfer(ctx); err != nil && ctx.Err() == nil {
+		if err := c.opts.Store.Transfer(ctx); err != nil && ctx.Err() == nil {
 			c.log.Warn("failed to transfer leadership, will retry", "err", err)
 		}
 		select {

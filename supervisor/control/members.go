@@ -40,16 +40,16 @@ func (c *Control) members(ctx context.Context, t *term) error {
 	defer tick.Stop()
 	warned := map[string]bool{}
 	for {
-		gossipChanged := c.o.Peers.Changed()
-		servers, peers, v := c.o.Store.Servers(), c.o.Peers.Peers(), c.o.Store.View()
+		gossipChanged := c.opts.Peers.Changed()
+		servers, peers, v := c.opts.Store.Servers(), c.opts.Peers.Peers(), c.opts.Store.View()
 		for _, p := range peers {
-			if why := mayNotJoin(v, c.o.Machine, p); why != "" && !isServer(servers, p.ID) && !warned[p.ID+why] {
+			if why := mayNotJoin(v, c.opts.Machine, p); why != "" && !isServer(servers, p.ID) && !warned[p.ID+why] {
 				warned[p.ID+why] = true
 				c.log.Warn("node not admitted to the cluster", "peer", p.Name, "id", p.ID, "reason", why)
 			}
 		}
 		standings := c.standings(t, v, servers, time.Now())
-		next, ok := membership(v, c.o.Machine, servers, peers, standings)
+		next, ok := membership(v, c.opts.Machine, servers, peers, standings)
 		if c.mustYield(standings) {
 			next, ok = change{Do: doTransfer}, true
 		}
@@ -79,17 +79,17 @@ func (c *Control) standings(t *term, v *state.View, servers []Server, now time.T
 	defer t.mu.Unlock()
 	out := make([]Standing, len(servers))
 	for i, s := range servers {
-		st := Standing{Server: s, Self: s.ID == c.o.ID}
+		st := Standing{Server: s, Self: s.ID == c.opts.ID}
 		n := v.NodeByID(s.ID)
 		if n != nil {
-			st.Rack, st.Worker = n.Labels[c.o.VoterSpread], n.Worker
+			st.Rack, st.Worker = n.Labels[c.opts.VoterSpread], n.Worker
 			st.Alive = st.Self || !t.leases.silent(n.Name, now)
 			st.Fit = st.Alive && n.State == spec.NodeReady && (st.Self || t.leases.caughtUp(n.Name, v.Index))
 			st.NoSeed = !st.Self && !t.leases.node(n.Name).seed
-			st.Dead = !st.Alive && n.State == spec.NodeLost && now.Sub(spec.Later(n.Since, t.leases.Began)) > c.o.VoterReplaceAfter
+			st.Dead = !st.Alive && n.State == spec.NodeLost && now.Sub(spec.Later(n.Since, t.leases.Began)) > c.opts.VoterReplaceAfter
 		} else {
 			st.Alive = st.Self
-			st.Dead = !st.Alive && now.Sub(t.leases.Began) > c.o.VoterReplaceAfter
+			st.Dead = !st.Alive && now.Sub(t.leases.Began) > c.opts.VoterReplaceAfter
 		}
 		st.Gone = gone(v, s.ID, c.reachable(s.ID), now)
 		out[i] = st
@@ -102,7 +102,7 @@ func (c *Control) change(ctx context.Context, ch change) error {
 	defer cancel()
 	id := ServerID(ch.ID, ch.Store)
 	if ch.Do != doAdd {
-		for _, s := range c.o.Store.Servers() {
+		for _, s := range c.opts.Store.Servers() {
 			if s.ID == ch.ID {
 				id = ServerID(s.ID, s.Store)
 			}
@@ -110,15 +110,15 @@ func (c *Control) change(ctx context.Context, ch change) error {
 	}
 	switch {
 	case ch.Do == doDemote:
-		return c.o.Store.Demote(ctx, id)
+		return c.opts.Store.Demote(ctx, id)
 	case ch.Do == doRemove:
-		return c.o.Store.Remove(ctx, id)
+		return c.opts.Store.Remove(ctx, id)
 	case ch.Do == doTransfer:
-		return c.o.Store.Transfer(ctx)
+		return c.opts.Store.Transfer(ctx)
 	case ch.Voter:
-		return c.o.Store.AddVoter(ctx, id, ch.Addr)
+		return c.opts.Store.AddVoter(ctx, id, ch.Addr)
 	}
-	return c.o.Store.AddNonvoter(ctx, id, ch.Addr)
+	return c.opts.Store.AddNonvoter(ctx, id, ch.Addr)
 }
 
 // membership returns the next change to the Raft membership, if there is one.
@@ -194,7 +194,7 @@ func freeAddressFirst(servers []Server, ch change) change {
 
 // reachable reports whether gossip considers the node alive.
 func (c *Control) reachable(id string) bool {
-	p, _ := xslices.Find(c.o.Peers.Peers(), func(p Peer) bool { return p.ID == id })
+	p, _ := xslices.Find(c.opts.Peers.Peers(), func(p Peer) bool { return p.ID == id })
 	return p.Alive
 }
 
@@ -227,9 +227,9 @@ func mayNotJoin(v *state.View, machine string, p Peer) string {
 
 // AdmissionBlocker returns why the cluster does not admit a node that gossip has discovered, or "".
 func (c *Control) AdmissionBlocker(id string) string {
-	for _, p := range c.o.Peers.Peers() {
+	for _, p := range c.opts.Peers.Peers() {
 		if p.ID == id {
-			return mayNotJoin(c.o.Store.View(), c.o.Machine, p)
+			return mayNotJoin(c.opts.Store.View(), c.opts.Machine, p)
 		}
 	}
 	return ""

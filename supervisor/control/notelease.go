@@ -32,7 +32,7 @@ func (c *Control) noteLeases(ctx context.Context, t *term) error {
 // noteLease proposes a new maximum lease length if one is due. It does nothing while any node is too old to support the
 // command.
 func (c *Control) noteLease(ctx context.Context, t *term) error {
-	v := c.o.Store.View()
+	v := c.opts.Store.View()
 	t.mu.Lock()
 	length, from := t.leases.Note(v.Cluster.Lease.D())
 	t.mu.Unlock()
@@ -40,7 +40,7 @@ func (c *Control) noteLease(ctx context.Context, t *term) error {
 		return nil
 	}
 	cmd := &state.NoteLease{Lease: spec.Duration(length), IfLease: v.Cluster.Lease}
-	res, err := c.o.Store.Propose(ctx, state.Entry{At: time.Now(), Who: planner, Cmd: cmd})
+	res, err := c.opts.Store.Propose(ctx, state.Entry{At: time.Now(), Who: planner, Cmd: cmd})
 	if err == nil && res.Err != nil {
 		err = res.Err
 	}

@@ -25,17 +25,17 @@ const (
 func (c *Control) plan(ctx context.Context, g *errgroup.Group, asked *consents) error {
 	held := backoffs{}
 	var memory plan.Memory
-	since := c.o.Store.Now()
+	since := c.opts.Store.Now()
 	for {
-		changed, answered := c.o.Store.Changed(), asked.changed()
+		changed, answered := c.opts.Store.Changed(), asked.changed()
 		silent := c.silentNodes() // read before planning, so that planAgain sees every later change
-		now, v := c.o.Store.Now(), c.o.Store.View()
+		now, v := c.opts.Store.Now(), c.opts.Store.View()
 		if v.Cluster.Frozen != nil {
 			since = now
 		}
 		p := memory.Make(v, now, plan.Facts{
-			Silent: c.Silent, Unsettled: c.Unsettled, Unconfirmed: c.Unconfirmed, UID: c.o.UID, Since: since, MayStop: asked.lookup, Unreachable: asked.whyUnreachable,
-			Impaired: c.impaired, TrashKeep: c.o.TrashKeep,
+			Silent: c.Silent, Unsettled: c.Unsettled, Unconfirmed: c.Unconfirmed, UID: c.opts.UID, Since: since, MayStop: asked.lookup, Unreachable: asked.whyUnreachable,
+			Impaired: c.impaired, TrashKeep: c.opts.TrashKeep,
 		})
 		for _, q := range asked.due(p.Asks) {
 			g.Go(func() error { c.ask(ctx, asked, q); return nil })
@@ -68,7 +68,7 @@ func (c *Control) planAgain(ctx context.Context, changed, answered <-chan struct
 	defer tick.Stop()
 	var due <-chan time.Time
 	if !next.IsZero() {
-		timer := time.NewTimer(max(time.Millisecond, next.Sub(c.o.Store.Now())))
+		timer := time.NewTimer(max(time.Millisecond, next.Sub(c.opts.Store.Now())))
 		defer timer.Stop()
 		due = timer.C
 	}
@@ -92,7 +92,7 @@ func (c *Control) planAgain(ctx context.Context, changed, answered <-chan struct
 
 func (c *Control) silentNodes() string {
 	var out string
-	for n := range c.o.Store.View().Nodes() {
+	for n := range c.opts.Store.View().Nodes() {
 		switch {
 		case c.Silent(n.Name):
 			out += n.Name + " "
@@ -109,9 +109,9 @@ func (c *Control) silentNodes() string {
 
 // propose proposes planned commands in order, and records those that were refused or changed nothing.
 func (c *Control) propose(ctx context.Context, cmds []state.Command, held backoffs) error {
-	now := c.o.Store.Now()
+	now := c.opts.Store.Now()
 	entries := xslices.Map(cmds, func(cmd state.Command) state.Entry { return state.Entry{At: now, Who: planner, Cmd: cmd} })
-	results, err := c.o.Store.ProposeAll(ctx, entries)
+	results, err := c.opts.Store.ProposeAll(ctx, entries)
 	for i, res := range results {
 		if res.Err == nil && res.Changed {
 			held.done(cmds[i])

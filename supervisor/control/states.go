@@ -188,7 +188,7 @@ func (c *Control) compare(ctx context.Context, t *term) error {
 		case <-ctx.Done():
 			return ctx.Err()
 		}
-		v := c.o.Store.View()
+		v := c.opts.Store.View()
 		t.mu.Lock()
 		found, healed := t.states.check(func(node string) bool { return v.Node(node) != nil }, time.Now())
 		t.mu.Unlock()

@@ -204,13 +204,13 @@ func (d *Daemon) toSnapshot() (*state.View, state.SnapshotMeta) {
 	if v.Cluster.ID == "" || rs.Trouble != "" || !slices.Contains(rs.Voters, d.id.Name) {
 		return nil, state.SnapshotMeta{}
 	}
-	return v, state.SnapshotMeta{Term: rs.Term, Version: d.o.Version, Node: d.id.Name}
+	return v, state.SnapshotMeta{Term: rs.Term, Version: d.opts.Version, Node: d.id.Name}
 }
 
 // keepBefore saves v on this node's disk before a restore replaces it.
 func (d *Daemon) keepBefore(v *state.View) (file string, err error) {
 	now := d.store.Now().UTC().Truncate(time.Millisecond)
-	return d.snapshots.before(v, state.SnapshotMeta{Term: d.store.Term(), Time: now, Version: d.o.Version, Node: d.id.Name})
+	return d.snapshots.before(v, state.SnapshotMeta{Term: d.store.Term(), Time: now, Version: d.opts.Version, Node: d.id.Name})
 }
 
 // Transfer hands leadership to a voter and waits until another node leads.

@@ -15,7 +15,7 @@ func TestTrustedWhileStarting(t *testing.T) {
 	c := configs.DefaultDaemon()
 	c.Name, c.DataDir, c.Raft = "node-1", t.TempDir(), "127.0.0.1:0"
 	c.BootstrapSecret = "the secret of all daemons in these tests"
-	d := &Daemon{o: Options{Config: c}, log: slog.New(slog.DiscardHandler)}
+	d := &Daemon{opts: Options{Config: c}, log: slog.New(slog.DiscardHandler)}
 	defer func() {
 		if err := d.Close(); err != nil {
 			t.Error(err)

@@ -90,7 +90,7 @@ type Options struct {
 
 // Daemon is one supd.
 type Daemon struct {
-	o     Options
+	opts  Options
 	log   *slog.Logger
 	id    *identity.Node
 	creds *trust.Credentials
@@ -127,7 +127,7 @@ func New(o Options) (*Daemon, error) {
 		return nil, refuse(err)
 	}
 	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
-	d := &Daemon{o: o, log: o.Logger.With("node", o.Config.Name), recorder: metrics.NewRecorder()}
+	d := &Daemon{opts: o, log: o.Logger.With("node", o.Config.Name), recorder: metrics.NewRecorder()}
 	d.loopback.log = d.log
 	for _, step := range []func() error{
 		d.openDir, d.openCredentials, d.openStore, d.checkAddresses, d.prepareCredentials,
@@ -144,7 +144,7 @@ func New(o Options) (*Daemon, error) {
 func (d *Daemon) onClose(f func() error) { d.closers = append(d.closers, f) }
 
 func (d *Daemon) openDir() (err error) {
-	if d.id, err = openDataDir(d.o.Config, d.log); err != nil {
+	if d.id, err = openDataDir(d.opts.Config, d.log); err != nil {
 		return refuse(err)
 	}
 	d.machine, err = netid.MachineID()
@@ -153,8 +153,8 @@ func (d *Daemon) openDir() (err error) {
 
 func (d *Daemon) openCredentials() (err error) {
 	d.creds, err = trust.Open(trust.Options{
-		Config: d.o.Config, ID: d.id.ID, Logger: d.log,
-		CertificateLifetime: d.o.CertificateLifetime, GossipKeyPause: d.o.GossipKeyPause,
+		Config: d.opts.Config, ID: d.id.ID, Logger: d.log,
+		CertificateLifetime: d.opts.CertificateLifetime, GossipKeyPause: d.opts.GossipKeyPause,
 	})
 	return refuse(err)
 }
@@ -193,17 +193,17 @@ func (d *Daemon) recheckRaftPeer(cs tls.ConnectionState) error {
 }
 
 func (d *Daemon) openStore() error {
-	advertise, err := d.o.Config.AdvertiseFor(d.o.Config.Raft)
+	advertise, err := d.opts.Config.AdvertiseFor(d.opts.Config.Raft)
 	if err != nil {
 		return fmt.Errorf("raft: %w", err)
 	}
-	stream, err := listenRetry(func() (*raftstore.TCP, error) { return raftstore.Listen(d.o.Config.Raft, advertise) })
+	stream, err := listenRetry(func() (*raftstore.TCP, error) { return raftstore.Listen(d.opts.Config.Raft, advertise) })
 	if err != nil {
 		return err
 	}
 	s, err := raftstore.Open(raftstore.Options{
-		Dir: filepath.Join(d.o.Config.DataDir, "raft"), ID: d.id.ServerID(), Life: d.id.Life, LifeEvery: d.o.LifeEvery, Stream: stream, TLS: d.raftTLS(), Resolve: d.raftOf, Answers: d.answers,
-		Backend: raftstore.Backend(d.o.Config.RaftLog), SnapshotThreshold: d.o.SnapshotThreshold, TrailingLogs: d.o.TrailingLogs, CheckpointEvery: d.o.CompareEvery, Observer: d.recorder, Logger: d.log,
+		Dir: filepath.Join(d.opts.Config.DataDir, "raft"), ID: d.id.ServerID(), Life: d.id.Life, LifeEvery: d.opts.LifeEvery, Stream: stream, TLS: d.raftTLS(), Resolve: d.raftOf, Answers: d.answers,
+		Backend: raftstore.Backend(d.opts.Config.RaftLog), SnapshotThreshold: d.opts.SnapshotThreshold, TrailingLogs: d.opts.TrailingLogs, CheckpointEvery: d.opts.CompareEvery, Observer: d.recorder, Logger: d.log,
 	})
 	if errors.Is(err, raftstore.ErrDamaged) || errors.Is(err, raftstore.ErrForeign) {
 		err = refuse(fmt.Errorf("%w. %s", err, howToRejoin))
@@ -222,7 +222,7 @@ func (d *Daemon) openStore() error {
 	if d.id.Member && !s.HasState() {
 		return refuse(fmt.Errorf("cannot start: node %s was part of a cluster, but its Raft store is empty, so its votes and acknowledged writes are lost. "+
 			"If you can, restore %s exactly as it was when supd stopped (an older copy is not safe). %s",
-			d.id.ID, filepath.Join(d.o.Config.DataDir, "raft"), howToRejoin))
+			d.id.ID, filepath.Join(d.opts.Config.DataDir, "raft"), howToRejoin))
 	}
 	return nil
 }
@@ -245,7 +245,7 @@ const howToRejoin = "If a majority of the other voters is running, run supd reco
 	"If no voter has an intact store, recover from a snapshot (supd recover --from-snapshot FILE)"
 
 func (d *Daemon) openListeners() error {
-	tcp, err := listenRetry(func() (net.Listener, error) { return net.Listen("tcp", d.o.Config.API) })
+	tcp, err := listenRetry(func() (net.Listener, error) { return net.Listen("tcp", d.opts.Config.API) })
 	if err != nil {
 		return fmt.Errorf("cannot listen: %w", err)
 	}
@@ -254,19 +254,19 @@ func (d *Daemon) openListeners() error {
 	if d.meta.API, err = d.advertised(tcp.Addr()); err != nil {
 		return fmt.Errorf("api: %w", err)
 	}
-	socket, err := d.listenSocket(d.o.Config.Socket, d.o.Config.SocketGroup)
+	socket, err := d.listenSocket(d.opts.Config.Socket, d.opts.Config.SocketGroup)
 	if err != nil {
 		return err
 	}
 	d.socket = socket
 	d.onClose(socket.Close)
-	d.socketGroup, err = groupOf(d.o.Config.Socket)
+	d.socketGroup, err = groupOf(d.opts.Config.Socket)
 	return err
 }
 
 // advertised returns the address at which other nodes reach a local listener.
 func (d *Daemon) advertised(bound net.Addr) (string, error) {
-	ip, err := d.o.Config.AdvertiseFor(bound.String())
+	ip, err := d.opts.Config.AdvertiseFor(bound.String())
 	if err != nil {
 		return "", err
 	}
@@ -278,11 +278,11 @@ func (d *Daemon) advertised(bound net.Addr) (string, error) {
 // the API's socket.
 func (d *Daemon) openDNS() (err error) {
 	names := dns.Options{Views: d.store, Behind: d.namesBehind, PrimaryInDoubt: d.primaryInDoubt}
-	if d.dns, err = listenDNS(d.o.Config, names, d.log); err != nil {
+	if d.dns, err = listenDNS(d.opts.Config, names, d.log); err != nil {
 		return err
 	}
 	d.onClose(d.dns.close)
-	d.meta.DNS, err = reachedDNS(d.o.Config, d.dns.Addr())
+	d.meta.DNS, err = reachedDNS(d.opts.Config, d.dns.Addr())
 	return err
 }
 
@@ -290,7 +290,7 @@ func (d *Daemon) openDNS() (err error) {
 func (d *Daemon) behind() bool { return !d.agent.CaughtUp() }
 
 func (d *Daemon) openGossip() error {
-	c := d.o.Config
+	c := d.opts.Config
 	d.meta.ID, d.meta.Name, d.meta.Machine, d.meta.Expect, d.meta.Store = d.id.ID, d.id.Name, d.machine, c.BootstrapExpect, d.id.Store
 	d.meta.HostIP = c.MemberIP()
 	advertise, err := c.AdvertiseFor(c.Gossip)
@@ -308,7 +308,7 @@ func (d *Daemon) openGossip() error {
 	d.snapshots = &snapshots{
 		dir: c.SnapshotsDir(), every: c.SnapshotEvery.D(), keep: c.SnapshotKeep, node: d.id.Name, view: d.toSnapshot, log: d.log,
 	}
-	d.digests = &digests{store: d.store, rest: cmp.Or(d.o.CompareRest, compareRest), log: d.log}
+	d.digests = &digests{store: d.store, rest: cmp.Or(d.opts.CompareRest, compareRest), log: d.log}
 	d.cluster = &cluster{
 		host:        &hostWatch{node: d.id.Name, dataDir: c.DataDir, view: d.store.View, log: d.log},
 		certificate: d.creds.Files().Certificate, holdsSeed: d.creds.HasSeed,
@@ -350,14 +350,14 @@ func (d *Daemon) gossipPeers() []string {
 // gossipJoin returns the configured join addresses for gossip. With a token there are none, because join then names API
 // addresses.
 func (d *Daemon) gossipJoin() []string {
-	if hasToken(d.o.Config) {
+	if hasToken(d.opts.Config) {
 		return nil
 	}
-	return xslices.Map(d.o.Config.Join, func(addr string) string { return withPort(addr, gossipPort) })
+	return xslices.Map(d.opts.Config.Join, func(addr string) string { return withPort(addr, gossipPort) })
 }
 
 func (d *Daemon) openControl() (err error) {
-	c := d.o.Config
+	c := d.opts.Config
 	d.control, err = control.New(control.Options{
 		Node: d.id.Name, ID: d.id.ID, Machine: d.machine, Store: d.store, Peers: peers{d.gossip},
 		Init: d.initCluster, Lease: c.Lease.D(), Heartbeat: c.Heartbeat.D(), Staleness: raftstore.Staleness,
@@ -381,7 +381,7 @@ func PoolOptions(dataDir string) volumes.Options {
 }
 
 func (d *Daemon) openAgent() (err error) {
-	c := d.o.Config
+	c := d.opts.Config
 	pool := PoolOptions(c.DataDir)
 	pool.ClusterID, pool.Logger = func() string { return d.store.View().Cluster.ID }, d.log
 	if d.pool, err = volumes.Open(pool); err != nil {
@@ -414,8 +414,8 @@ func (d *Daemon) openAgent() (err error) {
 func (d *Daemon) self() state.Node {
 	return state.Node{
 		Name: d.id.Name, ID: d.id.ID, API: d.meta.API, Raft: d.meta.Raft, Gossip: d.gossip.Advertised(), DNS: d.meta.DNS,
-		HostIP: d.o.Config.MemberIP(), Machine: d.machine, Root: os.Geteuid() == 0, Version: d.o.Version,
-		Level: state.OwnLevel(), Labels: nodeLabels(d.id.Name, d.o.Config.LabelMap()), Life: d.store.Life().Count, Boot: d.o.Boot,
+		HostIP: d.opts.Config.MemberIP(), Machine: d.machine, Root: os.Geteuid() == 0, Version: d.opts.Version,
+		Level: state.OwnLevel(), Labels: nodeLabels(d.id.Name, d.opts.Config.LabelMap()), Life: d.store.Life().Count, Boot: d.opts.Boot,
 	}
 }
 
@@ -424,7 +424,7 @@ func (d *Daemon) abstainIfMoved() {
 	self := d.self()
 	self.Boot = cmp.Or(self.Boot, uplink.BootID())
 	if old := d.store.View().NodeByID(self.ID); old != nil && control.Elsewhere(old, &self) {
-		d.cluster.abstention.begin(time.Now(), cmp.Or(d.o.AbstainFor, abstainFor))
+		d.cluster.abstention.begin(time.Now(), cmp.Or(d.opts.AbstainFor, abstainFor))
 	}
 }
 
@@ -443,16 +443,16 @@ func (d *Daemon) openServer() error {
 	d.meter = d.newMeter()
 	d.server = server.New(server.Options{
 		Membership: &membership{
-			Credentials: d.creds, config: d.o.Config, id: d.id, store: d.store, gossip: d.gossip,
+			Credentials: d.creds, config: d.opts.Config, id: d.id, store: d.store, gossip: d.gossip,
 			cluster: d.cluster, control: d.control, peers: d.gossipPeers, log: d.log,
 		},
 		Node: d.id.Name, Store: d.store, Cluster: d.cluster, Control: d.control, Agent: sessionAgent{d.agent}, Keeper: d.keeper,
-		SocketGroup: d.socketGroup, SocketRead: d.o.Config.SocketRead, Limits: d.limits(), Hosts: d.o.Config.APIHosts,
+		SocketGroup: d.socketGroup, SocketRead: d.opts.Config.SocketRead, Limits: d.limits(), Hosts: d.opts.Config.APIHosts,
 		Certificates: d.creds, Issue: d.creds.Issue, Authority: d.creds, Rotator: d.creds,
-		Sealer: d.creds, UserIsMissing: render.UserIsMissing, HasSecretFile: render.HasSecretFile, OptionalLimits: d.o.Config.OptionalLimits,
+		Sealer: d.creds, UserIsMissing: render.UserIsMissing, HasSecretFile: render.HasSecretFile, OptionalLimits: d.opts.Config.OptionalLimits,
 		InstalledVersions: software.Host{Root: "/"}.Versions, Installer: programs.InstallerOf(os.DirFS("/")),
 		KeepBefore: d.keepBefore, FileIsMissing: render.IsMissing, Meter: d.meter, Copier: d.agent.Copier(), Recorder: d.recorder,
-		TransportTo: d.creds.TransportTo, TrashKeep: d.o.Config.TrashKeep.D(), Version: d.o.Version, Commit: build.Commit(), Now: d.store.Now, HostNow: time.Now, Logger: d.log,
+		TransportTo: d.creds.TransportTo, TrashKeep: d.opts.Config.TrashKeep.D(), Version: d.opts.Version, Commit: build.Commit(), Now: d.store.Now, HostNow: time.Now, Logger: d.log,
 	})
 	return nil
 }

@@ -177,7 +177,7 @@ func (f *formation) bootstrap(ctx context.Context, servers []control.Server) (do
 
 // initCluster returns the first command of a new cluster.
 func (d *Daemon) initCluster(ctx context.Context) (*state.InitCluster, error) {
-	c := &state.InitCluster{ID: identity.Random(), Incarnation: identity.Random(), Plan: d.o.Config.AddressPlan, Zone: d.o.Config.Zone, CA: string(d.creds.CA())}
+	c := &state.InitCluster{ID: identity.Random(), Incarnation: identity.Random(), Plan: d.opts.Config.AddressPlan, Zone: d.opts.Config.Zone, CA: string(d.creds.CA())}
 	c.Restricted = true
 	if c.Plan != spec.PlanLoopback {
 		return c, nil

@@ -195,7 +195,7 @@ func (k *keeperWatch) watch(ctx context.Context, info keeper.Info) error {
 }
 
 // capture is an unlinked file that holds the keeper's output from before it opens its log.
-type capture struct{ f *os.File }
+type capture struct{ output *os.File }
 
 // file returns the file, or nil if it cannot be created. A full disk must not prevent the keeper from starting.
 func (c *capture) file(dir string) io.Writer {
@@ -207,20 +207,20 @@ func (c *capture) file(dir string) io.Writer {
 		_ = f.Close() // it was never used
 		return nil
 	}
-	c.f = f
+	c.output = f
 	return f
 }
 
 func (c *capture) close() {
-	if c.f != nil {
-		_ = c.f.Close() // its content was read, or is not needed
+	if c.output != nil {
+		_ = c.output.Close() // its content was read, or is not needed
 	}
 }
 
 func (c *capture) text() string {
-	if c.f != nil {
+	if c.output != nil {
 		b := make([]byte, 4096)
-		if n, _ := c.f.ReadAt(b, 0); n > 0 { // a short file always ends with io.EOF
+		if n, _ := c.output.ReadAt(b, 0); n > 0 { // a short file always ends with io.EOF
 			return strings.TrimSpace(string(b[:n]))
 		}
 	}

@@ -44,7 +44,7 @@ func (d *Daemon) listenSocket(path, group string) (net.Listener, error) {
 	}
 	l.SetUnlinkOnClose(false) // it has another name by then
 	mode := os.FileMode(0o660)
-	if d.o.Config.SocketRead {
+	if d.opts.Config.SocketRead {
 		mode = 0o666 // the server gives other users read access only
 	}
 	err = errors.Join(os.Chmod(tmp, mode), d.giveToGroup(tmp, group))
@@ -134,7 +134,7 @@ func groupOf(path string) (uint32, error) {
 
 // limits returns the API's limits. Connections never take more than half of the file descriptors.
 func (d *Daemon) limits() server.Limits {
-	c := d.o.Config
+	c := d.opts.Config
 	l := server.Limits{Rate: c.APIRate, Streams: c.APIStreams, Connections: c.APIConnections}
 	var files syscall.Rlimit
 	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &files); err == nil && files.Cur < 1<<30 {

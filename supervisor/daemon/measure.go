@@ -11,7 +11,7 @@ import (
 
 // newMeter creates this node's meter. The agent must be open.
 func (d *Daemon) newMeter() *meter.Meter {
-	c := d.o.Config
+	c := d.opts.Config
 	kc := keeper.Dial(c.KeeperSocket())
 	d.keepers = append(d.keepers, kc)
 	finder := &obstacle.Finder{Node: d.id.Name, View: d.store.View, Keeper: kc, Root: os.DirFS("/"), Log: d.log}

@@ -15,11 +15,11 @@ import (
 )
 
 func nodeIn(dir string) (*Daemon, *pki.Store, error) {
-	d := &Daemon{o: Options{Config: configs.Daemon{Name: "n1", DataDir: filepath.Join(dir, "var", "lib", "supd")}}}
+	d := &Daemon{opts: Options{Config: configs.Daemon{Name: "n1", DataDir: filepath.Join(dir, "var", "lib", "supd")}}}
 	if err := d.openDir(); err != nil {
 		return nil, nil, err
 	}
-	store, err := pki.Open(filepath.Join(d.o.Config.DataDir, "pki"))
+	store, err := pki.Open(filepath.Join(d.opts.Config.DataDir, "pki"))
 	return d, store, err
 }
 

@@ -66,7 +66,7 @@ func (d *Daemon) checkAddresses() error {
 	if self == nil { // it was admitted, and has not received the log yet
 		peers = append(peers, d.id.Peers...)
 	}
-	return refuse(checkNotCutOff(d.o.Config, peers))
+	return refuse(checkNotCutOff(d.opts.Config, peers))
 }
 
 // hostOf returns the host of an address that may have no port.

@@ -26,7 +26,7 @@ import (
 // returns. The keeper and all members keep running.
 func (d *Daemon) Run(ctx context.Context) error {
 	d.closers = nil // from here on each part closes what it has opened
-	pid := filepath.Join(d.o.Config.DataDir, "supd.pid")
+	pid := filepath.Join(d.opts.Config.DataDir, "supd.pid")
 	if err := durable.WriteFile(pid, []byte(strconv.Itoa(os.Getpid())+"\n"), 0o644); err != nil {
 		d.log.Warn("failed to write the PID file", "err", err)
 	}
@@ -58,9 +58,9 @@ func (d *Daemon) Run(ctx context.Context) error {
 	g.Go(func() error { return d.cluster.host.run(base) })
 	d.serve(g, base, d.socket)
 	d.serve(g, base, tls.NewListener(d.tcp, d.creds.Files().APIServer()))
-	d.log.Info("supd started", "version", d.o.Version, "api", d.meta.API, "socket", d.o.Config.Socket)
-	if d.o.Ready != nil {
-		d.o.Ready()
+	d.log.Info("supd started", "version", d.opts.Version, "api", d.meta.API, "socket", d.opts.Config.Socket)
+	if d.opts.Ready != nil {
+		d.opts.Ready()
 	}
 	g.Go(func() error {
 		select {
@@ -83,7 +83,7 @@ func (d *Daemon) Run(ctx context.Context) error {
 		err = nil
 	}
 	if err == nil {
-		if rerr := removeOwn(pid, d.o.Config.Socket); rerr != nil {
+		if rerr := removeOwn(pid, d.opts.Config.Socket); rerr != nil {
 			d.log.Debug("failed to remove the PID file or the socket", "err", rerr)
 		}
 		d.log.Info("supd stopped, members were left running")
@@ -95,13 +95,13 @@ func (d *Daemon) Run(ctx context.Context) error {
 // node has a certificate. A node with a token gets its keeper only then, since that would outlive a refusal.
 func (d *Daemon) runMembership(g *errgroup.Group, ctx context.Context) {
 	setWaiting := func(why string) { d.cluster.waits.Store(&why) }
-	j := &joiner{config: d.o.Config, id: d.id, creds: d.creds, setWaiting: setWaiting, log: d.log}
+	j := &joiner{config: d.opts.Config, id: d.id, creds: d.creds, setWaiting: setWaiting, log: d.log}
 	f := &formation{
-		id: d.id, expect: d.o.Config.BootstrapExpect, store: d.store, gossip: d.gossip, creds: d.creds,
+		id: d.id, expect: d.opts.Config.BootstrapExpect, store: d.store, gossip: d.gossip, creds: d.creds,
 		loopback: &d.loopback, meta: d.metaNow, setWaiting: setWaiting, log: d.log,
 	}
 	runKeeper := sync.OnceFunc(func() { g.Go(func() error { return d.keeper.run(ctx) }) })
-	if !needsToken(d.o.Config, d.creds) {
+	if !needsToken(d.opts.Config, d.creds) {
 		runKeeper()
 	}
 	g.Go(func() error {

@@ -35,7 +35,7 @@ func (d *Daemon) feedStandIn(ctx context.Context) error {
 		}
 	}
 	standin.Feed{
-		APISocket: d.o.Config.Socket, Server: d.dns.Server, View: view, Changed: d.store.Changed, Behind: d.namesBehind, Report: report, Logger: d.log,
+		APISocket: d.opts.Config.Socket, Server: d.dns.Server, View: view, Changed: d.store.Changed, Behind: d.namesBehind, Report: report, Logger: d.log,
 	}.Run(ctx, d.dns.standIn)
 	return nil
 }

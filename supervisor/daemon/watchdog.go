@@ -15,7 +15,7 @@ func (d *Daemon) watchdog(ctx context.Context) error {
 	if every == 0 {
 		return nil
 	}
-	c, err := client.New("unix://"+d.o.Config.Socket, client.Options{})
+	c, err := client.New("unix://"+d.opts.Config.Socket, client.Options{})
 	if err != nil {
 		return err
 	}

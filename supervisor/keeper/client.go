@@ -33,7 +33,7 @@ type Client struct {
 
 type clientConn struct {
 	net.Conn
-	r        *bufio.Reader
+	reader   *bufio.Reader
 	protocol int // the keeper's protocol version at connection time
 }
 
@@ -262,7 +262,7 @@ func (c *Client) connect(ctx context.Context) (*clientConn, error) {
 		}
 		return nil, fmt.Errorf("%w: %v", ErrDown, err)
 	}
-	cc := &clientConn{Conn: conn, r: bufio.NewReader(conn)}
+	cc := &clientConn{Conn: conn, reader: bufio.NewReader(conn)}
 	r, err := cc.exchange(ctx, fmt.Appendf(nil, `{"op":"hello","protocol":%d}`+"\n", Protocol))
 	if err == nil {
 		err = r.Error.err()
@@ -313,7 +313,7 @@ func (cc *clientConn) roundTrip(line []byte) (*Response, error) {
 			return nil, err
 		}
 	}
-	answer, err := cc.r.ReadBytes('\n')
+	answer, err := cc.reader.ReadBytes('\n')
 	if err != nil {
 		return nil, err
 	}

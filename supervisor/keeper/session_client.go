@@ -11,7 +11,7 @@ import (
 )
 
 // OpenSession is the client's handle on a running Session or Tool.
-type OpenSession struct{ cc *clientConn }
+type OpenSession struct{ conn *clientConn }
 
 // Exec runs a command beside a live process of a member, with its user, view, host name, cgroup, environment and
 // limits. files are either one terminal, which becomes the controlling terminal, or stdin, stdout and stderr. The
@@ -60,7 +60,7 @@ func (c *Client) openSession(ctx context.Context, req *Request, files []*os.File
 // Wait returns the command's exit status. It fails with ErrDown if the keeper has exited or Hangup was called, and the
 // command is then killed.
 func (s *OpenSession) Wait() (SessionResult, error) {
-	r, err := s.cc.exchange(context.Background(), nil)
+	r, err := s.conn.exchange(context.Background(), nil)
 	if err != nil {
 		return SessionResult{}, err
 	}
@@ -75,7 +75,7 @@ func (s *OpenSession) Wait() (SessionResult, error) {
 
 // Hangup closes the session. Its remaining processes get SIGHUP, and SIGKILL a second later. Hangup may be called at
 // any time, and must be called once.
-func (s *OpenSession) Hangup() error { return s.cc.Close() }
+func (s *OpenSession) Hangup() error { return s.conn.Close() }
 
 // sendWith sends a line and, with its first byte, descriptors.
 func (cc *clientConn) sendWith(line []byte, files []*os.File) error {

@@ -41,7 +41,7 @@ func newAEAD(key []byte) cipher.AEAD {
 	return aead
 }
 
-func (s Seed) secretsKey() []byte { return derive(s.b[:], labelSecretsKey) }
+func (s Seed) secretsKey() []byte { return derive(s.bytes[:], labelSecretsKey) }
 
 // Keyring returns the key of the seed, and the earlier keys that the seed unlocks in the lineages. It is empty for the zero Seed.
 func (s Seed) Keyring(lineages ...string) (k Keyring) {

@@ -30,7 +30,7 @@ const seedSize = 32
 const MinSecret = 32
 
 // Seed is a cluster's root secret. It prints as a placeholder, whatever prints it.
-type Seed struct{ b [seedSize]byte }
+type Seed struct{ bytes [seedSize]byte }
 
 // The labels of the key derivation. They must never change.
 const (
@@ -41,7 +41,7 @@ const (
 
 // NewSeed generates a seed for a new cluster.
 func NewSeed() (s Seed) {
-	_, _ = rand.Read(s.b[:]) // it never fails
+	_, _ = rand.Read(s.bytes[:]) // it never fails
 	return s
 }
 
@@ -56,7 +56,7 @@ func SeedFrom(secret string) (Seed, error) {
 			"To generate a secret, run: supd secret", len(secret), MinSecret)
 	}
 	var s Seed
-	copy(s.b[:], derive([]byte(secret), labelSeed))
+	copy(s.bytes[:], derive([]byte(secret), labelSeed))
 	return s, nil
 }
 
@@ -70,7 +70,7 @@ func ParseSeed(text string) (Seed, error) {
 }
 
 // Text encodes the seed for its file and for another voter. It is secret.
-func (s Seed) Text() string { return hex.EncodeToString(s.b[:]) }
+func (s Seed) Text() string { return hex.EncodeToString(s.bytes[:]) }
 
 // IsZero reports whether there is no seed.
 func (s Seed) IsZero() bool { return s == Seed{} }
@@ -89,12 +89,12 @@ func (s Seed) MarshalText() ([]byte, error) { return []byte("(secret)"), nil }
 
 // GossipKey derives the AES-256 gossip key of a generation.
 func (s Seed) GossipKey(generation uint64) []byte {
-	return derive(s.b[:], labelGossip+strconv.FormatUint(generation, 10))
+	return derive(s.bytes[:], labelGossip+strconv.FormatUint(generation, 10))
 }
 
 // CA derives the certificate authority from the seed.
 func (s Seed) CA() (*CA, error) {
-	return newCA(ed25519.NewKeyFromSeed(derive(s.b[:], labelCAKey)))
+	return newCA(ed25519.NewKeyFromSeed(derive(s.bytes[:], labelCAKey)))
 }
 
 // derive derives a 32-byte key from a secret for the purpose named by label.

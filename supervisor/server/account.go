@@ -42,7 +42,7 @@ func (s *Server) createAccount(w http.ResponseWriter, r *http.Request) error {
 	}
 	cmd := &state.PutAccount{Name: name, UID: newUID(), Role: in.Role, Namespaces: in.Namespaces, Kind: kind}
 	if in.ExpiresIn > 0 {
-		cmd.Expires = s.o.Now().UTC().Add(in.ExpiresIn.D()).Truncate(time.Second)
+		cmd.Expires = s.opts.Now().UTC().Add(in.ExpiresIn.D()).Truncate(time.Second)
 	}
 	out, err := s.credentials(cmd, in.Request)
 	if err != nil {
@@ -53,7 +53,7 @@ func (s *Server) createAccount(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	if a := view.Account(name); a != nil {
-		out.Account = explain.Account(a, s.o.Now())
+		out.Account = explain.Account(a, s.opts.Now())
 	}
 	w.Header().Set("Cache-Control", "no-store")
 	return answer(w, res, out)
@@ -79,12 +79,12 @@ func (s *Server) credentials(cmd *state.PutAccount, request string) (api.Credent
 		out.Token, cmd.Token, cmd.Hash = text, t.ID, t.Hash
 		return out, nil
 	}
-	now := s.o.HostNow()
+	now := s.opts.HostNow()
 	until := cmd.Expires
 	if until.IsZero() {
 		until = now.Add(certificateTTL)
 	}
-	cert, hash, err := s.o.Authority.SignAccount([]byte(request), cmd.Name, now.Add(-pki.Backdate), until)
+	cert, hash, err := s.opts.Authority.SignAccount([]byte(request), cmd.Name, now.Add(-pki.Backdate), until)
 	if err != nil {
 		return out, spec.Errorf(spec.CodeRefused, "cannot issue a certificate for account %s: %v", cmd.Name, err)
 	}
@@ -97,30 +97,30 @@ func (s *Server) revokeAccount(w http.ResponseWriter, r *http.Request) error {
 }
 
 func (s *Server) listAccounts(w http.ResponseWriter, _ *http.Request) error {
-	v := s.o.Store.View()
+	v := s.opts.Store.View()
 	items := []spec.Account{}
 	for a := range v.Accounts() {
-		items = append(items, explain.Account(a, s.o.Now()))
+		items = append(items, explain.Account(a, s.opts.Now()))
 	}
 	setIndex(w, v)
 	return writeJSON(w, http.StatusOK, spec.List[spec.Account]{APIVersion: spec.APIVersion, Kind: spec.KindAccount + "List", Items: items})
 }
 
 func (s *Server) getAccount(w http.ResponseWriter, r *http.Request) error {
-	v := s.o.Store.View()
+	v := s.opts.Store.View()
 	setIndex(w, v)
 	a := v.Account(r.PathValue("name"))
 	if a == nil {
 		return withReason(spec.CodeNotFound, spec.ReasonNotFound, "account %s not found", r.PathValue("name"))
 	}
-	return writeJSON(w, http.StatusOK, explain.Account(a, s.o.Now()))
+	return writeJSON(w, http.StatusOK, explain.Account(a, s.opts.Now()))
 }
 
 // whoami responds with the caller's identity and permissions.
 func (s *Server) whoami(w http.ResponseWriter, r *http.Request) error {
 	c := callerOf(r)
-	out := api.Whoami{Who: c.Who, Role: c.Role, Namespaces: append([]string{}, c.Namespaces...), Account: c.Account, Node: s.o.Node}
-	if a := s.o.Store.View().Account(c.Account); a != nil && !a.Expires.IsZero() {
+	out := api.Whoami{Who: c.Who, Role: c.Role, Namespaces: append([]string{}, c.Namespaces...), Account: c.Account, Node: s.opts.Node}
+	if a := s.opts.Store.View().Account(c.Account); a != nil && !a.Expires.IsZero() {
 		t := a.Expires
 		out.Expires = &t
 	}

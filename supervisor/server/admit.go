@@ -83,19 +83,19 @@ func (s *Server) untilRevoked(ctx context.Context, name string) error {
 	ended := func(how string) error {
 		return refused(api.ReasonAccessEnded, "access denied: account %s %s. Ask an admin for a new account (supctl auth create)", name, how)
 	}
-	first := s.o.Store.View().Account(name)
+	first := s.opts.Store.View().Account(name)
 	if first == nil {
 		return ended("was revoked")
 	}
 	var expired <-chan time.Time
 	if !first.Expires.IsZero() {
-		t := time.NewTimer(first.Expires.Sub(s.o.Now()))
+		t := time.NewTimer(first.Expires.Sub(s.opts.Now()))
 		defer t.Stop()
 		expired = t.C
 	}
 	for {
-		ch := s.o.Store.Changed()
-		if a := s.o.Store.View().Account(name); a == nil || a.UID != first.UID {
+		ch := s.opts.Store.Changed()
+		if a := s.opts.Store.View().Account(name); a == nil || a.UID != first.UID {
 			return ended("was revoked")
 		}
 		select {
@@ -176,26 +176,26 @@ const bodyTimeout = 30 * time.Second
 // timedBody limits the time to read a body, so that a stalled client cannot keep a request open forever.
 type timedBody struct {
 	io.ReadCloser
-	rc    *http.ResponseController
-	begun bool
+	controller *http.ResponseController
+	begun      bool
 }
 
 func newTimedBody(w http.ResponseWriter, body io.ReadCloser) io.ReadCloser {
 	if body == nil || body == http.NoBody {
 		return http.NoBody
 	}
-	return &timedBody{ReadCloser: body, rc: http.NewResponseController(w)}
+	return &timedBody{ReadCloser: body, controller: http.NewResponseController(w)}
 }
 
 // Read sets the deadline on the first call and clears it at the body's end. Test recorders have no deadlines.
 func (b *timedBody) Read(p []byte) (int, error) {
 	if !b.begun {
 		b.begun = true
-		_ = b.rc.SetReadDeadline(time.Now().Add(bodyTimeout))
+		_ = b.controller.SetReadDeadline(time.Now().Add(bodyTimeout))
 	}
 	n, err := b.ReadCloser.Read(p)
 	if err != nil {
-		_ = b.rc.SetReadDeadline(time.Time{})
+		_ = b.controller.SetReadDeadline(time.Time{})
 	}
 	return n, err
 }

@@ -39,7 +39,7 @@ func (s *Server) apply(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	setIndex(w, s.o.Store.View())
+	setIndex(w, s.opts.Store.View())
 	if out.Error != nil {
 		s.counts.errors.Add(1)
 		return writeJSON(w, httpStatus(out.Error), out)
@@ -150,18 +150,18 @@ func (s *Server) putAll(r *http.Request, puts []*put, plan bool) (client.ApplyAn
 	out := client.ApplyAnswer{Items: make([]client.Applied, len(puts))}
 	dry := flag(r, "dryRun")
 	if len(puts) > 1 && !dry { // a new leader's View may lag and reject entries that the log would accept
-		if err := s.o.Store.Barrier(r.Context()); err != nil {
+		if err := s.opts.Store.Barrier(r.Context()); err != nil {
 			return out, err
 		}
 	}
 	s.settleAll(r, puts)
-	before := s.o.Store.View()
+	before := s.opts.Store.View()
 	after, passed := s.checkAll(r, before, puts, plan)
 	if passed && !dry {
 		if err := s.proposeAll(r, puts); err != nil {
 			return out, err
 		}
-		after = s.o.Store.View()
+		after = s.opts.Store.View()
 	}
 	if passed {
 		after = s.generatePasswords(r, puts, after)
@@ -252,7 +252,7 @@ func (s *Server) proposeAll(r *http.Request, puts []*put) error {
 	if len(entries) == 0 {
 		return nil
 	}
-	results, err := s.o.Store.ProposeAll(r.Context(), entries)
+	results, err := s.opts.Store.ProposeAll(r.Context(), entries)
 	if err != nil && len(results) > 0 {
 		e := spec.Errorf(spec.CodeNoLeader, "leadership was lost after %d of %d objects were processed. Some of the remaining objects may also have been applied. Apply the definitions again", len(results), len(entries))
 		e.Reason, err = api.ReasonUnknown, e

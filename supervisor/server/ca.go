@@ -9,10 +9,10 @@ import (
 
 // ownCA returns the cluster's CA certificate as PEM, or nil if there is none yet.
 func (s *Server) ownCA() []byte {
-	if s.o.Authority == nil {
+	if s.opts.Authority == nil {
 		return nil
 	}
-	return s.o.Authority.CA()
+	return s.opts.Authority.CA()
 }
 
 // caCertificate returns the CA certificate. It is not a secret, because nodes send it in every TLS handshake.

@@ -35,7 +35,7 @@ type conns struct {
 
 // trackedConn is a connection that is counted.
 type trackedConn struct {
-	c        net.Conn
+	conn     net.Conn
 	in       *conns
 	key      string
 	since    time.Time
@@ -52,13 +52,13 @@ type trackedConnKey struct{}
 
 // Watch keeps the connections of hs within the limits. Call it once for each http.Server, before it serves.
 func (s *Server) Watch(hs *http.Server) {
-	cs := &conns{all: s.o.Limits.Connections, each: max(1, s.o.Limits.Connections/4)}
+	cs := &conns{all: s.opts.Limits.Connections, each: max(1, s.opts.Limits.Connections/4)}
 	inner := hs.ConnContext
 	hs.ConnContext = func(ctx context.Context, c net.Conn) context.Context {
 		if inner != nil {
 			ctx = inner(ctx, c)
 		}
-		h := &trackedConn{c: c, in: cs, key: connKey(ctx, c), since: time.Now()}
+		h := &trackedConn{conn: c, in: cs, key: connKey(ctx, c), since: time.Now()}
 		if out := cs.add(h); out != nil {
 			s.counts.refusedConns.Add(1)
 			out.end()
@@ -95,7 +95,7 @@ func connKey(ctx context.Context, c net.Conn) string {
 
 // end closes a connection immediately. Closing through TLS would first write to a peer that may not be reading.
 func (h *trackedConn) end() {
-	c := h.c
+	c := h.conn
 	if t, ok := c.(*tls.Conn); ok {
 		c = t.NetConn()
 	}
@@ -148,7 +148,7 @@ func (cs *conns) excessLocked(key string, now time.Time) *trackedConn {
 			out = lowest
 		}
 		if out != nil {
-			cs.removeLocked(out.c)
+			cs.removeLocked(out.conn)
 			return out
 		}
 	}
@@ -162,7 +162,7 @@ func (cs *conns) remove(c net.Conn) {
 }
 
 func (cs *conns) removeLocked(c net.Conn) {
-	cs.open = slices.DeleteFunc(cs.open, func(h *trackedConn) bool { return h.c == c })
+	cs.open = slices.DeleteFunc(cs.open, func(h *trackedConn) bool { return h.conn == c })
 }
 
 // raisePriority raises the priority of a request's connection to that of its caller.

@@ -18,7 +18,7 @@ func TestWhoeverHasManyConnectionsKeepsNobodyOut(t *testing.T) {
 			add := func(priority int, since time.Time) (h, out *trackedConn) {
 				c, other := net.Pipe()
 				t.Cleanup(func() { c.Close(); other.Close() })
-				h = &trackedConn{c: c, in: cs, key: "10.0.0.1", since: since, priority: priority}
+				h = &trackedConn{conn: c, in: cs, key: "10.0.0.1", since: since, priority: priority}
 				return h, cs.add(h)
 			}
 			for range 100 {

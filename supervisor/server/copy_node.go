@@ -44,7 +44,7 @@ func copyQuestion(sources []*state.Volume, to string, accepted state.OutsidePath
 
 // checkCopy asks the source and then the destination of a copy. An error means that a node could not be asked.
 func (s *Server) checkCopy(ctx context.Context, v *state.View, q api.CopyQuestion) (api.CopyCheck, error) {
-	q.Index = s.o.Store.View().Index // v may include a command that is not proposed yet
+	q.Index = s.opts.Store.View().Index // v may include a command that is not proposed yet
 	if len(q.Sources) == 0 || q.From == q.To {
 		return s.checkCopyOn(ctx, v, q.To, q)
 	}
@@ -66,10 +66,10 @@ func (s *Server) checkCopyOn(ctx context.Context, v *state.View, node string, q 
 	switch {
 	case v.Node(node) == nil:
 		return api.CopyCheck{}, spec.Errorf(spec.CodeNotFound, "node %s not found", node)
-	case s.o.Copier == nil:
+	case s.opts.Copier == nil:
 		return api.CopyCheck{Coverage: api.CheckedAll}, nil
-	case node == s.o.Node:
-		return s.o.Copier.Check(ctx, q)
+	case node == s.opts.Node:
+		return s.opts.Copier.Check(ctx, q)
 	}
 	c, err := s.nodeClient(node)
 	if err != nil {
@@ -111,10 +111,10 @@ func (s *Server) copyProgress(ctx context.Context, v *state.View, copies []*stat
 
 func (s *Server) copyProgressOn(ctx context.Context, node string) ([]api.CopyProgress, error) {
 	switch {
-	case s.o.Copier == nil:
+	case s.opts.Copier == nil:
 		return nil, nil
-	case node == s.o.Node:
-		return s.o.Copier.Progress(), nil
+	case node == s.opts.Node:
+		return s.opts.Copier.Progress(), nil
 	}
 	c, err := s.nodeClient(node)
 	if err != nil {
@@ -126,8 +126,8 @@ func (s *Server) copyProgressOn(ctx context.Context, node string) ([]api.CopyPro
 // needCopier wraps a handler that only a node with a Copier can serve.
 func needCopier(h handlerFunc) handlerFunc {
 	return func(s *Server, w http.ResponseWriter, r *http.Request) error {
-		if s.o.Copier == nil {
-			return spec.Errorf(spec.CodeNotFound, "node %s does not copy volumes", s.o.Node)
+		if s.opts.Copier == nil {
+			return spec.Errorf(spec.CodeNotFound, "node %s does not copy volumes", s.opts.Node)
 		}
 		return h(s, w, r)
 	}
@@ -138,7 +138,7 @@ func (s *Server) nodeCheckCopy(w http.ResponseWriter, r *http.Request) error {
 	if err := decodeFromNode(r, &in); err != nil {
 		return err
 	}
-	check, err := s.o.Copier.Check(r.Context(), in)
+	check, err := s.opts.Copier.Check(r.Context(), in)
 	if err != nil {
 		return err
 	}
@@ -146,7 +146,7 @@ func (s *Server) nodeCheckCopy(w http.ResponseWriter, r *http.Request) error {
 }
 
 func (s *Server) nodeCopyProgress(w http.ResponseWriter, _ *http.Request) error {
-	return writeJSON(w, http.StatusOK, s.o.Copier.Progress())
+	return writeJSON(w, http.StatusOK, s.opts.Copier.Progress())
 }
 
 // OpenCopy opens the connection over which another node sends a volume to this one.
@@ -166,7 +166,7 @@ func (s *Server) nodeCopy(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	peer := callerOf(r).Node
-	if err := s.o.Copier.Admit(r.Context(), peer, in); err != nil {
+	if err := s.opts.Copier.Admit(r.Context(), peer, in); err != nil {
 		return err
 	}
 	leave, err := s.sessions.enter()
@@ -189,7 +189,7 @@ func (s *Server) nodeCopy(w http.ResponseWriter, r *http.Request) error {
 		case <-ctx.Done():
 		}
 	})
-	s.o.Copier.Send(ctx, peer, in, struct {
+	s.opts.Copier.Send(ctx, peer, in, struct {
 		io.Reader
 		io.WriteCloser
 	}{from, conn})

@@ -44,7 +44,7 @@ func (t timeline) has(v *state.View, o object) bool {
 		return true
 	}
 	if name, ok := strings.CutPrefix(e.Object, "volume/"); ok && t.set != "" {
-		if vol := v.Volume(o.ns, name); vol != nil { // the name alone could match several sets
+		if vol := v.Volume(o.namespace, name); vol != nil { // the name alone could match several sets
 			e.Set = vol.Set
 		}
 	}

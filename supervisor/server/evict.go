@@ -17,18 +17,18 @@ func (s *Server) evictNode(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	name := r.PathValue("name")
-	n := s.o.Store.View().Node(name)
+	n := s.opts.Store.View().Node(name)
 	if n == nil {
 		return spec.Errorf(spec.CodeNotFound, "node %s not found", name)
 	}
 	if in.Confirm != name {
 		return refused("NotConfirmed", "cannot evict node %s without confirmation. Eviction stops its members regardless of their sets' availability budgets. To confirm, add --confirm %s", name, name)
 	}
-	if err := s.o.Membership.MayEvict(n.ID); err != nil {
+	if err := s.opts.Membership.MayEvict(n.ID); err != nil {
 		return err
 	}
-	if name == s.o.Node && !flag(r, "dryRun") {
-		if err := s.o.Membership.Yield(r.Context()); err != nil {
+	if name == s.opts.Node && !flag(r, "dryRun") {
+		if err := s.opts.Membership.Yield(r.Context()); err != nil {
 			return err
 		}
 		return &spec.Error{Code: spec.CodeNoLeader, Reason: api.ReasonNoLeader, Message: "node " + name + " has transferred leadership, but has not been removed from the cluster yet. Try again"}
@@ -63,7 +63,7 @@ func evictionWarnings(v *state.View, n *state.Node) []string {
 // returns the error for it. It returns nil when ctx ends first.
 func (s *Server) untilNodeRefused(ctx context.Context, r *http.Request) error {
 	for {
-		changed := s.o.Store.Changed()
+		changed := s.opts.Store.Changed()
 		if _, err := s.byCertificate(r, remoteHost(r), Caller{}); err != nil {
 			return refused(api.ReasonAccessEnded, "access denied: %s", err.Message)
 		}

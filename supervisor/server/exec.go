@@ -48,11 +48,11 @@ func (s *Server) exec(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	v := s.o.Store.View()
+	v := s.opts.Store.View()
 	if err := policy.MayEnter(v, v.Set(ns, m.Set), authorOf(r)); err != nil {
 		return err
 	}
-	if m.Node == s.o.Node {
+	if m.Node == s.opts.Node {
 		return s.serveExec(w, r, ns, name, o)
 	}
 	if m.Node == "" {
@@ -67,7 +67,7 @@ func (s *Server) exec(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	defer leave()
-	owner, err := c.NodeExec(r.Context(), ns, name, o, s.o.Node, who(r))
+	owner, err := c.NodeExec(r.Context(), ns, name, o, s.opts.Node, who(r))
 	if err != nil {
 		if e := asError(err); e.Code == spec.CodeNoLeader {
 			return spec.Errorf(spec.CodeNoLeader, "cannot run %s in member %s because node %s is not responding: %v", o.Command[0], name, m.Node, err)
@@ -116,7 +116,7 @@ func (s *Server) serveExec(w http.ResponseWriter, r *http.Request, ns, member st
 		return err
 	}
 	defer leave()
-	x, err := s.o.Agent.Exec(r.Context(), ns, member, o)
+	x, err := s.opts.Agent.Exec(r.Context(), ns, member, o)
 	if err != nil {
 		return err
 	}
@@ -127,7 +127,7 @@ func (s *Server) serveExec(w http.ResponseWriter, r *http.Request, ns, member st
 	if err != nil {
 		return err
 	}
-	e := &execution{x: x, conn: conn, tty: o.TTY}
+	e := &execution{session: x, conn: conn, tty: o.TTY}
 	e.run(r.Context(), s.ending, in)
 	return nil
 }
@@ -252,9 +252,9 @@ func hungUp(conn net.Conn) bool {
 
 // execution is a session with its client.
 type execution struct {
-	x    Session
-	conn net.Conn
-	tty  bool
+	session Session
+	conn    net.Conn
+	tty     bool
 
 	mu sync.Mutex // guards writing to conn
 }
@@ -268,9 +268,9 @@ const linger = 5 * time.Second
 
 // run returns when the session has ended and all its goroutines have exited.
 func (e *execution) run(ctx context.Context, ending <-chan struct{}, in io.Reader) {
-	stdin, stdout, stderr := e.x.Files()
+	stdin, stdout, stderr := e.session.Files()
 	end := sync.OnceFunc(func() {
-		e.x.Hangup()
+		e.session.Hangup()
 		_ = e.conn.Close() // the connection is discarded
 	})
 	stop := make(chan struct{})
@@ -282,7 +282,7 @@ func (e *execution) run(ctx context.Context, ending <-chan struct{}, in io.Reade
 			return
 		}
 		setLingerDeadline(e.conn)
-		e.x.Hangup() // the client gets the reason below
+		e.session.Hangup() // the client gets the reason below
 	})
 	inputDone := make(chan struct{})
 	wg.Go(func() { defer close(inputDone); e.input(in, stdin) })
@@ -292,7 +292,7 @@ func (e *execution) run(ctx context.Context, ending <-chan struct{}, in io.Reade
 	if stderr != nil {
 		outs.Go(func() { e.output(client.FrameStderr, stderr, exited, end) })
 	}
-	res, err := e.x.Wait()
+	res, err := e.session.Wait()
 	close(exited)
 	for _, f := range []*os.File{stdout, stderr} {
 		if f != nil {
@@ -378,7 +378,7 @@ func (e *execution) input(in io.Reader, to *os.File) {
 			}
 		case client.FrameResize:
 			if rows, cols, ok := f.Size(); ok {
-				_ = e.x.Resize(rows, cols) // fails only if the terminal is gone, which also ends the session
+				_ = e.session.Resize(rows, cols) // fails only if the terminal is gone, which also ends the session
 			}
 		case client.FrameStdout, client.FrameStderr, client.FrameExit, client.FrameError:
 			return // no client sends that

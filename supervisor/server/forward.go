@@ -32,7 +32,7 @@ func (s *Server) notLeaderError(r *http.Request, rs explain.NodeReport) error {
 	if rs.Leader == "" {
 		return s.noLeaderBecause(what)
 	}
-	return withReason(spec.CodeNoLeader, api.ReasonNoLeader, "%s: node %s is not the leader and does not forward internal requests. Send the request to node %s", what, s.o.Node, rs.Leader)
+	return withReason(spec.CodeNoLeader, api.ReasonNoLeader, "%s: node %s is not the leader and does not forward internal requests. Send the request to node %s", what, s.opts.Node, rs.Leader)
 }
 
 // forward sends a request to the leader. A request is forwarded at most once, so two nodes that each consider the other
@@ -45,7 +45,7 @@ func (s *Server) forward(w http.ResponseWriter, r *http.Request, rs explain.Node
 	if rs.Leader == "" || rs.LeaderAPI == "" {
 		return s.noLeaderBecause(what)
 	}
-	if r.Method == http.MethodPut && r.Header.Get("If-None-Match") != "" && !s.o.Store.View().Supports(state.CreateOnly) {
+	if r.Method == http.MethodPut && r.Header.Get("If-None-Match") != "" && !s.opts.Store.View().Supports(state.CreateOnly) {
 		return refused(spec.ReasonNodeTooOld, "%s: a leader running an older version of supd would ignore If-None-Match. Upgrade supd on all nodes first", what)
 	}
 	s.counts.forwarded.Add(1)
@@ -73,7 +73,7 @@ func (s *Server) forward(w http.ResponseWriter, r *http.Request, rs explain.Node
 
 // send repeats r to the node at addr, marked as forwarded by this node.
 func (s *Server) send(ctx context.Context, r *http.Request, node, addr string) (*http.Response, error) {
-	u := url.URL{Scheme: s.o.Scheme, Host: addr, Path: r.URL.Path, RawPath: r.URL.RawPath, RawQuery: r.URL.RawQuery}
+	u := url.URL{Scheme: s.opts.Scheme, Host: addr, Path: r.URL.Path, RawPath: r.URL.RawPath, RawQuery: r.URL.RawQuery}
 	var body io.Reader = r.Body
 	if isShort(r.ContentLength) { // net/http then sends it in one packet with the header
 		b := make([]byte, r.ContentLength)
@@ -93,9 +93,9 @@ func (s *Server) send(ctx context.Context, r *http.Request, node, addr string) (
 		}
 	}
 	req.Header.Set("User-Agent", r.UserAgent()) // even if empty: see fromEarlierClient
-	req.Header.Set(api.HeaderForwarded, s.o.Node)
+	req.Header.Set(api.HeaderForwarded, s.opts.Node)
 	forwardCaller(req.Header, r)
-	return s.o.TransportTo(node).RoundTrip(req)
+	return s.opts.TransportTo(node).RoundTrip(req)
 }
 
 // isShort reports whether a body has a known length that fits into the buffers of net/http.
@@ -118,8 +118,8 @@ func (s *Server) catchUp(ctx context.Context, index string) {
 	t := time.NewTimer(catchUpTimeout)
 	defer t.Stop()
 	for {
-		ch := s.o.Store.Changed()
-		if s.o.Store.View().Index >= want {
+		ch := s.opts.Store.Changed()
+		if s.opts.Store.View().Index >= want {
 			return
 		}
 		select {

@@ -61,7 +61,7 @@ func (s *Server) knownHost(hostport string) bool {
 	host = strings.Trim(host, "[]")
 	host, _, _ = strings.Cut(host, "%") // a link-local address's zone
 	named := func(name string) bool { return strings.EqualFold(host, name) }
-	return named("localhost") || named(s.o.Node) || slices.ContainsFunc(s.o.Hosts, named) || net.ParseIP(host) != nil
+	return named("localhost") || named(s.opts.Node) || slices.ContainsFunc(s.opts.Hosts, named) || net.ParseIP(host) != nil
 }
 
 // checkBody accepts only JSON, which a browser cannot send in a CORS simple request.

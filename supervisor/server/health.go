@@ -22,8 +22,8 @@ func (s *Server) readyz(w http.ResponseWriter, _ *http.Request) error {
 		if rd.Report.Waits != "" {
 			why = "waiting " + rd.Report.Waits
 		}
-	case rd.View.Node(s.o.Node) == nil:
-		why = "node " + s.o.Node + " has not been registered yet"
+	case rd.View.Node(s.opts.Node) == nil:
+		why = "node " + s.opts.Node + " has not been registered yet"
 	case rd.Report.Leader == "":
 		why = "this node has no known leader"
 	case rd.Report.Behind:

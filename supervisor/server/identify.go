@@ -39,7 +39,7 @@ func (s *Server) identify(r *http.Request) (Caller, *spec.Error) {
 		}
 		return user, err
 	}
-	if self := s.o.Store.View().Node(s.o.Node); self != nil && self.Worker && c.Role != "" {
+	if self := s.opts.Store.View().Node(s.opts.Node); self != nil && self.Worker && c.Role != "" {
 		c = c.onWorker(self.Name)
 	}
 	// Only a node may forward requests for others.
@@ -55,8 +55,8 @@ func (s *Server) directCaller(r *http.Request) (Caller, *spec.Error) {
 		return c, nil
 	}
 	if p, ok := r.Context().Value(peerKey{}).(Peer); ok {
-		c := localCaller(p, uint32(os.Geteuid()), s.o.SocketGroup, s.o.SocketRead)
-		c.Who = onHost(c.Who, s.o.Node)
+		c := localCaller(p, uint32(os.Geteuid()), s.opts.SocketGroup, s.opts.SocketRead)
+		c.Who = onHost(c.Who, s.opts.Node)
 		return c, nil
 	}
 	from := remoteHost(r)
@@ -106,7 +106,7 @@ func (s *Server) byToken(text, from string, anonymous Caller) (Caller, *spec.Err
 	if t.Kind != pki.AuthToken {
 		return anonymous, unauthenticated("invalid token: this is a join token for nodes, not an account token. To create an account token, run: supctl auth create")
 	}
-	a := s.o.Store.View().AccountByToken(t.ID)
+	a := s.opts.Store.View().AccountByToken(t.ID)
 	if a == nil || a.Kind != spec.AccountToken || !t.Matches(a.Hash) {
 		return anonymous, unauthenticated("invalid token: it does not match any account in this cluster and may have been revoked. Ask an admin for a new token (supctl auth create)")
 	}
@@ -115,17 +115,17 @@ func (s *Server) byToken(text, from string, anonymous Caller) (Caller, *spec.Err
 
 // account returns the Caller of an existing account, unless the account has expired.
 func (s *Server) account(a *state.Account, from string, anonymous Caller) (Caller, *spec.Error) {
-	if a.Expired(s.o.Now()) {
+	if a.Expired(s.opts.Now()) {
 		return anonymous, unauthenticated("account %s expired at %s. An admin can recreate it with supctl auth revoke %s followed by supctl auth create %s", a.Name, a.Expires.Format(time.RFC3339), a.Name, a.Name)
 	}
 	return Caller{Who: "account:" + a.Name + "@" + from, Role: a.Role, Namespaces: a.Namespaces, Account: a.Name}, nil
 }
 
 func (s *Server) byCertificate(r *http.Request, from string, anonymous Caller) (Caller, *spec.Error) {
-	if s.o.Certificates == nil {
+	if s.opts.Certificates == nil {
 		return anonymous, unauthenticated("cannot verify the client certificate: this node has no CA")
 	}
-	p, err := s.o.Certificates.PeerOf(*r.TLS)
+	p, err := s.opts.Certificates.PeerOf(*r.TLS)
 	if why, ok := errors.AsType[*spec.Error](err); ok && why.Reason == state.NodeForgotten {
 		return anonymous, why // this makes the node's agent stop its members
 	}
@@ -136,7 +136,7 @@ func (s *Server) byCertificate(r *http.Request, from string, anonymous Caller) (
 		return anonymous, unauthenticated("invalid client certificate: %v", err)
 	}
 	expired := ""
-	if p.Expired(s.o.HostNow()) {
+	if p.Expired(s.opts.HostNow()) {
 		expired = fmt.Sprintf("the certificate for %s%s is valid only from %s to %s. Issue a new certificate, or correct the system clock if it is wrong", p.Node, p.Account,
 			p.From.UTC().Format(time.RFC3339), p.Until.UTC().Format(time.RFC3339))
 	}
@@ -151,7 +151,7 @@ func (s *Server) byCertificate(r *http.Request, from string, anonymous Caller) (
 	if expired != "" {
 		return anonymous, unauthenticated("%s", expired)
 	}
-	a := s.o.Store.View().Account(p.Account)
+	a := s.opts.Store.View().Account(p.Account)
 	hash, err := pki.KeyHash(p.Cert.PublicKey)
 	if err != nil || a == nil || a.Kind != spec.AccountCertificate || a.Hash != hash {
 		return anonymous, unauthenticated("the certificate belongs to account %s, which has since been revoked or recreated. Ask an admin for a new certificate (supctl auth create)", p.Account)
@@ -162,7 +162,7 @@ func (s *Server) byCertificate(r *http.Request, from string, anonymous Caller) (
 // node returns the Caller of a node's certificate. A node that is not in the View yet may still register.
 func (s *Server) node(id, from string, anonymous Caller) (Caller, *spec.Error) {
 	name, _, _ := strings.Cut(id, ".")
-	v := s.o.Store.View()
+	v := s.opts.Store.View()
 	if f := v.Cluster.Forgot(id); f != nil {
 		return anonymous, refused(state.NodeForgotten, "the certificate belongs to node %s, which was forgotten or left the cluster at %s: %s", id, f.At.UTC().Format(time.RFC3339), f.Next())
 	}
@@ -215,11 +215,11 @@ func (s *Server) forwardedCaller(r *http.Request, by Caller) (Caller, *spec.Erro
 		c.Who = onHost(who, by.Node) // trust the certificate, not the header
 		return c, nil
 	}
-	a := s.o.Store.View().Account(name)
+	a := s.opts.Store.View().Account(name)
 	if a == nil {
 		return anonymous, unauthenticated("account %s was revoked", name)
 	}
-	if a.Expired(s.o.Now()) {
+	if a.Expired(s.opts.Now()) {
 		return anonymous, unauthenticated("account %s has expired", name)
 	}
 	c.Role, c.Namespaces = a.Role, a.Namespaces

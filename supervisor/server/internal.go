@@ -20,7 +20,7 @@ func (s *Server) heartbeat(w http.ResponseWriter, r *http.Request) error {
 	if err := s.checkOwnNode(r, in.Node, in.ID); err != nil {
 		return err
 	}
-	out, err := s.o.Control.Heartbeat(r.Context(), in)
+	out, err := s.opts.Control.Heartbeat(r.Context(), in)
 	if err != nil {
 		return err
 	}
@@ -47,7 +47,7 @@ func (s *Server) register(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	in.Worker = callerOf(r).worker != ""
-	if err := s.o.Control.Admit(in); err != nil {
+	if err := s.opts.Control.Admit(in); err != nil {
 		return err
 	}
 	return s.internalEntry(w, r, "agent:"+in.Name, state.Register(in.Node))
@@ -64,7 +64,7 @@ func (s *Server) stopping(w http.ResponseWriter, r *http.Request) error {
 // internalEntry proposes a command that a node sent, with a timestamp from the leader's clock.
 func (s *Server) internalEntry(w http.ResponseWriter, r *http.Request, by string, cmd state.Command) error {
 	s.counts.proposals.Add(1)
-	res, err := s.o.Store.Propose(r.Context(), state.Entry{At: s.o.Now().UTC(), Who: by, Cmd: cmd})
+	res, err := s.opts.Store.Propose(r.Context(), state.Entry{At: s.opts.Now().UTC(), Who: by, Cmd: cmd})
 	if err != nil {
 		return err
 	}
@@ -83,10 +83,10 @@ func (s *Server) renew(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	shown := peerCert(r)
-	if shown == nil || s.o.Issue == nil {
+	if shown == nil || s.opts.Issue == nil {
 		return refused("NoCertificate", "cannot renew the certificate: the request did not include the node's current certificate. Send the request directly to a node that holds the cluster secret")
 	}
-	peer, err := s.o.Certificates.PeerOf(*r.TLS)
+	peer, err := s.opts.Certificates.PeerOf(*r.TLS)
 	if err != nil || peer.Node == "" {
 		return notANode("renew its certificate", err)
 	}
@@ -101,7 +101,7 @@ func (s *Server) renew(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return spec.Errorf(spec.CodeInvalid, "%v", err)
 	}
-	cert, err := s.o.Issue(peer.Node, pub, hosts)
+	cert, err := s.opts.Issue(peer.Node, pub, hosts)
 	if err != nil {
 		return err
 	}
@@ -118,5 +118,5 @@ func peerCert(r *http.Request) *x509.Certificate {
 }
 
 func (s *Server) leases(w http.ResponseWriter, _ *http.Request) error {
-	return writeJSON(w, http.StatusOK, api.Leases{Until: s.o.Control.Leases()})
+	return writeJSON(w, http.StatusOK, api.Leases{Until: s.opts.Control.Leases()})
 }

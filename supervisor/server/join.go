@@ -47,7 +47,7 @@ const (
 
 // initCluster forms a single-node cluster.
 func (s *Server) initCluster(w http.ResponseWriter, r *http.Request) error {
-	if err := s.o.Membership.Init(r.Context()); err != nil {
+	if err := s.opts.Membership.Init(r.Context()); err != nil {
 		return err
 	}
 	s.log.Info("cluster formed on request", "who", who(r))
@@ -66,13 +66,13 @@ func (s *Server) newJoinToken(w http.ResponseWriter, r *http.Request) error {
 	case life < minTokenTTL || life > maxTokenTTL:
 		return spec.Errorf(spec.CodeInvalid, "the lifetime of a join token must be between 1s and 7d, got %s", in.Expires)
 	}
-	for n := range s.o.Store.View().Nodes() {
+	for n := range s.opts.Store.View().Nodes() {
 		if n.HidesMembers() {
 			return refused("LoopbackAddress", "other hosts cannot join yet: %s", n.HostIPAdvice())
 		}
 	}
-	now := s.o.Now().UTC()
-	text, cmd, err := s.o.Membership.NewToken(in.Uses, now.Add(in.Expires.D()).Truncate(time.Second))
+	now := s.opts.Now().UTC()
+	text, cmd, err := s.opts.Membership.NewToken(in.Uses, now.Add(in.Expires.D()).Truncate(time.Second))
 	if err != nil {
 		return err
 	}
@@ -88,7 +88,7 @@ func (s *Server) newJoinToken(w http.ResponseWriter, r *http.Request) error {
 	out := showToken(t)
 	out.Token = text
 	// Always include the leader. It is responding, although in a newly formed cluster it is not Ready yet.
-	if api := s.o.Cluster.Lead().LeaderAPI; api != "" {
+	if api := s.opts.Cluster.Lead().LeaderAPI; api != "" {
 		out.Join = append(out.Join, api)
 	}
 	for n := range v.Nodes() {
@@ -114,7 +114,7 @@ type joinTokenList struct {
 }
 
 func (s *Server) listJoinTokens(w http.ResponseWriter, _ *http.Request) error {
-	v := s.o.Store.View()
+	v := s.opts.Store.View()
 	out := joinTokenList{Items: []client.JoinToken{}}
 	for i := range v.Cluster.JoinTokens {
 		out.Items = append(out.Items, showToken(&v.Cluster.JoinTokens[i]))
@@ -133,7 +133,7 @@ func (s *Server) joinNode(w http.ResponseWriter, r *http.Request) error {
 	if err := decode(r, &in); err != nil {
 		return err
 	}
-	cmd, err := s.o.Membership.Admission(in)
+	cmd, err := s.opts.Membership.Admission(in)
 	if err == nil {
 		err = s.admitNode(r, cmd)
 	}
@@ -143,7 +143,7 @@ func (s *Server) joinNode(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	out, err := s.o.Membership.Welcome(in)
+	out, err := s.opts.Membership.Welcome(in)
 	if err != nil {
 		return err
 	}
@@ -154,8 +154,8 @@ func (s *Server) joinNode(w http.ResponseWriter, r *http.Request) error {
 // admitNode proposes the admission in the token's name. It tries the entry on the View first, so that anonymous callers
 // cannot fill the log with refused entries.
 func (s *Server) admitNode(r *http.Request, cmd *state.AdmitNode) error {
-	e := state.Entry{At: s.o.Now().UTC(), Who: "join-token:" + cmd.Token, Cmd: cmd}
-	v := s.o.Store.View()
+	e := state.Entry{At: s.opts.Now().UTC(), Who: "join-token:" + cmd.Token, Cmd: cmd}
+	v := s.opts.Store.View()
 	name, _, _ := strings.Cut(cmd.ID, ".")
 	_, tried := v.Apply(v.Index+1, e)
 	if err := cmp.Or(tried.Err, v.CheckNodeLimit(name), v.Cluster.CheckHostIP(name, r.URL.Query().Get("hostIP"))); err != nil {
@@ -163,7 +163,7 @@ func (s *Server) admitNode(r *http.Request, cmd *state.AdmitNode) error {
 		return err
 	}
 	s.counts.proposals.Add(1)
-	res, err := s.o.Store.Propose(r.Context(), e)
+	res, err := s.opts.Store.Propose(r.Context(), e)
 	if err != nil {
 		return err
 	}
@@ -177,7 +177,7 @@ func (s *Server) admitNode(r *http.Request, cmd *state.AdmitNode) error {
 // needMembership wraps a handler that requires Options.Membership.
 func needMembership(h handlerFunc) handlerFunc {
 	return func(s *Server, w http.ResponseWriter, r *http.Request) error {
-		if s.o.Membership == nil {
+		if s.opts.Membership == nil {
 			return spec.Errorf(spec.CodeRefused, "this server does not manage cluster membership")
 		}
 		return h(s, w, r)
@@ -187,7 +187,7 @@ func needMembership(h handlerFunc) handlerFunc {
 // leave removes a node from the cluster. If that node is the leader, it transfers leadership and forwards the request.
 func (s *Server) leave(w http.ResponseWriter, r *http.Request) error {
 	name := r.PathValue("name")
-	v := s.o.Store.View()
+	v := s.opts.Store.View()
 	n := v.Node(name)
 	if n == nil {
 		return withReason(spec.CodeNotFound, spec.ReasonNotFound, "node %s not found", name)
@@ -195,14 +195,14 @@ func (s *Server) leave(w http.ResponseWriter, r *http.Request) error {
 	if err := v.MayRemove(n); err != nil {
 		return err
 	}
-	if err := s.o.Membership.MayLeave(name); err != nil {
+	if err := s.opts.Membership.MayLeave(name); err != nil {
 		return err
 	}
-	if name == s.o.Node && !flag(r, "dryRun") {
-		if err := s.o.Membership.Yield(r.Context()); err != nil {
+	if name == s.opts.Node && !flag(r, "dryRun") {
+		if err := s.opts.Membership.Yield(r.Context()); err != nil {
 			return err
 		}
-		return s.forward(w, r, s.o.Cluster.Lead())
+		return s.forward(w, r, s.opts.Cluster.Lead())
 	}
 	return s.proposeAndAnswer(w, r, &state.RemoveNode{Name: n.Name, ID: n.ID})
 }
@@ -213,7 +213,7 @@ func (s *Server) admission(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	return writeJSON(w, http.StatusOK, client.Admission{Refused: s.o.Membership.AdmissionBlocker(id)})
+	return writeJSON(w, http.StatusOK, client.Admission{Refused: s.opts.Membership.AdmissionBlocker(id)})
 }
 
 // seed sends the cluster secret to a node that is not a worker.
@@ -222,7 +222,7 @@ func (s *Server) seed(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	text, err := s.o.Membership.Seed(id)
+	text, err := s.opts.Membership.Seed(id)
 	if err != nil {
 		return err
 	}
@@ -234,7 +234,7 @@ func (s *Server) gossipKeys(w http.ResponseWriter, r *http.Request) error {
 	if _, err := s.peerNodeID(r, "the gossip keys"); err != nil {
 		return err
 	}
-	text, err := s.o.Membership.GossipKeys()
+	text, err := s.opts.Membership.GossipKeys()
 	if err != nil {
 		return err
 	}
@@ -243,10 +243,10 @@ func (s *Server) gossipKeys(w http.ResponseWriter, r *http.Request) error {
 
 // peerNodeID returns the ID of the node whose certificate is on this connection. Secrets go to no other caller.
 func (s *Server) peerNodeID(r *http.Request, secret string) (string, error) {
-	if peerCert(r) == nil || s.o.Certificates == nil || r.Header.Get(api.HeaderForwarded) != "" {
+	if peerCert(r) == nil || s.opts.Certificates == nil || r.Header.Get(api.HeaderForwarded) != "" {
 		return "", refused("NoCertificate", "only a node can request %s, and it must connect directly and present its own certificate", secret)
 	}
-	peer, err := s.o.Certificates.PeerOf(*r.TLS)
+	peer, err := s.opts.Certificates.PeerOf(*r.TLS)
 	if err != nil || peer.Node == "" {
 		return "", notANode("request "+secret, err)
 	}
@@ -263,5 +263,5 @@ func notANode(action string, err error) error {
 
 // rotateGossipKey switches all nodes to the next gossip key.
 func (s *Server) rotateGossipKey(w http.ResponseWriter, r *http.Request) error {
-	return s.proposeAndAnswer(w, r, &state.RotateGossipKey{IfGeneration: s.o.Store.View().Cluster.GossipKey})
+	return s.proposeAndAnswer(w, r, &state.RotateGossipKey{IfGeneration: s.opts.Store.View().Cluster.GossipKey})
 }

@@ -12,7 +12,7 @@ import (
 	"supd/supervisor/sys/xslices"
 )
 
-func (s *Server) reading() explain.Reading { return s.readingOf(s.o.Store.View()) }
+func (s *Server) reading() explain.Reading { return s.readingOf(s.opts.Store.View()) }
 
 // readingFor returns a reading whose messages name other namespaces only if the caller may see them.
 func (s *Server) readingFor(r *http.Request) explain.Reading {
@@ -23,16 +23,16 @@ func (s *Server) readingFor(r *http.Request) explain.Reading {
 
 // readingOf returns a reading of a given View, such as the one after a write.
 func (s *Server) readingOf(v *state.View) explain.Reading {
-	now := s.o.Now()
-	return explain.Reading{View: v, Now: now, Report: s.o.Cluster.Status(), Known: s.o.Cluster.Known(v, now)}
+	now := s.opts.Now()
+	return explain.Reading{View: v, Now: now, Report: s.opts.Cluster.Status(), Known: s.opts.Cluster.Known(v, now)}
 }
 
 // object is one API object with the fields that filters match on.
 type object struct {
-	ns, name string
-	labels   map[string]string
-	event    string // for an event, the object that it is about
-	value    any
+	namespace, name string
+	labels          map[string]string
+	event           string // for an event, the object that it is about
+	value           any
 }
 
 // kind is a collection of the API.
@@ -80,7 +80,7 @@ func objectOf[T any](rd explain.Reading, record *T, convert func(explain.Reading
 
 func setObject(rd explain.Reading, s *state.Set) object {
 	return object{
-		ns: s.Meta.Namespace, name: s.Meta.Name, labels: s.Meta.Labels,
+		namespace: s.Meta.Namespace, name: s.Meta.Name, labels: s.Meta.Labels,
 		value: explain.StatefulSet(rd.View, s, rd.Known, rd.Waits(s)),
 	}
 }
@@ -98,7 +98,7 @@ func memberObject(rd explain.Reading, m *state.Member) object {
 	if !rd.AllNamespaces {
 		o.Status.Move, o.Status.LastMove = explain.HideMoveNodes(o.Status.Move), explain.HideMoveNodes(o.Status.LastMove)
 	}
-	return object{ns: m.Namespace, name: m.Name(), labels: o.Metadata.Labels, value: o}
+	return object{namespace: m.Namespace, name: m.Name(), labels: o.Metadata.Labels, value: o}
 }
 
 func allMembers(rd explain.Reading, ns string) []object {
@@ -114,7 +114,7 @@ func volumeObject(rd explain.Reading, vol *state.Volume) object {
 	if !rd.AllNamespaces {
 		o.Status.Move, o.Status.LastMove = explain.HideMoveNodes(o.Status.Move), explain.HideMoveNodes(o.Status.LastMove)
 	}
-	return object{ns: vol.Namespace, name: o.Metadata.Name, labels: o.Metadata.Labels, value: o}
+	return object{namespace: vol.Namespace, name: o.Metadata.Name, labels: o.Metadata.Labels, value: o}
 }
 
 func allVolumes(rd explain.Reading, ns string) []object {
@@ -126,7 +126,7 @@ func oneVolume(rd explain.Reading, ns, name string) (object, bool) {
 }
 
 func metaObject(m spec.Meta, value any) object {
-	return object{ns: m.Namespace, name: m.Name, labels: m.Labels, value: value}
+	return object{namespace: m.Namespace, name: m.Name, labels: m.Labels, value: value}
 }
 
 func serviceObject(_ explain.Reading, x *state.Service) object {
@@ -186,7 +186,7 @@ func oneNode(rd explain.Reading, _, name string) (object, bool) {
 
 func eventObject(e *state.Event) object {
 	o := explain.Event(e)
-	return object{ns: e.Namespace, name: o.Metadata.Name, event: e.Object, value: o}
+	return object{namespace: e.Namespace, name: o.Metadata.Name, event: e.Object, value: o}
 }
 
 func allEvents(rd explain.Reading, ns string) (out []object) {

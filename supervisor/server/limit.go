@@ -125,7 +125,7 @@ func (s *Server) checkRate(r *http.Request, c Caller) *spec.Error {
 		return nil
 	}
 	s.counts.refusedRate.Add(1)
-	return tooMany(wait, "%s exceeded the rate limit of %d requests per second. Wait and try again", c.Who, s.o.Limits.Rate)
+	return tooMany(wait, "%s exceeded the rate limit of %d requests per second. Wait and try again", c.Who, s.opts.Limits.Rate)
 }
 
 // refuseCredentials counts and logs bad credentials. It returns why, or "too many attempts" once the address has used

@@ -107,8 +107,8 @@ func (l *openedLog) Read(p []byte) (int, error) {
 // openLog opens a member's log on its node.
 func (s *Server) openLog(ctx context.Context, m *state.Member, o api.LogOptions) (*openedLog, error) {
 	l := &openedLog{of: m, node: m.Node}
-	if m.Node == s.o.Node {
-		body, err := s.o.Agent.Logs(ctx, m.Namespace, m.Name(), o)
+	if m.Node == s.opts.Node {
+		body, err := s.opts.Agent.Logs(ctx, m.Namespace, m.Name(), o)
 		if err != nil {
 			return nil, err
 		}
@@ -135,7 +135,7 @@ func (s *Server) openLog(ctx context.Context, m *state.Member, o api.LogOptions)
 
 // memberOf finds a member and validates the requested process, which defaults to the main one.
 func (s *Server) memberOf(ns, name string, process *string) (*state.Member, error) {
-	v := s.o.Store.View()
+	v := s.opts.Store.View()
 	m := v.MemberNamed(ns, name)
 	if m == nil {
 		return nil, spec.Errorf(spec.CodeNotFound, "member %s not found in namespace %s", name, ns)
@@ -169,12 +169,12 @@ func (s *Server) nodeLogs(w http.ResponseWriter, r *http.Request) error {
 	}
 	q := r.URL.Query()
 	ns, name := q.Get("namespace"), q.Get("member")
-	body, err := s.o.Agent.Logs(r.Context(), ns, name, o)
+	body, err := s.opts.Agent.Logs(r.Context(), ns, name, o)
 	if err != nil {
 		return err
 	}
 	startStream(w, o)
-	l := &openedLog{Reader: body, close: func() { _ = body.Close() }, of: s.o.Store.View().MemberNamed(ns, name), node: s.o.Node}
+	l := &openedLog{Reader: body, close: func() { _ = body.Close() }, of: s.opts.Store.View().MemberNamed(ns, name), node: s.opts.Node}
 	if err := s.copyLog(w, r, l, o.Follow); err != nil {
 		setError(w, asError(err))
 	}
@@ -222,7 +222,7 @@ func (s *Server) shutdownError(ctx context.Context) error {
 	default:
 		return nil
 	}
-	return spec.Errorf(spec.CodeNoLeader, "supd on node %s is shutting down", s.o.Node)
+	return spec.Errorf(spec.CodeNoLeader, "supd on node %s is shutting down", s.opts.Node)
 }
 
 // lastLinesTimeout is how long a followed log is still read after its member has left the node. Time spent waiting
@@ -238,7 +238,7 @@ func (s *Server) untilGone(ctx context.Context, l *openedLog, stop <-chan struct
 	var waited time.Duration
 	there := false // this node's View may be older than the one by which the log was found
 	for {
-		ch := s.o.Store.Changed()
+		ch := s.opts.Store.Changed()
 		now := s.memberNow(l.of)
 		is := now != nil && now.Node == l.node
 		if there = there || is; there && !is && last == nil {
@@ -271,7 +271,7 @@ func (s *Server) memberNow(m *state.Member) *state.Member {
 	if m == nil {
 		return nil
 	}
-	now := s.o.Store.View().Member(m.Namespace, m.Set, m.Ordinal)
+	now := s.opts.Store.View().Member(m.Namespace, m.Set, m.Ordinal)
 	if now == nil || now.UID != m.UID {
 		return nil
 	}
@@ -294,7 +294,7 @@ func (s *Server) nextLog(ctx context.Context, was *openedLog, o api.LogOptions) 
 	tick := time.NewTicker(moveTick)
 	defer tick.Stop()
 	for {
-		ch := s.o.Store.Changed()
+		ch := s.opts.Store.Changed()
 		m := s.memberNow(was.of)
 		if err := s.shutdownError(ctx); err != nil || m == nil {
 			return nil, err
@@ -303,7 +303,7 @@ func (s *Server) nextLog(ctx context.Context, was *openedLog, o api.LogOptions) 
 		case m.Node == was.node && time.Since(left) > moveTimeout:
 			return nil, spec.Errorf(spec.CodeNoLeader, "node %s closed the stream", was.node)
 		case m.Node != was.node:
-			if _, err := processOf(s.o.Store.View(), m, o.Process); err != nil {
+			if _, err := processOf(s.opts.Store.View(), m, o.Process); err != nil {
 				return nil, err
 			}
 			// Skip what an earlier start on that node has logged.

@@ -13,10 +13,10 @@ func (s *Server) metrics(w http.ResponseWriter, r *http.Request) error {
 }
 
 func (s *Server) namedMetrics(w http.ResponseWriter, r *http.Request) error {
-	measured := s.o.Meter.Measure(r.Context())
+	measured := s.opts.Meter.Measure(r.Context())
 	metrics.Named(metrics.Node{
-		Reading: s.reading(), Name: s.o.Node, Version: s.o.Version, Commit: s.o.Commit,
-		Measured: measured, API: s.counts.load(), Recorder: s.o.Recorder,
+		Reading: s.reading(), Name: s.opts.Node, Version: s.opts.Version, Commit: s.opts.Commit,
+		Measured: measured, API: s.counts.load(), Recorder: s.opts.Recorder,
 	}, callerOf(r).Namespaces).ServeHTTP(w, r)
 	return nil
 }

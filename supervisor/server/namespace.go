@@ -25,7 +25,7 @@ func authorOf(r *http.Request) policy.Author {
 func namespaceObject(v *state.View, name string, shared explain.Shared) object {
 	n := explain.Namespace(v, name, shared)
 	o := metaObject(n.Metadata, n)
-	o.ns = name
+	o.namespace = name
 	return o
 }
 
@@ -58,7 +58,7 @@ func (s *Server) deleteNamespace(w http.ResponseWriter, r *http.Request) error {
 
 // viewWith returns the View as it would be with a Namespace that is not stored yet. n may be nil.
 func (s *Server) viewWith(r *http.Request, n *spec.Namespace) (*state.View, error) {
-	v := s.o.Store.View()
+	v := s.opts.Store.View()
 	if n == nil {
 		return v, nil
 	}
@@ -68,7 +68,7 @@ func (s *Server) viewWith(r *http.Request, n *spec.Namespace) (*state.View, erro
 	if problems := spec.Errors(spec.ValidateNamespace(n)); len(problems) > 0 {
 		return nil, spec.Errorf(spec.CodeInvalid, "invalid definition of namespace %s: %s", n.Metadata.Name, problems[0])
 	}
-	v, res := v.Apply(v.Index+1, state.Entry{At: s.o.Now(), Cmd: &state.PutNamespace{Name: n.Metadata.Name, Spec: n.Spec}})
+	v, res := v.Apply(v.Index+1, state.Entry{At: s.opts.Now(), Cmd: &state.PutNamespace{Name: n.Metadata.Name, Spec: n.Spec}})
 	if res.Err != nil {
 		return nil, res.Err
 	}

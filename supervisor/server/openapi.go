@@ -89,5 +89,5 @@ func (s *Server) openAPI(w http.ResponseWriter, _ *http.Request) error {
 			operations = append(operations, rt.operation(shapes[rt.Method+" "+rt.Pattern]))
 		}
 	}
-	return writeJSON(w, http.StatusOK, openapi.Describe(s.o.Version, operations))
+	return writeJSON(w, http.StatusOK, openapi.Describe(s.opts.Version, operations))
 }

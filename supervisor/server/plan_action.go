@@ -17,7 +17,7 @@ import (
 // perform the action.
 
 func (s *Server) planSetAction(w http.ResponseWriter, r *http.Request) error {
-	v := s.o.Store.View()
+	v := s.opts.Store.View()
 	set := v.Set(r.PathValue("ns"), r.PathValue("name"))
 	if set == nil {
 		return noSet(r)
@@ -61,7 +61,7 @@ func setAction(r *http.Request, v *state.View, set *state.Set) (state.Command, e
 }
 
 func (s *Server) planMemberAction(w http.ResponseWriter, r *http.Request) error {
-	v := s.o.Store.View()
+	v := s.opts.Store.View()
 	m := v.MemberNamed(r.PathValue("ns"), r.PathValue("name"))
 	if m == nil || v.Set(m.Namespace, m.Set) == nil {
 		return noMember(r)
@@ -92,7 +92,7 @@ func (s *Server) answerSetPlan(w http.ResponseWriter, r *http.Request, v *state.
 	}
 	after, _ := v.Apply(v.Index+1, e) // the preview has shown that it is accepted
 	out.Warnings = append(out.Warnings, explain.SizeWarnings(v, after, set.Meta.Namespace, set.Meta.Name)...)
-	out.Warnings = append(out.Warnings, explain.DataWarnings(v, after, set.Meta.Namespace, set.Meta.Name, s.o.Now().Add(s.o.TrashKeep))...)
+	out.Warnings = append(out.Warnings, explain.DataWarnings(v, after, set.Meta.Namespace, set.Meta.Name, s.opts.Now().Add(s.opts.TrashKeep))...)
 	return answerPlan(w, s.readingOf(v), out)
 }
 

@@ -35,7 +35,7 @@ func needsOf(r *http.Request, p *put, after *state.View) (needs explain.Needs) {
 // warnMissingFiles asks the nodes whether they have the secrets, users, programs and cgroup controllers of the sets, and
 // files that override the cluster's secrets. Only a plan warns about nodes that could not be asked.
 func (s *Server) warnMissingFiles(r *http.Request, puts []*put, after *state.View, plan bool) {
-	if s.o.FileIsMissing == nil {
+	if s.opts.FileIsMissing == nil {
 		return
 	}
 	needed := map[*put]explain.Needs{}
@@ -121,7 +121,7 @@ func (s *Server) askMissingFiles(ctx context.Context, v *state.View, ask client.
 }
 
 func (s *Server) missingFilesOn(ctx context.Context, node string, ask client.Paths) (client.Paths, error) {
-	if node == s.o.Node {
+	if node == s.opts.Node {
 		return s.ownMissingFiles(ctx, ask), nil
 	}
 	c, err := s.nodeClient(node)
@@ -136,26 +136,26 @@ func (s *Server) ownMissingFiles(ctx context.Context, ask client.Paths) client.P
 		return xslices.Filter(all, func(x string) bool { return test != nil && test(x) })
 	}
 	found := client.Paths{
-		Paths: matching(ask.Paths, s.o.FileIsMissing), Users: matching(ask.Users, s.o.UserIsMissing), Overrides: matching(ask.Overrides, s.o.HasSecretFile),
-		Versions: s.ownVersions(ctx, ask.Servers), Installer: string(s.o.Installer),
+		Paths: matching(ask.Paths, s.opts.FileIsMissing), Users: matching(ask.Users, s.opts.UserIsMissing), Overrides: matching(ask.Overrides, s.opts.HasSecretFile),
+		Versions: s.ownVersions(ctx, ask.Servers), Installer: string(s.opts.Installer),
 	}
 	if len(ask.Controllers) == 0 {
 		return found
 	}
-	if k, err := s.o.Keeper.Status(ctx); err == nil { // a keeper that is down is reported as a problem of the node
+	if k, err := s.opts.Keeper.Status(ctx); err == nil { // a keeper that is down is reported as a problem of the node
 		found.Controllers = matching(ask.Controllers, func(c string) bool { return !slices.Contains(k.Controllers, c) })
-		found.OptionalLimits = s.o.OptionalLimits
+		found.OptionalLimits = s.opts.OptionalLimits
 	}
 	return found
 }
 
 func (s *Server) ownVersions(ctx context.Context, servers []string) map[string][]string {
-	if s.o.InstalledVersions == nil {
+	if s.opts.InstalledVersions == nil {
 		return nil
 	}
 	versions := map[string][]string{}
 	for _, server := range servers {
-		versions[server] = s.o.InstalledVersions(ctx, server)
+		versions[server] = s.opts.InstalledVersions(ctx, server)
 	}
 	return versions
 }

@@ -31,7 +31,7 @@ func askProbes(s *Server, r *http.Request, objects []object) {
 
 // probes asks the member's node, but only if the member has probes and the node is ready.
 func (s *Server) probes(ctx context.Context, m spec.Member) ([]spec.ProbeStatus, error) {
-	v := s.o.Store.View()
+	v := s.opts.Store.View()
 	own := v.MemberNamed(m.Metadata.Namespace, m.Metadata.Name)
 	if own == nil || !hasProbes(v, own) {
 		return []spec.ProbeStatus{}, nil
@@ -39,8 +39,8 @@ func (s *Server) probes(ctx context.Context, m spec.Member) ([]spec.ProbeStatus,
 	if n := v.Node(m.Spec.Node); n == nil || n.State != spec.NodeReady {
 		return nil, spec.Errorf(spec.CodeNoLeader, "node %s is not responding", m.Spec.Node)
 	}
-	if m.Spec.Node == s.o.Node {
-		return s.o.Agent.Probes(m.Metadata.Namespace, m.Metadata.Name)
+	if m.Spec.Node == s.opts.Node {
+		return s.opts.Agent.Probes(m.Metadata.Namespace, m.Metadata.Name)
 	}
 	c, err := s.nodeClient(m.Spec.Node)
 	if err != nil {
@@ -75,7 +75,7 @@ func hasProbes(v *state.View, m *state.Member) bool {
 // nodeProbes responds with the probe status of a member on this node.
 func (s *Server) nodeProbes(w http.ResponseWriter, r *http.Request) error {
 	q := r.URL.Query()
-	probes, err := s.o.Agent.Probes(q.Get("namespace"), q.Get("member"))
+	probes, err := s.opts.Agent.Probes(q.Get("namespace"), q.Get("member"))
 	if err != nil {
 		return err
 	}
@@ -88,7 +88,7 @@ func (s *Server) nodeMayStop(w http.ResponseWriter, r *http.Request) error {
 	if err := decode(r, &in); err != nil {
 		return err
 	}
-	out, err := s.o.Agent.MayStop(r.Context(), in)
+	out, err := s.opts.Agent.MayStop(r.Context(), in)
 	if err != nil {
 		return err
 	}

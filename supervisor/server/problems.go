@@ -97,7 +97,7 @@ func (s *Server) recentCheckup(ctx context.Context) explain.Checkup {
 	c := &s.checkups
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if now := s.o.Now(); now.Sub(c.at).Abs() >= checkupKeep {
+	if now := s.opts.Now(); now.Sub(c.at).Abs() >= checkupKeep {
 		c.at, c.last = now, s.checkUp(context.WithoutCancel(ctx), c.last)
 	}
 	return c.last
@@ -113,7 +113,7 @@ func (s *Server) checkUp(ctx context.Context, last explain.Checkup) explain.Chec
 	var mu sync.Mutex // guards out
 	var wg sync.WaitGroup
 	for n := range rd.View.Nodes() {
-		if n.Name != s.o.Node && rd.Known.View() == nil && explain.NodeState(n, rd.Known) != spec.NodeReady {
+		if n.Name != s.opts.Node && rd.Known.View() == nil && explain.NodeState(n, rd.Known) != spec.NodeReady {
 			continue
 		}
 		wg.Go(func() {

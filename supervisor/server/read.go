@@ -13,10 +13,10 @@ import (
 
 // filter selects the objects of a read.
 type filter struct {
-	ns, name string
-	selector selector
-	event    string
-	timeline timeline
+	namespace, name string
+	selector        selector
+	event           string
+	timeline        timeline
 	// only lists the caller's namespaces. Empty means all.
 	only []string
 	// viewer means that the caller has read-only access.
@@ -34,13 +34,15 @@ func (k kind) filterOf(r *http.Request) (filter, error) {
 	}
 	c := callerOf(r)
 	return filter{
-		ns: r.PathValue("ns"), name: r.PathValue("name"), selector: sel, event: r.URL.Query().Get("for"),
+		namespace: r.PathValue("ns"), name: r.PathValue("name"), selector: sel, event: r.URL.Query().Get("for"),
 		timeline: events, only: c.Namespaces, viewer: !c.Role.Includes(spec.RoleOperator),
 	}, nil
 }
 
 // visible reports whether the caller may see an object. Objects without a namespace are cluster-wide.
-func (f filter) visible(o object) bool { return len(f.only) == 0 || slices.Contains(f.only, o.ns) }
+func (f filter) visible(o object) bool {
+	return len(f.only) == 0 || slices.Contains(f.only, o.namespace)
+}
 
 // find returns the objects that match a filter, redacted for its caller.
 func (k kind) find(rd explain.Reading, f filter) []object {
@@ -55,12 +57,12 @@ func (k kind) find(rd explain.Reading, f filter) []object {
 
 func (k kind) matching(rd explain.Reading, f filter) []object {
 	if f.name != "" {
-		if o, ok := k.one(rd, f.ns, f.name); ok && f.visible(o) {
+		if o, ok := k.one(rd, f.namespace, f.name); ok && f.visible(o) {
 			return []object{o}
 		}
 		return nil
 	}
-	return slices.DeleteFunc(k.all(rd, f.ns), func(o object) bool {
+	return slices.DeleteFunc(k.all(rd, f.namespace), func(o object) bool {
 		return !f.visible(o) || !f.selector.matches(o.labels) || f.event != "" && o.event != f.event || !f.timeline.has(rd.View, o)
 	})
 }
@@ -80,7 +82,7 @@ func (k kind) list(s *Server, w http.ResponseWriter, r *http.Request) error {
 	}
 	if k.resource == api.StatefulSets && flag(r, "failover") {
 		for _, o := range objects {
-			o.value.(spec.StatefulSet).Status.Failover = rd.Failovers(rd.View.Set(o.ns, o.name))
+			o.value.(spec.StatefulSet).Status.Failover = rd.Failovers(rd.View.Set(o.namespace, o.name))
 		}
 	}
 	items := make([]any, 0, len(objects))
@@ -113,20 +115,20 @@ func (k kind) get(s *Server, w http.ResponseWriter, r *http.Request) error {
 
 func (k kind) missing(f filter) error {
 	if k.resource.Namespaced() {
-		return withReason(spec.CodeNotFound, spec.ReasonNotFound, "%s %s not found in namespace %s", k.word, f.name, f.ns)
+		return withReason(spec.CodeNotFound, spec.ReasonNotFound, "%s %s not found in namespace %s", k.word, f.name, f.namespace)
 	}
 	return withReason(spec.CodeNotFound, spec.ReasonNotFound, "%s %s not found", k.word, f.name)
 }
 
 func (k kind) explainObject(s *Server, w http.ResponseWriter, r *http.Request) error {
 	rd := s.readingFor(r)
-	f := filter{ns: r.PathValue("ns"), name: r.PathValue("name")}
-	x, ok := k.explain(rd, f.ns, f.name)
+	f := filter{namespace: r.PathValue("ns"), name: r.PathValue("name")}
+	x, ok := k.explain(rd, f.namespace, f.name)
 	setReadHeaders(w, rd)
 	if !ok {
 		return k.missing(f)
 	}
-	if m := rd.View.MemberNamed(f.ns, f.name); m != nil && k.resource == api.Members {
+	if m := rd.View.MemberNamed(f.namespace, f.name); m != nil && k.resource == api.Members {
 		explain.NoteFullDisk(&x, rd, m, func() explain.Checkup { return s.recentCheckup(r.Context()) })
 	}
 	if !rd.AllNamespaces {
@@ -163,7 +165,7 @@ func (s *Server) getScale(w http.ResponseWriter, r *http.Request) error {
 }
 
 func (s *Server) version(w http.ResponseWriter, _ *http.Request) error {
-	return writeJSON(w, http.StatusOK, api.Version{Version: s.o.Version, Commit: s.o.Commit, Node: s.o.Node})
+	return writeJSON(w, http.StatusOK, api.Version{Version: s.opts.Version, Commit: s.opts.Commit, Node: s.opts.Node})
 }
 
 func (s *Server) nodeAddresses(w http.ResponseWriter, r *http.Request) error {

@@ -20,14 +20,14 @@ func (s *Server) nodeClient(node string) (*client.Client, error) {
 }
 
 func (s *Server) nodeClientWithTimeout(node string, timeout time.Duration) (*client.Client, error) {
-	if s.o.Store.View().Node(node).Evicted() {
+	if s.opts.Store.View().Node(node).Evicted() {
 		return nil, refused("NodeEvicted", "node %s is evicted, so no requests are sent to it. For details, run: supctl explain node/%s", node, node)
 	}
-	addr, ok := s.o.Cluster.NodeAPI(node)
+	addr, ok := s.opts.Cluster.NodeAPI(node)
 	if !ok {
 		return nil, withReason(spec.CodeNoLeader, spec.ReasonNodeUnknown, "the address of node %s is unknown", node)
 	}
-	return client.New(s.o.Scheme+"://"+addr, client.Options{Transport: s.o.TransportTo(node), RequestTimeout: timeout})
+	return client.New(s.opts.Scheme+"://"+addr, client.Options{Transport: s.opts.TransportTo(node), RequestTimeout: timeout})
 }
 
 // askUsage fetches the disk usage of each volume from its node, concurrently.
@@ -57,8 +57,8 @@ func (s *Server) usage(ctx context.Context, vol spec.Volume) (int64, error) {
 	if vol.Status.Path == "" {
 		return 0, spec.Errorf(spec.CodeNotFound, "the volume has no directory yet")
 	}
-	if vol.Spec.Node == s.o.Node {
-		return s.o.Agent.Usage(ctx, vol.Metadata.Namespace, vol.Metadata.Name)
+	if vol.Spec.Node == s.opts.Node {
+		return s.opts.Agent.Usage(ctx, vol.Metadata.Namespace, vol.Metadata.Name)
 	}
 	c, err := s.nodeClient(vol.Spec.Node)
 	if err != nil {
@@ -119,14 +119,14 @@ func askLeases(s *Server, r *http.Request, objects []object) {
 }
 
 func (s *Server) leaseTable(ctx context.Context) (map[string]time.Time, error) {
-	rs := s.o.Cluster.Status()
+	rs := s.opts.Cluster.Status()
 	if rs.Leading {
-		return s.o.Control.Leases(), nil
+		return s.opts.Control.Leases(), nil
 	}
 	if rs.Leader == "" || rs.LeaderAPI == "" {
 		return nil, spec.Errorf(spec.CodeNoLeader, "NoLeader: there is no leader to grant leases")
 	}
-	c, err := client.New(s.o.Scheme+"://"+rs.LeaderAPI, client.Options{Transport: s.o.TransportTo(rs.Leader), RequestTimeout: ownerTimeout})
+	c, err := client.New(s.opts.Scheme+"://"+rs.LeaderAPI, client.Options{Transport: s.opts.TransportTo(rs.Leader), RequestTimeout: ownerTimeout})
 	if err != nil {
 		return nil, err
 	}
@@ -136,7 +136,7 @@ func (s *Server) leaseTable(ctx context.Context) (map[string]time.Time, error) {
 // nodeUsage responds with the disk usage of a volume on this node.
 func (s *Server) nodeUsage(w http.ResponseWriter, r *http.Request) error {
 	q := r.URL.Query()
-	n, err := s.o.Agent.Usage(r.Context(), q.Get("namespace"), q.Get("volume"))
+	n, err := s.opts.Agent.Usage(r.Context(), q.Get("namespace"), q.Get("volume"))
 	if err != nil {
 		return err
 	}

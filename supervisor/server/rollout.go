@@ -51,7 +51,7 @@ func (s *Server) undoRollout(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	v := s.o.Store.View()
+	v := s.opts.Store.View()
 	set := v.Set(r.PathValue("ns"), r.PathValue("name"))
 	if set == nil {
 		return noSet(r)

@@ -31,7 +31,7 @@ func (s *Server) checkUndoSecrets(w warningSink, r *http.Request, v *state.View,
 		}
 	}
 	needs := explain.UndoNeeds(v, set, rev)
-	if s.o.FileIsMissing == nil || rev.Hash == set.Revision || len(nodes) == 0 || len(needs.Files) == 0 {
+	if s.opts.FileIsMissing == nil || rev.Hash == set.Revision || len(nodes) == 0 || len(needs.Files) == 0 {
 		return nil
 	}
 	found, failed := s.askMissingFiles(r.Context(), v, client.Paths{Paths: pathsOf(needs.Files)})

@@ -21,7 +21,7 @@ type Rotator interface {
 // needRotator wraps a handler that requires Options.Rotator.
 func needRotator(h handlerFunc) handlerFunc {
 	return func(s *Server, w http.ResponseWriter, r *http.Request) error {
-		if s.o.Rotator == nil {
+		if s.opts.Rotator == nil {
 			return spec.Errorf(spec.CodeRefused, "this server does not manage the cluster's CA")
 		}
 		return h(s, w, r)
@@ -40,7 +40,7 @@ func (s *Server) rotateCA(w http.ResponseWriter, r *http.Request) error {
 	if err := decode(r, &in); err != nil {
 		return err
 	}
-	err := s.o.Rotator.RotateCA(in, func(cmd state.Command) error {
+	err := s.opts.Rotator.RotateCA(in, func(cmd state.Command) error {
 		_, _, err := s.propose(r, cmd)
 		return err
 	})
@@ -51,11 +51,11 @@ func (s *Server) rotateCA(w http.ResponseWriter, r *http.Request) error {
 }
 
 func (s *Server) answerCA(w http.ResponseWriter) error {
-	out, err := s.o.Rotator.CAStatus()
+	out, err := s.opts.Rotator.CAStatus()
 	if err != nil {
 		return err
 	}
-	setIndex(w, s.o.Store.View())
+	setIndex(w, s.opts.Store.View())
 	return writeJSON(w, http.StatusOK, out)
 }
 
@@ -64,7 +64,7 @@ func (s *Server) rotationStep(w http.ResponseWriter, r *http.Request) error {
 	if err := decodeFromNode(r, &in); err != nil {
 		return err
 	}
-	needs, err := s.o.Rotator.RotationStep(in)
+	needs, err := s.opts.Rotator.RotationStep(in)
 	if err != nil {
 		return err
 	}

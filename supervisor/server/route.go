@@ -202,7 +202,7 @@ func (s *Server) serve(rt Route) http.Handler {
 		}
 		defer end()
 		defer trailAccessEnded(w, r)
-		if shown := peerCert(r); shown != nil && pki.Due(shown, shown.Subject.CommonName, s.o.HostNow()) {
+		if shown := peerCert(r); shown != nil && pki.Due(shown, shown.Subject.CommonName, s.opts.HostNow()) {
 			w.Header().Set("Connection", "close") // the next connection will present the renewed certificate
 		}
 		if err := checkBody(r); err != nil {
@@ -223,7 +223,7 @@ func (s *Server) serve(rt Route) http.Handler {
 		// After a restart this node's View may be as old as its last shutdown, so the leader responds instead.
 		behind := rt.readsView() && r.Header.Get(api.HeaderForwarded) == "" && s.behind()
 		if rt.Leader || consistent || behind {
-			if rs := s.o.Cluster.Lead(); !rs.Leading {
+			if rs := s.opts.Cluster.Lead(); !rs.Leading {
 				if rt.Access == NodeOnly {
 					s.fail(w, r, s.notLeaderError(r, rs))
 					return
@@ -257,16 +257,16 @@ func (rt Route) readsView() bool {
 
 // behind reports whether this node has not caught up since it started, and has a leader to forward to.
 func (s *Server) behind() bool {
-	rs := s.o.Cluster.Lead()
+	rs := s.opts.Cluster.Lead()
 	return rs.Behind && rs.Leader != "" && rs.LeaderAPI != ""
 }
 
 // readBarrier confirms that this node is the leader and has applied every entry committed before the request arrived.
 func (s *Server) readBarrier(r *http.Request) error {
-	if err := s.o.Store.Barrier(r.Context()); err != nil {
+	if err := s.opts.Store.Barrier(r.Context()); err != nil {
 		return err
 	}
-	return s.o.Store.Verify(r.Context())
+	return s.opts.Store.Verify(r.Context())
 }
 
 // wrap counts requests, and bounds paths and bodies.

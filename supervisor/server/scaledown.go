@@ -23,12 +23,12 @@ const settlePoll = 50 * time.Millisecond
 //
 // This lets a script scale down as soon as --wait has returned. Apply makes the final decision in any case.
 func (s *Server) settle(r *http.Request, ns, name string, start, replicas int) {
-	end := time.NewTimer(s.o.Settle)
+	end := time.NewTimer(s.opts.Settle)
 	defer end.Stop()
 	again := time.NewTicker(settlePoll)
 	defer again.Stop()
 	for {
-		v := s.o.Store.View()
+		v := s.opts.Store.View()
 		set := v.Set(ns, name)
 		if set == nil || !losesOrdinals(set, start, replicas) || !s.settling(v, ns, name) {
 			return
@@ -47,10 +47,10 @@ func (s *Server) settle(r *http.Request, ns, name string, start, replicas int) {
 
 // settleAll calls settle for each set among the definitions, with one shared timeout.
 func (s *Server) settleAll(r *http.Request, puts []*put) {
-	ctx, cancel := context.WithTimeout(r.Context(), s.o.Settle)
+	ctx, cancel := context.WithTimeout(r.Context(), s.opts.Settle)
 	defer cancel()
 	for _, p := range puts {
-		if old := s.o.Store.View().Set(p.meta.Namespace, p.meta.Name); old != nil && p.StatefulSet != nil {
+		if old := s.opts.Store.View().Set(p.meta.Namespace, p.meta.Name); old != nil && p.StatefulSet != nil {
 			wanted := p.StatefulSet.Spec
 			s.settle(r.WithContext(ctx), p.meta.Namespace, p.meta.Name, (&state.Set{Spec: wanted}).Start(), *cmp.Or(wanted.Replicas, new(old.Replicas())))
 		}
@@ -69,7 +69,7 @@ func (s *Server) settling(v *state.View, ns, name string) bool {
 		ok, reason, _ := v.Healthy(m)
 		switch {
 		case ok:
-			some = some || s.o.Control.Unconfirmed(m.Node) != ""
+			some = some || s.opts.Control.Unconfirmed(m.Node) != ""
 		case reason == spec.ReasonNotSteady && m.Seen.Phase == spec.MemberRunning:
 			some = true
 		default:
@@ -82,7 +82,7 @@ func (s *Server) settling(v *state.View, ns, name string) bool {
 // refuseUnconfirmed rejects a scale-down while a member is healthy according to the log but its node has not confirmed
 // that. Members that the log records as unhealthy are left to Apply.
 func (s *Server) refuseUnconfirmed(ns, name string, start, replicas int, accept []string) error {
-	v := s.o.Store.View()
+	v := s.opts.Store.View()
 	set := v.Set(ns, name)
 	if set == nil || !losesOrdinals(set, start, replicas) {
 		return nil
@@ -96,12 +96,12 @@ func (s *Server) refuseUnconfirmed(ns, name string, start, replicas int, accept 
 		if ok, _, _ := v.Healthy(m); !ok {
 			return nil
 		}
-		why := s.o.Control.Unconfirmed(m.Node)
+		why := s.opts.Control.Unconfirmed(m.Node)
 		if why == "" {
 			continue
 		}
 		names, details = append(names, m.Name()), append(details, m.Name()+": "+why)
-		if !s.o.Control.Silent(m.Node) {
+		if !s.opts.Control.Silent(m.Node) {
 			reason = spec.ReasonUnconfirmed
 		}
 	}

@@ -71,11 +71,11 @@ func (s *Server) updateSecret(w http.ResponseWriter, r *http.Request) error {
 
 // changedSecret applies a change to the stored secret. The write depends on version, or if that is 0, on the stored version.
 func (s *Server) changedSecret(r *http.Request, in api.SecretChange, version uint64) (*put, error) {
-	if err := s.o.Store.Barrier(r.Context()); err != nil { // a new leader's View may lack the secret
+	if err := s.opts.Store.Barrier(r.Context()); err != nil { // a new leader's View may lack the secret
 		return nil, err
 	}
 	ns, name := r.PathValue("ns"), r.PathValue("name")
-	old := s.o.Store.View().Secret(ns, name)
+	old := s.opts.Store.View().Secret(ns, name)
 	if old == nil {
 		return nil, withReason(spec.CodeNotFound, spec.ReasonNotFound, "secret %s not found in namespace %s", name, ns)
 	}
@@ -126,8 +126,8 @@ func (s *Server) secretCommand(r *http.Request, v *state.View, p *put) (state.Co
 	}
 	for key, value := range in.Data {
 		label, sealed := state.SecretLabel(m.Namespace, m.Name, key), stored[key].Sealed
-		if was, err := s.o.Sealer.Unseal(label, sealed); err != nil || !bytes.Equal(was, value) {
-			if sealed, err = s.o.Sealer.Seal(label, value); err != nil {
+		if was, err := s.opts.Sealer.Unseal(label, sealed); err != nil || !bytes.Equal(was, value) {
+			if sealed, err = s.opts.Sealer.Seal(label, value); err != nil {
 				return nil, err
 			}
 		}
@@ -181,15 +181,15 @@ func (s *Server) nodeSecret(w http.ResponseWriter, r *http.Request) error {
 
 // SecretValues decrypts the values of a secret that the members assigned to a node use.
 func (s *Server) SecretValues(node, ns, name string) (api.SecretValues, error) {
-	return s.unsealAll(ns, name, s.o.Store.View().NodeSecretValues(node, ns, name))
+	return s.unsealAll(ns, name, s.opts.Store.View().NodeSecretValues(node, ns, name))
 }
 
 func (s *Server) unsealAll(ns, name string, values map[string]state.SecretValue) (api.SecretValues, error) {
 	out := api.SecretValues{}
 	for key, stored := range values {
-		value, err := s.o.Sealer.Unseal(state.SecretLabel(ns, name, key), stored.Sealed)
+		value, err := s.opts.Sealer.Unseal(state.SecretLabel(ns, name, key), stored.Sealed)
 		if err != nil {
-			return nil, refused("NoSecretKey", "node %s cannot decrypt secret %s. Restore the files seed and lineage.pem in DATA/pki on that node from a backup, or set all of the secret's keys again in a single supctl secret update command", s.o.Node, name)
+			return nil, refused("NoSecretKey", "node %s cannot decrypt secret %s. Restore the files seed and lineage.pem in DATA/pki on that node from a backup, or set all of the secret's keys again in a single supctl secret update command", s.opts.Node, name)
 		}
 		out[key] = api.SecretValue{Value: value, Stamp: stored.Stamp()}
 	}

@@ -79,7 +79,7 @@ func (s *Server) badVariables(set spec.Meta, t spec.Template, values sealedValue
 			}
 			checked[use] = true
 
-			value, err := s.o.Sealer.Unseal(state.SecretLabel(ns, use.Name, use.Key), values(use.Name)[use.Key].Sealed)
+			value, err := s.opts.Sealer.Unseal(state.SecretLabel(ns, use.Name, use.Key), values(use.Name)[use.Key].Sealed)
 			if err != nil {
 				continue // members can still run from their copies, and their nodes check those
 			}

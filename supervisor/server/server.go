@@ -162,7 +162,7 @@ type Options struct {
 // Server serves the API. Create it with New. It handles requests immediately, and watch streams can resume from recent
 // indexes while Run is running.
 type Server struct {
-	o        Options
+	opts     Options
 	log      *slog.Logger
 	handler  http.Handler
 	history  history
@@ -233,7 +233,7 @@ func New(o Options) *Server {
 	}
 	o.Limits.setDefaults()
 	s := &Server{
-		o: o, log: o.Logger, ending: make(chan struct{}),
+		opts: o, log: o.Logger, ending: make(chan struct{}),
 		rates:    newBuckets(float64(o.Limits.Rate), 5*float64(o.Limits.Rate)),
 		failures: newBuckets(failureRate, failureBurst),
 		logLimit: newBuckets(1./60, 1),
@@ -252,8 +252,8 @@ func (s *Server) Run(ctx context.Context) error {
 	defer s.sessions.close()
 	defer close(s.ending)
 	for {
-		ch := s.o.Store.Changed()
-		s.history.add(s.o.Store.View())
+		ch := s.opts.Store.Changed()
+		s.history.add(s.opts.Store.View())
 		select {
 		case <-ctx.Done():
 			return nil

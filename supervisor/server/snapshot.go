@@ -23,7 +23,7 @@ func (s *Server) saveSnapshot(w http.ResponseWriter, r *http.Request) error {
 		return refused(spec.ReasonNoCluster, "cannot save a snapshot: the cluster has not been formed yet")
 	}
 	var b bytes.Buffer
-	meta := state.SnapshotMeta{Term: rd.Report.Term, Time: s.o.Now().UTC().Truncate(time.Millisecond), Version: s.o.Version, Node: s.o.Node}
+	meta := state.SnapshotMeta{Term: rd.Report.Term, Time: s.opts.Now().UTC().Truncate(time.Millisecond), Version: s.opts.Version, Node: s.opts.Node}
 	write := rd.View.WriteFile
 	if least, _, _ := rd.View.Level(); fromEarlierClient(r) && least == state.OwnLevel() { // an older node must be able to recover from it
 		write = rd.View.WriteOutlinedFile
@@ -45,7 +45,7 @@ func (s *Server) restoreSnapshot(w http.ResponseWriter, r *http.Request) error {
 	if err := decode(r, &in); err != nil {
 		return err
 	}
-	v := s.o.Store.View()
+	v := s.opts.Store.View()
 	if in.Confirm != v.Cluster.ID && !flag(r, "dryRun") {
 		return refused("NotConfirmed", "cannot restore the snapshot: the cluster ID is %s, but the confirmation was %q. Nothing was changed. To check which cluster this is, run: supctl cluster status", v.Cluster.ID, in.Confirm)
 	}
@@ -64,10 +64,10 @@ func (s *Server) restoreSnapshot(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	changes, missed, before := v.RestoreChanges(old), v.MissingAfterRestore(old), ""
-	if !flag(r, "dryRun") && s.o.KeepBefore != nil {
-		if before, err = s.o.KeepBefore(v); err != nil {
+	if !flag(r, "dryRun") && s.opts.KeepBefore != nil {
+		if before, err = s.opts.KeepBefore(v); err != nil {
 			return refused("NotKept", "cannot restore the snapshot: the leader, node %s, could not back up the current state (%v), so there would be no way to undo the restore. Nothing was changed. "+
-				"Free disk space on that node, or transfer leadership: supctl cluster transfer-leader", s.o.Node, err)
+				"Free disk space on that node, or transfer leadership: supctl cluster transfer-leader", s.opts.Node, err)
 		}
 	}
 	after, res, err := s.propose(r, cmd)
@@ -83,7 +83,7 @@ func (s *Server) restoreSnapshot(w http.ResponseWriter, r *http.Request) error {
 		done.Message = fmt.Sprintf("would restore the desired state as of index %d", meta.Index)
 	}
 	if before != "" {
-		done.Before, done.BeforeNode = before, s.o.Node
+		done.Before, done.BeforeNode = before, s.opts.Node
 	}
 	return answer(w, res, done)
 }

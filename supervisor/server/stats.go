@@ -58,8 +58,8 @@ func (s *Server) measureNodes(ctx context.Context, rd explain.Reading) map[strin
 
 // measureNode skips a node that is not responding to the leader. Without a leader, every node is tried.
 func (s *Server) measureNode(ctx context.Context, rd explain.Reading, n *state.Node) (api.Measured, error) {
-	if n.Name == s.o.Node {
-		return s.o.Meter.Measure(ctx), nil
+	if n.Name == s.opts.Node {
+		return s.opts.Meter.Measure(ctx), nil
 	}
 	if rd.Known.View() == nil && explain.NodeState(n, rd.Known) != spec.NodeReady {
 		return api.Measured{}, fmt.Errorf("node %s is not responding to the leader", n.Name)
@@ -79,5 +79,5 @@ func (s *Server) measureNode(ctx context.Context, rd explain.Reading, n *state.N
 }
 
 func (s *Server) nodeStats(w http.ResponseWriter, r *http.Request) error {
-	return writeJSON(w, http.StatusOK, s.o.Meter.Measure(r.Context()))
+	return writeJSON(w, http.StatusOK, s.opts.Meter.Measure(r.Context()))
 }

@@ -17,7 +17,7 @@ func (s *Server) nodeTrouble(w http.ResponseWriter, _ *http.Request) error {
 
 // ownTrouble combines this node's fault and warning, and reports whether it can vote.
 func (s *Server) ownTrouble() api.Trouble {
-	rs := s.o.Cluster.Status()
+	rs := s.opts.Cluster.Status()
 	votes := !rs.NoVote
 	out := api.Trouble{Trouble: rs.Trouble + rs.Warning, Votes: &votes, Rejoin: &rs.Rejoin}
 	if rs.Trouble != "" && rs.Warning != "" {
@@ -28,7 +28,7 @@ func (s *Server) ownTrouble() api.Trouble {
 
 // trouble fetches a node's fault report.
 func (s *Server) trouble(ctx context.Context, node string) (api.Trouble, error) {
-	if node == s.o.Node {
+	if node == s.opts.Node {
 		return s.ownTrouble(), nil
 	}
 	c, err := s.nodeClient(node)
@@ -42,7 +42,7 @@ func (s *Server) trouble(ctx context.Context, node string) (api.Trouble, error) 
 func askTroubles(s *Server, r *http.Request, objects []object) {
 	ctx, cancel := context.WithTimeout(r.Context(), ownerTimeout)
 	defer cancel()
-	report := s.o.Cluster.Status()
+	report := s.opts.Cluster.Status()
 	var wg sync.WaitGroup
 	for i := range objects {
 		n, ok := objects[i].value.(spec.Node)
@@ -98,8 +98,8 @@ func askVotes(s *Server, r *http.Request, objects []object) {
 // noLeaderBecause is noLeader with this node's own fault added, such as a log that cannot be written.
 func (s *Server) noLeaderBecause(what string) error {
 	err := noLeader(what)
-	if t := s.o.Cluster.Status().Trouble; t != "" {
-		err.Message += ". Try another node with --addr, because node " + s.o.Node + " has a problem: " + t
+	if t := s.opts.Cluster.Status().Trouble; t != "" {
+		err.Message += ". Try another node with --addr, because node " + s.opts.Node + " has a problem: " + t
 	}
 	return err
 }

@@ -24,7 +24,7 @@ func noteUndo(w http.ResponseWriter, command string, until time.Time) {
 }
 
 func (s *Server) noteUndelete(w http.ResponseWriter, kind, ns, name string) {
-	noteUndo(w, spec.WithNamespace("supctl undelete "+kind+"/"+name, ns), s.o.Now().Add(state.DefinitionKeep))
+	noteUndo(w, spec.WithNamespace("supctl undelete "+kind+"/"+name, ns), s.opts.Now().Add(state.DefinitionKeep))
 }
 
 // deleteObject proposes the deletion of a service or Program. word is what supctl calls its kind.
@@ -34,7 +34,7 @@ func (s *Server) deleteObject(w http.ResponseWriter, r *http.Request, cmd state.
 		return err
 	}
 	ns, name := r.PathValue("ns"), r.PathValue("name")
-	if v.LastDeleted(kind, ns, name, "", s.o.Now()) != nil {
+	if v.LastDeleted(kind, ns, name, "", s.opts.Now()) != nil {
 		s.noteUndelete(w, word, ns, name)
 	}
 	return answer(w, res, nil)
@@ -42,7 +42,7 @@ func (s *Server) deleteObject(w http.ResponseWriter, r *http.Request, cmd state.
 
 // listDeleted lists the deleted definitions of a namespace that can be restored, most recent first.
 func (s *Server) listDeleted(w http.ResponseWriter, r *http.Request) error {
-	v, now := s.o.Store.View(), s.o.Now()
+	v, now := s.opts.Store.View(), s.opts.Now()
 	items := []api.Deleted{}
 	for d := range v.Deleted(r.PathValue("ns"), now) {
 		items = append(items, explain.Deleted(v, d))

@@ -61,12 +61,12 @@ const (
 // stream is one watch stream. It remembers what its reader has received and sends the difference to the newest View. A
 // slow reader therefore skips intermediate states, and a reader that stops reading is dropped.
 type stream struct {
-	k     kind
-	f     filter
-	w     http.ResponseWriter
-	rc    *http.ResponseController
-	known map[string][]byte
-	old   bool // the last bookmark reported that the View may be out of date
+	kind       kind
+	filter     filter
+	response   http.ResponseWriter
+	controller *http.ResponseController
+	known      map[string][]byte
+	old        bool // the last bookmark reported that the View may be out of date
 }
 
 func (s *Server) watch(w http.ResponseWriter, r *http.Request, k kind, f filter) error {
@@ -81,8 +81,8 @@ func (s *Server) watch(w http.ResponseWriter, r *http.Request, k kind, f filter)
 	if err := s.waitIndex(r, max(after, least)); err != nil {
 		return err
 	}
-	st := &stream{k: k, f: f, w: w, rc: http.NewResponseController(w), known: map[string][]byte{}}
-	ch := s.o.Store.Changed()
+	st := &stream{kind: k, filter: f, response: w, controller: http.NewResponseController(w), known: map[string][]byte{}}
+	ch := s.opts.Store.Changed()
 	rd := s.readingFor(r)
 	s.counts.streams.Add(1)
 	defer s.counts.streams.Add(-1)
@@ -95,7 +95,7 @@ func (s *Server) watch(w http.ResponseWriter, r *http.Request, k kind, f filter)
 	if err := st.bookmark(rd); err != nil {
 		return nil
 	}
-	if err := st.rc.Flush(); err != nil {
+	if err := st.controller.Flush(); err != nil {
 		return nil
 	}
 	s.follow(r, st, ch)
@@ -106,7 +106,7 @@ func (s *Server) watch(w http.ResponseWriter, r *http.Request, k kind, f filter)
 // that returned the index, or the index is invalid.
 func (s *Server) waitIndex(r *http.Request, after uint64) error {
 	s.catchUp(r.Context(), strconv.FormatUint(after, 10))
-	if now := s.o.Store.View().Index; now < after {
+	if now := s.opts.Store.View().Index; now < after {
 		return spec.Errorf(spec.CodeConflict, "cannot watch from index %d: this node has only reached Raft log index %d. List the objects again and watch from the returned index", after, now)
 	}
 	return nil
@@ -130,7 +130,7 @@ func (s *Server) begin(st *stream, rd explain.Reading, after uint64) error {
 	if after == 0 {
 		return st.sendChanges(rd)
 	}
-	if st.k.resource == api.Events && st.markEventsKnown(rd, after) {
+	if st.kind.resource == api.Events && st.markEventsKnown(rd, after) {
 		return st.sendChanges(rd)
 	}
 	old := s.history.at(after)
@@ -172,7 +172,7 @@ func (s *Server) follow(r *http.Request, st *stream, ch <-chan struct{}) {
 		if rest := time.Until(next); rest > time.Millisecond {
 			<-time.After(rest)
 		}
-		ch = s.o.Store.Changed()
+		ch = s.opts.Store.Changed()
 		rd, began := s.readingFor(r), time.Now()
 		if err := st.sendChanges(rd); err != nil {
 			return
@@ -189,12 +189,12 @@ func (s *Server) follow(r *http.Request, st *stream, ch <-chan struct{}) {
 
 // markKnown records objects as known to the reader, without sending them.
 func (st *stream) markKnown(rd explain.Reading) error {
-	for _, o := range st.k.find(rd, st.f) {
+	for _, o := range st.kind.find(rd, st.filter) {
 		b, err := json.Marshal(o.value)
 		if err != nil {
 			return err
 		}
-		st.known[o.ns+"/"+o.name] = b
+		st.known[o.namespace+"/"+o.name] = b
 	}
 	return nil
 }
@@ -203,7 +203,7 @@ func (st *stream) markKnown(rd explain.Reading) error {
 // earlier View, which a restarted daemon lacks. It reports false if events that the reader has not seen may have been
 // dropped.
 func (st *stream) markEventsKnown(rd explain.Reading, after uint64) bool {
-	if rd.View.MayLackEvents(st.f.ns, after) {
+	if rd.View.MayLackEvents(st.filter.namespace, after) {
 		return false
 	}
 	for e := range rd.View.Events() {
@@ -215,7 +215,7 @@ func (st *stream) markEventsKnown(rd explain.Reading, after uint64) bool {
 		if err != nil {
 			return false
 		}
-		st.known[o.ns+"/"+o.name] = b
+		st.known[o.namespace+"/"+o.name] = b
 	}
 	return len(st.known) > 0
 }
@@ -223,8 +223,8 @@ func (st *stream) markEventsKnown(rd explain.Reading, after uint64) bool {
 // sendChanges sends the objects that differ from what the reader has received.
 func (st *stream) sendChanges(rd explain.Reading) error {
 	seen := map[string]bool{}
-	for _, o := range st.k.find(rd, st.f) {
-		key := o.ns + "/" + o.name
+	for _, o := range st.kind.find(rd, st.filter) {
+		key := o.namespace + "/" + o.name
 		seen[key] = true
 		b, err := json.Marshal(o.value)
 		if err != nil {
@@ -247,14 +247,14 @@ func (st *stream) sendChanges(rd explain.Reading) error {
 		if seen[key] {
 			continue
 		}
-		if st.k.resource != api.Events { // old events expire without a DELETED event
+		if st.kind.resource != api.Events { // old events expire without a DELETED event
 			if err := st.send(api.WatchEvent{Type: api.WatchDeleted, Index: rd.View.Index, Object: st.known[key]}); err != nil {
 				return err
 			}
 		}
 		delete(st.known, key)
 	}
-	return st.rc.Flush()
+	return st.controller.Flush()
 }
 
 // bookmark sends a keepalive, which also reports whether the View may be out of date.
@@ -270,7 +270,7 @@ func (st *stream) send(ev api.WatchEvent) error {
 		return err
 	}
 	// Test recorders may not support deadlines, which is harmless.
-	_ = st.rc.SetWriteDeadline(time.Now().Add(writeDeadline))
-	_, err = st.w.Write(append(b, '\n'))
+	_ = st.controller.SetWriteDeadline(time.Now().Add(writeDeadline))
+	_, err = st.response.Write(append(b, '\n'))
 	return err
 }

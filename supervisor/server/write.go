@@ -93,7 +93,7 @@ func (s *Server) entry(r *http.Request, cmd state.Command) (state.Entry, error) 
 	if holdsToken(why) {
 		return state.Entry{}, spec.Errorf(spec.CodeInvalid, "the reason must not contain a token, because anyone who can read events would see it")
 	}
-	return state.Entry{At: s.o.Now().UTC(), Who: who(r), Why: why, Cmd: cmd}, nil
+	return state.Entry{At: s.opts.Now().UTC(), Who: who(r), Why: why, Cmd: cmd}, nil
 }
 
 // propose puts a command into the log, or with ?dryRun=1 only tries it on the View.
@@ -103,22 +103,22 @@ func (s *Server) propose(r *http.Request, cmd state.Command) (*state.View, state
 	if err != nil {
 		return nil, state.Result{}, err
 	}
-	if err := policy.Admit(s.o.Store.View(), &e, authorOf(r)); err != nil {
+	if err := policy.Admit(s.opts.Store.View(), &e, authorOf(r)); err != nil {
 		s.counts.refusals.Add(1)
 		return nil, state.Result{}, err
 	}
 	var v *state.View
 	var res state.Result
 	if flag(r, "dryRun") {
-		now := s.o.Store.View()
+		now := s.opts.Store.View()
 		v, res = now.Apply(now.Index+1, e)
 	} else {
 		s.counts.proposals.Add(1)
-		res, err = s.o.Store.Propose(r.Context(), e)
+		res, err = s.opts.Store.Propose(r.Context(), e)
 		if s.journal(e, res, err); err != nil {
 			return nil, res, err
 		}
-		v = s.o.Store.View()
+		v = s.opts.Store.View()
 	}
 	if res.Err != nil {
 		s.counts.refusals.Add(1)
@@ -209,7 +209,7 @@ func (s *Server) deleteService(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	ns, name := r.PathValue("ns"), r.PathValue("name")
-	k := keepDefinition(s.o.Store.View(), spec.KindService, ns, name)
+	k := keepDefinition(s.opts.Store.View(), spec.KindService, ns, name)
 	return s.deleteObject(w, r, &state.DeleteService{Namespace: ns, Name: name, IfVersion: v, Retention: k}, spec.KindService, "svc")
 }
 
@@ -219,7 +219,7 @@ func (s *Server) deleteProgram(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	ns, name := r.PathValue("ns"), r.PathValue("name")
-	k := keepDefinition(s.o.Store.View(), spec.KindProgram, ns, name)
+	k := keepDefinition(s.opts.Store.View(), spec.KindProgram, ns, name)
 	return s.deleteObject(w, r, &state.DeleteProgram{Namespace: ns, Name: name, IfVersion: v, IfUnused: true, Retention: k}, spec.KindProgram, "program")
 }
 

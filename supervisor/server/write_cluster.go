@@ -44,19 +44,19 @@ func (s *Server) transferLeader(w http.ResponseWriter, r *http.Request) error {
 	if err := decodeOptional(r, &in); err != nil {
 		return err
 	}
-	rs := s.o.Cluster.Status()
-	if in.Node != "" && s.o.Store.View().Node(in.Node) == nil {
+	rs := s.opts.Cluster.Status()
+	if in.Node != "" && s.opts.Store.View().Node(in.Node) == nil {
 		return &spec.Error{Code: spec.CodeNotFound, Reason: spec.ReasonNotFound, Message: "node " + in.Node + " not found"}
 	}
 	if in.Node != "" && !slices.Contains(rs.Voters, in.Node) {
 		return refused("NoVoter", "cannot transfer leadership to node %s: it is not a voter (voters: %s)", in.Node, strings.Join(rs.Voters, ", "))
 	}
-	out := api.Transferred{From: s.o.Node, Leader: s.o.Node}
-	if in.Node != s.o.Node && !flag(r, "dryRun") {
-		if _, _, err := s.propose(r, &state.NoteTransfer{From: s.o.Node, To: in.Node}); err != nil && asError(err).Reason != spec.ReasonNodeTooOld {
+	out := api.Transferred{From: s.opts.Node, Leader: s.opts.Node}
+	if in.Node != s.opts.Node && !flag(r, "dryRun") {
+		if _, _, err := s.propose(r, &state.NoteTransfer{From: s.opts.Node, To: in.Node}); err != nil && asError(err).Reason != spec.ReasonNodeTooOld {
 			return err // a cluster with an older node continues without the event
 		}
-		leader, err := s.o.Cluster.Transfer(r.Context(), in.Node)
+		leader, err := s.opts.Cluster.Transfer(r.Context(), in.Node)
 		if err != nil {
 			return err
 		}

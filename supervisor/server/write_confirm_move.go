@@ -15,13 +15,13 @@ func (s *Server) confirmMove(w http.ResponseWriter, r *http.Request) error {
 	if err := decodeOptional(r, &in); err != nil {
 		return err
 	}
-	name, v := r.PathValue("name"), s.o.Store.View()
+	name, v := r.PathValue("name"), s.opts.Store.View()
 	n := v.Node(name)
 	if n == nil {
 		return spec.Errorf(spec.CodeNotFound, "node %s not found", name)
 	}
 	var other *api.Move
-	for _, claim := range s.o.Control.Claims() {
+	for _, claim := range s.opts.Control.Claims() {
 		switch {
 		case claim.Name != name:
 		case isAt(claim.API, in.To):

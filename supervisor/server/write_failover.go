@@ -43,7 +43,7 @@ func (s *Server) requestPrimary(w http.ResponseWriter, r *http.Request, to strin
 		asked.To = &ordinal
 	}
 
-	v := s.o.Store.View()
+	v := s.opts.Store.View()
 	warn(w, explain.SlotWarnings(v, ns, name)...)
 	return s.proposeAndAnswer(w, r, &state.RequestPrimary{Namespace: ns, Set: name, PrimaryRequest: asked, Silent: s.silentMembers(v, ns, name)})
 }
@@ -72,18 +72,18 @@ func (s *Server) generatePasswords(r *http.Request, puts []*put, v *state.View) 
 }
 
 func (s *Server) generateSecret(r *http.Request, v *state.View, ns string, ref spec.SecretRef) (*state.View, error) {
-	sealed, err := s.o.Sealer.Seal(state.SecretLabel(ns, ref.Name, ref.Key), []byte(rand.Text()))
+	sealed, err := s.opts.Sealer.Seal(state.SecretLabel(ns, ref.Name, ref.Key), []byte(rand.Text()))
 	if err != nil {
 		return nil, err
 	}
 	cmd := &state.PutSecret{Namespace: ns, Name: ref.Name, UID: newUID(), Sealed: map[string]string{ref.Key: sealed}, IfAbsent: true}
 	if flag(r, "dryRun") {
-		v, _ = v.Apply(v.Index+1, state.Entry{At: s.o.Now().UTC(), Cmd: cmd})
+		v, _ = v.Apply(v.Index+1, state.Entry{At: s.opts.Now().UTC(), Cmd: cmd})
 		return v, nil
 	}
 	v, _, err = s.propose(r, cmd)
 	if spec.CodeOf(err) == spec.CodeConflict { // a concurrent request has created it
-		return s.o.Store.View(), nil
+		return s.opts.Store.View(), nil
 	}
 	return v, err
 }

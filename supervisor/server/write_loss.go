@@ -15,7 +15,7 @@ func (s *Server) forgetNode(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	name := r.PathValue("name")
-	v := s.o.Store.View()
+	v := s.opts.Store.View()
 	n := v.Node(name)
 	if n == nil {
 		return spec.Errorf(spec.CodeNotFound, "node %s not found", name)
@@ -28,7 +28,7 @@ func (s *Server) forgetNode(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	if f := v.Cluster.Forgot(n.ID); f != nil && f.MayReturn(s.o.Now()) {
+	if f := v.Cluster.Forgot(n.ID); f != nil && f.MayReturn(s.opts.Now()) {
 		noteUndo(w, "supctl node unforget "+name, f.Until)
 	}
 	return answer(w, res, nil)
@@ -50,7 +50,7 @@ func (s *Server) abandonVolume(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	view := s.o.Store.View()
+	view := s.opts.Store.View()
 	old := view.Volume(ns, name)
 	if old == nil {
 		return spec.Errorf(spec.CodeNotFound, "volume %s not found in namespace %s", name, ns)

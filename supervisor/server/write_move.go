@@ -269,10 +269,10 @@ func (s *Server) checkDrainMoves(ctx context.Context, rd explain.Reading, moves 
 // askMember fills in the parts of a single member that only nodes have.
 func askMember(s *Server, r *http.Request, objects []object) {
 	askProbes(s, r, objects)
-	v := s.o.Store.View()
+	v := s.opts.Store.View()
 	for _, o := range objects {
 		shown, ok := o.value.(spec.Member)
-		m := v.MemberNamed(o.ns, o.name)
+		m := v.MemberNamed(o.namespace, o.name)
 		if !ok || shown.Status.Move == nil || m == nil {
 			continue
 		}

@@ -95,7 +95,7 @@ func plannedQuestion(v *state.View, p api.MovePlan, limits state.MoveLimits) api
 }
 
 func (s *Server) cancelVolumeMove(w http.ResponseWriter, r *http.Request) error {
-	v := s.o.Store.View()
+	v := s.opts.Store.View()
 	vol, err := s.movingVolume(r, v)
 	if err != nil {
 		return err
@@ -126,10 +126,10 @@ func warnDrainBlocked(w http.ResponseWriter, node string) {
 // askVolume fills in the parts of volumes that only nodes have.
 func askVolume(s *Server, r *http.Request, objects []object) {
 	askUsage(s, r, objects)
-	v := s.o.Store.View()
+	v := s.opts.Store.View()
 	for _, o := range objects {
 		if shown, ok := o.value.(spec.Volume); ok && shown.Status.Move != nil {
-			shown.Status.Move.Transfer = s.transfer(r.Context(), v, v.RetainedCopies(o.ns, shown.Spec.Set, shown.Spec.Ordinal))
+			shown.Status.Move.Transfer = s.transfer(r.Context(), v, v.RetainedCopies(o.namespace, shown.Spec.Set, shown.Spec.Ordinal))
 		}
 	}
 }

@@ -24,7 +24,7 @@ func (s *Server) setAddressPool(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return spec.Errorf(spec.CodeInvalid, "cannot set the address pool: %v", err)
 	}
-	return s.proposeAndAnswer(w, r, &state.SetAddressPool{Pool: pool, Adopted: s.o.Store.View().Supports(state.PoolRecovery)})
+	return s.proposeAndAnswer(w, r, &state.SetAddressPool{Pool: pool, Adopted: s.opts.Store.View().Supports(state.PoolRecovery)})
 }
 
 func (s *Server) removeAddressPool(w http.ResponseWriter, r *http.Request) error {
@@ -46,7 +46,7 @@ func (s *Server) inOwnNetwork(pool spec.AddressPool) error {
 	for text := range strings.FieldsSeq(pool.String()) {
 		r := netip.MustParsePrefix(text)
 		if !slices.ContainsFunc(networks, func(n netip.Prefix) bool { return n.Contains(r.Addr()) && n.Bits() <= r.Bits() }) {
-			return fmt.Errorf("%s is outside the networks of node %s %v. Specify an unused range in a network that all hosts share", r, s.o.Node, networks)
+			return fmt.Errorf("%s is outside the networks of node %s %v. Specify an unused range in a network that all hosts share", r, s.opts.Node, networks)
 		}
 	}
 	return nil

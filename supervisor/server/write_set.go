@@ -47,7 +47,7 @@ func (s *Server) checkSet(w warningSink, r *http.Request, v *state.View, p *put,
 	if err := s.refuseUnconfirmed(cmd.Namespace, cmd.Name, (&state.Set{Spec: cmd.Spec}).Start(), *cmd.Spec.Replicas, cmd.AcceptUnhealthy); err != nil {
 		return nil, err
 	}
-	cmd.Silent = s.silentMembers(s.o.Store.View(), cmd.Namespace, cmd.Name)
+	cmd.Silent = s.silentMembers(s.opts.Store.View(), cmd.Namespace, cmd.Name)
 	return cmd, nil
 }
 
@@ -139,7 +139,7 @@ func acceptUnhealthy(r *http.Request) []string {
 func (s *Server) silentMembers(v *state.View, ns, set string) []string {
 	var out []string
 	for _, m := range v.SetMembers(ns, set) {
-		if s.o.Control.Silent(m.Node) {
+		if s.opts.Control.Silent(m.Node) {
 			out = append(out, m.Name())
 		}
 	}
@@ -159,7 +159,7 @@ func (s *Server) scaleSet(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	view := s.o.Store.View()
+	view := s.opts.Store.View()
 	if set := view.Set(ns, name); set != nil {
 		if err := checkScaled(view, set, *in.Replicas); err != nil {
 			return err
@@ -171,7 +171,7 @@ func (s *Server) scaleSet(w http.ResponseWriter, r *http.Request) error {
 	}
 	cmd := &state.ScaleSet{
 		Namespace: ns, Name: name, Replicas: *in.Replicas, IfReplicas: in.CurrentReplicas, IfVersion: version,
-		AcceptUnhealthy: append(in.AcceptUnhealthy, acceptUnhealthy(r)...), Silent: s.silentMembers(s.o.Store.View(), ns, name),
+		AcceptUnhealthy: append(in.AcceptUnhealthy, acceptUnhealthy(r)...), Silent: s.silentMembers(s.opts.Store.View(), ns, name),
 	}
 	v, res, err := s.propose(r, cmd)
 	if err != nil {
@@ -186,7 +186,7 @@ func (s *Server) scaleSet(w http.ResponseWriter, r *http.Request) error {
 // answerSet responds with the set as it is in the View after a write.
 func (s *Server) answerSet(w http.ResponseWriter, r *http.Request, v *state.View, res state.Result, ns, name string) error {
 	o, _ := oneSet(s.readingOf(v), ns, name) // has no value if the set no longer exists
-	if old := s.o.Store.View().Set(ns, name); old != nil && flag(r, "dryRun") {
+	if old := s.opts.Store.View().Set(ns, name); old != nil && flag(r, "dryRun") {
 		o.value = withVersion(o.value, old.Meta.ResourceVersion)
 	}
 	return answer(w, res, o.value)
@@ -227,7 +227,7 @@ func (s *Server) deleteSet(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	ns, name, before := r.PathValue("ns"), r.PathValue("name"), s.o.Store.View()
+	ns, name, before := r.PathValue("ns"), r.PathValue("name"), s.opts.Store.View()
 	cmd := &state.DeleteSet{Namespace: ns, Name: name, IfVersion: v, Retention: keepDefinition(before, spec.KindStatefulSet, ns, name)}
 	after, res, err := s.propose(r, cmd)
 	if err != nil {
@@ -251,7 +251,7 @@ func (s *Server) restartSet(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	return s.restart(w, r, &state.Restart{
-		Namespace: r.PathValue("ns"), Set: r.PathValue("name"), Ordinals: in.Ordinals, Reform: len(in.Ordinals) == 0 && s.o.Store.View().Supports(state.Reforming),
+		Namespace: r.PathValue("ns"), Set: r.PathValue("name"), Ordinals: in.Ordinals, Reform: len(in.Ordinals) == 0 && s.opts.Store.View().Supports(state.Reforming),
 	})
 }
 
@@ -309,7 +309,7 @@ func (s *Server) restartMember(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	ns := r.PathValue("ns")
-	if s.o.Store.View().Member(ns, set, ordinal) == nil {
+	if s.opts.Store.View().Member(ns, set, ordinal) == nil {
 		return noMember(r)
 	}
 	return s.restart(w, r, &state.Restart{Namespace: ns, Set: set, Ordinals: []int{ordinal}})
@@ -384,5 +384,5 @@ func withPrograms(v *state.View, ns string, given []*spec.Program) func(string) 
 // warnData warns about the effects of a change on a set's directories and peer lists.
 func (s *Server) warnData(w warningSink, before, after *state.View, ns, set string) {
 	warn(w, explain.SizeWarnings(before, after, ns, set)...)
-	warn(w, explain.DataWarnings(before, after, ns, set, s.o.Now().Add(s.o.TrashKeep))...)
+	warn(w, explain.DataWarnings(before, after, ns, set, s.opts.Now().Add(s.opts.TrashKeep))...)
 }

@@ -41,13 +41,13 @@ func (s *Server) setStopped(w http.ResponseWriter, r *http.Request, cmd *state.S
 	if cmd.Stopped {
 		s.settle(r, cmd.Namespace, cmd.Set, 0, 0)
 		cmd.AcceptUnhealthy = acceptUnhealthy(r)
-		for _, m := range s.o.Store.View().SetMembers(cmd.Namespace, cmd.Set) {
-			if s.o.Control.Unconfirmed(m.Node) != "" {
+		for _, m := range s.opts.Store.View().SetMembers(cmd.Namespace, cmd.Set) {
+			if s.opts.Control.Unconfirmed(m.Node) != "" {
 				cmd.Unconfirmed = append(cmd.Unconfirmed, m.Name())
 			}
 		}
 	}
-	before := s.o.Store.View()
+	before := s.opts.Store.View()
 	v, res, err := s.propose(r, cmd)
 	if err != nil {
 		return err

@@ -31,14 +31,14 @@ func (s *Server) proposeRelease(w http.ResponseWriter, r *http.Request, cmd *sta
 	if err != nil {
 		return err
 	}
-	at := s.o.Now().UTC().Add(s.o.TrashKeep)
+	at := s.opts.Now().UTC().Add(s.opts.TrashKeep)
 	if in.Now {
 		if in.Confirm != name {
 			return refused("NotConfirmed", "cannot release volume %s immediately without confirmation, because its data would be permanently deleted. To confirm, add --confirm %s", name, name)
 		}
-		at = s.o.Now().UTC()
+		at = s.opts.Now().UTC()
 	}
-	if vol := s.o.Store.View().Volume(ns, name); vol != nil && vol.Reason == spec.ReasonOldVolumeWritten {
+	if vol := s.opts.Store.View().Volume(ns, name); vol != nil && vol.Reason == spec.ReasonOldVolumeWritten {
 		if in.Now {
 			return refused(vol.Reason, "cannot delete volume %s immediately: %s. To move it to the trash first, omit --now", name, vol.Message)
 		}
@@ -53,7 +53,7 @@ func (s *Server) proposeRelease(w http.ResponseWriter, r *http.Request, cmd *sta
 // have passed the name to another directory.
 func (s *Server) changeVolume(w http.ResponseWriter, r *http.Request, name string, cmd state.Command) error {
 	ns := r.PathValue("ns")
-	before := s.o.Store.View().Volume(ns, name)
+	before := s.opts.Store.View().Volume(ns, name)
 	v, res, err := s.propose(r, cmd)
 	if err != nil {
 		return err
@@ -72,7 +72,7 @@ func (s *Server) undoRelease(w http.ResponseWriter, r *http.Request) error {
 	if err := s.refuseIfMatch(r); err != nil {
 		return err
 	}
-	name := releasedVolume(s.o.Store.View(), ns, r.PathValue("name"))
+	name := releasedVolume(s.opts.Store.View(), ns, r.PathValue("name"))
 	return s.changeVolume(w, r, name, &state.UndoRelease{Namespace: ns, Name: name})
 }
 
@@ -111,8 +111,8 @@ func (s *Server) awaitReturn(ctx context.Context, ns, name string) *state.View {
 	ctx, cancel := context.WithTimeout(ctx, returnWait)
 	defer cancel()
 	for {
-		changed := s.o.Store.Changed()
-		v := s.o.Store.View()
+		changed := s.opts.Store.Changed()
+		v := s.opts.Store.View()
 		if vol := v.Volume(ns, name); vol == nil || v.AdoptionAwaits(vol) == nil {
 			return v
 		}

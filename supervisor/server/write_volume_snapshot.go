@@ -30,7 +30,7 @@ func (s *Server) snapshotVolumes(w http.ResponseWriter, r *http.Request) error {
 	}
 	return s.beginSetCopy(w, r, state.Copy{Purpose: state.ForSnapshot, Full: in.Copy, AcceptOutside: accepted}, in.Snapshot, &state.BeginSnapshot{
 		Namespace: r.PathValue("ns"), Set: r.PathValue("name"), Name: in.Snapshot, Operation: newUID(), Full: in.Copy,
-		AcceptOutside: recordedPaths(s.o.Store.View(), accepted),
+		AcceptOutside: recordedPaths(s.opts.Store.View(), accepted),
 	})
 }
 
@@ -48,7 +48,7 @@ func (s *Server) restoreVolumes(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 
-	v := s.o.Store.View()
+	v := s.opts.Store.View()
 	cmd := &state.BeginRestore{
 		Namespace: r.PathValue("ns"), Set: name, Snapshot: in.Snapshot, Operation: newUID(), Full: in.Copy,
 		AcceptOutside: recordedPaths(v, accepted), Resize: v.StrictRecords(),
@@ -79,7 +79,7 @@ func (s *Server) beginSetCopy(w http.ResponseWriter, r *http.Request, asked stat
 	if err := s.refuseIfMatch(r); err != nil {
 		return err
 	}
-	ns, name, v := r.PathValue("ns"), r.PathValue("name"), s.o.Store.View()
+	ns, name, v := r.PathValue("ns"), r.PathValue("name"), s.opts.Store.View()
 	if op := v.SetCopyOf(ns, name); op != nil && op.Purpose == asked.Purpose && v.SetCopyObstacle(op) == "" {
 		if running := begunSetCopy(v, op); running.Snapshot == snapshot {
 			return answer(w, state.Result{Index: v.Index}, running)
@@ -202,7 +202,7 @@ func cancelSetCopy(operation string) handlerFunc {
 		if err := s.refuseIfMatch(r); err != nil {
 			return err
 		}
-		v := s.o.Store.View()
+		v := s.opts.Store.View()
 		set := v.Set(r.PathValue("ns"), r.PathValue("name"))
 		if set == nil {
 			return noSet(r)
@@ -224,10 +224,10 @@ func cancelSetCopy(operation string) handlerFunc {
 
 // askSetCopy adds the progress of a set's snapshot or restore.
 func askSetCopy(s *Server, r *http.Request, objects []object) {
-	v := s.o.Store.View()
+	v := s.opts.Store.View()
 	for _, o := range objects {
 		shown, ok := o.value.(spec.StatefulSet)
-		if op := v.SetCopyOf(o.ns, o.name); ok && op != nil && shown.Status.Copy != nil && shown.Status.Copy.ID == op.Operation {
+		if op := v.SetCopyOf(o.namespace, o.name); ok && op != nil && shown.Status.Copy != nil && shown.Status.Copy.ID == op.Operation {
 			shown.Status.Copy.Transfer = s.transfer(r.Context(), v, op.Copies)
 		}
 	}

@@ -21,7 +21,7 @@ import (
 // addChecks adds the outcome of each state.ArtifactCheck whose artifact has been downloaded.
 func (f *Fetcher) addChecks(v *state.View, sets []*state.Set, outcomes map[string]state.Download) {
 	for _, s := range sets {
-		for _, check := range v.NeededArtifactChecks(s, f.o.Node) {
+		for _, check := range v.NeededArtifactChecks(s, f.opts.Node) {
 			key := check.Artifact.Key(s.Meta.Namespace)
 			if download, finished := outcomes[key]; !finished || download.Failure != "" {
 				continue

@@ -53,7 +53,7 @@ const (
 
 // Fetcher keeps a node's artifacts. It is safe for concurrent use.
 type Fetcher struct {
-	o         Options
+	opts      Options
 	limits    limits
 	store     store
 	transport *http.Transport
@@ -85,7 +85,7 @@ type job struct {
 // New returns a Fetcher. It has no side effects.
 func New(o Options) *Fetcher {
 	return &Fetcher{
-		o: o, limits: defaultLimits, store: store{dir: o.Dir, spare: spareSpace}, transport: newTransport(),
+		opts: o, limits: defaultLimits, store: store{dir: o.Dir, spare: spareSpace}, transport: newTransport(),
 		wake: make(chan struct{}, 1), unpacking: make(chan struct{}, 1), slots: map[string]chan struct{}{}, jobs: map[string]*job{},
 	}
 }
@@ -100,9 +100,9 @@ func (f *Fetcher) Run(ctx context.Context) error {
 	var sets []*state.Set
 	var mark state.Mark
 	for ok := true; ok; ok = retry.Pause(ctx, passPause) {
-		changed := f.o.Views.Changed()
-		v := f.o.Views.View()
-		if !f.o.Current(v) {
+		changed := f.opts.Views.Changed()
+		v := f.opts.Views.View()
+		if !f.opts.Current(v) {
 			f.follow(ctx, nil, &jobs)
 			continue
 		}
@@ -110,15 +110,15 @@ func (f *Fetcher) Run(ctx context.Context) error {
 			sets = v.ArtifactSets()
 		}
 		mark = v.Mark()
-		outcomes := f.follow(ctx, needsOf(v, sets, f.o.Node), &jobs)
+		outcomes := f.follow(ctx, needsOf(v, sets, f.opts.Node), &jobs)
 		f.addChecks(v, sets, outcomes)
-		f.o.Report(outcomes)
+		f.opts.Report(outcomes)
 		select {
 		case <-ctx.Done():
 		case <-changed:
 		case <-f.wake:
 		case <-sweeps.C:
-			f.sweep(f.o.Views.View())
+			f.sweep(f.opts.Views.View())
 		}
 	}
 	return nil
@@ -185,18 +185,18 @@ func (f *Fetcher) run(ctx context.Context, j *job, slots chan struct{}) {
 	for failures := 1; ; failures++ {
 		var received int64
 		err := holding(ctx, slots, func() (err error) {
-			received, err = f.fetch(ctx, j.need, policy.Of(f.o.Views.View(), j.namespace, j.limited))
+			received, err = f.fetch(ctx, j.need, policy.Of(f.opts.Views.View(), j.namespace, j.limited))
 			return err
 		})
 		switch {
 		case err == nil:
-			f.o.Logger.Info("downloaded and verified an artifact", "namespace", j.namespace, "artifact", j.Name, "bytes", received)
+			f.opts.Logger.Info("downloaded and verified an artifact", "namespace", j.namespace, "artifact", j.Name, "bytes", received)
 			return
 		case ctx.Err() != nil:
 			return
 		}
 		if message := failure.OneLine(err.Error()); f.noteFailure(j, message) {
-			f.o.Logger.Warn("failed to download an artifact, will retry", "namespace", j.namespace, "artifact", j.Name, "err", message)
+			f.opts.Logger.Warn("failed to download an artifact, will retry", "namespace", j.namespace, "artifact", j.Name, "err", message)
 		}
 		if !retry.Pause(ctx, pauseAfter(failures, received)) {
 			return
@@ -263,12 +263,12 @@ func (f *Fetcher) sweep(v *state.View) {
 	f.unused = map[string]bool{}
 	stored, err := f.store.list()
 	if err != nil {
-		f.o.Logger.Warn("failed to list artifacts, will retry", "err", err)
+		f.opts.Logger.Warn("failed to list artifacts, will retry", "err", err)
 	}
 	if len(stored) == 0 {
 		return
 	}
-	kept, known := v.KeptArtifacts(f.o.Node)
+	kept, known := v.KeptArtifacts(f.opts.Node)
 	for _, s := range stored {
 		var err error
 		switch busy, _ := f.jobOf(s.key); {
@@ -278,13 +278,13 @@ func (f *Fetcher) sweep(v *state.View) {
 		case !known || kept[s.key]:
 		case before[s.key]:
 			if err = f.store.remove(s.key); err == nil {
-				f.o.Logger.Info("deleted an artifact that no kept revision needs", "path", f.store.path(s.key))
+				f.opts.Logger.Info("deleted an artifact that no kept revision needs", "path", f.store.path(s.key))
 			}
 		default:
 			f.unused[s.key] = true
 		}
 		if err != nil {
-			f.o.Logger.Warn("failed to delete an artifact, will retry", "path", f.store.path(s.key), "err", err)
+			f.opts.Logger.Warn("failed to delete an artifact, will retry", "path", f.store.path(s.key), "err", err)
 		}
 	}
 }

@@ -93,7 +93,7 @@ func TestANodeDownloadsWhatItsMembersNeed(t *testing.T) {
 		fmt.Fprint(w, "program")
 	})
 	c, f := newCluster(t), newFetcher(t)
-	f.o.Views, f.o.Report, f.o.Current = c, c.report, func(*state.View) bool { return true }
+	f.opts.Views, f.opts.Report, f.opts.Current = c, c.report, func(*state.View) bool { return true }
 	ctx, cancel := context.WithCancel(t.Context())
 	var running sync.WaitGroup
 	running.Go(func() {

@@ -46,7 +46,7 @@ func (c *Copier) Check(ctx context.Context, q api.CopyQuestion) (api.CopyCheck, 
 		m = retained.FormerMember()
 	}
 	if m == nil {
-		return api.CopyCheck{}, spec.Errorf(spec.CodeNotFound, "member %s not found on node %s. Try again", spec.MemberName(q.Set, q.Ordinal), c.o.Host.Node)
+		return api.CopyCheck{}, spec.Errorf(spec.CodeNotFound, "member %s not found on node %s. Try again", spec.MemberName(q.Set, q.Ordinal), c.opts.Host.Node)
 	}
 
 	var out api.CopyCheck
@@ -58,7 +58,7 @@ func (c *Copier) Check(ctx context.Context, q api.CopyQuestion) (api.CopyCheck, 
 		if out, err = c.checkSources(ctx, v, m, q); err == nil {
 			room, err = c.checkLocal(ctx, v, m, q.Full, out.Bytes)
 		}
-	case q.From == c.o.Host.Node:
+	case q.From == c.opts.Host.Node:
 		if err = c.checkTool(ctx, rsyncName); err == nil {
 			out, err = c.checkSources(ctx, v, m, q)
 		}
@@ -70,7 +70,7 @@ func (c *Copier) Check(ctx context.Context, q api.CopyQuestion) (api.CopyCheck, 
 	}
 
 	out.Free = room.Free
-	if self := v.Node(c.o.Host.Node); self != nil {
+	if self := v.Node(c.opts.Host.Node); self != nil {
 		out.Disk = room.disk(self)
 	}
 	if err != nil {
@@ -84,14 +84,14 @@ func (c *Copier) viewAt(ctx context.Context, index uint64) (*state.View, error) 
 	ctx, cancel := context.WithTimeout(ctx, catchUpWait)
 	defer cancel()
 	for {
-		changed := c.o.Views.Changed()
-		if v := c.o.Views.View(); v.Index >= index {
+		changed := c.opts.Views.Changed()
+		if v := c.opts.Views.View(); v.Index >= index {
 			return v, nil
 		}
 		select {
 		case <-changed:
 		case <-ctx.Done():
-			return nil, spec.Errorf(spec.CodeTimeout, "node %s has not received the latest changes of the cluster yet. Try again", c.o.Host.Node)
+			return nil, spec.Errorf(spec.CodeTimeout, "node %s has not received the latest changes of the cluster yet. Try again", c.opts.Host.Node)
 		}
 	}
 }
@@ -108,11 +108,11 @@ func (c *Copier) checkSources(ctx context.Context, v *state.View, m *state.Membe
 	var refusal error
 	for _, name := range q.Sources {
 		vol := v.Volume(q.Namespace, name)
-		if vol == nil || vol.Node != c.o.Host.Node {
-			return out, newFault(permanent, "volume %s is not on node %s", name, c.o.Host.Node)
+		if vol == nil || vol.Node != c.opts.Host.Node {
+			return out, newFault(permanent, "volume %s is not on node %s", name, c.opts.Host.Node)
 		}
 
-		s, walkErr := c.o.Pool.Inspect(walk, sourceClaim(v, vol))
+		s, walkErr := c.opts.Pool.Inspect(walk, sourceClaim(v, vol))
 		if walkErr != nil && !errors.Is(walkErr, context.DeadlineExceeded) {
 			return out, walkErr
 		}
@@ -139,7 +139,7 @@ func (c *Copier) checkSources(ctx context.Context, v *state.View, m *state.Membe
 		return out, refusal
 	}
 	out.LeftOut = leftOut(found, q.AcceptOutside)
-	return out, cmp.Or(refuseOutside(c.o.Host.Node, found, q.AcceptOutside), refusal)
+	return out, cmp.Or(refuseOutside(c.opts.Host.Node, found, q.AcceptOutside), refusal)
 }
 
 // checkOwners checks that this node has the users and groups of the sources of a move.
@@ -163,7 +163,7 @@ func sourceClaim(v *state.View, vol *state.Volume) volumes.Claim {
 
 // inspect checks all files of the source of a pass, however long that takes.
 func (c *Copier) inspect(ctx context.Context, v *state.View, task state.CopyTask) (volumes.Source, error) {
-	s, err := c.o.Pool.Inspect(ctx, sourceClaim(v, task.Source))
+	s, err := c.opts.Pool.Inspect(ctx, sourceClaim(v, task.Source))
 	if err != nil {
 		return s, err
 	}
@@ -175,7 +175,7 @@ func (c *Copier) inspect(ctx context.Context, v *state.View, task state.CopyTask
 	if err != nil {
 		return s, err
 	}
-	return s, cmp.Or(refuseOutside(c.o.Host.Node, found, task.Target.Copy.AcceptOutside), c.checkFiles(task.Source, s))
+	return s, cmp.Or(refuseOutside(c.opts.Host.Node, found, task.Target.Copy.AcceptOutside), c.checkFiles(task.Source, s))
 }
 
 // checkFiles refuses a volume that its owner cannot copy completely.
@@ -183,10 +183,10 @@ func (c *Copier) checkFiles(vol *state.Volume, s volumes.Source) error {
 	switch {
 	case s.Foreign.Count > 0:
 		return newFault(permanent, "volume %s is copied as its owner (UID %d), but has files that belong to other users (%s). If the member can work with one owner, run on node %s: chown -hR %d %s",
-			vol.Name(), s.UID, listPaths(s.Foreign), c.o.Host.Node, s.UID, spec.ShellWord(s.Data))
+			vol.Name(), s.UID, listPaths(s.Foreign), c.opts.Host.Node, s.UID, spec.ShellWord(s.Data))
 	case s.Special.Count > 0:
 		return newFault(permanent, "volume %s contains devices, which cannot be copied (%s). Remove them from %s on node %s",
-			vol.Name(), listPaths(s.Special), s.Data, c.o.Host.Node)
+			vol.Name(), listPaths(s.Special), s.Data, c.opts.Host.Node)
 	}
 	return nil
 }
@@ -205,13 +205,13 @@ func listPaths(p volumes.Paths) string {
 // checkTool checks that this node can run a program for a copy.
 func (c *Copier) checkTool(ctx context.Context, program string) error {
 	if _, err := exec.LookPath(program); err != nil {
-		return newFault(permanent, "%s is not installed on node %s. Install it there, then try again", program, c.o.Host.Node)
+		return newFault(permanent, "%s is not installed on node %s. Install it there, then try again", program, c.opts.Host.Node)
 	}
 	ctx, cancel := context.WithTimeout(ctx, keeperTimeout)
 	defer cancel()
-	info, err := c.o.Keeper.Hello(ctx)
+	info, err := c.opts.Keeper.Hello(ctx)
 	if err == nil && info.Protocol < keeper.ToolProtocol {
-		return newFault(permanent, "the keeper on node %s is too old to copy volumes. To upgrade it without restarting members, run: supctl node upgrade-keeper %[1]s", c.o.Host.Node)
+		return newFault(permanent, "the keeper on node %s is too old to copy volumes. To upgrade it without restarting members, run: supctl node upgrade-keeper %[1]s", c.opts.Host.Node)
 	}
 	return err
 }
@@ -232,11 +232,11 @@ func reserveOf(s volumes.Space) int64 { return s.Size / 100 * keepFree }
 
 // checkSpace checks that the disk has room for bytes more.
 func (c *Copier) checkSpace(bytes int64) (room, error) {
-	s, err := c.o.Pool.Space()
+	s, err := c.opts.Pool.Space()
 	if err != nil {
 		return room{}, err
 	}
-	return room{Space: s, needed: bytes}, roomFor(c.o.Host.Node, s, bytes)
+	return room{Space: s, needed: bytes}, roomFor(c.opts.Host.Node, s, bytes)
 }
 
 func roomFor(node string, s volumes.Space, bytes int64) error {
@@ -267,13 +267,13 @@ func (c *Copier) checkLocal(ctx context.Context, v *state.View, m *state.Member,
 	if err := cmp.Or(c.checkTool(ctx, cpName), c.checkOwnDisk(v, m)); err != nil {
 		return room{}, err
 	}
-	switch clones, err := c.o.Pool.CanClone(); {
+	switch clones, err := c.opts.Pool.CanClone(); {
 	case err != nil:
 		return room{}, err
 	case clones:
 		bytes = 0
 	case !full:
-		return room{}, newFault(permanent, "the file system on node %s cannot clone files. To copy all data instead, which takes more time and space, add --copy", c.o.Host.Node)
+		return room{}, newFault(permanent, "the file system on node %s cannot clone files. To copy all data instead, which takes more time and space, add --copy", c.opts.Host.Node)
 	}
 	return c.checkSpace(bytes)
 }
@@ -282,17 +282,17 @@ func (c *Copier) checkRebuild(v *state.View, m *state.Member) (free int64, err e
 	if err := cmp.Or(c.checkStart(v, m), c.checkOwnDisk(v, m)); err != nil {
 		return 0, err
 	}
-	s, err := c.o.Pool.Space()
+	s, err := c.opts.Pool.Space()
 	return s.Free, err
 }
 
 // checkOwnDisk refuses a second directory on this node for a volume that has its own disk here.
 func (c *Copier) checkOwnDisk(v *state.View, m *state.Member) error {
 	for _, vol := range v.MemberVolumes(m.Namespace, m.Set, m.Ordinal) {
-		if vol.Node != c.o.Host.Node {
+		if vol.Node != c.opts.Host.Node {
 			continue
 		}
-		if own, err := c.o.Pool.HasOwnDisk(storage.ClaimOf(&v.Cluster, vol)); err != nil {
+		if own, err := c.opts.Pool.HasOwnDisk(storage.ClaimOf(&v.Cluster, vol)); err != nil {
 			return err
 		} else if own {
 			return newFault(permanent, "volume %s has its own disk on node %s, and a second directory on that node would not be on that disk", vol.Name(), vol.Node)
@@ -321,7 +321,7 @@ func (c *Copier) checkStart(v *state.View, m *state.Member) error {
 		_, missing := rd.VolumeOwner(vol)
 		err = cmp.Or(err, missing)
 	}
-	if m.Node != c.o.Host.Node && set.NextRevision(m) == set.Revision { // NeededFiles reads that revision
+	if m.Node != c.opts.Host.Node && set.NextRevision(m) == set.Revision { // NeededFiles reads that revision
 		for _, f := range explain.NeededFiles(v, set) {
 			if err == nil && !slices.ContainsFunc(f.Paths, func(path string) bool { return !render.IsMissing(path) }) {
 				err = fmt.Errorf("the %s %s does not exist there. Install it first", f.Noun(), f.Paths[0])
@@ -329,7 +329,7 @@ func (c *Copier) checkStart(v *state.View, m *state.Member) error {
 		}
 	}
 	if err != nil {
-		return newFault(permanent, "member %s could not start on node %s: %v", m.Name(), c.o.Host.Node, err)
+		return newFault(permanent, "member %s could not start on node %s: %v", m.Name(), c.opts.Host.Node, err)
 	}
 	return nil
 }
@@ -340,5 +340,5 @@ func (c *Copier) renderer(v *state.View, m *state.Member) (render.Renderer, erro
 	if part.Template = cmp.Or(part.Template, part.Newest); part.Set == nil || part.Template == nil {
 		return render.Renderer{}, newFault(permanent, "the set of member %s no longer exists", m.Name())
 	}
-	return render.Renderer{Host: c.o.Host, Part: part}, nil
+	return render.Renderer{Host: c.opts.Host, Part: part}, nil
 }

@@ -14,7 +14,7 @@ const cpName = "cp"
 
 // clone runs the only pass of a snapshot or a restore. cp cannot resume, so each attempt starts from an empty directory.
 func (a attempt) clone(ctx context.Context) error {
-	s, err := a.inspect(ctx, a.v, a.CopyTask)
+	s, err := a.inspect(ctx, a.view, a.CopyTask)
 	if err != nil {
 		return err
 	}
@@ -25,7 +25,7 @@ func (a attempt) clone(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if _, err := a.checkLocal(ctx, a.v, a.Member, a.Target.Copy.Full, max(s.Bytes-copied, 0)); err != nil {
+	if _, err := a.checkLocal(ctx, a.view, a.Member, a.Target.Copy.Full, max(s.Bytes-copied, 0)); err != nil {
 		return err
 	}
 	reflink := "--reflink=always"
@@ -53,7 +53,7 @@ func (a attempt) clone(ctx context.Context) error {
 		if err := allocateLike(ctx, dir, s); err != nil {
 			return volumes.History{}, err
 		}
-		return a.o.Pool.History(sourceClaim(a.v, a.Source))
+		return a.opts.Pool.History(sourceClaim(a.view, a.Source))
 	})
 }
 

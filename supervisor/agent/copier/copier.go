@@ -50,7 +50,7 @@ type Options struct {
 
 // Copier copies volumes. It is safe for concurrent use.
 type Copier struct {
-	o    Options
+	opts Options
 	wake chan struct{} // holds at most one poke, from a job that has exited
 
 	mu      sync.Mutex       // guards what follows. The keys are the UIDs of the copies.
@@ -60,7 +60,7 @@ type Copier struct {
 
 // New returns a Copier. It has no side effects.
 func New(o Options) *Copier {
-	return &Copier{o: o, wake: make(chan struct{}, 1), jobs: map[string]*job{}, sending: map[string]*link{}}
+	return &Copier{opts: o, wake: make(chan struct{}, 1), jobs: map[string]*job{}, sending: map[string]*link{}}
 }
 
 // freshPoll is how often the View's freshness is checked while this node has copies. No channel announces a change.
@@ -71,9 +71,9 @@ func (c *Copier) Run(ctx context.Context) error {
 	var jobs sync.WaitGroup
 	defer jobs.Wait()
 	for {
-		changed := c.o.Views.Changed()
-		v := c.o.Views.View()
-		due := dueOn(v, c.o.Host.Node)
+		changed := c.opts.Views.Changed()
+		v := c.opts.Views.View()
+		due := dueOn(v, c.opts.Host.Node)
 		var again <-chan time.Time
 		if len(due) > 0 {
 			again = time.After(freshPoll)
@@ -93,7 +93,7 @@ func (c *Copier) Run(ctx context.Context) error {
 }
 
 func (c *Copier) fresh(v *state.View) bool {
-	f := c.o.Fresh(v)
+	f := c.opts.Fresh(v)
 	return f.Caught && !f.Forgotten
 }
 

@@ -130,7 +130,7 @@ func (*laggingViews) Changed() <-chan struct{} {
 func TestCheckWaitsForWhatTheAskingNodeHasApplied(t *testing.T) {
 	t.Parallel()
 	views := &laggingViews{}
-	c := &Copier{o: Options{Views: views}}
+	c := &Copier{opts: Options{Views: views}}
 	if _, err := c.Check(t.Context(), api.CopyQuestion{Set: "db", Index: 5}); err == nil || views.index != 5 {
 		t.Errorf("got %v at index %d, want a missing member at index 5", err, views.index)
 	}

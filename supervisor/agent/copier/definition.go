@@ -35,5 +35,5 @@ func (c *Copier) lastRenderer(v *state.View, m *state.Member) render.Renderer {
 			part.Volumes = append(part.Volumes, vol)
 		}
 	}
-	return render.Renderer{Host: c.o.Host, Part: part}
+	return render.Renderer{Host: c.opts.Host, Part: part}
 }

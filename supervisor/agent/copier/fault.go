@@ -44,5 +44,5 @@ func (c *Copier) faultOf(err error) *fault {
 	if host || disk && !errors.Is(err, volumes.ErrInUse) {
 		kind = permanent
 	}
-	return newFault(kind, "node %s reported: %v", c.o.Host.Node, err)
+	return newFault(kind, "node %s reported: %v", c.opts.Host.Node, err)
 }

@@ -40,18 +40,18 @@ type job struct {
 type attempt struct {
 	*job
 	state.CopyTask
-	v *state.View
+	view *state.View
 }
 
 // run returns when ctx ends. After its last report it only waits, so that the pass is not started again.
 func (j *job) run(ctx context.Context) {
 	for ctx.Err() == nil {
-		v := j.o.Views.View()
+		v := j.opts.Views.View()
 		task, ok := taskOf(v, j.pass)
 		if !ok {
 			return
 		}
-		a := attempt{job: j, CopyTask: task, v: v}
+		a := attempt{job: j, CopyTask: task, view: v}
 		began := time.Now()
 		err := a.copy(ctx)
 		a.awaitTool()
@@ -76,7 +76,7 @@ func (a attempt) retries(f *fault) bool {
 	if f.Kind == toolFailed {
 		a.toolFailures++
 	}
-	log := a.o.Logger.With("namespace", a.Target.Namespace, "volume", a.Target.Name(), "err", f)
+	log := a.opts.Logger.With("namespace", a.Target.Namespace, "volume", a.Target.Name(), "err", f)
 	if f.Kind == permanent || a.toolFailures == maxToolFailures {
 		log.Warn("failed to copy volume")
 		a.report(state.VolumeReport{Event: state.VolumeCopyFailed, Reason: spec.ReasonCopyFailed, Message: failure.OneLine(f.Message)})
@@ -94,7 +94,7 @@ func (a attempt) retries(f *fault) bool {
 
 func (a attempt) report(r state.VolumeReport) {
 	r.Namespace, r.Name, r.UID = a.Target.Namespace, a.Target.Name(), a.Target.UID
-	a.o.Report(r)
+	a.opts.Report(r)
 }
 
 // copy runs the pass and reports its success.
@@ -105,7 +105,7 @@ func (a attempt) copy(ctx context.Context) error {
 	return a.clone(ctx)
 }
 
-func (a attempt) claim() volumes.Claim { return storage.ClaimOf(&a.v.Cluster, a.Target) }
+func (a attempt) claim() volumes.Claim { return storage.ClaimOf(&a.view.Cluster, a.Target) }
 
 // fillFunc runs a tool that copies the source into dir. It returns the source's history if the pass is final.
 type fillFunc func(ctx context.Context, dir volumes.Dir) (volumes.History, error)
@@ -114,7 +114,7 @@ type fillFunc func(ctx context.Context, dir volumes.Dir) (volumes.History, error
 func (a attempt) fill(ctx context.Context, owner render.Account, empty bool, f fillFunc) error {
 	c := a.claim()
 	c.HasOwner, c.OwnerUID, c.OwnerGID = true, int(owner.UID), int(owner.GID)
-	dir, complete, err := a.o.Pool.BeginCopy(ctx, c, volumes.Pass{Epoch: a.Member.Epoch, Empty: empty})
+	dir, complete, err := a.opts.Pool.BeginCopy(ctx, c, volumes.Pass{Epoch: a.Member.Epoch, Empty: empty})
 	if err != nil {
 		return err
 	}
@@ -123,15 +123,15 @@ func (a attempt) fill(ctx context.Context, owner render.Account, empty bool, f f
 		switch {
 		case err != nil:
 		case a.Final:
-			err = a.o.Pool.FinishCopy(c, a.Member.Epoch, h)
+			err = a.opts.Pool.FinishCopy(c, a.Member.Epoch, h)
 		default:
-			err = a.o.Pool.SyncCopy(c)
+			err = a.opts.Pool.SyncCopy(c)
 		}
 		if err != nil {
 			return err
 		}
 	}
-	a.o.Logger.Info("copied volume", "namespace", a.Target.Namespace, "volume", a.Target.Name(), "final", a.Final, "path", dir.Data)
+	a.opts.Logger.Info("copied volume", "namespace", a.Target.Namespace, "volume", a.Target.Name(), "final", a.Final, "path", dir.Data)
 	if a.Final {
 		a.report(state.VolumeReport{Event: state.VolumeCopied, Epoch: a.Member.Epoch, Path: dir.Data})
 	} else {
@@ -167,7 +167,7 @@ func (a attempt) watched(ctx context.Context, dir volumes.Dir, f fillFunc) (volu
 
 // copied returns how much disk space earlier passes have filled.
 func (a attempt) copied(ctx context.Context) (int64, error) {
-	n, err := a.o.Pool.Usage(ctx, a.claim())
+	n, err := a.opts.Pool.Usage(ctx, a.claim())
 	if errors.Is(err, volumes.ErrMissing) || errors.Is(err, fs.ErrNotExist) {
 		return 0, nil
 	}
@@ -176,7 +176,7 @@ func (a attempt) copied(ctx context.Context) (int64, error) {
 
 // awaitTool waits until a cancelled tool has exited, because its lock would make the next pass or the trash fail.
 func (a attempt) awaitTool() {
-	for end := time.Now().Add(toolExitWait); a.o.Pool.BeingFilled(a.claim()) && time.Now().Before(end); {
+	for end := time.Now().Add(toolExitWait); a.opts.Pool.BeingFilled(a.claim()) && time.Now().Before(end); {
 		time.Sleep(20 * time.Millisecond)
 	}
 }

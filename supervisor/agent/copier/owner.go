@@ -84,7 +84,7 @@ func ownerNames(t *spec.Template) []string {
 // ownerNamed returns the account that one of ownerNames has on this node.
 func (c *Copier) ownerNamed(v *state.View, m *state.Member, vol *state.Volume, name string) (render.Account, error) {
 	if vol.Phase == spec.VolumeRetained {
-		return c.o.Host.FindAccount(name, "", nil)
+		return c.opts.Host.FindAccount(name, "", nil)
 	}
 	rd, err := c.renderer(v, m)
 	switch {
@@ -113,7 +113,7 @@ func (c *Copier) ownerName(v *state.View, m *state.Member, vol *state.Volume, s 
 		}
 	}
 	return "", newFault(permanent, "%s on node %s belongs to UID %d, but the definition of member %s names no such user. Specify that user in the definition, or change the directory's owner",
-		s.Data, c.o.Host.Node, s.UID, m.Name())
+		s.Data, c.opts.Host.Node, s.UID, m.Name())
 }
 
 // hostUser names the owner of a retained volume, which may have no definition. It returns "" for supd's own user.
@@ -121,6 +121,6 @@ func (c *Copier) hostUser(s volumes.Source) (string, error) {
 	if int(s.UID) == os.Geteuid() {
 		return "", nil
 	}
-	account, err := c.o.Host.FindAccount(strconv.FormatUint(uint64(s.UID), 10), "", nil)
+	account, err := c.opts.Host.FindAccount(strconv.FormatUint(uint64(s.UID), 10), "", nil)
 	return account.Name, err
 }

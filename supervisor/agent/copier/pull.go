@@ -14,7 +14,7 @@ const dialTimeout = 10 * time.Second
 
 // pull runs a pass of a move on its destination.
 func (a attempt) pull(ctx context.Context) error {
-	if _, err := a.checkArrival(ctx, a.v, a.Member, a.Source, 0); err != nil {
+	if _, err := a.checkArrival(ctx, a.view, a.Member, a.Source, 0); err != nil {
 		return err
 	}
 	copied, err := a.copied(ctx)
@@ -41,7 +41,7 @@ func (a attempt) pull(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	owner, err := a.receiverFor(a.v, a.Member, a.Source, o.Ownership)
+	owner, err := a.receiverFor(a.view, a.Member, a.Source, o.Ownership)
 	if err != nil {
 		return err
 	}
@@ -64,8 +64,8 @@ func (a attempt) connect(ctx context.Context) (*link, error) {
 	dialing, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
 	req := a.pass
-	req.Index = a.v.Index
-	conn, err := a.o.Dial(dialing, a.Source.Node, req)
+	req.Index = a.view.Index
+	conn, err := a.opts.Dial(dialing, a.Source.Node, req)
 	if err != nil {
 		return nil, newFault(interrupted, "cannot read the volume from node %s: %v", a.Source.Node, err)
 	}

@@ -24,13 +24,13 @@ func served(v *state.View, self, peer string, req api.CopyRequest) (state.CopyTa
 
 // serves returns this node's latest View and the pass that it may send to peer, or the reason why it may not.
 func (c *Copier) serves(peer string, req api.CopyRequest) (*state.View, state.CopyTask, error) {
-	v := c.o.Views.View()
+	v := c.opts.Views.View()
 	if !c.fresh(v) {
-		return v, state.CopyTask{}, spec.Errorf(spec.CodeNoLeader, "node %s has not caught up with the leader", c.o.Host.Node)
+		return v, state.CopyTask{}, spec.Errorf(spec.CodeNoLeader, "node %s has not caught up with the leader", c.opts.Host.Node)
 	}
-	task, ok := served(v, c.o.Host.Node, peer, req)
+	task, ok := served(v, c.opts.Host.Node, peer, req)
 	if !ok {
-		err := spec.Errorf(spec.CodeRefused, "no move requires node %s to send that volume to node %s now", c.o.Host.Node, peer)
+		err := spec.Errorf(spec.CodeRefused, "no move requires node %s to send that volume to node %s now", c.opts.Host.Node, peer)
 		err.Reason = spec.ReasonForbidden
 		return v, task, err
 	}
@@ -42,7 +42,7 @@ func (c *Copier) Admit(ctx context.Context, peer string, req api.CopyRequest) er
 	ctx, cancel := context.WithTimeout(ctx, catchUpWait)
 	defer cancel()
 	for {
-		changed := c.o.Views.Changed()
+		changed := c.opts.Views.Changed()
 		v, _, err := c.serves(peer, req)
 		if err == nil || v.Index >= req.Index {
 			return err
@@ -67,7 +67,7 @@ func (c *Copier) Send(ctx context.Context, peer string, req api.CopyRequest, con
 		err = c.send(l, v, task, req)
 	}
 	if err != nil {
-		c.o.Logger.Debug("stopped sending a volume", "namespace", req.Namespace, "volume", req.Volume, "err", err)
+		c.opts.Logger.Debug("stopped sending a volume", "namespace", req.Namespace, "volume", req.Volume, "err", err)
 	}
 }
 
@@ -91,7 +91,7 @@ func (c *Copier) register(uid string, l *link) (unregister func()) {
 // whileServed ends a link as soon as its pass is no longer due. That frees the locks for a member that starts again.
 func (c *Copier) whileServed(l *link, req api.CopyRequest) {
 	for l.ctx.Err() == nil {
-		changed := c.o.Views.Changed()
+		changed := c.opts.Views.Changed()
 		if _, _, err := c.serves(l.peer, req); err != nil {
 			l.fail(err)
 		}
@@ -125,7 +125,7 @@ func (c *Copier) send(l *link, v *state.View, task state.CopyTask, req api.CopyR
 	<-relayed
 	var h volumes.History
 	if err == nil && task.Final {
-		h, err = c.o.Pool.History(sourceClaim(v, task.Source))
+		h, err = c.opts.Pool.History(sourceClaim(v, task.Source))
 	}
 	if err == nil && !task.Final { // the member is stopped next, and may have created a link during the pass
 		_, err = c.inspect(l.ctx, v, task)

@@ -66,7 +66,7 @@ func (c *Copier) start(ctx context.Context, t tool) (*process, error) {
 	defer toolOutput.Close()
 	session, err := c.launch(ctx, t, toolStream, toolStream, toolOutput)
 	if _, ok := errors.AsType[*keeper.ErrExec](err); ok {
-		err = newFault(toolFailed, "cannot run %s on node %s: %v", t.program, c.o.Host.Node, err)
+		err = newFault(toolFailed, "cannot run %s on node %s: %v", t.program, c.opts.Host.Node, err)
 	}
 	if err != nil {
 		return nil, errors.Join(err, stream.Close(), output.Close())
@@ -89,7 +89,7 @@ func (c *Copier) start(ctx context.Context, t tool) (*process, error) {
 			<-text
 			return cmp.Or(context.Cause(ctx), err)
 		}
-		return t.outcome(c.o.Host.Node, res, <-text)
+		return t.outcome(c.opts.Host.Node, res, <-text)
 	}}, nil
 }
 
@@ -106,28 +106,28 @@ func (c *Copier) launch(ctx context.Context, t tool, files ...*os.File) (*keeper
 		// A stop is reported just before the agent drops the keeper's records, which the keeper refuses while the locks are
 		// held. Dropping them here also fails if a process is still running.
 		for _, name := range t.source.Processes {
-			if err := c.o.Keeper.Forget(ctx, plain.Member, name); err != nil {
+			if err := c.opts.Keeper.Forget(ctx, plain.Member, name); err != nil {
 				return nil, err
 			}
 		}
 	}
-	if !c.o.Host.Privileged {
-		return c.o.Keeper.RunTool(ctx, plain, files...)
+	if !c.opts.Host.Privileged {
+		return c.opts.Keeper.RunTool(ctx, plain, files...)
 	}
 	boxed, err := c.sandboxed(t, plain)
 	if err != nil {
 		return nil, err
 	}
-	session, err := c.o.Keeper.RunTool(ctx, boxed, files...)
+	session, err := c.opts.Keeper.RunTool(ctx, boxed, files...)
 	if ex, ok := errors.AsType[*keeper.ErrExec](err); ok && errors.Is(ex.Err, unix.EPERM) && !c.isolated(t.task.Member) {
-		return c.o.Keeper.RunTool(ctx, plain, files...)
+		return c.opts.Keeper.RunTool(ctx, plain, files...)
 	}
 	return session, err
 }
 
 // isolated reports whether a member's programs must not see the node's other data.
 func (c *Copier) isolated(m *state.Member) bool {
-	v := c.o.Views.View()
+	v := c.opts.Views.View()
 	part := c.lastRenderer(v, m).Part
 	rules := v.Rules(m.Namespace, part.Set.Limited)
 	return m.Isolated || part.Template.Isolated || (rules != nil && !rules.Privileged)
@@ -143,7 +143,7 @@ func (c *Copier) describe(t tool) (keeper.Tool, error) {
 	m := t.task.Member
 	kt := keeper.Tool{Member: m.Namespace + "/" + m.Name(), Name: "copy", Background: true}
 	kt.Env, kt.Umask, kt.NoNewPrivs = []string{"PATH=" + os.Getenv("PATH"), "LC_ALL=C"}, 0o077, true
-	if c.o.Host.Privileged {
+	if c.opts.Host.Privileged {
 		kt.SetUser, kt.UID, kt.GID, kt.Groups, kt.SetCapabilities = true, t.user.UID, t.user.GID, t.user.Groups, true
 	}
 	if t.target != nil {
@@ -180,13 +180,13 @@ func (t tool) paths() (source, target string) {
 
 // sandboxed isolates a tool, takes away its network, and leaves only its destination writable.
 func (c *Copier) sandboxed(t tool, kt keeper.Tool) (keeper.Tool, error) {
-	cover := filepath.Join(c.o.Host.DataDir, "copy-cover")
+	cover := filepath.Join(c.opts.Host.DataDir, "copy-cover")
 	for _, dir := range []string{cover, filepath.Join(cover, sourceMount), filepath.Join(cover, targetMount)} {
 		if err := render.MakeDir(dir, 0o755); err != nil {
 			return kt, err
 		}
 	}
-	hidden, err := c.o.Host.HiddenDirs(sandboxDir)
+	hidden, err := c.opts.Host.HiddenDirs(sandboxDir)
 	if err != nil {
 		return kt, err
 	}

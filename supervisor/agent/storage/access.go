@@ -19,7 +19,7 @@ func (mb *Member) UnwritableVolume(x keeper.Exec, templates []string) (problem, 
 		if !slices.Contains(templates, vol.Template) {
 			continue
 		}
-		d, err := mb.o.Pool.Where(ClaimOf(mb.part.Cluster, vol))
+		d, err := mb.opts.Pool.Where(ClaimOf(mb.part.Cluster, vol))
 		if err != nil {
 			continue // as below
 		}
@@ -32,8 +32,8 @@ func (mb *Member) UnwritableVolume(x keeper.Exec, templates []string) (problem, 
 			continue
 		}
 		problem = fmt.Sprintf(". Volume %s is owned by %d:%d with mode %04o, but the process runs as %d:%d", vol.Name(), st.Uid, st.Gid, st.Mode&0o7777, x.UID, x.GID)
-		if owner, err := mb.rd.VolumeOwner(vol); err == nil && owner.UID == x.UID && owner.UID != st.Uid {
-			fix = fmt.Sprintf(" (to fix this, run on node %s: chown -R %d:%d %s)", mb.o.Node, owner.UID, owner.GID, spec.ShellWord(d.Data))
+		if owner, err := mb.renderer.VolumeOwner(vol); err == nil && owner.UID == x.UID && owner.UID != st.Uid {
+			fix = fmt.Sprintf(" (to fix this, run on node %s: chown -R %d:%d %s)", mb.opts.Node, owner.UID, owner.GID, spec.ShellWord(d.Data))
 		}
 		return problem, fix
 	}
@@ -42,7 +42,7 @@ func (mb *Member) UnwritableVolume(x keeper.Exec, templates []string) (problem, 
 
 // Unwritable returns a suffix for messages that names a volume that the process cannot write to, or "".
 func (mb *Member) Unwritable(proc spec.Process) string {
-	acc, err := mb.rd.FindAccount(proc.User, proc.Group, proc.SupplementaryGroups)
+	acc, err := mb.renderer.FindAccount(proc.User, proc.Group, proc.SupplementaryGroups)
 	if err != nil {
 		return "" // the start of the process reports this error
 	}

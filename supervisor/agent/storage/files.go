@@ -31,11 +31,11 @@ func (mb *Member) writeAll(r *render.Rendering, start bool) error {
 	if start {
 		saved.Files = map[string]string{}
 	}
-	if err := mb.rd.LoadSecretFiles(r, saved.Files); err != nil {
+	if err := mb.renderer.LoadSecretFiles(r, saved.Files); err != nil {
 		return err
 	}
 	changed = changed || !r.Sources.Empty() && (start || saved.Secrets.Epoch != r.Sources.Epoch)
-	if err := errors.Join(mb.notePlaceholders(r, saved.Placeholders), mb.rd.MakeCovers(r)); err != nil {
+	if err := errors.Join(mb.notePlaceholders(r, saved.Placeholders), mb.renderer.MakeCovers(r)); err != nil {
 		return err
 	}
 	if start {
@@ -44,7 +44,7 @@ func (mb *Member) writeAll(r *render.Rendering, start bool) error {
 		}
 	}
 	if len(r.Files) > 0 {
-		if err := render.MakeDir(filepath.Join(mb.rd.Dir(), "files"), 0o711); err != nil {
+		if err := render.MakeDir(filepath.Join(mb.renderer.Dir(), "files"), 0o711); err != nil {
 			return err
 		}
 	}
@@ -65,7 +65,7 @@ func (mb *Member) writeAll(r *render.Rendering, start bool) error {
 			return err
 		}
 	}
-	if err := mb.rd.WriteEtc(r, start); err != nil {
+	if err := mb.renderer.WriteEtc(r, start); err != nil {
 		return err
 	}
 	if !changed {
@@ -111,14 +111,14 @@ func (s *SavedState) givenSecrets(epoch uint64) render.SecretSources {
 // changed since. The list is kept in the volume, because the member may have been moved or removed in the meantime.
 func (mb *Member) pruneVolume(vol *state.Volume, files []render.File, wrote map[string]bool) error {
 	c := claimMade(mb.part, vol.Template)
-	dir, err := mb.o.Pool.Where(c)
+	dir, err := mb.opts.Pool.Where(c)
 	if err != nil {
 		return err
 	}
 	if _, err := os.Lstat(dir.Data); errors.Is(err, fs.ErrNotExist) {
 		return nil // the volume was added later, and the next start creates it
 	}
-	old, err := mb.o.Pool.Files(c)
+	old, err := mb.opts.Pool.Files(c)
 	if err != nil {
 		return err
 	}
@@ -143,7 +143,7 @@ func (mb *Member) pruneVolume(vol *state.Volume, files []render.File, wrote map[
 	if maps.Equal(old, now) {
 		return nil
 	}
-	return mb.o.Pool.NoteFiles(c, now)
+	return mb.opts.Pool.NoteFiles(c, now)
 }
 
 // removeWritten removes a file unless it has changed since supd wrote it.

@@ -13,23 +13,23 @@ import (
 // findStrays reports directories with data that this cluster never had a record of: they are left from another cluster,
 // they were imported, or the node was forgotten and rejoined. For directories from a lost part of the log, see findUnknown.
 func (t *trash) findStrays(ctx context.Context, v *state.View, now time.Time) {
-	of := v.Cluster.ID + " " + v.Cluster.Recovered + " " + t.o.Pool.LastImport()
-	if t.o.Pool.Trouble() != "" {
+	of := v.Cluster.ID + " " + v.Cluster.Recovered + " " + t.opts.Pool.LastImport()
+	if t.opts.Pool.Trouble() != "" {
 		t.strayed = "" // search again when the disk is back
 		return
 	}
 	if t.strayed == of || now.Before(t.strayAt) {
 		return
 	}
-	list, err := t.o.Pool.List()
+	list, err := t.opts.Pool.List()
 	if err != nil {
 		t.strayAt = now.Add(findAgain)
-		t.o.Logger.Warn("failed to scan for unknown volume directories, will retry", "err", err)
+		t.opts.Logger.Warn("failed to scan for unknown volume directories, will retry", "err", err)
 		return
 	}
 	t.strayed = of
 	known := map[string]bool{}
-	for vol := range t.o.Views.View().Volumes("") { // newer than the list
+	for vol := range t.opts.Views.View().Volumes("") { // newer than the list
 		known[vol.UID] = true
 	}
 	if !t.deleteUnfinished(ctx, list, known) {
@@ -40,10 +40,10 @@ func (t *trash) findStrays(ctx context.Context, v *state.View, now time.Time) {
 		if !f.Used || f.Abandoned || f.Place != volumes.PlaceLive || known[f.Marker.UID] || !f.Foreign && v.Cluster.Recovered != "" {
 			continue
 		}
-		t.o.Logger.Warn("found a volume directory that contains data but is unknown to the cluster", "namespace", f.Namespace, "volume", f.Name, "path", f.Path, "cluster", f.Marker.ClusterID)
+		t.opts.Logger.Warn("found a volume directory that contains data but is unknown to the cluster", "namespace", f.Namespace, "volume", f.Name, "path", f.Path, "cluster", f.Marker.ClusterID)
 		out = append(out, strayOf(f))
 	}
-	t.o.Reporter.Stray(out)
+	t.opts.Reporter.Stray(out)
 }
 
 // deleteUnfinished deletes this cluster's incomplete copies that have no record, as after a recovery of the log. It also
@@ -56,20 +56,20 @@ func (t *trash) deleteUnfinished(ctx context.Context, list []volumes.Found, know
 		if f.Foreign || known[f.Marker.UID] || !f.Incomplete && f.Place != volumes.PlaceGone {
 			continue
 		}
-		if t.o.Copying(f.Marker.UID) {
+		if t.opts.Copying(f.Marker.UID) {
 			all = false
 			continue
 		}
 		var err error
 		if f.Place != volumes.PlaceGone {
-			err = t.o.Pool.Trash(f.Claim())
+			err = t.opts.Pool.Trash(f.Claim())
 		}
 		if err == nil {
-			err = t.o.Pool.Empty(ctx, f.Claim())
+			err = t.opts.Pool.Empty(ctx, f.Claim())
 		}
 		if err != nil {
 			all = false
-			t.o.Logger.Warn("failed to delete an unfinished copy of a volume, will retry", "namespace", f.Namespace, "volume", f.Name, "path", f.Path, "err", err)
+			t.opts.Logger.Warn("failed to delete an unfinished copy of a volume, will retry", "namespace", f.Namespace, "volume", f.Name, "path", f.Path, "err", err)
 		}
 	}
 	return all
@@ -85,12 +85,12 @@ func strayOf(f volumes.Found) state.StrayVolume {
 // refuseIfStray refuses to create a volume while this node has data under the same name that an operator has neither
 // adopted nor abandoned. The log may have had no record of that data when it placed the member.
 func (mb *Member) refuseIfStray(c volumes.Claim) error {
-	others, err := mb.o.Pool.Others(c)
+	others, err := mb.opts.Pool.Others(c)
 	if err != nil || len(others) == 0 {
 		return err
 	}
 	known := map[string]string{} // phases by uid
-	for vol := range mb.o.Views.View().Volumes(c.Namespace) {
+	for vol := range mb.opts.Views.View().Volumes(c.Namespace) {
 		known[vol.UID] = vol.Phase
 	}
 	for _, f := range others {
@@ -99,7 +99,7 @@ func (mb *Member) refuseIfStray(c volumes.Claim) error {
 			continue
 		}
 		if !listed {
-			mb.o.Reporter.Stray([]state.StrayVolume{strayOf(f)})
+			mb.opts.Reporter.Stray([]state.StrayVolume{strayOf(f)})
 		}
 		name := f.Name + "." + f.UID8
 		return failure.Newf(spec.VolumeFound, "refusing to start with an empty volume because %s has data for a volume of the same name (last started with epoch %d). Either use that data (supctl volume adopt %s) or start without it (supctl volume abandon %s)",
@@ -117,10 +117,10 @@ func (t *trash) findUnknown(v *state.View, now time.Time) {
 	if v.Cluster.Recovered == "" || t.found == v.Cluster.Recovered || now.Before(t.findAt) {
 		return
 	}
-	list, err := t.o.Pool.List()
+	list, err := t.opts.Pool.List()
 	if err != nil {
 		t.findAt = now.Add(findAgain)
-		t.o.Logger.Warn("failed to scan for unknown volume directories after cluster recovery, will retry", "err", err)
+		t.opts.Logger.Warn("failed to scan for unknown volume directories after cluster recovery, will retry", "err", err)
 		return
 	}
 	t.found = v.Cluster.Recovered
@@ -131,17 +131,17 @@ func (t *trash) findUnknown(v *state.View, now time.Time) {
 	var out []state.FoundVolume
 	for _, f := range list {
 		if !f.Foreign {
-			t.o.Reporter.Epoch(f.Epoch)
+			t.opts.Reporter.Epoch(f.Epoch)
 		}
 		used := f.Epoch > 0 || f.Why != "" || f.Abandoned
 		if f.Foreign || f.Incomplete || f.Place != volumes.PlaceLive || known[f.Marker.UID] || !used {
 			continue
 		}
-		t.o.Logger.Warn("found a volume directory that the recovered cluster has no record of", "namespace", f.Namespace, "volume", f.Name, "path", f.Path)
+		t.opts.Logger.Warn("found a volume directory that the recovered cluster has no record of", "namespace", f.Namespace, "volume", f.Name, "path", f.Path)
 		m := f.Marker
 		out = append(out, state.FoundVolume{
 			Namespace: m.Namespace, Set: m.Set, Template: m.Template, Ordinal: m.Ordinal, UID: m.UID, Path: f.Data(), Abandoned: f.Abandoned, Epoch: f.Epoch, UsedAt: f.UsedAt,
 		})
 	}
-	t.o.Reporter.Found(out)
+	t.opts.Reporter.Found(out)
 }

@@ -46,7 +46,7 @@ const (
 // userSearch finds the processes that use released volumes. A search reads all of /proc, so the volumes of one pass
 // share it.
 type userSearch struct {
-	o    *Options
+	opts *Options
 	view *state.View
 
 	dirs  map[string]string // the directories of the last search, by the UID of their volumes
@@ -101,7 +101,7 @@ func (s *userSearch) search(ctx context.Context, volumes []*state.Volume) {
 		}
 	}
 
-	s.users, s.err = s.o.Keeper.DirUsers(ctx, dirs)
+	s.users, s.err = s.opts.Keeper.DirUsers(ctx, dirs)
 	s.at = time.Now()
 }
 
@@ -111,11 +111,11 @@ func (s *userSearch) dirAtRisk(vol *state.Volume) string {
 	claim := ClaimOf(&s.view.Cluster, vol)
 	switch vol.DueEvent() {
 	case state.VolumeTrashed:
-		if dir, err := s.o.Pool.Where(claim); err == nil {
+		if dir, err := s.opts.Pool.Where(claim); err == nil {
 			return dir.Container
 		}
 	case state.VolumeEmptied:
-		if dir, err := s.o.Pool.TrashPath(claim); err == nil {
+		if dir, err := s.opts.Pool.TrashPath(claim); err == nil {
 			return dir
 		}
 	}

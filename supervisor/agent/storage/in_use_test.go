@@ -50,7 +50,7 @@ func TestNothingIsDeletedWithoutASearchForUsers(t *testing.T) {
 		t.Fatal(err)
 	}
 	check := func(keeperErr error, deleting bool) error {
-		search := userSearch{o: &Options{Pool: pool, Keeper: failingSearch{err: keeperErr}}, view: &state.View{}}
+		search := userSearch{opts: &Options{Pool: pool, Keeper: failingSearch{err: keeperErr}}, view: &state.View{}}
 		return search.checkUnused(t.Context(), []*state.Volume{releasedVolume("1", deleting)})
 	}
 

@@ -72,25 +72,25 @@ func (mb *Member) keepScratch() error {
 // markUnused marks the new scratch directories, so that a series of failed starts does not keep each of them.
 func (mb *Member) markUnused() error {
 	if mb.guarded() {
-		return os.WriteFile(mb.rd.Scratch(unusedMarker), nil, 0o600)
+		return os.WriteFile(mb.renderer.Scratch(unusedMarker), nil, 0o600)
 	}
-	return os.RemoveAll(mb.rd.Scratch(unusedMarker))
+	return os.RemoveAll(mb.renderer.Scratch(unusedMarker))
 }
 
 // worthKeeping reports whether the current directories hold protected data, or must wait for the next start's check.
 func (mb *Member) worthKeeping(checkFollows bool) (bool, error) {
-	checked, checkedErr := programFiles(mb.rd.Dir(), programs.CheckedFile)
-	protected, protectedErr := programFiles(mb.rd.Dir(), programs.ProtectedFile)
+	checked, checkedErr := programFiles(mb.renderer.Dir(), programs.CheckedFile)
+	protected, protectedErr := programFiles(mb.renderer.Dir(), programs.ProtectedFile)
 	var disk unix.Statfs_t
-	if err := errors.Join(checkedErr, protectedErr, unix.Statfs(mb.rd.Dir(), &disk)); err != nil {
+	if err := errors.Join(checkedErr, protectedErr, unix.Statfs(mb.renderer.Dir(), &disk)); err != nil {
 		return false, err
 	}
 
-	if len(checked) == 0 && !render.IsMissing(mb.rd.Scratch(unusedMarker)) {
+	if len(checked) == 0 && !render.IsMissing(mb.renderer.Scratch(unusedMarker)) {
 		return false, nil
 	}
 	for _, lines := range protected {
-		if len(linesWithData(mb.rd.Dir(), lines)) > 0 {
+		if len(linesWithData(mb.renderer.Dir(), lines)) > 0 {
 			return true, nil
 		}
 	}
@@ -100,7 +100,7 @@ func (mb *Member) worthKeeping(checkFollows bool) (bool, error) {
 
 // setAside moves the current directories into a new kept start, if they are worth keeping.
 func (mb *Member) setAside(checkFollows bool) error {
-	scratch, err := os.Lstat(mb.rd.Scratch(spec.ProgramScratch))
+	scratch, err := os.Lstat(mb.renderer.Scratch(spec.ProgramScratch))
 	if isAbsent(err) {
 		return nil
 	} else if err != nil {
@@ -110,7 +110,7 @@ func (mb *Member) setAside(checkFollows bool) error {
 	if err != nil {
 		return err
 	}
-	unchecked, err := uncheckedData(mb.rd)
+	unchecked, err := uncheckedData(mb.renderer)
 	if err != nil {
 		return err
 	}
@@ -125,8 +125,8 @@ func (mb *Member) setAside(checkFollows bool) error {
 			return err
 		}
 	}
-	dir := filepath.Join(mb.rd.KeptDir(), fmt.Sprintf("%06d", newest+1))
-	if err := cmp.Or(render.MakeDir(mb.rd.KeptDir(), 0o755), render.MakeDir(dir, 0o755)); err != nil {
+	dir := filepath.Join(mb.renderer.KeptDir(), fmt.Sprintf("%06d", newest+1))
+	if err := cmp.Or(render.MakeDir(mb.renderer.KeptDir(), 0o755), render.MakeDir(dir, 0o755)); err != nil {
 		return err
 	}
 
@@ -138,33 +138,33 @@ func (mb *Member) setAside(checkFollows bool) error {
 
 	// The scratch directories move last, so that the next attempt continues after a crash. The member gets its /tmp,
 	// because no mount leads there any more.
-	if owner, ok := scratch.Sys().(*syscall.Stat_t); ok && !render.IsMissing(mb.rd.TmpDir()) {
-		if err := os.Lchown(mb.rd.TmpDir(), int(owner.Uid), int(owner.Gid)); err != nil {
+	if owner, ok := scratch.Sys().(*syscall.Stat_t); ok && !render.IsMissing(mb.renderer.TmpDir()) {
+		if err := os.Lchown(mb.renderer.TmpDir(), int(owner.Uid), int(owner.Gid)); err != nil {
 			return err
 		}
-		if err := os.Rename(mb.rd.TmpDir(), filepath.Join(dir, privateDirs)); err != nil {
+		if err := os.Rename(mb.renderer.TmpDir(), filepath.Join(dir, privateDirs)); err != nil {
 			return err
 		}
 	}
-	if err := os.Rename(mb.rd.Scratch(""), filepath.Join(dir, scratchDirs)); err != nil {
+	if err := os.Rename(mb.renderer.Scratch(""), filepath.Join(dir, scratchDirs)); err != nil {
 		return err
 	}
 
 	_, err = mb.keptStarts() // the scripts read the lists that it writes
-	return errors.Join(err, syncPaths(dir, mb.rd.KeptDir(), mb.rd.Dir()))
+	return errors.Join(err, syncPaths(dir, mb.renderer.KeptDir(), mb.renderer.Dir()))
 }
 
 // keptStarts returns the kept starts, newest first, and updates their lists of needed paths. A start protects paths in
 // its own directories and in all earlier ones.
 func (mb *Member) keptStarts() ([]keptStart, error) {
-	entries, err := os.ReadDir(mb.rd.KeptDir())
+	entries, err := os.ReadDir(mb.renderer.KeptDir())
 	if err != nil && !isAbsent(err) {
 		return nil, err
 	}
 	if len(entries) == 0 {
 		return nil, nil
 	}
-	protected, err := programFiles(mb.rd.Dir(), programs.ProtectedFile)
+	protected, err := programFiles(mb.renderer.Dir(), programs.ProtectedFile)
 	if err != nil {
 		return nil, err
 	}
@@ -174,7 +174,7 @@ func (mb *Member) keptStarts() ([]keptStart, error) {
 		if !entry.IsDir() || strings.Trim(entry.Name(), "0123456789") != "" {
 			continue
 		}
-		start := keptStart{dir: filepath.Join(mb.rd.KeptDir(), entry.Name())}
+		start := keptStart{dir: filepath.Join(mb.renderer.KeptDir(), entry.Name())}
 		own, err := programFiles(start.dir, programs.ProtectedFile)
 		if err != nil {
 			return nil, err
@@ -264,14 +264,14 @@ func holdsData(dir, path string) bool {
 // ReleaseKept deletes the kept starts without protected data, once the current start has passed the check. Unless the
 // member is ready, every process that ran a server in a kept start must have passed.
 func (mb *Member) ReleaseKept(ready bool) error {
-	if render.IsMissing(mb.rd.KeptDir()) {
+	if render.IsMissing(mb.renderer.KeptDir()) {
 		return nil
 	}
 	mb.saving.Lock()
 	defer mb.saving.Unlock()
 
 	// The scripts protect paths before they pass, so the results are read in the opposite order.
-	passed, passedErr := programFiles(mb.rd.Dir(), programs.CheckedFile)
+	passed, passedErr := programFiles(mb.renderer.Dir(), programs.CheckedFile)
 	starts, keptErr := mb.keptStarts()
 	if err := errors.Join(passedErr, keptErr); err != nil || len(passed) == 0 {
 		return err
@@ -311,14 +311,14 @@ func (mb *Member) removeRunDir() error {
 	}
 	needed := slices.IndexFunc(starts, func(start keptStart) bool { return start.data != "" })
 	if needed < 0 {
-		return removeVia(render.RunDir(mb.o.DataDir), mb.rd.Dir())
+		return removeVia(render.RunDir(mb.opts.DataDir), mb.renderer.Dir())
 	}
 
-	mb.o.Logger.Warn("keeping data that a removed member stored outside its volumes. Delete it if it is no longer needed",
+	mb.opts.Logger.Warn("keeping data that a removed member stored outside its volumes. Delete it if it is no longer needed",
 		"member", mb.part.Key.String(), "path", starts[needed].data)
-	entries, err := os.ReadDir(mb.rd.Dir())
+	entries, err := os.ReadDir(mb.renderer.Dir())
 	for _, entry := range entries {
-		if path := filepath.Join(mb.rd.Dir(), entry.Name()); path != mb.rd.KeptDir() {
+		if path := filepath.Join(mb.renderer.Dir(), entry.Name()); path != mb.renderer.KeptDir() {
 			err = errors.Join(err, mb.discard(path))
 		}
 	}

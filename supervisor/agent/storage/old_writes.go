@@ -25,12 +25,12 @@ func (t *trash) findOldWrites(v *state.View, now time.Time) {
 	}
 
 	unreported := func(vol *state.Volume) bool {
-		return vol.Node == t.o.Node && vol.Phase == spec.VolumeAbandoned && vol.Reason == ""
+		return vol.Node == t.opts.Node && vol.Phase == spec.VolumeAbandoned && vol.Reason == ""
 	}
 	for _, vol := range t.abandoned.find(v, unreported) {
 		if err := t.checkOldWrites(v, vol); err != nil {
 			// The directory may have been abandoned because it is missing or damaged.
-			t.o.Logger.Debug("failed to check an abandoned volume for writes", "namespace", vol.Namespace, "volume", vol.Name(), "err", err)
+			t.opts.Logger.Debug("failed to check an abandoned volume for writes", "namespace", vol.Namespace, "volume", vol.Name(), "err", err)
 		}
 	}
 
@@ -53,16 +53,16 @@ func (t *trash) checkOldWrites(v *state.View, old *state.Volume) error {
 	}
 
 	claim := ClaimOf(&v.Cluster, old)
-	since, err := t.o.Pool.AbandonedAt(claim)
+	since, err := t.opts.Pool.AbandonedAt(claim)
 	if err != nil {
 		return err
 	}
 	if current.CreatedAt.After(since) {
 		since = current.CreatedAt
 	}
-	file, err := t.o.Pool.WrittenSince(claim, since)
+	file, err := t.opts.Pool.WrittenSince(claim, since)
 	if file != "" {
-		t.o.Reporter.Volume(volumeReport(old, state.VolumeTrouble, "", failure.Newf(spec.ReasonOldVolumeWritten,
+		t.opts.Reporter.Volume(volumeReport(old, state.VolumeTrouble, "", failure.Newf(spec.ReasonOldVolumeWritten,
 			"%q was modified after the volume was abandoned. If member %s has saved that path, this volume has data that %s lacks", file, old.Member(), current.Name())))
 	}
 	return err

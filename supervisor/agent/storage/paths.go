@@ -54,12 +54,12 @@ func (e pathEvidence) mayHaveUnrecordedPaths() bool {
 
 // gatherPaths returns the evidence for each of the member's volumes.
 func (mb *Member) gatherPaths(dirs map[string]volumes.Dir) ([]pathEvidence, error) {
-	view := mb.o.Views.View()
+	view := mb.opts.Views.View()
 	var all []pathEvidence
 	var namespaceDirs []string
 	for _, vol := range mb.part.Volumes {
 		claim := claimMade(mb.part, vol.Template)
-		recorded, err := mb.o.Pool.Paths(claim)
+		recorded, err := mb.opts.Pool.Paths(claim)
 		if err != nil {
 			return nil, err
 		}
@@ -74,7 +74,7 @@ func (mb *Member) gatherPaths(dirs map[string]volumes.Dir) ([]pathEvidence, erro
 	// One volume can hold the path of another, as with a link to a write-ahead log.
 	var saved []string
 	for _, e := range xslices.Filter(all, pathEvidence.mayHaveUnrecordedPaths) {
-		found, err := mb.o.Pool.SavedPaths(e.claim, namespaceDirs)
+		found, err := mb.opts.Pool.SavedPaths(e.claim, namespaceDirs)
 		if err != nil {
 			return nil, err
 		}
@@ -93,7 +93,7 @@ func (mb *Member) choosePaths(dirs map[string]volumes.Dir) (render.VolumePaths, 
 	if err != nil {
 		return nil, err
 	}
-	mayMount := mb.rd.Privileged && mb.o.Lease.KeeperMayMount()
+	mayMount := mb.renderer.Privileged && mb.opts.Lease.KeeperMayMount()
 
 	chosen, needsMounts := render.VolumePaths{}, false
 	for _, e := range evidence {
@@ -104,7 +104,7 @@ func (mb *Member) choosePaths(dirs map[string]volumes.Dir) (render.VolumePaths, 
 
 		worthRecording := len(paths) > 1 || e.mayHaveUnrecordedPaths()
 		if worthRecording && !slices.Equal(paths, e.recorded) {
-			if err := mb.o.Pool.NotePaths(e.claim, paths); err != nil {
+			if err := mb.opts.Pool.NotePaths(e.claim, paths); err != nil {
 				return nil, err
 			}
 		}
@@ -122,10 +122,10 @@ func (mb *Member) choosePaths(dirs map[string]volumes.Dir) (render.VolumePaths, 
 }
 
 func (mb *Member) reportPath(e pathEvidence, path string) {
-	if mb.o.Views.View().Supports(state.MemberPaths) {
+	if mb.opts.Views.View().Supports(state.MemberPaths) {
 		report := volumeReport(e.volume, state.VolumeMade, e.host, nil)
 		report.MemberPath = path
-		mb.o.Reporter.Volume(report)
+		mb.opts.Reporter.Volume(report)
 	}
 }
 
@@ -137,10 +137,10 @@ type GivenPaths struct {
 
 // providePaths chooses the paths for a start, and saves them for the hooks and restarts of its epoch.
 func (mb *Member) providePaths(dirs map[string]volumes.Dir) (err error) {
-	if mb.rd.Paths, err = mb.choosePaths(dirs); err != nil || mb.rd.Paths == nil {
+	if mb.renderer.Paths, err = mb.choosePaths(dirs); err != nil || mb.renderer.Paths == nil {
 		return err
 	}
-	return mb.Save(func(s *SavedState) { s.Paths = GivenPaths{Epoch: mb.step.Epoch, Paths: mb.rd.Paths} })
+	return mb.Save(func(s *SavedState) { s.Paths = GivenPaths{Epoch: mb.step.Epoch, Paths: mb.renderer.Paths} })
 }
 
 // givenPaths returns the paths that an epoch was started with. If the saved state is lost, the result is nil. The host's

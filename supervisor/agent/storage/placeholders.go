@@ -44,7 +44,7 @@ func (mb *Member) removePlaceholders(ctx context.Context, paths []string) {
 	}
 	mb.placeholders.Lock()
 	defer mb.placeholders.Unlock()
-	others, _ := filepath.Glob(filepath.Join(render.RunDir(mb.o.DataDir), "*", "*", filepath.Base(mb.savedFile()))) // as if none had a saved state
+	others, _ := filepath.Glob(filepath.Join(render.RunDir(mb.opts.DataDir), "*", "*", filepath.Base(mb.savedFile()))) // as if none had a saved state
 	for _, file := range others {
 		var m SavedState
 		if b, err := os.ReadFile(file); err != nil || json.Unmarshal(b, &m) != nil {
@@ -57,8 +57,8 @@ func (mb *Member) removePlaceholders(ctx context.Context, paths []string) {
 	ctx, cancel := context.WithTimeout(ctx, placeholderTimeout)
 	defer cancel()
 	for _, path := range paths {
-		if err := mb.o.Keeper.RemovePlaceholder(ctx, path); err != nil { // supd's unit may not write there
-			mb.o.Logger.Warn("failed to remove a member's empty placeholder file from the host", "member", mb.part.Key.String(), "err", err)
+		if err := mb.opts.Keeper.RemovePlaceholder(ctx, path); err != nil { // supd's unit may not write there
+			mb.opts.Logger.Warn("failed to remove a member's empty placeholder file from the host", "member", mb.part.Key.String(), "err", err)
 		}
 	}
 }

@@ -13,10 +13,10 @@ import (
 
 // Prepare checks that the member may start, claims its volumes and creates its directories and files.
 func (mb *Member) Prepare(ctx context.Context) (*render.Rendering, error) {
-	if err := mb.rd.CheckStart(); err != nil {
+	if err := mb.renderer.CheckStart(); err != nil {
 		return nil, err
 	}
-	owner, err := mb.rd.MainAccount()
+	owner, err := mb.renderer.MainAccount()
 	if err != nil {
 		return nil, err
 	}
@@ -45,20 +45,20 @@ func (mb *Member) Prepare(ctx context.Context) (*render.Rendering, error) {
 	if err := mb.providePaths(dirs); err != nil {
 		return nil, err
 	}
-	r, err := mb.rd.Render(mb.step.Epoch, dirs)
+	r, err := mb.renderer.Render(mb.step.Epoch, dirs)
 	if err != nil {
 		return nil, err
 	}
-	if err := mb.rd.CheckSecretVariables(r); err != nil {
+	if err := mb.renderer.CheckSecretVariables(r); err != nil {
 		return nil, err
 	}
-	if err := mb.rd.CheckMountPoints(r); err != nil {
+	if err := mb.renderer.CheckMountPoints(r); err != nil {
 		return nil, err
 	}
 	if err := mb.writeAll(r, true); err != nil {
 		return nil, err
 	}
-	return r, mb.rd.MakeNestedPoints(r)
+	return r, mb.renderer.MakeNestedPoints(r)
 }
 
 // Adopt recovers how a running member was prepared, and rewrites only the files whose inputs have changed since.
@@ -98,7 +98,7 @@ func (mb *Member) Adopt(ctx context.Context) (*render.Rendering, *SavedState, er
 func (mb *Member) RenderAgain() (*render.Rendering, error) {
 	dirs := map[string]volumes.Dir{}
 	for _, vol := range mb.part.Volumes {
-		d, err := mb.o.Pool.Where(ClaimOf(mb.part.Cluster, vol))
+		d, err := mb.opts.Pool.Where(ClaimOf(mb.part.Cluster, vol))
 		if err != nil {
 			return nil, err
 		}
@@ -118,7 +118,7 @@ func (mb *Member) RenderAgain() (*render.Rendering, error) {
 		}
 	}
 
-	rd := mb.rd
+	rd := mb.renderer
 	rd.Paths = saved.givenPaths(mb.part.Member.Epoch, dirs)
 	return rd.RenderAgain(mb.step, dirs, saved.givenSecrets(mb.part.Member.Epoch))
 }

@@ -25,8 +25,8 @@ func (mb *Member) ProgramReport(watched []render.Program) (report state.ProgramR
 	mb.saving.Lock()
 	defer mb.saving.Unlock()
 
-	outside, outsideErr := programFiles(mb.rd.Dir(), programs.OutsideFile)
-	warnings, warningsErr := programFiles(mb.rd.Dir(), programs.WarningFile)
+	outside, outsideErr := programFiles(mb.renderer.Dir(), programs.OutsideFile)
+	warnings, warningsErr := programFiles(mb.renderer.Dir(), programs.WarningFile)
 	starts, keptErr := mb.keptStarts()
 	left, leftErr := mb.leftByEarlierServer()
 	if err := errors.Join(outsideErr, warningsErr, keptErr, leftErr); err != nil {
@@ -103,20 +103,20 @@ func DataOutsideVolumes(rd render.Renderer) (paths []string, err error) {
 
 // HasDataInSharedMemory reports whether the server of a process has stored data in /dev/shm.
 func (mb *Member) HasDataInSharedMemory(process string) (bool, error) {
-	protected, err := programFiles(mb.rd.Dir(), programs.ProtectedFile)
+	protected, err := programFiles(mb.renderer.Dir(), programs.ProtectedFile)
 	return strings.Contains(protected[process], programs.KeptSharedMemory), err
 }
 
 // IsKeeping reports whether a process's programs.KeepingFile has the token.
 func (mb *Member) IsKeeping(process, token string) (bool, error) {
-	tokens, err := programFiles(mb.rd.Dir(), programs.KeepingFile)
+	tokens, err := programFiles(mb.renderer.Dir(), programs.KeepingFile)
 	return strings.TrimSpace(tokens[process]) == token, err
 }
 
 // runsOldScripts reports whether the next start will change one of the process's scripts.
 func (mb *Member) runsOldScripts(program render.Program) bool {
 	return slices.ContainsFunc(slices.Sorted(maps.Keys(program.Replaced)), func(name string) bool {
-		text, err := readMemberFile(mb.rd.Scratch(spec.ProgramScratch), name, maxProgramFile)
+		text, err := readMemberFile(mb.renderer.Scratch(spec.ProgramScratch), name, maxProgramFile)
 		return err != nil || (render.File{Content: []byte(text)}).Sum() != program.Replaced[name]
 	})
 }

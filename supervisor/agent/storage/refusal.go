@@ -27,9 +27,9 @@ func (mb *Member) Refusal(proc spec.Process) string {
 	if name == "" {
 		return ""
 	}
-	text, err := readMemberFile(mb.rd.Scratch(spec.ProgramScratch), name, maxRefusal)
+	text, err := readMemberFile(mb.renderer.Scratch(spec.ProgramScratch), name, maxRefusal)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		mb.o.Logger.Warn("failed to read the built-in Program's reason for refusing to start its server", "member", mb.part.Key.String(), "err", err)
+		mb.opts.Logger.Warn("failed to read the built-in Program's reason for refusing to start its server", "member", mb.part.Key.String(), "err", err)
 	}
 	return failure.OneLine(text)
 }

@@ -13,35 +13,35 @@ import (
 
 // discardScratch removes the member's scratch directories and its private /tmp.
 func (mb *Member) discardScratch() error {
-	if _, err := os.Lstat(mb.rd.Dir()); err != nil {
+	if _, err := os.Lstat(mb.renderer.Dir()); err != nil {
 		return nil //nolint:nilerr // it is missing, or makeDirs reports the problem
 	}
-	err := errors.Join(mb.sweep(), mb.discard(mb.rd.TmpDir()))
+	err := errors.Join(mb.sweep(), mb.discard(mb.renderer.TmpDir()))
 	for _, s := range mb.part.Template.Scratch {
-		err = errors.Join(err, mb.discard(mb.rd.Scratch(s.Name)))
+		err = errors.Join(err, mb.discard(mb.renderer.Scratch(s.Name)))
 	}
 	return err
 }
 
 // makeDirs creates those of the member's run, log and scratch directories that are missing.
 func (mb *Member) makeDirs(owner render.Account) error {
-	passable := []string{filepath.Dir(mb.rd.LogDir()), filepath.Dir(mb.rd.Dir()), mb.rd.Dir()}
+	passable := []string{filepath.Dir(mb.renderer.LogDir()), filepath.Dir(mb.renderer.Dir()), mb.renderer.Dir()}
 	if len(mb.part.Template.Scratch) > 0 {
-		passable = append(passable, mb.rd.Scratch(""))
+		passable = append(passable, mb.renderer.Scratch(""))
 	}
 	for _, dir := range passable {
 		if err := render.MakeDir(dir, 0o711); err != nil {
 			return err
 		}
 	}
-	if err := render.MakeDir(mb.rd.LogDir(), 0o750); err != nil {
+	if err := render.MakeDir(mb.renderer.LogDir(), 0o750); err != nil {
 		return err
 	}
-	if err := mb.rd.MakeTmp(); err != nil && !errors.Is(err, os.ErrExist) {
+	if err := mb.renderer.MakeTmp(); err != nil && !errors.Is(err, os.ErrExist) {
 		return err
 	}
 	for _, s := range mb.part.Template.Scratch {
-		path := mb.rd.Scratch(s.Name)
+		path := mb.renderer.Scratch(s.Name)
 		if err := os.Mkdir(path, 0o700); errors.Is(err, os.ErrExist) {
 			continue
 		} else if err != nil {
@@ -61,7 +61,7 @@ func (mb *Member) makeDirs(owner render.Account) error {
 
 // discard removes a scratch directory.
 func (mb *Member) discard(path string) error {
-	if err := removeVia(mb.rd.Dir(), path); err != nil {
+	if err := removeVia(mb.renderer.Dir(), path); err != nil {
 		return fmt.Errorf("cannot empty a scratch directory: %w", err)
 	}
 	return nil
@@ -82,7 +82,7 @@ func removeVia(dir, path string) error {
 
 // sweep removes what an interrupted discard has left.
 func (mb *Member) sweep() error {
-	left, err := filepath.Glob(filepath.Join(mb.rd.Dir(), ".gone-*"))
+	left, err := filepath.Glob(filepath.Join(mb.renderer.Dir(), ".gone-*"))
 	for _, p := range left {
 		err = errors.Join(err, os.RemoveAll(p))
 	}

@@ -48,7 +48,7 @@ type SavedState struct {
 
 const savedVersion = 1
 
-func (mb *Member) savedFile() string { return filepath.Join(mb.rd.Dir(), "agent.json") }
+func (mb *Member) savedFile() string { return filepath.Join(mb.renderer.Dir(), "agent.json") }
 
 // Load reads the saved state. It returns an empty state if the file is missing, damaged or of another version.
 func (mb *Member) Load() (*SavedState, error) {
@@ -86,7 +86,7 @@ func (mb *Member) store(m *SavedState) error {
 	if err != nil {
 		return fmt.Errorf("cannot encode the member's saved state: %w", err)
 	}
-	f := render.File{Name: mb.savedFile(), Base: mb.rd.Dir(), Rel: filepath.Base(mb.savedFile()), Content: b, Mode: 0o600, UID: -1, GID: -1}
+	f := render.File{Name: mb.savedFile(), Base: mb.renderer.Dir(), Rel: filepath.Base(mb.savedFile()), Content: b, Mode: 0o600, UID: -1, GID: -1}
 	if err := f.Write(); err != nil {
 		return render.WriteFailure(f.Name, err)
 	}

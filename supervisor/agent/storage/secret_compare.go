@@ -19,11 +19,11 @@ type FetchedSecrets map[string]api.SecretValue
 // CompareSecrets compares the node's own files with the secrets that they override. It returns the first few results,
 // with the differences first, and the values to pass to the next call.
 func (mb *Member) CompareSecrets(ctx context.Context, fetched FetchedSecrets) ([]spec.SecretComparison, FetchedSecrets, error) {
-	v, ns := mb.o.Views.View(), mb.part.Key.Namespace
+	v, ns := mb.opts.Views.View(), mb.part.Key.Namespace
 	uses := mb.part.Template.SecretUses(ns)
 	overridden := map[string]bool{}
 	for _, use := range uses {
-		if _, onNode := mb.rd.NodeSecret(use.Source); onNode && v.Secret(ns, use.Name) != nil {
+		if _, onNode := mb.renderer.NodeSecret(use.Source); onNode && v.Secret(ns, use.Name) != nil {
 			overridden[use.Name] = true
 		}
 	}
@@ -42,7 +42,7 @@ func (mb *Member) CompareSecrets(ctx context.Context, fetched FetchedSecrets) ([
 
 	var results []spec.SecretComparison
 	for _, use := range uses {
-		files, err := mb.rd.NodeValues(use)
+		files, err := mb.renderer.NodeValues(use)
 		if err != nil {
 			return nil, fetched, err
 		}

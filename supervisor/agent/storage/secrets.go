@@ -32,7 +32,7 @@ const fetchTimeout = 30 * time.Second
 type stamps map[string]string
 
 // stampsFile records which values a member's copies hold. No secret can have its name.
-func (mb *Member) stampsFile() string { return filepath.Join(mb.rd.SecretsDir(), ".stamps") }
+func (mb *Member) stampsFile() string { return filepath.Join(mb.renderer.SecretsDir(), ".stamps") }
 
 // copiedStamps returns the stamps of the copies that exist.
 func (mb *Member) copiedStamps() (stamps, error) {
@@ -47,7 +47,7 @@ func (mb *Member) copiedStamps() (stamps, error) {
 	if json.Unmarshal(b, &have) != nil {
 		return stamps{}, nil //nolint:nilerr // the copies are then fetched again
 	}
-	maps.DeleteFunc(have, func(ref, _ string) bool { return render.IsMissing(filepath.Join(mb.rd.SecretsDir(), ref)) })
+	maps.DeleteFunc(have, func(ref, _ string) bool { return render.IsMissing(filepath.Join(mb.renderer.SecretsDir(), ref)) })
 	return have, nil
 }
 
@@ -63,12 +63,12 @@ func (mb *Member) clusterStamps(v *state.View, use spec.SecretUse) stamps {
 // copySecrets makes the member's copies match the cluster's current values, except where the node has its own file. It
 // returns the required secrets that exist in neither place.
 func (mb *Member) copySecrets(ctx context.Context) (missing []string, err error) {
-	v, want := mb.o.Views.View(), stamps{}
+	v, want := mb.opts.Views.View(), stamps{}
 	for _, use := range mb.part.Template.SecretUses(mb.part.Key.Namespace) {
 		held := mb.clusterStamps(v, use)
-		switch path, onNode := mb.rd.NodeSecret(use.Source); {
+		switch path, onNode := mb.renderer.NodeSecret(use.Source); {
 		case onNode && len(held) > 0:
-			mb.o.Logger.Warn("a file on this node takes precedence over the cluster's secret", "namespace", mb.part.Key.Namespace, "member", mb.part.Key.Name(), "path", path)
+			mb.opts.Logger.Warn("a file on this node takes precedence over the cluster's secret", "namespace", mb.part.Key.Namespace, "member", mb.part.Key.Name(), "path", path)
 		case len(held) > 0:
 			maps.Copy(want, held)
 		case !onNode && !use.Source.Optional:
@@ -76,7 +76,7 @@ func (mb *Member) copySecrets(ctx context.Context) (missing []string, err error)
 		}
 	}
 	if len(want) == 0 {
-		return missing, os.RemoveAll(mb.rd.SecretsDir())
+		return missing, os.RemoveAll(mb.renderer.SecretsDir())
 	}
 	have, err := mb.copiedStamps()
 	if err != nil || maps.Equal(have, want) {
@@ -102,7 +102,7 @@ func (mb *Member) fetchSecrets(ctx context.Context, refs []string) (map[string]a
 		name, key, _ := strings.Cut(ref, "/")
 		if fetched[name] == nil {
 			var err error
-			if fetched[name], err = mb.o.FetchSecret(ctx, mb.part.Key.Namespace, name); err != nil {
+			if fetched[name], err = mb.opts.FetchSecret(ctx, mb.part.Key.Namespace, name); err != nil {
 				return nil, failure.Newf(spec.ReasonSecretMissing, "cannot fetch secret %s: %v", name, err)
 			}
 		}
@@ -118,7 +118,7 @@ func (mb *Member) fetchSecrets(ctx context.Context, refs []string) (map[string]a
 // writeSecrets keeps the copies in kept, adds fresh ones, and removes all others. Wherever it is interrupted, every
 // copy that exists has the stamp that stampsFile records for it.
 func (mb *Member) writeSecrets(kept stamps, fresh map[string]api.SecretValue) error {
-	dir := mb.rd.SecretsDir()
+	dir := mb.renderer.SecretsDir()
 	if err := render.MakeDir(dir, 0o700); err != nil {
 		return err
 	}
@@ -170,12 +170,12 @@ const maxOverrides = 8
 
 // SecretOverrides lists the first few paths on the node that take precedence over values that the cluster holds.
 func (mb *Member) SecretOverrides() (paths []string) {
-	v, ns := mb.o.Views.View(), mb.part.Key.Namespace
+	v, ns := mb.opts.Views.View(), mb.part.Key.Namespace
 	for _, use := range mb.part.Template.SecretUses(ns) {
 		if len(v.SecretValues(ns, use.SecretRef)) == 0 {
 			continue
 		}
-		if path, onNode := mb.rd.NodeSecret(use.Source); onNode && len(paths) < maxOverrides {
+		if path, onNode := mb.renderer.NodeSecret(use.Source); onNode && len(paths) < maxOverrides {
 			paths = xslices.AppendNew(paths, path)
 		}
 	}
@@ -192,10 +192,10 @@ func (mb *Member) StaleCopies() (stale []spec.StaleSecret, err error) {
 	if err != nil {
 		return nil, err
 	}
-	v := mb.o.Views.View()
+	v := mb.opts.Views.View()
 	note := func(ref, how string) { stale = append(stale, spec.StaleSecret{Path: "secret/" + ref, State: how}) }
 	for _, use := range uses {
-		if _, onNode := mb.rd.NodeSecret(use.Source); onNode {
+		if _, onNode := mb.renderer.NodeSecret(use.Source); onNode {
 			continue
 		}
 		now := mb.clusterStamps(v, use)

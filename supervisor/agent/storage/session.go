@@ -13,10 +13,10 @@ import (
 // PrepareSession is Prepare for a session on a stopped member. It neither creates nor claims a volume, writes no
 // rendered file into one, and keeps the contents of the scratch directories.
 func (mb *Member) PrepareSession(ctx context.Context) (*render.Rendering, error) {
-	if err := mb.rd.CheckStart(); err != nil {
+	if err := mb.renderer.CheckStart(); err != nil {
 		return nil, err
 	}
-	owner, err := mb.rd.MainAccount()
+	owner, err := mb.renderer.MainAccount()
 	if err != nil {
 		return nil, err
 	}
@@ -30,20 +30,20 @@ func (mb *Member) PrepareSession(ctx context.Context) (*render.Rendering, error)
 	if _, err := mb.copySecrets(ctx); err != nil { // a missing secret may belong to another process
 		return nil, err
 	}
-	if mb.rd.Paths, err = mb.choosePaths(dirs); err != nil {
+	if mb.renderer.Paths, err = mb.choosePaths(dirs); err != nil {
 		return nil, err
 	}
-	r, err := mb.rd.Render(mb.part.Member.Epoch, dirs)
+	r, err := mb.renderer.Render(mb.part.Member.Epoch, dirs)
 	if err != nil {
 		return nil, err
 	}
-	if err := mb.rd.CheckMountPoints(r); err != nil {
+	if err := mb.renderer.CheckMountPoints(r); err != nil {
 		return nil, err
 	}
 	if err := mb.writeRunDir(r); err != nil {
 		return nil, err
 	}
-	return r, mb.rd.MakeNestedPoints(r)
+	return r, mb.renderer.MakeNestedPoints(r)
 }
 
 // existingVolumes verifies that the member's directories are in place and usable, and returns them.
@@ -52,7 +52,7 @@ func (mb *Member) existingVolumes(ctx context.Context) (map[string]volumes.Dir, 
 	for _, vol := range mb.part.Volumes {
 		c := ClaimOf(mb.part.Cluster, vol)
 		c.Made, c.From = true, "" // only a start creates a directory, or takes over another cluster's
-		d, err := mb.o.Pool.Ensure(ctx, c)
+		d, err := mb.opts.Pool.Ensure(ctx, c)
 		if err != nil {
 			return nil, err
 		}
@@ -67,18 +67,18 @@ func (mb *Member) writeRunDir(r *render.Rendering) error {
 	if err != nil {
 		return err
 	}
-	if err := mb.rd.LoadSecretFiles(r, nil); err != nil {
+	if err := mb.renderer.LoadSecretFiles(r, nil); err != nil {
 		return err
 	}
-	files := filepath.Join(mb.rd.Dir(), "files")
-	if err := errors.Join(mb.notePlaceholders(r, saved.Placeholders), mb.rd.MakeCovers(r), mb.makeSubPaths(r), render.MakeDir(files, 0o711)); err != nil {
+	files := filepath.Join(mb.renderer.Dir(), "files")
+	if err := errors.Join(mb.notePlaceholders(r, saved.Placeholders), mb.renderer.MakeCovers(r), mb.makeSubPaths(r), render.MakeDir(files, 0o711)); err != nil {
 		return err
 	}
-	inVolume := func(f render.File) bool { return f.Base != files && filepath.Dir(f.Base) != mb.rd.Scratch("") }
+	inVolume := func(f render.File) bool { return f.Base != files && filepath.Dir(f.Base) != mb.renderer.Scratch("") }
 	for _, f := range slices.DeleteFunc(lastOfEachPlace(r.Files), inVolume) {
 		if _, err := f.Put(); err != nil {
 			return render.WriteFailure(f.Name, err)
 		}
 	}
-	return mb.rd.WriteEtc(r, true)
+	return mb.renderer.WriteEtc(r, true)
 }

@@ -42,7 +42,7 @@ func (mb *Member) mounters(volume, part string) (map[uint32]uint16, error) {
 				continue
 			}
 			for _, user := range append([]string{e.User}, more...) {
-				acc, err := mb.rd.FindAccount(user, "", nil)
+				acc, err := mb.renderer.FindAccount(user, "", nil)
 				switch names, limited := p.CapabilityList(); {
 				case err != nil:
 					failed = err
@@ -75,7 +75,7 @@ func (mb *Member) share(volume, base, part string) error {
 		err = errors.Join(grant(dir, need), dir.Close())
 	}
 	if errors.Is(err, unix.EOPNOTSUPP) {
-		mb.o.Logger.Warn("the file system does not support access control lists, so other users that mount this directory cannot access it", "member", mb.part.Key.String(), "volume", volume)
+		mb.opts.Logger.Warn("the file system does not support access control lists, so other users that mount this directory cannot access it", "member", mb.part.Key.String(), "volume", volume)
 		return nil
 	}
 	if err != nil {

@@ -23,7 +23,7 @@ const (
 
 // sizes runs a limitTask for each volume of this node: at its member's start, when its record changes, and periodically.
 type sizes struct {
-	o *Options
+	opts *Options
 
 	mu      sync.Mutex             // guards volumes
 	volumes map[string]*sizeRecord // by uid
@@ -58,12 +58,12 @@ func (n *Node) RunSizes(ctx context.Context) error {
 	var mark state.Mark
 	var next time.Time // of a pass over all volumes
 	for ctx.Err() == nil {
-		changed := s.o.Views.Changed()
-		v := s.o.Views.View()
+		changed := s.opts.Views.Changed()
+		v := s.opts.Views.View()
 		changes, known := v.Since(mark)
 		mark = v.Mark()
-		switch fresh := s.o.Lease.Fresh(v); {
-		case s.o.EnforceSizes && (!fresh.Caught || fresh.Forgotten): // an old View may have a smaller size
+		switch fresh := s.opts.Lease.Fresh(v); {
+		case s.opts.EnforceSizes && (!fresh.Caught || fresh.Forgotten): // an old View may have a smaller size
 			next = time.Now().Add(limitRetryPeriod)
 			mark = state.Mark{}
 		case !known || !time.Now().Before(next):
@@ -87,10 +87,10 @@ func (n *Node) RunSizes(ctx context.Context) error {
 // manages reports whether a volume's limit is kept up to date. A volume that no member uses keeps its limit as it is,
 // unless the node no longer enforces sizes.
 func (s *sizes) manages(vol *state.Volume) bool {
-	if vol == nil || vol.Node != s.o.Node {
+	if vol == nil || vol.Node != s.opts.Node {
 		return false
 	}
-	return vol.Phase == spec.VolumeBound || !s.o.EnforceSizes && vol.Limit != state.SizeLimit{} && vol.Phase != spec.VolumeReleasing
+	return vol.Phase == spec.VolumeBound || !s.opts.EnforceSizes && vol.Limit != state.SizeLimit{} && vol.Phase != spec.VolumeReleasing
 }
 
 // checkAll checks the volumes that are due, forgets those that are gone, and returns when the next one is due.
@@ -104,7 +104,7 @@ func (s *sizes) checkAll(ctx context.Context, v *state.View) time.Time {
 			next = spec.Earlier(next, s.check(ctx, vol))
 		}
 	}
-	for vol := range s.o.Views.View().Volumes("") { // v may lack a volume whose member is starting
+	for vol := range s.opts.Views.View().Volumes("") { // v may lack a volume whose member is starting
 		delete(gone, vol.UID)
 	}
 	s.mu.Lock()
@@ -120,7 +120,7 @@ func (s *sizes) check(ctx context.Context, vol *state.Volume) time.Time {
 		return now.Add(limitRetryPeriod)
 	}
 	defer r.mu.Unlock()
-	if !s.o.EnforceSizes && r.outcome != nil && !r.failed && vol.Limit == *r.outcome {
+	if !s.opts.EnforceSizes && r.outcome != nil && !r.failed && vol.Limit == *r.outcome {
 		return now.Add(limitCheckPeriod) // nothing is left to remove
 	}
 	if vol.Index != r.index || !now.Before(r.due) {
@@ -131,7 +131,7 @@ func (s *sizes) check(ctx context.Context, vol *state.Volume) time.Time {
 
 // runLocked runs a task with the volume's newest record, and reports the outcome.
 func (s *sizes) runLocked(ctx context.Context, r *sizeRecord, old *state.Volume, starting bool) {
-	v := s.o.Views.View()
+	v := s.opts.Views.View()
 	vol := v.Volume(old.Namespace, old.Name())
 	if vol == nil || vol.UID != old.UID || vol.Phase == spec.VolumeReleasing {
 		return
@@ -141,7 +141,7 @@ func (s *sizes) runLocked(ctx context.Context, r *sizeRecord, old *state.Volume,
 		t.last = *r.outcome
 	}
 	run := t.remove
-	if s.o.EnforceSizes {
+	if s.opts.EnforceSizes {
 		run = t.enforce
 	}
 	outcome, err := run(ctx)
@@ -149,7 +149,7 @@ func (s *sizes) runLocked(ctx context.Context, r *sizeRecord, old *state.Volume,
 		return
 	}
 	if err != nil && (!r.failed || outcome != t.last) {
-		s.o.Logger.Warn("failed to update the volume's size limit, will retry", "namespace", vol.Namespace, "volume", vol.Name(), "err", err)
+		s.opts.Logger.Warn("failed to update the volume's size limit, will retry", "namespace", vol.Namespace, "volume", vol.Name(), "err", err)
 	}
 	r.outcome, r.failed, r.index, r.due = &outcome, err != nil, vol.Index, time.Now().Add(limitCheckPeriod)
 	if errors.Is(err, keeper.ErrDown) {
@@ -159,12 +159,12 @@ func (s *sizes) runLocked(ctx context.Context, r *sizeRecord, old *state.Volume,
 	if (outcome != vol.Limit || outcome != t.last) && v.Supports(state.SizeLimitReports) { // t.last may still be on its way to the log
 		report := volumeReport(vol, state.VolumeLimited, "", nil)
 		report.Limit = outcome
-		s.o.Reporter.Volume(report)
+		s.opts.Reporter.Volume(report)
 	}
 }
 
 func (s *sizes) task(v *state.View, vol *state.Volume) limitTask {
-	t := limitTask{pool: s.o.Pool, keeper: s.o.Keeper, log: s.o.Logger, claim: ClaimOf(&v.Cluster, vol), size: vol.Size, last: vol.Limit}
+	t := limitTask{pool: s.opts.Pool, keeper: s.opts.Keeper, log: s.opts.Logger, claim: ClaimOf(&v.Cluster, vol), size: vol.Size, last: vol.Limit}
 	if m := v.Member(vol.Namespace, vol.Set, vol.Ordinal); m != nil {
 		if r := v.Revision(m.Namespace, m.Set, m.Revision); r != nil {
 			t.template = &r.Template
@@ -184,8 +184,8 @@ func (s *sizes) beforeTrash(ctx context.Context, v *state.View, vol *state.Volum
 	if err == nil {
 		err = t.lift(ctx, p)
 	}
-	if err != nil && s.o.EnforceSizes && !errors.Is(err, volumes.ErrMissing) { // the step is repeated until the log has it
-		s.o.Logger.Warn("failed to remove the size limit of the released volume, continuing anyway", "namespace", vol.Namespace, "volume", vol.Name(), "err", err)
+	if err != nil && s.opts.EnforceSizes && !errors.Is(err, volumes.ErrMissing) { // the step is repeated until the log has it
+		s.opts.Logger.Warn("failed to remove the size limit of the released volume, continuing anyway", "namespace", vol.Namespace, "volume", vol.Name(), "err", err)
 	}
 }
 

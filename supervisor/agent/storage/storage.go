@@ -48,32 +48,32 @@ const diskTimeout = 5 * time.Minute
 
 // Node is the storage of one node. It is safe for concurrent use.
 type Node struct {
-	o            Options
+	opts         Options
 	sizes        *sizes
 	placeholders sync.RWMutex // keeps a placeholder from being removed while a member begins to use it
 }
 
 // NewNode returns the storage of a node. It does not touch the disk.
 func NewNode(o Options) *Node {
-	return &Node{o: o, sizes: &sizes{o: &o, volumes: map[string]*sizeRecord{}}}
+	return &Node{opts: o, sizes: &sizes{opts: &o, volumes: map[string]*sizeRecord{}}}
 }
 
 // Run carries out the releases of volumes until ctx ends.
 func (n *Node) Run(ctx context.Context) error {
-	t := &trash{o: n.o, sizes: n.sizes, busyUntil: map[string]time.Time{}, failures: map[string]int{}}
+	t := &trash{opts: n.opts, sizes: n.sizes, busyUntil: map[string]time.Time{}, failures: map[string]int{}}
 	return t.run(ctx)
 }
 
 // Usage returns how many bytes a volume of this node takes up.
 func (n *Node) Usage(ctx context.Context, c *state.Cluster, vol *state.Volume) (int64, error) {
-	return n.o.Pool.Usage(ctx, ClaimOf(c, vol))
+	return n.opts.Pool.Usage(ctx, ClaimOf(c, vol))
 }
 
 // Member is the storage of one member, as one step sees it.
 type Member struct {
-	o            *Options
+	opts         *Options
 	sizes        *sizes
-	rd           render.Renderer
+	renderer     render.Renderer
 	part         reconcile.Part
 	step         reconcile.Step
 	placeholders *sync.RWMutex
@@ -83,5 +83,5 @@ type Member struct {
 // Member returns the storage of rd's member for one step. saving guards the member's saved state, so it must be the same
 // for all steps and hooks of the member.
 func (n *Node) Member(rd render.Renderer, step reconcile.Step, saving *sync.Mutex) *Member {
-	return &Member{o: &n.o, sizes: n.sizes, rd: rd, part: rd.Part, step: step, placeholders: &n.placeholders, saving: saving}
+	return &Member{opts: &n.opts, sizes: n.sizes, renderer: rd, part: rd.Part, step: step, placeholders: &n.placeholders, saving: saving}
 }

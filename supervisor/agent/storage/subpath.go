@@ -14,7 +14,7 @@ import (
 func (mb *Member) makeSubPaths(r *render.Rendering) error {
 	dirs := map[string]volumes.Dir{}
 	for _, vol := range mb.part.Volumes {
-		d, err := mb.o.Pool.Where(ClaimOf(mb.part.Cluster, vol))
+		d, err := mb.opts.Pool.Where(ClaimOf(mb.part.Cluster, vol))
 		if err != nil {
 			return err
 		}
@@ -33,14 +33,14 @@ func (mb *Member) makeSubPathsOf(e spec.Exec, dirs map[string]volumes.Dir, files
 		if m.HostPath != "" {
 			continue // the keeper creates it
 		}
-		base, ok := mb.rd.MountSource(m, dirs)
+		base, ok := mb.renderer.MountSource(m, dirs)
 		if m.SubPath == "" || !ok || !filepath.IsLocal(m.SubPath) {
 			continue // an invalid mount is rejected elsewhere
 		}
 		if slices.ContainsFunc(files, func(f render.File) bool { return f.Base == base && f.Rel == filepath.Clean(m.SubPath) }) {
 			continue
 		}
-		acc, err := mb.rd.FindAccount(e.User, e.Group, nil)
+		acc, err := mb.renderer.FindAccount(e.User, e.Group, nil)
 		if err != nil {
 			return err
 		}

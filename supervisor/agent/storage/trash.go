@@ -14,7 +14,7 @@ import (
 // trash releases volumes, one at a time.
 type trash struct {
 	due   volumeFilter // the volumes of withWork
-	o     Options
+	opts  Options
 	sizes *sizes
 
 	// Only its goroutine touches what follows. The maps are by uid.
@@ -47,9 +47,9 @@ const importCheckPeriod = time.Second
 // checkPool checks, when due, whether the pool is available, and returns the time until the next check.
 func (t *trash) checkPool(now time.Time) time.Duration {
 	if !now.Before(t.checkAt) {
-		t.o.Pool.Look()
+		t.opts.Pool.Look()
 		t.checkAt = now.Add(poolCheckPeriod)
-		if t.o.Pool.Trouble() != "" {
+		if t.opts.Pool.Trouble() != "" {
 			t.checkAt = now.Add(poolRetryPeriod)
 		}
 	}
@@ -58,17 +58,17 @@ func (t *trash) checkPool(now time.Time) time.Duration {
 
 func (t *trash) run(ctx context.Context) error {
 	for ctx.Err() == nil {
-		if t.o.Lease.WhyForgotten() != "" {
+		if t.opts.Lease.WhyForgotten() != "" {
 			t.markAll(ctx)
 			t.strayed = "" // the log has dropped this node's unfinished copies
-			for t.o.Lease.WhyForgotten() != "" && retry.Pause(ctx, time.Second) {
+			for t.opts.Lease.WhyForgotten() != "" && retry.Pause(ctx, time.Second) {
 			}
 			continue
 		}
-		changed := t.o.Views.Changed()
-		v, now := t.o.Views.View(), time.Now()
+		changed := t.opts.Views.Changed()
+		v, now := t.opts.Views.View(), time.Now()
 		sleep := min(t.checkPool(now), importCheckPeriod)
-		ready := t.o.Lease.Fresh(v)
+		ready := t.opts.Lease.Fresh(v)
 		fresh := ready.Caught && !ready.Forgotten
 		if fresh {
 			t.findUnknown(v, now)
@@ -78,14 +78,14 @@ func (t *trash) run(ctx context.Context) error {
 			sleep = 100 * time.Millisecond
 		}
 		seen := map[string]bool{}
-		work, users := t.withWork(v), userSearch{o: &t.o, view: v}
+		work, users := t.withWork(v), userSearch{opts: &t.opts, view: v}
 		for i, vol := range work {
 			if !fresh {
 				break
 			}
 			step := reconcile.DiffVolume(vol)
 			seen[vol.UID] = true
-			if t.o.Copying(vol.UID) {
+			if t.opts.Copying(vol.UID) {
 				sleep = min(sleep, copyEndPoll)
 				continue
 			}
@@ -122,7 +122,7 @@ func (t *trash) run(ctx context.Context) error {
 
 // withWork returns this node's volumes for which DiffVolume has a step.
 func (t *trash) withWork(v *state.View) []*state.Volume {
-	return t.due.find(v, func(vol *state.Volume) bool { return vol.Node == t.o.Node && reconcile.DiffVolume(vol) != nil })
+	return t.due.find(v, func(vol *state.Volume) bool { return vol.Node == t.opts.Node && reconcile.DiffVolume(vol) != nil })
 }
 
 func (t *trash) do(ctx context.Context, v *state.View, s reconcile.VolumeStep) error {
@@ -132,24 +132,24 @@ func (t *trash) do(ctx context.Context, v *state.View, s reconcile.VolumeStep) e
 	switch s.Do {
 	case state.VolumeTrashed:
 		t.sizes.beforeTrash(ctx, v, s.Volume)
-		return t.o.Pool.Trash(c)
+		return t.opts.Pool.Trash(c)
 	case state.VolumeRestored:
-		return t.o.Pool.Restore(c)
+		return t.opts.Pool.Restore(c)
 	case state.VolumeMarked:
-		return t.o.Pool.Abandon(c, "abandoned by an operator at "+s.Volume.AbandonedAt.Format(time.RFC3339))
+		return t.opts.Pool.Abandon(c, "abandoned by an operator at "+s.Volume.AbandonedAt.Format(time.RFC3339))
 	default:
-		if err := t.o.Pool.Empty(ctx, c); err != nil {
+		if err := t.opts.Pool.Empty(ctx, c); err != nil {
 			return err
 		}
-		return t.o.forgetMade(c.UID)
+		return t.opts.forgetMade(c.UID)
 	}
 }
 
 // lastUse adds to r when an abandoned directory was last used. An operator needs that to choose between two.
 func (t *trash) lastUse(r *state.VolumeReport) {
-	f, ok, err := t.o.Pool.Find(volumes.Claim{UID: r.UID})
+	f, ok, err := t.opts.Pool.Find(volumes.Claim{UID: r.UID})
 	if err != nil {
-		t.o.Logger.Warn("failed to determine when the volume was last used", "namespace", r.Namespace, "volume", r.Name, "err", err)
+		t.opts.Logger.Warn("failed to determine when the volume was last used", "namespace", r.Namespace, "volume", r.Name, "err", err)
 	}
 	if ok {
 		r.Epoch, r.UsedAt, r.Path = f.Epoch, f.UsedAt, f.Data()
@@ -167,7 +167,7 @@ func (t *trash) note(s reconcile.VolumeStep, err error) time.Duration {
 		if s.Do == state.VolumeMarked {
 			t.lastUse(&r)
 		}
-		t.o.Reporter.Volume(r)
+		t.opts.Reporter.Volume(r)
 		return time.Minute
 	}
 	f := failure.Of(err)
@@ -175,24 +175,24 @@ func (t *trash) note(s reconcile.VolumeStep, err error) time.Duration {
 	wait := retry.Backoff(t.failures[uid], time.Second, time.Minute)
 	t.busyUntil[uid] = time.Now().Add(wait)
 	if t.failures[uid] == 1 {
-		t.o.Logger.Warn("failed to release volume, will retry", "namespace", s.Volume.Namespace,
+		t.opts.Logger.Warn("failed to release volume, will retry", "namespace", s.Volume.Namespace,
 			"volume", s.Volume.Name(), "step", s.Do, "reason", f.Reason, "err", err)
 	}
-	t.o.Reporter.Volume(volumeReport(s.Volume, state.VolumeTrouble, "", f))
+	t.opts.Reporter.Volume(volumeReport(s.Volume, state.VolumeTrouble, "", f))
 	return wait
 }
 
 // markAll marks every directory of a forgotten node as abandoned. It retries until it succeeds or the node is
 // unforgotten.
 func (t *trash) markAll(ctx context.Context) {
-	mark := func(why string) error { return t.o.Pool.AbandonAll("its node was forgotten: " + why) }
+	mark := func(why string) error { return t.opts.Pool.AbandonAll("its node was forgotten: " + why) }
 	for failures := 1; ctx.Err() == nil; failures++ {
-		err := t.o.Lease.WhileForgotten(mark)
+		err := t.opts.Lease.WhileForgotten(mark)
 		if err == nil {
 			return
 		}
 		if failures == 1 {
-			t.o.Logger.Warn("failed to mark the volumes of this forgotten node as abandoned, will retry", "err", err)
+			t.opts.Logger.Warn("failed to mark the volumes of this forgotten node as abandoned, will retry", "err", err)
 		}
 		retry.Pause(ctx, retry.Backoff(failures, time.Second, time.Minute))
 	}

@@ -73,31 +73,31 @@ func uncheckedData(rd render.Renderer) (map[string]string, error) {
 // leftByEarlierServer returns the first data file that a server wrote before it was restarted in place, or "". It runs
 // with every check, so it searches only after another restart.
 func (mb *Member) leftByEarlierServer() (string, error) {
-	periods, err := programFiles(mb.rd.Dir(), programs.UncheckedFile)
+	periods, err := programFiles(mb.renderer.Dir(), programs.UncheckedFile)
 	if err != nil || len(periods) == 0 {
 		return "", err
 	}
 
 	key := fmt.Sprintf("%x\n", sha256.Sum256(fmt.Append(nil, periods)))
-	cached, err := os.ReadFile(mb.rd.Scratch(searchedFile))
+	cached, err := os.ReadFile(mb.renderer.Scratch(searchedFile))
 	if err != nil && !isAbsent(err) {
 		return "", err
 	}
 	list, current := strings.CutPrefix(string(cached), key)
 	if !current {
-		found, err := searchPeriods(mb.rd, periods)
+		found, err := searchPeriods(mb.renderer, periods)
 		if err != nil {
 			return "", err
 		}
 		list = strings.Join(slices.Collect(maps.Values(found)), "\n")
-		file := render.File{Base: mb.rd.Scratch(""), Rel: searchedFile, Content: []byte(key + list), Mode: 0o600, UID: -1, GID: -1}
+		file := render.File{Base: mb.renderer.Scratch(""), Rel: searchedFile, Content: []byte(key + list), Mode: 0o600, UID: -1, GID: -1}
 		if err := file.Write(); err != nil {
-			mb.o.Logger.Debug("failed to save the search for data files, will search again", "member", mb.part.Key.String(), "err", err)
+			mb.opts.Logger.Debug("failed to save the search for data files, will search again", "member", mb.part.Key.String(), "err", err)
 		}
 	}
 
-	if lines := linesWithData(mb.rd.Dir(), list); len(lines) > 0 {
-		return filepath.Join(mb.rd.Dir(), pathOfLine(lines[0])), nil
+	if lines := linesWithData(mb.renderer.Dir(), list); len(lines) > 0 {
+		return filepath.Join(mb.renderer.Dir(), pathOfLine(lines[0])), nil
 	}
 	return "", nil
 }

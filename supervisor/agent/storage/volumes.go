@@ -19,7 +19,7 @@ func (mb *Member) claim(ctx context.Context) (map[string]volumes.Dir, error) {
 	defer cancel()
 	dirs := map[string]volumes.Dir{}
 	for _, vol := range mb.part.Volumes {
-		if vol.Node != mb.o.Node {
+		if vol.Node != mb.opts.Node {
 			return nil, failure.Newf(spec.ReasonVolumeElsewhere, "volume %s is on a different node (%s)", vol.Name(), vol.Node)
 		}
 		switch vol.Phase {
@@ -29,18 +29,18 @@ func (mb *Member) claim(ctx context.Context) (map[string]volumes.Dir, error) {
 		}
 		d, err := mb.claimOne(ctx, vol)
 		if err != nil {
-			mb.o.Reporter.Volume(volumeReport(vol, state.VolumeTrouble, "", failure.Of(err)))
+			mb.opts.Reporter.Volume(volumeReport(vol, state.VolumeTrouble, "", failure.Of(err)))
 			return nil, err
 		}
 		dirs[vol.Template] = d
-		mb.o.Reporter.Volume(volumeReport(vol, state.VolumeMade, d.Data, nil))
+		mb.opts.Reporter.Volume(volumeReport(vol, state.VolumeMade, d.Data, nil))
 	}
 	return dirs, nil
 }
 
 func (mb *Member) claimOne(ctx context.Context, vol *state.Volume) (volumes.Dir, error) {
 	c := ClaimOf(mb.part.Cluster, vol)
-	owner, err := mb.rd.VolumeOwner(vol)
+	owner, err := mb.renderer.VolumeOwner(vol)
 	if err != nil {
 		return volumes.Dir{}, err
 	}
@@ -61,7 +61,7 @@ func (mb *Member) claimOne(ctx context.Context, vol *state.Volume) (volumes.Dir,
 	}
 	noted := false
 	if !c.Made {
-		if noted, err = mb.o.wasMade(c.UID); err != nil {
+		if noted, err = mb.opts.wasMade(c.UID); err != nil {
 			return volumes.Dir{}, err
 		}
 		c.Made = noted
@@ -71,7 +71,7 @@ func (mb *Member) claimOne(ctx context.Context, vol *state.Volume) (volumes.Dir,
 			return volumes.Dir{}, err
 		}
 	}
-	d, err := mb.o.Pool.Ensure(ctx, c)
+	d, err := mb.opts.Pool.Ensure(ctx, c)
 	if err != nil {
 		return d, err
 	}
@@ -81,7 +81,7 @@ func (mb *Member) claimOne(ctx context.Context, vol *state.Volume) (volumes.Dir,
 		}
 	}
 	if !vol.Made && !noted {
-		if err := mb.o.noteMade(c.UID); err != nil {
+		if err := mb.opts.noteMade(c.UID); err != nil {
 			return d, err
 		}
 	}
@@ -91,17 +91,17 @@ func (mb *Member) claimOne(ctx context.Context, vol *state.Volume) (volumes.Dir,
 // take claims a volume for the step's epoch. If a higher epoch holds it, that epoch is from a lost part of the log. It
 // is reported, and the member waits for an even higher one.
 func (mb *Member) take(c volumes.Claim) error {
-	err := mb.o.Pool.Take(c, mb.step.Epoch, mb.o.Node)
+	err := mb.opts.Pool.Take(c, mb.step.Epoch, mb.opts.Node)
 	if refused, ok := errors.AsType[*volumes.Error](err); !ok || refused.Reason() != string(volumes.ErrOldEpoch) {
 		return err
 	}
-	list, lerr := mb.o.Pool.List()
+	list, lerr := mb.opts.Pool.List()
 	if lerr != nil {
 		return errors.Join(err, lerr)
 	}
 	for _, f := range list {
 		if f.Marker.UID == c.UID && f.Epoch >= mb.step.Epoch {
-			mb.o.Reporter.Epoch(f.Epoch)
+			mb.opts.Reporter.Epoch(f.Epoch)
 			return &OvertakenError{Epoch: f.Epoch, err: err}
 		}
 	}
@@ -150,7 +150,7 @@ func volumeReport(vol *state.Volume, event, path string, f *failure.Error) state
 // movedAway reports whether a volume has left the path that the member was started with, as when supd's data directory
 // was moved.
 func (mb *Member) movedAway(vol *state.Volume) bool {
-	d, err := mb.o.Pool.Where(ClaimOf(mb.part.Cluster, vol))
+	d, err := mb.opts.Pool.Where(ClaimOf(mb.part.Cluster, vol))
 	if err != nil || !vol.Made || vol.Path == "" || vol.Path == d.Data {
 		return false
 	}
@@ -164,8 +164,8 @@ func (mb *Member) noteMount(vol *state.Volume) {
 	if !vol.Made {
 		return
 	}
-	if err := mb.o.Pool.NoteMount(claimMade(mb.part, vol.Template)); err != nil {
-		mb.o.Logger.Warn("failed to record the file system mounted in the volume, continuing anyway", "namespace", vol.Namespace, "volume", vol.Name(), "err", err)
+	if err := mb.opts.Pool.NoteMount(claimMade(mb.part, vol.Template)); err != nil {
+		mb.opts.Logger.Warn("failed to record the file system mounted in the volume, continuing anyway", "namespace", vol.Namespace, "volume", vol.Name(), "err", err)
 	}
 }
 
@@ -179,11 +179,11 @@ func (mb *Member) reportMade(ctx context.Context, vol *state.Volume) error {
 	defer cancel()
 	c := ClaimOf(mb.part.Cluster, vol)
 	c.Made = true
-	d, err := mb.o.Pool.Ensure(ctx, c)
+	d, err := mb.opts.Pool.Ensure(ctx, c)
 	if err != nil {
 		return err
 	}
-	mb.o.Reporter.Volume(volumeReport(vol, state.VolumeMade, d.Data, nil))
+	mb.opts.Reporter.Volume(volumeReport(vol, state.VolumeMade, d.Data, nil))
 	return nil
 }
 
@@ -195,7 +195,7 @@ func (mb *Member) Locks() []string {
 	}
 	var paths []string
 	for _, vol := range mb.part.Volumes { // which volume has them depends on those that existed at the start
-		dir, err := mb.o.Pool.Where(ClaimOf(mb.part.Cluster, vol))
+		dir, err := mb.opts.Pool.Where(ClaimOf(mb.part.Cluster, vol))
 		if err != nil { // the volume has no valid path, so nothing was started in it
 			continue
 		}
@@ -213,7 +213,7 @@ func (mb *Member) RunningMember() *state.RunningMember {
 		Namespace: m.Namespace, Set: m.Set, Ordinal: m.Ordinal, Epoch: m.Epoch, UID: m.UID, Revision: m.Revision, IP: m.IP, Ports: m.Ports,
 	}
 	for _, vol := range mb.part.Volumes {
-		dir, err := mb.o.Pool.Where(ClaimOf(mb.part.Cluster, vol))
+		dir, err := mb.opts.Pool.Where(ClaimOf(mb.part.Cluster, vol))
 		if err != nil || vol.Phase != spec.VolumeBound && vol.Phase != spec.VolumePending {
 			continue // the start did not use it
 		}

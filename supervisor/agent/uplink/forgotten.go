@@ -37,7 +37,7 @@ type forgottenNote struct {
 
 // Recall loads ForgottenFile from an earlier run. Call it before anything else.
 func (l *Lease) Recall() {
-	why := recallForgotten(l.o.DataDir, l.o.Self().ID)
+	why := recallForgotten(l.opts.DataDir, l.opts.Self().ID)
 	l.mu.Lock()
 	l.forgotten = why
 	l.mu.Unlock()
@@ -70,7 +70,7 @@ const OwnViewGrace = 3 * time.Second
 // checkOwnView accepts that the node is forgotten once its own View shows that and heartbeats have failed for
 // OwnViewGrace. err is the last heartbeat's error. It waits because entries in flight may unforget the node.
 func (l *Lease) checkOwnView(id string, err error) error {
-	f, now := l.o.Views.View().Cluster.Forgot(id), l.o.Clock()
+	f, now := l.opts.Views.View().Cluster.Forgot(id), l.opts.Clock()
 	if f == nil || err == nil {
 		l.forgottenInView = 0
 		return err
@@ -90,17 +90,17 @@ func (l *Lease) forget(why string) error {
 	first := l.forgotten == ""
 	if first {
 		l.forgotten, l.until, l.registered = why, 0, nil
-		l.run, l.heard, l.caught = newRun(l.o), false, false // a node that is unforgotten starts over
+		l.run, l.heard, l.caught = newRun(l.opts), false, false // a node that is unforgotten starts over
 	}
 	l.mu.Unlock()
 	if first {
 		l.log.Error("the cluster has forgotten this node. Stopping all members and marking their volumes as abandoned. The data is kept, and no members will start here",
-			"reason", why, "next", "to join as a new node, start supd with an empty data directory, and keep the old data directory to preserve its data. If the node was forgotten by mistake, it resumes automatically after you run this on another node: supctl node unforget "+l.o.Node)
+			"reason", why, "next", "to join as a new node, start supd with an empty data directory, and keep the old data directory to preserve its data. If the node was forgotten by mistake, it resumes automatically after you run this on another node: supctl node unforget "+l.opts.Node)
 		if err := l.noteForgotten(why); err != nil {
 			l.log.Error("failed to record that this node was forgotten, will check with the cluster at the next start", "err", err)
 		}
 	}
-	l.o.Wake() // the loop stops the running members
+	l.opts.Wake() // the loop stops the running members
 	return fmt.Errorf("this node was forgotten: %s", why)
 }
 
@@ -117,17 +117,17 @@ func (l *Lease) takenBack() {
 		return
 	}
 	l.log.Warn("the cluster has accepted this node again (supctl node unforget), resuming the members that are still assigned here", "forgotten", was)
-	if err := os.Remove(filepath.Join(l.o.DataDir, ForgottenFile)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err := os.Remove(filepath.Join(l.opts.DataDir, ForgottenFile)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		l.log.Error("failed to remove forgotten.json, will check with the cluster again at the next start", "err", err)
 	}
 }
 
 func (l *Lease) noteForgotten(why string) error {
-	b, err := json.MarshalIndent(forgottenNote{ID: l.o.Self().ID, Why: why, At: time.Now().UTC()}, "", "  ")
+	b, err := json.MarshalIndent(forgottenNote{ID: l.opts.Self().ID, Why: why, At: time.Now().UTC()}, "", "  ")
 	if err != nil {
 		return err
 	}
-	return durable.WriteFile(filepath.Join(l.o.DataDir, ForgottenFile), append(b, '\n'), 0o600)
+	return durable.WriteFile(filepath.Join(l.opts.DataDir, ForgottenFile), append(b, '\n'), 0o600)
 }
 
 // WhyForgotten returns why this node was forgotten, or "".

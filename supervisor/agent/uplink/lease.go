@@ -23,8 +23,8 @@ const callTimeout = 2 * time.Second
 
 // Lease keeps the node's lease and its registration.
 type Lease struct {
-	o   Options
-	log *slog.Logger
+	opts Options
+	log  *slog.Logger
 
 	renewal *renewal
 	contact *KeeperContact
@@ -67,7 +67,7 @@ type Lease struct {
 
 // NewLease returns a Lease that has not been granted yet.
 func NewLease(o Options, contact *KeeperContact) *Lease {
-	return &Lease{o: o, log: o.Logger, contact: contact, renewal: newRenewal(o, contact), run: newRun(o), wake: make(chan struct{}, 1), boot: BootID()}
+	return &Lease{opts: o, log: o.Logger, contact: contact, renewal: newRenewal(o, contact), run: newRun(o), wake: make(chan struct{}, 1), boot: BootID()}
 }
 
 // newRun returns a random name for a run.
@@ -79,8 +79,8 @@ func newRun(o Options) string {
 
 // Fresh returns what may be done with v now.
 func (l *Lease) Fresh(v *state.View) reconcile.Fresh {
-	now, index := l.o.Clock(), v.Index
-	gone := len(v.Cluster.Forgotten) > 0 && v.Cluster.Forgot(l.o.Self().ID) != nil
+	now, index := l.opts.Clock(), v.Index
+	gone := len(v.Cluster.Forgotten) > 0 && v.Cluster.Forgot(l.opts.Self().ID) != nil
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	switch {
@@ -105,7 +105,7 @@ func (l *Lease) catchUpLocked(index uint64) bool {
 
 // CaughtUp reports whether the node's View has been as new as the leader's at least once in this run.
 func (l *Lease) CaughtUp() bool {
-	index := l.o.Views.View().Index
+	index := l.opts.Views.View().Index
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.catchUpLocked(index)
@@ -172,7 +172,7 @@ func (l *Lease) RunID() string {
 func (l *Lease) refused(run string) {
 	l.mu.Lock()
 	if l.run == run {
-		l.run, l.registered = newRun(l.o), nil
+		l.run, l.registered = newRun(l.opts), nil
 	}
 	l.mu.Unlock()
 	l.beatNow()
@@ -187,13 +187,13 @@ func (l *Lease) loop(ctx context.Context) {
 		if ctx.Err() != nil {
 			break
 		}
-		wait := time.Until(sent.Add(l.o.Heartbeat))
+		wait := time.Until(sent.Add(l.opts.Heartbeat))
 		if l.WhyForgotten() != "" {
 			wait = askForgotten // the reason is logged already
 		} else if err != nil {
 			failures++
 			l.logChange(err)
-			wait = retry.Backoff(failures, l.o.Heartbeat/5, l.o.Heartbeat)
+			wait = retry.Backoff(failures, l.opts.Heartbeat/5, l.opts.Heartbeat)
 		} else if failures > 0 {
 			failures = 0
 			l.logChange(nil)
@@ -218,16 +218,16 @@ func (l *Lease) Run(ctx context.Context) error {
 	}
 	bye, cancel := context.WithTimeout(context.WithoutCancel(ctx), callTimeout/4)
 	defer cancel()
-	h := l.heartbeat(l.o.Self())
+	h := l.heartbeat(l.opts.Self())
 	h.Leaving = true
-	if _, err := l.o.Leader.Heartbeat(bye, h); err != nil {
+	if _, err := l.opts.Leader.Heartbeat(bye, h); err != nil {
 		l.log.Debug("failed to notify the leader that this node is shutting down", "err", err)
 	}
 	return nil
 }
 
 func (l *Lease) beat(ctx context.Context) error {
-	self := l.o.Self()
+	self := l.opts.Self()
 	self.Boot = cmp.Or(self.Boot, l.boot)
 	l.mu.Lock()
 	self.Fences, self.NoMounts = !l.unguarded, l.noMounts
@@ -243,8 +243,8 @@ func (l *Lease) renew(ctx context.Context, self state.Node) error {
 	h := l.heartbeat(self)
 	cctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	sent := l.o.Clock()
-	ans, err := l.o.Leader.Heartbeat(cctx, h)
+	sent := l.opts.Clock()
+	ans, err := l.opts.Leader.Heartbeat(cctx, h)
 	if err != nil {
 		l.heartbeatFailed(err, h.Run)
 		return err
@@ -260,7 +260,7 @@ func (l *Lease) renew(ctx context.Context, self state.Node) error {
 	l.index = ans.Index
 	l.mu.Unlock()
 	l.renewal.put(sent+ans.Lease, ans.Lease)
-	l.o.Wake() // the loop may be able to start members now
+	l.opts.Wake() // the loop may be able to start members now
 	return nil
 }
 
@@ -268,7 +268,7 @@ func (l *Lease) heartbeat(self state.Node) api.Heartbeat {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	h := api.Heartbeat{Node: self.Name, ID: self.ID, Run: l.run, Unsettled: !l.settled, NoKeeper: l.contact.Away()}
-	if l.o.Clock() < l.longestUntil {
+	if l.opts.Clock() < l.longestUntil {
 		h.Granted = l.longest
 	}
 	return h
@@ -294,7 +294,7 @@ func (l *Lease) heartbeatFailed(err error, run string) {
 // register registers the node, unless the log has its current and complete record from this run. If only the
 // Life field has changed, it does not wait for the log.
 func (l *Lease) register(ctx context.Context, self state.Node) error {
-	level, _, _ := l.o.Views.View().Level()
+	level, _, _ := l.opts.Views.View().Level()
 	l.mu.Lock()
 	self.Run = l.run
 	known := l.registered
@@ -310,7 +310,7 @@ func (l *Lease) register(ctx context.Context, self state.Node) error {
 	defer l.registering.Unlock()
 	cctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	if err := l.o.Leader.Register(cctx, self); err != nil {
+	if err := l.opts.Leader.Register(cctx, self); err != nil {
 		if refused, ok := errors.AsType[*spec.Error](err); ok && refused.Reason == state.NodeForgotten {
 			return l.forget(refused.Message)
 		}
@@ -331,7 +331,7 @@ func (l *Lease) register(ctx context.Context, self state.Node) error {
 // registerLife registers a new Node.Life in the background, so that a slow log does not delay heartbeats. After a
 // failure, the next heartbeat retries. After a refusal, the node must register again before it renews its lease.
 func (l *Lease) registerLife(ctx context.Context, known *state.Node, self state.Node) {
-	if n := l.o.Views.View().Node(self.Name); n != nil && n.Run == self.Run && n.Life == self.Life {
+	if n := l.opts.Views.View().Node(self.Name); n != nil && n.Run == self.Run && n.Life == self.Life {
 		return // a call that timed out was committed
 	}
 	if !l.registering.TryLock() {
@@ -342,7 +342,7 @@ func (l *Lease) registerLife(ctx context.Context, known *state.Node, self state.
 		cctx, cancel := context.WithTimeout(ctx, callTimeout)
 		defer cancel()
 		next := &self
-		if err := l.o.Leader.Register(cctx, self); err != nil {
+		if err := l.opts.Leader.Register(cctx, self); err != nil {
 			l.log.Debug("failed to update the node's registration", "err", err)
 			if refused, ok := errors.AsType[*spec.Error](err); !ok || refused.Code != spec.CodeRefused {
 				return

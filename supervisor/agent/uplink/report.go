@@ -31,7 +31,7 @@ const (
 // Reporter sends changes to the leader. It holds the newest observation of each member and volume, and sends those that
 // the View does not show and the leader has not accepted.
 type Reporter struct {
-	o     Options
+	opts  Options
 	log   *slog.Logger
 	lease *Lease
 	wake  chan struct{} // holds at most one poke
@@ -94,7 +94,7 @@ const reportFoundAgain = time.Minute
 // NewReporter returns a Reporter that reports under the run of l.
 func NewReporter(o Options, l *Lease) *Reporter {
 	return &Reporter{
-		o: o, log: o.Logger, lease: l, wake: make(chan struct{}, 1),
+		opts: o, log: o.Logger, lease: l, wake: make(chan struct{}, 1),
 		members: map[reconcile.Key]*memberEntry{}, volumes: map[string]*volumeEntry{}, unknown: map[string]*dirEntry[state.FoundVolume]{}, orphans: map[reconcile.Key]*orphanEntry{},
 		open: map[reconcile.Key]bool{}, strays: map[string]*dirEntry[state.StrayVolume]{},
 	}
@@ -230,8 +230,8 @@ func poke(wake chan<- struct{}) {
 func (r *Reporter) Run(ctx context.Context) error {
 	failures := 0
 	for ctx.Err() == nil {
-		changed := r.o.Views.Changed()
-		rep, wait := r.due(r.o.Views.View(), time.Now())
+		changed := r.opts.Views.Changed()
+		rep, wait := r.due(r.opts.Views.View(), time.Now())
 		if rep != nil {
 			if err := r.send(ctx, rep); err != nil {
 				failures++
@@ -270,7 +270,7 @@ func restAfter(rep *state.Report, steps int64) time.Duration {
 func (r *Reporter) send(ctx context.Context, rep *state.Report) error {
 	cctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	err := r.o.Leader.Report(cctx, *rep)
+	err := r.opts.Leader.Report(cctx, *rep)
 	var refused *spec.Error
 	if errors.As(err, &refused) && (refused.Code == spec.CodeConflict || refused.Code == spec.CodeNotFound) {
 		r.lease.refused(rep.Run)
@@ -327,7 +327,7 @@ func (r *Reporter) due(v *state.View, now time.Time) (*state.Report, time.Durati
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	rep := &state.Report{Node: r.o.Node, Run: run}
+	rep := &state.Report{Node: r.opts.Node, Run: run}
 	wait, urgent := idle, false
 	note := func(since time.Time, hold time.Duration) {
 		left := since.Add(hold).Sub(now)
@@ -336,7 +336,7 @@ func (r *Reporter) due(v *state.View, now time.Time) (*state.Report, time.Durati
 	}
 	for _, k := range r.openLocked(v) {
 		s := r.members[k]
-		if reworded := s.reworded(v, k, r.o.Node, now); !reworded && !s.unreported(v, k, r.o.Node, run, now) {
+		if reworded := s.reworded(v, k, r.opts.Node, now); !reworded && !s.unreported(v, k, r.opts.Node, run, now) {
 			s.since = time.Time{}
 		} else {
 			current := state.MemberReport{Namespace: k.Namespace, Set: k.Set, Ordinal: k.Ordinal, Seen: s.obs}
@@ -352,7 +352,7 @@ func (r *Reporter) due(v *state.View, now time.Time) (*state.Report, time.Durati
 	for _, key := range slices.Sorted(maps.Keys(r.volumes)) {
 		s := r.volumes[key]
 		switch vol := v.Volume(s.rep.Namespace, s.rep.Name); {
-		case vol == nil || vol.UID != s.rep.UID || vol.Node != r.o.Node || vol.Shows(s.rep):
+		case vol == nil || vol.UID != s.rep.UID || vol.Node != r.opts.Node || vol.Shows(s.rep):
 			if !s.acceptedAt.IsZero() || now.Sub(s.since) > reportAgain {
 				delete(r.volumes, key) // nothing left to report
 			}
@@ -372,7 +372,7 @@ func (r *Reporter) due(v *state.View, now time.Time) (*state.Report, time.Durati
 		rep.Rules = state.FoundRulesNow
 		urgent = true
 	}
-	if rep.Artifacts = r.downloads.due(v.Node(r.o.Node), run, now); len(rep.Artifacts) > 0 {
+	if rep.Artifacts = r.downloads.due(v.Node(r.opts.Node), run, now); len(rep.Artifacts) > 0 {
 		urgent = true
 	}
 	if rep.Epoch = r.dueEpochLocked(v, run, now); rep.Epoch > 0 {
@@ -421,7 +421,7 @@ func (r *Reporter) openLocked(v *state.View) []reconcile.Key {
 	}
 	open := map[reconcile.Key]bool{} // a new one: walking a map takes as long as at its largest
 	for k := range r.open {
-		if s := r.members[k]; s.missing(v, k, r.o.Node) || s.otherCause(v, k, r.o.Node) {
+		if s := r.members[k]; s.missing(v, k, r.opts.Node) || s.otherCause(v, k, r.opts.Node) {
 			open[k] = true
 		} else {
 			s.since = time.Time{}
@@ -437,7 +437,7 @@ func (r *Reporter) AllReported(v *state.View, now time.Time) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for k, s := range r.members {
-		if s.unreported(v, k, r.o.Node, run, now) {
+		if s.unreported(v, k, r.opts.Node, run, now) {
 			return false
 		}
 	}

@@ -37,13 +37,13 @@ var actions = map[string]action{
 	"restart": {
 		label: "Restart", resource: client.StatefulSets, title: "Restart all members of %s?", command: "restart ", verb: client.ActionRestart,
 		write: func(ctx context.Context, c *client.Client, o actionRequest) (client.Written, error) {
-			return c.RestartSet(ctx, o.ns, o.name, client.RestartRequest{}, o.options)
+			return c.RestartSet(ctx, o.namespace, o.name, client.RestartRequest{}, o.options)
 		},
 	},
 	"scale": {
 		label: "Scale", resource: client.StatefulSets, title: "Scale %s to how many members?", command: "scale ", verb: client.ActionScale, conditional: true,
 		write: func(ctx context.Context, c *client.Client, o actionRequest) (client.Written, error) {
-			return written(c.Scale(ctx, o.ns, o.name, client.ScaleRequest{Replicas: &o.Replicas}, o.options))
+			return written(c.Scale(ctx, o.namespace, o.name, client.ScaleRequest{Replicas: &o.Replicas}, o.options))
 		},
 	},
 	"undo": {
@@ -58,19 +58,19 @@ var actions = map[string]action{
 		label: "Pause", resource: client.StatefulSets, title: "Pause the rollout of %s?", command: "rollout pause ", verb: client.ActionPause, conditional: true,
 		text: "No more members are updated until you resume the rollout. Repairs and scaling continue.",
 		write: func(ctx context.Context, c *client.Client, o actionRequest) (client.Written, error) {
-			return written(c.PauseRollout(ctx, o.ns, o.name, o.options))
+			return written(c.PauseRollout(ctx, o.namespace, o.name, o.options))
 		},
 	},
 	"resume": {
 		label: "Resume", resource: client.StatefulSets, title: "Resume the rollout of %s?", command: "rollout resume ", verb: client.ActionResume, conditional: true,
 		write: func(ctx context.Context, c *client.Client, o actionRequest) (client.Written, error) {
-			return written(c.ResumeRollout(ctx, o.ns, o.name, o.options))
+			return written(c.ResumeRollout(ctx, o.namespace, o.name, o.options))
 		},
 	},
 	"restart-member": {
 		label: "Restart", resource: client.Members, title: "Restart %s?", command: "restart member/", verb: client.ActionRestart,
 		write: func(ctx context.Context, c *client.Client, o actionRequest) (client.Written, error) {
-			return c.RestartMember(ctx, o.ns, o.name, o.options)
+			return c.RestartMember(ctx, o.namespace, o.name, o.options)
 		},
 	},
 	"cordon": {
@@ -89,20 +89,20 @@ var actions = map[string]action{
 		label: "Release", resource: client.Volumes, title: "Release %s?", command: "volume release ", conditional: true, destructive: true,
 		text: "A retained volume is the only copy of its data. The volume is moved to the trash on its node and is permanently deleted when the retention period ends (one day by default). You can restore it until then.",
 		write: func(ctx context.Context, c *client.Client, o actionRequest) (client.Written, error) {
-			return written(c.ReleaseVolume(ctx, o.ns, o.name, client.ReleaseRequest{}, o.options))
+			return written(c.ReleaseVolume(ctx, o.namespace, o.name, client.ReleaseRequest{}, o.options))
 		},
 	},
 	"undo-release": {
 		label: "Restore", resource: client.Volumes, title: "Restore %s?", command: "volume undo-release ",
 		text: "The volume is restored from the trash and kept until you release it again.",
 		write: func(ctx context.Context, c *client.Client, o actionRequest) (client.Written, error) {
-			return written(c.UndoRelease(ctx, o.ns, o.name, o.options))
+			return written(c.UndoRelease(ctx, o.namespace, o.name, o.options))
 		},
 	},
 }
 
 func undoRollout(ctx context.Context, c *client.Client, o actionRequest) (client.Written, error) {
-	return written(c.UndoRollout(ctx, o.ns, o.name, client.UndoRequest{ToRevision: o.ToRevision}, o.options))
+	return written(c.UndoRollout(ctx, o.namespace, o.name, client.UndoRequest{ToRevision: o.ToRevision}, o.options))
 }
 
 func onNode(write func(*client.Client, context.Context, string, client.WriteOptions) (client.Written, error)) writer {

@@ -63,9 +63,9 @@ func (c *snapshot) pagesOf(o client.Ref) []link {
 	case o.Kind == client.RefMember && c.member[r] != nil:
 		return []link{c.member[r].Link, c.member[r].Set.Link, c.member[r].Node.Link}
 	case o.Kind == client.RefMember: // not assigned to a node yet
-		return []link{ref{r.ns, strings.TrimSuffix(strings.TrimRight(r.name, "0123456789"), "-")}.link("set")}
+		return []link{ref{r.namespace, strings.TrimSuffix(strings.TrimRight(r.name, "0123456789"), "-")}.link("set")}
 	case o.Kind == client.RefVolume && c.volume[r] != nil:
-		return []link{c.volume[r].Node.Link, ref{r.ns, c.volume[r].Spec.Set}.link("set")}
+		return []link{c.volume[r].Node.Link, ref{r.namespace, c.volume[r].Spec.Set}.link("set")}
 	}
 	return nil
 }
@@ -104,7 +104,7 @@ func (k cause) Commands() (f folded[client.Remedy]) {
 
 // Namespace returns the namespace of the cause's object, or "" for the default namespace.
 func (k cause) Namespace() string {
-	if (ref{ns: k.Object.Namespace}).qualified() {
+	if (ref{namespace: k.Object.Namespace}).qualified() {
 		return k.Object.Namespace
 	}
 	return ""

@@ -29,7 +29,7 @@ func (s *Server) readDefinition(ctx context.Context, set *set, revisions []revis
 		return definition, nil, nil
 	}
 	o := client.ReadOptions{Namespace: set.Metadata.Namespace, Selector: "supd/set=" + set.Metadata.Name}
-	stored, _, err := client.List[spec.Revision](ctx, s.o.Client, client.Revisions, o)
+	stored, _, err := client.List[spec.Revision](ctx, s.opts.Client, client.Revisions, o)
 	if err != nil {
 		return definition, nil, err
 	}

@@ -50,8 +50,8 @@ func sameSecret(a, b string) bool { return subtle.ConstantTimeCompare([]byte(a),
 
 // invite announces a new login URL, unless the last one is still valid.
 func (s *Server) invite() {
-	if code, ok := s.login.renew(s.o.Now()); ok {
-		s.o.Announce("http://" + s.o.Listener.Addr().String() + "/" + s.path + "/?code=" + code)
+	if code, ok := s.login.renew(s.opts.Now()); ok {
+		s.opts.Announce("http://" + s.opts.Listener.Addr().String() + "/" + s.path + "/?code=" + code)
 	}
 }
 
@@ -72,7 +72,7 @@ func (s *Server) guard(next http.Handler) http.Handler {
 			http.Error(w, "Page not found. Open the full URL that supctl ui printed.", http.StatusNotFound)
 		case r.Method != http.MethodGet && !fromOwnPage(r):
 			http.Error(w, "The request was rejected because it did not come from a supctl ui page. No changes were made.", http.StatusForbidden)
-		case r.URL.Query().Has("code") && (s.login.redeem(r.URL.Query().Get("code"), s.o.Now()) || s.loggedIn(r)):
+		case r.URL.Query().Has("code") && (s.login.redeem(r.URL.Query().Get("code"), s.opts.Now()) || s.loggedIn(r)):
 			s.welcome(w)
 		case s.loggedIn(r):
 			next.ServeHTTP(w, r)

@@ -95,18 +95,18 @@ func missingPage(kind string, r ref) page {
 }
 
 // ref names an object. A node has no namespace.
-type ref struct{ ns, name string }
+type ref struct{ namespace, name string }
 
 func refOf(m spec.Meta) ref { return ref{m.Namespace, m.Name} }
 
 func refIn(q url.Values) ref { return ref{cmp.Or(q.Get("ns"), spec.DefaultNS), q.Get("name")} }
 
 // qualified reports whether the name must be shown with its namespace.
-func (r ref) qualified() bool { return r.ns != "" && r.ns != spec.DefaultNS }
+func (r ref) qualified() bool { return r.namespace != "" && r.namespace != spec.DefaultNS }
 
 func (r ref) String() string {
 	if r.qualified() {
-		return r.ns + "/" + r.name
+		return r.namespace + "/" + r.name
 	}
 	return r.name
 }
@@ -115,7 +115,7 @@ func (r ref) String() string {
 func (r ref) link(page string) link {
 	href := page + "?name=" + url.QueryEscape(r.name)
 	if r.qualified() {
-		href += "&ns=" + url.QueryEscape(r.ns)
+		href += "&ns=" + url.QueryEscape(r.namespace)
 	}
 	return link{visible(r.String()), href}
 }
@@ -123,7 +123,7 @@ func (r ref) link(page string) link {
 // args names the object in a command.
 func (r ref) args() string {
 	if r.qualified() {
-		return spec.WithNamespace(shellWord(r.name), shellWord(r.ns))
+		return spec.WithNamespace(shellWord(r.name), shellWord(r.namespace))
 	}
 	return shellWord(r.name)
 }

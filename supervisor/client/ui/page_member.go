@@ -62,7 +62,7 @@ func (s *Server) memberPage(ctx context.Context, c *snapshot, q url.Values) page
 		var reads sync.WaitGroup
 		reads.Go(func() { v.Timeline = s.readTimeline(ctx, c, m.Set, m) })
 		reads.Go(func() { v.Probes, v.ProbesReason, v.Transfer = s.readLive(ctx, m) })
-		reads.Go(func() { v.Starts, v.StartsErr = s.o.Client.Starts(ctx, r.ns, r.name) })
+		reads.Go(func() { v.Starts, v.StartsErr = s.opts.Client.Starts(ctx, r.namespace, r.name) })
 		reads.Go(func() { v.Log = s.readLog(ctx, m, q) })
 		reads.Wait()
 	}
@@ -71,7 +71,7 @@ func (s *Server) memberPage(ctx context.Context, c *snapshot, q url.Values) page
 
 // readLive returns the details that the member list omits.
 func (s *Server) readLive(ctx context.Context, m *member) (probes []spec.ProbeStatus, whyNone string, transfer *spec.Transfer) {
-	full, _, err := client.Get[spec.Member](ctx, s.o.Client, client.Members, m.Metadata.Namespace, m.Metadata.Name, client.ReadOptions{})
+	full, _, err := client.Get[spec.Member](ctx, s.opts.Client, client.Members, m.Metadata.Namespace, m.Metadata.Name, client.ReadOptions{})
 	if err != nil {
 		return nil, err.Error(), nil
 	}
@@ -95,7 +95,7 @@ func (s *Server) readLog(ctx context.Context, m *member, q url.Values) logView {
 	}
 	ctx, cancel := context.WithTimeout(ctx, logTimeout)
 	defer cancel()
-	body, err := s.o.Client.Logs(ctx, r.ns, r.name, o)
+	body, err := s.opts.Client.Logs(ctx, r.namespace, r.name, o)
 	if err != nil {
 		l.Err = err
 		return l

@@ -44,7 +44,7 @@ func nodeActions(n *node) []string {
 
 // readNode returns the details that the node list omits.
 func (s *Server) readNode(ctx context.Context, name string) (keeper string, drainWaits []spec.Wait) {
-	n, _, err := client.Get[spec.Node](ctx, s.o.Client, client.Nodes, "", name, client.ReadOptions{})
+	n, _, err := client.Get[spec.Node](ctx, s.opts.Client, client.Nodes, "", name, client.ReadOptions{})
 	switch {
 	case err != nil:
 		return err.Error(), nil

@@ -74,7 +74,7 @@ func setActions(s *set) (names []string) {
 }
 
 func (s *Server) readRevisions(ctx context.Context, c *snapshot, set *set) ([]revision, error) {
-	rollout, err := s.o.Client.Rollout(ctx, set.Metadata.Namespace, set.Metadata.Name)
+	rollout, err := s.opts.Client.Rollout(ctx, set.Metadata.Namespace, set.Metadata.Name)
 	if err != nil {
 		return nil, err
 	}

@@ -35,9 +35,9 @@ func parseRequest(q url.Values) (a action, o actionRequest, err error) {
 	}
 	o = actionRequest{ref: refIn(q), Action: client.Action{Verb: a.verb}, options: client.WriteOptions{Reason: q.Get("reason")}}
 	if a.resource == client.Volumes { // the name parameter identifies the page, not the volume
-		o.ns, o.name, _ = strings.Cut(q.Get("volume"), "/")
+		o.namespace, o.name, _ = strings.Cut(q.Get("volume"), "/")
 	}
-	if o.ns == "" || o.name == "" {
+	if o.namespace == "" || o.name == "" {
 		return a, o, errors.New("the URL does not specify an object. Use one of the buttons on the page")
 	}
 	if a.verb == client.ActionScale {
@@ -68,7 +68,7 @@ func (a action) commandFor(o actionRequest) string {
 // readVersion returns the version that must not change while the dialog is open. For members and nodes that is the
 // generation, because every report changes their resourceVersion and a crashing member could never be restarted.
 func (s *Server) readVersion(ctx context.Context, a action, o actionRequest, read client.ReadOptions) (uint64, error) {
-	object, _, err := client.Get[struct{ Metadata spec.Meta }](ctx, s.o.Client, a.resource, o.ns, o.name, read)
+	object, _, err := client.Get[struct{ Metadata spec.Meta }](ctx, s.opts.Client, a.resource, o.namespace, o.name, read)
 	switch {
 	case err != nil:
 		return 0, err
@@ -104,7 +104,7 @@ func (s *Server) ask(ctx context.Context, c *snapshot, q url.Values) *question {
 	// The version is read first and from the node that plans, so the plan is never older than it.
 	version, err := s.readVersion(ctx, a, o, client.ReadOptions{})
 	if err == nil && a.verb != "" {
-		k.Plan, err = s.o.Client.PlanAction(ctx, a.resource, o.ns, o.name, o.Action)
+		k.Plan, err = s.opts.Client.PlanAction(ctx, a.resource, o.namespace, o.name, o.Action)
 	}
 	k.Fields["version"] = strconv.FormatUint(version, 10)
 	if err != nil {
@@ -162,6 +162,6 @@ func (s *Server) act(ctx context.Context, form url.Values) (outcome, error) {
 	if a.conditional {
 		o.options.IfVersion = version
 	}
-	w, err := a.write(ctx, s.o.Client, o)
+	w, err := a.write(ctx, s.opts.Client, o)
 	return outcome{w, a.commandFor(o)}, err
 }

@@ -41,7 +41,7 @@ type Options struct {
 
 // Server serves the page to browsers that have opened one of its login URLs.
 type Server struct {
-	o         Options
+	opts      Options
 	path      string // the secret first segment of every URL path
 	session   string // the value of the cookie
 	login     loginCode
@@ -52,7 +52,7 @@ type Server struct {
 // New creates a Server without starting it.
 func New(o Options) *Server {
 	return &Server{
-		o: o, path: strings.ToLower(rand.Text()), session: rand.Text(),
+		opts: o, path: strings.ToLower(rand.Text()), session: rand.Text(),
 		source:    newSource(o),
 		templates: template.Must(template.New("").Funcs(templateFuncs(o.Now)).ParseFS(files, "templates/*.html")),
 	}
@@ -78,7 +78,7 @@ func (s *Server) Run(ctx context.Context) error {
 	}
 	s.invite()
 	g.Go(func() error {
-		if err := srv.Serve(s.o.Listener); !errors.Is(err, http.ErrServerClosed) {
+		if err := srv.Serve(s.opts.Listener); !errors.Is(err, http.ErrServerClosed) {
 			return fmt.Errorf("cannot serve the web page: %w", err)
 		}
 		return nil

@@ -119,7 +119,7 @@ func (c *snapshot) addMembers() {
 	for i := range c.members {
 		o := &c.members[i]
 		r := refOf(o.Metadata)
-		s := c.set[ref{r.ns, o.Spec.Set}]
+		s := c.set[ref{r.namespace, o.Spec.Set}]
 		if s == nil { // the set was created or deleted between two requests
 			continue
 		}

@@ -41,7 +41,7 @@ type measurement struct {
 
 // source reads the cluster's state for all pages. It sends no requests while no page is open.
 type source struct {
-	o        Options
+	opts     Options
 	reading  sync.Mutex // held during a read, so that waiting pages share the next one
 	last     atomic.Pointer[snapshot]
 	measured atomic.Pointer[measurement]
@@ -49,7 +49,7 @@ type source struct {
 }
 
 func newSource(o Options) *source {
-	s := &source{o: o, watched: make(chan struct{}, 1)}
+	s := &source{opts: o, watched: make(chan struct{}, 1)}
 	s.last.Store(&snapshot{})
 	s.measured.Store(&measurement{})
 	return s
@@ -78,7 +78,7 @@ func (s *source) fresh(ctx context.Context) *snapshot {
 		a = last.answers
 	}
 	c := newSnapshot(a, s.measured.Load())
-	c.began, c.err, c.Namespace = began, err, s.o.Namespace
+	c.began, c.err, c.Namespace = began, err, s.opts.Namespace
 	if ctx.Err() == nil { // an error caused by a closed tab is not a daemon failure
 		s.last.Store(c)
 	}
@@ -86,7 +86,7 @@ func (s *source) fresh(ctx context.Context) *snapshot {
 }
 
 func (s *source) read(ctx context.Context) (a answers, err error) {
-	api, o := s.o.Client, client.ReadOptions{Namespace: s.o.Namespace}
+	api, o := s.opts.Client, client.ReadOptions{Namespace: s.opts.Namespace}
 	if a.who, err = api.Whoami(ctx); err != nil {
 		return a, err
 	}
@@ -120,7 +120,7 @@ func (s *source) read(ctx context.Context) (a answers, err error) {
 		})
 	}
 	err = g.Wait()
-	a.at = s.o.Now()
+	a.at = s.opts.Now()
 	return a, err
 }
 
@@ -132,8 +132,8 @@ func (s *source) measure(ctx context.Context) {
 			return
 		case <-s.watched:
 		}
-		stats, err := s.o.Client.Stats(ctx, s.o.Namespace)
-		next, rest := measurement{Stats: stats, At: s.o.Now()}, measureEvery
+		stats, err := s.opts.Client.Stats(ctx, s.opts.Namespace)
+		next, rest := measurement{Stats: stats, At: s.opts.Now()}, measureEvery
 		if err != nil {
 			next, rest = *s.measured.Load(), recentFor
 			next.Err = err

@@ -86,7 +86,7 @@ func sendFrame(w http.ResponseWriter, f frame) error {
 func (s *Server) watchEvents(ctx context.Context, changed chan<- struct{}) {
 	for ctx.Err() == nil {
 		after := s.source.recent(ctx).index
-		if w, err := s.o.Client.Watch(ctx, client.Events, "", after, client.ReadOptions{Namespace: s.o.Namespace}); err == nil {
+		if w, err := s.opts.Client.Watch(ctx, client.Events, "", after, client.ReadOptions{Namespace: s.opts.Namespace}); err == nil {
 			for err == nil {
 				var ev client.WatchEvent
 				if ev, err = w.Next(); ev.Type != client.WatchBookmark {

@@ -58,7 +58,7 @@ type label struct {
 
 // readTimeline builds the timeline of a set, or of a single member if only is set.
 func (s *Server) readTimeline(ctx context.Context, c *snapshot, set *set, only *member) timeline {
-	all, _, err := client.List[spec.Event](ctx, s.o.Client, client.Events, client.ReadOptions{}) // includes node events
+	all, _, err := client.List[spec.Event](ctx, s.opts.Client, client.Events, client.ReadOptions{}) // includes node events
 	if err != nil {
 		return timeline{Err: err}
 	}

@@ -16,7 +16,7 @@ func (s memberState) becameUnhealthy(v *state.View) time.Time {
 	case s.unrecorded:
 		return time.Time{}
 	}
-	m := s.m
+	m := s.member
 	if n := v.Node(m.Node); n != nil && n.State != spec.NodeReady {
 		return n.Since
 	}
@@ -34,7 +34,7 @@ const recoveredAfter = time.Minute
 // troubleSince is becameUnhealthy, except that short periods of readiness between crashes or failed probes do not reset it.
 // It reads the namespace's events, so it is too slow for lists of members.
 func (s memberState) troubleSince(v *state.View) time.Time {
-	last, m := s.becameUnhealthy(v), s.m
+	last, m := s.becameUnhealthy(v), s.member
 	if last.IsZero() || s.unconfirmed != nil || m.Desired != state.DesiredRun || m.Seen.Epoch != m.Epoch || m.ReadySince.IsZero() {
 		return last
 	}

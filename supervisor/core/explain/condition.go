@@ -153,7 +153,7 @@ func (d *diagnosis) stalledCondition(progressing spec.Condition) spec.Condition 
 		out.Reason, out.Message = spec.ReasonNoProgress, fmt.Sprintf("no progress for %s (%s)", d.set.ProgressDeadline(), progressing.Message)
 		if ms := d.failing; ms != nil {
 			out.Reason = ms.reason
-			out.Message += ". " + ms.m.Name() + ": " + ms.message
+			out.Message += ". " + ms.member.Name() + ": " + ms.message
 		}
 		if len(d.waits) > 0 {
 			out.Reason = d.waits[0].Reason

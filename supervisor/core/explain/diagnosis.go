@@ -99,7 +99,7 @@ func (d *diagnosis) findUnhealthy(members []*state.Member) {
 
 // stateOf returns the state of a member of the set.
 func (d *diagnosis) stateOf(m *state.Member) memberState {
-	i, _ := slices.BinarySearchFunc(d.members, m.Ordinal, func(ms memberState, ordinal int) int { return ms.m.Ordinal - ordinal })
+	i, _ := slices.BinarySearchFunc(d.members, m.Ordinal, func(ms memberState, ordinal int) int { return ms.member.Ordinal - ordinal })
 	return d.members[i]
 }
 
@@ -110,7 +110,7 @@ func (d *diagnosis) describeUnhealthy() []string {
 
 // countWork records whether a member has yet to be stopped, updated, restarted or removed.
 func (d *diagnosis) countWork(ms memberState) {
-	s, m := d.set, ms.m
+	s, m := d.set, ms.member
 	if s.Stopped != nil && !d.view.Over(s, m) {
 		d.running = append(d.running, m.Name())
 	}
@@ -136,7 +136,7 @@ func (d *diagnosis) countWork(ms memberState) {
 
 // countHealth records whether a member is started, ready and available.
 func (d *diagnosis) countHealth(ms memberState) {
-	v, s, k, m := d.view, d.set, d.facts, ms.m
+	v, s, k, m := d.view, d.set, d.facts, ms.member
 	if m.Epoch != 0 {
 		d.started++
 		if m.Revision == s.Revision {

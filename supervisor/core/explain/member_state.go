@@ -12,7 +12,7 @@ import (
 
 // memberState is a member as users see it. A member whose status is stale does not count as healthy.
 type memberState struct {
-	m           *state.Member     // as last reported
+	member      *state.Member     // as last reported
 	unconfirmed *spec.Unconfirmed // nil if the report is current
 	// unrecorded is set if this node has seen the member fail while the log still shows it as ready.
 	unrecorded bool
@@ -26,7 +26,7 @@ type memberState struct {
 func stateOf(v *state.View, m *state.Member, k known.Facts) memberState {
 	logged := m
 	m, unconfirmed := k.Member(v, m)
-	s := memberState{m: m, unconfirmed: unconfirmed, phase: v.Phase(m), ready: memberServes(v, m)}
+	s := memberState{member: m, unconfirmed: unconfirmed, phase: v.Phase(m), ready: memberServes(v, m)}
 	s.unrecorded = m != logged && logged.Ready()
 	s.healthy, s.reason, s.message = v.Healthy(m)
 	s.message, s.wasPhase = spec.HintsIn(m.Namespace, s.message), s.phase
@@ -44,12 +44,12 @@ func stateOf(v *state.View, m *state.Member, k known.Facts) memberState {
 
 // available reports whether the member is settled (View.Settled) and confirmed.
 func (s memberState) available(v *state.View, set *state.Set, k known.Facts) bool {
-	return s.unconfirmed == nil && v.Settled(set, s.m, k.Now)
+	return s.unconfirmed == nil && v.Settled(set, s.member, k.Now)
 }
 
 // processes returns the member's processes. None is ready while the member is unconfirmed.
 func (s memberState) processes() []spec.ProcessStatus {
-	out := append([]spec.ProcessStatus{}, s.m.Seen.Processes...)
+	out := append([]spec.ProcessStatus{}, s.member.Seen.Processes...)
 	if s.unconfirmed != nil {
 		for i := range out {
 			out[i].State, out[i].Ready = spec.ProcessUnknown, false

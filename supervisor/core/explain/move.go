@@ -182,7 +182,7 @@ func cancelCommand(m *state.Member) string {
 
 // explainMoves adds m's current or failed move and its old volumes to its explanation.
 func (rd Reading) explainMoves(x *api.Explanation, ms memberState) {
-	m := ms.m
+	m := ms.member
 	if move := rd.visibleMove(currentMove(rd.View, m)); move != nil {
 		detail := "a " + movePhrase(move) + " is in progress" + moveAskedBy(move)
 		if rd.AllNamespaces || m.Move.To == m.Node {

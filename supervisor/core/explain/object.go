@@ -44,7 +44,7 @@ func memberServes(v *state.View, m *state.Member) bool {
 // Member returns the API object for m.
 func Member(v *state.View, m *state.Member, k known.Facts) spec.Member {
 	seen := stateOf(v, m, k)
-	m = seen.m
+	m = seen.member
 	out := spec.Member{
 		APIVersion: spec.APIVersion, Kind: spec.KindMember,
 		Metadata: spec.Meta{

@@ -26,12 +26,12 @@ const maxRounds = 5000
 //   - unhealthy members stay unhealthy, unless they are restarted or only need time
 //   - unreachable nodes stay unreachable
 func Preview(v *state.View, e state.Entry, cmd *state.PutSet) (*api.Preview, *spec.Error) {
-	p := &preview{now: e.At, ns: cmd.Namespace, set: cmd.Name, before: v}
+	p := &preview{now: e.At, namespace: cmd.Namespace, set: cmd.Name, before: v}
 	next, res := v.Apply(v.Index+1, e)
 	if res.Err != nil {
 		return nil, res.Err
 	}
-	p.v = next
+	p.view = next
 	out := newPreview(res)
 	set := next.Set(cmd.Namespace, cmd.Name)
 	if set != nil {
@@ -58,11 +58,11 @@ func newPreview(res state.Result) *api.Preview {
 
 // members lists the desired members that match at the end of the preview.
 func (p *preview) members(is func(*state.Set, *state.Member) bool) (names []string) {
-	s := p.v.Set(p.ns, p.set)
+	s := p.view.Set(p.namespace, p.set)
 	if s == nil {
 		return nil
 	}
-	for _, m := range p.v.SetMembers(p.ns, p.set) {
+	for _, m := range p.view.SetMembers(p.namespace, p.set) {
 		if s.Wants(m.Ordinal) && is(s, m) {
 			names = append(names, m.Name())
 		}
@@ -71,10 +71,10 @@ func (p *preview) members(is func(*state.Set, *state.Member) bool) (names []stri
 }
 
 type preview struct {
-	before, v *state.View
-	now       time.Time
-	ns, set   string
-	uids      int
+	before, view   *state.View
+	now            time.Time
+	namespace, set string
+	uids           int
 	// nameNodes lets waits name the nodes of a move.
 	nameNodes bool
 	// fewestReady is the lowest number of ready members at any point in the preview.
@@ -89,13 +89,13 @@ func (p *preview) run(out *api.Preview, rounds int) {
 		return fmt.Sprintf("preview-%d", p.uids)
 	}}
 	var last plan.Plan
-	p.fewestReady = p.ready(p.v)
+	p.fewestReady = p.ready(p.view)
 	for range rounds {
-		set := p.v.Set(p.ns, p.set)
+		set := p.view.Set(p.namespace, p.set)
 		if set == nil {
 			return
 		}
-		last = plan.MakeSet(p.v, set, p.now, facts)
+		last = plan.MakeSet(p.view, set, p.now, facts)
 		moved := false
 		for _, c := range last.Commands {
 			if steps, ok := p.apply(c); ok {
@@ -103,7 +103,7 @@ func (p *preview) run(out *api.Preview, rounds int) {
 				moved = true
 			}
 		}
-		p.fewestReady = min(p.fewestReady, p.ready(p.v))
+		p.fewestReady = min(p.fewestReady, p.ready(p.view))
 		p.notePrimary()
 		if p.runAgents() || moved {
 			continue
@@ -122,12 +122,12 @@ func (p *preview) run(out *api.Preview, rounds int) {
 func (p *preview) finish(out *api.Preview, last plan.Plan) {
 	for _, w := range last.Waits {
 		if !p.nameNodes {
-			w.Wait = hideWaitNodes(p.v, w)
+			w.Wait = hideWaitNodes(p.view, w)
 		}
 		out.Waits = append(out.Waits, w.Wait)
 	}
-	for _, m := range p.before.SetMembers(p.ns, p.set) {
-		after := p.v.Member(p.ns, p.set, m.Ordinal)
+	for _, m := range p.before.SetMembers(p.namespace, p.set) {
+		after := p.view.Member(p.namespace, p.set, m.Ordinal)
 		switch {
 		case after == nil:
 			out.Removes = append(out.Removes, m.Name())
@@ -140,16 +140,16 @@ func (p *preview) finish(out *api.Preview, last plan.Plan) {
 // apply tries one planned command and returns the steps that describe it.
 func (p *preview) apply(c state.Command) ([]api.Step, bool) {
 	steps := p.describe(c)
-	next, res := p.v.Apply(p.v.Index+1, state.Entry{At: p.now, Who: "plan", Cmd: c})
+	next, res := p.view.Apply(p.view.Index+1, state.Entry{At: p.now, Who: "plan", Cmd: c})
 	if res.Err != nil || !res.Changed {
 		return nil, false
 	}
 	if start, ok := c.(*state.StartMember); ok && len(steps) == 1 {
-		for _, what := range directoryChanges(p.v, next, start) {
+		for _, what := range directoryChanges(p.view, next, start) {
 			steps[0].Why = strings.TrimPrefix(steps[0].Why+", "+what, ", ")
 		}
 	}
-	p.v = next
+	p.view = next
 	return steps, true
 }
 
@@ -179,7 +179,7 @@ func directoryChanges(before, after *state.View, c *state.StartMember) (out []st
 func (p *preview) describe(c state.Command) []api.Step {
 	name := func(ordinal int) string { return spec.MemberName(p.set, ordinal) }
 	node := func(ordinal int) string {
-		if m := p.v.Member(p.ns, p.set, ordinal); m != nil {
+		if m := p.view.Member(p.namespace, p.set, ordinal); m != nil {
 			return m.Node
 		}
 		return ""
@@ -193,7 +193,7 @@ func (p *preview) describe(c state.Command) []api.Step {
 		return []api.Step{{Verb: "place", Subject: name(c.Slot.Ordinal), Node: c.Slot.Node}}
 	case *state.StartMember:
 		why := ""
-		if m := p.v.Member(p.ns, p.set, c.Ordinal); m != nil && m.Revision != c.Revision {
+		if m := p.view.Member(p.namespace, p.set, c.Ordinal); m != nil && m.Revision != c.Revision {
 			why = "revision " + spec.RevisionName(p.set, c.Revision)
 		}
 		return []api.Step{{Verb: "start", Subject: name(c.Ordinal), Node: node(c.Ordinal), Why: why}}
@@ -232,7 +232,7 @@ func (p *preview) describeSwitch(c *state.SwitchVolumes) []api.Step {
 	if c.Ordinal == nil {
 		return []api.Step{{Verb: "restore", Subject: p.set, Why: "keeps the current volumes"}}
 	}
-	m := p.v.Member(p.ns, p.set, *c.Ordinal)
+	m := p.view.Member(p.namespace, p.set, *c.Ordinal)
 	step := api.Step{Verb: m.Move.Noun(), Subject: m.Name(), Why: "keeps the old volumes"}
 	if p.nameNodes {
 		step.Node = m.Move.To
@@ -243,11 +243,11 @@ func (p *preview) describeSwitch(c *state.SwitchVolumes) []api.Step {
 // stopWhy describes why a member is stopped. For a rollout, it names what changed in the template.
 func (p *preview) stopWhy(c *state.StopMember) string {
 	why := cmp.Or(stopReasons[c.Why], string(c.Why))
-	m, set := p.v.Member(p.ns, p.set, c.Ordinal), p.v.Set(p.ns, p.set)
+	m, set := p.view.Member(p.namespace, p.set, c.Ordinal), p.view.Set(p.namespace, p.set)
 	if c.Why != state.WhyRollout || m == nil || set == nil {
 		return why
 	}
-	was, is := p.v.Revision(p.ns, p.set, m.Revision), p.v.Revision(p.ns, p.set, set.Wanted(c.Ordinal))
+	was, is := p.view.Revision(p.namespace, p.set, m.Revision), p.view.Revision(p.namespace, p.set, set.Wanted(c.Ordinal))
 	if was == nil || is == nil {
 		return why
 	}
@@ -259,7 +259,7 @@ func (p *preview) stopWhy(c *state.StopMember) string {
 func (p *preview) templateWithShape(s *state.Set, r *state.Revision) spec.Template {
 	t := r.Template
 	if t.Shape == nil {
-		shape := p.v.ShapeOf(s, r.Hash)
+		shape := p.view.ShapeOf(s, r.Hash)
 		t.Shape = &shape
 	}
 	return t
@@ -279,9 +279,9 @@ var stopReasons = map[state.StopReason]string{
 // describeVolumes describes the volumes that a reservation creates or reuses.
 func (p *preview) describeVolumes(slot state.Slot) string {
 	var fresh, back []string
-	for _, vs := range p.v.Set(p.ns, p.set).Spec.Volumes {
+	for _, vs := range p.view.Set(p.namespace, p.set).Spec.Volumes {
 		name := spec.VolumeName(vs.Name, p.set, slot.Ordinal)
-		if vol := p.v.Volume(p.ns, name); vol != nil && vol.Made && !vol.InTrash() {
+		if vol := p.view.Volume(p.namespace, name); vol != nil && vol.Made && !vol.InTrash() {
 			back = append(back, name)
 		} else {
 			fresh = append(fresh, name)
@@ -306,10 +306,10 @@ func volumeList(names []string) string {
 
 // describeVolumeFate describes what happens to a removed member's volumes.
 func (p *preview) describeVolumeFate(ordinal int) string {
-	if len(p.v.MemberVolumes(p.ns, p.set, ordinal)) == 0 {
+	if len(p.view.MemberVolumes(p.namespace, p.set, ordinal)) == 0 {
 		return ""
 	}
-	if p.v.Set(p.ns, p.set).DeletesVolumes() {
+	if p.view.Set(p.namespace, p.set).DeletesVolumes() {
 		return "moves its volumes to the trash, as set by volumeRetention"
 	}
 	return "retains its volumes"
@@ -318,28 +318,28 @@ func (p *preview) describeVolumeFate(ordinal int) string {
 // runAgents lets the ideal agent act on every ready node. It reports whether anything changed.
 func (p *preview) runAgents() bool {
 	moved := false
-	if s := p.v.Set(p.ns, p.set); s != nil {
-		for _, r := range ideal.Downloads(p.v, s) {
+	if s := p.view.Set(p.namespace, p.set); s != nil {
+		for _, r := range ideal.Downloads(p.view, s) {
 			moved = p.report(r) || moved
 		}
 	}
-	for _, m := range p.v.SetMembers(p.ns, p.set) {
+	for _, m := range p.view.SetMembers(p.namespace, p.set) {
 		seen, acts := ideal.Agent{Now: p.now}.Next(m)
 		if !acts {
-			seen, acts = ideal.Replicate(p.v, m)
+			seen, acts = ideal.Replicate(p.view, m)
 		}
-		if n := p.v.Node(m.Node); !acts || n == nil || n.State != spec.NodeReady {
+		if n := p.view.Node(m.Node); !acts || n == nil || n.State != spec.NodeReady {
 			continue
 		}
-		r := ideal.MemberReport(p.v, m, seen)
+		r := ideal.MemberReport(p.view, m, seen)
 		if m.Desired == state.DesiredRun && m.Seen.Epoch != m.Epoch { // only a start creates directories
 			r.Volumes = p.volumeReports(m)
 		}
 		moved = p.report(r) || moved
 	}
-	for target := range p.v.Copies() {
-		if n := p.v.Node(target.Node); target.Namespace == p.ns && target.Set == p.set && n != nil && n.State == spec.NodeReady {
-			if done, acts := ideal.CopyEvent(p.v, target, "preview"); acts {
+	for target := range p.view.Copies() {
+		if n := p.view.Node(target.Node); target.Namespace == p.namespace && target.Set == p.set && n != nil && n.State == spec.NodeReady {
+			if done, acts := ideal.CopyEvent(p.view, target, "preview"); acts {
 				moved = p.report(ideal.Report(n, done)) || moved
 			}
 		}
@@ -349,16 +349,16 @@ func (p *preview) runAgents() bool {
 
 // report applies a node's report, and returns whether it was accepted.
 func (p *preview) report(r *state.Report) bool {
-	next, res := p.v.Apply(p.v.Index+1, state.Entry{At: p.now, Who: "agent:" + r.Node, Cmd: r})
+	next, res := p.view.Apply(p.view.Index+1, state.Entry{At: p.now, Who: "agent:" + r.Node, Cmd: r})
 	if res.Err == nil {
-		p.v = next
+		p.view = next
 	}
 	return res.Err == nil
 }
 
 func (p *preview) volumeReports(m *state.Member) []state.VolumeReport {
 	var out []state.VolumeReport
-	for _, vol := range p.v.MemberVolumes(m.Namespace, m.Set, m.Ordinal) {
+	for _, vol := range p.view.MemberVolumes(m.Namespace, m.Set, m.Ordinal) {
 		if !vol.Made && !slices.Contains([]string{spec.VolumeReleasing, spec.VolumeAbandoned}, vol.Phase) {
 			out = append(out, ideal.VolumeEvent(vol, state.VolumeMade, "preview"))
 		}

@@ -21,10 +21,10 @@ func PreviewSetAction(v *state.View, e state.Entry, s *state.Set) (*api.Preview,
 	if c, ok := e.Cmd.(*state.DeleteMember); ok && res.Changed {
 		out.Steps = append(out.Steps, api.Step{Verb: "stop", Subject: spec.MemberName(c.Set, c.Ordinal), Why: "immediately, ignoring maxUnavailable"})
 	}
-	p := &preview{before: v, v: next, now: e.At, ns: s.Meta.Namespace, set: s.Meta.Name}
+	p := &preview{before: v, view: next, now: e.At, namespace: s.Meta.Namespace, set: s.Meta.Name}
 	p.run(out, p.actionRounds())
 	if state.TraitsOf(e.Cmd).AffectsRollout {
-		out.Notes = restartNotes(next.Set(p.ns, p.set), out, p.members((*state.Set).NeedsRestart), p.members((*state.Set).Follows), nil)
+		out.Notes = restartNotes(next.Set(p.namespace, p.set), out, p.members((*state.Set).NeedsRestart), p.members((*state.Set).Follows), nil)
 	}
 	out.Warnings = append(out.Warnings, slices.Concat(p.outageWarnings(), p.slotWarnings())...)
 	return out, nil
@@ -43,13 +43,13 @@ func PreviewNodeAction(rd Reading, e state.Entry, node string) (*api.Preview, *s
 		if !concerns(rd, after, s, node) {
 			continue
 		}
-		p := &preview{before: rd.View, v: v, now: spec.Later(e.At, v.Cluster.Now), ns: s.Meta.Namespace, set: s.Meta.Name, nameNodes: true}
+		p := &preview{before: rd.View, view: v, now: spec.Later(e.At, v.Cluster.Now), namespace: s.Meta.Namespace, set: s.Meta.Name, nameNodes: true}
 		part := newPreview(res)
 		p.run(part, p.actionRounds())
 		part.Waits = slices.DeleteFunc(part.Waits, func(w spec.Wait) bool { return drain && w.Reason == spec.ReasonDrained })
 		part.Warnings = slices.Concat(p.outageWarnings(), p.slotWarnings())
-		merge(out, part, p.ns)
-		v = p.v
+		merge(out, part, p.namespace)
+		v = p.view
 	}
 	out.Notes = nodeNotes(v, v.Node(node))
 	if drain {
@@ -67,7 +67,7 @@ func PreviewNodeAction(rd Reading, e state.Entry, node string) (*api.Preview, *s
 // can request a preview.
 func (p *preview) actionRounds() int {
 	const maxVisits = 300_000
-	return min(maxRounds, maxVisits/max(1, p.v.Set(p.ns, p.set).Replicas(), p.v.SetSize(p.ns, p.set)))
+	return min(maxRounds, maxVisits/max(1, p.view.Set(p.namespace, p.set).Replicas(), p.view.SetSize(p.namespace, p.set)))
 }
 
 // concerns reports whether a change to a node affects a set: it begins or ends a drain of the set's members, or
@@ -130,20 +130,20 @@ func nodeNotes(v *state.View, n *state.Node) []string {
 
 // outageWarnings warns if a set that is serving now would have too few ready members, temporarily or at the end.
 func (p *preview) outageWarnings() []string {
-	was, is := p.before.Set(p.ns, p.set), p.v.Set(p.ns, p.set)
+	was, is := p.before.Set(p.namespace, p.set), p.view.Set(p.namespace, p.set)
 	if is == nil || p.ready(p.before) < needsOf(was) || p.fewestReady >= min(needsOf(was), needsOf(is)) {
 		return nil
 	}
 	when, ready := "temporarily", p.fewestReady
-	if end := p.ready(p.v); end < needsOf(is) {
+	if end := p.ready(p.view); end < needsOf(is) {
 		when, ready = "after this change", end
 	}
-	return []string{fmt.Sprintf("statefulset %s will be unavailable %s, with %d of %s ready", qualified(p.ns, p.set), when, ready, human.Count(is.Replicas(), "member"))}
+	return []string{fmt.Sprintf("statefulset %s will be unavailable %s, with %d of %s ready", qualified(p.namespace, p.set), when, ready, human.Count(is.Replicas(), "member"))}
 }
 
 // ready counts the set's members that serve in v.
 func (p *preview) ready(v *state.View) int {
-	return xslices.Count(v.SetMembers(p.ns, p.set), func(m *state.Member) bool { return memberServes(v, m) })
+	return xslices.Count(v.SetMembers(p.namespace, p.set), func(m *state.Member) bool { return memberServes(v, m) })
 }
 
 // needsOf returns how many ready members a set needs in order to serve. The default is one.

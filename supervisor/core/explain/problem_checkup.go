@@ -131,7 +131,7 @@ func (l *problemList) volumeDisk(vol *state.Volume) (*problem, bool) {
 // fullDiskOf returns the entry of a full disk under one of an unhealthy member's volumes, or of a volume at its limit, or
 // nil.
 func (l *problemList) fullDiskOf(ms memberState) *problem {
-	for _, vol := range l.View.MemberVolumes(ms.m.Namespace, ms.m.Set, ms.m.Ordinal) {
+	for _, vol := range l.View.MemberVolumes(ms.member.Namespace, ms.member.Set, ms.member.Ordinal) {
 		if p, full := l.volumeDisk(vol); full {
 			return p
 		}

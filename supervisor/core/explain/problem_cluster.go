@@ -110,7 +110,7 @@ func (l *problemList) addOwnDownMembers() {
 	}
 	since := ""
 	for _, ms := range l.ownDown {
-		p.Members = append(p.Members, memberRef(ms.m.Namespace, ms.m.Name()))
+		p.Members = append(p.Members, memberRef(ms.member.Namespace, ms.member.Name()))
 		if ms.reason == spec.ReasonHostRebooted {
 			since = " after a reboot or keeper restart"
 		}

@@ -30,7 +30,7 @@ func (t *setTracer) shared(subject, reason string, fill func(*problem)) *problem
 
 // unhealthyEntry returns the entry for an unhealthy member that is not waiting for another member.
 func (t *setTracer) unhealthyEntry(ms memberState) *problem {
-	m := ms.m
+	m := ms.member
 	if p := t.fullDiskOf(ms); p != nil {
 		if len(p.Members) == 0 {
 			p.Message, p.Since = p.Message+". "+m.Name()+" is unhealthy: "+ms.message, timePtr(ms.troubleSince(t.View))
@@ -75,7 +75,7 @@ func (t *setTracer) unhealthyEntry(ms memberState) *problem {
 
 // recovery returns an extra sentence about when a member that is ready again after repeated crashes counts as healthy.
 func (t *setTracer) recovery(ms memberState) string {
-	left := ms.m.ReadySince.Add(state.SteadyAfterCrashes).Sub(t.Known.Now).Round(time.Second)
+	left := ms.member.ReadySince.Add(state.SteadyAfterCrashes).Sub(t.Known.Now).Round(time.Second)
 	switch {
 	case ms.reason != spec.ReasonCrashLoop || !ms.ready:
 		return ""
@@ -93,8 +93,8 @@ func (t *setTracer) portHolders(ms memberState) string {
 	}
 
 	var names []string
-	for other := range t.View.NodeMembers(ms.m.Node) {
-		sharesAddress := other.IP == ms.m.IP && other.Namespace == ms.m.Namespace && other.Name() != ms.m.Name()
+	for other := range t.View.NodeMembers(ms.member.Node) {
+		sharesAddress := other.IP == ms.member.IP && other.Namespace == ms.member.Namespace && other.Name() != ms.member.Name()
 		if sharesAddress && other.Seen.Phase == spec.MemberRunning {
 			names = append(names, other.Name())
 		}
@@ -192,7 +192,7 @@ func (t *setTracer) underWay() *problem {
 		if len(t.waits) > 0 {
 			p.Message = t.waits[0].Sentence()
 		} else if ms := t.failing; ms != nil {
-			p.Message = ms.m.Name() + ": " + ms.message
+			p.Message = ms.member.Name() + ": " + ms.message
 		}
 		p.offer(t.command("explain " + t.ref.Name))
 		if t.stalled {

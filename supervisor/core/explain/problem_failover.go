@@ -52,7 +52,7 @@ func (t *setTracer) addFailover() {
 	a := t.assess()
 	for _, ms := range t.members {
 		if ms.unconfirmed == nil {
-			t.addFindings(ms.m, ms.m == a.Primary)
+			t.addFindings(ms.member, ms.member == a.Primary)
 		}
 	}
 

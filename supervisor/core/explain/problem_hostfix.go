@@ -23,13 +23,13 @@ func (t *setTracer) offerHostFix(p *problem, ms memberState) {
 	if ms.phase != spec.MemberFailed || ms.reason == spec.ReasonExitedForGood {
 		return
 	}
-	p.Message = "on node " + ms.m.Node + ": " + p.Message
-	where := ". Run it as root on " + ms.m.Node + " and on the set's other nodes"
+	p.Message = "on node " + ms.member.Node + ": " + p.Message
+	where := ". Run it as root on " + ms.member.Node + " and on the set's other nodes"
 	switch ms.reason {
 	case spec.ReasonUserUnknown:
-		kind, name := "user", ms.m.Seen.MissingUser
+		kind, name := "user", ms.member.Seen.MissingUser
 		if name == "" {
-			kind, name = "group", ms.m.Seen.MissingGroup
+			kind, name = "group", ms.member.Seen.MissingGroup
 		}
 		if plainAccount.MatchString(name) {
 			p.Remedies = append(p.Remedies, api.Remedy{Command: kind + "add --system " + name, Effect: "creates the " + kind + where})
@@ -45,8 +45,8 @@ func (t *setTracer) offerHostFix(p *problem, ms memberState) {
 // offerSecrets offers one command for each secret that a member requires, that its error message names, and that the
 // cluster lacks.
 func (t *setTracer) offerSecrets(p *problem, ms memberState) {
-	ns := ms.m.Namespace
-	r := t.View.Revision(ns, ms.m.Set, ms.m.Revision)
+	ns := ms.member.Namespace
+	r := t.View.Revision(ns, ms.member.Set, ms.member.Revision)
 	if r == nil {
 		return
 	}
@@ -61,7 +61,7 @@ func (t *setTracer) offerSecrets(p *problem, ms memberState) {
 
 // missingSecret returns the secret file from the member's definition that its error message mentions, or "".
 func missingSecret(v *state.View, ms memberState) string {
-	r := v.Revision(ms.m.Namespace, ms.m.Set, ms.m.Revision)
+	r := v.Revision(ms.member.Namespace, ms.member.Set, ms.member.Revision)
 	if r == nil {
 		return ""
 	}

@@ -19,12 +19,12 @@ const failedMoveShown = time.Hour
 // addMoves lists the set's moves and rebuilds, and the members that need a move.
 func (t *setTracer) addMoves() {
 	for _, ms := range t.members {
-		if ms.m.Move != nil {
-			t.moving(ms.m)
+		if ms.member.Move != nil {
+			t.moving(ms.member)
 			continue
 		}
-		t.addFailedMove(ms.m)
-		t.addMisplacedData(ms.m)
+		t.addFailedMove(ms.member)
+		t.addMisplacedData(ms.member)
 	}
 }
 

@@ -48,7 +48,7 @@ func (l *problemList) addRedundancy() {
 
 // addSharedNode warns if members of the set share a node while another eligible node has none.
 func (t *setTracer) addSharedNode() {
-	if t.set.Deleting || t.set.Stopped != nil || len(t.leaving) > 0 || slices.ContainsFunc(t.members, func(ms memberState) bool { return ms.m.Move != nil }) {
+	if t.set.Deleting || t.set.Stopped != nil || len(t.leaving) > 0 || slices.ContainsFunc(t.members, func(ms memberState) bool { return ms.member.Move != nil }) {
 		return
 	}
 	m, free := plan.Crowded(t.View, t.set, t.planFacts())

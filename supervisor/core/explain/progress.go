@@ -28,7 +28,7 @@ func (d *diagnosis) measureProgress() *spec.Progress {
 	}
 	var starting, restarting, updating bool
 	for _, ms := range d.members {
-		m := ms.m
+		m := ms.member
 		if m.Stopped != nil {
 			p.Total--
 			continue

@@ -42,11 +42,11 @@ func (d *diagnosis) replicationNotes(a state.Assessment) (notes []string) {
 		if ms.unconfirmed != nil {
 			continue
 		}
-		if activity := activityOf(ms.m, ms.m == a.Primary || ms.m.Promoted); activity != "" {
-			notes = append(notes, ms.m.Name()+" "+activity)
+		if activity := activityOf(ms.member, ms.member == a.Primary || ms.member.Promoted); activity != "" {
+			notes = append(notes, ms.member.Name()+" "+activity)
 		}
-		if word := ms.m.Report().Status.Findings.Notice; word != "" {
-			notes = append(notes, ms.m.Name()+" "+cmp.Or(noticePredicates[word], "reports a notice ("+word+")"))
+		if word := ms.member.Report().Status.Findings.Notice; word != "" {
+			notes = append(notes, ms.member.Name()+" "+cmp.Or(noticePredicates[word], "reports a notice ("+word+")"))
 		}
 	}
 	return notes
@@ -104,12 +104,12 @@ func (p *preview) slotWarnings() []string {
 	if !p.primaryChanged {
 		return nil
 	}
-	return SlotWarnings(p.before, p.ns, p.set)
+	return SlotWarnings(p.before, p.namespace, p.set)
 }
 
 // notePrimary records whether the preview has given the role of primary to another member.
 func (p *preview) notePrimary() {
-	before, now := state.ReplicationOf(p.before.Set(p.ns, p.set)), state.ReplicationOf(p.v.Set(p.ns, p.set))
+	before, now := state.ReplicationOf(p.before.Set(p.namespace, p.set)), state.ReplicationOf(p.view.Set(p.namespace, p.set))
 	if before != nil && now != nil && before.Last != now.Last {
 		p.primaryChanged = true
 	}

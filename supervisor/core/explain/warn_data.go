@@ -15,15 +15,15 @@ import (
 
 // dataChange holds the Views before and after a change to one set, to find out what happens to its volumes.
 type dataChange struct {
-	before, after *state.View
-	ns, set       string
-	trash         time.Time // a directory that goes to the trash now stays there at least until then
+	before, after  *state.View
+	namespace, set string
+	trash          time.Time // a directory that goes to the trash now stays there at least until then
 }
 
 // DataWarnings describes what a change to a set does to its volumes, and how to undo that. A volume that goes to the
 // trash now can be restored until trashUntil. Each warning starts with the path of a field.
 func DataWarnings(before, after *state.View, ns, set string, trashUntil time.Time) []string {
-	c := dataChange{before: before, after: after, ns: ns, set: set, trash: trashUntil}
+	c := dataChange{before: before, after: after, namespace: ns, set: set, trash: trashUntil}
 	was, is := before.Set(ns, set), after.Set(ns, set)
 	if is == nil || is.Deleting && was != nil && was.Deleting {
 		return nil
@@ -40,9 +40,9 @@ func (c dataChange) leaving(was, is *state.Set) []string {
 		return nil
 	}
 	var names []string
-	for _, m := range c.before.SetMembers(c.ns, c.set) {
+	for _, m := range c.before.SetMembers(c.namespace, c.set) {
 		if was.Wants(m.Ordinal) && !is.Wants(m.Ordinal) {
-			names = append(names, xslices.Map(c.before.MemberVolumes(c.ns, c.set, m.Ordinal), (*state.Volume).Name)...)
+			names = append(names, xslices.Map(c.before.MemberVolumes(c.namespace, c.set, m.Ordinal), (*state.Volume).Name)...)
 		}
 	}
 	if len(names) == 0 {
@@ -54,7 +54,7 @@ func (c dataChange) leaving(was, is *state.Set) []string {
 		path = "spec.volumeRetention.whenDeleted"
 	}
 	return []string{fmt.Sprintf("%s: this field is set to Delete, so %s will be moved to the trash. You can undo this until %s by running: %s",
-		path, human.ShortList(names), FormatTime(c.trash), spec.WithNamespace(way, c.ns))}
+		path, human.ShortList(names), FormatTime(c.trash), spec.WithNamespace(way, c.namespace))}
 }
 
 // renamed warns about volumes that were added, renamed or removed, because members then start without their data.
@@ -80,7 +80,7 @@ func (c dataChange) renamed(was, is *state.Set) (out []string) {
 		lost = slices.DeleteFunc(lost, func(l spec.VolumeSpec) bool { return l.Name == old })
 		out = append(out, fmt.Sprintf("spec.volumes: volume %s appears to have been renamed to %s. A renamed volume is treated as a new volume, so members will start with EMPTY directories. "+
 			"The existing data is retained in %s. To keep using it, rename the volume back to %s and apply again, or run: %s",
-			old, v.Name, human.ShortList(has), old, spec.WithNamespace("supctl rollout undo "+is.Meta.Name, c.ns)))
+			old, v.Name, human.ShortList(has), old, spec.WithNamespace("supctl rollout undo "+is.Meta.Name, c.namespace)))
 	}
 	for _, v := range lost {
 		if has := c.names(was, v.Name, func(vol *state.Volume) bool { return vol != nil && vol.Made }); len(has) > 0 {
@@ -106,7 +106,7 @@ func renamedFrom(v spec.VolumeSpec, lost []spec.VolumeSpec, fresh int) string {
 
 // ownerChanged warns about a process whose user changes while its directories keep their owner.
 func (c dataChange) ownerChanged(old *state.Revision, is *state.Set) (out []string) {
-	now := c.after.Revision(c.ns, c.set, is.Revision)
+	now := c.after.Revision(c.namespace, c.set, is.Revision)
 	if is.Deleting || old == nil || now == nil {
 		return nil
 	}
@@ -149,11 +149,11 @@ func (c dataChange) returning(is *state.Set, wanted func(int) bool) []string {
 	var members, names []string
 	until := time.Time{}
 	for o := is.Start(); o < is.Start()+is.Replicas(); o++ {
-		if wanted(o) || c.before.Member(c.ns, c.set, o) != nil {
+		if wanted(o) || c.before.Member(c.namespace, c.set, o) != nil {
 			continue
 		}
 		for _, vs := range is.Spec.Volumes {
-			v := c.before.Volume(c.ns, spec.VolumeName(vs.Name, c.set, o))
+			v := c.before.Volume(c.namespace, spec.VolumeName(vs.Name, c.set, o))
 			if v == nil || !v.Recoverable() || v.Set != c.set {
 				continue
 			}
@@ -165,7 +165,7 @@ func (c dataChange) returning(is *state.Set, wanted func(int) bool) []string {
 		return nil
 	}
 
-	volumes := spec.WithNamespace(strings.Join(names, " "), c.ns)
+	volumes := spec.WithNamespace(strings.Join(names, " "), c.namespace)
 	advice := "To use them instead, restore them (supctl volume undo-release " + volumes + "), then adopt them (supctl volume adopt " + volumes + ")"
 	if c.after.PrimaryOf(is) != nil {
 		advice = "New members copy their data from the primary"
@@ -177,12 +177,12 @@ func (c dataChange) returning(is *state.Set, wanted func(int) bool) []string {
 // names lists the volumes of one template that desired, started members have after the change, filtered by fit. For a
 // new set, it lists the retained ones.
 func (c dataChange) names(s *state.Set, template string, fit func(*state.Volume) bool) (out []string) {
-	if c.before.Set(c.ns, c.set) == nil {
+	if c.before.Set(c.namespace, c.set) == nil {
 		return c.retainedNames(s, func(vol *state.Volume) bool { return vol.Template == template && fit(vol) })
 	}
-	for _, m := range c.before.SetMembers(c.ns, c.set) {
+	for _, m := range c.before.SetMembers(c.namespace, c.set) {
 		name := spec.VolumeName(template, c.set, m.Ordinal)
-		if s.Wants(m.Ordinal) && m.Epoch != 0 && fit(c.after.Volume(c.ns, name)) {
+		if s.Wants(m.Ordinal) && m.Epoch != 0 && fit(c.after.Volume(c.namespace, name)) {
 			out = append(out, name)
 		}
 	}

@@ -26,7 +26,7 @@ func (c dataChange) recreated(is *state.Set) (out []string) {
 		}
 	}
 
-	deleted := c.before.LastDeleted(spec.KindStatefulSet, c.ns, c.set, "", c.after.Cluster.Now)
+	deleted := c.before.LastDeleted(spec.KindStatefulSet, c.namespace, c.set, "", c.after.Cluster.Now)
 	if deleted != nil && len(deleted.Revisions) > 0 {
 		out = append(out, c.ownerChanged(deleted.Revisions[0], is)...)
 	}
@@ -35,7 +35,7 @@ func (c dataChange) recreated(is *state.Set) (out []string) {
 
 // retainedNames lists the retained directories of the ordinals that s wants, filtered by fit.
 func (c dataChange) retainedNames(s *state.Set, fit func(*state.Volume) bool) (names []string) {
-	for vol := range c.before.SetVolumes(c.ns, c.set) {
+	for vol := range c.before.SetVolumes(c.namespace, c.set) {
 		retained := vol.Phase == spec.VolumeRetained && vol.Current() && vol.Made
 		if retained && s.Wants(vol.Ordinal) && fit(vol) {
 			names = append(names, vol.Name())

@@ -31,7 +31,7 @@ func WhyMember(rd Reading, ns, name string) (api.Explanation, bool) {
 func explainMember(v *state.View, m *state.Member, k known.Facts, waits []spec.Wait) api.Explanation {
 	x := api.Explanation{Object: "member/" + m.Name(), Details: []string{}}
 	ms := stateOf(v, m, k)
-	m = ms.m
+	m = ms.member
 	s := v.Set(m.Namespace, m.Set)
 	switch {
 	case m.Desired == state.DesiredGone || s == nil || !s.Wants(m.Ordinal):

@@ -13,7 +13,7 @@ import (
 // modeAt returns the network mode of a revision's members.
 func (p *planner) modeAt(s *state.Set, revision string) string {
 	switch {
-	case p.v.InPool(s, revision):
+	case p.view.InPool(s, revision):
 		return spec.NetworkPool
 	case s.Spec.Network.Mode == spec.NetworkMember:
 		return spec.NetworkMember
@@ -24,17 +24,17 @@ func (p *planner) modeAt(s *state.Set, revision string) string {
 // modeOf returns the network mode of an ordinal's next start.
 func (p *planner) modeOf(w *setPlan, ordinal int) string {
 	if m := w.member(ordinal); m != nil {
-		return p.modeAt(w.s, w.s.NextRevision(m))
+		return p.modeAt(w.set, w.set.NextRevision(m))
 	}
-	return p.modeAt(w.s, w.s.Wanted(ordinal))
+	return p.modeAt(w.set, w.set.Wanted(ordinal))
 }
 
 func (p *planner) waitForAddress(w *setPlan, member, mode string) {
-	if !p.v.RangeOf(mode).IsValid() && mode == spec.NetworkPool {
-		p.waitBecause(w.s, member, spec.ReasonNoAddress, "the cluster has no address pool. To create one, run: supctl cluster address-pool RANGE")
+	if !p.view.RangeOf(mode).IsValid() && mode == spec.NetworkPool {
+		p.waitBecause(w.set, member, spec.ReasonNoAddress, "the cluster has no address pool. To create one, run: supctl cluster address-pool RANGE")
 		return
 	}
-	p.waitBecause(w.s, member, spec.ReasonNoAddress, "%s", p.rangeIsFull(mode, w.s.Meta.Namespace))
+	p.waitBecause(w.set, member, spec.ReasonNoAddress, "%s", p.rangeIsFull(mode, w.set.Meta.Namespace))
 }
 
 // rangeIsFull explains to the readers of a namespace who holds the addresses of a network mode.
@@ -42,12 +42,12 @@ func (p *planner) rangeIsFull(mode, ns string) string {
 	if text, ok := p.full[mode+"/"+ns]; ok {
 		return text
 	}
-	use, what := p.v.AddressUse(p.v.RangeOf(mode)), "plan"
+	use, what := p.view.AddressUse(p.view.RangeOf(mode)), "plan"
 	if mode == spec.NetworkPool {
 		what = "pool"
 	}
 	text := fmt.Sprintf("the address %s %s is exhausted: %d of %d addresses are in use, and a freed address can only be reused after %s", what, use.Range, use.Held, use.Size, state.AddressRest)
-	if !p.f.NameOthers {
+	if !p.observed.NameOthers {
 		use = use.In(ns)
 		others := use.Held
 		for _, h := range use.Holders {
@@ -66,7 +66,7 @@ func (p *planner) rangeIsFull(mode, ns string) string {
 
 // entersPool reports whether m needs an address of the pool for its next start.
 func (p *planner) entersPool(w *setPlan, m *state.Member) bool {
-	return p.v.InPool(w.s, w.s.NextRevision(m)) && !p.v.Cluster.Pool.Contains(m.IP)
+	return p.view.InPool(w.set, w.set.NextRevision(m)) && !p.view.Cluster.Pool.Contains(m.IP)
 }
 
 // newAddress returns the address of m's next start, or "" if that is its present one or none is free. It changes with
@@ -75,8 +75,8 @@ func (p *planner) newAddress(w *setPlan, m *state.Member) string {
 	if p.entersPool(w, m) {
 		return p.drawAddress(m)
 	}
-	n := p.v.Node(m.Node)
-	if n == nil || n.HostIP == m.IP || p.modeAt(w.s, w.s.NextRevision(m)) != spec.NetworkNode || !p.v.Supports(state.AddressAtStart) {
+	n := p.view.Node(m.Node)
+	if n == nil || n.HostIP == m.IP || p.modeAt(w.set, w.set.NextRevision(m)) != spec.NetworkNode || !p.view.Supports(state.AddressAtStart) {
 		return ""
 	}
 	return n.HostIP
@@ -107,7 +107,7 @@ func (p *planner) lacksAddress(w *setPlan, m *state.Member) bool {
 //   - the one that it had, if no other ordinal has had it since,
 //   - the one that has been free the longest, and at least for AddressRest.
 func (p *planner) ownIP(mode string, id, was *state.Identity) (string, bool) {
-	addresses := p.v.RangeOf(mode)
+	addresses := p.view.RangeOf(mode)
 	cidr := addresses.Prefix
 	if !cidr.IsValid() {
 		return "", false

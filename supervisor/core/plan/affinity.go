@@ -9,7 +9,7 @@ import (
 
 // againstAffinity returns why the set's nodeAffinity or onePer keeps an ordinal off n, or "".
 func (p *planner) againstAffinity(w *setPlan, ordinal int, n *state.Node, sofar placed) string {
-	pl := w.s.Spec.Placement
+	pl := w.set.Spec.Placement
 	if !pl.AffinityAllows(n.Labels) {
 		return "labels do not match nodeAffinity"
 	}
@@ -18,7 +18,7 @@ func (p *planner) againstAffinity(w *setPlan, ordinal int, n *state.Node, sofar 
 		return ""
 	}
 	inDomain := func(node string) bool {
-		other := p.v.Node(node)
+		other := p.view.Node(node)
 		return other != nil && other.Domain(pl.OnePer) == domain
 	}
 	if slices.ContainsFunc(w.members, func(m *state.Member) bool { return m.Ordinal != ordinal && inDomain(m.Node) }) ||

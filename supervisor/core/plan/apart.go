@@ -11,8 +11,8 @@ import (
 // different times. A member needs all its directories on one node, and only an operator can decide which to keep.
 func (p *planner) volumesApart(s *state.Set, ordinal int) (out []*state.Volume) {
 	nodes := map[string]bool{}
-	for _, vs := range p.v.SlotVolumes(s, ordinal) {
-		v := p.v.Volume(s.Meta.Namespace, spec.VolumeName(vs.Name, s.Meta.Name, ordinal))
+	for _, vs := range p.view.SlotVolumes(s, ordinal) {
+		v := p.view.Volume(s.Meta.Namespace, spec.VolumeName(vs.Name, s.Meta.Name, ordinal))
 		if v != nil && v.Set == s.Meta.Name && v.Ordinal == ordinal && v.Phase == spec.VolumeRetained && v.Made {
 			nodes[v.Node] = true
 			out = append(out, v)
@@ -30,7 +30,7 @@ func (p *planner) waitApart(s *state.Set, ordinal int, volumes []*state.Volume) 
 	for _, v := range volumes {
 		where = append(where, v.Name()+" is on node "+v.Node)
 		verb := "release " // moves it to the trash, so it can be undone
-		if n := p.v.Node(v.Node); n == nil || n.State == spec.NodeLost {
+		if n := p.view.Node(v.Node); n == nil || n.State == spec.NodeLost {
 			verb = "abandon "
 		}
 		ways = append(ways, spec.WithNamespace("supctl volume "+verb+v.Name(), v.Namespace))

@@ -32,7 +32,7 @@ type artifactQuery struct {
 
 // missing returns an artifact of a revision that a node lacks, or nil. It prefers one whose download or check has failed.
 func (p *planner) missing(s *state.Set, revision, node string) *missingArtifact {
-	artifacts := p.v.Artifacts(s, revision)
+	artifacts := p.view.Artifacts(s, revision)
 	if len(artifacts) == 0 {
 		return nil
 	}
@@ -57,7 +57,7 @@ func (p *planner) missing(s *state.Set, revision, node string) *missingArtifact 
 	for _, a := range artifacts {
 		require(a.Key(s.Meta.Namespace), missingArtifact{name: a.Name})
 	}
-	for _, check := range p.v.ArtifactChecks(s, revision) {
+	for _, check := range p.view.ArtifactChecks(s, revision) {
 		require(check.Key, missingArtifact{name: check.Artifact.Name, downloaded: true})
 	}
 
@@ -71,11 +71,11 @@ func (p *planner) missing(s *state.Set, revision, node string) *missingArtifact 
 // downloaders returns the named node. For "" it returns the nodes of the set's members, except those on which no member
 // can start now.
 func (p *planner) downloaders(s *state.Set, node string) (out []*state.Node) {
-	if n := p.v.Node(node); n != nil {
+	if n := p.view.Node(node); n != nil {
 		return []*state.Node{n}
 	}
-	for name := range p.v.SetNodes(s.Meta.Namespace, s.Meta.Name) {
-		if n := p.v.Node(name); n != nil && n.State == spec.NodeReady && (!n.Draining || n.DrainMoves()) {
+	for name := range p.view.SetNodes(s.Meta.Namespace, s.Meta.Name) {
+		if n := p.view.Node(name); n != nil && n.State == spec.NodeReady && (!n.Draining || n.DrainMoves()) {
 			out = append(out, n)
 		}
 	}
@@ -85,29 +85,29 @@ func (p *planner) downloaders(s *state.Set, node string) (out []*state.Node) {
 // missingArtifact returns an artifact that must be downloaded before the member is stopped, or nil. A rollout of members
 // that serve clients waits for all nodes, so that a full disk on one node does not leave the set half updated.
 func (d *disruption) missingArtifact() *missingArtifact {
-	s := d.w.s
-	switch next := s.NextRevision(d.m); {
+	s := d.setPlan.set
+	switch next := s.NextRevision(d.member); {
 	case d.kind == moveMember:
-		return d.p.missing(s, next, d.m.Move.To)
+		return d.planner.missing(s, next, d.member.Move.To)
 	case d.kind == drainNode:
 		return d.missingForDrain(next)
-	case d.kind != restart, d.exemption == notExempt && next == s.Revision && next != d.m.Revision:
-		return d.p.missing(s, s.Revision, "")
+	case d.kind != restart, d.exemption == notExempt && next == s.Revision && next != d.member.Revision:
+		return d.planner.missing(s, s.Revision, "")
 	default:
-		return d.p.missing(s, next, d.m.Node)
+		return d.planner.missing(s, next, d.member.Node)
 	}
 }
 
 // missingForDrain is missingArtifact for a drain. The member's new node is chosen only after the stop, so every node that
 // could receive it must have the artifacts. A member that serves no clients does not wait.
 func (d *disruption) missingForDrain(revision string) (found *missingArtifact) {
-	p, s := d.p, d.w.s
-	if d.exemption != notExempt || !p.v.DrainReassigns(s, d.m) {
+	p, s := d.planner, d.setPlan.set
+	if d.exemption != notExempt || !p.view.DrainReassigns(s, d.member) {
 		return nil
 	}
-	for n := range p.v.Nodes() {
+	for n := range p.view.Nodes() {
 		a := p.missing(s, revision, n.Name)
-		if a == nil || p.unfit(d.w, d.m.Ordinal, n, nil) != "" {
+		if a == nil || p.unfit(d.setPlan, d.member.Ordinal, n, nil) != "" {
 			continue
 		}
 		if a.failure != "" {
@@ -136,25 +136,25 @@ func (d *disruption) artifactsDownloaded() *objection {
 // With Recreate, a new member would otherwise run beside the old revision for as long as a download fails. With Parallel,
 // the fastest node would start its member before the one that must bootstrap the set.
 func (w *setPlan) firstStartsAwaitAllNodes() bool {
-	if w.s.Spec.UpdateStrategy.Type == spec.Recreate && slices.ContainsFunc(w.wanted, func(m *state.Member) bool { return m.Epoch != 0 && w.s.Behind(m) }) {
+	if w.set.Spec.UpdateStrategy.Type == spec.Recreate && slices.ContainsFunc(w.wanted, func(m *state.Member) bool { return m.Epoch != 0 && w.set.Behind(m) }) {
 		return true
 	}
-	return w.s.Spec.PodManagementPolicy == spec.Parallel && !slices.ContainsFunc(w.members, func(m *state.Member) bool { return m.Epoch != 0 })
+	return w.set.Spec.PodManagementPolicy == spec.Parallel && !slices.ContainsFunc(w.members, func(m *state.Member) bool { return m.Epoch != 0 })
 }
 
 // awaitsArtifacts reports whether the first start of m must wait for a download, and adds that wait.
 func (p *planner) awaitsArtifacts(w *setPlan, m *state.Member, allNodes bool) bool {
-	next, node := w.s.NextRevision(m), m.Node
-	if allNodes && next == w.s.Revision { // other nodes may not download any other revision
+	next, node := w.set.NextRevision(m), m.Node
+	if allNodes && next == w.set.Revision { // other nodes may not download any other revision
 		node = ""
 	}
-	a := p.missing(w.s, next, node)
+	a := p.missing(w.set, next, node)
 	switch {
 	case a == nil:
 	case a.failure != "":
-		p.wait(w.s, m.Name(), spec.ReasonArtifactFailed, "cannot start because node %s %s", a.node, a.cause())
+		p.wait(w.set, m.Name(), spec.ReasonArtifactFailed, "cannot start because node %s %s", a.node, a.cause())
 	default:
-		p.wait(w.s, m.Name(), spec.ReasonArtifactDownloading, "will start once node %s has downloaded artifact %s", a.node, a.name)
+		p.wait(w.set, m.Name(), spec.ReasonArtifactDownloading, "will start once node %s has downloaded artifact %s", a.node, a.name)
 	}
 	return a != nil
 }
@@ -162,12 +162,12 @@ func (p *planner) awaitsArtifacts(w *setPlan, m *state.Member, allNodes bool) bo
 // keepsRevision reports whether m, which has run before, starts on its previous revision because its node lacks an
 // artifact of the next one. A failed download therefore does not delay a repair. The rollout updates the member later.
 func (p *planner) keepsRevision(w *setPlan, m *state.Member) bool {
-	next := w.s.NextRevision(m)
-	if m.Epoch == 0 || startedByUser(m) || spec.SameStart(next, m.Revision) || w.s.Spec.UpdateStrategy.Type == spec.Recreate || p.missing(w.s, next, m.Node) == nil {
+	next := w.set.NextRevision(m)
+	if m.Epoch == 0 || startedByUser(m) || spec.SameStart(next, m.Revision) || w.set.Spec.UpdateStrategy.Type == spec.Recreate || p.missing(w.set, next, m.Node) == nil {
 		return false
 	}
-	dropped, _ := p.v.Unbound(w.s, m, m.Revision)
-	return dropped == "" && p.v.Revision(m.Namespace, m.Set, m.Revision) != nil
+	dropped, _ := p.view.Unbound(w.set, m, m.Revision)
+	return dropped == "" && p.view.Revision(m.Namespace, m.Set, m.Revision) != nil
 }
 
 // startedByUser reports whether m starts because a user has ended its stop. Its data may have been restored or converted
@@ -177,10 +177,10 @@ func startedByUser(m *state.Member) bool { return m.Why == state.WhyRequested &&
 // recreateAwaitsArtifacts is keepsRevision for the Recreate strategy. It decides for the whole set, because two revisions
 // must not run side by side. stopping means that members of an old revision may still be running.
 func (p *planner) recreateAwaitsArtifacts(w *setPlan, stopping bool) bool {
-	if w.s.Spec.UpdateStrategy.Type != spec.Recreate || p.missing(w.s, w.s.Revision, "") == nil {
+	if w.set.Spec.UpdateStrategy.Type != spec.Recreate || p.missing(w.set, w.set.Revision, "") == nil {
 		return false
 	}
-	return stopping || !slices.ContainsFunc(w.wanted, func(m *state.Member) bool { return m.Epoch != 0 && (!w.s.Behind(m) || startedByUser(m)) })
+	return stopping || !slices.ContainsFunc(w.wanted, func(m *state.Member) bool { return m.Epoch != 0 && (!w.set.Behind(m) || startedByUser(m)) })
 }
 
 // failedDownload returns a clause about an artifact of the newest revision that a node has failed to download or cannot use, or "".
@@ -193,8 +193,8 @@ func (p *planner) failedDownload(s *state.Set) string {
 
 // waitFailedDownload adds a wait for a failed download that no restart is waiting for, as with OnDelete or a partition.
 func (p *planner) waitFailedDownload(w *setPlan) {
-	cause := p.failedDownload(w.s)
-	if cause != "" && slices.ContainsFunc(w.wanted, func(m *state.Member) bool { return m.Epoch != 0 && m.Revision != w.s.Revision }) {
-		p.wait(w.s, w.s.Meta.Name, spec.ReasonArtifactFailed, "cannot be updated because %s", cause)
+	cause := p.failedDownload(w.set)
+	if cause != "" && slices.ContainsFunc(w.wanted, func(m *state.Member) bool { return m.Epoch != 0 && m.Revision != w.set.Revision }) {
+		p.wait(w.set, w.set.Meta.Name, spec.ReasonArtifactFailed, "cannot be updated because %s", cause)
 	}
 }

@@ -13,7 +13,7 @@ import (
 // waits, and no other rule reads a backup's state, so a backup never delays anything.
 func (p *planner) backups(s *state.Set) {
 	ns, set := s.Meta.Namespace, s.Meta.Name
-	for _, b := range p.v.Backups(s) {
+	for _, b := range p.view.Backups(s) {
 		switch {
 		case b.Running != nil:
 			if why := p.interrupted(s, b.Running); why != "" {
@@ -33,11 +33,11 @@ func (p *planner) backups(s *state.Set) {
 
 // interrupted returns why a run's node will not report its result, or "".
 func (p *planner) interrupted(s *state.Set, run *state.BackupRun) string {
-	m := p.v.Member(s.Meta.Namespace, s.Meta.Name, run.Ordinal)
+	m := p.view.Member(s.Meta.Namespace, s.Meta.Name, run.Ordinal)
 	if m == nil || !run.On(m) || m.Stopping() || !m.MayRun() {
 		return "the member was stopped during the backup"
 	}
-	switch n := p.v.Node(m.Node); {
+	switch n := p.view.Node(m.Node); {
 	case n == nil || n.State == spec.NodeLost:
 		return "the member's node was lost during the backup"
 	case n.Run != run.NodeRun:
@@ -51,8 +51,8 @@ func (p *planner) interrupted(s *state.Set, run *state.BackupRun) string {
 // backupMember chooses the member for the next run, or returns nil if none can start it. A backup stays on the member
 // of its last success. After a failure the other members take turns. A member that is about to be stopped is avoided.
 func (p *planner) backupMember(s *state.Set, b state.Backup) *state.Member {
-	fit := xslices.Filter(p.v.SetMembers(s.Meta.Namespace, s.Meta.Name), func(m *state.Member) bool {
-		return p.v.CanBackUp(s, m, b.Definition) && p.factsOf(m.Node) == nodeFacts{}
+	fit := xslices.Filter(p.view.SetMembers(s.Meta.Namespace, s.Meta.Name), func(m *state.Member) bool {
+		return p.view.CanBackUp(s, m, b.Definition) && p.factsOf(m.Node) == nodeFacts{}
 	})
 	if len(fit) == 0 {
 		return nil
@@ -60,7 +60,7 @@ func (p *planner) backupMember(s *state.Set, b state.Backup) *state.Member {
 	last := b.Latest().Ordinal
 	for _, avoid := range []func(*state.Member) bool{
 		func(m *state.Member) bool { return b.Failures > 0 && m.Ordinal == last },
-		func(m *state.Member) bool { return s.NeedsRestart(m) || m.Move != nil || p.v.Node(m.Node).Draining },
+		func(m *state.Member) bool { return s.NeedsRestart(m) || m.Move != nil || p.view.Node(m.Node).Draining },
 		func(m *state.Member) bool { return m.Ordinal < last },
 	} {
 		if xslices.Count(fit, avoid) < len(fit) {

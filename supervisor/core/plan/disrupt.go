@@ -146,9 +146,9 @@ var gates = []gate{
 
 // disruption is a member that the planner wants to disrupt.
 type disruption struct {
-	p         *planner
-	w         *setPlan
-	m         *state.Member
+	planner   *planner
+	setPlan   *setPlan
+	member    *state.Member
 	kind      disruptionKind
 	exemption exemption
 }
@@ -172,7 +172,7 @@ func object(args ...any) *objection { return &objection{args: args} }
 
 // mayDisrupt checks the gates for one member, and adds the wait of the first that fails.
 func (p *planner) mayDisrupt(w *setPlan, m *state.Member, kind disruptionKind) (_ exemption, ok bool) {
-	d := &disruption{p: p, w: w, m: m, kind: kind}
+	d := &disruption{planner: p, setPlan: w, member: m, kind: kind}
 	for i := range gates {
 		if !d.passes(&gates[i]) {
 			return notExempt, false
@@ -186,7 +186,7 @@ func (p *planner) mayDisrupt(w *setPlan, m *state.Member, kind disruptionKind) (
 func (p *planner) mayDisruptAll(w *setPlan, members []*state.Member, kind disruptionKind) bool {
 	all := make([]disruption, len(members))
 	for i, m := range members {
-		all[i] = disruption{p: p, w: w, m: m, kind: kind}
+		all[i] = disruption{planner: p, setPlan: w, member: m, kind: kind}
 	}
 	ok := true
 	for g := 0; ok && g < len(gates); g++ {
@@ -207,10 +207,10 @@ func (d *disruption) passes(g *gate) bool {
 		return true
 	}
 	if format != "" {
-		d.p.waitOn(d.w.s, d.m.Name(), o.on, g.reason, format, o.args...)
+		d.planner.waitOn(d.setPlan.set, d.member.Name(), o.on, g.reason, format, o.args...)
 	}
 	if g.holdsRollout && d.exemption == notExempt && (d.kind == restart || d.kind == changeProbes) {
-		d.w.rolloutHeld = true
+		d.setPlan.rolloutHeld = true
 	}
 	return false
 }
@@ -221,25 +221,25 @@ func (w *setPlan) spendBudget(m *state.Member, e exemption) int {
 		return state.OnlyUnready
 	}
 	w.down[m.Ordinal] = true
-	return MaxUnavailable(w.s)
+	return MaxUnavailable(w.set)
 }
 
 func (d *disruption) nodesCanChangeProbes() *objection {
-	if !d.p.v.Knows(new(state.FollowRevision)) {
+	if !d.planner.view.Knows(new(state.FollowRevision)) {
 		return object()
 	}
 	return nil
 }
 
 func (d *disruption) nodeReachable() *objection {
-	if !d.p.nodeReady(d.m) {
-		return object(d.m.Node, d.p.mayStopUnknown(d.w, d.m))
+	if !d.planner.nodeReady(d.member) {
+		return object(d.member.Node, d.planner.mayStopUnknown(d.setPlan, d.member))
 	}
 	return nil
 }
 
 func (d *disruption) volumesExist() *objection {
-	if revision, why := d.p.unbound(d.w, d.m); why != "" {
+	if revision, why := d.planner.unbound(d.setPlan, d.member); why != "" {
 		return object(revision, why)
 	}
 	return nil
@@ -247,14 +247,14 @@ func (d *disruption) volumesExist() *objection {
 
 // addressAvailable has no message in the table, because lacksAddress adds the same wait as for a start.
 func (d *disruption) addressAvailable() *objection {
-	if d.p.lacksAddress(d.w, d.m) {
+	if d.planner.lacksAddress(d.setPlan, d.member) {
 		return object()
 	}
 	return nil
 }
 
 func (d *disruption) portsFree() *objection {
-	if _, taken := d.p.nextPorts(d.w, d.m); taken != "" {
+	if _, taken := d.planner.nextPorts(d.setPlan, d.member); taken != "" {
 		return object(taken)
 	}
 	return nil
@@ -264,16 +264,16 @@ func (d *disruption) portsFree() *objection {
 // that a broken member cannot block the change that would fix it.
 func (d *disruption) findExemption() *objection {
 	switch rollout := d.kind == restart || d.kind == changeProbes; {
-	case rollout && d.p.mayReplace(d.w, d.m), !rollout && !d.m.Ready():
+	case rollout && d.planner.mayReplace(d.setPlan, d.member), !rollout && !d.member.Ready():
 		d.exemption = exemptUnready
-	case rollout && d.m.Flapping() && (d.kind == changeProbes || d.p.v.Supports(state.FlappingStops)):
+	case rollout && d.member.Flapping() && (d.kind == changeProbes || d.planner.view.Supports(state.FlappingStops)):
 		d.exemption = exemptFlapping
 	}
 	return nil
 }
 
 func (d *disruption) statusConfirmed() *objection {
-	if why := d.p.unconfirmed(d.m); why != "" {
+	if why := d.planner.unconfirmed(d.member); why != "" {
 		return object(why)
 	}
 	return nil
@@ -281,7 +281,7 @@ func (d *disruption) statusConfirmed() *objection {
 
 // nextInRollout fails behind a member that waits. That member's wait explains the delay.
 func (d *disruption) nextInRollout() *objection {
-	if d.w.rolloutHeld {
+	if d.setPlan.rolloutHeld {
 		return object()
 	}
 	return nil
@@ -290,12 +290,12 @@ func (d *disruption) nextInRollout() *objection {
 // roleOrder makes a member with the role that is updated last wait for the others. Members on silent or draining nodes
 // do not delay it.
 func (d *disruption) roleOrder() *objection {
-	role := lastRole(d.w.s)
-	if role == "" || !hasRole(d.m, role) {
+	role := lastRole(d.setPlan.set)
+	if role == "" || !hasRole(d.member, role) {
 		return nil
 	}
-	for _, other := range d.w.rollout {
-		if !hasRole(other, role) && d.p.nodeReady(other) && !d.p.draining(other) {
+	for _, other := range d.setPlan.rollout {
+		if !hasRole(other, role) && d.planner.nodeReady(other) && !d.planner.draining(other) {
 			return &objection{other.Name(), []any{role, other.Name()}}
 		}
 	}
@@ -305,26 +305,26 @@ func (d *disruption) roleOrder() *objection {
 // withinBudget counts what this plan already takes down. It fails while new ordinals are being placed, because scaling
 // goes first and only the next plan knows which of them start.
 func (d *disruption) withinBudget() *objection {
-	w, budget := d.w, MaxUnavailable(d.w.s)
+	w, budget := d.setPlan, MaxUnavailable(d.setPlan.set)
 	if w.down == nil {
-		w.down = d.p.down(w)
+		w.down = d.planner.down(w)
 	}
-	if !w.placing && (len(w.down) < budget || w.down[d.m.Ordinal] && len(w.down) <= budget) {
+	if !w.placing && (len(w.down) < budget || w.down[d.member.Ordinal] && len(w.down) <= budget) {
 		return nil
 	}
-	on, why := d.p.firstDown(w)
-	return &objection{on, []any{describeBudget(budget), why, d.m.Node}}
+	on, why := d.planner.firstDown(w)
+	return &objection{on, []any{describeBudget(budget), why, d.member.Node}}
 }
 
 func (d *disruption) noStopPending() *objection {
-	if d.w.s.Stopped != nil {
-		return object(spec.WithNamespace(d.m.Set, d.m.Namespace))
+	if d.setPlan.set.Stopped != nil {
+		return object(spec.WithNamespace(d.member.Set, d.member.Namespace))
 	}
 	return nil
 }
 
 func (d *disruption) allHealthy() *objection {
-	blockers := d.p.blockersOfRemoval(d.w, d.m)
+	blockers := d.planner.blockersOfRemoval(d.setPlan, d.member)
 	if len(blockers) == 0 {
 		return nil
 	}
@@ -334,22 +334,22 @@ func (d *disruption) allHealthy() *objection {
 
 // afterLeaveDone waits for the hook of an earlier removal, unless all remaining members are accepted as lost.
 func (d *disruption) afterLeaveDone() *objection {
-	s := d.w.s
-	if len(s.Gone) > 0 && slices.ContainsFunc(d.w.members, func(m *state.Member) bool { return m.Desired != state.DesiredGone && !accepted(s, m) }) {
-		return object(spec.MemberName(d.m.Set, s.Gone[0].Ordinal))
+	s := d.setPlan.set
+	if len(s.Gone) > 0 && slices.ContainsFunc(d.setPlan.members, func(m *state.Member) bool { return m.Desired != state.DesiredGone && !accepted(s, m) }) {
+		return object(spec.MemberName(d.member.Set, s.Gone[0].Ordinal))
 	}
 	return nil
 }
 
 func (d *disruption) othersHealthy() *objection {
 	var unconfirmed []string
-	for _, other := range d.w.members {
-		if d.p.unconfirmed(other) != "" {
+	for _, other := range d.setPlan.members {
+		if d.planner.unconfirmed(other) != "" {
 			unconfirmed = append(unconfirmed, other.Name())
 		}
 	}
-	if b := d.p.v.StopBlockers(d.w.s, d.m.Stopped.Accepted, unconfirmed); len(b) > 0 {
-		return &objection{b[0].Name, []any{b[0].Name, spec.HintsIn(d.m.Namespace, b[0].Message)}}
+	if b := d.planner.view.StopBlockers(d.setPlan.set, d.member.Stopped.Accepted, unconfirmed); len(b) > 0 {
+		return &objection{b[0].Name, []any{b[0].Name, spec.HintsIn(d.member.Namespace, b[0].Message)}}
 	}
 	return nil
 }
@@ -360,8 +360,8 @@ func (d *disruption) earlierStopDone() *objection {
 	if !d.mustAsk() {
 		return nil
 	}
-	for _, other := range d.w.members {
-		if other.Stopped != nil && other.Stopping() && !other.Down() && d.p.nodeReady(other) {
+	for _, other := range d.setPlan.members {
+		if other.Stopped != nil && other.Stopping() && !other.Down() && d.planner.nodeReady(other) {
 			return &objection{other.Name(), []any{other.Name()}}
 		}
 	}
@@ -370,7 +370,7 @@ func (d *disruption) earlierStopDone() *objection {
 
 // canBeAsked is nodeReachable for a member whose consent is needed.
 func (d *disruption) canBeAsked() *objection {
-	if d.p.mayStopUnknown(d.w, d.m) == "" {
+	if d.planner.mayStopUnknown(d.setPlan, d.member) == "" {
 		return nil
 	}
 	return d.nodeReachable()
@@ -380,8 +380,8 @@ func (d *disruption) consents() *objection {
 	if !d.mustAsk() {
 		return nil
 	}
-	if why := d.p.askConsent(d.m); why != "" {
-		return object(why, d.m.Node)
+	if why := d.planner.askConsent(d.member); why != "" {
+		return object(why, d.member.Node)
 	}
 	return nil
 }
@@ -389,8 +389,8 @@ func (d *disruption) consents() *objection {
 // mustAsk reports whether the stop needs the member's consent now. It does not if the user has accepted the member as
 // unhealthy, or if its onLeave hook already runs.
 func (d *disruption) mustAsk() bool {
-	waived := d.kind == stopWholeSet && d.w.s.Stopped.Accepts(d.m) ||
-		d.kind == stopOneMember && d.m.Stopped.Accepts(d.m) ||
-		d.kind == scaleDown && d.m.Runs(spec.HookOnLeave)
-	return !waived && d.m.Ready() && d.p.needsConsent(d.w, d.m)
+	waived := d.kind == stopWholeSet && d.setPlan.set.Stopped.Accepts(d.member) ||
+		d.kind == stopOneMember && d.member.Stopped.Accepts(d.member) ||
+		d.kind == scaleDown && d.member.Runs(spec.HookOnLeave)
+	return !waived && d.member.Ready() && d.planner.needsConsent(d.setPlan, d.member)
 }

@@ -9,7 +9,7 @@ import (
 
 // draining reports whether a drain stops m and keeps it from starting on its node. That excludes a member that the drain
 // will move with its volumes.
-func (p *planner) draining(m *state.Member) bool { return p.v.DrainStops(m) }
+func (p *planner) draining(m *state.Member) bool { return p.view.DrainStops(m) }
 
 // drain stops the members on draining nodes, highest first, within the budget that all voluntary downtime shares.
 // Members that are not ready are stopped immediately. A stopped member without volumes is assigned to another node. The
@@ -32,8 +32,8 @@ func (p *planner) drain(w *setPlan) {
 
 // recreates reports whether the Recreate strategy stops m together with all others of its revision.
 func (p *planner) recreates(w *setPlan, m *state.Member) bool {
-	return w.s.Spec.UpdateStrategy.Type == spec.Recreate && w.s.Paused == nil && w.s.Wants(m.Ordinal) && m.Desired == state.DesiredRun &&
-		!m.MayStart() && w.s.Behind(m)
+	return w.set.Spec.UpdateStrategy.Type == spec.Recreate && w.set.Paused == nil && w.set.Wants(m.Ordinal) && m.Desired == state.DesiredRun &&
+		!m.MayStart() && w.set.Behind(m)
 }
 
 // moveOffDrained places a stopped member without volumes on another node. A member with volumes waits for its node.
@@ -41,8 +41,8 @@ func (p *planner) moveOffDrained(w *setPlan, m *state.Member) {
 	if m.Move != nil {
 		return // endCopies has added its wait
 	}
-	if !p.v.MayLeave(w.s, m) {
-		p.wait(w.s, m.Name(), spec.ReasonDrained, "is stopped because node %s is drained and its volumes are there. Move it together with its volumes (supctl node drain %[1]s --move), "+
+	if !p.view.MayLeave(w.set, m) {
+		p.wait(w.set, m.Name(), spec.ReasonDrained, "is stopped because node %s is drained and its volumes are there. Move it together with its volumes (supctl node drain %[1]s --move), "+
 			"or start it again on that node: supctl node uncordon %[1]s", m.Node)
 		return
 	}

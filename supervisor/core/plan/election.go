@@ -15,7 +15,7 @@ import (
 // failover plans the roles of a set with failover. Its commands precede the set's starts, which would otherwise erase
 // the reason for which a member was stopped.
 func (p *planner) failover(w *setPlan) {
-	r := state.ReplicationOf(w.s)
+	r := state.ReplicationOf(w.set)
 	if r == nil || len(w.members) == 0 {
 		return
 	}
@@ -24,14 +24,14 @@ func (p *planner) failover(w *setPlan) {
 		return
 	}
 
-	a := p.assess(w.s)
+	a := p.assess(w.set)
 	primary := a.Primary
 	switch cause := p.electionCause(w, r, a); {
 	case cause != "":
-		p.propose(&state.StartElection{InTerm: inTerm(w.s), Cause: cause})
+		p.propose(&state.StartElection{InTerm: inTerm(w.set), Cause: cause})
 	case r.Primary.Tentative:
 		if a.DownSince.IsZero() || p.now.Before(a.DownSince.Add(a.After)) {
-			p.waitBecause(w.s, w.s.Meta.Name, spec.ReasonElecting, "the set is waiting for the promotion of %s to complete", primary.Name())
+			p.waitBecause(w.set, w.set.Meta.Name, spec.ReasonElecting, "the set is waiting for the promotion of %s to complete", primary.Name())
 		}
 	case primary.Ready() && p.nodeReady(primary) && p.unconfirmed(primary) == "":
 		p.replicate(w, r, primary)
@@ -52,13 +52,13 @@ func (p *planner) reached(at time.Time) bool {
 }
 
 func (p *planner) assess(s *state.Set) state.Assessment {
-	return p.v.Assess(s, state.Circumstances{Now: p.now, Unconfirmed: func(m *state.Member) bool { return p.unconfirmed(m) != "" }})
+	return p.view.Assess(s, state.Circumstances{Now: p.now, Unconfirmed: func(m *state.Member) bool { return p.unconfirmed(m) != "" }})
 }
 
 // electionCause returns why the term must end now, or "".
 func (p *planner) electionCause(w *setPlan, r *state.Replication, a state.Assessment) state.ElectionCause {
 	if a.Primary == nil { // its epoch has ended
-		last := p.v.Member(w.s.Meta.Namespace, w.s.Meta.Name, r.Last)
+		last := p.view.Member(w.set.Meta.Namespace, w.set.Meta.Name, r.Last)
 		switch {
 		case last != nil && p.canFallBack(w):
 			return state.PromotionFailed
@@ -76,7 +76,7 @@ func (p *planner) electionCause(w *setPlan, r *state.Replication, a state.Assess
 	case a.DownSince.IsZero():
 		return ""
 	case p.canFallBack(w):
-		if p.reached(a.DownSince.Add(w.s.Spec.Failover.Wait())) {
+		if p.reached(a.DownSince.Add(w.set.Spec.Failover.Wait())) {
 			return state.PromotionFailed
 		}
 		return ""
@@ -91,14 +91,14 @@ func (p *planner) electionCause(w *setPlan, r *state.Replication, a state.Assess
 		if a.WhyNoElection != "" {
 			why = a.WhyNoElection + ". " + p.waysOut(w, r)
 		}
-		p.waitOn(w.s, a.Primary.Name(), a.Primary.Name(), spec.ReasonNoPrimary, "is the primary and is down, but cannot be replaced: %s", why)
+		p.waitOn(w.set, a.Primary.Name(), a.Primary.Name(), spec.ReasonNoPrimary, "is the primary and is down, but cannot be replaced: %s", why)
 	}
 	return ""
 }
 
 // canFallBack reports whether the former primary could start again, if the promotion of its successor fails.
 func (p *planner) canFallBack(w *setPlan) bool {
-	former := p.v.Fallback(w.s)
+	former := p.view.Fallback(w.set)
 	return former != nil && p.isFreeToStart(former) // the revert cancels its removal
 }
 
@@ -113,7 +113,7 @@ func stoppedOnPurpose(m *state.Member) bool {
 
 // elect ends an election if it has a winner, and otherwise says what it waits for.
 func (p *planner) elect(w *setPlan, r *state.Replication) {
-	winners, why := p.v.Winners(w.s)
+	winners, why := p.view.Winners(w.set)
 	if len(winners) > 0 && r.Mark != nil && !r.Mark.Reached(winners[0].Report().Status) { // there is no floor while a node is too old for it
 		winners, why = nil, state.WhyReplicasBehind
 	}
@@ -121,15 +121,15 @@ func (p *planner) elect(w *setPlan, r *state.Replication) {
 	if p.force(w, r, winners) {
 		return
 	}
-	if p.v.NeedsOrigin(w.s) {
+	if p.view.NeedsOrigin(w.set) {
 		p.chooseOrigin(w)
 		return
 	}
 
-	f, last := w.s.Spec.Failover, p.v.Member(w.s.Meta.Namespace, w.s.Meta.Name, r.Last)
+	f, last := w.set.Spec.Failover, p.view.Member(w.set.Meta.Namespace, w.set.Meta.Name, r.Last)
 	winner, wantsReplica := p.bestWinner(w, r, winners), p.wantsReplica(w, r)
-	lastReturns := last != nil && p.v.LastMayReturn(w.s, last) && p.nodeReady(last)
-	replicaSoon := p.assess(w.s).WhyNoElection == "" && !p.reached(r.Since.Add(f.Wait()))
+	lastReturns := last != nil && p.view.LastMayReturn(w.set, last) && p.nodeReady(last)
+	replicaSoon := p.assess(w.set).WhyNoElection == "" && !p.reached(r.Since.Add(f.Wait()))
 	if replicaSoon && p.requestedIsApplying(w, r, winners) {
 		winner = nil
 	}
@@ -142,8 +142,8 @@ func (p *planner) elect(w *setPlan, r *state.Replication) {
 	case winner != nil && f.IsAutomatic() && !p.awaitsLast(w, r, last, winner):
 		p.promote(w, winner)
 	case winner != nil && !f.IsAutomatic():
-		p.waitBecause(w.s, w.s.Meta.Name, spec.ReasonNoPrimary, "the last primary %s %s, and automatic failover is disabled. To promote a replica, run: supctl failover %s",
-			spec.MemberName(w.s.Meta.Name, r.Last), describeLast(r), w.named())
+		p.waitBecause(w.set, w.set.Meta.Name, spec.ReasonNoPrimary, "the last primary %s %s, and automatic failover is disabled. To promote a replica, run: supctl failover %s",
+			spec.MemberName(w.set.Meta.Name, r.Last), describeLast(r), w.named())
 	default:
 		p.waitForPrimary(w, r, winner != nil || replicaSoon || p.lastIsComing(w, last), why)
 	}
@@ -159,14 +159,14 @@ func (p *planner) wantsReplica(w *setPlan, r *state.Replication) bool {
 	}
 
 	// Such a database begins a new history when it restarts, so the floor cannot show whether it has lost its latest writes.
-	cannotBeChecked := r.Floor != nil && r.Floor.History != "" && p.v.IsVolatile(w.s)
-	return cannotBeChecked && w.s.Spec.Failover.IsAutomatic()
+	cannotBeChecked := r.Floor != nil && r.Floor.History != "" && p.view.IsVolatile(w.set)
+	return cannotBeChecked && w.set.Spec.Failover.IsAutomatic()
 }
 
 // requestedIsApplying reports whether the member that a user has asked for will be a winner once it has applied its log.
 func (p *planner) requestedIsApplying(w *setPlan, r *state.Replication, winners []*state.Member) bool {
 	requested := func(m *state.Member) bool { return r.Request.Names(m.Ordinal) }
-	candidates, _ := p.v.Candidates(w.s)
+	candidates, _ := p.view.Candidates(w.set)
 	return slices.ContainsFunc(candidates, requested) && !slices.ContainsFunc(winners, requested)
 }
 
@@ -175,11 +175,11 @@ const startLimit = 5 * time.Minute
 
 // awaitsLast reports whether the last primary still has time to return before the winner replaces it.
 func (p *planner) awaitsLast(w *setPlan, r *state.Replication, last, winner *state.Member) bool {
-	if !p.v.LastHasData(w.s) || r.LastIsBehind() {
+	if !p.view.LastHasData(w.set) || r.LastIsBehind() {
 		return false
 	}
 	since := spec.Later(r.Since, winner.Seen.StartedAt)
-	if !p.reached(since.Add(w.s.Spec.Failover.Wait())) {
+	if !p.reached(since.Add(w.set.Spec.Failover.Wait())) {
 		return true
 	}
 
@@ -195,27 +195,27 @@ func (p *planner) awaitsLast(w *setPlan, r *state.Replication, last, winner *sta
 // yields reports whether m was the primary, and a replica is about to replace it. If m started now, it would have to
 // be stopped again for rejoin. It would also get the revision with which the promotion may yet fail.
 func (p *planner) yields(w *setPlan, m *state.Member) bool {
-	r := state.ReplicationOf(w.s)
+	r := state.ReplicationOf(w.set)
 	switch {
 	case r == nil || !m.Promoted:
 		return false
-	case p.v.Fallback(w.s) == m:
+	case p.view.Fallback(w.set) == m:
 		return true
-	case r.Last != m.Ordinal || p.assess(w.s).WhyNoElection != "":
+	case r.Last != m.Ordinal || p.assess(w.set).WhyNoElection != "":
 		return false
 	case r.Primary != nil: // this plan begins the election
 		return stoppedOnPurpose(m)
 	}
-	return r.Cause != state.PrimaryEnded && !p.reached(r.Since.Add(w.s.Spec.Failover.Wait()))
+	return r.Cause != state.PrimaryEnded && !p.reached(r.Since.Add(w.set.Spec.Failover.Wait()))
 }
 
 // lastIsComing reports whether the last primary is on its way to a start, and could then be promoted.
 func (p *planner) lastIsComing(w *setPlan, last *state.Member) bool {
-	return last != nil && last.Desired != state.DesiredGone && p.mayReturn(w, state.ReplicationOf(w.s), last) && p.isFreeToStart(last)
+	return last != nil && last.Desired != state.DesiredGone && p.mayReturn(w, state.ReplicationOf(w.set), last) && p.isFreeToStart(last)
 }
 
 func (p *planner) promote(w *setPlan, m *state.Member) {
-	p.propose(&state.Promote{InTerm: inTerm(w.s), Ordinal: m.Ordinal, IfEpoch: m.Epoch})
+	p.propose(&state.Promote{InTerm: inTerm(w.set), Ordinal: m.Ordinal, IfEpoch: m.Epoch})
 }
 
 // bestWinner breaks a tie: first the requested member, then one that is not about to be stopped, then the lowest.
@@ -227,9 +227,9 @@ func (p *planner) bestWinner(w *setPlan, r *state.Replication, winners []*state.
 	for _, avoid := range []func(*state.Member) bool{
 		func(m *state.Member) bool { return !r.Request.Names(m.Ordinal) },
 		func(m *state.Member) bool {
-			return !w.s.Wants(m.Ordinal) || m.Stopped != nil || p.v.Node(m.Node).Draining
+			return !w.set.Wants(m.Ordinal) || m.Stopped != nil || p.view.Node(m.Node).Draining
 		},
-		func(m *state.Member) bool { return w.s.NeedsRestart(m) || m.Move != nil },
+		func(m *state.Member) bool { return w.set.NeedsRestart(m) || m.Move != nil },
 	} {
 		if xslices.Count(fit, avoid) < len(fit) {
 			fit = slices.DeleteFunc(fit, avoid)
@@ -249,30 +249,30 @@ func (p *planner) force(w *setPlan, r *state.Replication, winners []*state.Membe
 		return false
 	}
 	unreported := slices.ContainsFunc(w.members, func(m *state.Member) bool {
-		_, reported := p.v.DetachedAt(w.s, m.Ordinal)
-		return !reported && p.v.IsReplica(w.s, m.Ordinal) && p.nodeReady(m) && m.Report().Process != ""
+		_, reported := p.view.DetachedAt(w.set, m.Ordinal)
+		return !reported && p.view.IsReplica(w.set, m.Ordinal) && p.nodeReady(m) && m.Report().Process != ""
 	})
-	if unreported && !p.reached(r.Since.Add(min(w.s.Spec.Failover.Wait(), state.RequestLimit/2))) {
-		p.waitBecause(w.s, w.s.Meta.Name, spec.ReasonElecting, "the forced failover to %s is waiting for the replicas to report their positions", to.Name())
+	if unreported && !p.reached(r.Since.Add(min(w.set.Spec.Failover.Wait(), state.RequestLimit/2))) {
+		p.waitBecause(w.set, w.set.Meta.Name, spec.ReasonElecting, "the forced failover to %s is waiting for the replicas to report their positions", to.Name())
 		return true
 	}
-	p.propose(&state.ChooseOrigin{InTerm: inTerm(w.s), Ordinal: to.Ordinal, Forced: true})
+	p.propose(&state.ChooseOrigin{InTerm: inTerm(w.set), Ordinal: to.Ordinal, Forced: true})
 	return true
 }
 
 // mayReturn reports whether m is the last primary, and needs no force to be promoted again.
 func (p *planner) mayReturn(w *setPlan, r *state.Replication, m *state.Member) bool {
-	return m.Ordinal == r.Last && p.v.LastHasData(w.s) && !r.LastIsBehind()
+	return m.Ordinal == r.Last && p.view.LastHasData(w.set) && !r.LastIsBehind()
 }
 
 func (p *planner) chooseOrigin(w *setPlan) {
-	ordinal, why, pending := p.v.Origin(w.s)
+	ordinal, why, pending := p.view.Origin(w.set)
 	switch m := w.member(ordinal); {
 	case pending:
-		p.waitBecause(w.s, w.s.Meta.Name, spec.ReasonElecting, "the set has no primary yet, because %s", why)
+		p.waitBecause(w.set, w.set.Meta.Name, spec.ReasonElecting, "the set has no primary yet, because %s", why)
 	case why != "":
-		p.waitBecause(w.s, w.s.Meta.Name, spec.ReasonNoPrimary, "the set has no primary, because %s. To choose a primary yourself, which can lose commits, run: supctl failover %s --to MEMBER --accept-data-loss", why, w.named())
-	case m != nil && p.v.AbandonedVolume(w.s, m) == "": // otherwise it is still being assigned
-		p.propose(&state.ChooseOrigin{InTerm: inTerm(w.s), Ordinal: ordinal})
+		p.waitBecause(w.set, w.set.Meta.Name, spec.ReasonNoPrimary, "the set has no primary, because %s. To choose a primary yourself, which can lose commits, run: supctl failover %s --to MEMBER --accept-data-loss", why, w.named())
+	case m != nil && p.view.AbandonedVolume(w.set, m) == "": // otherwise it is still being assigned
+		p.propose(&state.ChooseOrigin{InTerm: inTerm(w.set), Ordinal: ordinal})
 	}
 }

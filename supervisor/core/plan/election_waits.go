@@ -15,21 +15,21 @@ import (
 // waitForPrimary adds the wait of an election. soon means that it is expected to end without a user, and why is the
 // reason for which no replica has won.
 func (p *planner) waitForPrimary(w *setPlan, r *state.Replication, soon bool, why string) {
-	name, last := w.s.Meta.Name, spec.MemberName(w.s.Meta.Name, r.Last)
+	name, last := w.set.Meta.Name, spec.MemberName(w.set.Meta.Name, r.Last)
 	applying := p.applyingReplica(w, r)
-	neverRan := r.Initialize || !w.s.Formed && len(r.Replicas) == 0
+	neverRan := r.Initialize || !w.set.Formed && len(r.Replicas) == 0
 
 	switch {
 	case soon && neverRan:
-		p.waitBecause(w.s, name, spec.ReasonElecting, "the set is waiting for %s to start and become its primary", last)
+		p.waitBecause(w.set, name, spec.ReasonElecting, "the set is waiting for %s to start and become its primary", last)
 	case soon:
-		p.waitBecause(w.s, name, spec.ReasonElecting, "the set is waiting for its next primary. The last one was %s", last)
+		p.waitBecause(w.set, name, spec.ReasonElecting, "the set is waiting for its next primary. The last one was %s", last)
 	case neverRan:
-		p.waitBecause(w.s, name, spec.ReasonNoPrimary, "the set has no primary, because %s cannot start. %s", last, p.waysOut(w, r))
+		p.waitBecause(w.set, name, spec.ReasonNoPrimary, "the set has no primary, because %s cannot start. %s", last, p.waysOut(w, r))
 	case applying != nil && p.isProgressing(r, applying):
-		p.waitBecause(w.s, name, spec.ReasonElecting, "the set is waiting for replica %s to apply its log", applying.Name())
+		p.waitBecause(w.set, name, spec.ReasonElecting, "the set is waiting for replica %s to apply its log", applying.Name())
 	default:
-		p.waitBecause(w.s, name, spec.ReasonNoPrimary, "the last primary %s %s, and no replica can be promoted: %s. %s",
+		p.waitBecause(w.set, name, spec.ReasonNoPrimary, "the last primary %s %s, and no replica can be promoted: %s. %s",
 			last, describeLast(r), cmp.Or(why, "the replica with the newest data is stopping or unreachable"), p.waysOut(w, r))
 	}
 }
@@ -44,11 +44,11 @@ func describeLast(r *state.Replication) string {
 
 // applyingReplica returns a replica that only has to finish its work for the election to end, or nil.
 func (p *planner) applyingReplica(w *setPlan, r *state.Replication) *state.Member {
-	if r.Primary != nil || r.Protection != state.Protected || p.assess(w.s).WhyNoElection != "" {
+	if r.Primary != nil || r.Protection != state.Protected || p.assess(w.set).WhyNoElection != "" {
 		return nil
 	}
 
-	awaited, _ := p.v.Candidates(w.s)
+	awaited, _ := p.view.Candidates(w.set)
 	if len(awaited) == 0 {
 		awaited = w.members
 	}
@@ -82,7 +82,7 @@ func (p *planner) waysOut(w *setPlan, r *state.Replication) string {
 
 // isMissing reports whether m is unreachable, or is a replica that is not running.
 func (p *planner) isMissing(w *setPlan, m *state.Member) bool {
-	return !p.nodeReady(m) || p.v.IsReplica(w.s, m.Ordinal) && m.Report().Process == ""
+	return !p.nodeReady(m) || p.view.IsReplica(w.set, m.Ordinal) && m.Report().Process == ""
 }
 
 // safeWayOut returns a sentence with a step that leads to a primary without a loss, or "" if supd knows none.
@@ -93,10 +93,10 @@ func (p *planner) safeWayOut(w *setPlan, r *state.Replication) string {
 
 	// Either the last primary or the missing replicas would end the wait.
 	var needed []int
-	if p.v.LastHasData(w.s) && !r.LastIsBehind() {
+	if p.view.LastHasData(w.set) && !r.LastIsBehind() {
 		needed = append(needed, r.Last)
 	}
-	if former := p.v.Fallback(w.s); former != nil {
+	if former := p.view.Fallback(w.set); former != nil {
 		needed = append(needed, former.Ordinal)
 	}
 	if r.Protection == state.Protected {
@@ -108,7 +108,7 @@ func (p *planner) safeWayOut(w *setPlan, r *state.Replication) string {
 		}
 	}
 
-	if m := p.v.PrimaryOf(w.s); m != nil && r.Primary.Tentative && p.nodeReady(m) {
+	if m := p.view.PrimaryOf(w.set); m != nil && r.Primary.Tentative && p.nodeReady(m) {
 		logs := spec.WithNamespace("supctl logs "+m.Name()+" -c "+spec.ReplicationLog, m.Namespace)
 		return "Correct what keeps " + m.Name() + " from being promoted (" + logs + ")"
 	}
@@ -120,7 +120,7 @@ func (p *planner) safeWayOut(w *setPlan, r *state.Replication) string {
 
 // startingReplica returns a replica that an election is waiting for, if all replicas are reachable and that one is still starting.
 func (p *planner) startingReplica(w *setPlan, r *state.Replication) *state.Member {
-	reachable := xslices.Filter(w.members, func(m *state.Member) bool { return p.v.IsReplica(w.s, m.Ordinal) && p.nodeReady(m) })
+	reachable := xslices.Filter(w.members, func(m *state.Member) bool { return p.view.IsReplica(w.set, m.Ordinal) && p.nodeReady(m) })
 	if r.Protection != state.Protected || len(reachable) < len(r.Replicas) {
 		return nil
 	}
@@ -131,11 +131,11 @@ func (p *planner) startingReplica(w *setPlan, r *state.Replication) *state.Membe
 
 // howToBringBack returns a sentence with the command that would let an ordinal run again, or "".
 func (p *planner) howToBringBack(w *setPlan, ordinal int) string {
-	m := p.v.Member(w.s.Meta.Namespace, w.s.Meta.Name, ordinal)
-	excluded := !w.s.Wants(ordinal) && (m == nil || m.Desired == state.DesiredGone)
+	m := p.view.Member(w.set.Meta.Namespace, w.set.Meta.Name, ordinal)
+	excluded := !w.set.Wants(ordinal) && (m == nil || m.Desired == state.DesiredGone)
 	switch {
-	case excluded && p.v.HasData(w.s, ordinal):
-		return state.IncludeAdvice(w.s, ordinal)
+	case excluded && p.view.HasData(w.set, ordinal):
+		return state.IncludeAdvice(w.set, ordinal)
 	case m == nil || !p.nodeReady(m):
 		return ""
 	case m.Stopped != nil:
@@ -150,15 +150,15 @@ func (p *planner) howToBringBack(w *setPlan, ordinal int) string {
 
 // failsOnNewRevision reports whether m runs the revision of an unfinished rollout, and has a fault that this may explain.
 func (p *planner) failsOnNewRevision(w *setPlan, m *state.Member) bool {
-	updated := w.s.Current != "" && w.s.Current != w.s.Revision && m.Revision == w.s.Revision
-	failing := m.Seen.Reason == spec.ReasonReplicationFailed || m.Report().Process == "" || w.s.IsPrimary(m)
+	updated := w.set.Current != "" && w.set.Current != w.set.Revision && m.Revision == w.set.Revision
+	failing := m.Seen.Reason == spec.ReasonReplicationFailed || m.Report().Process == "" || w.set.IsPrimary(m)
 	return updated && failing
 }
 
 // forceCommand returns the command for a forced failover to the member with the newest data, or "" if no member could be its target.
 func (p *planner) forceCommand(w *setPlan, r *state.Replication) string {
 	fit := xslices.Filter(w.wanted, func(m *state.Member) bool {
-		return p.nodeReady(m) && p.v.HasData(w.s, m.Ordinal) && !p.mayReturn(w, r, m)
+		return p.nodeReady(m) && p.view.HasData(w.set, m.Ordinal) && !p.mayReturn(w, r, m)
 	})
 	if len(fit) == 0 {
 		return ""
@@ -182,14 +182,14 @@ func describeHalt(s *state.Set) string {
 
 // waitHalted adds the wait of a rollout or a scale-down that a failed promotion has halted.
 func (p *planner) waitHalted(w *setPlan) {
-	if halt := w.s.Halted(); halt.Removal != nil {
-		p.waitBecause(w.s, w.s.Meta.Name, spec.ReasonPromotionFailed,
+	if halt := w.set.Halted(); halt.Removal != nil {
+		p.waitBecause(w.set, w.set.Meta.Name, spec.ReasonPromotionFailed,
 			"the scale-down is halted, because the promotion of %s failed. %s. To try again, run: supctl switchover %s",
-			spec.MemberName(w.s.Meta.Name, halt.Ordinal), state.IncludeAdvice(w.s, *halt.Removal), w.named())
+			spec.MemberName(w.set.Meta.Name, halt.Ordinal), state.IncludeAdvice(w.set, *halt.Removal), w.named())
 		return
 	}
 
-	p.waitBecause(w.s, w.s.Meta.Name, spec.ReasonPromotionFailed,
+	p.waitBecause(w.set, w.set.Meta.Name, spec.ReasonPromotionFailed,
 		"the rollout is halted, because %s. Correct the definition, or undo the rollout (supctl rollout undo %s). To try again, run: supctl switchover %[2]s",
-		describeHalt(w.s), w.named())
+		describeHalt(w.set), w.named())
 }

@@ -21,7 +21,7 @@ func (p *planner) freeze(s *state.Set, commands, waits int) {
 // waitFrozen adds a wait that describes what a command will do when the cluster is unfrozen.
 func (p *planner) waitFrozen(s *state.Set, t state.Traits) {
 	const format = "%s when the cluster is unfrozen. The cluster is frozen %s"
-	switch since := p.v.Cluster.Frozen.Sentence(); {
+	switch since := p.view.Cluster.Frozen.Sentence(); {
 	case t.Step == "":
 		p.wait(s, s.Meta.Name, spec.ReasonFrozen, format, "will continue", since)
 	case t.Ordinal == nil:

@@ -20,11 +20,11 @@ func (p *planner) ask(w *setPlan, m *state.Member, c state.AskHook, subject, run
 	a := m.Asked
 	mine := a != nil && a.Hook == c.Hook && (a.Leaver == nil || a.Leaver.Ordinal == c.Leaver)
 	if a != nil && m.Runs(a.Hook) {
-		p.wait(w.s, subject, running, "is waiting for the %s hook of %s to finish on node %s", a.Hook, m.Name(), m.Node)
+		p.wait(w.set, subject, running, "is waiting for the %s hook of %s to finish on node %s", a.Hook, m.Name(), m.Node)
 		return
 	}
 	if mine && a.State == spec.HookFailed {
-		p.waitBecause(w.s, subject, spec.ReasonOfHook(c.Hook), "the %s hook of %s (attempt %d) %s", c.Hook, m.Name(), a.Times, state.HookFailure(c.Hook, spec.HintsIn(m.Namespace, a.Message)))
+		p.waitBecause(w.set, subject, spec.ReasonOfHook(c.Hook), "the %s hook of %s (attempt %d) %s", c.Hook, m.Name(), a.Times, state.HookFailure(c.Hook, spec.HintsIn(m.Namespace, a.Message)))
 		pause := minHookBackoff
 		for i := 1; i < a.Times && pause < maxHookBackoff; i++ {
 			pause *= 2
@@ -35,7 +35,7 @@ func (p *planner) ask(w *setPlan, m *state.Member, c state.AskHook, subject, run
 		}
 	}
 	c.Namespace, c.Set, c.Ordinal = m.Namespace, m.Set, m.Ordinal
-	c.IfEpoch, c.IfGeneration, c.IfSet = m.Epoch, m.Generation, w.s.Meta.Generation
+	c.IfEpoch, c.IfGeneration, c.IfSet = m.Epoch, m.Generation, w.set.Meta.Generation
 	p.propose(&c)
 }
 
@@ -44,7 +44,7 @@ func (p *planner) leaving(m *state.Member) bool { return m.Leaving() && p.nodeRe
 
 // askLeave requests m's onLeave hook, and reports whether the removal must wait for it.
 func (p *planner) askLeave(w *setPlan, m *state.Member, unplaced bool) bool {
-	if !p.v.OwesLeave(w.s, m) {
+	if !p.view.OwesLeave(w.set, m) {
 		return false
 	}
 	w.going = m
@@ -55,24 +55,24 @@ func (p *planner) askLeave(w *setPlan, m *state.Member, unplaced bool) bool {
 // afterLeave asks the lowest healthy member to run the afterLeave hook for a removed one. While the hook runs, no other
 // member is asked.
 func (p *planner) afterLeave(w *setPlan) {
-	if len(w.s.Gone) == 0 {
+	if len(w.set.Gone) == 0 {
 		return
 	}
-	gone := w.s.Gone[0]
-	subject := spec.MemberName(w.s.Meta.Name, gone.Ordinal)
+	gone := w.set.Gone[0]
+	subject := spec.MemberName(w.set.Meta.Name, gone.Ordinal)
 	by := (*state.Member)(nil)
 	for _, m := range w.members {
 		if m.Runs(spec.HookAfterLeave) && m.Desired == state.DesiredRun && p.nodeReady(m) {
 			by = m
 			break
 		}
-		ok, _, _ := p.v.Healthy(m)
-		if _, hooked := p.v.HookOf(m, spec.HookAfterLeave); by == nil && ok && hooked && !m.Left() {
+		ok, _, _ := p.view.Healthy(m)
+		if _, hooked := p.view.HookOf(m, spec.HookAfterLeave); by == nil && ok && hooked && !m.Left() {
 			by = m
 		}
 	}
 	if by == nil {
-		p.wait(w.s, subject, spec.ReasonAfterLeaveWaits, "was removed, but its afterLeave hook cannot run until another member is healthy")
+		p.wait(w.set, subject, spec.ReasonAfterLeaveWaits, "was removed, but its afterLeave hook cannot run until another member is healthy")
 		return
 	}
 	p.ask(w, by, state.AskHook{Hook: spec.HookAfterLeave, Leaver: gone.Ordinal}, subject, spec.ReasonAfterLeaveRunning)
@@ -87,12 +87,12 @@ func afterLeavePending(s *state.Set, ordinal int) bool {
 // has yet to succeed.
 func (p *planner) form(w *setPlan) bool {
 	first := w.wanted[0]
-	if _, hooked := p.v.HookOf(first, spec.HookOnFormed); !hooked || w.s.HookFormed {
+	if _, hooked := p.view.HookOf(first, spec.HookOnFormed); !hooked || w.set.HookFormed {
 		return false
 	}
 	if slices.ContainsFunc(w.wanted, func(m *state.Member) bool { return m.Epoch == 0 || !p.started(m) }) {
 		return true
 	}
-	p.ask(w, first, state.AskHook{Hook: spec.HookOnFormed}, w.s.Meta.Name, spec.ReasonOnFormedRunning)
+	p.ask(w, first, state.AskHook{Hook: spec.HookOnFormed}, w.set.Meta.Name, spec.ReasonOnFormedRunning)
 	return true
 }

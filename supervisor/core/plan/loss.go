@@ -14,11 +14,11 @@ import (
 func (p *planner) takeOver(w *setPlan) {
 	sofar := placed{}
 	for _, m := range w.members {
-		if m.Epoch == 0 || m.Desired == state.DesiredGone || !p.v.Over(w.s, m) {
+		if m.Epoch == 0 || m.Desired == state.DesiredGone || !p.view.Over(w.set, m) {
 			continue
 		}
-		misplaced := !p.v.NeedsReassignment(w.s, m)
-		if misplaced && (p.draining(m) || !p.v.MayLeaveMisplaced(w.s, m) || !p.v.Supports(state.MisplacedTakeOver)) {
+		misplaced := !p.view.NeedsReassignment(w.set, m)
+		if misplaced && (p.draining(m) || !p.view.MayLeaveMisplaced(w.set, m) || !p.view.Supports(state.MisplacedTakeOver)) {
 			continue
 		}
 		w.move(m.Ordinal)
@@ -28,8 +28,8 @@ func (p *planner) takeOver(w *setPlan) {
 		}
 		sofar[slot.Node]++
 		c := &state.TakeOver{Namespace: m.Namespace, Set: m.Set, IfEpoch: m.Epoch, IfGeneration: m.Generation, Slot: slot, Misplaced: misplaced}
-		c.StillFenced = p.v.NeedsStillFenced(w.s, m)
-		if n := p.v.Node(m.Node); n != nil {
+		c.StillFenced = p.view.NeedsStillFenced(w.set, m)
+		if n := p.view.Node(m.Node); n != nil {
 			c.IfNode = n.Generation
 		}
 		p.propose(c)
@@ -38,16 +38,16 @@ func (p *planner) takeOver(w *setPlan) {
 
 // waitNode adds the wait of a member that may be running on a node that does not answer.
 func (p *planner) waitNode(w *setPlan, m *state.Member) {
-	n := p.v.Node(m.Node)
-	fence := w.s.Spec.OnNodeLoss == spec.Fence || m.Fenced() && p.v.Supports(state.LastingFences)
+	n := p.view.Node(m.Node)
+	fence := w.set.Spec.OnNodeLoss == spec.Fence || m.Fenced() && p.view.Supports(state.LastingFences)
 	switch {
-	case n != nil && n.State == spec.NodeSuspect && fence && !p.v.HasVolumes(w.s, m.Ordinal) && m.Fenced():
-		p.waitBecause(w.s, m.Name(), spec.ReasonNodeSuspect, "its node %s is not responding. The member will fail over once the node's lease has expired and the node is declared Lost", m.Node)
-	case fence && p.v.HasVolumes(w.s, m.Ordinal):
-		p.waitBecause(w.s, m.Name(), spec.ReasonVolumeNodeLost, "its data is on node %s, which is not responding. The member may still be running there, so it cannot be started on another node", m.Node)
+	case n != nil && n.State == spec.NodeSuspect && fence && !p.view.HasVolumes(w.set, m.Ordinal) && m.Fenced():
+		p.waitBecause(w.set, m.Name(), spec.ReasonNodeSuspect, "its node %s is not responding. The member will fail over once the node's lease has expired and the node is declared Lost", m.Node)
+	case fence && p.view.HasVolumes(w.set, m.Ordinal):
+		p.waitBecause(w.set, m.Name(), spec.ReasonVolumeNodeLost, "its data is on node %s, which is not responding. The member may still be running there, so it cannot be started on another node", m.Node)
 	case fence:
-		p.waitBecause(w.s, m.Name(), spec.ReasonNotFenced, "its node %s is not responding and never confirmed that it would stop the member when the node's lease expires. The member therefore cannot be started on another node", m.Node)
+		p.waitBecause(w.set, m.Name(), spec.ReasonNotFenced, "its node %s is not responding and never confirmed that it would stop the member when the node's lease expires. The member therefore cannot be started on another node", m.Node)
 	default:
-		p.waitBecause(w.s, m.Name(), spec.ReasonNodeLost, "its node %s is not responding. The member may still be running there, so it cannot be started on another node", m.Node)
+		p.waitBecause(w.set, m.Name(), spec.ReasonNodeLost, "its node %s is not responding. The member may still be running there, so it cannot be started on another node", m.Node)
 	}
 }

@@ -16,25 +16,25 @@ func Make(v *state.View, now time.Time, f Facts) Plan { return new(Memory).Make(
 
 // MakeSet plans a single set. The result has no waits of other sets, and no commands for backups.
 func MakeSet(v *state.View, s *state.Set, now time.Time, f Facts) Plan {
-	p := &planner{v: v, now: now, f: f}
+	p := &planner{view: v, now: now, observed: f}
 	p.set(s)
 	return p.out
 }
 
 type planner struct {
-	v     *state.View
-	now   time.Time
-	f     Facts
-	out   Plan
-	facts map[string]nodeFacts       // see factsOf
-	loads map[string]int             // members that the View has on a node
-	ips   map[string]bool            // addresses that have a holder, or get one by this plan
-	drawn map[*state.Member]string   // see drawAddress
-	fresh map[string]netip.Addr      // by network mode: no address below it is unused
-	ports map[string]bool            // "address:port" given by this plan
-	freed map[string]*state.Identity // the last holder of each free address or "address:port"
-	count map[string]int             // members put on a node by this plan
-	aside bool                       // released volumes get other names by this plan
+	view     *state.View
+	now      time.Time
+	observed Facts
+	out      Plan
+	facts    map[string]nodeFacts       // see factsOf
+	loads    map[string]int             // members that the View has on a node
+	ips      map[string]bool            // addresses that have a holder, or get one by this plan
+	drawn    map[*state.Member]string   // see drawAddress
+	fresh    map[string]netip.Addr      // by network mode: no address below it is unused
+	ports    map[string]bool            // "address:port" given by this plan
+	freed    map[string]*state.Identity // the last holder of each free address or "address:port"
+	count    map[string]int             // members put on a node by this plan
+	aside    bool                       // released volumes get other names by this plan
 
 	leavingNode map[string]*state.Member // see movingOff
 
@@ -89,15 +89,15 @@ func (p *planner) unconfirmed(m *state.Member) string {
 // only adds waits.
 func (p *planner) set(s *state.Set) {
 	commands, waits := len(p.out.Commands), len(p.out.Waits)
-	p.steps(newSetPlan(s, p.v.SetMembers(s.Meta.Namespace, s.Meta.Name), nil))
-	if p.v.Cluster.Frozen != nil && !p.v.Cluster.Stopping {
+	p.steps(newSetPlan(s, p.view.SetMembers(s.Meta.Namespace, s.Meta.Name), nil))
+	if p.view.Cluster.Frozen != nil && !p.view.Cluster.Stopping {
 		p.freeze(s, commands, waits)
 	}
 }
 
 func (p *planner) steps(w *setPlan) {
-	switch s := w.s; {
-	case p.v.Cluster.Stopping:
+	switch s := w.set; {
+	case p.view.Cluster.Stopping:
 		p.shutdown(w)
 	case p.endCopies(w): // the next plan does the rest
 	case s.Deleting:
@@ -105,7 +105,7 @@ func (p *planner) steps(w *setPlan) {
 	case s.Stopped != nil && !p.stopAwaitsConsent(w):
 		p.stopSet(w)
 		p.moveOffDraining(w)
-	case s.Stopped != nil && !p.v.RepairsDespiteStop(s): // an older node would refuse every start
+	case s.Stopped != nil && !p.view.RepairsDespiteStop(s): // an older node would refuse every start
 	case p.stopMember(w): // the next plan does the rest, with that member counted as down
 	case p.switchOver(w): // likewise
 	default:
@@ -131,7 +131,7 @@ func (p *planner) steps(w *setPlan) {
 
 // setPlan is the working state of the plan for one set.
 type setPlan struct {
-	s       *state.Set
+	set     *state.Set
 	members []*state.Member // all but those in gaps, by ordinal
 	wanted  []*state.Member // those of them that the set wants
 	leaving []*state.Member // the others
@@ -151,7 +151,7 @@ type setPlan struct {
 }
 
 // named returns the set's name as the argument of a suggested command.
-func (w *setPlan) named() string { return spec.WithNamespace(w.s.Meta.Name, w.s.Meta.Namespace) }
+func (w *setPlan) named() string { return spec.WithNamespace(w.set.Meta.Name, w.set.Meta.Namespace) }
 
 // member returns the desired member with this ordinal, or nil if it is not assigned to a node yet.
 func (w *setPlan) member(ordinal int) *state.Member {
@@ -171,7 +171,7 @@ func (w *setPlan) move(ordinal int) {
 }
 
 func newSetPlan(s *state.Set, members []*state.Member, gaps []gap) *setPlan {
-	w := &setPlan{s: s, members: members, gaps: gaps, begun: map[int]bool{}}
+	w := &setPlan{set: s, members: members, gaps: gaps, begun: map[int]bool{}}
 	w.wanted = make([]*state.Member, 0, min(len(w.members), s.Replicas()))
 	for _, m := range w.members {
 		if s.Wants(m.Ordinal) && !m.Left() { // a member that ran onLeave is removed, and returns as a new member
@@ -201,27 +201,27 @@ func (w *setPlan) after(ordinal int) int {
 }
 
 func (p *planner) nodeReady(m *state.Member) bool {
-	n := p.v.Node(m.Node)
+	n := p.view.Node(m.Node)
 	return n != nil && n.State == spec.NodeReady
 }
 
 // available reports whether m is available. If m only needs more time, it requests another plan for then.
 func (p *planner) available(w *setPlan, m *state.Member) bool {
-	if p.v.Available(w.s, m, p.now) {
+	if p.view.Available(w.set, m, p.now) {
 		return true
 	}
 	if m.Ready() && p.nodeReady(m) {
-		p.planAgainAt(m.ReadySince.Add(w.s.Spec.ReadyFor()))
+		p.planAgainAt(m.ReadySince.Add(w.set.Spec.ReadyFor()))
 	}
 	return false
 }
 
 // proven is like available, for a member that a rollout has restarted (see View.Proven).
 func (p *planner) proven(w *setPlan, m *state.Member) bool {
-	if w.trials = true; p.v.Proven(w.s, m, p.now) {
+	if w.trials = true; p.view.Proven(w.set, m, p.now) {
 		return true
 	}
-	if at := m.ReadySince.Add(w.s.Trial(m)); m.Ready() && p.nodeReady(m) && p.now.Before(at) {
+	if at := m.ReadySince.Add(w.set.Trial(m)); m.Ready() && p.nodeReady(m) && p.now.Before(at) {
 		p.planAgainAt(at)
 	}
 	return false
@@ -234,23 +234,23 @@ func (p *planner) why(w *setPlan, m *state.Member) string {
 
 // whyUnavailable returns a clause that explains why a member is not available.
 func (p *planner) whyUnavailable(w *setPlan, m *state.Member) string {
-	if ok, _, message := p.v.Healthy(m); !ok {
+	if ok, _, message := p.view.Healthy(m); !ok {
 		return spec.HintsIn(m.Namespace, message)
 	}
 	if why := p.unconfirmed(m); why != "" {
 		return why
 	}
-	need := w.s.Spec.ReadyFor()
+	need := w.set.Spec.ReadyFor()
 	switch {
 	case p.now.Sub(m.ReadySince) < need:
-	case p.onTrial(w, m) && p.now.Sub(m.ReadySince) < w.s.Trial(m):
-		need = w.s.Trial(m)
-	case w.s.Follows(m):
+	case p.onTrial(w, m) && p.now.Sub(m.ReadySince) < w.set.Trial(m):
+		need = w.set.Trial(m)
+	case w.set.Follows(m):
 		return "the member is switching to the updated probes"
 	default:
 		return "the member is being restarted"
 	}
-	if need > w.s.Spec.ProvenAfter() {
+	if need > w.set.Spec.ProvenAfter() {
 		return fmt.Sprintf("the member crashed after its last start, so it must stay ready for %s", need)
 	}
 	return fmt.Sprintf("the member has not yet been ready for the minReady period of %s", need)
@@ -269,27 +269,27 @@ func (p *planner) noteProgress(w *setPlan) {
 			formed, current = false, false
 			break
 		}
-		if m.Revision != w.s.Revision || w.s.Current != w.s.Revision && !p.proven(w, m) {
+		if m.Revision != w.set.Revision || w.set.Current != w.set.Revision && !p.proven(w, m) {
 			current = false
 		}
 	}
-	if !w.s.Formed && p.form(w) {
+	if !w.set.Formed && p.form(w) {
 		formed = false
 	}
-	if formed && !w.s.Formed {
-		p.propose(&state.MarkFormed{Namespace: w.s.Meta.Namespace, Name: w.s.Meta.Name, IfGeneration: w.s.Meta.Generation, IfSetUID: w.s.Meta.UID})
+	if formed && !w.set.Formed {
+		p.propose(&state.MarkFormed{Namespace: w.set.Meta.Namespace, Name: w.set.Meta.Name, IfGeneration: w.set.Meta.Generation, IfSetUID: w.set.Meta.UID})
 	}
-	if current && w.s.Current != w.s.Revision {
+	if current && w.set.Current != w.set.Revision {
 		p.propose(&state.SetCurrent{
-			Namespace: w.s.Meta.Namespace, Name: w.s.Meta.Name, Revision: w.s.Revision,
-			IfGeneration: w.s.Meta.Generation, IfSetUID: w.s.Meta.UID,
+			Namespace: w.set.Meta.Namespace, Name: w.set.Meta.Name, Revision: w.set.Revision,
+			IfGeneration: w.set.Meta.Generation, IfSetUID: w.set.Meta.UID,
 		})
 	}
 }
 
 // emptyTrash lets nodes delete the directories whose time in the trash is over.
 func (p *planner) emptyTrash() {
-	for v := range p.v.Volumes("") {
+	for v := range p.view.Volumes("") {
 		if !v.AwaitsEmptying() {
 			continue
 		}

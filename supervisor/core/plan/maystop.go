@@ -37,15 +37,15 @@ func (p *planner) askConsent(m *state.Member) string {
 		}
 		return why
 	}
-	if p.f.MayStop == nil || p.v.Cluster.Frozen != nil { // the plan is not carried out, so do not ask
+	if p.observed.MayStop == nil || p.view.Cluster.Frozen != nil { // the plan is not carried out, so do not ask
 		return ""
 	}
-	switch p.f.MayStop(m) {
+	switch p.observed.MayStop(m) {
 	case SaidYes:
 		return ""
 	case SaidNo:
-		if p.f.Unreachable != nil {
-			if cause := p.f.Unreachable(m); cause != "" {
+		if p.observed.Unreachable != nil {
+			if cause := p.observed.Unreachable(m); cause != "" {
 				return "the answer is unknown: " + cause
 			}
 		}
@@ -59,12 +59,12 @@ func (p *planner) askConsent(m *state.Member) string {
 // refusesStop reports whether a ready member withholds its consent, in the log or in a fresh answer. Unlike
 // askConsent, it asks nothing.
 func (p *planner) refusesStop(w *setPlan, m *state.Member) bool {
-	return p.needsConsent(w, m) && (!m.MayStop() || p.f.MayStop != nil && p.f.MayStop(m) == SaidNo)
+	return p.needsConsent(w, m) && (!m.MayStop() || p.observed.MayStop != nil && p.observed.MayStop(m) == SaidNo)
 }
 
 // mayStopUnknown returns a clause for the wait of a member whose node is silent, if its consent is needed, or "".
 func (p *planner) mayStopUnknown(w *setPlan, m *state.Member) string {
-	n := p.v.Node(m.Node)
+	n := p.view.Node(m.Node)
 	if n == nil || !m.Ready() || !p.needsConsent(w, m) {
 		return ""
 	}
@@ -74,8 +74,8 @@ func (p *planner) mayStopUnknown(w *setPlan, m *state.Member) string {
 // needsConsent reports whether a member is asked before it is stopped while it serves. It is not asked if it is accepted
 // as lost, has run onLeave, or has no mayStop probe in the newest definition.
 func (p *planner) needsConsent(w *setPlan, m *state.Member) bool {
-	own, newest := p.v.Revision(m.Namespace, m.Set, m.Revision), p.v.Revision(m.Namespace, m.Set, w.s.Revision)
-	lost := accepted(w.s, m) && !w.s.Wants(m.Ordinal) // a member that the set needs again is not lost
+	own, newest := p.view.Revision(m.Namespace, m.Set, m.Revision), p.view.Revision(m.Namespace, m.Set, w.set.Revision)
+	lost := accepted(w.set, m) && !w.set.Wants(m.Ordinal) // a member that the set needs again is not lost
 	if lost || m.Left() || own == nil || newest == nil {
 		return false
 	}
@@ -85,7 +85,7 @@ func (p *planner) needsConsent(w *setPlan, m *state.Member) bool {
 
 // stop returns a stop command that demands m's consent where that is needed. Apply checks whether m is ready by then.
 func (p *planner) stop(w *setPlan, m *state.Member, why state.StopReason, budget int) *state.StopMember {
-	c := stop(w.s, m, why, budget)
+	c := stop(w.set, m, why, budget)
 	c.IfMayStop = p.needsConsent(w, m)
 	return c
 }

@@ -36,7 +36,7 @@ type nodeFacts struct {
 
 // Make decides what should change next.
 func (m *Memory) Make(v *state.View, now time.Time, f Facts) Plan {
-	p := &planner{v: v, now: now, f: f}
+	p := &planner{view: v, now: now, observed: f}
 	if v.Cluster.ID == "" {
 		return p.out
 	}
@@ -102,7 +102,7 @@ func (m *Memory) Make(v *state.View, now time.Time, f Facts) Plan {
 // that are stopping.
 func (p *planner) onlyAwaitsEnd(s *state.Set, before Plan) bool {
 	waits := p.out.Waits[len(before.Waits):]
-	return s.Deleting && !p.v.Cluster.Stopping && len(waits) > 0 && p.out.Next.IsZero() &&
+	return s.Deleting && !p.view.Cluster.Stopping && len(waits) > 0 && p.out.Next.IsZero() &&
 		len(p.out.Commands) == len(before.Commands) && len(p.out.Asks) == len(before.Asks) &&
 		!slices.ContainsFunc(waits, func(w Wait) bool { return w.Reason != spec.ReasonStopping })
 }
@@ -124,14 +124,14 @@ func (m *Memory) planSet(p *planner, s *state.Set) bool {
 // takeChanges marks everything that has changed since the last plan as due.
 func (m *Memory) takeChanges(p *planner) {
 	nodes := map[string]nodeFacts{}
-	for n := range p.v.Nodes() {
+	for n := range p.view.Nodes() {
 		nodes[n.Name] = p.factsOf(n.Name)
 	}
-	changes, known := p.v.Since(m.mark)
-	if !known || !maps.Equal(nodes, m.nodes) || p.now.Before(m.now) || !p.f.Since.Equal(m.since) {
+	changes, known := p.view.Since(m.mark)
+	if !known || !maps.Equal(nodes, m.nodes) || p.now.Before(m.now) || !p.observed.Since.Equal(m.since) {
 		m.due, m.trashDue, m.skims = map[setName]time.Time{}, p.now, map[setName]*skim{}
 		m.ending = map[setName][]Wait{}
-		for s := range p.v.Sets("") {
+		for s := range p.view.Sets("") {
 			m.due[setName{s.Meta.Namespace, s.Meta.Name}] = p.now
 		}
 	}
@@ -146,11 +146,11 @@ func (m *Memory) takeChanges(p *planner) {
 		if c.Volume == "" {
 			continue
 		}
-		if vol := p.v.Volume(c.Namespace, c.Volume); vol != nil && vol.Phase == spec.VolumeReleasing {
+		if vol := p.view.Volume(c.Namespace, c.Volume); vol != nil && vol.Phase == spec.VolumeReleasing {
 			m.trashDue = p.now
 		}
 	}
-	m.mark, m.now, m.since, m.nodes = p.v.Mark(), p.now, p.f.Since, nodes
+	m.mark, m.now, m.since, m.nodes = p.view.Mark(), p.now, p.observed.Since, nodes
 }
 
 // dueAfter runs a part of the plan, and returns when that must run again if nothing changes; zero: never.
@@ -172,11 +172,11 @@ func (p *planner) factsOf(node string) nodeFacts {
 	if ok {
 		return f
 	}
-	f.silent, f.unsettled = p.f.Silent != nil && p.f.Silent(node), p.f.Unsettled != nil && p.f.Unsettled(node)
-	f.impaired = p.f.Impaired != nil && p.f.Impaired(node)
+	f.silent, f.unsettled = p.observed.Silent != nil && p.observed.Silent(node), p.observed.Unsettled != nil && p.observed.Unsettled(node)
+	f.impaired = p.observed.Impaired != nil && p.observed.Impaired(node)
 	switch {
-	case p.f.Unconfirmed != nil:
-		f.unconfirmed = p.f.Unconfirmed(node)
+	case p.observed.Unconfirmed != nil:
+		f.unconfirmed = p.observed.Unconfirmed(node)
 	case f.silent:
 		f.unconfirmed = "node " + node + " has not responded in the last second"
 	}

@@ -20,12 +20,12 @@ func MoveTarget(v *state.View, m *state.Member, move state.Move, f Facts) (node,
 	if s == nil {
 		return "", "its set no longer exists"
 	}
-	p := &planner{v: v, f: f}
+	p := &planner{view: v, observed: f}
 	return p.moveTarget(newSetPlan(s, v.SetMembers(m.Namespace, m.Set), nil), m, move)
 }
 
 func (p *planner) moveTarget(w *setPlan, m *state.Member, move state.Move) (node, why string) {
-	if why := p.v.WhyNotMove(m, &move); why != "" {
+	if why := p.view.WhyNotMove(m, &move); why != "" {
 		return "", why
 	}
 	if move.To == m.Node {
@@ -33,13 +33,13 @@ func (p *planner) moveTarget(w *setPlan, m *state.Member, move state.Move) (node
 	}
 	var fit []*state.Node
 	var whyNot []string
-	for n := range p.v.Nodes() {
+	for n := range p.view.Nodes() {
 		if n.Name == m.Node || move.To != "" && n.Name != move.To {
 			continue
 		}
 		there := move
 		there.To = n.Name
-		if why := cmp.Or(p.unavailable(n), p.refusesArrival(w, m, &there), p.v.WhyNotMove(m, &there)); why != "" {
+		if why := cmp.Or(p.unavailable(n), p.refusesArrival(w, m, &there), p.view.WhyNotMove(m, &there)); why != "" {
 			whyNot = append(whyNot, n.Name+": "+why)
 			continue
 		}
@@ -66,11 +66,11 @@ func (w *setPlan) arriving(m *state.Member) placed {
 
 // refusesArrival returns why the set's placement rules keep m off the destination of its move, or "".
 func (p *planner) refusesArrival(w *setPlan, m *state.Member, move *state.Move) string {
-	from, to := p.v.Node(m.Node), p.v.Node(move.To)
+	from, to := p.view.Node(m.Node), p.view.Node(move.To)
 	if from == to {
 		return ""
 	}
-	if why := otherArchitecture(from, to); why != "" && !move.Rebuild && p.v.HasVolumes(w.s, m.Ordinal) {
+	if why := otherArchitecture(from, to); why != "" && !move.Rebuild && p.view.HasVolumes(w.set, m.Ordinal) {
 		return why
 	}
 	return p.disallowed(w, m.Ordinal, to, w.arriving(m))
@@ -79,7 +79,7 @@ func (p *planner) refusesArrival(w *setPlan, m *state.Member, move *state.Move) 
 // endCopies proposes the end of the set's moves, snapshot or restore if one is due, and reports whether it did. It adds
 // the waits of those that are copying.
 func (p *planner) endCopies(w *setPlan) bool {
-	if op := p.v.SetCopyOf(w.s.Meta.Namespace, w.s.Meta.Name); op != nil {
+	if op := p.view.SetCopyOf(w.set.Meta.Namespace, w.set.Meta.Name); op != nil {
 		return p.endSetCopy(w, op)
 	}
 	for _, m := range w.members {
@@ -90,7 +90,7 @@ func (p *planner) endCopies(w *setPlan) bool {
 		case failure != "":
 			p.propose(&state.CancelCopy{Namespace: m.Namespace, Set: m.Set, Ordinal: &m.Ordinal, Operation: m.Move.Operation, Failure: failure})
 			return true
-		case p.v.Copied(m) && p.destinationReady(m):
+		case p.view.Copied(m) && p.destinationReady(m):
 			p.propose(&state.SwitchVolumes{Namespace: m.Namespace, Set: m.Set, Ordinal: &m.Ordinal, Operation: m.Move.Operation})
 			return true
 		}
@@ -105,30 +105,30 @@ func (p *planner) destinationReady(m *state.Member) bool {
 	if m.Move.To == m.Node {
 		return p.nodeReady(m)
 	}
-	return p.unavailable(p.v.Node(m.Move.To)) == ""
+	return p.unavailable(p.view.Node(m.Move.To)) == ""
 }
 
 // moveFailure returns a clause that says why m's move must be cancelled now, or "".
 func (p *planner) moveFailure(w *setPlan, m *state.Member) string {
-	if why := p.v.MoveObstacle(m); why != "" {
+	if why := p.view.MoveObstacle(m); why != "" {
 		return why
 	}
 	if why := p.refusesArrival(w, m, m.Move); why != "" {
 		return "the destination is no longer eligible (" + m.Move.To + ": " + why + ")"
 	}
-	to := p.v.Node(m.Move.To)
+	to := p.view.Node(m.Move.To)
 	if m.StoppedForMove() {
 		switch {
 		case to.State == spec.NodeLost:
 			return "node " + to.Name + " was declared Lost"
-		case p.v.Copied(m) && p.destinationReady(m): // switching is now the faster way to start the member
+		case p.view.Copied(m) && p.destinationReady(m): // switching is now the faster way to start the member
 		case !p.now.Before(m.Move.Deadline()):
 			return "the member reached its downtime limit of " + human.Duration(m.Move.Limits.MaxDowntime.D()) + ". To allow more time, raise --max-downtime"
 		default:
 			p.planAgainAt(m.Move.Deadline())
 		}
 	}
-	for _, n := range []*state.Node{p.v.Node(m.Node), to} {
+	for _, n := range []*state.Node{p.view.Node(m.Node), to} {
 		switch at := n.Since.Add(MoveLostLimit); {
 		case n.State != spec.NodeLost:
 		case p.now.Before(at):
@@ -142,21 +142,21 @@ func (p *planner) moveFailure(w *setPlan, m *state.Member) string {
 
 // waitMove adds the wait of a move that needs its nodes. stopForMove adds the waits of a move that needs the member's stop.
 func (p *planner) waitMove(w *setPlan, m *state.Member) {
-	to, copies := p.v.Node(m.Move.To), p.v.CopiesOf(m)
+	to, copies := p.view.Node(m.Move.To), p.view.CopiesOf(m)
 	troubled := slices.IndexFunc(copies, func(vol *state.Volume) bool { return vol.Reason != "" })
 	switch {
 	case to.Name != m.Node && p.unavailable(to) != "":
-		p.wait(w.s, m.Name(), spec.ReasonMoveWaits, "is waiting for node %s, the destination of its %s (%s)", to.Name, m.Move.Noun(), p.unavailable(to))
+		p.wait(w.set, m.Name(), spec.ReasonMoveWaits, "is waiting for node %s, the destination of its %s (%s)", to.Name, m.Move.Noun(), p.unavailable(to))
 	case !p.nodeReady(m):
-		p.wait(w.s, m.Name(), spec.ReasonMoveWaits, "will continue its %s once node %s is reachable again", m.Move.Noun(), m.Node)
+		p.wait(w.set, m.Name(), spec.ReasonMoveWaits, "will continue its %s once node %s is reachable again", m.Move.Noun(), m.Node)
 	case troubled >= 0:
-		p.waitBecause(w.s, m.Name(), spec.ReasonMoveWaits, "its copy to node %s was interrupted, and supd retries automatically. Cause: %s", to.Name, copies[troubled].Message)
-	case p.v.StaysDown(m):
-		p.wait(w.s, m.Name(), spec.ReasonMovingData, "is stopped while its volumes are copied to node %s", to.Name)
-	case !p.v.Primed(m):
-		p.wait(w.s, m.Name(), spec.ReasonMovingData, "keeps running while its volumes are copied to node %s", to.Name)
+		p.waitBecause(w.set, m.Name(), spec.ReasonMoveWaits, "its copy to node %s was interrupted, and supd retries automatically. Cause: %s", to.Name, copies[troubled].Message)
+	case p.view.StaysDown(m):
+		p.wait(w.set, m.Name(), spec.ReasonMovingData, "is stopped while its volumes are copied to node %s", to.Name)
+	case !p.view.Primed(m):
+		p.wait(w.set, m.Name(), spec.ReasonMovingData, "keeps running while its volumes are copied to node %s", to.Name)
 	case m.Down():
-		p.wait(w.s, m.Name(), spec.ReasonMoveWaits, "will be moved after it has started. To move it now instead, keep it stopped: supctl stop %s", spec.WithNamespace(m.Name(), m.Namespace))
+		p.wait(w.set, m.Name(), spec.ReasonMoveWaits, "will be moved after it has started. To move it now instead, keep it stopped: supctl stop %s", spec.WithNamespace(m.Name(), m.Namespace))
 	}
 }
 
@@ -164,7 +164,7 @@ func (p *planner) waitMove(w *setPlan, m *state.Member) {
 func (p *planner) stopForMove(w *setPlan) bool {
 	for _, m := range w.wanted {
 		if m.Move == nil || m.Desired != state.DesiredRun || m.MayStart() || w.moving[m.Ordinal] || p.draining(m) ||
-			!p.nodeReady(m) || !p.destinationReady(m) || !p.v.Primed(m) {
+			!p.nodeReady(m) || !p.destinationReady(m) || !p.view.Primed(m) {
 			continue
 		}
 		if exemption, ok := p.mayDisrupt(w, m, moveMember); ok {
@@ -178,21 +178,21 @@ func (p *planner) stopForMove(w *setPlan) bool {
 // moveOffDraining begins the moves of a drain that moves members with volumes. Each node moves one member at a time.
 func (p *planner) moveOffDraining(w *setPlan) {
 	for _, m := range slices.Backward(w.wanted) {
-		n := p.v.Node(m.Node)
-		if n == nil || !n.DrainMoves() || m.Move != nil || !p.v.HasVolumes(w.s, m.Ordinal) {
+		n := p.view.Node(m.Node)
+		if n == nil || !n.DrainMoves() || m.Move != nil || !p.view.HasVolumes(w.set, m.Ordinal) {
 			continue
 		}
-		if p.v.DrainSkips(m) {
-			p.waitBecause(w.s, m.Name(), spec.ReasonMoveFailed, "its move off node %s was cancelled (%s). To retry, run: supctl node drain %[1]s --move", n.Name, m.LastMove.Cause())
+		if p.view.DrainSkips(m) {
+			p.waitBecause(w.set, m.Name(), spec.ReasonMoveFailed, "its move off node %s was cancelled (%s). To retry, run: supctl node drain %[1]s --move", n.Name, m.LastMove.Cause())
 			continue
 		}
 		if other := p.movingOff(n.Name); other != nil {
-			p.wait(w.s, m.Name(), spec.ReasonMoveQueued, "will be moved off node %s after the member that is moving now", n.Name)
+			p.wait(w.set, m.Name(), spec.ReasonMoveQueued, "will be moved off node %s after the member that is moving now", n.Name)
 			continue
 		}
 		to, why := p.moveTarget(w, m, state.Move{ByDrain: true, Limits: n.DrainMove.Limits})
 		if why != "" {
-			p.wait(w.s, m.Name(), spec.ReasonCannotMove, "cannot be moved off node %s: %s", n.Name, why)
+			p.wait(w.set, m.Name(), spec.ReasonCannotMove, "cannot be moved off node %s: %s", n.Name, why)
 			continue
 		}
 		p.leavingNode[n.Name] = m
@@ -208,7 +208,7 @@ func (p *planner) movingOff(node string) *state.Member {
 		if p.leavingNode == nil {
 			p.leavingNode = map[string]*state.Member{}
 		}
-		m = p.v.MovingOff(node)
+		m = p.view.MovingOff(node)
 		p.leavingNode[node] = m
 	}
 	return m
@@ -216,7 +216,7 @@ func (p *planner) movingOff(node string) *state.Member {
 
 // endSetCopy is endCopies for a snapshot or a restore. A snapshot needs no command to complete.
 func (p *planner) endSetCopy(w *setPlan, op *state.SetCopy) bool {
-	failure, copied := p.v.SetCopyObstacle(op), p.v.SetCopied(op)
+	failure, copied := p.view.SetCopyObstacle(op), p.view.SetCopied(op)
 	if failure == "" && copied && op.Purpose == state.ForSnapshot { // an obstacle kept the last report from completing it
 		failure = "the set was started or a node was Lost when the last copy finished"
 	}
@@ -229,9 +229,9 @@ func (p *planner) endSetCopy(w *setPlan, op *state.SetCopy) bool {
 		return true
 	}
 	if i := slices.IndexFunc(op.Copies, func(vol *state.Volume) bool { return vol.Reason != "" }); i >= 0 {
-		p.waitBecause(w.s, op.Set, spec.ReasonCopying, "the %s was interrupted on node %s, and supd retries automatically. Cause: %s", op.Noun(), op.Copies[i].Node, op.Copies[i].Message)
+		p.waitBecause(w.set, op.Set, spec.ReasonCopying, "the %s was interrupted on node %s, and supd retries automatically. Cause: %s", op.Noun(), op.Copies[i].Node, op.Copies[i].Message)
 		return false
 	}
-	p.waitBecause(w.s, op.Set, spec.ReasonCopying, "a %s of its volumes is in progress. Starting the set cancels the %[1]s", op.Noun())
+	p.waitBecause(w.set, op.Set, spec.ReasonCopying, "a %s of its volumes is in progress. Starting the set cancels the %[1]s", op.Noun())
 	return false
 }

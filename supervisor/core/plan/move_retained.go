@@ -14,18 +14,18 @@ import (
 
 // RetainedTarget is MoveTarget for a retained volume and the rest of its group.
 func RetainedTarget(v *state.View, vol *state.Volume, move state.Move, f Facts) (node, why string) {
-	p := &planner{v: v, f: f}
+	p := &planner{view: v, observed: f}
 	return p.retainedTarget(vol, move)
 }
 
 func (p *planner) retainedTarget(vol *state.Volume, move state.Move) (node, why string) {
-	if why := p.v.WhyNotMoveRetained(vol, &move); why != "" {
+	if why := p.view.WhyNotMoveRetained(vol, &move); why != "" {
 		return "", why
 	}
 
 	var fit []*state.Node
 	var whyNot []string
-	for n := range p.v.Nodes() {
+	for n := range p.view.Nodes() {
 		if n.Name == vol.Node || n.Name != cmp.Or(move.To, n.Name) {
 			continue
 		}
@@ -56,13 +56,13 @@ func noDestination(move state.Move, whyNot []string) string {
 // refusesRetained returns why a node must not store vol, or "". Ports, maxPerNode and onePer do not count, because
 // the member may never return, and the host of its only copy must still be retired. See RetainedConflict.
 func (p *planner) refusesRetained(vol *state.Volume, to *state.Node, move state.Move) string {
-	from := p.v.Node(vol.Node)
+	from := p.view.Node(vol.Node)
 	if why := otherArchitecture(from, to); why != "" {
 		return why
 	}
 
-	set, template := p.v.LastDefinition(vol.Namespace, vol.Set)
-	if label := p.v.MissingLabel(set, to); label != "" {
+	set, template := p.view.LastDefinition(vol.Namespace, vol.Set)
+	if label := p.view.MissingLabel(set, to); label != "" {
 		return "missing label " + label
 	}
 	if !set.Spec.Placement.AffinityAllows(to.Labels) {
@@ -87,10 +87,10 @@ func otherArchitecture(from, to *state.Node) string {
 // Otherwise it follows the set's placement rules where it can, and spreads the volumes of the set.
 func (p *planner) bestForRetained(vol *state.Volume, fit []*state.Node) *state.Node {
 	own, others := map[string]int{}, map[string]int{}
-	if m := p.v.Member(vol.Namespace, vol.Set, vol.Ordinal); m != nil {
+	if m := p.view.Member(vol.Namespace, vol.Set, vol.Ordinal); m != nil {
 		own[m.Node]++
 	}
-	for other := range p.v.SetVolumes(vol.Namespace, vol.Set) {
+	for other := range p.view.SetVolumes(vol.Namespace, vol.Set) {
 		switch {
 		case other.InTrash(), !other.Current() && other.Phase != spec.VolumeCopying:
 		case other.Ordinal == vol.Ordinal:
@@ -102,7 +102,7 @@ func (p *planner) bestForRetained(vol *state.Volume, fit []*state.Node) *state.N
 
 	conflicts := map[string]int{}
 	for _, n := range fit {
-		if RetainedConflict(p.v, vol, n, nil) != "" {
+		if RetainedConflict(p.view, vol, n, nil) != "" {
 			conflicts[n.Name] = 1
 		}
 	}
@@ -171,12 +171,12 @@ func nodesOfOrdinals(v *state.View, namespace, set string) map[string]string {
 
 // moveRetained begins the next move of retained volumes off each draining node. They need not belong to any set.
 func (p *planner) moveRetained() {
-	if p.v.Cluster.Frozen != nil || p.v.Cluster.Stopping {
+	if p.view.Cluster.Frozen != nil || p.view.Cluster.Stopping {
 		return
 	}
-	for n := range p.v.Nodes() {
-		groups := p.v.RetainedLeft(n)
-		moving := slices.ContainsFunc(groups, func(g state.RetainedGroup) bool { return p.v.MoveOf(g.Volumes[0]) != nil })
+	for n := range p.view.Nodes() {
+		groups := p.view.RetainedLeft(n)
+		moving := slices.ContainsFunc(groups, func(g state.RetainedGroup) bool { return p.view.MoveOf(g.Volumes[0]) != nil })
 		if len(groups) > 0 && !moving && p.movingOff(n.Name) == nil {
 			p.moveNextRetained(n, groups)
 		}
@@ -185,7 +185,7 @@ func (p *planner) moveRetained() {
 
 func (p *planner) moveNextRetained(n *state.Node, groups []state.RetainedGroup) {
 	for _, g := range groups {
-		if p.v.CancelledInDrain(g) != nil || FollowsMember(p.v, g) {
+		if p.view.CancelledInDrain(g) != nil || FollowsMember(p.view, g) {
 			continue
 		}
 		if to, why := p.retainedTarget(g.Volumes[0], state.Move{ByDrain: true}); why == "" {

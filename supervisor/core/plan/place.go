@@ -25,8 +25,8 @@ func (p *planner) reserve(w *setPlan) {
 	}
 	var slots []state.Slot
 	aside, sofar := false, placed{}
-	for o := w.s.Start(); w.s.Wants(o); o = w.after(o) {
-		if w.member(o) != nil || p.v.Member(w.s.Meta.Namespace, w.s.Meta.Name, o) != nil { // it ran onLeave, and is removed first
+	for o := w.set.Start(); w.set.Wants(o); o = w.after(o) {
+		if w.member(o) != nil || p.view.Member(w.set.Meta.Namespace, w.set.Meta.Name, o) != nil { // it ran onLeave, and is removed first
 			continue
 		}
 		if slot, ok := p.slot(w, o, sofar, ""); ok {
@@ -35,14 +35,14 @@ func (p *planner) reserve(w *setPlan) {
 			aside = aside || p.setsAside(w, o)
 		}
 	}
-	each := 1 + len(w.s.Spec.Volumes) + len(p.wantedPorts(w.s))
+	each := 1 + len(w.set.Spec.Volumes) + len(p.wantedPorts(w.set))
 	for slots := range slices.Chunk(slots, max(1, reservedAtOnce/each)) {
 		p.aside = p.aside || aside
-		w.placing = p.v.Cluster.Frozen == nil
+		w.placing = p.view.Cluster.Frozen == nil
 		c := &state.Reserve{
-			Namespace: w.s.Meta.Namespace, Set: w.s.Meta.Name, IfGeneration: w.s.Meta.Generation, IfSetUID: w.s.Meta.UID, Slots: slots, Aside: aside,
+			Namespace: w.set.Meta.Namespace, Set: w.set.Meta.Name, IfGeneration: w.set.Meta.Generation, IfSetUID: w.set.Meta.UID, Slots: slots, Aside: aside,
 		}
-		if p.v.Supports(state.FreedAddresses) {
+		if p.view.Supports(state.FreedAddresses) {
 			c.Rest = spec.Duration(state.AddressRest)
 		}
 		p.propose(c)
@@ -52,13 +52,13 @@ func (p *planner) reserve(w *setPlan) {
 // skipsTrash reports whether v is in the trash and a new volume may take its name. A scale-up then need not wait, and v
 // can still be brought back.
 func (p *planner) skipsTrash(v *state.Volume) bool {
-	return v.InTrash() && p.v.Supports(state.ReservationsBesideTrash)
+	return v.InTrash() && p.view.Supports(state.ReservationsBesideTrash)
 }
 
 // setsAside reports whether reserving an ordinal sets a released volume aside.
 func (p *planner) setsAside(w *setPlan, ordinal int) bool {
-	return slices.ContainsFunc(p.v.SlotVolumes(w.s, ordinal), func(vs spec.VolumeSpec) bool {
-		v := p.v.Volume(w.s.Meta.Namespace, spec.VolumeName(vs.Name, w.s.Meta.Name, ordinal))
+	return slices.ContainsFunc(p.view.SlotVolumes(w.set, ordinal), func(vs spec.VolumeSpec) bool {
+		v := p.view.Volume(w.set.Meta.Namespace, spec.VolumeName(vs.Name, w.set.Meta.Name, ordinal))
 		return v != nil && p.skipsTrash(v)
 	})
 }
@@ -71,14 +71,14 @@ func (p *planner) moveReservations(w *setPlan) {
 		if m.Desired != state.DesiredReserved || m.Epoch != 0 {
 			continue
 		}
-		if p.v.AbandonedVolume(w.s, m) != "" {
+		if p.view.AbandonedVolume(w.set, m) != "" {
 			if slot, ok := p.slot(w, m.Ordinal, nil, ""); ok {
 				p.propose(&state.Place{Namespace: m.Namespace, Set: m.Set, IfGeneration: m.Generation, Slot: slot})
 			}
 			continue
 		}
-		misplaced := p.v.Misplaced(w.s, m) != ""
-		if n := p.v.Node(m.Node); n != nil && n.State == spec.NodeReady && !n.Cordoned && !p.factsOf(n.Name).impaired && !misplaced {
+		misplaced := p.view.Misplaced(w.set, m) != ""
+		if n := p.view.Node(m.Node); n != nil && n.State == spec.NodeReady && !n.Cordoned && !p.factsOf(n.Name).impaired && !misplaced {
 			continue
 		}
 		if tied, _ := p.volumeNode(w, m.Ordinal); tied != "" {
@@ -97,12 +97,12 @@ func (p *planner) moveReservations(w *setPlan) {
 // is not Ready. For a member that is being taken over, a directory that may exist unreported counts too.
 func (p *planner) volumeNode(w *setPlan, ordinal int) (node, volume string) {
 	ready := true
-	for _, vs := range p.v.SlotVolumes(w.s, ordinal) {
-		v := p.v.Volume(w.s.Meta.Namespace, spec.VolumeName(vs.Name, w.s.Meta.Name, ordinal))
+	for _, vs := range p.view.SlotVolumes(w.set, ordinal) {
+		v := p.view.Volume(w.set.Meta.Namespace, spec.VolumeName(vs.Name, w.set.Meta.Name, ordinal))
 		if v == nil || p.skipsTrash(v) || v.OnlyReserved() && (!w.moving[ordinal] || v.Follows()) {
 			continue
 		}
-		if n := p.v.Node(v.Node); node == "" || ready && (n == nil || n.State != spec.NodeReady) {
+		if n := p.view.Node(v.Node); node == "" || ready && (n == nil || n.State != spec.NodeReady) {
 			ready = n != nil && n.State == spec.NodeReady
 			node, volume = v.Node, v.Name()
 		}
@@ -112,40 +112,40 @@ func (p *planner) volumeNode(w *setPlan, ordinal int) (node, volume string) {
 
 // slot finds a node, an address and ports for an ordinal. If it cannot, it adds a wait.
 func (p *planner) slot(w *setPlan, ordinal int, sofar placed, not string) (state.Slot, bool) {
-	name := spec.MemberName(w.s.Meta.Name, ordinal)
+	name := spec.MemberName(w.set.Meta.Name, ordinal)
 	uids := map[string]string{}
-	for _, vs := range p.v.SlotVolumes(w.s, ordinal) {
-		vn := spec.VolumeName(vs.Name, w.s.Meta.Name, ordinal)
-		v := p.v.Volume(w.s.Meta.Namespace, vn)
+	for _, vs := range p.view.SlotVolumes(w.set, ordinal) {
+		vn := spec.VolumeName(vs.Name, w.set.Meta.Name, ordinal)
+		v := p.view.Volume(w.set.Meta.Namespace, vn)
 		switch {
 		case v == nil || v.OnlyReserved():
 			uids[vs.Name] = p.uid()
-		case v.Set != w.s.Meta.Name || v.Ordinal != ordinal || v.Template != vs.Name:
-			p.waitBecause(w.s, name, spec.ReasonNameTaken, "the name %s is in use by a volume of member %s", vn, v.Member())
+		case v.Set != w.set.Meta.Name || v.Ordinal != ordinal || v.Template != vs.Name:
+			p.waitBecause(w.set, name, spec.ReasonNameTaken, "the name %s is in use by a volume of member %s", vn, v.Member())
 			return state.Slot{}, false
 		case p.skipsTrash(v):
 			uids[vs.Name] = p.uid()
 		case v.Returning():
-			p.wait(w.s, name, spec.ReasonVolumeReturning, "is waiting for volume %s to be restored from the trash on node %s", vn, v.Node)
+			p.wait(w.set, name, spec.ReasonVolumeReturning, "is waiting for volume %s to be restored from the trash on node %s", vn, v.Node)
 			return state.Slot{}, false
 		case v.Phase == spec.VolumeReleasing:
-			p.wait(w.s, name, spec.ReasonVolumeReleasing, "is waiting for its released volume %[1]s to be deleted. Volume %[3]s. "+
+			p.wait(w.set, name, spec.ReasonVolumeReleasing, "is waiting for its released volume %[1]s to be deleted. Volume %[3]s. "+
 				"You can delete it immediately (supctl volume release %[2]s --now) or restore it (supctl volume undo-release %[2]s)",
-				vn, spec.WithNamespace(vn, v.Namespace), p.v.CopyNote(v))
+				vn, spec.WithNamespace(vn, v.Namespace), p.view.CopyNote(v))
 			return state.Slot{}, false
 		}
 	}
-	if apart := p.volumesApart(w.s, ordinal); apart != nil {
-		p.waitApart(w.s, ordinal, apart)
+	if apart := p.volumesApart(w.set, ordinal); apart != nil {
+		p.waitApart(w.set, ordinal, apart)
 		return state.Slot{}, false
 	}
-	if found := p.v.FoundFor(w.s, ordinal); len(found) > 0 {
-		p.wait(w.s, name, spec.VolumeFound, "%s", foundMessage(found))
+	if found := p.view.FoundFor(w.set, ordinal); len(found) > 0 {
+		p.wait(w.set, name, spec.VolumeFound, "%s", foundMessage(found))
 		return state.Slot{}, false
 	}
 	n, reason, message := p.node(w, ordinal, sofar, not)
 	if n == nil {
-		p.waitBecause(w.s, name, reason, "%s", message)
+		p.waitBecause(w.set, name, reason, "%s", message)
 		return state.Slot{}, false
 	}
 	ip, ports, ok := p.address(w, ordinal, n)
@@ -159,10 +159,10 @@ func (p *planner) slot(w *setPlan, ordinal int, sofar placed, not string) (state
 }
 
 func (p *planner) uid() string {
-	if p.f.UID == nil {
+	if p.observed.UID == nil {
 		panic("plan: Facts.UID is needed to reserve members")
 	}
-	return p.f.UID()
+	return p.observed.UID()
 }
 
 // indexAddresses collects the addresses in use, and the last holders of freed ones, once per plan.
@@ -171,12 +171,12 @@ func (p *planner) indexAddresses() {
 		return
 	}
 	p.ips, p.ports, p.count = map[string]bool{}, map[string]bool{}, map[string]int{}
-	for id := range p.v.Identities() {
+	for id := range p.view.Identities() {
 		p.ips[id.IP] = true
 	}
 	p.freed, p.drawn, p.fresh = map[string]*state.Identity{}, map[*state.Member]string{}, map[string]netip.Addr{}
 	p.reusable, p.choices = map[string][]*state.Identity{}, map[string]*portChoice{}
-	for id := range p.v.FreedIdentities() {
+	for id := range p.view.FreedIdentities() {
 		note := func(at string) {
 			if last := p.freed[at]; last == nil || last.Freed.Before(id.Freed) {
 				p.freed[at] = id
@@ -203,12 +203,12 @@ func (p *planner) take(s state.Slot) {
 // node chooses an ordinal's node: the one that has its directories, or else the one that spreads the set best.
 func (p *planner) node(w *setPlan, ordinal int, sofar placed, not string) (n *state.Node, reason, message string) {
 	if tied, volume := p.volumeNode(w, ordinal); tied != "" {
-		n := p.v.Node(tied)
+		n := p.view.Node(tied)
 		switch {
 		case n == nil:
-			return nil, spec.ReasonVolumeNodeLost, "its volume " + volume + " is on node " + tied + ", which was forgotten and will not return automatically. To start with an empty volume on another node, run: supctl volume abandon " + spec.WithNamespace(volume, w.s.Meta.Namespace)
+			return nil, spec.ReasonVolumeNodeLost, "its volume " + volume + " is on node " + tied + ", which was forgotten and will not return automatically. To start with an empty volume on another node, run: supctl volume abandon " + spec.WithNamespace(volume, w.set.Meta.Namespace)
 		case n.State != spec.NodeReady:
-			return nil, spec.ReasonVolumeNodeLost, "its volume " + volume + " is on node " + tied + ", which is not responding. Bring the node back, or abandon the volume: supctl volume abandon " + spec.WithNamespace(volume, w.s.Meta.Namespace)
+			return nil, spec.ReasonVolumeNodeLost, "its volume " + volume + " is on node " + tied + ", which is not responding. Bring the node back, or abandon the volume: supctl volume abandon " + spec.WithNamespace(volume, w.set.Meta.Namespace)
 		case n.Cordoned:
 			return nil, spec.ReasonVolumeNodeLost, "its volumes are on node " + tied + ", which is cordoned. To uncordon it, run: supctl node uncordon " + tied
 		case p.portConflict(w, ordinal, n) != "":
@@ -218,7 +218,7 @@ func (p *planner) node(w *setPlan, ordinal int, sofar placed, not string) (n *st
 	}
 	var fit []*state.Node
 	var whyNot []string
-	for n := range p.v.Nodes() {
+	for n := range p.view.Nodes() {
 		if n.Name == not {
 			continue
 		}
@@ -264,8 +264,8 @@ func (p *planner) unavailable(n *state.Node) string {
 
 // disallowed returns why the set's placement rules or ports keep an ordinal off a node, or "".
 func (p *planner) disallowed(w *setPlan, ordinal int, n *state.Node, sofar placed) string {
-	pl := w.s.Spec.Placement
-	if label := p.v.MissingLabel(w.s, n); label != "" {
+	pl := w.set.Spec.Placement
+	if label := p.view.MissingLabel(w.set, n); label != "" {
 		return "missing label " + label
 	}
 	if why := p.againstAffinity(w, ordinal, n, sofar); why != "" {
@@ -280,9 +280,9 @@ func (p *planner) disallowed(w *setPlan, ordinal int, n *state.Node, sofar place
 // best returns the node with the fewest members of this set in its spread domain, then on the node itself, then with
 // the fewest members of all sets. The first node wins a tie.
 func (p *planner) best(w *setPlan, fit []*state.Node, sofar placed) *state.Node {
-	label, inDomain := w.s.Spec.Placement.Spread, map[string]int{}
+	label, inDomain := w.set.Spec.Placement.Spread, map[string]int{}
 	if label != "" && label != "node" {
-		for n := range p.v.Nodes() {
+		for n := range p.view.Nodes() {
 			inDomain[n.Domain(label)] += p.membersOn(w, n.Name, sofar)
 		}
 	}
@@ -294,7 +294,7 @@ func (p *planner) best(w *setPlan, fit []*state.Node, sofar placed) *state.Node 
 // membersOn counts the set's members on a node.
 func (p *planner) membersOn(w *setPlan, node string, sofar placed) int {
 	if w.onNode == nil {
-		w.onNode = maps.Collect(p.v.SetNodes(w.s.Meta.Namespace, w.s.Meta.Name))
+		w.onNode = maps.Collect(p.view.SetNodes(w.set.Meta.Namespace, w.set.Meta.Name))
 	}
 	return w.onNode[node] + sofar[node]
 }
@@ -302,7 +302,7 @@ func (p *planner) membersOn(w *setPlan, node string, sofar placed) int {
 // load counts the members of all sets on a node.
 func (p *planner) load(n *state.Node) int {
 	if p.loads == nil {
-		p.loads = p.v.Loads()
+		p.loads = p.view.Loads()
 	}
 	return p.loads[n.Name] + p.count[n.Name]
 }

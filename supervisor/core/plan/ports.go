@@ -20,8 +20,8 @@ const (
 // address returns the member's own address, or its node's, and its ports.
 func (p *planner) address(w *setPlan, ordinal int, n *state.Node) (string, map[string]int, bool) {
 	p.indexAddresses()
-	id := p.v.Identity(w.s.Meta.Namespace, w.s.Meta.Name, ordinal)
-	was := p.v.FreedIdentity(w.s.Meta.Namespace, w.s.Meta.Name, ordinal)
+	id := p.view.Identity(w.set.Meta.Namespace, w.set.Meta.Name, ordinal)
+	was := p.view.FreedIdentity(w.set.Meta.Namespace, w.set.Meta.Name, ordinal)
 	ip := n.HostIP
 	if mode := p.modeOf(w, ordinal); mode != spec.NetworkNode {
 		var ok bool
@@ -30,7 +30,7 @@ func (p *planner) address(w *setPlan, ordinal int, n *state.Node) (string, map[s
 		}
 	}
 	ports := map[string]int{}
-	for _, port := range p.wantedPorts(w.s) {
+	for _, port := range p.wantedPorts(w.set) {
 		switch {
 		case port.Port != 0:
 			ports[port.Name] = port.Port
@@ -46,7 +46,7 @@ func (p *planner) address(w *setPlan, ordinal int, n *state.Node) (string, map[s
 // nextPorts returns the ports of m's next start, or nil if they do not change. Automatic ports are kept where they are
 // free. If another member has one of the ports, taken describes the conflict.
 func (p *planner) nextPorts(w *setPlan, m *state.Member) (ports map[string]int, taken string) {
-	wanted, ip := p.revisionPorts(w.s, w.s.NextRevision(m)), m.IP
+	wanted, ip := p.revisionPorts(w.set, w.set.NextRevision(m)), m.IP
 	same := hasPorts(m, wanted)
 	if moved := p.newAddress(w, m); moved != "" {
 		ip, same = moved, false
@@ -86,7 +86,7 @@ func hasPorts(m *state.Member, wanted []spec.Port) bool {
 
 // holder returns a member other than m that has this address and port, or nil.
 func (p *planner) holder(m *state.Member, ip string, port int) *state.Member {
-	return p.v.PortHolder(ip, port, m.Namespace, m.Set, m.Ordinal)
+	return p.view.PortHolder(ip, port, m.Namespace, m.Set, m.Ordinal)
 }
 
 // holds reports whether other has a port, and is not m itself.
@@ -100,7 +100,7 @@ func holds(other, m *state.Member, port int) bool {
 func (p *planner) wantedPorts(s *state.Set) []spec.Port { return p.revisionPorts(s, s.Revision) }
 
 func (p *planner) revisionPorts(s *state.Set, revision string) (ports []spec.Port) {
-	r := p.v.Revision(s.Meta.Namespace, s.Meta.Name, revision)
+	r := p.view.Revision(s.Meta.Namespace, s.Meta.Name, revision)
 	if r == nil {
 		return nil
 	}
@@ -181,8 +181,8 @@ func (p *planner) portConflict(w *setPlan, ordinal int, n *state.Node) string {
 	if p.modeOf(w, ordinal) != spec.NetworkNode {
 		return ""
 	}
-	id := p.v.Identity(w.s.Meta.Namespace, w.s.Meta.Name, ordinal)
-	for _, port := range p.wantedPorts(w.s) {
+	id := p.view.Identity(w.set.Meta.Namespace, w.set.Meta.Name, ordinal)
+	for _, port := range p.wantedPorts(w.set) {
 		number := port.Port
 		if number == 0 && id != nil {
 			number = id.Ports[port.Name]
@@ -193,10 +193,10 @@ func (p *planner) portConflict(w *setPlan, ordinal int, n *state.Node) string {
 		if p.ports[addrPort(n.HostIP, number)] {
 			return "port " + strconv.Itoa(number) + " on " + n.HostIP + " is in use"
 		}
-		own := &state.Member{Namespace: w.s.Meta.Namespace, Set: w.s.Meta.Name, Ordinal: ordinal}
+		own := &state.Member{Namespace: w.set.Meta.Namespace, Set: w.set.Meta.Name, Ordinal: ordinal}
 		other := p.holder(own, n.HostIP, number)
-		for m := range p.v.NodeMembers(n.Name) { // members with the node's old address will get the new one too
-			s := p.v.Set(m.Namespace, m.Set)
+		for m := range p.view.NodeMembers(n.Name) { // members with the node's old address will get the new one too
+			s := p.view.Set(m.Namespace, m.Set)
 			if other == nil && m.IP != n.HostIP && s != nil && p.modeAt(s, s.NextRevision(m)) == spec.NetworkNode && holds(m, own, number) {
 				other = m
 			}

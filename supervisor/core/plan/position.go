@@ -14,7 +14,7 @@ import (
 // A member counts as running only if its node confirms it, because after a power cut the log still shows all as
 // running.
 func (p *planner) needsColdStart(w *setPlan) bool {
-	if !p.v.ReportsPositions(w.s) {
+	if !p.view.ReportsPositions(w.set) {
 		return false
 	}
 	down := false
@@ -29,7 +29,7 @@ func (p *planner) needsColdStart(w *setPlan) bool {
 
 // hasRun reports whether m has run, perhaps under an earlier record that a restored snapshot has outlived.
 func (p *planner) hasRun(w *setPlan, m *state.Member) bool {
-	return m.Epoch != 0 || p.v.HasPosition(w.s, m)
+	return m.Epoch != 0 || p.view.HasPosition(w.set, m)
 }
 
 // startCold asks the stopped members for their positions. When all have reported, it releases them, and the one with
@@ -40,7 +40,7 @@ func (p *planner) startCold(w *setPlan) {
 		switch {
 		case m.Desired == state.DesiredGone || !p.hasRun(w, m) || m.Left():
 			continue
-		case m.MayStart() && m.Stopped == nil && !m.StoppedForMove() && p.nodeReady(m) && !p.draining(m) && p.v.HasPosition(w.s, m):
+		case m.MayStart() && m.Stopped == nil && !m.StoppedForMove() && p.nodeReady(m) && !p.draining(m) && p.view.HasPosition(w.set, m):
 			if c := p.startOf(w, m); c != nil {
 				p.propose(&state.StartHeld{
 					Namespace: c.Namespace, Set: c.Set, Ordinal: c.Ordinal, Revision: c.Revision,
@@ -48,7 +48,7 @@ func (p *planner) startCold(w *setPlan) {
 				})
 			}
 		}
-		if _, ok := m.Position(); (!ok || !p.nodeReady(m) || m.Stopping()) && waits == nil && (p.v.HasPosition(w.s, m) || m.MayRun()) {
+		if _, ok := m.Position(); (!ok || !p.nodeReady(m) || m.Stopping()) && waits == nil && (p.view.HasPosition(w.set, m) || m.MayRun()) {
 			waits = m
 		}
 	}
@@ -56,12 +56,12 @@ func (p *planner) startCold(w *setPlan) {
 		p.waitPosition(w, waits)
 		return
 	}
-	if name := p.v.AwaitedFromSnapshot(w.s); name != "" {
-		p.waitOn(w.s, w.s.Meta.Name, name, spec.ReasonPositionWaits, "is waiting for %s to return to its restored volumes, which may have the newest data", name)
+	if name := p.view.AwaitedFromSnapshot(w.set); name != "" {
+		p.waitOn(w.set, w.set.Meta.Name, name, spec.ReasonPositionWaits, "is waiting for %s to return to its restored volumes, which may have the newest data", name)
 		return
 	}
 
-	c := &state.LetGo{Namespace: w.s.Meta.Namespace, Set: w.s.Meta.Name, Epochs: map[int]uint64{}, StopPending: w.s.Stopped != nil}
+	c := &state.LetGo{Namespace: w.set.Meta.Namespace, Set: w.set.Meta.Name, Epochs: map[int]uint64{}, StopPending: w.set.Stopped != nil}
 	high := int64(0)
 	for _, m := range w.members {
 		n, ok := m.Position()
@@ -69,7 +69,7 @@ func (p *planner) startCold(w *setPlan) {
 			continue
 		}
 		c.Epochs[m.Ordinal] = m.Epoch
-		if p.v.HasPosition(w.s, m) && (c.Bootstrap == nil || n > high) {
+		if p.view.HasPosition(w.set, m) && (c.Bootstrap == nil || n > high) {
 			c.Bootstrap, high = new(m.Ordinal), n
 		}
 	}
@@ -80,28 +80,28 @@ func (p *planner) startCold(w *setPlan) {
 	if len(w.wanted) == 0 { // the set is scaled to zero
 		return
 	}
-	p.wait(w.s, w.s.Meta.Name, spec.ReasonPositionWaits, "is down, and none of its members has any data left. If the data is permanently lost, bootstrap the set from scratch: supctl restart %s", w.named())
+	p.wait(w.set, w.set.Meta.Name, spec.ReasonPositionWaits, "is down, and none of its members has any data left. If the data is permanently lost, bootstrap the set from scratch: supctl restart %s", w.named())
 }
 
 // waitPosition adds the wait of a cold start for m.
 func (p *planner) waitPosition(w *setPlan, m *state.Member) {
-	switch n := p.v.Node(m.Node); {
+	switch n := p.view.Node(m.Node); {
 	case !p.nodeReady(m):
 		state := "no longer in the cluster"
 		if n != nil {
 			state = n.State
 		}
-		p.waitBecause(w.s, m.Name(), spec.ReasonPositionWaits, "all members are down, and this one may have the newest data. No member can start while its node %s is %s", m.Node, state)
+		p.waitBecause(w.set, m.Name(), spec.ReasonPositionWaits, "all members are down, and this one may have the newest data. No member can start while its node %s is %s", m.Node, state)
 	case m.Stopped != nil:
-		p.waitBecause(w.s, m.Name(), spec.ReasonStoppedByUser, "all members are down, and this one may have the newest data. The other members cannot start until you start this member (supctl start)")
+		p.waitBecause(w.set, m.Name(), spec.ReasonStoppedByUser, "all members are down, and this one may have the newest data. The other members cannot start until you start this member (supctl start)")
 	case m.StoppedForMove():
-		p.waitBecause(w.s, m.Name(), spec.ReasonPositionWaits, "all members are down, and this one may have the newest data. No member can start until its %s has ended", m.Move.Noun())
+		p.waitBecause(w.set, m.Name(), spec.ReasonPositionWaits, "all members are down, and this one may have the newest data. No member can start until its %s has ended", m.Move.Noun())
 	case p.draining(m):
-		p.waitBecause(w.s, m.Name(), spec.ReasonPositionWaits, "all members are down, and this one may have the newest data, but its node %s is being drained. To end the drain, run: supctl node uncordon %s", m.Node, m.Node)
+		p.waitBecause(w.set, m.Name(), spec.ReasonPositionWaits, "all members are down, and this one may have the newest data, but its node %s is being drained. To end the drain, run: supctl node uncordon %s", m.Node, m.Node)
 	case m.MayRun() && p.unsettled(m):
-		p.waitBecause(w.s, m.Name(), spec.ReasonPositionWaits, "all other members are down. Waiting for node %s to report whether this member is running", m.Node)
+		p.waitBecause(w.set, m.Name(), spec.ReasonPositionWaits, "all other members are down. Waiting for node %s to report whether this member is running", m.Node)
 	case m.Stopping():
-		p.waitBecause(w.s, m.Name(), spec.ReasonPositionWaits, "all members are down or stopping. Waiting for this member to stop on node %s", m.Node)
+		p.waitBecause(w.set, m.Name(), spec.ReasonPositionWaits, "all members are down or stopping. Waiting for this member to stop on node %s", m.Node)
 	default:
 		reason, message := spec.ReasonPositionWaits, spec.HintsIn(m.Namespace, m.Seen.Message)
 		switch {
@@ -110,7 +110,7 @@ func (p *planner) waitPosition(w *setPlan, m *state.Member) {
 		case spec.MomentOfReason(m.Seen.Reason) == spec.WhileHeld:
 			reason = m.Seen.Reason
 		}
-		p.waitBecause(w.s, m.Name(), reason, "all members are down, and the one with the newest data must start first. This member has not reported its data position yet (%s)", message)
+		p.waitBecause(w.set, m.Name(), reason, "all members are down, and the one with the newest data must start first. This member has not reported its data position yet (%s)", message)
 	}
 }
 
@@ -118,7 +118,7 @@ func (p *planner) waitPosition(w *setPlan, m *state.Member) {
 // bootstraps, which is never replaced because it may have accepted writes. Without such a member they may be waiting
 // for each other.
 func (p *planner) waitBootstrap(w *setPlan) {
-	if !p.v.ReportsPositions(w.s) {
+	if !p.view.ReportsPositions(w.set) {
 		return
 	}
 	var first *state.Member
@@ -138,20 +138,20 @@ func (p *planner) waitBootstrap(w *setPlan) {
 	switch at := since.Add(brokenAfter); {
 	case first != nil:
 		for _, m := range waiting {
-			p.waitOn(w.s, m.Name(), first.Name(), spec.ReasonBootstrapWaits, "is waiting for %s, which has the newest data and starts first, to become available (%s)", first.Name(), p.why(w, first))
+			p.waitOn(w.set, m.Name(), first.Name(), spec.ReasonBootstrapWaits, "is waiting for %s, which has the newest data and starts first, to become available (%s)", first.Name(), p.why(w, first))
 		}
 	case len(waiting) < 2:
 	case p.now.Before(at):
 		p.planAgainAt(at)
 	default:
-		p.wait(w.s, w.s.Meta.Name, spec.ReasonNobodyFirst, "has no ready member, and no member is bootstrapping the set. Members %s may be waiting for each other. To bootstrap again, run: supctl restart %s", names(waiting), w.named())
+		p.wait(w.set, w.set.Meta.Name, spec.ReasonNobodyFirst, "has no ready member, and no member is bootstrapping the set. Members %s may be waiting for each other. To bootstrap again, run: supctl restart %s", names(waiting), w.named())
 	}
 }
 
 // releaseHeld lets held members start when another member runs again or the position hook is gone. If none runs, the
 // lowest bootstraps, as in sets without the hook.
 func (p *planner) releaseHeld(w *setPlan) {
-	c := &state.LetGo{Namespace: w.s.Meta.Namespace, Set: w.s.Meta.Name, Epochs: map[int]uint64{}, StopPending: w.s.Stopped != nil}
+	c := &state.LetGo{Namespace: w.set.Meta.Namespace, Set: w.set.Meta.Name, Epochs: map[int]uint64{}, StopPending: w.set.Stopped != nil}
 	for _, m := range w.members {
 		if m.Held && m.Desired == state.DesiredRun {
 			c.Epochs[m.Ordinal] = m.Epoch

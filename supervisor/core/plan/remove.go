@@ -15,10 +15,10 @@ func (p *planner) shutdown(w *setPlan) {
 			continue
 		}
 		if m.Desired == state.DesiredRun {
-			p.propose(stop(w.s, m, state.WhyShutdown, 0))
+			p.propose(stop(w.set, m, state.WhyShutdown, 0))
 		}
-		p.wait(w.s, m.Name(), spec.ReasonShutdown, "is stopping on node %s", m.Node)
-		if w.s.Spec.PodManagementPolicy != spec.Parallel {
+		p.wait(w.set, m.Name(), spec.ReasonShutdown, "is stopping on node %s", m.Node)
+		if w.set.Spec.PodManagementPolicy != spec.Parallel {
 			return
 		}
 	}
@@ -29,29 +29,29 @@ func (p *planner) delete(w *setPlan) {
 	for _, m := range slices.Backward(w.members) {
 		switch {
 		case m.Desired != state.DesiredGone:
-			c := stop(w.s, m, state.WhySetDeleted, 0)
+			c := stop(w.set, m, state.WhySetDeleted, 0)
 			c.Gone = true
 			p.propose(c)
-		case m.Down() || p.v.Over(w.s, m):
+		case m.Down() || p.view.Over(w.set, m):
 			p.propose(p.drop(w, m))
 		default:
 			p.waitGone(w, m)
 		}
-		if w.s.Spec.PodManagementPolicy != spec.Parallel {
+		if w.set.Spec.PodManagementPolicy != spec.Parallel {
 			return
 		}
 	}
 	if len(w.members) == 0 {
-		p.propose(&state.DropSet{Namespace: w.s.Meta.Namespace, Name: w.s.Meta.Name, IfGeneration: w.s.Meta.Generation})
+		p.propose(&state.DropSet{Namespace: w.set.Meta.Namespace, Name: w.set.Meta.Name, IfGeneration: w.set.Meta.Generation})
 	}
 }
 
 func (p *planner) waitGone(w *setPlan, m *state.Member) {
 	if p.nodeReady(m) {
-		p.wait(w.s, m.Name(), spec.ReasonStopping, "is stopping on node %s", m.Node)
+		p.wait(w.set, m.Name(), spec.ReasonStopping, "is stopping on node %s", m.Node)
 		return
 	}
-	p.wait(w.s, m.Name(), spec.ReasonNodeLost, "cannot be confirmed as stopped until node %s responds", m.Node)
+	p.wait(w.set, m.Name(), spec.ReasonNodeLost, "cannot be confirmed as stopped until node %s responds", m.Node)
 }
 
 func stop(s *state.Set, m *state.Member, why state.StopReason, budget int) *state.StopMember {
@@ -64,8 +64,8 @@ func stop(s *state.Set, m *state.Member, why state.StopReason, budget int) *stat
 func (p *planner) drop(w *setPlan, m *state.Member) *state.DropMember {
 	return &state.DropMember{
 		Namespace: m.Namespace, Set: m.Set, Ordinal: m.Ordinal,
-		IfEpoch: m.Epoch, IfGeneration: m.Generation, ReleaseAt: p.now.Add(cmp.Or(p.f.TrashKeep, DefaultTrashKeep)),
-		StillFenced: p.v.NeedsStillFenced(w.s, m), KeepStop: m.Stopped != nil && p.v.Supports(state.StopsSurviveUndelete),
+		IfEpoch: m.Epoch, IfGeneration: m.Generation, ReleaseAt: p.now.Add(cmp.Or(p.observed.TrashKeep, DefaultTrashKeep)),
+		StillFenced: p.view.NeedsStillFenced(w.set, m), KeepStop: m.Stopped != nil && p.view.Supports(state.StopsSurviveUndelete),
 	}
 }
 
@@ -81,7 +81,7 @@ func (p *planner) cancelRemovals(w *setPlan) {
 // remove removes surplus members one at a time, highest first. Each waits until the previous one is completely gone and
 // the rest are healthy.
 func (p *planner) remove(w *setPlan) {
-	if halt := w.s.Halted(); halt != nil && halt.Removal != nil {
+	if halt := w.set.Halted(); halt != nil && halt.Removal != nil {
 		p.waitHalted(w)
 		return
 	}
@@ -91,18 +91,18 @@ func (p *planner) remove(w *setPlan) {
 			p.removeNext(w, m)
 			return
 		}
-		if m.Down() && p.v.AwaitsSuccessor(w.s, m) {
+		if m.Down() && p.view.AwaitsSuccessor(w.set, m) {
 			return // the election has a wait
 		}
-		if m.Down() || p.v.Over(w.s, m) {
+		if m.Down() || p.view.Over(w.set, m) {
 			p.propose(p.drop(w, m))
-			if _, hooked := p.v.HookOf(m, spec.HookAfterLeave); hooked {
+			if _, hooked := p.view.HookOf(m, spec.HookAfterLeave); hooked {
 				return // the next removal waits for the hook
 			}
 			continue // immediately, so that no rollout step runs between two removals
 		}
 		p.waitGone(w, m)
-		if n := p.v.Node(m.Node); n != nil && n.State != spec.NodeLost || !accepted(w.s, m) {
+		if n := p.view.Node(m.Node); n != nil && n.State != spec.NodeLost || !accepted(w.set, m) {
 			return
 		}
 	}
@@ -114,7 +114,7 @@ func accepted(s *state.Set, m *state.Member) bool { return slices.Contains(s.Acc
 func (p *planner) acceptsUnplaced(s *state.Set) bool {
 	return slices.ContainsFunc(s.AcceptLost, func(name string) bool {
 		set, o, ok := spec.SplitMember(name)
-		return ok && set == s.Meta.Name && s.Wants(o) && p.v.Member(s.Meta.Namespace, set, o) == nil
+		return ok && set == s.Meta.Name && s.Wants(o) && p.view.Member(s.Meta.Namespace, set, o) == nil
 	})
 }
 
@@ -124,24 +124,24 @@ func (p *planner) blockersOfRemoval(w *setPlan, m *state.Member) []state.Unhealt
 		if m.Left() && other.Epoch == 0 || other == m && p.leaving(m) {
 			return true, "", ""
 		}
-		ok, reason, _ := p.v.Healthy(other)
-		if ok && p.unconfirmed(other) == "" && (!w.s.Wants(other.Ordinal) || p.available(w, other)) {
+		ok, reason, _ := p.view.Healthy(other)
+		if ok && p.unconfirmed(other) == "" && (!w.set.Wants(other.Ordinal) || p.available(w, other)) {
 			return true, "", ""
 		}
 		return false, reason, p.whyUnavailable(w, other)
 	}
 	suspects := w.members
 	if slices.ContainsFunc(w.gaps, func(g gap) bool { return g.class.desired != state.DesiredRun }) {
-		suspects = p.v.SetMembers(m.Namespace, m.Set)
+		suspects = p.view.SetMembers(m.Namespace, m.Set)
 	}
-	return p.v.UnhealthyAmong(suspects, w.s, w.s.AcceptLost, healthy)
+	return p.view.UnhealthyAmong(suspects, w.set, w.set.AcceptLost, healthy)
 }
 
 func (p *planner) removeNext(w *setPlan, m *state.Member) {
 	if _, ok := p.mayDisrupt(w, m, scaleDown); !ok {
 		return
 	}
-	unplaced := p.acceptsUnplaced(w.s)
+	unplaced := p.acceptsUnplaced(w.set)
 	if p.askLeave(w, m, unplaced) {
 		return
 	}

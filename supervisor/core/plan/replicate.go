@@ -23,12 +23,12 @@ const rebuildDowntime = spec.Duration(10 * time.Minute)
 // replicate maintains the replicas of a healthy primary, and carries out a switchover.
 func (p *planner) replicate(w *setPlan, r *state.Replication, primary *state.Member) {
 	for _, x := range r.Replicas {
-		if p.v.MayUnlist(w.s, x.Ordinal) && !p.returnsAsReplica(w, x.Ordinal) {
-			p.propose(&state.SetReplication{InTerm: inTerm(w.s), Unlist: &x.Ordinal})
+		if p.view.MayUnlist(w.set, x.Ordinal) && !p.returnsAsReplica(w, x.Ordinal) {
+			p.propose(&state.SetReplication{InTerm: inTerm(w.set), Unlist: &x.Ordinal})
 		}
 	}
 	if next := p.nextProtection(w, r, primary); next != "" {
-		p.propose(&state.SetReplication{InTerm: inTerm(w.s), Protection: next})
+		p.propose(&state.SetReplication{InTerm: inTerm(w.set), Protection: next})
 	}
 
 	repairing := slices.ContainsFunc(w.members, func(m *state.Member) bool { return p.beingRepaired(w, m) })
@@ -38,7 +38,7 @@ func (p *planner) replicate(w *setPlan, r *state.Replication, primary *state.Mem
 			continue
 		}
 		if !repairing && p.needsRepair(r, m) {
-			p.propose(stop(w.s, m, state.WhyRejoin, 0))
+			p.propose(stop(w.set, m, state.WhyRejoin, 0))
 			repairing = true
 			continue
 		}
@@ -78,12 +78,12 @@ func (p *planner) beingRepaired(w *setPlan, m *state.Member) bool {
 	}
 
 	failing := m.Seen.Epoch == m.Epoch && (m.Seen.Phase == spec.MemberFailed || m.Seen.Reason == spec.ReasonRejoinFailed || m.Seen.Restarts > 0)
-	return !failing && p.v.DutyOf(w.s, m).Standing == state.MustRejoin
+	return !failing && p.view.DutyOf(w.set, m).Standing == state.MustRejoin
 }
 
 // switchOver proposes the stop of the primary for an operator's switchover, and reports whether it did.
 func (p *planner) switchOver(w *setPlan) bool {
-	r, m := state.ReplicationOf(w.s), p.v.PrimaryOf(w.s)
+	r, m := state.ReplicationOf(w.set), p.view.PrimaryOf(w.set)
 	if m == nil || !r.Request.Open(p.now) || !r.Request.Switchover || !m.Ready() || !p.nodeReady(m) {
 		return false
 	}
@@ -99,19 +99,19 @@ func (p *planner) switchOver(w *setPlan) bool {
 // returnsAsReplica reports whether a stopped replica starts again soon, with the same data. Otherwise it must leave the
 // list, where it would block every election.
 func (p *planner) returnsAsReplica(w *setPlan, ordinal int) bool {
-	m := p.v.Member(w.s.Meta.Namespace, w.s.Meta.Name, ordinal)
-	return m != nil && p.v.IsReplica(w.s, ordinal) && m.Desired != state.DesiredGone && m.Why != state.WhyRejoin && m.Stopped == nil &&
+	m := p.view.Member(w.set.Meta.Namespace, w.set.Meta.Name, ordinal)
+	return m != nil && p.view.IsReplica(w.set, ordinal) && m.Desired != state.DesiredGone && m.Why != state.WhyRejoin && m.Stopped == nil &&
 		!m.StoppedForMove() && p.nodeReady(m) && !p.draining(m)
 }
 
 // nextProtection returns Async or CatchingUp if synchronous commit should be turned off or on, and otherwise "".
 func (p *planner) nextProtection(w *setPlan, r *state.Replication, primary *state.Member) state.Protection {
 	running := func(m *state.Member) bool {
-		return p.v.IsReplica(w.s, m.Ordinal) && m.Desired == state.DesiredRun && !m.Ended()
+		return p.view.IsReplica(w.set, m.Ordinal) && m.Desired == state.DesiredRun && !m.Ended()
 	}
-	f, alone := w.s.Spec.Failover, r.Primary.AloneSince
+	f, alone := w.set.Spec.Failover, r.Primary.AloneSince
 	if r.Protection != state.Async {
-		if f.AllowsAsync(w.s.Replicas()) && (!slices.ContainsFunc(w.members, running) || !alone.IsZero() && p.reached(alone.Add(f.Wait()))) {
+		if f.AllowsAsync(w.set.Replicas()) && (!slices.ContainsFunc(w.members, running) || !alone.IsZero() && p.reached(alone.Add(f.Wait()))) {
 			return state.Async
 		}
 		return ""
@@ -128,10 +128,10 @@ func (p *planner) nextProtection(w *setPlan, r *state.Replication, primary *stat
 
 // heal brings a member that cannot replicate back through rejoin, or through a rebuild.
 func (p *planner) heal(w *setPlan, r *state.Replication, primary, m *state.Member) {
-	report, standing := m.Report(), p.v.DutyOf(w.s, m).Standing
+	report, standing := m.Report(), p.view.DutyOf(w.set, m).Standing
 	switch unlisted := standing == state.MustRejoin || standing == state.HasDiverged; {
 	case unlisted && report.Process != "" && report.Rejoined != r.Term, standing == state.IsListed && p.stuck(w, r, primary, m):
-		p.propose(stop(w.s, m, state.WhyRejoin, 0))
+		p.propose(stop(w.set, m, state.WhyRejoin, 0))
 	case standing == state.MustRejoin && report.NeedsRebuild && m.Move == nil:
 		p.rebuild(w, m)
 	}
@@ -172,7 +172,7 @@ func (p *planner) whyNoRebuild(w *setPlan, m *state.Member) string {
 		if last.Cancelled {
 			why = "its last rebuild was cancelled"
 		}
-		for vol := range p.v.SetVolumes(m.Namespace, m.Set) {
+		for vol := range p.view.SetVolumes(m.Namespace, m.Set) {
 			if vol.Ordinal == m.Ordinal && vol.Phase == spec.VolumeAbandoned {
 				why = "it was rebuilt before, and its old volume " + vol.Name() + " has not been released"
 			}
@@ -184,7 +184,7 @@ func (p *planner) whyNoRebuild(w *setPlan, m *state.Member) string {
 // rebuild gives a member empty volumes.
 func (p *planner) rebuild(w *setPlan, m *state.Member) {
 	if why := p.whyNoRebuild(w, m); why != "" {
-		p.wait(w.s, m.Name(), spec.ReasonNeedsRebuild, "cannot reuse its data, and is not rebuilt automatically: %s", why)
+		p.wait(w.set, m.Name(), spec.ReasonNeedsRebuild, "cannot reuse its data, and is not rebuilt automatically: %s", why)
 		return
 	}
 	p.propose(&state.BeginMove{
@@ -194,16 +194,16 @@ func (p *planner) rebuild(w *setPlan, m *state.Member) {
 
 // rolesSettled protects the members that are unready only because the primary is changing. The election needs them.
 func (d *disruption) rolesSettled() *objection {
-	r := state.ReplicationOf(d.w.s)
-	if r == nil || r.LastTerm == 0 || d.m.Ready() {
+	r := state.ReplicationOf(d.setPlan.set)
+	if r == nil || r.LastTerm == 0 || d.member.Ready() {
 		return nil
 	}
-	last := d.p.v.Member(d.m.Namespace, d.m.Set, r.Last)
-	leaving := r.Primary != nil && last != nil && last.Stopping() && d.p.nodeReady(last)
-	if leaving || !d.p.reached(r.Since.Add(d.w.s.Spec.Failover.Wait())) {
+	last := d.planner.view.Member(d.member.Namespace, d.member.Set, r.Last)
+	leaving := r.Primary != nil && last != nil && last.Stopping() && d.planner.nodeReady(last)
+	if leaving || !d.planner.reached(r.Since.Add(d.setPlan.set.Spec.Failover.Wait())) {
 		return object()
 	}
-	if d.kind == restart && d.p.onlyLacksPrimary(d.w, d.m) {
+	if d.kind == restart && d.planner.onlyLacksPrimary(d.setPlan, d.member) {
 		return object()
 	}
 	return nil
@@ -213,32 +213,32 @@ func (d *disruption) rolesSettled() *objection {
 // it, and could give a faulty revision to the last good replica.
 func (p *planner) onlyLacksPrimary(w *setPlan, m *state.Member) bool {
 	passesProbes := m.Seen.Reason == spec.ReasonNotStreaming || m.Seen.Reason == spec.ReasonElecting
-	if !passesProbes || !p.v.IsReplica(w.s, m.Ordinal) {
+	if !passesProbes || !p.view.IsReplica(w.set, m.Ordinal) {
 		return false
 	}
 
-	primary := p.v.PrimaryOf(w.s)
+	primary := p.view.PrimaryOf(w.set)
 	if primary == nil || !primary.Ready() || !p.nodeReady(primary) || p.unconfirmed(primary) != "" {
 		return true
 	}
-	backSince := spec.Later(primary.ReadySince, p.v.Node(primary.Node).Since)
+	backSince := spec.Later(primary.ReadySince, p.view.Node(primary.Node).Since)
 	return !p.reached(backSince.Add(brokenAfter))
 }
 
 // hasSuccessor keeps a primary running until a replica could take over, unless it is the only member or the operator has
 // accepted that others are unhealthy.
 func (d *disruption) hasSuccessor() *objection {
-	waived := d.kind == stopOneMember && len(d.m.Stopped.Accepted) > 0
-	if !d.w.s.IsPrimary(d.m) || waived || len(d.w.members) == 1 {
+	waived := d.kind == stopOneMember && len(d.member.Stopped.Accepted) > 0
+	if !d.setPlan.set.IsPrimary(d.member) || waived || len(d.setPlan.members) == 1 {
 		return nil
 	}
 
-	why := d.p.assess(d.w.s).WhyNoSuccessor
+	why := d.planner.assess(d.setPlan.set).WhyNoSuccessor
 	if why == "" {
 		return nil
 	}
-	if d.kind == restart && d.m.Report().Status.Findings.Weakened != "" { // the restart may be what corrects the setting
-		why += ". To restart it without a switchover, run: supctl delete member " + spec.WithNamespace(d.m.Name(), d.m.Namespace)
+	if d.kind == restart && d.member.Report().Status.Findings.Weakened != "" { // the restart may be what corrects the setting
+		why += ". To restart it without a switchover, run: supctl delete member " + spec.WithNamespace(d.member.Name(), d.member.Namespace)
 	}
 	return object(why)
 }

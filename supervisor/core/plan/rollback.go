@@ -11,8 +11,8 @@ import (
 // reports whether it did. Only an unhealthy member, a failed download or a failed promotion is a reason: a rollout that
 // waits for a lost node or an old member would do no better with the old revision.
 func (p *planner) rollBack(w *setPlan) bool {
-	s := w.s
-	if !s.Spec.AutoRollback || !s.Formed || s.Current == s.Revision || p.v.Revision(s.Meta.Namespace, s.Meta.Name, s.Current) == nil {
+	s := w.set
+	if !s.Spec.AutoRollback || !s.Formed || s.Current == s.Revision || p.view.Revision(s.Meta.Namespace, s.Meta.Name, s.Current) == nil {
 		return false
 	}
 	bad, cause := p.broken(w), p.failedDownload(s)
@@ -22,12 +22,12 @@ func (p *planner) rollBack(w *setPlan) bool {
 	if bad == nil && cause == "" {
 		return false
 	}
-	at, ever := p.v.Stalls(s, p.now)
+	at, ever := p.view.Stalls(s, p.now)
 	if !ever {
 		return false
 	}
-	if !p.f.Since.IsZero() && s.Halted() == nil {
-		at = spec.Later(at, p.f.Since.Add(s.ProgressDeadline()))
+	if !p.observed.Since.IsZero() && s.Halted() == nil {
+		at = spec.Later(at, p.observed.Since.Add(s.ProgressDeadline()))
 	}
 	if p.now.Before(at) {
 		p.planAgainAt(at)
@@ -49,7 +49,7 @@ func (p *planner) rollBack(w *setPlan) bool {
 // broken returns the lowest member that runs the new revision and is not proven, or has never passed its probes.
 func (p *planner) broken(w *setPlan) *state.Member {
 	for _, m := range w.wanted {
-		if m.Epoch != 0 && m.Revision == w.s.Revision && m.Desired == state.DesiredRun && p.nodeReady(m) && !p.draining(m) && (m.Trying || !p.proven(w, m)) {
+		if m.Epoch != 0 && m.Revision == w.set.Revision && m.Desired == state.DesiredRun && p.nodeReady(m) && !p.draining(m) && (m.Trying || !p.proven(w, m)) {
 			return m
 		}
 	}

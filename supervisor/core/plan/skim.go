@@ -42,7 +42,7 @@ type gap struct {
 // maySkim reports whether a set is large enough for gaps, and is not in a state in which every member matters.
 func (p *planner) maySkim(s *state.Set) bool {
 	place := s.Spec.Placement
-	return len(p.v.Blocks(s.Meta.Namespace, s.Meta.Name)) >= 3 && p.v.Cluster.Frozen == nil && s.Paused == nil &&
+	return len(p.view.Blocks(s.Meta.Namespace, s.Meta.Name)) >= 3 && p.view.Cluster.Frozen == nil && s.Paused == nil &&
 		(s.Stopped == nil || s.Stopped.Begun) && s.Spec.UpdateStrategy.Type != spec.Recreate && place.MaxPerNode == 0 && place.OnePer == "" && s.Spec.Failover == nil
 }
 
@@ -74,7 +74,7 @@ func (k *skim) forget(ordinal int) { delete(k.quiet, state.FirstOfBlock(ordinal)
 
 // skimSet is planner.set for a Memory. It returns false if it skipped too much. The whole plan is then invalid, and k is reset.
 func (p *planner) skimSet(s *state.Set, k *skim) bool {
-	before, blocks := p.out, p.v.Blocks(s.Meta.Namespace, s.Meta.Name)
+	before, blocks := p.out, p.view.Blocks(s.Meta.Namespace, s.Meta.Name)
 	members, gaps := k.abridge(blocks)
 	w := newSetPlan(s, members, gaps)
 	p.steps(w)
@@ -129,14 +129,14 @@ func (p *planner) classOf(w *setPlan, m *state.Member) memberClass {
 		return memberClass{}
 	}
 	class := memberClass{
-		desired: m.Desired, revision: m.Revision, next: w.s.NextRevision(m), role: m.Seen.Role, wanted: w.s.Wants(m.Ordinal),
-		follows: w.s.Follows(m), behind: w.s.Behind(m), hasData: p.v.HasPosition(w.s, m),
+		desired: m.Desired, revision: m.Revision, next: w.set.NextRevision(m), role: m.Seen.Role, wanted: w.set.Wants(m.Ordinal),
+		follows: w.set.Follows(m), behind: w.set.Behind(m), hasData: p.view.HasPosition(w.set, m),
 	}
 	if m.Desired != state.DesiredRun {
 		return class
 	}
 	class.due = p.due(w, m)
-	class.unproven = !p.v.Proven(w.s, m, p.now)
+	class.unproven = !p.view.Proven(w.set, m, p.now)
 	if class.unproven && w.trials || class.due && !p.keepsAddress(w, m) {
 		return memberClass{}
 	}
@@ -146,18 +146,18 @@ func (p *planner) classOf(w *setPlan, m *state.Member) memberClass {
 // isQuiet reports whether m needs nothing until its turn, however much time passes: it is available, or it is assigned
 // and was never started, or it is down because the whole set is stopped.
 func (p *planner) isQuiet(w *setPlan, m *state.Member) bool {
-	n := p.v.Node(m.Node)
+	n := p.view.Node(m.Node)
 	if n == nil || n.State != spec.NodeReady || n.Draining || p.factsOf(m.Node) != (nodeFacts{}) ||
-		m.Stopped != nil || m.Move != nil || m.Held || m.Asked != nil || len(w.s.AcceptLost) > 0 && accepted(w.s, m) {
+		m.Stopped != nil || m.Move != nil || m.Held || m.Asked != nil || len(w.set.AcceptLost) > 0 && accepted(w.set, m) {
 		return false
 	}
 	switch m.Desired {
 	case state.DesiredRun:
-		return p.v.Available(w.s, m, p.now) && m.Seen.Started && m.Seen.Steady && !m.Trying
+		return p.view.Available(w.set, m, p.now) && m.Seen.Started && m.Seen.Steady && !m.Trying
 	case state.DesiredReserved:
-		return m.Epoch == 0 && !n.Cordoned && p.v.Misplaced(w.s, m) == "" && p.v.AbandonedVolume(w.s, m) == ""
+		return m.Epoch == 0 && !n.Cordoned && p.view.Misplaced(w.set, m) == "" && p.view.AbandonedVolume(w.set, m) == ""
 	case state.DesiredStop:
-		return m.Down() && (w.s.Stopped != nil || p.v.Cluster.Stopping)
+		return m.Down() && (w.set.Stopped != nil || p.view.Cluster.Stopping)
 	case state.DesiredGone:
 	}
 	return false
@@ -165,5 +165,5 @@ func (p *planner) isQuiet(w *setPlan, m *state.Member) bool {
 
 // keepsAddress reports whether m's next start has the address and ports of its present one, and so depends on no other set.
 func (p *planner) keepsAddress(w *setPlan, m *state.Member) bool {
-	return !p.entersPool(w, m) && p.newAddress(w, m) == "" && hasPorts(m, p.revisionPorts(w.s, w.s.NextRevision(m)))
+	return !p.entersPool(w, m) && p.newAddress(w, m) == "" && hasPorts(m, p.revisionPorts(w.set, w.set.NextRevision(m)))
 }

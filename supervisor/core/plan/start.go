@@ -34,11 +34,11 @@ func (p *planner) repair(w *setPlan) {
 		case cold: // startCold has added its wait
 		case afterStop: // the member that is stopping has a wait
 		case hold:
-			p.wait(w.s, m.Name(), spec.ReasonRecreate, "will start once all members have stopped")
+			p.wait(w.set, m.Name(), spec.ReasonRecreate, "will start once all members have stopped")
 		case p.yields(w, m): // the election has a wait
 		case p.draining(m): // drain handles it
 		case !p.nodeReady(m):
-			p.wait(w.s, m.Name(), spec.ReasonNodeLost, "is waiting for its node %s to become reachable again", m.Node)
+			p.wait(w.set, m.Name(), spec.ReasonNodeLost, "is waiting for its node %s to become reachable again", m.Node)
 		default:
 			if c := p.startOf(w, m); c != nil {
 				p.propose(c)
@@ -60,24 +60,24 @@ func (p *planner) repair(w *setPlan) {
 
 // recreating reports whether the Recreate strategy is stopping members of an old revision.
 func (p *planner) recreating(w *setPlan) bool {
-	if w.s.Spec.UpdateStrategy.Type != spec.Recreate || w.s.Paused != nil {
+	if w.set.Spec.UpdateStrategy.Type != spec.Recreate || w.set.Paused != nil {
 		return false
 	}
-	return slices.ContainsFunc(w.wanted, func(m *state.Member) bool { return m.Epoch != 0 && !m.MayStart() && w.s.Behind(m) })
+	return slices.ContainsFunc(w.wanted, func(m *state.Member) bool { return m.Epoch != 0 && !m.MayStart() && w.set.Behind(m) })
 }
 
 // recreateHeldUp reports whether Recreate cannot stop the old revision because one of its ready members refuses or is
 // unconfirmed. That can last indefinitely, so members that go down meanwhile restart on the revision that they had.
 func (p *planner) recreateHeldUp(w *setPlan) bool {
 	return slices.ContainsFunc(w.wanted, func(m *state.Member) bool {
-		return m.Ready() && w.s.Behind(m) && p.nodeReady(m) && (p.unconfirmed(m) != "" || p.refusesStop(w, m))
+		return m.Ready() && w.set.Behind(m) && p.nodeReady(m) && (p.unconfirmed(m) != "" || p.refusesStop(w, m))
 	})
 }
 
 // asPaused returns a copy of w in which the rollout is paused, so that members keep their revisions when they start.
 func (w *setPlan) asPaused() *setPlan {
-	set, paused := *w.s, *w
-	set.Paused, paused.s = new(state.Request), &set
+	set, paused := *w.set, *w
+	set.Paused, paused.set = new(state.Request), &set
 	return &paused
 }
 
@@ -87,7 +87,7 @@ func (p *planner) startOf(w *setPlan, m *state.Member) *state.StartMember {
 		w = w.asPaused()
 	}
 	if revision, why := p.unbound(w, m); why != "" {
-		p.wait(w.s, m.Name(), spec.ReasonVolumeDropped, "cannot be started with revision %s: %s", revision, why)
+		p.wait(w.set, m.Name(), spec.ReasonVolumeDropped, "cannot be started with revision %s: %s", revision, why)
 		return nil
 	}
 	if p.lacksAddress(w, m) {
@@ -95,29 +95,29 @@ func (p *planner) startOf(w *setPlan, m *state.Member) *state.StartMember {
 	}
 	ports, taken := p.nextPorts(w, m)
 	if taken != "" {
-		p.waitBecause(w.s, m.Name(), spec.ReasonPortTaken, "%s", taken)
+		p.waitBecause(w.set, m.Name(), spec.ReasonPortTaken, "%s", taken)
 		return nil
 	}
 	if p.waitsForVacated(w, m, ports) {
 		return nil
 	}
-	n := p.v.Node(m.Node)
+	n := p.view.Node(m.Node)
 	return &state.StartMember{
-		Namespace: m.Namespace, Set: m.Set, Ordinal: m.Ordinal, Revision: w.s.NextRevision(m),
+		Namespace: m.Namespace, Set: m.Set, Ordinal: m.Ordinal, Revision: w.set.NextRevision(m),
 		Bootstrap: p.bootstraps(w, m), IfEpoch: m.Epoch, IfGeneration: m.Generation,
-		Fence: w.s.Spec.OnNodeLoss == spec.Fence && n != nil && n.Fences, Ports: ports, IP: p.newAddress(w, m),
-		StopPending: w.s.Stopped != nil,
+		Fence: w.set.Spec.OnNodeLoss == spec.Fence && n != nil && n.Fences, Ports: ports, IP: p.newAddress(w, m),
+		StopPending: w.set.Stopped != nil,
 	}
 }
 
 // unbound explains that m's next revision needs a directory that was dropped from the definition and released. why is
 // "" if the revision has all its directories.
 func (p *planner) unbound(w *setPlan, m *state.Member) (revision, why string) {
-	name, phase := p.v.Unbound(w.s, m, w.s.NextRevision(m))
+	name, phase := p.view.Unbound(w.set, m, w.set.NextRevision(m))
 	if name == "" {
 		return "", ""
 	}
-	return spec.RevisionName(m.Set, w.s.NextRevision(m)), "the revision needs volume " + name + ", which was removed from the definition and is now " + cmp.Or(phase, "deleted")
+	return spec.RevisionName(m.Set, w.set.NextRevision(m)), "the revision needs volume " + name + ", which was removed from the definition and is now " + cmp.Or(phase, "deleted")
 }
 
 // bootstraps reports whether m's start is the one that forms the set. No other member may be running, and m must be the
@@ -125,15 +125,15 @@ func (p *planner) unbound(w *setPlan, m *state.Member) (revision, why string) {
 // positions decide instead, once any member has run.
 func (p *planner) bootstraps(w *setPlan, m *state.Member) bool {
 	if w.first == nil {
-		w.first = new(w.s.Start())
-		if i := slices.IndexFunc(w.wanted, func(o *state.Member) bool { return p.v.HasPosition(w.s, o) }); i >= 0 {
+		w.first = new(w.set.Start())
+		if i := slices.IndexFunc(w.wanted, func(o *state.Member) bool { return p.view.HasPosition(w.set, o) }); i >= 0 {
 			*w.first = w.wanted[i].Ordinal
 		}
 	}
 	if m.Ordinal != *w.first {
 		return false
 	}
-	if p.v.ReportsPositions(w.s) && slices.ContainsFunc(w.members, func(o *state.Member) bool { return o.Epoch != 0 }) {
+	if p.view.ReportsPositions(w.set) && slices.ContainsFunc(w.members, func(o *state.Member) bool { return o.Epoch != 0 }) {
 		return false
 	}
 	return !slices.ContainsFunc(w.members, func(other *state.Member) bool {
@@ -143,12 +143,12 @@ func (p *planner) bootstraps(w *setPlan, m *state.Member) bool {
 
 // startNew starts ordinals that never ran, in the order that podManagementPolicy demands.
 func (p *planner) startNew(w *setPlan) {
-	ordered := w.s.Spec.PodManagementPolicy != spec.Parallel && w.s.Spec.Failover == nil // there, nodes wait for the primary
+	ordered := w.set.Spec.PodManagementPolicy != spec.Parallel && w.set.Spec.Failover == nil // there, nodes wait for the primary
 	allNodes := w.firstStartsAwaitAllNodes()
-	for o := w.s.Start(); w.s.Wants(o); o = w.after(o) {
+	for o := w.set.Start(); w.set.Wants(o); o = w.after(o) {
 		m := w.member(o)
 		if m == nil {
-			if ordered && p.volumesApart(w.s, o) == nil {
+			if ordered && p.volumesApart(w.set, o) == nil {
 				return // reserve has added its wait
 			}
 			continue // or it waits for an operator's choice, which does not block other members
@@ -163,9 +163,9 @@ func (p *planner) startNew(w *setPlan) {
 			p.waitStarted(w, m)
 			continue
 		}
-		if ordered && !p.v.ReturnsFromSnapshot(m) { // the lower members may need it for their quorum
+		if ordered && !p.view.ReturnsFromSnapshot(m) { // the lower members may need it for their quorum
 			if lower := p.waitsForLower(w, o); lower != nil {
-				p.waitOn(w.s, m.Name(), lower.Name(), spec.ReasonOrder, "is waiting for %s to %s (%s)", lower.Name(), orderCondition(w.s), p.why(w, lower))
+				p.waitOn(w.set, m.Name(), lower.Name(), spec.ReasonOrder, "is waiting for %s to %s (%s)", lower.Name(), orderCondition(w.set), p.why(w, lower))
 				return
 			}
 		}
@@ -174,18 +174,18 @@ func (p *planner) startNew(w *setPlan) {
 			p.waitStarted(w, m)
 		case w.moving[o]: // moveReservations has proposed another node, or added a wait
 		case !p.nodeReady(m):
-			p.wait(w.s, m.Name(), spec.ReasonNodeLost, "is waiting for its node %s to become reachable again", m.Node)
+			p.wait(w.set, m.Name(), spec.ReasonNodeLost, "is waiting for its node %s to become reachable again", m.Node)
 		case p.draining(m):
-			p.wait(w.s, m.Name(), spec.ReasonDrained, "cannot start while node %s is being drained. To end the drain, run: supctl node uncordon %s", m.Node, m.Node)
+			p.wait(w.set, m.Name(), spec.ReasonDrained, "cannot start while node %s is being drained. To end the drain, run: supctl node uncordon %s", m.Node, m.Node)
 		case p.silent(m): // a start ties it to its node, which may be dead
-			p.waitBecause(w.s, m.Name(), spec.ReasonNodeSilent, "its node %s has not responded in the last second", m.Node)
+			p.waitBecause(w.set, m.Name(), spec.ReasonNodeSilent, "its node %s has not responded in the last second", m.Node)
 		case p.unsettled(m) || p.factsOf(m.Node).impaired: // the node may never be able to start it
-			p.wait(w.s, m.Name(), spec.ReasonNotReported, "is waiting for node %s to report the status of its members", m.Node)
-		case afterLeavePending(w.s, o):
-			p.wait(w.s, m.Name(), spec.ReasonAfterLeaveWaits, "is waiting for the afterLeave hook to succeed, because this member was removed earlier")
-		case len(p.v.FoundFor(w.s, o)) > 0:
-			p.wait(w.s, m.Name(), spec.VolumeFound, "%s", foundMessage(p.v.FoundFor(w.s, o)))
-		case p.v.AbandonedVolume(w.s, m) != "": // moveReservations has proposed a new volume, or added a wait
+			p.wait(w.set, m.Name(), spec.ReasonNotReported, "is waiting for node %s to report the status of its members", m.Node)
+		case afterLeavePending(w.set, o):
+			p.wait(w.set, m.Name(), spec.ReasonAfterLeaveWaits, "is waiting for the afterLeave hook to succeed, because this member was removed earlier")
+		case len(p.view.FoundFor(w.set, o)) > 0:
+			p.wait(w.set, m.Name(), spec.VolumeFound, "%s", foundMessage(p.view.FoundFor(w.set, o)))
+		case p.view.AbandonedVolume(w.set, m) != "": // moveReservations has proposed a new volume, or added a wait
 		case p.awaitsArtifacts(w, m, allNodes):
 		default:
 			if c := p.startOf(w, m); c != nil {
@@ -203,7 +203,7 @@ func (p *planner) startNew(w *setPlan) {
 // record, which means that the set was undeleted: the others ran beside the stopped member before the deletion. The
 // exception is the first member of a set with a position hook, without which no member would bootstrap.
 func (p *planner) passedOver(w *setPlan, m *state.Member) bool {
-	return m.Epoch == 0 && m.Stopped != nil && m.Stopped.Kept && w.s.Formed && (m.Ordinal != w.s.Start() || !p.v.ReportsPositions(w.s))
+	return m.Epoch == 0 && m.Stopped != nil && m.Stopped.Kept && w.set.Formed && (m.Ordinal != w.set.Start() || !p.view.ReportsPositions(w.set))
 }
 
 func orderCondition(s *state.Set) string {
@@ -222,7 +222,7 @@ func (p *planner) waitsForLower(w *setPlan, ordinal int) *state.Member {
 		if p.passedOver(w, m) {
 			continue
 		}
-		if w.s.Spec.PodManagementPolicy == spec.OrderedStarted {
+		if w.set.Spec.PodManagementPolicy == spec.OrderedStarted {
 			if !p.started(m) {
 				return m
 			}
@@ -254,6 +254,6 @@ func (p *planner) started(m *state.Member) bool {
 }
 
 func (p *planner) hasStartup(m *state.Member) bool {
-	r := p.v.Revision(m.Namespace, m.Set, m.Revision)
+	r := p.view.Revision(m.Namespace, m.Set, m.Revision)
 	return r != nil && slices.ContainsFunc(r.Template.Processes, func(proc spec.Process) bool { return proc.Startup != nil })
 }

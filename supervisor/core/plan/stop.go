@@ -10,22 +10,22 @@ import (
 // stopSet stops the members of a set for an operator: from the highest down, one at a time. All must consent before the
 // first goes. After that neither consent nor health counts, because the last members of a quorum have neither.
 func (p *planner) stopSet(w *setPlan) {
-	asked := w.s.Stopped
+	asked := w.set.Stopped
 	for _, m := range slices.Backward(w.members) {
 		switch {
 		case m.Desired == state.DesiredRun:
-			c := stop(w.s, m, state.WhyRequested, 0)
+			c := stop(w.set, m, state.WhyRequested, 0)
 			c.IfMayStop = !asked.Begun && !asked.Accepts(m) && p.needsConsent(w, m)
 			p.propose(c)
 			return
-		case p.v.Over(w.s, m):
+		case p.view.Over(w.set, m):
 		case p.nodeReady(m):
 			p.waitGone(w, m)
 			return
 		case asked.Accepts(m): // it stops when its node is back, and the others go ahead
 			p.waitGone(w, m)
 		default:
-			p.waitOn(w.s, m.Name(), m.Name(), spec.ReasonStopBlocked, "cannot be confirmed as stopped until node %s responds", m.Node)
+			p.waitOn(w.set, m.Name(), m.Name(), spec.ReasonStopBlocked, "cannot be confirmed as stopped until node %s responds", m.Node)
 			return
 		}
 	}
@@ -34,7 +34,7 @@ func (p *planner) stopSet(w *setPlan) {
 // stopAwaitsConsent reports whether the stop of a set cannot begin because a member that is not accepted has not
 // consented. The set is planned as usual until then: a member may be refusing only because another one needs repair.
 func (p *planner) stopAwaitsConsent(w *setPlan) bool {
-	if w.s.Stopped.Begun {
+	if w.set.Stopped.Begun {
 		return false
 	}
 	highestFirst := slices.Clone(w.members)
@@ -49,8 +49,8 @@ func (p *planner) stopMember(w *setPlan) bool {
 			continue
 		}
 		if _, ok := p.mayDisrupt(w, m, stopOneMember); ok {
-			c := stop(w.s, m, state.WhyRequested, 0)
-			c.IfMayStop, c.StopPending = !m.Stopped.Accepts(m) && p.needsConsent(w, m), w.s.Stopped != nil
+			c := stop(w.set, m, state.WhyRequested, 0)
+			c.IfMayStop, c.StopPending = !m.Stopped.Accepts(m) && p.needsConsent(w, m), w.set.Stopped != nil
 			p.propose(c)
 			return true
 		}
@@ -60,7 +60,7 @@ func (p *planner) stopMember(w *setPlan) bool {
 
 // waitStarted adds the wait of a member that an operator has stopped.
 func (p *planner) waitStarted(w *setPlan, m *state.Member) {
-	p.wait(w.s, m.Name(), spec.ReasonStoppedByUser, "is %s", m.Stopped.Sentence(m.Namespace))
+	p.wait(w.set, m.Name(), spec.ReasonStoppedByUser, "is %s", m.Stopped.Sentence(m.Namespace))
 }
 
 // lastIsStopping reports whether a set was started again while its last member is still stopping. The others wait for

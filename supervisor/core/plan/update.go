@@ -30,27 +30,27 @@ func (p *planner) update(w *setPlan) {
 		p.waitFailedDownload(w)
 		return
 	}
-	if w.s.Paused != nil {
-		p.waitBecause(w.s, w.s.Meta.Name, spec.ReasonPaused, "the rollout is paused %s, with %s still to be updated. To resume it, run: supctl rollout resume %s",
-			w.s.Paused.Sentence(), names(due), w.named())
+	if w.set.Paused != nil {
+		p.waitBecause(w.set, w.set.Meta.Name, spec.ReasonPaused, "the rollout is paused %s, with %s still to be updated. To resume it, run: supctl rollout resume %s",
+			w.set.Paused.Sentence(), names(due), w.named())
 		return
 	}
-	if halt := w.s.Halted(); halt != nil {
+	if halt := w.set.Halted(); halt != nil {
 		if halt.Removal == nil { // otherwise remove has added the wait
 			p.waitHalted(w)
 		}
 		return
 	}
-	if w.s.Spec.UpdateStrategy.Type == spec.Recreate && slices.ContainsFunc(due, w.s.Behind) {
+	if w.set.Spec.UpdateStrategy.Type == spec.Recreate && slices.ContainsFunc(due, w.set.Behind) {
 		p.recreate(w, due)
 		return
 	}
 	p.countUnproven(w)
-	w.rollout = roleLast(w.s, due)
+	w.rollout = roleLast(w.set, due)
 	for _, m := range w.rollout {
 		switch {
 		case p.draining(m): // the drain stops it, and its next start has the wanted revision
-		case w.s.Follows(m):
+		case w.set.Follows(m):
 			p.follow(w, m)
 		default:
 			p.restart(w, m)
@@ -63,7 +63,7 @@ func (p *planner) restart(w *setPlan, m *state.Member) {
 	if !ok {
 		return
 	}
-	c := p.stop(w, m, whyStop(w.s, m), w.spendBudget(m, exemption))
+	c := p.stop(w, m, whyStop(w.set, m), w.spendBudget(m, exemption))
 	if exemption == exemptFlapping { // it may be ready at this moment
 		c.Budget, c.Flapping = 0, true
 	}
@@ -74,8 +74,8 @@ func (p *planner) restart(w *setPlan, m *state.Member) {
 func (p *planner) follow(w *setPlan, m *state.Member) {
 	if exemption, ok := p.mayDisrupt(w, m, changeProbes); ok {
 		p.propose(&state.FollowRevision{
-			Namespace: m.Namespace, Set: m.Set, Ordinal: m.Ordinal, Revision: w.s.Wanted(m.Ordinal), Budget: w.spendBudget(m, exemption),
-			IfEpoch: m.Epoch, IfGeneration: m.Generation, IfSet: w.s.Meta.Generation,
+			Namespace: m.Namespace, Set: m.Set, Ordinal: m.Ordinal, Revision: w.set.Wanted(m.Ordinal), Budget: w.spendBudget(m, exemption),
+			IfEpoch: m.Epoch, IfGeneration: m.Generation, IfSet: w.set.Meta.Generation,
 		})
 	}
 }
@@ -83,14 +83,14 @@ func (p *planner) follow(w *setPlan, m *state.Member) {
 // recreate stops all members of an old revision together. They all keep running until every serving one may be stopped,
 // because the others would otherwise stay down while they wait for it. Plain restarts come later, within the budget.
 func (p *planner) recreate(w *setPlan, due []*state.Member) {
-	old := slices.DeleteFunc(due, func(m *state.Member) bool { return !w.s.Behind(m) })
+	old := slices.DeleteFunc(due, func(m *state.Member) bool { return !w.set.Behind(m) })
 	serving := slices.DeleteFunc(slices.Clone(old), func(m *state.Member) bool { return !m.Ready() || !p.nodeReady(m) })
 	if !p.mayDisruptAll(w, serving, recreateSet) {
 		return
 	}
 	for _, m := range old {
 		if _, ok := p.mayDisrupt(w, m, recreateMember); ok {
-			p.propose(p.stop(w, m, whyStop(w.s, m), 0))
+			p.propose(p.stop(w, m, whyStop(w.set, m), 0))
 		}
 	}
 }
@@ -100,12 +100,12 @@ func (p *planner) recreate(w *setPlan, due []*state.Member) {
 // broken revision heals without an operator.
 func (p *planner) due(w *setPlan, m *state.Member) bool {
 	switch {
-	case w.s.RestartDue(m):
+	case w.set.RestartDue(m):
 		return true
-	case w.s.Follows(m) && w.s.Spec.UpdateStrategy.Type != spec.OnDelete:
+	case w.set.Follows(m) && w.set.Spec.UpdateStrategy.Type != spec.OnDelete:
 		return true
-	case w.s.Spec.UpdateStrategy.Type == spec.OnDelete || !w.s.Behind(m):
-		return w.s.Outdated(m) && neverHealthy(m) && (m.Flapping() || p.mayReplace(w, m))
+	case w.set.Spec.UpdateStrategy.Type == spec.OnDelete || !w.set.Behind(m):
+		return w.set.Outdated(m) && neverHealthy(m) && (m.Flapping() || p.mayReplace(w, m))
 	}
 	return true
 }
@@ -120,7 +120,7 @@ func neverHealthy(m *state.Member) bool { return !m.WasAvailable || m.Seen.Exite
 // mayReplace reports whether m may be replaced outside the budget: it was never available on its revision, or has long
 // been broken. So a broken rollout can always go forward or back without an operator.
 func (p *planner) mayReplace(w *setPlan, m *state.Member) bool {
-	if p.v.Available(w.s, m, p.now) {
+	if p.view.Available(w.set, m, p.now) {
 		return false
 	}
 	if neverHealthy(m) || m.Seen.Dying() {
@@ -166,7 +166,7 @@ func (p *planner) countUnproven(w *setPlan) {
 
 // onTrial reports whether m already runs the wanted revision and is not due for a restart.
 func (p *planner) onTrial(w *setPlan, m *state.Member) bool {
-	return m.Epoch != 0 && m.Revision == w.s.Revision && !p.due(w, m)
+	return m.Epoch != 0 && m.Revision == w.set.Revision && !p.due(w, m)
 }
 
 // firstDown returns the first member that uses up the budget, if any, and a clause that says why.

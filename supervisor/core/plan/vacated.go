@@ -16,13 +16,13 @@ func (p *planner) waitsForVacated(w *setPlan, m *state.Member, ports map[string]
 		ports = m.Ports
 	}
 	ip := cmp.Or(p.newAddress(w, m), m.IP)
-	for v := range p.v.Cluster.Vacated.All() {
+	for v := range p.view.Cluster.Vacated.All() {
 		if v.IP != ip || !p.now.Before(v.Until()) || v.Namespace == m.Namespace && v.Set == m.Set {
 			continue
 		}
 		for _, port := range slices.Sorted(maps.Values(ports)) {
 			if slices.Contains(v.Ports, port) {
-				p.wait(w.s, m.Name(), spec.ReasonPortTaken, "will start once %s has been free for %s, because clients of set %s may still connect to it",
+				p.wait(w.set, m.Name(), spec.ReasonPortTaken, "will start once %s has been free for %s, because clients of set %s may still connect to it",
 					addrPort(ip, port), state.AddressRest, v.Set)
 				p.planAgainAt(v.Until())
 				return true

@@ -14,7 +14,7 @@ import (
 // Pack writes path and everything below it. If path is a symbolic link it is followed; links below it are packed as
 // links. A file that cannot be opened is reported and skipped. One that fails or shrinks while it is read is an error.
 func Pack(w io.Writer, path string) (Report, error) {
-	p := packer{w: tar.NewWriter(w), linked: map[fileID]string{}}
+	p := packer{writer: tar.NewWriter(w), linked: map[fileID]string{}}
 	root, err := filepath.EvalSymlinks(path)
 	if err != nil {
 		return p.Report, fmt.Errorf("cannot read %s: %w", path, err)
@@ -30,10 +30,10 @@ func Pack(w io.Writer, path string) (Report, error) {
 		return p.add(at, filepath.ToSlash(name))
 	})
 	if err == nil {
-		err = p.w.WriteHeader(&tar.Header{Typeflag: tar.TypeXGlobalHeader, PAXRecords: endRecord(p.Files)})
+		err = p.writer.WriteHeader(&tar.Header{Typeflag: tar.TypeXGlobalHeader, PAXRecords: endRecord(p.Files)})
 	}
 	if err == nil {
-		err = p.w.Close()
+		err = p.writer.Close()
 	}
 	return p.Report, err
 }
@@ -46,7 +46,7 @@ type fileID struct {
 
 type packer struct {
 	Report
-	w      *tar.Writer
+	writer *tar.Writer
 	linked map[fileID]string // the first name of files that have several
 }
 
@@ -104,7 +104,7 @@ func (p *packer) add(at, name string) error {
 	}
 	p.Files++
 	p.describe(h, st)
-	return p.w.WriteHeader(h)
+	return p.writer.WriteHeader(h)
 }
 
 func (p *packer) file(at string, h *tar.Header) error {
@@ -122,10 +122,10 @@ func (p *packer) file(at string, h *tar.Header) error {
 	}
 	h.Typeflag = tar.TypeReg
 	p.describe(h, st)
-	if err := p.w.WriteHeader(h); err != nil {
+	if err := p.writer.WriteHeader(h); err != nil {
 		return err
 	}
-	n, err := io.CopyN(p.w, f, h.Size) // bytes appended meanwhile are left out
+	n, err := io.CopyN(p.writer, f, h.Size) // bytes appended meanwhile are left out
 	p.Bytes += n
 	switch {
 	case errors.Is(err, io.EOF):

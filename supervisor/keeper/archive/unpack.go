@@ -24,7 +24,7 @@ import (
 func Unpack(r io.Reader, dest, name string) (Report, error) { return unpacker{}.unpack(r, dest, name) }
 
 func (u unpacker) unpack(r io.Reader, dest, name string) (Report, error) {
-	u.r, u.dirs, u.files, u.ended = tar.NewReader(r), map[string]*tar.Header{}, map[string]fs.FileInfo{}, -1
+	u.reader, u.dirs, u.files, u.ended = tar.NewReader(r), map[string]*tar.Header{}, map[string]fs.FileInfo{}, -1
 	dir, base, err := place(dest, name)
 	if err != nil {
 		return u.Report, err
@@ -35,7 +35,7 @@ func (u unpacker) unpack(r io.Reader, dest, name string) (Report, error) {
 	defer u.root.Close()
 	u.dir, u.base = dir, base
 	for {
-		h, err := u.r.Next()
+		h, err := u.reader.Next()
 		if errors.Is(err, io.EOF) {
 			break
 		}
@@ -75,7 +75,7 @@ func place(dest, name string) (dir, base string, err error) {
 
 type unpacker struct {
 	Report
-	r         *tar.Reader
+	reader    *tar.Reader
 	root      *os.Root
 	dir, base string
 	dirs      map[string]*tar.Header // created here; each gets its mode and time at the end
@@ -161,9 +161,9 @@ func (u *unpacker) file(name string, h *tar.Header) error {
 	}
 	var n int64
 	if h.PAXRecords[sparseRecord] != "" {
-		n, err = copySparse(f, u.r, size)
+		n, err = copySparse(f, u.reader, size)
 	} else {
-		n, err = io.Copy(f, u.r)
+		n, err = io.Copy(f, u.reader)
 	}
 	u.Bytes += n
 	if err == nil && n != size {

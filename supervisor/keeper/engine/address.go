@@ -17,9 +17,9 @@ const addressLinger = time.Second
 // memberNetwork is the network namespace that a member's processes, Runs and sessions share. The keeper holds it open,
 // so it survives restarts in place. A new keeper finds it through a live process.
 type memberNetwork struct {
-	ns   *os.File // nil: none is open
-	link network.Link
-	runs []*runFence // of the Runs that use it, or did a moment ago; nil for a Run that is not fenced
+	netNS *os.File // nil: none is open
+	link  network.Link
+	runs  []*runFence // of the Runs that use it, or did a moment ago; nil for a Run that is not fenced
 }
 
 func (k *Keeper) linkOf(member string, a keeper.Address) network.Link {
@@ -31,32 +31,32 @@ func (k *Keeper) linkOf(member string, a keeper.Address) network.Link {
 }
 
 // linkOwner is the keeper as its network.Host sees it.
-type linkOwner struct{ k *Keeper }
+type linkOwner struct{ keeper *Keeper }
 
 // MayClaim is false for a member that is being fenced. It is also false while the member is busy, because one slow
 // member must not delay the repairs of the others. The Host then retries.
 func (o linkOwner) MayClaim(name string) bool {
-	o.k.mu.Lock()
-	m := o.k.members[name]
-	o.k.mu.Unlock()
+	o.keeper.mu.Lock()
+	m := o.keeper.members[name]
+	o.keeper.mu.Unlock()
 	if m == nil || !m.mu.TryLock() {
 		return false
 	}
 	defer m.mu.Unlock()
 	for _, p := range m.procs {
-		if stop, _ := o.k.lease.dueFor(p); stop || p.status.Held || p.status.Fenced && !p.status.Gone() {
+		if stop, _ := o.keeper.lease.dueFor(p); stop || p.status.Held || p.status.Fenced && !p.status.Gone() {
 			return false
 		}
 	}
-	if slices.ContainsFunc(m.net.runs, func(r *runFence) bool { return o.k.lease.mayRun(r) != nil }) {
+	if slices.ContainsFunc(m.net.runs, func(r *runFence) bool { return o.keeper.lease.mayRun(r) != nil }) {
 		return false
 	}
 	return m.needsAddress() || len(m.net.runs) > 0
 }
 
-func (o linkOwner) LeaseEnd() time.Duration { return o.k.lease.lastEnd() }
+func (o linkOwner) LeaseEnd() time.Duration { return o.keeper.lease.lastEnd() }
 
-func (o linkOwner) Report(faults []network.Fault) { o.k.table.setFaults(faults) }
+func (o linkOwner) Report(faults []network.Fault) { o.keeper.table.setFaults(faults) }
 
 // connect returns the member's namespace with address a, creating it if needed, or nil if a is zero. The caller holds
 // the member's lock while it uses the result.
@@ -66,20 +66,20 @@ func (m *member) connect(k *Keeper, a keeper.Address) (*os.File, *keeper.ErrExec
 	}
 	link := k.linkOf(m.name, a)
 	var err error
-	if m.net.ns == nil || m.net.link.Name != link.Name {
+	if m.net.netNS == nil || m.net.link.Name != link.Name {
 		// A link of that name may still lead to a namespace that closing sockets keep alive.
 		if err = errors.Join(m.disconnect(k), network.Remove(link)); err == nil {
 			m.net.link = link
-			m.net.ns, err = k.network.NewNamespace()
+			m.net.netNS, err = k.network.NewNamespace()
 		}
 	}
 	if err == nil {
-		err = k.network.Connect(link, m.net.ns)
+		err = k.network.Connect(link, m.net.netNS)
 	}
 	if err != nil {
 		return nil, &keeper.ErrExec{Step: "address", Err: err}
 	}
-	return m.net.ns, nil
+	return m.net.netNS, nil
 }
 
 // disconnect removes the member's address from this host.
@@ -87,10 +87,10 @@ func (m *member) disconnect(k *Keeper) error {
 	if err := k.network.Disconnect(m.net.link); err != nil {
 		return err
 	}
-	if m.net.ns != nil {
-		m.net.ns.Close()
+	if m.net.netNS != nil {
+		m.net.netNS.Close()
 	}
-	m.net.ns, m.net.link = nil, network.Link{}
+	m.net.netNS, m.net.link = nil, network.Link{}
 	return nil
 }
 
@@ -116,24 +116,24 @@ func (m *member) releaseAddress(k *Keeper) {
 
 // adoptNetwork notes the link of a process that an earlier keeper started, and opens its namespace if main is not nil.
 func (p *process) adoptNetwork(main *mainProc) {
-	if p.start.Address.IsZero() || p.m.net.ns != nil {
+	if p.start.Address.IsZero() || p.member.net.netNS != nil {
 		return
 	}
-	p.m.net.link = p.k.linkOf(p.m.name, p.start.Address)
+	p.member.net.link = p.keeper.linkOf(p.member.name, p.start.Address)
 	if main == nil {
 		return
 	}
 	ns, err := network.NamespaceOf(main.stat.PID)
 	switch {
-	case p.k.hasExited(main): // the PID may have been reused
+	case p.keeper.hasExited(main): // the PID may have been reused
 		if err == nil {
 			ns.Close()
 		}
 	case err != nil:
 		p.trouble = "cannot find the network namespace of the process: " + err.Error()
 	default:
-		p.m.net.ns = ns
-		p.k.network.Adopt(p.m.net.link, ns)
+		p.member.net.netNS = ns
+		p.keeper.network.Adopt(p.member.net.link, ns)
 	}
 }
 

@@ -34,8 +34,8 @@ func (k *Keeper) adopt() error {
 	}
 	for m, all := range found {
 		for i := range all {
-			all[i].p.adopt(&all[i])
-			all[i].p.adoptSecrets()
+			all[i].process.adopt(&all[i])
+			all[i].process.adoptSecrets()
 		}
 		m.mu.Unlock()
 	}
@@ -48,7 +48,7 @@ func (k *Keeper) adopt() error {
 
 // recorded is a process's state as saved by an earlier keeper.
 type recorded struct {
-	p          *process
+	process    *process
 	record     record
 	life       execRecord
 	rerr, lerr error
@@ -56,22 +56,22 @@ type recorded struct {
 
 // load reads the record and the life file, and registers a fenced process with the lease. adopt follows.
 func (p *process) load() recorded {
-	w := recorded{p: p}
-	w.record, w.rerr = p.k.files.readRecord(p.key)
-	if w.life, w.lerr = p.k.files.readLife(p.key); w.lerr != nil {
+	w := recorded{process: p}
+	w.record, w.rerr = p.keeper.files.readRecord(p.key)
+	if w.life, w.lerr = p.keeper.files.readLife(p.key); w.lerr != nil {
 		w.life = execRecord{}
 	}
 	if w.rerr != nil {
 		p.start = packStart(damagedStart(p.key, &w))
-	} else if w.record.Boot == p.k.boot {
+	} else if w.record.Boot == p.keeper.boot {
 		p.start = packStart(w.record.Start)
 	}
 	if p.start.Fence {
-		if w.lerr == nil && w.life.Boot == p.k.boot && (w.rerr != nil || w.life.Epoch == p.start.Epoch) {
+		if w.lerr == nil && w.life.Boot == p.keeper.boot && (w.rerr != nil || w.life.Epoch == p.start.Epoch) {
 			p.last = proc.Stat{PID: w.life.PID, Ticks: w.life.Ticks}
 			p.adoptCgroup(w.life.Cgroup)
 		}
-		p.k.lease.adopt(p)
+		p.keeper.lease.adopt(p)
 		p.last = proc.Stat{} // adopt sets it
 	}
 	return w
@@ -96,7 +96,7 @@ func (p *process) adopt(w *recorded) {
 	}
 	p.start, p.want = packStart(r.Start), r.Want
 	p.status.Epoch, p.status.Fenced = r.Start.Epoch, r.Fenced
-	if r.Boot != p.k.boot {
+	if r.Boot != p.keeper.boot {
 		p.status.LastExit = keeper.Exit{Code: -1, Unknown: true}
 		p.foundIn(keeper.Stopped)
 		p.why = "host rebooted"
@@ -107,10 +107,10 @@ func (p *process) adopt(w *recorded) {
 		p.publish()
 		return
 	}
-	if lerr == nil && l.Boot == p.k.boot && l.Epoch == r.Start.Epoch {
+	if lerr == nil && l.Boot == p.keeper.boot && l.Epoch == r.Start.Epoch {
 		p.restoreLife(l)
 	} else if lerr != nil && !errors.Is(lerr, os.ErrNotExist) {
-		p.k.log.Warn("failed to read the state file of a process", "member", p.key.member, "process", p.key.process, "err", lerr)
+		p.keeper.log.Warn("failed to read the state file of a process", "member", p.key.member, "process", p.key.process, "err", lerr)
 	}
 	found, err := p.findMain()
 	if err != nil {
@@ -156,7 +156,7 @@ func (p *process) adoptDamaged(w *recorded) {
 	p.foundIn(keeper.Failed)
 	p.why = "cannot read the process record: " + err.Error()
 	p.status.Epoch = l.Epoch
-	if l.Boot == p.k.boot {
+	if l.Boot == p.keeper.boot {
 		p.last = proc.Stat{PID: l.PID, Ticks: l.Ticks}
 		p.adoptCgroup(l.Cgroup)
 	}
@@ -169,7 +169,7 @@ func (p *process) adoptDamaged(w *recorded) {
 		p.why += fmt.Sprintf(". PID %d is still running, but will not be restarted if it exits", main.stat.PID)
 		p.watchAdopted()
 	}
-	p.k.log.Error("failed to read a process record", "member", p.key.member, "process", p.key.process, "pid", p.status.PID, "err", err)
+	p.keeper.log.Error("failed to read a process record", "member", p.key.member, "process", p.key.process, "pid", p.status.PID, "err", err)
 	p.publish()
 	p.adoptFence()
 }
@@ -190,8 +190,8 @@ func (p *process) findMain() (*mainProc, error) {
 		if err != nil {
 			return nil, err
 		}
-		if p.k.cg != nil && !p.k.cg.Contains(p.cgroup(), procs[0].PID) {
-			p.k.log.Warn("process was moved out of its cgroup", "member", p.key.member, "process", p.key.process, "pid", procs[0].PID)
+		if p.keeper.cgroups != nil && !p.keeper.cgroups.Contains(p.cgroup(), procs[0].PID) {
+			p.keeper.log.Warn("process was moved out of its cgroup", "member", p.key.member, "process", p.key.process, "pid", procs[0].PID)
 		}
 		return &mainProc{stat: procs[0], pidfd: fd}, nil
 	}
@@ -234,7 +234,7 @@ func (p *process) lastAlive() ([]proc.Stat, error) {
 
 // openMain opens a live process if it can be a main process: it leads its session and is in the right cgroup.
 func (p *process) openMain(s proc.Stat) *mainProc {
-	if s.Dead() || s.Session != s.PID || (p.k.cg != nil && !p.k.cg.Contains(p.cgroup(), s.PID)) {
+	if s.Dead() || s.Session != s.PID || (p.keeper.cgroups != nil && !p.keeper.cgroups.Contains(p.cgroup(), s.PID)) {
 		return nil
 	}
 	fd, err := proc.Open(s)
@@ -256,7 +256,7 @@ func (p *process) adoptLive(m *mainProc) {
 	p.watchAdopted()
 	p.watchMounts()
 	p.adoptOutput(p.savedOutput)
-	p.k.log.Info("adopted running process", "member", p.key.member, "process", p.key.process, "epoch", p.start.Epoch, "pid", m.stat.PID)
+	p.keeper.log.Info("adopted running process", "member", p.key.member, "process", p.key.process, "epoch", p.start.Epoch, "pid", m.stat.PID)
 	p.publish()
 	p.saveLife()
 	if p.want != wantRun { // it was being stopped
@@ -267,7 +267,7 @@ func (p *process) adoptLive(m *mainProc) {
 // watchAdopted watches for the exit of an adopted process; wait(2) reports only the keeper's own children.
 func (p *process) watchAdopted() {
 	m := p.main
-	if _, err := p.k.watch.add(m.pidfd, unix.EPOLLIN, func() { p.adoptedExited(m) }); err != nil {
+	if _, err := p.keeper.watch.add(m.pidfd, unix.EPOLLIN, func() { p.adoptedExited(m) }); err != nil {
 		p.trouble = "cannot watch the process for exit, polling every second instead: " + err.Error()
 		p.pollAdopted(m)
 	}
@@ -275,7 +275,7 @@ func (p *process) watchAdopted() {
 
 func (p *process) pollAdopted(m *mainProc) {
 	time.AfterFunc(drainFallback, func() {
-		p.k.task(func() {
+		p.keeper.task(func() {
 			if proc.HasExited(m.pidfd) {
 				p.adoptedExited(m)
 				return
@@ -288,8 +288,8 @@ func (p *process) pollAdopted(m *mainProc) {
 // adoptedExited handles the exit of an adopted process. It takes the member's lock itself.
 func (p *process) adoptedExited(m *mainProc) {
 	code, known := proc.AwaitExit(m.pidfd)
-	p.m.mu.Lock()
-	defer p.m.mu.Unlock()
+	p.member.mu.Lock()
+	defer p.member.mu.Unlock()
 	if p.main != m {
 		return
 	}

@@ -69,22 +69,22 @@ func (c *cgroups) noteRemoval() {
 // step's own cgroup below it, because a cgroup that delegates controllers cannot contain processes. Both cgroups are
 // removed when the step exits. A Run.Cgroup takes the place of the process's cgroup.
 func (k *Keeper) limitRun(key key, run *keeper.Run) error {
-	if run.Cgroup != "" && k.cg != nil {
-		_ = os.Remove(k.cg.process(key)) // a keeper that died may have left it behind, with other limits
+	if run.Cgroup != "" && k.cgroups != nil {
+		_ = os.Remove(k.cgroups.process(key)) // a keeper that died may have left it behind, with other limits
 	}
 	switch err := run.Limits.Check(); {
 	case err != nil || run.Limits == nil:
 		return err
 	case run.Epoch == 0 && run.Cgroup == "":
 		return errors.New("only init steps and backups can have their own resource limits")
-	case k.cg == nil:
+	case k.cgroups == nil:
 		return k.refuseLimits(run.Limits)
 	}
-	dir := k.cg.process(key)
+	dir := k.cgroups.process(key)
 	if err := cgroup.Make(dir); err != nil {
 		return err
 	}
-	err := k.cg.Limit(dir, run.Limits)
+	err := k.cgroups.Limit(dir, run.Limits)
 	if err != nil {
 		m := k.member(key.member)
 		m.mu.Lock()

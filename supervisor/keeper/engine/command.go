@@ -182,7 +182,7 @@ func runHalt(h halt, o Options, stderr io.Writer) error {
 	if err := o.prepare(stderr); err != nil {
 		return err
 	}
-	h.o, h.log, h.notify = o, o.Logger, sdnotify.FromEnv().Send
+	h.opts, h.log, h.notify = o, o.Logger, sdnotify.FromEnv().Send
 	ctx, stop := signal.NotifyContext(context.Background(), unix.SIGTERM, unix.SIGINT)
 	defer stop()
 	return h.run(ctx)

@@ -15,16 +15,16 @@ import (
 // conn is one client's connection, used by one goroutine.
 type conn struct {
 	*net.UnixConn
-	w     *worker
-	in    fileReader
-	ahead []byte // read before the keeper was quiesced or replaced
-	r     *bufio.Reader
+	worker *worker
+	in     fileReader
+	ahead  []byte // read before the keeper was quiesced or replaced
+	reader *bufio.Reader
 }
 
 func (k *Keeper) newConn(u *net.UnixConn, ahead []byte) *conn {
-	c := &conn{UnixConn: u, ahead: ahead, in: fileReader{c: u}}
-	c.r = bufio.NewReader(c)
-	c.w = k.quiescer.enter(c)
+	c := &conn{UnixConn: u, ahead: ahead, in: fileReader{conn: u}}
+	c.reader = bufio.NewReader(c)
+	c.worker = k.quiescer.enter(c)
 	return c
 }
 
@@ -40,7 +40,7 @@ func (c *conn) Read(p []byte) (int, error) {
 
 // unread returns line and all bytes that were buffered after it.
 func (c *conn) unread(line []byte) []byte {
-	more, _ := c.r.Peek(c.r.Buffered()) // cannot fail: the bytes are buffered
+	more, _ := c.reader.Peek(c.reader.Buffered()) // cannot fail: the bytes are buffered
 	b := append([]byte(nil), line...)
 	b = append(b, more...)
 	return append(b, c.ahead...)
@@ -50,9 +50,9 @@ func (c *conn) unread(line []byte) []byte {
 // again. It returns false if the keeper is shutting down.
 func (k *Keeper) park(c *conn, h handedConn) bool {
 	h.conn = c
-	ok := k.quiescer.park(c.w, &h)
+	ok := k.quiescer.park(c.worker, &h)
 	c.ahead = h.Unread
-	c.r.Reset(c)
+	c.reader.Reset(c)
 	return ok
 }
 
@@ -77,7 +77,7 @@ func (c *conn) readLine(ctx context.Context) ([]byte, error) {
 	defer c.interruptReads(ctx)()
 	var line []byte
 	for {
-		part, err := c.r.ReadSlice('\n')
+		part, err := c.reader.ReadSlice('\n')
 		line = append(line, part...)
 		switch {
 		case err == nil:
@@ -99,7 +99,7 @@ func (c *conn) watchHangup(ctx context.Context) (here context.Context, leave fun
 	done := make(chan struct{})
 	go func() { // ends when leave is called, which waits for it
 		defer close(done)
-		if _, err := c.r.Peek(1); err != nil {
+		if _, err := c.reader.Peek(1); err != nil {
 			cancel()
 		}
 	}()

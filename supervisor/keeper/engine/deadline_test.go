@@ -100,7 +100,7 @@ func TestLeaseIsRead(t *testing.T) {
 	}
 	k := &Keeper{files: files{t.TempDir()}}
 	l := open("b1")
-	p := &process{k: k, key: key{"a", "main"}}
+	p := &process{keeper: k, key: key{"a", "main"}}
 	if err := l.join(p, 0); !errors.Is(err, keeper.ErrNoLease) {
 		t.Fatalf("without a lease: %v", err)
 	}

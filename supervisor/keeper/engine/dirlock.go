@@ -36,7 +36,7 @@ type dirLock struct {
 	mu     sync.Mutex // guards what follows
 	lock   int        // descriptor of keeper.lock
 	lockID proc.FileID
-	l      *net.UnixListener
+	socket *net.UnixListener
 	sockID proc.FileID
 	ended  bool // no new socket is created
 
@@ -109,7 +109,7 @@ func (h *dirLock) open(l *net.UnixListener) (err error) {
 			return err
 		}
 	}
-	h.l = l
+	h.socket = l
 	h.sockID, err = proc.FileIDAt(path)
 	if errors.Is(err, os.ErrNotExist) { // removed meanwhile: repairDir recreates it
 		err = nil
@@ -120,7 +120,7 @@ func (h *dirLock) open(l *net.UnixListener) (err error) {
 func (h *dirLock) listener() *net.UnixListener {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	return h.l
+	return h.socket
 }
 
 func (h *dirLock) lockFD() int {
@@ -135,7 +135,7 @@ func (h *dirLock) relisten() (bool, error) {
 	defer h.mu.Unlock()
 	path := files{h.path}.socket()
 	at, err := proc.FileIDAt(path)
-	if h.ended || h.l == nil || err == nil && at == h.sockID {
+	if h.ended || h.socket == nil || err == nil && at == h.sockID {
 		return false, nil
 	}
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
@@ -148,8 +148,8 @@ func (h *dirLock) relisten() (bool, error) {
 	if at, err = proc.FileIDAt(path); err != nil {
 		return false, errors.Join(err, l.Close())
 	}
-	was := h.l
-	h.l, h.sockID = l, at
+	was := h.socket
+	h.socket, h.sockID = l, at
 	return true, was.Close() // accept continues with the new one
 }
 
@@ -167,7 +167,7 @@ func (h *dirLock) end() error {
 	if at, serr := proc.FileIDAt(path); serr == nil && at == h.sockID {
 		err = os.Remove(path)
 	}
-	return errors.Join(err, h.l.Close())
+	return errors.Join(err, h.socket.Close())
 }
 
 func (h *dirLock) close() {
@@ -226,7 +226,7 @@ func (k *Keeper) needsRepair(file string) bool {
 	if err != nil {
 		return !errors.Is(err, keeper.ErrNotFound)
 	}
-	defer p.m.mu.Unlock()
+	defer p.member.mu.Unlock()
 	return missing(filepath.Join(k.files.records(), file))
 }
 

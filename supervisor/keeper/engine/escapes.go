@@ -165,7 +165,7 @@ func (l *lease) endingWith(p *process) []guard.Witness {
 	for q, f := range l.fences {
 		if q == p {
 			own = f.Target
-		} else if q.m == p.m {
+		} else if q.member == p.member {
 			siblings = append(siblings, f.Target)
 		}
 	}
@@ -187,9 +187,9 @@ func (p *process) escaped() ([]proc.Stat, error) {
 	if !p.start.Fence {
 		return nil, nil
 	}
-	orphans, err := p.k.launch.Reaper.Orphans()
-	if len(orphans) > 0 || len(p.k.lease.escapedOf(p)) > 0 {
-		p.k.searchEscapes()
+	orphans, err := p.keeper.launch.Reaper.Orphans()
+	if len(orphans) > 0 || len(p.keeper.lease.escapedOf(p)) > 0 {
+		p.keeper.searchEscapes()
 	}
-	return guard.StillAlive(p.k.lease.endingWith(p)), err
+	return guard.StillAlive(p.keeper.lease.endingWith(p)), err
 }

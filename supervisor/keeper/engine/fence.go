@@ -39,8 +39,8 @@ func (k *Keeper) leaseDue() {
 			k.task(func() {
 				k.fencers <- struct{}{}
 				defer func() { <-k.fencers }()
-				p.m.mu.Lock()
-				defer p.m.mu.Unlock()
+				p.member.mu.Lock()
+				defer p.member.mu.Unlock()
 				p.stopForLease()
 			})
 		}
@@ -50,9 +50,9 @@ func (k *Keeper) leaseDue() {
 // stopForLease stops a process whose lease has lapsed. The stop is saved in the life file before the signal, so that a
 // crash of the keeper cannot turn it into a restart. The record, which also survives a reboot, follows.
 func (p *process) stopForLease() {
-	stop, kill := p.k.lease.dueFor(p)
+	stop, kill := p.keeper.lease.dueFor(p)
 	if !stop || p.recordErr != nil {
-		p.k.lease.markStopSaved(p)
+		p.keeper.lease.markStopSaved(p)
 		return
 	}
 	if p.status.Gone() {
@@ -64,13 +64,13 @@ func (p *process) stopForLease() {
 		p.want, p.restartAfterStop, p.status.Fenced = wantStop, false, true
 		p.saveLife()
 	}
-	p.k.lease.markStopSaved(p)
+	p.keeper.lease.markStopSaved(p)
 	switch {
 	case kill:
 		p.remakeCgroup = true
 		p.beginStop(0, whyLapsed)
 	case p.status.State != keeper.Stopping:
-		p.k.log.Info("stopping", "member", p.key.member, "process", p.key.process, "epoch", p.start.Epoch,
+		p.keeper.log.Info("stopping", "member", p.key.member, "process", p.key.process, "epoch", p.start.Epoch,
 			"pid", p.status.PID, "reason", whyLapsed)
 		p.beginStop(p.start.StopTimeout, whyLapsed)
 	case ours: // it was already stopping for a restart
@@ -84,7 +84,7 @@ func (p *process) stopForLease() {
 
 // unfence removes the process from the lease.
 func (p *process) unfence() {
-	if p.k.lease.leave(p) {
+	if p.keeper.lease.leave(p) {
 		p.remakeCgroup = true
 	}
 }
@@ -95,10 +95,10 @@ func (p *process) adoptFence() {
 	if !p.start.Fence {
 		return
 	}
-	p.k.lease.adopt(p)
-	stop, kill := p.k.lease.dueFor(p)
+	p.keeper.lease.adopt(p)
+	stop, kill := p.keeper.lease.dueFor(p)
 	if kill {
-		p.k.leaseDue()
+		p.keeper.leaseDue()
 	}
 	if stop && p.want == wantRun {
 		p.want, p.status.Fenced = wantStop, true
@@ -106,7 +106,7 @@ func (p *process) adoptFence() {
 		p.saveWant(wantStop)
 	}
 	if stop {
-		p.k.lease.markStopSaved(p)
+		p.keeper.lease.markStopSaved(p)
 	}
 	if p.status.Fenced {
 		p.why = whyLapsed
@@ -116,7 +116,7 @@ func (p *process) adoptFence() {
 // resumeStop continues the stop of an adopted process.
 func (p *process) resumeStop() {
 	timeout, why := p.start.StopTimeout, ""
-	if _, kill := p.k.lease.dueFor(p); kill {
+	if _, kill := p.keeper.lease.dueFor(p); kill {
 		timeout = 0
 	}
 	if p.status.Fenced {
@@ -138,7 +138,7 @@ func (k *Keeper) killFenced(due []toKill) error {
 	all := make([]guard.Target, 0, len(due))
 	var errs []error
 	for _, v := range due {
-		v.p.grace.set(0)
+		v.process.grace.set(0)
 		if v.own != nil && v.Cgroup == "" {
 			errs = append(errs, k.launch.Reaper.KillGroup(v.own))
 		}

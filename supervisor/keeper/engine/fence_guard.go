@@ -120,10 +120,10 @@ func (k *Keeper) runTarget(key key, dir, lock string, start bool) guard.Target {
 	switch {
 	case !start:
 		return guard.Target{}
-	case k.cg == nil:
+	case k.cgroups == nil:
 		return guard.Target{Lock: lock}
 	case dir == "":
-		dir = k.cg.process(key)
+		dir = k.cgroups.process(key)
 	}
 	return guard.Target{Cgroup: dir, Lock: lock}
 }

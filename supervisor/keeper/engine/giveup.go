@@ -40,13 +40,13 @@ func (k *Keeper) giveUp(name string, epoch uint64, locks []string) error {
 	if err := m.runsLeft(); err != nil {
 		return err
 	}
-	if k.cg != nil && !later {
-		full, err := cgroup.Populated(k.cg.member(name))
+	if k.cgroups != nil && !later {
+		full, err := cgroup.Populated(k.cgroups.member(name))
 		if err != nil {
 			return err
 		}
 		if full { // processes without a record
-			procs, err := cgroup.ProcsBelow(k.cg.member(name))
+			procs, err := cgroup.ProcsBelow(k.cgroups.member(name))
 			if err != nil {
 				return err
 			}
@@ -107,7 +107,7 @@ func (p *process) mayGiveUp(epoch uint64) error {
 	if !l.none() {
 		return fmt.Errorf("%w: %s: %s", keeper.ErrBusy, p.key.label(), l)
 	}
-	if p.recordErr != nil && p.start.Lock == "" && p.k.cg == nil {
+	if p.recordErr != nil && p.start.Lock == "" && p.keeper.cgroups == nil {
 		return fmt.Errorf("%w: cannot determine whether %s is running, because its record is unreadable: %v", keeper.ErrBusy, p.key.label(), p.recordErr)
 	}
 	return mustBeFree(p.key.label(), p.lockPath())
@@ -131,7 +131,7 @@ func (k *Keeper) forget(member, process string) error {
 	if err != nil {
 		return err
 	}
-	defer p.m.mu.Unlock()
+	defer p.member.mu.Unlock()
 	if err := p.mayGiveUp(^uint64(0)); err != nil {
 		return err
 	}
@@ -143,8 +143,8 @@ func (k *Keeper) forget(member, process string) error {
 	if err := os.Remove(k.files.defaultLock(p.key)); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return err
 	}
-	delete(p.m.procs, process)
-	k.endIdlePID1Locked(p.m)
+	delete(p.member.procs, process)
+	k.endIdlePID1Locked(p.member)
 	k.table.remove(p.key)
 	return nil
 }

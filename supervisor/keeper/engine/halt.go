@@ -29,7 +29,7 @@ const (
 //   - A set stops from its highest ordinal down, each member when the one above is gone.
 //   - A member's processes stop from the last to the first, within one stop timeout: see keeper.StopTurns.
 type halt struct {
-	o       Options
+	opts    Options
 	inOrder time.Duration
 	notify  func(string) error
 	log     *slog.Logger
@@ -45,7 +45,7 @@ type halt struct {
 func (h *halt) run(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	h.client, h.began = keeper.Dial(h.o.socket()), time.Now()
+	h.client, h.began = keeper.Dial(h.opts.socket()), time.Now()
 	h.until, h.stops = h.began.Add(h.inOrder+haltMargin), map[string]time.Time{}
 	defer h.client.Close()
 	for {
@@ -90,7 +90,7 @@ func (h *halt) reach(ctx context.Context) (ended func() error, err error) {
 
 // runTemporaryKeeper runs a keeper in this process. It fails if another keeper holds the directory.
 func (h *halt) runTemporaryKeeper(ctx context.Context) (ended func() error, err error) {
-	k, err := New(h.o)
+	k, err := New(h.opts)
 	if err != nil {
 		return nil, err
 	}

@@ -203,7 +203,7 @@ func (p *process) handOver(h *handover) handedProcess {
 		PID: p.last.PID, Ticks: p.last.Ticks, LastOwn: p.lastOwn, Grace: int(p.grace.get()), AdoptedCgroup: p.adoptedCgroup,
 		Secrets: p.secrets,
 	}
-	out.KillMaxIn, out.Fence = untilTime(p.killMax), p.k.lease.handProcess(p)
+	out.KillMaxIn, out.Fence = untilTime(p.killMax), p.keeper.lease.handProcess(p)
 	if e := p.notify; e != nil {
 		out.Notify = &handedNotify{FD: h.keep(e.fd), Name: e.name, Warned: e.warned, Watching: e.watchdog != nil, PingedAgo: time.Since(e.pinged), Extend: e.extend}
 	}
@@ -284,7 +284,7 @@ func (c *handedConn) handOver(h *handover) error {
 	c.Run = &handedRun{
 		Member: b.key.member, Process: b.key.process, Dir: b.dir, Lock: b.lock, Number: b.number,
 		Left: b.limit.left(), PID: b.child.PID, Pidfd: h.keep(b.child.PIDFD), Output: h.keep(out),
-		Got: b.have.data, Truncated: b.have.truncated, Most: b.maxOutput, Fence: b.k.lease.handRun(b.fence),
+		Got: b.have.data, Truncated: b.have.truncated, Most: b.maxOutput, Fence: b.keeper.lease.handRun(b.fence),
 		Log: b.log, Grace: b.grace, Renewal: b.limit.renewal,
 	}
 	select {

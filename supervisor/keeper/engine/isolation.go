@@ -128,10 +128,10 @@ func (m *member) reportLostIPCLocked() {
 // startPID1 starts a member's pid 1 outside the member's cgroup, which must be empty when its processes are gone.
 func (k *Keeper) startPID1(id pid1Key) (proc.Stat, *keeper.ErrExec) {
 	dir := ""
-	if k.cg != nil {
+	if k.cgroups != nil {
 		k.pid1s.starting.Lock()
 		defer k.pid1s.starting.Unlock()
-		dir = filepath.Join(k.cg.Root, ".pid1")
+		dir = filepath.Join(k.cgroups.Root, ".pid1")
 		_ = os.Remove(dir) // fails while in use; an empty one may have been killed, see freshCgroup
 		if err := errors.Join(cgroup.Make(dir), cgroup.MustNotBeFrozen(dir)); err != nil {
 			return proc.Stat{}, &keeper.ErrExec{Step: "cgroup", Err: err}
@@ -181,8 +181,8 @@ func (k *Keeper) endLingeringPID1s() {
 
 // endPID1 kills and forgets a pid 1. It spares one whose member's cgroup holds processes: their records were lost.
 func (k *Keeper) endPID1(id pid1Key, s proc.Stat) error {
-	if k.cg != nil {
-		if full, err := cgroup.Populated(k.cg.member(id.member)); err != nil || full {
+	if k.cgroups != nil {
+		if full, err := cgroup.Populated(k.cgroups.member(id.member)); err != nil || full {
 			return err
 		}
 	}
@@ -227,7 +227,7 @@ func (p *process) notifyMounts() []keeper.Mount {
 	if !p.start.Isolated || !p.start.Notify {
 		return nil
 	}
-	dir, err := filepath.EvalSymlinks(p.k.files.notifies())
+	dir, err := filepath.EvalSymlinks(p.keeper.files.notifies())
 	if err != nil { // then its socket is an abstract one
 		return nil
 	}
@@ -239,7 +239,7 @@ func (p *process) isolatedOrphans() ([]proc.Stat, error) {
 	if !p.start.Isolated {
 		return nil, nil
 	}
-	s, err := p.k.pid1Of(pid1Key{p.m.name, launch.ShareAll})
+	s, err := p.keeper.pid1Of(pid1Key{p.member.name, launch.ShareAll})
 	if err != nil || s.PID == 0 {
 		return nil, err
 	}
@@ -248,7 +248,7 @@ func (p *process) isolatedOrphans() ([]proc.Stat, error) {
 
 // holdPID1 keeps the member's pid 1 alive until releasePID1.
 func (r *activeRun) holdPID1() {
-	m := r.k.member(r.key.member)
+	m := r.keeper.member(r.key.member)
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	r.isolated = true
@@ -259,13 +259,13 @@ func (r *activeRun) releasePID1() {
 	if !r.isolated {
 		return
 	}
-	m := r.k.member(r.key.member)
+	m := r.keeper.member(r.key.member)
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.isolatedRuns--
 	if r.lock != "" { // an init step
 		m.keepPID1Until = time.Now().Add(initLinger)
-		k := r.k
+		k := r.keeper
 		time.AfterFunc(initLinger, func() {
 			k.task(func() {
 				m.mu.Lock()
@@ -274,17 +274,17 @@ func (r *activeRun) releasePID1() {
 			})
 		})
 	}
-	r.k.endIdlePID1Locked(m)
+	r.keeper.endIdlePID1Locked(m)
 }
 
 // isolate is isolateLocked for a Run.
 func (r *activeRun) isolate(n *launch.Program) (done func(), ex *keeper.ErrExec) {
-	if r.k.launch.SharingOf(n.Exec) == "" {
+	if r.keeper.launch.SharingOf(n.Exec) == "" {
 		return func() {}, nil
 	}
 	r.holdPID1()
-	m := r.k.member(r.key.member)
+	m := r.keeper.member(r.key.member)
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return r.k.isolateLocked(m, n)
+	return r.keeper.isolateLocked(m, n)
 }

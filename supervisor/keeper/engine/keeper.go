@@ -61,7 +61,7 @@ type Keeper struct {
 	journal    *journal
 	foundLocks map[string][]string // see locksByMember; as at this keeper's start
 	boot       string
-	cg         *cgroups
+	cgroups    *cgroups
 	noCgroups  error // why cg is nil
 	launch     *launch.Launcher
 	watch      *watcher
@@ -170,8 +170,8 @@ func (k *Keeper) Run(ctx context.Context) error {
 	k.closeOutputs()
 	stopLoops()
 	loops.Wait()
-	if k.cg != nil && k.opts.CgroupRoot == "" {
-		_ = cgroup.Remove(k.cg.Root) // fails while members run
+	if k.cgroups != nil && k.opts.CgroupRoot == "" {
+		_ = cgroup.Remove(k.cgroups.Root) // fails while members run
 	}
 	return err
 }
@@ -230,8 +230,8 @@ func (k *Keeper) prepare(null int) (err error) {
 		return os.NewSyscallError("prctl", err)
 	}
 	if k.opts.Cgroup != "" || k.opts.CgroupRoot != "" {
-		if k.cg, err = openCgroups(k.opts.Cgroup, k.opts.CgroupRoot); err != nil {
-			k.cg, k.noCgroups = nil, err
+		if k.cgroups, err = openCgroups(k.opts.Cgroup, k.opts.CgroupRoot); err != nil {
+			k.cgroups, k.noCgroups = nil, err
 			if k.opts.CgroupRoot != "" { // a delegated cgroup must work
 				return err
 			}
@@ -280,7 +280,7 @@ func (k *Keeper) prepare(null int) (err error) {
 	case k.inherited != nil:
 		k.table.version = k.inherited.Table + 1
 		k.launch.NoCloneInto.Store(k.inherited.NoCloneInto)
-	case k.cg != nil:
+	case k.cgroups != nil:
 		return k.tryCloneInto()
 	}
 	return nil
@@ -289,7 +289,7 @@ func (k *Keeper) prepare(null int) (err error) {
 // tryCloneInto tests whether a process can be forked directly into a cgroup. That fails on old kernels, in some
 // sandboxes, and if the keeper's own cgroup was once killed (see freshCgroup). It must run before the reaper does.
 func (k *Keeper) tryCloneInto() error {
-	dir := filepath.Join(k.cg.Root, ".try")
+	dir := filepath.Join(k.cgroups.Root, ".try")
 	if err := errors.Join(cgroup.Remove(dir), os.Mkdir(dir, 0o755)); err != nil {
 		return err
 	}
@@ -354,7 +354,7 @@ func (k *Keeper) allMembers() []*member {
 }
 
 func (k *Keeper) newProcess(m *member, name string) *process {
-	p := &process{k: k, m: m, key: key{m.name, name}, want: wantStop, remakeCgroup: true}
+	p := &process{keeper: k, member: m, key: key{m.name, name}, want: wantStop, remakeCgroup: true}
 	p.status = keeper.Status{Member: m.name, Process: name, State: keeper.Stopped}
 	m.procs[name] = p
 	return p
@@ -376,14 +376,14 @@ func (k *Keeper) onOrphanExit() {
 	waiting := slices.Collect(maps.Keys(k.draining))
 	k.mu.Unlock()
 	for _, p := range waiting {
-		p.m.mu.Lock()
+		p.member.mu.Lock()
 		k.mu.Lock()
 		_, still := k.draining[p]
 		k.mu.Unlock()
 		if still {
 			p.drain()
 		}
-		p.m.mu.Unlock()
+		p.member.mu.Unlock()
 	}
 }
 
@@ -410,8 +410,8 @@ func (k *Keeper) info() keeper.Info {
 	if w := k.lease.current(); w.Deadline != 0 {
 		i.Lease = &w
 	}
-	if k.cg != nil {
-		i.Cgroup, i.Controllers = k.cg.Root, k.cg.Controllers()
+	if k.cgroups != nil {
+		i.Cgroup, i.Controllers = k.cgroups.Root, k.cgroups.Controllers()
 	}
 	return i
 }

@@ -51,7 +51,7 @@ type fence struct {
 }
 
 func (p *process) newFence(since time.Duration) *fence {
-	t := guard.Target{Cgroup: p.cgroup(), Lock: p.lockPath(), Stat: p.last, Link: p.k.linkOf(p.key.member, p.start.Address)}
+	t := guard.Target{Cgroup: p.cgroup(), Lock: p.lockPath(), Stat: p.last, Link: p.keeper.linkOf(p.key.member, p.start.Address)}
 	if t.Cgroup == "" {
 		t.Mark = guard.MarkOf(p.start.unpack().Env)
 	}
@@ -176,7 +176,7 @@ func (l *lease) adopt(p *process) {
 
 // enter adds the fence of a process that already runs.
 func (l *lease) enter(p *process, f *fence) {
-	f.Escaped = p.k.escapes.saved[p.key.String()]
+	f.Escaped = p.keeper.escapes.saved[p.key.String()]
 	n := f.update(p)
 	l.mu.Lock()
 	l.fences[p] = f
@@ -322,7 +322,7 @@ type verdict struct {
 
 // toKill is a process to kill, as it is known without its member's lock.
 type toKill struct {
-	p *process
+	process *process
 	fence
 }
 

@@ -164,7 +164,7 @@ func (p *process) cancelDrainTimers() {
 func (p *process) await() {
 	p.poll = min(max(2*p.poll, drainFirst), drainLast)
 	wait := p.poll
-	p.k.setDraining(p, true)
+	p.keeper.setDraining(p, true)
 	if dir := p.cgroup(); dir != "" && p.watchCgroup(dir) {
 		wait = drainFallback
 	}
@@ -186,7 +186,7 @@ func (p *process) watchCgroup(dir string) bool {
 		return false
 	}
 	seq := p.seq
-	cancel, err := p.k.watch.add(fd, unix.EPOLLPRI, func() { p.locked(seq, p.drain) })
+	cancel, err := p.keeper.watch.add(fd, unix.EPOLLPRI, func() { p.locked(seq, p.drain) })
 	if err != nil {
 		unix.Close(fd)
 		return false
@@ -242,7 +242,7 @@ func (p *process) restart() {
 		p.pauseOrStart()
 		return
 	}
-	if err := p.m.mayStart(p.start.Epoch); err != nil {
+	if err := p.member.mayStart(p.start.Epoch); err != nil {
 		p.saveWant(wantStop)
 		p.why = err.Error()
 		p.finish(keeper.Stopped)
@@ -254,7 +254,7 @@ func (p *process) restart() {
 		p.become(keeper.Starting)
 		ex := p.spawn(p.start.unpack().Exec, lock)
 		if ex == nil {
-			p.k.log.Info("restarted in place", "member", p.key.member, "process", p.key.process,
+			p.keeper.log.Info("restarted in place", "member", p.key.member, "process", p.key.process,
 				"epoch", p.start.Epoch, "pid", p.status.PID, "restarts", p.status.Restarts)
 			return
 		}
@@ -283,12 +283,12 @@ func (p *process) restart() {
 // prepareStart verifies that the process is not running: its cgroup (or process group) must be empty and its lock free.
 // It sets up the cgroup and its limits, and returns the acquired lock.
 func (p *process) prepareStart() (int, error) {
-	if err := p.k.mustOwnDir(); err != nil {
+	if err := p.keeper.mustOwnDir(); err != nil {
 		return -1, err
 	}
 	dir := p.cgroup()
 	if dir == "" {
-		if err := p.k.refuseLimits(p.start.Limits); err != nil {
+		if err := p.keeper.refuseLimits(p.start.Limits); err != nil {
 			return -1, &keeper.ErrExec{Step: "limits", Err: err}
 		}
 		l, err := p.groupLeftovers()
@@ -321,7 +321,7 @@ func (p *process) prepareStart() (int, error) {
 		p.dropCgroup()
 		return -1, fmt.Errorf("%w: %s: %w", keeper.ErrBusy, p.key.label(), err)
 	}
-	if err := p.k.cg.Limit(dir, p.start.Limits); err != nil {
+	if err := p.keeper.cgroups.Limit(dir, p.start.Limits); err != nil {
 		p.dropCgroup()
 		return -1, &keeper.ErrExec{Step: "limits", Err: err}
 	}
@@ -335,7 +335,7 @@ func (p *process) prepareStart() (int, error) {
 //   - it is frozen;
 //   - it still has the limits of an init step whose keeper died.
 func (p *process) freshCgroup(dir string) error {
-	if p.remakeCgroup || p.k.lease.killed(p) || cgroup.ReadMemoryEvents(dir).Kills > 0 || cgroup.MustNotBeFrozen(dir) != nil ||
+	if p.remakeCgroup || p.keeper.lease.killed(p) || cgroup.ReadMemoryEvents(dir).Kills > 0 || cgroup.MustNotBeFrozen(dir) != nil ||
 		cgroup.HasOtherLimit(dir, p.start.Limits) {
 		if err := cgroup.Remove(dir); err != nil {
 			return err

@@ -96,7 +96,7 @@ func takeOrphanedLock(path string) (int, error) {
 
 // takeLock takes a member's lock. With cgroups it need not search for holders of a removed file: the cgroup shows them.
 func (k *Keeper) takeLock(path string) (int, error) {
-	if k.cg == nil {
+	if k.cgroups == nil {
 		return takeOrphanedLock(path)
 	}
 	return takeLock(path)

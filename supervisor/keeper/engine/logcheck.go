@@ -150,7 +150,7 @@ func (o *output) onTruncatedLocked(size int64) {
 }
 
 func (o *output) warn(what string, err error) {
-	o.p.k.log.Warn("problem with a member's log", "member", o.p.key.member, "process", o.p.key.process, "log", o.path, "what", what, "err", err)
+	o.process.keeper.log.Warn("problem with a member's log", "member", o.process.key.member, "process", o.process.key.process, "log", o.path, "what", what, "err", err)
 }
 
 // scheduleCheckLocked plans the next check: by timer while the log grows, by inotify once it is quiet.
@@ -176,13 +176,13 @@ func (o *output) scheduleCheckLocked(now time.Time, grown int64) {
 
 func (o *output) scheduleLocked(d time.Duration) {
 	if o.timer == nil && !o.closed {
-		o.timer = time.AfterFunc(d, func() { o.p.k.task(o.check) })
+		o.timer = time.AfterFunc(d, func() { o.process.keeper.task(o.check) })
 	}
 }
 
 // watchLocked watches for the next write, truncation or removal. It reports whether it could.
 func (o *output) watchLocked() bool {
-	if !o.p.k.logs.add(o) {
+	if !o.process.keeper.logs.add(o) {
 		return false
 	}
 	// The log may have changed just before the watch began.
@@ -210,9 +210,9 @@ func (o *output) reopenIdle() {
 	const flags = unix.O_WRONLY | unix.O_APPEND
 	fd, err := openSame(o.path, id, flags)
 	if errors.Is(err, unix.ENOENT) || errors.Is(err, unix.ESTALE) {
-		o.p.m.mu.Lock()
-		fd, err = o.p.findOpen(id, flags)
-		o.p.m.mu.Unlock()
+		o.process.member.mu.Lock()
+		fd, err = o.process.findOpen(id, flags)
+		o.process.member.mu.Unlock()
 	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -232,7 +232,7 @@ func (o *output) reopenIdle() {
 
 func (o *output) unwatchLocked() {
 	if o.watched != 0 {
-		o.p.k.logs.remove(o.watched)
+		o.process.keeper.logs.remove(o.watched)
 		o.watched = 0
 	}
 }

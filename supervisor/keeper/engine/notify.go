@@ -49,7 +49,7 @@ func (p *process) openNotify() (env []string, note string) {
 	if !p.start.Notify {
 		return nil, ""
 	}
-	e, err := p.newNotifySocket(p.k.files.notify(p.key))
+	e, err := p.newNotifySocket(p.keeper.files.notify(p.key))
 	if err != nil {
 		name := "@supd-notify-" + rand.Text()
 		var aerr error
@@ -88,7 +88,7 @@ func (p *process) reopenNotify(l execRecord) {
 	}
 	name := l.Socket
 	if name == "" {
-		name = p.k.files.notify(p.key)
+		name = p.keeper.files.notify(p.key)
 	}
 	e, err := p.newNotifySocket(name)
 	if err != nil {
@@ -116,7 +116,7 @@ func (p *process) newNotifySocket(name string) (*notifySocket, error) {
 		}
 	}
 	var fd int
-	err := network.Inside(p.m.net.ns, func() (err error) { // an abstract name belongs to a network namespace
+	err := network.Inside(p.member.net.netNS, func() (err error) { // an abstract name belongs to a network namespace
 		fd, err = unix.Socket(unix.AF_UNIX, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, 0)
 		return os.NewSyscallError("socket", err)
 	})
@@ -157,27 +157,27 @@ func (p *process) allow(path string) error {
 }
 
 func (p *process) listen(e *notifySocket) (err error) {
-	e.cancel, err = p.k.watch.add(e.fd, unix.EPOLLIN, func() { p.withSocket(e, p.onNotify) })
+	e.cancel, err = p.keeper.watch.add(e.fd, unix.EPOLLIN, func() { p.withSocket(e, p.onNotify) })
 	return err
 }
 
 // withSocket calls f under the member's lock if the socket is still the process's.
 func (p *process) withSocket(e *notifySocket, f func(*notifySocket)) {
-	p.m.mu.Lock()
-	defer p.m.mu.Unlock()
+	p.member.mu.Lock()
+	defer p.member.mu.Unlock()
 	if p.notify == e {
 		f(e)
 	}
 }
 
 func (p *process) after(e *notifySocket, d time.Duration, f func(*notifySocket)) *time.Timer {
-	return time.AfterFunc(d, func() { p.k.task(func() { p.withSocket(e, f) }) })
+	return time.AfterFunc(d, func() { p.keeper.task(func() { p.withSocket(e, f) }) })
 }
 
 func (p *process) closeNotify() {
 	if p.start.Notify {
 		// This also removes a dead keeper's socket. If it fails, the next bind reports it.
-		_ = os.Remove(p.k.files.notify(p.key))
+		_ = os.Remove(p.keeper.files.notify(p.key))
 	}
 	e := p.notify
 	if e == nil {
@@ -223,7 +223,7 @@ func (p *process) readNotices(e *notifySocket) (full bool) {
 			continue
 		}
 		switch {
-		case p.main == nil, pid == p.main.stat.PID && p.k.hasExited(p.main): // sent before its exit
+		case p.main == nil, pid == p.main.stat.PID && p.keeper.hasExited(p.main): // sent before its exit
 		case p.owns(pid):
 			p.handleNotice(e, parseNotice(b[:n]))
 		default:
@@ -269,7 +269,7 @@ func (p *process) owns(pid int) bool {
 		return false
 	case pid == p.main.stat.PID:
 		return true
-	case p.k.cg != nil && p.k.cg.Contains(p.cgroup(), pid):
+	case p.keeper.cgroups != nil && p.keeper.cgroups.Contains(p.cgroup(), pid):
 		return true
 	}
 	lock, err := proc.FileIDAt(p.lockPath())
@@ -281,7 +281,7 @@ func (p *process) warnUnknownSender(e *notifySocket, pid int) {
 		return
 	}
 	e.warned = true
-	p.k.log.Warn("ignored an sd_notify message from a process that does not belong to the member or has already exited",
+	p.keeper.log.Warn("ignored an sd_notify message from a process that does not belong to the member or has already exited",
 		"member", p.key.member, "process", p.key.process, "pid", pid)
 }
 
@@ -317,7 +317,7 @@ func (p *process) publishNotify(before keeper.NotifyStatus) {
 	before.Text = now.Text
 	if now == before {
 		p.status.Message = p.message()
-		p.k.table.replace(p.key, p.status)
+		p.keeper.table.replace(p.key, p.status)
 	} else {
 		p.publish()
 	}

@@ -51,8 +51,8 @@ func (k *Keeper) outdated() ([]keeper.OutdatedProcess, error) {
 // processesOf lists a main process and what it has started, without its probes, hooks and sessions. It asks the cgroup,
 // or else follows the children.
 func (k *Keeper) processesOf(id key, main int) (pids []int) {
-	if k.cg != nil {
-		if procs, err := cgroup.Procs(k.cg.process(id)); err == nil && len(procs) > 0 {
+	if k.cgroups != nil {
+		if procs, err := cgroup.Procs(k.cgroups.process(id)); err == nil && len(procs) > 0 {
 			return xslices.Map(procs, func(s proc.Stat) int { return s.PID })
 		}
 	}

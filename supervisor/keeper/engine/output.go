@@ -18,8 +18,8 @@ import (
 // output is where one execution of a process writes: the log file itself, or a pipe that the keeper copies into it. Its
 // lock is taken after the member's. It has no goroutine, and no timer or log descriptor while the process is silent.
 type output struct {
-	p    *process
-	path string // of the log
+	process *process
+	path    string // of the log
 
 	mu     sync.Mutex // guards what follows
 	closed bool
@@ -65,7 +65,7 @@ type outputNote struct {
 
 func (p *process) newOutput() *output {
 	return &output{
-		p: p, path: keeper.LogPath(p.start.LogDir, p.key.process), limit: logMax(&p.start.Settings),
+		process: p, path: keeper.LogPath(p.start.LogDir, p.key.process), limit: logMax(&p.start.Settings),
 		file: -1, pipe: -1, pause: memberlog.FirstCheck,
 	}
 }
@@ -76,7 +76,7 @@ func (p *process) openOutput() (fd int, done func()) {
 	p.closeOutput()
 	p.logNote = ""
 	if p.start.LogDir == "" {
-		return p.k.launch.Null, func() {}
+		return p.keeper.launch.Null, func() {}
 	}
 	o := p.newOutput()
 	piped := p.start.Output == keeper.OutputPipe
@@ -103,7 +103,7 @@ func (p *process) openOutput() (fd int, done func()) {
 	if err != nil {
 		p.logNote = "output is not being logged: " + err.Error()
 		o.close()
-		return p.k.launch.Null, func() {}
+		return p.keeper.launch.Null, func() {}
 	}
 	p.output, o.published = o, o.troubleLocked()
 	p.logNote = o.published
@@ -155,7 +155,7 @@ func (o *output) begin() {
 	o.checked = time.Now()
 	o.scheduleLocked(memberlog.FirstCheck)
 	if o.pipe >= 0 {
-		o.p.k.logGuard.ensure()
+		o.process.keeper.logGuard.ensure()
 		o.watchPipeLocked()
 	}
 }
@@ -215,16 +215,16 @@ func (o *output) publish() {
 	if !o.unpublished() {
 		return
 	}
-	o.p.m.mu.Lock()
-	defer o.p.m.mu.Unlock()
-	if o.p.output != o {
+	o.process.member.mu.Lock()
+	defer o.process.member.mu.Unlock()
+	if o.process.output != o {
 		return
 	}
 	o.mu.Lock()
 	o.published = o.troubleLocked()
-	o.p.logNote = o.published
+	o.process.logNote = o.published
 	o.mu.Unlock()
-	o.p.publish()
+	o.process.publish()
 }
 
 func (o *output) unpublished() bool {

@@ -11,15 +11,15 @@ const maxFiles = 3
 
 // fileReader reads a connection and keeps the descriptors that come along with the bytes.
 type fileReader struct {
-	c     *net.UnixConn
+	conn  *net.UnixConn
 	oob   [64]byte
 	files []int
 }
 
 // Read implements io.Reader.
 func (r *fileReader) Read(b []byte) (int, error) {
-	n, oobn, _, _, err := r.c.ReadMsgUnix(b, r.oob[:]) // close-on-exec, by package net
-	if n < 0 {                                         // after a timeout
+	n, oobn, _, _, err := r.conn.ReadMsgUnix(b, r.oob[:]) // close-on-exec, by package net
+	if n < 0 {                                            // after a timeout
 		n = 0
 	}
 	if oobn <= 0 {

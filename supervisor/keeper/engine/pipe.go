@@ -113,7 +113,7 @@ func openSame(path string, id proc.FileID, flags int) (int, error) {
 
 // watchPipeLocked arranges for drain to be called when the pipe has data.
 func (o *output) watchPipeLocked() {
-	cancel, err := o.p.k.watch.add(o.pipe, unix.EPOLLIN, o.drain)
+	cancel, err := o.process.keeper.watch.add(o.pipe, unix.EPOLLIN, o.drain)
 	if err != nil {
 		o.warn("cannot watch the output pipe, polling every 100ms instead", err)
 		o.waitLocked(100 * time.Millisecond)
@@ -124,7 +124,7 @@ func (o *output) watchPipeLocked() {
 
 // waitLocked empties the pipe after a pause.
 func (o *output) waitLocked(d time.Duration) {
-	o.drainTimer = time.AfterFunc(d, func() { o.p.k.task(o.drain) })
+	o.drainTimer = time.AfterFunc(d, func() { o.process.keeper.task(o.drain) })
 }
 
 // drain empties the pipe into the log.
@@ -220,7 +220,7 @@ func (o *output) spliceLocked() (int64, error) {
 
 // dropLocked discards the contents of the pipe, so that the process never waits for a disk.
 func (o *output) dropLocked(why error) (int64, error) {
-	n, err := unix.Splice(o.pipe, nil, o.p.k.launch.Null, nil, pipeSize, unix.SPLICE_F_NONBLOCK)
+	n, err := unix.Splice(o.pipe, nil, o.process.keeper.launch.Null, nil, pipeSize, unix.SPLICE_F_NONBLOCK)
 	if n > 0 {
 		if o.dropped == 0 {
 			o.warn("dropping output", why)

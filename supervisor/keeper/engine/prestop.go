@@ -50,14 +50,14 @@ func (p *process) beginStopWithHook(timeout time.Duration) {
 	if h.Timeout != 0 {
 		run.Timeout = min(timeout, h.Timeout)
 	}
-	ctx, cancel := context.WithCancel(p.k.quiescer.untilExit())
+	ctx, cancel := context.WithCancel(p.keeper.quiescer.untilExit())
 	p.endHook = cancel
 	m := p.main
-	p.k.task(func() { // lasts as long as the hook, and blocks upgrades meanwhile
+	p.keeper.task(func() { // lasts as long as the hook, and blocks upgrades meanwhile
 		defer cancel()
-		p.k.runPreStop(ctx, run, h.Get)
-		p.m.mu.Lock()
-		defer p.m.mu.Unlock()
+		p.keeper.runPreStop(ctx, run, h.Get)
+		p.member.mu.Lock()
+		defer p.member.mu.Unlock()
 		p.endHook = nil
 		if p.main != m || p.status.State != keeper.Stopping || !time.Now().Before(p.killAt) {
 			return
@@ -66,7 +66,7 @@ func (p *process) beginStopWithHook(timeout time.Duration) {
 			signalBy = after
 		}
 		p.killAt, p.why = signalBy, ""
-		if err := p.k.signal(m, p.stopSignal()); err != nil {
+		if err := p.keeper.signal(m, p.stopSignal()); err != nil {
 			p.trouble = fmt.Sprintf("cannot signal process %d: %v", m.stat.PID, err)
 		}
 		p.later(time.Until(p.killAt), p.killDue)

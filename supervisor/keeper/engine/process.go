@@ -38,9 +38,9 @@ type member struct {
 // process is one process of a member: its record, and its current execution (from exec to exit). The member's lock
 // guards its fields, and must be held to call its methods unless they state otherwise.
 type process struct {
-	k   *Keeper
-	m   *member
-	key key
+	keeper *Keeper
+	member *member
+	key    key
 
 	start     packedStart
 	want      want
@@ -95,7 +95,7 @@ func (g *groupSignal) get() unix.Signal {
 }
 
 func (p *process) lockPath() string {
-	return cmp.Or(p.start.Lock, p.k.files.defaultLock(p.key))
+	return cmp.Or(p.start.Lock, p.keeper.files.defaultLock(p.key))
 }
 
 // cgroup is the directory of the process's cgroup, "" without cgroups.
@@ -103,17 +103,17 @@ func (p *process) cgroup() string {
 	if p.adoptedCgroup != "" {
 		return p.adoptedCgroup
 	}
-	if p.k.cg == nil {
+	if p.keeper.cgroups == nil {
 		return ""
 	}
-	return p.k.cg.process(p.key)
+	return p.keeper.cgroups.process(p.key)
 }
 
 // adoptCgroup takes the cgroup from the life file, since an earlier keeper may have used another cgroup root. It
 // ignores a path that cannot be this process's.
 func (p *process) adoptCgroup(dir string) {
-	if p.k.cg == nil || dir == "" || dir == p.cgroup() || filepath.Base(dir) != keeper.FileName(p.key.process) ||
-		filepath.Base(filepath.Dir(dir)) != keeper.FileName(p.key.member) || !strings.HasPrefix(filepath.Clean(dir), p.k.cg.Mount+"/") {
+	if p.keeper.cgroups == nil || dir == "" || dir == p.cgroup() || filepath.Base(dir) != keeper.FileName(p.key.process) ||
+		filepath.Base(filepath.Dir(dir)) != keeper.FileName(p.key.member) || !strings.HasPrefix(filepath.Clean(dir), p.keeper.cgroups.Mount+"/") {
 		return
 	}
 	if _, err := os.Stat(filepath.Join(dir, "cgroup.events")); err == nil {
@@ -137,7 +137,7 @@ func (p *process) publish() {
 	if p.status.State == keeper.Stopping {
 		p.status.KillAt = p.killAt
 	}
-	p.k.table.set(p.key, p.status)
+	p.keeper.table.set(p.key, p.status)
 }
 
 func (p *process) message() string { return joinMessages(p.why, p.trouble, p.logNote) }
@@ -154,7 +154,7 @@ func joinMessages(parts ...string) string {
 // saveLife writes the life file. A failure is only logged: a full disk must not end supervision.
 func (p *process) saveLife() {
 	l := execRecord{
-		Version: firstVersion, Boot: p.k.boot, Epoch: p.start.Epoch, Want: p.want, Lock: p.lockPath(), Cgroup: p.cgroup(), State: p.status.State, OOMKills: p.status.OOMKills,
+		Version: firstVersion, Boot: p.keeper.boot, Epoch: p.start.Epoch, Want: p.want, Lock: p.lockPath(), Cgroup: p.cgroup(), State: p.status.State, OOMKills: p.status.OOMKills,
 		Fence: p.start.Fence, Fenced: p.status.Fenced,
 		PID: p.last.PID, Ticks: p.last.Ticks, Started: p.status.StartedAt, Restart: p.status.Restarts,
 		Streak: p.streak.streak, Pause: int64(p.streak.pause), Exit: p.status.LastExit, Message: p.why,
@@ -166,8 +166,8 @@ func (p *process) saveLife() {
 	if p.output != nil {
 		l.Output = p.output.note()
 	}
-	if err := writeInPlace(p.k.files.life(p.key), &l); err != nil {
-		p.k.log.Error("failed to write the state file of a process", "member", p.key.member, "process", p.key.process, "err", err)
+	if err := writeInPlace(p.keeper.files.life(p.key), &l); err != nil {
+		p.keeper.log.Error("failed to write the state file of a process", "member", p.key.member, "process", p.key.process, "err", err)
 	}
 }
 
@@ -176,8 +176,8 @@ func (p *process) saveRecord() error { return p.saveRecordOf(p.start.unpack()) }
 
 // saveRecordOf is saveRecord for a caller that has p.start unpacked.
 func (p *process) saveRecordOf(s keeper.Start) error {
-	r := record{Version: recordVersionOf(&s.Exec), Boot: p.k.boot, Want: p.want, Fenced: p.status.Fenced, Start: s}
-	if err := p.k.journal.put(p.k.files.record(p.key), &r); err != nil {
+	r := record{Version: recordVersionOf(&s.Exec), Boot: p.keeper.boot, Want: p.want, Fenced: p.status.Fenced, Start: s}
+	if err := p.keeper.journal.put(p.keeper.files.record(p.key), &r); err != nil {
 		return fmt.Errorf("cannot write the record of %s: %w", p.key.label(), err)
 	}
 	return nil
@@ -188,7 +188,7 @@ func (p *process) saveWant(w want) {
 	p.want = w
 	if err := p.saveRecord(); err != nil {
 		p.trouble = err.Error()
-		p.k.log.Error("failed to write a process record", "member", p.key.member, "process", p.key.process, "err", err)
+		p.keeper.log.Error("failed to write a process record", "member", p.key.member, "process", p.key.process, "err", err)
 	}
 }
 
@@ -203,19 +203,19 @@ func (p *process) cancelTimers() {
 		p.unwatch()
 		p.unwatch = nil
 	}
-	p.k.setDraining(p, false)
+	p.keeper.setDraining(p, false)
 }
 
 // later calls f under the member's lock after d, unless cancelTimers is called first.
 func (p *process) later(d time.Duration, f func()) {
 	seq := p.seq
-	p.timers = append(p.timers, time.AfterFunc(d, func() { p.k.task(func() { p.locked(seq, f) }) }))
+	p.timers = append(p.timers, time.AfterFunc(d, func() { p.keeper.task(func() { p.locked(seq, f) }) }))
 }
 
 // locked takes the member's lock and calls f, if seq is still current.
 func (p *process) locked(seq uint64, f func()) {
-	p.m.mu.Lock()
-	defer p.m.mu.Unlock()
+	p.member.mu.Lock()
+	defer p.member.mu.Unlock()
 	if p.seq == seq {
 		f()
 	}
@@ -225,11 +225,11 @@ func (p *process) locked(seq uint64, f func()) {
 // it. After a failure the caller sets the next state.
 func (p *process) spawn(x keeper.Exec, lock int) *keeper.ErrExec {
 	defer unix.Close(lock)
-	p.m.keepPID1Until = time.Time{}              // the process holds it from here on
-	if err := p.k.lease.mayFork(p); err != nil { // no address is announced without a lease
+	p.member.keepPID1Until = time.Time{}              // the process holds it from here on
+	if err := p.keeper.lease.mayFork(p); err != nil { // no address is announced without a lease
 		return &keeper.ErrExec{Step: "lease", Err: err}
 	}
-	ns, ex := p.m.connect(p.k, p.start.Address)
+	ns, ex := p.member.connect(p.keeper, p.start.Address)
 	if ex != nil {
 		return ex
 	}
@@ -256,21 +256,21 @@ func (p *process) spawn(x keeper.Exec, lock int) *keeper.ErrExec {
 	before := time.Now()
 	tetherEnd := 0
 	if p.start.Fence {
-		fd, err := p.k.lease.guard.OpenTetherEnd()
+		fd, err := p.keeper.lease.guard.OpenTetherEnd()
 		if err != nil {
 			return &keeper.ErrExec{Step: "lease", Err: err}
 		}
 		defer unix.Close(fd)
 		tetherEnd = fd
 	}
-	may := func() error { return p.k.lease.mayFork(p) }
+	may := func() error { return p.keeper.lease.mayFork(p) }
 	n := launch.Program{Exec: &x, Out: out, Lock: lock, Tether: tetherEnd, Cgroup: p.cgroup(), Network: ns, MayFork: may}
-	release, ex := p.k.isolateLocked(p.m, &n)
+	release, ex := p.keeper.isolateLocked(p.member, &n)
 	if ex != nil {
 		return ex
 	}
 	defer release()
-	ex = p.k.launch.Start(n, c)
+	ex = p.keeper.launch.Start(n, c)
 	closePidfd(c)
 	if ex != nil {
 		return ex
@@ -293,12 +293,12 @@ func (p *process) spawn(x keeper.Exec, lock int) *keeper.ErrExec {
 	if p.output != nil {
 		p.output.begin()
 	}
-	p.k.noteAllocations()
-	if p.k.lease.setMain(p) {
-		p.k.leaseDue() // not as a task, which an upgrade would defer
+	p.keeper.noteAllocations()
+	if p.keeper.lease.setMain(p) {
+		p.keeper.leaseDue() // not as a task, which an upgrade would defer
 	}
 	if p.start.Fence {
-		p.k.searchEscapesSoon()
+		p.keeper.searchEscapesSoon()
 	}
 	return nil
 }
@@ -307,7 +307,7 @@ func (p *process) spawn(x keeper.Exec, lock int) *keeper.ErrExec {
 func (p *process) newChild() *launch.Child {
 	c := &launch.Child{}
 	c.Exited = func(ws unix.WaitStatus) { p.childExited(c, ws) }
-	if p.k.cg == nil {
+	if p.keeper.cgroups == nil {
 		c.BeforeReap = p.leaderDied
 	}
 	return c
@@ -326,8 +326,8 @@ func killGroup(pid int) { _ = unix.Kill(-pid, unix.SIGKILL) } // ESRCH: the grou
 
 // childExited handles the exit of the keeper's own child. It takes the member's lock itself.
 func (p *process) childExited(c *launch.Child, ws unix.WaitStatus) {
-	p.m.mu.Lock()
-	defer p.m.mu.Unlock()
+	p.member.mu.Lock()
+	defer p.member.mu.Unlock()
 	if p.main != nil && p.main.own == c { // else its start has failed after the fork
 		p.ended(keeper.ExitOf(ws))
 	}
@@ -341,10 +341,10 @@ func (p *process) ended(e keeper.Exit) {
 		lived = p.main.stat.Age() // StartedAt is wall-clock time, and the clock may have been set since
 		unix.Close(p.main.pidfd)
 	}
-	p.k.views.forget(p.main)
+	p.keeper.views.forget(p.main)
 	p.main = nil
 	p.dropSecrets()
-	p.k.sessions.end(p.key)
+	p.keeper.sessions.end(p.key)
 	if p.endHook != nil {
 		p.endHook()
 	}
@@ -377,7 +377,7 @@ func (p *process) explainExit(e *keeper.Exit) (why string) {
 		weKilled := p.status.State == keeper.Stopping && !time.Now().Before(p.killAt)
 		if e.OOMKilled, why = outOfMemory(cgroup.ReadMemoryEvents(dir), *e, p.start.Limits, weKilled); e.OOMKilled {
 			p.status.OOMKills++
-			p.k.log.Warn("out of memory", "member", p.key.member, "process", p.key.process, "epoch", p.start.Epoch, "why", why)
+			p.keeper.log.Warn("out of memory", "member", p.key.member, "process", p.key.process, "epoch", p.start.Epoch, "why", why)
 		}
 	}
 	if why != "" || e.Code != 0 || p.status.State == keeper.Stopping {
@@ -403,9 +403,9 @@ func (p *process) beginBackoff(lived time.Duration, why string) {
 // hold leaves a process in Backoff until supd requests its restart.
 func (p *process) hold(why string) {
 	p.status.Held, p.status.NextStart = true, time.Time{}
-	p.m.releaseAddress(p.k)
+	p.member.releaseAddress(p.keeper)
 	p.why = cmp.Or(p.why, why) + ". The process will restart once supd confirms that the member is still assigned to this node"
-	p.k.log.Warn("delaying the restart until supd confirms that the member is still assigned to this node", "member", p.key.member, "process", p.key.process, "epoch", p.start.Epoch, "reason", why)
+	p.keeper.log.Warn("delaying the restart until supd confirms that the member is still assigned to this node", "member", p.key.member, "process", p.key.process, "epoch", p.start.Epoch, "reason", why)
 }
 
 // resume starts a process that was held.
@@ -425,7 +425,7 @@ func (p *process) signalLeft(adopted bool) {
 	var procs []proc.Stat
 	var err error
 	switch {
-	case p.k.cg != nil:
+	case p.keeper.cgroups != nil:
 		procs, err = cgroup.Procs(p.cgroup())
 	case adopted: // the group of the keeper's own child got it in leaderDied
 		var l leftBehind
@@ -463,8 +463,8 @@ func (p *process) finish(s keeper.State) {
 	p.logNote = ""
 	p.dropCgroup()
 	p.adoptedCgroup = ""
-	p.m.releaseAddress(p.k)
-	p.k.endIdlePID1Locked(p.m)
+	p.member.releaseAddress(p.keeper)
+	p.keeper.endIdlePID1Locked(p.member)
 	p.saveLife()
 	p.publish()
 }
@@ -475,9 +475,9 @@ func (p *process) dropCgroup() {
 	if dir == "" {
 		return
 	}
-	p.k.cg.noteRemoval()
+	p.keeper.cgroups.noteRemoval()
 	if err := cgroup.Remove(dir); err != nil {
-		p.k.log.Warn("cannot remove a cgroup", "member", p.key.member, "process", p.key.process, "err", err)
+		p.keeper.log.Warn("cannot remove a cgroup", "member", p.key.member, "process", p.key.process, "err", err)
 	}
 	_ = os.Remove(filepath.Dir(dir)) // the member's: stays while it holds others
 }

@@ -245,45 +245,45 @@ func (k *Keeper) awaitViewChange() error {
 // watchMounts begins to watch and repair the main process's mounts, if it has any. The member's lock is held.
 func (p *process) watchMounts() {
 	if m := p.main; m != nil && launch.NeedsView(&p.start.Exec) {
-		p.k.task(func() { p.repairMounts(m) })
+		p.keeper.task(func() { p.repairMounts(m) })
 	}
 }
 
 // repairMounts restores the mounts that a live process has lost through changes on the host. It takes the member's lock
 // itself, but releases it while mounting, which may hang.
 func (p *process) repairMounts(m *mainProc) {
-	defer p.k.views.slots.Take(context.Background())()
+	defer p.keeper.views.slots.Take(context.Background())()
 	m.view.queued.Store(false)
-	p.m.mu.Lock()
+	p.member.mu.Lock()
 	v := &m.view
 	if p.main != m || v.repairing {
 		v.again = true
-		p.m.mu.Unlock()
+		p.member.mu.Unlock()
 		return
 	}
 	v.repairing, v.again = true, false
 	remount := launch.Remount{
-		Launcher:  p.k.launch,
+		Launcher:  p.keeper.launch,
 		GraceOver: !v.missing.IsZero() && time.Since(v.missing) >= missingFileGrace,
-		Watch:     func(dir int, name string) error { return p.k.views.add(p, m, dir, name) },
-		NewPoint:  func(path string) (*launch.NewPoint, error) { return p.k.views.newPoint(path, p.k.reveal) },
+		Watch:     func(dir int, name string) error { return p.keeper.views.add(p, m, dir, name) },
+		NewPoint:  func(path string) (*launch.NewPoint, error) { return p.keeper.views.newPoint(path, p.keeper.reveal) },
 	}
-	p.k.views.addMounts(p, m, launch.MountPoints(&p.start.Exec))
-	err := remount.Enter(&p.start.Exec, p.k.live(m))
-	p.m.mu.Unlock()
+	p.keeper.views.addMounts(p, m, launch.MountPoints(&p.start.Exec))
+	err := remount.Enter(&p.start.Exec, p.keeper.live(m))
+	p.member.mu.Unlock()
 	if err == nil {
 		err = remount.Run()
 	}
 	for _, n := range remount.Made {
-		if p.k.views.markMounted(n, m) {
-			p.k.reveal(n)
+		if p.keeper.views.markMounted(n, m) {
+			p.keeper.reveal(n)
 		}
 	}
 
-	p.m.mu.Lock()
-	defer p.m.mu.Unlock()
-	if p.main != m || p.k.hasExited(m) {
-		p.k.views.forget(m)
+	p.member.mu.Lock()
+	defer p.member.mu.Unlock()
+	if p.main != m || p.keeper.hasExited(m) {
+		p.keeper.views.forget(m)
 		return
 	}
 	if errors.Is(err, launch.ErrMountHung) { // a retry would hang too, and the stuck thread still uses remount
@@ -308,7 +308,7 @@ func (p *process) repairMounts(m *mainProc) {
 }
 
 func (p *process) repairLater(m *mainProc, in time.Duration) {
-	time.AfterFunc(in, func() { p.k.task(func() { p.repairMounts(m) }) })
+	time.AfterFunc(in, func() { p.keeper.task(func() { p.repairMounts(m) }) })
 }
 
 // reportMounts logs and publishes what was restored and what failed. The member's lock is held.
@@ -317,10 +317,10 @@ func (p *process) reportMounts(remount *launch.Remount, err error) {
 	v := &p.main.view
 	if remount.Unwatched != nil && !v.unwatched {
 		v.unwatched = true
-		p.k.log.Warn("cannot watch a member's mounts, polling instead", append(about, "err", remount.Unwatched)...)
+		p.keeper.log.Warn("cannot watch a member's mounts, polling instead", append(about, "err", remount.Unwatched)...)
 	}
 	for _, path := range remount.Restored {
-		p.k.log.Warn("restored a member's mount after its mount point was removed or replaced on the host", append(about, "path", path)...)
+		p.keeper.log.Warn("restored a member's mount after its mount point was removed or replaced on the host", append(about, "path", path)...)
 	}
 	var trouble string
 	if dirs := remount.RestoredDirs; len(dirs) > 0 {
@@ -329,7 +329,7 @@ func (p *process) reportMounts(remount *launch.Remount, err error) {
 	}
 	if err != nil {
 		trouble = "cannot restore a mount that was lost after a change on the host: " + err.Error()
-		p.k.log.Error("failed to restore a member's mounts", append(about, "err", err)...)
+		p.keeper.log.Error("failed to restore a member's mounts", append(about, "err", err)...)
 	}
 	if trouble == "" && (v.trouble == "" || v.trouble != p.trouble || !v.failed) {
 		return

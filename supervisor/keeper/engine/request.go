@@ -142,7 +142,7 @@ func (p *process) begin(s keeper.Start) error {
 	if err == nil {
 		p.unfence() // its previous execution is over
 		if s.Fence {
-			err = p.k.lease.join(p, decided)
+			err = p.keeper.lease.join(p, decided)
 		}
 		if err != nil {
 			unix.Close(lock)
@@ -153,7 +153,7 @@ func (p *process) begin(s keeper.Start) error {
 		p.discardNew()
 		return err
 	}
-	delete(p.m.runs, p.lockPath()) // the lock is this process's now
+	delete(p.member.runs, p.lockPath()) // the lock is this process's now
 	damaged := p.recordErr != nil
 	p.want, p.recordErr, p.status.Fenced = wantRun, nil, false
 	if err := p.saveRecordOf(s); err != nil {
@@ -180,14 +180,14 @@ func (p *process) begin(s keeper.Start) error {
 		}
 		return ex
 	}
-	p.k.log.Info("started", "member", s.Member, "process", s.Process, "epoch", s.Epoch, "pid", p.status.PID)
+	p.keeper.log.Info("started", "member", s.Member, "process", s.Process, "epoch", s.Epoch, "pid", p.status.PID)
 	return nil
 }
 
 // discardNew forgets a process whose very first Start was refused.
 func (p *process) discardNew() {
 	if p.start.Epoch == 0 && p.recordErr == nil {
-		delete(p.m.procs, p.key.process)
+		delete(p.member.procs, p.key.process)
 	}
 }
 
@@ -214,17 +214,17 @@ func (k *Keeper) updateProcess(member, process string, s keeper.Settings) error 
 	if err != nil {
 		return err
 	}
-	defer p.m.mu.Unlock()
+	defer p.member.mu.Unlock()
 	if p.recordErr != nil {
 		return fmt.Errorf("%w: cannot read the record of %s: %v", keeper.ErrInternal, p.key.label(), p.recordErr)
 	}
 	was := p.start.Settings
 	s.Fence = s.Fence || was.Fence && !p.status.Gone() // a live process cannot leave the tether
 	if s.Fence && !was.Fence && !p.status.Gone() {
-		if err := p.k.lease.join(p, 0); err != nil {
+		if err := p.keeper.lease.join(p, 0); err != nil {
 			return err
 		}
-		p.k.lease.setMain(p)
+		p.keeper.lease.setMain(p)
 	}
 	p.start.Settings = s
 	if err := p.saveRecord(); err != nil {
@@ -255,11 +255,11 @@ func (k *Keeper) signalOne(member, process, name string) error {
 	if err != nil {
 		return err
 	}
-	defer p.m.mu.Unlock()
+	defer p.member.mu.Unlock()
 	if p.main == nil {
 		return fmt.Errorf("%w: %s is not running", keeper.ErrNotFound, p.key.label())
 	}
-	if err := p.k.signal(p.main, sig); err != nil {
+	if err := p.keeper.signal(p.main, sig); err != nil {
 		return fmt.Errorf("cannot signal process %d: %w", p.main.stat.PID, err)
 	}
 	return nil

@@ -62,7 +62,7 @@ func (p *process) inherit(h *handover, hp handedProcess) {
 	if hp.Notify != nil {
 		p.inheritNotify(h, hp.Notify)
 	}
-	defer p.k.lease.inheritProcess(p, hp.Fence)
+	defer p.keeper.lease.inheritProcess(p, hp.Fence)
 	if hp.Pidfd == 0 {
 		p.adoptNetwork(nil)
 		return
@@ -72,7 +72,7 @@ func (p *process) inherit(h *handover, hp handedProcess) {
 		unix.Close(h.take(hp.Pidfd))
 		p.main.own = p.newChild()
 		p.main.own.PID = hp.PID
-		p.k.launch.Reaper.Register(p.main.own)
+		p.keeper.launch.Reaper.Register(p.main.own)
 	} else {
 		p.main.pidfd = h.take(hp.Pidfd)
 	}
@@ -104,7 +104,7 @@ func (k *Keeper) takeRun(h *handover, r *handedRun) *activeRun {
 	b.limit = &runLimit{until: time.Now().Add(r.Left), renewal: r.Renewal}
 	b.have, b.fence = capture{data: r.Got, truncated: r.Truncated}, k.lease.inheritRun(r.Fence, k.runTarget(b.key, b.dir, r.Lock, r.Lock != ""))
 	b.output = os.NewFile(uintptr(h.take(r.Output)), "output")
-	if k.cg == nil {
+	if k.cgroups == nil {
 		b.child.BeforeReap = killGroup
 	}
 	b.child.PID, b.child.PIDFD = r.PID, h.take(r.Pidfd)
@@ -112,7 +112,7 @@ func (k *Keeper) takeRun(h *handover, r *handedRun) *activeRun {
 		b.exited <- *r.Ended
 	} else {
 		k.launch.Reaper.Register(b.child)
-		if k.cg == nil || r.Lock != "" {
+		if k.cgroups == nil || r.Lock != "" {
 			k.lease.setRunPID(b.fence, r.PID)
 		}
 	}
@@ -198,7 +198,7 @@ func (k *Keeper) resumeCall(ctx context.Context, c *conn, h *handedConn) error {
 		i := k.info()
 		resp.Info = &i
 	case h.run != nil:
-		for !k.quiescer.begin(c.w, "run "+h.run.key.String()) {
+		for !k.quiescer.begin(c.worker, "run "+h.run.key.String()) {
 			if !k.park(c, handedConn{Unread: c.unread(nil), run: h.run}) {
 				break // the keeper is exiting, and finishRun kills the command
 			}

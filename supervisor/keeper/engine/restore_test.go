@@ -15,15 +15,15 @@ import (
 func TestStopIsExtendedAfterUpgrade(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := bareProcess(t)
-		defer p.k.quiescer.close()
-		p.m.mu.Lock()
+		defer p.keeper.quiescer.close()
+		p.member.mu.Lock()
 		p.foundIn(keeper.Stopping)
 		p.main = &mainProc{own: &launch.Child{}} // unknown to the reaper, so no signal is sent
 		p.killAt, p.killMax = time.Now().Add(time.Second), time.Now().Add(time.Minute)
 		p.grace.set(unix.SIGTERM)
 		p.rearm()
 		p.extendStop(5 * time.Second)
-		p.m.mu.Unlock()
+		p.member.mu.Unlock()
 
 		time.Sleep(4 * time.Second)
 		if p.grace.get() == 0 {

@@ -50,7 +50,7 @@ func (k *Keeper) serveRun(ctx context.Context, run keeper.Run, c *conn) (*keeper
 		t := k.runTarget(key, "", k.runLock(&run), run.Epoch != 0)
 		if run.Epoch != 0 {
 			t.Link = k.linkOf(run.Member, run.Address)
-			if k.cg == nil {
+			if k.cgroups == nil {
 				t.Mark = guard.MarkOf(run.Env)
 			}
 		}
@@ -129,7 +129,7 @@ var errTimedOut = errors.New("timed out")
 
 // activeRun is a Run in progress.
 type activeRun struct {
-	k         *Keeper
+	keeper    *Keeper
 	key       key
 	dir       string // its cgroup, "" without
 	lock      string // the lock that its processes hold; "" = none
@@ -185,7 +185,7 @@ func (k *Keeper) startRun(key key, run *keeper.Run, limit *runLimit, fence *runF
 		}
 		return nil, ex
 	}
-	if k.cg == nil || run.Epoch != 0 {
+	if k.cgroups == nil || run.Epoch != 0 {
 		k.lease.setRunPID(fence, r.child.PID)
 	}
 	if run.Fence && run.Epoch != 0 {
@@ -196,7 +196,7 @@ func (k *Keeper) startRun(key key, run *keeper.Run, limit *runLimit, fence *runF
 }
 
 func (k *Keeper) newRun(key key, limit int) *activeRun {
-	r := &activeRun{k: k, key: key, exited: make(chan unix.WaitStatus, launchTries), got: make(chan capture, 1), maxOutput: limit}
+	r := &activeRun{keeper: k, key: key, exited: make(chan unix.WaitStatus, launchTries), got: make(chan capture, 1), maxOutput: limit}
 	r.child = &launch.Child{Exited: func(ws unix.WaitStatus) { r.exited <- ws }}
 	return r
 }
@@ -217,16 +217,16 @@ func (r *activeRun) stopReading() {
 
 // launch starts the command and remembers its cgroup.
 func (r *activeRun) launch(run *keeper.Run, out, lock int, ns *os.File) *keeper.ErrExec {
-	if err := r.k.limitRun(r.key, run); err != nil {
+	if err := r.keeper.limitRun(r.key, run); err != nil {
 		return &keeper.ErrExec{Step: "limits", Err: err}
 	}
-	n := launch.Program{Exec: &run.Exec, Out: out, Lock: lock, Network: ns, MayFork: func() error { return r.k.lease.mayRun(r.fence) }}
+	n := launch.Program{Exec: &run.Exec, Out: out, Lock: lock, Network: ns, MayFork: func() error { return r.keeper.lease.mayRun(r.fence) }}
 	release, ex := r.isolate(&n)
 	if ex != nil {
 		return ex
 	}
 	defer release()
-	ex = r.k.launchAux(&n, r.key, r.child)
+	ex = r.keeper.launchAux(&n, r.key, r.child)
 	r.dir = n.Cgroup
 	return ex
 }
@@ -236,13 +236,13 @@ const launchTries = 3
 
 // launchAux starts a command in a new aux cgroup. Without cgroups, its group is killed when the command exits.
 func (k *Keeper) launchAux(n *launch.Program, key key, c *launch.Child) *keeper.ErrExec {
-	if k.cg == nil {
+	if k.cgroups == nil {
 		c.BeforeReap = killGroup
 		ex := k.launch.Start(*n, c)
 		closeFailed(ex, c)
 		return ex
 	}
-	n.Cgroup = k.cg.aux(key, k.nextRun())
+	n.Cgroup = k.cgroups.aux(key, k.nextRun())
 	for try := 0; ; try++ {
 		if err := cgroup.Make(n.Cgroup); err != nil {
 			return &keeper.ErrExec{Step: "cgroup", Err: err}
@@ -323,7 +323,7 @@ func (r *activeRun) wait(ctx context.Context, quiesced, keeperEnds <-chan struct
 	case <-ctx.Done():
 		res.TimedOut = errors.Is(context.Cause(ctx), errTimedOut)
 		if r.grace > 0 {
-			_ = r.k.launch.Reaper.SignalGroup(r.child, unix.SIGTERM) // on failure the kill follows anyway
+			_ = r.keeper.launch.Reaper.SignalGroup(r.child, unix.SIGTERM) // on failure the kill follows anyway
 			select {
 			case ws = <-r.exited:
 				r.exited <- ws
@@ -368,7 +368,7 @@ func (r *activeRun) wait(ctx context.Context, quiesced, keeperEnds <-chan struct
 		return res, context.Cause(ctx)
 	}
 	if ws.Signaled() { // perhaps killed by the lease, whose cancel comes a little later
-		return res, r.k.lease.mayRun(r.fence)
+		return res, r.keeper.lease.mayRun(r.fence)
 	}
 	return res, nil
 }
@@ -377,7 +377,7 @@ func (r *activeRun) kill() error {
 	if r.dir != "" {
 		return cgroup.Kill(r.dir)
 	}
-	return r.k.launch.Reaper.KillGroup(r.child)
+	return r.keeper.launch.Reaper.KillGroup(r.child)
 }
 
 // killHolders kills the holders of the Run's lock. Without cgroups this finds processes that have left the group.
@@ -387,7 +387,7 @@ func (r *activeRun) killHolders() {
 		err = errors.Join(err, proc.Signal(s, unix.SIGKILL))
 	}
 	if err != nil {
-		r.k.log.Error("failed to kill some processes of a fenced init step", "member", r.key.member, "process", r.key.process, "err", err)
+		r.keeper.log.Error("failed to kill some processes of a fenced init step", "member", r.key.member, "process", r.key.process, "err", err)
 	}
 }
 
@@ -406,16 +406,16 @@ func (r *activeRun) tidy() {
 	if r.dir == "" {
 		return
 	}
-	m := r.k.member(r.key.member)
+	m := r.keeper.member(r.key.member)
 	m.mu.Lock() // keeps a concurrent start from losing the cgroup it has just created
 	defer m.mu.Unlock()
-	r.k.tidyAuxLocked(m, r.key, r.dir)
+	r.keeper.tidyAuxLocked(m, r.key, r.dir)
 }
 
 // tidyAuxLocked removes an aux cgroup of m, and its parents if they are unused. While the process runs, they stay for its
 // next probe. The member's lock is held.
 func (k *Keeper) tidyAuxLocked(m *member, key key, dir string) {
-	dirs := []string{dir, filepath.Dir(dir), k.cg.process(key), k.cg.member(key.member)}
+	dirs := []string{dir, filepath.Dir(dir), k.cgroups.process(key), k.cgroups.member(key.member)}
 	if p := m.procs[key.process]; p != nil && p.main != nil && p.adoptedCgroup == "" {
 		dirs = dirs[:1]
 	}

@@ -30,8 +30,8 @@ func (k *Keeper) startLock(run *keeper.Run) (lock int, number uint64, err error)
 	if p := m.procs[run.Process]; p != nil && !p.status.Gone() {
 		return -1, 0, fmt.Errorf("%w: %s is %s in epoch %d", keeper.ErrBusy, key.label(), p.status.State, p.start.Epoch)
 	}
-	if k.cg != nil {
-		procs, err := cgroup.Procs(k.cg.process(key))
+	if k.cgroups != nil {
+		procs, err := cgroup.Procs(k.cgroups.process(key))
 		if err != nil {
 			return -1, 0, err
 		}
@@ -55,7 +55,7 @@ func (k *Keeper) startLock(run *keeper.Run) (lock int, number uint64, err error)
 
 // endLeft kills the leftovers that hold the Run's lock, unless the lock has passed to another Run or process.
 func (r *activeRun) endLeft() error {
-	m := r.k.member(r.key.member)
+	m := r.keeper.member(r.key.member)
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.runs[r.lock] != r.number {
@@ -107,10 +107,10 @@ func endHolders(path string) error {
 
 // endAux kills the Runs and sessions of an earlier keeper, whose clients have gone.
 func (k *Keeper) endAux() error {
-	if k.cg == nil {
+	if k.cgroups == nil {
 		return nil
 	}
-	dirs, err := filepath.Glob(filepath.Join(k.cg.Root, "*", "*", "aux"))
+	dirs, err := filepath.Glob(filepath.Join(k.cgroups.Root, "*", "*", "aux"))
 	if err != nil {
 		return err
 	}

@@ -79,7 +79,7 @@ func (p *process) saveSecrets() (trouble string) {
 		return ""
 	}
 	if err := writeSecrets(p.secrets); err != nil {
-		p.k.log.Error("failed to save the secrets of a process", "member", p.key.member, "process", p.key.process, "err", err)
+		p.keeper.log.Error("failed to save the secrets of a process", "member", p.key.member, "process", p.key.process, "err", err)
 		return "cannot save the secrets of the process, so the keeper may lose them if it crashes: " + err.Error()
 	}
 	return ""
@@ -89,7 +89,7 @@ func (p *process) saveSecrets() (trouble string) {
 func (p *process) dropSecrets() {
 	if name := p.secrets.File; isSecretsFile(name) {
 		if err := os.Remove(filepath.Join(sharedMemory, name)); err != nil && !errors.Is(err, os.ErrNotExist) {
-			p.k.log.Error("failed to remove the saved secrets of a process", "member", p.key.member, "process", p.key.process, "err", err)
+			p.keeper.log.Error("failed to remove the saved secrets of a process", "member", p.key.member, "process", p.key.process, "err", err)
 		}
 	}
 	p.secrets = lifeSecrets{}
@@ -109,9 +109,9 @@ func (p *process) adoptSecrets() {
 		p.secrets.Values = values
 		return
 	}
-	p.k.log.Info("reading a running process's secrets from its environment", "member", p.key.member, "process", p.key.process, "reason", err)
+	p.keeper.log.Info("reading a running process's secrets from its environment", "member", p.key.member, "process", p.key.process, "reason", err)
 	environ, err := os.ReadFile("/proc/" + strconv.Itoa(p.main.stat.PID) + "/environ")
-	if err != nil || p.k.hasExited(p.main) { // the pid may belong to another process by now
+	if err != nil || p.keeper.hasExited(p.main) { // the pid may belong to another process by now
 		environ = nil
 	}
 	p.setSecrets(recoverSecrets(p.start.Secrets, environ, time.Now().Add(-p.main.stat.Age())))
@@ -211,7 +211,7 @@ func (k *Keeper) runningSecrets(member, process string) (lifeSecrets, error) {
 	if err != nil {
 		return lifeSecrets{}, err
 	}
-	defer p.m.mu.Unlock()
+	defer p.member.mu.Unlock()
 	if p.main == nil || p.recordErr != nil {
 		return lifeSecrets{}, fmt.Errorf("%w: %s is not running", keeper.ErrNotFound, p.key.label())
 	}

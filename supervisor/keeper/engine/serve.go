@@ -105,7 +105,7 @@ func (k *Keeper) acceptOne(l *net.UnixListener) (*net.UnixConn, error) {
 
 // serve handles a connection until it closes. h is its unfinished call after an upgrade, or nil.
 func (k *Keeper) serve(ctx context.Context, c *conn, h *handedConn) {
-	defer k.quiescer.leave(c.w)
+	defer k.quiescer.leave(c.worker)
 	defer c.Close()
 	err := k.resumeCall(ctx, c, h)
 	if err == nil {
@@ -153,7 +153,7 @@ func (k *Keeper) respond(c *conn, resp *keeper.Response) error {
 	if err != nil {
 		return err
 	}
-	k.quiescer.answering(c.w)
+	k.quiescer.answering(c.worker)
 	_, err = c.Write(append(b, '\n'))
 	return err
 }
@@ -164,7 +164,7 @@ func (k *Keeper) serveCall(ctx context.Context, c *conn, line []byte) *keeper.Re
 	if err := json.Unmarshal(line, &req); err != nil {
 		return &keeper.Response{Error: keeper.ToWire(keeper.Invalid("cannot parse the request: %v", err))}
 	}
-	if !k.quiescer.begin(c.w, req.String()) {
+	if !k.quiescer.begin(c.worker, req.String()) {
 		return nil
 	}
 	resp, err := k.dispatch(ctx, &req, c)

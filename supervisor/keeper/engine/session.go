@@ -24,7 +24,7 @@ const hangUpGrace = time.Second
 
 // session is an open Session or Tool. All of them are in Keeper.sessions.
 type session struct {
-	k      *Keeper
+	keeper *Keeper
 	key    key
 	dir    string // its cgroup, "" without
 	child  *launch.Child
@@ -128,7 +128,7 @@ func (k *Keeper) startSession(q *keeper.Session, files []int) (*session, error) 
 	if err != nil {
 		return nil, err
 	}
-	defer p.m.mu.Unlock()
+	defer p.member.mu.Unlock()
 	switch {
 	case p.main == nil && p.status.State == keeper.Backoff:
 		return nil, fmt.Errorf("%w: %s is not running and will restart at %s", keeper.ErrBusy, p.key.label(), p.status.NextStart.Format(time.TimeOnly))
@@ -147,14 +147,14 @@ func (k *Keeper) startSession(q *keeper.Session, files []int) (*session, error) 
 	if err != nil {
 		return nil, err
 	}
-	if n.Join, err = launch.Namespaces(p.k.live(p.main)); err != nil {
+	if n.Join, err = launch.Namespaces(p.keeper.live(p.main)); err != nil {
 		return nil, &keeper.ErrExec{Step: "namespace", Err: err}
 	}
 	defer launch.CloseNamespaces(n.Join)
 	s := k.newSession(p.key)
 	if ex := k.launchAux(&n, p.key, s.child); ex != nil {
 		if n.Cgroup != "" {
-			k.tidyAuxLocked(p.m, p.key, n.Cgroup)
+			k.tidyAuxLocked(p.member, p.key, n.Cgroup)
 		}
 		return nil, ex
 	}
@@ -164,7 +164,7 @@ func (k *Keeper) startSession(q *keeper.Session, files []int) (*session, error) 
 }
 
 func (k *Keeper) newSession(key key) *session {
-	s := &session{k: k, key: key, exited: make(chan unix.WaitStatus, launchTries), ended: make(chan struct{})}
+	s := &session{keeper: k, key: key, exited: make(chan unix.WaitStatus, launchTries), ended: make(chan struct{})}
 	s.child = &launch.Child{Exited: func(ws unix.WaitStatus) { s.exited <- ws }}
 	return s
 }
@@ -175,7 +175,7 @@ func (s *session) register() {
 	if s.stat, err = proc.Read(s.child.PID); err != nil { // reaped already
 		s.stat = proc.Stat{PID: s.child.PID}
 	}
-	s.k.sessions.add(s)
+	s.keeper.sessions.add(s)
 }
 
 // end makes wait kill the session.
@@ -265,7 +265,7 @@ func (s *session) hangUp() (unix.WaitStatus, error) {
 		err = errors.Join(err, proc.Signal(p, unix.SIGHUP), proc.Signal(p, unix.SIGCONT))
 	}
 	if err != nil {
-		s.k.log.Warn("failed to send SIGHUP to an exec session", "member", s.key.member, "process", s.key.process, "err", err)
+		s.keeper.log.Warn("failed to send SIGHUP to an exec session", "member", s.key.member, "process", s.key.process, "err", err)
 	}
 	t := time.NewTimer(hangUpGrace)
 	defer t.Stop()
@@ -327,7 +327,7 @@ func (s *session) procs() ([]proc.Stat, error) {
 
 // close unregisters the session and releases its descriptor and cgroup.
 func (s *session) close() {
-	s.k.sessions.remove(s)
+	s.keeper.sessions.remove(s)
 	unix.Close(s.child.PIDFD)
 	if s.tool != nil {
 		s.releaseTool()
@@ -336,8 +336,8 @@ func (s *session) close() {
 	if s.dir == "" {
 		return
 	}
-	m := s.k.member(s.key.member)
+	m := s.keeper.member(s.key.member)
 	m.mu.Lock() // keeps a concurrent start from losing the cgroup it has just created
 	defer m.mu.Unlock()
-	s.k.tidyAuxLocked(m, s.key, s.dir)
+	s.keeper.tidyAuxLocked(m, s.key, s.dir)
 }

@@ -48,7 +48,7 @@ func (p *process) become(to keeper.State) {
 	m := move{p.status.State, to}
 	legal := slices.Contains(legalMoves, m) || p.recordErr != nil && slices.Contains(damagedMoves, m)
 	if !legal {
-		p.k.log.Error("illegal state transition, please report this bug",
+		p.keeper.log.Error("illegal state transition, please report this bug",
 			"member", p.key.member, "process", p.key.process, "from", m.from, "to", m.to)
 		if panicOnIllegalMove {
 			panic(fmt.Sprintf("illegal state transition of %s from %s to %s (see legalMoves)", p.key, m.from, m.to))

@@ -9,7 +9,7 @@ const stepLogMax = 4 << 20
 // last lines anyway, and its Logged reports whether the file has everything.
 type stepLog struct {
 	path string
-	f    *os.File
+	file *os.File
 	size int64
 	bad  bool
 	mid  bool // the last line has no newline yet
@@ -25,17 +25,17 @@ func openStepLog(path string) *stepLog {
 
 func (l *stepLog) open() {
 	var err error
-	l.f, l.size, err = openAppend(l.path)
+	l.file, l.size, err = openAppend(l.path)
 	l.bad = err != nil
 }
 
 func (l *stepLog) write(b []byte) {
-	if l.f == nil || l.bad || len(b) == 0 {
+	if l.file == nil || l.bad || len(b) == 0 {
 		return
 	}
 	if l.size > stepLogMax {
-		l.f.Close()
-		l.f = nil
+		l.file.Close()
+		l.file = nil
 		if l.bad = os.Rename(l.path, l.path+".1") != nil; l.bad {
 			return
 		}
@@ -43,7 +43,7 @@ func (l *stepLog) write(b []byte) {
 			return
 		}
 	}
-	n, err := l.f.Write(b)
+	n, err := l.file.Write(b)
 	l.size += int64(n)
 	l.bad, l.mid = err != nil, b[len(b)-1] != '\n'
 }
@@ -51,13 +51,13 @@ func (l *stepLog) write(b []byte) {
 // close reports whether everything was written. If end is set it completes the last line, so that the next Run begins
 // on a new one.
 func (l *stepLog) close(end bool) (logged bool) {
-	if l.f == nil {
+	if l.file == nil {
 		return false
 	}
 	if end && l.mid {
 		l.write([]byte{'\n'})
 	}
-	err := l.f.Close()
-	l.f = nil
+	err := l.file.Close()
+	l.file = nil
 	return !l.bad && err == nil
 }

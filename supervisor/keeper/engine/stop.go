@@ -33,7 +33,7 @@ func (k *Keeper) stopProcess(member, process string, hook bool, limit time.Durat
 	if err != nil {
 		return err
 	}
-	defer p.m.mu.Unlock()
+	defer p.member.mu.Unlock()
 	if p.recordErr != nil {
 		return p.stopDamaged()
 	}
@@ -49,7 +49,7 @@ func (k *Keeper) stopProcess(member, process string, hook bool, limit time.Durat
 	if stopping {
 		return nil
 	}
-	p.k.log.Info("stopping", "member", member, "process", process, "epoch", p.start.Epoch, "pid", p.status.PID)
+	p.keeper.log.Info("stopping", "member", member, "process", process, "epoch", p.start.Epoch, "pid", p.status.PID)
 	timeout := p.start.StopTimeout
 	if limit > 0 {
 		timeout = min(timeout, limit)
@@ -71,7 +71,7 @@ func (p *process) stopDamaged() error {
 		return nil
 	}
 	if p.main != nil {
-		p.k.log.Info("stopping a process whose record is unreadable", "member", p.key.member, "process", p.key.process, "pid", p.status.PID)
+		p.keeper.log.Info("stopping a process whose record is unreadable", "member", p.key.member, "process", p.key.process, "pid", p.status.PID)
 		p.beginStop(damagedStopTimeout, "")
 		return nil
 	}
@@ -95,7 +95,7 @@ func (k *Keeper) restartProcess(member, process string, timeout time.Duration, r
 	if err != nil {
 		return err
 	}
-	defer p.m.mu.Unlock()
+	defer p.member.mu.Unlock()
 	switch {
 	case p.recordErr != nil || p.status.Gone():
 		return fmt.Errorf("%w: %s is not running", keeper.ErrNotFound, p.key.label())
@@ -107,7 +107,7 @@ func (k *Keeper) restartProcess(member, process string, timeout time.Duration, r
 	case p.status.State != keeper.Running:
 		return nil
 	}
-	p.k.log.Info("restarting", "member", member, "process", process, "epoch", p.start.Epoch, "pid", p.status.PID,
+	p.keeper.log.Info("restarting", "member", member, "process", process, "epoch", p.start.Epoch, "pid", p.status.PID,
 		"reason", reason)
 	p.restartAfterStop = true
 	p.beginStop(timeout, reason)
@@ -134,7 +134,7 @@ func (p *process) beginStop(timeout time.Duration, why string) {
 	}
 	sig := p.stopSignal()
 	p.grace.set(sig)
-	if err := p.k.signal(p.main, sig); err != nil {
+	if err := p.keeper.signal(p.main, sig); err != nil {
 		p.trouble = fmt.Sprintf("cannot signal process %d: %v", p.main.stat.PID, err)
 	}
 	p.later(timeout, p.killDue)
@@ -158,7 +158,7 @@ func (p *process) killAll() {
 		p.drain()
 		return
 	}
-	p.k.log.Warn("killing a process that did not stop in time", "member", p.key.member, "process", p.key.process,
+	p.keeper.log.Warn("killing a process that did not stop in time", "member", p.key.member, "process", p.key.process,
 		"epoch", p.start.Epoch, "pid", p.main.stat.PID)
 	if err := p.killMain(); err != nil {
 		p.trouble = fmt.Sprintf("cannot kill process %d: %v", p.main.stat.PID, err)
@@ -173,13 +173,13 @@ func (p *process) killMain() error {
 	if dir := p.cgroup(); dir != "" {
 		p.remakeCgroup = true
 		err := cgroup.Kill(dir)
-		if p.main.own == nil && !p.k.cg.Contains(dir, p.main.stat.PID) { // moved out, or started without cgroups
+		if p.main.own == nil && !p.keeper.cgroups.Contains(dir, p.main.stat.PID) { // moved out, or started without cgroups
 			return errors.Join(err, p.killAdopted())
 		}
-		return errors.Join(err, p.k.signal(p.main, unix.SIGKILL))
+		return errors.Join(err, p.keeper.signal(p.main, unix.SIGKILL))
 	}
 	if p.main.own != nil {
-		return p.k.launch.Reaper.KillGroup(p.main.own)
+		return p.keeper.launch.Reaper.KillGroup(p.main.own)
 	}
 	return p.killAdopted()
 }
@@ -188,10 +188,10 @@ func (p *process) killMain() error {
 // afterwards, the group id was not reused.
 func (p *process) killAdopted() error {
 	group, err := proc.Group(p.main.stat.PID)
-	if err == nil && !p.k.hasExited(p.main) {
+	if err == nil && !p.keeper.hasExited(p.main) {
 		for _, s := range group {
 			err = errors.Join(err, proc.Signal(s, unix.SIGKILL))
 		}
 	}
-	return errors.Join(err, p.k.signal(p.main, unix.SIGKILL))
+	return errors.Join(err, p.keeper.signal(p.main, unix.SIGKILL))
 }

@@ -18,7 +18,7 @@ import (
 // strays finds orphans outside the keeper's cgroups whose environment names this process's start. A child that is just
 // being forked is not among them: it gets that environment only inside its cgroup.
 func (p *process) strays() (found []proc.Stat, err error) {
-	if p.start.Epoch <= p.m.givenUp { // giveUp has found none
+	if p.start.Epoch <= p.member.givenUp { // giveUp has found none
 		return nil, nil
 	}
 	// A dying process loses its environment before its children become orphans, so a stray counts until it is dead.
@@ -27,11 +27,11 @@ func (p *process) strays() (found []proc.Stat, err error) {
 			found = append(found, s)
 		}
 	}
-	orphans, err := p.k.launch.Reaper.Orphans()
+	orphans, err := p.keeper.launch.Reaper.Orphans()
 	isolated, ierr := p.isolatedOrphans()
 	err = errors.Join(err, ierr)
 	for _, s := range append(orphans, isolated...) {
-		if p.k.cg.Contains(p.k.cg.Root, s.PID) || slices.ContainsFunc(found, func(f proc.Stat) bool { return f.PID == s.PID }) {
+		if p.keeper.cgroups.Contains(p.keeper.cgroups.Root, s.PID) || slices.ContainsFunc(found, func(f proc.Stat) bool { return f.PID == s.PID }) {
 			continue
 		}
 		env, rerr := os.ReadFile("/proc/" + strconv.Itoa(s.PID) + "/environ")

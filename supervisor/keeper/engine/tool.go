@@ -129,7 +129,7 @@ func (s *session) acquire(locks []string) error {
 	if len(locks) == 0 {
 		return nil
 	}
-	m := s.k.member(s.key.member)
+	m := s.keeper.member(s.key.member)
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, p := range m.procs {
@@ -138,7 +138,7 @@ func (s *session) acquire(locks []string) error {
 		}
 	}
 	for _, path := range slices.Compact(slices.Sorted(slices.Values(locks))) {
-		if fd, err = s.k.takeLock(path); err != nil {
+		if fd, err = s.keeper.takeLock(path); err != nil {
 			return err
 		}
 		s.tool.held = append(s.tool.held, fd)
@@ -148,7 +148,7 @@ func (s *session) acquire(locks []string) error {
 
 // launchTool forks the command in a cgroup and namespaces that are created for it under this name.
 func (s *session) launchTool(n launch.Program, limits *keeper.Limits, name string) error {
-	k := s.k
+	k := s.keeper
 	if err := s.makeToolCgroup(limits, name); err != nil {
 		return err
 	}
@@ -175,8 +175,8 @@ func (s *session) launchTool(n launch.Program, limits *keeper.Limits, name strin
 }
 
 func (s *session) makeToolCgroup(limits *keeper.Limits, name string) (err error) {
-	if cg := s.k.cg; cg == nil {
-		err = s.k.refuseLimits(limits)
+	if cg := s.keeper.cgroups; cg == nil {
+		err = s.keeper.refuseLimits(limits)
 	} else {
 		s.dir = filepath.Join(cg.tools(), name)
 		if err := errors.Join(cgroup.Make(s.dir), cgroup.MustNotBeFrozen(s.dir)); err != nil {
@@ -198,10 +198,10 @@ func (s *session) releaseTool() {
 	}
 	if s.dir != "" {
 		err = errors.Join(err, destroyCgroup(s.dir))
-		_ = os.Remove(s.k.cg.tools()) // stays while it holds others
+		_ = os.Remove(s.keeper.cgroups.tools()) // stays while it holds others
 	}
 	if err != nil {
-		s.k.log.Error("failed to stop the processes of a copy or backup command", "member", s.key.member, "tool", s.key.process, "err", err)
+		s.keeper.log.Error("failed to stop the processes of a copy or backup command", "member", s.key.member, "tool", s.key.process, "err", err)
 	}
 	closeFDs(s.tool.held)
 }
@@ -236,8 +236,8 @@ func killMarked(prefix string) error {
 // endTools kills the tools of an earlier keeper, whose clients have gone.
 func (k *Keeper) endTools() error {
 	err := killMarked(k.files.toolMarks())
-	if k.cg != nil { // it contains their pid 1s too
-		return errors.Join(err, destroyCgroup(k.cg.tools()))
+	if k.cgroups != nil { // it contains their pid 1s too
+		return errors.Join(err, destroyCgroup(k.cgroups.tools()))
 	}
 	if k.launch.NoNamespaces {
 		return err

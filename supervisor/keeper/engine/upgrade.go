@@ -70,7 +70,7 @@ func (k *Keeper) replace(ctx context.Context, path string, asking *conn) error {
 	}
 	var w *worker
 	if asking != nil {
-		w = asking.w
+		w = asking.worker
 	}
 	h, err := k.copyState(w)
 	if err != nil {

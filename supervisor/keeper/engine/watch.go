@@ -12,8 +12,8 @@ import (
 // watcher waits for any number of descriptors, such as pidfds and cgroup.events, in one goroutine. It occupies no
 // thread: its epoll is nested in the runtime's.
 type watcher struct {
-	ep  *os.File
-	run func(func()) // runs the callbacks
+	epoll *os.File
+	run   func(func()) // runs the callbacks
 
 	mu   sync.Mutex // guards what follows
 	next int32
@@ -21,8 +21,8 @@ type watcher struct {
 }
 
 type watched struct {
-	fd int
-	f  func()
+	fd       int
+	callback func()
 }
 
 func newWatcher(run func(func())) (*watcher, error) {
@@ -34,7 +34,7 @@ func newWatcher(run func(func())) (*watcher, error) {
 		unix.Close(fd)
 		return nil, os.NewSyscallError("fcntl", err)
 	}
-	return &watcher{ep: os.NewFile(uintptr(fd), "epoll"), run: run, by: map[int32]watched{}}, nil
+	return &watcher{epoll: os.NewFile(uintptr(fd), "epoll"), run: run, by: map[int32]watched{}}, nil
 }
 
 // add calls f once when one of events occurs on fd. The caller must cancel before closing fd; cancel may be called at
@@ -53,7 +53,7 @@ func (w *watcher) add(fd int, events uint32, f func()) (cancel func(), err error
 }
 
 func (w *watcher) ctl(op, fd int, ev *unix.EpollEvent) error {
-	raw, err := w.ep.SyscallConn()
+	raw, err := w.epoll.SyscallConn()
 	if err != nil {
 		return err
 	}
@@ -75,14 +75,14 @@ func (w *watcher) take(id int32) func() {
 	delete(w.by, id)
 	// An error means that the watcher was closed, so no more events will arrive.
 	_ = w.ctl(unix.EPOLL_CTL_DEL, e.fd, nil)
-	return e.f
+	return e.callback
 }
 
 // loop dispatches events until ctx is canceled, and closes the watcher.
 func (w *watcher) loop(ctx context.Context) error {
-	stop := context.AfterFunc(ctx, func() { w.ep.Close() })
+	stop := context.AfterFunc(ctx, func() { w.epoll.Close() })
 	defer stop()
-	raw, err := w.ep.SyscallConn()
+	raw, err := w.epoll.SyscallConn()
 	if err != nil {
 		return err
 	}

@@ -69,7 +69,7 @@ type reader struct {
 	once   sync.Once
 
 	mu   sync.Mutex // guards what follows: held by Read but not while it waits
-	f    *os.File
+	file *os.File
 	at   int64
 	skip bool  // skip the rest of a line whose beginning is gone
 	lost int64 // bytes punched before they were read
@@ -81,11 +81,11 @@ func (l *reader) Close() error {
 	l.once.Do(func() { close(l.closed) })
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.f == nil {
+	if l.file == nil {
 		return nil
 	}
-	err := l.f.Close()
-	l.f = nil
+	err := l.file.Close()
+	l.file = nil
 	return err
 }
 
@@ -112,7 +112,7 @@ func (l *reader) read(p []byte) (int, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for {
-		if l.f == nil {
+		if l.file == nil {
 			return 0, io.EOF
 		}
 		n, err := l.fileLocked(p)
@@ -141,8 +141,8 @@ func (l *reader) read(p []byte) (int, error) {
 
 // switchLocked continues with the log of the next start.
 func (l *reader) switchLocked(next *os.File) error {
-	old := l.f
-	l.f, l.at, l.skip, l.lost = next, 0, false, 0
+	old := l.file
+	l.file, l.at, l.skip, l.lost = next, 0, false, 0
 	if l.mid { // its last line has no newline
 		l.text, l.mid = []byte("\n"), false
 	}
@@ -151,7 +151,7 @@ func (l *reader) switchLocked(next *os.File) error {
 
 // startLocked skips a punched hole, up to the first whole line after it.
 func (l *reader) startLocked() error {
-	d, err := FirstData(int(l.f.Fd()), l.at)
+	d, err := FirstData(int(l.file.Fd()), l.at)
 	if d > l.at {
 		l.at, l.skip = d, true
 	}
@@ -160,7 +160,7 @@ func (l *reader) startLocked() error {
 
 // nextLocked opens the log that follows the current one. It returns nil if there is none yet.
 func (l *reader) nextLocked() (*os.File, error) {
-	st, err := l.f.Stat()
+	st, err := l.file.Stat()
 	if err != nil {
 		return nil, err
 	}

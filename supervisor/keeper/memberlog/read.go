@@ -68,7 +68,7 @@ func (l *reader) fileLocked(p []byte) (int, error) {
 func (l *reader) blockLocked(p []byte) (int, error) {
 	for {
 		if l.last != nil {
-			st, err := l.f.Stat()
+			st, err := l.file.Stat()
 			if err != nil {
 				return 0, err
 			}
@@ -79,11 +79,11 @@ func (l *reader) blockLocked(p []byte) (int, error) {
 				p = p[:min(int64(len(p)), l.end-l.at)]
 			}
 		}
-		n, err := l.f.ReadAt(p, l.at)
+		n, err := l.file.ReadAt(p, l.at)
 		if n == 0 {
 			return 0, err
 		}
-		d, err := FirstData(int(l.f.Fd()), l.at)
+		d, err := FirstData(int(l.file.Fd()), l.at)
 		if err != nil || d <= l.at {
 			return n, err
 		}
@@ -121,12 +121,12 @@ func (l *reader) begin(newest int, o *Options) error {
 		if err != nil {
 			return err
 		}
-		if l.f != nil {
-			if err := l.f.Close(); err != nil {
+		if l.file != nil {
+			if err := l.file.Close(); err != nil {
 				return err
 			}
 		}
-		l.f, l.at, l.skip = f, 0, false
+		l.file, l.at, l.skip = f, 0, false
 		if err := l.placeLocked(keptPath(l.path, n), o, &want); err != nil {
 			return err
 		}
@@ -138,7 +138,7 @@ func (l *reader) begin(newest int, o *Options) error {
 
 // placeLocked seeks to the first requested line of the current file, and subtracts the remaining lines from tail.
 func (l *reader) placeLocked(path string, o *Options, tail *int) error {
-	st, err := l.f.Stat()
+	st, err := l.file.Stat()
 	if err != nil {
 		return err
 	}
@@ -156,7 +156,7 @@ func (l *reader) placeLocked(path string, o *Options, tail *int) error {
 			marks = append(marks, mark{st.ModTime().UnixNano(), st.Size()})
 		}
 		if l.at = since(marks, o.Since.UnixNano()); l.at < st.Size() {
-			if l.at, err = lineStart(l.f, l.at); err != nil {
+			if l.at, err = lineStart(l.file, l.at); err != nil {
 				return err
 			}
 		}
@@ -168,7 +168,7 @@ func (l *reader) placeLocked(path string, o *Options, tail *int) error {
 	case o.Tail < 0:
 		l.at, l.skip = st.Size(), false
 	case o.Tail > 0:
-		at, left, err := tailStart(l.f, l.at, st.Size(), *tail)
+		at, left, err := tailStart(l.file, l.at, st.Size(), *tail)
 		if err != nil {
 			return err
 		}

@@ -10,7 +10,7 @@ import (
 // is known to have been in the file.
 func (l *reader) stampLocked(data []byte) error {
 	var st syscall.Stat_t
-	if err := syscall.Fstat(int(l.f.Fd()), &st); err != nil {
+	if err := syscall.Fstat(int(l.file.Fd()), &st); err != nil {
 		return err
 	}
 	var marks []mark

@@ -107,7 +107,7 @@ func (r *reconciler) restoreUnlessFenced(a *attachment) error {
 // restore takes a link's addresses, which were found to be free. The caller holds a.mu.
 func (r *reconciler) restore(a *attachment) error {
 	if a.missing {
-		if err := a.create(a.ns, r.state.mtu(), r.newRepairs()); err != nil {
+		if err := a.create(a.netNS, r.state.mtu(), r.newRepairs()); err != nil {
 			return errors.Join(err, Remove(a.Link))
 		}
 		a.missing, a.unanswered = false, !a.Local

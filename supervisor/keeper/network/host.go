@@ -45,8 +45,8 @@ func (h *Host) newRepairs() *repairs { return &repairs{dirs: &h.dirs} }
 type attachment struct {
 	Link
 
-	mu sync.Mutex // guards ns, and is held while the link is changed
-	ns *os.File   // nil after Disconnect
+	mu    sync.Mutex // guards ns, and is held while the link is changed
+	netNS *os.File   // nil after Disconnect
 
 	// Host.mu guards these.
 	index, nsid int  // of the host's end and the member's namespace, as netlink events name them
@@ -59,7 +59,7 @@ type attachment struct {
 func (a *attachment) ifAttached(f func() error) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if a.ns == nil {
+	if a.netNS == nil {
 		return nil
 	}
 	return f()
@@ -146,7 +146,7 @@ func (h *Host) attach(l Link, ns *os.File, state health) {
 	h.forget(l)
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.links = append(h.links, &attachment{Link: l, ns: ns, nsid: noNSID, changed: true, health: state})
+	h.links = append(h.links, &attachment{Link: l, netNS: ns, nsid: noNSID, changed: true, health: state})
 	h.changed.host = true
 	wake.Up(h.wake)
 }
@@ -166,7 +166,7 @@ func (h *Host) forget(l Link) {
 	if a != nil {
 		a.mu.Lock()
 		defer a.mu.Unlock()
-		a.ns = nil
+		a.netNS = nil
 		wake.Up(h.wake)
 	}
 }

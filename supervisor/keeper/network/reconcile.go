@@ -252,7 +252,7 @@ func (r *reconciler) checkLink(a *attachment) {
 		if end == nil {
 			return errNoLink
 		}
-		if err := a.configure(end, a.ns, r.state.mtu(), fixed); err != nil {
+		if err := a.configure(end, a.netNS, r.state.mtu(), fixed); err != nil {
 			return err
 		}
 		return a.restoreRoutes(end, r.state.source, fixed)

@@ -48,7 +48,7 @@ type Options struct {
 
 // StandIn answers DNS while its daemon is down.
 type StandIn struct {
-	o        Options
+	opts     Options
 	lock     *os.File
 	listener *net.UnixListener
 
@@ -65,7 +65,7 @@ type StandIn struct {
 // New opens the stand-in's socket. The caller must call Run, which closes it.
 func New(o Options) (*StandIn, error) {
 	path := socketPath(o.APISocket)
-	s := &StandIn{o: o}
+	s := &StandIn{opts: o}
 	var err error
 	if s.lock, err = lock(path + ".lock"); err != nil {
 		return nil, err
@@ -128,10 +128,10 @@ func (s *StandIn) Run(ctx context.Context) error {
 		if ctx.Err() != nil {
 			break
 		}
-		api, _ = os.Lstat(s.o.APISocket) // before answer, during which the next daemon may start
-		s.o.Logger.Debug("connection to supd closed", "err", err)
+		api, _ = os.Lstat(s.opts.APISocket) // before answer, during which the next daemon may start
+		s.opts.Logger.Debug("connection to supd closed", "err", err)
 		if err := s.answer(ctx); err != nil {
-			s.o.Logger.Error("cannot serve DNS while supd is down", "err", err)
+			s.opts.Logger.Error("cannot serve DNS while supd is down", "err", err)
 		}
 	}
 	cancel()
@@ -149,7 +149,7 @@ func (s *StandIn) accept(ctx context.Context, conns chan<- *net.UnixConn) error 
 			return fmt.Errorf("cannot accept connections from supd: %w", err)
 		}
 		if err := checkPeer(conn); err != nil {
-			s.o.Logger.Warn("rejected a connection", "err", errors.Join(err, conn.Close()))
+			s.opts.Logger.Warn("rejected a connection", "err", errors.Join(err, conn.Close()))
 			continue
 		}
 		select {
@@ -178,9 +178,9 @@ func (s *StandIn) await(ctx context.Context, conns <-chan *net.UnixConn, before 
 			return conn
 		case <-poll:
 		}
-		now, err := os.Lstat(s.o.APISocket)
+		now, err := os.Lstat(s.opts.APISocket)
 		if err == nil && (before == nil || !os.SameFile(before, now) || !before.ModTime().Equal(now.ModTime())) {
-			s.o.Logger.Info("exiting because supd started without taking over the DNS sockets")
+			s.opts.Logger.Info("exiting because supd started without taking over the DNS sockets")
 			return nil
 		}
 	}
@@ -235,13 +235,13 @@ func (s *StandIn) answer(ctx context.Context) error {
 		s.release()
 		return err
 	}
-	o := dns.Options{Listen: s.addresses, Inherited: s.sockets, Views: fixedView{v}, Upstreams: s.o.Upstreams, Logger: s.o.Logger}
+	o := dns.Options{Listen: s.addresses, Inherited: s.sockets, Views: fixedView{v}, Upstreams: s.opts.Upstreams, Logger: s.opts.Logger}
 	s.sockets = nil
 	server, err := dns.New(o)
 	if err != nil {
 		return err
 	}
-	s.o.Logger.Info("supd is down, serving DNS from its last known state", "index", v.Index)
+	s.opts.Logger.Info("supd is down, serving DNS from its last known state", "index", v.Index)
 	ctx, cancel := context.WithCancel(ctx)
 	done := make(chan error, 1)
 	go func() { done <- server.Run(ctx) }() // stopServer waits for it
@@ -253,7 +253,7 @@ func (s *StandIn) answer(ctx context.Context) error {
 func (s *StandIn) release() {
 	if s.server != nil {
 		if err := s.stopServer(); err != nil {
-			s.o.Logger.Warn("failed to close a DNS socket", "err", err)
+			s.opts.Logger.Warn("failed to close a DNS socket", "err", err)
 		}
 	}
 	s.sockets.Close()

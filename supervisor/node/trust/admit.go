@@ -87,7 +87,7 @@ func (c *Credentials) Welcome(in client.JoinRequest) (client.Welcome, error) {
 func (c *Credentials) GossipKeys() (string, error) {
 	keys := c.pki.GossipKeys()
 	if keys.IsZero() {
-		return "", &spec.Error{Code: spec.CodeNoLeader, Reason: client.ReasonNoLeader, Message: "node " + c.o.Config.Name + " does not have the gossip keys yet. Retry in a moment"}
+		return "", &spec.Error{Code: spec.CodeNoLeader, Reason: client.ReasonNoLeader, Message: "node " + c.opts.Config.Name + " does not have the gossip keys yet. Retry in a moment"}
 	}
 	return keys.Text(), nil
 }

@@ -16,7 +16,7 @@ import (
 
 // validity returns the validity of a certificate issued now.
 func (c *Credentials) validity(now time.Time) pki.Validity {
-	if life := c.o.CertificateLifetime; life > 0 {
+	if life := c.opts.CertificateLifetime; life > 0 {
 		return pki.Validity{From: now.Add(-life / 10), Until: now.Add(life)}
 	}
 	return pki.NodeValidity(now)
@@ -55,10 +55,10 @@ func (c *Credentials) renew(ctx context.Context, now time.Time) (wait time.Durat
 	switch {
 	case c.pki.Pin() == "", c.pki.Switched(): // during a rotation the leader renews the next certificate
 		return renewCheck, nil
-	case !pki.Due(cert, c.o.ID, now) && !c.hostsChanged(cert):
+	case !pki.Due(cert, c.opts.ID, now) && !c.hostsChanged(cert):
 		return min(renewCheck, max(pki.RenewAt(cert).Sub(now), time.Millisecond)), nil
 	case c.HasSeed():
-		err = c.pki.Sign(c.o.ID, c.validity(now), hostsOf(c.o.Config)...)
+		err = c.pki.Sign(c.opts.ID, c.validity(now), hostsOf(c.opts.Config)...)
 	case cert == nil:
 		return renewCheck, errors.New("this node has no certificate, and cannot issue one without the cluster's secret. Join the cluster again with a token")
 	default:
@@ -111,8 +111,8 @@ func hostsOf(c configs.Daemon) []string {
 // hostsChanged reports whether the certificate lacks one of the node's current hosts. It reports false after this
 // process's first renewal, because the signer may leave a host out. A node without the seed waits for Run to ask.
 func (c *Credentials) hostsChanged(cert *x509.Certificate) bool {
-	return !c.renewedForHosts && cert != nil && (c.HasSeed() || c.cluster != nil) && !pki.CoversHosts(cert, hostsOf(c.o.Config))
+	return !c.renewedForHosts && cert != nil && (c.HasSeed() || c.cluster != nil) && !pki.CoversHosts(cert, hostsOf(c.opts.Config))
 }
 
 // Request returns a certificate request for this node's key, names and addresses.
-func (c *Credentials) Request() ([]byte, error) { return c.pki.Request(hostsOf(c.o.Config)...) }
+func (c *Credentials) Request() ([]byte, error) { return c.pki.Request(hostsOf(c.opts.Config)...) }

@@ -22,10 +22,10 @@ func TestRenewalForNewHostsIsTriedAgain(t *testing.T) {
 	c, err := Open(Options{Config: configs.Daemon{DataDir: t.TempDir(), HostIP: "127.0.0.2"}, ID: "n1.00000001", Logger: slog.New(slog.DiscardHandler)})
 	check(err)
 	check(c.NewCluster())
-	check(os.Remove(filepath.Join(c.o.Config.DataDir, "pki", "seed")))
+	check(os.Remove(filepath.Join(c.opts.Config.DataDir, "pki", "seed")))
 
-	c.o.Config.HostIP = "127.0.0.3"
-	c, err = Open(c.o)
+	c.opts.Config.HostIP = "127.0.0.3"
+	c, err = Open(c.opts)
 	check(err)
 	c.Attach(nil, func() []string { return nil })
 	c.cluster = &Cluster{}

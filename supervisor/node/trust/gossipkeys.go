@@ -89,7 +89,7 @@ func (k *gossipKeyLoop) use(now time.Time) (wait time.Duration, err error) {
 	if of := held.Text(); of != k.of {
 		k.of, k.seen = of, now
 	}
-	ring, wait := held.Ring(k.seen, now, cmp.Or(k.creds.o.GossipKeyPause, pki.RotationPause))
+	ring, wait := held.Ring(k.seen, now, cmp.Or(k.creds.opts.GossipKeyPause, pki.RotationPause))
 	ring = k.creds.pki.WithNextGossipKey(ring)
 	wait = cmp.Or(wait, gossipKeysCheck)
 	if used := fmt.Sprintf("%x", ring); used != k.used {
@@ -111,7 +111,7 @@ func (k *gossipKeyLoop) askIfAlone(ctx context.Context, now time.Time) time.Dura
 	rotating := c.store.View().Cluster.Rotation != nil // another node may answer with keys of the other CA
 	known := rotating || c.pki.Certificate() == nil || len(c.otherAPIs()) == 0
 	for _, n := range c.cluster.Gossip.Nodes() {
-		known = known || n.Alive && n.ID != c.o.ID
+		known = known || n.Alive && n.ID != c.opts.ID
 	}
 	if known {
 		k.heard = now

@@ -124,7 +124,7 @@ func (c *Credentials) RotationStep(in client.RotationStep) (client.RotationNeeds
 	if err != nil {
 		return none, err
 	}
-	request, err := c.pki.NextRequest(c.o.ID, time.Now(), hostsOf(c.o.Config)...)
+	request, err := c.pki.NextRequest(c.opts.ID, time.Now(), hostsOf(c.opts.Config)...)
 	needs := client.RotationNeeds{Request: string(request), Seed: c.HasSeed() && c.pki.SeedOf(r.CA).IsZero()}
 	if err != nil || needs != none {
 		return needs, err

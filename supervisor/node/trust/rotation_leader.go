@@ -65,7 +65,7 @@ func (c *Credentials) drivePhase(ctx context.Context, v *state.View) error {
 	seed := c.pki.SeedOf(r.CA)
 	c.beginning.Unlock()
 	if seed.IsZero() {
-		why := fmt.Sprintf("node %s: this node is the leader but did not receive the new secret. Run supctl cluster rotate-ca again, or choose another leader with: supctl cluster transfer-leader", c.o.Config.Name)
+		why := fmt.Sprintf("node %s: this node is the leader but did not receive the new secret. Run supctl cluster rotate-ca again, or choose another leader with: supctl cluster transfer-leader", c.opts.Config.Name)
 		c.rotationWaits.Store(&[]string{why})
 		return errors.New(why)
 	}
@@ -92,7 +92,7 @@ func (c *Credentials) drivePhase(ctx context.Context, v *state.View) error {
 // of old credentials has no route by which to ask for new ones.
 func (c *Credentials) driveNode(ctx context.Context, n *state.Node, r *state.Rotation, seed pki.Seed) error {
 	send := c.RotationStep
-	if n.ID != c.o.ID {
+	if n.ID != c.opts.ID {
 		api, err := client.New(n.API, client.Options{TLS: c.TLSWith(n.ID), NoRetry: true, RequestTimeout: stepTimeout})
 		if err != nil {
 			return err
@@ -127,7 +127,7 @@ func (c *Credentials) driveNode(ctx context.Context, n *state.Node, r *state.Rot
 func (c *Credentials) propose(ctx context.Context, now time.Time, cmd state.Command) error {
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
-	res, err := c.store.Propose(ctx, state.Entry{At: now.UTC(), Who: "node:" + c.o.Config.Name, Cmd: cmd})
+	res, err := c.store.Propose(ctx, state.Entry{At: now.UTC(), Who: "node:" + c.opts.Config.Name, Cmd: cmd})
 	if err != nil {
 		return err
 	}

@@ -83,7 +83,7 @@ func (c *Credentials) NewCluster() error {
 	if err := c.pki.SaveSeed(seed); err != nil {
 		return err
 	}
-	return c.pki.Sign(c.o.ID, c.validity(time.Now()), hostsOf(c.o.Config)...)
+	return c.pki.Sign(c.opts.ID, c.validity(time.Now()), hostsOf(c.opts.Config)...)
 }
 
 // howToShareASecret is the advice for new nodes without a bootstrap secret.

@@ -35,7 +35,7 @@ func (c *Credentials) SignAccount(request []byte, name string, from, until time.
 func (c *Credentials) authority() (*pki.CA, error) {
 	seed := c.pki.Seed()
 	if seed.IsZero() {
-		e := spec.Errorf(spec.CodeNoLeader, "node %s does not have the cluster's secret. Send the request to a voter instead", c.o.Config.Name)
+		e := spec.Errorf(spec.CodeNoLeader, "node %s does not have the cluster's secret. Send the request to a voter instead", c.opts.Config.Name)
 		e.Reason = reasonNoSeed
 		return nil, e
 	}

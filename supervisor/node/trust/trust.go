@@ -64,7 +64,7 @@ type Cluster struct {
 
 // Credentials manages the credentials of one node.
 type Credentials struct {
-	o          Options
+	opts       Options
 	log        *slog.Logger
 	pki        *pki.Store
 	transport  *http.Transport // to any node but workers
@@ -90,7 +90,7 @@ func Open(o Options) (*Credentials, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := &Credentials{o: o, log: o.Logger, pki: files, seedWanted: make(chan struct{}, 1), transports: map[string]*http.Transport{}}
+	c := &Credentials{opts: o, log: o.Logger, pki: files, seedWanted: make(chan struct{}, 1), transports: map[string]*http.Transport{}}
 	c.transport = client.NewTransport(pki.NoWorkers(files.Client(c.Check)))
 	if err := c.loadSecret(); err != nil {
 		return nil, err
@@ -99,7 +99,7 @@ func Open(o Options) (*Credentials, error) {
 }
 
 func (c *Credentials) loadSecret() error {
-	secret, err := c.o.Config.Secret()
+	secret, err := c.opts.Config.Secret()
 	if err != nil || secret == "" {
 		return err
 	}
@@ -126,11 +126,11 @@ func (c *Credentials) Attach(s Store, otherAPIs func() []string) {
 func (c *Credentials) Prepare(member bool) error {
 	v := c.store.View()
 	if member && c.pki.Pin() == "" {
-		dir := filepath.Join(c.o.Config.DataDir, "pki")
+		dir := filepath.Join(c.opts.Config.DataDir, "pki")
 		return fmt.Errorf("cannot start: this node is part of a cluster, but its credentials in %s are missing. Restore that directory from a backup, "+
 			"or set bootstrap_secret_file if the cluster was created with a bootstrap secret. Alternatively, %s", dir, pki.HowToRestore(dir))
 	}
-	makes, err := makesSeed(c.pki.Pin() != "", c.o.Config.BootstrapExpect)
+	makes, err := makesSeed(c.pki.Pin() != "", c.opts.Config.BootstrapExpect)
 	if err != nil {
 		return err
 	}
@@ -140,14 +140,14 @@ func (c *Credentials) Prepare(member bool) error {
 		}
 		c.log.Info("generated the secret of a new cluster", "pin", c.pki.Pin())
 	}
-	if v.Cluster.CA != "" && v.NodeByID(c.o.ID) != nil { // entries from before the node joined may have an earlier CA
+	if v.Cluster.CA != "" && v.NodeByID(c.opts.ID) != nil { // entries from before the node joined may have an earlier CA
 		pin, err := pki.PinOf([]byte(v.Cluster.CA))
 		if err != nil {
 			return err
 		}
 		if own := c.pki.Pin(); own != "" && !c.pki.HasHad(pin) {
 			return fmt.Errorf("cannot start: the credentials in %s are for CA %s, but the Raft log belongs to a cluster with CA %s. "+
-				"Restore this node's own pki directory", filepath.Join(c.o.Config.DataDir, "pki"), own, pin)
+				"Restore this node's own pki directory", filepath.Join(c.opts.Config.DataDir, "pki"), own, pin)
 		}
 	}
 	if c.pki.Pin() == "" {

@@ -28,8 +28,8 @@ func (r *Record) Said(at int) []string {
 
 // Tree is a file system as a cut left it.
 type Tree struct {
-	im  image
-	how string
+	image image
+	how   string
 }
 
 // String says how the cut was drawn.

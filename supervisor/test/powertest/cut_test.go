@@ -16,8 +16,8 @@ func (t *Tree) lines() string {
 	var out []string
 	var walk func(id uint64, path string)
 	walk = func(id uint64, path string) {
-		for name, child := range t.im[id].names {
-			out = append(out, fmt.Sprintf("%s=%s", path+name, strings.ReplaceAll(string(t.im[child].data), "\x00", "-")))
+		for name, child := range t.image[id].names {
+			out = append(out, fmt.Sprintf("%s=%s", path+name, strings.ReplaceAll(string(t.image[child].data), "\x00", "-")))
 			walk(child, path+name+"/")
 		}
 	}
@@ -97,7 +97,7 @@ func TestBlocksAreTorn(t *testing.T) {
 	}}
 	var blocks, sectors bool
 	for seed := range uint64(500) {
-		data := r.Cut(r.Len(), seed).im[2].data
+		data := r.Cut(r.Len(), seed).image[2].data
 		if len(data) != 2*blockSize {
 			t.Fatalf("seed %d: %d bytes", seed, len(data))
 		}

@@ -39,7 +39,7 @@ func Mount(t *testing.T, begin *Tree) *Disk {
 	}
 	start := newImage()
 	if begin != nil {
-		start = begin.im
+		start = begin.image
 	}
 	d := &Disk{Dir: t.TempDir(), start: start, fs: newRecorder(start)}
 	server, err := fuse.NewServer(d.fs, d.Dir, &fuse.MountOptions{

@@ -23,7 +23,7 @@ type recorder struct {
 	fuse.RawFileSystem
 
 	mu     sync.Mutex // guards what follows
-	im     image
+	image  image
 	links  map[uint64]uint32
 	ops    []op
 	last   uint64 // id given
@@ -33,8 +33,8 @@ type recorder struct {
 }
 
 func newRecorder(start image) *recorder {
-	r := &recorder{RawFileSystem: fuse.NewDefaultRawFileSystem(), im: start.clone(), links: map[uint64]uint32{}}
-	for id, n := range r.im {
+	r := &recorder{RawFileSystem: fuse.NewDefaultRawFileSystem(), image: start.clone(), links: map[uint64]uint32{}}
+	for id, n := range r.image {
 		r.last = max(r.last, id)
 		for _, child := range n.names {
 			r.links[child]++
@@ -45,7 +45,7 @@ func newRecorder(start image) *recorder {
 
 func (r *recorder) do(o op) {
 	r.ops = append(r.ops, o)
-	r.im.apply(o)
+	r.image.apply(o)
 	if r.victim != nil && len(r.ops) == r.killAt {
 		_ = r.victim.Kill() // it has ended, if this fails
 	}
@@ -67,7 +67,7 @@ func (r *recorder) killed() bool {
 func (r *recorder) String() string { return "powertest" }
 
 func (r *recorder) fill(id uint64, a *fuse.Attr) {
-	n := r.im[id]
+	n := r.image[id]
 	sec, nsec := uint64(n.mtime/1e9), uint32(n.mtime%1e9)
 	*a = fuse.Attr{
 		Ino: id, Size: uint64(len(n.data)), Blocks: uint64(len(n.data)+511) / 512, Mode: n.mode, Nlink: max(1, r.links[id]),
@@ -87,7 +87,7 @@ func (r *recorder) entry(id uint64, out *fuse.EntryOut) fuse.Status {
 func (r *recorder) Lookup(_ <-chan struct{}, h *fuse.InHeader, name string, out *fuse.EntryOut) fuse.Status {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	id, ok := r.im[h.NodeId].names[name]
+	id, ok := r.image[h.NodeId].names[name]
 	if !ok {
 		return fuse.ENOENT
 	}
@@ -105,8 +105,8 @@ func (r *recorder) GetAttr(_ <-chan struct{}, in *fuse.GetAttrIn, out *fuse.Attr
 func (r *recorder) SetAttr(_ <-chan struct{}, in *fuse.SetAttrIn, out *fuse.AttrOut) fuse.Status {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	a := r.im[in.NodeId].attrs
-	if size, ok := in.GetSize(); ok && size != uint64(len(r.im[in.NodeId].data)) {
+	a := r.image[in.NodeId].attrs
+	if size, ok := in.GetSize(); ok && size != uint64(len(r.image[in.NodeId].data)) {
 		r.do(op{kind: opSize, id: in.NodeId, off: int64(size)})
 	}
 	if mode, ok := in.GetMode(); ok {
@@ -121,7 +121,7 @@ func (r *recorder) SetAttr(_ <-chan struct{}, in *fuse.SetAttrIn, out *fuse.Attr
 	if at, ok := in.GetMTime(); ok {
 		a.mtime = at.UnixNano()
 	}
-	if a != r.im[in.NodeId].attrs {
+	if a != r.image[in.NodeId].attrs {
 		r.do(op{kind: opAttrs, id: in.NodeId, attrs: a})
 	}
 	out.SetTimeout(remember)
@@ -130,7 +130,7 @@ func (r *recorder) SetAttr(_ <-chan struct{}, in *fuse.SetAttrIn, out *fuse.Attr
 }
 
 func (r *recorder) create(h *fuse.InHeader, name string, mode, rdev uint32, target []byte, out *fuse.EntryOut) fuse.Status {
-	if _, ok := r.im[h.NodeId].names[name]; ok {
+	if _, ok := r.image[h.NodeId].names[name]; ok {
 		return fuse.Status(syscall.EEXIST)
 	}
 	r.last++
@@ -140,7 +140,7 @@ func (r *recorder) create(h *fuse.InHeader, name string, mode, rdev uint32, targ
 	}
 	if h.NodeId == rootID && name == said {
 		r.saidID = o.id
-		r.im.apply(o)
+		r.image.apply(o)
 	} else {
 		r.do(o)
 	}
@@ -175,13 +175,13 @@ func (r *recorder) Create(_ <-chan struct{}, in *fuse.CreateIn, name string, out
 func (r *recorder) Readlink(_ <-chan struct{}, h *fuse.InHeader) ([]byte, fuse.Status) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return slices.Clone(r.im[h.NodeId].data), fuse.OK
+	return slices.Clone(r.image[h.NodeId].data), fuse.OK
 }
 
 func (r *recorder) Link(_ <-chan struct{}, in *fuse.LinkIn, name string, out *fuse.EntryOut) fuse.Status {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if _, ok := r.im[in.NodeId].names[name]; ok {
+	if _, ok := r.image[in.NodeId].names[name]; ok {
 		return fuse.Status(syscall.EEXIST)
 	}
 	r.do(op{kind: opLink, id: in.Oldnodeid, dir: in.NodeId, name: name})
@@ -191,15 +191,15 @@ func (r *recorder) Link(_ <-chan struct{}, in *fuse.LinkIn, name string, out *fu
 
 // remove takes a name away; want is what may be there.
 func (r *recorder) remove(dir uint64, name string, folder bool) fuse.Status {
-	id, ok := r.im[dir].names[name]
+	id, ok := r.image[dir].names[name]
 	switch {
 	case !ok:
 		return fuse.ENOENT
-	case !folder && r.im[id].isDir():
+	case !folder && r.image[id].isDir():
 		return fuse.Status(syscall.EISDIR)
-	case folder && !r.im[id].isDir():
+	case folder && !r.image[id].isDir():
 		return fuse.ENOTDIR
-	case folder && len(r.im[id].names) > 0:
+	case folder && len(r.image[id].names) > 0:
 		return fuse.Status(syscall.ENOTEMPTY)
 	}
 	r.links[id]--
@@ -225,10 +225,10 @@ func (r *recorder) Rename(_ <-chan struct{}, in *fuse.RenameIn, name, as string)
 	const noReplace, exchange = 1, 2
 	o := op{kind: opRename, dir: in.NodeId, name: name, dir2: in.Newdir, name2: as}
 	var ok bool
-	if o.id, ok = r.im[o.dir].names[name]; !ok {
+	if o.id, ok = r.image[o.dir].names[name]; !ok {
 		return fuse.ENOENT
 	}
-	over, there := r.im[o.dir2].names[as]
+	over, there := r.image[o.dir2].names[as]
 	switch {
 	case in.Flags&^(noReplace|exchange) != 0:
 		return fuse.EINVAL
@@ -240,7 +240,7 @@ func (r *recorder) Rename(_ <-chan struct{}, in *fuse.RenameIn, name, as string)
 		return fuse.Status(syscall.EEXIST)
 	case there && over == o.id:
 		return fuse.OK
-	case there && r.im[over].isDir() && len(r.im[over].names) > 0:
+	case there && r.image[over].isDir() && len(r.image[over].names) > 0:
 		return fuse.Status(syscall.ENOTEMPTY)
 	case there:
 		r.links[over]--
@@ -252,7 +252,7 @@ func (r *recorder) Rename(_ <-chan struct{}, in *fuse.RenameIn, name, as string)
 func (r *recorder) Open(_ <-chan struct{}, in *fuse.OpenIn, _ *fuse.OpenOut) fuse.Status {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if in.Flags&syscall.O_TRUNC != 0 && len(r.im[in.NodeId].data) > 0 {
+	if in.Flags&syscall.O_TRUNC != 0 && len(r.image[in.NodeId].data) > 0 {
 		r.do(op{kind: opSize, id: in.NodeId})
 	}
 	return fuse.OK
@@ -261,7 +261,7 @@ func (r *recorder) Open(_ <-chan struct{}, in *fuse.OpenIn, _ *fuse.OpenOut) fus
 func (r *recorder) Read(_ <-chan struct{}, in *fuse.ReadIn, buf []byte) (fuse.ReadResult, fuse.Status) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	data := r.im[in.NodeId].data
+	data := r.image[in.NodeId].data
 	if in.Offset >= uint64(len(data)) {
 		return fuse.ReadResultData(nil), fuse.OK
 	}
@@ -278,7 +278,7 @@ func (r *recorder) Write(_ <-chan struct{}, in *fuse.WriteIn, data []byte) (uint
 		r.do(op{kind: opSay, name: strings.TrimSpace(string(data))})
 	default:
 		r.do(op{kind: opWrite, id: in.NodeId, off: int64(in.Offset), data: slices.Clone(data)})
-		r.im[in.NodeId].mtime = time.Now().UnixNano()
+		r.image[in.NodeId].mtime = time.Now().UnixNano()
 	}
 	return uint32(len(data)), fuse.OK
 }
@@ -290,7 +290,7 @@ func (r *recorder) Fallocate(_ <-chan struct{}, in *fuse.FallocateIn) fuse.Statu
 	end := int64(in.Offset + in.Length)
 	switch in.Mode {
 	case 0:
-		if end > int64(len(r.im[in.NodeId].data)) {
+		if end > int64(len(r.image[in.NodeId].data)) {
 			r.do(op{kind: opSize, id: in.NodeId, off: end})
 		}
 	case keepSize:
@@ -334,14 +334,14 @@ func (r *recorder) ReadDir(_ <-chan struct{}, in *fuse.ReadIn, out *fuse.DirEntr
 		name string
 	}
 	var list []entry
-	for name, id := range r.im[in.NodeId].names {
+	for name, id := range r.image[in.NodeId].names {
 		if id != r.saidID && id >= in.Offset {
 			list = append(list, entry{id, name})
 		}
 	}
 	slices.SortFunc(list, func(a, b entry) int { return int(int64(a.id) - int64(b.id)) })
 	for _, e := range list {
-		if !out.AddDirEntry(fuse.DirEntry{Mode: r.im[e.id].mode, Name: e.name, Ino: e.id, Off: e.id + 1}) {
+		if !out.AddDirEntry(fuse.DirEntry{Mode: r.image[e.id].mode, Name: e.name, Ino: e.id, Off: e.id + 1}) {
 			break
 		}
 	}
@@ -357,7 +357,7 @@ func (r *recorder) StatFs(_ <-chan struct{}, _ *fuse.InHeader, out *fuse.StatfsO
 func (r *recorder) GetXAttr(_ <-chan struct{}, h *fuse.InHeader, name string, dest []byte) (uint32, fuse.Status) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	v, ok := r.im[h.NodeId].xattr[name]
+	v, ok := r.image[h.NodeId].xattr[name]
 	switch {
 	case !ok:
 		return 0, fuse.ENOATTR

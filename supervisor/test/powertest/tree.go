@@ -9,7 +9,7 @@ import (
 )
 
 // Write makes the tree below dir, which is there and empty.
-func (t *Tree) Write(dir string) error { return t.im.write(rootID, dir) }
+func (t *Tree) Write(dir string) error { return t.image.write(rootID, dir) }
 
 func (im image) write(id uint64, path string) error {
 	n := im[id]

@@ -72,7 +72,7 @@ var model = porcupine.NondeterministicModel{
 
 // History collects what all clients did and saw. Clients may use it at once.
 type History struct {
-	t0                   time.Time
+	began                time.Time
 	done, stale, unknown atomic.Int64
 	writes               atomic.Int64
 
@@ -81,7 +81,7 @@ type History struct {
 }
 
 // NewHistory makes an empty one.
-func NewHistory() *History { return &History{t0: time.Now()} }
+func NewHistory() *History { return &History{began: time.Now()} }
 
 // Done is how many writes took effect.
 func (h *History) Done() int64 { return h.done.Load() }
@@ -92,7 +92,7 @@ func (h *History) String() string {
 	return fmt.Sprintf("%d operations, %d writes done, %d refused as stale, %d of unknown outcome", len(h.ops), h.done.Load(), h.stale.Load(), h.unknown.Load())
 }
 
-func (h *History) now() int64 { return time.Since(h.t0).Nanoseconds() }
+func (h *History) now() int64 { return time.Since(h.began).Nanoseconds() }
 
 func (h *History) add(client int, in input, out output, call, ret int64) {
 	h.mu.Lock()

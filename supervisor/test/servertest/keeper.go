@@ -8,7 +8,7 @@ import (
 )
 
 // keeperOf pretends a node's keeper: it is upgraded once from v1 to v2, then refuses.
-type keeperOf struct{ n *Node }
+type keeperOf struct{ node *Node }
 
 func (k keeperOf) Status(context.Context) (spec.KeeperStatus, error) {
 	v2 := "v2"
@@ -19,10 +19,10 @@ func (k keeperOf) Status(context.Context) (spec.KeeperStatus, error) {
 }
 
 func (k keeperOf) Upgrade(context.Context) (api.KeeperUpgrade, error) {
-	k.n.mu.Lock()
-	defer k.n.mu.Unlock()
-	k.n.keeperUpgrades++
-	if k.n.keeperUpgrades > 1 {
+	k.node.mu.Lock()
+	defer k.node.mu.Unlock()
+	k.node.keeperUpgrades++
+	if k.node.keeperUpgrades > 1 {
 		return api.KeeperUpgrade{}, spec.Errorf(spec.CodeRefused, "busy: an upgrade is under way")
 	}
 	return api.KeeperUpgrade{From: "v1", Version: "v2", PID: 77}, nil

@@ -19,7 +19,7 @@ import (
 // others print themselves, "to stderr" and what they are given.
 type session struct {
 	theirs, ours [3]*os.File
-	o            api.ExecOptions
+	opts         api.ExecOptions
 	hung         chan struct{}
 	once         sync.Once
 	done         chan api.ExecResult
@@ -33,7 +33,7 @@ func (n *Node) Exec(_ context.Context, ns, member string, o api.ExecOptions) (se
 	if o.Command[0] == "missing" {
 		return nil, &spec.Error{Code: spec.CodeInvalid, Reason: api.ReasonNoCommand, Message: "cannot run missing in member " + member + ": it is not in PATH"}
 	}
-	s := &session{o: o, hung: make(chan struct{}), done: make(chan api.ExecResult, 1)}
+	s := &session{opts: o, hung: make(chan struct{}), done: make(chan api.ExecResult, 1)}
 	for i := range s.ours {
 		r, w, err := os.Pipe()
 		if err != nil {
@@ -58,26 +58,26 @@ func (n *Node) Exec(_ context.Context, ns, member string, o api.ExecOptions) (se
 }
 
 func (s *session) run(member string) api.ExecResult {
-	switch s.o.Command[0] {
+	switch s.opts.Command[0] {
 	case "cat":
 		_, _ = io.Copy(s.theirs[1], s.theirs[0]) // ends when either side does
 	case "exit":
-		code, err := strconv.Atoi(s.o.Command[1])
+		code, err := strconv.Atoi(s.opts.Command[1])
 		if err != nil {
-			return api.ExecResult{Code: -1, Signal: s.o.Command[1]}
+			return api.ExecResult{Code: -1, Signal: s.opts.Command[1]}
 		}
 		return api.ExecResult{Code: code}
 	case "hang":
 		<-s.hung
 	default:
-		fmt.Fprintf(s.theirs[1], "%s %s: %s\n", member, s.o.Process, strings.Join(s.o.Command, " "))
+		fmt.Fprintf(s.theirs[1], "%s %s: %s\n", member, s.opts.Process, strings.Join(s.opts.Command, " "))
 		fmt.Fprintln(s.theirs[2], "to stderr")
 	}
 	return api.ExecResult{}
 }
 
 func (s *session) Files() (stdin, stdout, stderr *os.File) {
-	if !s.o.Stdin {
+	if !s.opts.Stdin {
 		return nil, s.ours[1], s.ours[2]
 	}
 	return s.ours[0], s.ours[1], s.ours[2]

@@ -122,7 +122,7 @@ func (v *volumeRecord) exchange(now *state.Volume, index uint64) {
 
 // directory returns a volume's directory on its host, or nil.
 func (c *checker) directory(v *volumeRecord) *dir {
-	for _, h := range c.w.hosts {
+	for _, h := range c.world.hosts {
 		if d := h.dirs[v.uid]; d != nil {
 			return d
 		}

@@ -14,10 +14,10 @@ import (
 // agent models one run of a host's agent. It touches nothing until its View has reached the index in the leader's first
 // answer, because the View on disk may be older than what the daemon has already done.
 type agent struct {
-	h   *host
-	old bool // of a version that promises no fences, and reports none
-	run string
-	seq uint64
+	host *host
+	old  bool // of a version that promises no fences, and reports none
+	run  string
+	seq  uint64
 
 	registered bool
 	registerAt time.Duration
@@ -39,17 +39,17 @@ type agent struct {
 }
 
 func newAgent(h *host) *agent {
-	return &agent{h: h, old: h.w.chance(0.1), run: h.w.uid("run"), until: -1, acked: map[string]any{}, registerAt: -1, beatAt: -1}
+	return &agent{host: h, old: h.world.chance(0.1), run: h.world.uid("run"), until: -1, acked: map[string]any{}, registerAt: -1, beatAt: -1}
 }
 
 // leased takes the answer to a heartbeat.
 func (a *agent) leased(sent, length time.Duration, index uint64) {
 	until := sent + length
-	if a.h.w.planted.LeaseFromAnswer {
-		until = a.h.w.now + length
+	if a.host.world.planted.LeaseFromAnswer {
+		until = a.host.world.now + length
 	}
-	if !a.h.orphaned {
-		a.h.until = max(a.h.until, until)
+	if !a.host.orphaned {
+		a.host.until = max(a.host.until, until)
 	}
 	a.until, a.index = max(a.until, until), max(a.index, index)
 }
@@ -58,7 +58,7 @@ func (h *host) tickAgent() {
 	if !h.up || h.agent == nil || h.paused {
 		return
 	}
-	a, w := h.agent, h.w
+	a, w := h.agent, h.world
 	if h.gone {
 		h.stopAndMarkAll()
 		if !w.check.forgotten[h.id] { // else it would be refused
@@ -99,7 +99,7 @@ func (h *host) tickAgent() {
 }
 
 func (a *agent) register() {
-	h, w := a.h, a.h.w
+	h, w := a.host, a.host.world
 	if a.registerAt >= 0 && w.now-a.registerAt < resend {
 		return
 	}
@@ -136,7 +136,7 @@ func key(ns, set string, ordinal int) string {
 
 // report sends what has changed since the last acknowledged report.
 func (a *agent) report() {
-	h, w := a.h, a.h.w
+	h, w := a.host, a.host.world
 	if !a.registered || a.waiting != nil && w.now-a.sentAt < resend {
 		return
 	}
@@ -207,7 +207,7 @@ func (a *agent) doubt() {
 }
 
 func (a *agent) answered(r *state.Report, say map[string]any, res state.Result) {
-	if a.h.agent != a || a.waiting != r {
+	if a.host.agent != a || a.waiting != r {
 		return
 	}
 	a.waiting = nil
@@ -222,18 +222,18 @@ func (a *agent) answered(r *state.Report, say map[string]any, res state.Result) 
 
 // forgotten is called when the host learns that the cluster has given it up.
 func (h *host) forgotten() {
-	h.w.say("%s learns that it was forgotten", h.name)
+	h.world.say("%s learns that it was forgotten", h.name)
 	h.gone = true
 	h.stopAndMarkAll()
 }
 
 // returned resets the agent of a forgotten host once the log has accepted its registration again.
 func (a *agent) returned() {
-	if !a.h.gone {
+	if !a.host.gone {
 		return
 	}
-	a.h.w.say("%s learns that it was taken back", a.h.name)
-	a.h.gone = false
+	a.host.world.say("%s learns that it was taken back", a.host.name)
+	a.host.gone = false
 	a.until, a.index, a.synced, a.waiting, a.acked = -1, 0, false, nil, map[string]any{}
 }
 

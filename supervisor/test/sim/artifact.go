@@ -30,7 +30,7 @@ func (w *World) addArtifacts(put *state.PutSet) {
 
 // fetchArtifacts lets each download that the host needs succeed, fail or continue, and deletes the artifacts that are not kept.
 func (a *agent) fetchArtifacts() {
-	h, w := a.h, a.h.w
+	h, w := a.host, a.host.world
 	if w.artifacts == nil {
 		return
 	}
@@ -58,7 +58,7 @@ func (a *agent) fetchArtifacts() {
 
 // artifactReports returns what the host's View does not know yet about its downloads.
 func (a *agent) artifactReports() []state.ArtifactReport {
-	if n := a.h.view.Node(a.h.name); n != nil && a.downloads != nil {
+	if n := a.host.view.Node(a.host.name); n != nil && a.downloads != nil {
 		return n.ArtifactChanges(a.downloads)
 	}
 	return nil
@@ -83,7 +83,7 @@ func (c *checker) deletedArtifact(h *host, key string) {
 // v is the View that the stop was planned on.
 func (c *checker) checkDownloaded(v *state.View, x *state.StopMember) {
 	s, m := v.Set(x.Namespace, x.Set), v.Member(x.Namespace, x.Set, x.Ordinal)
-	if c.w.artifacts == nil || m == nil || !slices.Contains([]state.StopReason{state.WhyRollout, state.WhyRestart, state.WhyMove}, x.Why) {
+	if c.world.artifacts == nil || m == nil || !slices.Contains([]state.StopReason{state.WhyRollout, state.WhyRestart, state.WhyMove}, x.Why) {
 		return
 	}
 	node := v.Node(m.Node)
@@ -93,7 +93,7 @@ func (c *checker) checkDownloaded(v *state.View, x *state.StopMember) {
 	if node == nil || node.State != spec.NodeReady || node.Draining { // Recreate also stops members that cannot start where they are
 		return
 	}
-	h := c.w.hosts[slices.IndexFunc(c.w.hosts, func(h *host) bool { return h.name == node.Name })]
+	h := c.world.hosts[slices.IndexFunc(c.world.hosts, func(h *host) bool { return h.name == node.Name })]
 	for _, a := range v.Artifacts(s, s.NextRevision(m)) {
 		if _, downloaded := h.artifacts[a.Key(namespace)]; !downloaded {
 			c.fail("artifacts", "%s is stopped (%s) before %s has downloaded %s", m.Name(), x.Why, h.name, a.URL)

@@ -45,7 +45,7 @@ func (w *World) requestBackup() {
 
 // runBackups runs the backups that the log requests of a member, and adds their outcomes to the member's results.
 func (a *agent) runBackups(t *tracked) {
-	w, requested := a.h.w, t.part.BackupsRequested(a.run)
+	w, requested := a.host.world, t.part.BackupsRequested(a.run)
 	for _, b := range requested {
 		id := b.Running.ID
 		run := w.backups.runs[id]
@@ -54,16 +54,16 @@ func (a *agent) runBackups(t *tracked) {
 			w.backups.runs[id] = run
 		}
 		if run.agent != a {
-			w.check.fail("D6", "%s starts run %d of a backup a second time", a.h.name, id)
+			w.check.fail("D6", "%s starts run %d of a backup a second time", a.host.name, id)
 		}
 		if w.now < run.until || t.results.HasBackup(id) {
 			continue
 		}
 		result := state.BackupResult{Run: id}
-		if run.succeeded = a.h.procs[t.id] != nil && (w.faultsOver || w.backups.rng.IntN(4) > 0); !run.succeeded {
+		if run.succeeded = a.host.procs[t.id] != nil && (w.faultsOver || w.backups.rng.IntN(4) > 0); !run.succeeded {
 			result.Failure = "the command exited with status 1"
 		}
-		w.say("%s: run %d of the backup of %s ends, succeeded: %v", a.h.name, id, t.id, run.succeeded)
+		w.say("%s: run %d of the backup of %s ends, succeeded: %v", a.host.name, id, t.id, run.succeeded)
 		t.results = t.results.WithBackup(result, requested)
 	}
 }
@@ -79,12 +79,12 @@ func isBackupCommand(c state.Command) bool {
 
 // checkBackups checks that the log records no success that did not happen.
 func (c *checker) checkBackups() {
-	if c.w.backups == nil {
+	if c.world.backups == nil {
 		return
 	}
 	for s := range c.ref.Sets("") {
 		for _, b := range s.Backups {
-			if last := b.LastSuccess; last != nil && (c.w.backups.runs[last.ID] == nil || !c.w.backups.runs[last.ID].succeeded) {
+			if last := b.LastSuccess; last != nil && (c.world.backups.runs[last.ID] == nil || !c.world.backups.runs[last.ID].succeeded) {
 				c.fail("D6", "run %d of the backup of %s is recorded as a success, but did not succeed", last.ID, s.Meta.Name)
 			}
 		}

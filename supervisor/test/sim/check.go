@@ -15,7 +15,7 @@ import (
 // committed (take.go), and of what processes and directories did (watch.go). It keeps
 // a View of its own only to learn whether an entry is accepted, to compare hashes, and to see what an adoption chose.
 type checker struct {
-	w      *World
+	world  *World
 	broken *Violation
 
 	ref     *state.View
@@ -177,7 +177,7 @@ type homeDir struct{ host, uid string }
 
 func newChecker(w *World) *checker {
 	return &checker{
-		w: w, ref: state.New(), hashes: map[uint64]string{}, nodes: map[string]*nodeRecord{}, sets: map[string]*setRecord{},
+		world: w, ref: state.New(), hashes: map[uint64]string{}, nodes: map[string]*nodeRecord{}, sets: map[string]*setRecord{},
 		members: map[string]*memberRecord{}, volumes: map[string]*volumeRecord{}, ips: map[string]string{},
 		epochs: map[uint64]string{}, startedUpTo: map[string]uint64{}, homes: map[string]homeDir{},
 		accepted: map[string]int{}, forgotten: map[string]bool{}, kept: map[string]*keptNode{}, vouched: map[string]uint64{},
@@ -191,8 +191,8 @@ func (c *checker) fail(property, format string, args ...any) {
 		return
 	}
 	msg := fmt.Sprintf(format, args...)
-	c.w.say("VIOLATION %s: %s", property, msg)
-	c.broken = &Violation{Property: property, Message: msg, Seed: c.w.seed, Step: c.w.step, Trace: c.w.trace.last(c.w.step)}
+	c.world.say("VIOLATION %s: %s", property, msg)
+	c.broken = &Violation{Property: property, Message: msg, Seed: c.world.seed, Step: c.world.step, Trace: c.world.trace.last(c.world.step)}
 }
 
 // hashEvery bounds how often whole Views are compared.
@@ -206,7 +206,7 @@ func (c *checker) commit(b []byte, stray bool) state.Result {
 		return state.Result{}
 	}
 	i := c.ref.Index + 1
-	next, res := c.w.m.Apply(c.ref, i, e)
+	next, res := c.world.machine.Apply(c.ref, i, e)
 	c.ref = next
 	c.results = append(c.results, verdict(res))
 	k := name(e.Cmd)
@@ -232,7 +232,7 @@ func (c *checker) commit(b []byte, stray bool) state.Result {
 	}
 	c.take(e, res, stray)
 	c.checkBackups()
-	if c.w.copies != nil && res.Changed {
+	if c.world.copies != nil && res.Changed {
 		c.followCopies(e.Cmd)
 		c.checkLive()
 	}
@@ -255,7 +255,7 @@ func (c *checker) tell(i uint64, e state.Entry, res state.Result, stray bool) {
 	if res.Err != nil {
 		out += ": " + res.Err.Message
 	}
-	c.w.say("[%d] %s %+v (%s) -> %s", i, name(e.Cmd), brief(e.Cmd), from, out)
+	c.world.say("[%d] %s %+v (%s) -> %s", i, name(e.Cmd), brief(e.Cmd), from, out)
 }
 
 // brief leaves out what makes a definition long.
@@ -305,7 +305,7 @@ func (c *checker) hash(h *host) {
 func (c *checker) everyTurn() {
 	holders := map[string]string{}
 	writers := map[string]string{}
-	for _, h := range c.w.hosts {
+	for _, h := range c.world.hosts {
 		for _, id := range slices.Sorted(maps.Keys(h.procs)) {
 			if c.excused(h, h.procs[id]) {
 				continue
@@ -322,7 +322,7 @@ func (c *checker) everyTurn() {
 			}
 		}
 	}
-	if c.w.m.Resolve != nil && c.w.step%4 == 0 {
+	if c.world.machine.Resolve != nil && c.world.step%4 == 0 {
 		c.names()
 	}
 }
@@ -339,7 +339,7 @@ func (c *checker) names() {
 		var well, suspect, running, lost []string
 		for _, m := range c.setMembers(k) {
 			ip := c.ips[key(namespace, m.set, m.ordinal)]
-			if got := c.w.m.Resolve(c.ref, m.name()+"."+service); !slices.Equal(got, []string{ip}) {
+			if got := c.world.machine.Resolve(c.ref, m.name()+"."+service); !slices.Equal(got, []string{ip}) {
 				c.fail("S12", "%s resolves to %v, its address is %s", m.name(), got, ip)
 			}
 			n := c.nodes[m.node]
@@ -362,7 +362,7 @@ func (c *checker) names() {
 				well = fallback
 			}
 		}
-		got := c.w.m.Resolve(c.ref, service)
+		got := c.world.machine.Resolve(c.ref, service)
 		slices.Sort(got)
 		slices.Sort(well)
 		if !slices.Equal(got, well) {
@@ -402,7 +402,7 @@ func (c *checker) arrived() bool { return c.missing() == "" }
 func (c *checker) missing() string {
 	out := append(c.unfinishedBackups(), c.unended()...)
 	running := map[string]*process{}
-	for _, h := range c.w.hosts {
+	for _, h := range c.world.hosts {
 		maps.Copy(running, h.procs)
 	}
 	for _, k := range slices.Sorted(maps.Keys(c.sets)) {
@@ -446,7 +446,7 @@ func (c *checker) missing() string {
 		out = append(out, id+" runs and is not wanted")
 	}
 	if len(out) > 0 {
-		for _, x := range c.w.waits {
+		for _, x := range c.world.waits {
 			out = append(out, fmt.Sprintf("wait %s %s: %s", x.Subject, x.Reason, x.Message))
 		}
 	}
@@ -455,9 +455,9 @@ func (c *checker) missing() string {
 
 // now is the time as the log and the leader have it.
 func (c *checker) now() time.Time {
-	t := birth.Add(c.w.now)
-	if c.w.lead != nil {
-		t = c.w.lead.host.clock()
+	t := birth.Add(c.world.now)
+	if c.world.lead != nil {
+		t = c.world.lead.host.clock()
 	}
 	if t.Before(c.logNow) {
 		return c.logNow

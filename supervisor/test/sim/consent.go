@@ -75,7 +75,7 @@ func (a *agent) consent(part reconcile.Part, p *process) spec.Consent {
 	switch _, probe := part.MayStopProbe(); {
 	case probe == nil:
 		return spec.Consent{}
-	case p.unwilling && !a.h.w.planted.UsesOldConsent:
+	case p.unwilling && !a.host.world.planted.UsesOldConsent:
 		return spec.Consent{Answer: spec.No}
 	}
 	return spec.Consent{Answer: spec.Yes}
@@ -110,10 +110,10 @@ func (c *checker) agreedToLeave(x *state.AskHook) {
 }
 
 func (c *checker) agreedTo(m *memberRecord, what string) {
-	for _, h := range c.w.hosts {
+	for _, h := range c.world.hosts {
 		p := h.procs[key(namespace, m.set, m.ordinal)]
-		if h.name == m.node && p != nil && p.epoch == m.epoch && c.w.now-p.willingAt > answerHolds {
-			c.fail("S15", "%s is to %s though it last agreed %s ago", m.name(), what, c.w.now-p.willingAt)
+		if h.name == m.node && p != nil && p.epoch == m.epoch && c.world.now-p.willingAt > answerHolds {
+			c.fail("S15", "%s is to %s though it last agreed %s ago", m.name(), what, c.world.now-p.willingAt)
 		}
 	}
 }

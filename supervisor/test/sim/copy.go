@@ -154,7 +154,7 @@ const (
 
 // runCopies takes up to one step of each pass that the View requires of this host, and drops the others.
 func (a *agent) runCopies() {
-	h, old := a.h, a.passes
+	h, old := a.host, a.passes
 	a.passes = map[string]*pass{}
 	for v := range h.view.Copies() {
 		task, due := h.view.CopyTaskOf(v)
@@ -165,7 +165,7 @@ func (a *agent) runCopies() {
 		if p == nil || p.final != task.Final || p.final && p.epoch != task.Member.Epoch {
 			p = &pass{final: task.Final, epoch: task.Member.Epoch, report: state.VolumeReport{Namespace: v.Namespace, Name: v.Name(), UID: v.UID}}
 		}
-		if a.passes[v.UID] = p; p.next != passEnded && (h.w.faultsOver || h.w.copies.IntN(3) > 0) {
+		if a.passes[v.UID] = p; p.next != passEnded && (h.world.faultsOver || h.world.copies.IntN(3) > 0) {
 			h.advance(p, task)
 		}
 	}
@@ -173,7 +173,7 @@ func (a *agent) runCopies() {
 
 // advance takes the next step of a pass. A pass that is interrupted begins again.
 func (h *host) advance(p *pass, task state.CopyTask) {
-	w, target := h.w, h.dirs[task.Target.UID]
+	w, target := h.world, h.dirs[task.Target.UID]
 	source, reachable := h.sourceOf(task)
 	switch {
 	case !reachable || target != nil && target.away:
@@ -212,12 +212,12 @@ func (p *pass) end(next passStep, event, reason string) {
 // sourceOf returns the directory that a pass reads, or nil if its host does not have it. reachable is false if that host
 // does not respond or cannot serve the directory yet.
 func (h *host) sourceOf(task state.CopyTask) (source *dir, reachable bool) {
-	from := h.w.hosts[slices.IndexFunc(h.w.hosts, func(o *host) bool { return o.name == task.Source.Node })]
+	from := h.world.hosts[slices.IndexFunc(h.world.hosts, func(o *host) bool { return o.name == task.Source.Node })]
 	if from != h && (!from.talks() || h.cut) {
 		return nil, false
 	}
 	source = from.dirs[task.Source.UID]
-	if p := from.procs[identity(task.Member)]; p != nil && task.Final && h.w.check.excused(from, p) {
+	if p := from.procs[identity(task.Member)]; p != nil && task.Final && h.world.check.excused(from, p) {
 		return nil, false // the log has it as stopped only because an operator vouched for that
 	}
 	return source, source == nil || !source.away

@@ -78,7 +78,7 @@ func (h *host) mount() {
 	for _, uid := range slices.Sorted(maps.Keys(h.dirs)) {
 		if d := h.dirs[uid]; d.away {
 			d.away, d.missed = false, false
-			h.w.say("%s has the directory %s of %s again", h.name, uid, d.identity)
+			h.world.say("%s has the directory %s of %s again", h.name, uid, d.identity)
 		}
 	}
 }

@@ -18,7 +18,7 @@ type hookRun struct {
 
 // runRequested runs the hook that the log requests of a running member, and adds its outcome to the member's results.
 func (h *host) runRequested(t *tracked) {
-	m, p, w := t.part.Member, h.procs[t.id], h.w
+	m, p, w := t.part.Member, h.procs[t.id], h.world
 	if m == nil || m.Desired != state.DesiredRun || p == nil || p.epoch != m.Epoch || !t.part.HookRequested() {
 		return
 	}
@@ -85,7 +85,7 @@ func (c *checker) takeLetGo(x *state.LetGo) {
 }
 
 func (c *checker) mayGoFirst(x *state.LetGo, m *memberRecord, id string, listed bool) {
-	for _, h := range c.w.hosts {
+	for _, h := range c.world.hosts {
 		if p := h.procs[id]; p != nil && !c.excused(h, p) {
 			c.fail("position", "%s-%d is to go first while %s runs on %s", x.Set, *x.Bootstrap, id, h.name)
 		}

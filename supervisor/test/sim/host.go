@@ -14,7 +14,7 @@ import (
 // host is a machine: what is on its disk, its keeper with the processes, and its
 // daemon, each of which can go away by itself.
 type host struct {
-	w        *World
+	world    *World
 	name, id string
 	up       bool // has power
 	cut      bool // no network
@@ -61,7 +61,7 @@ type dir struct {
 
 func newHost(w *World, name string) *host {
 	return &host{
-		w: w, name: name, id: name + ".id", up: true, dirs: map[string]*dir{}, gaveUp: map[string]uint64{},
+		world: w, name: name, id: name + ".id", up: true, dirs: map[string]*dir{}, gaveUp: map[string]uint64{},
 		ended: map[string]keeper.Status{}, hooks: map[uint64]*hookRun{}, procs: map[string]*process{}, until: -1,
 		died: map[string]*process{}, lease: lease.Default, artifacts: map[string]bool{},
 	}
@@ -71,7 +71,7 @@ func newHost(w *World, name string) *host {
 func (h *host) talks() bool { return h.up && h.agent != nil && !h.cut && !h.paused }
 
 // clock is what the host believes the time to be.
-func (h *host) clock() time.Time { return birth.Add(h.w.now + h.skew) }
+func (h *host) clock() time.Time { return birth.Add(h.world.now + h.skew) }
 
 // startDaemon restores the View from the snapshot on disk. The rest of the log follows once there is a leader.
 func (w *World) startDaemon(h *host) {
@@ -106,16 +106,16 @@ func (w *World) killDaemon(h *host) {
 
 // follow applies some of the log that this host has not applied yet.
 func (h *host) follow() {
-	if !h.talks() || h.w.lead == nil || h.w.check.forgotten[h.id] {
+	if !h.talks() || h.world.lead == nil || h.world.check.forgotten[h.id] {
 		return // the log is not replicated to a forgotten host
 	}
-	behind := len(h.w.log) - int(h.view.Index)
+	behind := len(h.world.log) - int(h.view.Index)
 	if behind <= 0 {
 		return
 	}
 	n := behind
-	if !h.w.faultsOver {
-		n = h.w.rng.IntN(behind + 1)
+	if !h.world.faultsOver {
+		n = h.world.rng.IntN(behind + 1)
 	}
 	h.catchUp(int(h.view.Index) + n)
 }
@@ -124,16 +124,16 @@ func (h *host) catchUp(to int) {
 	if h.view == nil {
 		return
 	}
-	for int(h.view.Index) < to && h.w.check.broken == nil {
+	for int(h.view.Index) < to && h.world.check.broken == nil {
 		i := h.view.Index + 1
-		e, err := state.Decode(h.w.log[i-1])
+		e, err := state.Decode(h.world.log[i-1])
 		if err != nil {
-			h.w.check.fail("S14", "%s cannot decode entry %d: %v", h.name, i, err)
+			h.world.check.fail("S14", "%s cannot decode entry %d: %v", h.name, i, err)
 			return
 		}
-		v, res := h.w.m.Apply(h.view, i, e)
+		v, res := h.world.machine.Apply(h.view, i, e)
 		h.view = v
-		h.w.check.applied(h, i, res)
+		h.world.check.applied(h, i, res)
 	}
 }
 
@@ -144,11 +144,11 @@ func (h *host) saveSnapshot() {
 	}
 	var b bytes.Buffer
 	if err := h.view.WriteSnapshot(&b); err != nil {
-		h.w.check.fail("S14", "%s cannot write a snapshot: %v", h.name, err)
+		h.world.check.fail("S14", "%s cannot write a snapshot: %v", h.name, err)
 		return
 	}
 	h.snapshot, h.snapshotIndex = b.Bytes(), int(h.view.Index)
-	h.w.say("snapshot on %s at index %d", h.name, h.view.Index)
+	h.world.say("snapshot on %s at index %d", h.name, h.view.Index)
 }
 
 // powerOff takes everything but the disk.

@@ -75,7 +75,7 @@ func (w *World) shorten(but *host) {
 }
 
 // away reports whether a host is to stay stopped or cut off for now.
-func (h *host) away() bool { return h.w.now < h.backAt && !h.w.faultsOver }
+func (h *host) away() bool { return h.world.now < h.backAt && !h.world.faultsOver }
 
 func (w *World) killKeeper(h *host) {
 	if !h.up || h.orphaned {
@@ -129,7 +129,7 @@ func (h *host) end(p *process, power bool) {
 	last := p.record()
 	last.State, last.PID, last.Fenced = keeper.Stopped, 0, p.fence && !p.stopping && !power
 	h.ended[p.identity] = last
-	h.w.check.stopped(h, p, power)
+	h.world.check.stopped(h, p, power)
 }
 
 // die ends a process group that nobody restarts, for no keeper is there.

@@ -206,7 +206,7 @@ func (w *World) plan(l *leader, v *state.View) plan.Plan {
 	if now.Before(v.Cluster.Now) {
 		now = v.Cluster.Now
 	}
-	return w.m.Plan(v, now, plan.Facts{
+	return w.machine.Plan(v, now, plan.Facts{
 		Silent: l.silent(w), UID: func() string { return w.uid("u") }, Since: birth.Add(l.since + l.host.skew), MayStop: l.said(w), TrashKeep: trashKeep,
 	})
 }

@@ -40,7 +40,7 @@ type tracked struct {
 
 // takeView updates the members that the agent tracks: those that the View places here, and those that the keeper has.
 func (a *agent) takeView() {
-	h, v := a.h, a.h.view
+	h, v := a.host, a.host.view
 	if a.view == v && a.forgotten == h.gone {
 		return
 	}
@@ -88,14 +88,14 @@ func (r *tracked) assign(part reconcile.Part) {
 
 // match carries out the steps that bring the host's members in line with the View.
 func (a *agent) match(fresh reconcile.Fresh) {
-	h := a.h
+	h := a.host
 	a.takeView()
 	stale := func(r *tracked) bool { return reconcile.HasStale(r.part.Member, h.name, h.records(r.id)) }
-	if !h.w.planted.StartsBesideStale && slices.ContainsFunc(a.members, stale) {
+	if !h.world.planted.StartsBesideStale && slices.ContainsFunc(a.members, stale) {
 		fresh.Start = false
 	}
 	for _, r := range a.members {
-		if h.w.planted.StartsBesideStale && !h.gone && stale(r) {
+		if h.world.planted.StartsBesideStale && !h.gone && stale(r) {
 			continue
 		}
 		for range stepsPerTick {
@@ -114,13 +114,13 @@ func (a *agent) match(fresh reconcile.Fresh) {
 
 // facts returns the input of Diff.
 func (a *agent) facts(r *tracked, fresh reconcile.Fresh) reconcile.Facts {
-	records := a.h.records(r.id)
+	records := a.host.records(r.id)
 	r.part.Bound = reconcile.HasFence(r.part.Member, records)
 	f := reconcile.Facts{
-		Fresh: fresh.Caught, Lease: fresh.MayStart(r.part), Now: birth.Add(a.h.w.now), Records: records, GivenUp: r.givenUp,
+		Fresh: fresh.Caught, Lease: fresh.MayStart(r.part), Now: birth.Add(a.host.world.now), Records: records, GivenUp: r.givenUp,
 		Prepared: r.prepared, Positioned: r.results.Position != nil, Stale: r.revision != r.part.Revision, Asked: r.asked,
 	}
-	if p := a.h.procs[r.id]; p != nil && p.epoch == r.prepared && !p.stopping && p.fence != a.wantsFence(r) {
+	if p := a.host.procs[r.id]; p != nil && p.epoch == r.prepared && !p.stopping && p.fence != a.wantsFence(r) {
 		f.Outdated = []string{mainProcess}
 	}
 	return f
@@ -128,11 +128,11 @@ func (a *agent) facts(r *tracked, fresh reconcile.Fresh) reconcile.Facts {
 
 // do carries out one step. It returns false if the step has to be tried again later.
 func (a *agent) do(r *tracked, s reconcile.Step) bool {
-	h := a.h
+	h := a.host
 	switch s.Do {
 	case reconcile.DoStop:
 		h.stop(h.procs[r.id])
-		r.asked = map[string]time.Time{s.Process: birth.Add(h.w.now)}
+		r.asked = map[string]time.Time{s.Process: birth.Add(h.world.now)}
 	case reconcile.DoGiveUp:
 		h.gaveUp[r.id] = max(h.gaveUp[r.id], s.Epoch)
 		r.givenUp, r.givenUpWhy = s.Epoch, s.Why
@@ -156,7 +156,7 @@ func (a *agent) do(r *tracked, s reconcile.Step) bool {
 
 // bringUp carries out a step of a start. Each needs the member's directories, and an epoch that the keeper accepts.
 func (a *agent) bringUp(r *tracked, s reconcile.Step) bool {
-	h := a.h
+	h := a.host
 	if !h.hasArtifacts(r.part.Template.Artifacts) {
 		r.failure = failure.Newf(spec.ReasonArtifactDownloading, "an artifact is missing")
 		return false
@@ -187,7 +187,7 @@ func (h *host) claim(part reconcile.Part) (dirs []*dir, _ *failure.Error) {
 		if d == nil && !v.Made {
 			d = &dir{uid: v.UID, identity: identity(part.Member), template: v.Template}
 			h.dirs[v.UID] = d
-			h.w.check.made(h, d)
+			h.world.check.made(h, d)
 		}
 		if d != nil {
 			d.missed = d.away
@@ -206,7 +206,7 @@ func (h *host) claim(part reconcile.Part) (dirs []*dir, _ *failure.Error) {
 
 // start has the keeper start a member's process on its directories.
 func (a *agent) start(r *tracked, dirs []*dir) {
-	h, w, m, t := a.h, a.h.w, r.part.Member, r.part.Template
+	h, w, m, t := a.host, a.host.world, r.part.Member, r.part.Template
 	p := &process{identity: r.id, epoch: m.Epoch, first: w.now, dirs: dirs, fence: a.wantsFence(r), artifacts: t.Artifacts}
 	main := t.Processes[0]
 	p.kind, p.probed, p.hasMayStop, p.willingAt = main.Command[0], main.Readiness != nil, main.MayStop != nil, w.now
@@ -239,7 +239,7 @@ func (a *agent) wantsFence(r *tracked) bool {
 
 // fence adds or removes the fence of a running process. It returns false if the keeper has not taken the change yet.
 func (a *agent) fence(p *process) bool {
-	h, w := a.h, a.h.w
+	h, w := a.host, a.host.world
 	if !p.fence && (w.planted.ReportsFalseFence || w.now >= h.until-killBefore || w.chance(0.5)) {
 		return false
 	}
@@ -250,25 +250,25 @@ func (a *agent) fence(p *process) bool {
 
 // observe returns what to report of a member's present epoch. ok is false if there is nothing to report.
 func (a *agent) observe(r *tracked) (seen state.Observation, ok bool) {
-	h, m := a.h, r.part.Member
+	h, m := a.host, r.part.Member
 	if m == nil || m.Seen.Epoch == m.Epoch && m.Seen.Phase == spec.MemberStopped {
 		return seen, false
 	}
 	if m.Epoch != 0 && r.part.Template == nil {
-		h.w.check.fail("S7", "%s is to run %s with revision %s, which is not in its View", h.name, r.id, m.Revision)
+		h.world.check.fail("S7", "%s is to run %s with revision %s, which is not in its View", h.name, r.id, m.Revision)
 	}
 	s := reconcile.Observed{
-		Now: birth.Add(h.w.now), Records: h.records(r.id), GivenUp: r.givenUp, GivenUpWhy: r.givenUpWhy, Failure: r.failure, Results: r.results,
+		Now: birth.Add(h.world.now), Records: h.records(r.id), GivenUp: r.givenUp, GivenUpWhy: r.givenUpWhy, Failure: r.failure, Results: r.results,
 	}
 	p := h.procs[r.id]
 	runs := p != nil && p.epoch == m.Epoch
 	if runs {
-		sight := p.sight(h.w.now)
-		sight.Untried = !h.w.planted.TrustsUntriedProbe && (r.revision != r.part.Revision || p.untried(h.w.now))
+		sight := p.sight(h.world.now)
+		sight.Untried = !h.world.planted.TrustsUntriedProbe && (r.revision != r.part.Revision || p.untried(h.world.now))
 		s.Processes = map[string]reconcile.ObservedProcess{mainProcess: sight}
 		s.StartedAt, s.StartedOK, s.Consent = birth.Add(p.first), birth.Add(p.first), a.consent(r.part, p)
 	}
 	seen, _, ok = reconcile.Observe(r.part, s)
-	seen.Fenced = !a.old && (seen.Fenced || runs && h.w.planted.ReportsFalseFence && a.wantsFence(r))
+	seen.Fenced = !a.old && (seen.Fenced || runs && h.world.planted.ReportsFalseFence && a.wantsFence(r))
 	return seen, ok
 }

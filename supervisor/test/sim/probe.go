@@ -55,15 +55,15 @@ func (a *agent) probes(p *process, t *spec.Template) {
 	if p.watched == probed && p.told == word {
 		return
 	}
-	p.watched, p.told, p.asked, p.askedSince = probed, word, word, a.h.w.now
-	if a.h.w.planted.RunsEmptyProbe {
+	p.watched, p.told, p.asked, p.askedSince = probed, word, word, a.host.world.now
+	if a.host.world.planted.RunsEmptyProbe {
 		p.asked = aliveNothing
 	}
 }
 
 // kills reports whether the agent has a process restarted for its liveness probe.
 func (h *host) kills(p *process) bool {
-	w := h.w
+	w := h.world
 	if !p.watched || p.asked == aliveRight || h.agent == nil || h.paused || h.orphaned || w.now-max(p.askedSince, p.began) < killedAfter {
 		return false
 	}

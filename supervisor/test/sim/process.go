@@ -115,7 +115,7 @@ func (h *host) tickProcesses() {
 	if !h.up {
 		return
 	}
-	w := h.w
+	w := h.world
 	for _, id := range slices.Sorted(maps.Keys(h.procs)) {
 		p := h.procs[id]
 		w.write(p)
@@ -165,7 +165,7 @@ func (h *host) stop(p *process) {
 	if p.stopping {
 		return
 	}
-	w := h.w
+	w := h.world
 	p.stopping, p.stopAt = true, w.now
 	if w.chance(0.7) {
 		p.stopAt += w.among(0, 6*time.Second)

@@ -369,7 +369,7 @@ func (c *checker) takeStart(x *state.StartMember) {
 
 // gone checks that no process of an identity runs anywhere.
 func (c *checker) gone(id, what string) {
-	for _, h := range c.w.hosts {
+	for _, h := range c.world.hosts {
 		if p := h.procs[id]; p != nil && !c.excused(h, p) {
 			c.fail("S1", "%s %s while epoch %d runs on %s", id, what, p.epoch, h.name)
 		}
@@ -475,7 +475,7 @@ func (c *checker) takeDrop(x *state.DropMember) {
 	if m.wish != state.DesiredGone || !m.down() && !fenced {
 		c.fail("S1", "the record of %s is dropped though its epoch %d is not known to be over", id, m.epoch)
 	}
-	for _, h := range c.w.hosts {
+	for _, h := range c.world.hosts {
 		if p := h.procs[id]; p != nil && !c.excused(h, p) {
 			c.fail("S1", "the record of %s is dropped while it runs on %s", id, h.name)
 		}

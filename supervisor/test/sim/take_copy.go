@@ -69,7 +69,7 @@ func (c *checker) takeSnapshotOf(k string, v *volumeRecord) {
 	}
 	v.phase, v.made = spec.VolumeSnapshot, true
 	c.lastWrite[v.uid] = c.lastWrite[live.uid]
-	c.writesAtSnapshot[v.uid] = c.w.writes
+	c.writesAtSnapshot[v.uid] = c.world.writes
 }
 
 // takeSwitch gives a member that moves, or every member of a set that is restored, its new directories.

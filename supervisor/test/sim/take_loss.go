@@ -57,7 +57,7 @@ func (c *checker) over(id string, m *memberRecord) {
 func (c *checker) takeTakeOver(x *state.TakeOver) {
 	id := key(x.Namespace, x.Set, x.Slot.Ordinal)
 	m, s := c.members[id], c.sets[x.Namespace+"/"+x.Set]
-	for _, h := range c.w.hosts {
+	for _, h := range c.world.hosts {
 		if p := h.procs[id]; p != nil && !c.excused(h, p) {
 			c.fail("S1", "%s is taken over by %s while epoch %d runs on %s", id, x.Slot.Node, p.epoch, h.name)
 		}

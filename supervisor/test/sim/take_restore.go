@@ -78,7 +78,7 @@ func (c *checker) takeRestore(x *state.RestoreCluster) {
 	if x.IfIncarnation != c.incarnation {
 		c.fail("restore", "a restore asked for in incarnation %s was accepted in %s", x.IfIncarnation, c.incarnation)
 	}
-	s := c.w.asked[x.Incarnation]
+	s := c.world.asked[x.Incarnation]
 	c.incarnation = x.Incarnation
 	c.lastEp += state.EpochLeap
 	var left []string // sets that there are and the snapshot does not want

@@ -107,7 +107,7 @@ func (c *checker) uses(m *memberRecord, volume string) bool {
 
 // rehome records again that a used directory belongs to its ordinal.
 func (c *checker) rehome(host string, v *volumeRecord) {
-	for _, h := range c.w.hosts {
+	for _, h := range c.world.hosts {
 		d := h.dirs[v.uid]
 		if h.id != host || d == nil || !d.used {
 			continue

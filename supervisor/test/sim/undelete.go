@@ -68,7 +68,7 @@ func (c *checker) takeUndelete(x *state.Undelete) {
 // defineAgain makes an earlier definition the present one, for the checker and for the operators.
 func (c *checker) defineAgain(k string, s *setRecord) {
 	c.sets[k] = s
-	for _, o := range c.w.ops {
+	for _, o := range c.world.ops {
 		if namespace+"/"+o.name == k {
 			o.fixed = &spec.StatefulSetSpec{ServiceName: s.spec.ServiceName, Network: s.spec.Network, Volumes: s.spec.Volumes}
 		}

@@ -19,19 +19,19 @@ func (h *host) tidy(v *state.Volume) {
 		return
 	}
 	for _, p := range h.procs {
-		if slices.Contains(p.dirs, d) && !h.w.planted.IgnoresLocks {
+		if slices.Contains(p.dirs, d) && !h.world.planted.IgnoresLocks {
 			return // its locks are held
 		}
 	}
 	switch s.Do {
 	case state.VolumeEmptied:
-		h.w.check.emptied(h, d)
+		h.world.check.emptied(h, d)
 		delete(h.dirs, v.UID)
 	case state.VolumeRestored:
 		d.trashed = false
 	case state.VolumeTrashed:
 		d.trashed = true
-		h.w.check.trashed(h, d)
+		h.world.check.trashed(h, d)
 	}
 }
 

@@ -25,7 +25,7 @@ func (c *checker) started(h *host, p *process) {
 			c.fail("S1", "%s is started on %s beside %s, which is stale there (epoch %d) and not stopped yet", p.identity, h.name, q.identity, q.epoch)
 		}
 	}
-	for _, other := range c.w.hosts {
+	for _, other := range c.world.hosts {
 		if q := other.procs[p.identity]; q != nil && q != p && !c.excused(other, q) {
 			c.fail("S1", "%s starts on %s while it runs on %s", p.identity, h.name, other.name)
 		}
@@ -51,7 +51,7 @@ func (c *checker) started(h *host, p *process) {
 // revived is called when a new keeper restarts a process that ended while no keeper ran.
 func (c *checker) revived(h *host, p *process) {
 	p.revived = true
-	for _, other := range c.w.hosts {
+	for _, other := range c.world.hosts {
 		if other.procs[p.identity] != nil && other != h {
 			c.fail("S1", "the keeper of %s begins and starts %s again, which runs on %s", h.name, p.identity, other.name)
 		}
@@ -94,7 +94,7 @@ func (c *checker) stopBegun(h *host, p *process) {
 }
 
 func (c *checker) stopped(h *host, p *process, power bool) {
-	c.w.say("%s: %s is gone (epoch %d, power=%v)", h.name, p.identity, p.epoch, power)
+	c.world.say("%s: %s is gone (epoch %d, power=%v)", h.name, p.identity, p.epoch, power)
 }
 
 // made is called when an agent makes a directory. A host that lags may make an empty
@@ -115,7 +115,7 @@ func (c *checker) volumeOf(d *dir) *volumeRecord {
 }
 
 func (c *checker) trashed(h *host, d *dir) {
-	c.w.say("%s puts %s of %s into the trash", h.name, d.uid, d.identity)
+	c.world.say("%s puts %s of %s into the trash", h.name, d.uid, d.identity)
 	if v := c.volumeOf(d); v == nil || v.phase != spec.VolumeReleasing && !v.released {
 		c.fail("S3", "%s puts %s of %s into the trash, which was not released", h.name, d.uid, d.identity)
 	}
@@ -123,7 +123,7 @@ func (c *checker) trashed(h *host, d *dir) {
 }
 
 func (c *checker) emptied(h *host, d *dir) {
-	c.w.say("%s empties %s of %s", h.name, d.uid, d.identity)
+	c.world.say("%s empties %s of %s", h.name, d.uid, d.identity)
 	if v := c.volumeOf(d); v == nil || !v.emptying {
 		c.fail("S3", "%s empties %s of %s, which the log has not given up", h.name, d.uid, d.identity)
 	}

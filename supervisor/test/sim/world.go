@@ -54,9 +54,9 @@ type Planted struct {
 
 // World is a whole cluster and its operators. It is not for concurrent use.
 type World struct {
-	m    Machine
-	seed uint64
-	rng  *rand.Rand
+	machine Machine
+	seed    uint64
+	rng     *rand.Rand
 	// now is the true time since the world began; clocks of hosts may differ.
 	now            time.Duration
 	step           int
@@ -114,7 +114,7 @@ var birth = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 
 // NewWorld makes a cluster of one to five hosts.
 func NewWorld(seed uint64, m Machine) *World {
-	w := &World{m: m, seed: seed, rng: rand.New(rand.NewPCG(seed, 0x5bd1e995)), asked: map[string]*saved{}, keep: rand.New(rand.NewPCG(seed, 1)), returns: rand.New(rand.NewPCG(seed, 4))}
+	w := &World{machine: m, seed: seed, rng: rand.New(rand.NewPCG(seed, 0x5bd1e995)), asked: map[string]*saved{}, keep: rand.New(rand.NewPCG(seed, 1)), returns: rand.New(rand.NewPCG(seed, 4))}
 	if seed%4 == 3 {
 		w.disks = rand.New(rand.NewPCG(seed, 2))
 	}
