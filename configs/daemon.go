@@ -340,7 +340,7 @@ func (d Daemon) Check() error {
 	}
 	for _, j := range d.Join {
 		host, port, err := net.SplitHostPort(j)
-		if err == nil && (host == "" || port == "") || j == "" || err != nil && strings.Count(j, ":") == 1 {
+		if (err == nil && (host == "" || port == "")) || j == "" || (err != nil && strings.Count(j, ":") == 1) {
 			bad("join", "expected host or host:port, but got %q", j)
 		}
 	}

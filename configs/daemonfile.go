@@ -136,7 +136,7 @@ func (d Daemon) YAML() (string, error) {
 	for i, k := range DaemonKeys() {
 		x := v.Field(i).Interface()
 		// An older supd refuses these keys.
-		if k == "hidden_paths" && len(d.HiddenPaths) == 0 || k == "enforce_sizes" && !d.EnforceSizes || k == "optional_limits" && !d.OptionalLimits {
+		if (k == "hidden_paths" && len(d.HiddenPaths) == 0) || (k == "enforce_sizes" && !d.EnforceSizes) || (k == "optional_limits" && !d.OptionalLimits) {
 			continue
 		}
 		if k == "labels" {

@@ -28,7 +28,7 @@ func TestFormsOfTheConfigurationFile(t *testing.T) {
 			t.Fatal(err)
 		}
 		d, err := LoadDaemon(DaemonSources{File: file, Flags: map[string]string{"data_dir": dir}})
-		if want == "" && (err != nil || !d.SocketRead) || !strings.Contains(fmt.Sprint(err), want) {
+		if (want == "" && (err != nil || !d.SocketRead)) || !strings.Contains(fmt.Sprint(err), want) {
 			t.Errorf("%q: got socket_read %t and error %v, want %q", text, d.SocketRead, err, want)
 		}
 	}

@@ -48,7 +48,7 @@ func (s DaemonSources) refuseMoreDocuments(files []daemonFile, dataDir string) e
 // mayHaveNode reports whether a data directory belongs to a node, or cannot be read by this user.
 func (s DaemonSources) mayHaveNode(dataDir string) bool {
 	_, err := os.ReadDir(dataDir)
-	return errors.Is(err, fs.ErrPermission) || s.StoredName != nil && s.StoredName(dataDir) != ""
+	return errors.Is(err, fs.ErrPermission) || (s.StoredName != nil && s.StoredName(dataDir) != "")
 }
 
 // Warnings describes the parts of the files that LoadDaemon accepts but ignores.

@@ -38,7 +38,7 @@ func Edit(text string, set []Setting) string {
 func (d Daemon) SettingsForAddress(ip netip.Addr, chosen bool) (set []Setting, err error) {
 	stale := func(host string) (bool, error) {
 		here, err := OnThisHost(host)
-		return IsLoopback(host) || !here || chosen && host != ip.String(), err
+		return IsLoopback(host) || !here || (chosen && host != ip.String()), err
 	}
 	everywhere := false
 	for _, x := range []struct{ key, addr string }{{"api", d.API}, {"raft", d.Raft}, {"gossip", d.Gossip}} {
@@ -57,7 +57,7 @@ func (d Daemon) SettingsForAddress(ip netip.Addr, chosen bool) (set []Setting, e
 		}
 	}
 	// A NAT address does not belong to this host, and is kept.
-	if d.Advertise != "" && (chosen && d.Advertise != ip.String() || IsLoopback(d.Advertise)) || d.Advertise == "" && everywhere {
+	if (d.Advertise != "" && ((chosen && d.Advertise != ip.String()) || IsLoopback(d.Advertise))) || (d.Advertise == "" && everywhere) {
 		set = append(set, Setting{"advertise", quoted(ip.String())})
 	}
 	if d.HostIP != "" && ip.Is4() {

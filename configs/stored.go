@@ -53,7 +53,7 @@ func (d Daemon) readStoredAddresses() (stored storedAddresses, err error) {
 		return stored, nil
 	}
 	b, err := os.ReadFile(d.AddressesFile())
-	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrPermission) && os.Geteuid() != 0 {
+	if errors.Is(err, fs.ErrNotExist) || (errors.Is(err, fs.ErrPermission) && os.Geteuid() != 0) {
 		return stored, nil // any user may check a configuration file
 	}
 	if err == nil {

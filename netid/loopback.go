@@ -141,7 +141,7 @@ func hold(ctx context.Context, p netip.Prefix, o LoopbackOptions, takeStale bool
 		if err == nil {
 			return &Hold{Prefix: p, file: f}, nil
 		}
-		if errors.Is(err, errHeld) && try >= heldTries || !errors.Is(err, errAgain) {
+		if (errors.Is(err, errHeld) && try >= heldTries) || !errors.Is(err, errAgain) {
 			return nil, err
 		}
 		// Another process is changing the lock. The jitter keeps the two from colliding again.

@@ -167,7 +167,7 @@ func checkDamage(t *testing.T, files map[string][]byte) {
 		writeFiles(t, dir, spoiled)
 		got, err := keptIn(dir, "a")
 		switch {
-		case errors.Is(err, raftstore.ErrDamaged) || err != nil && strings.Contains(err.Error(), "is empty"):
+		case errors.Is(err, raftstore.ErrDamaged) || (err != nil && strings.Contains(err.Error(), "is empty")):
 			refused++
 		case err != nil:
 			t.Errorf("SUPD_DAMAGE_SEED=%d: %s: %v, want ErrDamaged", seed, how, err)

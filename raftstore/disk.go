@@ -138,7 +138,7 @@ func (s *Store) restore(indexes []uint64) error {
 		if l.Type == raft.LogCommand {
 			entries = append(entries, l)
 		}
-		reached = reached || i == known.Index && l.Term == known.Term
+		reached = reached || (i == known.Index && l.Term == known.Term)
 	}
 	if last < known.Index {
 		return fmt.Errorf("%w: Raft log entry %d was applied, but the log ends at entry %d", ErrDamaged, known.Index, last)
@@ -210,7 +210,7 @@ func newestSnapshot(dir string) (string, error) {
 		if n, err := fmt.Sscanf(e.Name(), "%d-%d-%d", &at[0], &at[1], &at[2]); n != 3 || err != nil {
 			continue
 		}
-		if newest == "" || at[0] > best[0] || at[0] == best[0] && (at[1] > best[1] || at[1] == best[1] && at[2] > best[2]) {
+		if newest == "" || at[0] > best[0] || (at[0] == best[0] && (at[1] > best[1] || (at[1] == best[1] && at[2] > best[2]))) {
 			newest, best = e.Name(), at
 		}
 	}

@@ -44,7 +44,7 @@ func FuzzGreeting(f *testing.F) {
 		line, rest, whole := bytes.Cut(b, []byte("\n"))
 		fields := 1 + bytes.Count(line, []byte(" ")) // the fourth names the last recovery, and is optional
 		meant := whole && len(line) < maxGreeting && bytes.HasPrefix(line, []byte(greetWord+" a ")) && (fields == 3 || fields == 4)
-		if meant && err != nil || meant && !bytes.Equal(got, rest) || !meant && len(got) > 0 {
+		if (meant && err != nil) || (meant && !bytes.Equal(got, rest)) || (!meant && len(got) > 0) {
 			t.Errorf("%q: got %q, %v", b, got, err)
 		}
 	})

@@ -104,7 +104,7 @@ func (p *pages) elements(b, least, most []byte) (last []byte, err error) {
 		return nil, errors.New("the page is truncated")
 	}
 	kind, count := binary.NativeEndian.Uint16(b[8:]), int(binary.NativeEndian.Uint16(b[10:]))
-	if kind != pageBranch && kind != pageLeaf || kind == pageBranch && count == 0 {
+	if (kind != pageBranch && kind != pageLeaf) || (kind == pageBranch && count == 0) {
 		return nil, errors.New("invalid page type or empty branch page")
 	}
 	next := pageHead + count*elementLen
@@ -124,7 +124,7 @@ func (p *pages) elements(b, least, most []byte) (last []byte, err error) {
 		}
 		key, value := b[next:next+keyLen], b[next+keyLen:next+keyLen+valueLen]
 		next += keyLen + valueLen
-		if order := bytes.Compare(key, last); order < 0 || order == 0 && i > 0 || most != nil && bytes.Compare(key, most) >= 0 {
+		if order := bytes.Compare(key, last); order < 0 || (order == 0 && i > 0) || (most != nil && bytes.Compare(key, most) >= 0) {
 			return nil, fmt.Errorf("element %d is out of order", i)
 		}
 		last = key

@@ -107,7 +107,7 @@ func (d *handshakeLimiter) enter(addr net.Addr) (leave func(), ok bool) {
 	host := hostOf(addr)
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.unauthenticated[host] >= maxUnauthenticated || len(d.unauthenticated) >= maxAddresses && d.unauthenticated[host] == 0 {
+	if d.unauthenticated[host] >= maxUnauthenticated || (len(d.unauthenticated) >= maxAddresses && d.unauthenticated[host] == 0) {
 		return nil, false
 	}
 	d.unauthenticated[host]++

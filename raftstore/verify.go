@@ -82,7 +82,7 @@ func (a *acks) quorum(servers []Server, self string, term uint64, since time.Tim
 			continue
 		}
 		voters++
-		if last := a.latest[srv.ID]; srv.ID == self || last.term == term && !last.sent.Before(since) {
+		if last := a.latest[srv.ID]; srv.ID == self || (last.term == term && !last.sent.Before(since)) {
 			agree++
 		}
 	}

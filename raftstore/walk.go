@@ -16,7 +16,7 @@ import (
 // read-only. When opened for writing, bbolt scans for free pages in a background goroutine, whose panic on a damaged
 // page cannot be recovered.
 func walkBolt(path string) (entries []uint64, err error) {
-	if info, serr := os.Stat(path); errors.Is(serr, fs.ErrNotExist) || serr == nil && info.Size() == 0 {
+	if info, serr := os.Stat(path); errors.Is(serr, fs.ErrNotExist) || (serr == nil && info.Size() == 0) {
 		return nil, nil
 	}
 	db, err := bbolt.Open(path, 0o600, &bbolt.Options{Timeout: lockWait, ReadOnly: true})

@@ -86,7 +86,7 @@ func (p *Pool) completeFor(cont *folder, epoch uint64) (bool, error) {
 		return false, err
 	}
 	incomplete, err := cont.has(incompleteName)
-	if err != nil || abandoned && incomplete {
+	if err != nil || (abandoned && incomplete) {
 		return false, err
 	}
 	var done copyRecord

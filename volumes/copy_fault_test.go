@@ -179,7 +179,7 @@ func (s copyStory) check(p *volumes.Pool, ordinal, n int, begun bool) error {
 		delete(last, next.dir)
 	}
 	for _, dir := range slices.Sorted(maps.Keys(last)) {
-		if f := found[dir]; !last[dir].left(f) || f.Path != "" && f.Marker.Ordinal != ordinal {
+		if f := found[dir]; !last[dir].left(f) || (f.Path != "" && f.Marker.Ordinal != ordinal) {
 			err = errors.Join(err, fmt.Errorf("after %v, the rows %q are in %+v", last[dir], rowsIn(f.Data()), f))
 		}
 		delete(found, dir)

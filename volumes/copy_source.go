@@ -165,7 +165,7 @@ func (s *Source) note(path string, st *unix.Stat_t) {
 	if kind == unix.S_IFREG && st.Mode&(unix.S_ISUID|unix.S_ISGID) != 0 {
 		s.SetID.add(s.below(path))
 	}
-	mountPoint := st.Uid == 0 && (kind == unix.S_IFDIR && st.Mode&0o005 == 0o005 || kind == unix.S_IFREG && st.Size == 0 && st.Mode&0o004 != 0)
+	mountPoint := st.Uid == 0 && ((kind == unix.S_IFDIR && st.Mode&0o005 == 0o005) || (kind == unix.S_IFREG && st.Size == 0 && st.Mode&0o004 != 0))
 	switch {
 	case kind == unix.S_IFBLK || kind == unix.S_IFCHR:
 		s.Special.add(s.below(path))

@@ -45,7 +45,7 @@ func switchedTo() volumes.Claim {
 func completeOrMarked(t *testing.T, p *volumes.Pool, _ string) {
 	t.Helper()
 	for _, f := range listed(t, p) {
-		if f.Foreign || !f.Abandoned || !f.Incomplete && (f.Epoch != 3 || !f.Used || read(t, f.Data()+"/row") != "1") {
+		if f.Foreign || !f.Abandoned || (!f.Incomplete && (f.Epoch != 3 || !f.Used || read(t, f.Data()+"/row") != "1")) {
 			t.Fatalf("got %+v", f)
 		}
 		wants(t, p.Take(made(sampleCopy), 9, "n1"), volumes.ErrAbandoned)

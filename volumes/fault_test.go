@@ -24,7 +24,7 @@ type faults struct {
 
 func (f *faults) fault(op, path string) error {
 	n := f.n.Add(1)
-	if f.at == 0 || n < f.at || n > f.at && !f.crash {
+	if f.at == 0 || n < f.at || (n > f.at && !f.crash) {
 		return nil
 	}
 	if n == f.at {
@@ -144,7 +144,7 @@ var operations = map[string]operation{
 			return err
 		},
 		held: func(t *testing.T, p *volumes.Pool, dir string) {
-			if f := listed(t, p)[0]; !f.Used || !f.Foreign && f.Epoch != 0 {
+			if f := listed(t, p)[0]; !f.Used || (!f.Foreign && f.Epoch != 0) {
 				t.Fatalf("neither the other cluster's nor ours: %+v", f)
 			}
 		},
@@ -234,7 +234,7 @@ func TestDiskErrorAnywhere(t *testing.T) {
 		syscall.EIO: volumes.ErrDisk, syscall.EACCES: volumes.ErrPermission,
 	} {
 		for name, op := range operations {
-			if op.slow || errno != syscall.ENOSPC && name != "Take" && name != "Trash" {
+			if op.slow || (errno != syscall.ENOSPC && name != "Take" && name != "Trash") {
 				continue // the way is the same for all, and syncs take time
 			}
 			t.Run(fmt.Sprintf("%s/%s", name, errno), func(t *testing.T) {

@@ -20,7 +20,7 @@ func TestImportLocation(t *testing.T) {
 		"/srv/sup":              "",
 		"/var/lib/mysql":        "",
 	} {
-		if err := checkLocation(source, "/srv/supd"); (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
+		if err := checkLocation(source, "/srv/supd"); (err == nil) != (want == "") || (err != nil && !strings.Contains(err.Error(), want)) {
 			t.Errorf("%s: got %v, want %q", source, err, want)
 		}
 	}

@@ -81,7 +81,7 @@ func TestSetProject(t *testing.T) {
 			for _, f := range files {
 				path := filepath.Join(d.Data, f)
 				file, parent := tagOf(t, path), tagOf(t, filepath.Dir(path))
-				if parent.Inherit && file.Project != parent.Project || (top.Inherit || top.Project == 0) && file.Project != top.Project {
+				if (parent.Inherit && file.Project != parent.Project) || ((top.Inherit || top.Project == 0) && file.Project != top.Project) {
 					t.Fatalf("from %d to %d, after %d changes: %s has %+v, its directory %+v and the top %+v", from, to, step, f, file, parent, top)
 				}
 			}

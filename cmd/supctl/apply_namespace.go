@@ -26,7 +26,7 @@ func (a *app) withoutNamespaces(ctx context.Context, c *client.Client, defs []de
 		return nil, defs, nil
 	}
 	who, err := c.Whoami(ctx)
-	if err != nil || who.Role == spec.RoleAdmin && len(who.Namespaces) == 0 { // the write retries, and reports any error
+	if err != nil || (who.Role == spec.RoleAdmin && len(who.Namespaces) == 0) { // the write retries, and reports any error
 		return nil, defs, nil
 	}
 	for _, d := range defs {

@@ -24,7 +24,7 @@ func (a *app) ensureAccount(ctx context.Context, name string, in client.AccountR
 		return usagef("--if-not-exists cannot write the token to a redirected file, because the shell empties that file when you repeat the command. Use --out FILE")
 	}
 	refusal := a.createAccount(ctx, name, in, f)
-	if e, ok := errors.AsType[*spec.Error](refusal); !ok || e.Reason != reasonAccountExists && e.Reason != reasonFileExists {
+	if e, ok := errors.AsType[*spec.Error](refusal); !ok || (e.Reason != reasonAccountExists && e.Reason != reasonFileExists) {
 		return refusal
 	}
 	return a.withClient(func(c *client.Client) error {

@@ -197,7 +197,7 @@ const shownHolders = 10
 func (d *describer) addresses(st *spec.ClusterStatus) {
 	use, wide := st.Addresses, d.app.output == "wide"
 	crowded := 2*use.Held >= use.Size
-	if use.Size == 0 || st.AddressPool.IPv4 == "" && !crowded && !wide {
+	if use.Size == 0 || (st.AddressPool.IPv4 == "" && !crowded && !wide) {
 		return
 	}
 	d.field("Addresses", "%d of %d held, %d free", use.Held, use.Size, use.Size-use.Held)

@@ -80,7 +80,7 @@ type copyPath struct{ member, path string }
 func parseCopyPath(arg string) (copyPath, error) {
 	member, path, ok := strings.Cut(arg, ":")
 	switch {
-	case arg == "" || ok && path == "":
+	case arg == "" || (ok && path == ""):
 		return copyPath{}, usagef("missing file path in %q", arg)
 	case !ok || strings.HasPrefix(arg, ".") || strings.HasPrefix(arg, "/"):
 		return copyPath{path: arg}, nil
@@ -105,7 +105,7 @@ func (a *app) upload(ctx context.Context, c *client.Client, from string, to copy
 		return err
 	}
 	name := lastName(from)
-	if name == ".." || name == "." && !strings.HasSuffix(from, ".") {
+	if name == ".." || (name == "." && !strings.HasSuffix(from, ".")) {
 		name = filepath.Base(abs)
 	}
 	return a.copying(ctx, c, to.member, client.ExecOptions{

@@ -54,7 +54,7 @@ Exit status: 0 accepted, 3 not found, 4 refused, 5 no leader, 6 timed out.`,
 	cmd.Flags().BoolVar(&ignoreMissing, "ignore-not-found", false, "do not fail if an object does not exist")
 	w.add(cmd, "the object is deleted, or the member is ready again")
 	cmd.RunE = a.doWithWait(&w, func(cmd *cobra.Command, args []string) error {
-		if s.all || s.selector != "" || len(args) > 0 && slices.Contains(strings.Split(args[0], ","), "all") {
+		if s.all || s.selector != "" || (len(args) > 0 && slices.Contains(strings.Split(args[0], ","), "all")) {
 			return usagef("delete does not accept selectors or \"all\", to prevent accidental deletion. Specify each object by name. To list the names, run: supctl get KIND -l LABELS -o name")
 		}
 		return a.onTargets(cmd.Context(), args, s, func(c *client.Client, targets []target) error {
@@ -84,7 +84,7 @@ func (a *app) deleteAll(ctx context.Context, c *client.Client, targets []target,
 		later := xslices.Filter(targets, func(t target) bool { return t.kind.resource != r })
 		targets = later
 		these := w
-		these.wait = w.wait || r == client.StatefulSets && len(later) > 0
+		these.wait = w.wait || (r == client.StatefulSets && len(later) > 0)
 		err := a.changeEach(ctx, now, these, func(t target) (awaited, error) {
 			wait, err := a.delete(ctx, c, t.kind, t.name, these)
 			if err != nil && spec.CodeOf(err) == spec.CodeNotFound {

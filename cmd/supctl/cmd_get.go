@@ -155,7 +155,7 @@ func (a *app) getOptions(k kindOf, g getFlags) client.ReadOptions {
 	if !g.all {
 		o.Namespace = a.namespace
 	}
-	o.Usage = k.resource == client.Volumes && (a.output != "" && a.output != "name" || a.listing.rearranges())
+	o.Usage = k.resource == client.Volumes && ((a.output != "" && a.output != "name") || a.listing.rearranges())
 	return o
 }
 
@@ -309,7 +309,7 @@ func (a *app) watch(ctx context.Context, c *client.Client, k kindOf, names []str
 		if ctx.Err() != nil {
 			break
 		}
-		if err != nil && !isConnectionError(err) && spec.CodeOf(err) != spec.CodeConflict || err != nil && !connected {
+		if (err != nil && !isConnectionError(err) && spec.CodeOf(err) != spec.CodeConflict) || (err != nil && !connected) {
 			return err
 		}
 		retry.Pause(ctx, retryPause)

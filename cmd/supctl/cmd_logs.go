@@ -63,7 +63,7 @@ Exit status: 0 success, 2 usage error, 3 not found, 4 refused or access revoked 
 			return usagef("-f cannot be combined with --previous, because the log of an earlier run receives no new lines")
 		case o.Tail < -1:
 			return usagef("--tail must be 0 or greater, or -1 for all lines")
-		case o.Since < 0 || cmd.Flags().Changed("since") && o.Since == 0:
+		case o.Since < 0 || (cmd.Flags().Changed("since") && o.Since == 0):
 			return usagef("--since must be greater than 0")
 		case o.Since > 0 && sinceTime != "":
 			return usagef("--since cannot be combined with --since-time")
@@ -99,7 +99,7 @@ func (a *app) logs(ctx context.Context, c *client.Client, args []string, of logs
 		}
 		of.set = member
 	}
-	of.prefix = of.prefix || !of.isSet && !of.prefixGiven
+	of.prefix = of.prefix || (!of.isSet && !of.prefixGiven)
 	return a.logsOfMany(ctx, c, of, o)
 }
 
@@ -120,7 +120,7 @@ func memberOrSet(arg string) (member, set string, _ error) {
 	switch {
 	case err != nil:
 		return "", "", err
-	case k.resource == client.StatefulSets || arg == name && !numbered:
+	case k.resource == client.StatefulSets || (arg == name && !numbered):
 		return "", name, nil
 	case k.resource != client.Members:
 		return "", "", usagef("expected a member or a statefulset, got %s/%s", k.word, name)
@@ -194,7 +194,7 @@ func (l *logWriter) copy(ctx context.Context, c *client.Client, ns, member strin
 		begins = !errors.Is(err, bufio.ErrBufferFull)
 		switch {
 		case !begins:
-		case errors.Is(err, io.EOF) || err != nil && ctx.Err() != nil:
+		case errors.Is(err, io.EOF) || (err != nil && ctx.Err() != nil):
 			return nil
 		case errors.As(err, &remote):
 			return remote

@@ -139,7 +139,7 @@ func judgeRollout(s *spec.StatefulSet, w *stall, now time.Time) (verdict, error)
 // rolledBackError returns an error if autoRollback rolled the set back from the given revision, or from any if from is "".
 func rolledBackError(s *spec.StatefulSet, from string) error {
 	r := s.Status.Rollback
-	if r == nil || !r.Auto || from != "" && r.From != from {
+	if r == nil || !r.Auto || (from != "" && r.From != from) {
 		return nil
 	}
 	return spec.Errorf(spec.CodeInternal, "statefulset %s was automatically rolled back from revision %s to %s (autoRollback): %s. For details, run: supctl events --for sts/%s",
@@ -150,7 +150,7 @@ func rolledBackError(s *spec.StatefulSet, from string) error {
 // rollbacks are left to rolledBackError.
 func (a *app) replaced(ctx context.Context, c *client.Client, s *spec.StatefulSet, asked string) error {
 	st := s.Status
-	if st == nil || asked == "" || st.UpdateRevision == asked || st.Rollback != nil && st.Rollback.Auto {
+	if st == nil || asked == "" || st.UpdateRevision == asked || (st.Rollback != nil && st.Rollback.Auto) {
 		return nil
 	}
 	by := ""

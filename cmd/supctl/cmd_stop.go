@@ -160,7 +160,7 @@ func stoppedJudge(t target) func(json.RawMessage) (verdict, error) {
 // stoppedError returns an error if a set cannot become ready until a user starts it or one of its members.
 func stoppedError(s *spec.StatefulSet) error {
 	c := conditionOf(s, spec.ConditionProgressing)
-	if c == nil || s.Status.Stopped == nil && c.Reason != spec.ReasonMembersStopped {
+	if c == nil || (s.Status.Stopped == nil && c.Reason != spec.ReasonMembersStopped) {
 		return nil
 	}
 	return spec.Errorf(spec.CodeInternal, "statefulset %s cannot become ready: %s", s.Metadata.Name, c.Message)

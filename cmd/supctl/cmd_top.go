@@ -108,7 +108,7 @@ func (o *topOptions) parse(args []string) error {
 	switch {
 	case len(args) > 1:
 		return usagef("invalid kind %q for top: expected members or nodes", args[0])
-	case !slices.Contains(topSorts, o.sortBy) || o.nodes && o.sortBy == "restarts":
+	case !slices.Contains(topSorts, o.sortBy) || (o.nodes && o.sortBy == "restarts"):
 		return usagef("invalid value %q for --sort-by: expected cpu, memory, disk or (for members only) restarts", o.sortBy)
 	case o.interval < 100*time.Millisecond:
 		return usagef("--interval must be at least 100ms")

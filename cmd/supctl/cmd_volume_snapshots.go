@@ -209,7 +209,7 @@ func (a *app) returnSnapshotVolumes(ctx context.Context, c *client.Client, relea
 
 func needsNewerNodes(err error) bool {
 	refusal, ok := errors.AsType[*spec.Error](err)
-	return lacksRoute(err) || ok && refusal.Reason == spec.ReasonNodeTooOld
+	return lacksRoute(err) || (ok && refusal.Reason == spec.ReasonNodeTooOld)
 }
 
 func (a *app) confirmSnapshotDeletion(s client.VolumeSnapshot, confirm string) (err error) {

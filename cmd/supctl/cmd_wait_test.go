@@ -17,7 +17,7 @@ func TestReadyIsNotYetHealthy(t *testing.T) {
 			},
 		}}
 		got := setHealthy(s)
-		if !setReady(s, 0).done || got.done != want || !want && !strings.Contains(got.text(), "web-0 keeps crashing") {
+		if !setReady(s, 0).done || got.done != want || (!want && !strings.Contains(got.text(), "web-0 keeps crashing")) {
 			t.Errorf("ScaleDownBlocked is %s: got %+v, want healthy to be %t", blocked, got, want)
 		}
 	}

@@ -201,7 +201,7 @@ func (a *app) inOtherNamespace(d definition.Definition) bool {
 // locateProblems prints the problems that the server found, with their positions in the user's file.
 func (a *app) locateProblems(d *definition.Definition, err error) error {
 	var e *spec.Error
-	if !errors.As(err, &e) || e.Reason != spec.ReasonInvalidDefinition && e.Reason != spec.ReasonNotAllowed {
+	if !errors.As(err, &e) || (e.Reason != spec.ReasonInvalidDefinition && e.Reason != spec.ReasonNotAllowed) {
 		return err
 	}
 	var diags []definition.Diagnostic

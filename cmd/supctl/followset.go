@@ -117,7 +117,7 @@ func (f *setFollower) begin(m spec.Member) bool {
 	name, uid, epoch := m.Metadata.Name, m.Metadata.UID, m.Spec.Epoch
 	l := f.logs[name]
 	switch {
-	case epoch == 0 || l != nil && l.ended && l.uid == uid && l.epoch == epoch:
+	case epoch == 0 || (l != nil && l.ended && l.uid == uid && l.epoch == epoch):
 		return false
 	case l != nil && !l.ended:
 		l.epoch = epoch

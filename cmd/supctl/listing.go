@@ -119,7 +119,7 @@ func (l *listing) arrange(items []json.RawMessage) ([]json.RawMessage, error) {
 
 func (r fieldRule) holds(object any) bool {
 	got := r.field.in(object)
-	return (got == r.value || got == "" && r.value == "false") != r.not // JSON leaves out some fields that are false
+	return (got == r.value || (got == "" && r.value == "false")) != r.not // JSON leaves out some fields that are false
 }
 
 // head returns the table header, given the kind's default header.

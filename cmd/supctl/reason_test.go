@@ -93,7 +93,7 @@ func TestReasons(t *testing.T) {
 		}
 		found := false
 		for e := range n.View().Events() {
-			found = found || e.Index > before && strings.HasSuffix(e.Message, "("+why+")") && strings.Contains(e.Who, ":")
+			found = found || (e.Index > before && strings.HasSuffix(e.Message, "("+why+")") && strings.Contains(e.Who, ":"))
 		}
 		if !found {
 			t.Errorf("supctl %s: no event has the reason, with who asked and from where", c)

@@ -251,7 +251,7 @@ func (a *app) checkGlobals(cmd *cobra.Command) error {
 	if cmd.Flags().Changed("reason") && cmd.Annotations[writes] == "" {
 		return usagef("%s does not accept --reason", cmd.CommandPath())
 	}
-	if cmd.Flags().Changed("if-version") && (cmd.Annotations[versioned] == "" || a.ifVersion == 0 && cmd.Name() != "apply") {
+	if cmd.Flags().Changed("if-version") && (cmd.Annotations[versioned] == "" || (a.ifVersion == 0 && cmd.Name() != "apply")) {
 		return usagef("%s does not accept --if-version %d", cmd.CommandPath(), a.ifVersion)
 	}
 	if cmd.Flags().Changed("context") && a.context == "" { // an unset variable in a script must not select the current context

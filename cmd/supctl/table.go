@@ -151,7 +151,7 @@ func setRow(s *spec.StatefulSet, now time.Time) (words, wide []string) {
 }
 
 func desiredReplicas(s *spec.StatefulSet) int {
-	if s.Spec.Replicas == nil || s.Status != nil && s.Status.Deleting {
+	if s.Spec.Replicas == nil || (s.Status != nil && s.Status.Deleting) {
 		return 0
 	}
 	return *s.Spec.Replicas

@@ -116,7 +116,7 @@ func (a *app) named(args []string, s selection) (out []target, err error) {
 	case len(args) == 0:
 		return nil, usagef("at least 1 argument is required: specify KIND NAME or KIND/NAME")
 	}
-	if k, kerr := parseKind(args[0]); s.bare == nil || kerr == nil && slices.Contains(s.bare, k.resource) && (len(args) > 1 || many) {
+	if k, kerr := parseKind(args[0]); s.bare == nil || (kerr == nil && slices.Contains(s.bare, k.resource) && (len(args) > 1 || many)) {
 		out, err = parseTargets(args, a.namespace)
 	} else {
 		out, err = parseBare(args, a.namespace)

@@ -36,7 +36,7 @@ func TestTopFitsAnyHeight(t *testing.T) {
 	for height := 1; height < 70; height++ {
 		s.cursor = 1000
 		lines := s.layOut(height, time.Time{})
-		if len(lines) != height || height > 8 && !strings.Contains(fmt.Sprint(lines), "web-49") {
+		if len(lines) != height || (height > 8 && !strings.Contains(fmt.Sprint(lines), "web-49")) {
 			t.Errorf("scrolled to the end in %d lines: %v", height, lines)
 		}
 	}

@@ -172,7 +172,7 @@ func setReady(s *spec.StatefulSet, generation uint64) verdict {
 	// The counts do not show everything that the planner has left to do, such as requested restarts, reservations to
 	// remove and members in transition.
 	progressing := conditionOf(s, spec.ConditionProgressing)
-	busy := progressing == nil || progressing.Status == "True" && progressing.Reason != spec.ReasonMembersNotAvailable && progressing.Reason != spec.ReasonMembersCrashing
+	busy := progressing == nil || (progressing.Status == "True" && progressing.Reason != spec.ReasonMembersNotAvailable && progressing.Reason != spec.ReasonMembersCrashing)
 	if progressing != nil && (busy || progressing.Status == unknownWord) && len(st.WaitsFor) == 0 {
 		v.detail = progressing.Message
 	}

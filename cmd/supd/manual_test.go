@@ -46,7 +46,7 @@ func TestManualCommands(t *testing.T) {
 		if err == nil && !cmd.HasSubCommands() {
 			err = cmd.ValidateArgs(cmd.Flags().Args())
 		}
-		if err != nil || cmd.HasSubCommands() && cmd.Flags().NArg() > 0 {
+		if err != nil || (cmd.HasSubCommands() && cmd.Flags().NArg() > 0) {
 			t.Errorf("%s:%d: supd %s: %v", c.Page, c.Line, strings.Join(c.Args, " "), err)
 		}
 	}

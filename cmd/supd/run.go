@@ -108,7 +108,7 @@ func forSystemd(err error) error {
 func isPermanent(err error) bool {
 	_, usage := errors.AsType[usageError](err)
 	_, failedCall := errors.AsType[syscall.Errno](err)
-	return usage && !failedCall || supervisor.IsRefusal(err)
+	return (usage && !failedCall) || supervisor.IsRefusal(err)
 }
 
 // runDaemon runs the daemon until it receives a signal.

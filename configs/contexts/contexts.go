@@ -118,7 +118,7 @@ func Update(ctx context.Context, path string, change func(*Config) error) error 
 		return err
 	}
 	before := Config{c.Current, maps.Clone(c.Contexts)}
-	if err := change(c); err != nil || c.Current == before.Current && maps.Equal(c.Contexts, before.Contexts) {
+	if err := change(c); err != nil || (c.Current == before.Current && maps.Equal(c.Contexts, before.Contexts)) {
 		return err
 	}
 	var text bytes.Buffer

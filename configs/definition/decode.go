@@ -122,7 +122,7 @@ func (d *decoder) value(n *node, v reflect.Value, path, name string) {
 	case v.Type() == typeEnv:
 		d.env(n, v, path)
 		return
-	case v.CanAddr() && v.Addr().Type().Implements(typeUnmarshaler) && v.Kind() != reflect.Struct || v.Type().PkgPath() == "time":
+	case (v.CanAddr() && v.Addr().Type().Implements(typeUnmarshaler) && v.Kind() != reflect.Struct) || v.Type().PkgPath() == "time":
 		d.unmarshal(n, v)
 		return
 	}

@@ -53,7 +53,7 @@ func (h *hclFile) expr(e hclsyntax.Expression, t reflect.Type, tmpl bool, at str
 
 // isComposite reports whether a field of type t needs a list or an object.
 func isComposite(t reflect.Type) bool {
-	return t.Kind() == reflect.Slice || t.Kind() == reflect.Map || t.Kind() == reflect.Struct && t.PkgPath() != "time"
+	return t.Kind() == reflect.Slice || t.Kind() == reflect.Map || (t.Kind() == reflect.Struct && t.PkgPath() != "time")
 }
 
 // composite handles a field that needs a list or an object, where the expression is not a literal of either.

@@ -32,7 +32,7 @@ func (h *hclFile) needsInputs(e hclsyntax.Expression, isTemplate bool) bool {
 		return false
 	}
 	u := h.inputs().Usage(e)
-	return u.Inputs || u.Calls && !isTemplate
+	return u.Inputs || (u.Calls && !isTemplate)
 }
 
 // withInputs is expr for an expression that needsInputs.
@@ -103,7 +103,7 @@ func (h *hclFile) combined(call *hclsyntax.FunctionCallExpr, k kind, t reflect.T
 	n.kind = k
 	for _, arg := range call.Args {
 		part := h.expr(arg, t, tmpl, n.path)
-		if part.broken || part.kind != null && !h.want(part, k) {
+		if part.broken || (part.kind != null && !h.want(part, k)) {
 			n.broken = true
 			continue
 		}

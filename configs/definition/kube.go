@@ -150,7 +150,7 @@ func (f *kubeFields) boolean(name string) *node {
 
 // asBool reads a boolean as Kubernetes does, by YAML 1.1, where yes and on are true. ok is false for any other value.
 func (n *node) asBool() (value, ok bool) {
-	if n == nil || n.kind != boolean && n.kind != str {
+	if n == nil || (n.kind != boolean && n.kind != str) {
 		return false, false
 	}
 	switch strings.ToLower(n.text) {
@@ -165,8 +165,8 @@ func (n *node) asBool() (value, ok bool) {
 // isFalse reports whether a value is false or empty, which is equivalent to omitting it.
 func isFalse(n *node) bool {
 	value, ok := n.asBool()
-	return n.missing() || ok && !value || n.kind == list && len(n.items) == 0 ||
-		n.kind == object && len(n.keys) == 0 || n.kind == str && n.text == ""
+	return n.missing() || (ok && !value) || (n.kind == list && len(n.items) == 0) ||
+		(n.kind == object && len(n.keys) == 0) || (n.kind == str && n.text == "")
 }
 
 // end ignores or rejects the fields that were not read, according to the table, and reports unknown ones.

@@ -147,7 +147,7 @@ func (n *node) collectTexts(texts map[string]bool) {
 // mentions reports whether any value in n equals text.
 func (n *node) mentions(text string) bool {
 	n.spend(2 * compareWork)
-	return n != nil && (n.kind == str && n.text == text ||
+	return n != nil && ((n.kind == str && n.text == text) ||
 		slices.ContainsFunc(n.items, func(it *node) bool { return it.mentions(text) }) ||
 		slices.ContainsFunc(n.keys, func(e entry) bool { return e.val.mentions(text) }))
 }
@@ -160,7 +160,7 @@ func isForeign(doc *node) bool {
 
 func (p *parser) isKustomization(doc *node) bool {
 	return strings.HasPrefix(doc.get("apiVersion").word(), "kustomize.config.k8s.io/") ||
-		doc.get("apiVersion").missing() && strings.HasPrefix(filepath.Base(p.file), "kustomization.")
+		(doc.get("apiVersion").missing() && strings.HasPrefix(filepath.Base(p.file), "kustomization."))
 }
 
 // unsupported reports an unsupported part of a Service. That is an error, or with OnlySets a warning that it was skipped.

@@ -47,7 +47,7 @@ func (w *workload) resourceField(n *node) *node {
 	case container == nil:
 		w.errorf(n, "containerName must be the name of a container in the pod")
 		return nil
-	case bound != "limits" && bound != "requests" || what != "cpu" && what != "memory":
+	case (bound != "limits" && bound != "requests") || (what != "cpu" && what != "memory"):
 		w.errorf(n, "unsupported resource %q (supported resources: limits.cpu, limits.memory, requests.cpu, requests.memory)", resource)
 		return nil
 	}

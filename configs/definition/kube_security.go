@@ -80,7 +80,7 @@ func (w *workload) capabilities(n, user, out *node) {
 	if len(ofRoot) == 0 {
 		ofRoot = []*node{n.str(spec.NoCapabilities)}
 	}
-	if user.word() == "0" || user == nil && gone("ALL") {
+	if user.word() == "0" || (user == nil && gone("ALL")) {
 		out.set("capabilities", n.list(ofRoot...))
 		return
 	}
@@ -95,7 +95,7 @@ func (w *workload) capabilityNames(items []*node) []*node {
 	var out []*node
 	for _, it := range items {
 		name, ok := spec.CapabilityName(it.text)
-		if it.kind != str || !ok && name != "ALL" {
+		if it.kind != str || (!ok && name != "ALL") {
 			w.errorf(it, "unknown capability %q%s", it.text, spec.DidYouMean(name, append(spec.CapabilityNames(), "ALL")))
 			continue
 		}

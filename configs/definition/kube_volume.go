@@ -285,7 +285,7 @@ func (w *workload) mountConfig(n, mount *node) {
 	switch sub, expr := mount.get("subPath"), mount.get("subPathExpr"); {
 	case expr != nil:
 		mount.set("subPathExpr", expr.str(configDir+"/"+expr.text))
-	case sub == nil || sub.kind == str && sub.text == "": // charts write an empty one for the whole volume
+	case sub == nil || (sub.kind == str && sub.text == ""): // charts write an empty one for the whole volume
 		mount.set("subPath", n.str(configDir))
 	case filepath.IsLocal(sub.text): // otherwise validation rejects it
 		mount.set("subPath", sub.str(configDir+"/"+sub.text))

@@ -67,7 +67,7 @@ func localhostWarnings(s *spec.StatefulSetSpec) (out []spec.Problem) {
 func usesLocalhost(p spec.Process) string {
 	in := func(texts ...string) bool { return slices.ContainsFunc(texts, namesLocalhost) }
 	for _, k := range p.Probes() {
-		if x := *k.At; x != nil && (in(x.Exec...) || x.HTTP != nil && in(x.HTTP.Host) || x.TCP != nil && in(x.TCP.Host)) {
+		if x := *k.At; x != nil && (in(x.Exec...) || (x.HTTP != nil && in(x.HTTP.Host)) || (x.TCP != nil && in(x.TCP.Host))) {
 			return k.Name
 		}
 	}
@@ -80,7 +80,7 @@ func usesLocalhost(p spec.Process) string {
 		return "args"
 	}
 	for _, name := range slices.Sorted(maps.Keys(p.Hooks)) {
-		if h := p.Hooks[name]; in(h.Command...) || h.HTTP != nil && in(h.HTTP.Host) {
+		if h := p.Hooks[name]; in(h.Command...) || (h.HTTP != nil && in(h.HTTP.Host)) {
 			return "hooks." + name
 		}
 	}

@@ -115,7 +115,7 @@ func (f Field) inner() []Field {
 		return out
 	}
 	for _, in := range fields(f.typ) {
-		if isIgnored(in) || f.typ == reflect.TypeFor[spec.Meta]() && !slices.Contains(written, in.name) {
+		if isIgnored(in) || (f.typ == reflect.TypeFor[spec.Meta]() && !slices.Contains(written, in.name)) {
 			continue
 		}
 		typ, deep := typeWord(in.typ)

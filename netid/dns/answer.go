@@ -160,7 +160,7 @@ func (a query) forward(host string) found {
 	}
 	port, proto := cutLast(rest)
 	proto, ok = strings.CutPrefix(proto, "_")
-	if !ok || port == "_" || port != "" && port[0] != '_' {
+	if !ok || port == "_" || (port != "" && port[0] != '_') {
 		return found{}
 	}
 	return a.ports(namespace, service, strings.TrimPrefix(port, "_"), proto)

@@ -191,7 +191,7 @@ func FuzzAnswer(f *testing.F) {
 			t.Errorf("%q: NXDOMAIN with answers", name)
 		}
 		for _, rr := range r.Answer {
-			if rr.Header().Name != name || qtype != miekg.TypeANY && rr.Header().Rrtype != qtype {
+			if rr.Header().Name != name || (qtype != miekg.TypeANY && rr.Header().Rrtype != qtype) {
 				t.Errorf("%q %d: answered %v", name, qtype, rr)
 			}
 		}

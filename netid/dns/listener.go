@@ -46,7 +46,7 @@ func (l *listener) wildcard() bool { return l.addr.Addr().IsUnspecified() }
 // covers reports whether a socket at l's address receives traffic for the local address at. Go binds a wildcard
 // for both IPv4 and IPv6.
 func (l *listener) covers(at netip.AddrPort) bool {
-	return l.addr == at || l.wildcard() && l.addr.Port() == at.Port()
+	return l.addr == at || (l.wildcard() && l.addr.Port() == at.Port())
 }
 
 // Addr returns the first address, with its actual port.

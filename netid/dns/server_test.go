@@ -148,7 +148,7 @@ func TestBehind(t *testing.T) {
 		"web-0.web.default.svc.cluster.local.": miekg.RcodeServerFailure, "new.default.svc.cluster.local.": miekg.RcodeServerFailure,
 		"1.0.64.127.in-addr.arpa.": miekg.RcodeServerFailure, "example.com.": miekg.RcodeSuccess,
 	} {
-		if r := ask(t, "udp", s.Addr(), question(name, miekg.TypeA)); r.Rcode != want || want != miekg.RcodeSuccess && len(r.Answer)+len(r.Ns) > 0 {
+		if r := ask(t, "udp", s.Addr(), question(name, miekg.TypeA)); r.Rcode != want || (want != miekg.RcodeSuccess && len(r.Answer)+len(r.Ns) > 0) {
 			t.Errorf("%s: %v", name, r)
 		}
 	}

@@ -72,7 +72,7 @@ func missing(want []string, alive map[string]bool, self string, joined map[strin
 	var out []string
 	for _, addr := range want {
 		at, ok := joined[addr]
-		if addr == "" || addr == self || alive[addr] || ok && now.Sub(at) < rejoinAfter || slices.Contains(out, addr) {
+		if addr == "" || addr == self || alive[addr] || (ok && now.Sub(at) < rejoinAfter) || slices.Contains(out, addr) {
 			continue
 		}
 		out = append(out, addr)

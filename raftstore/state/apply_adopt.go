@@ -85,7 +85,7 @@ func (t *tx) whyNotAdopt(s *Set, node string, r RunningMember) string {
 	}
 	for _, vs := range t.SlotVolumes(s, r.Ordinal) {
 		vol := t.Volume(r.Namespace, spec.VolumeName(vs.Name, r.Set, r.Ordinal))
-		if vol == nil || !used[vs.Name] && vol.Node != node {
+		if vol == nil || (!used[vs.Name] && vol.Node != node) {
 			return "the definition requires volume " + vs.Name + ", which does not exist on that node"
 		}
 	}

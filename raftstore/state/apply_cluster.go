@@ -99,7 +99,7 @@ func (c *RegisterNode) apply(t *tx) *spec.Error {
 	if err := t.CheckEvicted(n.ID); err != nil {
 		return err
 	}
-	if n.Worker || old != nil && old.Worker {
+	if n.Worker || (old != nil && old.Worker) {
 		n.Worker, n.Labels = true, nil // if it could choose its labels, it could attract any member
 		if c.StandardLabels {
 			n.Labels = standardLabels(&c.Node)
@@ -213,7 +213,7 @@ func (c *SetNode) apply(t *tx) *spec.Error {
 	if old.Generation != c.IfGeneration {
 		return stale("node %s was modified concurrently", c.Name)
 	}
-	if !NodeMayMove(old.State, c.State) || old.Evicted() && c.State == spec.NodeReady {
+	if !NodeMayMove(old.State, c.State) || (old.Evicted() && c.State == spec.NodeReady) {
 		return refuse("IllegalMove", "node %s cannot change state from %s to %s", c.Name, old.State, c.State)
 	}
 	n := *old
@@ -251,5 +251,5 @@ func (c *CordonNode) apply(t *tx) *spec.Error {
 // inPlan reports whether ip belongs to the cluster's address plan.
 func (v *View) inPlan(ip string) bool {
 	_, cidr, err := net.ParseCIDR(v.Cluster.PlanCIDR)
-	return err == nil && cidr.Contains(net.ParseIP(ip)) || v.Cluster.Pool.Contains(ip)
+	return (err == nil && cidr.Contains(net.ParseIP(ip))) || v.Cluster.Pool.Contains(ip)
 }

@@ -60,7 +60,7 @@ func (v *View) drainMoves(n *Node, m *Member) bool {
 // complete when there are none.
 func (v *View) DrainLeft(node string) []*Member {
 	n := v.Node(node)
-	return xslices.Filter(slices.Collect(v.NodeMembers(node)), func(m *Member) bool { return !m.Down() || n != nil && v.drainMoves(n, m) })
+	return xslices.Filter(slices.Collect(v.NodeMembers(node)), func(m *Member) bool { return !m.Down() || (n != nil && v.drainMoves(n, m)) })
 }
 
 // Drained reports whether a node is being drained, its keeper has reported each member gone, and nothing is left to move.
@@ -114,7 +114,7 @@ func (c *LabelNode) apply(t *tx) *spec.Error {
 	n.Masked = slices.DeleteFunc(slices.Compact(masked), func(k string) bool {
 		_, set := c.Set[k]
 		_, own := n.Own[k]
-		return set || !own && !slices.Contains(old.Masked, k)
+		return set || (!own && !slices.Contains(old.Masked, k))
 	})
 	if len(n.Given)+len(n.Masked) > maxLabels {
 		return refuse("TooMany", "node %s would have %d label overrides (labels added or removed with supctl), but the limit is %d", c.Name, len(n.Given)+len(n.Masked), maxLabels)

@@ -234,7 +234,7 @@ func (c *ChooseOrigin) apply(t *tx) *spec.Error {
 func (r replicated) listStragglers() {
 	r.Replicas = nil
 	for _, m := range r.tx.SetMembers(r.set.Meta.Namespace, r.set.Meta.Name) {
-		if m.Ordinal != r.Last && !m.ended() && (m.Seen.Epoch != m.Epoch && r.tx.HasData(r.set, m.Ordinal) || !m.Seen.StartedAt.IsZero()) {
+		if m.Ordinal != r.Last && !m.ended() && ((m.Seen.Epoch != m.Epoch && r.tx.HasData(r.set, m.Ordinal)) || !m.Seen.StartedAt.IsZero()) {
 			r.Replicas = append(r.Replicas, Replica{Ordinal: m.Ordinal, Epoch: m.Epoch, Since: r.tx.now})
 		}
 	}

@@ -24,7 +24,7 @@ func (c *FollowRevision) traits() Traits {
 func (t *tx) nameRevision(ns, set string, tpl spec.Template) string {
 	start, tried := t.startName(ns, set, tpl), tpl.ProbesHash()
 	first := t.Revision(ns, set, start)
-	if t.Revision(ns, set, start+tried) != nil || first != nil && first.Template.ProbesHash() != tried {
+	if t.Revision(ns, set, start+tried) != nil || (first != nil && first.Template.ProbesHash() != tried) {
 		return start + tried
 	}
 	return start
@@ -35,7 +35,7 @@ func (t *tx) nameRevision(ns, set string, tpl spec.Template) string {
 func (t *tx) startName(ns, set string, tpl spec.Template) string {
 	start, other, notified := tpl.Hash(), tpl.NotifiedHash(), tpl.Notified()
 	for r := range t.Revisions(ns, set) {
-		if spec.SameStart(r.Hash, other) || spec.SameStart(r.Hash, start) && r.Template.Notified() != notified {
+		if spec.SameStart(r.Hash, other) || (spec.SameStart(r.Hash, start) && r.Template.Notified() != notified) {
 			return other
 		}
 	}

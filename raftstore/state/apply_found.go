@@ -75,7 +75,7 @@ func validLabels(labels ...string) bool {
 func (t *tx) isNewer(f FoundVolume, old *Volume) bool {
 	m := t.Member(f.Namespace, f.Set, f.Ordinal)
 	return t.Cluster.LostEpoch(f.Epoch) && f.Epoch > old.LastEpoch && old.Phase != spec.VolumeReleasing &&
-		(m == nil || f.Epoch > m.Epoch && m.Desired != DesiredGone && !m.Left())
+		(m == nil || (f.Epoch > m.Epoch && m.Desired != DesiredGone && !m.Left()))
 }
 
 // takeNewer gives the name of old to the found directory v, and moves the member to v's node. It keeps old.

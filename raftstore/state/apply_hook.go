@@ -138,7 +138,7 @@ func (c *AskHook) apply(t *tx) *spec.Error {
 	}
 	m := *old
 	m.Asked = &Asked{Hook: c.Hook, Run: t.Index, Epoch: m.Epoch, Leaver: leaver, Times: 1, Since: t.now, At: t.now}
-	if a := old.Asked; a != nil && a.Hook == c.Hook && (leaver == nil || a.Leaver != nil && a.Leaver.Ordinal == leaver.Ordinal) {
+	if a := old.Asked; a != nil && a.Hook == c.Hook && (leaver == nil || (a.Leaver != nil && a.Leaver.Ordinal == leaver.Ordinal)) {
 		m.Asked.Times, m.Asked.Since, m.Asked.Message = a.Times+1, a.Since, a.Message
 	}
 	t.saveMember(&m)

@@ -34,7 +34,7 @@ func (m *Member) Fenced() bool {
 //
 // A fence lasts as long as its epoch, so it counts even if the set has changed to Keep since, once all nodes agree.
 func (v *View) Over(s *Set, m *Member) bool {
-	return v.over(s, m, false) || v.over(s, m, true) && v.Supports(LastingFences)
+	return v.over(s, m, false) || (v.over(s, m, true) && v.Supports(LastingFences))
 }
 
 // OverIfLost reports whether the loss of the member's node would end its present epoch, so that it could be taken over.
@@ -47,7 +47,7 @@ func (v *View) over(s *Set, m *Member, stillFenced bool) bool {
 	if m.ended() {
 		return true
 	}
-	if s == nil || !m.Fenced() || s.Spec.OnNodeLoss != spec.Fence && !stillFenced {
+	if s == nil || !m.Fenced() || (s.Spec.OnNodeLoss != spec.Fence && !stillFenced) {
 		return false
 	}
 	n := v.Node(m.Node)
@@ -56,7 +56,7 @@ func (v *View) over(s *Set, m *Member, stillFenced bool) bool {
 
 // ended reports whether the member never ran, or the log has the end of its present epoch.
 func (m *Member) ended() bool {
-	return m.Epoch == 0 || m.Seen.Epoch == m.Epoch && m.Seen.Phase == spec.MemberStopped
+	return m.Epoch == 0 || (m.Seen.Epoch == m.Epoch && m.Seen.Phase == spec.MemberStopped)
 }
 
 // NeedsStillFenced reports whether m's epoch is over only because of a fence that its set no longer specifies. Commands
@@ -172,7 +172,7 @@ func (c *ForgetNode) apply(t *tx) *spec.Error {
 	switch {
 	case n == nil:
 		return notFound("node", "-", c.Name)
-	case n.ID != c.ID || c.IfGeneration != 0 && c.IfGeneration != n.Generation:
+	case n.ID != c.ID || (c.IfGeneration != 0 && c.IfGeneration != n.Generation):
 		return stale("node %s was modified concurrently", c.Name)
 	}
 	if err := t.checkForget(n); err != nil {

@@ -43,7 +43,7 @@ func (t *tx) newEpoch(c *StartMember, held bool) *spec.Error {
 	s := t.Set(c.Namespace, c.Set)
 	n := t.Node(old.Node)
 	switch {
-	case s == nil || s.Deleting || !s.Wants(c.Ordinal) && old.Epoch == 0:
+	case s == nil || s.Deleting || (!s.Wants(c.Ordinal) && old.Epoch == 0):
 		return stale("member %s is no longer part of its set", old.Name())
 	case t.Cluster.Stopping:
 		return stale("the cluster is shutting down")
@@ -262,7 +262,7 @@ func (t *tx) checkRemoval(s *Set, m *Member, silent []string, unplaced bool, lea
 func stillAccepted(t *tx, s *Set, names []string, unplaced bool) (out []string) {
 	for _, a := range names {
 		_, ordinal, ok := spec.SplitMember(a)
-		if t.MemberNamed(s.Meta.Namespace, a) != nil || unplaced && ok && s.Wants(ordinal) {
+		if t.MemberNamed(s.Meta.Namespace, a) != nil || (unplaced && ok && s.Wants(ordinal)) {
 			out = append(out, a)
 		}
 	}
@@ -306,7 +306,7 @@ func (c *DropMember) apply(t *tx) *spec.Error {
 		return err
 	}
 	s := t.Set(c.Namespace, c.Set)
-	if m.Desired != DesiredGone || !m.Down() && !t.over(s, m, c.StillFenced) {
+	if m.Desired != DesiredGone || (!m.Down() && !t.over(s, m, c.StillFenced)) {
 		return refuse(spec.ReasonStillRunning, "member %s has not been stopped for removal yet", m.Name())
 	}
 	if s == nil {

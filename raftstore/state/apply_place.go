@@ -248,7 +248,7 @@ func (t *tx) bindVolume(s *Set, vs spec.VolumeSpec, slot Slot) (returned bool, e
 func (c *Place) apply(t *tx) *spec.Error {
 	old := t.Member(c.Namespace, c.Set, c.Slot.Ordinal)
 	s := t.Set(c.Namespace, c.Set)
-	if s == nil || old == nil || old.Generation != c.IfGeneration || (old.Desired != DesiredReserved || old.Epoch != 0) && !t.MayLeave(s, old) {
+	if s == nil || old == nil || old.Generation != c.IfGeneration || ((old.Desired != DesiredReserved || old.Epoch != 0) && !t.MayLeave(s, old)) {
 		return stale("the node assignment of member %s was modified concurrently", spec.MemberName(c.Set, c.Slot.Ordinal))
 	}
 	if err := t.checkSlot(s, c.Slot); err != nil {

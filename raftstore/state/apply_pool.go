@@ -70,7 +70,7 @@ func (t *tx) fromLostPool(id *Identity) bool {
 			return false
 		}
 	}
-	return t.OutsidePool(m) || t.Cluster.Frozen != nil && t.Cluster.LostEpoch(m.Epoch) && t.Cluster.Pool.Contains(m.IP)
+	return t.OutsidePool(m) || (t.Cluster.Frozen != nil && t.Cluster.LostEpoch(m.Epoch) && t.Cluster.Pool.Contains(m.IP))
 }
 
 // holderOf describes what holds an ordinal's address, and how to free it.
@@ -123,7 +123,7 @@ func (v *View) NetworkMode(set *spec.StatefulSet) string {
 
 // modeMayChange reports whether a rollout can take a set from one network mode to the other.
 func modeMayChange(from, to string) bool {
-	return from == to || from == spec.NetworkNode && to == spec.NetworkPool || from == spec.NetworkPool && to == spec.NetworkNode
+	return from == to || (from == spec.NetworkNode && to == spec.NetworkPool) || (from == spec.NetworkPool && to == spec.NetworkNode)
 }
 
 // checkNewAddress refuses a start that changes the member's address, unless its node or its revision requires that.

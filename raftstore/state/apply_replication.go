@@ -48,7 +48,7 @@ func (c *SetReplication) apply(t *tx) *spec.Error {
 func (v *View) MayUnlist(s *Set, ordinal int) bool {
 	x, listed := ReplicationOf(s).Replica(ordinal)
 	m := v.Member(s.Meta.Namespace, s.Meta.Name, ordinal)
-	return listed && (m == nil || m.ended() || m.Epoch != x.Epoch && !v.IsReplica(s, ordinal))
+	return listed && (m == nil || m.ended() || (m.Epoch != x.Epoch && !v.IsReplica(s, ordinal)))
 }
 
 // followReplication draws the conclusions from a member's new report. They are part of the report's own entry, so no

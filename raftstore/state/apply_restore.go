@@ -73,7 +73,7 @@ func (t *tx) restoreSets(s *View) {
 		}
 	}
 	for now := range t.Sets("") {
-		if was := s.Set(now.Meta.Namespace, now.Meta.Name); was != nil && !was.Deleting || now.Deleting {
+		if was := s.Set(now.Meta.Namespace, now.Meta.Name); (was != nil && !was.Deleting) || now.Deleting {
 			continue
 		}
 		next := *now
@@ -273,7 +273,7 @@ func (t *tx) restoreIdentities(s *View) {
 	}
 	for old := range s.Identities() {
 		k := ordinalKey(old.Namespace, old.Set, old.Ordinal)
-		if t.Identity(old.Namespace, old.Set, old.Ordinal) != nil || t.Set(old.Namespace, old.Set) == nil || t.inPlan(old.IP) && taken[old.IP] {
+		if t.Identity(old.Namespace, old.Set, old.Ordinal) != nil || t.Set(old.Namespace, old.Set) == nil || (t.inPlan(old.IP) && taken[old.IP]) {
 			continue
 		}
 		put(t, &t.ids, k, old)

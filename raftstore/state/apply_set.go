@@ -106,7 +106,7 @@ func (t *tx) createSet(c *PutSet) *spec.Error {
 func same(a, b any) bool {
 	x, errX := json.Marshal(a)
 	y, errY := json.Marshal(b)
-	return errX == nil && errY == nil && (string(x) == string(y) || empty(x) && empty(y))
+	return errX == nil && errY == nil && (string(x) == string(y) || (empty(x) && empty(y)))
 }
 
 func empty(b []byte) bool { return string(b) == "null" || string(b) == "{}" || string(b) == "[]" }
@@ -189,7 +189,7 @@ func (t *tx) resize(old, s *Set, accept, silent []string) *spec.Error {
 		}
 	}
 	fewer := old.Start() < s.Start() || old.Start()+old.Replicas() > s.Start()+s.Replicas()
-	if fewer && old.Replicas() > 0 || leaving && len(accept) > 0 {
+	if (fewer && old.Replicas() > 0) || (leaving && len(accept) > 0) {
 		if err := t.checkScaleDown(old, s.Replicas(), named, silent, "cannot scale down"); err != nil {
 			return err
 		}
@@ -215,7 +215,7 @@ func accepted(names []string) string {
 func (t *tx) checkAccepted(s *Set, accept []string) *spec.Error {
 	ns, name := s.Meta.Namespace, s.Meta.Name
 	for _, a := range accept {
-		if set, ordinal, ok := spec.SplitMember(a); !ok || set != name || t.Member(ns, set, ordinal) == nil && !s.Wants(ordinal) {
+		if set, ordinal, ok := spec.SplitMember(a); !ok || set != name || (t.Member(ns, set, ordinal) == nil && !s.Wants(ordinal)) {
 			return &spec.Error{Code: spec.CodeInvalid, Reason: "Invalid", Message: fmt.Sprintf("cannot accept %s as lost: statefulset %s has no such member", a, name)}
 		}
 	}
@@ -403,7 +403,7 @@ func (c *Restart) apply(t *tx) *spec.Error {
 		}
 	}
 	for _, old := range t.SetMembers(c.Namespace, c.Set) {
-		if old.Epoch == 0 || len(c.Ordinals) > 0 && !slices.Contains(c.Ordinals, old.Ordinal) {
+		if old.Epoch == 0 || (len(c.Ordinals) > 0 && !slices.Contains(c.Ordinals, old.Ordinal)) {
 			continue
 		}
 		m := *old

@@ -20,7 +20,7 @@ func (c *ReleaseVolume) apply(t *tx) *spec.Error {
 	}
 	switch old.Phase {
 	case spec.VolumeReleasing:
-		if old.Emptying || !old.Undo && !c.At.Before(old.ReleaseAt) {
+		if old.Emptying || (!old.Undo && !c.At.Before(old.ReleaseAt)) {
 			return nil
 		}
 	case spec.VolumeRetained, spec.VolumeAbandoned, spec.VolumeFound, spec.VolumeSnapshot:
@@ -86,7 +86,7 @@ func (c *UndoRelease) apply(t *tx) *spec.Error {
 	t.event(c.Namespace, "volume/"+c.Name, "UndoRelease", "release undone. Restoring the directory from the trash")
 	// A newer directory that exists keeps the name, even without a member. This one gets the name back when the newer
 	// one is released.
-	if holder := t.Volume(v.Namespace, v.ClaimName()); v.Aside && (holder == nil || holder.InTrash() || holder.Phase == spec.VolumeRetained && !holder.Made) {
+	if holder := t.Volume(v.Namespace, v.ClaimName()); v.Aside && (holder == nil || holder.InTrash() || (holder.Phase == spec.VolumeRetained && !holder.Made)) {
 		t.makeCurrent(t.revise(v), v.Phase, returned)
 	}
 	return nil
@@ -150,7 +150,7 @@ func (t *tx) observeVolume(node string, r VolumeReport) {
 		t.dropVolume(&v, "deleted the directory on node "+node)
 		return
 	case VolumeMarked:
-		if v.Phase != spec.VolumeAbandoned || v.Marked && old.Reason == "" {
+		if v.Phase != spec.VolumeAbandoned || (v.Marked && old.Reason == "") {
 			return
 		}
 		v.Marked = true

@@ -72,10 +72,10 @@ func (t *tx) markFailedDownload(s *Set) {
 	for _, a := range t.Artifacts(s, s.Revision) {
 		for node := range t.SetNodes(ns, name) {
 			n := t.Node(node)
-			failed = failed || n != nil && n.artifactFailure(s, a) != ""
+			failed = failed || (n != nil && n.artifactFailure(s, a) != "")
 		}
 	}
-	if !failed || s.Formed && s.Current == s.Revision ||
+	if !failed || (s.Formed && s.Current == s.Revision) ||
 		slices.ContainsFunc(t.SetMembers(ns, name), func(m *Member) bool { return m.Epoch != 0 && m.Revision == s.Revision }) {
 		return
 	}
@@ -187,8 +187,8 @@ func (v *View) neededRevisions(s *Set, node string) (revisions []string) {
 	n := v.Node(node)
 	eligible := n != nil && !n.Cordoned && v.MissingLabel(s, n) == "" && s.Spec.Placement.AffinityAllows(n.Labels)
 	for _, m := range v.SetMembers(s.Meta.Namespace, s.Meta.Name) {
-		arriving := m.Move != nil && m.Move.To == node || eligible && v.DrainReassigns(s, m)
-		if s.Deleting || m.Node != node && !arriving {
+		arriving := (m.Move != nil && m.Move.To == node) || (eligible && v.DrainReassigns(s, m))
+		if s.Deleting || (m.Node != node && !arriving) {
 			continue
 		}
 		revisions = xslices.AppendNew(xslices.AppendNew(revisions, s.Revision), s.NextRevision(m))

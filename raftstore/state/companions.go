@@ -102,7 +102,7 @@ func replacedBefore(a, b *Volume, all []*Volume) bool {
 // itself, or one that may belong with it.
 func (v *View) AdoptionAwaits(vol *Volume) *Volume {
 	returning, _ := xslices.Find(v.ordinalVolumes(vol.Namespace, vol.Set, vol.Ordinal), func(other *Volume) bool {
-		related := other.UID == vol.UID || other.Template != vol.Template && other.Node == vol.Node
+		related := other.UID == vol.UID || (other.Template != vol.Template && other.Node == vol.Node)
 		return related && other.Returning() && other.Snapshot == nil
 	})
 	return returning

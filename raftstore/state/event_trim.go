@@ -13,7 +13,7 @@ const (
 // trimEvents drops the middle of the reported events of a member that has failed again, so that its crash loop does not
 // push out those of other objects. It waits until all nodes are past the first release, which keeps them all.
 func (t *tx) trimEvents(old, m *Member) {
-	failed := m.Seen.Restarts > old.Seen.Restarts || old.Ready() && !m.Ready() || m.Seen.Phase == spec.MemberFailed
+	failed := m.Seen.Restarts > old.Seen.Restarts || (old.Ready() && !m.Ready()) || m.Seen.Phase == spec.MemberFailed
 	if !failed || t.eventCount < MaxEvents/2 || !t.Supports(EventTrimming) {
 		return
 	}

@@ -15,7 +15,7 @@ func (k *CommitMark) Above(s DatabaseStatus) bool {
 }
 
 // LastIsBehind reports whether the last primary has lost acknowledged data, so that only a user can promote it again.
-func (r *Replication) LastIsBehind() bool { return r.Behind || r.Unsaved && r.Primary == nil }
+func (r *Replication) LastIsBehind() bool { return r.Behind || (r.Unsaved && r.Primary == nil) }
 
 // keepsFloor reports whether the floor applies. A set of one has no member that its primary could overwrite.
 func (r replicated) keepsFloor() bool {
@@ -78,7 +78,7 @@ func (r replicated) wentBackward(report ReplicationReport) bool {
 
 	// The commands of a volatile database may count from zero after a restart, unless they report the newer keys.
 	continues := !r.tx.IsVolatile(r.set) || report.Status.Findings.Role != ""
-	return r.Unsaved || continues && r.Floor.Above(report.Status)
+	return r.Unsaved || (continues && r.Floor.Above(report.Status))
 }
 
 // deposeForLostData ends the term in the entry of the report, so that the replicas detach before they copy the primary.

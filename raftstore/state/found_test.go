@@ -273,7 +273,7 @@ func TestFoundTakesNothingAway(t *testing.T) {
 		count := map[string]int{}
 		for vol := range v.Volumes("") {
 			count[vol.UID]++
-			if on := told[vol.UID]; on != "" && (vol.Node != on || !vol.Made || vol.Phase != spec.VolumeRetained && vol.Phase != spec.VolumeAbandoned) {
+			if on := told[vol.UID]; on != "" && (vol.Node != on || !vol.Made || (vol.Phase != spec.VolumeRetained && vol.Phase != spec.VolumeAbandoned)) {
 				t.Errorf("seed %d: found on %s, it is %+v", seed, on, vol)
 			}
 		}

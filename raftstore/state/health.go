@@ -111,7 +111,7 @@ func (v *View) Unhealthy(s *Set, accepted []string, healthy func(*Member) (ok bo
 func (v *View) UnhealthyAmong(suspects []*Member, s *Set, accepted []string, healthy func(*Member) (ok bool, reason, message string)) []Unhealthy {
 	var out []Unhealthy
 	for _, m := range suspects {
-		if m.Desired == DesiredGone || m.Left() || len(accepted) > 0 && slices.Contains(accepted, m.Name()) {
+		if m.Desired == DesiredGone || m.Left() || (len(accepted) > 0 && slices.Contains(accepted, m.Name())) {
 			continue
 		}
 		if ok, reason, message := healthy(m); !ok {
@@ -154,8 +154,8 @@ func (s *Set) RestartsForChange(m *Member) bool {
 	if !seen.ChangesSettled || seen.Epoch != m.Epoch || spec.ProgramMissing(seen.OutdatedFiles) || spec.AnySecretMissing(seen.StaleSecrets) {
 		return false
 	}
-	return len(seen.OutdatedFiles) > 0 && spec.RestartsOn(s.Meta.Annotations, spec.ChangedPrograms) ||
-		spec.AnySecretChanged(seen.StaleSecrets) && spec.RestartsOn(s.Meta.Annotations, spec.ChangedSecrets)
+	return (len(seen.OutdatedFiles) > 0 && spec.RestartsOn(s.Meta.Annotations, spec.ChangedPrograms)) ||
+		(spec.AnySecretChanged(seen.StaleSecrets) && spec.RestartsOn(s.Meta.Annotations, spec.ChangedSecrets))
 }
 
 // Follows reports whether the rollout still has to update m and can do so without a restart, because the revisions

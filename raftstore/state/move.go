@@ -229,7 +229,7 @@ func (v *View) moveObstacle(m *Member, move *Move) string {
 // isPrimaryRole reports whether a role marks the member whose data the others follow.
 func (s *Set) isPrimaryRole(role string) bool {
 	rolling := s.Spec.UpdateStrategy.RollingUpdate
-	return slices.Contains([]string{"primary", "master", "leader"}, role) || role != "" && rolling != nil && role == rolling.RoleLast
+	return slices.Contains([]string{"primary", "master", "leader"}, role) || (role != "" && rolling != nil && role == rolling.RoleLast)
 }
 
 // rebuildObstacle returns a clause that says why m's data may be the only good copy, or "".

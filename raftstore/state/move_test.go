@@ -87,7 +87,7 @@ func TestWhatAMoveOrRebuildRequires(t *testing.T) {
 			if c.prepare != nil {
 				c.prepare(b)
 			}
-			if err := b.try(c.begin(b, 1, c.to)); (err == nil) != (c.refusal == "") || err != nil && !strings.Contains(err.Message, c.refusal) {
+			if err := b.try(c.begin(b, 1, c.to)); (err == nil) != (c.refusal == "") || (err != nil && !strings.Contains(err.Message, c.refusal)) {
 				t.Errorf("got %v, want the refusal %q", err, c.refusal)
 			}
 		})
@@ -110,7 +110,7 @@ func TestAMoveSwitchesAllVolumesOnceTheyAreCopied(t *testing.T) {
 	was, previous := b.member(1), b.volumes(1)
 	wantTask := func(due, final bool) {
 		t.Helper()
-		if task, ok := b.v.CopyTaskOf(b.copies(1)[0]); ok != due || due && task.Final != final {
+		if task, ok := b.v.CopyTaskOf(b.copies(1)[0]); ok != due || (due && task.Final != final) {
 			t.Fatalf("the task is due=%v final=%v, want due=%v final=%v", ok, task.Final, due, final)
 		}
 	}

@@ -58,7 +58,7 @@ func (v *View) memberMoved(s *Set, m *Member, now time.Time) time.Time {
 // Stalls returns when the set counts as stalled if it makes no more progress. ever is false while its rollout is paused,
 // it is stopped, or the cluster is frozen.
 func (v *View) Stalls(s *Set, now time.Time) (at time.Time, ever bool) {
-	if s.Paused != nil || s.Stopped != nil && !s.Deleting && !v.RepairsDespiteStop(s) || v.Cluster.Frozen != nil {
+	if s.Paused != nil || (s.Stopped != nil && !s.Deleting && !v.RepairsDespiteStop(s)) || v.Cluster.Frozen != nil {
 		return time.Time{}, false
 	}
 	if halt := s.Halted(); halt != nil && !s.Deleting {

@@ -147,14 +147,14 @@ func (t *tx) checkQuota(before *View) *spec.Error {
 	advice := ""
 	for _, r := range checked {
 		limit, ok := r.limit(q)
-		if !ok || r.ofSets && sameSets {
+		if !ok || (r.ofSets && sameSets) {
 			continue
 		}
 		used := r.used(&t.View, ns)
 		if used <= limit {
 			continue
 		}
-		if was := r.used(before, ns); used <= was || r.ofRollouts && was > limit && t.isOrdinaryRollout(before, ns, traits.Set) {
+		if was := r.used(before, ns); used <= was || (r.ofRollouts && was > limit && t.isOrdinaryRollout(before, ns, traits.Set)) {
 			continue
 		}
 		over = append(over, r.excess(limit, used))

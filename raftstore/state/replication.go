@@ -241,7 +241,7 @@ func (v *View) RoleOf(s *Set, ordinal int) (role VolumeRole) {
 	for _, vol := range volumes {
 		switch {
 		case vol.Role.Term == 0 && vol.Added:
-		case vol.Role.Term == 0 || role.Term != 0 && role != vol.Role:
+		case vol.Role.Term == 0 || (role.Term != 0 && role != vol.Role):
 			return VolumeRole{}
 		default:
 			role = vol.Role

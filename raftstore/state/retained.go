@@ -35,7 +35,7 @@ func (t *tx) checkRetainedRoles(s *Set) *spec.Error {
 	ns, name := s.Meta.Namespace, s.Meta.Name
 	previous := t.predecessor(ns, name)
 	unreported := previous != nil && previous.rolesUnreported()
-	if s.Spec.Failover != nil || !unreported && !t.hasRoles(ns, name) || !t.StrictRecords() {
+	if s.Spec.Failover != nil || (!unreported && !t.hasRoles(ns, name)) || !t.StrictRecords() {
 		return nil
 	}
 
@@ -52,7 +52,7 @@ func (t *tx) checkRetainedRoles(s *Set) *spec.Error {
 		hadFailover, hadReplicas = previous.Spec.Failover != nil, previous.definesSeveral()
 	}
 	omitsPrimary := after.RoleOf(s, newest).Primary && s.Replicas() > 0 && !s.Wants(newest)
-	if omitsPrimary || hadFailover && hadReplicas {
+	if omitsPrimary || (hadFailover && hadReplicas) {
 		return after.refuseWithoutFailover(s, newest, replicated)
 	}
 

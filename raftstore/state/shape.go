@@ -99,7 +99,7 @@ func (v *View) HasVolumes(s *Set, ordinal int) bool {
 // retained because it was dropped from the definition.
 func (v *View) dropped(vol *Volume) bool {
 	s := v.Set(vol.Namespace, vol.Set)
-	return vol.Aside || vol.Phase == spec.VolumeRetained && s != nil && s.OriginalShape != nil && !hasVolume(s.Spec.Volumes, vol.Template)
+	return vol.Aside || (vol.Phase == spec.VolumeRetained && s != nil && s.OriginalShape != nil && !hasVolume(s.Spec.Volumes, vol.Template))
 }
 
 func hasVolume(volumes []spec.VolumeSpec, name string) bool {
@@ -120,7 +120,7 @@ func (v *View) Unbound(s *Set, m *Member, revision string) (name, phase string) 
 		switch vol := v.Volume(s.Meta.Namespace, name); {
 		case vol == nil:
 			return name, ""
-		case vol.Node != m.Node || !vol.inUse() && vol.Phase != spec.VolumeRetained:
+		case vol.Node != m.Node || (!vol.inUse() && vol.Phase != spec.VolumeRetained):
 			return name, vol.Phase
 		}
 	}

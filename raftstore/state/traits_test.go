@@ -19,7 +19,7 @@ func TestEveryCommandHasItsTraits(t *testing.T) {
 		_, planned := typ.FieldByName("IfGeneration")
 		_, ordinal := typ.FieldByName("Ordinal")
 		_, slot := typ.FieldByName("Slot")
-		if planned && (ordinal || slot) && traits.Ordinal == nil || slot && len(traits.Slots) != 1 {
+		if (planned && (ordinal || slot) && traits.Ordinal == nil) || (slot && len(traits.Slots) != 1) {
 			t.Errorf("the traits of %s lack its member or its slot: %+v", typ.Name(), traits)
 		}
 	}

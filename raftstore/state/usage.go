@@ -118,7 +118,7 @@ func (v *Volume) keptSnapshot() bool { return v.Snapshot != nil && !v.InTrash() 
 
 // claimedOrReturning also includes snapshots, and a volume whose release was undone and which its node has yet to restore.
 func (v *Volume) claimedOrReturning() bool {
-	return v.claimed() || v.keptSnapshot() || v.Phase == spec.VolumeReleasing && v.Undo && v.AbandonedAt.IsZero()
+	return v.claimed() || v.keptSnapshot() || (v.Phase == spec.VolumeReleasing && v.Undo && v.AbandonedAt.IsZero())
 }
 
 func (v *View) usedStorage(ns string) int64 { return v.storageOf(ns, (*Volume).claimedOrReturning) }
@@ -151,7 +151,7 @@ func (v *View) usedVolumes(ns string) (n int64) {
 	for vol := range v.Volumes(ns) {
 		s := v.Set(ns, vol.Set)
 		desired := s != nil && s.Wants(vol.Ordinal) && !vol.Aside && !vol.InTrash() && hasVolume(s.Spec.Volumes, vol.Template)
-		if !desired && vol.AbandonedAt.IsZero() || vol.Snapshot != nil {
+		if (!desired && vol.AbandonedAt.IsZero()) || vol.Snapshot != nil {
 			n++
 		}
 	}

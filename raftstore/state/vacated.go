@@ -27,7 +27,7 @@ func (v Vacated) Until() time.Time { return v.At.Add(AddressRest) }
 // vacate records the ports that m had, and drops expired records. A loopback address needs no record: it
 // stays its ordinal's until the Identity is freed.
 func (t *tx) vacate(m *Member) {
-	if m.Epoch == 0 || len(m.Ports) == 0 || t.inPlan(m.IP) && !t.Cluster.Pool.Contains(m.IP) || !t.Supports(VacatedPorts) {
+	if m.Epoch == 0 || len(m.Ports) == 0 || (t.inPlan(m.IP) && !t.Cluster.Pool.Contains(m.IP)) || !t.Supports(VacatedPorts) {
 		return
 	}
 	list := &t.Cluster.Vacated

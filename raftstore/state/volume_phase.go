@@ -90,7 +90,7 @@ func (v *Volume) inUse() bool { return v.Phase == spec.VolumeBound || v.Phase ==
 
 // Adoptable reports whether an operator can give the directory to its member.
 func (v *View) Adoptable(vol *Volume) bool {
-	return vol.spare() || vol.Phase == spec.VolumeRetained && vol.Aside && v.StrictRecords()
+	return vol.spare() || (vol.Phase == spec.VolumeRetained && vol.Aside && v.StrictRecords())
 }
 
 // spare reports whether the directory is kept, and only an adoption would bring it into use.
@@ -153,7 +153,7 @@ func (v *Volume) Shows(r VolumeReport) bool {
 	case VolumePrimed:
 		return v.Phase != spec.VolumeCopying || v.primed()
 	case VolumeCopied:
-		return v.Phase != spec.VolumeCopying || v.Copy.Stage == CopyComplete && v.Copy.Epoch >= r.Epoch
+		return v.Phase != spec.VolumeCopying || (v.Copy.Stage == CopyComplete && v.Copy.Epoch >= r.Epoch)
 	case VolumeCopyFailed:
 		return v.Phase != spec.VolumeCopying || v.Copy.Stage == CopyFailed
 	case VolumeTrouble:

@@ -142,7 +142,7 @@ func (a *Agent) takeMember(v *state.View, k reconcile.Key, m *state.Member, dirt
 		a.sets[sk] = set
 	}
 	if r := a.runtime(k); r.part.Member != m || r.hash != set.hashFor(m) || r.roles != set.roles || r.part.Set != set.set ||
-		r.part.Revision != v.Revision(k.Namespace, k.Set, m.Revision) || r.part.Duty.Standing != 0 && r.part.Duty != v.DutyOf(set.set, m) {
+		r.part.Revision != v.Revision(k.Namespace, k.Set, m.Revision) || (r.part.Duty.Standing != 0 && r.part.Duty != v.DutyOf(set.set, m)) {
 		dirty[k] = true
 	}
 }

@@ -145,7 +145,7 @@ func TestKubernetesProbes(t *testing.T) {
 				}
 				told := false
 				for e := range c.View().Events() {
-					told = told || e.Reason == "Restarted" && strings.Contains(e.Message, "last stopped by supd: liveness probe failed: probe exited with status 1")
+					told = told || (e.Reason == "Restarted" && strings.Contains(e.Message, "last stopped by supd: liveness probe failed: probe exited with status 1"))
 				}
 				if !told {
 					c.t.Error("no event tells why it was restarted")

@@ -371,7 +371,7 @@ func TestKillAfterStopTimeoutIsReported(t *testing.T) {
 		w.wantReason(0, spec.ReasonStopTimeout, "process main did not stop within 30s and was killed")
 		warned := false
 		for e := range w.View().Events() {
-			warned = warned || e.Warning && strings.Contains(e.Message, spec.ReasonStopTimeout)
+			warned = warned || (e.Warning && strings.Contains(e.Message, spec.ReasonStopTimeout))
 		}
 		if !warned {
 			t.Error("no event warns of it")

@@ -60,7 +60,7 @@ func TestAChangedProbeIsAskedAsItIs(t *testing.T) {
 						w.keeper.runs(func(_ context.Context, r keeper.Run) (keeper.RunResult, error) {
 							n.mu.Lock()
 							defer n.mu.Unlock()
-							if len(r.Argv) != 1 || r.Argv[0] != "old" && (r.Argv[0] != "right" || n.sick) {
+							if len(r.Argv) != 1 || (r.Argv[0] != "old" && (r.Argv[0] != "right" || n.sick)) {
 								return keeper.RunResult{Code: 1}, nil
 							}
 							return keeper.RunResult{}, nil

@@ -156,7 +156,7 @@ func (a *Agent) followOne(ctx context.Context, r *runtime, proc spec.Process, p 
 			seed = p.seed(r.part.Member, proc, name == proc.Name, now)
 		}
 		p.post.known = seed != nil && seed.Started
-		p.lasted = p.lasted || !p.seeded && s.Restarts > 0 && r.lasted(now)
+		p.lasted = p.lasted || (!p.seeded && s.Restarts > 0 && r.lasted(now))
 		p.seeded = true
 	}
 	if !p.pastPostStart(proc, r.prepared, now) {
@@ -302,7 +302,7 @@ func (p *procRuntime) countCrashes(s keeper.Status, now time.Time) {
 	}
 	for i := p.restarts; i < n && i < p.restarts+2; i++ {
 		p.crashes = append(p.crashes, at)
-		p.lasted = p.lasted || !p.since.IsZero() && at.Sub(p.since) >= reconcile.CrashWindow
+		p.lasted = p.lasted || (!p.since.IsZero() && at.Sub(p.since) >= reconcile.CrashWindow)
 	}
 	p.restarts = max(p.restarts, n)
 	p.crashes = p.crashes[max(len(p.crashes)-2, 0):]
@@ -323,7 +323,7 @@ func (r *runtime) startTimes(now time.Time) {
 		if p == nil || !p.state.Started {
 			all = false
 		}
-		if p != nil && !p.since.IsZero() && (r.startedAt.IsZero() || p.since.Before(r.startedAt) && m.Seen.Epoch != m.Epoch) {
+		if p != nil && !p.since.IsZero() && (r.startedAt.IsZero() || (p.since.Before(r.startedAt) && m.Seen.Epoch != m.Epoch)) {
 			r.startedAt = p.since.UTC().Round(0)
 		}
 	}

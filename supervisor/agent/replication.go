@@ -28,7 +28,7 @@ type replicationCall struct {
 // needs another visit, or zero.
 func (a *Agent) replicate(ctx context.Context, r *runtime, set *render.SetFacts, now time.Time, fresh reconcile.Fresh) time.Time {
 	d, m, process := r.part.Duty, r.part.Member, r.startedProcess()
-	if c := r.replicating; c != nil && (c.epoch != r.assigned.epoch || !c.task.Survey && c.task.Process != process) {
+	if c := r.replicating; c != nil && (c.epoch != r.assigned.epoch || (!c.task.Survey && c.task.Process != process)) {
 		c.cancel()
 	}
 	if d.Standing == 0 || m.Desired != state.DesiredRun || m.Ended() {
@@ -36,7 +36,7 @@ func (a *Agent) replicate(ctx context.Context, r *runtime, set *render.SetFacts,
 	}
 	r.replicator.Follow(d, process, m.Report())
 	r.replicator.CheckIsolation(a.hasLease, r.part.Set.Spec.Failover.Wait(), now)
-	if r.replicating != nil || r.replicator.Isolated || r.givenUp >= m.Epoch || process != "" && !r.rendered() {
+	if r.replicating != nil || r.replicator.Isolated || r.givenUp >= m.Epoch || (process != "" && !r.rendered()) {
 		return time.Time{}
 	}
 	task, due, again := r.replicator.Next(d, fresh.MayStart(r.part), now)

@@ -283,7 +283,7 @@ func (r *runtime) rendered() bool { return r.prepared != nil || r.optionalFailur
 // lacks them briefly after supd starts, and after each exec of a process with secrets.
 func (r *runtime) withheld(s keeper.Status) keeper.Status {
 	t := r.part.Template
-	if t == nil || s.Message == "" && s.Notify.Text == "" {
+	if t == nil || (s.Message == "" && s.Notify.Text == "") {
 		return s
 	}
 	secrets := slices.ContainsFunc(t.Processes, render.ProcessHasSecrets)

@@ -122,7 +122,7 @@ func (c *Client) do(ctx context.Context, k call, out any) (answer, error) {
 	var err, before error
 	for wait := 25 * time.Millisecond; ; wait = min(2*wait, 100*time.Millisecond) {
 		lost, _ := errors.AsType[*spec.Error](before)
-		repeated := a.repeated || lost != nil && lost.Reason == ReasonUnknown
+		repeated := a.repeated || (lost != nil && lost.Reason == ReasonUnknown)
 		a, err = c.once(ctx, k)
 		a.repeated = repeated
 		if later, ok := tooMany(err); ok && !c.opts.NoRetry {

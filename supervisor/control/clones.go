@@ -47,7 +47,7 @@ func claimantKey(n *state.Node) string { return n.Name + " " + n.API }
 //   - wait: old has been silent for less than claimantWait.
 //   - neither: there is no evidence of a second host.
 func (r claimants) judge(old, n *state.Node, heard, now time.Time) (wait, copied bool) {
-	if old == nil || old.ID != n.ID || old.Run == n.Run || old.Boot == n.Boot && old.API == n.API {
+	if old == nil || old.ID != n.ID || old.Run == n.Run || (old.Boot == n.Boot && old.API == n.API) {
 		return false, false
 	}
 	c := r[claimantKey(n)]
@@ -129,7 +129,7 @@ func selfContained(v *state.View, old, n *state.Node) bool {
 // needsConfirmation reports whether a node has data, or members that keep running after its lease expires.
 func needsConfirmation(v *state.View, n *state.Node) bool {
 	for m := range v.NodeMembers(n.Name) {
-		if s := v.Set(m.Namespace, m.Set); s == nil || s.Spec.OnNodeLoss != spec.Fence || !m.Fenced() && !v.Over(s, m) {
+		if s := v.Set(m.Namespace, m.Set); s == nil || s.Spec.OnNodeLoss != spec.Fence || (!m.Fenced() && !v.Over(s, m)) {
 			return true
 		}
 	}

@@ -155,7 +155,7 @@ func (c *consents) whyUnreachableLocked(q plan.Ask, now time.Time) string {
 	if open && s.since.IsZero() {
 		s.since, s.why = x.asked, "has not responded"
 	}
-	if s.since.IsZero() || !open && now.Sub(s.last) >= unreachableTTL {
+	if s.since.IsZero() || (!open && now.Sub(s.last) >= unreachableTTL) {
 		return ""
 	}
 	return "node " + q.Node + " " + s.why + " since " + s.since.UTC().Format("15:04:05")

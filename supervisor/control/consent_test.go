@@ -109,7 +109,7 @@ func TestUnreachable(t *testing.T) {
 				t.Errorf("%s: %q, want %q", what, got, want)
 			}
 			all := c.unreachable(time.Now())
-			if want == "" && len(all) != 0 || want != "" && (len(all) != 1 || all[0] != api.Unreachable{Namespace: "default", Set: "web", Ordinal: 1, Epoch: 7, Why: want}) {
+			if (want == "" && len(all) != 0) || (want != "" && (len(all) != 1 || all[0] != api.Unreachable{Namespace: "default", Set: "web", Ordinal: 1, Epoch: 7, Why: want})) {
 				t.Errorf("%s: told are %v, want %q", what, all, want)
 			}
 		}

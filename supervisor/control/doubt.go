@@ -36,7 +36,7 @@ func (l *leases) doubt(name string, now time.Time) (reason string, since time.Ti
 // A node that has only just started is not impaired, so that new members are still spread over it.
 func (l *leases) impaired(name string) bool {
 	n := l.nodes[name]
-	return n != nil && (n.noKeeper > known.Grace || n.unsettled && n.heard.Sub(n.unsettledSince) > known.Grace)
+	return n != nil && (n.noKeeper > known.Grace || (n.unsettled && n.heard.Sub(n.unsettledSince) > known.Grace))
 }
 
 // impaired is plan.Facts.Impaired.

@@ -26,7 +26,7 @@ func TestMayNotJoin(t *testing.T) {
 	other := Peer{ID: "n2.1", Name: "n2", Machine: "m2"}
 	check := func(p Peer, want string) {
 		t.Helper()
-		if got := mayNotJoin(v, "m1", p); want == "" && got != "" || !strings.Contains(got, want) {
+		if got := mayNotJoin(v, "m1", p); (want == "" && got != "") || !strings.Contains(got, want) {
 			t.Errorf("%+v: %q; want %q", p, got, want)
 		}
 	}

@@ -250,7 +250,7 @@ func TestDoubt(t *testing.T) {
 			l.hear(h, at(when))
 		}
 		reason, since := l.doubt("a", at(c.at))
-		if reason != c.want || c.want != "" && !since.Equal(at(c.since)) {
+		if reason != c.want || (c.want != "" && !since.Equal(at(c.since))) {
 			t.Errorf("%s: %q since %v, want %q since %v", c.about, reason, since, c.want, at(c.since))
 		}
 	}

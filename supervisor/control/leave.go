@@ -134,5 +134,5 @@ func (c *Control) Yield(ctx context.Context) error {
 // gone reports whether a server is to be removed, because its node was evicted or forgotten, or has left.
 func gone(v *state.View, id string, alive bool, now time.Time) bool {
 	f := v.Cluster.Forgot(id)
-	return v.CheckEvicted(id) != nil || f != nil && (!alive || now.Sub(f.At) > leaveGrace)
+	return v.CheckEvicted(id) != nil || (f != nil && (!alive || now.Sub(f.At) > leaveGrace))
 }

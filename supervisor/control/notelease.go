@@ -36,7 +36,7 @@ func (c *Control) noteLease(ctx context.Context, t *term) error {
 	t.mu.Lock()
 	length, from := t.leases.Note(v.Cluster.Lease.D())
 	t.mu.Unlock()
-	if length == 0 || time.Now().Before(from) && hasNodes(v) || !v.Knows(&state.NoteLease{}) {
+	if length == 0 || (time.Now().Before(from) && hasNodes(v)) || !v.Knows(&state.NoteLease{}) {
 		return nil
 	}
 	cmd := &state.NoteLease{Lease: spec.Duration(length), IfLease: v.Cluster.Lease}

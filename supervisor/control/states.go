@@ -111,7 +111,7 @@ func compareStates(before map[string]spec.StateCheck, digests map[string][]spec.
 // compareAt compares the digests of one position, and writes the result to checks.
 func compareAt(checks map[string]spec.StateCheck, p position, have map[string]spec.Digest, due func(position) bool) {
 	groups := groupByDigest(have)
-	if len(have) < 2 || len(groups) > 1 && !due(p) {
+	if len(have) < 2 || (len(groups) > 1 && !due(p)) {
 		return
 	}
 	if len(groups[0]) > len(have)/2 {

@@ -75,10 +75,10 @@ func newElectorate(servers []Standing) electorate {
 		switch {
 		case s.Voter:
 			e.voters = append(e.voters, *s)
-			if lost && !s.Self && (e.dead == nil || s.Gone && !e.dead.Gone) {
+			if lost && !s.Self && (e.dead == nil || (s.Gone && !e.dead.Gone)) {
 				e.dead = s
 			}
-			e.goneSelf = e.goneSelf || s.Self && s.Gone
+			e.goneSelf = e.goneSelf || (s.Self && s.Gone)
 		case s.Gone:
 			e.goneServer = s
 		case lost:
@@ -203,7 +203,7 @@ func spare(voters []Standing) int {
 type skew struct{ most, squares int }
 
 func (c skew) less(d skew) bool {
-	return c.most < d.most || c.most == d.most && c.squares < d.squares
+	return c.most < d.most || (c.most == d.most && c.squares < d.squares)
 }
 
 func skewOf(voters []Standing) skew {

@@ -186,7 +186,7 @@ func (d *Daemon) recheckRaftPeer(cs tls.ConnectionState) error {
 	}
 	v := d.store.View()
 	f := v.Cluster.Forgot(p.Node)
-	if (v.CheckEvicted(p.Node) != nil || f != nil && f.Node.Evicted()) && !d.behind() {
+	if (v.CheckEvicted(p.Node) != nil || (f != nil && f.Node.Evicted())) && !d.behind() {
 		return fmt.Errorf("node %s was evicted", p.Node)
 	}
 	return nil

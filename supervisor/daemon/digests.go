@@ -63,7 +63,7 @@ func (d *digests) run(ctx context.Context) error {
 
 // add computes v's digest, unless there is one of the same or a later index.
 func (d *digests) add(v *state.View) {
-	if made := d.latest(); v.Cluster.ID == "" || len(made) > 0 && v.Index <= made[len(made)-1].Index {
+	if made := d.latest(); v.Cluster.ID == "" || (len(made) > 0 && v.Index <= made[len(made)-1].Index) {
 		return
 	}
 	began := time.Now()

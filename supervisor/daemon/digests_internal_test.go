@@ -48,7 +48,7 @@ func TestDigestsAreMade(t *testing.T) {
 			for _, x := range d.latest() {
 				got = append(got, x.Index)
 			}
-			if len(got) != len(want) || len(got) > 0 && (got[0] != want[0] || got[len(got)-1] != want[len(want)-1]) {
+			if len(got) != len(want) || (len(got) > 0 && (got[0] != want[0] || got[len(got)-1] != want[len(want)-1])) {
 				t.Errorf("there are digests at %d, want %d", got, want)
 			}
 		}

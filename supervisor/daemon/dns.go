@@ -152,7 +152,7 @@ type catchUp struct {
 
 // viewIsOld reports whether other nodes are expected to have a newer View.
 func (c catchUp) viewIsOld() bool {
-	return c.leader || c.majority && c.age < electionWait || !c.continues && c.age < leaderWait
+	return c.leader || (c.majority && c.age < electionWait) || (!c.continues && c.age < leaderWait)
 }
 
 // namesBehind reports whether queries for cluster names must wait for a newer View.
@@ -166,7 +166,7 @@ func (d *Daemon) namesBehind() bool {
 			continue
 		}
 		voters++
-		if n, ok := d.gossip.Node(s.ID); s.ID == d.id.ID || ok && n.Alive {
+		if n, ok := d.gossip.Node(s.ID); s.ID == d.id.ID || (ok && n.Alive) {
 			up++
 		}
 	}

@@ -96,7 +96,7 @@ func troubleIs(ctx context.Context, n *node, want string) error {
 	if len(st.Nodes) != 1 || st.Nodes[0].Status.Trouble == nil {
 		return errors.New("the node has not reported yet")
 	}
-	if got := *st.Nodes[0].Status.Trouble; !strings.Contains(got, want) || want == "" && strings.Contains(got, "DNS") {
+	if got := *st.Nodes[0].Status.Trouble; !strings.Contains(got, want) || (want == "" && strings.Contains(got, "DNS")) {
 		return fmt.Errorf("the trouble is %q, want %q", got, want)
 	}
 	return nil

@@ -66,7 +66,7 @@ func TestLeaseIsTheLeadersOnly(t *testing.T) {
 			t.Fatal(err)
 		}
 		out, err := c.Heartbeat(t.Context(), client.Heartbeat{Node: "node-1"})
-		if (err == nil) != good || !good && (out.Lease != 0 || !strings.Contains(err.Error(), "expected node node-2.00000002, but connected to node-3.00000003")) {
+		if (err == nil) != good || (!good && (out.Lease != 0 || !strings.Contains(err.Error(), "expected node node-2.00000002, but connected to node-3.00000003"))) {
 			t.Errorf("a heartbeat for %s, answered by node-3: %+v, %v", id, out, err)
 		}
 	}

@@ -54,7 +54,7 @@ func (d *Daemon) checkAddresses() error {
 	v := d.store.View()
 	self := v.NodeByID(d.id.ID)
 	justRecovered := v.Cluster.Recovered != "" && v.Cluster.Frozen != nil
-	if justRecovered || self != nil && configs.IsLoopback(hostOf(self.Raft)) {
+	if justRecovered || (self != nil && configs.IsLoopback(hostOf(self.Raft))) {
 		return nil // a snapshot may be restored on loopback on purpose, to inspect it in isolation
 	}
 	var peers []string

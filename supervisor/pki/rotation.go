@@ -139,7 +139,7 @@ func (s *Store) SeedOf(caPEM string) Seed {
 func (s *Store) NextRequest(id string, now time.Time, hosts ...string) ([]byte, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.next == nil || s.next.cert != nil && !Due(s.next.cert.Leaf, id, now) {
+	if s.next == nil || (s.next.cert != nil && !Due(s.next.cert.Leaf, id, now)) {
 		return nil, nil
 	}
 	return NewRequest(s.next.key, hosts...)

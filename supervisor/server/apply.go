@@ -137,7 +137,7 @@ func fromEarlierClient(r *http.Request) bool {
 func condition(r *http.Request) (*uint64, error) {
 	version, err := ifVersion(r)
 	switch none := strings.TrimSpace(r.Header.Get("If-None-Match")); {
-	case err != nil || none == "" && version == 0:
+	case err != nil || (none == "" && version == 0):
 		return nil, err
 	case none != "" && (none != "*" || version != 0):
 		return nil, spec.Errorf(spec.CodeInvalid, "invalid If-None-Match header %q: only * is supported, and it cannot be combined with If-Match", none)
@@ -176,7 +176,7 @@ func (s *Server) putAll(r *http.Request, puts []*put, plan bool) (client.ApplyAn
 		case p.res.Err != nil:
 			s.counts.refusals.Add(1)
 			one.Error, out.Error = p.res.Err, cmp.Or(out.Error, p.res.Err)
-		case passed || dry && out.Error == nil:
+		case passed || (dry && out.Error == nil):
 			s.warnEffects(p, before, after)
 			one.Result, one.Index, one.Plan = explain.ResultWord(p.res), p.res.Index, p.plan
 			if o, ok := p.kind.one(rd, p.meta.Namespace, p.meta.Name); ok {

@@ -90,7 +90,7 @@ func (p *put) stored(v *state.View) spec.Meta {
 // strictest rules.
 func (p *put) implied(v *state.View) (bool, error) {
 	m := p.meta
-	if len(m.Labels)+len(m.Annotations) > 0 || p.IfVersion != nil && *p.IfVersion != p.stored(v).ResourceVersion {
+	if len(m.Labels)+len(m.Annotations) > 0 || (p.IfVersion != nil && *p.IfVersion != p.stored(v).ResourceVersion) {
 		return false, nil
 	}
 	if in := p.Service; in != nil {
@@ -98,7 +98,7 @@ func (p *put) implied(v *state.View) (bool, error) {
 		return old != nil && old.Auto && old.Meta.UID == m.UID && reflect.DeepEqual(old.Spec, in.Spec), nil
 	}
 	in := p.Namespace
-	if in == nil || in.Status == nil || in.Status.Rules != spec.RulesNone && in.Status.Rules != spec.RulesDefault || !reflect.ValueOf(in.Spec).IsZero() {
+	if in == nil || in.Status == nil || (in.Status.Rules != spec.RulesNone && in.Status.Rules != spec.RulesDefault) || !reflect.ValueOf(in.Spec).IsZero() {
 		return false, nil
 	}
 	if v.Namespace(m.Name) != nil {

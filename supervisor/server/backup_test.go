@@ -79,7 +79,7 @@ func TestRequestBackup(t *testing.T) {
 	} {
 		_, err := s.clientOf(t, c.caller).RequestBackup(t.Context(), "shop", "web", client.BackupRequest{Name: c.name}, client.WriteOptions{})
 		requested := !s.View().Set("shop", "web").Backups[0].Requested.IsZero()
-		if requested != (c.refusal == "") || requested != (err == nil) || err != nil && !strings.Contains(err.Error(), c.refusal) {
+		if requested != (c.refusal == "") || requested != (err == nil) || (err != nil && !strings.Contains(err.Error(), c.refusal)) {
 			t.Errorf("%+v requests %q: %v, recorded: %v, want refusal %q", c.caller, c.name, err, requested, c.refusal)
 		}
 	}

@@ -58,7 +58,7 @@ func (im images) serverProbe(s *spec.StatefulSetSpec) *spec.Probe {
 	if p := im.program(main.Image); p == nil || !b.IsBaseOf(p) { // an unedited copy counts too
 		return nil
 	}
-	if _, t := im.earlier(); t != nil && (len(t.Processes) == 0 || t.Processes[0].Startup == nil && t.Processes[0].Readiness == nil) {
+	if _, t := im.earlier(); t != nil && (len(t.Processes) == 0 || (t.Processes[0].Startup == nil && t.Processes[0].Readiness == nil)) {
 		return nil // the set has run without a probe, and its server may have no TCP port
 	}
 	serves, mayWait := b.Serves(s)

@@ -55,7 +55,7 @@ func TestServerBehindACommandGetsAStartupProbe(t *testing.T) {
 		if len(spec.Errors(problems)) > 0 || set.Spec.Processes[0].Startup != nil {
 			t.Fatalf("%s: %v, and the definition has the probe %+v", script, problems, set.Spec.Processes[0].Startup)
 		}
-		if p := tpl.Processes[0].Startup; (p != nil) != (want != "") || p != nil && !strings.HasPrefix(p.Exec[2], want) {
+		if p := tpl.Processes[0].Startup; (p != nil) != (want != "") || (p != nil && !strings.HasPrefix(p.Exec[2], want)) {
 			t.Errorf("%s: got %+v", script, p)
 		}
 	}

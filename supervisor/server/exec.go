@@ -103,7 +103,7 @@ func execOptions(r *http.Request) (api.ExecOptions, error) {
 	switch {
 	case len(o.Command) == 0 || o.Command[0] == "":
 		return o, spec.Errorf(spec.CodeInvalid, "a command is required")
-	case o.Copy && (o.TTY || o.Command[0] != "pack" && o.Command[0] != "unpack"):
+	case o.Copy && (o.TTY || (o.Command[0] != "pack" && o.Command[0] != "unpack")):
 		return o, spec.Errorf(spec.CodeInvalid, "a copy request must use the command pack or unpack, and cannot use a terminal")
 	}
 	return o, nil

@@ -59,7 +59,7 @@ func FuzzBody(f *testing.F) {
 		b := body(t, resp)
 		switch {
 		case resp.StatusCode == http.StatusServiceUnavailable:
-		case resp.StatusCode >= 500 || resp.StatusCode < 200 || resp.StatusCode >= 300 && resp.StatusCode < 400:
+		case resp.StatusCode >= 500 || resp.StatusCode < 200 || (resp.StatusCode >= 300 && resp.StatusCode < 400):
 			t.Errorf("%s %s with %q = %d: %s", rt.Method, rt.Pattern, text, resp.StatusCode, b)
 		case resp.StatusCode >= 400 && errorOf(t, []byte(b)).Message == "":
 			t.Errorf("%s %s with %q is refused without a word: %s", rt.Method, rt.Pattern, text, b)

@@ -34,7 +34,7 @@ func TestPathTricks(t *testing.T) {
 			} {
 				for _, id := range []identity{{bearer: g.tokens["admin"]}, {bearer: g.tokens["elsewhere"]}} {
 					resp := g.ask(id, rt.Method, strings.ReplaceAll(path, "?", ""), "")
-					if resp.StatusCode >= 300 && resp.StatusCode < 400 || resp.StatusCode >= 500 && resp.StatusCode != http.StatusServiceUnavailable {
+					if (resp.StatusCode >= 300 && resp.StatusCode < 400) || (resp.StatusCode >= 500 && resp.StatusCode != http.StatusServiceUnavailable) {
 						t.Errorf("%s %q = %d", rt.Method, path, resp.StatusCode)
 					}
 					if id.bearer == g.tokens["elsewhere"] && resp.StatusCode < 300 && strings.Contains(rt.Pattern, "{ns}") {

@@ -59,7 +59,7 @@ func journalKey(field string) string {
 // fieldText returns "" for a field that the command lacks or leaves empty.
 func fieldText(f reflect.Value) string {
 	f = reflect.Indirect(f)
-	if !f.IsValid() || (f.Kind() == reflect.Slice || f.Kind() == reflect.Map) && f.Len() == 0 {
+	if !f.IsValid() || ((f.Kind() == reflect.Slice || f.Kind() == reflect.Map) && f.Len() == 0) {
 		return ""
 	}
 	return fmt.Sprint(f.Interface())

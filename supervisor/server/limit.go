@@ -117,7 +117,7 @@ func (c Caller) unlimited() bool { return c.Node != "" || c.local }
 
 // checkRate rejects a caller that exceeds the rate limit. A forwarded request was counted by the node that received it.
 func (s *Server) checkRate(r *http.Request, c Caller) *spec.Error {
-	if c.unlimited() || c.peer != "" && c.worker == "" {
+	if c.unlimited() || (c.peer != "" && c.worker == "") {
 		return nil
 	}
 	ok, wait := s.rates.take(limitKey(r, c), time.Now())

@@ -198,7 +198,7 @@ func (s *Server) copyLog(w http.ResponseWriter, r *http.Request, l *openedLog, f
 	err := copyStream(r.Context(), w, l)
 	close(stop)
 	<-done
-	if !l.gone.IsZero() || err == nil && !follow {
+	if !l.gone.IsZero() || (err == nil && !follow) {
 		return nil
 	}
 	if ends := s.shutdownError(r.Context()); ends != nil || err == nil {

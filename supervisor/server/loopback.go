@@ -29,7 +29,7 @@ func preferLoopback(v *state.View, im images) []spec.Problem {
 	ns, name := in.Metadata.Namespace, in.Metadata.Name
 	first := v.Identity(ns, name, (&state.Set{Spec: in.Spec}).Start())
 	if in.Spec.Network.Mode != spec.NetworkPool || !v.Cluster.Pool.Local() || v.Set(ns, name) != nil ||
-		first != nil && v.Cluster.Pool.Contains(first.IP) {
+		(first != nil && v.Cluster.Pool.Contains(first.IP)) {
 		return nil
 	}
 	if im.users.Default != "" { // the namespace's rules apply to the set, and they expect the pool

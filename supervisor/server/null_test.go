@@ -49,7 +49,7 @@ func listNames(t *testing.T) map[string]bool {
 func nulls(lists map[string]bool, path string, v any) (found []string) {
 	switch v := v.(type) {
 	case nil:
-		if path == "" || lists[path[strings.LastIndex(path, ".")+1:]] && !strings.HasSuffix(path, ".status.probes") {
+		if path == "" || (lists[path[strings.LastIndex(path, ".")+1:]] && !strings.HasSuffix(path, ".status.probes")) {
 			return []string{path}
 		}
 	case []any:
@@ -129,7 +129,7 @@ type apiCall struct{ path, body string }
 // callsOf fills a route's pattern with the names that the clusters have, and adds the bodies and queries that it takes.
 func callsOf(t *testing.T, rt server.Route) (calls []apiCall) {
 	t.Helper()
-	if rt.Access == server.NodeOnly || rt.Access == server.Enter || rt.Method != http.MethodGet && !rt.Leader {
+	if rt.Access == server.NodeOnly || rt.Access == server.Enter || (rt.Method != http.MethodGet && !rt.Leader) {
 		return nil
 	}
 	names := []string{"web"}

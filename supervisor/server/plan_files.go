@@ -26,7 +26,7 @@ func needsOf(r *http.Request, p *put, after *state.View) (needs explain.Needs) {
 	case p.Secret != nil && p.res.Changed:
 		return explain.SecretNeeds(after, ns, name)
 	case p.StatefulSet == nil || after.Set(ns, name) == nil:
-	case p.plan != nil || p.res.Changed && r.URL.Path == client.ApplyPath:
+	case p.plan != nil || (p.res.Changed && r.URL.Path == client.ApplyPath):
 		return explain.SetNeeds(after, after.Set(ns, name), len(callerOf(r).Namespaces) == 0)
 	}
 	return needs

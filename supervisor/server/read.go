@@ -63,7 +63,7 @@ func (k kind) matching(rd explain.Reading, f filter) []object {
 		return nil
 	}
 	return slices.DeleteFunc(k.all(rd, f.namespace), func(o object) bool {
-		return !f.visible(o) || !f.selector.matches(o.labels) || f.event != "" && o.event != f.event || !f.timeline.has(rd.View, o)
+		return !f.visible(o) || !f.selector.matches(o.labels) || (f.event != "" && o.event != f.event) || !f.timeline.has(rd.View, o)
 	})
 }
 
@@ -77,7 +77,7 @@ func (k kind) list(s *Server, w http.ResponseWriter, r *http.Request) error {
 	}
 	rd := s.readingFor(r)
 	objects := k.find(rd, f)
-	if k.ask != nil && (k.resource == api.Nodes || k.resource == api.Volumes && flag(r, "usage")) {
+	if k.ask != nil && (k.resource == api.Nodes || (k.resource == api.Volumes && flag(r, "usage"))) {
 		k.ask(s, r, objects)
 	}
 	if k.resource == api.StatefulSets && flag(r, "failover") {

@@ -94,7 +94,7 @@ func TestOldNewsIsNotCalledWell(t *testing.T) {
 			for _, m := range members {
 				st := m.Status
 				got = append(got, fmt.Sprintf("%s/%t/%s", st.Phase, st.Healthy, st.Reason))
-				if unknown := st.Phase == spec.MemberUnknown; unknown != (st.Unconfirmed != nil) || unknown && (st.Ready || st.Available || st.Processes[0].Ready) {
+				if unknown := st.Phase == spec.MemberUnknown; unknown != (st.Unconfirmed != nil) || (unknown && (st.Ready || st.Available || st.Processes[0].Ready)) {
 					t.Errorf("%s is %+v", m.Metadata.Name, st)
 				}
 			}
@@ -124,7 +124,7 @@ func TestOldNewsIsNotCalledWell(t *testing.T) {
 				name string
 			}{{client.Members, "web-2"}, {client.StatefulSets, "web"}} {
 				x, err := api.Explain(t.Context(), of.kind, "default", of.name)
-				if err != nil || !strings.HasPrefix(x.Rule, c.rule) || c.word != "True" && x.Command == "" {
+				if err != nil || !strings.HasPrefix(x.Rule, c.rule) || (c.word != "True" && x.Command == "") {
 					t.Errorf("explain %s: %+v, %v; want the rule %q and a command", of.name, x, err, c.rule)
 				}
 				if recover := strings.Contains(strings.Join(x.Details, " "), "supd recover"); recover != c.warns {

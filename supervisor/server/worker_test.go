@@ -22,7 +22,7 @@ func TestWorkerOnlyReads(t *testing.T) {
 	aboutItself := []string{"/v1/internal/certificate", "/v1/internal/heartbeat", "/v1/internal/report", "/v1/internal/register", "/v1/internal/copy"}
 	for _, rt := range server.Routes() {
 		secret := rt.Access == server.Admin || strings.HasSuffix(rt.Pattern, "/logs") || strings.HasSuffix(rt.Pattern, "/seed")
-		if rt.Access == server.Open || rt.Method == http.MethodGet && !secret || slices.Contains(aboutItself, rt.Pattern) {
+		if rt.Access == server.Open || (rt.Method == http.MethodGet && !secret) || slices.Contains(aboutItself, rt.Pattern) {
 			continue
 		}
 		for who, header := range map[string]map[string]string{"itself": nil, "an admin": asAdmin} {

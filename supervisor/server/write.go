@@ -159,7 +159,7 @@ func checkName(r *http.Request, m *spec.Meta) error {
 }
 
 func checkKind(apiVersion, kind, want string) error {
-	if apiVersion != "" && apiVersion != spec.APIVersion || kind != "" && kind != want {
+	if (apiVersion != "" && apiVersion != spec.APIVersion) || (kind != "" && kind != want) {
 		return spec.Errorf(spec.CodeInvalid, "expected kind %s and apiVersion %s, got kind %q and apiVersion %q. Use supctl to convert other formats", want, spec.APIVersion, kind, apiVersion)
 	}
 	return nil

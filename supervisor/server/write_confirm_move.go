@@ -42,5 +42,5 @@ func (s *Server) confirmMove(w http.ResponseWriter, r *http.Request) error {
 // isAt reports whether addr names the address of an API, with or without its port.
 func isAt(hostPort, addr string) bool {
 	host, _, err := net.SplitHostPort(hostPort)
-	return addr != "" && (addr == hostPort || err == nil && addr == host)
+	return addr != "" && (addr == hostPort || (err == nil && addr == host))
 }

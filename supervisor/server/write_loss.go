@@ -86,7 +86,7 @@ func (s *Server) abandonVolume(w http.ResponseWriter, r *http.Request) error {
 // abandonSiblings abandons the member's other volumes on a lost node, before the named one. If one remained, the member
 // would keep waiting for the node, and on its return would start with an empty directory beside an old one.
 func (s *Server) abandonSiblings(w http.ResponseWriter, r *http.Request, view *state.View, named *state.Volume) error {
-	if n := view.Node(named.Node); n != nil && n.State != spec.NodeLost || named.GivenUp() {
+	if n := view.Node(named.Node); (n != nil && n.State != spec.NodeLost) || named.GivenUp() {
 		return nil // the command will be rejected, or has no effect
 	}
 	for _, vol := range siblingVolumes(view, named) {

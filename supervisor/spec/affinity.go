@@ -40,7 +40,7 @@ func (r LabelRule) Holds(labels map[string]string) bool {
 	}
 	bound, ok := r.bound()
 	n, err := strconv.Atoi(value)
-	return ok && err == nil && (r.Operator == "Gt" && n > bound || r.Operator == "Lt" && n < bound)
+	return ok && err == nil && ((r.Operator == "Gt" && n > bound) || (r.Operator == "Lt" && n < bound))
 }
 
 // bound is the number that Gt and Lt compare with.

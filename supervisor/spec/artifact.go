@@ -98,7 +98,7 @@ func checkDownloadURL(text string) error {
 		return errors.New("a URL is required")
 	case len(text) > maxArtifactURL:
 		return fmt.Errorf("the URL is too long (%d characters, maximum %d)", len(text), maxArtifactURL)
-	case err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Hostname() == "" || strings.ContainsAny(text, " #"):
+	case err != nil || (u.Scheme != "http" && u.Scheme != "https") || u.Hostname() == "" || strings.ContainsAny(text, " #"):
 		return errors.New("invalid URL (expected https://HOST/PATH or http://HOST/PATH, without spaces or a fragment)")
 	case u.User != nil || credentialParameter.MatchString(u.RawQuery):
 		return errors.New("the URL must not contain a user name, password, token or signature, because anyone who can read the definition can see the URL. " +

@@ -155,7 +155,7 @@ func byName(list json.RawMessage) (map[string]map[string]json.RawMessage, []stri
 }
 
 func shapeChanges(a, b *Shape) []string {
-	if a == nil || b == nil || a.Service != b.Service && !slices.Equal(a.volumeNames(), b.volumeNames()) {
+	if a == nil || b == nil || (a.Service != b.Service && !slices.Equal(a.volumeNames(), b.volumeNames())) {
 		return []string{"volumes or serviceName"}
 	}
 	if a.Service != b.Service {

@@ -17,7 +17,7 @@ func TestWhichSourcesReferToTheCluster(t *testing.T) {
 		{Secret: "../blog/db/password"}:                          "",
 		{Secret: "db"}:                                           "",
 	} {
-		if ref, ok := source.Ref("shop"); ok != (want != "") || ok && ref.String() != want {
+		if ref, ok := source.Ref("shop"); ok != (want != "") || (ok && ref.String() != want) {
 			t.Errorf("%+v refers to %v, %v, want %q", source, ref, ok, want)
 		}
 	}

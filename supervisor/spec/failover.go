@@ -60,7 +60,7 @@ func (f *FailoverSpec) IsAutomatic() bool { return f.Automatic == nil || *f.Auto
 
 // AllowsAsync reports whether the primary of a set of that size may commit alone while no replica is up.
 func (f *FailoverSpec) AllowsAsync(replicas int) bool {
-	return replicas <= 1 || f.Synchronous == SyncPreferred || f.Synchronous == "" && replicas < 3
+	return replicas <= 1 || f.Synchronous == SyncPreferred || (f.Synchronous == "" && replicas < 3)
 }
 
 // Replication holds the commands through which supd controls a database. They run like hooks of the main process, one

@@ -59,8 +59,8 @@ func CheckLabel(s string) error {
 		return fmt.Errorf("%q is too long (%d characters, maximum %d)", s, len(s), MaxLabel)
 	}
 	for i, c := range []byte(s) {
-		alnum := c >= 'a' && c <= 'z' || c >= '0' && c <= '9'
-		if alnum || c == '-' && i > 0 && i < len(s)-1 {
+		alnum := (c >= 'a' && c <= 'z') || (c >= '0' && c <= '9')
+		if alnum || (c == '-' && i > 0 && i < len(s)-1) {
 			continue
 		}
 		return fmt.Errorf("%q is not a valid DNS label (use lowercase letters, digits and hyphens, and start and end with a letter or digit)", s)

@@ -205,7 +205,7 @@ func overlay[S ~[]E, E any, K comparable](own, base S, key func(E) K) (out S) {
 func fillPorts(own, prog []Port) []Port {
 	for _, p := range prog {
 		i := slices.IndexFunc(own, func(o Port) bool {
-			return o.Name == p.Name || o.Port == p.Port && p.Port != 0 && o.Protocol == p.Protocol
+			return o.Name == p.Name || (o.Port == p.Port && p.Port != 0 && o.Protocol == p.Protocol)
 		})
 		switch {
 		case i < 0:

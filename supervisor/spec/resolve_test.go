@@ -115,7 +115,7 @@ func TestResolveRefusals(t *testing.T) {
 		got := bad(c.change)
 		found := false
 		for _, p := range got {
-			found = found || p.Path == c.path && strings.Contains(p.Message, c.message)
+			found = found || (p.Path == c.path && strings.Contains(p.Message, c.message))
 		}
 		if !found {
 			t.Errorf("%s: got %v, want %s: ...%s...", c.name, got, c.path, c.message)

@@ -12,7 +12,7 @@ func Later(a, b time.Time) time.Time {
 
 // Earlier returns the earlier of two times, where zero means never.
 func Earlier(a, b time.Time) time.Time {
-	if a.IsZero() || !b.IsZero() && b.Before(a) {
+	if a.IsZero() || (!b.IsZero() && b.Before(a)) {
 		return b
 	}
 	return a

@@ -253,7 +253,7 @@ func (v *validator) updateStrategy(s *StatefulSetSpec) {
 	if o.MaxUnavailable == "" {
 		return
 	}
-	if n, ok := o.MaxUnavailable.Int(); ok && n < 1 || o.MaxUnavailable == "0%" {
+	if n, ok := o.MaxUnavailable.Int(); (ok && n < 1) || o.MaxUnavailable == "0%" {
 		v.bad(at+".rollingUpdate.maxUnavailable", "must be at least 1, because otherwise no member could be updated")
 	} else if _, err := o.MaxUnavailable.Of(100); err != nil {
 		v.err(at+".rollingUpdate.maxUnavailable", err)

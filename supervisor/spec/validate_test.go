@@ -225,7 +225,7 @@ func TestNearest(t *testing.T) {
 func TestPrivilegesAndLimits(t *testing.T) {
 	t.Parallel()
 	for in, want := range map[string]string{"NET_RAW": "NET_RAW", "cap_net_raw": "NET_RAW", "CAP_BPF": "BPF", "NONE": "", "net-raw": "", "": ""} {
-		if got, ok := CapabilityName(in); ok != (want != "") || ok && got != want {
+		if got, ok := CapabilityName(in); ok != (want != "") || (ok && got != want) {
 			t.Errorf("%q: got %q, %v", in, got, ok)
 		}
 	}
@@ -254,7 +254,7 @@ func TestPrivilegesAndLimits(t *testing.T) {
 func TestSignalName(t *testing.T) {
 	t.Parallel()
 	for in, want := range map[string]string{"SIGTERM": "SIGTERM", "term": "SIGTERM", "15": "SIGTERM", "1": "SIGHUP", "0": "", "64": "", "SIGFOO": ""} {
-		if got, ok := SignalName(in); ok != (want != "") || ok && got != want {
+		if got, ok := SignalName(in); ok != (want != "") || (ok && got != want) {
 			t.Errorf("%q: got %q, %v; want %q", in, got, ok, want)
 		}
 	}

@@ -143,7 +143,7 @@ func redirectOf(resp *http.Response) (*url.URL, error) {
 		return nil, errors.New(strings.TrimSpace(fmt.Sprintf("%s responded with status %d %s", from, resp.StatusCode, http.StatusText(resp.StatusCode))))
 	}
 	u, err := resp.Location()
-	if err != nil || u.Scheme != "http" && u.Scheme != "https" {
+	if err != nil || (u.Scheme != "http" && u.Scheme != "https") {
 		return nil, fmt.Errorf("%s responded with a redirect that has no valid HTTP or HTTPS URL", from)
 	}
 	return u, nil

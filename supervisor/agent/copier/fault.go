@@ -41,7 +41,7 @@ func (c *Copier) faultOf(err error) *fault {
 	kind := interrupted
 	_, disk := errors.AsType[*volumes.Error](err)
 	_, host := errors.AsType[*failure.Error](err)
-	if host || disk && !errors.Is(err, volumes.ErrInUse) {
+	if host || (disk && !errors.Is(err, volumes.ErrInUse)) {
 		kind = permanent
 	}
 	return newFault(kind, "node %s reported: %v", c.opts.Host.Node, err)

@@ -96,7 +96,7 @@ func (l *link) relay(from io.Reader) {
 	frame := make([]byte, frameHead+maxData)
 	for {
 		n, err := from.Read(frame[frameHead:])
-		if n > 0 && l.write(frameData, frame[:frameHead+n]) != nil || err != nil {
+		if (n > 0 && l.write(frameData, frame[:frameHead+n]) != nil) || err != nil {
 			return
 		}
 	}

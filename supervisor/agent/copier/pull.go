@@ -97,7 +97,7 @@ func (a attempt) receive(l *link, owner receiver, dir volumes.Dir, o offer) (vol
 	}
 	_ = rsync.stream.CloseWrite() // fails only if the tool was aborted, which wait reports
 	// The client prints the errors of both sides, but cannot know why the source's rsync was stopped.
-	if err := <-exited; end.Fault == nil || err != nil && end.Fault.Kind != interrupted {
+	if err := <-exited; end.Fault == nil || (err != nil && end.Fault.Kind != interrupted) {
 		return end.History, err
 	}
 	return volumes.History{}, newFault(end.Fault.Kind, "%s", end.Fault.Message)

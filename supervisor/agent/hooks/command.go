@@ -63,7 +63,7 @@ func (hr *Runner) try(ctx context.Context, t commandRun) error {
 			return err
 		}
 		f := failure.Of(err)
-		if f.Reason == spec.ReasonCannotStart || t.reason == spec.ReasonHookFailed && f.Reason == spec.ReasonExecFailed {
+		if f.Reason == spec.ReasonCannotStart || (t.reason == spec.ReasonHookFailed && f.Reason == spec.ReasonExecFailed) {
 			f.Reason = t.reason
 		}
 		return t.failf(f.Reason, "%s failed: %v", t.what, err)

@@ -59,7 +59,7 @@ func TestHookByHTTP(t *testing.T) {
 			}
 			err = do.get(t.Context(), spec.HookPreStop, within)
 		}
-		if (err == nil) != (c.says == "") || err != nil && (!strings.Contains(err.Error(), c.says) || !failedHook(err)) {
+		if (err == nil) != (c.says == "") || (err != nil && (!strings.Contains(err.Error(), c.says) || !failedHook(err))) {
 			t.Errorf("%s: %v, want %q", c.name, err, c.says)
 		}
 		if c.says == "" && asked != "/bye?who=web-0 web" {

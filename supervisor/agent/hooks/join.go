@@ -11,7 +11,7 @@ import (
 // mustJoin reports whether the member is new to a formed set, has a peer to join, and has not joined yet.
 func (hr *Runner) mustJoin() (bool, error) {
 	m := hr.Part.Member
-	if !m.Joining || m.Bootstrap && !hr.hasPeerToJoin() {
+	if !m.Joining || (m.Bootstrap && !hr.hasPeerToJoin()) {
 		return false, nil
 	}
 	done, err := hr.joined(m.UID)

@@ -49,7 +49,7 @@ func (o Options) measureOwnDisks(context.Context) (map[string]api.VolumeStats, e
 	out := map[string]api.VolumeStats{}
 	for _, v := range o.Volumes() {
 		var common, own unix.Stat_t
-		if unix.Stat(o.VolumesDir, &common) != nil || unix.Lstat(v.Path, &own) != nil || own.Dev == common.Dev && v.Limit == 0 {
+		if unix.Stat(o.VolumesDir, &common) != nil || unix.Lstat(v.Path, &own) != nil || (own.Dev == common.Dev && v.Limit == 0) {
 			continue // measureVolumes reports a directory that is missing
 		}
 		d, err := measureDisk(v.Path)

@@ -59,7 +59,7 @@ func (m *members) checkPrograms(ctx context.Context, all map[string]api.MemberSt
 		}
 	}
 	for member, stats := range all {
-		stats.ProgramOutdated, stats.ProgramUnknown = outdated[member], err != nil || unknown[member] && !outdated[member]
+		stats.ProgramOutdated, stats.ProgramUnknown = outdated[member], err != nil || (unknown[member] && !outdated[member])
 		all[member] = stats
 	}
 }

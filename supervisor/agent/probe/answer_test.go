@@ -123,7 +123,7 @@ func TestVoidCountsForNothing(t *testing.T) {
 		}
 		before := tr.Ready()
 		note(Result{Message: "no"})
-		if kind == Readiness && (!before || tr.Ready()) || kind != Readiness && tr.Failed() == nil {
+		if (kind == Readiness && (!before || tr.Ready())) || (kind != Readiness && tr.Failed() == nil) {
 			t.Errorf("%s: two failures in a row do not count", kind)
 		}
 	}

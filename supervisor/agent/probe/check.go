@@ -57,7 +57,7 @@ func dialMessage(addr string, err error) string {
 		err = ue.Err
 	}
 	var ne net.Error
-	if errors.As(err, &ne) && ne.Timeout() || errors.Is(err, context.DeadlineExceeded) {
+	if (errors.As(err, &ne) && ne.Timeout()) || errors.Is(err, context.DeadlineExceeded) {
 		return addr + " timed out"
 	}
 	var oe *net.OpError

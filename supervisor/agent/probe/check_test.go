@@ -204,7 +204,7 @@ func TestExec(t *testing.T) {
 		r := resolve("h", &c.run)
 		r.Secret = c.secret
 		res := check(t, &spec.Probe{Exec: []string{"redis-cli", "${x}"}, Expect: c.expect}, r)
-		if res.OK != c.ok || !strings.Contains(res.Message, c.message) || strings.Contains(res.Message, "\n") || c.secret && (res.Output != "" || strings.Contains(res.Message, "canary")) || res.Void != (c.run.err != nil) {
+		if res.OK != c.ok || !strings.Contains(res.Message, c.message) || strings.Contains(res.Message, "\n") || (c.secret && (res.Output != "" || strings.Contains(res.Message, "canary"))) || res.Void != (c.run.err != nil) {
 			t.Errorf("%+v expect %q: %+v, want ok %v %q", c.run, c.expect, res, c.ok, c.message)
 		}
 		if len(c.run.argv) != 2 || c.run.argv[1] != "there" {

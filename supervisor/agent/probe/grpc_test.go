@@ -132,7 +132,7 @@ func TestHealthStatus(t *testing.T) {
 		{"\x00\x00\x00\x00\x02\x0d\x01", 0, false},
 		{"\x00\x00\x00\x00\x02\xff\xff", 0, false},
 	} {
-		if got, err := healthStatus([]byte(c.answer)); got != c.want && c.ok || (err == nil) != c.ok {
+		if got, err := healthStatus([]byte(c.answer)); (got != c.want && c.ok) || (err == nil) != c.ok {
 			t.Errorf("%q: %d, %v; want %d, ok %v", c.answer, got, err, c.want, c.ok)
 		}
 	}

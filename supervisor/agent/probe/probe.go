@@ -126,7 +126,7 @@ func target(port spec.IntOrString, host string, r Resolve) (int, string, error) 
 	if err != nil {
 		return 0, "", fmt.Errorf("host: %w", err)
 	}
-	if ip := net.ParseIP(h); h == "" || r.OwnNetwork && (strings.EqualFold(h, "localhost") || ip.IsLoopback() || ip.IsUnspecified()) {
+	if ip := net.ParseIP(h); h == "" || (r.OwnNetwork && (strings.EqualFold(h, "localhost") || ip.IsLoopback() || ip.IsUnspecified())) {
 		h = r.Host
 	}
 	return n, h, nil

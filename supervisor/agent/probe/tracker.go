@@ -312,7 +312,7 @@ const firstPause = 100 * time.Millisecond
 // judge counts a result and reports whether a verdict changed.
 func (t *Tracker) judge(r *counter, now time.Time, res Result) (changed bool) {
 	kind := r.kind
-	if t.failed != nil || kind == Startup && r.passing {
+	if t.failed != nil || (kind == Startup && r.passing) {
 		return false
 	}
 	if kind == Role && t.others != 0 && !res.OK && !res.Wait && !res.Void {

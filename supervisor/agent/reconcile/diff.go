@@ -236,8 +236,8 @@ func (f Facts) waitsFor(s keeper.Status) bool {
 // run brings a member up, or keeps it up.
 func run(p Part, f Facts) []Step {
 	m := p.Member
-	if p.Template == nil || f.GivenUp >= m.Epoch && len(f.Records) == 0 ||
-		m.Seen.Epoch == m.Epoch && m.Seen.Phase == spec.MemberStopped && len(f.Records) == 0 {
+	if p.Template == nil || (f.GivenUp >= m.Epoch && len(f.Records) == 0) ||
+		(m.Seen.Epoch == m.Epoch && m.Seen.Phase == spec.MemberStopped && len(f.Records) == 0) {
 		return nil // the epoch was abandoned, and the planner assigns a new one
 	}
 	if m.Seen.Epoch == m.Epoch && m.Seen.Phase == spec.MemberStopped {

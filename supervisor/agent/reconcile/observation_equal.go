@@ -25,7 +25,7 @@ func SameObservation(a, b state.Observation) bool {
 	if a.Program != b.Program {
 		return false
 	}
-	if a.Message != b.Message && (a.Phase == spec.MemberFailed || a.Message != "" && b.HasCause && !a.HasCause) {
+	if a.Message != b.Message && (a.Phase == spec.MemberFailed || (a.Message != "" && b.HasCause && !a.HasCause)) {
 		return false
 	}
 	return slices.EqualFunc(a.Processes, b.Processes, sameProcess)
@@ -44,9 +44,9 @@ func sameProcess(a, b spec.ProcessStatus) bool {
 		a.Started != b.Started || a.Ready != b.Ready || (a.LastExit == nil) != (b.LastExit == nil) {
 		return false
 	}
-	return a.LastExit == nil || a.LastExit.Code == b.LastExit.Code && a.LastExit.Signal == b.LastExit.Signal &&
+	return a.LastExit == nil || (a.LastExit.Code == b.LastExit.Code && a.LastExit.Signal == b.LastExit.Signal &&
 		a.LastExit.Reason == b.LastExit.Reason &&
-		sameTime(a.LastExit.At, b.LastExit.At)
+		sameTime(a.LastExit.At, b.LastExit.At))
 }
 
 // sameTime compares times within the precision that the log keeps.

@@ -100,7 +100,7 @@ func (r *Replicator) Next(d state.Duty, current bool, now time.Time) (t Task, du
 	mayGetOrder := r.Report.Process != "" && (d.OnlyProcess == "" || d.OnlyProcess == r.Report.Process)
 	order := mayGetOrder && d.Order.Command != "" && d.Order != r.Report.Done
 	switch {
-	case !current || !survey && !order:
+	case !current || (!survey && !order):
 	case now.Before(r.retryAt):
 		again = r.retryAt
 	case survey:
@@ -154,7 +154,7 @@ func (r *Replicator) Finish(d state.Duty, t Task, result TaskResult, now time.Ti
 // moments, so that the difference between two positions is a lag.
 func (r *Replicator) finishStatus(d state.Duty, result TaskResult, now time.Time) {
 	command, status := r.Report.Done.Command, result.Status
-	awaited := command == spec.CommandDetach || command == spec.CommandFollow && (!d.Protected || !status.Streaming)
+	awaited := command == spec.CommandDetach || (command == spec.CommandFollow && (!d.Protected || !status.Streaming))
 	r.statusAt, r.StatusFailure = now.Add(statusPeriod), result.Failure
 	if awaited && now.Sub(r.doneAt) < eagerFor {
 		r.statusAt = now.Add(eagerPeriod)

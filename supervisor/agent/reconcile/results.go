@@ -68,7 +68,7 @@ func compareHooks(a, b spec.HookStatus) int {
 	return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.Process, b.Process))
 }
 
-func sameValue[T comparable](a, b *T) bool { return a == b || a != nil && b != nil && *a == *b }
+func sameValue[T comparable](a, b *T) bool { return a == b || (a != nil && b != nil && *a == *b) }
 
 func sameHook(a, b spec.HookStatus) bool {
 	at, bt := a.At, b.At

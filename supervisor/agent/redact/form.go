@@ -32,7 +32,7 @@ var commonWords = strings.Fields(`true false null none auto default enabled disa
 // ports, counts and exit statuses.
 func harmless(text string) bool {
 	text = strings.TrimSpace(text)
-	return len(text) < minLength || len(text) <= 5 && all(text, isDigit) ||
+	return len(text) < minLength || (len(text) <= 5 && all(text, isDigit)) ||
 		slices.ContainsFunc(commonWords, func(w string) bool { return strings.EqualFold(w, text) })
 }
 
@@ -50,8 +50,8 @@ func (f form) match(text string, i int) int {
 	rest := text[i:]
 	if after, whole := strings.CutPrefix(rest, f.text); whole {
 		switch {
-		case f.word && (i > 0 && isAlphanumeric(text[i-1]) || after != "" && isAlphanumeric(after[0])):
-		case f.dir && (i > 0 && text[i-1] != ' ' || after != "" && after[0] != ' ' && after[0] != ':'):
+		case f.word && ((i > 0 && isAlphanumeric(text[i-1])) || (after != "" && isAlphanumeric(after[0]))):
+		case f.dir && ((i > 0 && text[i-1] != ' ') || (after != "" && after[0] != ' ' && after[0] != ':')):
 		default:
 			return len(f.text)
 		}
@@ -61,7 +61,7 @@ func (f form) match(text string, i int) int {
 	for n < len(rest) && rest[n] == f.text[n] { // rest does not begin with all of f.text
 		n++
 	}
-	if !f.word && !f.dir && (strings.HasPrefix(rest[n:], "...") || n == len(rest) && len(text) >= cutLength) {
+	if !f.word && !f.dir && (strings.HasPrefix(rest[n:], "...") || (n == len(rest) && len(text) >= cutLength)) {
 		return n
 	}
 	return 0

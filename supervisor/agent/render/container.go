@@ -45,7 +45,7 @@ func (rd Renderer) accountFiles() string { return filepath.Join(rd.Dir(), "servi
 // containerMounts returns the mounts for a program with an image, except where others mount something already. A
 // member that an earlier version prepared lacks their sources, and keeps the node's shell until its next start.
 func (rd Renderer) containerMounts(image string, others []keeper.Mount) (out []keeper.Mount) {
-	if !rd.Privileged || image == "" || rd.prepared && IsMissing(rd.accountFiles()) {
+	if !rd.Privileged || image == "" || (rd.prepared && IsMissing(rd.accountFiles())) {
 		return nil
 	}
 	overlaps := func(path string) bool {

@@ -100,7 +100,7 @@ func TestSubPathExprIsRendered(t *testing.T) {
 		if err == nil {
 			got, err = rd.ownMounts("process main", mounts, nil)
 		}
-		if (err == nil) != (want != "") || err == nil && got[0].Source != filepath.Join(rd.Scratch("dir"), want) {
+		if (err == nil) != (want != "") || (err == nil && got[0].Source != filepath.Join(rd.Scratch("dir"), want)) {
 			t.Errorf("%s: got %+v, %v", expr, got, err)
 		}
 	}

@@ -91,7 +91,7 @@ func outermostDirs(paths []string) ([]string, error) {
 	var dirs []string
 	for _, path := range paths {
 		info, err := os.Stat(path)
-		if errors.Is(err, fs.ErrNotExist) || err == nil && !info.IsDir() {
+		if errors.Is(err, fs.ErrNotExist) || (err == nil && !info.IsDir()) {
 			continue
 		}
 		dir, err := filepath.EvalSymlinks(path)

@@ -32,7 +32,7 @@ func resolveFixed(path string) (string, error) {
 			return "", err
 		}
 		pinned := dir.Mode()&fs.ModeSticky != 0 && !missing && ownedByUs(entry)
-		if !ownedByUs(dir) || dir.Mode()&0o022 != 0 && !pinned {
+		if !ownedByUs(dir) || (dir.Mode()&0o022 != 0 && !pinned) {
 			return "", fmt.Errorf("%s is writable by users other than root, who could place a symbolic link there. Use a path in which every directory is writable only by root", at)
 		}
 		if missing {

@@ -21,7 +21,7 @@ func ruledRenderer(rules spec.NamespaceSpec, p spec.Process) Renderer {
 
 func wantRefusal(t *testing.T, what string, err error, want string) {
 	t.Helper()
-	if (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
+	if (err == nil) != (want == "") || (err != nil && !strings.Contains(err.Error(), want)) {
 		t.Errorf("%s: got %v, want %q", what, err, want)
 	}
 }

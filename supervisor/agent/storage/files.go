@@ -34,7 +34,7 @@ func (mb *Member) writeAll(r *render.Rendering, start bool) error {
 	if err := mb.renderer.LoadSecretFiles(r, saved.Files); err != nil {
 		return err
 	}
-	changed = changed || !r.Sources.Empty() && (start || saved.Secrets.Epoch != r.Sources.Epoch)
+	changed = changed || (!r.Sources.Empty() && (start || saved.Secrets.Epoch != r.Sources.Epoch))
 	if err := errors.Join(mb.notePlaceholders(r, saved.Placeholders), mb.renderer.MakeCovers(r)); err != nil {
 		return err
 	}
@@ -51,7 +51,7 @@ func (mb *Member) writeAll(r *render.Rendering, start bool) error {
 	wrote := map[string]bool{} // by place
 	for _, f := range lastOfEachPlace(r.Files) {
 		key := f.Place()
-		if sum, have := saved.Files[key]; have && (f.From != "" || sum == f.Sum()) || f.StartOnly && !start {
+		if sum, have := saved.Files[key]; (have && (f.From != "" || sum == f.Sum())) || (f.StartOnly && !start) {
 			continue
 		}
 		if wrote[key], err = f.Put(); err != nil {
@@ -154,7 +154,7 @@ func removeWritten(base, rel, sum string) error {
 	}
 	defer root.Close()
 	st, err := root.Lstat(rel)
-	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, unix.ENOTDIR) || err == nil && !st.Mode().IsRegular() {
+	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, unix.ENOTDIR) || (err == nil && !st.Mode().IsRegular()) {
 		return nil
 	}
 	if err != nil {

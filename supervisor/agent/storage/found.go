@@ -37,7 +37,7 @@ func (t *trash) findStrays(ctx context.Context, v *state.View, now time.Time) {
 	}
 	var out []state.StrayVolume
 	for _, f := range list {
-		if !f.Used || f.Abandoned || f.Place != volumes.PlaceLive || known[f.Marker.UID] || !f.Foreign && v.Cluster.Recovered != "" {
+		if !f.Used || f.Abandoned || f.Place != volumes.PlaceLive || known[f.Marker.UID] || (!f.Foreign && v.Cluster.Recovered != "") {
 			continue
 		}
 		t.opts.Logger.Warn("found a volume directory that contains data but is unknown to the cluster", "namespace", f.Namespace, "volume", f.Name, "path", f.Path, "cluster", f.Marker.ClusterID)
@@ -53,7 +53,7 @@ func (t *trash) deleteUnfinished(ctx context.Context, list []volumes.Found, know
 	defer cancel()
 	all := true
 	for _, f := range list {
-		if f.Foreign || known[f.Marker.UID] || !f.Incomplete && f.Place != volumes.PlaceGone {
+		if f.Foreign || known[f.Marker.UID] || (!f.Incomplete && f.Place != volumes.PlaceGone) {
 			continue
 		}
 		if t.opts.Copying(f.Marker.UID) {

@@ -33,7 +33,7 @@ func (mb *Member) Role(ctx context.Context) (state.VolumeRole, error) {
 		case err != nil:
 			return state.VolumeRole{}, err
 		case l.Role.Term == 0 && vol.Added:
-		case l.Role.Term == 0 || role.Term != 0 && role != l.Role:
+		case l.Role.Term == 0 || (role.Term != 0 && role != l.Role):
 			return state.VolumeRole{}, nil
 		default:
 			role = l.Role

@@ -90,7 +90,7 @@ func (s *sizes) manages(vol *state.Volume) bool {
 	if vol == nil || vol.Node != s.opts.Node {
 		return false
 	}
-	return vol.Phase == spec.VolumeBound || !s.opts.EnforceSizes && vol.Limit != state.SizeLimit{} && vol.Phase != spec.VolumeReleasing
+	return vol.Phase == spec.VolumeBound || (!s.opts.EnforceSizes && vol.Limit != state.SizeLimit{} && vol.Phase != spec.VolumeReleasing)
 }
 
 // checkAll checks the volumes that are due, forgets those that are gone, and returns when the next one is due.

@@ -214,7 +214,7 @@ func (mb *Member) RunningMember() *state.RunningMember {
 	}
 	for _, vol := range mb.part.Volumes {
 		dir, err := mb.opts.Pool.Where(ClaimOf(mb.part.Cluster, vol))
-		if err != nil || vol.Phase != spec.VolumeBound && vol.Phase != spec.VolumePending {
+		if err != nil || (vol.Phase != spec.VolumeBound && vol.Phase != spec.VolumePending) {
 			continue // the start did not use it
 		}
 		r.Volumes = append(r.Volumes, state.FoundVolume{

@@ -281,7 +281,7 @@ func (l *Lease) heartbeatFailed(err error, run string) {
 		l.forget(refused.Message) //nolint:errcheck // the caller reports err
 		return
 	}
-	if !ok || refused.Code != spec.CodeConflict && refused.Code != spec.CodeNotFound {
+	if !ok || (refused.Code != spec.CodeConflict && refused.Code != spec.CodeNotFound) {
 		return
 	}
 	l.mu.Lock()

@@ -212,7 +212,7 @@ func (r *Reporter) Epoch(epoch uint64) {
 // dueEpochLocked returns the highest epoch if the View's counter is lower, or else 0.
 func (r *Reporter) dueEpochLocked(v *state.View, run string, now time.Time) uint64 {
 	h := r.highest
-	if h.epoch <= v.Cluster.Epoch || h.run == run && now.Sub(h.acceptedAt) <= reportFoundAgain {
+	if h.epoch <= v.Cluster.Epoch || (h.run == run && now.Sub(h.acceptedAt) <= reportFoundAgain) {
 		return 0
 	}
 	return h.epoch
@@ -455,7 +455,7 @@ func (s *memberEntry) missing(v *state.View, k reconcile.Key, node string) bool 
 	if m == nil || m.Node != node || m.Epoch != s.obs.Epoch {
 		return false // an observation from another epoch would be ignored
 	}
-	return m.Seen.Epoch != s.obs.Epoch || !reconcile.SameObservation(m.Seen, s.obs) && m.Seen.Phase != spec.MemberStopped
+	return m.Seen.Epoch != s.obs.Epoch || (!reconcile.SameObservation(m.Seen, s.obs) && m.Seen.Phase != spec.MemberStopped)
 }
 
 // reworded reports whether it is time to report another cause.
@@ -517,7 +517,7 @@ func (s *memberEntry) hold(v *state.View, k reconcile.Key) time.Duration {
 
 // urgency is 0 for a change that is sent immediately, because the planner or a user may be waiting for it.
 func urgency(obs state.Observation) int {
-	if obs.Phase == spec.MemberStarting || obs.Phase == spec.MemberRunning && !obs.Ready {
+	if obs.Phase == spec.MemberStarting || (obs.Phase == spec.MemberRunning && !obs.Ready) {
 		return 1
 	}
 	return 0

@@ -93,7 +93,7 @@ var secondary = regexp.MustCompile(`^supctl (describe|explain|node forget|volume
 // Commands shows the first remedy and the next one that is not secondary. The rest are collapsed.
 func (k cause) Commands() (f folded[client.Remedy]) {
 	for i, r := range k.Remedies {
-		if i == 0 || len(f.First) < 2 && !secondary.MatchString(r.Command) {
+		if i == 0 || (len(f.First) < 2 && !secondary.MatchString(r.Command)) {
 			f.First = append(f.First, r)
 		} else {
 			f.Rest = append(f.Rest, r)

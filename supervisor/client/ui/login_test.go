@@ -20,7 +20,7 @@ func TestLogin(t *testing.T) {
 		r.URL = must(url.Parse(address))
 		r.AddCookie(&http.Cookie{Name: "supctl-ui", Value: "guessed"})
 		resp, body := s.do(r)
-		if resp.StatusCode != want || want != http.StatusOK && (strings.Contains(body, secret) || len(resp.Cookies()) > 0) {
+		if resp.StatusCode != want || (want != http.StatusOK && (strings.Contains(body, secret) || len(resp.Cookies()) > 0)) {
 			t.Fatalf("%s: %s, want %d\n%s", address, resp.Status, want, body)
 		}
 		for name, want := range map[string]string{

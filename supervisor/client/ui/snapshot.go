@@ -165,7 +165,7 @@ func (c *snapshot) addStats() {
 
 // Stale reports whether the queried node has lost contact with the leader.
 func (c *snapshot) Stale() bool {
-	return c.problems.Unconfirmed != nil || len(c.Status.Voters) > 0 && c.Status.Leader == ""
+	return c.problems.Unconfirmed != nil || (len(c.Status.Voters) > 0 && c.Status.Leader == "")
 }
 
 // failureNotice reports that the last read failed, and what is shown instead.

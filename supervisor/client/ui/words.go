@@ -46,7 +46,7 @@ func visible(s string) string {
 }
 
 func isHidden(r rune) bool {
-	return r != '\t' && unicode.IsControl(r) || r > unicode.MaxLatin1 && unicode.In(r, unicode.Bidi_Control, unicode.Zl, unicode.Zp)
+	return (r != '\t' && unicode.IsControl(r)) || (r > unicode.MaxLatin1 && unicode.In(r, unicode.Bidi_Control, unicode.Zl, unicode.Zp))
 }
 
 // shellWord quotes s as a single shell word on one line.

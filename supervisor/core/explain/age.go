@@ -59,7 +59,7 @@ func (s memberState) troubleSince(v *state.View) time.Time {
 		case eventReady:
 			readyAt = e.At
 		case spec.ReasonNotReady:
-			if began.IsZero() || !readyAt.IsZero() && e.At.Sub(readyAt) >= recoveredAfter {
+			if began.IsZero() || (!readyAt.IsZero() && e.At.Sub(readyAt) >= recoveredAfter) {
 				began = e.At
 			}
 			readyAt = time.Time{}

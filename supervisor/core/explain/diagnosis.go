@@ -76,7 +76,7 @@ func diagnose(v *state.View, s *state.Set, k known.Facts, waits []spec.Wait) *di
 
 // heldByStop reports whether the set is incomplete only because a user stopped it or some of its members.
 func (d *diagnosis) heldByStop() bool {
-	return d.set.Stopped != nil && !d.set.Deleting || d.progressing.Reason == spec.ReasonMembersStopped
+	return (d.set.Stopped != nil && !d.set.Deleting) || d.progressing.Reason == spec.ReasonMembersStopped
 }
 
 // findUnhealthy lists what a scale-down would wait for.

@@ -84,7 +84,7 @@ func pathsIn(dirs []string, name string) []string {
 func searchPath(env spec.Env) []string {
 	value := spec.DefaultPath
 	for _, v := range env {
-		if v.Name == "PATH" || v.Name == "" && strings.HasPrefix("PATH", v.Prefix) {
+		if v.Name == "PATH" || (v.Name == "" && strings.HasPrefix("PATH", v.Prefix)) {
 			value = v.Value // empty for a secret
 		}
 	}

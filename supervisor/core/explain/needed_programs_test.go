@@ -55,7 +55,7 @@ func TestOtherPrograms(t *testing.T) {
 			return p
 		})
 		got := otherPrograms(template)
-		if c.want == "" && len(got) > 0 || c.want != "" && (len(got) != 1 || got[0].Name != c.want || !slices.Contains(got[0].Paths, c.at)) {
+		if (c.want == "" && len(got) > 0) || (c.want != "" && (len(got) != 1 || got[0].Name != c.want || !slices.Contains(got[0].Paths, c.at))) {
 			t.Errorf("%s: got %v, want %q at %q", name, got, c.want, c.at)
 		}
 	}

@@ -157,7 +157,7 @@ func (n Needs) eligibleNodes(v *state.View) (names []string) {
 	for _, s := range n.sets {
 		has := maps.Collect(v.SetNodes(s.Meta.Namespace, s.Meta.Name))
 		for node := range v.Nodes() {
-			if has[node.Name] > 0 || !node.Cordoned && v.MissingLabel(s, node) == "" && s.Spec.Placement.AffinityAllows(node.Labels) {
+			if has[node.Name] > 0 || (!node.Cordoned && v.MissingLabel(s, node) == "" && s.Spec.Placement.AffinityAllows(node.Labels)) {
 				names = append(names, node.Name)
 			}
 		}

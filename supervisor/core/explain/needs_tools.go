@@ -85,7 +85,7 @@ func toolsOf(s *spec.StatefulSetSpec) (tools []NeededFile) {
 func scriptsOf(s *spec.StatefulSetSpec) (scripts []string) {
 	add := func(argv []string) {
 		for i, word := range argv {
-			if i == 0 || strings.HasPrefix(argv[i-1], "-") && strings.Contains(word, " ") { // as after sh -c
+			if i == 0 || (strings.HasPrefix(argv[i-1], "-") && strings.Contains(word, " ")) { // as after sh -c
 				scripts = append(scripts, word)
 			}
 		}

@@ -36,6 +36,6 @@ func lagsNodeLoss(v *state.View, was, is *state.Set, m *state.Member) bool {
 		n := v.Node(m.Node)
 		return was.Spec.OnNodeLoss != spec.Fence && !m.Fenced() && (n == nil || n.State != spec.NodeReady)
 	}
-	restarts := is.Paused == nil && (is.RestartDue(m) || is.Behind(m) && is.Spec.UpdateStrategy.Type != spec.OnDelete)
+	restarts := is.Paused == nil && (is.RestartDue(m) || (is.Behind(m) && is.Spec.UpdateStrategy.Type != spec.OnDelete))
 	return !restarts && (was.Spec.OnNodeLoss == spec.Fence || m.Fenced())
 }

@@ -245,7 +245,7 @@ func CountVoters(st *spec.ClusterStatus) {
 		n, there := nodes[name]
 		asked := n.TroubleReason != troubleNotAsked
 		away := !n.Alive && (n.State != spec.NodeUnknown || !asked) // an Unknown node is judged by its answer
-		if !there || away || asked && (n.CanVote == nil || !*n.CanVote) {
+		if !there || away || (asked && (n.CanVote == nil || !*n.CanVote)) {
 			st.VotersGone = append(st.VotersGone, name)
 		}
 	}

@@ -75,7 +75,7 @@ func (p *preview) actionRounds() int {
 func concerns(before, after Reading, s *state.Set, node string) bool {
 	there := slices.ContainsFunc(before.View.SetMembers(s.Meta.Namespace, s.Meta.Name), func(m *state.Member) bool { return m.Node == node })
 	drains := before.View.Node(node).Draining || after.View.Node(node).Draining
-	return there && drains || !slices.Equal(before.Waits(s), after.Waits(s))
+	return (there && drains) || !slices.Equal(before.Waits(s), after.Waits(s))
 }
 
 // merge adds the preview of one set of namespace ns to that of a node.

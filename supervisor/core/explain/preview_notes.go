@@ -137,7 +137,7 @@ func followNotes(before, after *state.View, now *state.Set) (notes []string) {
 		}
 		note := fmt.Sprintf("these changes to process %s take effect without a restart: %s", proc.Name, strings.Join(fields, ", "))
 		has := func(field string) bool { return slices.Contains(fields, field) }
-		if has(spec.ProbeLiveness) && proc.Liveness != nil || has(spec.ProbeStartup) && proc.Startup != nil {
+		if (has(spec.ProbeLiveness) && proc.Liveness != nil) || (has(spec.ProbeStartup) && proc.Startup != nil) {
 			note += ". A failing liveness or startup probe can still restart members"
 		} else if has(spec.ProbeReadiness) && proc.Readiness != nil {
 			note += ". A failing readiness probe makes members unavailable"

@@ -70,7 +70,7 @@ func (l *problemList) addCheckup() {
 // quotes reports whether an existing entry already includes the node's error as its cause.
 func (l *problemList) quotes(trouble, node string) bool {
 	return slices.ContainsFunc(l.all, func(p *problem) bool {
-		return (p.Object == nodeRef(node) || p.Object == clusterRef && node == l.Known.Self) && strings.Contains(p.Message, trouble)
+		return (p.Object == nodeRef(node) || (p.Object == clusterRef && node == l.Known.Self)) && strings.Contains(p.Message, trouble)
 	})
 }
 

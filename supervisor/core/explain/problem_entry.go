@@ -55,7 +55,7 @@ func (t *setTracer) unhealthyEntry(ms memberState) *problem {
 	if ms.reason == spec.ReasonCrashLoop && !ms.ready {
 		p.verb = verbOf(ms) // the worst state determines the title of a shared entry
 	}
-	if t.needsTime(ms) || t.Known.View() != nil && ms.reason == spec.ReasonLeaseEnded {
+	if t.needsTime(ms) || (t.Known.View() != nil && ms.reason == spec.ReasonLeaseEnded) {
 		return p
 	}
 	p.Severity = api.SeverityError

@@ -89,7 +89,7 @@ func (t *setTracer) moveCause(m *state.Member, w spec.Wait) *problem {
 // addFailedMove lists a move that supd cancelled recently, unless the entry of a drain reports it.
 func (t *setTracer) addFailedMove(m *state.Member) {
 	last := t.visibleMove(lastMove(m))
-	if n := t.nodeOf(m); last == nil || last.Stage != spec.MoveFailed || t.Known.Now.Sub(*last.EndedAt) > failedMoveShown || n != nil && n.DrainMoves() {
+	if n := t.nodeOf(m); last == nil || last.Stage != spec.MoveFailed || t.Known.Now.Sub(*last.EndedAt) > failedMoveShown || (n != nil && n.DrainMoves()) {
 		return
 	}
 	t.entry(memberRef(m.Namespace, m.Name()), spec.ReasonMoveFailed, func(p *problem) {

@@ -40,9 +40,9 @@ func (d *diagnosis) measureProgress() *spec.Progress {
 			continue
 		}
 		settling := ms.healthy // only minReady has yet to elapse
-		starting = starting || m.ReadySince.IsZero() || settling && !s.Formed
-		updating = updating || (!m.WasAvailable || settling) && m.Revision != s.Current && s.Current != ""
-		restarting = restarting || m.Stopping() && m.Why == state.WhyRestart
+		starting = starting || m.ReadySince.IsZero() || (settling && !s.Formed)
+		updating = updating || ((!m.WasAvailable || settling) && m.Revision != s.Current && s.Current != "")
+		restarting = restarting || (m.Stopping() && m.Why == state.WhyRestart)
 	}
 	switch {
 	case len(d.outdated) > 0 || updating:

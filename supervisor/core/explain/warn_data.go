@@ -25,7 +25,7 @@ type dataChange struct {
 func DataWarnings(before, after *state.View, ns, set string, trashUntil time.Time) []string {
 	c := dataChange{before: before, after: after, namespace: ns, set: set, trash: trashUntil}
 	was, is := before.Set(ns, set), after.Set(ns, set)
-	if is == nil || is.Deleting && was != nil && was.Deleting {
+	if is == nil || (is.Deleting && was != nil && was.Deleting) {
 		return nil
 	}
 	if was == nil {

@@ -77,7 +77,7 @@ func bootstrapOptions(v *state.View, s *state.Set, m *state.Member) (out []strin
 // The safest option comes first.
 func lossOptions(v *state.View, s *state.Set, m *state.Member) (out []string) {
 	n := v.Node(m.Node)
-	if s == nil || n != nil && n.State != spec.NodeLost {
+	if s == nil || (n != nil && n.State != spec.NodeLost) {
 		return nil
 	}
 	if n.Evicted() {

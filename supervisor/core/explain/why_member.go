@@ -57,7 +57,7 @@ func explainMember(v *state.View, m *state.Member, k known.Facts, waits []spec.W
 	}
 	x.Details = append(append(x.Details, bootstrapOptions(v, s, m)...), lossOptions(v, s, m)...)
 	for _, w := range waits {
-		if w.Subject == m.Name() || m.Held && (w.Reason == spec.ReasonPositionWaits || spec.MomentOfReason(w.Reason) == spec.WhileHeld) { // a held member waits for the others' positions
+		if w.Subject == m.Name() || (m.Held && (w.Reason == spec.ReasonPositionWaits || spec.MomentOfReason(w.Reason) == spec.WhileHeld)) { // a held member waits for the others' positions
 			x.Details = append(x.Details, w.Sentence())
 		}
 	}

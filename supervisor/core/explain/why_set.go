@@ -69,7 +69,7 @@ func (d *diagnosis) explanation() api.Explanation {
 			x.Details = append(x.Details, m.Name()+" is on a node that the definition does not allow: "+why)
 		}
 	}
-	if self := spec.WithNamespace("supctl explain "+s.Meta.Name, s.Meta.Namespace); x.Command == self || x.Command == "" && len(waits) > 0 {
+	if self := spec.WithNamespace("supctl explain "+s.Meta.Name, s.Meta.Namespace); x.Command == self || (x.Command == "" && len(waits) > 0) {
 		x.Command = spec.WithNamespace("supctl describe sts "+s.Meta.Name, s.Meta.Namespace)
 		if log := pendingHookLog(v, s); log != "" {
 			x.Command = spec.WithNamespace("supctl logs "+log, s.Meta.Namespace)

@@ -30,7 +30,7 @@ func (a Agent) Next(m *state.Member) (state.Observation, bool) {
 		return state.Observation{Epoch: m.Epoch, Phase: spec.MemberStopped}, true
 	case auto && m.Held:
 		return state.Observation{Epoch: m.Epoch, Phase: spec.MemberStarting, Position: new(int64)}, seen.Position == nil
-	case m.Desired == state.DesiredRun && (seen.Epoch != m.Epoch || auto && seen.Phase == spec.MemberStarting && seen.Position != nil):
+	case m.Desired == state.DesiredRun && (seen.Epoch != m.Epoch || (auto && seen.Phase == spec.MemberStarting && seen.Position != nil)):
 		return a.Running(m), true
 	case auto && m.Ready() && !seen.Steady: // it only needs time
 		seen.Steady, seen.Reason, seen.Message, seen.Probes = true, "", "", m.Probes

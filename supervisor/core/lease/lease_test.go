@@ -74,7 +74,7 @@ func TestNote(t *testing.T) {
 		"and not before the term is settled":   {9800 * time.Millisecond, 0, 0, 9800 * time.Millisecond, 2 + 12.1},
 	} {
 		length, from := term(c.own, c.told).Note(c.noted)
-		if length != c.want || from.IsZero() != (c.from < 0) || !from.IsZero() && !from.Equal(at(c.from)) {
+		if length != c.want || from.IsZero() != (c.from < 0) || (!from.IsZero() && !from.Equal(at(c.from))) {
 			t.Errorf("%s: got %s from %s on, want %s from %v s on", name, length, from.Sub(t0), c.want, c.from)
 		}
 	}
@@ -117,7 +117,7 @@ func reign(leaders []time.Duration, seconds []int) string {
 			ends = append(ends, end)
 			// A node that was last heard at that second is called lost now.
 			heard := second - int(Over(l.Longest(noted))/s) - 1
-			if heard < 0 || heard < began && second < began+2+int(Over(l.Longest(noted))/s)+1 {
+			if heard < 0 || (heard < began && second < began+2+int(Over(l.Longest(noted))/s)+1) {
 				continue
 			}
 			if slow := ends[heard].Sub(at(float64(heard))) / 100; now.Before(ends[heard].Add(slow)) {

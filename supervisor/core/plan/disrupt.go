@@ -199,7 +199,7 @@ func (p *planner) mayDisruptAll(w *setPlan, members []*state.Member, kind disrup
 
 func (d *disruption) passes(g *gate) bool {
 	format, applies := g.waits[d.kind]
-	if !applies || g.servingOnly && d.exemption != notExempt {
+	if !applies || (g.servingOnly && d.exemption != notExempt) {
 		return true
 	}
 	o := g.check(d)
@@ -309,7 +309,7 @@ func (d *disruption) withinBudget() *objection {
 	if w.down == nil {
 		w.down = d.planner.down(w)
 	}
-	if !w.placing && (len(w.down) < budget || w.down[d.member.Ordinal] && len(w.down) <= budget) {
+	if !w.placing && (len(w.down) < budget || (w.down[d.member.Ordinal] && len(w.down) <= budget)) {
 		return nil
 	}
 	on, why := d.planner.firstDown(w)
@@ -389,8 +389,8 @@ func (d *disruption) consents() *objection {
 // mustAsk reports whether the stop needs the member's consent now. It does not if the user has accepted the member as
 // unhealthy, or if its onLeave hook already runs.
 func (d *disruption) mustAsk() bool {
-	waived := d.kind == stopWholeSet && d.setPlan.set.Stopped.Accepts(d.member) ||
-		d.kind == stopOneMember && d.member.Stopped.Accepts(d.member) ||
-		d.kind == scaleDown && d.member.Runs(spec.HookOnLeave)
+	waived := (d.kind == stopWholeSet && d.setPlan.set.Stopped.Accepts(d.member)) ||
+		(d.kind == stopOneMember && d.member.Stopped.Accepts(d.member)) ||
+		(d.kind == scaleDown && d.member.Runs(spec.HookOnLeave))
 	return !waived && d.member.Ready() && d.planner.needsConsent(d.setPlan, d.member)
 }

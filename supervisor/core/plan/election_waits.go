@@ -17,7 +17,7 @@ import (
 func (p *planner) waitForPrimary(w *setPlan, r *state.Replication, soon bool, why string) {
 	name, last := w.set.Meta.Name, spec.MemberName(w.set.Meta.Name, r.Last)
 	applying := p.applyingReplica(w, r)
-	neverRan := r.Initialize || !w.set.Formed && len(r.Replicas) == 0
+	neverRan := r.Initialize || (!w.set.Formed && len(r.Replicas) == 0)
 
 	switch {
 	case soon && neverRan:
@@ -82,7 +82,7 @@ func (p *planner) waysOut(w *setPlan, r *state.Replication) string {
 
 // isMissing reports whether m is unreachable, or is a replica that is not running.
 func (p *planner) isMissing(w *setPlan, m *state.Member) bool {
-	return !p.nodeReady(m) || p.view.IsReplica(w.set, m.Ordinal) && m.Report().Process == ""
+	return !p.nodeReady(m) || (p.view.IsReplica(w.set, m.Ordinal) && m.Report().Process == "")
 }
 
 // safeWayOut returns a sentence with a step that leads to a primary without a loss, or "" if supd knows none.

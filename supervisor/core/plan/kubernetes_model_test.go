@@ -200,7 +200,7 @@ func (k *kube) update() (did []string) {
 	}
 	unavailable := 0
 	for o, p := range k.pods {
-		if k.want.wants(o) && p.phase != available || p.phase == stopping { // one budget
+		if (k.want.wants(o) && p.phase != available) || p.phase == stopping { // one budget
 			unavailable++
 		}
 	}

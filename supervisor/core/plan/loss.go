@@ -39,7 +39,7 @@ func (p *planner) takeOver(w *setPlan) {
 // waitNode adds the wait of a member that may be running on a node that does not answer.
 func (p *planner) waitNode(w *setPlan, m *state.Member) {
 	n := p.view.Node(m.Node)
-	fence := w.set.Spec.OnNodeLoss == spec.Fence || m.Fenced() && p.view.Supports(state.LastingFences)
+	fence := w.set.Spec.OnNodeLoss == spec.Fence || (m.Fenced() && p.view.Supports(state.LastingFences))
 	switch {
 	case n != nil && n.State == spec.NodeSuspect && fence && !p.view.HasVolumes(w.set, m.Ordinal) && m.Fenced():
 		p.waitBecause(w.set, m.Name(), spec.ReasonNodeSuspect, "its node %s is not responding. The member will fail over once the node's lease has expired and the node is declared Lost", m.Node)

@@ -269,7 +269,7 @@ func (p *planner) noteProgress(w *setPlan) {
 			formed, current = false, false
 			break
 		}
-		if m.Revision != w.set.Revision || w.set.Current != w.set.Revision && !p.proven(w, m) {
+		if m.Revision != w.set.Revision || (w.set.Current != w.set.Revision && !p.proven(w, m)) {
 			current = false
 		}
 	}

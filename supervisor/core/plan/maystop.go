@@ -59,7 +59,7 @@ func (p *planner) askConsent(m *state.Member) string {
 // refusesStop reports whether a ready member withholds its consent, in the log or in a fresh answer. Unlike
 // askConsent, it asks nothing.
 func (p *planner) refusesStop(w *setPlan, m *state.Member) bool {
-	return p.needsConsent(w, m) && (!m.MayStop() || p.observed.MayStop != nil && p.observed.MayStop(m) == SaidNo)
+	return p.needsConsent(w, m) && (!m.MayStop() || (p.observed.MayStop != nil && p.observed.MayStop(m) == SaidNo))
 }
 
 // mayStopUnknown returns a clause for the wait of a member whose node is silent, if its consent is needed, or "".

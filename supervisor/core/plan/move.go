@@ -34,7 +34,7 @@ func (p *planner) moveTarget(w *setPlan, m *state.Member, move state.Move) (node
 	var fit []*state.Node
 	var whyNot []string
 	for n := range p.view.Nodes() {
-		if n.Name == m.Node || move.To != "" && n.Name != move.To {
+		if n.Name == m.Node || (move.To != "" && n.Name != move.To) {
 			continue
 		}
 		there := move

@@ -274,7 +274,7 @@ func TestMoveTarget(t *testing.T) {
 				c.prepare(b)
 			}
 			node, why := plan.MoveTarget(b.v, b.member(1), c.move, plan.Facts{Silent: func(n string) bool { return b.silent[n] }})
-			if wantsNode := b.v.Node(c.want) != nil; wantsNode && node != c.want || !wantsNode && !strings.Contains(why, c.want) {
+			if wantsNode := b.v.Node(c.want) != nil; (wantsNode && node != c.want) || (!wantsNode && !strings.Contains(why, c.want)) {
 				t.Errorf("got node %q and refusal %q, want %q", node, why, c.want)
 			}
 		})

@@ -99,10 +99,10 @@ func (p *planner) volumeNode(w *setPlan, ordinal int) (node, volume string) {
 	ready := true
 	for _, vs := range p.view.SlotVolumes(w.set, ordinal) {
 		v := p.view.Volume(w.set.Meta.Namespace, spec.VolumeName(vs.Name, w.set.Meta.Name, ordinal))
-		if v == nil || p.skipsTrash(v) || v.OnlyReserved() && (!w.moving[ordinal] || v.Follows()) {
+		if v == nil || p.skipsTrash(v) || (v.OnlyReserved() && (!w.moving[ordinal] || v.Follows())) {
 			continue
 		}
-		if n := p.view.Node(v.Node); node == "" || ready && (n == nil || n.State != spec.NodeReady) {
+		if n := p.view.Node(v.Node); node == "" || (ready && (n == nil || n.State != spec.NodeReady)) {
 			ready = n != nil && n.State == spec.NodeReady
 			node, volume = v.Node, v.Name()
 		}

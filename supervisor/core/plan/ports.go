@@ -80,7 +80,7 @@ func (p *planner) nextPorts(w *setPlan, m *state.Member) (ports map[string]int, 
 // hasPorts reports whether m has exactly these ports.
 func hasPorts(m *state.Member, wanted []spec.Port) bool {
 	return len(wanted) == len(m.Ports) && !slices.ContainsFunc(wanted, func(port spec.Port) bool {
-		return m.Ports[port.Name] == 0 || port.Port != 0 && port.Port != m.Ports[port.Name]
+		return m.Ports[port.Name] == 0 || (port.Port != 0 && port.Port != m.Ports[port.Name])
 	})
 }
 

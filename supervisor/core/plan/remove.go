@@ -102,7 +102,7 @@ func (p *planner) remove(w *setPlan) {
 			continue // immediately, so that no rollout step runs between two removals
 		}
 		p.waitGone(w, m)
-		if n := p.view.Node(m.Node); n != nil && n.State != spec.NodeLost || !accepted(w.set, m) {
+		if n := p.view.Node(m.Node); (n != nil && n.State != spec.NodeLost) || !accepted(w.set, m) {
 			return
 		}
 	}
@@ -121,7 +121,7 @@ func (p *planner) acceptsUnplaced(s *state.Set) bool {
 // blockersOfRemoval lists the members that keep m from being removed.
 func (p *planner) blockersOfRemoval(w *setPlan, m *state.Member) []state.Unhealthy {
 	healthy := func(other *state.Member) (bool, string, string) {
-		if m.Left() && other.Epoch == 0 || other == m && p.leaving(m) {
+		if (m.Left() && other.Epoch == 0) || (other == m && p.leaving(m)) {
 			return true, "", ""
 		}
 		ok, reason, _ := p.view.Healthy(other)

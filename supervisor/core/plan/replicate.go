@@ -111,7 +111,7 @@ func (p *planner) nextProtection(w *setPlan, r *state.Replication, primary *stat
 	}
 	f, alone := w.set.Spec.Failover, r.Primary.AloneSince
 	if r.Protection != state.Async {
-		if f.AllowsAsync(w.set.Replicas()) && (!slices.ContainsFunc(w.members, running) || !alone.IsZero() && p.reached(alone.Add(f.Wait()))) {
+		if f.AllowsAsync(w.set.Replicas()) && (!slices.ContainsFunc(w.members, running) || (!alone.IsZero() && p.reached(alone.Add(f.Wait())))) {
 			return state.Async
 		}
 		return ""
@@ -139,7 +139,7 @@ func (p *planner) heal(w *setPlan, r *state.Replication, primary, m *state.Membe
 
 // stuck reports whether a replica has not streamed for too long, while the primary can commit without it.
 func (p *planner) stuck(w *setPlan, r *state.Replication, primary, m *state.Member) bool {
-	if r.Streams(m) || m.Ready() || r.Protection != state.Async && !slices.ContainsFunc(w.members, r.Streams) {
+	if r.Streams(m) || m.Ready() || (r.Protection != state.Async && !slices.ContainsFunc(w.members, r.Streams)) {
 		return false
 	}
 

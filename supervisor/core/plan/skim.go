@@ -79,11 +79,11 @@ func (p *planner) skimSet(s *state.Set, k *skim) bool {
 	w := newSetPlan(s, members, gaps)
 	p.steps(w)
 	touched := touchedOrdinals(s, p.out.Commands[len(before.Commands):], p.out.Waits[len(before.Waits):])
-	if slices.ContainsFunc(gaps, func(g gap) bool { return touched[g.first-1] || touched[g.end] || g.class.unproven && w.trials }) {
+	if slices.ContainsFunc(gaps, func(g gap) bool { return touched[g.first-1] || touched[g.end] || (g.class.unproven && w.trials) }) {
 		*k = skim{}
 		return false
 	}
-	if k.quiet == nil || w.trials && !k.trials {
+	if k.quiet == nil || (w.trials && !k.trials) {
 		k.quiet = map[int]quietBlock{}
 	}
 	k.trials = w.trials
@@ -137,7 +137,7 @@ func (p *planner) classOf(w *setPlan, m *state.Member) memberClass {
 	}
 	class.due = p.due(w, m)
 	class.unproven = !p.view.Proven(w.set, m, p.now)
-	if class.unproven && w.trials || class.due && !p.keepsAddress(w, m) {
+	if (class.unproven && w.trials) || (class.due && !p.keepsAddress(w, m)) {
 		return memberClass{}
 	}
 	return class
@@ -148,7 +148,7 @@ func (p *planner) classOf(w *setPlan, m *state.Member) memberClass {
 func (p *planner) isQuiet(w *setPlan, m *state.Member) bool {
 	n := p.view.Node(m.Node)
 	if n == nil || n.State != spec.NodeReady || n.Draining || p.factsOf(m.Node) != (nodeFacts{}) ||
-		m.Stopped != nil || m.Move != nil || m.Held || m.Asked != nil || len(w.set.AcceptLost) > 0 && accepted(w.set, m) {
+		m.Stopped != nil || m.Move != nil || m.Held || m.Asked != nil || (len(w.set.AcceptLost) > 0 && accepted(w.set, m)) {
 		return false
 	}
 	switch m.Desired {

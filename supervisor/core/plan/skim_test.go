@@ -104,7 +104,7 @@ func (w *largeWalk) step() bool {
 	w.now = w.now.Add([]time.Duration{time.Millisecond, time.Second, 11 * time.Second}[w.random.IntN(3)])
 	facts := plan.Facts{Silent: func(n string) bool { return w.silent[n] }, UID: func() string { return fmt.Sprint("uid", w.v.Index) }}
 	got, want := w.memory.Make(w.v, w.now, facts), plan.Make(w.v, w.now, facts)
-	if !reflect.DeepEqual(got.Commands, want.Commands) || !slices.Equal(got.Waits, want.Waits) || !want.Next.IsZero() && (got.Next.IsZero() || got.Next.After(want.Next)) {
+	if !reflect.DeepEqual(got.Commands, want.Commands) || !slices.Equal(got.Waits, want.Waits) || (!want.Next.IsZero() && (got.Next.IsZero() || got.Next.After(want.Next))) {
 		w.t.Fatalf("index %d: with memory there are %d commands, %d waits and next %v; without %d, %d and %v",
 			w.v.Index, len(got.Commands), len(got.Waits), got.Next, len(want.Commands), len(want.Waits), want.Next)
 	}

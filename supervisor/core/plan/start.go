@@ -13,7 +13,7 @@ import (
 // members whose turn has not come, because their removal needs them healthy.
 func (p *planner) repair(w *setPlan) {
 	hold := p.recreating(w)
-	if hold && p.recreateHeldUp(w) || p.recreateAwaitsArtifacts(w, hold) {
+	if (hold && p.recreateHeldUp(w)) || p.recreateAwaitsArtifacts(w, hold) {
 		w, hold = w.asPaused(), false
 	}
 	afterStop := p.lastIsStopping(w)

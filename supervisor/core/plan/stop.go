@@ -71,7 +71,7 @@ func (p *planner) lastIsStopping(w *setPlan) bool {
 		if m.Desired == state.DesiredRun && m.MayRun() {
 			return false
 		}
-		stopping = stopping || m.Why == state.WhyRequested && !m.Down() && p.nodeReady(m)
+		stopping = stopping || (m.Why == state.WhyRequested && !m.Down() && p.nodeReady(m))
 	}
 	return stopping
 }

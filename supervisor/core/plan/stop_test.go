@@ -267,7 +267,7 @@ func TestStopsInRandomWalks(t *testing.T) {
 				before := b.v
 				b.stepByStep()
 				for _, m := range before.SetMembers("default", "web") {
-					if now := b.member(m.Ordinal); before.StopOf(m) != nil && (now.Epoch != m.Epoch || m.Held && !now.Held) {
+					if now := b.member(m.Ordinal); before.StopOf(m) != nil && (now.Epoch != m.Epoch || (m.Held && !now.Held)) {
 						t.Fatalf("%s was started during a stop", m.Name())
 					}
 					if vol := b.v.MemberVolumes("default", "web", m.Ordinal); len(vol) != 1 || vol[0].Phase != spec.VolumeBound {

@@ -145,7 +145,7 @@ func (p *planner) down(w *setPlan) map[int]bool {
 		}
 	}
 	for _, m := range w.leaving {
-		if m == w.going || m.Left() || m.Desired == state.DesiredGone && !m.Down() && p.nodeReady(m) {
+		if m == w.going || m.Left() || (m.Desired == state.DesiredGone && !m.Down() && p.nodeReady(m)) {
 			down[m.Ordinal] = true
 		}
 	}

@@ -17,7 +17,7 @@ func (p *planner) waitsForVacated(w *setPlan, m *state.Member, ports map[string]
 	}
 	ip := cmp.Or(p.newAddress(w, m), m.IP)
 	for v := range p.view.Cluster.Vacated.All() {
-		if v.IP != ip || !p.now.Before(v.Until()) || v.Namespace == m.Namespace && v.Set == m.Set {
+		if v.IP != ip || !p.now.Before(v.Until()) || (v.Namespace == m.Namespace && v.Set == m.Set) {
 			continue
 		}
 		for _, port := range slices.Sorted(maps.Values(ports)) {

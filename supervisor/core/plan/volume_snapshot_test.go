@@ -321,7 +321,7 @@ func TestSnapshotsAndRestoresRespectTheQuota(t *testing.T) {
 	b.do(&state.PutNamespace{Name: "default", UID: "ns", Spec: spec.NamespaceSpec{Quota: spec.Quota{Storage: "5Gi"}}})
 	expect := func(c state.Command, by policy.Author, refusal string) {
 		t.Helper()
-		if err := b.admitted(c, by); (err == nil) != (refusal == "") || err != nil && !strings.Contains(err.Error(), refusal) {
+		if err := b.admitted(c, by); (err == nil) != (refusal == "") || (err != nil && !strings.Contains(err.Error(), refusal)) {
 			t.Fatalf("%s = %v, want the refusal %q", state.Kind(c), err, refusal)
 		}
 	}

@@ -189,7 +189,7 @@ func isLimited(v *state.View, m spec.Meta, set *spec.StatefulSetSpec, by Author)
 		}
 	}
 	old := v.Set(m.Namespace, m.Name)
-	return by == Limited || old != nil && old.Limited
+	return by == Limited || (old != nil && old.Limited)
 }
 
 // admitHostMounts lets only admins add mounts of host paths in a namespace without rules. Existing ones may stay.

@@ -13,10 +13,10 @@ import (
 
 // AllowsDownload reports whether a node may request a URL for one of the namespace's artifacts.
 func (r Rules) AllowsDownload(u *url.URL) bool {
-	return r.Privileged || !mayClimb(u.Path) && slices.ContainsFunc(r.ArtifactSources, func(prefix string) bool {
+	return r.Privileged || (!mayClimb(u.Path) && slices.ContainsFunc(r.ArtifactSources, func(prefix string) bool {
 		p, err := url.Parse(prefix)
 		return err == nil && origin(u) == origin(p) && strings.HasPrefix(u.EscapedPath()+"/", strings.TrimSuffix(p.EscapedPath(), "/")+"/")
-	})
+	}))
 }
 
 // origin returns a URL's scheme, host and port in a form that can be compared.

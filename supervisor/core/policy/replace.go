@@ -29,8 +29,8 @@ func admitReplacement(v *state.View, cmd state.Command, by Author) error {
 // refuseLeftovers checks those volumes of a set for which matters returns true.
 func refuseLeftovers(v *state.View, ns, set, action string, matters func(*state.Volume) bool) error {
 	for vol := range v.SetVolumes(ns, set) {
-		inTrash := vol.Returning() || vol.Recoverable() && vol.ReleaseAt.After(v.Cluster.Now)
-		if matters(vol) && (vol.Phase == spec.VolumeAbandoned || vol.GivenUp() && inTrash) {
+		inTrash := vol.Returning() || (vol.Recoverable() && vol.ReleaseAt.After(v.Cluster.Now))
+		if matters(vol) && (vol.Phase == spec.VolumeAbandoned || (vol.GivenUp() && inTrash)) {
 			return notAllowed("cannot %s: the old volume %s still uses disk space, and a namespace-limited account must delete old volumes first. Volume %s. If you no longer need its data, delete it permanently: supctl volume release %s",
 				action, vol.Name(), v.CopyNote(vol), spec.WithNamespace(vol.Name()+" --now", ns))
 		}

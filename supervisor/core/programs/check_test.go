@@ -70,7 +70,7 @@ type warningCase struct{ containers, files, want string }
 func checkWarnings(t *testing.T, cases []warningCase) {
 	t.Helper()
 	for _, c := range cases {
-		if got := warnings(t, c.containers, c.files); !strings.Contains(got, c.want) || c.want == "" && got != "" {
+		if got := warnings(t, c.containers, c.files); !strings.Contains(got, c.want) || (c.want == "" && got != "") {
 			t.Errorf("%s with files {%s}:\ngot  %q\nwant %q", c.containers, c.files, got, c.want)
 		}
 	}

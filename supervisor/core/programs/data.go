@@ -26,7 +26,7 @@ func Sidecar(t spec.Template, index int, volumes []string) bool {
 	if len(t.VolumesNamed(t.Processes[index].Exec, volumes)) > 0 {
 		return false
 	}
-	return index > 0 && len(t.VolumeMounts) > 0 ||
+	return (index > 0 && len(t.VolumeMounts) > 0) ||
 		slices.ContainsFunc(t.Processes, func(p spec.Process) bool { return len(t.VolumesNamed(p.Exec, volumes)) > 0 })
 }
 
@@ -128,7 +128,7 @@ func (p *process) sidecar() bool {
 // true if the node will not start the server.
 func (p *process) dataWarning() (warning string, refused bool) {
 	b := p.program
-	if len(p.places) == 0 || p.env[ephemeralVariable] == "true" || !p.serves && p.index > 0 {
+	if len(p.places) == 0 || p.env[ephemeralVariable] == "true" || (!p.serves && p.index > 0) {
 		return "", false
 	}
 	if !p.serves || p.places[0].path == unknown {
@@ -169,7 +169,7 @@ func (p *process) dataWarning() (warning string, refused bool) {
 // mayUseVolume guesses whether a server's data is in a volume or hostPath when its settings are only visible on the node.
 func (p *process) mayUseVolume() bool {
 	for at, m := range p.mounts {
-		if m.ReadOnly || m.HostPath == "" && !p.isVolume(m.Volume) {
+		if m.ReadOnly || (m.HostPath == "" && !p.isVolume(m.Volume)) {
 			continue
 		}
 		if strings.Contains(p.texts, printed(at)) || spec.Covers(at, p.program.Data) {

@@ -133,7 +133,7 @@ func (b *BuiltIn) chownedTo(set *spec.StatefulSetSpec) string {
 		return ""
 	}
 	for _, step := range set.Init {
-		if step.Image == "" || step.User != "" && !isRoot(step.User) || For(step.Image) != nil {
+		if step.Image == "" || (step.User != "" && !isRoot(step.User)) || For(step.Image) != nil {
 			continue
 		}
 		for _, m := range chownCommand.FindAllStringSubmatch(strings.Join(slices.Concat(step.Command, step.Args), " "), maxReads) {

@@ -18,7 +18,7 @@ func redisPlaces(p *process) []location {
 	p.redisDirectives(strings.ReplaceAll(" "+strings.Join(p.args, " "), " --", "\n"), conf)
 	save, configured := conf["save"]
 	appends := strings.EqualFold(conf["appendonly"], "yes")
-	if _, sentinel := conf["sentinel"]; sentinel || configured && save == "" && !appends {
+	if _, sentinel := conf["sentinel"]; sentinel || (configured && save == "" && !appends) {
 		return nil
 	}
 	dir := cmp.Or(conf["dir"], p.dir)
@@ -183,7 +183,7 @@ func natsPlaces(p *process) []location {
 	flag := slices.ContainsFunc(p.args, regexp.MustCompile(`^--?(js|jetstream)(=(true|1))?$`).MatchString)
 	enabled := slices.Contains([]string{"{", "true", "on", "yes", "enable", "enabled"}, strings.ToLower(conf[".jetstream"])) &&
 		!slices.Contains([]string{"false", "off", "no"}, strings.ToLower(cmp.Or(conf[".jetstream.enabled"], conf[".jetstream.enable"])))
-	if !flag && !enabled || cmp.Or(conf[".jetstream.max_file_store"], conf[".jetstream.max_file"]) == "0" {
+	if (!flag && !enabled) || cmp.Or(conf[".jetstream.max_file_store"], conf[".jetstream.max_file"]) == "0" {
 		return nil
 	}
 	fallback := cmp.Or(p.env["TMPDIR"], "/tmp") + "/nats"

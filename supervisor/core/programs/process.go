@@ -182,7 +182,7 @@ func (p *process) expand(template string) string {
 		}
 		return p.variable(ref[2])
 	})
-	if p.grown += max(0, len(text)-len(template)); conditional || p.grown > maxBytes && len(text) > len(template) {
+	if p.grown += max(0, len(text)-len(template)); conditional || (p.grown > maxBytes && len(text) > len(template)) {
 		return unknown
 	}
 	return text
@@ -221,7 +221,7 @@ func (p *process) glob(pattern string) (names []string) {
 	slices.Sort(names)
 	m, at := p.mountOf(pattern)
 	secrets := p.files[path.Dir(pattern)]
-	if !slices.Contains(names, pattern) && (at != "" && (m.HostPath != "" || !m.ReadOnly) || secrets != nil) {
+	if !slices.Contains(names, pattern) && ((at != "" && (m.HostPath != "" || !m.ReadOnly)) || secrets != nil) {
 		names = append(names, pattern)
 	}
 	return names

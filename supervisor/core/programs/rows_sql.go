@@ -203,7 +203,7 @@ var mysqlRows = slices.Concat(sqlRows, []Row{
 		Text: "the definition configures replication in a way that only MySQL supports, so the members would be ready without replicating. " +
 			"Enable the option log-bin, and use CHANGE MASTER without MASTER_AUTO_POSITION or GET_MASTER_PUBLIC_KEY",
 		when: func(p *process) bool {
-			return p.serves && (mysqlReplication.MatchString(p.texts) || p.replicated() && changeMaster.MatchString(p.texts) && !binaryLog.MatchString(p.texts))
+			return p.serves && (mysqlReplication.MatchString(p.texts) || (p.replicated() && changeMaster.MatchString(p.texts) && !binaryLog.MatchString(p.texts)))
 		},
 	},
 	{

@@ -239,7 +239,7 @@ func (c *checker) tryEach(path string, list []string, facts *Facts) {
 func (c *checker) add(path string, err error) {
 	c.session.budget.Spend(memberWork / 100 / maxProblems) // a suggestion compares many names
 	var te *Error
-	if c.unknownOnly && (!errors.As(err, &te) || !te.Unknown) || c.failed[path] || len(c.problems) == maxProblems {
+	if (c.unknownOnly && (!errors.As(err, &te) || !te.Unknown)) || c.failed[path] || len(c.problems) == maxProblems {
 		return
 	}
 	c.failed[path] = true

@@ -41,7 +41,7 @@ func argumentUse(call *hclsyntax.FunctionCallExpr, i int) use {
 		return passed
 	case call.ExpandFinal && i == len(call.Args)-1:
 		return formatted
-	case param.Type == cty.Number || call.Name == "index" && i == 1:
+	case param.Type == cty.Number || (call.Name == "index" && i == 1):
 		return computed
 	case param.Type.IsListType():
 		return listed

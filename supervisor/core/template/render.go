@@ -29,7 +29,7 @@ type Error struct {
 }
 
 func (e *Error) Error() string {
-	if e.Line == 0 || e.Line == 1 && e.Column == 1 {
+	if e.Line == 0 || (e.Line == 1 && e.Column == 1) {
 		return e.Message
 	}
 	return fmt.Sprintf("%s (at line %d, column %d of the template)", e.Message, e.Line, e.Column)
@@ -193,7 +193,7 @@ func bound(src []byte, b *Budget) (hclsyntax.Tokens, error) {
 			continue
 		case hclsyntax.TokenNumberLit:
 			_, exp, found := strings.Cut(strings.ToLower(string(t.Bytes)), "e")
-			if found && len(strings.TrimLeft(exp, "+-0")) > 3 || len(t.Bytes) > 400 {
+			if (found && len(strings.TrimLeft(exp, "+-0")) > 3) || len(t.Bytes) > 400 {
 				return nil, &Error{Line: t.Range.Start.Line, Column: t.Range.Start.Column, Message: "the number is too large"}
 			}
 		}

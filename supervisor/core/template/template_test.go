@@ -298,7 +298,7 @@ func TestOnlyAfterLeaveKnowsTheLeaver(t *testing.T) {
 			Hooks: spec.Hooks{hook: {Command: []string{"drop", "${leaver.name} ${leaver.ip}:${leaver.port.peer} ${member.name}"}}},
 		}}}
 		got := CheckSet("default", "web", spec.StatefulSetSpec{Replicas: &two, Processes: tpl.Processes}, tpl, "zone")
-		if len(got) != want || want == 1 && got[0].Path != "spec.processes[0].hooks.onLeave.command[1]" {
+		if len(got) != want || (want == 1 && got[0].Path != "spec.processes[0].hooks.onLeave.command[1]") {
 			t.Errorf("%s: %+v, want %d problems", hook, got, want)
 		}
 	}

@@ -21,7 +21,7 @@ func (b *Budget) spendOn(v cty.Value, u use) {
 		return
 	}
 	n := Work(b.spendOnAll(v, u, 0))
-	if u == unified || u == formatted || u == listed && !v.Type().IsListType() {
+	if u == unified || u == formatted || (u == listed && !v.Type().IsListType()) {
 		b.Spend(times(n, n, pairWork))
 	}
 }

@@ -40,7 +40,7 @@ func carry(s string) string {
 
 // changes reports whether form C may change a character, or the one before it.
 func changes(r rune, text string) bool {
-	return r >= carriedHigh && r < carriedEnd || !norm.NFC.IsNormalString(text) || !norm.NFC.PropertiesString(text).BoundaryBefore()
+	return (r >= carriedHigh && r < carriedEnd) || !norm.NFC.IsNormalString(text) || !norm.NFC.PropertiesString(text).BoundaryBefore()
 }
 
 func restore(s string) string {

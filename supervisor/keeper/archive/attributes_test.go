@@ -38,7 +38,7 @@ func TestAttributesAreKept(t *testing.T) {
 	got, err := os.ReadFile(at("to/holes"))
 	must(t, err)
 	sparse := func(name string) bool { return stat(name).Sys().(*syscall.Stat_t).Blocks < 2048 }
-	if len(got) != 4<<20+1 || string(bytes.TrimRight(got, "\x00")) != "head" || sparse("src/holes") && !sparse("to/holes") {
+	if len(got) != 4<<20+1 || string(bytes.TrimRight(got, "\x00")) != "head" || (sparse("src/holes") && !sparse("to/holes")) {
 		t.Errorf("the sparse file has %d bytes, and holes: %v", len(got), sparse("to/holes"))
 	}
 }

@@ -202,7 +202,7 @@ func (u *unpacker) hardLink(h *tar.Header, name, tmp string) bool {
 func (u *unpacker) fileMode(name string, h *tar.Header) fs.FileMode {
 	const setID = fs.ModeSetuid | fs.ModeSetgid
 	mode, st := h.FileInfo().Mode(), u.files[name].Sys().(*syscall.Stat_t)
-	if mode&setID == 0 || u.setID && int(st.Uid) == h.Uid && int(st.Gid) == h.Gid {
+	if mode&setID == 0 || (u.setID && int(st.Uid) == h.Uid && int(st.Gid) == h.Gid) {
 		return mode
 	}
 	u.Demoted = append(u.Demoted, filepath.Join(u.dir, name))

@@ -97,7 +97,7 @@ func TestLimitWritesAndEnablesFromTheTop(t *testing.T) {
 		"slice/web-0/main/io.weight":              "default 500",
 	} {
 		// Plain files keep the end of what was longer, cgroups don't.
-		if got := f.read(file); !strings.HasPrefix(got, want) || want == "" && got != "" {
+		if got := f.read(file); !strings.HasPrefix(got, want) || (want == "" && got != "") {
 			t.Errorf("%s: got %q, want %q", file, got, want)
 		}
 	}
@@ -159,7 +159,7 @@ func TestLimitNamesControllerAndCgroup(t *testing.T) {
 func TestControllerAt(t *testing.T) {
 	const text = "#subsys_name\thierarchy\tnum_cgroups\tenabled\ncpu\t0\t9\t1\nmemory\t5\t9\t1\nblkio\t0\t1\t0\n"
 	for name, want := range map[string]string{"cpu": "", "memory": "in use by cgroup v1", "io": "disabled on the kernel command line", "pids": ""} {
-		if got := controllerAt(text, name); !strings.Contains(got, want) || want == "" && got != "" {
+		if got := controllerAt(text, name); !strings.Contains(got, want) || (want == "" && got != "") {
 			t.Errorf("%s: got %q, want %q", name, got, want)
 		}
 	}

@@ -44,7 +44,7 @@ func (o linkOwner) MayClaim(name string) bool {
 	}
 	defer m.mu.Unlock()
 	for _, p := range m.procs {
-		if stop, _ := o.keeper.lease.dueFor(p); stop || p.status.Held || p.status.Fenced && !p.status.Gone() {
+		if stop, _ := o.keeper.lease.dueFor(p); stop || p.status.Held || (p.status.Fenced && !p.status.Gone()) {
 			return false
 		}
 	}
@@ -97,7 +97,7 @@ func (m *member) disconnect(k *Keeper) error {
 // needsAddress reports whether a process of the member runs or will be restarted in place.
 func (m *member) needsAddress() bool {
 	for _, p := range m.procs {
-		if p.main != nil || !p.status.Gone() && !p.status.Held {
+		if p.main != nil || (!p.status.Gone() && !p.status.Held) {
 			return true
 		}
 	}

@@ -314,7 +314,7 @@ func (p *process) adoptDead() {
 		p.status.LastExit = e
 		p.beginBackoff(max(time.Since(p.status.StartedAt), 0), why)
 		p.hold("exited while the keeper was not running")
-	case was == keeper.Backoff || was == keeper.Starting && !p.status.LastExit.At.IsZero():
+	case was == keeper.Backoff || (was == keeper.Starting && !p.status.LastExit.At.IsZero()):
 		p.foundIn(keeper.Backoff)
 		p.hold("was waiting to restart while the keeper was not running")
 	default: // the last keeper died before the first start; the caller will ask again

@@ -135,7 +135,7 @@ func (h *dirLock) relisten() (bool, error) {
 	defer h.mu.Unlock()
 	path := files{h.path}.socket()
 	at, err := proc.FileIDAt(path)
-	if h.ended || h.socket == nil || err == nil && at == h.sockID {
+	if h.ended || h.socket == nil || (err == nil && at == h.sockID) {
 		return false, nil
 	}
 	if err != nil && !errors.Is(err, os.ErrNotExist) {

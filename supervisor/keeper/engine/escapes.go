@@ -104,7 +104,7 @@ func (k *Keeper) updateEscapes() error {
 		if len(escaped) > 0 && t.Cgroup == "" {
 			file.Processes[e.name] = escaped
 		}
-		if slices.Equal(escaped, t.Escaped) || err != nil && len(escaped) == 0 {
+		if slices.Equal(escaped, t.Escaped) || (err != nil && len(escaped) == 0) {
 			continue
 		}
 		k.lease.mu.Lock()

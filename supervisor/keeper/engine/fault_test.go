@@ -301,7 +301,7 @@ func knowsExit(t *testing.T) bool {
 	if _, err := fmt.Sscanf(unix.ByteSliceToString(u.Release[:]), "%d.%d", &major, &minor); err != nil {
 		t.Fatal(err)
 	}
-	return major > 6 || major == 6 && minor >= 15
+	return major > 6 || (major == 6 && minor >= 15)
 }
 
 // TestAdoptedObeys: all that can be done to a process of the keeper's own can be done to an adopted one.
@@ -382,7 +382,7 @@ func TestAbsurdTimes(t *testing.T) {
 				r.resume(t, m)
 			}
 			got := r.seeState(m, keeper.Running)
-			if got.StartedAt.After(time.Now()) || lives && got.PID != st.PID || !lives && got.Restarts != 1 {
+			if got.StartedAt.After(time.Now()) || (lives && got.PID != st.PID) || (!lives && got.Restarts != 1) {
 				t.Errorf("%s: got %+v", m, got)
 			}
 			for n := got.Restarts + 1; n < got.Restarts+3; n++ {

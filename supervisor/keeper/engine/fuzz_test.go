@@ -31,7 +31,7 @@ func mayFuzz(line []byte) bool {
 		return true // the keeper can't read it either
 	}
 	return q.Op != "upgrade" && q.Op != "tool" && len(q.Locks) == 0 && (q.Start == nil || len(q.Start.Argv) == 0) && (q.Run == nil || len(q.Run.Argv) == 0) &&
-		(q.Session == nil || len(q.Session.Argv) == 0 && !q.Session.Self)
+		(q.Session == nil || (len(q.Session.Argv) == 0 && !q.Session.Self))
 }
 
 // FuzzSocket sends a keeper what clients may, and what none would: it answers or hangs up, and goes on.

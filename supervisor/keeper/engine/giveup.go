@@ -35,7 +35,7 @@ func (k *Keeper) giveUp(name string, epoch uint64, locks []string) error {
 		if err := p.mayGiveUp(epoch); err != nil {
 			return err
 		}
-		later = later || p.recordErr == nil && p.start.Epoch > epoch
+		later = later || (p.recordErr == nil && p.start.Epoch > epoch)
 	}
 	if err := m.runsLeft(); err != nil {
 		return err

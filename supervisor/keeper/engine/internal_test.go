@@ -57,7 +57,7 @@ func FuzzNames(f *testing.F) {
 		if err != nil || got != k {
 			t.Errorf("%q became %q, then %v, %v", k, k.file(), got, err)
 		}
-		if n := keeper.FileName(member); n == "." || n == ".." || filepath.Base("x/"+n) != n && n != "" {
+		if n := keeper.FileName(member); n == "." || n == ".." || (filepath.Base("x/"+n) != n && n != "") {
 			t.Errorf("%q became %q", member, n)
 		}
 	})
@@ -100,7 +100,7 @@ func TestOutOfMemory(t *testing.T) {
 		{"at its limit, not killed", cgroup.MemoryEvents{Limit: 5, Kills: 0}, keeper.Exit{Code: -1, Signal: "SIGKILL"}, limits, false, false, ""},
 	} {
 		oom, text := outOfMemory(c.events, c.exit, c.limits, c.weKilled)
-		if oom != c.oom || !strings.Contains(text, c.text) || c.text == "" && text != "" {
+		if oom != c.oom || !strings.Contains(text, c.text) || (c.text == "" && text != "") {
 			t.Errorf("%s: got %t, %q", c.name, oom, text)
 		}
 	}

@@ -147,7 +147,7 @@ func (k *Keeper) endIdlePID1Locked(m *member) {
 		return
 	}
 	for _, p := range m.procs {
-		if !p.status.Gone() || p.recordErr != nil && p.status.State != keeper.Stopped {
+		if !p.status.Gone() || (p.recordErr != nil && p.status.State != keeper.Stopped) {
 			return
 		}
 	}

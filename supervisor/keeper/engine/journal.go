@@ -212,7 +212,7 @@ func (j *journal) empty() error {
 	}
 	var removed error
 	st, err := os.Lstat(j.files.journal())
-	wasEmpty := errors.Is(err, os.ErrNotExist) || err == nil && st.Size() == 0
+	wasEmpty := errors.Is(err, os.ErrNotExist) || (err == nil && st.Size() == 0)
 	if !wasEmpty {
 		removed = os.Remove(j.files.journal())
 	}

@@ -98,5 +98,5 @@ func (c fileChange) isOlderThan(content []byte, boot string) bool {
 	if json.Unmarshal(content, &is) != nil {
 		return false
 	}
-	return is.Boot == boot || json.Unmarshal(c.Content, &was) == nil && (is.Epoch > was.Epoch || is.Start.Epoch > was.Start.Epoch)
+	return is.Boot == boot || (json.Unmarshal(c.Content, &was) == nil && (is.Epoch > was.Epoch || is.Start.Epoch > was.Start.Epoch))
 }

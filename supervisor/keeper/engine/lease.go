@@ -407,7 +407,7 @@ func (l *lease) mayRun(r *runFence) error {
 }
 
 func (l *lease) endsLocked(r *runFence) bool {
-	return r.since < l.term.dead || r.start && r.since < l.term.since
+	return r.since < l.term.dead || (r.start && r.since < l.term.since)
 }
 
 // bindRun arranges for cancel to be called when the lease ends the Run. r may be nil.

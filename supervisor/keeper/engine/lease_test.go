@@ -86,7 +86,7 @@ func TestLeaseLapses(t *testing.T) {
 		keep := r.mustStart(other)
 		r.shorten(t, short, shortLength)
 		got := r.seeFenced(t, "a")
-		if got.LastExit.Code != 3 && !got.LastExit.Unknown || got.Restarts != 0 {
+		if (got.LastExit.Code != 3 && !got.LastExit.Unknown) || got.Restarts != 0 {
 			t.Errorf("got %+v, want a graceful end", got)
 		}
 		r.logHas("bye")

@@ -74,7 +74,7 @@ func TestUpgradeKeepsTheLease(t *testing.T) {
 		}()
 		eventually(t, "both run", func() bool { return len(copies(t, word)) == 4 })
 		r.mustUpgradeSoon()
-		if got := r.status("a"); got.PID != st.PID || got.State != keeper.Running && !got.Fenced {
+		if got := r.status("a"); got.PID != st.PID || (got.State != keeper.Running && !got.Fenced) {
 			t.Errorf("got %+v, want %+v", got, st)
 		}
 		if err := <-run; !errors.Is(err, keeper.ErrNoLease) {

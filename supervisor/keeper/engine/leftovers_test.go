@@ -28,7 +28,7 @@ func TestDaemonizing(t *testing.T) {
 				r.mustStart(r.shell("a", script+`
 while ! grep -q up "$2"; do sleep 0.01; done; exit 0`, word, keeper.LogPath(r.logs, "main")))
 				s := r.see("a", "restarts with pauses", func(s keeper.Status) bool { return s.Restarts >= 3 && s.State == keeper.Backoff })
-				if s.LastExit.Code != 0 || r.cgroup != "" && !strings.Contains(s.Message, "foreground") {
+				if s.LastExit.Code != 0 || (r.cgroup != "" && !strings.Contains(s.Message, "foreground")) {
 					t.Errorf("got %+v", s)
 				}
 				if err := r.Stop(t.Context(), "a", "main"); err != nil {

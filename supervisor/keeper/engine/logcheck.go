@@ -64,7 +64,7 @@ func (o *output) checkLocked(now time.Time) (grown int64) {
 
 // movedLocked reports whether the log can no longer be found by its name.
 func (o *output) movedLocked() bool {
-	if at, err := proc.FileIDAt(o.path); !o.gone && (errors.Is(err, os.ErrNotExist) || err == nil && at != o.fileID) {
+	if at, err := proc.FileIDAt(o.path); !o.gone && (errors.Is(err, os.ErrNotExist) || (err == nil && at != o.fileID)) {
 		o.gone = true
 		o.warn(logGone, nil)
 	}
@@ -187,7 +187,7 @@ func (o *output) watchLocked() bool {
 	}
 	// The log may have changed just before the watch began.
 	var st unix.Stat_t
-	if err := unix.Fstat(o.file, &st); err != nil || st.Size != o.size || st.Nlink == 0 && !o.gone {
+	if err := unix.Fstat(o.file, &st); err != nil || st.Size != o.size || (st.Nlink == 0 && !o.gone) {
 		o.unwatchLocked()
 		o.pause = memberlog.FirstCheck
 		o.scheduleLocked(memberlog.FirstCheck)

@@ -130,7 +130,7 @@ func (k *Keeper) hasPipes() (found bool) {
 	for _, m := range k.allMembers() {
 		m.mu.Lock()
 		for _, p := range m.procs {
-			found = found || p.output != nil && p.output.pipeFD() >= 0
+			found = found || (p.output != nil && p.output.pipeFD() >= 0)
 		}
 		m.mu.Unlock()
 		if found {

@@ -31,7 +31,7 @@ func TestParseNotice(t *testing.T) {
 		{"MAINPID=1\nFDSTORE=1\nBARRIER=1", notice{}},
 	} {
 		got := parseNotice([]byte(c.in))
-		if (got.text == nil) != (c.want.text == nil) || got.text != nil && *got.text != *c.want.text {
+		if (got.text == nil) != (c.want.text == nil) || (got.text != nil && *got.text != *c.want.text) {
 			t.Errorf("%q: text %v, want %v", c.in, got.text, c.want.text)
 		}
 		got.text, c.want.text = nil, nil

@@ -258,7 +258,7 @@ func (p *process) adoptOutput(n *outputNote) {
 		err = o.take(fd)
 	}
 	switch {
-	case flags != 0 && (errors.Is(err, os.ErrNotExist) || err == nil && n != nil && o.fileID != (proc.FileID{Dev: n.LogDev, Ino: n.LogIno})):
+	case flags != 0 && (errors.Is(err, os.ErrNotExist) || (err == nil && n != nil && o.fileID != (proc.FileID{Dev: n.LogDev, Ino: n.LogIno}))):
 		o.gone = true
 		if o.file >= 0 {
 			unix.Close(o.file)

@@ -113,7 +113,7 @@ func TestPowerCut(t *testing.T) {
 				if errors.Is(err, fs.ErrNotExist) {
 					err = nil
 				}
-				if err != nil || !open[m] && r.Start.Epoch != epoch {
+				if err != nil || (!open[m] && r.Start.Epoch != epoch) {
 					return fmt.Errorf("%s: the record is of epoch %d, and was of %d: %v", m, r.Start.Epoch, epoch, err)
 				}
 			}

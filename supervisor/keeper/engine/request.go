@@ -37,7 +37,7 @@ func checkStart(s *keeper.Start) error {
 	if err := checkLimits(s.Limits); err != nil {
 		return err
 	}
-	if s.Watchdog < 0 || s.Watchdog > 0 && (s.Watchdog < time.Millisecond || !s.Notify) {
+	if s.Watchdog < 0 || (s.Watchdog > 0 && (s.Watchdog < time.Millisecond || !s.Notify)) {
 		return keeper.Invalid("a watchdog requires the notify option and a period of at least 1ms")
 	}
 	if s.Output != "" && s.Output != keeper.OutputFile && s.Output != keeper.OutputPipe {
@@ -219,7 +219,7 @@ func (k *Keeper) updateProcess(member, process string, s keeper.Settings) error 
 		return fmt.Errorf("%w: cannot read the record of %s: %v", keeper.ErrInternal, p.key.label(), p.recordErr)
 	}
 	was := p.start.Settings
-	s.Fence = s.Fence || was.Fence && !p.status.Gone() // a live process cannot leave the tether
+	s.Fence = s.Fence || (was.Fence && !p.status.Gone()) // a live process cannot leave the tether
 	if s.Fence && !was.Fence && !p.status.Gone() {
 		if err := p.keeper.lease.join(p, 0); err != nil {
 			return err

@@ -184,7 +184,7 @@ func TestStartErrorsNameTheStep(t *testing.T) {
 				c.change(&s)
 				err := r.Start(t.Context(), s)
 				var ex *keeper.ErrExec
-				if !errors.As(err, &ex) || ex.Step != c.step || !strings.Contains(err.Error(), c.text) || c.is != nil && !errors.Is(err, c.is) {
+				if !errors.As(err, &ex) || ex.Step != c.step || !strings.Contains(err.Error(), c.text) || (c.is != nil && !errors.Is(err, c.is)) {
 					t.Fatalf("got %v, want it to fail at %s with %v and name %s", err, c.step, c.is, c.text)
 				}
 				if st := r.seeState("a", keeper.Stopped); !strings.Contains(st.Message, c.text) {

@@ -46,7 +46,7 @@ var panicOnIllegalMove bool
 // every member on the host unsupervised.
 func (p *process) become(to keeper.State) {
 	m := move{p.status.State, to}
-	legal := slices.Contains(legalMoves, m) || p.recordErr != nil && slices.Contains(damagedMoves, m)
+	legal := slices.Contains(legalMoves, m) || (p.recordErr != nil && slices.Contains(damagedMoves, m))
 	if !legal {
 		p.keeper.log.Error("illegal state transition, please report this bug",
 			"member", p.key.member, "process", p.key.process, "from", m.from, "to", m.to)

@@ -122,7 +122,7 @@ func TestMountsFollowNoLinksOfMembers(t *testing.T) {
 		{"a source elsewhere", keeper.Mount{Source: victim, Target: "/mnt", Beneath: vol}, unix.EXDEV, "not beneath"},
 	} {
 		err := start(c.m)
-		if !errors.Is(err, c.want) || err != nil && !strings.Contains(err.Error(), c.text) {
+		if !errors.Is(err, c.want) || (err != nil && !strings.Contains(err.Error(), c.text)) {
 			t.Errorf("%s: %v, want %v naming %q", c.name, err, c.want, c.text)
 		}
 	}

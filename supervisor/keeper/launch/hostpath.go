@@ -88,7 +88,7 @@ func claimMountPoint(path string, e *Exec) error {
 		return nil
 	}
 	// Removing the mark by descriptor proves that this is still the marked file, and lets only one member claim it.
-	if unix.Fremovexattr(fd, directoryMark) != nil && unix.Fremovexattr(fd, placeholderMark) != nil || !e.SetUser {
+	if (unix.Fremovexattr(fd, directoryMark) != nil && unix.Fremovexattr(fd, placeholderMark) != nil) || !e.SetUser {
 		return nil
 	}
 	return f.Chown(int(e.UID), int(e.GID))

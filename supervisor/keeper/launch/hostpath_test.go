@@ -28,7 +28,7 @@ func TestHostPathTypes(t *testing.T) {
 			m.Beneath = filepath.Join(dir, c.path)
 		}
 		err := prepareHostPaths(&Exec{Mounts: []Mount{m}})
-		if (err == nil) != (c.want == "") || err != nil && !strings.Contains(err.Error(), c.want) {
+		if (err == nil) != (c.want == "") || (err != nil && !strings.Contains(err.Error(), c.want)) {
 			t.Errorf("%+v: %v", c, err)
 		}
 	}

@@ -36,7 +36,7 @@ func mayMount() bool { return hasCapability(unix.CAP_SYS_ADMIN) }
 
 // possible drops the host name and the optional mounts if the keeper may not create namespaces.
 func (l *Launcher) possible(e *Exec) *Exec {
-	if !l.NoNamespaces || e.Hostname == "" && len(e.Mounts) == 0 {
+	if !l.NoNamespaces || (e.Hostname == "" && len(e.Mounts) == 0) {
 		return e
 	}
 	c := *e

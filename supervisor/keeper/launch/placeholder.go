@@ -65,7 +65,7 @@ func removePlaceholder(path string) (removed bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	if _, unmarked := unix.Lgetxattr(at, placeholderMark, nil); unmarked != nil || !info.IsDir() && info.Size() > 0 {
+	if _, unmarked := unix.Lgetxattr(at, placeholderMark, nil); unmarked != nil || (!info.IsDir() && info.Size() > 0) {
 		return false, nil
 	}
 	resolved, err := filepath.EvalSymlinks(at)

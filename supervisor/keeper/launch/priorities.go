@@ -43,7 +43,7 @@ func newPriorities(log *slog.Logger) (priorities, error) {
 
 // withDefaultNice sets nice 0 for a program that specifies none, unless the keeper lacks the permission.
 func (s *priorities) withDefaultNice(e *Exec) *Exec {
-	if e.Nice != nil || s.nice == 0 || s.nice > 0 && !hasCapability(unix.CAP_SYS_NICE) {
+	if e.Nice != nil || s.nice == 0 || (s.nice > 0 && !hasCapability(unix.CAP_SYS_NICE)) {
 		return e
 	}
 	c := *e

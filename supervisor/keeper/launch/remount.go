@@ -103,7 +103,7 @@ func (r *Remount) try() error {
 			return nil
 		}
 		err = r.inside(func() error { return r.mountAgain(lost) })
-		if err != nil && !errors.Is(err, errMoved) || len(r.Made) > 0 && err == nil {
+		if (err != nil && !errors.Is(err, errMoved)) || (len(r.Made) > 0 && err == nil) {
 			return err // another pass follows when the new directories are revealed
 		}
 	}

@@ -260,7 +260,7 @@ func Check(e *Exec) error {
 
 func checkView(e *Exec) error {
 	for _, m := range e.Mounts {
-		if !filepath.IsAbs(m.Source) || !filepath.IsAbs(m.Target) || m.Beneath != "" && !filepath.IsAbs(m.Beneath) {
+		if !filepath.IsAbs(m.Source) || !filepath.IsAbs(m.Target) || (m.Beneath != "" && !filepath.IsAbs(m.Beneath)) {
 			return fmt.Errorf("the mount of %q on %q must use absolute paths", m.Source, m.Target)
 		}
 	}

@@ -237,7 +237,7 @@ func readOnlyPath(path string) error {
 		}
 	}
 	var named *os.PathError
-	if err == nil || errors.As(err, &named) && named.Path == path {
+	if err == nil || (errors.As(err, &named) && named.Path == path) {
 		return err
 	}
 	return &os.PathError{Op: "make read-only", Path: path, Err: err}

@@ -51,7 +51,7 @@ func decodeIndex(b []byte, ino uint64, size int64) []mark {
 	for b = b[indexEntry:]; len(b) >= indexEntry && len(marks) <= 2*indexEntries; b = b[indexEntry:] {
 		m := mark{int64(binary.LittleEndian.Uint64(b)), int64(binary.LittleEndian.Uint64(b[8:]))}
 		n := len(marks)
-		if m.offset <= 0 || n > 0 && m.offset == marks[n-1].offset {
+		if m.offset <= 0 || (n > 0 && m.offset == marks[n-1].offset) {
 			continue
 		}
 		if n > 0 && m.offset < marks[n-1].offset {

@@ -48,7 +48,7 @@ func Open(path string, o Options) (io.ReadCloser, error) {
 	if err != nil {
 		return nil, err
 	}
-	l.chain = l.follow || !o.Since.IsZero() && !o.Previous
+	l.chain = l.follow || (!o.Since.IsZero() && !o.Previous)
 	if !l.follow {
 		l.last, l.end = st, st.Size()
 	}

@@ -130,7 +130,7 @@ func (l *reader) begin(newest int, o *Options) error {
 		if err := l.placeLocked(keptPath(l.path, n), o, &want); err != nil {
 			return err
 		}
-		if n >= first || o.Tail < 0 || o.Tail > 0 && want <= 0 {
+		if n >= first || o.Tail < 0 || (o.Tail > 0 && want <= 0) {
 			return nil
 		}
 	}

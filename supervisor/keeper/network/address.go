@@ -38,7 +38,7 @@ func (a Address) IsZero() bool { return a == Address{} }
 
 // Check refuses an address that is neither zero nor complete.
 func (a Address) Check() error {
-	if a.IsZero() || a.IP.Is4() && a.Pool.Contains(a.IP) && a.Gateway.Is4() && a.Gateway.IsLinkLocalUnicast() && !a.IPv6.Is4() {
+	if a.IsZero() || (a.IP.Is4() && a.Pool.Contains(a.IP) && a.Gateway.Is4() && a.Gateway.IsLinkLocalUnicast() && !a.IPv6.Is4()) {
 		return nil
 	}
 	return errors.New("a member address requires an IPv4 address, a pool that contains it, and a link-local gateway")

@@ -47,7 +47,7 @@ func (r *reconciler) checkUplink(links []*attachment) {
 		}
 	}
 	for _, a := range links {
-		a.unanswered = !answered[a.IP] || a.IPv6.IsValid() && !answered[a.IPv6]
+		a.unanswered = !answered[a.IP] || (a.IPv6.IsValid() && !answered[a.IPv6])
 	}
 }
 
@@ -56,7 +56,7 @@ func (r *reconciler) claim(links []*attachment, now time.Time) {
 	hasCarrier := r.state.hasCarrier()
 	var pending []*attachment
 	for _, a := range links {
-		switch needed := a.missing || a.unanswered && hasCarrier; {
+		switch needed := a.missing || (a.unanswered && hasCarrier); {
 		case !needed:
 			a.unclaimed, a.backoff, a.retry = nil, 0, time.Time{}
 		case !now.Before(a.retry):

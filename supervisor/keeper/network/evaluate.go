@@ -37,7 +37,7 @@ type fate struct{ accepted, returns bool }
 // tracking are not read, so it must be dropped both tracked and untracked.
 func (f *firewall) drops(c baseChain, p packet) bool {
 	for _, p.untracked = range []bool{false, true} {
-		if end := (walk{f, c.table, p, map[string]fate{}}).chain(c.name); end.accepted || end.returns && !c.drops {
+		if end := (walk{f, c.table, p, map[string]fate{}}).chain(c.name); end.accepted || (end.returns && !c.drops) {
 			return false
 		}
 	}
@@ -85,7 +85,7 @@ func (w walk) rules(rules [][]expr.Any) (end fate) {
 			here.accepted = true
 		}
 		end = fate{here.accepted, end.returns || here.returns}
-		if end.accepted || matches == yes && !continues {
+		if end.accepted || (matches == yes && !continues) {
 			return end
 		}
 	}
@@ -215,7 +215,7 @@ func (w walk) lookup(name string, key []byte) (found truth, element nftables.Set
 			return maybe, nftables.SetElement{}
 		}
 		order, nearer := bytes.Compare(e.Key, key), bytes.Compare(e.Key, element.Key)
-		if (order == 0 || order < 0 && s.interval) && (nearer > 0 || nearer == 0 && !e.IntervalEnd) {
+		if (order == 0 || (order < 0 && s.interval)) && (nearer > 0 || (nearer == 0 && !e.IntervalEnd)) {
 			element = e
 		}
 	}

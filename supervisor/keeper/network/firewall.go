@@ -59,7 +59,7 @@ func readFirewall() (*firewall, error) {
 	tables := map[nftables.Table]*ruleTable{}
 	for _, c := range chains {
 		ip := slices.Contains([]nftables.TableFamily{nftables.TableFamilyINet, nftables.TableFamilyIPv4, nftables.TableFamilyIPv6}, c.Table.Family)
-		if !ip || c.Hooknum == nil || c.Type != nftables.ChainTypeFilter || *c.Hooknum != *nftables.ChainHookForward && *c.Hooknum != *nftables.ChainHookInput {
+		if !ip || c.Hooknum == nil || c.Type != nftables.ChainTypeFilter || (*c.Hooknum != *nftables.ChainHookForward && *c.Hooknum != *nftables.ChainHookInput) {
 			continue
 		}
 		if off, err := dormant(c.Table); err != nil {

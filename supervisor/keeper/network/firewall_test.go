@@ -73,7 +73,7 @@ func TestLongFirewallVerdicts(t *testing.T) {
 			h.run(h.ns, setup+c.rules)
 			v := check()
 			found := errors.Join(append(v.hindered, v.cutOff)...)
-			if (found == nil) != (c.drops == "") || found != nil && !strings.Contains(found.Error(), c.drops) || (v.cutOff != nil) != (c.drops == toMembers || c.drops == replies) {
+			if (found == nil) != (c.drops == "") || (found != nil && !strings.Contains(found.Error(), c.drops)) || (v.cutOff != nil) != (c.drops == toMembers || c.drops == replies) {
 				t.Fatalf("%s: got %+v, want it to drop %q", c.rules, v, c.drops)
 			}
 			if v.cutOff != nil && dial(h.client, m.IP) == nil {

@@ -95,7 +95,7 @@ func (h *Host) Connect(l Link, ns *os.File) error {
 	h.mu.Lock()
 	known := h.findLocked(l.Name) != nil
 	h.mu.Unlock()
-	if end, err := l.find(); err != nil || end != nil && known {
+	if end, err := l.find(); err != nil || (end != nil && known) {
 		return err
 	}
 	h.forget(l) // so that Run does not create it too

@@ -45,7 +45,7 @@ type legacyHeader struct {
 // readLegacyTable asks the kernel for the table only if it is in use, because asking would create it.
 func readLegacyTable() (t legacyTable, err error) {
 	names, err := os.ReadFile("/proc/thread-self/net/ip_tables_names")
-	if errors.Is(err, fs.ErrNotExist) || err == nil && !slices.Contains(strings.Fields(string(names)), "filter") {
+	if errors.Is(err, fs.ErrNotExist) || (err == nil && !slices.Contains(strings.Fields(string(names)), "filter")) {
 		return t, nil
 	}
 	if err == nil {

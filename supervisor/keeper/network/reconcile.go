@@ -147,7 +147,7 @@ func (r *reconciler) pass(now time.Time) time.Duration {
 	}
 	links, changed, stale := r.takeChanges(patrol)
 	failing := r.state.err != nil || errors.Join(r.state.flaws...) != nil || r.events.failure() != nil
-	hostDue := changed.host || patrol && failing || now.Sub(r.hostChecked) >= r.pace.host
+	hostDue := changed.host || (patrol && failing) || now.Sub(r.hostChecked) >= r.pace.host
 	if hostDue {
 		r.hostChecked = now
 		if r.checkHost(links) {
@@ -168,7 +168,7 @@ func (r *reconciler) pass(now time.Time) time.Duration {
 		}
 		r.announce(links, now)
 	}
-	if changed.firewall || now.Sub(r.filterRead) >= r.pace.firewall || patrol && r.filter.outdated() {
+	if changed.firewall || now.Sub(r.filterRead) >= r.pace.firewall || (patrol && r.filter.outdated()) {
 		r.filter = nil
 	}
 	r.checkFirewall(links, now)
@@ -178,7 +178,7 @@ func (r *reconciler) pass(now time.Time) time.Duration {
 
 func (r *reconciler) untilNextPass(links []*attachment) time.Duration {
 	hurried := func(a *attachment) bool {
-		return a.missing || r.state.hasCarrier() && (a.unanswered || a.announcements > 0)
+		return a.missing || (r.state.hasCarrier() && (a.unanswered || a.announcements > 0))
 	}
 	switch {
 	case len(r.ages) > len(r.reported), slices.ContainsFunc(links, hurried):
@@ -202,7 +202,7 @@ func (r *reconciler) takeChanges(patrol bool) (links []*attachment, changed chan
 		}
 	}
 	for _, a := range links {
-		if a.changed || changed.links || patrol && a.broken != nil {
+		if a.changed || changed.links || (patrol && a.broken != nil) {
 			stale = append(stale, a)
 		}
 		a.changed = false

@@ -89,7 +89,7 @@ func (r rules) filter() (out [][]expr.Any) {
 
 	for _, name := range r.in.names() {
 		from := named(expr.MetaKeyIIFNAME, name)
-		if r.address.Local || !r.router && name != r.in.uplink.Name {
+		if r.address.Local || (!r.router && name != r.in.uplink.Name) {
 			out = append(out, slices.Concat(from, r.inPool(destination), noReply, count, drop))
 		}
 		for _, to := range r.in.names() {

@@ -48,7 +48,7 @@ func TestLogoutWatch(t *testing.T) {
 				s.Members[0].Processes[0].PID++
 			}
 			got := w.Judge(ReadHost(s))
-			if harmed := summary(t, got) == "error remove-ipc harms"; harmed != l.harmed || harmed && !strings.HasSuffix(got[0].Fix, "supctl restart db-0 -n default") {
+			if harmed := summary(t, got) == "error remove-ipc harms"; harmed != l.harmed || (harmed && !strings.HasSuffix(got[0].Fix, "supctl restart db-0 -n default")) {
 				t.Errorf("%s, look %d: got %v, want harmed = %t", name, i, got, l.harmed)
 			}
 		}

@@ -195,7 +195,7 @@ func JudgeMembers(members []ProbedMember) (out []Finding) {
 	failed := map[group][]string{}
 	for _, m := range members {
 		g := group{m.Node, errors.Is(m.err, syscall.ECONNREFUSED)}
-		if m.err == nil || g.refused && len(m.Ports) == 0 {
+		if m.err == nil || (g.refused && len(m.Ports) == 0) {
 			continue
 		}
 		if failed[g] == nil {

@@ -103,7 +103,7 @@ func mayRecover(f Found, o Options) error {
 		if err != nil {
 			return err
 		}
-		if term > f.LastTerm || term == f.LastTerm && index > f.LastIndex {
+		if term > f.LastTerm || (term == f.LastTerm && index > f.LastIndex) {
 			return fmt.Errorf("cannot recover on this node: another node has a newer Raft log (position %s, compared with %s here). Run the recovery on that node instead", seen, f.Position())
 		}
 	}

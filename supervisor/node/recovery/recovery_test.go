@@ -34,7 +34,7 @@ func TestMayRecover(t *testing.T) {
 		{Found{Node: "a"}, Options{Confirm: "a", Alone: true}, "does not contain a cluster"},
 	} {
 		err := mayRecover(c.f, c.o)
-		if c.want == "" && err != nil || c.want != "" && (err == nil || !strings.Contains(err.Error(), c.want)) {
+		if (c.want == "" && err != nil) || (c.want != "" && (err == nil || !strings.Contains(err.Error(), c.want))) {
 			t.Errorf("%+v: %v, want %q", c.o, err, c.want)
 		}
 	}

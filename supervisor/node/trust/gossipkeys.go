@@ -111,7 +111,7 @@ func (k *gossipKeyLoop) askIfAlone(ctx context.Context, now time.Time) time.Dura
 	rotating := c.store.View().Cluster.Rotation != nil // another node may answer with keys of the other CA
 	known := rotating || c.pki.Certificate() == nil || len(c.otherAPIs()) == 0
 	for _, n := range c.cluster.Gossip.Nodes() {
-		known = known || n.Alive && n.ID != c.opts.ID
+		known = known || (n.Alive && n.ID != c.opts.ID)
 	}
 	if known {
 		k.heard = now

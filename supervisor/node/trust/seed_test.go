@@ -21,7 +21,7 @@ func TestMakesSeed(t *testing.T) {
 		"member that formed alone":        {true, 1, false, ""},
 	} {
 		makes, err := makesSeed(x.hasCA, x.expect)
-		if makes != x.makes || (err == nil) != (x.err == "") || err != nil && !strings.Contains(err.Error(), x.err) {
+		if makes != x.makes || (err == nil) != (x.err == "") || (err != nil && !strings.Contains(err.Error(), x.err)) {
 			t.Errorf("%s: %t, %v", name, makes, err)
 		}
 	}

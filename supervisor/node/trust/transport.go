@@ -15,7 +15,7 @@ func (c *Credentials) TransportTo(name string) http.RoundTripper {
 	defer c.mu.Unlock()
 	if c.transports[name] == nil {
 		c.transports[name] = client.NewTransport(c.pki.Client(func(id string) error {
-			if n := c.store.View().Node(name); spec.NodeName(id) != name || n != nil && n.ID != id {
+			if n := c.store.View().Node(name); spec.NodeName(id) != name || (n != nil && n.ID != id) {
 				return fmt.Errorf("expected node %s, but connected to %s", name, id)
 			}
 			return c.Check(id)

@@ -143,7 +143,7 @@ func (w *world) wantForceAdvice(t *testing.T) {
 	t.Helper()
 	advised := false
 	for _, p := range explain.Problems(explain.Reading{View: w.view(), Now: w.now, Known: known.Facts{Now: w.now}}, explain.Scope{}, explain.Checkup{}).Items {
-		advised = advised || p.Reason == spec.ReasonNoPrimary && strings.Contains(p.Message, "--accept-data-loss")
+		advised = advised || (p.Reason == spec.ReasonNoPrimary && strings.Contains(p.Message, "--accept-data-loss"))
 		if strings.Contains(p.Next, "continues automatically") {
 			t.Errorf("%s: %s", p.Title, p.Next)
 		}

@@ -50,7 +50,7 @@ func Blocks(t *testing.T, page string) []Block {
 			if h, ok := strings.CutPrefix(line, "## "); ok {
 				heading = h
 			}
-			printed = strings.HasPrefix(line, "<!-- printed: ") || printed && line != "<!-- end -->"
+			printed = strings.HasPrefix(line, "<!-- printed: ") || (printed && line != "<!-- end -->")
 		}
 		blank = word == ""
 	}

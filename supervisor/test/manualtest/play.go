@@ -93,7 +93,7 @@ func parsePlay(text string, blocks []Block) (steps []Step, err error) {
 		default:
 			s.Verb, s.Arg = "", line
 		}
-		if s.Arg == "" && s.Verb != "@type" || strings.HasPrefix(s.Arg, "@") {
+		if (s.Arg == "" && s.Verb != "@type") || strings.HasPrefix(s.Arg, "@") {
 			errs = append(errs, fmt.Errorf("%q has an unknown verb or no argument", line))
 		}
 		steps = append(steps, s)

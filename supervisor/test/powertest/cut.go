@@ -195,7 +195,7 @@ func (c *cut) cutFile(id uint64, n *node) {
 	var data, about []op
 	for i, o := range c.ops {
 		switch {
-		case o.id != id || !o.onData() && !o.onAttrs():
+		case o.id != id || (!o.onData() && !o.onAttrs()):
 		case c.synced[i] && o.onData() && len(data) == 0:
 			n.data = changed(n.data, o, nil)
 		case c.synced[i] && o.onAttrs() && len(about) == 0:

@@ -349,7 +349,7 @@ func (n *Node) plan() (moved bool) {
 		if err != nil {
 			panic(fmt.Sprintf("servertest: cannot encode %T: %v", c, err))
 		}
-		moved = moved || res.Err == nil && res.Changed
+		moved = moved || (res.Err == nil && res.Changed)
 	}
 	return moved
 }

@@ -34,7 +34,7 @@ func (w *World) adopt() {
 }
 
 func (v *volumeRecord) adoptable() bool {
-	return v.phase == spec.VolumeAbandoned || v.phase == spec.VolumeRetained && v.aside
+	return v.phase == spec.VolumeAbandoned || (v.phase == spec.VolumeRetained && v.aside)
 }
 
 // abandonFound does without the directories that an adoption has displaced, where a member waits for that choice.
@@ -85,7 +85,7 @@ func (c *checker) followAdoption(id string) {
 	renamed := map[string]*volumeRecord{}
 	for _, k := range slices.Sorted(maps.Keys(c.volumes)) {
 		v := c.volumes[k]
-		if v.identity != id || now[v.uid] != nil && v.given == now[v.uid].GivenUp() && v.aside == now[v.uid].Aside {
+		if v.identity != id || (now[v.uid] != nil && v.given == now[v.uid].GivenUp() && v.aside == now[v.uid].Aside) {
 			continue
 		}
 		delete(c.volumes, k)

@@ -72,7 +72,7 @@ func (h *host) tickAgent() {
 	} else if h.view.Cluster.Forgot(h.id) != nil {
 		return // a later entry takes it back
 	}
-	if n := h.view.Node(h.name); !a.registered || n != nil && n.Run != a.run && h.view.Index >= a.index && a.index > 0 {
+	if n := h.view.Node(h.name); !a.registered || (n != nil && n.Run != a.run && h.view.Index >= a.index && a.index > 0) {
 		a.register()
 	}
 	if w.now-a.beatAt >= heartbeat || a.beatAt < 0 {
@@ -83,7 +83,7 @@ func (h *host) tickAgent() {
 	if w.now < a.until && h.view.Index >= a.index {
 		a.synced = true
 	}
-	if !a.synced && !w.planted.ActsOnOldView || h.orphaned {
+	if (!a.synced && !w.planted.ActsOnOldView) || h.orphaned {
 		return
 	}
 	leased := w.now < a.until && h.view.Index >= a.index
@@ -137,7 +137,7 @@ func key(ns, set string, ordinal int) string {
 // report sends what has changed since the last acknowledged report.
 func (a *agent) report() {
 	h, w := a.host, a.host.world
-	if !a.registered || a.waiting != nil && w.now-a.sentAt < resend {
+	if !a.registered || (a.waiting != nil && w.now-a.sentAt < resend) {
 		return
 	}
 	a.doubt()

@@ -40,7 +40,7 @@ func (a *agent) fetchArtifacts() {
 		for _, key := range slices.Sorted(maps.Keys(h.view.NeededArtifacts(s, h.name))) {
 			attempted, down := w.artifacts.IntN(4) == 0, w.now/serverPeriod%3 == 1
 			switch {
-			case h.artifacts[key] || w.faultsOver || attempted && !down:
+			case h.artifacts[key] || w.faultsOver || (attempted && !down):
 				h.artifacts[key], a.downloads[key] = true, state.Download{}
 			case attempted || before[key].Failure != "":
 				a.downloads[key] = state.Download{Failure: "the server is down"}

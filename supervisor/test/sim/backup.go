@@ -95,7 +95,7 @@ func (c *checker) checkBackups() {
 func (c *checker) unfinishedBackups() (out []string) {
 	for s := range c.ref.Sets("") {
 		for _, b := range s.Backups {
-			if b.Running != nil || s.Replicas() > 0 && (b.LastSuccess == nil || b.Failures > 0 || !b.Requested.IsZero()) {
+			if b.Running != nil || (s.Replicas() > 0 && (b.LastSuccess == nil || b.Failures > 0 || !b.Requested.IsZero())) {
 				out = append(out, s.Meta.Name+" has an unfinished backup")
 			}
 		}

@@ -151,7 +151,7 @@ func (m *memberRecord) serves() bool { return m.ready() && (m.seen.Steady || !m.
 
 // down reports whether the member never started or was reported stopped.
 func (m *memberRecord) down() bool {
-	return m.epoch == 0 || m.seen.Epoch == m.epoch && m.seen.Phase == spec.MemberStopped
+	return m.epoch == 0 || (m.seen.Epoch == m.epoch && m.seen.Phase == spec.MemberStopped)
 }
 
 type volumeRecord struct {

@@ -47,7 +47,7 @@ func (l *leader) said(w *World) func(*state.Member) plan.Answer {
 	return func(m *state.Member) plan.Answer {
 		x := l.words[plan.Ask{Namespace: m.Namespace, Set: m.Set, Ordinal: m.Ordinal, Node: m.Node, Epoch: m.Epoch}]
 		switch {
-		case x == nil || !x.done || w.now-x.asked > answerHolds && !w.planted.UsesOldConsent:
+		case x == nil || !x.done || (w.now-x.asked > answerHolds && !w.planted.UsesOldConsent):
 			return plan.NotAsked
 		case x.yes:
 			return plan.SaidYes

@@ -59,7 +59,7 @@ func (w *World) requestCopies() {
 	switch n, held := r.IntN(20), w.check.stopHolds(namespace+"/"+o.name); {
 	case v.BeingCopied(m) && n == 0:
 		w.cancelCopy(m)
-	case n == 1 || n < 4 && !v.BeingCopied(m) && m.Down():
+	case n == 1 || (n < 4 && !v.BeingCopied(m) && m.Down()):
 		w.start(m)
 	case v.BeingCopied(m):
 	case held && n < 19:
@@ -162,7 +162,7 @@ func (a *agent) runCopies() {
 			continue
 		}
 		p := old[v.UID]
-		if p == nil || p.final != task.Final || p.final && p.epoch != task.Member.Epoch {
+		if p == nil || p.final != task.Final || (p.final && p.epoch != task.Member.Epoch) {
 			p = &pass{final: task.Final, epoch: task.Member.Epoch, report: state.VolumeReport{Namespace: v.Namespace, Name: v.Name(), UID: v.UID}}
 		}
 		if a.passes[v.UID] = p; p.next != passEnded && (h.world.faultsOver || h.world.copies.IntN(3) > 0) {
@@ -176,10 +176,10 @@ func (h *host) advance(p *pass, task state.CopyTask) {
 	w, target := h.world, h.dirs[task.Target.UID]
 	source, reachable := h.sourceOf(task)
 	switch {
-	case !reachable || target != nil && target.away:
+	case !reachable || (target != nil && target.away):
 		p.end(createTarget, state.VolumeTrouble, spec.ReasonCopyInterrupted)
 		return
-	case source == nil || source.trashed || !w.faultsOver && w.copies.IntN(200) == 0:
+	case source == nil || source.trashed || (!w.faultsOver && w.copies.IntN(200) == 0):
 		p.end(passEnded, state.VolumeCopyFailed, spec.ReasonCopyFailed)
 		return
 	}

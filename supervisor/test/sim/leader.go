@@ -50,7 +50,7 @@ func (w *World) elect() {
 	if w.lead != nil && !w.lead.host.talks() {
 		w.depose("its host is gone")
 	}
-	if w.lead != nil || !w.quorum() || !w.faultsOver && w.chance(0.5) {
+	if w.lead != nil || !w.quorum() || (!w.faultsOver && w.chance(0.5)) {
 		return
 	}
 	var can []*host
@@ -181,7 +181,7 @@ func (w *World) tickLeader() {
 	l.host.catchUp(len(w.log))
 	w.judge(l)
 	w.noteLease(l)
-	if l.planned > 0 || len(l.queue) > 0 && w.faultsOver {
+	if l.planned > 0 || (len(l.queue) > 0 && w.faultsOver) {
 		return
 	}
 	out := w.plan(l, l.host.view)

@@ -180,7 +180,7 @@ func (a *agent) bringUp(r *tracked, s reconcile.Step) bool {
 // claim returns a member's directories, and creates those of new volumes. It never recreates one that is missing.
 func (h *host) claim(part reconcile.Part) (dirs []*dir, _ *failure.Error) {
 	for _, v := range part.Volumes {
-		if v.Node != h.name || v.Phase != spec.VolumePending && v.Phase != spec.VolumeBound {
+		if v.Node != h.name || (v.Phase != spec.VolumePending && v.Phase != spec.VolumeBound) {
 			return nil, failure.Newf(spec.ReasonVolumeElsewhere, "volume %s is %s on node %s", v.Name(), v.Phase, v.Node)
 		}
 		d := h.dirs[v.UID]
@@ -251,7 +251,7 @@ func (a *agent) fence(p *process) bool {
 // observe returns what to report of a member's present epoch. ok is false if there is nothing to report.
 func (a *agent) observe(r *tracked) (seen state.Observation, ok bool) {
 	h, m := a.host, r.part.Member
-	if m == nil || m.Seen.Epoch == m.Epoch && m.Seen.Phase == spec.MemberStopped {
+	if m == nil || (m.Seen.Epoch == m.Epoch && m.Seen.Phase == spec.MemberStopped) {
 		return seen, false
 	}
 	if m.Epoch != 0 && r.part.Template == nil {
@@ -269,6 +269,6 @@ func (a *agent) observe(r *tracked) (seen state.Observation, ok bool) {
 		s.StartedAt, s.StartedOK, s.Consent = birth.Add(p.first), birth.Add(p.first), a.consent(r.part, p)
 	}
 	seen, _, ok = reconcile.Observe(r.part, s)
-	seen.Fenced = !a.old && (seen.Fenced || runs && h.world.planted.ReportsFalseFence && a.wantsFence(r))
+	seen.Fenced = !a.old && (seen.Fenced || (runs && h.world.planted.ReportsFalseFence && a.wantsFence(r)))
 	return seen, ok
 }

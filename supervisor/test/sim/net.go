@@ -31,12 +31,12 @@ func (w *World) deliver() {
 	}
 	for _, m := range waiting {
 		switch to := w.receiver(m); {
-		case to == nil || !to.talks() || m.from != nil && m.from.cut:
-			if w.faultsOver && m.to != nil || !w.faultsOver && w.chance(0.3) {
+		case to == nil || !to.talks() || (m.from != nil && m.from.cut):
+			if (w.faultsOver && m.to != nil) || (!w.faultsOver && w.chance(0.3)) {
 				continue
 			}
 			w.net = append(w.net, m)
-		case w.faultsOver || w.chance(0.7) && (!w.slow || w.chance(0.2)):
+		case w.faultsOver || (w.chance(0.7) && (!w.slow || w.chance(0.2))):
 			m.arrive()
 		default:
 			w.net = append(w.net, m)

@@ -193,7 +193,7 @@ func (w *World) define(o *operated, kind string) *state.PutSet {
 		s.VolumeRetention = spec.VolumeRetention{WhenScaled: spec.Retain, WhenDeleted: spec.Retain}
 	}
 	s.OnNodeLoss = spec.Keep
-	if w.chance(0.5) || w.keeperFaults != nil && w.keeperFaults.IntN(4) > 0 {
+	if w.chance(0.5) || (w.keeperFaults != nil && w.keeperFaults.IntN(4) > 0) {
 		s.OnNodeLoss = spec.Fence
 	}
 	if !w.simpleRollouts && w.chance(0.3) {

@@ -127,7 +127,7 @@ func (h *host) tickProcesses() {
 		case p.stopping && w.now >= p.stopAt:
 			h.end(p, false)
 		case p.stopping:
-		case h.orphaned && (p.kind == kindLoop || !w.faultsOver && w.chance(0.015)):
+		case h.orphaned && (p.kind == kindLoop || (!w.faultsOver && w.chance(0.015))):
 			w.say("%s dies on %s, which has no keeper", id, h.name)
 			h.die(p, false)
 		case p.kind == kindLoop && w.now-p.began > time.Second<<min(len(p.crashes), 5):

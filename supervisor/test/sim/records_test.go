@@ -50,7 +50,7 @@ func (w *World) pass(d time.Duration) {
 // wantViolation checks which property was broken first. "" stands for none.
 func (w *World) wantViolation(t *testing.T, property string) {
 	t.Helper()
-	if got := w.check.broken; got == nil && property != "" || got != nil && got.Property != property {
+	if got := w.check.broken; (got == nil && property != "") || (got != nil && got.Property != property) {
 		t.Errorf("got the violation %v, want %q", got, property)
 	}
 }

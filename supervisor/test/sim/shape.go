@@ -78,7 +78,7 @@ func (c *checker) hold(id string, s *setRecord, m *memberRecord) {
 	for _, vs := range s.kinds[m.revision].Volumes {
 		name := spec.VolumeName(vs.Name, m.set, m.ordinal)
 		v := c.volumes[namespace+"/"+name]
-		if v == nil || v.node != m.node || v.phase != spec.VolumeBound && v.phase != spec.VolumeRetained {
+		if v == nil || v.node != m.node || (v.phase != spec.VolumeBound && v.phase != spec.VolumeRetained) {
 			c.fail("S4", "%s is to start on %s with revision %s, which has %s: %+v", id, m.node, m.revision, name, v)
 		}
 	}
@@ -133,7 +133,7 @@ func (c *checker) unbound(s *setRecord, m *memberRecord) bool {
 		if v == nil {
 			return true
 		}
-		if !named(s.spec.Volumes, vs.Name) && (v.node != m.node || v.phase != spec.VolumeBound && v.phase != spec.VolumeRetained) {
+		if !named(s.spec.Volumes, vs.Name) && (v.node != m.node || (v.phase != spec.VolumeBound && v.phase != spec.VolumeRetained)) {
 			return true
 		}
 	}

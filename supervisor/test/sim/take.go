@@ -428,7 +428,7 @@ func (c *checker) checkBudget(k string, s *setRecord, m *memberRecord) {
 			continue
 		}
 		leaves := o.wish == state.DesiredGone && !o.down() && c.nodeReady(o)
-		if s.wants(o.ordinal) && !c.healthy(o) || leaves {
+		if (s.wants(o.ordinal) && !c.healthy(o)) || leaves {
 			down++
 		}
 	}
@@ -447,12 +447,12 @@ func (c *checker) takeRemoval(k string, s *setRecord, m *memberRecord, silent []
 	var accept []string
 	for _, a := range s.accept {
 		_, ordinal, _ := spec.SplitMember(a)
-		if c.members[namespace+"/"+a] != nil || unplaced && s.wants(ordinal) {
+		if c.members[namespace+"/"+a] != nil || (unplaced && s.wants(ordinal)) {
 			accept = append(accept, a)
 		}
 	}
 	for _, o := range c.setMembers(k) {
-		if leaving && o == m || m.left && o.epoch == 0 { // it may wait for the return of the one that has left
+		if (leaving && o == m) || (m.left && o.epoch == 0) { // it may wait for the return of the one that has left
 			accept = append(accept, o.name())
 		}
 	}
@@ -472,7 +472,7 @@ func (c *checker) takeDrop(x *state.DropMember) {
 	id := key(x.Namespace, x.Set, x.Ordinal)
 	m, s := c.members[id], c.sets[x.Namespace+"/"+x.Set]
 	fenced := (s.spec.OnNodeLoss == spec.Fence || x.StillFenced) && len(s.spec.Volumes) == 0 && c.away(m.node)
-	if m.wish != state.DesiredGone || !m.down() && !fenced {
+	if m.wish != state.DesiredGone || (!m.down() && !fenced) {
 		c.fail("S1", "the record of %s is dropped though its epoch %d is not known to be over", id, m.epoch)
 	}
 	for _, h := range c.world.hosts {

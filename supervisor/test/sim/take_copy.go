@@ -83,7 +83,7 @@ func (c *checker) takeSwitch(x *state.SwitchVolumes) {
 		c.fail("D2", "%s switches volumes although no move of it is in progress", m.name())
 		return
 	}
-	if n := c.nodes[m.move.To]; n == nil || n.state != spec.NodeReady || n.cordoned && m.move.To != m.node {
+	if n := c.nodes[m.move.To]; n == nil || n.state != spec.NodeReady || (n.cordoned && m.move.To != m.node) {
 		c.fail("placement", "%s moves to %s, which takes no members", m.name(), m.move.To)
 	}
 	if m.move.Rebuild {

@@ -129,7 +129,7 @@ func (c *checker) takeAbandon(x *state.AbandonVolume) {
 	if v == nil || v.given {
 		return
 	}
-	if c.away(v.node) == x.Missing || x.Missing && !v.missing {
+	if c.away(v.node) == x.Missing || (x.Missing && !v.missing) {
 		c.fail("S3", "%s is abandoned while its node %s is %s, missing there: %v", x.Name, v.node, c.nodes[v.node].state, v.missing)
 	}
 	m := c.members[v.identity]

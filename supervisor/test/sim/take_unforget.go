@@ -61,7 +61,7 @@ func (c *checker) takeUnforget(x *state.UnforgetNode) {
 		}
 		v.node = k.name
 		m := c.members[v.identity]
-		if !v.given || v.gaveAt <= k.at || c.volumes[claim(name)] != nil || m != nil && m.node != k.name {
+		if !v.given || v.gaveAt <= k.at || c.volumes[claim(name)] != nil || (m != nil && m.node != k.name) {
 			continue
 		}
 		v.phase, v.given, v.aside = spec.VolumeRetained, false, false

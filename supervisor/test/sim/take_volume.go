@@ -34,7 +34,7 @@ func (c *checker) takeVolume(cmd state.Command) {
 		if v.phase == spec.VolumeBound {
 			c.fail("S3", "%s was released while it is held by %s", x.Name, v.identity)
 		}
-		if v.emptying || v.phase == spec.VolumeReleasing && !v.undo && !x.At.Before(v.at) {
+		if v.emptying || (v.phase == spec.VolumeReleasing && !v.undo && !x.At.Before(v.at)) {
 			return
 		}
 		v.phase, v.at, v.undo, v.releasedAt = spec.VolumeReleasing, x.At, false, c.ref.Index
@@ -58,7 +58,7 @@ func (c *checker) takeVolume(cmd state.Command) {
 		}
 		v.undo = true
 		k := claim(x.Namespace + "/" + x.Name)
-		if holder := c.volumes[k]; v.aside && (holder == nil || holder.inTrash() || holder.phase == spec.VolumeRetained && !holder.made) {
+		if holder := c.volumes[k]; v.aside && (holder == nil || holder.inTrash() || (holder.phase == spec.VolumeRetained && !holder.made)) {
 			c.takeName(k, v)
 		}
 	case *state.EmptyVolume:

@@ -37,7 +37,7 @@ func (h *host) tidy(v *state.Volume) {
 
 // done reports whether a directory that still exists shows the effect of a volume step.
 func (d *dir) done(step string) bool {
-	return step == state.VolumeMarked && d.marked || step == state.VolumeRestored && !d.trashed || step == state.VolumeTrashed && d.trashed
+	return (step == state.VolumeMarked && d.marked) || (step == state.VolumeRestored && !d.trashed) || (step == state.VolumeTrashed && d.trashed)
 }
 
 // volumeEvent returns what the View does not know yet about a volume of this host, or "".

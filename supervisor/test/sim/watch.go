@@ -116,7 +116,7 @@ func (c *checker) volumeOf(d *dir) *volumeRecord {
 
 func (c *checker) trashed(h *host, d *dir) {
 	c.world.say("%s puts %s of %s into the trash", h.name, d.uid, d.identity)
-	if v := c.volumeOf(d); v == nil || v.phase != spec.VolumeReleasing && !v.released {
+	if v := c.volumeOf(d); v == nil || (v.phase != spec.VolumeReleasing && !v.released) {
 		c.fail("S3", "%s puts %s of %s into the trash, which was not released", h.name, d.uid, d.identity)
 	}
 	c.checkNotInUse(h, d)

@@ -300,7 +300,7 @@ func protoFields(message []byte, number uint64) (out [][]byte, err error) {
 	bad := errors.New("the answer cannot be decoded")
 	for len(message) > 0 {
 		tag, n := binary.Uvarint(message)
-		if n <= 0 || tag&7 != 0 && tag&7 != 2 {
+		if n <= 0 || (tag&7 != 0 && tag&7 != 2) {
 			return nil, bad
 		}
 		message = message[n:]

@@ -309,7 +309,7 @@ func TestNoSecretIsTold(t *testing.T) {
 // belongs tells where secrets may stand: the cluster's own, and the member's own copy of a file.
 func belongs(path string) bool {
 	parts := strings.Split(path, "/")
-	return path == "secret" || len(parts) > 1 && parts[1] == "pki" || len(parts) > 5 && parts[1] == "run" && parts[4] == "files"
+	return path == "secret" || (len(parts) > 1 && parts[1] == "pki") || (len(parts) > 5 && parts[1] == "run" && parts[4] == "files")
 }
 
 // throughSocket asks over a unix socket, whatever the address says.

@@ -179,7 +179,7 @@ func (v *intervention) undelete(ctx context.Context) error {
 	var back *spec.Member
 	if err := v.insist(ctx, "undelete", func(ctx context.Context, api *client.Client) error {
 		s, err := v.get(ctx, api)
-		if spec.CodeOf(err) == spec.CodeNotFound || err == nil && s.Status.Deleting {
+		if spec.CodeOf(err) == spec.CodeNotFound || (err == nil && s.Status.Deleting) {
 			_, err = api.Undelete(ctx, spec.DefaultNS, client.UndeleteRequest{Name: v.set}, client.WriteOptions{})
 		}
 		if err == nil {
@@ -222,7 +222,7 @@ func (v *intervention) refuseStop(ctx context.Context) error {
 			return err
 		case m.Status.Stopped != nil && !m.Status.Stopped.Pending, epoch != 0 && m.Spec.Epoch > epoch && m.Status.Ready:
 			return nil
-		case epoch == 0 || m.Spec.Epoch == epoch && m.Status.Ready:
+		case epoch == 0 || (m.Spec.Epoch == epoch && m.Status.Ready):
 			epoch = m.Spec.Epoch
 			_, err = api.Delete(ctx, client.Members, spec.DefaultNS, m.Metadata.Name, client.WriteOptions{})
 		}

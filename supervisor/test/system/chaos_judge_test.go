@@ -208,7 +208,7 @@ func TestChaosJudge(t *testing.T) {
 		"another's":          {[]lifeRecord{change(life(1, 5, 3), func(r *lifeRecord) { r.Dir = "b-0 x" })}, "found \"b-0 x\""},
 	} {
 		got := judgeLives(map[string][]lifeRecord{"a-0": c.lives}, released)
-		if c.want == "" && len(got) > 0 || c.want != "" && (len(got) == 0 || !strings.Contains(got[0], c.want)) {
+		if (c.want == "" && len(got) > 0) || (c.want != "" && (len(got) == 0 || !strings.Contains(got[0], c.want))) {
 			t.Errorf("%s: got %v, want %q", name, got, c.want)
 		}
 	}

@@ -197,7 +197,7 @@ func (d *database) readme() (commands []string) {
 func (d *database) run(cells []databaseCell, brief bool) string {
 	t, line, over := d.t, fmt.Sprintf("%-15s", d.name), false
 	for _, cell := range cells {
-		if over || brief && !cell.brief {
+		if over || (brief && !cell.brief) {
 			line += fmt.Sprintf(" %s: not run;", cell.name)
 			continue
 		}

@@ -232,7 +232,7 @@ func (s *walkedSet) admitsOutage(ctx context.Context, status *spec.StatefulSetSt
 	return err == nil && slices.ContainsFunc(problems.Items, func(p api.Problem) bool {
 		concernsSet := strings.HasPrefix(p.Object.Name, s.name) || slices.ContainsFunc(p.Members, func(m api.Ref) bool { return m.Name == r.Primary })
 		refusesSessions := p.Reason == "SessionsRefused" && p.Object.Name == r.Primary
-		return refusesSessions || concernsSet && p.Severity == api.SeverityCritical
+		return refusesSessions || (concernsSet && p.Severity == api.SeverityCritical)
 	})
 }
 

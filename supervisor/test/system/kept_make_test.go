@@ -191,7 +191,7 @@ func pack(archive, dir string) (err error) {
 			return err
 		}
 		info, err := d.Info()
-		if err != nil || !info.Mode().IsRegular() && !info.IsDir() {
+		if err != nil || (!info.Mode().IsRegular() && !info.IsDir()) {
 			return err // a socket
 		}
 		rel, err := filepath.Rel(dir, path)

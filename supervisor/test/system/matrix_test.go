@@ -345,7 +345,7 @@ func (m *matrix) allGone() {
 func (m *matrix) lockIs(kind string, want bool) {
 	m.t.Helper()
 	locks, err := filepath.Glob(filepath.Join(m.dev.dir, nodeName(1), "volumes", "*", "data-"+kind+"-0.*", "lock.main"))
-	if err != nil || len(locks) > 1 || len(locks) == 0 && want {
+	if err != nil || len(locks) > 1 || (len(locks) == 0 && want) {
 		m.t.Errorf("%s has %d lock files: %v", kind, len(locks), err)
 		return
 	}

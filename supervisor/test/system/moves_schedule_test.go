@@ -25,7 +25,7 @@ const (
 
 // reached reports whether the phase has begun, given the host on which the member runs ("" for none).
 func (p movePhase) reached(host, destination string) bool {
-	return p == inFirstPass || p == inDowntime && host == "" || host == destination
+	return p == inFirstPass || (p == inDowntime && host == "") || host == destination
 }
 
 // faultyMove is one move of TestLabMoves and its fault.

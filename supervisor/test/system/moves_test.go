@@ -284,7 +284,7 @@ func (l *moveLab) moveWithFault(f faultyMove) *spec.MoveStatus {
 		l.t.Errorf("%s is on %s after a move from h%d to h%d that ended as %+v", f.member, m.Spec.Node, from, to, ended)
 	}
 	l.judge(before)
-	if old := l.releaseOld(); completed && old != 1 || !completed && old != 0 {
+	if old := l.releaseOld(); (completed && old != 1) || (!completed && old != 0) {
 		l.t.Errorf("a move that ended as %s left %d old directories", ended.Stage, old)
 	}
 	return ended

@@ -133,7 +133,7 @@ func (c *counter) end() (writes int, longest time.Duration) {
 			return err
 		}
 		// The write that was under way at the end may be there.
-		if n, err := strconv.Atoi(p.Spec.Command[1]); err != nil || n != c.last && n != c.last+1 {
+		if n, err := strconv.Atoi(p.Spec.Command[1]); err != nil || (n != c.last && n != c.last+1) {
 			c.t.Fatalf("the counter is %q after %d was acknowledged", p.Spec.Command, c.last)
 		}
 		return nil

@@ -193,7 +193,7 @@ func (w *walkBooks) newLocked(node int, now map[string]found, whole bool) []stri
 		}
 		whose := claimOf(f.container)
 		before := w.known[w.used[whose]]
-		if !grown || before != nil && epochOf(b.last) < epochOf(before.last) {
+		if !grown || (before != nil && epochOf(b.last) < epochOf(before.last)) {
 			continue // the last rows in a directory can be seen later than the first rows in its successor
 		}
 		if w.used[whose] = key; before == nil || before.first == b.first || before.told || w.given[before.container] != givenNothing {
@@ -314,7 +314,7 @@ func TestWalkBooks(t *testing.T) {
 		for range 4 {
 			wrong = append(wrong, w.look(1, dir, true)...)
 		}
-		if c.want == "" && len(wrong) > 0 || c.want != "" && (len(wrong) == 0 || !strings.Contains(strings.Join(wrong, "\n"), c.want)) {
+		if (c.want == "" && len(wrong) > 0) || (c.want != "" && (len(wrong) == 0 || !strings.Contains(strings.Join(wrong, "\n"), c.want))) {
 			t.Errorf("%s: got %q, want %q", name, wrong, c.want)
 		}
 	}

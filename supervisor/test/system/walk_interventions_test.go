@@ -152,7 +152,7 @@ func (w *walk) refuseStopAcross(s walkStep, ordinal int) error {
 	}
 	err = waitFor(walkHeal, func() error {
 		now, err := w.set(set.name)
-		if err != nil || now.Status.Stopped != nil && !now.Status.Stopped.Pending {
+		if err != nil || (now.Status.Stopped != nil && !now.Status.Stopped.Pending) {
 			return err
 		}
 		for _, name := range memberNames(set.name) {
@@ -160,7 +160,7 @@ func (w *walk) refuseStopAcross(s walkStep, ordinal int) error {
 			if err != nil {
 				return err
 			}
-			if !m.Status.Ready || len(w.lives()[name]) == 0 || name == deleted.Metadata.Name && m.Spec.Epoch == deleted.Spec.Epoch {
+			if !m.Status.Ready || len(w.lives()[name]) == 0 || (name == deleted.Metadata.Name && m.Spec.Epoch == deleted.Spec.Epoch) {
 				return fmt.Errorf("%s is %s (%s)", name, m.Status.Phase, m.Status.Message)
 			}
 		}

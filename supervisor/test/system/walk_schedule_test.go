@@ -50,7 +50,7 @@ func (s walkStep) String() string {
 
 // ends reports whether an operator can vouch that no member runs on the node, nor is started there.
 func (s walkStep) ends() bool {
-	return slices.Contains(s.down, partHost) || slices.Contains(s.down, partKeeper) && slices.Contains(s.down, partMembers)
+	return slices.Contains(s.down, partHost) || (slices.Contains(s.down, partKeeper) && slices.Contains(s.down, partMembers))
 }
 
 func (d walkDeed) String() string { return fmt.Sprintf("%s/%d", d.do, d.pick) }

@@ -212,7 +212,7 @@ func (w *walkBooks) snapshotsLocked(node int, data string) (wrong []string) {
 		if s.missed++; err == nil {
 			s.missed = 0
 		}
-		if err == nil && rows != s.rows || s.missed == 3 { // it was not just being moved
+		if (err == nil && rows != s.rows) || s.missed == 3 { // it was not just being moved
 			wrong = append(wrong, fmt.Sprintf("wrong snapshot: %s on node %d has %s (%v), but its member had %s", container, node, describeRows(rows), err, describeRows(s.rows)))
 			delete(w.snapshots, container)
 		}

@@ -216,7 +216,7 @@ func (u *walkUsers) remake(at, pick int) {
 func (u *walkUsers) move(at int, d walkDeed) {
 	set, ordinal := u.sets[min(d.pick%5, 1)].name, d.pick%3 // mostly the set with volumes
 	member, verb := spec.MemberName(set, ordinal), "move"
-	if d.do == "rebuild" || d.do == "cancel-move" && d.pick%4 == 0 {
+	if d.do == "rebuild" || (d.do == "cancel-move" && d.pick%4 == 0) {
 		verb = "rebuild"
 	}
 	args := []string{verb, member}
@@ -322,7 +322,7 @@ func (u *walkUsers) abandon(at, lost int) {
 	vs := u.volumes(at, func(v *spec.Volume) bool {
 		node, _, forgotten := strings.Cut(v.Spec.Node, ".") // NAME.ID: its members wait for retained ones too, once they are wanted
 		return node == u.w.world.name(lost) && v.Status.Phase != spec.VolumeCopying &&
-			(v.Status.Member != "" || forgotten && v.Status.Phase == spec.VolumeRetained) && len(lives[v.Status.Member]) == 0
+			(v.Status.Member != "" || (forgotten && v.Status.Phase == spec.VolumeRetained)) && len(lives[v.Status.Member]) == 0
 	})
 	// One command gives up all directories of a member, so the books must know of all before it.
 	vs = xslices.Filter(vs, func(v spec.Volume) bool { return v.Spec.Ordinal == vs[0].Spec.Ordinal })
