@@ -100,7 +100,7 @@ chaos: ## inject faults into five hosts for CHAOS (1h), then run the random walk
 	$(SLOW) TestLabChaos 'TestLongWalk.*' TestLabWalkHosts TestLabFailoverWalk TestLabSabotage TestSoakSabotageManaged TestSoakManyWalks
 
 plants: ## plant known bugs in the daemons, and check that the walks and fault tests find each (hours, root, debootstrap)
-	$(SLOW) 'TestSoak.*FindsPlants'
+	$(SLOW) 'TestSoak.*FindsMutations'
 
 databases: ## run DATABASES (a,b or all) through reboots, partitions, power cuts, restores and moves, and check their data (root)
 	SUPD_DATABASES=$(DATABASES) $(SLOW) 'TestLab(Databases|ExampleLife)'

@@ -285,7 +285,7 @@ func TestSoakManyWalks(t *testing.T) {
 	checkWalks(t, 16, 400)
 }
 
-func TestSoakSimulationFindsPlants(t *testing.T) {
+func TestSoakSimulationFindsMutations(t *testing.T) {
 	waittest.Long(t)
 	t.Parallel()
 	for _, b := range bugs {

@@ -51,7 +51,7 @@ const (
 // and CLOCK_MONOTONIC jump only where a host boots; a keeper, or a whole host, never stands still for longer than the lease
 // allows it to; all hosts have one kernel, and so one process table.
 //
-// Mistakes put into the daemons on purpose are in chaos_plant_test.go: each must be found.
+// Bugs put into the daemons on purpose are in chaos_plant_test.go: each must be found.
 func TestLabChaos(t *testing.T) {
 	waittest.Long(t)
 	if why := chaosSkip(); why != "" {

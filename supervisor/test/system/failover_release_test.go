@@ -36,11 +36,11 @@ func installRelease(t *testing.T, lab *labtest.Lab, commit string) {
 	}
 }
 
-// failoverPlants are rounds in which firstFailoverRelease violates an invariant with each database.
-var failoverPlants = []struct {
-	name  string
-	deeds []string
-	want  []invariant
+// failoverMutations are rounds in which firstFailoverRelease violates an invariant with each database.
+var failoverMutations = []struct {
+	name    string
+	actions []string
+	want    []invariant
 }{
 	{
 		"settings",
@@ -54,20 +54,20 @@ var failoverPlants = []struct {
 	},
 }
 
-// TestSoakFailoverWalkFindsPlants shows that the failover walk finds the faults of an earlier release.
-func TestSoakFailoverWalkFindsPlants(t *testing.T) {
+// TestSoakFailoverWalkFindsMutations shows that the failover walk finds the faults of an earlier release.
+func TestSoakFailoverWalkFindsMutations(t *testing.T) {
 	waittest.Long(t)
 	t.Setenv("SUPD_DATABASES", "all")
 
-	for _, plant := range failoverPlants {
-		t.Run(plant.name, func(t *testing.T) {
+	for _, mutation := range failoverMutations {
+		t.Run(mutation.name, func(t *testing.T) {
 			w := newFailoverWalk(t, firstFailoverRelease)
-			w.play(directedRound(t, "loses power", plant.deeds...))
+			w.play(directedRound(t, "loses power", mutation.actions...))
 
 			for i, s := range w.sets {
-				isWanted := func(f walkFinding) bool { return f.database == s.engine.name && f.invariant == plant.want[i] }
+				isWanted := func(f walkFinding) bool { return f.database == s.engine.name && f.invariant == mutation.want[i] }
 				if !slices.ContainsFunc(w.findings(), isWanted) {
-					t.Errorf("%s, %s: got the findings %v, want that %s", s.engine.name, plant.deeds[i], w.findings(), plant.want[i])
+					t.Errorf("%s, %s: got the findings %v, want that %s", s.engine.name, mutation.actions[i], w.findings(), mutation.want[i])
 				}
 			}
 		})
@@ -89,13 +89,13 @@ func TestSoakFailoverUpgrade(t *testing.T) {
 	w.eachSet(func(ctx context.Context, s *walkedSet) {
 		s.settle(ctx)
 		before[s].checkUnharmed(ctx)
-		s.report(deedFailed, s.supctl(ctx, "restart SET --wait"))
+		s.report(actionFailed, s.supctl(ctx, "restart SET --wait"))
 		s.settle(ctx)
 	})
 	w.expectNoFindings()
 
-	for _, plant := range failoverPlants {
-		w.play(directedRound(t, "loses power", plant.deeds...))
+	for _, mutation := range failoverMutations {
+		w.play(directedRound(t, "loses power", mutation.actions...))
 		w.expectNoFindings()
 	}
 }

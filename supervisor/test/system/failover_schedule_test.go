@@ -81,34 +81,34 @@ func loseLeader(d *database, host int) (repair func()) {
 	return loseHost(d, host)
 }
 
-// failoverRound is one host fault, and one deed for each set.
+// failoverRound is one host fault, and one action for each set.
 type failoverRound struct {
-	deeds  []adminDeed
-	choice int
-	fault  failoverFault
+	actions []adminAction
+	choice  int
+	fault   failoverFault
 	// The fault strikes the host of the primary of the set with the index focus, or the next host if sparesPrimary is set.
 	focus         int
 	sparesPrimary bool
-	// A round with a promise strikes when the deeds are done, and repairs the host only when writes have resumed. Other rounds
+	// A round with a promise strikes when the actions are done, and repairs the host only when writes have resumed. Other rounds
 	// strike after delay, and repair the host after duration.
 	promise         bool
 	delay, duration time.Duration
 }
 
 func (r failoverRound) String() string {
-	deeds := strings.Join(xslices.Map(r.deeds, func(deed adminDeed) string { return deed.name }), ", ")
+	actions := strings.Join(xslices.Map(r.actions, func(action adminAction) string { return action.name }), ", ")
 	host := fmt.Sprintf("the host of primary %d", r.focus)
 	if r.sparesPrimary {
 		host = "the host after " + host
 	}
 	if r.promise {
-		return fmt.Sprintf("%s (choice %d). Then %s %s until writes resume", deeds, r.choice, host, r.fault.name)
+		return fmt.Sprintf("%s (choice %d). Then %s %s until writes resume", actions, r.choice, host, r.fault.name)
 	}
-	return fmt.Sprintf("%s (choice %d). After %v, %s %s for %v", deeds, r.choice, r.delay, host, r.fault.name, r.duration)
+	return fmt.Sprintf("%s (choice %d). After %v, %s %s for %v", actions, r.choice, r.delay, host, r.fault.name, r.duration)
 }
 
-// directedRound returns a round with a promise. Its deeds are for PostgreSQL, MariaDB and Redis, and take their first choice.
-func directedRound(t *testing.T, fault string, deeds ...string) failoverRound {
+// directedRound returns a round with a promise. Its actions are for PostgreSQL, MariaDB and Redis, and take their first choice.
+func directedRound(t *testing.T, fault string, actions ...string) failoverRound {
 	t.Helper()
 	round := failoverRound{promise: true}
 
@@ -116,12 +116,12 @@ func directedRound(t *testing.T, fault string, deeds ...string) failoverRound {
 	if round.fault, found = xslices.Find(failoverFaults, func(f failoverFault) bool { return f.name == fault }); !found {
 		t.Fatalf("there is no fault %q", fault)
 	}
-	for _, name := range deeds {
-		deed, found := xslices.Find(adminDeeds, func(d adminDeed) bool { return d.name == name })
+	for _, name := range actions {
+		action, found := xslices.Find(adminActions, func(d adminAction) bool { return d.name == name })
 		if !found {
-			t.Fatalf("there is no deed %q", name)
+			t.Fatalf("there is no action %q", name)
 		}
-		round.deeds = append(round.deeds, deed)
+		round.actions = append(round.actions, action)
 	}
 	return round
 }
@@ -133,25 +133,25 @@ func shortFailoverWalk(t *testing.T) (rounds []failoverRound) {
 	overlapping := directedRound(t, "is unplugged", "switch over", "restart", "fail over")
 	overlapping.promise, overlapping.delay, overlapping.duration = false, time.Second, 5*time.Second
 
-	for _, plant := range failoverPlants {
-		rounds = append(rounds, directedRound(t, "loses power", plant.deeds...))
+	for _, mutation := range failoverMutations {
+		rounds = append(rounds, directedRound(t, "loses power", mutation.actions...))
 	}
 	return append(rounds, overlapping)
 }
 
-// failoverSchedule deals deeds and faults like cards, so that each comes up once before any comes up again.
+// failoverSchedule deals actions and faults like cards, so that each comes up once before any comes up again.
 type failoverSchedule struct {
 	random    *rand.Rand
 	databases []string
 	long      bool
 
 	dealt         int
-	deeds         [][]adminDeed // the remaining ones of each database
+	actions       [][]adminAction // the remaining ones of each database
 	fatal, others []failoverFault
 }
 
 func newFailoverSchedule(seed uint64, databases []string, long bool) *failoverSchedule {
-	return &failoverSchedule{random: rand.New(rand.NewPCG(seed, 1)), databases: databases, long: long, deeds: make([][]adminDeed, len(databases))}
+	return &failoverSchedule{random: rand.New(rand.NewPCG(seed, 1)), databases: databases, long: long, actions: make([][]adminAction, len(databases))}
 }
 
 // next returns the next round. Every second round has a promise, beginning with the first.
@@ -160,11 +160,11 @@ func (s *failoverSchedule) next() failoverRound {
 	s.dealt++
 
 	for i, database := range s.databases {
-		if len(s.deeds[i]) == 0 {
-			s.deeds[i] = s.shuffleDeeds(database)
+		if len(s.actions[i]) == 0 {
+			s.actions[i] = s.shuffleActions(database)
 		}
-		round.deeds = append(round.deeds, s.deeds[i][0])
-		s.deeds[i] = s.deeds[i][1:]
+		round.actions = append(round.actions, s.actions[i][0])
+		s.actions[i] = s.actions[i][1:]
 	}
 
 	if round.promise {
@@ -178,18 +178,18 @@ func (s *failoverSchedule) next() failoverRound {
 	return round
 }
 
-// shuffleDeeds returns a database's deeds in random order. In a long walk, the slow ones take the third, fifth and seventh
+// shuffleActions returns a database's actions in random order. In a long walk, the slow ones take the third, fifth and seventh
 // place. The sets then wait for them together, and no fault cuts them short the first time.
-func (s *failoverSchedule) shuffleDeeds(database string) []adminDeed {
-	deeds := xslices.Filter(adminDeeds, func(deed adminDeed) bool { return deed.only == "" || deed.only == database })
-	slow := xslices.Filter(deeds, func(deed adminDeed) bool { return deed.slow && s.long })
-	deeds = slices.DeleteFunc(deeds, func(deed adminDeed) bool { return deed.slow })
+func (s *failoverSchedule) shuffleActions(database string) []adminAction {
+	actions := xslices.Filter(adminActions, func(action adminAction) bool { return action.only == "" || action.only == database })
+	slow := xslices.Filter(actions, func(action adminAction) bool { return action.slow && s.long })
+	actions = slices.DeleteFunc(actions, func(action adminAction) bool { return action.slow })
 
-	s.random.Shuffle(len(deeds), func(i, j int) { deeds[i], deeds[j] = deeds[j], deeds[i] })
-	for i, deed := range slow {
-		deeds = slices.Insert(deeds, 2+2*i, deed)
+	s.random.Shuffle(len(actions), func(i, j int) { actions[i], actions[j] = actions[j], actions[i] })
+	for i, action := range slow {
+		actions = slices.Insert(actions, 2+2*i, action)
 	}
-	return deeds
+	return actions
 }
 
 func dealFault(random *rand.Rand, remaining *[]failoverFault, fits func(failoverFault) bool) failoverFault {
@@ -206,7 +206,7 @@ func TestFailoverScheduleIsCompleteAndOfItsSeed(t *testing.T) {
 	t.Parallel()
 	deal := func(seed uint64) (rounds string) {
 		schedule := newFailoverSchedule(seed, []string{"redis-ha"}, true)
-		for range max(len(adminDeeds), 2*len(failoverFaults)) {
+		for range max(len(adminActions), 2*len(failoverFaults)) {
 			rounds += schedule.next().String() + "\n"
 		}
 		return rounds
@@ -217,9 +217,9 @@ func TestFailoverScheduleIsCompleteAndOfItsSeed(t *testing.T) {
 		t.Errorf("the seed does not determine the schedule:\n%s", rounds)
 	}
 
-	deeds := xslices.Map(adminDeeds, func(deed adminDeed) string { return deed.name })
+	actions := xslices.Map(adminActions, func(action adminAction) string { return action.name })
 	faults := xslices.Map(failoverFaults, func(fault failoverFault) string { return fault.name })
-	for _, name := range append(deeds, faults...) {
+	for _, name := range append(actions, faults...) {
 		if !strings.Contains(rounds, name) {
 			t.Errorf("the schedule lacks %q:\n%s", name, rounds)
 		}

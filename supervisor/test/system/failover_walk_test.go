@@ -25,7 +25,7 @@ const (
 	// consoleHost is the node on which the administrator works. It never fails, and has members only after a move or a scale-up.
 	consoleHost = 4
 
-	// longFailoverWalk is the length from which a walk includes the slow deeds.
+	// longFailoverWalk is the length from which a walk includes the slow actions.
 	longFailoverWalk = 10 * time.Minute
 	// resumeLimit is how long a failover may take, in addition to failover.after.
 	resumeLimit = 45 * time.Second
@@ -85,7 +85,7 @@ const (
 	promiseBroken    invariant = "writes do not resume although a failover was possible"
 	outageConcealed  invariant = "the status conceals an outage"
 	primaryHarmed    invariant = "a working primary was replaced or restarted"
-	deedFailed       invariant = "a deed failed although no host did"
+	actionFailed     invariant = "an action failed although no host did"
 	notHealed        invariant = "the set does not heal"
 	harnessFailed    invariant = "the test cannot continue"
 )
@@ -252,14 +252,14 @@ func (w *failoverWalk) play(round failoverRound) {
 	}
 
 	tasks := w.assign(round)
-	var deeds sync.WaitGroup
-	defer deeds.Wait()
-	deeds.Go(func() { w.eachSet(func(ctx context.Context, s *walkedSet) { tasks[s].perform(ctx) }) })
+	var actions sync.WaitGroup
+	defer actions.Wait()
+	actions.Go(func() { w.eachSet(func(ctx context.Context, s *walkedSet) { tasks[s].perform(ctx) }) })
 	if round.promise {
-		deeds.Wait()
+		actions.Wait()
 		w.clock.sleep(w.t.Context(), noticeLimit)
 		w.eachSet(func(ctx context.Context, s *walkedSet) {
-			if tasks[s].deed.harmless {
+			if tasks[s].action.harmless {
 				tasks[s].checkUnharmed(ctx)
 			}
 		})
@@ -268,16 +268,16 @@ func (w *failoverWalk) play(round failoverRound) {
 	}
 
 	w.strike(round, tasks)
-	deeds.Wait()
+	actions.Wait()
 	for s, task := range tasks {
-		deeds.Go(func() { task.finish(w.contexts[s]) })
+		actions.Go(func() { task.finish(w.contexts[s]) })
 	}
 }
 
 // resetBackoff recreates a set whose next failover would take too long for a walk.
 func (s *walkedSet) resetBackoff(ctx context.Context) {
 	if s.failovers >= 3 {
-		s.report(deedFailed, s.recreate(ctx))
+		s.report(actionFailed, s.recreate(ctx))
 		s.settle(ctx)
 	}
 }
@@ -299,7 +299,7 @@ func (w *failoverWalk) gatherPrimaries(host int) {
 
 		if target, found := xslices.Find(replicas, func(m spec.Member) bool { return hostNumber(m.Spec.Node) == host }); found {
 			if err := s.supctl(ctx, "switchover SET --wait --to "+target.Metadata.Name); !exitedWith(err, 1) { // another replica may win
-				s.report(deedFailed, err)
+				s.report(actionFailed, err)
 			}
 			s.settle(ctx)
 		}
@@ -309,7 +309,7 @@ func (w *failoverWalk) gatherPrimaries(host int) {
 func (w *failoverWalk) assign(round failoverRound) map[*walkedSet]*adminTask {
 	tasks := map[*walkedSet]*adminTask{}
 	for i, s := range w.sets {
-		task := &adminTask{walkedSet: s, deed: round.deeds[i], choice: round.choice, began: w.clock.now()}
+		task := &adminTask{walkedSet: s, action: round.actions[i], choice: round.choice, began: w.clock.now()}
 		tasks[s] = task
 
 		var err error
@@ -323,14 +323,14 @@ func (w *failoverWalk) assign(round failoverRound) map[*walkedSet]*adminTask {
 }
 
 func (a *adminTask) perform(ctx context.Context) {
-	if a.deed.do == nil {
+	if a.action.do == nil {
 		return
 	}
 
-	err := a.deed.do(a, ctx)
-	a.logf("%s: the deed %q has ended with the error %v", a.name, a.deed.name, err)
+	err := a.action.do(a, ctx)
+	a.logf("%s: the action %q has ended with the error %v", a.name, a.action.name, err)
 	if !a.struck.Load() {
-		a.report(deedFailed, err)
+		a.report(actionFailed, err)
 	}
 }
 
@@ -364,8 +364,8 @@ func (w *failoverWalk) strike(round failoverRound, tasks map[*walkedSet]*adminTa
 		if round.promise && task.promised {
 			task.awaitFailover(ctx)
 		}
-		if task.deed.react != nil {
-			s.logf("%s: the deed %q has ended with the error %v", s.name, task.deed.name, task.deed.react(task, ctx))
+		if task.action.react != nil {
+			s.logf("%s: the action %q has ended with the error %v", s.name, task.action.name, task.action.react(task, ctx))
 		}
 		pause(ctx, time.Until(repairAt))
 	})
@@ -375,13 +375,13 @@ func (w *failoverWalk) strike(round failoverRound, tasks map[*walkedSet]*adminTa
 func (a *adminTask) noteStatus(ctx context.Context) {
 	a.books.restartOutage(a.clock.now())
 	status, err := a.status(ctx)
-	if err != nil { // the deed may have deleted the set
+	if err != nil { // the action may have deleted the set
 		return
 	}
 
 	r := status.Replication
 	losesPrimary := r.Node == fmt.Sprint("h", a.victim)
-	a.promised = losesPrimary && r.Possible && !a.deed.obstructs
+	a.promised = losesPrimary && r.Possible && !a.action.obstructs
 	a.term = r.Term
 }
 
@@ -409,7 +409,7 @@ func (a *adminTask) awaitFailover(ctx context.Context) {
 	a.logf("%s: writes have resumed after %.1f s", a.name, (a.clock.now() - struckAt).Seconds())
 }
 
-// finish undoes the deed, and checks the set. After a finding, it only ends the deed's sessions.
+// finish undoes the action, and checks the set. After a finding, it only ends the action's sessions.
 func (a *adminTask) finish(ctx context.Context) {
 	for _, step := range slices.Backward(a.undo) {
 		a.report(notHealed, a.clock.await(ctx, waittest.Patience, func() error { return step(ctx) }))

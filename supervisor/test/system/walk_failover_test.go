@@ -24,7 +24,7 @@ func (u *walkUsers) defineFailover() *spec.StatefulSet {
 }
 
 // requestPrimary does not wait, so that the step's failure can interrupt the election.
-func (u *walkUsers) requestPrimary(at int, d walkDeed) {
+func (u *walkUsers) requestPrimary(at int, d walkAction) {
 	args := []string{d.do, walkFailoverSet}
 	if d.pick%2 == 1 {
 		args = append(args, "--to", spec.MemberName(walkFailoverSet, d.pick%3))
@@ -48,7 +48,7 @@ func (w *walk) changePrimaries(hosts bool) {
 		}
 	}
 	r := rand.New(rand.NewPCG(w.seed, 11))
-	deed := func() []walkDeed { return []walkDeed{{verbs[r.IntN(len(verbs))], r.IntN(100)}} }
+	action := func() []walkAction { return []walkAction{{verbs[r.IntN(len(verbs))], r.IntN(100)}} }
 	for left := 1 + w.length/(5*time.Minute); left > 0 && !w.t.Failed(); {
 		s := aWalkStep(r, hosts)
 		if s.lease > 0 || slices.ContainsFunc(s.down, func(part string) bool {
@@ -57,7 +57,7 @@ func (w *walk) changePrimaries(hosts bool) {
 			continue
 		}
 		left--
-		s.first, s.while = deed(), deed()
+		s.first, s.while = action(), action()
 		w.t.Logf("with failover: %v", s)
 		w.must("step", w.step(s))
 		w.awaitPrimary()

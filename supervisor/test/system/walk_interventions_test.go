@@ -14,7 +14,7 @@ import (
 )
 
 // An intervention is something that an operator begins before a step's failure and finishes after it. Its outcome is
-// known, so the step has no other deeds.
+// known, so the step has no other actions.
 const (
 	interveneStop        = "stop"
 	interveneRefusedStop = "refused-stop"
@@ -25,7 +25,7 @@ const (
 // withIntervention gives one step in three an intervention. Steps that lose the log or a machine get none.
 func withIntervention(r *rand.Rand, s walkStep) walkStep {
 	kinds := []string{interveneStop, interveneRefusedStop, interveneUndelete, interveneAdopt}
-	d := walkDeed{kinds[r.IntN(len(kinds))], r.IntN(100)}
+	d := walkAction{kinds[r.IntN(len(kinds))], r.IntN(100)}
 	plain := []string{partSupd, partKeeper, partMembers, partLink, partHost}
 	if r.IntN(3) > 0 || slices.ContainsFunc(s.down, func(part string) bool { return !slices.Contains(plain, part) }) {
 		return s
@@ -33,7 +33,7 @@ func withIntervention(r *rand.Rand, s walkStep) walkStep {
 	s.intervention, s.first, s.while = d, nil, nil
 	if d.do == interveneAdopt { // the operator must be able to vouch that the member has ended
 		s.down, s.back = []string{partSupd, partKeeper, partMembers}, []string{partKeeper, partSupd}
-		s.lease, s.lasts, s.while = 0, 2, []walkDeed{{"abandon", 0}}
+		s.lease, s.lasts, s.while = 0, 2, []walkAction{{"abandon", 0}}
 	}
 	return s
 }

@@ -8,11 +8,11 @@ import (
 	"supd/supervisor/spec"
 )
 
-// walkOpening begins a short walk, whose few steps would otherwise miss these deeds. The picks choose two members of the
+// walkOpening begins a short walk, whose few steps would otherwise miss these actions. The picks choose two members of the
 // set with volumes, and no cancellation. So the restore returns one member to its earlier node, and one from a rebuild.
-var walkOpening = []walkDeed{{"snapshot-volumes", 0}, {"move", 2}, {"rebuild", 4}, {"restore-volumes", 0}, {"move-retained", 0}}
+var walkOpening = []walkAction{{"snapshot-volumes", 0}, {"move", 2}, {"rebuild", 4}, {"restore-volumes", 0}, {"move-retained", 0}}
 
-// open performs the deeds of walkOpening and a backup, without a failure. It repeats each until it has succeeded,
+// open performs the actions of walkOpening and a backup, without a failure. It repeats each until it has succeeded,
 // because a command is refused while a member is not steady.
 func (w *walk) open() {
 	for _, d := range walkOpening {

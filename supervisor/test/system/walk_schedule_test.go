@@ -18,14 +18,14 @@ type walkStep struct {
 	lasts float64       // in leases: a node is lost after 1.2
 	back  []string      // what comes back, in this order
 	gap   time.Duration // between two that come back
-	first []walkDeed    // while nothing is wrong
-	while []walkDeed    // once the node is lost, or while it is away
+	first []walkAction  // while nothing is wrong
+	while []walkAction  // once the node is lost, or while it is away
 	// intervention spans the step; its do is "" if there is none.
-	intervention walkDeed
+	intervention walkAction
 }
 
-// walkDeed is one thing that an operator does; what it hits depends on what there is.
-type walkDeed struct {
+// walkAction is one thing that an operator does; what it hits depends on what there is.
+type walkAction struct {
 	do   string
 	pick int
 }
@@ -53,7 +53,7 @@ func (s walkStep) ends() bool {
 	return slices.Contains(s.down, partHost) || (slices.Contains(s.down, partKeeper) && slices.Contains(s.down, partMembers))
 }
 
-func (d walkDeed) String() string { return fmt.Sprintf("%s/%d", d.do, d.pick) }
+func (d walkAction) String() string { return fmt.Sprintf("%s/%d", d.do, d.pick) }
 
 // What a node can lose. Of a host with systemd also its link, its power, its disks.
 const (
@@ -98,7 +98,7 @@ var walkKinds = []walkKind{
 }
 
 // What operators do, by weight.
-var walkDeeds = []struct {
+var walkActions = []struct {
 	weight int
 	do     string
 }{
@@ -159,18 +159,18 @@ func aWalkStep(r *rand.Rand, hosts bool) walkStep {
 	s.back = slices.Clone(s.down)
 	r.Shuffle(len(s.back), func(i, j int) { s.back[i], s.back[j] = s.back[j], s.back[i] })
 	s.gap = time.Duration(r.IntN(6)) * time.Second
-	s.first, s.while = someDeeds(r, r.IntN(3)), someDeeds(r, r.IntN(3))
+	s.first, s.while = someActions(r, r.IntN(3)), someActions(r, r.IntN(3))
 	if r.IntN(2) == 0 {
-		s.while = append([]walkDeed{{"abandon", r.IntN(100)}}, s.while...)
+		s.while = append([]walkAction{{"abandon", r.IntN(100)}}, s.while...)
 	}
 	return s
 }
 
-func someDeeds(r *rand.Rand, n int) []walkDeed {
-	var out []walkDeed
+func someActions(r *rand.Rand, n int) []walkAction {
+	var out []walkAction
 	for range n {
-		i := byWeight(r, len(walkDeeds), func(i int) int { return walkDeeds[i].weight })
-		out = append(out, walkDeed{walkDeeds[i].do, r.IntN(100)})
+		i := byWeight(r, len(walkActions), func(i int) int { return walkActions[i].weight })
+		out = append(out, walkAction{walkActions[i].do, r.IntN(100)})
 	}
 	return out
 }
@@ -198,19 +198,19 @@ func TestWalkScheduleIsOfItsSeed(t *testing.T) {
 			if fmt.Sprint(a[:150]) != fmt.Sprint(b) {
 				t.Errorf("seed %d: two schedules", seed)
 			}
-			kinds, deeds, interventions := map[string]int{}, map[string]int{}, map[string]bool{}
+			kinds, actions, interventions := map[string]int{}, map[string]int{}, map[string]bool{}
 			for _, s := range a {
 				interventions[s.intervention.do] = true
 				kinds[strings.Join(s.down, "+")]++
 				for _, d := range append(s.first, s.while...) {
-					deeds[d.do]++
+					actions[d.do]++
 				}
 			}
 			if delete(interventions, ""); len(interventions) != 4 {
 				t.Errorf("seed %d: interventions %v, want all four", seed, interventions)
 			}
-			if want := len(walkDeeds); len(deeds) != want {
-				t.Errorf("seed %d: %d deeds, want %d: %v", seed, len(deeds), want, deeds)
+			if want := len(walkActions); len(actions) != want {
+				t.Errorf("seed %d: %d actions, want %d: %v", seed, len(actions), want, actions)
 			}
 			if want := map[bool]int{false: 9, true: 14}[hosts]; len(kinds) < want {
 				t.Errorf("seed %d: %d kinds of steps, want %d: %v", seed, len(kinds), want, kinds)

@@ -31,9 +31,9 @@ type walkSetCopy struct {
 }
 
 // setCopy stops the set with volumes, and begins a snapshot or a restore of the latest snapshot. It does not wait, so that
-// the step's failure can interrupt the copies. The set stays stopped until startAfterSetCopy, unless the deed races with
+// the step's failure can interrupt the copies. The set stays stopped until startAfterSetCopy, unless the action races with
 // the copies by starting it.
-func (u *walkUsers) setCopy(at int, d walkDeed) {
+func (u *walkUsers) setCopy(at int, d walkAction) {
 	if u.copying != nil {
 		return
 	}

@@ -144,8 +144,8 @@ func (u *walkUsers) wantAll() error {
 	return err
 }
 
-// do is one deed, typed on node at, while another is struck.
-func (u *walkUsers) do(d walkDeed, at, struck int) {
+// do is one action, typed on node at, while another is struck.
+func (u *walkUsers) do(d walkAction, at, struck int) {
 	s := u.sets[d.pick%len(u.sets)]
 	member := fmt.Sprintf("%s-%d", s.name, d.pick%3)
 	other := u.w.world.name(1 + d.pick%3)
@@ -213,7 +213,7 @@ func (u *walkUsers) remake(at, pick int) {
 }
 
 // move begins to move or rebuild a member, and does not wait, so that the step's failure can interrupt it.
-func (u *walkUsers) move(at int, d walkDeed) {
+func (u *walkUsers) move(at int, d walkAction) {
 	set, ordinal := u.sets[min(d.pick%5, 1)].name, d.pick%3 // mostly the set with volumes
 	member, verb := spec.MemberName(set, ordinal), "move"
 	if d.do == "rebuild" || (d.do == "cancel-move" && d.pick%4 == 0) {
@@ -240,7 +240,7 @@ func (u *walkUsers) move(at int, d walkDeed) {
 
 // moveRetained scales the set with volumes down by one member, and moves that member's retained volumes. With an odd pick
 // it does not wait, so that the step's failure or the member's return can interrupt the move.
-func (u *walkUsers) moveRetained(at int, d walkDeed) {
+func (u *walkUsers) moveRetained(at int, d walkAction) {
 	s := u.sets[1]
 	timeout := u.w.lost().String()
 	s.replicas = max(s.replicas-1, 0)
@@ -293,7 +293,7 @@ func (u *walkUsers) volumes(at int, f func(*spec.Volume) bool) []spec.Volume {
 }
 
 // release gives a directory up that no member has, or takes that back.
-func (u *walkUsers) release(at int, d walkDeed) {
+func (u *walkUsers) release(at int, d walkAction) {
 	phases := []string{spec.VolumeRetained, spec.VolumeAbandoned, spec.VolumeSnapshot}
 	if d.do == "undo-release" {
 		phases = []string{spec.VolumeReleasing}

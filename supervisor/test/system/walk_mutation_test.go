@@ -12,9 +12,9 @@ import (
 	"supd/supervisor/test/waittest"
 )
 
-// walkPlant is a mistake that a walk must find. A walk that has not met what brings it out proves nothing, so each has the
+// walkMutation is a bug that a walk must find. A walk that has not met what brings it out proves nothing, so each has the
 // first seed whose walk does so early.
-type walkPlant struct {
+type walkMutation struct {
 	name  string
 	edits []edit
 	hosts bool
@@ -22,14 +22,14 @@ type walkPlant struct {
 	want  string                      // what the walk must say
 	// intervention is that of the first step, or "" for none.
 	intervention string
-	// sabotage is set for a mistake that TestLabSabotage must find. It names the sabotage that brings the mistake out.
+	// sabotage is set for a bug that TestLabSabotage must find. It names the sabotage that brings the bug out.
 	sabotage string
-	// opening is set for a mistake that the opening of every short walk must find.
+	// opening is set for a bug that the opening of every short walk must find.
 	opening bool
 }
 
-// walkPlants are mistakes that supd once had. TestSoakWalkFindsPlants tries those named by SUPD_WALK_PLANT, or all of them.
-var walkPlants = []walkPlant{
+// walkMutations are bugs that supd once had. TestSoakWalkFindsMutations tries those named by SUPD_WALK_PLANT, or all of them.
+var walkMutations = []walkMutation{
 	{
 		name:  "without keeper no fence",
 		edits: []edit{{"supervisor/keeper/guard/guard.go", "guardStep(now, deadline, length, g.alone,", "guardStep(now, now+time.Hour, length, g.alone,"}},
@@ -65,7 +65,7 @@ var walkPlants = []walkPlant{
 		name:  "what is done once is done again",
 		edits: []edit{{"supervisor/agent/reconcile/once.go", "\tif len(used) == 0 {", "\tif len(fresh) > 0 {"}},
 		meets: func(s []walkStep) bool {
-			return s[0].is() && slices.ContainsFunc(s[0].first, func(d walkDeed) bool { return d.do == "remake" && d.pick%3 > 0 })
+			return s[0].is() && slices.ContainsFunc(s[0].first, func(d walkAction) bool { return d.do == "remake" && d.pick%3 > 0 })
 		},
 		want: "rows are gone",
 	},
@@ -155,8 +155,8 @@ func (s walkStep) is(parts ...string) bool {
 	return s.lease == 0 && slices.Equal(slices.Sorted(slices.Values(s.down)), slices.Sorted(slices.Values(parts)))
 }
 
-// seed is the first whose walk meets what brings the mistake out; 0: there is none.
-func (p *walkPlant) seed() uint64 {
+// seed is the first whose walk meets what brings the bug out; 0: there is none.
+func (p *walkMutation) seed() uint64 {
 	if p.meets == nil && p.sabotage == "" {
 		return 1
 	}
@@ -172,10 +172,10 @@ func (p *walkPlant) seed() uint64 {
 	return 0
 }
 
-// TestWalkPlantsFit sees to it that each mistake can still be made, and met.
-func TestWalkPlantsFit(t *testing.T) {
+// TestWalkMutationsFit sees to it that each bug can still be made, and met.
+func TestWalkMutationsFit(t *testing.T) {
 	t.Parallel()
-	for _, p := range walkPlants {
+	for _, p := range walkMutations {
 		if _, err := changedFiles(p.edits); err != nil {
 			t.Errorf("%s: %v", p.name, err)
 		}
@@ -190,15 +190,15 @@ func TestWalkPlantsFit(t *testing.T) {
 	}
 }
 
-// TestSoakWalkFindsPlants builds daemons with one mistake after the other and expects a walk to fail for it. With SUPD_WALK_BIN it
+// TestSoakWalkFindsMutations builds daemons with one bug after the other and expects a walk to fail for it. With SUPD_WALK_BIN it
 // tries that build instead.
-func TestSoakWalkFindsPlants(t *testing.T) {
+func TestSoakWalkFindsMutations(t *testing.T) {
 	waittest.Long(t)
 	which := cmp.Or(os.Getenv("SUPD_WALK_PLANT"), "all")
-	if i := slices.IndexFunc(walkPlants, func(p walkPlant) bool { return p.name == which }); which != "all" && i < 0 {
-		t.Fatalf("there is no mistake called %s", which)
+	if i := slices.IndexFunc(walkMutations, func(p walkMutation) bool { return p.name == which }); which != "all" && i < 0 {
+		t.Fatalf("there is no bug called %s", which)
 	}
-	for _, p := range walkPlants {
+	for _, p := range walkMutations {
 		if which != "all" && which != p.name {
 			continue
 		}
@@ -206,8 +206,8 @@ func TestSoakWalkFindsPlants(t *testing.T) {
 	}
 }
 
-func (p *walkPlant) find(t *testing.T) {
-	bin := os.Getenv("SUPD_WALK_BIN") // a build that has the mistake
+func (p *walkMutation) find(t *testing.T) {
+	bin := os.Getenv("SUPD_WALK_BIN") // a build that has the bug
 	if bin == "" {
 		var err error
 		if bin, err = buildDaemons(t.TempDir(), false, p.edits); err != nil {

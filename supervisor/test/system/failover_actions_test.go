@@ -15,7 +15,7 @@ import (
 const (
 	// superuserPassword is the password in each example's secret.
 	superuserPassword = "original"
-	// nuisanceTime is how long a nuisance lasts before a deed is done. It outlasts the default of failover.after, and outageLimit.
+	// nuisanceTime is how long a nuisance lasts before an action is done. It outlasts the default of failover.after, and outageLimit.
 	nuisanceTime = 20 * time.Second
 	// slowTime is how long a slow copy, load or save takes at least.
 	slowTime = 75 * time.Second
@@ -23,8 +23,8 @@ const (
 	slowCopyRate = "1mbit"
 )
 
-// adminDeed is something that an administrator does to one set.
-type adminDeed struct {
+// adminAction is something that an administrator does to one set.
+type adminAction struct {
 	name string
 	// do runs before or while a host fails. Its error counts only if no host has failed yet.
 	do func(*adminTask, context.Context) error
@@ -33,21 +33,21 @@ type adminDeed struct {
 
 	// harmless means that the primary must keep its role and its process.
 	harmless bool
-	// obstructs means that the deed leaves a second fault behind, so that a failover may not be enough for writes to resume.
+	// obstructs means that the action leaves a second fault behind, so that a failover may not be enough for writes to resume.
 	obstructs bool
-	// slow deeds take more than a minute, and are left to long walks.
+	// slow actions take more than a minute, and are left to long walks.
 	slow bool
-	// only names the database of a deed that does not apply to all.
+	// only names the database of an action that does not apply to all.
 	only string
 }
 
-// adminTask is one execution of a deed.
+// adminTask is one execution of an action.
 type adminTask struct {
 	*walkedSet
-	deed adminDeed
+	action adminAction
 	// choice is a random number from the schedule.
 	choice int
-	// primary, replicas and replica have the roles from before the deed. The schedule chooses the replica.
+	// primary, replicas and replica have the roles from before the action. The schedule chooses the replica.
 	primary, replica spec.Member
 	replicas         []spec.Member
 	began            time.Duration
@@ -58,7 +58,7 @@ type adminTask struct {
 	undo []func(context.Context) error
 }
 
-var adminDeeds = []adminDeed{
+var adminActions = []adminAction{
 	{name: "maintain the replicas", do: (*adminTask).maintainReplicas},
 	{name: "weaken a setting", do: (*adminTask).weaken},
 	{name: "change the superuser's password", do: (*adminTask).changePassword, harmless: true},
@@ -68,10 +68,10 @@ var adminDeeds = []adminDeed{
 	{name: "promote a replica manually", do: (*adminTask).promoteManually, harmless: true},
 	{name: "block the replication port", do: (*adminTask).blockReplication, obstructs: true},
 
-	{name: "switch over", do: supctlDeed("switchover SET --wait")},
-	{name: "fail over", do: supctlDeed("failover SET --wait")},
+	{name: "switch over", do: supctlAction("switchover SET --wait")},
+	{name: "fail over", do: supctlAction("failover SET --wait")},
 	{name: "force a failover", react: (*adminTask).forceFailover, obstructs: true},
-	{name: "restart", do: supctlDeed("restart SET --wait")},
+	{name: "restart", do: supctlAction("restart SET --wait")},
 	{name: "delete the primary member", do: (*adminTask).deletePrimary},
 	{name: "change the replication password", do: (*adminTask).changeReplicationPassword},
 	{name: "roll out and undo", do: (*adminTask).rollOut},
@@ -90,7 +90,7 @@ var adminDeeds = []adminDeed{
 	{name: "save slowly", do: slowRedis("rdb-key-save-delay"), harmless: true, slow: true, only: "redis-ha"},
 }
 
-func supctlDeed(command string) func(*adminTask, context.Context) error {
+func supctlAction(command string) func(*adminTask, context.Context) error {
 	return func(a *adminTask, ctx context.Context) error { return a.supctl(ctx, command) }
 }
 

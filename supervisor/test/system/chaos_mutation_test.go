@@ -15,8 +15,8 @@ import (
 	"supd/supervisor/test/waittest"
 )
 
-// plant is a mistake put into the daemons on purpose, to see that TestLabChaos finds it.
-type plant struct {
+// mutation is a bug put into the daemons on purpose, to see that TestLabChaos finds it.
+type mutation struct {
 	name  string
 	edits []edit
 	want  string // what TestLabChaos must say
@@ -25,8 +25,8 @@ type plant struct {
 // edit changes a file of this module for one build, by an overlay.
 type edit struct{ file, old, new string }
 
-// plants are the mistakes. TestSoakChaosFindsPlants tries those named by SUPD_CHAOS_PLANT, or all of them.
-var plants = []plant{
+// mutations are the bugs. TestSoakChaosFindsMutations tries those named by SUPD_CHAOS_PLANT, or all of them.
+var mutations = []mutation{
 	{
 		name:  "the keeper looks away when the lease ends",
 		edits: []edit{{"supervisor/keeper/engine/fence.go", "\tv := k.lease.judge()\n", "\tv := k.lease.judge()\n\tv.kill, v.stop = nil, nil\n"}},
@@ -89,35 +89,35 @@ var plants = []plant{
 	{name: "one of two directories is adopted", edits: adoptionTakesOne, want: "does not have its old directories"},
 }
 
-// These mistakes are planted for TestLongWalk too.
+// These bugs are planted for TestLongWalk too.
 var (
 	pendingStopSuspendsRepair = []edit{{"supervisor/core/plan/make.go", "case s.Stopped != nil && !p.v.RepairsDespiteStop(s):", "case s.Stopped != nil:"}}
 	undeleteForgetsStop       = []edit{{"supervisor/core/plan/remove.go", "KeepStop: m.Stopped != nil &&", "KeepStop: false &&"}}
 	adoptionTakesOne          = []edit{{"supervisor/server/write_volume.go", "Together: before.Supports(state.GroupAdoption)", "Together: false"}}
 )
 
-// TestChaosPlantsFit sees to it that each mistake can still be made.
-func TestChaosPlantsFit(t *testing.T) {
+// TestChaosMutationsFit sees to it that each bug can still be made.
+func TestChaosMutationsFit(t *testing.T) {
 	t.Parallel()
-	for _, p := range plants {
+	for _, p := range mutations {
 		if _, err := changedFiles(p.edits); err != nil {
 			t.Errorf("%s: %v", p.name, err)
 		}
 	}
 }
 
-// TestSoakChaosFindsPlants builds daemons with one mistake after the other and expects TestLabChaos to fail for it. A mistake
+// TestSoakChaosFindsMutations builds daemons with one bug after the other and expects TestLabChaos to fail for it. A bug
 // may need luck to show: it has several runs, each with a seed of its own.
-func TestSoakChaosFindsPlants(t *testing.T) {
+func TestSoakChaosFindsMutations(t *testing.T) {
 	waittest.Long(t)
 	which := cmp.Or(os.Getenv("SUPD_CHAOS_PLANT"), "all")
 	if why := chaosSkip(); why != "" {
 		t.Skip("NOT run: " + why)
 	}
-	if i := slices.IndexFunc(plants, func(p plant) bool { return p.name == which }); which != "all" && i < 0 {
-		t.Fatalf("there is no mistake called %s", which)
+	if i := slices.IndexFunc(mutations, func(p mutation) bool { return p.name == which }); which != "all" && i < 0 {
+		t.Fatalf("there is no bug called %s", which)
 	}
-	for _, p := range plants {
+	for _, p := range mutations {
 		if which != "all" && which != p.name {
 			continue
 		}
@@ -188,7 +188,7 @@ func mapWrongBy() *int64 {
 }
 `
 
-// buildDaemons builds supd and supd-keeper with mistakes and, if asked, with a clock of their own, into dir/bin.
+// buildDaemons builds supd and supd-keeper with bugs and, if asked, with a clock of their own, into dir/bin.
 func buildDaemons(dir string, clocks bool, edits []edit) (string, error) {
 	replace := map[string]string{}
 	put := func(path string, text []byte) error {
