@@ -10,8 +10,6 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
-	"runtime"
-	"strconv"
 	"strings"
 	"testing"
 
@@ -25,16 +23,7 @@ import (
 
 var update = flag.Bool("update", false, "rewrite golden files")
 
-// TestMain lets more scripts than cores run beside each other, unless -parallel says otherwise: they wait more than they work.
 func TestMain(m *testing.M) {
-	flag.Parse()
-	given := false
-	flag.Visit(func(f *flag.Flag) { given = given || f.Name == "test.parallel" })
-	if !given {
-		if err := flag.Set("test.parallel", strconv.Itoa(2*runtime.GOMAXPROCS(0))); err != nil {
-			panic(err)
-		}
-	}
 	goleak.VerifyTestMain(m)
 }
 

@@ -194,7 +194,7 @@ func checkTemplate(t *testing.T, set *spec.StatefulSetSpec, c *rowCase, row prog
 		}
 	}
 	for _, file := range by {
-		if _, err := os.Stat("../../../cmd/supctl/testdata/database/" + file); err != nil {
+		if _, err := os.Stat("../../../supervisor/test/e2e/testdata/database/" + file); err != nil {
 			t.Error(err)
 		}
 	}

@@ -81,7 +81,7 @@ func matching(all []test, pattern string) ([]test, error) {
 // These lists only tune the schedule. They never decide whether a test runs.
 var (
 	// slowestPackages start first, so that short jobs fill the end of a run.
-	slowestPackages = []string{"cmd/supctl", "cmd/supd-keeper", "supervisor/test/system"}
+	slowestPackages = []string{"supervisor/test/e2e", "supervisor/test/system"}
 	// mostlyWaiting are the packages and tests that need little processor time, and so run more subtests in parallel.
 	mostlyWaiting = []string{"supervisor/daemon", "TestLongEndToEnd"}
 )

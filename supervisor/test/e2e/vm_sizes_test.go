@@ -1,4 +1,4 @@
-package main
+package e2e
 
 import (
 	"strings"
@@ -8,7 +8,7 @@ import (
 	"supd/supervisor/test/manualtest"
 )
 
-const sizesGuide = "../../configs/docs/guides/enforce-sizes.md"
+const sizesGuide = "../../../configs/docs/guides/enforce-sizes.md"
 
 // The set db runs twice: in the namespace default, which is on ext4 like the rest of the pool, and in the namespace xfs,
 // whose directory is a second disk.

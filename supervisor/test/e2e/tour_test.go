@@ -1,4 +1,4 @@
-package main_test
+package e2e
 
 import (
 	"bytes"
@@ -23,8 +23,8 @@ func TestTour(t *testing.T) {
 	t.Parallel()
 	bin := build(t)
 	for name, text := range map[string]string{
-		"README": manualtest.Section(t, "../../README.md", "Use it"),
-		"tour":   manualtest.Page(t, "../../configs/docs/tour.md"),
+		"README": manualtest.Section(t, "../../../README.md", "Use it"),
+		"tour":   manualtest.Page(t, "../../../configs/docs/tour.md"),
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -36,7 +36,7 @@ func TestTour(t *testing.T) {
 func typeAll(t *testing.T, bin, text string) {
 	t.Helper()
 	root := workRoot(t)
-	configs, err := filepath.Abs("../../configs")
+	configs, err := filepath.Abs("../../../configs")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,4 +1,4 @@
-package main
+package e2e
 
 import (
 	"encoding/base64"
@@ -94,7 +94,7 @@ func (m *qemu) keepLogs(t *testing.T) {
 
 func install(t *testing.T, m *machine) {
 	m.boot()
-	for _, c := range manualtest.Commands(t, "../../configs/docs/guides/install.md", "On a host") {
+	for _, c := range manualtest.Commands(t, "../../../configs/docs/guides/install.md", "On a host") {
 		if c != "make install" { // which the laboratory has done
 			t.Log(c, "\n", m.do(c))
 		}

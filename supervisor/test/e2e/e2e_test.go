@@ -1,14 +1,17 @@
-package main_test
+package e2e
 
 import (
 	"context"
 	"errors"
+	"flag"
 	"fmt"
+	"io/fs"
 	"net/netip"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"runtime"
 	"slices"
 	"strconv"
 	"strings"
@@ -17,6 +20,7 @@ import (
 	"time"
 
 	"github.com/rogpeppe/go-internal/testscript"
+	"go.uber.org/goleak"
 
 	"supd/configs"
 	"supd/netid"
@@ -34,6 +38,19 @@ const (
 	eventually   = waittest.Patience
 	poll         = 50 * time.Millisecond
 )
+
+// TestMain runs twice as many scripts as there are cores, unless -parallel is given, because scripts mostly wait.
+func TestMain(m *testing.M) {
+	flag.Parse()
+	given := false
+	flag.Visit(func(f *flag.Flag) { given = given || f.Name == "test.parallel" })
+	if !given {
+		if err := flag.Set("test.parallel", strconv.Itoa(2*runtime.GOMAXPROCS(0))); err != nil {
+			panic(err)
+		}
+	}
+	goleak.VerifyTestMain(m)
+}
 
 // TestEndToEnd runs the real binaries through the scripts in testdata/script.
 func TestEndToEnd(t *testing.T) {
@@ -76,14 +93,14 @@ func TestSoakExamples(t *testing.T) {
 func runScripts(t *testing.T, dir, bin, root string) {
 	t.Helper()
 	examples := filepath.Join(root, "examples")
-	labtest.Examples(t, "../../configs/examples", examples)
-	backup := strings.Join(manualtest.Commands(t, "../../configs/docs/guides/production.md", "Backups"), "\n")
+	labtest.Examples(t, "../../../configs/examples", examples)
+	backup := strings.Join(manualtest.Commands(t, "../../../configs/docs/guides/production.md", "Backups"), "\n")
 	if err := os.WriteFile(filepath.Join(examples, "mysql/backup.sh"), []byte(strings.ReplaceAll(backup, "/srv/backup/", "")), 0o644); err != nil {
 		t.Fatal(err)
 	}
 	writeRecipes(t, filepath.Join(examples, "backups"))
 	writeSteps(t, examples)
-	manifests, err := filepath.Abs("../../configs/definition/testdata/manifests")
+	manifests, err := filepath.Abs("../../../configs/definition/testdata/manifests")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -186,9 +203,11 @@ func TestScriptsHaveTheirOwnCommands(t *testing.T) {
 // build makes the three binaries, and what scripts have as members, once.
 func build(t *testing.T) string {
 	t.Helper()
+	dependOnSource(t)
+
 	dir := t.TempDir()
 	cmd := exec.CommandContext(t.Context(), "go", "build", "-ldflags=-s -w", "-o", dir+"/", "supd/cmd/supd", "supd/cmd/supctl", "supd/cmd/supd-keeper",
-		"supd/cmd/supctl/testdata/teller", "supd/cmd/supctl/testdata/webserver")
+		"supd/supervisor/test/e2e/testdata/teller", "supd/supervisor/test/e2e/testdata/webserver")
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Fatalf("cannot build the binaries: %v\n%s", err, out)
 	}
@@ -199,6 +218,18 @@ func build(t *testing.T) string {
 		}
 	}
 	return dir
+}
+
+// dependOnSource makes go test discard a cached result when the source of the programs changes. The cache records the
+// directories that the test itself reads, but not those that a child process such as go build reads.
+func dependOnSource(t *testing.T) {
+	t.Helper()
+	for _, dir := range []string{"cmd", "configs", "netid", "raftstore", "supervisor", "volumes"} {
+		err := filepath.WalkDir("../../../"+dir, func(_ string, _ fs.DirEntry, err error) error { return err })
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
 }
 
 // workRoot is where clusters live: short, for socket paths end at 107 bytes, and

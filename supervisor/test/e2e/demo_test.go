@@ -1,4 +1,4 @@
-package main_test
+package e2e
 
 import (
 	"os"
@@ -23,7 +23,7 @@ func TestLongDemo(t *testing.T) {
 	if err := os.WriteFile(supctl, []byte("#!/bin/sh\necho \"supctl $*\" >>"+calls+"\nexec \"$0.real\" \"$@\"\n"), 0o755); err != nil {
 		t.Fatal(err)
 	}
-	demo := exec.Command("sh", "../../configs/demo.sh", "--dir", filepath.Join(root, "c"))
+	demo := exec.Command("sh", "../../../configs/demo.sh", "--dir", filepath.Join(root, "c"))
 	demo.Env = append(os.Environ(), "SUPD_BIN="+bin)
 	out, err := demo.CombinedOutput()
 	if err != nil || strings.Contains(string(out), "unchanged") {

@@ -1,4 +1,4 @@
-package main_test
+package e2e
 
 import (
 	"errors"
@@ -23,7 +23,7 @@ func writeRecipes(t *testing.T, dir string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	writeBlocks(t, "../../configs/docs/guides/backups.md", dir)
+	writeBlocks(t, "../../../configs/docs/guides/backups.md", dir)
 }
 
 // writeSteps writes the blocks of each example's README into the example's directory below dir, and those of the guides to
@@ -38,7 +38,7 @@ func writeSteps(t *testing.T, dir string) {
 		writeBlocks(t, readme, filepath.Dir(readme))
 	}
 	for _, guide := range []string{"guides/high-availability.md", "guides/add-failover.md", "guides/own-database.md"} {
-		writeBlocks(t, "../../configs/docs/"+guide, filepath.Join(dir, strings.TrimSuffix(filepath.Base(guide), ".md")))
+		writeBlocks(t, "../../../configs/docs/"+guide, filepath.Join(dir, strings.TrimSuffix(filepath.Base(guide), ".md")))
 	}
 }
 

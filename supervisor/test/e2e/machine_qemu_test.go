@@ -1,4 +1,4 @@
-package main
+package e2e
 
 import (
 	"bufio"
@@ -68,8 +68,8 @@ func newQEMU(t *testing.T) *qemu {
 	m.host(`cp -r "$1" root && cd root/etc/systemd/system && shift && mkdir -p multi-user.target.wants local-fs.target.wants &&
 		ln -s ../vm-shell.service multi-user.target.wants/ && ln -s ../vm-disk.service local-fs.target.wants/ &&
 		for u; do ln -s /dev/null "$u"; done`, append([]string{abs(t, "testdata/vm/root")}, masked...)...)
-	m.host(`CGO_ENABLED=0 make -s -C "$1" install DESTDIR="$2/root" BIN="$2/bin"`, abs(t, "../.."), m.dir)
-	m.host(`cd "$1" && CGO_ENABLED=0 go test -c -o "$2/root/vm/keeper.test" ./supervisor/keeper/engine`, abs(t, "../.."), m.dir)
+	m.host(`CGO_ENABLED=0 make -s -C "$1" install DESTDIR="$2/root" BIN="$2/bin"`, abs(t, "../../.."), m.dir)
+	m.host(`cd "$1" && CGO_ENABLED=0 go test -c -o "$2/root/vm/keeper.test" ./supervisor/keeper/engine`, abs(t, "../../.."), m.dir)
 	m.layer("root")
 	t.Cleanup(func() { m.cut(t) })
 	return m
