@@ -180,14 +180,19 @@ func (x assessor) witnesses() []*Member {
 	return x.view.SetMembers(x.set.Meta.Namespace, x.set.Meta.Name)
 }
 
-// The leader marks a silent node as Suspect after SuspectAfter, and as Lost after its lease. DefaultLease applies while
-// Cluster.Lease is zero.
+// Package lease of the supervisor explains these timings. They are declared here because silentSince needs them, and this
+// package cannot import that one. DefaultLease applies while Cluster.Lease is zero.
 const (
 	SuspectAfter = 2 * time.Second
 	DefaultLease = 10 * time.Second
 )
 
-// silentSince estimates when a node that is Suspect or Lost last sent a heartbeat.
+// silentSince estimates when a node that is Suspect or Lost last sent a heartbeat. The log records only when the node's
+// state changed, so the estimate can be wrong in both directions:
+//   - For a Suspect node it is usually one second too early. SuspectAfter is an upper bound, and a node that does not
+//     respond to Raft either becomes Suspect after one second.
+//   - For a Lost node it is at least two seconds too late, because the leader adds a margin to the lease.
+//   - For a node that announced a restart of supd it is too late, because that node stays Ready until its lease ends.
 func (v *View) silentSince(n *Node) time.Time {
 	if n.State == spec.NodeLost {
 		return n.Since.Add(-cmp.Or(v.Cluster.Lease.D(), DefaultLease))

@@ -77,14 +77,6 @@ type Peers interface {
 	Changed() <-chan struct{}
 }
 
-// SuspectAfter is how long a node must be silent to become Suspect. HintAfter is enough if it has not responded to Raft
-// for unresponsiveAfter either.
-const (
-	SuspectAfter      = state.SuspectAfter
-	HintAfter         = time.Second
-	unresponsiveAfter = 900 * time.Millisecond
-)
-
 // Options configure a Control. Node, ID, Store and Peers are required.
 type Options struct {
 	Node    string // this node's name

@@ -10,6 +10,7 @@ import (
 
 	"supd/raftstore/state"
 	"supd/supervisor/api"
+	"supd/supervisor/core/lease"
 	"supd/supervisor/spec"
 )
 
@@ -417,7 +418,7 @@ func TestNewLeaderDoesNotCallVotersUnreachable(t *testing.T) {
 					t.Errorf("%s: got %v, want the code %v", verb, err, want)
 				}
 			}
-			time.Sleep(SuspectAfter)
+			time.Sleep(lease.SuspectAfter)
 		}
 	})
 }

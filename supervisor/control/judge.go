@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"supd/raftstore/state"
+	"supd/supervisor/core/lease"
 	"supd/supervisor/spec"
 )
 
@@ -75,8 +76,8 @@ func (c *Control) proposeVerdict(ctx context.Context, t *term, d verdict) error 
 // is not a Raft server, counts as responding until it would become Suspect anyway. So do all nodes after this process was
 // paused, because it sent them nothing meanwhile.
 func (c *Control) raftResponses() func(id string) time.Time {
-	last, unknown := map[string]time.Time{}, time.Now().Add(SuspectAfter)
-	steady := c.pauses.steady(SuspectAfter)
+	last, unknown := map[string]time.Time{}, time.Now().Add(lease.SuspectAfter)
+	steady := c.pauses.steady(lease.SuspectAfter)
 	for _, s := range c.opts.Store.Servers() {
 		if steady && s.ID != c.opts.ID {
 			last[s.ID] = c.opts.Store.LastResponse(ServerID(s.ID, s.Store))

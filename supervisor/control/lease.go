@@ -147,7 +147,7 @@ func (l *leases) suspectAt(name string, responded time.Time) time.Time {
 		return n.heard.Add(cmp.Or(n.granted, l.Own))
 	}
 	since := l.since(name)
-	return earlier(since.Add(SuspectAfter), spec.Later(since.Add(HintAfter), responded.Add(unresponsiveAfter)))
+	return earlier(since.Add(lease.SuspectAfter), spec.Later(since.Add(lease.HintAfter), responded.Add(lease.UnresponsiveAfter)))
 }
 
 // verdict is a change of a node's state to propose.
@@ -177,13 +177,13 @@ func (l *leases) judge(v *state.View, now time.Time, responded func(id string) t
 			out = append(out, verdict{Node: n.Name, State: to, Reason: reason, Generation: n.Generation})
 		}
 		quiet := l.quiet(n.Name, now).Round(100 * time.Millisecond)
-		heard := !nl.heard.IsZero() && !nl.leaving && now.Sub(nl.heard) < HintAfter
+		heard := !nl.heard.IsZero() && !nl.leaving && now.Sub(nl.heard) < lease.HintAfter
 		suspect := l.suspectAt(n.Name, responded(n.ID))
 		switch {
 		case n.State != spec.NodeReady && heard && !n.Evicted():
 			setState(spec.NodeReady, "heartbeats have resumed")
 		case n.State == spec.NodeReady && !now.Before(suspect):
-			setState(spec.NodeSuspect, suspicion(nl.leaving, now.Sub(responded(n.ID)) >= unresponsiveAfter, quiet))
+			setState(spec.NodeSuspect, suspicion(nl.leaving, now.Sub(responded(n.ID)) >= lease.UnresponsiveAfter, quiet))
 		case n.State == spec.NodeSuspect && !now.Before(l.lostAt(n.Name, v)):
 			setState(spec.NodeLost, fmt.Sprintf("no heartbeat for %s, which exceeds the longest lease (%s) plus a safety margin", quiet, l.Longest(v.Cluster.Lease.D())))
 		case n.State == spec.NodeReady:

@@ -9,6 +9,7 @@ import (
 
 	"supd/raftstore/state"
 	"supd/supervisor/api"
+	"supd/supervisor/core/lease"
 	"supd/supervisor/spec"
 )
 
@@ -49,7 +50,7 @@ func (t *term) refuseForQuorum(message string) error {
 	t.mu.Lock()
 	began := t.leases.Began
 	t.mu.Unlock()
-	if time.Since(began) < SuspectAfter {
+	if time.Since(began) < lease.SuspectAfter {
 		return &spec.Error{Code: spec.CodeNoLeader, Reason: api.ReasonNoLeader, Message: "the leader was just elected and has not heard from all voters yet. Try again"}
 	}
 	return &spec.Error{Code: spec.CodeRefused, Reason: "QuorumLost", Message: message}

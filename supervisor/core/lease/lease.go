@@ -1,5 +1,6 @@
 // Package lease computes how long leases are when nodes are configured differently, or their setting changes. It is
-// plain arithmetic on the times it is given; control uses it, and sim tests it.
+// plain arithmetic on the times it is given; control uses it, and sim tests it. It also holds the timings after which a
+// silent node becomes Suspect.
 //
 // A leader declares a silent node lost only when no lease can still run there, including one from an earlier leader. So
 // the log holds the longest lease that may run anywhere (Cluster.Lease). It is raised before a longer lease is granted,
@@ -19,6 +20,16 @@ const (
 	// Margin is added to a lease before its node is declared lost. It covers clock drift, scheduling delays, and the
 	// time to kill a fenced member.
 	Margin = 2 * time.Second
+)
+
+// A silent node becomes Suspect before it is declared lost.
+const (
+	// SuspectAfter is how long a node may send no heartbeat, while it still responds to Raft, before it becomes Suspect.
+	SuspectAfter = state.SuspectAfter
+	// HintAfter replaces SuspectAfter for a node that has not responded to Raft for UnresponsiveAfter either. That is the
+	// usual case when a host or its network fails.
+	HintAfter         = time.Second
+	UnresponsiveAfter = 900 * time.Millisecond
 )
 
 // Over returns how long after its grant a lease, and every member fenced by it, has certainly ended.
