@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// abandonName is the file that marks a container as abandoned.
+// abandonName is the file that marks a volume directory as abandoned.
 const abandonName = "abandoned"
 
 // abandonment is the content of that file.
@@ -16,7 +16,7 @@ type abandonment struct {
 	At      time.Time `json:"at"` // when it was written, by this host's clock
 }
 
-// Abandon marks a container, in place or in the trash, as abandoned. It is kept until it is released, and no member uses
+// Abandon marks a volume directory, in place or in the trash, as abandoned. It is kept until it is released, and no member uses
 // it unless an operator adopts it. Abandon returns nil if it is already marked, or the volume was never created.
 func (p *Pool) Abandon(c Claim, why string) (err error) {
 	defer setOp("mark volume "+c.Name+" as abandoned", &err)
@@ -25,7 +25,7 @@ func (p *Pool) Abandon(c Claim, why string) (err error) {
 		return err
 	}
 	defer p.lock(v.key())()
-	cont, err := p.inPlace(v)
+	volumeDir, err := p.inPlace(v)
 	if isMissing(err) {
 		if !c.Made {
 			return nil
@@ -35,37 +35,37 @@ func (p *Pool) Abandon(c Claim, why string) (err error) {
 	if err != nil {
 		return err
 	}
-	defer cont.close()
-	return p.writeAbandoned(cont, c.UID, why)
+	defer volumeDir.close()
+	return p.writeAbandoned(volumeDir, c.UID, why)
 }
 
-func (p *Pool) writeAbandoned(cont *folder, uid, why string) error {
+func (p *Pool) writeAbandoned(volumeDir *folder, uid, why string) error {
 	var old abandonment
-	if err := p.disk.readRecord(cont, abandonName, &old); err == nil {
-		return p.disk.sync(cont)
+	if err := p.disk.readRecord(volumeDir, abandonName, &old); err == nil {
+		return p.disk.sync(volumeDir)
 	}
-	return p.disk.writeRecord(cont, abandonName, abandonment{Version: recordVersion, UID: uid, Why: why, At: time.Now().UTC()})
+	return p.disk.writeRecord(volumeDir, abandonName, abandonment{Version: recordVersion, UID: uid, Why: why, At: time.Now().UTC()})
 }
 
-// revive removes the mark of Abandon from a container that a member will use again.
-func (p *Pool) revive(cont *folder, c Claim) error {
+// revive removes the mark of Abandon from a volume directory that a member will use again.
+func (p *Pool) revive(volumeDir *folder, c Claim) error {
 	if !c.Revived {
 		return nil
 	}
-	if err := notIncomplete(cont); err != nil {
+	if err := notIncomplete(volumeDir); err != nil {
 		return err
 	}
-	if err := p.disk.discard(cont, copiedName); err != nil { // from now on, no pass may reopen it
+	if err := p.disk.discard(volumeDir, copiedName); err != nil { // from now on, no pass may reopen it
 		return err
 	}
-	if err := p.disk.unlink(cont, abandonName); err != nil {
+	if err := p.disk.unlink(volumeDir, abandonName); err != nil {
 		return ignoreMissing(err)
 	}
-	p.log.Info("abandoned volume is back in use", "namespace", c.Namespace, "volume", c.Name, "path", cont.path)
-	return p.disk.sync(cont)
+	p.log.Info("abandoned volume is back in use", "namespace", c.Namespace, "volume", c.Name, "path", volumeDir.path)
+	return p.disk.sync(volumeDir)
 }
 
-// AbandonAll marks every container of this cluster that is not in the trash.
+// AbandonAll marks every volume directory of this cluster that is not in the trash.
 func (p *Pool) AbandonAll(why string) error {
 	found, err := p.List()
 	if err != nil {
@@ -81,35 +81,35 @@ func (p *Pool) AbandonAll(why string) error {
 	return errors.Join(errs...)
 }
 
-// notAbandoned refuses an abandoned container.
-func (p *Pool) notAbandoned(cont *folder) error {
+// notAbandoned refuses an abandoned volume directory.
+func (p *Pool) notAbandoned(volumeDir *folder) error {
 	var a abandonment
-	err := p.disk.readRecord(cont, abandonName, &a)
+	err := p.disk.readRecord(volumeDir, abandonName, &a)
 	switch {
 	case isMissing(err):
 		return nil
 	case err == nil:
-		return refuse(ErrAbandoned, cont.path, cont.path+" is marked as abandoned ("+a.Why+"). The data is kept, but no member can use it until it is adopted")
+		return refuse(ErrAbandoned, volumeDir.path, volumeDir.path+" is marked as abandoned ("+a.Why+"). The data is kept, but no member can use it until it is adopted")
 	case errors.Is(err, ErrDamaged):
-		return refuse(ErrAbandoned, cont.path, cont.path+" is marked as abandoned, and "+err.Error())
+		return refuse(ErrAbandoned, volumeDir.path, volumeDir.path+" is marked as abandoned, and "+err.Error())
 	}
 	return err
 }
 
-// AbandonedAt returns when a container in place was marked as abandoned, by this host's clock.
+// AbandonedAt returns when a volume directory in place was marked as abandoned, by this host's clock.
 func (p *Pool) AbandonedAt(c Claim) (at time.Time, err error) {
 	defer setOp("read the mark of abandoned volume "+c.Name, &err)
 	v, err := p.place(c)
 	if err != nil {
 		return at, err
 	}
-	cont, err := p.inPlace(v)
+	volumeDir, err := p.inPlace(v)
 	if err != nil {
 		return at, err
 	}
-	defer cont.close()
+	defer volumeDir.close()
 
 	var mark abandonment
-	err = p.disk.readRecord(cont, abandonName, &mark)
+	err = p.disk.readRecord(volumeDir, abandonName, &mark)
 	return mark.At, err
 }

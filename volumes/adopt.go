@@ -12,31 +12,31 @@ func (v place) formerMarker() Marker {
 	return m
 }
 
-// adopt rewrites the marker of another cluster's container to ours. It resets the claim's epoch first, so that a
-// container marked as ours never has the other cluster's epochs.
-func (p *Pool) adopt(cont *folder, v place) error {
-	if !v.fromOtherCluster() || p.disk.checkMarker(cont, v.marker) == nil {
+// adopt rewrites the marker of another cluster's volume directory to ours. It resets the claim's epoch first, so that a
+// volume directory marked as ours never has the other cluster's epochs.
+func (p *Pool) adopt(volumeDir *folder, v place) error {
+	if !v.fromOtherCluster() || p.disk.checkMarker(volumeDir, v.marker) == nil {
 		return nil
 	}
-	free, err := p.takeLocks(cont)
+	free, err := p.takeLocks(volumeDir)
 	if err != nil {
 		return err
 	}
 	defer free()
-	h, err := p.disk.readClaim(cont, v.claim.UID)
+	h, err := p.disk.readClaim(volumeDir, v.claim.UID)
 	if err != nil {
 		return err
 	}
-	if empty, err := p.emptyData(cont); err != nil {
+	if empty, err := p.emptyData(volumeDir); err != nil {
 		return err
 	} else if len(h.Beside) == 0 && !h.Fresh && !empty {
 		h.Beside = []string{v.claim.Template} // an older version's claim: only its epoch showed that it was used
 	}
 	h.Epoch, h.Node = 0, ""
-	if err := p.disk.writeRecord(cont, claimName, h); err != nil {
+	if err := p.disk.writeRecord(volumeDir, claimName, h); err != nil {
 		return err
 	}
-	if err := p.disk.writeRecord(cont, markName, v.marker); err != nil {
+	if err := p.disk.writeRecord(volumeDir, markName, v.marker); err != nil {
 		return err
 	}
 	p.log.Info("adopted volume from another cluster", "namespace", v.claim.Namespace, "volume", v.claim.Name, "path", v.path, "cluster", v.claim.From)
@@ -72,11 +72,11 @@ func (p *Pool) Others(c Claim) (others []Found, err error) {
 }
 
 // used reports whether the member has run on the directory.
-func (p *Pool) used(cont *folder, h claimRecord) (bool, error) {
+func (p *Pool) used(volumeDir *folder, h claimRecord) (bool, error) {
 	if h.Fresh || len(h.Beside) > 0 {
 		return !h.Fresh, nil
 	}
 	// An older version's claim. It was written before the first init step, so only the content shows use.
-	empty, err := p.emptyData(cont)
+	empty, err := p.emptyData(volumeDir)
 	return h.Epoch > 0 && !empty, err
 }

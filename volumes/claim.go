@@ -9,18 +9,18 @@ import (
 // equal epoch of the same node is accepted, a lower one is ErrOldEpoch.
 func (p *Pool) Take(c Claim, epoch uint64, node string) (err error) {
 	defer setOp("claim volume "+c.Name, &err)
-	return p.record(c, func(cont *folder, h *claimRecord) (changed bool, err error) {
+	return p.record(c, func(volumeDir *folder, h *claimRecord) (changed bool, err error) {
 		switch {
 		case epoch < h.Epoch:
 			return false, refuse(ErrOldEpoch, "", fmt.Sprintf("already claimed by epoch %d on node %s, and this member's epoch (%d) is older",
 				h.Epoch, h.Node, epoch))
 		case epoch == h.Epoch && h.Node == node:
-			return p.noteMount(cont, h)
+			return p.noteMount(volumeDir, h)
 		case epoch == h.Epoch && h.Node != "":
 			return false, refuse(ErrOldEpoch, "", fmt.Sprintf("already claimed by a member with the same epoch (%d) on node %s", epoch, h.Node))
 		}
 		h.Epoch, h.Node = epoch, node
-		_, err = p.noteMount(cont, h)
+		_, err = p.noteMount(volumeDir, h)
 		return true, err
 	})
 }
@@ -59,12 +59,12 @@ func (p *Pool) NoteRole(c Claim, role Role) (err error) {
 // record is update for a fact that must be durable when the call returns. If the claim file already has the fact, an
 // earlier call may have been killed between its rename and its sync.
 func (p *Pool) record(c Claim, f func(*folder, *claimRecord) (changed bool, err error)) error {
-	return p.update(c, func(cont *folder, h *claimRecord) (bool, error) {
-		changed, err := f(cont, h)
+	return p.update(c, func(volumeDir *folder, h *claimRecord) (bool, error) {
+		changed, err := f(volumeDir, h)
 		if err != nil || changed {
 			return changed, err
 		}
-		return false, p.disk.sync(cont)
+		return false, p.disk.sync(volumeDir)
 	})
 }
 
@@ -75,24 +75,24 @@ func (p *Pool) update(c Claim, f func(*folder, *claimRecord) (changed bool, err 
 		return err
 	}
 	defer p.lock(v.key())()
-	cont, err := p.inPlace(v)
+	volumeDir, err := p.inPlace(v)
 	if isMissing(err) {
 		return p.missing(v)
 	}
 	if err != nil {
 		return err
 	}
-	defer cont.close()
-	if err := p.notAbandoned(cont); err != nil {
+	defer volumeDir.close()
+	if err := p.notAbandoned(volumeDir); err != nil {
 		return err
 	}
-	h, err := p.disk.readClaim(cont, c.UID)
+	h, err := p.disk.readClaim(volumeDir, c.UID)
 	if err != nil {
 		return err
 	}
-	changed, err := f(cont, &h)
+	changed, err := f(volumeDir, &h)
 	if err != nil || !changed {
 		return err
 	}
-	return p.disk.writeRecord(cont, claimName, h)
+	return p.disk.writeRecord(volumeDir, claimName, h)
 }

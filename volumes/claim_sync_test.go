@@ -28,7 +28,7 @@ func TestARepeatedCallSyncsTheClaimFile(t *testing.T) {
 				synced = path
 				return syncErr
 			}})
-			container := filepath.Dir(ensure(t, p, sample).Data)
+			volumeDir := filepath.Dir(ensure(t, p, sample).Data)
 
 			syncErr = errors.New("interrupted")
 			if err := call(p); err == nil {
@@ -37,8 +37,8 @@ func TestARepeatedCallSyncsTheClaimFile(t *testing.T) {
 
 			syncErr, synced = nil, ""
 			must(t, call(p))
-			if synced != container {
-				t.Errorf("the second call synced %q, want %q", synced, container)
+			if synced != volumeDir {
+				t.Errorf("the second call synced %q, want %q", synced, volumeDir)
 			}
 		})
 	}

@@ -10,7 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A copy is a container that a tool fills from another volume. It is marked as abandoned from its creation until the log
+// A copy is a volume directory that a tool fills from another volume. It is marked as abandoned from its creation until the log
 // switches a member to it, so no version of supd starts a member on it by mistake.
 const (
 	incompleteName = "incomplete" // present while data may differ from the source
@@ -37,10 +37,10 @@ type Pass struct {
 	Empty bool
 }
 
-// BeginCopy creates the container of a copy, or opens it for another pass, and durably marks it as incomplete.
+// BeginCopy creates the volume directory of a copy, or opens it for another pass, and durably marks it as incomplete.
 //
 // If the copy is complete for pass.Epoch, the log may switch to it at any moment. BeginCopy then changes nothing and
-// returns complete. It refuses a container that a member has been switched to.
+// returns complete. It refuses a volume directory that a member has been switched to.
 func (p *Pool) BeginCopy(ctx context.Context, c Claim, pass Pass) (dir Dir, complete bool, err error) {
 	defer setOp("prepare a copy of volume "+c.Name, &err)
 	v, err := p.place(c)
@@ -48,7 +48,7 @@ func (p *Pool) BeginCopy(ctx context.Context, c Claim, pass Pass) (dir Dir, comp
 		return Dir{}, false, err
 	}
 	defer p.lock(v.key())()
-	cont, err := p.inPlace(v)
+	volumeDir, err := p.inPlace(v)
 	if isMissing(err) {
 		if err := p.notInTrash(v); err != nil {
 			return Dir{}, false, err
@@ -58,57 +58,57 @@ func (p *Pool) BeginCopy(ctx context.Context, c Claim, pass Pass) (dir Dir, comp
 	if err != nil {
 		return Dir{}, false, err
 	}
-	defer cont.close()
-	if complete, err = p.completeFor(cont, pass.Epoch); err != nil {
+	defer volumeDir.close()
+	if complete, err = p.completeFor(volumeDir, pass.Epoch); err != nil {
 		return Dir{}, false, err
 	}
 	if !complete {
-		err = p.reopen(ctx, cont, c, pass.Empty)
+		err = p.reopen(ctx, volumeDir, c, pass.Empty)
 	}
 	if err != nil {
 		return Dir{}, false, err
 	}
-	return v.where(), complete, errors.Join(p.disk.sync(cont), p.syncInPlace(v)) // an earlier call may have been killed before syncing
+	return v.where(), complete, errors.Join(p.disk.sync(volumeDir), p.syncInPlace(v)) // an earlier call may have been killed before syncing
 }
 
-// markAsCopy marks a container that is being created.
-func (p *Pool) markAsCopy(cont *folder, c Claim) error {
-	if err := p.writeAbandoned(cont, c.UID, "it is a copy that no member has used"); err != nil {
+// markAsCopy marks a volume directory that is being created.
+func (p *Pool) markAsCopy(volumeDir *folder, c Claim) error {
+	if err := p.writeAbandoned(volumeDir, c.UID, "it is a copy that no member has used"); err != nil {
 		return err
 	}
-	return p.disk.writeRecord(cont, incompleteName, copyRecord{Version: recordVersion, UID: c.UID})
+	return p.disk.writeRecord(volumeDir, incompleteName, copyRecord{Version: recordVersion, UID: c.UID})
 }
 
-// completeFor reports whether a copy is complete for epoch. It refuses a container that no pass may change.
-func (p *Pool) completeFor(cont *folder, epoch uint64) (bool, error) {
-	abandoned, err := cont.has(abandonName)
+// completeFor reports whether a copy is complete for epoch. It refuses a volume directory that no pass may change.
+func (p *Pool) completeFor(volumeDir *folder, epoch uint64) (bool, error) {
+	abandoned, err := volumeDir.has(abandonName)
 	if err != nil {
 		return false, err
 	}
-	incomplete, err := cont.has(incompleteName)
+	incomplete, err := volumeDir.has(incompleteName)
 	if err != nil || (abandoned && incomplete) {
 		return false, err
 	}
 	var done copyRecord
-	switch err := p.disk.readRecord(cont, copiedName, &done); {
+	switch err := p.disk.readRecord(volumeDir, copiedName, &done); {
 	case !abandoned || isMissing(err):
-		return false, refuse(ErrInTheWay, cont.path, cont.path+" has been given to a member, so supd does not overwrite it")
+		return false, refuse(ErrInTheWay, volumeDir.path, volumeDir.path+" has been given to a member, so supd does not overwrite it")
 	case err != nil:
 		return false, err
 	case done.Epoch > epoch:
-		return false, refuse(ErrOldEpoch, cont.path, fmt.Sprintf("%s has the data of epoch %d, which is newer than the member's epoch (%d)", cont.path, done.Epoch, epoch))
+		return false, refuse(ErrOldEpoch, volumeDir.path, fmt.Sprintf("%s has the data of epoch %d, which is newer than the member's epoch (%d)", volumeDir.path, done.Epoch, epoch))
 	}
 	return done.Epoch == epoch, nil
 }
 
 // reopen marks a copy as incomplete again, and gives it a data directory that the tool's user owns.
-func (p *Pool) reopen(ctx context.Context, cont *folder, c Claim, empty bool) error {
-	free, err := p.takeLocks(cont) // the tool of an earlier pass may still be running
+func (p *Pool) reopen(ctx context.Context, volumeDir *folder, c Claim, empty bool) error {
+	free, err := p.takeLocks(volumeDir) // the tool of an earlier pass may still be running
 	if err != nil {
 		return err
 	}
 	defer free()
-	if err := p.disk.writeRecord(cont, incompleteName, copyRecord{Version: recordVersion, UID: c.UID}); err != nil {
+	if err := p.disk.writeRecord(volumeDir, incompleteName, copyRecord{Version: recordVersion, UID: c.UID}); err != nil {
 		return err
 	}
 	owner := p.euid
@@ -116,27 +116,27 @@ func (p *Pool) reopen(ctx context.Context, cont *folder, c Claim, empty bool) er
 		owner = c.OwnerUID
 	}
 	var st unix.Stat_t
-	if !empty && unix.Fstatat(cont.fd(), dataName, &st, unix.AT_SYMLINK_NOFOLLOW) == nil && int(st.Uid) == owner {
+	if !empty && unix.Fstatat(volumeDir.fd(), dataName, &st, unix.AT_SYMLINK_NOFOLLOW) == nil && int(st.Uid) == owner {
 		return nil
 	}
 	isData := func(name string) bool { return name == dataName || strings.HasPrefix(name, deepStart) }
-	if err := p.clear(ctx, cont, isData); err != nil {
+	if err := p.clear(ctx, volumeDir, isData); err != nil {
 		return err
 	}
-	return p.makeData(cont, c)
+	return p.makeData(volumeDir, c)
 }
 
 // FinishCopy makes a copy durable and records that it equals its source as of the end of epoch. h is the source's history.
 func (p *Pool) FinishCopy(c Claim, epoch uint64, h History) (err error) {
 	defer setOp("complete the copy of volume "+c.Name, &err)
-	return p.withIncomplete(c, func(cont *folder) error {
-		if err := p.unmark(cont); err != nil {
+	return p.withIncomplete(c, func(volumeDir *folder) error {
+		if err := p.unmark(volumeDir); err != nil {
 			return err
 		}
-		if err := p.syncFileSystem(cont); err != nil {
+		if err := p.syncFileSystem(volumeDir); err != nil {
 			return err
 		}
-		if err := p.disk.discard(cont, lockStart+copyLock); err != nil {
+		if err := p.disk.discard(volumeDir, lockStart+copyLock); err != nil {
 			return err
 		}
 		claim := claimRecord{Version: recordVersion, UID: c.UID, Epoch: h.Epoch, Once: h.Once, Fresh: h.Fresh, Beside: h.Beside, Role: h.Role}
@@ -149,14 +149,14 @@ func (p *Pool) FinishCopy(c Claim, epoch uint64, h History) (err error) {
 			{pathsName, pathsRecord{recordVersion, h.Paths}},
 			{copiedName, copyRecord{recordVersion, c.UID, epoch}},
 		} {
-			if err := p.disk.writeRecord(cont, r.name, r.content); err != nil {
+			if err := p.disk.writeRecord(volumeDir, r.name, r.content); err != nil {
 				return err
 			}
 		}
-		if err := p.disk.unlink(cont, incompleteName); err != nil {
+		if err := p.disk.unlink(volumeDir, incompleteName); err != nil {
 			return err
 		}
-		return p.disk.sync(cont)
+		return p.disk.sync(volumeDir)
 	})
 }
 
@@ -173,22 +173,22 @@ func (p *Pool) withIncomplete(c Claim, f func(*folder) error) error {
 		return err
 	}
 	defer p.lock(v.key())()
-	cont, err := p.inPlace(v)
+	volumeDir, err := p.inPlace(v)
 	if err != nil {
 		return err
 	}
-	defer cont.close()
-	if incomplete, err := cont.has(incompleteName); err != nil {
+	defer volumeDir.close()
+	if incomplete, err := volumeDir.has(incompleteName); err != nil {
 		return err
 	} else if !incomplete {
-		return refuse(ErrInTheWay, cont.path, cont.path+" is not an unfinished copy")
+		return refuse(ErrInTheWay, volumeDir.path, volumeDir.path+" is not an unfinished copy")
 	}
-	free, err := p.takeLocks(cont)
+	free, err := p.takeLocks(volumeDir)
 	if err != nil {
 		return err
 	}
 	defer free()
-	return f(cont)
+	return f(volumeDir)
 }
 
 // BeingFilled reports whether a tool is still writing to an incomplete copy.
@@ -196,13 +196,13 @@ func (p *Pool) BeingFilled(c Claim) bool {
 	return errors.Is(p.withIncomplete(c, func(*folder) error { return nil }), ErrInUse)
 }
 
-func (p *Pool) syncFileSystem(cont *folder) error {
-	return p.disk.do("sync the file system of", cont.path, func() error { return unix.Syncfs(cont.fd()) })
+func (p *Pool) syncFileSystem(volumeDir *folder) error {
+	return p.disk.do("sync the file system of", volumeDir.path, func() error { return unix.Syncfs(volumeDir.fd()) })
 }
 
 // unmark removes the tag of the source's own disk, which the tool has copied with the other extended attributes.
-func (p *Pool) unmark(cont *folder) error {
-	data, err := p.disk.open(cont, dataName)
+func (p *Pool) unmark(volumeDir *folder) error {
+	data, err := p.disk.open(volumeDir, dataName)
 	if err != nil {
 		return err
 	}
@@ -219,10 +219,10 @@ func (p *Pool) unmark(cont *folder) error {
 }
 
 // notIncomplete refuses a copy that was never finished.
-func notIncomplete(cont *folder) error {
-	incomplete, err := cont.has(incompleteName)
+func notIncomplete(volumeDir *folder) error {
+	incomplete, err := volumeDir.has(incompleteName)
 	if incomplete {
-		return refuse(ErrDamaged, cont.path, cont.path+" is an unfinished copy, so no member can use it")
+		return refuse(ErrDamaged, volumeDir.path, volumeDir.path+" is an unfinished copy, so no member can use it")
 	}
 	return err
 }

@@ -27,7 +27,7 @@ type Source struct {
 	Links, Mounts []string
 	// LinkFiles are the regular files that serve as links, with their absolute targets.
 	LinkFiles []LinkFile
-	// Processes are the names in the container's lock files.
+	// Processes are the names in the volume directory's lock files.
 	Processes []string
 
 	// See Allocations.
@@ -52,13 +52,13 @@ func (p *Paths) add(path string) {
 }
 
 // Inspect walks through a volume that is to be copied. If ctx ends first, it returns what it has seen with ctx's error.
-// An abandoned container is refused unless c.Revived is set.
+// An abandoned volume directory is refused unless c.Revived is set.
 func (p *Pool) Inspect(ctx context.Context, c Claim) (s Source, err error) {
 	defer setOp("read volume "+c.Name, &err)
 	var data *folder
 	var ownDisk bool
-	err = p.withSource(c, func(cont *folder, v place) error {
-		names, err := cont.all()
+	err = p.withSource(c, func(volumeDir *folder, v place) error {
+		names, err := volumeDir.all()
 		if err != nil {
 			return err
 		}
@@ -67,12 +67,12 @@ func (p *Pool) Inspect(ctx context.Context, c Claim) (s Source, err error) {
 				s.Processes = append(s.Processes, process)
 			}
 		}
-		m, err := p.dataMount(cont)
+		m, err := p.dataMount(volumeDir)
 		if err != nil {
 			return err
 		}
 		s.Dir, ownDisk = v.where(), m.own != nil
-		data, err = p.disk.open(cont, dataName)
+		data, err = p.disk.open(volumeDir, dataName)
 		return err
 	})
 	if err != nil {
@@ -180,7 +180,7 @@ func (s *Source) below(path string) string {
 	return strings.TrimPrefix(path, s.Data+string(filepath.Separator))
 }
 
-// History is what a copy inherits from its source's container. The fields are as in the claim file, Pool.Files and Pool.Paths.
+// History is what a copy inherits from its source's volume directory. The fields are as in the claim file, Pool.Files and Pool.Paths.
 type History struct {
 	Epoch  uint64            `json:"epoch"`
 	Once   []string          `json:"once,omitempty"`
@@ -194,56 +194,56 @@ type History struct {
 // History reads what a copy of the volume inherits. c.Revived is as for Inspect.
 func (p *Pool) History(c Claim) (h History, err error) {
 	defer setOp("read the claim file of volume "+c.Name, &err)
-	err = p.withSource(c, func(cont *folder, v place) error {
-		if err := p.adopt(cont, v); err != nil { // another cluster's epochs must not be inherited
+	err = p.withSource(c, func(volumeDir *folder, v place) error {
+		if err := p.adopt(volumeDir, v); err != nil { // another cluster's epochs must not be inherited
 			return err
 		}
-		r, err := p.disk.readClaim(cont, c.UID)
+		r, err := p.disk.readClaim(volumeDir, c.UID)
 		if err != nil {
 			return err
 		}
-		paths, err := p.inheritedPaths(cont)
+		paths, err := p.inheritedPaths(volumeDir)
 		if err != nil {
 			return err
 		}
 		var w written
-		err = p.disk.readRecord(cont, filesName, &w)
+		err = p.disk.readRecord(volumeDir, filesName, &w)
 		h = History{Epoch: r.Epoch, Once: r.Once, Fresh: r.Fresh, Beside: r.Beside, Role: r.Role, Files: w.Files, Paths: paths}
 		return ignoreMissing(err)
 	})
 	return h, err
 }
 
-// withSource calls f with a container whose data directory holds the member's data, and not a bare mount point.
+// withSource calls f with a volume directory whose data directory holds the member's data, and not a bare mount point.
 func (p *Pool) withSource(c Claim, f func(*folder, place) error) error {
 	v, err := p.place(c)
 	if err != nil {
 		return err
 	}
 	defer p.lock(v.key())()
-	cont, err := p.inPlace(v)
+	volumeDir, err := p.inPlace(v)
 	if isMissing(err) {
 		return p.missing(v)
 	}
 	if err != nil {
 		return err
 	}
-	defer cont.close()
-	if err := notIncomplete(cont); err != nil {
+	defer volumeDir.close()
+	if err := notIncomplete(volumeDir); err != nil {
 		return err
 	}
 	if !c.Revived {
-		if err := p.notAbandoned(cont); err != nil {
+		if err := p.notAbandoned(volumeDir); err != nil {
 			return err
 		}
 	}
-	if _, err := p.disk.readClaim(cont, c.UID); err != nil { // checkMount relies on it
+	if _, err := p.disk.readClaim(volumeDir, c.UID); err != nil { // checkMount relies on it
 		return err
 	}
-	if err := p.checkMount(cont, v); err != nil {
+	if err := p.checkMount(volumeDir, v); err != nil {
 		return err
 	}
-	return f(cont, v)
+	return f(volumeDir, v)
 }
 
 // HasOwnDisk reports whether a separate file system is, or should be, mounted at a volume's data directory.
@@ -253,14 +253,14 @@ func (p *Pool) HasOwnDisk(c Claim) (own bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	cont, err := p.inPlace(v)
+	volumeDir, err := p.inPlace(v)
 	if err != nil {
 		return false, ignoreMissing(err)
 	}
-	defer cont.close()
-	if h, err := p.disk.readClaim(cont, c.UID); err == nil && h.Mount != nil {
+	defer volumeDir.close()
+	if h, err := p.disk.readClaim(volumeDir, c.UID); err == nil && h.Mount != nil {
 		return true, nil
 	}
-	m, err := p.dataMount(cont)
+	m, err := p.dataMount(volumeDir)
 	return m.own != nil, ignoreMissing(err)
 }

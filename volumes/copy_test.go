@@ -57,11 +57,11 @@ func inherited(t *testing.T, p *volumes.Pool, dir string) {
 	t.Helper()
 	ensure(t, p, switchedTo())
 	rowSomewhere(t, p, dir)
-	life, err := p.UseRecord(sampleCopy)
+	use, err := p.UseRecord(sampleCopy)
 	must(t, err)
 	files, err := p.Files(sampleCopy)
-	if err != nil || !life.Used || life.Epoch != 3 || !slices.Equal(life.Once, sampleHistory.Once) || !maps.Equal(files, sampleHistory.Files) {
-		t.Fatalf("got %+v, %v, %v", life, files, err)
+	if err != nil || !use.Used || use.Epoch != 3 || !slices.Equal(use.Once, sampleHistory.Once) || !maps.Equal(files, sampleHistory.Files) {
+		t.Fatalf("got %+v, %v, %v", use, files, err)
 	}
 }
 

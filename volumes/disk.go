@@ -19,9 +19,9 @@ type folder struct {
 	path string
 }
 
-func (d *folder) fd() int               { return int(d.file.Fd()) }
-func (d *folder) at(name string) string { return filepath.Join(d.path, name) }
-func (d *folder) close()                { _ = d.file.Close() } // opened for reading: nothing can be lost
+func (d *folder) fd() int                { return int(d.file.Fd()) }
+func (d *folder) at(name string) string  { return filepath.Join(d.path, name) }
+func (d *folder) close()                 { _ = d.file.Close() } // opened for reading: nothing can be lost
 func newFolder(fd int, p string) *folder { return &folder{file: os.NewFile(uintptr(fd), p), path: p} }
 
 func (d *folder) stat() (unix.Stat_t, error) {

@@ -10,8 +10,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Empty permanently deletes the container from the trash. It renames it out of Restore's reach, then removes everything
-// in it, the marker last, so that anything left by a crash is still recognized as ours. It returns nil if the container
+// Empty permanently deletes the volume directory from the trash. It renames it out of Restore's reach, then removes everything
+// in it, the marker last, so that anything left by a crash is still recognized as ours. It returns nil if the volume directory
 // is already deleted, or the volume was never created. It stops when ctx is done, and may be called again.
 func (p *Pool) Empty(ctx context.Context, c Claim) (err error) {
 	defer setOp("delete volume "+c.Name+" from the trash", &err)
@@ -20,8 +20,8 @@ func (p *Pool) Empty(ctx context.Context, c Claim) (err error) {
 		return err
 	}
 	defer p.lock(v.key())()
-	if cont, err := p.inPlace(v); err == nil {
-		cont.close()
+	if volumeDir, err := p.inPlace(v); err == nil {
+		volumeDir.close()
 		return refuse(ErrInUse, v.path, v.path+" has not been moved to the trash")
 	} else if !isMissing(err) {
 		return err
@@ -51,14 +51,14 @@ func (p *Pool) Empty(ctx context.Context, c Claim) (err error) {
 	return p.removeGone(ctx, b.gone, v)
 }
 
-// moveToGone renames the container out of the trash, if it is there.
+// moveToGone renames the volume directory out of the trash, if it is there.
 func (p *Pool) moveToGone(b *openTrash, v place) error {
-	cont, err := p.container(b.namespace, v.dir, v)
+	volumeDir, err := p.openVolumeDir(b.namespace, v.dir, v)
 	if err != nil {
 		return ignoreMissing(err)
 	}
-	defer cont.close()
-	free, err := p.takeLocks(cont)
+	defer volumeDir.close()
+	free, err := p.takeLocks(volumeDir)
 	if err != nil {
 		return err
 	}
@@ -69,29 +69,29 @@ func (p *Pool) moveToGone(b *openTrash, v place) error {
 	return errors.Join(p.disk.sync(b.gone), p.disk.sync(b.namespace))
 }
 
-// removeGone removes a container that was taken out of the trash, if there is one.
+// removeGone removes a volume directory that was taken out of the trash, if there is one.
 func (p *Pool) removeGone(ctx context.Context, gone *folder, v place) error {
-	cont, err := p.disk.open(gone, v.gone())
+	volumeDir, err := p.disk.open(gone, v.gone())
 	if err != nil {
 		return ignoreMissing(err)
 	}
-	defer cont.close()
-	names, err := cont.names()
+	defer volumeDir.close()
+	names, err := volumeDir.names()
 	if err != nil {
 		return err
 	}
 	// The marker goes last: without one there is nothing left but the directory.
 	if len(names) > 0 {
-		if err := p.checkContainer(cont, v); err != nil {
+		if err := p.checkVolumeDir(volumeDir, v); err != nil {
 			return err
 		}
-		if err := p.clear(ctx, cont, func(name string) bool { return name != markName }); err != nil {
+		if err := p.clear(ctx, volumeDir, func(name string) bool { return name != markName }); err != nil {
 			return err
 		}
-		if err := p.disk.sync(cont); err != nil {
+		if err := p.disk.sync(volumeDir); err != nil {
 			return err
 		}
-		if err := p.disk.unlink(cont, markName); err != nil {
+		if err := p.disk.unlink(volumeDir, markName); err != nil {
 			return err
 		}
 	}
@@ -105,15 +105,15 @@ func (p *Pool) removeGone(ctx context.Context, gone *folder, v place) error {
 	return nil
 }
 
-// clear removes the entries of an open container for which remove is true. That must include those that begin with deepStart.
-func (p *Pool) clear(ctx context.Context, cont *folder, remove func(name string) bool) error {
-	mount, err := mountOf(cont)
+// clear removes the entries of an open volume directory for which remove is true. That must include those that begin with deepStart.
+func (p *Pool) clear(ctx context.Context, volumeDir *folder, remove func(name string) bool) error {
+	mount, err := mountOf(volumeDir)
 	if err != nil {
 		return err
 	}
-	r := remover{ctx: ctx, disk: p.disk, top: cont, mount: mount, root: p.euid == 0}
+	r := remover{ctx: ctx, disk: p.disk, top: volumeDir, mount: mount, root: p.euid == 0}
 	for {
-		names, err := cont.names()
+		names, err := volumeDir.names()
 		if err != nil {
 			return err
 		}
@@ -122,7 +122,7 @@ func (p *Pool) clear(ctx context.Context, cont *folder, remove func(name string)
 			return nil
 		}
 		for _, n := range names {
-			if err := r.remove(cont, n, 0); err != nil {
+			if err := r.remove(volumeDir, n, 0); err != nil {
 				return err
 			}
 		}

@@ -19,10 +19,10 @@ func (p *Pool) Where(c Claim) (dir Dir, err error) {
 	return v.where(), nil
 }
 
-func (v place) where() Dir { return Dir{Container: v.path, Data: filepath.Join(v.path, dataName)} }
+func (v place) where() Dir { return Dir{VolumeDir: v.path, Data: filepath.Join(v.path, dataName)} }
 
 // Lock is the path of a process's lock file.
-func (d Dir) Lock(process string) string { return filepath.Join(d.Container, lockStart+process) }
+func (d Dir) Lock(process string) string { return filepath.Join(d.VolumeDir, lockStart+process) }
 
 // Ensure finds c's volume, or creates it if c.Made is false. A new volume is complete and durable when Ensure returns;
 // until it is complete, it has a temporary name.
@@ -36,23 +36,23 @@ func (p *Pool) Ensure(ctx context.Context, c Claim) (dir Dir, err error) {
 	if err := ctx.Err(); err != nil {
 		return Dir{}, err
 	}
-	cont, err := p.inPlace(v)
+	volumeDir, err := p.inPlace(v)
 	switch {
 	case err == nil:
-		defer cont.close()
-		if err := p.revive(cont, c); err != nil {
+		defer volumeDir.close()
+		if err := p.revive(volumeDir, c); err != nil {
 			return Dir{}, err
 		}
-		if err := p.notAbandoned(cont); err != nil {
+		if err := p.notAbandoned(volumeDir); err != nil {
 			return Dir{}, err
 		}
-		if err := p.adopt(cont, v); err != nil {
+		if err := p.adopt(volumeDir, v); err != nil {
 			return Dir{}, err
 		}
-		if err := p.checkComplete(cont, v); err != nil {
+		if err := p.checkComplete(volumeDir, v); err != nil {
 			return Dir{}, err
 		}
-		return v.where(), p.checkMount(cont, v)
+		return v.where(), p.checkMount(volumeDir, v)
 	case !isMissing(err):
 		return Dir{}, err
 	case c.Made:
@@ -71,12 +71,12 @@ func (p *Pool) Ensure(ctx context.Context, c Claim) (dir Dir, err error) {
 	return v.where(), nil
 }
 
-// checkComplete checks an existing container. If the log has no record of it yet, it was
+// checkComplete checks an existing volume directory. If the log has no record of it yet, it was
 // renamed into place just before a crash, perhaps without the last sync.
-func (p *Pool) checkComplete(cont *folder, v place) error {
-	data, err := p.disk.open(cont, dataName)
+func (p *Pool) checkComplete(volumeDir *folder, v place) error {
+	data, err := p.disk.open(volumeDir, dataName)
 	if isMissing(err) {
-		return refuse(ErrMissing, cont.path, cont.at(dataName)+" is missing. To avoid hiding data loss, supd does not recreate it")
+		return refuse(ErrMissing, volumeDir.path, volumeDir.at(dataName)+" is missing. To avoid hiding data loss, supd does not recreate it")
 	}
 	if err != nil {
 		return err
@@ -88,7 +88,7 @@ func (p *Pool) checkComplete(cont *folder, v place) error {
 	return p.syncInPlace(v)
 }
 
-// syncInPlace makes a container's directory entry durable.
+// syncInPlace makes a volume directory's directory entry durable.
 func (p *Pool) syncInPlace(v place) error {
 	if err := p.syncParents(); err != nil {
 		return err
@@ -133,7 +133,7 @@ func (p *Pool) notInTrash(v place) error {
 	return nil
 }
 
-// namespace opens or creates the directory that holds the containers of a namespace.
+// namespace opens or creates the directory that holds the volume directorys of a namespace.
 func (p *Pool) namespace(v place) (base, ns *folder, err error) {
 	if base, err = p.base(); isMissing(err) {
 		if err := p.mayMake(); err != nil {
@@ -221,8 +221,8 @@ func (p *Pool) syncParents() error {
 	return nil
 }
 
-// create builds the container under a temporary name and renames it when it is complete. mark may be nil, or adds
-// files to the container before the rename.
+// create builds the volume directory under a temporary name and renames it when it is complete. mark may be nil, or adds
+// files to the volume directory before the rename.
 func (p *Pool) create(v place, mark func(*folder, Claim) error) (err error) {
 	base, ns, err := p.namespace(v)
 	if err != nil {
@@ -249,36 +249,36 @@ func (p *Pool) fill(ns *folder, v place, mark func(*folder, Claim) error) error 
 	if err := p.disk.mkdir(ns, v.temp(), 0o700); err != nil {
 		return err
 	}
-	cont, err := p.disk.open(ns, v.temp())
+	volumeDir, err := p.disk.open(ns, v.temp())
 	if err != nil {
 		return err
 	}
-	defer cont.close()
-	if err := p.makeData(cont, v.claim); err != nil {
+	defer volumeDir.close()
+	if err := p.makeData(volumeDir, v.claim); err != nil {
 		return err
 	}
-	if err := p.disk.writeRecord(cont, claimName, claimRecord{Version: recordVersion, UID: v.claim.UID, Fresh: true}); err != nil {
+	if err := p.disk.writeRecord(volumeDir, claimName, claimRecord{Version: recordVersion, UID: v.claim.UID, Fresh: true}); err != nil {
 		return err
 	}
 	if mark != nil {
-		if err := mark(cont, v.claim); err != nil {
+		if err := mark(volumeDir, v.claim); err != nil {
 			return err
 		}
 	}
-	if err := p.disk.writeRecord(cont, markName, v.marker); err != nil {
+	if err := p.disk.writeRecord(volumeDir, markName, v.marker); err != nil {
 		return err
 	}
-	if err := p.disk.chmod(cont, 0o711); err != nil {
+	if err := p.disk.chmod(volumeDir, 0o711); err != nil {
 		return err
 	}
-	return p.disk.sync(cont)
+	return p.disk.sync(volumeDir)
 }
 
-func (p *Pool) makeData(cont *folder, c Claim) error {
-	if err := p.disk.mkdir(cont, dataName, 0o700); err != nil {
+func (p *Pool) makeData(volumeDir *folder, c Claim) error {
+	if err := p.disk.mkdir(volumeDir, dataName, 0o700); err != nil {
 		return err
 	}
-	data, err := p.disk.open(cont, dataName)
+	data, err := p.disk.open(volumeDir, dataName)
 	if err != nil {
 		return err
 	}
@@ -311,20 +311,20 @@ func dataMode(m os.FileMode) uint32 {
 	return mode
 }
 
-// discardHalf removes a partially created container. No member has used its data directory, so that is removed only if
+// discardHalf removes a partially created volume directory. No member has used its data directory, so that is removed only if
 // it is empty.
 func (p *Pool) discardHalf(ns *folder, name string) error {
-	cont, err := p.disk.open(ns, name)
+	volumeDir, err := p.disk.open(ns, name)
 	if err != nil {
 		return ignoreMissing(err)
 	}
-	defer cont.close()
+	defer volumeDir.close()
 	for _, f := range []string{markName, claimName, abandonName, incompleteName} {
-		if err := errors.Join(p.disk.discard(cont, f), p.disk.discard(cont, "."+f+".tmp")); err != nil {
+		if err := errors.Join(p.disk.discard(volumeDir, f), p.disk.discard(volumeDir, "."+f+".tmp")); err != nil {
 			return err
 		}
 	}
-	if err := p.disk.rmdir(cont, dataName); err != nil && !isMissing(err) {
+	if err := p.disk.rmdir(volumeDir, dataName); err != nil && !isMissing(err) {
 		return err
 	}
 	return p.disk.rmdir(ns, name)

@@ -15,7 +15,7 @@ type Reason string
 
 // The reasons.
 const (
-	// ErrForeign: the container's marker is missing or belongs to another volume.
+	// ErrForeign: the volume directory's marker is missing or belongs to another volume.
 	ErrForeign Reason = spec.ReasonForeignMarker
 	// ErrSymlink: a symbolic link is where a directory or file of ours should be.
 	ErrSymlink Reason = spec.ReasonSymlinkInTheWay
@@ -40,7 +40,7 @@ const (
 	ErrNetworkFS Reason = spec.ReasonNetworkFileSystem
 	// ErrInvalid: the claim does not name a valid volume.
 	ErrInvalid Reason = spec.ReasonInvalidClaim
-	// ErrAbandoned: an operator abandoned the container, or its node was forgotten.
+	// ErrAbandoned: an operator abandoned the volume directory, or its node was forgotten.
 	ErrAbandoned Reason = spec.ReasonVolumeAbandoned
 	// ErrDisk: the disk or the kernel returned any other error.
 	ErrDisk Reason = spec.ReasonDiskError

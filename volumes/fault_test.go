@@ -79,7 +79,7 @@ var operations = map[string]operation{
 			return err
 		},
 		held: func(t *testing.T, p *volumes.Pool, dir string) {
-			// Never a container that is not whole.
+			// Never a volume directory that is not whole.
 			for _, f := range listed(t, p) {
 				if f.Foreign || f.Why != "" || !exists(t, f.Path+"/data") {
 					t.Fatalf("half made: %+v", f)
@@ -122,12 +122,12 @@ var operations = map[string]operation{
 		do:     func(t *testing.T, p *volumes.Pool) error { return p.Begin(sample, []string{"data", "log"}) },
 		held: func(t *testing.T, p *volumes.Pool, dir string) {
 			if l, err := p.UseRecord(sample); err != nil || l.Used != (len(l.Beside) == 2) || len(l.Once) != 1 {
-				t.Fatalf("life %+v, %v", l, err)
+				t.Fatalf("use record %+v, %v", l, err)
 			}
 		},
 		after: func(t *testing.T, p *volumes.Pool, dir string) {
 			if l, err := p.UseRecord(sample); err != nil || !l.Used {
-				t.Fatalf("life %+v, %v", l, err)
+				t.Fatalf("use record %+v, %v", l, err)
 			}
 		},
 	},
@@ -135,7 +135,7 @@ var operations = map[string]operation{
 		before: func(t *testing.T, p *volumes.Pool) {
 			withRow(t, p)
 			must(t, p.Begin(sample, []string{"data"}))
-			change(t, ensure(t, p, sample).Container+"/marker", "cluster", "c0")
+			change(t, ensure(t, p, sample).VolumeDir+"/marker", "cluster", "c0")
 		},
 		do: func(t *testing.T, p *volumes.Pool) error {
 			c := made(sample)
@@ -151,7 +151,7 @@ var operations = map[string]operation{
 		after: func(t *testing.T, p *volumes.Pool, dir string) {
 			must(t, p.Take(sample, 1, "n1"))
 			if l, err := p.UseRecord(sample); err != nil || !l.Used || len(l.Once) != 1 {
-				t.Fatalf("life %+v, %v", l, err)
+				t.Fatalf("use record %+v, %v", l, err)
 			}
 			rowSomewhere(t, p, dir)
 		},

@@ -2,7 +2,7 @@ package volumes
 
 import "maps"
 
-// filesName is the file in a container that lists the files that supd has written to the member's directory.
+// filesName is the file in a volume directory that lists the files that supd has written to the member's directory.
 const filesName = "files"
 
 // written is the content of that file.
@@ -14,9 +14,9 @@ type written struct {
 // Files returns the recorded hashes of the files that supd wrote, by their path under the volume's data directory.
 func (p *Pool) Files(c Claim) (files map[string]string, err error) {
 	defer setOp("read the list of rendered files in volume "+c.Name, &err)
-	err = p.update(c, func(cont *folder, _ *claimRecord) (bool, error) {
+	err = p.update(c, func(volumeDir *folder, _ *claimRecord) (bool, error) {
 		var w written
-		err := p.disk.readRecord(cont, filesName, &w)
+		err := p.disk.readRecord(volumeDir, filesName, &w)
 		files = w.Files
 		return false, ignoreMissing(err)
 	})
@@ -26,7 +26,7 @@ func (p *Pool) Files(c Claim) (files map[string]string, err error) {
 // NoteFiles durably records which files of a volume supd has written.
 func (p *Pool) NoteFiles(c Claim, files map[string]string) (err error) {
 	defer setOp("save the list of rendered files in volume "+c.Name, &err)
-	return p.update(c, func(cont *folder, _ *claimRecord) (bool, error) {
-		return false, p.disk.writeRecord(cont, filesName, written{recordVersion, maps.Clone(files)})
+	return p.update(c, func(volumeDir *folder, _ *claimRecord) (bool, error) {
+		return false, p.disk.writeRecord(volumeDir, filesName, written{recordVersion, maps.Clone(files)})
 	})
 }

@@ -11,14 +11,14 @@ import (
 	"supd/supervisor/spec"
 )
 
-// An import renames a directory of the host into a new container. It runs in another process than the daemon, so it
-// builds the container in stageName and changes no other. The marker names the cluster spec.FromImport, so the agent
+// An import renames a directory of the host into a new volume directory. It runs in another process than the daemon, so it
+// builds the volume directory in stageName and changes no other. The marker names the cluster spec.FromImport, so the agent
 // treats the result like a directory of an earlier cluster.
 
 const (
-	stageName  = ".import"   // in the pool: the container of the import that is in progress
+	stageName  = ".import"   // in the pool: the volume directory of the import that is in progress
 	stampName  = ".imported" // in the pool: the UID of the last import
-	importName = "import"    // in a container: its importRecord
+	importName = "import"    // in a volume directory: its importRecord
 )
 
 // Import describes a directory to take over.
@@ -43,7 +43,7 @@ type Imported struct {
 	Contents *Contents
 }
 
-// importRecord says where a container's data came from. It is durable before the data is moved.
+// importRecord says where a volume directory's data came from. It is durable before the data is moved.
 type importRecord struct {
 	Version int    `json:"version"`
 	Source  string `json:"source"`
@@ -69,9 +69,9 @@ func (r importRecord) command() string {
 
 func (r importRecord) claim() Claim { return Found{Marker: r.Marker}.Claim() }
 
-// in returns the path of the imported directory in a container.
-func (r importRecord) in(container string) string {
-	return filepath.Join(container, dataName, r.Subdir)
+// in returns the path of the imported directory in a volume directory.
+func (r importRecord) in(volumeDir string) string {
+	return filepath.Join(volumeDir, dataName, r.Subdir)
 }
 
 // Import turns a directory that no process uses into a volume that holds its member's data. Nothing is copied. After an
@@ -188,7 +188,7 @@ func (p *Pool) notImporting(v place) error {
 	return refuse(ErrInUse, p.stagePath(), "an import into this volume has not finished. If it was interrupted, run this command on the node: "+r.command())
 }
 
-// takeOver moves the directory into the stage, unless it is there, and makes the stage v's container.
+// takeOver moves the directory into the stage, unless it is there, and makes the stage v's volume directory.
 func (p *Pool) takeOver(v place, r importRecord, resume bool) (*Contents, error) {
 	base, ns, err := p.namespace(v)
 	if err != nil {
@@ -331,7 +331,7 @@ func (p *Pool) discardStage(base *folder) error {
 	return p.discardHalf(base, stageName)
 }
 
-// publish gives the stage its name as a container.
+// publish gives the stage its name as a volume directory.
 func (p *Pool) publish(base, ns *folder, v place, r importRecord, c *Contents) error {
 	if err := p.syncRename(r); err != nil {
 		return err
@@ -351,7 +351,7 @@ func (p *Pool) publish(base, ns *folder, v place, r importRecord, c *Contents) e
 			return err
 		}
 	}
-	// Every user can reach a container, whereas the old path may have led through a private directory.
+	// Every user can reach a volume directory, whereas the old path may have led through a private directory.
 	if err := p.disk.chmod(data, c.mode&^unix.S_IRWXO); err != nil {
 		return err
 	}
@@ -367,7 +367,7 @@ func (p *Pool) publish(base, ns *folder, v place, r importRecord, c *Contents) e
 	return p.announce(base, ns, v)
 }
 
-// announce makes the new container durable, and changes LastImport.
+// announce makes the new volume directory durable, and changes LastImport.
 func (p *Pool) announce(base, ns *folder, v place) error {
 	if err := errors.Join(p.disk.sync(ns), p.disk.sync(base)); err != nil {
 		return err
@@ -425,17 +425,17 @@ func (p *Pool) importedBefore(want importRecord, dryRun bool) (Imported, error) 
 	return out, p.announce(base, ns, v)
 }
 
-// importOf reads a container's import record, and when it was written.
+// importOf reads a volume directory's import record, and when it was written.
 func (p *Pool) importOf(f Found) (r importRecord, unixNano int64, err error) {
-	cont, err := p.disk.openBase(f.Path)
+	volumeDir, err := p.disk.openBase(f.Path)
 	if err != nil {
 		return r, 0, err
 	}
-	defer cont.close()
-	info, err := os.Lstat(cont.at(importName))
+	defer volumeDir.close()
+	info, err := os.Lstat(volumeDir.at(importName))
 	if err != nil {
-		return r, 0, failed("stat", cont.at(importName), err)
+		return r, 0, failed("stat", volumeDir.at(importName), err)
 	}
-	err = p.disk.readRecord(cont, importName, &r)
+	err = p.disk.readRecord(volumeDir, importName, &r)
 	return r, info.ModTime().UnixNano(), err
 }

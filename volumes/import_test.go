@@ -22,7 +22,7 @@ func oldDir(t *testing.T, p *volumes.Pool) string {
 	t.Helper()
 	d, err := p.Where(sample)
 	must(t, err)
-	return filepath.Join(d.Container, "../../../old")
+	return filepath.Join(d.VolumeDir, "../../../old")
 }
 
 func withOldDir(t *testing.T, p *volumes.Pool) {
@@ -115,7 +115,7 @@ func TestImportedDirectoryIsAdopted(t *testing.T) {
 	ensure(t, p, c)
 	must(t, p.Take(c, 1, "n1"))
 	if l, err := p.UseRecord(made(sample)); err != nil || !l.Used {
-		t.Errorf("life %+v, %v", l, err)
+		t.Errorf("use record %+v, %v", l, err)
 	}
 	again, err := p.Import(volumes.Import{Source: old, Claim: claim(0, "cccccccc")})
 	if err != nil || again.Name != done.Name || again.Contents != nil {

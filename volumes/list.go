@@ -13,7 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Found is one container on disk.
+// Found is one volume directory on disk.
 type Found struct {
 	Path      string
 	Namespace string
@@ -32,29 +32,29 @@ type Found struct {
 	UsedAt time.Time
 	// Abandoned means that it is marked as abandoned.
 	Abandoned bool
-	// Incomplete means that it is a copy that was never finished. Such a container is also Abandoned.
+	// Incomplete means that it is a copy that was never finished. Such a volume directory is also Abandoned.
 	Incomplete bool
-	// Used: its member has run on it. Set for another cluster's container too, if its marker is intact.
+	// Used: its member has run on it. Set for another cluster's volume directory too, if its marker is intact.
 	Used bool
 }
 
-// Data returns the path of the container's data directory.
+// Data returns the path of the volume directory's data directory.
 func (f Found) Data() string { return filepath.Join(f.Path, dataName) }
 
-// Claim returns the claim that the container's marker describes.
+// Claim returns the claim that the volume directory's marker describes.
 func (f Found) Claim() Claim {
 	m := f.Marker
 	return Claim{ClusterID: m.ClusterID, Namespace: m.Namespace, Set: m.Set, Template: m.Template, Ordinal: m.Ordinal, Name: m.Name, UID: m.UID, Made: true}
 }
 
-// Places of a container.
+// Places of a volume directory.
 const (
 	PlaceLive  = "live"
 	PlaceTrash = "trash"
 	PlaceGone  = "gone" // being removed
 )
 
-// Marker is the content of a container's marker file.
+// Marker is the content of a volume directory's marker file.
 type Marker struct {
 	Version   int    `json:"version"`
 	ClusterID string `json:"cluster"`
@@ -66,7 +66,7 @@ type Marker struct {
 	Ordinal   int    `json:"ordinal"`
 }
 
-// List returns all containers, in place and in the trash, ours and foreign, sorted by path. It changes nothing.
+// List returns all volume directorys, in place and in the trash, ours and foreign, sorted by path. It changes nothing.
 func (p *Pool) List() (found []Found, err error) {
 	defer setOp("list volumes", &err)
 	base, err := p.base()
@@ -139,7 +139,7 @@ func (p *Pool) listNamespace(in *folder, ns, place string, found *[]Found) error
 	return nil
 }
 
-// identify fills in f from the container's marker and claim files.
+// identify fills in f from the volume directory's marker and claim files.
 func (p *Pool) identify(dir *folder, name string, f *Found) {
 	foreign := func(why string) { f.Foreign, f.Why = true, why }
 	var ok bool
@@ -148,13 +148,13 @@ func (p *Pool) identify(dir *folder, name string, f *Found) {
 		foreign("the volume directory's name is not in the form NAME.UID8")
 		return
 	}
-	cont, err := p.disk.open(dir, name)
+	volumeDir, err := p.disk.open(dir, name)
 	if err != nil {
 		foreign(err.Error())
 		return
 	}
-	defer cont.close()
-	if err := p.disk.readRecord(cont, markName, &f.Marker); err != nil {
+	defer volumeDir.close()
+	if err := p.disk.readRecord(volumeDir, markName, &f.Marker); err != nil {
 		foreign(err.Error())
 		return
 	}
@@ -169,20 +169,20 @@ func (p *Pool) identify(dir *folder, name string, f *Found) {
 		return
 	}
 	if p.opts.ClusterID != nil {
-		// While the cluster's id is unknown, no container is called foreign.
+		// While the cluster's id is unknown, no volume directory is called foreign.
 		want.ClusterID = cmp.Or(p.opts.ClusterID(), want.ClusterID)
 		if why := f.Marker.differs(want); why != "" {
 			foreign(why)
 		}
 	}
-	f.Abandoned = errors.Is(p.notAbandoned(cont), ErrAbandoned)
-	f.Incomplete = errors.Is(notIncomplete(cont), ErrDamaged)
-	if h, err := p.disk.readClaim(cont, f.Marker.UID); err == nil {
+	f.Abandoned = errors.Is(p.notAbandoned(volumeDir), ErrAbandoned)
+	f.Incomplete = errors.Is(notIncomplete(volumeDir), ErrDamaged)
+	if h, err := p.disk.readClaim(volumeDir, f.Marker.UID); err == nil {
 		f.Epoch, f.Node = h.Epoch, h.Node
 		if f.Epoch > 0 {
-			f.UsedAt = claimedAt(cont)
+			f.UsedAt = claimedAt(volumeDir)
 		}
-		if f.Used, err = p.used(cont, h); err != nil && f.Place != PlaceGone {
+		if f.Used, err = p.used(volumeDir, h); err != nil && f.Place != PlaceGone {
 			f.Used, f.Why = true, cmp.Or(f.Why, err.Error()) // when in doubt, assume that it holds data
 		}
 	} else if f.Place != PlaceGone {
@@ -190,16 +190,16 @@ func (p *Pool) identify(dir *folder, name string, f *Found) {
 	}
 }
 
-// claimedAt is when the claim of a container was last written.
-func claimedAt(cont *folder) time.Time {
+// claimedAt is when the claim of a volume directory was last written.
+func claimedAt(volumeDir *folder) time.Time {
 	var st unix.Stat_t
-	if unix.Fstatat(cont.fd(), claimName, &st, unix.AT_SYMLINK_NOFOLLOW) != nil {
+	if unix.Fstatat(volumeDir.fd(), claimName, &st, unix.AT_SYMLINK_NOFOLLOW) != nil {
 		return time.Time{}
 	}
 	return time.Unix(st.Mtim.Unix()).UTC().Truncate(time.Second)
 }
 
-// Find returns the container of a volume, in place or in the trash. ok is false if there is none.
+// Find returns the volume directory of a volume, in place or in the trash. ok is false if there is none.
 func (p *Pool) Find(c Claim) (f Found, ok bool, err error) {
 	list, err := p.List()
 	for _, f := range list {

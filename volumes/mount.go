@@ -14,7 +14,7 @@ import (
 // data. So the claim file, which is outside the mount, records it. The root of the mounted file system is also tagged
 // with the volume's UID, which distinguishes it from other disks.
 
-// acceptName is the file that an administrator creates in the container to make the member use whatever is now at its
+// acceptName is the file that an administrator creates in the volume directory to make the member use whatever is now at its
 // data directory.
 const acceptName = "accept"
 
@@ -26,20 +26,20 @@ type ownMount struct {
 
 func (m ownMount) String() string { return m.Type + " on " + m.Source }
 
-// dataMount describes what is mounted at a container's data directory.
+// dataMount describes what is mounted at a volume directory's data directory.
 type dataMount struct {
 	own   *ownMount // nil: nothing
 	mark  string    // the UID that its root is tagged with, or ""
 	empty bool
 }
 
-func (p *Pool) dataMount(cont *folder) (m dataMount, err error) {
-	data, err := p.disk.open(cont, dataName)
+func (p *Pool) dataMount(volumeDir *folder) (m dataMount, err error) {
+	data, err := p.disk.open(volumeDir, dataName)
 	if err != nil {
 		return m, err
 	}
 	defer data.close()
-	outside, err := mountOf(cont)
+	outside, err := mountOf(volumeDir)
 	if err != nil {
 		return m, err
 	}
@@ -54,37 +54,37 @@ func (p *Pool) dataMount(cont *folder) (m dataMount, err error) {
 }
 
 // checkMount refuses a data directory if the member's file system is not mounted there, or another or an empty one is.
-func (p *Pool) checkMount(cont *folder, v place) error {
-	h, err := p.disk.readClaim(cont, v.claim.UID)
+func (p *Pool) checkMount(volumeDir *folder, v place) error {
+	h, err := p.disk.readClaim(volumeDir, v.claim.UID)
 	if err != nil {
 		return nil //nolint:nilerr // Take reports an unreadable claim
 	}
-	m, err := p.dataMount(cont)
+	m, err := p.dataMount(volumeDir)
 	if err != nil {
 		return err
 	}
-	if why := m.wrong(h, cont.at(dataName)); why != "" {
-		accepted, err := p.accept(cont, &h, m)
+	if why := m.wrong(h, volumeDir.at(dataName)); why != "" {
+		accepted, err := p.accept(volumeDir, &h, m)
 		if accepted || err != nil {
 			return err
 		}
-		return refuse(ErrMissing, cont.at(dataName), why+". To accept the volume directory's current contents instead, run: touch "+cont.at(acceptName))
+		return refuse(ErrMissing, volumeDir.at(dataName), why+". To accept the volume directory's current contents instead, run: touch "+volumeDir.at(acceptName))
 	}
 	return nil
 }
 
 // notUnmounted refuses to release a volume whose file system is not mounted: its data would be reported as deleted, and
 // still exist. An abandoned volume is exempt.
-func (p *Pool) notUnmounted(cont *folder, v place) error {
-	h, err := p.disk.readClaim(cont, v.claim.UID)
-	if err != nil || h.Mount == nil || p.notAbandoned(cont) != nil {
+func (p *Pool) notUnmounted(volumeDir *folder, v place) error {
+	h, err := p.disk.readClaim(volumeDir, v.claim.UID)
+	if err != nil || h.Mount == nil || p.notAbandoned(volumeDir) != nil {
 		return nil //nolint:nilerr // a damaged claim does not prevent a release
 	}
-	m, err := p.dataMount(cont)
+	m, err := p.dataMount(volumeDir)
 	if err != nil || m.own != nil {
 		return ignoreMissing(err)
 	}
-	return refuse(ErrMissing, cont.at(dataName), m.wrong(h, cont.at(dataName))+" so that its data is released too")
+	return refuse(ErrMissing, volumeDir.at(dataName), m.wrong(h, volumeDir.at(dataName))+" so that its data is released too")
 }
 
 // wrong explains how the mount at path differs from the one that the member used, or returns "".
@@ -104,15 +104,15 @@ func (m dataMount) wrong(h claimRecord, path string) string {
 
 // accept makes the current data directory the member's, if an administrator has created acceptName. If the directory is
 // empty, the volume counts as new.
-func (p *Pool) accept(cont *folder, h *claimRecord, m dataMount) (bool, error) {
-	f, err := p.disk.openFile(cont, acceptName)
+func (p *Pool) accept(volumeDir *folder, h *claimRecord, m dataMount) (bool, error) {
+	f, err := p.disk.openFile(volumeDir, acceptName)
 	if err != nil {
 		return false, ignoreMissing(err)
 	}
 	if err := f.Close(); err != nil {
 		return false, failed("close", f.Name(), err)
 	}
-	if m.empty, err = p.emptyData(cont); err != nil {
+	if m.empty, err = p.emptyData(volumeDir); err != nil {
 		return false, err
 	}
 	h.Mount = m.own
@@ -120,25 +120,25 @@ func (p *Pool) accept(cont *folder, h *claimRecord, m dataMount) (bool, error) {
 		h.Fresh, h.Once, h.Beside, h.Role = true, nil, nil, Role{}
 	}
 	if m.own != nil {
-		if err := p.mark(cont, h.UID); err != nil {
+		if err := p.mark(volumeDir, h.UID); err != nil {
 			return false, err
 		}
 	}
-	if err := p.disk.writeRecord(cont, claimName, *h); err != nil {
+	if err := p.disk.writeRecord(volumeDir, claimName, *h); err != nil {
 		return false, err
 	}
-	p.log.Info("accepted the current contents of the volume directory, as the operator requested", "path", cont.at(dataName))
-	return true, errors.Join(p.disk.unlink(cont, acceptName), p.disk.sync(cont))
+	p.log.Info("accepted the current contents of the volume directory, as the operator requested", "path", volumeDir.at(dataName))
+	return true, errors.Join(p.disk.unlink(volumeDir, acceptName), p.disk.sync(volumeDir))
 }
 
 // noteMount records what is mounted at data, both on that file system and in h.
-func (p *Pool) noteMount(cont *folder, h *claimRecord) (changed bool, err error) {
-	m, err := p.dataMount(cont)
+func (p *Pool) noteMount(volumeDir *folder, h *claimRecord) (changed bool, err error) {
+	m, err := p.dataMount(volumeDir)
 	if err != nil || m.own == nil {
 		return false, err
 	}
 	if m.mark != h.UID {
-		if err := p.mark(cont, h.UID); err != nil {
+		if err := p.mark(volumeDir, h.UID); err != nil {
 			return false, err
 		}
 	}
@@ -168,8 +168,8 @@ func readMark(data *folder) string {
 }
 
 // mark tags the root of the file system mounted at data with the volume's UID, if it supports extended attributes.
-func (p *Pool) mark(cont *folder, uid string) error {
-	data, err := p.disk.open(cont, dataName)
+func (p *Pool) mark(volumeDir *folder, uid string) error {
+	data, err := p.disk.open(volumeDir, dataName)
 	if err != nil {
 		return err
 	}

@@ -43,13 +43,13 @@ func TestFullDisk(t *testing.T) {
 	d := ensure(t, p, c)
 	must(t, p.Take(c, 1, "n1"))
 	fill(t, d.Data+"/big")
-	before := tree(t, d.Container+"/data/..")
+	before := tree(t, d.VolumeDir+"/data/..")
 
 	wants(t, p.Take(c, 2, "n1"), volumes.ErrFull)
 	wants(t, p.OnceDone(c, "step"), volumes.ErrFull)
 	_, err := p.Ensure(t.Context(), claim(1, "bbbbbbbb"))
 	wants(t, err, volumes.ErrFull)
-	if after := tree(t, d.Container+"/data/.."); after != before {
+	if after := tree(t, d.VolumeDir+"/data/.."); after != before {
 		t.Errorf("something was touched\nbefore:\n%s\nafter:\n%s", before, after)
 	}
 	ensure(t, p, made(c)) // what is there is found
@@ -127,7 +127,7 @@ func TestAnotherUsersDirectory(t *testing.T) {
 	p, dir := newPool(t)
 	c := claim(0, "aaaaaaaa")
 	d := ensure(t, p, c)
-	for _, path := range []string{d.Container, filepath.Dir(d.Container), dir} {
+	for _, path := range []string{d.VolumeDir, filepath.Dir(d.VolumeDir), dir} {
 		must(t, os.Chown(path, 4321, 4321))
 		_, err := p.Ensure(t.Context(), made(c))
 		wants(t, err, volumes.ErrInTheWay)

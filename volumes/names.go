@@ -10,7 +10,7 @@ import (
 )
 
 // Each new volume checks for others with the same name, so reading a large directory every time would take quadratic
-// time. The names are cached briefly instead. That misses only a container that appears during that time, which would
+// time. The names are cached briefly instead. That misses only a volume directory that appears during that time, which would
 // also be missed if it appeared just after the check.
 const (
 	keptFrom = 500                   // names

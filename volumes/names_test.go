@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-// A container that somebody puts there is seen at once in a directory of usual size, and a moment later in a large one.
+// A volume directory that somebody puts there is seen at once in a directory of usual size, and a moment later in a large one.
 func TestNamesAreKeptForAMoment(t *testing.T) {
 	t.Parallel()
 	for others, delay := range map[int]time.Duration{3: 0, keptFrom: 2 * keptFrom * keptEach} {

@@ -11,7 +11,7 @@ import (
 	"supd/supervisor/sys/xslices"
 )
 
-// pathsName is the file in a container that lists the paths by which a member has known the data. It is absent as long as
+// pathsName is the file in a volume directory that lists the paths by which a member has known the data. It is absent as long as
 // the data has only had one path.
 const pathsName = "paths"
 
@@ -30,17 +30,17 @@ func (c Claim) MayHavePath(path string) bool {
 		return false
 	}
 
-	container := filepath.Base(filepath.Dir(path))
-	name, _, ok := splitDir(container)
+	volumeDir := filepath.Base(filepath.Dir(path))
+	name, _, ok := splitDir(volumeDir)
 	dataDir := filepath.Join(path, "../../../..")
-	return ok && name == c.Name && path == filepath.Join(dataDir, PoolName, c.Namespace, container, dataName)
+	return ok && name == c.Name && path == filepath.Join(dataDir, PoolName, c.Namespace, volumeDir, dataName)
 }
 
 // Paths returns the recorded paths of a volume. The first is the one that its member last saw.
 func (p *Pool) Paths(c Claim) (paths []string, err error) {
 	defer setOp("read the former paths of volume "+c.Name, &err)
-	err = p.update(c, func(cont *folder, _ *claimRecord) (bool, error) {
-		paths, err = p.readPaths(cont)
+	err = p.update(c, func(volumeDir *folder, _ *claimRecord) (bool, error) {
+		paths, err = p.readPaths(volumeDir)
 		return false, err
 	})
 	return paths, err
@@ -49,31 +49,31 @@ func (p *Pool) Paths(c Claim) (paths []string, err error) {
 // NotePaths durably records the paths of a volume.
 func (p *Pool) NotePaths(c Claim, paths []string) (err error) {
 	defer setOp("record the former paths of volume "+c.Name, &err)
-	return p.update(c, func(cont *folder, _ *claimRecord) (bool, error) {
-		return false, p.disk.writeRecord(cont, pathsName, pathsRecord{recordVersion, paths})
+	return p.update(c, func(volumeDir *folder, _ *claimRecord) (bool, error) {
+		return false, p.disk.writeRecord(volumeDir, pathsName, pathsRecord{recordVersion, paths})
 	})
 }
 
-func (p *Pool) readPaths(cont *folder) ([]string, error) {
+func (p *Pool) readPaths(volumeDir *folder) ([]string, error) {
 	var record pathsRecord
-	err := p.disk.readRecord(cont, pathsName, &record)
+	err := p.disk.readRecord(volumeDir, pathsName, &record)
 	return record.Paths, ignoreMissing(err)
 }
 
-// inheritedPaths returns the paths that a copy of the container inherits.
-func (p *Pool) inheritedPaths(cont *folder) ([]string, error) {
-	paths, err := p.readPaths(cont)
+// inheritedPaths returns the paths that a copy of the volume directory inherits.
+func (p *Pool) inheritedPaths(volumeDir *folder) ([]string, error) {
+	paths, err := p.readPaths(volumeDir)
 	if err != nil {
 		return nil, err
 	}
 
 	// No member has seen the path of an unused copy, such as a snapshot.
-	if unused, err := cont.has(copiedName); err != nil || unused {
+	if unused, err := volumeDir.has(copiedName); err != nil || unused {
 		return paths, err
 	}
 
 	// A program that saves its working directory saves it without symbolic links.
-	data := cont.at(dataName)
+	data := volumeDir.at(dataName)
 	return xslices.AppendNew(xslices.AppendNew(paths, data), resolved(data)), nil
 }
 
@@ -128,12 +128,12 @@ func (p *Pool) readEntry(in *folder, name string, st *unix.Stat_t) ([]byte, erro
 // appendPathsIn appends each new occurrence of namespaceDir/NAME.UID8/data in text to paths.
 func appendPathsIn(paths []string, text []byte, namespaceDir string) []string {
 	for _, rest := range bytes.Split(text, []byte(namespaceDir+"/"))[1:] {
-		container, _, found := bytes.Cut(rest, []byte("/"+dataName))
-		if _, _, valid := splitDir(string(container)); !found || !valid {
+		volumeDir, _, found := bytes.Cut(rest, []byte("/"+dataName))
+		if _, _, valid := splitDir(string(volumeDir)); !found || !valid {
 			continue
 		}
 
-		path := filepath.Join(namespaceDir, string(container), dataName)
+		path := filepath.Join(namespaceDir, string(volumeDir), dataName)
 		if len(paths) < maxSavedPaths && !slices.Contains(paths, path) {
 			paths = append(paths, path)
 		}

@@ -23,7 +23,7 @@ type place struct {
 	claim  Claim
 	marker Marker
 	dir    string // NAME.UID8
-	path   string // of the container, when in place
+	path   string // of the volume directory, when in place
 }
 
 func (p *Pool) place(c Claim) (place, error) {
@@ -49,10 +49,10 @@ func (p *Pool) place(c Claim) (place, error) {
 	}, nil
 }
 
-// temp returns the name of a container while it is being created.
+// temp returns the name of a volume directory while it is being created.
 func (v place) temp() string { return "." + v.dir + ".new" }
 
-// gone returns the name of a container while it is being removed.
+// gone returns the name of a volume directory while it is being removed.
 func (v place) gone() string { return v.claim.Namespace + "." + v.dir }
 
 // key is the volume's key in the table of locks.

@@ -138,36 +138,36 @@ func (p *Pool) checkOwner(f *folder) error {
 	return nil
 }
 
-// container opens a container and verifies that it is v's.
-func (p *Pool) container(in *folder, name string, v place) (*folder, error) {
-	cont, err := p.disk.open(in, name)
+// openVolumeDir opens a volume directory and verifies that it is v's.
+func (p *Pool) openVolumeDir(in *folder, name string, v place) (*folder, error) {
+	volumeDir, err := p.disk.open(in, name)
 	if err != nil {
 		return nil, err
 	}
-	if err := p.checkContainer(cont, v); err != nil {
-		cont.close()
+	if err := p.checkVolumeDir(volumeDir, v); err != nil {
+		volumeDir.close()
 		return nil, err
 	}
-	return cont, nil
+	return volumeDir, nil
 }
 
-func (p *Pool) checkContainer(cont *folder, v place) error {
-	st, err := cont.stat()
+func (p *Pool) checkVolumeDir(volumeDir *folder, v place) error {
+	st, err := volumeDir.stat()
 	if err != nil {
 		return err
 	}
 	if int(st.Uid) != p.euid {
-		return refuse(ErrInTheWay, cont.path, cont.path+" is owned by UID "+strconv.Itoa(int(st.Uid))+
+		return refuse(ErrInTheWay, volumeDir.path, volumeDir.path+" is owned by UID "+strconv.Itoa(int(st.Uid))+
 			", but supd runs as UID "+strconv.Itoa(p.euid))
 	}
-	err = p.disk.checkMarker(cont, v.marker)
-	if v.fromOtherCluster() && errors.Is(err, ErrForeign) && p.disk.checkMarker(cont, v.formerMarker()) == nil {
+	err = p.disk.checkMarker(volumeDir, v.marker)
+	if v.fromOtherCluster() && errors.Is(err, ErrForeign) && p.disk.checkMarker(volumeDir, v.formerMarker()) == nil {
 		return nil
 	}
 	return err
 }
 
-// inPlace opens the container where the members use it.
+// inPlace opens the volume directory where the members use it.
 func (p *Pool) inPlace(v place) (*folder, error) {
 	base, err := p.base()
 	if err != nil {
@@ -182,5 +182,5 @@ func (p *Pool) inPlace(v place) (*folder, error) {
 	if err := p.checkOwner(ns); err != nil {
 		return nil, err
 	}
-	return p.container(ns, v.dir, v)
+	return p.openVolumeDir(ns, v.dir, v)
 }

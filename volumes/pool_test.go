@@ -91,23 +91,23 @@ func exists(t *testing.T, path string) bool {
 	return err == nil
 }
 
-func TestContainer(t *testing.T) {
+func TestVolumeDir(t *testing.T) {
 	t.Parallel()
 	p, dir := newPool(t)
 	c := claim(3, "0123456789abcdef")
 	c.Mode = 0o750
 	d := ensure(t, p, c)
-	if want := filepath.Join(dir, "default/data-web-3.01234567"); d.Container != want {
-		t.Errorf("container %s, want %s", d.Container, want)
+	if want := filepath.Join(dir, "default/data-web-3.01234567"); d.VolumeDir != want {
+		t.Errorf("volume directory %s, want %s", d.VolumeDir, want)
 	}
-	if want := d.Container + "/data"; d.Data != want {
+	if want := d.VolumeDir + "/data"; d.Data != want {
 		t.Errorf("data %s, want %s", d.Data, want)
 	}
-	if want := d.Container + "/lock.main"; d.Lock("main") != want {
+	if want := d.VolumeDir + "/lock.main"; d.Lock("main") != want {
 		t.Errorf("lock %s, want %s", d.Lock("main"), want)
 	}
 	for path, mode := range map[string]os.FileMode{
-		dir: 0o711, filepath.Dir(d.Container): 0o711, d.Container: 0o711, d.Data: 0o750,
+		dir: 0o711, filepath.Dir(d.VolumeDir): 0o711, d.VolumeDir: 0o711, d.Data: 0o750,
 	} {
 		st, err := os.Stat(path)
 		must(t, err)
@@ -116,7 +116,7 @@ func TestContainer(t *testing.T) {
 		}
 	}
 	var m volumes.Marker
-	must(t, json.Unmarshal([]byte(read(t, d.Container+"/marker")), &m))
+	must(t, json.Unmarshal([]byte(read(t, d.VolumeDir+"/marker")), &m))
 	want := volumes.Marker{
 		Version: 1, ClusterID: cluster, UID: c.UID, Namespace: "default",
 		Name: "data-web-3", Set: "web", Template: "data", Ordinal: 3,
@@ -162,8 +162,8 @@ func TestOwner(t *testing.T) {
 	if uid, gid := owner(t, d.Data); uid != 12345 || gid != 12346 {
 		t.Errorf("data belongs to %d:%d", uid, gid)
 	}
-	if uid, _ := owner(t, d.Container); uid != 0 {
-		t.Errorf("container belongs to %d", uid)
+	if uid, _ := owner(t, d.VolumeDir); uid != 0 {
+		t.Errorf("volume directory belongs to %d", uid)
 	}
 }
 
@@ -177,17 +177,17 @@ func TestMadeVolumeIsNeverMadeAnew(t *testing.T) {
 		t.Error("the pool was made for a volume that is missing")
 	}
 	d := ensure(t, p, c)
-	must(t, os.Rename(d.Data, d.Container+"/elsewhere"))
+	must(t, os.Rename(d.Data, d.VolumeDir+"/elsewhere"))
 	for _, c := range []volumes.Claim{c, made(c)} {
 		_, err = p.Ensure(t.Context(), c)
 		wants(t, err, volumes.ErrMissing)
 	}
-	must(t, os.RemoveAll(d.Container))
+	must(t, os.RemoveAll(d.VolumeDir))
 	_, err = p.Ensure(t.Context(), made(c))
 	wants(t, err, volumes.ErrMissing)
 	wants(t, p.Take(made(c), 1, "n1"), volumes.ErrMissing)
-	if exists(t, d.Container) {
-		t.Error("the container was made anew")
+	if exists(t, d.VolumeDir) {
+		t.Error("the volume directory was made anew")
 	}
 }
 
@@ -209,7 +209,7 @@ func TestForeignIsLeftAlone(t *testing.T) {
 			c := claim(0, "aaaaaaaa")
 			d := ensure(t, p, c)
 			write(t, d.Data+"/row", "1")
-			spoil(t, d.Container+"/marker")
+			spoil(t, d.VolumeDir+"/marker")
 			before := tree(t, dir)
 			for _, c := range []volumes.Claim{c, made(c)} {
 				_, err := p.Ensure(t.Context(), c)
@@ -251,11 +251,11 @@ func TestForeignInTrashIsNeverEmptied(t *testing.T) {
 func TestSymlinkInTheWay(t *testing.T) {
 	t.Parallel()
 	for name, at := range map[string]func(dir string, d volumes.Dir) string{
-		"pool":      func(dir string, d volumes.Dir) string { return dir },
-		"namespace": func(dir string, d volumes.Dir) string { return filepath.Dir(d.Container) },
-		"container": func(dir string, d volumes.Dir) string { return d.Container },
-		"data":      func(dir string, d volumes.Dir) string { return d.Data },
-		"marker":    func(dir string, d volumes.Dir) string { return d.Container + "/marker" },
+		"pool":             func(dir string, d volumes.Dir) string { return dir },
+		"namespace":        func(dir string, d volumes.Dir) string { return filepath.Dir(d.VolumeDir) },
+		"volume directory": func(dir string, d volumes.Dir) string { return d.VolumeDir },
+		"data":             func(dir string, d volumes.Dir) string { return d.Data },
+		"marker":           func(dir string, d volumes.Dir) string { return d.VolumeDir + "/marker" },
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -325,9 +325,9 @@ func TestTake(t *testing.T) {
 	wants(t, p.Take(c, 5, "n2"), volumes.ErrOldEpoch)
 	must(t, p.Take(c, 6, "n2"))
 	wants(t, p.Take(c, 5, "n1"), volumes.ErrOldEpoch)
-	write(t, d.Container+"/claim", "")
+	write(t, d.VolumeDir+"/claim", "")
 	wants(t, p.Take(c, 7, "n1"), volumes.ErrDamaged)
-	must(t, os.Remove(d.Container+"/claim"))
+	must(t, os.Remove(d.VolumeDir+"/claim"))
 	wants(t, p.Take(c, 7, "n1"), volumes.ErrDamaged)
 }
 
@@ -371,6 +371,6 @@ func TestManyAtOnce(t *testing.T) {
 	found, err := p.List()
 	must(t, err)
 	if len(found) != 20 {
-		t.Errorf("found %d containers in %s", len(found), dir)
+		t.Errorf("found %d volume directorys in %s", len(found), dir)
 	}
 }

@@ -35,8 +35,8 @@ type Project struct {
 // Project examines the data directory of a volume that is in place.
 func (p *Pool) Project(c Claim) (out Project, err error) {
 	defer setOp("read the quota of volume "+c.Name, &err)
-	err = p.withData(c, func(cont, data *folder) error {
-		outer, err := cont.stat()
+	err = p.withData(c, func(volumeDir, data *folder) error {
+		outer, err := volumeDir.stat()
 		if err != nil {
 			return err
 		}
@@ -110,26 +110,26 @@ func (p *Pool) SetProject(ctx context.Context, c Claim, project uint32) (err err
 	})
 }
 
-// withData calls f with the container and the data directory of a volume that is in place.
-func (p *Pool) withData(c Claim, f func(cont, data *folder) error) error {
+// withData calls f with the volume directory and the data directory of a volume that is in place.
+func (p *Pool) withData(c Claim, f func(volumeDir, data *folder) error) error {
 	v, err := p.place(c)
 	if err != nil {
 		return err
 	}
-	cont, err := p.inPlace(v)
+	volumeDir, err := p.inPlace(v)
 	if isMissing(err) {
 		return p.missing(v)
 	}
 	if err != nil {
 		return err
 	}
-	defer cont.close()
-	data, err := p.disk.open(cont, dataName)
+	defer volumeDir.close()
+	data, err := p.disk.open(volumeDir, dataName)
 	if err != nil {
 		return err
 	}
 	defer data.close()
-	return f(cont, data)
+	return f(volumeDir, data)
 }
 
 func (d disk) changeTag(fd int, path string, change func(*quota.Tag)) error {

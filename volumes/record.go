@@ -77,34 +77,34 @@ func (m Marker) differs(want Marker) string {
 	return ""
 }
 
-// checkMarker verifies that an open container has the expected marker.
-func (d disk) checkMarker(cont *folder, want Marker) error {
+// checkMarker verifies that an open volume directory has the expected marker.
+func (d disk) checkMarker(volumeDir *folder, want Marker) error {
 	var m Marker
-	err := d.readRecord(cont, markName, &m)
+	err := d.readRecord(volumeDir, markName, &m)
 	switch {
 	case isMissing(err):
-		return refuse(ErrForeign, cont.path, cont.path+" has no marker file, so supd will not use or delete it")
+		return refuse(ErrForeign, volumeDir.path, volumeDir.path+" has no marker file, so supd will not use or delete it")
 	case errors.Is(err, ErrDamaged):
-		return refuse(ErrForeign, cont.path, err.Error()+". Without a valid marker file, supd will not use or delete the directory")
+		return refuse(ErrForeign, volumeDir.path, err.Error()+". Without a valid marker file, supd will not use or delete the directory")
 	case err != nil:
 		return err
 	}
 	if why := m.differs(want); why != "" {
-		return refuse(ErrForeign, cont.path, cont.path+" belongs to a different volume or cluster: "+why)
+		return refuse(ErrForeign, volumeDir.path, volumeDir.path+" belongs to a different volume or cluster: "+why)
 	}
 	return nil
 }
 
-func (d disk) readClaim(cont *folder, uid string) (claimRecord, error) {
+func (d disk) readClaim(volumeDir *folder, uid string) (claimRecord, error) {
 	var h claimRecord
-	err := d.readRecord(cont, claimName, &h)
+	err := d.readRecord(volumeDir, claimName, &h)
 	switch {
 	case isMissing(err):
-		return h, refuse(ErrDamaged, cont.path, cont.at(claimName)+" is missing, so supd cannot determine which epoch may write to the volume")
+		return h, refuse(ErrDamaged, volumeDir.path, volumeDir.at(claimName)+" is missing, so supd cannot determine which epoch may write to the volume")
 	case err != nil:
 		return h, err
 	case h.Version != recordVersion || h.UID != uid:
-		return h, refuse(ErrDamaged, cont.path, cont.at(claimName)+" belongs to a different volume or has an unsupported version")
+		return h, refuse(ErrDamaged, volumeDir.path, volumeDir.at(claimName)+" belongs to a different volume or has an unsupported version")
 	}
 	return h, nil
 }

@@ -24,15 +24,15 @@ func (p *Pool) skim(c Claim, visit entryFunc) error {
 	if err != nil {
 		return err
 	}
-	cont, err := p.inPlace(v)
+	volumeDir, err := p.inPlace(v)
 	if err != nil {
 		return err
 	}
-	defer cont.close()
+	defer volumeDir.close()
 
 	s := skimmer{disk: p.disk, visit: visit, left: skimEntries}
 	for level := range skimLevels {
-		if err := s.descend(cont, dataName, level); !skippable(err) {
+		if err := s.descend(volumeDir, dataName, level); !skippable(err) {
 			return err
 		}
 	}

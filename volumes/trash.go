@@ -54,7 +54,7 @@ func (p *Pool) trash(v place, create bool) (b *openTrash, err error) {
 	return b, nil
 }
 
-// Trash moves the container into the trash. It returns ErrInUse while a process holds one of its locks, and nil if it is
+// Trash moves the volume directory into the trash. It returns ErrInUse while a process holds one of its locks, and nil if it is
 // already in the trash or was never created.
 func (p *Pool) Trash(c Claim) (err error) {
 	defer setOp("move volume "+c.Name+" to the trash", &err)
@@ -63,7 +63,7 @@ func (p *Pool) Trash(c Claim) (err error) {
 		return err
 	}
 	defer p.lock(v.key())()
-	cont, err := p.inPlace(v)
+	volumeDir, err := p.inPlace(v)
 	if isMissing(err) {
 		if err := p.discardUnfinished(v); err != nil {
 			return err
@@ -73,11 +73,11 @@ func (p *Pool) Trash(c Claim) (err error) {
 	if err != nil {
 		return err
 	}
-	defer cont.close()
-	if err := p.notUnmounted(cont, v); err != nil {
+	defer volumeDir.close()
+	if err := p.notUnmounted(volumeDir, v); err != nil {
 		return err
 	}
-	free, err := p.takeLocks(cont)
+	free, err := p.takeLocks(volumeDir)
 	if err != nil {
 		return err
 	}
@@ -95,7 +95,7 @@ func (p *Pool) Trash(c Claim) (err error) {
 	return p.move(ns, b.namespace, v)
 }
 
-// discardUnfinished removes what a crash has left of a container's creation. No later call would, because a released
+// discardUnfinished removes what a crash has left of a volume directory's creation. No later call would, because a released
 // volume, such as a cancelled copy, is never created again.
 func (p *Pool) discardUnfinished(v place) error {
 	if v.claim.Made {
@@ -117,7 +117,7 @@ func (p *Pool) discardUnfinished(v place) error {
 	return p.disk.sync(ns)
 }
 
-// move renames a container within the pool, durably.
+// move renames a volume directory within the pool, durably.
 func (p *Pool) move(from, to *folder, v place) error {
 	if err := p.disk.rename(from, v.dir, to, v.dir); err != nil {
 		return err
@@ -129,14 +129,14 @@ func (p *Pool) move(from, to *folder, v place) error {
 	return nil
 }
 
-// trashed returns the result of Trash for a container that is not in place.
+// trashed returns the result of Trash for a volume directory that is not in place.
 func (p *Pool) trashed(v place) error {
 	b, err := p.trash(v, false)
 	if err == nil {
 		defer b.close()
-		var cont *folder
-		if cont, err = p.container(b.namespace, v.dir, v); err == nil {
-			cont.close()
+		var volumeDir *folder
+		if volumeDir, err = p.openVolumeDir(b.namespace, v.dir, v); err == nil {
+			volumeDir.close()
 			return p.syncTrashed(b, v)
 		}
 	}
@@ -149,7 +149,7 @@ func (p *Pool) trashed(v place) error {
 	return refuse(ErrMissing, v.path, v.path+" is missing and is not in the trash. Check that the disk is mounted")
 }
 
-// syncTrashed makes a container's move to the trash durable. The process that moved it may have been killed before
+// syncTrashed makes a volume directory's move to the trash durable. The process that moved it may have been killed before
 // syncing.
 func (p *Pool) syncTrashed(b *openTrash, v place) error {
 	err := errors.Join(p.disk.sync(b.namespace), p.disk.sync(b.trash), p.disk.sync(b.base))
@@ -161,7 +161,7 @@ func (p *Pool) syncTrashed(b *openTrash, v place) error {
 	return errors.Join(err, p.disk.sync(ns))
 }
 
-// Restore moves the container back from the trash. It returns nil if it is already in place or was never created.
+// Restore moves the volume directory back from the trash. It returns nil if it is already in place or was never created.
 func (p *Pool) Restore(c Claim) (err error) {
 	defer setOp("restore volume "+c.Name+" from the trash", &err)
 	v, err := p.place(c)
@@ -169,9 +169,9 @@ func (p *Pool) Restore(c Claim) (err error) {
 		return err
 	}
 	defer p.lock(v.key())()
-	if cont, err := p.inPlace(v); err == nil {
-		defer cont.close()
-		return errors.Join(p.checkComplete(cont, v), p.syncRestored(v))
+	if volumeDir, err := p.inPlace(v); err == nil {
+		defer volumeDir.close()
+		return errors.Join(p.checkComplete(volumeDir, v), p.syncRestored(v))
 	} else if !isMissing(err) {
 		return err
 	}
@@ -183,14 +183,14 @@ func (p *Pool) Restore(c Claim) (err error) {
 		return err
 	}
 	defer b.close()
-	cont, err := p.container(b.namespace, v.dir, v)
+	volumeDir, err := p.openVolumeDir(b.namespace, v.dir, v)
 	if isMissing(err) {
 		return v.notInTrash()
 	}
 	if err != nil {
 		return err
 	}
-	cont.close()
+	volumeDir.close()
 	base, ns, err := p.namespace(v)
 	if err != nil {
 		return err
@@ -200,7 +200,7 @@ func (p *Pool) Restore(c Claim) (err error) {
 	return p.move(b.namespace, ns, v)
 }
 
-// syncRestored makes a container's move out of the trash durable.
+// syncRestored makes a volume directory's move out of the trash durable.
 func (p *Pool) syncRestored(v place) error {
 	if err := p.syncInPlace(v); err != nil {
 		return err
@@ -213,7 +213,7 @@ func (p *Pool) syncRestored(v place) error {
 	return p.disk.sync(b.namespace)
 }
 
-// notInTrash returns the result of Restore for a missing container: an error, unless the volume was never created.
+// notInTrash returns the result of Restore for a missing volume directory: an error, unless the volume was never created.
 func (v place) notInTrash() error {
 	if !v.claim.Made {
 		return nil
@@ -221,16 +221,16 @@ func (v place) notInTrash() error {
 	return refuse(ErrMissing, v.path, "the volume is no longer in the trash")
 }
 
-// takeLocks takes every lock of a container, so that none of its processes runs
+// takeLocks takes every lock of a volume directory, so that none of its processes runs
 // now or starts before free is called.
-func (p *Pool) takeLocks(cont *folder) (free func(), err error) {
+func (p *Pool) takeLocks(volumeDir *folder) (free func(), err error) {
 	var held []func()
 	free = func() {
 		for _, f := range held {
 			f()
 		}
 	}
-	names, err := cont.names()
+	names, err := volumeDir.names()
 	if err != nil {
 		return nil, err
 	}
@@ -239,7 +239,7 @@ func (p *Pool) takeLocks(cont *folder) (free func(), err error) {
 		if !ok {
 			continue
 		}
-		f, err := p.disk.openFile(cont, name)
+		f, err := p.disk.openFile(volumeDir, name)
 		if err != nil {
 			free()
 			return nil, err
@@ -247,9 +247,9 @@ func (p *Pool) takeLocks(cont *folder) (free func(), err error) {
 		held = append(held, func() { _ = flock.Release(f) })
 		err = retryEINTR(func() error { return unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB) })
 		if errors.Is(err, unix.EWOULDBLOCK) {
-			err = refuse(ErrInUse, cont.at(name), "the member's process "+process+" still holds the lock "+cont.at(name))
+			err = refuse(ErrInUse, volumeDir.at(name), "the member's process "+process+" still holds the lock "+volumeDir.at(name))
 		} else if err != nil {
-			err = failed("lock", cont.at(name), err)
+			err = failed("lock", volumeDir.at(name), err)
 		}
 		if err != nil {
 			free()
@@ -259,7 +259,7 @@ func (p *Pool) takeLocks(cont *folder) (free func(), err error) {
 	return free, nil
 }
 
-// TrashPath returns the path that a volume's container has while it is in the trash.
+// TrashPath returns the path that a volume directory has while it is in the trash.
 func (p *Pool) TrashPath(c Claim) (string, error) {
 	v, err := p.place(c)
 	return filepath.Join(p.opts.Dir, trashName, c.Namespace, v.dir), err

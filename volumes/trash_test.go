@@ -26,7 +26,7 @@ func TestTrashRestoreEmpty(t *testing.T) {
 	wants(t, p.Empty(ctx, c), volumes.ErrInUse) // in place
 	must(t, p.Trash(c))
 	must(t, p.Trash(c))
-	if exists(t, d.Container) || read(t, trashed+"/data/row") != "1" {
+	if exists(t, d.VolumeDir) || read(t, trashed+"/data/row") != "1" {
 		t.Fatal("not in the trash")
 	}
 	for _, c := range []volumes.Claim{c, made(c)} {
@@ -173,7 +173,7 @@ func TestList(t *testing.T) {
 	ensure(t, p, claim(0, "aaaaaaaa1"))
 	must(t, p.Take(claim(0, "aaaaaaaa1"), 7, "n1"))
 	foreign := ensure(t, p, claim(1, "bbbbbbbb"))
-	change(t, foreign.Container+"/marker", "cluster", "other")
+	change(t, foreign.VolumeDir+"/marker", "cluster", "other")
 	ensure(t, p, claim(2, "cccccccc"))
 	must(t, p.Trash(claim(2, "cccccccc")))
 	must(t, os.Mkdir(dir+"/default/lost+found", 0o700))

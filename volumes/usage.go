@@ -16,7 +16,7 @@ func (p *Pool) Usage(ctx context.Context, c Claim) (bytes int64, err error) {
 	if err != nil {
 		return 0, err
 	}
-	cont, err := p.inPlace(v)
+	volumeDir, err := p.inPlace(v)
 	if isMissing(err) {
 		b, terr := p.trash(v, false)
 		if isMissing(terr) {
@@ -26,7 +26,7 @@ func (p *Pool) Usage(ctx context.Context, c Claim) (bytes int64, err error) {
 			return 0, terr
 		}
 		defer b.close()
-		cont, err = p.container(b.namespace, v.dir, v)
+		volumeDir, err = p.openVolumeDir(b.namespace, v.dir, v)
 	}
 	if isMissing(err) {
 		return 0, refuse(ErrMissing, v.path, v.path+" does not exist")
@@ -34,8 +34,8 @@ func (p *Pool) Usage(ctx context.Context, c Claim) (bytes int64, err error) {
 	if err != nil {
 		return 0, err
 	}
-	defer cont.close()
-	data, err := p.disk.open(cont, dataName)
+	defer volumeDir.close()
+	data, err := p.disk.open(volumeDir, dataName)
 	if err != nil {
 		return 0, err
 	}

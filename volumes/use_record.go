@@ -17,14 +17,14 @@ type UseRecord struct {
 }
 
 // UseRecord reads the history of a volume in place.
-func (p *Pool) UseRecord(c Claim) (l UseRecord, err error) {
+func (p *Pool) UseRecord(c Claim) (use UseRecord, err error) {
 	defer setOp("read the claim file of volume "+c.Name, &err)
-	err = p.update(c, func(cont *folder, h *claimRecord) (bool, error) {
-		l = UseRecord{Epoch: h.Epoch, Node: h.Node, Once: h.Once, Beside: h.Beside, Role: h.Role}
-		l.Used, err = p.used(cont, *h)
+	err = p.update(c, func(volumeDir *folder, h *claimRecord) (bool, error) {
+		use = UseRecord{Epoch: h.Epoch, Node: h.Node, Once: h.Once, Beside: h.Beside, Role: h.Role}
+		use.Used, err = p.used(volumeDir, *h)
 		return false, err
 	})
-	return l, err
+	return use, err
 }
 
 // Begin durably records that a member's processes are about to start on the volume, together with the volumes of the
@@ -40,9 +40,9 @@ func (p *Pool) Begin(c Claim, beside []string) (err error) {
 	})
 }
 
-// emptyData reports whether a container's data directory is empty, except for lost+found.
-func (p *Pool) emptyData(cont *folder) (bool, error) {
-	data, err := p.disk.open(cont, dataName)
+// emptyData reports whether a volume directory's data directory is empty, except for lost+found.
+func (p *Pool) emptyData(volumeDir *folder) (bool, error) {
+	data, err := p.disk.open(volumeDir, dataName)
 	if err != nil {
 		return false, err
 	}

@@ -11,9 +11,9 @@ import (
 	"supd/volumes"
 )
 
-// TestLife: a directory knows whether its member ever ran in it; one that an older version made is known by what is in
+// TestUseRecord: a directory knows whether its member ever ran in it; one that an older version made is known by what is in
 // it.
-func TestLife(t *testing.T) {
+func TestUseRecord(t *testing.T) {
 	t.Parallel()
 	p, _ := newPool(t)
 	used := func(what string, c volumes.Claim, want bool) {
@@ -37,7 +37,7 @@ func TestLife(t *testing.T) {
 		t.Errorf("it knows %+v, %v", l, err)
 	}
 
-	write(t, d.Container+"/claim", `{"version":1,"uid":"aaaaaaaa","epoch":3,"node":"n1","once":["create"]}`)
+	write(t, d.VolumeDir+"/claim", `{"version":1,"uid":"aaaaaaaa","epoch":3,"node":"n1","once":["create"]}`)
 	used("an older version's, empty", c, false)
 	write(t, d.Data+"/row", "1")
 	used("an older version's", c, true)
@@ -77,9 +77,9 @@ func TestOwnDisk(t *testing.T) {
 	wants(t, p.Trash(made(c)), volumes.ErrMissing)
 	on(other)
 	missing()
-	write(t, d.Container+"/accept", "")
+	write(t, d.VolumeDir+"/accept", "")
 	ensure(t, p, made(c))
-	if l, err := p.UseRecord(c); err != nil || l.Used || exists(t, d.Container+"/accept") {
+	if l, err := p.UseRecord(c); err != nil || l.Used || exists(t, d.VolumeDir+"/accept") {
 		t.Errorf("on an empty disk all begins anew, and is asked once: %+v, %v", l, err)
 	}
 	off()

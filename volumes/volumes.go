@@ -1,5 +1,5 @@
 // Package volumes manages the members' data directories on this host. It creates, finds, claims, trashes, restores and
-// deletes them. Each volume is a container directory:
+// deletes them. Each volume is a volume directory:
 //
 //	DIR/NAMESPACE/NAME.UID8/          owned by the daemon's user, mode 0711
 //	    marker                        identity: cluster, volume, template, ordinal
@@ -7,7 +7,7 @@
 //	    lock.PROCESS                  flock'ed by the keeper and by every process of the member
 //	    data/                         the member's data, which this package does not interpret
 //
-// A released volume stays in DIR/.trash/NAMESPACE/NAME.UID8 until it is deleted. A container whose marker does not match
+// A released volume stays in DIR/.trash/NAMESPACE/NAME.UID8 until it is deleted. A volume directory whose marker does not match
 // the claim is never adopted or deleted. A symbolic link in the path is an error and is never followed.
 //
 // The package starts no goroutines. A Pool is safe for concurrent use.
@@ -20,7 +20,7 @@ import (
 
 // Options of a Pool.
 type Options struct {
-	// Dir is the absolute path of the directory that holds the containers. It is created with the first volume.
+	// Dir is the absolute path of the directory that holds the volume directorys. It is created with the first volume.
 	Dir string
 	// ClusterID returns the ID of this cluster. It is called on every use, because a daemon learns the ID after it has
 	// started. It is not used for a Claim that has its own ClusterID.
@@ -65,6 +65,6 @@ type Claim struct {
 
 // Dir holds the paths of a volume.
 type Dir struct {
-	Container string
+	VolumeDir string
 	Data      string
 }

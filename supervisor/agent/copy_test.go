@@ -23,7 +23,7 @@ func TestUnfinishedCopyWithoutARecordIsDeleted(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				dirs[uid] = dir.Container
+				dirs[uid] = dir.VolumeDir
 			}
 		})
 		defer end()

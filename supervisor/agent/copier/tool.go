@@ -200,7 +200,7 @@ func (c *Copier) sandboxed(t tool, kt keeper.Tool) (keeper.Tool, error) {
 	source, target := t.paths()
 	sourceInside, targetInside := filepath.Join(base, sourceMount), filepath.Join(base, targetMount)
 	if source != "" && target != "" && !kernelAtLeast(5, 18) { // an older kernel clones files only within one mount
-		namespace := filepath.Dir(t.target.Container)
+		namespace := filepath.Dir(t.target.VolumeDir)
 		kt.Mounts = append(kt.Mounts, keeper.Mount{Source: namespace, Target: targetInside})
 		sourceInside, targetInside = targetInside+strings.TrimPrefix(source, namespace), targetInside+strings.TrimPrefix(target, namespace)
 	} else {

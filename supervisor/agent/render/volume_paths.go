@@ -87,7 +87,7 @@ func (rd Renderer) planPaths(dirs map[string]volumes.Dir) (map[string]*pathCover
 		}
 
 		// An unrestricted program may replace its data directory, which it could not do with a mount point.
-		mount := keeper.Mount{Source: dir.Container, Target: first}
+		mount := keeper.Mount{Source: dir.VolumeDir, Target: first}
 		if rd.isolated() || readOnlyHost {
 			mount = keeper.Mount{Source: dir.Data, Target: filepath.Join(first, filepath.Base(dir.Data))}
 		}

@@ -112,7 +112,7 @@ func (s *userSearch) dirAtRisk(vol *state.Volume) string {
 	switch vol.DueEvent() {
 	case state.VolumeTrashed:
 		if dir, err := s.opts.Pool.Where(claim); err == nil {
-			return dir.Container
+			return dir.VolumeDir
 		}
 	case state.VolumeEmptied:
 		if dir, err := s.opts.Pool.TrashPath(claim); err == nil {
