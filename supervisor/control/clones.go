@@ -19,8 +19,8 @@ import (
 // claimantWait is how long a node must have been silent before it may register with a different boot ID or address.
 const claimantWait = 2 * time.Second
 
-// copyReportTTL is how long a rejected copy is shown to operators.
-const copyReportTTL = time.Hour
+// cloneReportTTL is how long a rejected clone is shown to operators.
+const cloneReportTTL = time.Hour
 
 // moveTTL is how long a move stays pending after the host last tried to register, which it does with each heartbeat.
 const moveTTL = 5 * time.Second
@@ -43,10 +43,10 @@ type claimants map[string]*claimant
 func claimantKey(n *state.Node) string { return n.Name + " " + n.API }
 
 // judge evaluates the registration of n. old is the node in the log, last heard from at heard. The results are:
-//   - copied: old was heard from after n first registered, so there are two hosts.
+//   - cloned: old was heard from after n first registered, so there are two hosts.
 //   - wait: old has been silent for less than claimantWait.
 //   - neither: there is no evidence of a second host.
-func (r claimants) judge(old, n *state.Node, heard, now time.Time) (wait, copied bool) {
+func (r claimants) judge(old, n *state.Node, heard, now time.Time) (wait, cloned bool) {
 	if old == nil || old.ID != n.ID || old.Run == n.Run || (old.Boot == n.Boot && old.API == n.API) {
 		return false, false
 	}
@@ -72,9 +72,9 @@ func (r claimants) admit(v *state.View, in state.Registration, heard, now time.T
 	if old == nil || old.ID != n.ID {
 		return nil // Apply decides
 	}
-	wait, copied := r.judge(old, n, heard, now)
+	wait, cloned := r.judge(old, n, heard, now)
 	switch {
-	case copied:
+	case cloned:
 		return &spec.Error{Code: spec.CodeRefused, Reason: state.NodeCopied, Message: fmt.Sprintf("node %s (ID %s) is already running on another host at %s. One data directory is a copy of the other", n.Name, n.ID, old.API)}
 	case wait:
 		return stillHeard("node %s is registering after a reboot or from a new address, but it was active at %s moments ago. It will be admitted if no more heartbeats arrive from the previous supd instance", n.Name, old.API)
@@ -112,7 +112,7 @@ func Elsewhere(old, n *state.Node) bool {
 }
 
 // selfContained reports whether a node is the only one in its cluster, and both its addresses are loopback. The address
-// then does not identify the host, and a copy is a separate cluster that no other host can reach.
+// then does not identify the host, and a clone is a separate cluster that no other host can reach.
 func selfContained(v *state.View, old, n *state.Node) bool {
 	for other := range v.Nodes() {
 		if other.ID != n.ID {
@@ -207,14 +207,14 @@ func (c *Control) Moves() (out []api.Move) {
 }
 
 // mustYield reports whether this leader's own move is unconfirmed and another voter can lead. The original host
-// could not register with its own copy.
+// could not register with its own clone.
 func (c *Control) mustYield(standings []Standing) bool {
 	return slices.ContainsFunc(c.Claims(), func(n state.Node) bool { return n.Name == c.opts.Node }) &&
 		slices.ContainsFunc(standings, func(s Standing) bool { return s.Voter && s.Fit && !s.Self })
 }
 
-// Copies describes the hosts that were rejected as copies of a node within the last hour.
-func (c *Control) Copies() (out []string) {
+// Clones describes the hosts that were rejected as clones of a node within the last hour.
+func (c *Control) Clones() (out []string) {
 	t := c.current()
 	if t == nil {
 		return nil
@@ -222,7 +222,7 @@ func (c *Control) Copies() (out []string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, key := range slices.Sorted(maps.Keys(t.claimants)) {
-		if r := t.claimants[key]; !r.proof.IsZero() && time.Since(r.proof) < copyReportTTL {
+		if r := t.claimants[key]; !r.proof.IsZero() && time.Since(r.proof) < cloneReportTTL {
 			out = append(out, r.text)
 		}
 	}

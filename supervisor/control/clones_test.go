@@ -7,9 +7,9 @@ import (
 	"supd/raftstore/state"
 )
 
-// TestACopyIsFoundOut: of two machines that are one node the one that is known goes on. A machine that has only moved,
+// TestCloneIsDetected: of two machines that are one node the one that is known goes on. A machine that has only moved,
 // or was booted anew, is let in when its former life stays silent.
-func TestACopyIsFoundOut(t *testing.T) {
+func TestCloneIsDetected(t *testing.T) {
 	t.Parallel()
 	at := func(s float64) time.Time { return time.Unix(1000, 0).Add(time.Duration(s * float64(time.Second))) }
 	old := &state.Node{Name: "a", ID: "a.1", Run: "r1", Boot: "b1", API: "10.0.0.1:7950"}
@@ -19,7 +19,7 @@ func TestACopyIsFoundOut(t *testing.T) {
 	type step struct {
 		n            *state.Node
 		heard, now   float64
-		wait, copied bool
+		wait, cloned bool
 	}
 	for name, steps := range map[string][]step{
 		"new":                 {{nil, 0, 0, false, false}},
@@ -27,8 +27,8 @@ func TestACopyIsFoundOut(t *testing.T) {
 		"booted, long silent": {{booted, 5, 10, false, false}},
 		"booted quickly":      {{booted, 9.5, 10, true, false}, {booted, 9.5, 11, true, false}, {booted, 9.5, 11.6, false, false}},
 		"moved":               {{moved, 9.5, 10, true, false}, {moved, 9.5, 12, false, false}},
-		"copied":              {{booted, 9.5, 10, true, false}, {booted, 10.2, 10.5, false, true}, {booted, 10.7, 20, false, true}},
-		"copied twice":        {{booted, 9.5, 10, true, false}, {moved, 10.2, 10.5, true, false}, {moved, 10.7, 11, false, true}},
+		"cloned":              {{booted, 9.5, 10, true, false}, {booted, 10.2, 10.5, false, true}, {booted, 10.7, 20, false, true}},
+		"cloned twice":        {{booted, 9.5, 10, true, false}, {moved, 10.2, 10.5, true, false}, {moved, 10.7, 11, false, true}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -38,8 +38,8 @@ func TestACopyIsFoundOut(t *testing.T) {
 				if s.n == nil {
 					known, s.n = nil, booted
 				}
-				if wait, copied := r.judge(known, s.n, at(s.heard), at(s.now)); wait != s.wait || copied != s.copied {
-					t.Errorf("step %d: wait %v, copied %v", i, wait, copied)
+				if wait, cloned := r.judge(known, s.n, at(s.heard), at(s.now)); wait != s.wait || cloned != s.cloned {
+					t.Errorf("step %d: wait %v, cloned %v", i, wait, cloned)
 				}
 			}
 		})
