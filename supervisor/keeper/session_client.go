@@ -13,7 +13,7 @@ import (
 // OpenSession is the client's handle on a running Session or Tool.
 type OpenSession struct{ conn *clientConn }
 
-// Exec runs a command beside a live process of a member, with its user, view, host name, cgroup, environment and
+// Exec runs a command beside a live process of a member, with its user, mount namespace, host name, cgroup, environment and
 // limits. files are either one terminal, which becomes the controlling terminal, or stdin, stdout and stderr. The
 // caller closes its own copies.
 //

@@ -62,7 +62,7 @@ type Settings struct {
 type (
 	// Exec describes how to run a process: program, environment, user and mounts. Start and Run share it.
 	Exec = launch.Exec
-	// Mount is a bind mount in a member's private view.
+	// Mount is a bind mount in a member's private mount namespace.
 	Mount = launch.Mount
 	// Volume identifies a data directory.
 	Volume = launch.Volume
@@ -174,7 +174,7 @@ type RunResult struct {
 	Logged    bool   `json:"logged,omitempty"` // all of the output is in Run.Log; an older keeper writes none
 }
 
-// Session is a user's command that runs alongside a live process of a member, with its user, view and host name. It
+// Session is a user's command that runs alongside a live process of a member, with its user, mount namespace and host name. It
 // does not inherit the lock, runs in the member's aux cgroup and is killed when the process exits.
 type Session struct {
 	Member  string    `json:"member"`
@@ -182,7 +182,7 @@ type Session struct {
 	Argv    argv.List `json:"argv"`
 	Env     []string  `json:"env,omitempty"`  // K=V; adds to or overrides the process's own
 	Self    bool      `json:"self,omitempty"` // Argv are arguments for the keeper's own binary
-	// Mounts are added in a copy of the process's view. Their sources are paths in that view.
+	// Mounts are added in a copy of the process's mount namespace. Their sources are paths in that mount namespace.
 	Mounts []Mount `json:"mounts,omitempty"`
 }
 

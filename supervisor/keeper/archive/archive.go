@@ -1,5 +1,5 @@
 // Package archive packs a file or a directory into a stream, and unpacks such a stream. supctl cp uses it at both ends,
-// in supctl and in the keeper's binary with the member's user and view, so no host needs tar.
+// in supctl and in the keeper's binary with the member's user and mount namespace, so no host needs tar.
 //
 // The stream is a tar archive whose root is called ".". A final custom entry marks it as complete. Modes, modification
 // times, links and holes are preserved, but owners are not. The package starts no goroutines.

@@ -48,28 +48,28 @@ func (k *Keeper) adopt() error {
 
 // recorded is a process's state as saved by an earlier keeper.
 type recorded struct {
-	process    *process
-	record     record
-	life       execRecord
-	rerr, lerr error
+	process            *process
+	record             record
+	exec               execRecord
+	recordErr, execErr error
 }
 
-// load reads the record and the life file, and registers a fenced process with the lease. adopt follows.
+// load reads the record and the exec record, and registers a fenced process with the lease. adopt follows.
 func (p *process) load() recorded {
 	w := recorded{process: p}
-	w.record, w.rerr = p.keeper.files.readRecord(p.key)
-	if w.life, w.lerr = p.keeper.files.readLife(p.key); w.lerr != nil {
-		w.life = execRecord{}
+	w.record, w.recordErr = p.keeper.files.readRecord(p.key)
+	if w.exec, w.execErr = p.keeper.files.readExecRecord(p.key); w.execErr != nil {
+		w.exec = execRecord{}
 	}
-	if w.rerr != nil {
+	if w.recordErr != nil {
 		p.start = packStart(damagedStart(p.key, &w))
 	} else if w.record.Boot == p.keeper.boot {
 		p.start = packStart(w.record.Start)
 	}
 	if p.start.Fence {
-		if w.lerr == nil && w.life.Boot == p.keeper.boot && (w.rerr != nil || w.life.Epoch == p.start.Epoch) {
-			p.last = proc.Stat{PID: w.life.PID, Ticks: w.life.Ticks}
-			p.adoptCgroup(w.life.Cgroup)
+		if w.execErr == nil && w.exec.Boot == p.keeper.boot && (w.recordErr != nil || w.exec.Epoch == p.start.Epoch) {
+			p.last = proc.Stat{PID: w.exec.PID, Ticks: w.exec.Ticks}
+			p.adoptCgroup(w.exec.Cgroup)
 		}
 		p.keeper.lease.adopt(p)
 		p.last = proc.Stat{} // adopt sets it
@@ -79,18 +79,18 @@ func (p *process) load() recorded {
 
 // damagedStart reconstructs as much as possible of a Start whose record is corrupt.
 func damagedStart(k key, w *recorded) keeper.Start {
-	s := keeper.Start{Member: k.member, Process: k.process, Lock: w.life.Lock}
-	// If the life file is unreadable too, assume that the process is fenced. At worst that stops a member needlessly
+	s := keeper.Start{Member: k.member, Process: k.process, Lock: w.exec.Lock}
+	// If the exec record is unreadable too, assume that the process is fenced. At worst that stops a member needlessly
 	// when the lease expires. The opposite mistake would let it run twice.
-	s.Fence = w.lerr != nil || w.life.Fence
+	s.Fence = w.execErr != nil || w.exec.Fence
 	return s
 }
 
 // adopt determines the current state of a recorded process.
 func (p *process) adopt(w *recorded) {
-	r, l, lerr := w.record, w.life, w.lerr
+	r, l, execErr := w.record, w.exec, w.execErr
 	p.secrets.File = l.Secrets
-	if w.rerr != nil {
+	if w.recordErr != nil {
 		p.adoptDamaged(w)
 		return
 	}
@@ -107,10 +107,10 @@ func (p *process) adopt(w *recorded) {
 		p.publish()
 		return
 	}
-	if lerr == nil && l.Boot == p.keeper.boot && l.Epoch == r.Start.Epoch {
-		p.restoreLife(l)
-	} else if lerr != nil && !errors.Is(lerr, os.ErrNotExist) {
-		p.keeper.log.Warn("failed to read the state file of a process", "member", p.key.member, "process", p.key.process, "err", lerr)
+	if execErr == nil && l.Boot == p.keeper.boot && l.Epoch == r.Start.Epoch {
+		p.restoreExecRecord(l)
+	} else if execErr != nil && !errors.Is(execErr, os.ErrNotExist) {
+		p.keeper.log.Warn("failed to read the state file of a process", "member", p.key.member, "process", p.key.process, "err", execErr)
 	}
 	found, err := p.findMain()
 	if err != nil {
@@ -129,8 +129,8 @@ func (p *process) adopt(w *recorded) {
 	}
 }
 
-// restoreLife applies the life file.
-func (p *process) restoreLife(l execRecord) {
+// restoreExecRecord applies the exec record.
+func (p *process) restoreExecRecord(l execRecord) {
 	p.foundIn(l.State)
 	p.status.StartedAt, p.status.Restarts = l.Started, l.Restart
 	p.status.LastExit, p.status.OOMKills, p.why = l.Exit, l.OOMKills, l.Message
@@ -138,7 +138,7 @@ func (p *process) restoreLife(l execRecord) {
 		p.want, p.status.Fenced = wantStop, true
 	}
 	if l.Want == wantStop || l.Want == wantFail {
-		p.want = l.Want // the record could not be updated; a later start would have rewritten the life file
+		p.want = l.Want // the record could not be updated; a later start would have rewritten the exec record
 	}
 	p.streak = backoff{streak: max(l.Streak, 0), pause: min(max(time.Duration(l.Pause), 0), longestPause(p.start.BackoffMax))}
 	p.last = proc.Stat{PID: l.PID, Ticks: l.Ticks}
@@ -150,7 +150,7 @@ func (p *process) restoreLife(l execRecord) {
 // adoptDamaged publishes a process whose record cannot be read. If it runs, it is shown with its pid and left running
 // until it is stopped. A new Start checks cgroup and lock as always.
 func (p *process) adoptDamaged(w *recorded) {
-	err, l := w.rerr, w.life
+	err, l := w.recordErr, w.exec
 	p.recordErr = err
 	p.start = packStart(damagedStart(p.key, w))
 	p.foundIn(keeper.Failed)
@@ -174,7 +174,7 @@ func (p *process) adoptDamaged(w *recorded) {
 	p.adoptFence()
 }
 
-// findMain returns the live main process, or nil. Normally the life file names it. If the last keeper died before
+// findMain returns the live main process, or nil. Normally the exec record names it. If the last keeper died before
 // writing that, it is the oldest holder of the lock, provided that it leads a session. All holders belong to the same
 // execution, because the lock was free before the start.
 func (p *process) findMain() (*mainProc, error) {
@@ -258,7 +258,7 @@ func (p *process) adoptLive(m *mainProc) {
 	p.adoptOutput(p.savedOutput)
 	p.keeper.log.Info("adopted running process", "member", p.key.member, "process", p.key.process, "epoch", p.start.Epoch, "pid", m.stat.PID)
 	p.publish()
-	p.saveLife()
+	p.saveExecRecord()
 	if p.want != wantRun { // it was being stopped
 		p.resumeStop()
 	}
@@ -274,7 +274,7 @@ func (p *process) watchAdopted() {
 }
 
 func (p *process) pollAdopted(m *mainProc) {
-	time.AfterFunc(drainFallback, func() {
+	time.AfterFunc(leftoverPollFallback, func() {
 		p.keeper.task(func() {
 			if proc.HasExited(m.pidfd) {
 				p.adoptedExited(m)
@@ -322,5 +322,5 @@ func (p *process) adoptDead() {
 		p.want, p.killAt = wantStop, time.Now()
 		p.why = "not started because the previous keeper exited before starting the process"
 	}
-	p.drain()
+	p.clearLeftovers()
 }

@@ -12,10 +12,10 @@ const (
 )
 
 // A process is restarted without delay if it ran long enough: at least inProportion times the previous pause and
-// longLife times the first pause. An uptime of stableUptime is always long enough.
+// uptimeFactor times the first pause. An uptime of stableUptime is always long enough.
 const (
 	inProportion = 10
-	longLife     = 60
+	uptimeFactor = 60
 	stableUptime = 5 * time.Minute
 )
 
@@ -38,7 +38,7 @@ func (b backoff) next(lived, first, limit time.Duration, spread float64) backoff
 	}
 	limit = longestPause(limit)
 	switch {
-	case lived >= min(max(inProportion*b.pause, longLife*first), stableUptime):
+	case lived >= min(max(inProportion*b.pause, uptimeFactor*first), stableUptime):
 		return backoff{}
 	case b.streak == 0:
 		return backoff{streak: 1}

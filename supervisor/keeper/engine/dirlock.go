@@ -212,7 +212,7 @@ func (k *Keeper) awaitDirChange() {
 }
 
 // needsRepair reports whether the removal of a file requires a repair, which checks all members. No repair is needed for
-// the record or life file of a process that was since forgotten or restarted, or for the journal, which recreates
+// the record or exec record of a process that was since forgotten or restarted, or for the journal, which recreates
 // itself.
 func (k *Keeper) needsRepair(file string) bool {
 	if file == filepath.Base(k.files.journal()) {
@@ -329,8 +329,8 @@ func (m *member) rewrite(k *Keeper) error {
 			k.log.Warn("recreating a missing process record", "member", m.name, "process", p.key.process)
 			errs = append(errs, p.saveRecord())
 		}
-		if missing(k.files.life(p.key)) {
-			p.saveLife()
+		if missing(k.files.execRecord(p.key)) {
+			p.saveExecRecord()
 		}
 	}
 	return errors.Join(errs...)

@@ -34,10 +34,10 @@
 //	systemd     a ticker                               READY and WATCHDOG            last
 //	journal     changes of records and epochs          checkpoints                   last
 //	memory      starts                                 freeing memory after them     last
-//	thread      a start that needs a view, host name,  a thread                      last; with the fork if its setup
+//	thread      a start that needs mounts, host name,  a thread                      last; with the fork if its setup
 //	            umask, nice, capabilities or                                         cannot be undone
 //	            no_new_privs
-//	remount     one repair of a view                   a thread, then discarded      when done, unless a mount hangs
+//	remount     one repair of a mount namespace        a thread, then discarded      when done, unless a mount hangs
 //	sighup      SIGHUP                                 an upgrade                    with Run's context
 //	accept      the socket                             the connections' wait group   when the socket is closed
 //	connection  one client's calls                     its connection                with the client, or Run's context

@@ -47,7 +47,7 @@ func (k *Keeper) leaseDue() {
 	}
 }
 
-// stopForLease stops a process whose lease has lapsed. The stop is saved in the life file before the signal, so that a
+// stopForLease stops a process whose lease has lapsed. The stop is saved in the exec record before the signal, so that a
 // crash of the keeper cannot turn it into a restart. The record, which also survives a reboot, follows.
 func (p *process) stopForLease() {
 	stop, kill := p.keeper.lease.dueFor(p)
@@ -62,7 +62,7 @@ func (p *process) stopForLease() {
 	ours := p.want == wantRun
 	if ours {
 		p.want, p.restartAfterStop, p.status.Fenced = wantStop, false, true
-		p.saveLife()
+		p.saveExecRecord()
 	}
 	p.keeper.lease.markStopSaved(p)
 	switch {
@@ -102,7 +102,7 @@ func (p *process) adoptFence() {
 	}
 	if stop && p.want == wantRun {
 		p.want, p.status.Fenced = wantStop, true
-		p.saveLife()
+		p.saveExecRecord()
 		p.saveWant(wantStop)
 	}
 	if stop {
@@ -128,7 +128,7 @@ func (p *process) resumeStop() {
 // finishFenced abandons a restart in place that the lease forbids. Nothing is left of the process by then.
 func (p *process) finishFenced() {
 	p.want, p.status.Fenced, p.why = wantStop, true, whyLapsed
-	p.saveLife()
+	p.saveExecRecord()
 	p.saveWant(wantStop)
 	p.finish(keeper.Stopped)
 }

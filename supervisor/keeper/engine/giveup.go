@@ -137,7 +137,7 @@ func (k *Keeper) forget(member, process string) error {
 	}
 	p.cancelTimers()
 	p.unfence()
-	if err := k.journal.remove(k.files.record(p.key), k.files.life(p.key)); err != nil {
+	if err := k.journal.remove(k.files.record(p.key), k.files.execRecord(p.key)); err != nil {
 		return err
 	}
 	if err := os.Remove(k.files.defaultLock(p.key)); err != nil && !errors.Is(err, os.ErrNotExist) {

@@ -15,7 +15,7 @@ func TestReadsFirstRecords(t *testing.T) {
 	wants := map[string]want{"default/web-0": wantRun, "default/web-1": wantFail, "prod/db-0": wantRun, "prod/db-1": wantStop}
 	for _, k := range keys {
 		r, err := f.readRecord(k)
-		l, lerr := f.readLife(k)
+		l, lerr := f.readExecRecord(k)
 		if err != nil || lerr != nil || r.Want != wants[k.member] || r.Start.StopTimeout != 5*time.Second || l.Epoch != r.Start.Epoch {
 			t.Errorf("%s: %+v %v, %+v %v", k, r, err, l, lerr)
 		}

@@ -82,7 +82,7 @@ type handedProcess struct {
 	Grace            int            `json:"grace,omitempty"`
 	Fence            *handedFence   `json:"fence,omitempty"`
 	AdoptedCgroup    string         `json:"place,omitempty"`
-	Secrets          lifeSecrets    `json:"secrets,omitzero"`
+	Secrets          execSecrets    `json:"secrets,omitzero"`
 }
 
 // handedNotify is a process's sd_notify socket.

@@ -30,7 +30,7 @@ var handedFields = map[reflect.Type]map[string]string{
 		"seq": "- rearm waits anew", "timers": "StartIn KillIn", "unwatch": "- rearm watches anew", "poll": "- begins anew",
 		"knownStrays": "- found again by their environment", "secrets": "Secrets",
 	},
-	reflect.TypeFor[mainProc](): {"stat": "PID Ticks", "pidfd": "Pidfd", "own": "Own", "view": "- looked at anew"},
+	reflect.TypeFor[mainProc](): {"stat": "PID Ticks", "pidfd": "Pidfd", "own": "Own", "mountNS": "- looked at anew"},
 	reflect.TypeFor[backoff]():  {"streak": "Streak", "pause": "Pause"},
 	reflect.TypeFor[notifySocket](): {
 		"fd": "FD", "name": "Name", "cancel": "- watched anew", "warned": "Warned",
@@ -64,11 +64,11 @@ var handedFields = map[reflect.Type]map[string]string{
 	},
 	reflect.TypeFor[Keeper](): {
 		"opts": "Dir Binary", "log": "-", "files": "Dir", "boot": "Boot", "cg": "Cgroup", "noCgroups": "- found anew", "launch": "NoCloneInto",
-		"watch": "- made anew", "logs": "- made anew", "views": "- made anew", "table": "Table", "ready": "-",
+		"watch": "- made anew", "logs": "- made anew", "mountWatch": "- made anew", "table": "Table", "ready": "-",
 		"code": "- read anew from /proc", "logGuard": "- another is started", "pid1s": "- found in /proc", "escapes": "- read from its file", "foundLocks": "- read anew", "journal": "- emptied before",
 		"sessions": "- an upgrade is refused while one is open",
 		"lease":    "Lease", "fencers": "-", "network": "-", "networksKnown": "-", "quiescer": "Conns", "inherited": "-", "dirLock": "Socket DirLock", "failed": "-", "hup": "- SIGHUP is ignored meanwhile",
-		"upgrading": "-", "busy": "- a hint only: memory is freed after the next start", "mu": "-", "members": "Members", "draining": "- rearm waits anew", "aux": "Aux", "upgrades": "Upgrades",
+		"upgrading": "-", "busy": "- a hint only: memory is freed after the next start", "mu": "-", "members": "Members", "awaitingLeftovers": "- rearm waits anew", "aux": "Aux", "upgrades": "Upgrades",
 	},
 }
 
@@ -126,7 +126,7 @@ func goldenHandover() *handover {
 			Notify: &handedNotify{FD: 7, Name: "/n", Warned: true, Watching: true, PingedAgo: time.Second, Extend: time.Minute},
 			Output: &handedOutput{outputNote: outputNote{LogDev: 1, LogIno: 2, PipeDev: 3, PipeIno: 4}, Pipe: 8, Dropped: 6, Dropping: "full"},
 			PID:    11, Ticks: 12, LastOwn: true, Pidfd: 9, Own: true, Grace: 15, Fence: fence, AdoptedCgroup: "/c/y",
-			Secrets: lifeSecrets{File: "supd-secrets-x", Values: []keeper.Secret{{SecretEnv: keeper.SecretEnv{Name: "PW", File: "/s"}, Value: []byte("x")}}},
+			Secrets: execSecrets{File: "supd-secrets-x", Values: []keeper.Secret{{SecretEnv: keeper.SecretEnv{Name: "PW", File: "/s"}, Value: []byte("x")}}},
 		}}}},
 		Conns: []handedConn{{FD: 10, Unread: []byte("x"), Files: []int{11}, Upgrade: true, Run: &handedRun{
 			Member: "d/web-0", Process: "main", Dir: "/c/x", Lock: "/d/lock", Number: 2, Left: time.Second, PID: 13, Pidfd: 12, Ended: &ws,

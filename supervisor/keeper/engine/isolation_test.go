@@ -183,7 +183,7 @@ func TestIsolatedMemberNotifies(t *testing.T) {
 	r.seeNotify("a", "ready", isReady)
 }
 
-func TestIsolatedViewIsRepaired(t *testing.T) {
+func TestIsolatedMountNSIsRepaired(t *testing.T) {
 	t.Parallel()
 	needRoot(t)
 	dir := t.TempDir()

@@ -67,7 +67,7 @@ type Keeper struct {
 	watch      *watcher
 	logs       *logWatch
 	logGuard   *logGuardLink
-	views      *viewWatch
+	mountWatch *mountNSWatch
 	table      *table
 	code       chan *proc.CodeWatch // see newCodeWatch
 	ready      chan struct{}
@@ -90,11 +90,11 @@ type Keeper struct {
 	hup       chan os.Signal
 	upgrading sync.Mutex // held by an upgrade
 
-	mu       sync.Mutex // guards what follows; nothing else is locked under it
-	members  map[string]*member
-	draining map[*process]struct{}
-	aux      uint64 // number of the latest Run
-	upgrades keeper.Upgrades
+	mu                sync.Mutex // guards what follows; nothing else is locked under it
+	members           map[string]*member
+	awaitingLeftovers map[*process]struct{}
+	aux               uint64 // number of the latest Run
+	upgrades          keeper.Upgrades
 }
 
 // New returns a keeper. It does not open or start anything.
@@ -110,7 +110,7 @@ func New(o Options) (*Keeper, error) {
 		opts: o, log: o.Logger, files: files{o.Dir}, ready: make(chan struct{}), busy: make(chan struct{}, 1), quiescer: newQuiescer(), inherited: o.inherited,
 		fencers: make(chan struct{}, fencers), network: network.NewHost(o.Logger),
 		dirLock: &dirLock{path: o.Dir}, failed: make(chan error, 3), hup: make(chan os.Signal, 1),
-		members: map[string]*member{}, draining: map[*process]struct{}{}, code: newCodeWatch(),
+		members: map[string]*member{}, awaitingLeftovers: map[*process]struct{}{}, code: newCodeWatch(),
 	}, nil
 }
 
@@ -202,8 +202,8 @@ func (k *Keeper) open() (closeAll func(), err error) {
 		if k.logs != nil {
 			unix.Close(k.logs.fd)
 		}
-		if k.views != nil {
-			k.views.close()
+		if k.mountWatch != nil {
+			k.mountWatch.close()
 		}
 	}
 	if err := k.prepare(null); err != nil {
@@ -247,10 +247,10 @@ func (k *Keeper) prepare(null int) (err error) {
 	if err := k.logs.awaitChange(k); err != nil {
 		return err
 	}
-	if k.views, err = newViewWatch(); err != nil {
+	if k.mountWatch, err = newMountNSWatch(); err != nil {
 		k.log.Warn("cannot watch members' mounts, polling instead", "err", err)
 	}
-	if err := k.awaitViewChange(); err != nil {
+	if err := k.awaitMountChange(); err != nil {
 		return err
 	}
 	if k.launch, err = launch.NewLauncher(null, k.quiescer.taskNow, k.onOrphanExit, k.log); err != nil {
@@ -360,28 +360,28 @@ func (k *Keeper) newProcess(m *member, name string) *process {
 	return p
 }
 
-func (k *Keeper) setDraining(p *process, on bool) {
+func (k *Keeper) setAwaitsLeftovers(p *process, on bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if on {
-		k.draining[p] = struct{}{}
+		k.awaitingLeftovers[p] = struct{}{}
 	} else {
-		delete(k.draining, p)
+		delete(k.awaitingLeftovers, p)
 	}
 }
 
-// onOrphanExit rechecks all draining processes, because the orphan may have been the last leftover of one.
+// onOrphanExit rechecks all processes that wait for leftovers, because the orphan may have been the last leftover of one.
 func (k *Keeper) onOrphanExit() {
 	k.mu.Lock()
-	waiting := slices.Collect(maps.Keys(k.draining))
+	waiting := slices.Collect(maps.Keys(k.awaitingLeftovers))
 	k.mu.Unlock()
 	for _, p := range waiting {
 		p.member.mu.Lock()
 		k.mu.Lock()
-		_, still := k.draining[p]
+		_, still := k.awaitingLeftovers[p]
 		k.mu.Unlock()
 		if still {
-			p.drain()
+			p.clearLeftovers()
 		}
 		p.member.mu.Unlock()
 	}

@@ -14,11 +14,11 @@ import (
 	"supd/supervisor/keeper/proc"
 )
 
-// How often drain checks for leftovers. Without events from the kernel, the pause doubles from first to last.
+// How often clearLeftovers checks for leftovers. Without events from the kernel, the pause doubles from first to last.
 const (
-	drainFirst    = 2 * time.Millisecond
-	drainLast     = 250 * time.Millisecond
-	drainFallback = time.Second // with events: in case one is missed
+	leftoverPollFirst    = 2 * time.Millisecond
+	leftoverPollLast     = 250 * time.Millisecond
+	leftoverPollFallback = time.Second // with events: in case one is missed
 )
 
 // leftBehind describes what remains of a process after its main process has died.
@@ -120,13 +120,13 @@ func (p *process) kill(l leftBehind) error {
 	return err
 }
 
-// drain runs after the main process has died. It kills the leftovers that may be killed, waits until none remain, and
+// clearLeftovers runs after the main process has died. It kills the leftovers that may be killed, waits until none remain, and
 // then moves on to Stopped, Failed or the next start. Instead of blocking, it reschedules itself.
-func (p *process) drain() {
-	p.cancelDrainTimers()
+func (p *process) clearLeftovers() {
+	p.cancelLeftoverWaits()
 	l, err := p.leftovers()
 	if err == nil && l.none() {
-		p.drained()
+		p.leftoversGone()
 		return
 	}
 	if err == nil {
@@ -138,7 +138,7 @@ func (p *process) drain() {
 		p.trouble = l.String()
 	}
 	p.publish()
-	p.saveLife()
+	p.saveExecRecord()
 	p.await()
 }
 
@@ -153,28 +153,28 @@ func (p *process) clear(l leftBehind) error {
 	return p.kill(l)
 }
 
-// cancelDrainTimers cancels the waits of an earlier drain, and keeps its polling interval.
-func (p *process) cancelDrainTimers() {
+// cancelLeftoverWaits cancels the waits of an earlier clearLeftovers, and keeps its polling interval.
+func (p *process) cancelLeftoverWaits() {
 	poll := p.poll
 	p.cancelTimers()
 	p.poll = poll
 }
 
-// await calls drain again when something has changed.
+// await calls clearLeftovers again when something has changed.
 func (p *process) await() {
-	p.poll = min(max(2*p.poll, drainFirst), drainLast)
+	p.poll = min(max(2*p.poll, leftoverPollFirst), leftoverPollLast)
 	wait := p.poll
-	p.keeper.setDraining(p, true)
+	p.keeper.setAwaitsLeftovers(p, true)
 	if dir := p.cgroup(); dir != "" && p.watchCgroup(dir) {
-		wait = drainFallback
+		wait = leftoverPollFallback
 	}
 	if left := time.Until(p.killAt); p.status.State == keeper.Stopping && left > 0 {
 		wait = min(wait, left)
 	}
-	p.later(wait, p.drain)
+	p.later(wait, p.clearLeftovers)
 }
 
-// watchCgroup arranges for drain to be called when the cgroup becomes empty. It reports whether it could.
+// watchCgroup arranges for clearLeftovers to be called when the cgroup becomes empty. It reports whether it could.
 func (p *process) watchCgroup(dir string) bool {
 	fd, err := unix.Open(filepath.Join(dir, "cgroup.events"), unix.O_RDONLY|unix.O_CLOEXEC, 0)
 	if err != nil {
@@ -186,7 +186,7 @@ func (p *process) watchCgroup(dir string) bool {
 		return false
 	}
 	seq := p.seq
-	cancel, err := p.keeper.watch.add(fd, unix.EPOLLPRI, func() { p.locked(seq, p.drain) })
+	cancel, err := p.keeper.watch.add(fd, unix.EPOLLPRI, func() { p.locked(seq, p.clearLeftovers) })
 	if err != nil {
 		unix.Close(fd)
 		return false
@@ -195,13 +195,13 @@ func (p *process) watchCgroup(dir string) bool {
 	// The cgroup may have become empty before the read above.
 	full, err := cgroup.Populated(dir)
 	if err != nil || !full {
-		p.later(0, p.drain)
+		p.later(0, p.clearLeftovers)
 	}
 	return true
 }
 
-// drained moves to the next state once nothing is left.
-func (p *process) drained() {
+// leftoversGone moves to the next state once nothing is left.
+func (p *process) leftoversGone() {
 	p.poll, p.trouble = 0, ""
 	p.dropAdoptedCgroup()
 	switch {
@@ -222,7 +222,7 @@ func (p *process) drained() {
 func (p *process) pauseOrStart() {
 	if p.status.Held {
 		p.publish()
-		p.saveLife()
+		p.saveExecRecord()
 		return
 	}
 	wait := time.Until(p.status.NextStart)
@@ -231,7 +231,7 @@ func (p *process) pauseOrStart() {
 		return
 	}
 	p.publish()
-	p.saveLife()
+	p.saveExecRecord()
 	p.later(wait, p.restart)
 }
 
@@ -269,15 +269,15 @@ func (p *process) restart() {
 		p.cancelTimers()
 		p.trouble = fmt.Sprintf("cannot restart yet: %v", err)
 		p.publish()
-		p.saveLife()
-		p.poll = min(max(2*p.poll, drainFirst), drainLast)
-		p.later(p.poll, p.drain) // kills the process's leftovers, and retries
+		p.saveExecRecord()
+		p.poll = min(max(2*p.poll, leftoverPollFirst), leftoverPollLast)
+		p.later(p.poll, p.clearLeftovers) // kills the process's leftovers, and retries
 		return
 	}
 	p.beginBackoff(0, err.Error())
 	p.publish()
-	p.saveLife()
-	p.later(p.streak.pause, p.drain)
+	p.saveExecRecord()
+	p.later(p.streak.pause, p.clearLeftovers)
 }
 
 // prepareStart verifies that the process is not running: its cgroup (or process group) must be empty and its lock free.

@@ -88,7 +88,7 @@ func (k *Keeper) copyPipes(ctx context.Context) (err error) {
 func (k *Keeper) adoptPipes() error {
 	keys, _, err := k.files.listRecords()
 	for _, key := range keys {
-		l, lerr := k.files.readLife(key)
+		l, lerr := k.files.readExecRecord(key)
 		if lerr != nil || l.Boot != k.boot || l.PID == 0 || l.Output == nil || l.Output.PipeIno == 0 {
 			continue // the next keeper reports damaged files
 		}

@@ -10,10 +10,10 @@ import (
 // mainProc is a live main process. The keeper holds no pidfd for its own children, because every fork would copy it.
 // That is safe because the PID cannot be reused until the reaper has waited for it.
 type mainProc struct {
-	stat  proc.Stat
-	own   *launch.Child // nil if it was adopted
-	pidfd int           // only if it was adopted
-	view  heldView
+	stat    proc.Stat
+	own     *launch.Child // nil if it was adopted
+	pidfd   int           // only if it was adopted
+	mountNS mountNSState
 }
 
 // signal signals a main process. It is not an error if the process has exited.

@@ -15,11 +15,11 @@ const revealAfter = 2 * time.Second
 // awaitedPoint is a new mount point and the processes that have yet to mount on it.
 type awaitedPoint struct {
 	*launch.NewPoint
-	waits map[*mainProc]*process // guarded by viewWatch.mu
+	waits map[*mainProc]*process // guarded by mountNSWatch.mu
 }
 
 // newPoint finds or creates the new mount point for path. A newly created one is passed to reveal after revealAfter.
-func (w *viewWatch) newPoint(path string, reveal func(*launch.NewPoint)) (*launch.NewPoint, error) {
+func (w *mountNSWatch) newPoint(path string, reveal func(*launch.NewPoint)) (*launch.NewPoint, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if a := w.points[path]; a != nil {
@@ -36,7 +36,7 @@ func (w *viewWatch) newPoint(path string, reveal func(*launch.NewPoint)) (*launc
 
 // markMounted records that a process has mounted on a new point, or has failed to. It reports whether that process was
 // the last one awaited.
-func (w *viewWatch) markMounted(n *launch.NewPoint, m *mainProc) bool {
+func (w *mountNSWatch) markMounted(n *launch.NewPoint, m *mainProc) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	a := w.points[n.Path]
@@ -47,14 +47,14 @@ func (w *viewWatch) markMounted(n *launch.NewPoint, m *mainProc) bool {
 	return len(a.waits) == 0
 }
 
-// reveal gives a new mount point its final name, and rechecks every view that has a mount there.
+// reveal gives a new mount point its final name, and rechecks every mount namespace that has a mount there.
 func (k *Keeper) reveal(n *launch.NewPoint) {
 	n.Reveal(k.log, func() {
-		k.views.mu.Lock()
-		delete(k.views.points, n.Path)
-		all := maps.Clone(k.views.mounts[n.Path])
-		k.views.mu.Unlock()
-		k.repairViews(all)
+		k.mountWatch.mu.Lock()
+		delete(k.mountWatch.points, n.Path)
+		all := maps.Clone(k.mountWatch.mounts[n.Path])
+		k.mountWatch.mu.Unlock()
+		k.repairMountNamespaces(all)
 	})
 }
 

@@ -313,7 +313,7 @@ func (p *process) publishNotify(before keeper.NotifyStatus) {
 	if now == before {
 		return
 	}
-	p.saveLife() // first, so that what a client has seen survives the keeper
+	p.saveExecRecord() // first, so that what a client has seen survives the keeper
 	before.Text = now.Text
 	if now == before {
 		p.status.Message = p.message()

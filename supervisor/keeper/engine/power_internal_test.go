@@ -55,7 +55,7 @@ func writeAtRandom(t *testing.T, k *Keeper, m *member, say func(string, ...any))
 			err = k.journal.put(k.files.record(p), &record{Version: recordVersion, Start: keeper.Start{Member: p.member, Process: p.process, Epoch: epoch}})
 			say("record %s %d", m.name, epoch)
 		case 2:
-			err = writeInPlace(k.files.life(p), &execRecord{Version: firstVersion, Message: strings.Repeat("x", rand.IntN(5000))})
+			err = writeInPlace(k.files.execRecord(p), &execRecord{Version: firstVersion, Message: strings.Repeat("x", rand.IntN(5000))})
 		case 3:
 			say("begin %s 0", m.name)
 			err = k.journal.remove(k.files.record(p))

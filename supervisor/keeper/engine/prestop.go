@@ -71,11 +71,11 @@ func (p *process) beginStopWithHook(timeout time.Duration) {
 		}
 		p.later(time.Until(p.killAt), p.killDue)
 		p.publish()
-		p.saveLife()
+		p.saveExecRecord()
 	})
 	p.later(time.Until(p.killAt), p.killDue)
 	p.publish()
-	p.saveLife()
+	p.saveExecRecord()
 }
 
 // runPreStop runs a hook to completion. The result only goes to the keeper's log.

@@ -64,10 +64,10 @@ type process struct {
 	grace            groupSignal
 	notify           *notifySocket // nil = none
 	output           *output       // where the latest execution writes, nil = nowhere
-	savedOutput      *outputNote   // from an earlier keeper's life file
+	savedOutput      *outputNote   // from an earlier keeper's exec record
 	endHook          func()        // cancels the running preStop hook; nil if there is none
 	handedPipe       int           // the output pipe after an upgrade; 0 = none
-	secrets          lifeSecrets   // of the live main process
+	secrets          execSecrets   // of the live main process
 
 	// Pending timers and watches. cancelTimers increments seq, so a callback that fires late sees that it is stale.
 	seq     uint64
@@ -109,7 +109,7 @@ func (p *process) cgroup() string {
 	return p.keeper.cgroups.process(p.key)
 }
 
-// adoptCgroup takes the cgroup from the life file, since an earlier keeper may have used another cgroup root. It
+// adoptCgroup takes the cgroup from the exec record, since an earlier keeper may have used another cgroup root. It
 // ignores a path that cannot be this process's.
 func (p *process) adoptCgroup(dir string) {
 	if p.keeper.cgroups == nil || dir == "" || dir == p.cgroup() || filepath.Base(dir) != keeper.FileName(p.key.process) ||
@@ -151,8 +151,8 @@ func joinMessages(parts ...string) string {
 	return strings.Join(parts, ". ")
 }
 
-// saveLife writes the life file. A failure is only logged: a full disk must not end supervision.
-func (p *process) saveLife() {
+// saveExecRecord writes the exec record. A failure is only logged: a full disk must not end supervision.
+func (p *process) saveExecRecord() {
 	l := execRecord{
 		Version: firstVersion, Boot: p.keeper.boot, Epoch: p.start.Epoch, Want: p.want, Lock: p.lockPath(), Cgroup: p.cgroup(), State: p.status.State, OOMKills: p.status.OOMKills,
 		Fence: p.start.Fence, Fenced: p.status.Fenced,
@@ -166,7 +166,7 @@ func (p *process) saveLife() {
 	if p.output != nil {
 		l.Output = p.output.note()
 	}
-	if err := writeInPlace(p.keeper.files.life(p.key), &l); err != nil {
+	if err := writeInPlace(p.keeper.files.execRecord(p.key), &l); err != nil {
 		p.keeper.log.Error("failed to write the state file of a process", "member", p.key.member, "process", p.key.process, "err", err)
 	}
 }
@@ -203,7 +203,7 @@ func (p *process) cancelTimers() {
 		p.unwatch()
 		p.unwatch = nil
 	}
-	p.keeper.setDraining(p, false)
+	p.keeper.setAwaitsLeftovers(p, false)
 }
 
 // later calls f under the member's lock after d, unless cancelTimers is called first.
@@ -237,7 +237,7 @@ func (p *process) spawn(x keeper.Exec, lock int) *keeper.ErrExec {
 	defer done()
 	p.grace.set(0)
 	c := p.newChild()
-	// If the keeper is killed between the fork and the next saveLife, only the lock leads to the child.
+	// If the keeper is killed between the fork and the next saveExecRecord, only the lock leads to the child.
 	p.last = proc.Stat{}
 	env, notifyTrouble := p.openNotify()
 	if err := p.readSecrets(); err != nil {
@@ -248,7 +248,7 @@ func (p *process) spawn(x keeper.Exec, lock int) *keeper.ErrExec {
 			p.dropSecrets()
 		}
 	}()
-	p.saveLife()
+	p.saveExecRecord()
 	secretsTrouble := p.saveSecrets()
 	p.secrets.giveTo(&x)
 	x.Env = withNotifyEnv(x.Env, env)
@@ -289,7 +289,7 @@ func (p *process) spawn(x keeper.Exec, lock int) *keeper.ErrExec {
 	p.status.NextStart, p.status.Adopted, p.status.Held = time.Time{}, false, false
 	p.why, p.trouble = "", joinMessages(notifyTrouble, secretsTrouble)
 	p.publish()
-	p.saveLife()
+	p.saveExecRecord()
 	if p.output != nil {
 		p.output.begin()
 	}
@@ -317,7 +317,7 @@ func (p *process) newChild() *launch.Child {
 // reaping, while the pid cannot be reused.
 func (p *process) leaderDied(pid int) {
 	sig := cmp.Or(p.grace.get(), unix.SIGKILL)
-	// ESRCH and EPERM mean that no process could be signalled. drain looks for leftovers afterwards.
+	// ESRCH and EPERM mean that no process could be signalled. clearLeftovers looks for leftovers afterwards.
 	_ = unix.Kill(-pid, sig)
 }
 
@@ -341,7 +341,7 @@ func (p *process) ended(e keeper.Exit) {
 		lived = p.main.stat.Age() // StartedAt is wall-clock time, and the clock may have been set since
 		unix.Close(p.main.pidfd)
 	}
-	p.keeper.views.forget(p.main)
+	p.keeper.mountWatch.forget(p.main)
 	p.main = nil
 	p.dropSecrets()
 	p.keeper.sessions.end(p.key)
@@ -368,7 +368,7 @@ func (p *process) ended(e keeper.Exit) {
 	default:
 		p.beginBackoff(lived, why)
 	}
-	p.drain()
+	p.clearLeftovers()
 }
 
 // explainExit sets e.OOMKilled, and returns a message about OOM kills or about a program that daemonized.
@@ -383,7 +383,7 @@ func (p *process) explainExit(e *keeper.Exit) (why string) {
 	if why != "" || e.Code != 0 || p.status.State == keeper.Stopping {
 		return why
 	}
-	if l, err := p.leftovers(); err == nil && len(l.procs) > 0 { // drain reports an error
+	if l, err := p.leftovers(); err == nil && len(l.procs) > 0 { // clearLeftovers reports an error
 		return fmt.Sprintf("exited with status 0 but left %s running. Leftover processes will be killed. "+
 			"If the program daemonizes, configure it to run in the foreground", proc.List(l.procs))
 	}
@@ -413,7 +413,7 @@ func (p *process) resume() {
 	p.cancelTimers()
 	p.status.Held, p.status.NextStart = false, time.Now()
 	p.why, p.slept = "", sleptSinceBoot()
-	p.drain() // it may have leftovers
+	p.clearLeftovers() // it may have leftovers
 }
 
 // signalLeft passes the stop signal on to the processes that the main process has left behind.
@@ -465,7 +465,7 @@ func (p *process) finish(s keeper.State) {
 	p.adoptedCgroup = ""
 	p.member.releaseAddress(p.keeper)
 	p.keeper.endIdlePID1Locked(p.member)
-	p.saveLife()
+	p.saveExecRecord()
 	p.publish()
 }
 

@@ -99,16 +99,17 @@ type giveUp struct {
 // files names the files in the keeper's directory.
 type files struct{ dir string }
 
-func (f files) records() string          { return filepath.Join(f.dir, "records") }
-func (f files) epochs() string           { return filepath.Join(f.dir, "epochs") }
-func (f files) locks() string            { return filepath.Join(f.dir, "locks") }
-func (f files) notifies() string         { return filepath.Join(f.dir, "notify") }
-func (f files) lease() string            { return filepath.Join(f.dir, "lease.json") }
-func (f files) escaped() string          { return filepath.Join(f.dir, "escaped.json") }
-func (f files) journal() string          { return filepath.Join(f.dir, "journal") }
-func (f files) socket() string           { return filepath.Join(f.dir, "keeper.sock") }
-func (f files) record(k key) string      { return filepath.Join(f.records(), k.file()+".json") }
-func (f files) life(k key) string        { return filepath.Join(f.records(), k.file()+".life") }
+func (f files) records() string         { return filepath.Join(f.dir, "records") }
+func (f files) epochs() string          { return filepath.Join(f.dir, "epochs") }
+func (f files) locks() string           { return filepath.Join(f.dir, "locks") }
+func (f files) notifies() string        { return filepath.Join(f.dir, "notify") }
+func (f files) lease() string           { return filepath.Join(f.dir, "lease.json") }
+func (f files) escaped() string         { return filepath.Join(f.dir, "escaped.json") }
+func (f files) journal() string         { return filepath.Join(f.dir, "journal") }
+func (f files) socket() string          { return filepath.Join(f.dir, "keeper.sock") }
+func (f files) record(k key) string     { return filepath.Join(f.records(), k.file()+".json") }
+func (f files) execRecord(k key) string { return filepath.Join(f.records(), k.file()+".life") }
+
 func (f files) epoch(m string) string    { return filepath.Join(f.epochs(), keeper.FileName(m)+".json") }
 func (f files) defaultLock(k key) string { return filepath.Join(f.locks(), k.file()+".lock") }
 
@@ -220,11 +221,11 @@ func (f files) readRecord(k key) (record, error) {
 	return r, err
 }
 
-func (f files) readLife(k key) (execRecord, error) {
+func (f files) readExecRecord(k key) (execRecord, error) {
 	var l execRecord
-	err := readFirstLine(f.life(k), &l)
+	err := readFirstLine(f.execRecord(k), &l)
 	if err == nil {
-		err = checkVersion(f.life(k), l.Version, firstVersion)
+		err = checkVersion(f.execRecord(k), l.Version, firstVersion)
 	}
 	return l, err
 }
@@ -258,7 +259,7 @@ func (f files) highestEpoch() (highest uint64, err error) {
 	return highest, err
 }
 
-// recorded lists the processes that have a record or a life file, and removes the leftovers of interrupted writes.
+// recorded lists the processes that have a record or an exec record, and removes the leftovers of interrupted writes.
 func (f files) recorded() ([]key, error) {
 	keys, temporary, err := f.listRecords()
 	for _, path := range temporary {
@@ -267,7 +268,7 @@ func (f files) recorded() ([]key, error) {
 	return keys, err
 }
 
-// listRecords lists the processes that have a record or a life file, and the temporary files among the records.
+// listRecords lists the processes that have a record or an exec record, and the temporary files among the records.
 func (f files) listRecords() (keys []key, temporary []string, err error) {
 	entries, err := os.ReadDir(f.records())
 	if err != nil {

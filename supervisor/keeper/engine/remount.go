@@ -18,7 +18,7 @@ import (
 )
 
 // A mount point is a file or directory of the host. If the host removes or replaces it, Linux drops the mount from the
-// member's view (mount_namespaces(7)). If the host renames it, the mount moves with it. So the keeper watches every
+// member's mount namespace (mount_namespaces(7)). If the host renames it, the mount moves with it. So the keeper watches every
 // component of each mount point's path, and remounts immediately.
 
 const (
@@ -30,7 +30,7 @@ const (
 	mountRetry = 10 * time.Second
 	// hostMountsPause is the least time between two repairs caused by changes of the host's mounts.
 	hostMountsPause = time.Second
-	// repairsAtOnce is how many views are checked concurrently.
+	// repairsAtOnce is how many mount namespaces are checked concurrently.
 	repairsAtOnce = 16
 )
 
@@ -40,8 +40,8 @@ type nameIn struct {
 	name string
 }
 
-// heldView is what is known of a live main process's mounts.
-type heldView struct {
+// mountNSState is what is known of a live main process's mounts.
+type mountNSState struct {
 	queued atomic.Bool // a repair waits for a slot
 
 	// The member's lock guards the rest.
@@ -52,9 +52,9 @@ type heldView struct {
 	failed           bool      // that message is about a failed repair
 }
 
-// viewWatch reports when the host changes a component of a member's mount point.
-type viewWatch struct {
-	fd    int          // inotify; -1: none, views are polled
+// mountNSWatch reports when the host changes a component of a member's mount point.
+type mountNSWatch struct {
+	fd    int          // inotify; -1: none, mount namespaces are polled
 	table *os.File     // the host's table of mounts; nil: it cannot be watched
 	slots keeper.Slots // for repairs: one change of the host can concern all members
 
@@ -66,8 +66,8 @@ type viewWatch struct {
 	points map[string]*awaitedPoint
 }
 
-func newViewWatch() (*viewWatch, error) {
-	w := &viewWatch{fd: -1, slots: make(keeper.Slots, repairsAtOnce), by: map[nameIn]map[*mainProc]*process{}, use: map[int32]int{}, mounts: map[string]map[*mainProc]*process{}, points: map[string]*awaitedPoint{}}
+func newMountNSWatch() (*mountNSWatch, error) {
+	w := &mountNSWatch{fd: -1, slots: make(keeper.Slots, repairsAtOnce), by: map[nameIn]map[*mainProc]*process{}, use: map[int32]int{}, mounts: map[string]map[*mainProc]*process{}, points: map[string]*awaitedPoint{}}
 	if os.Geteuid() != 0 { // without root no member has mounts
 		return w, nil
 	}
@@ -83,7 +83,7 @@ func newViewWatch() (*viewWatch, error) {
 	return w, errors.Join(os.NewSyscallError("inotify_init1", err), terr)
 }
 
-func (w *viewWatch) close() {
+func (w *mountNSWatch) close() {
 	if w.fd >= 0 {
 		unix.Close(w.fd)
 	}
@@ -93,7 +93,7 @@ func (w *viewWatch) close() {
 }
 
 // all returns the processes that have watches.
-func (w *viewWatch) all() map[*mainProc]*process {
+func (w *mountNSWatch) all() map[*mainProc]*process {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	found := map[*mainProc]*process{}
@@ -104,13 +104,13 @@ func (w *viewWatch) all() map[*mainProc]*process {
 }
 
 // add arranges for p's mounts to be repaired when name changes in dir.
-func (w *viewWatch) add(p *process, m *mainProc, dir int, name string) error {
+func (w *mountNSWatch) add(p *process, m *mainProc, dir int, name string) error {
 	if w.fd < 0 {
 		return unix.EMFILE
 	}
 	w.mu.Lock() // held over the system call, so that forget cannot remove the watch meanwhile
 	defer w.mu.Unlock()
-	wd, err := unix.InotifyAddWatch(w.fd, launch.ViewFDPath(dir), unix.IN_CREATE|unix.IN_DELETE|unix.IN_MOVED_FROM|unix.IN_MOVED_TO|unix.IN_ONLYDIR)
+	wd, err := unix.InotifyAddWatch(w.fd, launch.MountNSFDPath(dir), unix.IN_CREATE|unix.IN_DELETE|unix.IN_MOVED_FROM|unix.IN_MOVED_TO|unix.IN_ONLYDIR)
 	if err != nil {
 		return os.NewSyscallError("inotify_add_watch", err)
 	}
@@ -124,7 +124,7 @@ func (w *viewWatch) add(p *process, m *mainProc, dir int, name string) error {
 }
 
 // addMounts records a process's mount points.
-func (w *viewWatch) addMounts(p *process, m *mainProc, points []string) {
+func (w *mountNSWatch) addMounts(p *process, m *mainProc, points []string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for _, path := range points {
@@ -136,7 +136,7 @@ func (w *viewWatch) addMounts(p *process, m *mainProc, points []string) {
 }
 
 // forget removes all watches of a process that has exited.
-func (w *viewWatch) forget(m *mainProc) {
+func (w *mountNSWatch) forget(m *mainProc) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for path, all := range w.mounts {
@@ -159,8 +159,8 @@ func (w *viewWatch) forget(m *mainProc) {
 	}
 }
 
-// read returns the processes whose views may have changed.
-func (w *viewWatch) read() map[*mainProc]*process {
+// read returns the processes whose mount namespaces may have changed.
+func (w *mountNSWatch) read() map[*mainProc]*process {
 	events, overflow := readInotify(w.fd)
 	if overflow {
 		return w.all()
@@ -194,18 +194,18 @@ func readInotify(fd int) (events []nameIn, overflow bool) {
 	}
 }
 
-// watchHostMounts repairs all views whenever the host's mounts change, until ctx ends: a host mount propagates to
+// watchHostMounts repairs all mount namespaces whenever the host's mounts change, until ctx ends: a host mount propagates to
 // members and may cover theirs. It cannot use the watcher, whose nested epoll polls twice, while mountinfo reports each
 // change only once.
 func (k *Keeper) watchHostMounts(ctx context.Context) {
-	if k.views.table == nil {
+	if k.mountWatch.table == nil {
 		return
 	}
-	raw, err := k.views.table.SyscallConn()
+	raw, err := k.mountWatch.table.SyscallConn()
 	if err == nil {
-		defer context.AfterFunc(ctx, func() { k.views.table.Close() })()
+		defer context.AfterFunc(ctx, func() { k.mountWatch.table.Close() })()
 		err = raw.Read(func(uintptr) bool {
-			k.repairViews(k.views.all())
+			k.repairMountNamespaces(k.mountWatch.all())
 			select {
 			case <-ctx.Done():
 				return true
@@ -219,23 +219,23 @@ func (k *Keeper) watchHostMounts(ctx context.Context) {
 	}
 }
 
-// repairViews queues one repair for each view that has none queued. The host may change faster than views are repaired.
-func (k *Keeper) repairViews(all map[*mainProc]*process) {
+// repairMountNamespaces queues one repair for each mount namespace that has none queued. The host may change faster than mount namespaces are repaired.
+func (k *Keeper) repairMountNamespaces(all map[*mainProc]*process) {
 	for m, p := range all {
-		if !m.view.queued.Swap(true) {
+		if !m.mountNS.queued.Swap(true) {
 			k.task(func() { p.repairMounts(m) })
 		}
 	}
 }
 
-// awaitViewChange registers for the next inotify events, and again after each batch.
-func (k *Keeper) awaitViewChange() error {
-	if k.views.fd < 0 {
+// awaitMountChange registers for the next inotify events, and again after each batch.
+func (k *Keeper) awaitMountChange() error {
+	if k.mountWatch.fd < 0 {
 		return nil
 	}
-	_, err := k.watch.add(k.views.fd, unix.EPOLLIN, func() {
-		k.repairViews(k.views.read())
-		if err := k.awaitViewChange(); err != nil {
+	_, err := k.watch.add(k.mountWatch.fd, unix.EPOLLIN, func() {
+		k.repairMountNamespaces(k.mountWatch.read())
+		if err := k.awaitMountChange(); err != nil {
 			k.log.Error("can no longer watch members' mounts", "err", err)
 		}
 	})
@@ -244,7 +244,7 @@ func (k *Keeper) awaitViewChange() error {
 
 // watchMounts begins to watch and repair the main process's mounts, if it has any. The member's lock is held.
 func (p *process) watchMounts() {
-	if m := p.main; m != nil && launch.NeedsView(&p.start.Exec) {
+	if m := p.main; m != nil && launch.NeedsMountNS(&p.start.Exec) {
 		p.keeper.task(func() { p.repairMounts(m) })
 	}
 }
@@ -252,10 +252,10 @@ func (p *process) watchMounts() {
 // repairMounts restores the mounts that a live process has lost through changes on the host. It takes the member's lock
 // itself, but releases it while mounting, which may hang.
 func (p *process) repairMounts(m *mainProc) {
-	defer p.keeper.views.slots.Take(context.Background())()
-	m.view.queued.Store(false)
+	defer p.keeper.mountWatch.slots.Take(context.Background())()
+	m.mountNS.queued.Store(false)
 	p.member.mu.Lock()
-	v := &m.view
+	v := &m.mountNS
 	if p.main != m || v.repairing {
 		v.again = true
 		p.member.mu.Unlock()
@@ -265,17 +265,19 @@ func (p *process) repairMounts(m *mainProc) {
 	remount := launch.Remount{
 		Launcher:  p.keeper.launch,
 		GraceOver: !v.missing.IsZero() && time.Since(v.missing) >= missingFileGrace,
-		Watch:     func(dir int, name string) error { return p.keeper.views.add(p, m, dir, name) },
-		NewPoint:  func(path string) (*launch.NewPoint, error) { return p.keeper.views.newPoint(path, p.keeper.reveal) },
+		Watch:     func(dir int, name string) error { return p.keeper.mountWatch.add(p, m, dir, name) },
+		NewPoint: func(path string) (*launch.NewPoint, error) {
+			return p.keeper.mountWatch.newPoint(path, p.keeper.reveal)
+		},
 	}
-	p.keeper.views.addMounts(p, m, launch.MountPoints(&p.start.Exec))
+	p.keeper.mountWatch.addMounts(p, m, launch.MountPoints(&p.start.Exec))
 	err := remount.Enter(&p.start.Exec, p.keeper.live(m))
 	p.member.mu.Unlock()
 	if err == nil {
 		err = remount.Run()
 	}
 	for _, n := range remount.Made {
-		if p.keeper.views.markMounted(n, m) {
+		if p.keeper.mountWatch.markMounted(n, m) {
 			p.keeper.reveal(n)
 		}
 	}
@@ -283,7 +285,7 @@ func (p *process) repairMounts(m *mainProc) {
 	p.member.mu.Lock()
 	defer p.member.mu.Unlock()
 	if p.main != m || p.keeper.hasExited(m) {
-		p.keeper.views.forget(m)
+		p.keeper.mountWatch.forget(m)
 		return
 	}
 	if errors.Is(err, launch.ErrMountHung) { // a retry would hang too, and the stuck thread still uses remount
@@ -314,7 +316,7 @@ func (p *process) repairLater(m *mainProc, in time.Duration) {
 // reportMounts logs and publishes what was restored and what failed. The member's lock is held.
 func (p *process) reportMounts(remount *launch.Remount, err error) {
 	about := []any{"member", p.key.member, "process", p.key.process}
-	v := &p.main.view
+	v := &p.main.mountNS
 	if remount.Unwatched != nil && !v.unwatched {
 		v.unwatched = true
 		p.keeper.log.Warn("cannot watch a member's mounts, polling instead", append(about, "err", remount.Unwatched)...)

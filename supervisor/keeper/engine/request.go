@@ -238,7 +238,7 @@ func (k *Keeper) updateProcess(member, process string, s keeper.Settings) error 
 		p.output.setLimit(logMax(&s))
 	}
 	hurried := p.shortenStop(s.StopTimeout)
-	p.saveLife()
+	p.saveExecRecord()
 	if s.Fence != was.Fence || (s.PreStop != nil) != p.status.PreStop || s.Place != was.Place || s.StopTimeout != was.StopTimeout || hurried {
 		p.publish()
 	}

@@ -151,7 +151,7 @@ func (p *process) rearm() {
 	case p.main == nil && p.status.Gone(): // with a damaged record it is Failed and may still run
 		return
 	case p.main == nil:
-		p.drain()
+		p.clearLeftovers()
 		return
 	case p.main.own == nil:
 		p.watchAdopted()

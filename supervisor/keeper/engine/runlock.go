@@ -101,7 +101,7 @@ func endHolders(path string) error {
 		if time.Now().After(until) { // not sooner: a dying holder is invisible for a moment
 			return fmt.Errorf("%w: %s is held by %s", keeper.ErrLocked, path, holderText(path))
 		}
-		time.Sleep(drainFirst) // they exit as soon as they are scheduled
+		time.Sleep(leftoverPollFirst) // they exit as soon as they are scheduled
 	}
 }
 

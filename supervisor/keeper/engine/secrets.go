@@ -29,14 +29,14 @@ const (
 	secretsPrefix = "supd-secrets-"
 )
 
-// lifeSecrets are the secrets that the current execution of a process was started with.
-type lifeSecrets struct {
+// execSecrets are the secrets that the current execution of a process was started with.
+type execSecrets struct {
 	Values []keeper.Secret `json:"values,omitempty"`
 	File   string          `json:"file,omitempty"` // the name of their copy in sharedMemory
 }
 
 // giveTo replaces the secret files that x names by these values.
-func (s lifeSecrets) giveTo(x *keeper.Exec) {
+func (s execSecrets) giveTo(x *keeper.Exec) {
 	x.Secrets = nil
 	var vars []string
 	for _, v := range s.Values {
@@ -51,7 +51,7 @@ func (s lifeSecrets) giveTo(x *keeper.Exec) {
 	}
 }
 
-// readSecrets reads the secrets for a new execution. The caller saves the life file and then calls saveSecrets, so that
+// readSecrets reads the secrets for a new execution. The caller saves the exec record and then calls saveSecrets, so that
 // no copy exists that the next keeper would not find.
 func (p *process) readSecrets() error {
 	var values []keeper.Secret
@@ -69,7 +69,7 @@ func (p *process) readSecrets() error {
 func (p *process) setSecrets(values []keeper.Secret) {
 	p.dropSecrets()
 	if len(values) > 0 {
-		p.secrets = lifeSecrets{Values: values, File: secretsPrefix + rand.Text()}
+		p.secrets = execSecrets{Values: values, File: secretsPrefix + rand.Text()}
 	}
 }
 
@@ -92,7 +92,7 @@ func (p *process) dropSecrets() {
 			p.keeper.log.Error("failed to remove the saved secrets of a process", "member", p.key.member, "process", p.key.process, "err", err)
 		}
 	}
-	p.secrets = lifeSecrets{}
+	p.secrets = execSecrets{}
 }
 
 // adoptSecrets finds the secrets of a process that an earlier keeper started: in their copy, or else by recoverSecrets.
@@ -115,7 +115,7 @@ func (p *process) adoptSecrets() {
 		environ = nil
 	}
 	p.setSecrets(recoverSecrets(p.start.Secrets, environ, time.Now().Add(-p.main.stat.Age())))
-	p.saveLife()
+	p.saveExecRecord()
 	p.trouble = joinMessages(p.trouble, p.saveSecrets())
 	p.publish()
 }
@@ -158,7 +158,7 @@ func isSecretsFile(name string) bool {
 	return strings.HasPrefix(name, secretsPrefix) && filepath.Base(name) == name
 }
 
-func writeSecrets(s lifeSecrets) error {
+func writeSecrets(s execSecrets) error {
 	var on unix.Statfs_t
 	if err := unix.Statfs(sharedMemory, &on); err != nil {
 		return &os.PathError{Op: "statfs", Path: sharedMemory, Err: err}
@@ -206,14 +206,14 @@ func loadSecrets(name string) ([]keeper.Secret, error) {
 }
 
 // runningSecrets returns the secrets of a process, or ErrNotFound if it does not run.
-func (k *Keeper) runningSecrets(member, process string) (lifeSecrets, error) {
+func (k *Keeper) runningSecrets(member, process string) (execSecrets, error) {
 	p, err := k.lockProcess(member, process)
 	if err != nil {
-		return lifeSecrets{}, err
+		return execSecrets{}, err
 	}
 	defer p.member.mu.Unlock()
 	if p.main == nil || p.recordErr != nil {
-		return lifeSecrets{}, fmt.Errorf("%w: %s is not running", keeper.ErrNotFound, p.key.label())
+		return execSecrets{}, fmt.Errorf("%w: %s is not running", keeper.ErrNotFound, p.key.label())
 	}
 	return p.secrets, nil
 }

@@ -37,12 +37,12 @@ func (r *fixture) wantSecret(t *testing.T, when string, s keeper.Start, want str
 	}
 }
 
-// secretsCopy returns the path of the copy that the only life file names.
+// secretsCopy returns the path of the copy that the only exec record names.
 func (r *fixture) secretsCopy(t *testing.T) string {
 	t.Helper()
 	lives, err := filepath.Glob(filepath.Join(r.dir, "records", "*.life"))
 	if err != nil || len(lives) != 1 {
-		t.Fatalf("life files: %v, %v", lives, err)
+		t.Fatalf("exec records: %v, %v", lives, err)
 	}
 	b, err := os.ReadFile(lives[0])
 	if err != nil {
@@ -51,7 +51,7 @@ func (r *fixture) secretsCopy(t *testing.T) string {
 	line, _, _ := strings.Cut(string(b), "\n")
 	var life struct{ Secrets string }
 	if err := json.Unmarshal([]byte(line), &life); err != nil || life.Secrets == "" {
-		t.Fatalf("the life file %s names no copy: %v", line, err)
+		t.Fatalf("the exec record %s names no copy: %v", line, err)
 	}
 	return filepath.Join("/dev/shm", life.Secrets)
 }

@@ -285,8 +285,8 @@ func TestSessionTerminal(t *testing.T) {
 	})
 }
 
-// A session enters the member's own view, also when another keeper has started it, and stays in its cgroup.
-func TestSessionView(t *testing.T) {
+// A session enters the member's own mount namespace, also when another keeper has started it, and stays in its cgroup.
+func TestSessionMountNS(t *testing.T) {
 	t.Parallel()
 	r := newCgroupFixture(t)
 	dir := t.TempDir()

@@ -33,7 +33,7 @@ func (r *fixture) run(script string, change func(*keeper.Exec)) string {
 	return string(res.Output)
 }
 
-func TestPrivateView(t *testing.T) {
+func TestPrivateMountNS(t *testing.T) {
 	t.Parallel()
 	needRoot(t)
 	both(t, func(t *testing.T, r *fixture) {
@@ -61,7 +61,7 @@ func TestPrivateView(t *testing.T) {
 			t.Errorf("what it wrote: %q, %v", b, err)
 		}
 		if b, err := os.ReadFile(filepath.Join(target, "table")); !errors.Is(err, os.ErrNotExist) {
-			t.Errorf("its view is seen outside: %q, %v", b, err)
+			t.Errorf("its mount namespace is seen outside: %q, %v", b, err)
 		}
 		if h, err := os.Hostname(); err != nil || h == "web-0" {
 			t.Errorf("the host's name is %q, %v", h, err)

@@ -125,7 +125,7 @@ func (p *process) beginStop(timeout time.Duration, why string) {
 	p.killAt, p.killMax = now.Add(timeout), now.Add(extendTimes*min(timeout, maxStopCounted))
 	if p.main == nil { // the leftovers of a dead main process get no grace period
 		p.killAt = time.Now()
-		p.drain()
+		p.clearLeftovers()
 		return
 	}
 	if timeout == 0 {
@@ -139,7 +139,7 @@ func (p *process) beginStop(timeout time.Duration, why string) {
 	}
 	p.later(timeout, p.killDue)
 	p.publish()
-	p.saveLife()
+	p.saveExecRecord()
 }
 
 // killDue kills a process at the end of its stop timeout, unless the program has extended that.
@@ -155,7 +155,7 @@ func (p *process) killDue() {
 func (p *process) killAll() {
 	p.grace.set(0)
 	if p.main == nil {
-		p.drain()
+		p.clearLeftovers()
 		return
 	}
 	p.keeper.log.Warn("killing a process that did not stop in time", "member", p.key.member, "process", p.key.process,
@@ -164,8 +164,8 @@ func (p *process) killAll() {
 		p.trouble = fmt.Sprintf("cannot kill process %d: %v", p.main.stat.PID, err)
 	}
 	p.publish()
-	p.saveLife()
-	p.later(drainFallback, p.killAll) // repeat until the exit is reported
+	p.saveExecRecord()
+	p.later(leftoverPollFallback, p.killAll) // repeat until the exit is reported
 }
 
 // killMain kills the live main process and its descendants.

@@ -209,7 +209,7 @@ func (s *session) releaseTool() {
 // killMarked kills the processes whose mark begins with prefix, and the Unix sessions that they lead. This finds the
 // processes that no cgroup contains.
 func killMarked(prefix string) error {
-	for until := time.Now().Add(cgroup.KillWait); ; time.Sleep(drainFirst) {
+	for until := time.Now().Add(cgroup.KillWait); ; time.Sleep(leftoverPollFirst) {
 		procs, err := proc.ToolProcesses(prefix)
 		if err != nil || len(procs) == 0 {
 			return err

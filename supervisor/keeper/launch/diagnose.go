@@ -20,7 +20,7 @@ import (
 )
 
 // diagnose works out which step of a fork and exec failed, and why: the kernel returns only one errno for all of them.
-// It must run in the program's view.
+// It must run in the program's mount namespace.
 func diagnose(e *Exec, path string, err error) *ErrExec {
 	var ex *ErrExec
 	switch {

@@ -1,5 +1,5 @@
 // Package launch starts a child process from an Exec, which describes the program, its user, its limits and its
-// private view of the host's files. It also reaps its children, and restores mounts that a view loses when the host
+// private mount namespace. It also reaps its children, and restores mounts that a mount namespace loses when the host
 // changes.
 //
 // A Launcher uses the first of three methods that supports everything in the Exec:

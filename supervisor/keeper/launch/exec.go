@@ -14,7 +14,7 @@ const TetherFD = 732
 // SelfExe is the running binary, even if its file was replaced.
 const SelfExe = "/proc/self/exe"
 
-// Mount is a bind mount in a member's private view. Source must exist. A missing Target is created as a directory or an
+// Mount is a bind mount in a member's private mount namespace. Source must exist. A missing Target is created as a directory or an
 // empty file, to match the source.
 type Mount struct {
 	Source   string `json:"source"`
@@ -69,12 +69,12 @@ type Exec struct {
 	// Address puts the process into its member's network namespace; zero = the host's network.
 	Address network.Address `json:"address,omitzero"`
 
-	// ReadOnlyPaths are read-only in the private view, with everything below them except Mounts. "/" also spares /dev
+	// ReadOnlyPaths are read-only in the private mount namespace, with everything below them except Mounts. "/" also spares /dev
 	// and /proc.
 	ReadOnlyPaths []string `json:"readOnlyPaths,omitempty"`
 
 	// Confined keeps missing mount points off the host where they would intrude on others: in another user's directory,
-	// and in or above one of ForeignPaths. They are created in the private view instead. An older keeper ignores this.
+	// and in or above one of ForeignPaths. They are created in the private mount namespace instead. An older keeper ignores this.
 	Confined     bool     `json:"confined,omitempty"`
 	ForeignPaths []string `json:"foreignPaths,omitempty"`
 

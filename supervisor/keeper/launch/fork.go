@@ -17,7 +17,7 @@ const setupTimeout = 30 * time.Second
 
 // needsThread reports whether e sets a property that a child inherits from the forking thread.
 func needsThread(e *Exec) bool {
-	return NeedsView(e) || e.Hostname != "" || e.NoNewPrivs || e.Umask >= 0 || e.Nice != nil || e.SetCapabilities
+	return NeedsMountNS(e) || e.Hostname != "" || e.NoNewPrivs || e.Umask >= 0 || e.Nice != nil || e.SetCapabilities
 }
 
 // threadSteps set up, in this order, what a program inherits from the thread that forks it. Namespaces, umask,
@@ -81,7 +81,7 @@ func unshare(e *Exec) error { return namespaceError(unix.Unshare(unix.CLONE_FS |
 
 // namespaceFlags returns the namespaces to create for e.
 func namespaceFlags(e *Exec) (flags int) {
-	if NeedsView(e) {
+	if NeedsMountNS(e) {
 		flags |= unix.CLONE_NEWNS
 	}
 	if e.Hostname != "" {

@@ -96,7 +96,7 @@ type Program struct {
 	TTY   bool    // stdio is a terminal, to be the controlling one
 	Self  bool    // the program is the keeper's own binary
 	Held  []int   // descriptors that the program inherits, numbered consecutively from proc.ToolFD
-	// cgroupFD is the cgroup, or 0. It is opened on the host, because it may be read-only in the program's view.
+	// cgroupFD is the cgroup, or 0. It is opened on the host, because it may be read-only in the program's mount namespace.
 	cgroupFD int
 	MayFork  func() error // called right before the fork, and can refuse it; may be nil
 }
@@ -139,7 +139,7 @@ func (l *Launcher) Start(n Program, c *Child) *ErrExec {
 	return l.direct(n, env, c)
 }
 
-// direct forks and execs the program, in the view and with the properties of this thread.
+// direct forks and execs the program, in the mount namespace and with the properties of this thread.
 func (l *Launcher) direct(n Program, env []string, c *Child) *ErrExec {
 	path, err := lookPath(n.Exec, env)
 	if n.Self {

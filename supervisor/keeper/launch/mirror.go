@@ -12,7 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A mirror is a tmpfs that covers a directory in one view, and on which each entry of that directory is mounted again.
+// A mirror is a tmpfs that covers a directory in one mount namespace, and on which each entry of that directory is mounted again.
 // So it shows the same files, and can have more. It does not follow later changes of the directory's own entries. It
 // ends up read-only, because whatever a program created in it would be lost.
 
@@ -53,7 +53,7 @@ func mountMirror(dir string, omit []string) (int, error) {
 }
 
 func readEntries(dir int) ([]fs.DirEntry, error) {
-	f, err := os.Open(ViewFDPath(dir))
+	f, err := os.Open(MountNSFDPath(dir))
 	if err != nil {
 		return nil, err
 	}
@@ -92,7 +92,7 @@ func newTmpfsLike(dir int) (int, error) {
 	if err != nil {
 		return -1, os.NewSyscallError("fsmount", err)
 	}
-	if err := copyACL(ViewFDPath(dir), ViewFDPath(fd)); err != nil {
+	if err := copyACL(MountNSFDPath(dir), MountNSFDPath(fd)); err != nil {
 		unix.Close(fd)
 		return -1, err
 	}
@@ -138,7 +138,7 @@ func copyLink(dir, mirror int, name string) error {
 }
 
 // changeRoot makes a mirror of "/" this thread's root, which mounting on "/" alone does not do. It keeps the working
-// directory, for ViewFDPath.
+// directory, for MountNSFDPath.
 func changeRoot(mirror int) error {
 	cwd, err := unix.Open(".", unix.O_PATH|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	if err != nil {
@@ -153,5 +153,5 @@ func changeRoot(mirror int) error {
 
 // sealMirror makes a mirror read-only. Its entries stay as writable as they are on the host.
 func sealMirror(mirror int) error {
-	return os.NewSyscallError("mount", unix.Mount("", ViewFDPath(mirror), "", unix.MS_BIND|unix.MS_REMOUNT|unix.MS_RDONLY, ""))
+	return os.NewSyscallError("mount", unix.Mount("", MountNSFDPath(mirror), "", unix.MS_BIND|unix.MS_REMOUNT|unix.MS_RDONLY, ""))
 }

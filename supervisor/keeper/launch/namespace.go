@@ -132,12 +132,12 @@ func onSpareThread(f func()) {
 	<-done
 }
 
-// ViewFDPath returns a path to a descriptor, for a thread that creates or repairs a view. It is relative to that
+// MountNSFDPath returns a path to a descriptor, for a thread that creates or repairs a mount namespace. It is relative to that
 // thread's working directory, because the /proc of an isolated member does not show the keeper.
-func ViewFDPath(fd int) string { return "self/fd/" + strconv.Itoa(fd) }
+func MountNSFDPath(fd int) string { return "self/fd/" + strconv.Itoa(fd) }
 
 // enter moves this thread into namespaces, after which it must not be reused without a reset. Its working directory
-// becomes the keeper's /proc, for ViewFDPath.
+// becomes the keeper's /proc, for MountNSFDPath.
 func enter(ns []namespace) error {
 	own, err := unix.Open("/proc", unix.O_PATH|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	if err != nil {

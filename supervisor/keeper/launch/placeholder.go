@@ -88,15 +88,15 @@ func mountedAnywhere(path string) (bool, error) {
 	seen := map[string]bool{}
 	for _, pid := range pids { // a process that cannot be read has exited
 		dir := "/proc/" + strconv.Itoa(pid)
-		view, err := os.Readlink(dir + "/ns/mnt")
-		if err != nil || seen[view] {
+		mountNS, err := os.Readlink(dir + "/ns/mnt")
+		if err != nil || seen[mountNS] {
 			continue
 		}
 		mounts, err := os.ReadFile(dir + "/mounts")
 		if strings.Contains(string(mounts), field) {
 			return true, nil
 		}
-		seen[view] = err == nil
+		seen[mountNS] = err == nil
 	}
 	return false, nil
 }

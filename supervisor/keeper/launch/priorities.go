@@ -20,7 +20,7 @@ type priorities struct {
 	oom  int // its own score
 	now  int // its current score, which is the child's during a fork
 	log  *slog.Logger
-	self *os.File // /proc/self; a thread in an isolated member's view does not find it by that path
+	self *os.File // /proc/self; a thread in an isolated member's mount namespace does not find it by that path
 }
 
 func newPriorities(log *slog.Logger) (priorities, error) {

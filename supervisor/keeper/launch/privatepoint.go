@@ -12,7 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A missing mount point is normally created on the host. A private one exists only in the program's view, inside a
+// A missing mount point is normally created on the host. A private one exists only in the program's mount namespace, inside a
 // mirror of its directory. A mount point is private if creating it would intrude on others (see Exec.Confined), or if
 // another member's mount point of the other kind is in its way.
 
@@ -35,7 +35,7 @@ func (p place) path() string { return filepath.Join(p.entry(), filepath.Join(p.b
 func (p place) fits(dir bool) bool { return p.exists && len(p.below) == 0 && p.isDir == dir }
 
 // locate finds the place of an absolute path. It follows the links that openTarget follows. self returns the path of a
-// descriptor in /proc, which differs inside a view.
+// descriptor in /proc, which differs inside a mount namespace.
 func locate(path string, self func(fd int) string) (place, error) {
 	p := place{dir: "/"}
 	var failed error
@@ -135,9 +135,9 @@ func pointConflict(p place, dir, ours bool) error {
 }
 
 // outermost returns the mounts that are not below another mount. The others have their mount points inside that mount.
-func outermost(steps []viewStep) (found []viewStep) {
+func outermost(steps []mountNSStep) (found []mountNSStep) {
 	for i, s := range steps {
-		if s.mount != nil && !slices.ContainsFunc(steps[:i], func(o viewStep) bool { return o.mount != nil && covers(o.path, s.path) }) {
+		if s.mount != nil && !slices.ContainsFunc(steps[:i], func(o mountNSStep) bool { return o.mount != nil && covers(o.path, s.path) }) {
 			found = append(found, s)
 		}
 	}
@@ -145,7 +145,7 @@ func outermost(steps []viewStep) (found []viewStep) {
 }
 
 // planMirrors returns the directories that need a mirror for the mounts, each with the entries that it must leave out.
-func planMirrors(e *Exec, mounts []viewStep) (map[string][]string, error) {
+func planMirrors(e *Exec, mounts []mountNSStep) (map[string][]string, error) {
 	var mirrors map[string][]string
 	for _, s := range mounts {
 		dir, err := isDirectory(s.tree)
@@ -155,11 +155,11 @@ func planMirrors(e *Exec, mounts []viewStep) (map[string][]string, error) {
 		if hasPoint(s.path, dir) {
 			continue
 		}
-		p, err := locate(s.path, ViewFDPath)
+		p, err := locate(s.path, MountNSFDPath)
 		if err != nil {
 			return nil, err
 		}
-		private, err := needsPrivatePoint(e, p, dir, ViewFDPath)
+		private, err := needsPrivatePoint(e, p, dir, MountNSFDPath)
 		if err != nil {
 			return nil, err
 		}
@@ -175,7 +175,7 @@ func planMirrors(e *Exec, mounts []viewStep) (map[string][]string, error) {
 	}
 	// The other mount points in a mirror become private too. If the host removed one, it could not be restored there.
 	for _, s := range mounts {
-		p, err := locate(s.path, ViewFDPath)
+		p, err := locate(s.path, MountNSFDPath)
 		if err != nil {
 			return nil, err
 		}
@@ -198,8 +198,8 @@ func hasPoint(path string, dir bool) bool {
 }
 
 // makePrivatePoints mounts the mirrors, creates all mount points that are missing, and makes the mirrors read-only. It
-// runs in the view.
-func makePrivatePoints(mirrors map[string][]string, mounts []viewStep) (err error) {
+// runs in the mount namespace.
+func makePrivatePoints(mirrors map[string][]string, mounts []mountNSStep) (err error) {
 	var made []int
 	defer func() {
 		for _, fd := range made {

@@ -14,18 +14,18 @@ import (
 	"supd/supervisor/keeper/proc"
 )
 
-// Remount is one pass that checks a live process's view and restores the mounts it has lost.
+// Remount is one pass that checks a live process's mount namespace and restores the mounts it has lost.
 type Remount struct {
 	Launcher  *Launcher // lends its threads
 	exec      Exec      // what decides on private mount points
-	steps     []viewStep
+	steps     []mountNSStep
 	in        []namespace // the process's
 	GraceOver bool        // missing files have been left alone for long enough
 	Watch     func(dir int, name string) error
 
 	NewPoint func(path string) (*NewPoint, error)
-	Made     []*NewPoint // replacements for missing directories
-	private  []viewStep  // lost mounts whose mount points are created in the view
+	Made     []*NewPoint   // replacements for missing directories
+	private  []mountNSStep // lost mounts whose mount points are created in the mount namespace
 
 	Restored     []string // what was mounted again
 	RestoredDirs []string // the part of Restored that the member could write to in between
@@ -53,7 +53,7 @@ const mountTries = 5
 // MountPoints returns the targets of a program's mounts.
 func MountPoints(e *Exec) []string {
 	var paths []string
-	for _, s := range viewSteps(e) {
+	for _, s := range mountNSSteps(e) {
 		if s.mount != nil {
 			paths = append(paths, s.path)
 		}
@@ -63,14 +63,14 @@ func MountPoints(e *Exec) []string {
 
 // Enter opens the mount namespace of the process, which was started with e.
 func (r *Remount) Enter(e *Exec, p Live) (err error) {
-	r.exec, r.steps = *e, viewSteps(e)
+	r.exec, r.steps = *e, mountNSSteps(e)
 	r.in, err = openNamespaces(p, []namespace{mountNamespace})
 	return err
 }
 
 // Run sets the watches and restores lost mounts until none is missing.
 func (r *Remount) Run() error {
-	if len(r.in) == 0 { // it has no private view
+	if len(r.in) == 0 { // it has no private mount namespace
 		return nil
 	}
 	err := r.try()
@@ -178,7 +178,7 @@ func (r *Remount) lost() (lost []int, err error) {
 }
 
 // present reports whether the step is still in effect, mounted or read-only. fd is its opened path.
-func (s viewStep) present(fd int) (bool, error) {
+func (s mountNSStep) present(fd int) (bool, error) {
 	if s.mount == nil {
 		var fs unix.Statfs_t
 		err := unix.Fstatfs(fd, &fs)
@@ -196,7 +196,7 @@ func (s viewStep) present(fd int) (bool, error) {
 	return st.Attributes&unix.STATX_ATTR_MOUNT_ROOT != 0 && (s.id == proc.FileID{} || id.Dev == s.id.Dev), nil
 }
 
-// prepare opens the sources of lost mounts and creates missing mount points. It works in the host's view, since the
+// prepare opens the sources of lost mounts and creates missing mount points. It works in the host's mount namespace, since the
 // member's may be read-only. It skips files that the host may be about to replace.
 func (r *Remount) prepare(lost []int) (ready []int, err error) {
 	for _, i := range lost {
@@ -277,7 +277,7 @@ func isDirectory(fd int) (bool, error) {
 	return st.Mode&unix.S_IFMT == unix.S_IFDIR, os.NewSyscallError("fstat", err)
 }
 
-// mountAgain repeats the lost steps. It runs inside the view.
+// mountAgain repeats the lost steps. It runs inside the mount namespace.
 func (r *Remount) mountAgain(lost []int) error {
 	for _, n := range r.Made { // every pass locks in path order
 		n.mu.Lock()
@@ -305,8 +305,8 @@ func (r *Remount) mountAgain(lost []int) error {
 		if err != nil {
 			return err
 		}
-		// The source comes from the host's view, where mounts are shared. The member's must not propagate there.
-		err = unix.Mount("", ViewFDPath(fd), "", unix.MS_REC|unix.MS_SLAVE, "")
+		// The source comes from the host's mount namespace, where mounts are shared. The member's must not propagate there.
+		err = unix.Mount("", MountNSFDPath(fd), "", unix.MS_REC|unix.MS_SLAVE, "")
 		dir, derr := isDirectory(fd)
 		unix.Close(fd)
 		if err := errors.Join(err, derr); err != nil {
@@ -319,7 +319,7 @@ func (r *Remount) mountAgain(lost []int) error {
 	return nil
 }
 
-// restorePrivatePoints creates the private mount points that were lost. It runs inside the view.
+// restorePrivatePoints creates the private mount points that were lost. It runs inside the mount namespace.
 func (r *Remount) restorePrivatePoints() error {
 	mirrors, err := planMirrors(&r.exec, r.private)
 	if err != nil || len(mirrors) == 0 {

@@ -42,7 +42,7 @@ var stageSteps = []struct {
 	do   func(*stageConfig) error
 }{
 	{"cgroup", stageCgroup},
-	{"mount", func(*stageConfig) error { return os.Chdir("/proc") }}, // for ViewFDPath
+	{"mount", func(*stageConfig) error { return os.Chdir("/proc") }}, // for MountNSFDPath
 	{"mount", onExec(stageMounts)},
 	{"hostname", onExec(stageHostname)},
 	{"nice", onExec(stageNice)},
@@ -247,7 +247,7 @@ func Check(e *Exec) error {
 	if _, err := capabilitySet(e.Capabilities); err != nil {
 		return err
 	}
-	if err := checkView(e); err != nil {
+	if err := checkMountNS(e); err != nil {
 		return err
 	}
 	for _, s := range e.Secrets {
@@ -258,7 +258,7 @@ func Check(e *Exec) error {
 	return nil
 }
 
-func checkView(e *Exec) error {
+func checkMountNS(e *Exec) error {
 	for _, m := range e.Mounts {
 		if !filepath.IsAbs(m.Source) || !filepath.IsAbs(m.Target) || (m.Beneath != "" && !filepath.IsAbs(m.Beneath)) {
 			return fmt.Errorf("the mount of %q on %q must use absolute paths", m.Source, m.Target)

@@ -13,8 +13,8 @@ import (
 	"supd/supervisor/keeper/proc"
 )
 
-// viewStep is one change of a private view: a mount on a path, or, without one, the path made read-only.
-type viewStep struct {
+// mountNSStep is one change of a private mount namespace: a mount on a path, or, without one, the path made read-only.
+type mountNSStep struct {
 	path  string
 	mount *Mount
 	tree  int         // the mount's source, as it was before anything was changed; -1 = not open
@@ -22,36 +22,36 @@ type viewStep struct {
 	asIs  bool        // do not create the mount point
 }
 
-func (s *viewStep) close() {
+func (s *mountNSStep) close() {
 	if s.tree >= 0 {
 		unix.Close(s.tree)
 		s.tree = -1
 	}
 }
 
-// NeedsView reports whether e needs a mount namespace.
-func NeedsView(e *Exec) bool { return len(e.Mounts) > 0 || len(e.ReadOnlyPaths) > 0 }
+// NeedsMountNS reports whether e needs a mount namespace.
+func NeedsMountNS(e *Exec) bool { return len(e.Mounts) > 0 || len(e.ReadOnlyPaths) > 0 }
 
-// viewSteps orders the changes parents first, so that a mount below a read-only path stays writable and no mount hides
+// mountNSSteps orders the changes parents first, so that a mount below a read-only path stays writable and no mount hides
 // an earlier one. A path that is both mounted and read-only ends up read-only.
-func viewSteps(e *Exec) []viewStep {
-	steps := make([]viewStep, 0, len(e.Mounts)+len(e.ReadOnlyPaths))
+func mountNSSteps(e *Exec) []mountNSStep {
+	steps := make([]mountNSStep, 0, len(e.Mounts)+len(e.ReadOnlyPaths))
 	for i := range e.Mounts {
-		steps = append(steps, viewStep{path: filepath.Clean(e.Mounts[i].Target), mount: &e.Mounts[i], tree: -1})
+		steps = append(steps, mountNSStep{path: filepath.Clean(e.Mounts[i].Target), mount: &e.Mounts[i], tree: -1})
 	}
 	for _, p := range e.ReadOnlyPaths {
-		steps = append(steps, viewStep{path: filepath.Clean(p), tree: -1})
+		steps = append(steps, mountNSStep{path: filepath.Clean(p), tree: -1})
 	}
-	slices.SortStableFunc(steps, func(a, b viewStep) int {
+	slices.SortStableFunc(steps, func(a, b mountNSStep) int {
 		return slices.Compare(strings.Split(a.path, "/"), strings.Split(b.path, "/"))
 	})
 	// "/" splits into two empty parts: it sorts before all else.
 	return steps
 }
 
-// stageMounts creates the private view. Host mounts propagate in, but ours do not propagate out.
+// stageMounts creates the private mount namespace. Host mounts propagate in, but ours do not propagate out.
 func stageMounts(e *Exec) error {
-	if !NeedsView(e) {
+	if !NeedsMountNS(e) {
 		return nil
 	}
 	if err := unix.Mount("", "/", "", unix.MS_REC|unix.MS_SLAVE, ""); err != nil {
@@ -61,7 +61,7 @@ func stageMounts(e *Exec) error {
 	if err := prepareHostPaths(e); err != nil {
 		return err
 	}
-	steps := viewSteps(e)
+	steps := mountNSSteps(e)
 	defer func() {
 		for i := range steps {
 			steps[i].close()
@@ -97,7 +97,7 @@ func stageMounts(e *Exec) error {
 }
 
 // makePoints creates the missing mount points of mounts.
-func makePoints(mounts []viewStep) error {
+func makePoints(mounts []mountNSStep) error {
 	for _, s := range mounts {
 		fd, err := s.target()
 		if err != nil {
@@ -113,7 +113,7 @@ func covers(dir, path string) bool {
 	return path == dir || strings.HasPrefix(path, strings.TrimSuffix(dir, "/")+"/")
 }
 
-func (s viewStep) do() error {
+func (s mountNSStep) do() error {
 	if s.mount == nil {
 		return readOnlyPath(s.path)
 	}
@@ -129,7 +129,7 @@ func (s viewStep) do() error {
 }
 
 // target opens the mount point, and creates it if it is missing.
-func (s viewStep) target() (int, error) {
+func (s mountNSStep) target() (int, error) {
 	if s.asIs {
 		return openTarget(s.path, nil)
 	}
@@ -196,7 +196,7 @@ func attach(tree, target int, path string, readOnly bool) error {
 	}
 	err := unix.MoveMount(tree, "", target, "", unix.MOVE_MOUNT_F_EMPTY_PATH|unix.MOVE_MOUNT_T_EMPTY_PATH)
 	if errors.Is(err, unix.ENOSYS) {
-		err = unix.Mount(ViewFDPath(tree), ViewFDPath(target), "", unix.MS_BIND|unix.MS_REC, "")
+		err = unix.Mount(MountNSFDPath(tree), MountNSFDPath(target), "", unix.MS_BIND|unix.MS_REC, "")
 	}
 	if err != nil || !later {
 		return err
@@ -215,7 +215,7 @@ func remountReadOnly(path string) error {
 		return err
 	}
 	keep := uintptr(fs.Flags) & (unix.MS_NOSUID | unix.MS_NODEV | unix.MS_NOEXEC | unix.MS_NOATIME | unix.MS_NODIRATIME)
-	return unix.Mount("", ViewFDPath(fd), "", unix.MS_BIND|unix.MS_REMOUNT|unix.MS_RDONLY|keep, "")
+	return unix.Mount("", MountNSFDPath(fd), "", unix.MS_BIND|unix.MS_REMOUNT|unix.MS_RDONLY|keep, "")
 }
 
 // keepWritable are the paths that stay writable under a read-only root, because most programs need them.

@@ -77,7 +77,7 @@ func TestReadOnlyPaths(t *testing.T) {
 			}
 		}
 		if err := os.WriteFile(free+"/host", nil, 0o600); err != nil {
-			t.Errorf("the host's own view: %v", err)
+			t.Errorf("the host's own mount namespace: %v", err)
 		}
 	})
 	run := keeper.Run{Member: "a", Process: "main", Exec: r.shell("", "exit 0").Exec}
