@@ -52,12 +52,13 @@ var imports = map[string]string{
 	"core/lease":    "/raftstore/state",
 	"core/plan":     "/raftstore/state core/human spec",
 	"core/policy":   "/raftstore/state spec",
+	"core/resolve":  "/raftstore/state core/explain core/policy core/programs spec",
 	"core/shell":    "spec",
 	"core/template": "spec",
 
 	"control": "/raftstore/state api core/known core/lease core/plan spec",
 
-	"server":         "/raftstore/state api client core/explain core/human core/known core/policy core/template pki server/metrics server/openapi core/programs spec",
+	"server":         "/raftstore/state api client core/explain core/human core/known core/policy core/template pki server/metrics server/openapi core/resolve spec",
 	"server/metrics": "/raftstore/state api core/explain spec",
 	"server/openapi": "api spec",
 

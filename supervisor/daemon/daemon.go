@@ -450,7 +450,7 @@ func (d *Daemon) openServer() error {
 		SocketGroup: d.socketGroup, SocketRead: d.opts.Config.SocketRead, Limits: d.limits(), Hosts: d.opts.Config.APIHosts,
 		Certificates: d.creds, Issue: d.creds.Issue, Authority: d.creds, Rotator: d.creds,
 		Sealer: d.creds, UserIsMissing: render.UserIsMissing, HasSecretFile: render.HasSecretFile, OptionalLimits: d.opts.Config.OptionalLimits,
-		InstalledVersions: software.Host{Root: "/"}.Versions, Installer: programs.InstallerOf(os.DirFS("/")),
+		InstalledVersions: software.Host{Root: "/"}.Versions, Installer: string(programs.InstallerOf(os.DirFS("/"))),
 		KeepBefore: d.keepBefore, FileIsMissing: render.IsMissing, Meter: d.meter, Copier: d.agent.Copier(), Recorder: d.recorder,
 		TransportTo: d.creds.TransportTo, TrashKeep: d.opts.Config.TrashKeep.D(), Version: d.opts.Version, Commit: build.Commit(), Now: d.store.Now, HostNow: time.Now, Logger: d.log,
 	})

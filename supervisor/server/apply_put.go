@@ -10,6 +10,7 @@ import (
 	"supd/supervisor/api"
 	"supd/supervisor/client"
 	"supd/supervisor/core/explain"
+	"supd/supervisor/core/resolve"
 	"supd/supervisor/core/template"
 	"supd/supervisor/spec"
 )
@@ -64,7 +65,7 @@ func (s *Server) commandOf(r *http.Request, v *state.View, p *put) (state.Comman
 		err := check(in.APIVersion, in.Kind, func() []spec.Problem { spec.DefaultService(in); return spec.ValidateService(in) })
 		return &state.PutService{Namespace: m.Namespace, Name: m.Name, UID: newUID(), Labels: m.Labels, Spec: in.Spec}, err
 	}
-	return s.checkSet(p, r, v, p, storedPrograms(v, m.Namespace))
+	return s.checkSet(p, r, v, p, resolve.StoredPrograms(v, m.Namespace))
 }
 
 // stored returns the metadata of the object in a View. It is empty if there is none.

@@ -5,6 +5,7 @@ import (
 	"regexp"
 
 	"supd/raftstore/state"
+	"supd/supervisor/core/policy"
 	"supd/supervisor/spec"
 )
 
@@ -24,18 +25,17 @@ func needsLoopbackAddresses(t spec.Template) bool {
 
 // preferLoopback moves a new set that names no network mode from the pool of supd dev to the loopback plan, if it cannot
 // work in the pool. It returns a warning if it does.
-func preferLoopback(v *state.View, im images) []spec.Problem {
-	in := im.set
+func preferLoopback(v *state.View, in *spec.StatefulSet, by policy.Author, programs func(image string) *spec.ProgramSpec) []spec.Problem {
 	ns, name := in.Metadata.Namespace, in.Metadata.Name
 	first := v.Identity(ns, name, (&state.Set{Spec: in.Spec}).Start())
 	if in.Spec.Network.Mode != spec.NetworkPool || !v.Cluster.Pool.Local() || v.Set(ns, name) != nil ||
 		(first != nil && v.Cluster.Pool.Contains(first.IP)) {
 		return nil
 	}
-	if im.users.Default != "" { // the namespace's rules apply to the set, and they expect the pool
+	if policy.UsersOf(v, in, by).Default != "" { // the namespace's rules apply to the set, and they expect the pool
 		return nil
 	}
-	if tpl, _ := spec.Resolve(in.Spec, im.program); !needsLoopbackAddresses(tpl) { // the caller reports the problems
+	if tpl, _ := spec.Resolve(in.Spec, programs); !needsLoopbackAddresses(tpl) { // the caller reports the problems
 		return nil
 	}
 	in.Spec.Network.Mode = spec.NetworkMember

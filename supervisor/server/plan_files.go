@@ -10,7 +10,6 @@ import (
 	"supd/raftstore/state"
 	"supd/supervisor/client"
 	"supd/supervisor/core/explain"
-	"supd/supervisor/core/programs"
 	"supd/supervisor/spec"
 	"supd/supervisor/sys/xslices"
 )
@@ -108,7 +107,7 @@ func (s *Server) askMissingFiles(ctx context.Context, v *state.View, ask client.
 			defer mu.Unlock()
 			found[n.Name] = explain.Findings{
 				Missing: got.Paths, MissingUsers: got.Users, Overriding: got.Overrides, MissingControllers: got.Controllers, OptionalLimits: got.OptionalLimits,
-				Versions: got.Versions, Installer: programs.Installer(got.Installer),
+				Versions: got.Versions, Installer: got.Installer,
 			}
 			if err != nil {
 				unchecked = append(unchecked, n.Name)
@@ -137,7 +136,7 @@ func (s *Server) ownMissingFiles(ctx context.Context, ask client.Paths) client.P
 	}
 	found := client.Paths{
 		Paths: matching(ask.Paths, s.opts.FileIsMissing), Users: matching(ask.Users, s.opts.UserIsMissing), Overrides: matching(ask.Overrides, s.opts.HasSecretFile),
-		Versions: s.ownVersions(ctx, ask.Servers), Installer: string(s.opts.Installer),
+		Versions: s.ownVersions(ctx, ask.Servers), Installer: s.opts.Installer,
 	}
 	if len(ask.Controllers) == 0 {
 		return found

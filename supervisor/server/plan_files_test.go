@@ -105,7 +105,7 @@ func TestApplyWarnsAboutAVersionOnlyIfItDiffersFromTheTag(t *testing.T) {
 	o := n.Options()
 	o.FileIsMissing = func(path string) bool { return strings.HasSuffix(path, "/memcached") }
 	o.InstalledVersions = func(_ context.Context, server string) []string { return installed[server] }
-	o.Installer = programs.DNF
+	o.Installer = string(programs.DNF)
 	hs := httptest.NewServer(servertest.Trusting(server.New(o).Handler()))
 	defer hs.Close()
 	api, err := client.New(hs.URL, client.Options{RequestTimeout: time.Minute})

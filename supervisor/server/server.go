@@ -29,7 +29,6 @@ import (
 	"supd/supervisor/client"
 	"supd/supervisor/core/explain"
 	"supd/supervisor/core/known"
-	"supd/supervisor/core/programs"
 	"supd/supervisor/server/metrics"
 	"supd/supervisor/spec"
 )
@@ -141,7 +140,7 @@ type Options struct {
 	// InstalledVersions returns the versions of a built-in Program's server on this node. If nil, they are unknown.
 	InstalledVersions func(ctx context.Context, server string) []string
 	// Installer is the command with which this node installs packages.
-	Installer programs.Installer
+	Installer string
 	// UserIsMissing is FileIsMissing for a user. HasSecretFile reports whether a path would take precedence over a secret
 	// of the cluster. Both may be nil.
 	UserIsMissing, HasSecretFile func(string) bool

@@ -11,6 +11,7 @@ import (
 	"supd/supervisor/client"
 	"supd/supervisor/core/explain"
 	"supd/supervisor/core/policy"
+	"supd/supervisor/core/resolve"
 	"supd/supervisor/core/template"
 	"supd/supervisor/spec"
 )
@@ -36,7 +37,7 @@ func (s *Server) checkSet(w warningSink, r *http.Request, v *state.View, p *put,
 	if old := v.Set(in.Metadata.Namespace, in.Metadata.Name); state.ReplicationOf(old) != nil && in.Spec.Failover == nil && fromEarlierClient(r) {
 		return nil, refused("ClientTooOld", "cannot update statefulset %s: the set has failover, which this client does not support and would remove. Upgrade supctl or the Go client", in.Metadata.Name)
 	}
-	tpl, changed := imagesOf(v, &in, programs, authorOf(r)).settle(tpl)
+	tpl, changed := resolve.ImagesOf(v, &in, programs, authorOf(r)).Settle(tpl)
 	warn(w, changed...)
 	cmd := &state.PutSet{
 		Namespace: in.Metadata.Namespace, Name: in.Metadata.Name, UID: newUID(),
@@ -49,16 +50,6 @@ func (s *Server) checkSet(w warningSink, r *http.Request, v *state.View, p *put,
 	}
 	cmd.Silent = s.silentMembers(s.opts.Store.View(), cmd.Namespace, cmd.Name)
 	return cmd, nil
-}
-
-// storedPrograms finds the Programs of a namespace.
-func storedPrograms(v *state.View, ns string) func(string) *spec.ProgramSpec {
-	return func(name string) *spec.ProgramSpec {
-		if p := v.Program(ns, name); p != nil {
-			return &p.Spec
-		}
-		return nil
-	}
 }
 
 // PrepareSet converts a definition, in place, to the form that the log stores. It returns the template and all errors
@@ -85,18 +76,18 @@ func prepareSetOf(by policy.Author, checker *template.Checker, v *state.View, in
 		return spec.Template{}, problems
 	}
 	ns := in.Metadata.Namespace
-	im := imagesOf(v, in, programs, by)
+	images := resolve.ImagesOf(v, in, programs, by)
 	if !namesMode {
-		problems = slices.Concat(problems, preferLoopback(v, im), hostResolverWarnings(v, in))
+		problems = slices.Concat(problems, preferLoopback(v, in, by, images.Program), hostResolverWarnings(v, in))
 	}
-	tpl, more := im.resolve()
+	tpl, more := images.Resolve()
 	problems = append(problems, more...)
 	if hasErrors(more) {
 		return tpl, problems
 	}
 	problems = append(problems, chooseArtifactFormats(v, in, &tpl)...)
-	problems = append(problems, spec.Blame(checker.CheckSet(ns, in.Metadata.Name, in.Spec, tpl, v.Cluster.Zone), in.Spec, tpl, im.program)...)
-	problems = slices.Concat(problems, im.lowPortWarnings(tpl), im.containerWarnings(tpl), memberUIDProblems(v, tpl))
+	problems = append(problems, spec.Blame(checker.CheckSet(ns, in.Metadata.Name, in.Spec, tpl, v.Cluster.Zone), in.Spec, tpl, images.Program)...)
+	problems = slices.Concat(problems, images.Warnings(tpl), memberUIDProblems(v, tpl))
 	return tpl, append(problems, missingLabels(v, in.Spec.Placement.NodeSelector, tpl)...)
 }
 
@@ -370,7 +361,7 @@ func (s *Server) previewSet(w http.ResponseWriter, r *http.Request) error {
 
 // withPrograms finds Programs among those given first, then among those stored.
 func withPrograms(v *state.View, ns string, given []*spec.Program) func(string) *spec.ProgramSpec {
-	stored := storedPrograms(v, ns)
+	stored := resolve.StoredPrograms(v, ns)
 	return func(name string) *spec.ProgramSpec {
 		for _, p := range given {
 			if p != nil && p.Metadata.Name == name {

@@ -37,7 +37,7 @@ type Findings struct {
 	OptionalLimits bool
 	// Versions has the installed versions, by server. A server is missing if they are unknown.
 	Versions  map[string][]string
-	Installer programs.Installer
+	Installer string
 }
 
 // SetNeeds returns the needs of a set's newest revision. Programs and users are included only if ofHost is true.
@@ -128,7 +128,7 @@ func (n Needs) Warnings(v *state.View, found map[string]Findings) (out []string)
 			}
 		}
 		if len(packages) > 0 {
-			install[human.List(missing)] = ". To install the software, run on each node: " + found[node].Installer.Command(strings.Join(packages, " "))
+			install[human.List(missing)] = ". To install the software, run on each node: " + found[node].installCommand(packages)
 		}
 		addNode(lacking, missing, node)
 		addNode(overriding, files, node)
@@ -164,4 +164,9 @@ func (n Needs) eligibleNodes(v *state.View) (names []string) {
 	}
 	slices.Sort(names)
 	return slices.Compact(names)
+}
+
+// installCommand returns the command that installs packages on the node, given their names in Debian.
+func (f Findings) installCommand(packages []string) string {
+	return programs.Installer(f.Installer).Command(strings.Join(packages, " "))
 }

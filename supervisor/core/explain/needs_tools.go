@@ -125,7 +125,7 @@ func (n Needs) toolWarnings(nodes []string, found map[string]Findings) (out []st
 			}
 		}
 		if len(names) > 0 {
-			rest := human.List(names) + ". To install them, run on each node: " + found[node].Installer.Command(strings.Join(packages, " "))
+			rest := human.List(names) + ". To install them, run on each node: " + found[node].installCommand(packages)
 			lacking[rest] = append(lacking[rest], node)
 		}
 	}

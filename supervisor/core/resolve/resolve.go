@@ -1,4 +1,8 @@
-package server
+// Package resolve decides what the image names of a definition mean, and turns the definition into a template.
+//
+// supd emulates an image with a Program: the namespace's own if it has one, and otherwise a built-in one. The decision
+// also depends on how the set ran before, because a Program must suit the data that the set already has.
+package resolve
 
 import (
 	"bytes"
@@ -15,8 +19,8 @@ import (
 	"supd/supervisor/spec"
 )
 
-// images decides which Program each image of one definition gets: its namespace's own, else a built-in one.
-type images struct {
+// Images decides which Program each image of one definition gets: its namespace's own, else a built-in one.
+type Images struct {
 	view  *state.View
 	set   *spec.StatefulSet
 	own   func(image string) *spec.ProgramSpec
@@ -28,8 +32,9 @@ type images struct {
 	builtIns map[string]*spec.ProgramSpec
 }
 
-func imagesOf(v *state.View, in *spec.StatefulSet, named func(string) *spec.ProgramSpec, by policy.Author) images {
-	im := images{view: v, set: in, own: spec.ByImage(named), users: policy.UsersOf(v, in, by), builtIns: map[string]*spec.ProgramSpec{}}
+// ImagesOf returns the Images of a definition that an author applies. named finds the namespace's own Programs by name.
+func ImagesOf(v *state.View, in *spec.StatefulSet, named func(string) *spec.ProgramSpec, by policy.Author) Images {
+	im := Images{view: v, set: in, own: spec.ByImage(named), users: policy.UsersOf(v, in, by), builtIns: map[string]*spec.ProgramSpec{}}
 	if old := v.Set(in.Metadata.Namespace, in.Metadata.Name); old != nil && !old.Deleting {
 		if r := v.Revision(old.Meta.Namespace, old.Meta.Name, old.Revision); r != nil {
 			im.old, im.revision = old, r
@@ -38,7 +43,18 @@ func imagesOf(v *state.View, in *spec.StatefulSet, named func(string) *spec.Prog
 	return im
 }
 
-func (im images) program(image string) *spec.ProgramSpec {
+// StoredPrograms finds the Programs of a namespace.
+func StoredPrograms(v *state.View, ns string) func(string) *spec.ProgramSpec {
+	return func(name string) *spec.ProgramSpec {
+		if p := v.Program(ns, name); p != nil {
+			return &p.Spec
+		}
+		return nil
+	}
+}
+
+// Program returns the Program that emulates an image, or nil if there is none.
+func (im Images) Program(image string) *spec.ProgramSpec {
 	if b := im.builtIn(image); b != nil {
 		if im.builtIns[image] == nil {
 			_, earlier := im.earlier()
@@ -51,7 +67,7 @@ func (im images) program(image string) *spec.ProgramSpec {
 
 // earlier returns the definition and the template that wrote the set's data. Both are nil for a set without data. If the
 // set has retained volumes and its definition is no longer stored, the definition is nil and the template is empty.
-func (im images) earlier() (*spec.StatefulSetSpec, *spec.Template) {
+func (im Images) earlier() (*spec.StatefulSetSpec, *spec.Template) {
 	if im.old != nil {
 		return &im.old.Spec, &im.revision.Template
 	}
@@ -65,7 +81,7 @@ func (im images) earlier() (*spec.StatefulSetSpec, *spec.Template) {
 }
 
 // deleted returns the last deleted set of the same name, if it is still stored with a revision.
-func (im images) deleted() *state.Deleted {
+func (im Images) deleted() *state.Deleted {
 	d := im.view.LastDeleted(spec.KindStatefulSet, im.set.Metadata.Namespace, im.set.Metadata.Name, "", im.view.Cluster.Now)
 	if d == nil || len(d.Revisions) == 0 {
 		return nil
@@ -73,7 +89,7 @@ func (im images) deleted() *state.Deleted {
 	return d
 }
 
-func (im images) hasRetainedVolumes() bool {
+func (im Images) hasRetainedVolumes() bool {
 	for vol := range im.view.SetVolumes(im.set.Metadata.Namespace, im.set.Metadata.Name) {
 		if vol.Made && vol.Phase == spec.VolumeRetained {
 			return true
@@ -82,7 +98,7 @@ func (im images) hasRetainedVolumes() bool {
 	return false
 }
 
-func (im images) builtIn(image string) *programs.BuiltIn {
+func (im Images) builtIn(image string) *programs.BuiltIn {
 	if im.own(image) != nil || im.withheld(image) != "" {
 		return nil
 	}
@@ -91,7 +107,7 @@ func (im images) builtIn(image string) *programs.BuiltIn {
 
 // lowPortWarnings warns of built-in Programs that lost the capability to bind ports below 1024, because they run as the
 // namespace's own user. Members with an address of the pool do not need it.
-func (im images) lowPortWarnings(t spec.Template) (out []spec.Problem) {
+func (im Images) lowPortWarnings(t spec.Template) (out []spec.Problem) {
 	const capability, firstFreePort = "NET_BIND_SERVICE", 1024
 	for i, p := range t.Processes {
 		b := im.builtIn(p.Image)
@@ -110,7 +126,7 @@ func (im images) lowPortWarnings(t spec.Template) (out []spec.Problem) {
 }
 
 // withheld returns sentences that explain why an image does not get the built-in Program of the same name, or "".
-func (im images) withheld(image string) string {
+func (im Images) withheld(image string) string {
 	b := programs.ByBaseName(image)
 	switch {
 	case b == nil:
@@ -128,13 +144,13 @@ func (im images) withheld(image string) string {
 }
 
 // ranWithout reports whether the stored set runs an image of b with its own command or its namespace's Program.
-func (im images) ranWithout(b *programs.BuiltIn) bool {
+func (im Images) ranWithout(b *programs.BuiltIn) bool {
 	return im.old != nil && im.runsWithout(im.revision.Template, b)
 }
 
 // ranWithoutBeforeDeletion reports whether the set is being recreated with the commands by which it ran without b. The
 // Program's user could not enter the directories that those commands left, or do what they did as root.
-func (im images) ranWithoutBeforeDeletion(b *programs.BuiltIn) bool {
+func (im Images) ranWithoutBeforeDeletion(b *programs.BuiltIn) bool {
 	uses := usesOf(b, &im.set.Spec)
 	needsProgram := func(u spec.ImageUse) bool {
 		return len(u.Command) == 0 || strings.Contains(strings.Join(slices.Concat(u.Command, u.Args), " "), "docker-entrypoint.sh")
@@ -157,7 +173,7 @@ func usesOf(b *programs.BuiltIn, s *spec.StatefulSetSpec) []spec.ImageUse {
 }
 
 // runsWithout reports whether a template has an image of b, and not the built-in Program.
-func (im images) runsWithout(t spec.Template, b *programs.BuiltIn) bool {
+func (im Images) runsWithout(t spec.Template, b *programs.BuiltIn) bool {
 	without := false
 	for _, use := range usesOf(b, &spec.StatefulSetSpec{Processes: t.Processes, Init: t.Init}) {
 		if im.own(use.Image) == nil && slices.ContainsFunc(use.Mounts, func(m spec.Mount) bool { return m.MountPath == spec.ScriptDir }) {
@@ -168,7 +184,7 @@ func (im images) runsWithout(t spec.Template, b *programs.BuiltIn) bool {
 	return without
 }
 
-func (im images) rootless() (rootless bool) {
+func (im Images) rootless() (rootless bool) {
 	for n := range im.view.Nodes() {
 		if n.Root {
 			return false
@@ -178,8 +194,8 @@ func (im images) rootless() (rootless bool) {
 	return rootless
 }
 
-// resolve is spec.Resolve plus the errors and warnings about each image.
-func (im images) resolve() (spec.Template, []spec.Problem) {
+// Resolve is spec.Resolve plus the errors and warnings about each image.
+func (im Images) Resolve() (spec.Template, []spec.Problem) {
 	tpl, problems := im.template(im.set.Spec)
 	tolerated := sync.OnceValue(im.tolerated)
 	for _, use := range im.set.Spec.Images() {
@@ -202,7 +218,7 @@ func (im images) resolve() (spec.Template, []spec.Problem) {
 			problems = append(problems, spec.Problem{Path: use.Path, Warning: true, Message: "the container will run its own command, as it did before the set was deleted"})
 		}
 		// Other namespaces are not searched, because the caller may not be allowed to see them.
-		if spec.ByImage(storedPrograms(im.view, spec.DefaultNS))(use.Image) != nil {
+		if spec.ByImage(StoredPrograms(im.view, spec.DefaultNS))(use.Image) != nil {
 			problems = append(problems, spec.ProgramElsewhere(use, spec.DefaultNS, im.set.Metadata.Namespace))
 		}
 	}
@@ -211,7 +227,7 @@ func (im images) resolve() (spec.Template, []spec.Problem) {
 
 // tolerated returns a function that reports whether a refusal may already have applied to the definition that wrote the
 // set's data. A check that is newer than the set must not keep its owner from changing or recreating it.
-func (im images) tolerated() func(message string) bool {
+func (im Images) tolerated() func(message string) bool {
 	old, tpl := im.earlier()
 	if old == nil {
 		return func(string) bool { return tpl != nil }
@@ -227,9 +243,9 @@ func (im images) tolerated() func(message string) bool {
 	return func(message string) bool { return applied[message] }
 }
 
-// settle returns the template to store, and warnings of Programs that have changed. A set that has only built-in
+// Settle returns the template to store, and warnings of Programs that have changed. A set that has only built-in
 // Programs keeps the text that it runs with until its definition changes, so a new supd restarts none of its members.
-func (im images) settle(tpl spec.Template) (spec.Template, []string) {
+func (im Images) Settle(tpl spec.Template) (spec.Template, []string) {
 	if im.unchanged(tpl) {
 		kept := im.revision.Template
 		kept.Shape = nil
@@ -241,10 +257,10 @@ func (im images) settle(tpl spec.Template) (spec.Template, []string) {
 			return tpl, nil
 		}
 	}
-	return tpl, explain.ChangedProgramWarnings(im.view, im.set.Metadata.Namespace, im.set.Metadata.Name, im.program)
+	return tpl, explain.ChangedProgramWarnings(im.view, im.set.Metadata.Namespace, im.set.Metadata.Name, im.Program)
 }
 
-func (im images) unchanged(tpl spec.Template) bool {
+func (im Images) unchanged(tpl spec.Template) bool {
 	uses := im.set.Spec.Images()
 	if im.old == nil || slices.ContainsFunc(uses, func(u spec.ImageUse) bool { return im.own(u.Image) != nil }) ||
 		!slices.ContainsFunc(uses, func(u spec.ImageUse) bool { return im.builtIn(u.Image) != nil }) {

@@ -1,4 +1,4 @@
-package server
+package resolve
 
 import (
 	"fmt"
@@ -7,7 +7,6 @@ import (
 	"strings"
 	"time"
 
-	"supd/raftstore/state"
 	"supd/supervisor/core/explain"
 	"supd/supervisor/core/programs"
 	"supd/supervisor/spec"
@@ -19,18 +18,18 @@ const listening = `cat /proc/net/tcp* | awk -v uid="$(id -u)" '$4 == "0A" && (ui
   { echo "the server is not listening yet"; exit 1; }`
 
 // template merges the Programs into a definition.
-func (im images) template(s spec.StatefulSetSpec) (spec.Template, []spec.Problem) {
+func (im Images) template(s spec.StatefulSetSpec) (spec.Template, []spec.Problem) {
 	if probe := im.serverProbe(&s); probe != nil {
 		s.Processes = slices.Clone(s.Processes)
 		s.Processes[0].Startup = probe
 	}
 	s.Processes = im.portableProbes(s.Processes)
-	return spec.ResolveAs(im.users.Default, s, im.program)
+	return spec.ResolveAs(im.users.Default, s, im.Program)
 }
 
 // portableProbes returns the processes with HTTP probes that every version of a built-in Program's package can answer. A set
 // that has run with the original probes keeps them.
-func (im images) portableProbes(processes []spec.Process) []spec.Process {
+func (im Images) portableProbes(processes []spec.Process) []spec.Process {
 	out := slices.Clone(processes)
 	for i, p := range processes {
 		b := programs.For(p.Image)
@@ -46,7 +45,7 @@ func (im images) portableProbes(processes []spec.Process) []spec.Process {
 
 // serverProbe returns a startup probe for a main process that starts a built-in server with its own command, and that has
 // no probe that shows when it is ready. Otherwise it returns nil.
-func (im images) serverProbe(s *spec.StatefulSetSpec) *spec.Probe {
+func (im Images) serverProbe(s *spec.StatefulSetSpec) *spec.Probe {
 	if len(s.Processes) == 0 {
 		return nil
 	}
@@ -55,7 +54,7 @@ func (im images) serverProbe(s *spec.StatefulSetSpec) *spec.Probe {
 	if b == nil || len(main.Command) == 0 || main.Startup != nil || main.Readiness != nil {
 		return nil
 	}
-	if p := im.program(main.Image); p == nil || !b.IsBaseOf(p) { // an unedited copy counts too
+	if p := im.Program(main.Image); p == nil || !b.IsBaseOf(p) { // an unedited copy counts too
 		return nil
 	}
 	if _, t := im.earlier(); t != nil && (len(t.Processes) == 0 || (t.Processes[0].Startup == nil && t.Processes[0].Readiness == nil)) {
@@ -75,8 +74,13 @@ func (im images) serverProbe(s *spec.StatefulSetSpec) *spec.Probe {
 	}
 }
 
+// Warnings returns the ways in which the template's containers will behave differently than under a container runtime.
+func (im Images) Warnings(t spec.Template) []spec.Problem {
+	return slices.Concat(im.lowPortWarnings(t), im.containerWarnings(t))
+}
+
 // containerWarnings returns the differences from a container runtime that do not depend on the image.
-func (im images) containerWarnings(t spec.Template) (out []spec.Problem) {
+func (im Images) containerWarnings(t spec.Template) (out []spec.Problem) {
 	check := func(path string, e spec.Exec, p spec.Privileges) {
 		if e.Image != "" && im.own(e.Image) == nil && im.builtIn(e.Image) == nil {
 			out = append(out, spec.Problem{Path: path + ".image", Warning: true, Message: im.withoutProgram(e, p)})
@@ -97,7 +101,7 @@ func (im images) containerWarnings(t spec.Template) (out []spec.Problem) {
 }
 
 // openServerWarnings warns about built-in servers that will listen on a host's address without authentication.
-func (im images) openServerWarnings() (out []spec.Problem) {
+func (im Images) openServerWarnings() (out []spec.Problem) {
 	if im.set.Spec.Network.Mode != spec.NetworkNode || !im.hasReachableNode() {
 		return nil
 	}
@@ -115,7 +119,7 @@ func (im images) openServerWarnings() (out []spec.Problem) {
 	return out
 }
 
-func (im images) hasReachableNode() bool {
+func (im Images) hasReachableNode() bool {
 	for n := range im.view.Nodes() {
 		if ip, err := netip.ParseAddr(n.HostIP); err != nil || !ip.IsLoopback() {
 			return true
@@ -125,7 +129,7 @@ func (im images) hasReachableNode() bool {
 }
 
 // withoutProgram describes how a container runs whose image has no Program.
-func (im images) withoutProgram(e spec.Exec, p spec.Privileges) string {
+func (im Images) withoutProgram(e spec.Exec, p spec.Privileges) string {
 	sentences := []string{"no Program applies to " + e.Image + ", and supd does not pull images. The command runs directly on the node, without the image's programs and scripts"}
 	if e.AsRoot() && !im.rootless() && !slices.Contains(p.ReadOnly, "/") {
 		sentences = append(sentences, "It runs as root, so anything that it writes outside its mounts changes the node's own files. To prevent that, set runAsUser or readOnlyRootFilesystem")
@@ -134,21 +138,4 @@ func (im images) withoutProgram(e spec.Exec, p spec.Privileges) string {
 		sentences = append(sentences, why)
 	}
 	return strings.Join(sentences, ". ")
-}
-
-// hostResolverWarnings warns about a new set that gets no address from the pool only because it uses the host's resolver.
-func hostResolverWarnings(v *state.View, in *spec.StatefulSet) []spec.Problem {
-	if in.Spec.Network.Resolve != spec.ResolveHost || v.Cluster.Pool.IPv4 == "" || v.Set(in.Metadata.Namespace, in.Metadata.Name) != nil {
-		return nil
-	}
-	return []spec.Problem{{Path: "spec.network.resolve", Warning: true, Message: "members that use the host's resolver (dnsPolicy: Default) get no address " +
-		"from the pool, so they share their node's network and ports. To give them their own addresses, remove this setting"}}
-}
-
-// memberUIDProblems refuses a template that nodes of an earlier version could not render.
-func memberUIDProblems(v *state.View, t spec.Template) []spec.Problem {
-	if v.Supports(state.MemberUIDInTemplates) || !t.Mentions("${member.uid}") {
-		return nil
-	}
-	return []spec.Problem{{Path: "spec", Message: "member.uid (metadata.uid in a Kubernetes manifest) requires this version of supd on every node. To check their versions, run: supctl get nodes"}}
 }
