@@ -74,7 +74,7 @@ func missingPrograms(defs []definition.Definition) (out []definition.Diagnostic)
 		}
 		own := spec.ByImage(func(name string) *spec.ProgramSpec { return all[set.Metadata.Namespace+"/"+name] })
 		for _, use := range set.Spec.Images() {
-			if len(out) < most && len(use.Command) == 0 && own(use.Image) == nil && programs.For(use.Image) == nil {
+			if len(out) < most && len(use.Command) == 0 && own(use.Image) == nil && programs.Of(use.Exec) == nil {
 				out = append(out, d.Diagnose(spec.Problem{Path: use.Path, Warning: true, Message: use.Image + " needs a Program, because supd does not pull images " +
 					"and the container has no command. None is built in or defined in these files, so apply will fail unless the cluster already has one"}))
 			}

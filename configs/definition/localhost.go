@@ -53,7 +53,7 @@ func localhostWarnings(s *spec.StatefulSetSpec) (out []spec.Problem) {
 			continue
 		}
 		own := "${member.ip}"
-		if p.Image != "" {
+		if p.IsContainer() {
 			own = "fieldRef status.podIP"
 		}
 		out = append(out, spec.Problem{Path: fmt.Sprintf("spec.processes[%d].%s", i, field), Warning: true, Message: "on a cluster without an address pool, " +
@@ -72,7 +72,7 @@ func usesLocalhost(p spec.Process) string {
 		}
 	}
 	switch {
-	case p.Image == "":
+	case !p.IsContainer():
 		return ""
 	case in(p.Command...):
 		return "command"

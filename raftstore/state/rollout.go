@@ -71,8 +71,8 @@ func sourceOf(s *spec.StatefulSetSpec) *Source {
 }
 
 func images(init []spec.InitStep, processes []spec.Process) bool {
-	return slices.ContainsFunc(init, func(s spec.InitStep) bool { return s.Image != "" }) ||
-		slices.ContainsFunc(processes, func(p spec.Process) bool { return p.Image != "" })
+	return slices.ContainsFunc(init, spec.InitStep.IsContainer) ||
+		slices.ContainsFunc(processes, spec.Process.IsContainer)
 }
 
 // Definition returns the set's definition as it would be with revision r. Volumes that both name keep their present

@@ -186,7 +186,7 @@ var hostProgramDirs = strings.Split(DefaultPath, ":")
 // search notes a program that e finds through a PATH that includes the artifact. It skips a PATH with directories that
 // the node cannot inspect, and a container, whose Program may provide the command.
 func (f *pathFinder) search(words []string, e Exec) {
-	if len(words) == 0 || strings.Contains(words[0], "/") || !literalPath.MatchString("/"+words[0]) || e.Image != "" {
+	if len(words) == 0 || strings.Contains(words[0], "/") || !literalPath.MatchString("/"+words[0]) || e.IsContainer() {
 		return
 	}
 

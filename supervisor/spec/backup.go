@@ -142,7 +142,9 @@ func cloneBackups(all []Backup) []Backup {
 
 // backups checks the backups of all processes. raw is as in processes.
 func (v *validator) backups(at string, ps []Process, raw bool) {
-	hasRoles := slices.ContainsFunc(ps, func(p Process) bool { return p.Role != nil || p.Replication != nil || (raw && p.Image != "") })
+	hasRoles := slices.ContainsFunc(ps, func(p Process) bool {
+		return p.Role != nil || p.Replication != nil || (raw && p.Runtime() == EmulatedImage)
+	})
 	for i, p := range ps {
 		at := indexed(at, i) + ".backups"
 		if i > 0 && len(p.Backups) > 0 {

@@ -125,7 +125,7 @@ type SecretSource struct {
 
 // SourceOf returns the source of one of the program's variables.
 func (e Exec) SourceOf(v EnvVar) SecretSource {
-	return SecretSource{File: v.FromFile, Dir: v.FromDir, Secret: v.FromSecret, Optional: v.Optional, Container: e.Image != "", Variable: true}
+	return SecretSource{File: v.FromFile, Dir: v.FromDir, Secret: v.FromSecret, Optional: v.Optional, Container: e.IsContainer(), Variable: true}
 }
 
 // Source returns the source of the file.
@@ -229,5 +229,5 @@ func (e Exec) ResemblesManifest() bool {
 	isNative := func(v EnvVar) bool {
 		return v.FromSecret != "" || (v.InArgs && !Covers(SecretsRoot, v.FromFile+v.FromDir))
 	}
-	return e.Image != "" && !slices.ContainsFunc(e.Env, isNative)
+	return e.IsContainer() && !slices.ContainsFunc(e.Env, isNative)
 }

@@ -102,7 +102,7 @@ func (s *StatefulSetSpec) setDefaults() {
 	for i := range s.Processes {
 		p := &s.Processes[i]
 		defaultPorts(p.Ports)
-		if p.Image == "" {
+		if p.Runtime() != EmulatedImage {
 			defaultProcess(p)
 		} else { // the Program does not change the process's own probes, hooks and backups
 			defaultProbes(p)
@@ -118,7 +118,7 @@ const NoInitTimeout = Duration(87600 * time.Hour)
 func defaultInit(s *InitStep) { setNil(&s.Timeout, DefaultInitTimeout) }
 
 func defaultProcess(p *Process) {
-	if p.Image != "" {
+	if p.IsContainer() {
 		setZero(&p.Output, OutputPipe)
 	}
 	setZero(&p.Output, OutputFile)

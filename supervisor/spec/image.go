@@ -6,6 +6,29 @@ import (
 	"strings"
 )
 
+// Runtime is the way in which a node runs a process or init step.
+type Runtime int
+
+const (
+	// Native runs a command of the node as the definition describes it.
+	Native Runtime = iota
+	// EmulatedImage also runs a command of the node, but imitates the container of an image. A Program may supply the
+	// command and other fields, and the node adds what manifests expect of any container.
+	EmulatedImage
+)
+
+// Runtime returns how e runs. It is derived and not stored, so it is not part of a revision's hash.
+func (e Exec) Runtime() Runtime {
+	if e.Image == "" {
+		return Native
+	}
+	return EmulatedImage
+}
+
+// IsContainer reports whether e follows the conventions of a container, for example for its secrets and its output.
+// These do not depend on how the node provides the image.
+func (e Exec) IsContainer() bool { return e.Runtime() != Native }
+
 // Repository returns an image's name without its tag and digest.
 func Repository(image string) string {
 	name, _, _ := strings.Cut(image, "@")
@@ -68,7 +91,7 @@ func (s *StatefulSetSpec) Images() []ImageUse {
 	for i, step := range s.Init {
 		all = append(all, ImageUse{indexed("spec.init", i) + ".image", step.Exec})
 	}
-	return slices.DeleteFunc(all, func(u ImageUse) bool { return u.Image == "" })
+	return slices.DeleteFunc(all, func(u ImageUse) bool { return !u.IsContainer() })
 }
 
 // ProgramElsewhere warns that the Program for an image is in a different namespace from the set.

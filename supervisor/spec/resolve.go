@@ -88,7 +88,7 @@ type resolver struct {
 
 // program returns the Program for e.Image. If there is none, e must have its own command.
 func (r *resolver) program(path string, e *Exec) *ProgramSpec {
-	if e.Image == "" {
+	if e.Runtime() != EmulatedImage {
 		return nil
 	}
 	var prog *ProgramSpec

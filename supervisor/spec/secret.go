@@ -42,7 +42,7 @@ func (s *StatefulSetSpec) KeepSecretPaths(namespace string, old *StatefulSetSpec
 func (s *StatefulSetSpec) containerVars() (vars []*EnvVar) {
 	for _, e := range (Template{Init: s.Init, Processes: s.Processes}).Execs() {
 		for i := range e.Env {
-			if e.Image != "" {
+			if e.IsContainer() {
 				vars = append(vars, &e.Env[i])
 			}
 		}

@@ -88,7 +88,7 @@ func (v *validator) mergedFailover(t Template) {
 	switch r := t.Replication(); {
 	case r == nil:
 		v.bad("spec.failover", "failover requires replication commands, but neither the main process nor its Program defines them. Add a replication block to the main process")
-	case len(r.Rejoin) == 0 && t.Processes[0].Image != "":
+	case len(r.Rejoin) == 0 && t.Processes[0].Runtime() == EmulatedImage:
 		v.bad(at+".rejoin", "a command is required, because Program %q has no replication commands", t.Processes[0].Image)
 	case r.Port == "":
 		v.bad(at+".port", "the main process must have a port for replicas to connect to")

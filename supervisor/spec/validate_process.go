@@ -20,7 +20,7 @@ func (v *validator) processes(at string, ps []Process, raw bool) {
 	for i := range ps {
 		p := fmt.Sprintf("%s[%d]", at, i)
 		v.name(p+".name", "process", ps[i].Name, names)
-		v.process(p, &ps[i], raw && ps[i].Image != "", portNames, portNumbers)
+		v.process(p, &ps[i], raw && ps[i].Runtime() == EmulatedImage, portNames, portNumbers)
 		if i > 0 {
 			v.sidecarHooks(p+".hooks", ps[i].Hooks, ps[0].Name)
 		}
@@ -29,7 +29,7 @@ func (v *validator) processes(at string, ps []Process, raw bool) {
 	v.onlyOne(at, ps, ProbeRole)
 	v.onlyOne(at, ps, ProbeMayStop)
 	for i := range ps {
-		if raw && ps[i].Image != "" {
+		if raw && ps[i].Runtime() == EmulatedImage {
 			continue
 		}
 		v.probePorts(fmt.Sprintf("%s[%d]", at, i), &ps[i], portNames)
@@ -47,7 +47,7 @@ func (v *validator) process(at string, p *Process, open bool, portNames, portNum
 		v.probe(at+"."+k.Name, k.Name, *k.At)
 	}
 	v.hooks(at+".hooks", p)
-	if p.Image != "" && p.Replication.onlySetsLimits() {
+	if p.Runtime() == EmulatedImage && p.Replication.onlySetsLimits() {
 		v.replicationLimits(at+".replication", p.Replication)
 	} else {
 		v.replication(at+".replication", p.Replication)
@@ -123,12 +123,12 @@ func (v *validator) init(at string, steps []InitStep) {
 	for i := range steps {
 		s, p := &steps[i], fmt.Sprintf("%s[%d]", at, i)
 		v.name(p+".name", "init step", s.Name, names)
-		v.exec(p, &s.Exec, s.Image != "")
+		v.exec(p, &s.Exec, s.IsContainer())
 		v.privileges(p, &s.Privileges)
 		v.limits(p+".limits", s.Limits)
 		v.positive(p+".timeout", s.Timeout)
 		v.notNegative(p+".retries", int64(s.Retries))
-		if v.program && s.Image != "" {
+		if v.program && s.IsContainer() {
 			v.bad(p+".image", "an init step in a Program cannot refer to another Program")
 		}
 	}
@@ -143,7 +143,7 @@ func (v *validator) exec(at string, e *Exec, open bool) {
 	}
 	v.arguments(at+".command", e.Command)
 	v.arguments(at+".args", e.Args)
-	if e.Image != "" {
+	if e.IsContainer() {
 		v.err(at+".image", CheckProgramName(e.Image))
 	}
 	v.env(at+".env", e.Env)

@@ -47,7 +47,7 @@ func mergedTooLarge(set *StatefulSetSpec, programs func(string) *ProgramSpec) []
 	}
 	size := 0
 	for i, e := range (Template{Init: set.Init, Processes: set.Processes}).Execs() {
-		if e.Image == "" {
+		if e.Runtime() != EmulatedImage {
 			continue
 		}
 		p := programs(e.Image)

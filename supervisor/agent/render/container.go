@@ -114,5 +114,5 @@ func writeShell(path, script string) error {
 
 // HasImage reports whether a template has a container.
 func HasImage(t *spec.Template) bool {
-	return slices.ContainsFunc(t.Execs(), func(e spec.Exec) bool { return e.Image != "" })
+	return slices.ContainsFunc(t.Execs(), spec.Exec.IsContainer)
 }

@@ -60,7 +60,7 @@ func (rd Renderer) renderFiles(proc spec.Process, defs []givenFile, f *template.
 		switch {
 		case own:
 			rf.Base, rf.Rel = base, rel
-			if proc.Image != "" && len(proc.SupplementaryGroups) > 0 && filepath.Dir(base) == rd.Scratch("") {
+			if proc.IsContainer() && len(proc.SupplementaryGroups) > 0 && filepath.Dir(base) == rd.Scratch("") {
 				rf.GID = int(acc.Groups[len(acc.Groups)-1]) // the pod's fsGroup, which lets its other containers read the file
 			}
 		case rd.Privileged:

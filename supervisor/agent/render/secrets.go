@@ -22,7 +22,7 @@ func secretVars(p reconcile.Part, e spec.Exec) (spec.Env, error) {
 		out = append(slices.DeleteFunc(out, func(o spec.EnvVar) bool { return o.Name == v.Name && o.FromFile != "" }), v)
 	}
 	for _, v := range e.Env {
-		if e.Image != "" {
+		if e.IsContainer() {
 			v.FromFile = secretPath(p, v.FromFile, isFile)
 		}
 		if v.FromDir == "" {

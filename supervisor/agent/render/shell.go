@@ -118,12 +118,12 @@ func (rd Renderer) shellNeeds(r *Rendering) (needs shell.Needs) {
 		if i == 0 && rd.Part.Newest != nil {
 			proc.Backups = rd.Part.Newest.Backups()
 		}
-		if proc.Image != "" {
+		if proc.Runtime() == spec.EmulatedImage {
 			add(r.Starts[proc.Name].Exec, rd.otherCommands(proc, r.Facts[proc.Name]))
 		}
 	}
 	for _, step := range r.Init {
-		if step.Spec.Image != "" {
+		if step.Spec.Runtime() == spec.EmulatedImage {
 			add(step.Exec, nil)
 		}
 	}

@@ -227,7 +227,7 @@ func (rd Renderer) nameOwnUser(x *keeper.Exec, user string, r *Rendering) error 
 func missingPackage(t *spec.Template, lookup func(name string) (Account, error)) error {
 	all := spec.StatefulSetSpec{Processes: t.Processes, Init: t.Init}
 	for _, use := range all.Images() {
-		b := programs.For(use.Image)
+		b := programs.Of(use.Exec)
 		if b == nil || b.User != use.User {
 			continue
 		}

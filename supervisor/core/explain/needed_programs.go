@@ -34,7 +34,7 @@ func otherPrograms(t spec.Template) (out []NeededFile) {
 		if len(paths) > 0 && !slices.ContainsFunc(paths, mounted) {
 			needed := NeededFile{Program: true, Name: name, Paths: paths}
 			if _, builtIn := programs.ServerOf(p); builtIn {
-				needed.Packages = programs.For(p.Image).PackagesFor(&t)
+				needed.Packages = programs.Of(p.Exec).PackagesFor(&t)
 			}
 			out = append(out, needed)
 		}

@@ -94,7 +94,7 @@ func scriptsOf(s *spec.StatefulSetSpec) (scripts []string) {
 		add(slices.Concat(use.Command, use.Args))
 	}
 	for _, p := range s.Processes {
-		if p.Image == "" {
+		if p.Runtime() != spec.EmulatedImage {
 			continue
 		}
 		for _, k := range p.Probes() {

@@ -23,7 +23,7 @@ func versionsOf(t spec.Template) (out []NeededVersion) {
 		if !builtIn || !usesDefaultPath {
 			continue
 		}
-		needed := NeededVersion{Image: p.Image, Server: server.Name, Series: programs.For(p.Image).TaggedVersion(p.Image)}
+		needed := NeededVersion{Image: p.Image, Server: server.Name, Series: programs.Of(p.Exec).TaggedVersion(p.Image)}
 		if needed.Series != "" && !slices.Contains(out, needed) {
 			out = append(out, needed)
 		}

@@ -25,7 +25,7 @@ func HasUnprobedServer(set *spec.StatefulSetSpec, t spec.Template) bool {
 		return skipsProbe(main)
 	}
 
-	program := programs.For(main.Image)
+	program := programs.Of(main.Exec)
 	if program == nil || len(set.Processes) == 0 || len(set.Processes[0].Command) == 0 {
 		return false
 	}

@@ -70,7 +70,7 @@ func activityOf(m *state.Member, isPrimary bool) string {
 
 // programName returns the name of the built-in Program of a set's main process, or "".
 func programName(s *state.Set) string {
-	if program := programs.For(s.Spec.Processes[0].Image); program != nil {
+	if program := programs.Of(s.Spec.Processes[0].Exec); program != nil {
 		return program.Name()
 	}
 	return ""

@@ -42,7 +42,7 @@ func changedPrograms(v *state.View, s *state.Set, programs func(string) *spec.Pr
 	now, _ := spec.Resolve(s.Spec, programs)
 	all := !sameJSON(spec.Template{Init: now.Init, Scratch: now.Scratch}, spec.Template{Init: r.Template.Init, Scratch: r.Template.Scratch})
 	for i, p := range s.Spec.Processes {
-		if p.Image == "" || programs(p.Image) == nil || slices.Contains(names, p.Image) {
+		if p.Runtime() != spec.EmulatedImage || programs(p.Image) == nil || slices.Contains(names, p.Image) {
 			continue
 		}
 		if len(p.Command) > 0 && p.Startup == nil && i < len(r.Template.Processes) { // the server may have added this probe
@@ -53,7 +53,7 @@ func changedPrograms(v *state.View, s *state.Set, programs func(string) *spec.Pr
 		}
 	}
 	for _, step := range s.Spec.Init {
-		if all && step.Image != "" && programs(step.Image) != nil && !slices.Contains(names, step.Image) {
+		if all && step.Runtime() == spec.EmulatedImage && programs(step.Image) != nil && !slices.Contains(names, step.Image) {
 			names = append(names, step.Image)
 		}
 	}

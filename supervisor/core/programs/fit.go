@@ -38,7 +38,7 @@ func (b *BuiltIn) SpecFor(image string, set *spec.StatefulSetSpec, earlier *spec
 	}
 	defaults, user := b.newSetEnv(image, set), b.chownedTo(set)
 	if earlier != nil {
-		if i := slices.IndexFunc(earlier.Processes, func(proc spec.Process) bool { return b.runsImage(proc.Image) }); i >= 0 {
+		if i := slices.IndexFunc(earlier.Processes, func(proc spec.Process) bool { return b.emulates(proc.Exec) }); i >= 0 {
 			defaults, user = b.keptFrom(earlier.Processes[i].Exec)
 		} else if len(earlier.Processes) == 0 {
 			defaults = nil
@@ -62,9 +62,9 @@ func (b *BuiltIn) ForgottenWarning() string {
 	return "the set has retained volumes, but its earlier definition is no longer stored, so it gets the defaults of earlier versions of supd. " + b.released
 }
 
-// runsImage reports whether b is the built-in Program of an image.
-func (b *BuiltIn) runsImage(image string) bool {
-	other := For(image)
+// emulates reports whether b is the built-in Program for the image of e.
+func (b *BuiltIn) emulates(e spec.Exec) bool {
+	other := Of(e)
 	return other != nil && other.Name() == b.Name()
 }
 
@@ -114,10 +114,10 @@ func isRoot(user string) bool { return user == "root" || user == "0" }
 // ownerInSet returns the user that the Program's first process specifies, if one of its init steps runs as root. Later
 // processes are sidecars, which may run as any user.
 func (b *BuiltIn) ownerInSet(set *spec.StatefulSetSpec) string {
-	if !slices.ContainsFunc(set.Init, func(s spec.InitStep) bool { return isRoot(s.User) && b.runsImage(s.Image) }) {
+	if !slices.ContainsFunc(set.Init, func(s spec.InitStep) bool { return isRoot(s.User) && b.emulates(s.Exec) }) {
 		return ""
 	}
-	i := slices.IndexFunc(set.Processes, func(p spec.Process) bool { return b.runsImage(p.Image) })
+	i := slices.IndexFunc(set.Processes, func(p spec.Process) bool { return b.emulates(p.Exec) })
 	if i < 0 || isRoot(set.Processes[i].User) {
 		return ""
 	}
@@ -133,7 +133,7 @@ func (b *BuiltIn) chownedTo(set *spec.StatefulSetSpec) string {
 		return ""
 	}
 	for _, step := range set.Init {
-		if step.Image == "" || (step.User != "" && !isRoot(step.User)) || For(step.Image) != nil {
+		if step.Runtime() != spec.EmulatedImage || (step.User != "" && !isRoot(step.User)) || Of(step.Exec) != nil {
 			continue
 		}
 		for _, m := range chownCommand.FindAllStringSubmatch(strings.Join(slices.Concat(step.Command, step.Args), " "), maxReads) {

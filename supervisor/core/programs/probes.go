@@ -33,6 +33,6 @@ func (b *BuiltIn) WithPortableProbes(p spec.Process) (out spec.Process, changed 
 func (b *BuiltIn) NeedsPortableProbes(processes ...spec.Process) bool {
 	return slices.ContainsFunc(processes, func(p spec.Process) bool {
 		_, changed := b.WithPortableProbes(p)
-		return changed && b.runsImage(p.Image)
+		return changed && b.emulates(p.Exec)
 	})
 }

@@ -91,6 +91,14 @@ func For(image string) *BuiltIn {
 	return b // a mirror, whose directories do not identify a vendor
 }
 
+// Of returns the built-in Program for the image that a process or init step emulates, or nil.
+func Of(e spec.Exec) *BuiltIn {
+	if e.Runtime() != spec.EmulatedImage {
+		return nil
+	}
+	return For(e.Image)
+}
+
 // ByBaseName returns the built-in Program whose image has the same base name, regardless of vendor, or nil.
 func ByBaseName(image string) *BuiltIn {
 	name := path.Base(spec.Repository(image))

@@ -203,7 +203,7 @@ func DataAtRisk(set *spec.StatefulSetSpec, t spec.Template) string {
 		if !startedUnchecked(proc) {
 			continue
 		}
-		if b, texts := For(proc.Image), textsOf(set); b != nil && !tooLarge(set, texts) {
+		if b, texts := Of(proc.Exec), textsOf(set); b != nil && !tooLarge(set, texts) {
 			if warning, refused := b.processOf(set, i, texts, nil).dataWarning(); refused {
 				return warning
 			}

@@ -37,7 +37,7 @@ var databases = map[string]database{
 // CheckpointCommand returns the command that shortens the shutdown of a primary, or nil if the process has none. A
 // revision does not list this command, so that sets from older releases get it too.
 func CheckpointCommand(proc spec.Process) []string {
-	b := For(proc.Image)
+	b := Of(proc.Exec)
 	if b == nil || !databases[b.script].checkpoints || proc.Replication == nil {
 		return nil
 	}

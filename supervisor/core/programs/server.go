@@ -34,7 +34,7 @@ func postgresRPMs() (dirs []string) {
 // ServerOf returns the server that a process of a revision starts. It reports false unless the process starts one
 // through the unmodified scripts of a built-in Program.
 func ServerOf(p spec.Process) (Server, bool) {
-	b := For(p.Image)
+	b := Of(p.Exec)
 	if b == nil || len(p.Command) == 0 || path.Dir(p.Command[0]) != spec.ScriptDir {
 		return Server{}, false
 	}

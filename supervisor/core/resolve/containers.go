@@ -32,7 +32,7 @@ func (im Images) template(s spec.StatefulSetSpec) (spec.Template, []spec.Problem
 func (im Images) portableProbes(processes []spec.Process) []spec.Process {
 	out := slices.Clone(processes)
 	for i, p := range processes {
-		b := programs.For(p.Image)
+		b := programs.Of(p.Exec)
 		if b == nil || !b.NeedsPortableProbes(p) || im.builtIn(p.Image) == nil {
 			continue
 		}
@@ -50,7 +50,7 @@ func (im Images) serverProbe(s *spec.StatefulSetSpec) *spec.Probe {
 		return nil
 	}
 	main := s.Processes[0]
-	b := programs.For(main.Image)
+	b := programs.Of(main.Exec)
 	if b == nil || len(main.Command) == 0 || main.Startup != nil || main.Readiness != nil {
 		return nil
 	}
@@ -82,7 +82,7 @@ func (im Images) Warnings(t spec.Template) []spec.Problem {
 // containerWarnings returns the differences from a container runtime that do not depend on the image.
 func (im Images) containerWarnings(t spec.Template) (out []spec.Problem) {
 	check := func(path string, e spec.Exec, p spec.Privileges) {
-		if e.Image != "" && im.own(e.Image) == nil && im.builtIn(e.Image) == nil {
+		if e.Runtime() == spec.EmulatedImage && im.own(e.Image) == nil && im.builtIn(e.Image) == nil {
 			out = append(out, spec.Problem{Path: path + ".image", Warning: true, Message: im.withoutProgram(e, p)})
 		}
 	}

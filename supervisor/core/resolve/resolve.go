@@ -214,7 +214,7 @@ func (im Images) Resolve() (spec.Template, []spec.Problem) {
 		missing := slices.IndexFunc(problems, func(p spec.Problem) bool { return p.Path == use.Path && !p.Warning })
 		if why := im.withheld(use.Image); why != "" && missing >= 0 {
 			problems[missing].Message += ". " + why
-		} else if b := programs.For(use.Image); b != nil && im.ranWithoutBeforeDeletion(b) {
+		} else if b := programs.Of(use.Exec); b != nil && im.ranWithoutBeforeDeletion(b) {
 			problems = append(problems, spec.Problem{Path: use.Path, Warning: true, Message: "the container will run its own command, as it did before the set was deleted"})
 		}
 		// Other namespaces are not searched, because the caller may not be allowed to see them.
@@ -234,7 +234,7 @@ func (im Images) tolerated() func(message string) bool {
 	}
 	applied := map[string]bool{}
 	for _, use := range old.Images() {
-		if b := programs.For(use.Image); b != nil {
+		if b := programs.Of(use.Exec); b != nil {
 			for _, p := range b.Check(old, use) {
 				applied[p.Message] = true
 			}
