@@ -33,27 +33,6 @@ func (a *Account) Expired(now time.Time) bool { return !a.Expires.IsZero() && !n
 // MaxAccounts bounds the accounts of a View, expired ones too.
 const MaxAccounts = 10_000
 
-// PutAccount creates an account. It is refused if the name is in use, even by an expired account: revoke that first.
-type PutAccount struct {
-	Name       string    `json:"name"`
-	UID        string    `json:"uid"`
-	Role       spec.Role `json:"role"`
-	Namespaces []string  `json:"namespaces,omitempty"`
-	Kind       string    `json:"kind"`
-	Token      string    `json:"token,omitempty"`
-	Hash       string    `json:"hash"`
-	Expires    time.Time `json:"expires,omitzero"`
-}
-
-func (*PutAccount) traits() Traits { return administrative("PutAccount") }
-
-// RevokeAccount removes an account. Requests with its token or certificate are refused from then on.
-type RevokeAccount struct {
-	Name string `json:"name"`
-}
-
-func (*RevokeAccount) traits() Traits { return administrative("RevokeAccount") }
-
 // Account returns an account or nil.
 func (v *View) Account(name string) *Account { return get(v.accounts, name) }
 
@@ -75,6 +54,20 @@ func (v *View) indexAccount(a *Account) {
 		v.byToken, _, _ = v.byToken.Insert([]byte(a.Token), a)
 	}
 }
+
+// PutAccount creates an account. It is refused if the name is in use, even by an expired account: revoke that first.
+type PutAccount struct {
+	Name       string    `json:"name"`
+	UID        string    `json:"uid"`
+	Role       spec.Role `json:"role"`
+	Namespaces []string  `json:"namespaces,omitempty"`
+	Kind       string    `json:"kind"`
+	Token      string    `json:"token,omitempty"`
+	Hash       string    `json:"hash"`
+	Expires    time.Time `json:"expires,omitzero"`
+}
+
+func (*PutAccount) traits() Traits { return administrative("PutAccount") }
 
 func (c *PutAccount) apply(t *tx) *spec.Error {
 	if err := spec.CheckAccount(c.Name, c.Role, c.Namespaces, c.Kind); err != nil {
@@ -117,6 +110,13 @@ func describeNamespaces(list []string) string {
 	}
 	return "namespaces " + strings.Join(list, ", ")
 }
+
+// RevokeAccount removes an account. Requests with its token or certificate are refused from then on.
+type RevokeAccount struct {
+	Name string `json:"name"`
+}
+
+func (*RevokeAccount) traits() Traits { return administrative("RevokeAccount") }
 
 func (c *RevokeAccount) apply(t *tx) *spec.Error {
 	a := t.Account(c.Name)

@@ -19,6 +19,11 @@ type BackupResult struct {
 	Failure string `json:"failure,omitempty"`
 }
 
+// backupTraits lets backups continue in a frozen cluster: they change no member, and a freeze may last for weeks.
+func backupTraits(kind string) Traits {
+	return Traits{Kind: kind, WhenFrozen: Accepted, Scope: WithinSets}
+}
+
 // RequestBackup makes a backup due now. If a run is in progress, another one follows it.
 type RequestBackup struct {
 	Namespace string `json:"namespace"`
@@ -27,35 +32,6 @@ type RequestBackup struct {
 }
 
 func (*RequestBackup) traits() Traits { return backupTraits("RequestBackup") }
-
-// StartBackup asks a member's node to run a backup. Planned.
-type StartBackup struct {
-	Namespace string `json:"namespace"`
-	Set       string `json:"set"`
-	Name      string `json:"name"`
-	Ordinal   int    `json:"ordinal"`
-	IfEpoch   uint64 `json:"ifEpoch"`
-	// IfLatest is the ID of the backup's latest run, or 0.
-	IfLatest uint64 `json:"ifLatest,omitempty"`
-}
-
-func (*StartBackup) traits() Traits { return backupTraits("StartBackup") }
-
-// FailBackup ends a run whose result will not be reported. Planned.
-type FailBackup struct {
-	Namespace string `json:"namespace"`
-	Set       string `json:"set"`
-	Name      string `json:"name"`
-	Run       uint64 `json:"run"`
-	Failure   string `json:"failure"`
-}
-
-func (*FailBackup) traits() Traits { return backupTraits("FailBackup") }
-
-// backupTraits lets backups continue in a frozen cluster: they change no member, and a freeze may last for weeks.
-func backupTraits(kind string) Traits {
-	return Traits{Kind: kind, WhenFrozen: Accepted, Scope: WithinSets}
-}
 
 func (c *RequestBackup) apply(t *tx) *spec.Error {
 	s := t.Set(c.Namespace, c.Set)
@@ -82,6 +58,19 @@ func (c *RequestBackup) apply(t *tx) *spec.Error {
 	return nil
 }
 
+// StartBackup asks a member's node to run a backup. Planned.
+type StartBackup struct {
+	Namespace string `json:"namespace"`
+	Set       string `json:"set"`
+	Name      string `json:"name"`
+	Ordinal   int    `json:"ordinal"`
+	IfEpoch   uint64 `json:"ifEpoch"`
+	// IfLatest is the ID of the backup's latest run, or 0.
+	IfLatest uint64 `json:"ifLatest,omitempty"`
+}
+
+func (*StartBackup) traits() Traits { return backupTraits("StartBackup") }
+
 func (c *StartBackup) apply(t *tx) *spec.Error {
 	s := t.Set(c.Namespace, c.Set)
 	if s == nil || s.Deleting {
@@ -102,6 +91,17 @@ func (c *StartBackup) apply(t *tx) *spec.Error {
 	t.saveBackup(s, b.BackupRecord)
 	return nil
 }
+
+// FailBackup ends a run whose result will not be reported. Planned.
+type FailBackup struct {
+	Namespace string `json:"namespace"`
+	Set       string `json:"set"`
+	Name      string `json:"name"`
+	Run       uint64 `json:"run"`
+	Failure   string `json:"failure"`
+}
+
+func (*FailBackup) traits() Traits { return backupTraits("FailBackup") }
 
 func (c *FailBackup) apply(t *tx) *spec.Error {
 	if c.Failure == "" {

@@ -12,6 +12,21 @@ import (
 	"supd/supervisor/spec"
 )
 
+// InitCluster is the first command of a cluster; a second one is refused.
+type InitCluster struct {
+	ID          string `json:"id"`
+	Incarnation string `json:"incarnation"`
+	Plan        string `json:"plan"`
+	PlanCIDR    string `json:"planCIDR,omitempty"`
+	Zone        string `json:"zone"`
+	// CA is the certificate of the cluster's CA, PEM. It is public.
+	CA string `json:"ca,omitempty"`
+	// Restricted is the first value of Cluster.Restricted.
+	Restricted bool `json:"restricted,omitempty"`
+}
+
+func (*InitCluster) traits() Traits { return administrative("InitCluster") }
+
 func (c *InitCluster) apply(t *tx) *spec.Error {
 	if t.Cluster.ID != "" {
 		return refuse(spec.ReasonClusterExists, "cluster %s is already initialized", t.Cluster.ID)
@@ -29,6 +44,13 @@ func (c *InitCluster) apply(t *tx) *spec.Error {
 	return nil
 }
 
+// SetStopping sets or clears the flag that the whole cluster is shutting down.
+type SetStopping struct {
+	Stopping bool `json:"stopping"`
+}
+
+func (*SetStopping) traits() Traits { return administrative("SetStopping") }
+
 func (c *SetStopping) apply(t *tx) *spec.Error {
 	if t.Cluster.Stopping == c.Stopping {
 		return nil
@@ -42,6 +64,15 @@ func (c *SetStopping) apply(t *tx) *spec.Error {
 	return nil
 }
 
+// NoteTransfer adds an event just before leadership is handed over on request, because Raft keeps no record of the
+// request. It changes nothing else.
+type NoteTransfer struct {
+	From string `json:"from"`
+	To   string `json:"to,omitempty"` // "": any other voter
+}
+
+func (*NoteTransfer) traits() Traits { return administrative("NoteTransfer") }
+
 func (c *NoteTransfer) apply(t *tx) *spec.Error {
 	if c.From == "" {
 		return refuse("Invalid", "a leadership transfer requires the name of the current leader")
@@ -53,6 +84,15 @@ func (c *NoteTransfer) apply(t *tx) *spec.Error {
 	t.event("", "cluster/"+t.Cluster.ID, "LeaderTransfer", "transferring leadership from node %s to %s", c.From, to)
 	return nil
 }
+
+// NoteLease notes the longest lease that may run anywhere. A leader proposes it before it
+// grants longer ones, and lowers it when all longer ones have ended.
+type NoteLease struct {
+	Lease   spec.Duration `json:"lease"`
+	IfLease spec.Duration `json:"ifLease,omitempty"` // the previous value
+}
+
+func (*NoteLease) traits() Traits { return administrative("NoteLease") }
 
 func (c *NoteLease) apply(t *tx) *spec.Error {
 	switch {
@@ -73,6 +113,19 @@ const OldCopy = "OldCopy"
 
 // NodeCopied is the reason for refusing a host that claims to be a node which runs on another host.
 const NodeCopied = "NodeCopied"
+
+// Register returns the command that registers n.
+func Register(n Node) *RegisterNode { return &RegisterNode{Node: n, StandardLabels: n.Worker} }
+
+// RegisterNode describes a node. Its agent sends it at every start (with a new Run) and when an address changes. It
+// sets State to Ready only for a new node.
+type RegisterNode struct {
+	Node Node `json:"node"` // Apply sets State, Generation, Since and Index
+	// StandardLabels gives a worker the labels that every node has. Without it a worker has none of its own.
+	StandardLabels bool `json:"standardLabels,omitempty"`
+}
+
+func (*RegisterNode) traits() Traits { return administrative("RegisterNode") }
 
 func (c *RegisterNode) apply(t *tx) *spec.Error {
 	n := c.Node
@@ -205,6 +258,16 @@ var nodeMoves = map[string][]string{
 // NodeMayMove reports whether a node may go from one state to the other.
 func NodeMayMove(from, to string) bool { return slices.Contains(nodeMoves[from], to) }
 
+// SetNode changes a node's state, as determined by the leader.
+type SetNode struct {
+	Name         string `json:"name"`
+	State        string `json:"state"`
+	Reason       string `json:"reason"`
+	IfGeneration uint64 `json:"ifGeneration"`
+}
+
+func (*SetNode) traits() Traits { return administrative("SetNode") }
+
 func (c *SetNode) apply(t *tx) *spec.Error {
 	old := t.Node(c.Name)
 	if old == nil {
@@ -223,6 +286,14 @@ func (c *SetNode) apply(t *tx) *spec.Error {
 	t.note(c.State != spec.NodeReady, "", "node/"+c.Name, c.State, "node "+c.Name+" is "+c.State+": "+c.Reason)
 	return nil
 }
+
+// CordonNode stops or resumes the assignment of new members to a node.
+type CordonNode struct {
+	Name   string `json:"name"`
+	Cordon bool   `json:"cordon"`
+}
+
+func (*CordonNode) traits() Traits { return administrative("CordonNode") }
 
 func (c *CordonNode) apply(t *tx) *spec.Error {
 	old := t.Node(c.Name)

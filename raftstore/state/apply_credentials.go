@@ -6,6 +6,9 @@ import (
 	"supd/supervisor/spec"
 )
 
+// RotationPause is the minimum time between two rotations. Nodes must switch to one key before the next is introduced.
+const RotationPause = 2 * time.Minute
+
 // NoteCA records the certificate of the cluster's CA, once, if InitCluster carried none. No node proposes it any more.
 // It remains because every Level depends on its position in Commands.
 type NoteCA struct {
@@ -13,17 +16,6 @@ type NoteCA struct {
 }
 
 func (*NoteCA) traits() Traits { return administrative("NoteCA") }
-
-// RotateGossipKey makes the nodes switch to the next gossip key. Keys derive from the cluster's seed; the log holds
-// only their number.
-type RotateGossipKey struct {
-	IfGeneration uint64 `json:"ifGeneration"`
-}
-
-func (*RotateGossipKey) traits() Traits { return administrative("RotateGossipKey") }
-
-// RotationPause is the minimum time between two rotations. Nodes must switch to one key before the next is introduced.
-const RotationPause = 2 * time.Minute
 
 func (c *NoteCA) apply(t *tx) *spec.Error {
 	if c.CA == "" {
@@ -39,6 +31,14 @@ func (c *NoteCA) apply(t *tx) *spec.Error {
 	t.event("", "cluster/"+t.Cluster.ID, "CredentialsNoted", "recorded the cluster's CA certificate")
 	return nil
 }
+
+// RotateGossipKey makes the nodes switch to the next gossip key. Keys derive from the cluster's seed; the log holds
+// only their number.
+type RotateGossipKey struct {
+	IfGeneration uint64 `json:"ifGeneration"`
+}
+
+func (*RotateGossipKey) traits() Traits { return administrative("RotateGossipKey") }
 
 func (c *RotateGossipKey) apply(t *tx) *spec.Error {
 	if err := t.Cluster.CheckNoRotation("rotate the gossip key"); err != nil {

@@ -10,6 +10,16 @@ import (
 	"supd/supervisor/sys/xslices"
 )
 
+// DrainNode cordons a node and stops its members, each within the budget of its set. CordonNode with Cordon false
+// undoes both.
+type DrainNode struct {
+	Name string `json:"name"`
+	// Move, if set, moves the members with volumes to other nodes, one at a time. Repeating it retries cancelled moves.
+	Move *MoveLimits `json:"move,omitempty"`
+}
+
+func (*DrainNode) traits() Traits { return administrative("DrainNode") }
+
 func (c *DrainNode) apply(t *tx) *spec.Error {
 	old := t.Node(c.Name)
 	if old == nil {
@@ -90,6 +100,16 @@ func (t *tx) checkDrain(m *Member, budget int) *spec.Error {
 // maxLabels limits the labels that LabelNode adds to or removes from a node, and those that LabelSet adds to a set.
 const maxLabels = 64
 
+// LabelNode sets and removes labels of a node. This overrides the labels that the node registers, also in future.
+// Setting a label to the registered value ends the override.
+type LabelNode struct {
+	Name   string            `json:"name"`
+	Set    map[string]string `json:"set,omitempty"`
+	Remove []string          `json:"remove,omitempty"`
+}
+
+func (*LabelNode) traits() Traits { return administrative("LabelNode") }
+
 func (c *LabelNode) apply(t *tx) *spec.Error {
 	old := t.Node(c.Name)
 	if old == nil {
@@ -151,6 +171,14 @@ func describeLabelChange(set map[string]string, remove []string) string {
 	}
 	return "labels changed: " + strings.Join(words, " ")
 }
+
+// SetFrozen freezes or unfreezes the cluster. A frozen cluster refuses all planned commands except the stops of a
+// shutdown, and commands that act immediately (DeleteMember, ReleaseVolume). It accepts other changes, which wait.
+type SetFrozen struct {
+	Frozen bool `json:"frozen"`
+}
+
+func (*SetFrozen) traits() Traits { return administrative("SetFrozen") }
 
 func (c *SetFrozen) apply(t *tx) *spec.Error {
 	if (t.Cluster.Frozen != nil) == c.Frozen {

@@ -128,6 +128,14 @@ func (c *StartElection) apply(t *tx) *spec.Error {
 	return nil
 }
 
+// failoverMemory is how long an automatic failover delays the next one.
+const failoverMemory = time.Hour
+
+// RecentFailovers returns the automatic failovers that still count at now.
+func (r *Replication) RecentFailovers(now time.Time) []time.Time {
+	return xslices.Filter(r.Failovers, func(at time.Time) bool { return now.Sub(at) < failoverMemory })
+}
+
 // Promote ends an election. The member must be one of View.Winners, or the last primary after a restart. Planned.
 type Promote struct {
 	InTerm
@@ -137,14 +145,6 @@ type Promote struct {
 
 func (c *Promote) traits() Traits {
 	return Traits{Kind: "Promote", WhenFrozen: Refused, Scope: WithinSets, Ordinal: &c.Ordinal, Step: "will be promoted"}
-}
-
-// failoverMemory is how long an automatic failover delays the next one.
-const failoverMemory = time.Hour
-
-// RecentFailovers returns the automatic failovers that still count at now.
-func (r *Replication) RecentFailovers(now time.Time) []time.Time {
-	return xslices.Filter(r.Failovers, func(at time.Time) bool { return now.Sub(at) < failoverMemory })
 }
 
 func (c *Promote) apply(t *tx) *spec.Error {

@@ -6,16 +6,6 @@ import (
 	"supd/supervisor/spec"
 )
 
-// EvictNode bars a node that is no longer trusted. Unlike ForgetNode it does not assert that the members have stopped:
-// the node keeps its record and its members, and becomes Lost when its lease expires. All join tokens are revoked,
-// because the node may have them.
-type EvictNode struct {
-	Name string `json:"name"`
-	ID   string `json:"id"`
-}
-
-func (*EvictNode) traits() Traits { return administrative("EvictNode") }
-
 // Evicted reports whether the node was evicted. n may be nil.
 func (n *Node) Evicted() bool { return n != nil && !n.EvictedAt.IsZero() }
 
@@ -29,6 +19,16 @@ func (v *View) CheckEvicted(id string) *spec.Error {
 	return refuse(NodeForgotten, "node %s (ID %s) was evicted at %s. To see your options, run this on another node: supctl explain node/%s",
 		n.Name, id, n.EvictedAt.Format(time.RFC3339), n.Name)
 }
+
+// EvictNode bars a node that is no longer trusted. Unlike ForgetNode it does not assert that the members have stopped:
+// the node keeps its record and its members, and becomes Lost when its lease expires. All join tokens are revoked,
+// because the node may have them.
+type EvictNode struct {
+	Name string `json:"name"`
+	ID   string `json:"id"`
+}
+
+func (*EvictNode) traits() Traits { return administrative("EvictNode") }
 
 func (c *EvictNode) apply(t *tx) *spec.Error {
 	old := t.Node(c.Name)

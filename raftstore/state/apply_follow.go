@@ -2,23 +2,6 @@ package state
 
 import "supd/supervisor/spec"
 
-// FollowRevision moves a running member to another revision that needs no restart. The member is not steady until all
-// probes of that revision have passed, so the next member waits. Planned.
-type FollowRevision struct {
-	Namespace    string `json:"namespace"`
-	Set          string `json:"set"`
-	Ordinal      int    `json:"ordinal"`
-	Revision     string `json:"revision"`
-	Budget       int    `json:"budget"` // as StopMember's
-	IfEpoch      uint64 `json:"ifEpoch"`
-	IfGeneration uint64 `json:"ifGeneration"` // the member's
-	IfSet        uint64 `json:"ifSet"`        // the set's generation
-}
-
-func (c *FollowRevision) traits() Traits {
-	return Traits{Kind: "FollowRevision", WhenFrozen: Refused, Scope: WithinSets, Ordinal: &c.Ordinal, Step: "will switch to the updated probes"}
-}
-
 // nameRevision returns the name of the set's revision with this template. A revision that differs from another only in
 // startup, readiness or liveness probes gets that one's name plus five characters.
 func (t *tx) nameRevision(ns, set string, tpl spec.Template) string {
@@ -40,6 +23,23 @@ func (t *tx) startName(ns, set string, tpl spec.Template) string {
 		}
 	}
 	return start
+}
+
+// FollowRevision moves a running member to another revision that needs no restart. The member is not steady until all
+// probes of that revision have passed, so the next member waits. Planned.
+type FollowRevision struct {
+	Namespace    string `json:"namespace"`
+	Set          string `json:"set"`
+	Ordinal      int    `json:"ordinal"`
+	Revision     string `json:"revision"`
+	Budget       int    `json:"budget"` // as StopMember's
+	IfEpoch      uint64 `json:"ifEpoch"`
+	IfGeneration uint64 `json:"ifGeneration"` // the member's
+	IfSet        uint64 `json:"ifSet"`        // the set's generation
+}
+
+func (c *FollowRevision) traits() Traits {
+	return Traits{Kind: "FollowRevision", WhenFrozen: Refused, Scope: WithinSets, Ordinal: &c.Ordinal, Step: "will switch to the updated probes"}
 }
 
 func (c *FollowRevision) apply(t *tx) *spec.Error {

@@ -40,30 +40,6 @@ type Leaver struct {
 	Ports   map[string]int `json:"ports,omitempty"`
 }
 
-// AskHook asks a member's node to run onFormed, onLeave or afterLeave. For onLeave it is refused whenever the removal
-// itself would be. Planned.
-type AskHook struct {
-	Namespace string `json:"namespace"`
-	Set       string `json:"set"`
-	Ordinal   int    `json:"ordinal"`
-	Hook      string `json:"hook"`
-	// Leaver is the ordinal that is gone, for afterLeave.
-	Leaver       int    `json:"leaver,omitempty"`
-	IfEpoch      uint64 `json:"ifEpoch"`
-	IfGeneration uint64 `json:"ifGeneration"` // the member's
-	IfSet        uint64 `json:"ifSet"`        // the set's generation
-	// Silent as in PutSet, for onLeave.
-	Silent []string `json:"silent,omitempty"`
-	// Unplaced as in StopMember, for onLeave.
-	Unplaced bool `json:"unplaced,omitempty"`
-	// Again, for onLeave, means that the member is Leaving, so its own health no longer counts.
-	Again bool `json:"again,omitempty"`
-}
-
-func (c *AskHook) traits() Traits {
-	return Traits{Kind: "AskHook", WhenFrozen: Refused, Scope: WithinSets, Ordinal: &c.Ordinal}
-}
-
 // HookOf returns a hook of the member's main process, as defined in its revision.
 func (v *View) HookOf(m *Member, name string) (spec.Hook, bool) {
 	r := v.Revision(m.Namespace, m.Set, m.Revision)
@@ -109,6 +85,30 @@ func (v *View) OwesLeave(s *Set, m *Member) bool {
 func (t *tx) stillJoins(m *Member, revision string) bool {
 	r := t.Revision(m.Namespace, m.Set, revision)
 	return m.Joining && r != nil && r.Template.Hooked(spec.HookOnJoin) && (m.Seen.Epoch != m.Epoch || m.Seen.StartedAt.IsZero())
+}
+
+// AskHook asks a member's node to run onFormed, onLeave or afterLeave. For onLeave it is refused whenever the removal
+// itself would be. Planned.
+type AskHook struct {
+	Namespace string `json:"namespace"`
+	Set       string `json:"set"`
+	Ordinal   int    `json:"ordinal"`
+	Hook      string `json:"hook"`
+	// Leaver is the ordinal that is gone, for afterLeave.
+	Leaver       int    `json:"leaver,omitempty"`
+	IfEpoch      uint64 `json:"ifEpoch"`
+	IfGeneration uint64 `json:"ifGeneration"` // the member's
+	IfSet        uint64 `json:"ifSet"`        // the set's generation
+	// Silent as in PutSet, for onLeave.
+	Silent []string `json:"silent,omitempty"`
+	// Unplaced as in StopMember, for onLeave.
+	Unplaced bool `json:"unplaced,omitempty"`
+	// Again, for onLeave, means that the member is Leaving, so its own health no longer counts.
+	Again bool `json:"again,omitempty"`
+}
+
+func (c *AskHook) traits() Traits {
+	return Traits{Kind: "AskHook", WhenFrozen: Refused, Scope: WithinSets, Ordinal: &c.Ordinal}
 }
 
 func (c *AskHook) apply(t *tx) *spec.Error {

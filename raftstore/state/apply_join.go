@@ -48,6 +48,17 @@ func (c *Cluster) JoinToken(id string) *JoinToken {
 	return nil
 }
 
+// AddJoinToken admits nodes that present the token's secret. The log holds only the secret's hash.
+type AddJoinToken struct {
+	ID      string    `json:"id"`
+	Hash    string    `json:"hash"`
+	Uses    int       `json:"uses"`
+	Expires time.Time `json:"expires"`
+	Worker  bool      `json:"worker,omitempty"` // its nodes only run members
+}
+
+func (*AddJoinToken) traits() Traits { return administrative("AddJoinToken") }
+
 func (c *AddJoinToken) apply(t *tx) *spec.Error {
 	switch {
 	case c.ID == "" || c.Hash == "" || c.Uses < 1 || c.Uses > MaxTokenUses:
@@ -80,6 +91,13 @@ func (t *tx) liveTokens() []JoinToken {
 	return slices.DeleteFunc(slices.Clone(t.Cluster.JoinTokens), func(j JoinToken) bool { return !j.Expires.After(t.now) })
 }
 
+// RevokeJoinToken revokes a token. Nodes that it has admitted stay.
+type RevokeJoinToken struct {
+	ID string `json:"id"`
+}
+
+func (*RevokeJoinToken) traits() Traits { return administrative("RevokeJoinToken") }
+
 func (c *RevokeJoinToken) apply(t *tx) *spec.Error {
 	if t.Cluster.JoinToken(c.ID) == nil {
 		return notFound("join token", "-", c.ID)
@@ -88,6 +106,18 @@ func (c *RevokeJoinToken) apply(t *tx) *spec.Error {
 	t.event("", "cluster/"+t.Cluster.ID, "JoinTokenRevoked", "join token %s revoked", c.ID)
 	return nil
 }
+
+// AdmitNode admits a node that has presented a token's secret, so that it can get a certificate for its key. It is
+// refused if the token is unknown, wrong, used up or expired, or if another node has the name or ID. The same node may
+// retry with the same key.
+type AdmitNode struct {
+	Token string `json:"token"` // its id
+	Hash  string `json:"hash"`  // of the secret shown
+	ID    string `json:"id"`    // the node's, NAME.8HEX
+	Key   string `json:"key"`   // hexadecimal SHA-256 of its public key
+}
+
+func (*AdmitNode) traits() Traits { return administrative("AdmitNode") }
 
 func (c *AdmitNode) apply(t *tx) *spec.Error {
 	name, suffix, ok := strings.Cut(c.ID, ".")
@@ -158,6 +188,15 @@ func (v *View) MayRemove(n *Node) *spec.Error {
 	err.Details = left
 	return err
 }
+
+// RemoveNode removes a node that leaves permanently. It is refused while the node has members or directories. The
+// node's ID is never admitted again.
+type RemoveNode struct {
+	Name string `json:"name"`
+	ID   string `json:"id"`
+}
+
+func (*RemoveNode) traits() Traits { return administrative("RemoveNode") }
 
 func (c *RemoveNode) apply(t *tx) *spec.Error {
 	if f := t.Cluster.Forgot(c.ID); f != nil && f.Name == c.Name {

@@ -87,6 +87,26 @@ func (v *Volume) Follows() bool {
 	return v.Added && v.OnlyReserved() && !v.Used
 }
 
+// TakeOver places a member on another node. Its epoch must be over (see View.Over), and none of its directories may be
+// elsewhere. Volumes that it has lost are recreated. A StartMember follows. Planned.
+type TakeOver struct {
+	Namespace    string `json:"namespace"`
+	Set          string `json:"set"`
+	IfEpoch      uint64 `json:"ifEpoch"`
+	IfGeneration uint64 `json:"ifGeneration"` // the member's
+	// IfNode is the generation of the node that the member leaves, or 0 if that node is forgotten.
+	IfNode uint64 `json:"ifNode,omitempty"`
+	Slot   Slot   `json:"slot"`
+	// Misplaced means that the node is alive, but the definition no longer allows the member there.
+	Misplaced bool `json:"misplaced,omitempty"`
+	// StillFenced lets the member's fence end its epoch although the set has changed to onNodeLoss Keep.
+	StillFenced bool `json:"stillFenced,omitempty"`
+}
+
+func (c *TakeOver) traits() Traits {
+	return Traits{Kind: "TakeOver", WhenFrozen: Refused, Scope: WithinSets, Ordinal: &c.Slot.Ordinal, Slots: []Slot{c.Slot}}
+}
+
 func (c *TakeOver) apply(t *tx) *spec.Error {
 	old, err := t.assignment(c.Namespace, c.Set, c.Slot.Ordinal, c.IfEpoch, c.IfGeneration)
 	if err != nil {
@@ -163,6 +183,19 @@ func (t *tx) confirmStopped(old *Member, reason, message string) {
 	m.Generation = t.Index
 	t.saveMember(&m)
 }
+
+// ForgetNode removes a node permanently. By typing its name, the operator confirms that the host is dead or will never
+// reconnect. It is refused unless the node is Lost, or cordoned and empty. Its members count as stopped, and its
+// volumes stay assigned to it until each is abandoned. Its ID is not admitted again, except after UnforgetNode.
+type ForgetNode struct {
+	Name         string `json:"name"`
+	ID           string `json:"id"`
+	IfGeneration uint64 `json:"ifGeneration,omitempty"` // 0 skips the check
+	// Keep is how long the node can be restored. With 0, as in entries from older versions, it cannot be.
+	Keep spec.Duration `json:"keep,omitempty"`
+}
+
+func (*ForgetNode) traits() Traits { return administrative("ForgetNode") }
 
 func (c *ForgetNode) apply(t *tx) *spec.Error {
 	if f := t.Cluster.Forgot(c.ID); f != nil && f.Name == c.Name {
@@ -241,6 +274,22 @@ func (t *tx) checkForget(n *Node) *spec.Error {
 	err := refuse("NodeNotEmpty", "cannot forget node %s: it is %s and still has members or volumes, including %s (%d in total). Only a node that is Lost, or is cordoned and empty, can be forgotten", n.Name, n.State, left[0], len(left))
 	err.Details = left
 	return err
+}
+
+// AbandonVolume abandons a directory on a Lost or forgotten node, and frees its name for a new one elsewhere. By typing
+// the name, the operator confirms that its member is not running. The directory is not used again unless it is adopted,
+// and only a release deletes it.
+type AbandonVolume struct {
+	Namespace string `json:"namespace"`
+	Name      string `json:"name"`
+	IfVersion uint64 `json:"ifVersion,omitempty"`
+	// Missing means that the node is alive and last reported VolumeMissing. The operator confirms nothing then: the
+	// member is asked to stop, and gets a new directory once its node reports it stopped.
+	Missing bool `json:"missing,omitempty"`
+}
+
+func (*AbandonVolume) traits() Traits {
+	return Traits{Kind: "AbandonVolume", WhenFrozen: Accepted, Scope: ClusterWide}
 }
 
 func (c *AbandonVolume) apply(t *tx) *spec.Error {

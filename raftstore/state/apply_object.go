@@ -6,6 +6,22 @@ import (
 	"supd/supervisor/spec"
 )
 
+// PutService creates or changes a service.
+type PutService struct {
+	Namespace string            `json:"namespace"`
+	Name      string            `json:"name"`
+	UID       string            `json:"uid"`
+	Labels    map[string]string `json:"labels,omitempty"`
+	Spec      spec.ServiceSpec  `json:"spec"`
+	IfVersion uint64            `json:"ifVersion,omitempty"`
+	// IfAbsent refuses the entry if the object exists.
+	IfAbsent bool `json:"ifAbsent,omitempty"`
+}
+
+func (c *PutService) traits() Traits {
+	return Traits{Kind: "PutService", WhenFrozen: Accepted, Scope: WithinSets, Object: "service " + c.Name}
+}
+
 func (c *PutService) apply(t *tx) *spec.Error {
 	old := t.Service(c.Namespace, c.Name)
 	if old != nil && c.IfAbsent {
@@ -38,6 +54,18 @@ func createdReason(created bool) string {
 	return "Configured"
 }
 
+// DeleteService removes a service that governs no set.
+type DeleteService struct {
+	Namespace string `json:"namespace"`
+	Name      string `json:"name"`
+	IfVersion uint64 `json:"ifVersion,omitempty"`
+	Retention
+}
+
+func (*DeleteService) traits() Traits {
+	return Traits{Kind: "DeleteService", WhenFrozen: Accepted, Scope: WithinSets}
+}
+
 func (c *DeleteService) apply(t *tx) *spec.Error {
 	old := t.Service(c.Namespace, c.Name)
 	if old == nil {
@@ -55,6 +83,23 @@ func (c *DeleteService) apply(t *tx) *spec.Error {
 	del(t, &t.services, key(c.Namespace, c.Name))
 	t.event(c.Namespace, "service/"+c.Name, "Deleted", "service deleted")
 	return nil
+}
+
+// PutProgram creates or changes a Program. Sets that use it pick up the change when they are applied again.
+type PutProgram struct {
+	Namespace string            `json:"namespace"`
+	Name      string            `json:"name"`
+	UID       string            `json:"uid"`
+	Labels    map[string]string `json:"labels,omitempty"`
+	Spec      spec.ProgramSpec  `json:"spec"`
+	Limited   bool              `json:"limited,omitempty"` // see Program.Limited
+	IfVersion uint64            `json:"ifVersion,omitempty"`
+	// IfAbsent refuses the entry if the object exists.
+	IfAbsent bool `json:"ifAbsent,omitempty"`
+}
+
+func (c *PutProgram) traits() Traits {
+	return Traits{Kind: "PutProgram", WhenFrozen: Accepted, Scope: WithinSets, Object: "program " + c.Name}
 }
 
 func (c *PutProgram) apply(t *tx) *spec.Error {
@@ -80,6 +125,20 @@ func (c *PutProgram) apply(t *tx) *spec.Error {
 	put(t, &t.programs, key(c.Namespace, c.Name), p)
 	t.event(c.Namespace, "program/"+c.Name, createdReason(t.created), "program saved. Sets that use it pick up this version the next time they are applied")
 	return nil
+}
+
+// DeleteProgram removes a Program.
+type DeleteProgram struct {
+	Namespace string `json:"namespace"`
+	Name      string `json:"name"`
+	IfVersion uint64 `json:"ifVersion,omitempty"`
+	// IfUnused refuses the entry while a set uses the Program.
+	IfUnused bool `json:"ifUnused,omitempty"`
+	Retention
+}
+
+func (*DeleteProgram) traits() Traits {
+	return Traits{Kind: "DeleteProgram", WhenFrozen: Accepted, Scope: WithinSets}
 }
 
 func (c *DeleteProgram) apply(t *tx) *spec.Error {

@@ -10,6 +10,34 @@ import (
 	"supd/supervisor/spec"
 )
 
+// Slot is one reservation: the node, address and ports of an ordinal.
+type Slot struct {
+	Ordinal int            `json:"ordinal"`
+	UID     string         `json:"uid"`
+	Node    string         `json:"node"`
+	IP      string         `json:"ip"`
+	Ports   map[string]int `json:"ports,omitempty"`
+	// VolumeUIDs by volume name, for those that do not exist yet.
+	VolumeUIDs map[string]string `json:"volumeUIDs,omitempty"`
+}
+
+// Reserve creates the records of new ordinals in one entry. Planned.
+type Reserve struct {
+	Namespace    string `json:"namespace"`
+	Set          string `json:"set"`
+	IfGeneration uint64 `json:"ifGeneration"` // the set's
+	IfSetUID     string `json:"ifSetUid,omitempty"`
+	Slots        []Slot `json:"slots"`
+	// Aside renames the released volumes of the ordinals, so that new ones can be created.
+	Aside bool `json:"aside,omitempty"`
+	// Rest is how long an address must have been free since another ordinal had it. 0 skips the check.
+	Rest spec.Duration `json:"rest,omitempty"`
+}
+
+func (c *Reserve) traits() Traits {
+	return Traits{Kind: "Reserve", WhenFrozen: Refused, Scope: WithinSets, Slots: c.Slots, Step: "the new members will be assigned to nodes"}
+}
+
 func (c *Reserve) apply(t *tx) *spec.Error {
 	s := t.Set(c.Namespace, c.Set)
 	if !s.isAsPlanned(c.IfSetUID, c.IfGeneration) || s.Deleting {
@@ -243,6 +271,19 @@ func (t *tx) bindVolume(s *Set, vs spec.VolumeSpec, slot Slot) (returned bool, e
 	t.rebind(v)
 	t.event(ns, "volume/"+name, "Bound", "retained volume bound to member %s again", v.Member())
 	return v.Made, nil
+}
+
+// Place moves a member to another node: either one that never started, or a stopped one without volumes whose node is
+// draining. Planned.
+type Place struct {
+	Namespace    string `json:"namespace"`
+	Set          string `json:"set"`
+	IfGeneration uint64 `json:"ifGeneration"` // the member's
+	Slot         Slot   `json:"slot"`
+}
+
+func (c *Place) traits() Traits {
+	return Traits{Kind: "Place", WhenFrozen: Refused, Scope: WithinSets, Ordinal: &c.Slot.Ordinal, Slots: []Slot{c.Slot}, Step: "will be reassigned"}
 }
 
 func (c *Place) apply(t *tx) *spec.Error {

@@ -32,24 +32,6 @@ func (c *StartHeld) traits() Traits {
 	return Traits{Kind: "StartHeld", WhenFrozen: Refused, Scope: WithinSets, Ordinal: &c.Ordinal}
 }
 
-// LetGo lets the held members of a set start. If another member of the set may be running, none of them bootstraps.
-// Otherwise the one with the highest position does, and every member that may have data must have reported its
-// position, unless the definition no longer has the hook. Planned.
-type LetGo struct {
-	Namespace string `json:"namespace"`
-	Set       string `json:"set"`
-	// Bootstrap is the ordinal that starts first, or nil.
-	Bootstrap *int `json:"bootstrap,omitempty"`
-	// Epochs holds the epochs of the members that may start, by ordinal.
-	Epochs map[int]uint64 `json:"epochs"`
-	// StopPending is as in StartMember.
-	StopPending bool `json:"stopPending,omitempty"`
-}
-
-func (*LetGo) traits() Traits {
-	return Traits{Kind: "LetGo", WhenFrozen: Refused, Scope: WithinSets}
-}
-
 func (c *StartHeld) apply(t *tx) *spec.Error {
 	return t.newEpoch(&StartMember{
 		Namespace: c.Namespace, Set: c.Set, Ordinal: c.Ordinal, Revision: c.Revision,
@@ -81,6 +63,24 @@ func (m *Member) Position() (n int64, ok bool) {
 
 // MayRun reports whether the member may be running now. A held member is not.
 func (m *Member) MayRun() bool { return !m.Held && !m.ended() }
+
+// LetGo lets the held members of a set start. If another member of the set may be running, none of them bootstraps.
+// Otherwise the one with the highest position does, and every member that may have data must have reported its
+// position, unless the definition no longer has the hook. Planned.
+type LetGo struct {
+	Namespace string `json:"namespace"`
+	Set       string `json:"set"`
+	// Bootstrap is the ordinal that starts first, or nil.
+	Bootstrap *int `json:"bootstrap,omitempty"`
+	// Epochs holds the epochs of the members that may start, by ordinal.
+	Epochs map[int]uint64 `json:"epochs"`
+	// StopPending is as in StartMember.
+	StopPending bool `json:"stopPending,omitempty"`
+}
+
+func (*LetGo) traits() Traits {
+	return Traits{Kind: "LetGo", WhenFrozen: Refused, Scope: WithinSets}
+}
 
 func (c *LetGo) apply(t *tx) *spec.Error {
 	s := t.Set(c.Namespace, c.Set)

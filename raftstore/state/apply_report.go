@@ -3,9 +3,79 @@ package state
 import (
 	"cmp"
 	"fmt"
+	"time"
 
 	"supd/supervisor/spec"
 )
+
+// MemberReport is one member's observation. It is ignored unless it is for the member's current epoch.
+type MemberReport struct {
+	Namespace string      `json:"namespace"`
+	Set       string      `json:"set"`
+	Ordinal   int         `json:"ordinal"`
+	Seen      Observation `json:"seen"`
+}
+
+// VolumeReport is what a node did with a directory.
+type VolumeReport struct {
+	Namespace string `json:"namespace"`
+	Name      string `json:"name"`
+	UID       string `json:"uid"`
+	// Event is one of the constants below.
+	Event   string `json:"event"`
+	Path    string `json:"path,omitempty"`
+	Reason  string `json:"reason,omitempty"`
+	Message string `json:"message,omitempty"`
+	// Epoch and UsedAt describe the last start on a directory that is Marked. With Copied, Epoch is as in Copy.
+	Epoch  uint64    `json:"epoch,omitempty"`
+	UsedAt time.Time `json:"usedAt,omitzero"`
+	// MemberPath belongs to the event Made. If it is empty, the volume's MemberPath stays as it is.
+	MemberPath string `json:"memberPath,omitempty"`
+	// Limit belongs to the event Limited.
+	Limit SizeLimit `json:"limit,omitzero"`
+}
+
+// Events of a VolumeReport.
+const (
+	VolumeMade     = "Made"
+	VolumeTrashed  = "Trashed"
+	VolumeRestored = "Restored"
+	VolumeEmptied  = "Emptied"
+	VolumeTrouble  = "Trouble"
+	VolumeMarked   = "Marked"  // the directory is marked as abandoned on disk
+	VolumeLimited  = "Limited" // the enforcement of the size has changed
+
+	VolumeCopying    = "Copying"    // a pass has begun or resumed
+	VolumePrimed     = "Primed"     // the first pass has finished
+	VolumeCopied     = "Copied"     // the final pass has finished, and the copy is durable
+	VolumeCopyFailed = "CopyFailed" // unlike Trouble, this cancels the operation
+)
+
+// Report is what changed on a node since its last report. Seq numbers reports
+// within a Run; a lower or equal one, or another Run, is refused.
+type Report struct {
+	Node    string         `json:"node"`
+	Run     string         `json:"run"`
+	Seq     uint64         `json:"seq"`
+	Members []MemberReport `json:"members,omitempty"`
+	Volumes []VolumeReport `json:"volumes,omitempty"`
+	// Found are directories that the log does not know. With them Rules must be FoundRulesNow.
+	Found []FoundVolume `json:"found,omitempty"`
+	Rules int           `json:"rules,omitempty"`
+	// Epoch is the highest epoch that the node's keeper and directories know. It is sent only if it is above the log's
+	// counter.
+	Epoch uint64 `json:"epoch,omitempty"`
+	// Running are members that run on the node with epochs from a lost part of the log.
+	Running []RunningMember `json:"running,omitempty"`
+	// Strays are directories with data that was never in any log of this cluster.
+	Strays []StrayVolume `json:"strays,omitempty"`
+	// Artifacts are the changes to Node.Artifacts.
+	Artifacts []ArtifactReport `json:"artifacts,omitempty"`
+}
+
+func (*Report) traits() Traits {
+	return Traits{Kind: "Report", WhenFrozen: Accepted, Scope: WithinSets}
+}
 
 // apply records what a node saw. It ignores observations of other epochs, and of members that are no longer on that
 // node.

@@ -17,17 +17,6 @@ const EpochLeap = 1 << 32
 // no member twice, moves none, and deletes no directory. The planner then works towards the restored definitions, as
 // after any other change.
 
-// RestoreCluster restores the desired state from a snapshot of this cluster.
-type RestoreCluster struct {
-	// Snapshot is what View.pack writes.
-	Snapshot []byte `json:"snapshot"`
-	// Incarnation is the new incarnation. IfIncarnation is the one in which the restore was requested.
-	Incarnation   string `json:"incarnation"`
-	IfIncarnation string `json:"ifIncarnation"`
-}
-
-func (*RestoreCluster) traits() Traits { return administrative("RestoreCluster") }
-
 // view reads the snapshot that a RestoreCluster carries.
 func (c *RestoreCluster) view() (*View, error) { return unpack(c.Snapshot) }
 
@@ -38,6 +27,17 @@ func NewRestore(s *View, incarnation, ifIncarnation string) (*RestoreCluster, er
 	payload, _, err := wanted.pack()
 	return &RestoreCluster{Snapshot: payload, Incarnation: incarnation, IfIncarnation: ifIncarnation}, err
 }
+
+// RestoreCluster restores the desired state from a snapshot of this cluster.
+type RestoreCluster struct {
+	// Snapshot is what View.pack writes.
+	Snapshot []byte `json:"snapshot"`
+	// Incarnation is the new incarnation. IfIncarnation is the one in which the restore was requested.
+	Incarnation   string `json:"incarnation"`
+	IfIncarnation string `json:"ifIncarnation"`
+}
+
+func (*RestoreCluster) traits() Traits { return administrative("RestoreCluster") }
 
 func (c *RestoreCluster) apply(t *tx) *spec.Error {
 	if t.Cluster.Incarnation != c.IfIncarnation {

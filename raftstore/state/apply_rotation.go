@@ -23,6 +23,14 @@ type Rotation struct {
 	Since   time.Time `json:"since"`
 }
 
+// CheckNoRotation refuses an action while the CA is being changed. what completes "cannot".
+func (c *Cluster) CheckNoRotation(what string) *spec.Error {
+	if c.Rotation == nil {
+		return nil
+	}
+	return refuse("RotationUnderWay", "cannot %s while the cluster CA is being rotated. To wait for the rotation and see what is blocking it, run: supctl cluster rotate-ca", what)
+}
+
 // BeginRotation begins a change of the CA from IfCA, and revokes all join tokens. It replaces a rotation that is still
 // in RotationPrepare, whose seed may have been lost with its leader.
 type BeginRotation struct {
@@ -32,22 +40,6 @@ type BeginRotation struct {
 }
 
 func (*BeginRotation) traits() Traits { return administrative("BeginRotation") }
-
-// AdvanceRotation records that all nodes have completed a phase of the rotation to CA.
-type AdvanceRotation struct {
-	CA        string `json:"ca"`
-	Completed string `json:"completed"`
-}
-
-func (*AdvanceRotation) traits() Traits { return administrative("AdvanceRotation") }
-
-// CheckNoRotation refuses an action while the CA is being changed. what completes "cannot".
-func (c *Cluster) CheckNoRotation(what string) *spec.Error {
-	if c.Rotation == nil {
-		return nil
-	}
-	return refuse("RotationUnderWay", "cannot %s while the cluster CA is being rotated. To wait for the rotation and see what is blocking it, run: supctl cluster rotate-ca", what)
-}
 
 func (c *BeginRotation) apply(t *tx) *spec.Error {
 	switch r := t.Cluster.Rotation; {
@@ -63,6 +55,14 @@ func (c *BeginRotation) apply(t *tx) *spec.Error {
 	t.event("", "cluster/"+t.Cluster.ID, "RotationBegun", "started rotating the cluster CA and secret. All join tokens were revoked")
 	return nil
 }
+
+// AdvanceRotation records that all nodes have completed a phase of the rotation to CA.
+type AdvanceRotation struct {
+	CA        string `json:"ca"`
+	Completed string `json:"completed"`
+}
+
+func (*AdvanceRotation) traits() Traits { return administrative("AdvanceRotation") }
 
 func (c *AdvanceRotation) apply(t *tx) *spec.Error {
 	old := t.Cluster.Rotation

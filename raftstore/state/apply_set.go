@@ -10,6 +10,41 @@ import (
 	"supd/supervisor/spec"
 )
 
+// PutSet creates or changes a set. Spec has its defaults, Template its Programs merged in; the sender has validated
+// both and tried the templates. A lower Replicas is refused while any member is unhealthy, except for those in
+// AcceptUnhealthy.
+type PutSet struct {
+	Namespace   string               `json:"namespace"`
+	Name        string               `json:"name"`
+	UID         string               `json:"uid"` // used when new
+	Labels      map[string]string    `json:"labels,omitempty"`
+	Annotations map[string]string    `json:"annotations,omitempty"`
+	Spec        spec.StatefulSetSpec `json:"spec"`
+	Template    spec.Template        `json:"template"`
+	// IfVersion is the resourceVersion that the client saw. 0 skips the check.
+	IfVersion       uint64   `json:"ifVersion,omitempty"`
+	AcceptUnhealthy []string `json:"acceptUnhealthy,omitempty"`
+	// Silent names members whose node did not answer the leader within the last
+	// second; a lower Replicas is refused (NodeSilent).
+	Silent []string `json:"silent,omitempty"`
+	// Rules must be RulesNow.
+	Rules int `json:"rules,omitempty"`
+	// KeepReplicas means that the definition gives no number of members. An existing set keeps its number, and a new
+	// one gets 1. Spec still has the number at the time of the request, for nodes that do not know this field.
+	KeepReplicas bool `json:"keepReplicas,omitempty"`
+	// ProbeRevisions means that changed startup, readiness or liveness probes create a new revision, which members
+	// switch to one at a time. Without it the existing revision gets them immediately.
+	ProbeRevisions bool `json:"probeRevisions,omitempty"`
+	// Limited sets Set.Limited if the entry changes the set. Nothing clears it.
+	Limited bool `json:"limited,omitempty"`
+	// IfAbsent refuses the entry if the object exists.
+	IfAbsent bool `json:"ifAbsent,omitempty"`
+}
+
+func (c *PutSet) traits() Traits {
+	return Traits{Kind: "PutSet", WhenFrozen: Accepted, Scope: WithinSets, Set: c.Name, Redefines: true}
+}
+
 func (c *PutSet) apply(t *tx) *spec.Error {
 	old := t.Set(c.Namespace, c.Name)
 	if old != nil && c.IfAbsent {
@@ -135,6 +170,21 @@ func (t *tx) ensureService(s *Set) {
 		Meta: spec.Meta{Namespace: ns, Name: name, UID: s.Meta.UID + "-svc", Generation: 1, ResourceVersion: t.Index, CreatedAt: &now},
 		Auto: true,
 	})
+}
+
+// ScaleSet changes only the number of replicas, under the same rules.
+type ScaleSet struct {
+	Namespace       string   `json:"namespace"`
+	Name            string   `json:"name"`
+	Replicas        int      `json:"replicas"`
+	IfReplicas      *int     `json:"ifReplicas,omitempty"`
+	IfVersion       uint64   `json:"ifVersion,omitempty"`
+	AcceptUnhealthy []string `json:"acceptUnhealthy,omitempty"`
+	Silent          []string `json:"silent,omitempty"`
+}
+
+func (c *ScaleSet) traits() Traits {
+	return Traits{Kind: "ScaleSet", WhenFrozen: Accepted, Scope: WithinSets, Set: c.Name, Redefines: true}
 }
 
 func (c *ScaleSet) apply(t *tx) *spec.Error {
@@ -265,6 +315,19 @@ func (t *tx) checkScaleDown(s *Set, replicas int, accept, silent []string, what 
 	return err
 }
 
+// DeleteSet marks a set for deletion: its members are stopped from the highest
+// down, then DropSet removes the record. Volumes are retained.
+type DeleteSet struct {
+	Namespace string `json:"namespace"`
+	Name      string `json:"name"`
+	IfVersion uint64 `json:"ifVersion,omitempty"`
+	Retention
+}
+
+func (*DeleteSet) traits() Traits {
+	return Traits{Kind: "DeleteSet", WhenFrozen: Accepted, Scope: WithinSets}
+}
+
 func (c *DeleteSet) apply(t *tx) *spec.Error {
 	old := t.Set(c.Namespace, c.Name)
 	if old == nil {
@@ -286,6 +349,17 @@ func (c *DeleteSet) apply(t *tx) *spec.Error {
 	}
 	t.event(c.Namespace, "statefulset/"+c.Name, spec.ReasonDeleting, "deleting the set. Its members will be stopped in reverse order, and its volumes will be %s", fate)
 	return nil
+}
+
+// DropSet removes a deleted set's record when its last member is gone. Planned.
+type DropSet struct {
+	Namespace    string `json:"namespace"`
+	Name         string `json:"name"`
+	IfGeneration uint64 `json:"ifGeneration"`
+}
+
+func (*DropSet) traits() Traits {
+	return Traits{Kind: "DropSet", WhenFrozen: Refused, Scope: WithinSets, Step: "the deletion will finish"}
 }
 
 func (c *DropSet) apply(t *tx) *spec.Error {
@@ -322,6 +396,18 @@ func (s *Set) isAsPlanned(uid string, generation uint64) bool {
 	return s != nil && s.Meta.Generation == generation && (uid == "" || uid == s.Meta.UID)
 }
 
+// MarkFormed notes that a set has been available as a whole. Planned.
+type MarkFormed struct {
+	Namespace    string `json:"namespace"`
+	Name         string `json:"name"`
+	IfGeneration uint64 `json:"ifGeneration"`
+	IfSetUID     string `json:"ifSetUid,omitempty"`
+}
+
+func (*MarkFormed) traits() Traits {
+	return Traits{Kind: "MarkFormed", WhenFrozen: Refused, Scope: WithinSets}
+}
+
 func (c *MarkFormed) apply(t *tx) *spec.Error {
 	old := t.Set(c.Namespace, c.Name)
 	if !old.isAsPlanned(c.IfSetUID, c.IfGeneration) {
@@ -340,6 +426,19 @@ func (c *MarkFormed) apply(t *tx) *spec.Error {
 	t.noteSet(&s)
 	t.event(c.Namespace, "statefulset/"+c.Name, "Formed", "all members are available for the first time (replicas: %d)", s.Replicas())
 	return nil
+}
+
+// SetCurrent records that all members run a revision, and deletes the oldest unused revisions. Planned.
+type SetCurrent struct {
+	Namespace    string `json:"namespace"`
+	Name         string `json:"name"`
+	Revision     string `json:"revision"`
+	IfGeneration uint64 `json:"ifGeneration"`
+	IfSetUID     string `json:"ifSetUid,omitempty"`
+}
+
+func (*SetCurrent) traits() Traits {
+	return Traits{Kind: "SetCurrent", WhenFrozen: Refused, Scope: WithinSets}
 }
 
 func (c *SetCurrent) apply(t *tx) *spec.Error {
@@ -381,6 +480,20 @@ func (t *tx) trimRevisions(s *Set, used map[string]bool) {
 	for i := 0; i < len(old)-limit; i++ {
 		del(t, &t.revisions, old[i].Namespace+"/"+old[i].Set+"/"+old[i].Hash)
 	}
+}
+
+// Restart requests a restart of the given ordinals (all if empty): in order, one at a time, and under the same
+// conditions as a rollout.
+type Restart struct {
+	Namespace string `json:"namespace"`
+	Set       string `json:"set"`
+	Ordinals  []int  `json:"ordinals,omitempty"`
+	// Reform marks the set as not formed, if all its members are down and none has its data any more.
+	Reform bool `json:"anew,omitempty"`
+}
+
+func (*Restart) traits() Traits {
+	return Traits{Kind: "Restart", WhenFrozen: Accepted, Scope: WithinSets, AffectsRollout: true}
 }
 
 func (c *Restart) apply(t *tx) *spec.Error {

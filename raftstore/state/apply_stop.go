@@ -7,25 +7,6 @@ import (
 	"supd/supervisor/spec"
 )
 
-// SetStopped records or ends an operator's stop of a set or of one member. Stopped members keep their records, nodes
-// and volumes, so no retention policy and no leave hook applies. A stop is refused like a scale-down: see StopBlockers.
-// Repeating a stop only adds to its accepted members.
-type SetStopped struct {
-	Namespace string `json:"namespace"`
-	Set       string `json:"set"`
-	// Ordinal is the member's, or nil for the whole set.
-	Ordinal *int `json:"ordinal,omitempty"`
-	Stopped bool `json:"stopped"`
-	// AcceptUnhealthy names members that need not be healthy, and are not asked whether they may be stopped.
-	AcceptUnhealthy []string `json:"acceptUnhealthy,omitempty"`
-	// Unconfirmed names members whose state the leader cannot confirm now.
-	Unconfirmed []string `json:"unconfirmed,omitempty"`
-}
-
-func (*SetStopped) traits() Traits {
-	return Traits{Kind: "SetStopped", WhenFrozen: Accepted, Scope: ClusterWide}
-}
-
 // Stop is an operator's request that a set or a member does not run.
 type Stop struct {
 	Asked Request `json:"asked"`
@@ -95,6 +76,25 @@ func (v *View) StopBlockers(s *Set, accepted, unconfirmed []string) []Unhealthy 
 		}
 		return ok || m.Stopped != nil, reason, message
 	})
+}
+
+// SetStopped records or ends an operator's stop of a set or of one member. Stopped members keep their records, nodes
+// and volumes, so no retention policy and no leave hook applies. A stop is refused like a scale-down: see StopBlockers.
+// Repeating a stop only adds to its accepted members.
+type SetStopped struct {
+	Namespace string `json:"namespace"`
+	Set       string `json:"set"`
+	// Ordinal is the member's, or nil for the whole set.
+	Ordinal *int `json:"ordinal,omitempty"`
+	Stopped bool `json:"stopped"`
+	// AcceptUnhealthy names members that need not be healthy, and are not asked whether they may be stopped.
+	AcceptUnhealthy []string `json:"acceptUnhealthy,omitempty"`
+	// Unconfirmed names members whose state the leader cannot confirm now.
+	Unconfirmed []string `json:"unconfirmed,omitempty"`
+}
+
+func (*SetStopped) traits() Traits {
+	return Traits{Kind: "SetStopped", WhenFrozen: Accepted, Scope: ClusterWide}
 }
 
 func (c *SetStopped) apply(t *tx) *spec.Error {

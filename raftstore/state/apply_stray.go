@@ -84,6 +84,20 @@ func (v *View) FoundFor(s *Set, ordinal int) (found []*Volume) {
 	return found
 }
 
+// AdoptVolume gives a directory that was found, abandoned or set aside to the member whose name it has.
+type AdoptVolume struct {
+	Namespace string `json:"namespace"`
+	Name      string `json:"name"`
+	IfVersion uint64 `json:"ifVersion,omitempty"`
+	// Together also adopts the directories that belong with this one (see View.Companions), and refuses an adoption
+	// that would leave a member with directories on two nodes.
+	Together bool `json:"together,omitempty"`
+}
+
+func (c *AdoptVolume) traits() Traits {
+	return Traits{Kind: "AdoptVolume", WhenFrozen: Accepted, Scope: ClusterWide, Object: "volume " + c.Name}
+}
+
 // apply gives an ordinal a directory that was found or abandoned. The directory that the ordinal had is
 // kept under another name. A running member is stopped first.
 func (c *AdoptVolume) apply(t *tx) *spec.Error {

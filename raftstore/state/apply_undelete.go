@@ -56,23 +56,6 @@ const (
 // DefinitionKeep is how long a deleted definition is kept.
 const DefinitionKeep = 30 * 24 * time.Hour
 
-// Undelete brings a deleted definition back, or cancels the deletion of a set that is still under way. Directories that
-// the deletion sent to the trash come back too.
-type Undelete struct {
-	Kind      string `json:"kind"`
-	Namespace string `json:"namespace"`
-	Name      string `json:"name"`
-	// UID selects among several deleted objects with this name. "" selects the most recent.
-	UID string `json:"uid,omitempty"`
-}
-
-func (c *Undelete) traits() Traits {
-	return Traits{
-		Kind: "Undelete", WhenFrozen: Accepted, Scope: ClusterWide,
-		Set: c.Name, Redefines: c.Kind == spec.KindStatefulSet, Object: kindName(c.Kind) + " " + c.Name,
-	}
-}
-
 // Meta returns the metadata of the deleted object.
 func (d *Deleted) Meta() *spec.Meta {
 	switch {
@@ -185,6 +168,23 @@ func (t *tx) keepDeleted(d *Deleted, how *Deletion) {
 		if !t.now.Before(old.Until) {
 			del(t, &t.deleted, old.key())
 		}
+	}
+}
+
+// Undelete brings a deleted definition back, or cancels the deletion of a set that is still under way. Directories that
+// the deletion sent to the trash come back too.
+type Undelete struct {
+	Kind      string `json:"kind"`
+	Namespace string `json:"namespace"`
+	Name      string `json:"name"`
+	// UID selects among several deleted objects with this name. "" selects the most recent.
+	UID string `json:"uid,omitempty"`
+}
+
+func (c *Undelete) traits() Traits {
+	return Traits{
+		Kind: "Undelete", WhenFrozen: Accepted, Scope: ClusterWide,
+		Set: c.Name, Redefines: c.Kind == spec.KindStatefulSet, Object: kindName(c.Kind) + " " + c.Name,
 	}
 }
 

@@ -32,6 +32,14 @@ func (f *ForgottenNode) Next() string {
 	return "you can restore the node and its data until " + f.Until.UTC().Format(timeForm) + " (supctl node unforget " + f.Name + ")"
 }
 
+// UnforgetNode restores a forgotten node, with those of its members and directories that have not been replaced.
+// Node is its name or id; the last match counts.
+type UnforgetNode struct {
+	Node string `json:"node"`
+}
+
+func (*UnforgetNode) traits() Traits { return administrative("UnforgetNode") }
+
 // apply turns a forgotten node back into a Lost one. That is safe: no epoch is issued on a forgotten node, so a member
 // that got one meanwhile is assigned elsewhere. The other members keep their epochs, as on any Lost node, and may keep
 // running there.

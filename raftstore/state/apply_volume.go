@@ -1,8 +1,24 @@
 package state
 
 import (
+	"time"
+
 	"supd/supervisor/spec"
 )
+
+// ReleaseVolume moves a retained directory to the trash, where it stays until At and is then deleted.
+type ReleaseVolume struct {
+	Namespace string    `json:"namespace"`
+	Name      string    `json:"name"`
+	At        time.Time `json:"at"` // when it may be deleted; immediately if not in the future
+	IfVersion uint64    `json:"ifVersion,omitempty"`
+	// WholeSnapshot also releases the other volumes of the snapshot that this one belongs to.
+	WholeSnapshot bool `json:"wholeSnapshot,omitempty"`
+}
+
+func (*ReleaseVolume) traits() Traits {
+	return Traits{Kind: "ReleaseVolume", WhenFrozen: Refused, Scope: WithinSets}
+}
 
 func (c *ReleaseVolume) apply(t *tx) *spec.Error {
 	old := t.Volume(c.Namespace, c.Name)
@@ -43,6 +59,18 @@ func (c *ReleaseVolume) apply(t *tx) *spec.Error {
 	return nil
 }
 
+// EmptyVolume lets a volume's node delete it from the trash, which cannot be undone. Planned, once ReleaseAt has passed.
+type EmptyVolume struct {
+	Namespace    string `json:"namespace"`
+	Name         string `json:"name"`
+	UID          string `json:"uid"`
+	IfGeneration uint64 `json:"ifGeneration"`
+}
+
+func (*EmptyVolume) traits() Traits {
+	return Traits{Kind: "EmptyVolume", WhenFrozen: Refused, Scope: WithinSets}
+}
+
 func (c *EmptyVolume) apply(t *tx) *spec.Error {
 	old := t.Volume(c.Namespace, c.Name)
 	if old == nil || old.UID != c.UID || old.Generation != c.IfGeneration {
@@ -58,6 +86,18 @@ func (c *EmptyVolume) apply(t *tx) *spec.Error {
 	v.Emptying = true
 	t.saveVolume(v)
 	return nil
+}
+
+// UndoRelease cancels a release while the directory is still in the trash.
+type UndoRelease struct {
+	Namespace string `json:"namespace"`
+	Name      string `json:"name"`
+	// WholeSnapshot also brings back the other volumes of the snapshot that this one belongs to.
+	WholeSnapshot bool `json:"wholeSnapshot,omitempty"`
+}
+
+func (c *UndoRelease) traits() Traits {
+	return Traits{Kind: "UndoRelease", WhenFrozen: Accepted, Scope: ClusterWide, Object: "volume " + c.Name}
 }
 
 func (c *UndoRelease) apply(t *tx) *spec.Error {

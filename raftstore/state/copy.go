@@ -260,6 +260,14 @@ func (c *SwitchVolumes) apply(t *tx) *spec.Error {
 	return t.completeMove(c)
 }
 
+// stepFor returns the Traits.Step of a command that applies to one member, or to the whole set if ordinal is nil.
+func stepFor(ordinal *int, ofMember, ofSet string) string {
+	if ordinal != nil {
+		return ofMember
+	}
+	return ofSet
+}
+
 // CancelCopy cancels a move, a rebuild, a snapshot or a restore, and discards its copies. Members keep their volumes.
 type CancelCopy struct {
 	Namespace string `json:"namespace"`
@@ -273,14 +281,6 @@ type CancelCopy struct {
 
 func (c *CancelCopy) traits() Traits {
 	return Traits{Kind: "CancelCopy", WhenFrozen: refusedIf(c.Failure != ""), Scope: WithinSets, Ordinal: c.Ordinal, Step: stepFor(c.Ordinal, "will have its move cancelled", "the copy will be cancelled")}
-}
-
-// stepFor returns the Traits.Step of a command that applies to one member, or to the whole set if ordinal is nil.
-func stepFor(ordinal *int, ofMember, ofSet string) string {
-	if ordinal != nil {
-		return ofMember
-	}
-	return ofSet
 }
 
 func (c *CancelCopy) apply(t *tx) *spec.Error {

@@ -14,35 +14,6 @@ type Namespace struct {
 	Spec spec.NamespaceSpec `json:"spec"`
 }
 
-// PutNamespace creates or changes the rules of a namespace. It touches no set.
-type PutNamespace struct {
-	Name        string             `json:"name"`
-	UID         string             `json:"uid"`
-	Labels      map[string]string  `json:"labels,omitempty"`
-	Annotations map[string]string  `json:"annotations,omitempty"`
-	Spec        spec.NamespaceSpec `json:"spec"`
-	IfVersion   uint64             `json:"ifVersion,omitempty"`
-	// IfAbsent refuses the entry if the object exists.
-	IfAbsent bool `json:"ifAbsent,omitempty"`
-}
-
-func (*PutNamespace) traits() Traits { return administrative("PutNamespace") }
-
-// DeleteNamespace removes the rules of a namespace that has no sets.
-type DeleteNamespace struct {
-	Name      string `json:"name"`
-	IfVersion uint64 `json:"ifVersion,omitempty"`
-}
-
-func (*DeleteNamespace) traits() Traits { return administrative("DeleteNamespace") }
-
-// SetRestricted sets Cluster.Restricted.
-type SetRestricted struct {
-	Restricted bool `json:"restricted"`
-}
-
-func (*SetRestricted) traits() Traits { return administrative("SetRestricted") }
-
 // Namespace returns the stored rules of a namespace, or nil.
 func (v *View) Namespace(name string) *Namespace { return get(v.namespaces, name) }
 
@@ -77,6 +48,20 @@ func (v *View) MissingLabel(s *Set, n *Node) string {
 	return v.UnmatchedLabel(s.Spec.Placement.NodeSelector, n)
 }
 
+// PutNamespace creates or changes the rules of a namespace. It touches no set.
+type PutNamespace struct {
+	Name        string             `json:"name"`
+	UID         string             `json:"uid"`
+	Labels      map[string]string  `json:"labels,omitempty"`
+	Annotations map[string]string  `json:"annotations,omitempty"`
+	Spec        spec.NamespaceSpec `json:"spec"`
+	IfVersion   uint64             `json:"ifVersion,omitempty"`
+	// IfAbsent refuses the entry if the object exists.
+	IfAbsent bool `json:"ifAbsent,omitempty"`
+}
+
+func (*PutNamespace) traits() Traits { return administrative("PutNamespace") }
+
 func (c *PutNamespace) apply(t *tx) *spec.Error {
 	now := t.now
 	n := &Namespace{
@@ -103,6 +88,14 @@ func (c *PutNamespace) apply(t *tx) *spec.Error {
 	return nil
 }
 
+// DeleteNamespace removes the rules of a namespace that has no sets.
+type DeleteNamespace struct {
+	Name      string `json:"name"`
+	IfVersion uint64 `json:"ifVersion,omitempty"`
+}
+
+func (*DeleteNamespace) traits() Traits { return administrative("DeleteNamespace") }
+
 func (c *DeleteNamespace) apply(t *tx) *spec.Error {
 	old := t.Namespace(c.Name)
 	if old == nil {
@@ -119,6 +112,13 @@ func (c *DeleteNamespace) apply(t *tx) *spec.Error {
 	t.event(c.Name, "namespace/"+c.Name, "Deleted", "namespace rules deleted. Volumes and accounts are kept")
 	return nil
 }
+
+// SetRestricted sets Cluster.Restricted.
+type SetRestricted struct {
+	Restricted bool `json:"restricted"`
+}
+
+func (*SetRestricted) traits() Traits { return administrative("SetRestricted") }
 
 func (c *SetRestricted) apply(t *tx) *spec.Error {
 	if t.Cluster.Restricted == c.Restricted {

@@ -7,42 +7,6 @@ import (
 	"supd/supervisor/spec"
 )
 
-// PauseRollout pauses or resumes rollouts and requested restarts. Repair, scaling and first starts are not affected.
-type PauseRollout struct {
-	Namespace string `json:"namespace"`
-	Name      string `json:"name"`
-	Paused    bool   `json:"paused"`
-	IfVersion uint64 `json:"ifVersion,omitempty"`
-}
-
-func (*PauseRollout) traits() Traits {
-	return Traits{Kind: "PauseRollout", WhenFrozen: Accepted, Scope: ClusterWide, AffectsRollout: true}
-}
-
-// UndoRollout makes a stored revision the desired one, and restores the definition that produced it. Members that
-// already run it are not touched.
-type UndoRollout struct {
-	Namespace string `json:"namespace"`
-	Name      string `json:"name"`
-	Revision  string `json:"revision"` // its hash
-	IfVersion uint64 `json:"ifVersion,omitempty"`
-	// Auto means that the planner rolls back a stalled rollout, and Message describes the stall. It is refused unless
-	// the set has autoRollback and the revision is the last that all members ran.
-	Auto         bool   `json:"auto,omitempty"`
-	IfGeneration uint64 `json:"ifGeneration,omitempty"` // the set's, for Auto
-	IfSetUID     string `json:"ifSetUid,omitempty"`
-	Message      string `json:"message,omitempty"`
-	// UID seeds the uids of volumes that the revision names and that no longer exist.
-	UID string `json:"uid,omitempty"`
-}
-
-func (c *UndoRollout) traits() Traits {
-	return Traits{
-		Kind: "UndoRollout", WhenFrozen: refusedIf(c.Auto), Scope: ClusterWide,
-		Set: c.Name, Redefines: !c.Auto, AffectsRollout: true, Step: "the rollout will be rolled back",
-	}
-}
-
 // RulesNow is the value to send as PutSet.Rules. This version has only one set of rules, but without the field a node
 // of the first release would apply the entry differently.
 const RulesNow = 1
@@ -162,6 +126,18 @@ func (t *tx) requestRevision(s *Set, changed bool, why string) {
 	t.trimRevisions(s, used)
 }
 
+// PauseRollout pauses or resumes rollouts and requested restarts. Repair, scaling and first starts are not affected.
+type PauseRollout struct {
+	Namespace string `json:"namespace"`
+	Name      string `json:"name"`
+	Paused    bool   `json:"paused"`
+	IfVersion uint64 `json:"ifVersion,omitempty"`
+}
+
+func (*PauseRollout) traits() Traits {
+	return Traits{Kind: "PauseRollout", WhenFrozen: Accepted, Scope: ClusterWide, AffectsRollout: true}
+}
+
 func (c *PauseRollout) apply(t *tx) *spec.Error {
 	old := t.Set(c.Namespace, c.Name)
 	if err := t.checkRollout(old, c.Namespace, c.Name, c.IfVersion); err != nil {
@@ -195,6 +171,30 @@ func (t *tx) checkRollout(s *Set, ns, name string, version uint64) *spec.Error {
 		return refuse(spec.ReasonDeleting, "statefulset %s is being deleted", name)
 	}
 	return nil
+}
+
+// UndoRollout makes a stored revision the desired one, and restores the definition that produced it. Members that
+// already run it are not touched.
+type UndoRollout struct {
+	Namespace string `json:"namespace"`
+	Name      string `json:"name"`
+	Revision  string `json:"revision"` // its hash
+	IfVersion uint64 `json:"ifVersion,omitempty"`
+	// Auto means that the planner rolls back a stalled rollout, and Message describes the stall. It is refused unless
+	// the set has autoRollback and the revision is the last that all members ran.
+	Auto         bool   `json:"auto,omitempty"`
+	IfGeneration uint64 `json:"ifGeneration,omitempty"` // the set's, for Auto
+	IfSetUID     string `json:"ifSetUid,omitempty"`
+	Message      string `json:"message,omitempty"`
+	// UID seeds the uids of volumes that the revision names and that no longer exist.
+	UID string `json:"uid,omitempty"`
+}
+
+func (c *UndoRollout) traits() Traits {
+	return Traits{
+		Kind: "UndoRollout", WhenFrozen: refusedIf(c.Auto), Scope: ClusterWide,
+		Set: c.Name, Redefines: !c.Auto, AffectsRollout: true, Step: "the rollout will be rolled back",
+	}
 }
 
 func (c *UndoRollout) apply(t *tx) *spec.Error {
