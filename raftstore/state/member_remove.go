@@ -1,0 +1,201 @@
+package state
+
+import (
+	"slices"
+	"time"
+
+	"supd/supervisor/spec"
+)
+
+// markGone marks the highest unwanted member for removal. Unless the set is being deleted, every member must be healthy
+// or accepted as lost, this one too.
+func (t *tx) markGone(s *Set, m *Member, c *StopMember) *spec.Error {
+	if s.Wants(m.Ordinal) && !m.Left() {
+		return stale("member %s is still part of its set", m.Name())
+	}
+	if m.Desired == DesiredGone {
+		return nil
+	}
+	if !s.Deleting {
+		if err := t.checkRemoval(s, m, c.Silent, c.Unplaced); err != nil {
+			return err
+		}
+		if t.OwesLeave(s, m) {
+			return refuse("OnLeave", "the onLeave hook of member %s has not succeeded yet", m.Name())
+		}
+	}
+	t.requestStop(m, DesiredGone, c.Why)
+	return nil
+}
+
+// checkRemoval refuses to remove m, or to run its onLeave hook, before its turn or while any member is unhealthy.
+// Members that are accepted as lost or named in leaving need not be healthy.
+func (t *tx) checkRemoval(s *Set, m *Member, silent []string, unplaced bool, leaving ...string) *spec.Error {
+	if s.Wants(m.Ordinal) && !m.Left() {
+		return stale("member %s is still part of its set", m.Name())
+	}
+	for _, other := range t.aheadOf(s, m) {
+		if other.Desired == DesiredGone && !t.acceptedLost(s, other) {
+			return refuse("OneAtATime", "member %s is still being removed", other.Name())
+		}
+		if other.Ordinal > m.Ordinal && other.Desired != DesiredGone && !s.Wants(other.Ordinal) {
+			return refuse("HighestFirst", "member %s must be removed before %s", other.Name(), m.Name())
+		}
+	}
+	accepted := append(stillAccepted(t, s, s.AcceptLost, unplaced), leaving...)
+	if m.Left() { // members that never ran may be waiting for its return
+		for _, other := range t.SetMembers(m.Namespace, m.Set) {
+			if other.Epoch == 0 {
+				accepted = append(accepted, other.Name())
+			}
+		}
+	}
+	return t.checkScaleDown(s, s.Replicas(), accepted, silent, "cannot remove member "+m.Name()+" from")
+}
+
+// stillAccepted returns the names that still belong to members. With unplaced it also returns those of desired ordinals
+// that are not assigned to a node yet.
+func stillAccepted(t *tx, s *Set, names []string, unplaced bool) (out []string) {
+	for _, a := range names {
+		_, ordinal, ok := spec.SplitMember(a)
+		if t.MemberNamed(s.Meta.Namespace, a) != nil || (unplaced && ok && s.Wants(ordinal)) {
+			out = append(out, a)
+		}
+	}
+	return out
+}
+
+// acceptedLost reports whether m is accepted as lost and its node is Lost or forgotten. Other removals do not wait for
+// such a member.
+func (t *tx) acceptedLost(s *Set, m *Member) bool {
+	n := t.Node(m.Node)
+	return slices.Contains(s.AcceptLost, m.Name()) && (n == nil || n.State == spec.NodeLost)
+}
+
+// KeepMember cancels an unfinished removal, because the set was scaled up again. Planned.
+type KeepMember struct {
+	Namespace    string `json:"namespace"`
+	Set          string `json:"set"`
+	Ordinal      int    `json:"ordinal"`
+	IfEpoch      uint64 `json:"ifEpoch"`
+	IfGeneration uint64 `json:"ifGeneration"`
+}
+
+func (c *KeepMember) traits() Traits {
+	return Traits{Kind: "KeepMember", WhenFrozen: Refused, Scope: WithinSets, Ordinal: &c.Ordinal, Step: "will have its removal cancelled"}
+}
+
+func (c *KeepMember) apply(t *tx) *spec.Error {
+	old, err := t.assignment(c.Namespace, c.Set, c.Ordinal, c.IfEpoch, c.IfGeneration)
+	if err != nil {
+		return err
+	}
+	s := t.Set(c.Namespace, c.Set)
+	if s == nil || s.Deleting || !s.Wants(c.Ordinal) || old.Desired != DesiredGone || old.Left() {
+		return stale("the removal of member %s can no longer be cancelled", old.Name())
+	}
+	t.cancelRemoval(old)
+	t.event(c.Namespace, "member/"+old.Name(), "Kept", "removal cancelled because the set was scaled up again")
+	return nil
+}
+
+// cancelRemoval lets a member that was being removed start again.
+func (t *tx) cancelRemoval(old *Member) {
+	m := *old
+	m.Desired, m.Why, m.Generation = DesiredStop, WhyKept, t.Index
+	if m.Epoch == 0 {
+		m.Desired, m.Why = DesiredReserved, ""
+	}
+	t.saveMember(&m)
+}
+
+// DropMember removes the record of a member that has stopped. Its volumes are retained or released, according to the
+// retention policy. Planned.
+type DropMember struct {
+	Namespace    string `json:"namespace"`
+	Set          string `json:"set"`
+	Ordinal      int    `json:"ordinal"`
+	IfEpoch      uint64 `json:"ifEpoch"`
+	IfGeneration uint64 `json:"ifGeneration"`
+	// ReleaseAt is when the volumes leave the trash, if the retention policy deletes them. A scale-up does
+	// not wait for that (Reserve.Aside).
+	ReleaseAt time.Time `json:"releaseAt"`
+	// StillFenced is as in TakeOver.
+	StillFenced bool `json:"stillFenced,omitempty"`
+	// KeepStop moves the member's own stop to Set.MemberStops, unless a scale-down removes the member.
+	KeepStop bool `json:"keepStop,omitempty"`
+}
+
+func (c *DropMember) traits() Traits {
+	return Traits{Kind: "DropMember", WhenFrozen: Refused, Scope: WithinSets, Ordinal: &c.Ordinal, Step: "will be removed"}
+}
+
+func (c *DropMember) apply(t *tx) *spec.Error {
+	m, err := t.assignment(c.Namespace, c.Set, c.Ordinal, c.IfEpoch, c.IfGeneration)
+	if err != nil {
+		return err
+	}
+	s := t.Set(c.Namespace, c.Set)
+	if m.Desired != DesiredGone || (!m.Down() && !t.over(s, m, c.StillFenced)) {
+		return refuse(spec.ReasonStillRunning, "member %s has not been stopped for removal yet", m.Name())
+	}
+	if s == nil {
+		return stale("statefulset %s no longer exists", c.Set)
+	}
+	if t.AwaitsSuccessor(s, m) {
+		return refuse(spec.ReasonNoPrimary, "member %s cannot be removed until another member has been promoted", m.Name())
+	}
+	t.retainVolumes(s, m, c.ReleaseAt)
+	t.noteGone(s, m)
+	if c.KeepStop {
+		t.keepStop(m)
+	}
+	t.removeMember(m)
+	t.event(c.Namespace, "member/"+m.Name(), "Removed", "member removed. %s", describeRetention(s))
+	return nil
+}
+
+func describeRetention(s *Set) string {
+	switch {
+	case len(s.Spec.Volumes) == 0:
+		return "It had no volumes"
+	case s.DeletesVolumes():
+		return "Its volumes are moved to the trash, as the retention policy specifies"
+	}
+	return "Its volumes are retained, as the retention policy specifies"
+}
+
+// DeletesVolumes reports whether the retention policy deletes the volumes of members that are removed now, because the
+// set is being deleted or scaled down.
+func (s *Set) DeletesVolumes() bool {
+	if s.Deleting {
+		return s.Spec.VolumeRetention.WhenDeleted == spec.Delete
+	}
+	return s.Spec.VolumeRetention.WhenScaled == spec.Delete
+}
+
+// retainVolumes retains the volumes of a removed member, or releases them if the retention policy deletes them.
+func (t *tx) retainVolumes(s *Set, m *Member, releaseAt time.Time) {
+	for _, old := range t.MemberVolumes(m.Namespace, m.Set, m.Ordinal) {
+		if !old.inUse() {
+			continue
+		}
+		v, phase := t.revise(old), spec.VolumeRetained
+		v.Restored = false
+		if s.DeletesVolumes() && hasVolume(s.Spec.Volumes, v.Template) {
+			phase, v.ReleaseAt = spec.VolumeReleasing, releaseAt
+			if t.Node(v.Node) == nil {
+				t.dropVolume(v, "volume released and its record removed. Its directory will not be deleted, because node "+v.Node+" was forgotten")
+				continue
+			}
+		}
+		t.moveVolume(v, phase)
+		if !v.InTrash() {
+			t.event(v.Namespace, "volume/"+v.Name(), v.Phase, "member %s was removed. Its volume on node %s is now %s", m.Name(), v.Node, v.Phase)
+			continue
+		}
+		t.event(v.Namespace, "volume/"+v.Name(), v.Phase, "member %s was removed. Under the retention policy, its directory on node %s is moved to the trash and will be deleted after %s. To restore it, run: supctl volume undo-release %s",
+			m.Name(), v.Node, v.ReleaseAt.UTC().Format(timeForm), v.Name())
+		t.restoreClaimName(v.Namespace, v.ClaimName())
+	}
+}

@@ -1,0 +1,187 @@
+package state
+
+import "supd/supervisor/spec"
+
+// StopReason says why a member is stopped. The values are stored in the log and shown to users.
+type StopReason string
+
+// Reasons that the planner gives in a StopMember.
+const (
+	WhyRollout    StopReason = "Rollout"    // the member runs an old revision
+	WhyRestart    StopReason = "Restart"    // a user asked for a restart
+	WhyDrain      StopReason = "Drain"      // the member's node is being drained; the command must have a Budget
+	WhyMove       StopReason = "Move"       // the member is being moved or rebuilt
+	WhyScaleDown  StopReason = "ScaleDown"  // the set no longer needs the member
+	WhySetDeleted StopReason = "SetDeleted" // the set is being deleted
+	WhyRequested  StopReason = "Requested"  // a user stopped the member or its set with SetStopped
+	WhyShutdown   StopReason = "Shutdown"   // the whole cluster is being shut down
+	WhySwitchover StopReason = "Switchover" // a user asked for another primary
+	WhyRejoin     StopReason = "Rejoin"     // the member cannot replicate until it has run rejoin
+)
+
+// Reasons that Apply gives when another command stops a member.
+const (
+	WhyDeleted         StopReason = "Deleted"       // a user deleted the member to have it recreated
+	WhyKept            StopReason = "Kept"          // the member's removal was cancelled while it was stopping
+	WhyVolumeAdopted   StopReason = "VolumeAdopted" // the member gets another directory
+	WhyVolumeAbandoned StopReason = Abandoned       // a user abandoned one of the member's volumes
+)
+
+// OnlyUnready is a StopMember.Budget that allows the stop only if the member is not ready.
+const OnlyUnready = -1
+
+// StopMember asks a member's node to stop it. Gone means that its record is removed afterwards, which is refused unless
+// the whole set is healthy (or accepted as lost, or being deleted). Planned.
+type StopMember struct {
+	Namespace    string     `json:"namespace"`
+	Set          string     `json:"set"`
+	Ordinal      int        `json:"ordinal"`
+	Gone         bool       `json:"gone,omitempty"`
+	Why          StopReason `json:"why"`
+	IfEpoch      uint64     `json:"ifEpoch"`
+	IfGeneration uint64     `json:"ifGeneration"`
+	// Budget bounds voluntary downtime. The stop of a ready member is refused if this many other members, or more, have
+	// been started and are not healthy. 0 skips the check. A member that is not ready may always be stopped.
+	Budget int `json:"budget,omitempty"`
+	// Silent as in PutSet, for Gone.
+	Silent []string `json:"silent,omitempty"`
+	// Unplaced, with Gone, extends Set.AcceptLost to desired ordinals that are not assigned to a node.
+	Unplaced bool `json:"unplaced,omitempty"`
+	// IfSet is the set's generation that budget and reason come from. 0 skips the check.
+	IfSet uint64 `json:"ifSet,omitempty"`
+	// IfMayStop refuses the stop of a ready member unless its last mayStop answer in the log is yes. The leader has
+	// also asked the member just before.
+	IfMayStop bool `json:"ifMayStop,omitempty"`
+	// Flapping skips the budget, because the member's programs keep dying and the set cannot rely on it. The stop is
+	// refused if the member has become steady.
+	Flapping bool `json:"shaky,omitempty"`
+	// StopPending, with WhyRequested, carries out the member's own stop and leaves the stop of its set pending.
+	StopPending bool `json:"stopPending,omitempty"`
+}
+
+func (c *StopMember) traits() Traits {
+	return Traits{
+		Kind: "StopMember", WhenFrozen: refusedIf(c.Why != WhyShutdown), Scope: WithinSets,
+		Ordinal: &c.Ordinal, Step: "will be stopped (" + string(c.Why) + ")",
+	}
+}
+
+func (c *StopMember) apply(t *tx) *spec.Error {
+	old, err := t.assignment(c.Namespace, c.Set, c.Ordinal, c.IfEpoch, c.IfGeneration)
+	if err != nil {
+		return err
+	}
+	s := t.Set(c.Namespace, c.Set)
+	if s == nil {
+		return stale("statefulset %s no longer exists", c.Set)
+	}
+	if c.IfSet != 0 && c.IfSet != s.Meta.Generation {
+		return stale("statefulset %s was modified concurrently", c.Set)
+	}
+	if c.IfMayStop && old.Ready() && !old.MayStop() {
+		return stale("the mayStop probe of member %s has not allowed the stop", old.Name())
+	}
+	if c.Gone {
+		return t.markGone(s, old, c)
+	}
+	switch {
+	case old.Desired != DesiredRun:
+		return stale("member %s is not supposed to be running", old.Name())
+	case c.Why == WhyShutdown && !t.Cluster.Stopping:
+		return stale("the cluster is no longer shutting down")
+	case c.Why == WhyShutdown:
+	case c.Why == WhyRequested:
+		return t.stopRequested(s, old, c)
+	case c.Why == WhyDrain:
+		if err := t.checkDrain(old, c.Budget); err != nil {
+			return err
+		}
+	case c.Why == WhyMove:
+	case c.Why == WhySwitchover && s.IsPrimary(old):
+	case c.Why == WhyRejoin && s.Spec.Failover != nil && !s.IsPrimary(old):
+	case !s.NeedsRestart(old):
+		return stale("member %s no longer needs a restart", old.Name())
+	}
+	if c.Flapping && !old.Flapping() {
+		return stale("member %s is no longer crashing", old.Name())
+	}
+	if !c.Flapping {
+		if err := t.checkBudget(s, old, c.Budget); err != nil {
+			return err
+		}
+	}
+	if c.Why == WhyMove {
+		return t.stopForMove(old)
+	}
+	t.requestStop(old, DesiredStop, c.Why)
+	return nil
+}
+
+// checkBudget refuses a stop that would leave more than budget members unavailable. Apply checks this itself, so that
+// the plans of two leaders, or a plan and a later crash, cannot exceed the budget together.
+func (t *tx) checkBudget(s *Set, m *Member, budget int) *spec.Error {
+	if budget == 0 || !m.Ready() {
+		return nil
+	}
+	if budget == OnlyUnready {
+		return stale("member %s has become ready", m.Name())
+	}
+	down, suspects := 1, t.suspects(s)
+	if len(suspects) < budget {
+		return nil
+	}
+	for _, other := range suspects {
+		if other.Ordinal == m.Ordinal || other.Epoch == 0 {
+			continue
+		}
+		if s.Wants(other.Ordinal) {
+			if ok, _, _ := t.Healthy(other); !ok {
+				down++
+			}
+			continue
+		}
+		n := t.Node(other.Node)
+		if other.Desired == DesiredGone && !other.Down() && n != nil && n.State == spec.NodeReady {
+			down++ // it is being removed: one budget for all voluntary downtime
+		}
+	}
+	if down > budget {
+		return refuse(spec.ReasonBudget, "stopping %s would leave %d members of %s unavailable, but maxUnavailable is %d", m.Name(), down, m.Set, budget)
+	}
+	return nil
+}
+
+func (t *tx) requestStop(old *Member, desired Desired, why StopReason) {
+	m := *old
+	if m.Ready() {
+		m.UnreadySince = t.now
+	}
+	m.Desired, m.Why, m.Generation = desired, why, t.Index
+	t.saveMember(&m)
+	t.event(m.Namespace, "member/"+m.Name(), "Stop", "stop requested (%s)", why).Facts = EventFacts{State: spec.MemberStopping, Cause: string(why)}
+}
+
+// DeleteMember stops one member gracefully, without waiting for its turn. It then starts again with the same identity.
+type DeleteMember struct {
+	Namespace string `json:"namespace"`
+	Set       string `json:"set"`
+	Ordinal   int    `json:"ordinal"`
+}
+
+func (*DeleteMember) traits() Traits {
+	return Traits{Kind: "DeleteMember", WhenFrozen: Refused, Scope: WithinSets}
+}
+
+func (c *DeleteMember) apply(t *tx) *spec.Error {
+	old := t.Member(c.Namespace, c.Set, c.Ordinal)
+	if old == nil {
+		return notFound("member", c.Namespace, spec.MemberName(c.Set, c.Ordinal))
+	}
+	if stop := t.StopOf(old); stop != nil && old.Desired != DesiredRun {
+		return refuse(spec.ReasonStoppedByUser, "cannot recreate member %s: %s is %s", old.Name(), stop.Name, stop.Sentence(c.Namespace))
+	}
+	if old.Desired == DesiredRun {
+		t.requestStop(old, DesiredStop, WhyDeleted)
+	}
+	return nil
+}

@@ -1,0 +1,85 @@
+package state
+
+import (
+	"maps"
+	"slices"
+	"strings"
+
+	"supd/supervisor/spec"
+	"supd/supervisor/sys/xslices"
+)
+
+// maxLabels limits the labels that LabelNode adds to or removes from a node, and those that LabelSet adds to a set.
+const maxLabels = 64
+
+// LabelNode sets and removes labels of a node. This overrides the labels that the node registers, also in future.
+// Setting a label to the registered value ends the override.
+type LabelNode struct {
+	Name   string            `json:"name"`
+	Set    map[string]string `json:"set,omitempty"`
+	Remove []string          `json:"remove,omitempty"`
+}
+
+func (*LabelNode) traits() Traits { return administrative("LabelNode") }
+
+func (c *LabelNode) apply(t *tx) *spec.Error {
+	old := t.Node(c.Name)
+	if old == nil {
+		return notFound("node", "-", c.Name)
+	}
+	n := *old
+	if len(n.Given) == 0 && len(n.Masked) == 0 {
+		n.Own = n.Labels
+	}
+	n.Given = maps.Collect(maps.All(n.Given))
+	maps.Copy(n.Given, c.Set)
+	masked := slices.Clone(n.Masked)
+	for _, k := range c.Remove {
+		delete(n.Given, k)
+		masked = append(masked, k)
+	}
+	maps.DeleteFunc(n.Given, func(k, v string) bool {
+		own, ok := n.Own[k]
+		return ok && own == v
+	})
+	slices.Sort(masked)
+	n.Masked = slices.DeleteFunc(slices.Compact(masked), func(k string) bool {
+		_, set := c.Set[k]
+		_, own := n.Own[k]
+		return set || (!own && !slices.Contains(old.Masked, k))
+	})
+	if len(n.Given)+len(n.Masked) > maxLabels {
+		return refuse("TooMany", "node %s would have %d label overrides (labels added or removed with supctl), but the limit is %d", c.Name, len(n.Given)+len(n.Masked), maxLabels)
+	}
+	n.Labels = n.Own
+	n.combineLabels()
+	if maps.Equal(n.Labels, old.Labels) && maps.Equal(n.Given, old.Given) && slices.Equal(n.Masked, old.Masked) {
+		return nil
+	}
+	n.Generation++
+	t.saveNode(&n)
+	t.event("", "node/"+c.Name, "Labelled", "%s", describeLabelChange(c.Set, c.Remove))
+	return nil
+}
+
+// combineLabels computes Labels from Own, Given and Masked. If Given and Masked are empty, Labels stays as it is.
+func (n *Node) combineLabels() {
+	if len(n.Given) == 0 && len(n.Masked) == 0 {
+		n.Own, n.Given, n.Masked = nil, nil, nil
+		return
+	}
+	labels := maps.Collect(maps.All(n.Own))
+	for _, k := range n.Masked {
+		delete(labels, k)
+	}
+	maps.Copy(labels, n.Given)
+	n.Labels = labels
+}
+
+func describeLabelChange(set map[string]string, remove []string) string {
+	words := xslices.Map(slices.Sorted(maps.Keys(set)), func(k string) string { return k + "=" + set[k] })
+	for _, k := range slices.Sorted(slices.Values(remove)) {
+		words = append(words, k+"-")
+	}
+	return "labels changed: " + strings.Join(words, " ")
+}
