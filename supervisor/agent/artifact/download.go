@@ -37,23 +37,35 @@ func newTransport() *http.Transport {
 func (f *Fetcher) fetch(ctx context.Context, n need, rules *policy.Rules) (received int64, err error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, f.limits.attempt, fmt.Errorf("timed out after %s", human.Duration(f.limits.attempt)))
 	defer cancel()
-	download := &allowance{store: f.store, what: "the download", limit: f.limits.download}
+
+	download := f.store.allow("the download", f.limits.download)
 	err = f.store.add(ctx, n.Key(n.namespace), func(dir string) error {
-		single := n.StoredAs() == spec.FormatFile
-		file, err := createDownload(dir, n.Artifact)
-		if err != nil {
+		if err := f.fill(ctx, dir, n.Artifact, rules, download); err != nil {
 			return err
 		}
-		defer file.Close() // seal reports a failed write of a single file
-		if err := f.download(ctx, n.Artifact, rules, allowedFile{file, download}); err != nil {
-			return err
-		}
-		if single {
-			return file.Chmod(executable)
-		}
-		return holding(ctx, f.unpacking, func() error { return f.unpack(ctx, n.StoredAs(), io.NewSectionReader(file, 0, download.used), dir) })
+		return makeDirsReadOnly(ctx, dir)
 	})
 	return download.used, err
+}
+
+// fill downloads an artifact into an empty directory, and unpacks it if it is an archive.
+func (f *Fetcher) fill(ctx context.Context, dir string, a spec.Artifact, rules *policy.Rules, download *allowance) error {
+	file, err := createDownload(dir, a)
+	if err != nil {
+		return err
+	}
+	defer file.Close() // the store's flush reports a failed write of a single file
+	if err := f.download(ctx, a, rules, allowedFile{file, download}); err != nil {
+		return err
+	}
+
+	if a.StoredAs() == spec.FormatFile {
+		return file.Chmod(executable)
+	}
+	return holding(ctx, f.unpacking, func() error {
+		archive := io.NewSectionReader(file, 0, download.used)
+		return unpack(ctx, a.StoredAs(), archive, dir, f.store.allow("the unpacked content", f.limits.unpacked), f.limits.files)
+	})
 }
 
 // createDownload creates the file that receives an artifact. The file of an archive has no name, so it disappears when it

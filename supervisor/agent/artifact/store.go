@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -13,12 +12,11 @@ import (
 	"golang.org/x/sys/unix"
 
 	"supd/supervisor/agent/render"
-	"supd/supervisor/core/human"
 	"supd/supervisor/sys/durable"
 )
 
 // store is the directory of a node's artifacts. An artifact is built and deleted under another name, so a directory that is
-// named after a key is always complete.
+// named after a key is always complete. The store does not interpret or change what a directory contains.
 type store struct {
 	dir string
 	// spare returns how many more bytes artifacts may use on the file system of a directory.
@@ -26,12 +24,6 @@ type store struct {
 }
 
 const partialSuffix = ".partial"
-
-// Members can read and execute an artifact's files, but not change them.
-const (
-	readOnly   = 0o444
-	executable = 0o555
-)
 
 func (s store) path(key string) string { return filepath.Join(s.dir, key) }
 
@@ -57,7 +49,7 @@ func (s store) add(ctx context.Context, key string, fill func(dir string) error)
 	}
 	err := fill(partial)
 	if err == nil {
-		err = seal(ctx, partial)
+		err = flush(ctx, partial)
 	}
 	if err == nil {
 		err = os.Rename(partial, path)
@@ -71,8 +63,8 @@ func (s store) add(ctx context.Context, key string, fill func(dir string) error)
 	return nil
 }
 
-// seal makes all directories below dir read-only, and flushes them and their files to disk.
-func seal(ctx context.Context, dir string) error {
+// flush writes dir, and the directories and files below it, to disk.
+func flush(ctx context.Context, dir string) error {
 	return filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
 		if err := cmp.Or(err, context.Cause(ctx)); err != nil || d.Type() == fs.ModeSymlink {
 			return err
@@ -81,10 +73,7 @@ func seal(ctx context.Context, dir string) error {
 		if err != nil {
 			return err
 		}
-		if d.IsDir() {
-			err = f.Chmod(executable)
-		}
-		return errors.Join(err, f.Sync(), f.Close())
+		return errors.Join(f.Sync(), f.Close())
 	})
 }
 
@@ -151,35 +140,7 @@ func spareSpace(dir string) (int64, error) {
 	return int64(st.Bavail)*unit - min(int64(st.Blocks)*unit/20, maxReserve), nil
 }
 
-// allowance limits the bytes that are written to several files together, and keeps them from filling the disk.
-type allowance struct {
-	store       store
-	what        string // names the data in an error
-	limit, used int64
-}
-
-// check returns an error unless n more bytes may be written.
-func (a *allowance) check(n int64) error {
-	if n > a.limit-a.used {
-		return fmt.Errorf("%s exceeds the size limit of %s", a.what, human.Bytes(a.limit))
-	}
-	spare, err := a.store.spare(a.store.dir)
-	if err == nil && n > spare {
-		return fmt.Errorf("not enough disk space in %s. Free up space on the node", a.store.dir)
-	}
-	return err
-}
-
-// allowedFile is a file whose writes count against an allowance.
-type allowedFile struct {
-	file      *os.File
-	allowance *allowance
-}
-
-func (f allowedFile) Write(p []byte) (int, error) {
-	if err := f.allowance.check(int64(len(p))); err != nil {
-		return 0, err
-	}
-	f.allowance.used += int64(len(p))
-	return f.file.Write(p)
+// allow returns an allowance for writing up to limit bytes into the store. what names the data in an error.
+func (s store) allow(what string, limit int64) *allowance {
+	return &allowance{dir: s.dir, spare: s.spare, what: what, limit: limit}
 }

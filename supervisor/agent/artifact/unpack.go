@@ -28,6 +28,12 @@ const (
 	entryOverhead = 8 << 10 // the most that an entry needs in an archive besides its content
 )
 
+// Members can read and execute an artifact's files, but not change them.
+const (
+	readOnly   = 0o444
+	executable = 0o555
+)
+
 // unpacker fills an empty directory from an archive. It creates symbolic links last, so nothing is written through one.
 // Owners, times and all mode bits except "executable" are dropped. As with tar, the last entry for a path wins.
 type unpacker struct {
@@ -39,17 +45,15 @@ type unpacker struct {
 	links     map[string]string // the targets of the symbolic links, by name
 }
 
-// unpack extracts a verified archive into dir.
-func (f *Fetcher) unpack(ctx context.Context, format string, archive *io.SectionReader, dir string) error {
+// unpack extracts a verified archive into dir, within an allowance of bytes and a limit on the number of files.
+func unpack(ctx context.Context, format string, archive *io.SectionReader, dir string, allowed *allowance, maxFiles int) error {
 	root, err := os.OpenRoot(dir)
 	if err != nil {
 		return err
 	}
 	defer root.Close()
-	u := &unpacker{
-		root: root, allowance: &allowance{store: f.store, what: "the unpacked content", limit: f.limits.unpacked},
-		maxFiles: f.limits.files, dirs: map[string]bool{".": true}, links: map[string]string{},
-	}
+
+	u := &unpacker{root: root, allowance: allowed, maxFiles: maxFiles, dirs: map[string]bool{".": true}, links: map[string]string{}}
 	if format == spec.FormatZip {
 		err = u.zip(ctx, archive)
 	} else {
@@ -62,6 +66,16 @@ func (f *Fetcher) unpack(ctx context.Context, format string, archive *io.Section
 		return fmt.Errorf("cannot unpack the %s archive: %w", format, err)
 	}
 	return nil
+}
+
+// makeDirsReadOnly takes the write permission from dir and the directories below it, once they have their content.
+func makeDirsReadOnly(ctx context.Context, dir string) error {
+	return filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
+		if err := cmp.Or(err, context.Cause(ctx)); err != nil || !d.IsDir() {
+			return err
+		}
+		return os.Chmod(path, executable)
+	})
 }
 
 // boundedReader reads an archive until ctx ends or too much has been read.
