@@ -17,7 +17,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"supd/supervisor/agent/render"
-	"supd/supervisor/core/programs"
 	"supd/supervisor/spec"
 )
 
@@ -47,14 +46,6 @@ type keptStart struct {
 
 func isAbsent(err error) bool { return errors.Is(err, fs.ErrNotExist) || errors.Is(err, unix.ENOTDIR) }
 
-// guarded reports whether the member's next start runs the data guard.
-func (mb *Member) guarded() bool {
-	return len(mb.part.Volumes) > 0 && slices.ContainsFunc(mb.part.Template.Processes, func(proc spec.Process) bool {
-		guarded, _ := programs.Guard(proc)
-		return guarded
-	})
-}
-
 // keepScratch sets the directories of the previous start aside, if they may hold a server's data.
 func (mb *Member) keepScratch() error {
 	if err := mb.ReleaseKept(false); err != nil {
@@ -79,8 +70,8 @@ func (mb *Member) markUnused() error {
 
 // worthKeeping reports whether the current directories hold protected data, or must wait for the next start's check.
 func (mb *Member) worthKeeping(checkFollows bool) (bool, error) {
-	checked, checkedErr := programFiles(mb.renderer.Dir(), programs.CheckedFile)
-	protected, protectedErr := programFiles(mb.renderer.Dir(), programs.ProtectedFile)
+	checked, checkedErr := passedChecks(mb.renderer.Dir())
+	protected, protectedErr := protectedPaths(mb.renderer.Dir())
 	var disk unix.Statfs_t
 	if err := errors.Join(checkedErr, protectedErr, unix.Statfs(mb.renderer.Dir(), &disk)); err != nil {
 		return false, err
@@ -164,7 +155,7 @@ func (mb *Member) keptStarts() ([]keptStart, error) {
 	if len(entries) == 0 {
 		return nil, nil
 	}
-	protected, err := programFiles(mb.renderer.Dir(), programs.ProtectedFile)
+	protected, err := protectedPaths(mb.renderer.Dir())
 	if err != nil {
 		return nil, err
 	}
@@ -175,7 +166,7 @@ func (mb *Member) keptStarts() ([]keptStart, error) {
 			continue
 		}
 		start := keptStart{dir: filepath.Join(mb.renderer.KeptDir(), entry.Name())}
-		own, err := programFiles(start.dir, programs.ProtectedFile)
+		own, err := protectedPaths(start.dir)
 		if err != nil {
 			return nil, err
 		}
@@ -271,14 +262,14 @@ func (mb *Member) ReleaseKept(ready bool) error {
 	defer mb.saving.Unlock()
 
 	// The scripts protect paths before they pass, so the results are read in the opposite order.
-	passed, passedErr := programFiles(mb.renderer.Dir(), programs.CheckedFile)
+	passed, passedErr := passedChecks(mb.renderer.Dir())
 	starts, keptErr := mb.keptStarts()
 	if err := errors.Join(passedErr, keptErr); err != nil || len(passed) == 0 {
 		return err
 	}
 
 	for _, start := range starts {
-		awaited, err := programFiles(start.dir, programs.CheckedFile)
+		awaited, err := passedChecks(start.dir)
 		if err != nil {
 			return err
 		}

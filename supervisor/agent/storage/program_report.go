@@ -3,12 +3,17 @@ package storage
 import (
 	"cmp"
 	"errors"
+	"fmt"
+	"io"
 	"io/fs"
 	"maps"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
+
+	"golang.org/x/sys/unix"
 
 	"supd/raftstore/state"
 	"supd/supervisor/agent/failure"
@@ -16,6 +21,8 @@ import (
 	"supd/supervisor/core/programs"
 	"supd/supervisor/spec"
 )
+
+// The scripts of a built-in Program report to the node through files in their scratch directory. This file reads them.
 
 // maxProgramFile bounds what is read of a script, or of a file that the scripts have written.
 const maxProgramFile = 1 << 20
@@ -103,7 +110,7 @@ func DataOutsideVolumes(rd render.Renderer) (paths []string, err error) {
 
 // HasDataInSharedMemory reports whether the server of a process has stored data in /dev/shm.
 func (mb *Member) HasDataInSharedMemory(process string) (bool, error) {
-	protected, err := programFiles(mb.renderer.Dir(), programs.ProtectedFile)
+	protected, err := protectedPaths(mb.renderer.Dir())
 	return strings.Contains(protected[process], programs.KeptSharedMemory), err
 }
 
@@ -119,6 +126,34 @@ func (mb *Member) runsOldScripts(program render.Program) bool {
 		text, err := readMemberFile(mb.renderer.Scratch(spec.ProgramScratch), name, maxProgramFile)
 		return err != nil || (render.File{Content: []byte(text)}).Sum() != program.Replaced[name]
 	})
+}
+
+// guarded reports whether the member's next start runs the data guard.
+func (mb *Member) guarded() bool {
+	return len(mb.part.Volumes) > 0 && slices.ContainsFunc(mb.part.Template.Processes, func(proc spec.Process) bool {
+		guarded, _ := programs.Guard(proc)
+		return guarded
+	})
+}
+
+// passedChecks returns an entry for each process whose server has passed the data guard.
+func passedChecks(dir string) (map[string]string, error) {
+	return programFiles(dir, programs.CheckedFile)
+}
+
+// protectedPaths returns the lines of each process's programs.ProtectedFile.
+func protectedPaths(dir string) (map[string]string, error) {
+	return programFiles(dir, programs.ProtectedFile)
+}
+
+// uncheckedPeriods returns the lines of each process's programs.UncheckedFile.
+func uncheckedPeriods(dir string) (map[string]string, error) {
+	return programFiles(dir, programs.UncheckedFile)
+}
+
+// checkedUntil returns the time up to which the checks have covered each process's latest server.
+func checkedUntil(dir string) (map[string]string, error) {
+	return programFiles(dir, programs.CheckedUntilFile)
 }
 
 // programFiles reads the files of one name that the scripts have written, by process. dir is the run directory or a kept
@@ -150,4 +185,46 @@ func programFiles(dir, name string) (map[string]string, error) {
 		texts[filepath.Dir(mount)] = text
 	}
 	return texts, nil
+}
+
+// A built-in Program does not start a server whose data would not survive a restart. Only its script, which runs with
+// the process's mounts, sees the final arguments and files. The script writes its reason to a file for the status.
+
+// maxRefusal bounds what is read of that file.
+const maxRefusal = 2 << 10
+
+// Refusal returns why the process's built-in Program did not start its server, or "".
+func (mb *Member) Refusal(proc spec.Process) string {
+	name := programs.RefusalFile(proc.Exec)
+	if name == "" {
+		return ""
+	}
+	text, err := readMemberFile(mb.renderer.Scratch(spec.ProgramScratch), name, maxRefusal)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		mb.opts.Logger.Warn("failed to read the built-in Program's reason for refusing to start its server", "member", mb.part.Key.String(), "err", err)
+	}
+	return failure.OneLine(text)
+}
+
+// readMemberFile reads the beginning of a file below a directory that the member controls.
+func readMemberFile(base, name string, limit int64) (string, error) {
+	root, err := os.OpenRoot(base)
+	if err != nil {
+		return "", err
+	}
+	defer root.Close()
+	file, err := root.OpenFile(name, os.O_RDONLY|unix.O_NOFOLLOW|unix.O_NONBLOCK, 0)
+	if err != nil {
+		return "", err
+	}
+	defer file.Close()
+	info, err := file.Stat()
+	if err != nil {
+		return "", err
+	}
+	if st, ok := info.Sys().(*syscall.Stat_t); !ok || !info.Mode().IsRegular() || st.Nlink > 1 {
+		return "", fmt.Errorf("%s is not a regular file, or has more than one hard link", name)
+	}
+	text, err := io.ReadAll(io.LimitReader(file, limit))
+	return string(text), err
 }

@@ -18,7 +18,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"supd/supervisor/agent/render"
-	"supd/supervisor/core/programs"
 	"supd/supervisor/spec"
 )
 
@@ -56,8 +55,8 @@ func parsePeriod(line string) period {
 // uncheckedData returns the unprotected data files in the current directories that no check has seen, by process. The
 // texts are in the format of programs.ProtectedFile, without the paths that the process sees.
 func uncheckedData(rd render.Renderer) (map[string]string, error) {
-	periods, endedErr := programFiles(rd.Dir(), programs.UncheckedFile)
-	latest, latestErr := programFiles(rd.Dir(), programs.CheckedUntilFile)
+	periods, endedErr := uncheckedPeriods(rd.Dir())
+	latest, latestErr := checkedUntil(rd.Dir())
 	if err := errors.Join(endedErr, latestErr); err != nil {
 		return nil, err
 	}
@@ -73,7 +72,7 @@ func uncheckedData(rd render.Renderer) (map[string]string, error) {
 // leftByEarlierServer returns the first data file that a server wrote before it was restarted in place, or "". It runs
 // with every check, so it searches only after another restart.
 func (mb *Member) leftByEarlierServer() (string, error) {
-	periods, err := programFiles(mb.renderer.Dir(), programs.UncheckedFile)
+	periods, err := uncheckedPeriods(mb.renderer.Dir())
 	if err != nil || len(periods) == 0 {
 		return "", err
 	}
@@ -104,7 +103,7 @@ func (mb *Member) leftByEarlierServer() (string, error) {
 
 // searchPeriods is uncheckedData for the given periods, which are one to a line, by process.
 func searchPeriods(rd render.Renderer, periods map[string]string) (map[string]string, error) {
-	protected, err := programFiles(rd.Dir(), programs.ProtectedFile)
+	protected, err := protectedPaths(rd.Dir())
 	if err != nil {
 		return nil, err
 	}
