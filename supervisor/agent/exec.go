@@ -94,7 +94,7 @@ func (a *Agent) openSession(ctx context.Context, s *Session, k reconcile.Key, o 
 // be rendered, the command still runs, with the sh of its process.
 func (a *Agent) sessionMounts(v *state.View, k reconcile.Key, process string, o api.ExecOptions) []keeper.Mount {
 	part := reconcile.PartOf(v, new(v.Cluster), a.opts.Node, k, v.Set(k.Namespace, k.Set))
-	isContainer := part.Member != nil && part.Template != nil && render.HasImage(part.Template)
+	isContainer := part.Member != nil && part.Template != nil && render.EmulatesImage(part.Template)
 	if o.Copy || !a.host.Privileged || !isContainer {
 		return nil
 	}

@@ -323,7 +323,7 @@ func (c *Copier) checkStart(v *state.View, m *state.Member) error {
 	}
 	if m.Node != c.opts.Host.Node && set.NextRevision(m) == set.Revision { // NeededFiles reads that revision
 		for _, f := range explain.NeededFiles(v, set) {
-			if err == nil && !slices.ContainsFunc(f.Paths, func(path string) bool { return !render.IsMissing(path) }) {
+			if err == nil && !slices.ContainsFunc(f.Paths, func(path string) bool { return !rd.Root().Lacks(path) }) {
 				err = fmt.Errorf("the %s %s does not exist there. Install it first", f.Noun(), f.Paths[0])
 			}
 		}

@@ -26,7 +26,7 @@ func (rd Renderer) isolated() bool {
 // logind removes those of a user who logs out. A member that mounts the host's by a hostPath keeps using them.
 func (rd Renderer) privateIPC() bool {
 	execs := rd.Part.Template.Execs()
-	return rd.Privileged && HasImage(rd.Part.Template) &&
+	return rd.Privileged && slices.ContainsFunc(execs, spec.Exec.IsContainer) &&
 		!slices.ContainsFunc(execs, func(e spec.Exec) bool { return slices.ContainsFunc(e.Mounts, mountsHostIPC) })
 }
 

@@ -31,7 +31,7 @@ func (rd Renderer) renderEtc(r *Rendering) error {
 	}
 	me := netid.MemberHost(p.Member.IP, p.Member.Name(), p.Service, p.Member.Namespace, p.Cluster.Zone)
 	r.hosts = netid.Hosts(me, all)
-	nss, err := os.ReadFile(rd.HostNSS)
+	nss, err := rd.Root().readNSSwitch()
 	switch {
 	case err == nil:
 		r.nss = netid.NSSwitch(string(nss))

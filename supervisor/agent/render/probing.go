@@ -7,7 +7,6 @@ import (
 
 	"supd/supervisor/agent/probe"
 	"supd/supervisor/agent/reconcile"
-	"supd/supervisor/core/programs"
 	"supd/supervisor/core/template"
 	"supd/supervisor/keeper"
 	"supd/supervisor/spec"
@@ -73,7 +72,7 @@ func (p *Probing) Check(kind probe.Kind, k Keeper) (probe.Check, error) {
 	}
 	run := p.runner
 	run.keeper = k
-	hidden := p.secret && !programs.IsReplicationProbe(p.Of[kind]) // that script prints no secrets
+	hidden := p.secret && mayPrintSecrets(p.Of[kind])
 	return probe.New(p.Of[kind], probe.Resolve{
 		Text: func(src string) (string, error) { return p.texts[src], nil },
 		Port: func(v spec.IntOrString) (int, error) { return p.ports[v], nil },

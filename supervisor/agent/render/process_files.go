@@ -12,7 +12,6 @@ import (
 	"strconv"
 
 	"supd/supervisor/agent/failure"
-	"supd/supervisor/core/programs"
 	"supd/supervisor/core/template"
 	"supd/supervisor/keeper"
 	"supd/supervisor/spec"
@@ -27,7 +26,7 @@ const MaxFile = 16 << 20
 func (rd Renderer) renderFiles(proc spec.Process, defs []givenFile, f *template.Facts, acc Account, dirs map[string]volumes.Dir, mounts []keeper.Mount) ([]File, []keeper.Mount, error) {
 	var files []File
 	var extra []keeper.Mount
-	replaced := programs.Replacements(proc.Files)
+	defs, replaced := withCurrentScripts(proc, defs)
 	for _, def := range defs {
 		path, err := template.Render(def.Path, f)
 		if err != nil {
@@ -38,9 +37,7 @@ func (rd Renderer) renderFiles(proc spec.Process, defs []givenFile, f *template.
 		}
 		path = filepath.Clean(path)
 		rf := File{Name: path, Process: proc.Name, From: def.FromFile, Mode: 0o600, UID: -1, GID: -1}
-		if script, ok := replaced[def.Path]; ok {
-			def.Content, rf.StartOnly = script, true
-		}
+		_, rf.StartOnly = replaced[def.Path]
 		if acc.Set {
 			rf.UID, rf.GID = int(acc.UID), int(acc.GID)
 		}

@@ -11,7 +11,6 @@ import (
 	"supd/raftstore/state"
 	"supd/supervisor/agent/failure"
 	"supd/supervisor/agent/redact"
-	"supd/supervisor/core/programs"
 	"supd/supervisor/core/template"
 	"supd/supervisor/keeper"
 	"supd/supervisor/spec"
@@ -43,9 +42,7 @@ func (rd Renderer) allowPublic(f *template.Facts) {
 	for _, v := range append(template.BaseEnv("", ""), own.Environment()...) {
 		facts = append(facts, v.Value)
 	}
-	for _, proc := range t.Processes { // a refusal to start a server must be able to name them
-		facts = append(facts, programs.DataPaths(proc.Exec)...)
-	}
+	facts = append(facts, programDataPaths(t)...)
 	rd.Redactor.SetPublic(func() string { return strings.Join(append(publicTexts(*t), facts...), "\n") })
 }
 

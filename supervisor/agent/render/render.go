@@ -13,7 +13,6 @@ import (
 	"supd/supervisor/agent/failure"
 	"supd/supervisor/agent/probe"
 	"supd/supervisor/agent/reconcile"
-	"supd/supervisor/core/programs"
 	"supd/supervisor/core/template"
 	"supd/supervisor/keeper"
 	"supd/supervisor/spec"
@@ -241,7 +240,7 @@ func (rd Renderer) exec(what string, e spec.Exec, p spec.Privileges, r *Renderin
 		m.IfPossible = true // optional, because the definition does not request them
 		x.Mounts = append(x.Mounts, m)
 	}
-	x.Mounts = append(x.Mounts, rd.containerMounts(e.Image, x.Mounts)...)
+	x.Mounts = append(x.Mounts, rd.containerMounts(e, x.Mounts)...)
 	x.Isolated, x.PrivateIPC, x.Volumes = rd.isolated(), rd.privateIPC(), r.volumes
 	x.Confined, x.ForeignPaths = rd.Part.Ruled(), rd.Part.ForeignPaths
 	if err := rd.nameOwnUser(&x, e.User, r); err != nil {
@@ -394,15 +393,6 @@ func (rd Renderer) lockVolume(dirs map[string]volumes.Dir) string {
 		return ""
 	}
 	return oldest.Template
-}
-
-// programVars returns the variables that the scripts of a built-in Program need for the process at index.
-func (rd Renderer) programVars(index int) []template.Var {
-	t := rd.Part.Template
-	if programs.RefusalFile(t.Processes[index].Exec) == "" {
-		return nil
-	}
-	return []template.Var{{Name: programs.SidecarVariable, Value: strconv.FormatBool(programs.Sidecar(*t, index, rd.Part.VolumeNames()))}}
 }
 
 // failoverVars returns the variable that says whether the programs of a set with failover may create a database.

@@ -82,5 +82,6 @@ func (rd Renderer) CheckStart() error {
 	if err := rd.needsRoot(); err != nil {
 		return err
 	}
-	return missingPackage(rd.Part.Template, lookupUser)
+	root := rd.Root()
+	return missingPackage(rd.Part.Template, root, root.lookupUser)
 }

@@ -7,7 +7,6 @@ import (
 
 	"supd/supervisor/agent/failure"
 	"supd/supervisor/core/policy"
-	"supd/supervisor/core/programs"
 	"supd/supervisor/keeper"
 	"supd/supervisor/spec"
 )
@@ -129,8 +128,7 @@ func (rd Renderer) CheckMountPoints(r *Rendering) error {
 
 func (rd Renderer) checkMountPoint(target string) error {
 	allowed := rd.Part.Rules.MountPaths
-	builtIn := func(b *programs.BuiltIn) bool { return b.HasDirectory(target) }
-	if policy.Below(target, allowed...) || slices.ContainsFunc(programs.All(), builtIn) {
+	if policy.Below(target, allowed...) || isProgramDirectory(target) {
 		return nil
 	}
 	there, rest, err := existingPart(target)

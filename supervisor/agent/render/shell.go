@@ -21,7 +21,7 @@ import (
 // chooseShells adapts the sh that containerMounts gave each container to the member's scripts. A member that c4f07b1
 // started lacks the second wrapper, and keeps bash until its next start.
 func (rd Renderer) chooseShells(r *Rendering) {
-	if !rd.Privileged || !HasImage(rd.Part.Template) || (rd.prepared && IsMissing(rd.unreservedShellScript())) {
+	if !rd.Privileged || !EmulatesImage(rd.Part.Template) || (rd.prepared && IsMissing(rd.unreservedShellScript())) {
 		return
 	}
 	needs := rd.shellNeeds(r)

@@ -14,7 +14,6 @@ import (
 
 	"supd/raftstore/state"
 	"supd/supervisor/agent/failure"
-	"supd/supervisor/core/programs"
 	"supd/supervisor/keeper"
 	"supd/supervisor/spec"
 )
@@ -35,19 +34,21 @@ func (h Host) FindAccount(userName, groupName string, more []string) (Account, e
 	if err != nil {
 		return Account{}, err
 	}
+
+	root := h.Root()
 	acc := own
 	if userName != "" {
-		if acc, err = lookupUser(userName); err != nil {
+		if acc, err = root.lookupUser(userName); err != nil {
 			return Account{}, err
 		}
 	}
 	if groupName != "" {
-		if acc.GID, err = lookupGroup(groupName); err != nil {
+		if acc.GID, err = root.lookupGroup(groupName); err != nil {
 			return Account{}, err
 		}
 	}
 	for _, g := range more {
-		id, err := lookupGroup(g)
+		id, err := root.lookupGroup(g)
 		if err != nil {
 			return Account{}, err
 		}
@@ -79,82 +80,11 @@ func daemonAccount() (Account, error) {
 	return acc, nil
 }
 
-// findUser is lookup, except that it accepts the substitute for a package's user that the node lacks.
-func findUser(name string, lookup func(string) (*user.User, error)) (*user.User, error) {
-	u, err := lookup(name)
-	_, unknown := errors.AsType[user.UnknownUserError](err)
-	if substitute := programs.SubstituteUser(name); unknown && substitute != "" {
-		return lookup(substitute)
-	}
-	return u, err
-}
-
-func lookupUser(name string) (Account, error) {
-	u, err := findUser(name, user.Lookup)
-	number, numErr := strconv.ParseUint(name, 10, 32)
-	if err != nil && numErr == nil {
-		u, err = user.LookupId(name)
-		var unknown user.UnknownUserIdError
-		if errors.As(err, &unknown) {
-			// A numeric ID needs no passwd entry. Its group has the same ID, and never defaults to root.
-			id := uint32(number)
-			return Account{UID: id, GID: id, Name: name, Home: "/"}, nil
-		}
-	}
-	if err != nil {
-		f := failure.Newf(spec.ReasonUserUnknown, "there is no user %q on this node", name)
-		f.MissingUser = name
-		return Account{}, f
-	}
-	acc := Account{Name: u.Username, Home: u.HomeDir}
-	if acc.UID, err = parseID(u.Uid); err == nil {
-		acc.GID, err = parseID(u.Gid)
-	}
-	if err != nil {
-		return Account{}, failure.Newf(spec.ReasonUserUnknown, "invalid passwd entry for user %q: %v", name, err)
-	}
-	ids, err := u.GroupIds()
-	if err != nil {
-		return Account{}, failure.Newf(spec.ReasonUserUnknown, "cannot look up the groups of user %q: %v", name, err)
-	}
-	for _, s := range ids {
-		id, err := parseID(s)
-		if err != nil {
-			return Account{}, failure.Newf(spec.ReasonUserUnknown, "invalid group list for user %q: %v", name, err)
-		}
-		if id != acc.GID {
-			acc.Groups = append(acc.Groups, id)
-		}
-	}
-	return acc, nil
-}
-
 // UserIsMissing reports whether this node definitely has no user of that name.
 func UserIsMissing(name string) bool {
 	_, err := findUser(name, user.Lookup)
 	_, unknown := errors.AsType[user.UnknownUserError](err)
 	return unknown
-}
-
-func lookupGroup(name string) (uint32, error) {
-	g, err := user.LookupGroup(name)
-	if err == nil {
-		return parseID(g.Gid)
-	}
-	if id, numErr := parseID(name); numErr == nil {
-		return id, nil
-	}
-	f := failure.Newf(spec.ReasonUserUnknown, "there is no group %q on this node", name)
-	f.MissingGroup = name
-	return 0, f
-}
-
-func parseID(s string) (uint32, error) {
-	n, err := strconv.ParseUint(s, 10, 32)
-	if err != nil {
-		return 0, fmt.Errorf("%q is not a valid user or group ID", s)
-	}
-	return uint32(n), nil
 }
 
 // MayWrite reports whether the mode of a directory lets a program create files in it.
@@ -211,30 +141,13 @@ func (rd Renderer) nameOwnUser(x *keeper.Exec, user string, r *Rendering) error 
 		if slices.ContainsFunc(r.Files, func(o File) bool { return o.Base == rd.Dir() && o.Rel == f.name }) {
 			continue
 		}
-		host, err := os.ReadFile(target)
+		host, err := rd.Root().readFile(target)
 		if err != nil {
 			return failure.Newf(spec.ReasonFileFailed, "cannot read the host's users and groups: %v", err)
 		}
 		r.Files = append(r.Files, File{
 			Name: target, Base: rd.Dir(), Rel: f.name, Content: append([]byte(f.entry), host...), Mode: 0o644, UID: -1, GID: -1, InPlace: true,
 		})
-	}
-	return nil
-}
-
-// missingPackage returns a Failure if an image runs as the user that its package creates, and the node lacks that user.
-// The Program's own scripts cannot report this, because they would run as the same user.
-func missingPackage(t *spec.Template, lookup func(name string) (Account, error)) error {
-	all := spec.StatefulSetSpec{Processes: t.Processes, Init: t.Init}
-	for _, use := range all.Images() {
-		b := programs.Of(use.Exec)
-		if b == nil || b.User != use.User {
-			continue
-		}
-		if _, err := lookup(use.User); err != nil {
-			install := programs.InstallerOf(os.DirFS("/")).Command(b.PackagesFor(t))
-			return failure.Newf(spec.ReasonUserUnknown, "%v. Image %s needs a package that creates this user. To install the package, run: %s", err, use.Image, install)
-		}
 	}
 	return nil
 }

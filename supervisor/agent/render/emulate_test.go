@@ -53,10 +53,10 @@ func TestOnlyDashIsReplaced(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		if got := replaceableShell(sh, bash); (got != "") != replaced {
+		if got := replaceableShell(RootFS{}, sh, bash); (got != "") != replaced {
 			t.Errorf("%s: got %q", shell, got)
 		}
-		if got := replaceableShell(sh, bash+".missing"); got != "" {
+		if got := replaceableShell(RootFS{}, sh, bash+".missing"); got != "" {
 			t.Errorf("%s without bash: got %q", shell, got)
 		}
 	}
@@ -66,12 +66,12 @@ func TestContainerMountsGiveWayToTheDefinition(t *testing.T) {
 	t.Parallel()
 	rd := containerRenderer(t)
 	for target, want := range map[string]bool{"/data": true, "/run/secrets/login": true, "/run/secrets": false, "/var/run": false, accountDir + "/token": false} {
-		got := rd.containerMounts("app", []keeper.Mount{{Target: target}})
+		got := rd.containerMounts(spec.Exec{Image: "app"}, []keeper.Mount{{Target: target}})
 		if slices.ContainsFunc(got, func(m keeper.Mount) bool { return m.Target == accountDir }) != want {
 			t.Errorf("with a mount at %s: got %+v", target, got)
 		}
 	}
-	if got := rd.containerMounts("", nil); got != nil {
+	if got := rd.containerMounts(spec.Exec{}, nil); got != nil {
 		t.Errorf("a process without an image got %+v", got)
 	}
 }
@@ -84,7 +84,7 @@ func TestAdoptedMemberKeepsTheShellOfItsStart(t *testing.T) {
 		if err := rd.WriteEtc(&Rendering{}, start); err != nil {
 			t.Fatal(err)
 		}
-		if got := rd.containerMounts("app", nil); (len(got) > 0) != start {
+		if got := rd.containerMounts(spec.Exec{Image: "app"}, nil); (len(got) > 0) != start {
 			t.Errorf("after writing for a start (%t): got %+v", start, got)
 		}
 	}

@@ -1,0 +1,277 @@
+package render
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/user"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strconv"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"supd/supervisor/agent/failure"
+	"supd/supervisor/agent/probe"
+	"supd/supervisor/core/programs"
+	"supd/supervisor/core/template"
+	"supd/supervisor/keeper"
+	"supd/supervisor/spec"
+)
+
+// This file holds what a node does to emulate an image (spec.EmulatedImage). None of it is part of a revision.
+//
+// Every such program gets what manifests expect of any container, as mounts: a capable sh (which shell.go then adapts to
+// the member's scripts), and the file that names its namespace. A built-in Program also needs its package's user, this
+// version's scripts, and the command that checks where its server keeps data.
+
+const (
+	hostShell = "/bin/sh"
+	hostBash  = "/bin/bash"
+	// accountDir is where Kubernetes mounts a pod's service account.
+	accountDir = "/var/run/secrets/kubernetes.io/serviceaccount"
+	// runSecrets is the part of accountDir that other software on the host may own.
+	runSecrets = "/var/run/secrets"
+)
+
+// dashLike is bash with the habits of dash that scripts rely on, above all an echo that interprets backslashes. It does
+// not call bash by the name sh, because that echo would then print options such as -n.
+const dashLike = "#!" + hostBash + "\nexec -a bash " + bashCommand
+
+// unreserved is dashLike for scripts that assign to UID, EUID or GROUPS. Bash allows that if it inherits the variables.
+const unreserved = "#!" + hostBash + "\nexec /usr/bin/env UID=\"$UID\" EUID=\"$EUID\" GROUPS=\"$GROUPS\" " + bashCommand
+
+const bashCommand = hostBash + " --norc -O xpg_echo -O expand_aliases -O inherit_errexit \"$@\"\n"
+
+// busyBoxImage matches the images whose echo prints backslashes unchanged, as that of bash does.
+var busyBoxImage = regexp.MustCompile(`alpine|busybox`)
+
+func (rd Renderer) shellScript() string { return filepath.Join(rd.Dir(), "sh") }
+
+func (rd Renderer) unreservedShellScript() string { return filepath.Join(rd.Dir(), "sh-unreserved") }
+
+func (rd Renderer) accountFiles() string { return filepath.Join(rd.Dir(), "serviceaccount") }
+
+// containerMounts returns the mounts for a program that emulates an image, except where others mount something already. A
+// member that an earlier version prepared lacks their sources, and keeps the node's shell until its next start.
+func (rd Renderer) containerMounts(e spec.Exec, others []keeper.Mount) (out []keeper.Mount) {
+	if !rd.Privileged || e.Runtime() != spec.EmulatedImage || (rd.prepared && IsMissing(rd.accountFiles())) {
+		return nil
+	}
+
+	root := rd.Root()
+	overlaps := func(path string) bool {
+		return slices.ContainsFunc(others, func(o keeper.Mount) bool { return spec.Covers(o.Target, path) || spec.Covers(path, o.Target) })
+	}
+	if dash := replaceableShell(root, hostShell, hostBash); dash != "" && !overlaps(dash) && !overlaps(hostShell) {
+		source := rd.shellScript()
+		if busyBoxImage.MatchString(e.Image) || isNoExec(RunDir(rd.DataDir)) {
+			source = hostBash
+		}
+		out = append(out, keeper.Mount{Source: source, Target: dash, ReadOnly: true, IfPossible: true})
+	}
+	// The host's own directory may be read-only, so a mount point is created there only for a member that needs it.
+	foreign := !root.Lacks(runSecrets) && root.Lacks(accountDir)
+	hasFile := func(p spec.Process) bool {
+		return slices.ContainsFunc(p.Files, func(f spec.File) bool { return spec.Covers(accountDir, f.Path) })
+	}
+	if !overlaps(accountDir) && !slices.ContainsFunc(rd.Part.Template.Processes, hasFile) && (!foreign || rd.Part.Template.Mentions("kubernetes.io/serviceaccount")) {
+		out = append(out, keeper.Mount{Source: rd.accountFiles(), Target: accountDir, ReadOnly: true, IfPossible: true})
+	}
+	return out
+}
+
+// replaceableShell returns the file that the link sh leads to, if that is dash and the host has bash. Otherwise it returns
+// "". A mount covers the file and not the link, so it would also replace bash itself, or all commands of BusyBox.
+func replaceableShell(root RootFS, sh, bash string) string {
+	file, err := root.resolve(sh)
+	if err != nil || filepath.Base(file) != "dash" || root.Lacks(bash) {
+		return ""
+	}
+	return file
+}
+
+func isNoExec(dir string) bool {
+	var st unix.Statfs_t
+	return unix.Statfs(dir, &st) == nil && st.Flags&unix.ST_NOEXEC != 0
+}
+
+// writeContainerFiles creates the sources of containerMounts.
+func (rd Renderer) writeContainerFiles() error {
+	if !rd.Privileged || !EmulatesImage(rd.Part.Template) {
+		return nil
+	}
+	if err := MakeDir(rd.accountFiles(), 0o755); err != nil {
+		return WriteFailure(accountDir, err)
+	}
+	if err := overwrite(filepath.Join(rd.accountFiles(), "namespace"), []byte(rd.Part.Key.Namespace), 0o644); err != nil {
+		return WriteFailure(accountDir+"/namespace", err)
+	}
+	if err := writeShell(rd.shellScript(), dashLike); err != nil {
+		return err
+	}
+	return writeShell(rd.unreservedShellScript(), unreserved)
+}
+
+func writeShell(path, script string) error {
+	// The script cannot be executed while it is open for writing, so it is not opened that way unless it differs.
+	if old, err := os.ReadFile(path); err == nil && string(old) == script {
+		return nil
+	}
+	if err := (File{Base: filepath.Dir(path), Rel: filepath.Base(path), Content: []byte(script), Mode: 0o755, UID: -1, GID: -1}).Write(); err != nil {
+		return WriteFailure(hostShell, err)
+	}
+	return nil
+}
+
+// EmulatesImage reports whether one of a template's processes or init steps emulates an image.
+func EmulatesImage(t *spec.Template) bool {
+	return slices.ContainsFunc(t.Execs(), func(e spec.Exec) bool { return e.Runtime() == spec.EmulatedImage })
+}
+
+// missingPackage returns a Failure if an image runs as the user that its package creates, and the node lacks that user.
+// The Program's own scripts cannot report this, because they would run as the same user.
+func missingPackage(t *spec.Template, root RootFS, lookup func(name string) (Account, error)) error {
+	all := spec.StatefulSetSpec{Processes: t.Processes, Init: t.Init}
+	for _, use := range all.Images() {
+		b := programs.Of(use.Exec)
+		if b == nil || b.User != use.User {
+			continue
+		}
+		if _, err := lookup(use.User); err != nil {
+			install := programs.InstallerOf(root.files()).Command(b.PackagesFor(t))
+			return failure.Newf(spec.ReasonUserUnknown, "%v. Image %s needs a package that creates this user. To install the package, run: %s", err, use.Image, install)
+		}
+	}
+	return nil
+}
+
+// findUser is lookup, except that it accepts the substitute for a package's user that the node lacks.
+func findUser(name string, lookup func(string) (*user.User, error)) (*user.User, error) {
+	u, err := lookup(name)
+	_, unknown := errors.AsType[user.UnknownUserError](err)
+	if substitute := programs.SubstituteUser(name); unknown && substitute != "" {
+		return lookup(substitute)
+	}
+	return u, err
+}
+
+// programVars returns the variables that the scripts of a built-in Program need for the process at index.
+func (rd Renderer) programVars(index int) []template.Var {
+	t := rd.Part.Template
+	if programs.RefusalFile(t.Processes[index].Exec) == "" {
+		return nil
+	}
+	return []template.Var{{Name: programs.SidecarVariable, Value: strconv.FormatBool(programs.Sidecar(*t, index, rd.Part.VolumeNames()))}}
+}
+
+// withCurrentScripts returns a process's files with this version's scripts in place of the unedited scripts of an earlier
+// release. It also returns the new scripts by path.
+func withCurrentScripts(proc spec.Process, files []givenFile) ([]givenFile, map[string]string) {
+	replaced := programs.Replacements(proc.Files)
+	files = slices.Clone(files)
+	for i, file := range files {
+		if script, ok := replaced[file.Path]; ok {
+			files[i].Content = script
+		}
+	}
+	return files, replaced
+}
+
+// programDataPaths returns the paths that a built-in Program may name when it refuses to start one of the template's servers.
+func programDataPaths(t *spec.Template) (paths []string) {
+	for _, proc := range t.Processes {
+		paths = append(paths, programs.DataPaths(proc.Exec)...)
+	}
+	return paths
+}
+
+// isProgramDirectory reports whether a mount point is one of the directories that a built-in Program provides.
+func isProgramDirectory(target string) bool {
+	return slices.ContainsFunc(programs.All(), func(b *programs.BuiltIn) bool { return b.HasDirectory(target) })
+}
+
+// mayPrintSecrets reports whether a probe may print the secrets that its process knows. The replication script of a
+// built-in Program prints none.
+func mayPrintSecrets(p *spec.Probe) bool { return !programs.IsReplicationProbe(p) }
+
+// Program holds what the agent needs to watch a process that runs a built-in Program.
+type Program struct {
+	Process string
+	// Replaced has the hashes of the scripts that replace those of the revision, by path in spec.ProgramScratch.
+	Replaced map[string]string
+	// check runs programs.DataCommand. It is nil if the server cannot choose locations while it runs.
+	check *runner
+}
+
+// KeptDir holds the scratch directories of the member's earlier starts. The member sees it at the same path.
+func (rd Renderer) KeptDir() string { return filepath.Join(rd.Dir(), "kept") }
+
+// addProgram adds the process's built-in Program to r, if there is anything to watch. files are the process's files.
+func (rd Renderer) addProgram(r *Rendering, proc spec.Process, files []File, start keeper.Start) {
+	program := Program{Process: proc.Name, Replaced: map[string]string{}}
+	scripts := programs.ScriptsPath(proc.Exec)
+	for _, f := range files {
+		if f.StartOnly && filepath.Dir(f.Rel) == scripts {
+			program.Replaced[f.Rel] = f.Sum()
+		}
+	}
+
+	guarded, command := programs.Guard(proc)
+	guarded = guarded && len(rd.Part.Volumes) > 0
+	if guarded && command != "" {
+		r.Files = append(r.Files, File{
+			Name: programs.DataCommand, Process: proc.Name, Content: []byte(command), Mode: 0o755, UID: -1, GID: -1,
+			Base: rd.Scratch(spec.ProgramScratch), Rel: filepath.Join(scripts, programs.DataCommand),
+		})
+		run := keeper.Run{Member: start.Member, Process: start.Process, Exec: start.Exec, MaxOutput: probe.MaxBody, Fence: start.Fence}
+		run.Env = nil
+		run.Mounts = slices.Clone(run.Mounts) // the choice of a shell edits the original
+		program.check = &runner{run: run, env: keeper.PackEnv(start.Env)}
+	}
+
+	if guarded || len(program.Replaced) > 0 {
+		r.Programs = append(r.Programs, program)
+	}
+}
+
+// CheckData has the Program record where its running server keeps data.
+func (p Program) CheckData(ctx context.Context, k Keeper, timeout time.Duration) error {
+	if p.check == nil {
+		return nil
+	}
+	return p.check.runDataCommand(ctx, k, timeout, "check")
+}
+
+// HasOwnSharedMemory reports whether the server can choose a location in a /dev/shm that disappears when the member stops.
+func (p Program) HasOwnSharedMemory() bool {
+	return p.check != nil && (p.check.run.PrivateIPC || p.check.run.Isolated)
+}
+
+// KeepSharedMemory waits until the server has exited, and then copies its protected data from /dev/shm to disk. It first
+// writes token to programs.KeepingFile. It requires HasOwnSharedMemory.
+func (p Program) KeepSharedMemory(ctx context.Context, k Keeper, token string, timeout time.Duration) error {
+	keep := *p.check
+	keep.run.Cgroup = "keep." + p.Process // the cgroup of the process is emptied when the process exits
+	return keep.runDataCommand(ctx, k, timeout, "keep", token)
+}
+
+func (r runner) runDataCommand(ctx context.Context, k Keeper, timeout time.Duration, args ...string) error {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+
+	r.keeper = k
+	exit, err := r.RunProbe(ctx, append([]string{spec.ScriptDir + "/" + programs.DataCommand}, args...), timeout)
+	switch {
+	case err != nil:
+		return err
+	case exit.TimedOut:
+		return fmt.Errorf("%s timed out after %s", programs.DataCommand, timeout)
+	case exit.Code != 0:
+		return fmt.Errorf("%s exited with status %d: %s", programs.DataCommand, exit.Code, failure.OneLine(string(exit.Output)))
+	}
+	return nil
+}
