@@ -21,10 +21,10 @@ import (
 // maxStarts bounds the history of a store.
 const maxStarts = 100
 
-// lifeFile is the content of the file `life`, beside the log.
-type lifeFile struct {
-	// Life is a counter that increases at each start, and periodically while the log grows.
-	Life uint64 `json:"life"`
+// generationFile is the content of the file `life`, beside the log.
+type generationFile struct {
+	// Count is a counter that increases at each start, and periodically while the log grows.
+	Count uint64 `json:"life"`
 	// Made is the birth time of the log file in nanoseconds, or 0 if the file system has none.
 	Made uint64 `json:"made,omitempty"`
 	Sum  uint32 `json:"sum"`
@@ -36,20 +36,20 @@ type lifeFile struct {
 	StartsSum uint32 `json:"startsSum,omitempty"`
 }
 
-func (l lifeFile) sum() uint32 {
-	return crc32.Checksum(fmt.Appendf(nil, "%d %d", l.Life, l.Made), castagnoli)
+func (l generationFile) sum() uint32 {
+	return crc32.Checksum(fmt.Appendf(nil, "%d %d", l.Count, l.Made), castagnoli)
 }
 
-func (l lifeFile) startsSum() uint32 {
+func (l generationFile) startsSum() uint32 {
 	return crc32.Checksum(fmt.Appendf(nil, "%v %s", l.Starts, l.Refused), castagnoli)
 }
 
-// readLife returns the intact parts of the file `life`. The first release does not write this file.
-func (s *Store) readLife() lifeFile {
-	var l lifeFile
+// readGeneration returns the intact parts of the file `life`. The first release does not write this file.
+func (s *Store) readGeneration() generationFile {
+	var l generationFile
 	b, err := os.ReadFile(s.path("life"))
 	if err != nil || json.Unmarshal(b, &l) != nil || l.Sum != l.sum() {
-		return lifeFile{}
+		return generationFile{}
 	}
 	if l.StartsSum != l.startsSum() {
 		l.Starts, l.Refused = nil, ""
@@ -57,7 +57,7 @@ func (s *Store) readLife() lifeFile {
 	return l
 }
 
-func (s *Store) writeLife(l lifeFile) error {
+func (s *Store) writeGeneration(l generationFile) error {
 	l.Sum, l.StartsSum = l.sum(), l.startsSum()
 	b, err := json.Marshal(l)
 	if err != nil {
@@ -66,35 +66,35 @@ func (s *Store) writeLife(l lifeFile) error {
 	return durable.WriteFile(s.path("life"), b, 0o600)
 }
 
-// Life returns the node's current Life. Its count is above Options.Life, unless the disk was full at startup.
-func (s *Store) Life() state.StoreGeneration {
-	l := s.life.Load()
+// Generation returns the node's current StoreGeneration. Its count is above Options.GenerationCount, unless the disk was full at startup.
+func (s *Store) Generation() state.StoreGeneration {
+	l := s.generation.Load()
 	if len(l.Starts) == 0 {
-		return state.StoreGeneration{Count: l.Life}
+		return state.StoreGeneration{Count: l.Count}
 	}
-	return state.StoreGeneration{Start: l.Starts[len(l.Starts)-1].ID, Count: l.Life}
+	return state.StoreGeneration{Start: l.Starts[len(l.Starts)-1].ID, Count: l.Count}
 }
 
 // Starts returns the store's history. Callers must not modify it.
-func (s *Store) Starts() state.Starts { return s.life.Load().Starts }
+func (s *Store) Starts() state.Starts { return s.generation.Load().Starts }
 
 // countStart rejects an older copy, and adds a start to the history. On a full disk the node still starts, and keeps
-// its previous Life.
+// its previous StoreGeneration.
 func (s *Store) countStart() error {
-	was := s.readLife()
+	was := s.readGeneration()
 	if err := s.checkCopy(was); err != nil {
 		return err
 	}
-	if was.Life == 0 || was.Life < s.opts.Life { // the file is lost, or belongs to no log
-		was = lifeFile{Life: max(s.opts.Life, s.knownLife(s.opts.ID).Count)}
+	if was.Count == 0 || was.Count < s.opts.GenerationCount { // the file is lost, or belongs to no log
+		was = generationFile{Count: max(s.opts.GenerationCount, s.knownGeneration(s.opts.ID).Count)}
 	}
-	next := lifeFile{Life: was.Life + 1, Made: birthTime(s.path("raft.db"))}
-	next.Starts = slices.Concat(was.Starts[max(0, len(was.Starts)+1-maxStarts):], state.Starts{{ID: rand.Text()[:12], First: next.Life, Last: next.Life}})
-	if err := s.writeLife(next); err != nil {
+	next := generationFile{Count: was.Count + 1, Made: birthTime(s.path("raft.db"))}
+	next.Starts = slices.Concat(was.Starts[max(0, len(was.Starts)+1-maxStarts):], state.Starts{{ID: rand.Text()[:12], First: next.Count, Last: next.Count}})
+	if err := s.writeGeneration(next); err != nil {
 		s.log.Warn("failed to record this supd startup in the Raft store", "err", err)
 		next = was
 	}
-	s.life.Store(&next)
+	s.generation.Store(&next)
 	return nil
 }
 
@@ -104,13 +104,13 @@ func nodeID(server string) string {
 	return id
 }
 
-// loggedLife is a Life that the log entry at index registers.
-type loggedLife struct {
+// loggedGeneration is a StoreGeneration that the log entry at index registers.
+type loggedGeneration struct {
 	state.StoreGeneration
 	index uint64
 }
 
-// noteUnapplied remembers the Life or the cluster that an entry registers, if Open has found the entry and cannot apply
+// noteUnapplied remembers the StoreGeneration or the cluster that an entry registers, if Open has found the entry and cannot apply
 // it yet. After a crash the View may lack entries that were committed, and the next leader is elected before they are
 // applied.
 func (s *Store) noteUnapplied(l *raft.Log) {
@@ -121,16 +121,16 @@ func (s *Store) noteUnapplied(l *raft.Log) {
 	if c, ok := e.Cmd.(*state.InitCluster); ok && s.founded == "" {
 		s.founded = c.ID
 	}
-	if r, ok := e.Cmd.(*state.RegisterNode); ok && r.Node.Life > s.unapplied[r.Node.ID].Count {
-		s.unapplied[r.Node.ID] = loggedLife{r.Node.LastLife(), l.Index}
+	if r, ok := e.Cmd.(*state.RegisterNode); ok && r.Node.StoreGenerationCount > s.unapplied[r.Node.ID].Count {
+		s.unapplied[r.Node.ID] = loggedGeneration{r.Node.LastStoreGeneration(), l.Index}
 	}
 }
 
-// knownLife returns the newest Life that this store holds for a server's node.
-func (s *Store) knownLife(server string) (l state.StoreGeneration) {
+// knownGeneration returns the newest StoreGeneration that this store holds for a server's node.
+func (s *Store) knownGeneration(server string) (l state.StoreGeneration) {
 	v := s.View()
 	if n := v.NodeByID(nodeID(server)); n != nil {
-		l = n.LastLife()
+		l = n.LastStoreGeneration()
 	}
 	if u := s.unapplied[nodeID(server)]; u.index > v.Index && u.Count > l.Count {
 		return u.StoreGeneration
@@ -145,10 +145,10 @@ func (s *Store) Refuse(why string) {
 	}
 }
 
-// keepLife increments the life counter while the log grows, so that the other servers also recognize a copy that was
+// keepGeneration increments the generation counter while the log grows, so that the other servers also recognize a copy that was
 // taken after the last start. It returns ErrCopied after Refuse.
-func (s *Store) keepLife(ctx context.Context) error {
-	tick := time.NewTicker(cmp.Or(s.opts.LifeEvery, time.Minute))
+func (s *Store) keepGeneration(ctx context.Context) error {
+	tick := time.NewTicker(cmp.Or(s.opts.GenerationEvery, time.Minute))
 	defer tick.Stop()
 	counted := s.raft.LastIndex()
 	for {
@@ -159,12 +159,12 @@ func (s *Store) keepLife(ctx context.Context) error {
 			votes := slices.ContainsFunc(voters, func(srv Server) bool { return srv.ID == s.opts.ID })
 			if last := s.raft.LastIndex(); votes && len(voters) > 1 && last > counted+uint64(len(voters)) {
 				counted = last
-				s.countLife()
+				s.countGeneration()
 			}
 		case <-s.refused:
-			l := *s.life.Load()
+			l := *s.generation.Load()
 			l.Refused = *s.refusal.Load()
-			if err := s.writeLife(l); err != nil {
+			if err := s.writeGeneration(l); err != nil {
 				s.log.Warn("failed to record that the Raft store is an older copy", "err", err)
 			}
 			return fmt.Errorf("%w: %s", ErrCopied, l.Refused)
@@ -174,18 +174,18 @@ func (s *Store) keepLife(ctx context.Context) error {
 	}
 }
 
-// countLife increments the life counter. The new value is on disk before any other server learns of it.
-func (s *Store) countLife() {
-	l := *s.life.Load()
+// countGeneration increments the generation counter. The new value is on disk before any other server learns of it.
+func (s *Store) countGeneration() {
+	l := *s.generation.Load()
 	if len(l.Starts) == 0 {
 		return // the start was not counted
 	}
-	l.Life++
+	l.Count++
 	l.Starts = slices.Clone(l.Starts)
-	l.Starts[len(l.Starts)-1].Last = l.Life
-	if err := s.writeLife(l); err != nil {
+	l.Starts[len(l.Starts)-1].Last = l.Count
+	if err := s.writeGeneration(l); err != nil {
 		s.log.Debug("failed to update the Raft store's start counter", "err", err)
 		return
 	}
-	s.life.Store(&l)
+	s.generation.Store(&l)
 }

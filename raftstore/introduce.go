@@ -16,7 +16,7 @@ import (
 )
 
 // After the greeting, and before any Raft message, two servers exchange introductions. Each sends the history of its
-// store, and the peer's newest state.Life that its log holds. If either history lacks that Life, the connection is closed.
+// store, and the peer's newest state.StoreGeneration that its log holds. If either history lacks that StoreGeneration, the connection is closed.
 // So an older copy can neither vote for nor acknowledge entries to a server that has seen a newer one.
 
 // protocolIntroduced is the ALPN protocol name of connections with an introduction. Earlier versions offer no name, and
@@ -29,13 +29,13 @@ type introduction struct {
 	Cluster   string       `json:"cluster"`
 	Recovered string       `json:"recovered,omitempty"`
 	Starts    state.Starts `json:"starts"`
-	// Knows is the receiver's newest Life that the sender's log holds.
+	// Knows is the receiver's newest StoreGeneration that the sender's log holds.
 	Knows state.StoreGeneration `json:"knows"`
 }
 
 func (s *Store) introductionFor(server string) introduction {
 	c := s.View().Cluster
-	return introduction{Server: s.opts.ID, Cluster: c.ID, Recovered: c.Recovered, Starts: s.Starts(), Knows: s.knownLife(server)}
+	return introduction{Server: s.opts.ID, Cluster: c.ID, Recovered: c.Recovered, Starts: s.Starts(), Knows: s.knownGeneration(server)}
 }
 
 // write sends the introduction as JSON with a two-byte length prefix.
@@ -76,7 +76,7 @@ func (s *Store) introduceTo(c net.Conn, server string) error {
 	if n := s.View().NodeByID(nodeID(server)); n == nil || n.Worker { // a worker must not be able to stop another server
 		other.Knows = state.StoreGeneration{}
 	}
-	return s.compareLives(own, other, c.RemoteAddr())
+	return s.compareGenerations(own, other, c.RemoteAddr())
 }
 
 // answerIntroduction exchanges introductions on an incoming connection. in reads from c.
@@ -89,15 +89,15 @@ func (s *Store) answerIntroduction(c net.Conn, in io.Reader) error {
 	if err := own.write(c); err != nil {
 		return err
 	}
-	return s.compareLives(own, other, c.RemoteAddr())
+	return s.compareGenerations(own, other, c.RemoteAddr())
 }
 
-// compareLives returns an error if either side is an older copy.
-func (s *Store) compareLives(own, other introduction, at net.Addr) error {
+// compareGenerations returns an error if either side is an older copy.
+func (s *Store) compareGenerations(own, other introduction, at net.Addr) error {
 	if own.Cluster != "" && other.Cluster != "" && (own.Cluster != other.Cluster || own.Recovered != other.Recovered) {
 		return nil // the greeting refuses the connection
 	}
-	// The peer may have learned of a Life that was counted after own was sent.
+	// The peer may have learned of a StoreGeneration that was counted after own was sent.
 	if s.Starts().Lacks(other.Knows) {
 		s.Refuse(fmt.Sprintf("server %s has seen a more recent version of this store", other.Server))
 		return ErrCopied
@@ -142,7 +142,7 @@ func (s *Store) OlderCopies() (out []string) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	maps.DeleteFunc(o.byServer, func(server string, c olderCopy) bool {
-		return time.Since(c.refused) > olderCopyShown || s.knownLife(server).Start != c.lacks
+		return time.Since(c.refused) > olderCopyShown || s.knownGeneration(server).Start != c.lacks
 	})
 	for _, server := range slices.Sorted(maps.Keys(o.byServer)) {
 		name, _, _ := strings.Cut(server, ".")

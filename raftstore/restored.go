@@ -18,14 +18,14 @@ var ErrCopied = errors.New("the Raft store is not the one that this node last us
 var ErrMoved = fmt.Errorf("%w: its files were copied or moved", ErrCopied)
 
 // checkCopy rejects a store whose own files show that it is a copy.
-func (s *Store) checkCopy(was lifeFile) error {
+func (s *Store) checkCopy(was generationFile) error {
 	var found error
 	note := s.readAppliedNote()
 	switch {
 	case !s.hadRaft:
 		return nil
-	case was.Life > 0 && was.Life < s.opts.Life:
-		return fmt.Errorf("%w: its start counter is %d, but the node has recorded %d", ErrCopied, was.Life, s.opts.Life)
+	case was.Count > 0 && was.Count < s.opts.GenerationCount:
+		return fmt.Errorf("%w: its start counter is %d, but the node has recorded %d", ErrCopied, was.Count, s.opts.GenerationCount)
 	case was.Refused != "":
 		return fmt.Errorf("%w: %s", ErrCopied, was.Refused)
 	case birthTimeDiffers(s.path("raft.db"), was.Made):
@@ -68,11 +68,11 @@ func Accept(o Options) error {
 	return s.accept()
 }
 
-// accept records the current files as valid. Other servers still reject the store if they have seen a later state.Life.
+// accept records the current files as valid. Other servers still reject the store if they have seen a later state.StoreGeneration.
 func (s *Store) accept() error {
-	l := s.readLife()
+	l := s.readGeneration()
 	l.Made, l.Refused = birthTime(s.path("raft.db")), ""
-	if err := errors.Join(s.noteApplied(s.readApplied()), s.writeLife(l)); err != nil {
+	if err := errors.Join(s.noteApplied(s.readApplied()), s.writeGeneration(l)); err != nil {
 		return fmt.Errorf("cannot accept the Raft store in %s: %w", s.opts.Dir, err)
 	}
 	return nil

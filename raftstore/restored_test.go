@@ -24,12 +24,12 @@ func copyOf(t *testing.T, dir string) string {
 // openOnce opens a store of a node that has started so often, closes it, and tells its life.
 func openOnce(dir, id string, life uint64) (uint64, error) {
 	o := options(dir, id)
-	o.Stream, o.Life = silent{}, life
+	o.Stream, o.GenerationCount = silent{}, life
 	s, err := raftstore.Open(o)
 	if err != nil {
 		return 0, err
 	}
-	return s.Life().Count, s.Close()
+	return s.Generation().Count, s.Close()
 }
 
 func TestCopiesAreNotUsed(t *testing.T) {
@@ -40,9 +40,9 @@ func TestCopiesAreNotUsed(t *testing.T) {
 		n.end()
 	}
 	dir, id := nodes[0].dir, nodes[0].id
-	life, err := openOnce(dir, id, nodes[0].Life().Count)
-	if err != nil || life != nodes[0].Life().Count+1 {
-		t.Fatalf("its own store: life %d after %d, %v", life, nodes[0].Life().Count, err)
+	life, err := openOnce(dir, id, nodes[0].Generation().Count)
+	if err != nil || life != nodes[0].Generation().Count+1 {
+		t.Fatalf("its own store: life %d after %d, %v", life, nodes[0].Generation().Count, err)
 	}
 	old := copyOf(t, dir)
 	if !raftstore.TellsBirth(old) {
@@ -68,7 +68,7 @@ func TestCopyOfOneServerIsUsed(t *testing.T) {
 	t.Parallel()
 	a := alone(t, t.TempDir())
 	a.end()
-	if _, err := openOnce(copyOf(t, a.dir), "a", a.Life().Count); err != nil {
+	if _, err := openOnce(copyOf(t, a.dir), "a", a.Generation().Count); err != nil {
 		t.Error(err)
 	}
 }
@@ -111,7 +111,7 @@ func TestBackupWrittenInPlaceIsRefused(t *testing.T) {
 			leader(t, later).fill(t, 0, 1)
 			later.end()
 			overwrite(t, backup, a.dir)
-			o.Stream, o.Life = silent{}, a.Life().Count
+			o.Stream, o.GenerationCount = silent{}, a.Generation().Count
 			if _, err := raftstore.Open(o); !errors.Is(err, raftstore.ErrCopied) {
 				t.Errorf("got %v, want ErrCopied", err)
 			}

@@ -10,7 +10,7 @@
 //	nudge/FOLLOWER  one for each follower, driven by nudge
 //	watchLeader     driven by closed connections. It starts an election when the leader's process is dead
 //	persistApplied  driven by the FSM. It records on disk how far the log was applied
-//	keepLife        driven by a ticker and Refuse. It increments the life counter, and stops Run for an older copy
+//	keepGeneration  driven by a ticker and Refuse. It increments the generation counter, and stops Run for an older copy
 //	await           one for each call that waits for Raft. It exits when Raft responds
 package raftstore
 
@@ -42,10 +42,10 @@ type Options struct {
 	Backend Backend
 	// ID is this server's stable name in Raft.
 	ID string
-	// Life is the life counter at the node's last start, as recorded outside the store.
-	Life uint64
-	// LifeEvery is how often a voter increments its life counter while the log grows (1 min).
-	LifeEvery time.Duration
+	// GenerationCount is the generation counter at the node's last start, as recorded outside the store.
+	GenerationCount uint64
+	// GenerationEvery is how often a voter increments its generation counter while the log grows (1 min).
+	GenerationEvery time.Duration
 	// Stream carries Raft traffic between nodes. It must already be listening, and the Store closes it.
 	Stream raft.StreamLayer
 	// Resolve returns a server's newest known address, or "" to use the one in the membership. So servers can elect a
@@ -130,12 +130,12 @@ type Store struct {
 	nudges   chan struct{} // signal: something was applied
 	hangups  chan struct{} // signal: an incoming connection was closed
 
-	life        atomic.Pointer[lifeFile] // matches the file. Written by Open, then by keepLife
-	refusal     atomic.Pointer[string]   // see Refuse
-	refused     chan struct{}            // closed when refusal is set
+	generation  atomic.Pointer[generationFile] // matches the file. Written by Open, then by keepGeneration
+	refusal     atomic.Pointer[string]         // see Refuse
+	refused     chan struct{}                  // closed when refusal is set
 	olderCopies olderCopies
-	unapplied   map[string]loggedLife // by node ID. Written only by Open
-	founded     string                // the cluster that an unapplied entry forms. Written only by Open
+	unapplied   map[string]loggedGeneration // by node ID. Written only by Open
+	founded     string                      // the cluster that an unapplied entry forms. Written only by Open
 
 	overwritten atomic.Uint64 // see Overwritten
 	transfers   transfers
@@ -168,7 +168,7 @@ type position struct {
 func newStore(o Options) *Store {
 	return &Store{
 		opts: o, log: o.Logger, opening: time.Now(),
-		started: make(chan struct{}), stopped: make(chan struct{}), refused: make(chan struct{}), unapplied: map[string]loggedLife{},
+		started: make(chan struct{}), stopped: make(chan struct{}), refused: make(chan struct{}), unapplied: map[string]loggedGeneration{},
 		changed: make(chan struct{}), leaderChanged: make(chan struct{}), acks: acks{latest: map[string]ack{}},
 		nudges: make(chan struct{}, 1), hangups: make(chan struct{}, 1), troubled: make(chan struct{}, 1),
 		disk: &diskTrouble{dir: o.Dir}, retrier: &retrier{log: o.Logger, gone: make(chan struct{})}, checkpoints: newCheckpoints(o.CheckpointEvery), transfers: newTransfers(),
@@ -240,7 +240,7 @@ func (s *Store) Run(ctx context.Context) error {
 	g.Go(func() error { return s.nudge(runCtx) })
 	g.Go(func() error { return s.persistApplied(runCtx) })
 	g.Go(func() error { return s.watchLeader(runCtx) })
-	g.Go(func() error { return s.keepLife(runCtx) })
+	g.Go(func() error { return s.keepGeneration(runCtx) })
 	<-runCtx.Done()
 	r.DeregisterObserver(obs)
 	defer s.writeApplied() // runs after persistApplied, which writes the same file, has returned

@@ -25,11 +25,11 @@ func TestStartsLack(t *testing.T) {
 		"a later life of an earlier start":   {"a", 9, true},
 		"a later life of the present start":  {"c", 11, true},
 	} {
-		n := state.Node{Run: state.RunOf(c.start, "run"), Life: c.count}
-		if got := history.Lacks(n.LastLife()); got != c.want {
+		n := state.Node{Run: state.RunOf(c.start, "run"), StoreGenerationCount: c.count}
+		if got := history.Lacks(n.LastStoreGeneration()); got != c.want {
 			t.Errorf("%s: lacks %v, want %v", name, got, c.want)
 		}
-		if state.Starts(nil).Lacks(n.LastLife()) {
+		if state.Starts(nil).Lacks(n.LastStoreGeneration()) {
 			t.Errorf("%s: a version without a history is refused", name)
 		}
 	}

@@ -78,7 +78,7 @@ func (r claimants) admit(v *state.View, in state.Registration, heard, now time.T
 		return &spec.Error{Code: spec.CodeRefused, Reason: state.NodeCopied, Message: fmt.Sprintf("node %s (ID %s) is already running on another host at %s. One data directory is a copy of the other", n.Name, n.ID, old.API)}
 	case wait:
 		return stillHeard("node %s is registering after a reboot or from a new address, but it was active at %s moments ago. It will be admitted if no more heartbeats arrive from the previous supd instance", n.Name, old.API)
-	case in.Starts.Lacks(old.LastLife()):
+	case in.Starts.Lacks(old.LastStoreGeneration()):
 		return &spec.Error{Code: spec.CodeRefused, Reason: state.OldCopy, Message: fmt.Sprintf("the data directory of node %s (ID %s) is an outdated copy. The leader has a record of a later supd start on this node that is missing from this copy", n.Name, n.ID)}
 	case !Elsewhere(old, n):
 		return nil

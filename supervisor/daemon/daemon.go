@@ -202,7 +202,7 @@ func (d *Daemon) openStore() error {
 		return err
 	}
 	s, err := raftstore.Open(raftstore.Options{
-		Dir: filepath.Join(d.opts.Config.DataDir, "raft"), ID: d.id.ServerID(), Life: d.id.Life, LifeEvery: d.opts.LifeEvery, Stream: stream, TLS: d.raftTLS(), Resolve: d.raftOf, Answers: d.answers,
+		Dir: filepath.Join(d.opts.Config.DataDir, "raft"), ID: d.id.ServerID(), GenerationCount: d.id.Life, GenerationEvery: d.opts.LifeEvery, Stream: stream, TLS: d.raftTLS(), Resolve: d.raftOf, Answers: d.answers,
 		Backend: raftstore.Backend(d.opts.Config.RaftLog), SnapshotThreshold: d.opts.SnapshotThreshold, TrailingLogs: d.opts.TrailingLogs, CheckpointEvery: d.opts.CompareEvery, Observer: d.recorder, Logger: d.log,
 	})
 	if errors.Is(err, raftstore.ErrDamaged) || errors.Is(err, raftstore.ErrForeign) {
@@ -214,7 +214,7 @@ func (d *Daemon) openStore() error {
 	if err != nil {
 		return errors.Join(adviseOnCopy(err), stream.Close())
 	}
-	d.id.SetLife(s.Life().Count, d.log)
+	d.id.SetLife(s.Generation().Count, d.log)
 	d.store = store{s}
 	d.creds.Attach(d.store, d.otherAPIs)
 	d.onClose(s.Close)
@@ -399,7 +399,7 @@ func (d *Daemon) openAgent() (err error) {
 		return err
 	}
 	d.agent, err = agent.New(agent.Options{
-		Node: d.id.Name, Start: d.store.Life().Start, Self: d.self, Views: d.store, Leader: d.leader, Keeper: kc, Pool: d.pool,
+		Node: d.id.Name, Start: d.store.Generation().Start, Self: d.self, Views: d.store, Leader: d.leader, Keeper: kc, Pool: d.pool,
 		DataDir: c.DataDir, MemberDNS: d.dns.members, Privileged: os.Geteuid() == 0,
 		Heartbeat: c.Heartbeat.D(), LogMax: logMax, HiddenPaths: c.HiddenPaths, EnforceSizes: c.EnforceSizes, FetchSecret: d.fetchSecret, Logger: d.log,
 		OptionalLimits: c.OptionalLimits,
@@ -415,7 +415,7 @@ func (d *Daemon) self() state.Node {
 	return state.Node{
 		Name: d.id.Name, ID: d.id.ID, API: d.meta.API, Raft: d.meta.Raft, Gossip: d.gossip.Advertised(), DNS: d.meta.DNS,
 		HostIP: d.opts.Config.MemberIP(), Machine: d.machine, Root: os.Geteuid() == 0, Version: d.opts.Version,
-		Level: state.OwnLevel(), Labels: nodeLabels(d.id.Name, d.opts.Config.LabelMap()), Life: d.store.Life().Count, Boot: d.opts.Boot,
+		Level: state.OwnLevel(), Labels: nodeLabels(d.id.Name, d.opts.Config.LabelMap()), StoreGenerationCount: d.store.Generation().Count, Boot: d.opts.Boot,
 	}
 }
 
