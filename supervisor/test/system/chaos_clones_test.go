@@ -32,8 +32,8 @@ const cloneOffset = 10
 // restoreRefused is part of every message with which supd refuses a restored store.
 const restoreRefused = "supd recover --rejoin"
 
-// undisturbed calls f while no other fault takes the host's power, harms its disk or starts its supd. data is the path of
-// its data directory for this process. A host without power or with a broken disk is left alone.
+// undisturbed calls f while no other fault cuts the host's power, damages its disk or starts its supd. data is the path under which this
+// process sees the host's data directory. A host without power or with a broken disk is left alone.
 func (h *host) undisturbed(f func(data string) error) error {
 	h.copying.Lock()
 	defer h.copying.Unlock()
@@ -45,7 +45,7 @@ func (h *host) undisturbed(f func(data string) error) error {
 	return errors.Join(f(h.root()+h.data()), h.order("start supd"))
 }
 
-// holdSupd ends the host's supd, and keeps it from being started again. The members run on.
+// holdSupd kills the host's supd, and keeps it from being restarted. The members keep running.
 func (h *host) holdSupd() error {
 	if err := h.order("leave supd"); err != nil {
 		return err
@@ -56,7 +56,7 @@ func (h *host) holdSupd() error {
 			seen = time.Now()
 			return errors.Join(fmt.Errorf("the supd of %s still runs", h.name), hit(syscall.SIGKILL, pid))
 		}
-		if time.Since(seen) < stands+initPause { // the init may be frozen, and has not read the order then
+		if time.Since(seen) < stands+initPause { // the init may be frozen, in which case it has not read the order yet
 			return fmt.Errorf("the supd of %s may be started again", h.name)
 		}
 		return nil
@@ -93,7 +93,7 @@ func (l *lab) clone(ctx context.Context, h *host, last time.Duration, r *rand.Ra
 		}
 		for end := time.Now().Add(last); time.Now().Before(end) && pause(ctx, 100*time.Millisecond); {
 			if twin.api().Ready(ctx) == nil {
-				return fmt.Errorf("the clone of %s has got a lease", h.name)
+				return fmt.Errorf("the clone of %s has obtained a lease", h.name)
 			}
 		}
 		if r.IntN(2) == 0 {
@@ -132,7 +132,7 @@ func (l *lab) restore(ctx context.Context, h *host, last time.Duration) error {
 	})
 }
 
-// appliedSince reports whether a store has a newer note of what it applied than its backup.
+// appliedSince reports whether a store has recorded a later applied index than its backup.
 func appliedSince(backup, data string) bool {
 	was, err := os.ReadFile(filepath.Join(backup, "raft", "applied"))
 	if err != nil {
@@ -156,7 +156,7 @@ func (h *host) awaitRefusal(ctx context.Context) error {
 		}
 		b, err := os.ReadFile(log)
 		if err == nil && !bytes.Contains(b[before.Size():], []byte(restoreRefused)) {
-			err = fmt.Errorf("%s neither refuses its restored store nor gets ready", h.name)
+			err = fmt.Errorf("%s has neither refused its restored store nor become ready", h.name)
 		}
 		return err
 	})

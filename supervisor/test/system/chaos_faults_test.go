@@ -14,8 +14,8 @@ import (
 	"supd/supervisor/spec"
 )
 
-// strike does all strokes of a schedule at their times and undoes them. Each stroke is a goroutine of its own, which has
-// ended when strike returns.
+// strike injects each fault of a schedule at its time, and then repairs it. Each fault runs in its own goroutine, and strike waits for all
+// of them.
 func (l *lab) strike(ctx context.Context, t *testing.T, strokes []stroke, seed uint64) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
@@ -35,7 +35,7 @@ func (l *lab) strike(ctx context.Context, t *testing.T, strokes []stroke, seed u
 	}
 }
 
-// pause waits; false: ctx has ended.
+// pause waits for d. It returns false if ctx has ended.
 func pause(ctx context.Context, d time.Duration) bool {
 	select {
 	case <-ctx.Done():
@@ -44,7 +44,7 @@ func pause(ctx context.Context, d time.Duration) bool {
 	return ctx.Err() == nil
 }
 
-// victim is the host of that number; 0: of the leader as far as anybody knows, else of any.
+// victim returns host n. For 0, it returns the latest leader that any host knows of, or else the first host.
 func (l *lab) victim(ctx context.Context, n int) *host {
 	if n > 0 {
 		return l.hosts[n-1]
@@ -70,7 +70,7 @@ func (l *lab) victim(ctx context.Context, n int) *host {
 	return l.hosts[0]
 }
 
-// one does one stroke and undoes it.
+// one injects one fault and repairs it.
 func (l *lab) one(ctx context.Context, s stroke, h *host, r *rand.Rand) error {
 	for_ := func(begin, end func() error) error {
 		err := begin()
@@ -138,10 +138,10 @@ func (l *lab) one(ctx context.Context, s stroke, h *host, r *rand.Rand) error {
 	case doClock:
 		return for_(func() error { return h.setClock(s.step) }, func() error { return h.setClock(0) })
 	}
-	return fmt.Errorf("nobody knows how to %s", s.do)
+	return fmt.Errorf("unknown fault %s", s.do)
 }
 
-// uptime is what a host's clock shows when it boots: mostly little, sometimes much more than before.
+// uptime returns a random value for a host's clock at boot. It is usually small, but sometimes much larger than before.
 func uptime(r *rand.Rand) time.Duration {
 	if r.IntN(4) == 0 {
 		return time.Duration(r.IntN(400*24)) * time.Hour
@@ -149,7 +149,7 @@ func uptime(r *rand.Rand) time.Duration {
 	return time.Duration(5+r.IntN(60)) * time.Second
 }
 
-// each does something to all hosts at once.
+// each calls f for all hosts concurrently.
 func (l *lab) each(f func(*host) error) error {
 	errs := make([]error, len(l.hosts))
 	var wg sync.WaitGroup
@@ -174,7 +174,7 @@ func (l *lab) flap(ctx context.Context, s stroke, r *rand.Rand) error {
 	return errors.Join(append(errs, l.heal())...)
 }
 
-// killMembers ends some of a host's members from outside.
+// killMembers kills a random selection of a host's members.
 func (l *lab) killMembers(h *host, r *rand.Rand) error {
 	var errs []error
 	for _, lives := range l.watch.now() {
@@ -189,7 +189,7 @@ func (l *lab) killMembers(h *host, r *rand.Rand) error {
 	return errors.Join(errs...)
 }
 
-// calm ends all faults, whatever of them is on.
+// calm repairs every fault that is still active.
 func (l *lab) calm() error {
 	err := l.heal()
 	return errors.Join(err, l.each(func(h *host) error {
@@ -201,7 +201,7 @@ func (l *lab) calm() error {
 	}))
 }
 
-// anyAPI is a client of any host with power.
+// anyAPI returns the client of a random host that has power, or nil.
 func (l *lab) anyAPI(r *rand.Rand) *client.Client {
 	for _, i := range r.Perm(len(l.hosts)) {
 		if api := l.hosts[i].api(); api != nil {

@@ -28,9 +28,9 @@ import (
 	"supd/supervisor/test/waittest"
 )
 
-// host is a pretended machine: an init in network, mount, UTS, cgroup and time namespaces of its own, a disk that is an
-// image, an address on the switch. It keeps what a machine keeps over a power cut, the disk; a boot brings a new boot
-// id and another CLOCK_BOOTTIME.
+// host is a simulated machine. It has an init process in its own network, mount, UTS, cgroup and time namespaces, a disk image, and an
+// address on the switch. As on a real machine, only the disk survives a power cut, and each boot has a new boot ID and a different
+// CLOCK_BOOTTIME.
 type host struct {
 	lab      *lab
 	n        int
@@ -39,14 +39,14 @@ type host struct {
 	dir      string // LAB/hN: the image, the mount point, the daemon's log
 	cgroup   string
 
-	power   sync.Mutex   // held while power is given or taken
+	power   sync.Mutex   // held while the host is switched on or off
 	copying sync.RWMutex // held while its data is copied; read-locked by faults that would disturb that
 
-	mu    sync.Mutex // guards what follows
-	init  *exec.Cmd  // nil: it has no power
+	mu    sync.Mutex // guards the fields below
+	init  *exec.Cmd  // nil while the host has no power
 	tell  io.WriteCloser
 	over  chan struct{} // closed when the init's output has ended
-	pid   int           // of the init itself
+	pid   int           // the init's own process ID
 	pids  map[string]int
 	fsck  bool // the disk had an error
 	calls *client.Client
@@ -85,13 +85,13 @@ func (h *host) image() string { return filepath.Join(h.dir, "disk.img") }
 func (h *host) clock() string { return filepath.Join(h.dir, "clock") }
 func (h *host) file() string  { return filepath.Join(h.dir, "supd.yaml") }
 
-// holdsKeeper reports whether the host's init starts the keeper, as systemd does; on the other hosts supd does.
+// holdsKeeper reports whether the host's init starts the keeper, as systemd does. On the other hosts, supd starts it.
 func (h *host) holdsKeeper() bool { return h.n > 3 }
 
-// root is how this test sees the host's files; only with power.
+// root returns the path under which this test sees the host's files. It is valid only while the host has power.
 func (h *host) root() string { return fmt.Sprintf("/proc/%d/root", h.pid) }
 
-// makeDisk makes a small ext4, a file.
+// makeDisk creates a small ext4 image.
 func (h *host) makeDisk() error {
 	f, err := os.Create(h.image())
 	if err != nil {
@@ -132,7 +132,7 @@ func (h *host) configure() error {
 	return os.WriteFile(h.file(), []byte(text), 0o644)
 }
 
-// boot gives the host power. uptime is what its CLOCK_BOOTTIME and CLOCK_MONOTONIC begin with.
+// boot switches the host on. Its CLOCK_BOOTTIME and CLOCK_MONOTONIC start at uptime.
 func (h *host) boot(uptime time.Duration) error {
 	h.power.Lock()
 	defer h.power.Unlock()
@@ -187,17 +187,17 @@ func (h *host) boot(uptime time.Duration) error {
 	lines := bufio.NewScanner(out)
 	pid := 0
 	if lines.Scan() {
-		_, _ = fmt.Sscanf(lines.Text(), "ready %d", &pid) // 0: it is something else
+		_, _ = fmt.Sscanf(lines.Text(), "ready %d", &pid) // pid stays 0 for any other line
 	}
 	if pid == 0 {
-		_ = in.Close() // it ends by that
+		_ = in.Close() // the init exits when its input closes
 		_ = c.Wait()
-		return fmt.Errorf("%s does not boot: %s %v", h.name, lines.Text(), h.said)
+		return fmt.Errorf("%s did not boot: %s %v", h.name, lines.Text(), h.said)
 	}
 	return h.on(c, in, lines, pid)
 }
 
-// on takes an init that is ready, and has it start the daemon.
+// on connects to an init that is ready, and orders it to start the daemons.
 func (h *host) on(c *exec.Cmd, in io.WriteCloser, lines *bufio.Scanner, pid int) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -214,7 +214,7 @@ func (h *host) on(c *exec.Cmd, in io.WriteCloser, lines *bufio.Scanner, pid int)
 	return err
 }
 
-// clocksAt are the options of unshare(1) by which a host has been up so long.
+// clocksAt returns the options of unshare(1) that give a host this uptime.
 func clocksAt(uptime time.Duration) ([]string, error) {
 	var out []string
 	for option, clock := range map[string]int32{"--boottime": unix.CLOCK_BOOTTIME, "--monotonic": unix.CLOCK_MONOTONIC} {
@@ -227,7 +227,7 @@ func clocksAt(uptime time.Duration) ([]string, error) {
 	return append(out, "--time"), nil
 }
 
-// limited hands short texts on.
+// limited is a writer that passes each write to say as a trimmed string.
 type limited struct{ say func(string) }
 
 func (w limited) Write(b []byte) (int, error) {
@@ -243,7 +243,7 @@ func (h *host) say(s string) {
 	}
 }
 
-// listen notes what the init tells, until it ends.
+// listen records the init's reports until its output ends.
 func (h *host) listen(lines *bufio.Scanner, over chan struct{}) {
 	defer close(over)
 	for lines.Scan() {
@@ -261,7 +261,7 @@ func (h *host) listen(lines *bufio.Scanner, over chan struct{}) {
 	}
 }
 
-// readyDisk waits until nothing has the disk any more, and mends it after an error.
+// readyDisk waits until the disk is no longer mounted, and repairs the file system if it had an error.
 func (h *host) readyDisk() error {
 	err := waitFor(waittest.Patience, func() error {
 		files, err := filepath.Glob("/sys/block/loop*/loop/backing_file")
@@ -285,7 +285,7 @@ func (h *host) readyDisk() error {
 	out, err := exec.Command("e2fsck", "-fy", h.image()).CombinedOutput()
 	var exit *exec.ExitError
 	if errors.As(err, &exit) && exit.ExitCode()&^3 == 0 {
-		err = nil // mended
+		err = nil // e2fsck has repaired the file system
 	}
 	if err != nil {
 		return fmt.Errorf("e2fsck: %w: %s", err, out)
@@ -296,10 +296,10 @@ func (h *host) readyDisk() error {
 	return nil
 }
 
-// plugIn makes the cable to the switch, with its present faults.
+// plugIn connects the host to the switch, and applies the link faults that are active.
 func (h *host) plugIn() error {
 	port := fmt.Sprintf("p%d", h.n)
-	// The cable of the boot before goes with its namespace, some time.
+	// The previous boot's veth pair may still exist, because the kernel removes its namespace asynchronously.
 	_ = h.lab.sw("link del " + port)
 	err := h.lab.sw(
 		fmt.Sprintf("link add %s type veth peer name eth0 address %s netns %d", port, h.mac, h.pid),
@@ -321,7 +321,7 @@ func (h *host) plugIn() error {
 	return errors.Join(err, ipIn(h.pid, commands...))
 }
 
-// powerOff takes the power: every process of the host ends at once, those that stand still too.
+// powerOff cuts the power. Every process of the host dies immediately, including frozen ones.
 func (h *host) powerOff() error {
 	h.power.Lock()
 	defer h.power.Unlock()
@@ -347,13 +347,13 @@ func (h *host) powerOff() error {
 	return errors.Join(err, waitFor(waittest.Patience, func() error {
 		b, err := os.ReadFile(filepath.Join(h.cgroup, "cgroup.events"))
 		if err == nil && !strings.Contains(string(b), "populated 0") {
-			err = fmt.Errorf("%s has processes after its power was cut", h.name)
+			err = fmt.Errorf("%s still has processes after its power was cut", h.name)
 		}
 		return err
 	}))
 }
 
-// powered reports whether it runs; api is nil without power.
+// api returns the client of the host's supd, or nil while the host has no power.
 func (h *host) api() *client.Client {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -363,7 +363,7 @@ func (h *host) api() *client.Client {
 	return h.calls
 }
 
-// order tells the init something; without power nobody listens.
+// order sends a command to the init. It does nothing while the host has no power.
 func (h *host) order(line string) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -374,14 +374,14 @@ func (h *host) order(line string) error {
 	return err
 }
 
-// supd is the daemon's pid; 0: it is down.
+// supd returns the daemon's pid, or 0 if the daemon is down.
 func (h *host) supd() int {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return h.pids["supd"]
 }
 
-// keeper is the keeper's pid as the daemon noted it; 0: there is none.
+// keeper returns the keeper's pid as the daemon recorded it, or 0 if there is no keeper.
 func (h *host) keeper() int {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -396,14 +396,14 @@ func (h *host) keeper() int {
 	if err != nil {
 		return 0
 	}
-	// The number may be another's by now: a keeper has its directory in its arguments.
+	// The pid may have been reused. A keeper has its directory in its arguments.
 	if !strings.Contains(strings.Join(keeper.Arguments(pid), " "), h.data()+"/keeper") {
 		return 0
 	}
 	return pid
 }
 
-// hit sends a signal to pids; those that have ended or are 0 are none.
+// hit sends a signal to pids. It skips 0 and processes that have exited.
 func hit(sig syscall.Signal, pids ...int) error {
 	var errs []error
 	for _, pid := range pids {
@@ -417,7 +417,7 @@ func hit(sig syscall.Signal, pids ...int) error {
 	return errors.Join(errs...)
 }
 
-// freeze stops all of the host at once, or lets it go on.
+// freeze freezes or thaws all processes of the host.
 func (h *host) freeze(yes bool) error {
 	word := "0"
 	if yes {
@@ -425,12 +425,12 @@ func (h *host) freeze(yes bool) error {
 	}
 	err := os.WriteFile(filepath.Join(h.cgroup, "cgroup.freeze"), []byte(word), 0)
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil // it never had power
+		return nil // the host has never booted
 	}
 	return err
 }
 
-// fill takes the disk's last byte, or gives back what it took.
+// fill fills the disk completely, or frees that space again.
 func (h *host) fill(yes bool) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -460,7 +460,7 @@ func (h *host) fill(yes bool) error {
 	return nil
 }
 
-// ignoreDisk passes over what a disk with an error or no room says.
+// ignoreDisk ignores the errors of a broken or full disk.
 func ignoreDisk(err error) error {
 	if errors.Is(err, syscall.EROFS) || errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EIO) {
 		return nil
@@ -468,7 +468,7 @@ func ignoreDisk(err error) error {
 	return err
 }
 
-// breakDisk has the file system find an error, by which it becomes read-only until it was mended.
+// breakDisk triggers a file system error, which makes the disk read-only until it is repaired.
 func (h *host) breakDisk() error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -488,7 +488,7 @@ func (h *host) breakDisk() error {
 	return fmt.Errorf("%s has no disk", h.name)
 }
 
-// setClock makes the host's CLOCK_REALTIME, as the daemons see it, wrong by so much, if they were built for it.
+// setClock offsets the CLOCK_REALTIME that the host's daemons see, if they were built with an adjustable clock.
 func (h *host) setClock(by time.Duration) error {
 	f, err := os.OpenFile(h.clock(), os.O_CREATE|os.O_WRONLY, 0o644)
 	if err != nil {
@@ -498,15 +498,15 @@ func (h *host) setClock(by time.Duration) error {
 	return errors.Join(err, f.Close())
 }
 
-// broken reports whether the disk must be mended.
+// broken reports whether the disk needs a repair.
 func (h *host) broken() bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return h.fsck
 }
 
-// containers are the directories of volumes on the host's disk, in place or in the trash, by NAME.UID8 and with what the
-// member wrote into them; nil when the host has no power or its disk can't be read.
+// containers maps each volume directory (NAME.UID8) on the host's disk, in place or in the trash, to the identity that its member wrote
+// into it. It returns nil if the host has no power or its disk cannot be read.
 func (h *host) containers() map[string]string {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -522,7 +522,7 @@ func (h *host) containers() map[string]string {
 		}
 		for _, p := range paths {
 			if strings.HasPrefix(filepath.Base(p), ".") || strings.Contains(p, "/.gone/") {
-				continue // half made or being removed
+				continue // the directory is being created or removed
 			}
 			b, err := os.ReadFile(filepath.Join(p, "data", "identity"))
 			if err != nil && !errors.Is(err, fs.ErrNotExist) {

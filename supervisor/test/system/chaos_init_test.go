@@ -16,26 +16,25 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// initMark is the first argument of the first process of a pretended host.
+// initMark is the first argument of a simulated host's init process.
 const initMark = "supd-chaos-init"
 
-// chaosMachine is what the first process of a pretended host is told.
+// chaosMachine is the configuration of a simulated host's init process.
 type chaosMachine struct {
 	Name      string   `json:"name"`
-	BootID    string   `json:"bootID"`    // file that takes the place of the kernel's
-	MachineID string   `json:"machineID"` // of /etc/machine-id
+	BootID    string   `json:"bootID"`    // file that replaces the kernel's boot ID
+	MachineID string   `json:"machineID"` // file that replaces /etc/machine-id
 	Disk      string   `json:"disk"`      // image of the host's disk
-	Data      string   `json:"data"`      // where that is mounted
+	Data      string   `json:"data"`      // the disk's mount point
 	Supd      []string `json:"supd"`      // the daemon's command
-	Keeper    []string `json:"keeper"`    // a keeper that is held here, as systemd would; empty: supd starts it
-	Log       string   `json:"log"`       // takes what they say
-	Clock     string   `json:"clock"`     // file with what CLOCK_REALTIME is wrong by
+	Keeper    []string `json:"keeper"`    // the keeper's command if the init runs it, as systemd would; empty if supd starts it
+	Log       string   `json:"log"`       // file for the daemons' output
+	Clock     string   `json:"clock"`     // file with the offset of CLOCK_REALTIME
 }
 
-// chaosInit is what init is on a real host: it mounts the disk, starts the daemons again when they end, and buries what
-// has nobody else. It is told "start WHAT" and "leave WHAT" on its standard input, and tells "run WHAT PID", "end WHAT
-// STATUS" on its standard output. When its input ends, which is when the test does however that comes, the host loses its
-// power.
+// chaosInit does the work of a real host's init. It mounts the disk, restarts the daemons when they exit, and reaps orphans. It reads
+// "start WHAT" and "leave WHAT" from its standard input, and writes "run WHAT PID" and "end WHAT STATUS" to its standard output. Its input
+// closes when the test exits for any reason, and it then kills every process of the host.
 func chaosInit(told string) int {
 	var m chaosMachine
 	err := json.Unmarshal([]byte(told), &m)
@@ -57,13 +56,13 @@ func chaosInit(told string) int {
 		verb, what, _ := strings.Cut(in.Text(), " ")
 		i.want(what, verb == "start")
 	}
-	if err := os.WriteFile("/sys/fs/cgroup/cgroup.kill", []byte("1"), 0); err != nil { // this process too
+	if err := os.WriteFile("/sys/fs/cgroup/cgroup.kill", []byte("1"), 0); err != nil { // this kills the init too
 		fmt.Fprintln(os.Stderr, err)
 	}
 	return 1
 }
 
-// mount makes what this host sees its own: disk, /run, cgroups, boot id, machine id.
+// mount gives the host its own disk, /run, cgroups, boot ID and machine ID.
 func (m *chaosMachine) mount() error {
 	steps := []struct {
 		source, target, kind, data string
@@ -74,7 +73,7 @@ func (m *chaosMachine) mount() error {
 		{m.BootID, "/proc/sys/kernel/random/boot_id", "", "", unix.MS_BIND},
 		{m.MachineID, "/etc/machine-id", "", "", unix.MS_BIND},
 	}
-	// The tree of version 1, if there is one, has the other mounts in it.
+	// A cgroup v1 hierarchy, if there is one, contains further mounts.
 	for unix.Unmount("/sys/fs/cgroup", unix.MNT_DETACH) == nil {
 	}
 	for _, s := range steps {
@@ -97,17 +96,17 @@ func (m *chaosMachine) mount() error {
 	return unix.Sethostname([]byte(m.Name))
 }
 
-// initProcess starts what is wanted and buries what has ended. Goroutines: reap, which ends with the process, and one for
-// each daemon that waits a moment before it is started again.
+// initProcess starts the requested daemons and reaps exited processes. Its goroutines are reap, which runs until the process exits, and
+// one for each daemon that is waiting to be restarted.
 type initProcess struct {
 	machine chaosMachine
 
-	mu     sync.Mutex // guards what follows
+	mu     sync.Mutex // guards the fields below
 	wanted map[string]bool
 	pids   map[string]int
 }
 
-// initPause is how long the daemon is away at least; a keeper is started again at once, as by systemd.
+// initPause is the delay before supd is restarted. A keeper is restarted immediately, as systemd does.
 const initPause = 300 * time.Millisecond
 
 func (i *initProcess) want(what string, yes bool) {
@@ -151,7 +150,7 @@ func (i *initProcess) startLocked(what string) {
 	fmt.Println("run", what, p.Pid)
 }
 
-// reap collects all children, own and adopted.
+// reap waits for all children, including adopted orphans.
 func (i *initProcess) reap() {
 	for {
 		var status syscall.WaitStatus

@@ -65,7 +65,7 @@ func (c *chaos) startInterventions(ctx context.Context, storm <-chan struct{}) *
 // errRunEnded ends the operators of a run that has failed for another reason. Their unfinished rounds prove nothing.
 var errRunEnded = errors.New("the run has ended")
 
-// abort ends the operators at once.
+// abort stops the operators immediately.
 func (all *interventions) abort() {
 	all.cancel(errRunEnded)
 	<-all.done
@@ -132,7 +132,7 @@ func (v *intervention) member(ctx context.Context, api *client.Client, ordinal i
 	return m, err
 }
 
-// awaitMember waits until a member is as wanted.
+// awaitMember waits until a member satisfies the predicate.
 func (v *intervention) awaitMember(ctx context.Context, what string, ordinal int, wanted func(*spec.Member) bool) error {
 	return v.insist(ctx, what, func(ctx context.Context, api *client.Client) error {
 		m, err := v.member(ctx, api, ordinal)
@@ -152,7 +152,7 @@ func (v *intervention) remove(ctx context.Context) error {
 		if spec.CodeOf(err) == spec.CodeNotFound {
 			return nil
 		}
-		return errors.Join(err, errors.New("it still exists"))
+		return errors.Join(err, errors.New("the set still exists"))
 	})
 }
 

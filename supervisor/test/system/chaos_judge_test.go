@@ -14,12 +14,12 @@ import (
 	"testing"
 )
 
-// ledger is the test's own record of directories: those it has seen, and those that a release it asked for may have taken.
+// ledger is the test's own record of the directories that it has seen, and of those that its release requests may have removed.
 type ledger struct {
-	mu       sync.Mutex                   // guards what follows
-	released map[string]bool              // NAME.UID8: a release was accepted, or may have been, and was not taken back
-	parted   map[string]bool              // NAME.UID8: it was released once, so that its member may have got a newer one since
-	seen     map[string]map[string]string // host to NAME.UID8 to what was in it
+	mu       sync.Mutex                   // guards the fields below
+	released map[string]bool              // NAME.UID8: a release was accepted, or may have been, and was not undone
+	parted   map[string]bool              // NAME.UID8: it was released at some time, so its member may have received a newer directory since
+	seen     map[string]map[string]string // by host and NAME.UID8: the identity that was in the directory
 	moved    map[string]bool              // NAME: a move was requested, so a directory that no member has used may be a copy that supd discards
 	used     map[string]bool              // NAME.UID8: a member has run in it
 }
@@ -68,7 +68,7 @@ func (l *ledger) isReleased(volume string) bool {
 	return l.released[volume]
 }
 
-// compare notes what is on a host's disk and tells what is missing there though nobody released it.
+// compare records the directories on a host's disk, and reports those that are missing or changed although they were not released.
 func (l *ledger) compare(h string, now map[string]string) []string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -84,9 +84,9 @@ func (l *ledger) compare(h string, now map[string]string) []string {
 		switch was := l.seen[h][v]; {
 		case l.released[v], l.moved[claimOf(v)] && !l.used[v]:
 		case !there:
-			missing = append(missing, fmt.Sprintf("directory %s on %s is gone, and nobody released it", v, h))
+			missing = append(missing, fmt.Sprintf("directory %s on %s is gone, although it was never released", v, h))
 		case was != "" && got != was:
-			missing = append(missing, fmt.Sprintf("directory %s on %s held %q, now %q", v, h, was, got))
+			missing = append(missing, fmt.Sprintf("directory %s on %s held %q, but now holds %q", v, h, was, got))
 		}
 	}
 	for v, what := range now {
@@ -97,7 +97,7 @@ func (l *ledger) compare(h string, now map[string]string) []string {
 	return missing
 }
 
-// readLives reads the records of all lives, by member and in order of their starts.
+// readLives reads the records of all member instances. It groups them by member, in the order of their starts.
 func readLives(dir string) (map[string][]lifeRecord, error) {
 	paths, err := filepath.Glob(filepath.Join(dir, "*", "*"))
 	if err != nil {
@@ -106,7 +106,7 @@ func readLives(dir string) (map[string][]lifeRecord, error) {
 	out := map[string][]lifeRecord{}
 	for _, p := range paths {
 		if strings.HasSuffix(p, ".new") {
-			continue // killed before its first word
+			continue // the process was killed before it completed its record
 		}
 		b, err := os.ReadFile(p)
 		if err != nil {
@@ -134,21 +134,21 @@ func (r lifeRecord) String() string {
 	return fmt.Sprintf("process %d on %s (epoch %d, %.3fs to %.3fs)", r.PID, r.Host, r.Epoch, float64(r.Start)/1e9, float64(r.Last)/1e9)
 }
 
-// judgeLives tells what is wrong with lives: two at once of a member or in a directory, an epoch that went back, a
-// directory whose contents are another's or went away unreleased.
+// judgeLives returns the violations in the members' records: two simultaneous instances of a member or in a directory, an epoch that
+// decreased, and a directory whose contents belong to another member or vanished without a release.
 func judgeLives(lives map[string][]lifeRecord, released func(volume string) bool) []string {
 	var wrong []string
 	say := func(format string, args ...any) { wrong = append(wrong, fmt.Sprintf(format, args...)) }
-	dirs := map[string]lifeRecord{} // volume to the first that named it
+	dirs := map[string]lifeRecord{} // maps a volume to the first instance that used it
 	for _, m := range slices.Sorted(maps.Keys(lives)) {
 		var before, housed *lifeRecord
 		for i := range lives[m] {
 			r := &lives[m][i]
 			if r.Twice {
-				say("%s: %v found another alive: %s", m, *r, r.Trouble)
+				say("%s: %v found another instance running: %s", m, *r, r.Trouble)
 			}
 			if before != nil && before.Last >= r.Start && !r.Twice {
-				say("%s: %v began while %v lived", m, *r, *before)
+				say("%s: %v began while %v was running", m, *r, *before)
 			}
 			if before != nil && before.Epoch > r.Epoch {
 				say("%s: %v has a lower epoch than %v before it", m, *r, *before)
@@ -162,16 +162,16 @@ func judgeLives(lives map[string][]lifeRecord, released func(volume string) bool
 			_, usedBefore := dirs[r.Volume]
 			moved := housed != nil && housed.Dir == r.Dir && !usedBefore
 			if housed != nil && housed.Volume != r.Volume && !released(housed.Volume) && !moved {
-				say("%s: %v has directory %s; %s, of %v, was not released", m, *r, r.Volume, housed.Volume, *housed)
+				say("%s: %v uses directory %s, but %s, which %v used, was not released", m, *r, r.Volume, housed.Volume, *housed)
 			}
 			housed = r
 			switch first, known := dirs[r.Volume]; {
 			case !known:
 				dirs[r.Volume] = *r
 			case first.Dir != r.Dir:
-				say("%s: %v found %q in directory %s, %v %q", m, *r, r.Dir, r.Volume, first, first.Dir)
+				say("%s: %v found %q in directory %s, but %v found %q", m, *r, r.Dir, r.Volume, first, first.Dir)
 			case r.Fresh:
-				say("%s: %v found directory %s empty, which %v had before", m, *r, r.Volume, first)
+				say("%s: %v found directory %s empty, although %v had used it before", m, *r, r.Volume, first)
 			}
 			if !strings.HasPrefix(r.Dir, m+" ") {
 				say("%s: %v found %q in directory %s", m, *r, r.Dir, r.Volume)
@@ -181,7 +181,7 @@ func judgeLives(lives map[string][]lifeRecord, released func(volume string) bool
 	return wrong
 }
 
-// TestChaosJudge tries the judge against histories that are wrong in each way.
+// TestChaosJudge checks that the judge accepts correct histories, and reports each kind of violation.
 func TestChaosJudge(t *testing.T) {
 	t.Parallel()
 	life := func(start, last int64, epoch uint64) lifeRecord {
@@ -193,19 +193,19 @@ func TestChaosJudge(t *testing.T) {
 		lives []lifeRecord
 		want  string
 	}{
-		"well":               {[]lifeRecord{change(life(1, 5, 3), func(r *lifeRecord) { r.Fresh = true }), life(6, 9, 3), life(12, 13, 7)}, ""},
-		"released":           {[]lifeRecord{change(life(1, 5, 3), func(r *lifeRecord) { r.Volume, r.Dir = "data-a-0.0", "a-0 y" }), life(6, 9, 3)}, ""},
-		"no disk":            {[]lifeRecord{life(1, 5, 3), change(life(6, 6, 4), func(r *lifeRecord) { r.Dir, r.Trouble = "", "disk full" }), life(7, 9, 4)}, ""},
-		"overlap":            {[]lifeRecord{life(1, 5, 3), life(5, 9, 4)}, "began while"},
-		"overlap of two":     {[]lifeRecord{life(1, 9, 3), life(10, 20, 4), life(15, 16, 4)}, "began while"},
-		"lock":               {[]lifeRecord{life(1, 5, 3), change(life(4, 4, 4), func(r *lifeRecord) { r.Twice, r.Dir = true, "" })}, "found another alive"},
-		"epoch":              {[]lifeRecord{life(1, 5, 3), life(6, 9, 2)}, "lower epoch"},
-		"another volume":     {[]lifeRecord{change(life(1, 5, 3), func(r *lifeRecord) { r.Volume, r.Dir = "data-a-0.2", "a-0 y" }), life(6, 9, 3)}, "was not released"},
-		"moved":              {[]lifeRecord{change(life(1, 5, 3), func(r *lifeRecord) { r.Volume = "data-a-0.2" }), life(6, 9, 4)}, ""},
-		"back before a move": {[]lifeRecord{life(1, 5, 3), change(life(6, 9, 4), func(r *lifeRecord) { r.Volume = "data-a-0.2" }), life(10, 12, 5)}, "was not released"},
-		"emptied":            {[]lifeRecord{life(1, 5, 3), change(life(6, 9, 3), func(r *lifeRecord) { r.Fresh = true })}, "empty"},
-		"changed":            {[]lifeRecord{life(1, 5, 3), change(life(6, 9, 3), func(r *lifeRecord) { r.Dir = "a-0 z" })}, "found \"a-0 z\""},
-		"another's":          {[]lifeRecord{change(life(1, 5, 3), func(r *lifeRecord) { r.Dir = "b-0 x" })}, "found \"b-0 x\""},
+		"correct history":            {[]lifeRecord{change(life(1, 5, 3), func(r *lifeRecord) { r.Fresh = true }), life(6, 9, 3), life(12, 13, 7)}, ""},
+		"new volume after a release": {[]lifeRecord{change(life(1, 5, 3), func(r *lifeRecord) { r.Volume, r.Dir = "data-a-0.0", "a-0 y" }), life(6, 9, 3)}, ""},
+		"start with a full disk":     {[]lifeRecord{life(1, 5, 3), change(life(6, 6, 4), func(r *lifeRecord) { r.Dir, r.Trouble = "", "disk full" }), life(7, 9, 4)}, ""},
+		"instances overlap":          {[]lifeRecord{life(1, 5, 3), life(5, 9, 4)}, "began while"},
+		"later instances overlap":    {[]lifeRecord{life(1, 9, 3), life(10, 20, 4), life(15, 16, 4)}, "began while"},
+		"lock is already held":       {[]lifeRecord{life(1, 5, 3), change(life(4, 4, 4), func(r *lifeRecord) { r.Twice, r.Dir = true, "" })}, "found another instance running"},
+		"epoch decreases":            {[]lifeRecord{life(1, 5, 3), life(6, 9, 2)}, "lower epoch"},
+		"new volume without release": {[]lifeRecord{change(life(1, 5, 3), func(r *lifeRecord) { r.Volume, r.Dir = "data-a-0.2", "a-0 y" }), life(6, 9, 3)}, "was not released"},
+		"moved":                      {[]lifeRecord{change(life(1, 5, 3), func(r *lifeRecord) { r.Volume = "data-a-0.2" }), life(6, 9, 4)}, ""},
+		"old volume after a move":    {[]lifeRecord{life(1, 5, 3), change(life(6, 9, 4), func(r *lifeRecord) { r.Volume = "data-a-0.2" }), life(10, 12, 5)}, "was not released"},
+		"directory emptied":          {[]lifeRecord{life(1, 5, 3), change(life(6, 9, 3), func(r *lifeRecord) { r.Fresh = true })}, "empty"},
+		"identity changed":           {[]lifeRecord{life(1, 5, 3), change(life(6, 9, 3), func(r *lifeRecord) { r.Dir = "a-0 z" })}, "found \"a-0 z\""},
+		"another member's directory": {[]lifeRecord{change(life(1, 5, 3), func(r *lifeRecord) { r.Dir = "b-0 x" })}, "found \"b-0 x\""},
 	} {
 		got := judgeLives(map[string][]lifeRecord{"a-0": c.lives}, released)
 		if (c.want == "" && len(got) > 0) || (c.want != "" && (len(got) == 0 || !strings.Contains(got[0], c.want))) {
@@ -216,10 +216,10 @@ func TestChaosJudge(t *testing.T) {
 	l.compare("h1", map[string]string{"a": "1", "b": "2", "c": "3"})
 	l.setReleased("a", true)
 	if got := l.compare("h1", map[string]string{"b": "2", "c": "4"}); len(got) != 1 || !strings.Contains(got[0], "c on h1") {
-		t.Errorf("got %v", got)
+		t.Errorf("got the violations %v, want only one, for the changed directory c", got)
 	}
 	if got := l.compare("h1", map[string]string{"c": "3"}); len(got) != 2 {
-		t.Errorf("got %v", got)
+		t.Errorf("got the violations %v, want two: b is missing and c has changed", got)
 	}
 	l.setMoved("d")
 	l.setUsed([]lifeRecord{{Volume: "d.1"}})

@@ -22,21 +22,21 @@ import (
 	"supd/supervisor/test/waittest"
 )
 
-// chaosHosts is how many hosts the pretended machine room has.
+// chaosHosts is the number of hosts in the lab.
 const chaosHosts = 5
 
-// lab is a machine room on this machine: a switch, a bridge in a network namespace of its own, and hosts around it. All of
-// it lives in processes and their namespaces, so nothing of it is in this machine's own, and all ends with the test
-// binary however that ends. What can be left over is a directory and empty cgroups; the next lab removes those of dead ones.
+// lab is a simulated machine room: several hosts around a switch, which is a bridge in its own network namespace. Everything lives in the
+// namespaces of child processes, so the lab does not change this machine's namespaces, and ends when the test binary exits for any reason.
+// Only a directory and empty cgroups can be left over, and the next lab removes those.
 type lab struct {
 	t      testing.TB
-	size   int // how many hosts
+	size   int // number of hosts
 	id     string
-	dir    string // LAB: lives, locks, one directory for each host
+	dir    string // LAB, which holds lives, locks and one directory for each host
 	cgroup string
-	exe    string // this binary, where every host can run it
-	bin    string // with the daemons
-	subnet string // of 10.0.0.0/8, such as "10.77.3."
+	exe    string // a copy of this binary that every host can run
+	bin    string // directory of the daemons
+	subnet string // a prefix within 10.0.0.0/8, such as "10.77.3."
 	watch  *observer
 	kept   string // see keepDir
 
@@ -44,12 +44,12 @@ type lab struct {
 	hubEnds io.Closer
 	hosts   []*host
 
-	mu   sync.Mutex      // guards what follows
-	cuts map[[2]int]cut  // from one host to another
-	down map[string]bool // what of the switch is down: "br0", "p1"...
+	mu   sync.Mutex      // guards the fields below
+	cuts map[[2]int]cut  // by sending and receiving host
+	down map[string]bool // the switch's interfaces that are down, such as "br0" and "p1"
 }
 
-// chaosSkip is why there can be no lab here; "" when there can.
+// chaosSkip returns the reason why this machine cannot run a lab, or "" if it can.
 func chaosSkip() string {
 	if os.Geteuid() != 0 {
 		return "needs root: it makes network, mount, time and cgroup namespaces"
@@ -70,7 +70,7 @@ func chaosSkip() string {
 	return ""
 }
 
-// cgroup2 is where cgroup v2 is mounted.
+// cgroup2 returns the mount point of cgroup v2.
 func cgroup2() (string, error) {
 	b, err := os.ReadFile("/proc/self/mounts")
 	if err != nil {
@@ -86,7 +86,7 @@ func cgroup2() (string, error) {
 
 func newLab(t testing.TB, bin string) *lab { return newLabOf(t, bin, chaosHosts) }
 
-// newLabOf makes one with so many hosts.
+// newLabOf creates a lab with the given number of hosts.
 func newLabOf(t testing.TB, bin string, size int) *lab {
 	t.Helper()
 	removeDeadLabs(t)
@@ -142,10 +142,10 @@ func copyProgram(from, to string) error {
 	return errors.Join(err, out.Close())
 }
 
-// labStart begins the names of a lab's directory and cgroup.
+// labStart is the prefix of the names of a lab's directory and cgroup.
 const labStart = "supd-chaos-"
 
-// processMark names a process in a way that no later one has.
+// processMark returns an identifier of a process that no later process can have.
 func processMark(pid int) (string, error) {
 	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
 	if err != nil {
@@ -159,7 +159,7 @@ func processMark(pid int) (string, error) {
 	return fmt.Sprintf("%d %s %s", pid, f[19], strings.TrimSpace(string(boot))), nil
 }
 
-// removeDeadLabs removes what test binaries left that were killed.
+// removeDeadLabs removes the leftovers of test binaries that were killed.
 func removeDeadLabs(t testing.TB) {
 	t.Helper()
 	owners, err := filepath.Glob(filepath.Join(os.TempDir(), labStart+"*", "owner"))
@@ -171,14 +171,14 @@ func removeDeadLabs(t testing.TB) {
 		owner, cgroup, ok := strings.Cut(string(b), "\n")
 		cgroup = strings.TrimSpace(cgroup)
 		if err != nil || !ok || filepath.Base(cgroup) != filepath.Base(filepath.Dir(path)) {
-			continue // half made or being removed, by its owner
+			continue // the owner is creating or removing the lab
 		}
 		pid, err := strconv.Atoi(strings.Fields(owner)[0])
 		if err != nil {
 			continue
 		}
 		if now, err := processMark(pid); err == nil && now == owner {
-			continue // it runs
+			continue // the owner is still running
 		}
 		t.Logf("removing %s, left by process %d", filepath.Dir(path), pid)
 		if err := errors.Join(endCgroup(cgroup), os.RemoveAll(filepath.Dir(path))); err != nil {
@@ -187,7 +187,7 @@ func removeDeadLabs(t testing.TB) {
 	}
 }
 
-// endCgroup kills all in a cgroup and below, and removes it.
+// endCgroup kills every process in a cgroup and its descendants, and removes the cgroup.
 func endCgroup(dir string) error {
 	err := os.WriteFile(filepath.Join(dir, "cgroup.kill"), []byte("1"), 0)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -199,7 +199,7 @@ func endCgroup(dir string) error {
 	err = waitFor(waittest.Patience, func() error {
 		b, err := os.ReadFile(filepath.Join(dir, "cgroup.events"))
 		if err == nil && !strings.Contains(string(b), "populated 0") {
-			err = fmt.Errorf("%s has processes that SIGKILL has not ended", dir)
+			err = fmt.Errorf("%s still has processes after SIGKILL", dir)
 		}
 		return ignoreGone(err)
 	})
@@ -223,7 +223,7 @@ func removeCgroups(dir string) error {
 	return errors.Join(err, ignoreGone(os.Remove(dir)))
 }
 
-// ignoreGone passes over that something is not there: another test binary may tidy up too.
+// ignoreGone ignores errors about missing files, because another test binary may be cleaning up too.
 func ignoreGone(err error) error {
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENODEV) {
 		return nil
@@ -231,7 +231,7 @@ func ignoreGone(err error) error {
 	return err
 }
 
-// waitFor tries f until it gives nil, so long at most.
+// waitFor retries f for at most d, until it returns nil. It returns f's last result.
 func waitFor(d time.Duration, f func() error) error {
 	deadline := time.Now().Add(d)
 	for {
@@ -243,7 +243,7 @@ func waitFor(d time.Duration, f func() error) error {
 	}
 }
 
-// startHub makes the switch: its namespace lives as long as a process that waits for the end of its input.
+// startHub creates the switch. Its namespace is held by a process that waits for the end of its input.
 func (l *lab) startHub() {
 	l.t.Helper()
 	in, ends, err := os.Pipe()
@@ -264,16 +264,16 @@ func (l *lab) startHub() {
 	if err != nil {
 		l.t.Fatal(err)
 	}
-	_ = in.Close() // the process has it
+	_ = in.Close() // the process has its own copy
 	if _, err := io.ReadFull(out, make([]byte, len("ready\n"))); err != nil {
-		l.t.Fatalf("the switch: %v", err)
+		l.t.Fatalf("cannot start the switch: %v", err)
 	}
 	if err := l.sw("link add br0 type bridge forward_delay 0", "link set br0 up"); err != nil {
 		l.t.Fatal(err)
 	}
 }
 
-// enter has a command start in a cgroup of the lab.
+// enter makes a command start in one of the lab's cgroups.
 func (l *lab) enter(name string, c *exec.Cmd) (io.Closer, error) {
 	dir := filepath.Join(l.cgroup, name)
 	if err := os.MkdirAll(dir, 0o755); err != nil {
@@ -287,10 +287,10 @@ func (l *lab) enter(name string, c *exec.Cmd) (io.Closer, error) {
 	return f, nil
 }
 
-// sw has the switch do commands of ip(8).
+// sw runs ip(8) commands on the switch.
 func (l *lab) sw(commands ...string) error { return ipIn(l.hub.Process.Pid, commands...) }
 
-// ipIn does commands of ip(8) in the network namespace of a process.
+// ipIn runs ip(8) commands in the network namespace of a process.
 func ipIn(pid int, commands ...string) error {
 	c := exec.Command("nsenter", "-t", strconv.Itoa(pid), "--net", "ip", "-batch", "-")
 	c.Stdin = strings.NewReader(strings.Join(commands, "\n") + "\n")
@@ -300,7 +300,7 @@ func ipIn(pid int, commands ...string) error {
 	return nil
 }
 
-// close ends the room. Nothing may be left, also not of what hosts had started.
+// close shuts the lab down. No process may remain, including those that the hosts started.
 func (l *lab) close() {
 	for _, h := range l.hosts {
 		if err := h.powerOff(); err != nil {
@@ -308,8 +308,8 @@ func (l *lab) close() {
 		}
 	}
 	if l.hub != nil && l.hub.Process != nil {
-		_ = l.hubEnds.Close() // it ends by that
-		_ = l.hub.Wait()      // killed or not
+		_ = l.hubEnds.Close() // the process exits when its input closes
+		_ = l.hub.Wait()      // the exit status does not matter
 	}
 	err := errors.Join(endCgroup(l.cgroup), l.keep())
 	if left := processesWith(l.id); len(left) > 0 {
@@ -320,7 +320,7 @@ func (l *lab) close() {
 	}
 }
 
-// keepDir is where the traces of a failed run go. It outlives the test.
+// keepDir returns the directory for the evidence of a failed run. The directory outlives the test.
 func (l *lab) keepDir() string {
 	if l.kept == "" {
 		l.kept = os.Getenv("SUPD_CHAOS_KEEP")
@@ -335,13 +335,13 @@ func (l *lab) keepDir() string {
 	return l.kept
 }
 
-// keep saves what tells of a failed run.
+// keep saves the logs and the members' records if the run has failed.
 func (l *lab) keep() error {
 	if !l.t.Failed() {
 		return nil
 	}
 	to := l.keepDir()
-	l.t.Logf("logs and lives are in %s", to)
+	l.t.Logf("the logs and the members' records are in %s", to)
 	var err error
 	for _, h := range l.hosts {
 		log := filepath.Join(h.dir, "supd.log")
@@ -358,7 +358,7 @@ func (l *lab) onHost(pid int, h *host) bool {
 	return err == nil && bytes.Contains(b, []byte("/"+filepath.Base(l.cgroup)+"/"+h.name+"/"))
 }
 
-// processesWith finds processes that have a word in their arguments, but for this one.
+// processesWith lists the other processes whose arguments contain word.
 func processesWith(word string) []string {
 	var found []string
 	for _, pid := range allPids() {
@@ -373,7 +373,7 @@ func processesWith(word string) []string {
 func allPids() []int {
 	d, err := os.Open("/proc")
 	if err != nil {
-		panic(err) // nothing works without
+		panic(err) // no test can work without /proc
 	}
 	defer d.Close()
 	names, err := d.Readdirnames(-1)

@@ -14,8 +14,8 @@ import (
 	"supd/supervisor/test/waittest"
 )
 
-// TestChaosLeavesNothing kills a test binary in the middle: with it all processes of its hosts end, and the next lab
-// removes what else was left.
+// TestChaosLeavesNothing kills a test binary while its lab is running. All processes of its hosts must exit with it, and the next lab must
+// remove the other leftovers.
 func TestChaosLeavesNothing(t *testing.T) {
 	if why := chaosSkip(); why != "" {
 		t.Skip("TestChaosLeavesNothing is NOT run: " + why)
@@ -40,10 +40,10 @@ func TestChaosLeavesNothing(t *testing.T) {
 		_, id, _ = strings.Cut(lines.Text(), "the lab is ")
 	}
 	if id == "" {
-		t.Fatalf("the victim has no lab: %v: %s", c.Wait(), said)
+		t.Fatalf("the child did not report a lab: %v: %s", c.Wait(), said)
 	}
 	if len(processesWith(id)) < 3 {
-		t.Errorf("of the lab these run: %v", processesWith(id))
+		t.Errorf("got the lab processes %v, want at least three", processesWith(id))
 	}
 	if err := c.Process.Kill(); err != nil {
 		t.Fatal(err)
@@ -51,7 +51,7 @@ func TestChaosLeavesNothing(t *testing.T) {
 	_ = c.Wait() // killed
 	err = waitFor(waittest.Patience, func() error {
 		if left := processesWith(id); len(left) > 0 {
-			return fmt.Errorf("left: %v", left)
+			return fmt.Errorf("these processes are still running: %v", left)
 		}
 		return nil
 	})
@@ -65,18 +65,18 @@ func TestChaosLeavesNothing(t *testing.T) {
 	left := []string{filepath.Join(os.TempDir(), labStart+id), filepath.Join(root, labStart+id)}
 	for _, path := range left {
 		if _, err := os.Stat(path); err != nil {
-			t.Errorf("was there a lab? %v", err)
+			t.Errorf("want leftovers of the killed lab, got %v", err)
 		}
 	}
 	removeDeadLabs(t)
 	for _, path := range left {
 		if _, err := os.Stat(path); !errors.Is(err, os.ErrNotExist) {
-			t.Errorf("%s is left: %v", path, err)
+			t.Errorf("%s was not removed: %v", path, err)
 		}
 	}
 }
 
-// TestChaosVictim is the test binary that is killed.
+// TestChaosVictim is the child process that TestChaosLeavesNothing kills.
 func TestChaosVictim(t *testing.T) {
 	if os.Getenv("SUPD_CHAOS_VICTIM") == "" {
 		t.Skip("only TestChaosLeavesNothing runs it")
@@ -87,7 +87,7 @@ func TestChaosVictim(t *testing.T) {
 	}
 	if err := waitFor(waittest.Patience, func() error {
 		if l.hosts[0].supd() == 0 {
-			return errors.New("the daemon does not run")
+			return errors.New("the daemon is not running")
 		}
 		return nil
 	}); err != nil {

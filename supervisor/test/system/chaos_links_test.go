@@ -7,18 +7,18 @@ import (
 	"strconv"
 )
 
-// cut is what becomes of packets from one host to another.
+// cut says what happens to packets from one host to another.
 type cut int
 
 const (
 	whole   cut = iota
-	dropped     // they vanish: the neighbour's address leads nowhere
-	refused     // the sender is told that there is no way
+	dropped     // packets vanish, because the neighbour entry has an unused MAC address
+	refused     // the sender gets an error that the host is unreachable
 )
 
 const nowhere = "02:5d:00:00:ff:ff"
 
-// towards are the commands that make the way from h to another host so.
+// towards returns the ip(8) commands that put the path from h to another host into state c.
 func (h *host) towards(to *host, c cut) []string {
 	mac, route := to.mac, fmt.Sprintf("route replace %s/32 dev eth0", to.ip)
 	switch c {
@@ -31,7 +31,7 @@ func (h *host) towards(to *host, c cut) []string {
 	return []string{fmt.Sprintf("neigh replace %s lladdr %s nud permanent dev eth0", to.ip, mac), route}
 }
 
-// cut changes ways, each a pair of hosts' numbers: from, to.
+// cut puts paths into state c. Each path is a pair of host numbers: the sender and the receiver.
 func (l *lab) cut(c cut, ways ...[2]int) error {
 	commands := map[int][]string{}
 	l.mu.Lock()
@@ -47,7 +47,7 @@ func (l *lab) cut(c cut, ways ...[2]int) error {
 	return errors.Join(errs...)
 }
 
-// ip4 has a host do commands of ip(8); one without power does what is needed when it boots.
+// ip4 runs ip(8) commands on a host. It skips a host without power, which applies the active faults when it boots.
 func (h *host) ip4(commands []string) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -57,7 +57,7 @@ func (h *host) ip4(commands []string) error {
 	return ipIn(h.pid, commands...)
 }
 
-// plug pulls ports of the switch or puts them back; "br0" is the switch itself.
+// plug brings ports of the switch up or down. "br0" is the switch itself.
 func (l *lab) plug(up bool, ports ...string) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -75,12 +75,12 @@ func (l *lab) plug(up bool, ports ...string) error {
 	return errors.Join(errs...)
 }
 
-// hasPort reports whether the switch has the port: one of a host without power goes.
+// hasPort reports whether the switch has the port. A host's port disappears when the host loses power.
 func (l *lab) hasPort(p string) bool {
 	return exec.Command("nsenter", "-t", strconv.Itoa(l.hub.Process.Pid), "--net", "ip", "link", "show", p).Run() == nil
 }
 
-// heal makes all ways and ports whole.
+// heal repairs all paths and ports.
 func (l *lab) heal() error {
 	var ways [][2]int
 	ports := []string{"br0"}
@@ -95,7 +95,7 @@ func (l *lab) heal() error {
 	return errors.Join(l.cut(whole, ways...), l.plug(true, ports...))
 }
 
-// between are the ways, both or one, from any of some hosts to any of others.
+// between returns the paths from each host in from to each host in to. If both is set, it includes the reverse paths.
 func between(from, to []int, both bool) [][2]int {
 	var ways [][2]int
 	for _, a := range from {

@@ -18,52 +18,53 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// The members of TestLabChaos are this test binary. Each process of one has in its arguments, for anybody to see, whose it is
-// and of which life: chaosMark, the member's word (LAB/SET-ORDINAL), its role and the pid of the life's main process.
+// The members of TestLabChaos run this test binary. The arguments of each process show the observer which member and which life (one
+// instance of the member, from start to exit) it belongs to. They are chaosMark, the member's word (LAB/SET-ORDINAL), the role, and the
+// pid of the instance's main process.
 const chaosMark = "supd-chaos"
 
-// lifeRecord is what a life of a member writes about itself, outside its host's disk, before anything else: a file
-// LAB/lives/SET-ORDINAL/START-PID that begins with the time of its latest beat (beatLen digits and a line feed).
-// Times are of the machine's own CLOCK_BOOTTIME, whatever clock its host has.
+// lifeRecord is the record that an instance of a member writes when it starts. It is stored outside the host's disk, in the file
+// LAB/lives/SET-ORDINAL/START-PID. The file begins with the time of the latest heartbeat (beatLen digits and a line feed). All times use
+// the real machine's CLOCK_BOOTTIME, regardless of the simulated host's clock.
 type lifeRecord struct {
 	Member string `json:"member"`
 	PID    int    `json:"pid"`
 	Epoch  uint64 `json:"epoch"`
 	Host   string `json:"host"`
 	Start  int64  `json:"start"`
-	// Volume is the container of its directory as the path shows it, NAME.UID8; "": it has none. Dir is what it found in
-	// that, Fresh that it found nothing there and left its mark.
+	// Volume is the NAME.UID8 of the instance's directory, or "" if it has none. Dir is the identity in that directory. Fresh is set if
+	// the directory had no identity, so that the instance wrote one.
 	Volume string `json:"volume,omitempty"`
 	Dir    string `json:"dir,omitempty"`
 	Fresh  bool   `json:"fresh,omitempty"`
-	// Trouble is why it gave up: a lock that somebody else holds is a second live copy.
+	// Trouble is the reason why the instance exited early. Twice is set if another instance held one of its locks.
 	Trouble string `json:"trouble,omitempty"`
 	Twice   bool   `json:"twice,omitempty"`
 
-	Last int64 `json:"-"` // the latest beat
+	Last int64 `json:"-"` // time of the latest heartbeat
 }
 
 const beatLen = 20
 
-// How members of TestLabChaos stop.
+// These are the ways in which members of TestLabChaos react to SIGTERM.
 const (
 	stopsAtOnce = "prompt"
 	stopsSlowly = "slow"
 	stopsNever  = "stubborn" // SIGTERM is ignored
 )
 
-// chaosMember is the program: MARK WORD ROLE LIFE.
+// chaosMember is the members' main function. The command line is MARK WORD ROLE LIFE.
 func chaosMember(args []string) int {
 	word, role, life := args[0], args[1], args[2]
 	switch role {
-	case "worker": // in a session of its own, with the life's locks
+	case "worker": // runs in its own session, and inherits the instance's locks
 		for {
 			<-time.After(time.Hour)
 		}
 	case "fail":
 		return 3
 	case "start":
-		// From here on all that it forks shows its life, also between fork and exec.
+		// After this exec, every child shows the instance in its arguments, even between its fork and its exec.
 		err := syscall.Exec("/proc/self/exe", []string{os.Args[0], chaosMark, word, "live", strconv.Itoa(os.Getpid())}, os.Environ())
 		fmt.Fprintln(os.Stderr, err)
 		return 1
@@ -77,7 +78,7 @@ func chaosMember(args []string) int {
 	return l.live()
 }
 
-// chaosLife is one life of a member, seen from inside.
+// chaosLife is the state of one instance of a member, inside its process.
 type chaosLife struct {
 	word, life string
 	rec        lifeRecord
@@ -85,8 +86,8 @@ type chaosLife struct {
 	locks      []*os.File
 }
 
-// begin takes what only one copy may have, and says so. A copy that finds a lock taken says that and ends: it has seen the
-// other one alive.
+// begin takes the locks that only one instance may hold, and writes the record. If a lock is taken, another instance is running. The new
+// instance then records that and exits.
 func (l *chaosLife) begin() error {
 	epoch, err := strconv.ParseUint(os.Getenv("SUP_EPOCH"), 10, 64)
 	if err != nil {
@@ -112,7 +113,7 @@ func (l *chaosLife) begin() error {
 	return errors.Join(l.write(filepath.Join(lab, "lives", member)), trouble)
 }
 
-// lock holds a file that is the same for every host, until the last process of this life has ended.
+// lock locks a file that all hosts share. The lock is held until the last process of this instance has exited.
 func (l *chaosLife) lock(path, what string) error {
 	f, err := os.OpenFile(path, os.O_CREATE|os.O_RDWR, 0o600)
 	if err != nil {
@@ -121,14 +122,14 @@ func (l *chaosLife) lock(path, what string) error {
 	l.locks = append(l.locks, f)
 	if err := unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB); err != nil {
 		by := make([]byte, 64)
-		n, _ := f.ReadAt(by, 0) // who it is only serves the message
+		n, _ := f.ReadAt(by, 0) // the holder's name is only for the message
 		return fmt.Errorf("%s is in use by %s: %w", what, strings.TrimSpace(string(by[:n])), err)
 	}
 	_, err = f.WriteAt([]byte(fmt.Sprintf("process %-8d epoch %-12d\n", l.rec.PID, l.rec.Epoch)), 0)
 	return err
 }
 
-// know reads the name of the directory, or gives it a name if it is new.
+// know reads the directory's identity, or writes one if the directory is new.
 func (l *chaosLife) know(dir string) error {
 	path := filepath.Join(dir, "identity")
 	b, err := os.ReadFile(path)
@@ -143,7 +144,7 @@ func (l *chaosLife) know(dir string) error {
 	return err
 }
 
-// writeDurable is what a database does that wants to keep something.
+// writeDurable writes a file atomically and syncs it, as a database would.
 func writeDurable(path string, b []byte) error {
 	f, err := os.OpenFile(path+".new", os.O_CREATE|os.O_WRONLY|os.O_TRUNC, 0o600)
 	if err != nil {
@@ -163,7 +164,7 @@ func writeDurable(path string, b []byte) error {
 	return errors.Join(d.Sync(), d.Close())
 }
 
-// write makes the life's record, whole or not at all.
+// write creates the instance's record atomically.
 func (l *chaosLife) write(dir string) error {
 	b, err := json.Marshal(l.rec)
 	if err != nil {
@@ -182,7 +183,7 @@ func (l *chaosLife) write(dir string) error {
 	return os.Rename(name+".new", name)
 }
 
-// live beats until it is asked to stop, in its own way.
+// live writes heartbeats until it receives SIGTERM, and then reacts as CHAOS_KIND says.
 func (l *chaosLife) live() int {
 	stop := make(chan os.Signal, 1)
 	kind := os.Getenv("CHAOS_KIND")
@@ -228,12 +229,12 @@ func (l *chaosLife) live() int {
 func (l *chaosLife) close() {
 	for _, f := range append(l.locks, l.beat) {
 		if f != nil {
-			_ = f.Close() // the process ends
+			_ = f.Close() // the process is about to exit
 		}
 	}
 }
 
-// bootNow is the machine's CLOCK_BOOTTIME, for processes in a time namespace too.
+// bootNow returns the real machine's CLOCK_BOOTTIME, even inside a time namespace.
 func bootNow() (int64, error) {
 	var ts unix.Timespec
 	if err := unix.ClockGettime(unix.CLOCK_BOOTTIME, &ts); err != nil {
@@ -243,7 +244,7 @@ func bootNow() (int64, error) {
 	return ts.Nano() - off, err
 }
 
-// timeOffset is how much CLOCK_BOOTTIME is ahead in this process's time namespace.
+// timeOffset returns how far CLOCK_BOOTTIME is ahead in this process's time namespace.
 func timeOffset() (int64, error) {
 	b, err := os.ReadFile("/proc/self/timens_offsets")
 	if errors.Is(err, fs.ErrNotExist) {

@@ -15,27 +15,27 @@ import (
 	"supd/supervisor/test/waittest"
 )
 
-// mutation is a bug put into the daemons on purpose, to see that TestLabChaos finds it.
+// mutation is a bug that is built into the daemons to prove that TestLabChaos finds it.
 type mutation struct {
 	name  string
 	edits []edit
-	want  string // what TestLabChaos must say
+	want  string // text that the failure of TestLabChaos must contain
 }
 
-// edit changes a file of this module for one build, by an overlay.
+// edit replaces text in a file of this module for one build, through an overlay.
 type edit struct{ file, old, new string }
 
-// mutations are the bugs. TestSoakChaosFindsMutations tries those named by SUPD_CHAOS_PLANT, or all of them.
+// mutations are the bugs that TestLabChaos must find. TestSoakChaosFindsMutations tries the one named by SUPD_CHAOS_PLANT, or all.
 var mutations = []mutation{
 	{
-		name:  "the keeper looks away when the lease ends",
+		name:  "the keeper ignores the end of the lease",
 		edits: []edit{{"supervisor/keeper/engine/fence.go", "\tv := k.lease.judge()\n", "\tv := k.lease.judge()\n\tv.kill, v.stop = nil, nil\n"}},
-		want:  "found another alive",
+		want:  "found another instance running",
 	},
 	{
-		name:  "the leader has no patience",
+		name:  "the leader does not wait for the whole lease",
 		edits: []edit{{"supervisor/control/lease.go", "lease.Over(l.Longest(v.Cluster.Lease.D()))", "lease.Over(l.Longest(v.Cluster.Lease.D())) / 4"}},
-		want:  "found another alive",
+		want:  "found another instance running",
 	},
 	{
 		name: "a new keeper starts everything again",
@@ -45,16 +45,16 @@ var mutations = []mutation{
 			{"supervisor/keeper/cgroup/cgroup.go", "os.Remove(d); err != nil && !gone(err) {", "os.Remove(d); err != nil && !gone(err) && !errors.Is(err, unix.EBUSY) {"},
 			{"supervisor/keeper/engine/lock.go", "\tif errors.Is(err, unix.EWOULDBLOCK) {\n\t\treturn fmt.Errorf(\"%w: %s is held", "\tif errors.Is(err, unix.EWOULDBLOCK) {\n\t\terr = nil\n\t}\n\tif err != nil {\n\t\treturn fmt.Errorf(\"%w: %s is held"},
 		},
-		want: "found another alive",
+		want: "found another instance running",
 	},
 	{
-		name: "what was retained goes to the trash too",
+		name: "retained volumes are moved to the trash",
 		edits: []edit{
 			{"raftstore/state/volume_phase.go", "case v.Phase != spec.VolumeReleasing:", "case v.Phase != spec.VolumeReleasing && v.Phase != spec.VolumeRetained:"},
 			{"raftstore/state/volume_phase.go", "case v.Emptying:", "case v.Emptying || v.Phase == spec.VolumeRetained:"},
 			{"supervisor/agent/storage/trash.go", "\t\tif err := t.o.Pool.Empty(ctx, c); err != nil {", "\t\t_ = t.o.Pool.Trash(c)\n\t\tif err := t.o.Pool.Empty(ctx, c); err != nil {"},
 		},
-		want: "nobody released it",
+		want: "although it was never released",
 	},
 	{
 		name:  "a directory in use may be released",
@@ -62,9 +62,9 @@ var mutations = []mutation{
 		want:  "accepted while it was in use",
 	},
 	{
-		name:  "a silent daemon is taken for a dead machine",
+		name:  "a silent daemon is mistaken for a dead machine",
 		edits: []edit{{"supervisor/control/clones.go", "\tcase !Elsewhere(old, n):", "\tcase n != nil:"}},
-		want:  "has got a lease",
+		want:  "has obtained a lease",
 	},
 	{
 		name: "a store that was restored in place is used",
@@ -75,18 +75,18 @@ var mutations = []mutation{
 		want: "runs on a restored store",
 	},
 	{
-		name:  "conditions are not looked at",
+		name:  "the conditions of writes are ignored",
 		edits: []edit{{"raftstore/state/apply.go", "\tif asked == 0 || asked == have {", "\tif asked == 0 || asked != 0 {"}},
 		want:  "not linearizable",
 	},
 	{
-		name:  "consistent reads are answered from the copy",
+		name:  "consistent reads are served from the local copy",
 		edits: []edit{{"supervisor/server/route.go", "\t\tif rt.Leader || consistent || behind {", "\t\tif rt.Leader || behind {"}, {"supervisor/server/route.go", "\t\tif consistent {", "\t\tif rt.Leader && consistent {"}},
 		want:  "not linearizable",
 	},
 	{name: "a pending stop suspends repair", edits: pendingStopSuspendsRepair, want: "not repaired"},
 	{name: "undelete forgets the stop of a member", edits: undeleteForgetsStop, want: "stop is lost"},
-	{name: "one of two directories is adopted", edits: adoptionTakesOne, want: "does not have its old directories"},
+	{name: "only one of two directories is adopted", edits: adoptionTakesOne, want: "does not have its old directories"},
 }
 
 // These bugs are planted for TestLongWalk too.
@@ -96,7 +96,7 @@ var (
 	adoptionTakesOne          = []edit{{"supervisor/server/write_volume.go", "Together: before.Supports(state.GroupAdoption)", "Together: false"}}
 )
 
-// TestChaosMutationsFit sees to it that each bug can still be made.
+// TestChaosMutationsFit checks that each mutation still applies to the source.
 func TestChaosMutationsFit(t *testing.T) {
 	t.Parallel()
 	for _, p := range mutations {
@@ -106,8 +106,8 @@ func TestChaosMutationsFit(t *testing.T) {
 	}
 }
 
-// TestSoakChaosFindsMutations builds daemons with one bug after the other and expects TestLabChaos to fail for it. A bug
-// may need luck to show: it has several runs, each with a seed of its own.
+// TestSoakChaosFindsMutations builds the daemons with each mutation in turn, and expects TestLabChaos to fail because of it. Finding a bug
+// can take luck, so each mutation gets several runs with different seeds.
 func TestSoakChaosFindsMutations(t *testing.T) {
 	waittest.Long(t)
 	which := cmp.Or(os.Getenv("SUPD_CHAOS_PLANT"), "all")
@@ -115,7 +115,7 @@ func TestSoakChaosFindsMutations(t *testing.T) {
 		t.Skip("NOT run: " + why)
 	}
 	if i := slices.IndexFunc(mutations, func(p mutation) bool { return p.name == which }); which != "all" && i < 0 {
-		t.Fatalf("there is no bug called %s", which)
+		t.Fatalf("there is no mutation named %s", which)
 	}
 	for _, p := range mutations {
 		if which != "all" && which != p.name {
@@ -138,14 +138,14 @@ func TestSoakChaosFindsMutations(t *testing.T) {
 					}
 					return
 				}
-				t.Logf("not found, wanted %q: %v: %s", p.want, err, out[max(0, len(out)-3000):])
+				t.Logf("this run did not find the bug: want a failure with %q, got %v: %s", p.want, err, out[max(0, len(out)-3000):])
 			}
-			t.Errorf("TestLabChaos does not find it")
+			t.Errorf("TestLabChaos did not find the bug in any run")
 		})
 	}
 }
 
-// changedFiles gives the files as they are with all edits, by path from the module's root.
+// changedFiles applies the edits in memory. It returns the new contents, keyed by the path from the module's root.
 func changedFiles(edits []edit) (map[string]string, error) {
 	files := map[string]string{}
 	for _, e := range edits {
@@ -157,17 +157,17 @@ func changedFiles(edits []edit) (map[string]string, error) {
 			files[e.file] = string(b)
 		}
 		if n := strings.Count(files[e.file], e.old); n != 1 {
-			return nil, fmt.Errorf("%s has %q %d times", e.file, e.old, n)
+			return nil, fmt.Errorf("%s contains %q %d times, want once", e.file, e.old, n)
 		}
 		files[e.file] = strings.Replace(files[e.file], e.old, e.new, 1)
 	}
 	return files, nil
 }
 
-// clockVariable names the file with what the clock is wrong by, for daemons built with clocks.
+// clockVariable names the file that holds the clock's offset, for daemons that are built with an adjustable clock.
 const clockVariable = "CHAOS_CLOCK"
 
-// wrongClock is put into package time: whatever a daemon asks for the time of day goes through it.
+// wrongClock is added to package time, so that the offset applies whenever a daemon reads the time of day.
 const wrongClock = `package time
 
 import (
@@ -188,7 +188,7 @@ func mapWrongBy() *int64 {
 }
 `
 
-// buildDaemons builds supd and supd-keeper with bugs and, if asked, with a clock of their own, into dir/bin.
+// buildDaemons builds supd and supd-keeper into dir/bin with the edits applied. If clocks is set, their clock is adjustable.
 func buildDaemons(dir string, clocks bool, edits []edit) (string, error) {
 	replace := map[string]string{}
 	put := func(path string, text []byte) error {
@@ -215,7 +215,7 @@ func buildDaemons(dir string, clocks bool, edits []edit) (string, error) {
 		const old = "sec, nsec, mono := runtimeNow()\n\tif mono == 0 {"
 		text, err := os.ReadFile(filepath.Join(src, "time.go"))
 		if err == nil && strings.Count(string(text), old) != 1 {
-			err = errors.New("this Go's package time is another than the one whose clock can be made wrong here")
+			err = errors.New("cannot add the clock offset, because package time has changed in this version of Go")
 		}
 		if err != nil {
 			return "", err

@@ -10,15 +10,15 @@ import (
 	"time"
 )
 
-// stroke is one fault: it begins at a time of the schedule and lasts a while.
+// stroke is one fault, with its start time in the schedule and its duration.
 type stroke struct {
 	at, last time.Duration
 	do       string
-	host     int      // 0: the leader of that moment
-	ways     [][2]int // of links
+	host     int      // 0 selects the leader at that time
+	ways     [][2]int // the paths that are cut
 	ports    []string
-	pace     time.Duration // of flapping
-	step     time.Duration // of a clock
+	pace     time.Duration // interval at which ports flap
+	step     time.Duration // offset of the clock
 }
 
 func (s stroke) String() string {
@@ -36,13 +36,13 @@ func (s stroke) String() string {
 	return strings.Replace(out, " h0", " the leader", 1)
 }
 
-// What strokes do.
+// These are the kinds of faults.
 const (
-	doCut     = "cut"     // ways lose all
-	doRefuse  = "refuse"  // ways answer that there is none
+	doCut     = "cut"     // paths drop all packets
+	doRefuse  = "refuse"  // paths report that the host is unreachable
 	doUnplug  = "unplug"  // ports lose their carrier
-	doFlap    = "flap"    // ports lose it again and again
-	doIsolate = "isolate" // all ways from and to a host lose all
+	doFlap    = "flap"    // ports lose their carrier repeatedly
+	doIsolate = "isolate" // all paths from and to a host drop all packets
 
 	doKillSupd   = "kill-supd"
 	doTermSupd   = "term-supd"
@@ -50,24 +50,24 @@ const (
 	doLeaveSupd  = "leave-supd"
 	doKillKeeper = "kill-keeper"
 	doStopKeeper = "stop-keeper"
-	doNewKeeper  = "new-keeper" // SIGHUP: it becomes the binary on disk, in place
+	doNewKeeper  = "new-keeper" // SIGHUP: the keeper executes the binary on disk, in place
 	doKillBoth   = "kill-both"
 	doKillMember = "kill-members"
-	doFreeze     = "freeze" // the whole host stands still
+	doFreeze     = "freeze" // the whole host is frozen
 	doPower      = "power"
-	doBlackout   = "blackout" // no host has power
-	doKillAll    = "kill-all" // of all hosts the daemon
+	doBlackout   = "blackout" // all hosts lose power
+	doKillAll    = "kill-all" // supd is killed on all hosts
 
 	doFill  = "fill"
 	doBreak = "break-disk"
 
-	doClock = "clock" // a host's CLOCK_REALTIME is wrong, if the daemons were built for it
+	doClock = "clock" // a host's CLOCK_REALTIME is wrong, if the daemons were built with an adjustable clock
 )
 
-// stands is how long a keeper may stand still at most: so short that its host's fenced members end in time all the same.
+// stands is the longest time for which a keeper is frozen. It is short enough that the host's fenced members still stop in time.
 const stands = 1500 * time.Millisecond
 
-// drawn is a fault with its weight and how long it lasts.
+// drawn is a kind of fault, with its weight and the range of its duration.
 type drawn struct {
 	do          string
 	weight      int
@@ -76,7 +76,7 @@ type drawn struct {
 
 const sec = time.Second
 
-// These tracks and copyTrack run beside each other, each with one fault at a time.
+// These tracks and copyTrack run concurrently, each with one fault at a time.
 var (
 	linkTrack = []drawn{
 		{doIsolate, 5, sec / 2, 14 * sec},
@@ -104,10 +104,10 @@ var (
 	clockTrack = []drawn{{doClock, 1, sec, 25 * sec}}
 )
 
-// clockSteps are by how much clocks go wrong: a little, an hour, and beyond what certificates last.
+// clockSteps are the clock offsets, from a few seconds to more than the lifetime of a certificate.
 var clockSteps = []time.Duration{2 * sec, 90 * sec, time.Hour, 20 * time.Hour, 40 * 24 * time.Hour, 400 * 24 * time.Hour}
 
-// calmEvery and calm: so often the room is left alone for so long, that things may get done.
+// Each period of calmEvery ends with a time of calm without faults, so that the cluster can make progress.
 const calmEvery, calm = 50 * sec, 10 * sec
 
 // schedule draws all faults of a run. It is a pure function of the seed and the length.
@@ -124,7 +124,7 @@ func schedule(seed uint64, total time.Duration) []stroke {
 			s.at = at
 			at += s.last + pause()
 			if s.at%calmEvery+s.last >= calmEvery-calm {
-				continue // it would reach into the calm
+				continue // the fault would extend into the calm period
 			}
 			if s.at+s.last < total {
 				all = append(all, s)
@@ -148,11 +148,11 @@ func draw(r *rand.Rand, kinds []drawn) stroke {
 	k := kinds[i]
 	s := stroke{do: k.do, last: k.short}
 	if k.long > k.short {
-		// Short ones more often than long ones.
+		// Short faults are more frequent than long ones.
 		f := r.Float64()
 		s.last += time.Duration(f * f * float64(k.long-k.short))
 	}
-	if r.IntN(3) > 0 { // the leader is the most interesting one
+	if r.IntN(3) > 0 { // the remaining third targets the leader, which is the most interesting host
 		s.host = 1 + r.IntN(chaosHosts)
 	}
 	order := r.Perm(chaosHosts)
@@ -162,16 +162,16 @@ func draw(r *rand.Rand, kinds []drawn) stroke {
 	switch k.do {
 	case doCut, doRefuse:
 		switch r.IntN(4) {
-		case 0: // 2|3
+		case 0: // a partition into two hosts and three
 			s.ways = between(order[:2], order[2:], true)
-		case 1: // one way only
+		case 1: // the same partition, in one direction only
 			s.ways = between(order[:2], order[2:], false)
-		case 2: // some single ways
+		case 2: // a few individual paths
 			for range 1 + r.IntN(6) {
 				p := r.Perm(chaosHosts)
 				s.ways = append(s.ways, [2]int{p[0] + 1, p[1] + 1})
 			}
-		case 3: // nobody hears, or is heard by, one
+		case 3: // one host cannot send, or cannot receive
 			s.ways = between(order[:1], order[1:], false)
 			if r.IntN(2) == 0 {
 				s.ways = between(order[1:], order[:1], false)
@@ -199,12 +199,12 @@ func draw(r *rand.Rand, kinds []drawn) stroke {
 	return s
 }
 
-func TestChaosScheduleIsOfItsSeed(t *testing.T) {
+func TestChaosScheduleIsDeterministic(t *testing.T) {
 	t.Parallel()
 	for seed := range uint64(20) {
 		a, b := schedule(seed, 10*time.Minute), schedule(seed, 10*time.Minute)
 		if fmt.Sprint(a) != fmt.Sprint(b) {
-			t.Errorf("seed %d: two schedules", seed)
+			t.Errorf("seed %d: got two different schedules, want the same one twice", seed)
 		}
 		kinds := map[string]int{}
 		for _, s := range a {
@@ -213,11 +213,11 @@ func TestChaosScheduleIsOfItsSeed(t *testing.T) {
 				t.Errorf("seed %d: %v is not within the run", seed, s)
 			}
 			if s.at%calmEvery+s.last >= calmEvery-calm {
-				t.Errorf("seed %d: %v breaks the calm", seed, s)
+				t.Errorf("seed %d: %v extends into a calm period", seed, s)
 			}
 		}
 		if len(a) < 100 || len(kinds) < 14 {
-			t.Errorf("seed %d: %d strokes of %d kinds: %v", seed, len(a), len(kinds), kinds)
+			t.Errorf("seed %d: got %d faults of %d kinds, want at least 100 of 14 kinds: %v", seed, len(a), len(kinds), kinds)
 		}
 	}
 }

@@ -21,37 +21,37 @@ import (
 )
 
 const (
-	chaosLength  = 3 * time.Minute // without SUPD_CHAOS_FOR
-	chaosSettle  = 5 * time.Minute // afterwards, for all to be well; a busy machine takes long
+	chaosLength  = 3 * time.Minute // the default for SUPD_CHAOS_FOR
+	chaosSettle  = 5 * time.Minute // time limit for the cluster to become healthy, which is generous for a busy machine
 	chaosUsers   = 3
 	chaosWriters = 4
-	// A register is written for so long, then the next: checking takes more than in proportion to the length.
+	// The writers switch to a new register after this time, because the cost of checking a history grows faster than its length.
 	registerTime = 20 * time.Second
 )
 
-// TestLabChaos runs a cluster of five hosts, each in namespaces of its own on this machine, and for SUPD_CHAOS_FOR (three minutes)
-// cuts and heals links, kills, stops and restarts daemons and keepers, takes power, fills and breaks disks, clones hosts and
-// restores backups in place, while sets are scaled, rolled, deleted, their members moved and rebuilt, their directories
-// released, and some clients write conditionally. What is judged:
+// TestLabChaos runs a cluster of five hosts, each in its own namespaces on this machine, and injects faults for SUPD_CHAOS_FOR (three
+// minutes). It cuts links, kills, stops and restarts daemons and keepers, cuts power, fills and breaks disks, clones hosts and restores
+// backups in place. Meanwhile, users scale, update and delete sets, move and rebuild members, release directories, and make conditional
+// writes. The test checks that:
 //
-//   - at every instant at most one live copy of a member and one user of a directory, over all hosts: each member
-//     holds two locks that are the same for all hosts and keeps a record of its beats; an observer looks at all processes;
-//   - epochs only grow; no directory that nobody released goes away or is another's;
-//   - what conditional writers see is linearizable;
+//   - across all hosts, a member never has two instances and a directory never has two users. Each member holds
+//     two locks that all hosts share and records its heartbeats, and an observer scans all processes;
+//   - epochs only increase, and a directory neither disappears nor passes to another member unless it was released;
+//   - the history of the conditional writes is linearizable;
 //   - a stopped member stays stopped across an undelete, a set is repaired while its stop is pending, and directories
 //     that were abandoned together are adopted together;
-//   - afterwards, all faults healed: every set gets well with no help, all nodes hold the same state, and after the sets
-//     were deleted no process is left.
+//   - once the faults are repaired, every set becomes healthy without help, all nodes hold the same state, and
+//     deleting the sets leaves no process behind.
 //
-// SUPD_CHAOS_SEED repeats a schedule: its faults are a pure function of it, what they hit at that moment is not. With
-// SUPD_CHAOS_CLOCKS=1 the daemons are built with a time of day that the schedule makes wrong by up to 400 days. SUPD_CHAOS_KEEP
-// names a directory for what is kept of a failed run: the daemons' logs, the members' lives, all objects as each node tells them.
+// SUPD_CHAOS_SEED repeats a schedule. The faults are a pure function of the seed, but the state that they meet is not. With
+// SUPD_CHAOS_CLOCKS=1, the daemons are built with a clock that the schedule offsets by up to 400 days. SUPD_CHAOS_KEEP names a directory
+// for the evidence of a failed run: the daemons' logs, the members' records, and all objects as each node reports them.
 //
-// What it does not do: a power cut keeps what the host's kernel had in its cache (package powertest loses that); CLOCK_BOOTTIME
-// and CLOCK_MONOTONIC jump only where a host boots; a keeper, or a whole host, never stands still for longer than the lease
-// allows it to; all hosts have one kernel, and so one process table.
+// The test has limits. A power cut keeps the kernel's page cache (package powertest loses it). CLOCK_BOOTTIME and CLOCK_MONOTONIC jump
+// only when a host boots. A keeper or a host is never frozen for longer than the lease allows. All hosts share one kernel, and so one
+// process table.
 //
-// Bugs put into the daemons on purpose are in chaos_plant_test.go: each must be found.
+// chaos_mutation_test.go lists the planted bugs that this test must find.
 func TestLabChaos(t *testing.T) {
 	waittest.Long(t)
 	if why := chaosSkip(); why != "" {
@@ -69,7 +69,7 @@ func TestLabChaos(t *testing.T) {
 	c.run()
 }
 
-// chaosDaemons is where the daemons are that are tried.
+// chaosDaemons returns the directory of the daemons under test.
 func chaosDaemons(t *testing.T) (string, error) {
 	if dir := os.Getenv("SUPD_CHAOS_BIN"); dir != "" {
 		return dir, nil
@@ -80,7 +80,7 @@ func chaosDaemons(t *testing.T) (string, error) {
 	return binaries()
 }
 
-// chaos is one run.
+// chaos is one run of TestLabChaos.
 type chaos struct {
 	t      *testing.T
 	seed   uint64
@@ -88,7 +88,7 @@ type chaos struct {
 	lab    *lab
 	work   *labour
 	words  *registertest.History
-	said   map[string]bool // what was found wrong
+	said   map[string]bool // the violations that have been reported
 }
 
 func (c *chaos) run() {
@@ -118,7 +118,7 @@ func (c *chaos) run() {
 	c.leave(ctx)
 }
 
-// must ends the run on an error, with what the hosts' inits said.
+// must ends the run if err is not nil, and logs the errors of the hosts' init processes.
 func (c *chaos) must(what string, err error) {
 	c.t.Helper()
 	if err == nil {
@@ -135,7 +135,7 @@ func (c *chaos) must(what string, err error) {
 	c.t.Fatalf("%s: %v", what, err)
 }
 
-// explain saves what the cluster says about itself.
+// explain saves the objects that each node reports.
 func (c *chaos) explain() {
 	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
 	defer cancel()
@@ -155,7 +155,7 @@ func (c *chaos) explain() {
 	}
 }
 
-// form boots all hosts and makes the sets.
+// form boots all hosts and creates the sets.
 func (c *chaos) form(ctx context.Context) {
 	c.must("boot", c.lab.each(func(h *host) error { return h.boot(time.Duration(h.n) * 20 * time.Second) }))
 	c.must("the cluster forms", waitFor(waittest.Patience, func() error {
@@ -176,7 +176,7 @@ func (c *chaos) registers() int { return 1 + int(c.length/registerTime) }
 
 func registerName(i int) string { return fmt.Sprintf("register-%d", i) }
 
-// storm is the time of faults.
+// storm injects the faults while the users and writers work.
 func (c *chaos) storm(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, c.length)
 	defer cancel()
@@ -199,7 +199,7 @@ func (c *chaos) storm(ctx context.Context) {
 			c.compareDisks()
 			c.compareStates(ctx)
 			if c.judgeLives(); c.t.Failed() {
-				cancel() // as near to what went wrong as can be
+				cancel() // stop as soon as possible after the violation
 			}
 		}
 	})
@@ -207,7 +207,7 @@ func (c *chaos) storm(ctx context.Context) {
 	<-ctx.Done()
 }
 
-// judgeLives tells what is wrong with the lives so far, and returns how many there are.
+// judgeLives reports new violations in the members' records, and returns the number of records.
 func (c *chaos) judgeLives() int {
 	lives, err := readLives(filepath.Join(c.lab.dir, "lives"))
 	if err != nil {
@@ -227,11 +227,11 @@ func (c *chaos) judgeLives() int {
 	return n
 }
 
-// compareStates tells of nodes that hold different states at the same index.
+// compareStates reports nodes that hold different states at the same index.
 func (c *chaos) compareStates(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
-	var told sync.Map // index to hash
+	var told sync.Map // maps an index to its hash
 	_ = c.lab.each(func(h *host) error {
 		api := h.api()
 		if api == nil {
@@ -239,20 +239,20 @@ func (c *chaos) compareStates(ctx context.Context) {
 		}
 		st, err := api.Cluster(ctx)
 		if err != nil {
-			return nil // it is cut off, or down
+			return nil // the node is cut off or down
 		}
 		if other, known := told.LoadOrStore(st.Index, st.Hash); known && other != st.Hash {
-			c.t.Errorf("at index %d %s has a state with hash %s, another node %s", st.Index, h.name, st.Hash, other)
+			c.t.Errorf("at index %d, the state of %s has hash %s, but another node's has %s", st.Index, h.name, st.Hash, other)
 		}
 		return nil
 	})
 }
 
-// compareDisks tells of directories that are gone.
+// compareDisks reports directories that have disappeared.
 func (c *chaos) compareDisks() {
 	for _, h := range c.lab.hosts {
 		missing := c.work.ledger.compare(h.name, h.containers())
-		for tries := 0; len(missing) > 0 && tries < 5; tries++ { // one was being moved at that moment
+		for tries := 0; len(missing) > 0 && tries < 5; tries++ { // a directory may have been renamed during the scan
 			missing = c.work.ledger.compare(h.name, h.containers())
 		}
 		for _, m := range missing {
@@ -261,26 +261,26 @@ func (c *chaos) compareDisks() {
 	}
 }
 
-// clear ends all faults and waits until all is well.
+// clear repairs all faults and waits until the cluster is healthy.
 func (c *chaos) clear(ctx context.Context, operators *interventions) {
 	began := time.Now()
-	c.must("the end of all faults", c.lab.calm())
-	c.work.mend()
+	c.must("repairing all faults", c.lab.calm())
+	c.work.fixTemplates()
 	api := c.lab.hosts[0].api()
-	c.must("what is wanted afterwards", waitFor(chaosSettle, func() error {
+	c.must("applying the final desired state", waitFor(chaosSettle, func() error {
 		if err := c.work.atEase(ctx, api); err != nil {
 			return err
 		}
 		return c.work.applyAll(ctx, api, 3)
 	}))
 	operators.finish(chaosSettle)
-	c.must("all sets are well", waitFor(chaosSettle, func() error { return errors.Join(c.work.startAll(ctx, api), c.well(ctx)) }))
-	c.t.Logf("all well %.1fs after the end of all faults", time.Since(began).Seconds())
+	c.must("all sets are healthy", waitFor(chaosSettle, func() error { return errors.Join(c.work.startAll(ctx, api), c.well(ctx)) }))
+	c.t.Logf("healthy %.1fs after the end of all faults", time.Since(began).Seconds())
 	c.must("all nodes hold the same state", waitFor(waittest.Patience, func() error { return c.same(ctx) }))
 	c.compareDisks()
 }
 
-// well reports whether all sets and nodes are as wanted, and the processes that run are exactly theirs.
+// well returns nil if all nodes and sets are in their desired state, and only the sets' members are running.
 func (c *chaos) well(ctx context.Context) error {
 	api := c.lab.hosts[0].api()
 	nodes, _, err := client.List[spec.Node](ctx, api, client.Nodes, client.ReadOptions{})
@@ -314,16 +314,16 @@ func (c *chaos) well(ctx context.Context) error {
 		}
 		l := lives[c.lab.id+"/"+m.Metadata.Name]
 		if !m.Status.Ready || len(m.Status.Processes) != 1 || len(l) != 1 || len(l[strconv.Itoa(m.Status.Processes[0].PID)]) == 0 {
-			return fmt.Errorf("member %s is %s (%s), processes %+v; seen are %v", m.Metadata.Name, m.Status.Phase, m.Status.Message, m.Status.Processes, l)
+			return fmt.Errorf("member %s is %s (%s) with the processes %+v, and the observer sees %v", m.Metadata.Name, m.Status.Phase, m.Status.Message, m.Status.Processes, l)
 		}
 	}
 	if len(lives) != len(members) {
-		return fmt.Errorf("there are %d members, and processes of %d", len(members), len(lives))
+		return fmt.Errorf("there are %d members, but the observer sees processes of %d", len(members), len(lives))
 	}
 	return nil
 }
 
-// same reports whether all nodes hold the same state at the same index.
+// same returns nil if all nodes hold the same state at the same index.
 func (c *chaos) same(ctx context.Context) error {
 	var first *spec.ClusterStatus
 	for _, h := range c.lab.hosts {
@@ -335,22 +335,22 @@ func (c *chaos) same(ctx context.Context) error {
 			first = st
 		}
 		if st.Hash == "" || st.Index != first.Index || st.Hash != first.Hash {
-			return fmt.Errorf("%s has hash %q at index %d, %s %q at %d", h.name, st.Hash, st.Index, c.lab.hosts[0].name, first.Hash, first.Index)
+			return fmt.Errorf("%s has hash %q at index %d, but %s has %q at index %d", h.name, st.Hash, st.Index, c.lab.hosts[0].name, first.Hash, first.Index)
 		}
 	}
 	return nil
 }
 
-// judge judges what was recorded.
+// judge checks the members' records and the history of the conditional writes.
 func (c *chaos) judge() {
 	n := c.judgeLives()
 	if n < 15 {
-		c.t.Errorf("%d lives were recorded: the members' records don't work", n)
+		c.t.Errorf("got %d records of member instances, want at least 15: the recording does not work", n)
 	}
 	c.lab.watch.mu.Lock()
 	looks := c.lab.watch.looks
 	c.lab.watch.mu.Unlock()
-	c.t.Logf("%d lives, %d looks at all processes", n, looks)
+	c.t.Logf("%d member instances, %d scans of all processes", n, looks)
 	c.t.Log(c.work.tally())
 	c.t.Log(c.words)
 	if err := c.words.Check(3*time.Minute, func() string { return filepath.Join(c.lab.keepDir(), "history.html") }); err != nil {
@@ -358,7 +358,7 @@ func (c *chaos) judge() {
 	}
 }
 
-// leave deletes all sets; nothing may run afterwards.
+// leave deletes all sets, and checks that no member keeps running.
 func (c *chaos) leave(ctx context.Context) {
 	c.must("all sets are deleted", waitFor(waittest.Patience, func() error {
 		api := c.lab.hosts[0].api()
@@ -372,7 +372,7 @@ func (c *chaos) leave(ctx context.Context) {
 			}
 		}
 		if l := c.lab.watch.now(); len(l) > 0 {
-			return fmt.Errorf("%v run", l)
+			return fmt.Errorf("these members are still running: %v", l)
 		}
 		if len(sets) > 0 {
 			return fmt.Errorf("%d sets are left", len(sets))

@@ -15,18 +15,18 @@ import (
 	"supd/supervisor/spec"
 )
 
-// labour is what users do meanwhile: sets are scaled, rolled, deleted, their directories released. Goroutines: one for
-// each user, which ends with its context.
+// labour is the users' workload during the faults. They scale, update and delete sets, and release directories. Each user is a goroutine
+// that runs until its context ends.
 type labour struct {
 	lab    *lab
 	ledger *ledger
 
-	mu     sync.Mutex // guards what follows
+	mu     sync.Mutex // guards the fields below
 	sets   map[string]*chaosSet
-	counts map[string]int // "scale ok" and the like
+	counts map[string]int // by action and result, such as "scale ok"
 }
 
-// chaosSet is one of the sets, as wanted last.
+// chaosSet is the latest desired state of a set.
 type chaosSet struct {
 	name       string
 	policy     string
@@ -36,7 +36,7 @@ type chaosSet struct {
 	worker     bool
 	most       int
 	generation int
-	broken     bool // the present template can't run
+	broken     bool // the current template cannot run
 }
 
 func newLabour(l *lab) *labour {
@@ -53,7 +53,7 @@ func newLabour(l *lab) *labour {
 	return w
 }
 
-// define is the set's definition.
+// define returns the set's definition.
 func (w *labour) define(s *chaosSet, replicas int) *spec.StatefulSet {
 	d := &spec.StatefulSet{
 		APIVersion: spec.APIVersion, Kind: spec.KindStatefulSet,
@@ -85,8 +85,8 @@ func (w *labour) define(s *chaosSet, replicas int) *spec.StatefulSet {
 	return d
 }
 
-// mend makes every template one that runs, as a change.
-func (w *labour) mend() {
+// fixTemplates gives every set a new template that works.
+func (w *labour) fixTemplates() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for _, s := range w.sets {
@@ -95,7 +95,8 @@ func (w *labour) mend() {
 	}
 }
 
-// applyAll wants all sets at once, with at least that many replicas: fewer than there are would be refused while any is sick.
+// applyAll applies all sets with at least the given number of replicas. It never scales down, because supd refuses that while a member is
+// unhealthy.
 func (w *labour) applyAll(ctx context.Context, api *client.Client, replicas int) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -121,7 +122,7 @@ func (w *labour) applyAll(ctx context.Context, api *client.Client, replicas int)
 	return nil
 }
 
-// note counts how something went.
+// note counts the result of an action.
 func (w *labour) note(what string, err error) {
 	how := "ok"
 	if err != nil {
@@ -132,7 +133,7 @@ func (w *labour) note(what string, err error) {
 	w.counts[what+" "+how]++
 }
 
-// tally tells how often what was done.
+// tally lists how often each action had each result.
 func (w *labour) tally() string {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -143,7 +144,7 @@ func (w *labour) tally() string {
 	return strings.Join(out, ", ")
 }
 
-// user does one thing after the other until ctx ends.
+// user performs random actions until ctx ends.
 func (w *labour) user(ctx context.Context, r *rand.Rand) {
 	for pause(ctx, 100*time.Millisecond+time.Duration(r.Int64N(int64(1500*time.Millisecond)))) {
 		api := w.lab.anyAPI(r)
@@ -189,7 +190,7 @@ func (w *labour) user(ctx context.Context, r *rand.Rand) {
 	}
 }
 
-// atEase takes off what keeps the cluster as a whole, or a node, from being used.
+// atEase unfreezes the cluster and uncordons every node.
 func (w *labour) atEase(ctx context.Context, api *client.Client) error {
 	err := w.ask(ctx, "unfreeze", func(ctx context.Context) error {
 		_, err := api.Unfreeze(ctx, client.WriteOptions{})
@@ -204,7 +205,7 @@ func (w *labour) atEase(ctx context.Context, api *client.Client) error {
 	return err
 }
 
-// ask does one thing with the API, which has its own time for it, and logs what took long.
+// ask makes one API call with its own timeout, and logs the call if it is slow.
 func (w *labour) ask(ctx context.Context, what string, f func(context.Context) error) error {
 	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
 	defer cancel()
@@ -226,7 +227,7 @@ func (w *labour) pick(r *rand.Rand) *chaosSet {
 	return w.sets[names[r.IntN(len(names))]]
 }
 
-// scale wants another number of members; sometimes it accepts those as lost that were named.
+// scale requests a random number of replicas. After a refusal, it sometimes retries and accepts the unhealthy members.
 func (w *labour) scale(ctx context.Context, api *client.Client, s *chaosSet, r *rand.Rand) {
 	n := r.IntN(s.most + 1)
 	_, _, err := api.Scale(ctx, spec.DefaultNS, s.name, client.ScaleRequest{Replicas: &n}, client.WriteOptions{})
@@ -248,7 +249,7 @@ func (w *labour) scale(ctx context.Context, api *client.Client, s *chaosSet, r *
 	w.note("scale-accepting", err)
 }
 
-// roll wants another template, now and then one that can't run; a set that was deleted comes back so.
+// roll applies a new template, which is sometimes one that cannot run. This also recreates a set that was deleted.
 func (w *labour) roll(ctx context.Context, api *client.Client, s *chaosSet, r *rand.Rand) {
 	n := 1 + r.IntN(s.most)
 	w.mu.Lock()
@@ -263,8 +264,8 @@ func (w *labour) roll(ctx context.Context, api *client.Client, s *chaosSet, r *r
 	w.note("roll", err)
 }
 
-// keeperOfVolumes is the one user who releases directories, brings them back, and moves and rebuilds members, so that the
-// ledger knows.
+// keeperOfVolumes is the only user who releases directories, undoes releases, and moves and rebuilds members. That keeps the ledger
+// accurate.
 func (w *labour) keeperOfVolumes(ctx context.Context, r *rand.Rand) {
 	for pause(ctx, 300*time.Millisecond+time.Duration(r.Int64N(int64(2*time.Second)))) {
 		api := w.lab.anyAPI(r)
@@ -278,7 +279,7 @@ func (w *labour) keeperOfVolumes(ctx context.Context, r *rand.Rand) {
 		}
 		v := vs[r.IntN(len(vs))]
 		at := containerOf(&v)
-		// This very volume: there may be another of its name by now.
+		// Require this version, because another volume may have taken the name by now.
 		o := client.WriteOptions{IfVersion: v.Metadata.ResourceVersion}
 		switch phase := v.Status.Phase; {
 		case phase == spec.VolumeBound && r.IntN(4) > 0:
@@ -289,7 +290,7 @@ func (w *labour) keeperOfVolumes(ctx context.Context, r *rand.Rand) {
 			if err == nil {
 				w.ledger.setReleased(containerOf(back), false)
 			}
-		default: // one that is in use must be refused
+		default: // the release of a volume that is in use must be refused
 			for _, old := range vs { // the member may have moved to this directory from one of those, and not run since
 				if phase == spec.VolumeRetained && old.Status.Phase == spec.VolumeAbandoned && claimOf(old.Metadata.Name) == claimOf(at) {
 					w.ledger.setParted(containerOf(&old))
@@ -334,7 +335,7 @@ func (w *labour) move(ctx context.Context, api *client.Client, v *spec.Volume, r
 	}
 }
 
-// rebuild gives up every directory that the volume's member has had, because a move may be switching between them.
+// rebuild marks every directory that the volume's member has had as abandoned, because a move may be switching between them.
 func (w *labour) rebuild(ctx context.Context, api *client.Client, v *spec.Volume, req client.RebuildRequest) error {
 	all, _, err := client.List[spec.Volume](ctx, api, client.Volumes, client.ReadOptions{Namespace: spec.DefaultNS, Consistent: true})
 	if err != nil {
@@ -349,7 +350,7 @@ func (w *labour) rebuild(ctx context.Context, api *client.Client, v *spec.Volume
 	return err
 }
 
-// containerOf is the name of a volume's container on disk.
+// containerOf returns the name of a volume's directory on disk, NAME.UID8.
 func containerOf(v *spec.Volume) string {
-	return claimOf(v.Metadata.Name) + "." + v.Metadata.UID[:8] // one that gave its name to a newer one is called NAME.UID8
+	return claimOf(v.Metadata.Name) + "." + v.Metadata.UID[:8] // a volume that has passed its name to a newer one is already called NAME.UID8
 }

@@ -41,8 +41,8 @@ func (u *walkUsers) backUp(at int) {
 	u.try(at, "backup", u.sets[1].name, walkBackup)
 }
 
-// checkBackups runs when all is well. The latest success must be true, and a run must succeed after any that the step
-// has requested.
+// checkBackups runs once the cluster is healthy. The latest success that supd reports must be real, and a new run must succeed after any
+// run that the step has requested.
 func (w *walk) checkBackups() {
 	w.checkLastSuccess()
 	if !w.users.backingUp || w.t.Failed() {
@@ -76,7 +76,7 @@ type receipt struct {
 	at     int64 // in nanoseconds since 1970
 }
 
-// readReceiptsLocked adds the receipts beside the rows that a look has found.
+// readReceiptsLocked records the receipts that are stored beside the rows found by a scan.
 func (w *walkBooks) readReceiptsLocked(now map[string]found) {
 	for _, f := range now {
 		b, err := os.ReadFile(filepath.Join(filepath.Dir(f.path), receiptsFile))

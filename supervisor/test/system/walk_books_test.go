@@ -15,40 +15,41 @@ import (
 	"time"
 )
 
-// walkBooks is the observer's own record of rows. All rows of one directory are a book, known by its container and its first
-// row. Wherever that is found on a node's disk, all rows seen before must follow it. A copy becomes a book when the member
-// writes to it, and must then continue the book that it was copied from.
+// walkBooks is the observer's own record of the members' rows. The rows of one directory form a book, which is identified by its first row
+// and its container (the directory NAME.UID8 around the data). Wherever a scan finds a book on a node's disk, the book must still have
+// every row that was seen before. A copy becomes a book when the member writes to it, and must then continue the book that it was copied
+// from.
 type walkBooks struct {
-	mu    sync.Mutex           // guards what follows
+	mu    sync.Mutex           // guards the fields below
 	known map[string]*book     // by container and first row
 	given map[string]walkGiven // by container
-	used  map[string]string    // a volume's name to the key of the book that its member writes
+	used  map[string]string    // maps a volume's name to the key of the book that its member writes
 
 	snapshots map[string]*snapshotCopy // by container
-	restored  map[string]string        // a container to the rows that it must begin with, until a member has written to it
+	restored  map[string]string        // maps a container to the rows that it must begin with, until a member has written to it
 	receipts  map[receipt]bool
 	lostAt    time.Time // when a disk was last lost
 }
 
-// book is what was seen of one.
+// book is what the observer has seen of one directory's rows.
 type book struct {
 	node      int
-	container string // NAME.UID8, its directory's name in the pool
+	container string // NAME.UID8, the directory's name in the pool
 	first     string // the first row, which copies share
-	end       int64  // of the rows seen
-	last      string // the newest of them
-	missed    int    // looks in a row that did not find it
+	end       int64  // offset of the end of the last row seen
+	last      string // the last row seen
+	missed    int    // consecutive scans that did not find the book
 	told      bool
-	parted    bool // it was given up at some time, so it may differ from its copies
+	parted    bool // the book was abandoned at some time, so it may differ from its copies
 }
 
-// walkGiven is what an operator has given up of a directory.
+// walkGiven is how much of a directory an operator has agreed to lose.
 type walkGiven int
 
 const (
 	givenNothing walkGiven = iota
-	givenUp                // its member may begin another one; the rows stay
-	givenRows              // the rows may go too
+	givenUp                // the member may switch to another directory, but the rows must remain
+	givenRows              // the rows may be deleted too
 )
 
 func newWalkBooks() *walkBooks {
@@ -58,7 +59,7 @@ func newWalkBooks() *walkBooks {
 	}
 }
 
-// give notes what an operator gives up, before the command is sent.
+// give records what an operator agrees to lose. Call it before the command is sent.
 func (w *walkBooks) give(container string, g walkGiven) (before walkGiven) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -72,7 +73,7 @@ func (w *walkBooks) give(container string, g walkGiven) (before walkGiven) {
 			written, b.parted = true, true
 		}
 	}
-	// The member may have moved to this directory without writing to it yet. Then its latest book is given up with it.
+	// The member may have moved to this directory without writing to it yet. Then its latest book is abandoned too.
 	if b := w.known[w.used[claimOf(container)]]; !written && b != nil {
 		w.giveUpLocked(b)
 	}
@@ -89,7 +90,7 @@ func claimOf(container string) string {
 	return name
 }
 
-// giveUpAll notes that every member may go on with another directory.
+// giveUpAll records that every member may continue in another directory.
 func (w *walkBooks) giveUpAll() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -98,7 +99,7 @@ func (w *walkBooks) giveUpAll() {
 	}
 }
 
-// lose forgets what was on a disk that there is no more.
+// lose forgets the contents of a disk that has been destroyed.
 func (w *walkBooks) lose(node int) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -107,7 +108,7 @@ func (w *walkBooks) lose(node int) {
 	w.lostAt = time.Now()
 }
 
-// found is a book as one look finds it.
+// found is the state of a book in one scan.
 type found struct {
 	container string
 	path      string
@@ -116,8 +117,8 @@ type found struct {
 	last      string
 }
 
-// look reads the rows on a node's disks, whose data directory is there, and tells what is wrong with them. Where a disk is
-// missing, rows may be too.
+// look scans the rows below a node's data directory, and returns the violations that it finds. If whole is false, one of the node's disks
+// is missing, so missing rows are not a violation.
 func (w *walkBooks) look(node int, data string, whole bool) []string {
 	now := map[string]found{}
 	for _, pattern := range []string{"volumes/*/*/*/" + rowsFile, "volumes/.trash/*/*/*/" + rowsFile} {
@@ -132,7 +133,7 @@ func (w *walkBooks) look(node int, data string, whole bool) []string {
 		}
 	}
 	if _, err := os.Stat(data); err != nil {
-		return nil // it went off meanwhile
+		return nil // the node lost power during the scan
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -144,7 +145,7 @@ func (w *walkBooks) look(node int, data string, whole bool) []string {
 	return slices.Concat(wrong, w.restoredLocked(node, now), w.newLocked(node, now, whole))
 }
 
-// missingLocked tells of rows that were seen on the node and are gone.
+// missingLocked reports rows that were seen on the node earlier and are now missing.
 func (w *walkBooks) missingLocked(node int, now map[string]found) []string {
 	var wrong []string
 	for _, key := range slices.Sorted(maps.Keys(w.known)) {
@@ -157,20 +158,20 @@ func (w *walkBooks) missingLocked(node int, now map[string]found) []string {
 		case !ok:
 			b.missed++
 		case f.end < b.end || !rowAt(f.path, b.end, b.last):
-			wrong = append(wrong, fmt.Sprintf("rows are gone: %s on node %d had %q, now it ends with %q", b.container, node, b.last, f.last))
+			wrong = append(wrong, fmt.Sprintf("rows are gone: %s on node %d had %q, but now ends with %q", b.container, node, b.last, f.last))
 			b.told = true
 		default:
 			b.missed = 0
 		}
-		if b.missed == 3 { // it was not just being moved
-			wrong = append(wrong, fmt.Sprintf("rows are gone: %s on node %d had %q, now there is no such directory with them, and nobody released it", b.container, node, b.last))
+		if b.missed == 3 { // a directory that is only being renamed would have reappeared by now
+			wrong = append(wrong, fmt.Sprintf("rows are gone: %s on node %d had %q, but no such directory has these rows now, although it was never released", b.container, node, b.last))
 			b.told = true
 		}
 	}
 	return wrong
 }
 
-// newLocked notes what was written, and tells of members that began another book while nobody had given up theirs.
+// newLocked records new rows, and reports members that began another book although no operator had abandoned their previous one.
 func (w *walkBooks) newLocked(node int, now map[string]found, whole bool) []string {
 	var wrong []string
 	for _, key := range slices.Sorted(maps.Keys(now)) {
@@ -200,10 +201,10 @@ func (w *walkBooks) newLocked(node int, now map[string]found, whole bool) []stri
 			continue
 		}
 		if whole && before.container == b.container {
-			continue // they are gone, which missingLocked tells
+			continue // missingLocked reports that the rows are gone
 		}
 		b.told, before.told = true, true
-		wrong = append(wrong, fmt.Sprintf("rows are left behind: %s writes %q in %s on node %d, and its rows up to %q are in %s on node %d, which nobody gave up",
+		wrong = append(wrong, fmt.Sprintf("rows are left behind: %s writes %q in %s on node %d, but its rows up to %q are in %s on node %d, which was never abandoned",
 			whose, b.last, b.container, b.node, before.last, before.container, before.node))
 	}
 	return wrong
@@ -227,7 +228,7 @@ func (w *walkBooks) divergedLocked(b *book, f found) *book {
 	return nil
 }
 
-// readBook reads the first and the last row of a file. A row that is not whole does not count.
+// readBook reads the first and the last row of a file. It ignores an incomplete row.
 func readBook(path string) (f found, err error) {
 	file, err := os.Open(path)
 	if err != nil {
@@ -243,7 +244,7 @@ func readBook(path string) (f found, err error) {
 		return f, err
 	}
 	tail := make([]byte, min(200, info.Size()))
-	n, _ := file.ReadAt(tail, info.Size()-int64(len(tail))) // it may have become shorter
+	n, _ := file.ReadAt(tail, info.Size()-int64(len(tail))) // the file may have become shorter
 	text := string(tail[:n])
 	whole := strings.LastIndexByte(text, '\n') + 1
 	if whole == 0 {
@@ -260,15 +261,15 @@ func readBook(path string) (f found, err error) {
 func rowAt(path string, end int64, row string) bool {
 	file, err := os.Open(path)
 	if err != nil {
-		return true // being moved: the next look tells
+		return true // the directory is being moved, so the next scan decides
 	}
 	defer file.Close()
 	b := make([]byte, len(row)+1)
-	n, _ := file.ReadAt(b, end-int64(len(b))) // what can't be read is not there
+	n, _ := file.ReadAt(b, end-int64(len(b))) // an unreadable row counts as missing
 	return string(b[:n]) == row+"\n"
 }
 
-// TestWalkBooks tries the record of rows against what may become of them.
+// TestWalkBooks checks which changes to a directory the books accept, and which they report.
 func TestWalkBooks(t *testing.T) {
 	t.Parallel()
 	const a, b = "data-keep-0.1", "data-keep-0.2"
@@ -277,13 +278,13 @@ func TestWalkBooks(t *testing.T) {
 		do    func(dir string) error
 		want  string
 	}{
-		"goes on":   {givenNothing, func(dir string) error { return putRows(dir, a, "1 x", "2 x", "3 y") }, ""},
-		"emptied":   {givenNothing, func(dir string) error { return putRows(dir, a) }, "no such directory with them"},
-		"begun new": {givenNothing, func(dir string) error { return putRows(dir, a, "1 y", "2 y") }, "no such directory with them"},
-		"cut":       {givenNothing, func(dir string) error { return putRows(dir, a, "1 x") }, "now it ends with"},
-		"changed":   {givenNothing, func(dir string) error { return putRows(dir, a, "1 x", "2 y", "3 y") }, "now it ends with"},
-		"removed":   {givenNothing, func(dir string) error { return os.RemoveAll(dir + "/volumes/default/" + a) }, "nobody released it"},
-		"released":  {givenRows, func(dir string) error { return os.RemoveAll(dir + "/volumes/default/" + a) }, ""},
+		"rows appended":      {givenNothing, func(dir string) error { return putRows(dir, a, "1 x", "2 x", "3 y") }, ""},
+		"emptied":            {givenNothing, func(dir string) error { return putRows(dir, a) }, "no such directory has these rows"},
+		"all rows replaced":  {givenNothing, func(dir string) error { return putRows(dir, a, "1 y", "2 y") }, "no such directory has these rows"},
+		"last row truncated": {givenNothing, func(dir string) error { return putRows(dir, a, "1 x") }, "now ends with"},
+		"one row changed":    {givenNothing, func(dir string) error { return putRows(dir, a, "1 x", "2 y", "3 y") }, "now ends with"},
+		"removed":            {givenNothing, func(dir string) error { return os.RemoveAll(dir + "/volumes/default/" + a) }, "never released"},
+		"released":           {givenRows, func(dir string) error { return os.RemoveAll(dir + "/volumes/default/" + a) }, ""},
 		"in the trash": {givenNothing, func(dir string) error {
 			if err := os.MkdirAll(dir+"/volumes/.trash/default", 0o700); err != nil {
 				return err
@@ -300,7 +301,7 @@ func TestWalkBooks(t *testing.T) {
 		"rebuilt between two looks": {givenUp, func(dir string) error {
 			return errors.Join(putRows(dir, "data-keep-0.0", "1 8.y"), putRows(dir, a, "1 x", "2 x", "3 7.x"))
 		}, ""},
-		"given up": {givenUp, func(dir string) error { return putRows(dir, b, "1 y") }, ""},
+		"abandoned": {givenUp, func(dir string) error { return putRows(dir, b, "1 y") }, ""},
 	} {
 		w, dir := newWalkBooks(), t.TempDir()
 		if err := putRows(dir, a, "1 x", "2 x"); err != nil {
@@ -320,7 +321,7 @@ func TestWalkBooks(t *testing.T) {
 	}
 }
 
-// putRows writes a directory's rows. It adds the container to each row that names none.
+// putRows writes a directory's rows. It appends the container to each row that does not name one.
 func putRows(dir, container string, rows ...string) error {
 	at := filepath.Join(dir, "volumes", "default", container, "data")
 	if err := os.MkdirAll(at, 0o700); err != nil {

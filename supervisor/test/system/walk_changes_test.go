@@ -19,14 +19,14 @@ import (
 	"supd/supervisor/test/waittest"
 )
 
-// TestLongWalkChanges gives sets of three, with default settings, one random definition after the other, most of them bad: programs that
-// die after a while, on all ordinals or one, or that never get ready, and wrong probes. Daemons are killed meanwhile, and members. An observer
-// that reads /proc alone judges:
+// TestLongWalkChanges applies a series of random definitions to sets of three members with default settings. Most definitions are bad: the
+// program exits after a while or never becomes ready, on one ordinal or on all, or the liveness probe is wrong. Daemons and members are
+// killed in the meantime. An observer that reads only /proc checks that:
 //
-//   - a bad revision costs one member, or as many as could be ready for 10 s one after the other before the first died;
-//   - undo, or a good revision, has all three run again with no hand on them.
+//   - a bad revision reaches one member, or as many as can each be ready for 10 s before the first one exits;
+//   - after an undo or a good revision, all three members run again without manual help.
 //
-// SUPD_WALK_SEED and SUPD_WALK_FOR are those of TestLongWalk.
+// SUPD_WALK_SEED and SUPD_WALK_FOR have the same meaning as for TestLongWalk.
 func TestLongWalkChanges(t *testing.T) {
 	waittest.Long(t)
 	if os.Geteuid() != 0 {
@@ -66,14 +66,14 @@ func TestLongWalkChanges(t *testing.T) {
 	for r := rand.New(rand.NewPCG(seed, 100)); time.Now().Before(end) && !t.Failed(); {
 		<-time.After(time.Duration(5+r.IntN(15)) * time.Second)
 		n := 1 + r.IntN(3)
-		t.Logf("supd of node %d is killed", n)
+		t.Logf("killing supd on node %d", n)
 		if err := errors.Join(world.end(n, partSupd, true), world.begin(n, partSupd)); err != nil {
 			t.Error(err)
 		}
 	}
 }
 
-// changing is a set that gets one definition after the other.
+// changing is a set that receives a series of definitions.
 type changing struct {
 	t        *testing.T
 	world    *walkProcesses
@@ -85,10 +85,10 @@ type changing struct {
 	generation int
 }
 
-// badly is how a revision fails.
+// badly describes how a revision fails.
 type badly struct {
-	after    int // seconds that the program lives; 0: it goes on
-	only     int // of this ordinal alone; 3: of all
+	after    int // seconds until the program exits, or 0 if it keeps running
+	only     int // the only ordinal that fails, or 3 if all do
 	unready  bool
 	liveness string
 }
@@ -96,7 +96,7 @@ type badly struct {
 func (b badly) String() string {
 	who := fmt.Sprintf("on member %d", b.only)
 	if b.only == 3 {
-		who = "on all"
+		who = "on all members"
 	}
 	switch {
 	case b.liveness != "":
@@ -107,10 +107,11 @@ func (b badly) String() string {
 	return fmt.Sprintf("dies after %d s %s", b.after, who)
 }
 
-// reaches is the lowest ordinal that may be given it: the next below the first bad one when that has been ready for 10 s.
+// reaches returns the lowest ordinal that the rollout may reach. It advances by one ordinal for each 10 s that the first bad member stays
+// ready.
 func (b badly) reaches() int { return min(b.only, 2) - b.after/10 }
 
-// draw gives the next bad revision.
+// draw returns the next random bad revision.
 func (c *changing) draw() badly {
 	b := badly{only: c.rand.IntN(4)}
 	switch c.rand.IntN(6) {
@@ -124,7 +125,7 @@ func (c *changing) draw() badly {
 	return b
 }
 
-// define is the set's definition, bad in this way. One of generation 0 and no badness is good.
+// define returns the set's definition with the defect b. The zero value of b yields a good definition.
 func (c *changing) define(b badly) *spec.StatefulSet {
 	s := &spec.StatefulSet{APIVersion: spec.APIVersion, Kind: spec.KindStatefulSet, Metadata: spec.Meta{Namespace: spec.DefaultNS, Name: c.name}}
 	s.Spec.Replicas = new(3)
@@ -132,7 +133,7 @@ func (c *changing) define(b badly) *spec.StatefulSet {
 	// On a busy machine, a slow probe or a lapsed lease would restart a good member, which looks like the bad revision.
 	patient := spec.Duration(time.Minute)
 	s.Spec.OnNodeLoss = spec.Keep
-	on := func(bad, good string) string { // on the ordinals that it is bad on
+	on := func(bad, good string) string { // selects the bad value on the ordinals that fail
 		if b.only == 3 {
 			return bad
 		}
@@ -157,7 +158,7 @@ func (c *changing) define(b badly) *spec.StatefulSet {
 // walk changes the set until end.
 func (c *changing) walk(end time.Time) error {
 	if err := c.good(); err != nil {
-		return fmt.Errorf("at first: %w", err)
+		return fmt.Errorf("the first revision: %w", err)
 	}
 	for time.Now().Before(end) && !c.t.Failed() {
 		b := c.draw()
@@ -183,13 +184,13 @@ func (c *changing) walk(end time.Time) error {
 	return nil
 }
 
-// bear looks for a while how many members a bad revision reaches. One that the walk kills does not count.
+// bear watches for the duration d how many members a bad revision reaches. A member that the walk kills does not count.
 func (c *changing) bear(b badly, before map[string]string, d time.Duration) error {
 	struck := ""
 	if c.rand.IntN(3) == 0 && b.liveness == "" { // a member of the good revision crashes meanwhile
 		struck = spec.MemberName(c.name, 0)
 		if pid, err := strconv.Atoi(before[struck]); err == nil {
-			c.t.Logf("%s is killed", struck)
+			c.t.Logf("killing %s", struck)
 			if err := hit(9, pid); err != nil {
 				return err
 			}
@@ -207,7 +208,7 @@ func (c *changing) bear(b badly, before map[string]string, d time.Duration) erro
 	return nil
 }
 
-// leave takes the set back to a revision that was good, or gives it another good one.
+// leave rolls the set back to a good revision, or applies a new good one.
 func (c *changing) leave(good uint64) error {
 	if c.rand.IntN(2) == 0 {
 		return c.good()
@@ -216,7 +217,7 @@ func (c *changing) leave(good uint64) error {
 	if err != nil {
 		return err
 	}
-	err = waitFor(waittest.Patience, func() error { // the daemon that is asked may be away
+	err = waitFor(waittest.Patience, func() error { // the daemon may be down
 		_, _, err := c.api.UndoRollout(c.t.Context(), spec.DefaultNS, c.name, client.UndoRequest{ToRevision: good}, client.WriteOptions{})
 		if err != nil { // an undo whose response was lost has given the revision a new number
 			if now, nowErr := c.revision(); nowErr == nil && now > bad {
@@ -228,13 +229,13 @@ func (c *changing) leave(good uint64) error {
 	return errors.Join(err, c.well())
 }
 
-// good gives the set a good revision and waits until all run it.
+// good applies a good revision and waits until all members run it.
 func (c *changing) good() error {
 	c.generation++
 	return errors.Join(c.put(c.define(badly{})), c.well())
 }
 
-// revision is the number of that which the set is to run.
+// revision returns the number of the revision that the set is rolling out.
 func (c *changing) revision() (n uint64, err error) {
 	err = waitFor(waittest.Patience, func() error {
 		r, err := c.api.Rollout(c.t.Context(), spec.DefaultNS, c.name)
@@ -258,7 +259,7 @@ func (c *changing) put(s *spec.StatefulSet) error {
 	})
 }
 
-// well waits until the set is as it is wanted, and its three members run.
+// well waits until the rollout is complete and all three members run.
 func (c *changing) well() error {
 	return waitFor(walkHeal, func() error {
 		ctx, cancel := context.WithTimeout(c.t.Context(), 10*time.Second)
@@ -272,13 +273,13 @@ func (c *changing) well() error {
 			for _, w := range s.Status.WaitsFor {
 				why = append(why, w.Subject+" "+w.Message)
 			}
-			return fmt.Errorf("it is not well: %v run, %d available, %d updated: %s", lives, s.Status.AvailableReplicas, s.Status.UpdatedReplicas, strings.Join(why, "; "))
+			return fmt.Errorf("the set is not healthy: running %v, %d available, %d updated: %s", lives, s.Status.AvailableReplicas, s.Status.UpdatedReplicas, strings.Join(why, "; "))
 		}
 		return nil
 	})
 }
 
-// lives are the members that run, with their processes.
+// lives maps each running member to the ID of its current instance.
 func (c *changing) lives() map[string]string {
 	out := map[string]string{}
 	for word, lives := range c.watch.now() {

@@ -64,7 +64,7 @@ func (w *walk) changePrimaries(hosts bool) {
 	}
 }
 
-// awaitPrimary returns the primary once all is well and it could be replaced.
+// awaitPrimary waits until the cluster is healthy and a failover is possible, and returns the primary.
 func (w *walk) awaitPrimary() (primary string) {
 	w.must("the set with failover", w.heal())
 	w.must("a possible failover", waitFor(walkHeal, func() error {

@@ -17,8 +17,8 @@ import (
 	"supd/supervisor/test/waittest"
 )
 
-// TestLabWalkHosts is TestLongWalk on three hosts that boot systemd, with addresses of their own and what make install installs. There
-// also links are cut, hosts shut down and without power, and disks missing at a boot.
+// TestLabWalkHosts runs the walk of TestLongWalk on three hosts that boot systemd. Each has its own address and the files of make install.
+// This walk also cuts links, shuts hosts down, cuts their power, and boots them with a disk missing.
 func TestLabWalkHosts(t *testing.T) {
 	waittest.Long(t)
 	w := newWalk(t)
@@ -30,8 +30,8 @@ func TestLabWalkHosts(t *testing.T) {
 type walkHosts struct {
 	t      *testing.T
 	hosts  *labtest.Lab
-	disks  map[int]string // directory of the one that a host has beside its first
-	hidden [4]atomic.Bool // it is missing
+	disks  map[int]string // the mount point of each host's second disk
+	hidden [4]atomic.Bool // whether the host's second disk is missing
 }
 
 var _ walkWorld = (*walkHosts)(nil)
@@ -57,7 +57,7 @@ func newWalkHosts(t *testing.T, w *walk) *walkHosts {
 	return h
 }
 
-// root is where this process sees a host's files; "" while it is off.
+// root returns the path under which this process sees a host's files, or "" while the host is off.
 func (h *walkHosts) root(n int) string {
 	b, err := os.ReadFile(h.hosts.Host(n) + "/pid")
 	root := fmt.Sprintf("/proc/%s/root", strings.TrimSpace(string(b)))
@@ -85,7 +85,7 @@ func (h *walkHosts) command(n int, name string, args ...string) *exec.Cmd {
 	return h.hosts.Command(n, append([]string{name}, args...)...)
 }
 
-// units have what is a part of a host as processes.
+// units maps the parts of a host that are daemons to their systemd units.
 var units = map[string]string{partSupd: "supd", partKeeper: "supd-keeper"}
 
 func (h *walkHosts) end(n int, part string, kill bool) error {
@@ -102,7 +102,7 @@ func (h *walkHosts) end(n int, part string, kill bool) error {
 		return h.hide(n, part)
 	}
 	do := `systemctl stop "$1"`
-	if kill { // and nobody starts it again
+	if kill { // systemd must not restart the unit
 		do = `mkdir -p "/run/systemd/system/$1.service.d"; printf '[Service]\nRestart=no\n' >"/run/systemd/system/$1.service.d/away.conf"
 			systemctl daemon-reload; systemctl kill -s KILL "$1"`
 	}
@@ -138,7 +138,7 @@ func (h *walkHosts) sh(n int, script string, args ...string) error {
 	return nil
 }
 
-// hide boots a host without the disk on which it has a member's directory, or all of them. One that has none gets it first,
+// hide boots a host without the disk that holds one member's directory, or the whole pool. A host that has no such disk gets one first,
 // and runs with it for a while.
 func (h *walkHosts) hide(n int, part string) error {
 	host := fmt.Sprint(n)
@@ -147,7 +147,7 @@ func (h *walkHosts) hide(n int, part string) error {
 		if part == partDisk {
 			found, err := filepath.Glob(h.data(n) + "/volumes/default/data-keep-*/data/" + rowsFile)
 			if err != nil || len(found) == 0 {
-				return err // nobody's: there is nothing to hide
+				return err // the host has no member's directory to hide
 			}
 			dir = strings.TrimPrefix(filepath.Dir(found[0]), h.root(n))
 		}
@@ -155,7 +155,7 @@ func (h *walkHosts) hide(n int, part string) error {
 			return err
 		}
 		h.disks[n] = dir
-		err := waitFor(walkHeal, func() error { // its members are back on it
+		err := waitFor(walkHeal, func() error { // wait until the members' data is on the new disk
 			found, err := filepath.Glob(h.at(n, dir) + "/" + map[bool]string{true: rowsFile, false: "default"}[part == partDisk])
 			if err == nil && len(found) == 0 {
 				err = fs.ErrNotExist

@@ -22,7 +22,7 @@ const (
 	interveneAdopt       = "adopt"
 )
 
-// withIntervention gives one step in three an intervention. Steps that lose the log or a machine get none.
+// withIntervention adds an intervention to one step in three. Steps that lose the log or a machine get none.
 func withIntervention(r *rand.Rand, s walkStep) walkStep {
 	kinds := []string{interveneStop, interveneRefusedStop, interveneUndelete, interveneAdopt}
 	d := walkAction{kinds[r.IntN(len(kinds))], r.IntN(100)}
@@ -31,14 +31,14 @@ func withIntervention(r *rand.Rand, s walkStep) walkStep {
 		return s
 	}
 	s.intervention, s.first, s.while = d, nil, nil
-	if d.do == interveneAdopt { // the operator must be able to vouch that the member has ended
+	if d.do == interveneAdopt { // the operator must be able to confirm that the member has stopped
 		s.down, s.back = []string{partSupd, partKeeper, partMembers}, []string{partKeeper, partSupd}
 		s.lease, s.lasts, s.while = 0, 2, []walkAction{{"abandon", 0}}
 	}
 	return s
 }
 
-// intervene does a step with its intervention, if it has one.
+// intervene runs a step with its intervention, if it has one.
 func (w *walk) intervene(s walkStep) error {
 	pick := s.intervention.pick
 	switch s.intervention.do {
@@ -127,7 +127,7 @@ func (w *walk) expectOnlyStopped(set string, stopped []string) {
 		return nil
 	})
 	if err != nil {
-		w.fail("not well: beside the stopped %v: %v%s", stopped, err, w.explain())
+		w.fail("not healed: while %v are stopped: %v%s", stopped, err, w.explain())
 	}
 }
 

@@ -13,8 +13,8 @@ import (
 	"supd/supervisor/client"
 )
 
-// loseStores loses the raft stores of all nodes and recovers the cluster by the book, from the snapshot from before the first step:
-// node n is the one that goes on.
+// loseStores deletes the Raft stores of all nodes, and follows the manual to recover the cluster from the walk's first snapshot. Node n
+// restores the snapshot, and the others rejoin it.
 func (w *walk) loseStores(n int) error {
 	if w.users.stopped { // if no member has started on the restored directories, an operator must adopt them after the loss
 		if err := w.heal(); err != nil {
@@ -65,12 +65,12 @@ func (w *walk) loseStores(n int) error {
 		return err
 	}
 	if err := w.users.supctl(n, "restart", "keep", "--wait", "--timeout", walkHeal.String()); err != nil {
-		w.fail("not well: after a recovery: %v%s", err, w.explain())
+		w.fail("not healed: after a recovery: %v%s", err, w.explain())
 	}
 	return nil
 }
 
-// nodeID reads who a node is from its disk.
+// nodeID reads a node's ID from its disk.
 func (w *walk) nodeID(n int) (string, error) {
 	b, err := os.ReadFile(filepath.Join(w.world.data(n), "node.json"))
 	if err != nil {
@@ -83,7 +83,7 @@ func (w *walk) nodeID(n int) (string, error) {
 	return id.ID, nil
 }
 
-// supd types a command of the daemon's program on a node.
+// supd runs a supd command on a node.
 func (w *walk) supd(n int, args ...string) error {
 	out, err := w.world.command(n, "supd", args...).CombinedOutput()
 	said := strings.Join(strings.Fields(string(out)), " ")
@@ -94,7 +94,7 @@ func (w *walk) supd(n int, args ...string) error {
 	return nil
 }
 
-// replace loses a machine with its disk for good; another one takes its name.
+// replace permanently destroys a machine and its disk, and starts a new machine under the same name.
 func (w *walk) replace(n, at int) error {
 	parts := []string{partSupd, partKeeper, partMembers}
 	if slices.Contains(w.world.machine(), partHost) {

@@ -14,9 +14,9 @@ import (
 	"time"
 )
 
-// The members of walks are this test binary. Each process has in its arguments, for anybody to see, whose it is and of
-// which life: walkMark, the member's word (WALK/SET-ORDINAL), its role, and SUP_EPOCH with a number drawn at each exec. It
-// takes no lock: a second life must be seen by the observer, not prevented by the member.
+// The members of walks run this test binary. The arguments of each process show the observer which member and which life (one instance of
+// the member, from start to exit) it belongs to. They are walkMark, the member's word (WALK/SET-ORDINAL), the role, and SUP_EPOCH with a
+// number that is drawn at each exec. A member takes no lock, because the observer must detect a second instance that a lock would prevent.
 const walkMark = "supd-walk"
 
 // rowsFile is where a member keeps its rows, in each of its volumes: "NUMBER LIFE CONTAINER", each synced before the
@@ -26,12 +26,12 @@ const rowsFile = "rows"
 // rowPace is the time between two rows.
 const rowPace = 200 * time.Millisecond
 
-// walkMember is the program: MARK WORD ROLE LIFE.
+// walkMember is the members' main function. The command line is MARK WORD ROLE LIFE.
 func walkMember(args []string) int {
 	word, role, life := args[0], args[1], args[2]
 	var err error
 	switch role {
-	case "format": // the step that is done once for a new directory, as databases do: whatever is there is lost
+	case "format": // the once-only init step for a new directory; like a database's, it destroys any existing data
 		err = os.WriteFile(filepath.Join(os.Getenv("SUP_VOLUME_DATA"), rowsFile), nil, 0o600)
 	case "backup":
 		err = runWalkBackup()
@@ -76,7 +76,7 @@ func writeRows(life string) error {
 		if t.name, err = directoryName(dir); err != nil {
 			return err
 		}
-		if whole := bytes.LastIndexByte(b, '\n') + 1; whole < len(b) { // killed, or without power, within a row
+		if whole := bytes.LastIndexByte(b, '\n') + 1; whole < len(b) { // a kill or a power cut interrupted the last row
 			if err := f.Truncate(int64(whole)); err != nil {
 				return err
 			}

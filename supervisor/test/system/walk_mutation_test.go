@@ -12,57 +12,57 @@ import (
 	"supd/supervisor/test/waittest"
 )
 
-// walkMutation is a bug that a walk must find. A walk that has not met what brings it out proves nothing, so each has the
-// first seed whose walk does so early.
+// walkMutation is a bug that a walk must find. A walk that never triggers the bug proves nothing, so each mutation runs with the first
+// seed whose walk triggers it early.
 type walkMutation struct {
 	name  string
 	edits []edit
 	hosts bool
-	meets func(steps []walkStep) bool // within the first steps; nil: any walk of changed definitions does
-	want  string                      // what the walk must say
-	// intervention is that of the first step, or "" for none.
+	meets func(steps []walkStep) bool // reports whether the first steps trigger the bug; nil if any walk of changed definitions does
+	want  string                      // text that the walk's failure must contain
+	// intervention is the intervention that the first step must have, or "" for none.
 	intervention string
-	// sabotage is set for a bug that TestLabSabotage must find. It names the sabotage that brings the bug out.
+	// sabotage is set for a bug that TestLabSabotage must find. It names the sabotage that triggers the bug.
 	sabotage string
 	// opening is set for a bug that the opening of every short walk must find.
 	opening bool
 }
 
-// walkMutations are bugs that supd once had. TestSoakWalkFindsMutations tries those named by SUPD_WALK_PLANT, or all of them.
+// walkMutations are bugs that supd once had. TestSoakWalkFindsMutations tries the one named by SUPD_WALK_PLANT, or all of them.
 var walkMutations = []walkMutation{
 	{
-		name:  "without keeper no fence",
+		name:  "members are not fenced without a keeper",
 		edits: []edit{{"supervisor/keeper/guard/guard.go", "guardStep(now, deadline, length, g.alone,", "guardStep(now, now+time.Hour, length, g.alone,"}},
 		meets: func(s []walkStep) bool { return s[0].is(partSupd, partKeeper) && s[0].lasts > 2 },
-		want:  "two lives",
+		want:  "overlapping instances",
 	},
 	{
-		name:  "leases of an earlier leader are not waited for",
+		name:  "a new leader does not wait for earlier leases",
 		edits: []edit{{"supervisor/control/lease.go", "return from.Add(lease.Over(l.Longest(v.Cluster.Lease.D())))", "return from.Add(lease.Over(l.Own))"}},
-		meets: func(s []walkStep) bool { return s[0].lease > 0 && s[0].kill }, // a goodbye is waited for by another rule
-		want:  "two lives",
+		meets: func(s []walkStep) bool { return s[0].lease > 0 && s[0].kill }, // a different rule covers a clean shutdown
+		want:  "overlapping instances",
 	},
 	{
-		name:  "a keeper starts who died while it was away",
+		name:  "a returning keeper restarts dead members",
 		edits: []edit{{"supervisor/keeper/engine/adopt.go", "\t\tp.hold(\"exited while the keeper was not running\")\n", ""}},
 		meets: func(s []walkStep) bool {
 			return s[0].is(partSupd, partKeeper, partMembers) && s[0].down[2] == partMembers && s[0].lasts > 2 && s[0].gap > 3e9 &&
 				slices.Index(s[0].back, partKeeper) < slices.Index(s[0].back, partSupd) && s[0].while != nil && s[0].while[0].do == "abandon"
 		},
-		want: "two lives",
+		want: "overlapping instances",
 	},
 	{
-		name: "epochs go back with a snapshot",
+		name: "recovery from a snapshot reuses epochs",
 		edits: []edit{
 			{"raftstore/state/recover.go", "return max(n+least, uint64(max(now.UnixMilli(), 0))<<10) + spread", "return n + least + 0*spread"},
 			{"raftstore/state/apply_report.go", "if c.Epoch <= t.Cluster.Epoch || c.Epoch > lastEpoch {", "if c.Epoch > 0 {"},
 			{"supervisor/agent/reconcile/diff.go", "if f.Overtaken >= m.Epoch && p.Cluster != nil", "if f.Overtaken > 1<<63 && p.Cluster != nil"},
 		},
 		meets: func(s []walkStep) bool { return s[0].is(partStores) && s[1].is(partStores) },
-		want:  "not well",
+		want:  "not healed",
 	},
 	{
-		name:  "what is done once is done again",
+		name:  "a once-only init step runs again",
 		edits: []edit{{"supervisor/agent/reconcile/once.go", "\tif len(used) == 0 {", "\tif len(fresh) > 0 {"}},
 		meets: func(s []walkStep) bool {
 			return s[0].is() && slices.ContainsFunc(s[0].first, func(d walkAction) bool { return d.do == "remake" && d.pick%3 > 0 })
@@ -77,12 +77,12 @@ var walkMutations = []walkMutation{
 		want:  "rows are left behind",
 	},
 	{
-		name:  "a rollout believes a member when it is ready",
+		name:  "a rollout does not wait for minReady",
 		edits: []edit{{"supervisor/spec/default.go", "\t\treturn DefaultMinReady.D()\n", "\t\treturn 0\n"}},
 		want:  "and should have stopped at",
 	},
 	{
-		name: "a changed probe reaches all members at once",
+		name: "a changed probe reaches all members together",
 		edits: []edit{
 			{"supervisor/core/plan/disrupt.go", "\t\tchangeProbes: \"will switch to the updated probes once %[1]s (%[2]s)\",\n", ""},
 			{"supervisor/core/plan/update.go", "Budget: w.spendBudget(m, exemption),", "Budget: max(1000*w.spendBudget(m, exemption), state.OnlyUnready),"},
@@ -100,12 +100,12 @@ var walkMutations = []walkMutation{
 		want:  "stop is lost",
 	},
 	{
-		name: "one of two directories is adopted", edits: adoptionTakesOne, intervention: interveneAdopt,
+		name: "only one of two directories is adopted", edits: adoptionTakesOne, intervention: interveneAdopt,
 		meets: func(s []walkStep) bool { return s[0].gap == 0 },
 		want:  "does not have its old directories",
 	},
 	{
-		name:  "the final pass skips what the first has copied",
+		name:  "the final pass skips files that the first pass copied",
 		edits: []edit{{"supervisor/agent/copier/rsync.go", `append(args, "--checksum")`, `append(args, "--checksum", "--ignore-existing")`}},
 		meets: func(s []walkStep) bool {
 			return s[0].is() && len(s[0].first) == 1 && s[0].first[0].do == "move" && s[0].first[0].pick%5 > 0 && s[0].first[0].pick%2 == 0 && s[0].while == nil
@@ -137,7 +137,7 @@ var walkMutations = []walkMutation{
 		want:     "unexplained failure",
 	},
 	{
-		name:     "a firewall that drops is not reported",
+		name:     "a firewall that drops packets is not reported",
 		edits:    []edit{{"supervisor/keeper/network/reconcile.go", "\t\t\tpresent.add(a.filtered.cutOff, a.Member)\n", ""}},
 		sabotage: "drop forwarded packets",
 		want:     "unexplained failure",
@@ -150,12 +150,12 @@ var walkMutations = []walkMutation{
 	},
 }
 
-// is reports whether exactly these parts go.
+// is reports whether the step takes down exactly these parts, and leaves the lease unchanged.
 func (s walkStep) is(parts ...string) bool {
 	return s.lease == 0 && slices.Equal(slices.Sorted(slices.Values(s.down)), slices.Sorted(slices.Values(parts)))
 }
 
-// seed is the first whose walk meets what brings the bug out; 0: there is none.
+// seed returns the first seed whose walk triggers the bug, or 0 if there is none.
 func (p *walkMutation) seed() uint64 {
 	if p.meets == nil && p.sabotage == "" {
 		return 1
@@ -172,7 +172,7 @@ func (p *walkMutation) seed() uint64 {
 	return 0
 }
 
-// TestWalkMutationsFit sees to it that each bug can still be made, and met.
+// TestWalkMutationsFit checks that each mutation still applies to the source, and that some seed triggers it.
 func TestWalkMutationsFit(t *testing.T) {
 	t.Parallel()
 	for _, p := range walkMutations {
@@ -181,7 +181,7 @@ func TestWalkMutationsFit(t *testing.T) {
 		}
 		seed := p.seed()
 		if seed == 0 {
-			t.Errorf("%s: no walk meets it", p.name)
+			t.Errorf("%s: no seed triggers the bug", p.name)
 			continue
 		}
 		if p.sabotage == "" {
@@ -190,13 +190,13 @@ func TestWalkMutationsFit(t *testing.T) {
 	}
 }
 
-// TestSoakWalkFindsMutations builds daemons with one bug after the other and expects a walk to fail for it. With SUPD_WALK_BIN it
-// tries that build instead.
+// TestSoakWalkFindsMutations builds the daemons with each mutation in turn, and expects a walk to fail because of it. If SUPD_WALK_BIN is
+// set, the test uses that build instead.
 func TestSoakWalkFindsMutations(t *testing.T) {
 	waittest.Long(t)
 	which := cmp.Or(os.Getenv("SUPD_WALK_PLANT"), "all")
 	if i := slices.IndexFunc(walkMutations, func(p walkMutation) bool { return p.name == which }); which != "all" && i < 0 {
-		t.Fatalf("there is no bug called %s", which)
+		t.Fatalf("there is no mutation named %s", which)
 	}
 	for _, p := range walkMutations {
 		if which != "all" && which != p.name {
@@ -240,6 +240,6 @@ func (p *walkMutation) find(t *testing.T) {
 		found = found || strings.Contains(line, p.want)
 	}
 	if err == nil || !found {
-		t.Errorf("the walk does not find it, wanted %q: %v: %s", p.want, err, out)
+		t.Errorf("the walk did not find the bug: want a failure with %q, got %v: %s", p.want, err, out)
 	}
 }

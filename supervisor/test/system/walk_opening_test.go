@@ -28,7 +28,7 @@ func (w *walk) open() {
 				return nil
 			}
 			<-time.After(time.Second)
-			return errors.New("it has produced no new directory")
+			return errors.New("the action has produced no new directory")
 		}))
 	}
 	w.users.backingUp = true

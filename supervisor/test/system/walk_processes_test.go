@@ -20,43 +20,44 @@ import (
 	"supd/supervisor/test/waittest"
 )
 
-// walkWorld is where a walk takes place: three nodes, numbered from 1.
+// walkWorld is the environment of a walk: three nodes, numbered from 1.
 type walkWorld interface {
-	// name is how the cluster calls a node.
+	// name returns the node's name in the cluster.
 	name(n int) string
-	// data is a node's data directory and socket its API's, as this process reaches them; "" while it has no power.
+	// data and socket return the paths under which this process reaches a node's data directory and API socket. Both return "" while the
+	// node has no power.
 	data(n int) string
 	socket(n int) string
-	// home is the data directory as programs on the node call it.
+	// home returns the path of the data directory as programs on the node see it.
 	home(n int) string
-	// whole reports whether all disks are there that a node has had.
+	// whole reports whether none of the node's disks is missing.
 	whole(n int) bool
-	// machine lists the parts that make up all of a node.
+	// machine lists the parts that make up a whole node.
 	machine() []string
-	// command is a program as an operator types it on the node.
+	// command returns a command that runs on the node, as if an operator had typed it there.
 	command(n int, name string, args ...string) *exec.Cmd
-	// end takes a part from a node, begin gives it back. One that is not there any more, or again, is none.
+	// end takes a part of a node down, and begin brings it back. Each does nothing if the part is already in that state.
 	end(n int, part string, kill bool) error
 	begin(n int, part string) error
 	// setLease changes the node's configuration, for supd's next start.
 	setLease(n int, lease time.Duration) error
-	// empty puts a new machine in the place of one that has ended: it has nothing but its configuration.
+	// empty replaces a stopped machine with a new one, which has only its configuration.
 	empty(n int) error
 }
 
-// walkProcesses is a supd dev --nodes 3.
+// walkProcesses is a cluster that supd dev --nodes 3 runs.
 type walkProcesses struct {
 	t       *testing.T
 	bin     string
 	dev     *devProcess
 	keepers map[int][]string // command line of the node's keeper, program first
 
-	started sync.WaitGroup // what was brought back here
+	started sync.WaitGroup // the processes that begin has restarted
 }
 
 var _ walkWorld = (*walkProcesses)(nil)
 
-// configureWalkNodes writes the files from which supd dev starts its nodes, with a lease and a trash that are short.
+// configureWalkNodes writes the files from which supd dev starts its nodes, with a short lease and a short trash retention.
 func configureWalkNodes(t *testing.T, dir string, nodes int, lease time.Duration) {
 	t.Helper()
 	secret := filepath.Join(dir, "secret")
@@ -85,7 +86,7 @@ func newWalkProcesses(t *testing.T, bin string, lease time.Duration) *walkProces
 	dir := openDir(t)
 	configureWalkNodes(t, dir, 3, lease)
 	w := &walkProcesses{t: t, bin: bin, keepers: map[int][]string{}}
-	t.Cleanup(w.started.Wait) // after Ctrl-C has ended all
+	t.Cleanup(w.started.Wait) // runs after Ctrl-C has stopped every process
 	w.dev = startDevOf(t, bin, 0, dir)
 	return w
 }
@@ -107,7 +108,7 @@ func (w *walkProcesses) command(n int, name string, args ...string) *exec.Cmd {
 	return c
 }
 
-// pids are the processes that are a part of a node.
+// pids returns the processes of one part of a node.
 func (w *walkProcesses) pids(n int, part string) []int {
 	if part == partSupd {
 		return slices.DeleteFunc([]int{w.dev.pid(w.t, n, "supd.pid")}, func(pid int) bool { return pid == 0 || !alive(pid) })
@@ -138,7 +139,7 @@ func (w *walkProcesses) end(n int, part string, kill bool) error {
 	return waitFor(waittest.Patience, func() error {
 		for _, pid := range pids {
 			if alive(pid) {
-				return fmt.Errorf("%s of node %d, process %d, does not end", part, n, pid)
+				return fmt.Errorf("%s of node %d (process %d) has not exited", part, n, pid)
 			}
 		}
 		return nil
@@ -153,7 +154,7 @@ func (w *walkProcesses) begin(n int, part string) error {
 	if part == partKeeper {
 		line := w.keepers[n]
 		if len(line) == 0 {
-			return nil // there was none: supd starts it
+			return nil // the node had no keeper, so supd starts one
 		}
 		c = exec.Command(line[0], line[2:]...)
 		c.Args[0] = line[1]
@@ -171,17 +172,17 @@ func (w *walkProcesses) begin(n int, part string) error {
 	}
 	ended := make(chan struct{})
 	w.started.Go(func() {
-		_ = c.Wait() // it may be killed again
+		_ = c.Wait() // the walk may kill the process again
 		close(ended)
 	})
-	return waitFor(waittest.Patience, func() error { // until it can be seen: nobody starts it twice
+	return waitFor(waittest.Patience, func() error { // wait until the process is visible, so that it is not started twice
 		select {
 		case <-ended:
 			return nil
 		default:
 		}
 		if len(w.pids(n, part)) == 0 {
-			return fmt.Errorf("%s of node %d does not begin", part, n)
+			return fmt.Errorf("%s of node %d has not started", part, n)
 		}
 		return nil
 	})

@@ -9,22 +9,23 @@ import (
 	"time"
 )
 
-// walkStep is one round of a walk: what a node loses and for how long, what operators do meanwhile, how it comes back.
+// walkStep is one round of a walk. It says which parts of a node fail and for how long, what operators do in the meantime, and how the
+// parts come back.
 type walkStep struct {
 	node  int
-	lease int           // before, the node leads and grants leases so many times as long as the others; 0: not
-	down  []string      // what ends, in this order
-	kill  bool          // at once, else as an operator stops it
-	lasts float64       // in leases: a node is lost after 1.2
-	back  []string      // what comes back, in this order
-	gap   time.Duration // between two that come back
-	first []walkAction  // while nothing is wrong
-	while []walkAction  // once the node is lost, or while it is away
-	// intervention spans the step; its do is "" if there is none.
+	lease int           // if not 0, the node first becomes the leader, with a lease this many times as long as the others'
+	down  []string      // the parts that fail, in this order
+	kill  bool          // whether the parts are killed instead of stopped cleanly
+	lasts float64       // length of the failure in leases; a node is Lost after 1.2
+	back  []string      // the parts that come back, in this order
+	gap   time.Duration // pause between two parts that come back
+	first []walkAction  // actions before the failure
+	while []walkAction  // actions during the failure, after the node is Lost if the failure lasts long enough
+	// intervention spans the whole step. Its field do is "" if the step has none.
 	intervention walkAction
 }
 
-// walkAction is one thing that an operator does; what it hits depends on what there is.
+// walkAction is one thing that an operator does. Its target depends on pick and on the cluster's state at that time.
 type walkAction struct {
 	do   string
 	pick int
@@ -48,33 +49,33 @@ func (s walkStep) String() string {
 	return fmt.Sprintf("%s first %v, meanwhile %v", out, s.first, s.while)
 }
 
-// ends reports whether an operator can vouch that no member runs on the node, nor is started there.
+// ends reports whether an operator can be sure that no member runs on the node, and that none will start there.
 func (s walkStep) ends() bool {
 	return slices.Contains(s.down, partHost) || (slices.Contains(s.down, partKeeper) && slices.Contains(s.down, partMembers))
 }
 
 func (d walkAction) String() string { return fmt.Sprintf("%s/%d", d.do, d.pick) }
 
-// What a node can lose. Of a host with systemd also its link, its power, its disks.
+// These are the parts that a node can lose. Only a host with systemd can lose its link, its power or its disks.
 const (
 	partSupd    = "supd"
 	partKeeper  = "keeper"
 	partMembers = "members"
 	partLink    = "link"
 	partHost    = "host"
-	partDisk    = "disk"    // of a member: missing at a boot
-	partPool    = "pool"    // the disk with all directories: missing at a boot
-	partStores  = "stores"  // the raft stores of all nodes: recovered from the walk's first snapshot
-	partMachine = "machine" // for good, with its disk: forgotten, and another takes its name
+	partDisk    = "disk"    // one member's disk is missing at boot
+	partPool    = "pool"    // the disk with all volumes is missing at boot
+	partStores  = "stores"  // the Raft stores of all nodes are lost, and recovered from the walk's first snapshot
+	partMachine = "machine" // the machine and its disk are lost permanently, and a new machine takes the node's name
 )
 
-// walkKind is what may happen to a node, by its weight. Heavy are those that need company to do harm: a takeover while
-// something still runs on the node, or is started there again.
+// walkKind is a kind of failure, with its weight in the random choice. The heaviest kinds are those that do harm only in combination: a
+// takeover while a member still runs on the node, or is restarted there.
 type walkKind struct {
 	weight int
 	down   []string
 	lease  bool
-	hosts  bool // only where nodes are hosts
+	hosts  bool // only for walks whose nodes are hosts
 }
 
 var walkKinds = []walkKind{
@@ -97,7 +98,7 @@ var walkKinds = []walkKind{
 	{weight: 2, down: []string{partPool}, hosts: true},
 }
 
-// What operators do, by weight.
+// walkActions lists the operators' actions, with their weights in the random choice.
 var walkActions = []struct {
 	weight int
 	do     string
@@ -127,7 +128,7 @@ var walkActions = []struct {
 	{3, "backup"},
 }
 
-// walkSchedule gives the first n steps of a seed's walk.
+// walkSchedule returns the first n steps of the walk for a seed.
 func walkSchedule(seed uint64, n int, hosts bool) []walkStep {
 	r := rand.New(rand.NewPCG(seed, 1))
 	interventions := rand.New(rand.NewPCG(seed, 7))
@@ -151,10 +152,10 @@ func aWalkStep(r *rand.Rand, hosts bool) walkStep {
 	})]
 	s := walkStep{node: 1 + r.IntN(3), down: slices.Clone(kind.down), kill: r.IntN(2) == 0, lasts: 1.6 + 0.8*r.Float64()}
 	if r.IntN(6) == 0 {
-		s.lasts = r.Float64() // too short for anybody to take over
+		s.lasts = r.Float64() // too short for a takeover
 	}
 	if kind.lease {
-		s.lease, s.lasts = 4, 3 // a keeper ends what is fenced in the last third of a lease
+		s.lease, s.lasts = 4, 3 // a keeper stops fenced members in the last third of a lease
 	}
 	s.back = slices.Clone(s.down)
 	r.Shuffle(len(s.back), func(i, j int) { s.back[i], s.back[j] = s.back[j], s.back[i] })
@@ -175,7 +176,7 @@ func someActions(r *rand.Rand, n int) []walkAction {
 	return out
 }
 
-// byWeight gives one of n by their weights.
+// byWeight returns a random index below n, with a probability in proportion to its weight.
 func byWeight(r *rand.Rand, n int, weight func(int) int) int {
 	sum := 0
 	for i := range n {
@@ -187,16 +188,16 @@ func byWeight(r *rand.Rand, n int, weight func(int) int) int {
 			return i
 		}
 	}
-	panic("weights that change")
+	panic("the weights changed during the choice")
 }
 
-func TestWalkScheduleIsOfItsSeed(t *testing.T) {
+func TestWalkScheduleIsDeterministic(t *testing.T) {
 	t.Parallel()
 	for _, hosts := range []bool{false, true} {
 		for seed := range uint64(20) {
 			a, b := walkSchedule(seed, 400, hosts), walkSchedule(seed, 150, hosts)
 			if fmt.Sprint(a[:150]) != fmt.Sprint(b) {
-				t.Errorf("seed %d: two schedules", seed)
+				t.Errorf("seed %d: got two different schedules, want the same one twice", seed)
 			}
 			kinds, actions, interventions := map[string]int{}, map[string]int{}, map[string]bool{}
 			for _, s := range a {

@@ -15,7 +15,7 @@ import (
 	"supd/supervisor/spec"
 )
 
-// walkSnapshot is what the members' rows were when a volume snapshot was requested.
+// walkSnapshot holds the members' rows at the time when a volume snapshot was requested.
 type walkSnapshot struct {
 	name string
 	rows map[string]string // by volume name, without those on disks that could not be read
@@ -27,7 +27,7 @@ type walkSetCopy struct {
 
 	operation string
 	earlier   *spec.SetCopy // the set's latest operation before this one, or nil
-	before    []spec.Volume // of the set
+	before    []spec.Volume // the set's volumes before the operation
 }
 
 // setCopy stops the set with volumes, and begins a snapshot or a restore of the latest snapshot. It does not wait, so that
@@ -95,7 +95,7 @@ func (u *walkUsers) noteSetCopy(at int, op *walkSetCopy) {
 		u.w.t.Logf("the contents of the restored volumes will not be checked: %v", err)
 	}
 	for _, v := range volumes {
-		if rows, ok := op.rows[claimOf(v.Metadata.Name)]; ok && !hasVolume(op.before, &v) && v.Status.Phase != spec.VolumePending { // not of a rebuild
+		if rows, ok := op.rows[claimOf(v.Metadata.Name)]; ok && !hasVolume(op.before, &v) && v.Status.Phase != spec.VolumePending { // a Pending volume belongs to a rebuild
 			u.w.books.expectRestored(containerOf(&v), rows)
 		}
 	}
@@ -184,7 +184,7 @@ func readRows(data, container string) (string, error) {
 type snapshotCopy struct {
 	node   int
 	rows   string
-	missed int // consecutive looks that did not find it
+	missed int // consecutive scans that did not find the directory
 }
 
 // expectSnapshot records that a container must have exactly these rows until it is released.
@@ -212,7 +212,7 @@ func (w *walkBooks) snapshotsLocked(node int, data string) (wrong []string) {
 		if s.missed++; err == nil {
 			s.missed = 0
 		}
-		if (err == nil && rows != s.rows) || s.missed == 3 { // it was not just being moved
+		if (err == nil && rows != s.rows) || s.missed == 3 { // a directory that is only being renamed would have reappeared by now
 			wrong = append(wrong, fmt.Sprintf("wrong snapshot: %s on node %d has %s (%v), but its member had %s", container, node, describeRows(rows), err, describeRows(s.rows)))
 			delete(w.snapshots, container)
 		}
@@ -229,7 +229,7 @@ func (w *walkBooks) restoredLocked(node int, now map[string]found) (wrong []stri
 		}
 		b, err := os.ReadFile(f.path)
 		if err != nil {
-			continue // it is being moved, and the next look finds it
+			continue // the directory is being moved, and the next scan finds it
 		}
 		delete(w.restored, f.container)
 		own := strings.Index(string(b), " "+f.container+"\n")

@@ -20,26 +20,26 @@ import (
 )
 
 const (
-	walkLength = 45 * time.Second // without SUPD_WALK_FOR
-	walkLease  = 4 * time.Second  // in such a short walk; else the lease is the product's default
+	walkLength = 45 * time.Second // the default for SUPD_WALK_FOR
+	walkLease  = 4 * time.Second  // for a walk of the default length; other walks use the product's default lease
 	walkTrash  = 30 * time.Second
-	walkHeal   = 4 * time.Minute // for all to be well; a busy machine takes long
+	walkHeal   = 4 * time.Minute // time limit for the cluster to become healthy, which is generous for a busy machine
 )
 
-// TestLongWalk walks at random over all that an operator can do with a cluster of three processes, while one, two or three
-// parts of a node are away, mostly for longer than a lease: so members are taken over. An observer that believes nothing
-// the cluster says, and reads /proc and the disks only, judges:
+// TestLongWalk runs random operator commands against a cluster of three processes, while one, two or three parts of a node are down. Most
+// failures last longer than a lease, so other nodes take over the members. An observer that trusts nothing that the cluster reports, and
+// reads only /proc and the disks, checks that:
 //
-//   - never two lives of a member at one instant;
-//   - no row that a member has synced is gone, left behind in a directory that nobody gave up, or missing after a move;
+//   - two instances of a member never run at the same time;
+//   - no row that a member has synced is gone, left behind in a directory that was not abandoned, or missing after a move;
 //   - a snapshot has the rows of its stopped members, and restored members continue exactly those;
 //   - a backup that is shown as successful has finished, and one succeeds again after every failure;
-//   - nobody is shown as running and healthy for long who is not;
+//   - no dead member is shown as running and healthy for long;
 //   - a stopped member stays stopped, a set is repaired while its stop is pending, and directories are adopted together;
-//   - all is well again some time after the last disturbance.
+//   - the cluster becomes healthy again after the last failure.
 //
-// SUPD_WALK_SEED repeats a schedule: it is a pure function of the seed, what it hits at that moment is not. SUPD_WALK_FOR is how
-// long it goes on. SUPD_WALK_BIN names a directory with other builds of supd, supctl and supd-keeper.
+// SUPD_WALK_SEED repeats a schedule. The schedule is a pure function of the seed, but the state that each step meets is not. SUPD_WALK_FOR
+// sets the walk's length. SUPD_WALK_BIN names a directory with other builds of supd, supctl and supd-keeper.
 func TestLongWalk(t *testing.T) {
 	waittest.Long(t)
 	if os.Geteuid() != 0 {
@@ -57,37 +57,37 @@ func TestLongWalk(t *testing.T) {
 	w.run(false)
 }
 
-// walk is one run.
+// walk is one run of a random walk.
 type walk struct {
 	t       *testing.T
 	seed    uint64
 	length  time.Duration
 	lease   time.Duration
-	longest time.Duration // lease that any node has had
-	bin     string        // "": what this source builds
+	longest time.Duration // the longest lease that any node has had
+	bin     string        // directory of the programs under test, or "" to build them from this source
 	exe     string        // the members' program, on the nodes
-	id      string        // begins their words
+	id      string        // prefix of the members' words
 	dir     string
 	world   walkWorld
 	watch   *observer
 	books   *walkBooks
 	users   *walkUsers
 
-	mu    sync.Mutex         // guards what follows
+	mu    sync.Mutex         // guards the fields below
 	shown map[string]*untrue // by node and member
 	wrong []string
 }
 
-// untrue is a member that is shown as running and healthy and does not run.
+// untrue tracks a member that is shown as running and healthy although it has no process.
 type untrue struct {
 	since time.Time
-	looks int // a busy machine looks rarely, and its daemons speak rarely
+	looks int // counted as well, because scans and the daemons' reports are both rare on a busy machine
 }
 
-// forLong reports whether that is no news on its way any more.
+// forLong reports whether the status has been wrong for longer than a delayed report can explain.
 func (u *untrue) forLong() bool { return time.Since(u.since) > 12*time.Second && u.looks > 8 }
 
-// newWalk reads what is asked for.
+// newWalk creates a walk with the settings from the environment.
 func newWalk(t *testing.T) *walk {
 	t.Helper()
 	w := &walk{t: t, lease: walkLease, shown: map[string]*untrue{}, books: newWalkBooks()}
@@ -109,7 +109,7 @@ func (w *walk) run(hosts bool) {
 	w.watch = newObserver(walkMark, 8)
 	w.watch.pace = 20 * time.Millisecond
 	defer goOn(w.t.Context(), w.watch.run)()
-	defer goOn(w.t.Context(), w.judge)() // ends before the observer, whom it asks
+	defer goOn(w.t.Context(), w.judge)() // the judge uses the observer, so it stops first
 
 	w.users = newWalkUsers(w)
 	w.must("the first sets", w.heal())
@@ -127,12 +127,12 @@ func (w *walk) run(hosts bool) {
 		w.must("step", w.intervene(s))
 		healed := time.Now()
 		if err := w.heal(); err != nil {
-			w.fail("not well: %s after the end of all disturbances: %v%s", time.Since(healed).Round(time.Second), err, w.explain())
+			w.fail("not healed: %s after the end of all failures: %v%s", time.Since(healed).Round(time.Second), err, w.explain())
 			break
 		}
-		w.t.Logf("      all well after %.1fs", time.Since(healed).Seconds())
+		w.t.Logf("      healthy after %.1fs", time.Since(healed).Seconds())
 		w.checkBackups()
-		if slices.Contains(s.down, partMachine) { // no recovery goes on from a file that does not know the node
+		if slices.Contains(s.down, partMachine) { // a recovery needs a snapshot that knows the new node
 			w.must("a snapshot", w.users.save(w.first()))
 		}
 	}
@@ -140,7 +140,7 @@ func (w *walk) run(hosts bool) {
 	w.t.Logf("%d steps; %s", steps, w.users.tally())
 }
 
-// goOn runs f beside the caller until what it returns is called.
+// goOn runs f in a goroutine. The returned function cancels f and waits for it.
 func goOn(ctx context.Context, f func(context.Context)) (end func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	var wg sync.WaitGroup
@@ -151,10 +151,10 @@ func goOn(ctx context.Context, f func(context.Context)) (end func()) {
 	}
 }
 
-// first is the snapshot that is taken before all steps, and again when a machine has taken the place of another.
+// first returns the path of the cluster snapshot that is taken before the first step, and again after a machine is replaced.
 func (w *walk) first() string { return filepath.Join(w.dir, "first.supd") }
 
-// fail notes what is wrong, once.
+// fail reports a violation, unless the same one has been reported before.
 func (w *walk) fail(format string, args ...any) {
 	text := fmt.Sprintf(format, args...)
 	w.mu.Lock()
@@ -172,14 +172,14 @@ func (w *walk) must(what string, err error) {
 	}
 }
 
-// lost is when a node that is not heard of is lost, at the latest.
+// lost returns the longest time that can pass before a silent node is declared Lost.
 func (w *walk) lost() time.Duration {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.longest + w.longest/5 + time.Second
 }
 
-// step does one round but for the healing.
+// step runs one round, but does not wait for the cluster to heal.
 func (w *walk) step(s walkStep) error {
 	others := slices.DeleteFunc([]int{1, 2, 3}, func(n int) bool { return n == s.node })
 	for _, d := range s.first {
@@ -202,7 +202,7 @@ func (w *walk) step(s walkStep) error {
 		}
 	}
 	if s.lease > 0 {
-		defer func() { w.must("the lease of before", w.relet(s.node, w.lease)) }()
+		defer func() { w.must("restoring the previous lease", w.relet(s.node, w.lease)) }()
 	}
 	over := time.After(time.Duration(s.lasts * float64(w.lease)))
 	if s.lasts > 1.2 && slices.ContainsFunc(s.down, func(p string) bool { return p != partKeeper && p != partMembers }) {
@@ -219,7 +219,7 @@ func (w *walk) step(s walkStep) error {
 			<-time.After(s.gap)
 		}
 		if part == partMembers {
-			continue // the keeper, or supd, starts them
+			continue // the keeper or supd starts the members
 		}
 		if err := w.world.begin(s.node, part); err != nil {
 			return err
@@ -228,7 +228,7 @@ func (w *walk) step(s walkStep) error {
 	return nil
 }
 
-// end takes a part of a node; its members are processes like others in every world.
+// end takes a part of a node down. In every world, it kills the members directly, as ordinary processes.
 func (w *walk) end(n int, part string, kill bool) error {
 	if part != partMembers {
 		return w.world.end(n, part, kill)
@@ -247,7 +247,7 @@ func (w *walk) end(n int, part string, kill bool) error {
 	return hit(9, pids...)
 }
 
-// lead has a node with a lease of its own lead the cluster for a while.
+// lead gives node n a different lease, and makes it the leader for a while.
 func (w *walk) lead(n int, lease time.Duration) error {
 	w.mu.Lock()
 	w.longest = max(w.longest, lease)
@@ -257,7 +257,7 @@ func (w *walk) lead(n int, lease time.Duration) error {
 		return err
 	}
 	w.users.try(n, "cluster", "transfer-leader", w.world.name(n))
-	<-time.After(w.lease / 2) // it grants leases
+	<-time.After(w.lease / 2) // let the node grant leases
 	return nil
 }
 
@@ -292,20 +292,20 @@ func askDaemon(world walkWorld, n int, f func(context.Context, *client.Client) e
 	return f(ctx, api)
 }
 
-// awaitLost waits until a node is taken for lost by another, or that has had the time.
+// awaitLost waits until the node asked reports node n as Lost, or until it has had enough time to do so.
 func (w *walk) awaitLost(asked, n int) {
-	_ = waitFor(2*w.lost(), func() error { // whatever is said then, the walk goes on
+	_ = waitFor(2*w.lost(), func() error { // the walk continues whatever the answer is
 		return w.ask(asked, func(ctx context.Context, api *client.Client) error {
 			node, _, err := client.Get[spec.Node](ctx, api, client.Nodes, "", w.world.name(n), client.ReadOptions{})
 			if err == nil && node.Status.State != spec.NodeLost {
-				err = fmt.Errorf("it is %s", node.Status.State)
+				err = fmt.Errorf("the node is %s, want Lost", node.Status.State)
 			}
 			return err
 		})
 	})
 }
 
-// heal ends what may still be wrong and waits until all is well.
+// heal repairs any remaining failure and waits until the cluster is healthy.
 func (w *walk) heal() error {
 	for n := 1; n <= 3; n++ {
 		for _, part := range w.world.machine() {
@@ -317,7 +317,7 @@ func (w *walk) heal() error {
 	deadline := time.Now().Add(walkHeal)
 	wanted := false
 	for {
-		err := errors.New("not all is wanted")
+		err := errors.New("the desired state has not been applied")
 		if !wanted {
 			if e := w.users.wantAll(); e != nil {
 				err = e
@@ -340,7 +340,7 @@ func (w *walk) heal() error {
 	}
 }
 
-// well reports whether all nodes and sets are as wanted, and exactly their members run.
+// well returns nil if all nodes and sets are in their desired state, and only the sets' members are running.
 func (w *walk) well(ctx context.Context, api *client.Client) error {
 	nodes, _, err := client.List[spec.Node](ctx, api, client.Nodes, client.ReadOptions{Consistent: true})
 	if err != nil {
@@ -352,7 +352,7 @@ func (w *walk) well(ctx context.Context, api *client.Client) error {
 		}
 	}
 	if len(nodes) != 3 {
-		return fmt.Errorf("there are %d nodes", len(nodes))
+		return fmt.Errorf("got %d nodes, want 3", len(nodes))
 	}
 	sets, _, err := client.List[spec.StatefulSet](ctx, api, client.StatefulSets, client.ReadOptions{Consistent: true})
 	if err != nil {
@@ -375,16 +375,16 @@ func (w *walk) well(ctx context.Context, api *client.Client) error {
 			return err
 		}
 		if !m.Status.Ready || len(lives[m.Metadata.Name]) != 1 {
-			return fmt.Errorf("member %s is %s (%s); seen are %v", m.Metadata.Name, m.Status.Phase, m.Status.Message, lives[m.Metadata.Name])
+			return fmt.Errorf("member %s is %s (%s), and the observer sees %v", m.Metadata.Name, m.Status.Phase, m.Status.Message, lives[m.Metadata.Name])
 		}
 	}
 	if len(lives) != len(members) {
-		return fmt.Errorf("there are %d members, and processes of %d", len(members), len(lives))
+		return fmt.Errorf("there are %d members, but the observer sees processes of %d", len(members), len(lives))
 	}
 	return nil
 }
 
-// lives are those of this walk's members, by their names.
+// lives returns the running instances of this walk's members, by member name.
 func (w *walk) lives() map[string]map[string][]lifeProcess {
 	out := map[string]map[string][]lifeProcess{}
 	for word, l := range w.watch.now() {
@@ -395,7 +395,7 @@ func (w *walk) lives() map[string]map[string][]lifeProcess {
 	return out
 }
 
-// judge looks at all once a second, until ctx ends.
+// judge checks the invariants once a second, until ctx ends.
 func (w *walk) judge(ctx context.Context) {
 	for pause(ctx, time.Second) {
 		for n := 1; n <= 3; n++ {
@@ -403,7 +403,7 @@ func (w *walk) judge(ctx context.Context) {
 			w.compareShown(n)
 		}
 		for _, b := range w.watch.breaches(w.id + "/") {
-			w.fail("two lives: %s", b)
+			w.fail("overlapping instances: %s", b)
 		}
 	}
 }
@@ -417,7 +417,7 @@ func (w *walk) readBooks(n int) {
 	}
 }
 
-// compareShown tells of members that a node has shown for long as running and healthy, and that don't run.
+// compareShown reports dead members that a node has shown as running and healthy for too long.
 func (w *walk) compareShown(n int) {
 	var members []spec.Member
 	_ = w.ask(n, func(ctx context.Context, api *client.Client) (err error) { // a daemon that does not answer shows nothing
@@ -449,11 +449,11 @@ func (w *walk) compareShown(n int) {
 	}
 	w.mu.Unlock()
 	for _, name := range late {
-		w.fail("not true: node %d shows %s as running and healthy, and no process of it is there", n, name)
+		w.fail("wrong status: node %d shows %s as running and healthy, but the member has no process", n, name)
 	}
 }
 
-// explain is what the cluster says about itself, for the report of a failure.
+// explain returns the cluster's own account of its state, to be added to a failure message.
 func (w *walk) explain() string {
 	out := "\n"
 	for n := 1; n <= 3; n++ {

@@ -18,20 +18,20 @@ import (
 	"supd/supervisor/sys/xslices"
 )
 
-// walkUsers types what operators type, each command on one of the nodes.
+// walkUsers runs the operators' commands, each on one of the nodes.
 type walkUsers struct {
 	w      *walk
 	sets   []*walkSet
 	counts map[string]int
 
-	stopped   bool         // the set with volumes, for a snapshot or a restore
+	stopped   bool         // the set with volumes is stopped for a snapshot or a restore
 	copying   *walkSetCopy // nil if none was requested in this step
-	snapshots int          // numbers their names
-	latest    walkSnapshot // of the complete snapshots, or zero
+	snapshots int          // counter for the snapshots' names
+	latest    walkSnapshot // the latest complete snapshot, or zero
 	backingUp bool         // a backup was requested in this step
 }
 
-// walkSet is a set as it is wanted.
+// walkSet is the desired state of a set.
 type walkSet struct {
 	name       string
 	volumes    []string
@@ -45,7 +45,7 @@ func newWalkUsers(w *walk) *walkUsers {
 	}}
 }
 
-// define is the set's definition: each member writes rows into its volumes, and its directory is formatted once.
+// define returns the set's definition. Each member writes rows into its volumes, and its directory is formatted once.
 func (u *walkUsers) define(s *walkSet) *spec.StatefulSet {
 	d := &spec.StatefulSet{APIVersion: spec.APIVersion, Kind: spec.KindStatefulSet, Metadata: spec.Meta{Name: s.name}}
 	d.Spec.Replicas, d.Spec.PodManagementPolicy, d.Spec.MinReady = &s.replicas, spec.Parallel, new(spec.Duration)
@@ -61,7 +61,7 @@ func (u *walkUsers) define(s *walkSet) *spec.StatefulSet {
 	timeout := spec.Duration(2 * time.Second)
 	p := spec.Process{Name: "main", Exec: program("start")}
 	p.Env, p.Stop.Timeout = spec.Env{{Name: "GENERATION", Value: fmt.Sprint(s.generation)}, {Name: "PASSWORD", FromSecret: "walk/password"}}, &timeout
-	if len(s.volumes) > 0 { // the backup has its own word, because it is not a life of the member
+	if len(s.volumes) > 0 { // the backup has its own word, so that it does not count as an instance of the member
 		command := []string{u.w.exe, walkMark, u.w.id + "-backup/${member.name}", "backup", "0"}
 		p.Backups = []spec.Backup{{Name: walkBackup, Command: command, Every: spec.Duration(time.Minute)}}
 	}
@@ -69,12 +69,12 @@ func (u *walkUsers) define(s *walkSet) *spec.StatefulSet {
 	return d
 }
 
-// try types a command on a node. What it answers is for the log.
+// try runs a supctl command on a node, and only logs the result.
 func (u *walkUsers) try(n int, args ...string) {
-	_ = u.supctl(n, args...) // it has logged what was answered
+	_ = u.supctl(n, args...) // supctl has logged the result
 }
 
-// supctl types a command on a node.
+// supctl runs a supctl command on a node.
 func (u *walkUsers) supctl(n int, args ...string) error { return u.typed(n, nil, args...) }
 
 func (u *walkUsers) typed(n int, in any, args ...string) error {
@@ -119,19 +119,19 @@ func (u *walkUsers) tally() string {
 	return strings.Join(out, ", ")
 }
 
-// apply wants a set as it is defined now.
+// apply applies a set's current definition.
 func (u *walkUsers) apply(n int, s *walkSet) error {
 	return u.typed(n, u.define(s), "apply", "-f", "-", "--reason", fmt.Sprintf("%s with %v, %d", s.name, s.volumes, s.generation))
 }
 
-// wantAll takes off what keeps the cluster from work, and wants all sets with all their members.
+// wantAll unfreezes the cluster, uncordons every node, and applies all sets with three replicas.
 func (u *walkUsers) wantAll() error {
 	err := u.supctl(1, "cluster", "unfreeze")
 	for n := 1; n <= 3 && err == nil; n++ {
 		err = u.supctl(1, "node", "uncordon", u.w.world.name(n))
 	}
 	if err == nil {
-		if err = u.supctl(1, "secret", "create", "walk", "--generate", "password"); isRefusal(err) { // it exists
+		if err = u.supctl(1, "secret", "create", "walk", "--generate", "password"); isRefusal(err) { // the secret already exists
 			err = nil
 		}
 	}
@@ -144,7 +144,7 @@ func (u *walkUsers) wantAll() error {
 	return err
 }
 
-// do is one action, typed on node at, while another is struck.
+// do performs one action on node at. Node struck is the one that fails in this step.
 func (u *walkUsers) do(d walkAction, at, struck int) {
 	s := u.sets[d.pick%len(u.sets)]
 	member := fmt.Sprintf("%s-%d", s.name, d.pick%3)
@@ -157,7 +157,7 @@ func (u *walkUsers) do(d walkAction, at, struck int) {
 		s.generation++
 		_ = u.apply(at, s)
 	case "restart":
-		u.try(at, "secret", "delete", "walk") // refused: if it were not, no member could start
+		u.try(at, "secret", "delete", "walk") // must be refused, or no member could start
 		u.try(at, "secret", "update", "walk", "--generate", "password")
 		u.try(at, "restart", s.name)
 	case "restart-member":
@@ -188,17 +188,17 @@ func (u *walkUsers) do(d walkAction, at, struck int) {
 		u.restore(at)
 	case "transfer-leader":
 		u.try(at, "cluster", "transfer-leader")
-	case "kill-supd": // it is not away for long
+	case "kill-supd": // the daemon restarts immediately
 		n := 1 + (struck+d.pick%2)%3
 		u.w.must("kill-supd", errors.Join(u.w.world.end(n, partSupd, true), u.w.world.begin(n, partSupd)))
 	case "freeze":
 		u.try(at, "cluster", "freeze")
 	default:
-		panic("nobody knows how to " + d.do)
+		panic("unknown action " + d.do)
 	}
 }
 
-// remake deletes the set with volumes and makes it again with others.
+// remake deletes the set with volumes and recreates it with a different list of volumes.
 func (u *walkUsers) remake(at, pick int) {
 	s := u.sets[1]
 	if u.supctl(at, "delete", "sts", s.name) != nil {
@@ -206,7 +206,7 @@ func (u *walkUsers) remake(at, pick int) {
 	}
 	wait := fmt.Sprint(u.w.lost())
 	if u.supctl(at, "wait", "sts/"+s.name, "--for=deleted", "--timeout", wait) != nil {
-		return // some of it is on the node that is away
+		return // part of the set is on the node that is down
 	}
 	s.volumes = [][]string{{"data"}, {"data", "log"}, {"data", "log", "more"}}[pick%3]
 	_ = u.apply(at, s)
@@ -255,7 +255,7 @@ func (u *walkUsers) moveRetained(at int, d walkAction) {
 	u.try(at, args...)
 }
 
-// giveUp notes in the books that the members of these volumes may begin other directories.
+// giveUp records in the books that the members of these volumes may switch to other directories.
 func (u *walkUsers) giveUp(volumes []spec.Volume) (undo func()) {
 	before := map[string]walkGiven{}
 	for _, v := range volumes {
@@ -274,7 +274,7 @@ func isRefusal(err error) bool {
 	return errors.As(err, &exit) && exit.ExitCode() == 4
 }
 
-// volumes lists those that f takes.
+// volumes lists the volumes for which f returns true.
 func (u *walkUsers) volumes(at int, f func(*spec.Volume) bool) []spec.Volume {
 	var out []spec.Volume
 	err := u.w.ask(at, func(ctx context.Context, api *client.Client) error {
@@ -292,7 +292,7 @@ func (u *walkUsers) volumes(at int, f func(*spec.Volume) bool) []spec.Volume {
 	return out
 }
 
-// release gives a directory up that no member has, or takes that back.
+// release releases a directory that no member uses, or undoes a release.
 func (u *walkUsers) release(at int, d walkAction) {
 	phases := []string{spec.VolumeRetained, spec.VolumeAbandoned, spec.VolumeSnapshot}
 	if d.do == "undo-release" {
@@ -315,16 +315,16 @@ func (u *walkUsers) release(at int, d walkAction) {
 	}
 }
 
-// abandon gives up the directories of one member on a node that is lost or forgotten. The operator vouches that the member
-// does not run there any more, and has looked.
+// abandon abandons the directories of one member on a node that is lost or forgotten. Like a careful operator, it first checks that the
+// member no longer runs there.
 func (u *walkUsers) abandon(at, lost int) {
 	lives := u.w.lives()
 	vs := u.volumes(at, func(v *spec.Volume) bool {
-		node, _, forgotten := strings.Cut(v.Spec.Node, ".") // NAME.ID: its members wait for retained ones too, once they are wanted
+		node, _, forgotten := strings.Cut(v.Spec.Node, ".") // a forgotten node is NAME.ID; a member that returns would wait for its retained volumes too
 		return node == u.w.world.name(lost) && v.Status.Phase != spec.VolumeCopying &&
 			(v.Status.Member != "" || (forgotten && v.Status.Phase == spec.VolumeRetained)) && len(lives[v.Status.Member]) == 0
 	})
-	// One command gives up all directories of a member, so the books must know of all before it.
+	// One command abandons all directories of a member, so the books must record all of them first.
 	vs = xslices.Filter(vs, func(v spec.Volume) bool { return v.Spec.Ordinal == vs[0].Spec.Ordinal })
 	undo, refused := u.giveUp(vs), true
 	for _, v := range vs {
@@ -335,7 +335,7 @@ func (u *walkUsers) abandon(at, lost int) {
 	}
 }
 
-// save writes a snapshot into a file of this process.
+// save writes a cluster snapshot to a local file.
 func (u *walkUsers) save(path string) error {
 	return u.w.ask(1, func(ctx context.Context, api *client.Client) error {
 		f, err := os.Create(path)
@@ -346,7 +346,7 @@ func (u *walkUsers) save(path string) error {
 	})
 }
 
-// restore wants again what a snapshot from before the first step says.
+// restore restores the desired state from the walk's first cluster snapshot.
 func (u *walkUsers) restore(at int) {
 	file, err := u.w.hand(at, u.w.first())
 	if err == nil {
@@ -360,7 +360,7 @@ func (u *walkUsers) restore(at int) {
 	u.w.t.Logf("restore: %v", err)
 }
 
-// hand puts a file of this process where commands on a node find it.
+// hand copies a local file to a node, and returns its path there.
 func (w *walk) hand(n int, path string) (string, error) {
 	b, err := os.ReadFile(path)
 	if err != nil {
