@@ -10,6 +10,7 @@ import (
 	"supd/supervisor/api"
 	"supd/supervisor/client"
 	"supd/supervisor/core/explain"
+	"supd/supervisor/core/preview"
 	"supd/supervisor/core/resolve"
 	"supd/supervisor/core/template"
 	"supd/supervisor/spec"
@@ -172,7 +173,7 @@ func (p *put) try(v *state.View, claims *explain.Claims, plan bool) (*state.View
 	warnings, refusal := claims.Add(after, after.Set(cmd.Namespace, cmd.Name), res.Created)
 	warn(p, warnings...)
 	if refusal == nil && plan {
-		p.plan, refusal = explain.Preview(v, e, cmd)
+		p.plan, refusal = preview.Set(v, e, cmd)
 	}
 	if refusal != nil {
 		return v, refusal
@@ -187,9 +188,9 @@ func (s *Server) warnEffects(p *put, before, after *state.View) {
 	case p.Namespace != nil && after.Namespace(name) != nil:
 		warn(p, explain.NamespaceWarnings(after, after.Namespace(name))...)
 	case p.Program != nil && p.res.Changed:
-		warn(p, explain.ProgramInUseWarnings(after, ns, name)...)
+		warn(p, preview.ProgramInUseWarnings(after, ns, name)...)
 	case p.Secret != nil && p.res.Changed && !p.res.Created:
-		warn(p, explain.SecretChangedWarnings(before, after, ns, name)...)
+		warn(p, preview.SecretChangedWarnings(before, after, ns, name)...)
 	case p.StatefulSet != nil:
 		if p.plan == nil { // a plan already shows what it waits for
 			warnFrozen(p, after, p.entry.Cmd)
@@ -198,7 +199,7 @@ func (s *Server) warnEffects(p *put, before, after *state.View) {
 		warn(p, explain.PlacementWarnings(after, ns, name)...)
 		warn(p, explain.FailoverWarnings(after, ns, name)...)
 		warn(p, explain.AddedFailoverWarnings(before, after, ns, name)...)
-		warn(p, explain.NodeLossWarnings(before, after, ns, name)...)
+		warn(p, preview.NodeLossWarnings(before, after, ns, name)...)
 		warnStopped(p, after, ns, name)
 		if set := after.Set(ns, name); set != nil && p.res.Changed && p.plan == nil {
 			warnPaused(p, after, set)

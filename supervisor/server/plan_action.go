@@ -10,6 +10,7 @@ import (
 	"supd/supervisor/client"
 	"supd/supervisor/core/explain"
 	"supd/supervisor/core/policy"
+	"supd/supervisor/core/preview"
 	"supd/supervisor/spec"
 )
 
@@ -86,13 +87,13 @@ func (s *Server) answerSetPlan(w http.ResponseWriter, r *http.Request, v *state.
 	if err := policy.Admit(v, &e, authorOf(r)); err != nil {
 		return err
 	}
-	out, refusal := explain.PreviewSetAction(v, e, set)
+	out, refusal := preview.SetAction(v, e, set)
 	if refusal != nil {
 		return refusal
 	}
 	after, _ := v.Apply(v.Index+1, e) // the preview has shown that it is accepted
-	out.Warnings = append(out.Warnings, explain.SizeWarnings(v, after, set.Meta.Namespace, set.Meta.Name)...)
-	out.Warnings = append(out.Warnings, explain.DataWarnings(v, after, set.Meta.Namespace, set.Meta.Name, s.opts.Now().Add(s.opts.TrashKeep))...)
+	out.Warnings = append(out.Warnings, preview.SizeWarnings(v, after, set.Meta.Namespace, set.Meta.Name)...)
+	out.Warnings = append(out.Warnings, preview.DataWarnings(v, after, set.Meta.Namespace, set.Meta.Name, s.opts.Now().Add(s.opts.TrashKeep))...)
 	return answerPlan(w, s.readingOf(v), out)
 }
 
@@ -111,7 +112,7 @@ func (s *Server) planNodeAction(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	rd := s.readingFor(r)
-	out, refusal := explain.PreviewNodeAction(rd, e, r.PathValue("name"))
+	out, refusal := preview.NodeAction(rd, e, r.PathValue("name"))
 	if refusal != nil {
 		return refusal
 	}

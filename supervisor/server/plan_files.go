@@ -9,7 +9,7 @@ import (
 
 	"supd/raftstore/state"
 	"supd/supervisor/client"
-	"supd/supervisor/core/explain"
+	"supd/supervisor/core/preview"
 	"supd/supervisor/spec"
 	"supd/supervisor/sys/xslices"
 )
@@ -19,14 +19,14 @@ const maxFilesChecked = 500
 
 // needsOf returns what the nodes must be asked about a definition. A limited account's programs and users are not
 // checked, because the result would reveal what the account may not see.
-func needsOf(r *http.Request, p *put, after *state.View) (needs explain.Needs) {
+func needsOf(r *http.Request, p *put, after *state.View) (needs preview.Needs) {
 	ns, name := p.meta.Namespace, p.meta.Name
 	switch {
 	case p.Secret != nil && p.res.Changed:
-		return explain.SecretNeeds(after, ns, name)
+		return preview.SecretNeeds(after, ns, name)
 	case p.StatefulSet == nil || after.Set(ns, name) == nil:
 	case p.plan != nil || (p.res.Changed && r.URL.Path == client.ApplyPath):
-		return explain.SetNeeds(after, after.Set(ns, name), len(callerOf(r).Namespaces) == 0)
+		return preview.SetNeeds(after, after.Set(ns, name), len(callerOf(r).Namespaces) == 0)
 	}
 	return needs
 }
@@ -37,7 +37,7 @@ func (s *Server) warnMissingFiles(r *http.Request, puts []*put, after *state.Vie
 	if s.opts.FileIsMissing == nil {
 		return
 	}
-	needed := map[*put]explain.Needs{}
+	needed := map[*put]preview.Needs{}
 	var ask client.Paths
 	var first *put
 	for _, p := range puts {
@@ -79,7 +79,7 @@ func (s *Server) warnMissingFiles(r *http.Request, puts []*put, after *state.Vie
 	}
 }
 
-func pathsOf(files []explain.NeededFile) (paths []string) {
+func pathsOf(files []preview.NeededFile) (paths []string) {
 	for _, f := range files {
 		paths = append(paths, f.Paths...)
 	}
@@ -91,10 +91,10 @@ func countOf(ask client.Paths) int {
 }
 
 // askMissingFiles queries all ready nodes concurrently. It returns their findings by node, and the nodes that failed.
-func (s *Server) askMissingFiles(ctx context.Context, v *state.View, ask client.Paths) (found map[string]explain.Findings, unchecked []string) {
+func (s *Server) askMissingFiles(ctx context.Context, v *state.View, ask client.Paths) (found map[string]preview.Findings, unchecked []string) {
 	ctx, cancel := context.WithTimeout(ctx, ownerTimeout)
 	defer cancel()
-	found = map[string]explain.Findings{}
+	found = map[string]preview.Findings{}
 	var mu sync.Mutex // guards the results
 	var wg sync.WaitGroup
 	for n := range v.Nodes() {
@@ -105,7 +105,7 @@ func (s *Server) askMissingFiles(ctx context.Context, v *state.View, ask client.
 			got, err := s.missingFilesOn(ctx, n.Name, ask)
 			mu.Lock()
 			defer mu.Unlock()
-			found[n.Name] = explain.Findings{
+			found[n.Name] = preview.Findings{
 				Missing: got.Paths, MissingUsers: got.Users, Overriding: got.Overrides, MissingControllers: got.Controllers, OptionalLimits: got.OptionalLimits,
 				Versions: got.Versions, Installer: got.Installer,
 			}

@@ -9,8 +9,8 @@ import (
 
 	"supd/raftstore/state"
 	"supd/supervisor/client"
-	"supd/supervisor/core/explain"
 	"supd/supervisor/core/human"
+	"supd/supervisor/core/preview"
 	"supd/supervisor/spec"
 	"supd/supervisor/sys/xslices"
 )
@@ -30,12 +30,12 @@ func (s *Server) checkUndoSecrets(w warningSink, r *http.Request, v *state.View,
 			nodes = xslices.AppendNew(nodes, m.Node)
 		}
 	}
-	needs := explain.UndoNeeds(v, set, rev)
+	needs := preview.UndoNeeds(v, set, rev)
 	if s.opts.FileIsMissing == nil || rev.Hash == set.Revision || len(nodes) == 0 || len(needs.Files) == 0 {
 		return nil
 	}
 	found, failed := s.askMissingFiles(r.Context(), v, client.Paths{Paths: pathsOf(needs.Files)})
-	maps.DeleteFunc(found, func(node string, _ explain.Findings) bool {
+	maps.DeleteFunc(found, func(node string, _ preview.Findings) bool {
 		return !slices.Contains(nodes, node) || slices.Contains(failed, node)
 	})
 	if missing := needs.Warnings(v, found); len(missing) > 0 {

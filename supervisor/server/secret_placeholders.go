@@ -8,15 +8,15 @@ import (
 
 	"supd/raftstore/state"
 	"supd/supervisor/client"
-	"supd/supervisor/core/explain"
+	"supd/supervisor/core/preview"
 	"supd/supervisor/spec"
 )
 
-// omitPlaceholders removes the keys from an applied Secret that explain.Placeholders identifies. Versions that did not
+// omitPlaceholders removes the keys from an applied Secret that preview.Placeholders identifies. Versions that did not
 // store Secrets accepted any values in them, and applying the same manifest again must not change what members receive.
 func (s *Server) omitPlaceholders(ctx context.Context, v *state.View, p *put) {
 	ns, name := p.meta.Namespace, p.meta.Name
-	placeholders := explain.PlaceholdersOf(v, ns, name, slices.Sorted(maps.Keys(p.Secret.Data)))
+	placeholders := preview.PlaceholdersOf(v, ns, name, slices.Sorted(maps.Keys(p.Secret.Data)))
 	if len(placeholders.Candidates) == 0 {
 		return
 	}

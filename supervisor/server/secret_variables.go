@@ -9,7 +9,7 @@ import (
 
 	"supd/raftstore/state"
 	"supd/supervisor/client"
-	"supd/supervisor/core/explain"
+	"supd/supervisor/core/preview"
 	"supd/supervisor/spec"
 	"supd/supervisor/sys/xslices"
 )
@@ -125,7 +125,7 @@ func (s *Server) refuseVariables(w warningSink, r *http.Request, v *state.View, 
 	findings := slices.Collect(maps.Values(found))
 
 	for _, b := range bad {
-		if !slices.ContainsFunc(findings, func(f explain.Findings) bool { return slices.Contains(f.Overriding, b.nodePath) }) {
+		if !slices.ContainsFunc(findings, func(f preview.Findings) bool { return slices.Contains(f.Overriding, b.nodePath) }) {
 			return refused(spec.ReasonSecretInvalid, "%s. Correct the value, or change the set to read the secret from a file", b.message)
 		}
 		warn(w, b.message+". Members can start only on nodes that have "+b.nodePath)

@@ -5,6 +5,7 @@ import (
 
 	"supd/raftstore/state"
 	"supd/supervisor/api"
+	"supd/supervisor/core/preview"
 	"supd/supervisor/spec"
 )
 
@@ -66,7 +67,7 @@ func (s *Server) abandonVolume(w http.ResponseWriter, r *http.Request) error {
 			abandon = append(abandon, &state.AbandonVolume{Namespace: ns, Name: vol.Name()})
 		}
 	}
-	landing := s.readingFor(r).Landing(old, abandon)
+	landing := preview.Landing(s.readingFor(r), old, abandon)
 	if !missing && (version == 0 || version == old.Index) { // otherwise the command will be rejected
 		if err := s.abandonSiblings(w, r, view, old); err != nil {
 			return err

@@ -10,6 +10,7 @@ import (
 	"supd/raftstore/state"
 	"supd/supervisor/api"
 	"supd/supervisor/core/explain"
+	"supd/supervisor/core/preview"
 	"supd/supervisor/spec"
 	"supd/supervisor/sys/xslices"
 )
@@ -124,15 +125,15 @@ func (s *Server) previewMove(r *http.Request, rd explain.Reading, m *state.Membe
 	if err != nil {
 		return api.MovePlan{}, nil, err
 	}
-	preview, refusal := explain.PreviewSetAction(rd.View, e, rd.View.Set(m.Namespace, m.Set))
+	outcome, refusal := preview.SetAction(rd.View, e, rd.View.Set(m.Namespace, m.Set))
 	if refusal != nil {
 		return api.MovePlan{}, nil, refusal
 	}
-	if w, waits := xslices.Find(preview.Waits, func(w spec.Wait) bool { return w.Subject == m.Name() && w.Reason != spec.ReasonStoppedByUser }); waits {
-		preview.Warnings = append(preview.Warnings, w.Sentence())
+	if w, waits := xslices.Find(outcome.Waits, func(w spec.Wait) bool { return w.Subject == m.Name() && w.Reason != spec.ReasonStoppedByUser }); waits {
+		outcome.Warnings = append(outcome.Warnings, w.Sentence())
 	}
 	rd.View = after
-	return rd.MovePlan(after.Member(m.Namespace, m.Set, m.Ordinal)), preview.Warnings, nil
+	return rd.MovePlan(after.Member(m.Namespace, m.Set, m.Ordinal)), outcome.Warnings, nil
 }
 
 // moveQuestion asks whether m can move to the node to, or can be rebuilt there.
@@ -201,22 +202,22 @@ func (s *Server) drainMove(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	preview, refusal := explain.PreviewNodeAction(rd, e, cmd.Name)
+	outcome, refusal := preview.NodeAction(rd, e, cmd.Name)
 	if refusal != nil {
 		return refusal
 	}
 
 	draining := rd
 	draining.View, _ = rd.View.Apply(rd.View.Index+1, e) // the preview has shown that it is accepted
-	moves := explain.DrainMoves(rd, cmd.Name, preview, limits)
+	moves := explain.DrainMoves(rd, cmd.Name, outcome, limits)
 	moves = append(moves, explain.RetainedDrainMoves(draining, cmd.Name, moves)...)
 	out, warnings := s.checkDrainMoves(r.Context(), rd, moves, limits)
-	out.Obstacles = append(out.Obstacles, preview.Obstacles...)
+	out.Obstacles = append(out.Obstacles, outcome.Obstacles...)
 	v, res, err := s.propose(r, cmd)
 	if err != nil {
 		return err
 	}
-	warn(w, append(preview.Warnings, warnings...)...)
+	warn(w, append(outcome.Warnings, warnings...)...)
 	warn(w, explain.StayingWarnings(rd.View, cmd.Name)...)
 	for _, p := range out.Moves {
 		if p.Retained {

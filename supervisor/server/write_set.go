@@ -11,6 +11,7 @@ import (
 	"supd/supervisor/client"
 	"supd/supervisor/core/explain"
 	"supd/supervisor/core/policy"
+	"supd/supervisor/core/preview"
 	"supd/supervisor/core/resolve"
 	"supd/supervisor/core/template"
 	"supd/supervisor/spec"
@@ -346,14 +347,14 @@ func (s *Server) previewSet(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	warn(w, p.head.Values(api.HeaderWarning)...)
-	out, perr := explain.Preview(v, e, cmd)
+	out, perr := preview.Set(v, e, cmd)
 	if perr != nil {
 		return perr
 	}
 	after, _ := v.Apply(v.Index+1, e)
 	s.warnData(w, v, after, cmd.Namespace, cmd.Name)
 	warn(w, explain.PlacementWarnings(after, cmd.Namespace, cmd.Name)...)
-	warn(w, explain.NodeLossWarnings(v, after, cmd.Namespace, cmd.Name)...)
+	warn(w, preview.NodeLossWarnings(v, after, cmd.Namespace, cmd.Name)...)
 	warnStopped(w, after, cmd.Namespace, cmd.Name)
 	out.Warnings = append(out.Warnings, w.Header().Values(api.HeaderWarning)...)
 	return writeJSON(w, http.StatusOK, out)
@@ -374,6 +375,6 @@ func withPrograms(v *state.View, ns string, given []*spec.Program) func(string) 
 
 // warnData warns about the effects of a change on a set's directories and peer lists.
 func (s *Server) warnData(w warningSink, before, after *state.View, ns, set string) {
-	warn(w, explain.SizeWarnings(before, after, ns, set)...)
-	warn(w, explain.DataWarnings(before, after, ns, set, s.opts.Now().Add(s.opts.TrashKeep))...)
+	warn(w, preview.SizeWarnings(before, after, ns, set)...)
+	warn(w, preview.DataWarnings(before, after, ns, set, s.opts.Now().Add(s.opts.TrashKeep))...)
 }

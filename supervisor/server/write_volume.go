@@ -9,6 +9,7 @@ import (
 	"supd/raftstore/state"
 	"supd/supervisor/api"
 	"supd/supervisor/core/explain"
+	"supd/supervisor/core/preview"
 	"supd/supervisor/spec"
 )
 
@@ -97,7 +98,7 @@ func (s *Server) adoptVolume(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	if res.Changed {
-		warn(w, explain.AdoptionWarnings(before, ns, name)...)
+		warn(w, preview.AdoptionWarnings(before, ns, name)...)
 	}
 	own, _, _ := strings.Cut(name, ".")
 	return answerVolume(w, v, res, ns, own)

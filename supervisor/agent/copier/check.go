@@ -15,8 +15,8 @@ import (
 	"supd/supervisor/agent/render"
 	"supd/supervisor/agent/storage"
 	"supd/supervisor/api"
-	"supd/supervisor/core/explain"
 	"supd/supervisor/core/human"
+	"supd/supervisor/core/preview"
 	"supd/supervisor/keeper"
 	"supd/supervisor/spec"
 	"supd/volumes"
@@ -322,7 +322,7 @@ func (c *Copier) checkStart(v *state.View, m *state.Member) error {
 		err = cmp.Or(err, missing)
 	}
 	if m.Node != c.opts.Host.Node && set.NextRevision(m) == set.Revision { // NeededFiles reads that revision
-		for _, f := range explain.NeededFiles(v, set) {
+		for _, f := range preview.NeededFiles(v, set) {
 			if err == nil && !slices.ContainsFunc(f.Paths, func(path string) bool { return !rd.Root().Lacks(path) }) {
 				err = fmt.Errorf("the %s %s does not exist there. Install it first", f.Noun(), f.Paths[0])
 			}

@@ -27,10 +27,10 @@ func (rd Reading) DrainObstacles(node string) (out []string) {
 		if len(members) <= budget || !slices.ContainsFunc(members, (*state.Member).Ready) {
 			continue
 		}
-		if movable, why := plan.Relocate(rd.View, s, members, rd.planFacts()); len(members)-movable > budget {
+		if movable, why := plan.Relocate(rd.View, s, members, rd.PlanFacts()); len(members)-movable > budget {
 			out = append(out, fmt.Sprintf("%d members of %s would stay stopped on node %s (%s), but only %d may be unavailable at a time. "+
 				"Raise spec.updateStrategy.rollingUpdate.maxUnavailable to %[1]d, or stop the set first: %[6]s",
-				len(members)-movable, qualified(s.Meta.Namespace, s.Meta.Name), node, why, budget, spec.WithNamespace("supctl stop "+s.Meta.Name, s.Meta.Namespace)))
+				len(members)-movable, Qualified(s.Meta.Namespace, s.Meta.Name), node, why, budget, spec.WithNamespace("supctl stop "+s.Meta.Name, s.Meta.Namespace)))
 		}
 	}
 	slices.Sort(out)

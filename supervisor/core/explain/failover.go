@@ -21,7 +21,7 @@ func (rd Reading) Failovers(s *state.Set) (out []spec.Failover) {
 	for _, node := range slices.Sorted(maps.Keys(fenced)) {
 		f := spec.Failover{Node: node, Members: len(fenced[node]), Reason: "the cluster is frozen"}
 		if rd.View.Cluster.Frozen == nil {
-			f.Movable, f.Reason = plan.Relocate(rd.View, s, fenced[node], rd.planFacts())
+			f.Movable, f.Reason = plan.Relocate(rd.View, s, fenced[node], rd.PlanFacts())
 		}
 		out = append(out, f)
 	}

@@ -26,7 +26,7 @@ type memberState struct {
 func stateOf(v *state.View, m *state.Member, k known.Facts) memberState {
 	logged := m
 	m, unconfirmed := k.Member(v, m)
-	s := memberState{member: m, unconfirmed: unconfirmed, phase: v.Phase(m), ready: memberServes(v, m)}
+	s := memberState{member: m, unconfirmed: unconfirmed, phase: v.Phase(m), ready: MemberServes(v, m)}
 	s.unrecorded = m != logged && logged.Ready()
 	s.healthy, s.reason, s.message = v.Healthy(m)
 	s.message, s.wasPhase = spec.HintsIn(m.Namespace, s.message), s.phase

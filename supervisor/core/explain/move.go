@@ -77,8 +77,8 @@ var limitedWaits = map[string]string{
 	spec.ReasonCannotMove: "cannot be moved off its draining node. " + askAdminForCause,
 }
 
-// hideWaitNodes returns a wait as a limited account sees it.
-func hideWaitNodes(v *state.View, w plan.Wait) spec.Wait {
+// HideWaitNodes returns a wait as a limited account sees it.
+func HideWaitNodes(v *state.View, w plan.Wait) spec.Wait {
 	if text, namesNodes := limitedWaits[w.Reason]; namesNodes {
 		if m := v.MemberNamed(w.Namespace, w.Subject); m == nil || m.Move == nil || m.Move.To != m.Node {
 			w.Message, w.Standalone = text, false
@@ -97,7 +97,7 @@ func (rd Reading) visibleMove(move *spec.MoveStatus) *spec.MoveStatus {
 
 // MoveTarget is plan.MoveTarget with the facts of this reading.
 func (rd Reading) MoveTarget(m *state.Member, move state.Move) (node, why string) {
-	return plan.MoveTarget(rd.View, m, move, rd.planFacts())
+	return plan.MoveTarget(rd.View, m, move, rd.PlanFacts())
 }
 
 // MovePlan describes the move or rebuild of m, which must be in progress. It has no measurements.
@@ -119,7 +119,7 @@ func EstimateDowntime(bytes int64) spec.Duration {
 
 // MoveWarnings names the side effects of a planned move of m.
 func MoveWarnings(v *state.View, m *state.Member, p api.MovePlan) (out []string) {
-	name, move := qualified(m.Namespace, m.Name()), p.Move
+	name, move := Qualified(m.Namespace, m.Name()), p.Move
 	from, to := v.Node(move.From), v.Node(move.To)
 	out = PathWarnings(v, m.Namespace, m.Set, m.Ordinal, move.To)
 	if from == nil || to == nil || from == to {
@@ -220,7 +220,7 @@ func (rd Reading) moveObstacles(n *state.Node) (out []string) {
 		if s := rd.View.Set(m.Namespace, m.Set); m.Move != nil || s == nil || !s.Wants(m.Ordinal) || !rd.View.HasVolumes(s, m.Ordinal) {
 			continue
 		}
-		name := qualified(m.Namespace, m.Name())
+		name := Qualified(m.Namespace, m.Name())
 		if rd.View.DrainSkips(m) {
 			out = append(out, fmt.Sprintf("the move of %s was cancelled (%s). To retry, run: supctl node drain %s --move", name, m.LastMove.Cause(), n.Name))
 		} else if _, why := rd.MoveTarget(m, state.Move{ByDrain: true, Limits: n.DrainMove.Limits}); why != "" {
@@ -232,7 +232,7 @@ func (rd Reading) moveObstacles(n *state.Node) (out []string) {
 
 // CannotMove is the obstacle of a drain that cannot move a member.
 func CannotMove(ns, member, why string) string {
-	return qualified(ns, member) + " cannot be moved: " + why
+	return Qualified(ns, member) + " cannot be moved: " + why
 }
 
 // DrainMoves lists the moves of members with volumes in the preview of a drain. They have no measurements.

@@ -21,7 +21,7 @@ func volumeMove(v *state.View, vol *state.Volume) *spec.MoveStatus {
 
 // RetainedTarget is plan.RetainedTarget with the facts of this reading.
 func (rd Reading) RetainedTarget(vol *state.Volume, move state.Move) (node, why string) {
-	return plan.RetainedTarget(rd.View, vol, move, rd.planFacts())
+	return plan.RetainedTarget(rd.View, vol, move, rd.PlanFacts())
 }
 
 // RetainedMovePlan describes a move of a group. It has no measurements.
@@ -84,7 +84,7 @@ func (rd Reading) retainedWaits(n *state.Node) (out []spec.Wait) {
 func (rd Reading) retainedObstacles(n *state.Node) (out []string) {
 	for _, w := range rd.retainedWaits(n) {
 		if w.Reason == spec.ReasonMoveFailed || w.Reason == spec.ReasonCannotMove {
-			out = append(out, "the retained volume "+qualified(w.Namespace, w.Subject)+" "+w.Message)
+			out = append(out, "the retained volume "+Qualified(w.Namespace, w.Subject)+" "+w.Message)
 		}
 	}
 	return out
@@ -97,12 +97,12 @@ func StayingWarnings(v *state.View, node string) (out []string) {
 			continue
 		}
 
-		stays := "volume " + qualified(vol.Namespace, vol.Name()) + " stays on node " + node + ", and is the only copy of its data"
+		stays := "volume " + Qualified(vol.Namespace, vol.Name()) + " stays on node " + node + ", and is the only copy of its data"
 		switch only, _ := v.OnlyCopy(vol); {
 		case !only:
 		case vol.Snapshot != nil:
 			out = xslices.AppendNew(out, fmt.Sprintf("snapshot %s of %s stays on node %s, and cannot be restored without that node. Take a new snapshot after the drain",
-				vol.Snapshot.Name, qualified(vol.Namespace, vol.Set), node))
+				vol.Snapshot.Name, Qualified(vol.Namespace, vol.Set), node))
 		case vol.Phase == spec.VolumeFound:
 			out = append(out, stays+". To have it moved, adopt it: "+spec.WithNamespace("supctl volume adopt "+vol.Name(), vol.Namespace))
 		case vol.Phase == spec.VolumeAbandoned:
@@ -139,7 +139,7 @@ func RetainedMoveWarnings(v *state.View, p api.MovePlan, others []api.MovePlan) 
 
 	warnings := pathWarnings(to, []*state.Volume{vol})
 	if conflict := plan.RetainedConflict(v, vol, to, planned); conflict != "" {
-		warnings = append(warnings, "if member "+qualified(p.Namespace, p.Member)+" returns, it will "+conflict+". "+
+		warnings = append(warnings, "if member "+Qualified(p.Namespace, p.Member)+" returns, it will "+conflict+". "+
 			"To avoid that, move its volumes to another node first: "+spec.WithNamespace("supctl move "+p.Member+" --to NODE", p.Namespace))
 	}
 	return warnings

@@ -35,8 +35,8 @@ func memberLabels(v *state.View, ns, set string, ordinal int) map[string]string 
 	return out
 }
 
-// memberServes reports whether m is ready and its node is not lost.
-func memberServes(v *state.View, m *state.Member) bool {
+// MemberServes reports whether m is ready and its node is not lost.
+func MemberServes(v *state.View, m *state.Member) bool {
 	n := v.Node(m.Node)
 	return m.Ready() && n != nil && n.State != spec.NodeLost
 }

@@ -121,10 +121,10 @@ func (p *problem) finish(scope Scope, now time.Time) api.Problem {
 		out.Severity, out.Next = api.SeverityError, noProgress(p.patience)
 	}
 	if len(p.subjects) > 0 {
-		out.Subjects, out.Title = p.subjects, listWithVerb(p.subjects, p.verb.one, p.verb.many)
+		out.Subjects, out.Title = p.subjects, human.ListWithVerb(p.subjects, p.verb.one, p.verb.many)
 	}
 	if len(p.down) > 0 && out.Severity != api.SeverityWaiting {
-		out.Subjects, out.Title = p.down, listWithVerb(p.down, "is", "are")+" down: "+out.Title
+		out.Subjects, out.Title = p.down, human.ListWithVerb(p.down, "is", "are")+" down: "+out.Title
 		if out.Severity == api.SeverityError {
 			out.Severity = api.SeverityCritical
 		}

@@ -205,11 +205,11 @@ func (l *problemList) drain(n *state.Node) *problem {
 		if l.scope.Limited {
 			return
 		}
-		left := xslices.Map(l.View.DrainLeft(n.Name), func(m *state.Member) string { return qualified(m.Namespace, m.Name()) })
+		left := xslices.Map(l.View.DrainLeft(n.Name), func(m *state.Member) string { return Qualified(m.Namespace, m.Name()) })
 		for _, g := range l.View.RetainedLeft(n) {
-			left = append(left, qualified(g.Namespace, g.Name()))
+			left = append(left, Qualified(g.Namespace, g.Name()))
 		}
-		p.Message, p.Progress = listWithVerb(left, "has", "have")+pending+askedBy(n.DrainWho, n.DrainWhy), drainProgress(l.View, n)
+		p.Message, p.Progress = human.ListWithVerb(left, "has", "have")+pending+askedBy(n.DrainWho, n.DrainWhy), drainProgress(l.View, n)
 		if obstacles := l.DrainObstacles(n.Name); len(obstacles) > 0 {
 			p.Severity, p.Title, p.Next = api.SeverityError, "the drain of "+n.Name+" cannot finish", obstacles[0]
 		}

@@ -8,6 +8,7 @@ import (
 
 	"supd/raftstore/state"
 	"supd/supervisor/api"
+	"supd/supervisor/core/human"
 	"supd/supervisor/spec"
 	"supd/supervisor/sys/xslices"
 )
@@ -102,7 +103,7 @@ func (t *setTracer) portHolders(ms memberState) string {
 	if len(names) == 0 {
 		return ""
 	}
-	return ". That program may be another member, because " + listWithVerb(names, "runs", "run") + " at the same address"
+	return ". That program may be another member, because " + human.ListWithVerb(names, "runs", "run") + " at the same address"
 }
 
 func verbOf(ms memberState) verb {
@@ -165,7 +166,7 @@ var workTitles = map[string]string{
 
 // workTitle names the operation in progress. A set that already serves is not starting, even if some of its members are.
 func (t *setTracer) workTitle() string {
-	serves := t.set.Formed && t.ready > 0 && t.ready >= needsOf(t.set)
+	serves := t.set.Formed && t.ready > 0 && t.ready >= MinReady(t.set)
 	if t.progress.What == spec.WorkStart && serves {
 		return fmt.Sprintf("has %d of %d members ready", t.ready, t.wanted)
 	}
@@ -247,7 +248,7 @@ func (t *setTracer) stopped(stop *state.Stop) *problem {
 		p.advise(spec.ReasonStoppedByUser, map[string]string{"ns": t.ref.Namespace, "member": stop.Name})
 		if patience := t.set.ProgressDeadline(); len(t.running) > 0 && t.View.Cluster.Frozen == nil && t.Known.Now.Sub(spec.Later(t.moved, stop.Asked.Since)) > patience {
 			p.Severity, p.Title, p.Next = api.SeverityError, stop.Name+" is taking too long to stop", noProgress(patience)
-			p.Message = listWithVerb(t.running, "has", "have") + " not stopped"
+			p.Message = human.ListWithVerb(t.running, "has", "have") + " not stopped"
 			if len(t.waits) > 0 {
 				p.Message += ". " + t.waits[0].Sentence()
 			}

@@ -7,6 +7,7 @@ import (
 
 	"supd/raftstore/state"
 	"supd/supervisor/api"
+	"supd/supervisor/core/human"
 	"supd/supervisor/spec"
 	"supd/supervisor/sys/xslices"
 )
@@ -148,10 +149,10 @@ func (l *problemList) describeOldVolumes(p *problem, old []*state.Volume) {
 	}
 
 	if len(only) > 0 {
-		p.Message += ". " + listWithVerb(only, "is the only copy", "are the only copies") + " of that earlier data"
+		p.Message += ". " + human.ListWithVerb(only, "is the only copy", "are the only copies") + " of that earlier data"
 	}
 	if len(moved) > 0 {
-		p.Message += ". " + listWithVerb(moved, "is not the only copy", "are not the only copies") + ", because the data was moved"
+		p.Message += ". " + human.ListWithVerb(moved, "is not the only copy", "are not the only copies") + ", because the data was moved"
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"supd/supervisor/api"
+	"supd/supervisor/core/human"
 	"supd/supervisor/core/plan"
 )
 
@@ -51,13 +52,13 @@ func (t *setTracer) addSharedNode() {
 	if t.set.Deleting || t.set.Stopped != nil || len(t.leaving) > 0 || slices.ContainsFunc(t.members, func(ms memberState) bool { return ms.member.Move != nil }) {
 		return
 	}
-	m, free := plan.Crowded(t.View, t.set, t.planFacts())
+	m, free := plan.Crowded(t.View, t.set, t.PlanFacts())
 	if m == nil {
 		return
 	}
 	t.entry(t.ref, reasonSharedNode, func(p *problem) {
 		sharing := setMembersOn(t.View, m.Namespace, m.Set, m.Node)
-		p.Severity, p.Title = api.SeverityWarning, listWithVerb(sharing, "shares", "share")+" node "+m.Node
+		p.Severity, p.Title = api.SeverityWarning, human.ListWithVerb(sharing, "shares", "share")+" node "+m.Node
 		p.Message = fmt.Sprintf("if %s fails, %s will lose %d of its %d members at the same time. Node %s could run one of them and currently has no members of this set",
 			m.Node, m.Set, len(sharing), t.set.Replicas(), free.Name)
 		p.Next = "supd does not rebalance members automatically. To restore the spread, move " + m.Name()

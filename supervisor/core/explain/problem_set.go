@@ -46,8 +46,8 @@ func (l *problemList) addSet(s *state.Set) {
 	for _, u := range t.unhealthy {
 		p := t.memberCause(u.Name)
 		p.Members = append(p.Members, memberRef(t.ref.Namespace, u.Name))
-		if t.ready < needsOf(s) && ((p.Severity != api.SeverityHeld && p.Reason != spec.ReasonStoppedByUser) || p.Object != t.ref) {
-			p.down = xslices.AppendNew(p.down, qualified(t.ref.Namespace, t.ref.Name))
+		if t.ready < MinReady(s) && ((p.Severity != api.SeverityHeld && p.Reason != spec.ReasonStoppedByUser) || p.Object != t.ref) {
+			p.down = xslices.AppendNew(p.down, Qualified(t.ref.Namespace, t.ref.Name))
 		}
 		t.holdUpSet(p)
 	}

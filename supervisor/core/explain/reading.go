@@ -1,5 +1,5 @@
-// Package explain turns a View into what users see: API objects with their status and conditions, the answers of
-// supctl explain, the preview of supctl plan, and warnings about a change. It has no side effects.
+// Package explain turns a View into what users see: API objects with their status and conditions, and the answers of
+// supctl explain and supctl status. It has no side effects.
 package explain
 
 import (
@@ -66,19 +66,19 @@ type Reading struct {
 
 // Waits asks the planner what a set is waiting for. It works on any node.
 func (rd Reading) Waits(set *state.Set) []spec.Wait {
-	p := plan.MakeSet(rd.View, set, rd.Known.Now, rd.planFacts())
+	p := plan.MakeSet(rd.View, set, rd.Known.Now, rd.PlanFacts())
 	out := make([]spec.Wait, 0, len(p.Waits))
 	for _, w := range p.Waits {
 		if !rd.AllNamespaces {
-			w.Wait = hideWaitNodes(rd.View, w)
+			w.Wait = HideWaitNodes(rd.View, w)
 		}
 		out = append(out, w.Wait)
 	}
 	return out
 }
 
-// planFacts returns the facts for a plan that is displayed but not executed.
-func (rd Reading) planFacts() plan.Facts {
+// PlanFacts returns the facts for a plan that is displayed but not executed.
+func (rd Reading) PlanFacts() plan.Facts {
 	why := func(m *state.Member) string {
 		x, _ := xslices.Find(rd.Report.Unreachable, func(x api.Unreachable) bool {
 			return x.Namespace == m.Namespace && x.Set == m.Set && x.Ordinal == m.Ordinal && x.Epoch == m.Epoch

@@ -5,6 +5,7 @@ import (
 
 	"supd/raftstore/state"
 	"supd/supervisor/api"
+	"supd/supervisor/core/human"
 	"supd/supervisor/spec"
 )
 
@@ -84,7 +85,7 @@ func (d *diagnosis) failoverMessage(a state.Assessment) string {
 	case len(a.Streaming) == 1 && !d.set.Spec.Failover.AllowsAsync(d.set.Replicas()):
 		return "only " + a.Streaming[0] + " is streaming, so after a failover, commits would wait for another member"
 	}
-	return listWithVerb(a.Streaming, "is streaming", "are streaming")
+	return human.ListWithVerb(a.Streaming, "is streaming", "are streaming")
 }
 
 // shouldServe reports whether the set is supposed to have a primary.

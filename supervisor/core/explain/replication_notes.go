@@ -99,22 +99,6 @@ func SlotWarnings(v *state.View, ns, name string) []string {
 	return []string{"the primary " + primary.Name() + " " + noticePredicates[noticeSlots]}
 }
 
-// slotWarnings is SlotWarnings if another member is promoted at any point of the preview.
-func (p *preview) slotWarnings() []string {
-	if !p.primaryChanged {
-		return nil
-	}
-	return SlotWarnings(p.before, p.namespace, p.set)
-}
-
-// notePrimary records whether the preview has given the role of primary to another member.
-func (p *preview) notePrimary() {
-	before, now := state.ReplicationOf(p.before.Set(p.namespace, p.set)), state.ReplicationOf(p.view.Set(p.namespace, p.set))
-	if before != nil && now != nil && before.Last != now.Last {
-		p.primaryChanged = true
-	}
-}
-
 // sharesNodeWithPrimary reports whether a replica runs on the primary's node.
 func sharesNodeWithPrimary(r *spec.ReplicationStatus) bool {
 	return slices.ContainsFunc(r.Replicas, func(x spec.ReplicaStatus) bool { return x.Node == r.Node })

@@ -39,3 +39,11 @@ func StatefulSet(v *state.View, s *state.Set, k known.Facts, waits []spec.Wait) 
 		APIVersion: spec.APIVersion, Kind: spec.KindStatefulSet, Metadata: s.Meta, Spec: s.Spec, Status: st,
 	}
 }
+
+// MinReady returns how many ready members a set needs in order to serve. The default is one.
+func MinReady(s *state.Set) int {
+	if n, ok := spec.Needs(s.Meta.Annotations, s.Replicas()); ok {
+		return n
+	}
+	return min(1, s.Replicas())
+}

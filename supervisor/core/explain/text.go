@@ -5,24 +5,15 @@ import (
 
 	"supd/raftstore/state"
 	"supd/supervisor/api"
-	"supd/supervisor/core/human"
 	"supd/supervisor/spec"
 )
 
-// qualified prefixes a name with its namespace, unless that is the default namespace.
-func qualified(ns, name string) string {
+// Qualified prefixes a name with its namespace, unless that is the default namespace.
+func Qualified(ns, name string) string {
 	if ns == spec.DefaultNS {
 		return name
 	}
 	return ns + "/" + name
-}
-
-// listWithVerb lists up to five names, counts the rest, and appends the verb in singular or plural.
-func listWithVerb(names []string, one, many string) string {
-	if len(names) == 1 {
-		many = one
-	}
-	return human.ShortList(names) + " " + many
 }
 
 // FormatTime formats a time for messages and headers.

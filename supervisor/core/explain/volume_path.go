@@ -31,7 +31,7 @@ func pathWarnings(n *state.Node, volumes []*state.Volume) []string {
 		if vol.PathInMember() != "" {
 			return []string{fmt.Sprintf("member %s will see its volumes at new paths, because %s. "+
 				"If its program has saved a path such as %s, that path will not lead to the current data. Correct the saved path before you release the old volumes",
-				qualified(vol.Namespace, vol.Member()), n.WhyPathsChange(), vol.PathInMember())}
+				Qualified(vol.Namespace, vol.Member()), n.WhyPathsChange(), vol.PathInMember())}
 		}
 	}
 	return nil

@@ -120,3 +120,11 @@ func ShortList(items []string) string {
 	}
 	return fmt.Sprintf("%s and %d more", strings.Join(items[:most], ", "), len(items)-most)
 }
+
+// ListWithVerb lists up to five names, counts the rest, and appends the verb in singular or plural.
+func ListWithVerb(names []string, one, many string) string {
+	if len(names) == 1 {
+		many = one
+	}
+	return ShortList(names) + " " + many
+}

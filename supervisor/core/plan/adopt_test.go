@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"supd/raftstore/state"
-	"supd/supervisor/core/explain"
+	"supd/supervisor/core/preview"
 	"supd/supervisor/spec"
 )
 
@@ -90,7 +90,7 @@ func TestDirectoriesThatWereAbandonedTogetherAreAdoptedTogether(t *testing.T) {
 	t.Parallel()
 	b, was, abandoned := replaced(t)
 	replacement, log := b.directories(), b.v.Volume("default", "log-web-0")
-	if got := explain.AdoptionWarnings(b.v, "default", abandoned[0]); len(got) != 1 || !strings.Contains(got[0], abandoned[1]+" is also adopted") {
+	if got := preview.AdoptionWarnings(b.v, "default", abandoned[0]); len(got) != 1 || !strings.Contains(got[0], abandoned[1]+" is also adopted") {
 		t.Errorf("warnings are %q, want one that names %s", got, abandoned[1])
 	}
 	b.do(adopt(abandoned[0]))

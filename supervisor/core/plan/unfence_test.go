@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"supd/raftstore/state"
-	"supd/supervisor/core/explain"
+	"supd/supervisor/core/preview"
 	"supd/supervisor/spec"
 )
 
@@ -72,7 +72,7 @@ func TestAChangeToFenceCountsOnceTheNodeReportsIt(t *testing.T) {
 	b.lose("n3")
 	before := b.v
 	b.mustSet(3, "a", movable)
-	if got := explain.NodeLossWarnings(before, b.v, "default", "web"); len(got) != 1 || !strings.HasSuffix(got[0], "cannot fail over: web-2") {
+	if got := preview.NodeLossWarnings(before, b.v, "default", "web"); len(got) != 1 || !strings.HasSuffix(got[0], "cannot fail over: web-2") {
 		t.Errorf("warnings are %q, want one about web-2", got)
 	}
 	b.answersFenced(spec.No, 1)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"supd/supervisor/core/explain"
+	"supd/supervisor/core/preview"
 	"supd/supervisor/core/programs"
 	"supd/supervisor/spec"
 )
@@ -93,9 +94,9 @@ func (im Images) containerWarnings(t spec.Template) (out []spec.Problem) {
 	for i, s := range own {
 		check(fmt.Sprintf("spec.init[%d]", i), s.Exec, s.Privileges)
 	}
-	if explain.NeedsPingPermission(&im.set.Spec, t) {
+	if preview.NeedsPingPermission(&im.set.Spec, t) {
 		out = append(out, spec.Problem{Path: "spec", Warning: true, Message: "the members share their node's network, so ping works only for root " +
-			"unless the node allows it. To allow it, run on each node: " + explain.AllowPing})
+			"unless the node allows it. To allow it, run on each node: " + preview.AllowPing})
 	}
 	return append(out, im.openServerWarnings()...)
 }

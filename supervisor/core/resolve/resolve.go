@@ -13,8 +13,8 @@ import (
 	"sync"
 
 	"supd/raftstore/state"
-	"supd/supervisor/core/explain"
 	"supd/supervisor/core/policy"
+	"supd/supervisor/core/preview"
 	"supd/supervisor/core/programs"
 	"supd/supervisor/spec"
 )
@@ -257,7 +257,7 @@ func (im Images) Settle(tpl spec.Template) (spec.Template, []string) {
 			return tpl, nil
 		}
 	}
-	return tpl, explain.ChangedProgramWarnings(im.view, im.set.Metadata.Namespace, im.set.Metadata.Name, im.Program)
+	return tpl, preview.ChangedProgramWarnings(im.view, im.set.Metadata.Namespace, im.set.Metadata.Name, im.Program)
 }
 
 func (im Images) unchanged(tpl spec.Template) bool {

@@ -16,6 +16,7 @@ import (
 	"supd/supervisor/api"
 	"supd/supervisor/core/explain"
 	"supd/supervisor/core/human"
+	"supd/supervisor/core/preview"
 	"supd/supervisor/core/programs"
 	"supd/supervisor/keeper/network"
 	"supd/supervisor/spec"
@@ -128,7 +129,7 @@ func (f *Finder) blocked(ctx context.Context, endpoints map[string]network.Endpo
 
 // toolObstacles repeats the checks of commands that apply warns about.
 func (f *Finder) toolObstacles(set *spec.StatefulSetSpec, t spec.Template) (out []api.Obstacle) {
-	names, packages := explain.MissingTools(set, func(path string) bool {
+	names, packages := preview.MissingTools(set, func(path string) bool {
 		_, err := fs.Stat(f.Root, strings.TrimPrefix(path, "/"))
 		return errors.Is(err, fs.ErrNotExist)
 	})
@@ -139,8 +140,8 @@ func (f *Finder) toolObstacles(set *spec.StatefulSetSpec, t spec.Template) (out 
 		})
 	}
 
-	if explain.NeedsPingPermission(set, t) && f.onlyRootMayPing() {
-		out = append(out, api.Obstacle{Reason: api.PingForbidden, Message: "only root can use ping", Command: explain.AllowPing})
+	if preview.NeedsPingPermission(set, t) && f.onlyRootMayPing() {
+		out = append(out, api.Obstacle{Reason: api.PingForbidden, Message: "only root can use ping", Command: preview.AllowPing})
 	}
 	return out
 }

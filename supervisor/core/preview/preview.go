@@ -1,4 +1,6 @@
-package explain
+// Package preview predicts the effects of a change before it is made: the steps that supctl plan shows, the warnings
+// about the change, and the files and programs that the nodes need for it. It has no side effects.
+package preview
 
 import (
 	"cmp"
@@ -10,6 +12,7 @@ import (
 
 	"supd/raftstore/state"
 	"supd/supervisor/api"
+	"supd/supervisor/core/explain"
 	"supd/supervisor/core/human"
 	"supd/supervisor/core/ideal"
 	"supd/supervisor/core/known"
@@ -21,11 +24,11 @@ import (
 // maxRounds bounds a preview. Each round is one plan plus the agents' reactions to it.
 const maxRounds = 5000
 
-// Preview runs Apply and the planner on a copy of the View until nothing changes. It assumes that:
+// Set previews a new definition of a set. It runs Apply and the planner on a copy of the View until nothing changes. It assumes that:
 //   - agents act immediately and never fail
 //   - unhealthy members stay unhealthy, unless they are restarted or only need time
 //   - unreachable nodes stay unreachable
-func Preview(v *state.View, e state.Entry, cmd *state.PutSet) (*api.Preview, *spec.Error) {
+func Set(v *state.View, e state.Entry, cmd *state.PutSet) (*api.Preview, *spec.Error) {
 	p := &preview{now: e.At, namespace: cmd.Namespace, set: cmd.Name, before: v}
 	next, res := v.Apply(v.Index+1, e)
 	if res.Err != nil {
@@ -35,7 +38,7 @@ func Preview(v *state.View, e state.Entry, cmd *state.PutSet) (*api.Preview, *sp
 	out := newPreview(res)
 	set := next.Set(cmd.Namespace, cmd.Name)
 	if set != nil {
-		o := StatefulSet(next, set, known.Facts{Now: e.At}, nil)
+		o := explain.StatefulSet(next, set, known.Facts{Now: e.At}, nil)
 		if old := v.Set(cmd.Namespace, cmd.Name); old != nil {
 			out.IfVersion = old.Meta.ResourceVersion
 		}
@@ -53,7 +56,7 @@ func Preview(v *state.View, e state.Entry, cmd *state.PutSet) (*api.Preview, *sp
 }
 
 func newPreview(res state.Result) *api.Preview {
-	return &api.Preview{Result: ResultWord(res), Steps: []api.Step{}, Restarts: []string{}, Removes: []string{}, Notes: []string{}, Waits: []spec.Wait{}, Warnings: []string{}}
+	return &api.Preview{Result: explain.ResultWord(res), Steps: []api.Step{}, Restarts: []string{}, Removes: []string{}, Notes: []string{}, Waits: []spec.Wait{}, Warnings: []string{}}
 }
 
 // members lists the desired members that match at the end of the preview.
@@ -122,7 +125,7 @@ func (p *preview) run(out *api.Preview, rounds int) {
 func (p *preview) finish(out *api.Preview, last plan.Plan) {
 	for _, w := range last.Waits {
 		if !p.nameNodes {
-			w.Wait = hideWaitNodes(p.view, w)
+			w.Wait = explain.HideWaitNodes(p.view, w)
 		}
 		out.Waits = append(out.Waits, w.Wait)
 	}
@@ -364,4 +367,20 @@ func (p *preview) volumeReports(m *state.Member) []state.VolumeReport {
 		}
 	}
 	return out
+}
+
+// notePrimary records whether the preview has given the role of primary to another member.
+func (p *preview) notePrimary() {
+	before, now := state.ReplicationOf(p.before.Set(p.namespace, p.set)), state.ReplicationOf(p.view.Set(p.namespace, p.set))
+	if before != nil && now != nil && before.Last != now.Last {
+		p.primaryChanged = true
+	}
+}
+
+// slotWarnings is explain.SlotWarnings if another member is promoted at any point of the preview.
+func (p *preview) slotWarnings() []string {
+	if !p.primaryChanged {
+		return nil
+	}
+	return explain.SlotWarnings(p.before, p.namespace, p.set)
 }

@@ -1,4 +1,4 @@
-package explain
+package preview
 
 import (
 	"cmp"
@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"supd/raftstore/state"
+	"supd/supervisor/core/explain"
 	"supd/supervisor/core/human"
 	"supd/supervisor/spec"
 	"supd/supervisor/sys/xslices"
@@ -54,7 +55,7 @@ func (c dataChange) leaving(was, is *state.Set) []string {
 		path = "spec.volumeRetention.whenDeleted"
 	}
 	return []string{fmt.Sprintf("%s: this field is set to Delete, so %s will be moved to the trash. You can undo this until %s by running: %s",
-		path, human.ShortList(names), FormatTime(c.trash), spec.WithNamespace(way, c.namespace))}
+		path, human.ShortList(names), explain.FormatTime(c.trash), spec.WithNamespace(way, c.namespace))}
 }
 
 // renamed warns about volumes that were added, renamed or removed, because members then start without their data.
@@ -171,7 +172,7 @@ func (c dataChange) returning(is *state.Set, wanted func(int) bool) []string {
 		advice = "New members copy their data from the primary"
 	}
 	return []string{fmt.Sprintf("spec.replicas: %s will start with new, EMPTY volumes. The previously released volumes are in the trash until %s. %s",
-		human.ShortList(members), FormatTime(until), advice)}
+		human.ShortList(members), explain.FormatTime(until), advice)}
 }
 
 // names lists the volumes of one template that desired, started members have after the change, filtered by fit. For a

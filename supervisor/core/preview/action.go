@@ -1,4 +1,4 @@
-package explain
+package preview
 
 import (
 	"fmt"
@@ -6,13 +6,14 @@ import (
 
 	"supd/raftstore/state"
 	"supd/supervisor/api"
+	"supd/supervisor/core/explain"
 	"supd/supervisor/core/human"
 	"supd/supervisor/spec"
 	"supd/supervisor/sys/xslices"
 )
 
-// PreviewSetAction is Preview for a command that acts on a stored set or its members.
-func PreviewSetAction(v *state.View, e state.Entry, s *state.Set) (*api.Preview, *spec.Error) {
+// SetAction previews a command that acts on a stored set or its members.
+func SetAction(v *state.View, e state.Entry, s *state.Set) (*api.Preview, *spec.Error) {
 	next, res := v.Apply(v.Index+1, e)
 	if res.Err != nil {
 		return nil, res.Err
@@ -30,8 +31,8 @@ func PreviewSetAction(v *state.View, e state.Entry, s *state.Set) (*api.Preview,
 	return out, nil
 }
 
-// PreviewNodeAction is Preview for a command that acts on a node. It covers every set that the command affects.
-func PreviewNodeAction(rd Reading, e state.Entry, node string) (*api.Preview, *spec.Error) {
+// NodeAction previews a command that acts on a node. It covers every set that the command affects.
+func NodeAction(rd explain.Reading, e state.Entry, node string) (*api.Preview, *spec.Error) {
 	v, res := rd.View.Apply(rd.View.Index+1, e)
 	if res.Err != nil {
 		return nil, res.Err
@@ -72,7 +73,7 @@ func (p *preview) actionRounds() int {
 
 // concerns reports whether a change to a node affects a set: it begins or ends a drain of the set's members, or
 // changes what the set waits for.
-func concerns(before, after Reading, s *state.Set, node string) bool {
+func concerns(before, after explain.Reading, s *state.Set, node string) bool {
 	there := slices.ContainsFunc(before.View.SetMembers(s.Meta.Namespace, s.Meta.Name), func(m *state.Member) bool { return m.Node == node })
 	drains := before.View.Node(node).Draining || after.View.Node(node).Draining
 	return (there && drains) || !slices.Equal(before.Waits(s), after.Waits(s))
@@ -89,10 +90,10 @@ func merge(out, part *api.Preview, ns string) {
 		out.Waits = append(out.Waits, w)
 	}
 	for _, name := range part.Restarts {
-		out.Restarts = append(out.Restarts, qualified(ns, name))
+		out.Restarts = append(out.Restarts, explain.Qualified(ns, name))
 	}
 	for _, name := range part.Removes {
-		out.Removes = append(out.Removes, qualified(ns, name))
+		out.Removes = append(out.Removes, explain.Qualified(ns, name))
 	}
 	out.Warnings = append(out.Warnings, part.Warnings...)
 	out.Truncated = out.Truncated || part.Truncated
@@ -108,7 +109,7 @@ func nodeNotes(v *state.View, n *state.Node) []string {
 	}
 	var stopped, left []string
 	for m := range v.NodeMembers(n.Name) {
-		if name := qualified(m.Namespace, m.Name()); m.Down() && v.DrainStops(m) {
+		if name := explain.Qualified(m.Namespace, m.Name()); m.Down() && v.DrainStops(m) {
 			stopped = append(stopped, name)
 		} else {
 			left = append(left, name)
@@ -131,25 +132,17 @@ func nodeNotes(v *state.View, n *state.Node) []string {
 // outageWarnings warns if a set that is serving now would have too few ready members, temporarily or at the end.
 func (p *preview) outageWarnings() []string {
 	was, is := p.before.Set(p.namespace, p.set), p.view.Set(p.namespace, p.set)
-	if is == nil || p.ready(p.before) < needsOf(was) || p.fewestReady >= min(needsOf(was), needsOf(is)) {
+	if is == nil || p.ready(p.before) < explain.MinReady(was) || p.fewestReady >= min(explain.MinReady(was), explain.MinReady(is)) {
 		return nil
 	}
 	when, ready := "temporarily", p.fewestReady
-	if end := p.ready(p.view); end < needsOf(is) {
+	if end := p.ready(p.view); end < explain.MinReady(is) {
 		when, ready = "after this change", end
 	}
-	return []string{fmt.Sprintf("statefulset %s will be unavailable %s, with %d of %s ready", qualified(p.namespace, p.set), when, ready, human.Count(is.Replicas(), "member"))}
+	return []string{fmt.Sprintf("statefulset %s will be unavailable %s, with %d of %s ready", explain.Qualified(p.namespace, p.set), when, ready, human.Count(is.Replicas(), "member"))}
 }
 
 // ready counts the set's members that serve in v.
 func (p *preview) ready(v *state.View) int {
-	return xslices.Count(v.SetMembers(p.namespace, p.set), func(m *state.Member) bool { return memberServes(v, m) })
-}
-
-// needsOf returns how many ready members a set needs in order to serve. The default is one.
-func needsOf(s *state.Set) int {
-	if n, ok := spec.Needs(s.Meta.Annotations, s.Replicas()); ok {
-		return n
-	}
-	return min(1, s.Replicas())
+	return xslices.Count(v.SetMembers(p.namespace, p.set), func(m *state.Member) bool { return explain.MemberServes(v, m) })
 }

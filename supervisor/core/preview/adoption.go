@@ -1,7 +1,8 @@
-package explain
+package preview
 
 import (
 	"supd/raftstore/state"
+	"supd/supervisor/core/explain"
 	"supd/supervisor/spec"
 )
 
@@ -11,7 +12,7 @@ func AdoptionWarnings(before *state.View, ns, name string) (warnings []string) {
 	if vol == nil {
 		return nil
 	}
-	warnings = PathWarnings(before, ns, vol.Set, vol.Ordinal, vol.Node)
+	warnings = explain.PathWarnings(before, ns, vol.Set, vol.Ordinal, vol.Node)
 	companions, refusal := before.Companions(vol)
 	if refusal != nil { // only a cluster with an older node accepts such an adoption
 		return append(warnings, vol.Member()+" has other volumes on node "+vol.Node+" that may need to be adopted together with this one. To list them, run: "+spec.WithNamespace("supctl volume list", ns))

@@ -1,14 +1,16 @@
-package explain
+package preview
 
 import (
 	"supd/raftstore/state"
+	"supd/supervisor/core/explain"
+	"supd/supervisor/core/human"
 	"supd/supervisor/core/plan"
 	"supd/supervisor/spec"
 )
 
 // Landing reports where a member will start after its volumes are abandoned by the given commands. It returns nothing if
 // they would be refused, or if the member is not affected.
-func (rd Reading) Landing(vol *state.Volume, abandon []*state.AbandonVolume) []string {
+func Landing(rd explain.Reading, vol *state.Volume, abandon []*state.AbandonVolume) []string {
 	v := rd.View
 	for _, c := range abandon {
 		var res state.Result
@@ -20,7 +22,7 @@ func (rd Reading) Landing(vol *state.Volume, abandon []*state.AbandonVolume) []s
 	if s == nil || !s.Wants(vol.Ordinal) {
 		return nil
 	}
-	p := plan.MakeSet(v, s, rd.Now, rd.planFacts())
+	p := plan.MakeSet(v, s, rd.Now, rd.PlanFacts())
 	node := plannedNode(p, vol.Ordinal)
 	if node == "" {
 		for _, w := range p.Waits {
@@ -38,7 +40,7 @@ func (rd Reading) Landing(vol *state.Volume, abandon []*state.AbandonVolume) []s
 		}
 	}
 	if len(neighbours) > 0 {
-		text += ", where " + listWithVerb(neighbours, "is", "are") + " already running. " + vol.Member() + " will stay on that node until you move it, even if another node joins later"
+		text += ", where " + human.ListWithVerb(neighbours, "is", "are") + " already running. " + vol.Member() + " will stay on that node until you move it, even if another node joins later"
 	}
 	return []string{text}
 }

@@ -1,4 +1,4 @@
-package explain
+package preview
 
 import (
 	"cmp"
@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"supd/raftstore/state"
+	"supd/supervisor/core/explain"
 	"supd/supervisor/core/human"
 	"supd/supervisor/core/programs"
 	"supd/supervisor/spec"
@@ -114,7 +115,7 @@ func (n Needs) Warnings(v *state.View, found map[string]Findings) (out []string)
 				packages = xslices.AppendNew(packages, f.Packages)
 			}
 			if f.Secret.Name != "" && advice == "" {
-				advice = ". To store a secret in the cluster, run: " + secretCommand(v, n.sets[0].Meta.Namespace, f.Secret)
+				advice = ". To store a secret in the cluster, run: " + explain.SecretCommand(v, n.sets[0].Meta.Namespace, f.Secret)
 			}
 		}
 		for _, user := range n.Users {

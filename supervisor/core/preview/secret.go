@@ -1,0 +1,55 @@
+package preview
+
+import (
+	"maps"
+	"strings"
+
+	"supd/raftstore/state"
+	"supd/supervisor/core/human"
+	"supd/supervisor/spec"
+	"supd/supervisor/sys/xslices"
+)
+
+// setSecretUse is a use of a secret by a set.
+type setSecretUse struct {
+	spec.SecretUse
+	set *state.Set
+}
+
+// usesOfSecret returns the uses of a secret in all revisions that are in use.
+func usesOfSecret(v *state.View, ns, name string) (uses []setSecretUse) {
+	for set := range v.Sets(ns) {
+		for _, r := range v.RevisionsInUse(set) {
+			for _, use := range r.Template.SecretUses(ns) {
+				if use.Name == name {
+					uses = append(uses, setSecretUse{use, set})
+				}
+			}
+		}
+	}
+	return uses
+}
+
+// SecretChangedWarnings explains how the existing sets that use a changed key of a secret get its new value.
+func SecretChangedWarnings(before, after *state.View, ns, name string) []string {
+	var sets []string
+	for _, use := range usesOfSecret(before, ns, name) {
+		if !maps.Equal(before.SecretValues(ns, use.SecretRef), after.SecretValues(ns, use.SecretRef)) {
+			sets = xslices.AppendNew(sets, use.set.Meta.Name)
+		}
+	}
+	if len(sets) == 0 {
+		return nil
+	}
+
+	commands := xslices.Map(sets, func(set string) string { return spec.WithNamespace("supctl restart "+set, ns) })
+	return []string{"running members of " + human.ShortList(sets) + " keep the old values until they are restarted. To roll out the change, run: " +
+		strings.Join(commands, " && ")}
+}
+
+// UndoNeeds returns the secrets that revision r of a set requires and that the cluster could hold but does not.
+func UndoNeeds(v *state.View, s *state.Set, r *state.Revision) Needs {
+	undone := *s
+	undone.Revision = r.Hash
+	return Needs{sets: []*state.Set{s}, Files: xslices.Filter(NeededFiles(v, &undone), func(f NeededFile) bool { return f.Secret.Name != "" })}
+}
