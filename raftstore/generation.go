@@ -121,7 +121,7 @@ func (s *Store) noteUnapplied(l *raft.Log) {
 	if c, ok := e.Cmd.(*state.InitCluster); ok && s.founded == "" {
 		s.founded = c.ID
 	}
-	if r, ok := e.Cmd.(*state.RegisterNode); ok && r.Node.StoreGenerationCount > s.unapplied[r.Node.ID].Count {
+	if r, ok := e.Cmd.(*state.RegisterNode); ok && r.Node.Life > s.unapplied[r.Node.ID].Count {
 		s.unapplied[r.Node.ID] = loggedGeneration{r.Node.LastStoreGeneration(), l.Index}
 	}
 }

@@ -74,11 +74,11 @@ func (c *RegisterNode) apply(t *tx) *spec.Error {
 		t.event("", "node/"+n.Name, "Joined", "node %s joined with address %s", n.Name, n.HostIP)
 		return nil
 	}
-	if n.StoreGenerationCount > 0 && n.StoreGenerationCount < old.StoreGenerationCount {
+	if n.Life > 0 && n.Life < old.Life {
 		return refuse(OldCopy, "node %s (ID %s) is running on an outdated copy of its data directory: its start counter is %d, but the cluster has recorded %d. "+
-			"On that host, stop supd, run supd recover --rejoin and then start supd again", n.Name, n.ID, n.StoreGenerationCount, old.StoreGenerationCount)
+			"On that host, stop supd, run supd recover --rejoin and then start supd again", n.Name, n.ID, n.Life, old.Life)
 	}
-	n.StoreGenerationCount = max(n.StoreGenerationCount, old.StoreGenerationCount)
+	n.Life = max(n.Life, old.Life)
 	n.State, n.Since, n.Created, n.Cordoned = old.State, old.Since, old.Created, old.Cordoned
 	n.Generation, n.Artifacts = old.Generation, old.Artifacts
 	n.Draining, n.DrainSince, n.DrainWho, n.DrainWhy, n.DrainMove = old.Draining, old.DrainSince, old.DrainWho, old.DrainWhy, old.DrainMove

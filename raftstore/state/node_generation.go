@@ -2,11 +2,11 @@ package state
 
 import "strings"
 
-// A data directory that was restored from a backup repeats earlier values of Node.StoreGenerationCount, so that counter alone cannot
+// A data directory that was restored from a backup repeats earlier values of Node.Life, so that counter alone cannot
 // detect it. Each start therefore gets a random ID. The log holds a node's newest start and counter, and the node keeps
 // the history of its own starts. If that history lacks what the log holds, the directory is an older copy.
 
-// Start is one start of a node's supd, and the range of Node.StoreGenerationCount values that the node used during it.
+// Start is one start of a node's supd, and the range of Node.Life values that the node used during it.
 type Start struct {
 	ID    string `json:"id"`
 	First uint64 `json:"first"`
@@ -54,7 +54,7 @@ func (n *Node) LastStoreGeneration() StoreGeneration {
 	if !found {
 		start = ""
 	}
-	return StoreGeneration{Start: start, Count: n.StoreGenerationCount}
+	return StoreGeneration{Start: start, Count: n.Life}
 }
 
 // Registration is what a node sends to register. Only Node enters the log.

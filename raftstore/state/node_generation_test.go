@@ -23,13 +23,13 @@ func TestAnOlderCopyOfANodeIsRefused(t *testing.T) {
 		{"r4", 2, state.OldCopy, 3},
 		{"r5", 4, "", 4},
 	} {
-		next, res := v.Apply(v.Index+1, state.Entry{At: at(9), Cmd: &state.RegisterNode{Node: state.Node{Name: "a", ID: "a.1", Run: c.run, StoreGenerationCount: c.life}}})
+		next, res := v.Apply(v.Index+1, state.Entry{At: at(9), Cmd: &state.RegisterNode{Node: state.Node{Name: "a", ID: "a.1", Run: c.run, Life: c.life}}})
 		reason := ""
 		if res.Err != nil {
 			reason = res.Err.Reason
 		}
-		if reason != c.reason || next.Node("a").StoreGenerationCount != c.known {
-			t.Errorf("%d: %q, life %d known; want %q, %d", i, reason, next.Node("a").StoreGenerationCount, c.reason, c.known)
+		if reason != c.reason || next.Node("a").Life != c.known {
+			t.Errorf("%d: %q, life %d known; want %q, %d", i, reason, next.Node("a").Life, c.reason, c.known)
 		}
 		v = next
 	}

@@ -25,7 +25,7 @@ func TestStartsLack(t *testing.T) {
 		"a later life of an earlier start":   {"a", 9, true},
 		"a later life of the present start":  {"c", 11, true},
 	} {
-		n := state.Node{Run: state.RunOf(c.start, "run"), StoreGenerationCount: c.count}
+		n := state.Node{Run: state.RunOf(c.start, "run"), Life: c.count}
 		if got := history.Lacks(n.LastStoreGeneration()); got != c.want {
 			t.Errorf("%s: lacks %v, want %v", name, got, c.want)
 		}

@@ -174,9 +174,9 @@ type Node struct {
 	NoMounts bool `json:"noMounts,omitempty"`
 	// Boot is the host's boot id.
 	Boot string `json:"boot,omitempty"`
-	// StoreGenerationCount grows with each start of the node's supd, and on voters while the log grows. A registration with a lower count
-	// comes from an older copy of the data directory. It is 0 for versions that do not count.
-	StoreGenerationCount uint64 `json:"life,omitempty"`
+	// Life is the Count of the node's StoreGeneration. It grows with each start of the node's supd, and on voters while
+	// the log grows. A registration with a lower count comes from an older copy of the node, and is refused.
+	Life uint64 `json:"life,omitempty"`
 	// Worker marks a node that only runs members. The leader takes it from the node's certificate.
 	Worker bool `json:"worker,omitempty"`
 	// EvictedAt is when EvictNode barred the node, or zero.

@@ -36,7 +36,7 @@ func (s *slowLeader) raiseLife() (end func()) {
 		o.Leader, o.Heartbeat = s, time.Second
 		o.Self = func() state.Node {
 			n := s.self("")
-			n.StoreGenerationCount = s.life.Load()
+			n.Life = s.life.Load()
 			return n
 		}
 	})
@@ -92,7 +92,7 @@ func TestLifeThatCommitsAfterTheTimeoutIsNotRegisteredAgain(t *testing.T) {
 		if n := w.beatsDuring(20 * time.Second); n < 19 {
 			t.Errorf("got %d heartbeats in 20 seconds, want one each second", n)
 		}
-		if life, calls := w.View().Node("n1").StoreGenerationCount, s.calls.Load(); life != 2 || calls != 2 {
+		if life, calls := w.View().Node("n1").Life, s.calls.Load(); life != 2 || calls != 2 {
 			t.Errorf("the log has life %d after %d registrations, want 2 and 2", life, calls)
 		}
 	})

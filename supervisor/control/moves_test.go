@@ -9,7 +9,7 @@ import (
 	"supd/supervisor/spec"
 )
 
-var original = state.Node{Name: "a", ID: "a.1", Run: "s1/r1", StoreGenerationCount: 1, Boot: "b1", Machine: "m", API: "10.0.0.1:7950", HostIP: "10.0.0.1", Fences: true}
+var original = state.Node{Name: "a", ID: "a.1", Run: "s1/r1", Life: 1, Boot: "b1", Machine: "m", API: "10.0.0.1:7950", HostIP: "10.0.0.1", Fences: true}
 
 func applied(t *testing.T, v *state.View, cmds ...state.Command) *state.View {
 	t.Helper()
@@ -41,7 +41,7 @@ func withMember(t *testing.T, onNodeLoss string) *state.View {
 
 func comesAs(change func(*state.Node)) state.Registration {
 	in := state.Registration{Node: original, Starts: state.Starts{{ID: "s1", First: 1, Last: 1}, {ID: "s2", First: 2, Last: 2}}}
-	in.Run, in.StoreGenerationCount = "s2/r2", 2
+	in.Run, in.Life = "s2/r2", 2
 	change(&in.Node)
 	return in
 }

@@ -415,7 +415,7 @@ func (d *Daemon) self() state.Node {
 	return state.Node{
 		Name: d.id.Name, ID: d.id.ID, API: d.meta.API, Raft: d.meta.Raft, Gossip: d.gossip.Advertised(), DNS: d.meta.DNS,
 		HostIP: d.opts.Config.MemberIP(), Machine: d.machine, Root: os.Geteuid() == 0, Version: d.opts.Version,
-		Level: state.OwnLevel(), Labels: nodeLabels(d.id.Name, d.opts.Config.LabelMap()), StoreGenerationCount: d.store.Generation().Count, Boot: d.opts.Boot,
+		Level: state.OwnLevel(), Labels: nodeLabels(d.id.Name, d.opts.Config.LabelMap()), Life: d.store.Generation().Count, Boot: d.opts.Boot,
 	}
 }
 

@@ -31,7 +31,7 @@ type Lease struct {
 	boot    string // the host's boot id, "" if that can't be read
 
 	marking sync.Mutex // held while the directories of a forgotten node are marked
-	// registering is held during a call to Leader.Register. If a call overtook one with an earlier Node.StoreGenerationCount, the leader
+	// registering is held during a call to Leader.Register. If a call overtook one with an earlier Node.Life, the leader
 	// would refuse the earlier one as an older copy.
 	registering sync.Mutex
 	background  sync.WaitGroup // the call that registerLife started
@@ -301,7 +301,7 @@ func (l *Lease) register(ctx context.Context, self state.Node) error {
 	whole := l.level.Fields >= level.Fields
 	l.mu.Unlock()
 	if known != nil && whole && sameNode(*known, self) {
-		if known.StoreGenerationCount != self.StoreGenerationCount {
+		if known.Life != self.Life {
 			l.registerLife(ctx, known, self)
 		}
 		return nil
@@ -328,10 +328,10 @@ func (l *Lease) register(ctx context.Context, self state.Node) error {
 	return nil
 }
 
-// registerLife registers a new Node.StoreGenerationCount in the background, so that a slow log does not delay heartbeats. After a
+// registerLife registers a new Node.Life in the background, so that a slow log does not delay heartbeats. After a
 // failure, the next heartbeat retries. After a refusal, the node must register again before it renews its lease.
 func (l *Lease) registerLife(ctx context.Context, known *state.Node, self state.Node) {
-	if n := l.opts.Views.View().Node(self.Name); n != nil && n.Run == self.Run && n.StoreGenerationCount == self.StoreGenerationCount {
+	if n := l.opts.Views.View().Node(self.Name); n != nil && n.Run == self.Run && n.Life == self.Life {
 		return // a call that timed out was committed
 	}
 	if !l.registering.TryLock() {
