@@ -42,11 +42,14 @@ func (p *planner) rangeIsFull(mode, ns string) string {
 	if text, ok := p.full[mode+"/"+ns]; ok {
 		return text
 	}
+
 	use, what := p.view.AddressUse(p.view.RangeOf(mode)), "plan"
 	if mode == spec.NetworkPool {
 		what = "pool"
 	}
-	text := fmt.Sprintf("the address %s %s is exhausted: %d of %d addresses are in use, and a freed address can only be reused after %s", what, use.Range, use.Held, use.Size, state.AddressRest)
+	text := fmt.Sprintf("the address %s %s is exhausted: %d of %d addresses are in use, and a freed address can only be reused after %s",
+		what, use.Range, use.Held, use.Size, state.AddressRest)
+
 	if !p.observed.NameOthers {
 		use = use.In(ns)
 		others := use.Held
@@ -57,6 +60,7 @@ func (p *planner) rangeIsFull(mode, ns string) string {
 			text += fmt.Sprintf(". Other namespaces use %d of the addresses. An admin can see the usage by namespace (supctl cluster status)", others)
 		}
 	}
+
 	if p.full == nil {
 		p.full = map[string]string{}
 	}
@@ -76,7 +80,10 @@ func (p *planner) newAddress(w *setPlan, m *state.Member) string {
 		return p.drawAddress(m)
 	}
 	n := p.view.Node(m.Node)
-	if n == nil || n.HostIP == m.IP || p.modeAt(w.set, w.set.NextRevision(m)) != spec.NetworkNode || !p.view.Supports(state.AddressAtStart) {
+	if n == nil || n.HostIP == m.IP {
+		return ""
+	}
+	if p.modeAt(w.set, w.set.NextRevision(m)) != spec.NetworkNode || !p.view.Supports(state.AddressAtStart) {
 		return ""
 	}
 	return n.HostIP
@@ -112,6 +119,7 @@ func (p *planner) ownIP(mode string, id, was *state.Identity) (string, bool) {
 	if !cidr.IsValid() {
 		return "", false
 	}
+
 	inPlan := func(id *state.Identity) bool {
 		ip, err := netip.ParseAddr(id.IP)
 		return err == nil && cidr.Contains(ip)
@@ -122,6 +130,7 @@ func (p *planner) ownIP(mode string, id, was *state.Identity) (string, bool) {
 	if was != nil && inPlan(was) && !p.ips[was.IP] && p.freed[was.IP] == was {
 		return was.IP, true
 	}
+
 	ip := cidr.Masked().Addr()
 	for range addresses.Skip {
 		ip = ip.Next()
@@ -132,6 +141,7 @@ func (p *planner) ownIP(mode string, id, was *state.Identity) (string, bool) {
 			return s, true
 		}
 	}
+
 	oldest := p.longestFree(mode, cidr, ip)
 	if oldest == nil {
 		return "", false
@@ -155,11 +165,12 @@ func (p *planner) longestFree(mode string, cidr netip.Prefix, first netip.Addr) 
 		}
 		slices.SortStableFunc(free, func(a, b *state.Identity) int { return a.Freed.Compare(b.Freed) })
 	}
+
 	for len(free) > 0 && p.ips[free[0].IP] {
 		free = free[1:]
 	}
-	if p.reusable[mode] = free; len(free) == 0 {
-		return nil
+	p.reusable[mode] = free
+	if len(free) == 0 {
 	}
 	return free[0]
 }

@@ -13,11 +13,13 @@ func (p *planner) volumesApart(s *state.Set, ordinal int) (out []*state.Volume) 
 	nodes := map[string]bool{}
 	for _, vs := range p.view.SlotVolumes(s, ordinal) {
 		v := p.view.Volume(s.Meta.Namespace, spec.VolumeName(vs.Name, s.Meta.Name, ordinal))
-		if v != nil && v.Set == s.Meta.Name && v.Ordinal == ordinal && v.Phase == spec.VolumeRetained && v.Made {
+		own := v != nil && v.Set == s.Meta.Name && v.Ordinal == ordinal
+		if own && v.Phase == spec.VolumeRetained && v.Made {
 			nodes[v.Node] = true
 			out = append(out, v)
 		}
 	}
+
 	if len(nodes) < 2 {
 		return nil
 	}
@@ -35,6 +37,9 @@ func (p *planner) waitApart(s *state.Set, ordinal int, volumes []*state.Volume) 
 		}
 		ways = append(ways, spec.WithNamespace("supctl volume "+verb+v.Name(), v.Namespace))
 	}
-	p.wait(s, spec.MemberName(s.Meta.Name, ordinal), spec.ReasonVolumesApart, "cannot be assigned to a node because its volumes are on different nodes (%s). The member will start once its remaining volumes are all on one node. Discard the volumes that it does not need: %s",
+
+	p.wait(s, spec.MemberName(s.Meta.Name, ordinal), spec.ReasonVolumesApart,
+		"cannot be assigned to a node because its volumes are on different nodes (%s). "+
+			"The member will start once its remaining volumes are all on one node. Discard the volumes that it does not need: %s",
 		strings.Join(where, ", "), strings.Join(ways, " or "))
 }

@@ -136,7 +136,8 @@ func (d *disruption) artifactsDownloaded() *objection {
 // With Recreate, a new member would otherwise run beside the old revision for as long as a download fails. With Parallel,
 // the fastest node would start its member before the one that must bootstrap the set.
 func (w *setPlan) firstStartsAwaitAllNodes() bool {
-	if w.set.Spec.UpdateStrategy.Type == spec.Recreate && slices.ContainsFunc(w.wanted, func(m *state.Member) bool { return m.Epoch != 0 && w.set.Behind(m) }) {
+	ranOldRevision := func(m *state.Member) bool { return m.Epoch != 0 && w.set.Behind(m) }
+	if w.set.Spec.UpdateStrategy.Type == spec.Recreate && slices.ContainsFunc(w.wanted, ranOldRevision) {
 		return true
 	}
 	return w.set.Spec.PodManagementPolicy == spec.Parallel && !slices.ContainsFunc(w.members, func(m *state.Member) bool { return m.Epoch != 0 })
@@ -163,9 +164,17 @@ func (p *planner) awaitsArtifacts(w *setPlan, m *state.Member, allNodes bool) bo
 // artifact of the next one. A failed download therefore does not delay a repair. The rollout updates the member later.
 func (p *planner) keepsRevision(w *setPlan, m *state.Member) bool {
 	next := w.set.NextRevision(m)
-	if m.Epoch == 0 || startedByUser(m) || spec.SameStart(next, m.Revision) || w.set.Spec.UpdateStrategy.Type == spec.Recreate || p.missing(w.set, next, m.Node) == nil {
+	if m.Epoch == 0 || startedByUser(m) {
 		return false
 	}
+	if spec.SameStart(next, m.Revision) || w.set.Spec.UpdateStrategy.Type == spec.Recreate {
+		return false
+	}
+	if p.missing(w.set, next, m.Node) == nil {
+		return false
+	}
+
+	// The previous revision must still be usable: it exists, and none of its volumes has been dropped.
 	dropped, _ := p.view.Unbound(w.set, m, m.Revision)
 	return dropped == "" && p.view.Revision(m.Namespace, m.Set, m.Revision) != nil
 }

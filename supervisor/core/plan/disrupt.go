@@ -63,21 +63,27 @@ var gates = []gate{
 	{check: (*disruption).portsFree, reason: spec.ReasonPortTaken, waits: map[disruptionKind]string{
 		restart: "cannot be restarted: %s",
 	}},
-	{check: (*disruption).findExemption, waits: map[disruptionKind]string{restart: "", changeProbes: "", drainNode: "", stopOneMember: "", moveMember: ""}},
+	{
+		check: (*disruption).findExemption,
+		waits: map[disruptionKind]string{restart: "", changeProbes: "", drainNode: "", stopOneMember: "", moveMember: ""},
+	},
 	{check: (*disruption).rolesSettled, reason: spec.ReasonElecting, waits: map[disruptionKind]string{
 		restart:       "will be restarted once the change of primary is complete",
 		drainNode:     "will be drained once the change of primary is complete",
 		moveMember:    "will be stopped to switch volumes once the change of primary is complete",
 		stopOneMember: "will be stopped once the change of primary is complete",
 	}},
-	{check: (*disruption).statusConfirmed, reason: spec.ReasonUnconfirmed, servingOnly: true, holdsRollout: true, firstOnly: true, waits: map[disruptionKind]string{
-		restart:      "will be restarted once its status is confirmed (%s)",
-		changeProbes: "will switch to the updated probes once its status is confirmed (%s)",
-		drainNode:    "will be drained once its status is confirmed (%s)",
-		moveMember:   "will be stopped to switch volumes once its status is confirmed (%s)",
-		switchover:   "will be stopped for the switchover once its status is confirmed (%s)",
-		recreateSet:  "will be stopped together with all other members once its status is confirmed (%s)",
-	}},
+	{
+		check: (*disruption).statusConfirmed, reason: spec.ReasonUnconfirmed, servingOnly: true, holdsRollout: true, firstOnly: true,
+		waits: map[disruptionKind]string{
+			restart:      "will be restarted once its status is confirmed (%s)",
+			changeProbes: "will switch to the updated probes once its status is confirmed (%s)",
+			drainNode:    "will be drained once its status is confirmed (%s)",
+			moveMember:   "will be stopped to switch volumes once its status is confirmed (%s)",
+			switchover:   "will be stopped for the switchover once its status is confirmed (%s)",
+			recreateSet:  "will be stopped together with all other members once its status is confirmed (%s)",
+		},
+	},
 	{check: (*disruption).nextInRollout, servingOnly: true, waits: map[disruptionKind]string{restart: "", changeProbes: ""}},
 	{check: (*disruption).noDownloadFailed, reason: spec.ReasonArtifactFailed, holdsRollout: true, firstOnly: true, waits: map[disruptionKind]string{
 		restart:        "cannot be restarted because node %[1]s %[2]s",
@@ -188,6 +194,7 @@ func (p *planner) mayDisruptAll(w *setPlan, members []*state.Member, kind disrup
 	for i, m := range members {
 		all[i] = disruption{planner: p, setPlan: w, member: m, kind: kind}
 	}
+
 	ok := true
 	for g := 0; ok && g < len(gates); g++ {
 		for i := 0; i < len(all) && (ok || !gates[g].firstOnly); i++ {
@@ -202,10 +209,12 @@ func (d *disruption) passes(g *gate) bool {
 	if !applies || (g.servingOnly && d.exemption != notExempt) {
 		return true
 	}
+
 	o := g.check(d)
 	if o == nil {
 		return true
 	}
+
 	if format != "" {
 		d.planner.waitOn(d.setPlan.set, d.member.Name(), o.on, g.reason, format, o.args...)
 	}
@@ -264,7 +273,9 @@ func (d *disruption) portsFree() *objection {
 // that a broken member cannot block the change that would fix it.
 func (d *disruption) findExemption() *objection {
 	switch rollout := d.kind == restart || d.kind == changeProbes; {
-	case rollout && d.planner.mayReplace(d.setPlan, d.member), !rollout && !d.member.Ready():
+	case rollout && d.planner.mayReplace(d.setPlan, d.member):
+		d.exemption = exemptUnready
+	case !rollout && !d.member.Ready():
 		d.exemption = exemptUnready
 	case rollout && d.member.Flapping() && (d.kind == changeProbes || d.planner.view.Supports(state.FlappingStops)):
 		d.exemption = exemptFlapping
@@ -309,9 +320,13 @@ func (d *disruption) withinBudget() *objection {
 	if w.down == nil {
 		w.down = d.planner.down(w)
 	}
-	if !w.placing && (len(w.down) < budget || (w.down[d.member.Ordinal] && len(w.down) <= budget)) {
+
+	hasRoom := len(w.down) < budget
+	alreadyCounted := w.down[d.member.Ordinal] && len(w.down) <= budget // stopping it takes nothing more down
+	if !w.placing && (hasRoom || alreadyCounted) {
 		return nil
 	}
+
 	on, why := d.planner.firstDown(w)
 	return &objection{on, []any{describeBudget(budget), why, d.member.Node}}
 }
@@ -323,6 +338,8 @@ func (d *disruption) noStopPending() *objection {
 	return nil
 }
 
+// allHealthy is the scale-down rule: a member is removed only while the whole set is healthy, so that the removal cannot
+// take away the last good copy of the data, or a quorum.
 func (d *disruption) allHealthy() *objection {
 	blockers := d.planner.blockersOfRemoval(d.setPlan, d.member)
 	if len(blockers) == 0 {
@@ -335,7 +352,8 @@ func (d *disruption) allHealthy() *objection {
 // afterLeaveDone waits for the hook of an earlier removal, unless all remaining members are accepted as lost.
 func (d *disruption) afterLeaveDone() *objection {
 	s := d.setPlan.set
-	if len(s.Gone) > 0 && slices.ContainsFunc(d.setPlan.members, func(m *state.Member) bool { return m.Desired != state.DesiredGone && !accepted(s, m) }) {
+	canRunHook := func(m *state.Member) bool { return m.Desired != state.DesiredGone && !acceptedAsLost(s, m) }
+	if len(s.Gone) > 0 && slices.ContainsFunc(d.setPlan.members, canRunHook) {
 		return object(spec.MemberName(d.member.Set, s.Gone[0].Ordinal))
 	}
 	return nil
@@ -389,8 +407,15 @@ func (d *disruption) consents() *objection {
 // mustAsk reports whether the stop needs the member's consent now. It does not if the user has accepted the member as
 // unhealthy, or if its onLeave hook already runs.
 func (d *disruption) mustAsk() bool {
-	waived := (d.kind == stopWholeSet && d.setPlan.set.Stopped.Accepts(d.member)) ||
-		(d.kind == stopOneMember && d.member.Stopped.Accepts(d.member)) ||
-		(d.kind == scaleDown && d.member.Runs(spec.HookOnLeave))
-	return !waived && d.member.Ready() && d.planner.needsConsent(d.setPlan, d.member)
+	return !d.consentWaived() && d.member.Ready() && d.planner.needsConsent(d.setPlan, d.member)
+}
+
+func (d *disruption) consentWaived() bool {
+	if d.kind == stopWholeSet {
+		return d.setPlan.set.Stopped.Accepts(d.member)
+	}
+	if d.kind == stopOneMember {
+		return d.member.Stopped.Accepts(d.member)
+	}
+	return d.kind == scaleDown && d.member.Runs(spec.HookOnLeave)
 }

@@ -32,8 +32,10 @@ func (p *planner) drain(w *setPlan) {
 
 // recreates reports whether the Recreate strategy stops m together with all others of its revision.
 func (p *planner) recreates(w *setPlan, m *state.Member) bool {
-	return w.set.Spec.UpdateStrategy.Type == spec.Recreate && w.set.Paused == nil && w.set.Wants(m.Ordinal) && m.Desired == state.DesiredRun &&
-		!m.MayStart() && w.set.Behind(m)
+	if w.set.Spec.UpdateStrategy.Type != spec.Recreate || w.set.Paused != nil {
+		return false
+	}
+	return w.set.Wants(m.Ordinal) && meantToRun(m) && w.set.Behind(m)
 }
 
 // moveOffDrained places a stopped member without volumes on another node. A member with volumes waits for its node.
@@ -42,8 +44,10 @@ func (p *planner) moveOffDrained(w *setPlan, m *state.Member) {
 		return // endCopies has added its wait
 	}
 	if !p.view.MayLeave(w.set, m) {
-		p.wait(w.set, m.Name(), spec.ReasonDrained, "is stopped because node %s is drained and its volumes are there. Move it together with its volumes (supctl node drain %[1]s --move), "+
-			"or start it again on that node: supctl node uncordon %[1]s", m.Node)
+		p.wait(w.set, m.Name(), spec.ReasonDrained,
+			"is stopped because node %s is drained and its volumes are there. "+
+				"Move it together with its volumes (supctl node drain %[1]s --move), "+
+				"or start it again on that node: supctl node uncordon %[1]s", m.Node)
 		return
 	}
 	if slot, ok := p.slot(w, m.Ordinal, nil, m.Node); ok {

@@ -10,7 +10,11 @@ import (
 )
 
 // This file decides when an election begins, and which of its possible winners is preferred. No choice here can lose a
-// commit, because Apply accepts only a member that has all of them.
+// commit, because Apply accepts only a member that has all of them. The exception is a failover that a user forces.
+//
+// The last primary (Replication.Last) is the member that holds the role, or held it when the election began. A primary
+// is tentative from the end of its election until its promote command has succeeded. The former primary
+// (View.Fallback) preceded a tentative one, and gets the role back if the promotion fails.
 
 // failover plans the roles of a set with failover. Its commands precede the set's starts, which would otherwise erase
 // the reason for which a member was stopped.
@@ -19,7 +23,7 @@ func (p *planner) failover(w *setPlan) {
 	if r == nil || len(w.members) == 0 {
 		return
 	}
-	if r.Primary == nil {
+	if r.Primary == nil { // an election is in progress
 		p.elect(w, r)
 		return
 	}
@@ -29,11 +33,12 @@ func (p *planner) failover(w *setPlan) {
 	switch cause := p.electionCause(w, r, a); {
 	case cause != "":
 		p.propose(&state.StartElection{InTerm: inTerm(w.set), Cause: cause})
-	case r.Primary.Tentative:
-		if a.DownSince.IsZero() || p.now.Before(a.DownSince.Add(a.After)) {
+	case r.Primary.Tentative: // it has been chosen, but its promote command has not succeeded yet
+		overdue := !a.DownSince.IsZero() && !p.now.Before(a.DownSince.Add(a.After))
+		if !overdue {
 			p.waitBecause(w.set, w.set.Meta.Name, spec.ReasonElecting, "the set is waiting for the promotion of %s to complete", primary.Name())
 		}
-	case primary.Ready() && p.nodeReady(primary) && p.unconfirmed(primary) == "":
+	case p.confirmedReady(primary):
 		p.replicate(w, r, primary)
 	}
 }
@@ -42,7 +47,7 @@ func inTerm(s *state.Set) state.InTerm {
 	return state.InTerm{Namespace: s.Meta.Namespace, Set: s.Meta.Name, IfTerm: state.ReplicationOf(s).Term}
 }
 
-// reached reports whether the time has come. If not, it requests another plan for then.
+// reached reports whether the time has come. If not, it requests another plan for then, so a condition must call it last.
 func (p *planner) reached(at time.Time) bool {
 	if p.now.Before(at) {
 		p.planAgainAt(at)
@@ -68,24 +73,26 @@ func (p *planner) electionCause(w *setPlan, r *state.Replication, a state.Assess
 		return state.PrimaryEnded
 	}
 
-	asked := r.Request
-	failoverRequested := asked.Open(p.now) && !asked.Switchover
+	request := r.Request
+	failoverRequested := request.Open(p.now) && !request.Switchover // a switchover stops the primary first
+	electionCanFinish := a.WhyNoElection == ""
 	switch {
-	case failoverRequested && (a.WhyNoElection == "" || asked.AcceptDataLoss):
+	case failoverRequested && (electionCanFinish || request.AcceptDataLoss):
 		return state.Requested
-	case a.DownSince.IsZero():
+	case a.DownSince.IsZero(): // the primary works
 		return ""
-	case p.canFallBack(w):
+	case p.canFallBack(w): // the primary is down before its promotion has completed
 		if p.reached(a.DownSince.Add(w.set.Spec.Failover.Wait())) {
 			return state.PromotionFailed
 		}
 		return ""
-	case !p.reached(a.DownSince.Add(a.After)):
+	case !p.reached(a.DownSince.Add(a.After)): // the primary still has time to recover
 		return ""
-	case !a.FailoverAt.IsZero():
+	case !a.FailoverAt.IsZero(): // failover is automatic, and a replica can take over
 		return state.PrimaryFailed
 	}
 
+	// The primary has been down for too long, and only a user can replace it.
 	if len(w.members) > 1 {
 		why := "automatic failover is disabled. To replace it, run: supctl failover " + w.named()
 		if a.WhyNoElection != "" {
@@ -102,22 +109,28 @@ func (p *planner) canFallBack(w *setPlan) bool {
 	return former != nil && p.isFreeToStart(former) // the revert cancels its removal
 }
 
+// isFreeToStart reports whether nothing keeps m down: its node is Ready and not draining it, and no user has stopped it.
 func (p *planner) isFreeToStart(m *state.Member) bool {
 	return p.nodeReady(m) && m.Stopped == nil && !p.draining(m)
 }
 
 // stoppedOnPurpose reports whether m alone was stopped, so that a replica should take over from it.
 func stoppedOnPurpose(m *state.Member) bool {
-	return m.Stopping() && m.Why != state.WhyShutdown && (m.Why != state.WhyRequested || m.Stopped != nil)
+	withCluster := m.Why == state.WhyShutdown
+	withSet := m.Why == state.WhyRequested && m.Stopped == nil // m.Stopped records a request for this member alone
+	return m.Stopping() && !withCluster && !withSet
 }
 
-// elect ends an election if it has a winner, and otherwise says what it waits for.
+// elect ends an election by promoting a replica or the last primary. If it cannot do so yet, it adds the wait.
 func (p *planner) elect(w *setPlan, r *state.Replication) {
-	winners, why := p.view.Winners(w.set)
-	if len(winners) > 0 && r.Mark != nil && !r.Mark.Reached(winners[0].Report().Status) { // there is no floor while a node is too old for it
-		winners, why = nil, state.WhyReplicasBehind
+	// The winners are the replicas that have the newest data and may be promoted. Winners checks them against the floor,
+	// but there is no floor while a node is too old to record one. The commit mark is therefore checked as well.
+	winners, whyNoWinner := p.view.Winners(w.set)
+	if len(winners) > 0 && r.Mark != nil && !r.Mark.Reached(winners[0].Report().Status) {
+		winners, whyNoWinner = nil, state.WhyReplicasBehind
 	}
 
+	// Two cases need no winner: a user accepts data loss, or the log knows no primary or replica with data.
 	if p.force(w, r, winners) {
 		return
 	}
@@ -126,39 +139,51 @@ func (p *planner) elect(w *setPlan, r *state.Replication) {
 		return
 	}
 
-	f, last := w.set.Spec.Failover, p.view.Member(w.set.Meta.Namespace, w.set.Meta.Name, r.Last)
-	winner, wantsReplica := p.bestWinner(w, r, winners), p.wantsReplica(w, r)
-	lastReturns := last != nil && p.view.LastMayReturn(w.set, last) && p.nodeReady(last)
-	replicaSoon := p.assess(w.set).WhyNoElection == "" && !p.reached(r.Since.Add(f.Wait()))
-	if replicaSoon && p.requestedIsApplying(w, r, winners) {
+	// The choice is between the best replica and the last primary.
+	automatic := w.set.Spec.Failover.IsAutomatic()
+	winner := p.bestWinner(w, r, winners)
+	prefersReplica := p.prefersReplica(w, r)
+	last := p.view.Member(w.set.Meta.Namespace, w.set.Meta.Name, r.Last)
+	lastIsBack := last != nil && p.view.LastMayReturn(w.set, last) && p.nodeReady(last)
+
+	// A replica is expected to win while nothing prevents that, until the election has lasted for the failover wait.
+	// During that time, the member that a user has asked for is not passed over because another one is faster.
+	replicaExpected := p.assess(w.set).WhyNoElection == "" && !p.reached(r.Since.Add(w.set.Spec.Failover.Wait()))
+	if replicaExpected && p.requestedIsApplying(w, r, winners) {
 		winner = nil
 	}
 
 	switch {
-	case winner != nil && wantsReplica:
+	case winner != nil && prefersReplica:
 		p.promote(w, winner)
-	case lastReturns && (!wantsReplica || !replicaSoon):
+	case lastIsBack && (!prefersReplica || !replicaExpected): // it is preferred, or the replicas cannot win in time
 		p.promote(w, last)
-	case winner != nil && f.IsAutomatic() && !p.awaitsLast(w, r, last, winner):
+	case winner != nil && automatic && !p.awaitsLast(w, r, last, winner): // the last primary is preferred, but has not returned
 		p.promote(w, winner)
-	case winner != nil && !f.IsAutomatic():
-		p.waitBecause(w.set, w.set.Meta.Name, spec.ReasonNoPrimary, "the last primary %s %s, and automatic failover is disabled. To promote a replica, run: supctl failover %s",
+	case winner != nil && !automatic:
+		p.waitBecause(w.set, w.set.Meta.Name, spec.ReasonNoPrimary,
+			"the last primary %s %s, and automatic failover is disabled. To promote a replica, run: supctl failover %s",
 			spec.MemberName(w.set.Meta.Name, r.Last), describeLast(r), w.named())
 	default:
-		p.waitForPrimary(w, r, winner != nil || replicaSoon || p.lastIsComing(w, last), why)
+		endsWithoutUser := winner != nil || replicaExpected || p.lastIsComing(w, last)
+		p.waitForPrimary(w, r, endsWithoutUser, whyNoWinner)
 	}
 }
 
-// wantsReplica reports whether a replica is preferred to the last primary.
-func (p *planner) wantsReplica(w *setPlan, r *state.Replication) bool {
-	if r.Request.Open(p.now) {
+// prefersReplica reports whether a replica is preferred to the last primary.
+func (p *planner) prefersReplica(w *setPlan, r *state.Replication) bool {
+	switch {
+	case r.Request.Open(p.now): // a user has asked for another primary
+		return true
+	case r.Cause == state.PromotionFailed: // this election exists to give the role back
+		return false
+	case r.Cause != state.PrimaryEnded: // the primary has failed, or was stopped or replaced on purpose
 		return true
 	}
-	if r.Cause != state.PrimaryEnded {
-		return r.Cause != state.PromotionFailed
-	}
 
-	// Such a database begins a new history when it restarts, so the floor cannot show whether it has lost its latest writes.
+	// The primary went down with its host or its set, so it normally gets its role back. The exception is a volatile
+	// database that begins a new history when it restarts. The floor, which is the highest acknowledged position, then
+	// cannot show whether the primary has lost its latest writes.
 	cannotBeChecked := r.Floor != nil && r.Floor.History != "" && p.view.IsVolatile(w.set)
 	return cannotBeChecked && w.set.Spec.Failover.IsAutomatic()
 }
@@ -175,9 +200,11 @@ const startLimit = 5 * time.Minute
 
 // awaitsLast reports whether the last primary still has time to return before the winner replaces it.
 func (p *planner) awaitsLast(w *setPlan, r *state.Replication, last, winner *state.Member) bool {
-	if !p.view.LastHasData(w.set) || r.LastIsBehind() {
+	if !p.view.LastHasData(w.set) || r.LastIsBehind() { // it could not be promoted even if it returned
 		return false
 	}
+
+	// The wait counts from the winner's start too, because after a power cut both members start at about the same time.
 	since := spec.Later(r.Since, winner.Seen.StartedAt)
 	if !p.reached(since.Add(w.set.Spec.Failover.Wait())) {
 		return true
@@ -199,13 +226,18 @@ func (p *planner) yields(w *setPlan, m *state.Member) bool {
 	switch {
 	case r == nil || !m.Promoted:
 		return false
-	case p.view.Fallback(w.set) == m:
+	case p.view.Fallback(w.set) == m: // its successor's promotion is in progress
 		return true
-	case r.Last != m.Ordinal || p.assess(w.set).WhyNoElection != "":
+	case r.Last != m.Ordinal: // another member has been the primary since
+		return false
+	case p.assess(w.set).WhyNoElection != "": // no replica could replace it
 		return false
 	case r.Primary != nil: // this plan begins the election
 		return stoppedOnPurpose(m)
 	}
+
+	// During an election, the replicas get the failover wait to take over. A primary that merely went down with its host
+	// or its set starts again immediately.
 	return r.Cause != state.PrimaryEnded && !p.reached(r.Since.Add(w.set.Spec.Failover.Wait()))
 }
 
@@ -218,19 +250,22 @@ func (p *planner) promote(w *setPlan, m *state.Member) {
 	p.propose(&state.Promote{InTerm: inTerm(w.set), Ordinal: m.Ordinal, IfEpoch: m.Epoch})
 }
 
-// bestWinner breaks a tie: first the requested member, then one that is not about to be stopped, then the lowest.
+// bestWinner chooses among the winners, which all have the same data. It returns nil if all are stopping or unreachable.
+// It prefers the requested member, then one that is not about to be stopped, then the lowest ordinal.
 func (p *planner) bestWinner(w *setPlan, r *state.Replication, winners []*state.Member) *state.Member {
 	fit := xslices.Filter(winners, func(m *state.Member) bool { return m.Desired == state.DesiredRun && p.nodeReady(m) })
 	if len(fit) == 0 {
 		return nil
 	}
-	for _, avoid := range []func(*state.Member) bool{
-		func(m *state.Member) bool { return !r.Request.Names(m.Ordinal) },
-		func(m *state.Member) bool {
-			return !w.set.Wants(m.Ordinal) || m.Stopped != nil || p.view.Node(m.Node).Draining
-		},
-		func(m *state.Member) bool { return w.set.NeedsRestart(m) || m.Move != nil },
-	} {
+
+	notRequested := func(m *state.Member) bool { return !r.Request.Names(m.Ordinal) }
+	willStayDown := func(m *state.Member) bool {
+		return !w.set.Wants(m.Ordinal) || m.Stopped != nil || p.view.Node(m.Node).Draining
+	}
+	willRestart := func(m *state.Member) bool { return w.set.NeedsRestart(m) || m.Move != nil }
+
+	// Each preference applies only if it leaves a member to promote.
+	for _, avoid := range []func(*state.Member) bool{notRequested, willStayDown, willRestart} {
 		if xslices.Count(fit, avoid) < len(fit) {
 			fit = slices.DeleteFunc(fit, avoid)
 		}
@@ -238,40 +273,52 @@ func (p *planner) bestWinner(w *setPlan, r *state.Replication, winners []*state.
 	return fit[0]
 }
 
-// force carries out a request that accepts data loss, and reports whether it did. If the member can win the election,
-// nothing needs to be forced. The reachable replicas get time to report, because those that do not must be rebuilt.
+// force carries out a request that accepts data loss. It reports whether it has handled the election, with a command or
+// with a wait.
 func (p *planner) force(w *setPlan, r *state.Replication, winners []*state.Member) bool {
 	if !r.Request.Open(p.now) || !r.Request.AcceptDataLoss {
 		return false
 	}
 	to := w.member(*r.Request.To)
-	if to == nil || slices.Contains(winners, to) || p.mayReturn(w, r, to) {
+	if to == nil {
 		return false
 	}
+	if slices.Contains(winners, to) || p.mayReturn(w, r, to) { // the ordinary election can promote it without a loss
+		return false
+	}
+
+	// The running replicas get time to report their positions, because those that do not must be rebuilt.
 	unreported := slices.ContainsFunc(w.members, func(m *state.Member) bool {
 		_, reported := p.view.DetachedAt(w.set, m.Ordinal)
 		return !reported && p.view.IsReplica(w.set, m.Ordinal) && p.nodeReady(m) && m.Report().Process != ""
 	})
 	if unreported && !p.reached(r.Since.Add(min(w.set.Spec.Failover.Wait(), state.RequestLimit/2))) {
-		p.waitBecause(w.set, w.set.Meta.Name, spec.ReasonElecting, "the forced failover to %s is waiting for the replicas to report their positions", to.Name())
+		p.waitBecause(w.set, w.set.Meta.Name, spec.ReasonElecting,
+			"the forced failover to %s is waiting for the replicas to report their positions", to.Name())
 		return true
 	}
+
 	p.propose(&state.ChooseOrigin{InTerm: inTerm(w.set), Ordinal: to.Ordinal, Forced: true})
 	return true
 }
 
-// mayReturn reports whether m is the last primary, and needs no force to be promoted again.
+// mayReturn reports whether m is the last primary, and needs no force to be promoted again: it still has its volumes, and
+// has not lost acknowledged commits in a restart.
 func (p *planner) mayReturn(w *setPlan, r *state.Replication, m *state.Member) bool {
 	return m.Ordinal == r.Last && p.view.LastHasData(w.set) && !r.LastIsBehind()
 }
 
+// chooseOrigin proposes the member whose data the set continues from, or adds the wait that says why supd cannot choose.
 func (p *planner) chooseOrigin(w *setPlan) {
 	ordinal, why, pending := p.view.Origin(w.set)
 	switch m := w.member(ordinal); {
 	case pending:
 		p.waitBecause(w.set, w.set.Meta.Name, spec.ReasonElecting, "the set has no primary yet, because %s", why)
 	case why != "":
-		p.waitBecause(w.set, w.set.Meta.Name, spec.ReasonNoPrimary, "the set has no primary, because %s. To choose a primary yourself, which can lose commits, run: supctl failover %s --to MEMBER --accept-data-loss", why, w.named())
+		p.waitBecause(w.set, w.set.Meta.Name, spec.ReasonNoPrimary,
+			"the set has no primary, because %s. To choose a primary yourself, which can lose commits, run: "+
+				"supctl failover %s --to MEMBER --accept-data-loss",
+			why, w.named())
 	case m != nil && p.view.AbandonedVolume(w.set, m) == "": // otherwise it is still being assigned
 		p.propose(&state.ChooseOrigin{InTerm: inTerm(w.set), Ordinal: ordinal})
 	}

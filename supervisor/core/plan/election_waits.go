@@ -66,7 +66,7 @@ func (p *planner) isProgressing(r *state.Replication, m *state.Member) bool {
 	return x.ProgressAt.After(r.Since) && !p.reached(x.ProgressAt.Add(healAfter))
 }
 
-// waysOut returns the sentences that tell a user how to get a primary. The safe way comes first.
+// waysOut returns the sentences that explain how to get a primary. The safe way comes first.
 func (p *planner) waysOut(w *setPlan, r *state.Replication) string {
 	safe, force := p.safeWayOut(w, r), p.forceCommand(w, r)
 	switch {
@@ -190,6 +190,7 @@ func (p *planner) waitHalted(w *setPlan) {
 	}
 
 	p.waitBecause(w.set, w.set.Meta.Name, spec.ReasonPromotionFailed,
-		"the rollout is halted, because %s. Correct the definition, or undo the rollout (supctl rollout undo %s). To try again, run: supctl switchover %[2]s",
+		"the rollout is halted, because %s. Correct the definition, or undo the rollout (supctl rollout undo %s). "+
+			"To try again, run: supctl switchover %[2]s",
 		describeHalt(w.set), w.named())
 }

@@ -20,12 +20,17 @@ func foundMessage(found []*state.Volume) string {
 			newest[f.Template] = f
 		}
 	}
+
 	for _, f := range found {
 		if newest[f.Template] == f {
 			take = append(take, f.Name())
 		}
 	}
+
 	ns := found[0].Namespace
-	return "will not start with an empty volume because existing data was found: " + strings.Join(each, ", ") + ". Either adopt the data (supctl volume adopt " + spec.WithNamespace(strings.Join(take, " "), ns) +
-		") or abandon each of these volumes (supctl volume abandon " + spec.WithNamespace(found[0].Name(), ns) + ")"
+	adopt := spec.WithNamespace(strings.Join(take, " "), ns)
+	abandon := spec.WithNamespace(found[0].Name(), ns)
+	return "will not start with an empty volume because existing data was found: " + strings.Join(each, ", ") +
+		". Either adopt the data (supctl volume adopt " + adopt +
+		") or abandon each of these volumes (supctl volume abandon " + abandon + ")"
 }

@@ -23,8 +23,11 @@ func (p *planner) ask(w *setPlan, m *state.Member, c state.AskHook, subject, run
 		p.wait(w.set, subject, running, "is waiting for the %s hook of %s to finish on node %s", a.Hook, m.Name(), m.Node)
 		return
 	}
+
 	if mine && a.State == spec.HookFailed {
-		p.waitBecause(w.set, subject, spec.ReasonOfHook(c.Hook), "the %s hook of %s (attempt %d) %s", c.Hook, m.Name(), a.Times, state.HookFailure(c.Hook, spec.HintsIn(m.Namespace, a.Message)))
+		p.waitBecause(w.set, subject, spec.ReasonOfHook(c.Hook),
+			"the %s hook of %s (attempt %d) %s",
+			c.Hook, m.Name(), a.Times, state.HookFailure(c.Hook, spec.HintsIn(m.Namespace, a.Message)))
 		pause := minHookBackoff
 		for i := 1; i < a.Times && pause < maxHookBackoff; i++ {
 			pause *= 2
@@ -34,13 +37,18 @@ func (p *planner) ask(w *setPlan, m *state.Member, c state.AskHook, subject, run
 			return
 		}
 	}
-	c.Namespace, c.Set, c.Ordinal = m.Namespace, m.Set, m.Ordinal
-	c.IfEpoch, c.IfGeneration, c.IfSet = m.Epoch, m.Generation, w.set.Meta.Generation
+
+	c.Namespace = m.Namespace
+	c.Set = m.Set
+	c.Ordinal = m.Ordinal
+	c.IfEpoch = m.Epoch
+	c.IfGeneration = m.Generation
+	c.IfSet = w.set.Meta.Generation
 	p.propose(&c)
 }
 
-// leaving reports whether m's failed onLeave hook is to be retried, whether or not m is healthy.
-func (p *planner) leaving(m *state.Member) bool { return m.Leaving() && p.nodeReady(m) }
+// retriesLeave reports whether m's failed onLeave hook is to be retried, whether or not m is healthy.
+func (p *planner) retriesLeave(m *state.Member) bool { return m.Leaving() && p.nodeReady(m) }
 
 // askLeave requests m's onLeave hook, and reports whether the removal must wait for it.
 func (p *planner) askLeave(w *setPlan, m *state.Member, unplaced bool) bool {
@@ -48,7 +56,7 @@ func (p *planner) askLeave(w *setPlan, m *state.Member, unplaced bool) bool {
 		return false
 	}
 	w.going = m
-	p.ask(w, m, state.AskHook{Hook: spec.HookOnLeave, Unplaced: unplaced, Again: p.leaving(m)}, m.Name(), spec.ReasonOnLeaveRunning)
+	p.ask(w, m, state.AskHook{Hook: spec.HookOnLeave, Unplaced: unplaced, Again: p.retriesLeave(m)}, m.Name(), spec.ReasonOnLeaveRunning)
 	return true
 }
 
@@ -58,9 +66,10 @@ func (p *planner) afterLeave(w *setPlan) {
 	if len(w.set.Gone) == 0 {
 		return
 	}
+
 	gone := w.set.Gone[0]
 	subject := spec.MemberName(w.set.Meta.Name, gone.Ordinal)
-	by := (*state.Member)(nil)
+	var by *state.Member
 	for _, m := range w.members {
 		if m.Runs(spec.HookAfterLeave) && m.Desired == state.DesiredRun && p.nodeReady(m) {
 			by = m
@@ -71,6 +80,7 @@ func (p *planner) afterLeave(w *setPlan) {
 			by = m
 		}
 	}
+
 	if by == nil {
 		p.wait(w.set, subject, spec.ReasonAfterLeaveWaits, "was removed, but its afterLeave hook cannot run until another member is healthy")
 		return

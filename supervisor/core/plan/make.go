@@ -95,6 +95,7 @@ func (p *planner) set(s *state.Set) {
 	}
 }
 
+// steps plans one set. The first case that applies takes the whole plan.
 func (p *planner) steps(w *setPlan) {
 	switch s := w.set; {
 	case p.view.Cluster.Stopping:
@@ -109,6 +110,7 @@ func (p *planner) steps(w *setPlan) {
 	case p.stopMember(w): // the next plan does the rest, with that member counted as down
 	case p.switchOver(w): // likewise
 	default:
+		// Keep the set running: a primary, a node for every member, and a start for those that are down.
 		p.failover(w)
 		p.reserve(w)
 		p.cancelRemovals(w)
@@ -117,6 +119,8 @@ func (p *planner) steps(w *setPlan) {
 		p.repair(w)
 		p.waitBootstrap(w)
 		p.startNew(w)
+
+		// Voluntary downtime comes afterwards, so that its budget counts the starts above.
 		p.afterLeave(w)
 		p.remove(w)
 		p.drain(w)
@@ -180,6 +184,7 @@ func newSetPlan(s *state.Set, members []*state.Member, gaps []gap) *setPlan {
 			w.leaving = append(w.leaving, m)
 		}
 	}
+
 	have := len(w.wanted)
 	for _, g := range gaps {
 		if g.class.wanted {
@@ -205,6 +210,14 @@ func (p *planner) nodeReady(m *state.Member) bool {
 	return n != nil && n.State == spec.NodeReady
 }
 
+// confirmedReady reports whether m is ready, and its node has just confirmed that.
+func (p *planner) confirmedReady(m *state.Member) bool {
+	return m.Ready() && p.nodeReady(m) && p.unconfirmed(m) == ""
+}
+
+// meantToRun reports whether m has been started, and has neither been asked to stop nor gone down with its host.
+func meantToRun(m *state.Member) bool { return m.Desired == state.DesiredRun && !m.MayStart() }
+
 // available reports whether m is available. If m only needs more time, it requests another plan for then.
 func (p *planner) available(w *setPlan, m *state.Member) bool {
 	if p.view.Available(w.set, m, p.now) {
@@ -218,7 +231,8 @@ func (p *planner) available(w *setPlan, m *state.Member) bool {
 
 // proven is like available, for a member that a rollout has restarted (see View.Proven).
 func (p *planner) proven(w *setPlan, m *state.Member) bool {
-	if w.trials = true; p.view.Proven(w.set, m, p.now) {
+	w.trials = true
+	if p.view.Proven(w.set, m, p.now) {
 		return true
 	}
 	if at := m.ReadySince.Add(w.set.Trial(m)); m.Ready() && p.nodeReady(m) && p.now.Before(at) {
@@ -240,6 +254,7 @@ func (p *planner) whyUnavailable(w *setPlan, m *state.Member) string {
 	if why := p.unconfirmed(m); why != "" {
 		return why
 	}
+
 	need := w.set.Spec.ReadyFor()
 	switch {
 	case p.now.Sub(m.ReadySince) < need:
@@ -250,6 +265,7 @@ func (p *planner) whyUnavailable(w *setPlan, m *state.Member) string {
 	default:
 		return "the member is being restarted"
 	}
+
 	if need > w.set.Spec.ProvenAfter() {
 		return fmt.Sprintf("the member crashed after its last start, so it must stay ready for %s", need)
 	}
@@ -263,6 +279,7 @@ func (p *planner) noteProgress(w *setPlan) {
 	if !w.hasAll || len(w.wanted) == 0 {
 		return
 	}
+
 	current, formed := true, true
 	for _, m := range w.wanted {
 		if m.Epoch == 0 || !p.available(w, m) {
@@ -273,6 +290,7 @@ func (p *planner) noteProgress(w *setPlan) {
 			current = false
 		}
 	}
+
 	if !w.set.Formed && p.form(w) {
 		formed = false
 	}

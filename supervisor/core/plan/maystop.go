@@ -37,6 +37,7 @@ func (p *planner) askConsent(m *state.Member) string {
 		}
 		return why
 	}
+
 	if p.observed.MayStop == nil || p.view.Cluster.Frozen != nil { // the plan is not carried out, so do not ask
 		return ""
 	}
@@ -75,7 +76,7 @@ func (p *planner) mayStopUnknown(w *setPlan, m *state.Member) string {
 // as lost, has run onLeave, or has no mayStop probe in the newest definition.
 func (p *planner) needsConsent(w *setPlan, m *state.Member) bool {
 	own, newest := p.view.Revision(m.Namespace, m.Set, m.Revision), p.view.Revision(m.Namespace, m.Set, w.set.Revision)
-	lost := accepted(w.set, m) && !w.set.Wants(m.Ordinal) // a member that the set needs again is not lost
+	lost := acceptedAsLost(w.set, m) && !w.set.Wants(m.Ordinal) // a member that the set needs again is not lost
 	if lost || m.Left() || own == nil || newest == nil {
 		return false
 	}

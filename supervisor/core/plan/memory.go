@@ -40,8 +40,10 @@ func (m *Memory) Make(v *state.View, now time.Time, f Facts) Plan {
 	if v.Cluster.ID == "" {
 		return p.out
 	}
+
 	m.takeChanges(p)
 	p.out.Waits = slices.Grow(p.out.Waits, m.waits)
+
 	var next time.Time
 	var sets []setName
 	for name, at := range m.due {
@@ -57,6 +59,7 @@ func (m *Memory) Make(v *state.View, now time.Time, f Facts) Plan {
 		}
 		return cmp.Compare(a.name, b.name)
 	})
+
 	for _, name := range sets {
 		if waits, ok := m.ending[name]; ok {
 			p.out.Waits = append(p.out.Waits, waits...)
@@ -67,6 +70,7 @@ func (m *Memory) Make(v *state.View, now time.Time, f Facts) Plan {
 			delete(m.due, name)
 			continue
 		}
+
 		invalid := false
 		at := p.dueAfter(func() {
 			before := p.out
@@ -79,10 +83,12 @@ func (m *Memory) Make(v *state.View, now time.Time, f Facts) Plan {
 		if invalid { // the sets before this one stay due if they had anything to do
 			return m.Make(v, now, f)
 		}
-		if m.due[name] = at; at.IsZero() {
+		m.due[name] = at
+		if at.IsZero() {
 			delete(m.due, name)
 		}
 	}
+
 	switch {
 	case v.Cluster.Frozen != nil || p.aside || m.trashDue.IsZero(): // after setting aside, the next plan follows immediately
 	case m.trashDue.After(now):
@@ -91,8 +97,10 @@ func (m *Memory) Make(v *state.View, now time.Time, f Facts) Plan {
 		m.trashDue = p.dueAfter(p.emptyTrash)
 	}
 	p.moveRetained()
+
 	p.out.Next = spec.Earlier(p.out.Next, next)
-	if m.waits = len(p.out.Waits); m.waits == 0 {
+	m.waits = len(p.out.Waits)
+	if m.waits == 0 {
 		p.out.Waits = nil
 	}
 	return p.out
@@ -101,10 +109,16 @@ func (m *Memory) Make(v *state.View, now time.Time, f Facts) Plan {
 // onlyAwaitsEnd reports whether s is a deleted set whose part of the plan, which follows before, only waits for members
 // that are stopping.
 func (p *planner) onlyAwaitsEnd(s *state.Set, before Plan) bool {
+	if !s.Deleting || p.view.Cluster.Stopping {
+		return false
+	}
+
 	waits := p.out.Waits[len(before.Waits):]
-	return s.Deleting && !p.view.Cluster.Stopping && len(waits) > 0 && p.out.Next.IsZero() &&
-		len(p.out.Commands) == len(before.Commands) && len(p.out.Asks) == len(before.Asks) &&
-		!slices.ContainsFunc(waits, func(w Wait) bool { return w.Reason != spec.ReasonStopping })
+	acts := len(p.out.Commands) != len(before.Commands) || len(p.out.Asks) != len(before.Asks)
+	if acts || len(waits) == 0 || !p.out.Next.IsZero() {
+		return false
+	}
+	return !slices.ContainsFunc(waits, func(w Wait) bool { return w.Reason != spec.ReasonStopping })
 }
 
 // planSet reports false if the plan must be made again: see skimSet.
@@ -127,18 +141,25 @@ func (m *Memory) takeChanges(p *planner) {
 	for n := range p.view.Nodes() {
 		nodes[n.Name] = p.factsOf(n.Name)
 	}
+
+	// Everything is due if the changes are unknown, or if something that every set depends on has changed.
 	changes, known := p.view.Since(m.mark)
-	if !known || !maps.Equal(nodes, m.nodes) || p.now.Before(m.now) || !p.observed.Since.Equal(m.since) {
-		m.due, m.trashDue, m.skims = map[setName]time.Time{}, p.now, map[setName]*skim{}
+	clockWentBack := p.now.Before(m.now)
+	if !known || !maps.Equal(nodes, m.nodes) || clockWentBack || !p.observed.Since.Equal(m.since) {
+		m.due = map[setName]time.Time{}
+		m.trashDue = p.now
+		m.skims = map[setName]*skim{}
 		m.ending = map[setName][]Wait{}
 		for s := range p.view.Sets("") {
 			m.due[setName{s.Meta.Namespace, s.Meta.Name}] = p.now
 		}
 	}
+
 	for _, c := range changes {
 		name := setName{c.Namespace, c.Set}
 		delete(m.ending, name)
-		if m.due[name] = p.now; c.Ordinal < 0 {
+		m.due[name] = p.now
+		if c.Ordinal < 0 {
 			delete(m.skims, name)
 		} else if k := m.skims[name]; k != nil {
 			k.forget(c.Ordinal)
@@ -150,7 +171,11 @@ func (m *Memory) takeChanges(p *planner) {
 			m.trashDue = p.now
 		}
 	}
-	m.mark, m.now, m.since, m.nodes = p.view.Mark(), p.now, p.observed.Since, nodes
+
+	m.mark = p.view.Mark()
+	m.now = p.now
+	m.since = p.observed.Since
+	m.nodes = nodes
 }
 
 // dueAfter runs a part of the plan, and returns when that must run again if nothing changes; zero: never.
@@ -172,7 +197,8 @@ func (p *planner) factsOf(node string) nodeFacts {
 	if ok {
 		return f
 	}
-	f.silent, f.unsettled = p.observed.Silent != nil && p.observed.Silent(node), p.observed.Unsettled != nil && p.observed.Unsettled(node)
+	f.silent = p.observed.Silent != nil && p.observed.Silent(node)
+	f.unsettled = p.observed.Unsettled != nil && p.observed.Unsettled(node)
 	f.impaired = p.observed.Impaired != nil && p.observed.Impaired(node)
 	switch {
 	case p.observed.Unconfirmed != nil:
@@ -180,6 +206,7 @@ func (p *planner) factsOf(node string) nodeFacts {
 	case f.silent:
 		f.unconfirmed = "node " + node + " has not responded in the last second"
 	}
+
 	if p.facts == nil {
 		p.facts = map[string]nodeFacts{}
 	}

@@ -31,6 +31,7 @@ func (p *planner) moveTarget(w *setPlan, m *state.Member, move state.Move) (node
 	if move.To == m.Node {
 		return move.To, ""
 	}
+
 	var fit []*state.Node
 	var whyNot []string
 	for n := range p.view.Nodes() {
@@ -48,6 +49,7 @@ func (p *planner) moveTarget(w *setPlan, m *state.Member, move state.Move) (node
 	if len(fit) == 0 {
 		return "", noDestination(move, whyNot)
 	}
+
 	after := w.arriving(m)
 	after[m.Node]--
 	return p.best(w, fit, after).Name, ""
@@ -116,6 +118,7 @@ func (p *planner) moveFailure(w *setPlan, m *state.Member) string {
 	if why := p.refusesArrival(w, m, m.Move); why != "" {
 		return "the destination is no longer eligible (" + m.Move.To + ": " + why + ")"
 	}
+
 	to := p.view.Node(m.Move.To)
 	if m.StoppedForMove() {
 		switch {
@@ -123,11 +126,13 @@ func (p *planner) moveFailure(w *setPlan, m *state.Member) string {
 			return "node " + to.Name + " was declared Lost"
 		case p.view.Copied(m) && p.destinationReady(m): // switching is now the faster way to start the member
 		case !p.now.Before(m.Move.Deadline()):
-			return "the member reached its downtime limit of " + human.Duration(m.Move.Limits.MaxDowntime.D()) + ". To allow more time, raise --max-downtime"
+			return "the member reached its downtime limit of " + human.Duration(m.Move.Limits.MaxDowntime.D()) +
+				". To allow more time, raise --max-downtime"
 		default:
 			p.planAgainAt(m.Move.Deadline())
 		}
 	}
+
 	for _, n := range []*state.Node{p.view.Node(m.Node), to} {
 		switch at := n.Since.Add(MoveLostLimit); {
 		case n.State != spec.NodeLost:
@@ -150,23 +155,33 @@ func (p *planner) waitMove(w *setPlan, m *state.Member) {
 	case !p.nodeReady(m):
 		p.wait(w.set, m.Name(), spec.ReasonMoveWaits, "will continue its %s once node %s is reachable again", m.Move.Noun(), m.Node)
 	case troubled >= 0:
-		p.waitBecause(w.set, m.Name(), spec.ReasonMoveWaits, "its copy to node %s was interrupted, and supd retries automatically. Cause: %s", to.Name, copies[troubled].Message)
+		p.waitBecause(w.set, m.Name(), spec.ReasonMoveWaits,
+			"its copy to node %s was interrupted, and supd retries automatically. Cause: %s", to.Name, copies[troubled].Message)
 	case p.view.StaysDown(m):
 		p.wait(w.set, m.Name(), spec.ReasonMovingData, "is stopped while its volumes are copied to node %s", to.Name)
 	case !p.view.Primed(m):
 		p.wait(w.set, m.Name(), spec.ReasonMovingData, "keeps running while its volumes are copied to node %s", to.Name)
 	case m.Down():
-		p.wait(w.set, m.Name(), spec.ReasonMoveWaits, "will be moved after it has started. To move it now instead, keep it stopped: supctl stop %s", spec.WithNamespace(m.Name(), m.Namespace))
+		p.wait(w.set, m.Name(), spec.ReasonMoveWaits,
+			"will be moved after it has started. To move it now instead, keep it stopped: supctl stop %s",
+			spec.WithNamespace(m.Name(), m.Namespace))
 	}
 }
 
 // stopForMove proposes the stop of a member whose move is ready for it, and reports whether it did.
 func (p *planner) stopForMove(w *setPlan) bool {
 	for _, m := range w.wanted {
-		if m.Move == nil || m.Desired != state.DesiredRun || m.MayStart() || w.moving[m.Ordinal] || p.draining(m) ||
-			!p.nodeReady(m) || !p.destinationReady(m) || !p.view.Primed(m) {
+		if m.Move == nil || !meantToRun(m) {
 			continue
 		}
+		if w.moving[m.Ordinal] || p.draining(m) { // another step handles it
+			continue
+		}
+		readyToSwitch := p.nodeReady(m) && p.destinationReady(m) && p.view.Primed(m)
+		if !readyToSwitch {
+			continue
+		}
+
 		if exemption, ok := p.mayDisrupt(w, m, moveMember); ok {
 			p.propose(p.stop(w, m, state.WhyMove, w.spendBudget(m, exemption)))
 			return true
@@ -183,20 +198,26 @@ func (p *planner) moveOffDraining(w *setPlan) {
 			continue
 		}
 		if p.view.DrainSkips(m) {
-			p.waitBecause(w.set, m.Name(), spec.ReasonMoveFailed, "its move off node %s was cancelled (%s). To retry, run: supctl node drain %[1]s --move", n.Name, m.LastMove.Cause())
+			p.waitBecause(w.set, m.Name(), spec.ReasonMoveFailed,
+				"its move off node %s was cancelled (%s). To retry, run: supctl node drain %[1]s --move", n.Name, m.LastMove.Cause())
 			continue
 		}
 		if other := p.movingOff(n.Name); other != nil {
 			p.wait(w.set, m.Name(), spec.ReasonMoveQueued, "will be moved off node %s after the member that is moving now", n.Name)
 			continue
 		}
+
 		to, why := p.moveTarget(w, m, state.Move{ByDrain: true, Limits: n.DrainMove.Limits})
 		if why != "" {
 			p.wait(w.set, m.Name(), spec.ReasonCannotMove, "cannot be moved off node %s: %s", n.Name, why)
 			continue
 		}
+
 		p.leavingNode[n.Name] = m
-		p.propose(&state.BeginMove{Namespace: m.Namespace, Set: m.Set, Ordinal: m.Ordinal, Operation: p.uid(), To: to, ByDrain: true, Limits: n.DrainMove.Limits})
+		p.propose(&state.BeginMove{
+			Namespace: m.Namespace, Set: m.Set, Ordinal: m.Ordinal,
+			Operation: p.uid(), To: to, ByDrain: true, Limits: n.DrainMove.Limits,
+		})
 		return // the next plan places the other members, with this one counted on its destination
 	}
 }
@@ -228,8 +249,11 @@ func (p *planner) endSetCopy(w *setPlan, op *state.SetCopy) bool {
 		p.propose(&state.SwitchVolumes{Namespace: op.Namespace, Set: op.Set, Operation: op.Operation})
 		return true
 	}
+
 	if i := slices.IndexFunc(op.Copies, func(vol *state.Volume) bool { return vol.Reason != "" }); i >= 0 {
-		p.waitBecause(w.set, op.Set, spec.ReasonCopying, "the %s was interrupted on node %s, and supd retries automatically. Cause: %s", op.Noun(), op.Copies[i].Node, op.Copies[i].Message)
+		p.waitBecause(w.set, op.Set, spec.ReasonCopying,
+			"the %s was interrupted on node %s, and supd retries automatically. Cause: %s",
+			op.Noun(), op.Copies[i].Node, op.Copies[i].Message)
 		return false
 	}
 	p.waitBecause(w.set, op.Set, spec.ReasonCopying, "a %s of its volumes is in progress. Starting the set cancels the %[1]s", op.Noun())

@@ -189,7 +189,10 @@ func (p *planner) moveNextRetained(n *state.Node, groups []state.RetainedGroup) 
 			continue
 		}
 		if to, why := p.retainedTarget(g.Volumes[0], state.Move{ByDrain: true}); why == "" {
-			p.propose(&state.BeginRetainedMove{Namespace: g.Namespace, Volume: g.Name(), Operation: p.uid(), To: to, ByDrain: true, Limits: n.DrainMove.Limits})
+			p.propose(&state.BeginRetainedMove{
+				Namespace: g.Namespace, Volume: g.Name(),
+				Operation: p.uid(), To: to, ByDrain: true, Limits: n.DrainMove.Limits,
+			})
 			return
 		}
 	}

@@ -23,6 +23,7 @@ func (p *planner) reserve(w *setPlan) {
 	if w.hasAll {
 		return
 	}
+
 	var slots []state.Slot
 	aside, sofar := false, placed{}
 	for o := w.set.Start(); w.set.Wants(o); o = w.after(o) {
@@ -35,12 +36,14 @@ func (p *planner) reserve(w *setPlan) {
 			aside = aside || p.setsAside(w, o)
 		}
 	}
+
 	each := 1 + len(w.set.Spec.Volumes) + len(p.wantedPorts(w.set))
 	for slots := range slices.Chunk(slots, max(1, reservedAtOnce/each)) {
 		p.aside = p.aside || aside
 		w.placing = p.view.Cluster.Frozen == nil
 		c := &state.Reserve{
-			Namespace: w.set.Meta.Namespace, Set: w.set.Meta.Name, IfGeneration: w.set.Meta.Generation, IfSetUID: w.set.Meta.UID, Slots: slots, Aside: aside,
+			Namespace: w.set.Meta.Namespace, Set: w.set.Meta.Name, IfGeneration: w.set.Meta.Generation, IfSetUID: w.set.Meta.UID,
+			Slots: slots, Aside: aside,
 		}
 		if p.view.Supports(state.FreedAddresses) {
 			c.Rest = spec.Duration(state.AddressRest)
@@ -77,8 +80,11 @@ func (p *planner) moveReservations(w *setPlan) {
 			}
 			continue
 		}
+
 		misplaced := p.view.Misplaced(w.set, m) != ""
-		if n := p.view.Node(m.Node); n != nil && n.State == spec.NodeReady && !n.Cordoned && !p.factsOf(n.Name).impaired && !misplaced {
+		n := p.view.Node(m.Node)
+		nodeUsable := n != nil && n.State == spec.NodeReady && !n.Cordoned && !p.factsOf(n.Name).impaired
+		if nodeUsable && !misplaced {
 			continue
 		}
 		if tied, _ := p.volumeNode(w, m.Ordinal); tied != "" {
@@ -99,11 +105,18 @@ func (p *planner) volumeNode(w *setPlan, ordinal int) (node, volume string) {
 	ready := true
 	for _, vs := range p.view.SlotVolumes(w.set, ordinal) {
 		v := p.view.Volume(w.set.Meta.Namespace, spec.VolumeName(vs.Name, w.set.Meta.Name, ordinal))
-		if v == nil || p.skipsTrash(v) || (v.OnlyReserved() && (!w.moving[ordinal] || v.Follows())) {
+		if v == nil || p.skipsTrash(v) {
 			continue
 		}
-		if n := p.view.Node(v.Node); node == "" || (ready && (n == nil || n.State != spec.NodeReady)) {
-			ready = n != nil && n.State == spec.NodeReady
+		mayExistUnreported := w.moving[ordinal] && !v.Follows()
+		if v.OnlyReserved() && !mayExistUnreported {
+			continue
+		}
+
+		n := p.view.Node(v.Node)
+		onReadyNode := n != nil && n.State == spec.NodeReady
+		if node == "" || (ready && !onReadyNode) {
+			ready = onReadyNode
 			node, volume = v.Node, v.Name()
 		}
 	}
@@ -135,6 +148,7 @@ func (p *planner) slot(w *setPlan, ordinal int, sofar placed, not string) (state
 			return state.Slot{}, false
 		}
 	}
+
 	if apart := p.volumesApart(w.set, ordinal); apart != nil {
 		p.waitApart(w.set, ordinal, apart)
 		return state.Slot{}, false
@@ -143,6 +157,7 @@ func (p *planner) slot(w *setPlan, ordinal int, sofar placed, not string) (state
 		p.wait(w.set, name, spec.VolumeFound, "%s", foundMessage(found))
 		return state.Slot{}, false
 	}
+
 	n, reason, message := p.node(w, ordinal, sofar, not)
 	if n == nil {
 		p.waitBecause(w.set, name, reason, "%s", message)
@@ -153,6 +168,7 @@ func (p *planner) slot(w *setPlan, ordinal int, sofar placed, not string) (state
 		p.waitForAddress(w, name, p.modeOf(w, ordinal))
 		return state.Slot{}, false
 	}
+
 	slot := state.Slot{Ordinal: ordinal, UID: p.uid(), Node: n.Name, IP: ip, Ports: ports, VolumeUIDs: uids}
 	p.take(slot)
 	return slot, true
@@ -170,12 +186,19 @@ func (p *planner) indexAddresses() {
 	if p.ips != nil {
 		return
 	}
-	p.ips, p.ports, p.count = map[string]bool{}, map[string]bool{}, map[string]int{}
+
+	p.ips = map[string]bool{}
+	p.ports = map[string]bool{}
+	p.count = map[string]int{}
+	p.freed = map[string]*state.Identity{}
+	p.drawn = map[*state.Member]string{}
+	p.fresh = map[string]netip.Addr{}
+	p.reusable = map[string][]*state.Identity{}
+	p.choices = map[string]*portChoice{}
+
 	for id := range p.view.Identities() {
 		p.ips[id.IP] = true
 	}
-	p.freed, p.drawn, p.fresh = map[string]*state.Identity{}, map[*state.Member]string{}, map[string]netip.Addr{}
-	p.reusable, p.choices = map[string][]*state.Identity{}, map[string]*portChoice{}
 	for id := range p.view.FreedIdentities() {
 		note := func(at string) {
 			if last := p.freed[at]; last == nil || last.Freed.Before(id.Freed) {
@@ -206,16 +229,21 @@ func (p *planner) node(w *setPlan, ordinal int, sofar placed, not string) (n *st
 		n := p.view.Node(tied)
 		switch {
 		case n == nil:
-			return nil, spec.ReasonVolumeNodeLost, "its volume " + volume + " is on node " + tied + ", which was forgotten and will not return automatically. To start with an empty volume on another node, run: supctl volume abandon " + spec.WithNamespace(volume, w.set.Meta.Namespace)
+			return nil, spec.ReasonVolumeNodeLost, "its volume " + volume + " is on node " + tied +
+				", which was forgotten and will not return automatically. " +
+				"To start with an empty volume on another node, run: supctl volume abandon " + spec.WithNamespace(volume, w.set.Meta.Namespace)
 		case n.State != spec.NodeReady:
-			return nil, spec.ReasonVolumeNodeLost, "its volume " + volume + " is on node " + tied + ", which is not responding. Bring the node back, or abandon the volume: supctl volume abandon " + spec.WithNamespace(volume, w.set.Meta.Namespace)
+			return nil, spec.ReasonVolumeNodeLost, "its volume " + volume + " is on node " + tied + ", which is not responding. " +
+				"Bring the node back, or abandon the volume: supctl volume abandon " + spec.WithNamespace(volume, w.set.Meta.Namespace)
 		case n.Cordoned:
-			return nil, spec.ReasonVolumeNodeLost, "its volumes are on node " + tied + ", which is cordoned. To uncordon it, run: supctl node uncordon " + tied
+			return nil, spec.ReasonVolumeNodeLost, "its volumes are on node " + tied + ", which is cordoned. " +
+				"To uncordon it, run: supctl node uncordon " + tied
 		case p.portConflict(w, ordinal, n) != "":
 			return nil, spec.ReasonPortTaken, p.portConflict(w, ordinal, n)
 		}
 		return n, "", ""
 	}
+
 	var fit []*state.Node
 	var whyNot []string
 	for n := range p.view.Nodes() {
@@ -228,6 +256,7 @@ func (p *planner) node(w *setPlan, ordinal int, sofar placed, not string) (n *st
 		}
 		fit = append(fit, n)
 	}
+
 	if len(fit) == 0 {
 		if len(whyNot) == 0 && not != "" {
 			return nil, spec.ReasonNoNode, "the cluster has no other node"

@@ -22,6 +22,7 @@ func (p *planner) address(w *setPlan, ordinal int, n *state.Node) (string, map[s
 	p.indexAddresses()
 	id := p.view.Identity(w.set.Meta.Namespace, w.set.Meta.Name, ordinal)
 	was := p.view.FreedIdentity(w.set.Meta.Namespace, w.set.Meta.Name, ordinal)
+
 	ip := n.HostIP
 	if mode := p.modeOf(w, ordinal); mode != spec.NetworkNode {
 		var ok bool
@@ -29,6 +30,7 @@ func (p *planner) address(w *setPlan, ordinal int, n *state.Node) (string, map[s
 			return "", nil, false
 		}
 	}
+
 	ports := map[string]int{}
 	for _, port := range p.wantedPorts(w.set) {
 		switch {
@@ -54,6 +56,7 @@ func (p *planner) nextPorts(w *setPlan, m *state.Member) (ports map[string]int, 
 	if same || len(wanted) == 0 {
 		return nil, ""
 	}
+
 	p.indexAddresses()
 	ports = map[string]int{}
 	for _, port := range wanted {
@@ -64,6 +67,7 @@ func (p *planner) nextPorts(w *setPlan, m *state.Member) (ports map[string]int, 
 			ports[port.Name] = m.Ports[port.Name]
 		}
 	}
+
 	for _, port := range wanted {
 		if ports[port.Name] == 0 {
 			ports[port.Name] = p.freePort(ip, ports, 0)
@@ -127,6 +131,7 @@ func (p *planner) freePort(ip string, own map[string]int, preferred int) int {
 	if preferred != 0 && !taken(preferred) && !slices.Contains(mine, preferred) {
 		return preferred
 	}
+
 	c := p.choices[ip]
 	if c == nil {
 		c = &portChoice{next: firstPort}
@@ -181,6 +186,7 @@ func (p *planner) portConflict(w *setPlan, ordinal int, n *state.Node) string {
 	if p.modeOf(w, ordinal) != spec.NetworkNode {
 		return ""
 	}
+
 	id := p.view.Identity(w.set.Meta.Namespace, w.set.Meta.Name, ordinal)
 	for _, port := range p.wantedPorts(w.set) {
 		number := port.Port
@@ -193,11 +199,15 @@ func (p *planner) portConflict(w *setPlan, ordinal int, n *state.Node) string {
 		if p.ports[addrPort(n.HostIP, number)] {
 			return "port " + strconv.Itoa(number) + " on " + n.HostIP + " is in use"
 		}
+
 		own := &state.Member{Namespace: w.set.Meta.Namespace, Set: w.set.Meta.Name, Ordinal: ordinal}
 		other := p.holder(own, n.HostIP, number)
 		for m := range p.view.NodeMembers(n.Name) { // members with the node's old address will get the new one too
 			s := p.view.Set(m.Namespace, m.Set)
-			if other == nil && m.IP != n.HostIP && s != nil && p.modeAt(s, s.NextRevision(m)) == spec.NetworkNode && holds(m, own, number) {
+			if other != nil || m.IP == n.HostIP || s == nil {
+				continue
+			}
+			if p.modeAt(s, s.NextRevision(m)) == spec.NetworkNode && holds(m, own, number) {
 				other = m
 			}
 		}

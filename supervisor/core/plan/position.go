@@ -17,6 +17,7 @@ func (p *planner) needsColdStart(w *setPlan) bool {
 	if !p.view.ReportsPositions(w.set) {
 		return false
 	}
+
 	down := false
 	for _, m := range w.members {
 		if m.Desired == state.DesiredRun && m.MayRun() && p.nodeReady(m) && !p.unsettled(m) {
@@ -32,15 +33,23 @@ func (p *planner) hasRun(w *setPlan, m *state.Member) bool {
 	return m.Epoch != 0 || p.view.HasPosition(w.set, m)
 }
 
+// mayHaveData reports whether m has data with a position, or may be running and writing some.
+func (p *planner) mayHaveData(w *setPlan, m *state.Member) bool {
+	return p.view.HasPosition(w.set, m) || m.MayRun()
+}
+
 // startCold asks the stopped members for their positions. When all have reported, it releases them, and the one with
 // the highest position bootstraps.
 func (p *planner) startCold(w *setPlan) {
-	var waits *state.Member
+	var blocker *state.Member
 	for _, m := range w.members {
-		switch {
-		case m.Desired == state.DesiredGone || !p.hasRun(w, m) || m.Left():
+		if m.Desired == state.DesiredGone || !p.hasRun(w, m) || m.Left() {
 			continue
-		case m.MayStart() && m.Stopped == nil && !m.StoppedForMove() && p.nodeReady(m) && !p.draining(m) && p.view.HasPosition(w.set, m):
+		}
+
+		// A held start runs only the position hook.
+		startable := m.MayStart() && !m.StoppedForMove() && p.isFreeToStart(m)
+		if startable && p.view.HasPosition(w.set, m) {
 			if c := p.startOf(w, m); c != nil {
 				p.propose(&state.StartHeld{
 					Namespace: c.Namespace, Set: c.Set, Ordinal: c.Ordinal, Revision: c.Revision,
@@ -48,31 +57,40 @@ func (p *planner) startCold(w *setPlan) {
 				})
 			}
 		}
-		if _, ok := m.Position(); (!ok || !p.nodeReady(m) || m.Stopping()) && waits == nil && (p.view.HasPosition(w.set, m) || m.MayRun()) {
-			waits = m
+
+		_, reported := m.Position()
+		positionKnown := reported && p.nodeReady(m) && !m.Stopping()
+		if blocker == nil && !positionKnown && p.mayHaveData(w, m) {
+			blocker = m
 		}
 	}
-	if waits != nil {
-		p.waitPosition(w, waits)
+
+	// A member with an unknown position may have the newest data, so no other member can bootstrap.
+	if blocker != nil {
+		p.waitPosition(w, blocker)
 		return
 	}
 	if name := p.view.AwaitedFromSnapshot(w.set); name != "" {
-		p.waitOn(w.set, w.set.Meta.Name, name, spec.ReasonPositionWaits, "is waiting for %s to return to its restored volumes, which may have the newest data", name)
+		p.waitOn(w.set, w.set.Meta.Name, name, spec.ReasonPositionWaits,
+			"is waiting for %s to return to its restored volumes, which may have the newest data", name)
 		return
 	}
 
+	// Every position is known. The highest bootstraps, and the lowest ordinal wins a tie.
 	c := &state.LetGo{Namespace: w.set.Meta.Namespace, Set: w.set.Meta.Name, Epochs: map[int]uint64{}, StopPending: w.set.Stopped != nil}
-	high := int64(0)
+	var highest int64
 	for _, m := range w.members {
-		n, ok := m.Position()
-		if !ok {
+		position, reported := m.Position()
+		if !reported {
 			continue
 		}
 		c.Epochs[m.Ordinal] = m.Epoch
-		if p.view.HasPosition(w.set, m) && (c.Bootstrap == nil || n > high) {
-			c.Bootstrap, high = new(m.Ordinal), n
+		if p.view.HasPosition(w.set, m) && (c.Bootstrap == nil || position > highest) {
+			c.Bootstrap = new(m.Ordinal)
+			highest = position
 		}
 	}
+
 	if c.Bootstrap != nil {
 		p.propose(c)
 		return
@@ -80,7 +98,10 @@ func (p *planner) startCold(w *setPlan) {
 	if len(w.wanted) == 0 { // the set is scaled to zero
 		return
 	}
-	p.wait(w.set, w.set.Meta.Name, spec.ReasonPositionWaits, "is down, and none of its members has any data left. If the data is permanently lost, bootstrap the set from scratch: supctl restart %s", w.named())
+	p.wait(w.set, w.set.Meta.Name, spec.ReasonPositionWaits,
+		"is down, and none of its members has any data left. If the data is permanently lost, bootstrap the set from scratch: "+
+			"supctl restart %s",
+		w.named())
 }
 
 // waitPosition adds the wait of a cold start for m.
@@ -91,15 +112,23 @@ func (p *planner) waitPosition(w *setPlan, m *state.Member) {
 		if n != nil {
 			state = n.State
 		}
-		p.waitBecause(w.set, m.Name(), spec.ReasonPositionWaits, "all members are down, and this one may have the newest data. No member can start while its node %s is %s", m.Node, state)
+		p.waitBecause(w.set, m.Name(), spec.ReasonPositionWaits,
+			"all members are down, and this one may have the newest data. No member can start while its node %s is %s", m.Node, state)
 	case m.Stopped != nil:
-		p.waitBecause(w.set, m.Name(), spec.ReasonStoppedByUser, "all members are down, and this one may have the newest data. The other members cannot start until you start this member (supctl start)")
+		p.waitBecause(w.set, m.Name(), spec.ReasonStoppedByUser,
+			"all members are down, and this one may have the newest data. "+
+				"The other members cannot start until you start this member (supctl start)")
 	case m.StoppedForMove():
-		p.waitBecause(w.set, m.Name(), spec.ReasonPositionWaits, "all members are down, and this one may have the newest data. No member can start until its %s has ended", m.Move.Noun())
+		p.waitBecause(w.set, m.Name(), spec.ReasonPositionWaits,
+			"all members are down, and this one may have the newest data. No member can start until its %s has ended", m.Move.Noun())
 	case p.draining(m):
-		p.waitBecause(w.set, m.Name(), spec.ReasonPositionWaits, "all members are down, and this one may have the newest data, but its node %s is being drained. To end the drain, run: supctl node uncordon %s", m.Node, m.Node)
+		p.waitBecause(w.set, m.Name(), spec.ReasonPositionWaits,
+			"all members are down, and this one may have the newest data, but its node %s is being drained. "+
+				"To end the drain, run: supctl node uncordon %s",
+			m.Node, m.Node)
 	case m.MayRun() && p.unsettled(m):
-		p.waitBecause(w.set, m.Name(), spec.ReasonPositionWaits, "all other members are down. Waiting for node %s to report whether this member is running", m.Node)
+		p.waitBecause(w.set, m.Name(), spec.ReasonPositionWaits,
+			"all other members are down. Waiting for node %s to report whether this member is running", m.Node)
 	case m.Stopping():
 		p.waitBecause(w.set, m.Name(), spec.ReasonPositionWaits, "all members are down or stopping. Waiting for this member to stop on node %s", m.Node)
 	default:
@@ -110,7 +139,10 @@ func (p *planner) waitPosition(w *setPlan, m *state.Member) {
 		case spec.MomentOfReason(m.Seen.Reason) == spec.WhileHeld:
 			reason = m.Seen.Reason
 		}
-		p.waitBecause(w.set, m.Name(), reason, "all members are down, and the one with the newest data must start first. This member has not reported its data position yet (%s)", message)
+		p.waitBecause(w.set, m.Name(), reason,
+			"all members are down, and the one with the newest data must start first. "+
+				"This member has not reported its data position yet (%s)",
+			message)
 	}
 }
 
@@ -121,6 +153,7 @@ func (p *planner) waitBootstrap(w *setPlan) {
 	if !p.view.ReportsPositions(w.set) {
 		return
 	}
+
 	var first *state.Member
 	var waiting []*state.Member
 	since := time.Time{}
@@ -135,16 +168,21 @@ func (p *planner) waitBootstrap(w *setPlan) {
 			since = spec.Later(since, m.UnreadySince)
 		}
 	}
+
 	switch at := since.Add(brokenAfter); {
 	case first != nil:
 		for _, m := range waiting {
-			p.waitOn(w.set, m.Name(), first.Name(), spec.ReasonBootstrapWaits, "is waiting for %s, which has the newest data and starts first, to become available (%s)", first.Name(), p.why(w, first))
+			p.waitOn(w.set, m.Name(), first.Name(), spec.ReasonBootstrapWaits,
+				"is waiting for %s, which has the newest data and starts first, to become available (%s)", first.Name(), p.why(w, first))
 		}
 	case len(waiting) < 2:
 	case p.now.Before(at):
 		p.planAgainAt(at)
 	default:
-		p.wait(w.set, w.set.Meta.Name, spec.ReasonNobodyFirst, "has no ready member, and no member is bootstrapping the set. Members %s may be waiting for each other. To bootstrap again, run: supctl restart %s", names(waiting), w.named())
+		p.wait(w.set, w.set.Meta.Name, spec.ReasonNobodyFirst,
+			"has no ready member, and no member is bootstrapping the set. Members %s may be waiting for each other. "+
+				"To bootstrap again, run: supctl restart %s",
+			names(waiting), w.named())
 	}
 }
 

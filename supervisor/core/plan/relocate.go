@@ -12,7 +12,10 @@ import (
 // Relocate returns how many of the given members, which are all on one node, could be placed on other nodes. If not all
 // could, it also returns why.
 func Relocate(v *state.View, s *state.Set, members []*state.Member, f Facts) (movable int, why string) {
-	p, w, sofar := &planner{view: v, observed: f}, newSetPlan(s, v.SetMembers(s.Meta.Namespace, s.Meta.Name), nil), placed{}
+	p := &planner{view: v, observed: f}
+	w := newSetPlan(s, v.SetMembers(s.Meta.Namespace, s.Meta.Name), nil)
+
+	sofar := placed{}
 	for _, m := range members {
 		if v.HasVolumes(s, m.Ordinal) {
 			why = "a drain moves members with volumes only if you pass --move"
@@ -32,7 +35,9 @@ func Relocate(v *state.View, s *state.Set, members []*state.Member, f Facts) (mo
 // Crowded returns the highest member that shares its node with another member of the set, and that the planner would
 // now place on a node without any. It returns nil if there is none.
 func Crowded(v *state.View, s *state.Set, f Facts) (m *state.Member, free *state.Node) {
-	p, w := &planner{view: v, observed: f}, newSetPlan(s, v.SetMembers(s.Meta.Namespace, s.Meta.Name), nil)
+	p := &planner{view: v, observed: f}
+	w := newSetPlan(s, v.SetMembers(s.Meta.Namespace, s.Meta.Name), nil)
+
 	tried := map[string]bool{}
 	for _, m := range slices.Backward(w.wanted) {
 		own := v.Node(m.Node)
@@ -40,6 +45,7 @@ func Crowded(v *state.View, s *state.Set, f Facts) (m *state.Member, free *state
 			continue
 		}
 		tried[m.Node] = true
+
 		fit := []*state.Node{own}
 		for n := range v.Nodes() {
 			if p.membersOn(w, n.Name, nil) == 0 && p.unfit(w, m.Ordinal, n, nil) == "" {

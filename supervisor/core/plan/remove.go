@@ -81,19 +81,23 @@ func (p *planner) cancelRemovals(w *setPlan) {
 // remove removes surplus members one at a time, highest first. Each waits until the previous one is completely gone and
 // the rest are healthy.
 func (p *planner) remove(w *setPlan) {
-	if halt := w.set.Halted(); halt != nil && halt.Removal != nil {
+	if halt := w.set.Halted(); halt != nil && halt.Removal != nil { // the promotion of a removed primary's successor failed
 		p.waitHalted(w)
 		return
 	}
 
 	for _, m := range slices.Backward(w.leaving) {
-		if m.Desired != state.DesiredGone {
+		if m.Desired != state.DesiredGone { // its removal has not begun
 			p.removeNext(w, m)
 			return
 		}
+
+		// A stopped primary keeps its record until a successor has been promoted, because it may need its role back.
 		if m.Down() && p.view.AwaitsSuccessor(w.set, m) {
 			return // the election has a wait
 		}
+
+		// The record is dropped only when the member cannot be running: it has stopped, or it was fenced on a Lost node.
 		if m.Down() || p.view.Over(w.set, m) {
 			p.propose(p.drop(w, m))
 			if _, hooked := p.view.HookOf(m, spec.HookAfterLeave); hooked {
@@ -101,14 +105,22 @@ func (p *planner) remove(w *setPlan) {
 			}
 			continue // immediately, so that no rollout step runs between two removals
 		}
+
+		// The member may still be running, so its record stays. The next removal waits for it, unless its node is gone
+		// and a user has accepted the member as lost.
 		p.waitGone(w, m)
-		if n := p.view.Node(m.Node); (n != nil && n.State != spec.NodeLost) || !accepted(w.set, m) {
+		n := p.view.Node(m.Node)
+		nodeGone := n == nil || n.State == spec.NodeLost
+		if !nodeGone || !acceptedAsLost(w.set, m) {
 			return
 		}
 	}
 }
 
-func accepted(s *state.Set, m *state.Member) bool { return slices.Contains(s.AcceptLost, m.Name()) }
+// acceptedAsLost reports whether a user has allowed a scale-down to continue although m is unhealthy.
+func acceptedAsLost(s *state.Set, m *state.Member) bool {
+	return slices.Contains(s.AcceptLost, m.Name())
+}
 
 // acceptsUnplaced reports whether a desired ordinal that is not assigned to a node is accepted as lost.
 func (p *planner) acceptsUnplaced(s *state.Set) bool {
@@ -118,18 +130,32 @@ func (p *planner) acceptsUnplaced(s *state.Set) bool {
 	})
 }
 
-// blockersOfRemoval lists the members that keep m from being removed.
+// blockersOfRemoval lists the unhealthy members that keep m from being removed. m itself can be one of them, and so can
+// a desired ordinal that is not assigned to a node. UnhealthyAmong leaves out the members that are accepted as lost, and
+// those that are already being removed.
 func (p *planner) blockersOfRemoval(w *setPlan, m *state.Member) []state.Unhealthy {
 	healthy := func(other *state.Member) (bool, string, string) {
-		if (m.Left() && other.Epoch == 0) || (other == m && p.leaving(m)) {
+		// After its onLeave hook, m must go even if the set has grown again. A new member that has never started may be
+		// waiting for exactly that.
+		if m.Left() && other.Epoch == 0 {
 			return true, "", ""
 		}
+		// A failed onLeave hook may have ended m's program, which must not prevent the retry.
+		if other == m && p.retriesLeave(m) {
+			return true, "", ""
+		}
+
+		// A member that stays must also have been ready for minReady. A surplus member only has to be healthy.
 		ok, reason, _ := p.view.Healthy(other)
-		if ok && p.unconfirmed(other) == "" && (!w.set.Wants(other.Ordinal) || p.available(w, other)) {
+		confirmedHealthy := ok && p.unconfirmed(other) == ""
+		surplus := !w.set.Wants(other.Ordinal)
+		if confirmedHealthy && (surplus || p.available(w, other)) {
 			return true, "", ""
 		}
 		return false, reason, p.whyUnavailable(w, other)
 	}
+
+	// In a large set, w.members omits the members in gaps. Those that run are known to be available, but others are not.
 	suspects := w.members
 	if slices.ContainsFunc(w.gaps, func(g gap) bool { return g.class.desired != state.DesiredRun }) {
 		suspects = p.view.SetMembers(m.Namespace, m.Set)
@@ -137,16 +163,20 @@ func (p *planner) blockersOfRemoval(w *setPlan, m *state.Member) []state.Unhealt
 	return p.view.UnhealthyAmong(suspects, w.set, w.set.AcceptLost, healthy)
 }
 
+// removeNext begins the removal of m: it checks the gates of a scale-down, runs the onLeave hook, and then stops m.
 func (p *planner) removeNext(w *setPlan, m *state.Member) {
 	if _, ok := p.mayDisrupt(w, m, scaleDown); !ok {
 		return
 	}
+
 	unplaced := p.acceptsUnplaced(w.set)
 	if p.askLeave(w, m, unplaced) {
 		return
 	}
+
 	c := p.stop(w, m, state.WhyScaleDown, 0)
-	c.Gone, c.Unplaced = true, unplaced
+	c.Gone = true
+	c.Unplaced = unplaced
 	p.propose(c)
 	w.going = m
 }

@@ -84,9 +84,14 @@ func (p *planner) beingRepaired(w *setPlan, m *state.Member) bool {
 // switchOver proposes the stop of the primary for an operator's switchover, and reports whether it did.
 func (p *planner) switchOver(w *setPlan) bool {
 	r, m := state.ReplicationOf(w.set), p.view.PrimaryOf(w.set)
-	if m == nil || !r.Request.Open(p.now) || !r.Request.Switchover || !m.Ready() || !p.nodeReady(m) {
+	if m == nil {
 		return false
 	}
+	requested := r.Request.Open(p.now) && r.Request.Switchover
+	if !requested || !m.Ready() || !p.nodeReady(m) {
+		return false
+	}
+
 	if _, ok := p.mayDisrupt(w, m, switchover); !ok {
 		p.planAgainAt(r.Request.At.Add(state.RequestLimit))
 		w.down = nil // the rest of the plan may start or remove members
@@ -100,8 +105,11 @@ func (p *planner) switchOver(w *setPlan) bool {
 // list, where it would block every election.
 func (p *planner) returnsAsReplica(w *setPlan, ordinal int) bool {
 	m := p.view.Member(w.set.Meta.Namespace, w.set.Meta.Name, ordinal)
-	return m != nil && p.view.IsReplica(w.set, ordinal) && m.Desired != state.DesiredGone && m.Why != state.WhyRejoin && m.Stopped == nil &&
-		!m.StoppedForMove() && p.nodeReady(m) && !p.draining(m)
+	if m == nil || !p.view.IsReplica(w.set, ordinal) {
+		return false
+	}
+	leavesList := m.Desired == state.DesiredGone || m.Why == state.WhyRejoin
+	return !leavesList && !m.StoppedForMove() && p.isFreeToStart(m)
 }
 
 // nextProtection returns Async or CatchingUp if synchronous commit should be turned off or on, and otherwise "".
@@ -109,13 +117,22 @@ func (p *planner) nextProtection(w *setPlan, r *state.Replication, primary *stat
 	running := func(m *state.Member) bool {
 		return p.view.IsReplica(w.set, m.Ordinal) && m.Desired == state.DesiredRun && !m.Ended()
 	}
-	f, alone := w.set.Spec.Failover, r.Primary.AloneSince
+
+	// Synchronous commit is turned off, where the set allows it, when no replica runs or none has streamed for too long.
 	if r.Protection != state.Async {
-		if f.AllowsAsync(w.set.Replicas()) && (!slices.ContainsFunc(w.members, running) || (!alone.IsZero() && p.reached(alone.Add(f.Wait())))) {
+		failover, aloneSince := w.set.Spec.Failover, r.Primary.AloneSince
+		switch {
+		case !failover.AllowsAsync(w.set.Replicas()):
+			return ""
+		case !slices.ContainsFunc(w.members, running):
+			return state.Async
+		case !aloneSince.IsZero() && p.reached(aloneSince.Add(failover.Wait())):
 			return state.Async
 		}
 		return ""
 	}
+
+	// It is turned on again when a streaming replica has reached the primary's last reported position.
 	own := primary.Report().Status
 	recent := &state.CommitMark{Position: own.Position, History: own.History}
 	if own.Replicas > 0 && slices.ContainsFunc(w.members, func(m *state.Member) bool {
@@ -129,8 +146,10 @@ func (p *planner) nextProtection(w *setPlan, r *state.Replication, primary *stat
 // heal brings a member that cannot replicate back through rejoin, or through a rebuild.
 func (p *planner) heal(w *setPlan, r *state.Replication, primary, m *state.Member) {
 	report, standing := m.Report(), p.view.DutyOf(w.set, m).Standing
-	switch unlisted := standing == state.MustRejoin || standing == state.HasDiverged; {
-	case unlisted && report.Process != "" && report.Rejoined != r.Term, standing == state.IsListed && p.stuck(w, r, primary, m):
+	unlisted := standing == state.MustRejoin || standing == state.HasDiverged
+	runsWithoutRejoin := unlisted && report.Process != "" && report.Rejoined != r.Term
+	switch {
+	case runsWithoutRejoin, standing == state.IsListed && p.stuck(w, r, primary, m):
 		p.propose(stop(w.set, m, state.WhyRejoin, 0))
 	case standing == state.MustRejoin && report.NeedsRebuild && m.Move == nil:
 		p.rebuild(w, m)
@@ -139,7 +158,10 @@ func (p *planner) heal(w *setPlan, r *state.Replication, primary, m *state.Membe
 
 // stuck reports whether a replica has not streamed for too long, while the primary can commit without it.
 func (p *planner) stuck(w *setPlan, r *state.Replication, primary, m *state.Member) bool {
-	if r.Streams(m) || m.Ready() || (r.Protection != state.Async && !slices.ContainsFunc(w.members, r.Streams)) {
+	if r.Streams(m) || m.Ready() {
+		return false
+	}
+	if r.Protection != state.Async && !slices.ContainsFunc(w.members, r.Streams) { // commits wait for a replica, perhaps for this one
 		return false
 	}
 
@@ -188,7 +210,8 @@ func (p *planner) rebuild(w *setPlan, m *state.Member) {
 		return
 	}
 	p.propose(&state.BeginMove{
-		Namespace: m.Namespace, Set: m.Set, Ordinal: m.Ordinal, Operation: p.uid(), To: m.Node, Rebuild: true, Limits: state.MoveLimits{MaxDowntime: rebuildDowntime},
+		Namespace: m.Namespace, Set: m.Set, Ordinal: m.Ordinal,
+		Operation: p.uid(), To: m.Node, Rebuild: true, Limits: state.MoveLimits{MaxDowntime: rebuildDowntime},
 	})
 }
 
@@ -198,9 +221,10 @@ func (d *disruption) rolesSettled() *objection {
 	if r == nil || r.LastTerm == 0 || d.member.Ready() {
 		return nil
 	}
+
 	last := d.planner.view.Member(d.member.Namespace, d.member.Set, r.Last)
-	leaving := r.Primary != nil && last != nil && last.Stopping() && d.planner.nodeReady(last)
-	if leaving || !d.planner.reached(r.Since.Add(d.setPlan.set.Spec.Failover.Wait())) {
+	primaryIsStopping := r.Primary != nil && last != nil && last.Stopping() && d.planner.nodeReady(last)
+	if primaryIsStopping || !d.planner.reached(r.Since.Add(d.setPlan.set.Spec.Failover.Wait())) {
 		return object()
 	}
 	if d.kind == restart && d.planner.onlyLacksPrimary(d.setPlan, d.member) {
@@ -218,7 +242,7 @@ func (p *planner) onlyLacksPrimary(w *setPlan, m *state.Member) bool {
 	}
 
 	primary := p.view.PrimaryOf(w.set)
-	if primary == nil || !primary.Ready() || !p.nodeReady(primary) || p.unconfirmed(primary) != "" {
+	if primary == nil || !p.confirmedReady(primary) {
 		return true
 	}
 	backSince := spec.Later(primary.ReadySince, p.view.Node(primary.Node).Since)

@@ -15,6 +15,7 @@ func (p *planner) rollBack(w *setPlan) bool {
 	if !s.Spec.AutoRollback || !s.Formed || s.Current == s.Revision || p.view.Revision(s.Meta.Namespace, s.Meta.Name, s.Current) == nil {
 		return false
 	}
+
 	bad, cause := p.broken(w), p.failedDownload(s)
 	if s.Halted() != nil {
 		bad, cause = nil, describeHalt(s)
@@ -22,6 +23,7 @@ func (p *planner) rollBack(w *setPlan) bool {
 	if bad == nil && cause == "" {
 		return false
 	}
+
 	at, ever := p.view.Stalls(s, p.now)
 	if !ever {
 		return false
@@ -33,6 +35,7 @@ func (p *planner) rollBack(w *setPlan) bool {
 		p.planAgainAt(at)
 		return false
 	}
+
 	if bad != nil {
 		cause = p.why(w, bad)
 	}
@@ -40,8 +43,8 @@ func (p *planner) rollBack(w *setPlan) bool {
 		cause = fmt.Sprintf("no progress for %s (%s)", s.ProgressDeadline(), cause)
 	}
 	p.propose(&state.UndoRollout{
-		Namespace: s.Meta.Namespace, Name: s.Meta.Name, Revision: s.Current, Auto: true, IfGeneration: s.Meta.Generation, IfSetUID: s.Meta.UID, UID: p.uid(),
-		Message: cause,
+		Namespace: s.Meta.Namespace, Name: s.Meta.Name, Revision: s.Current, Auto: true,
+		IfGeneration: s.Meta.Generation, IfSetUID: s.Meta.UID, UID: p.uid(), Message: cause,
 	})
 	return true
 }
@@ -49,7 +52,11 @@ func (p *planner) rollBack(w *setPlan) bool {
 // broken returns the lowest member that runs the new revision and is not proven, or has never passed its probes.
 func (p *planner) broken(w *setPlan) *state.Member {
 	for _, m := range w.wanted {
-		if m.Epoch != 0 && m.Revision == w.set.Revision && m.Desired == state.DesiredRun && p.nodeReady(m) && !p.draining(m) && (m.Trying || !p.proven(w, m)) {
+		runsNewRevision := m.Epoch != 0 && m.Revision == w.set.Revision && m.Desired == state.DesiredRun
+		if !runsNewRevision || !p.nodeReady(m) || p.draining(m) {
+			continue
+		}
+		if m.Trying || !p.proven(w, m) {
 			return m
 		}
 	}

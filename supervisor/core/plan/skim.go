@@ -41,9 +41,15 @@ type gap struct {
 
 // maySkim reports whether a set is large enough for gaps, and is not in a state in which every member matters.
 func (p *planner) maySkim(s *state.Set) bool {
-	place := s.Spec.Placement
-	return len(p.view.Blocks(s.Meta.Namespace, s.Meta.Name)) >= 3 && p.view.Cluster.Frozen == nil && s.Paused == nil &&
-		(s.Stopped == nil || s.Stopped.Begun) && s.Spec.UpdateStrategy.Type != spec.Recreate && place.MaxPerNode == 0 && place.OnePer == "" && s.Spec.Failover == nil
+	if len(p.view.Blocks(s.Meta.Namespace, s.Meta.Name)) < 3 { // a gap needs a block on each side
+		return false
+	}
+
+	stopPending := s.Stopped != nil && !s.Stopped.Begun
+	suspended := p.view.Cluster.Frozen != nil || s.Paused != nil || stopPending
+	limitsPlacement := s.Spec.Placement.MaxPerNode != 0 || s.Spec.Placement.OnePer != ""
+	actsOnAllMembers := s.Spec.UpdateStrategy.Type == spec.Recreate || s.Spec.Failover != nil
+	return !suspended && !limitsPlacement && !actsOnAllMembers
 }
 
 // abridge returns the members that a plan must see, and the gaps between them.
@@ -54,9 +60,11 @@ func (k *skim) abridge(blocks []*state.Block) (members []*state.Member, gaps []g
 			classes[i] = q.class
 		}
 	}
+
 	for i, b := range blocks {
-		inner := classes[i] != memberClass{} && i > 0 && i+1 < len(blocks) && classes[i-1] == classes[i] && classes[i+1] == classes[i] &&
-			blocks[i+1].First-blocks[i-1].First == 2*state.BlockSize
+		quiet := classes[i] != memberClass{}
+		adjoinsTwo := i > 0 && i+1 < len(blocks) && blocks[i+1].First-blocks[i-1].First == 2*state.BlockSize
+		inner := quiet && adjoinsTwo && classes[i-1] == classes[i] && classes[i+1] == classes[i]
 		switch last := len(gaps) - 1; {
 		case !inner:
 			members = append(members, b.Members()...)
@@ -78,11 +86,14 @@ func (p *planner) skimSet(s *state.Set, k *skim) bool {
 	members, gaps := k.abridge(blocks)
 	w := newSetPlan(s, members, gaps)
 	p.steps(w)
+
 	touched := touchedOrdinals(s, p.out.Commands[len(before.Commands):], p.out.Waits[len(before.Waits):])
-	if slices.ContainsFunc(gaps, func(g gap) bool { return touched[g.first-1] || touched[g.end] || (g.class.unproven && w.trials) }) {
+	mayAffect := func(g gap) bool { return touched[g.first-1] || touched[g.end] || (g.class.unproven && w.trials) }
+	if slices.ContainsFunc(gaps, mayAffect) {
 		*k = skim{}
 		return false
 	}
+
 	if k.quiet == nil || (w.trials && !k.trials) {
 		k.quiet = map[int]quietBlock{}
 	}
@@ -118,7 +129,10 @@ func touchedOrdinals(s *state.Set, commands []state.Command, waits []Wait) map[i
 func (p *planner) classifyBlock(w *setPlan, b *state.Block) quietBlock {
 	members := b.Members()
 	class := p.classOf(w, members[0])
-	if len(members) < state.BlockSize || class == (memberClass{}) || slices.ContainsFunc(members, func(m *state.Member) bool { return p.classOf(w, m) != class }) {
+	if len(members) < state.BlockSize || class == (memberClass{}) {
+		return quietBlock{}
+	}
+	if slices.ContainsFunc(members, func(m *state.Member) bool { return p.classOf(w, m) != class }) {
 		return quietBlock{}
 	}
 	return quietBlock{b, class}
@@ -147,10 +161,12 @@ func (p *planner) classOf(w *setPlan, m *state.Member) memberClass {
 // and was never started, or it is down because the whole set is stopped.
 func (p *planner) isQuiet(w *setPlan, m *state.Member) bool {
 	n := p.view.Node(m.Node)
-	if n == nil || n.State != spec.NodeReady || n.Draining || p.factsOf(m.Node) != (nodeFacts{}) ||
-		m.Stopped != nil || m.Move != nil || m.Held || m.Asked != nil || (len(w.set.AcceptLost) > 0 && accepted(w.set, m)) {
+	nodeQuiet := n != nil && n.State == spec.NodeReady && !n.Draining && p.factsOf(m.Node) == nodeFacts{}
+	hasOperation := m.Stopped != nil || m.Move != nil || m.Held || m.Asked != nil
+	if !nodeQuiet || hasOperation || acceptedAsLost(w.set, m) {
 		return false
 	}
+
 	switch m.Desired {
 	case state.DesiredRun:
 		return p.view.Available(w.set, m, p.now) && m.Seen.Started && m.Seen.Steady && !m.Trying

@@ -12,10 +12,12 @@ import (
 // repair restarts members that have run and are down, without waiting for any other member. That includes unwanted
 // members whose turn has not come, because their removal needs them healthy.
 func (p *planner) repair(w *setPlan) {
+	// Recreate holds back all starts while it stops the old revision, unless it is stuck itself.
 	hold := p.recreating(w)
 	if (hold && p.recreateHeldUp(w)) || p.recreateAwaitsArtifacts(w, hold) {
 		w, hold = w.asPaused(), false
 	}
+
 	afterStop := p.lastIsStopping(w)
 	cold := !hold && p.needsColdStart(w)
 	if cold {
@@ -23,8 +25,11 @@ func (p *planner) repair(w *setPlan) {
 	} else {
 		p.releaseHeld(w)
 	}
+
 	for _, m := range w.members {
-		if m.Epoch == 0 || m.Desired == state.DesiredGone || !m.MayStart() || w.moving[m.Ordinal] || m.Left() {
+		ranAndIsDown := m.Epoch != 0 && m.MayStart()
+		beingRemoved := m.Desired == state.DesiredGone || m.Left()
+		if !ranAndIsDown || beingRemoved || w.moving[m.Ordinal] {
 			continue
 		}
 		switch {
@@ -45,11 +50,13 @@ func (p *planner) repair(w *setPlan) {
 			}
 		}
 	}
+
+	// Explain the members that cannot be repaired because they may still be running.
 	for _, m := range w.wanted {
 		if w.moving[m.Ordinal] {
 			continue
 		}
-		if m.Desired == state.DesiredRun && !m.MayStart() && !p.nodeReady(m) {
+		if meantToRun(m) && !p.nodeReady(m) {
 			p.waitNode(w, m)
 		}
 		if m.Desired == state.DesiredStop && !m.Down() {
@@ -70,7 +77,8 @@ func (p *planner) recreating(w *setPlan) bool {
 // unconfirmed. That can last indefinitely, so members that go down meanwhile restart on the revision that they had.
 func (p *planner) recreateHeldUp(w *setPlan) bool {
 	return slices.ContainsFunc(w.wanted, func(m *state.Member) bool {
-		return m.Ready() && w.set.Behind(m) && p.nodeReady(m) && (p.unconfirmed(m) != "" || p.refusesStop(w, m))
+		servesOldRevision := m.Ready() && w.set.Behind(m) && p.nodeReady(m)
+		return servesOldRevision && (p.unconfirmed(m) != "" || p.refusesStop(w, m))
 	})
 }
 
@@ -90,6 +98,7 @@ func (p *planner) startOf(w *setPlan, m *state.Member) *state.StartMember {
 		p.wait(w.set, m.Name(), spec.ReasonVolumeDropped, "cannot be started with revision %s: %s", revision, why)
 		return nil
 	}
+
 	if p.lacksAddress(w, m) {
 		return nil
 	}
@@ -101,6 +110,7 @@ func (p *planner) startOf(w *setPlan, m *state.Member) *state.StartMember {
 	if p.waitsForVacated(w, m, ports) {
 		return nil
 	}
+
 	n := p.view.Node(m.Node)
 	return &state.StartMember{
 		Namespace: m.Namespace, Set: m.Set, Ordinal: m.Ordinal, Revision: w.set.NextRevision(m),
@@ -117,7 +127,8 @@ func (p *planner) unbound(w *setPlan, m *state.Member) (revision, why string) {
 	if name == "" {
 		return "", ""
 	}
-	return spec.RevisionName(m.Set, w.set.NextRevision(m)), "the revision needs volume " + name + ", which was removed from the definition and is now " + cmp.Or(phase, "deleted")
+	why = "the revision needs volume " + name + ", which was removed from the definition and is now " + cmp.Or(phase, "deleted")
+	return spec.RevisionName(m.Set, w.set.NextRevision(m)), why
 }
 
 // bootstraps reports whether m's start is the one that forms the set. No other member may be running, and m must be the
@@ -133,11 +144,13 @@ func (p *planner) bootstraps(w *setPlan, m *state.Member) bool {
 	if m.Ordinal != *w.first {
 		return false
 	}
+
 	if p.view.ReportsPositions(w.set) && slices.ContainsFunc(w.members, func(o *state.Member) bool { return o.Epoch != 0 }) {
 		return false
 	}
 	return !slices.ContainsFunc(w.members, func(other *state.Member) bool {
-		return other.Ordinal != m.Ordinal && other.Epoch != 0 && !other.MayStart() && !(other.Desired == state.DesiredGone && other.Down())
+		removed := other.Desired == state.DesiredGone && other.Down()
+		return other.Ordinal != m.Ordinal && other.Epoch != 0 && !other.MayStart() && !removed
 	})
 }
 
@@ -145,6 +158,7 @@ func (p *planner) bootstraps(w *setPlan, m *state.Member) bool {
 func (p *planner) startNew(w *setPlan) {
 	ordered := w.set.Spec.PodManagementPolicy != spec.Parallel && w.set.Spec.Failover == nil // there, nodes wait for the primary
 	allNodes := w.firstStartsAwaitAllNodes()
+
 	for o := w.set.Start(); w.set.Wants(o); o = w.after(o) {
 		m := w.member(o)
 		if m == nil {
@@ -163,12 +177,15 @@ func (p *planner) startNew(w *setPlan) {
 			p.waitStarted(w, m)
 			continue
 		}
+
 		if ordered && !p.view.ReturnsFromSnapshot(m) { // the lower members may need it for their quorum
 			if lower := p.waitsForLower(w, o); lower != nil {
-				p.waitOn(w.set, m.Name(), lower.Name(), spec.ReasonOrder, "is waiting for %s to %s (%s)", lower.Name(), orderCondition(w.set), p.why(w, lower))
+				p.waitOn(w.set, m.Name(), lower.Name(), spec.ReasonOrder,
+					"is waiting for %s to %s (%s)", lower.Name(), orderCondition(w.set), p.why(w, lower))
 				return
 			}
 		}
+
 		switch {
 		case m.Stopped != nil:
 			p.waitStarted(w, m)
@@ -176,7 +193,8 @@ func (p *planner) startNew(w *setPlan) {
 		case !p.nodeReady(m):
 			p.wait(w.set, m.Name(), spec.ReasonNodeLost, "is waiting for its node %s to become reachable again", m.Node)
 		case p.draining(m):
-			p.wait(w.set, m.Name(), spec.ReasonDrained, "cannot start while node %s is being drained. To end the drain, run: supctl node uncordon %s", m.Node, m.Node)
+			p.wait(w.set, m.Name(), spec.ReasonDrained,
+				"cannot start while node %s is being drained. To end the drain, run: supctl node uncordon %s", m.Node, m.Node)
 		case p.silent(m): // a start ties it to its node, which may be dead
 			p.waitBecause(w.set, m.Name(), spec.ReasonNodeSilent, "its node %s has not responded in the last second", m.Node)
 		case p.unsettled(m) || p.factsOf(m.Node).impaired: // the node may never be able to start it
@@ -203,7 +221,11 @@ func (p *planner) startNew(w *setPlan) {
 // record, which means that the set was undeleted: the others ran beside the stopped member before the deletion. The
 // exception is the first member of a set with a position hook, without which no member would bootstrap.
 func (p *planner) passedOver(w *setPlan, m *state.Member) bool {
-	return m.Epoch == 0 && m.Stopped != nil && m.Stopped.Kept && w.set.Formed && (m.Ordinal != w.set.Start() || !p.view.ReportsPositions(w.set))
+	stoppedBeforeUndelete := m.Epoch == 0 && m.Stopped != nil && m.Stopped.Kept
+	if !stoppedBeforeUndelete || !w.set.Formed {
+		return false
+	}
+	return m.Ordinal != w.set.Start() || !p.view.ReportsPositions(w.set)
 }
 
 func orderCondition(s *state.Set) string {
@@ -241,6 +263,7 @@ func (p *planner) started(m *state.Member) bool {
 	if p.hasStartup(m) || m.Seen.Ready {
 		return true
 	}
+
 	at := m.Seen.StartedOK
 	if at.IsZero() {
 		at = m.Seen.StartedAt

@@ -18,7 +18,7 @@ func (p *planner) stopSet(w *setPlan) {
 			c.IfMayStop = !asked.Begun && !asked.Accepts(m) && p.needsConsent(w, m)
 			p.propose(c)
 			return
-		case p.view.Over(w.set, m):
+		case p.view.Over(w.set, m): // it is down, so the next member may stop
 		case p.nodeReady(m):
 			p.waitGone(w, m)
 			return
@@ -50,7 +50,8 @@ func (p *planner) stopMember(w *setPlan) bool {
 		}
 		if _, ok := p.mayDisrupt(w, m, stopOneMember); ok {
 			c := stop(w.set, m, state.WhyRequested, 0)
-			c.IfMayStop, c.StopPending = !m.Stopped.Accepts(m) && p.needsConsent(w, m), w.set.Stopped != nil
+			c.IfMayStop = !m.Stopped.Accepts(m) && p.needsConsent(w, m)
+			c.StopPending = w.set.Stopped != nil
 			p.propose(c)
 			return true
 		}

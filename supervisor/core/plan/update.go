@@ -22,7 +22,7 @@ const brokenAfter = 10 * time.Second
 func (p *planner) update(w *setPlan) {
 	var due []*state.Member
 	for _, m := range slices.Backward(w.wanted) {
-		if m.Desired == state.DesiredRun && !m.MayStart() && !w.moving[m.Ordinal] && p.due(w, m) {
+		if meantToRun(m) && !w.moving[m.Ordinal] && p.due(w, m) {
 			due = append(due, m)
 		}
 	}
@@ -30,8 +30,10 @@ func (p *planner) update(w *setPlan) {
 		p.waitFailedDownload(w)
 		return
 	}
+
 	if w.set.Paused != nil {
-		p.waitBecause(w.set, w.set.Meta.Name, spec.ReasonPaused, "the rollout is paused %s, with %s still to be updated. To resume it, run: supctl rollout resume %s",
+		p.waitBecause(w.set, w.set.Meta.Name, spec.ReasonPaused,
+			"the rollout is paused %s, with %s still to be updated. To resume it, run: supctl rollout resume %s",
 			w.set.Paused.Sentence(), names(due), w.named())
 		return
 	}
@@ -41,6 +43,7 @@ func (p *planner) update(w *setPlan) {
 		}
 		return
 	}
+
 	if w.set.Spec.UpdateStrategy.Type == spec.Recreate && slices.ContainsFunc(due, w.set.Behind) {
 		p.recreate(w, due)
 		return
@@ -145,7 +148,8 @@ func (p *planner) down(w *setPlan) map[int]bool {
 		}
 	}
 	for _, m := range w.leaving {
-		if m == w.going || m.Left() || (m.Desired == state.DesiredGone && !m.Down() && p.nodeReady(m)) {
+		stoppingForRemoval := m.Desired == state.DesiredGone && !m.Down() && p.nodeReady(m)
+		if m == w.going || m.Left() || stoppingForRemoval {
 			down[m.Ordinal] = true
 		}
 	}
