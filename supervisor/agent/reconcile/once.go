@@ -12,8 +12,8 @@ import (
 type VolumeHistory struct {
 	Template, Name string
 	// Added: the volume was added to a member that had run, so the once steps were done before it existed.
-	Added bool
-	Life  volumes.UseRecord
+	Added     bool
+	UseRecord volumes.UseRecord
 }
 
 // OnceDue reports whether a once step must run. Every volume that the step refers to (all, if it refers to none) must be
@@ -24,19 +24,19 @@ func OnceDue(step string, names []string, all []VolumeHistory) (bool, *failure.E
 	for _, v := range all {
 		switch {
 		case len(names) > 0 && !slices.Contains(names, v.Template):
-		case v.Life.Used:
+		case v.UseRecord.Used:
 			used = append(used, v)
 		default:
 			fresh = append(fresh, v)
 		}
 	}
 	if len(used) == 0 {
-		return !slices.ContainsFunc(fresh, func(v VolumeHistory) bool { return slices.Contains(v.Life.Once, step) }), nil
+		return !slices.ContainsFunc(fresh, func(v VolumeHistory) bool { return slices.Contains(v.UseRecord.Once, step) }), nil
 	}
 	for _, v := range fresh {
 		// An additional volume needs nothing. One that replaces an earlier volume may.
 		for _, old := range used {
-			if !v.Added && slices.Contains(old.Life.Beside, v.Template) {
+			if !v.Added && slices.Contains(old.UseRecord.Beside, v.Template) {
 				return false, failure.Newf(spec.ReasonInitWaits, "init step %s runs only on new volumes. Volume %s is new because it replaces a released or abandoned volume, but volume %s already has data. "+
 					"Reference ${volume.%s} in the step so that it applies only to the new volume, remove the step from the definition, or release %s too", step, v.Name, old.Name, v.Template, old.Name)
 			}
@@ -52,5 +52,5 @@ func JoinedIn(step string, names []string, all []VolumeHistory) bool {
 	if slices.ContainsFunc(scope, func(v VolumeHistory) bool { return !v.Added }) {
 		scope = slices.DeleteFunc(scope, func(v VolumeHistory) bool { return v.Added })
 	}
-	return !slices.ContainsFunc(scope, func(v VolumeHistory) bool { return !slices.Contains(v.Life.Once, step) })
+	return !slices.ContainsFunc(scope, func(v VolumeHistory) bool { return !slices.Contains(v.UseRecord.Once, step) })
 }

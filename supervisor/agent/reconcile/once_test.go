@@ -11,7 +11,7 @@ import (
 func TestOnceDue(t *testing.T) {
 	t.Parallel()
 	vol := func(template string, used bool, beside string, once ...string) VolumeHistory {
-		return VolumeHistory{Template: template, Name: template + "-web-0", Added: false, Life: volumes.UseRecord{Used: used, Once: once, Beside: strings.Fields(beside)}}
+		return VolumeHistory{Template: template, Name: template + "-web-0", Added: false, UseRecord: volumes.UseRecord{Used: used, Once: once, Beside: strings.Fields(beside)}}
 	}
 	added := vol("log", false, "")
 	added.Added = true

@@ -22,7 +22,7 @@ func (mb *Member) Histories() ([]reconcile.VolumeHistory, error) {
 		if l.Used && len(l.Beside) == 0 && mb.stillInit(saved) {
 			l.Used = false // its content was left by the step that has not succeeded yet
 		}
-		all = append(all, reconcile.VolumeHistory{Template: vol.Template, Name: vol.Name(), Added: vol.Added, Life: l})
+		all = append(all, reconcile.VolumeHistory{Template: vol.Template, Name: vol.Name(), Added: vol.Added, UseRecord: l})
 	}
 	return all, nil
 }
