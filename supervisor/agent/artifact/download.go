@@ -90,6 +90,7 @@ func (f *Fetcher) download(ctx context.Context, a spec.Artifact, rules *policy.R
 	defer cancel(nil)
 	silent := time.AfterFunc(f.limits.silence, func() { cancel(fmt.Errorf("the server sent no data for %s", human.Duration(f.limits.silence))) })
 	defer silent.Stop()
+
 	resp, err := f.get(ctx, a.URL, rules)
 	if err != nil {
 		return err
@@ -98,6 +99,7 @@ func (f *Fetcher) download(ctx context.Context, a spec.Artifact, rules *policy.R
 	if err := to.allowance.check(max(resp.ContentLength, 0)); err != nil {
 		return err
 	}
+
 	sum := sha256.New()
 	_, err = io.Copy(io.MultiWriter(to, sum), readFunc(func(p []byte) (int, error) {
 		silent.Reset(f.limits.silence)
@@ -110,6 +112,7 @@ func (f *Fetcher) download(ctx context.Context, a spec.Artifact, rules *policy.R
 	if err != nil {
 		return err
 	}
+
 	if got := hex.EncodeToString(sum.Sum(nil)); !strings.EqualFold(got, a.SHA256) {
 		return fmt.Errorf("the checksum does not match. The definition specifies %s, but the downloaded file has %s", a.SHA256, got)
 	}
@@ -126,6 +129,7 @@ func (f *Fetcher) get(ctx context.Context, address string, rules *policy.Rules) 
 	if err := checkSource(u, rules, "the URL"); err != nil {
 		return nil, err
 	}
+
 	for range maxRedirects + 1 {
 		req := &http.Request{Method: http.MethodGet, URL: u, Header: http.Header{"User-Agent": {"supd"}}}
 		resp, err := f.transport.RoundTrip(req.WithContext(ctx))
@@ -135,6 +139,7 @@ func (f *Fetcher) get(ctx context.Context, address string, rules *policy.Rules) 
 		if resp.StatusCode == http.StatusOK {
 			return resp, nil
 		}
+
 		resp.Body.Close()
 		if u, err = redirectOf(resp); err != nil {
 			return nil, err
@@ -166,7 +171,8 @@ func checkSource(u *url.URL, rules *policy.Rules, what string) error {
 	if rules == nil || rules.AllowsDownload(u) {
 		return nil
 	}
-	return fmt.Errorf("%s is not allowed, because %s. %s", what, policy.Allows("artifactSources", rules.ArtifactSources...), human.Capitalize(rules.WhoChanges()))
+	return fmt.Errorf("%s is not allowed, because %s. %s",
+		what, policy.Allows("artifactSources", rules.ArtifactSources...), human.Capitalize(rules.WhoChanges()))
 }
 
 func originOf(u *url.URL) string { return u.Scheme + "://" + u.Host }

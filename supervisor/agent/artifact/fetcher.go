@@ -97,6 +97,7 @@ func (f *Fetcher) Run(ctx context.Context) error {
 	defer jobs.Wait()
 	sweeps := time.NewTicker(sweepEvery)
 	defer sweeps.Stop()
+
 	var sets []*state.Set
 	var mark state.Mark
 	for ok := true; ok; ok = retry.Pause(ctx, passPause) {
@@ -106,6 +107,7 @@ func (f *Fetcher) Run(ctx context.Context) error {
 			f.follow(ctx, nil, &jobs)
 			continue
 		}
+
 		if changes, known := v.Since(mark); !known || slices.ContainsFunc(changes, func(c state.Change) bool { return c.Ordinal < 0 }) {
 			sets = v.ArtifactSets()
 		}
@@ -113,6 +115,7 @@ func (f *Fetcher) Run(ctx context.Context) error {
 		outcomes := f.follow(ctx, needsOf(v, sets, f.opts.Node), &jobs)
 		f.addChecks(v, sets, outcomes)
 		f.opts.Report(outcomes)
+
 		select {
 		case <-ctx.Done():
 		case <-changed:
@@ -146,6 +149,7 @@ func (f *Fetcher) follow(ctx context.Context, needs map[string]need, jobs *sync.
 			j.cancel()
 		}
 	}
+
 	outcomes := map[string]state.Download{}
 	for key, n := range needs {
 		switch j := f.jobs[key]; {
@@ -195,6 +199,7 @@ func (f *Fetcher) run(ctx context.Context, j *job, slots chan struct{}) {
 		case ctx.Err() != nil:
 			return
 		}
+
 		if message := failure.OneLine(err.Error()); f.noteFailure(j, message) {
 			f.opts.Logger.Warn("failed to download an artifact, will retry", "namespace", j.namespace, "artifact", j.Name, "err", message)
 		}
@@ -268,6 +273,7 @@ func (f *Fetcher) sweep(v *state.View) {
 	if len(stored) == 0 {
 		return
 	}
+
 	kept, known := v.KeptArtifacts(f.opts.Node)
 	for _, s := range stored {
 		var err error

@@ -41,12 +41,15 @@ func (s store) add(ctx context.Context, key string, fill func(dir string) error)
 			return err
 		}
 	}
+
 	if err := s.removePartial(key); err != nil {
 		return err
 	}
 	if err := os.Mkdir(partial, 0o700); err != nil {
 		return err
 	}
+
+	// The content reaches the disk before the directory gets its final name.
 	err := fill(partial)
 	if err == nil {
 		err = flush(ctx, partial)

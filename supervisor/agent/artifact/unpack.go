@@ -159,6 +159,7 @@ func (u *unpacker) zipEntry(name string, f *zip.File) error {
 	if mode.IsDir() {
 		return u.dir(name)
 	}
+
 	content, err := f.Open()
 	if err != nil {
 		return err

@@ -27,6 +27,7 @@ func (hr *Runner) Backup(ctx context.Context, b state.Backup) error {
 	if err != nil {
 		return err
 	}
+
 	attempt := b.Failures + 1
 	x.Env = withVar(x.Env, "SUP_ATTEMPT", strconv.Itoa(attempt))
 	return hr.try(ctx, commandRun{

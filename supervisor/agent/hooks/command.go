@@ -68,6 +68,7 @@ func (hr *Runner) try(ctx context.Context, t commandRun) error {
 		}
 		return t.failf(f.Reason, "%s failed: %v", t.what, err)
 	}
+
 	failed := res.TimedOut || res.Signal != "" || res.Code != 0
 	if !res.Logged && (failed || !t.quiet) {
 		if err := hr.keepOutput(t, res); err != nil {
@@ -80,12 +81,14 @@ func (hr *Runner) try(ctx context.Context, t commandRun) error {
 	if t.code != nil && !res.TimedOut {
 		*t.code = res.Code
 	}
+
 	note, lastOutput := "", hr.quotedLine(res.Output)
 	if failed {
 		problem, fix := hr.Disk.UnwritableVolume(t.run.Exec, t.volumes)
 		note = problem + fix
 	}
-	if l := t.run.Limits; res.Signal == "SIGKILL" && !res.TimedOut && l != nil && l.MemoryMax > 0 {
+	hasMemoryLimit := t.run.Limits != nil && t.run.Limits.MemoryMax > 0
+	if res.Signal == "SIGKILL" && !res.TimedOut && hasMemoryLimit {
 		note += ". The command may have exceeded its memory limit"
 	}
 	if t.unquoted {
@@ -95,6 +98,7 @@ func (hr *Runner) try(ctx context.Context, t commandRun) error {
 		note += fmt.Sprintf(". Its output is in the log (supctl logs %s -c %s)", hr.Part.Key.Name(), t.log)
 		lastOutput = ""
 	}
+
 	tail := failure.Details(note, lastOutput)
 	switch {
 	case res.TimedOut:
@@ -116,6 +120,7 @@ func (hr *Runner) keepOutput(t commandRun, res keeper.RunResult) error {
 			return err
 		}
 	}
+
 	f, err := os.OpenFile(filepath.Clean(path), os.O_APPEND|os.O_CREATE|os.O_WRONLY, 0o640)
 	if err != nil {
 		return err

@@ -39,9 +39,15 @@ func (hr *Runner) preStop(ctx context.Context, by time.Time, final bool) (status
 	proc, ok := hr.Part.Process(hr.Step.Process)
 	h, hooked := proc.Hooks[spec.BeforeStop.Hook()]
 	m := hr.Part.Member
-	if !ok || !hooked || m == nil || hr.Record.Epoch != m.Epoch || hr.Record.State != keeper.Running {
+	if !ok || !hooked {
 		return status, -1, nil
 	}
+	runsInCurrentEpoch := m != nil && hr.Record.Epoch == m.Epoch && hr.Record.State == keeper.Running
+	if !runsInCurrentEpoch {
+		return status, -1, nil
+	}
+
+	// The time at which the stop began is saved, so a restarted agent neither extends the timeout nor repeats a finished hook.
 	c := Call{Hook: spec.BeforeStop.Hook(), Process: proc.Name, Exec: reconcile.ExecOf(hr.Record)}
 	timeout := hr.StopTimeout(proc)
 	mark := storage.StopMark{}
@@ -54,7 +60,9 @@ func (hr *Runner) preStop(ctx context.Context, by time.Time, final bool) (status
 	if err != nil {
 		return status, 0, err
 	}
-	if left = mark.Left(timeout, time.Now()); !by.IsZero() {
+
+	left = mark.Left(timeout, time.Now())
+	if !by.IsZero() {
 		left = min(left, time.Until(by))
 	}
 	if !mark.Done && left > 0 {
@@ -80,11 +88,13 @@ func (hr *Runner) runPreStop(ctx context.Context, c Call, h spec.Hook, left time
 	if err != nil {
 		return hookEnd(c, 0, err), nil
 	}
+
 	if final {
 		if err := hr.disableRestarts(ctx, r.Starts[c.Process].PreStop); err != nil {
 			return spec.HookStatus{}, err
 		}
 	}
+
 	hctx, cancel := context.WithTimeout(ctx, left)
 	defer cancel()
 	if h.Timeout == nil || h.Timeout.D() > left {
@@ -103,6 +113,7 @@ func (hr *Runner) runPreStop(ctx context.Context, c Call, h spec.Hook, left time
 			err, exited = nil, true
 		}
 	}
+
 	status := hookEnd(c, attempts, err)
 	if exited {
 		status.Message = "the process exited while the hook was running, so the rest of the hook did not run"

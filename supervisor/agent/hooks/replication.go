@@ -35,10 +35,13 @@ func (hr *Runner) Rejoin(ctx context.Context, r *render.Rendering) (reconcile.Re
 	if err != nil {
 		return reconcile.Rejoin{}, err
 	}
+
 	code := 0
 	c.reason, c.code = spec.ReasonRejoinFailed, &code
 	c.progress = func(p spec.ByteProgress) { hr.Advanced(reconcile.Task{Command: spec.CommandRejoin}, p) }
-	c.run.Epoch, c.run.Lock, c.run.Decided = hr.Step.Epoch, r.Starts[c.run.Process].Lock, hr.Decided
+	c.run.Epoch = hr.Step.Epoch
+	c.run.Lock = r.Starts[c.run.Process].Lock
+	c.run.Decided = hr.Decided
 	c.run.Timeout, c.run.Grace = hr.Part.Template.Replication().RejoinTimeout.D(), hookGrace
 	if err := hr.try(ctx, c); err != nil {
 		return reconcile.Rejoin{NeedsRebuild: code == rebuildStatus}, err
@@ -67,6 +70,7 @@ func (hr *Runner) runTask(ctx context.Context, t reconcile.Task, r *render.Rende
 			return status, err
 		}
 	}
+
 	if r == nil {
 		if r, err = hr.Disk.RenderAgain(); err != nil {
 			return status, err
@@ -76,15 +80,19 @@ func (hr *Runner) runTask(ctx context.Context, t reconcile.Task, r *render.Rende
 	if err != nil {
 		return status, err
 	}
+
 	var output []byte
 	if t.Command == spec.CommandStatus {
-		c.run.Timeout, c.output, c.quiet = statusTimeout, &output, true
+		c.run.Timeout = statusTimeout
+		c.output = &output
+		c.quiet = true
 	} else {
 		c.progress = func(p spec.ByteProgress) { hr.Advanced(t, p) }
 	}
 	if err := hr.try(ctx, c); err != nil {
 		return status, err
 	}
+
 	// The keeper's table may lag, so the command could have reached a newer process than the one that the report names.
 	// That matters for all results that an election or a mark relies on.
 	if t.Command != spec.CommandStatus || t.Order.Command != spec.CommandFollow {
@@ -92,6 +100,7 @@ func (hr *Runner) runTask(ctx context.Context, t reconcile.Task, r *render.Rende
 			return status, cmp.Or(err, errors.New("the main process exited during a replication command"))
 		}
 	}
+
 	if t.Command != spec.CommandStatus {
 		return status, nil
 	}
@@ -148,7 +157,9 @@ func (hr *Runner) databaseRun(r *render.Rendering, name string, command []string
 	if err != nil {
 		return commandRun{}, err
 	}
-	port, role := "", map[spec.ReplicationCommand]string{spec.CommandPromote: spec.RolePrimary, spec.CommandFollow: spec.RoleReplica}[o.Command]
+
+	role := map[spec.ReplicationCommand]string{spec.CommandPromote: spec.RolePrimary, spec.CommandFollow: spec.RoleReplica}[o.Command]
+	port := ""
 	if d.PrimaryIP != "" {
 		port = strconv.Itoa(d.PrimaryPort)
 	}
@@ -157,11 +168,13 @@ func (hr *Runner) databaseRun(r *render.Rendering, name string, command []string
 		"SUP_ORDINALS=" + ordinalsOf(hr.Part.Set),
 		"SUP_INITIALIZE=" + strconv.FormatBool(d.Initialize), // r may be older than the election
 	})
+
 	return commandRun{
 		what: "the " + name + " command", log: spec.ReplicationLog, reason: spec.ReasonReplicationFailed, attempt: 1,
 		secret: secretProcess(t, main.Name), volumes: hr.Part.VolumesWritten(main),
 		run: keeper.Run{
-			Member: hr.Part.Key.String(), Process: main.Name, Exec: x, Timeout: main.Replication.Timeout.D(), MaxOutput: maxInitOutput, Fence: hr.Part.Fenced(),
+			Member: hr.Part.Key.String(), Process: main.Name, Exec: x,
+			Timeout: main.Replication.Timeout.D(), MaxOutput: maxInitOutput, Fence: hr.Part.Fenced(),
 		},
 	}, nil
 }

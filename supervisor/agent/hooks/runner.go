@@ -80,7 +80,8 @@ func (hr *Runner) run(ctx context.Context, c Call, r *render.Rendering) (results
 	if value, ok := v.parse(lastLine(output)); ok {
 		return value.WithStatus(status), nil
 	}
-	status.State, status.Message = spec.HookFailed, failure.OneLine("hook "+c.Hook+" must print a "+v.kind+" on its last line, but printed "+strconv.Quote(hr.quotedLine(output)))
+	status.State = spec.HookFailed
+	status.Message = failure.OneLine("hook " + c.Hook + " must print a " + v.kind + " on its last line, but printed " + strconv.Quote(hr.quotedLine(output)))
 	if secretProcess(hr.Part.Template, c.Process) {
 		status.Message = "hook " + c.Hook + " did not print a " + v.kind + " on its last line. Its output is in the log"
 	}
@@ -93,6 +94,7 @@ func (hr *Runner) runAndSave(ctx context.Context, c Call, r *render.Rendering, o
 	if h.Signal != "" {
 		return hr.sendSignal(ctx, c, h.Signal)
 	}
+
 	start, f := r.Starts[c.Process], r.Facts[c.Process]
 	if c.Leaver != nil {
 		f = f.WithLeaver(hr.Renderer.LeaverFacts(*c.Leaver))
@@ -102,10 +104,12 @@ func (hr *Runner) runAndSave(ctx context.Context, c Call, r *render.Rendering, o
 		return hookEnd(c, 0, err), nil
 	}
 	do.lock, do.output = start.Lock, output
+
 	attempts, err := hr.runWithRetries(ctx, c, h, do)
 	if err != nil && !failedHook(err) {
 		return spec.HookStatus{}, err
 	}
+
 	status := hookEnd(c, attempts, err)
 	status.Message = render.RedactMessage(hr.Renderer.Redactor, status.Message) // before it is written to disk
 	return status, hr.Disk.Save(func(m *storage.SavedState) {
@@ -144,15 +148,19 @@ func attemptKey(c Call) string { return "hook " + c.Hook + " " + c.Process }
 func (hr *Runner) runWithRetries(ctx context.Context, c Call, h spec.Hook, do action) (attempts int, err error) {
 	proc, _ := hr.Part.Process(c.Process)
 	run := keeper.Run{
-		Member: hr.Part.Key.String(), Process: c.Process, Exec: do.exec, Timeout: spec.DefaultHookTimeout.D(), MaxOutput: maxInitOutput, Fence: hr.Part.Fenced(),
+		Member: hr.Part.Key.String(), Process: c.Process, Exec: do.exec,
+		Timeout: spec.DefaultHookTimeout.D(), MaxOutput: maxInitOutput, Fence: hr.Part.Fenced(),
 	}
 	if h.Timeout != nil {
 		run.Timeout = h.Timeout.D()
 	}
 	run.Grace = min(hookGrace, reconcile.SettingsOf(hr.Part, proc, 0).StopTimeout)
 	if spec.MomentOf(c.Hook).PrecedesStart() {
-		run.Epoch, run.Lock, run.Decided = hr.Step.Epoch, do.lock, hr.Decided
+		run.Epoch = hr.Step.Epoch
+		run.Lock = do.lock
+		run.Decided = hr.Decided
 	}
+
 	for try := 0; try <= h.Retries; try++ {
 		if try > 0 && !retry.Pause(ctx, retry.Backoff(try, 100*time.Millisecond, 5*time.Second)) {
 			return attempts, ctx.Err()
@@ -160,6 +168,7 @@ func (hr *Runner) runWithRetries(ctx context.Context, c Call, h spec.Hook, do ac
 		if err := hr.Disk.Save(func(m *storage.SavedState) { m.Attempts[attemptKey(c)]++; attempts = m.Attempts[attemptKey(c)] }); err != nil {
 			return attempts, err
 		}
+
 		if do.request != nil {
 			if err = do.get(ctx, c.Hook, run.Timeout); err == nil || !failedHook(err) {
 				return attempts, err

@@ -53,6 +53,7 @@ func (hr *Runner) runForStart(ctx context.Context, name string, r *render.Render
 			return reconcile.HookResults{}, err
 		}
 	}
+
 	main := t.Processes[0].Name
 	hr.Progress(1, t.HookLog(main, name), "running hook %s", name)
 	results, err := hr.run(ctx, Call{Hook: name, Process: main}, r)
@@ -72,7 +73,8 @@ func (hr *Runner) init(ctx context.Context, r *render.Rendering) error {
 	for i, s := range r.Init {
 		if s.Spec.Once {
 			if len(hr.Part.Volumes) == 0 {
-				return failure.Newf(spec.ReasonInitFailed, "init step %s is set to run once, but the member has no volume in which to record that it ran", s.Spec.Name)
+				return failure.Newf(spec.ReasonInitFailed,
+					"init step %s is set to run once, but the member has no volume in which to record that it ran", s.Spec.Name)
 			}
 			all, err := hr.Disk.Histories()
 			if err != nil {
@@ -86,6 +88,7 @@ func (hr *Runner) init(ctx context.Context, r *render.Rendering) error {
 				continue
 			}
 		}
+
 		hr.Progress(i+2, spec.InitProcess(s.Spec.Name), "running init step %s (%d of %d)", s.Spec.Name, i+1, len(r.Init))
 		if err := hr.initStep(ctx, s, r.Starts[hr.Part.Template.Processes[0].Name].Lock); err != nil {
 			return err
@@ -113,6 +116,7 @@ func (hr *Runner) initStep(ctx context.Context, s render.InitStep, lock string) 
 		if err := hr.Disk.Save(func(m *storage.SavedState) { m.Attempts[s.Spec.Name]++; attempt = m.Attempts[s.Spec.Name] }); err != nil {
 			return err
 		}
+
 		if failed = hr.attempt(ctx, s, lock, attempt); failed == nil {
 			return nil
 		}

@@ -21,6 +21,7 @@ func (rd Renderer) confine(x *keeper.Exec, p spec.Privileges, dirs map[string]vo
 	x.NoNewPrivs = p.NoNewPrivs == nil || *p.NoNewPrivs
 	x.Capabilities, x.SetCapabilities = p.CapabilityList()
 	x.ReadOnlyPaths = p.ReadOnly
+
 	hidden := slices.Clone(p.ReadOnly)
 	if p.PrivateTmp {
 		for _, t := range privateTmp {
@@ -31,6 +32,7 @@ func (rd Renderer) confine(x *keeper.Exec, p spec.Privileges, dirs map[string]vo
 	if len(hidden) == 0 || x.Isolated { // isolationMounts shows its directories
 		return
 	}
+
 	// Programs also access the member's directories by their host paths.
 	for _, dir := range rd.ownDirs(dirs) {
 		for _, path := range hidden {
@@ -84,16 +86,21 @@ func (rd Renderer) needsRoot() error {
 	if rd.Privileged {
 		return nil
 	}
+
 	t := rd.Part.Template
 	if t.Pool {
-		return failure.Newf(spec.ReasonNeedsRoot, "an address from the pool needs a network namespace, which only root can create. Set network.mode to Node, or run supd as root")
+		return failure.Newf(spec.ReasonNeedsRoot, "an address from the pool needs a network namespace, which only root can create. "+
+			"Set network.mode to Node, or run supd as root")
 	}
 	if t.Isolated {
 		return failure.Newf(spec.ReasonNeedsRoot, "the set uses isolation: Private, which requires root. Remove that setting, or run supd as root")
 	}
+
 	for _, name := range slices.Sorted(maps.Keys(t.VolumeMounts)) {
 		if t.VolumeMounts[name] != "" {
-			return failure.Newf(spec.ReasonNeedsRoot, "mounting volume %s at %s requires root. Use ${volume.%s} instead of a mount path, or run supd as root", name, t.VolumeMounts[name], name)
+			return failure.Newf(spec.ReasonNeedsRoot,
+				"mounting volume %s at %s requires root. Use ${volume.%s} instead of a mount path, or run supd as root",
+				name, t.VolumeMounts[name], name)
 		}
 	}
 	for _, s := range t.Scratch {
@@ -101,6 +108,7 @@ func (rd Renderer) needsRoot() error {
 			return failure.Newf(spec.ReasonNeedsRoot, "mounting scratch directory %s at %s requires supd to run as root", s.Name, s.MountPath)
 		}
 	}
+
 	for _, s := range t.Init {
 		if err := rd.programNeedsRoot("init step "+s.Name, s.Mounts, s.Limits, s.Privileges); err != nil {
 			return err

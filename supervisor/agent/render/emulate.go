@@ -73,15 +73,25 @@ func (rd Renderer) containerMounts(e spec.Exec, others []keeper.Mount) (out []ke
 		}
 		out = append(out, keeper.Mount{Source: source, Target: dash, ReadOnly: true, IfPossible: true})
 	}
-	// The host's own directory may be read-only, so a mount point is created there only for a member that needs it.
-	foreign := !root.Lacks(runSecrets) && root.Lacks(accountDir)
-	hasFile := func(p spec.Process) bool {
-		return slices.ContainsFunc(p.Files, func(f spec.File) bool { return spec.Covers(accountDir, f.Path) })
-	}
-	if !overlaps(accountDir) && !slices.ContainsFunc(rd.Part.Template.Processes, hasFile) && (!foreign || rd.Part.Template.Mentions("kubernetes.io/serviceaccount")) {
+
+	if !overlaps(accountDir) && rd.wantsAccountDir(root) {
 		out = append(out, keeper.Mount{Source: rd.accountFiles(), Target: accountDir, ReadOnly: true, IfPossible: true})
 	}
 	return out
+}
+
+// wantsAccountDir reports whether the member's containers get the node's version of accountDir.
+func (rd Renderer) wantsAccountDir(root RootFS) bool {
+	hasOwnFile := func(p spec.Process) bool {
+		return slices.ContainsFunc(p.Files, func(f spec.File) bool { return spec.Covers(accountDir, f.Path) })
+	}
+	if slices.ContainsFunc(rd.Part.Template.Processes, hasOwnFile) {
+		return false
+	}
+
+	// Other software's directory may be read-only, so a mount point is created there only for a member that needs it.
+	inForeignDir := !root.Lacks(runSecrets) && root.Lacks(accountDir)
+	return !inForeignDir || rd.Part.Template.Mentions("kubernetes.io/serviceaccount")
 }
 
 // replaceableShell returns the file that the link sh leads to, if that is dash and the host has bash. Otherwise it returns
@@ -143,7 +153,8 @@ func missingPackage(t *spec.Template, root RootFS, lookup func(name string) (Acc
 		}
 		if _, err := lookup(use.User); err != nil {
 			install := programs.InstallerOf(root.files()).Command(b.PackagesFor(t))
-			return failure.Newf(spec.ReasonUserUnknown, "%v. Image %s needs a package that creates this user. To install the package, run: %s", err, use.Image, install)
+			return failure.Newf(spec.ReasonUserUnknown,
+				"%v. Image %s needs a package that creates this user. To install the package, run: %s", err, use.Image, install)
 		}
 	}
 	return nil

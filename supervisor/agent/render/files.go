@@ -107,6 +107,7 @@ func (f File) update(root *os.Root, st fs.FileInfo) (wrote bool, err error) {
 	if err != nil {
 		return false, err
 	}
+
 	same, err := f.holds(file, st)
 	switch {
 	case err != nil:

@@ -59,6 +59,7 @@ func keeperPreStop(proc spec.Process, f *template.Facts) *keeper.PreStop {
 	if !ok {
 		return nil
 	}
+
 	p := &keeper.PreStop{Env: []string{"SUP_ATTEMPT=1"}}
 	if h.HTTP != nil {
 		to, request, err := probe.PlainGet(h.HTTP, HookResolve(f))
@@ -73,6 +74,7 @@ func keeperPreStop(proc spec.Process, f *template.Facts) *keeper.PreStop {
 		}
 		p.Argv = x.Argv
 	}
+
 	if h.Timeout != nil {
 		p.Timeout = h.Timeout.D()
 	}
@@ -82,5 +84,7 @@ func keeperPreStop(proc spec.Process, f *template.Facts) *keeper.PreStop {
 // LeaverFacts returns the template variables for a removed member.
 func (rd Renderer) LeaverFacts(l state.Leaver) template.Member {
 	k := rd.Part.Key
-	return memberFacts(rd.Part.Service, rd.Part.Cluster.Zone, &state.Member{Namespace: k.Namespace, Set: k.Set, Ordinal: l.Ordinal, IP: l.IP, Node: l.Node, Ports: rd.Set.withAllPorts(l.Ports)})
+	return memberFacts(rd.Part.Service, rd.Part.Cluster.Zone, &state.Member{
+		Namespace: k.Namespace, Set: k.Set, Ordinal: l.Ordinal, IP: l.IP, Node: l.Node, Ports: rd.Set.withAllPorts(l.Ports),
+	})
 }

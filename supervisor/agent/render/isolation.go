@@ -47,6 +47,7 @@ func (rd Renderer) isolationMounts(dirs map[string]volumes.Dir) ([]keeper.Mount,
 	if !rd.isolated() {
 		return nil, nil
 	}
+
 	data, err := filepath.EvalSymlinks(rd.DataDir)
 	if err != nil {
 		return nil, err
@@ -55,6 +56,7 @@ func (rd Renderer) isolationMounts(dirs map[string]volumes.Dir) ([]keeper.Mount,
 	if err != nil {
 		return nil, err
 	}
+
 	var out []keeper.Mount
 	for _, dir := range hidden {
 		cover := otherCover
@@ -63,6 +65,8 @@ func (rd Renderer) isolationMounts(dirs map[string]volumes.Dir) ([]keeper.Mount,
 		}
 		out = append(out, keeper.Mount{Source: filepath.Join(rd.Dir(), cover), Target: dir})
 	}
+
+	// The member's own directories are mounted again on top of the covers.
 	for _, dir := range rd.ownDirs(dirs) {
 		if rel, err := filepath.Rel(rd.DataDir, dir); err == nil && filepath.IsLocal(rel) {
 			out = append(out, keeper.Mount{Source: dir, Target: filepath.Join(data, rel)})
@@ -75,7 +79,9 @@ func (rd Renderer) isolationMounts(dirs map[string]volumes.Dir) ([]keeper.Mount,
 // the paths in more.
 func (h Host) HiddenDirs(more ...string) ([]string, error) {
 	// Parts of the data directory may be links to other disks.
-	paths := append([]string{h.DataDir, filepath.Join(h.DataDir, "volumes"), filepath.Join(h.DataDir, "logs"), RunDir(h.DataDir), ArtifactsDir(h.DataDir), secretsDir}, more...)
+	paths := append([]string{
+		h.DataDir, filepath.Join(h.DataDir, "volumes"), filepath.Join(h.DataDir, "logs"), RunDir(h.DataDir), ArtifactsDir(h.DataDir), secretsDir,
+	}, more...)
 	for _, pattern := range h.Hidden {
 		found, err := filepath.Glob(pattern)
 		if err != nil {
@@ -100,6 +106,8 @@ func outermostDirs(paths []string) ([]string, error) {
 		}
 		dirs = append(dirs, dir)
 	}
+
+	// A directory sorts before those below it.
 	slices.Sort(dirs)
 	var out []string
 	for _, dir := range dirs {

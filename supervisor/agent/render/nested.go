@@ -34,7 +34,9 @@ func (rd Renderer) MakeNestedPoints(r *Rendering) error {
 // enclosing returns the innermost mount that contains target, and the relative path, or the zero Mount if there is none.
 func enclosing(mounts []keeper.Mount, target string) (outer keeper.Mount, rel string) {
 	for _, m := range mounts {
-		if r, err := filepath.Rel(m.Target, target); err == nil && r != "." && filepath.IsLocal(r) && (rel == "" || len(r) < len(rel)) {
+		r, err := filepath.Rel(m.Target, target)
+		encloses := err == nil && r != "." && filepath.IsLocal(r)
+		if encloses && (rel == "" || len(r) < len(rel)) {
 			outer, rel = m, r
 		}
 	}

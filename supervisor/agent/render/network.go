@@ -24,6 +24,7 @@ func (rd Renderer) renderEtc(r *Rendering) error {
 	if !rd.Privileged || rd.Part.Template.Resolve == spec.ResolveHost {
 		return nil
 	}
+
 	p := rd.Part
 	_, all := rd.Set.all(p.Service)
 	if rd.Set.Unlisted && rd.MemberDNS != "" {
@@ -31,6 +32,7 @@ func (rd Renderer) renderEtc(r *Rendering) error {
 	}
 	me := netid.MemberHost(p.Member.IP, p.Member.Name(), p.Service, p.Member.Namespace, p.Cluster.Zone)
 	r.hosts = netid.Hosts(me, all)
+
 	nss, err := rd.Root().readNSSwitch()
 	switch {
 	case err == nil:
@@ -38,6 +40,7 @@ func (rd Renderer) renderEtc(r *Rendering) error {
 	case !errors.Is(err, fs.ErrNotExist): // without the file, the C library's defaults already use the member's files
 		return failure.Newf(spec.ReasonFileFailed, "cannot read the host's nsswitch.conf: %v", err)
 	}
+
 	server := rd.MemberDNS
 	if p.OwnNetwork() { // the member cannot reach the host's loopback addresses
 		server = netid.Gateway(server).String()
@@ -64,6 +67,7 @@ func (rd Renderer) WriteEtc(r *Rendering, start bool) error {
 			return err
 		}
 	}
+
 	if !start && rd.usesFallbackGateway() {
 		r.resolv = nil
 	}

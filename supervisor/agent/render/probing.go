@@ -26,15 +26,19 @@ type Probing struct {
 	Of reconcile.Probes
 }
 
-// probing renders the templates of a process's probes; nil without any.
+// probing renders the templates of a process's probes. It returns nil if the process has no probes.
 func (rd Renderer) probing(proc spec.Process, f *template.Facts, s keeper.Start) *Probing {
 	p := &Probing{
-		secret: rd.Part.Template.KnowsSecret(proc.Exec, proc.Files),
-		texts:  map[string]string{}, ports: map[spec.IntOrString]int{}, errs: map[probe.Kind]error{}, host: f.Member.IP, ownNetwork: f.Member.OwnNetwork,
-		runner: runner{run: keeper.Run{
-			Member: s.Member, Process: s.Process, MaxOutput: probe.MaxBody, Fence: s.Fence,
-		}},
+		texts:      map[string]string{},
+		ports:      map[spec.IntOrString]int{},
+		errs:       map[probe.Kind]error{},
+		host:       f.Member.IP,
+		secret:     rd.Part.Template.KnowsSecret(proc.Exec, proc.Files),
+		runner:     runner{run: keeper.Run{Member: s.Member, Process: s.Process, MaxOutput: probe.MaxBody, Fence: s.Fence}},
+		ownNetwork: f.Member.OwnNetwork,
 	}
+
+	// Building each probe once records the texts and ports that it needs.
 	r := probe.Resolve{
 		Text: func(src string) (string, error) {
 			text, err := template.Render(src, f)
@@ -59,6 +63,7 @@ func (rd Renderer) probing(proc spec.Process, f *template.Facts, s keeper.Start)
 			p.errs[kind] = err
 		}
 	}
+
 	if len(p.Of) == 0 {
 		return nil
 	}
@@ -91,7 +96,9 @@ var _ probe.Runner = runner{}
 
 func (r runner) RunProbe(ctx context.Context, argv []string, timeout time.Duration) (probe.Exit, error) {
 	run := r.run
-	run.Argv, run.Timeout, run.Env = argv, timeout, r.env.Unpack()
+	run.Argv = argv
+	run.Timeout = timeout
+	run.Env = r.env.Unpack()
 	res, err := r.keeper.Run(ctx, run)
 	if err != nil {
 		if errors.Is(err, context.DeadlineExceeded) {

@@ -23,7 +23,9 @@ const MaxFile = 16 << 20
 
 // renderFiles renders a process's files and decides where each is written. A path in one of the member's own
 // directories is written there; any other goes to the run directory and gets a mount.
-func (rd Renderer) renderFiles(proc spec.Process, defs []givenFile, f *template.Facts, acc Account, dirs map[string]volumes.Dir, mounts []keeper.Mount) ([]File, []keeper.Mount, error) {
+func (rd Renderer) renderFiles(
+	proc spec.Process, defs []givenFile, f *template.Facts, acc Account, dirs map[string]volumes.Dir, mounts []keeper.Mount,
+) ([]File, []keeper.Mount, error) {
 	var files []File
 	var extra []keeper.Mount
 	defs, replaced := withCurrentScripts(proc, defs)
@@ -36,6 +38,7 @@ func (rd Renderer) renderFiles(proc spec.Process, defs []givenFile, f *template.
 			return nil, nil, failure.Newf(spec.ReasonFileFailed, "invalid file path %q in process %s: expected an absolute path", path, proc.Name)
 		}
 		path = filepath.Clean(path)
+
 		rf := File{Name: path, Process: proc.Name, From: def.FromFile, Mode: 0o600, UID: -1, GID: -1}
 		_, rf.StartOnly = replaced[def.Path]
 		if acc.Set {
@@ -48,23 +51,30 @@ func (rd Renderer) renderFiles(proc spec.Process, defs []givenFile, f *template.
 			}
 			rf.Mode = fs.FileMode(mode)
 		}
+
 		content, err := template.Render(def.Content, f)
 		if err != nil {
 			return nil, nil, failure.Newf(spec.ReasonTemplateFailed, "cannot render file %s of process %s: %v", path, proc.Name, err)
 		}
 		rf.Content = []byte(content)
+
 		base, rel, own := rd.ownPlace(path, dirs, mounts)
 		switch {
 		case own:
 			rf.Base, rf.Rel = base, rel
-			if proc.IsContainer() && len(proc.SupplementaryGroups) > 0 && filepath.Dir(base) == rd.Scratch("") {
+			inScratch := filepath.Dir(base) == rd.Scratch("")
+			if proc.IsContainer() && len(proc.SupplementaryGroups) > 0 && inScratch {
 				rf.GID = int(acc.Groups[len(acc.Groups)-1]) // the pod's fsGroup, which lets its other containers read the file
 			}
 		case rd.Privileged:
-			rf.Base, rf.Rel, rf.InPlace = filepath.Join(rd.Dir(), "files"), proc.Name+"."+def.ID, true
+			rf.Base = filepath.Join(rd.Dir(), "files")
+			rf.Rel = proc.Name + "." + def.ID
+			rf.InPlace = true
 			extra = append(extra, keeper.Mount{Source: filepath.Join(rf.Base, rf.Rel), Target: path})
 		default:
-			return nil, nil, failure.Newf(spec.ReasonNeedsRoot, "file %s of process %s is outside the member's directories, and mounting it there requires root. Use a path under ${volume.NAME}, or run supd as root", path, proc.Name)
+			return nil, nil, failure.Newf(spec.ReasonNeedsRoot,
+				"file %s of process %s is outside the member's directories, and mounting it there requires root. "+
+					"Use a path under ${volume.NAME}, or run supd as root", path, proc.Name)
 		}
 		files = append(files, rf)
 	}
@@ -95,8 +105,11 @@ func (rd Renderer) ownPlace(path string, dirs map[string]volumes.Dir, mounts []k
 		if err != nil || r == "." || !filepath.IsLocal(r) || len(seen) <= best {
 			return
 		}
-		base, rel, ok, best = root, r, true, len(seen)
+		base, rel = root, r
+		ok = true
+		best = len(seen)
 	}
+
 	for _, name := range slices.Sorted(maps.Keys(dirs)) {
 		try(dirs[name].Data, dirs[name].Data)
 		for _, path := range rd.Paths[name] {

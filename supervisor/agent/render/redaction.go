@@ -126,6 +126,7 @@ func (rd Renderer) hideTemplates(what string, env spec.Env, definition any, f *t
 	if len(env) == 0 {
 		return
 	}
+
 	var hidden []redact.Item
 	for _, src := range textsOf(definition) {
 		if !strings.Contains(src, "env") || !strings.Contains(src, "{") {
@@ -173,7 +174,8 @@ func partsWithEnv(src string) []string {
 	if strings.Contains(src, "%{") {
 		parts = append(parts, src)
 	}
-	start, depth, found := 0, 0, 0
+
+	var start, depth, found int
 	for i := 0; i < len(src) && found < maxExpressions; i++ {
 		switch {
 		case depth == 0 && strings.HasPrefix(src[i:], "$${"):
@@ -190,6 +192,7 @@ func partsWithEnv(src string) []string {
 			}
 		}
 	}
+
 	slices.Sort(parts)
 	return slices.Compact(parts)
 }
@@ -238,6 +241,7 @@ func Redacted(r *redact.Redactor, obs state.Observation) state.Observation {
 	if r.Empty() {
 		return obs
 	}
+
 	obs.Message = RedactMessage(r, obs.Message)
 	for _, text := range []*string{&obs.Program.AtRisk, &obs.Program.Kept, &obs.Program.Warning} {
 		*text = RedactMessage(r, *text)
@@ -247,7 +251,11 @@ func Redacted(r *redact.Redactor, obs state.Observation) state.Observation {
 		consent.Message = RedactMessage(r, consent.Message)
 		obs.MayStop = &consent
 	}
-	obs.Processes, obs.Hooks, obs.Backups = slices.Clone(obs.Processes), slices.Clone(obs.Hooks), slices.Clone(obs.Backups)
+
+	// The caller's observation shares these lists, so they are copied before they are changed.
+	obs.Processes = slices.Clone(obs.Processes)
+	obs.Hooks = slices.Clone(obs.Hooks)
+	obs.Backups = slices.Clone(obs.Backups)
 	for i := range obs.Processes {
 		p := &obs.Processes[i]
 		p.Message = RedactMessage(r, p.Message)

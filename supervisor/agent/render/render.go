@@ -77,10 +77,12 @@ func (rd Renderer) factsOf(dirs map[string]volumes.Dir) *template.Facts {
 	if p.Node != nil {
 		f.Node.Address, f.Node.Labels = p.Node.HostIP, p.Node.Labels
 	}
+
 	f.Members, _ = rd.Set.all(p.Service)
 	f.Unlisted, f.Wanted = rd.Set.Unlisted, rd.Set.wantedPeers(p.Service)
 	f.Member = memberFacts(p.Service, p.Cluster.Zone, m)
 	f.Member.OwnNetwork, f.Member.IPv6 = p.OwnNetwork(), p.Cluster.Pool.IPv6Of(m.IP)
+
 	for name, d := range dirs {
 		f.Volumes[name] = rd.pathInMember(name, d)
 	}
@@ -96,12 +98,18 @@ func (rd Renderer) factsOf(dirs map[string]volumes.Dir) *template.Facts {
 // Render resolves all templates of the member. It reads the user database and the host's resolv.conf, and changes
 // nothing.
 func (rd Renderer) Render(epoch uint64, dirs map[string]volumes.Dir) (*Rendering, error) {
-	r := &Rendering{Starts: map[string]keeper.Start{}, Probes: map[string]*Probing{}, Facts: map[string]*template.Facts{}, base: rd.factsOf(dirs)}
-	r.Sources = newSecretSources(rd.Part.Member.Epoch)
+	r := &Rendering{
+		Starts:  map[string]keeper.Start{},
+		Probes:  map[string]*Probing{},
+		Facts:   map[string]*template.Facts{},
+		base:    rd.factsOf(dirs),
+		Sources: newSecretSources(rd.Part.Member.Epoch),
+	}
 	maps.Copy(r.Sources.Sums, rd.given.Sums)
 	rd.allowPublic(r.base)
 	defer r.base.ShareBudget()()
-	t := rd.Part.Template
+
+	// These parts are the same for all processes and init steps.
 	shared := rd.sharedMounts(dirs)
 	if err := rd.renderEtc(r); err != nil {
 		return nil, err
@@ -120,46 +128,22 @@ func (rd Renderer) Render(epoch uint64, dirs map[string]volumes.Dir) (*Rendering
 			return nil, err
 		}
 	}
+
 	var mainFiles []keeper.Mount
-	for i, proc := range t.Processes {
-		x, f, acc, err := rd.exec(processTitle(proc.Name), proc.Exec, proc.Privileges, r, dirs, shared, append(rd.programVars(i), rd.failoverVars()...))
+	for i := range rd.Part.Template.Processes {
+		fileMounts, err := rd.addProcess(r, i, epoch, dirs, shared)
 		if err != nil {
 			return nil, err
 		}
-		rd.hideProcessTemplates(proc, f)
-		defs, err := rd.filesOf(proc, r)
-		if err != nil {
-			return nil, failure.Newf(spec.ReasonSecretMissing, "cannot load the secret files of process %s: %v", proc.Name, err)
-		}
-		files, mounts, err := rd.renderFiles(proc, defs, f, acc, dirs, x.Mounts)
-		if err != nil {
-			return nil, err
-		}
-		r.Files = append(r.Files, files...)
-		x.Mounts = slices.Concat(x.Mounts, mounts, r.Hiding)
 		if i == 0 {
-			mainFiles = mounts
+			mainFiles = fileMounts
 		}
-		if err := applyLimits(&x, "process "+proc.Name, proc.Limits); err != nil {
-			return nil, err
-		}
-		lock := ""
-		if name := rd.lockVolume(dirs); name != "" {
-			lock = dirs[name].Lock(proc.Name)
-		}
-		start := keeper.Start{
-			Member: rd.Part.Key.String(), Process: proc.Name, Epoch: epoch, Exec: x,
-			Limits: LimitsOf(proc.Limits),
-			Lock:   lock, LogDir: rd.LogDir(), Output: proc.Output, Settings: reconcile.SettingsOf(rd.Part, proc, rd.LogMax),
-			Notify: usesNotify(proc), Watchdog: watchdogOf(proc),
-		}
-		start.PreStop = keeperPreStop(proc, f)
-		r.Starts[proc.Name] = start
-		rd.addProgram(r, proc, files, start)
-		r.Probes[proc.Name], r.Facts[proc.Name] = rd.probing(proc, f, start), f
 	}
-	for _, s := range t.Init {
-		x, _, _, err := rd.exec("init step "+s.Name, s.Exec, s.Privileges, r, dirs, shared, append(rd.failoverVars(), template.Var{Name: "SUP_ATTEMPT", Value: "1"}))
+
+	// Init steps have no files of their own. They see those of the main process.
+	for _, s := range rd.Part.Template.Init {
+		vars := append(rd.failoverVars(), template.Var{Name: "SUP_ATTEMPT", Value: "1"})
+		x, _, _, err := rd.exec("init step "+s.Name, s.Exec, s.Privileges, r, dirs, shared, vars)
 		if err != nil {
 			return nil, err
 		}
@@ -169,12 +153,65 @@ func (rd Renderer) Render(epoch uint64, dirs map[string]volumes.Dir) (*Rendering
 		x.Mounts = slices.Concat(x.Mounts, mainFiles, r.Hiding)
 		r.Init = append(r.Init, InitStep{Spec: s, Exec: x})
 	}
+
 	rd.chooseShells(r)
 	return r, nil
 }
 
+// addProcess renders the template's process at index into r. It returns the mounts of the process's files.
+func (rd Renderer) addProcess(r *Rendering, index int, epoch uint64, dirs map[string]volumes.Dir, shared []keeper.Mount) ([]keeper.Mount, error) {
+	proc := rd.Part.Template.Processes[index]
+	vars := append(rd.programVars(index), rd.failoverVars()...)
+	x, f, acc, err := rd.exec(processTitle(proc.Name), proc.Exec, proc.Privileges, r, dirs, shared, vars)
+	if err != nil {
+		return nil, err
+	}
+	rd.hideProcessTemplates(proc, f)
+
+	defs, err := rd.filesOf(proc, r)
+	if err != nil {
+		return nil, failure.Newf(spec.ReasonSecretMissing, "cannot load the secret files of process %s: %v", proc.Name, err)
+	}
+	files, fileMounts, err := rd.renderFiles(proc, defs, f, acc, dirs, x.Mounts)
+	if err != nil {
+		return nil, err
+	}
+	r.Files = append(r.Files, files...)
+	x.Mounts = slices.Concat(x.Mounts, fileMounts, r.Hiding)
+
+	if err := applyLimits(&x, "process "+proc.Name, proc.Limits); err != nil {
+		return nil, err
+	}
+	lock := ""
+	if name := rd.lockVolume(dirs); name != "" {
+		lock = dirs[name].Lock(proc.Name)
+	}
+	start := keeper.Start{
+		Member:   rd.Part.Key.String(),
+		Process:  proc.Name,
+		Epoch:    epoch,
+		Exec:     x,
+		Limits:   LimitsOf(proc.Limits),
+		Lock:     lock,
+		LogDir:   rd.LogDir(),
+		Output:   proc.Output,
+		Settings: reconcile.SettingsOf(rd.Part, proc, rd.LogMax),
+		Notify:   usesNotify(proc),
+		Watchdog: watchdogOf(proc),
+	}
+	start.PreStop = keeperPreStop(proc, f)
+
+	r.Starts[proc.Name] = start
+	rd.addProgram(r, proc, files, start)
+	r.Probes[proc.Name] = rd.probing(proc, f, start)
+	r.Facts[proc.Name] = f
+	return fileMounts, nil
+}
+
 // exec resolves what processes and init steps have in common.
-func (rd Renderer) exec(what string, e spec.Exec, p spec.Privileges, r *Rendering, dirs map[string]volumes.Dir, shared []keeper.Mount, more []template.Var) (keeper.Exec, *template.Facts, Account, error) {
+func (rd Renderer) exec(
+	what string, e spec.Exec, p spec.Privileges, r *Rendering, dirs map[string]volumes.Dir, shared []keeper.Mount, more []template.Var,
+) (keeper.Exec, *template.Facts, Account, error) {
 	bad := func(err error) (keeper.Exec, *template.Facts, Account, error) {
 		return keeper.Exec{}, nil, Account{}, err
 	}
@@ -182,6 +219,8 @@ func (rd Renderer) exec(what string, e spec.Exec, p spec.Privileges, r *Renderin
 	if err != nil {
 		return bad(err)
 	}
+
+	// The environment comes first, because the other templates may use its variables.
 	defined := e
 	if e.Env, err = rd.varsOf(what, e, r); err != nil {
 		return bad(failure.Newf(spec.ReasonSecretMissing, "cannot load the secret environment variables of %s: %v", what, err))
@@ -193,6 +232,7 @@ func (rd Renderer) exec(what string, e spec.Exec, p spec.Privileges, r *Renderin
 		return bad(failure.Newf(spec.ReasonTemplateFailed, "cannot render the environment of %s: %v", what, err))
 	}
 	rd.hideTemplates("the command of "+what, e.Env, []any{e.Command, e.Args, e.WorkingDir, e.Mounts}, f)
+
 	x := keeper.Exec{SetUser: acc.Set, UID: acc.UID, GID: acc.GID, Groups: acc.Groups, Umask: 0o022, NoNewPrivs: true, Address: rd.address()}
 	for _, v := range env {
 		x.Env = append(x.Env, v.Name+"="+v.Value)
@@ -202,6 +242,7 @@ func (rd Renderer) exec(what string, e spec.Exec, p spec.Privileges, r *Renderin
 			x.Secrets = append(x.Secrets, keeper.SecretEnv{Name: v.Name, File: v.FromFile, Text: true})
 		}
 	}
+
 	args := newSecretArgs(defined, e.Env, f)
 	for i, src := range slices.Concat(e.Command, e.Args) {
 		s, err := args.render(i, src, f)
@@ -223,9 +264,12 @@ func (rd Renderer) exec(what string, e spec.Exec, p spec.Privileges, r *Renderin
 		}
 		x.Umask = int(n)
 	}
+
 	if rd.Privileged {
 		x.Hostname = rd.Part.Key.Name()
 	}
+
+	// The definition's own mounts precede those that supd adds, which leave out targets that are already taken.
 	x.Mounts = append(x.Mounts, shared...)
 	if e.Mounts, err = withSubPaths(what, e.Mounts, f); err != nil {
 		return bad(err)
@@ -241,7 +285,10 @@ func (rd Renderer) exec(what string, e spec.Exec, p spec.Privileges, r *Renderin
 		x.Mounts = append(x.Mounts, m)
 	}
 	x.Mounts = append(x.Mounts, rd.containerMounts(e, x.Mounts)...)
-	x.Isolated, x.PrivateIPC, x.Volumes = rd.isolated(), rd.privateIPC(), r.volumes
+
+	x.Isolated = rd.isolated()
+	x.PrivateIPC = rd.privateIPC()
+	x.Volumes = r.volumes
 	x.Confined, x.ForeignPaths = rd.Part.Ruled(), rd.Part.ForeignPaths
 	if err := rd.nameOwnUser(&x, e.User, r); err != nil {
 		return bad(err)
@@ -300,6 +347,7 @@ func (rd Renderer) ownMounts(what string, mounts []spec.Mount, dirs map[string]v
 		if m.SubPath != "" && !filepath.IsLocal(m.SubPath) {
 			return nil, failure.Newf(spec.ReasonCannotStart, "subPath %q of %s points outside the volume", m.SubPath, what)
 		}
+
 		mount := keeper.Mount{Source: filepath.Join(root, m.SubPath), Target: m.MountPath, ReadOnly: m.ReadOnly}
 		if m.HostPath != "" {
 			mount.HostType = cmp.Or(m.HostPathType, keeper.HostAny)
@@ -347,6 +395,7 @@ func applyLimits(x *keeper.Exec, what string, limits *spec.Limits) error {
 	if limits == nil {
 		return nil
 	}
+
 	x.Nice, x.OOMScore = limits.Nice, limits.OOMScore
 	x.Rlimits = map[string]uint64{}
 	if limits.Nofile > 0 {
@@ -418,7 +467,9 @@ func identifyVolumes(dirs map[string]volumes.Dir) ([]keeper.Volume, error) {
 
 // RenderAgain renders a member that was prepared earlier, with the secret files that it was given then.
 func (rd Renderer) RenderAgain(step reconcile.Step, dirs map[string]volumes.Dir, given SecretSources) (*Rendering, error) {
-	rd.given, rd.running, rd.prepared = given, step.Do != reconcile.DoStart, true
+	rd.given = given
+	rd.running = step.Do != reconcile.DoStart
+	rd.prepared = true
 	if !rd.running { // a new process gets the variables that the node has now
 		delete(rd.given.Env, processTitle(step.Process))
 	}

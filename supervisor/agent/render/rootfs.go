@@ -52,6 +52,7 @@ func (RootFS) lookupUser(name string) (Account, error) {
 		f.MissingUser = name
 		return Account{}, f
 	}
+
 	acc := Account{Name: u.Username, Home: u.HomeDir}
 	if acc.UID, err = parseID(u.Uid); err == nil {
 		acc.GID, err = parseID(u.Gid)
@@ -59,6 +60,7 @@ func (RootFS) lookupUser(name string) (Account, error) {
 	if err != nil {
 		return Account{}, failure.Newf(spec.ReasonUserUnknown, "invalid passwd entry for user %q: %v", name, err)
 	}
+
 	ids, err := u.GroupIds()
 	if err != nil {
 		return Account{}, failure.Newf(spec.ReasonUserUnknown, "cannot look up the groups of user %q: %v", name, err)

@@ -25,14 +25,18 @@ func (rd Renderer) checkRules() error {
 	if !p.Ruled() {
 		return nil
 	}
+
 	if problems := p.Rules.Check(&p.Set.Spec, *p.Template); len(problems) > 0 {
 		return rd.notAllowed("%s", problems[0].Message)
 	}
+
+	// The leader has checked the definition. Only this node knows what its names and paths resolve to.
 	for _, e := range p.Template.Execs() {
 		if err := rd.checkAccount(e); err != nil {
 			return err
 		}
 	}
+
 	paths, err := hostPathsOf(p.Key.Namespace, p.Template)
 	if err != nil {
 		return failure.Newf(spec.ReasonSecretMissing, "%v", err)
@@ -60,6 +64,7 @@ func hostPathsOf(namespace string, t *spec.Template) ([]string, error) {
 			paths = append(paths, m.HostPath)
 		}
 	}
+
 	for _, dir := range dirs {
 		keys, err := secretKeys(dir, true)
 		if err != nil {
@@ -131,6 +136,7 @@ func (rd Renderer) checkMountPoint(target string) error {
 	if policy.Below(target, allowed...) || isProgramDirectory(target) {
 		return nil
 	}
+
 	there, rest, err := existingPart(target)
 	if err != nil {
 		return failure.Newf(spec.ReasonCannotStart, "cannot check mount point %s: %v", target, err)
@@ -139,6 +145,7 @@ func (rd Renderer) checkMountPoint(target string) error {
 	if err != nil {
 		return failure.Newf(spec.ReasonCannotStart, "cannot check the data directory: %v", err)
 	}
+
 	switch {
 	case policy.Below(target, "/proc", "/sys"), policy.Below(there, "/proc", "/sys", data):
 		return rd.notAllowed("mount point %s is in a directory reserved for the kernel or supd, and %s", target, policy.Allows("mountPaths", allowed...))

@@ -16,12 +16,15 @@ const maxLinks = 40
 // resolveFixed resolves an absolute path, whose target need not exist. It fails if any user other than root or the
 // daemon's could redirect the path. The result therefore still holds when the keeper opens the path at any restart.
 func resolveFixed(path string) (string, error) {
-	at, rest, links := "/", strings.Split(path, "/"), 0
+	at, rest := "/", strings.Split(path, "/")
+	links := 0
 	for len(rest) > 0 {
 		next := filepath.Join(at, rest[0])
-		if rest = rest[1:]; next == at {
+		rest = rest[1:]
+		if next == at {
 			continue
 		}
+
 		dir, err := os.Lstat(at)
 		if err != nil {
 			return "", err
@@ -31,10 +34,15 @@ func resolveFixed(path string) (string, error) {
 		if err != nil && !missing {
 			return "", err
 		}
+
+		// In a sticky directory such as /tmp, other users cannot replace an entry that root or the daemon owns.
 		pinned := dir.Mode()&fs.ModeSticky != 0 && !missing && ownedByUs(entry)
-		if !ownedByUs(dir) || (dir.Mode()&0o022 != 0 && !pinned) {
-			return "", fmt.Errorf("%s is writable by users other than root, who could place a symbolic link there. Use a path in which every directory is writable only by root", at)
+		othersMayWrite := dir.Mode()&0o022 != 0
+		if !ownedByUs(dir) || (othersMayWrite && !pinned) {
+			return "", fmt.Errorf("%s is writable by users other than root, who could place a symbolic link there. "+
+				"Use a path in which every directory is writable only by root", at)
 		}
+
 		if missing {
 			return filepath.Join(append([]string{next}, rest...)...), nil
 		}
@@ -42,6 +50,7 @@ func resolveFixed(path string) (string, error) {
 			at = next
 			continue
 		}
+
 		if links++; links > maxLinks {
 			return "", syscall.ELOOP
 		}
@@ -49,7 +58,8 @@ func resolveFixed(path string) (string, error) {
 		if err != nil {
 			return "", err
 		}
-		if rest = append(strings.Split(to, "/"), rest...); filepath.IsAbs(to) {
+		rest = append(strings.Split(to, "/"), rest...)
+		if filepath.IsAbs(to) {
 			at = "/"
 		}
 	}
@@ -69,11 +79,13 @@ func existingPart(path string) (there, rest string, err error) {
 		if there, err = filepath.EvalSymlinks(path); !errors.Is(err, fs.ErrNotExist) {
 			return there, rest, err
 		}
+
 		to, err := os.Readlink(path)
-		if err != nil { // it is missing itself
+		if err != nil { // path is missing, and is not a link to something missing
 			path, rest = filepath.Dir(path), filepath.Join(filepath.Base(path), rest)
 			continue
 		}
+
 		dir := "/"
 		if !filepath.IsAbs(to) {
 			if dir, err = filepath.EvalSymlinks(filepath.Dir(path)); err != nil {

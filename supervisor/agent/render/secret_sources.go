@@ -127,6 +127,7 @@ func (rd Renderer) LoadSecretFiles(r *Rendering, written map[string]string) erro
 			}
 			continue
 		}
+
 		var err error
 		if f.Content, err = readSecretFile(f.From); err != nil {
 			return failure.Newf(spec.ReasonSecretMissing, "cannot read the secret for file %s of process %s: %v", f.Name, f.Process, err)

@@ -17,7 +17,9 @@ import (
 const maxStaleSecrets = 8
 
 // StaleSecrets adds the secret files that differ from what the member's processes have to stale, and sorts it by path.
-func (rd Renderer) StaleSecrets(ctx context.Context, k Keeper, given SecretSources, running map[string]reconcile.ExecID, stale []spec.StaleSecret) ([]spec.StaleSecret, error) {
+func (rd Renderer) StaleSecrets(
+	ctx context.Context, k Keeper, given SecretSources, running map[string]reconcile.ExecID, stale []spec.StaleSecret,
+) ([]spec.StaleSecret, error) {
 	for _, proc := range rd.Part.Template.Processes {
 		if exec, runs := running[proc.Name]; runs && slices.ContainsFunc(proc.Env, spec.EnvVar.IsSecret) {
 			vars, err := rd.staleVars(ctx, k, proc, exec, given)
@@ -32,6 +34,7 @@ func (rd Renderer) StaleSecrets(ctx context.Context, k Keeper, given SecretSourc
 		}
 		stale = append(stale, files...)
 	}
+
 	slices.SortFunc(stale, func(a, b spec.StaleSecret) int {
 		return cmp.Or(cmp.Compare(a.Path, b.Path), cmp.Compare(a.State, b.State))
 	})
@@ -54,12 +57,14 @@ func (rd Renderer) staleVars(ctx context.Context, k Keeper, proc spec.Process, e
 		return nil, err
 	}
 	rd.hideSecretVars(proc.Name, held)
+
 	e := proc.Exec
 	e.Env = withOptionalVarDirs(e.Env)
 	now, err := secretVars(rd.Part, rd.locateVars(e))
 	if err != nil {
 		return nil, err
 	}
+
 	var stale []spec.StaleSecret
 	for _, s := range held {
 		switch {
@@ -71,6 +76,8 @@ func (rd Renderer) staleVars(ctx context.Context, k Keeper, proc spec.Process, e
 			stale = append(stale, spec.StaleSecret{Path: s.File, State: spec.SecretChanged})
 		}
 	}
+
+	// A variable is new if the process was started without it, and its file now exists.
 	for _, v := range lastOfEachName(now) {
 		has := func(s keeper.SecretStatus) bool { return s.Name == v.Name && s.File == v.FromFile }
 		if v.FromFile != "" && !slices.ContainsFunc(held, has) && !IsMissing(v.FromFile) {
@@ -119,6 +126,7 @@ func (rd Renderer) staleFiles(proc spec.Process, given SecretSources) ([]spec.St
 	if err != nil {
 		return nil, err
 	}
+
 	var stale []spec.StaleSecret
 	for _, f := range copied {
 		if st, err := os.Stat(f.FromFile); err == nil && !st.Mode().IsRegular() && !st.IsDir() {
@@ -133,6 +141,7 @@ func (rd Renderer) staleFiles(proc spec.Process, given SecretSources) ([]spec.St
 			rd.hideSecretFile(f.FromFile, content)
 		}
 	}
+
 	for _, f := range now {
 		if _, had := given.Sums[f.FromFile]; f.FromFile != "" && !had {
 			stale = append(stale, spec.StaleSecret{Path: f.FromFile, State: spec.SecretAdded})

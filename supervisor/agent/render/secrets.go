@@ -21,6 +21,7 @@ func secretVars(p reconcile.Part, e spec.Exec) (spec.Env, error) {
 	add := func(v spec.EnvVar) { // keeps an earlier plain variable, because variables in between may use it
 		out = append(slices.DeleteFunc(out, func(o spec.EnvVar) bool { return o.Name == v.Name && o.FromFile != "" }), v)
 	}
+
 	for _, v := range e.Env {
 		if e.IsContainer() {
 			v.FromFile = secretPath(p, v.FromFile, isFile)
@@ -31,6 +32,7 @@ func secretVars(p reconcile.Part, e spec.Exec) (spec.Env, error) {
 			}
 			continue
 		}
+
 		keys, err := secretKeys(v.FromDir, v.Optional)
 		if err != nil {
 			return nil, err
@@ -50,9 +52,12 @@ func secretPath(p reconcile.Part, path string, exists func(string) bool) string 
 	if moved := spec.NamespacedSecret(p.Key.Namespace, path); moved != "" && exists(moved) {
 		return moved
 	}
+
 	key, own := strings.CutPrefix(path, spec.SecretDir(p.Key.Namespace, "")+"/")
 	old := filepath.Join(spec.SecretsRoot, key)
-	if own && spec.NamespacedSecret(p.Key.Namespace, old) == path && p.Rules == nil && !exists(path) && exists(old) {
+	hasOldPath := own && spec.NamespacedSecret(p.Key.Namespace, old) == path
+	mayFallBack := hasOldPath && p.Rules == nil
+	if mayFallBack && !exists(path) && exists(old) {
 		return old
 	}
 	return path
@@ -75,6 +80,7 @@ func secretFiles(files []spec.File) ([]givenFile, error) {
 			}
 			continue
 		}
+
 		keys, err := secretKeys(f.FromDir, f.Optional)
 		if err != nil {
 			return nil, err

@@ -146,7 +146,8 @@ func containerOf(x keeper.Exec, commands [][]string, files map[string]string) sh
 func scriptFiles(files []File) map[string]string {
 	contents := map[string]string{}
 	for _, file := range files {
-		isLibrary := filepath.Dir(file.Name) == spec.ScriptDir && slices.Contains([]string{"common.sh", "program.sh", "replication.sh"}, filepath.Base(file.Name))
+		isLibrary := filepath.Dir(file.Name) == spec.ScriptDir &&
+			slices.Contains([]string{"common.sh", "program.sh", "replication.sh"}, filepath.Base(file.Name))
 		switch {
 		case isLibrary:
 		case file.From == "":

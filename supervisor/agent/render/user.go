@@ -132,6 +132,7 @@ func (rd Renderer) nameOwnUser(x *keeper.Exec, user string, r *Rendering) error 
 	if user != id {
 		return nil
 	}
+
 	for _, f := range []struct{ name, entry string }{
 		{"passwd", fmt.Sprintf("%s:x:%s:%s::/:/bin/sh\n", name, id, id)},
 		{"group", fmt.Sprintf("%s:x:%s:\n", name, id)},
@@ -141,6 +142,7 @@ func (rd Renderer) nameOwnUser(x *keeper.Exec, user string, r *Rendering) error 
 		if slices.ContainsFunc(r.Files, func(o File) bool { return o.Base == rd.Dir() && o.Rel == f.name }) {
 			continue
 		}
+
 		host, err := rd.Root().readFile(target)
 		if err != nil {
 			return failure.Newf(spec.ReasonFileFailed, "cannot read the host's users and groups: %v", err)

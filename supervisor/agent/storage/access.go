@@ -21,7 +21,7 @@ func (mb *Member) UnwritableVolume(x keeper.Exec, templates []string) (problem, 
 		}
 		d, err := mb.opts.Pool.Where(ClaimOf(mb.part.Cluster, vol))
 		if err != nil {
-			continue // as below
+			continue // a missing volume is reported separately
 		}
 		info, err := os.Stat(d.Data)
 		if err != nil {
@@ -31,7 +31,9 @@ func (mb *Member) UnwritableVolume(x keeper.Exec, templates []string) (problem, 
 		if !ok || render.MayWrite(x, st) || grantsWrite(d.Data, x.UID, st.Mode) {
 			continue
 		}
-		problem = fmt.Sprintf(". Volume %s is owned by %d:%d with mode %04o, but the process runs as %d:%d", vol.Name(), st.Uid, st.Gid, st.Mode&0o7777, x.UID, x.GID)
+
+		problem = fmt.Sprintf(". Volume %s is owned by %d:%d with mode %04o, but the process runs as %d:%d",
+			vol.Name(), st.Uid, st.Gid, st.Mode&0o7777, x.UID, x.GID)
 		if owner, err := mb.renderer.VolumeOwner(vol); err == nil && owner.UID == x.UID && owner.UID != st.Uid {
 			fix = fmt.Sprintf(" (to fix this, run on node %s: chown -R %d:%d %s)", mb.opts.Node, owner.UID, owner.GID, spec.ShellWord(d.Data))
 		}

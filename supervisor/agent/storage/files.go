@@ -27,6 +27,8 @@ func (mb *Member) writeAll(r *render.Rendering, start bool) error {
 	if err != nil {
 		return err
 	}
+
+	// A start forgets what was written before, so every file is written again.
 	changed := start && len(saved.Files) > 0
 	if start {
 		saved.Files = map[string]string{}
@@ -35,6 +37,7 @@ func (mb *Member) writeAll(r *render.Rendering, start bool) error {
 		return err
 	}
 	changed = changed || (!r.Sources.Empty() && (start || saved.Secrets.Epoch != r.Sources.Epoch))
+
 	if err := errors.Join(mb.notePlaceholders(r, saved.Placeholders), mb.renderer.MakeCovers(r)); err != nil {
 		return err
 	}
@@ -48,10 +51,14 @@ func (mb *Member) writeAll(r *render.Rendering, start bool) error {
 			return err
 		}
 	}
+
 	wrote := map[string]bool{} // by place
 	for _, f := range lastOfEachPlace(r.Files) {
 		key := f.Place()
-		if sum, have := saved.Files[key]; (have && (f.From != "" || sum == f.Sum())) || (f.StartOnly && !start) {
+		sum, written := saved.Files[key]
+		upToDate := written && (f.From != "" || sum == f.Sum())
+		awaitsStart := f.StartOnly && !start
+		if upToDate || awaitsStart {
 			continue
 		}
 		if wrote[key], err = f.Put(); err != nil {
@@ -60,6 +67,7 @@ func (mb *Member) writeAll(r *render.Rendering, start bool) error {
 		saved.Files[key] = f.Sum()
 		changed = true
 	}
+
 	for _, vol := range mb.part.Volumes {
 		if err := mb.pruneVolume(vol, r.Files, wrote); err != nil {
 			return err
@@ -68,6 +76,7 @@ func (mb *Member) writeAll(r *render.Rendering, start bool) error {
 	if err := mb.renderer.WriteEtc(r, start); err != nil {
 		return err
 	}
+
 	if !changed {
 		return nil
 	}
@@ -122,6 +131,7 @@ func (mb *Member) pruneVolume(vol *state.Volume, files []render.File, wrote map[
 	if err != nil {
 		return err
 	}
+
 	now, left := map[string]string{}, maps.Clone(old)
 	for _, f := range files {
 		if f.Base != dir.Data {
@@ -135,11 +145,13 @@ func (mb *Member) pruneVolume(vol *state.Volume, files []render.File, wrote map[
 			now[f.Rel] = old[f.Rel]
 		}
 	}
+
 	for _, rel := range slices.Sorted(maps.Keys(left)) {
 		if err := removeWritten(dir.Data, rel, left[rel]); err != nil {
 			return failure.Newf(spec.ReasonFileFailed, "cannot remove obsolete file %s (no longer in the definition): %v", rel, err)
 		}
 	}
+
 	if maps.Equal(old, now) {
 		return nil
 	}
@@ -153,6 +165,7 @@ func removeWritten(base, rel, sum string) error {
 		return err
 	}
 	defer root.Close()
+
 	st, err := root.Lstat(rel)
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, unix.ENOTDIR) || (err == nil && !st.Mode().IsRegular()) {
 		return nil
@@ -160,6 +173,7 @@ func removeWritten(base, rel, sum string) error {
 	if err != nil {
 		return err
 	}
+
 	file, err := root.OpenFile(rel, os.O_RDONLY|unix.O_NOFOLLOW|unix.O_NONBLOCK, 0)
 	if err != nil {
 		return err

@@ -21,6 +21,7 @@ func (t *trash) findStrays(ctx context.Context, v *state.View, now time.Time) {
 	if t.strayed == of || now.Before(t.strayAt) {
 		return
 	}
+
 	list, err := t.opts.Pool.List()
 	if err != nil {
 		t.strayAt = now.Add(findAgain)
@@ -28,6 +29,7 @@ func (t *trash) findStrays(ctx context.Context, v *state.View, now time.Time) {
 		return
 	}
 	t.strayed = of
+
 	known := map[string]bool{}
 	for vol := range t.opts.Views.View().Volumes("") { // newer than the list
 		known[vol.UID] = true
@@ -35,12 +37,16 @@ func (t *trash) findStrays(ctx context.Context, v *state.View, now time.Time) {
 	if !t.deleteUnfinished(ctx, list, known) {
 		t.strayed, t.strayAt = "", now.Add(findAgain)
 	}
+
 	var out []state.StrayVolume
 	for _, f := range list {
-		if !f.Used || f.Abandoned || f.Place != volumes.PlaceLive || known[f.Marker.UID] || (!f.Foreign && v.Cluster.Recovered != "") {
+		hasLiveData := f.Used && !f.Abandoned && f.Place == volumes.PlaceLive
+		fromLostLog := !f.Foreign && v.Cluster.Recovered != ""
+		if !hasLiveData || known[f.Marker.UID] || fromLostLog {
 			continue
 		}
-		t.opts.Logger.Warn("found a volume directory that contains data but is unknown to the cluster", "namespace", f.Namespace, "volume", f.Name, "path", f.Path, "cluster", f.Marker.ClusterID)
+		t.opts.Logger.Warn("found a volume directory that contains data but is unknown to the cluster",
+			"namespace", f.Namespace, "volume", f.Name, "path", f.Path, "cluster", f.Marker.ClusterID)
 		out = append(out, strayOf(f))
 	}
 	t.opts.Reporter.Stray(out)
@@ -52,6 +58,7 @@ func (t *trash) deleteUnfinished(ctx context.Context, list []volumes.Found, know
 	ctx, cancel := context.WithTimeout(ctx, diskTimeout)
 	defer cancel()
 	all := true
+
 	for _, f := range list {
 		if f.Foreign || known[f.Marker.UID] || (!f.Incomplete && f.Place != volumes.PlaceGone) {
 			continue
@@ -60,6 +67,7 @@ func (t *trash) deleteUnfinished(ctx context.Context, list []volumes.Found, know
 			all = false
 			continue
 		}
+
 		var err error
 		if f.Place != volumes.PlaceGone {
 			err = t.opts.Pool.Trash(f.Claim())
@@ -69,7 +77,8 @@ func (t *trash) deleteUnfinished(ctx context.Context, list []volumes.Found, know
 		}
 		if err != nil {
 			all = false
-			t.opts.Logger.Warn("failed to delete an unfinished copy of a volume, will retry", "namespace", f.Namespace, "volume", f.Name, "path", f.Path, "err", err)
+			t.opts.Logger.Warn("failed to delete an unfinished copy of a volume, will retry",
+				"namespace", f.Namespace, "volume", f.Name, "path", f.Path, "err", err)
 		}
 	}
 	return all
@@ -78,7 +87,8 @@ func (t *trash) deleteUnfinished(ctx context.Context, list []volumes.Found, know
 func strayOf(f volumes.Found) state.StrayVolume {
 	m := f.Marker
 	return state.StrayVolume{
-		Namespace: m.Namespace, Set: m.Set, Template: m.Template, Ordinal: m.Ordinal, UID: m.UID, Path: f.Data(), Cluster: m.ClusterID, Epoch: f.Epoch, UsedAt: f.UsedAt,
+		Namespace: m.Namespace, Set: m.Set, Template: m.Template, Ordinal: m.Ordinal, UID: m.UID,
+		Path: f.Data(), Cluster: m.ClusterID, Epoch: f.Epoch, UsedAt: f.UsedAt,
 	}
 }
 
@@ -89,10 +99,12 @@ func (mb *Member) refuseIfStray(c volumes.Claim) error {
 	if err != nil || len(others) == 0 {
 		return err
 	}
+
 	known := map[string]string{} // phases by uid
 	for vol := range mb.opts.Views.View().Volumes(c.Namespace) {
 		known[vol.UID] = vol.Phase
 	}
+
 	for _, f := range others {
 		phase, listed := known[f.Marker.UID]
 		if listed && phase != spec.VolumeFound {
@@ -102,7 +114,9 @@ func (mb *Member) refuseIfStray(c volumes.Claim) error {
 			mb.opts.Reporter.Stray([]state.StrayVolume{strayOf(f)})
 		}
 		name := f.Name + "." + f.UID8
-		return failure.Newf(spec.VolumeFound, "refusing to start with an empty volume because %s has data for a volume of the same name (last started with epoch %d). Either use that data (supctl volume adopt %s) or start without it (supctl volume abandon %s)",
+		return failure.Newf(spec.VolumeFound,
+			"refusing to start with an empty volume because %s has data for a volume of the same name (last started with epoch %d). "+
+				"Either use that data (supctl volume adopt %s) or start without it (supctl volume abandon %s)",
 			f.Data(), f.Epoch, name, name)
 	}
 	return nil
@@ -117,6 +131,7 @@ func (t *trash) findUnknown(v *state.View, now time.Time) {
 	if v.Cluster.Recovered == "" || t.found == v.Cluster.Recovered || now.Before(t.findAt) {
 		return
 	}
+
 	list, err := t.opts.Pool.List()
 	if err != nil {
 		t.findAt = now.Add(findAgain)
@@ -124,23 +139,27 @@ func (t *trash) findUnknown(v *state.View, now time.Time) {
 		return
 	}
 	t.found = v.Cluster.Recovered
+
 	known := map[string]bool{}
 	for vol := range v.Volumes("") {
 		known[vol.UID] = true
 	}
+
 	var out []state.FoundVolume
 	for _, f := range list {
 		if !f.Foreign {
 			t.opts.Reporter.Epoch(f.Epoch)
 		}
 		used := f.Epoch > 0 || f.Why != "" || f.Abandoned
-		if f.Foreign || f.Incomplete || f.Place != volumes.PlaceLive || known[f.Marker.UID] || !used {
+		isOwnLiveVolume := !f.Foreign && !f.Incomplete && f.Place == volumes.PlaceLive
+		if !isOwnLiveVolume || known[f.Marker.UID] || !used {
 			continue
 		}
 		t.opts.Logger.Warn("found a volume directory that the recovered cluster has no record of", "namespace", f.Namespace, "volume", f.Name, "path", f.Path)
 		m := f.Marker
 		out = append(out, state.FoundVolume{
-			Namespace: m.Namespace, Set: m.Set, Template: m.Template, Ordinal: m.Ordinal, UID: m.UID, Path: f.Data(), Abandoned: f.Abandoned, Epoch: f.Epoch, UsedAt: f.UsedAt,
+			Namespace: m.Namespace, Set: m.Set, Template: m.Template, Ordinal: m.Ordinal, UID: m.UID,
+			Path: f.Data(), Abandoned: f.Abandoned, Epoch: f.Epoch, UsedAt: f.UsedAt,
 		})
 	}
 	t.opts.Reporter.Found(out)

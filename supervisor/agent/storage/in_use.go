@@ -28,7 +28,8 @@ func checkUnshared(vol *state.Volume, sharing []*state.Volume) error {
 		}
 
 		if !agrees {
-			return failure.Newf(spec.ReasonVolumeInUse, "the directory of volume %s is also the directory of volume %s, which is %s, so node %s leaves it unchanged",
+			return failure.Newf(spec.ReasonVolumeInUse,
+				"the directory of volume %s is also the directory of volume %s, which is %s, so node %s leaves it unchanged",
 				vol.Name(), other.Name(), other.Phase, vol.Node)
 		}
 	}
@@ -73,10 +74,12 @@ func (s *userSearch) checkUnused(ctx context.Context, volumes []*state.Volume) e
 	case keeperTooOld && !vol.BeingDeleted():
 		return nil // the volume's locks are still checked, and the move to the trash can be undone
 	case keeperTooOld:
-		return failure.Newf(spec.ReasonKeeperRefused, "the keeper on node %s is too old to check that no process uses %s, so the directory stays in the trash. "+
-			"To upgrade the keeper without restarting members, run: supctl node upgrade-keeper %[1]s", vol.Node, dir)
+		return failure.Newf(spec.ReasonKeeperRefused,
+			"the keeper on node %s is too old to check that no process uses %s, so the directory stays in the trash. "+
+				"To upgrade the keeper without restarting members, run: supctl node upgrade-keeper %[1]s", vol.Node, dir)
 	case used:
-		return failure.Newf(spec.ReasonVolumeInUse, "%s is in use: process %q (PID %d) %s. %s", dir, user.Command, user.PID, spec.Plain(user.Use), adviceInUse(vol))
+		return failure.Newf(spec.ReasonVolumeInUse,
+			"%s is in use: process %q (PID %d) %s. %s", dir, user.Command, user.PID, spec.Plain(user.Use), adviceInUse(vol))
 	}
 	return s.err
 }

@@ -63,7 +63,8 @@ func (t *trash) checkOldWrites(v *state.View, old *state.Volume) error {
 	file, err := t.opts.Pool.WrittenSince(claim, since)
 	if file != "" {
 		t.opts.Reporter.Volume(volumeReport(old, state.VolumeTrouble, "", failure.Newf(spec.ReasonOldVolumeWritten,
-			"%q was modified after the volume was abandoned. If member %s has saved that path, this volume has data that %s lacks", file, old.Member(), current.Name())))
+			"%q was modified after the volume was abandoned. If member %s has saved that path, this volume has data that %s lacks",
+			file, old.Member(), current.Name())))
 	}
 	return err
 }

@@ -44,7 +44,9 @@ func (mb *Member) removePlaceholders(ctx context.Context, paths []string) {
 	}
 	mb.placeholders.Lock()
 	defer mb.placeholders.Unlock()
-	others, _ := filepath.Glob(filepath.Join(render.RunDir(mb.opts.DataDir), "*", "*", filepath.Base(mb.savedFile()))) // as if none had a saved state
+
+	// After an error, it is as if no other member had a saved state.
+	others, _ := filepath.Glob(filepath.Join(render.RunDir(mb.opts.DataDir), "*", "*", filepath.Base(mb.savedFile())))
 	for _, file := range others {
 		var m SavedState
 		if b, err := os.ReadFile(file); err != nil || json.Unmarshal(b, &m) != nil {
@@ -54,6 +56,7 @@ func (mb *Member) removePlaceholders(ctx context.Context, paths []string) {
 			return
 		}
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, placeholderTimeout)
 	defer cancel()
 	for _, path := range paths {

@@ -20,6 +20,7 @@ func (mb *Member) Prepare(ctx context.Context) (*render.Rendering, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	dirs, err := mb.claim(ctx)
 	if err != nil {
 		return nil, err
@@ -27,6 +28,8 @@ func (mb *Member) Prepare(ctx context.Context) (*render.Rendering, error) {
 	if err := mb.limitSizes(ctx); err != nil {
 		return nil, err
 	}
+
+	// Each start gets empty scratch directories. Those that may hold a server's data are set aside first.
 	if err := mb.keepScratch(); err != nil {
 		return nil, err
 	}
@@ -39,6 +42,7 @@ func (mb *Member) Prepare(ctx context.Context) (*render.Rendering, error) {
 	if err := mb.markUnused(); err != nil {
 		return nil, err
 	}
+
 	if err := mb.provideSecrets(ctx); err != nil {
 		return nil, err
 	}
@@ -49,6 +53,8 @@ func (mb *Member) Prepare(ctx context.Context) (*render.Rendering, error) {
 	if err != nil {
 		return nil, err
 	}
+
+	// No rendered file is written until the rendering has passed its checks.
 	if err := mb.renderer.CheckSecretVariables(r); err != nil {
 		return nil, err
 	}
@@ -75,6 +81,7 @@ func (mb *Member) Adopt(ctx context.Context) (*render.Rendering, *SavedState, er
 			return nil, nil, err
 		}
 	}
+
 	r, err := mb.RenderAgain()
 	if err != nil {
 		return nil, nil, err
@@ -82,11 +89,12 @@ func (mb *Member) Adopt(ctx context.Context) (*render.Rendering, *SavedState, er
 	if err := mb.writeAll(r, false); err != nil {
 		return nil, nil, err
 	}
+
 	saved, err := mb.Load()
 	if err != nil {
 		return nil, nil, err
 	}
-	if saved.Start == nil || saved.Start.Epoch != mb.part.Member.Epoch { // an older supd has started it
+	if saved.Start == nil || saved.Start.Epoch != mb.part.Member.Epoch { // an older supd started the member
 		if err := mb.Save(func(m *SavedState) { m.Start = mb.RunningMember() }); err != nil {
 			return nil, nil, err
 		}

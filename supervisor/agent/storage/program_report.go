@@ -213,11 +213,13 @@ func readMemberFile(base, name string, limit int64) (string, error) {
 		return "", err
 	}
 	defer root.Close()
+
 	file, err := root.OpenFile(name, os.O_RDONLY|unix.O_NOFOLLOW|unix.O_NONBLOCK, 0)
 	if err != nil {
 		return "", err
 	}
 	defer file.Close()
+
 	info, err := file.Stat()
 	if err != nil {
 		return "", err

@@ -40,6 +40,7 @@ func (mb *Member) makeDirs(owner render.Account) error {
 	if err := mb.renderer.MakeTmp(); err != nil && !errors.Is(err, os.ErrExist) {
 		return err
 	}
+
 	for _, s := range mb.part.Template.Scratch {
 		path := mb.renderer.Scratch(s.Name)
 		if err := os.Mkdir(path, 0o700); errors.Is(err, os.ErrExist) {

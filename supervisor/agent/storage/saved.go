@@ -62,6 +62,7 @@ func (mb *Member) Load() (*SavedState, error) {
 	case !errors.Is(err, fs.ErrNotExist):
 		return nil, fmt.Errorf("cannot read the member's saved state: %w", err)
 	}
+
 	m.Version = savedVersion
 	initMap(&m.Files)
 	initMap(&m.Settings)

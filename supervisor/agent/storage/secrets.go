@@ -68,7 +68,8 @@ func (mb *Member) copySecrets(ctx context.Context) (missing []string, err error)
 		held := mb.clusterStamps(v, use)
 		switch path, onNode := mb.renderer.NodeSecret(use.Source); {
 		case onNode && len(held) > 0:
-			mb.opts.Logger.Warn("a file on this node takes precedence over the cluster's secret", "namespace", mb.part.Key.Namespace, "member", mb.part.Key.Name(), "path", path)
+			mb.opts.Logger.Warn("a file on this node takes precedence over the cluster's secret",
+				"namespace", mb.part.Key.Namespace, "member", mb.part.Key.Name(), "path", path)
 		case len(held) > 0:
 			maps.Copy(want, held)
 		case !onNode && !use.Source.Optional:
@@ -78,10 +79,13 @@ func (mb *Member) copySecrets(ctx context.Context) (missing []string, err error)
 	if len(want) == 0 {
 		return missing, os.RemoveAll(mb.renderer.SecretsDir())
 	}
+
 	have, err := mb.copiedStamps()
 	if err != nil || maps.Equal(have, want) {
 		return missing, err
 	}
+
+	// Only the copies that are missing or outdated are fetched.
 	maps.DeleteFunc(have, func(ref, stamp string) bool { return want[ref] != stamp })
 	fresh, err := mb.fetchSecrets(ctx, xslices.Filter(slices.Sorted(maps.Keys(want)), func(ref string) bool { return have[ref] == "" }))
 	if err != nil {
@@ -126,12 +130,15 @@ func (mb *Member) writeSecrets(kept stamps, fresh map[string]api.SecretValue) er
 	if err != nil {
 		return err
 	}
+
+	// Outdated copies are removed before the stamps change, and new copies are written afterwards.
 	for _, ref := range xslices.Filter(files, func(ref string) bool { return kept[ref] == "" }) {
 		path := filepath.Join(dir, ref)
 		if err := errors.Join(os.Remove(path), durable.SyncDir(filepath.Dir(path))); err != nil {
 			return err
 		}
 	}
+
 	all := maps.Clone(kept)
 	for ref, v := range fresh {
 		all[ref] = v.Stamp
@@ -143,6 +150,7 @@ func (mb *Member) writeSecrets(kept stamps, fresh map[string]api.SecretValue) er
 	if err := durable.WriteFile(mb.stampsFile(), b, 0o600); err != nil {
 		return err
 	}
+
 	for ref, v := range fresh {
 		path := filepath.Join(dir, ref)
 		if err := render.MakeDir(filepath.Dir(path), 0o700); err != nil {
@@ -188,10 +196,12 @@ func (mb *Member) StaleCopies() (stale []spec.StaleSecret, err error) {
 	if len(uses) == 0 {
 		return nil, nil
 	}
+
 	have, err := mb.copiedStamps()
 	if err != nil {
 		return nil, err
 	}
+
 	v := mb.opts.Views.View()
 	note := func(ref, how string) { stale = append(stale, spec.StaleSecret{Path: "secret/" + ref, State: how}) }
 	for _, use := range uses {

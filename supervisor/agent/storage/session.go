@@ -20,10 +20,12 @@ func (mb *Member) PrepareSession(ctx context.Context) (*render.Rendering, error)
 	if err != nil {
 		return nil, err
 	}
+
 	dirs, err := mb.existingVolumes(ctx)
 	if err != nil {
 		return nil, err
 	}
+
 	if err := mb.makeDirs(owner); err != nil {
 		return nil, err
 	}
@@ -33,6 +35,7 @@ func (mb *Member) PrepareSession(ctx context.Context) (*render.Rendering, error)
 	if mb.renderer.Paths, err = mb.choosePaths(dirs); err != nil {
 		return nil, err
 	}
+
 	r, err := mb.renderer.Render(mb.part.Member.Epoch, dirs)
 	if err != nil {
 		return nil, err
@@ -40,6 +43,7 @@ func (mb *Member) PrepareSession(ctx context.Context) (*render.Rendering, error)
 	if err := mb.renderer.CheckMountPoints(r); err != nil {
 		return nil, err
 	}
+
 	if err := mb.writeRunDir(r); err != nil {
 		return nil, err
 	}

@@ -41,6 +41,7 @@ func (mb *Member) mounters(volume, part string) (map[uint32]uint16, error) {
 			if m.Volume != volume || !mounted {
 				continue
 			}
+
 			for _, user := range append([]string{e.User}, more...) {
 				acc, err := mb.renderer.FindAccount(user, "", nil)
 				switch names, limited := p.CapabilityList(); {
@@ -55,6 +56,7 @@ func (mb *Member) mounters(volume, part string) (map[uint32]uint16, error) {
 			}
 		}
 	}
+
 	for _, p := range mb.part.Template.Processes {
 		add(p.Exec, p.Privileges, p.MountUsers)
 	}
@@ -75,7 +77,8 @@ func (mb *Member) share(volume, base, part string) error {
 		err = errors.Join(grant(dir, need), dir.Close())
 	}
 	if errors.Is(err, unix.EOPNOTSUPP) {
-		mb.opts.Logger.Warn("the file system does not support access control lists, so other users that mount this directory cannot access it", "member", mb.part.Key.String(), "volume", volume)
+		mb.opts.Logger.Warn("the file system does not support access control lists, so other users that mount this directory cannot access it",
+			"member", mb.part.Key.String(), "volume", volume)
 		return nil
 	}
 	if err != nil {
@@ -95,6 +98,7 @@ func grant(dir *os.File, need map[uint32]uint16) error {
 	if len(users) == 0 {
 		return nil
 	}
+
 	le := binary.LittleEndian
 	list := le.AppendUint32(nil, aclVersion)
 	entry := func(tag, perm uint16, id uint32) {
@@ -110,6 +114,7 @@ func grant(dir *os.File, need map[uint32]uint16) error {
 	entry(aclGroup, others, math.MaxUint32)
 	entry(aclMask, mask, math.MaxUint32)
 	entry(aclOther, others, math.MaxUint32)
+
 	if err := unix.Fsetxattr(int(dir.Fd()), aclAttribute, list, 0); err != nil {
 		return err
 	}

@@ -124,7 +124,8 @@ func (t limitTask) decide(p volumes.Project, size int64) (limitStep, state.SizeL
 	case p.FileSystem == "":
 		return keepLimit, t.advisory(spec.SizeNoProjectQuota, "the volume is not on XFS or ext4, so it cannot have a project quota")
 	case p.Tag.Project != 0 && !quota.Managed(p.Tag.Project):
-		return keepLimit, t.advisory(spec.SizeForeignProject, "the directory is in project %d, which supd did not assign. To let supd manage its quota, stop the member and run on the node: chattr -p 0 -P %s",
+		return keepLimit, t.advisory(spec.SizeForeignProject, "the directory is in project %d, which supd did not assign. "+
+			"To let supd manage its quota, stop the member and run on the node: chattr -p 0 -P %s",
 			p.Tag.Project, spec.ShellWord(p.Path))
 	case !t.starting && t.owns(p) && t.last.Reason == spec.SizeFailed:
 		return keepLimit, t.last // it has the reason why the last start could not assign all files
@@ -190,7 +191,9 @@ func (t limitTask) setLimit(ctx context.Context, p volumes.Project, project uint
 	if err != nil {
 		return state.SizeLimit{}, err
 	}
-	if grows := usage.Limit > 0 && usage.Limit <= size; usage.Bytes >= size && !grows {
+
+	raisesLimit := usage.Limit > 0 && usage.Limit <= size
+	if usage.Bytes >= size && !raisesLimit {
 		_, err := t.quota(ctx, p, project, new(int64(0)))
 		return t.advisory(spec.SizeExceeded, "the volume has already reached its size (%s), so a limit would block all writes", t.size), err
 	}
@@ -199,6 +202,8 @@ func (t limitTask) setLimit(ctx context.Context, p volumes.Project, project uint
 			return state.SizeLimit{}, err
 		}
 	}
+
+	// The file system's own report shows whether the limit is in effect.
 	switch p, err = t.pool.Project(t.claim); {
 	case err != nil:
 		return state.SizeLimit{}, err

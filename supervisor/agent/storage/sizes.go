@@ -62,6 +62,7 @@ func (n *Node) RunSizes(ctx context.Context) error {
 		v := s.opts.Views.View()
 		changes, known := v.Since(mark)
 		mark = v.Mark()
+
 		switch fresh := s.opts.Lease.Fresh(v); {
 		case s.opts.EnforceSizes && (!fresh.Caught || fresh.Forgotten): // an old View may have a smaller size
 			next = time.Now().Add(limitRetryPeriod)
@@ -75,6 +76,7 @@ func (n *Node) RunSizes(ctx context.Context) error {
 				}
 			}
 		}
+
 		select {
 		case <-ctx.Done():
 		case <-changed:
@@ -136,8 +138,10 @@ func (s *sizes) runLocked(ctx context.Context, r *sizeRecord, old *state.Volume,
 	if vol == nil || vol.UID != old.UID || vol.Phase == spec.VolumeReleasing {
 		return
 	}
+
 	t := s.task(v, vol)
-	if t.starting = starting; r.outcome != nil {
+	t.starting = starting
+	if r.outcome != nil {
 		t.last = *r.outcome
 	}
 	run := t.remove
@@ -151,11 +155,16 @@ func (s *sizes) runLocked(ctx context.Context, r *sizeRecord, old *state.Volume,
 	if err != nil && (!r.failed || outcome != t.last) {
 		s.opts.Logger.Warn("failed to update the volume's size limit, will retry", "namespace", vol.Namespace, "volume", vol.Name(), "err", err)
 	}
-	r.outcome, r.failed, r.index, r.due = &outcome, err != nil, vol.Index, time.Now().Add(limitCheckPeriod)
+
+	r.outcome = &outcome
+	r.failed = err != nil
+	r.index = vol.Index
+	r.due = time.Now().Add(limitCheckPeriod)
 	if errors.Is(err, keeper.ErrDown) {
 		r.due = time.Now().Add(limitRetryPeriod)
 	}
 	r.bytes.Store(outcome.Bytes)
+
 	if (outcome != vol.Limit || outcome != t.last) && v.Supports(state.SizeLimitReports) { // t.last may still be on its way to the log
 		report := volumeReport(vol, state.VolumeLimited, "", nil)
 		report.Limit = outcome
@@ -185,7 +194,8 @@ func (s *sizes) beforeTrash(ctx context.Context, v *state.View, vol *state.Volum
 		err = t.lift(ctx, p)
 	}
 	if err != nil && s.opts.EnforceSizes && !errors.Is(err, volumes.ErrMissing) { // the step is repeated until the log has it
-		s.opts.Logger.Warn("failed to remove the size limit of the released volume, continuing anyway", "namespace", vol.Namespace, "volume", vol.Name(), "err", err)
+		s.opts.Logger.Warn("failed to remove the size limit of the released volume, continuing anyway",
+			"namespace", vol.Namespace, "volume", vol.Name(), "err", err)
 	}
 }
 

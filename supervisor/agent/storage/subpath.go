@@ -40,6 +40,7 @@ func (mb *Member) makeSubPathsOf(e spec.Exec, dirs map[string]volumes.Dir, files
 		if slices.ContainsFunc(files, func(f render.File) bool { return f.Base == base && f.Rel == filepath.Clean(m.SubPath) }) {
 			continue
 		}
+
 		acc, err := mb.renderer.FindAccount(e.User, e.Group, nil)
 		if err != nil {
 			return err
@@ -48,6 +49,7 @@ func (mb *Member) makeSubPathsOf(e spec.Exec, dirs map[string]volumes.Dir, files
 		if acc.Set {
 			uid, gid = int(acc.UID), int(acc.GID)
 		}
+
 		isNew := render.IsMissing(filepath.Join(base, m.SubPath))
 		if err := render.MakeSubPath(base, filepath.Clean(m.SubPath), uid, gid); err != nil {
 			return render.WriteFailure(filepath.Join(base, m.SubPath), err)

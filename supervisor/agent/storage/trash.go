@@ -65,6 +65,7 @@ func (t *trash) run(ctx context.Context) error {
 			}
 			continue
 		}
+
 		changed := t.opts.Views.Changed()
 		v, now := t.opts.Views.View(), time.Now()
 		sleep := min(t.checkPool(now), importCheckPeriod)
@@ -77,6 +78,7 @@ func (t *trash) run(ctx context.Context) error {
 		} else {
 			sleep = 100 * time.Millisecond
 		}
+
 		seen := map[string]bool{}
 		work, users := t.withWork(v), userSearch{opts: &t.opts, view: v}
 		for i, vol := range work {
@@ -93,6 +95,7 @@ func (t *trash) run(ctx context.Context) error {
 				sleep = min(sleep, wait)
 				continue
 			}
+
 			err := checkUnshared(vol, v.SharingDirectory(vol))
 			if err == nil {
 				err = users.checkUnused(ctx, work[i:])
@@ -105,12 +108,14 @@ func (t *trash) run(ctx context.Context) error {
 			}
 			sleep = min(sleep, t.note(*step, err))
 		}
+
 		for uid := range t.failures {
 			if fresh && !seen[uid] {
 				delete(t.failures, uid)
 				delete(t.busyUntil, uid)
 			}
 		}
+
 		select {
 		case <-ctx.Done():
 		case <-changed:
@@ -152,7 +157,9 @@ func (t *trash) lastUse(r *state.VolumeReport) {
 		t.opts.Logger.Warn("failed to determine when the volume was last used", "namespace", r.Namespace, "volume", r.Name, "err", err)
 	}
 	if ok {
-		r.Epoch, r.UsedAt, r.Path = f.Epoch, f.UsedAt, f.Data()
+		r.Epoch = f.Epoch
+		r.UsedAt = f.UsedAt
+		r.Path = f.Data()
 	}
 }
 
@@ -160,7 +167,7 @@ func (t *trash) lastUse(r *state.VolumeReport) {
 func (t *trash) note(s reconcile.VolumeStep, err error) time.Duration {
 	uid := s.Volume.UID
 	if err == nil {
-		// Until the log has it, the step may be repeated: all are idempotent.
+		// The step may be repeated until the log has recorded it. That is safe, because all steps are idempotent.
 		delete(t.failures, uid)
 		delete(t.busyUntil, uid)
 		r := volumeReport(s.Volume, s.Do, "", nil)
@@ -170,6 +177,7 @@ func (t *trash) note(s reconcile.VolumeStep, err error) time.Duration {
 		t.opts.Reporter.Volume(r)
 		return time.Minute
 	}
+
 	f := failure.Of(err)
 	t.failures[uid]++
 	wait := retry.Backoff(t.failures[uid], time.Second, time.Minute)

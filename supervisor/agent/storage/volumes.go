@@ -17,6 +17,7 @@ import (
 func (mb *Member) claim(ctx context.Context) (map[string]volumes.Dir, error) {
 	ctx, cancel := context.WithTimeout(ctx, diskTimeout)
 	defer cancel()
+
 	dirs := map[string]volumes.Dir{}
 	for _, vol := range mb.part.Volumes {
 		if vol.Node != mb.opts.Node {
@@ -27,6 +28,7 @@ func (mb *Member) claim(ctx context.Context) (map[string]volumes.Dir, error) {
 		default:
 			return nil, failure.Newf(spec.ReasonVolumeElsewhere, "volume %s cannot be used because it is in phase %s", vol.Name(), vol.Phase)
 		}
+
 		d, err := mb.claimOne(ctx, vol)
 		if err != nil {
 			mb.opts.Reporter.Volume(volumeReport(vol, state.VolumeTrouble, "", failure.Of(err)))
@@ -45,12 +47,15 @@ func (mb *Member) claimOne(ctx context.Context, vol *state.Volume) (volumes.Dir,
 		return volumes.Dir{}, err
 	}
 	if owner.Set {
-		c.HasOwner, c.OwnerUID, c.OwnerGID = true, int(owner.UID), int(owner.GID)
+		c.HasOwner = true
+		c.OwnerUID = int(owner.UID)
+		c.OwnerGID = int(owner.GID)
 	}
 	if vol.Mode != "" {
 		mode, err := strconv.ParseUint(vol.Mode, 8, 12)
 		if err != nil {
-			return volumes.Dir{}, failure.Newf(spec.ReasonCannotStart, "invalid mode %q for volume %s: expected an octal mode such as 0700", vol.Mode, vol.Name())
+			return volumes.Dir{}, failure.Newf(spec.ReasonCannotStart,
+				"invalid mode %q for volume %s: expected an octal mode such as 0700", vol.Mode, vol.Name())
 		}
 		c.Mode = os.FileMode(mode & 0o777)
 		for bit, flag := range map[uint64]os.FileMode{0o4000: os.ModeSetuid, 0o2000: os.ModeSetgid, 0o1000: os.ModeSticky} {
@@ -59,6 +64,8 @@ func (mb *Member) claimOne(ctx context.Context, vol *state.Volume) (volumes.Dir,
 			}
 		}
 	}
+
+	// The log may not have recorded yet that this node created the volume. It must not be created a second time.
 	noted := false
 	if !c.Made {
 		if noted, err = mb.opts.wasMade(c.UID); err != nil {
@@ -71,11 +78,14 @@ func (mb *Member) claimOne(ctx context.Context, vol *state.Volume) (volumes.Dir,
 			return volumes.Dir{}, err
 		}
 	}
+
 	d, err := mb.opts.Pool.Ensure(ctx, c)
 	if err != nil {
 		return d, err
 	}
-	if !c.Made && vol.From == "" && vol.Owner == "" && vol.Mode == spec.DefaultVolumeMode { // otherwise the user chose who has access
+
+	hasDefaultAccess := vol.Owner == "" && vol.Mode == spec.DefaultVolumeMode // otherwise the user chose who has access
+	if !c.Made && vol.From == "" && hasDefaultAccess {
 		if err := mb.share(vol.Template, d.Data, "."); err != nil {
 			return d, err
 		}
@@ -165,7 +175,8 @@ func (mb *Member) noteMount(vol *state.Volume) {
 		return
 	}
 	if err := mb.opts.Pool.NoteMount(claimMade(mb.part, vol.Template)); err != nil {
-		mb.opts.Logger.Warn("failed to record the file system mounted in the volume, continuing anyway", "namespace", vol.Namespace, "volume", vol.Name(), "err", err)
+		mb.opts.Logger.Warn("failed to record the file system mounted in the volume, continuing anyway",
+			"namespace", vol.Namespace, "volume", vol.Name(), "err", err)
 	}
 }
 

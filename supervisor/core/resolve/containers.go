@@ -50,21 +50,26 @@ func (im Images) serverProbe(s *spec.StatefulSetSpec) *spec.Probe {
 	if len(s.Processes) == 0 {
 		return nil
 	}
+
 	main := s.Processes[0]
 	b := programs.Of(main.Exec)
-	if b == nil || len(main.Command) == 0 || main.Startup != nil || main.Readiness != nil {
+	hasProbe := main.Startup != nil || main.Readiness != nil
+	if b == nil || len(main.Command) == 0 || hasProbe {
 		return nil
 	}
 	if p := im.Program(main.Image); p == nil || !b.IsBaseOf(p) { // an unedited copy counts too
 		return nil
 	}
+
 	if _, t := im.earlier(); t != nil && (len(t.Processes) == 0 || (t.Processes[0].Startup == nil && t.Processes[0].Readiness == nil)) {
 		return nil // the set has run without a probe, and its server may have no TCP port
 	}
+
 	serves, mayWait := b.Serves(s)
 	if !serves {
 		return nil
 	}
+
 	script := listening
 	if mayWait && s.PodManagementPolicy != spec.Parallel { // it could wait for members that start only when it is ready
 		script = explain.SkipWithPeers + script
@@ -131,9 +136,11 @@ func (im Images) hasReachableNode() bool {
 
 // withoutProgram describes how a container runs whose image has no Program.
 func (im Images) withoutProgram(e spec.Exec, p spec.Privileges) string {
-	sentences := []string{"no Program applies to " + e.Image + ", and supd does not pull images. The command runs directly on the node, without the image's programs and scripts"}
+	sentences := []string{"no Program applies to " + e.Image + ", and supd does not pull images. " +
+		"The command runs directly on the node, without the image's programs and scripts"}
 	if e.AsRoot() && !im.rootless() && !slices.Contains(p.ReadOnly, "/") {
-		sentences = append(sentences, "It runs as root, so anything that it writes outside its mounts changes the node's own files. To prevent that, set runAsUser or readOnlyRootFilesystem")
+		sentences = append(sentences, "It runs as root, so anything that it writes outside its mounts changes the node's own files. "+
+			"To prevent that, set runAsUser or readOnlyRootFilesystem")
 	}
 	if why := im.withheld(e.Image); why != "" {
 		sentences = append(sentences, why)

@@ -132,7 +132,8 @@ func (im Images) withheld(image string) string {
 	case b == nil:
 		return ""
 	case programs.For(image) == nil:
-		return "The built-in Program is based on the official image, but the specified image may use different environment variables and paths. " + b.Adapt(image)
+		return "The built-in Program is based on the official image, " +
+			"but the specified image may use different environment variables and paths. " + b.Adapt(image)
 	case im.ranWithout(b), im.ranWithoutBeforeDeletion(b):
 		return "The set has previously run without the built-in Program, and the Program may be incompatible with the set's existing data. " + b.Adapt(image)
 	case im.rootless():
@@ -202,6 +203,7 @@ func (im Images) Resolve() (spec.Template, []spec.Problem) {
 		if im.own(use.Image) != nil {
 			continue
 		}
+
 		if b := im.builtIn(use.Image); b != nil {
 			for _, p := range b.Check(&im.set.Spec, use) {
 				p.Warning = p.Warning || tolerated()(p.Message)
@@ -211,12 +213,17 @@ func (im Images) Resolve() (spec.Template, []spec.Problem) {
 				problems = append(problems, spec.Problem{Path: use.Path, Warning: true, Message: b.ForgottenWarning()})
 			}
 		}
+
 		missing := slices.IndexFunc(problems, func(p spec.Problem) bool { return p.Path == use.Path && !p.Warning })
 		if why := im.withheld(use.Image); why != "" && missing >= 0 {
 			problems[missing].Message += ". " + why
 		} else if b := programs.Of(use.Exec); b != nil && im.ranWithoutBeforeDeletion(b) {
-			problems = append(problems, spec.Problem{Path: use.Path, Warning: true, Message: "the container will run its own command, as it did before the set was deleted"})
+			problems = append(problems, spec.Problem{
+				Path: use.Path, Warning: true,
+				Message: "the container will run its own command, as it did before the set was deleted",
+			})
 		}
+
 		// Other namespaces are not searched, because the caller may not be allowed to see them.
 		if spec.ByImage(StoredPrograms(im.view, spec.DefaultNS))(use.Image) != nil {
 			problems = append(problems, spec.ProgramElsewhere(use, spec.DefaultNS, im.set.Metadata.Namespace))
