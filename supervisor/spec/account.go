@@ -76,8 +76,11 @@ func CheckAccount(name string, role Role, namespaces []string, kind string) erro
 	if kind != AccountToken && kind != AccountCertificate {
 		return fmt.Errorf("unknown account kind %q: expected token or certificate", kind)
 	}
+
 	if len(namespaces) > MaxAccountNamespaces {
-		return fmt.Errorf("an account can list at most %d namespaces, but %d were specified. To allow all namespaces, omit the list", MaxAccountNamespaces, len(namespaces))
+		return fmt.Errorf(
+			"an account can list at most %d namespaces, but %d were specified. To allow all namespaces, omit the list",
+			MaxAccountNamespaces, len(namespaces))
 	}
 	for i, ns := range namespaces {
 		if err := CheckLabel(ns); err != nil {

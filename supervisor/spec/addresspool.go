@@ -31,6 +31,7 @@ func (p AddressPool) Check() error {
 	case p.IPv6 == "":
 		return nil
 	}
+
 	v6, err := netip.ParsePrefix(p.IPv6)
 	switch {
 	case err != nil || v6.Addr().Unmap().Is4() || !v6.Addr().IsGlobalUnicast():

@@ -38,9 +38,13 @@ func (r LabelRule) Holds(labels map[string]string) bool {
 	case "Exists", "DoesNotExist":
 		return has == (r.Operator == "Exists")
 	}
+
 	bound, ok := r.bound()
 	n, err := strconv.Atoi(value)
-	return ok && err == nil && ((r.Operator == "Gt" && n > bound) || (r.Operator == "Lt" && n < bound))
+	if !ok || err != nil {
+		return false
+	}
+	return (r.Operator == "Gt" && n > bound) || (r.Operator == "Lt" && n < bound)
 }
 
 // bound is the number that Gt and Lt compare with.

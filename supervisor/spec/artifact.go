@@ -86,19 +86,21 @@ func (a Artifact) CheckKey(namespace, revision string) string {
 var (
 	sha256Sum = regexp.MustCompile(`^[0-9a-fA-F]{64}$`)
 	// credentialParameter matches the query parameters of signed URLs and access tokens.
-	credentialParameter = regexp.MustCompile(`(?i)(?:^|[&;])[\w.-]*(?:token|signature|sig|secret|password|passwd|credential|auth|authorization|(?:api|access)[_-]?key)=`)
+	credentialParameter = regexp.MustCompile(
+		`(?i)(?:^|[&;])[\w.-]*(?:token|signature|sig|secret|password|passwd|credential|auth|authorization|(?:api|access)[_-]?key)=`)
 )
 
 // checkDownloadURL validates the URL of an artifact, or a prefix of such URLs. Its errors do not quote the URL, which may
 // contain credentials.
 func checkDownloadURL(text string) error {
 	u, err := url.Parse(text)
+	isHTTP := err == nil && (u.Scheme == "http" || u.Scheme == "https")
 	switch {
 	case text == "":
 		return errors.New("a URL is required")
 	case len(text) > maxArtifactURL:
 		return fmt.Errorf("the URL is too long (%d characters, maximum %d)", len(text), maxArtifactURL)
-	case err != nil || (u.Scheme != "http" && u.Scheme != "https") || u.Hostname() == "" || strings.ContainsAny(text, " #"):
+	case !isHTTP || u.Hostname() == "" || strings.ContainsAny(text, " #"):
 		return errors.New("invalid URL (expected https://HOST/PATH or http://HOST/PATH, without spaces or a fragment)")
 	case u.User != nil || credentialParameter.MatchString(u.RawQuery):
 		return errors.New("the URL must not contain a user name, password, token or signature, because anyone who can read the definition can see the URL. " +
@@ -111,6 +113,7 @@ func (v *validator) artifacts(s *StatefulSetSpec) {
 	if !v.atMost("spec.artifacts", len(s.Artifacts), maxArtifacts) {
 		return
 	}
+
 	seen := map[string]bool{}
 	for i, a := range s.Artifacts {
 		at := indexed("spec.artifacts", i)
@@ -127,10 +130,12 @@ func (v *validator) artifacts(s *StatefulSetSpec) {
 			v.oneOf(at+".format", a.Format, FormatFile, FormatTar, FormatTarGz, FormatTarBz2, FormatTarXz, FormatTarZst, FormatZip)
 		}
 	}
+
 	for i, p := range s.Processes {
 		for j, f := range p.Files {
 			if strings.HasPrefix(f.Path, "${artifact") {
-				v.bad(fmt.Sprintf("spec.processes[%d].files[%d].path", i, j), "cannot put a file into an artifact's directory, because that directory is read-only. Use a volume or a scratch directory")
+				v.bad(fmt.Sprintf("spec.processes[%d].files[%d].path", i, j),
+					"cannot put a file into an artifact's directory, because that directory is read-only. Use a volume or a scratch directory")
 			}
 		}
 	}

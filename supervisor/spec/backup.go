@@ -135,7 +135,9 @@ func cloneBackups(all []Backup) []Backup {
 	all = slices.Clone(all)
 	for i := range all {
 		b := &all[i]
-		b.Command, b.Timeout, b.Limits = slices.Clone(b.Command), clonePtr(b.Timeout), cloneLimits(b.Limits)
+		b.Command = slices.Clone(b.Command)
+		b.Timeout = clonePtr(b.Timeout)
+		b.Limits = cloneLimits(b.Limits)
 	}
 	return all
 }
@@ -145,6 +147,7 @@ func (v *validator) backups(at string, ps []Process, raw bool) {
 	hasRoles := slices.ContainsFunc(ps, func(p Process) bool {
 		return p.Role != nil || p.Replication != nil || (raw && p.Runtime() == EmulatedImage)
 	})
+
 	for i, p := range ps {
 		at := indexed(at, i) + ".backups"
 		if i > 0 && len(p.Backups) > 0 {
@@ -154,6 +157,7 @@ func (v *validator) backups(at string, ps []Process, raw bool) {
 		if !v.atMost(at, len(p.Backups), maxBackups) {
 			continue
 		}
+
 		names := map[string]bool{}
 		for j, b := range p.Backups {
 			at := fmt.Sprintf("%s[%d]", at, j)

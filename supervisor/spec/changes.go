@@ -34,6 +34,7 @@ func (t Template) Changes(other Template) []string {
 			out = append(out, cmp.Or(setFields[k].label, k))
 		}
 	}
+
 	if len(out) == 0 && t.Notified() != other.Notified() {
 		out = append(out, "notify probes")
 	}
@@ -79,15 +80,20 @@ func (t Template) restartFields() Template {
 		for _, k := range p.Probes() {
 			*k.At = nil
 		}
-		p.Hooks, p.Backups, p.Stop, p.Restart = nil, nil, Stop{}, Restart{}
+		p.Hooks = nil
+		p.Backups = nil
+		p.Stop = Stop{}
+		p.Restart = Restart{}
 		c.Processes[i] = p
 	}
+
 	c.Init = slices.Clone(t.Init)
 	for i, s := range c.Init {
 		if s.Timeout != nil && *s.Timeout == NoInitTimeout { // removing the default timeout must not restart members
 			c.Init[i].Timeout = new(DefaultInitTimeout)
 		}
 	}
+
 	if t.Shape != nil {
 		shape := Shape{Service: t.Shape.Service, Volumes: []VolumeSpec{}}
 		for _, name := range t.Shape.volumeNames() {
@@ -131,6 +137,7 @@ func namedChanges(what string, a, b json.RawMessage) []string {
 			}
 		}
 	}
+
 	if len(out) == 0 && !slices.Equal(order, orderNow) {
 		out = append(out, what+" order")
 	}

@@ -33,7 +33,8 @@ const MaxArgument = 128 << 10
 // argument rejects a string that Linux cannot pass to a program. Templates are not measured, as they may render shorter.
 func (v *validator) argument(at, s string) {
 	if len(s) >= MaxArgument && !strings.Contains(s, "${") && !strings.Contains(s, "%{") {
-		v.bad(at, "the value is too long (%d bytes). Linux requires each argument and environment variable to be smaller than %d KiB. Use a file instead", len(s), MaxArgument>>10)
+		v.bad(at, "the value is too long (%d bytes). "+
+			"Linux requires each argument and environment variable to be smaller than %d KiB. Use a file instead", len(s), MaxArgument>>10)
 	}
 	if strings.ContainsRune(s, 0) {
 		v.bad(at, "must not contain a NUL character")
@@ -154,10 +155,15 @@ func distance(a, b string) int {
 	if len(a) > 64 || len(b) > 64 {
 		return 64
 	}
-	prev2, prev, cur := make([]int, len(b)+1), make([]int, len(b)+1), make([]int, len(b)+1)
+
+	// Each row of the table depends only on the two before it.
+	prev2 := make([]int, len(b)+1)
+	prev := make([]int, len(b)+1)
+	cur := make([]int, len(b)+1)
 	for j := range prev {
 		prev[j] = j
 	}
+
 	for i := 1; i <= len(a); i++ {
 		cur[0] = i
 		for j := 1; j <= len(b); j++ {
@@ -166,7 +172,8 @@ func distance(a, b string) int {
 				cost = 0
 			}
 			cur[j] = min(prev[j]+1, cur[j-1]+1, prev[j-1]+cost)
-			if i > 1 && j > 1 && a[i-1] == b[j-2] && a[i-2] == b[j-1] {
+			swapped := i > 1 && j > 1 && a[i-1] == b[j-2] && a[i-2] == b[j-1]
+			if swapped {
 				cur[j] = min(cur[j], prev2[j-2]+1)
 			}
 		}

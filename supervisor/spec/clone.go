@@ -18,6 +18,7 @@ func (s StatefulSetSpec) Clone() StatefulSetSpec {
 	s.Volumes = slices.Clone(s.Volumes)
 	s.Scratch = slices.Clone(s.Scratch)
 	s.Artifacts = slices.Clone(s.Artifacts)
+
 	s.Init = slices.Clone(s.Init)
 	for i := range s.Init {
 		s.Init[i] = cloneInit(s.Init[i])
@@ -31,15 +32,21 @@ func (s StatefulSetSpec) Clone() StatefulSetSpec {
 
 // Clone returns a deep copy.
 func (p ProgramSpec) Clone() ProgramSpec {
-	p.Command, p.Args, p.Env = slices.Clone(p.Command), slices.Clone(p.Args), slices.Clone(p.Env)
+	p.Command = slices.Clone(p.Command)
+	p.Args = slices.Clone(p.Args)
+	p.Env = slices.Clone(p.Env)
 	p.SupplementaryGroups = slices.Clone(p.SupplementaryGroups)
 	p.MountUsers = slices.Clone(p.MountUsers)
-	p.Scripts, p.Directories, p.Capabilities = slices.Clone(p.Scripts), slices.Clone(p.Directories), slices.Clone(p.Capabilities)
+	p.Scripts = slices.Clone(p.Scripts)
+	p.Directories = slices.Clone(p.Directories)
+	p.Capabilities = slices.Clone(p.Capabilities)
 	p.Init = slices.Clone(p.Init)
 	for i := range p.Init {
 		p.Init[i] = cloneInit(p.Init[i])
 	}
-	p.Files, p.Ports, p.Scratch = slices.Clone(p.Files), slices.Clone(p.Ports), slices.Clone(p.Scratch)
+	p.Files = slices.Clone(p.Files)
+	p.Ports = slices.Clone(p.Ports)
+	p.Scratch = slices.Clone(p.Scratch)
 	p.Replication = cloneProgramReplication(p.Replication)
 	for _, probe := range []**Probe{&p.Startup, &p.Readiness, &p.Liveness, &p.Role, &p.MayStop} {
 		*probe = cloneProbe(*probe)
@@ -76,7 +83,9 @@ func cloneProcess(p Process) Process {
 	}
 	p.Hooks = maps.Clone(p.Hooks)
 	for name, h := range p.Hooks {
-		h.Command, h.HTTP, h.Timeout = slices.Clone(h.Command), cloneHTTP(h.HTTP), clonePtr(h.Timeout)
+		h.Command = slices.Clone(h.Command)
+		h.HTTP = cloneHTTP(h.HTTP)
+		h.Timeout = clonePtr(h.Timeout)
 		p.Hooks[name] = h
 	}
 	p.Backups, p.Replication = cloneBackups(p.Backups), cloneReplication(p.Replication)
@@ -91,7 +100,9 @@ func cloneProcess(p Process) Process {
 
 func cloneLimits(l *Limits) *Limits {
 	if l = clonePtr(l); l != nil {
-		l.Core, l.Nice, l.OOMScore = clonePtr(l.Core), clonePtr(l.Nice), clonePtr(l.OOMScore)
+		l.Core = clonePtr(l.Core)
+		l.Nice = clonePtr(l.Nice)
+		l.OOMScore = clonePtr(l.OOMScore)
 		l.Rlimits = maps.Clone(l.Rlimits)
 	}
 	return l
@@ -103,8 +114,12 @@ func cloneProbe(p *Probe) *Probe {
 	}
 	c := *p
 	c.Exec = slices.Clone(p.Exec)
-	c.TCP, c.GRPC, c.HTTP = clonePtr(p.TCP), clonePtr(p.GRPC), cloneHTTP(p.HTTP)
-	c.Period, c.Timeout, c.StopTimeout = clonePtr(p.Period), clonePtr(p.Timeout), clonePtr(p.StopTimeout)
+	c.TCP = clonePtr(p.TCP)
+	c.GRPC = clonePtr(p.GRPC)
+	c.HTTP = cloneHTTP(p.HTTP)
+	c.Period = clonePtr(p.Period)
+	c.Timeout = clonePtr(p.Timeout)
+	c.StopTimeout = clonePtr(p.StopTimeout)
 	return &c
 }
 

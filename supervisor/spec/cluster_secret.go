@@ -78,6 +78,7 @@ func ValidateSecret(s *Secret) []Problem {
 	if slices.ContainsFunc(slices.Collect(maps.Keys(s.Data)), func(key string) bool { return !IsDataKey(key) }) {
 		v.bad("data", "a key is invalid (use letters, digits, '-', '_' and '.', and do not start with '..')")
 	}
+
 	size := 0
 	for _, value := range s.Data {
 		size += len(value)
@@ -219,7 +220,8 @@ func (v *validator) inArgs(at string, e EnvVar) {
 	case !e.IsSecret():
 		v.bad(at+".inArgs", "the inArgs field is valid only with fromSecret, fromFile or fromDir. For other variables, use ${env.NAME}")
 	default:
-		v.warn(at, "this secret is inserted into the program's arguments, where other users of the host can see it in process listings. If the program can read a variable or a file, use that instead")
+		v.warn(at, "this secret is inserted into the program's arguments, where other users of the host can see it in process listings. "+
+			"If the program can read a variable or a file, use that instead")
 	}
 }
 

@@ -93,6 +93,7 @@ func (s *StatefulSetSpec) setDefaults() {
 	setZero(&s.OnNodeLoss, Fence)
 	setZero(&s.Network.Resolve, ResolvePrivate)
 	setZero(&s.Placement.Spread, DefaultSpread)
+
 	for i := range s.Volumes {
 		setZero(&s.Volumes[i].Mode, DefaultVolumeMode)
 	}
@@ -125,10 +126,12 @@ func defaultProcess(p *Process) {
 	for i := range p.Files {
 		setZero(&p.Files[i].Mode, DefaultFileMode)
 	}
+
 	defaultProbes(p)
 	defaultHooks(p)
 	defaultBackups(p)
 	defaultReplication(p)
+
 	if name, ok := SignalName(p.Stop.Signal); ok {
 		p.Stop.Signal = name
 	}

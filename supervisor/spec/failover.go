@@ -142,17 +142,21 @@ func (p ProgramSpec) WithFailover() ProgramSpec {
 	if r == nil {
 		return p
 	}
+
 	if len(r.Command) > 0 {
 		p.Command = r.Command
 	}
 	if len(r.Args) > 0 {
 		p.Args = r.Args
 	}
+
 	p.Scripts = overlay(r.Scripts, p.Scripts, func(s Script) string { return s.Name })
 	p.Env = fillEnv(r.Env, p.Env)
 	defaultPorts(r.Ports)
 	p.Ports = overlay(r.Ports, p.Ports, func(port Port) string { return port.Name })
-	p.Startup, p.Readiness, p.Role = cmp.Or(r.Startup, p.Startup), cmp.Or(r.Readiness, p.Readiness), nil
+	p.Startup = cmp.Or(r.Startup, p.Startup)
+	p.Readiness = cmp.Or(r.Readiness, p.Readiness)
+	p.Role = nil
 	p.Stop = Stop{Signal: cmp.Or(r.Stop.Signal, p.Stop.Signal), Timeout: cmp.Or(r.Stop.Timeout, p.Stop.Timeout)}
 	return p
 }
@@ -253,8 +257,12 @@ func cloneReplication(r *Replication) *Replication {
 func cloneProgramReplication(r *ProgramReplication) *ProgramReplication {
 	if r = clonePtr(r); r != nil {
 		r.Replication = *cloneReplication(&r.Replication)
-		r.Command, r.Args, r.Scripts = slices.Clone(r.Command), slices.Clone(r.Args), slices.Clone(r.Scripts)
-		r.Env, r.Ports, r.Stop.Timeout = slices.Clone(r.Env), slices.Clone(r.Ports), clonePtr(r.Stop.Timeout)
+		r.Command = slices.Clone(r.Command)
+		r.Args = slices.Clone(r.Args)
+		r.Scripts = slices.Clone(r.Scripts)
+		r.Env = slices.Clone(r.Env)
+		r.Ports = slices.Clone(r.Ports)
+		r.Stop.Timeout = clonePtr(r.Stop.Timeout)
 		r.Startup, r.Readiness = cloneProbe(r.Startup), cloneProbe(r.Readiness)
 	}
 	return r

@@ -15,7 +15,8 @@ func WithNamespace(command, ns string) string {
 }
 
 // hint matches a supctl command about one object of a namespace, up to that object's name.
-var hint = regexp.MustCompile(`supctl (?:(?:explain|logs|restart|wait|rollout [a-z]+|events --for) [a-z0-9][a-z0-9./-]*|volume [a-z-]+ [a-z0-9-]+-[0-9][\w.-]*)`)
+var hint = regexp.MustCompile(
+	`supctl (?:(?:explain|logs|restart|wait|rollout [a-z]+|events --for) [a-z0-9][a-z0-9./-]*|volume [a-z-]+ [a-z0-9-]+-[0-9][\w.-]*)`)
 
 // HintsIn adds -n to the supctl commands in a message about namespace ns, unless they have it. It is for text that was
 // stored or written by another node, such as events and the messages of members. New text uses WithNamespace.

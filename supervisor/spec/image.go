@@ -97,5 +97,6 @@ func (s *StatefulSetSpec) Images() []ImageUse {
 // ProgramElsewhere warns that the Program for an image is in a different namespace from the set.
 func ProgramElsewhere(use ImageUse, is, wanted string) Problem {
 	return Problem{Path: use.Path, Warning: true, Message: fmt.Sprintf(
-		"the Program for %q is in namespace %s and applies only to sets in that namespace. To use it for this set, apply the Program in namespace %s", use.Image, is, wanted)}
+		"the Program for %q is in namespace %s and applies only to sets in that namespace. "+
+			"To use it for this set, apply the Program in namespace %s", use.Image, is, wanted)}
 }

@@ -160,6 +160,7 @@ func ValidateNamespace(n *Namespace) []Problem {
 		v.bad("metadata.namespace", "must not be set, because a Namespace is a cluster-wide object")
 	}
 	v.meta(Meta{Namespace: DefaultNS, Labels: n.Metadata.Labels, Annotations: n.Metadata.Annotations})
+
 	v.allowedIDs("spec.users", s.Users)
 	v.allowedIDs("spec.groups", s.Groups)
 	v.capabilities("spec.capabilities", s.Capabilities)
@@ -190,6 +191,7 @@ func (v *validator) quota(q Quota) {
 	if n := q.Events; n != nil && (*n < minKeptEvents || *n > maxKeptEvents) {
 		v.bad("spec.quota.events", "must be between %d and %d", minKeptEvents, maxKeptEvents)
 	}
+
 	_, err := CPUMilli(q.CPU)
 	v.err("spec.quota.cpu", err)
 	_, err = q.Memory.Bytes()

@@ -21,6 +21,7 @@ func Needs(annotations map[string]string, replicas int) (int, bool) {
 
 func (v *validator) needs(annotations map[string]string) {
 	if _, ok := Needs(annotations, 0); !ok && annotations[AnnotationNeeds] != "" {
-		v.warn("metadata.annotations", "%s is ignored because its value %q is invalid. Use a number, majority or all", AnnotationNeeds, annotations[AnnotationNeeds])
+		v.warn("metadata.annotations",
+			"%s is ignored because its value %q is invalid. Use a number, majority or all", AnnotationNeeds, annotations[AnnotationNeeds])
 	}
 }

@@ -66,7 +66,9 @@ func RestartsOn(annotations map[string]string, c Change) bool {
 func (v *validator) restartOnChange(annotations map[string]string) {
 	for _, word := range restartOnChange(annotations) {
 		if c := Change(word); c != ChangedPrograms && c != ChangedSecrets {
-			v.warn("metadata.annotations", "%q in %s is ignored. Use %s, %s or both, separated by a comma", word, AnnotationRestartOnChange, ChangedPrograms, ChangedSecrets)
+			v.warn("metadata.annotations",
+				"%q in %s is ignored. Use %s, %s or both, separated by a comma",
+				word, AnnotationRestartOnChange, ChangedPrograms, ChangedSecrets)
 		}
 	}
 }

@@ -47,7 +47,8 @@ func (e Exec) AsRoot() bool { return e.User == "root" || strings.Trim(e.User, "0
 func (r *resolver) resolvePrivileges(at, user string, p *Privileges) {
 	root := Exec{User: user}.AsRoot()
 	if root && p.NonRoot {
-		r.problem(at+".nonRoot", "a non-root user is required, but neither the definition nor a Program specifies one. Set the user field (runAsUser in a Kubernetes manifest)")
+		r.problem(at+".nonRoot", "a non-root user is required, but neither the definition nor a Program specifies one. "+
+			"Set the user field (runAsUser in a Kubernetes manifest)")
 	}
 	if root && len(p.RootCapabilities) > 0 {
 		p.Capabilities = p.RootCapabilities

@@ -21,11 +21,13 @@ func ResolveAs(user string, set StatefulSetSpec, programs func(name string) *Pro
 	if problems := mergedTooLarge(&set, programs); len(problems) > 0 {
 		return Template{}, problems
 	}
+
 	r := resolver{programs: programs, set: &set}
 	t := Template{Scratch: slices.Clone(set.Scratch)}
 	for _, f := range setFields {
 		f.save(&t, &set)
 	}
+
 	for i, p := range set.Processes {
 		path := fmt.Sprintf("spec.processes[%d]", i)
 		p = cloneProcess(p)
@@ -44,6 +46,8 @@ func ResolveAs(user string, set StatefulSetSpec, programs func(name string) *Pro
 		defaultProcess(&p)
 		t.Processes = append(t.Processes, p)
 	}
+
+	// The set's own init steps follow those that the Programs have added.
 	for i, s := range set.Init {
 		s = cloneInit(s)
 		if prog := r.program(fmt.Sprintf("spec.init[%d]", i), &s.Exec); prog != nil {
@@ -58,6 +62,7 @@ func ResolveAs(user string, set StatefulSetSpec, programs func(name string) *Pro
 	for i := range t.Init {
 		defaultInit(&t.Init[i])
 	}
+
 	if len(r.problems) == 0 { // otherwise these checks would only repeat that a Program is missing
 		r.resolveUsers(&t, user)
 		r.check(t)
@@ -113,13 +118,15 @@ func (r *resolver) check(t Template) {
 	seen := map[string]bool{}
 	for _, s := range t.Init {
 		if seen[s.Name] {
-			r.problem("spec.init", "duplicate init step name %q (Programs can add their own steps). Steps with once: true are tracked by name, so rename one of the steps", s.Name)
+			r.problem("spec.init", "duplicate init step name %q (Programs can add their own steps). "+
+				"Steps with once: true are tracked by name, so rename one of the steps", s.Name)
 		}
 		seen[s.Name] = true
 		if s.Once && len(r.set.Volumes) == 0 {
 			r.problem("spec.volumes", "init step %q requires a volume because it has once: true, but the set has no volumes", s.Name)
 		}
 	}
+
 	v := &validator{volumes: volumeNames(r.set.Volumes, t.Scratch)}
 	v.scratch("spec.scratch", t.Scratch, r.set.Volumes)
 	v.processes("spec.processes", t.Processes, false)
@@ -127,6 +134,7 @@ func (r *resolver) check(t Template) {
 	if r.set.Failover != nil {
 		v.mergedFailover(t)
 	}
+
 	for _, p := range v.problems {
 		if !p.Warning && !slices.Contains(r.problems, p) {
 			r.problems = append(r.problems, p)
@@ -142,11 +150,13 @@ func fill(p *Process, prog *ProgramSpec) {
 	if len(p.Command) == 0 || prog.OverrideCommand || len(prog.Scripts) == 0 {
 		fillProbe(&p.Startup, prog.Startup)
 	}
+
 	fillExec(&p.Exec, prog)
 	setZero(&p.Output, prog.Output)
 	p.Ports = fillPorts(p.Ports, prog.Ports)
 	p.Files = overlay(p.Files, prog.Files, func(f File) string { return f.Path })
 	p.MountUsers = append(p.MountUsers, prog.MountUsers...)
+
 	fillProbe(&p.Readiness, prog.Readiness)
 	fillProbe(&p.Liveness, prog.Liveness)
 	fillProbe(&p.Role, prog.Role)
@@ -168,6 +178,7 @@ func fillExec(e *Exec, prog *ProgramSpec) {
 	default:
 		e.Command, e.Args = slices.Clone(prog.Command), slices.Clone(prog.Args)
 	}
+
 	e.Env = fillEnv(e.Env, prog.Env)
 	if e.User == "" { // the Program's groups belong to the Program's user
 		e.User = prog.User

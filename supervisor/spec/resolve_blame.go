@@ -58,6 +58,8 @@ func (b blame) step(set StatefulSetSpec, t Template, i int) Problem {
 	if own := i - (len(t.Init) - len(set.Init)); own >= 0 {
 		return b.process(indexed("spec.init", own), Process{Exec: set.Init[own].Exec}, Process{Exec: step.Exec})
 	}
+
+	// The step belongs to one of the Programs, whose steps are in the order of the processes.
 	for n, p := range set.Processes {
 		prog := b.programs(p.Image)
 		if prog == nil {
@@ -113,6 +115,7 @@ func (b blame) origin(own, merged Process, prog *ProgramSpec) (field string, wri
 		}
 		return "file " + name, false
 	}
+
 	for _, k := range own.Probes() {
 		if k.Name == b.field {
 			return b.within(), *k.At != nil

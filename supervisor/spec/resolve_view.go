@@ -51,6 +51,7 @@ func (v *view) addMounts(t *Template) []File {
 	if v.prog.PrivateTmp && !v.mounts("/tmp") && !v.mounts("/var/tmp") {
 		v.privileges.PrivateTmp = true
 	}
+
 	if len(v.prog.Scripts)+len(v.prog.Directories) == 0 {
 		return nil
 	}

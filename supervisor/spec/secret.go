@@ -84,7 +84,8 @@ func IsVarName(name string) bool {
 func (v *validator) envDir(at string, e EnvVar) {
 	v.err(at+".fromDir", checkAbsolute(e.FromDir))
 	if e.Name != "" || e.Value != "" || e.FromFile != "" {
-		v.bad(at+".fromDir", "fromDir cannot be combined with the name, value or fromFile fields, because the files in the directory provide the names and values")
+		v.bad(at+".fromDir", "fromDir cannot be combined with the name, value or fromFile fields, "+
+			"because the files in the directory provide the names and values")
 	}
 	if e.Prefix != "" && !IsVarName(e.Prefix) {
 		v.bad(at+".prefix", "%q is not a valid prefix for environment variable names", e.Prefix)

@@ -45,6 +45,7 @@ func ValidateProgram(p *Program) []Problem {
 	}
 	v.meta(p.Metadata)
 	v.err("metadata.name", CheckProgramName(p.Metadata.Name))
+
 	s := &p.Spec
 	proc := Process{
 		Name: "main", Output: s.Output, Ports: s.Ports, Files: s.Files, MountUsers: s.MountUsers, Privileges: Privileges{Capabilities: s.Capabilities},
@@ -58,6 +59,7 @@ func ValidateProgram(p *Program) []Problem {
 		*k.At = cloneProbe(*k.At)
 	}
 	defaultProbes(&proc)
+
 	v.process("spec", &proc, true, map[string]string{}, map[string]string{})
 	v.init("spec.init", s.Init)
 	v.scratch("spec.scratch", s.Scratch, nil)
@@ -147,7 +149,9 @@ func (v *validator) labels(path string, labels map[string]string) {
 			v.bad(path, "%q is not a valid label key (use letters, digits, '-', '_' and '.', with an optional DOMAIN/ prefix)", k)
 		}
 		if !labelValue.MatchString(labels[k]) {
-			v.bad(path+"."+k, "%q is not a valid label value (use up to 63 letters, digits, '-', '_' and '.', and start and end with a letter or digit)", labels[k])
+			v.bad(path+"."+k,
+				"%q is not a valid label value (use up to 63 letters, digits, '-', '_' and '.', and start and end with a letter or digit)",
+				labels[k])
 		}
 	}
 }
@@ -173,22 +177,27 @@ func (v *validator) set(name string, s *StatefulSetSpec) {
 	v.oneOf("spec.volumeRetention.whenScaled", s.VolumeRetention.WhenScaled, Retain, Delete)
 	v.oneOf("spec.volumeRetention.whenDeleted", s.VolumeRetention.WhenDeleted, Retain, Delete)
 	v.oneOf("spec.onNodeLoss", s.OnNodeLoss, Keep, Fence)
+
 	if s.Network.Mode != "" {
 		v.oneOf("spec.network.mode", s.Network.Mode, NetworkMember, NetworkNode, NetworkPool)
 	}
 	if s.Network.Mode == NetworkPool && s.Network.Resolve == ResolveHost {
-		v.bad("spec.network.resolve", "resolve: Host cannot be combined with mode: Pool. In Pool mode, a member has its own localhost and cannot reach the resolver on the host's localhost. Remove the resolve field, or use mode: Node")
+		v.bad("spec.network.resolve", "resolve: Host cannot be combined with mode: Pool. "+
+			"In Pool mode, a member has its own localhost and cannot reach the resolver on the host's localhost. "+
+			"Remove the resolve field, or use mode: Node")
 	}
 	v.oneOf("spec.network.resolve", s.Network.Resolve, ResolvePrivate, ResolveHost)
 	if s.Isolation != "" {
 		v.oneOf("spec.isolation", s.Isolation, IsolationPrivate, IsolationHost)
 	}
+
 	v.labels("spec.placement.nodeSelector", s.Placement.NodeSelector)
 	v.notNegative("spec.placement.maxPerNode", int64(s.Placement.MaxPerNode))
 	if sp := s.Placement.Spread; sp != DefaultSpread && !labelKey.MatchString(sp) {
 		v.bad("spec.placement.spread", "invalid value %q (expected \"node\" or the key of a node label)", sp)
 	}
 	v.affinity("spec.placement", s.Placement)
+
 	v.volumeSpecs("spec.volumes", s.Volumes)
 	v.singleVolumes(s)
 	v.scratch("spec.scratch", s.Scratch, s.Volumes)
@@ -196,9 +205,12 @@ func (v *validator) set(name string, s *StatefulSetSpec) {
 	v.init("spec.init", s.Init)
 	for i, step := range s.Init {
 		if step.Once && len(s.Volumes) == 0 {
-			v.bad(fmt.Sprintf("spec.init[%d].once", i), "a step with once: true records its completion in the member's volumes, but the set has no volumes. Add a volume, or remove the once field")
+			v.bad(fmt.Sprintf("spec.init[%d].once", i),
+				"a step with once: true records its completion in the member's volumes, but the set has no volumes. "+
+					"Add a volume, or remove the once field")
 		}
 	}
+
 	v.processes("spec.processes", s.Processes, true)
 	if (Template{Processes: s.Processes}).Hooked(HookPosition) && len(s.Volumes) == 0 {
 		v.bad("spec.processes[0].hooks."+HookPosition, "the position hook reports how up to date a member's volumes are, but the set has no volumes")
@@ -213,7 +225,8 @@ func (v *validator) singleVolumes(s *StatefulSetSpec) {
 	for i, vol := range s.Volumes {
 		if vol.Single && s.Replicas != nil && *s.Replicas > 1 {
 			v.bad(fmt.Sprintf("spec.volumes[%d].single", i), "%d members cannot share the single volume %s. Keep replicas at 1, "+
-				"or give each member its own volume by removing single: true (in a Kubernetes manifest, use a volumeClaimTemplate with that name)", *s.Replicas, vol.Name)
+				"or give each member its own volume by removing single: "+
+				"true (in a Kubernetes manifest, use a volumeClaimTemplate with that name)", *s.Replicas, vol.Name)
 		}
 	}
 }
@@ -224,7 +237,8 @@ func (v *validator) fence(s *StatefulSetSpec) {
 		return
 	}
 	if len(s.Volumes) > 0 && s.Failover == nil {
-		v.warn("spec.onNodeLoss", "with onNodeLoss: Fence, a member stops when its node loses contact with the leader, but it cannot start on another node because its volumes are on the lost node")
+		v.warn("spec.onNodeLoss", "with onNodeLoss: Fence, a member stops when its node loses contact with the leader, "+
+			"but it cannot start on another node because its volumes are on the lost node")
 	}
 	for i, p := range s.Processes {
 		if t := p.Stop.Timeout; t != nil && *t > FenceGrace && *t != DefaultStopTimeout {
@@ -242,6 +256,7 @@ func (v *validator) updateStrategy(s *StatefulSetSpec) {
 	if o == nil {
 		return
 	}
+
 	if s.UpdateStrategy.Type != RollingUpdate {
 		v.bad(at+".rollingUpdate", "rollingUpdate is valid only with type RollingUpdate, but the type is %s", s.UpdateStrategy.Type)
 	}
@@ -250,6 +265,7 @@ func (v *validator) updateStrategy(s *StatefulSetSpec) {
 		v.err(at+".rollingUpdate.roleLast", CheckLabel(o.RoleLast))
 		v.roleLast(at+".rollingUpdate.roleLast", s)
 	}
+
 	if o.MaxUnavailable == "" {
 		return
 	}
@@ -269,6 +285,7 @@ func (v *validator) setNames(name string, s *StatefulSetSpec) {
 	if s.Ordinals != nil {
 		start = s.Ordinals.Start
 	}
+
 	if replicas < 0 || replicas > maxReplicas {
 		v.bad("spec.replicas", "must be between 0 and %d, got %d", maxReplicas, replicas)
 		replicas = 1
@@ -277,17 +294,21 @@ func (v *validator) setNames(name string, s *StatefulSetSpec) {
 		v.bad("spec.ordinals.start", "must be between 0 and %d, got %d", maxOrdinal, start)
 		start = 0
 	}
+
 	if err := CheckLabel(name); err != nil {
 		v.err("metadata.name", err)
 		return
 	}
+
 	last := start + max(replicas, 1) - 1
 	if m := MemberName(name, last); len(m) > MaxLabel {
 		v.bad("metadata.name", "member name %q is too long (%d characters, maximum %d). Shorten the set's name by %d", m, len(m), MaxLabel, len(m)-MaxLabel)
 	}
 	for i, vol := range s.Volumes {
 		if c := VolumeName(vol.Name, name, last); len(c) > MaxLabel {
-			v.bad(fmt.Sprintf("spec.volumes[%d].name", i), "full volume name %q is too long (%d characters, maximum %d). Shorten the name of the volume or the set by %d", c, len(c), MaxLabel, len(c)-MaxLabel)
+			v.bad(fmt.Sprintf("spec.volumes[%d].name", i),
+				"full volume name %q is too long (%d characters, maximum %d). Shorten the name of the volume or the set by %d",
+				c, len(c), MaxLabel, len(c)-MaxLabel)
 		}
 	}
 }
@@ -317,6 +338,7 @@ func (v *validator) volumeSpecs(at string, vols []VolumeSpec) {
 		if vol.MountPath != "" {
 			v.err(p+".mountPath", checkTarget(vol.MountPath))
 		}
+
 		if vol.Owner != "" {
 			user, group, both := strings.Cut(vol.Owner, ":")
 			if user != "" {
@@ -368,6 +390,8 @@ func (v *validator) mountTargets(at string, t Template, vols []VolumeSpec) {
 			v.target(fmt.Sprintf("%s.scratch[%d].mountPath", at, i), s.Name, s.MountPath, common)
 		}
 	}
+
+	// Each process and init step has its own mounts in addition to the common ones.
 	own := func(at string, mounts []Mount, p Privileges) {
 		seen := maps.Clone(common)
 		if p.PrivateTmp {
@@ -378,6 +402,7 @@ func (v *validator) mountTargets(at string, t Template, vols []VolumeSpec) {
 			v.target(fmt.Sprintf("%s.mounts[%d].mountPath", at, i), m.Volume, m.MountPath, seen)
 		}
 	}
+
 	for i, s := range t.Init {
 		own(fmt.Sprintf("%s.init[%d]", at, i), s.Mounts, s.Privileges)
 	}

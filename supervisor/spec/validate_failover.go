@@ -19,6 +19,7 @@ func (v *validator) failover(s *StatefulSetSpec) {
 			v.bad(at, "replication commands run only in a set with failover. Add a failover block, or remove the commands")
 		}
 	}
+
 	if f == nil {
 		return
 	}
@@ -32,6 +33,7 @@ func (v *validator) failover(s *StatefulSetSpec) {
 		_, err := parseSecretRef(f.PasswordSecret)
 		v.err(at+".passwordSecret", err)
 	}
+
 	if len(s.Volumes) == 0 {
 		v.bad(at, "failover requires a volume for the database's data, but the set has no volumes")
 	}
@@ -87,7 +89,8 @@ func (v *validator) mergedFailover(t Template) {
 	v.ownElection(t.Processes)
 	switch r := t.Replication(); {
 	case r == nil:
-		v.bad("spec.failover", "failover requires replication commands, but neither the main process nor its Program defines them. Add a replication block to the main process")
+		v.bad("spec.failover", "failover requires replication commands, but neither the main process nor its Program defines them. "+
+			"Add a replication block to the main process")
 	case len(r.Rejoin) == 0 && t.Processes[0].Runtime() == EmulatedImage:
 		v.bad(at+".rejoin", "a command is required, because Program %q has no replication commands", t.Processes[0].Image)
 	case r.Port == "":

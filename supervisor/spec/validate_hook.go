@@ -18,6 +18,7 @@ func (v *validator) hooks(at string, p *Process) {
 		if _, ok := p.Hooks[HookPosition]; !ok && MomentOf(name) == WhileHeld {
 			v.bad(at, "the %s hook runs only together with a position hook, but the process has none", name)
 		}
+
 		needed, allowsHTTP := "a command", !MomentOf(name).PrecedesStart()
 		if allowsHTTP {
 			needed = "either command or http"
@@ -43,11 +44,14 @@ func (v *validator) hooks(at string, p *Process) {
 		case strings.TrimSpace(h.Command[0]) == "":
 			v.bad(at+".command[0]", "the program name must not be empty")
 		}
+
 		v.arguments(at+".command", h.Command)
 		v.positive(at+".timeout", h.Timeout)
 		v.notNegative(at+".retries", int64(h.Retries))
 		if stop := p.Stop.Timeout; name == HookPreStop && h.Timeout != nil && stop != nil && *h.Timeout > *stop {
-			v.warn(at+".timeout", "the timeout is longer than stop.timeout. The preStop hook is killed after %s, which leaves the process no time to stop", *stop)
+			v.warn(at+".timeout",
+				"the timeout is longer than stop.timeout. The preStop hook is killed after %s, which leaves the process no time to stop",
+				*stop)
 		}
 	}
 }

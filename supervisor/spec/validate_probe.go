@@ -16,6 +16,7 @@ func (v *validator) probe(at, name string, p *Probe) {
 	if p == nil {
 		return
 	}
+
 	answers := name == ProbeRole || name == ProbeMayStop // these probes need a response
 	var kinds []string
 	for _, k := range []struct {
@@ -36,6 +37,7 @@ func (v *validator) probe(at, name string, p *Probe) {
 	case answers && kinds[0] != "exec" && kinds[0] != "http":
 		v.bad(at+"."+kinds[0], "a %s probe must use exec or http, because it needs a response from the process", name)
 	}
+
 	if p.StopTimeout != nil {
 		v.positive(at+".stopTimeout", p.StopTimeout)
 		if name != ProbeStartup && name != ProbeLiveness {
@@ -43,8 +45,10 @@ func (v *validator) probe(at, name string, p *Probe) {
 		}
 	}
 	if p.Notify && strings.HasSuffix(at, ".liveness") && p.FailureThreshold > maxNotifyFailures {
-		v.bad(at+".failureThreshold", "must be at most %d for a notify probe, because supd stops counting missed watchdog pings at that number", maxNotifyFailures)
+		v.bad(at+".failureThreshold",
+			"must be at most %d for a notify probe, because supd stops counting missed watchdog pings at that number", maxNotifyFailures)
 	}
+
 	if len(p.Exec) > 0 && strings.TrimSpace(p.Exec[0]) == "" {
 		v.bad(at+".exec[0]", "the program name must not be empty")
 	}
@@ -138,6 +142,7 @@ func (v *validator) probePorts(at string, p *Process, names map[string]string) {
 			v.portRef(at+"."+k.Name+".grpc.port", g.Port, names)
 		}
 	}
+
 	for _, name := range slices.Sorted(maps.Keys(p.Hooks)) {
 		if h := p.Hooks[name].HTTP; h != nil {
 			v.portRef(at+".hooks."+name+".http.port", h.Port, names)

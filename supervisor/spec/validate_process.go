@@ -15,6 +15,7 @@ func (v *validator) processes(at string, ps []Process, raw bool) {
 	if len(ps) == 0 {
 		v.bad(at, "at least one process is required")
 	}
+
 	names := map[string]bool{}
 	portNames, portNumbers := map[string]string{}, map[string]string{}
 	for i := range ps {
@@ -25,6 +26,7 @@ func (v *validator) processes(at string, ps []Process, raw bool) {
 			v.sidecarHooks(p+".hooks", ps[i].Hooks, ps[0].Name)
 		}
 	}
+
 	v.backups(at, ps, raw)
 	v.onlyOne(at, ps, ProbeRole)
 	v.onlyOne(at, ps, ProbeMayStop)
@@ -43,6 +45,7 @@ func (v *validator) process(at string, p *Process, open bool, portNames, portNum
 	}
 	v.ports(at+".ports", p.Ports, portNames, portNumbers)
 	v.files(at+".files", p.Files)
+
 	for _, k := range p.Probes() {
 		v.probe(at+"."+k.Name, k.Name, *k.At)
 	}
@@ -52,6 +55,7 @@ func (v *validator) process(at string, p *Process, open bool, portNames, portNum
 	} else {
 		v.replication(at+".replication", p.Replication)
 	}
+
 	v.stop(at, p)
 	for i, user := range p.MountUsers {
 		v.err(fmt.Sprintf("%s.mountUsers[%d]", at, i), checkAccount(user))
@@ -102,6 +106,7 @@ func (v *validator) limits(at string, l *Limits) {
 	case l.Memory != "" && n < minMemory:
 		v.bad(at+".memory", "must be at least 1Mi, got %s", l.Memory)
 	}
+
 	if l.Pids < 0 {
 		v.bad(at+".pids", "must not be negative, got %d", l.Pids)
 	}
@@ -146,6 +151,7 @@ func (v *validator) exec(at string, e *Exec, open bool) {
 	if e.IsContainer() {
 		v.err(at+".image", CheckProgramName(e.Image))
 	}
+
 	v.env(at+".env", e.Env)
 	v.accounts(at, e)
 	if e.Umask != "" {
@@ -154,6 +160,7 @@ func (v *validator) exec(at string, e *Exec, open bool) {
 	if d := e.WorkingDir; d != "" && !strings.HasPrefix(d, "/") && !strings.HasPrefix(d, "${") {
 		v.bad(at+".workingDir", "%q is not an absolute path", d)
 	}
+
 	for i, m := range e.Mounts {
 		p := fmt.Sprintf("%s.mounts[%d]", at, i)
 		if m.HostPath != "" || m.HostPathType != "" {
@@ -201,6 +208,7 @@ func (v *validator) env(at string, env Env) {
 			v.envDir(p, e)
 			continue
 		}
+
 		v.optional(p, e.Optional, e.FromFile+e.FromSecret)
 		switch {
 		case !envName.MatchString(e.Name):
@@ -210,8 +218,11 @@ func (v *validator) env(at string, env Env) {
 		case seen[e.Name]:
 			v.bad(p+".name", "variable %s is set more than once", e.Name)
 		case e.Value == HiddenValue:
-			v.bad(p+".value", "the value is a placeholder, because the definition was exported with the viewer role, which hides values. Export it again with the operator role")
+			v.bad(p+".value",
+				"the value is a placeholder, because the definition was exported with the viewer role, which hides values. "+
+					"Export it again with the operator role")
 		}
+
 		seen[e.Name] = true
 		v.argument(p+".value", e.Value)
 		v.fromFile(p, e.FromFile, e.Value != "", "value")
@@ -235,6 +246,7 @@ func (v *validator) ports(at string, ports []Port, names, numbers map[string]str
 		if p.Port < 0 || p.Port > 65535 {
 			v.bad(at+".port", "must be between 1 and 65535, or 0 to assign a port automatically, got %d", p.Port)
 		}
+
 		if p.Name == "" {
 			v.bad(at+".name", "a name is required for an automatically assigned port")
 			continue
@@ -248,6 +260,7 @@ func (v *validator) ports(at string, ports []Port, names, numbers map[string]str
 			continue
 		}
 		names[p.Name] = at
+
 		if p.Port == 0 {
 			continue
 		}
@@ -276,6 +289,7 @@ func (v *validator) files(at string, files []File) {
 		if f.Mode != "" {
 			v.octal(p+".mode", f.Mode, 0o7777)
 		}
+
 		v.fromFile(p, f.FromFile, f.Content != "", "content")
 		v.fromSecret(p, f.FromSecret, f.Content+f.FromFile+f.FromDir != "", "content, fromFile or fromDir")
 		v.optional(p, f.Optional, f.FromFile+f.FromDir+f.FromSecret)

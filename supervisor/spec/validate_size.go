@@ -33,8 +33,10 @@ func (v *validator) setFits(s *StatefulSetSpec) bool {
 
 // programFits is setFits for a Program.
 func (v *validator) programFits(p *ProgramSpec) bool {
-	return v.atMost("spec.init", len(p.Init), maxItems) && v.atMost("spec.scratch", len(p.Scratch), maxItems) &&
-		v.atMost("spec.scripts", len(p.Scripts), maxItems) && v.atMost("spec.directories", len(p.Directories), maxItems) &&
+	return v.atMost("spec.init", len(p.Init), maxItems) &&
+		v.atMost("spec.scratch", len(p.Scratch), maxItems) &&
+		v.atMost("spec.scripts", len(p.Scripts), maxItems) &&
+		v.atMost("spec.directories", len(p.Directories), maxItems) &&
 		v.atMost("spec.ports", len(p.Ports), maxPorts)
 }
 
@@ -45,6 +47,7 @@ func mergedTooLarge(set *StatefulSetSpec, programs func(string) *ProgramSpec) []
 	if !v.setFits(set) || programs == nil {
 		return v.problems
 	}
+
 	size := 0
 	for i, e := range (Template{Init: set.Init, Processes: set.Processes}).Execs() {
 		if e.Runtime() != EmulatedImage {
@@ -54,7 +57,9 @@ func mergedTooLarge(set *StatefulSetSpec, programs func(string) *ProgramSpec) []
 		if p == nil {
 			continue
 		}
-		if size += encodedSize(p); i < len(set.Processes) && len(p.Init) > 0 {
+
+		size += encodedSize(p)
+		if i < len(set.Processes) && len(p.Init) > 0 {
 			size += len(p.Init) * (encodedSize(e) + encodedSize(p.Env))
 		}
 		if size > 4*MaxEntry || !v.programFits(p) {

@@ -29,7 +29,8 @@ func (b *BuiltIn) OpenServer(set *spec.StatefulSetSpec, index int) (remedy strin
 	switch b.script {
 	case "redis.sh":
 		return "set the variable PROGRAM_PASSWORD from a secret",
-			lacks(`^PROGRAM_PASSWORD(_FILE)?=|requirepass[ \t]+["']?[^\s"']|aclfile|user default (.* )?(off|[>#])|protected-mode yes|(^|--)port 0|bind` + loopback)
+			lacks(`^PROGRAM_PASSWORD(_FILE)?=|requirepass[ \t]+["']?[^\s"']|aclfile|` +
+				`user default (.* )?(off|[>#])|protected-mode yes|(^|--)port 0|bind` + loopback)
 	case "postgres.sh":
 		return "remove POSTGRES_HOST_AUTH_METHOD=trust and any trust rules for the network, and set POSTGRES_PASSWORD from a secret",
 			p.env["POSTGRES_HOST_AUTH_METHOD"] == "trust" || trustsEveryone.MatchString(settings)

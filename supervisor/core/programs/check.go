@@ -26,6 +26,7 @@ func (b *BuiltIn) Check(set *spec.StatefulSetSpec, use spec.ImageUse) []spec.Pro
 		return []spec.Problem{{Path: use.Path, Message: fmt.Sprintf(
 			"%s is specific to the Bitnami image, but the built-in Program is based on the official image. %s", sign, b.Adapt(use.Image))}}
 	}
+
 	var out []spec.Problem
 	warn := func(format string, args ...any) {
 		out = append(out, spec.Problem{Path: use.Path, Warning: true, Message: fmt.Sprintf(format, args...)})
@@ -34,10 +35,12 @@ func (b *BuiltIn) Check(set *spec.StatefulSetSpec, use spec.ImageUse) []spec.Pro
 	if names := b.unread(use.Env, texts); len(names) > 0 {
 		warn("the built-in Program ignores %s. To see what it supports, run: supctl images %s", strings.Join(names, ", "), b.Name())
 	}
+
 	var p *process
 	index := indexOfProcess(set, use)
 	if tooLarge(set, texts) {
-		warn("the definition is too large to check its files, or where %s stores its data. The node checks the data's location when the server starts", b.Name())
+		warn("the definition is too large to check its files, or where %s stores its data. "+
+			"The node checks the data's location when the server starts", b.Name())
 	} else if index >= 0 {
 		p = b.processOf(set, index, texts, b.newSetEnv(use.Image, set))
 		if message, _ := p.dataWarning(); message != "" {
@@ -47,6 +50,7 @@ func (b *BuiltIn) Check(set *spec.StatefulSetSpec, use spec.ImageUse) []spec.Pro
 			warn("%s", message)
 		}
 	}
+
 	if index >= 0 {
 		for _, r := range b.differences(use.Env, texts, p) {
 			out = append(out, spec.Problem{Path: use.Path, Warning: r.Effect != Refused, Message: r.Text})

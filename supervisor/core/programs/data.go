@@ -41,7 +41,8 @@ func RefusalFile(e spec.Exec) string {
 	return ""
 }
 
-var pathVariable = regexp.MustCompile(`^(PGDATA|POSTGRES_INITDB_WALDIR|ETCD_(DATA|WAL)_DIR|ZOO_DATA(_LOG)?_DIR|RABBITMQ_(MNESIA_BASE|(MNESIA|QUORUM|STREAM)_DIR))$`)
+var pathVariable = regexp.MustCompile(
+	`^(PGDATA|POSTGRES_INITDB_WALDIR|ETCD_(DATA|WAL)_DIR|ZOO_DATA(_LOG)?_DIR|RABBITMQ_(MNESIA_BASE|(MNESIA|QUORUM|STREAM)_DIR))$`)
 
 // DataPaths returns the values of the variables that set the data directories of a built-in Program's server. Unlike
 // other values, these may appear in a member's status.
@@ -135,14 +136,18 @@ func (p *process) dataWarning() (warning string, refused bool) {
 		if b.Data == "" || p.mayUseVolume() {
 			return "", false
 		}
-		return fmt.Sprintf("%s stores its data in %s by default, but no volume is mounted there. That data is lost when the member restarts", b.Name(), b.Data), false
+		return fmt.Sprintf(
+			"%s stores its data in %s by default, but no volume is mounted there. That data is lost when the member restarts",
+			b.Name(), b.Data), false
 	}
+
 	var minor string // a location that loses tables takes precedence
 	for _, pl := range p.places {
 		kind := p.storageOf(path.Join(pl.path, pl.sub))
 		if kind == inVolume {
 			continue
 		}
+
 		warning = fmt.Sprintf("%s stores its %s in %s, but no volume is mounted there. ", b.Name(), pl.what, printed(pl.path))
 		switch {
 		case kind == onNode:
@@ -155,11 +160,13 @@ func (p *process) dataWarning() (warning string, refused bool) {
 				"Set " + pl.setting + " to a path inside the volume"
 			continue
 		}
+
 		where := "Volume " + p.set.Volumes[0].Name + " is not mounted in this process."
 		if paths := p.volumePaths(); len(paths) > 0 {
 			where = "The volume is mounted at " + strings.Join(paths, ", ") + "."
 		}
-		return fmt.Sprintf("%sA restart would lose that data, so the server will not start. %s Set %s to a path inside the volume, or mount a volume at the current data path. "+
+		return fmt.Sprintf("%sA restart would lose that data, so the server will not start. "+
+			"%s Set %s to a path inside the volume, or mount a volume at the current data path. "+
 			"If a member is already running this way, dump its data before you restart or change the set. If the data is disposable, set %s=true",
 			warning, where, pl.setting, ephemeralVariable), true
 	}

@@ -29,6 +29,7 @@ func (p *process) fileWarning() string {
 	if !p.serves || p.hidden || len(p.files) == 0 {
 		return ""
 	}
+
 	settings, opens := regexp.MustCompile("^("+p.program.settings+")$"), p.program.listed(func(r Row) string { return r.Files })
 	refs := p.references()
 	used, candidates := map[*spec.File]bool{}, []string{}
@@ -39,10 +40,12 @@ func (p *process) fileWarning() string {
 			candidates = append(candidates, name)
 		}
 	}
+
 	unread := slices.DeleteFunc(candidates, func(name string) bool { return used[p.files[name]] })
 	if len(unread) == 0 {
 		return ""
 	}
+
 	others := ""
 	if len(unread) > 1 {
 		others = " The same applies to " + strings.Join(unread[1:min(len(unread), maxListed)], ", ") + "."
@@ -61,6 +64,7 @@ func (p *process) references() references {
 		refs.addExec(step.Exec)
 	}
 	refs.add(p.env["PGDATA"], nil) // PostgreSQL looks for its files there
+
 	for _, proc := range p.set.Processes {
 		refs.addExec(proc.Exec)
 		for _, k := range proc.Probes() {
@@ -101,6 +105,7 @@ func (r references) add(text string, from *spec.File) {
 			if !strings.ContainsAny(word, "./") {
 				continue // a plain word, such as the name of the software
 			}
+
 			key := path.Base(word)
 			if path.IsAbs(word) && path.Ext(word) == "" { // /var/lib/redis does not refer to /etc/redis
 				key = path.Clean(word)

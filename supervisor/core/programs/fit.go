@@ -36,6 +36,7 @@ func (b *BuiltIn) SpecFor(image string, set *spec.StatefulSetSpec, earlier *spec
 	if isAlpine(image) {
 		p.Scripts = append(p.Scripts, spec.Script{Name: "grep", Content: text("grep.sh")})
 	}
+
 	defaults, user := b.newSetEnv(image, set), b.chownedTo(set)
 	if earlier != nil {
 		if i := slices.IndexFunc(earlier.Processes, func(proc spec.Process) bool { return b.emulates(proc.Exec) }); i >= 0 {
@@ -44,6 +45,7 @@ func (b *BuiltIn) SpecFor(image string, set *spec.StatefulSetSpec, earlier *spec
 			defaults = nil
 		}
 	}
+
 	if owner := cmp.Or(b.ownerInSet(set), user); owner != "" {
 		p.User = cmp.Or(user, p.User)
 		defaults = append(defaults, spec.EnvVar{Name: ownerVariable, Value: spec.EscapeTemplate(owner)})

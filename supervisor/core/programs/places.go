@@ -24,7 +24,9 @@ func redisPlaces(p *process) []location {
 	dir := cmp.Or(conf["dir"], p.dir)
 	places := []location{{what: "data", setting: "dir", path: dir, cache: !appends && !configured && conf["dir"] == ""}}
 	if strings.EqualFold(conf["cluster-enabled"], "yes") {
-		places = append(places, location{what: "cluster state", setting: "cluster-config-file", path: absolute(dir, conf["cluster-config-file"]), dispensable: true})
+		places = append(places, location{
+			what: "cluster state", setting: "cluster-config-file", path: absolute(dir, conf["cluster-config-file"]), dispensable: true,
+		})
 	}
 	return places
 }
@@ -46,6 +48,7 @@ func (p *process) redisDirectives(text string, conf map[string]string) {
 				value = unknown
 			}
 		}
+
 		switch {
 		case name != "include":
 			conf[name] = value
@@ -80,9 +83,13 @@ func etcdPlaces(p *process) []location {
 			return lastMatch(`(?m)^(?:[^#\n]*[{,])?\s*["']?`+name+`["']?[ \t]*:([^,}#\n]*)`, text)
 		}
 	}
-	if proxy := setting("proxy"); proxy == "on" || proxy == "readonly" || slices.Contains(p.args, "gateway") || slices.Contains(p.args, "grpc-proxy") {
+
+	proxy := setting("proxy")
+	isProxy := proxy == "on" || proxy == "readonly" || slices.Contains(p.args, "gateway") || slices.Contains(p.args, "grpc-proxy")
+	if isProxy { // a proxy stores no data
 		return nil
 	}
+
 	data := cmp.Or(setting("data-dir"), p.dir+"/"+cmp.Or(setting("name"), "default")+".etcd")
 	places := []location{{what: "data", setting: "--data-dir or ETCD_DATA_DIR", path: absolute(p.dir, data), sub: "member/snap"}}
 	if wal := setting("wal-dir"); wal != "" {
@@ -137,6 +144,7 @@ func rabbitmqPlaces(p *process) []location {
 		inFile := lastMatch(`(?m)^[ \t]*(?:export +)?(?:RABBITMQ_)?`+name+`=(\S*)`, variables)
 		return cmp.Or(p.env["RABBITMQ_"+name], shellValue.ReplaceAllString(inFile, unknown))
 	}
+
 	base := cmp.Or(variable("MNESIA_BASE"), p.program.Data)
 	if p.hidden && p.env["RABBITMQ_MNESIA_BASE"] == "" {
 		base = unknown
@@ -145,6 +153,7 @@ func rabbitmqPlaces(p *process) []location {
 	if dir := variable("MNESIA_DIR"); dir != "" {
 		places[0].setting, places[0].path = "RABBITMQ_MNESIA_DIR", absolute(p.dir, dir)
 	}
+
 	main := strings.TrimSuffix(cmp.Or(variable("CONFIG_FILE"), "/etc/rabbitmq/rabbitmq"), ".conf") + ".conf"
 	for _, queues := range []struct{ setting, dir string }{
 		{"RABBITMQ_QUORUM_DIR", variable("QUORUM_DIR")},
@@ -216,6 +225,7 @@ func (p *process) readNats(file, block string, conf map[string]string) {
 			return
 		}
 		text = text[len(m[0]):]
+
 		name := block + "." + strings.ToLower(key)
 		switch word := m[1]; {
 		case word[0] == '#' || strings.HasPrefix(word, "//"):

@@ -19,11 +19,13 @@ func postgresPlaces(p *process) []location {
 		if m := postgresArgument.FindStringSubmatch(word); m != nil {
 			given[strings.ReplaceAll(m[1], "-", "_")] = m[2]
 		} else if dir, ok := strings.CutPrefix(word, "-D"); ok {
-			if data, setting = dir, "-D"; dir == "" && i+1 < len(p.args) {
+			data, setting = dir, "-D"
+			if dir == "" && i+1 < len(p.args) {
 				data = p.args[i+1]
 			}
 		}
 	}
+
 	configured := ""
 	if file := given["config_file"]; file != "" {
 		configured = p.postgresDataDirectory(absolute(p.dir, file))
@@ -33,6 +35,7 @@ func postgresPlaces(p *process) []location {
 	} else if dir == unknown {
 		data = unknown
 	}
+
 	places := []location{{what: "data", setting: setting, path: absolute(p.dir, data)}}
 	if wal := cmp.Or(p.env["POSTGRES_INITDB_WALDIR"], option(shellWords(p.env["POSTGRES_INITDB_ARGS"]), "X", "waldir")); wal != "" {
 		places = append(places, location{what: "write-ahead log", setting: "POSTGRES_INITDB_WALDIR or --waldir", path: absolute(p.dir, wal)})
@@ -63,7 +66,8 @@ func (p *process) postgresDataDirectory(file string) (dir string) {
 }
 
 // mariadbOptions are the options, other than datadir, that set file locations. Relative paths start at datadir.
-var mariadbOptions = strings.Fields("innodb-data-home-dir innodb-log-group-home-dir innodb-undo-directory aria-log-dir-path rocksdb-datadir rocksdb-wal-dir log-bin")
+var mariadbOptions = strings.Fields(
+	"innodb-data-home-dir innodb-log-group-home-dir innodb-undo-directory aria-log-dir-path rocksdb-datadir rocksdb-wal-dir log-bin")
 
 func mariadbPlaces(p *process) []location {
 	values := map[string]string{"datadir": p.program.Data}
@@ -78,9 +82,12 @@ func mariadbPlaces(p *process) []location {
 			p.readMariadbFiles(pattern, values)
 		}
 	}
+
+	// The arguments override the option files.
 	for i, word := range p.args {
 		name, value, joined := strings.Cut(word, "=")
-		if !joined && i+1 < len(p.args) && !strings.HasPrefix(p.args[i+1], "-") && !strings.HasSuffix(name, "bin") {
+		valueFollows := i+1 < len(p.args) && !strings.HasPrefix(p.args[i+1], "-")
+		if !joined && valueFollows && !strings.HasSuffix(name, "bin") {
 			value = p.args[i+1]
 		}
 		if name == "-h" {
@@ -90,6 +97,7 @@ func mariadbPlaces(p *process) []location {
 			setMariadb(values, name, value)
 		}
 	}
+
 	data := absolute("/usr", values["datadir"])
 	places := []location{{what: "data", setting: "datadir", path: data}}
 	for _, name := range mariadbOptions {

@@ -112,6 +112,7 @@ func (p *process) addFiles() {
 			shownAt[source] = append(shownAt[source], at)
 		}
 	}
+
 	for i, proc := range p.set.Processes {
 		for j, f := range proc.Files {
 			name := absolute("/", p.expand(f.Path))
@@ -210,7 +211,8 @@ func (p *process) read(name string) (text string, ok bool) {
 // glob lists the files that may match a pattern. If files can come from outside the definition, it also lists the
 // pattern, which cannot be read.
 func (p *process) glob(pattern string) (names []string) {
-	if p.reads++; p.reads > maxReads || len(pattern) > maxValue {
+	p.reads++
+	if p.reads > maxReads || len(pattern) > maxValue {
 		return []string{pattern}
 	}
 	for name := range p.files {
@@ -219,9 +221,11 @@ func (p *process) glob(pattern string) (names []string) {
 		}
 	}
 	slices.Sort(names)
+
 	m, at := p.mountOf(pattern)
-	secrets := p.files[path.Dir(pattern)]
-	if !slices.Contains(names, pattern) && ((at != "" && (m.HostPath != "" || !m.ReadOnly)) || secrets != nil) {
+	inChangeableMount := at != "" && (m.HostPath != "" || !m.ReadOnly)
+	inSecretDir := p.files[path.Dir(pattern)] != nil
+	if !slices.Contains(names, pattern) && (inChangeableMount || inSecretDir) {
 		names = append(names, pattern)
 	}
 	return names
@@ -239,9 +243,12 @@ func (p *process) findServer() {
 	for i := range argv {
 		argv[i] = p.expand(argv[i])
 	}
-	if p.args, p.serves = p.program.serverArgs(argv); p.serves {
+
+	p.args, p.serves = p.program.serverArgs(argv)
+	if p.serves {
 		return
 	}
+
 	var script []string
 	for _, word := range argv {
 		script = append(script, word)
@@ -267,19 +274,23 @@ func (p *process) findInScript(script string) {
 	if len(script) > maxBytes {
 		return
 	}
+
 	for _, m := range shellAssignment.FindAllStringSubmatch(script, -1) {
 		p.env[m[1]] = unknown
 	}
 	if shellChdir.MatchString(script) {
 		p.dir = unknown
 	}
+
 	script = shellValue.ReplaceAllStringFunc(strings.ReplaceAll(script, "\\\n", " "), func(value string) string {
 		value = p.variable(strings.Trim(value, "${}"))
-		if p.grown += len(value); p.grown > maxBytes {
+		p.grown += len(value)
+		if p.grown > maxBytes {
 			return unknown
 		}
 		return value
 	})
+
 	for _, command := range shellCommand.FindAllString(script, -1) {
 		argv := shellWords(command)
 		for len(argv) > 0 && shellPrefix.MatchString(argv[0]) {

@@ -138,11 +138,14 @@ func (b *BuiltIn) Spec() *spec.ProgramSpec {
 		Exec: []string{"program-started"}, Period: new(spec.Duration(time.Second)), Timeout: new(spec.Duration(10 * time.Second)),
 		FailureThreshold: 1_000_000, // never interrupt a long recovery
 	}
+
 	p.Scripts = []spec.Script{{Name: "common.sh", Content: text("common.sh")}, {Name: "program.sh", Content: text(b.script)}}
 	commands := map[string]string{entrypoint: "entrypoint", "program-started": "started"}
 	if len(b.ids) > 0 {
 		users := "'" + strings.Join(slices.Concat([]string{b.User}, strings.Fields(b.alias), b.ids), "|") + "'"
-		commands["chown"], commands["gosu"], commands["su-exec"] = "change_owner "+users, "run_as "+users, "run_as "+users
+		commands["chown"] = "change_owner " + users
+		commands["gosu"] = "run_as " + users
+		commands["su-exec"] = "run_as " + users
 	}
 	maps.Copy(commands, b.commands)
 	for _, name := range slices.Sorted(maps.Keys(commands)) {

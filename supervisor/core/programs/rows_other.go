@@ -20,7 +20,8 @@ var redisRows = []Row{
 	},
 	{
 		ID: "modules", Effect: Warning,
-		Text: "the image of Redis 8 includes modules for search, JSON, time series and probabilistic types. The built-in Program loads only the modules that your configuration names",
+		Text: "the image of Redis 8 includes modules for search, JSON, time series and probabilistic types. " +
+			"The built-in Program loads only the modules that your configuration names",
 		when: func(p *process) bool { return p.serves && majorVersion(p.exec.Image) >= 8 },
 	},
 }
@@ -33,12 +34,16 @@ var valkeyRows = []Row{
 	},
 	{
 		ID: "password", Effect: Supported, Variables: "PROGRAM_PASSWORD PROGRAM_PASSWORD_FILE",
-		Text: "unlike the image, the Program can read a password from a variable, as for Redis. valkey-cli uses it unless REDISCLI_AUTH or VALKEYCLI_AUTH is set",
+		Text: "unlike the image, the Program can read a password from a variable, as for Redis. " +
+			"valkey-cli uses it unless REDISCLI_AUTH or VALKEYCLI_AUTH is set",
 	},
 }
 
 var etcdRows = []Row{
-	{ID: "variables", Effect: Supported, Variables: "ETCD_* ETCDCTL_*", Text: "the server and etcdctl read their own variables. The working directory is /var/lib/etcd"},
+	{
+		ID: "variables", Effect: Supported, Variables: "ETCD_* ETCDCTL_*",
+		Text: "the server and etcdctl read their own variables. The working directory is /var/lib/etcd",
+	},
 	{
 		ID: "probes", Effect: Warning,
 		Text: "older etcd packages do not serve /readyz or /livez, so the HTTP probes of a new set request /health and /metrics instead. " +
@@ -69,7 +74,8 @@ var rabbitmqRows = []Row{
 	{
 		ID: "configuration", Effect: Supported,
 		Files: "/etc/rabbitmq/{rabbitmq.conf,rabbitmq.config,advanced.config,rabbitmq-env.conf,enabled_plugins} /etc/rabbitmq/conf.d/*.conf",
-		Text:  "the server reads the files that the definition mounts. By default, the Prometheus plugin is enabled. A tag that contains management also enables the management plugin",
+		Text: "the server reads the files that the definition mounts. By default, the Prometheus plugin is enabled. " +
+			"A tag that contains management also enables the management plugin",
 	},
 	{
 		ID: "guest", Effect: Supported,
@@ -81,7 +87,8 @@ var rabbitmqRows = []Row{
 	},
 	{
 		ID: "memory", Effect: Warning, Variables: "RABBITMQ_VM_MEMORY_HIGH_WATERMARK",
-		Text: "the built-in Program ignores RABBITMQ_VM_MEMORY_HIGH_WATERMARK, which only images before 3.9 read. Set vm_memory_high_watermark in rabbitmq.conf instead",
+		Text: "the built-in Program ignores RABBITMQ_VM_MEMORY_HIGH_WATERMARK, which only images before 3.9 read. " +
+			"Set vm_memory_high_watermark in rabbitmq.conf instead",
 	},
 	{
 		ID: "paths", Effect: Warning,
@@ -96,11 +103,13 @@ var rabbitmqRows = []Row{
 	},
 	{
 		ID: "tls", Effect: Refused, Variables: "RABBITMQ_[MANAGEMENT_]SSL_{CACERTFILE,CERTFILE,KEYFILE,*_FILE,DEPTH,VERIFY,FAIL_IF_NO_PEER_CERT}",
-		Text: "the built-in Program does not read the RABBITMQ_SSL variables of images before 3.9, so the server would run without TLS. Set ssl_options in rabbitmq.conf instead",
+		Text: "the built-in Program does not read the RABBITMQ_SSL variables of images before 3.9, " +
+			"so the server would run without TLS. Set ssl_options in rabbitmq.conf instead",
 	},
 	{
 		ID: "discovery-by-address", Effect: Refused,
-		Text: "the configuration selects Kubernetes peer discovery, but RABBITMQ_NODENAME is missing or contains an IP address, so the members would not form a cluster. " +
+		Text: "the configuration selects Kubernetes peer discovery, " +
+			"but RABBITMQ_NODENAME is missing or contains an IP address, so the members would not form a cluster. " +
 			"Set it to rabbit@$(POD_NAME).SERVICE.NAMESPACE.svc.cluster.local, and set RABBITMQ_USE_LONGNAME to true",
 		when: func(p *process) bool {
 			return p.serves && p.replicated() && p.namedByAddress() && kubernetesDiscovery(p)
@@ -145,7 +154,8 @@ var zookeeperRows = []Row{
 		Variables: "ZOO_{MY_ID,SERVERS,PORT,TICK_TIME,INIT_LIMIT,SYNC_LIMIT,MAX_CLIENT_CNXNS,4LW_COMMANDS_WHITELIST,CFG_EXTRA,LOG4J_PROP} " +
 			"ZOO_AUTOPURGE_{PURGEINTERVAL,SNAPRETAINCOUNT} ZOO_{STANDALONE,ADMINSERVER}_ENABLED",
 		Files: "/conf/zoo.cfg",
-		Text:  "the variables have the image's defaults, and generate zoo.cfg unless the definition mounts that file. The commands srvr and ruok are enabled by default",
+		Text: "the variables have the image's defaults, and generate zoo.cfg unless the definition mounts that file. " +
+			"The commands srvr and ruok are enabled by default",
 	},
 	{
 		ID: "directories", Effect: Supported, Variables: "ZOO_{CONF,DATA,DATA_LOG,LOG}_DIR",
@@ -162,7 +172,8 @@ var zookeeperRows = []Row{
 var tutorialRows = []Row{
 	{
 		ID: "start", Effect: Supported,
-		Text: "the commands start-zookeeper, zookeeper-ready and zookeeper-metrics accept the image's options. The server logs to the member's log instead of --log_dir",
+		Text: "the commands start-zookeeper, zookeeper-ready and zookeeper-metrics accept the image's options. " +
+			"The server logs to the member's log instead of --log_dir",
 	},
 	javaRow("/opt/zookeeper/conf"),
 	zookeeperToolsRow,
@@ -224,7 +235,8 @@ var memcachedRows = []Row{
 	{ID: "arguments", Effect: Supported, Text: "the server is configured only by its arguments"},
 	{
 		ID: "sasl", Effect: Warning, Variables: "MEMCACHED_SASL_PWDB",
-		Text: "the Debian package of memcached does not read MEMCACHED_SASL_PWDB, so clients cannot log in with those passwords. Use --auth-file or a SASL database instead",
+		Text: "the Debian package of memcached does not read MEMCACHED_SASL_PWDB, so clients cannot log in with those passwords. " +
+			"Use --auth-file or a SASL database instead",
 	},
 	{
 		ID: "proxy", Effect: Warning,

@@ -86,7 +86,8 @@ var postgresRows = []Row{
 	},
 	{
 		ID: "ensure-initdb", Effect: Warning,
-		Text: "the built-in Program has no docker-ensure-initdb.sh or docker-enforce-initdb.sh. Remove the command, because the server's first start creates the database",
+		Text: "the built-in Program has no docker-ensure-initdb.sh or docker-enforce-initdb.sh. " +
+			"Remove the command, because the server's first start creates the database",
 		when: mentions(`docker-en(sure|force)-initdb\.sh`),
 	},
 	sourcedRow,
@@ -113,7 +114,8 @@ var sqlRows = []Row{
 	interruptedRow,
 	{
 		ID: "random-password", Effect: Warning, Variables: "{MYSQL,MARIADB}_RANDOM_ROOT_PASSWORD",
-		Text: "the built-in Program does not generate a root password, because the password would appear in the log. Unless you set one, root can log in only through supctl exec",
+		Text: "the built-in Program does not generate a root password, because the password would appear in the log. " +
+			"Unless you set one, root can log in only through supctl exec",
 	},
 	{
 		ID: "logged-init-files", Effect: Supported,
@@ -121,18 +123,24 @@ var sqlRows = []Row{
 	},
 	{
 		ID: "binary-log", Effect: Warning,
-		Text: "the built-in Program does not log the creation of the database and the accounts that the variables specify. A replica needs the same variables, or must start from a dump",
+		Text: "the built-in Program does not log the creation of the database and the accounts that the variables specify. " +
+			"A replica needs the same variables, or must start from a dump",
 		when: func(p *process) bool {
 			return p.sets("MYSQL_DATABASE", "MARIADB_DATABASE", "MYSQL_USER", "MARIADB_USER") && mentions(`\blog[-_]bin(\s|=|$)`)(p)
 		},
 	},
 	{
 		ID: "binary-log-elsewhere", Effect: Refused,
-		Text: "the built-in Program cannot write the init files to a binary log that is not directly in the data directory, so replicas would lack their data. " +
+		Text: "the built-in Program cannot write the init files to a binary log that is not directly in the data directory, " +
+			"so replicas would lack their data. " +
 			"Remove the directory from the option log-bin",
 		when: func(p *process) bool {
 			_, at := p.mountOf(initDir)
-			return p.serves && p.replicated() && (at != "" || p.hasFile(initFiles)) && p.logsElsewhere()
+			if !p.serves || !p.replicated() {
+				return false
+			}
+			hasInitFiles := at != "" || p.hasFile(initFiles)
+			return hasInitFiles && p.logsElsewhere()
 		},
 	},
 	sourcedRow,
@@ -155,7 +163,8 @@ var (
 var mariadbRows = slices.Concat(sqlRows, []Row{
 	{
 		ID: "healthcheck", Effect: Supported,
-		Text: "the command healthcheck.sh supports --connect, --innodb_initialized, --innodb_buffer_pool_loaded, --galera_online, --galera_ready and --mariadbupgrade",
+		Text: "the command healthcheck.sh supports --connect, --innodb_initialized, " +
+			"--innodb_buffer_pool_loaded, --galera_online, --galera_ready and --mariadbupgrade",
 	},
 	{
 		ID: "healthcheck-replication", Effect: Warning,
@@ -164,7 +173,8 @@ var mariadbRows = slices.Concat(sqlRows, []Row{
 	},
 	{
 		ID: "configuration-order", Effect: Refused,
-		Text: "the built-in Program reads /etc/mysql/mariadb.conf.d after /etc/mysql/conf.d, but the image reads it before, so options could get different values. " +
+		Text: "the built-in Program reads /etc/mysql/mariadb.conf.d after /etc/mysql/conf.d, " +
+			"but the image reads it before, so options could get different values. " +
 			"Mount all files in one of these directories",
 		when: func(p *process) bool {
 			return p.hasFile("/etc/mysql/conf.d/*.cnf") && p.hasFile("/etc/mysql/mariadb.conf.d/*.cnf")
@@ -176,11 +186,13 @@ var mariadbRows = slices.Concat(sqlRows, []Row{
 	},
 	{
 		ID: "replica", Effect: Refused, Variables: "MARIADB_MASTER_{HOST,PORT}[_FILE]",
-		Text: "the built-in Program does not support MARIADB_MASTER_HOST, so the server would not replicate. Remove the variable, and run CHANGE MASTER in an init script",
+		Text: "the built-in Program does not support MARIADB_MASTER_HOST, so the server would not replicate. " +
+			"Remove the variable, and run CHANGE MASTER in an init script",
 	},
 	{
 		ID: "backup", Effect: Refused, Files: "/docker-entrypoint-initdb.d/*.tar.{gz,xz,zst}",
-		Text: "the built-in Program does not restore a backup archive from /docker-entrypoint-initdb.d. Restore the backup in an init step, or mount an SQL dump instead",
+		Text: "the built-in Program does not restore a backup archive from /docker-entrypoint-initdb.d. " +
+			"Restore the backup in an init step, or mount an SQL dump instead",
 	},
 })
 
@@ -203,11 +215,18 @@ var mysqlRows = slices.Concat(sqlRows, []Row{
 		Text: "the definition configures replication in a way that only MySQL supports, so the members would be ready without replicating. " +
 			"Enable the option log-bin, and use CHANGE MASTER without MASTER_AUTO_POSITION or GET_MASTER_PUBLIC_KEY",
 		when: func(p *process) bool {
-			return p.serves && (mysqlReplication.MatchString(p.texts) || (p.replicated() && changeMaster.MatchString(p.texts) && !binaryLog.MatchString(p.texts)))
+			if !p.serves {
+				return false
+			}
+			if mysqlReplication.MatchString(p.texts) {
+				return true
+			}
+			return p.replicated() && changeMaster.MatchString(p.texts) && !binaryLog.MatchString(p.texts)
 		},
 	},
 	{
 		ID: "onetime-password", Effect: Refused, Variables: "MYSQL_ONETIME_PASSWORD",
-		Text: "the built-in Program does not support MYSQL_ONETIME_PASSWORD, so the root password would stay valid. Remove the variable, and change the password after the first start",
+		Text: "the built-in Program does not support MYSQL_ONETIME_PASSWORD, so the root password would stay valid. " +
+			"Remove the variable, and change the password after the first start",
 	},
 })

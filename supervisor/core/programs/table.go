@@ -72,7 +72,9 @@ func redis() *BuiltIn {
 // valkey has the scripts of Redis, which choose their programs by PROGRAM_PACKAGES. The image also has Redis's commands.
 func valkey() *BuiltIn {
 	b := redis()
-	b.Images, b.Packages, b.User = []string{"valkey", "valkey/valkey"}, "valkey-server", "valkey"
+	b.Images = []string{"valkey", "valkey/valkey"}
+	b.Packages = "valkey-server"
+	b.User = "valkey"
 	b.server = Server{Name: "valkey-server", OnPath: true}
 	maps.Copy(b.commands, map[string]string{"valkey-server": "server", "valkey-sentinel": "sentinel", "valkey-cli": "client"})
 	b.family, b.rows = "(VALKEY|REDIS)_.*", valkeyRows
@@ -90,7 +92,8 @@ func SubstituteUser(name string) string {
 
 func etcd() *BuiltIn {
 	return &BuiltIn{
-		Images: []string{"etcd", "coreos/etcd", "etcd-development/etcd", "etcd-amd64"}, Packages: "etcd-server etcd-client", User: "etcd", Data: "/var/lib/etcd",
+		Images:   []string{"etcd", "coreos/etcd", "etcd-development/etcd", "etcd-amd64"},
+		Packages: "etcd-server etcd-client", User: "etcd", Data: "/var/lib/etcd",
 		script:   "etcd.sh",
 		server:   Server{Name: "etcd", OnPath: true},
 		commands: map[string]string{"etcd": "server", "etcdctl": "client"},
@@ -172,8 +175,10 @@ func nginx() *BuiltIn {
 		base: spec.ProgramSpec{
 			Args:         []string{"nginx", "-g", "daemon off;"},
 			Capabilities: []string{"NET_BIND_SERVICE"},
-			Directories:  []string{"/etc/nginx/conf.d", "/usr/share/nginx/html", "/var/lib/nginx", "/var/log/nginx", "/var/cache/nginx", "/etc/nginx/stream-conf.d"},
-			Stop:         spec.Stop{Signal: "SIGQUIT"},
+			Directories: []string{
+				"/etc/nginx/conf.d", "/usr/share/nginx/html", "/var/lib/nginx", "/var/log/nginx", "/var/cache/nginx", "/etc/nginx/stream-conf.d",
+			},
+			Stop: spec.Stop{Signal: "SIGQUIT"},
 		},
 	}
 }

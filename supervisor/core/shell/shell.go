@@ -62,7 +62,8 @@ func (n Needs) ChooseForSession(member Shell) Shell {
 
 var (
 	otherBase  = regexp.MustCompile(`alpine|busybox|oracle|\bubi\d*\b`)
-	debianBase = regexp.MustCompile(`\b(debian|ubuntu|bitnami(legacy)?|slim|jessie|stretch|buster|bullseye|bookworm|trixie|forky|xenial|bionic|focal|jammy|noble)\d*\b`)
+	debianBase = regexp.MustCompile(
+		`\b(debian|ubuntu|bitnami(legacy)?|slim|jessie|stretch|buster|bullseye|bookworm|trixie|forky|xenial|bionic|focal|jammy|noble)\d*\b`)
 	// debianImages are based on Debian or Ubuntu unless their tag names another base.
 	debianImages = strings.Fields(`buildpack-deps cassandra couchdb eclipse-temurin elixir erlang gcc golang haproxy httpd influxdb
 		kubernetes-zookeeper mariadb memcached mongo neo4j nginx node perl pgvector php postgis postgres python rabbitmq redis ruby rust solr

@@ -129,6 +129,7 @@ func (b *binder) source(e hclsyntax.Expression) string {
 		}
 		return nil
 	})
+
 	var out strings.Builder
 	whole := e.Range()
 	done = whole.Start.Byte
@@ -182,7 +183,8 @@ func (b *binder) literal(out *strings.Builder, v cty.Value) {
 		separator := ""
 		for key, item := range v.Elements() {
 			out.WriteString(separator)
-			if separator = ", "; named {
+			separator = ", "
+			if named {
 				b.literal(out, key)
 				out.WriteString(" = ")
 			}

@@ -111,6 +111,7 @@ func (c *checker) run(member *Facts) {
 	for i, s := range c.template.Init {
 		c.exec(fmt.Sprintf("spec.init[%d]", i), s.Exec, member, []Var{{"SUP_ATTEMPT", "1"}})
 	}
+
 	for i, p := range c.template.Processes {
 		path := fmt.Sprintf("spec.processes[%d]", i)
 		facts := c.exec(path, p.Exec, member, nil)
@@ -152,11 +153,13 @@ func (c *checker) exec(path string, e spec.Exec, f *Facts, more []Var) *Facts {
 	if !f.Unlisted {
 		c.session.budget.Spend(Bytes(len(f.Members) * len(f.Member.FQDN)))
 	}
+
 	base := append(BaseEnv("/root", "root"), append(f.Environment(), more...)...)
 	_, facts := c.session.renderEnv(f, base, e.Env, func(i int, err error) {
 		c.at = fmt.Sprintf("%s.env[%d].value", path, i)
 		c.add(c.at, err) // aborts if the budget is exhausted
 	})
+
 	c.tryEach(path+".command", e.Command, facts)
 	c.tryEach(path+".args", e.Args, facts)
 	c.try(path+".workingDir", e.WorkingDir, facts)
@@ -239,7 +242,8 @@ func (c *checker) tryEach(path string, list []string, facts *Facts) {
 func (c *checker) add(path string, err error) {
 	c.session.budget.Spend(memberWork / 100 / maxProblems) // a suggestion compares many names
 	var te *Error
-	if (c.unknownOnly && (!errors.As(err, &te) || !te.Unknown)) || c.failed[path] || len(c.problems) == maxProblems {
+	ignored := c.unknownOnly && (!errors.As(err, &te) || !te.Unknown)
+	if ignored || c.failed[path] || len(c.problems) == maxProblems {
 		return
 	}
 	c.failed[path] = true

@@ -39,11 +39,16 @@ func fromDiagnostics(diags hcl.Diagnostics, f *Facts) *Error {
 func sentence(d *hcl.Diagnostic) string {
 	s := cmp.Or(d.Detail, d.Summary)
 	s = strings.TrimSuffix(strings.Join(strings.Fields(s), " "), ".")
-	if len(s) > 1 && s[0] >= 'A' && s[0] <= 'Z' && s[1] >= 'a' && s[1] <= 'z' {
+	isCapitalized := len(s) > 1 && isUpper(s[0]) && isLower(s[1]) // unlike an acronym
+	if isCapitalized {
 		s = strings.ToLower(s[:1]) + s[1:]
 	}
 	return s
 }
+
+func isUpper(c byte) bool { return 'A' <= c && c <= 'Z' }
+
+func isLower(c byte) bool { return 'a' <= c && c <= 'z' }
 
 // unknownAttribute follows the traversal that failed, and returns a message with the unknown name and the closest match.
 // It returns "" if the traversal failed for another reason.
@@ -64,6 +69,7 @@ func unknownAttribute(d *hcl.Diagnostic, f *Facts) string {
 	if len(tr) == 0 {
 		return ""
 	}
+
 	for ctx := d.EvalContext; ctx != nil; ctx = ctx.Parent() {
 		if v, ok := ctx.Variables[tr.RootName()]; ok {
 			return missing(tr.RootName(), v, tr[1:], f)
@@ -84,6 +90,7 @@ func missing(at string, v cty.Value, tr hcl.Traversal, f *Facts) string {
 				name = s.Key.AsString()
 			}
 		}
+
 		t := v.Type()
 		if name != "" && t.IsObjectType() && !t.HasAttribute(name) {
 			return noAttribute(at, name, slices.Sorted(maps.Keys(t.AttributeTypes())), f)
@@ -104,7 +111,8 @@ func noAttribute(at, name string, have []string, f *Facts) string {
 	switch at {
 	case "env":
 		if f != nil && f.Secret[name] {
-			return fmt.Sprintf("environment variable %s is read from a file or a secret, so its value is available only to the process and not to templates", name)
+			return fmt.Sprintf("environment variable %s is read from a file or a secret, "+
+				"so its value is available only to the process and not to templates", name)
 		}
 		return fmt.Sprintf("environment variable %q is not defined at this point%s", name, suggest(name, have))
 	case "volume", "port", "artifact":

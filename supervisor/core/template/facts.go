@@ -119,6 +119,7 @@ func (f *Facts) Environment() []Var {
 		{"SUP_EPOCH", strconv.FormatUint(f.Member.Epoch, 10)},
 		{"SUP_REVISION", f.Member.Revision},
 	}
+
 	if !f.Unlisted {
 		names := make([]string, 0, len(f.Members))
 		for i := range f.Members {
@@ -131,6 +132,7 @@ func (f *Facts) Environment() []Var {
 		names := slices.DeleteFunc(slices.Clone(f.Wanted), func(name string) bool { return name == f.Member.FQDN })
 		vars = append(vars, Var{spec.PeersVariable, strings.Join(names, ",")})
 	}
+
 	for _, n := range slices.Sorted(maps.Keys(f.Volumes)) {
 		vars = append(vars, Var{"SUP_VOLUME_" + envName(n), f.Volumes[n]})
 	}
@@ -187,6 +189,7 @@ func (s *session) renderEnv(f *Facts, base []Var, env spec.Env, failed func(i in
 		known[v.Name] = v.Value
 	}
 	g := f.WithEnv(known, secret)
+
 	remove := func(name string) {
 		if _, ok := known[name]; ok {
 			s.budget.Spend(Work(len(out)) * 10)
@@ -194,6 +197,7 @@ func (s *session) renderEnv(f *Facts, base []Var, env spec.Env, failed func(i in
 			out = slices.DeleteFunc(out, func(v Var) bool { return v.Name == name })
 		}
 	}
+
 	for i, e := range env {
 		if e.FromDir != "" {
 			continue // only the node can list the files, and it passes each as a FromFile
@@ -203,6 +207,7 @@ func (s *session) renderEnv(f *Facts, base []Var, env spec.Env, failed func(i in
 			remove(e.Name)
 			continue
 		}
+
 		val, err := s.renderVariable(e.Value, g)
 		if err != nil {
 			failed(i, err)
@@ -225,7 +230,9 @@ func (s *session) renderVariable(src string, f *Facts) (val string, err error) {
 		return "", errTooMuchWork
 	}
 	if len(val) >= spec.MaxArgument {
-		return "", &Error{Message: fmt.Sprintf("the value is too long (%d bytes). Linux requires each environment variable to be smaller than %d KiB. Use a file instead", len(val), spec.MaxArgument>>10)}
+		return "", &Error{Message: fmt.Sprintf(
+			"the value is too long (%d bytes). Linux requires each environment variable to be smaller than %d KiB. Use a file instead",
+			len(val), spec.MaxArgument>>10)}
 	}
 	return val, err
 }

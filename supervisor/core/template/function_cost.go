@@ -28,6 +28,7 @@ func argumentUse(call *hclsyntax.FunctionCallExpr, i int) use {
 	case fileFunction:
 		return printed
 	}
+
 	f, known := functions[call.Name]
 	if !known {
 		return passed
@@ -36,6 +37,7 @@ func argumentUse(call *hclsyntax.FunctionCallExpr, i int) use {
 	if params := f.Params(); i < len(params) {
 		param = &params[i]
 	}
+
 	switch {
 	case param == nil:
 		return passed
@@ -197,7 +199,10 @@ func (b *Budget) spendOnFormat(args []cty.Value, lines int) {
 
 // spendOnJSON charges for decoding a text. cty reads nested values again at every level.
 func (b *Budget) spendOnJSON(text string) {
-	depth, quoted, number := Work(0), false, 0
+	var depth Work
+	quoted := false
+	number := 0
+
 	for i := 0; i < len(text); i++ {
 		b.Spend(60 * (depth + 1))
 		switch c := text[i]; {
@@ -259,12 +264,14 @@ func (b *Budget) spendOnReplacing(text, pattern, replacement string) {
 		return
 	}
 	b.Spend(times(Work(strings.Count(replacement, "$")), textWork(text)))
+
 	// The search begins one character early, so that ^ and \b see what precedes it.
 	next, err := regexp.Compile(`\A(?s:..*?)(?:` + pattern + `)`)
 	if err != nil { // such as \Q without \E
 		b.Spend(times(perByte, Work(len(text)), Work(len(text))+textWork(replacement)))
 		return
 	}
+
 	r := &chargingReader{budget: b, perByte: 2 * perByte}
 	b.Spend(times(perByte, Work(len(text))) + textWork(replacement)) // a match at the very beginning
 	for len(text) > 0 {

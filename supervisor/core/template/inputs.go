@@ -125,12 +125,14 @@ func (in *Inputs) Value(e hclsyntax.Expression) (cty.Value, error) {
 	if err != nil {
 		return cty.NilVal, err
 	}
+
 	if in.meter == nil {
 		in.Budget.Spend(Work(len(functions)) * operatorWork)
 		in.meter = &meter{in.Budget}
 		in.functions = in.meter.meteredFunctions(slices.Collect(maps.Keys(functions)))
 		in.functions[fileFunction] = in.fileFunc()
 	}
+
 	in.Budget.Spend(callWork)
 	ctx := &hcl.EvalContext{Variables: map[string]cty.Value{variableRoot: cty.ObjectVal(values)}, Functions: in.functions}
 	v, diags := in.meter.wrap(e, printed, 0).Value(ctx)

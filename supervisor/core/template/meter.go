@@ -157,9 +157,12 @@ type quickLength struct {
 
 func (q quickLength) Value(ctx *hcl.EvalContext) (cty.Value, hcl.Diagnostics) {
 	v, diags := q.Args[0].Value(ctx)
-	if t := v.Type(); v.IsKnown() && !v.IsNull() && (t.IsTupleType() || t.IsListType() || t.IsMapType()) && hasFunctions(ctx) {
+	t := v.Type()
+	isCollection := t.IsTupleType() || t.IsListType() || t.IsMapType()
+	if v.IsKnown() && !v.IsNull() && isCollection && hasFunctions(ctx) {
 		return number(v.LengthInt()), diags
 	}
+
 	q.meter.budget.spendOn(v, stored)
 	call := *q.FunctionCallExpr
 	call.Args = []hclsyntax.Expression{&hclsyntax.LiteralValueExpr{Val: v, SrcRange: q.Args[0].Range()}}

@@ -98,9 +98,11 @@ func (s *session) root(name string, f *Facts) cty.Value {
 	if ok {
 		return v
 	}
+
 	s.budget.Spend(rootWork(name, f))
 	v = roots[name](f)
-	if name != "env" && name != "leaver" && name != "volume" && name != "artifact" && name != "node" {
+	cacheable := !slices.Contains([]string{"env", "leaver", "volume", "artifact", "node"}, name)
+	if cacheable {
 		s.roots[name] = v
 	}
 	return v
@@ -130,6 +132,7 @@ func parse(src string, b *Budget) (*parsed, error) {
 	if text, ok := onlyText(tokens, src); ok {
 		return &parsed{text: text}, nil
 	}
+
 	expr, _, err := parseTokens(tokens, src, b)
 	if err != nil {
 		return nil, err
@@ -148,6 +151,7 @@ func parse(src string, b *Budget) (*parsed, error) {
 			p.uses = append(p.uses, root)
 		}
 	}
+
 	p.functions = p.meter.meteredFunctions(calls(expr))
 	p.expr = p.meter.wrap(expr, printed, 0)
 	return p, nil
@@ -186,6 +190,7 @@ func bound(src []byte, b *Budget) (hclsyntax.Tokens, error) {
 	if diags.HasErrors() {
 		return nil, fromDiagnostics(diags, nil)
 	}
+
 	count := 0
 	for _, t := range tokens {
 		switch t.Type {
@@ -231,6 +236,7 @@ func Text(val cty.Value) (string, error) {
 	case !val.IsWhollyKnown():
 		return "", &Error{Message: "the result of the template cannot be determined"}
 	}
+
 	switch t := val.Type(); {
 	case t == cty.Number && val.AsBigFloat().IsInf():
 		return "", &Error{Message: "the result of the template is infinite because of a division by zero"}

@@ -69,6 +69,7 @@ func placeholderFacts(in PlaceholderInput, revision string, nodeLabels []string)
 		start = in.Spec.Ordinals.Start
 	}
 	service, zone := cmp.Or(in.Spec.ServiceName, in.Name), cmp.Or(in.Zone, spec.ClusterZone)
+
 	ports := map[string]int{}
 	for _, p := range in.Template.Processes {
 		for _, port := range p.Ports {
@@ -78,6 +79,7 @@ func placeholderFacts(in PlaceholderInput, revision string, nodeLabels []string)
 			}
 		}
 	}
+
 	members := make([]Member, n)
 	for i := range members {
 		name := spec.MemberName(in.Name, start+i)
@@ -89,6 +91,7 @@ func placeholderFacts(in PlaceholderInput, revision string, nodeLabels []string)
 			Bootstrap: i == 0, Ports: ports,
 		}
 	}
+
 	volumes := map[string]string{}
 	for _, v := range in.Spec.Volumes {
 		volumes[v.Name] = "/var/lib/supd/volumes/" + v.Name
@@ -107,6 +110,7 @@ func placeholderFacts(in PlaceholderInput, revision string, nodeLabels []string)
 	for _, name := range nodeLabels { // the node and its labels are not known yet
 		labels[name] = "label"
 	}
+
 	out, unlisted := make([]*Facts, n), n > spec.MaxListed && !in.Template.Mentions(spec.PeersVariable)
 	for i := range out {
 		out[i] = &Facts{

@@ -56,6 +56,7 @@ func rootWork(name string, f *Facts) Work {
 		}
 		return w
 	}
+
 	switch name {
 	case "members", "peers":
 		return times(Work(len(f.Members)), Work(10+len(f.Member.Ports)), attributeWork)

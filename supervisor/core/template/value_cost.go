@@ -40,6 +40,7 @@ func (b *Budget) spendOnAll(v cty.Value, u use, depth Work) (count int) {
 	case t.IsCollectionType():
 		count = b.spendOnType(t, depth)
 	}
+
 	named := t.IsMapType() || t.IsObjectType()
 	for it := v.ElementIterator(); it.Next(); {
 		key, e := it.Element()
