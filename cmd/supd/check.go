@@ -75,9 +75,11 @@ func checkHost(ctx context.Context, cfg configs.Daemon, at []string) hostcheck.R
 			cluster.nodes = append(cluster.nodes, n)
 		}
 	}
+
 	subject := hostcheck.NewSubject(cfg.DataDir)
 	subject.Members = cluster.own
-	firewall, nodes := hostcheck.ReadFirewallKind(subject.Root), hostcheck.ProbeNodes(ctx, cluster.nodes)
+	firewall := hostcheck.ReadFirewallKind(subject.Root)
+	nodes := hostcheck.ProbeNodes(ctx, cluster.nodes)
 	all := slices.Concat(
 		hostcheck.JudgeHost(hostcheck.ReadHost(subject)),
 		hostcheck.JudgePoolSupport(hostcheck.ReadPoolSupport(ctx, subject.Root, cluster.pool, cfg.KeeperSocket())),
@@ -86,11 +88,13 @@ func checkHost(ctx context.Context, cfg configs.Daemon, at []string) hostcheck.R
 	if cfg.EnforceSizes {
 		all = append(all, hostcheck.JudgeQuotas(hostcheck.ReadQuotas(subject, supervisor.PoolOptions(cfg.DataDir).Dir))...)
 	}
+
 	if unknown == nil || len(nodes) > 0 {
 		all = append(all, hostcheck.JudgeNodes(nodes, firewall)...)
 	} else {
 		all = append(all, hostcheck.NotChecked(hostcheck.Nodes, unknown))
 	}
+
 	if unknown != nil {
 		return hostcheck.NewReport(append(all, hostcheck.NotChecked(hostcheck.Members, unknown)))
 	}
@@ -112,6 +116,7 @@ func askCluster(ctx context.Context, cfg configs.Daemon) (out checkedCluster, er
 		return out, err
 	}
 	defer api.Close()
+
 	st, err := api.Cluster(ctx)
 	if e, ok := errors.AsType[*spec.Error](err); ok && e.Reason == client.ReasonNoDaemon {
 		return out, fmt.Errorf("supd is not responding at %s", cfg.Socket)
@@ -123,6 +128,7 @@ func askCluster(ctx context.Context, cfg configs.Daemon) (out checkedCluster, er
 		return out, errors.New("this node is not in a cluster yet")
 	}
 	out.pool = st.AddressPool
+
 	self, err := api.ServerVersion(ctx)
 	if err != nil {
 		return out, err
@@ -139,6 +145,7 @@ func askCluster(ctx context.Context, cfg configs.Daemon) (out checkedCluster, er
 			out.nodes = append(out.nodes, hostcheck.Node{Name: n.Node, API: n.API, Raft: n.Raft, Gossip: n.Gossip})
 		}
 	}
+
 	members, _, err := client.List[spec.Member](ctx, api, client.Members, client.ReadOptions{})
 	out.own, out.others = splitMembers(members, self.Node)
 	return out, err

@@ -76,7 +76,8 @@ and supctl apply prints a warning.`,
 	f.IntVar(&o.nodes, "nodes", 0, "number of nodes (default 3, or the number of existing nodes in --dir)")
 	f.StringVar(&o.dir, "dir", "", "directory for the cluster's data (default ~/.local/share/supd/dev)")
 	f.BoolVar(&o.detach, "detach-members", false, "leave members and keepers running on exit")
-	f.StringVar(&o.addressPlan, "address-plan", "", "how a new cluster assigns member addresses: pool, loopback or none (default pool for root, otherwise loopback)")
+	f.StringVar(&o.addressPlan, "address-plan", "",
+		"how a new cluster assigns member addresses: pool, loopback or none (default pool for root, otherwise loopback)")
 	f.StringVar(&o.raftLog, "raft-log", configs.RaftLogBolt, "Raft log format for new nodes: bolt or wal")
 	return cmd
 }
@@ -85,6 +86,7 @@ and supctl apply prints a warning.`,
 func (a *app) dev(o devOptions) (err error) {
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
 	defer stop()
+
 	dir, err := devDir(o.dir)
 	if err != nil {
 		return err
@@ -94,6 +96,7 @@ func (a *app) dev(o devOptions) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, unlock()) }()
+
 	secret, err := devSecret(dir)
 	if err != nil {
 		return err
@@ -106,6 +109,7 @@ func (a *app) dev(o devOptions) (err error) {
 	if err != nil {
 		return err
 	}
+
 	c := &devCluster{app: a, dir: dir, nodes: nodes, detach: o.detach, pool: pool}
 	err = c.start(ctx)
 	if err == nil {
@@ -115,7 +119,9 @@ func (a *app) dev(o devOptions) (err error) {
 	if ctx.Err() != nil && errors.Is(err, context.Canceled) {
 		err = nil // Ctrl-C during startup is a normal exit
 	}
-	stop() // a second Ctrl-C cuts the shutdown short
+
+	// The members are stopped next. A second Ctrl-C cuts that shutdown short.
+	stop()
 	hurry, cancel := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
 	defer cancel()
 	return errors.Join(err, c.stop(hurry, err != nil))
@@ -150,6 +156,7 @@ func lockDir(dir string) (unlock func() error, err error) {
 	if err != nil {
 		return nil, fmt.Errorf("cannot use %s: %w", dir, err)
 	}
+
 	if err := syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); err != nil {
 		defer f.Close()
 		by := ""
@@ -163,6 +170,7 @@ func lockDir(dir string) (unlock func() error, err error) {
 		}
 		return nil, fmt.Errorf("cannot lock %s: %w", path, err)
 	}
+
 	if err = f.Truncate(0); err == nil {
 		_, err = fmt.Fprintln(f, os.Getpid())
 	}

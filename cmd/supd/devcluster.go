@@ -36,6 +36,7 @@ func (c *devCluster) start(ctx context.Context) error {
 			return err
 		}
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, devReady)
 	defer cancel()
 	for {
@@ -43,6 +44,7 @@ func (c *devCluster) start(ctx context.Context) error {
 		if err == nil {
 			return nil
 		}
+
 		select {
 		case n := <-c.ended:
 			return fmt.Errorf("node %s exited during startup (%s):\n%s", n.name, n.status, tail(n.log(), 5))
@@ -64,6 +66,7 @@ func (c *devCluster) startNode(n *devNode) error {
 	if n.daemonPID() != 0 {
 		return nil
 	}
+
 	if err := n.writeSettings(); err != nil {
 		return fmt.Errorf("cannot start node %s: %w", n.name, err)
 	}
@@ -76,14 +79,19 @@ func (c *devCluster) startNode(n *devNode) error {
 		return fmt.Errorf("cannot start node %s: %w", n.name, err)
 	}
 	defer out.Close()
+
 	cmd := exec.Command(self, "run", "--config", n.file())
-	cmd.Dir, cmd.Stdout, cmd.Stderr = n.dir, out, out
+	cmd.Dir = n.dir
+	cmd.Stdout = out
+	cmd.Stderr = out
 	cmd.Env = withoutSupd(os.Environ())
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	if err := cmd.Start(); err != nil {
 		return fmt.Errorf("cannot start node %s: %w", n.name, err)
 	}
-	n.child, n.exited = cmd, make(chan struct{})
+
+	n.child = cmd
+	n.exited = make(chan struct{})
 	c.wg.Go(func() {
 		n.status = "exit status 0"
 		if err := cmd.Wait(); err != nil {
@@ -109,6 +117,7 @@ func (c *devCluster) ready(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	readyNodes := map[string]bool{}
 	for _, n := range st.Nodes {
 		readyNodes[n.Metadata.Name] = n.Status.State == spec.NodeReady
@@ -124,9 +133,11 @@ func (c *devCluster) ready(ctx context.Context) error {
 			return fmt.Errorf("keeper of node %s: %w", n.name, err)
 		}
 	}
+
 	if len(st.Voters) < voters(len(c.nodes)) {
 		return fmt.Errorf("only %d of %d voters have joined", len(st.Voters), voters(len(c.nodes)))
 	}
+
 	if c.pool {
 		if err := c.addPool(ctx); err != nil {
 			return err

@@ -51,10 +51,13 @@ func devNodes(dir, secret string, o devOptions) ([]*devNode, error) {
 		}
 		have++
 	}
+
 	want := cmp.Or(o.nodes, have, 3)
 	if want < have {
-		return nil, usageError{fmt.Errorf("%s already contains a cluster of %d nodes. Omit --nodes to start all of them, or specify a different --dir", dir, have)}
+		return nil, usageError{fmt.Errorf("%s already contains a cluster of %d nodes. "+
+			"Omit --nodes to start all of them, or specify a different --dir", dir, have)}
 	}
+
 	var nodes []*devNode
 	for k := 1; k <= have; k++ {
 		n, err := readDevNode(dir, k)
@@ -95,20 +98,32 @@ func newDevNodes(dir, secret string, nodes []*devNode, want int, o devOptions) (
 	if err != nil {
 		return nil, err
 	}
+
 	for k := have + 1; k <= want; k++ {
 		n := &devNode{name: nodeName(k), dir: filepath.Join(dir, nodeName(k))}
 		n.cfg = configs.DefaultDaemon()
-		n.cfg.Name, n.cfg.DataDir = n.name, n.dir
-		n.cfg.Socket, n.cfg.SocketGroup = filepath.Join(n.dir, "supd.sock"), ""
+		n.cfg.Name = n.name
+		n.cfg.DataDir = n.dir
+		n.cfg.Socket = filepath.Join(n.dir, "supd.sock")
+		n.cfg.SocketGroup = ""
 		n.cfg.HiddenPaths = []string{filepath.Join(dir, "node-*")} // the nodes share one host
-		n.cfg.AddressPlan, n.cfg.RaftLog = o.addressPlan, o.raftLog
-		n.cfg.SecretFile, n.cfg.HostIP = secret, "127.0.0.1"
-		if have == 0 {
+		n.cfg.AddressPlan = o.addressPlan
+		n.cfg.RaftLog = o.raftLog
+		n.cfg.SecretFile = secret
+		n.cfg.HostIP = "127.0.0.1"
+		if have == 0 { // otherwise the node joins the existing cluster
 			n.cfg.BootstrapExpect = want
-		} // otherwise the node joins the existing cluster
-		n.cfg.API, n.cfg.Raft, n.cfg.Gossip, n.cfg.DNS, addrs = addrs[0], addrs[1], addrs[2], addrs[3], addrs[4:]
+		}
+
+		n.cfg.API = addrs[0]
+		n.cfg.Raft = addrs[1]
+		n.cfg.Gossip = addrs[2]
+		n.cfg.DNS = addrs[3]
+		addrs = addrs[4:]
 		nodes = append(nodes, n)
 	}
+
+	// Each new node lists all other nodes, so the files are written only after every node has its addresses.
 	for _, n := range nodes[have:] {
 		for _, other := range nodes {
 			if other != n {
@@ -137,8 +152,8 @@ func (n *devNode) write() error {
 	return durable.WriteFile(n.file(), []byte(text), 0o644)
 }
 
-// devSettings are the settings in which a node of supd dev differs from others. They are in a drop-in file, because an
-// earlier version would refuse them in supd.yaml.
+// devSettings are the settings in which a node of supd dev differs from others. They are in a drop-in file, because
+// releases 58a1537 and 9afc05b would refuse them in supd.yaml.
 const devSettings = "optional_limits: true\n"
 
 // writeSettings creates the node's drop-in file. An existing one may have been edited, and is kept.
@@ -162,6 +177,7 @@ func (n *devNode) daemonPID() int {
 		return 0
 	}
 	defer c.Close()
+
 	uc, ok := c.(*net.UnixConn)
 	if !ok {
 		return 0
@@ -170,6 +186,7 @@ func (n *devNode) daemonPID() int {
 	if err != nil {
 		return 0
 	}
+
 	pid := 0
 	err = raw.Control(func(fd uintptr) {
 		if cred, err := unix.GetsockoptUcred(int(fd), unix.SOL_SOCKET, unix.SO_PEERCRED); err == nil {

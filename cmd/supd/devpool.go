@@ -18,9 +18,12 @@ import (
 // gets one if this host supports it.
 func (a *app) wantsPool(dir, plan string) bool {
 	_, err := os.Stat(filepath.Join(dir, nodeName(1)))
-	if plan != spec.PlanPool && (plan != "" || os.Geteuid() != 0 || !errors.Is(err, os.ErrNotExist)) {
+	newClusterAsRoot := os.Geteuid() == 0 && errors.Is(err, os.ErrNotExist)
+	poolByDefault := plan == "" && newClusterAsRoot
+	if plan != spec.PlanPool && !poolByDefault {
 		return false
 	}
+
 	switch err := network.Possible(); {
 	case err != nil && plan == "":
 		fmt.Fprintf(a.stderr, "supd dev: cannot use an address pool, so members get loopback addresses and share this host's network: %v\n", err)
@@ -38,6 +41,7 @@ func (c *devCluster) addPool(ctx context.Context) error {
 	if err != nil || st.AddressPool.IPv4 != "" {
 		return err
 	}
+
 	const bits = 20
 	for _, i := range rand.Perm(1 << (bits - spec.LocalPools.Bits())) {
 		first := spec.LocalPools.Addr().As4()
@@ -52,5 +56,6 @@ func (c *devCluster) addPool(ctx context.Context) error {
 			return err
 		}
 	}
-	return fmt.Errorf("no free address range in %s: this host already has routes for every candidate. Run supd dev with --address-plan loopback", spec.LocalPools)
+	return fmt.Errorf("no free address range in %s: this host already has routes for every candidate. "+
+		"Run supd dev with --address-plan loopback", spec.LocalPools)
 }

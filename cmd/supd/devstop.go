@@ -22,7 +22,7 @@ import (
 )
 
 // stop stops the members in order, then the daemons, then the keepers, including those that another process started.
-// With detach, members and keepers are left running. After a failed start, only members and their keepers are.
+// With detach, members and keepers are left running. After a failed start, members and the keepers that hold them are left running.
 // When hurry ends, stop no longer waits for members.
 func (c *devCluster) stop(hurry context.Context, failed bool) error {
 	var errs []error
@@ -31,6 +31,7 @@ func (c *devCluster) stop(hurry context.Context, failed bool) error {
 			fmt.Fprintf(c.app.stderr, "supd dev: failed to stop the members in order: %v\n", err)
 		}
 	}
+
 	for _, n := range c.nodes {
 		errs = append(errs, n.signal(unix.SIGTERM))
 	}
@@ -39,6 +40,7 @@ func (c *devCluster) stop(hurry context.Context, failed bool) error {
 		errs = append(errs, c.awaitDaemon(n, deadline))
 	}
 	c.wg.Wait()
+
 	for _, n := range c.nodes {
 		if !c.detach {
 			errs = append(errs, c.stopKeeper(hurry, n, failed))
@@ -88,6 +90,7 @@ func (c *devCluster) stopMembers(hurry context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	var deadline time.Time
 	printed := ""
 	for {
@@ -99,6 +102,7 @@ func (c *devCluster) stopMembers(hurry context.Context) error {
 		if len(left) == 0 {
 			return nil
 		}
+
 		if deadline.IsZero() {
 			d, err := stopTime(hurry, api, left)
 			if err != nil {
@@ -106,10 +110,12 @@ func (c *devCluster) stopMembers(hurry context.Context) error {
 			}
 			deadline = time.Now().Add(d)
 		}
+
 		if now := strings.Join(left, ", "); now != printed {
 			printed = now
 			fmt.Fprintf(c.app.stderr, "supd dev: stopping %s\n", now)
 		}
+
 		if time.Now().After(deadline) {
 			return fmt.Errorf("%s did not stop in time", printed)
 		}
@@ -186,6 +192,7 @@ func (c *devCluster) awaitDaemon(n *devNode, deadline time.Time) error {
 				pid = n.child.Process.Pid
 			}
 		}
+
 		if pid == 0 {
 			return nil
 		}
@@ -212,6 +219,7 @@ func (c *devCluster) stopKeeper(hurry context.Context, n *devNode, onlyIdle bool
 	if err != nil {
 		return fmt.Errorf("keeper of %s: %w", n.name, err)
 	}
+
 	if onlyIdle {
 		t, err := n.keeper.List(ctx, 0)
 		if err != nil {
@@ -223,6 +231,7 @@ func (c *devCluster) stopKeeper(hurry context.Context, n *devNode, onlyIdle bool
 			}
 		}
 	}
+
 	fd, err := unix.PidfdOpen(info.PID, 0)
 	if err != nil {
 		return fmt.Errorf("keeper of %s: %w", n.name, err)
@@ -236,6 +245,7 @@ func (c *devCluster) stopKeeper(hurry context.Context, n *devNode, onlyIdle bool
 	if err != nil {
 		return fmt.Errorf("keeper of %s (PID %d): %w", n.name, info.PID, err)
 	}
+
 	if err := c.drainKeeper(hurry, n); err != nil {
 		return fmt.Errorf("the keeper of %s was left running: %w", n.name, err)
 	}
@@ -245,6 +255,7 @@ func (c *devCluster) stopKeeper(hurry context.Context, n *devNode, onlyIdle bool
 	if !exitsWithin(fd, devDaemonStop) {
 		return fmt.Errorf("the keeper of %s (PID %d) did not exit in time", n.name, info.PID)
 	}
+
 	if err := os.Remove(n.cfg.DataDir + "/keeper.pid"); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return err
 	}
@@ -311,6 +322,7 @@ func (c *devCluster) drainKeeper(hurry context.Context, n *devNode) error {
 			return err
 		}
 		version = t.Version
+
 		left := 0
 		for i := len(t.Processes) - 1; i >= 0; i-- {
 			p := t.Processes[i]

@@ -37,8 +37,10 @@ type hostSetup struct {
 	output outputFormat
 	// out receives the progress messages. It is standard error if standard output is reserved for JSON.
 	out io.Writer
-	// reconfigured is set if the configuration was rewritten, and changed if the command changed anything at all.
-	reconfigured, changed bool
+	// reconfigured is set if the configuration was rewritten.
+	reconfigured bool
+	// changed is set if the command changed anything at all.
+	changed bool
 	// fenced lists the members that stopped during an upgrade.
 	fenced []string
 }
@@ -52,9 +54,11 @@ func (a *app) thisHost(ctx context.Context, ip string, output outputFormat) (*ho
 	if output.isJSON() {
 		h.out = a.stderr
 	}
+
 	if ip != "" {
 		var err error
-		if h.ip, err = netip.ParseAddr(ip); err != nil || h.ip.IsUnspecified() || h.ip.IsLoopback() {
+		h.ip, err = netip.ParseAddr(ip)
+		if err != nil || h.ip.IsUnspecified() || h.ip.IsLoopback() {
 			return nil, usageError{fmt.Errorf("invalid value %q for --ip: expected an address of this host that other hosts can reach", ip)}
 		}
 		if here, err := configs.OnThisHost(ip); err != nil || !here {
@@ -62,11 +66,13 @@ func (a *app) thisHost(ctx context.Context, ip string, output outputFormat) (*ho
 		}
 		h.chosen = true
 	}
+
 	if os.Geteuid() != 0 {
 		return nil, errors.New("this command changes the host's services and must be run as root")
 	}
 	if _, err := os.Stat("/run/systemd/system"); err != nil {
-		return nil, errors.New("this command requires systemd. On a host without systemd, edit the configuration file manually and start the daemon with: supd run")
+		return nil, errors.New("this command requires systemd. " +
+			"On a host without systemd, edit the configuration file manually and start the daemon with: supd run")
 	}
 	if err := execCommand(ctx, "systemctl", "daemon-reload"); err != nil {
 		return nil, err
@@ -74,8 +80,10 @@ func (a *app) thisHost(ctx context.Context, ip string, output outputFormat) (*ho
 	if err := execCommand(ctx, "systemctl", append([]string{"cat"}, hostUnits...)...); err != nil {
 		return nil, fmt.Errorf("the systemd units of supd are not installed (install the package, or run make install): %w", err)
 	}
+
 	var err error
-	if h.cfg, err = configs.LoadDaemon(configs.DaemonSources{StoredName: identity.StoredName}); err != nil {
+	h.cfg, err = configs.LoadDaemon(configs.DaemonSources{StoredName: identity.StoredName})
+	if err != nil {
 		return nil, usageError{err}
 	}
 	h.api, err = client.New("unix://"+h.cfg.Socket, client.Options{RequestTimeout: 5 * time.Second, NoRetry: true})
@@ -97,7 +105,8 @@ func (h *hostSetup) printAddress(others []netip.Addr, command string) {
 		return
 	}
 	words := xslices.Map(others, netip.Addr.String)
-	fmt.Fprintf(h.out, "other nodes will connect to this host at %s. To use another address of this host (%s), run: %s --ip ADDRESS\n", h.ip, strings.Join(words, ", "), command)
+	fmt.Fprintf(h.out, "other nodes will connect to this host at %s. To use another address of this host (%s), run: %s --ip ADDRESS\n",
+		h.ip, strings.Join(words, ", "), command)
 }
 
 // runs reports whether the daemon's unit is active or in a restart loop.
@@ -131,6 +140,7 @@ func (h *hostSetup) start(ctx context.Context) error {
 	} else if !started {
 		h.changed = true
 	}
+
 	for _, c := range [][]string{
 		{"systemd-sysusers"},
 		{"systemd-tmpfiles", "--create", "supd.conf"},
@@ -140,6 +150,7 @@ func (h *hostSetup) start(ctx context.Context) error {
 			return err
 		}
 	}
+
 	if h.reconfigured {
 		if err := execCommand(ctx, "systemctl", "stop", "supd"); err != nil {
 			return err
@@ -148,6 +159,7 @@ func (h *hostSetup) start(ctx context.Context) error {
 	if err := execCommand(ctx, "systemctl", append([]string{"start"}, hostUnits...)...); err != nil {
 		return notStarted(ctx, err)
 	}
+
 	fmt.Fprintln(h.out, "supd is running and will start automatically at boot")
 	return h.storeAddresses()
 }
@@ -176,6 +188,7 @@ func notStarted(ctx context.Context, err error) error {
 func (h *hostSetup) ready(ctx context.Context, timeout time.Duration) (*spec.ClusterStatus, error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
+
 	why := "supd has not responded yet"
 	for {
 		st, err := h.api.Cluster(ctx)
@@ -183,6 +196,7 @@ func (h *hostSetup) ready(ctx context.Context, timeout time.Duration) (*spec.Clu
 		if err == nil {
 			ready, err = h.isReady(st)
 		}
+
 		switch {
 		case ready:
 			return st, nil
@@ -193,8 +207,10 @@ func (h *hostSetup) ready(ctx context.Context, timeout time.Duration) (*spec.Clu
 		case ctx.Err() == nil:
 			why = err.Error()
 		}
+
 		if !retry.Pause(ctx, 100*time.Millisecond) {
-			return nil, fmt.Errorf("node %s did not become ready within %s (%s). The daemon keeps retrying. For details, check supctl cluster status and journalctl -u supd",
+			return nil, fmt.Errorf("node %s did not become ready within %s (%s). The daemon keeps retrying. "+
+				"For details, check supctl cluster status and journalctl -u supd",
 				h.cfg.Name, timeout, why)
 		}
 	}
@@ -207,7 +223,7 @@ func (h *hostSetup) isReady(st *spec.ClusterStatus) (bool, error) {
 		return false, nil
 	}
 	id, err := identity.Read(h.cfg.DataDir)
-	if err != nil && !errors.Is(err, fs.ErrNotExist) { // the unit may name another data directory, and then the name must do
+	if err != nil && !errors.Is(err, fs.ErrNotExist) { // the unit may name another data directory, and then only the name is compared
 		return false, err
 	}
 	return slices.ContainsFunc(st.Nodes, func(n spec.Node) bool {

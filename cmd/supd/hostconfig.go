@@ -44,12 +44,14 @@ func (h *hostSetup) edit(set []configs.Setting) (*edited, error) {
 	if len(set) == 0 {
 		return nil, nil
 	}
+
 	text, err := os.ReadFile(configs.InitFile)
 	if errors.Is(err, fs.ErrNotExist) {
 		text, err = []byte(initFileHeader), nil
 	}
 	e := &edited{text: []byte(configs.Edit(string(text), set)), set: set}
 	sources := configs.DaemonSources{Pending: map[string][]byte{configs.InitFile: e.text}, StoredName: identity.StoredName}
+
 	if err == nil {
 		err = checkWritable(configs.DefaultDropInDir)
 	}
@@ -94,6 +96,7 @@ func (h *hostSetup) install(e *edited) error {
 	if e == nil {
 		return nil
 	}
+
 	mode := fs.FileMode(0o644)
 	if st, err := os.Stat(configs.InitFile); err == nil { // an administrator may have added a secret
 		mode = st.Mode().Perm()
@@ -105,7 +108,10 @@ func (h *hostSetup) install(e *edited) error {
 	if err != nil {
 		return fmt.Errorf("cannot change the configuration: %w", err)
 	}
-	h.cfg, h.reconfigured, h.changed = e.cfg, true, true
+
+	h.cfg = e.cfg
+	h.reconfigured = true
+	h.changed = true
 	fmt.Fprintf(h.out, "updated %s (%s)\n", configs.InitFile, words(e.set))
 	return nil
 }

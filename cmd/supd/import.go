@@ -91,16 +91,20 @@ func completeImport(im *volumes.Import, args []string, member string) (err error
 	if len(args) == 0 || args[0] == "" || member == "" || c.Template == "" {
 		return errors.New("a directory, --member and --volume are required. For usage, run: supd import --help")
 	}
+
 	var ok bool
-	if c.Set, c.Ordinal, ok = spec.SplitMember(member); !ok {
+	c.Set, c.Ordinal, ok = spec.SplitMember(member)
+	if !ok {
 		return fmt.Errorf("invalid value %q for --member: expected a set's name and an ordinal, such as db-0", member)
 	}
-	c.Name, c.UID = spec.VolumeName(c.Template, c.Set, c.Ordinal), identity.Random()
+	c.Name = spec.VolumeName(c.Template, c.Set, c.Ordinal)
+	c.UID = identity.Random()
 	for _, name := range [][2]string{{"--member", c.Set}, {"--volume", c.Template}, {"--namespace", c.Namespace}, {"--volume and --member", c.Name}} {
 		if err := spec.CheckLabel(name[1]); err != nil {
 			return fmt.Errorf("invalid value for %s: %w", name[0], err)
 		}
 	}
+
 	im.Source, err = filepath.Abs(args[0])
 	return err
 }
@@ -117,11 +121,13 @@ func (a *app) importDir(ctx context.Context, cfg configs.Daemon, im volumes.Impo
 	if err != nil {
 		return err
 	}
+
 	switch c := done.Contents; {
 	case c == nil:
 		fmt.Fprintf(a.stdout, "%s was already imported, and is now at %s\n", im.Source, done.Path)
 	case im.DryRun:
-		fmt.Fprintf(a.stdout, "%s (%s, %s) can be imported as volume %s. Nothing was changed.\n", im.Source, human.Count(c.Files, "file"), human.Bytes(c.Bytes), im.Claim.Name)
+		fmt.Fprintf(a.stdout, "%s (%s, %s) can be imported as volume %s. Nothing was changed.\n",
+			im.Source, human.Count(c.Files, "file"), human.Bytes(c.Bytes), im.Claim.Name)
 		a.printContents(c, im.Source)
 	default:
 		fmt.Fprintf(a.stdout, "Moved %s (%s, %s) to %s\n", im.Source, human.Count(c.Files, "file"), human.Bytes(c.Bytes), done.Path)
@@ -130,6 +136,7 @@ func (a *app) importDir(ctx context.Context, cfg configs.Daemon, im volumes.Impo
 	if im.DryRun {
 		return nil
 	}
+
 	adopt := spec.WithNamespace("supctl volume adopt "+done.Name, im.Claim.Namespace)
 	switch vol, err := awaitVolume(ctx, cfg.Socket, im.Claim.Namespace, done.UID); {
 	case err != nil:
@@ -169,11 +176,14 @@ func (a *app) printContents(c *volumes.Contents, path string) {
 	owner := userName(c.UID)
 	fmt.Fprintf(a.stdout, "The directory is owned by %s, so the set's processes should run as that user.\n", owner)
 	if s := c.OtherOwners; s.Count > 0 {
-		fmt.Fprintf(a.stderr, "warning: the directory has %s that %s does not own, such as %q. The member may be unable to use such files, and supd cannot copy them to another node. To fix this, run: chown -R %s %s\n",
+		fmt.Fprintf(a.stderr, "warning: the directory has %s that %s does not own, such as %q. "+
+			"The member may be unable to use such files, and supd cannot copy them to another node. To fix this, run: chown -R %s %s\n",
 			human.Count(s.Count, "file"), owner, s.First[0], spec.ShellWord(owner), spec.ShellWord(path))
 	}
 	if s := c.LinksOut; s.Count > 0 {
-		fmt.Fprintf(a.stderr, "warning: the directory has %s with an absolute or outside target, such as %q. Targets outside the directory are not imported, and links that depend on the old path break. To list all links, run: find %s -type l -ls\n",
+		fmt.Fprintf(a.stderr, "warning: the directory has %s with an absolute or outside target, such as %q. "+
+			"Targets outside the directory are not imported, and links that depend on the old path break. "+
+			"To list all links, run: find %s -type l -ls\n",
 			human.Count(s.Count, "symbolic link"), s.First[0], spec.ShellWord(path))
 	}
 }
@@ -193,6 +203,7 @@ func awaitVolume(ctx context.Context, socket, ns, uid string) (*spec.Volume, err
 		return nil, err
 	}
 	defer api.Close()
+
 	ctx, cancel := context.WithTimeout(ctx, foundTimeout)
 	defer cancel()
 	for {
@@ -204,7 +215,8 @@ func awaitVolume(ctx context.Context, socket, ns, uid string) (*spec.Volume, err
 			return &list[i], nil
 		}
 		if !retry.Pause(ctx, 200*time.Millisecond) {
-			return nil, fmt.Errorf("it was not listed within %s. An older version of supd lists it only after a restart. To check the cluster, run: supctl status", foundTimeout)
+			return nil, fmt.Errorf("it was not listed within %s. An older version of supd lists it only after a restart. "+
+				"To check the cluster, run: supctl status", foundTimeout)
 		}
 	}
 }

@@ -58,6 +58,7 @@ func (a *app) init(ctx context.Context, ip string, output outputFormat) error {
 		return err
 	}
 	defer h.api.Close()
+
 	now, err := supervisor.ReadMembership(h.cfg.DataDir)
 	if err != nil {
 		return err
@@ -67,6 +68,7 @@ func (a *app) init(ctx context.Context, ip string, output outputFormat) error {
 			return errors.New("cannot create a cluster (nothing was changed): " + why)
 		}
 	}
+
 	h.warnOfFindings(ctx, nil)
 	if err := h.configureAddress(); err != nil {
 		return err
@@ -79,6 +81,7 @@ func (a *app) init(ctx context.Context, ip string, output outputFormat) error {
 			return err
 		}
 	}
+
 	st, err := h.ready(ctx, joinTimeout)
 	if err != nil {
 		return err
@@ -87,6 +90,7 @@ func (a *app) init(ctx context.Context, ip string, output outputFormat) error {
 	if now.Member && h.reconfigured {
 		fmt.Fprintln(h.out, "members on this node will use the new address after their next restart (supctl restart)")
 	}
+
 	h.changed = h.changed || !now.Member
 	switch {
 	case output.isJSON():
@@ -105,7 +109,9 @@ func (h *hostSetup) whyNotForm(now supervisor.Standing) string {
 	case now.Pin != "" && h.cfg.BootstrapExpect == 0:
 		return "node " + now.Node + " has already been admitted to a cluster. To start the node, run: systemctl start supd"
 	case h.cfg.BootstrapExpect > 1:
-		return fmt.Sprintf("bootstrap_expect is %d, so the cluster forms automatically once supd is running on %d hosts with the same bootstrap secret", h.cfg.BootstrapExpect, h.cfg.BootstrapExpect)
+		return fmt.Sprintf("bootstrap_expect is %d, "+
+			"so the cluster forms automatically once supd is running on %d hosts with the same bootstrap secret",
+			h.cfg.BootstrapExpect, h.cfg.BootstrapExpect)
 	case h.cfg.Token != "" || h.cfg.TokenFile != "":
 		return "the configuration contains a join token. Remove the token to create a new cluster, or start supd to join the existing cluster"
 	}
@@ -117,13 +123,15 @@ func (h *hostSetup) configureAddress() error {
 	var others []netip.Addr
 	if !h.chosen {
 		var err error
-		if h.ip, err = h.cfg.StoredAddress(); err == nil && !h.ip.IsValid() {
+		h.ip, err = h.cfg.StoredAddress()
+		if err == nil && !h.ip.IsValid() {
 			h.ip, others, err = configs.HostAddress()
 		}
 		if err != nil {
 			return err
 		}
 	}
+
 	if !h.ip.IsValid() && !configs.IsLoopback(h.cfg.MemberIP()) {
 		return errors.New("this host has no address that other hosts can reach. Nothing was changed")
 	}
@@ -131,6 +139,7 @@ func (h *hostSetup) configureAddress() error {
 		fmt.Fprintln(h.out, "this host has no address that other hosts can reach, so no other host can join. After you add an address, run: supd init")
 		return nil
 	}
+
 	set, err := h.cfg.SettingsForAddress(h.ip, h.chosen)
 	if err != nil {
 		return err
@@ -151,7 +160,8 @@ func (h *hostSetup) invite(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(h.out, "\nTo add another host, install supd on it and run this command as root:\n\n    supd join %s\n\nThe token is valid for %d nodes and expires at %s. To create a new token, run: supctl cluster join-token\n",
+	fmt.Fprintf(h.out, "\nTo add another host, install supd on it and run this command as root:\n\n    supd join %s\n\n"+
+		"The token is valid for %d nodes and expires at %s. To create a new token, run: supctl cluster join-token\n",
 		pki.WithAddresses(t.Token, t.Join), t.Uses, t.Expires.Local().Format(time.DateTime))
 	return nil
 }

@@ -77,6 +77,7 @@ func (a *app) join(ctx context.Context, text, ip, at string, output outputFormat
 	if token.Kind != pki.JoinToken {
 		return usageError{errors.New("this is an account token, not a join token. To create a join token, run: supctl cluster join-token")}
 	}
+
 	h, err := a.thisHost(ctx, ip, output)
 	if err != nil {
 		return err
@@ -86,7 +87,8 @@ func (a *app) join(ctx context.Context, text, ip, at string, output outputFormat
 	if err != nil {
 		return err
 	}
-	// Last, so that the check reaches all nodes after a join, and explains a join that failed.
+
+	// The host check runs last, so that it reaches all nodes after a join, and explains a join that failed.
 	defer h.warnOfFindings(ctx, h.clusterAddresses(token, at))
 	switch now.Pin {
 	case token.Pin:
@@ -101,6 +103,7 @@ func (a *app) join(ctx context.Context, text, ip, at string, output outputFormat
 	default:
 		return fmt.Errorf("cannot join: node %s already belongs to a different cluster. To leave that cluster first, run: supctl cluster leave", now.Node)
 	}
+
 	if err := h.start(ctx); err != nil {
 		return err
 	}
@@ -108,7 +111,8 @@ func (a *app) join(ctx context.Context, text, ip, at string, output outputFormat
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(h.out, "node %s is ready in cluster %s (%s). To list the nodes, run: supctl get nodes\n", h.cfg.Name, st.ClusterID, human.Count(len(st.Nodes), "node"))
+	fmt.Fprintf(h.out, "node %s is ready in cluster %s (%s). To list the nodes, run: supctl get nodes\n",
+		h.cfg.Name, st.ClusterID, human.Count(len(st.Nodes), "node"))
 	h.changed = h.changed || now.Pin == ""
 	return h.printResult(st.ClusterID)
 }
@@ -148,6 +152,7 @@ func (h *hostSetup) enter(ctx context.Context, token pki.Token, text, at string)
 	if err := h.selectSourceAddress(ctx, addrs); err != nil {
 		return err
 	}
+
 	e, err := h.editForJoin()
 	if err != nil {
 		return err
@@ -156,7 +161,10 @@ func (h *hostSetup) enter(ctx context.Context, token pki.Token, text, at string)
 	if e != nil {
 		cfg = e.cfg
 	}
-	cfg.Join, cfg.Token, cfg.TokenFile = addrs, configs.Secret(text), ""
+	cfg.Join = addrs
+	cfg.Token = configs.Secret(text)
+	cfg.TokenFile = ""
+
 	ran := h.runs(ctx)
 	if ran {
 		if err := execCommand(ctx, "systemctl", "stop", "supd"); err != nil {
@@ -182,9 +190,12 @@ func (h *hostSetup) selectSourceAddress(ctx context.Context, addrs []string) err
 			return usageError{fmt.Errorf("invalid node address %q: %w", addr, err)}
 		}
 		if here, err := configs.OnThisHost(host); err != nil || here {
-			errs = append(errs, errors.Join(fmt.Errorf("node address %s points to this host instead of the cluster. On the cluster's first node, run supd init to configure an address that other hosts can reach. Then join with a new token", addr), err))
+			errs = append(errs, errors.Join(fmt.Errorf("node address %s points to this host instead of the cluster. "+
+				"On the cluster's first node, run supd init to configure an address that other hosts can reach. Then join with a new token",
+				addr), err))
 			continue
 		}
+
 		c, err := (&net.Dialer{Timeout: 5 * time.Second}).DialContext(ctx, "tcp", addr)
 		if err != nil {
 			errs = append(errs, err)

@@ -38,7 +38,8 @@ failed, 2 for invalid usage or configuration.`,
 			if from == cfg.RaftLog {
 				_, err = fmt.Fprintf(a.stdout, "nothing to do: the Raft log is already in %s format\n", from)
 			} else {
-				_, err = fmt.Fprintf(a.stdout, "converted the Raft log (%s) from %s to %s. You can now start supd with raft_log: %[3]s\n", human.Plural(entries, "entry", "entries"), from, cfg.RaftLog)
+				_, err = fmt.Fprintf(a.stdout, "converted the Raft log (%s) from %s to %s. You can now start supd with raft_log: %[3]s\n",
+					human.Plural(entries, "entry", "entries"), from, cfg.RaftLog)
 			}
 			return err
 		},

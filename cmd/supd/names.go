@@ -94,6 +94,7 @@ func (a *app) namesInBackground(f *pflag.FlagSet) error {
 			args = append(args, "--"+fl.Name+"="+fl.Value.String())
 		}
 	})
+
 	cmd := exec.Command("/proc/self/exe", args...)
 	cmd.Args[0] = os.Args[0]
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
@@ -105,6 +106,7 @@ func (a *app) namesInBackground(f *pflag.FlagSet) error {
 	if err := cmd.Start(); err != nil {
 		return fmt.Errorf("cannot start the background process: %w", err)
 	}
+
 	started := make(chan error, 1)
 	go func() { // ends with the first line, or with this process
 		line, err := bufio.NewReader(out).ReadString('\n')

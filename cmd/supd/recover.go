@@ -93,10 +93,11 @@ configuration.`,
 				return err
 			}
 			o.DataDir = cfg.DataDir
+			recoversQuorum := file != "" || len(o.Seen) > 0 || o.Alone
 			switch {
-			case rejoin && (file != "" || len(o.Seen) > 0 || o.Alone):
+			case rejoin && recoversQuorum:
 				return usageError{errors.New("--rejoin cannot be combined with --from-snapshot, --seen or --alone")}
-			case moved && (rejoin || file != "" || len(o.Seen) > 0 || o.Alone):
+			case moved && (rejoin || recoversQuorum):
 				return usageError{errors.New("--moved cannot be combined with --rejoin, --from-snapshot, --seen or --alone")}
 			case moved:
 				return a.moved(o)
@@ -128,6 +129,7 @@ func (a *app) inspect(ctx context.Context, cfg configs.Daemon) error {
 	if inUse == nil {
 		return a.inspectOffline(cfg.DataDir)
 	}
+
 	id, err := identity.Read(cfg.DataDir)
 	if err != nil {
 		return err
@@ -136,6 +138,7 @@ func (a *app) inspect(ctx context.Context, cfg configs.Daemon) error {
 	if err != nil {
 		return fmt.Errorf("%w. The running daemon could not report its Raft log position: %v", inUse, err)
 	}
+
 	fmt.Fprintf(a.stdout, "node:      %s\nposition:  %s (newest term seen: %d)\ncluster:   %s\nvoters:    %s\nleader:    %s\n",
 		id.ID, st.Position, st.Term, st.ClusterID, strings.Join(st.Voters, ", "), cmp.Or(st.Leader, "none"))
 	next := "supd is running without a leader, so this node's Raft log position will not change until a leader is elected. Stop supd before you use --confirm."
@@ -172,6 +175,7 @@ func (a *app) inspectOffline(dir string) error {
 	if err != nil {
 		return fmt.Errorf("%w. If the Raft store is damaged or missing, see --rejoin and --from-snapshot in: supd recover --help", err)
 	}
+
 	fmt.Fprintf(a.stdout, "node:      %s\nposition:  %s (newest term seen: %d)\ncluster:   %s, incarnation %s\n",
 		f.Node, f.Position(), f.Term, f.Cluster.ID, f.Cluster.Incarnation)
 	for _, s := range f.Servers {
@@ -187,6 +191,7 @@ func (a *app) inspectOffline(dir string) error {
 	if f.Trouble != "" {
 		fmt.Fprintf(a.stdout, "trouble:   %s\n", f.Trouble)
 	}
+
 	_, err = fmt.Fprintln(a.stdout, "Nothing was changed. For the recovery procedures, run: supd recover --help")
 	return err
 }

@@ -68,14 +68,20 @@ Exit status: 0 on success, 1 on failure, 2 for invalid usage or configuration.`,
 		SilenceErrors: true,
 		Args:          noArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
-			return usageError{errors.New("a command is required (check, init, join, upgrade, run, dev, import, recover, migrate-raft-log, config, secret, names or version). For usage, run: supd --help")}
+			return usageError{errors.New("a command is required " +
+				"(check, init, join, upgrade, run, dev, import, recover, migrate-raft-log, config, secret, names or version). " +
+				"For usage, run: supd --help")}
 		},
 	}
 	root.SetOut(a.stdout)
 	root.SetErr(a.stderr)
 	root.SetFlagErrorFunc(func(_ *cobra.Command, err error) error { return usageError{err} })
 	root.CompletionOptions.HiddenDefaultCmd = true
-	root.AddCommand(a.checkCommand(), a.initCommand(), a.joinCommand(), a.upgradeCommand(), a.runCommand(), a.devCommand(), a.importCommand(), a.recoverCommand(), a.migrateCommand(), a.configCommand(), a.secretCommand(), a.exportSecretsCommand(), a.namesCommand(), a.versionCommand(), a.manCommand())
+	root.AddCommand(
+		a.checkCommand(), a.initCommand(), a.joinCommand(), a.upgradeCommand(), a.runCommand(), a.devCommand(),
+		a.importCommand(), a.recoverCommand(), a.migrateCommand(), a.configCommand(), a.secretCommand(),
+		a.exportSecretsCommand(), a.namesCommand(), a.versionCommand(), a.manCommand(),
+	)
 	return root
 }
 

@@ -115,6 +115,7 @@ func isPermanent(err error) bool {
 func (a *app) runDaemon(ctx context.Context, cfg configs.Daemon) error {
 	ctx, stop := signal.NotifyContext(ctx, syscall.SIGTERM, syscall.SIGINT)
 	defer stop()
+
 	log := a.logger(cfg)
 	notify := func(what string) {
 		if err := sdnotify.FromEnv().Send(what); err != nil {
@@ -124,12 +125,14 @@ func (a *app) runDaemon(ctx context.Context, cfg configs.Daemon) error {
 	if err := timerslack.Relax(); err != nil {
 		log.Debug("failed to raise the timer slack, so the idle daemon uses more CPU time", "err", err)
 	}
+
 	d, err := supervisor.New(supervisor.Options{
 		Config: cfg, Version: build.Version(), Logger: log, Ready: func() { notify("READY=1") },
 	})
 	if err != nil {
 		return err
 	}
+
 	defer context.AfterFunc(ctx, func() {
 		notify("STOPPING=1")
 		stop() // a second signal kills the process immediately
@@ -167,6 +170,7 @@ func (a *app) configCommand() *cobra.Command {
 			if _, err := fmt.Fprint(a.stdout, text); err != nil {
 				return err
 			}
+
 			if err := warnOfConfig(c.Flags(), func(text string) { fmt.Fprintln(a.stderr, "warning:", text) }); err != nil {
 				return err
 			}

@@ -93,6 +93,7 @@ func (h *hostSetup) upgrade(ctx context.Context, force bool) error {
 			return err
 		}
 	}
+
 	if err := h.retryRefused(ctx); err != nil {
 		return err
 	}
@@ -100,6 +101,7 @@ func (h *hostSetup) upgrade(ctx context.Context, force bool) error {
 		fmt.Fprintf(h.out, "nothing to upgrade: supd %s is installed and no other version is running\n", build.Version())
 		return nil
 	}
+
 	h.changed = true
 	wasReady := false
 	if oldDaemon {
@@ -107,6 +109,7 @@ func (h *hostSetup) upgrade(ctx context.Context, force bool) error {
 			return err
 		}
 	}
+
 	reportFenced := h.watchFencing(ctx)
 	defer reportFenced()
 	if oldKeeper {
@@ -158,6 +161,7 @@ func runsOtherBinary(ctx context.Context, unit, path string) (bool, error) {
 	if err != nil {
 		return false, fmt.Errorf("systemd reported an invalid main PID for unit %s: %w", unit, err)
 	}
+
 	want, err := os.Stat(path)
 	if err != nil {
 		return false, fmt.Errorf("%s is not installed in the same directory as supd: %w", unit, err)
@@ -175,11 +179,12 @@ func runsOtherBinary(ctx context.Context, unit, path string) (bool, error) {
 	return !os.SameFile(runs, want), nil
 }
 
-// awaitSafeRestart waits until the cluster can do without this node's daemon for a moment, and reports whether the node
-// is ready now.
+// awaitSafeRestart waits until the cluster would keep its quorum while this node's daemon restarts, and reports whether
+// the node is ready now.
 func (h *hostSetup) awaitSafeRestart(ctx context.Context, force bool) (ready bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, upgradeBusyTimeout)
 	defer cancel()
+
 	for lastReason := ""; ; {
 		st, err := h.api.Cluster(ctx)
 		if err != nil && lastReason == "" {
@@ -197,7 +202,8 @@ func (h *hostSetup) awaitSafeRestart(ctx context.Context, force bool) (ready boo
 			lastReason = why
 		}
 		if !retry.Pause(ctx, time.Second/2) {
-			return false, fmt.Errorf("cannot upgrade: %s. The current version is still running. Fix the cluster (see supctl cluster status) and run supd upgrade again. "+
+			return false, fmt.Errorf("cannot upgrade: %s. The current version is still running. "+
+				"Fix the cluster (see supctl cluster status) and run supd upgrade again. "+
 				"To upgrade anyway, run: supd upgrade --force", lastReason)
 		}
 	}
@@ -222,6 +228,7 @@ func (h *hostSetup) upgradeKeeper(ctx context.Context, path string) error {
 	defer cancel()
 	c := keeper.Dial(h.cfg.KeeperSocket())
 	defer c.Close()
+
 	for printed := false; ; printed = true {
 		now, err := c.Upgrade(ctx, path)
 		if err == nil {
@@ -249,18 +256,22 @@ func (h *hostSetup) restart(ctx context.Context, own string, wasReady bool) erro
 	if err := execCommand(ctx, "systemctl", "start", "supd-names"); err != nil {
 		fmt.Fprintf(h.app.stderr, "warning: failed to start supd-names, so DNS may be interrupted while supd restarts: %v\n", err)
 	}
+
 	if err := execCommand(ctx, "systemctl", "restart", "supd"); err != nil {
 		return notStarted(ctx, err)
 	}
 	if other, err := runsOtherBinary(ctx, "supd", own); err != nil {
 		return err
 	} else if other {
-		return fmt.Errorf("the supd unit runs a binary other than %s. Find the unit override with systemctl cat supd, remove it, and then run: supd upgrade", own)
+		return fmt.Errorf("the supd unit runs a binary other than %s. "+
+			"Find the unit override with systemctl cat supd, remove it, and then run: supd upgrade", own)
 	}
-	// Only now, because the old stand-in answered DNS during the daemon's restart.
+
+	// The stand-in restarts after the daemon, because the old stand-in answers DNS while the daemon is down.
 	if err := execCommand(ctx, "systemctl", "try-restart", "supd-names"); err != nil {
 		fmt.Fprintf(h.app.stderr, "warning: failed to restart supd-names, so DNS may be interrupted the next time supd restarts: %v\n", err)
 	}
+
 	if !wasReady {
 		fmt.Fprintf(h.out, "supd %s is running\n", build.Version())
 		return nil
