@@ -42,6 +42,7 @@ func (a *app) clientWith(options client.Options) (*client.Client, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	addrs := withPorts(splitAddresses(cmp.Or(conn.Addr, defaultAddr)))
 	var silent []error
 	for _, addr := range addrs {
@@ -53,6 +54,7 @@ func (a *app) clientWith(options client.Options) (*client.Client, error) {
 		if err != nil || len(addrs) == 1 {
 			return c, err
 		}
+
 		if err = c.Ping(context.Background()); err == nil {
 			return c, nil
 		}

@@ -21,7 +21,9 @@ func isNamespace(d definition.Definition) bool {
 
 // withoutNamespaces takes the namespaces out of the definitions if the caller may not change them, so that an operator can
 // apply the same directory as an admin. It returns them as unchanged, and fails if one differs from the cluster's.
-func (a *app) withoutNamespaces(ctx context.Context, c *client.Client, defs []definition.Definition) (unchanged []applied, rest []definition.Definition, _ error) {
+func (a *app) withoutNamespaces(
+	ctx context.Context, c *client.Client, defs []definition.Definition,
+) (unchanged []applied, rest []definition.Definition, _ error) {
 	if !slices.ContainsFunc(defs, isNamespace) || a.createOnly || a.ifVersion != 0 {
 		return nil, defs, nil
 	}
@@ -29,6 +31,7 @@ func (a *app) withoutNamespaces(ctx context.Context, c *client.Client, defs []de
 	if err != nil || (who.Role == spec.RoleAdmin && len(who.Namespaces) == 0) { // the write retries, and reports any error
 		return nil, defs, nil
 	}
+
 	for _, d := range defs {
 		want, ok := d.Object.(*spec.Namespace)
 		if !ok {
@@ -75,6 +78,8 @@ func sameNamespace(want, got *spec.Namespace) bool {
 	}
 	x, errX := json.Marshal(want.Spec)
 	y, errY := json.Marshal(got.Spec)
-	return errX == nil && errY == nil && bytes.Equal(x, y) && ruleless(want) == ruleless(got) &&
-		maps.Equal(want.Metadata.Labels, got.Metadata.Labels) && maps.Equal(want.Metadata.Annotations, got.Metadata.Annotations)
+	sameRules := errX == nil && errY == nil && bytes.Equal(x, y) && ruleless(want) == ruleless(got)
+	sameLabels := maps.Equal(want.Metadata.Labels, got.Metadata.Labels)
+	sameAnnotations := maps.Equal(want.Metadata.Annotations, got.Metadata.Annotations)
+	return sameRules && sameLabels && sameAnnotations
 }

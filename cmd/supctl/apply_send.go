@@ -46,6 +46,7 @@ func (a *app) applyRequest(defs []definition.Definition) client.ApplyRequest {
 		case *spec.StatefulSet:
 			items[i].StatefulSet = o
 		}
+
 		if a.ifVersion != 0 || a.createOnly {
 			items[i].IfVersion = new(a.ifVersion)
 		}
@@ -70,16 +71,20 @@ func (a *app) send(ctx context.Context, c *client.Client, defs []definition.Defi
 	if err != nil {
 		return nil, err
 	}
+
 	req := a.applyRequest(defs)
 	req.Plan = mode == sendPlan
 	items, err := c.Apply(ctx, req, client.WriteOptions{Reason: a.reason, DryRun: mode != sendWrite})
 	if err != nil {
 		done = nil // the output of a failed request lists only what was written
 	}
+
+	// Collect the objects that succeeded first, because the error messages list them.
 	for i, it := range items {
 		if it.Result == "" {
 			continue
 		}
+
 		m, word := metaPtr(defs[i].Object)
 		one := applied{word: word, meta: *m, result: client.Written{Result: it.Result, Index: it.Index}, object: it.Object, preview: it.Plan}
 		var cerr error
@@ -96,6 +101,7 @@ func (a *app) send(ctx context.Context, c *client.Client, defs []definition.Defi
 		if cerr != nil {
 			return done, spec.Errorf(spec.CodeInternal, "cannot decode %s/%s in the daemon's response: %v", word, m.Name, cerr)
 		}
+
 		if mode == sendWrite && it.Result != client.Unchanged {
 			a.stored = append(a.stored, word+"/"+m.Name)
 		}
@@ -105,6 +111,7 @@ func (a *app) send(ctx context.Context, c *client.Client, defs []definition.Defi
 		a.warn(&defs[i], it.Warnings)
 		done = append(done, one)
 	}
+
 	var failed []error
 	for i, it := range items {
 		if it.Error == nil {

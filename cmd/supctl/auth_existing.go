@@ -21,12 +21,16 @@ const (
 // ensureAccount is createAccount with --if-not-exists.
 func (a *app) ensureAccount(ctx context.Context, name string, in client.AccountRequest, f authCreate) error {
 	if len(f.files(name)) == 0 && a.outputFile() != nil {
-		return usagef("--if-not-exists cannot write the token to a redirected file, because the shell empties that file when you repeat the command. Use --out FILE")
+		return usagef("--if-not-exists cannot write the token to a redirected file, because the shell empties that file when you repeat the command. " +
+			"Use --out FILE")
 	}
+
 	refusal := a.createAccount(ctx, name, in, f)
 	if e, ok := errors.AsType[*spec.Error](refusal); !ok || (e.Reason != reasonAccountExists && e.Reason != reasonFileExists) {
 		return refusal
 	}
+
+	// The account or its files already exist. The command succeeds only if the account matches the request.
 	return a.withClient(func(c *client.Client) error {
 		list, err := c.Accounts(ctx)
 		if err != nil {
@@ -62,7 +66,8 @@ func (a *app) printExisting(account spec.Account, f authCreate) error {
 	name := account.Metadata.Name
 	for _, file := range f.files(name) {
 		if info, err := os.Stat(file); err != nil || info.Size() == 0 {
-			a.notef("warning: %s is missing or empty, and the credentials of an existing account cannot be retrieved. If you have lost them, revoke the account and create it again", file)
+			a.notef("warning: %s is missing or empty, and the credentials of an existing account cannot be retrieved. "+
+				"If you have lost them, revoke the account and create it again", file)
 			break
 		}
 	}

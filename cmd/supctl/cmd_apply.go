@@ -89,7 +89,8 @@ definition, 4 refused or conflict, 5 no leader, 6 timed out.`,
 	cmd.Flag("dry-run").NoOptDefVal = "server"
 	cmd.Flags().Bool("prune", false, "")
 	cmd.Flags().StringP("selector", "l", "", "")
-	cmd.Flag("prune").Hidden, cmd.Flag("selector").Hidden = true, true
+	cmd.Flag("prune").Hidden = true
+	cmd.Flag("selector").Hidden = true
 	w.add(cmd, "every applied set is available")
 	cmd.RunE = a.doWithWait(&w, func(cmd *cobra.Command, _ []string) error {
 		if cmd.Flags().Changed("prune") || cmd.Flags().Changed("selector") {
@@ -122,16 +123,19 @@ func (a *app) apply(ctx context.Context, files []string, dryRun bool, w waitFlag
 	if a.ifVersion != 0 && len(defs) > 1 {
 		return usagef("--if-version requires a single object, but %d are defined", len(defs))
 	}
+
 	c, err := a.client()
 	if err != nil {
 		return err
 	}
 	defer c.Close()
+
 	mode, suffix := sendWrite, ""
 	if dryRun {
 		mode, suffix = sendDryRun, " (dry run)"
 	}
 	done, err := a.send(ctx, c, defs, mode)
+
 	switch a.output {
 	case "":
 		for _, one := range done {
@@ -144,6 +148,7 @@ func (a *app) apply(ctx context.Context, files []string, dryRun bool, w waitFlag
 	default:
 		err = errors.Join(err, a.writeApplied(done, defs))
 	}
+
 	if err != nil || !w.wait {
 		return err
 	}
@@ -160,6 +165,7 @@ func (a *app) writeApplied(done []applied, defs []definition.Definition) error {
 	case 1:
 		done = xslices.Filter(done, applied.isNotSecret)
 	}
+
 	l := spec.List[json.RawMessage]{APIVersion: spec.APIVersion, Kind: "List"}
 	for _, one := range secretsLast(done) {
 		l.Items = append(l.Items, withField(one.object, `"result":`+strconv.Quote(one.result.Result)))
@@ -198,7 +204,8 @@ func parseDryRun(word string) (bool, error) {
 }
 
 func (a *app) forceConflictsFlag(cmd *cobra.Command) {
-	cmd.Flags().BoolVar(&a.forceConflicts, "force-conflicts", false, "ignore the resourceVersion in exported definitions and overwrite changes made since the export")
+	cmd.Flags().BoolVar(&a.forceConflicts, "force-conflicts", false,
+		"ignore the resourceVersion in exported definitions and overwrite changes made since the export")
 }
 
 func (a *app) followApplied(ctx context.Context, c *client.Client, done []applied, timeout time.Duration) error {

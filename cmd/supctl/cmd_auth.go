@@ -139,6 +139,7 @@ func (a *app) createAccount(ctx context.Context, name string, in client.AccountR
 	}
 	defer files.drop() // unless the credentials were saved
 	in.Request = files.request
+
 	c, err := a.client()
 	if err != nil {
 		return err
@@ -148,9 +149,10 @@ func (a *app) createAccount(ctx context.Context, name string, in client.AccountR
 	if err != nil {
 		return err
 	}
+
 	err = files.keep(out)
-	only := len(files.names) == 0 // the credentials go to standard output only
-	if err == nil && only {
+	stdoutOnly := len(files.names) == 0
+	if err == nil && stdoutOnly {
 		a.warnOfOpenOutput()
 		if a.isData() {
 			err = a.writeCredentials(out, client.Created)
@@ -159,12 +161,14 @@ func (a *app) createAccount(ctx context.Context, name string, in client.AccountR
 			err = a.written()
 		}
 	}
+
 	switch {
 	case err != nil:
-		return spec.Errorf(spec.CodeInternal, "account %s was created, but its credentials could not be saved: %v. To revoke the account, run: supctl auth revoke %s", name, err, name)
-	case only && !a.isData():
+		return spec.Errorf(spec.CodeInternal, "account %s was created, but its credentials could not be saved: %v. "+
+			"To revoke the account, run: supctl auth revoke %s", name, err, name)
+	case stdoutOnly && !a.isData():
 		a.notef("account/%s created. Save the token now, because it cannot be shown again", name)
-	case only:
+	case stdoutOnly:
 	case a.isData():
 		return a.writeCredentials(out, client.Created)
 	default:
@@ -183,11 +187,13 @@ func (a *app) authListCommand() *cobra.Command {
 		Args:        cobra.NoArgs,
 		Annotations: map[string]string{outputs: objectForms},
 	}
+
 	cmd.RunE = a.doWithClient(func(cmd *cobra.Command, c *client.Client, _ []string) error {
 		list, err := c.Accounts(cmd.Context())
 		if err != nil {
 			return err
 		}
+
 		if a.output == "name" {
 			for _, x := range list.Items {
 				a.printf("account/%s\n", x.Metadata.Name)
@@ -214,7 +220,8 @@ func accountGrid(items []spec.Account, now time.Time) grid {
 			expires = x.Spec.Expires.UTC().Format(time.RFC3339)
 		}
 		g.rows = append(g.rows, []string{
-			x.Metadata.Name, string(x.Spec.Role), namespacesWord(x.Spec.Namespaces), x.Spec.Kind, expires, dash(x.Status.CreatedBy), age(x.Metadata.CreatedAt, now),
+			x.Metadata.Name, string(x.Spec.Role), namespacesWord(x.Spec.Namespaces), x.Spec.Kind,
+			expires, dash(x.Status.CreatedBy), age(x.Metadata.CreatedAt, now),
 		})
 	}
 	return g
@@ -251,13 +258,15 @@ Exit status: 0 success, 3 not found, 4 refused, 5 no leader.`,
 
 func (a *app) authWhoamiCommand() *cobra.Command {
 	cmd := &cobra.Command{
-		Use:         "whoami",
-		Short:       "Show your identity and permissions",
-		Long:        "Show the identity, role and namespaces that the daemon associates with you.\n\nExit status: 0 success, 4 not authenticated, 5 daemon unreachable.",
+		Use:   "whoami",
+		Short: "Show your identity and permissions",
+		Long: "Show the identity, role and namespaces that the daemon associates with you.\n\n" +
+			"Exit status: 0 success, 4 not authenticated, 5 daemon unreachable.",
 		Example:     "  supctl auth whoami\n  supctl auth whoami --addr https://node-1:7950 --token-file ci.token",
 		Args:        cobra.NoArgs,
 		Annotations: map[string]string{outputs: "json yaml jsonpath"},
 	}
+
 	cmd.RunE = a.doWithClient(func(cmd *cobra.Command, c *client.Client, _ []string) error {
 		who, err := c.Whoami(cmd.Context())
 		if err != nil {
@@ -266,6 +275,7 @@ func (a *app) authWhoamiCommand() *cobra.Command {
 		if a.isData() {
 			return a.writeValue(who)
 		}
+
 		d := &describer{app: a}
 		d.field("Who", "%s", who.Who)
 		d.field("Role", "%s", who.Role)

@@ -22,7 +22,8 @@ Exit status: 0 success, 3 the daemon is too old, 4 not authenticated, 5 daemon u
 	cmd.RunE = a.doWithClient(func(cmd *cobra.Command, c *client.Client, _ []string) error {
 		certificate, err := c.CACertificate(cmd.Context())
 		if spec.CodeOf(err) == spec.CodeNotFound {
-			return spec.Errorf(spec.CodeNotFound, "the daemon is too old to return its CA certificate. Upgrade supd, or copy pki/ca.pem from the data directory of a node")
+			return spec.Errorf(spec.CodeNotFound, "the daemon is too old to return its CA certificate. "+
+				"Upgrade supd, or copy pki/ca.pem from the data directory of a node")
 		}
 		if err != nil {
 			return err

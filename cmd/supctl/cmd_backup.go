@@ -47,11 +47,19 @@ func (a *app) backup(ctx context.Context, c *client.Client, set, name string, w 
 	if !w.wait {
 		return nil
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, w.timeout)
 	defer cancel()
 	return a.follow(ctx, c, follower{
-		kind: setKind, namespace: a.namespace, name: set, what: "backed up", minIndex: res.Index, timeout: w.timeout, progress: a.progress(), subject: setKind.word + "/" + set,
-		judge: decodeJudge("statefulset", set, func(s *spec.StatefulSet) (verdict, error) { return backedUpAfter(s, name, res.Index) }),
+		kind:      setKind,
+		namespace: a.namespace,
+		name:      set,
+		what:      "backed up",
+		minIndex:  res.Index,
+		timeout:   w.timeout,
+		progress:  a.progress(),
+		subject:   setKind.word + "/" + set,
+		judge:     decodeJudge("statefulset", set, func(s *spec.StatefulSet) (verdict, error) { return backedUpAfter(s, name, res.Index) }),
 	})
 }
 
@@ -66,7 +74,8 @@ func backedUpAfter(s *spec.StatefulSet, name string, index uint64) (verdict, err
 		return verdict{done: true, note: "backup " + name + " succeeded on " + b.LastSuccess.Member}, nil
 	case later(b.LastFailure):
 		log := spec.WithNamespace(b.LastFailure.Member+" -c "+spec.BackupLog(name), s.Metadata.Namespace)
-		return verdict{}, fmt.Errorf("backup %s failed on %s and will be retried: %s. To see its output, run: supctl logs %s", name, b.LastFailure.Member, b.LastFailure.Message, log)
+		return verdict{}, fmt.Errorf("backup %s failed on %s and will be retried: %s. To see its output, run: supctl logs %s",
+			name, b.LastFailure.Member, b.LastFailure.Message, log)
 	case later(b.Running):
 		return verdict{note: "backup " + name + " is running on " + b.Running.Member}, nil
 	case b.Running != nil:
@@ -86,6 +95,7 @@ func (d *describer) backups(all []spec.BackupStatus) {
 		}
 		return age(&run.EndedAt, d.app.now()) + " ago on " + run.Member
 	}
+
 	g := grid{head: []string{"NAME", "STATE", "LAST SUCCESS", "LAST FAILURE", "FAILURES", "NEXT RUN"}}
 	for _, b := range all {
 		next := timeWord(b.Next)

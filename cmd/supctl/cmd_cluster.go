@@ -161,6 +161,7 @@ func (a *app) printCluster(st *spec.ClusterStatus) error {
 	d.field("Voters", "%s", votersWord(st))
 	d.field("Can lose", "%s", canLoseWord(st))
 	d.field("Frozen", "%s", frozenWord(st))
+
 	if st.CARotation != "" {
 		d.field("CA", "rotation in progress (phase %s). To see what it is waiting for, run: supctl cluster rotate-ca", st.CARotation)
 	}
@@ -168,9 +169,11 @@ func (a *app) printCluster(st *spec.ClusterStatus) error {
 		d.field("Warning", "the cluster secret is stored only on node %s. If its disk fails, you cannot recover the cluster from another node. "+
 			"Add another node that is not a worker, or back up the data directory of %[1]s", st.SecretOnlyOn)
 	}
+
 	d.field("DNS", "%s", dash(st.DNS))
 	d.field("Address plan", "%s", dash(st.AddressPlan))
 	d.addresses(st)
+
 	for _, n := range st.Nodes {
 		if t := n.Status.Trouble; t != nil && *t != "" {
 			d.field("Trouble", "node %s: %s", n.Metadata.Name, *t)
@@ -179,6 +182,7 @@ func (a *app) printCluster(st *spec.ClusterStatus) error {
 	for _, o := range st.Open {
 		d.field("Open", "%s: %s", o.What, o.Next)
 	}
+
 	var items []json.RawMessage
 	for _, n := range st.Nodes {
 		b, err := json.Marshal(n)
@@ -200,10 +204,12 @@ func (d *describer) addresses(st *spec.ClusterStatus) {
 	if use.Size == 0 || (st.AddressPool.IPv4 == "" && !crowded && !wide) {
 		return
 	}
+
 	d.field("Addresses", "%d of %d held, %d free", use.Held, use.Size, use.Size-use.Held)
 	if !crowded && !wide {
 		return
 	}
+
 	for i, h := range use.Holders {
 		switch {
 		case i == shownHolders && !wide:

@@ -88,6 +88,7 @@ Exit status: 0 success, 2 usage error.`,
 					return err
 				}
 			}
+
 			old, exists := config.Contexts[name]
 			if err := contexts.CheckName(name); err != nil && !exists {
 				return usagef("%v", err)
@@ -119,11 +120,14 @@ func (a *app) changedContext(c contexts.Context, given func(flag string) bool) (
 	if given("namespace") {
 		c.Namespace = a.namespace
 	}
+
+	// A context has one identity, so a token replaces a certificate, and the reverse.
 	if a.flags.TokenFile != "" {
 		c.Cert, c.Key = "", ""
 	} else if a.flags.Cert != "" {
 		c.TokenFile = ""
 	}
+
 	for _, f := range []struct {
 		flag, path string
 		field      *string
@@ -164,6 +168,7 @@ func checkContext(c contexts.Context) error {
 			return err
 		}
 	}
+
 	switch {
 	case c.TokenFile != "" && c.Cert != "":
 		return errTwoIdentities()
@@ -254,6 +259,7 @@ func (a *app) getContextsCommand() *cobra.Command {
 			if err != nil {
 				a.warnOnce(err.Error())
 			}
+
 			g := grid{head: []string{"CURRENT", "NAME", "ADDRESS", "NAMESPACE", "CREDENTIALS"}}
 			for _, name := range names {
 				c, ok := config.Contexts[name]
@@ -266,6 +272,7 @@ func (a *app) getContextsCommand() *cobra.Command {
 				}
 				g.rows = append(g.rows, []string{mark, name, cmp.Or(c.Addr, defaultAddr), dash(c.Namespace), dash(cmp.Or(c.TokenFile, c.Cert))})
 			}
+
 			switch {
 			case len(names) == 0:
 				a.notef("no contexts are defined. To create one, run: supctl config set-context NAME --addr https://HOST --token-file FILE")
@@ -281,9 +288,10 @@ func (a *app) getContextsCommand() *cobra.Command {
 
 func (a *app) renameContextCommand() *cobra.Command {
 	return &cobra.Command{
-		Use:               "rename-context NAME NEW_NAME",
-		Short:             "Rename a context",
-		Long:              "Rename a context. If it is the current context, it stays selected.\n\nExit status: 0 success, 2 usage error, 3 not found, 4 the new name is in use.",
+		Use:   "rename-context NAME NEW_NAME",
+		Short: "Rename a context",
+		Long: "Rename a context. If it is the current context, it stays selected.\n\n" +
+			"Exit status: 0 success, 2 usage error, 3 not found, 4 the new name is in use.",
 		Example:           "  supctl config rename-context prod prod-eu",
 		Args:              cobra.ExactArgs(2),
 		ValidArgsFunction: a.completeContextArgument,
@@ -292,6 +300,7 @@ func (a *app) renameContextCommand() *cobra.Command {
 			if err := contexts.CheckName(to); err != nil {
 				return usagef("%v", err)
 			}
+
 			err := a.updateContext(cmd.Context(), from, func(config *contexts.Config) error {
 				if _, exists := config.Contexts[to]; exists {
 					return spec.Errorf(spec.CodeConflict, "cannot rename context %s: context %s already exists", from, to)
@@ -323,7 +332,8 @@ func (a *app) deleteContextCommand() *cobra.Command {
 			wasCurrent := false
 			err := a.updateContext(cmd.Context(), args[0], func(config *contexts.Config) error {
 				delete(config.Contexts, args[0])
-				if wasCurrent = config.Current == args[0]; wasCurrent {
+				wasCurrent = config.Current == args[0]
+				if wasCurrent {
 					config.Current = ""
 				}
 				return nil
@@ -333,7 +343,8 @@ func (a *app) deleteContextCommand() *cobra.Command {
 			}
 			a.printf("context/%s deleted\n", args[0])
 			if wasCurrent {
-				a.warnOnce("the current context was deleted, so commands now use the local socket. To select another context, run: supctl config use-context NAME")
+				a.warnOnce("the current context was deleted, so commands now use the local socket. " +
+					"To select another context, run: supctl config use-context NAME")
 			}
 			return nil
 		}),
@@ -343,15 +354,18 @@ func (a *app) deleteContextCommand() *cobra.Command {
 func (a *app) configUnsetCommand() *cobra.Command {
 	const property = "current-context"
 	return &cobra.Command{
-		Use:       "unset " + property,
-		Short:     "Stop using a context by default",
-		Long:      "Clear the current context, so that commands use the local socket by default. No context is deleted.\n\nExit status: 0 success, 2 usage error.",
+		Use:   "unset " + property,
+		Short: "Stop using a context by default",
+		Long: "Clear the current context, so that commands use the local socket by default. No context is deleted.\n\n" +
+			"Exit status: 0 success, 2 usage error.",
 		Example:   "  supctl config unset " + property,
 		Args:      cobra.ExactArgs(1),
 		ValidArgs: []string{property},
 		RunE: a.do(func(cmd *cobra.Command, args []string) error {
 			if args[0] != property {
-				return usagef(`cannot unset %q: only %s can be unset. To remove a setting from a context, specify an empty value, as in: supctl config set-context NAME --namespace ""`, args[0], property)
+				return usagef("cannot unset %q: only %s can be unset. "+
+					`To remove a setting from a context, specify an empty value, as in: supctl config set-context NAME --namespace ""`,
+					args[0], property)
 			}
 			err := a.updateConfig(cmd.Context(), func(config *contexts.Config) error {
 				config.Current = ""

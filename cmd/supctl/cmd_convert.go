@@ -37,6 +37,7 @@ Exit status: 0 success, 2 invalid definition.`,
 		if len(defs) == 0 {
 			return usagef("no definitions to convert. Specify a file with -f FILE")
 		}
+
 		for i, d := range defs {
 			if a.output == "json" {
 				if err := a.writeValue(d.Object); err != nil {
@@ -44,7 +45,10 @@ Exit status: 0 success, 2 invalid definition.`,
 				}
 				continue
 			}
-			text, between, err := []byte(nil), "---\n", error(nil)
+
+			var text []byte
+			var err error
+			between := "---\n"
 			if a.output == "hcl" {
 				between = "\n"
 				text, err = definition.EncodeHCL(d.Object)
@@ -55,6 +59,7 @@ Exit status: 0 success, 2 invalid definition.`,
 				m, word := metaPtr(d.Object)
 				return usagef("cannot convert %s/%s: %v", word, m.Name, err)
 			}
+
 			if i > 0 {
 				a.printData(between)
 			}

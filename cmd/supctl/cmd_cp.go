@@ -108,6 +108,7 @@ func (a *app) upload(ctx context.Context, c *client.Client, from string, to copy
 	if name == ".." || (name == "." && !strings.HasSuffix(from, ".")) {
 		name = filepath.Base(abs)
 	}
+
 	return a.copying(ctx, c, to.member, client.ExecOptions{
 		Process: process, Copy: true, Stdin: true, Command: []string{"unpack", "--name", name, to.path},
 	}, func(s *client.Session, _ io.Reader) error {
@@ -147,16 +148,18 @@ func (a *app) copying(ctx context.Context, c *client.Client, member string, o cl
 		return err
 	}
 	defer s.Close()
+
 	r, w := io.Pipe()
-	var here error
+	var localErr error
 	var wg sync.WaitGroup
 	wg.Go(func() {
-		here = local(s, r)
-		if here != nil && o.Stdin {
+		localErr = local(s, r)
+		if localErr != nil && o.Stdin {
 			_ = s.CloseStdin() // lets the remote side detect the truncated copy, if it is still running
 		}
-		_ = r.CloseWithError(here) // it never fails
+		_ = r.CloseWithError(localErr) // it never fails
 	})
+
 	var stderr tail
 	res, err := s.Copy(w, &stderr)
 	_ = w.CloseWithError(err) // if err is nil, the reader gets io.EOF
@@ -164,30 +167,35 @@ func (a *app) copying(ctx context.Context, c *client.Client, member string, o cl
 		_ = s.Close() // the remote side no longer reads its input
 	}
 	wg.Wait()
-	return a.copied(ctx, member, o, res, err, here, stderr.String())
+
+	return a.copied(ctx, member, o, res, err, localErr, stderr.String())
 }
 
 // copied returns the result of a copy. If both sides failed, it returns the error that is closest to the cause.
-func (a *app) copied(ctx context.Context, member string, o client.ExecOptions, res client.ExecResult, err, here error, stderr string) error {
-	far := strings.TrimSpace(stderr)
-	failed := err == nil && (res.Code != 0 || res.Signal != "")
+func (a *app) copied(
+	ctx context.Context, member string, o client.ExecOptions, res client.ExecResult, err, localErr error, stderr string,
+) error {
+	remoteMessage := strings.TrimSpace(stderr)
+	remoteFailed := err == nil && (res.Code != 0 || res.Signal != "")
+
 	switch {
 	case ctx.Err() != nil:
 		return spec.Errorf(spec.CodeInternal, "interrupted before all files were copied")
-	case o.Stdin && here != nil && !errors.Is(here, errInputClosed):
-		return spec.Errorf(spec.CodeInternal, "%v", here)
-	case failed && far != "":
-		return spec.Errorf(spec.CodeInternal, "%s: %s", member, far)
-	case failed:
+	case o.Stdin && localErr != nil && !errors.Is(localErr, errInputClosed):
+		return spec.Errorf(spec.CodeInternal, "%v", localErr)
+	case remoteFailed && remoteMessage != "":
+		return spec.Errorf(spec.CodeInternal, "%s: %s", member, remoteMessage)
+	case remoteFailed:
 		status := cmp.Or(res.Signal, fmt.Sprint("exit status ", res.Code))
 		return spec.Errorf(spec.CodeInternal, "not all files were copied. The copy process in member %s failed (%s)%s", member, status, because(res.Message))
-	case here != nil && (o.Stdin || err == nil):
-		return spec.Errorf(spec.CodeInternal, "%v", here)
+	case localErr != nil && (o.Stdin || err == nil):
+		return spec.Errorf(spec.CodeInternal, "%v", localErr)
 	case err != nil:
 		return err
 	}
-	if far != "" {
-		a.notef("%s: %s", member, far)
+
+	if remoteMessage != "" {
+		a.notef("%s: %s", member, remoteMessage)
 	}
 	return nil
 }

@@ -50,12 +50,14 @@ Exit status: 0 accepted, 3 not found, 4 refused, 5 no leader, 6 timed out.`,
 		Annotations: map[string]string{writes: "yes", versioned: "yes"},
 	}
 	a.selectionFlags(cmd, &s)
-	cmd.Flags().Lookup("selector").Hidden, cmd.Flags().Lookup("all").Hidden = true, true
+	cmd.Flags().Lookup("selector").Hidden = true
+	cmd.Flags().Lookup("all").Hidden = true
 	cmd.Flags().BoolVar(&ignoreMissing, "ignore-not-found", false, "do not fail if an object does not exist")
 	w.add(cmd, "the object is deleted, or the member is ready again")
 	cmd.RunE = a.doWithWait(&w, func(cmd *cobra.Command, args []string) error {
 		if s.all || s.selector != "" || (len(args) > 0 && slices.Contains(strings.Split(args[0], ","), "all")) {
-			return usagef("delete does not accept selectors or \"all\", to prevent accidental deletion. Specify each object by name. To list the names, run: supctl get KIND -l LABELS -o name")
+			return usagef("delete does not accept selectors or \"all\", to prevent accidental deletion. Specify each object by name. " +
+				"To list the names, run: supctl get KIND -l LABELS -o name")
 		}
 		return a.onTargets(cmd.Context(), args, s, func(c *client.Client, targets []target) error {
 			return a.deleteAll(cmd.Context(), c, targets, w, ignoreMissing)
@@ -72,17 +74,21 @@ var deletionOrder = []client.Resource{client.Members, client.StatefulSets, clien
 func (a *app) deleteAll(ctx context.Context, c *client.Client, targets []target, w waitFlags, ignoreMissing bool) error {
 	for _, t := range targets {
 		if t.kind.resource == client.Volumes {
-			return usagef("volumes must be released instead of deleted, because a volume may be the only copy of its data. Run: supctl volume release %s", t.name)
+			return usagef("volumes must be released instead of deleted, because a volume may be the only copy of its data. "+
+				"Run: supctl volume release %s", t.name)
 		}
 		if !slices.Contains(deletionOrder, t.kind.resource) {
 			return usagef("%s cannot be deleted", t.kind.resource)
 		}
 	}
+
 	var missing []error
 	for _, r := range deletionOrder {
 		now := xslices.Filter(targets, func(t target) bool { return t.kind.resource == r })
 		later := xslices.Filter(targets, func(t target) bool { return t.kind.resource != r })
 		targets = later
+
+		// Sets must be gone before the objects that they use can be deleted.
 		these := w
 		these.wait = w.wait || (r == client.StatefulSets && len(later) > 0)
 		err := a.changeEach(ctx, now, these, func(t target) (awaited, error) {
@@ -98,6 +104,7 @@ func (a *app) deleteAll(ctx context.Context, c *client.Client, targets []target,
 			return err
 		}
 	}
+
 	if ignoreMissing {
 		return nil
 	}
@@ -117,10 +124,12 @@ func (a *app) delete(ctx context.Context, c *client.Client, k kindOf, name strin
 			return nil, err
 		}
 	}
+
 	res, err := c.Delete(ctx, k.resource, a.namespace, name, a.writeOptions())
 	if err != nil {
 		return nil, err
 	}
+
 	a.warnings(res)
 	switch k.resource {
 	case client.StatefulSets:
@@ -131,9 +140,20 @@ func (a *app) delete(ctx context.Context, c *client.Client, k kindOf, name strin
 		a.printf("%s/%s deleted\n", k.word, name)
 	}
 	a.printUndo(res)
-	f := follower{kind: k, namespace: a.namespace, name: name, what: "deleted", minIndex: res.Index, timeout: w.timeout, judge: judgeGone, progress: a.progress()}
+
+	f := follower{
+		kind:      k,
+		namespace: a.namespace,
+		name:      name,
+		what:      "deleted",
+		minIndex:  res.Index,
+		timeout:   w.timeout,
+		judge:     judgeGone,
+		progress:  a.progress(),
+	}
 	if k.resource == client.Members {
-		f.what, f.judge = "ready again", readyAfter(name, epoch)
+		f.what = "ready again"
+		f.judge = readyAfter(name, epoch)
 	}
 	return func(ctx context.Context) error { return a.follow(ctx, c, f) }, nil
 }
@@ -162,7 +182,9 @@ func (a *app) epochOf(ctx context.Context, c *client.Client, member string) (uin
 func readyAfter(name string, epoch uint64) func(json.RawMessage) (verdict, error) {
 	return decodeJudge("member", name, func(m *spec.Member) (verdict, error) {
 		if stop := m.Status.Stopped; stop != nil && !stop.Pending {
-			return verdict{}, spec.Errorf(spec.CodeInternal, "member %s cannot become ready because it is stopped. To start it, run: %s", name, startHint(m.Metadata.Namespace, stop.Name))
+			return verdict{}, spec.Errorf(spec.CodeInternal,
+				"member %s cannot become ready because it is stopped. To start it, run: %s",
+				name, startHint(m.Metadata.Namespace, stop.Name))
 		}
 		return verdict{done: m.Status.Ready && m.Spec.Epoch > epoch, note: memberNote(m)}, nil
 	})

@@ -57,6 +57,8 @@ func (a *app) describe(ctx context.Context, c *client.Client, k kindOf, name str
 		return d.secret(ctx, name)
 	case client.Services, client.Programs, client.Revisions, client.Events:
 	}
+
+	// The other kinds have no description of their own, so they are shown as YAML.
 	raw, _, err := c.GetRaw(ctx, k.resource, a.namespace, name, client.ReadOptions{})
 	if err != nil {
 		return err
@@ -131,6 +133,7 @@ func list[T any](ctx context.Context, d *describer, r client.Resource, o client.
 	if err != nil {
 		return nil, err
 	}
+
 	var out []json.RawMessage
 	for _, it := range items {
 		var v T
@@ -173,9 +176,11 @@ func (d *describer) set(ctx context.Context, name string) error {
 	if err != nil {
 		return err
 	}
+
 	d.meta(s.Metadata)
 	st := cmp.Or(s.Status, &spec.StatefulSetStatus{})
-	d.field("Replicas", "%d desired, %d started, %d ready, %d available, %d updated", desiredReplicas(s), st.Replicas, st.ReadyReplicas, st.AvailableReplicas, st.UpdatedReplicas)
+	d.field("Replicas", "%d desired, %d started, %d ready, %d available, %d updated",
+		desiredReplicas(s), st.Replicas, st.ReadyReplicas, st.AvailableReplicas, st.UpdatedReplicas)
 	d.unconfirmed(st.Unconfirmed)
 	d.field("Service", "%s", s.Spec.ServiceName)
 	d.field("Policy", "%s, update %s", s.Spec.PodManagementPolicy, s.Spec.UpdateStrategy.Type)
@@ -189,16 +194,19 @@ func (d *describer) set(ctx context.Context, name string) error {
 	if c := st.Copy; c != nil {
 		d.field("Last "+c.Operation, "%s, by %s: %s", timeWord(c.Since), c.Who, c.Summary())
 	}
+
 	conditions := grid{head: []string{"TYPE", "STATUS", "REASON", "SINCE", "MESSAGE"}}
 	for _, c := range st.Conditions {
 		conditions.rows = append(conditions.rows, []string{c.Type, c.Status, c.Reason, age(c.Since, d.app.now()), joinLines(c.Message)})
 	}
 	d.section("Conditions", conditions)
+
 	waits := grid{head: []string{"WHO", "REASON", "WHY"}}
 	for _, w := range st.WaitsFor {
 		waits.rows = append(waits.rows, []string{w.Subject, w.Reason, joinLines(w.Message)})
 	}
 	d.section("Waits", waits)
+
 	d.replicas(st.Replication)
 	d.backups(st.Backups)
 	return d.setObjects(ctx, name)
@@ -208,12 +216,14 @@ func (d *describer) setObjects(ctx context.Context, name string) error {
 	if err := d.explanation(ctx, client.StatefulSets, name); err != nil {
 		return err
 	}
+
 	about := []string{"statefulset/" + name}
 	here := client.ReadOptions{Namespace: d.app.namespace}
 	var own []spec.Member
 	members, err := list(ctx, d, client.Members, here, func(m *spec.Member) bool {
 		if m.Spec.Set == name {
-			about, own = append(about, "member/"+m.Metadata.Name), append(own, *m)
+			about = append(about, "member/"+m.Metadata.Name)
+			own = append(own, *m)
 		}
 		return m.Spec.Set == name
 	})
@@ -229,6 +239,7 @@ func (d *describer) setObjects(ctx context.Context, name string) error {
 	if err != nil {
 		return err
 	}
+
 	if err := d.objects("Members", memberKind, members); err != nil {
 		return err
 	}

@@ -27,7 +27,8 @@ func (d *describer) outdatedFiles(set string, members ...spec.Member) {
 			rows = append(rows, []string{m.Metadata.Name, m.Spec.Node, f.Path, f.State})
 		}
 	}
-	d.changedFiles("Outdated programs and libraries", rows, "Members keep running the old versions of these files. When you have finished upgrading them", set, members)
+	d.changedFiles("Outdated programs and libraries", rows,
+		"Members keep running the old versions of these files. When you have finished upgrading them", set, members)
 }
 
 // changedFiles prints a section of files unless it is empty. advice explains when to restart the set.

@@ -20,6 +20,7 @@ func (d *describer) member(ctx context.Context, name string) error {
 	if err != nil {
 		return err
 	}
+
 	d.meta(m.Metadata)
 	d.field("Statefulset", "%s, ordinal %d", m.Spec.Set, m.Spec.Ordinal)
 	d.field("Node", "%s", m.Spec.Node)
@@ -29,6 +30,7 @@ func (d *describer) member(ctx context.Context, name string) error {
 	d.field("Ports", "%s", dash(strings.Join(ports, ",")))
 	d.field("Epoch", "%d", m.Spec.Epoch)
 	d.field("Revision", "%s", dash(m.Spec.Revision))
+
 	d.field("Phase", "%s", m.Status.Phase)
 	d.unconfirmed(m.Status.Unconfirmed)
 	d.field("Healthy", "%t", m.Status.Healthy)
@@ -48,6 +50,7 @@ func (d *describer) member(ctx context.Context, name string) error {
 	}
 	d.field("Restarts", "%d", m.Status.Restarts)
 	d.field("Started", "%s", timeWord(m.Status.StartedAt))
+
 	processes := grid{head: []string{"NAME", "PID", "STATE", "READY", "RESTARTS", "LAST EXIT", "MESSAGE"}}
 	for _, p := range m.Status.Processes {
 		processes.rows = append(processes.rows, []string{
@@ -55,6 +58,7 @@ func (d *describer) member(ctx context.Context, name string) error {
 		})
 	}
 	d.section("Processes", processes)
+
 	if len(m.Status.Hooks) > 0 {
 		hooks := grid{head: []string{"HOOK", "PROCESS", "STATE", "ATTEMPTS", "AGE", "MESSAGE"}}
 		for _, h := range m.Status.Hooks {
@@ -62,9 +66,11 @@ func (d *describer) member(ctx context.Context, name string) error {
 		}
 		d.section("Hooks", hooks)
 	}
+
 	d.probes(m.Status)
 	d.staleSecrets(m.Spec.Set, *m)
 	d.outdatedFiles(m.Spec.Set, *m)
+
 	if err := d.explanation(ctx, client.Members, name); err != nil {
 		return err
 	}
@@ -115,10 +121,12 @@ func (d *describer) volume(ctx context.Context, name string) error {
 	if err != nil {
 		return err
 	}
+
 	d.meta(v.Metadata)
 	d.field("Statefulset", "%s, ordinal %d, template %s", v.Spec.Set, v.Spec.Ordinal, v.Spec.Template)
 	d.field("UID", "%s", v.Metadata.UID)
 	d.field("Node", "%s", v.Spec.Node)
+
 	size := dash(string(v.Spec.Size))
 	if v.Spec.Size != "" {
 		size += " (" + cmp.Or(limitInForce(v.Status), "advisory, not enforced") + ")"
@@ -132,6 +140,7 @@ func (d *describer) volume(ctx context.Context, name string) error {
 		used = human.Bytes(*v.Status.UsedBytes)
 	}
 	d.field("Used", "%s", used)
+
 	d.field("Phase", "%s", v.Status.Phase)
 	if s := v.Status.Snapshot; s != nil {
 		d.field("Snapshot", "%s, taken at %s with revision %s", s.Name, timeWord(&s.TakenAt), snapshotRevision(*s))
@@ -148,6 +157,7 @@ func (d *describer) volume(ctx context.Context, name string) error {
 	if v.Status.ReleaseAt != nil {
 		d.field("Deleted after", "%s", timeWord(v.Status.ReleaseAt))
 	}
+
 	if err := d.explanation(ctx, client.Volumes, name); err != nil {
 		return err
 	}
@@ -182,6 +192,7 @@ func (d *describer) node(ctx context.Context, name string) error {
 	if err != nil {
 		return err
 	}
+
 	d.meta(n.Metadata)
 	d.field("ID", "%s", n.Metadata.UID)
 	d.field("Address", "%s", n.Spec.Address)
@@ -189,6 +200,7 @@ func (d *describer) node(ctx context.Context, name string) error {
 	if n.Status.Drain != nil {
 		d.field("Drain", "%s", drainWord(n))
 	}
+
 	d.field("State", "%s since %s", n.Status.State, timeWord(n.Status.Since))
 	d.unconfirmed(n.Status.Unconfirmed)
 	switch t := n.Status.Trouble; {
@@ -200,6 +212,7 @@ func (d *describer) node(ctx context.Context, name string) error {
 	if why := n.Status.NoFence; why != "" {
 		d.field("Fence", "unavailable, so members cannot fail over if this node is lost: %s", why)
 	}
+
 	d.field("Leader", "%t", n.Status.Leader)
 	d.field("Voter", "%t", n.Status.Voter)
 	if n.Status.Worker {
@@ -212,6 +225,7 @@ func (d *describer) node(ctx context.Context, name string) error {
 	d.field("Lease until", "%s", lease)
 	d.field("supd version", "%s", dash(n.Status.Version))
 	d.keeper(name, n.Status)
+
 	if err := d.explanation(ctx, client.Nodes, name); err != nil {
 		return err
 	}

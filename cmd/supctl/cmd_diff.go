@@ -56,6 +56,7 @@ func (a *app) printDiff(ctx context.Context, c *client.Client, p applied) error 
 	if err != nil {
 		return err
 	}
+
 	before := ""
 	raw, _, err := c.GetRaw(ctx, k.resource, p.meta.Namespace, p.meta.Name, client.ReadOptions{})
 	switch {
@@ -66,10 +67,12 @@ func (a *app) printDiff(ctx context.Context, c *client.Client, p applied) error 
 	case spec.CodeOf(err) != spec.CodeNotFound:
 		return err
 	}
+
 	after, err := definitionText(p.object)
 	if err != nil {
 		return err
 	}
+
 	name := p.word + "/" + p.meta.Name
 	if before == after && p.result.Result != client.Unchanged {
 		a.notef("%s has the same definition, but would be %s. To see the effect, use supctl plan", name, p.result.Result)
@@ -100,6 +103,7 @@ func definitionText(raw []byte) (string, error) {
 	if err := decodeObject(raw, &o); err != nil {
 		return "", err
 	}
+
 	b, err := json.Marshal(o)
 	if err != nil {
 		return "", spec.Errorf(spec.CodeInternal, "cannot encode the object: %v", err)

@@ -96,7 +96,8 @@ func checkDrain(ctx context.Context, c *client.Client, name string) error {
 	case err != nil || len(plan.Obstacles) == 0 || plan.Result == client.Unchanged:
 		return err
 	}
-	return spec.Errorf(spec.CodeRefused, "the drain of node %s cannot finish, so nothing was stopped. To stop as many members as the budgets allow, pass --allow-partial. Details: %s",
+	return spec.Errorf(spec.CodeRefused, "the drain of node %s cannot finish, so nothing was stopped. "+
+		"To stop as many members as the budgets allow, pass --allow-partial. Details: %s",
 		name, strings.Join(plan.Obstacles, "\n"))
 }
 
@@ -106,6 +107,7 @@ func (a *app) drain(ctx context.Context, c *client.Client, name string, w waitFl
 			return err
 		}
 	}
+
 	res, err := c.Drain(ctx, name, a.writeOptions())
 	if err != nil {
 		return err
@@ -115,6 +117,7 @@ func (a *app) drain(ctx context.Context, c *client.Client, name string, w waitFl
 	if !w.wait {
 		return nil
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, w.timeout)
 	defer cancel()
 	if err := a.follow(ctx, c, follower{

@@ -34,10 +34,12 @@ func (a *app) drainMove(ctx context.Context, c *client.Client, name string, limi
 		return movesTooOld(err)
 	}
 	if len(p.Obstacles) > 0 && !allowPartial {
-		return spec.Errorf(spec.CodeRefused, "the drain of node %s cannot finish, so nothing was changed. To move only the members that can be moved, pass --allow-partial. Details: %s",
+		return spec.Errorf(spec.CodeRefused, "the drain of node %s cannot finish, so nothing was changed. "+
+			"To move only the members that can be moved, pass --allow-partial. Details: %s",
 			name, strings.Join(p.Obstacles, "\n"))
 	}
 	a.warningsOnce(res)
+
 	if !dryRun {
 		if p, res, err = c.DrainMove(ctx, name, limits, a.writeOptions()); err != nil {
 			return err
@@ -47,11 +49,13 @@ func (a *app) drainMove(ctx context.Context, c *client.Client, name string, limi
 	for _, obstacle := range p.Obstacles {
 		a.notef("warning: the drain cannot finish: %s", obstacle)
 	}
+
 	if dryRun {
 		a.printf("node/%s would be drained (dry run)\n", name)
 		a.printDrainMoves(p.Moves)
 		return nil
 	}
+
 	a.printf("node/%s is cordoned and being drained, with %s to move\n", name, countMoves(p.Moves))
 	if !w.wait {
 		return nil
@@ -116,16 +120,22 @@ func judgeDrainMove(ctx context.Context, c *client.Client, n *spec.Node) (verdic
 		return v, err
 	}
 	if !n.Status.DrainMoves {
-		return verdict{}, spec.Errorf(spec.CodeRefused, "the drain of node %s was replaced by one that does not move members. To move them, run: supctl node drain %[1]s --move", n.Metadata.Name)
+		return verdict{}, spec.Errorf(spec.CodeRefused,
+			"the drain of node %s was replaced by one that does not move members. To move them, run: supctl node drain %[1]s --move",
+			n.Metadata.Name)
 	}
 	if v.done {
 		return judgeArrivals(ctx, c, n)
 	}
+
 	waits := n.Status.DrainWaits
 	stuck := func(w spec.Wait) bool { return w.Reason == spec.ReasonMoveFailed || w.Reason == spec.ReasonCannotMove }
 	if n.Status.Unconfirmed == nil && len(waits) > 0 && xslices.Count(waits, stuck) == len(waits) {
-		return verdict{}, spec.Errorf(spec.CodeInternal, "the drain of node %s cannot finish, and the node stays cordoned. Details: %s", n.Metadata.Name, strings.Join(xslices.Map(waits, spec.Wait.Sentence), "\n"))
+		return verdict{}, spec.Errorf(spec.CodeInternal,
+			"the drain of node %s cannot finish, and the node stays cordoned. Details: %s",
+			n.Metadata.Name, strings.Join(xslices.Map(waits, spec.Wait.Sentence), "\n"))
 	}
+
 	i := slices.IndexFunc(waits, func(w spec.Wait) bool { return !stuck(w) && w.Reason != spec.ReasonMoveQueued })
 	if i < 0 {
 		return verdict{note: v.note}, nil
@@ -135,7 +145,11 @@ func judgeDrainMove(ctx context.Context, c *client.Client, n *spec.Node) (verdic
 	// If the request fails, the wait describes the member.
 	if m, _, err := client.Get[spec.Member](ctx, c, client.Members, w.Namespace, w.Subject, client.ReadOptions{}); err == nil && m.Status.Move != nil {
 		moving := movingVerdict(m, &w)
-		v = verdict{note: v.note + ", " + w.Subject + " to " + m.Status.Move.To + ": " + moving.note, detail: moving.detail, transfer: m.Status.Move.Transfer}
+		v = verdict{
+			note:     v.note + ", " + w.Subject + " to " + m.Status.Move.To + ": " + moving.note,
+			detail:   moving.detail,
+			transfer: m.Status.Move.Transfer,
+		}
 	}
 	return v, nil
 }
@@ -148,7 +162,7 @@ func judgeArrivals(ctx context.Context, c *client.Client, n *spec.Node) (verdict
 	}
 	for _, m := range members {
 		last := m.Status.LastMove
-		if last == nil || !last.ByDrain || last.Stage != spec.MoveCompleted || last.From != n.Metadata.Name || last.EndedAt.Before(*n.Status.Drain.Since) {
+		if !completedByDrain(last, n) {
 			continue
 		}
 		if v, err := movedVerdict(&m, last); err != nil || !v.done {
@@ -157,4 +171,12 @@ func judgeArrivals(ctx context.Context, c *client.Client, n *spec.Node) (verdict
 		}
 	}
 	return verdict{done: true}, nil
+}
+
+// completedByDrain reports whether a move has completed, and was part of the current drain of n. move may be nil.
+func completedByDrain(move *spec.MoveStatus, n *spec.Node) bool {
+	if move == nil || !move.ByDrain || move.Stage != spec.MoveCompleted {
+		return false
+	}
+	return move.From == n.Metadata.Name && !move.EndedAt.Before(*n.Status.Drain.Since)
 }

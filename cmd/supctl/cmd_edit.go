@@ -45,7 +45,9 @@ Exit status: 0 applied or unchanged, 1 the editor failed, 2 invalid definition, 
 			case defined[k.resource] == "":
 				return noDefinition(k)
 			case !yes && !a.canAsk():
-				return spec.Errorf(spec.CodeRefused, "cannot edit %s %s without confirmation, and standard input is not a terminal. Pass --yes to skip the prompt", k.word, name)
+				return spec.Errorf(spec.CodeRefused,
+					"cannot edit %s %s without confirmation, and standard input is not a terminal. Pass --yes to skip the prompt",
+					k.word, name)
 			}
 			return a.withClient(func(c *client.Client) error { return a.edit(cmd.Context(), c, target{k, a.namespace, name}, yes, w) })
 		}),
@@ -70,6 +72,7 @@ func (a *app) edit(ctx context.Context, c *client.Client, t target, yes bool, w 
 	if err != nil {
 		return err
 	}
+
 	f, err := os.CreateTemp("", "supctl-edit-*."+form)
 	if err != nil {
 		return fmt.Errorf("cannot create a temporary file: %w", err)
@@ -78,6 +81,7 @@ func (a *app) edit(ctx context.Context, c *client.Client, t target, yes bool, w 
 	if err := errors.Join(err, f.Close()); err != nil {
 		return errors.Join(fmt.Errorf("cannot write the temporary file: %w", err), os.Remove(f.Name()))
 	}
+
 	err = a.runEditor(ctx, f.Name())
 	after, readErr := os.ReadFile(f.Name())
 	if readErr != nil {
@@ -87,6 +91,8 @@ func (a *app) edit(ctx context.Context, c *client.Client, t target, yes bool, w 
 		a.printf("%s unchanged\n", t)
 		return errors.Join(err, os.Remove(f.Name()))
 	}
+
+	// The write fails if the object has changed since it was read. After any failure, the file is kept.
 	a.ifVersion = meta.ResourceVersion
 	var done []applied
 	if err == nil {
@@ -96,6 +102,7 @@ func (a *app) edit(ctx context.Context, c *client.Client, t target, yes bool, w 
 		a.notef("Your changes are saved. To apply them later, run: supctl apply -f %s", f.Name())
 		return err
 	}
+
 	a.printf("%s %s\n", t, done[0].result.Result)
 	if err := os.Remove(f.Name()); err != nil || !w.wait {
 		return err
@@ -107,7 +114,9 @@ func (a *app) edit(ctx context.Context, c *client.Client, t target, yes bool, w 
 func (a *app) runEditor(ctx context.Context, file string) error {
 	editor := cmp.Or(os.Getenv("KUBE_EDITOR"), os.Getenv("VISUAL"), os.Getenv("EDITOR"), "vi")
 	cmd := exec.CommandContext(ctx, "/bin/sh", "-c", "exec "+editor+` "$1"`, "sh", file)
-	cmd.Stdin, cmd.Stdout, cmd.Stderr = a.stdin, a.stdout, a.stderr
+	cmd.Stdin = a.stdin
+	cmd.Stdout = a.stdout
+	cmd.Stderr = a.stderr
 	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
 	if err := cmd.Run(); err != nil {
 		return fmt.Errorf("editor %q failed: %w. To use a different editor, set $EDITOR", editor, err)
@@ -121,9 +130,12 @@ func (a *app) applyEdited(ctx context.Context, c *client.Client, t target, file 
 	if err != nil {
 		return nil, err
 	}
-	if m, word := metaPtr(defs[0].Object); len(defs) > 1 || word != t.kind.word || m.Name != t.name || cmp.Or(m.Namespace, t.namespace) != t.namespace {
+	m, word := metaPtr(defs[0].Object)
+	sameObject := word == t.kind.word && m.Name == t.name && cmp.Or(m.Namespace, t.namespace) == t.namespace
+	if len(defs) > 1 || !sameObject {
 		return nil, usagef("cannot edit %s: the edited file defines a different object", t)
 	}
+
 	planned, err := a.send(ctx, c, defs, sendPlan)
 	if err != nil {
 		return nil, err
@@ -131,6 +143,7 @@ func (a *app) applyEdited(ctx context.Context, c *client.Client, t target, file 
 	if err := errors.Join(a.printDiff(ctx, c, planned[0]), a.printPlan(planned[0])); err != nil {
 		return nil, err
 	}
+
 	if !yes {
 		answer, err := a.ask("Apply " + file + "? [y/N] ")
 		if err != nil {

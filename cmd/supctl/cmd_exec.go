@@ -89,11 +89,13 @@ func (a *app) exec(ctx context.Context, c *client.Client, member string, o clien
 		return err
 	}
 	defer t.restore()
+
 	s, err := c.Exec(ctx, a.namespace, member, o)
 	if err != nil {
 		return notExecuted(err)
 	}
 	defer s.Close()
+
 	if err := t.raw(); err != nil {
 		return err
 	}
@@ -104,6 +106,7 @@ func (a *app) exec(ctx context.Context, c *client.Client, member string, o clien
 			sendInput(s, a.stdin)
 		}()
 	}
+
 	res, err := s.Copy(a.stdout, a.stderr)
 	t.restore()
 	if ctx.Err() != nil {
@@ -124,7 +127,7 @@ func sendInput(s *client.Session, in io.Reader) {
 			return // the session has ended
 		}
 		if err != nil {
-			_ = s.CloseStdin() // as above
+			_ = s.CloseStdin() // it fails when the session has ended
 			return
 		}
 	}
@@ -175,6 +178,7 @@ func (a *app) terminal(o *client.ExecOptions) (*terminal, error) {
 	if !o.TTY {
 		return &terminal{}, nil
 	}
+
 	f, ok := a.stdin.(*os.File)
 	if o.Stdin && (!ok || !term.IsTerminal(int(f.Fd()))) {
 		a.notef("Unable to use a TTY - input is not a terminal")
@@ -183,15 +187,18 @@ func (a *app) terminal(o *client.ExecOptions) (*terminal, error) {
 	}
 	if !ok || !term.IsTerminal(int(f.Fd())) {
 		if f, ok = a.stdout.(*os.File); !ok || !term.IsTerminal(int(f.Fd())) {
-			o.Rows, o.Cols, o.Term = 24, 80, "dumb"
+			o.Rows, o.Cols = 24, 80
+			o.Term = "dumb"
 			return &terminal{}, nil
 		}
 	}
+
 	cols, rows, err := term.GetSize(int(f.Fd()))
 	if err != nil {
 		return nil, fmt.Errorf("cannot read the terminal's size: %w", err)
 	}
-	o.Rows, o.Cols, o.Term = uint16(rows), uint16(cols), os.Getenv("TERM")
+	o.Rows, o.Cols = uint16(rows), uint16(cols)
+	o.Term = os.Getenv("TERM")
 	if !o.Stdin {
 		return &terminal{}, nil // without -i, Ctrl-C interrupts supctl
 	}
@@ -206,7 +213,8 @@ func (t *terminal) raw() error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	var err error
-	if t.state, err = term.MakeRaw(int(t.file.Fd())); err != nil {
+	t.state, err = term.MakeRaw(int(t.file.Fd()))
+	if err != nil {
 		return fmt.Errorf("cannot set up the terminal: %w", err)
 	}
 	return nil
@@ -227,6 +235,7 @@ func (t *terminal) follow(s *client.Session) (done func()) {
 	if t.file == nil {
 		return func() {}
 	}
+
 	ch := make(chan os.Signal, 1)
 	signal.Notify(ch, syscall.SIGWINCH)
 	ch <- syscall.SIGWINCH // it may have changed since it was read
@@ -238,6 +247,7 @@ func (t *terminal) follow(s *client.Session) (done func()) {
 			}
 		}
 	})
+
 	return func() {
 		signal.Stop(ch)
 		close(ch)

@@ -105,7 +105,8 @@ func folded(text, indent string) drawn {
 	line := indent
 	for _, word := range strings.Fields(text) {
 		if len(line)+len(word) >= width && line != indent {
-			lines, line = append(lines, strings.TrimRight(line, " ")), indent
+			lines = append(lines, strings.TrimRight(line, " "))
+			line = indent
 		}
 		line += word + " "
 	}

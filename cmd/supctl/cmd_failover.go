@@ -90,14 +90,17 @@ func (a *app) failOver(ctx context.Context, c *client.Client, set string, req cl
 // primaryCommand completes the command switchover or failover. request sends its request.
 func (a *app) primaryCommand(cmd *cobra.Command, to *string, request func(context.Context, *client.Client, string) (client.Written, error)) *cobra.Command {
 	var w waitFlags
-	cmd.Args, cmd.Annotations = cobra.ExactArgs(1), map[string]string{writes: "yes"}
+	cmd.Args = cobra.ExactArgs(1)
+	cmd.Annotations = map[string]string{writes: "yes"}
 	w.add(cmd, "the new primary is ready")
+
 	cmd.RunE = a.doWithWait(&w, func(cmd *cobra.Command, args []string) error {
 		return a.onNamed(setKind, args[0], func(c *client.Client, set string) error {
 			before, _, err := client.Get[spec.StatefulSet](cmd.Context(), c, client.StatefulSets, a.namespace, set, client.ReadOptions{})
 			if err != nil {
 				return err
 			}
+
 			res, err := request(cmd.Context(), c, set)
 			if err != nil {
 				return tooOldTo("change a set's primary", err)
@@ -107,11 +110,20 @@ func (a *app) primaryCommand(cmd *cobra.Command, to *string, request func(contex
 			if !w.wait {
 				return nil
 			}
+
 			ctx, cancel := context.WithTimeout(cmd.Context(), w.timeout)
 			defer cancel()
 			return a.follow(ctx, c, follower{
-				kind: setKind, namespace: a.namespace, name: set, what: "served by a new primary", minIndex: res.Index, timeout: w.timeout, progress: a.progress(), polls: true, subject: setKind.word + "/" + set,
-				judge: decodeJudge("statefulset", set, func(s *spec.StatefulSet) (verdict, error) { return primaryChanged(replicationOf(before), s, *to) }),
+				kind:      setKind,
+				namespace: a.namespace,
+				name:      set,
+				what:      "served by a new primary",
+				minIndex:  res.Index,
+				timeout:   w.timeout,
+				progress:  a.progress(),
+				polls:     true,
+				subject:   setKind.word + "/" + set,
+				judge:     decodeJudge("statefulset", set, func(s *spec.StatefulSet) (verdict, error) { return primaryChanged(replicationOf(before), s, *to) }),
 			})
 		})
 	})
@@ -125,10 +137,12 @@ func replicationOf(s *spec.StatefulSet) *spec.ReplicationStatus {
 
 // primaryChanged checks the outcome of a request for another primary. before is the status that preceded the request.
 func primaryChanged(before *spec.ReplicationStatus, s *spec.StatefulSet, to string) (verdict, error) {
-	now, v := replicationOf(s), verdict{note: "waiting for a new primary"}
+	now := replicationOf(s)
+	v := verdict{note: "waiting for a new primary"}
 	if s.Status != nil && len(s.Status.WaitsFor) > 0 {
 		v.detail = s.Status.WaitsFor[0].Sentence()
 	}
+
 	explain := spec.WithNamespace("supctl explain "+s.Metadata.Name, s.Metadata.Namespace)
 	switch {
 	case now.Requested || now.Primary == "":
@@ -167,7 +181,7 @@ func (d *describer) primary(r *spec.ReplicationStatus) {
 	}
 }
 
-// possibleWord says whether a set could fail over now.
+// possibleWord describes whether a set could fail over now.
 func possibleWord(r *spec.ReplicationStatus) string {
 	switch {
 	case !r.Possible:
@@ -178,7 +192,7 @@ func possibleWord(r *spec.ReplicationStatus) string {
 	return "possible"
 }
 
-// writesWord says whether a set accepts writes.
+// writesWord describes whether a set accepts writes.
 func writesWord(r *spec.ReplicationStatus) string {
 	switch {
 	case r.Writable == nil:

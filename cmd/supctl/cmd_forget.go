@@ -57,7 +57,9 @@ func (a *app) forgetNode(ctx context.Context, c *client.Client, name, confirm st
 		if err != nil {
 			return err
 		}
-		a.notef("Node %s is %s. Power off the host first. If it is only partitioned, its members with onNodeLoss: Keep will run alongside their replacements (split brain).", name, n.Status.State)
+		a.notef("Node %s is %s. Power off the host first. "+
+			"If it is only partitioned, its members with onNodeLoss: Keep will run alongside their replacements (split brain).",
+			name, n.Status.State)
 		for _, l := range lost {
 			a.notef("%s", l)
 		}
@@ -68,6 +70,7 @@ func (a *app) forgetNode(ctx context.Context, c *client.Client, name, confirm st
 	if confirm != name {
 		return wrongConfirmation("node", name, "forgotten", confirm)
 	}
+
 	res, err := c.ForgetNode(ctx, name, client.ConfirmRequest{Confirm: confirm}, a.writeOptions())
 	if err != nil {
 		return err
@@ -91,6 +94,7 @@ func forgetSummary(ctx context.Context, c *client.Client, node string) (out []st
 	if err != nil {
 		return nil, err
 	}
+
 	var move, wait, kept, snapshots []string
 	for _, m := range members {
 		if m.Spec.Node != node {
@@ -110,6 +114,7 @@ func forgetSummary(ctx context.Context, c *client.Client, node string) (out []st
 			snapshots = xslices.AppendNew(snapshots, v.Status.Snapshot.Name+" of "+v.Metadata.Namespace+"/"+v.Spec.Set)
 		}
 	}
+
 	for _, l := range []struct {
 		names []string
 		what  string
@@ -224,6 +229,7 @@ func (a *app) abandonVolume(ctx context.Context, c *client.Client, name, confirm
 	if confirm != name {
 		return wrongConfirmation("volume", name, "abandoned", confirm)
 	}
+
 	v, res, err := c.AbandonVolume(ctx, a.namespace, name, client.ConfirmRequest{Confirm: confirm}, a.writeOptions())
 	if err != nil {
 		return err

@@ -54,14 +54,16 @@ Exit status: 0 success, 2 usage error, 3 not found, 4 refused or access revoked 
 func (a *app) psCommand() *cobra.Command {
 	var g getFlags
 	cmd := &cobra.Command{
-		Use:         "ps [NAME]",
-		Short:       "List all members, or the members of one set",
-		Long:        "List members, including stopped ones, in the same format as supctl get members.\n\nExit status: 0 success, 2 usage error, 5 daemon unreachable.",
+		Use:   "ps [NAME]",
+		Short: "List all members, or the members of one set",
+		Long: "List members, including stopped ones, in the same format as supctl get members.\n\n" +
+			"Exit status: 0 success, 2 usage error, 5 daemon unreachable.",
 		Example:     "  supctl ps\n  supctl ps web -o wide",
 		Args:        cobra.MaximumNArgs(1),
 		Annotations: map[string]string{outputs: getForms},
 	}
 	g.add(cmd)
+
 	cmd.RunE = a.do(func(cmd *cobra.Command, args []string) error {
 		if len(args) == 1 {
 			name, err := setKind.parseName(args[0])
@@ -132,6 +134,7 @@ func (a *app) get(ctx context.Context, targets []target, g getFlags) error {
 	if t := targets[0]; g.watch {
 		return a.inNamespaceOf(t, func() error { return a.watch(ctx, c, t.kind, strings.Fields(t.name), a.getOptions(t.kind, g)) })
 	}
+
 	found, err := a.readTargets(ctx, c, targets, g)
 	switch {
 	case err != nil || len(found) == 0:
@@ -139,12 +142,16 @@ func (a *app) get(ctx context.Context, targets []target, g getFlags) error {
 	case a.isData() && a.output != "name" && a.output != "hcl":
 		return a.writeFound(found, len(targets) == 1 && !a.listing.rearranges())
 	}
+
 	g.all = g.all || slices.ContainsFunc(targets, func(t target) bool { return t.namespace != "" && t.namespace != a.namespace })
 	if err := a.writeTables(found, g); err != nil {
 		return err
 	}
+
+	// Unplaced members are mentioned only below an unfiltered table of members.
 	i := slices.IndexFunc(found, func(f ofKind) bool { return f.kind.resource == client.Members })
-	if i < 0 || targets[0].name != "" || g.selector != "" || a.listing.fieldSelector != "" || a.isData() {
+	filtered := targets[0].name != "" || g.selector != "" || a.listing.fieldSelector != ""
+	if i < 0 || filtered || a.isData() {
 		return nil
 	}
 	return a.printUnplaced(ctx, c, found[i].doc, a.getOptions(found[i].kind, g))
@@ -169,15 +176,19 @@ func (a *app) readTargets(ctx context.Context, c *client.Client, targets []targe
 		if err != nil {
 			return nil, err
 		}
+
 		i := slices.IndexFunc(found, func(f ofKind) bool { return f.kind.resource == t.kind.resource })
 		if i < 0 {
-			i, found = len(found), append(found, ofKind{kind: t.kind})
+			i = len(found)
+			found = append(found, ofKind{kind: t.kind})
 		}
 		if t.kind.resource == client.Events && !a.isData() {
 			slices.SortStableFunc(items, byEventTime)
 		}
-		found[i].doc, found[i].items = doc, append(found[i].items, items...)
+		found[i].doc = doc
+		found[i].items = append(found[i].items, items...)
 	}
+
 	for i := range found {
 		if found[i].items, err = a.listing.arrange(found[i].items); err != nil {
 			return nil, err
@@ -225,6 +236,7 @@ func (a *app) writeTables(found []ofKind, g getFlags) error {
 			return err
 		}
 	}
+
 	if len(empty) < len(found) || a.isData() || g.ignoreMissing {
 		return nil
 	}
@@ -249,6 +261,7 @@ func (a *app) printUnplaced(ctx context.Context, c *client.Client, members []byt
 	for _, m := range have.Items {
 		placed[m.Metadata.Namespace+"/"+m.Metadata.Name] = true
 	}
+
 	sets, _, err := client.List[spec.StatefulSet](ctx, c, client.StatefulSets, o)
 	if err != nil {
 		return err
@@ -299,18 +312,23 @@ func (a *app) watch(ctx context.Context, c *client.Client, k kindOf, names []str
 			return err
 		}
 	}
+
 	v := &watchView{app: a, kind: k, all: o.Namespace == "", table: &liveTable{out: a.stdout}}
 	connected := false
 	for ctx.Err() == nil {
 		index, err := v.stream(ctx, c, name, o)
 		if index > 0 {
-			o.MinIndex, connected = index, true
+			o.MinIndex = index
+			connected = true
 		}
 		if ctx.Err() != nil {
 			break
 		}
-		if (err != nil && !isConnectionError(err) && spec.CodeOf(err) != spec.CodeConflict) || (err != nil && !connected) {
-			return err
+		if err != nil {
+			temporary := isConnectionError(err) || spec.CodeOf(err) == spec.CodeConflict
+			if !temporary || !connected {
+				return err
+			}
 		}
 		retry.Pause(ctx, retryPause)
 	}
@@ -336,9 +354,11 @@ func (v *watchView) stream(ctx context.Context, c *client.Client, name string, o
 	}
 	defer w.Close()
 	if !v.begun {
-		v.first, v.seen = nil, resumed{events: v.kind.resource == client.Events}
+		v.first = nil
+		v.seen = resumed{events: v.kind.resource == client.Events}
 	}
 	v.seen.begin()
+
 	var index uint64
 	for {
 		ev, err := w.Next()
@@ -385,6 +405,7 @@ func (v *watchView) showFirst() error {
 	if v.app.listing.watchOnly {
 		v.first = nil
 	}
+
 	if v.app.isData() {
 		for _, o := range v.first {
 			if err := v.showOne(o, false); err != nil {
@@ -393,6 +414,7 @@ func (v *watchView) showFirst() error {
 		}
 		return nil
 	}
+
 	g, err := v.app.grid(v.kind, v.first, v.all)
 	if err != nil {
 		return err
@@ -406,6 +428,7 @@ func (v *watchView) showFirst() error {
 			v.table.widths[i] = max(v.table.widths[i], len([]rune(printable(cell))))
 		}
 	}
+
 	for _, row := range append([][]string{g.head}, g.rows...) {
 		if err := v.table.write(row); err != nil {
 			return err
@@ -423,6 +446,7 @@ func (v *watchView) showOne(raw json.RawMessage, deleted bool) error {
 	if err != nil {
 		return err
 	}
+
 	switch {
 	case a.output == "name":
 		a.printf("%s/%s\n", v.kind.word, m.Name)
@@ -439,6 +463,7 @@ func (v *watchView) showOne(raw json.RawMessage, deleted bool) error {
 		a.printf("%s/%s deleted\n", v.kind.word, m.Name)
 		return a.written()
 	}
+
 	row, err := a.row(v.kind, raw, v.shape)
 	if err != nil {
 		return err

@@ -56,7 +56,12 @@ func (a *app) printBuiltIn(image, name string) error {
 	if err := spec.CheckProgramName(name); err != nil {
 		return usagef("%v", err)
 	}
-	p := &spec.Program{APIVersion: spec.APIVersion, Kind: spec.KindProgram, Metadata: spec.Meta{Name: name}, Spec: *b.SpecFor(image, &spec.StatefulSetSpec{}, nil)}
+	p := &spec.Program{
+		APIVersion: spec.APIVersion,
+		Kind:       spec.KindProgram,
+		Metadata:   spec.Meta{Name: name},
+		Spec:       *b.SpecFor(image, &spec.StatefulSetSpec{}, nil),
+	}
 	if a.output == "json" {
 		return a.writeValue(p)
 	}
@@ -76,6 +81,7 @@ func misplacedPrograms(defs []definition.Definition) (diags []definition.Diagnos
 			namespaces[p.Metadata.Name] = append(namespaces[p.Metadata.Name], p.Metadata.Namespace)
 		}
 	}
+
 	for i := range defs {
 		set, ok := defs[i].Object.(*spec.StatefulSet)
 		if !ok {

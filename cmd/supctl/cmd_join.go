@@ -60,7 +60,9 @@ type createdToken struct {
 }
 
 func (a *app) joinTokenCommand() *cobra.Command {
-	uses, expires, worker := 1, time.Hour, false
+	uses := 1
+	expires := time.Hour
+	worker := false
 	cmd := &cobra.Command{
 		Use:   "join-token",
 		Short: "Create a token for adding nodes to the cluster",
@@ -98,7 +100,8 @@ Exit status: 0 success, 2 usage error, 4 refused, 5 no leader.`,
 		}
 		a.printf("%s\n", t.Token)
 		a.notef("Join token %s is valid for %s until %s. Install supd on the new host, then run as root:\n  supd join\n"+
-			"The command prompts for the token. To read it from a file, run: supd join < FILE", t.ID, human.Count(t.Uses, "node"), t.Expires.Local().Format(time.DateTime))
+			"The command prompts for the token. To read it from a file, run: supd join < FILE",
+			t.ID, human.Count(t.Uses, "node"), t.Expires.Local().Format(time.DateTime))
 		if !slices.ContainsFunc(t.Join, isRoutable) {
 			a.notef("Other hosts cannot join yet, because this node listens on a loopback address. To change the address, run as root on this host: supd init")
 		}
@@ -116,10 +119,11 @@ func isRoutable(addr string) bool {
 
 func (a *app) listTokensCommand() *cobra.Command {
 	return &cobra.Command{
-		Use:         "list",
-		Aliases:     []string{"ls"},
-		Short:       "List join tokens",
-		Long:        "List join tokens, without their secrets. Expired tokens are listed until the next token is\ncreated.\n\nExit status: 0 success, 5 daemon unreachable.",
+		Use:     "list",
+		Aliases: []string{"ls"},
+		Short:   "List join tokens",
+		Long: "List join tokens, without their secrets. Expired tokens are listed until the next token is\ncreated.\n\n" +
+			"Exit status: 0 success, 5 daemon unreachable.",
 		Example:     "  supctl cluster join-token list",
 		Args:        cobra.NoArgs,
 		Annotations: map[string]string{outputs: "json yaml jsonpath"},
@@ -131,13 +135,17 @@ func (a *app) listTokensCommand() *cobra.Command {
 			if a.isData() {
 				return a.writeValue(map[string]any{"items": list})
 			}
+
 			g := grid{head: []string{"ID", "LEFT", "USES", "EXPIRES", "BY", "LET IN", "WORKER"}}
 			for _, t := range list {
 				until := t.Expires.Local().Format(time.DateTime)
 				if !t.Expires.After(time.Now()) {
 					until = "expired"
 				}
-				g.rows = append(g.rows, []string{t.ID, strconv.Itoa(t.Left), strconv.Itoa(t.Uses), until, dash(t.Who), dash(strings.Join(t.Admitted, ", ")), strconv.FormatBool(t.Worker)})
+				g.rows = append(g.rows, []string{
+					t.ID, strconv.Itoa(t.Left), strconv.Itoa(t.Uses), until,
+					dash(t.Who), dash(strings.Join(t.Admitted, ", ")), strconv.FormatBool(t.Worker),
+				})
 			}
 			a.printf("%s", g)
 			return nil

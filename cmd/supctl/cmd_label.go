@@ -39,7 +39,8 @@ Exit status: 0 success, 2 usage error, 3 not found, 4 refused, 5 no leader.`,
 		return a.onTargets(ctx, args[:first], s, func(c *client.Client, targets []target) error {
 			for _, t := range targets {
 				if t.kind.resource != client.StatefulSets && t.kind.resource != client.Nodes {
-					return usagef("cannot label %s: only sets and nodes can be labeled. Members and volumes inherit the labels of their set, and other objects get labels from their definition", t)
+					return usagef("cannot label %s: only sets and nodes can be labeled. "+
+						"Members and volumes inherit the labels of their set, and other objects get labels from their definition", t)
 				}
 			}
 			for _, t := range targets {
@@ -114,6 +115,7 @@ func parseLabels(args []string) (client.Labels, error) {
 		} else {
 			out.Set[key] = value
 		}
+
 		if key == "" || seen[key] {
 			return out, usagef("label key %q is empty or specified more than once", key)
 		}

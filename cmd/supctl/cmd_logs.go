@@ -89,16 +89,22 @@ func (a *app) logs(ctx context.Context, c *client.Client, args []string, of logs
 	default:
 		member, of.set, err = memberOrSet(args[0])
 	}
+
 	switch {
 	case err != nil:
 		return err
 	case member != "":
 		err = (&logWriter{out: a.stdout}).copy(ctx, c, a.namespace, member, of.prefix, o)
-		if err == nil || spec.CodeOf(err) != spec.CodeNotFound || member != args[0] || !a.onlySetHas(ctx, c, member) {
+		if err == nil || spec.CodeOf(err) != spec.CodeNotFound {
+			return err
+		}
+		// A bare name that ends in a number, such as redis-7, may be the name of a set.
+		if member != args[0] || !a.onlySetHas(ctx, c, member) {
 			return err
 		}
 		of.set = member
 	}
+
 	of.prefix = of.prefix || (!of.isSet && !of.prefixGiven)
 	return a.logsOfMany(ctx, c, of, o)
 }
@@ -146,6 +152,7 @@ func (a *app) logsOfMany(ctx context.Context, c *client.Client, of logsOf, o cli
 	if o.Follow {
 		return a.followSetLogs(ctx, c, of, o)
 	}
+
 	members, _, err := client.List[spec.Member](ctx, c, client.Members, client.ReadOptions{Namespace: a.namespace, Selector: of.selector})
 	if err != nil {
 		return err
@@ -157,6 +164,7 @@ func (a *app) logsOfMany(ctx context.Context, c *client.Client, of logsOf, o cli
 			errs = append(errs, l.copy(ctx, c, a.namespace, m.Metadata.Name, of.prefix, o))
 		}
 	}
+
 	if len(errs) == 0 {
 		a.notef("No started members found for %s in namespace %s.", of.set+of.selector, a.namespace)
 	}
@@ -178,6 +186,7 @@ func (l *logWriter) copy(ctx context.Context, c *client.Client, ns, member strin
 		return err
 	}
 	defer body.Close()
+
 	r := bufio.NewReaderSize(body, 64<<10)
 	var remote *spec.Error // why the daemon closed the stream
 	begins := true         // false in the middle of a line that does not fit in the buffer
@@ -191,6 +200,7 @@ func (l *logWriter) copy(ctx context.Context, c *client.Client, ns, member strin
 				return spec.Errorf(spec.CodeInternal, "cannot write the log: %v", werr)
 			}
 		}
+
 		begins = !errors.Is(err, bufio.ErrBufferFull)
 		switch {
 		case !begins:

@@ -33,7 +33,8 @@ type moveFlags struct {
 type outsideFlag struct{ paths []string }
 
 func (f *outsideFlag) add(cmd *cobra.Command) {
-	cmd.Flags().StringArrayVar(&f.paths, "accept-outside", nil, "continue although writable data at or below this `path` is outside the volumes and is not copied (can be repeated)")
+	cmd.Flags().StringArrayVar(&f.paths, "accept-outside", nil,
+		"continue although writable data at or below this `path` is outside the volumes and is not copied (can be repeated)")
 }
 
 // acceptance returns nil without the flag, so that an older supd understands the request.
@@ -49,18 +50,21 @@ func (f *moveFlags) addLimits(cmd *cobra.Command, copies bool) {
 		f.outside.add(cmd)
 		cmd.Flags().StringVar(&f.bwLimit, "bwlimit", "", "maximum bytes per second while the member is still running, such as 50Mi")
 	}
-	cmd.Flags().DurationVar(&f.maxDowntime, "max-downtime", spec.DefaultMaxDowntime, "cancel and restart the member on its current node if it has been stopped for this long")
+	cmd.Flags().DurationVar(&f.maxDowntime, "max-downtime", spec.DefaultMaxDowntime,
+		"cancel and restart the member on its current node if it has been stopped for this long")
 }
 
 // limits returns only the limits that were given, so that a repeated command matches the move in progress.
 func (f *moveFlags) limits(cmd *cobra.Command) (out client.MoveLimits, err error) {
 	if cmd.Flags().Changed("bwlimit") {
-		if out.BWLimit, err = spec.Quantity(f.bwLimit).Bytes(); err != nil || out.BWLimit < minBWLimit {
+		out.BWLimit, err = spec.Quantity(f.bwLimit).Bytes()
+		if err != nil || out.BWLimit < minBWLimit {
 			return out, usagef("invalid value %q for --bwlimit: expected bytes per second, at least 1Ki, such as 50Mi", f.bwLimit)
 		}
 	}
 	if cmd.Flags().Changed("max-downtime") {
-		if out.MaxDowntime = spec.Duration(f.maxDowntime); f.maxDowntime <= 0 {
+		out.MaxDowntime = spec.Duration(f.maxDowntime)
+		if f.maxDowntime <= 0 {
 			return out, usagef("--max-downtime must be greater than 0")
 		}
 	}
@@ -68,13 +72,18 @@ func (f *moveFlags) limits(cmd *cobra.Command) (out client.MoveLimits, err error
 	return out, nil
 }
 
-// memberMoveCommand completes the command move or rebuild. begin sends its request.
-func (a *app) memberMoveCommand(cmd *cobra.Command, f *moveFlags, begin func(ctx context.Context, c *client.Client, name string, limits client.MoveLimits) (*client.MovePlan, client.Written, error)) *cobra.Command {
+// beginMove sends the request that begins the move or rebuild of a member.
+type beginMove func(context.Context, *client.Client, string, client.MoveLimits) (*client.MovePlan, client.Written, error)
+
+// memberMoveCommand completes the command move or rebuild.
+func (a *app) memberMoveCommand(cmd *cobra.Command, f *moveFlags, begin beginMove) *cobra.Command {
 	w := waitFlags{timeout: moveTimeout}
-	cmd.Args, cmd.Annotations = cobra.ExactArgs(1), map[string]string{writes: "yes"}
+	cmd.Args = cobra.ExactArgs(1)
+	cmd.Annotations = map[string]string{writes: "yes"}
 	w.add(cmd, "the member is ready again")
 	cmd.Flags().BoolVar(&f.dryRun, "dry-run", false, "check the "+cmd.Name()+" and show the plan without changing anything")
 	cmd.Flags().BoolVar(&f.cancel, "cancel", false, "cancel the "+cmd.Name()+" that is in progress")
+
 	cmd.RunE = a.doWithWait(&w, func(cmd *cobra.Command, args []string) error {
 		limits, err := f.limits(cmd)
 		if err != nil {
@@ -86,6 +95,7 @@ func (a *app) memberMoveCommand(cmd *cobra.Command, f *moveFlags, begin func(ctx
 		if f.dryRun && w.wait {
 			return usagef("--dry-run cannot be combined with --wait")
 		}
+
 		return a.withClient(func(c *client.Client) error {
 			if f.retained {
 				volume, err := a.volumeToMove(cmd.Context(), c, args[0])
@@ -152,9 +162,10 @@ afterwards (with --wait), 3 not found, 4 refused, 5 no leader, 6 timed out (the 
 	}
 	cmd.Flags().StringVar(&f.to, "to", "", "destination node (default: chosen by the set's placement)")
 	f.addLimits(cmd, true)
-	return a.memberMoveCommand(cmd, &f, func(ctx context.Context, c *client.Client, name string, limits client.MoveLimits) (*client.MovePlan, client.Written, error) {
+	begin := func(ctx context.Context, c *client.Client, name string, limits client.MoveLimits) (*client.MovePlan, client.Written, error) {
 		return a.move(ctx, c, name, client.MoveRequest{To: f.to, MoveLimits: limits}, f.dryRun)
-	})
+	}
+	return a.memberMoveCommand(cmd, &f, begin)
 }
 
 // move prints the warnings of a dry run before the move begins.
@@ -194,9 +205,10 @@ continues).`,
 	cmd.Flags().StringVar(&f.to, "to", "", "node for the empty volumes (default: the member's current node)")
 	cmd.Flags().StringVar(&confirm, "confirm", "", "confirm with the member's name and skip the prompt")
 	f.addLimits(cmd, false)
-	return a.memberMoveCommand(cmd, &f, func(ctx context.Context, c *client.Client, name string, limits client.MoveLimits) (*client.MovePlan, client.Written, error) {
+	begin := func(ctx context.Context, c *client.Client, name string, limits client.MoveLimits) (*client.MovePlan, client.Written, error) {
 		return a.rebuild(ctx, c, name, client.RebuildRequest{To: f.to, Confirm: confirm, MaxDowntime: limits.MaxDowntime}, f.dryRun)
-	})
+	}
+	return a.memberMoveCommand(cmd, &f, begin)
 }
 
 // rebuild asks for confirmation only after a dry run has shown that the rebuild would begin.
@@ -211,7 +223,8 @@ func (a *app) rebuild(ctx context.Context, c *client.Client, name string, req cl
 	a.warningsOnce(res)
 
 	if req.Confirm == "" {
-		a.notef("Member %s will restart with empty volumes and must fetch all of its data from the other members. Its current volumes (%s) will be kept.", name, strings.Join(p.Volumes, ", "))
+		a.notef("Member %s will restart with empty volumes and must fetch all of its data from the other members. "+
+			"Its current volumes (%s) will be kept.", name, strings.Join(p.Volumes, ", "))
 		if req.Confirm, err = a.typeName("rebuild member "+name, "member", name); err != nil {
 			return nil, res, err
 		}
@@ -228,7 +241,8 @@ func (a *app) moveError(ctx context.Context, c *client.Client, name string, err 
 		return movesTooOld(err)
 	}
 	if _, _, setErr := c.GetRaw(ctx, client.StatefulSets, a.namespace, name, client.ReadOptions{}); setErr == nil {
-		return usagef("%s is a statefulset, but this command acts on one member. To list the members, run: %s", name, spec.WithNamespace("supctl ps "+name, a.namespace))
+		return usagef("%s is a statefulset, but this command acts on one member. To list the members, run: %s",
+			name, spec.WithNamespace("supctl ps "+name, a.namespace))
 	}
 	return err
 }
@@ -237,8 +251,11 @@ func (a *app) moveError(ctx context.Context, c *client.Client, name string, err 
 // reason, so they are recognized by their messages, which can no longer change.
 func lacksRoute(err error) bool {
 	e, ok := errors.AsType[*spec.Error](err)
-	return ok && e.Code == spec.CodeNotFound && (e.Reason == client.ReasonUnknownRoute ||
-		strings.HasPrefix(e.Message, "there is nothing at ") || strings.HasPrefix(e.Message, "unknown API route "))
+	if !ok || e.Code != spec.CodeNotFound {
+		return false
+	}
+	fromOlderDaemon := strings.HasPrefix(e.Message, "there is nothing at ") || strings.HasPrefix(e.Message, "unknown API route ")
+	return e.Reason == client.ReasonUnknownRoute || fromOlderDaemon
 }
 
 func movesTooOld(err error) error { return tooOldTo("move or rebuild members", err) }
@@ -248,7 +265,12 @@ func tooOldTo(action string, err error) error {
 	if !lacksRoute(err) {
 		return err
 	}
-	return &spec.Error{Code: spec.CodeRefused, Reason: spec.ReasonNodeTooOld, Message: "this version of supd cannot " + action + ". Upgrade supd on all nodes first. To list their versions, run: supctl get nodes -o wide"}
+	return &spec.Error{
+		Code:   spec.CodeRefused,
+		Reason: spec.ReasonNodeTooOld,
+		Message: "this version of supd cannot " + action +
+			". Upgrade supd on all nodes first. To list their versions, run: supctl get nodes -o wide",
+	}
 }
 
 func (a *app) cancelMove(ctx context.Context, c *client.Client, name string) error {
@@ -291,7 +313,8 @@ func (a *app) printMovePlan(p *client.MovePlan) {
 	a.statusField("volumes", strings.Join(p.Volumes, ", "))
 	a.statusField("size", human.Bytes(p.Bytes))
 	a.statusField("free", human.Bytes(p.FreeBytes)+" on node "+p.Move.To)
-	a.statusField("downtime", "about "+human.Duration(p.Downtime.D())+" for the final copy, plus the time to stop and start (limit "+human.Duration(p.Move.MaxDowntime.D())+")")
+	a.statusField("downtime", "about "+human.Duration(p.Downtime.D())+
+		" for the final copy, plus the time to stop and start (limit "+human.Duration(p.Move.MaxDowntime.D())+")")
 }
 
 // moveAction continues the sentence "the member is being".
@@ -317,6 +340,7 @@ func moveWord(m *spec.MoveStatus) string {
 	if m.From != m.To {
 		text += ", from node " + m.From + " to node " + m.To
 	}
+
 	if m.ByDrain {
 		text += ", started by a drain at " + timeWord(m.Since)
 	} else {

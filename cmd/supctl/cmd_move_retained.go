@@ -117,10 +117,12 @@ func volumeMoveVerdict(v *spec.Volume, p *client.MovePlan) (verdict, error) {
 	names := strings.Join(p.Volumes, ", ")
 	switch last := v.Status.LastMove; {
 	case last == nil || last.ID != p.Move.ID:
-		return verdict{}, spec.Errorf(spec.CodeInternal, "the move of %s has ended, but its outcome was replaced by a later change. For details, run: supctl events --for volume/%s",
+		return verdict{}, spec.Errorf(spec.CodeInternal,
+			"the move of %s has ended, but its outcome was replaced by a later change. For details, run: supctl events --for volume/%s",
 			names, spec.WithNamespace(v.Metadata.Name, p.Namespace))
 	case last.Stage != spec.MoveCompleted:
-		return verdict{}, spec.Errorf(spec.CodeInternal, "the move of %s was cancelled, and the data stays on node %s. Cause: %s", names, p.Move.From, cmp.Or(last.Failure, "a user cancelled it"))
+		return verdict{}, spec.Errorf(spec.CodeInternal, "the move of %s was cancelled, and the data stays on node %s. Cause: %s",
+			names, p.Move.From, cmp.Or(last.Failure, "a user cancelled it"))
 	}
 	return verdict{done: true}, nil
 }

@@ -15,6 +15,7 @@ func (a *app) nodeCommand() *cobra.Command {
 		Short:   "List, drain, label and remove nodes, and upgrade their keepers",
 		Example: "  supctl node list\n  supctl node drain node-3 --wait\n  supctl node uncordon node-3",
 	})
+
 	var g getFlags
 	list := &cobra.Command{
 		Use: "list", Aliases: []string{"ls"},
@@ -29,6 +30,7 @@ func (a *app) nodeCommand() *cobra.Command {
 	list.RunE = a.do(func(cmd *cobra.Command, _ []string) error {
 		return a.get(cmd.Context(), []target{{kind: nodeKind}}, g)
 	})
+
 	cmd.AddCommand(a.cordonCommands()...)
 	cmd.AddCommand(list,
 		a.drainCommand(&waitFlags{}),
@@ -47,7 +49,9 @@ func (a *app) cordonCommands() []*cobra.Command {
 		a.cordonCommand("cordon", "Stop assigning new members to a node",
 			"Members that are already on the node stay there.", "cordoned", (*client.Client).Cordon),
 		a.cordonCommand("uncordon", "Allow new members on a node again",
-			"This also cancels a drain. Members that the drain stopped\nstart again immediately, and members that it had not stopped yet keep running.", "uncordoned", (*client.Client).Uncordon),
+			"This also cancels a drain. Members that the drain stopped\n"+
+				"start again immediately, and members that it had not stopped yet keep running.",
+			"uncordoned", (*client.Client).Uncordon),
 	}
 }
 

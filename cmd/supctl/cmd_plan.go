@@ -69,10 +69,12 @@ func (a *app) printPlan(p applied) error {
 		}
 		return a.writeValue(p.preview)
 	}
+
 	a.printf("%s/%s would be %s\n", p.word, p.meta.Name, p.result.Result)
 	if p.preview == nil {
 		return nil
 	}
+
 	for i, s := range p.preview.Steps {
 		a.printf("%4d  %s\n", i+1, s)
 	}
@@ -86,6 +88,7 @@ func (a *app) printPlan(p applied) error {
 	if p.preview.Truncated {
 		a.printf("      ... (plan truncated, more steps follow)\n")
 	}
+
 	if len(p.preview.Restarts) > 0 {
 		a.printf("restarted: %s\n", strings.Join(p.preview.Restarts, ", "))
 	}

@@ -64,7 +64,9 @@ func (a *app) restartMember(ctx context.Context, c *client.Client, t target, w w
 }
 
 // withWait extends a judge's note about a member with the reason why the planner is waiting.
-func (a *app) withWait(ctx context.Context, c *client.Client, name string, judge func(json.RawMessage) (verdict, error)) func(json.RawMessage) (verdict, error) {
+func (a *app) withWait(
+	ctx context.Context, c *client.Client, name string, judge func(json.RawMessage) (verdict, error),
+) func(json.RawMessage) (verdict, error) {
 	return func(raw json.RawMessage) (verdict, error) {
 		v, err := judge(raw)
 		if err != nil || v.done {

@@ -70,11 +70,13 @@ func (a *app) rolloutNow(ctx context.Context, c *client.Client, name string) err
 		return err
 	}
 	if s.Status != nil && s.Status.Unconfirmed != nil {
-		return spec.Errorf(spec.CodeInternal, "the rollout status of statefulset %s is unknown: %s. For details, run: supctl cluster status", name, s.Status.Unconfirmed.Message)
+		return spec.Errorf(spec.CodeInternal, "the rollout status of statefulset %s is unknown: %s. For details, run: supctl cluster status",
+			name, s.Status.Unconfirmed.Message)
 	}
 	if c := stalledOf(s); c != nil {
 		return stalledError(s, c)
 	}
+
 	v, err := judgeRollout(s, &stall{}, a.now())
 	if err != nil {
 		return err
@@ -90,6 +92,7 @@ func (a *app) rolloutNow(ctx context.Context, c *client.Client, name string) err
 func (a *app) followRollout(ctx context.Context, c *client.Client, name, revision string, index uint64, timeout time.Duration) error {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
+
 	var last *spec.StatefulSet
 	var w stall
 	err := a.follow(ctx, c, follower{
@@ -108,6 +111,7 @@ func (a *app) followRollout(ctx context.Context, c *client.Client, name, revisio
 	if err != nil {
 		return err
 	}
+
 	a.printf("statefulset/%s: %s\n", name, rolledOut(last))
 	return nil
 }
@@ -124,10 +128,13 @@ func judgeRollout(s *spec.StatefulSet, w *stall, now time.Time) (verdict, error)
 			return verdict{}, err
 		}
 	}
+
 	progressing := conditionOf(s, spec.ConditionProgressing)
 	switch {
 	case progressing != nil && progressing.Reason == spec.ReasonPaused:
-		return verdict{}, spec.Errorf(spec.CodeInternal, "the rollout of statefulset %s cannot continue: %s. To resume it, run: supctl rollout resume %s", name, progressing.Message, setArg(s))
+		return verdict{}, spec.Errorf(spec.CodeInternal,
+			"the rollout of statefulset %s cannot continue: %s. To resume it, run: supctl rollout resume %s",
+			name, progressing.Message, setArg(s))
 	case v.done:
 		if err := rolledBackError(s, ""); err != nil {
 			return verdict{}, err
@@ -142,7 +149,8 @@ func rolledBackError(s *spec.StatefulSet, from string) error {
 	if r == nil || !r.Auto || (from != "" && r.From != from) {
 		return nil
 	}
-	return spec.Errorf(spec.CodeInternal, "statefulset %s was automatically rolled back from revision %s to %s (autoRollback): %s. For details, run: supctl events --for sts/%s",
+	return spec.Errorf(spec.CodeInternal, "statefulset %s was automatically rolled back from revision %s to %s (autoRollback): %s. "+
+		"For details, run: supctl events --for sts/%s",
 		s.Metadata.Name, r.From, s.Status.UpdateRevision, spec.HintsIn(s.Metadata.Namespace, r.Why), setArg(s))
 }
 
@@ -150,9 +158,14 @@ func rolledBackError(s *spec.StatefulSet, from string) error {
 // rollbacks are left to rolledBackError.
 func (a *app) replaced(ctx context.Context, c *client.Client, s *spec.StatefulSet, asked string) error {
 	st := s.Status
-	if st == nil || asked == "" || st.UpdateRevision == asked || (st.Rollback != nil && st.Rollback.Auto) {
+	if st == nil || asked == "" {
 		return nil
 	}
+	rolledBack := st.Rollback != nil && st.Rollback.Auto
+	if st.UpdateRevision == asked || rolledBack {
+		return nil
+	}
+
 	by := ""
 	if r, err := c.Rollout(ctx, s.Metadata.Namespace, s.Metadata.Name); err == nil { // on failure, the message omits the author
 		for _, rev := range r.Revisions {
@@ -164,7 +177,9 @@ func (a *app) replaced(ctx context.Context, c *client.Client, s *spec.StatefulSe
 			}
 		}
 	}
-	return spec.Errorf(spec.CodeInternal, "revision %s of statefulset %s was superseded by revision %s%s before its rollout completed. To watch the new rollout, run: supctl rollout status %s",
+
+	return spec.Errorf(spec.CodeInternal, "revision %s of statefulset %s was superseded by revision %s%s before its rollout completed. "+
+		"To watch the new rollout, run: supctl rollout status %s",
 		asked, s.Metadata.Name, st.UpdateRevision, by, setArg(s))
 }
 
@@ -246,6 +261,7 @@ func (a *app) showRevision(ctx context.Context, c *client.Client, r *client.Roll
 		if err != nil {
 			return err
 		}
+
 		if a.isData() {
 			return a.writeDoc(doc)
 		}

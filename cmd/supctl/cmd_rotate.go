@@ -58,6 +58,7 @@ func (a *app) rotationCommand(cmd *cobra.Command) *cobra.Command {
 	cmd.Long += rotationHelp
 	cmd.Annotations = map[string]string{writes: "yes", outputs: "json yaml jsonpath"}
 	timeout := cmd.Flags().Duration("timeout", 5*time.Minute, "maximum time to wait for all nodes")
+
 	cmd.RunE = a.do(func(cmd *cobra.Command, args []string) error {
 		if len(args) == 0 {
 			return a.rotate(cmd.Context(), "", *timeout)
@@ -83,11 +84,13 @@ func (a *app) rotate(ctx context.Context, secret string, timeout time.Duration) 
 		return err
 	}
 	defer c.Close()
+
 	old, err := c.CA(ctx)
 	if err != nil {
 		return err
 	}
 	now, err := a.awaitRotation(ctx, c, client.RotateCARequest{From: old.Pin, Secret: secret}, timeout)
+
 	switch {
 	case err != nil:
 		return err
@@ -110,6 +113,7 @@ func (a *app) awaitRotation(ctx context.Context, c *client.Client, in client.Rot
 		if err != nil || st.Phase == "" {
 			return st, err
 		}
+
 		if progress := strings.Join(append([]string{st.Phase}, st.Waits...), "\n"); progress != last {
 			last = progress
 			a.notef("phase %s", st.Phase)
@@ -117,6 +121,7 @@ func (a *app) awaitRotation(ctx context.Context, c *client.Client, in client.Rot
 				a.notef("  waiting for %s", wait)
 			}
 		}
+
 		select {
 		case <-time.After(rotationPoll):
 		case <-ctx.Done():

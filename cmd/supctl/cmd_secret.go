@@ -154,7 +154,9 @@ func (a *app) needSecretStore(ctx context.Context, c *client.Client, ns string) 
 }
 
 func noSecretStore() error {
-	e := spec.Errorf(spec.CodeRefused, "cannot store secrets or use fromSecret or inArgs, because a node runs a version of supd that does not support them. Upgrade all nodes first. To see their versions, run: supctl get nodes")
+	e := spec.Errorf(spec.CodeRefused, "cannot store secrets or use fromSecret or inArgs, "+
+		"because a node runs a version of supd that does not support them. Upgrade all nodes first. "+
+		"To see their versions, run: supctl get nodes")
 	e.Reason = spec.ReasonNodeTooOld
 	return e
 }
@@ -163,8 +165,9 @@ func (a *app) secretListCommand() *cobra.Command {
 	var g getFlags
 	cmd := &cobra.Command{
 		Use: "list", Aliases: []string{"ls"},
-		Short:       "List secrets, without their values",
-		Long:        "List secrets with their keys and the sets that use them, in the same format as supctl get secrets.\n\nExit status: 0 success, 2 usage error, 5 daemon unreachable.",
+		Short: "List secrets, without their values",
+		Long: "List secrets with their keys and the sets that use them, in the same format as supctl get secrets.\n\n" +
+			"Exit status: 0 success, 2 usage error, 5 daemon unreachable.",
 		Example:     "  supctl secret list\n  supctl secret list -A",
 		Args:        cobra.NoArgs,
 		Annotations: map[string]string{outputs: getForms},

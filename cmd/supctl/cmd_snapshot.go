@@ -183,6 +183,7 @@ func (a *app) restore(ctx context.Context, path, confirm string, dry bool) error
 	if err != nil {
 		return spec.Errorf(spec.CodeInvalid, "cannot use %s: %v", path, err)
 	}
+
 	c, err := a.client()
 	if err != nil {
 		return err
@@ -193,6 +194,7 @@ func (a *app) restore(ctx context.Context, path, confirm string, dry bool) error
 			return err
 		}
 	}
+
 	done, err := c.RestoreSnapshot(ctx, client.RestoreRequest{File: b, Confirm: confirm}, dry, a.writeOptions())
 	if err != nil {
 		return err
@@ -200,6 +202,7 @@ func (a *app) restore(ctx context.Context, path, confirm string, dry bool) error
 	if a.isData() {
 		return a.writeValue(done)
 	}
+
 	for _, change := range slices.Concat(done.Changes, done.Missed) {
 		a.printf("%s\n", change)
 	}
@@ -211,7 +214,8 @@ func (a *app) restore(ctx context.Context, path, confirm string, dry bool) error
 		a.printf("cluster restored to the desired state at Raft index %d (%s)\n", done.Index, done.Time.UTC().Format(time.RFC3339))
 	}
 	if done.Before != "" {
-		a.notef("The previous state is saved on node %s. To undo the restore, run on that node: supctl cluster snapshot restore %s", done.BeforeNode, spec.ShellWord(done.Before))
+		a.notef("The previous state is saved on node %s. To undo the restore, run on that node: supctl cluster snapshot restore %s",
+			done.BeforeNode, spec.ShellWord(done.Before))
 	}
 	return nil
 }

@@ -81,7 +81,8 @@ func (a *app) overviewNamespace(all bool) string {
 func problemsOf(ctx context.Context, c *client.Client, ns string) (*client.Problems, error) {
 	problems, err := c.Problems(ctx, ns)
 	if err != nil && spec.CodeOf(err) == spec.CodeNotFound {
-		return nil, spec.Errorf(spec.CodeRefused, "supd at %s is too old for this command. Upgrade it, connect to another node with --addr, or use supctl get and supctl explain instead", c.Addr())
+		return nil, spec.Errorf(spec.CodeRefused, "supd at %s is too old for this command. "+
+			"Upgrade it, connect to another node with --addr, or use supctl get and supctl explain instead", c.Addr())
 	}
 	return problems, err
 }
@@ -95,14 +96,17 @@ func (a *app) overallStatus(ctx context.Context, c *client.Client, ns string) ([
 	if a.isData() {
 		return problems.Items, a.writeValue(problems)
 	}
+
 	sets, _, err := client.List[spec.StatefulSet](ctx, c, client.StatefulSets, client.ReadOptions{Namespace: ns})
 	if err != nil {
 		return nil, err
 	}
 	ready, desired := 0, 0
 	for _, s := range sets {
-		ready, desired = ready+s.Status.ReadyReplicas, desired+desiredReplicas(&s)
+		ready += s.Status.ReadyReplicas
+		desired += desiredReplicas(&s)
 	}
+
 	a.printf("%s; %s, %s\n", a.paint(inkBold, headline(problems)), human.Count(len(sets), "set"), readyCount(ready, desired, "member", problems))
 	a.printFailoverSets(sets, ns == "")
 	a.printProblems(problems.Items)
@@ -116,7 +120,8 @@ func (a *app) statusTarget(ctx context.Context, c *client.Client, args []string)
 		return client.Ref{}, nil, err
 	}
 	var ref client.Ref
-	if ref.Kind, ref.Name, _ = strings.Cut(x.Object, "/"); ref.Kind != client.RefNode {
+	ref.Kind, ref.Name, _ = strings.Cut(x.Object, "/")
+	if ref.Kind != client.RefNode {
 		ref.Namespace = a.namespace
 	}
 	return ref, x, nil
@@ -137,9 +142,11 @@ func (a *app) objectStatus(ctx context.Context, c *client.Client, args []string,
 		return nil, err
 	}
 	problems.Items = slices.DeleteFunc(problems.Items, func(p client.Problem) bool { return !affects(p, ref, members) })
+
 	if a.isData() {
 		return problems.Items, a.writeValue(problems)
 	}
+
 	a.printf("%s\n", a.paint(inkBold, x.Object))
 	a.statusField("state", fewNames(x.Actual))
 	if x.Since != nil {
@@ -154,6 +161,7 @@ func (a *app) objectStatus(ctx context.Context, c *client.Client, args []string,
 		a.printf("\n")
 		a.printLines(table.lines())
 	}
+
 	if ref.Kind == client.RefSet {
 		set, _, err := client.Get[spec.StatefulSet](ctx, c, client.StatefulSets, ref.Namespace, ref.Name, client.ReadOptions{})
 		if err == nil {
@@ -163,6 +171,7 @@ func (a *app) objectStatus(ctx context.Context, c *client.Client, args []string,
 		}
 	}
 	a.printProblems(problems.Items)
+
 	started := slices.DeleteFunc(members, func(m spec.Member) bool { return m.Spec.Epoch == 0 })
 	if len(started) > 0 && lines > 0 && ref.Kind != client.RefNode {
 		unhealthy := slices.IndexFunc(started, func(m spec.Member) bool { return !m.Status.Healthy })
@@ -175,7 +184,9 @@ func (a *app) objectStatus(ctx context.Context, c *client.Client, args []string,
 func membersOfRef(ctx context.Context, c *client.Client, ref client.Ref) ([]spec.Member, error) {
 	members, _, err := client.List[spec.Member](ctx, c, client.Members, client.ReadOptions{Namespace: ref.Namespace})
 	return slices.DeleteFunc(members, func(m spec.Member) bool {
-		return ref != refOfMember(m) && (ref.Kind != client.RefSet || m.Spec.Set != ref.Name) && (ref.Kind != client.RefNode || m.Spec.Node != ref.Name)
+		inSet := ref.Kind == client.RefSet && m.Spec.Set == ref.Name
+		onNode := ref.Kind == client.RefNode && m.Spec.Node == ref.Name
+		return ref != refOfMember(m) && !inSet && !onNode
 	}), err
 }
 
@@ -220,12 +231,14 @@ func (a *app) printLastLines(ctx context.Context, c *client.Client, m spec.Membe
 		a.printf("  (unavailable: %s)\n", old.Message)
 		return
 	}
+
 	var text []byte
 	r, err := c.Logs(ctx, m.Metadata.Namespace, m.Metadata.Name, o)
 	if err == nil {
 		defer r.Close()
 		text, err = io.ReadAll(r)
 	}
+
 	for line := range strings.Lines(string(text)) {
 		a.printf("  %s\n", line)
 	}

@@ -116,6 +116,7 @@ func (a *app) stop(ctx context.Context, c *client.Client, t target, accept []str
 	if !w.wait {
 		a.printf("%s is being stopped. To start it again, run: %s\n", t, startHint(t.namespace, t.name))
 	}
+
 	return func(ctx context.Context) error {
 		judge := stoppedJudge(t)
 		if t.kind.resource == client.Members {
@@ -135,7 +136,9 @@ func startHint(ns, name string) string { return spec.WithNamespace("supctl start
 
 // stoppedJudge returns the condition that a set or a member has stopped.
 func stoppedJudge(t target) func(json.RawMessage) (verdict, error) {
-	started := spec.Errorf(spec.CodeInternal, "%s was started again before the stop completed. To see who started it, run: supctl events --for %s -o wide", t, spec.WithNamespace(t.String(), t.namespace))
+	started := spec.Errorf(spec.CodeInternal, "%s was started again before the stop completed. "+
+		"To see who started it, run: supctl events --for %s -o wide", t, spec.WithNamespace(t.String(), t.namespace))
+
 	if t.kind.resource == client.Members {
 		return decodeJudge(t.kind.word, t.name, func(m *spec.Member) (verdict, error) {
 			if m.Status.Stopped == nil {
@@ -144,6 +147,7 @@ func stoppedJudge(t target) func(json.RawMessage) (verdict, error) {
 			return verdict{done: m.Status.Reason == spec.ReasonStoppedByUser, note: "currently " + m.Status.Phase}, nil
 		})
 	}
+
 	return decodeJudge(t.kind.word, t.name, func(s *spec.StatefulSet) (verdict, error) {
 		c := conditionOf(s, spec.ConditionProgressing)
 		if c == nil || s.Status.Stopped == nil {
@@ -171,6 +175,7 @@ func (a *app) noteStopped(k kindOf, items []json.RawMessage) error {
 	if k.resource != client.StatefulSets && k.resource != client.Members {
 		return nil
 	}
+
 	for _, raw := range items {
 		var o struct {
 			Metadata spec.Meta
@@ -182,6 +187,7 @@ func (a *app) noteStopped(k kindOf, items []json.RawMessage) error {
 		if err := decodeObject(raw, &o); err != nil {
 			return err
 		}
+
 		if stop := o.Status.Stopped; stop != nil {
 			a.warnOnce(stopWarning(o.Metadata.Namespace, stop))
 		}

@@ -102,9 +102,11 @@ func (o *topOptions) parse(args []string) error {
 	if len(args) > 0 {
 		k, err := parseKind(args[0])
 		if err == nil && slices.Contains([]client.Resource{client.Members, client.StatefulSets, client.Nodes}, k.resource) {
-			o.nodes, args = k.resource == client.Nodes, args[1:]
+			o.nodes = k.resource == client.Nodes
+			args = args[1:]
 		}
 	}
+
 	switch {
 	case len(args) > 1:
 		return usagef("invalid kind %q for top: expected members or nodes", args[0])
@@ -130,7 +132,8 @@ type topSample struct {
 func takeSample(ctx context.Context, c *client.Client, o topOptions) (sample topSample, err error) {
 	add := sample.addMembers
 	if o.nodes {
-		add, o.namespace = sample.addNodes, ""
+		add = sample.addNodes
+		o.namespace = ""
 	}
 	if sample.problems, err = problemsOf(ctx, c, o.namespace); err != nil {
 		return sample, err
@@ -154,8 +157,10 @@ func (l *topSample) addMembers(ctx context.Context, c *client.Client, o topOptio
 		return !slices.Contains([]string{"", m.Metadata.Name, m.Spec.Set, m.Spec.Node}, o.name)
 	})
 	if len(members) == 0 && o.name != "" {
-		return spec.Errorf(spec.CodeNotFound, "no members found for %s. Specify the name of a member, set or node, or omit the name to list all members", o.name)
+		return spec.Errorf(spec.CodeNotFound, "no members found for %s. "+
+			"Specify the name of a member, set or node, or omit the name to list all members", o.name)
 	}
+
 	ready, shown := 0, map[string]bool{}
 	for _, m := range members {
 		shown[m.Metadata.Key()] = true
@@ -163,12 +168,14 @@ func (l *topSample) addMembers(ctx context.Context, c *client.Client, o topOptio
 			ready++
 		}
 	}
+
 	l.stats = client.Stats{
 		Nodes:   []client.NodeStats{},
 		Members: slices.DeleteFunc(l.stats.Members, func(s client.MemberStats) bool { return !shown[s.Namespace+"/"+s.Name] }),
 		Volumes: slices.DeleteFunc(l.stats.Volumes, func(s client.VolumeStats) bool { return !shown[s.Namespace+"/"+s.Member] }),
 	}
-	l.table, l.ready = memberTable(members, l.stats.Members, l.problems), readyCount(ready, len(members), "member", l.problems)
+	l.table = memberTable(members, l.stats.Members, l.problems)
+	l.ready = readyCount(ready, len(members), "member", l.problems)
 	return nil
 }
 
@@ -181,6 +188,7 @@ func (l *topSample) addNodes(ctx context.Context, c *client.Client, o topOptions
 	if len(nodes) == 0 && o.name != "" {
 		return spec.Errorf(spec.CodeNotFound, "node %s not found. Omit the name to list all nodes", o.name)
 	}
+
 	ready, shown := 0, map[string]bool{}
 	for _, n := range nodes {
 		shown[n.Metadata.Name] = true
@@ -188,10 +196,12 @@ func (l *topSample) addNodes(ctx context.Context, c *client.Client, o topOptions
 			ready++
 		}
 	}
+
 	l.stats = client.Stats{
 		Nodes:   slices.DeleteFunc(l.stats.Nodes, func(s client.NodeStats) bool { return !shown[s.Name] }),
 		Members: []client.MemberStats{}, Volumes: []client.VolumeStats{},
 	}
-	l.table, l.ready = nodeTable(nodes, l.stats.Nodes, l.problems), readyCount(ready, len(nodes), "node", l.problems)
+	l.table = nodeTable(nodes, l.stats.Nodes, l.problems)
+	l.ready = readyCount(ready, len(nodes), "node", l.problems)
 	return nil
 }

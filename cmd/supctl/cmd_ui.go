@@ -81,12 +81,14 @@ func (a *app) serveUI(ctx context.Context, c *client.Client, port uint16, open f
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+
 	var printing sync.Mutex
 	var first sync.Once
 	o := ui.Options{Client: c, Listener: l, Now: a.now, Announce: func(address string) {
 		printing.Lock()
 		defer printing.Unlock()
-		if a.printf("%s\n", address); a.unwritten != nil {
+		a.printf("%s\n", address)
+		if a.unwritten != nil {
 			cancel()
 			return
 		}
@@ -95,6 +97,7 @@ func (a *app) serveUI(ctx context.Context, c *client.Client, port uint16, open f
 	if a.namespaceGiven {
 		o.Namespace = a.namespace
 	}
+
 	if os.Getenv("SSH_CONNECTION") != "" {
 		a.notef("To reach the dashboard from your own computer, run this command on that computer: ssh -N -L %[1]s:%[1]s HOST", l.Addr())
 	}

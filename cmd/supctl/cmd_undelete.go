@@ -51,7 +51,9 @@ Exit status: 0 success, 3 no deleted object has that name, 4 refused (the name i
 			client.StatefulSets: spec.KindStatefulSet, client.Services: spec.KindService, client.Programs: spec.KindProgram,
 		}[k.resource]
 		if !ok {
-			return usagef("%s cannot be undeleted. Use supctl volume undo-release to restore a released volume, or supctl node unforget to restore a forgotten node", k.resource)
+			return usagef("%s cannot be undeleted. "+
+				"Use supctl volume undo-release to restore a released volume, or supctl node unforget to restore a forgotten node",
+				k.resource)
 		}
 		req := client.UndeleteRequest{Kind: kind, Name: name, UID: uid}
 		return a.withClient(func(c *client.Client) error { return a.undelete(cmd.Context(), c, k, req) })
@@ -64,6 +66,7 @@ func (a *app) listDeleted(ctx context.Context, c *client.Client) error {
 	if err != nil {
 		return err
 	}
+
 	if a.isData() {
 		return a.writeValue(map[string]any{"items": list})
 	}
@@ -71,10 +74,12 @@ func (a *app) listDeleted(ctx context.Context, c *client.Client) error {
 		a.notef("No deleted objects can be restored in namespace %s.", a.namespace)
 		return nil
 	}
+
 	g := grid{head: []string{"NAME", "DELETED", "BY", "KEPT UNTIL", "DIRECTORIES", "UID"}}
 	for _, d := range list {
 		g.rows = append(g.rows, []string{
-			strings.ToLower(d.Kind) + "/" + d.Name, d.DeletedAt.Local().Format(time.DateTime), dash(d.Who), d.Until.Local().Format(time.DateTime), directoriesOf(d), d.UID,
+			strings.ToLower(d.Kind) + "/" + d.Name, d.DeletedAt.Local().Format(time.DateTime), dash(d.Who),
+			d.Until.Local().Format(time.DateTime), directoriesOf(d), d.UID,
 		})
 	}
 	a.printf("%s", g)

@@ -80,6 +80,7 @@ func (d *describer) keeper(node string, s spec.NodeStatus) {
 		return
 	}
 	d.field("Keeper", "%s, protocol %d, pid %d", k.Version, k.Protocol, k.PID)
+
 	u := k.Upgrade
 	switch {
 	case u.OnDisk == nil:
@@ -95,6 +96,7 @@ func (d *describer) keeper(node string, s spec.NodeStatus) {
 	if u.Refused != "" {
 		d.field("Upgrade error", "%s", u.Refused)
 	}
+
 	if k.Cgroup == "" {
 		d.field("Tracks members", "by process group (cgroups are unavailable, so limits are not enforced)")
 		return

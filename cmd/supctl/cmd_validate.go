@@ -74,9 +74,13 @@ func missingPrograms(defs []definition.Definition) (out []definition.Diagnostic)
 		}
 		own := spec.ByImage(func(name string) *spec.ProgramSpec { return all[set.Metadata.Namespace+"/"+name] })
 		for _, use := range set.Spec.Images() {
-			if len(out) < most && len(use.Command) == 0 && own(use.Image) == nil && programs.Of(use.Exec) == nil {
-				out = append(out, d.Diagnose(spec.Problem{Path: use.Path, Warning: true, Message: use.Image + " needs a Program, because supd does not pull images " +
-					"and the container has no command. None is built in or defined in these files, so apply will fail unless the cluster already has one"}))
+			if len(out) >= most || len(use.Command) > 0 {
+				continue
+			}
+			if own(use.Image) == nil && programs.Of(use.Exec) == nil {
+				message := use.Image + " needs a Program, because supd does not pull images and the container has no command. " +
+					"None is built in or defined in these files, so apply will fail unless the cluster already has one"
+				out = append(out, d.Diagnose(spec.Problem{Path: use.Path, Warning: true, Message: message}))
 			}
 		}
 	}
@@ -110,12 +114,14 @@ func checkTemplates(checker *template.Checker, o definition.Object, defined map[
 	if !ok {
 		return nil
 	}
+
 	set := *in
 	spec.Default(&set)
 	if n := set.Spec.Replicas; n == nil || *n < 0 || *n > manyReplicas {
 		few := 1
 		set.Spec.Replicas = &few
 	}
+
 	ns := set.Metadata.Namespace
 	program := spec.ByImage(func(name string) *spec.ProgramSpec { return defined[ns+"/"+name] })
 	for _, use := range set.Spec.Images() {
@@ -123,6 +129,7 @@ func checkTemplates(checker *template.Checker, o definition.Object, defined map[
 			return nil // only the cluster can resolve this image
 		}
 	}
+
 	tpl, problems := spec.Resolve(set.Spec, program)
 	if len(spec.Errors(problems)) > 0 {
 		checker.CountRefused()

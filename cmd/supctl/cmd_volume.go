@@ -21,8 +21,11 @@ func (a *app) volumeCommand() *cobra.Command {
 		Short:   "List, snapshot, release and recover volumes",
 		Example: "  supctl volume list\n  supctl volume release data-web-2",
 	})
-	cmd.AddCommand(a.volumeListCommand(), a.volumeDescribeCommand(), a.volumeReleaseCommand(), a.volumeUndoCommand(), a.volumeAdoptCommand(), a.volumeAbandonCommand(),
-		a.volumeSnapshotCommand(), a.volumeSnapshotsCommand(), a.volumeRestoreCommand())
+	cmd.AddCommand(
+		a.volumeListCommand(), a.volumeDescribeCommand(), a.volumeReleaseCommand(), a.volumeUndoCommand(),
+		a.volumeAdoptCommand(), a.volumeAbandonCommand(),
+		a.volumeSnapshotCommand(), a.volumeSnapshotsCommand(), a.volumeRestoreCommand(),
+	)
 	return cmd
 }
 
@@ -130,6 +133,7 @@ func (a *app) releaseAll(ctx context.Context, c *client.Client, names []string, 
 			return spec.Errorf(spec.CodeRefused, "no volume was released: the confirmation %q does not match any of the names", word)
 		}
 	}
+
 	for _, name := range names {
 		ask := now && !slices.Contains(confirmed, name)
 		if !ask && len(names) == 1 {
@@ -143,6 +147,7 @@ func (a *app) releaseAll(ctx context.Context, c *client.Client, names []string, 
 			return err
 		}
 	}
+
 	for i, name := range names {
 		if err := a.release(ctx, c, name, now); err != nil && len(names) > 1 {
 			return fmt.Errorf("stopped before releasing %s: %w", human.List(names[i:]), err)
@@ -163,17 +168,21 @@ func (a *app) release(ctx context.Context, c *client.Client, name string, now bo
 	if err != nil {
 		return err
 	}
+
 	a.noteOtherCopy(v)
 	if s := v.Status.Snapshot; s != nil && s.Volumes > 1 {
-		a.notef("warning: snapshot %s cannot be restored without this volume. To release the rest of it, run: %s", s.Name, spec.WithNamespace("supctl volume release --snapshot "+s.Name+" "+v.Spec.Set, a.namespace))
+		a.notef("warning: snapshot %s cannot be restored without this volume. To release the rest of it, run: %s",
+			s.Name, spec.WithNamespace("supctl volume release --snapshot "+s.Name+" "+v.Spec.Set, a.namespace))
 	}
+
 	return a.printVolume(v, res, func() {
-		if v.Metadata.Name == "" { // nothing is left to be done
+		if v.Metadata.Name == "" { // the cluster has already dropped the volume's record
 			a.printf("volume/%s is released. Its node was forgotten, so the data on that host will not be deleted\n", name)
 			return
 		}
 		if v.Metadata.Name != name {
-			a.notef("warning: the name %s now belongs to an older volume of %s. The released volume is now named %s", name, spec.MemberName(v.Spec.Set, v.Spec.Ordinal), v.Metadata.Name)
+			a.notef("warning: the name %s now belongs to an older volume of %s. The released volume is now named %s",
+				name, spec.MemberName(v.Spec.Set, v.Spec.Ordinal), v.Metadata.Name)
 		}
 		if now || v.Status.ReleaseAt == nil {
 			a.printf("volume/%s is being deleted\n", v.Metadata.Name)

@@ -92,14 +92,20 @@ Exit status: 0 complete, 1 failed or cancelled, 3 not found, 4 refused, 5 no lea
 }
 
 // setCopyCommand completes cmd with the flags and steps that a snapshot and a restore share.
-func (a *app) setCopyCommand(cmd *cobra.Command, f *setCopyFlags, run func(ctx context.Context, c *client.Client, set string, f *setCopyFlags) error) *cobra.Command {
-	cmd.Args, cmd.Annotations, f.timeout = cobra.ExactArgs(1), map[string]string{writes: "yes"}, setCopyTimeout
+func (a *app) setCopyCommand(
+	cmd *cobra.Command, f *setCopyFlags, run func(ctx context.Context, c *client.Client, set string, f *setCopyFlags) error,
+) *cobra.Command {
+	cmd.Args = cobra.ExactArgs(1)
+	cmd.Annotations = map[string]string{writes: "yes"}
+	f.timeout = setCopyTimeout
+
 	cmd.Flags().BoolVar(&f.req.Copy, "copy", false, "copy all of the data if the file system cannot clone files")
 	cmd.Flags().BoolVar(&f.dryRun, "dry-run", false, "check that the "+f.operation+" can begin, without changing anything")
 	cmd.Flags().BoolVar(&f.cancel, "cancel", false, "cancel the "+f.operation+" that is in progress")
 	f.add(cmd, "the "+f.operation+" is complete")
 	f.waitsByDefault(cmd)
 	f.outside.add(cmd)
+
 	cmd.RunE = a.doWithWait(&f.waitFlags, func(cmd *cobra.Command, args []string) error {
 		f.req.Accept = f.outside.acceptance()
 		switch {
@@ -108,7 +114,8 @@ func (a *app) setCopyCommand(cmd *cobra.Command, f *setCopyFlags, run func(ctx c
 		case f.cancel:
 			run = a.cancelSetCopy
 		case f.req.Snapshot == "":
-			return usagef("the name of the snapshot is required: specify --%s NAME. To list the set's snapshots, run: supctl volume snapshots %s", f.nameFlag, spec.WithNamespace(args[0], a.namespace))
+			return usagef("the name of the snapshot is required: specify --%s NAME. "+
+				"To list the set's snapshots, run: supctl volume snapshots %s", f.nameFlag, spec.WithNamespace(args[0], a.namespace))
 		}
 		return a.onNamed(setKind, args[0], func(c *client.Client, set string) error { return run(cmd.Context(), c, set, f) })
 	})
@@ -145,9 +152,11 @@ func (a *app) runSetCopy(ctx context.Context, c *client.Client, set string, f *s
 	case res.Result == client.Unchanged:
 		a.printf("statefulset/%s: %s is already in progress\n", set, begun.Subject())
 	case f.dryRun:
-		a.printf("statefulset/%s: %s would copy %s with about %s of data (dry run)\n", set, begun.Subject(), human.Count(begun.Volumes, "volume"), human.RoughBytes(begun.Bytes))
+		a.printf("statefulset/%s: %s would copy %s with about %s of data (dry run)\n",
+			set, begun.Subject(), human.Count(begun.Volumes, "volume"), human.RoughBytes(begun.Bytes))
 	case !f.wait:
-		a.printf("statefulset/%s: %s has begun. Do not start the set until it is complete. To check, run: %s\n", set, begun.Subject(), spec.WithNamespace("supctl status "+set, a.namespace))
+		a.printf("statefulset/%s: %s has begun. Do not start the set until it is complete. To check, run: %s\n",
+			set, begun.Subject(), spec.WithNamespace("supctl status "+set, a.namespace))
 	}
 	if f.dryRun || !f.wait {
 		return begun, false, nil
@@ -159,7 +168,8 @@ func (a *app) runSetCopy(ctx context.Context, c *client.Client, set string, f *s
 func (a *app) snapshotVolumes(ctx context.Context, c *client.Client, set string, f *setCopyFlags) error {
 	begun, complete, err := a.runSetCopy(ctx, c, set, f)
 	if complete {
-		a.printf("statefulset/%s: snapshot %s is complete (%s). The set is still stopped. To start it, run: %s\n", set, begun.Snapshot, human.Count(begun.Volumes, "volume"), startHint(a.namespace, set))
+		a.printf("statefulset/%s: snapshot %s is complete (%s). The set is still stopped. To start it, run: %s\n",
+			set, begun.Snapshot, human.Count(begun.Volumes, "volume"), startHint(a.namespace, set))
 	}
 	return err
 }
@@ -205,7 +215,8 @@ func (a *app) confirmRestore(ctx context.Context, c *client.Client, set string, 
 }
 
 func (a *app) noteLostWrites(set string, of spec.VolumeSnapshotInfo) {
-	a.notef("The restore discards all writes to %s since %s (%s ago). The snapshot was taken with revision %s.", set, timeWord(&of.TakenAt), age(&of.TakenAt, a.now()), snapshotRevision(of))
+	a.notef("The restore discards all writes to %s since %s (%s ago). The snapshot was taken with revision %s.",
+		set, timeWord(&of.TakenAt), age(&of.TakenAt, a.now()), snapshotRevision(of))
 }
 
 func snapshotRevision(of spec.VolumeSnapshotInfo) string {
@@ -223,9 +234,11 @@ func (a *app) printAfterRestore(ctx context.Context, c *client.Client, set strin
 		a.notef("warning: cannot check whether the definition has changed since the snapshot: %v", err)
 	case s.Status == nil || s.Status.UpdateRevision == of.RevisionName:
 	case of.Revision != 0:
-		a.printf("The definition has changed since the snapshot. To return to the earlier one, run: %s\n", spec.WithNamespace(fmt.Sprintf("supctl rollout undo %s --to-revision %d", set, of.Revision), a.namespace))
+		a.printf("The definition has changed since the snapshot. To return to the earlier one, run: %s\n",
+			spec.WithNamespace(fmt.Sprintf("supctl rollout undo %s --to-revision %d", set, of.Revision), a.namespace))
 	default:
-		a.printf("The definition has changed since the snapshot, and the earlier one is no longer in the set's history. Apply a definition that suits the restored data\n")
+		a.printf("The definition has changed since the snapshot, and the earlier one is no longer in the set's history. " +
+			"Apply a definition that suits the restored data\n")
 	}
 	a.printf("The set is still stopped. To start it, run: %s\n", startHint(a.namespace, set))
 }
@@ -249,21 +262,30 @@ func setCopyVerdict(s *spec.StatefulSet, op *spec.SetCopy) (verdict, error) {
 	total := human.Count(op.Volumes, "volume")
 	switch {
 	case now == nil || now.ID != op.ID:
-		return verdict{}, spec.Errorf(spec.CodeInternal, "the outcome of %s is unknown, because another snapshot or restore has begun since. To see the outcome, run: supctl events --for sts/%s", op.Subject(), s.Metadata.Name)
+		return verdict{}, spec.Errorf(spec.CodeInternal,
+			"the outcome of %s is unknown, because another snapshot or restore has begun since. "+
+				"To see the outcome, run: supctl events --for sts/%s", op.Subject(), s.Metadata.Name)
 	case now.State == spec.SetCopySucceeded:
 		return verdict{done: true, note: fmt.Sprintf("%d of %s copied", op.Volumes, total)}, nil
 	case now.State != spec.SetCopyRunning:
 		return verdict{}, spec.Errorf(spec.CodeInternal, "%s", now.Summary())
 	}
-	v := verdict{note: fmt.Sprintf("%d of %s copied", now.Copied, total), transfer: &spec.Transfer{DoneBytes: int64(now.Copied), TotalBytes: int64(now.Volumes)}}
+
+	v := verdict{
+		note:     fmt.Sprintf("%d of %s copied", now.Copied, total),
+		transfer: &spec.Transfer{DoneBytes: int64(now.Copied), TotalBytes: int64(now.Volumes)},
+	}
 	w, held := xslices.Find(s.Status.WaitsFor, func(w spec.Wait) bool { return w.Reason != spec.ReasonCopying })
 	switch {
 	case now.Message != "":
-		v.note, v.detail = v.note+", retrying", now.Message
+		v.note += ", retrying"
+		v.detail = now.Message
 	case now.Transfer != nil && now.Transfer.TotalBytes > 0:
-		v.transfer, v.detail = now.Transfer, transferWord(*now.Transfer)
+		v.transfer = now.Transfer
+		v.detail = transferWord(*now.Transfer)
 	case held:
-		v.note, v.detail = v.note+", waiting", w.Sentence()
+		v.note += ", waiting"
+		v.detail = w.Sentence()
 	}
 	return v, nil
 }

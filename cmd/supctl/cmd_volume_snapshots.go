@@ -61,6 +61,7 @@ func (a *app) listVolumeSnapshots(ctx context.Context, c *client.Client, set str
 	case set != "":
 		where = "for statefulset " + set + " " + where
 	}
+
 	list, err := volumeSnapshots(ctx, c, ns, set)
 	switch {
 	case err != nil:
@@ -114,7 +115,8 @@ func (a *app) findSnapshot(ctx context.Context, c *client.Client, set, name, pha
 	}
 	list = xslices.Filter(list, func(s client.VolumeSnapshot) bool { return s.Name == name })
 	if len(list) == 0 {
-		return client.VolumeSnapshot{}, spec.Errorf(spec.CodeNotFound, "snapshot %s of statefulset %s not found in namespace %s. To list the set's snapshots, run: supctl volume snapshots %s",
+		return client.VolumeSnapshot{}, spec.Errorf(spec.CodeNotFound,
+			"snapshot %s of statefulset %s not found in namespace %s. To list the set's snapshots, run: supctl volume snapshots %s",
 			name, set, a.namespace, spec.WithNamespace(set, a.namespace))
 	}
 	return list[max(0, slices.IndexFunc(list, func(s client.VolumeSnapshot) bool { return len(volumesIn(s, phase)) > 0 }))], nil
@@ -135,18 +137,22 @@ func (a *app) releaseSnapshot(ctx context.Context, c *client.Client, set, name s
 		return err
 	}
 	if s.State == client.SnapshotCopying {
-		return spec.Errorf(spec.CodeRefused, "cannot release snapshot %s: it is not complete yet. To cancel it, run: supctl volume snapshot --cancel %s", name, spec.WithNamespace(set, a.namespace))
+		return spec.Errorf(spec.CodeRefused, "cannot release snapshot %s: it is not complete yet. "+
+			"To cancel it, run: supctl volume snapshot --cancel %s", name, spec.WithNamespace(set, a.namespace))
 	}
+
 	a.notef("warning: snapshot %s is the only copy of the data that statefulset %s had at %s", name, set, timeWord(&s.TakenAt))
 	if now {
 		if err := a.confirmSnapshotDeletion(s, confirm); err != nil {
 			return err
 		}
 	}
+
 	until, err := a.releaseSnapshotVolumes(ctx, c, s, now)
 	if err != nil {
 		return err
 	}
+
 	switch {
 	case now:
 		a.printf("statefulset/%s: snapshot %s is being deleted\n", set, name)

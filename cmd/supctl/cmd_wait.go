@@ -107,6 +107,7 @@ func judgeOf(k kindOf, name, what string) (func(json.RawMessage) (verdict, error
 	if what == "" {
 		return nil, usagef("--for is required: specify ready, available, healthy, deleted, replicas=N or condition=NAME")
 	}
+
 	switch strings.ToLower(what) {
 	case "deleted":
 		return judgeGone, nil
@@ -124,10 +125,12 @@ func judgeOf(k kindOf, name, what string) (func(json.RawMessage) (verdict, error
 			return v, err
 		}, err
 	}
+
 	key, value, _ := strings.Cut(what, "=")
 	if key == "jsonpath" {
 		return fieldJudge(k, name, value)
 	}
+
 	switch k.word {
 	case "statefulset":
 		if judge := setJudge(key, value); judge != nil {
@@ -198,7 +201,8 @@ func setHealthy(s *spec.StatefulSet) verdict {
 		return v
 	}
 	c := conditionOf(s, spec.ConditionScaleDownBlocked)
-	switch v.done = c != nil && c.Status == "False"; {
+	v.done = c != nil && c.Status == "False"
+	switch {
 	case c == nil:
 		return v.withDetail("health not reported yet")
 	case !v.done:
@@ -211,7 +215,8 @@ func conditionJudge(name, status string) func(*spec.StatefulSet) (verdict, error
 	return func(s *spec.StatefulSet) (verdict, error) {
 		c := conditionOf(s, name)
 		if c == nil {
-			return verdict{}, usagef("unknown statefulset condition %q: expected Available, Progressing, ScaleDownBlocked or Stalled. Only a set with backups has BackedUp", name)
+			return verdict{}, usagef("unknown statefulset condition %q: expected Available, Progressing, ScaleDownBlocked or Stalled. "+
+				"Only a set with backups has BackedUp", name)
 		}
 		return verdict{done: strings.EqualFold(c.Status, status), note: c.Type + " is " + c.Status + ": " + c.Message}, nil
 	}

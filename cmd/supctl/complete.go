@@ -17,6 +17,7 @@ func argumentKinds(cmd *cobra.Command) (bare, withKind []client.Resource) {
 	sets := []client.Resource{client.StatefulSets}
 	path := strings.TrimPrefix(cmd.CommandPath(), "supctl ")
 	first, _, _ := strings.Cut(path, " ")
+
 	switch path {
 	case "get", "describe", "wait":
 		for _, k := range kindTable {
@@ -48,6 +49,7 @@ func argumentKinds(cmd *cobra.Command) (bare, withKind []client.Resource) {
 	case "node list", "node unforget", "volume list":
 		return nil, nil
 	}
+
 	switch first {
 	case "scale", "rollout", "ps":
 		return sets, sets

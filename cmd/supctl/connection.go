@@ -64,6 +64,7 @@ func (a *app) connection() (*connection, error) {
 	if a.connected != nil {
 		return a.connected, nil
 	}
+
 	name, err := a.contextInUse()
 	if err != nil {
 		return nil, err
@@ -79,6 +80,7 @@ func (a *app) connection() (*connection, error) {
 			return nil, noContext(spec.CodeInvalid, name, config) // to a script, "not found" would mean the command's object
 		}
 	}
+
 	c := combine(a.flags, a.env, connection{Context: named.Resolve(a.configPath()), name: name}, a.context != "")
 	a.connected = &c
 	return a.connected, nil
@@ -94,6 +96,7 @@ func combine(flags contexts.Context, env func(string) string, named connection, 
 	if explicit && named.hasIdentity() {
 		env = func(string) string { return "" }
 	}
+
 	c := connection{name: named.name, Context: contexts.Context{
 		Addr:      cmp.Or(flags.Addr, addr, named.Addr),
 		Namespace: named.Namespace,
@@ -103,12 +106,15 @@ func combine(flags contexts.Context, env func(string) string, named connection, 
 		Key:       cmp.Or(flags.Key, env("SUPCTL_KEY")),
 	}}
 	if c.TokenFile == "" {
-		if c.token = strings.TrimSpace(env("SUPCTL_TOKEN")); c.token == "" {
+		c.token = strings.TrimSpace(env("SUPCTL_TOKEN"))
+		if c.token == "" {
 			c.TokenFile = env("SUPCTL_TOKEN_FILE")
 		}
 	}
 	if !c.hasIdentity() {
-		c.TokenFile, c.Cert, c.Key = named.TokenFile, named.Cert, named.Key
+		c.TokenFile = named.TokenFile
+		c.Cert = named.Cert
+		c.Key = named.Key
 	}
 	return c
 }
@@ -128,7 +134,7 @@ func (a *app) useContextNamespace() bool {
 	return true
 }
 
-// noteContext warns that the suggested commands of problems, which the daemon writes, would act elsewhere as they are.
+// noteContext warns if the commands that the daemon suggests for problems would act on another cluster or namespace.
 func (a *app) noteContext(problems []client.Problem) {
 	c := a.connected
 	for _, p := range problems {

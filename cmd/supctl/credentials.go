@@ -45,13 +45,15 @@ func (a *app) useDefaultNamespace(cmd *cobra.Command) {
 func (a *app) access(conn *connection, addr string, o *client.Options) error {
 	if strings.HasPrefix(addr, "unix://") || strings.HasPrefix(addr, "/") {
 		if conn.hasIdentity() {
-			a.warnOnce("the token or certificate is ignored on the Unix socket, where you act as your local user. To authenticate with the token or certificate, add --addr https://HOST:7950")
+			a.warnOnce("the token or certificate is ignored on the Unix socket, where you act as your local user. " +
+				"To authenticate with the token or certificate, add --addr https://HOST:7950")
 		}
 		return nil // the daemon gets the caller's identity from the kernel
 	}
 	if err := requireTLS(addr); err != nil {
 		return err
 	}
+
 	token, err := a.token(conn)
 	if err != nil {
 		return err
@@ -64,13 +66,16 @@ func (a *app) access(conn *connection, addr string, o *client.Options) error {
 		return errTwoIdentities()
 	}
 	o.Token = token
+
+	// The daemon is verified with the CA certificate, or else with the pin in the token.
 	switch ca := conn.CA; {
 	case ca != "":
 		b, err := os.ReadFile(ca)
 		if err != nil {
 			return usagef("cannot read the CA certificate: %v", err)
 		}
-		if o.TLS, err = pki.Trusting(b, own); err != nil {
+		o.TLS, err = pki.Trusting(b, own)
+		if err != nil {
 			return usagef("cannot use %s: %v", ca, err)
 		}
 	case token != "":
@@ -83,7 +88,9 @@ func (a *app) access(conn *connection, addr string, o *client.Options) error {
 		}
 		o.TLS = pki.Pinned(t.Pin, own)
 	default:
-		return usagef("no token or CA certificate for %s. Set SUPCTL_TOKEN or --token-file, or specify the cluster's CA certificate with SUPCTL_CA or --ca. Every node has the CA certificate at pki/ca.pem in its data directory", addr)
+		return usagef("no token or CA certificate for %s. "+
+			"Set SUPCTL_TOKEN or --token-file, or specify the cluster's CA certificate with SUPCTL_CA or --ca. "+
+			"Every node has the CA certificate at pki/ca.pem in its data directory", addr)
 	}
 	o.TLS.VerifyConnection = untrusted(addr, o.TLS.VerifyConnection)
 	return nil
@@ -196,8 +203,10 @@ func newCredentialFiles(name string, f authCreate) (*credentialFiles, error) {
 		if err != nil {
 			return nil, err
 		}
-		cf.key, cf.request = key, string(request)
+		cf.key = key
+		cf.request = string(request)
 	}
+
 	for _, n := range f.files(name) {
 		file, err := os.OpenFile(n, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
 		if err != nil {

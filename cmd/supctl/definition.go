@@ -41,6 +41,7 @@ func (a *app) read(files []string) ([]definition.Source, definition.Options, err
 		}
 		o.VarFiles = append(o.VarFiles, f)
 	}
+
 	sources, err := o.Load(files, a.stdin)
 	if err != nil {
 		return nil, o, usagef("%v", err)
@@ -53,7 +54,8 @@ func (a *app) parse(sources []definition.Source, o definition.Options) ([]defini
 	a.inputSize = definition.Size(sources) + definition.Size(o.VarFiles)
 	defer a.limitMemory()()
 	defs, diags := o.Parse(sources)
-	if !o.OnlySets && definition.HasErrors(diags) && slices.ContainsFunc(sources, func(s definition.Source) bool { return !s.IsHCL() }) && len(defs) > 0 {
+	hasManifest := slices.ContainsFunc(sources, func(s definition.Source) bool { return !s.IsHCL() })
+	if !o.OnlySets && definition.HasErrors(diags) && hasManifest && len(defs) > 0 {
 		o.OnlySets = true
 		sets, fewer := o.Parse(sources)
 		a.onlySetsHelps = len(sets) > 0 && countErrors(fewer) < countErrors(diags)
@@ -86,6 +88,7 @@ func (a *app) load(files []string) ([]definition.Definition, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	defs, diags := a.parse(sources, o)
 	diags = slices.DeleteFunc(diags, definition.Diagnostic.OnlyWithoutPool) // see warnWithoutPool
 	for i := range defs {
@@ -96,6 +99,7 @@ func (a *app) load(files []string) ([]definition.Definition, error) {
 	defs = slices.DeleteFunc(defs, func(d definition.Definition) bool { return isSecret(d) && a.inOtherNamespace(d) })
 	a.noteUnusableSecrets(diags)
 	diags = append(diags, misplacedPrograms(defs)...)
+
 	if definition.HasErrors(diags) { // the command fails here, so report every error in one pass
 		diags = inOrder(append(diags, a.templateDiagnostics(defs, false)...), sources)
 	}
@@ -105,6 +109,7 @@ func (a *app) load(files []string) ([]definition.Definition, error) {
 	if len(defs) == 0 {
 		return nil, usagef("no objects are defined in %s", strings.Join(files, ", "))
 	}
+
 	slices.SortStableFunc(defs, func(x, y definition.Definition) int { return cmp.Compare(applyRank(x.Object), applyRank(y.Object)) })
 	return defs, nil
 }
@@ -188,7 +193,8 @@ func (a *app) setNamespace(d *definition.Definition) *definition.Diagnostic {
 	}
 	p := spec.Problem{Path: "metadata.namespace", Message: fmt.Sprintf("the object is in namespace %s, but -n specifies %s", m.Namespace, a.namespace)}
 	if isSecret(*d) {
-		p = spec.Problem{Warning: true, Message: fmt.Sprintf("Secret %s is skipped because it is in namespace %s, but -n specifies %s", m.Name, m.Namespace, a.namespace)}
+		message := fmt.Sprintf("Secret %s is skipped because it is in namespace %s, but -n specifies %s", m.Name, m.Namespace, a.namespace)
+		p = spec.Problem{Warning: true, Message: message}
 	}
 	return new(d.Diagnose(p))
 }
@@ -204,6 +210,7 @@ func (a *app) locateProblems(d *definition.Definition, err error) error {
 	if !errors.As(err, &e) || (e.Reason != spec.ReasonInvalidDefinition && e.Reason != spec.ReasonNotAllowed) {
 		return err
 	}
+
 	var diags []definition.Diagnostic
 	for _, line := range e.Details {
 		path, message, ok := strings.Cut(line, ": ")
@@ -212,6 +219,7 @@ func (a *app) locateProblems(d *definition.Definition, err error) error {
 		}
 		diags = append(diags, d.Diagnose(spec.Problem{Path: path, Message: message}))
 	}
+
 	if len(diags) == 0 {
 		return err
 	}

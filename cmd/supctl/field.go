@@ -60,6 +60,7 @@ func (f objectField) check(k kindOf) error {
 		if t.Kind() != reflect.Struct || step.kind != 'f' {
 			return nil
 		}
+
 		fields := reflect.VisibleFields(t)
 		names := make([]string, len(fields))
 		for i, in := range fields {
@@ -67,7 +68,8 @@ func (f objectField) check(k kindOf) error {
 		}
 		i := slices.Index(names, step.field)
 		if i < 0 {
-			return usagef("%s have no field %s%s", k.resource, f.text, suggestion(step.field, nil, names, "To see the available fields, run: supctl get "+k.word+" -o yaml"))
+			fallback := "To see the available fields, run: supctl get " + k.word + " -o yaml"
+			return usagef("%s have no field %s%s", k.resource, f.text, suggestion(step.field, nil, names, fallback))
 		}
 		t = fields[i].Type
 	}

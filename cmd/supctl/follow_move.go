@@ -20,6 +20,7 @@ func (a *app) followMove(ctx context.Context, c *client.Client, p *client.MovePl
 	if p.Move.Rebuild {
 		what = "rebuilt"
 	}
+
 	var last *spec.Member
 	err := a.follow(ctx, c, follower{
 		kind: memberKind, namespace: p.Namespace, name: p.Member, what: what, minIndex: index, timeout: timeout, progress: a.progress(), polls: true,
@@ -34,6 +35,7 @@ func (a *app) followMove(ctx context.Context, c *client.Client, p *client.MovePl
 	if err != nil {
 		return err
 	}
+
 	if last.Status.Ready {
 		a.printf("member/%s is ready on node %s\n", p.Member, last.Spec.Node)
 	} else {
@@ -60,7 +62,8 @@ func movingVerdict(m *spec.Member, w *spec.Wait) verdict {
 	v := verdict{note: "stopping", transfer: cmp.Or(move.Transfer, &spec.Transfer{})}
 	switch {
 	case w != nil && w.Reason != spec.ReasonMovingData && w.Reason != spec.ReasonStopping && w.Reason != spec.ReasonStoppedByUser:
-		v.note, v.detail = "waiting", w.Sentence()
+		v.note = "waiting"
+		v.detail = w.Sentence()
 		return v
 	case move.Stage == spec.MoveCopying:
 		v.note = "copying"
@@ -81,18 +84,25 @@ func movedVerdict(m *spec.Member, move *spec.MoveStatus) (verdict, error) {
 	name, last := m.Metadata.Name, m.Status.LastMove
 	switch {
 	case last == nil || last.ID != move.ID:
-		return verdict{}, spec.Errorf(spec.CodeInternal, "the %s of member %s has ended, but its outcome was replaced by a later change. For details, run: supctl events --for member/%s",
+		return verdict{}, spec.Errorf(spec.CodeInternal,
+			"the %s of member %s has ended, but its outcome was replaced by a later change. For details, run: supctl events --for member/%s",
 			move.Noun(), name, spec.WithNamespace(name, m.Metadata.Namespace))
 	case last.Stage == spec.MoveCancelled:
-		return verdict{}, spec.Errorf(spec.CodeInternal, "the %s of member %s was cancelled by a user. The member stays on its current node with its volumes", move.Noun(), name)
+		return verdict{}, spec.Errorf(spec.CodeInternal,
+			"the %s of member %s was cancelled by a user. The member stays on its current node with its volumes", move.Noun(), name)
 	case last.Stage == spec.MoveFailed:
-		return verdict{}, spec.Errorf(spec.CodeInternal, "the %s of member %s failed. The member stays on its current node with its volumes. Cause: %s", move.Noun(), name, last.Failure)
+		return verdict{}, spec.Errorf(spec.CodeInternal,
+			"the %s of member %s failed. The member stays on its current node with its volumes. Cause: %s",
+			move.Noun(), name, last.Failure)
 	case m.Status.Ready || m.Status.Reason == spec.ReasonStoppedByUser:
 		return verdict{done: true}, nil
 	case slices.Contains(failedStarts, m.Status.Reason):
-		return verdict{}, spec.Errorf(spec.CodeInternal, "the %s of member %s finished, but the member is now failing on node %s: %s. The old volumes are kept. For your options, run: supctl explain %s",
+		return verdict{}, spec.Errorf(spec.CodeInternal,
+			"the %s of member %s finished, but the member is now failing on node %s: %s. The old volumes are kept. "+
+				"For your options, run: supctl explain %s",
 			move.Noun(), name, m.Spec.Node, m.Status.Message, spec.WithNamespace(name, m.Metadata.Namespace))
 	}
+
 	v := verdict{note: "starting on node " + m.Spec.Node, transfer: &spec.Transfer{}}
 	if m.Status.Phase != spec.MemberStopped && m.Status.Reason != spec.ReasonStarting {
 		v.detail = m.Status.Message
@@ -106,6 +116,7 @@ func (a *app) printOldVolumes(ctx context.Context, c *client.Client, ns string, 
 	if err != nil {
 		return fmt.Errorf("the operation is complete, but its old volumes could not be listed: %w", err)
 	}
+
 	var commands, notes []string
 	for _, v := range volumes {
 		if v.Status.Phase == spec.VolumeAbandoned && match(&v) {
@@ -115,6 +126,7 @@ func (a *app) printOldVolumes(ctx context.Context, c *client.Client, ns string, 
 			}
 		}
 	}
+
 	if len(commands) > 0 {
 		a.printf("The old volumes are kept. When you no longer need their data, run:\n")
 		for _, command := range commands {
@@ -127,7 +139,7 @@ func (a *app) printOldVolumes(ctx context.Context, c *client.Client, ns string, 
 	return nil
 }
 
-// noteOtherCopy tells a user who releases v whether another volume has its data.
+// noteOtherCopy reports to a user who releases v whether another volume has its data.
 func (a *app) noteOtherCopy(v *spec.Volume) {
 	if v.Status.OnlyCopy {
 		a.notef("warning: %s", v.Status.CopyNote)

@@ -44,6 +44,7 @@ var errSetGone = errors.New("the set was deleted")
 func (a *app) followSetLogs(ctx context.Context, c *client.Client, of logsOf, o client.LogOptions) error {
 	f := &setFollower{app: a, client: c, of: of, out: &logWriter{out: a.stdout}, logs: map[string]*memberLog{}}
 	f.none = sync.NewCond(&f.mu)
+
 	g, gctx := errgroup.WithContext(ctx)
 	g.Go(func() error { return f.members(gctx, g, o) })
 	g.Go(func() error {
@@ -61,6 +62,7 @@ func (a *app) followSetLogs(ctx context.Context, c *client.Client, of logsOf, o 
 		}
 		return errSetGone
 	})
+
 	err := g.Wait()
 	switch {
 	case ctx.Err() != nil:
@@ -79,11 +81,13 @@ func (f *setFollower) members(ctx context.Context, g *errgroup.Group, o client.L
 		return err
 	}
 	defer w.Close()
+
 	for {
 		ev, err := w.Next()
 		switch {
 		case errors.Is(err, io.EOF):
-			return spec.Errorf(spec.CodeNoLeader, "cannot continue following the members of %s: supd at %s closed the connection", f.of.set+f.of.selector, f.client.Addr())
+			return spec.Errorf(spec.CodeNoLeader, "cannot continue following the members of %s: supd at %s closed the connection",
+				f.of.set+f.of.selector, f.client.Addr())
 		case err != nil:
 			return err
 		case ev.Type == client.WatchBookmark:
@@ -95,6 +99,7 @@ func (f *setFollower) members(ctx context.Context, g *errgroup.Group, o client.L
 		case ev.Type != client.WatchAdded && ev.Type != client.WatchModified:
 			continue
 		}
+
 		var m spec.Member
 		if err := json.Unmarshal(ev.Object, &m); err != nil {
 			return spec.Errorf(spec.CodeInternal, "cannot decode a member in the daemon's response: %v", err)
@@ -114,10 +119,14 @@ func (f *setFollower) members(ctx context.Context, g *errgroup.Group, o client.L
 func (f *setFollower) begin(m spec.Member) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	name, uid, epoch := m.Metadata.Name, m.Metadata.UID, m.Spec.Epoch
+	name := m.Metadata.Name
+	uid := m.Metadata.UID
+	epoch := m.Spec.Epoch
+
 	l := f.logs[name]
+	endedInThisRun := l != nil && l.ended && l.uid == uid && l.epoch == epoch
 	switch {
-	case epoch == 0 || (l != nil && l.ended && l.uid == uid && l.epoch == epoch):
+	case epoch == 0 || endedInThisRun:
 		return false
 	case l != nil && !l.ended:
 		l.epoch = epoch
@@ -132,11 +141,13 @@ func (f *setFollower) begin(m spec.Member) bool {
 func (f *setFollower) end(member string, err error) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.open--; f.open == 0 {
+	f.open--
+	if f.open == 0 {
 		f.none.Broadcast()
 	}
 	l := f.logs[member]
 	l.ended = true
+
 	e, _ := errors.AsType[*spec.Error](err)
 	switch {
 	case e == nil:

@@ -26,12 +26,14 @@ func (a *app) runUntil(signals <-chan os.Signal, grace time.Duration, args []str
 	a.reading = new(atomic.Bool)
 	done := make(chan int, 1)
 	go func() { done <- a.run(ctx, args) }()
+
 	var got os.Signal
 	select {
 	case status := <-done:
 		return status
 	case got = <-signals:
 	}
+
 	cancel()
 	if !a.reading.Load() {
 		select {
@@ -41,6 +43,7 @@ func (a *app) runUntil(signals <-chan os.Signal, grace time.Duration, args []str
 		case <-time.After(grace):
 		}
 	}
+
 	number, _ := got.(syscall.Signal)
 	return exitSignalled + int(number)
 }

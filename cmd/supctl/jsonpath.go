@@ -60,7 +60,8 @@ func parsePathText(s string, inRange bool) (nodes []pathNode, rest string, err e
 	for s != "" {
 		open := strings.IndexByte(s, '{')
 		if open < 0 {
-			nodes, s = append(nodes, pathNode{kind: 't', text: s}), ""
+			nodes = append(nodes, pathNode{kind: 't', text: s})
+			s = ""
 			break
 		}
 		if open > 0 {
@@ -72,6 +73,7 @@ func parsePathText(s string, inRange bool) (nodes []pathNode, rest string, err e
 		}
 		inner := strings.TrimSpace(s[open+1 : open+end])
 		s = s[open+end+1:]
+
 		switch {
 		case inner == "end":
 			if inRange {
@@ -101,6 +103,7 @@ func parsePathText(s string, inRange bool) (nodes []pathNode, rest string, err e
 			nodes = append(nodes, n)
 		}
 	}
+
 	if inRange {
 		return nil, "", fmt.Errorf("{range} without {end}")
 	}
@@ -144,7 +147,8 @@ func parseSteps(s string) ([]pathStep, error) {
 			if err != nil {
 				return nil, err
 			}
-			out, s = append(out, st), s[end+1:]
+			out = append(out, st)
+			s = s[end+1:]
 		default:
 			s = strings.TrimPrefix(s, ".")
 			name, rest := fieldName(s)
@@ -212,11 +216,13 @@ func parseBracket(in string) (pathStep, error) {
 	if len(in) >= 2 && (in[0] == '\'' || in[0] == '"') && in[len(in)-1] == in[0] {
 		return pathStep{kind: 'f', field: in[1 : len(in)-1]}, nil
 	}
+
 	cond, opens := strings.CutPrefix(in, "?(")
 	cond, closes := strings.CutSuffix(cond, ")")
 	if !opens || !closes {
 		return pathStep{}, fmt.Errorf("invalid subscript [%s]", in)
 	}
+
 	f := &pathFilter{}
 	for _, op := range []string{"==", "!="} {
 		if l, r, ok := strings.Cut(cond, op); ok {

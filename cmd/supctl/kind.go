@@ -44,7 +44,8 @@ func parseKind(s string) (kindOf, error) {
 		if slices.Contains(k.names, low) {
 			return k, nil
 		}
-		all, names = append(all, k.word), append(names, k.names...)
+		all = append(all, k.word)
+		names = append(names, k.names...)
 	}
 	return kindOf{}, usagef("unknown kind %q%s", s, suggestion(low, kindHints, names, "Valid kinds: "+strings.Join(all, ", ")))
 }

@@ -50,6 +50,7 @@ func (l *listing) parse(output string) (err error) {
 			return err
 		}
 	}
+
 	for term := range strings.FieldsFuncSeq(l.fieldSelector, func(r rune) bool { return r == ',' }) {
 		path, value, ok := strings.Cut(term, "=")
 		if !ok {
@@ -62,6 +63,7 @@ func (l *listing) parse(output string) (err error) {
 		}
 		l.rules = append(l.rules, fieldRule{f, strings.TrimSpace(strings.TrimPrefix(value, "=")), not})
 	}
+
 	columns, ok := strings.CutPrefix(output, customColumns)
 	if !ok {
 		return nil
@@ -75,7 +77,8 @@ func (l *listing) parse(output string) (err error) {
 		if err != nil {
 			return err
 		}
-		l.heads, l.columns = append(l.heads, head), append(l.columns, f)
+		l.heads = append(l.heads, head)
+		l.columns = append(l.columns, f)
 	}
 	return nil
 }
@@ -97,6 +100,7 @@ func (l *listing) arrange(items []json.RawMessage) ([]json.RawMessage, error) {
 	if !l.rearranges() {
 		return items, nil
 	}
+
 	out, keys := []json.RawMessage{}, map[string]string{}
 	for _, raw := range items {
 		object, err := decodeAny(raw)
@@ -111,6 +115,7 @@ func (l *listing) arrange(items []json.RawMessage) ([]json.RawMessage, error) {
 			keys[string(raw)] = l.order.in(object)
 		}
 	}
+
 	if l.sortBy != "" {
 		slices.SortStableFunc(out, func(x, y json.RawMessage) int { return compareValues(keys[string(x)], keys[string(y)]) })
 	}
@@ -148,6 +153,7 @@ func (l *listing) row(usual []string, raw json.RawMessage) ([]string, error) {
 			usual = append(usual, cmp.Or(joinLines(f.in(object)), "<none>"))
 		}
 	}
+
 	if len(l.labelColumns) == 0 && !l.showLabels {
 		return usual, nil
 	}

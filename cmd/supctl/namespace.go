@@ -44,8 +44,10 @@ as root on the nodes.`,
 // restriction completes restrict or unrestrict.
 func (a *app) restriction(cmd *cobra.Command, write clusterWrite) *cobra.Command {
 	cmd.Long += "\n\nExit status: 0 success, 4 refused (for example, a node runs an older supd), 5 no leader."
-	cmd.Args, cmd.Annotations = cobra.NoArgs, map[string]string{writes: "yes"}
+	cmd.Args = cobra.NoArgs
+	cmd.Annotations = map[string]string{writes: "yes"}
 	dryRun := cmd.Flags().Bool("dry-run", false, "show the effect without changing anything")
+
 	cmd.RunE = a.doWithClient(func(cmd *cobra.Command, c *client.Client, _ []string) error {
 		o := a.writeOptions()
 		o.DryRun = *dryRun
@@ -53,6 +55,7 @@ func (a *app) restriction(cmd *cobra.Command, write clusterWrite) *cobra.Command
 		if err != nil {
 			return err
 		}
+
 		a.warnings(res)
 		word := byResult(res, cmd.Name()+"ed", client.Unchanged)
 		if o.DryRun {
@@ -83,9 +86,11 @@ func quotaWords(n *spec.Namespace) []string {
 			count(q.Ports), count(q.Volumes), count(q.Objects), count(q.Revisions), string(q.Definitions),
 		}
 	}
+
 	out := words(n.Status.Used)
 	for i, most := range words(cmp.Or(n.Status.Limits, n.Spec.Quota)) { // an older daemon reports no limits
-		if out[i] = dash(out[i]); most != "" {
+		out[i] = dash(out[i])
+		if most != "" {
 			out[i] += "/" + most
 		}
 	}
@@ -120,6 +125,7 @@ func (d *describer) namespace(ctx context.Context, name string) error {
 	}
 	n.Status = cmp.Or(n.Status, &spec.NamespaceStatus{})
 	list := func(title string, items []string) { d.field(title, "%s", dash(strings.Join(items, ", "))) }
+
 	d.meta(n.Metadata)
 	d.field("Rules", "%s: %s", n.Status.Rules, rulesDescriptions[n.Status.Rules])
 	d.field("To change", "an admin must apply a namespace %q { ... } definition (see supctl explain namespace.spec)", name)
@@ -133,6 +139,7 @@ func (d *describer) namespace(ctx context.Context, name string) error {
 	list("Probe hosts", n.Spec.ProbeHosts)
 	list("Artifact URLs", n.Spec.ArtifactSources)
 	d.field("Nodes", "%s", cmp.Or(labelsWord(n.Spec.NodeSelector), "all"))
+
 	used := quotaWords(n)
 	for i, title := range quotaTitles {
 		d.field(title, "%s", used[i])
@@ -141,6 +148,7 @@ func (d *describer) namespace(ctx context.Context, name string) error {
 	for _, line := range n.Status.Beyond {
 		d.field("Exceeds rules", "%s", line)
 	}
+
 	d.app.namespace = name // a namespace's events are stored in that namespace
 	return d.events(ctx, "namespace/"+name)
 }
@@ -151,7 +159,8 @@ func (a *app) reportNotAllowed(d *definition.Definition, diags []definition.Diag
 		a.printDiagnostic(diag)
 	}
 	m, word := metaPtr(d.Object)
-	e := spec.Errorf(spec.CodeRefused, "namespace %s does not allow %s %s. Fix the errors above, or ask a cluster admin to change the rules. To see the rules, run: supctl describe namespace %[1]s",
+	e := spec.Errorf(spec.CodeRefused, "namespace %s does not allow %s %s. Fix the errors above, or ask a cluster admin to change the rules. "+
+		"To see the rules, run: supctl describe namespace %[1]s",
 		m.Namespace, word, m.Name)
 	e.Reason = spec.ReasonNotAllowed
 	return e
@@ -163,6 +172,7 @@ func (a *app) checkRules(ctx context.Context, defs []definition.Definition) erro
 	if !a.namespaceGiven {
 		return nil
 	}
+
 	const unchecked = "warning: the rules of namespace %s were not checked: %v"
 	c, err := a.client()
 	if err != nil {
@@ -170,6 +180,7 @@ func (a *app) checkRules(ctx context.Context, defs []definition.Definition) erro
 		return nil
 	}
 	defer c.Close()
+
 	for i := range defs {
 		set, ok := defs[i].Object.(*spec.StatefulSet)
 		if !ok {

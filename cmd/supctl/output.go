@@ -108,6 +108,7 @@ func (a *app) writeObjects(k kindOf, items []json.RawMessage, allNamespaces bool
 		}
 		return nil
 	}
+
 	g, err := a.grid(k, items, allNamespaces)
 	if err != nil {
 		return err
@@ -119,6 +120,8 @@ func (a *app) writeObjects(k kindOf, items []json.RawMessage, allNamespaces bool
 func (a *app) grid(k kindOf, items []json.RawMessage, allNamespaces bool) (grid, error) {
 	g := grid{shape: shape{namespace: allNamespaces}}
 	c := columnsOf[k.resource]
+
+	// The optional columns are shown only if some row has a value in one of them.
 	for _, name := range c.sometimes {
 		at := slices.Index(c.head, name)
 		for _, it := range items {
@@ -129,6 +132,7 @@ func (a *app) grid(k kindOf, items []json.RawMessage, allNamespaces bool) (grid,
 			g.shape.sometimes = g.shape.sometimes || words[at] != "-"
 		}
 	}
+
 	if !a.listing.noHeaders {
 		g.head = a.head(k, g.shape)
 	}
@@ -161,6 +165,7 @@ func (a *app) row(k kindOf, raw json.RawMessage, s shape) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	var out []string
 	if s.namespace && k.resource.Namespaced() {
 		m, err := metaOf(raw)
@@ -169,6 +174,7 @@ func (a *app) row(k kindOf, raw json.RawMessage, s shape) ([]string, error) {
 		}
 		out = append(out, dash(m.Namespace))
 	}
+
 	if a.listing.showKind && k.resource != client.Events {
 		words[0] = k.word + "/" + words[0]
 	}

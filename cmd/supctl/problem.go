@@ -77,6 +77,7 @@ func (a *app) printProblems(problems []client.Problem) {
 		a.printf("\n%s\n", a.paint(inkOf(p.Severity), problemTitle(p, a.now())))
 		a.statusField("why", fewNames(p.Message))
 		a.statusField("last log", p.LastLogLine)
+
 		var members, work []string
 		for _, m := range p.Members {
 			members = append(members, nameWithin(p, m))
@@ -90,6 +91,7 @@ func (a *app) printProblems(problems []client.Problem) {
 		}
 		a.statusField("blocks", human.ShortList(work))
 		a.statusField("next", p.Next)
+
 		for _, r := range p.Remedies {
 			a.printf("  $ %s\n", a.paint(inkBold, r.Command))
 			if r.Risk != "" {

@@ -64,7 +64,9 @@ func (p *progress) showVerdict(subject string, object json.RawMessage, v verdict
 		l.done, l.total = int64(o.Status.Progress.Done), int64(o.Status.Progress.Total)
 	}
 	if v.transfer != nil {
-		l.done, l.total, l.transfer = v.transfer.DoneBytes, v.transfer.TotalBytes, v.transfer.TotalBytes > 0
+		l.done = v.transfer.DoneBytes
+		l.total = v.transfer.TotalBytes
+		l.transfer = v.transfer.TotalBytes > 0
 	}
 	p.show(l)
 }
@@ -76,12 +78,15 @@ func (p *progress) show(l progressLine) {
 	if !p.terminal && l.note == p.last.note && (l.detail == p.last.detail || p.now().Sub(p.at) < plainPause) {
 		return
 	}
-	p.last, p.at = l, p.now()
+	p.last = l
+	p.at = p.now()
+
 	text := l.text()
 	if !p.terminal {
 		fmt.Fprintln(p.out, printable(l.subject+": "+text))
 		return
 	}
+
 	if l.total > 0 {
 		text = bar(l.done, l.total) + " " + text
 	}

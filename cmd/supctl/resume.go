@@ -38,6 +38,7 @@ func (r *resumed) changes(ev client.WatchEvent) (out []client.WatchEvent, _ erro
 		r.absent = nil
 		return append(out, ev), nil
 	}
+
 	m, err := metaOf(ev.Object)
 	if err != nil || m.ResourceVersion < r.newest {
 		return nil, err
@@ -46,6 +47,7 @@ func (r *resumed) changes(ev client.WatchEvent) (out []client.WatchEvent, _ erro
 		r.newest = m.ResourceVersion
 		clear(r.known)
 	}
+
 	key := m.Key()
 	delete(r.absent, key)
 	switch old := r.known[key]; {

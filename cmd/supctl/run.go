@@ -125,12 +125,14 @@ func (a *app) run(ctx context.Context, args []string) int {
 	if err == nil {
 		return exitOK
 	}
+
 	if end, ok := errors.AsType[*commandEnd](err); ok {
 		if end.text != "" {
 			a.notef("%s", end.text)
 		}
 		return end.status
 	}
+
 	var e *spec.Error
 	if !a.started && !errors.As(err, &e) {
 		err = spec.Errorf(spec.CodeInvalid, "%v (see supctl --help)", err)
@@ -189,12 +191,16 @@ Exit status:
 	root.Flags().BoolVarP(&version, "version", "v", false, "show the version of supctl")
 	f := root.PersistentFlags()
 	f.StringVar(&a.context, "context", "", "name of the context to use (default $SUPCTL_CONTEXT, then the current context)")
-	f.StringVar(&a.flags.Addr, "addr", "", "daemon address, unix:///PATH or https://HOST[:PORT] (port "+defaultPort+" if omitted), or a comma-separated list to try in order (default $SUPCTL_ADDR, then the context's, then "+defaultAddr+")")
-	f.StringVar(&a.flags.TokenFile, "token-file", "", "file that contains an account token, for https:// (default: the token in $SUPCTL_TOKEN, then $SUPCTL_TOKEN_FILE)")
+	f.StringVar(&a.flags.Addr, "addr", "",
+		"daemon address, unix:///PATH or https://HOST[:PORT] (port "+defaultPort+" if omitted), "+
+			"or a comma-separated list to try in order (default $SUPCTL_ADDR, then the context's, then "+defaultAddr+")")
+	f.StringVar(&a.flags.TokenFile, "token-file", "",
+		"file that contains an account token, for https:// (default: the token in $SUPCTL_TOKEN, then $SUPCTL_TOKEN_FILE)")
 	f.StringVar(&a.flags.CA, "ca", "", "the cluster's CA certificate file, for https:// without a token (default $SUPCTL_CA)")
 	f.StringVar(&a.flags.Cert, "cert", "", "account certificate file, for https:// (default $SUPCTL_CERT)")
 	f.StringVar(&a.flags.Key, "key", "", "private key file for --cert (default $SUPCTL_KEY)")
-	f.StringVarP(&a.namespace, "namespace", "n", spec.DefaultNS, "namespace to use. If your context has a namespace, or your account is limited to one, that namespace is the default")
+	f.StringVarP(&a.namespace, "namespace", "n", spec.DefaultNS,
+		"namespace to use. If your context has a namespace, or your account is limited to one, that namespace is the default")
 	f.StringVarP(&a.output, "output", "o", "", "output format, such as json or yaml, for commands that support several")
 	f.DurationVar(&a.requestTimeout, "request-timeout", 5*time.Second, "timeout for a single request, including retries of a write while there is no leader")
 	f.StringVar(&a.reason, "reason", "", "reason to record in the event, for commands that make a change")
@@ -212,6 +218,7 @@ func (a *app) addCommands(root *cobra.Command) {
 		}
 		root.AddCommand(commands...)
 	}
+
 	addGroup("deploy", "Deploy and change definitions:",
 		a.applyCommand(), a.planCommand(), a.diffCommand(), a.validateCommand(), a.editCommand(),
 		a.deleteCommand(), a.undeleteCommand(), a.convertCommand(), a.schemaCommand(), a.imagesCommand(), a.secretCommand(), a.createCommand())
@@ -220,9 +227,11 @@ func (a *app) addCommands(root *cobra.Command) {
 		a.logsCommand(), a.topCommand(), a.uiCommand(), a.execCommand(), a.cpCommand())
 	addGroup("operate", "Operate sets, members and volumes:",
 		a.scaleCommand(), a.rolloutCommand(), a.restartCommand(), a.startCommand(), a.stopCommand(),
-		a.moveCommand(), a.rebuildCommand(), a.switchoverCommand(), a.failoverCommand(), a.backupCommand(), a.waitCommand(), a.labelCommand(), a.volumeCommand())
+		a.moveCommand(), a.rebuildCommand(), a.switchoverCommand(), a.failoverCommand(),
+		a.backupCommand(), a.waitCommand(), a.labelCommand(), a.volumeCommand())
 	addGroup("administer", "Manage nodes, the cluster and access:",
 		append(a.cordonCommands(), a.waitingDrainCommand(), a.nodeCommand(), a.clusterCommand(), a.authCommand(), a.configCommand())...)
+
 	root.AddCommand(a.versionCommand(), manpage.Page{Section: 1, Version: build.Version(), SeeAlso: []string{"supd(8)"}}.Command())
 	root.InitDefaultCompletionCmd()
 	if c, _, err := root.Find([]string{"completion"}); err == nil {

@@ -23,7 +23,8 @@ type secretFlags struct{ literals, files, generated []string }
 
 func (f *secretFlags) add(cmd *cobra.Command) {
 	cmd.Flags().StringArrayVar(&f.literals, "from-literal", nil, "key and value, as KEY=VALUE")
-	cmd.Flags().StringArrayVar(&f.files, "from-file", nil, "file that contains a value, as KEY=FILE, FILE (its name is the key), DIRECTORY (one key for each file), or KEY=- for standard input")
+	cmd.Flags().StringArrayVar(&f.files, "from-file", nil,
+		"file that contains a value, as KEY=FILE, FILE (its name is the key), DIRECTORY (one key for each file), or KEY=- for standard input")
 	cmd.Flags().StringArrayVar(&f.generated, "generate", nil, "key that gets a random value of 26 letters and digits")
 }
 
@@ -82,6 +83,7 @@ func (data secretValues) addSource(source string, stdin io.Reader) error {
 	case named:
 		return data.addFile(key, path)
 	}
+
 	entries, err := os.ReadDir(source)
 	if err != nil {
 		return data.addFile(filepath.Base(source), source) // which reports a path that is not a file either
@@ -135,7 +137,8 @@ func (a *app) refuseSkippedUpdates(ctx context.Context, c *client.Client) error 
 	for _, m := range a.unusableSecrets {
 		_, _, err := client.Get[spec.Secret](ctx, c, client.Secrets, m.Namespace, m.Name, client.ReadOptions{})
 		if err == nil {
-			return usagef("cannot update secret %s: its Secret document is invalid, so the cluster would keep the old values (%s). Correct the document, or remove it from the files", m.Name, a.appliedSoFar())
+			return usagef("cannot update secret %s: its Secret document is invalid, so the cluster would keep the old values (%s). "+
+				"Correct the document, or remove it from the files", m.Name, a.appliedSoFar())
 		}
 
 		e, answered := errors.AsType[*spec.Error](err)
@@ -158,16 +161,19 @@ func (a *app) fitSecrets(ctx context.Context, c *client.Client, defs []definitio
 	if stores, err := c.StoresSecrets(ctx, m.Namespace); stores || err != nil {
 		return defs, err
 	}
+
 	for _, d := range defs {
 		dropped := d.DropAssumedInArgs()
 		if needsSecretStore(d.Object) {
 			return nil, noSecretStore()
 		}
 		if dropped {
-			a.warn(&d, []string{"$(VAR) in command and args is not expanded from the Secrets in envFrom, because a node is too old. The program receives the text unchanged. Upgrade all nodes, then apply the file again"})
+			a.warn(&d, []string{"$(VAR) in command and args is not expanded from the Secrets in envFrom, because a node is too old. " +
+				"The program receives the text unchanged. Upgrade all nodes, then apply the file again"})
 		}
 		if m, _ := metaPtr(d.Object); isSecret(d) {
-			a.warn(&d, []string{"Secret " + m.Name + " is skipped because a node is too old to store secrets. Upgrade all nodes, or write each value to a file in " + spec.SecretDir(m.Namespace, m.Name) + " on every node"})
+			a.warn(&d, []string{"Secret " + m.Name + " is skipped because a node is too old to store secrets. " +
+				"Upgrade all nodes, or write each value to a file in " + spec.SecretDir(m.Namespace, m.Name) + " on every node"})
 		}
 	}
 	return slices.DeleteFunc(slices.Clone(defs), isSecret), nil

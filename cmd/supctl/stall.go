@@ -52,6 +52,7 @@ func (w *stall) judge(s *spec.StatefulSet, now time.Time) error {
 	if err := stoppedError(s); err != nil {
 		return err
 	}
+
 	c := stalledOf(s)
 	first := w.first
 	w.first = false
@@ -62,14 +63,17 @@ func (w *stall) judge(s *spec.StatefulSet, now time.Time) error {
 	if first {
 		w.old = sinceOf(c)
 	}
+
 	since := sinceOf(c)
 	if !since.Equal(w.since) || w.seen.IsZero() {
-		w.since, w.seen = since, now
+		w.since = since
+		w.seen = now
 	}
-	was := w.old.Equal(since)
+
+	predatesChange := w.old.Equal(since)
 	// autoRollback acts shortly after the stall, and a new leader restarts the rollout's deadline.
 	rollsBack := s.Spec.AutoRollback && s.Status.CurrentRevision != s.Status.UpdateRevision
-	if (was || rollsBack) && now.Before(w.seen.Add(s.Spec.StalledAfter())) {
+	if (predatesChange || rollsBack) && now.Before(w.seen.Add(s.Spec.StalledAfter())) {
 		return nil
 	}
 	return stalledError(s, c)
@@ -83,8 +87,10 @@ func setArg(s *spec.StatefulSet) string {
 func stalledError(s *spec.StatefulSet, c *spec.Condition) error {
 	name := s.Metadata.Name
 	if s.Status.CurrentRevision != s.Status.UpdateRevision && s.Status.CurrentRevision != "" {
-		return spec.Errorf(spec.CodeInternal, "the rollout of statefulset %s has stalled: %s. Apply a corrected definition, or roll back (supctl rollout undo %s). For details, run: supctl explain %s",
+		return spec.Errorf(spec.CodeInternal, "the rollout of statefulset %s has stalled: %s. "+
+			"Apply a corrected definition, or roll back (supctl rollout undo %s). For details, run: supctl explain %s",
 			name, c.Message, setArg(s), setArg(s))
 	}
-	return spec.Errorf(spec.CodeInternal, "statefulset %s has stalled: %s. Fix the cause, or apply a corrected definition. For details, run: supctl explain %s", name, c.Message, setArg(s))
+	return spec.Errorf(spec.CodeInternal, "statefulset %s has stalled: %s. Fix the cause, or apply a corrected definition. "+
+		"For details, run: supctl explain %s", name, c.Message, setArg(s))
 }

@@ -20,7 +20,11 @@ type hint struct{ words, text string }
 
 // commandHints cover commands of kubectl, systemctl, nomad and docker compose that supctl does not have.
 var commandHints = []hint{
-	{"annotate patch set expose", "Make this change in the definition. Export it (supctl get sts NAME -o hcl), edit the file and apply it (supctl apply -f FILE), or run: supctl edit sts NAME"},
+	{
+		"annotate patch set expose",
+		"Make this change in the definition. Export it (supctl get sts NAME -o hcl), " +
+			"edit the file and apply it (supctl apply -f FILE), or run: supctl edit sts NAME",
+	},
 	{"replace run up daemon-reload", "To create or update objects from a definition, run: supctl apply -f FILE"},
 	{"down rm", "Use supctl stop NAME to stop a set without deleting it, or supctl delete -f FILE to delete it"},
 	{"ls list list-units", "To list sets, members and services, run: supctl get all"},
@@ -29,7 +33,10 @@ var commandHints = []hint{
 	{"cat show inspect", "Use supctl get sts NAME -o hcl to print the definition of a set, or supctl describe sts NAME to show its details"},
 	{"enable disable mask unmask", "Use supctl stop NAME and supctl start NAME instead. Both persist across reboots"},
 	{"is-active is-failed", "To check a set from a script, use the exit status of: supctl wait sts/NAME --for=ready --timeout 1s"},
-	{"reload try-restart reload-or-restart", "Use supctl restart NAME to restart members in order, or supctl exec MEMBER -- COMMAND to run the program's own reload command"},
+	{
+		"reload try-restart reload-or-restart",
+		"Use supctl restart NAME to restart members in order, or supctl exec MEMBER -- COMMAND to run the program's own reload command",
+	},
 	{"kill", "Use supctl delete member MEMBER to recreate a member immediately, or supctl stop MEMBER to keep it stopped"},
 	{"pause unpause resume undo revert history", "To manage rollouts, see supctl rollout --help"},
 	{"attach debug", "Use supctl exec -it MEMBER -- sh to open a shell in a member, or supctl logs -f MEMBER to follow its output"},
@@ -43,7 +50,11 @@ var commandHints = []hint{
 
 // flagHints cover flags of those tools.
 var flagHints = []hint{
-	{"force grace-period", "A member always gets its full stop timeout, and is never replaced while it may still be running. To see what the member is waiting for, run: supctl explain NAME"},
+	{
+		"force grace-period",
+		"A member always gets its full stop timeout, and is never replaced while it may still be running. " +
+			"To see what the member is waiting for, run: supctl explain NAME",
+	},
 	{"cascade", "Members are always deleted with their set. Their volumes are retained, unless the set's volumeRetention policy is Delete"},
 	{"kubeconfig server cluster", "Select a cluster with --addr or --context. To use another file of contexts, set SUPCTL_CONFIG"},
 	{"detach no-block", "To return immediately, use --wait=false"},
@@ -52,7 +63,10 @@ var flagHints = []hint{
 
 // kindHints cover Kubernetes kinds that supd does not have.
 var kindHints = []hint{
-	{"deployment deployments deploy daemonset daemonsets ds replicaset replicasets rs job jobs", "Every workload in supd is a statefulset. To list them, run: supctl get sts"},
+	{
+		"deployment deployments deploy daemonset daemonsets ds replicaset replicasets rs job jobs",
+		"Every workload in supd is a statefulset. To list them, run: supctl get sts",
+	},
 	{"configmap configmaps cm", "A ConfigMap becomes part of the set that it is applied with. To see it, run: supctl get sts NAME -o hcl"},
 	{"endpoints ep", "To list the addresses of members, run: supctl get members -o wide"},
 }

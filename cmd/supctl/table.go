@@ -168,6 +168,7 @@ func setWord(s *spec.StatefulSet) string {
 	case progressing != nil && progressing.Status == unknownWord:
 		return unknownWord
 	}
+
 	if c := conditionOf(s, spec.ConditionFailoverPossible); c != nil && c.Status == "False" {
 		return c.Reason
 	}
@@ -214,6 +215,7 @@ func memberRow(m *spec.Member, now time.Time) (words, wide []string) {
 	if m.Status.Ready && len(m.Status.Processes) == 0 {
 		ready = total
 	}
+
 	healthy := "yes"
 	if !m.Status.Healthy {
 		healthy = "no, " + m.Status.Reason
@@ -222,6 +224,7 @@ func memberRow(m *spec.Member, now time.Time) (words, wide []string) {
 	if m.Status.Reason == spec.ReasonCrashLoop {
 		status = spec.ReasonCrashLoop
 	}
+
 	words = []string{
 		m.Metadata.Name, fmt.Sprintf("%d/%d", ready, total), stateWithAge(status, m.Status.Unconfirmed, now), healthy, dash(m.Status.Role),
 		strconv.Itoa(m.Status.Restarts), m.Spec.Node, age(m.Metadata.CreatedAt, now),
@@ -254,7 +257,7 @@ func limitInForce(s spec.VolumeStatus) string {
 	return ""
 }
 
-// enforcement says briefly whether a volume's size is a limit.
+// enforcement describes briefly whether a volume's size is a limit.
 func enforcement(s spec.VolumeStatus) string {
 	if limit := limitInForce(s); limit != "" {
 		return limit
@@ -311,6 +314,7 @@ func nodeRow(n *spec.Node, now time.Time) (words, wide []string) {
 		status += "," + old.Reason
 	}
 	status = stateWithAge(status, n.Status.Unconfirmed, now)
+
 	var roles []string
 	if n.Status.Leader {
 		roles = append(roles, "leader")
@@ -321,6 +325,7 @@ func nodeRow(n *spec.Node, now time.Time) (words, wide []string) {
 	if n.Status.Worker {
 		roles = append(roles, "worker")
 	}
+
 	lease := dash(n.Status.LeaseUntilReason)
 	if n.Status.LeaseUntil != nil {
 		lease = n.Status.LeaseUntil.UTC().Format("15:04:05Z")

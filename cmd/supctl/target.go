@@ -56,6 +56,7 @@ func parseTargets(args []string, ns string) (out []target, err error) {
 		}
 		return out, nil
 	}
+
 	kinds, err := parseKinds(args[0])
 	for _, k := range kinds {
 		if len(args) == 1 {
@@ -116,11 +117,17 @@ func (a *app) named(args []string, s selection) (out []target, err error) {
 	case len(args) == 0:
 		return nil, usagef("at least 1 argument is required: specify KIND NAME or KIND/NAME")
 	}
-	if k, kerr := parseKind(args[0]); s.bare == nil || (kerr == nil && slices.Contains(s.bare, k.resource) && (len(args) > 1 || many)) {
+
+	// A command that accepts bare names reads its first argument as a kind only if names, -l or --all select objects.
+	k, kindErr := parseKind(args[0])
+	firstIsKind := kindErr == nil && slices.Contains(s.bare, k.resource)
+	selectsObjects := len(args) > 1 || many
+	if s.bare == nil || (firstIsKind && selectsObjects) {
 		out, err = parseTargets(args, a.namespace)
 	} else {
 		out, err = parseBare(args, a.namespace)
 	}
+
 	switch {
 	case err != nil:
 		return nil, err
@@ -165,6 +172,7 @@ func (a *app) onTargets(ctx context.Context, args []string, s selection, f func(
 		return err
 	}
 	defer c.Close()
+
 	var all []target
 	seen := map[string]bool{}
 	for _, t := range named {
@@ -174,10 +182,12 @@ func (a *app) onTargets(ctx context.Context, args []string, s selection, f func(
 		}
 		for _, t := range found {
 			if key := t.namespace + "/" + t.String(); !seen[key] {
-				all, seen[key] = append(all, t), true
+				all = append(all, t)
+				seen[key] = true
 			}
 		}
 	}
+
 	if a.ifVersion != 0 && len(all) > 1 {
 		return usagef("--if-version requires a single object, but %d are selected", len(all))
 	}
@@ -239,6 +249,7 @@ func (a *app) changeEach(ctx context.Context, targets []target, w waitFlags, cha
 	if !w.wait {
 		return nil
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, w.timeout)
 	defer cancel()
 	for i, t := range targets {
@@ -263,5 +274,6 @@ func alsoKindAndName(cmd *cobra.Command) *cobra.Command {
 // waitsByDefault turns --wait on. Users of systemctl or kubectl expect to be able to touch the data or the host as soon
 // as such a command returns.
 func (w *waitFlags) waitsByDefault(cmd *cobra.Command) {
-	w.wait, cmd.Flags().Lookup("wait").DefValue = true, "true"
+	w.wait = true
+	cmd.Flags().Lookup("wait").DefValue = "true"
 }

@@ -42,6 +42,7 @@ func (a *app) topLive(ctx context.Context, c *client.Client, o topOptions) (err 
 	if s.sample, err = takeSample(ctx, c, o); err != nil {
 		return err
 	}
+
 	ctx, cancel := context.WithCancel(ctx)
 	var wg sync.WaitGroup
 	defer wg.Wait()
@@ -56,6 +57,7 @@ func (a *app) topLive(ctx context.Context, c *client.Client, o topOptions) (err 
 		defer func() { err = errors.Join(err, term.Restore(fd, before)) }()
 		wg.Go(func() { readKeys(ctx, fd, keys); cancel() })
 	}
+
 	a.printf("\x1b[?1049h\x1b[?25l") // the alternate screen, without a cursor
 	defer a.printf("\x1b[?25h\x1b[?1049l")
 	for pause := o.interval; ctx.Err() == nil && a.written() == nil; {
@@ -63,7 +65,8 @@ func (a *app) topLive(ctx context.Context, c *client.Client, o topOptions) (err 
 		if quit := a.topRound(ctx, c, s, keys, pause); quit {
 			break
 		}
-		if pause = o.interval; nodes != s.nodes || detail != s.detail {
+		pause = o.interval
+		if nodes != s.nodes || detail != s.detail {
 			pause = 0
 		}
 	}
@@ -78,6 +81,7 @@ func (a *app) topRound(ctx context.Context, c *client.Client, s *topScreen, keys
 	ctx, cancel := context.WithCancel(ctx)
 	o, done := s.topOptions, make(chan struct{})
 	defer func() { cancel(); <-done }()
+
 	var sample topSample
 	var err error
 	go func() {
@@ -89,12 +93,15 @@ func (a *app) topRound(ctx context.Context, c *client.Client, s *topScreen, keys
 			err = ctx.Err()
 		}
 	}()
+
 	for o.nodes == s.nodes && o.detail == s.detail {
 		a.drawTop(s)
 		select {
 		case <-done:
-			if s.err = err; err == nil {
-				s.sample, s.at = sample, a.now()
+			s.err = err
+			if err == nil {
+				s.sample = sample
+				s.at = a.now()
 			}
 			return false
 		case key := <-keys:
@@ -115,17 +122,24 @@ func (s *topScreen) press(key string) (quit bool) {
 		s.detail = topDetail{}
 		return false
 	}
+
 	switch key {
 	case "q":
 		return true
 	case "\r", "\n":
-		s.detail, s.sample.details = topDetail{object: s.selected}, nil
+		s.detail = topDetail{object: s.selected}
+		s.sample.details = nil
 	case "l":
 		if s.selected.Kind == client.RefMember {
-			s.detail, s.sample.details = topDetail{object: s.selected, log: true}, nil
+			s.detail = topDetail{object: s.selected, log: true}
+			s.sample.details = nil
 		}
 	case "\t":
-		s.nodes, s.name, s.selector, s.offset, s.cursor = !s.nodes, "", "", 0, 0
+		s.nodes = !s.nodes
+		s.name = ""
+		s.selector = ""
+		s.offset = 0
+		s.cursor = 0
 	case "s":
 		s.sortBy = topSorts[(slices.Index(topSorts, s.sortBy)+1)%len(topSorts)]
 	case "j", "\x1b[B":
@@ -133,10 +147,13 @@ func (s *topScreen) press(key string) (quit bool) {
 	case "k", "\x1b[A":
 		s.cursor--
 	case " ", "\x1b[6~":
-		s.offset, s.cursor = s.offset+s.page, s.cursor+s.page
+		s.offset += s.page
+		s.cursor += s.page
 	case "b", "\x1b[5~":
-		s.offset, s.cursor = s.offset-s.page, s.cursor-s.page
+		s.offset -= s.page
+		s.cursor -= s.page
 	}
+
 	if s.nodes && s.sortBy == "restarts" {
 		s.sortBy = ""
 	}
@@ -152,6 +169,7 @@ func (s *topScreen) layOut(height int, now time.Time) []inkedLine {
 	if s.detail != (topDetail{}) {
 		return s.layOutDetail(out, height)
 	}
+
 	problems := s.sample.problems.Items
 	for _, p := range problems[:min(len(problems), height/5)] {
 		out = append(out, inkedLine{inkOf(p.Severity), problemTitle(p, now)})
@@ -159,16 +177,25 @@ func (s *topScreen) layOut(height int, now time.Time) []inkedLine {
 	if len(problems) > 0 {
 		out = append(out, inkedLine{text: "For causes and suggested fixes, run: supctl status"})
 	}
+
 	table := s.sample.table
-	table.sortBy, table.compact, table.width = s.sortBy, true, s.width
+	table.sortBy = s.sortBy
+	table.compact = true
+	table.width = s.width
 	lines := table.lines()
-	out, rows := append(out, inkedLine{}, lines[0]), lines[1:]
+	out = append(out, inkedLine{}, lines[0])
+	rows := lines[1:]
+
+	// Keep the cursor within the table, and scroll so that its row is visible.
 	s.page = max(height-len(out)-1, 1)
-	s.cursor, s.selected = max(min(s.cursor, len(rows)-1), 0), client.Ref{}
+	s.cursor = max(min(s.cursor, len(rows)-1), 0)
+	s.selected = client.Ref{}
 	s.offset = max(min(s.offset, s.cursor, len(rows)-s.page), s.cursor-s.page+1, 0)
 	if len(rows) > 0 {
-		s.selected, rows[s.cursor].ink = table.sorted()[s.cursor].object, rows[s.cursor].ink.reversed()
+		s.selected = table.sorted()[s.cursor].object
+		rows[s.cursor].ink = rows[s.cursor].ink.reversed()
 	}
+
 	end := min(s.offset+s.page, len(rows))
 	foot := "q quit  Tab members/nodes  Enter explain  l log  s sort: " + cmp.Or(s.sortBy, "health")
 	if len(rows) > s.page {
@@ -204,6 +231,7 @@ func readKeys(ctx context.Context, fd int, keys chan<- string) {
 		if err != nil || n == 0 {
 			return
 		}
+
 		for _, key := range oneKey.FindAllString(string(buf[:n]), -1) {
 			select {
 			case keys <- key:

@@ -43,14 +43,19 @@ func (t topTable) columns() (shown []int) {
 		if t.compact && len(t.rows) > 0 && widths[column] == 0 {
 			continue
 		}
-		if widths[column] = max(widths[column], len(name)); name == "WHY" {
+		widths[column] = max(widths[column], len(name))
+		if name == "WHY" {
 			widths[column] = min(widths[column], whyWidth)
 		}
-		shown, total = append(shown, column), total+widths[column]+gap
+		shown = append(shown, column)
+		total += widths[column] + gap
 	}
+
 	for _, name := range expendable {
 		i := slices.Index(shown, slices.Index(t.head, name))
-		if t.width > 0 && total > t.width && i >= 0 && !strings.EqualFold(strings.TrimSuffix(name, "%"), t.sortBy) {
+		tooWide := t.width > 0 && total > t.width
+		isSortKey := strings.EqualFold(strings.TrimSuffix(name, "%"), t.sortBy)
+		if tooWide && i >= 0 && !isSortKey {
 			total -= widths[shown[i]] + gap
 			shown = slices.Delete(shown, i, i+1)
 		}
@@ -123,24 +128,34 @@ func memberTable(members []spec.Member, stats []client.MemberStats, problems *cl
 	}
 	worst := worstProblems(problems)
 	mixed := slices.ContainsFunc(members, func(m spec.Member) bool { return m.Metadata.Namespace != spec.DefaultNS })
+
 	for _, m := range members {
 		p, name := worst[refOfMember(m)], m.Metadata.Name
 		if mixed {
 			name = m.Metadata.Namespace + "/" + name
 		}
 		s, ok := measured[refOfMember(m)]
-		row := topRow{object: refOfMember(m), severity: p.Severity, numbers: map[string]int64{"cpu": s.CPUMilli, "memory": s.MemoryBytes, "restarts": int64(m.Status.Restarts)}}
+		row := topRow{
+			object:   refOfMember(m),
+			severity: p.Severity,
+			numbers:  map[string]int64{"cpu": s.CPUMilli, "memory": s.MemoryBytes, "restarts": int64(m.Status.Restarts)},
+		}
 		if !m.Status.Healthy {
 			row.severity = cmp.Or(row.severity, client.SeverityWaiting)
 		}
+
 		var cpu, memory, disk string
 		if ok && s.Reason == "" {
 			cpu, memory = fmt.Sprintf("%dm", s.CPUMilli), human.ShortBytes(s.MemoryBytes)
 		}
 		if s.DiskBytes != nil {
-			disk, row.numbers["disk"] = human.ShortBytes(*s.DiskBytes), *s.DiskBytes
+			disk = human.ShortBytes(*s.DiskBytes)
+			row.numbers["disk"] = *s.DiskBytes
 		}
-		row.cells = []string{name, topState(m.Status), m.Status.Role, m.Spec.Node, cpu, memory, disk, strconv.Itoa(m.Status.Restarts), cmp.Or(m.Status.Message, p.Message, s.Reason)}
+		row.cells = []string{
+			name, topState(m.Status), m.Status.Role, m.Spec.Node, cpu, memory, disk,
+			strconv.Itoa(m.Status.Restarts), cmp.Or(m.Status.Message, p.Message, s.Reason),
+		}
 		t.rows = append(t.rows, row)
 	}
 	return t
@@ -164,6 +179,7 @@ func nodeTable(nodes []spec.Node, stats []client.NodeStats, problems *client.Pro
 		measured[s.Name] = s
 	}
 	worst := worstProblems(problems)
+
 	for _, n := range nodes {
 		ref := client.Ref{Kind: client.RefNode, Name: n.Metadata.Name}
 		p := worst[ref]
@@ -172,6 +188,7 @@ func nodeTable(nodes []spec.Node, stats []client.NodeStats, problems *client.Pro
 		if s.Reason != "" && !n.Status.Alive {
 			row.severity = cmp.Or(row.severity, client.SeverityError)
 		}
+
 		use, disk := make([]string, 4), make([]string, 2)
 		if ok && s.Reason == "" {
 			use = []string{
@@ -181,10 +198,13 @@ func nodeTable(nodes []spec.Node, stats []client.NodeStats, problems *client.Pro
 		}
 		for _, d := range s.Disks { // show the fullest disk
 			if full := percent(d.SizeBytes-d.FreeBytes, d.SizeBytes); d.Reason == "" && full >= row.numbers["disk"] {
-				disk, row.numbers["disk"] = []string{fmt.Sprintf("%d%%", full), human.ShortBytes(d.FreeBytes)}, full
+				disk = []string{fmt.Sprintf("%d%%", full), human.ShortBytes(d.FreeBytes)}
+				row.numbers["disk"] = full
 			}
 		}
-		row.cells = slices.Concat([]string{n.Metadata.Name, n.Status.State, raftRole(n.Status), strconv.Itoa(n.Status.Members)}, use, disk, []string{cmp.Or(p.Title, s.Reason)})
+
+		identity := []string{n.Metadata.Name, n.Status.State, raftRole(n.Status), strconv.Itoa(n.Status.Members)}
+		row.cells = slices.Concat(identity, use, disk, []string{cmp.Or(p.Title, s.Reason)})
 		t.rows = append(t.rows, row)
 	}
 	return t

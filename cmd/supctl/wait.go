@@ -61,10 +61,12 @@ func (a *app) follow(ctx context.Context, c *client.Client, f follower) error {
 	if f.polls {
 		read = f.poll
 	}
+
 	for {
 		note, done, err := read(ctx, c)
 		if note != "" {
-			last, connected = note, true
+			last = note
+			connected = true
 		}
 		if done {
 			f.progress.finish(f.subject, cmp.Or(note, f.what))
@@ -74,6 +76,7 @@ func (a *app) follow(ctx context.Context, c *client.Client, f follower) error {
 			f.progress.end()
 			return f.stopped(ctx, last)
 		}
+
 		// A daemon that has responded before may be down only briefly. One that never responded is treated as absent.
 		again := isConnectionError(err) && (connected || time.Since(began) < a.requestTimeout)
 		if err != nil && !again && spec.CodeOf(err) != spec.CodeConflict {
@@ -94,7 +97,8 @@ func (f *follower) stopped(ctx context.Context, last string) error {
 		goal = f.kind.word + "/" + f.name + " to reach " + f.what
 	}
 	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
-		return spec.Errorf(spec.CodeTimeout, "timed out after %s waiting for %s: %s. For details, run: supctl explain %s", f.timeout, goal, last, spec.WithNamespace(f.name, f.namespace))
+		return spec.Errorf(spec.CodeTimeout, "timed out after %s waiting for %s: %s. For details, run: supctl explain %s",
+			f.timeout, goal, last, spec.WithNamespace(f.name, f.namespace))
 	}
 	return &commandEnd{exitInterrupted, fmt.Sprintf("supctl: interrupted while waiting for %s: %s. Any change in progress continues", goal, last)}
 }
@@ -123,6 +127,7 @@ func (f *follower) once(ctx context.Context, c *client.Client) (note string, don
 		return "", false, err
 	}
 	defer w.Close()
+
 	var object json.RawMessage
 	complete := false
 	var old *spec.Unconfirmed
@@ -137,8 +142,10 @@ func (f *follower) once(ctx context.Context, c *client.Client) (note string, don
 		case client.WatchDeleted, client.WatchReset:
 			object = nil
 		case client.WatchBookmark: // after the first bookmark, only the time has changed
-			complete, old = true, ev.Unconfirmed
+			complete = true
+			old = ev.Unconfirmed
 		}
+
 		if !complete {
 			continue // the initial listing is incomplete, so the object may still arrive
 		}
@@ -161,6 +168,7 @@ func setReady(s *spec.StatefulSet, generation uint64) verdict {
 	if st == nil || st.ObservedGeneration < max(generation, s.Metadata.Generation) {
 		return verdict{note: "waiting for the leader to process the latest change"}
 	}
+
 	desired := desiredReplicas(s)
 	v := verdict{note: fmt.Sprintf("%d of %d ready, %d updated", st.ReadyReplicas, desired, st.UpdatedReplicas)}
 	if st.ReadyReplicas > desired {
@@ -169,23 +177,34 @@ func setReady(s *spec.StatefulSet, generation uint64) verdict {
 	if len(st.WaitsFor) > 0 {
 		v.detail = st.WaitsFor[0].Sentence()
 	}
+
 	// The counts do not show everything that the planner has left to do, such as requested restarts, reservations to
 	// remove and members in transition.
 	progressing := conditionOf(s, spec.ConditionProgressing)
-	busy := progressing == nil || (progressing.Status == "True" && progressing.Reason != spec.ReasonMembersNotAvailable && progressing.Reason != spec.ReasonMembersCrashing)
+	busy := progressing == nil || plannerHasWork(progressing)
 	if progressing != nil && (busy || progressing.Status == unknownWord) && len(st.WaitsFor) == 0 {
 		v.detail = progressing.Message
 	}
+
 	// The leader records Formed and CurrentRevision a moment later. That is the last change to the object.
-	noted := st.Formed && (st.UpdatedReplicas < desired || st.CurrentRevision == st.UpdateRevision)
-	if desired > 0 && st.AvailableReplicas == desired && !noted {
+	recorded := st.Formed && (st.UpdatedReplicas < desired || st.CurrentRevision == st.UpdateRevision)
+	if desired > 0 && st.AvailableReplicas == desired && !recorded {
 		busy = true
 	}
 	if r := st.Replication; r != nil && desired > 1 && !r.Possible && !r.NeedsPrimaryHost {
-		busy, v.detail = true, cmp.Or(v.detail, "a failover is not possible yet: "+r.Message)
+		busy = true
+		v.detail = cmp.Or(v.detail, "a failover is not possible yet: "+r.Message)
 	}
+
 	v.done = st.Replicas == desired && st.ReadyReplicas == desired && st.UpdatedReplicas >= desiredUpdated(s, desired) && !busy
 	return v
+}
+
+// plannerHasWork reports whether a set's Progressing condition is true for a reason other than members that are
+// unavailable or crashing.
+func plannerHasWork(progressing *spec.Condition) bool {
+	onlyUnhealthy := progressing.Reason == spec.ReasonMembersNotAvailable || progressing.Reason == spec.ReasonMembersCrashing
+	return progressing.Status == "True" && !onlyUnhealthy
 }
 
 // setSettled is setReady, and also requires every member to have been ready for as long as a rollout requires.
@@ -252,7 +271,9 @@ func (a *app) followDefinition(ctx context.Context, c *client.Client, s *spec.St
 		}
 		v := setSettled(now, s.Metadata.Generation)
 		// Without probes, a program that exits immediately appears ready for a moment, but it never becomes healthy.
-		if c := conditionOf(now, spec.ConditionScaleDownBlocked); v.done && wrote.Result == client.Created && c != nil && c.Reason == spec.ReasonUnhealthyMembers {
+		blocked := conditionOf(now, spec.ConditionScaleDownBlocked)
+		unhealthy := blocked != nil && blocked.Reason == spec.ReasonUnhealthyMembers
+		if v.done && wrote.Result == client.Created && unhealthy {
 			v.done = false
 			v = v.withDetail("some members are not healthy yet")
 		}
@@ -260,7 +281,10 @@ func (a *app) followDefinition(ctx context.Context, c *client.Client, s *spec.St
 	})
 }
 
-func (a *app) followWrite(ctx context.Context, c *client.Client, s *spec.StatefulSet, wrote client.Written, timeout time.Duration, judge func(*spec.StatefulSet) (verdict, error)) error {
+func (a *app) followWrite(
+	ctx context.Context, c *client.Client, s *spec.StatefulSet, wrote client.Written, timeout time.Duration,
+	judge func(*spec.StatefulSet) (verdict, error),
+) error {
 	name := s.Metadata.Name
 	w := stallBefore(s, wrote.Result != client.Unchanged)
 	return a.follow(ctx, c, follower{
@@ -270,6 +294,7 @@ func (a *app) followWrite(ctx context.Context, c *client.Client, s *spec.Statefu
 			if err != nil {
 				return verdict{}, err
 			}
+
 			if v.done && s.Status != nil { // ready, but possibly after a rollback
 				if err := rolledBackError(now, s.Status.UpdateRevision); err != nil {
 					return verdict{}, err
