@@ -31,7 +31,7 @@ func hclProcess(body string) string {
 	return hclSet("process \"m\" {\ncommand = [\"true\"]\n" + body + "\n}")
 }
 
-// withTemplate is a set with one file, whose content is the value of an expression.
+// withTemplate returns a set with one file, whose content is the value of an expression.
 func withTemplate(expr string) string {
 	return hclProcess(`file "/tmp/f" { content = "${` + expr + `}" }`)
 }
@@ -41,7 +41,7 @@ func bound(first, step string, n int, body string) string {
 	return "[for x in [" + first + "] : " + strings.Repeat("[for x in ["+step+"] : ", n) + body + strings.Repeat("][0]", n+1)
 }
 
-// letters is an expression for a text of 10^n times the letter a.
+// letters returns an expression that repeats the letter a 10^n times.
 func letters(n int) string {
 	return strings.Repeat("replace(", n) + `"a"` + strings.Repeat(`, "a", "aaaaaaaaaa")`, n)
 }

@@ -16,11 +16,11 @@ import (
 	"supd/supervisor/test/waittest"
 )
 
-// mostMemory is what a MiB of definitions may take in supctl or in the daemon, in KiB.
+// mostMemory is the memory, in KiB, that supctl or the daemon may use for each MiB of definitions.
 const mostMemory = 200 << 10
 
-// TestLongCostlyDefinitions checks that every definition is accepted or refused in bounded memory. It prints the processor
-// time of each, which depends on the machine and is not judged.
+// TestLongCostlyDefinitions checks that every definition is accepted or refused in bounded memory. It also prints the
+// processor time for each definition, but does not check it, because it depends on the machine.
 func TestLongCostlyDefinitions(t *testing.T) {
 	waittest.Long(t)
 	bin := build(t)

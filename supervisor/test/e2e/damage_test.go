@@ -7,8 +7,8 @@ import (
 	"github.com/rogpeppe/go-internal/testscript"
 )
 
-// spoil FILE: flips a bit in every 64 bytes of a bolt file after its two meta pages. That hits every entry of the log. A
-// bit in every page would not do, because pages are mostly unused.
+// spoil FILE flips a bit in every 64 bytes of a bolt file after its two meta pages, which damages every entry of the log.
+// One bit in every page would not be enough, because pages are mostly unused.
 func cmdSpoil(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) != 1 {
 		ts.Fatalf("usage: spoil FILE")

@@ -27,7 +27,7 @@ func TestLongDemo(t *testing.T) {
 	demo.Env = append(os.Environ(), "SUPD_BIN="+bin)
 	out, err := demo.CombinedOutput()
 	if err != nil || strings.Contains(string(out), "unchanged") {
-		t.Fatalf("%v:\n%s", err, out)
+		t.Fatalf("the demo failed or printed \"unchanged\" (error: %v):\n%s", err, out)
 	}
 	var printed strings.Builder
 	last := ""

@@ -12,7 +12,7 @@ import (
 	"github.com/rogpeppe/go-internal/testscript"
 )
 
-// mayMount reports whether scripts can have disks of their own.
+// mayMount reports whether scripts can mount their own disks.
 func mayMount() bool {
 	_, loop := os.Stat("/dev/loop-control")
 	_, mkfs := exec.LookPath("mkfs.ext4")
@@ -32,8 +32,8 @@ func mayMountXFS() bool {
 	return mayMount() && mkfs == nil && (supported() || exec.Command("modprobe", "--dry-run", "xfs").Run() == nil)
 }
 
-// disk DIR SIZE [ext4|xfs]: a disk of its own is mounted at DIR until the script's end; disk DIR: mounted
-// anew, checked, after it was taken off.
+// disk DIR SIZE [ext4|xfs] mounts a new disk at DIR until the script ends.
+// disk DIR unmounts that disk, checks its file system and mounts it again.
 func cmdDisk(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) == 0 || len(args) > 3 {
 		ts.Fatalf("usage: disk DIR [SIZE [ext4|xfs]]")
@@ -43,7 +43,7 @@ func cmdDisk(ts *testscript.TestScript, neg bool, args []string) {
 	if len(args) >= 2 {
 		kind := append(args, "ext4")[2]
 		ts.Check(os.MkdirAll(args[0], 0o700))
-		// Members have their own view of the host's mounts: only what is shared is taken off in theirs too.
+		// Members have their own mount namespaces, and an unmount reaches those only if the mount is shared.
 		at := filepath.Dir(args[0])
 		steps = [][]string{
 			{"mount", "--bind", at, at},
@@ -65,7 +65,7 @@ func cmdDisk(ts *testscript.TestScript, neg bool, args []string) {
 		out, err := exec.Command(step[0], step[1:]...).CombinedOutput()
 		var exit *exec.ExitError
 		if step[0] == "e2fsck" && errors.As(err, &exit) && exit.ExitCode()&^3 == 0 {
-			err = nil // mended
+			err = nil // e2fsck has repaired the file system
 		}
 		if err != nil {
 			ts.Fatalf("%v: %v: %s", step, err, out)
@@ -73,13 +73,13 @@ func cmdDisk(ts *testscript.TestScript, neg bool, args []string) {
 	}
 }
 
-// unmount takes disks off. A process that was killed seems to have ended when its first thread has, and its others may
-// hold files still.
+// unmount unmounts disks, and retries while they are busy. A killed process appears to have exited when its first
+// thread has, but its other threads may still hold files.
 func unmount(dirs ...string) error {
 	for _, dir := range dirs {
 		if err := until(eventually, func() error {
 			if out, err := exec.Command("umount", dir).CombinedOutput(); err != nil {
-				return fmt.Errorf("cannot take the disk at %s off: %w: %s", dir, err, out)
+				return fmt.Errorf("cannot unmount the disk at %s: %w: %s", dir, err, out)
 			}
 			return nil
 		}); err != nil {
@@ -89,7 +89,7 @@ func unmount(dirs ...string) error {
 	return nil
 }
 
-// unplugged reports whether the kernel has let go of a disk that was taken off; while it has not, a mount is the old one.
+// unplugged returns an error while the kernel still holds an unmounted disk. Until then, a new mount would reuse the old one.
 func unplugged(image string) error {
 	files, err := filepath.Glob("/sys/block/loop*/loop/backing_file")
 	if err != nil {

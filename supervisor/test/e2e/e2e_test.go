@@ -31,7 +31,7 @@ import (
 	"supd/supervisor/test/waittest"
 )
 
-// How long the real world may take, and how often it is looked at.
+// These constants set how long the tests wait for real processes, and how often they poll.
 const (
 	startTimeout = waittest.Patience
 	stopTimeout  = waittest.Patience
@@ -111,7 +111,7 @@ func runScripts(t *testing.T, dir, bin, root string) {
 	})
 }
 
-// scripts are those of a directory, with the commands that they have beside testscript's.
+// scripts returns the parameters for the scripts in a directory, including the commands that this package adds to testscript's.
 func scripts(dir, root, bin, examples, manifests string) testscript.Params {
 	return testscript.Params{
 		Dir:         dir,
@@ -189,18 +189,18 @@ func scripts(dir, root, bin, examples, manifests string) testscript.Params {
 	}
 }
 
-// TestScriptsHaveTheirOwnCommands: testscript's builtins go before commands of the same name.
+// TestScriptsHaveTheirOwnCommands checks that no builtin command of testscript shadows one of this package.
 func TestScriptsHaveTheirOwnCommands(t *testing.T) {
 	t.Parallel()
 	cmds := scripts("", "", "", "", "").Cmds
 	for name := range strings.FieldsSeq("cd chmod cmp cmpenv cp env exec exists grep kill mkdir mv rm skip stderr stdin stdout stop symlink ttyin ttyout unix2dos unquote wait") {
 		if cmds[name] != nil {
-			t.Errorf("command %s of the scripts is never run: testscript has one of that name", name)
+			t.Errorf("the script command %s never runs, because testscript has a builtin of that name", name)
 		}
 	}
 }
 
-// build makes the three binaries, and what scripts have as members, once.
+// build builds the three programs and the programs that scripts run as members. It returns their directory.
 func build(t *testing.T) string {
 	t.Helper()
 	dependOnSource(t)
@@ -211,7 +211,7 @@ func build(t *testing.T) string {
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Fatalf("cannot build the binaries: %v\n%s", err, out)
 	}
-	// Members with a user of their own pass through here.
+	// Members that run as other users must be able to reach the binaries.
 	for d := dir; d != os.TempDir() && d != "/"; d = filepath.Dir(d) {
 		if err := os.Chmod(d, 0o755); err != nil {
 			t.Fatal(err)
@@ -232,8 +232,8 @@ func dependOnSource(t *testing.T) {
 	}
 }
 
-// workRoot is where clusters live: short, for socket paths end at 107 bytes, and
-// open, for members with users of their own.
+// workRoot creates the directory for the clusters. Its path is short, because socket paths are limited to 107 bytes.
+// All users can enter it, because some members run as other users.
 func workRoot(t *testing.T) string {
 	t.Helper()
 	root, err := os.MkdirTemp("", "supd-e2e")
@@ -255,7 +255,7 @@ func workRoot(t *testing.T) string {
 func cmdCluster(ts *testscript.TestScript, neg bool, args []string) {
 	w := worldOf(ts)
 	if neg || w.dev != nil {
-		ts.Fatalf("usage: cluster [UID] [--nodes N ...], once at a time")
+		ts.Fatalf("usage: cluster [UID] [--nodes N ...], while no cluster is running")
 	}
 	if len(args) > 0 {
 		if uid, err := strconv.ParseUint(args[0], 10, 32); err == nil {
@@ -268,7 +268,7 @@ func cmdCluster(ts *testscript.TestScript, neg bool, args []string) {
 	ts.Setenv("SUPCTL_ADDR", addr)
 }
 
-// binaries DIR gives the script's daemons and keepers binaries of their own, which it may replace.
+// binaries DIR makes the script's daemons and keepers run from copies in DIR, which the script may replace.
 func cmdBinaries(ts *testscript.TestScript, neg bool, args []string) {
 	w := worldOf(ts)
 	if neg || len(args) != 1 || w.dev != nil {
@@ -283,8 +283,8 @@ func cmdBinaries(ts *testscript.TestScript, neg bool, args []string) {
 	w.bin = args[0]
 }
 
-// shutdown ends the cluster as Ctrl-C does; cluster resumes it. (A command called stop would be testscript's
-// own, which ends a script and passes it.)
+// shutdown stops the cluster as Ctrl-C does, and cluster resumes it. The command cannot be called stop, because
+// testscript's builtin of that name ends a script and passes it.
 func cmdShutdown(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) != 0 {
 		ts.Fatalf("usage: shutdown")
@@ -304,7 +304,7 @@ func cmdShutdown(ts *testscript.TestScript, neg bool, args []string) {
 	}
 }
 
-// killnode K...: kill -9 of daemons; their keepers and members stay.
+// killnode K... sends SIGKILL to the daemons of these nodes. Their keepers and members keep running.
 func cmdKillNode(ts *testscript.TestScript, neg bool, args []string) {
 	w := worldOf(ts)
 	for _, k := range args {
@@ -313,13 +313,13 @@ func cmdKillNode(ts *testscript.TestScript, neg bool, args []string) {
 		ts.Check(syscall.Kill(pid, syscall.SIGKILL))
 		ts.Check(until(eventually, func() error {
 			if live(pid) {
-				return fmt.Errorf("supd of node-%s (pid %d) is still there", k, pid)
+				return fmt.Errorf("supd of node-%s (pid %d) is still running", k, pid)
 			}
 			return nil
 		}))
 		for i, n := range w.nodes {
 			if n.Process.Pid == pid {
-				_ = n.Wait() // killed
+				_ = n.Wait() // the daemon was killed
 				w.nodes = slices.Delete(w.nodes, i, i+1)
 				break
 			}
@@ -327,7 +327,7 @@ func cmdKillNode(ts *testscript.TestScript, neg bool, args []string) {
 	}
 }
 
-// startnode K brings a daemon back by hand.
+// startnode K... starts the daemons of these nodes again, outside supd dev.
 func cmdStartNode(ts *testscript.TestScript, neg bool, args []string) {
 	w := worldOf(ts)
 	for _, k := range args {
@@ -335,7 +335,7 @@ func cmdStartNode(ts *testscript.TestScript, neg bool, args []string) {
 	}
 }
 
-// startNode starts the daemon of a node by hand, below a command that execs what follows it.
+// startNode starts the daemon of a node outside supd dev. below is an optional wrapper command that executes its arguments.
 func (w *world) startNode(k string, below ...string) error {
 	log, err := os.OpenFile(filepath.Join(w.dir+"-node-"+k+".log"), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
 	if err != nil {
@@ -356,7 +356,7 @@ func (w *world) startNode(k string, below ...string) error {
 	return nil
 }
 
-// eventually [!] CMD...: until it succeeds (or, with !, fails).
+// eventually [!] CMD... repeats a command until it succeeds or, with !, until it fails.
 func cmdEventually(ts *testscript.TestScript, neg bool, args []string) {
 	want := true
 	if len(args) > 0 && args[0] == "!" {
@@ -364,7 +364,7 @@ func cmdEventually(ts *testscript.TestScript, neg bool, args []string) {
 	}
 	try := map[string]func(*testscript.TestScript, []string) error{"exec": tryExec, "stdouts": tryStdouts, "ready": tryReady}[args[0]]
 	if try == nil {
-		ts.Fatalf("eventually knows exec, stdouts and ready, not %s", args[0])
+		ts.Fatalf("eventually supports only exec, stdouts and ready, not %s", args[0])
 	}
 	ts.Check(until(eventually, func() error {
 		err := try(ts, args[1:])
@@ -377,7 +377,7 @@ func cmdEventually(ts *testscript.TestScript, neg bool, args []string) {
 
 func tryExec(ts *testscript.TestScript, args []string) error { return ts.Exec(args[0], args[1:]...) }
 
-// tryStdouts REGEXP CMD...: it succeeds and prints what matches.
+// stdouts REGEXP CMD... checks that a command succeeds and that its output matches.
 func tryStdouts(ts *testscript.TestScript, args []string) error {
 	if err := ts.Exec(args[1], args[2:]...); err != nil {
 		return err
@@ -392,7 +392,7 @@ func tryStdouts(ts *testscript.TestScript, args []string) error {
 	return nil
 }
 
-// tryReady MEMBER [false]: what its node has reported.
+// ready MEMBER [false] checks the readiness that the member's node has reported.
 func tryReady(ts *testscript.TestScript, args []string) error {
 	want := "true"
 	if len(args) > 1 {
@@ -401,7 +401,7 @@ func tryReady(ts *testscript.TestScript, args []string) error {
 	return tryStdouts(ts, []string{"^" + want + "$", "supctl", "get", "m", args[0], "-o", "jsonpath={.status.ready}"})
 }
 
-// healthy N: so many members there are, and each is fully well: ready, and steady too.
+// healthy N waits until there are exactly N members and all are healthy, which means both ready and stable.
 func cmdHealthy(ts *testscript.TestScript, neg bool, args []string) {
 	want, err := strconv.Atoi(args[0])
 	ts.Check(err)
@@ -411,7 +411,7 @@ func cmdHealthy(ts *testscript.TestScript, neg bool, args []string) {
 			return err
 		}
 		if len(list) != want {
-			return fmt.Errorf("%d members, want %d", len(list), want)
+			return fmt.Errorf("got %d members, want %d", len(list), want)
 		}
 		for _, m := range list {
 			if !m.Status.Healthy {
@@ -435,7 +435,7 @@ func cmdNodeOf(ts *testscript.TestScript, neg bool, args []string) {
 	ts.Fatalf("no member of %s is on %s", args[1], args[2])
 }
 
-// listMembers asks the API of SUPCTL_ADDR.
+// listMembers lists the members through the API at SUPCTL_ADDR.
 func listMembers(ts *testscript.TestScript) ([]spec.Member, error) {
 	c, err := client.New(ts.Getenv("SUPCTL_ADDR"), client.Options{})
 	if err != nil {
@@ -446,7 +446,7 @@ func listMembers(ts *testscript.TestScript) ([]spec.Member, error) {
 	return list, err
 }
 
-// dirof VAR VOLUME: where its directory is, once its node has made it.
+// dirof VAR VOLUME waits until the volume's node has created its directory, and sets a variable to the path.
 func cmdDirOf(ts *testscript.TestScript, neg bool, args []string) {
 	show := []string{"supctl", "get", "vol", args[1], "-o", "jsonpath={.status.path}"}
 	ts.Check(until(eventually, func() error { return tryStdouts(ts, append([]string{"^/."}, show...)) }))
@@ -457,7 +457,7 @@ func cmdStdouts(ts *testscript.TestScript, neg bool, args []string) { ts.Check(t
 
 func cmdReady(ts *testscript.TestScript, neg bool, args []string) { ts.Check(tryReady(ts, args)) }
 
-// fill FILE...: puts the script's directory in place of @WORK@, that of the binaries in place of @BIN@.
+// fill FILE... replaces @WORK@ with the script's directory, and @BIN@ with the directory of the binaries.
 func cmdFill(ts *testscript.TestScript, neg bool, args []string) {
 	for _, f := range args {
 		s := strings.NewReplacer("@WORK@", ts.Getenv("WORK"), "@BIN@", ts.Getenv("BIN")).Replace(ts.ReadFile(f))
@@ -465,7 +465,7 @@ func cmdFill(ts *testscript.TestScript, neg bool, args []string) {
 	}
 }
 
-// exits STATUS CMD...: the exact exit status; stdout and stderr may be looked at after.
+// exits STATUS CMD... runs a command and checks its exact exit status. The script can then check stdout and stderr.
 func cmdExits(ts *testscript.TestScript, neg bool, args []string) {
 	want, err := strconv.Atoi(args[0])
 	ts.Check(err)
@@ -481,13 +481,13 @@ func cmdExits(ts *testscript.TestScript, neg bool, args []string) {
 	}
 }
 
-// capture VAR CMD...: what it prints, without the last newline, into a variable.
+// capture VAR CMD... sets a variable to a command's output, without the surrounding white space.
 func cmdCapture(ts *testscript.TestScript, neg bool, args []string) {
 	ts.Check(ts.Exec(args[1], args[2:]...))
 	ts.Setenv(args[0], strings.TrimSpace(ts.ReadFile("stdout")))
 }
 
-// leader VAR: the number of the node that leads, as the node of SUPCTL_ADDR knows it.
+// leader VAR sets a variable to the number of the leader's node, as the node at SUPCTL_ADDR reports it.
 func cmdLeader(ts *testscript.TestScript, neg bool, args []string) {
 	ts.Check(until(eventually, func() error {
 		c, err := client.New(ts.Getenv("SUPCTL_ADDR"), client.Options{})
@@ -500,14 +500,14 @@ func cmdLeader(ts *testscript.TestScript, neg bool, args []string) {
 			return err
 		}
 		if st.Leader == "" {
-			return errors.New("nobody leads")
+			return errors.New("the cluster has no leader")
 		}
 		ts.Setenv(args[0], strings.TrimPrefix(st.Leader, "node-"))
 		return nil
 	}))
 }
 
-// members lists "NAME PROCESS PID STARTTIME" of all members, by what the host says.
+// members returns a line "NAME PROCESS PID STARTTIME" for each process of each member. The start times come from the kernel.
 func members(ts *testscript.TestScript) (string, error) {
 	list, err := listMembers(ts)
 	if err != nil {
@@ -523,8 +523,8 @@ func members(ts *testscript.TestScript) (string, error) {
 	return strings.Join(out, "\n") + "\n", nil
 }
 
-// born is a process's start time as the kernel counts it, so that a pid used again
-// is seen; "dead" when there is none.
+// born returns a process's start time from the kernel, which reveals a reused PID. It returns "dead" if the process
+// has exited.
 func born(pid int) string {
 	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
 	if err != nil {
@@ -539,27 +539,27 @@ func born(pid int) string {
 
 func live(pid int) bool { return born(pid) != "dead" }
 
-// pids FILE notes which processes run.
+// pids FILE records the processes of all members in a file.
 func cmdPids(ts *testscript.TestScript, neg bool, args []string) {
 	s, err := members(ts)
 	ts.Check(err)
 	if strings.Contains(s, "dead") || len(s) < 2 {
-		ts.Fatalf("not all members run:\n%s", s)
+		ts.Fatalf("not all members are running:\n%s", s)
 	}
 	ts.Check(os.WriteFile(ts.MkAbs(args[0]), []byte(s), 0o644))
 }
 
-// samepids FILE: the very same processes run, now, as the host itself says.
+// samepids FILE [ARG] checks with the kernel that the processes that pids recorded are still running.
 func cmdSamePids(ts *testscript.TestScript, neg bool, args []string) {
 	for l := range strings.Lines(ts.ReadFile(args[0])) {
 		f := strings.Fields(l)
 		pid, err := strconv.Atoi(f[2])
 		ts.Check(err)
 		if got := born(pid); got != f[3] {
-			ts.Fatalf("%s (pid %d) was touched: start time %s, was %s", f[0], pid, got, f[3])
+			ts.Fatalf("%s (pid %d) was stopped or restarted: its start time is %s, want %s", f[0], pid, got, f[3])
 		}
 	}
-	if len(args) > 1 { // and supd says the same
+	if len(args) > 1 { // with a second argument, supd must also report the same processes
 		ts.Check(until(eventually, func() error {
 			s, err := members(ts)
 			if err == nil && s != ts.ReadFile(args[0]) {
@@ -576,13 +576,13 @@ func cmdKill9(ts *testscript.TestScript, neg bool, args []string) {
 	ts.Check(syscall.Kill(pid, syscall.SIGKILL))
 }
 
-// alive PID...
+// alive PID... checks that the processes are running or, with !, that they have exited.
 func cmdAlive(ts *testscript.TestScript, neg bool, args []string) {
 	for _, a := range args {
 		pid, err := strconv.Atoi(a)
 		ts.Check(err)
 		if live(pid) == neg {
-			ts.Fatalf("process %d lives: %v", pid, !neg)
+			ts.Fatalf("process %d: got running=%v, want %v", pid, neg, !neg)
 		}
 	}
 }
@@ -595,7 +595,7 @@ func readPID(file string) (int, error) {
 	return strconv.Atoi(strings.TrimSpace(string(b)))
 }
 
-// until asks again and again until there is no error, or the time is over.
+// until calls ask repeatedly until it succeeds or the timeout d has passed.
 func until(d time.Duration, ask func() error) error {
 	deadline := time.NewTimer(d)
 	defer deadline.Stop()

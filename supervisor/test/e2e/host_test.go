@@ -16,7 +16,7 @@ import (
 	"github.com/rogpeppe/go-internal/testscript"
 )
 
-// host is a machine of a script's own cluster: a daemon that supd dev knows nothing of.
+// host is a node that a script starts itself, without supd dev.
 type host struct {
 	name   string
 	dir    string
@@ -25,8 +25,8 @@ type host struct {
 
 func (h *host) file() string { return filepath.Join(h.dir, "supd.yaml") }
 
-// host NAME [KEY=VALUE...]: writes DIR/NAME/supd.yaml with addresses of its own, and sets
-// NAME_ADDR (for supctl) and NAME_API (for --join). Nothing is started.
+// host NAME [KEY=VALUE...] writes DIR/NAME/supd.yaml with free ports, but does not start the daemon. It sets
+// NAME_ADDR (for supctl) and NAME_API (for --join).
 func cmdHost(ts *testscript.TestScript, neg bool, args []string) {
 	w := worldOf(ts)
 	if neg || len(args) == 0 {
@@ -54,7 +54,7 @@ func cmdHost(ts *testscript.TestScript, neg bool, args []string) {
 	w.deferStop(ts)
 }
 
-// freeport VAR: a port of 127.0.0.1 that nobody has now, so that scripts beside each other don't meet on one.
+// freeport VAR sets a variable to a free port of 127.0.0.1, so that parallel scripts do not use the same port.
 func cmdFreePort(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) != 1 {
 		ts.Fatalf("usage: freeport VAR")
@@ -76,7 +76,7 @@ func (w *world) host(ts *testscript.TestScript, name string) *host {
 	return nil
 }
 
-// up NAME [ARGS...]: supd run with the host's configuration, and waits until it answers.
+// up NAME [ARGS...] starts supd run with the host's configuration, and waits until its socket accepts connections.
 func cmdUp(ts *testscript.TestScript, neg bool, args []string) {
 	w := worldOf(ts)
 	h := w.host(ts, args[0])
@@ -97,7 +97,7 @@ func cmdUp(ts *testscript.TestScript, neg bool, args []string) {
 	}))
 }
 
-// down NAME [-9]: ends a host's daemon; its keeper stays.
+// down NAME [-9] stops a host's daemon. Its keeper keeps running.
 func cmdDown(ts *testscript.TestScript, neg bool, args []string) {
 	h := worldOf(ts).host(ts, args[0])
 	sig := syscall.SIGTERM
@@ -107,16 +107,16 @@ func cmdDown(ts *testscript.TestScript, neg bool, args []string) {
 	ts.Check(h.end(sig))
 }
 
-// ended NAME: the host's daemon ends by itself.
+// ended NAME waits until the host's daemon exits without a signal.
 func cmdEnded(ts *testscript.TestScript, neg bool, args []string) {
 	h := worldOf(ts).host(ts, args[0])
 	ts.Check(until(eventually, func() error {
 		if live(h.daemon.Process.Pid) {
-			return fmt.Errorf("supd of %s is still there", h.name)
+			return fmt.Errorf("supd of %s is still running", h.name)
 		}
 		return nil
 	}))
-	_ = h.daemon.Wait() // how is told in its log
+	_ = h.daemon.Wait() // the daemon's log has the reason for its exit
 	h.daemon = nil
 }
 
@@ -125,7 +125,7 @@ func (h *host) end(sig syscall.Signal) error {
 		return nil
 	}
 	err := h.daemon.Process.Signal(sig)
-	_ = h.daemon.Wait() // how a daemon ended that may have been killed is not told
+	_ = h.daemon.Wait() // the exit status does not matter, because the daemon may have been killed
 	h.daemon = nil
 	if errors.Is(err, os.ErrProcessDone) {
 		return nil
@@ -133,7 +133,7 @@ func (h *host) end(sig syscall.Signal) error {
 	return err
 }
 
-// stopHosts ends daemons, then keepers with what they have.
+// stopHosts stops the daemons, and then the keepers and their members.
 func (w *world) stopHosts() error {
 	var errs []error
 	for _, h := range w.hosts {
@@ -145,7 +145,7 @@ func (w *world) stopHosts() error {
 		}
 		out, err := exec.Command(filepath.Join(w.bin, "supd-keeper"), "halt", "--dir", filepath.Join(h.dir, "keeper")).CombinedOutput()
 		if err != nil {
-			errs = append(errs, fmt.Errorf("members of %s not ended: %w: %s", h.name, err, out))
+			errs = append(errs, fmt.Errorf("cannot stop the members of %s: %w: %s", h.name, err, out))
 		}
 		pid, err := readPID(filepath.Join(h.dir, "keeper.pid"))
 		if err != nil {
@@ -154,7 +154,7 @@ func (w *world) stopHosts() error {
 		}
 		errs = append(errs, syscall.Kill(pid, syscall.SIGTERM), until(stopTimeout, func() error {
 			if live(pid) {
-				return fmt.Errorf("keeper of %s (pid %d) is still there", h.name, pid)
+				return fmt.Errorf("keeper of %s (pid %d) is still running", h.name, pid)
 			}
 			return nil
 		}))

@@ -20,12 +20,11 @@ const (
 	linearNodes   = 3
 	linearClients = 6
 	linearKills   = 5
-	linearWrites  = 40 // done before each kill
+	linearWrites  = 40 // the number of writes before each kill
 )
 
-// linearizable: several clients write one object through several nodes, each only if
-// it is as last read, while leaders are killed. What they see must be as if one
-// object had taken their requests one after the other.
+// linearizable lets several clients write one object through several nodes while leaders are killed. Each write is
+// conditional on the version that its client last read. The results must match some sequential order of the requests.
 func linearizable(t *testing.T, bin, root string) {
 	seed := rand.Uint64()
 	t.Logf("seed %d", seed)
@@ -87,7 +86,7 @@ func socket(w *world, node int) string {
 	return fmt.Sprintf("unix://%s/node-%d/supd.sock", w.dir, node+1)
 }
 
-// killLeader kills the leader, waits until another node leads, and brings it back.
+// killLeader kills the leader, waits until another node is the leader, and then restarts the killed daemon.
 func killLeader(ctx context.Context, w *world) error {
 	leader, err := findLeader(ctx, w, "")
 	if err != nil {
@@ -103,7 +102,7 @@ func killLeader(ctx context.Context, w *world) error {
 	}
 	for i, n := range w.nodes {
 		if n.Process.Pid == pid {
-			_ = n.Wait() // killed
+			_ = n.Wait() // the daemon was killed
 			w.nodes = append(w.nodes[:i], w.nodes[i+1:]...)
 			break
 		}
@@ -127,7 +126,7 @@ func killLeader(ctx context.Context, w *world) error {
 	})
 }
 
-// findLeader asks all nodes but one.
+// findLeader waits until a node reports a leader. It neither asks nor accepts the node named but.
 func findLeader(ctx context.Context, w *world, but string) (string, error) {
 	var leader string
 	err := until(eventually, func() error {
@@ -147,7 +146,7 @@ func findLeader(ctx context.Context, w *world, but string) (string, error) {
 				return nil
 			}
 		}
-		return errors.New("nobody leads")
+		return errors.New("the cluster has no leader")
 	})
 	return leader, err
 }

@@ -11,16 +11,16 @@ import (
 	"github.com/rogpeppe/go-internal/testscript"
 )
 
-// resolves DNS NAME [IP...]: what the server at host:port DNS answers, in any order;
-// no IP: there is no such name.
+// resolves DNS NAME [IP...] waits until the server at DNS (HOST:PORT) returns these addresses, in any order.
+// Without addresses, the name must not exist.
 func cmdResolves(ts *testscript.TestScript, neg bool, args []string) {
 	lookUp(ts, "resolves to", args, func(ctx context.Context, r *net.Resolver, name string) ([]string, error) {
 		return r.LookupHost(ctx, name)
 	})
 }
 
-// srv DNS NAME [PORT/TARGET...]: the SRV records that the server at host:port DNS has for the name, in any order; none: there is
-// no such name.
+// srv DNS NAME [PORT/TARGET...] waits until the server at DNS (HOST:PORT) returns these SRV records, in any order.
+// Without records, the name must not exist.
 func cmdSRV(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) < 2 {
 		ts.Fatalf("usage: srv DNS NAME [PORT/TARGET...]")
@@ -34,7 +34,7 @@ func cmdSRV(ts *testscript.TestScript, neg bool, args []string) {
 	})
 }
 
-// saysfirst DNS NAME [IP...]: as resolves, but its first answer must be that: before it may say no more than "ask again".
+// saysfirst DNS NAME [IP...] is like resolves, but the server's first answer must be correct. Only errors may precede it.
 func cmdSaysFirst(ts *testscript.TestScript, neg bool, args []string) {
 	want := slices.Sorted(slices.Values(args[2:]))
 	ts.Check(until(eventually, func() error {
@@ -42,13 +42,13 @@ func cmdSaysFirst(ts *testscript.TestScript, neg bool, args []string) {
 			return r.LookupHost(ctx, name)
 		})
 		if err == nil && !slices.Equal(got, want) {
-			ts.Fatalf("%s first says %v for %s, want %v", args[0], got, args[1], want)
+			ts.Fatalf("the first answer of %s is %v for %s, want %v", args[0], got, args[1], want)
 		}
 		return err
 	}))
 }
 
-// lookUp asks the server at args[0] for the name args[1] until it answers the rest.
+// lookUp queries the server at args[0] for the name args[1] until the answer equals the remaining arguments.
 func lookUp(ts *testscript.TestScript, verb string, args []string, ask func(context.Context, *net.Resolver, string) ([]string, error)) {
 	want := slices.Sorted(slices.Values(args[2:]))
 	ts.Check(until(eventually, func() error {
@@ -60,7 +60,7 @@ func lookUp(ts *testscript.TestScript, verb string, args []string, ask func(cont
 	}))
 }
 
-// askFor asks one server once; nothing and no error: there is no such name.
+// askFor queries one server once. It returns no results and no error if the name does not exist.
 func askFor(server, name string, ask func(context.Context, *net.Resolver, string) ([]string, error)) ([]string, error) {
 	r := &net.Resolver{PreferGo: true, Dial: func(ctx context.Context, network, _ string) (net.Conn, error) {
 		var d net.Dialer

@@ -11,7 +11,7 @@ import (
 	"supd/supervisor/test/labtest"
 )
 
-// labHost is the first host of a laboratory.
+// labHost is the first host of a lab.
 type labHost struct{ lab *labtest.Lab }
 
 var _ computer = (*labHost)(nil)
@@ -36,7 +36,7 @@ func (h *labHost) run(_ testing.TB, within time.Duration, script string) (string
 	ctx, cancel := context.WithTimeout(context.Background(), within)
 	defer cancel()
 	c := h.lab.Command(1, "bash", "-c", script)
-	stop := context.AfterFunc(ctx, func() { _ = c.Process.Kill() }) // its end is what Output waits for
+	stop := context.AfterFunc(ctx, func() { _ = c.Process.Kill() }) // Output returns when the process exits
 	defer stop()
 	out, err := c.Output()
 	var exit *exec.ExitError
@@ -52,10 +52,10 @@ func (h *labHost) tell(t testing.TB, script string) {
 	if err := c.Start(); err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { _ = c.Wait() }) // it may have ended with the host
+	t.Cleanup(func() { _ = c.Wait() }) // the command may have been killed when the host shut down
 }
 
-// off has lab.sh wait, which asks the host to switch itself off, too.
+// off waits through lab.sh, which also asks the host to power off.
 func (h *labHost) off(t testing.TB) {
 	t.Helper()
 	if err := h.lab.Do("off", "1"); err != nil {

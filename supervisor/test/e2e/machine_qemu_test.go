@@ -18,18 +18,19 @@ import (
 	"supd/supervisor/test/waittest"
 )
 
-// How long a machine that is emulated, on a host with other work, may take.
+// These timeouts allow for an emulated machine on a busy host.
 const (
 	vmBoot = 2 * waittest.Patience
 	vmWait = waittest.Patience
 )
 
-// qemu is a Debian in QEMU: its root file system is its memory's, anew at each boot; /var/lib/supd is a disk that stays.
+// qemu is a Debian machine in QEMU. Its root file system is in memory and is recreated at each boot. /var/lib/supd is a
+// persistent disk.
 type qemu struct {
-	t      testing.TB // the part of the test that has asked for something last
+	t      testing.TB // the subtest that last used the machine
 	dir    string
-	base   string   // where kernel and root file system are
-	layers []string // archives on top of the root file system, the later ones win
+	base   string   // the directory with the kernel and the root file system
+	layers []string // archives on top of the root file system, where later ones take precedence
 	boots  int
 	cmd    *exec.Cmd
 	ended  chan error
@@ -37,7 +38,7 @@ type qemu struct {
 	answer *bufio.Reader
 }
 
-// masked are the units of Debian that a machine for tests does without.
+// masked lists the units of Debian that the test machine does not need.
 var masked = strings.Fields(`systemd-udevd.service systemd-udev-trigger.service systemd-udevd-kernel.socket
 	systemd-udevd-control.socket getty.target getty-static.service serial-getty@.service apt-daily.timer
 	apt-daily-upgrade.timer dpkg-db-backup.timer e2scrub_all.timer e2scrub_reap.service fstrim.timer dbus.service dbus.socket
@@ -45,7 +46,7 @@ var masked = strings.Fields(`systemd-udevd.service systemd-udev-trigger.service 
 	systemd-update-utmp.service systemd-update-utmp-runlevel.service systemd-random-seed.service systemd-pcrphase.service
 	systemd-pcrphase-sysinit.service systemd-tmpfiles-clean.timer`)
 
-// needMachine skips where a virtual machine can't be.
+// needMachine skips the test if this host cannot run a virtual machine.
 func needMachine(t *testing.T) {
 	t.Helper()
 	waittest.Long(t)
@@ -60,7 +61,7 @@ func needMachine(t *testing.T) {
 	}
 }
 
-// newQEMU makes the disks and what goes on top of the base.
+// newQEMU creates the disks, and the layer that installs supd on top of the base image.
 func newQEMU(t *testing.T) *qemu {
 	t.Helper()
 	m := &qemu{t: t, dir: t.TempDir(), base: baseImage(t)}
@@ -75,7 +76,7 @@ func newQEMU(t *testing.T) *qemu {
 	return m
 }
 
-// baseImage is made once for each content of the script that makes it, and kept.
+// baseImage builds the base image and returns its directory. The image is cached until base.sh changes.
 func baseImage(t *testing.T) string {
 	t.Helper()
 	cache, err := os.UserCacheDir()
@@ -93,10 +94,10 @@ func baseImage(t *testing.T) string {
 		if errors.As(err, &exit) {
 			err = fmt.Errorf("%w: %s", err, exit.Stderr)
 		}
-		t.Fatalf("no image: %v", err)
+		t.Fatalf("cannot build the base image: %v", err)
 	}
 	if d := time.Since(began); d > 5*time.Second {
-		t.Logf("base image made in %s", d.Round(time.Second))
+		t.Logf("built the base image in %s", d.Round(time.Second))
 	}
 	return strings.TrimSpace(string(out))
 }
@@ -120,7 +121,7 @@ func (m *qemu) host(script string, args ...string) {
 	}
 }
 
-// layer puts a directory of the machine's on top of the root file system, from the next boot on.
+// layer adds a subdirectory of m.dir to the root file system, starting with the next boot.
 func (m *qemu) layer(dir string) {
 	m.t.Helper()
 	m.host(`cd "$1" && find . -print0 | cpio --quiet -0 -o -H newc -R 0:0 >"../$1.cpio"`, dir)
@@ -150,7 +151,7 @@ func (m *qemu) boot(t testing.TB) {
 	}
 	ended := make(chan error, 1)
 	cmd := m.cmd
-	go func() { ended <- cmd.Wait() }() // ends with QEMU, which off and cut wait for
+	go func() { ended <- cmd.Wait() }() // returns when QEMU exits, which off and cut wait for
 	m.ended = ended
 	for m.shell == nil {
 		c, err := net.Dial("unix", filepath.Join(m.dir, "shell.sock"))
@@ -161,20 +162,20 @@ func (m *qemu) boot(t testing.TB) {
 		select {
 		case err := <-ended:
 			ended <- err
-			m.t.Fatalf("QEMU ended: %v: %s", err, said.String())
+			m.t.Fatalf("QEMU exited: %v: %s", err, said.String())
 		case <-time.After(50 * time.Millisecond):
 		}
 		if time.Since(began) > vmWait {
-			m.t.Fatal("QEMU opens no socket")
+			m.t.Fatal("QEMU did not open the shell's socket in time")
 		}
 	}
 	for line := ""; !strings.Contains(line, "ready"); {
 		line = m.read(vmBoot)
 	}
-	m.t.Logf("boot %d: a shell after %s", m.boots, time.Since(began).Round(time.Second))
+	m.t.Logf("boot %d: the shell was ready after %s", m.boots, time.Since(began).Round(time.Second))
 }
 
-// read reads one line of the shell's.
+// read reads one line from the machine's shell.
 func (m *qemu) read(within time.Duration) string {
 	m.t.Helper()
 	if err := m.shell.SetReadDeadline(time.Now().Add(within)); err != nil {
@@ -182,19 +183,19 @@ func (m *qemu) read(within time.Duration) string {
 	}
 	line, err := m.answer.ReadString('\n')
 	if err != nil {
-		m.t.Fatalf("the machine does not answer within %s: %v", within, err)
+		m.t.Fatalf("the machine did not respond within %s: %v", within, err)
 	}
 	return strings.TrimSpace(line)
 }
 
-// run runs a script in the machine and gives its output and whether it succeeded.
+// run runs a script in the machine. It returns the output, and an error if the script failed.
 func (m *qemu) run(t testing.TB, d time.Duration, script string) (string, error) {
 	t.Helper()
 	m.tell(t, script)
 	status, rest, _ := strings.Cut(m.read(d), " ")
 	out, err := base64.StdEncoding.DecodeString(rest)
 	if err != nil {
-		m.t.Fatalf("the machine's answer to %q: %v", script, err)
+		m.t.Fatalf("cannot decode the machine's response to %q: %v", script, err)
 	}
 	if status != "0" {
 		return string(out), fmt.Errorf("exit status %s: %s", status, out)
@@ -202,16 +203,16 @@ func (m *qemu) run(t testing.TB, d time.Duration, script string) (string, error)
 	return string(out), nil
 }
 
-// tell has a script run in the machine, and doesn't wait.
+// tell starts a script in the machine without waiting for it.
 func (m *qemu) tell(t testing.TB, script string) {
 	m.t = t
 	t.Helper()
 	if _, err := fmt.Fprintf(m.shell, "%s\n", base64.StdEncoding.EncodeToString([]byte(script))); err != nil {
-		m.t.Fatalf("the machine takes no command: %v", err)
+		m.t.Fatalf("cannot send a command to the machine: %v", err)
 	}
 }
 
-// off waits until the machine has switched itself off.
+// off waits until the machine has powered off.
 func (m *qemu) off(t testing.TB) {
 	m.t = t
 	t.Helper()
@@ -223,12 +224,12 @@ func (m *qemu) off(t testing.TB) {
 			m.t.Fatalf("QEMU: %v", err)
 		}
 	case <-ctx.Done():
-		m.t.Fatal("the machine does not switch off")
+		m.t.Fatal("the machine did not power off in time")
 	}
 	m.gone()
 }
 
-// cut pulls the plug.
+// cut simulates a power cut by killing QEMU.
 func (m *qemu) cut(t testing.TB) {
 	m.t = t
 	if m.cmd == nil {

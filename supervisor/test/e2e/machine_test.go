@@ -11,20 +11,20 @@ import (
 	"supd/supervisor/test/waittest"
 )
 
-// machine is a Debian with systemd on which a test types commands.
+// machine is a Debian system with systemd on which a test runs commands.
 type machine struct {
-	t testing.TB // the part of the test that runs
+	t testing.TB // the current subtest
 	computer
 }
 
-// computer is what a machine is: emulated, or a host of the laboratory.
+// computer is the implementation of a machine: either QEMU or a lab host.
 type computer interface {
 	boot(t testing.TB)
-	// run runs a script as root and gives its output and whether it succeeded.
+	// run runs a script as root. It returns the output, and an error if the script failed.
 	run(t testing.TB, within time.Duration, script string) (string, error)
-	// tell has a script run, and doesn't wait.
+	// tell starts a script without waiting for it.
 	tell(t testing.TB, script string)
-	// off waits until the machine has switched itself off.
+	// off waits until the machine has powered off.
 	off(t testing.TB)
 }
 
@@ -37,12 +37,12 @@ func (m *machine) try(script string) (string, error) {
 	return m.run(m.t, waittest.Patience, script)
 }
 
-// do runs a script in the machine that must succeed.
+// do runs a script in the machine, and fails the test if the script fails.
 func (m *machine) do(script string) string {
 	m.t.Helper()
 	out, err := m.try(script)
 	if err != nil {
-		m.t.Fatalf("in the machine: %s: %v", script, err)
+		m.t.Fatalf("a script failed in the machine: %s: %v", script, err)
 	}
 	return strings.TrimSpace(out)
 }
@@ -56,7 +56,7 @@ func (m *machine) until(script string) string {
 // untilOutput runs a script in the machine until it succeeds with acceptable output.
 func (m *machine) untilOutput(script string, accept func(string) bool) string {
 	m.t.Helper()
-	tick := time.NewTicker(300 * time.Millisecond) // each look costs the machine
+	tick := time.NewTicker(300 * time.Millisecond) // frequent polling would slow the machine down
 	defer tick.Stop()
 	for deadline := time.Now().Add(waittest.Patience); ; <-tick.C {
 		out, err := m.try(script)
@@ -64,12 +64,12 @@ func (m *machine) untilOutput(script string, accept func(string) bool) string {
 			return strings.TrimSpace(out)
 		}
 		if time.Now().After(deadline) {
-			m.t.Fatalf("in the machine, in vain: %s: %v", script, cmp.Or(err, errors.New("unexpected output: "+out)))
+			m.t.Fatalf("a script did not succeed in the machine in time: %s: %v", script, cmp.Or(err, errors.New("unexpected output: "+out)))
 		}
 	}
 }
 
-// number is a script's output as a number.
+// number runs a script and parses its output as an integer.
 func (m *machine) number(script string) int {
 	m.t.Helper()
 	n, err := strconv.Atoi(m.do(script))

@@ -12,7 +12,7 @@ import (
 	"github.com/rogpeppe/go-internal/testscript"
 )
 
-// powercut K...: all that runs on these nodes is gone at once: daemons, keepers and members with volumes.
+// powercut K... kills the daemons, keepers and members with volumes of these nodes at the same time.
 func cmdPowerCut(ts *testscript.TestScript, neg bool, args []string) {
 	w := worldOf(ts)
 	if neg || len(args) == 0 {
@@ -39,8 +39,8 @@ func cmdPowerCut(ts *testscript.TestScript, neg bool, args []string) {
 				return err
 			}
 			for pid, cmdline := range procs {
-				_ = syscall.Kill(pid, syscall.SIGKILL) // it may be gone
-				left = fmt.Errorf("%d %s is still there", pid, cmdline)
+				_ = syscall.Kill(pid, syscall.SIGKILL) // the process may have exited
+				left = fmt.Errorf("%d %s is still running", pid, cmdline)
 			}
 		}
 		return left
@@ -49,13 +49,13 @@ func cmdPowerCut(ts *testscript.TestScript, neg bool, args []string) {
 		if live(n.Process.Pid) {
 			return false
 		}
-		_ = n.Wait() // killed
+		_ = n.Wait() // the daemon was killed
 		return true
 	})
 }
 
-// boot K...: the daemons of these nodes are started as after a boot: with a boot id of its own,
-// by which keepers know that no earlier process lives.
+// boot K... starts the daemons of these nodes as after a reboot. They get a new boot ID, from which keepers conclude
+// that no earlier process is running.
 func cmdBoot(ts *testscript.TestScript, neg bool, args []string) {
 	w := worldOf(ts)
 	if neg || len(args) == 0 {

@@ -19,8 +19,8 @@ import (
 	"supd/supervisor/keeper"
 )
 
-// cmdPty runs a command on a terminal of its own: pty STATUS TALK CMD... . The lines of TALK are "expect TEXT", "send TEXT"
-// (with Go's escapes) and "resize ROWS COLS". The terminal must be at the end as it was before.
+// pty STATUS TALK CMD... runs a command on a new terminal. The lines of the file TALK are "expect TEXT", "send TEXT"
+// (with Go's escapes) and "resize ROWS COLS". The command must restore the terminal's settings before it exits.
 func cmdPty(ts *testscript.TestScript, neg bool, args []string) {
 	want, err := strconv.Atoi(args[0])
 	ts.Check(err)
@@ -31,7 +31,7 @@ func cmdPty(ts *testscript.TestScript, neg bool, args []string) {
 	ts.Check(keeper.ResizeTerminal(master, 30, 100))
 	before, err := termios(slave)
 	ts.Check(err)
-	cmd := exec.Command(filepath.Join(worldOf(ts).bin, args[2]), args[3:]...) // one of ours
+	cmd := exec.Command(filepath.Join(worldOf(ts).bin, args[2]), args[3:]...) // the command must be one of the built programs
 	cmd.Env = append(os.Environ(), "TERM=vt220", "PATH="+ts.Getenv("PATH"), "SUPCTL_ADDR="+ts.Getenv("SUPCTL_ADDR"))
 	cmd.Env = append(cmd.Env, "KUBE_EDITOR="+ts.Getenv("KUBE_EDITOR"), "TMPDIR="+ts.Getenv("TMPDIR"))
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = slave, slave, slave
@@ -42,7 +42,7 @@ func cmdPty(ts *testscript.TestScript, neg bool, args []string) {
 	wg.Go(func() { s.read(master) })
 	talkErr := talk(master, s, ts.ReadFile(args[1]))
 	if talkErr != nil {
-		_ = cmd.Process.Kill() // its end is awaited below
+		_ = cmd.Process.Kill() // the Wait below collects its exit
 	}
 	err = cmd.Wait()
 	ts.Check(master.SetReadDeadline(time.Now()))
@@ -59,7 +59,7 @@ func cmdPty(ts *testscript.TestScript, neg bool, args []string) {
 	after, err := termios(slave)
 	ts.Check(err)
 	if *after != *before {
-		ts.Fatalf("the terminal was left as %+v, it was %+v", after, before)
+		ts.Fatalf("the terminal's settings are %+v, want the original %+v", after, before)
 	}
 }
 
@@ -94,7 +94,7 @@ func talk(master *os.File, s *screen, script string) error {
 	return nil
 }
 
-// screen is what was shown.
+// screen collects the output of a terminal.
 type screen struct {
 	mu    sync.Mutex // guards what follows
 	all   bytes.Buffer
@@ -108,7 +108,7 @@ func (s *screen) read(master *os.File) {
 		s.mu.Lock()
 		s.all.Write(buf[:n])
 		s.mu.Unlock()
-		if err != nil { // nobody has the terminal any more, or the deadline
+		if err != nil { // the terminal was closed, or the deadline has passed
 			return
 		}
 	}
@@ -120,7 +120,7 @@ func (s *screen) takeUpTo(text string) error {
 	rest := s.all.Bytes()[s.taken:]
 	i := bytes.Index(rest, []byte(text))
 	if i < 0 {
-		return fmt.Errorf("not in %q", rest)
+		return fmt.Errorf("the text is not in the output %q", rest)
 	}
 	s.taken += i + len(text)
 	return nil

@@ -14,8 +14,8 @@ import (
 	"supd/supervisor/test/manualtest"
 )
 
-// TestTour types the commands of the manual's tour, and of the README's first screen, one after the other into one shell. Each
-// must succeed, and what the page says of exit statuses must be so.
+// TestTour runs the commands of the manual's tour, and those of the README's first screen, in one shell per page. Each
+// command must succeed, and the exit statuses that the page shows must be correct.
 func TestTour(t *testing.T) {
 	if testing.Short() {
 		t.Skip("real daemons take a while: skipped by -short")
@@ -45,7 +45,7 @@ func typeAll(t *testing.T, bin, text string) {
 	}
 	script, statuses := tourScript(text)
 	cmd := exec.Command("bash", "-c", script)
-	if exec.Command("unshare", "--net", "ip", "link").Run() == nil { // as root supd dev changes the machine's network
+	if exec.Command("unshare", "--net", "ip", "link").Run() == nil { // as root, supd dev would change the host's network
 		cmd = exec.Command("unshare", "--net", "bash", "-c", "ip link set lo up\n"+script)
 	}
 	cmd.Dir = root
@@ -64,12 +64,12 @@ func typeAll(t *testing.T, bin, text string) {
 		}
 	}
 	if strings.Join(said, ", ") != strings.Join(statuses, ", ") {
-		t.Errorf("exit statuses are %v, the page has %v\n%s", said, statuses, &out)
+		t.Errorf("got the exit statuses %v, want the page's %v\n%s", said, statuses, &out)
 	}
 }
 
-// tourScript is a page's text as a script, and the exit statuses that it shows. Commands follow a "$ ", if any does. What runs in the
-// background writes to files; all ends with supd dev, as by Ctrl-C.
+// tourScript converts a page to a script, and returns the exit statuses that the page shows. If the page uses the prompt
+// "$ ", only lines with it are commands. Background commands write to files, and the script finally stops supd dev.
 func tourScript(text string) (script string, statuses []string) {
 	prompt := ""
 	if strings.Contains(text, "\n    $ ") {
@@ -88,7 +88,7 @@ trap 'kill -TERM $dev; wait $dev' EXIT
 			statuses = append(statuses, line)
 		}
 		command, isCommand := strings.CutPrefix(line, prompt)
-		if !isCode || !isCommand || strings.HasPrefix(command, "make build") { // which the test has done
+		if !isCode || !isCommand || strings.HasPrefix(command, "make build") { // the test has already built the programs
 			continue
 		}
 		fmt.Fprintf(&b, "typed %s\n", "'"+strings.ReplaceAll(command, "'", `'\''`)+"'")

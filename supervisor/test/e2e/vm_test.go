@@ -21,7 +21,7 @@ const (
 	data      = `$(echo /var/lib/supd/volumes/default/data-web-%d.*/data)`
 )
 
-// part is a part of a test of a machine. They build on each other.
+// part is one stage of a test of a machine. Each stage depends on the earlier ones.
 type part struct {
 	name string
 	run  func(*testing.T, *machine)
@@ -40,7 +40,7 @@ func (m *machine) through(t *testing.T, parts []part) {
 	}
 }
 
-// TestLabHostsUnits installs supd on a host as the manual says and does to it what happens to hosts.
+// TestLabHostsUnits installs supd on a host as the manual describes, and then kills, restarts and stops its units and the host.
 func TestLabHostsUnits(t *testing.T) {
 	waittest.Long(t)
 	m := &machine{computer: newLabHost(t)}
@@ -56,7 +56,7 @@ func TestLabHostsUnits(t *testing.T) {
 	})
 }
 
-// TestLabVM shows what takes a kernel of its own: project quotas, limits, and a disk whose power is cut.
+// TestLabVM tests the features that need their own kernel: project quotas, resource limits and recovery from a power cut.
 func TestLabVM(t *testing.T) {
 	needMachine(t)
 	q := newQEMU(t)
@@ -72,7 +72,7 @@ func TestLabVM(t *testing.T) {
 	})
 }
 
-// keepLogs keeps what the machine has printed, if anything went wrong.
+// keepLogs saves the machine's console output if the test has failed.
 func (m *qemu) keepLogs(t *testing.T) {
 	if !t.Failed() {
 		return
@@ -95,23 +95,23 @@ func (m *qemu) keepLogs(t *testing.T) {
 func install(t *testing.T, m *machine) {
 	m.boot()
 	for _, c := range manualtest.Commands(t, "../../../configs/docs/guides/install.md", "On a host") {
-		if c != "make install" { // which the laboratory has done
+		if c != "make install" { // the lab has already installed the programs
 			t.Log(c, "\n", m.do(c))
 		}
 	}
 	m.until(`supctl get nodes | grep -w Ready`)
 	if got := m.do(`stat -c %a:%G /run/supd/supd.sock`); got != "660:supd" {
-		t.Errorf("the socket is %s", got)
+		t.Errorf("the socket's mode and group are %s, want 660:supd", got)
 	}
 }
 
-// install starts supd without a network, which the emulated machine has none of.
+// install starts supd without supd init, because the emulated machine has no network.
 func (q *qemu) install(t *testing.T, m *machine) {
 	m.boot()
 	m.do(`systemd-sysusers && systemd-tmpfiles --create supd.conf && sed -i 's/^bootstrap_expect: 0$/bootstrap_expect: 1/' /etc/supd/supd.yaml &&
 		systemctl daemon-reload && systemctl enable --now supd-members supd-keeper supd`)
 	m.until(`supctl get nodes | grep -w Ready`)
-	// The root file system is new at each boot: what the installation has made is put there again.
+	// The root file system is recreated at each boot, so the files that the installation created become a layer.
 	tar, err := base64.StdEncoding.DecodeString(m.do(`tar -C / -c etc/group etc/gshadow etc/supd $(cd / && find etc/systemd/system -name 'supd*' -type l) | base64 -w0`))
 	if err != nil {
 		t.Fatal(err)
@@ -131,11 +131,11 @@ func checkUnits(t *testing.T, m *machine) {
 	t.Log(m.do(`systemd-analyze security --offline=yes /usr/local/lib/systemd/system/supd.service | tail -1`))
 	for _, u := range []string{"supd", "supd-keeper", "supd-members", "supd-names", "supd-cgroup"} {
 		if got := m.do(`systemctl show -P ActiveState ` + u); got != "active" {
-			t.Errorf("%s is %s", u, got)
+			t.Errorf("unit %s is %s, want active", u, got)
 		}
 	}
 	if _, err := m.try(`systemctl stop supd-cgroup`); err == nil {
-		t.Error("the members' cgroup can be stopped by hand")
+		t.Error("systemctl stop supd-cgroup succeeded, want a refusal")
 	}
 }
 
@@ -143,13 +143,13 @@ func startMembers(t *testing.T, m *machine) {
 	m.until(`supctl apply -f /vm/web.hcl --wait --timeout 300s`)
 	for _, pid := range strings.Fields(m.do(webPIDs)) {
 		if at := m.do(`sed -n 's/^0:://p' /proc/` + pid + `/cgroup`); !strings.HasPrefix("/sys/fs/cgroup"+at, delegated+"/") {
-			t.Errorf("process %s is in %s", pid, at)
+			t.Errorf("process %s is in the cgroup %s, want one below %s", pid, at, delegated)
 		}
 		if env := m.do(`tr '\0' '\n' </proc/` + pid + `/environ`); strings.Contains(env, "NOTIFY_SOCKET") || strings.Contains(env, "WATCHDOG") {
-			t.Errorf("a member inherits what systemd told the keeper:\n%s", env)
+			t.Errorf("a member inherited the variables that systemd sets for the keeper:\n%s", env)
 		}
 		if got := m.do(`cat /proc/` + pid + `/oom_score_adj`); got != "0" {
-			t.Errorf("a member's oom score is %s", got)
+			t.Errorf("a member's oom_score_adj is %s, want 0", got)
 		}
 	}
 }
@@ -158,7 +158,7 @@ func killDaemons(t *testing.T, m *machine) {
 	pids := m.do(webPIDs)
 	for _, c := range []struct {
 		name, unit, script string
-		same               bool // the unit's process stays
+		same               bool // the unit keeps its main process
 	}{
 		{"kill -9 supd", "supd", `systemctl kill -s KILL supd`, false},
 		{"kill -9 keeper", "supd-keeper", `systemctl kill -s KILL supd-keeper`, false},
@@ -179,13 +179,13 @@ func killDaemons(t *testing.T, m *machine) {
 			}
 			m.until(webReady)
 			if now := m.do(webPIDs); now != pids {
-				t.Errorf("members' processes were\n%s\nand are\n%s", pids, now)
+				t.Errorf("the members' PIDs are\n%s\nwant the earlier ones\n%s", now, pids)
 			}
 		})
 	}
 	m.t = t
 	if got := m.do(`wc -l < ` + fmt.Sprintf(data, 0) + `/epochs`); got != "1" {
-		t.Errorf("web-0 was started %s times", got)
+		t.Errorf("web-0 was started %s times, want 1", got)
 	}
 }
 
@@ -197,10 +197,10 @@ func stopDaemons(t *testing.T, m *machine) {
 			t.Errorf("systemctl stop supd supd-keeper has stopped process %s", pid)
 		}
 	}
-	m.do(`systemctl start supd`) // wants the keeper
+	m.do(`systemctl start supd`) // this also starts the keeper
 	m.until(webReady)
 	if now := m.do(webPIDs); now != pids {
-		t.Errorf("members' processes were\n%s\nand are\n%s", pids, now)
+		t.Errorf("the members' PIDs are\n%s\nwant the earlier ones\n%s", now, pids)
 	}
 }
 
@@ -208,7 +208,7 @@ func runLimits(t *testing.T, m *machine) {
 	m.until(`supctl apply -f /vm/hog.hcl`)
 	m.until(`supctl get member hog-0 -o yaml | grep OOMKilled`)
 	m.until(`supctl get sts hog || exit 0; supctl delete sts hog --wait --timeout 300s`)
-	// The tests' keepers each get a part of what was delegated, controllers and all.
+	// The keeper of each test gets its own cgroup below the delegated one, with all controllers enabled.
 	out, err := m.run(t, 4*waittest.Patience, `echo "+memory +cpu +pids +io" >`+delegated+`/cgroup.subtree_control && KEEPER_TEST_NEED_LIMITS=1 KEEPER_TEST_CGROUP_ROOT=`+delegated+` TMPDIR=/tmp /vm/keeper.test -test.v -test.parallel 1 -test.run '^TestLimits'`)
 	if err != nil {
 		t.Error(err)
@@ -220,7 +220,7 @@ func runLimits(t *testing.T, m *machine) {
 	}
 }
 
-// stops reads what members have noted of their latest stop: times in ns, in order.
+// stops reads the events that the members recorded during their latest stop. It returns them in order, with their times in nanoseconds.
 func stops(t *testing.T, m *machine) (order []string, at map[string]int) {
 	t.Helper()
 	at = map[string]int{}
@@ -228,7 +228,7 @@ func stops(t *testing.T, m *machine) (order []string, at map[string]int) {
 		for line := range strings.Lines(m.do(`tail -n 2 ` + fmt.Sprintf(data, i) + `/stops`)) {
 			f := strings.Fields(line)
 			if len(f) != 3 {
-				t.Fatalf("web-%d noted %q", i, line)
+				t.Fatalf("web-%d recorded %q, want three fields", i, line)
 			}
 			n, err := strconv.Atoi(f[2])
 			if err != nil {
@@ -242,16 +242,16 @@ func stops(t *testing.T, m *machine) (order []string, at map[string]int) {
 	return order, at
 }
 
-// checkStops asks that members stopped from the last to the first, and that the slow one had its time.
+// checkStops checks that the members stopped from the highest ordinal down, and that the slow member had enough time.
 func checkStops(t *testing.T, m *machine) {
 	t.Helper()
 	order, at := stops(t, m)
 	want := "term web-2, done web-2, term web-1, done web-1, term web-0, done web-0"
 	if got := strings.Join(order, ", "); got != want {
-		t.Errorf("members stopped like this: %s", got)
+		t.Errorf("the members stopped in the order %q, want %q", got, want)
 	}
 	if slow := at["done web-1"] - at["term web-1"]; slow < 5e9 {
-		t.Errorf("web-1 had %d ms to stop", slow/1e6)
+		t.Errorf("web-1 had %d ms to stop, want at least 5000", slow/1e6)
 	}
 }
 
@@ -259,7 +259,7 @@ func stopMembers(t *testing.T, m *machine) {
 	m.do(`systemctl stop supd-members`)
 	checkStops(t, m)
 	if got := m.do(`systemctl is-active supd supd-keeper || true`); got != "inactive\nactive" {
-		t.Errorf("supd and its keeper are %q", got)
+		t.Errorf("supd and its keeper are %q, want inactive and active", got)
 	}
 	m.do(`systemctl start supd`)
 	m.until(webReady)
@@ -275,12 +275,12 @@ func shutDown(t *testing.T, m *machine) {
 	m.comeBack(0, epoch)
 	m.until(webReady)
 	if now := m.do(`ls -d /var/lib/supd/volumes/default/*`); now != dirs {
-		t.Errorf("directories were\n%s\nand are\n%s", dirs, now)
+		t.Errorf("the volumes' directories are\n%s\nwant the earlier ones\n%s", now, dirs)
 	}
 }
 
-// comeBack waits until a member has started in a higher epoch. Until this node's agent has reported, what the cluster shows
-// is what was true before the boot.
+// comeBack waits until a member has started in a higher epoch. It reads the member's file, because the cluster shows the
+// state from before the boot until the node's agent has reported.
 func (m *machine) comeBack(ordinal, epoch int) {
 	m.t.Helper()
 	m.until(fmt.Sprintf(`[ "$(tail -n 1 `+data+`/epochs)" -gt %d ]`, ordinal, epoch))
@@ -298,7 +298,7 @@ func powerCut(t *testing.T, m *machine, cut func(testing.TB)) {
 		epochs[i] = m.number(`tail -n 1 ` + fmt.Sprintf(data, i) + `/epochs`)
 		synced[i] = m.number(`cat ` + fmt.Sprintf(data, i) + `/synced`)
 	}
-	// One more write is under way when the plug is pulled.
+	// One more write is in progress when the power is cut.
 	m.tell(fmt.Sprintf(put, writes))
 	cut(t)
 	m.boot()
@@ -312,16 +312,16 @@ func powerCut(t *testing.T, m *machine, cut func(testing.TB)) {
 		}
 	}
 	if now := m.do(`ls -d /var/lib/supd/volumes/default/*`); now != dirs {
-		t.Errorf("directories were\n%s\nand are\n%s", dirs, now)
+		t.Errorf("the volumes' directories are\n%s\nwant the earlier ones\n%s", now, dirs)
 	}
 	for i := range 3 {
 		if _, err := m.try(fmt.Sprintf(`[ "$(sed -n %dp `+data+`/numbers)" = %d ]`, synced[i], i, synced[i])); err != nil {
-			t.Errorf("web-%d has lost what it had synced, up to %d", i, synced[i])
+			t.Errorf("web-%d has lost data that it had synced, up to number %d", i, synced[i])
 		}
 	}
 }
 
-// killHolder kills the process that holds the members' cgroup: its unit is restarted, and only that.
+// killHolder kills the process that holds the members' cgroup. systemd must restart only that unit.
 func killHolder(t *testing.T, m *machine) {
 	pids := m.do(webPIDs)
 	m.do(`systemctl kill -s KILL --kill-who=main supd-cgroup`)
@@ -329,10 +329,10 @@ func killHolder(t *testing.T, m *machine) {
 	m.do(`systemctl restart supd`)
 	m.until(webReady)
 	if now := m.do(webPIDs); now != pids {
-		t.Errorf("members' processes were\n%s\nand are\n%s", pids, now)
+		t.Errorf("the members' PIDs are\n%s\nwant the earlier ones\n%s", now, pids)
 	}
 	if got := m.do(`systemctl is-active supd-keeper`); got != "active" {
-		t.Errorf("the keeper is %s", got)
+		t.Errorf("the keeper is %s, want active", got)
 	}
 	m.do(`systemctl stop supd-members`)
 	checkStops(t, m)

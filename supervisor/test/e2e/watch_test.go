@@ -21,19 +21,19 @@ import (
 	"supd/supervisor/spec"
 )
 
-// witness keeps every state of a set's members that a watch stream has shown: it misses nothing by looking too seldom, as
-// one that asks once a second does.
+// witness records every state of a set's members that a watch stream reports. Unlike polling, it misses no short-lived
+// state.
 type witness struct {
 	set string
 
 	mu     sync.Mutex      // guards what follows
-	ready  map[string]bool // by member, as it is now
-	states []string        // "ss-0=ready ss-1=not"; the newest last
-	least  int             // how few were ready, at the worst
+	ready  map[string]bool // the current readiness of each member
+	states []string        // such as "ss-0=ready ss-1=not", oldest first
+	least  int             // the lowest number of ready members so far
 	err    error
 }
 
-// follow SET: from now on every state of its members is seen. What was judged before is forgotten.
+// follow SET starts to record every state of a set's members. It discards any earlier recording.
 func cmdFollow(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) != 1 {
 		ts.Fatalf("usage: follow SET")
@@ -59,7 +59,7 @@ func cmdFollow(ts *testscript.TestScript, neg bool, args []string) {
 	worldOf(ts).witness = w
 }
 
-// see takes the stream's events in; those of one index are one state.
+// see reads the stream's events. All events with the same index form one state.
 func (w *witness) see(stream *client.Watcher) {
 	begun := false
 	var index uint64
@@ -93,7 +93,7 @@ func (w *witness) take(ev client.WatchEvent) {
 	w.ready[m.Metadata.Name] = m.Status.Ready
 }
 
-// judge notes the state that is complete now.
+// judge records the current state, which must be complete.
 func (w *witness) judge() {
 	var names []string
 	count := 0
@@ -115,7 +115,7 @@ func (w *witness) judge() {
 	}
 }
 
-// least N: of the followed set never fewer than N members were ready, and at the worst N. The set is at rest now.
+// least N checks that the lowest number of ready members in the followed set was exactly N. The set must have settled.
 func cmdLeast(ts *testscript.TestScript, neg bool, args []string) {
 	want, err := strconv.Atoi(args[0])
 	ts.Check(err)
@@ -123,7 +123,7 @@ func cmdLeast(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || w == nil {
 		ts.Fatalf("usage: follow SET, then least N")
 	}
-	ts.Check(until(eventually, func() error { // the stream has told all
+	ts.Check(until(eventually, func() error { // wait until the stream has caught up
 		list, err := listMembers(ts)
 		if err != nil {
 			return err
@@ -135,7 +135,7 @@ func cmdLeast(ts *testscript.TestScript, neg bool, args []string) {
 		}
 		for _, m := range list {
 			if got, ok := w.ready[m.Metadata.Name]; m.Spec.Set == w.set && (!ok || got != m.Status.Ready) {
-				return fmt.Errorf("the stream has not told of %s yet", m.Metadata.Name)
+				return fmt.Errorf("the stream has not reported the current state of %s yet", m.Metadata.Name)
 			}
 		}
 		return nil
@@ -148,12 +148,12 @@ func cmdLeast(ts *testscript.TestScript, neg bool, args []string) {
 		ts.Fatalf("the stream ended: %v", w.err)
 	}
 	if w.least != want {
-		ts.Fatalf("at the worst %d members were ready, want %d", w.least, want)
+		ts.Fatalf("the lowest number of ready members was %d, want %d", w.least, want)
 	}
 }
 
-// serves MEMBER PATH REGEXP: what the process itself answers there, on its port "http". HOST:PORT in place of the member: what
-// is listening there.
+// serves MEMBER PATH REGEXP waits until the member's response to PATH on its port "http" matches. HOST:PORT can take
+// the place of the member.
 func cmdServes(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) != 3 {
 		ts.Fatalf("usage: serves MEMBER PATH REGEXP")
@@ -194,7 +194,7 @@ func answers(addr, path string, re *regexp.Regexp) error {
 	return nil
 }
 
-// api METHOD PATH STATUS [FILE]: a request to the API as it is; its answer is stdout. FILE is the body.
+// api METHOD PATH STATUS [FILE] sends a raw request with the body in FILE, checks its status, and writes the response to stdout.
 func cmdAPI(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) < 3 {
 		ts.Fatalf("usage: api METHOD PATH STATUS [FILE]")

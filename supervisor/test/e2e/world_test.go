@@ -20,22 +20,22 @@ type worldKey struct{}
 
 // world is one script's cluster.
 type world struct {
-	errorf   func(format string, args ...any) // fails the script, at its end too
+	errorf   func(format string, args ...any) // fails the script, even during its cleanup
 	bin, dir string
 	dev      *exec.Cmd
 	devDone  chan error
 	nodes    []*exec.Cmd
 	hosts    []*host
 	deferred bool
-	boots    int      // of nodes that were cut off power
-	uid      uint32   // the user of supd; 0: that of the tests
-	witness  *witness // of the set that is followed
+	boots    int      // the number of simulated reboots
+	uid      uint32   // the user that runs supd, or 0 for the user of the tests
+	witness  *witness // records the set that the script follows
 }
 
 func worldOf(ts *testscript.TestScript) *world {
 	w, ok := ts.Value(worldKey{}).(*world)
 	if !ok {
-		ts.Fatalf("no world")
+		ts.Fatalf("the script has no cluster state")
 	}
 	return w
 }
@@ -98,7 +98,7 @@ func (w *world) log() string {
 	return string(b)
 }
 
-// stop ends the cluster as Ctrl-C does, and reports whether anything is left running.
+// stop stops the cluster as Ctrl-C does, and returns an error if any process is left running.
 func (w *world) stop() error {
 	var errs []error
 	if w.dev != nil {
@@ -111,7 +111,7 @@ func (w *world) stop() error {
 				errs = append(errs, fmt.Errorf("supd dev: %w\n%s", err, w.log()))
 			}
 		case <-time.After(stopTimeout):
-			errs = append(errs, fmt.Errorf("supd dev had not ended %s after SIGINT\n%s", stopTimeout, w.log()), w.dev.Process.Kill())
+			errs = append(errs, fmt.Errorf("supd dev had not exited %s after SIGINT\n%s", stopTimeout, w.log()), w.dev.Process.Kill())
 			<-w.devDone
 		}
 		w.dev = nil
@@ -120,18 +120,17 @@ func (w *world) stop() error {
 		if err := n.Process.Signal(syscall.SIGTERM); err != nil && !errors.Is(err, os.ErrProcessDone) {
 			errs = append(errs, err)
 		}
-		_ = n.Wait() // how a daemon ended that may have been killed is not told
+		_ = n.Wait() // the exit status does not matter, because the daemon may have been killed
 	}
 	w.nodes = nil
 	errs = append(errs, w.stopHosts())
 	if left := w.leftovers(); len(left) > 0 {
-		errs = append(errs, fmt.Errorf("still running after the end:\n%s", strings.Join(left, "\n")))
+		errs = append(errs, fmt.Errorf("these processes are still running after the shutdown:\n%s", strings.Join(left, "\n")))
 	}
 	return errors.Join(errs...)
 }
 
-// leftovers kills, by its pid, every process that still belongs to this cluster, and
-// names it.
+// leftovers kills every process that still belongs to this cluster, and returns their PIDs and command lines.
 func (w *world) leftovers() (left []string) {
 	procs, err := processesIn(w.dir)
 	if err != nil {
@@ -139,13 +138,13 @@ func (w *world) leftovers() (left []string) {
 	}
 	for pid, cmdline := range procs {
 		left = append(left, fmt.Sprintf("%d %s", pid, cmdline))
-		_ = syscall.Kill(pid, syscall.SIGKILL) // it may be gone
+		_ = syscall.Kill(pid, syscall.SIGKILL) // the process may have exited
 	}
 	return left
 }
 
-// processesIn are the command lines of all that belongs to a directory, by pid. Members have a variable
-// or argument that names it, or work in it.
+// processesIn returns the command lines of the processes that belong to a directory, by PID. A process belongs to it
+// if an argument, a volume variable or its working directory is below that directory.
 func processesIn(dir string) (map[int]string, error) {
 	procs, err := filepath.Glob("/proc/[0-9]*")
 	if err != nil {
@@ -156,10 +155,10 @@ func processesIn(dir string) (map[int]string, error) {
 		pid, _ := strconv.Atoi(filepath.Base(p))
 		cmdline, err := os.ReadFile(p + "/cmdline")
 		if err != nil || pid == os.Getpid() {
-			continue // gone meanwhile
+			continue // the process has exited, or is this test
 		}
-		environ, _ := os.ReadFile(p + "/environ") // not readable: not ours
-		cwd, _ := os.Readlink(p + "/cwd")         // some write their title over their environment
+		environ, _ := os.ReadFile(p + "/environ") // an unreadable process is not part of the cluster
+		cwd, _ := os.Readlink(p + "/cwd")         // some programs overwrite their environment with their title
 		mark := dir + "/"
 		if strings.Contains(string(cmdline), mark) || envHas(environ, mark) || strings.HasPrefix(cwd, mark) {
 			found[pid] = strings.ReplaceAll(string(cmdline), "\x00", " ")
@@ -168,7 +167,7 @@ func processesIn(dir string) (map[int]string, error) {
 	return found, nil
 }
 
-// envHas looks in what supd itself sets for members.
+// envHas reports whether one of the volume variables that supd sets for members contains mark.
 func envHas(environ []byte, mark string) bool {
 	for kv := range strings.SplitSeq(string(environ), "\x00") {
 		if strings.HasPrefix(kv, "SUP_VOLUME_") && strings.Contains(kv, mark) {
@@ -178,25 +177,25 @@ func envHas(environ []byte, mark string) bool {
 	return false
 }
 
-// deferStop ends all that runs when the script does.
+// deferStop stops all processes of the cluster when the script ends.
 func (w *world) deferStop(ts *testscript.TestScript) {
 	if w.deferred {
 		return
 	}
 	w.deferred = true
 	ts.Defer(func() {
-		for _, log := range w.logs() { // of daemons that were started by hand: the others are in supd dev's own
+		for _, log := range w.logs() {
 			ts.Logf("%s", log)
 		}
 		if err := w.stop(); err != nil {
-			w.errorf("at the end: %v", err)
+			w.errorf("cannot stop the cluster after the script: %v", err)
 		}
 	})
 }
 
-// logs are the ends of what daemons that were started by hand have written.
+// logs returns the last log lines of the daemons that the script started outside supd dev.
 func (w *world) logs() (out []string) {
-	files, _ := filepath.Glob(w.dir + "-node-*.log") // the pattern is well
+	files, _ := filepath.Glob(w.dir + "-node-*.log") // the pattern is valid
 	for _, f := range files {
 		b, err := os.ReadFile(f)
 		if err != nil {

@@ -1,5 +1,5 @@
-// Command teller is a member that speaks sd_notify: it says each line that it finds in DIR/tell, its first argument being
-// DIR, and removes the file. Meanwhile it pings three times per watchdog period, until it finds the line "silent".
+// Command teller is a member that uses sd_notify. Its argument is a directory DIR. It sends each line of the file DIR/tell
+// and then removes the file. It also pings three times per watchdog period, until the file contains the line "silent".
 package main
 
 import (
@@ -31,7 +31,7 @@ func run(dir string) error {
 		select {
 		case <-ping.C:
 			if !silent {
-				_ = tell("WATCHDOG=1") // nobody may be there to hear it
+				_ = tell("WATCHDOG=1") // the keeper may be down
 			}
 		case <-look.C:
 		}
@@ -45,7 +45,7 @@ func run(dir string) error {
 			if line == "silent\n" {
 				silent = true
 			} else if tell(strings.TrimSpace(line)) != nil {
-				said = false // a killed keeper's successor has no socket yet: all is said again
+				said = false // the successor of a killed keeper has no socket yet, so all lines are sent again
 			}
 		}
 		if !said {

@@ -1,10 +1,11 @@
-// Command webserver is the little web server of the scenarios of Kubernetes' own tests: it serves the files of a directory, so
-// that a member is broken by moving one away, says at /revision and /hostname who it is, and sends who asks for
-// /redirect?to=URL there.
+// Command webserver is a small web server for the scenarios of Kubernetes' own tests. It serves the files of a directory,
+// so a script can break a member by moving a file away. /revision and /hostname identify the member, and
+// /redirect?to=URL redirects to URL.
 //
 //	webserver -listen 127.0.0.1:8080 -dir DIR [-grpc 127.0.0.1:8081] [-revision NAME] [-exit STATUS]
 //
-// At -grpc is gRPC's health service: SERVING while there is a file healthz. At SIGTERM it ends with STATUS (0).
+// The gRPC health service at -grpc reports SERVING while DIR has a file named healthz. On SIGTERM, the server exits with
+// STATUS, which is 0 by default.
 package main
 
 import (
@@ -24,11 +25,11 @@ import (
 )
 
 func main() {
-	listen := flag.String("listen", "", "where to listen")
-	dir := flag.String("dir", "", "what to serve")
-	health := flag.String("grpc", "", "where gRPC's health service listens")
-	revision := flag.String("revision", "", "what /revision says")
-	exit := flag.Int("exit", 0, "the status to end with at SIGTERM")
+	listen := flag.String("listen", "", "address to listen on")
+	dir := flag.String("dir", "", "directory to serve")
+	health := flag.String("grpc", "", "address of the gRPC health service")
+	revision := flag.String("revision", "", "response to /revision")
+	exit := flag.Int("exit", 0, "exit status after SIGTERM")
 	flag.Parse()
 
 	term := make(chan os.Signal, 1)
@@ -43,7 +44,7 @@ func main() {
 	}
 	mux := http.NewServeMux()
 	mux.HandleFunc("/redirect", func(w http.ResponseWriter, r *http.Request) {
-		http.Redirect(w, r, r.FormValue("to"), http.StatusFound) //nolint:gosec // a test's server, which is told where to
+		http.Redirect(w, r, r.FormValue("to"), http.StatusFound) //nolint:gosec // the test chooses the target
 	})
 	mux.HandleFunc("/revision", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, *revision) })
 	mux.HandleFunc("/hostname", func(w http.ResponseWriter, _ *http.Request) {
