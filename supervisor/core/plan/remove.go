@@ -119,7 +119,7 @@ func (p *planner) remove(w *setPlan) {
 
 // acceptedAsLost reports whether a user has allowed a scale-down to continue although m is unhealthy.
 func acceptedAsLost(s *state.Set, m *state.Member) bool {
-	return slices.Contains(s.AcceptLost, m.Name())
+	return len(s.AcceptLost) > 0 && slices.Contains(s.AcceptLost, m.Name()) // Name allocates, and isQuiet asks for every member
 }
 
 // acceptsUnplaced reports whether a desired ordinal that is not assigned to a node is accepted as lost.
