@@ -47,9 +47,15 @@ func claimantKey(n *state.Node) string { return n.Name + " " + n.API }
 //   - wait: old has been silent for less than claimantWait.
 //   - neither: there is no evidence of a second host.
 func (r claimants) judge(old, n *state.Node, heard, now time.Time) (wait, cloned bool) {
-	if old == nil || old.ID != n.ID || old.Run == n.Run || (old.Boot == n.Boot && old.API == n.API) {
+	if old == nil || old.ID != n.ID {
 		return false, false
 	}
+	sameRun := old.Run == n.Run
+	sameHost := old.Boot == n.Boot && old.API == n.API
+	if sameRun || sameHost {
+		return false, false
+	}
+
 	c := r[claimantKey(n)]
 	if c == nil || c.node.Run != n.Run {
 		if len(r) >= maxClaimants {
@@ -58,9 +64,15 @@ func (r claimants) judge(old, n *state.Node, heard, now time.Time) (wait, cloned
 		c = &claimant{firstSeen: now}
 		r[claimantKey(n)] = c
 	}
-	c.node, c.asked, c.unconfirmed = *n, now, false
+	c.node = *n
+	c.asked = now
+	c.unconfirmed = false
+
 	if heard.After(c.firstSeen) {
-		c.proof, c.text = now, fmt.Sprintf("rejected a second host at %s that claims to be node %s. The node is already running at %s, so one host is a copy of the other", n.API, n.Name, old.API)
+		c.proof = now
+		c.text = fmt.Sprintf("rejected a second host at %s that claims to be node %s. The node is already running at %s, "+
+			"so one host is a copy of the other",
+			n.API, n.Name, old.API)
 		return false, true
 	}
 	return now.Sub(heard) < claimantWait, false
@@ -72,14 +84,22 @@ func (r claimants) admit(v *state.View, in state.Registration, heard, now time.T
 	if old == nil || old.ID != n.ID {
 		return nil // Apply decides
 	}
+
 	wait, cloned := r.judge(old, n, heard, now)
 	switch {
 	case cloned:
-		return &spec.Error{Code: spec.CodeRefused, Reason: state.NodeCopied, Message: fmt.Sprintf("node %s (ID %s) is already running on another host at %s. One data directory is a copy of the other", n.Name, n.ID, old.API)}
+		message := fmt.Sprintf("node %s (ID %s) is already running on another host at %s. One data directory is a copy of the other",
+			n.Name, n.ID, old.API)
+		return &spec.Error{Code: spec.CodeRefused, Reason: state.NodeCopied, Message: message}
 	case wait:
-		return stillHeard("node %s is registering after a reboot or from a new address, but it was active at %s moments ago. It will be admitted if no more heartbeats arrive from the previous supd instance", n.Name, old.API)
+		return stillHeard("node %s is registering after a reboot or from a new address, but it was active at %s moments ago. "+
+			"It will be admitted if no more heartbeats arrive from the previous supd instance",
+			n.Name, old.API)
 	case in.Starts.Lacks(old.LastStoreGeneration()):
-		return &spec.Error{Code: spec.CodeRefused, Reason: state.OldCopy, Message: fmt.Sprintf("the data directory of node %s (ID %s) is an outdated copy. The leader has a record of a later supd start on this node that is missing from this copy", n.Name, n.ID)}
+		message := fmt.Sprintf("the data directory of node %s (ID %s) is an outdated copy. "+
+			"The leader has a record of a later supd start on this node that is missing from this copy",
+			n.Name, n.ID)
+		return &spec.Error{Code: spec.CodeRefused, Reason: state.OldCopy, Message: message}
 	case !Elsewhere(old, n):
 		return nil
 	case selfContained(v, old, n):
@@ -88,7 +108,9 @@ func (r claimants) admit(v *state.View, in state.Registration, heard, now time.T
 		r[claimantKey(n)].unconfirmed = true
 		return &spec.Error{Code: spec.CodeRefused, Reason: spec.ReasonNodeMoved, Message: api.Move{Node: n.Name, From: old.API, To: n.API}.Advice()}
 	case old.State != spec.NodeLost && hasMembers(v, old):
-		return stillHeard("node %s has rebooted with a new address, but its members with onNodeLoss: Fence may still be running at %s. The node will be admitted when their lease expires", n.Name, old.API)
+		return stillHeard("node %s has rebooted with a new address, "+
+			"but its members with onNodeLoss: Fence may still be running at %s. The node will be admitted when their lease expires",
+			n.Name, old.API)
 	}
 	return nil
 }
@@ -154,7 +176,9 @@ func (r claimants) unconfirmed(v *state.View, heard func(node string) time.Time,
 	for _, key := range slices.Sorted(maps.Keys(r)) {
 		c := r[key]
 		old := v.Node(c.node.Name)
-		if c.unconfirmed && now.Sub(c.asked) < moveTTL && old != nil && old.ID == c.node.ID && Elsewhere(old, &c.node) && !heard(old.Name).After(c.firstSeen) {
+		pending := c.unconfirmed && now.Sub(c.asked) < moveTTL
+		stillMoved := old != nil && old.ID == c.node.ID && Elsewhere(old, &c.node)
+		if pending && stillMoved && !heard(old.Name).After(c.firstSeen) { // a later heartbeat proves a clone
 			out = append(out, c)
 		}
 	}

@@ -119,17 +119,22 @@ func (c *consents) next() (next time.Duration) {
 func (c *consents) answer(q plan.Ask, result Answer, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	x := c.of[q]
-	x.done, x.yes, x.until = true, result.Yes, x.asked.Add(result.Took+consentTTL)
+	x.done = true
+	x.yes = result.Yes
+	x.until = x.asked.Add(result.Took + consentTTL)
 	if !result.Yes {
 		x.until = time.Now().Add(askPause)
 	}
+
 	if err != nil {
 		s := c.silent[q]
 		if s.since.IsZero() {
 			s.since = x.asked
 		}
-		s.last, s.why = time.Now(), "has been unable to run the probe ("+err.Error()+")"
+		s.last = time.Now()
+		s.why = "has been unable to run the probe (" + err.Error() + ")"
 		if spec.CodeOf(err) == spec.CodeNoLeader || spec.CodeOf(err) == spec.CodeTimeout || errors.Is(err, context.DeadlineExceeded) {
 			s.why = "has not responded"
 		}
@@ -137,6 +142,7 @@ func (c *consents) answer(q plan.Ask, result Answer, err error) {
 	} else {
 		delete(c.silent, q)
 	}
+
 	close(c.new)
 	c.new = make(chan struct{})
 }

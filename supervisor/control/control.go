@@ -177,6 +177,7 @@ func (c *Control) Run(ctx context.Context) error {
 			}
 			continue
 		}
+
 		select {
 		case <-changed:
 		case <-ctx.Done():
@@ -197,22 +198,34 @@ var errDeposed = errors.New("this node is no longer the leader")
 func (c *Control) lead(ctx context.Context, number uint64) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error { return c.untilDeposed(ctx, number) })
 	c.pauses.resume()
 	g.Go(func() error { return c.pauses.run(ctx) })
 	g.Go(func() error {
+		// After the barrier, the View has every entry of the earlier terms.
 		if err := c.opts.Store.Barrier(ctx); err != nil {
 			return fmt.Errorf("the Raft barrier failed: %w", err)
 		}
 		if err := c.form(ctx); err != nil {
 			return err
 		}
-		t := &term{number: number, rounds: newRounds(), heard: make(chan struct{}, 1), states: newStates(), asked: newConsents(), doubts: map[string]api.Doubt{}, claimants: claimants{}}
+
+		t := &term{
+			number:    number,
+			rounds:    newRounds(),
+			heard:     make(chan struct{}, 1),
+			states:    newStates(),
+			asked:     newConsents(),
+			doubts:    map[string]api.Doubt{},
+			claimants: claimants{},
+		}
 		t.leases = newLeases(c.opts.Lease, c.opts.Staleness, time.Now())
 		if err := c.noteLease(ctx, t); err != nil {
 			return err
 		}
+
 		c.setTerm(t)
 		c.log.Info("leadership acquired", "term", number, "index", c.opts.Store.View().Index)
 		g.Go(func() error { return t.rounds.run(ctx, c.opts.Store.Verify) })
@@ -223,6 +236,7 @@ func (c *Control) lead(ctx context.Context, number uint64) error {
 		g.Go(func() error { return c.noteLeases(ctx, t) })
 		return nil
 	})
+
 	err := g.Wait()
 	c.setTerm(nil)
 	if errors.Is(err, errDeposed) || errors.Is(err, context.Canceled) {

@@ -22,6 +22,7 @@ func (l *leases) doubt(name string, now time.Time) (reason string, since time.Ti
 	default:
 		return "", time.Time{}
 	}
+
 	since = l.Began
 	if n != nil {
 		since = spec.Later(since, spec.Later(n.confirmed, n.joined))
@@ -81,11 +82,13 @@ func (c *Control) doubt(node string) (api.Doubt, bool) {
 	now, cluster := time.Now(), c.opts.Store.Now()
 	t.mu.Lock()
 	defer t.mu.Unlock()
+
 	reason, since := t.leases.doubt(node, now)
 	if reason == "" {
 		delete(t.doubts, node)
 		return api.Doubt{}, false
 	}
+
 	d, lasts := t.doubts[node]
 	if !lasts {
 		d = api.Doubt{Node: node, Since: cluster.Add(-now.Sub(since)).Round(0).UTC()}
@@ -96,6 +99,7 @@ func (c *Control) doubt(node string) (api.Doubt, bool) {
 	if n := c.opts.Store.View().Node(node); n != nil { // a new host does not inherit the silence of the one that it replaces
 		d.Since = spec.Later(d.Since, n.Created)
 	}
+
 	d.Reason = reason
 	t.doubts[node] = d
 	return d, true

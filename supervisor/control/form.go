@@ -30,13 +30,16 @@ type Formation struct {
 
 // Form decides the next step of a new node. committed is the ballot that it has committed to, or "".
 func Form(self string, expect int, committed string, peers []Peer) Formation {
-	var fresh []Server
-	others, foreign, pin := 0, 0, ""
+	var pin string
 	for _, p := range peers {
 		if p.ID == self {
 			pin = p.Pin
 		}
 	}
+
+	// Collect the possible founders, and count the nodes that are ignored.
+	var fresh []Server
+	others, foreign := 0, 0
 	agree := map[string]bool{}
 	for _, p := range peers {
 		switch {
@@ -54,6 +57,7 @@ func Form(self string, expect int, committed string, peers []Peer) Formation {
 			agree[p.ID] = p.ClusterID == committed && committed != ""
 		}
 	}
+
 	if expect <= 0 {
 		return Formation{Ballot: committed, Waits: "to join an existing cluster, because bootstrap_expect is not set"}
 	}
@@ -68,14 +72,18 @@ func Form(self string, expect int, committed string, peers []Peer) Formation {
 		}
 		return Formation{Ballot: committed, Waits: w}
 	}
+
+	// Commit to these founders, and then wait until all of them have committed to the same ones.
 	ballot := ballotOf(fresh, pin)
 	if committed == "" {
 		return Formation{Ballot: ballot, Waits: "for the other nodes to agree on the initial membership"}
 	}
 	if committed != ballot {
-		return Formation{Ballot: committed, Waits: "for the original founding nodes. This node has already agreed to form a cluster with a different group of nodes. " +
+		return Formation{Ballot: committed, Waits: "for the original founding nodes. " +
+			"This node has already agreed to form a cluster with a different group of nodes. " +
 			"Bring those nodes back, or empty the data directories of all nodes"}
 	}
+
 	for _, s := range fresh {
 		if !agree[s.ID] && s.ID != self {
 			return Formation{Ballot: committed, Waits: "for node " + s.ID + " to agree on the initial membership"}

@@ -33,6 +33,8 @@ func (c *Control) Heartbeat(ctx context.Context, h api.Heartbeat) (api.Heartbeat
 	if err := c.known(h); err != nil {
 		return none, err
 	}
+
+	// The heartbeat is recorded before the lease is granted, so the leader never counts from too early a time.
 	t.mu.Lock()
 	refusal := t.leases.hear(h, time.Now())
 	t.states.hear(h.Node, h.Digests, time.Now())
@@ -43,6 +45,8 @@ func (c *Control) Heartbeat(ctx context.Context, h api.Heartbeat) (api.Heartbeat
 	if n := c.opts.Store.View().Node(h.Node); n != nil && n.State != spec.NodeReady {
 		wake.Up(t.heard) // wake judge, which proposes that the node is ready
 	}
+
+	// A deposed leader must grant nothing, because its successor does not wait for that lease to end.
 	ctx, cancel := context.WithTimeout(ctx, 2*verifyTimeout)
 	defer cancel()
 	if err := t.rounds.verify(ctx); err != nil {
@@ -54,15 +58,29 @@ func (c *Control) Heartbeat(ctx context.Context, h api.Heartbeat) (api.Heartbeat
 	if !c.stillLeads(t.number) {
 		return none, notLeading(errDeposed.Error())
 	}
+
 	v := c.opts.Store.View()
 	if n := v.Node(h.Node); n == nil || n.State == spec.NodeLost {
 		return none, noLease(h.Node, "the node is marked Lost. It will get a lease as soon as it is marked Ready again")
 	}
+
 	t.mu.Lock()
 	seed := !h.Seed && t.leases.node(c.opts.Node).seed && v.MayHoldSecret(h.ID) && v.Cluster.Rotation == nil
-	check, length := t.states.checks[h.Node], t.leases.grant(h.Node, v, time.Now())
+	check := t.states.checks[h.Node]
+	length := t.leases.grant(h.Node, v, time.Now())
 	t.mu.Unlock()
-	return api.HeartbeatAnswer{Leader: c.opts.Node, Term: t.number, Index: v.Index, Lease: length, Seed: seed, State: check, Unreachable: t.asked.unreachable(time.Now()), Doubts: c.Doubts(), Moves: c.Moves()}, nil
+
+	return api.HeartbeatAnswer{
+		Leader:      c.opts.Node,
+		Term:        t.number,
+		Index:       v.Index,
+		Lease:       length,
+		Seed:        seed,
+		State:       check,
+		Unreachable: t.asked.unreachable(time.Now()),
+		Doubts:      c.Doubts(),
+		Moves:       c.Moves(),
+	}, nil
 }
 
 // known returns an error unless a heartbeat matches the node and the run recorded in the log.
@@ -71,6 +89,7 @@ func (c *Control) known(h api.Heartbeat) error {
 	if err := v.CheckEvicted(h.ID); err != nil {
 		return err
 	}
+
 	n, f := v.Node(h.Node), v.Cluster.Forgot(h.ID)
 	switch {
 	case f != nil:
@@ -81,9 +100,11 @@ func (c *Control) known(h api.Heartbeat) error {
 	case n == nil:
 		return &spec.Error{Code: spec.CodeNotFound, Reason: spec.ReasonNodeUnknown, Message: fmt.Sprintf("node %s has not registered", h.Node)}
 	case n.ID != h.ID:
-		return &spec.Error{Code: spec.CodeRefused, Reason: spec.ReasonNameTaken, Message: fmt.Sprintf("the node name %s belongs to node ID %s, not %s", h.Node, n.ID, h.ID)}
+		message := fmt.Sprintf("the node name %s belongs to node ID %s, not %s", h.Node, n.ID, h.ID)
+		return &spec.Error{Code: spec.CodeRefused, Reason: spec.ReasonNameTaken, Message: message}
 	case n.Run != h.Run:
-		return &spec.Error{Code: spec.CodeConflict, Reason: "RunUnknown", Message: fmt.Sprintf("node %s has not registered since supd last started", h.Node)}
+		message := fmt.Sprintf("node %s has not registered since supd last started", h.Node)
+		return &spec.Error{Code: spec.CodeConflict, Reason: "RunUnknown", Message: message}
 	}
 	return nil
 }
@@ -193,6 +214,7 @@ func (r *rounds) run(ctx context.Context, verify func(context.Context) error) er
 		r.next = nil
 		return now
 	}
+
 	var rested time.Time
 	for {
 		select {
@@ -208,6 +230,7 @@ func (r *rounds) run(ctx context.Context, verify func(context.Context) error) er
 			}
 			return nil
 		}
+
 		if now := take(); now != nil {
 			vctx, cancel := context.WithTimeout(ctx, verifyTimeout)
 			now.err = verify(vctx)

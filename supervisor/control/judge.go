@@ -13,6 +13,7 @@ import (
 func (c *Control) judge(ctx context.Context, t *term) error {
 	for {
 		viewChanged, responded := c.opts.Store.Changed(), c.raftResponses()
+		// A node stops getting leases under the same lock that decides it is Lost, so no heartbeat can slip in between.
 		t.mu.Lock()
 		verdicts, next := t.leases.judge(c.opts.Store.View(), time.Now(), responded)
 		for _, d := range verdicts {
@@ -21,11 +22,13 @@ func (c *Control) judge(ctx context.Context, t *term) error {
 			}
 		}
 		t.mu.Unlock()
+
 		for _, d := range verdicts {
 			if err := c.proposeVerdict(ctx, t, d); err != nil {
 				return err
 			}
 		}
+
 		wait := time.NewTimer(time.Hour)
 		if !next.IsZero() {
 			wait.Reset(time.Until(next))
@@ -50,15 +53,18 @@ func (c *Control) judge(ctx context.Context, t *term) error {
 func (c *Control) proposeVerdict(ctx context.Context, t *term, d verdict) error {
 	cmd := &state.SetNode{Name: d.Node, State: d.State, Reason: d.Reason, IfGeneration: d.Generation}
 	res, err := c.opts.Store.Propose(ctx, state.Entry{At: time.Now(), Who: planner, Cmd: cmd})
+
 	if err != nil && outcomeUnknown(err) {
 		// After a barrier in this term the entry is applied, or never will be.
 		if berr := c.opts.Store.Barrier(ctx); berr != nil {
 			return berr
 		}
 	}
+
 	t.mu.Lock()
 	t.leases.node(d.Node).losing = false
 	t.mu.Unlock()
+
 	switch {
 	case err != nil:
 		return err
@@ -72,7 +78,7 @@ func (c *Control) proposeVerdict(ctx context.Context, t *term, d verdict) error 
 	return nil
 }
 
-// raftResponses returns a function that tells when the node with an ID last responded to Raft. This node, and any that
+// raftResponses returns a function that reports when the node with an ID last responded to Raft. This node, and any that
 // is not a Raft server, counts as responding until it would become Suspect anyway. So do all nodes after this process was
 // paused, because it sent them nothing meanwhile.
 func (c *Control) raftResponses() func(id string) time.Time {

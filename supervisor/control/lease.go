@@ -67,6 +67,7 @@ func (l *leases) hear(h api.Heartbeat, now time.Time) (refusal string) {
 	if n.losing {
 		return "the node is being marked Lost"
 	}
+
 	if now.After(n.heard) {
 		n.heard = now
 	}
@@ -74,7 +75,11 @@ func (l *leases) hear(h api.Heartbeat, now time.Time) (refusal string) {
 		n.unsettledSince = now
 	}
 	n.run = h.Run
-	n.leaving, n.index, n.seed, n.unsettled, n.noKeeper = h.Leaving, h.Index, h.Seed, h.Unsettled, h.NoKeeper
+	n.leaving = h.Leaving
+	n.index = h.Index
+	n.seed = h.Seed
+	n.unsettled = h.Unsettled
+	n.noKeeper = h.NoKeeper
 	if !h.Unsettled && h.NoKeeper == 0 {
 		n.confirmed = n.heard
 	}
@@ -164,15 +169,17 @@ func (l *leases) judge(v *state.View, now time.Time, responded func(id string) t
 			next = t
 		}
 	}
+
 	for n := range v.Nodes() {
 		nl := l.node(n.Name)
-		if l.judged && nl.id != n.ID {
+		if l.judged && nl.id != n.ID { // a new node's silence counts from when it joined
 			nl.joined = now
 		}
 		nl.id = n.ID
 		if nl.losing {
 			continue
 		}
+
 		setState := func(to, reason string) {
 			out = append(out, verdict{Node: n.Name, State: to, Reason: reason, Generation: n.Generation})
 		}
@@ -185,13 +192,15 @@ func (l *leases) judge(v *state.View, now time.Time, responded func(id string) t
 		case n.State == spec.NodeReady && !now.Before(suspect):
 			setState(spec.NodeSuspect, suspicion(nl.leaving, now.Sub(responded(n.ID)) >= lease.UnresponsiveAfter, quiet))
 		case n.State == spec.NodeSuspect && !now.Before(l.lostAt(n.Name, v)):
-			setState(spec.NodeLost, fmt.Sprintf("no heartbeat for %s, which exceeds the longest lease (%s) plus a safety margin", quiet, l.Longest(v.Cluster.Lease.D())))
+			setState(spec.NodeLost, fmt.Sprintf("no heartbeat for %s, which exceeds the longest lease (%s) plus a safety margin",
+				quiet, l.Longest(v.Cluster.Lease.D())))
 		case n.State == spec.NodeReady:
 			soon(suspect)
 		case n.State == spec.NodeSuspect:
 			soon(l.lostAt(n.Name, v))
 		}
 	}
+
 	l.judged = true
 	return out, next
 }

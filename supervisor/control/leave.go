@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"supd/raftstore/state"
-	"supd/supervisor/api"
 	"supd/supervisor/core/lease"
 	"supd/supervisor/spec"
 )
@@ -51,7 +50,7 @@ func (t *term) refuseForQuorum(message string) error {
 	began := t.leases.Began
 	t.mu.Unlock()
 	if time.Since(began) < lease.SuspectAfter {
-		return &spec.Error{Code: spec.CodeNoLeader, Reason: api.ReasonNoLeader, Message: "the leader was just elected and has not heard from all voters yet. Try again"}
+		return notLeading("the leader was just elected and has not heard from all voters yet. Try again")
 	}
 	return &spec.Error{Code: spec.CodeRefused, Reason: "QuorumLost", Message: message}
 }
@@ -87,6 +86,7 @@ func mayLeave(servers []Standing, id string) string {
 			}
 		}
 	}
+
 	switch {
 	case others == 0:
 		return "it is the last node that can vote, so removing it would destroy the cluster"
@@ -104,6 +104,7 @@ func (c *Control) Yield(ctx context.Context) error {
 	if t == nil {
 		return notLeading(notLeader)
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
 	e := newElectorate(c.standings(t, c.opts.Store.View(), c.opts.Store.Servers(), time.Now()))
@@ -115,6 +116,7 @@ func (c *Control) Yield(ctx context.Context) error {
 			return err
 		}
 	}
+
 	for {
 		changed := c.opts.Store.LeaderChanged()
 		if !c.stillLeads(t.number) {

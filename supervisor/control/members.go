@@ -38,16 +38,20 @@ const (
 func (c *Control) members(ctx context.Context, t *term) error {
 	tick := time.NewTicker(membersEvery)
 	defer tick.Stop()
+
 	warned := map[string]bool{}
 	for {
 		gossipChanged := c.opts.Peers.Changed()
-		servers, peers, v := c.opts.Store.Servers(), c.opts.Peers.Peers(), c.opts.Store.View()
+		servers := c.opts.Store.Servers()
+		peers := c.opts.Peers.Peers()
+		v := c.opts.Store.View()
 		for _, p := range peers {
 			if why := mayNotJoin(v, c.opts.Machine, p); why != "" && !isServer(servers, p.ID) && !warned[p.ID+why] {
 				warned[p.ID+why] = true
 				c.log.Warn("node not admitted to the cluster", "peer", p.Name, "id", p.ID, "reason", why)
 			}
 		}
+
 		standings := c.standings(t, v, servers, time.Now())
 		next, ok := membership(v, c.opts.Machine, servers, peers, standings)
 		if c.mustYield(standings) {
@@ -61,6 +65,7 @@ func (c *Control) members(ctx context.Context, t *term) error {
 				continue
 			}
 		}
+
 		select {
 		case <-gossipChanged:
 			if !retry.Pause(ctx, 20*time.Millisecond) { // coalesce bursts of gossip changes
@@ -77,6 +82,7 @@ func (c *Control) members(ctx context.Context, t *term) error {
 func (c *Control) standings(t *term, v *state.View, servers []Server, now time.Time) []Standing {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+
 	out := make([]Standing, len(servers))
 	for i, s := range servers {
 		st := Standing{Server: s, Self: s.ID == c.opts.ID}
@@ -100,6 +106,7 @@ func (c *Control) standings(t *term, v *state.View, servers []Server, now time.T
 func (c *Control) change(ctx context.Context, ch change) error {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
+
 	id := ServerID(ch.ID, ch.Store)
 	if ch.Do != doAdd {
 		for _, s := range c.opts.Store.Servers() {
@@ -108,6 +115,7 @@ func (c *Control) change(ctx context.Context, ch change) error {
 			}
 		}
 	}
+
 	switch {
 	case ch.Do == doDemote:
 		return c.opts.Store.Demote(ctx, id)
@@ -126,12 +134,16 @@ func membership(v *state.View, machine string, servers []Server, peers []Peer, s
 	if s, ok := replacedStore(servers, peers); ok {
 		return change{Do: doRemove, ID: s.ID}, true
 	}
+
+	// Add a node that gossip has discovered.
 	for _, p := range peers {
-		if p.Alive && p.ID != "" && p.Raft != "" && mayNotJoin(v, machine, p) == "" &&
-			!isServer(servers, p.ID) && !claimed(servers, peers, p) {
+		reachable := p.Alive && p.ID != "" && p.Raft != ""
+		if reachable && mayNotJoin(v, machine, p) == "" && !isServer(servers, p.ID) && !claimed(servers, peers, p) {
 			return freeAddressFirst(servers, change{Do: doAdd, ID: p.ID, Store: p.Store, Addr: p.Raft}), true
 		}
 	}
+
+	// Follow a server to its new address.
 	for _, p := range peers {
 		if !p.Alive || p.Raft == "" || claimed(servers, peers, p) {
 			continue
@@ -142,6 +154,7 @@ func membership(v *state.View, machine string, servers []Server, peers []Peer, s
 			}
 		}
 	}
+
 	for _, s := range standings {
 		if neverRegisters(v, machine, s, peers) {
 			return change{Do: doRemove, ID: s.ID}, true
@@ -214,6 +227,7 @@ func mayNotJoin(v *state.View, machine string, p Peer) string {
 	case v.Cluster.Plan == spec.PlanLoopback && p.Machine != machine:
 		return "the node is on another host, but this cluster assigns loopback addresses to its members"
 	}
+
 	if err := v.Cluster.CheckHostIP(p.Name, p.HostIP); err != nil {
 		return err.Message
 	}

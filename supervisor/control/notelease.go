@@ -36,9 +36,14 @@ func (c *Control) noteLease(ctx context.Context, t *term) error {
 	t.mu.Lock()
 	length, from := t.leases.Note(v.Cluster.Lease.D())
 	t.mu.Unlock()
-	if length == 0 || (time.Now().Before(from) && hasNodes(v)) || !v.Knows(&state.NoteLease{}) {
+	if length == 0 {
 		return nil
 	}
+	longerLeaseMayRun := time.Now().Before(from) && hasNodes(v)
+	if longerLeaseMayRun || !v.Knows(&state.NoteLease{}) {
+		return nil
+	}
+
 	cmd := &state.NoteLease{Lease: spec.Duration(length), IfLease: v.Cluster.Lease}
 	res, err := c.opts.Store.Propose(ctx, state.Entry{At: time.Now(), Who: planner, Cmd: cmd})
 	if err == nil && res.Err != nil {
@@ -50,6 +55,7 @@ func (c *Control) noteLease(ctx context.Context, t *term) error {
 	if err != nil {
 		return fmt.Errorf("cannot record the maximum lease length of %s: %w", length, err)
 	}
+
 	c.log.Info("recorded the maximum lease length", "lease", length, "before", v.Cluster.Lease.D())
 	return nil
 }

@@ -26,6 +26,7 @@ func (c *Control) plan(ctx context.Context, g *errgroup.Group, asked *consents) 
 	held := backoffs{}
 	var memory plan.Memory
 	since := c.opts.Store.Now()
+
 	for {
 		changed, answered := c.opts.Store.Changed(), asked.changed()
 		silent := c.silentNodes() // read before planning, so that planAgain sees every later change
@@ -34,9 +35,17 @@ func (c *Control) plan(ctx context.Context, g *errgroup.Group, asked *consents) 
 			since = now
 		}
 		p := memory.Make(v, now, plan.Facts{
-			Silent: c.Silent, Unsettled: c.Unsettled, Unconfirmed: c.Unconfirmed, UID: c.opts.UID, Since: since, MayStop: asked.lookup, Unreachable: asked.whyUnreachable,
-			Impaired: c.impaired, TrashKeep: c.opts.TrashKeep,
+			Silent:      c.Silent,
+			Unsettled:   c.Unsettled,
+			Unconfirmed: c.Unconfirmed,
+			Impaired:    c.impaired,
+			UID:         c.opts.UID,
+			Since:       since,
+			MayStop:     asked.lookup,
+			Unreachable: asked.whyUnreachable,
+			TrashKeep:   c.opts.TrashKeep,
 		})
+
 		for _, q := range asked.due(p.Asks) {
 			g.Go(func() error { c.ask(ctx, asked, q); return nil })
 		}
@@ -47,6 +56,7 @@ func (c *Control) plan(ctx context.Context, g *errgroup.Group, asked *consents) 
 			}
 			continue
 		}
+
 		next = spec.Earlier(next, p.Next)
 		if d := asked.next(); d > 0 {
 			next = spec.Earlier(next, now.Add(d))
@@ -72,6 +82,7 @@ func (c *Control) planAgain(ctx context.Context, changed, answered <-chan struct
 		defer timer.Stop()
 		due = timer.C
 	}
+
 	for {
 		select {
 		case <-changed:
@@ -90,6 +101,7 @@ func (c *Control) planAgain(ctx context.Context, changed, answered <-chan struct
 	}
 }
 
+// silentNodes returns a summary of the nodes that are in doubt. Its only use is to detect a change.
 func (c *Control) silentNodes() string {
 	var out string
 	for n := range c.opts.Store.View().Nodes() {

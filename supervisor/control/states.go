@@ -56,6 +56,7 @@ func (s *states) check(known func(node string) bool, now time.Time) (found []*sp
 	maps.DeleteFunc(s.digests, func(node string, _ []spec.Digest) bool { return gone(node) })
 	before := maps.Clone(s.checks)
 	maps.DeleteFunc(s.checks, func(node string, _ spec.StateCheck) bool { return gone(node) })
+
 	reported := map[position]bool{}
 	for _, list := range s.digests {
 		for _, d := range list {
@@ -63,6 +64,7 @@ func (s *states) check(known func(node string) bool, now time.Time) (found []*sp
 		}
 	}
 	maps.DeleteFunc(s.first, func(p position, _ time.Time) bool { return !reported[p] })
+
 	s.checks = compareStates(s.checks, s.digests, func(p position) bool { return now.Sub(s.first[p]) >= digestWait })
 	was, is := differences(before), differences(s.checks)
 	for _, d := range is {
@@ -96,6 +98,7 @@ func compareStates(before map[string]spec.StateCheck, digests map[string][]spec.
 			at[p][node] = d
 		}
 	}
+
 	out := maps.Clone(before)
 	if out == nil {
 		out = map[string]spec.StateCheck{}
@@ -161,6 +164,7 @@ func note(checks map[string]spec.StateCheck, p position, have map[string]spec.Di
 	slices.Sort(d.Nodes)
 	slices.Sort(d.Parts)
 	d.Parts = slices.Compact(d.Parts)
+
 	for node := range have {
 		was := checks[node]
 		if p.index < was.Index {
@@ -188,10 +192,12 @@ func (c *Control) compare(ctx context.Context, t *term) error {
 		case <-ctx.Done():
 			return ctx.Err()
 		}
+
 		v := c.opts.Store.View()
 		t.mu.Lock()
 		found, healed := t.states.check(func(node string) bool { return v.Node(node) != nil }, time.Now())
 		t.mu.Unlock()
+
 		for _, d := range found {
 			if len(d.Majority) > 0 {
 				c.log.Error("replicated state differs from the majority", "nodes", d.Nodes, "majority", d.Majority, "index", d.Index, "parts", d.Parts)

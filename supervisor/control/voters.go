@@ -62,6 +62,7 @@ func newElectorate(servers []Standing) electorate {
 	slices.SortFunc(servers, func(a, b Standing) int { return cmp.Compare(a.ID, b.ID) })
 	e := electorate{allAlive: true}
 	lasting := 0
+
 	for i := range servers {
 		s := &servers[i]
 		if s.Worker && !s.Voter && !s.Gone {
@@ -72,10 +73,12 @@ func newElectorate(servers []Standing) electorate {
 			lasting++
 		}
 		e.allAlive = e.allAlive && s.Alive && !lost
+
 		switch {
 		case s.Voter:
 			e.voters = append(e.voters, *s)
-			if lost && !s.Self && (e.dead == nil || (s.Gone && !e.dead.Gone)) {
+			moreUrgent := e.dead == nil || (s.Gone && !e.dead.Gone) // a voter that is gone goes before one that is dead
+			if lost && !s.Self && moreUrgent {
 				e.dead = s
 			}
 			e.goneSelf = e.goneSelf || (s.Self && s.Gone)
@@ -88,6 +91,7 @@ func newElectorate(servers []Standing) electorate {
 			e.later = true
 		}
 	}
+
 	e.want = VoterCount(lasting)
 	return e
 }
@@ -101,18 +105,20 @@ func (e electorate) next() (change, bool) {
 		return change{Do: doRemove, ID: e.goneServer.ID}, true
 	case e.goneSelf && n > 1:
 		return change{Do: doTransfer}, true
-	case even && e.dead != nil, e.dead != nil && e.dead.Gone && len(e.fit) == 0:
+	case even && e.dead != nil: // the usual second step of a replacement
 		return e.dismiss(), true
-	case even && n < e.want && len(e.fit) > 0:
+	case e.dead != nil && e.dead.Gone && len(e.fit) == 0: // it will never return, and no server can replace it
+		return e.dismiss(), true
+	case even && n < e.want && len(e.fit) > 0: // the second step of growing by two
 		return promote(e.best()), true
 	case even && n < e.want && e.later:
 		return change{}, false // it will be fit soon
-	case even && n > 0, n > MaxVoters:
+	case even && n > 0, n > MaxVoters: // one voter too many
 		worst, ok := e.worst(e.voters)
 		return change{Do: doDemote, ID: worst.ID}, ok
-	case e.dead != nil && len(e.fit) > 0:
+	case e.dead != nil && len(e.fit) > 0: // the first step of a replacement
 		return promote(e.best()), true
-	case n+2 <= e.want && len(e.fit) > 1:
+	case n+2 <= e.want && len(e.fit) > 1: // the first step of growing by two
 		return promote(e.best()), true
 	case n == e.want && e.allAlive:
 		return e.spreadBetter()

@@ -10,11 +10,16 @@ import (
 // BackupsRequested returns the backups that the log expects the member to be running. nodeRun identifies this start of
 // supd, so a run that an earlier start may have begun is never repeated.
 func (p Part) BackupsRequested(nodeRun string) (out []state.Backup) {
-	if p.Member == nil || p.Member.Desired != state.DesiredRun || p.Set == nil || p.Template == nil || p.Newest == nil {
+	if p.Member == nil || p.Member.Desired != state.DesiredRun {
 		return nil
 	}
+	if p.Set == nil || p.Template == nil || p.Newest == nil {
+		return nil
+	}
+
 	for _, r := range p.Set.Backups {
-		if b, ok := p.Newest.Backup(r.Name); ok && r.Running != nil && r.Running.On(p.Member) && r.Running.NodeRun == nodeRun {
+		requestedHere := r.Running != nil && r.Running.On(p.Member) && r.Running.NodeRun == nodeRun
+		if b, defined := p.Newest.Backup(r.Name); defined && requestedHere {
 			out = append(out, state.Backup{BackupRecord: r, Definition: b})
 		}
 	}

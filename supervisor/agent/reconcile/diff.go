@@ -131,22 +131,27 @@ const StopRetryDelay = 5 * time.Second
 
 // Diff returns the next steps for a member, in order. It returns none if the member is as it should be, or has to wait.
 func Diff(p Part, f Facts) []Step {
-	m := p.Member
-	switch {
-	case !f.Fresh:
+	if !f.Fresh {
 		return nil
-	case Orphan(p.Cluster, m, f.Records, f.Disowned) != 0:
-		epoch := Orphan(p.Cluster, m, f.Records, f.Disowned)
+	}
+
+	// A process from a lost part of the log keeps running until the log has adopted or rejected it.
+	m := p.Member
+	if epoch := Orphan(p.Cluster, m, f.Records, f.Disowned); epoch != 0 {
 		if f.Orphan == epoch || retryLater(f) {
-			return nil // wait for the log to adopt or reject it
+			return nil
 		}
 		return []Step{{Do: DoReportOrphan, Epoch: epoch}}
-	case m == nil:
+	}
+
+	if m == nil {
 		if len(f.Records) == 0 && f.HasRunDir {
 			return []Step{{Do: DoClean}}
 		}
 		return end(p, f, f.Records, "not assigned to this node")
 	}
+
+	// Processes of another epoch are dealt with before the member's own.
 	if m.Epoch == 0 {
 		// The member was never started, so any process is left over from an earlier member with the same name.
 		return end(p, f, f.Records, "left over from an earlier member with this name")
@@ -160,6 +165,7 @@ func Diff(p Part, f Facts) []Step {
 	if HasHigherEpoch(f.Records, m.Epoch) {
 		return nil // the View is older than the processes, so stop nothing
 	}
+
 	switch m.Desired {
 	case state.DesiredStop, state.DesiredGone:
 		return stop(p, f)
@@ -196,6 +202,8 @@ func end(p Part, f Facts, records []keeper.Status, why string) []Step {
 	if len(records) == 0 || retryLater(f) {
 		return nil
 	}
+
+	// The next process is stopped when the earlier ones have exited, or when its turn has come.
 	top, waits := uint64(0), false
 	order := InStopOrder(p.Template, records)
 	turns, _ := StopTurns(p, order)
@@ -217,6 +225,8 @@ func end(p Part, f Facts, records []keeper.Status, why string) []Step {
 	if waits {
 		return nil
 	}
+
+	// The keeper must refuse the epoch before its records are dropped, so that a late start cannot revive it.
 	var steps []Step
 	if f.GivenUp < top {
 		steps = append(steps, Step{Do: DoGiveUp, Epoch: top, Why: why})
@@ -236,14 +246,20 @@ func (f Facts) waitsFor(s keeper.Status) bool {
 // run brings a member up, or keeps it up.
 func run(p Part, f Facts) []Step {
 	m := p.Member
-	if p.Template == nil || (f.GivenUp >= m.Epoch && len(f.Records) == 0) ||
-		(m.Seen.Epoch == m.Epoch && m.Seen.Phase == spec.MemberStopped && len(f.Records) == 0) {
-		return nil // the epoch was abandoned, and the planner assigns a new one
+	if p.Template == nil {
+		return nil // Observe reports the missing revision
 	}
-	if m.Seen.Epoch == m.Epoch && m.Seen.Phase == spec.MemberStopped {
+
+	abandoned := f.GivenUp >= m.Epoch
+	stoppedInLog := m.Seen.Epoch == m.Epoch && m.Seen.Phase == spec.MemberStopped
+	if (abandoned || stoppedInLog) && len(f.Records) == 0 {
+		return nil // the epoch is over, and the planner assigns a new one
+	}
+	if stoppedInLog {
 		// The cluster declared it stopped while this node was unreachable, so it may be running elsewhere by now.
 		return end(p, f, f.Records, "declared stopped by the cluster: "+m.Seen.Reason)
 	}
+
 	if why := WhyLost(p, f); why != "" {
 		if len(f.Records) > 0 {
 			return end(p, f, f.Records, why)
@@ -253,6 +269,7 @@ func run(p Part, f Facts) []Step {
 		}
 		return []Step{{Do: DoGiveUp, Epoch: m.Epoch, Why: why}}
 	}
+
 	if s := maintain(p, f); len(s) > 0 {
 		return s
 	}
@@ -263,12 +280,13 @@ func run(p Part, f Facts) []Step {
 func maintain(p Part, f Facts) []Step {
 	var steps []Step
 	for _, proc := range p.Template.Processes {
-		if d, dead := f.ToRestart[proc.Name]; dead {
+		if request, due := f.ToRestart[proc.Name]; due {
 			if s, ok := RecordOf(f.Records, proc.Name); ok && s.State == keeper.Running {
-				steps = append(steps, Step{Do: DoRestart, Process: proc.Name, Epoch: s.Epoch, Why: d.Why, Stop: d.Stop})
+				steps = append(steps, Step{Do: DoRestart, Process: proc.Name, Epoch: s.Epoch, Why: request.Why, Stop: request.Stop})
 			}
 		}
 	}
+
 	if retryLater(f) {
 		return steps
 	}
@@ -277,6 +295,7 @@ func maintain(p Part, f Facts) []Step {
 			steps = append(steps, Step{Do: DoResume, Process: s.Process, Epoch: s.Epoch})
 		}
 	}
+
 	if f.Prepared == p.Member.Epoch {
 		for _, name := range f.Outdated {
 			if _, ok := RecordOf(f.Records, name); ok {
@@ -298,20 +317,23 @@ func bringUp(p Part, f Facts) []Step {
 	if reason, _ := whyNotStarted(p.Duty, f.NeedsRebuild); reason != "" && len(f.Records) == 0 {
 		return nil
 	}
+
 	if p.Member.Held {
 		if f.Positioned || !f.Lease || retryLater(f) || len(f.Records) > 0 {
 			return nil
 		}
 		return []Step{{Do: DoHeldHooks, Epoch: p.Member.Epoch}}
 	}
+
+	// Each process starts only after the previous one has completed its startup.
 	for _, proc := range p.Template.Processes {
-		s, ok := RecordOf(f.Records, proc.Name)
-		if ok {
+		if s, exists := RecordOf(f.Records, proc.Name); exists {
 			if s.State == keeper.Failed || !f.Passed[proc.Name] {
 				return nil
 			}
 			continue
 		}
+
 		switch {
 		case !f.Lease, retryLater(f):
 			return nil
@@ -339,6 +361,7 @@ func WhyLost(p Part, f Facts) string {
 	if f.Moved && len(f.Records) > 0 {
 		return spec.ReasonDataMoved
 	}
+
 	for _, s := range f.Records {
 		switch {
 		case s.State == keeper.Stopped && s.Fenced:
@@ -349,9 +372,13 @@ func WhyLost(p Part, f Facts) string {
 			return spec.ReasonRecordDamaged // it did not fail by an exit code
 		}
 	}
+
+	// A volume was claimed with an epoch from a lost part of the log. The log's next epoch is higher than that one.
 	if f.Overtaken >= m.Epoch && p.Cluster != nil && f.Overtaken <= p.Cluster.Epoch {
-		return OldEpoch // the log's next epoch is higher
+		return OldEpoch
 	}
+
+	// The log shows a process of this epoch as running, but this agent did not start it and the keeper has no record of it.
 	if m.Seen.Epoch != m.Epoch || f.Prepared == m.Epoch {
 		return ""
 	}
@@ -372,6 +399,7 @@ func InStopOrder(t *spec.Template, records []keeper.Status) []keeper.Status {
 		}
 		return 1 + slices.IndexFunc(t.Processes, func(p spec.Process) bool { return p.Name == s.Process })
 	}
+
 	out := slices.Clone(records)
 	slices.SortStableFunc(out, func(a, b keeper.Status) int {
 		pa, pb := place(a), place(b)

@@ -28,8 +28,10 @@ func (f Fresh) MayStart(p Part) bool { return f.Start && (f.Fence || !p.Fenced()
 // that no longer exists.
 func (p Part) Fenced() bool {
 	m := p.Member
-	return (p.Set != nil && p.Set.Spec.OnNodeLoss == spec.Fence) || p.Bound ||
-		(m != nil && (m.Fence || (m.Seen.Epoch == m.Epoch && m.Seen.Fenced)))
+	required := p.Set != nil && p.Set.Spec.OnNodeLoss == spec.Fence
+	promised := m != nil && m.Fence
+	reported := m != nil && m.Seen.Epoch == m.Epoch && m.Seen.Fenced
+	return required || promised || reported || p.Bound
 }
 
 // HasFence reports whether the keeper has a fenced process of the member's epoch.
@@ -68,7 +70,13 @@ func Orphan(c *state.Cluster, m *state.Member, records []keeper.Status, disowned
 			top = max(top, s.Epoch)
 		}
 	}
-	if c == nil || !c.LostEpoch(top) || top <= disowned || (m != nil && top <= m.Epoch) {
+
+	if c == nil || !c.LostEpoch(top) {
+		return 0
+	}
+	rejected := top <= disowned
+	superseded := m != nil && top <= m.Epoch
+	if rejected || superseded {
 		return 0
 	}
 	return top

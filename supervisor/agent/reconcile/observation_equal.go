@@ -15,20 +15,40 @@ import (
 //
 // Other messages are reported after a delay. See uplink.PauseMessage.
 func SameObservation(a, b state.Observation) bool {
-	if a.Fenced != b.Fenced || a.Phase != b.Phase || a.Started != b.Started || a.Ready != b.Ready || a.Steady != b.Steady || a.ExitedEarly != b.ExitedEarly || a.Crashing != b.Crashing || a.Probes != b.Probes ||
-		a.Restarts != b.Restarts || a.Reason != b.Reason || a.Role != b.Role || MayStopAnswer(a) != MayStopAnswer(b) || !sameTime(a.StartedAt, b.StartedAt) ||
-		!ResultsOf(a).equal(ResultsOf(b)) || !slices.Equal(a.StaleSecrets, b.StaleSecrets) || !slices.Equal(a.SecretOverrides, b.SecretOverrides) ||
-		!slices.Equal(a.SecretComparisons, b.SecretComparisons) ||
-		!slices.Equal(a.OutdatedFiles, b.OutdatedFiles) || a.ChangesSettled != b.ChangesSettled || a.Replication != b.Replication {
+	switch {
+	case !sameStart(a, b), !sameHealth(a, b), !sameInputs(a, b):
+		return false
+	case a.Role != b.Role, a.Replication != b.Replication, MayStopAnswer(a) != MayStopAnswer(b):
+		return false
+	case !ResultsOf(a).equal(ResultsOf(b)):
 		return false
 	}
-	if a.Program != b.Program {
-		return false
-	}
-	if a.Message != b.Message && (a.Phase == spec.MemberFailed || (a.Message != "" && b.HasCause && !a.HasCause)) {
+
+	gainsCause := a.Message != "" && b.HasCause && !a.HasCause
+	if a.Message != b.Message && (a.Phase == spec.MemberFailed || gainsCause) {
 		return false
 	}
 	return slices.EqualFunc(a.Processes, b.Processes, sameProcess)
+}
+
+// sameStart compares how and when the member was started.
+func sameStart(a, b state.Observation) bool {
+	return a.Fenced == b.Fenced && a.Probes == b.Probes && a.Program == b.Program && sameTime(a.StartedAt, b.StartedAt)
+}
+
+func sameHealth(a, b state.Observation) bool {
+	samePhase := a.Phase == b.Phase && a.Reason == b.Reason
+	sameReadiness := a.Started == b.Started && a.Ready == b.Ready && a.Steady == b.Steady
+	sameCrashes := a.Restarts == b.Restarts && a.Crashing == b.Crashing && a.ExitedEarly == b.ExitedEarly
+	return samePhase && sameReadiness && sameCrashes
+}
+
+// sameInputs compares what the observations say about the member's secrets and files.
+func sameInputs(a, b state.Observation) bool {
+	sameSecrets := slices.Equal(a.StaleSecrets, b.StaleSecrets) &&
+		slices.Equal(a.SecretOverrides, b.SecretOverrides) &&
+		slices.Equal(a.SecretComparisons, b.SecretComparisons)
+	return sameSecrets && slices.Equal(a.OutdatedFiles, b.OutdatedFiles) && a.ChangesSettled == b.ChangesSettled
 }
 
 // MayStopAnswer returns the result of the mayStop probe, or "" if there is none.
@@ -40,13 +60,16 @@ func MayStopAnswer(o state.Observation) string {
 }
 
 func sameProcess(a, b spec.ProcessStatus) bool {
-	if a.Name != b.Name || a.PID != b.PID || a.State != b.State || a.Restarts != b.Restarts ||
-		a.Started != b.Started || a.Ready != b.Ready || (a.LastExit == nil) != (b.LastExit == nil) {
-		return false
+	sameExec := a.Name == b.Name && a.PID == b.PID && a.Restarts == b.Restarts
+	sameState := a.State == b.State && a.Started == b.Started && a.Ready == b.Ready
+	return sameExec && sameState && sameExit(a.LastExit, b.LastExit)
+}
+
+func sameExit(a, b *spec.Exit) bool {
+	if a == nil || b == nil {
+		return a == b
 	}
-	return a.LastExit == nil || (a.LastExit.Code == b.LastExit.Code && a.LastExit.Signal == b.LastExit.Signal &&
-		a.LastExit.Reason == b.LastExit.Reason &&
-		sameTime(a.LastExit.At, b.LastExit.At))
+	return a.Code == b.Code && a.Signal == b.Signal && a.Reason == b.Reason && sameTime(a.At, b.At)
 }
 
 // sameTime compares times within the precision that the log keeps.

@@ -84,6 +84,7 @@ func Observe(p Part, s Observed) (obs state.Observation, next time.Time, ok bool
 		obs, ok = stuck(m, s)
 		return obs, next, ok
 	}
+
 	s.Records = xslices.Filter(s.Records, func(r keeper.Status) bool { return r.Epoch == m.Epoch })
 	obs = state.Observation{Epoch: m.Epoch, StartedAt: s.StartedAt, Probes: m.Probes, Fenced: allFenced(m, s.Records)}
 	s.Results.addTo(&obs)
@@ -91,10 +92,14 @@ func Observe(p Part, s Observed) (obs state.Observation, next time.Time, ok bool
 		obs.Phase, obs.Reason = spec.MemberFailed, spec.ReasonRevisionUnknown
 		obs.Message = fmt.Sprintf("revision %s is missing from the cluster state", m.Revision)
 		if allRun(s.Records) { // adopted after a recovery: without probes, only the keeper's state is known
-			obs.Phase, obs.Started, obs.Ready, obs.Steady = spec.MemberRunning, true, true, true
+			obs.Phase = spec.MemberRunning
+			obs.Started = true
+			obs.Ready = true
+			obs.Steady = true
 		}
 		return obs, next, true
 	}
+
 	if s.Consent.Answer != "" {
 		obs.MayStop = &s.Consent
 	}
@@ -106,9 +111,11 @@ func Observe(p Part, s Observed) (obs state.Observation, next time.Time, ok bool
 	if m.Trying {
 		tryProbes(p.Template, s, &obs)
 	}
+
 	observeReplication(p.Duty, s, &obs)
 	if m.Held && obs.Phase == spec.MemberStarting {
-		obs.Reason, obs.Message = spec.ReasonHeld, "the whole set was down, so this member waits until every member has reported its data position"
+		obs.Reason = spec.ReasonHeld
+		obs.Message = "the whole set was down, so this member waits until every member has reported its data position"
 	}
 	return obs, next, true
 }
@@ -142,7 +149,8 @@ func tryProbes(t *spec.Template, s Observed, obs *state.Observation) {
 		obs.Steady = false
 		if obs.Ready && obs.Reason == "" {
 			obs.Reason, obs.HasCause = spec.ReasonProbesUntried, observed.WhyUntried != ""
-			obs.Message = failure.OneLine(fmt.Sprintf("the updated probes of process %s have not passed yet%s", proc.Name, failure.Because(observed.WhyUntried)))
+			obs.Message = failure.OneLine(fmt.Sprintf("the updated probes of process %s have not passed yet%s",
+				proc.Name, failure.Because(observed.WhyUntried)))
 		}
 		return
 	}
@@ -164,7 +172,10 @@ func diedYoung(m *state.Member, s Observed, obs state.Observation) bool {
 
 // tally fills in the process statuses and the member fields derived from them.
 func tally(t *spec.Template, s Observed, obs *state.Observation) (next time.Time) {
-	obs.Started, obs.Ready, obs.Steady = true, true, true
+	obs.Started = true
+	obs.Ready = true
+	obs.Steady = true
+
 	for _, proc := range t.Processes {
 		ps := spec.ProcessStatus{Name: proc.Name, State: spec.ProcessWaiting}
 		r, have := RecordOf(s.Records, proc.Name)
@@ -177,6 +188,7 @@ func tally(t *spec.Template, s Observed, obs *state.Observation) (next time.Time
 		if ps.State == spec.ProcessRunning && observed.Role != "" {
 			obs.Role = observed.Role
 		}
+
 		obs.Started = obs.Started && ps.Started
 		obs.Ready = obs.Ready && ps.Ready
 		obs.Crashing = obs.Crashing || recentCrashes(r, observed) > 1
@@ -190,6 +202,7 @@ func tally(t *spec.Template, s Observed, obs *state.Observation) (next time.Time
 			}
 		}
 	}
+
 	if !s.StartedOK.IsZero() {
 		obs.Started, obs.StartedOK = true, s.StartedOK
 	} else if obs.Started {
@@ -227,10 +240,13 @@ func recentCrashes(r keeper.Status, observed ObservedProcess) (n int) {
 
 // phase sets the phase, and the reason if the member is unhealthy.
 func phase(t *spec.Template, s Observed, obs *state.Observation) {
+	// A process that refuses to start, or will not be restarted, is the most specific cause.
 	for _, proc := range t.Processes {
 		r, ok := RecordOf(s.Records, proc.Name)
 		if observed := s.Processes[proc.Name]; ok && observed.Refusal != "" && !observed.Started && !r.Fenced {
-			obs.Phase, obs.Reason, obs.Message = spec.MemberFailed, spec.ReasonDataNotInVolume, failure.OneLine("process "+proc.Name+": "+observed.Refusal)
+			obs.Phase = spec.MemberFailed
+			obs.Reason = spec.ReasonDataNotInVolume
+			obs.Message = failure.OneLine("process " + proc.Name + ": " + observed.Refusal)
 			return
 		}
 		if ok && r.State == keeper.Failed {
@@ -245,17 +261,26 @@ func phase(t *spec.Template, s Observed, obs *state.Observation) {
 			return
 		}
 	}
+
+	// Next comes a failure of the agent's own steps.
 	switch {
 	case s.Failure != nil && s.Failure.Reason == spec.ReasonKeeperDown && len(s.Records) > 0:
 		// The processes keep running without the keeper.
 	case s.Failure != nil && s.Failure.Reason == spec.ReasonArtifactDownloading:
-		obs.Phase, obs.Reason, obs.Message = spec.MemberStarting, s.Failure.Reason, s.Failure.Message
+		obs.Phase = spec.MemberStarting
+		obs.Reason = s.Failure.Reason
+		obs.Message = s.Failure.Message
 		return
 	case s.Failure != nil:
-		obs.Phase, obs.Reason, obs.Message, obs.Log = spec.MemberFailed, s.Failure.Reason, s.Failure.Message, s.Failure.Log
-		obs.MissingUser, obs.MissingGroup = s.Failure.MissingUser, s.Failure.MissingGroup
+		obs.Phase = spec.MemberFailed
+		obs.Reason = s.Failure.Reason
+		obs.Message = s.Failure.Message
+		obs.Log = s.Failure.Log
+		obs.MissingUser = s.Failure.MissingUser
+		obs.MissingGroup = s.Failure.MissingGroup
 		return
 	}
+
 	if !obs.Started {
 		obs.Phase = spec.MemberStarting
 		unready(s, obs)
@@ -278,12 +303,18 @@ func phase(t *spec.Template, s Observed, obs *state.Observation) {
 func unready(s Observed, obs *state.Observation) {
 	switch i := slices.IndexFunc(obs.Processes, func(ps spec.ProcessStatus) bool { return !ps.Ready }); {
 	case s.Progress != "" && len(s.Records) == 0:
-		obs.Reason, obs.Message, obs.Log = spec.ReasonInit, s.Progress, s.ProgressLog
+		obs.Reason = spec.ReasonInit
+		obs.Message = s.Progress
+		obs.Log = s.ProgressLog
 	case s.OptionalFailure != nil:
-		obs.Reason, obs.Message, obs.Log = s.OptionalFailure.Reason, s.OptionalFailure.Message, s.OptionalFailure.Log
+		obs.Reason = s.OptionalFailure.Reason
+		obs.Message = s.OptionalFailure.Message
+		obs.Log = s.OptionalFailure.Log
 	case i >= 0:
 		reason, message, hasCause := unreadyProcess(obs.Processes[i], s)
-		obs.Reason, obs.Message, obs.HasCause = reason, failure.OneLine(message), hasCause
+		obs.Reason = reason
+		obs.Message = failure.OneLine(message)
+		obs.HasCause = hasCause
 	default:
 		obs.Reason, obs.Message = spec.ReasonStarting, "the member is starting"
 	}
@@ -326,7 +357,13 @@ func describeExit(e keeper.Exit) string {
 }
 
 func exitOf(e keeper.Exit) *spec.Exit {
-	return &spec.Exit{Code: e.Code, Signal: e.Signal, Reason: exitReason(e), Message: failure.OneLine(cmp.Or(e.Why, lateMessage(e))), At: e.At.UTC().Round(0)}
+	return &spec.Exit{
+		Code:    e.Code,
+		Signal:  e.Signal,
+		Reason:  exitReason(e),
+		Message: failure.OneLine(cmp.Or(e.Why, lateMessage(e))),
+		At:      e.At.UTC().Round(0),
+	}
 }
 
 func lateMessage(e keeper.Exit) string {
@@ -357,7 +394,9 @@ func processStatus(name string, r keeper.Status, observed ObservedProcess) spec.
 		ps.LastExit = exitOf(r.LastExit)
 	}
 	if ps.State != spec.ProcessRunning {
-		ps.PID, ps.Started, ps.Ready = 0, false, false
+		ps.PID = 0
+		ps.Started = false
+		ps.Ready = false
 	}
 	return ps
 }
@@ -402,17 +441,23 @@ func ObserveStopped(p Part, s Observed) state.Observation {
 			break
 		}
 		obs.Restarts += ps.Restarts
-		ps.PID, ps.State, ps.Started, ps.Ready, ps.Message = 0, spec.ProcessExited, false, false, ""
+		ps.PID = 0
+		ps.State = spec.ProcessExited
+		ps.Started = false
+		ps.Ready = false
+		ps.Message = ""
 		if r, ok := RecordOf(s.Records, ps.Name); ok && !r.LastExit.At.IsZero() {
 			ps.LastExit = exitOf(r.LastExit)
 		}
 		if was, late := s.Late[ps.Name]; late && was.Epoch == p.Member.Epoch {
 			ps.LastExit = exitOf(was.LastExit)
 			obs.Reason = spec.ReasonStopTimeout
-			obs.Message = fmt.Sprintf("process %s did not stop within %s and was killed. It may need crash recovery when it next starts", ps.Name, stopTime(p, ps.Name))
+			obs.Message = fmt.Sprintf("process %s did not stop within %s and was killed. It may need crash recovery when it next starts",
+				ps.Name, stopTime(p, ps.Name))
 		}
 		obs.Processes = append(obs.Processes, ps)
 	}
+
 	switch s.GivenUpWhy {
 	case spec.ReasonHostRebooted:
 		obs.Reason, obs.Message = spec.ReasonHostRebooted, "the member stopped when its host or the keeper went down"
@@ -421,7 +466,8 @@ func ObserveStopped(p Part, s Observed) state.Observation {
 	case spec.ReasonLeaseEnded:
 		obs.Reason, obs.Message = spec.ReasonLeaseEnded, "the member was stopped because its node's lease was not renewed in time"
 	case spec.ReasonDataMoved:
-		obs.Reason, obs.Message = spec.ReasonDataMoved, "the member was stopped because the node's data directory was moved and the member still used the old path"
+		obs.Reason = spec.ReasonDataMoved
+		obs.Message = "the member was stopped because the node's data directory was moved and the member still used the old path"
 	case OldEpoch:
 		obs.Reason, obs.Message = OldEpoch, "the member's volume was last used with a higher epoch, from a part of the Raft log that was lost"
 	case spec.ReasonDeposed:

@@ -30,15 +30,21 @@ func OnceDue(step string, names []string, all []VolumeHistory) (bool, *failure.E
 			fresh = append(fresh, v)
 		}
 	}
+
 	if len(used) == 0 {
 		return !slices.ContainsFunc(fresh, func(v VolumeHistory) bool { return slices.Contains(v.UseRecord.Once, step) }), nil
 	}
+
 	for _, v := range fresh {
 		// An additional volume needs nothing. One that replaces an earlier volume may.
 		for _, old := range used {
 			if !v.Added && slices.Contains(old.UseRecord.Beside, v.Template) {
-				return false, failure.Newf(spec.ReasonInitWaits, "init step %s runs only on new volumes. Volume %s is new because it replaces a released or abandoned volume, but volume %s already has data. "+
-					"Reference ${volume.%s} in the step so that it applies only to the new volume, remove the step from the definition, or release %s too", step, v.Name, old.Name, v.Template, old.Name)
+				return false, failure.Newf(spec.ReasonInitWaits,
+					"init step %s runs only on new volumes. "+
+						"Volume %s is new because it replaces a released or abandoned volume, but volume %s already has data. "+
+						"Reference ${volume.%s} in the step so that it applies only to the new volume, "+
+						"remove the step from the definition, or release %s too",
+					step, v.Name, old.Name, v.Template, old.Name)
 			}
 		}
 	}

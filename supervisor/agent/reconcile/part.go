@@ -52,11 +52,13 @@ func PartOf(v *state.View, c *state.Cluster, node string, k Key, set *state.Set)
 func PartOfMember(v *state.View, c *state.Cluster, m *state.Member, set *state.Set) Part {
 	k := Key{Namespace: m.Namespace, Set: m.Set, Ordinal: m.Ordinal}
 	p := Part{Key: k, Set: set, Cluster: c, Node: v.Node(m.Node)}
-	p.Member, p.Volumes = m, v.MemberVolumes(k.Namespace, k.Set, k.Ordinal)
+	p.Member = m
+	p.Volumes = v.MemberVolumes(k.Namespace, k.Set, k.Ordinal)
 	p.Revision = v.Revision(k.Namespace, k.Set, m.Revision)
 	if p.Revision != nil {
 		p.Template = &p.Revision.Template
 	}
+
 	if set != nil {
 		if r := v.Revision(k.Namespace, k.Set, set.Revision); r != nil {
 			p.Newest = &r.Template
@@ -65,6 +67,7 @@ func PartOfMember(v *state.View, c *state.Cluster, m *state.Member, set *state.S
 		p.Rules = policy.Of(v, k.Namespace, set.Limited)
 		p.Duty = dutyOf(v, p)
 	}
+
 	if p.Ruled() {
 		p.ForeignPaths = foreignPaths(v, k.Namespace)
 	}

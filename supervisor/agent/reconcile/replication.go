@@ -53,6 +53,7 @@ func observeReplication(d state.Duty, s Observed, obs *state.Observation) {
 	if d.Standing == 0 {
 		return
 	}
+
 	r := s.Replicator
 	done, serves := r.Report.Done, false
 	obs.Replication = r.Report
@@ -68,11 +69,16 @@ func observeReplication(d state.Duty, s Observed, obs *state.Observation) {
 		follows := done == d.Order && done.Command == spec.CommandFollow && r.Report.Status.Streaming
 		obs.Role, serves = spec.RoleReplica, follows && !found.Unsaved && found.Role != spec.RolePrimary
 	}
+
+	// A reason that concerns replication does not replace that of a process which exists and is not ready.
+	mayExplain := obs.Ready || len(s.Records) == 0
 	reason, message := whyNotStarted(d, r.Report.NeedsRebuild)
 	switch failed := cmp.Or(r.Failure, r.StatusFailure); {
-	case failed != "" && (obs.Ready || len(s.Records) == 0):
-		obs.Reason, obs.Message, obs.Log = spec.ReasonReplicationFailed, failed, spec.ReplicationLog
-	case reason != "" && (obs.Ready || len(s.Records) == 0):
+	case failed != "" && mayExplain:
+		obs.Reason = spec.ReasonReplicationFailed
+		obs.Message = failed
+		obs.Log = spec.ReplicationLog
+	case reason != "" && mayExplain:
 		obs.Reason, obs.Message = reason, message
 	case r.Advancing == spec.CommandRejoin && obs.Reason == spec.ReasonInit:
 		obs.Message += progressNote(r.Report.Status.Progress)
@@ -89,7 +95,9 @@ func observeReplication(d state.Duty, s Observed, obs *state.Observation) {
 	default:
 		obs.Reason, obs.Message = spec.ReasonElecting, "the member is waiting for a change of primary to complete"
 	}
-	obs.Ready, obs.Steady = obs.Ready && serves, obs.Steady && serves
+
+	obs.Ready = obs.Ready && serves
+	obs.Steady = obs.Steady && serves
 }
 
 // releasedFields returns the part of a status that release c4f07b1 knows.

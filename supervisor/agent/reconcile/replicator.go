@@ -81,15 +81,20 @@ func (r *Replicator) Follow(d state.Duty, process string, logged state.Replicati
 			r.Failure = ""
 		}
 	}
+
 	r.loggedWeakened = logged.Status.Findings.Weakened
 	if process == r.Report.Process {
 		return
 	}
+
 	if logged.Process != process {
 		logged = state.ReplicationReport{}
 	}
 	report := r.Report
-	report.Process, report.Done, report.Status, report.HasStatus = process, logged.Done, logged.Status, logged.HasStatus
+	report.Process = process
+	report.Done = logged.Done
+	report.Status = logged.Status
+	report.HasStatus = logged.HasStatus
 	*r = Replicator{Report: report, Isolated: r.Isolated}
 }
 
@@ -99,6 +104,7 @@ func (r *Replicator) Next(d state.Duty, current bool, now time.Time) (t Task, du
 	survey := d.Survey && !r.Report.Surveyed
 	mayGetOrder := r.Report.Process != "" && (d.OnlyProcess == "" || d.OnlyProcess == r.Report.Process)
 	order := mayGetOrder && d.Order.Command != "" && d.Order != r.Report.Done
+
 	switch {
 	case !current || (!survey && !order):
 	case now.Before(r.retryAt):
@@ -108,6 +114,8 @@ func (r *Replicator) Next(d state.Duty, current bool, now time.Time) (t Task, du
 	default:
 		return Task{Command: d.Order.Command, Process: r.Report.Process, Order: d.Order}, true, again
 	}
+
+	// The status command runs periodically, once an order has succeeded.
 	switch {
 	case r.Report.Done.Command == "":
 		return t, false, again
@@ -140,13 +148,22 @@ func (r *Replicator) Finish(d state.Duty, t Task, result TaskResult, now time.Ti
 	case t.Command == spec.CommandStatus:
 		r.finishStatus(d, result, now)
 	case result.Failure != "":
-		r.Failure, r.failures = result.Failure, r.failures+1
+		r.Failure = result.Failure
+		r.failures++
 		r.retryAt = now.Add(min(firstRetry<<min(r.failures-1, 10), lastRetry))
 	case t.Survey:
-		r.Failure, r.failures, r.Report.Claim, r.Report.Surveyed = "", 0, result.Claim, true
+		r.Failure = ""
+		r.failures = 0
+		r.Report.Claim = result.Claim
+		r.Report.Surveyed = true
 	default:
-		r.Failure, r.failures, r.doneAt, r.statusAt = "", 0, now, now
-		r.Report.Done, r.Report.Status, r.Report.HasStatus = t.Order, state.DatabaseStatus{}, false
+		r.Failure = ""
+		r.failures = 0
+		r.doneAt = now
+		r.statusAt = now
+		r.Report.Done = t.Order
+		r.Report.Status = state.DatabaseStatus{}
+		r.Report.HasStatus = false
 	}
 }
 
@@ -154,8 +171,11 @@ func (r *Replicator) Finish(d state.Duty, t Task, result TaskResult, now time.Ti
 // moments, so that the difference between two positions is a lag.
 func (r *Replicator) finishStatus(d state.Duty, result TaskResult, now time.Time) {
 	command, status := r.Report.Done.Command, result.Status
-	awaited := command == spec.CommandDetach || (command == spec.CommandFollow && (!d.Protected || !status.Streaming))
-	r.statusAt, r.StatusFailure = now.Add(statusPeriod), result.Failure
+	replicaAwaited := command == spec.CommandFollow && (!d.Protected || !status.Streaming)
+	awaited := command == spec.CommandDetach || replicaAwaited // the log cannot proceed without this status
+
+	r.StatusFailure = result.Failure
+	r.statusAt = now.Add(statusPeriod)
 	if awaited && now.Sub(r.doneAt) < eagerFor {
 		r.statusAt = now.Add(eagerPeriod)
 	}
@@ -172,8 +192,11 @@ func (r *Replicator) finishStatus(d state.Duty, result TaskResult, now time.Time
 	unmoved.Position = r.Report.Status.Position
 	unmoved.Received = r.Report.Status.Received
 	unmoved.Progress = r.Report.Status.Progress
-	if awaited || unmoved != r.Report.Status || hasStatus != r.Report.HasStatus || !now.Before(r.publishAt) {
-		r.Report.Status, r.Report.HasStatus, r.publishAt = status, hasStatus, now.Truncate(positionInterval).Add(positionInterval)
+	changed := unmoved != r.Report.Status || hasStatus != r.Report.HasStatus
+	if awaited || changed || !now.Before(r.publishAt) {
+		r.Report.Status = status
+		r.Report.HasStatus = hasStatus
+		r.publishAt = now.Truncate(positionInterval).Add(positionInterval)
 	}
 }
 

@@ -28,7 +28,9 @@ func ResultsOf(obs state.Observation) HookResults {
 
 // addTo is the reverse of ResultsOf.
 func (r HookResults) addTo(obs *state.Observation) {
-	obs.Hooks, obs.Position, obs.Backups = slices.Clone(r.Statuses), r.Position, r.Backups
+	obs.Hooks = slices.Clone(r.Statuses)
+	obs.Position = r.Position
+	obs.Backups = r.Backups
 }
 
 // With returns r updated with the statuses and values that newer has.

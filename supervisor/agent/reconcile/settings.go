@@ -33,9 +33,9 @@ func SettingsOf(part Part, p spec.Process, logMax int64) keeper.Settings {
 
 // SameSettings reports whether the keeper needs no update to get from a to b.
 func SameSettings(a, b keeper.Settings) bool {
-	return a.StopSignal == b.StopSignal && a.StopTimeout == b.StopTimeout && a.BackoffFirst == b.BackoffFirst &&
-		a.BackoffMax == b.BackoffMax && a.Fence == b.Fence && a.LogMax == b.LogMax && a.Place == b.Place && slices.Equal(a.NeverOn, b.NeverOn) &&
-		a.PreStop.Same(b.PreStop)
+	sameStop := a.StopSignal == b.StopSignal && a.StopTimeout == b.StopTimeout && a.Place == b.Place && a.PreStop.Same(b.PreStop)
+	sameRestart := a.BackoffFirst == b.BackoffFirst && a.BackoffMax == b.BackoffMax && slices.Equal(a.NeverOn, b.NeverOn)
+	return sameStop && sameRestart && a.Fence == b.Fence && a.LogMax == b.LogMax
 }
 
 // StopTimeout returns the stop timeout of a process, or 0 if the member has no such process.
@@ -50,7 +50,8 @@ func StopTimeout(part Part, process string) time.Duration {
 func StopTurns(p Part, order []keeper.Status) (turns []time.Duration, whole time.Duration) {
 	timeouts := make([]time.Duration, len(order))
 	for i, s := range order {
-		if timeouts[i] = StopTimeout(p, s.Process); timeouts[i] == 0 {
+		timeouts[i] = StopTimeout(p, s.Process)
+		if timeouts[i] == 0 {
 			timeouts[i] = s.StopTimeout // the template has no process of that name
 		}
 	}

@@ -50,6 +50,7 @@ func WhyEndSession(v *state.View, node string, was Part) string {
 	case len(p.Volumes) == 0:
 		return "the member is not running and has no volumes"
 	}
+
 	for _, vol := range p.Volumes {
 		switch {
 		case vol.Node != node:

@@ -11,7 +11,10 @@ const stuckAfter = 4
 // unstoppable reports whether the member has a running process that the node cannot stop, because the keeper has lost
 // its record. The failure names the process.
 func (s Observed) unstoppable() bool {
-	return s.Failure != nil && s.Failures >= stuckAfter && (s.Failure.Reason == spec.ReasonStillRunning || s.Failure.Reason == spec.ReasonStillLocked)
+	if s.Failure == nil || s.Failures < stuckAfter {
+		return false
+	}
+	return s.Failure.Reason == spec.ReasonStillRunning || s.Failure.Reason == spec.ReasonStillLocked
 }
 
 // stuck returns the observation of a member whose stop does not finish; ok is false for any other.
