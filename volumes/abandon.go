@@ -89,7 +89,8 @@ func (p *Pool) notAbandoned(volumeDir *folder) error {
 	case isMissing(err):
 		return nil
 	case err == nil:
-		return refuse(ErrAbandoned, volumeDir.path, volumeDir.path+" is marked as abandoned ("+a.Why+"). The data is kept, but no member can use it until it is adopted")
+		return refuse(ErrAbandoned, volumeDir.path, volumeDir.path+" is marked as abandoned ("+a.Why+"). "+
+			"The data is kept, but no member can use it until it is adopted")
 	case errors.Is(err, ErrDamaged):
 		return refuse(ErrAbandoned, volumeDir.path, volumeDir.path+" is marked as abandoned, and "+err.Error())
 	}

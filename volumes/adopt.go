@@ -18,11 +18,13 @@ func (p *Pool) adopt(volumeDir *folder, v place) error {
 	if !v.fromOtherCluster() || p.disk.checkMarker(volumeDir, v.marker) == nil {
 		return nil
 	}
+
 	free, err := p.takeLocks(volumeDir)
 	if err != nil {
 		return err
 	}
 	defer free()
+
 	h, err := p.disk.readClaim(volumeDir, v.claim.UID)
 	if err != nil {
 		return err
@@ -30,8 +32,9 @@ func (p *Pool) adopt(volumeDir *folder, v place) error {
 	if empty, err := p.emptyData(volumeDir); err != nil {
 		return err
 	} else if len(h.Beside) == 0 && !h.Fresh && !empty {
-		h.Beside = []string{v.claim.Template} // an older version's claim: only its epoch showed that it was used
+		h.Beside = []string{v.claim.Template} // a claim of release 58a1537: only its epoch showed that it was used
 	}
+
 	h.Epoch, h.Node = 0, ""
 	if err := p.disk.writeRecord(volumeDir, claimName, h); err != nil {
 		return err
@@ -39,6 +42,7 @@ func (p *Pool) adopt(volumeDir *folder, v place) error {
 	if err := p.disk.writeRecord(volumeDir, markName, v.marker); err != nil {
 		return err
 	}
+
 	p.log.Info("adopted volume from another cluster", "namespace", v.claim.Namespace, "volume", v.claim.Name, "path", v.path, "cluster", v.claim.From)
 	return nil
 }
@@ -57,6 +61,7 @@ func (p *Pool) Others(c Claim) (others []Found, err error) {
 		return nil, ignoreMissing(err)
 	}
 	defer ns.close()
+
 	names, err := p.recent.withPrefix(ns, c.Name+".")
 	for _, n := range names {
 		if n == c.Name+"."+uid8(c.UID) {
@@ -76,7 +81,7 @@ func (p *Pool) used(volumeDir *folder, h claimRecord) (bool, error) {
 	if h.Fresh || len(h.Beside) > 0 {
 		return !h.Fresh, nil
 	}
-	// An older version's claim. It was written before the first init step, so only the content shows use.
+	// A claim of release 58a1537. It was written before the first init step, so only the content shows use.
 	empty, err := p.emptyData(volumeDir)
 	return h.Epoch > 0 && !empty, err
 }

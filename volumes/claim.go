@@ -75,6 +75,7 @@ func (p *Pool) update(c Claim, f func(*folder, *claimRecord) (changed bool, err 
 		return err
 	}
 	defer p.lock(v.key())()
+
 	volumeDir, err := p.inPlace(v)
 	if isMissing(err) {
 		return p.missing(v)
@@ -83,6 +84,7 @@ func (p *Pool) update(c Claim, f func(*folder, *claimRecord) (changed bool, err 
 		return err
 	}
 	defer volumeDir.close()
+
 	if err := p.notAbandoned(volumeDir); err != nil {
 		return err
 	}
@@ -90,6 +92,7 @@ func (p *Pool) update(c Claim, f func(*folder, *claimRecord) (changed bool, err 
 	if err != nil {
 		return err
 	}
+
 	changed, err := f(volumeDir, &h)
 	if err != nil || !changed {
 		return err

@@ -48,6 +48,7 @@ func (p *Pool) BeginCopy(ctx context.Context, c Claim, pass Pass) (dir Dir, comp
 		return Dir{}, false, err
 	}
 	defer p.lock(v.key())()
+
 	volumeDir, err := p.inPlace(v)
 	if isMissing(err) {
 		if err := p.notInTrash(v); err != nil {
@@ -59,6 +60,7 @@ func (p *Pool) BeginCopy(ctx context.Context, c Claim, pass Pass) (dir Dir, comp
 		return Dir{}, false, err
 	}
 	defer volumeDir.close()
+
 	if complete, err = p.completeFor(volumeDir, pass.Epoch); err != nil {
 		return Dir{}, false, err
 	}
@@ -89,6 +91,7 @@ func (p *Pool) completeFor(volumeDir *folder, epoch uint64) (bool, error) {
 	if err != nil || (abandoned && incomplete) {
 		return false, err
 	}
+
 	var done copyRecord
 	switch err := p.disk.readRecord(volumeDir, copiedName, &done); {
 	case !abandoned || isMissing(err):
@@ -96,7 +99,8 @@ func (p *Pool) completeFor(volumeDir *folder, epoch uint64) (bool, error) {
 	case err != nil:
 		return false, err
 	case done.Epoch > epoch:
-		return false, refuse(ErrOldEpoch, volumeDir.path, fmt.Sprintf("%s has the data of epoch %d, which is newer than the member's epoch (%d)", volumeDir.path, done.Epoch, epoch))
+		return false, refuse(ErrOldEpoch, volumeDir.path,
+			fmt.Sprintf("%s has the data of epoch %d, which is newer than the member's epoch (%d)", volumeDir.path, done.Epoch, epoch))
 	}
 	return done.Epoch == epoch, nil
 }
@@ -111,6 +115,7 @@ func (p *Pool) reopen(ctx context.Context, volumeDir *folder, c Claim, empty boo
 	if err := p.disk.writeRecord(volumeDir, incompleteName, copyRecord{Version: recordVersion, UID: c.UID}); err != nil {
 		return err
 	}
+
 	owner := p.euid
 	if c.HasOwner {
 		owner = c.OwnerUID
@@ -119,6 +124,7 @@ func (p *Pool) reopen(ctx context.Context, volumeDir *folder, c Claim, empty boo
 	if !empty && unix.Fstatat(volumeDir.fd(), dataName, &st, unix.AT_SYMLINK_NOFOLLOW) == nil && int(st.Uid) == owner {
 		return nil
 	}
+
 	isData := func(name string) bool { return name == dataName || strings.HasPrefix(name, deepStart) }
 	if err := p.clear(ctx, volumeDir, isData); err != nil {
 		return err
@@ -139,6 +145,7 @@ func (p *Pool) FinishCopy(c Claim, epoch uint64, h History) (err error) {
 		if err := p.disk.discard(volumeDir, lockStart+copyLock); err != nil {
 			return err
 		}
+
 		claim := claimRecord{Version: recordVersion, UID: c.UID, Epoch: h.Epoch, Once: h.Once, Fresh: h.Fresh, Beside: h.Beside, Role: h.Role}
 		for _, r := range []struct {
 			name    string
@@ -153,6 +160,8 @@ func (p *Pool) FinishCopy(c Claim, epoch uint64, h History) (err error) {
 				return err
 			}
 		}
+
+		// The mark goes last, so that a crash never leaves an unfinished copy without it.
 		if err := p.disk.unlink(volumeDir, incompleteName); err != nil {
 			return err
 		}
@@ -173,11 +182,13 @@ func (p *Pool) withIncomplete(c Claim, f func(*folder) error) error {
 		return err
 	}
 	defer p.lock(v.key())()
+
 	volumeDir, err := p.inPlace(v)
 	if err != nil {
 		return err
 	}
 	defer volumeDir.close()
+
 	if incomplete, err := volumeDir.has(incompleteName); err != nil {
 		return err
 	} else if !incomplete {

@@ -46,7 +46,8 @@ type Paths struct {
 
 func (p *Paths) add(path string) {
 	const most = 3
-	if p.Count++; p.Count <= most {
+	p.Count++
+	if p.Count <= most {
 		p.First = append(p.First, path)
 	}
 }
@@ -55,6 +56,7 @@ func (p *Paths) add(path string) {
 // An abandoned volume directory is refused unless c.Revived is set.
 func (p *Pool) Inspect(ctx context.Context, c Claim) (s Source, err error) {
 	defer setOp("read volume "+c.Name, &err)
+	// The volume is locked only while its data directory is opened, because the walk can take long.
 	var data *folder
 	var ownDisk bool
 	err = p.withSource(c, func(volumeDir *folder, v place) error {
@@ -67,6 +69,7 @@ func (p *Pool) Inspect(ctx context.Context, c Claim) (s Source, err error) {
 				s.Processes = append(s.Processes, process)
 			}
 		}
+
 		m, err := p.dataMount(volumeDir)
 		if err != nil {
 			return err
@@ -79,14 +82,17 @@ func (p *Pool) Inspect(ctx context.Context, c Claim) (s Source, err error) {
 		return s, err
 	}
 	defer data.close()
+
 	st, err := data.stat()
 	if err != nil {
 		return s, err
 	}
 	s.UID, s.GID = st.Uid, st.Gid
+
 	m := meter{disk: p.disk, seen: map[uint64]bool{}}
 	m.visit = func(in *folder, name string, st *unix.Stat_t) {
-		if ownDisk && in == data && name == lostFound && st.Uid != s.UID && p.isEmptyDir(in, name) {
+		diskLostFound := ownDisk && in == data && name == lostFound
+		if diskLostFound && st.Uid != s.UID && p.isEmptyDir(in, name) {
 			s.SkipLostFound = true
 			return
 		}
@@ -104,6 +110,7 @@ func (p *Pool) Inspect(ctx context.Context, c Claim) (s Source, err error) {
 		}
 	}
 	m.skipped = func(mountPoint string) { s.Mounts = append(s.Mounts, s.below(mountPoint)) }
+
 	if m.mount, err = mountOf(data); err != nil {
 		return s, err
 	}
@@ -165,7 +172,10 @@ func (s *Source) note(path string, st *unix.Stat_t) {
 	if kind == unix.S_IFREG && st.Mode&(unix.S_ISUID|unix.S_ISGID) != 0 {
 		s.SetID.add(s.below(path))
 	}
-	mountPoint := st.Uid == 0 && ((kind == unix.S_IFDIR && st.Mode&0o005 == 0o005) || (kind == unix.S_IFREG && st.Size == 0 && st.Mode&0o004 != 0))
+
+	readableDir := kind == unix.S_IFDIR && st.Mode&0o005 == 0o005
+	readableEmptyFile := kind == unix.S_IFREG && st.Size == 0 && st.Mode&0o004 != 0
+	mountPoint := st.Uid == 0 && (readableDir || readableEmptyFile)
 	switch {
 	case kind == unix.S_IFBLK || kind == unix.S_IFCHR:
 		s.Special.add(s.below(path))
@@ -198,6 +208,7 @@ func (p *Pool) History(c Claim) (h History, err error) {
 		if err := p.adopt(volumeDir, v); err != nil { // another cluster's epochs must not be inherited
 			return err
 		}
+
 		r, err := p.disk.readClaim(volumeDir, c.UID)
 		if err != nil {
 			return err
@@ -206,6 +217,7 @@ func (p *Pool) History(c Claim) (h History, err error) {
 		if err != nil {
 			return err
 		}
+
 		var w written
 		err = p.disk.readRecord(volumeDir, filesName, &w)
 		h = History{Epoch: r.Epoch, Once: r.Once, Fresh: r.Fresh, Beside: r.Beside, Role: r.Role, Files: w.Files, Paths: paths}
@@ -221,6 +233,7 @@ func (p *Pool) withSource(c Claim, f func(*folder, place) error) error {
 		return err
 	}
 	defer p.lock(v.key())()
+
 	volumeDir, err := p.inPlace(v)
 	if isMissing(err) {
 		return p.missing(v)
@@ -229,6 +242,7 @@ func (p *Pool) withSource(c Claim, f func(*folder, place) error) error {
 		return err
 	}
 	defer volumeDir.close()
+
 	if err := notIncomplete(volumeDir); err != nil {
 		return err
 	}

@@ -103,6 +103,7 @@ func (d disk) openOrMake(in *folder, name string, mode uint32) (*folder, error) 
 		}
 		return sub, nil
 	}
+
 	if !isMissing(err) {
 		return nil, err
 	}

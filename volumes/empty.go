@@ -10,9 +10,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Empty permanently deletes the volume directory from the trash. It renames it out of Restore's reach, then removes everything
-// in it, the marker last, so that anything left by a crash is still recognized as ours. It returns nil if the volume directory
-// is already deleted, or the volume was never created. It stops when ctx is done, and may be called again.
+// Empty permanently deletes the volume directory from the trash. It renames the directory out of Restore's reach, and then
+// removes everything in it. The marker goes last, so that anything left by a crash is still recognized as ours. Empty returns
+// nil if the directory is already deleted, or the volume was never created. It stops when ctx is done, and may be called again.
 func (p *Pool) Empty(ctx context.Context, c Claim) (err error) {
 	defer setOp("delete volume "+c.Name+" from the trash", &err)
 	v, err := p.place(c)
@@ -20,12 +20,14 @@ func (p *Pool) Empty(ctx context.Context, c Claim) (err error) {
 		return err
 	}
 	defer p.lock(v.key())()
+
 	if volumeDir, err := p.inPlace(v); err == nil {
 		volumeDir.close()
 		return refuse(ErrInUse, v.path, v.path+" has not been moved to the trash")
 	} else if !isMissing(err) {
 		return err
 	}
+
 	b, err := p.trash(v, false)
 	if isMissing(err) {
 		if !c.Made {
@@ -42,6 +44,8 @@ func (p *Pool) Empty(ctx context.Context, c Claim) (err error) {
 			return err
 		}
 	}
+
+	// An interrupted call may have left a directory under the name that moveToGone needs.
 	if err := p.removeGone(ctx, b.gone, v); err != nil {
 		return err
 	}
@@ -76,6 +80,7 @@ func (p *Pool) removeGone(ctx context.Context, gone *folder, v place) error {
 		return ignoreMissing(err)
 	}
 	defer volumeDir.close()
+
 	names, err := volumeDir.names()
 	if err != nil {
 		return err
@@ -95,6 +100,7 @@ func (p *Pool) removeGone(ctx context.Context, gone *folder, v place) error {
 			return err
 		}
 	}
+
 	if err := p.disk.rmdir(gone, v.gone()); err != nil {
 		return err
 	}
@@ -112,6 +118,7 @@ func (p *Pool) clear(ctx context.Context, volumeDir *folder, remove func(name st
 		return err
 	}
 	r := remover{ctx: ctx, disk: p.disk, top: volumeDir, mount: mount, root: p.euid == 0}
+
 	for {
 		names, err := volumeDir.names()
 		if err != nil {
@@ -150,6 +157,8 @@ func (r *remover) remove(in *folder, name string, depth int) error {
 	if err := r.ctx.Err(); err != nil {
 		return err
 	}
+
+	// Most entries are files or empty directories, which need no stat and no descriptor.
 	err := r.disk.unlink(in, name)
 	if !errors.Is(err, unix.EISDIR) && !errors.Is(err, unix.EPERM) {
 		return ignoreMissing(err)
@@ -161,6 +170,7 @@ func (r *remover) remove(in *folder, name string, depth int) error {
 	case !errors.Is(derr, unix.ENOTEMPTY) && !errors.Is(derr, unix.EEXIST):
 		return ignoreMissing(derr)
 	}
+
 	sub, err := r.enter(in, name)
 	if err != nil {
 		return err
@@ -169,6 +179,7 @@ func (r *remover) remove(in *folder, name string, depth int) error {
 	if depth >= maxDepth {
 		return r.moveUp(in, name)
 	}
+
 	for {
 		names, err := sub.names()
 		if err != nil {

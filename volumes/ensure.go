@@ -36,6 +36,7 @@ func (p *Pool) Ensure(ctx context.Context, c Claim) (dir Dir, err error) {
 	if err := ctx.Err(); err != nil {
 		return Dir{}, err
 	}
+
 	volumeDir, err := p.inPlace(v)
 	switch {
 	case err == nil:
@@ -58,6 +59,8 @@ func (p *Pool) Ensure(ctx context.Context, c Claim) (dir Dir, err error) {
 	case c.Made:
 		return Dir{}, p.missing(v)
 	}
+
+	// The volume is new, unless its data is in the trash or in an unfinished import.
 	if err := p.notInTrash(v); err != nil {
 		return Dir{}, err
 	}
@@ -88,7 +91,7 @@ func (p *Pool) checkComplete(volumeDir *folder, v place) error {
 	return p.syncInPlace(v)
 }
 
-// syncInPlace makes a volume directory's directory entry durable.
+// syncInPlace makes the name of a volume directory durable.
 func (p *Pool) syncInPlace(v place) error {
 	if err := p.syncParents(); err != nil {
 		return err
@@ -133,7 +136,7 @@ func (p *Pool) notInTrash(v place) error {
 	return nil
 }
 
-// namespace opens or creates the directory that holds the volume directorys of a namespace.
+// namespace opens or creates the directory that holds the volume directories of a namespace.
 func (p *Pool) namespace(v place) (base, ns *folder, err error) {
 	if base, err = p.base(); isMissing(err) {
 		if err := p.mayMake(); err != nil {
@@ -147,6 +150,7 @@ func (p *Pool) namespace(v place) (base, ns *folder, err error) {
 	if err != nil {
 		return nil, nil, err
 	}
+
 	ns, err = p.disk.openOrMake(base, v.claim.Namespace, 0o711)
 	if err == nil {
 		if err = p.checkOwner(ns); err != nil {
@@ -166,6 +170,7 @@ func (p *Pool) makeBase() error {
 	if err != nil {
 		return err
 	}
+
 	// The operator chooses the path to the pool, and it may contain symbolic links.
 	real, err := filepath.EvalSymlinks(parent)
 	if err != nil {
@@ -176,11 +181,13 @@ func (p *Pool) makeBase() error {
 		return err
 	}
 	defer in.close()
+
 	b, err := p.disk.openOrMake(in, filepath.Base(p.opts.Dir), 0o711)
 	if err != nil {
 		return err
 	}
 	b.close()
+
 	p.mu.Lock()
 	p.parentsSynced = false
 	p.mu.Unlock()
@@ -196,6 +203,7 @@ func (p *Pool) syncParents() error {
 	if done {
 		return nil
 	}
+
 	at, err := filepath.EvalSymlinks(p.opts.Dir)
 	if err != nil {
 		return failed("open", p.opts.Dir, err)
@@ -215,6 +223,7 @@ func (p *Pool) syncParents() error {
 			return err
 		}
 	}
+
 	p.mu.Lock()
 	p.parentsSynced = true
 	p.mu.Unlock()
@@ -230,12 +239,14 @@ func (p *Pool) create(v place, mark func(*folder, Claim) error) (err error) {
 	}
 	defer base.close()
 	defer ns.close()
+
 	if err := p.syncParents(); err != nil {
 		return err
 	}
 	if err := p.discardHalf(ns, v.temp()); err != nil {
 		return err
 	}
+
 	if err := p.fill(ns, v, mark); err != nil {
 		return errors.Join(err, p.discardHalf(ns, v.temp()))
 	}
@@ -254,6 +265,7 @@ func (p *Pool) fill(ns *folder, v place, mark func(*folder, Claim) error) error 
 		return err
 	}
 	defer volumeDir.close()
+
 	if err := p.makeData(volumeDir, v.claim); err != nil {
 		return err
 	}
@@ -268,6 +280,7 @@ func (p *Pool) fill(ns *folder, v place, mark func(*folder, Claim) error) error 
 	if err := p.disk.writeRecord(volumeDir, markName, v.marker); err != nil {
 		return err
 	}
+
 	if err := p.disk.chmod(volumeDir, 0o711); err != nil {
 		return err
 	}

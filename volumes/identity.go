@@ -60,6 +60,7 @@ func (p *Pool) checkIdentity(base *folder) error {
 	if p.opts.Home == "" {
 		return nil
 	}
+
 	p.identity.Lock()
 	defer p.identity.Unlock()
 	if p.known == "" { // supd import may be giving the pool an ID too
@@ -69,6 +70,7 @@ func (p *Pool) checkIdentity(base *folder) error {
 		}
 		defer unlock()
 	}
+
 	known, err := p.remembered()
 	if err != nil {
 		return err
@@ -78,16 +80,18 @@ func (p *Pool) checkIdentity(base *folder) error {
 	if err != nil {
 		return err
 	}
+
 	switch {
-	case known != "" && here.ID == known:
+	case known != "" && here.ID == known: // the usual case
 		return nil
-	case known != "" && !accepted:
+	case known != "" && !accepted: // another pool, or a bare mount point
 		return p.wrongPool(here.ID)
-	case known == "" && here.ID == "" && !accepted:
+	case known == "" && here.ID == "" && !accepted: // no ID has been assigned yet
 		if err := p.holdsMade(base); err != nil {
 			return err
 		}
 	}
+
 	if here.ID == "" {
 		here.ID = cmp.Or(known, strings.ToLower(rand.Text()))
 		if err := p.disk.writeRecord(base, poolName, poolID{recordVersion, here.ID}); err != nil {
@@ -177,7 +181,7 @@ func (p *Pool) mayMake() error {
 	return p.holdsMade(nil)
 }
 
-// holdsMade refuses a pool without an ID, as older versions create, if it holds none of the volumes created on this
+// holdsMade refuses a pool without an ID, as release 58a1537 creates, if it holds none of the volumes created on this
 // node. base is nil if the directory does not exist.
 func (p *Pool) holdsMade(base *folder) error {
 	if p.opts.Made == nil {
@@ -190,6 +194,7 @@ func (p *Pool) holdsMade(base *folder) error {
 	if len(uids) == 0 {
 		return nil
 	}
+
 	if base != nil {
 		there, err := p.listIn(base)
 		if err != nil {
@@ -210,6 +215,8 @@ func (p *Pool) wrongPool(id string) error {
 	if id != "" {
 		what = "contains a different volume pool from the one this node uses"
 	}
-	return refuse(ErrMissing, p.opts.Dir, p.opts.Dir+" "+what+", so supd will not create or delete volumes there. Check that the correct disk is mounted. "+
-		"If that disk is permanently lost, accept the directory's current contents by running: install -D /dev/null "+filepath.Join(p.opts.Dir, poolName))
+	return refuse(ErrMissing, p.opts.Dir, p.opts.Dir+" "+what+", so supd will not create or delete volumes there. "+
+		"Check that the correct disk is mounted. "+
+		"If that disk is permanently lost, accept the directory's current contents by running: "+
+		"install -D /dev/null "+filepath.Join(p.opts.Dir, poolName))
 }

@@ -82,11 +82,14 @@ func (p *Pool) Import(im Import) (out Imported, err error) {
 	if err != nil {
 		return out, err
 	}
+
 	unlock, err := p.lockImports()
 	if err != nil {
 		return out, err
 	}
 	defer unlock()
+
+	// An interrupted import must be finished before another one begins.
 	staged, resume, err := p.staged()
 	if err != nil {
 		return out, err
@@ -106,11 +109,14 @@ func (p *Pool) Import(im Import) (out Imported, err error) {
 			return out, err
 		}
 	}
+
 	v, err := p.place(r.claim())
 	if err != nil {
 		return out, err
 	}
-	out.Name, out.UID, out.Path = v.dir, v.claim.UID, r.in(v.path)
+	out.Name = v.dir
+	out.UID = v.claim.UID
+	out.Path = r.in(v.path)
 	switch {
 	case !im.DryRun:
 		out.Contents, err = p.takeOver(v, r, resume)
@@ -185,7 +191,8 @@ func (p *Pool) notImporting(v place) error {
 	if !ok || r.Marker.Namespace != v.claim.Namespace || r.Marker.Name != v.claim.Name {
 		return err
 	}
-	return refuse(ErrInUse, p.stagePath(), "an import into this volume has not finished. If it was interrupted, run this command on the node: "+r.command())
+	return refuse(ErrInUse, p.stagePath(),
+		"an import into this volume has not finished. If it was interrupted, run this command on the node: "+r.command())
 }
 
 // takeOver moves the directory into the stage, unless it is there, and makes the stage v's volume directory.
@@ -196,16 +203,19 @@ func (p *Pool) takeOver(v place, r importRecord, resume bool) (*Contents, error)
 	}
 	defer base.close()
 	defer ns.close()
+
 	if !resume {
 		if err := p.moveIn(base, r); err != nil {
 			return nil, err
 		}
 	}
+
 	// A process may have opened a file since the first check. From now on, none can find one by its old path.
 	contents, err := p.survey(r.in(p.stagePath()))
 	if err != nil {
 		return nil, errors.Join(err, p.moveBack(base, r))
 	}
+
 	if err := p.publish(base, ns, v, r, contents); err != nil {
 		return nil, refuseUnfinished(err, r)
 	}
@@ -244,11 +254,13 @@ func (p *Pool) makeStage(base *folder, r importRecord) error {
 		return err
 	}
 	defer stage.close()
+
 	if r.Subdir != "" {
 		if err := p.disk.mkdir(stage, dataName, 0o700); err != nil {
 			return err
 		}
 	}
+
 	// The claim is not Fresh, so once steps treat the directory as existing data.
 	used := claimRecord{Version: recordVersion, UID: r.Marker.UID, Beside: []string{r.Marker.Template}}
 	if err := p.disk.writeRecord(stage, claimName, used); err != nil {
@@ -314,6 +326,7 @@ func (p *Pool) discardStage(base *folder) error {
 		return ignoreMissing(err)
 	}
 	defer stage.close()
+
 	// The directory may have been moved back just now. A power cut must not return it to a stage without a record.
 	r, err := p.stageRecord()
 	if err == nil {
@@ -322,6 +335,7 @@ func (p *Pool) discardStage(base *folder) error {
 	if err := ignoreMissing(err); err != nil {
 		return err
 	}
+
 	if err := ignoreMissing(p.disk.rmdir(stage, dataName)); err != nil {
 		return err
 	}
@@ -336,6 +350,7 @@ func (p *Pool) publish(base, ns *folder, v place, r importRecord, c *Contents) e
 	if err := p.syncRename(r); err != nil {
 		return err
 	}
+
 	stage, err := p.disk.open(base, stageName)
 	if err != nil {
 		return err
@@ -346,6 +361,7 @@ func (p *Pool) publish(base, ns *folder, v place, r importRecord, c *Contents) e
 		return err
 	}
 	defer data.close()
+
 	if r.Subdir != "" {
 		if err := p.disk.chown(data, c.UID, c.GID); err != nil {
 			return err
@@ -358,6 +374,7 @@ func (p *Pool) publish(base, ns *folder, v place, r importRecord, c *Contents) e
 	if err := p.disk.chmod(stage, 0o711); err != nil {
 		return err
 	}
+
 	if err := errors.Join(p.disk.sync(data), p.disk.sync(stage)); err != nil {
 		return err
 	}
@@ -391,6 +408,7 @@ func (p *Pool) importedBefore(want importRecord, dryRun bool) (Imported, error) 
 	if err != nil {
 		return Imported{}, err
 	}
+
 	var newest importRecord
 	var at int64
 	for _, f := range found {
@@ -408,6 +426,7 @@ func (p *Pool) importedBefore(want importRecord, dryRun bool) (Imported, error) 
 	if at == 0 {
 		return Imported{}, refuse(ErrMissing, want.Source, "the directory does not exist")
 	}
+
 	v, err := p.place(newest.claim())
 	if err != nil {
 		return Imported{}, err
@@ -416,6 +435,7 @@ func (p *Pool) importedBefore(want importRecord, dryRun bool) (Imported, error) 
 	if dryRun {
 		return out, nil
 	}
+
 	base, ns, err := p.namespace(v)
 	if err != nil {
 		return out, err

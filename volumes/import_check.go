@@ -44,13 +44,15 @@ var (
 
 // checkLocation refuses a source that is part of the system, or overlaps one of supd's own directories.
 func checkLocation(source string, own ...string) error {
-	if slices.Contains(systemDirs, source) || slices.ContainsFunc(systemTrees, func(dir string) bool { return strings.HasPrefix(source+"/", dir+"/") }) {
+	contains := func(dir string) bool { return strings.HasPrefix(source+"/", dir+"/") }
+	if slices.Contains(systemDirs, source) || slices.ContainsFunc(systemTrees, contains) {
 		return refuse(ErrInvalid, source, "it is a system directory. Specify the data directory of one program, such as /var/lib/mysql")
 	}
 	for _, dir := range own {
 		switch {
 		case strings.HasPrefix(source+"/", dir+"/"):
-			return refuse(ErrInvalid, source, "it is part of supd's own directory "+dir+". To assign an existing volume to its member, use: supctl volume adopt")
+			return refuse(ErrInvalid, source,
+				"it is part of supd's own directory "+dir+". To assign an existing volume to its member, use: supctl volume adopt")
 		case strings.HasPrefix(dir, source+"/"):
 			return refuse(ErrInvalid, source, "it contains supd's own directory "+dir)
 		}
@@ -67,14 +69,18 @@ func (p *Pool) checkSource(source string) (*Contents, error) {
 	if err := checkLocation(source, own...); err != nil {
 		return nil, err
 	}
+
 	dir, err := p.disk.openBase(source)
 	if errors.Is(err, ErrSymlink) {
-		return nil, refuse(ErrSymlink, source, "it is a symbolic link. Specify the directory that it points to, and remove the link so that the old service cannot follow it")
+		return nil, refuse(ErrSymlink, source,
+			"it is a symbolic link. Specify the directory that it points to, "+
+				"and remove the link so that the old service cannot follow it")
 	}
 	if err != nil {
 		return nil, err
 	}
 	defer dir.close()
+
 	if err := p.checkSameMount(dir); err != nil {
 		return nil, err
 	}
@@ -104,18 +110,21 @@ func (p *Pool) checkSameMount(dir *folder) error {
 		return err
 	}
 	defer parent.close()
+
 	var mounts [3]mountID
 	for i, f := range []*folder{dir, parent, pool} {
 		if mounts[i], err = mountOf(f); err != nil {
 			return err
 		}
 	}
+
 	remedy := ". An import renames the directory and never copies it. Copy it to the file system of " + p.opts.Dir + ", and import the copy"
 	switch {
 	case mounts[0] != mounts[1]:
 		return refuse(ErrInTheWay, dir.path, "it is a mount point ("+describeMount(mounts[0]).String()+")"+remedy)
 	case mounts[0] != mounts[2]:
-		return refuse(ErrInTheWay, dir.path, "it is on a different file system or mount ("+describeMount(mounts[0]).String()+") from supd's volumes ("+describeMount(mounts[2]).String()+")"+remedy)
+		return refuse(ErrInTheWay, dir.path, "it is on a different file system or mount ("+describeMount(mounts[0]).String()+
+			") from supd's volumes ("+describeMount(mounts[2]).String()+")"+remedy)
 	}
 	return nil
 }
@@ -140,16 +149,23 @@ func (p *Pool) survey(path string) (*Contents, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := surveyor{Contents: Contents{UID: int(st.Uid), GID: int(st.Gid), mode: st.Mode & 0o7777}, disk: p.disk, dirs: map[fileID]bool{idOf(&st): true}}
+
+	s := surveyor{
+		Contents: Contents{UID: int(st.Uid), GID: int(st.Gid), mode: st.Mode & 0o7777},
+		disk:     p.disk,
+		dirs:     map[fileID]bool{idOf(&st): true},
+	}
 	if s.mount, err = mountOf(root); err != nil {
 		return nil, err
 	}
 	if err := s.walk(root, "."); err != nil {
 		return nil, err
 	}
+
 	// Some programs, such as Redis, keep no file open between saves.
 	if who := findProcess("cwd", s.dirs); who != "" {
-		return nil, refuse(ErrInUse, path, "it is in use as the working directory of "+who+". If that is a shell, change to another directory. Otherwise stop and disable the service, then try again")
+		return nil, refuse(ErrInUse, path, "it is in use as the working directory of "+who+". "+
+			"If that is a shell, change to another directory. Otherwise stop and disable the service, then try again")
 	}
 	return &s.Contents, nil
 }
@@ -176,12 +192,15 @@ func (s *surveyor) visit(dir *folder, name, rel string) error {
 	if err := retryEINTR(func() error { return unix.Fstatat(dir.fd(), name, &st, unix.AT_SYMLINK_NOFOLLOW) }); err != nil {
 		return failed("stat", dir.at(name), err)
 	}
+
 	if int(st.Uid) != s.UID {
 		s.OtherOwners.add(rel)
 	}
+
 	switch st.Mode & unix.S_IFMT {
 	case unix.S_IFREG:
-		s.Files, s.Bytes = s.Files+1, s.Bytes+st.Size
+		s.Files++
+		s.Bytes += st.Size
 		return s.disk.checkUnused(dir, name, rel, idOf(&st))
 	case unix.S_IFLNK:
 		target, err := os.Readlink(dir.at(name))
@@ -209,7 +228,9 @@ func (s *surveyor) enter(dir *folder, name, rel string) error {
 		return err
 	}
 	if mount != s.mount {
-		return refuse(ErrInUse, sub.path, fmt.Sprintf("a file system (%s) is mounted at its subdirectory %q. Move that data into the directory, and unmount the file system", describeMount(mount), rel))
+		return refuse(ErrInUse, sub.path, fmt.Sprintf("a file system (%s) is mounted at its subdirectory %q. "+
+			"Move that data into the directory, and unmount the file system",
+			describeMount(mount), rel))
 	}
 	return s.walk(sub, rel)
 }

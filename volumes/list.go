@@ -38,7 +38,7 @@ type Found struct {
 	Used bool
 }
 
-// Data returns the path of the volume directory's data directory.
+// Data returns the path of the data directory.
 func (f Found) Data() string { return filepath.Join(f.Path, dataName) }
 
 // Claim returns the claim that the volume directory's marker describes.
@@ -66,7 +66,7 @@ type Marker struct {
 	Ordinal   int    `json:"ordinal"`
 }
 
-// List returns all volume directorys, in place and in the trash, ours and foreign, sorted by path. It changes nothing.
+// List returns all volume directories, in place and in the trash, ours and foreign, sorted by path. It changes nothing.
 func (p *Pool) List() (found []Found, err error) {
 	defer setOp("list volumes", &err)
 	base, err := p.base()
@@ -121,6 +121,7 @@ func (p *Pool) listNamespace(in *folder, ns, place string, found *[]Found) error
 		return err
 	}
 	defer dir.close()
+
 	names, err := dir.all()
 	if err != nil {
 		return err
@@ -148,6 +149,7 @@ func (p *Pool) identify(dir *folder, name string, f *Found) {
 		foreign("the volume directory's name is not in the form NAME.UID8")
 		return
 	}
+
 	volumeDir, err := p.disk.open(dir, name)
 	if err != nil {
 		foreign(err.Error())
@@ -158,8 +160,12 @@ func (p *Pool) identify(dir *folder, name string, f *Found) {
 		foreign(err.Error())
 		return
 	}
+
+	// The marker must agree with the directory's name and location.
 	want := f.Marker
-	want.Version, want.Namespace, want.Name = recordVersion, f.Namespace, f.Name
+	want.Version = recordVersion
+	want.Namespace = f.Namespace
+	want.Name = f.Name
 	if why := f.Marker.differs(want); why != "" {
 		foreign(why)
 		return
@@ -175,6 +181,7 @@ func (p *Pool) identify(dir *folder, name string, f *Found) {
 			foreign(why)
 		}
 	}
+
 	f.Abandoned = errors.Is(p.notAbandoned(volumeDir), ErrAbandoned)
 	f.Incomplete = errors.Is(notIncomplete(volumeDir), ErrDamaged)
 	if h, err := p.disk.readClaim(volumeDir, f.Marker.UID); err == nil {
@@ -199,7 +206,7 @@ func claimedAt(volumeDir *folder) time.Time {
 	return time.Unix(st.Mtim.Unix()).UTC().Truncate(time.Second)
 }
 
-// Find returns the volume directory of a volume, in place or in the trash. ok is false if there is none.
+// Find returns a volume's directory, in place or in the trash. ok is false if there is none.
 func (p *Pool) Find(c Claim) (f Found, ok bool, err error) {
 	list, err := p.List()
 	for _, f := range list {

@@ -14,8 +14,8 @@ import (
 // data. So the claim file, which is outside the mount, records it. The root of the mounted file system is also tagged
 // with the volume's UID, which distinguishes it from other disks.
 
-// acceptName is the file that an administrator creates in the volume directory to make the member use whatever is now at its
-// data directory.
+// acceptName is the file that an administrator creates in the volume directory to make the member use whatever is now at
+// its data directory.
 const acceptName = "accept"
 
 // ownMount is a file system that was mounted at data.
@@ -26,7 +26,7 @@ type ownMount struct {
 
 func (m ownMount) String() string { return m.Type + " on " + m.Source }
 
-// dataMount describes what is mounted at a volume directory's data directory.
+// dataMount describes what is mounted at a volume's data directory.
 type dataMount struct {
 	own   *ownMount // nil: nothing
 	mark  string    // the UID that its root is tagged with, or ""
@@ -68,7 +68,8 @@ func (p *Pool) checkMount(volumeDir *folder, v place) error {
 		if accepted || err != nil {
 			return err
 		}
-		return refuse(ErrMissing, volumeDir.at(dataName), why+". To accept the volume directory's current contents instead, run: touch "+volumeDir.at(acceptName))
+		return refuse(ErrMissing, volumeDir.at(dataName),
+			why+". To accept the volume directory's current contents instead, run: touch "+volumeDir.at(acceptName))
 	}
 	return nil
 }
@@ -91,13 +92,16 @@ func (p *Pool) notUnmounted(volumeDir *folder, v place) error {
 func (m dataMount) wrong(h claimRecord, path string) string {
 	switch {
 	case m.own == nil && h.Mount != nil:
-		return "nothing is mounted at " + path + ", but the member's data was on a separate file system there (" + h.Mount.String() + "). Mount that file system"
+		return "nothing is mounted at " + path + ", but the member's data was on a separate file system there (" +
+			h.Mount.String() + "). Mount that file system"
 	case m.own == nil:
 		return ""
 	case m.mark != "" && m.mark != h.UID:
-		return "the file system mounted at " + path + " (" + m.own.String() + ") belongs to another volume (uid " + m.mark + "). Mount the correct file system"
+		return "the file system mounted at " + path + " (" + m.own.String() + ") belongs to another volume (uid " +
+			m.mark + "). Mount the correct file system"
 	case m.mark == "" && m.empty && !h.Fresh && h.Epoch > 0:
-		return "an empty file system (" + m.own.String() + ") is mounted at " + path + ", but the member previously wrote data there. Mount the correct file system, or copy the member's data onto the empty one"
+		return "an empty file system (" + m.own.String() + ") is mounted at " + path + ", but the member previously wrote data there. " +
+			"Mount the correct file system, or copy the member's data onto the empty one"
 	}
 	return ""
 }
@@ -112,18 +116,23 @@ func (p *Pool) accept(volumeDir *folder, h *claimRecord, m dataMount) (bool, err
 	if err := f.Close(); err != nil {
 		return false, failed("close", f.Name(), err)
 	}
+
 	if m.empty, err = p.emptyData(volumeDir); err != nil {
 		return false, err
 	}
 	h.Mount = m.own
 	if m.empty {
-		h.Fresh, h.Once, h.Beside, h.Role = true, nil, nil, Role{}
+		h.Fresh = true
+		h.Once = nil
+		h.Beside = nil
+		h.Role = Role{}
 	}
 	if m.own != nil {
 		if err := p.mark(volumeDir, h.UID); err != nil {
 			return false, err
 		}
 	}
+
 	if err := p.disk.writeRecord(volumeDir, claimName, *h); err != nil {
 		return false, err
 	}

@@ -31,6 +31,7 @@ func (r *recentNames) withPrefix(dir *folder, prefix string) ([]string, error) {
 	if err := unix.Fstat(dir.fd(), &st); err != nil {
 		return nil, failed("read", dir.path, err)
 	}
+
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	names, now := r.names, time.Now()
@@ -40,9 +41,13 @@ func (r *recentNames) withPrefix(dir *folder, prefix string) ([]string, error) {
 			return nil, err
 		}
 		if len(names) >= keptFrom {
-			r.dev, r.ino, r.names, r.until = uint64(st.Dev), st.Ino, names, now.Add(time.Duration(len(names))*keptEach)
+			r.dev = uint64(st.Dev)
+			r.ino = st.Ino
+			r.names = names
+			r.until = now.Add(time.Duration(len(names)) * keptEach)
 		}
 	}
+
 	first, _ := slices.BinarySearch(names, prefix)
 	end := first
 	for end < len(names) && strings.HasPrefix(names[end], prefix) {

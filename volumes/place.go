@@ -30,6 +30,7 @@ func (p *Pool) place(c Claim) (place, error) {
 	if err := checkClaim(c); err != nil {
 		return place{}, err
 	}
+
 	cluster := c.ClusterID
 	if cluster == "" && p.opts.ClusterID != nil {
 		cluster = p.opts.ClusterID()
@@ -37,6 +38,7 @@ func (p *Pool) place(c Claim) (place, error) {
 	if cluster == "" {
 		return place{}, refuse(ErrInvalid, "", "the cluster ID is not known yet")
 	}
+
 	dir := c.Name + "." + uid8(c.UID)
 	return place{
 		claim: c,

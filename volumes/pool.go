@@ -66,7 +66,8 @@ func (p *Pool) lock(key string) (unlock func()) {
 		t.mu.Unlock()
 		p.mu.Lock()
 		defer p.mu.Unlock()
-		if t.users--; t.users == 0 {
+		t.users--
+		if t.users == 0 {
 			delete(p.busy, key)
 		}
 	}
@@ -83,6 +84,7 @@ func (p *Pool) base() (*folder, error) {
 		p.setTrouble(err)
 		return nil, err
 	}
+
 	err = p.checkBase(b)
 	if err == nil {
 		err = p.checkIdentity(b)

@@ -371,6 +371,6 @@ func TestManyAtOnce(t *testing.T) {
 	found, err := p.List()
 	must(t, err)
 	if len(found) != 20 {
-		t.Errorf("found %d volume directorys in %s", len(found), dir)
+		t.Errorf("found %d volume directories in %s", len(found), dir)
 	}
 }

@@ -48,7 +48,14 @@ func (p *Pool) Project(c Claim) (out Project, err error) {
 		if err := retryEINTR(func() error { return unix.Fstatfs(data.fd(), &st) }); err != nil {
 			return failed("statfs", data.path, err)
 		}
-		out = Project{Path: data.path, Dev: inner.Dev, OwnDisk: inner.Dev != outer.Dev, Size: int64(st.Blocks) * int64(st.Frsize), BlockSize: int64(st.Frsize)}
+
+		out = Project{
+			Path:      data.path,
+			Dev:       inner.Dev,
+			OwnDisk:   inner.Dev != outer.Dev,
+			Size:      int64(st.Blocks) * int64(st.Frsize),
+			BlockSize: int64(st.Frsize),
+		}
 		switch st.Type {
 		case unix.XFS_SUPER_MAGIC:
 			out.FileSystem = XFS
@@ -78,12 +85,14 @@ func (p *Pool) SetProject(ctx context.Context, c Claim, project uint32) (err err
 		if err != nil {
 			return err
 		}
+
 		assign := func(t *quota.Tag) { t.Project = project }
 		inherit := func(on bool) func(*quota.Tag) { return func(t *quota.Tag) { t.Inherit = on } }
 		top := func(change func(*quota.Tag)) error { return p.disk.changeTag(data.fd(), data.path, change) }
 		below := func(ctx context.Context, files bool, change func(*quota.Tag)) error {
 			return tagger{p.disk, mount, files, change}.walk(ctx, data, 0)
 		}
+
 		if err := top(inherit(false)); err != nil {
 			return err
 		}
@@ -92,6 +101,7 @@ func (p *Pool) SetProject(ctx context.Context, c Claim, project uint32) (err err
 				return err
 			}
 		}
+
 		// The passes over the directories are short, and must not be left half done.
 		whole := context.WithoutCancel(ctx)
 		if err := below(whole, false, inherit(false)); err != nil {
@@ -100,6 +110,7 @@ func (p *Pool) SetProject(ctx context.Context, c Claim, project uint32) (err err
 		if err := below(ctx, true, assign); err != nil {
 			return err
 		}
+
 		if project == 0 {
 			return top(assign)
 		}
@@ -153,6 +164,7 @@ func (t tagger) walk(ctx context.Context, dir *folder, depth int) error {
 	if _, err := dir.file.Seek(0, io.SeekStart); err != nil {
 		return failed("read", dir.path, err)
 	}
+
 	for {
 		entries, err := dir.file.ReadDir(maxNames)
 		if errors.Is(err, io.EOF) {
@@ -187,6 +199,7 @@ func (t tagger) visit(ctx context.Context, in *folder, e fs.DirEntry, depth int)
 		return err
 	}
 	defer entry.close()
+
 	if mount, err := mountOf(entry); err != nil || mount != t.mount {
 		return err
 	}

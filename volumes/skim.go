@@ -58,7 +58,8 @@ func (s *skimmer) descend(in *folder, name string, levels int) error {
 	}
 
 	for _, name := range names {
-		if s.left--; s.left < 0 {
+		s.left--
+		if s.left < 0 {
 			return nil
 		}
 

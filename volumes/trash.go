@@ -35,6 +35,7 @@ func (p *Pool) trash(v place, create bool) (b *openTrash, err error) {
 			b = nil
 		}
 	}()
+
 	open := p.disk.open
 	if create {
 		open = func(in *folder, name string) (*folder, error) { return p.disk.openOrMake(in, name, 0o700) }
@@ -63,6 +64,7 @@ func (p *Pool) Trash(c Claim) (err error) {
 		return err
 	}
 	defer p.lock(v.key())()
+
 	volumeDir, err := p.inPlace(v)
 	if isMissing(err) {
 		if err := p.discardUnfinished(v); err != nil {
@@ -74,6 +76,7 @@ func (p *Pool) Trash(c Claim) (err error) {
 		return err
 	}
 	defer volumeDir.close()
+
 	if err := p.notUnmounted(volumeDir, v); err != nil {
 		return err
 	}
@@ -82,6 +85,7 @@ func (p *Pool) Trash(c Claim) (err error) {
 		return err
 	}
 	defer free()
+
 	b, err := p.trash(v, true)
 	if err != nil {
 		return err
@@ -175,6 +179,7 @@ func (p *Pool) Restore(c Claim) (err error) {
 	} else if !isMissing(err) {
 		return err
 	}
+
 	b, err := p.trash(v, false)
 	if isMissing(err) {
 		return v.notInTrash()
@@ -183,6 +188,7 @@ func (p *Pool) Restore(c Claim) (err error) {
 		return err
 	}
 	defer b.close()
+
 	volumeDir, err := p.openVolumeDir(b.namespace, v.dir, v)
 	if isMissing(err) {
 		return v.notInTrash()
@@ -191,6 +197,7 @@ func (p *Pool) Restore(c Claim) (err error) {
 		return err
 	}
 	volumeDir.close()
+
 	base, ns, err := p.namespace(v)
 	if err != nil {
 		return err
@@ -230,6 +237,7 @@ func (p *Pool) takeLocks(volumeDir *folder) (free func(), err error) {
 			f()
 		}
 	}
+
 	names, err := volumeDir.names()
 	if err != nil {
 		return nil, err

@@ -56,6 +56,7 @@ func (d disk) checkUnused(in *folder, name, rel string, id fileID) error {
 		}
 		return err
 	})
+
 	if !errors.Is(err, unix.EWOULDBLOCK) {
 		return err
 	}
@@ -70,13 +71,15 @@ func findProcess(links string, files map[fileID]bool) string {
 	var pids []int
 	for _, path := range paths {
 		var st unix.Statx_t // DONT_SYNC: the link may lead to a network file system that hangs
-		if unix.Statx(unix.AT_FDCWD, path, unix.AT_STATX_DONT_SYNC, unix.STATX_INO, &st) != nil || !files[fileID{unix.Mkdev(st.Dev_major, st.Dev_minor), st.Ino}] {
+		err := unix.Statx(unix.AT_FDCWD, path, unix.AT_STATX_DONT_SYNC, unix.STATX_INO, &st)
+		if err != nil || !files[fileID{unix.Mkdev(st.Dev_major, st.Dev_minor), st.Ino}] {
 			continue
 		}
 		if pid, err := strconv.Atoi(strings.Split(path, "/")[2]); err == nil && pid != os.Getpid() {
 			pids = append(pids, pid)
 		}
 	}
+
 	if len(pids) == 0 {
 		return ""
 	}

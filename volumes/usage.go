@@ -16,6 +16,7 @@ func (p *Pool) Usage(ctx context.Context, c Claim) (bytes int64, err error) {
 	if err != nil {
 		return 0, err
 	}
+
 	volumeDir, err := p.inPlace(v)
 	if isMissing(err) {
 		b, terr := p.trash(v, false)
@@ -35,11 +36,13 @@ func (p *Pool) Usage(ctx context.Context, c Claim) (bytes int64, err error) {
 		return 0, err
 	}
 	defer volumeDir.close()
+
 	data, err := p.disk.open(volumeDir, dataName)
 	if err != nil {
 		return 0, err
 	}
 	defer data.close()
+
 	m := meter{disk: p.disk, seen: map[uint64]bool{}}
 	if m.mount, err = mountOf(data); err != nil {
 		return 0, err
@@ -71,6 +74,7 @@ func (m *meter) add(ctx context.Context, dir *folder, depth int) error {
 	if err != nil {
 		return err
 	}
+
 	for _, n := range names {
 		if err := ctx.Err(); err != nil {
 			return err
@@ -83,6 +87,7 @@ func (m *meter) add(ctx context.Context, dir *folder, depth int) error {
 		if err != nil {
 			return failed("stat", dir.at(n), err)
 		}
+
 		isDir := st.Mode&unix.S_IFMT == unix.S_IFDIR
 		if !isDir && st.Nlink > 1 {
 			if m.seen[st.Ino] {
@@ -90,6 +95,7 @@ func (m *meter) add(ctx context.Context, dir *folder, depth int) error {
 			}
 			m.seen[st.Ino] = true
 		}
+
 		m.bytes += st.Blocks * 512
 		if m.visit != nil {
 			m.visit(dir, n, &st)

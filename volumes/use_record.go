@@ -11,7 +11,7 @@ type UseRecord struct {
 	// Used means that a process of the member was started on the volume, so its content is the member's data.
 	Used bool
 	// Beside are the templates of the volumes that the member last ran with, this one included. It is empty for a used
-	// volume whose claim an older version wrote.
+	// volume whose claim release 58a1537 wrote.
 	Beside []string
 	Role   Role
 }
@@ -40,7 +40,7 @@ func (p *Pool) Begin(c Claim, beside []string) (err error) {
 	})
 }
 
-// emptyData reports whether a volume directory's data directory is empty, except for lost+found.
+// emptyData reports whether a volume's data directory is empty, except for lost+found.
 func (p *Pool) emptyData(volumeDir *folder) (bool, error) {
 	data, err := p.disk.open(volumeDir, dataName)
 	if err != nil {

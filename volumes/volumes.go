@@ -1,5 +1,5 @@
 // Package volumes manages the members' data directories on this host. It creates, finds, claims, trashes, restores and
-// deletes them. Each volume is a volume directory:
+// deletes them. The volume directory holds the member's data and supd's records about it:
 //
 //	DIR/NAMESPACE/NAME.UID8/          owned by the daemon's user, mode 0711
 //	    marker                        identity: cluster, volume, template, ordinal
@@ -20,7 +20,7 @@ import (
 
 // Options of a Pool.
 type Options struct {
-	// Dir is the absolute path of the directory that holds the volume directorys. It is created with the first volume.
+	// Dir is the absolute path of the directory that holds the volume directories. It is created with the first volume.
 	Dir string
 	// ClusterID returns the ID of this cluster. It is called on every use, because a daemon learns the ID after it has
 	// started. It is not used for a Claim that has its own ClusterID.
@@ -65,6 +65,7 @@ type Claim struct {
 
 // Dir holds the paths of a volume.
 type Dir struct {
+	// VolumeDir holds the marker, the claim and the locks. Data is the member's directory in it.
 	VolumeDir string
 	Data      string
 }
