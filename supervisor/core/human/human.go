@@ -51,7 +51,10 @@ func scale(n int64, units ...string) (value float64, unit string) {
 // Duration formats a duration in at most two units, as kubectl shows ages: "3h20m".
 func Duration(d time.Duration) string {
 	d = max(d, 0)
-	s, m, h := int(d.Seconds()), int(d.Minutes()), int(d.Hours())
+	s := int(d.Seconds())
+	m := int(d.Minutes())
+	h := int(d.Hours())
+
 	switch {
 	case s < 120:
 		return fmt.Sprintf("%ds", s)
@@ -97,7 +100,8 @@ func Plural(n int, one, many string) string {
 // db-0, supd or onNodeLoss.
 func Capitalize(s string) string {
 	first, _, _ := strings.Cut(s, " ")
-	if first == "" || strings.ContainsAny(first, "0123456789-/_.") || first != strings.ToLower(first) || first == "supd" || first == "supctl" {
+	isName := strings.ContainsAny(first, "0123456789-/_.") || first != strings.ToLower(first)
+	if first == "" || isName || first == "supd" || first == "supctl" {
 		return s
 	}
 	r, n := utf8.DecodeRuneInString(s)

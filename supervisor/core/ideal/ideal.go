@@ -21,6 +21,9 @@ type Agent struct {
 // Next returns what a member's node reports next. It returns false if the node has nothing to do.
 func (a Agent) Next(m *state.Member) (state.Observation, bool) {
 	seen, auto := m.Seen, !a.Manual
+	newEpoch := seen.Epoch != m.Epoch
+	wasHeld := seen.Phase == spec.MemberStarting && seen.Position != nil
+
 	switch {
 	case m.Epoch == 0:
 	case auto && m.Asked != nil && m.Runs(m.Asked.Hook):
@@ -30,10 +33,13 @@ func (a Agent) Next(m *state.Member) (state.Observation, bool) {
 		return state.Observation{Epoch: m.Epoch, Phase: spec.MemberStopped}, true
 	case auto && m.Held:
 		return state.Observation{Epoch: m.Epoch, Phase: spec.MemberStarting, Position: new(int64)}, seen.Position == nil
-	case m.Desired == state.DesiredRun && (seen.Epoch != m.Epoch || (auto && seen.Phase == spec.MemberStarting && seen.Position != nil)):
+	case m.Desired == state.DesiredRun && (newEpoch || (auto && wasHeld)):
 		return a.Running(m), true
 	case auto && m.Ready() && !seen.Steady: // it only needs time
-		seen.Steady, seen.Reason, seen.Message, seen.Probes = true, "", "", m.Probes
+		seen.Steady = true
+		seen.Reason = ""
+		seen.Message = ""
+		seen.Probes = m.Probes
 		return seen, true
 	}
 	return state.Observation{}, false
@@ -85,6 +91,7 @@ func Downloads(v *state.View, s *state.Set) (out []*state.Report) {
 	if !slices.ContainsFunc(v.History(s), func(r *state.Revision) bool { return len(r.Template.Artifacts) > 0 }) {
 		return nil
 	}
+
 	for n := range v.Nodes() {
 		r := Report(n)
 		keys := slices.Sorted(maps.Keys(v.NeededArtifacts(s, n.Name)))

@@ -16,8 +16,10 @@ func Replicate(v *state.View, m *state.Member) (state.Observation, bool) {
 	if d.Standing == 0 || revision == nil || revision.Template.Replication() == nil || !m.Ready() {
 		return seen, false
 	}
+
 	report := state.ReplicationReport{Surveyed: d.Survey, Process: seen.Replication.Process, Done: d.Order}
-	switch seen.Role = ""; d.Standing {
+	seen.Role = ""
+	switch d.Standing {
 	case state.IsDeposed:
 		return state.Observation{Epoch: m.Epoch, Phase: spec.MemberStopped}, true
 	case state.AwaitsPrimary, state.HasDiverged:
@@ -30,12 +32,15 @@ func Replicate(v *state.View, m *state.Member) (state.Observation, bool) {
 		seen.Role, report.Status.Streaming = spec.RoleReplica, d.Order.Command == spec.CommandFollow
 	case state.IsLast:
 	}
+
 	if report.Process == "" && d.Standing != state.AwaitsPrimary && d.Standing != state.HasDiverged {
 		report.Process = strconv.FormatUint(m.Epoch, 10)
 	}
-	if report.HasStatus = d.Order.Command != ""; report.HasStatus {
+	report.HasStatus = d.Order.Command != ""
+	if report.HasStatus {
 		report.Status.Position, report.Status.HasPosition = math.MaxInt64, true
 	}
+
 	seen.Replication = report
 	return seen, report != m.Seen.Replication || seen.Role != m.Seen.Role
 }

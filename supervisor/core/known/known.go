@@ -54,9 +54,11 @@ func (f Facts) View() *spec.Unconfirmed {
 	case f.Confirmed.IsZero() || !f.pastGrace(f.Confirmed):
 		return nil
 	case f.Behind:
-		return &spec.Unconfirmed{Since: f.Confirmed, Reason: spec.ReasonBehind, Message: "the Raft log on node " + f.Self + " has been behind the leader's since " + clock(f.Confirmed)}
+		message := "the Raft log on node " + f.Self + " has been behind the leader's since " + clock(f.Confirmed)
+		return &spec.Unconfirmed{Since: f.Confirmed, Reason: spec.ReasonBehind, Message: message}
 	}
-	return &spec.Unconfirmed{Since: f.Confirmed, Reason: spec.ReasonNoLeader, Message: "node " + f.Self + " has had no contact with a leader since " + clock(f.Confirmed)}
+	message := "node " + f.Self + " has had no contact with a leader since " + clock(f.Confirmed)
+	return &spec.Unconfirmed{Since: f.Confirmed, Reason: spec.ReasonNoLeader, Message: message}
 }
 
 // Node returns why the log's state of a node or its members may be out of date, or nil.
@@ -67,6 +69,7 @@ func (f Facts) Node(n *state.Node) *spec.Unconfirmed {
 		}
 		return old
 	}
+
 	d, doubted := f.doubt(n.Name)
 	if n.State != spec.NodeReady {
 		d.Node, d.Reason = n.Name, spec.ReasonNodeSilent
@@ -78,6 +81,7 @@ func (f Facts) Node(n *state.Node) *spec.Unconfirmed {
 		}
 		return &spec.Unconfirmed{Since: d.Since, Reason: "Node" + n.State, Message: Clause(d)}
 	}
+
 	if !doubted || !f.pastGrace(d.Since) {
 		return nil
 	}

@@ -46,6 +46,7 @@ func admitRules(v *state.View, e state.Entry, by Author) error {
 			return err
 		}
 	}
+
 	switch c := e.Cmd.(type) {
 	case *state.PutProgram:
 		c.Limited = by == Limited && v.Cluster.Restricted
@@ -72,6 +73,8 @@ func admitRules(v *state.View, e state.Entry, by Author) error {
 			return nil
 		}
 	}
+
+	// Any other command that redefines a set is applied to a copy of the View, and the resulting definition is checked.
 	ns, name, ok := state.RedefinedSet(e.Cmd)
 	if !ok {
 		return nil
@@ -97,22 +100,33 @@ func admitSet(before, v *state.View, s *state.Set, by Author, t spec.Template) e
 	if r == nil {
 		return nil
 	}
+
 	problems := append(r.Check(&s.Spec, t), r.CheckShare(&s.Spec, t)...)
 	if s.Spec.Isolation == spec.IsolationHost && !r.Privileged {
-		problems = append(problems, spec.Problem{Path: "spec.isolation", Message: "isolation: Host requires a privileged namespace, because this setting lets the set's processes see other members"})
+		problems = append(problems, spec.Problem{
+			Path:    "spec.isolation",
+			Message: "isolation: Host requires a privileged namespace, because this setting lets the set's processes see other members",
+		})
 	}
 	if OnHostNetwork(v, s) && !hadHostNetwork(before, v, s) {
-		problems = append(problems, spec.Problem{Path: "spec.network.mode", Message: "the set uses the host network, but the namespace requires mode: Pool because the namespace's hostNetwork rule is not set"})
+		problems = append(problems, spec.Problem{
+			Path:    "spec.network.mode",
+			Message: "the set uses the host network, but the namespace requires mode: Pool because the namespace's hostNetwork rule is not set",
+		})
 	}
 	if len(problems) > 0 {
 		return r.Refusal(s.Meta.Name, problems)
 	}
+
 	own := r.OwnUser()
 	for other := range v.Sets("") {
 		if ns := other.Meta.Namespace; ns != r.Namespace && spec.NamespaceUser(ns) == own {
-			return notAllowed("cannot use namespace %s: its user ID %s is already used by another namespace. Ask an admin for a namespace with a different name", r.Namespace, own)
+			return notAllowed("cannot use namespace %s: its user ID %s is already used by another namespace. "+
+				"Ask an admin for a namespace with a different name",
+				r.Namespace, own)
 		}
 	}
+
 	// Members of older revisions run the newest mayStop probe, and a partition starts more of them.
 	return MayEnter(v, v.Set(r.Namespace, s.Meta.Name), by)
 }
@@ -120,7 +134,8 @@ func admitSet(before, v *state.View, s *state.Set, by Author, t spec.Template) e
 // OnHostNetwork reports whether a set shares the nodes' network although a limited account could not request that.
 func OnHostNetwork(v *state.View, s *state.Set) bool {
 	r := v.Rules(s.Meta.Namespace, true)
-	return r != nil && !r.Privileged && !r.HostNetwork && v.Cluster.Pool.IPv4 != "" && s.Spec.Network.Mode != spec.NetworkPool
+	mustUsePool := r != nil && !r.Privileged && !r.HostNetwork && v.Cluster.Pool.IPv4 != ""
+	return mustUsePool && s.Spec.Network.Mode != spec.NetworkPool
 }
 
 // admitRestart refuses to stop members that their nodes would not start again.
@@ -144,7 +159,9 @@ func MayEnter(v *state.View, s *state.Set, by Author) error {
 		return nil
 	}
 	if why := Beyond(v, s); why != "" {
-		return notAllowed("a namespace-limited account cannot change or run commands in statefulset %s, because the set violates the rules of namespace %s: %s. A cluster admin can change the set or the rules (supctl describe namespace %[2]s)",
+		return notAllowed("a namespace-limited account cannot change or run commands in statefulset %s, "+
+			"because the set violates the rules of namespace %s: %s. "+
+			"A cluster admin can change the set or the rules (supctl describe namespace %[2]s)",
 			s.Meta.Name, s.Meta.Namespace, why)
 	}
 	return nil
@@ -170,7 +187,9 @@ func (r Rules) Refusal(set string, problems []spec.Problem) *spec.Error {
 	for _, p := range problems {
 		messages, details = append(messages, p.Message), append(details, p.String())
 	}
-	e := notAllowed("statefulset %s is not allowed in namespace %s: %s. A cluster admin can change the rules (supctl describe namespace %[2]s)", set, r.Namespace, strings.Join(messages, ". Also, "))
+	e := notAllowed("statefulset %s is not allowed in namespace %s: %s. "+
+		"A cluster admin can change the rules (supctl describe namespace %[2]s)",
+		set, r.Namespace, strings.Join(messages, ". Also, "))
 	e.Details = details
 	return e
 }
@@ -197,6 +216,7 @@ func admitHostMounts(v *state.View, c *state.PutSet, by Author) error {
 	if by == Admin || v.Rules(c.Namespace, c.Limited) != nil {
 		return nil
 	}
+
 	var has []spec.Mount
 	if old := v.Set(c.Namespace, c.Name); old != nil {
 		for _, rev := range v.RevisionsInUse(old) {
@@ -205,10 +225,13 @@ func admitHostMounts(v *state.View, c *state.PutSet, by Author) error {
 			}
 		}
 	}
+
 	for _, e := range c.Template.Execs() {
 		for _, m := range e.Mounts {
 			if m.HostPath != "" && !slices.Contains(has, m) {
-				return notAllowed("statefulset %s mounts hostPath %s. A cluster admin must either apply the set or add the path to the hostPaths rule of namespace %s (supctl explain namespace.spec)",
+				return notAllowed("statefulset %s mounts hostPath %s. "+
+					"A cluster admin must either apply the set or add the path to the hostPaths rule of namespace %s "+
+					"(supctl explain namespace.spec)",
 					c.Name, m.HostPath, c.Namespace)
 			}
 		}

@@ -56,7 +56,8 @@ func admitDownloads(v *state.View, c *state.PutSet, by Author) error {
 	}
 	for _, a := range c.Template.Artifacts {
 		if !has[a.URL] {
-			return notAllowed("statefulset %s cannot download artifact %s, because namespace %s has no artifactSources rule. A cluster admin must either apply the set or add the URL's prefix to that rule (supctl explain namespace.spec)",
+			return notAllowed("statefulset %s cannot download artifact %s, because namespace %s has no artifactSources rule. "+
+				"A cluster admin must either apply the set or add the URL's prefix to that rule (supctl explain namespace.spec)",
 				c.Name, a.Name, c.Namespace)
 		}
 	}

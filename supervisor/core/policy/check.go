@@ -15,12 +15,14 @@ func (r Rules) Check(set *spec.StatefulSetSpec, t spec.Template) []spec.Problem 
 	if r.Privileged {
 		return nil
 	}
+
 	c := &checker{Rules: r}
 	c.artifacts(t.Artifacts)
 	for i, vol := range set.Volumes {
 		c.at, c.what = fmt.Sprintf("spec.volumes[%d]", i), "volume "+vol.Name
 		c.owner(vol.Owner)
 	}
+
 	for i, s := range t.Init {
 		c.at, c.what = "spec.processes", "a Program's init step "+s.Name
 		if own := i - (len(t.Init) - len(set.Init)); own >= 0 { // the steps of Programs come first
@@ -29,6 +31,7 @@ func (r Rules) Check(set *spec.StatefulSetSpec, t spec.Template) []spec.Problem 
 		c.exec(s.Exec, s.Privileges)
 		c.limits(s.Limits)
 	}
+
 	for i, p := range t.Processes {
 		c.at, c.what = fmt.Sprintf("spec.processes[%d]", i), "process "+p.Name
 		c.exec(p.Exec, p.Privileges)
@@ -43,6 +46,7 @@ func (r Rules) Check(set *spec.StatefulSetSpec, t spec.Template) []spec.Problem 
 			}
 		}
 	}
+
 	for i, b := range t.Backups() {
 		c.at, c.what = fmt.Sprintf("spec.processes[0].backups[%d]", i), "backup "+b.Name
 		c.limits(b.Limits)
@@ -58,12 +62,14 @@ func (r Rules) CheckShare(set *spec.StatefulSetSpec, t spec.Template) []spec.Pro
 			c.bad("nodeSelector", "selects nodes with "+key+"="+value, Allows("nodeSelector", key+"="+r.NodeSelector[key]))
 		}
 	}
+
 	for i, vol := range set.Volumes {
 		c.at, c.what = fmt.Sprintf("spec.volumes[%d]", i), "volume "+vol.Name
 		if n, err := vol.Size.Bytes(); r.Quota.Storage != "" && (err != nil || n == 0) {
 			c.bad("size", "has no size", requiredByQuota("storage", string(r.Quota.Storage)))
 		}
 	}
+
 	for i, p := range t.Processes {
 		c.at, c.what = fmt.Sprintf("spec.processes[%d]", i), "process "+p.Name
 		c.countable(p.Limits)
@@ -115,7 +121,8 @@ func (c *checker) owner(owner string) {
 
 func (c *checker) group(field, group string) {
 	if group != "" && !c.AllowsGroup(group) {
-		c.bad(field, "uses group "+group, c.allowedIDs("groups", c.Groups)+". To use the namespace's default Unix group, omit the group and fsGroup fields")
+		c.bad(field, "uses group "+group, c.allowedIDs("groups", c.Groups)+
+			". To use the namespace's default Unix group, omit the group and fsGroup fields")
 	}
 }
 
@@ -127,6 +134,7 @@ func (c *checker) exec(e spec.Exec, p spec.Privileges) {
 	for _, g := range e.SupplementaryGroups {
 		c.group("supplementaryGroups", g)
 	}
+
 	for _, v := range e.Env {
 		c.reads("env", v.FromFile, v.FromDir)
 	}
@@ -135,6 +143,7 @@ func (c *checker) exec(e spec.Exec, p spec.Privileges) {
 			c.bad("mounts", "mounts "+m.HostPath, Allows("hostPaths", c.HostPaths...))
 		}
 	}
+
 	names, _ := p.CapabilityList()
 	for _, name := range names {
 		c.capability("capabilities", "requests capability ", name)
@@ -202,6 +211,7 @@ func (c *checker) requests(p spec.Process) {
 			c.bad(field, "has a probe or hook that connects to "+host, Allows("probeHosts", append(slices.Clone(c.ProbeHosts), "the member itself")...))
 		}
 	}
+
 	for _, k := range p.Probes() {
 		probe := cmp.Or(*k.At, &spec.Probe{})
 		if probe.HTTP != nil {

@@ -8,7 +8,8 @@ import (
 // NetworkMode is View.NetworkMode under the rules of the set's namespace. A new set that names no mode would return to
 // the nodes' network for the sake of a retained volume's address. Where the rules forbid that, it gets the pool.
 func NetworkMode(v *state.View, in *spec.StatefulSet, by Author) string {
-	mode, m, network := v.NetworkMode(in), in.Metadata, in.Spec.Network
+	mode := v.NetworkMode(in)
+	m, network := in.Metadata, in.Spec.Network
 	if network.Mode != "" || network.Resolve == spec.ResolveHost || v.Cluster.Pool.IPv4 == "" || v.Set(m.Namespace, m.Name) != nil {
 		return mode
 	}

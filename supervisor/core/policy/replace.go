@@ -19,9 +19,11 @@ func admitReplacement(v *state.View, cmd state.Command, by Author) error {
 			})
 		}
 	case *state.BeginRestore:
-		return refuseLeftovers(v, c.Namespace, c.Set, "restore a snapshot of statefulset "+c.Set, func(vol *state.Volume) bool { return vol.Snapshot == nil })
+		notSnapshot := func(vol *state.Volume) bool { return vol.Snapshot == nil }
+		return refuseLeftovers(v, c.Namespace, c.Set, "restore a snapshot of statefulset "+c.Set, notSnapshot)
 	case *state.BeginSnapshot:
-		return refuseLeftovers(v, c.Namespace, c.Set, "take a snapshot of statefulset "+c.Set, func(vol *state.Volume) bool { return vol.Snapshot != nil })
+		isSnapshot := func(vol *state.Volume) bool { return vol.Snapshot != nil }
+		return refuseLeftovers(v, c.Namespace, c.Set, "take a snapshot of statefulset "+c.Set, isSnapshot)
 	}
 	return nil
 }
@@ -31,7 +33,9 @@ func refuseLeftovers(v *state.View, ns, set, action string, matters func(*state.
 	for vol := range v.SetVolumes(ns, set) {
 		inTrash := vol.Returning() || (vol.Recoverable() && vol.ReleaseAt.After(v.Cluster.Now))
 		if matters(vol) && (vol.Phase == spec.VolumeAbandoned || (vol.GivenUp() && inTrash)) {
-			return notAllowed("cannot %s: the old volume %s still uses disk space, and a namespace-limited account must delete old volumes first. Volume %s. If you no longer need its data, delete it permanently: supctl volume release %s",
+			return notAllowed("cannot %s: the old volume %s still uses disk space, "+
+				"and a namespace-limited account must delete old volumes first. Volume %s. If you no longer need its data, "+
+				"delete it permanently: supctl volume release %s",
 				action, vol.Name(), v.CopyNote(vol), spec.WithNamespace(vol.Name()+" --now", ns))
 		}
 	}

@@ -33,7 +33,8 @@ func (r Rules) allowsID(allowed []string, id string) bool {
 	n, err := strconv.ParseUint(id, 10, 32)
 	return id == r.OwnUser() || slices.ContainsFunc(allowed, func(a string) bool {
 		first, last, isRange := spec.IDRange(a)
-		return a == id || (isRoot(a) && isRoot(id)) || (isRange && err == nil && first <= n && n <= last)
+		inRange := isRange && err == nil && first <= n && n <= last
+		return a == id || (isRoot(a) && isRoot(id)) || inRange
 	})
 }
 

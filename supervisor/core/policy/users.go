@@ -44,7 +44,9 @@ func (u Users) BuiltIn(p *spec.ProgramSpec) *spec.ProgramSpec {
 		return p
 	}
 	if slices.Contains(u.has, u.Default) || !u.rules.AllowsUser(p.User) {
-		p.User, p.MountUsers, p.Capabilities = u.Default, nil, nil
+		p.User = u.Default
+		p.MountUsers = nil
+		p.Capabilities = nil
 	}
 	return p
 }
@@ -59,6 +61,7 @@ func (u Users) ResolveOwnName(set *spec.StatefulSetSpec) {
 	if slices.Contains(u.has, name) || u.rules.AllowsUser(name) || u.rules.AllowsGroup(name) {
 		return
 	}
+
 	resolve := func(ids ...*string) {
 		for _, id := range ids {
 			if *id == name {
@@ -66,6 +69,7 @@ func (u Users) ResolveOwnName(set *spec.StatefulSetSpec) {
 			}
 		}
 	}
+
 	for i := range set.Processes {
 		resolve(&set.Processes[i].User, &set.Processes[i].Group)
 	}
