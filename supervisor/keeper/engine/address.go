@@ -54,7 +54,7 @@ func (o linkOwner) MayClaim(name string) bool {
 	return m.needsAddress() || len(m.net.runs) > 0
 }
 
-func (o linkOwner) LeaseEnd() time.Duration { return o.keeper.lease.lastEnd() }
+func (o linkOwner) LeaseEnd() time.Duration { return o.keeper.lease.lastExpiry() }
 
 func (o linkOwner) Report(faults []network.Fault) { o.keeper.table.setFaults(faults) }
 

@@ -21,6 +21,7 @@ func (k *Keeper) adopt() error {
 		}
 		k.log.Error("failed to clean up the process records", "err", err)
 	}
+
 	// First register every fenced process with the lease: adopting one may hang on its disk, and must not prevent the
 	// others from being killed. Each member stays locked until it is adopted, so that a lapse does not treat it as
 	// gone.
@@ -32,6 +33,7 @@ func (k *Keeper) adopt() error {
 		}
 		found[m] = append(found[m], k.newProcess(m, key.process).load())
 	}
+
 	for m, all := range found {
 		for i := range all {
 			all[i].process.adopt(&all[i])
@@ -39,6 +41,7 @@ func (k *Keeper) adopt() error {
 		}
 		m.mu.Unlock()
 	}
+
 	// This comes last because it can be slow, and the lease may have expired.
 	if err := errors.Join(k.endAux(), k.endTools()); err != nil { // the next start checks again
 		k.log.Error("commands started by the previous keeper are still running", "err", err)
@@ -61,13 +64,16 @@ func (p *process) load() recorded {
 	if w.exec, w.execErr = p.keeper.files.readExecRecord(p.key); w.execErr != nil {
 		w.exec = execRecord{}
 	}
+
 	if w.recordErr != nil {
 		p.start = packStart(damagedStart(p.key, &w))
 	} else if w.record.Boot == p.keeper.boot {
 		p.start = packStart(w.record.Start)
 	}
+
 	if p.start.Fence {
-		if w.execErr == nil && w.exec.Boot == p.keeper.boot && (w.recordErr != nil || w.exec.Epoch == p.start.Epoch) {
+		sameExecution := w.execErr == nil && w.exec.Boot == p.keeper.boot && (w.recordErr != nil || w.exec.Epoch == p.start.Epoch)
+		if sameExecution {
 			p.last = proc.Stat{PID: w.exec.PID, Ticks: w.exec.Ticks}
 			p.adoptCgroup(w.exec.Cgroup)
 		}
@@ -88,14 +94,17 @@ func damagedStart(k key, w *recorded) keeper.Start {
 
 // adopt determines the current state of a recorded process.
 func (p *process) adopt(w *recorded) {
-	r, l, execErr := w.record, w.exec, w.execErr
+	r, l := w.record, w.exec
 	p.secrets.File = l.Secrets
 	if w.recordErr != nil {
 		p.adoptDamaged(w)
 		return
 	}
+
 	p.start, p.want = packStart(r.Start), r.Want
 	p.status.Epoch, p.status.Fenced = r.Start.Epoch, r.Fenced
+
+	// No process survives a reboot.
 	if r.Boot != p.keeper.boot {
 		p.status.LastExit = keeper.Exit{Code: -1, Unknown: true}
 		p.foundIn(keeper.Stopped)
@@ -107,11 +116,15 @@ func (p *process) adopt(w *recorded) {
 		p.publish()
 		return
 	}
-	if execErr == nil && l.Boot == p.keeper.boot && l.Epoch == r.Start.Epoch {
+
+	// An exec record from another boot or epoch describes an earlier execution.
+	execRecordIsCurrent := w.execErr == nil && l.Boot == p.keeper.boot && l.Epoch == r.Start.Epoch
+	if execRecordIsCurrent {
 		p.restoreExecRecord(l)
-	} else if execErr != nil && !errors.Is(execErr, os.ErrNotExist) {
-		p.keeper.log.Warn("failed to read the state file of a process", "member", p.key.member, "process", p.key.process, "err", execErr)
+	} else if w.execErr != nil && !errors.Is(w.execErr, os.ErrNotExist) {
+		p.keeper.log.Warn("failed to read the state file of a process", "member", p.key.member, "process", p.key.process, "err", w.execErr)
 	}
+
 	found, err := p.findMain()
 	if err != nil {
 		p.trouble = err.Error()
@@ -119,6 +132,7 @@ func (p *process) adopt(w *recorded) {
 	if found != nil {
 		p.last = found.stat
 	}
+
 	p.adoptNetwork(found)
 	p.adoptFence()
 	if found != nil {
@@ -132,14 +146,19 @@ func (p *process) adopt(w *recorded) {
 // restoreExecRecord applies the exec record.
 func (p *process) restoreExecRecord(l execRecord) {
 	p.foundIn(l.State)
-	p.status.StartedAt, p.status.Restarts = l.Started, l.Restart
-	p.status.LastExit, p.status.OOMKills, p.why = l.Exit, l.OOMKills, l.Message
+	p.status.StartedAt = l.Started
+	p.status.Restarts = l.Restart
+	p.status.LastExit = l.Exit
+	p.status.OOMKills = l.OOMKills
+	p.why = l.Message
+
 	if l.Fenced && p.want == wantRun { // the keeper died before it updated the record
 		p.want, p.status.Fenced = wantStop, true
 	}
 	if l.Want == wantStop || l.Want == wantFail {
 		p.want = l.Want // the record could not be updated; a later start would have rewritten the exec record
 	}
+
 	p.streak = backoff{streak: max(l.Streak, 0), pause: min(max(time.Duration(l.Pause), 0), longestPause(p.start.BackoffMax))}
 	p.last = proc.Stat{PID: l.PID, Ticks: l.Ticks}
 	p.status.Notify = l.Notify
@@ -160,15 +179,20 @@ func (p *process) adoptDamaged(w *recorded) {
 		p.last = proc.Stat{PID: l.PID, Ticks: l.Ticks}
 		p.adoptCgroup(l.Cgroup)
 	}
+
 	main, ferr := p.findMain()
 	if ferr != nil {
 		p.trouble = ferr.Error()
 	}
 	if main != nil {
-		p.main, p.last, p.lastOwn, p.status.PID = main, main.stat, true, main.stat.PID
+		p.main = main
+		p.last = main.stat
+		p.lastOwn = true
+		p.status.PID = main.stat.PID
 		p.why += fmt.Sprintf(". PID %d is still running, but will not be restarted if it exits", main.stat.PID)
 		p.watchAdopted()
 	}
+
 	p.keeper.log.Error("failed to read a process record", "member", p.key.member, "process", p.key.process, "pid", p.status.PID, "err", err)
 	p.publish()
 	p.adoptFence()
@@ -195,6 +219,7 @@ func (p *process) findMain() (*mainProc, error) {
 		}
 		return &mainProc{stat: procs[0], pidfd: fd}, nil
 	}
+
 	if free, err := lockFree(p.lockPath()); err != nil || free {
 		return nil, err
 	}
@@ -204,7 +229,8 @@ func (p *process) findMain() (*mainProc, error) {
 	}
 	var first *proc.Stat
 	for _, s := range holders {
-		if first == nil || s.Ticks < first.Ticks || (s.Ticks == first.Ticks && s.PID < first.PID) {
+		older := first != nil && (s.Ticks < first.Ticks || (s.Ticks == first.Ticks && s.PID < first.PID))
+		if first == nil || older {
 			first = &s
 		}
 	}
@@ -234,7 +260,10 @@ func (p *process) lastAlive() ([]proc.Stat, error) {
 
 // openMain opens a live process if it can be a main process: it leads its session and is in the right cgroup.
 func (p *process) openMain(s proc.Stat) *mainProc {
-	if s.Dead() || s.Session != s.PID || (p.keeper.cgroups != nil && !p.keeper.cgroups.Contains(p.cgroup(), s.PID)) {
+	if s.Dead() || s.Session != s.PID {
+		return nil
+	}
+	if p.keeper.cgroups != nil && !p.keeper.cgroups.Contains(p.cgroup(), s.PID) {
 		return nil
 	}
 	fd, err := proc.Open(s)
@@ -246,16 +275,22 @@ func (p *process) openMain(s proc.Stat) *mainProc {
 
 // adoptLive supervises a process that an earlier keeper has started.
 func (p *process) adoptLive(m *mainProc) {
-	p.main, p.last, p.lastOwn = m, m.stat, true
+	p.main = m
+	p.last = m.stat
+	p.lastOwn = true
 	p.foundIn(keeper.Running)
-	p.status.PID, p.status.Adopted = m.stat.PID, true
-	p.status.NextStart, p.why = time.Time{}, ""
+	p.status.PID = m.stat.PID
+	p.status.Adopted = true
+	p.status.NextStart = time.Time{}
+	p.why = ""
 	if at := p.status.StartedAt; at.IsZero() || at.After(time.Now()) { // the clock was set back
 		p.status.StartedAt = time.Now().Add(-m.stat.Age())
 	}
+
 	p.watchAdopted()
 	p.watchMounts()
 	p.adoptOutput(p.savedOutput)
+
 	p.keeper.log.Info("adopted running process", "member", p.key.member, "process", p.key.process, "epoch", p.start.Epoch, "pid", m.stat.PID)
 	p.publish()
 	p.saveExecRecord()
@@ -304,7 +339,9 @@ func (p *process) adoptedExited(m *mainProc) {
 // restart, because the cluster may have declared the host dead and started the member elsewhere.
 func (p *process) adoptDead() {
 	p.status.PID, p.status.Notify = 0, keeper.NotifyStatus{}
-	switch was := p.status.State; {
+	was := p.status.State
+	wasRestarting := was == keeper.Starting && !p.status.LastExit.At.IsZero()
+	switch {
 	case p.want != wantRun:
 		p.foundIn(keeper.Stopping)
 		p.killAt = time.Now()
@@ -314,12 +351,13 @@ func (p *process) adoptDead() {
 		p.status.LastExit = e
 		p.beginBackoff(max(time.Since(p.status.StartedAt), 0), why)
 		p.hold("exited while the keeper was not running")
-	case was == keeper.Backoff || (was == keeper.Starting && !p.status.LastExit.At.IsZero()):
+	case was == keeper.Backoff || wasRestarting:
 		p.foundIn(keeper.Backoff)
 		p.hold("was waiting to restart while the keeper was not running")
 	default: // the last keeper died before the first start; the caller will ask again
 		p.foundIn(keeper.Stopping)
-		p.want, p.killAt = wantStop, time.Now()
+		p.want = wantStop
+		p.killAt = time.Now()
 		p.why = "not started because the previous keeper exited before starting the process"
 	}
 	p.clearLeftovers()

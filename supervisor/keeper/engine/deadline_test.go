@@ -15,10 +15,10 @@ func TestTerm(t *testing.T) {
 	const s = time.Second
 	var m leaseTerm
 	m.advance(100 * s)
-	if !m.lapsed || m.dead != m.since || m.next() != 0 {
+	if !m.lapsed || m.lastExpiredLapse != m.lastLapse || m.next() != 0 {
 		t.Fatalf("no lease at all: %+v", m)
 	}
-	none := m.since
+	none := m.lastLapse
 	if err := m.renew(100*s, 110*s, 10*s); err != nil || m.lapsed || m.next() != 110*s-10*s/3 {
 		t.Fatalf("the first: %+v, %v", m, err)
 	}
@@ -47,35 +47,35 @@ func TestTerm(t *testing.T) {
 		if now == 100*s {
 			length = 90 * s
 		}
-		if err := shorter.renew(now, now+length, length); err != nil || shorter.lapsed || shorter.since != 100*s {
+		if err := shorter.renew(now, now+length, length); err != nil || shorter.lapsed || shorter.lastLapse != 100*s {
 			t.Fatalf("a shorter lease, at %s: %+v, %v", now, shorter, err)
 		}
 	}
 	m.advance(110*s - 10*s/3)
-	if !m.lapsed || m.since <= none || m.dead >= m.since || m.next() != 109*s {
+	if !m.lapsed || m.lastLapse <= none || m.lastExpiredLapse >= m.lastLapse || m.next() != 109*s {
 		t.Errorf("with a third left: %+v", m)
 	}
-	lapse := m.since
-	if err := m.renew(108*s, 118*s, 10*s); err != nil || m.lapsed || m.since != lapse || m.dead >= lapse {
+	lapse := m.lastLapse
+	if err := m.renew(108*s, 118*s, 10*s); err != nil || m.lapsed || m.lastLapse != lapse || m.lastExpiredLapse >= lapse {
 		t.Errorf("renewed after a lapse: %+v, %v", m, err)
 	}
 	// Not seen before the next renewal: the keeper was stopped, or the host slept.
-	if err := m.renew(300*s, 310*s, 10*s); err != nil || m.lapsed || m.since <= lapse || m.dead != m.since {
+	if err := m.renew(300*s, 310*s, 10*s); err != nil || m.lapsed || m.lastLapse <= lapse || m.lastExpiredLapse != m.lastLapse {
 		t.Errorf("renewed after its end: %+v, %v", m, err)
 	}
 	if err := m.renew(302*s, 310*s+1, 20*s); err != nil {
 		t.Error(err)
 	}
 	m.advance(310*s + 1 - s)
-	if m.dead != m.since {
+	if m.lastExpiredLapse != m.lastLapse {
 		t.Errorf("a second before its end: %+v", m)
 	}
 	// A lapse at the very instant of another is another.
-	was := m.since
+	was := m.lastLapse
 	m.lapsed = false
 	m.deadline = 0
 	m.advance(was)
-	if m.since <= was {
+	if m.lastLapse <= was {
 		t.Errorf("got %+v, want a lapse of its own", m)
 	}
 }
@@ -145,10 +145,10 @@ func TestLeaseIsRead(t *testing.T) {
 		if err := late.renew(again); !errors.Is(err, keeper.ErrBusy) {
 			t.Errorf("boot %s, before the kill: %v", boot, err)
 		}
-		if v := late.judge(); len(v.kill) != 1 || len(v.stop) != 1 {
+		if v := late.takeDue(); len(v.kill) != 1 || len(v.stop) != 1 {
 			t.Errorf("boot %s: %+v", boot, v)
 		}
-		if v := late.judge(); len(v.kill) != 0 || len(v.stop) != 0 {
+		if v := late.takeDue(); len(v.kill) != 0 || len(v.stop) != 0 {
 			t.Errorf("boot %s, a second look: %+v", boot, v)
 		}
 		if err := late.renew(again); !errors.Is(err, keeper.ErrBusy) {

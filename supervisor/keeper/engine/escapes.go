@@ -140,7 +140,7 @@ func (l *lease) targets() (entries []targetEntry) {
 	}
 	for r := range l.runs {
 		if r.needsGuard() {
-			entries = append(entries, targetEntry{r.name, &r.Target, r.Target, r.start})
+			entries = append(entries, targetEntry{r.name, &r.Target, r.Target, r.partOfStart})
 		}
 	}
 	return entries

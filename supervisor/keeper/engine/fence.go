@@ -23,19 +23,22 @@ func (k *Keeper) renew(w keeper.Lease) error {
 
 // leaseDue carries out the kills and stops that are due, kills first. It waits for no member's lock.
 func (k *Keeper) leaseDue() {
-	v := k.lease.judge()
-	if len(v.kill) > 0 {
-		k.log.Warn("lease is expiring, killing fenced processes", "processes", len(v.kill))
-		if err := k.killFenced(v.kill); err != nil {
+	due := k.lease.takeDue()
+	if len(due.kill) > 0 {
+		k.log.Warn("lease is expiring, killing fenced processes", "processes", len(due.kill))
+		if err := k.killFenced(due.kill); err != nil {
 			k.log.Error("failed to kill some fenced processes", "err", err)
 		}
 	}
-	for _, cancel := range v.runs {
+
+	for _, cancel := range due.runs {
 		cancel(errLapsed)
 	}
-	if len(v.stop) > 0 {
-		k.log.Warn("lease was not renewed, stopping fenced processes", "processes", len(v.stop))
-		for _, p := range v.stop {
+
+	// A stop needs its member's lock and writes to the disk, so each one runs in the background.
+	if len(due.stop) > 0 {
+		k.log.Warn("lease was not renewed, stopping fenced processes", "processes", len(due.stop))
+		for _, p := range due.stop {
 			k.task(func() {
 				k.fencers <- struct{}{}
 				defer func() { <-k.fencers }()
@@ -47,11 +50,12 @@ func (k *Keeper) leaseDue() {
 	}
 }
 
-// stopForLease stops a process whose lease has lapsed. The stop is saved in the exec record before the signal, so that a
-// crash of the keeper cannot turn it into a restart. The record, which also survives a reboot, follows.
+// stopForLease stops a process whose lease has lapsed. It runs at the lapse, and again when the lease expires.
 func (p *process) stopForLease() {
-	stop, kill := p.keeper.lease.dueFor(p)
-	if !stop || p.recordErr != nil {
+	stopDue, killDue := p.keeper.lease.dueFor(p)
+	// No keeper restarts a process with a damaged record, so there is no stop to save. killFenced still kills it.
+	damaged := p.recordErr != nil
+	if !stopDue || damaged {
 		p.keeper.lease.markStopSaved(p)
 		return
 	}
@@ -59,33 +63,41 @@ func (p *process) stopForLease() {
 		p.unfence()
 		return
 	}
-	ours := p.want == wantRun
-	if ours {
-		p.want, p.restartAfterStop, p.status.Fenced = wantStop, false, true
+
+	// Save the stop in the exec record before the signal, so that a crash of the keeper cannot turn it into a restart.
+	// If the process was not meant to run anyway, its stop is already saved and does not count as fencing.
+	wasMeantToRun := p.want == wantRun
+	if wasMeantToRun {
+		p.want = wantStop
+		p.restartAfterStop = false
+		p.status.Fenced = true
 		p.saveExecRecord()
 	}
 	p.keeper.lease.markStopSaved(p)
+
 	switch {
-	case kill:
+	case killDue:
 		p.remakeCgroup = true
 		p.beginStop(0, whyLapsed)
 	case p.status.State != keeper.Stopping:
 		p.keeper.log.Info("stopping", "member", p.key.member, "process", p.key.process, "epoch", p.start.Epoch,
 			"pid", p.status.PID, "reason", whyLapsed)
 		p.beginStop(p.start.StopTimeout, whyLapsed)
-	case ours: // it was already stopping for a restart
+	case wasMeantToRun: // the process was already stopping for a restart, so only the reason changes
 		p.why = whyLapsed
 		p.publish()
 	}
-	if ours {
+
+	// The record also survives a reboot. It comes last, because the signal must not wait for an fsync.
+	if wasMeantToRun {
 		p.saveWant(wantStop)
 	}
 }
 
 // unfence removes the process from the lease.
 func (p *process) unfence() {
-	if p.keeper.lease.leave(p) {
-		p.remakeCgroup = true
+	if killed := p.keeper.lease.leave(p); killed {
+		p.remakeCgroup = true // see mustRemakeCgroup
 	}
 }
 
@@ -95,17 +107,21 @@ func (p *process) adoptFence() {
 	if !p.start.Fence {
 		return
 	}
+
 	p.keeper.lease.adopt(p)
-	stop, kill := p.keeper.lease.dueFor(p)
-	if kill {
+	stopDue, killDue := p.keeper.lease.dueFor(p)
+	if killDue {
 		p.keeper.leaseDue()
 	}
-	if stop && p.want == wantRun {
-		p.want, p.status.Fenced = wantStop, true
+
+	// Only save the stop here. The caller continues it, once it knows whether the main process is alive.
+	if stopDue && p.want == wantRun {
+		p.want = wantStop
+		p.status.Fenced = true
 		p.saveExecRecord()
 		p.saveWant(wantStop)
 	}
-	if stop {
+	if stopDue {
 		p.keeper.lease.markStopSaved(p)
 	}
 	if p.status.Fenced {
@@ -127,7 +143,9 @@ func (p *process) resumeStop() {
 
 // finishFenced abandons a restart in place that the lease forbids. Nothing is left of the process by then.
 func (p *process) finishFenced() {
-	p.want, p.status.Fenced, p.why = wantStop, true, whyLapsed
+	p.want = wantStop
+	p.status.Fenced = true
+	p.why = whyLapsed
 	p.saveExecRecord()
 	p.saveWant(wantStop)
 	p.finish(keeper.Stopped)

@@ -10,23 +10,23 @@ import (
 type handedLease struct {
 	Deadline time.Duration `json:"deadline"`
 	Length   time.Duration `json:"length"`
-	Since    time.Duration `json:"since"`
-	Dead     time.Duration `json:"dead,omitempty"`
+	Since    time.Duration `json:"since"`          // leaseTerm.lastLapse
+	Dead     time.Duration `json:"dead,omitempty"` // leaseTerm.lastExpiredLapse
 	Lapsed   bool          `json:"lapsed,omitempty"`
 }
 
 // handedFence is a fenced process or Run. The next keeper repeats a stop or kill that the lease had begun; for a
 // process that is Fenced the stop counts as saved.
 type handedFence struct {
-	Since time.Duration `json:"since"`
-	Start bool          `json:"start,omitempty"` // of a Run: it is part of a start
+	Since time.Duration `json:"since"`           // lapseAtJoin
+	Start bool          `json:"start,omitempty"` // runFence.partOfStart
 }
 
 func (l *lease) handOver() *handedLease {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	t := l.term
-	return &handedLease{Deadline: t.deadline, Length: t.length, Since: t.since, Dead: t.dead, Lapsed: t.lapsed}
+	return &handedLease{Deadline: t.deadline, Length: t.length, Since: t.lastLapse, Dead: t.lastExpiredLapse, Lapsed: t.lapsed}
 }
 
 // inherit continues the previous keeper's lease. h is nil if none was handed over.
@@ -36,7 +36,7 @@ func (l *lease) inherit(h *handedLease) {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.term = leaseTerm{deadline: h.Deadline, length: h.Length, since: h.Since, dead: h.Dead, lapsed: h.Lapsed}
+	l.term = leaseTerm{deadline: h.Deadline, length: h.Length, lastLapse: h.Since, lastExpiredLapse: h.Dead, lapsed: h.Lapsed}
 	l.publishLocked()
 }
 
@@ -47,7 +47,7 @@ func (l *lease) handProcess(p *process) *handedFence {
 	if f == nil {
 		return nil
 	}
-	return &handedFence{Since: f.since}
+	return &handedFence{Since: f.lapseAtJoin}
 }
 
 func (l *lease) inheritProcess(p *process, h *handedFence) {
@@ -55,7 +55,8 @@ func (l *lease) inheritProcess(p *process, h *handedFence) {
 		return
 	}
 	f := p.newFence(h.Since)
-	f.stop, f.stopSaved = p.status.Fenced, p.status.Fenced
+	f.stopBegun = p.status.Fenced
+	f.stopSaved = p.status.Fenced
 	if p.main != nil {
 		f.own = p.main.own
 	}
@@ -66,14 +67,14 @@ func (l *lease) handRun(r *runFence) *handedFence {
 	if r == nil {
 		return nil
 	}
-	return &handedFence{Since: r.since, Start: r.start}
+	return &handedFence{Since: r.lapseAtJoin, Start: r.partOfStart}
 }
 
 func (l *lease) inheritRun(h *handedFence, t guard.Target) *runFence {
 	if h == nil {
 		return nil
 	}
-	r := &runFence{since: h.Since, start: h.Start, Target: t}
+	r := &runFence{lapseAtJoin: h.Since, partOfStart: h.Start, Target: t}
 	l.mu.Lock()
 	l.enterRunLocked(r)
 	l.mu.Unlock()

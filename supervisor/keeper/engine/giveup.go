@@ -21,6 +21,7 @@ func (k *Keeper) giveUp(name string, epoch uint64, locks []string) error {
 	if err := checkLockPaths(locks); err != nil {
 		return err
 	}
+
 	m := k.member(name)
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -30,17 +31,21 @@ func (k *Keeper) giveUp(name string, epoch uint64, locks []string) error {
 	if epoch <= m.givenUp {
 		return nil
 	}
-	later := false // a higher epoch was started here, and may own the running processes
+
+	// Nothing may be running in this epoch or a lower one. First check the processes and Runs that have a record.
+	hasLaterEpoch := false // a higher epoch was started here, and may own the running processes
 	for _, p := range m.procs {
 		if err := p.mayGiveUp(epoch); err != nil {
 			return err
 		}
-		later = later || (p.recordErr == nil && p.start.Epoch > epoch)
+		hasLaterEpoch = hasLaterEpoch || (p.recordErr == nil && p.start.Epoch > epoch)
 	}
 	if err := m.runsLeft(); err != nil {
 		return err
 	}
-	if k.cgroups != nil && !later {
+
+	// A record may have been lost, so also check the member's whole cgroup and its locks.
+	if k.cgroups != nil && !hasLaterEpoch {
 		full, err := cgroup.Populated(k.cgroups.member(name))
 		if err != nil {
 			return err
@@ -56,7 +61,7 @@ func (k *Keeper) giveUp(name string, epoch uint64, locks []string) error {
 			return fmt.Errorf("%w: the cgroup of %s is not empty", keeper.ErrBusy, name)
 		}
 	}
-	if !later {
+	if !hasLaterEpoch {
 		own := slices.DeleteFunc(slices.Clone(k.foundLocks[keeper.FileName(name)]), missing)
 		for _, path := range append(own, locks...) {
 			if err := mustBeFree(name, path); err != nil {
@@ -68,6 +73,8 @@ func (k *Keeper) giveUp(name string, epoch uint64, locks []string) error {
 		}
 		k.endLingeringPID1Locked(m)
 	}
+
+	// Save the epoch before reporting it, so that no later keeper starts it.
 	if err := k.mustOwnDir(); err != nil {
 		return err
 	}
@@ -107,8 +114,10 @@ func (p *process) mayGiveUp(epoch uint64) error {
 	if !l.none() {
 		return fmt.Errorf("%w: %s: %s", keeper.ErrBusy, p.key.label(), l)
 	}
-	if p.recordErr != nil && p.start.Lock == "" && p.keeper.cgroups == nil {
-		return fmt.Errorf("%w: cannot determine whether %s is running, because its record is unreadable: %v", keeper.ErrBusy, p.key.label(), p.recordErr)
+	untraceable := p.recordErr != nil && p.start.Lock == "" && p.keeper.cgroups == nil
+	if untraceable {
+		return fmt.Errorf("%w: cannot determine whether %s is running, because its record is unreadable: %v",
+			keeper.ErrBusy, p.key.label(), p.recordErr)
 	}
 	return mustBeFree(p.key.label(), p.lockPath())
 }
@@ -132,9 +141,11 @@ func (k *Keeper) forget(member, process string) error {
 		return err
 	}
 	defer p.member.mu.Unlock()
+
 	if err := p.mayGiveUp(^uint64(0)); err != nil {
 		return err
 	}
+
 	p.cancelTimers()
 	p.unfence()
 	if err := k.journal.remove(k.files.record(p.key), k.files.execRecord(p.key)); err != nil {
@@ -143,6 +154,7 @@ func (k *Keeper) forget(member, process string) error {
 	if err := os.Remove(k.files.defaultLock(p.key)); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return err
 	}
+
 	delete(p.member.procs, process)
 	k.endIdlePID1Locked(p.member)
 	k.table.remove(p.key)

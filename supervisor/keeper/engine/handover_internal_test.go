@@ -21,7 +21,7 @@ var update = flag.Bool("update-handover", false, "write testdata/handover-1.json
 // handedFields maps each field to those that carry it over an upgrade, or to "-" and why none does.
 var handedFields = map[reflect.Type]map[string]string{
 	reflect.TypeFor[process](): {
-		"k": "- the new keeper", "m": "- its member", "key": "Start",
+		"keeper": "- the new keeper", "member": "- its member", "key": "Start",
 		"start": "Start", "want": "Want", "recordErr": "RecordErr", "status": "Status", "why": "Why", "trouble": "Trouble",
 		"logNote": "- found again at the first look at the log",
 		"main":    "Pidfd Own", "streak": "Streak Pause", "remakeCgroup": "RemakeCgroup", "restartAfterStop": "RestartAfterStop", "killAt": "KillIn", "killMax": "KillMaxIn", "slept": "- counted anew", "adoptedCgroup": "AdoptedCgroup",
@@ -37,7 +37,7 @@ var handedFields = map[reflect.Type]map[string]string{
 		"pinged": "PingedAgo", "watchdog": "Watching", "extend": "Extend", "extendTimer": "Extend",
 	},
 	reflect.TypeFor[output](): {
-		"p": "-", "path": "- computed", "mu": "-", "closed": "-", "limit": "- computed",
+		"process": "-", "path": "- computed", "mu": "-", "closed": "-", "limit": "- computed",
 		"file": "- opened again", "idle": "- begins anew", "fileID": "LogDev LogIno", "regular": "- looked up", "block": "- looked up", "size": "- looked up", "seen": "- looked up",
 		"head": "- looked up", "noHoles": "- tried again", "gone": "- found again", "trimmed": "- done again", "index": "- read again",
 		"timer": "- looks at once", "pause": "- begins anew", "checked": "- begins anew", "watched": "- watched anew",
@@ -49,21 +49,21 @@ var handedFields = map[reflect.Type]map[string]string{
 		"isolatedRuns": "- counted anew", "keepPID1Until": "- the next step gets a new pid 1",
 	},
 	reflect.TypeFor[fence](): {
-		"since": "Since", "stop": "- Status.Fenced", "stopSaved": "- Status.Fenced", "killed": "- done again",
+		"lapseAtJoin": "Since", "stopBegun": "- Status.Fenced", "stopSaved": "- Status.Fenced", "killed": "- done again",
 		"Target": "- computed", "signal": "- of the process", "own": "- of the process",
 	},
-	reflect.TypeFor[leaseTerm](): {"deadline": "Deadline", "length": "Length", "since": "Since", "lapsed": "Lapsed", "dead": "Dead"},
+	reflect.TypeFor[leaseTerm](): {"deadline": "Deadline", "length": "Length", "lastLapse": "Since", "lapsed": "Lapsed", "lastExpiredLapse": "Dead"},
 	reflect.TypeFor[lease](): {
 		"path": "- computed", "boot": "- of the kernel", "clock": "-", "log": "-", "timer": "- made anew",
-		"began": "- what is handed over has its own since", "writing": "-", "mu": "-", "guard": "- another is started", "numbered": "-", "term": "- handedLease", "fences": "- handedFence", "runs": "- handedFence",
+		"keeperStart": "- each fence carries its own lapseAtJoin", "writing": "-", "mu": "-", "guard": "- another is started", "runCount": "-", "term": "- handedLease", "fences": "- handedFence", "runs": "- handedFence",
 	},
-	reflect.TypeFor[runFence](): {"Target": "- computed", "name": "- for another guard", "since": "Since", "start": "Start", "stopped": "- done again", "cancel": "- made anew"},
+	reflect.TypeFor[runFence](): {"Target": "- computed", "name": "- for another guard", "lapseAtJoin": "Since", "partOfStart": "Start", "stopped": "- done again", "cancel": "- made anew"},
 	reflect.TypeFor[activeRun](): {
-		"k": "-", "key": "Member Process", "dir": "Dir", "lock": "Lock", "number": "Number", "limit": "Left Renewal", "isolated": "- assumed", "fence": "Fence",
+		"keeper": "-", "key": "Member Process", "dir": "Dir", "lock": "Lock", "number": "Number", "limit": "Left Renewal", "isolated": "- assumed", "fence": "Fence",
 		"child": "PID Pidfd", "exited": "Ended", "output": "Output", "maxOutput": "Most", "have": "Got Truncated", "got": "- read anew", "log": "Log", "grace": "Grace",
 	},
 	reflect.TypeFor[Keeper](): {
-		"opts": "Dir Binary", "log": "-", "files": "Dir", "boot": "Boot", "cg": "Cgroup", "noCgroups": "- found anew", "launch": "NoCloneInto",
+		"opts": "Dir Binary", "log": "-", "files": "Dir", "boot": "Boot", "cgroups": "Cgroup", "noCgroups": "- found anew", "launch": "NoCloneInto",
 		"watch": "- made anew", "logs": "- made anew", "mountWatch": "- made anew", "table": "Table", "ready": "-",
 		"code": "- read anew from /proc", "logGuard": "- another is started", "pid1s": "- found in /proc", "escapes": "- read from its file", "foundLocks": "- read anew", "journal": "- emptied before",
 		"sessions": "- an upgrade is refused while one is open",

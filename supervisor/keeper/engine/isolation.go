@@ -132,7 +132,7 @@ func (k *Keeper) startPID1(id pid1Key) (proc.Stat, *keeper.ErrExec) {
 		k.pid1s.starting.Lock()
 		defer k.pid1s.starting.Unlock()
 		dir = filepath.Join(k.cgroups.Root, ".pid1")
-		_ = os.Remove(dir) // fails while in use; an empty one may have been killed, see freshCgroup
+		_ = os.Remove(dir) // fails while in use; an empty one may have been killed, see mustRemakeCgroup
 		if err := errors.Join(cgroup.Make(dir), cgroup.MustNotBeFrozen(dir)); err != nil {
 			return proc.Stat{}, &keeper.ErrExec{Step: "cgroup", Err: err}
 		}

@@ -287,7 +287,7 @@ func (k *Keeper) prepare(null int) (err error) {
 }
 
 // tryCloneInto tests whether a process can be forked directly into a cgroup. That fails on old kernels, in some
-// sandboxes, and if the keeper's own cgroup was once killed (see freshCgroup). It must run before the reaper does.
+// sandboxes, and if the keeper's own cgroup was once killed (see mustRemakeCgroup). It must run before the reaper does.
 func (k *Keeper) tryCloneInto() error {
 	dir := filepath.Join(k.cgroups.Root, ".try")
 	if err := errors.Join(cgroup.Remove(dir), os.Mkdir(dir, 0o755)); err != nil {

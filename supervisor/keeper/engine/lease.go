@@ -19,16 +19,17 @@ import (
 	"supd/supervisor/sys/retry"
 )
 
-// lease holds the node's lease and the processes and Runs that are fenced by it. It is independent of the members'
-// locks: a disk that hangs under one of those must not delay a kill.
+// lease holds the node's lease and the processes and Runs that are fenced by it, which means that they may run only
+// while it is valid. leaseTerm explains when a lease lapses and when it expires. The lease is independent of the
+// members' locks, because a disk that hangs under one of those must not delay a kill.
 type lease struct {
-	path  string
-	boot  string
-	clock func() time.Duration
-	log   *slog.Logger
-	timer *os.File      // timerfd on CLOCK_BOOTTIME
-	guard *guard.Link   // nil: only this keeper enforces fencing
-	began time.Duration // when the keeper started
+	path        string
+	boot        string
+	clock       func() time.Duration
+	log         *slog.Logger
+	timer       *os.File      // timerfd on CLOCK_BOOTTIME
+	guard       *guard.Link   // nil: only this keeper enforces fencing
+	keeperStart time.Duration // when the keeper started
 
 	writing sync.Mutex // held while the file is written; a second writer skips its write
 
@@ -36,35 +37,35 @@ type lease struct {
 	term     leaseTerm
 	fences   map[*process]*fence
 	runs     map[*runFence]struct{}
-	numbered uint64
+	runCount uint64 // numbers the Runs, to name them for the guard
 }
 
 // fence is the lease's entry for a fenced process, until the process is gone.
 type fence struct {
 	guard.Target
-	since     time.Duration // leaseTerm.since at the time of its start
-	stop      bool          // its stop is in progress or done
-	stopSaved bool          // the next keeper would know of the stop
-	killed    bool
-	signal    unix.Signal   // its stop signal
-	own       *launch.Child // the live main process, if it is the keeper's child
+	lapseAtJoin time.Duration // leaseTerm.lastLapse when the process joined; any later lapse stops it
+	stopBegun   bool          // stopForLease has been scheduled or has run
+	stopSaved   bool          // the stop is on disk, so the next keeper would not restart the process
+	killed      bool          // takeDue has handed out the kill
+	signal      unix.Signal   // the process's stop signal
+	own         *launch.Child // the live main process, if it is the keeper's child
 }
 
-func (p *process) newFence(since time.Duration) *fence {
+func (p *process) newFence(lapseAtJoin time.Duration) *fence {
 	t := guard.Target{Cgroup: p.cgroup(), Lock: p.lockPath(), Stat: p.last, Link: p.keeper.linkOf(p.key.member, p.start.Address)}
 	if t.Cgroup == "" {
 		t.Mark = guard.MarkOf(p.start.unpack().Env)
 	}
-	return &fence{since: since, signal: p.stopSignal(), Target: t}
+	return &fence{lapseAtJoin: lapseAtJoin, signal: p.stopSignal(), Target: t}
 }
 
 // runFence is the lease's entry for a fenced Run.
 type runFence struct {
-	guard.Target        // zero if the Run is killed with its process
-	name         string // its name for the guard
-	since        time.Duration
-	start        bool // part of a start: ends at the lapse, while other Runs end at the kill
-	stopped      bool
+	guard.Target                         // zero if the Run is killed with its process
+	name         string                  // the Run's name for the guard
+	lapseAtJoin  time.Duration           // leaseTerm.lastLapse when the Run joined
+	partOfStart  bool                    // the Run prepares a start, as an init step does; see mustEndLocked
+	stopped      bool                    // takeDue has handed out the cancellation
 	cancel       context.CancelCauseFunc // nil until bindRun
 }
 
@@ -85,24 +86,32 @@ func openLease(path, boot string, clock func() time.Duration, log *slog.Logger) 
 	if err != nil {
 		return nil, os.NewSyscallError("timerfd_create", err)
 	}
+
 	l := &lease{
 		path: path, boot: boot, clock: clock, log: log, timer: os.NewFile(uintptr(fd), "timerfd"),
 		fences: map[*process]*fence{}, runs: map[*runFence]struct{}{},
 	}
+
 	now := clock()
-	l.began = now
-	var w keeper.Lease
-	switch err := readFirstLine(path, &w); {
+	l.keeperStart = now
+
+	var saved keeper.Lease
+	switch err := readFirstLine(path, &saved); {
 	case errors.Is(err, os.ErrNotExist):
-	case err != nil || w.Version < 1 || w.Version > firstVersion:
-		log.Error("failed to read the saved lease, all fenced processes will be stopped", "err", err, "version", w.Version)
-	case w.Boot == boot:
-		if err := l.term.renew(now, w.Deadline, w.Length); err != nil {
+	case err != nil || saved.Version < 1 || saved.Version > firstVersion:
+		log.Error("failed to read the saved lease, all fenced processes will be stopped", "err", err, "version", saved.Version)
+	case saved.Boot == boot:
+		if err := l.term.renew(now, saved.Deadline, saved.Length); err != nil {
 			log.Error("the saved lease is invalid, all fenced processes will be stopped", "err", err)
 		}
 	}
-	// Count lapses from now on: a lapse then comes after every adopted process and before every start by this keeper.
-	l.term.since, l.term.dead, l.term.lapsed = now, 0, false
+
+	// Forget the lapse that renew saw in the zero term, and count lapses from the keeper's start. Adopted processes
+	// join at keeperStart. If the saved lease has already lapsed, advance records a lapse just after that, which stops
+	// them. If it is still valid, they continue to run.
+	l.term.lastLapse = now
+	l.term.lastExpiredLapse = 0
+	l.term.lapsed = false
 	l.term.advance(now)
 	return l, nil
 }
@@ -147,31 +156,34 @@ func (l *lease) write() {
 	}
 }
 
-// join fences a process, if the lease holds. decided is when its start was decided; 0 = now.
+// join fences a process, if checkValidLocked permits it. decided is when supd decided to start the process; 0 = now.
 func (l *lease) join(p *process, decided time.Duration) error {
 	f := p.newFence(0)
-	n := f.update(p)
+	update := f.update(p)
+
 	l.mu.Lock()
-	err := l.holdsLocked(decided)
+	err := l.checkValidLocked(decided)
 	if err == nil {
-		f.since = l.term.since
+		f.lapseAtJoin = l.term.lastLapse
 		l.fences[p] = f
 	}
 	l.mu.Unlock()
 	if err != nil {
 		return err
 	}
+
+	// The next keeper and the guard must be able to fence the process before it is forked.
 	l.write()
-	if err := l.updateGuard(n); err != nil {
+	if err := l.updateGuard(update); err != nil {
 		l.leave(p)
 		return err
 	}
 	return nil
 }
 
-// adopt is join for a process that an earlier keeper has started, whether the lease holds or not.
+// adopt is join for a process that an earlier keeper has started, whether or not the lease is valid.
 func (l *lease) adopt(p *process) {
-	l.enter(p, p.newFence(l.began))
+	l.enter(p, p.newFence(l.keeperStart))
 }
 
 // enter adds the fence of a process that already runs.
@@ -184,14 +196,21 @@ func (l *lease) enter(p *process, f *fence) {
 	l.updateGuardOrLog(n)
 }
 
-func (l *lease) holdsLocked(decided time.Duration) error {
+// checkValidLocked returns ErrNoLease unless a fenced process or Run may start now. decided is when supd decided to
+// start it; 0 = now.
+func (l *lease) checkValidLocked(decided time.Duration) error {
 	l.term.advance(l.clock())
+
+	neverRenewed := l.term.deadline == 0
+	// During a lapse the cluster may have moved the member, so an earlier decision is void even after a renewal. The
+	// keeper's start counts as a lapse here, because this keeper cannot know of lapses before it.
+	staleDecision := decided != 0 && l.term.lapsedSince(decided)
 	switch {
-	case l.term.lapsed && l.term.deadline == 0:
+	case l.term.lapsed && neverRenewed:
 		return fmt.Errorf("%w: supd has not sent this keeper a lease yet", keeper.ErrNoLease)
 	case l.term.lapsed:
 		return errLapsed
-	case decided != 0 && decided < l.term.since:
+	case staleDecision:
 		return fmt.Errorf("%w: the node's lease expired after the start was requested", keeper.ErrNoLease)
 	}
 	return nil
@@ -225,39 +244,45 @@ func (l *lease) mayFork(p *process) error {
 	defer l.mu.Unlock()
 	f := l.fences[p]
 	if f == nil {
-		return nil
+		return nil // the process is not fenced
 	}
 	l.term.advance(l.clock())
-	if f.since < l.term.since {
+	if l.term.lapsedSince(f.lapseAtJoin) {
 		return errLapsed
 	}
 	return nil
 }
 
-// setMain records the main process. It reports whether the kill was due before that, and so must be repeated.
-func (l *lease) setMain(p *process) (late bool) {
-	n, late := l.storeMain(p)
-	if n.Target != nil {
-		l.updateGuardOrLog(n)
+// setMain records the main process after the fork. It reports whether the lease has expired since the process joined.
+// The caller must then call leaseDue, because an earlier kill may have come before the fork and missed the child.
+func (l *lease) setMain(p *process) (killAgain bool) {
+	update, killAgain := l.storeMain(p)
+	if update.Target != nil {
+		l.updateGuardOrLog(update)
 	}
-	return late
+	return killAgain
 }
 
-func (l *lease) storeMain(p *process) (n guard.Update, late bool) {
+// storeMain is the part of setMain that runs under the lease's lock.
+func (l *lease) storeMain(p *process) (update guard.Update, killAgain bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	f := l.fences[p]
 	if f == nil || p.main == nil {
-		return n, false
+		return update, false
 	}
-	f.own, f.Stat, f.signal = p.main.own, p.main.stat, p.stopSignal()
-	n = f.update(p)
+
+	f.own = p.main.own
+	f.Stat = p.main.stat
+	f.signal = p.stopSignal()
+	update = f.update(p)
+
 	l.term.advance(l.clock())
-	if f.since >= l.term.dead {
-		return n, false
+	if !l.term.expiredSince(f.lapseAtJoin) {
+		return update, false
 	}
-	f.killed = false
-	return n, true
+	f.killed = false // makes takeDue hand out the kill again
+	return update, true
 }
 
 // dueFor reports whether a process is due for the graceful stop, and whether for the kill.
@@ -269,15 +294,15 @@ func (l *lease) dueFor(p *process) (stop, kill bool) {
 		return false, false
 	}
 	l.term.advance(l.clock())
-	return f.since < l.term.since, f.since < l.term.dead
+	return l.term.lapsedSince(f.lapseAtJoin), l.term.expiredSince(f.lapseAtJoin)
 }
 
-// lastEnd returns a value that changes whenever the lease expires.
-func (l *lease) lastEnd() time.Duration {
+// lastExpiry returns a value that changes whenever the lease expires.
+func (l *lease) lastExpiry() time.Duration {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.term.advance(l.clock())
-	return l.term.dead
+	return l.term.lastExpiredLapse
 }
 
 // markStopSaved records that the next keeper would know of the process's stop.
@@ -285,36 +310,42 @@ func (l *lease) markStopSaved(p *process) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if f := l.fences[p]; f != nil {
-		f.stop, f.stopSaved = true, true
+		f.stopBegun = true
+		f.stopSaved = true
 	}
 }
 
 // renew accepts a new deadline. After the lease has expired, it refuses until every fenced process is killed and its
-// stop is saved, so that none of them is restarted.
+// stop is saved. Otherwise a keeper that starts after a crash would find a valid lease, and keep those processes
+// running.
 func (l *lease) renew(w keeper.Lease) error {
 	if w.Boot != l.boot {
 		return keeper.Invalid("the lease is from a different boot of this host")
 	}
+
 	l.mu.Lock()
 	l.term.advance(l.clock())
 	for p, f := range l.fences {
-		if f.since < l.term.dead && !(f.killed && f.stopSaved) {
+		fencingDone := f.killed && f.stopSaved
+		if l.term.expiredSince(f.lapseAtJoin) && !fencingDone {
 			l.mu.Unlock()
 			return fmt.Errorf("%w: the lease has expired and %s is being killed", keeper.ErrBusy, p.key.label())
 		}
 	}
 	err := l.term.renew(l.clock(), w.Deadline, w.Length)
 	l.publishLocked()
-	fenced := len(l.fences) > 0
+	anyFenced := len(l.fences) > 0
 	l.mu.Unlock()
-	if err == nil && fenced {
+
+	// The next keeper needs the deadline only to adopt fenced processes. join saves it when the first one starts.
+	if err == nil && anyFenced {
 		l.write()
 	}
 	return err
 }
 
-// verdict lists the kills, stops and cancellations that are due.
-type verdict struct {
+// dueActions lists the kills, stops and cancellations that are due.
+type dueActions struct {
 	kill []toKill
 	stop []*process
 	runs []context.CancelCauseFunc
@@ -326,30 +357,33 @@ type toKill struct {
 	fence
 }
 
-// judge returns what is due. It returns each action only once.
-func (l *lease) judge() (v verdict) {
+// takeDue returns the actions that are due, and marks them as handed out so that the next call does not repeat them.
+func (l *lease) takeDue() (due dueActions) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.term.advance(l.clock())
+
 	for p, f := range l.fences {
-		if f.since < l.term.dead && !f.killed {
-			f.killed, f.stop = true, false
-			v.kill = append(v.kill, toKill{p, *f})
+		if l.term.expiredSince(f.lapseAtJoin) && !f.killed {
+			f.killed = true
+			f.stopBegun = false // stopForLease must run again, to cut short a graceful stop that is in progress
+			due.kill = append(due.kill, toKill{p, *f})
 		}
-		if f.since < l.term.since && !f.stop {
-			f.stop = true
-			v.stop = append(v.stop, p)
+		if l.term.lapsedSince(f.lapseAtJoin) && !f.stopBegun {
+			f.stopBegun = true
+			due.stop = append(due.stop, p)
 		}
 	}
+
 	for r := range l.runs {
-		if !r.stopped && l.endsLocked(r) {
+		if !r.stopped && l.mustEndLocked(r) {
 			r.stopped = true
-			if r.cancel != nil {
-				v.runs = append(v.runs, r.cancel)
+			if r.cancel != nil { // otherwise bindRun cancels the Run
+				due.runs = append(due.runs, r.cancel)
 			}
 		}
 	}
-	return v
+	return due
 }
 
 // arm sets the timer to the next lapse or kill.
@@ -370,15 +404,17 @@ func (l *lease) arm() {
 
 // joinRun fences a Run until leaveRun. t specifies where its processes will be.
 func (l *lease) joinRun(run *keeper.Run, t guard.Target) (*runFence, error) {
-	r := &runFence{start: run.Epoch != 0, Target: t}
+	r := &runFence{partOfStart: run.Epoch != 0, Target: t}
+
 	l.mu.Lock()
-	if err := l.holdsLocked(run.Decided); err != nil {
+	if err := l.checkValidLocked(run.Decided); err != nil {
 		l.mu.Unlock()
 		return nil, err
 	}
-	r.since = l.term.since
+	r.lapseAtJoin = l.term.lastLapse
 	l.enterRunLocked(r)
 	l.mu.Unlock()
+
 	if err := l.guardRun(r); err != nil {
 		l.leaveRun(r)
 		return nil, err
@@ -387,8 +423,8 @@ func (l *lease) joinRun(run *keeper.Run, t guard.Target) (*runFence, error) {
 }
 
 func (l *lease) enterRunLocked(r *runFence) {
-	l.numbered++
-	r.name = "run " + strconv.FormatUint(l.numbered, 10)
+	l.runCount++
+	r.name = "run " + strconv.FormatUint(l.runCount, 10)
 	l.runs[r] = struct{}{}
 }
 
@@ -400,14 +436,18 @@ func (l *lease) mayRun(r *runFence) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.term.advance(l.clock())
-	if l.endsLocked(r) {
+	if l.mustEndLocked(r) {
 		return errLapsed
 	}
 	return nil
 }
 
-func (l *lease) endsLocked(r *runFence) bool {
-	return r.since < l.term.dead || (r.start && r.since < l.term.since)
+// mustEndLocked reports whether the lease ends the Run. A Run that is part of a start ends at the lapse, because that
+// start can no longer happen. Any other Run, such as a preStop hook, may continue as long as its process: until the
+// lease expires.
+func (l *lease) mustEndLocked(r *runFence) bool {
+	startIsVoid := r.partOfStart && l.term.lapsedSince(r.lapseAtJoin)
+	return startIsVoid || l.term.expiredSince(r.lapseAtJoin)
 }
 
 // bindRun arranges for cancel to be called when the lease ends the Run. r may be nil.

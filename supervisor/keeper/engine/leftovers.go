@@ -69,6 +69,8 @@ func (p *process) leftovers() (leftBehind, error) {
 	} else if procs, err := p.escaped(); err != nil || len(procs) > 0 {
 		return leftBehind{procs: procs}, err
 	}
+
+	// A process that none of those checks found may still hold the lock.
 	free, err := lockFree(p.lockPath())
 	if err != nil || free {
 		return leftBehind{}, err
@@ -86,6 +88,7 @@ func (p *process) groupLeftovers() (leftBehind, error) {
 	if s, err := proc.Read(pgid); err == nil && s.Ticks != p.last.Ticks {
 		return leftBehind{}, nil // the pid was reused, so the whole group had gone
 	}
+
 	procs, err := proc.Group(pgid)
 	if err != nil {
 		return leftBehind{}, err
@@ -95,9 +98,10 @@ func (p *process) groupLeftovers() (leftBehind, error) {
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return leftBehind{}, err
 	}
+
 	for _, s := range procs {
 		switch {
-		case s.Ticks < p.last.Ticks:
+		case s.Ticks < p.last.Ticks: // older than the main process, so not its descendant
 		case p.lastOwn, proc.HoldsLock(s.PID, lock), proc.HoldsDeletedLock(s.PID, p.lockPath()):
 			l.procs = append(l.procs, s)
 		default:
@@ -120,8 +124,8 @@ func (p *process) kill(l leftBehind) error {
 	return err
 }
 
-// clearLeftovers runs after the main process has died. It kills the leftovers that may be killed, waits until none remain, and
-// then moves on to Stopped, Failed or the next start. Instead of blocking, it reschedules itself.
+// clearLeftovers runs after the main process has died. It kills the leftovers that may be killed, waits until none
+// remain, and then moves on to Stopped, Failed or the next start. Instead of blocking, it reschedules itself.
 func (p *process) clearLeftovers() {
 	p.cancelLeftoverWaits()
 	l, err := p.leftovers()
@@ -129,12 +133,15 @@ func (p *process) clearLeftovers() {
 		p.leftoversGone()
 		return
 	}
+
 	if err == nil {
 		err = p.clear(l)
 	}
+	// At the first check, a cgroup with only Runs in it probably holds a probe that was just killed.
+	onlyRuns := p.poll <= 0 && l.cgroup && len(l.procs) == 0
 	if err != nil {
 		p.trouble = err.Error()
-	} else if p.poll > 0 || !l.cgroup || len(l.procs) > 0 { // a probe that was just killed is not worth reporting
+	} else if !onlyRuns {
 		p.trouble = l.String()
 	}
 	p.publish()
@@ -185,6 +192,7 @@ func (p *process) watchCgroup(dir string) bool {
 		unix.Close(fd)
 		return false
 	}
+
 	seq := p.seq
 	cancel, err := p.keeper.watch.add(fd, unix.EPOLLPRI, func() { p.locked(seq, p.clearLeftovers) })
 	if err != nil {
@@ -192,6 +200,7 @@ func (p *process) watchCgroup(dir string) bool {
 		return false
 	}
 	p.unwatch = func() { cancel(); unix.Close(fd) }
+
 	// The cgroup may have become empty before the read above.
 	full, err := cgroup.Populated(dir)
 	if err != nil || !full {
@@ -237,7 +246,8 @@ func (p *process) pauseOrStart() {
 
 // restart starts the process in place, from its record.
 func (p *process) restart() {
-	if p.status.State == keeper.Backoff && sleptSinceBoot()-p.slept > time.Second {
+	suspended := p.status.State == keeper.Backoff && sleptSinceBoot()-p.slept > time.Second
+	if suspended { // the cluster may have moved the member meanwhile
 		p.hold("the host was suspended while the process was waiting to restart")
 		p.pauseOrStart()
 		return
@@ -248,6 +258,7 @@ func (p *process) restart() {
 		p.finish(keeper.Stopped)
 		return
 	}
+
 	lock, err := p.prepareStart()
 	if err == nil {
 		p.status.Restarts++
@@ -261,6 +272,7 @@ func (p *process) restart() {
 		p.status.Restarts--
 		err = ex
 	}
+
 	if errors.Is(err, keeper.ErrNoLease) {
 		p.finishFenced()
 		return
@@ -286,6 +298,7 @@ func (p *process) prepareStart() (int, error) {
 	if err := p.keeper.mustOwnDir(); err != nil {
 		return -1, err
 	}
+
 	dir := p.cgroup()
 	if dir == "" {
 		if err := p.keeper.refuseLimits(p.start.Limits); err != nil {
@@ -300,6 +313,7 @@ func (p *process) prepareStart() (int, error) {
 		}
 		return takeOrphanedLock(p.lockPath())
 	}
+
 	full, err := cgroup.Populated(dir)
 	if err == nil && full {
 		err = p.emptyAux(dir)
@@ -307,6 +321,7 @@ func (p *process) prepareStart() (int, error) {
 	if err != nil {
 		return -1, err
 	}
+
 	procs, err := p.lastAlive()
 	if err != nil {
 		return -1, err
@@ -314,6 +329,7 @@ func (p *process) prepareStart() (int, error) {
 	if len(procs) > 0 {
 		return -1, fmt.Errorf("%w: %s is still running outside its cgroup (%s)", keeper.ErrBusy, p.key.label(), proc.List(procs))
 	}
+
 	if err := p.freshCgroup(dir); err != nil {
 		return -1, &keeper.ErrExec{Step: "cgroup", Err: err}
 	}
@@ -328,15 +344,9 @@ func (p *process) prepareStart() (int, error) {
 	return takeLock(p.lockPath())
 }
 
-// freshCgroup prepares the empty cgroup for a start. It is recreated if:
-//   - it was ever killed: Linux (seen with 6.18) then kills every process forked directly into it, mistaking the fork
-//     for one that raced with the kill;
-//   - it has counted OOM kills, which must not be blamed on the next execution;
-//   - it is frozen;
-//   - it still has the limits of an init step whose keeper died.
+// freshCgroup prepares the empty cgroup for a start.
 func (p *process) freshCgroup(dir string) error {
-	if p.remakeCgroup || p.keeper.lease.killed(p) || cgroup.ReadMemoryEvents(dir).Kills > 0 || cgroup.MustNotBeFrozen(dir) != nil ||
-		cgroup.HasOtherLimit(dir, p.start.Limits) {
+	if p.mustRemakeCgroup(dir) {
 		if err := cgroup.Remove(dir); err != nil {
 			return err
 		}
@@ -346,6 +356,22 @@ func (p *process) freshCgroup(dir string) error {
 	}
 	p.remakeCgroup = false
 	return nil
+}
+
+// mustRemakeCgroup reports whether the empty cgroup is unfit for another execution.
+func (p *process) mustRemakeCgroup(dir string) bool {
+	switch {
+	case p.remakeCgroup || p.keeper.lease.killed(p):
+		// Once a cgroup was killed, Linux (seen with 6.18) kills every process forked directly into it, mistaking the
+		// fork for one that raced with the kill.
+		return true
+	case cgroup.ReadMemoryEvents(dir).Kills > 0: // these OOM kills must not be blamed on the next execution
+		return true
+	case cgroup.MustNotBeFrozen(dir) != nil:
+		return true
+	}
+	// The cgroup may still have the limits of an init step whose keeper died.
+	return cgroup.HasOtherLimit(dir, p.start.Limits)
 }
 
 // emptyAux kills the process's Runs and sessions. It fails with ErrBusy if the process itself runs.

@@ -52,7 +52,7 @@ type process struct {
 
 	main             *mainProc // the live main process, nil if there is none
 	streak           backoff
-	remakeCgroup     bool          // recreate the cgroup before the next start; see freshCgroup
+	remakeCgroup     bool          // recreate the cgroup before the next start; see mustRemakeCgroup
 	restartAfterStop bool          // Stopping ends in a start in place
 	killAt           time.Time     // in Stopping: from then on everything is killed
 	killMax          time.Time     // the latest time to which the program can postpone killAt
@@ -112,10 +112,16 @@ func (p *process) cgroup() string {
 // adoptCgroup takes the cgroup from the exec record, since an earlier keeper may have used another cgroup root. It
 // ignores a path that cannot be this process's.
 func (p *process) adoptCgroup(dir string) {
-	if p.keeper.cgroups == nil || dir == "" || dir == p.cgroup() || filepath.Base(dir) != keeper.FileName(p.key.process) ||
-		filepath.Base(filepath.Dir(dir)) != keeper.FileName(p.key.member) || !strings.HasPrefix(filepath.Clean(dir), p.keeper.cgroups.Mount+"/") {
+	if p.keeper.cgroups == nil || dir == "" || dir == p.cgroup() {
 		return
 	}
+	namedForProcess := filepath.Base(dir) == keeper.FileName(p.key.process)
+	namedForMember := filepath.Base(filepath.Dir(dir)) == keeper.FileName(p.key.member)
+	inCgroupFS := strings.HasPrefix(filepath.Clean(dir), p.keeper.cgroups.Mount+"/")
+	if !namedForProcess || !namedForMember || !inCgroupFS {
+		return
+	}
+
 	if _, err := os.Stat(filepath.Join(dir, "cgroup.events")); err == nil {
 		p.adoptedCgroup, p.remakeCgroup = dir, true
 	}
@@ -132,8 +138,11 @@ func (p *process) dropAdoptedCgroup() {
 // publish copies the status to the table that List shows.
 func (p *process) publish() {
 	p.status.Message = p.message()
-	p.status.KillAt, p.status.Fence, p.status.PreStop = time.Time{}, p.start.Fence, p.start.PreStop != nil
-	p.status.Place, p.status.StopTimeout = p.start.Place, p.start.StopTimeout
+	p.status.KillAt = time.Time{}
+	p.status.Fence = p.start.Fence
+	p.status.PreStop = p.start.PreStop != nil
+	p.status.Place = p.start.Place
+	p.status.StopTimeout = p.start.StopTimeout
 	if p.status.State == keeper.Stopping {
 		p.status.KillAt = p.killAt
 	}
@@ -154,11 +163,26 @@ func joinMessages(parts ...string) string {
 // saveExecRecord writes the exec record. A failure is only logged: a full disk must not end supervision.
 func (p *process) saveExecRecord() {
 	l := execRecord{
-		Version: firstVersion, Boot: p.keeper.boot, Epoch: p.start.Epoch, Want: p.want, Lock: p.lockPath(), Cgroup: p.cgroup(), State: p.status.State, OOMKills: p.status.OOMKills,
-		Fence: p.start.Fence, Fenced: p.status.Fenced,
-		PID: p.last.PID, Ticks: p.last.Ticks, Started: p.status.StartedAt, Restart: p.status.Restarts,
-		Streak: p.streak.streak, Pause: int64(p.streak.pause), Exit: p.status.LastExit, Message: p.why,
-		Notify: p.status.Notify, Secrets: p.secrets.File,
+		Version:  firstVersion,
+		Boot:     p.keeper.boot,
+		Epoch:    p.start.Epoch,
+		Want:     p.want,
+		Lock:     p.lockPath(),
+		Cgroup:   p.cgroup(),
+		State:    p.status.State,
+		OOMKills: p.status.OOMKills,
+		Fence:    p.start.Fence,
+		Fenced:   p.status.Fenced,
+		PID:      p.last.PID,
+		Ticks:    p.last.Ticks,
+		Started:  p.status.StartedAt,
+		Restart:  p.status.Restarts,
+		Streak:   p.streak.streak,
+		Pause:    int64(p.streak.pause),
+		Exit:     p.status.LastExit,
+		Message:  p.why,
+		Notify:   p.status.Notify,
+		Secrets:  p.secrets.File,
 	}
 	if p.notify != nil {
 		l.Socket, l.Extend = p.notify.name, int64(p.notify.extend)
@@ -166,6 +190,7 @@ func (p *process) saveExecRecord() {
 	if p.output != nil {
 		l.Output = p.output.note()
 	}
+
 	if err := writeInPlace(p.keeper.files.execRecord(p.key), &l); err != nil {
 		p.keeper.log.Error("failed to write the state file of a process", "member", p.key.member, "process", p.key.process, "err", err)
 	}
@@ -225,7 +250,7 @@ func (p *process) locked(seq uint64, f func()) {
 // it. After a failure the caller sets the next state.
 func (p *process) spawn(x keeper.Exec, lock int) *keeper.ErrExec {
 	defer unix.Close(lock)
-	p.member.keepPID1Until = time.Time{}              // the process holds it from here on
+	p.member.keepPID1Until = time.Time{}              // the process keeps the member's pid 1 alive from now on
 	if err := p.keeper.lease.mayFork(p); err != nil { // no address is announced without a lease
 		return &keeper.ErrExec{Step: "lease", Err: err}
 	}
@@ -233,10 +258,12 @@ func (p *process) spawn(x keeper.Exec, lock int) *keeper.ErrExec {
 	if ex != nil {
 		return ex
 	}
+
 	out, done := p.openOutput()
 	defer done()
 	p.grace.set(0)
 	c := p.newChild()
+
 	// If the keeper is killed between the fork and the next saveExecRecord, only the lock leads to the child.
 	p.last = proc.Stat{}
 	env, notifyTrouble := p.openNotify()
@@ -250,9 +277,13 @@ func (p *process) spawn(x keeper.Exec, lock int) *keeper.ErrExec {
 	}()
 	p.saveExecRecord()
 	secretsTrouble := p.saveSecrets()
+
 	p.secrets.giveTo(&x)
 	x.Env = withNotifyEnv(x.Env, env)
 	x.Mounts = slices.Concat(x.Mounts, p.notifyMounts())
+
+	// A fenced process inherits an end of the tether, through which the kernel kills it if both the keeper and the
+	// guard exit.
 	before := time.Now()
 	tetherEnd := 0
 	if p.start.Fence {
@@ -263,8 +294,10 @@ func (p *process) spawn(x keeper.Exec, lock int) *keeper.ErrExec {
 		defer unix.Close(fd)
 		tetherEnd = fd
 	}
-	may := func() error { return p.keeper.lease.mayFork(p) }
-	n := launch.Program{Exec: &x, Out: out, Lock: lock, Tether: tetherEnd, Cgroup: p.cgroup(), Network: ns, MayFork: may}
+
+	// The launcher checks the lease once more immediately before the fork, because the steps until then can be slow.
+	mayFork := func() error { return p.keeper.lease.mayFork(p) }
+	n := launch.Program{Exec: &x, Out: out, Lock: lock, Tether: tetherEnd, Cgroup: p.cgroup(), Network: ns, MayFork: mayFork}
 	release, ex := p.keeper.isolateLocked(p.member, &n)
 	if ex != nil {
 		return ex
@@ -275,26 +308,36 @@ func (p *process) spawn(x keeper.Exec, lock int) *keeper.ErrExec {
 	if ex != nil {
 		return ex
 	}
+
 	stat, err := proc.Read(c.PID)
 	if err != nil { // already reaped: childExited follows
 		stat = proc.Stat{PID: c.PID}
 	}
+
 	p.main = &mainProc{stat: stat, own: c}
 	p.watchMounts()
-	p.last, p.lastOwn = stat, true
+	p.last = stat
+	p.lastOwn = true
 	p.cancelTimers()
-	p.restartAfterStop, p.killAt = false, time.Time{}
+	p.restartAfterStop = false
+	p.killAt = time.Time{}
 	p.become(keeper.Running)
-	p.status.PID, p.status.StartedAt = c.PID, before
-	p.status.NextStart, p.status.Adopted, p.status.Held = time.Time{}, false, false
-	p.why, p.trouble = "", joinMessages(notifyTrouble, secretsTrouble)
+	p.status.PID = c.PID
+	p.status.StartedAt = before
+	p.status.NextStart = time.Time{}
+	p.status.Adopted = false
+	p.status.Held = false
+	p.why = ""
+	p.trouble = joinMessages(notifyTrouble, secretsTrouble)
 	p.publish()
 	p.saveExecRecord()
 	if p.output != nil {
 		p.output.begin()
 	}
 	p.keeper.noteAllocations()
-	if p.keeper.lease.setMain(p) {
+
+	// The lease may have expired during the fork.
+	if killAgain := p.keeper.lease.setMain(p); killAgain {
 		p.keeper.leaseDue() // not as a task, which an upgrade would defer
 	}
 	if p.start.Fence {
@@ -341,6 +384,7 @@ func (p *process) ended(e keeper.Exit) {
 		lived = p.main.stat.Age() // StartedAt is wall-clock time, and the clock may have been set since
 		unix.Close(p.main.pidfd)
 	}
+
 	p.keeper.mountWatch.forget(p.main)
 	p.main = nil
 	p.dropSecrets()
@@ -348,18 +392,24 @@ func (p *process) ended(e keeper.Exit) {
 	if p.endHook != nil {
 		p.endHook()
 	}
+
 	why := p.explainExit(&e)
 	if p.restartAfterStop {
 		e.Why = p.why
 	}
-	e.Late = p.status.State == keeper.Stopping && !p.status.Fenced && p.start.StopTimeout > 0 && !e.OOMKilled &&
-		!e.At.Before(p.killAt) && (e.Unknown || e.Signal == proc.SignalName(unix.SIGKILL))
-	p.status.LastExit, p.status.PID = e, 0
+	gracefulStop := p.status.State == keeper.Stopping && !p.status.Fenced && p.start.StopTimeout > 0
+	timeoutOver := !e.At.Before(p.killAt)
+	killedByKeeper := !e.OOMKilled && (e.Unknown || e.Signal == proc.SignalName(unix.SIGKILL))
+	e.Late = gracefulStop && timeoutOver && killedByKeeper
+	p.status.LastExit = e
+	p.status.PID = 0
 	p.status.Notify = keeper.NotifyStatus{Text: p.status.Notify.Text, Errno: p.status.Notify.Errno} // keep the last STATUS and ERRNO
+
+	forbidsRestart := !e.Unknown && e.Signal == "" && slices.Contains(p.start.NeverOn, e.Code)
 	switch {
 	case p.status.State == keeper.Stopping:
 		p.signalLeft(adopted)
-	case !e.Unknown && e.Signal == "" && slices.Contains(p.start.NeverOn, e.Code):
+	case forbidsRestart:
 		p.cancelTimers()
 		p.saveWant(wantFail)
 		p.become(keeper.Stopping)
@@ -375,7 +425,8 @@ func (p *process) ended(e keeper.Exit) {
 func (p *process) explainExit(e *keeper.Exit) (why string) {
 	if dir := p.cgroup(); dir != "" {
 		weKilled := p.status.State == keeper.Stopping && !time.Now().Before(p.killAt)
-		if e.OOMKilled, why = outOfMemory(cgroup.ReadMemoryEvents(dir), *e, p.start.Limits, weKilled); e.OOMKilled {
+		e.OOMKilled, why = outOfMemory(cgroup.ReadMemoryEvents(dir), *e, p.start.Limits, weKilled)
+		if e.OOMKilled {
 			p.status.OOMKills++
 			p.keeper.log.Warn("out of memory", "member", p.key.member, "process", p.key.process, "epoch", p.start.Epoch, "why", why)
 		}
@@ -405,7 +456,8 @@ func (p *process) hold(why string) {
 	p.status.Held, p.status.NextStart = true, time.Time{}
 	p.member.releaseAddress(p.keeper)
 	p.why = cmp.Or(p.why, why) + ". The process will restart once supd confirms that the member is still assigned to this node"
-	p.keeper.log.Warn("delaying the restart until supd confirms that the member is still assigned to this node", "member", p.key.member, "process", p.key.process, "epoch", p.start.Epoch, "reason", why)
+	p.keeper.log.Warn("delaying the restart until supd confirms that the member is still assigned to this node",
+		"member", p.key.member, "process", p.key.process, "epoch", p.start.Epoch, "reason", why)
 }
 
 // resume starts a process that was held.
@@ -421,6 +473,7 @@ func (p *process) signalLeft(adopted bool) {
 	if !time.Now().Before(p.killAt) {
 		return
 	}
+
 	sig := p.stopSignal()
 	var procs []proc.Stat
 	var err error
@@ -435,6 +488,7 @@ func (p *process) signalLeft(adopted bool) {
 		procs, err = p.escaped()
 		procs = slices.DeleteFunc(procs, func(s proc.Stat) bool { return s.Group == p.last.PID })
 	}
+
 	for _, s := range procs {
 		err = errors.Join(err, proc.Signal(s, sig))
 	}
@@ -445,7 +499,7 @@ func (p *process) signalLeft(adopted bool) {
 
 func (p *process) stopSignal() unix.Signal {
 	sig, err := proc.ParseSignal(p.start.StopSignal)
-	if err != nil { // checked when it came in; a record may be older
+	if err != nil { // the signal was validated with the request, but a record may come from an older keeper
 		return unix.SIGTERM
 	}
 	return sig
@@ -457,8 +511,11 @@ func (p *process) finish(s keeper.State) {
 	p.closeNotify()
 	p.unfence()
 	p.become(s)
-	p.status.PID, p.status.NextStart, p.status.Held = 0, time.Time{}, false
+	p.status.PID = 0
+	p.status.NextStart = time.Time{}
+	p.status.Held = false
 	p.restartAfterStop = false
+
 	p.closeOutput()
 	p.logNote = ""
 	p.dropCgroup()

@@ -16,10 +16,12 @@ import (
 // mayStart rejects abandoned epochs.
 func (m *member) mayStart(epoch uint64) error {
 	if m.givenUpErr != nil {
-		return fmt.Errorf("%w: cannot start %s because its record of abandoned epochs is unreadable: %v", keeper.ErrStaleEpoch, m.name, m.givenUpErr)
+		return fmt.Errorf("%w: cannot start %s because its record of abandoned epochs is unreadable: %v",
+			keeper.ErrStaleEpoch, m.name, m.givenUpErr)
 	}
 	if epoch <= m.givenUp {
-		return fmt.Errorf("%w: cannot start epoch %d of %s, because this host has abandoned all epochs up to %d", keeper.ErrStaleEpoch, epoch, m.name, m.givenUp)
+		return fmt.Errorf("%w: cannot start epoch %d of %s, because this host has abandoned all epochs up to %d",
+			keeper.ErrStaleEpoch, epoch, m.name, m.givenUp)
 	}
 	return nil
 }
@@ -31,13 +33,16 @@ func checkStart(s *keeper.Start) error {
 	if s.Epoch == 0 {
 		return keeper.Invalid("the epoch must be greater than 0")
 	}
+
 	if err := checkExec(&s.Exec); err != nil {
 		return err
 	}
 	if err := checkLimits(s.Limits); err != nil {
 		return err
 	}
-	if s.Watchdog < 0 || (s.Watchdog > 0 && (s.Watchdog < time.Millisecond || !s.Notify)) {
+
+	watchdogUsable := s.Notify && s.Watchdog >= time.Millisecond
+	if s.Watchdog != 0 && !watchdogUsable {
 		return keeper.Invalid("a watchdog requires the notify option and a period of at least 1ms")
 	}
 	if s.Output != "" && s.Output != keeper.OutputFile && s.Output != keeper.OutputPipe {
@@ -84,12 +89,14 @@ func (k *Keeper) startProcess(s keeper.Start) error {
 	if err := checkStart(&s); err != nil {
 		return err
 	}
+
 	m := k.member(s.Member)
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if err := m.mayStart(s.Epoch); err != nil {
 		return err
 	}
+
 	done, err := m.admit(&s)
 	if err != nil {
 		return err
@@ -101,6 +108,7 @@ func (k *Keeper) startProcess(s keeper.Start) error {
 		}
 		return nil
 	}
+
 	m.followIPCLocked(&s.Exec)
 	if p == nil {
 		p = k.newProcess(m, s.Process)
@@ -115,14 +123,19 @@ func (m *member) admit(s *keeper.Start) (done bool, err error) {
 			continue
 		}
 		if p.start.Epoch > s.Epoch {
-			return false, fmt.Errorf("%w: cannot start epoch %d, because %s was already started on this host in epoch %d", keeper.ErrStaleEpoch, s.Epoch, p.key.label(), p.start.Epoch)
+			return false, fmt.Errorf("%w: cannot start epoch %d, because %s was already started on this host in epoch %d",
+				keeper.ErrStaleEpoch, s.Epoch, p.key.label(), p.start.Epoch)
 		}
 		if p.start.Epoch < s.Epoch && !p.status.Gone() {
 			return false, fmt.Errorf("%w: %s is %s in epoch %d", keeper.ErrBusy, p.key.label(), p.status.State, p.start.Epoch)
 		}
 	}
+
 	p := m.procs[s.Process]
-	if p == nil || p.recordErr != nil || p.start.Epoch < s.Epoch || p.status.State == keeper.Stopped {
+	if p == nil || p.recordErr != nil {
+		return false, nil
+	}
+	if p.start.Epoch < s.Epoch || p.status.State == keeper.Stopped {
 		return false, nil
 	}
 	if p.status.State == keeper.Stopping && !p.restartAfterStop {
@@ -138,6 +151,7 @@ func (p *process) begin(s keeper.Start) error {
 	s.Decided = 0
 	p.start = packStart(s)
 	p.remakeCgroup = true // an old cgroup may have other limits
+
 	lock, err := p.prepareStart()
 	if err == nil {
 		p.unfence() // its previous execution is over
@@ -153,24 +167,35 @@ func (p *process) begin(s keeper.Start) error {
 		p.discardNew()
 		return err
 	}
+
+	// Save the record before the fork, so that the next keeper knows of every process that may be running.
 	delete(p.member.runs, p.lockPath()) // the lock is this process's now
 	damaged := p.recordErr != nil
-	p.want, p.recordErr, p.status.Fenced = wantRun, nil, false
+	p.want = wantRun
+	p.recordErr = nil
+	p.status.Fenced = false
 	if err := p.saveRecordOf(s); err != nil {
 		p.unfence()
-		p.start, p.want = was, wantStop
+		p.start = was
+		p.want = wantStop
 		p.discardNew()
 		return errors.Join(err, unix.Close(lock))
 	}
+
 	p.cancelTimers()
-	p.poll, p.streak, p.last, p.lastOwn = 0, backoff{}, proc.Stat{}, false
-	p.why, p.trouble = "", ""
+	p.poll = 0
+	p.streak = backoff{}
+	p.last = proc.Stat{}
+	p.lastOwn = false
+	p.why = ""
+	p.trouble = ""
 	if damaged { // its stop may not be finished, but nothing of it is left
 		p.foundIn(keeper.Stopped)
 	}
 	p.status = keeper.Status{Member: s.Member, Process: s.Process, Epoch: s.Epoch, State: p.status.State}
 	p.become(keeper.Starting)
 	p.publish()
+
 	if ex := p.spawn(s.Exec, lock); ex != nil {
 		p.saveWant(wantStop)
 		p.why = ex.Error()
@@ -218,6 +243,7 @@ func (k *Keeper) updateProcess(member, process string, s keeper.Settings) error 
 	if p.recordErr != nil {
 		return fmt.Errorf("%w: cannot read the record of %s: %v", keeper.ErrInternal, p.key.label(), p.recordErr)
 	}
+
 	was := p.start.Settings
 	s.Fence = s.Fence || (was.Fence && !p.status.Gone()) // a live process cannot leave the tether
 	if s.Fence && !was.Fence && !p.status.Gone() {
@@ -226,6 +252,7 @@ func (k *Keeper) updateProcess(member, process string, s keeper.Settings) error 
 		}
 		p.keeper.lease.setMain(p)
 	}
+
 	p.start.Settings = s
 	if err := p.saveRecord(); err != nil {
 		p.start.Settings = was
@@ -234,12 +261,15 @@ func (k *Keeper) updateProcess(member, process string, s keeper.Settings) error 
 		}
 		return err
 	}
+
 	if p.output != nil {
 		p.output.setLimit(logMax(&s))
 	}
 	hurried := p.shortenStop(s.StopTimeout)
 	p.saveExecRecord()
-	if s.Fence != was.Fence || (s.PreStop != nil) != p.status.PreStop || s.Place != was.Place || s.StopTimeout != was.StopTimeout || hurried {
+	changed := s.Fence != was.Fence || s.Place != was.Place || s.StopTimeout != was.StopTimeout
+	hookChanged := (s.PreStop != nil) != p.status.PreStop
+	if changed || hookChanged || hurried {
 		p.publish()
 	}
 	return nil

@@ -20,8 +20,10 @@ func (k *Keeper) restore() {
 	if h == nil {
 		return
 	}
+
 	k.aux, k.upgrades = h.Aux, h.Upgrades
 	k.lease.inherit(h.Lease)
+
 	for _, hm := range h.Members {
 		m := k.member(hm.Name)
 		m.mu.Lock()
@@ -30,7 +32,8 @@ func (k *Keeper) restore() {
 			p := k.newProcess(m, hp.Start.Process)
 			p.inherit(h, hp)
 			if o := hp.Output; o != nil {
-				if p.handedPipe = o.Pipe; p.handedPipe != 0 {
+				p.handedPipe = o.Pipe
+				if p.handedPipe != 0 {
 					h.take(p.handedPipe)
 				}
 				p.adoptOutput(&o.outputNote)
@@ -41,6 +44,7 @@ func (k *Keeper) restore() {
 		}
 		m.mu.Unlock()
 	}
+
 	for i := range h.Conns {
 		if r := h.Conns[i].Run; r != nil {
 			h.Conns[i].run = k.takeRun(h, r)
@@ -49,24 +53,36 @@ func (k *Keeper) restore() {
 }
 
 func (p *process) inherit(h *handover, hp handedProcess) {
-	p.start, p.want, p.status, p.why, p.trouble = packStart(hp.Start), hp.Want, hp.Status, hp.Why, hp.Trouble
+	p.start = packStart(hp.Start)
+	p.want = hp.Want
+	p.status = hp.Status
+	p.why = hp.Why
+	p.trouble = hp.Trouble
 	if hp.RecordErr != "" {
 		p.recordErr = errors.New(hp.RecordErr)
 	}
 	p.streak = backoff{streak: hp.Streak, pause: hp.Pause}
-	p.remakeCgroup, p.restartAfterStop, p.killAt, p.status.NextStart = hp.RemakeCgroup, hp.RestartAfterStop, timeIn(hp.KillIn), timeIn(hp.StartIn)
-	p.last, p.lastOwn = proc.Stat{PID: hp.PID, Ticks: hp.Ticks}, hp.LastOwn
-	p.adoptedCgroup, p.slept = hp.AdoptedCgroup, sleptSinceBoot()
+	p.remakeCgroup = hp.RemakeCgroup
+	p.restartAfterStop = hp.RestartAfterStop
+	p.killAt = timeIn(hp.KillIn)
+	p.status.NextStart = timeIn(hp.StartIn)
+	p.last = proc.Stat{PID: hp.PID, Ticks: hp.Ticks}
+	p.lastOwn = hp.LastOwn
+	p.adoptedCgroup = hp.AdoptedCgroup
+	p.slept = sleptSinceBoot()
 	p.killMax = timeIn(hp.KillMaxIn)
 	p.grace.set(unix.Signal(hp.Grace))
+
 	if hp.Notify != nil {
 		p.inheritNotify(h, hp.Notify)
 	}
+
 	defer p.keeper.lease.inheritProcess(p, hp.Fence)
 	if hp.Pidfd == 0 {
 		p.adoptNetwork(nil)
 		return
 	}
+
 	p.main = &mainProc{stat: p.last}
 	if hp.Own {
 		unix.Close(h.take(hp.Pidfd))
@@ -81,7 +97,10 @@ func (p *process) inherit(h *handover, hp handedProcess) {
 
 // inheritNotify takes over the sd_notify socket. Messages sent during the upgrade wait in it.
 func (p *process) inheritNotify(h *handover, he *handedNotify) {
-	e := &notifySocket{fd: h.take(he.FD), name: he.Name, warned: he.Warned, extend: he.Extend, pinged: time.Now().Add(-he.PingedAgo), cancel: func() {}}
+	e := &notifySocket{
+		fd: h.take(he.FD), name: he.Name, warned: he.Warned, extend: he.Extend,
+		pinged: time.Now().Add(-he.PingedAgo), cancel: func() {},
+	}
 	p.notify = e
 	if err := p.listen(e); err != nil {
 		e.cancel = func() {}
@@ -99,11 +118,16 @@ func (p *process) inheritNotify(h *handover, he *handedNotify) {
 func (k *Keeper) takeRun(h *handover, r *handedRun) *activeRun {
 	b := k.newRun(key{r.Member, r.Process}, r.Most)
 	b.holdPID1() // in case it is isolated
-	b.log, b.grace = r.Log, r.Grace
-	b.dir, b.lock, b.number = r.Dir, r.Lock, r.Number
+	b.log = r.Log
+	b.grace = r.Grace
+	b.dir = r.Dir
+	b.lock = r.Lock
+	b.number = r.Number
 	b.limit = &runLimit{until: time.Now().Add(r.Left), renewal: r.Renewal}
-	b.have, b.fence = capture{data: r.Got, truncated: r.Truncated}, k.lease.inheritRun(r.Fence, k.runTarget(b.key, b.dir, r.Lock, r.Lock != ""))
+	b.have = capture{data: r.Got, truncated: r.Truncated}
+	b.fence = k.lease.inheritRun(r.Fence, k.runTarget(b.key, b.dir, r.Lock, r.Lock != ""))
 	b.output = os.NewFile(uintptr(h.take(r.Output)), "output")
+
 	if k.cgroups == nil {
 		b.child.BeforeReap = killGroup
 	}
@@ -136,6 +160,7 @@ func (k *Keeper) resume() {
 		}
 		m.mu.Unlock()
 	}
+
 	u := k.inherited.Upgrades
 	if u.Refused != "" {
 		k.log.Error("upgrade failed, continuing with the previous version", "err", u.Refused)
@@ -207,6 +232,7 @@ func (k *Keeper) resumeCall(ctx context.Context, c *conn, h *handedConn) error {
 		res, err := k.finishRun(ctx, h.run, c)
 		resp.Result, resp.Error = res, keeper.ToWire(err)
 	}
+
 	if k.inherited.Protocol > keeper.Protocol {
 		// After a downgrade the client may send fields that this keeper would silently ignore. Make it reconnect, so
 		// that it learns the protocol.

@@ -16,10 +16,12 @@ import (
 func (p *process) shortenStop(timeout time.Duration) bool {
 	now := time.Now()
 	at := now.Add(timeout)
-	if p.status.State != keeper.Stopping || p.want != wantStop || p.main == nil || !at.Before(p.killAt) {
+	stopping := p.status.State == keeper.Stopping && p.want == wantStop && p.main != nil
+	if !stopping || !at.Before(p.killAt) {
 		return false
 	}
-	p.killAt, p.killMax = at, now.Add(extendTimes*min(timeout, maxStopCounted))
+	p.killAt = at
+	p.killMax = now.Add(extendTimes * min(timeout, maxStopCounted))
 	p.later(timeout, p.killDue)
 	return true
 }
@@ -34,12 +36,14 @@ func (k *Keeper) stopProcess(member, process string, hook bool, limit time.Durat
 		return err
 	}
 	defer p.member.mu.Unlock()
+
 	if p.recordErr != nil {
 		return p.stopDamaged()
 	}
 	if p.status.Gone() {
 		return nil
 	}
+
 	// Save the stop before sending the signal, so that a crash cannot turn it into a restart.
 	stopping := p.status.State == keeper.Stopping
 	if p.want == wantRun {
@@ -49,12 +53,14 @@ func (k *Keeper) stopProcess(member, process string, hook bool, limit time.Durat
 	if stopping {
 		return nil
 	}
+
 	p.keeper.log.Info("stopping", "member", member, "process", process, "epoch", p.start.Epoch, "pid", p.status.PID)
 	timeout := p.start.StopTimeout
 	if limit > 0 {
 		timeout = min(timeout, limit)
 	}
-	if hook && p.start.PreStop != nil && p.status.State == keeper.Running && p.main != nil && timeout > 0 {
+	canRunHook := p.start.PreStop != nil && p.status.State == keeper.Running && p.main != nil
+	if hook && canRunHook && timeout > 0 {
 		p.beginStopWithHook(timeout)
 		return nil
 	}
@@ -107,6 +113,7 @@ func (k *Keeper) restartProcess(member, process string, timeout time.Duration, r
 	case p.status.State != keeper.Running:
 		return nil
 	}
+
 	p.keeper.log.Info("restarting", "member", member, "process", process, "epoch", p.start.Epoch, "pid", p.status.PID,
 		"reason", reason)
 	p.restartAfterStop = true
@@ -119,10 +126,14 @@ func (p *process) beginStop(timeout time.Duration, why string) {
 	p.cancelTimers()
 	p.poll = 0
 	p.become(keeper.Stopping)
-	p.status.NextStart, p.status.Held = time.Time{}, false
-	p.why, p.trouble = why, ""
+	p.status.NextStart = time.Time{}
+	p.status.Held = false
+	p.why = why
+	p.trouble = ""
+
 	now := time.Now()
-	p.killAt, p.killMax = now.Add(timeout), now.Add(extendTimes*min(timeout, maxStopCounted))
+	p.killAt = now.Add(timeout)
+	p.killMax = now.Add(extendTimes * min(timeout, maxStopCounted))
 	if p.main == nil { // the leftovers of a dead main process get no grace period
 		p.killAt = time.Now()
 		p.clearLeftovers()
@@ -132,6 +143,7 @@ func (p *process) beginStop(timeout time.Duration, why string) {
 		p.killAll()
 		return
 	}
+
 	sig := p.stopSignal()
 	p.grace.set(sig)
 	if err := p.keeper.signal(p.main, sig); err != nil {
